@@ -105,3 +105,24 @@ func TestResume(t *testing.T) {
 		nothingPending(t, r)
 	})
 }
+
+// A Resume is rolled back in the last millisecond of the old value, where PTTL is 0. That
+// must not spoil the releases that share its command. Only a real server has such a moment.
+func TestPutBackInTheLastMillisecond(t *testing.T) {
+	t.Parallel()
+	n, client := process(t)
+	r := open(t, client, ample)
+	back := release("k", "new", ttl)
+	back.Other = "old"
+	for range 300 {
+		do(t, n, "MSET", "k", "old", "beside", "v")
+		do(t, n, "PEXPIRE", "k", ttl.Milliseconds())
+		vote(t, r, resume("k", "new", "old", ttl), quorum.Granted)
+		do(t, n, "PEXPIRE", QueueKey("k")+":old", 1)
+		for _, ch := range together(t, r, release("beside", "v", ttl), back) {
+			reply := await(t, ch)
+			want(t, "error", reply.Err, nil)
+			want(t, "vote", reply.Vote, quorum.Granted)
+		}
+	}
+}

@@ -109,7 +109,7 @@ func (s *Server) release(req *node.Request) any {
 	case node.Reader(req.Value):
 		return s.part(req, other, heir.expires)
 	case other != "":
-		s.Data.keys[req.Key] = entry{other, heir.expires}
+		s.Data.keys[req.Key] = entry{other, max(heir.expires, s.millis()+1)}
 	default:
 		delete(s.Data.keys, req.Key)
 		s.wake(req.Key)

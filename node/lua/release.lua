@@ -58,7 +58,7 @@ for i, key in ipairs(KEYS) do
   elseif holder ~= value then
     replies[i] = missing(key, value)
   elseif other ~= '' then
-    redis.call('SET', key, other, 'PX', redis.call('PTTL', note))
+    redis.call('SET', key, other, 'PX', math.max(1, redis.call('PTTL', note))) -- 0 in its last ms, which SET refuses
     replies[i] = 1
   else
     replies[i], gone[key] = 1, true
