@@ -69,7 +69,8 @@ func (l *Locker) try(ctx context.Context, name string, lc lockConfig) (*Lock, er
 // here depends on random values, so that a simulation can be replayed.
 func (l *Locker) draws(ctx context.Context, a *attempt, n int, began time.Time) bool {
 	recent := a.req.TTL - l.cfg.nodeTimeout
-	if t := a.tally(); t.outcome != quorum.Held || t.taken(recent, l.cfg.maxTTL) || l.rolledBack(ctx, nil, a) != nil {
+	late := n > 1 && time.Since(began) >= 2*l.cfg.nodeTimeout // one silent node makes the first draw last that long
+	if t := a.tally(); late || t.outcome != quorum.Held || t.taken(recent, l.cfg.maxTTL) || l.rolledBack(ctx, nil, a) != nil {
 		return false
 	}
 	t := a.tally() // all nodes have answered by now
@@ -88,7 +89,7 @@ func (l *Locker) draws(ctx context.Context, a *attempt, n int, began time.Time) 
 			first, place = i, p
 		}
 	}
-	if t.taken(recent, l.cfg.maxTTL) || first < 0 || t.votes[first] != quorum.Granted || time.Since(began) >= 2*l.cfg.nodeTimeout {
+	if t.taken(recent, l.cfg.maxTTL) || first < 0 || t.votes[first] != quorum.Granted {
 		return false
 	}
 	return n == 1 || l.idle(ctx, l.cfg.retry(n)) == nil

@@ -97,6 +97,25 @@ func TestOneOfTwoThatAreNearToOtherNodes(t *testing.T) {
 	}
 }
 
+// If the third node is silent, the round and its roll-back take a node timeout each. One of
+// the two still goes on.
+func TestOneOfTwoBesideASilentNode(t *testing.T) {
+	bubble(t, "", func(t *testing.T) {
+		f := newFleet(3)
+		a, b := f.client(t, redlock.WithNodeTimeout(250*ms)), f.client(t, redlock.WithNodeTimeout(250*ms))
+		b.links[0].take(2*ms, 2*ms)
+		b.links[1].take(ms, ms)
+		a.links[2].hang()
+		b.links[2].hang()
+		result := make(chan error, 1)
+		go func() { _, err := a.TryLock(background, "job"); result <- err }()
+		_, err := b.TryLock(background, "job")
+		if first := <-result; (first == nil) == (err == nil) {
+			t.Errorf("errors %v and %v", first, err)
+		}
+	})
+}
+
 // Where too few nodes show that a lock is held, TryLock cannot know whether others only try.
 // It does not ask the nodes again and again for that.
 func TestTryLockOfALongLease(t *testing.T) {
