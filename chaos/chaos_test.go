@@ -48,10 +48,11 @@ func TestSim(t *testing.T) {
 }
 
 func TestStack(t *testing.T) {
-	n := seeds.Some(30, 1000) / part
+	n := seeds.Some(50, 1000) / part
+	fifties := n / 50 // what few plans may lack has no floor then
 	judge(t, chaos.RunInTest(t, chaos.Config{Tier: chaos.Stack, Runs: n, Dir: chaos.Dir(t), Floors: check.Tally{
 		Holds: 15 * n, Contended: 5 * n, Renewed: n, Lost: n / 3, Crashed: n / 20, Writes: 4 * n, Points: n / 10,
-		Shared: n / 4, Permits: n / 4, Together: n / 20, InSets: n / 4, Faults: each(chaos.Stack, n/30),
+		Shared: 25 * fifties, Permits: 25 * fifties, Together: 5 * fifties, InSets: 25 * fifties, Faults: each(chaos.Stack, n/10),
 	}}))
 }
 
