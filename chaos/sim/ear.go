@@ -89,7 +89,7 @@ func (e *ear) astray(now int64) bool {
 // for the second time.
 func (e *ear) check(silent time.Duration) {
 	now := e.l.w.now()
-	e.l.w.until(e.l.slot(now+int64(silent)), &e.over, func() {
+	e.l.w.until(e.l.slot(now+int64(silent)), 0, &e.over, func() {
 		if !e.astray(e.l.w.now()) {
 			e.checks = 0
 		} else if e.checks++; e.checks == 2 {

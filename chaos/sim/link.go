@@ -119,7 +119,7 @@ func (c *conn) Do(ctx context.Context, commands [][]any, results []node.Result) 
 		ends = min(ends, int64(at.Sub(w.start)))
 	}
 	// The node itself gives up at that time, and must always be the first to do so.
-	w.until(l.slot(ends+2*slots), &b.over, func() { b.end(outcome{err: os.ErrDeadlineExceeded}) })
+	w.until(l.slot(ends+2*slots), c.number, &b.over, func() { b.end(outcome{err: os.ErrDeadlineExceeded}) })
 	w.mu.Unlock()
 
 	late := ctx.Done()

@@ -108,8 +108,8 @@ type event struct {
 func (w *world) at(at int64, tie uint64, run func()) { w.plans(event{at: at, tie: tie, run: run}) }
 
 // until is at, for what need not happen if void is set by then.
-func (w *world) until(at int64, void *bool, run func()) {
-	w.plans(event{at: at, run: run, void: void})
+func (w *world) until(at int64, tie uint64, void *bool, run func()) {
+	w.plans(event{at: at, tie: tie, run: run, void: void})
 }
 
 func (w *world) plans(e event) {
