@@ -40,9 +40,9 @@ func (l *Locker) Lock(ctx context.Context, name string, opts ...LockOption) (*Lo
 // nodes answered. The option Wait does not apply.
 //
 // TryLock makes one round, which takes at most a node timeout. If several clients try at
-// the same moment, further rounds decide which one gets the lock. If nodes have just left
-// their quarantine, TryLock waits until they have caught up, which may take a second or
-// two.
+// the same moment, further rounds decide which one gets the lock; beside a silent node they
+// take several node timeouts. If nodes have just left their quarantine, TryLock waits until
+// they have caught up, which may take a second or two.
 func (l *Locker) TryLock(ctx context.Context, name string, opts ...LockOption) (*Lock, error) {
 	return l.lock(ctx, name, opts, false, l.try)
 }
@@ -63,36 +63,36 @@ func (l *Locker) try(ctx context.Context, name string, lc lockConfig) (*Lock, er
 }
 
 // draws reports whether this client should try again after n rounds without a winner,
-// because several clients tried at the same moment. Those with the shortest TTL go on. Of
-// these, all put the nodes in the same order for a name, and the client that has the vote of
-// the first node goes on, so one of them gets the lock. The others return ErrHeld. Nothing
-// here depends on random values, so that a simulation can be replayed.
+// because several clients tried at the same moment. All put the nodes in the same order for
+// a name, and the client that has the vote of the first node goes on at once. The others wait
+// until it should have the lock, and try again: with other addresses for the nodes, or another
+// TTL, nobody may have gone on. Values play no part, so that a simulation can be replayed.
 func (l *Locker) draws(ctx context.Context, a *attempt, n int, began time.Time) bool {
 	recent := a.req.TTL - l.cfg.nodeTimeout
-	late := n > 1 && time.Since(began) >= 2*l.cfg.nodeTimeout // one silent node makes the first draw last that long
+	late := n > 2 && time.Since(began) >= 2*l.cfg.nodeTimeout // beside a silent node one draw lasts that long
 	if t := a.tally(); late || t.outcome != quorum.Held || t.taken(recent, l.cfg.maxTTL) || l.rolledBack(ctx, nil, a) != nil {
 		return false
 	}
 	t := a.tally() // all nodes have answered by now
+	if t.taken(recent, l.cfg.maxTTL) || t.count(quorum.Granted) == 0 {
+		return false
+	}
 	first, place := -1, uint64(0)
 	for i, vote := range t.votes {
-		if vote == quorum.Unknown || vote == quorum.Refused && t.replies[i].Left > a.req.TTL { // a client that gives way
+		if vote == quorum.Unknown {
 			continue
 		}
-		addr := l.nodes[i].Addr()
-		if n, ok := l.nodes[i].(interface{ Target() node.Target }); ok {
-			addr = n.Target().Name // this client may have another name for it
-		}
 		h := fnv.New64a()
-		_, _ = h.Write([]byte(a.req.Key + " " + addr))
+		_, _ = h.Write([]byte(a.req.Key + " " + l.nodes[i].Addr()))
 		if p := h.Sum64(); first < 0 || p < place {
 			first, place = i, p
 		}
 	}
-	if t.taken(recent, l.cfg.maxTTL) || first < 0 || t.votes[first] != quorum.Granted {
-		return false
+	pause := min(l.cfg.retry(n), l.cfg.nodeTimeout) // WithRetry may be meant for callers that wait
+	if t.votes[first] != quorum.Granted {
+		return l.idle(ctx, min(time.Since(a.t0), l.cfg.nodeTimeout)+pause) == nil
 	}
-	return n == 1 || l.idle(ctx, l.cfg.retry(n)) == nil
+	return n == 1 || l.idle(ctx, pause) == nil
 }
 
 // taken reports whether another client holds the lock, and is not just acquiring it. That

@@ -75,45 +75,35 @@ func TestOneOfThoseWhoTryAtOnce(t *testing.T) {
 }
 
 // Two clients start the same job at once. Each is near to another node, and the third node is
-// dead, so every round of both would end in a draw. The TTLs may differ a little.
+// away, so every round that both make together ends in a draw. Their TTLs may differ, and so
+// may their addresses for the nodes.
 func TestOneOfTwoThatAreNearToOtherNodes(t *testing.T) {
-	for _, other := range []time.Duration{ttl, ttl + 100*ms} {
-		for i := range 10 {
-			bubble(t, fmt.Sprint(other, i), func(t *testing.T) {
-				f := newFleet(3)
-				a, b := f.client(t, redlock.WithMaxTTL(2*ttl)), f.client(t, redlock.WithMaxTTL(2*ttl))
-				b.links[0].take(2*ms, 2*ms)
-				b.links[1].take(ms, ms)
-				a.links[2].die()
-				b.links[2].die()
-				result := make(chan error, 1)
-				go func() { _, err := a.TryLock(background, "job"); result <- err }()
-				_, err := b.TryLock(background, "job", redlock.TTL(other))
-				if first := <-result; (first == nil) == (err == nil) {
-					t.Errorf("errors %v and %v", first, err)
-				}
-			})
+	for how, away := range map[string]func(*link){"dead": (*link).die, "silent": (*link).hang} {
+		for _, other := range []time.Duration{ttl, ttl + 100*ms, 2 * ttl} {
+			for i := range 20 {
+				bubble(t, fmt.Sprint(how, other, i), func(t *testing.T) {
+					f, name := newFleet(3), fmt.Sprint("job", i)
+					client := func(pause time.Duration) *client { // in place of pauses that differ at random
+						return f.client(t, redlock.WithMaxTTL(2*ttl), redlock.WithRetry(func(int) time.Duration { return pause }))
+					}
+					a, b := client(4*ms), client(12*ms)
+					b.links[0].take(2*ms, 2*ms)
+					b.links[1].take(ms, ms)
+					for j, n := range b.links[:i%2*3] {
+						n.name = fmt.Sprintf("host%d:6379", j)
+					}
+					away(a.links[2])
+					away(b.links[2])
+					result := make(chan error, 1)
+					go func() { _, err := a.TryLock(background, name); result <- err }()
+					_, err := b.TryLock(background, name, redlock.TTL(other))
+					if first := <-result; (first == nil) == (err == nil) {
+						t.Errorf("errors %v and %v", first, err)
+					}
+				})
+			}
 		}
 	}
-}
-
-// If the third node is silent, the round and its roll-back take a node timeout each. One of
-// the two still goes on.
-func TestOneOfTwoBesideASilentNode(t *testing.T) {
-	bubble(t, "", func(t *testing.T) {
-		f := newFleet(3)
-		a, b := f.client(t, redlock.WithNodeTimeout(250*ms)), f.client(t, redlock.WithNodeTimeout(250*ms))
-		b.links[0].take(2*ms, 2*ms)
-		b.links[1].take(ms, ms)
-		a.links[2].hang()
-		b.links[2].hang()
-		result := make(chan error, 1)
-		go func() { _, err := a.TryLock(background, "job"); result <- err }()
-		_, err := b.TryLock(background, "job")
-		if first := <-result; (first == nil) == (err == nil) {
-			t.Errorf("errors %v and %v", first, err)
-		}
-	})
 }
 
 // Where too few nodes show that a lock is held, TryLock cannot know whether others only try.

@@ -73,8 +73,6 @@ type sent struct {
 	at     time.Time
 }
 
-func (n *link) Target() node.Target { return node.Target{Name: n.addr} }
-
 func (n *link) Addr() string { return cmp.Or(n.name, n.addr) }
 
 func (n *link) Send(req node.Request, done func(node.Reply)) {
