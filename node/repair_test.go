@@ -102,6 +102,11 @@ func TestResume(t *testing.T) {
 		vote(t, r, back, quorum.Refused)
 		want(t, "holder", vote(t, r, resume("k", "new", "old", ttl), quorum.Refused).Holder, "")
 		want(t, "stored", stored(t, n, "k"), "")
+
+		do(t, n, "SET", "k", "old") // by another program, for ever
+		vote(t, r, resume("k", "new", "old", ttl), quorum.Granted)
+		vote(t, r, back, quorum.Granted)
+		unharmed(t, k, n, "k", "old", ttl)
 		nothingPending(t, r)
 	})
 }

@@ -43,6 +43,10 @@ func (k *Lock) Detach() (value string, err error) {
 // a new one, so the old holder can no longer extend or release the lock. The lock gets a
 // new token and a full TTL. It renews itself unless a Lease is given.
 //
+// Do not resume the lock of a holder that still works: as after ForceUnlock, it learns of
+// that only at its next renewal. Even a Resume that fails may end the lock early: a node
+// that cannot be told to put the old value back keeps the key for the new TTL only.
+//
 // ErrLost: too few nodes still have the value. ErrNoQuorum: too few nodes answered, or
 // another Resume is under way. The old value is put back, unless its holder has released it
 // meanwhile, and Resume can be tried again.

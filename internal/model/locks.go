@@ -129,7 +129,11 @@ func (s *Server) resume(rules *node.Rules, req *node.Request) any {
 	case !had && !s.holds(req.Key, req.Value):
 		return s.holder(req.Key)
 	case had:
-		s.Data.keys[heirOf(req.Key, req.Other)] = entry{req.Value, s.millis() + s.lives(req.Key, req.Other)}
+		left := s.lives(req.Key, req.Other)
+		if left < 0 {
+			left = px(req.TTL)
+		}
+		s.Data.keys[heirOf(req.Key, req.Other)] = entry{req.Value, s.millis() + max(1, left)}
 	}
 	switch {
 	case !node.Reader(req.Value):

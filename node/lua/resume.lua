@@ -24,8 +24,9 @@ if not had and not holds(key, value) then
   return {redis.call('PTTL', key), redis.call('GET', key) or ''}
 end
 though_full(key)
-if had then -- the note lives for as long as the old value would
-  redis.pcall('SET', heir_of(key, old), value, 'PX', math.max(1, shared(old) and left_of(key, old) or redis.call('PTTL', key)))
+if had then -- the note lives for as long as the old value would, or for a TTL if that is for ever
+  local left = shared(old) and left_of(key, old) or redis.call('PTTL', key)
+  redis.pcall('SET', heir_of(key, old), value, 'PX', left < 0 and ARGV[2] or math.max(1, left))
 end
 if not shared(value) then
   redis.call('SET', key, value, 'PX', ARGV[2])
