@@ -171,16 +171,22 @@ func (a *attempt) releaseOn(i int, b *question, first bool) {
 	})
 }
 
-// without is what a release finds out on node i if the value is not there. If the request
-// that should have set it got no answer, and no renewal has set it since, the value was never
-// there, or in a Downgrade it was the old one. Otherwise somebody else may have the lock.
+// without is the vote of node i on a release if the value is not there: somebody else may
+// have the lock. But a node that a Downgrade under way has missed had the old value.
 func (a *attempt) without(i int) quorum.Vote {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.round.Vote(i) == quorum.Unknown && (a.repaired == nil || !a.repaired[i]) {
+	if !a.held && a.round.Vote(i) == quorum.Unknown {
 		return quorum.Granted
 	}
 	return quorum.Refused
+}
+
+// missed reports whether node i did not grant the value, and was not asked to set it since.
+func (a *attempt) missed(i int) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.round.Vote(i) != quorum.Granted && (a.repaired == nil || !a.repaired[i])
 }
 
 // releaseOld releases the old value of a Resume that has won. Some nodes may still have it,

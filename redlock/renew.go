@@ -243,6 +243,12 @@ func (h *holding) extension(ttl time.Duration) *question {
 		return b
 	}
 	if b.repair = last.wonWithout(); b.repair != nil {
+		if last == won.question && won.notices != nil { // the other grants of a hand-over came after its win
+			grants, _ := won.notices.granted()
+			for i, reply := range grants {
+				b.repair[i] = b.repair[i] && reply.Vote != quorum.Granted
+			}
+		}
 		won.mu.Lock()
 		if won.repaired == nil {
 			won.repaired = make([]bool, len(b.repair))

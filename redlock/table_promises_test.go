@@ -31,6 +31,9 @@ type answer struct {
 // gone says that the ctx of the call came from the handle, and ended with it.
 func (a *answer) gone() bool { return a.is&inside != 0 && !a.held }
 
+// lapsed says that a handle which is not renewed for ever has had the time that it was given.
+func (w *world) lapsed() bool { return w.is&lapses != 0 && !time.Now().Before(w.h.until) }
+
 // reasons has when an error is true.
 var reasons = []struct {
 	err  error
@@ -40,10 +43,11 @@ var reasons = []struct {
 		return a.part || a.others || a.took < time.Second || a.begun&robs != 0 || w.bad || len(w.detached) > 0
 	}},
 	{redlock.ErrNoQuorum, func(w *world, a *answer) bool {
-		return w.bad || a.is&expires != 0 || a.is&robs != 0 && w.first.is&(robs|downs) != 0 // while one replaces a value, another cannot
+		split := w.state > 0 && w.when == 0 && a.begun&robs != 0                                     // each of two calls is first on one node, and the third is away
+		return split || w.bad || a.is&expires != 0 || a.is&robs != 0 && w.first.is&(robs|downs) != 0 // while one replaces a value, another cannot
 	}},
 	{redlock.ErrLost, func(w *world, a *answer) bool {
-		return a.begun&robs != 0 || w.bad || w.is&lapses != 0 && w.when == often
+		return a.begun&robs != 0 || w.bad || w.lapsed()
 	}},
 	{redlock.ErrReleased, func(w *world, a *answer) bool { return a.released }},
 	{redlock.ErrClosed, func(w *world, a *answer) bool { return a.begun&closes != 0 }},
@@ -157,7 +161,7 @@ func (w *world) settled() {
 		}
 	}
 	w.agree(w.h.holder)
-	err, lapsed := w.h.Err(), w.is&lapses != 0 && w.when == often
+	err, lapsed := w.h.Err(), w.lapsed()
 	w.never(w.done&ends != 0 && !errors.Is(err, redlock.ErrReleased) && !robbed && !swapped, "was released, and Err says: %v", err)
 	w.never(w.begun&ends == 0 && err != nil && !robbed && !swapped && !lapsed, "lost while all was well")
 	if w.done&forces != 0 && w.is&lapses == 0 && !w.bad {

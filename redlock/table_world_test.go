@@ -44,6 +44,7 @@ type ours struct {
 	holder
 	one   *redlock.Lock
 	value string
+	until time.Time // its first Until
 }
 
 func (h holder) locks() []*redlock.Lock {
@@ -97,7 +98,7 @@ func (w *world) observe(_ context.Context, e redlock.Event) {
 func (c cell) play(t *testing.T) []string {
 	return c.in(t, func(w *world) {
 		h := w.taken()
-		w.h = &ours{h, h.locks()[0], h.locks()[0].Value()}
+		w.h = &ours{h, h.locks()[0], h.locks()[0].Value(), h.Until()}
 		time.Sleep(10 * ms)
 		states[c.state].set(w)
 		w.meet()

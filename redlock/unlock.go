@@ -86,17 +86,38 @@ func (k *Lock) confirmed(ctx context.Context) error {
 		<-won.undone // each node answers within its timeout; a program that exits after that leaves nothing locked
 	}
 	t := b.tally()
-	switch t.outcome {
-	case quorum.Won:
-		return nil
-	case quorum.Held:
+	switch {
+	case t.outcome == quorum.Held:
 		return detail(ErrLost, errors.New("a majority of the nodes did not have it any more"))
+	case t.outcome == quorum.Won || won.cleared():
+		return nil
 	}
 	reasons := append([]error{errors.New("release not confirmed")}, t.nodeErrors(k.h.l.nodes)...)
 	if ctx.Err() != nil {
 		reasons = append(reasons, ctx.Err())
 	}
 	return detail(ErrNoQuorum, reasons...)
+}
+
+// cleared is for a release that shows neither a majority with the value nor one without it.
+// It reports whether the nodes that deleted the value and those that never granted it are a
+// majority. The latter have no part in the round, where they would hide a loss.
+func (a *attempt) cleared() bool {
+	b := a.releasing()
+	enough := func() bool { // if the best comes of the pending votes
+		n := 0
+		for i, vote := range b.tally().votes {
+			if vote == quorum.Granted || vote == quorum.Pending || vote == quorum.Refused && a.missed(i) {
+				n++
+			}
+		}
+		return n >= quorum.Majority(len(a.nodes))
+	}
+	if !enough() {
+		return false
+	}
+	<-a.undone
+	return enough()
 }
 
 // freed is the attempt whose release frees the name. If a Downgrade was under way when the

@@ -233,21 +233,27 @@ func TestUnlockWithDeadContext(t *testing.T) {
 	})
 }
 
-// If the acquire was never answered, a release that finds nothing counts as done. If the
-// acquire was refused, the node is not asked, and another may have the lock there.
+// A node that never had the lock hides no loss, but helps to confirm that the name is free.
+// If it refused the acquire, it is not asked, and another may have the lock there.
 func TestUnlockOfAPartialLock(t *testing.T) {
-	bubble(t, "not answered, set by a renewal, and another has a majority", func(t *testing.T) {
-		c := newClient(t, 3)
-		c.links[0].hang()
-		k, err := c.TryLock(background, "x")
-		must(t, k, err)
-		time.Sleep(300 * ms)
-		c.links[0].clear()
-		time.Sleep(ttl)
-		c.servers.seize("x", time.Minute, 0, 1)
-		only(t, "Unlock", k.Unlock(background), redlock.ErrLost)
-		c.servers.quiet(t, "Unlock")
-	})
+	for how, away := range map[string]func(*link){"not answered": (*link).hang, "not sent": (*link).die} {
+		for _, held := range []time.Duration{300 * ms, ttl} { // before and after a renewal has set it there
+			for other := 1; other < 3; other++ {
+				bubble(t, fmt.Sprint(how, ", and another has a majority after ", held), func(t *testing.T) {
+					c := newClient(t, 3)
+					away(c.links[0])
+					k, err := c.TryLock(background, "x")
+					must(t, k, err)
+					time.Sleep(300 * ms)
+					c.links[0].clear()
+					time.Sleep(held)
+					c.servers.seize("x", time.Minute, 0, other)
+					only(t, "Unlock", k.Unlock(background), redlock.ErrLost)
+					c.servers.quiet(t, "Unlock")
+				})
+			}
+		}
+	}
 	bubble(t, "not answered", func(t *testing.T) {
 		c := newClient(t, 5)
 		c.each((*link).hang, 3, 4)
@@ -278,6 +284,15 @@ func TestUnlockOfAPartialLock(t *testing.T) {
 		time.Sleep(20 * ms)
 		c.servers.seize("x", time.Minute, 0)
 		only(t, "Unlock, when the stranger has a majority", k.Unlock(background), redlock.ErrLost)
+	})
+	bubble(t, "refused, and a node of the bare majority fails", func(t *testing.T) {
+		c := newClient(t, 3)
+		c.servers.seize("x", 10*ms, 2) // by a rival of that moment
+		k, err := c.TryLock(background, "x")
+		must(t, k, err)
+		time.Sleep(20 * ms)
+		c.links[0].die()
+		only(t, "Unlock", k.Unlock(background))
 	})
 	bubble(t, "nothing was sent", func(t *testing.T) {
 		c := newClient(t, 5)
