@@ -50,7 +50,9 @@ func (l *Locker) TryLock(ctx context.Context, name string, opts ...LockOption) (
 func (l *Locker) try(ctx context.Context, name string, lc lockConfig) (*Lock, error) {
 	began := time.Now()
 	k, a, err := l.round(ctx, name, lc, "")
-	for n := 1; a != nil && l.draws(ctx, a, n, began); n++ {
+	var before tally
+	for n := 1; a != nil && l.draws(ctx, a, before, n, began); n++ {
+		before = a.tally()
 		k, a, err = l.round(ctx, name, lc, "")
 	}
 	switch {
@@ -66,8 +68,8 @@ func (l *Locker) try(ctx context.Context, name string, lc lockConfig) (*Lock, er
 // because several clients tried at the same moment. All put the nodes in the same order for
 // a name, and the client that has the vote of the first node goes on at once. The others wait
 // until it should have the lock, and try again: with other addresses for the nodes, or another
-// TTL, nobody may have gone on. Values play no part, so that a simulation can be replayed.
-func (l *Locker) draws(ctx context.Context, a *attempt, n int, began time.Time) bool {
+// TTL, nobody may have gone on. Random values give no order, so that a simulation replays.
+func (l *Locker) draws(ctx context.Context, a *attempt, before tally, n int, began time.Time) bool {
 	recent := a.req.TTL - l.cfg.nodeTimeout
 	late := n > 2 && time.Since(began) >= 2*l.cfg.nodeTimeout // beside a silent node one draw lasts that long
 	if t := a.tally(); late || t.outcome != quorum.Held || t.taken(recent, l.cfg.maxTTL) || l.rolledBack(ctx, nil, a) != nil {
@@ -82,15 +84,20 @@ func (l *Locker) draws(ctx context.Context, a *attempt, n int, began time.Time) 
 		if vote == quorum.Unknown {
 			continue
 		}
+		addr := l.nodes[i].Addr()
+		if n, ok := l.nodes[i].(interface{ Target() node.Target }); ok {
+			addr = n.Target().Name // this client may have another name for it
+		}
 		h := fnv.New64a()
-		_, _ = h.Write([]byte(a.req.Key + " " + l.nodes[i].Addr()))
+		_, _ = h.Write([]byte(a.req.Key + " " + addr))
 		if p := h.Sum64(); first < 0 || p < place {
 			first, place = i, p
 		}
 	}
 	pause := min(l.cfg.retry(n), l.cfg.nodeTimeout) // WithRetry may be meant for callers that wait
 	if t.votes[first] != quorum.Granted {
-		return l.idle(ctx, min(time.Since(a.t0), l.cfg.nodeTimeout)+pause) == nil
+		stays := n > 1 && t.replies[first].Holder == before.replies[first].Holder // who only tries has a new value each time
+		return !stays && l.idle(ctx, min(time.Since(a.t0), l.cfg.nodeTimeout)+pause) == nil
 	}
 	return n == 1 || l.idle(ctx, pause) == nil
 }
@@ -261,7 +268,8 @@ func (l *Locker) Do(ctx context.Context, name string, fn func(ctx context.Contex
 }
 
 // TryDo is Do with TryLock: fn does not run if the lock is not free. Several hosts can run a
-// short fn one after the other: docs/schedulers.md shows how to run it on one of them only.
+// short fn one after the other, also if they begin at the same moment: docs/schedulers.md
+// shows how to run it on one of them only.
 func (l *Locker) TryDo(ctx context.Context, name string, fn func(ctx context.Context, k *Lock) error, opts ...LockOption) error {
 	k, err := l.TryLock(ctx, name, opts...)
 	if err != nil {

@@ -86,6 +86,8 @@ func WithKeyPrefix(s string) Option { return func(c *config) { c.prefix = s } }
 // while too few nodes vote, while it is another waiter's turn, and with nodes that cannot
 // send messages. attempt counts from 1. The default grows from 2 ms to 100 ms, and varies
 // at random by half up or down. The pause ends early when the holder's TTL runs out.
+// TryLock pauses so too, for at most a node timeout, when several clients try at once. Let
+// the pause vary, so that they do not meet again.
 func WithRetry(backoff func(attempt int) time.Duration) Option {
 	return func(c *config) { c.retry = backoff }
 }

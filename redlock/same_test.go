@@ -90,7 +90,7 @@ func TestOneOfTwoThatAreNearToOtherNodes(t *testing.T) {
 					b.links[0].take(2*ms, 2*ms)
 					b.links[1].take(ms, ms)
 					for j, n := range b.links[:i%2*3] {
-						n.name = fmt.Sprintf("host%d:6379", j)
+						n.host = fmt.Sprintf("host%d:6379", j)
 					}
 					away(a.links[2])
 					away(b.links[2])
@@ -122,6 +122,22 @@ func TestTryLockOfALongLease(t *testing.T) {
 		if n := len(b.rounds()); n > 20 {
 			t.Errorf("%d rounds", n)
 		}
+	})
+}
+
+// Who gives way to a value, and finds it again, has met a holder.
+func TestTryLockGivesWayOnce(t *testing.T) {
+	bubble(t, "", func(t *testing.T) {
+		var rounds []int
+		for seized := 1; seized < 3; seized++ { // one of the two is the first in a draw
+			c := newClient(t, 3)
+			c.servers.seize("x", ttl, 0, seized)
+			c.links[0].die()
+			_, err := c.TryLock(background, "x")
+			only(t, "TryLock", err, redlock.ErrHeld)
+			rounds = append(rounds, len(c.rounds()))
+		}
+		same(t, "rounds", min(rounds[0], rounds[1]), 2)
 	})
 }
 

@@ -55,6 +55,7 @@ type weather struct {
 type link struct {
 	*server
 	name string // if it is not the server's
+	host string // another address of the same server
 
 	mu       sync.Mutex
 	now      weather
@@ -72,6 +73,8 @@ type sent struct {
 	repair bool
 	at     time.Time
 }
+
+func (n *link) Target() node.Target { return node.Target{Name: cmp.Or(n.host, n.addr)} }
 
 func (n *link) Addr() string { return cmp.Or(n.name, n.addr) }
 
