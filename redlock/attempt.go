@@ -182,11 +182,24 @@ func (a *attempt) without(i int) quorum.Vote {
 	return quorum.Refused
 }
 
-// missed reports whether node i did not grant the value, and was not asked to set it since.
+// missed reports whether the lock was won without node i, and has not been there since.
 func (a *attempt) missed(i int) bool {
+	if a.handed(i) {
+		return false
+	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.round.Vote(i) != quorum.Granted && (a.repaired == nil || !a.repaired[i])
+	return a.held && a.round.Vote(i) != quorum.Granted && (a.repaired == nil || !a.repaired[i])
+}
+
+// handed reports whether node i has handed the lock over. The round knows only the grants
+// that came before its win.
+func (a *attempt) handed(i int) bool {
+	if a.notices == nil {
+		return false
+	}
+	grants, _ := a.notices.granted()
+	return grants[i].Vote == quorum.Granted
 }
 
 // releaseOld releases the old value of a Resume that has won. Some nodes may still have it,

@@ -156,6 +156,11 @@ func (l *Locker) settled(i int, floor uint64, ready, need int) {
 	l.emit(context.Background(), e)
 }
 
+// barred reports whether node i is known to have had no vote since it forgot its locks.
+func (l *Locker) barred(i int) bool {
+	return l.cfg.guard && l.cfg.fencing && l.askOne(i, node.Request{Op: node.Mark, TTL: l.cfg.ttl}).Vote == quorum.Refused
+}
+
 // askOne asks one node and waits for its answer, at most a node timeout.
 func (l *Locker) askOne(i int, req node.Request) node.Reply {
 	replies := make(chan node.Reply, 1)

@@ -243,10 +243,9 @@ func (h *holding) extension(ttl time.Duration) *question {
 		return b
 	}
 	if b.repair = last.wonWithout(); b.repair != nil {
-		if last == won.question && won.notices != nil { // the other grants of a hand-over came after its win
-			grants, _ := won.notices.granted()
-			for i, reply := range grants {
-				b.repair[i] = b.repair[i] && reply.Vote != quorum.Granted
+		for i := range b.repair {
+			if last == won.question && won.handed(i) {
+				b.repair[i] = false
 			}
 		}
 		won.mu.Lock()

@@ -165,7 +165,11 @@ func (w *world) settled() {
 	w.never(w.done&ends != 0 && !errors.Is(err, redlock.ErrReleased) && !robbed && !swapped, "was released, and Err says: %v", err)
 	w.never(w.begun&ends == 0 && err != nil && !robbed && !swapped && !lapsed, "lost while all was well")
 	if w.done&forces != 0 && w.is&lapses == 0 && !w.bad {
-		time.Sleep(ttl/3 + 300*ms)
+		notice := ttl/3 + 300*ms
+		if w.is&eager != 0 && w.state > 0 && w.first.is&w.second.is&robs != 0 {
+			notice = time.Until(w.h.Until()) // one node is repaired, as it missed that renewal, and one is away
+		}
+		time.Sleep(notice)
 		w.never(w.h.held(), "ForceUnlock: the next renewal has not noticed it")
 	}
 	live := slices.DeleteFunc(append(slices.Clone(w.others), w.h.holder), func(k holder) bool { return !k.held() })

@@ -21,6 +21,9 @@ import (
 // the lock was released before. ErrNotHeld: k is nil. ErrNoQuorum: no majority confirmed
 // the release, so the lock may have been lost before. The Locker repeats the release in
 // the background; on a node that stays out of reach, the key expires with its TTL.
+//
+// If the lock is on a bare majority, Unlock waits for each of these nodes, for at most a node
+// timeout. A loss that only a silent one could show goes unnoticed.
 func (k *Lock) Unlock(ctx context.Context) error {
 	if err := k.Err(); err != nil {
 		if err == ErrLost {
@@ -85,39 +88,51 @@ func (k *Lock) confirmed(ctx context.Context) error {
 	case <-ctx.Done():
 		<-won.undone // each node answers within its timeout; a program that exits after that leaves nothing locked
 	}
-	t := b.tally()
-	switch {
-	case t.outcome == quorum.Held:
-		return detail(ErrLost, errors.New("a majority of the nodes did not have it any more"))
-	case t.outcome == quorum.Won || won.cleared():
+	switch won.cleared() {
+	case quorum.Won:
 		return nil
+	case quorum.Held:
+		return detail(ErrLost, errors.New("a majority of the nodes did not have it any more"))
 	}
-	reasons := append([]error{errors.New("release not confirmed")}, t.nodeErrors(k.h.l.nodes)...)
+	reasons := append([]error{errors.New("release not confirmed")}, b.tally().nodeErrors(k.h.l.nodes)...)
 	if ctx.Err() != nil {
 		reasons = append(reasons, ctx.Err())
 	}
 	return detail(ErrNoQuorum, reasons...)
 }
 
-// cleared is for a release that shows neither a majority with the value nor one without it.
-// It reports whether the nodes that deleted the value and those that never granted it are a
-// majority. The latter have no part in the round, where they would hide a loss.
-func (a *attempt) cleared() bool {
+// cleared is the outcome of the release. Its round counts the nodes that never had the lock
+// against it, or they would hide a loss. If it is not won, they count for it after all, unless
+// there is a majority on which another client can have got the lock.
+func (a *attempt) cleared() quorum.Outcome {
 	b := a.releasing()
-	enough := func() bool { // if the best comes of the pending votes
-		n := 0
-		for i, vote := range b.tally().votes {
-			if vote == quorum.Granted || vote == quorum.Pending || vote == quorum.Refused && a.missed(i) {
-				n++
-			}
-		}
-		return n >= quorum.Majority(len(a.nodes))
+	outcome, partial := b.outcome(), false
+	for i := 0; outcome != quorum.Won && i < len(a.nodes); i++ {
+		partial = partial || a.missed(i)
 	}
-	if !enough() {
-		return false
+	if !partial {
+		return outcome
 	}
 	<-a.undone
-	return enough()
+	t := b.tally()
+	need := quorum.Majority(len(t.votes))
+	spare, never, emptied := len(t.votes)-need, 0, 0
+	for i, vote := range t.votes {
+		switch {
+		case vote != quorum.Refused:
+		case a.missed(i):
+			never++
+		case outcome == quorum.Held && a.l.barred(i):
+			emptied++
+		}
+	}
+	switch without := t.count(quorum.Refused); {
+	case without-emptied > spare, without-never > spare:
+		return quorum.Held
+	case t.count(quorum.Granted)+never >= need:
+		return quorum.Won
+	}
+	return quorum.NoQuorum
 }
 
 // freed is the attempt whose release frees the name. If a Downgrade was under way when the

@@ -233,7 +233,7 @@ func TestUnlockWithDeadContext(t *testing.T) {
 	})
 }
 
-// A node that never had the lock hides no loss, but helps to confirm that the name is free.
+// A node that never had the lock helps to show a loss, or else that the name is free.
 // If it refused the acquire, it is not asked, and another may have the lock there.
 func TestUnlockOfAPartialLock(t *testing.T) {
 	for how, away := range map[string]func(*link){"not answered": (*link).hang, "not sent": (*link).die} {
@@ -293,6 +293,42 @@ func TestUnlockOfAPartialLock(t *testing.T) {
 		time.Sleep(20 * ms)
 		c.links[0].die()
 		only(t, "Unlock", k.Unlock(background))
+	})
+	for emptied, want := range map[int][]error{1: nil, 2: {redlock.ErrLost}} {
+		bubble(t, fmt.Sprint("emptied of a bare majority: ", emptied), func(t *testing.T) {
+			c := newClient(t, 3)
+			c.links[2].die()
+			k, err := c.TryLock(background, "x")
+			must(t, k, err)
+			for _, s := range c.servers[:emptied] {
+				s.wipe(ttl, false)
+			}
+			only(t, "Unlock", k.Unlock(background), want...)
+		})
+	}
+	bubble(t, "a late grant of a hand-over is a grant", func(t *testing.T) {
+		for seized := 1; seized < 3; seized++ {
+			f := newTelling(t, 3)
+			f.Node(2).Delay(5 * ms)
+			_, _, held, waits := f.pair()
+			unlock(t, held)
+			g := <-waits
+			time.Sleep(50 * ms)
+			f.Node(seized).Client().Set(background, "x", stranger, time.Minute)
+			f.Node(0).Cut()
+			only(t, "Unlock", g.k.Unlock(background), redlock.ErrNoQuorum)
+		}
+	})
+	bubble(t, "a node that refuses a Downgrade had the lock", func(t *testing.T) {
+		c := newClient(t, 3)
+		k, err := c.TryLock(background, "x")
+		must(t, k, err)
+		time.Sleep(20 * ms)
+		c.servers.seize("x", time.Minute, 0, 2)
+		c.links[0].hang()
+		go k.Downgrade(background)
+		time.Sleep(ms / 2)
+		only(t, "Unlock", k.Unlock(background), redlock.ErrNoQuorum)
 	})
 	bubble(t, "nothing was sent", func(t *testing.T) {
 		c := newClient(t, 5)
