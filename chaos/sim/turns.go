@@ -44,7 +44,11 @@ func (t *turns) Send(req node.Request, done func(node.Reply)) {
 	if now != t.sentAt {
 		t.sentAt, t.sent = now, t.sent[:0]
 	}
-	what := mix(w.identify(req, now), uint64(req.Op)) << 8 // two about the same value stay in order
+	op := req.Op
+	if op == node.Leave || op == node.Pass {
+		op = node.Release // a holder leaves the queue first, or it could be handed the key after its release
+	}
+	what := mix(w.identify(req, now), uint64(op)) << 8 // two of a kind about the same value stay in order
 	for _, other := range t.sent {
 		if other>>8 == what>>8 {
 			what++
