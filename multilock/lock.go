@@ -105,7 +105,7 @@ func (k *Lock) ExtendFor(ctx context.Context, d time.Duration) error {
 }
 
 // Unlock releases all names. It starts every release, even if ctx has ended or another
-// release fails. ctx limits only how long Unlock waits for the confirmations.
+// release fails. It waits for the confirmations as redlock.Lock.Unlock does.
 //
 // ErrLost: the set was lost before, and another client may have held one of the names.
 // ErrReleased: the set was released before. ErrNotHeld: k is nil. Any other error joins

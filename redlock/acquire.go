@@ -285,7 +285,7 @@ func (l *Locker) run(ctx context.Context, k *Lock, fn func(ctx context.Context, 
 	defer func() {
 		stop()
 		cancel(nil)
-		// The release does not depend on ctx, and waits at most a node timeout. A release
+		// The release does not depend on ctx: node timeouts limit it. A release
 		// that was not confirmed is repeated in the background.
 		unlock := k.Unlock(context.WithoutCancel(ctx))
 		if unlock == ErrLost {

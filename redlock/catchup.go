@@ -156,9 +156,20 @@ func (l *Locker) settled(i int, floor uint64, ready, need int) {
 	l.emit(context.Background(), e)
 }
 
-// barred reports whether node i is known to have had no vote since it forgot its locks.
-func (l *Locker) barred(i int) bool {
-	return l.cfg.guard && l.cfg.fencing && l.askOne(i, node.Request{Op: node.Mark, TTL: l.cfg.ttl}).Vote == quorum.Refused
+// barred reports whether node i is known to have had no vote since it forgot its locks. One
+// answer from after since will do for all the locks of a set.
+func (l *Locker) barred(i int, since time.Time) bool {
+	type answer struct {
+		at     time.Time
+		barred bool
+	}
+	if last, ok := l.bars.Load(i); ok && last.(answer).at.After(since) {
+		return last.(answer).barred
+	}
+	a := answer{at: time.Now()}
+	a.barred = l.cfg.guard && l.cfg.fencing && l.askOne(i, node.Request{Op: node.Mark, TTL: l.cfg.ttl}).Vote == quorum.Refused
+	l.bars.Store(i, a)
+	return a.barred
 }
 
 // askOne asks one node and waits for its answer, at most a node timeout.

@@ -46,6 +46,7 @@ type Locker struct {
 	catching   map[int]chan struct{} // nodes that are catching up; each channel is closed when its node is done
 	around     time.Time             // when askAround last asked
 	sleepWatch sleepWatch
+	bars       sync.Map       // by node: what barred found last
 	behind     func(node int) // calls catchUp; made once, since every attempt needs it
 }
 

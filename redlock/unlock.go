@@ -22,8 +22,9 @@ import (
 // the release, so the lock may have been lost before. The Locker repeats the release in
 // the background; on a node that stays out of reach, the key expires with its TTL.
 //
-// If the lock is on a bare majority, Unlock waits for each of these nodes, for at most a node
-// timeout. A loss that only a silent one could show goes unnoticed.
+// If the lock was won without some nodes, and no majority confirms the release, Unlock waits
+// for all nodes. It then asks those that lost the key whether they were emptied, which may take
+// another node timeout each. A loss that only a silent or emptied node could show goes unnoticed.
 func (k *Lock) Unlock(ctx context.Context) error {
 	if err := k.Err(); err != nil {
 		if err == ErrLost {
@@ -122,7 +123,7 @@ func (a *attempt) cleared() quorum.Outcome {
 		case vote != quorum.Refused:
 		case a.missed(i):
 			never++
-		case outcome == quorum.Held && a.l.barred(i):
+		case outcome == quorum.Held && a.l.barred(i, b.t0):
 			emptied++
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 	"github.com/quorumlock/redlock/redlock"
@@ -306,6 +307,15 @@ func TestUnlockOfAPartialLock(t *testing.T) {
 			only(t, "Unlock", k.Unlock(background), want...)
 		})
 	}
+	bubble(t, "an emptied node is asked once for a set", func(t *testing.T) {
+		c := newClient(t, 3)
+		c.links[2].die()
+		k, err := multilock.New(c.Locker, "x", "y", "z").TryLock(background)
+		only(t, "TryLock", err)
+		c.servers[0].wipe(ttl, false)
+		only(t, "Unlock", k.Unlock(background))
+		same(t, "questions", c.links[0].count(node.Mark), 1)
+	})
 	bubble(t, "a late grant of a hand-over is a grant", func(t *testing.T) {
 		for seized := 1; seized < 3; seized++ {
 			f := newTelling(t, 3)
