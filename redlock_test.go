@@ -118,8 +118,9 @@ func TestNoQuorum(t *testing.T) {
 // A node that restarted empty has forgotten the lock. It does not vote until that must
 // have expired, so nobody else gets it.
 func TestRestartedNodeDoesNotVote(t *testing.T) {
-	fleet, open := start(t, 4*time.Second)
-	mine, other := open(), open()
+	fleet, open := start(t, time.Minute) // the first renewal would find the lock on two nodes, and end it
+	brief := redlock.WithNodeTimeout(time.Second)
+	mine, other := open(brief), open(brief)
 	fleet.Node(3).Cut()
 	fleet.Node(4).Cut()
 	k, err := mine.Lock(ctx, "deploy") // on nodes 1 to 3
@@ -128,7 +129,7 @@ func TestRestartedNodeDoesNotVote(t *testing.T) {
 	fleet.Node(4).Mend()
 	must(t, fleet.Node(2).RestartEmpty())
 	for range 5 {
-		if second, err := other.TryLock(ctx, "deploy"); err == nil && k.Err() == nil {
+		if second, err := other.TryLock(ctx, "deploy"); err == nil {
 			t.Fatalf("two holders: %d and %d", k.Token(), second.Token())
 		}
 	}

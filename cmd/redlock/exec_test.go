@@ -80,10 +80,11 @@ func TestExecEnvironment(t *testing.T) {
 	t.Parallel()
 	fleet := redlocktest.New(t, 3)
 	voting(t, fleet, slowTTL)
-	k := holds(t, fleet, "b", "")
+	k := holdsEverywhere(t, fleet, "b", "")
 	if err := k.Unlock(context.Background()); err != nil {
 		t.Fatal(err)
 	}
+	onAllNodes(t, fleet, "b", 0)
 	out, errs := operate(t, fleet, 0, execArgs("--name", "b", "--name", "a", "--name", "b", "--meta", "the nightly job", "--",
 		"sh", "-c", `echo "$REDLOCK_NAME"; echo "$REDLOCK_TOKEN"; echo "$OTHER"; for n in a b; do `+binary+` inspect $n --table --node-timeout 3s; done`)...)
 	lines := strings.Split(out, "\n")
@@ -104,7 +105,7 @@ func TestExecHeld(t *testing.T) {
 	t.Parallel()
 	fleet := redlocktest.New(t, 3)
 	voting(t, fleet, slowTTL)
-	holds(t, fleet, "b", "web-3")
+	holdsEverywhere(t, fleet, "b", "web-3")
 	const who = `^redlock: ("b": held by another|held by another: \["b"\]): web-3\n$`
 	for _, c := range []struct {
 		status int
@@ -137,7 +138,7 @@ func TestExecWaits(t *testing.T) {
 	t.Parallel()
 	fleet := redlocktest.New(t, 3)
 	voting(t, fleet, slowTTL)
-	k := holds(t, fleet, "a", "")
+	k := holdsEverywhere(t, fleet, "a", "")
 	time.AfterFunc(300*time.Millisecond, func() { _ = k.Unlock(context.Background()) })
 	out, _ := operate(t, fleet, 0, execArgs("--name", "a", "--", "echo", "ran")...)
 	if out != "ran\n" || k.Err() == nil {
@@ -282,7 +283,7 @@ func TestExecSignals(t *testing.T) {
 		name   string
 	}{{syscall.SIGINT, "INT"}, {syscall.SIGHUP, "HUP"}, {syscall.SIGQUIT, "QUIT"}, {syscall.SIGUSR1, "USR1"},
 		{syscall.SIGUSR2, "USR2"}, {syscall.SIGWINCH, "WINCH"}, {syscall.SIGTERM, "TERM"}} {
-		eventually(t, "it is on all nodes", func() bool { return len(fleet.Keys("a")["a"]) == 3 })
+		onAllNodes(t, fleet, "a", 1)
 		_ = k.cmd.Process.Signal(s.signal)
 		k.expect(t, s.name)
 	}

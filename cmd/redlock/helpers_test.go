@@ -189,6 +189,24 @@ func holds(t *testing.T, fleet *redlocktest.Fleet, name, meta string) *redlock.L
 	return k
 }
 
+// holdsEverywhere is holds, and waits for the nodes beyond the majority too.
+func holdsEverywhere(t *testing.T, fleet *redlocktest.Fleet, name, meta string) *redlock.Lock {
+	t.Helper()
+	k := holds(t, fleet, name, meta)
+	onAllNodes(t, fleet, name, 1)
+	return k
+}
+
+// onAllNodes waits until each node that runs has so many keys of the pattern.
+func onAllNodes(t *testing.T, fleet *redlocktest.Fleet, pattern string, keys int) {
+	t.Helper()
+	for _, n := range fleet.Nodes() {
+		eventually(t, pattern+" is on "+n.Addr(), func() bool {
+			return !n.Running() || len(n.Client().Keys(t.Context(), pattern).Val()) == keys
+		})
+	}
+}
+
 // environ names the nodes, beside what the test has.
 func environ(fleet *redlocktest.Fleet) []string {
 	return []string{"REDLOCK_NODES=" + strings.Join(fleet.URLs(), ",")}

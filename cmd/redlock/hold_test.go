@@ -42,7 +42,7 @@ func TestExecSharedSeveral(t *testing.T) {
 	fleet := redlocktest.New(t, 3)
 	voting(t, fleet, slowTTL)
 	ctx := context.Background()
-	b := holds(t, fleet, "b", "")
+	b := holdsEverywhere(t, fleet, "b", "")
 	args := execArgs("--shared", "--name", "a", "--name", "b", "--", "echo", "ran")
 	k := talking(t, fleet.URLs(), args...)
 	eventually(t, "it waits for b", func() bool {
@@ -75,7 +75,7 @@ func TestExecPermits(t *testing.T) {
 	t.Parallel()
 	fleet := redlocktest.New(t, 3)
 	voting(t, fleet, slowTTL)
-	held := permits(t, library(t, fleet), "gpu", 2, "web-1", "web-2")
+	held := permits(t, fleet, "gpu", 2, "web-1", "web-2")
 	args := []string{"--name", "gpu", "--", "sh", "-c", `echo "$REDLOCK_NAME $REDLOCK_TOKEN"; ` + binary + ` inspect gpu --permits 3 --node-timeout 3s --table`}
 	for _, wait := range []string{"--try", "--wait=100ms"} {
 		out, errs := operate(t, fleet, exitHeld, execArgs(append([]string{wait, "--permits", "2"}, args...)...)...)
@@ -88,7 +88,7 @@ func TestExecPermits(t *testing.T) {
 	wantAll(t, out, `^gpu \d{16}$`, `^  gpu  3 of 3 permits are held$`, ` third  `)
 	time.AfterFunc(300*time.Millisecond, func() { _ = held[0].Unlock(context.Background()) })
 	out, _ = operate(t, fleet, 0, execArgs(append([]string{"--permits", "2"}, args...)...)...)
-	wantAll(t, out, `^gpu \d{16}$`, `^  gpu  2 of 3 permits are held$`)
+	wantAll(t, out, `^gpu \d{16}$`, `^  gpu  2 of 3 permits are held(?:; waiting for one: 1)?$`) // a slow node still has it in its queue
 	_ = held[1].Unlock(context.Background())
 	eventually(t, "nothing is left", func() bool { return len(fleet.Keys("gpu:*")) == 0 })
 }
@@ -138,7 +138,7 @@ func TestExecInterrupted(t *testing.T) {
 	t.Parallel()
 	fleet := redlocktest.New(t, 3, redlocktest.Tapped())
 	voting(t, fleet, slowTTL)
-	holds(t, fleet, "b", "")
+	holdsEverywhere(t, fleet, "b", "")
 	rounds := make(chan bool, 1000)
 	fleet.Node(0).Tap(func(c redlocktest.Command) redlocktest.Action {
 		if op, _, ok := node.Recognise(c.Args()); ok && op == node.AcquireAll && c.Point == redlocktest.BeforeReply {

@@ -22,7 +22,7 @@ func TestInspect(t *testing.T) {
 	out, _ := operate(t, fleet, exitOK, "inspect", "deploy", "--table")
 	wantAll(t, out, `^  deploy  is free: `, `^  5  127\.0\.0\.1:\d+  nothing`, `no node holds anything$`)
 
-	k := holds(t, fleet, "deploy", "web-3 pid 4711")
+	k := holdsEverywhere(t, fleet, "deploy", "web-3 pid 4711")
 	random, _, _ := strings.Cut(k.Value(), ":")
 	fleet.Node(4).Client().Set(context.Background(), "deploy", "stray", time.Minute)
 	out, _ = operate(t, fleet, exitOK, "inspect", "deploy", "--table")
@@ -73,7 +73,7 @@ func TestInspectShared(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "it is on all nodes", func() bool { return len(fleet.Keys("config")["config"]) == 3 })
+	onAllNodes(t, fleet, "config", 1)
 	out, _ := operate(t, fleet, exitOK, "inspect", "config", "--table")
 	wantAll(t, out, `^  config  is shared by a reader \(web-1\), for another (?:[12]\d\.\d+|30\.00)s`, `^  3  127\.0\.0\.1:\d+  for readers  (?:[12]\d\.\d+|30\.00)s`,
 		`^  3 of 3 nodes have readers, 2 are needed$`)
@@ -93,8 +93,7 @@ func TestInspectBroken(t *testing.T) {
 	t.Parallel()
 	fleet := redlocktest.New(t, 3)
 	voting(t, fleet, slowTTL)
-	holds(t, fleet, "deploy", "")
-	eventually(t, "it is on all nodes", func() bool { return len(fleet.Keys("deploy")["deploy"]) == 3 }) // else it may come after the Del
+	holdsEverywhere(t, fleet, "deploy", "")
 	fleet.Node(0).Kill()
 	fleet.Node(1).Client().Del(context.Background(), "deploy")
 	out, _ := operate(t, fleet, exitOK, "inspect", "deploy", "--table")
@@ -114,7 +113,7 @@ func TestInspectTokenAhead(t *testing.T) {
 	t.Parallel()
 	fleet := redlocktest.New(t, 3)
 	voting(t, fleet, slowTTL)
-	holds(t, fleet, "deploy", "web-3")
+	holdsEverywhere(t, fleet, "deploy", "web-3")
 	for _, n := range fleet.Nodes() {
 		ahead := time.Now().Add(time.Minute).UnixMicro()
 		if err := n.Client().ZAdd(t.Context(), node.CountersKey, redis.Z{Score: float64(ahead), Member: node.Counter("deploy")}).Err(); err != nil {
@@ -132,8 +131,7 @@ func TestUnlock(t *testing.T) {
 	out, _ := operate(t, fleet, exitOK, "unlock", "deploy", "--force")
 	wantAll(t, out, `^deploy: nobody holds it, there is nothing to delete$`)
 
-	holds(t, fleet, "deploy", "web-3")
-	eventually(t, "it is on all nodes", func() bool { return len(fleet.Keys("deploy")["deploy"]) == 3 })
+	holdsEverywhere(t, fleet, "deploy", "web-3")
 	_, errs := operate(t, fleet, exitUsage, "unlock", "deploy")
 	wantAll(t, errs, `^redlock: unlock asks before .* give --force$`)
 	if len(fleet.Keys("deploy")["deploy"]) != 3 {
@@ -145,7 +143,7 @@ func TestUnlock(t *testing.T) {
 		t.Errorf("left: %v", left)
 	}
 
-	holds(t, fleet, "other", "web-3")
+	holdsEverywhere(t, fleet, "other", "web-3")
 	fleet.Node(0).Kill()
 	out, _ = operate(t, fleet, exitOK, "unlock", "other", "--force")
 	wantAll(t, out, `^other: deleted, but 1 node did not answer: from there the holder may set it again`)

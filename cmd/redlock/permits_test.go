@@ -9,9 +9,10 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// permits takes some of a semaphore that somebody else is to find.
-func permits(t *testing.T, l *redlock.Locker, name string, of int, metas ...string) (held []*redlock.Lock) {
+// permits takes some of a semaphore that somebody else is to find, on all nodes that run.
+func permits(t *testing.T, fleet *redlocktest.Fleet, name string, of int, metas ...string) (held []*redlock.Lock) {
 	t.Helper()
+	l := library(t, fleet)
 	for _, meta := range metas {
 		k, err := l.Semaphore(name, of).Acquire(context.Background(), redlock.Meta(meta))
 		if err != nil {
@@ -19,6 +20,7 @@ func permits(t *testing.T, l *redlock.Locker, name string, of int, metas ...stri
 		}
 		held = append(held, k)
 	}
+	onAllNodes(t, fleet, name+":*:permit:[0-9]", len(held))
 	return held
 }
 
@@ -30,23 +32,15 @@ func TestInspectSemaphore(t *testing.T) {
 	out, _ := operate(t, fleet, exitOK, "inspect", "gpu", "--permits", "3", "--table")
 	wantAll(t, out, `^  gpu  0 of 3 permits are held$`, `^  3  gpu:{gpu}:permit:2  free$`)
 
-	held := permits(t, library(t, fleet), "gpu", 3, "web-1", "web-2")
-	eventually(t, "they are on all nodes", func() bool {
-		keys := fleet.Keys("gpu:{gpu}:permit:*")
-		n := 0
-		for _, on := range keys {
-			n += len(on)
-		}
-		return n == 6
-	})
+	held := permits(t, fleet, "gpu", 3, "web-1", "web-2")
 	out, _ = operate(t, fleet, exitOK, "inspect", "gpu", "--table")
 	wantAll(t, out, `^  gpu  is a semaphore, with 2 permits held: look again with --permits N`)
 	if strings.Contains(out, "gpu  is free") {
 		t.Errorf("it is called free:\n%s", out)
 	}
 	out, _ = operate(t, fleet, exitOK, "inspect", "gpu", "--permits", "3", "--table")
-	wantAll(t, out, `^  gpu  2 of 3 permits are held$`, `^     SLOT +HOLDS +LEFT +NODES$`, `^  \d  gpu:{gpu}:permit:\d  …\S{8} web-1  [12]\d\.\d+s  3$`,
-		`^  \d  gpu:{gpu}:permit:\d  …\S{8} web-2  [12]\d\.\d+s  3$`, `^  \d  gpu:{gpu}:permit:\d  free$`)
+	wantAll(t, out, `^  gpu  2 of 3 permits are held$`, `^     SLOT +HOLDS +LEFT +NODES$`, `^  \d  gpu:{gpu}:permit:\d  …\S{8} web-1  (?:[12]\d\.\d+|30\.00)s  3$`,
+		`^  \d  gpu:{gpu}:permit:\d  …\S{8} web-2  (?:[12]\d\.\d+|30\.00)s  3$`, `^  \d  gpu:{gpu}:permit:\d  free$`)
 
 	s := decode[struct {
 		Held, Permits int
@@ -89,7 +83,7 @@ func TestUnlockSemaphore(t *testing.T) {
 
 	held := func() {
 		t.Helper()
-		permits(t, library(t, fleet), "gpu", 2, "web-1", "web-2")
+		permits(t, fleet, "gpu", 2, "web-1", "web-2")
 		out, errs := operate(t, fleet, exitBroken, "unlock", "gpu", "--force")
 		wantAll(t, errs, `^redlock: gpu is a semaphore, with 2 permits held: to delete them all, give --permits N$`)
 		if out != "" {
@@ -98,7 +92,7 @@ func TestUnlockSemaphore(t *testing.T) {
 	}
 	held()
 	out, _ = operate(t, fleet, exitOK, "unlock", "gpu", "--permits", "2", "--force")
-	wantAll(t, out, `^gpu: 2 permits deleted; holders that live may believe in them for another [12]\d\.\d+s: until then there may be more than 2$`)
+	wantAll(t, out, `^gpu: 2 permits deleted; holders that live may believe in them for another (?:[12]\d\.\d+|30\.00)s: until then there may be more than 2$`)
 	if left := fleet.Keys("gpu:*"); len(left) > 0 {
 		t.Errorf("left: %v", left)
 	}
@@ -123,7 +117,7 @@ func TestValuesAreHidden(t *testing.T) {
 	for args, k := range map[string]*redlock.Lock{
 		"deploy":          holds(t, fleet, "deploy", "web-1"),
 		"config":          reader,
-		"gpu --permits 2": permits(t, l, "gpu", 2, "web-1")[0],
+		"gpu --permits 2": permits(t, fleet, "gpu", 2, "web-1")[0],
 	} {
 		random, _, _ := strings.Cut(k.Value(), ":")
 		for _, format := range []string{"--json", "--table"} {

@@ -200,7 +200,7 @@ func TestExecSaysWhatItWaitsFor(t *testing.T) {
 	t.Parallel()
 	fleet := redlocktest.New(t, 3)
 	voting(t, fleet, slowTTL)
-	k := holds(t, fleet, "a", "web-3 pid 4711")
+	k := holdsEverywhere(t, fleet, "a", "web-3 pid 4711")
 	quiet := inTerminal(t, exec.Command(binary, execArgs("--name", "a", "--quiet", "--", "echo", "ran")...), environ(fleet))
 	y := inTerminal(t, exec.Command(binary, execArgs("--name", "a", "--", "echo", "ran")...), environ(fleet))
 	y.awaits(t, "\n")
@@ -239,7 +239,7 @@ func TestUnlockAsks(t *testing.T) {
 	t.Parallel()
 	fleet := redlocktest.New(t, 3)
 	voting(t, fleet, slowTTL)
-	holds(t, fleet, "deploy", "web-3")
+	holdsEverywhere(t, fleet, "deploy", "web-3")
 	for _, c := range []struct {
 		answer string
 		status int
@@ -260,7 +260,7 @@ func TestTables(t *testing.T) {
 	t.Parallel()
 	fleet := redlocktest.New(t, 5)
 	voting(t, fleet, slowTTL)
-	holds(t, fleet, "deploy", "web-3.example.com pid 4711")
+	holdsEverywhere(t, fleet, "deploy", "web-3.example.com pid 4711")
 	fleet.Node(2).Kill()
 	for _, c := range []struct {
 		args   []string

@@ -231,7 +231,7 @@ func handsOver(t *testing.T, urls []string, name string, tries int) bool {
 	b := openLockerAt(t, urls, userTTL, observe)
 	defer a.Close()
 	defer b.Close()
-	for range tries {
+	for try := range tries {
 		a, b = b, a // who has waited hears who waits
 		k := lock(t, a, name)
 		done := make(chan error, 1)
@@ -242,7 +242,8 @@ func handsOver(t *testing.T, urls []string, name string, tries int) bool {
 			}
 			done <- err
 		}()
-		time.Sleep(300 * time.Millisecond)
+		// Beside a slow node it takes longer to join the queue.
+		time.Sleep(time.Duration(3+try) * 100 * time.Millisecond)
 		_ = k.Unlock(within(t, guard)) // fails without what it needs, and the key expires
 		if err := <-done; err != nil {
 			return false
