@@ -201,8 +201,12 @@ func holdsEverywhere(t *testing.T, fleet *redlocktest.Fleet, name, meta string) 
 func onAllNodes(t *testing.T, fleet *redlocktest.Fleet, pattern string, keys int) {
 	t.Helper()
 	for _, n := range fleet.Nodes() {
-		eventually(t, pattern+" is on "+n.Addr(), func() bool {
-			return !n.Running() || len(n.Client().Keys(t.Context(), pattern).Val()) == keys
+		if !n.Running() {
+			continue
+		}
+		eventually(t, fmt.Sprintf("%s has %d keys like %s", n.Addr(), keys, pattern), func() bool {
+			found, err := n.Client().Keys(t.Context(), pattern).Result()
+			return err == nil && len(found) == keys
 		})
 	}
 }
