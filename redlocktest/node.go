@@ -125,7 +125,7 @@ func (n *Node) restart(empty bool) error {
 	}
 	n.kill()
 	err := n.start(empty)
-	// Another test may have taken the port meanwhile. Most give it back soon.
+	// Another server may have taken the port meanwhile. Most give it back soon.
 	for end := time.Now().Add(5 * time.Second); errors.Is(err, syscall.EADDRINUSE) && time.Now().Before(end); err = n.start(empty) {
 		time.Sleep(50 * time.Millisecond)
 	}

@@ -16,19 +16,17 @@ const (
 	maxNodes = 1000
 )
 
-// taken keeps the fleets of one program apart while a node is down and its
-// port therefore looks free. Between programs only chance does.
-var taken = struct {
-	sync.Mutex
-	ports map[int]bool
-}{ports: map[int]bool{}}
+// taken has a UDP socket for each of our TCP ports, with the same number. That keeps
+// fleets apart, also those of different programs, while a node is down and its port
+// looks free.
+var taken sync.Map
 
 // reservePort finds a port that nobody listens on and marks it as ours.
 func reservePort() (int, error) {
 	var last error
 	for range 200 {
 		port := minPort + rand.IntN(maxPort-minPort)
-		if !claim(port) {
+		if last = claim(port); last != nil {
 			continue
 		}
 		l, err := net.Listen("tcp", loopback(port))
@@ -43,20 +41,18 @@ func reservePort() (int, error) {
 	return 0, fmt.Errorf("redlocktest: no free port between %d and %d: %w", minPort, maxPort, last)
 }
 
-func claim(port int) bool {
-	taken.Lock()
-	defer taken.Unlock()
-	if taken.ports[port] {
-		return false
+func claim(port int) error {
+	c, err := net.ListenPacket("udp", loopback(port))
+	if err == nil {
+		taken.Store(port, c)
 	}
-	taken.ports[port] = true
-	return true
+	return err
 }
 
 func releasePort(port int) {
-	taken.Lock()
-	defer taken.Unlock()
-	delete(taken.ports, port)
+	if c, ok := taken.LoadAndDelete(port); ok {
+		_ = c.(net.PacketConn).Close()
+	}
 }
 
 func loopback(port int) string { return fmt.Sprintf("127.0.0.1:%d", port) }
