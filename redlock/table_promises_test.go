@@ -43,7 +43,10 @@ var reasons = []struct {
 		return a.part || a.others || a.took < time.Second || a.begun&robs != 0 || w.bad || len(w.detached) > 0
 	}},
 	{redlock.ErrNoQuorum, func(w *world, a *answer) bool {
-		split := w.state > 0 && w.when == 0 && a.begun&robs != 0                                     // each of two calls is first on one node, and the third is away
+		// A renewal holds the first call back for a round trip.
+		together := w.when == 0 || w.is&eager != 0 && w.when > 0 && w.when < 6*ms
+
+		split := w.state > 0 && together && a.begun&robs != 0                                        // each of two calls is first on one node, and the third is away
 		return split || w.bad || a.is&expires != 0 || a.is&robs != 0 && w.first.is&(robs|downs) != 0 // while one replaces a value, another cannot
 	}},
 	{redlock.ErrLost, func(w *world, a *answer) bool {
