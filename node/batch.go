@@ -13,8 +13,8 @@ func (r *Redis) finishBatch(results []Result, failed error) {
 	now := time.Now()
 	batch := r.flight
 	r.flight = nil
-	r.left()
-	r.leaving.yes = true // the worker looks at the queue next
+	r.endWriting()
+	r.writing.yes = true // the worker looks at the queue next
 	for i, c := range batch {
 		if results == nil || !results[i].replied() {
 			c.sent = results != nil
@@ -106,7 +106,7 @@ func (r *Redis) overdue() {
 		// The time of the whole batch is up. Another worker takes over; the old one ends
 		// when its call returns.
 		r.worker = nil
-		r.left()
+		r.endWriting()
 		r.stuck++
 		batch := r.flight
 		r.flight = nil
@@ -160,7 +160,7 @@ func (r *Redis) drop(why error, permanent bool) {
 		r.worker = nil
 		r.stuck++
 	}
-	r.left()
+	r.endWriting()
 	for _, c := range slices.Concat(r.flight, r.queue) {
 		r.giveUp(c, why, permanent, now)
 	}

@@ -156,7 +156,7 @@ func (r *Redis) attend(ctx context.Context, channel string, hear func(Message), 
 			server = r.place.server
 			moved := stay.Err() != nil
 			r.mu.Unlock()
-			if moved || r.peers.claim(server, r) != nil {
+			if moved || r.peers.bind(server, r) != nil {
 				end()
 				return
 			}
@@ -167,7 +167,7 @@ func (r *Redis) attend(ctx context.Context, channel string, hear func(Message), 
 	})
 	if heard {
 		up(false)
-		r.peers.leave(server, r, false)
+		r.peers.unbind(server, r, false)
 	}
 	return heard
 }

@@ -44,7 +44,7 @@ func (r *Redis) meet(ctx context.Context, c *link) error {
 	if r.target.Pooled && strings.Contains(server, "_mode:cluster") {
 		id = "" // any of its servers answers
 	}
-	if err := r.peers.claim(id, r); err != nil {
+	if err := r.peers.bind(id, r); err != nil {
 		return err
 	}
 	c.server = id

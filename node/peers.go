@@ -11,15 +11,15 @@ import (
 
 // Peers are the nodes of one fleet. They see to it that no server votes for two of them
 // (R8): a server may be listed twice, or a host name may lead to another server now. So
-// every connection that carries votes has to have a claim on its server.
+// every connection that carries votes has to have a binding to its server.
 type Peers struct {
-	mu     sync.Mutex
-	claims map[string]*claim // by run_id
+	mu       sync.Mutex
+	bindings map[string]*binding // by run_id
 }
 
-// claim is the right of a node to the vote of a server. It stands as long as the node has
+// binding is the right of a node to the vote of a server. It stands as long as the node has
 // a connection to it.
-type claim struct {
+type binding struct {
 	owner   *Redis
 	open    int       // connections
 	refused bool      // there is none, since the node found a fault of the server
@@ -27,23 +27,23 @@ type claim struct {
 }
 
 // NewPeers makes an empty fleet, to be shared by its nodes.
-func NewPeers() *Peers { return &Peers{claims: make(map[string]*claim)} }
+func NewPeers() *Peers { return &Peers{bindings: make(map[string]*binding)} }
 
-// claim gives the node one more connection to the server runID. It returns an error if
+// bind gives the node one more connection to the server runID. It returns an error if
 // another node has that server.
-func (p *Peers) claim(runID string, r *Redis) error {
+func (p *Peers) bind(runID string, r *Redis) error {
 	if p == nil || runID == "" { // a proxy may hide the run_id
 		return nil
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := time.Now()
-	maps.DeleteFunc(p.claims, func(_ string, c *claim) bool { return c.open == 0 && !now.Before(c.ends) })
-	c := p.claims[runID]
+	maps.DeleteFunc(p.bindings, func(_ string, c *binding) bool { return c.open == 0 && !now.Before(c.ends) })
+	c := p.bindings[runID]
 	switch {
 	case c == nil:
-		c = &claim{owner: r}
-		p.claims[runID] = c
+		c = &binding{owner: r}
+		p.bindings[runID] = c
 	case c.owner == r:
 	case c.open > 0, c.refused:
 		go c.owner.contested(runID)
@@ -55,15 +55,15 @@ func (p *Peers) claim(runID string, r *Redis) error {
 	return nil
 }
 
-// leave takes one connection back. A round in which the server has voted may still last
+// unbind takes one connection back. A round in which the server has voted may still last
 // for a node timeout, and it must not vote for another node in that.
-func (p *Peers) leave(runID string, r *Redis, refused bool) {
+func (p *Peers) unbind(runID string, r *Redis, refused bool) {
 	if p == nil || runID == "" {
 		return
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	c := p.claims[runID]
+	c := p.bindings[runID]
 	c.open--
 	c.refused, c.ends = refused, time.Now().Add(2*r.timeout)
 	if refused {
@@ -97,7 +97,7 @@ func (l *link) Do(ctx context.Context, commands [][]any, results []Result) error
 // Close implements Conn.
 func (l *link) Close(fit bool) {
 	l.Conn.Close(fit)
-	l.node.peers.leave(l.server, l.node, l.faulty)
+	l.node.peers.unbind(l.server, l.node, l.faulty)
 }
 
 var errStranger = errors.New("another server answers than before: the address leads elsewhere now, or to several masters")

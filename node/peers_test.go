@@ -120,7 +120,7 @@ func TestRestartIsNoDuplicate(t *testing.T) {
 			}
 			time.Sleep(maxIdle + time.Second)
 		}
-		if known := len(nodes[0].peers.claims); known > 4 { // the last one that was left may be among them
+		if known := len(nodes[0].peers.bindings); known > 4 { // the last one that was left may be among them
 			t.Errorf("%d servers are known", known)
 		}
 	})

@@ -77,7 +77,7 @@ type Redis struct {
 	queue      []*call                    // requests to be sent
 	ready      []answer                   // answers to be delivered after mu is released
 	flight     []*call                    // the batch that the present worker has sent
-	leaving    leaving                    // whether that has been written
+	writing    writing                    // whether that has been written
 	ends       time.Time                  // deadline of that batch
 	worker     *worker                    // the worker that sends; nil while there is nothing to do
 	resting    *worker                    // a worker that waits for work; nil if there is none
@@ -127,42 +127,6 @@ func newCall(req Request, done func(Reply)) *call {
 func (c *call) free() {
 	*c = call{}
 	spareCalls.Put(c)
-}
-
-// answer is a reply that is delivered after r.mu is released.
-type answer struct {
-	done  func(Reply)
-	reply Reply
-}
-
-// answer prepares the reply to a call. Each call gets one reply; further ones are
-// ignored.
-func (r *Redis) answer(c *call, reply Reply) {
-	if c.done != nil {
-		r.ready = append(r.ready, answer{c.done, reply})
-		c.done = nil
-	}
-}
-
-// deliver releases r.mu, and then delivers the answers that are ready.
-func (r *Redis) deliver() {
-	var few [2]answer // avoids an allocation for a request that is answered at once; a slice that grew for a batch is kept
-	ready := few[:0]
-	if len(r.ready) > len(few) {
-		ready, r.ready = r.ready, nil
-	} else {
-		ready = append(ready, r.ready...)
-		clear(r.ready)
-		r.ready = r.ready[:0]
-	}
-	r.mu.Unlock()
-	hand(ready)
-}
-
-func hand(ready []answer) {
-	for _, a := range ready {
-		a.done(a.reply)
-	}
 }
 
 // New makes a node from a go-redis client. It does not connect yet. From a *redis.Client

@@ -11,9 +11,9 @@ import (
 // same lock. That shows in connections that are open at the same time, so a node that
 // meets a server for the first time makes a second one.
 type place struct {
-	server string // run_id; empty if it is not known
-	left   bool   // the address leads elsewhere now, but the connection does not
-	doubts int    // how often both connections have yet to lead to one server, since they did not
+	server   string // run_id; empty if it is not known
+	outdated bool   // the address leads elsewhere now, but the connection does not
+	doubts   int    // how often both connections have yet to lead to one server, since they did not
 	// stay ends, by move, when the node meets another server.
 	stay context.Context
 	move context.CancelFunc
@@ -64,7 +64,7 @@ func (r *Redis) contested(server string) {
 	defer cancel()
 	if now := <-r.whoAnswers(ctx); now != "" && now != server {
 		r.mu.Lock()
-		r.place.left = true
+		r.place.outdated = true
 		r.mu.Unlock()
 	}
 }

@@ -46,25 +46,25 @@ func (r *Redis) work() {
 		r.workers.Add(1)
 		go w.run(r)
 	}
-	w.conn, w.stale, w.unfit = r.spare, r.place.left || time.Since(r.idleSince) > maxIdle, r.place.left
-	r.spare, r.place.left = nil, false
-	r.worker, r.leaving.yes = w, true
+	w.conn, w.stale, w.unfit = r.spare, r.place.outdated || time.Since(r.idleSince) > maxIdle, r.place.outdated
+	r.spare, r.place.outdated = nil, false
+	r.worker, r.writing.yes = w, true
 	w.wake <- struct{}{} // never blocks, since the worker rests
 }
 
 func (w *worker) run(r *Redis) {
 	defer r.workers.Done()
 	for range w.wake {
-		if !w.empty(r) {
+		if !w.sendAll(r) {
 			w.closeConn()
 			return
 		}
 	}
 }
 
-// empty sends batches until the queue is empty. It returns false if the worker was given
+// sendAll sends batches until the queue is empty. It returns false if the worker was given
 // up.
-func (w *worker) empty(r *Redis) bool {
+func (w *worker) sendAll(r *Redis) bool {
 	for yielded := false; ; {
 		r.mu.Lock()
 		if r.worker != w { // the worker was given up, or the node was closed
@@ -89,7 +89,7 @@ func (w *worker) empty(r *Redis) bool {
 			}
 			r.keep(w.conn)
 			r.worker, r.resting, w.conn = nil, w, nil
-			r.left()
+			r.endWriting()
 			r.mu.Unlock()
 			return true
 		}
@@ -131,7 +131,7 @@ func (w *worker) take(r *Redis) ([]*call, time.Time) {
 	if n == 0 {
 		return nil, time.Time{}
 	}
-	r.ends, r.leaving.yes = w.batch[n-1].due, true
+	r.ends, r.writing.yes = w.batch[n-1].due, true
 	w.arrange()
 	return w.batch, r.ends
 }
@@ -267,7 +267,7 @@ func (w *worker) transmit(ctx context.Context, r *Redis, batch []*call, results 
 		w.answers, w.runs = append(w.answers, Result{}), append(w.runs, n)
 		rest = rest[n:]
 	}
-	r.leaving.next.Store(true)
+	r.writing.next.Store(true)
 	err := w.conn.Do(ctx, w.commands, w.answers)
 	rest := results
 	for i, answer := range w.answers {

@@ -7,9 +7,9 @@ import (
 	"syscall"
 )
 
-// leaving says whether requests are about to leave for the server. A program may exit
+// writing says whether requests are about to leave for the server. A program may exit
 // right after an Unlock; what was not written by then never leaves.
-type leaving struct {
+type writing struct {
 	next atomic.Bool   // the next write on a connection carries the batch
 	yes  bool          // the worker has requests that it has not written yet; guarded by Redis.mu
 	over chan struct{} // closed when that changes; nil if nobody waits; guarded by Redis.mu
@@ -20,14 +20,14 @@ type leaving struct {
 // the server has yet to answer earlier requests. It takes at most a node timeout.
 func (r *Redis) Written(value string) {
 	r.mu.Lock()
-	if !r.leaving.yes || !r.has(value) {
+	if !r.writing.yes || !r.has(value) {
 		r.mu.Unlock()
 		return
 	}
-	if r.leaving.over == nil {
-		r.leaving.over = make(chan struct{})
+	if r.writing.over == nil {
+		r.writing.over = make(chan struct{})
 	}
-	over := r.leaving.over
+	over := r.writing.over
 	r.mu.Unlock()
 	<-over
 }
@@ -38,20 +38,20 @@ func (r *Redis) has(value string) bool {
 	return slices.ContainsFunc(r.flight, is) || slices.ContainsFunc(r.queue, is)
 }
 
-// left ends the wait of Written. r.mu is held.
-func (r *Redis) left() {
-	r.leaving.yes = false
-	if r.leaving.over != nil {
-		close(r.leaving.over)
-		r.leaving.over = nil
+// endWriting ends the wait of Written. r.mu is held.
+func (r *Redis) endWriting() {
+	r.writing.yes = false
+	if r.writing.over != nil {
+		close(r.writing.over)
+		r.writing.over = nil
 	}
 }
 
 // wrote is called after each write to a connection of the node.
 func (r *Redis) wrote() {
-	if r.leaving.next.Swap(false) {
+	if r.writing.next.Swap(false) {
 		r.mu.Lock()
-		r.left()
+		r.endWriting()
 		r.mu.Unlock()
 	}
 }
