@@ -1,19 +1,22 @@
 package multilock
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
-	"github.com/quorumlock/redlock/internal/several"
 	"github.com/quorumlock/redlock/redlock"
 )
 
 // Lock is a Set that is held. It is safe for concurrent use. If a program drops a Lock
 // without Unlock, its names are not renewed any more, as with a [redlock.Lock]. A Context
 // that is still in use prevents that.
-type Lock struct{ held several.Held }
+type Lock struct{ *held }
 
 // Err returns nil while all names are held. After that it returns ErrLost or ErrReleased;
 // if the Close of a Locker released the set, ErrClosed is joined to ErrReleased. Err
@@ -25,16 +28,20 @@ func (k *Lock) Err() error {
 	if k == nil {
 		return redlock.ErrNotHeld
 	}
-	return k.held.Err()
+	err := k.over()
+	if err == redlock.ErrClosed {
+		return core.Detail(redlock.ErrReleased, err)
+	}
+	return err
 }
 
 // Reason returns Err with the cause, for the name that was lost first. See
 // [redlock.Lock.Reason].
 func (k *Lock) Reason() error {
-	if k == nil {
-		return redlock.ErrNotHeld
+	if err := k.Err(); err != redlock.ErrLost {
+		return err
 	}
-	return k.held.Reason()
+	return core.Detail(redlock.ErrLost, fmt.Errorf("%q", k.fate.first.Name()), k.fate.first.Reason())
 }
 
 // Context has the values of the ctx that was given to Lock, but not its cancellation or
@@ -47,7 +54,7 @@ func (k *Lock) Context() context.Context {
 	if k == nil {
 		return (*redlock.Lock)(nil).Context()
 	}
-	return k.held.Context()
+	return setContext{k.fate.ctx, k.held}
 }
 
 // Until is the time at which the set is lost unless it is renewed: the earliest Until of
@@ -56,7 +63,13 @@ func (k *Lock) Until() time.Time {
 	if k == nil {
 		return time.Time{}
 	}
-	return k.held.Until()
+	until := k.locks[0].Until()
+	for _, lock := range k.locks[1:] {
+		if other := lock.Until(); other.Before(until) {
+			until = other
+		}
+	}
+	return until
 }
 
 // Locks returns the lock on each name, in the order of New or Join, or the permits. Use
@@ -65,7 +78,7 @@ func (k *Lock) Locks() []*redlock.Lock {
 	if k == nil {
 		return nil
 	}
-	return slices.Clone(k.held.Locks().([]*redlock.Lock))
+	return slices.Clone(k.locks)
 }
 
 // Name returns the names, in the order of Locks, separated by commas.
@@ -90,18 +103,36 @@ func (k *Lock) Token() uint64 {
 
 // Extend calls [redlock.Lock.Extend] for each name.
 func (k *Lock) Extend(ctx context.Context) error {
-	if k == nil {
-		return redlock.ErrNotHeld
-	}
-	return k.held.Extend(ctx)
+	return k.each(func(lock *redlock.Lock) error { return lock.Extend(ctx) })
 }
 
 // ExtendFor calls [redlock.Lock.ExtendFor] for each name.
 func (k *Lock) ExtendFor(ctx context.Context, d time.Duration) error {
+	return k.each(func(lock *redlock.Lock) error { return lock.ExtendFor(ctx, d) })
+}
+
+// each calls f for all locks at once. If the set is over, the reason for that is the error.
+func (k *Lock) each(f func(*redlock.Lock) error) error {
 	if k == nil {
 		return redlock.ErrNotHeld
 	}
-	return k.held.ExtendFor(ctx, d)
+	errs := make([]error, len(k.locks))
+	var all sync.WaitGroup
+	for i, lock := range k.locks {
+		all.Go(func() { errs[i] = f(lock) })
+	}
+	all.Wait()
+	return cmp.Or(k.Err(), k.join(errs))
+}
+
+// join makes one error from that of each lock.
+func (k *Lock) join(errs []error) error {
+	for i, err := range errs {
+		if err != nil {
+			errs[i] = fmt.Errorf("%q: %w", k.locks[i].Name(), err)
+		}
+	}
+	return errors.Join(errs...)
 }
 
 // Unlock releases all names. It starts every release, even if ctx has ended or another
@@ -114,5 +145,15 @@ func (k *Lock) Unlock(ctx context.Context) error {
 	if k == nil {
 		return redlock.ErrNotHeld
 	}
-	return k.held.Unlock(ctx)
+	why := k.over()
+	if why != redlock.ErrLost && k.unlocked.Swap(true) {
+		return redlock.ErrReleased
+	}
+	k.fate.end(nil, redlock.ErrReleased)
+	k.fate.loseAll() // who has noticed a loss may not have come to that yet
+	errs := core.Unlock(ctx, k.locks)
+	if why == redlock.ErrLost {
+		return why
+	}
+	return k.join(errs)
 }

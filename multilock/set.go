@@ -20,7 +20,8 @@ func On(locker *redlock.Locker, name string) Member { return Member{locker, name
 // Set is a group of names, or of permits, that are locked together. It can be locked
 // again and again. Goroutines that lock the same names exclude each other.
 type Set struct {
-	members   []Member
+	names     []string
+	lockers   []*redlock.Locker  // of each name
 	semaphore *redlock.Semaphore // nil for names
 	n         int
 }
@@ -28,11 +29,7 @@ type Set struct {
 // New makes a Set from names of one Locker. Lock and TryLock return ErrConfig if the
 // names are wrong: none at all, an empty one, one that is listed twice, or more than 100.
 func New(locker *redlock.Locker, names ...string) *Set {
-	s := &Set{}
-	for _, name := range names {
-		s.members = append(s.members, On(locker, name))
-	}
-	return s
+	return &Set{names: slices.Clone(names), lockers: slices.Repeat([]*redlock.Locker{locker}, len(names))}
 }
 
 // Join makes a Set from names of several Lockers. The same name may be listed with
@@ -40,7 +37,13 @@ func New(locker *redlock.Locker, names ...string) *Set {
 // lock, which cannot be taken twice: Lock and TryLock then return ErrConfig. They do not
 // notice it for Lockers from [redlock.NewNodes], and before the Lockers have reached
 // their nodes.
-func Join(members ...Member) *Set { return &Set{members: slices.Clone(members)} }
+func Join(members ...Member) *Set {
+	s := &Set{}
+	for _, m := range members {
+		s.names, s.lockers = append(s.names, m.name), append(s.lockers, m.locker)
+	}
+	return s
+}
 
 // Permits makes a Set of n permits of a semaphore. It takes all of them or none, and
 // holds none while it waits. It may wait for long if many clients want single permits.
@@ -66,21 +69,34 @@ func (s *Set) TryLock(ctx context.Context, opts ...redlock.LockOption) (*Lock, e
 	return s.take(ctx, opts, true)
 }
 
-func (s *Set) take(ctx context.Context, opts []redlock.LockOption, try bool) (*Lock, error) {
-	held, err := s.hold(ctx, opts, try)
+func (s *Set) take(ctx context.Context, opts []redlock.LockOption, try bool) (k *Lock, err error) {
+	var locks []*redlock.Lock
+	if s.n != 0 || s.semaphore != nil {
+		locks, err = core.Acquire(ctx, s.semaphore, s.n, opts, try)
+	} else {
+		locks, err = core.Lock(ctx, s.lockers, s.names, opts, try)
+	}
 	if err != nil {
 		return nil, err
 	}
-	return &Lock{held}, nil
+	return &Lock{&held{locks: locks, fate: tie(ctx, locks)}}, nil
 }
 
-func (s *Set) hold(ctx context.Context, opts []redlock.LockOption, try bool) (several.Held, error) {
-	if s.n != 0 || s.semaphore != nil {
-		return several.Permits(ctx, s.semaphore, s.n, opts, try)
-	}
-	members := make([]several.Member, len(s.members))
-	for i, m := range s.members {
-		members[i] = several.Member{Locker: m.locker, Name: m.name}
-	}
-	return several.Lock(ctx, members, opts, try)
-}
+// core is what redlock does for this package beyond its public API.
+var core = several.Core.(interface {
+	// Lock takes all names or none, each of its Locker. With try it does not wait.
+	Lock(ctx context.Context, lockers []*redlock.Locker, names []string, opts []redlock.LockOption, try bool) ([]*redlock.Lock, error)
+	// Acquire does the same for n permits.
+	Acquire(ctx context.Context, s *redlock.Semaphore, n int, opts []redlock.LockOption, try bool) ([]*redlock.Lock, error)
+	// Unlock starts all releases before it waits for one.
+	Unlock(context.Context, []*redlock.Lock) []error
+	// FirstOver is the index of the first lock whose Err is not nil, or -1. It reads a clock once.
+	FirstOver([]*redlock.Lock) int
+	// Value is the Value of a ctx that carries these locks, as the Context of each does.
+	Value(ctx context.Context, key any, locks []*redlock.Lock) any
+	// Keep lets a lock outlive its handle, as Done of its Context does.
+	Keep(*redlock.Lock)
+	// Detail adds reasons to an error of redlock.
+	Detail(kind error, reasons ...error) error
+	Member(*redlock.Lock) several.Member
+})

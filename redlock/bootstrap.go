@@ -108,21 +108,16 @@ var unfit = map[node.State]string{
 
 // all asks every node and needs an answer from each.
 func (l *Locker) all(ctx context.Context, req func(i int) node.Request) (tally, error) {
-	b := newQuestion(l.nodes, node.Request{TTL: l.cfg.ttl}, time.Now(), 0)
-	b.complete = make(chan struct{})
+	q := l.newPoll(node.Request{TTL: l.cfg.ttl})
 	for i, n := range l.nodes {
-		survey(ctx, n, req(i), func(reply node.Reply) { b.hear(i, reply) })
+		survey(ctx, n, req(i), func(reply node.Reply) { q.hear(i, reply) })
 	}
-	select {
-	case <-b.complete:
-	case <-ctx.Done():
-		return tally{}, gaveUp(ctx, nil)
-	case <-l.closing:
-		return tally{}, ErrClosed
+	if err := await(ctx, l, q.complete); err != nil {
+		return tally{}, orGaveUp(ctx, err, nil)
 	}
-	t := b.tally()
-	if errs := t.nodeErrors(l.nodes); len(errs) > 0 {
-		return t, detail(ErrNoQuorum, append([]error{errors.New("all nodes must answer")}, errs...)...)
+	t := q.tally()
+	if t.nodeErrors() != nil {
+		return t, t.explain(ErrNoQuorum, "all nodes must answer")
 	}
 	return t, nil
 }

@@ -47,14 +47,7 @@ func (l *Locker) caughtUp(ctx context.Context, t tally) bool {
 		return false
 	}
 	for i, reply := range t.replies {
-		if !reply.Behind {
-			continue
-		}
-		select {
-		case <-l.catchUp(i):
-		case <-ctx.Done():
-			return false
-		case <-l.closing:
+		if reply.Behind && await(ctx, l, l.catchUp(i)) != nil {
 			return false
 		}
 	}
@@ -63,7 +56,7 @@ func (l *Locker) caughtUp(ctx context.Context, t tally) bool {
 
 // askAround checks whether the nodes without a part in a hand-over have to catch up. An
 // acquire would show that, but there is none while holders hand the lock on.
-func (l *Locker) askAround(granted []node.Reply) {
+func (l *Locker) askAround(votes []quorum.Vote) {
 	if !l.cfg.guard || !l.cfg.fencing {
 		return
 	}
@@ -74,7 +67,7 @@ func (l *Locker) askAround(granted []node.Reply) {
 	}
 	l.mu.Unlock()
 	for i, n := range l.nodes {
-		if !due || granted[i].Vote == quorum.Granted {
+		if !due || votes[i] == quorum.Granted {
 			continue
 		}
 		n.Send(node.Request{Op: node.Mark, TTL: l.cfg.ttl}, func(reply node.Reply) {
@@ -166,7 +159,7 @@ func (l *Locker) barred(i int, since time.Time) bool {
 	if last, ok := l.bars.Load(i); ok && last.(answer).at.After(since) {
 		return last.(answer).barred
 	}
-	a := answer{at: time.Now()}
+	a := answer{at: l.clock.now()}
 	a.barred = l.cfg.guard && l.cfg.fencing && l.askOne(i, node.Request{Op: node.Mark, TTL: l.cfg.ttl}).Vote == quorum.Refused
 	l.bars.Store(i, a)
 	return a.barred
@@ -190,17 +183,11 @@ type marks struct {
 
 // marks asks all nodes but i.
 func (l *Locker) marks(i int) (m marks) {
-	b := newQuestion(l.nodes, node.Request{Op: node.Mark, TTL: l.cfg.ttl}, time.Now(), 0)
-	b.complete = make(chan struct{})
-	for j, other := range l.nodes {
-		if j == i {
-			b.hear(j, node.Reply{Vote: quorum.Unknown})
-			continue
-		}
-		other.Send(b.req, func(reply node.Reply) { b.hear(j, reply) })
-	}
-	<-b.complete // each node answers within its timeout
-	t := b.tally()
+	q, known := l.newPoll(node.Request{Op: node.Mark, TTL: l.cfg.ttl}), make([]quorum.Vote, len(l.nodes))
+	known[i] = quorum.Unknown
+	q.ask(known)
+	<-q.complete // each node answers within its timeout
+	t := q.tally()
 	for _, reply := range t.replies {
 		m.top, m.clock = max(m.top, reply.Token), max(m.clock, reply.Now)
 		if reply.Permanent && reply.Sent {

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/several"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
@@ -32,10 +33,6 @@ func (n slow) Send(req node.Request, done func(node.Reply)) {
 	n.instant.Send(req, done)
 }
 
-type slowSet chan struct{}
-
-func (s slowSet) end(*holding, error) { <-s }
-
 // Unlock waits until nodes have released the lock. That is also so if a renewal finds the
 // lock over before the release has started.
 func TestUnlockDuringRenewal(t *testing.T) {
@@ -54,7 +51,7 @@ func TestUnlockDuringRenewal(t *testing.T) {
 		if k, err = l.TryLock(context.Background(), "x"); err != nil {
 			t.Fatal(err)
 		}
-		k.h.set = slowSet(extended) // Unlock goes on when the renewal has looked
+		k.h.ended = func(several.Member, error) { <-extended } // Unlock goes on when the renewal has looked
 		go func() {
 			_ = k.Extend(context.Background())
 			close(extended)

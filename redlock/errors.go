@@ -1,7 +1,9 @@
 package redlock
 
 import (
+	"context"
 	"errors"
+	"strings"
 
 	"github.com/quorumlock/redlock/node"
 )
@@ -72,11 +74,27 @@ func (f *failure) Error() string {
 func (f *failure) Unwrap() []error { return append([]error{f.kind}, f.reasons...) }
 
 // trim removes the package name from a reason: the whole text starts with it.
-func trim(err error) string {
-	text := err.Error()
-	const prefix = "redlock: "
-	if len(text) > len(prefix) && text[:len(prefix)] == prefix {
-		return text[len(prefix):]
+func trim(err error) string { return strings.TrimPrefix(err.Error(), "redlock: ") }
+
+// errGaveUp begins the error of a call that ended with its ctx.
+var errGaveUp = errors.New("redlock: gave up")
+
+// gaveUp is the error of a wait that ended with its ctx.
+func gaveUp(ctx context.Context, last error) error {
+	reasons := []error{ctx.Err()}
+	if cause := context.Cause(ctx); cause != ctx.Err() {
+		reasons = append(reasons, cause)
 	}
-	return text
+	if last != nil {
+		reasons = append(reasons, last)
+	}
+	return detail(errGaveUp, reasons...)
+}
+
+// orGaveUp is err, or gaveUp if err is that of ctx.
+func orGaveUp(ctx context.Context, err, last error) error {
+	if err != nil && err == ctx.Err() {
+		return gaveUp(ctx, last)
+	}
+	return err
 }

@@ -8,7 +8,7 @@ func StopTimer(k *Lock) { k.h.l.renewals.stop(); k.h.l.ends.stop() }
 // NodeTimeout is the node timeout that results from the options.
 func (l *Locker) NodeTimeout() time.Duration { return l.cfg.nodeTimeout }
 
-// Held is how many locks the Locker keeps, and Open how many attempts may have keys on
+// Held is how many locks the Locker keeps, and Open how many claims may have keys on
 // the nodes.
 func (l *Locker) Held() int { l.mu.Lock(); defer l.mu.Unlock(); return len(l.held) }
 func (l *Locker) Open() int { l.mu.Lock(); defer l.mu.Unlock(); return len(l.open) }

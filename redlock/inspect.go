@@ -2,7 +2,6 @@ package redlock
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"strings"
 	"sync"
@@ -71,8 +70,8 @@ func (l *Locker) Inspect(ctx context.Context, name string) (State, error) {
 		s.Readers = t.readers(need)
 		s.Held = len(s.Readers) > 0
 	}
-	if t.count(quorum.Unknown) > len(l.nodes)-need {
-		return s, l.noQuorum(t)
+	if t.silent() {
+		return s, t.noQuorum()
 	}
 	return s, nil
 }
@@ -91,8 +90,8 @@ func (l *Locker) ForceUnlock(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	if t.count(quorum.Unknown) > len(l.nodes)-quorum.Majority(len(l.nodes)) {
-		return l.noQuorum(t)
+	if t.silent() {
+		return t.noQuorum()
 	}
 	return nil
 }
@@ -106,22 +105,12 @@ func (l *Locker) pollName(ctx context.Context, name string, op node.Op) (tally, 
 
 // poll asks every node and waits for all answers.
 func (l *Locker) poll(ctx context.Context, req node.Request) (tally, error) {
-	if err := l.ready(ctx); errors.Is(err, ErrClosed) {
-		return tally{}, err
-	} else if err != nil {
-		return tally{}, gaveUp(ctx, nil)
+	q, err := l.newPoll(req), l.ready(ctx)
+	if err == nil {
+		q.ask(nil)
+		err = await(ctx, l, q.complete)
 	}
-	b := newQuestion(l.nodes, req, time.Now(), 0)
-	b.complete = make(chan struct{})
-	b.ask()
-	select {
-	case <-b.complete:
-		return b.tally(), nil
-	case <-ctx.Done():
-		return tally{}, gaveUp(ctx, nil)
-	case <-l.closing:
-		return tally{}, ErrClosed
-	}
+	return q.tally(), orGaveUp(ctx, err, nil)
 }
 
 // readers returns the values that at least need nodes list as readers of the key.

@@ -13,16 +13,16 @@ import (
 //
 // Goroutines that share a Lock or its Context do not exclude each other.
 type Lock struct {
-	h     *holding
-	made  sync.Once // makes ctx and leave at the first use: many callers need no context
-	ctx   context.Context
-	leave context.CancelCauseFunc // ends the Context of this handle only
-	outer *Lock                   // of a nested Lock: keeps the outer handle from being collected
+	h      *holding
+	made   sync.Once // makes ctx and cancel at the first use: many callers need no context
+	ctx    context.Context
+	cancel context.CancelCauseFunc // ends the Context of this handle only
+	outer  *Lock                   // of a nested Lock: keeps the outer handle from being collected
 
 	dropped  runtime.Cleanup
 	kept     atomic.Bool // see keep
 	unlocked atomic.Bool // Unlock was called
-	left     atomic.Bool // Unlock was called while other handles were open
+	outlived atomic.Bool // Unlock was called while other handles were open
 }
 
 // newLock makes the handle of a holding. If the handle is garbage-collected without
@@ -38,12 +38,12 @@ func newLock(h *holding) *Lock {
 // nest makes another handle of the lock, for a ctx that descends from its Context. It
 // returns nil if the lock is over, or if it is shared and the caller wants to write.
 func (k *Lock) nest(ctx context.Context, shared bool) *Lock {
-	if !k.h.enter(shared) {
+	if !k.h.addHandle(shared) {
 		return nil
 	}
 	inner := &Lock{h: k.h, outer: k}
-	end, leave := context.WithCancelCause(k.h.ctx)
-	inner.ctx, inner.leave = nestedContext{end, context.WithoutCancel(ctx)}, leave
+	end, cancel := context.WithCancelCause(k.h.ctx)
+	inner.ctx, inner.cancel = nestedContext{end, context.WithoutCancel(ctx)}, cancel
 	inner.dropped = runtime.AddCleanup(inner, (*holding).innerForgotten, k.h)
 	return inner
 }
@@ -85,7 +85,7 @@ var notHeld = func() context.Context {
 func (k *Lock) own() context.Context {
 	k.made.Do(func() {
 		if k.ctx == nil { // a nested handle already has one
-			k.ctx, k.leave = context.WithCancelCause(k.h.ctx)
+			k.ctx, k.cancel = context.WithCancelCause(k.h.ctx)
 		}
 	})
 	return k.ctx
@@ -134,7 +134,7 @@ type holdingKey struct {
 // value is the Value of a Context that carries locks.
 func value(ctx context.Context, key any, locks ...*Lock) any {
 	if _, ok := key.(holdingKey); ok {
-		found := slices.DeleteFunc(slices.Clone(locks), func(k *Lock) bool { return key != holdingKey{k.h.l, k.h.name, k.h.permit()} })
+		found := slices.DeleteFunc(slices.Clone(locks), func(k *Lock) bool { return key != holdingKey{k.h.l, k.h.name, k.h.permit} })
 		if len(found) > 0 {
 			return found
 		}
@@ -166,7 +166,7 @@ func (k *Lock) Err() error {
 	if k == nil {
 		return ErrNotHeld
 	}
-	if k.left.Load() {
+	if k.outlived.Load() {
 		return ErrReleased
 	}
 	err := k.h.over()
@@ -190,7 +190,7 @@ func (k *Lock) Value() string {
 	if k == nil {
 		return ""
 	}
-	return k.h.won().req.Value
+	return k.h.current().req.Value
 }
 
 // Token is the lock's fencing token. It is greater than the token of every earlier lock
@@ -204,7 +204,7 @@ func (k *Lock) Token() uint64 {
 	if k == nil {
 		return 0
 	}
-	return k.h.won().token
+	return k.h.current().token
 }
 
 // Until is the time at which the lock is lost unless it is renewed or extended. For a
@@ -217,11 +217,8 @@ func (k *Lock) Until() time.Time {
 	_ = k.h.over()
 	k.h.mu.Lock()
 	defer k.h.mu.Unlock()
-	switch {
-	case k.h.state != lost:
-		return k.h.ends()
-	case k.h.ended.Before(k.h.until):
-		return k.h.ended
+	if k.h.state == lost {
+		return k.h.lostAt
 	}
-	return k.h.until
+	return k.h.l.clock.local(k.h.until)
 }

@@ -21,12 +21,12 @@ import (
 // Locker takes locks on a majority of its nodes. It is safe for concurrent use. A program
 // needs one Locker per set of nodes.
 type Locker struct {
-	cfg      config
-	nodes    []node.Node
-	own      []*node.Redis // the nodes that the Locker made
-	clients  []io.Closer   // the clients that Open made: to name go-redis here would compile much of it into each package that has a Locker
-	closing  chan struct{} // closed by Close
-	sleeping sleeping
+	cfg     config
+	nodes   []node.Node
+	own     []*node.Redis // the nodes that the Locker made
+	clients []io.Closer   // the clients that Open made: to name go-redis here would compile much of it into each package that has a Locker
+	closing chan struct{} // closed by Close
+	clock   clock
 
 	renewals      schedule
 	ends          schedule
@@ -38,16 +38,14 @@ type Locker struct {
 	booting       sync.Mutex     // guards surveyed
 	surveyed      *blankFleet    // see Bootstrap
 
-	mu         sync.Mutex
-	closed     bool
-	held       map[*holding]struct{} // locks whose keys were not released yet
-	losses     []*holding            // lost locks that handleLosses has to handle
-	open       map[*attempt]struct{} // attempts that may still have keys on the nodes
-	catching   map[int]chan struct{} // nodes that are catching up; each channel is closed when its node is done
-	around     time.Time             // when askAround last asked
-	sleepWatch sleepWatch
-	bars       sync.Map       // by node: what barred found last
-	behind     func(node int) // calls catchUp; made once, since every attempt needs it
+	mu       sync.Mutex
+	closed   bool
+	held     map[*holding]struct{} // locks whose keys were not released yet
+	losses   []*holding            // lost locks that handleLosses has to handle
+	open     map[*claim]struct{}   // claims that may still have keys on the nodes
+	catching map[int]chan struct{} // nodes that are catching up; each channel is closed when its node is done
+	around   time.Time             // when askAround last asked
+	bars     sync.Map              // by node: what barred found last
 }
 
 // New makes a Locker from clients, each connected to one independent master. It accepts
@@ -141,7 +139,7 @@ func own(cfg config, n int, make func(i int, o node.Options) (own *node.Redis, u
 		l.own = append(l.own, r)
 		l.nodes = append(l.nodes, used)
 	}
-	l.sleeping = sleepingOf(l.nodes)
+	l.clock.simulate(l.nodes[0])
 	l.eachNode(NodeAdded)
 	if err := l.check(); err != nil {
 		l.Close()
@@ -177,7 +175,7 @@ func NewNodes(nodes []node.Node, opts ...Option) (*Locker, error) {
 	}
 	l := newLocker(cfg)
 	l.nodes = append([]node.Node(nil), nodes...)
-	l.sleeping = sleepingOf(l.nodes)
+	l.clock.simulate(l.nodes[0])
 	l.eachNode(NodeAdded)
 	return l, nil
 }
@@ -191,39 +189,17 @@ func isNil(v any) bool {
 func newLocker(cfg config) *Locker {
 	l := &Locker{
 		cfg:      cfg,
+		clock:    clock{suspended: suspended},
 		closing:  make(chan struct{}),
 		held:     make(map[*holding]struct{}),
-		open:     make(map[*attempt]struct{}),
+		open:     make(map[*claim]struct{}),
 		catching: make(map[int]chan struct{}),
 		slots:    slots{fresh: cfg.nodeTimeout},
 	}
-	l.renewals.epoch = time.Now()
-	l.renewals.wake = func(due []*holding) {
-		for _, h := range due {
-			h.renew()
-		}
-	}
-	l.ends.wake = l.expire
-	l.behind = func(i int) { l.catchUp(i) }
+	l.renewals = schedule{l: l, wake: (*holding).renew, epoch: time.Now()}
+	l.ends = schedule{l: l, wake: (*holding).expire}
 	l.subscriptions = newSubscriptions(l)
 	return l
-}
-
-// remember keeps an attempt until it is rolled back, so that Close can wait for it. It
-// returns false if the Locker is closed.
-func (l *Locker) remember(a *attempt) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if !l.closed {
-		l.open[a] = struct{}{}
-	}
-	return !l.closed
-}
-
-func (l *Locker) forget(a *attempt) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	delete(l.open, a)
 }
 
 // check asks every node for its identity. It reports only what cannot become right by
@@ -288,9 +264,6 @@ func (l *Locker) Close() error {
 	}
 	l.closed = true
 	close(l.closing)
-	if l.sleepWatch.timer != nil {
-		l.sleepWatch.timer.Stop()
-	}
 	held, open := slices.Collect(maps.Keys(l.held)), slices.Collect(maps.Keys(l.open))
 	l.mu.Unlock()
 
@@ -309,9 +282,9 @@ func (l *Locker) Close() error {
 	for _, n := range l.own {
 		flushed.Go(func() { n.Flush(bound) }) // there will be no other chance
 	}
-	for _, a := range open {
+	for _, c := range open {
 		select {
-		case <-a.undone:
+		case <-c.undone:
 		case <-bound.Done():
 		}
 	}

@@ -1,171 +1,158 @@
 package redlock
 
 import (
-	"sync"
+	"errors"
+	"slices"
+	"time"
 
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// notices keeps the messages and answers of the nodes about one value: that of a Lock
-// that waits, or of a lock that is held.
+// notices keeps what the nodes have told about the value of a claim, in messages and in
+// answers to looks. Grants go to the claim, whose mutex guards all of this.
 type notices struct {
-	key  string
-	wake chan struct{} // signalled when there is something new
-
-	mu     sync.Mutex
-	grants []grant  // by node: the message that the key holds the value now
-	looks  []uint64 // by node: when it last answered that the key does not hold the value, on its clock
-	turns  []turn   // by node: whether the value may take the key
-	next   []string // by node: the next waiter; "" for none
-	forced []bool   // by node: whether ForceUnlock deleted the key; nil for none
-
-	revoked func() // called when ForceUnlock has left no majority; may be nil
+	c      *claim
+	nodes  []notice
+	wake   chan struct{} // of a waiter: signalled when there is something new
+	holder *holding      // once the value is a lock
+	found  bool          // a look has found the value on the key, perhaps without a message
+	vague  bool          // a node has said that a slot is free, but not which one
 }
 
-// turn is what a node has said last about a key that the value does not hold.
-type turn struct {
-	at    uint64 // on the node's clock
-	free  bool   // nobody has the key
-	first bool   // the value is the first in the queue
+// notice is what one node has told. Times in µs are on its clock.
+type notice struct {
+	notYet  time.Time // the last time at which the key surely was not ours
+	looked  uint64    // when the node answered so
+	granted uint64    // when it handed the key over
+	at      uint64    // when it said the next two
+	free    []int     // slots; a name is slot 0
+	first   bool      // it is this waiter's turn
+	woke    bool      // a message has said so since the last look or round
+	forced  bool      // ForceUnlock has deleted the key
+	next    string    // the next waiter; "" for none
 }
 
-// grant is a node's message that it gave the key to the value.
-type grant struct {
-	at    uint64 // on the node's clock; 0 if there is no grant
-	token uint64
-}
+func newNotices(c *claim) *notices { return &notices{c: c, nodes: make([]notice, len(c.l.nodes))} }
 
-// hear implements account. Older clients have one queue for a name with braces and the
-// same name without. They may hand over the wrong one of the two keys, which is not a
-// grant for this lock.
+// hear takes a message of node i. It returns false if that is about another key: older clients
+// have one queue for a name with braces and the same name without, and may hand over either.
 func (s *notices) hear(i int, m node.Message) bool {
-	if m.Kind == node.Granted && m.Key != s.key {
+	req, slot, named := &s.c.req, 0, true
+	if req.Op == node.Slots {
+		var family string
+		if family, slot, named = node.ParseSlot(m.Key); m.Kind != node.Free || family != req.Key {
+			return false
+		}
+	} else if m.Kind == node.Granted && m.Key != req.Key {
 		return false
 	}
-	s.mu.Lock()
-	switch m.Kind {
-	case node.Granted:
-		if m.At >= s.looks[i] { // otherwise the grant is gone: the node has answered since that the key does not hold the value. In the same µs, the answer came first
-			s.grants[i] = grant{m.At, m.Token}
-			s.next[i] = m.Next
+	s.c.mu.Lock()
+	switch n := &s.nodes[i]; {
+	case m.Kind == node.Granted && m.At >= n.looked: // else the node has answered since that the grant is gone. In the same µs, the answer came first
+		n.granted, n.next = m.At, m.Next
+		s.c.seats.Handed(i, m.Token)
+	case m.Kind == node.Free && m.At > n.at && !named:
+		s.vague = true
+	case m.Kind == node.Free && m.At > n.at:
+		n.at, n.first, n.woke = m.At, true, true
+		if 0 <= slot && slot < max(req.Slots, 1) && !slices.Contains(n.free, slot) { // clients with more permits use more slots
+			n.free = append(n.free, slot)
 		}
-	case node.Free:
-		if m.At > s.turns[i].at {
-			s.turns[i] = turn{m.At, true, true}
-		}
-	case node.Waits:
-		s.next[i] = m.Next
-	case node.Forced:
-		if s.forced == nil {
-			s.forced = make([]bool, len(s.next))
-		}
-		s.forced[i] = true
-		if n := len(s.forced); s.revoked != nil && n-count(s.forced) < quorum.Majority(n) {
-			defer s.revoked()
+	case m.Kind == node.Waits:
+		n.next = m.Next
+	case m.Kind == node.Forced:
+		n.forced = true
+		if s.holder != nil && !majority(s.nodes, func(n *notice) bool { return !n.forced }) {
+			defer s.holder.lose(errors.New("its key was deleted by force"))
 		}
 	}
-	s.mu.Unlock()
+	s.c.mu.Unlock()
+	s.signal()
+	return true
+}
+
+// looked takes the answer of node i to a look that was sent after t0. The mutex is held.
+func (s *notices) looked(i int, t0 time.Time, r node.Reply) {
+	n, name := &s.nodes[i], s.c.req.Op == node.Enter
+	switch {
+	case s.c.handed: // token and validity rest on the grants as they were counted
+		return
+	case name && r.Vote == quorum.Granted:
+		s.found = true
+		return
+	case r.Now < n.looked: // the node's clock was set back, so older times cannot be compared
+		n.at, n.granted = 0, 0
+	}
+	if r.Now > n.at {
+		n.at, n.free, n.first, n.woke = r.Now, append(n.free[:0], r.Free...), r.First, false
+		if name && r.Holder == "" {
+			n.free = append(n.free, 0)
+		}
+	}
+	if n.granted == 0 || n.granted < r.Now { // else the node has granted the key since
+		n.notYet, n.looked, n.granted = t0, r.Now, 0
+		s.c.seats.Retract(i)
+	}
+	if len(n.free) > 0 || n.first {
+		s.signal()
+	}
+}
+
+func (s *notices) signal() {
 	select {
 	case s.wake <- struct{}{}:
 	default:
 	}
-	return true
 }
 
-// loses sets a function that is called when ForceUnlock has taken the lock from so many
-// nodes that no majority is left. f must not block.
-func (s *notices) loses(f func()) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.revoked = f
+// news is what follows for a waiter from all that it was told.
+type news struct {
+	handed  bool  // a majority has handed the key over; that is final
+	granted bool  // some node has
+	free    []int // slots that are free on a majority
+	first   bool  // a majority says that it is this waiter's turn
+	unclear bool  // it was woken, but only a look can tell for which slot
 }
 
-func count(which []bool) int {
-	n := 0
-	for _, is := range which {
-		if is {
-			n++
+func (s *notices) read() news {
+	c, need := s.c, quorum.Majority(len(s.nodes))
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.handed = c.seats.Count() >= need
+	free := make(vacancies, max(c.req.Slots, 1))
+	for _, n := range s.nodes {
+		free.add(n.free)
+	}
+	return news{
+		handed:  c.handed,
+		granted: s.found || c.seats.Count() > 0,
+		free:    free.on(need),
+		first:   majority(s.nodes, func(n *notice) bool { return n.first }),
+		unclear: s.vague || majority(s.nodes, func(n *notice) bool { return n.woke }),
+	}
+}
+
+// reset forgets that the waiter was woken, and before a round also what was free: the outcome
+// of the round counts.
+func (s *notices) reset(round bool) {
+	s.c.mu.Lock()
+	defer s.c.mu.Unlock()
+	s.vague = false
+	for i := range s.nodes {
+		n := &s.nodes[i]
+		if n.woke = false; round {
+			n.free, n.first = n.free[:0], false
 		}
 	}
-	return n
 }
 
-// turn returns on how many nodes the key is free, and on how many the value is the first
-// in the queue.
-func (s *notices) turn() (free, first int) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, t := range s.turns {
-		if t.free {
-			free++
-		}
-		if t.first {
-			first++
-		}
-	}
-	return free, first
-}
-
-// granted returns the grants as replies to an acquire, and their number.
-func (s *notices) granted() (replies []node.Reply, n int) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	replies = make([]node.Reply, len(s.grants))
-	for i, g := range s.grants {
-		replies[i] = node.Reply{Vote: quorum.Unknown, Sent: true} // the node may still grant
-		if g.at > 0 {
-			replies[i] = node.Reply{Vote: quorum.Granted, Sent: true, Token: g.token}
-			n++
-		}
-	}
-	return replies, n
-}
-
-// looked takes the answer of node i to a look: the key does not hold the value. It
-// returns false if the node has granted the key since.
-func (s *notices) looked(i int, r node.Reply) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if r.Now < s.looks[i] { // the node's clock was set back, so older times cannot be compared
-		s.turns[i], s.grants[i] = turn{}, grant{}
-	}
-	if r.Now > s.turns[i].at {
-		s.turns[i] = turn{r.Now, r.Holder == "", r.First}
-	}
-	if s.grants[i].at > 0 && s.grants[i].at >= r.Now {
-		return false // the node has granted the key since
-	}
-	s.grants[i], s.looks[i] = grant{}, r.Now
-	return true
-}
-
-// asked forgets whose turn it was. A round has started, and its outcome counts.
-func (s *notices) asked() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for i, t := range s.turns {
-		s.turns[i] = turn{at: t.at}
-	}
-}
-
-// successor returns the next waiter, as most nodes name it; "" if none is known.
-func (s *notices) successor() string {
-	if s == nil {
-		return ""
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	best, most := "", 0
-	for i, who := range s.next {
-		n := 0
-		for _, other := range s.next[i:] {
-			if other == who {
-				n++
-			}
-		}
-		if who != "" && n > most {
-			best, most = who, n
+// successor returns the next waiter, as most nodes name it; "" if none is known. The mutex is held.
+func (s *notices) successor() (best string) {
+	most := 0
+	for _, one := range s.nodes {
+		if n := count(s.nodes, func(n *notice) bool { return n.next == one.next }); one.next != "" && n > most {
+			best, most = one.next, n
 		}
 	}
 	return best

@@ -226,12 +226,12 @@ type lockConfig struct {
 	meta      string
 	reentrant bool
 	fair      bool
-	shared    bool     // this field and the next four are not options
-	trace     *trace   // gets the events of the rounds
-	key       string   // for a permit: the key of its slot
-	keys      []string // for several permits: the keys of their slots
-	asked     func()   // called when all nodes have been asked; may be nil
+	shared    bool   // no option: set by RLock
+	old       string // no option: the value that a Resume replaces
 }
+
+// once reports whether the call makes one round, and does not wait.
+func (c *lockConfig) once() bool { return c.waits && c.wait <= 0 }
 
 // Lease gives the lock a fixed length d, in place of the TTL. The lock does not renew
 // itself. d must not exceed the MaxTTL.

@@ -11,12 +11,14 @@ import (
 // schedule of their own because they must not wait for renewals: without a quorum all
 // renewals are repeated, and the keys expire just after Until.
 type schedule struct {
-	wake    func(due []*holding)
+	l       *Locker
+	wake    func(*holding)
+	epoch   time.Time // start of the grid
 	mu      sync.Mutex
 	queue   appointments
 	timer   *time.Timer
-	firesAt time.Time // when the timer goes off; zero if it is not set
-	epoch   time.Time // start of the grid
+	firesAt time.Time // when the timer goes off, on Go's clock; zero if it is not set
+	firedAt time.Time // all that were due by then have been woken; on Go's clock
 	ended   bool
 }
 
@@ -76,23 +78,19 @@ func (s *schedule) drop(a *appointment) {
 	}
 }
 
-// hurry brings all planned times nearer to now. Their order stays.
-func (s *schedule) hurry() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, a := range s.queue {
-		a.at = a.at.Add(-time.Until(a.at) * 9 / 10)
-	}
-	s.setTimer()
-}
-
-// setTimer sets the timer for the first entry of the queue.
+// setTimer sets the timer for the first entry of the queue, or for a heartbeat if that is
+// less: timers stand still while the machine is suspended.
 func (s *schedule) setTimer() {
-	if len(s.queue) == 0 || (!s.firesAt.IsZero() && !s.queue[0].at.Before(s.firesAt)) {
+	if len(s.queue) == 0 {
 		return
 	}
-	s.firesAt = s.queue[0].at
-	if wait := time.Until(s.firesAt); s.timer == nil {
+	at := s.l.clock.local(s.queue[0].at)
+	if !s.firesAt.IsZero() && !at.Before(s.firesAt) {
+		return
+	}
+	now := time.Now()
+	wait := min(at.Sub(now), s.l.heartbeat())
+	if s.firesAt = now.Add(wait); s.timer == nil {
 		s.timer = time.AfterFunc(wait, s.fire)
 	} else {
 		s.timer.Reset(wait)
@@ -101,18 +99,26 @@ func (s *schedule) setTimer() {
 
 // fire wakes all holdings that are due.
 func (s *schedule) fire() {
+	began, now := time.Now(), s.l.clock.now()
 	s.mu.Lock()
-	now := time.Now()
 	var due []*holding
 	for len(s.queue) > 0 && !s.queue[0].at.After(now) {
 		due = append(due, heap.Pop(&s.queue).(*appointment).h)
 	}
 	s.mu.Unlock()
-	s.wake(due) // plans their next times
+	for _, h := range due {
+		s.wake(h) // plans its next time
+	}
 	s.mu.Lock()
-	s.firesAt = time.Time{}
+	s.firesAt, s.firedAt = time.Time{}, began
 	s.setTimer()
 	s.mu.Unlock()
+}
+
+func (s *schedule) lastFired() time.Time {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.firedAt
 }
 
 // stop ends the schedule.

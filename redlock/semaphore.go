@@ -4,13 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/quorumlock/redlock/node"
-	"github.com/quorumlock/redlock/quorum"
 )
 
 // Semaphore lets a limited number of holders in at a time (R15). It is safe for
@@ -54,16 +52,13 @@ func (l *Locker) Semaphore(name string, permits int) *Semaphore {
 func (s *Semaphore) Acquire(ctx context.Context, opts ...LockOption) (*Lock, error) {
 	lc, err := s.lockConfig(opts)
 	if err == nil {
-		err = s.leaves(ctx, 1)
+		err = s.notItself(ctx, 1)
 	}
 	if err != nil {
 		return nil, err
 	}
-	lc.trace = s.l.trace(ctx, s.name)
-	w := &waiter{l: s.l, ctx: ctx, lc: lc, topic: s.family, pausing: lc.trace.waiting, began: time.Now()}
-	k, err := wait(w, &permitWait{waiter: w, s: s, slot: -1})
-	lc.trace.ended(k, err)
-	return k, err
+	w := waiter{call: s.l.newCall(ctx, lc, s.name), sem: s, topic: s.family}
+	return w.result(w.wait(w.roundForPermit))
 }
 
 // TryAcquire takes a permit if one is free. It needs one round trip to find a free slot,
@@ -75,16 +70,8 @@ func (s *Semaphore) TryAcquire(ctx context.Context, opts ...LockOption) (*Lock, 
 	if err != nil {
 		return nil, err
 	}
-	lc.trace = s.l.trace(ctx, s.name)
-	k, r, err := s.search(ctx, lc, true)
-	switch {
-	case r != nil:
-		err = r.err
-	case err != nil && err == ctx.Err():
-		err = gaveUp(ctx, nil)
-	}
-	lc.trace.ended(k, err)
-	return k, err
+	w := waiter{call: s.l.newCall(ctx, lc, s.name), sem: s}
+	return w.result(w.search(true))
 }
 
 func (s *Semaphore) lockConfig(opts []LockOption) (lockConfig, error) {
@@ -103,12 +90,12 @@ func (s *Semaphore) lockConfig(opts []LockOption) (lockConfig, error) {
 	return lc, configError(faults)
 }
 
-// leaves returns an error if ctx holds so many permits that a call for n more would wait for
+// notItself returns an error if ctx holds so many permits that a call for n more would wait for
 // itself.
-func (s *Semaphore) leaves(ctx context.Context, n int) error {
+func (s *Semaphore) notItself(ctx context.Context, n int) error {
 	own := 0
 	for _, k := range s.l.holds(ctx, s.name, true) {
-		if _, slot, _ := node.ParseSlot(k.h.won().req.Key); slot < s.permits {
+		if _, slot, _ := node.ParseSlot(k.h.current().req.Key); slot < s.permits {
 			own++
 		}
 	}
@@ -118,123 +105,17 @@ func (s *Semaphore) leaves(ctx context.Context, n int) error {
 	return nil
 }
 
-// searches is how often search tries to take a slot that looks free.
-const searches = 4
-
-// search looks for a free slot and takes it. While others wait it leaves free slots to
-// them, unless push is set.
-func (s *Semaphore) search(ctx context.Context, lc lockConfig, push bool) (k *Lock, r *refusal, err error) {
-	slot, known := s.l.slots.take(s.family, s.permits, push)
-	for range searches {
-		if !known {
-			v, err := s.look(ctx, 1)
-			if err != nil {
-				return nil, nil, err
-			}
-			if len(v.free) == 0 || v.crowded && !push {
-				return nil, &refusal{err: s.full(v.tally), final: v.broken(), free: never}, nil
-			}
-			slot = v.free[rand.N(len(v.free))]
-		}
-		if k, r, err = s.round(ctx, lc, slot); r == nil || r.final || !errors.Is(r.err, ErrHeld) {
-			return k, r, err
-		}
-		if known {
-			s.l.slots.saw(s.family, false) // another client was quicker: what is known of free slots is out of date
-		}
-		known = false
-	}
-	return nil, r, nil
-}
-
-// round asks for one slot.
-func (s *Semaphore) round(ctx context.Context, lc lockConfig, slot int) (*Lock, *refusal, error) {
-	lc.key = node.SlotKey(s.family, slot)
-	k, a, err := s.l.round(ctx, s.name, lc, "")
-	if a == nil {
-		return k, nil, err
-	}
-	t := a.tally() // no attempts in the refusal: their leftovers block only this slot, so the next round need not wait for them
-	return nil, &refusal{err: s.l.lost(t), final: t.broken(), free: never, votes: untilVotes(t)}, nil
-}
-
 // full is the error if no slot is free.
 func (s *Semaphore) full(t tally) error {
-	if t.count(quorum.Unknown) > len(t.votes)-quorum.Majority(len(t.votes)) {
-		return s.l.noQuorum(t)
+	if t.silent() {
+		return t.noQuorum()
 	}
-	return detail(ErrHeld, append([]error{fmt.Errorf("none of %d permits is free", s.permits)}, t.nodeErrors(s.l.nodes)...)...)
+	return t.explain(ErrHeld, "none of %d permits is free", s.permits)
 }
 
 // request asks which slots are free.
-func (s *Semaphore) request(lc lockConfig) node.Request {
-	return node.Request{Op: node.Slots, Key: s.family, TTL: lc.ttl, Slots: s.permits}
-}
-
-// view is what a look has found so far.
-type view struct {
-	tally
-	free    []int // slots that are free on a majority
-	crowded bool  // somebody waits for a permit
-}
-
-// look asks all nodes which slots are free. It returns as soon as it is certain whether as
-// many as are wanted are free.
-func (s *Semaphore) look(ctx context.Context, want int) (view, error) {
-	if err := s.l.ready(ctx); err != nil {
-		return view{}, err
-	}
-	b := newQuestion(s.l.nodes, s.request(lockConfig{ttl: s.l.cfg.ttl}), time.Now(), 0)
-	heard := make(chan struct{}, len(b.nodes))
-	for i, n := range b.nodes {
-		n.Send(b.req, func(r node.Reply) {
-			b.hear(i, r)
-			heard <- struct{}{}
-		})
-	}
-	for left := len(b.nodes) - 1; ; left-- {
-		select {
-		case <-heard:
-		case <-ctx.Done():
-			return view{}, ctx.Err()
-		case <-s.l.closing:
-			return view{}, ErrClosed
-		}
-		if v, certain := s.view(b.tally(), left, want); certain || left == 0 {
-			s.l.slots.saw(s.family, !v.crowded)
-			return v, nil
-		}
-	}
-}
-
-// view counts the replies that have come. left is the number of replies still to come.
-func (s *Semaphore) view(t tally, left, want int) (v view, certain bool) {
-	v.tally = t
-	need := quorum.Majority(len(t.votes))
-	on := make([]int, s.permits)
-	heard, quiet, possible := 0, 0, 0
-	for i, reply := range t.replies {
-		if t.votes[i] == quorum.Unknown || t.votes[i] == quorum.Pending {
-			continue
-		}
-		heard++
-		if reply.First {
-			quiet++
-		}
-		for _, slot := range reply.Free {
-			on[slot]++
-		}
-	}
-	for slot, n := range on {
-		if n >= need {
-			v.free = append(v.free, slot)
-		}
-		if n+left >= need {
-			possible++
-		}
-	}
-	v.crowded = quiet < need
-	return v, len(v.free) >= want || heard >= need && possible < want
+func (s *Semaphore) request(ttl time.Duration) node.Request {
+	return node.Request{Op: node.Slots, Key: s.family, TTL: ttl, Slots: s.permits}
 }
 
 // slots is what a Locker remembers about its semaphores, by the family of their keys.

@@ -26,7 +26,7 @@ type subscriptions struct {
 	up          []bool
 	changed     chan struct{}        // closed and replaced when a subscription is up
 	failed      time.Time            // when a wait for a majority of subscriptions last failed
-	notices     map[string]account   // by value
+	notices     map[string]*notices  // by value
 	names       map[string]int       // how many wait, by name
 	crowded     map[string]time.Time // names that were handed over to a waiter, and when
 	waiting     int
@@ -48,15 +48,15 @@ func newSubscriptions(l *Locker) *subscriptions {
 		id:      base64.RawURLEncoding.EncodeToString(random[:]),
 		changed: make(chan struct{}),
 		gone:    make(chan struct{}),
-		notices: make(map[string]account),
+		notices: make(map[string]*notices),
 		names:   make(map[string]int),
 		crowded: make(map[string]time.Time),
 		start:   time.Now(),
 	}
 }
 
-// enter counts one more waiter for name. leave counts one less.
-func (s *subscriptions) enter(name string) {
+// addWaiter counts one more waiter for name. dropWaiter counts one less.
+func (s *subscriptions) addWaiter(name string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.waiting++
@@ -69,7 +69,7 @@ func (s *subscriptions) enter(name string) {
 	}
 }
 
-func (s *subscriptions) leave(name string) {
+func (s *subscriptions) dropWaiter(name string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.waiting--
@@ -158,8 +158,8 @@ func (s *subscriptions) close() {
 	s.checkGone()
 }
 
-// depart takes a value out of the queue of node i.
-func (s *subscriptions) depart(i int, req node.Request) {
+// leaveQueue takes a value out of the queue of node i.
+func (s *subscriptions) leaveQueue(i int, req node.Request) {
 	if req.Op == node.Slots {
 		req.Op = node.LeaveSlots
 	} else {
@@ -188,6 +188,8 @@ func (s *subscriptions) checkGone() {
 	}
 }
 
+func isUp(up *bool) bool { return *up }
+
 func (s *subscriptions) setUp(up []bool, i int, is bool) {
 	s.mu.Lock()
 	up[i] = is
@@ -195,7 +197,7 @@ func (s *subscriptions) setUp(up []bool, i int, is bool) {
 		close(s.changed)
 		s.changed = make(chan struct{})
 	}
-	missed := is && count(up) == quorum.Majority(len(up)) && s.l.cfg.revocation
+	missed := is && count(up, isUp) == quorum.Majority(len(up)) && s.l.cfg.revocation
 	s.mu.Unlock()
 	if missed { // perhaps: until now nobody could tell of a ForceUnlock
 		s.l.renewAll()
@@ -211,18 +213,12 @@ func (s *subscriptions) waitReady(ctx context.Context, d time.Duration) bool {
 	for {
 		s.mu.Lock()
 		vain := !s.failed.IsZero() && time.Since(s.failed) < idleTime
-		n, risen := 0, s.changed
-		for _, up := range s.up {
-			if up {
-				n++
-			}
-		}
-		listens := s.stops != nil
+		listens, up, risen := s.stops != nil, majority(s.up, isUp), s.changed
 		s.mu.Unlock()
 		switch {
 		case !listens:
 			return false
-		case n >= quorum.Majority(len(s.l.nodes)):
+		case up:
 			return true
 		case vain:
 			return false
@@ -242,45 +238,19 @@ func (s *subscriptions) waitReady(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// account receives the messages about one value. hear returns false if a message is not
-// for this lock.
-type account interface {
-	hear(node int, m node.Message) bool
-}
-
-// listens registers an account for a value. It returns false if there are no
-// subscriptions. unfollow removes the account.
-func (s *subscriptions) listens(value string, a account) bool {
+// follow has the messages about the value of a claim go to its notices, which it makes if need
+// be. It returns false if there are no subscriptions.
+func (s *subscriptions) follow(c *claim) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.stops == nil {
 		return false
 	}
-	s.notices[value] = a
+	if c.notices == nil {
+		c.notices = newNotices(c)
+	}
+	s.notices[c.req.Value] = c.notices
 	return true
-}
-
-// follow registers notices for a lock on key, held or waited for. It returns nil if there
-// are no subscriptions.
-func (s *subscriptions) follow(key, value string) *notices {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.stops == nil {
-		return nil
-	}
-	n := len(s.l.nodes)
-	added := &notices{key: key, wake: make(chan struct{}, 1), grants: make([]grant, n), looks: make([]uint64, n), turns: make([]turn, n), next: make([]string, n)}
-	s.notices[value] = added
-	return added
-}
-
-// also has messages about value go where those about old go: a Downgrade replaces it.
-func (s *subscriptions) also(old, value string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if a := s.notices[old]; a != nil {
-		s.notices[value] = a
-	}
 }
 
 func (s *subscriptions) unfollow(value string) {
@@ -293,11 +263,11 @@ func (s *subscriptions) unfollow(value string) {
 func (s *subscriptions) hear(i int, m node.Message) {
 	s.mu.Lock()
 	a := s.notices[m.Value]
-	left := m.Kind != node.Free && s.left(m.Next)
+	stale := m.Kind != node.Free && s.stale(m.Next)
 	s.mu.Unlock()
-	if left { // its last request to stay in the queue arrived after the one to leave
+	if stale { // its last request to stay in the queue arrived after the one to leave
 		value, ttl, _ := node.ParseWaiter(m.Next)
-		s.depart(i, node.Request{Key: m.Key, Value: value, TTL: ttl})
+		s.leaveQueue(i, node.Request{Key: m.Key, Value: value, TTL: ttl})
 		m.Next = ""
 	}
 	if a != nil && a.hear(i, m) {
@@ -320,9 +290,9 @@ func (s *subscriptions) hear(i int, m node.Message) {
 	s.l.nodes[i].Send(req, func(node.Reply) {})
 }
 
-// left reports whether a waiter in the queue of a node is one of this Locker that does not
+// stale reports whether a waiter in the queue of a node is one of this Locker that does not
 // wait any more. s.mu is held.
-func (s *subscriptions) left(waiter string) bool {
+func (s *subscriptions) stale(waiter string) bool {
 	value, _, ok := node.ParseWaiter(waiter)
 	return ok && strings.HasPrefix(value, s.id) && s.notices[value] == nil
 }
@@ -330,21 +300,21 @@ func (s *subscriptions) left(waiter string) bool {
 // nodeClock is what is known about the clock of a node.
 type nodeClock struct {
 	ahead time.Duration // how far the clock is ahead of the time since start, at most: the reply took some time
-	at    moment        // when this was measured; zero if it was not
+	at    time.Time     // when this was measured; zero if it was not
 }
 
 // old reports whether the reading says nothing about this later time any more. The clock may
-// have been set since; and while this machine was suspended, it went on.
+// have been set since.
 func (s *subscriptions) old(c nodeClock, later time.Time) bool {
-	return c.at.at.IsZero() || later.Sub(c.at.at)+s.l.sleeping.since(c.at.asleep) > s.l.heartbeat()
+	return c.at.IsZero() || later.Sub(c.at) > s.l.heartbeat()
 }
 
 // set takes a reading of the clock of node i, which was made after at.
-func (s *subscriptions) set(i int, at moment, now uint64) {
-	ahead := time.Duration(now)*time.Microsecond - at.at.Sub(s.start)
+func (s *subscriptions) set(i int, at time.Time, now uint64) {
+	ahead := time.Duration(now)*time.Microsecond - at.Sub(s.start)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if c := &s.clocks[i]; ahead < c.ahead || s.old(*c, at.at) {
+	if c := &s.clocks[i]; ahead < c.ahead || s.old(*c, at) {
 		*c = nodeClock{ahead, at}
 	}
 }
@@ -367,7 +337,7 @@ func (s *subscriptions) ticket(came time.Time, had uint64) uint64 {
 	}
 	slices.Sort(ahead)
 	now := ahead[len(ahead)/2] + came.Sub(s.start)
-	if had > 0 && now+s.l.heartbeat()+s.l.drift(time.Since(came)) > time.Duration(had)*time.Microsecond {
+	if had > 0 && now+s.l.heartbeat()+s.l.drift(s.l.clock.now().Sub(came)) > time.Duration(had)*time.Microsecond {
 		return had
 	}
 	return uint64(now.Microseconds())

@@ -18,11 +18,12 @@ func (c *client) sleep(d time.Duration) {
 	n.slept += d
 }
 
-// Suspended is what a Locker asks its first node.
+// Suspended is what a Locker asks its first node. The machine has slept before, so that a
+// time of Go's clock does not pass for one of the Locker's in any test.
 func (n *link) Suspended() machine.Asleep {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return machine.Asleep(n.slept)
+	return machine.Asleep(1000*time.Hour + n.slept)
 }
 
 // The machine is suspended for an hour while it holds a lock. Go's clock stands still,

@@ -66,15 +66,13 @@ func TestWonAndClosed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	a := l.attempt("x", lc, "")
-	_ = l.Close()
-	if k, err := l.hold(context.Background(), "x", lc, a, a.tally().until, 1); k != nil || err != ErrClosed {
+	c := l.newCall(t.Context(), lc, "x")
+	if k, err := c.result(c.round(c.wants, func() { l.closed = true })); k != nil || err != ErrClosed {
 		t.Errorf("lock %v, error %v", k, err)
 	}
-	if ends != 0 {
-		t.Errorf("%d ends of it told", ends)
+	if ends != 0 || l.Open() != 0 {
+		t.Errorf("%d ends of it told, %d claims not released", ends, l.Open())
 	}
-	<-a.undone
 }
 
 // Without an observer, events cost no allocation.
@@ -84,13 +82,13 @@ func TestTellingNobody(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	c, q := l.newCall(t.Context(), lockConfig{}, "x"), l.newPoll(node.Request{})
 	n := testing.AllocsPerRun(100, func() {
-		s := l.trace(context.Background(), "x")
-		s.round()
-		s.waiting(ErrHeld)
-		s.ended(k, nil)
+		c.tellStart()
+		c.tellWait()
+		c.tellEnd(nil)
 		k.h.tell(context.Background(), Event{Kind: ReleaseEnded})
-		k.h.tellRenewal(context.Background(), k.h.won().question)
+		k.h.tellRenewal(context.Background(), q, false)
 		l.eachNode(NodeAdded)
 	})
 	if n > 0 {

@@ -1,35 +1,18 @@
 // Package several connects redlock and multilock. redlock offers multilock a few
-// functions here that it does not export to users. It sets them when it is initialised.
-// redlock imports this package, so its types can only appear as any.
+// functions here that it does not export to users.
 package several
 
-import (
-	"context"
-	"time"
-)
+// Core has these functions as methods. redlock sets it when it is initialised, and imports this
+// package for that. So the interface of Core, which names types of redlock, stands in multilock.
+var Core any
 
-// Member is a name of a *redlock.Locker.
-type Member struct {
-	Locker any
-	Name   string
-}
-
-// Lock takes all members or none. opts is a []redlock.LockOption. If try is true, Lock
-// makes one round for each Locker, and does not wait.
-var Lock func(ctx context.Context, members []Member, opts any, try bool) (Held, error)
-
-// Permits takes n permits of a *redlock.Semaphore, or none. opts and try are as for Lock.
-var Permits func(ctx context.Context, semaphore any, n int, opts any, try bool) (Held, error)
-
-// Held is a set of locks that are held as one.
-type Held interface {
-	Err() error
+// Member is a lock of a set. It does not keep the lock's handle from being collected.
+type Member interface {
+	Name() string
+	// OnEnd has f called when the lock is over, with ErrLost, ErrReleased or ErrClosed.
+	OnEnd(f func(m Member, why error))
+	// Lose ends the lock as lost, unless it is over.
+	Lose(why error)
+	// Reason says why it was lost.
 	Reason() error
-	Context() context.Context
-	Until() time.Time
-	Extend(ctx context.Context) error
-	ExtendFor(ctx context.Context, d time.Duration) error
-	Unlock(ctx context.Context) error
-	// Locks returns a []*redlock.Lock, in the order of the members.
-	Locks() any
 }

@@ -40,9 +40,9 @@ func TestWaitingIsNoSuspension(t *testing.T) {
 
 // Repeated readings of the real clocks give the same result.
 func TestSuspendedIsSteady(t *testing.T) {
-	first := suspended()
+	first := suspended(time.Now())
 	for range 1000 {
-		if d := suspended() - first; d < -minSleep || d > minSleep {
+		if d := suspended(time.Now()) - first; d < -minSleep || d > minSleep {
 			t.Fatalf("%v apart", d)
 		}
 	}

@@ -6,4 +6,4 @@ import "time"
 
 // suspended is always 0: this platform does not tell. Here a machine must not be
 // suspended while it holds a lock.
-func suspended() time.Duration { return 0 }
+func suspended(time.Time) time.Duration { return 0 }

@@ -8,11 +8,10 @@ import (
 )
 
 // suspended is how long this machine has been suspended since it booted, in total.
-func suspended() time.Duration {
-	now := time.Now()
-	return lately.asleep(now.Round(0).Sub(started.Round(0))-now.Sub(started), func() time.Duration {
+func suspended(now time.Time) time.Duration {
+	return lately.asleep(time.Duration(now.UnixNano()-started.UnixNano())-now.Sub(started), func() time.Duration {
 		const monotonic, boottime = 1, 7
-		return ahead(func() time.Duration { return clock(boottime) }, func() time.Duration { return clock(monotonic) })
+		return ahead(func() time.Duration { return readClock(boottime) }, func() time.Duration { return readClock(monotonic) })
 	})
 }
 
@@ -59,7 +58,7 @@ func ahead(clock, of func() time.Duration) (by time.Duration) {
 	return by
 }
 
-func clock(id uintptr) time.Duration {
+func readClock(id uintptr) time.Duration {
 	var ts syscall.Timespec
 	if _, _, errno := syscall.RawSyscall(syscall.SYS_CLOCK_GETTIME, id, uintptr(unsafe.Pointer(&ts)), 0); errno != 0 {
 		return 0

@@ -1,0 +1,152 @@
+package redlock
+
+import (
+	"crypto/rand"
+	"encoding/base64"
+	"sync"
+	"time"
+
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/quorum"
+)
+
+// claim is one value, from its first request to its release. It can last longer than its
+// lock, since a node may answer late. Which node may have the value is known to seats alone.
+type claim struct {
+	l      *Locker
+	req    node.Request   // the first request
+	undone chan struct{}  // closed when every node has answered the release
+	unsent sync.WaitGroup // from end until every node has been given the release
+
+	// mu guards the fields below, the questions and notices of the claim, and its holding. The
+	// claims of a set share one, and so do the two of a Downgrade. A node may answer from
+	// within Send, so nothing is sent while it is held.
+	mu      *sync.Mutex
+	seats   quorum.Claim
+	token   uint64
+	held    bool          // it became a lock
+	handed  bool          // by a hand-over
+	queued  bool          // the value may stand in the queues of the nodes
+	sending int           // requests that a release must not overtake, see sent
+	longest time.Duration // that an ExtendFor has asked for: a release is repeated for that long
+	notices *notices      // nil if no messages about the value are expected
+	release *question     // nil until end
+}
+
+func (l *Locker) newClaim(req node.Request, mu *sync.Mutex) *claim {
+	c := &claim{l: l, req: req, undone: make(chan struct{}), mu: mu, seats: quorum.NewClaim(len(l.nodes))}
+	c.req.Prepare()
+	return c
+}
+
+// remember keeps claims until they are released, so that Close can wait for that. It returns
+// false if the Locker is closed: nothing may be sent for them then.
+func (l *Locker) remember(claims ...*claim) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.closed {
+		return false
+	}
+	for _, c := range claims {
+		l.open[c] = struct{}{}
+	}
+	return true
+}
+
+func (l *Locker) forget(c *claim) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	delete(l.open, c)
+}
+
+// request is another request about the value.
+func (c *claim) request(op node.Op, token uint64) node.Request {
+	req := c.req
+	req.Op, req.Token, req.Other = op, token, ""
+	return req
+}
+
+// end gives the value up, and releases it wherever it may be. If next is set, that waiter gets
+// the key. Only the first call counts.
+func (c *claim) end(next string) {
+	req := c.request(node.Release, 0)
+	if next != "" {
+		req.Op, req.Next, req.Token = node.Pass, next, c.l.propose()
+	}
+	c.mu.Lock()
+	if c.release != nil {
+		c.mu.Unlock()
+		return
+	}
+	if !c.held && node.Reader(req.Value) == node.Reader(c.req.Other) {
+		req.Other = c.req.Other // a Resume that failed puts the old value back; a Downgrade does not
+	}
+	req.TTL = max(req.TTL, c.longest)
+	c.release = c.l.newQuestion(req, c.l.clock.now(), c.mu)
+	c.release.releases, c.release.complete = c, c.undone
+	c.unsent.Add(1)
+	c.sending++ // to leave the queues comes first, or the value could be handed the key again
+	followed := c.notices != nil
+	c.mu.Unlock()
+	if followed {
+		c.l.subscriptions.unfollow(c.req.Value)
+		c.leaveQueues()
+	}
+	c.sent()
+}
+
+// sent is called when all nodes have been given a request that was counted in sending. After
+// the last one, the release goes out if it is due.
+func (c *claim) sent() {
+	c.mu.Lock()
+	if c.sending--; c.sending > 0 || c.release == nil {
+		c.mu.Unlock()
+		return
+	}
+	c.seats.End()
+	known := make([]quorum.Vote, len(c.l.nodes))
+	for i := range known {
+		if !c.seats.May(i) {
+			known[i] = quorum.Refused
+		}
+	}
+	c.mu.Unlock()
+	c.release.ask(known)
+	c.unsent.Done()
+}
+
+// leaveQueues takes the value out of the queues. A node that has handed a lock over has done
+// that itself.
+func (c *claim) leaveQueues() {
+	var queues []int
+	c.mu.Lock()
+	for i := range c.l.nodes {
+		if c.queued && !(c.held && c.seats.Had(i)) {
+			queues = append(queues, i)
+		}
+	}
+	req := c.req
+	req.Held, c.queued = c.held, false
+	c.mu.Unlock()
+	for _, i := range queues {
+		c.l.subscriptions.leaveQueue(i, req)
+	}
+}
+
+// newValue makes a value that no other claim has. It consists of the Locker's name, the
+// mark of a reader if it is one, 160 random bits (R1), and the Meta text if there is one.
+func (l *Locker) newValue(shared bool, meta string) string {
+	var random [20]byte
+	_, _ = rand.Read(random[:]) // never fails
+	value := append(make([]byte, 0, 64), l.subscriptions.id...)
+	if shared {
+		value = append(value, node.ReaderMark...)
+	}
+	value = base64.RawURLEncoding.AppendEncode(value, random[:])
+	if meta != "" {
+		return string(value) + metaMark + meta
+	}
+	return string(value)
+}
+
+const metaMark = ":"
