@@ -16,6 +16,10 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
+// guardReady lets the guard learn that the job has begun. Of a signal before that it cannot know
+// whether the job has got it too, and so the job may get it twice.
+const guardReady = "sleep 0.3; "
+
 // tidying is a job that tells its process and that of its shell, tidies up when it is
 // asked to end, and tells then how often it was asked and whether it has the lock still.
 func tidying(t *testing.T) string {
@@ -23,7 +27,7 @@ func tidying(t *testing.T) string {
 	file := filepath.Join(t.TempDir(), "job")
 	writeFile(t, file, `
 		for s in TERM INT HUP QUIT; do trap "n=\$((n+1)) by=$s" $s; done
-		echo $PPID; echo $$
+		`+guardReady+`echo $PPID; echo $$
 		until [ $n ]; do sleep 0.05; done
 		sleep 0.5
 		echo "$by $n, $(`+binary+` inspect a --table --node-timeout 3s | grep -o 'is held' || echo 'others may have it')"`, 0o644)
@@ -228,7 +232,7 @@ func TestExecOfAnotherUser(t *testing.T) {
 		return // only its guard knows
 	}
 	args := append([]string{"--bounding-set=-kill", "--", binary}, execArgs("--name", "a", "--", "setpriv", "--reuid", "65534", "--clear-groups",
-		"sh", "-c", `trap 'sleep 0.5; exit 3' TERM; echo ready; while :; do sleep 0.05; done`)...)
+		"sh", "-c", `trap 'sleep 0.5; exit 3' TERM; `+guardReady+`echo ready; while :; do sleep 0.05; done`)...)
 	k := talkingTo(t, exec.Command("setpriv", args...), fleet.URLs())
 	k.expect(t, "ready")
 	for _, pid := range append(children(t, k.cmd.Process.Pid), k.cmd.Process.Pid) { // systemctl stop
