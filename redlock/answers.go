@@ -14,7 +14,7 @@ import (
 func (q *question) hear(i int, reply node.Reply) {
 	now := q.l.clock.now()
 	q.mu.Lock()
-	if c := q.releases; c != nil && reply.Vote == quorum.Refused && !c.held && c.seats.May(i) && !c.seats.Had(i) {
+	if c := q.releases; c != nil && reply.Vote == quorum.Refused && c.downgrade != nil && c.downgrade.round.Vote(i) == quorum.Unknown {
 		reply.Vote = quorum.Granted // a Downgrade under way has missed the node, which had the old value
 	}
 	if q.replies == nil && (reply.Vote != quorum.Granted || q.claims == nil && q.releases == nil) {
@@ -34,10 +34,10 @@ func (q *question) hear(i int, reply node.Reply) {
 			c.seats.Won(q.bid)
 		}
 	}
+	q.missing--
 	if q.heard != nil {
 		q.heard(i, reply)
 	}
-	q.missing--
 	complete := q.missing == 0 && q.complete != nil
 	if complete {
 		close(q.complete)

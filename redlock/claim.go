@@ -13,24 +13,25 @@ import (
 // claim is one value, from its first request to its release. It can last longer than its
 // lock, since a node may answer late. Which node may have the value is known to seats alone.
 type claim struct {
-	l      *Locker
-	req    node.Request   // the first request
-	undone chan struct{}  // closed when every node has answered the release
-	unsent sync.WaitGroup // from end until every node has been given the release
+	l        *Locker
+	req      node.Request   // the first request
+	undone   chan struct{}  // closed when every node has answered the release
+	dispatch sync.WaitGroup // from end until every node has been given the release
 
 	// mu guards the fields below, the questions and notices of the claim, and its holding. The
 	// claims of a set share one, and so do the two of a Downgrade. A node may answer from
 	// within Send, so nothing is sent while it is held.
-	mu      *sync.Mutex
-	seats   quorum.Claim
-	token   uint64
-	held    bool          // it became a lock
-	handed  bool          // by a hand-over
-	queued  bool          // the value may stand in the queues of the nodes
-	sending int           // requests that a release must not overtake, see sent
-	longest time.Duration // that an ExtendFor has asked for: a release is repeated for that long
-	notices *notices      // nil if no messages about the value are expected
-	release *question     // nil until end
+	mu        *sync.Mutex
+	seats     quorum.Claim
+	token     uint64
+	held      bool          // it became a lock
+	handed    bool          // a majority has handed it the key
+	queued    bool          // the value may stand in the queues of the nodes
+	sending   int           // requests that a release must not overtake, see sent
+	longest   time.Duration // that an ExtendFor has asked for: a release is repeated for that long
+	notices   *notices      // nil if no messages about the value are expected
+	downgrade *question     // that asks for this value, until it is won
+	release   *question     // nil until end
 }
 
 func (l *Locker) newClaim(req node.Request, mu *sync.Mutex) *claim {
@@ -84,7 +85,7 @@ func (c *claim) end(next string) {
 	req.TTL = max(req.TTL, c.longest)
 	c.release = c.l.newQuestion(req, c.l.clock.now(), c.mu)
 	c.release.releases, c.release.complete = c, c.undone
-	c.unsent.Add(1)
+	c.dispatch.Add(1)
 	c.sending++ // to leave the queues comes first, or the value could be handed the key again
 	followed := c.notices != nil
 	c.mu.Unlock()
@@ -112,11 +113,11 @@ func (c *claim) sent() {
 	}
 	c.mu.Unlock()
 	c.release.ask(known)
-	c.unsent.Done()
+	c.dispatch.Done()
 }
 
 // leaveQueues takes the value out of the queues. A node that has handed a lock over has done
-// that itself.
+// that itself. This comes before the first extension, so no other node Had the value.
 func (c *claim) leaveQueues() {
 	var queues []int
 	c.mu.Lock()

@@ -23,9 +23,9 @@ var (
 // sleeper avoids most of the system calls. After a suspension Linux sets the wall clock
 // forward, and CLOCK_BOOTTIME, but not CLOCK_MONOTONIC, which Go uses. While the wall
 // clock has not moved against the monotonic one, the last result is still right.
-type sleeper struct{ last atomic.Pointer[slept] }
+type sleeper struct{ last atomic.Pointer[reading] }
 
-type slept struct{ wall, asleep time.Duration }
+type reading struct{ wall, asleep time.Duration }
 
 // asleep returns the result of read. It reuses the last one if the wall clock is as far
 // ahead of the monotonic clock as it was then.
@@ -33,7 +33,7 @@ func (s *sleeper) asleep(wall time.Duration, read func() time.Duration) time.Dur
 	if last := s.last.Load(); last != nil && (wall-last.wall).Abs() < minSleep/5 {
 		return last.asleep
 	}
-	now := &slept{wall, read()} // in this order: a suspension in between is noticed next time
+	now := &reading{wall, read()} // in this order: a suspension in between is noticed next time
 	s.last.Store(now)
 	return now.asleep
 }

@@ -288,3 +288,18 @@ func TestReasonAfterDowngrade(t *testing.T) {
 		same(t, "nodes named", fmt.Sprint(c.servers.nodeErrors(k.Reason())), "[]")
 	})
 }
+
+// The holder may have read the Until of an ExtendFor: writers stay out for that long.
+func TestDowngradeAfterExtendFor(t *testing.T) {
+	bubble(t, "", func(t *testing.T) {
+		c := newClient(t, 3)
+		k, err := c.TryLock(background, "x", redlock.Lease(time.Second))
+		only(t, "ExtendFor", must(t, k, err).ExtendFor(background, ttl))
+		until := k.Until()
+		only(t, "Downgrade", k.Downgrade(background))
+		time.Sleep(time.Until(until) - 1)
+		only(t, "Err", k.Err())
+		_, err = c.servers.client(t).TryLock(background, "x")
+		only(t, "another writer", err, redlock.ErrHeld)
+	})
+}

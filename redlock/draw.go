@@ -12,7 +12,7 @@ import (
 func (c *call) try() error {
 	var before tally
 	for n := 1; ; n++ {
-		err := c.round(c.wants, nil)
+		err := c.roundForName()
 		r, refused := err.(*refusal)
 		if !refused || !c.draws(r, before, n) {
 			return err

@@ -152,7 +152,7 @@ func (f fleet) quiet(t *testing.T, what string) {
 func (c *client) idle(t *testing.T) {
 	t.Helper()
 	same(t, "locks kept in mind", c.Held(), 0)
-	same(t, "attempts kept in mind", c.Open(), 0)
+	same(t, "claims kept in mind", c.Open(), 0)
 	same(t, "locks to be woken", c.Planned(), 0)
 }
 

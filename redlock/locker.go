@@ -139,8 +139,7 @@ func own(cfg config, n int, make func(i int, o node.Options) (own *node.Redis, u
 		l.own = append(l.own, r)
 		l.nodes = append(l.nodes, used)
 	}
-	l.clock.simulate(l.nodes[0])
-	l.eachNode(NodeAdded)
+	l.start()
 	if err := l.check(); err != nil {
 		l.Close()
 		return nil, err
@@ -175,8 +174,7 @@ func NewNodes(nodes []node.Node, opts ...Option) (*Locker, error) {
 	}
 	l := newLocker(cfg)
 	l.nodes = append([]node.Node(nil), nodes...)
-	l.clock.simulate(l.nodes[0])
-	l.eachNode(NodeAdded)
+	l.start()
 	return l, nil
 }
 
@@ -187,7 +185,7 @@ func isNil(v any) bool {
 }
 
 func newLocker(cfg config) *Locker {
-	l := &Locker{
+	return &Locker{
 		cfg:      cfg,
 		clock:    clock{suspended: suspended},
 		closing:  make(chan struct{}),
@@ -196,10 +194,15 @@ func newLocker(cfg config) *Locker {
 		catching: make(map[int]chan struct{}),
 		slots:    slots{fresh: cfg.nodeTimeout},
 	}
-	l.renewals = schedule{l: l, wake: (*holding).renew, epoch: time.Now()}
+}
+
+// start is called when the Locker has its nodes.
+func (l *Locker) start() {
+	l.clock.start(l.nodes[0])
+	l.renewals = schedule{l: l, wake: (*holding).renew, epoch: l.clock.now(), staggers: true, slept: l.clock.slept()}
 	l.ends = schedule{l: l, wake: (*holding).expire}
 	l.subscriptions = newSubscriptions(l)
-	return l
+	l.eachNode(NodeAdded)
 }
 
 // check asks every node for its identity. It reports only what cannot become right by

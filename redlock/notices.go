@@ -16,6 +16,7 @@ type notices struct {
 	nodes  []notice
 	wake   chan struct{} // of a waiter: signalled when there is something new
 	holder *holding      // once the value is a lock
+	round  time.Time     // when the waiter last made one; what older looks found free is out of date
 	found  bool          // a look has found the value on the key, perhaps without a message
 	vague  bool          // a node has said that a slot is free, but not which one
 }
@@ -72,10 +73,12 @@ func (s *notices) hear(i int, m node.Message) bool {
 	return true
 }
 
-// looked takes the answer of node i to a look that was sent after t0. The mutex is held.
-func (s *notices) looked(i int, t0 time.Time, r node.Reply) {
+// hearLook takes the answer of node i to a look that began at t0. The mutex is held.
+func (s *notices) hearLook(i int, t0 time.Time, r node.Reply) {
 	n, name := &s.nodes[i], s.c.req.Op == node.Enter
 	switch {
+	case r.Vote == quorum.Unknown:
+		return
 	case s.c.handed: // token and validity rest on the grants as they were counted
 		return
 	case name && r.Vote == quorum.Granted:
@@ -84,7 +87,7 @@ func (s *notices) looked(i int, t0 time.Time, r node.Reply) {
 	case r.Now < n.looked: // the node's clock was set back, so older times cannot be compared
 		n.at, n.granted = 0, 0
 	}
-	if r.Now > n.at {
+	if r.Now > n.at && !t0.Before(s.round) {
 		n.at, n.free, n.first, n.woke = r.Now, append(n.free[:0], r.Free...), r.First, false
 		if name && r.Holder == "" {
 			n.free = append(n.free, 0)
@@ -108,13 +111,14 @@ func (s *notices) signal() {
 
 // news is what follows for a waiter from all that it was told.
 type news struct {
-	handed  bool  // a majority has handed the key over; that is final
-	granted bool  // some node has
+	handed  bool  // a majority has handed the key over
+	granted bool  // some node has, or a look has found the value there
 	free    []int // slots that are free on a majority
 	first   bool  // a majority says that it is this waiter's turn
 	unclear bool  // it was woken, but only a look can tell for which slot
 }
 
+// read counts what is known. Once it finds a hand-over, no look takes a grant back.
 func (s *notices) read() news {
 	c, need := s.c, quorum.Majority(len(s.nodes))
 	c.mu.Lock()
@@ -138,7 +142,9 @@ func (s *notices) read() news {
 func (s *notices) reset(round bool) {
 	s.c.mu.Lock()
 	defer s.c.mu.Unlock()
-	s.vague = false
+	if s.vague = false; round {
+		s.round = s.c.l.clock.now()
+	}
 	for i := range s.nodes {
 		n := &s.nodes[i]
 		if n.woke = false; round {

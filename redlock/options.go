@@ -246,7 +246,8 @@ func TTL(d time.Duration) LockOption {
 }
 
 // MaxHold stops the renewal of a lock when d has passed since it was acquired. The lock
-// is lost at the Until that it has then, at most a TTL later.
+// is lost at the Until that it has then, at most a TTL later. On Linux, d includes the time
+// for which the machine was suspended.
 func MaxHold(d time.Duration) LockOption {
 	return func(c *lockConfig) { c.maxHold, c.capped = d, true }
 }

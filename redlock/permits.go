@@ -82,7 +82,7 @@ func (w *waiter) roundForPermits() error {
 		for i, slot := range slots {
 			w.wants[i].key = node.SlotKey(w.sem.family, slot)
 		}
-		return w.roundForAll()
+		return w.roundForSet()
 	}
 	// A node gives all slots of a set or none, and too few nodes have them all: something was
 	// left on one slot here, and on another there. So take one after the other.

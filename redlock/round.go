@@ -2,13 +2,10 @@ package redlock
 
 import (
 	"context"
-	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/quorumlock/redlock/node"
-	"github.com/quorumlock/redlock/quorum"
 )
 
 // refusal is the error of a round that was not won, and what a waiter can learn from it.
@@ -26,13 +23,16 @@ func refuse(t tally, err error) *refusal {
 	return &refusal{error: err, tally: t, final: t.broken(), free: t.untilFree()}
 }
 
-func (c *call) roundForAll() error { return c.round(c.wants, nil) }
+func (c *call) roundForName() error { return c.round(c.wants, nil) }
+
+// roundForSet does not wait for nodes that catch up: a set may hold other names meanwhile.
+func (c *call) roundForSet() error { return c.attempt(c.wants, nil) }
 
 // round takes all of wants or none. The error is a *refusal, ErrClosed or that of ctx. asked,
 // if set, is called as soon as the nodes have been asked.
 func (c *call) round(wants []want, asked func()) (err error) {
 	for range len(c.l.nodes) + 1 { // each time it may hear of other nodes that have to catch up
-		err = c.bid(wants, asked)
+		err = c.attempt(wants, asked)
 		if r, refused := err.(*refusal); !refused || !c.l.caughtUp(c.ctx, r.tally) || c.rolledBack(r, nil) != nil {
 			break
 		}
@@ -40,9 +40,9 @@ func (c *call) round(wants []want, asked func()) (err error) {
 	return err
 }
 
-// bid asks the nodes once. Each name has a claim of its own, and becomes an ordinary lock. But
+// attempt asks the nodes once. Each name has a claim of its own, and becomes an ordinary lock. But
 // a node gets one request for all of them, so they have one outcome.
-func (c *call) bid(wants []want, asked func()) error {
+func (c *call) attempt(wants []want, asked func()) error {
 	l := c.l
 	if err := l.ready(c.ctx); err != nil {
 		return err
@@ -75,56 +75,6 @@ func (c *call) bid(wants []want, asked func()) error {
 	}
 	return c.conclude(wants, q)
 }
-
-// conclude makes locks of the claims of a question if it is won, and else rolls them back.
-func (c *call) conclude(wants []want, q *question) error {
-	err := await(c.ctx, c.l, q.decided)
-	if err == nil {
-		err = q.confirm(c.ctx, wants)
-	}
-	for i := 0; err == nil && i < len(wants); i++ {
-		wants[i].lock, err = c.hold(wants[i], q.claims[i], q)
-	}
-	if err != nil {
-		for _, each := range q.claims {
-			each.end("")
-		}
-	}
-	if r, refused := err.(*refusal); refused {
-		r.asked, r.claims = q, q.claims
-	}
-	return err
-}
-
-// confirm returns nil if the claims of a question may become locks: it is won, a majority has
-// their token, and there is time left.
-func (q *question) confirm(ctx context.Context, wants []want) error {
-	q.mu.Lock()
-	won := q.round.Outcome() == quorum.Won
-	q.mu.Unlock()
-	if won && q.l.cfg.fencing {
-		if err := q.fence(ctx, wants); err != nil {
-			return err
-		}
-	}
-	if won && q.l.clock.now().Before(q.until()) { // the process may have been suspended after the win
-		return nil
-	}
-	t := q.tally()
-	var taken []string // of several names, the nodes say which one another client has
-	for _, reply := range t.replies {
-		if t.outcome == quorum.Held && reply.Vote == quorum.Refused && reply.Key != "" {
-			taken = append(taken, strings.TrimPrefix(reply.Key, q.l.cfg.prefix))
-		}
-	}
-	if slices.Sort(taken); taken != nil {
-		return refuse(t, t.explain(ErrHeld, "%q", slices.Compact(taken)))
-	}
-	return refuse(t, t.err())
-}
-
-// until is the end of the validity of a win.
-func (q *question) until() time.Time { return q.round.Until() }
 
 // rolledBack waits for the roll-back of a round.
 func (c *call) rolledBack(r *refusal, over <-chan time.Time) error {

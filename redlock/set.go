@@ -121,10 +121,11 @@ func (m *member) OnEnd(f func(several.Member, error)) {
 // lock takes all names of a group or none, and holds nothing while it waits.
 func (g *group) lock(ctx context.Context, lc lockConfig) ([]*Lock, error) {
 	w := waiter{call: g.l.newCall(ctx, lc, g.names...)}
+	round := w.roundForSet
 	if len(g.names) == 1 && !lc.once() {
-		w.topic = g.names[0]
+		w.topic, round = g.names[0], w.roundForName
 	}
-	err := w.end(w.wait(w.roundForAll))
+	err := w.end(w.wait(round))
 	return w.locks(), err
 }
 
@@ -142,7 +143,7 @@ func (w *waiter) roundForGroups(groups []*group, all []*Lock) (err error) {
 			}
 		} else {
 			c := g.l.newCall(w.ctx, lc, g.names...)
-			err = c.roundForAll()
+			err = c.roundForSet()
 			locks, _ = c.locks(), c.end(err)
 		}
 		if err != nil {

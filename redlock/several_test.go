@@ -212,3 +212,39 @@ func TestPermitsOneByOne(t *testing.T) {
 		}
 	})
 }
+
+// A set holds nothing, and keeps its Wait, while nodes of one of its Lockers catch up.
+func TestJoinAndCatchUp(t *testing.T) {
+	bubble(t, "", func(t *testing.T) {
+		a, b := newClient(t, 3), newClient(t, 3)
+		b.servers[0].wipe(time.Second, true)
+		b.servers[1].wipe(time.Second, true)
+		b.links[2].hang()
+		time.Sleep(1100 * ms)
+		began := time.Now()
+		time.AfterFunc(600*ms, func() {
+			if keys := a.servers.ours("a"); keys != nil {
+				t.Errorf("holds %d keys of the first Locker while it waits", len(keys))
+			}
+		})
+		_, err := multilock.Join(multilock.On(a.Locker, "a"), multilock.On(b.Locker, "b")).Lock(background, redlock.Wait(50*ms))
+		only(t, "Lock", err, redlock.ErrNoQuorum)
+		took(t, "Lock", began, 50*ms)
+		time.Sleep(5 * time.Second)
+	})
+}
+
+// No timer stays for the names of a lost set.
+func TestUnlockOfALostSetLeavesNothing(t *testing.T) {
+	bubble(t, "", func(t *testing.T) {
+		c := newClient(t, 3)
+		k, _ := multilock.New(c.Locker, "x", "y").TryLock(background)
+		time.Sleep(time.Second)
+		c.servers.seize("x", ttl, 0, 1, 2)
+		<-k.Context().Done()
+		time.Sleep(100 * ms)
+		only(t, "Unlock", k.Unlock(background), redlock.ErrLost)
+		c.servers.quiet(t, "a lost set")
+		c.idle(t)
+	})
+}

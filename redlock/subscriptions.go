@@ -28,7 +28,7 @@ type subscriptions struct {
 	failed      time.Time            // when a wait for a majority of subscriptions last failed
 	notices     map[string]*notices  // by value
 	names       map[string]int       // how many wait, by name
-	crowded     map[string]time.Time // names that were handed over to a waiter, and when
+	crowded     map[string]time.Time // when markBusy was called, by name
 	waiting     int
 	leaving     int           // requests to leave a queue that are not answered yet
 	gone        chan struct{} // closed when the Locker is closed, and nothing waits or leaves
@@ -51,7 +51,7 @@ func newSubscriptions(l *Locker) *subscriptions {
 		notices: make(map[string]*notices),
 		names:   make(map[string]int),
 		crowded: make(map[string]time.Time),
-		start:   time.Now(),
+		start:   l.clock.now(),
 	}
 }
 
@@ -87,8 +87,8 @@ func (s *subscriptions) dropWaiter(name string) {
 	}
 }
 
-// handed notes that a lock on name was handed over to a waiter.
-func (s *subscriptions) handed(name string) {
+// markBusy notes that a name has just gone to a waiter, or that one has waited for a permit.
+func (s *subscriptions) markBusy(name string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.crowded) >= maxCrowded {
@@ -100,7 +100,7 @@ func (s *subscriptions) handed(name string) {
 const maxCrowded = 1024
 
 // busy reports whether a first round for name would be in vain: other calls of this
-// Locker wait for it, or it was handed over a moment ago.
+// Locker wait for it, or it was marked a moment ago.
 func (s *subscriptions) busy(name string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -262,7 +262,7 @@ func (s *subscriptions) unfollow(value string) {
 // hear takes a message of node i.
 func (s *subscriptions) hear(i int, m node.Message) {
 	s.mu.Lock()
-	a := s.notices[m.Value]
+	to := s.notices[m.Value]
 	stale := m.Kind != node.Free && s.stale(m.Next)
 	s.mu.Unlock()
 	if stale { // its last request to stay in the queue arrived after the one to leave
@@ -270,7 +270,7 @@ func (s *subscriptions) hear(i int, m node.Message) {
 		s.leaveQueue(i, node.Request{Key: m.Key, Value: value, TTL: ttl})
 		m.Next = ""
 	}
-	if a != nil && a.hear(i, m) {
+	if to != nil && to.hear(i, m) {
 		return
 	}
 	// The message is too late, or about another key: undo what it says.
@@ -309,13 +309,16 @@ func (s *subscriptions) old(c nodeClock, later time.Time) bool {
 	return c.at.IsZero() || later.Sub(c.at) > s.l.heartbeat()
 }
 
-// set takes a reading of the clock of node i, which was made after at.
-func (s *subscriptions) set(i int, at time.Time, now uint64) {
-	ahead := time.Duration(now)*time.Microsecond - at.Sub(s.start)
+// readClocks takes the clocks of the nodes from a look that began at t0. It takes them all at
+// once: else a later waiter would get a ticket while the one that looks waits for a slow node.
+func (s *subscriptions) readClocks(t0 time.Time, replies []node.Reply) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if c := &s.clocks[i]; ahead < c.ahead || s.old(*c, at) {
-		*c = nodeClock{ahead, at}
+	for i, reply := range replies {
+		ahead := time.Duration(reply.Now)*time.Microsecond - t0.Sub(s.start)
+		if c := &s.clocks[i]; reply.Now > 0 && (ahead < c.ahead || s.old(*c, t0)) {
+			*c = nodeClock{ahead, t0}
+		}
 	}
 }
 

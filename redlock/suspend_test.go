@@ -2,6 +2,10 @@ package redlock_test
 
 import (
 	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -18,12 +22,12 @@ func (c *client) sleep(d time.Duration) {
 	n.slept += d
 }
 
-// Suspended is what a Locker asks its first node. The machine has slept before, so that a
-// time of Go's clock does not pass for one of the Locker's in any test.
+// Suspended is what a Locker asks its first node. It begins far below 0, as it may in a time
+// namespace. So a time of Go's clock does not pass for one of the Locker's in any test.
 func (n *link) Suspended() machine.Asleep {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return machine.Asleep(1000*time.Hour + n.slept)
+	return machine.Asleep(n.slept - 1000*time.Hour)
 }
 
 // The machine is suspended for an hour while it holds a lock. Go's clock stands still,
@@ -165,5 +169,52 @@ func TestSuspended(t *testing.T) {
 			only(t, "TryLock", err, redlock.ErrNoQuorum)
 		}
 		c.servers.quiet(t, "a late lock")
+	})
+}
+
+// A suspension is the Reason if it has used up the time of the lock, and only then.
+func TestReasonAndSleep(t *testing.T) {
+	bubble(t, "sleep in the acquire", func(t *testing.T) {
+		c := newClient(t, 3)
+		time.AfterFunc(3*ms, func() { c.sleep(9 * time.Second) })
+		k, err := c.TryLock(background, "x", redlock.Lease(ttl))
+		<-must(t, k, err).Context().Done()
+		if !strings.Contains(k.Reason().Error(), "suspended") {
+			t.Error(k.Reason())
+		}
+	})
+	bubble(t, "a short sleep", func(t *testing.T) {
+		c := newClient(t, 3)
+		k, err := c.TryLock(background, "x")
+		must(t, k, err)
+		time.Sleep(time.Second)
+		c.sleep(60 * ms)
+		c.servers.seize("x", ttl, 0, 1, 2)
+		<-k.Context().Done()
+		if len(c.servers.nodeErrors(k.Reason())) == 0 {
+			t.Error(k.Reason())
+		}
+	})
+}
+
+// Renewals that became due in a suspension do not go out at once. Another client has a clock of
+// its own, and has not slept.
+func TestRenewalsAfterSleep(t *testing.T) {
+	bubble(t, "", func(t *testing.T) {
+		c := newClient(t, 1)
+		other, err := c.servers.client(t).TryLock(background, "other", redlock.Lease(4*time.Second))
+		must(t, other, err)
+		for i := range 250 {
+			k, err := c.TryLock(background, fmt.Sprint(i))
+			must(t, k, err).Context().Done()
+		}
+		c.sleep(4 * time.Second)
+		time.Sleep(time.Second)
+		bursts := make(map[int64]int)
+		for _, at := range c.links[0].times(node.Extend) {
+			bursts[at.UnixMilli()]++
+		}
+		same(t, "renewals at a time", fmt.Sprint(slices.Sorted(maps.Values(bursts))), "[50 100 100]")
+		only(t, "the other client", other.Err())
 	})
 }

@@ -26,8 +26,8 @@ func (c *call) tellStart() {
 
 // tellWait is called before each pause between two rounds. Only the first emits events.
 func (c *call) tellWait() {
-	if c.waits.IsZero() {
-		c.waits = time.Now()
+	if c.paused.IsZero() {
+		c.paused = time.Now()
 		for _, w := range c.wants {
 			c.tell(w, Event{Kind: WaitStarted, Err: c.last})
 		}
@@ -40,8 +40,8 @@ func (c *call) tellEnd(err error) {
 		return
 	}
 	for _, w := range c.wants {
-		if !c.waits.IsZero() {
-			c.tell(w, Event{Kind: WaitEnded, Rounds: w.rounds, Duration: time.Since(c.waits), Err: err})
+		if !c.paused.IsZero() {
+			c.tell(w, Event{Kind: WaitEnded, Rounds: w.rounds, Duration: time.Since(c.paused), Err: err})
 		}
 		e := Event{Kind: AcquireEnded, Rounds: w.rounds, Duration: time.Since(c.began), Err: err}
 		if err != nil {

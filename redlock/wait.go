@@ -25,6 +25,7 @@ type waiter struct {
 
 	place   *claim // the value with which it stands in the queues; nil while it does not
 	ticket  uint64
+	checked bool  // by correctTicket
 	vain    int   // looks in a row that found no quorum, or a free slot that is another waiter's turn
 	offered []int // slots that were free when its turn came
 }
@@ -74,7 +75,7 @@ func (w *waiter) wait(round func() error) error {
 // stop ends the waiting.
 func (w *waiter) stop() {
 	if w.place != nil && w.sem != nil {
-		w.l.subscriptions.handed(w.topic) // the next Acquire of this Locker waits its turn
+		w.l.subscriptions.markBusy(w.topic) // the next Acquire of this Locker waits its turn
 	}
 	if w.counted {
 		w.quitPlace()

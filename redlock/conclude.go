@@ -1,0 +1,60 @@
+package redlock
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorumlock/redlock/quorum"
+)
+
+// conclude makes locks of the claims of a question if it is won, and else rolls them back.
+func (c *call) conclude(wants []want, q *question) error {
+	err := await(c.ctx, c.l, q.decided)
+	if err == nil {
+		err = q.confirm(c.ctx, wants)
+	}
+	for i := 0; err == nil && i < len(wants); i++ {
+		wants[i].lock, err = c.hold(wants[i], q.claims[i], q)
+	}
+	if err != nil {
+		for _, each := range q.claims {
+			each.end("")
+		}
+	}
+	if r, refused := err.(*refusal); refused {
+		r.asked, r.claims = q, q.claims
+	}
+	return err
+}
+
+// confirm returns nil if the claims of a question may become locks: it is won, a majority has
+// their token, and there is time left.
+func (q *question) confirm(ctx context.Context, wants []want) error {
+	q.mu.Lock()
+	won := q.round.Outcome() == quorum.Won
+	q.mu.Unlock()
+	if won && q.l.cfg.fencing {
+		if err := q.fence(ctx, wants); err != nil {
+			return err
+		}
+	}
+	if won && q.l.clock.now().Before(q.until()) { // the process may have been suspended after the win
+		return nil
+	}
+	t := q.tally()
+	var taken []string // of several names, the nodes say which one another client has
+	for _, reply := range t.replies {
+		if t.outcome == quorum.Held && reply.Vote == quorum.Refused && reply.Key != "" {
+			taken = append(taken, strings.TrimPrefix(reply.Key, q.l.cfg.prefix))
+		}
+	}
+	if slices.Sort(taken); taken != nil {
+		return refuse(t, t.explain(ErrHeld, "%q", slices.Compact(taken)))
+	}
+	return refuse(t, t.err())
+}
+
+// until is the end of the validity of a win.
+func (q *question) until() time.Time { return q.round.Until() }
