@@ -14,9 +14,6 @@ import (
 func (q *question) hear(i int, reply node.Reply) {
 	now := q.l.clock.now()
 	q.mu.Lock()
-	if c := q.releases; c != nil && reply.Vote == quorum.Refused && c.downgrade != nil && c.downgrade.round.Vote(i) == quorum.Unknown {
-		reply.Vote = quorum.Granted // a Downgrade under way has missed the node, which had the old value
-	}
 	if q.replies == nil && (reply.Vote != quorum.Granted || q.claims == nil && q.releases == nil) {
 		q.replies = make([]node.Reply, len(q.l.nodes))
 	}

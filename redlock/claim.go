@@ -21,17 +21,17 @@ type claim struct {
 	// mu guards the fields below, the questions and notices of the claim, and its holding. The
 	// claims of a set share one, and so do the two of a Downgrade. A node may answer from
 	// within Send, so nothing is sent while it is held.
-	mu        *sync.Mutex
-	seats     quorum.Claim
-	token     uint64
-	held      bool          // it became a lock
-	handed    bool          // a majority has handed it the key
-	queued    bool          // the value may stand in the queues of the nodes
-	sending   int           // requests that a release must not overtake, see sent
-	longest   time.Duration // that an ExtendFor has asked for: a release is repeated for that long
-	notices   *notices      // nil if no messages about the value are expected
-	downgrade *question     // that asks for this value, until it is won
-	release   *question     // nil until end
+	mu       *sync.Mutex
+	seats    quorum.Claim
+	token    uint64
+	held     bool          // it became a lock
+	handed   bool          // a majority has handed it the key
+	queued   bool          // the value may stand in the queues of the nodes
+	sending  int           // requests that a release must not overtake, see sent
+	longest  time.Duration // that an ExtendFor has asked for: a release is repeated for that long
+	notices  *notices      // nil if no messages about the value are expected
+	replaces *claim        // while a Downgrade asks for this value: the old one
+	release  *question     // nil until end
 }
 
 func (l *Locker) newClaim(req node.Request, mu *sync.Mutex) *claim {

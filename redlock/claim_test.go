@@ -154,3 +154,44 @@ func TestAllCallsAtOnce(t *testing.T) {
 		}
 	})
 }
+
+// The requests of a Downgrade are lost. Unlock still tells whether the lock was.
+func TestUnlockInLostDowngrade(t *testing.T) {
+	for _, kind := range []string{"held", "taken"} {
+		bubble(t, kind, func(t *testing.T) {
+			c := newClient(t, 3)
+			k, err := c.TryLock(background, "x")
+			must(t, k, err)
+			time.Sleep(20 * ms)
+			c.each((*link).hang)
+			go k.Downgrade(background)
+			time.Sleep(ms)
+			c.each((*link).clear)
+			var want []error
+			if kind == "taken" {
+				c.servers.seize("x", ttl, 0, 1, 2)
+				time.Sleep(248 * ms) // the release is answered after the time-out
+				want = append(want, redlock.ErrLost)
+			}
+			only(t, "Unlock", k.Unlock(background), want...)
+			time.Sleep(time.Second)
+		})
+	}
+}
+
+// A repair that the release has overtaken leaves no key after Close.
+func TestCloseAfterOvertakenRepair(t *testing.T) {
+	bubble(t, "", func(t *testing.T) {
+		c := newClient(t, 3)
+		c.links[2].die()
+		k, err := c.TryLock(background, "x")
+		must(t, k, err)
+		c.links[2].clear()
+		c.links[0].set(func(w *weather) { w.stall = 2 * ms })
+		go k.Extend(background)
+		time.Sleep(ms)
+		only(t, "Close", c.Close())
+		same(t, "keys after Close", len(c.servers.ours("x")), 0)
+		time.Sleep(time.Second)
+	})
+}

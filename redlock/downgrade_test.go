@@ -3,6 +3,7 @@ package redlock_test
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"testing"
 	"time"
 
@@ -301,5 +302,31 @@ func TestDowngradeAfterExtendFor(t *testing.T) {
 		only(t, "Err", k.Err())
 		_, err = c.servers.client(t).TryLock(background, "x")
 		only(t, "another writer", err, redlock.ErrHeld)
+	})
+}
+
+// No Downgrade asks for more than the MaxTTL, or moves Until back.
+func TestDowngradeKeepsUntil(t *testing.T) {
+	bubble(t, "", func(t *testing.T) {
+		f := newTelling(t, 3)
+		for _, n := range f.Nodes() {
+			n.Delay(0)
+		}
+		r := rand.New(rand.NewPCG(1, 2))
+		for _, drift := range []float64{0.01, 0.2} {
+			a := f.locker(redlock.WithDrift(drift))
+			for i := range 12 {
+				k, err := a.TryLock(background, fmt.Sprint(drift, i), redlock.Lease(time.Second))
+				must(t, k, err)
+				only(t, "ExtendFor", k.ExtendFor(background, ttl-time.Duration(i%2*r.IntN(5e9))))
+				time.Sleep(time.Duration(i % 3 * r.IntN(1e9)))
+				until := k.Until()
+				only(t, "Downgrade", k.Downgrade(background))
+				if k.Until().Before(until) {
+					t.Fatal("Until moved back")
+				}
+				unlock(t, k)
+			}
+		}
 	})
 }

@@ -199,8 +199,8 @@ func newLocker(cfg config) *Locker {
 // start is called when the Locker has its nodes.
 func (l *Locker) start() {
 	l.clock.start(l.nodes[0])
-	l.renewals = schedule{l: l, wake: (*holding).renew, epoch: l.clock.now(), staggers: true, slept: l.clock.slept()}
-	l.ends = schedule{l: l, wake: (*holding).expire}
+	l.renewals = schedule{l: l, wake: (*holding).renew, epoch: l.clock.now()}
+	l.ends = schedule{l: l, wake: func(h *holding, _ int) { h.expire() }}
 	l.subscriptions = newSubscriptions(l)
 	l.eachNode(NodeAdded)
 }

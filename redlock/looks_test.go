@@ -70,3 +70,72 @@ func TestFairBesideASlowNode(t *testing.T) {
 		})
 	}
 }
+
+// skewed is a node whose clock is ahead by so many µs.
+type skewed struct {
+	*spy
+	by uint64
+}
+
+func (s skewed) Send(req node.Request, done func(node.Reply)) {
+	s.spy.Send(req, func(r node.Reply) {
+		if r.Now > 0 {
+			r.Now += s.by
+		}
+		done(r)
+	})
+}
+
+func (s skewed) Listen(id string, hear func(node.Message), up func(bool)) (func(), bool) {
+	return s.spy.Listen(id, func(m node.Message) { m.At += s.by; hear(m) }, up)
+}
+
+func fairCall(t *testing.T, l *redlock.Locker, who string, served chan<- string) {
+	k, err := l.Lock(background, "x", redlock.Fair())
+	if err == nil {
+		served <- who
+		unlock(t, k)
+	}
+}
+
+// No waiter overtakes an earlier one of its Locker by correcting its ticket.
+func TestCorrectionOvertakes(t *testing.T) {
+	bubble(t, "", func(t *testing.T) {
+		f := newTelling(t, 3)
+		held, err := f.locker().Lock(background, "x")
+		must(t, held, err)
+		a := f.locker()
+		l, err := redlock.NewNodes([]node.Node{a.spies[0], a.spies[1], skewed{a.spies[2], 800_000}})
+		only(t, "NewNodes", err)
+		defer l.Close()
+		served := make(chan string, 2)
+		a.each(func(s *spy) { s.cut = true }, 0)
+		go fairCall(t, l, "early", served)
+		time.Sleep(600 * ms)
+		a.each(func(s *spy) { s.cut = false }, 0)
+		go fairCall(t, l, "late", served)
+		time.Sleep(3 * time.Second)
+		unlock(t, held)
+		same(t, "served first", <-served, "early")
+		time.Sleep(3 * time.Second)
+	})
+}
+
+// A waiter whose Wait is over makes no look only to correct its ticket.
+func TestCorrectionAfterWait(t *testing.T) {
+	bubble(t, "", func(t *testing.T) {
+		f := newTelling(t, 3)
+		held, err := f.locker().Lock(background, "x")
+		must(t, held, err)
+		a := f.locker()
+		a.each(func(s *spy) { s.cut = true }, 2)
+		began := time.Now()
+		_, err = a.Lock(background, "x", redlock.Fair(), redlock.Wait(100*ms))
+		only(t, "Lock", err, redlock.ErrHeld)
+		if d := time.Since(began); d > 110*ms+nodeTimeout {
+			t.Errorf("Wait(100ms) took %v", d)
+		}
+		unlock(t, held)
+		time.Sleep(time.Second)
+	})
+}

@@ -11,17 +11,15 @@ import (
 // schedule of their own because they must not wait for renewals: without a quorum all
 // renewals are repeated, and the keys expire just after Until.
 type schedule struct {
-	l        *Locker
-	wake     func(*holding)
-	epoch    time.Time     // start of the grid
-	staggers bool          // those that became due in a suspension are not all woken at once
-	slept    time.Duration // of the clock, when the timer last went off
-	mu       sync.Mutex
-	queue    appointments
-	timer    *time.Timer
-	firesAt  time.Time // when the timer goes off, on Go's clock; zero if it is not set
-	firedAt  time.Time // all that were due by then have been woken; on Go's clock
-	ended    bool
+	l       *Locker
+	wake    func(h *holding, n int) // h is the n-th that is due
+	epoch   time.Time               // start of the grid
+	mu      sync.Mutex
+	queue   appointments
+	timer   *time.Timer
+	firesAt time.Time // when the timer goes off, on Go's clock; zero if it is not set
+	firedAt time.Time // all that were due by then have been woken; on Go's clock
+	ended   bool
 }
 
 // grid is the distance between the times at which locks are renewed: a 200th of the TTL, but
@@ -108,19 +106,12 @@ func (s *schedule) fire() {
 	began, now := time.Now(), s.l.clock.now()
 	s.mu.Lock()
 	var due []*holding
-	slept := s.l.clock.slept()
-	for n := 0; len(s.queue) > 0 && !s.queue[0].at.After(now); n++ {
-		if s.staggers && slept > s.slept && stagger(n) > 0 {
-			s.queue[0].at = now.Add(stagger(n))
-			heap.Fix(&s.queue, 0)
-		} else {
-			due = append(due, heap.Pop(&s.queue).(*appointment).h)
-		}
+	for len(s.queue) > 0 && !s.queue[0].at.After(now) {
+		due = append(due, heap.Pop(&s.queue).(*appointment).h)
 	}
-	s.slept = slept
 	s.mu.Unlock()
-	for _, h := range due {
-		s.wake(h) // plans its next time
+	for n, h := range due {
+		s.wake(h, n) // plans its next time
 	}
 	s.mu.Lock()
 	s.firesAt, s.firedAt = time.Time{}, began

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -216,5 +217,64 @@ func TestRenewalsAfterSleep(t *testing.T) {
 		}
 		same(t, "renewals at a time", fmt.Sprint(slices.Sorted(maps.Values(bursts))), "[50 100 100]")
 		only(t, "the other client", other.Err())
+	})
+}
+
+// A short lock with time left is not put behind long ones that can wait.
+func TestStaggerPastUntil(t *testing.T) {
+	bubble(t, "", func(t *testing.T) {
+		c := newClient(t, 1)
+		c.links[0].take(0, 0)
+		var all []*redlock.Lock
+		for i := range 5000 {
+			k, err := c.TryLock(background, fmt.Sprint(i))
+			all = append(all, must(t, k, err))
+		}
+		time.Sleep(3200 * ms)
+		k, err := c.TryLock(background, "short", redlock.TTL(600*ms))
+		must(t, k, err)
+		c.sleep(150 * ms)
+		time.Sleep(2 * time.Second)
+		only(t, "the short lock", k.Reason())
+		runtime.KeepAlive(all)
+	})
+}
+
+// A suspension from before the locks were taken delays no renewal.
+func TestStaggerLongAfterSleep(t *testing.T) {
+	bubble(t, "", func(t *testing.T) {
+		c := newClient(t, 1)
+		c.links[0].take(0, 0)
+		c.sleep(time.Second)
+		time.Sleep(time.Hour)
+		var all []*redlock.Lock
+		for i := range 5000 {
+			k, err := c.TryLock(background, fmt.Sprint(i), redlock.TTL(600*ms))
+			all = append(all, must(t, k, err))
+		}
+		time.Sleep(700 * ms)
+		lost := 0
+		for _, k := range all {
+			if k.Err() != nil {
+				lost++
+			}
+		}
+		same(t, "lost", lost, 0)
+	})
+}
+
+// 60 ms of sleep do not hide from Reason that the nodes were down for 9 s.
+func TestReasonOfAnOutage(t *testing.T) {
+	bubble(t, "", func(t *testing.T) {
+		c := newClient(t, 3)
+		k, err := c.TryLock(background, "x")
+		must(t, k, err)
+		time.Sleep(time.Second)
+		c.sleep(60 * ms)
+		c.each((*link).die)
+		<-k.Context().Done()
+		if len(c.servers.nodeErrors(k.Reason())) == 0 {
+			t.Error(k.Reason())
+		}
 	})
 }

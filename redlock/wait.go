@@ -25,7 +25,7 @@ type waiter struct {
 
 	place   *claim // the value with which it stands in the queues; nil while it does not
 	ticket  uint64
-	checked bool  // by correctTicket
+	rough   bool  // the ticket rests on its first look alone
 	vain    int   // looks in a row that found no quorum, or a free slot that is another waiter's turn
 	offered []int // slots that were free when its turn came
 }
