@@ -44,7 +44,8 @@ func (w *waiter) adopt() (handed bool, err error) {
 	}
 	if tokenless || l.clock.now().Sub(t0) > most {
 		// A Resume gives a token and the full time, and leaves no gap for those who came later.
-		return w.resume(c.req.Value) == nil, nil
+		_, err := w.resume(c.req.Value) // nobody else knows the old value
+		return err == nil, nil
 	}
 	if !l.remember(c) {
 		return false, ErrClosed

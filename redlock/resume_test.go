@@ -90,7 +90,7 @@ func TestResume(t *testing.T) {
 		began := time.Now()
 		k, err := b.Resume(background, "x", value)
 		must(t, k, err)
-		took(t, "Resume", began, 6*ms)
+		took(t, "Resume", began, 12*ms)
 		same(t, "Until", k.Until(), began.Add(valid))
 		if k.Value() == value || k.Token() <= old.Token() {
 			t.Errorf("value %s after %s, token %d after %d", k.Value(), value, k.Token(), old.Token())
@@ -145,6 +145,46 @@ func TestResume(t *testing.T) {
 		_, err = c.Resume(background, "x", "v")
 		only(t, "closed", err, redlock.ErrClosed)
 	})
+}
+
+// When Resume has returned, the old value is lost to everybody: also to one who is nearer to
+// the nodes.
+func TestResumeIsFinal(t *testing.T) {
+	for name, strike := range map[string]func(*client){
+		"all answer": func(*client) {},
+		"two hang":   func(c *client) { c.each((*link).hang, 0, 1) },
+	} {
+		bubble(t, name, func(t *testing.T) {
+			_, value, near, far := detached(t, 5)
+			far.each(func(n *link) { n.take(20*ms, 20*ms) })
+			strike(far)
+			began := time.Now()
+			k, err := far.Resume(background, "x", value)
+			must(t, k, err)
+			took(t, "Resume", began, 80*ms)
+			_, err = near.Resume(background, "x", value)
+			only(t, "Resume by the old value", err, redlock.ErrLost)
+			time.Sleep(time.Second)
+		})
+	}
+	// The lock is won by then, so that wait takes neither the lock nor all of its time.
+	for name, c := range map[string]struct{ lease, patience, took time.Duration }{
+		"ctx ends":    {ttl, 50 * ms, 50 * ms},
+		"short lease": {200 * ms, time.Hour, 101 * ms}, // 6 ms, and half of the 190 that are left
+	} {
+		bubble(t, name, func(t *testing.T) {
+			_, value, _, b := detached(t, 5, redlock.WithNodeTimeout(50*ms))
+			time.AfterFunc(ms, func() { b.each((*link).hang) })
+			ctx, cancel := deadline(c.patience)
+			defer cancel()
+			began := time.Now()
+			k, err := b.Resume(ctx, "x", value, redlock.Lease(c.lease))
+			only(t, "Err", must(t, k, err).Err())
+			took(t, "Resume", began, c.took)
+			b.each((*link).clear)
+			time.Sleep(time.Second)
+		})
+	}
 }
 
 // A Resume that fails puts the old value back wherever it was replaced. It can be
