@@ -45,7 +45,7 @@ func (q *question) hear(i int, reply node.Reply) {
 	q.mu.Unlock()
 
 	for _, c := range again {
-		q.l.nodes[i].Send(c.release.req, func(node.Reply) {})
+		c.releaseAgain(i)
 	}
 	if decided && q.then != nil {
 		q.then(q)

@@ -32,6 +32,8 @@ type claim struct {
 	notices  *notices      // nil if no messages about the value are expected
 	replaces *claim        // while a Downgrade asks for this value: the old one
 	release  *question     // nil until end
+	released bool          // every node has been given it
+	again    []int         // nodes that get it a second time then
 }
 
 func (l *Locker) newClaim(req node.Request, mu *sync.Mutex) *claim {
@@ -113,7 +115,28 @@ func (c *claim) sent() {
 	}
 	c.mu.Unlock()
 	c.release.ask(known)
+	c.mu.Lock()
+	c.released = true
+	again := c.again
+	c.mu.Unlock()
+	for _, i := range again {
+		c.releaseAgain(i)
+	}
 	c.dispatch.Done()
+}
+
+// releaseAgain repeats the release, if there is one, on a node that may have set the value after
+// it. It never goes out before the first, whose answer tells whether the node had the lock.
+func (c *claim) releaseAgain(i int) {
+	c.mu.Lock()
+	now := c.released
+	if c.release != nil && !now {
+		c.again = append(c.again, i)
+	}
+	c.mu.Unlock()
+	if now {
+		c.l.nodes[i].Send(c.release.req, func(node.Reply) {})
+	}
 }
 
 // leaveQueues takes the value out of the queues. A node that has handed a lock over has done

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -193,5 +194,57 @@ func TestCloseAfterOvertakenRepair(t *testing.T) {
 		only(t, "Close", c.Close())
 		same(t, "keys after Close", len(c.servers.ours("x")), 0)
 		time.Sleep(time.Second)
+	})
+}
+
+// Unlock is held up after the first node. A second release that falls due meanwhile must not
+// come first: it would delete the key, and the one that counts would find the lock lost.
+func TestSecondReleaseComesSecond(t *testing.T) {
+	for name, meanwhile := range map[string]func(*client, *redlock.Lock){
+		"late grant": func(c *client, _ *redlock.Lock) { c.links[0].die() },
+		"Downgrade": func(c *client, k *redlock.Lock) {
+			time.Sleep(20 * ms)
+			c.each(func(n *link) { n.take(ms, 15*ms) })
+			go k.Downgrade(background)
+			time.Sleep(ms)
+		},
+		"repair": func(c *client, k *redlock.Lock) {
+			c.servers[0].del("x")
+			c.links[0].set(func(w *weather) { w.stall = 2 * ms })
+			go k.Extend(background)
+			time.Sleep(ms)
+		},
+	} {
+		bubble(t, name, func(t *testing.T) {
+			c := newClient(t, 3)
+			c.links[2].take(ms, 8*ms)
+			k, err := c.TryLock(background, "x")
+			must(t, k, err)
+			c.links[0].set(func(w *weather) { w.halt = 10 * ms })
+			meanwhile(c, k)
+			only(t, "Unlock", k.Unlock(background))
+			if c.links[2].count(node.Release) < 2 {
+				t.Error("there was no second release")
+			}
+			c.links[0].clear()
+			c.servers.quiet(t, "Unlock")
+		})
+	}
+}
+
+// One node never had the lock and one was emptied. Nobody else can have had it, in a Downgrade too.
+func TestUnlockInDowngradeBesideEmptiedNode(t *testing.T) {
+	bubble(t, "", func(t *testing.T) {
+		c := newClient(t, 3)
+		c.links[2].die()
+		k, err := c.TryLock(background, "x")
+		must(t, k, err)
+		time.Sleep(20 * ms)
+		c.links[2].clear()
+		c.servers[1].wipe(time.Minute, true)
+		go k.Downgrade(background)
+		time.Sleep(ms / 2)
+		only(t, "Unlock", k.Unlock(background))
+		c.servers.quiet(t, "Unlock")
 	})
 }
