@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -167,13 +168,19 @@ func TestResumeIsFinal(t *testing.T) {
 			time.Sleep(time.Second)
 		})
 	}
-	// The lock is won by then, so that wait takes neither the lock nor all of its time.
+	// The lock is won by then: that wait takes neither the lock nor all of its time, and no
+	// renewal is reported before the acquisition.
 	for name, c := range map[string]struct{ lease, patience, took time.Duration }{
 		"ctx ends":    {ttl, 50 * ms, 50 * ms},
 		"short lease": {200 * ms, time.Hour, 101 * ms}, // 6 ms, and half of the 190 that are left
 	} {
 		bubble(t, name, func(t *testing.T) {
-			_, value, _, b := detached(t, 5, redlock.WithNodeTimeout(50*ms))
+			var acquired atomic.Bool
+			_, value, a, _ := detached(t, 5)
+			b := a.servers.client(t, redlock.WithNodeTimeout(50*ms), redlock.WithObserver(func(_ context.Context, e redlock.Event) {
+				acquired.CompareAndSwap(false, e.Kind == redlock.AcquireEnded)
+			}))
+			time.AfterFunc(7*ms, func() { same(t, "AcquireEnded was emitted", acquired.Load(), true) })
 			time.AfterFunc(ms, func() { b.each((*link).hang) })
 			ctx, cancel := deadline(c.patience)
 			defer cancel()
