@@ -142,6 +142,7 @@ func TestUnlockReleasesAll(t *testing.T) {
 		}
 		set := multilock.Join(members...)
 		k := must(t)(set.Lock(within(t, patience)))
+		eventually(t, "all nodes have the names", func() bool { return len(fleets[1].Keys("lock:y")["lock:y"]) == 5 })
 		for i := range 3 {
 			fleets[1].Node(i).Kill()
 		}

@@ -156,9 +156,9 @@ func TestTokenNeedsNoSecondRound(t *testing.T) {
 			}
 			last = k.Token()
 			unlock(t, k)
+			time.Sleep(time.Millisecond) // proposals come from the clock, which else stands still in a bubble
 		}
-		t.Logf("written back: %d of 50", writtenBack.Load())
-		if writtenBack.Load() > 25 {
+		if n := writtenBack.Load(); n > 25 || n > 0 && piped(fleet) {
 			t.Errorf("%d of 50 locks needed a second round trip", writtenBack.Load())
 		}
 		k := tryLock(t, newLockerOf(t, fleet.Clients(), long, redlock.WithoutFencing()), "lock:one")
