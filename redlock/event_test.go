@@ -175,7 +175,6 @@ func TestStoryOfALock(t *testing.T) {
 		r, err := w.Resume(as("resume"), "x", value)
 		must(t, r, err)
 		same(t, "numbers", len(w.ids()), 2)
-		time.Sleep(20 * ms)
 		_, err = w.Resume(background, "x", value)
 		only(t, "Resume", err, redlock.ErrLost)
 		only(t, "Close", w.Close())
@@ -189,7 +188,7 @@ func TestStoryOfALock(t *testing.T) {
 			redlock.Event{Kind: redlock.AcquireEnded, Name: "x", Token: r.Token(), Rounds: 1, Duration: 3 * ms},
 			redlock.Event{Kind: redlock.AcquireStarted, Name: "x"},
 			redlock.Event{Kind: redlock.AcquireEnded, Name: "x", Rounds: 1, Duration: 3 * ms, Err: redlock.ErrLost},
-			redlock.Event{Kind: redlock.ReleaseEnded, Name: "x", Token: r.Token(), Held: 23 * ms, Err: redlock.ErrClosed},
+			redlock.Event{Kind: redlock.ReleaseEnded, Name: "x", Token: r.Token(), Held: 6 * ms, Err: redlock.ErrClosed},
 			redlock.Event{Kind: redlock.AcquireStarted, Name: "y"},
 			redlock.Event{Kind: redlock.AcquireEnded, Name: "y", Err: redlock.ErrClosed},
 		)
