@@ -21,8 +21,8 @@ const (
 	// Rounds and Duration cover the whole call. Handed says that the last holder handed
 	// the lock over.
 	AcquireEnded EventKind = "acquire ended"
-	// WaitStarted: the first round did not win the lock, and the call waits. Err is the
-	// result of that round.
+	// WaitStarted: the call has found that it cannot have the lock now, and waits. Err
+	// says why.
 	WaitStarted EventKind = "wait started"
 	// WaitEnded: the call has stopped waiting. This event comes just before AcquireEnded,
 	// with the same Err and Rounds. Duration is the time spent waiting.

@@ -139,3 +139,61 @@ func TestCorrectionAfterWait(t *testing.T) {
 		time.Sleep(time.Second)
 	})
 }
+
+// A node timeout may be longer than a heartbeat. A waiter still learns from its looks, and its
+// Wait ends.
+func TestLooksLongerThanAHeartbeat(t *testing.T) {
+	for _, kind := range []string{"name", "permit"} {
+		bubble(t, kind, func(t *testing.T) {
+			f := newTelling(t, 3)
+			ctx, cancel := deadline(time.Minute)
+			defer cancel()
+			take := func(l *listener, opts ...redlock.LockOption) (*redlock.Lock, error) {
+				if kind == "permit" {
+					return l.Semaphore("x", 1).Acquire(ctx, opts...)
+				}
+				return l.Lock(ctx, "x", opts...)
+			}
+			held, err := take(f.locker())
+			must(t, held, err)
+			a := f.locker(redlock.WithTTL(time.Second), redlock.WithMaxTTL(ttl), redlock.WithNodeTimeout(nodeTimeout))
+			a.each(func(s *spy) { s.back = 150 * ms })
+			began := time.Now()
+			_, err = take(a, redlock.Fair(), redlock.Wait(time.Second))
+			only(t, "the waiter", err, redlock.ErrHeld)
+			took(t, "the Wait", began, time.Second)
+			unlock(t, held)
+			time.Sleep(time.Second)
+		})
+	}
+}
+
+// A call that goes to the queues without a round has the events of a wait, if it has to wait.
+func TestWaitWithoutARound(t *testing.T) {
+	bubble(t, "", func(t *testing.T) {
+		a := newTelling(t, 3).locker()
+		waits := func() (n int) {
+			time.Sleep(100 * ms)
+			a.mu.Lock()
+			defer a.mu.Unlock()
+			for _, e := range a.events {
+				if e.Kind == redlock.WaitStarted {
+					only(t, "WaitStarted", e.Err, redlock.ErrHeld)
+					n++
+				}
+			}
+			return n
+		}
+		ctx, cancel := deadline(time.Second)
+		defer cancel()
+		held, err := a.Lock(ctx, "x", redlock.Fair())
+		must(t, held, err)
+		same(t, "waits for a free name", waits(), 0)
+		a.lock(ctx, "x", redlock.Fair())
+		same(t, "waits with Fair", waits(), 1)
+		a.lock(ctx, "x")
+		same(t, "waits with a second waiter", waits(), 2)
+		time.Sleep(time.Second)
+		unlock(t, held)
+	})
+}

@@ -24,7 +24,7 @@ func (c *call) tellStart() {
 	}
 }
 
-// tellWait is called before each pause between two rounds. Only the first emits events.
+// tellWait is called before each pause between two rounds or looks. Only the first emits events.
 func (c *call) tellWait() {
 	if c.paused.IsZero() {
 		c.paused = time.Now()
