@@ -140,8 +140,7 @@ func TestCorrectionAfterWait(t *testing.T) {
 	})
 }
 
-// A node timeout may be longer than a heartbeat. A waiter still learns from its looks, and its
-// Wait ends.
+// A node timeout may be longer than a heartbeat. A Wait still ends, with the answer to a look.
 func TestLooksLongerThanAHeartbeat(t *testing.T) {
 	for _, kind := range []string{"name", "permit"} {
 		bubble(t, kind, func(t *testing.T) {
@@ -161,7 +160,9 @@ func TestLooksLongerThanAHeartbeat(t *testing.T) {
 			began := time.Now()
 			_, err = take(a, redlock.Fair(), redlock.Wait(time.Second))
 			only(t, "the waiter", err, redlock.ErrHeld)
-			took(t, "the Wait", began, time.Second)
+			if d := time.Since(began); d < time.Second || d > time.Second+nodeTimeout {
+				t.Errorf("the Wait took %v", d)
+			}
 			unlock(t, held)
 			time.Sleep(time.Second)
 		})
