@@ -31,7 +31,7 @@ type Client interface {
 type Teller interface {
 	Client
 	// Tell is called once, before Connect. The connections of Connect must call wrote after
-	// each write, see Telling.
+	// each write, see Telling, but not for what they write after their Close.
 	Tell(wrote func())
 }
 

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"io"
 	"net"
 	"sync/atomic"
 	"testing"
@@ -69,5 +70,31 @@ func TestWritten(t *testing.T) {
 		r.Send(release("k", "mine", ttl), func(Reply) {})
 		written("a connection that takes nothing", "mine", exact)
 		time.Sleep(time.Second)
+	})
+}
+
+// lateReturn is a connection whose Write returns long after the bytes have left.
+type lateReturn struct{ net.Conn }
+
+func (c lateReturn) Write(p []byte) (int, error) {
+	defer time.Sleep(time.Second)
+	return c.Conn.Write(p)
+}
+
+// A write is told once, and before its answer is read. Later it would pass for the next one.
+func TestTellingBeforeTheAnswer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		near, far := net.Pipe()
+		defer near.Close()
+		go io.Copy(far, far)
+		var told atomic.Int64
+		conn := Telling(lateReturn{near}, func() { told.Add(1) })
+		go conn.Write([]byte("?"))
+		if _, err := conn.Read(make([]byte, 1)); err != nil {
+			t.Fatal(err)
+		}
+		want(t, "told at the answer", told.Load(), 1)
+		time.Sleep(2 * time.Second)
+		want(t, "told in all", told.Load(), 1)
 	})
 }

@@ -77,17 +77,17 @@ func (c *client) Tell(wrote func())   { c.wrote = wrote }
 // dial connects until ctx ends, with so much time for each step. rueidis connects again by
 // itself when a connection is broken, and nobody would know to which server: so it can make
 // only one, and one more to listen.
-func (c *client) dial(ctx context.Context, step time.Duration, listens bool) (rueidis.Client, error) {
+func (c *client) dial(ctx context.Context, step time.Duration, listens bool, wrote func()) (rueidis.Client, error) {
 	if c.closed.Load() {
 		return nil, node.ErrClosed
 	}
 	if c.wrong != nil {
 		return nil, c.wrong
 	}
-	o, connections, wrote := c.option, int32(1), c.wrote
+	o, connections := c.option, int32(1)
 	o.Dialer.Timeout, o.ConnWriteTimeout = step, -1 // this one is for life, and each request has its own
 	if listens {
-		connections, wrote = 2, func() {}
+		connections = 2
 		o.Dialer.KeepAlive, o.ConnWriteTimeout = step, step // how often it looks whether the server answers
 	}
 	making, giveUp := context.WithCancel(context.Background())
@@ -130,6 +130,15 @@ func (c *client) connect(ctx context.Context, addr string, d *net.Dialer, t *tls
 type conn struct {
 	of     *client
 	client rueidis.Client // nil until it is used
+	closed atomic.Bool
+}
+
+// wrote tells of a write, unless it is the last words of Close: they would pass for the requests
+// on the next connection.
+func (c *conn) wrote() {
+	if !c.closed.Load() {
+		c.of.wrote()
+	}
 }
 
 func (c *conn) Do(ctx context.Context, commands [][]any, results []node.Result) error {
@@ -137,7 +146,7 @@ func (c *conn) Do(ctx context.Context, commands [][]any, results []node.Result) 
 	ctx, cancel := context.WithDeadline(ctx, ends) // the node's does not end by itself
 	defer cancel()
 	if c.client == nil {
-		made, err := c.of.dial(ctx, max(time.Until(ends), time.Millisecond), false)
+		made, err := c.of.dial(ctx, max(time.Until(ends), time.Millisecond), false, c.wrote)
 		if err != nil {
 			return err
 		}
@@ -164,13 +173,14 @@ func (c *conn) Do(ctx context.Context, commands [][]any, results []node.Result) 
 
 // Close does not wait: rueidis asks a server that may hang whether it is done.
 func (c *conn) Close(bool) {
+	c.closed.Store(true)
 	if c.client != nil {
 		go c.client.Close()
 	}
 }
 
 func (c *client) Subscribe(ctx context.Context, channel string, silent time.Duration, up func(), hear func(string)) error {
-	made, err := c.dial(ctx, silent, true)
+	made, err := c.dial(ctx, silent, true, func() {})
 	if err != nil {
 		return err
 	}

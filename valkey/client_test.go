@@ -6,6 +6,8 @@ import (
 	"errors"
 	"net"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -53,6 +55,40 @@ func TestHurry(t *testing.T) {
 	n.Delay(hurry)
 	if err := ask(time.Minute); err != nil {
 		t.Error(err)
+	}
+}
+
+// ending is a connection that says when it is closed.
+type ending struct {
+	net.Conn
+	closed func()
+}
+
+func (c ending) Close() error {
+	defer c.closed()
+	return c.Conn.Close()
+}
+
+// What a connection writes as it closes is not told: Unlock would take that for its release.
+func TestLastWords(t *testing.T) {
+	master, closed := option(redlocktest.New(t, 1).Node(0)), make(chan struct{})
+	master.DialCtxFn = func(ctx context.Context, addr string, d *net.Dialer, _ *tls.Config) (net.Conn, error) {
+		conn, err := d.DialContext(ctx, "tcp", addr)
+		return ending{conn, sync.OnceFunc(func() { close(closed) })}, err
+	}
+	var told atomic.Int64
+	client := redlockvalkey.Client(master).(node.Teller)
+	client.Tell(func() { told.Add(1) })
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	c := client.Connect()
+	if err := c.Do(ctx, [][]any{{"EXISTS", "k"}}, make([]node.Result, 1)); err != nil || told.Swap(0) == 0 {
+		t.Fatalf("a request was not told (%v)", err)
+	}
+	c.Close(true)
+	<-closed
+	if n := told.Load(); n > 0 {
+		t.Errorf("%d writes were told after Close", n)
 	}
 }
 
