@@ -16,7 +16,9 @@ func (p *process) Lock(ctx context.Context, name string, how workload.How) (work
 	defer p.w.mu.Unlock()
 	if how.Way == workload.Moved { // another process has it now, if any
 		p.strays = true
-		if err == nil {
+		if err == nil && p.dead { // killed meanwhile, so Kill has not seen it
+			go func() { _ = k.Unlock(context.Background()) }()
+		} else if err == nil {
 			p.abroad = append(p.abroad, k)
 		}
 	}
