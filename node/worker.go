@@ -132,6 +132,7 @@ func (w *worker) take(r *Redis) ([]*call, time.Time) {
 		return nil, time.Time{}
 	}
 	r.ends, r.writing.yes = w.batch[n-1].due, true
+	r.writing.next.Store(false) // the last batch may have failed before its write
 	w.arrange()
 	return w.batch, r.ends
 }

@@ -3,7 +3,6 @@ package node
 import (
 	"net"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"syscall"
 )
@@ -60,10 +59,10 @@ func (r *Redis) wrote() {
 // Telling returns conn, made to call wrote after each write, for a Teller. go-redis looks at
 // the socket of an idle connection, so it must still find that.
 func Telling(conn net.Conn, wrote func()) net.Conn {
-	told := &toldConn{Conn: conn, wrote: wrote}
+	told := toldConn{conn, wrote}
 	if socket, ok := conn.(syscall.Conn); ok {
 		return struct {
-			*toldConn
+			toldConn
 			syscall.Conn
 		}{told, socket}
 	}
@@ -72,31 +71,11 @@ func Telling(conn net.Conn, wrote func()) net.Conn {
 
 type toldConn struct {
 	net.Conn
-	wrote  func()
-	mu     sync.Mutex  // held while wrote is called
-	untold atomic.Bool // a write has begun
+	wrote func()
 }
 
-func (c *toldConn) Write(p []byte) (int, error) {
-	c.untold.Store(true)
-	defer c.tell()
-	return c.Conn.Write(p)
-}
-
-// Read tells of a write that has been answered before it has returned, as happens where
-// another goroutine writes. Told after the answer, it would pass for the write of the next batch.
-func (c *toldConn) Read(p []byte) (int, error) {
-	n, err := c.Conn.Read(p)
-	if n > 0 {
-		c.tell()
-	}
+func (c toldConn) Write(p []byte) (int, error) {
+	n, err := c.Conn.Write(p)
+	c.wrote()
 	return n, err
-}
-
-func (c *toldConn) tell() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.untold.Swap(false) {
-		c.wrote()
-	}
 }

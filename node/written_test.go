@@ -2,7 +2,7 @@ package node
 
 import (
 	"context"
-	"io"
+	"errors"
 	"net"
 	"sync/atomic"
 	"testing"
@@ -26,18 +26,24 @@ func (c slowWriter) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
+// slowClient returns a client of n, and how long each of its writes takes.
+func slowClient(t *testing.T, n *redlocktest.Node) (*redis.Client, *atomic.Int64) {
+	options, takes := n.Options(), new(atomic.Int64)
+	dial := options.Dialer
+	options.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		conn, err := dial(ctx, network, addr)
+		return slowWriter{conn, takes}, err
+	}
+	client := redis.NewClient(options)
+	t.Cleanup(func() { _ = client.Close() })
+	return client, takes
+}
+
 // Written waits for what can leave without the server's help, and for no more.
 func TestWritten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := redlocktest.New(t, 1, redlocktest.Piped()).Node(0)
-		options, takes := n.Options(), new(atomic.Int64)
-		dial := options.Dialer
-		options.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
-			conn, err := dial(ctx, network, addr)
-			return slowWriter{conn, takes}, err
-		}
-		client := redis.NewClient(options)
-		defer client.Close()
+		client, takes := slowClient(t, n)
 		r := open(t, client, exact)
 		written := func(what, value string, wanted time.Duration) {
 			t.Helper()
@@ -73,28 +79,37 @@ func TestWritten(t *testing.T) {
 	})
 }
 
-// lateReturn is a connection whose Write returns long after the bytes have left.
-type lateReturn struct{ net.Conn }
-
-func (c lateReturn) Write(p []byte) (int, error) {
-	defer time.Sleep(time.Second)
-	return c.Conn.Write(p)
+// refusingOnce is a hook that keeps one pipeline from being written.
+type refusingOnce struct {
+	refusals
+	armed *atomic.Bool
 }
 
-// A write is told once, and before its answer is read. Later it would pass for the next one.
-func TestTellingBeforeTheAnswer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		near, far := net.Pipe()
-		defer near.Close()
-		go io.Copy(far, far)
-		var told atomic.Int64
-		conn := Telling(lateReturn{near}, func() { told.Add(1) })
-		go conn.Write([]byte("?"))
-		if _, err := conn.Read(make([]byte, 1)); err != nil {
-			t.Fatal(err)
+func (h refusingOnce) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(ctx context.Context, cmds []redis.Cmder) error {
+		if h.armed.Swap(false) {
+			return errors.New("refused by a hook")
 		}
-		want(t, "told at the answer", told.Load(), 1)
-		time.Sleep(2 * time.Second)
-		want(t, "told in all", told.Load(), 1)
+		return next(ctx, cmds)
+	}
+}
+
+// After a batch that failed without a write, the set-up of a connection does not pass for a release.
+func TestWrittenAfterAnUnwrittenBatch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := redlocktest.New(t, 1, redlocktest.Piped()).Node(0)
+		client, takes := slowClient(t, n)
+		hook := refusingOnce{armed: new(atomic.Bool)}
+		client.AddHook(hook)
+		r := open(t, client, exact)
+		vote(t, r, acquire("k", "mine", ttl), quorum.Granted)
+		hook.armed.Store(true)
+		vote(t, r, Request{Op: Extend, Key: "k", Value: "mine", TTL: ttl}, quorum.Unknown)
+		takes.Store(int64(time.Millisecond))
+		r.Send(release("k", "mine", ttl), func(Reply) {})
+		r.Written("mine")
+		synctest.Wait()
+		want(t, "keys", n.Client().Exists(t.Context(), "k").Val(), 0)
+		time.Sleep(time.Second)
 	})
 }

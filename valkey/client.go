@@ -53,6 +53,8 @@ func newClient(o valkey.ClientOption) *client {
 	o.DisableCache, o.AlwaysRESP2 = true, true
 	o.ClientSetInfo = valkey.DisableClientSetInfo // it needs a permission that few give
 	o.PipelineMultiplex = -1                      // one connection: what is sent later is executed later
+	// With either, another goroutine writes, and may tell of that only after the answer.
+	o.AlwaysPipelining, o.OnInvalidations = false, nil
 	c := &client{option: o, target: target, wrote: func() {}}
 	if n := len(o.InitAddress); n != 1 && !target.Failover { // valkey would use the first
 		c.wrong = fmt.Errorf("%w: an option with %d addresses (%s): give each master a ClientOption of its own with one InitAddress, or set Sentinel.MasterSet if these are Sentinels", redlock.ErrConfig, n, target.Name)

@@ -58,32 +58,41 @@ func TestHurry(t *testing.T) {
 	}
 }
 
-// ending is a connection that says when it is closed.
-type ending struct {
+// watched is a connection whose writes return late, and that says when it is closed.
+type watched struct {
 	net.Conn
+	writes *atomic.Int64 // under way
 	closed func()
 }
 
-func (c ending) Close() error {
+func (c watched) Write(p []byte) (int, error) {
+	c.writes.Add(1)
+	defer c.writes.Add(-1)
+	defer time.Sleep(20 * time.Millisecond)
+	return c.Conn.Write(p)
+}
+
+func (c watched) Close() error {
 	defer c.closed()
 	return c.Conn.Close()
 }
 
-// What a connection writes as it closes is not told: Unlock would take that for its release.
-func TestLastWords(t *testing.T) {
+// No write is told after its answer, or after Close: Unlock would take it for the next release.
+func TestLateWrites(t *testing.T) {
 	master, closed := option(redlocktest.New(t, 1).Node(0)), make(chan struct{})
+	master.AlwaysPipelining, master.OnInvalidations = true, func([]valkey.ValkeyMessage) {}
+	var told, writes atomic.Int64
 	master.DialCtxFn = func(ctx context.Context, addr string, d *net.Dialer, _ *tls.Config) (net.Conn, error) {
 		conn, err := d.DialContext(ctx, "tcp", addr)
-		return ending{conn, sync.OnceFunc(func() { close(closed) })}, err
+		return watched{conn, &writes, sync.OnceFunc(func() { close(closed) })}, err
 	}
-	var told atomic.Int64
 	client := redlockvalkey.Client(master).(node.Teller)
 	client.Tell(func() { told.Add(1) })
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	c := client.Connect()
-	if err := c.Do(ctx, [][]any{{"EXISTS", "k"}}, make([]node.Result, 1)); err != nil || told.Swap(0) == 0 {
-		t.Fatalf("a request was not told (%v)", err)
+	if err := c.Do(ctx, [][]any{{"EXISTS", "k"}}, make([]node.Result, 1)); err != nil || writes.Load() > 0 || told.Swap(0) == 0 {
+		t.Fatalf("a request was not told before its answer (%v)", err)
 	}
 	c.Close(true)
 	<-closed

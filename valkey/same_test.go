@@ -15,6 +15,7 @@ var names = strings.NewReplacer(
 	"github.com/redis/rueidis", "github.com/valkey-io/valkey-go",
 	"redlock/rueidis", "redlock/valkey",
 	"rueidis.IsRedisErr", "valkey.IsValkeyErr",
+	"rueidis.RedisMessage", "valkey.ValkeyMessage",
 	"rueidis.RedisError", "valkey.ValkeyError",
 	"Package redlockrueidis has rueidis speak", "Package redlockvalkey has valkey-go speak",
 	"redlockrueidis", "redlockvalkey",
