@@ -1,7 +1,6 @@
 package node
 
 import (
-	"slices"
 	"time"
 
 	"github.com/quorumlock/redlock/quorum"
@@ -40,7 +39,7 @@ func (r *Redis) finishBatch(results []Result, failed error) {
 		r.failure(failed)
 		return
 	}
-	r.health.misses = 0
+	r.health.misses, r.heard = 0, now
 }
 
 // finish ends a call that the node has answered.
@@ -76,93 +75,4 @@ func (r *Redis) giveUp(c *call, err error, permanent bool, now time.Time) {
 		r.forget(c)
 	}
 	r.answer(c, Reply{Vote: quorum.Unknown, Sent: c.sent, Err: err, Permanent: permanent})
-}
-
-// arm sets the timer that ends requests, unless it is set already.
-func (r *Redis) arm(due time.Time) {
-	if r.armed {
-		return
-	}
-	r.armed = true
-	if wait := time.Until(due); r.clock == nil {
-		r.clock = time.AfterFunc(wait, r.overdue)
-	} else {
-		r.clock.Reset(wait)
-	}
-}
-
-// overdue ends every request whose time is up, even if the client library has not
-// returned.
-func (r *Redis) overdue() {
-	r.mu.Lock()
-	r.armed = false
-	if r.closed {
-		r.mu.Unlock()
-		return
-	}
-	now := time.Now()
-	silent, _ := r.explain(ErrTimeout)
-	if r.worker != nil && len(r.flight) > 0 && !now.Before(r.ends) {
-		// The time of the whole batch is up. Another worker takes over; the old one ends
-		// when its call returns.
-		r.worker = nil
-		r.endWriting()
-		r.stuck++
-		batch := r.flight
-		r.flight = nil
-		for _, c := range batch {
-			r.giveUp(c, silent, false, now)
-		}
-		r.failure(ErrTimeout)
-	}
-	for _, c := range r.flight {
-		if !now.Before(c.due) {
-			r.answer(c, Reply{Vote: quorum.Unknown, Sent: true, Err: silent})
-		}
-	}
-	late := 0
-	for late < len(r.queue) && !now.Before(r.queue[late].due) {
-		late++
-	}
-	for _, c := range r.queue[:late] {
-		r.giveUp(c, silent, false, now)
-	}
-	r.queue = append(r.queue[:0], r.queue[late:]...)
-	r.work()
-	if next, ok := r.nextDue(); ok {
-		r.arm(next)
-	}
-	r.deliver()
-}
-
-// nextDue is when the next request that somebody waits for is due. If there is none, it
-// is the deadline of the batch in flight.
-func (r *Redis) nextDue() (time.Time, bool) {
-	if len(r.flight) > 0 {
-		next := r.ends // no request of the batch is due later
-		for _, c := range r.flight {
-			if c.done != nil && c.due.Before(next) {
-				next = c.due
-			}
-		}
-		return next, true
-	}
-	if len(r.queue) > 0 {
-		return r.queue[0].due, true
-	}
-	return time.Time{}, false
-}
-
-// drop answers all requests that are queued or in flight.
-func (r *Redis) drop(why error, permanent bool) {
-	now := time.Now()
-	if r.worker != nil {
-		r.worker = nil
-		r.stuck++
-	}
-	r.endWriting()
-	for _, c := range slices.Concat(r.flight, r.queue) {
-		r.giveUp(c, why, permanent, now)
-	}
-	r.flight, r.queue = nil, nil
 }

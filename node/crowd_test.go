@@ -3,8 +3,10 @@ package node
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/quorumlock/redlock/quorum"
+	"github.com/quorumlock/redlock/redlocktest"
 )
 
 // A waiting reader asks again and again. That must cost no more if hundreds of readers
@@ -29,7 +31,51 @@ func TestCrowdOfReaders(t *testing.T) {
 		t.Errorf("held by a writer: %d commands", got)
 	}
 	do(t, n, "DEL", "k") // the key is free, but nobody was told
-	if got := cost(); got > 6 {
-		t.Errorf("free: %d commands", got)
+	total := 0
+	for range 50 {
+		total += cost()
 	}
+	if total > 50*5 { // to go through the queue takes 6
+		t.Errorf("free: %d commands for 50 looks", total)
+	}
+}
+
+// R15: however many readers wait, a writer among them bars those behind it, and no others.
+func TestWriterInACrowdOfReaders(t *testing.T) {
+	t.Parallel()
+	onEach(t, func(t *testing.T, _ kind, r *Redis, n *redlocktest.Node) {
+		reader := func(i int) Request { return enter(fmt.Sprintf("%s%s%03d", lockerB, ReaderMark, i), uint64(1000+2*i)) }
+		vote(t, r, acquire("k", lockerB+ReaderMark+"holds", ttl), quorum.Granted)
+		vote(t, r, enter(lockerB+"writer", 1000+2*80-1), quorum.Refused)
+		for range 2 {
+			for i := range 120 {
+				want(t, fmt.Sprint("reader ", i), vote(t, r, reader(i*7%120), quorum.Refused).First, i*7%120 < 80)
+			}
+		}
+		vote(t, r, enter(lockerB+"late", 1000+2*50-1), quorum.Refused) // with an early ticket
+		time.Sleep(260 * time.Millisecond)
+		for i := range 120 {
+			want(t, fmt.Sprint("later, reader ", i), vote(t, r, reader(i), quorum.Refused).First, i < 50)
+		}
+		vote(t, r, leave(lockerB+"late"), quorum.Granted)
+		ask(t, r, leave(lockerB+"writer"))
+		want(t, "without writers", vote(t, r, reader(119), quorum.Refused).First, true)
+		do(t, n, "DEL", QueueKey("k"))
+		time.Sleep(260 * time.Millisecond)
+		want(t, "left behind", fmt.Sprint(do(t, n, "KEYS", QueuePrefix+"*")), "[]")
+	})
+}
+
+// What lets a script write on a full node is no key of another name.
+func TestReadersOfASimilarName(t *testing.T) {
+	t.Parallel()
+	onEach(t, func(t *testing.T, _ kind, r *Redis, _ *redlocktest.Node) {
+		reader := lockerB + ReaderMark + "holds"
+		for _, key := range []string{"{t}k", "{t}k:"} {
+			vote(t, r, acquire(key, reader, ttl), quorum.Granted)
+		}
+		for _, key := range []string{"{t}k", "{t}k:"} {
+			vote(t, r, extend(key, reader, ttl), quorum.Granted)
+		}
+	})
 }

@@ -47,7 +47,6 @@ var (
 	errDouble   = errors.New("was promoted a moment ago, and the old master may still grant locks")
 	errAlone    = fmt.Errorf("%w: it has lost sight of a replica, which Sentinel may have made a master, and votes when all its replicas keep up again (if one is gone for good, delete the key redlock:identity on this node)", ErrQuarantine)
 	errNoReply  = errors.New("the client returned no reply")
-	errBusy     = errors.New("too many requests are waiting for this node")
 )
 
 const permissions = "the user needs +info +eval +evalsha, the commands that scripts call (+set +get +del +pttl +pexpire +time +zadd +zscore +zrevrange +zrangebyscore +zrem +exists +scan +publish), to be woken +subscribe and the channels &redlock:*, and the key patterns of the lock names and of redlock:*"

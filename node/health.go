@@ -113,7 +113,7 @@ func (r *Redis) probe() {
 
 	ctx, cancel := r.connecting(r.ctx)
 	defer cancel()
-	c, err := r.connect(ctx)
+	c, err := r.connect(ctx, nil)
 	if err == nil && r.target.Cluster {
 		_, err = query(ctx, c, []any{"ping"}) // connect asks a cluster nothing
 	}

@@ -156,11 +156,14 @@ func (r *Redis) attend(ctx context.Context, channel string, hear func(Message), 
 			server = r.place.server
 			moved := stay.Err() != nil
 			r.mu.Unlock()
-			if moved || r.peers.bind(server, r) != nil {
+			if !moved {
+				_, err := r.peers.bind(server, r)
+				heard = err == nil
+			}
+			if !heard {
 				end()
 				return
 			}
-			heard = true
 			close(arrived)
 			up(true)
 		}

@@ -8,9 +8,10 @@ import (
 )
 
 // connect makes a connection, and checks the server at its other end. It starts the
-// quarantine of a node whose data is new.
-func (r *Redis) connect(ctx context.Context) (*link, error) {
-	c := &link{Conn: r.client.Connect(), node: r}
+// quarantine of a node whose data is new. w is the worker whose batch waits for that, if any.
+func (r *Redis) connect(ctx context.Context, w *worker) (*link, error) {
+	c := &link{Conn: r.client.Connect(), node: r, waits: w}
+	defer func() { c.waits = nil }()
 	if r.target.Cluster {
 		return c, nil // many servers, and any of them answers
 	}
@@ -44,7 +45,7 @@ func (r *Redis) meet(ctx context.Context, c *link) error {
 	if r.target.Pooled && strings.Contains(server, "_mode:cluster") {
 		id = "" // any of its servers answers
 	}
-	if err := r.peers.bind(id, r); err != nil {
+	if c.bound, err = r.peers.bind(id, r); err != nil {
 		return err
 	}
 	c.server = id
@@ -128,7 +129,7 @@ func query(ctx context.Context, c Conn, commands ...[]any) ([]any, error) {
 }
 
 // connecting limits the time for making a connection. To a distant node this takes
-// several round trips, each of which may take a node timeout. No caller waits for it.
+// several round trips, each of which may take a node timeout.
 func (r *Redis) connecting(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(ctx, 8*r.timeout)
 }

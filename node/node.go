@@ -104,6 +104,9 @@ type Request struct {
 	All  []Entry // of an AcquireAll, instead of Key and Value; no key twice
 	// Slots is the number of slots of a semaphore, at most MaxSlots.
 	Slots int
+	// Decided, if set, is closed when the other nodes have decided the matter. A Node that has
+	// fallen behind may then answer Unknown without sending the request.
+	Decided <-chan struct{}
 
 	words *words // see Prepare
 }
@@ -186,8 +189,8 @@ const (
 // Node is one master.
 //
 // Send sends a request, and returns without waiting for the answer. The node calls done
-// exactly once, from any goroutine, possibly before Send returns. It does so within its
-// own time-out. If there is no answer by then, the vote is Unknown. done must not block.
+// exactly once, from any goroutine, possibly before Send returns. If its server is
+// silent for the node's own time-out, the vote is Unknown. done must not block.
 //
 // A Release takes effect after any Acquire, Resume or repairing Extend of the same value
 // that was sent before it. If one of these was not answered, the node repeats the Release

@@ -103,11 +103,12 @@ func exchange(t *testing.T, r *Redis, reqs ...Request) []quorum.Vote {
 	t.Helper()
 	var batch []*call
 	for _, req := range reqs {
-		batch = append(batch, &call{req: req, due: time.Now().Add(r.timeout)})
+		batch = append(batch, &call{req: req, queued: time.Now()})
 	}
-	w := &worker{}
-	defer w.closeConn()
-	results, err := w.exchange(r, batch, batch[0].due)
+	w := &worker{ctx: r.ctx}
+	r.worker = w
+	defer func() { w.closeConn(); r.worker = nil }()
+	results, err := w.exchange(r, batch)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -158,22 +159,23 @@ func TestScriptFlushUnderLoad(t *testing.T) {
 	})
 }
 
-// R6: the node gets its scripts again, and the deadline still applies.
+// R6: the node gets its scripts again. Each of the two round trips has a node timeout.
 func TestScriptFlushWithinTheDeadline(t *testing.T) {
 	t.Parallel()
 	cases := []struct {
-		delay time.Duration // one way
-		want  quorum.Vote
-		takes time.Duration
+		delay, later time.Duration // one way; from when the first answer is on its way
+		want         quorum.Vote
+		takes        time.Duration
 	}{
-		{20 * time.Millisecond, quorum.Granted, 80 * time.Millisecond}, // two round trips
-		{30 * time.Millisecond, quorum.Unknown, exact},
+		{45 * time.Millisecond, 45 * time.Millisecond, quorum.Granted, 180 * time.Millisecond},
+		{20 * time.Millisecond, 60 * time.Millisecond, quorum.Unknown, 40*time.Millisecond + exact},
 	}
 	for _, c := range cases {
 		inBubble(t, func(t *testing.T, r *Redis, n *redlocktest.Node) {
 			vote(t, r, acquire("warm", "x", ttl), quorum.Granted)
 			do(t, n, "SCRIPT", "FLUSH")
 			n.Delay(c.delay)
+			time.AfterFunc(c.delay+time.Millisecond, func() { n.Delay(c.later) })
 			reply, took := timed(t, r, acquire("k", "mine", ttl))
 			want(t, "vote", reply.Vote, c.want)
 			want(t, "sent", reply.Sent, true)
@@ -207,11 +209,13 @@ func TestRerunBreaksOff(t *testing.T) {
 		acq, rel := &call{req: acquire("k", "mine", ttl)}, &call{req: release("k", "mine", ttl)}
 		batch := []*call{lookup, acq, rel}
 		for _, c := range batch {
-			c.due, c.sent, c.done = time.Now().Add(exact), true, func(Reply) {}
+			c.queued, c.sent, c.done = time.Now(), true, func(Reply) {}
 		}
-		w := &worker{}
-		results, err := w.exchange(r, batch, batch[0].due)
+		w := &worker{ctx: r.ctx}
+		r.worker = w
+		results, err := w.exchange(r, batch)
 		w.closeConn()
+		r.worker = nil
 		if err == nil {
 			t.Fatal("the connection was to break")
 		}

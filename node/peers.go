@@ -21,6 +21,7 @@ type Peers struct {
 // a connection to it.
 type binding struct {
 	owner   *Redis
+	since   time.Time
 	open    int       // connections
 	refused bool      // there is none, since the node found a fault of the server
 	ends    time.Time // if there is none: when another node may have the server
@@ -29,11 +30,11 @@ type binding struct {
 // NewPeers makes an empty fleet, to be shared by its nodes.
 func NewPeers() *Peers { return &Peers{bindings: make(map[string]*binding)} }
 
-// bind gives the node one more connection to the server runID. It returns an error if
-// another node has that server.
-func (p *Peers) bind(runID string, r *Redis) error {
+// bind gives the node one more connection to the server runID. It returns since when the node
+// has that server, or an error if another node has it.
+func (p *Peers) bind(runID string, r *Redis) (since time.Time, err error) {
 	if p == nil || runID == "" { // a proxy may hide the run_id
-		return nil
+		return since, nil
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -42,21 +43,21 @@ func (p *Peers) bind(runID string, r *Redis) error {
 	c := p.bindings[runID]
 	switch {
 	case c == nil:
-		c = &binding{owner: r}
+		c = &binding{owner: r, since: now}
 		p.bindings[runID] = c
 	case c.owner == r:
 	case c.open > 0, c.refused:
 		go c.owner.contested(runID)
-		return fmt.Errorf("%w: %s and %s (run_id %s): list every master once", ErrDuplicate, c.owner.addr, r.addr, runID)
+		return since, fmt.Errorf("%w: %s and %s (run_id %s): list every master once", ErrDuplicate, c.owner.addr, r.addr, runID)
 	default:
-		return fmt.Errorf("leads to the server that was %s a moment ago, and may have its vote soon", c.owner.addr)
+		return since, fmt.Errorf("leads to the server that was %s a moment ago, and may have its vote soon", c.owner.addr)
 	}
 	c.open++
-	return nil
+	return c.since, nil
 }
 
-// unbind takes one connection back. A round in which the server has voted may still last
-// for a node timeout, and it must not vote for another node in that.
+// unbind takes one connection back. The server must not vote for another node in a round in which
+// it has voted for this one. So two node timeouts pass first, and older requests do not count: see counts.
 func (p *Peers) unbind(runID string, r *Redis, refused bool) {
 	if p == nil || runID == "" {
 		return
@@ -75,18 +76,29 @@ func (p *Peers) unbind(runID string, r *Redis, refused bool) {
 type link struct {
 	Conn
 	node   *Redis
-	server string // its run_id; empty if it is hidden, or there are many servers
-	faulty bool   // the server
+	server string    // its run_id; empty if it is hidden, or there are many servers
+	faulty bool      // the server
+	bound  time.Time // since when the node has the server
+	waits  *worker   // while the connection is being checked for its batch
 }
+
+// counts reports whether the server's vote on a call counts. A call that has waited in the queue for
+// long may be of a round in which the server has voted for another node.
+func (l *link) counts(c *call) bool { return l.bound.Sub(c.queued) <= l.node.timeout }
 
 // Do implements Conn. If the client may send each batch to another server, it asks in the
 // same batch who answers. The votes of a stranger count as unknown.
-func (l *link) Do(ctx context.Context, commands [][]any, results []Result) error {
+func (l *link) Do(ctx context.Context, commands [][]any, results []Result) (err error) {
+	defer func() {
+		if l.waits != nil && answered(err) {
+			l.node.hear(l.waits)
+		}
+	}()
 	if !l.node.target.Pooled || l.server == "" {
 		return l.Conn.Do(ctx, commands, results)
 	}
 	answers := make([]Result, 1+len(commands))
-	err := l.Conn.Do(ctx, append([][]any{{"info", "server"}}, commands...), answers)
+	err = l.Conn.Do(ctx, append([][]any{{"info", "server"}}, commands...), answers)
 	if info, ok := answers[0].Value.(string); ok && infoField(info, "run_id") != l.server {
 		return errStranger
 	}

@@ -16,7 +16,6 @@ import (
 
 const (
 	maxBatch   = 128   // requests per pipeline; more would delay the replies
-	maxQueue   = 4096  // waiting requests; beyond that a request is answered Unknown at once
 	maxPending = 16384 // releases to be repeated; beyond that keys are left to expire
 	maxStuck   = 3     // calls that the client library has not returned from, although their time is up
 	tripAt     = 3     // batches in a row without an answer before a node is left out
@@ -29,7 +28,7 @@ const (
 
 // Options of one node.
 type Options struct {
-	// Timeout limits the time of every request.
+	// Timeout is how long the node may be silent while a request waits.
 	Timeout time.Duration
 	Rules
 	// Peers, if set, is shared by the nodes of a fleet, to find duplicates.
@@ -78,7 +77,8 @@ type Redis struct {
 	ready      []answer                   // answers to be delivered after mu is released
 	flight     []*call                    // the batch that the present worker has sent
 	writing    writing                    // whether that has been written
-	ends       time.Time                  // deadline of that batch
+	newest     time.Time                  // when the last of its requests was queued
+	heard      time.Time                  // when the node last answered a worker
 	worker     *worker                    // the worker that sends; nil while there is nothing to do
 	resting    *worker                    // a worker that waits for work; nil if there is none
 	spare      *link                      // the connection for the next worker
@@ -99,10 +99,11 @@ type Redis struct {
 
 // call is a request and its state.
 type call struct {
-	req  Request
-	done func(Reply) // nil once called
-	due  time.Time
-	sent bool
+	req       Request
+	done      func(Reply) // nil once called
+	queued    time.Time
+	sent      bool
+	withdrawn bool // it is answered, and only still in the queue since that may be long
 	// These two are for requests that may set the key. lost is when the request was given
 	// up without an answer. repeated says that another request with the same value was
 	// sent. Finding and deleting the value then does not prove that both have been
@@ -207,7 +208,7 @@ func (r *Redis) check(ctx context.Context) error {
 	if r.client.Closed() {
 		return errClientClosed
 	}
-	c, err := r.connect(ctx)
+	c, err := r.connect(ctx, nil)
 	if err != nil {
 		err, _ = r.explain(err)
 		return err
@@ -241,9 +242,6 @@ func (r *Redis) accept(c *call) {
 	case r.health.down:
 		r.refuse(c, r.health.why, r.health.permanent)
 		return
-	case len(r.queue) >= maxQueue:
-		r.refuse(c, errBusy, false)
-		return
 	}
 	c.repeated = c.req.Op == Extend // if it repairs, the key may hold the value already
 	for value := range c.sets {
@@ -257,10 +255,20 @@ func (r *Redis) accept(c *call) {
 		r.wanted.Store(true)
 	}
 	c.req.prepared() // computed here, since the worker and overdue may read it at the same time
-	c.due = time.Now().Add(r.timeout)
+	c.queued = time.Now()
 	r.queue = append(r.queue, c)
-	r.arm(c.due)
+	r.arm(c.queued.Add(r.timeout))
 	r.work()
+}
+
+// dequeue removes the first n calls from the queue.
+func (r *Redis) dequeue(n int) {
+	if len(r.queue)-n <= maxBatch {
+		r.queue = slices.Delete(r.queue, 0, n) // keeps its memory
+		return
+	}
+	clear(r.queue[:n])
+	r.queue = r.queue[n:]
 }
 
 // creates reports whether the request may set the key. Its release must then be certain
@@ -291,20 +299,21 @@ func (r *Redis) waiting(value string) bool {
 	return a != nil && a.req.Op != Extend && a.req.Op != Resume && !a.sent
 }
 
-// withdraw removes the acquire of value, and its repetitions, from the queue.
+// withdraw answers the acquire of value, and its repetitions, which are then not sent.
 func (r *Redis) withdraw(value string) {
-	r.queue = slices.DeleteFunc(r.queue, func(c *call) bool {
-		gone := false
+	calls := []*call{r.acquires[value]}
+	if calls[0].repeated {
+		calls = r.queue
+	}
+	for _, c := range calls {
 		for own := range c.sets {
-			gone = gone || own == value
+			if own == value && !c.withdrawn {
+				c.withdrawn = true
+				r.forget(c)
+				r.answer(c, Reply{Vote: quorum.Unknown, Err: ErrWithdrawn})
+			}
 		}
-		if gone {
-			r.forget(c)
-			r.answer(c, Reply{Vote: quorum.Unknown, Err: ErrWithdrawn})
-			c.free()
-		}
-		return gone
-	})
+	}
 	delete(r.acquires, value)
 }
 

@@ -349,8 +349,8 @@ func TestSilenceEndsWhenTheNodeIsBack(t *testing.T) {
 	})
 }
 
-// R7: the number of pending releases is limited. If there are more than the queue takes
-// at once, they are sent in turn.
+// R7: the number of pending releases is limited. If there are more than a batch takes,
+// they are sent in turn.
 func TestManyDebts(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, r *Redis, n *redlocktest.Node) {
@@ -371,7 +371,7 @@ func TestManyDebts(t *testing.T) {
 		want(t, "acquires whose release nobody will repeat", acquires, 0)
 		r.mu.Lock()
 		for v := range r.pending { // the rest would take this test some time
-			if len(r.pending) <= maxQueue+500 {
+			if len(r.pending) <= 4*maxBatch {
 				break
 			}
 			delete(r.pending, v)

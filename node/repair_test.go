@@ -59,11 +59,12 @@ func TestRepairInARerun(t *testing.T) {
 		repair.Repair = true
 		batch := []*call{{req: Request{Op: Inspect, Key: "k"}}, {req: repair}}
 		for _, c := range batch {
-			c.due = time.Now().Add(r.timeout)
+			c.queued = time.Now()
 		}
-		w := &worker{}
-		defer w.closeConn()
-		results, err := w.exchange(r, batch, batch[0].due)
+		w := &worker{ctx: r.ctx}
+		r.worker = w
+		defer func() { w.closeConn(); r.worker = nil }()
+		results, err := w.exchange(r, batch)
 		if err != nil {
 			t.Fatal(err)
 		}

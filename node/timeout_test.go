@@ -96,30 +96,90 @@ func TestEveryRequestInTheQueueIsTimed(t *testing.T) {
 	})
 }
 
-// Requests of one batch that were sent at different times end at different times. A reply
-// in between still counts for the later ones.
+// Requests that wait behind a batch without an answer end at different times. A reply in between
+// still counts for the later ones.
 func TestBatchOfDifferentAges(t *testing.T) {
 	t.Parallel()
-	inBubble(t, func(t *testing.T, r *Redis, n *redlocktest.Node) {
-		vote(t, r, acquire("k", "mine", ttl), quorum.Granted)
-		n.Delay(40 * time.Millisecond)
-		first := send(t, r, acquire("first", "v", ttl)) // back at 80
-		synctest.Wait()
+	busy(t, func(t *testing.T, r *Redis, n *redlocktest.Node, _ *tap, first <-chan Reply) {
+		await(t, first)
+		n.Delay(0)
+		n.Pause()
+		first = send(t, r, acquire("first", "first", ttl)) // due at 100
 		time.Sleep(10 * time.Millisecond)
-		old := send(t, r, acquire("old", "v", ttl)) // due at 110, sent at 80, back at 160
+		old := send(t, r, acquire("old", "old", ttl)) // due at 110, sent at 100
 		time.Sleep(65 * time.Millisecond)
-		young, begin := send(t, r, acquire("young", "v", ttl)), time.Now() // due at 175
+		young, begin := send(t, r, acquire("young", "young", ttl)), time.Now() // due at 175
 
-		want(t, "first", await(t, first).Vote, quorum.Granted)
+		want(t, "first", await(t, first).Vote, quorum.Unknown)
 		reply := await(t, old)
 		want(t, "old", reply.Vote, quorum.Unknown)
 		want(t, "old sent", reply.Sent, true)
 		want(t, "time of old", time.Since(begin), 35*time.Millisecond)
+		n.Resume()
 		want(t, "young", await(t, young).Vote, quorum.Granted)
-		want(t, "time of young", time.Since(begin), 85*time.Millisecond)
-		want(t, "stored", stored(t, n, "old"), "v")
-		nothingPending(t, r) // the late reply was read, so the result is known
-		want(t, "breaker", isDown(r), false)
+		want(t, "stored", stored(t, n, "old"), "old")
+		want(t, "left out", isDown(r), false)
+	})
+}
+
+// R7: a node that answers is not silent, however many requests wait. When it stops, all end a node
+// timeout after its last answer.
+func TestTimeRunsFromTheLastAnswer(t *testing.T) {
+	t.Parallel()
+	busy(t, func(t *testing.T, r *Redis, n *redlocktest.Node, _ *tap, _ <-chan Reply) {
+		var replies []<-chan Reply
+		for range 40 * maxBatch {
+			replies = append(replies, send(t, r, release("k", newValue(), ttl)))
+		}
+		for _, reply := range replies[:36*maxBatch] {
+			want(t, "vote", await(t, reply).Vote, quorum.Refused)
+		}
+		n.Cut()
+		begin := time.Now()
+		for _, reply := range replies[36*maxBatch:] {
+			want(t, "error", errors.Is(await(t, reply).Err, ErrTimeout), true)
+		}
+		want(t, "time", time.Since(begin), exact)
+	})
+}
+
+// R7: each step of a new connection is an answer too.
+func TestConnectionToAFarNode(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		fleet := redlocktest.New(t, 1, redlocktest.Piped())
+		r := New(fleet.Clients()[0], Options{Timeout: exact, Rules: Rules{Guard: true, MaxTTL: ttl, N: 1}})
+		defer r.Close()
+		fleet.Node(0).Delay(exact / 5)
+		reply, took := timed(t, r, Request{Op: Inspect, Key: "k"})
+		want(t, "vote", reply.Vote, quorum.Refused)
+		want(t, "longer than a node timeout", took > 2*exact, true)
+	})
+}
+
+// R7: a node that is slower than the others drops what they have decided, and so is there for
+// what they have not. No release is lost through that.
+func TestSlowNodeDoesNotFallBehind(t *testing.T) {
+	t.Parallel()
+	busy(t, func(t *testing.T, r *Redis, n *redlocktest.Node, _ *tap, _ <-chan Reply) {
+		decided := make(chan struct{})
+		close(decided)
+		var last <-chan Reply
+		for i := range 30 * maxBatch {
+			req := extend("k", newValue(), ttl)
+			if i == 30*maxBatch-1 {
+				req = release("first", "first", ttl)
+			}
+			req.Decided = decided
+			last = send(t, r, req)
+		}
+		reply, took := timed(t, r, acquire("needed", "v", ttl))
+		want(t, "vote", reply.Vote, quorum.Granted)
+		want(t, "within three node timeouts", took <= 3*exact, true)
+		want(t, "release sent", await(t, last).Sent, false)
+		time.Sleep(time.Second)
+		want(t, "stored", stored(t, n, "first"), "")
+		nothingPending(t, r)
 	})
 }
 
@@ -224,44 +284,13 @@ func TestSilentNodeUnderLoad(t *testing.T) {
 			t.Errorf("%d goroutines", most)
 		}
 		r.mu.Lock()
-		if len(r.queue) > maxQueue || len(r.pending) > maxPending {
+		if len(r.queue) > 0 || len(r.pending) > maxPending {
 			t.Errorf("%d queued, %d pending", len(r.queue), len(r.pending))
 		}
 		r.mu.Unlock()
 		n.Resume()
 		time.Sleep(30 * time.Second)
 		want(t, "left of it", stored(t, n, "k2"), "")
-		nothingPending(t, r)
-	})
-}
-
-func TestQueueIsBounded(t *testing.T) {
-	t.Parallel()
-	busy(t, func(t *testing.T, r *Redis, n *redlocktest.Node, _ *tap, first <-chan Reply) {
-		n.Pause()
-		var queued []<-chan Reply
-		for range maxQueue {
-			queued = append(queued, send(t, r, acquire("k", newValue(), ttl)))
-		}
-		reply, took := timed(t, r, acquire("k", "one more", ttl))
-		want(t, "vote", reply.Vote, quorum.Unknown)
-		want(t, "sent", reply.Sent, false)
-		want(t, "permanent", reply.Permanent, false)
-		want(t, "too many", errors.Is(reply.Err, errBusy), true)
-		want(t, "time", took, 0)
-
-		// No release is lost through that.
-		reply, _ = timed(t, r, release("first", "first", time.Second))
-		want(t, "release", reply.Vote, quorum.Unknown)
-		pending, _ := pendingWork(r)
-		want(t, "pending", pending, 1)
-		n.Resume()
-		n.Delay(0)
-		for _, ch := range queued {
-			await(t, ch)
-		}
-		time.Sleep(time.Minute)
-		want(t, "stored", stored(t, n, "first"), "")
 		nothingPending(t, r)
 	})
 }

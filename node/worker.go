@@ -16,12 +16,14 @@ import (
 // overdue, its worker is given up: another one takes over on a new connection, and late
 // replies to the old one are ignored.
 type worker struct {
-	wake  chan struct{} // signalled when there is work; closed at the end
-	conn  *link
-	since time.Time             // when conn was made
-	stale bool                  // conn was idle for long, or its node has changed
-	unfit bool                  // conn leads to the wrong server
-	knows [len(operations)]bool // scripts that the server has run on conn
+	wake   chan struct{}   // signalled when there is work; closed at the end
+	ctx    context.Context // ends when the worker is given up
+	cancel context.CancelFunc
+	conn   *link
+	since  time.Time             // when conn was made
+	stale  bool                  // conn was idle for long, or its node has changed
+	unfit  bool                  // conn leads to the wrong server
+	knows  [len(operations)]bool // scripts that the server has run on conn
 
 	// Reused for every batch.
 	rules           Rules // with the lag of now
@@ -43,6 +45,7 @@ func (r *Redis) work() {
 	r.resting = nil
 	if w == nil {
 		w = &worker{wake: make(chan struct{}, 1), taking: make(map[string]struct{})}
+		w.ctx, w.cancel = context.WithCancel(r.ctx)
 		r.workers.Add(1)
 		go w.run(r)
 	}
@@ -94,13 +97,13 @@ func (w *worker) sendAll(r *Redis) bool {
 			return true
 		}
 		yielded = false
-		batch, ends := w.take(r)
+		batch := w.take(r)
 		r.mu.Unlock()
 
 		var results []Result
 		var err error
 		if len(batch) > 0 {
-			if results, err = w.exchange(r, batch, ends); err != nil {
+			if results, err = w.exchange(r, batch); err != nil {
 				w.closeConn()
 			}
 		}
@@ -118,23 +121,34 @@ func (w *worker) sendAll(r *Redis) bool {
 	}
 }
 
-// take removes the next batch from the queue, and returns its deadline.
-func (w *worker) take(r *Redis) ([]*call, time.Time) {
-	r.refuseIfClosed()
-	n := min(len(r.queue), maxBatch)
-	w.batch = append(w.batch[:0], r.queue[:n]...)
-	r.queue = append(r.queue[:0], r.queue[n:]...)
-	for _, c := range w.batch {
-		c.sent = true // from now on it may reach the node
+// take removes the next batch from the queue. If the program has closed the client, only releases
+// are still sent over the present connection.
+func (w *worker) take(r *Redis) []*call {
+	takes := func(c *call) bool { return !c.withdrawn && (c.creates() || c.req.Op == Extend) }
+	n, asked, closed := 0, false, false
+	for w.batch = w.batch[:0]; n < len(r.queue) && len(w.batch) < maxBatch; n++ {
+		c := r.queue[n]
+		if !asked && takes(c) {
+			asked, closed = true, r.client.Closed()
+		}
+		switch {
+		case c.withdrawn:
+			c.free()
+		case closed && takes(c):
+			r.forget(c)
+			r.refuse(c, errClientClosed, true)
+		default:
+			c.sent = true // from now on it may reach the node
+			w.batch, r.newest = append(w.batch, c), c.queued
+		}
 	}
-	r.flight = w.batch
-	if n == 0 {
-		return nil, time.Time{}
+	r.dequeue(n)
+	if r.flight = w.batch; len(w.batch) > 0 {
+		r.writing.yes = true
+		r.writing.next.Store(false) // the last batch may have failed before its write
+		w.arrange()
 	}
-	r.ends, r.writing.yes = w.batch[n-1].due, true
-	r.writing.next.Store(false) // the last batch may have failed before its write
-	w.arrange()
-	return w.batch, r.ends
+	return w.batch
 }
 
 // arrange puts the releases of a batch before its acquires, so that each kind needs only
@@ -168,25 +182,6 @@ func (w *worker) arrange() {
 	w.acquires = acquires
 }
 
-// refuseIfClosed answers requests that take or extend a lock, if the program has closed
-// the client. Releases are still sent over the present connection.
-func (r *Redis) refuseIfClosed() {
-	takes := func(c *call) bool {
-		return c.req.Op == Acquire || c.req.Op == AcquireAll || c.req.Op == Resume || c.req.Op == Extend
-	}
-	if !slices.ContainsFunc(r.queue, takes) || !r.client.Closed() {
-		return
-	}
-	r.queue = slices.DeleteFunc(r.queue, func(c *call) bool {
-		if !takes(c) {
-			return false
-		}
-		r.forget(c)
-		r.refuse(c, errClientClosed, true)
-		return true
-	})
-}
-
 // keep stores a connection for the next worker.
 func (r *Redis) keep(c *link) {
 	if r.spare != nil || r.closed {
@@ -207,31 +202,37 @@ func (w *worker) closeConn() {
 
 // exchange sends a batch and reads the replies. It returns the error of the connection.
 // If it returns no results, the batch was not sent.
-func (w *worker) exchange(r *Redis, batch []*call, ends time.Time) ([]Result, error) {
+func (w *worker) exchange(r *Redis, batch []*call) ([]Result, error) {
 	if w.stale {
 		w.closeConn() // the pool checks it before it is used again
 		w.stale = false
 	}
-	var ctx context.Context = deadline{r.ctx, ends}
 	if w.conn == nil {
-		connecting, cancel := context.WithDeadline(r.ctx, ends)
+		connecting, cancel := r.connecting(w.ctx)
 		defer cancel()
 		var err error
-		if w.conn, err = r.connect(connecting); err != nil {
+		if w.conn, err = r.connect(connecting, w); err != nil {
 			return nil, err
+		}
+		if !r.hear(w) {
+			return nil, ErrTimeout
 		}
 		w.since = time.Now()
 	}
 
+	if slices.ContainsFunc(batch, func(c *call) bool { return !w.conn.counts(c) }) {
+		return nil, errStranger
+	}
+
 	w.results = append(w.results[:0], make([]Result, len(batch))...)
-	err := w.transmit(ctx, r, batch, w.results, false)
-	if i := unknownScript(w.results); err == nil && i >= 0 {
+	err := w.transmit(r, batch, w.results, false)
+	if i := unknownScript(w.results); err == nil && i >= 0 && r.hear(w) {
 		// The node does not know the script, since it has restarted. Send everything from
 		// the first failure on again, with the source of the scripts. The order must
 		// stay: a release that was executed would otherwise come before an acquire that
 		// was not.
 		again := make([]Result, len(batch)-i)
-		err = w.transmit(ctx, r, batch[i:], again, true)
+		err = w.transmit(r, batch[i:], again, true)
 		for j, res := range again {
 			if doneOnce(batch[i+j].req.Op, w.results[i+j]) && res.replied() {
 				continue // keep the first answer: the second time it was already done
@@ -253,7 +254,7 @@ func (d deadline) Deadline() (time.Time, bool) { return d.at, true }
 
 // transmit sends the batch as one pipeline and fills results. It returns the error of the
 // connection. Errors of Redis are in the results.
-func (w *worker) transmit(ctx context.Context, r *Redis, batch []*call, results []Result, bySource bool) error {
+func (w *worker) transmit(r *Redis, batch []*call, results []Result, bySource bool) error {
 	w.rules = r.rules
 	w.rules.Lag = time.Duration(r.lag.Load())
 	w.commands, w.answers, w.runs = w.commands[:0], w.answers[:0], w.runs[:0]
@@ -269,7 +270,7 @@ func (w *worker) transmit(ctx context.Context, r *Redis, batch []*call, results 
 		rest = rest[n:]
 	}
 	r.writing.next.Store(true)
-	err := w.conn.Do(ctx, w.commands, w.answers)
+	err := w.conn.Do(deadline{r.ctx, time.Now().Add(r.timeout)}, w.commands, w.answers)
 	rest := results
 	for i, answer := range w.answers {
 		op := batch[len(batch)-len(rest)].req.Op

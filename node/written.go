@@ -32,10 +32,20 @@ func (r *Redis) Written(value string) {
 	<-over
 }
 
-// has reports whether the release of a value is queued or in flight. r.mu is held.
+// has reports whether the release of a value is in this batch or the next. r.mu is held.
 func (r *Redis) has(value string) bool {
 	is := func(c *call) bool { return c.req.Value == value && c.req.Op.releases() }
-	return slices.ContainsFunc(r.flight, is) || slices.ContainsFunc(r.queue, is)
+	n := 0
+	for _, c := range r.queue {
+		if !c.withdrawn {
+			if n++; n > maxBatch {
+				break
+			} else if is(c) {
+				return true
+			}
+		}
+	}
+	return slices.ContainsFunc(r.flight, is)
 }
 
 // endWriting ends the wait of Written. r.mu is held.

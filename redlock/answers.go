@@ -83,8 +83,7 @@ func (t tally) count(v quorum.Vote) int {
 	return count(t.votes, func(vote *quorum.Vote) bool { return *vote == v })
 }
 
-// unsent reports whether no majority could even be asked, since too many nodes are left
-// out or have too many requests waiting.
+// unsent reports whether no majority could even be asked, since too many nodes are left out.
 func (t tally) unsent() bool {
 	return !majority(t.replies, func(r *node.Reply) bool { return r.Err == nil || r.Sent })
 }

@@ -3,6 +3,7 @@ package redlock
 import (
 	"crypto/rand"
 	"encoding/base64"
+	"slices"
 	"sync"
 	"time"
 
@@ -142,18 +143,22 @@ func (c *claim) releaseAgain(i int) {
 // leaveQueues takes the value out of the queues. A node that has handed a lock over has done
 // that itself. This comes before the first extension, so no other node Had the value.
 func (c *claim) leaveQueues() {
-	var queues []int
 	c.mu.Lock()
-	for i := range c.l.nodes {
-		if c.queued && !(c.held && c.seats.Had(i)) {
-			queues = append(queues, i)
+	if !c.queued {
+		c.mu.Unlock()
+		return
+	}
+	known := make([]quorum.Vote, len(c.l.nodes))
+	for i := range known {
+		if c.held && c.seats.Had(i) {
+			known[i] = quorum.Granted
 		}
 	}
 	req := c.req
 	req.Held, c.queued = c.held, false
 	c.mu.Unlock()
-	for _, i := range queues {
-		c.l.subscriptions.leaveQueue(i, req)
+	if slices.Contains(known, quorum.Pending) {
+		c.l.subscriptions.leaveQueues(req, known)
 	}
 }
 

@@ -32,11 +32,12 @@ type Locker struct {
 	ends          schedule
 	subscriptions *subscriptions
 	slots         slots
-	outage        outage
-	seen          atomic.Uint64  // the largest token that was proposed or seen
-	jobs          sync.WaitGroup // nodes that are catching up
-	booting       sync.Mutex     // guards surveyed
-	surveyed      *blankFleet    // see Bootstrap
+	gate          gate
+	leave         func(*question) // of the gate, made once
+	seen          atomic.Uint64   // the largest token that was proposed or seen
+	jobs          sync.WaitGroup  // nodes that are catching up
+	booting       sync.Mutex      // guards surveyed
+	surveyed      *blankFleet     // see Bootstrap
 
 	mu       sync.Mutex
 	closed   bool
@@ -193,6 +194,7 @@ func newLocker(cfg config) *Locker {
 		open:     make(map[*claim]struct{}),
 		catching: make(map[int]chan struct{}),
 		slots:    slots{fresh: cfg.nodeTimeout},
+		gate:     gate{timeout: cfg.nodeTimeout, room: firstRoom},
 	}
 }
 
@@ -201,7 +203,7 @@ func (l *Locker) start() {
 	l.clock.start(l.nodes[0])
 	l.renewals = schedule{l: l, wake: (*holding).renew, epoch: l.clock.now()}
 	l.ends = schedule{l: l, wake: func(h *holding, _ int) { h.expire() }}
-	l.subscriptions = newSubscriptions(l)
+	l.subscriptions, l.leave = newSubscriptions(l), l.gate.leave
 	l.eachNode(NodeAdded)
 }
 

@@ -1,7 +1,6 @@
 package redlock
 
 import (
-	"context"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -18,7 +17,7 @@ func (w *waiter) roundForPermit() error {
 		// answers. A later look puts it back in its old place.
 		return w.roundForSlot(0, free[rand.N(len(free))], w.place.leaveQueues)
 	}
-	return w.search(w.lc.once() || w.defeats > 0 && w.place == nil) // in the second case the nodes cannot say when it is its turn
+	return w.search(w.lc.once() || w.last != nil && w.place == nil) // in the second case the nodes cannot say when it is its turn
 }
 
 // roundForSlot asks for one slot, as the i-th lock of the call.
@@ -41,7 +40,7 @@ func (w *waiter) search(push bool) (err error) {
 	slot, known := s.l.slots.take(s.family, s.permits, push)
 	for range searches {
 		if !known {
-			v, err := s.view(w.ctx, 1)
+			v, err := w.view(1)
 			if err != nil {
 				return err
 			}
@@ -64,7 +63,7 @@ func (w *waiter) search(push bool) (err error) {
 
 // roundForPermits takes several permits or none. Their slots are taken like several names.
 func (w *waiter) roundForPermits() error {
-	v, err := w.sem.view(w.ctx, len(w.wants))
+	v, err := w.view(len(w.wants))
 	switch {
 	case err != nil:
 		return err
@@ -103,15 +102,17 @@ type view struct {
 
 // view asks all nodes which slots are free. It returns as soon as it is certain whether as
 // many as are wanted are free.
-func (s *Semaphore) view(ctx context.Context, wanted int) (view, error) {
-	if err := s.l.ready(ctx); err != nil {
+func (w *waiter) view(wanted int) (view, error) {
+	s := w.sem
+	if err := w.pass(); err != nil {
 		return view{}, err
 	}
 	q, heard := s.l.newPoll(s.request(s.l.cfg.ttl)), make(chan struct{}, len(s.l.nodes))
 	q.heard = func(int, node.Reply) { heard <- struct{}{} }
+	q.then = s.l.leave
 	q.ask(nil)
 	for need := quorum.Majority(len(s.l.nodes)); ; {
-		if err := await(ctx, s.l, heard); err != nil {
+		if err := await(w.ctx, s.l, heard); err != nil {
 			return view{}, err
 		}
 		t, free := q.tally(), make(vacancies, s.permits)

@@ -2,10 +2,12 @@ package redlock
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
 	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/quorum"
 )
 
 // refusal is the error of a round that was not won, and what a waiter can learn from it.
@@ -21,6 +23,19 @@ type refusal struct {
 
 func refuse(t tally, err error) *refusal {
 	return &refusal{error: err, tally: t, final: t.broken(), free: t.untilFree()}
+}
+
+// outage reports whether the round has failed for want of nodes, and not for a fault of its name.
+func (r *refusal) outage() bool {
+	return r.replies != nil && !majority(r.replies, func(r *node.Reply) bool { return r.Err == nil || r.Permanent && r.Sent })
+}
+
+// vain reports whether the round was lost although the nodes may say that the name is free: some
+// answer looks, but do not vote.
+func (r *refusal) vain() bool {
+	return errors.Is(r.error, ErrNoQuorum) || r.asked != nil && majority(r.asked.tally().replies, func(r *node.Reply) bool {
+		return r.Vote != quorum.Refused && (r.Err == nil || r.Sent || r.Err == node.ErrWithdrawn)
+	})
 }
 
 func (c *call) roundForName() error { return c.round(c.wants, nil) }
@@ -44,13 +59,14 @@ func (c *call) round(wants []want, asked func()) (err error) {
 // a node gets one request for all of them, so they have one outcome.
 func (c *call) attempt(wants []want, asked func()) error {
 	l := c.l
-	if err := l.ready(c.ctx); err != nil {
+	op, then, err := node.Resume, (func(*question))(nil), l.ready(c.ctx)
+	if err == nil && c.lc.old == "" { // a Resume cannot wait: the old value runs out
+		op, then, err = node.Acquire, l.leave, c.pass()
+	}
+	if err != nil {
 		return err
 	}
-	req := node.Request{Op: node.Acquire, TTL: c.lc.ttl, Token: l.propose(), Other: c.lc.old}
-	if c.lc.old != "" {
-		req.Op = node.Resume
-	}
+	req := node.Request{Op: op, TTL: c.lc.ttl, Token: l.propose(), Other: c.lc.old}
 	claims, mu := make([]*claim, len(wants)), new(sync.Mutex)
 	for i := range wants {
 		wants[i].rounds++
@@ -68,7 +84,7 @@ func (c *call) attempt(wants []want, asked func()) error {
 		return ErrClosed
 	}
 	q := l.newQuestion(req, l.clock.now(), mu)
-	q.claims = claims
+	q.claims, q.then = claims, then
 	q.ask(nil)
 	if asked != nil {
 		asked()
@@ -77,24 +93,38 @@ func (c *call) attempt(wants []want, asked func()) error {
 }
 
 // rolledBack waits for the roll-back of a round.
-func (c *call) rolledBack(r *refusal, over <-chan time.Time) error {
-	for _, each := range r.claims {
-		select {
-		case <-each.undone: // checked first: if the roll-back is done and the wait is over, there is still one round
-			continue
-		default:
-		}
-		select {
-		case <-each.undone:
-		case <-over:
-			return errWaited
-		case <-c.ctx.Done():
-			return c.ctx.Err()
-		case <-c.l.closing:
-			return ErrClosed
-		}
+func (c *call) rolledBack(r *refusal, over <-chan time.Time) (err error) {
+	for i := 0; err == nil && i < len(r.claims); i++ {
+		err = c.await(r.claims[i].undone, over)
 	}
-	return nil
+	return err
+}
+
+// await waits for an event, but not beyond the Wait (errWaited), ctx or Close.
+func (c *call) await(event <-chan struct{}, over <-chan time.Time) error {
+	select {
+	case <-event: // checked first: if that is so when the Wait is over, there is still one round
+		return nil
+	default:
+	}
+	select {
+	case <-event:
+		return nil
+	case <-over:
+		return errWaited
+	case <-c.ctx.Done():
+		return c.ctx.Err()
+	case <-c.l.closing:
+		return ErrClosed
+	}
+}
+
+// left is the rest of the Wait.
+func (c *call) left() time.Duration {
+	if !c.lc.waits {
+		return never
+	}
+	return c.lc.wait - time.Since(c.began)
 }
 
 // ready returns an error if ctx has ended or the Locker is closed: then nothing is sent.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"sync"
 	"time"
 
@@ -57,7 +58,7 @@ func (s *Semaphore) Acquire(ctx context.Context, opts ...LockOption) (*Lock, err
 	if err != nil {
 		return nil, err
 	}
-	w := waiter{call: s.l.newCall(ctx, lc, s.name), sem: s, topic: s.family}
+	w := waiter{call: s.l.newCall(ctx, lc, s.name), sem: s, topic: s.family + "#" + strconv.Itoa(s.permits)} // who has more permits does not wait behind others
 	return w.result(w.wait(w.roundForPermit))
 }
 

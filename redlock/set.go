@@ -133,6 +133,12 @@ func (g *group) lock(ctx context.Context, lc lockConfig) ([]*Lock, error) {
 // of the first, since it holds nothing yet. The others must be free at once: their holder may
 // be waiting for a name that is held here.
 func (w *waiter) roundForGroups(groups []*group, all []*Lock) (err error) {
+	if w.lane == retrying { // its turn comes first, while it holds nothing
+		if err := w.pass(); err != nil {
+			return err
+		}
+		w.l.gate.quit(admitted)
+	}
 	var held, locks []*Lock
 	for i, g := range groups {
 		if lc := g.lc; i == 0 && !lc.once() {

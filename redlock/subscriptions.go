@@ -27,7 +27,7 @@ type subscriptions struct {
 	changed     chan struct{}        // closed and replaced when a subscription is up
 	failed      time.Time            // when a wait for a majority of subscriptions last failed
 	notices     map[string]*notices  // by value
-	names       map[string]int       // how many wait, by name
+	names       map[string]*crowd    // by name
 	crowded     map[string]time.Time // when markBusy was called, by name
 	waiting     int
 	leaving     int           // requests to leave a queue that are not answered yet
@@ -49,31 +49,37 @@ func newSubscriptions(l *Locker) *subscriptions {
 		changed: make(chan struct{}),
 		gone:    make(chan struct{}),
 		notices: make(map[string]*notices),
-		names:   make(map[string]int),
+		names:   make(map[string]*crowd),
 		crowded: make(map[string]time.Time),
 		start:   l.clock.now(),
 	}
 }
 
 // addWaiter counts one more waiter for name. dropWaiter counts one less.
-func (s *subscriptions) addWaiter(name string) {
+func (s *subscriptions) addWaiter(name string) *crowd {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.waiting++
-	s.names[name]++
+	c := s.names[name]
+	if c == nil {
+		c = &crowd{front: make(chan struct{}, front)}
+		s.names[name] = c
+	}
+	c.size++
 	if s.idle != nil {
 		s.idle.Stop()
 	}
 	if s.stops == nil && !s.closed && !s.unsupported {
 		s.listen()
 	}
+	return c
 }
 
 func (s *subscriptions) dropWaiter(name string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.waiting--
-	if s.names[name]--; s.names[name] == 0 {
+	if s.names[name].size--; s.names[name].size == 0 {
 		delete(s.names, name)
 	}
 	s.checkGone()
@@ -105,7 +111,7 @@ func (s *subscriptions) busy(name string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	at, crowded := s.crowded[name]
-	return s.names[name] > 0 || (crowded && time.Since(at) < s.l.cfg.nodeTimeout)
+	return s.names[name] != nil || (crowded && time.Since(at) < s.l.cfg.nodeTimeout)
 }
 
 // listen subscribes on all nodes that can send messages. s.mu is held.
@@ -158,8 +164,8 @@ func (s *subscriptions) close() {
 	s.checkGone()
 }
 
-// leaveQueue takes a value out of the queue of node i.
-func (s *subscriptions) leaveQueue(i int, req node.Request) {
+// leaveQueues takes a value out of the queue of every node whose vote is not known.
+func (s *subscriptions) leaveQueues(req node.Request, known []quorum.Vote) {
 	if req.Op == node.Slots {
 		req.Op = node.LeaveSlots
 	} else {
@@ -168,12 +174,16 @@ func (s *subscriptions) leaveQueue(i int, req node.Request) {
 	s.mu.Lock()
 	s.leaving++
 	s.mu.Unlock()
-	s.l.nodes[i].Send(req, func(node.Reply) {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.leaving--
-		s.checkGone()
-	})
+	q := s.l.newPoll(req)
+	q.heard = func(int, node.Reply) {
+		if q.missing == 0 {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			s.leaving--
+			s.checkGone()
+		}
+	}
+	q.ask(known)
 }
 
 // checkGone closes gone if the Locker is closed and nothing waits or leaves. s.mu is held.
@@ -267,7 +277,7 @@ func (s *subscriptions) hear(i int, m node.Message) {
 	s.mu.Unlock()
 	if stale { // its last request to stay in the queue arrived after the one to leave
 		value, ttl, _ := node.ParseWaiter(m.Next)
-		s.leaveQueue(i, node.Request{Key: m.Key, Value: value, TTL: ttl})
+		s.l.nodes[i].Send(node.Request{Op: node.Leave, Key: m.Key, Value: value, TTL: ttl}, func(node.Reply) {})
 		m.Next = ""
 	}
 	if to != nil && to.hear(i, m) {

@@ -8,6 +8,7 @@
 package bubble
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math/rand/v2"
@@ -105,7 +106,7 @@ func run(p fault.Plan) Result {
 	log := history.NewLog(nil)
 	w.log.Store(log)
 	store := &workload.Memory{Checks: p.Fencing}
-	crew := &stage.Crew{Plan: p, Store: store, Log: log, Share: 1 + int(p.Seed%2),
+	crew := &stage.Crew{Plan: p, Store: store, Log: log, Share: cmp.Or(p.Share, 1+int(p.Seed%2)),
 		Start: func(int) (stage.Process, error) { return w.start() }}
 	s := stage.Stage{
 		Plan: p, Target: target{&w.nodes, w, crew}, Store: store, Log: log, Work: crew.Work, Fresh: fresh,

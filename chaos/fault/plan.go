@@ -18,6 +18,7 @@ type Plan struct {
 	Seed     uint64
 	Nodes    int
 	Clients  int // workers; each is a process where clients can be stopped
+	Share    int // clients with one Locker, in simulated time; 0 for one or two, by the seed
 	Names    int
 	TTL      time.Duration
 	MaxTTL   time.Duration
@@ -95,7 +96,7 @@ func (p *Plan) fields() []struct {
 		name string
 		at   any
 	}{
-		{"tier", &p.Tier}, {"seed", &p.Seed}, {"nodes", &p.Nodes}, {"clients", &p.Clients}, {"names", &p.Names},
+		{"tier", &p.Tier}, {"seed", &p.Seed}, {"nodes", &p.Nodes}, {"clients", &p.Clients}, {"share", &p.Share}, {"names", &p.Names},
 		{"ttl", &p.TTL}, {"maxttl", &p.MaxTTL}, {"drift", &p.Drift}, {"duration", &p.Duration}, {"persist", &p.Persist},
 		{"guard", &p.Guard}, {"fencing", &p.Fencing}, {"rates", &p.Rates}, {"work", &p.Work}, {"rest", &p.Rest},
 	}
@@ -113,7 +114,9 @@ func (p Plan) String() string {
 		case *uint64:
 			fmt.Fprintln(&b, f.name, *v)
 		case *int:
-			fmt.Fprintln(&b, f.name, *v)
+			if *v != 0 || f.name != "share" {
+				fmt.Fprintln(&b, f.name, *v)
+			}
 		case *time.Duration:
 			if *v != 0 || f.name != "rest" {
 				fmt.Fprintln(&b, f.name, *v)
@@ -203,6 +206,9 @@ func (p *Plan) validate() error {
 	fail := func(format string, args ...any) { errs = append(errs, fmt.Errorf("plan: "+format, args...)) }
 	if p.Nodes < 1 || p.Clients < 1 || p.Names < 1 {
 		fail("nodes %d, clients %d and names %d must be at least 1", p.Nodes, p.Clients, p.Names)
+	}
+	if p.Share < 0 {
+		fail("share %d must not be below 0", p.Share)
 	}
 	if p.TTL <= 0 || p.Duration <= 0 {
 		fail("ttl %v and duration %v must be above 0", p.TTL, p.Duration)

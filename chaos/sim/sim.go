@@ -74,7 +74,7 @@ func run(p fault.Plan) Result {
 }
 
 // share is how many clients have a Locker in common.
-func share(p fault.Plan) int { return 1 + int(mix(p.Seed, 5)%3)/2 }
+func share(p fault.Plan) int { return cmp.Or(p.Share, 1+int(mix(p.Seed, 5)%3)/2) }
 
 // close closes all Lockers, so that the bubble can end.
 func (w *world) close() {

@@ -18,7 +18,7 @@ if holder == value or reads and left_of(key, value, holder) then
 elseif ticket ~= '0' then
   first = stand(queue, me, ticket, now, ARGV[3])
   if reads then
-    first = (not holder or holder == marker) and not barred(queue, me)
+    first = (not holder or holder == marker) and not barred(queue, me, ticket)
     if first and holder == marker then
       left, holder = -2, false
     end

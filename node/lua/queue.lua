@@ -10,13 +10,13 @@ local function first_of(queue)
   return redis.pcall('ZRANGEBYSCORE', queue, 0, '+inf', 'LIMIT', 0, 1)[1]
 end
 
--- waiters goes through a queue, in pages that grow: mostly the first waiter will do.
-local function waiters(queue)
+-- waiters goes through a queue, from a ticket on, in pages that grow: mostly the first waiter will do.
+local function waiters(queue, from)
   local page, at, i = {}, 0, 0
   return function()
     if i == #page then
       at, i = at + i, 0
-      page = redis.pcall('ZRANGEBYSCORE', queue, 0, '+inf', 'LIMIT', at, math.max(8, 8 * #page))
+      page = redis.pcall('ZRANGEBYSCORE', queue, from or 0, '+inf', 'LIMIT', at, math.max(8, 8 * #page))
     end
     i = i + 1
     return page[i]
@@ -97,17 +97,30 @@ end
 
 -- barred returns true if a writer waits before this reader, and is alive. For a reader that
 -- is not in the queue (me is nil), that is a writer at the front.
-local function barred(queue, me)
-  for next in waiters(queue) do
+-- Thousands of readers must not each go through all before them. So who has gone far notes up
+-- to which ticket there was no writer, and the others go on from there. The note is made anew
+-- after 250 ms, since a writer may enter late with an early ticket.
+local function barred(queue, me, ticket)
+  local note, passed, last, bars = 'redlock:queue:!' .. queue, 0, nil, false
+  local from = me and redis.call('GET', note)
+  if from and tonumber(ticket) < tonumber(from) then
+    return false
+  end
+  for next in waiters(queue, from) do
+    passed, last = passed + 1, next
     if next == me then
-      return false
+      break
     end
     local writes = not shared(string.match(next, '|(.*)$'))
     if (writes or not me) and -(redis.call('ZSCORE', queue, '!' .. next) or 0) > micros() / 1000 then
-      return writes
+      bars = writes
+      break
     end
   end
-  return false
+  if me and passed > 32 then
+    redis.call('SET', note, redis.call('ZSCORE', queue, last), 'PX', from and math.max(1, redis.call('PTTL', note)) or 250)
+  end
+  return bars
 end
 
 -- share lets a reader join the readers of a key, unless a writer has the key or waits for

@@ -23,7 +23,7 @@ end
 -- memory only as the first write of a script. This one needs none, and there is no such key.
 -- pcall: some users have no right to keys of ours.
 local function though_full(key)
-  redis.pcall('DEL', readers_of(key) .. ':')
+  redis.pcall('DEL', 'redlock:readers:!' .. readers_of(key))
 end
 
 -- micros returns the time in µs. All calls in one script return the same.

@@ -1,6 +1,9 @@
 package probe
 
 import (
+	"errors"
+	"fmt"
+	"sync"
 	"time"
 
 	"github.com/quorumlock/redlock/chaos/history"
@@ -55,6 +58,30 @@ func sitsOut(w *world, _ bool) error {
 	k.unlock()
 	w.loads()
 	return err
+}
+
+// crowdSitsOut: three nodes are out of reach, and 50 clients of one Locker wait for their names.
+func crowdSitsOut(w *world, _ bool) error {
+	first, err := w.client(1, rules{})
+	if err != nil {
+		return err
+	}
+	first.to(cut, 1, 2, 3)
+	time.AfterFunc(4*ttl, func() { first.to(mend, 1, 2, 3) })
+	errs := make([]error, 50)
+	var crowd sync.WaitGroup
+	for i := range errs {
+		c, _ := w.client(i+2, rules{like: first})
+		c.Patience = 5 * ttl
+		crowd.Go(func() {
+			var k *hold
+			k, errs[i] = c.mustName(w, fmt.Sprint(name, i), workload.How{})
+			k.unlock()
+		})
+	}
+	crowd.Wait()
+	w.loads()
+	return errors.Join(errs...)
 }
 
 // leaves: 1 locks, unlocks, and is closed.

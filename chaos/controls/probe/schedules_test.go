@@ -60,6 +60,7 @@ var schedules = []schedule{
 	{name: "Fair unheeded", play: overtaken},
 	{name: "one queue for two names", play: braces, progress: true},
 	{name: "wait without a pause", play: sitsOut, cost: true},
+	{name: "no gate", play: crowdSitsOut, cost: true},
 	{name: "fast looks", play: looksOn, cost: true},
 	{name: "restart unseen", play: idleRestart, progress: true},
 	{name: "floor of its own", play: rolling},

@@ -1,0 +1,143 @@
+package node
+
+import (
+	"runtime"
+	"slices"
+	"time"
+
+	"github.com/quorumlock/redlock/quorum"
+)
+
+// due is the end of the time of a request that was queued then. That time begins anew with each
+// answer: a node that answers is not silent, however many requests wait. (R7)
+func (r *Redis) due(queued time.Time) time.Time {
+	if r.heard.After(queued) {
+		queued = r.heard
+	}
+	return queued.Add(r.timeout)
+}
+
+// hear notes an answer that does not end the batch of w, as those to the steps of a new
+// connection. It returns false if w was given up.
+func (r *Redis) hear(w *worker) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.worker == w {
+		r.heard = time.Now()
+	}
+	return r.worker == w
+}
+
+// arm sets the timer that ends requests, unless it is set already.
+func (r *Redis) arm(due time.Time) {
+	if r.armed {
+		return
+	}
+	r.armed = true
+	if wait := time.Until(due); r.clock == nil {
+		r.clock = time.AfterFunc(wait, r.overdue)
+	} else {
+		r.clock.Reset(wait)
+	}
+}
+
+// overdue ends every request whose time is up, even if the client library has not
+// returned.
+func (r *Redis) overdue() {
+	for range 3 { // the answer may have come, and its worker may wait for a processor behind a crowd
+		runtime.Gosched()
+	}
+	r.mu.Lock()
+	r.armed = false
+	if r.closed {
+		r.mu.Unlock()
+		return
+	}
+	now := time.Now()
+	silent, _ := r.explain(ErrTimeout)
+	if r.worker != nil && len(r.flight) > 0 && !now.Before(r.due(r.newest)) {
+		// The time of the whole batch is up. Another worker takes over; the old one ends
+		// when its call returns.
+		batch := r.dismiss()
+		for _, c := range batch {
+			r.giveUp(c, silent, false, now)
+		}
+		r.failure(ErrTimeout)
+	}
+	for _, c := range r.flight {
+		if !now.Before(r.due(c.queued)) {
+			r.answer(c, Reply{Vote: quorum.Unknown, Sent: true, Err: silent})
+		}
+	}
+	old := 0
+	for old < len(r.queue) && now.Sub(r.queue[old].queued) >= r.timeout {
+		old++
+	}
+	kept := slices.DeleteFunc(r.queue[:old], func(c *call) bool {
+		late := !c.withdrawn && (c.moot() || !now.Before(r.due(c.queued)))
+		if late {
+			r.giveUp(c, silent, false, now)
+		}
+		return late || c.withdrawn
+	})
+	gone := old - len(kept)
+	copy(r.queue[gone:], kept)
+	r.dequeue(gone)
+	r.work()
+	if next, ok := r.nextDue(); ok {
+		r.arm(next)
+	}
+	r.deliver()
+}
+
+// moot reports whether nobody needs the answer to a call. Answers do not renew the time of such
+// calls, or a node that is slower than the others would fall behind without end.
+func (c *call) moot() bool {
+	select {
+	case <-c.req.Decided:
+		return true
+	default:
+		return c.done == nil
+	}
+}
+
+// nextDue is when the next request that somebody waits for is due. If there is none, it
+// is the deadline of the batch in flight.
+func (r *Redis) nextDue() (time.Time, bool) {
+	if len(r.flight) > 0 {
+		oldest := r.newest
+		for _, c := range r.flight {
+			if c.done != nil && c.queued.Before(oldest) {
+				oldest = c.queued
+			}
+		}
+		return r.due(oldest), true
+	}
+	if len(r.queue) > 0 {
+		return r.due(r.queue[0].queued), true
+	}
+	return time.Time{}, false
+}
+
+// dismiss gives the worker up, and returns its batch.
+func (r *Redis) dismiss() (batch []*call) {
+	if r.worker != nil {
+		r.worker.cancel()
+		r.worker = nil
+		r.stuck++
+	}
+	r.endWriting()
+	batch, r.flight = r.flight, nil
+	return batch
+}
+
+// drop answers all requests that are queued or in flight.
+func (r *Redis) drop(why error, permanent bool) {
+	now := time.Now()
+	for _, c := range slices.Concat(r.dismiss(), r.queue) {
+		if !c.withdrawn {
+			r.giveUp(c, why, permanent, now)
+		}
+	}
+	r.queue = nil
+}
