@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -38,6 +39,33 @@ func complete(t *testing.T, suite string, table *table, rows int) {
 		for _, p := range d.panels {
 			if len(p.series) < 3 {
 				t.Errorf("%s%s: %s shows only %d", suite, c.more, p.heading, len(p.series))
+			}
+		}
+	}
+}
+
+func TestMain(m *testing.M) {
+	if os.Getenv(jobEnv) != "" {
+		main()
+		return
+	}
+	os.Exit(m.Run())
+}
+
+func TestCrowdSuites(t *testing.T) {
+	redlocktest.RequireServer(t)
+	for suite, rows := range map[string]int{"crowd": 10, "bystanders": 3} {
+		table, err := suites[suite](settings{rounds: 1, each: 100 * time.Millisecond, locks: 40, log: io.Discard})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if len(table.Rows) != rows {
+			t.Errorf("%s: %d rows, want %d", suite, len(table.Rows), rows)
+		}
+		for _, r := range table.Rows {
+			n := r.Cells["`redlock`"].Numbers
+			if n["seconds"]+n["ms"]+n["tries"] <= 0 || suite == "crowd" && n["failed"]+n["lost"] > 0 {
+				t.Errorf("%s: %v", r.Name, n)
 			}
 		}
 	}

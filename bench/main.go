@@ -10,6 +10,8 @@
 //	go -C bench run . strain --each 1s           a node stopped under load, nodes far away
 //	go -C bench run . renewal                   10,000 locks that renew themselves
 //	go -C bench run . contend                   many wait for one name
+//	go -C bench run . crowd --rounds 3          up to 100,000 names at once, in one process and in ten
+//	go -C bench run . bystanders                after an outage, far away, beside 4,000 readers
 //	go -C bench run . handover                  from Unlock here to Lock there
 //	go -C bench run . nodes                     one master to nine
 //	go -C bench run . waiters                   commands for a hand-over, 2 to 200 waiters
@@ -68,6 +70,8 @@ var suites = map[string]func(settings) (*table, error){
 	"strain":     strain,
 	"contend":    contend,
 	"handover":   handover,
+	"crowd":      crowd,
+	"bystanders": bystanders,
 	"nodes":      nodes,
 	"waiters":    waiters,
 	"ladder":     rungs,
@@ -89,6 +93,9 @@ func main() {
 }
 
 func run(args []string) error {
+	if job := os.Getenv(jobEnv); job != "" {
+		return work(job)
+	}
 	if len(args) > 0 && args[0] == "charts" {
 		return charts(args[1:])
 	}
@@ -118,7 +125,7 @@ func measure(args []string) (*table, string, error) {
 	flags.IntVar(&s.rounds, "rounds", 5, "`times` that everything is measured, in turns; medians are reported")
 	flags.DurationVar(&s.each, "each", 2*time.Second, "`time` of one measurement")
 	flags.DurationVar(&s.steady, "steady", 30*time.Second, "`time` for which 1,000 locks per second are taken")
-	flags.IntVar(&s.locks, "locks", 10_000, "`locks` that are held at once, for renewal")
+	flags.IntVar(&s.locks, "locks", 10_000, "`locks` that are held at once, for renewal; crowds grow with it")
 	flags.DurationVar(&s.ttl, "ttl", 10*time.Second, "`TTL` of these locks")
 	flags.IntVar(&s.workers, "workers", 8, "`goroutines` that lock and unlock")
 	hasty := flags.Bool("short", false, "measure once and briefly, where the other flags do not say otherwise")

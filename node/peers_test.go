@@ -1,8 +1,11 @@
 package node
 
 import (
+	"context"
 	"errors"
+	"net"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -123,5 +126,35 @@ func TestRestartIsNoDuplicate(t *testing.T) {
 		if known := len(nodes[0].peers.bindings); known > 4 { // the last one that was left may be among them
 			t.Errorf("%d servers are known", known)
 		}
+	})
+}
+
+// A request may wait in a queue for long. A server that has voted on it for one node must not do so
+// for another, whose address leads there by then.
+func TestServerChangesItsNodeDuringARound(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		fleet := redlocktest.New(t, 2, redlocktest.Piped())
+		var moved atomic.Int32
+		o := fleet.Node(0).Options()
+		o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
+			return fleet.Node(int(moved.Load())).Options().Dialer(ctx, network, addr)
+		}
+		client := redis.NewClient(o)
+		defer client.Close()
+		nodes := listed(t, exact, client, fleet.Clients()[1])
+		vote(t, nodes[0], acquire("warm", "x", ttl), quorum.Granted)
+		fleet.Node(0).Delay(20 * time.Millisecond)
+		for range 20 * maxBatch {
+			send(t, nodes[0], Request{Op: Release, Key: "other", Value: newValue()})
+		}
+		second := send(t, nodes[0], acquire("k", "mine", ttl))
+		vote(t, nodes[1], acquire("k", "mine", ttl), quorum.Granted)
+		nodes[1].Close()
+		time.Sleep(4 * exact)
+		moved.Store(1)
+		fleet.Node(0).ResetConnections()
+		want(t, "second vote", await(t, second).Vote, quorum.Unknown)
+		eventually(t, "it votes in later rounds", func() bool { return ask(t, nodes[0], acquire("later", "v", ttl)).Vote == quorum.Granted })
 	})
 }

@@ -1,0 +1,272 @@
+package redlock_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/redlock/multilock"
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+// throng starts n calls, a microsecond apart. The function that it returns waits for them, and says
+// when each has returned.
+func throng(t *testing.T, n int, call func(name string) error) (done func() []time.Time) {
+	var all sync.WaitGroup
+	var failed sync.Once
+	ends := make([]time.Time, n)
+	for i := range n {
+		all.Go(func() {
+			if err := call(fmt.Sprint("crowd/", i)); err != nil {
+				failed.Do(func() { t.Errorf("call %d: %v", i, err) })
+			}
+			ends[i] = time.Now()
+		})
+		time.Sleep(time.Microsecond)
+	}
+	return func() []time.Time { all.Wait(); return ends }
+}
+
+// briefly is a call that takes a lock, and releases it at once.
+func briefly(l *redlock.Locker, opts ...redlock.LockOption) func(name string) error {
+	return func(name string) error {
+		return l.Do(background, name, func(context.Context, *redlock.Lock) error { return nil }, opts...)
+	}
+}
+
+func last(times []time.Time) time.Time { return slices.MaxFunc(times, time.Time.Compare) }
+
+// R7: who waits at the gate costs the nodes nothing, and loses no validity.
+func TestGateServesInOrder(t *testing.T) {
+	bubble(t, "", func(t *testing.T) {
+		c := newClient(t, 3)
+		c.each(func(n *link) { n.take(20*ms, 20*ms) })
+		done := throng(t, 3000, func(name string) error {
+			k, err := c.Lock(background, name)
+			if err == nil && time.Until(k.Until()) < valid-100*ms {
+				err = fmt.Errorf("valid for %v", time.Until(k.Until()))
+			}
+			return err
+		})
+		same(t, "rounds before the first answer", len(c.rounds()), 256)
+		ends := done()
+		for i := 1; i < len(ends); i++ {
+			if ends[i].Before(ends[i-1].Add(-ms)) { // the simulated links keep requests a nanosecond apart
+				t.Fatalf("call %d was served %v before the one before it", i, ends[i-1].Sub(ends[i]))
+			}
+		}
+		same(t, "rounds", len(c.rounds()), 3000)
+	})
+}
+
+func TestBesideACrowd(t *testing.T) {
+	bubble(t, "", func(t *testing.T) {
+		const trip = 100 * ms
+		c := newClient(t, 3)
+		held, _ := c.Lock(background, "held")
+		detached, _ := c.Lock(background, "detached")
+		value, _ := detached.Detach()
+		c.each(func(n *link) { n.take(trip/2, trip/2) })
+		done := throng(t, 10_000, func(name string) error {
+			if _, err := c.Lock(background, name); !errors.Is(err, redlock.ErrClosed) {
+				return err
+			}
+			return nil
+		})
+		within := func(what string, most time.Duration, call func() error, kinds ...error) {
+			t.Helper()
+			began := time.Now()
+			if err := call(); kinds != nil {
+				only(t, what, err, kinds...)
+			} else if err != nil {
+				t.Errorf("%s: %v", what, err)
+			}
+			if time.Since(began) > most+ms {
+				t.Errorf("%s: took %v, want at most %v", what, time.Since(began), most)
+			}
+		}
+		within("Extend", trip, func() error { return held.Extend(background) })
+		within("Unlock", trip, func() error { return held.Unlock(background) })
+		within("Resume", 2*trip, func() error { _, err := c.Resume(background, "detached", value); return err })
+		within("TryLock", 2*trip, func() error { _, err := c.TryLock(background, "tried"); return err })
+		within("Wait(0)", 2*trip, func() error { _, err := c.Lock(background, "once", redlock.Wait(0)); return err })
+		within("Wait", 30*ms, func() error { _, err := c.Lock(background, "late", redlock.Wait(30*ms)); return err }, redlock.ErrNoQuorum)
+		within("Wait of a permit", 30*ms, func() error {
+			_, err := c.Semaphore("late", 2).Acquire(background, redlock.Wait(30*ms))
+			return err
+		}, redlock.ErrNoQuorum)
+		within("Wait of a set", 30*ms, func() error {
+			_, err := multilock.New(c.Locker, "late", "too").Lock(background, redlock.Wait(30*ms))
+			return err
+		}, redlock.ErrNoQuorum)
+		ctx, cancel := deadline(30 * ms)
+		defer cancel()
+		within("ctx", 30*ms, func() error { _, err := c.Lock(ctx, "late"); return err }, context.DeadlineExceeded)
+		same(t, "keys of those who gave up", len(c.servers.ours("late")), 0)
+		same(t, "the crowd is still there", len(c.rounds()) < 9000, true)
+		within("Close", 2*nodeTimeout, func() error { err := c.Close(); done(); return err })
+	})
+}
+
+// The nodes serve one request after the other, and fewer in a node timeout than the gate lets in at first.
+func TestGateAdapts(t *testing.T) {
+	bubble(t, "", func(t *testing.T) {
+		c := newClient(t, 3)
+		c.each(func(n *link) {
+			var mu sync.Mutex
+			var free time.Time
+			n.set(func(w *weather) {
+				w.timeout = time.Hour // as long as a node answers
+				w.delay = func(node.Request) (there, back time.Duration) {
+					mu.Lock()
+					defer mu.Unlock()
+					free = last([]time.Time{free, time.Now()}).Add(5 * ms)
+					return time.Until(free), 0
+				}
+			})
+		})
+		done := throng(t, 3000, briefly(c.Locker))
+		time.Sleep(15 * time.Second)
+		began := time.Now()
+		if _, err := c.TryLock(background, "other"); err != nil || time.Since(began) > 3*nodeTimeout {
+			t.Errorf("TryLock in the crowd: %v after %v", err, time.Since(began))
+		}
+		done()
+	})
+}
+
+// In an outage the calls of a crowd ask one after the other. Those who have given up are in nobody's way.
+func TestCrowdInAnOutage(t *testing.T) {
+	calls := map[string]func(c *client) func(string) error{
+		"locks": func(c *client) func(string) error { return briefly(c.Locker) },
+		"permits": func(c *client) func(string) error {
+			return func(name string) error { _, err := c.Semaphore(name, 2).Acquire(background); return err }
+		},
+		"sets": func(c *client) func(string) error {
+			return func(name string) error {
+				_, err := multilock.New(c.Locker, name, name+"/2").Lock(background)
+				return err
+			}
+		},
+	}
+	for kind, call := range calls {
+		bubble(t, kind, func(t *testing.T) {
+			c := newClient(t, 3)
+			c.each((*link).die, 1, 2)
+			throng(t, 2000, func(name string) error {
+				_, err := c.Lock(background, name, redlock.Wait(time.Second))
+				if !errors.Is(err, redlock.ErrNoQuorum) || !slices.Equal(c.servers.nodeErrors(err), []int{1, 2}) {
+					return fmt.Errorf("gave up with %v", err)
+				}
+				return nil
+			})()
+			done := throng(t, 1000, call(c))
+			time.Sleep(5 * time.Second)
+			asked := func() int {
+				return c.links[0].count(node.Acquire) + c.links[0].count(node.AcquireAll) + c.links[0].count(node.Slots)
+			}
+			before := asked()
+			time.Sleep(10 * time.Second)
+			if n := asked() - before; n < 50 || n > 2000 {
+				t.Errorf("%d rounds in 10 s", n)
+			}
+			began := time.Now()
+			_, err := c.TryLock(background, "tried")
+			only(t, "TryLock", err, redlock.ErrNoQuorum)
+			took(t, "TryLock", began, 0)
+			c.each((*link).clear)
+			if after := last(done()).Sub(began); after > 500*ms {
+				t.Errorf("the last was served %v after the outage", after)
+			}
+		})
+	}
+}
+
+// A node that refuses one name makes no outage for the others.
+func TestTroubledNameBesideOthers(t *testing.T) {
+	bubble(t, "", func(t *testing.T) {
+		f := newTelling(t, 3)
+		l := f.locker(redlock.WithRetry(func(int) time.Duration { return 500 * ms }))
+		f.Node(1).Kill()
+		f.Node(2).Client().LPush(background, "troubled", "no lock")
+		ctx, cancel := context.WithCancel(background)
+		troubled := throng(t, 50, func(string) error { _, _ = l.Lock(ctx, "troubled"); return nil })
+		time.Sleep(2 * time.Second)
+		l.each(func(s *spy) { s.cut = true }, 0)
+		other, began := throng(t, 1, briefly(l.Locker)), time.Now()
+		time.Sleep(ms)
+		l.each(func(s *spy) { s.cut = false }, 0)
+		if after := other()[0].Sub(began); after > 2*time.Second {
+			t.Errorf("served after %v", after)
+		}
+		cancel()
+		troubled()
+	})
+}
+
+// R7: a request may wait for the batch before it, and for its script to be sent.
+func TestNodesFarAway(t *testing.T) {
+	bubble(t, "", func(t *testing.T) {
+		fleet := redlocktest.New(t, 3, redlocktest.Piped())
+		var down atomic.Int64
+		l, err := redlock.New(fleet.Clients(), redlock.WithObserver(func(_ context.Context, e redlock.Event) {
+			if e.Kind == redlock.NodeDown {
+				down.Add(1)
+			}
+		}))
+		if err = errors.Join(err, l.Bootstrap(background)); err != nil {
+			t.Fatal(err)
+		}
+		defer l.Close()
+		for _, n := range fleet.Nodes() {
+			n.Delay(110 * ms)
+		}
+		try := func(name string) error {
+			k, err := l.TryLock(background, name)
+			if err == nil {
+				time.Sleep(20 * ms)
+				err = k.Unlock(background)
+			}
+			return err
+		}
+		for _, n := range []int{1, 2, 10, 600} {
+			throng(t, n, try)()
+		}
+		same(t, "nodes left out", down.Load(), 0)
+	})
+}
+
+// R13: only so many waiters of a Locker look. The others keep their order, and know why they wait.
+func TestCrowdAtOneName(t *testing.T) {
+	bubble(t, "", func(t *testing.T) {
+		f := newTelling(t, 1)
+		holder, l, later := f.locker(), f.locker(), f.locker()
+		k, _ := holder.Lock(background, "x")
+		call := func(l *listener) func(string) error {
+			return func(string) error { return briefly(l.Locker, redlock.Fair())("x") }
+		}
+		first := throng(t, 1, call(l))
+		time.Sleep(100 * ms)
+		done := throng(t, 300, call(l))
+		time.Sleep(100 * ms)
+		other := throng(t, 1, call(later))
+		before := l.asked(node.Enter)
+		time.Sleep(4 * heartbeat)
+		same(t, "looks", l.asked(node.Enter)-before, 4*128)
+		_, err := l.Lock(background, "x", redlock.Wait(10*ms))
+		only(t, "Wait at the back", err, redlock.ErrHeld)
+		ctx, cancel := deadline(10 * ms)
+		defer cancel()
+		_, err = l.Lock(ctx, "x")
+		only(t, "ctx at the back", err, redlock.ErrHeld, context.DeadlineExceeded)
+		_ = k.Unlock(background)
+		same(t, "in order", slices.IsSortedFunc(slices.Concat(first(), done(), other()), time.Time.Compare), true)
+	})
+}
