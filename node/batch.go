@@ -22,6 +22,9 @@ func (r *Redis) finishBatch(results []Result, failed error) {
 			continue
 		}
 		reply := c.req.reply(results[i], &r.rules)
+		if reply.Vote != quorum.Unknown && r.worker.bound.Sub(c.queued) > r.timeout { // it may have voted on this for another node (R8)
+			reply = Reply{Vote: quorum.Unknown, Sent: true, Err: errMoved}
+		}
 		if reply.Err == errNew {
 			r.worker.stale = true // a new connection starts its quarantine
 			if c.req.Op == watch {
@@ -39,7 +42,7 @@ func (r *Redis) finishBatch(results []Result, failed error) {
 		r.failure(failed)
 		return
 	}
-	r.health.misses, r.heard = 0, now
+	r.health.misses, r.stalls, r.heard = 0, 0, now
 }
 
 // finish ends a call that the node has answered.

@@ -66,6 +66,30 @@ func TestWriterInACrowdOfReaders(t *testing.T) {
 	})
 }
 
+// Of a crowd of readers, neither those who leave nor those who have died make work for each of the others.
+func TestCrowdOfReadersGoes(t *testing.T) {
+	t.Parallel()
+	n, client := process(t)
+	r := open(t, client, ttl)
+	reader := func(i int) string { return fmt.Sprintf("%s%s%03d", lockerB, ReaderMark, i) }
+	vote(t, r, acquire("k", lockerB+"writer", ttl), quorum.Granted)
+	for i := range 200 {
+		req := enter(reader(i), uint64(100+i))
+		req.Live = time.Millisecond
+		vote(t, r, req, quorum.Refused)
+	}
+	do(t, n, "DEL", "k")
+	before := calls(t, n, "publish")
+	vote(t, r, leave(reader(0)), quorum.Granted)
+	want(t, "messages for a reader that leaves", calls(t, n, "publish"), before)
+	time.Sleep(5 * time.Millisecond)
+	before = calls(t, n, "zscore")
+	vote(t, r, acquire("k", reader(999), ttl), quorum.Granted)
+	want(t, "a newcomer looks at few", calls(t, n, "zscore")-before < 40, true)
+	vote(t, r, enter(lockerB+"next", 10_000), quorum.Refused)
+	want(t, "first at its second look", vote(t, r, enter(lockerB+"next", 10_000), quorum.Refused).First, true)
+}
+
 // What lets a script write on a full node is no key of another name.
 func TestReadersOfASimilarName(t *testing.T) {
 	t.Parallel()

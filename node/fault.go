@@ -15,7 +15,8 @@ import (
 
 // Errors of a node, in addition to those of Redis and of the network.
 var (
-	// ErrTimeout: the node did not answer within the node timeout.
+	// ErrTimeout: the node was silent for the node timeout, or was so far behind that the others
+	// had decided by then.
 	ErrTimeout = errors.New("no answer within the node timeout")
 	// ErrDuplicate: two of the configured nodes are the same server, whose vote would
 	// count twice.

@@ -57,7 +57,7 @@ func (p *Peers) bind(runID string, r *Redis) (since time.Time, err error) {
 }
 
 // unbind takes one connection back. The server must not vote for another node in a round in which
-// it has voted for this one. So two node timeouts pass first, and older requests do not count: see counts.
+// it has voted for this one. So two node timeouts pass first, and older requests do not count: see finishBatch.
 func (p *Peers) unbind(runID string, r *Redis, refused bool) {
 	if p == nil || runID == "" {
 		return
@@ -81,10 +81,6 @@ type link struct {
 	bound  time.Time // since when the node has the server
 	waits  *worker   // while the connection is being checked for its batch
 }
-
-// counts reports whether the server's vote on a call counts. A call that has waited in the queue for
-// long may be of a round in which the server has voted for another node.
-func (l *link) counts(c *call) bool { return l.bound.Sub(c.queued) <= l.node.timeout }
 
 // Do implements Conn. If the client may send each batch to another server, it asks in the
 // same batch who answers. The votes of a stranger count as unknown.
@@ -111,5 +107,7 @@ func (l *link) Close(fit bool) {
 	l.Conn.Close(fit)
 	l.node.peers.unbind(l.server, l.node, l.faulty)
 }
+
+var errMoved = errors.New("the server has changed while the request waited")
 
 var errStranger = errors.New("another server answers than before: the address leads elsewhere now, or to several masters")

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,6 +17,7 @@ const (
 	maxBatch   = 128   // requests per pipeline; more would delay the replies
 	maxPending = 16384 // releases to be repeated; beyond that keys are left to expire
 	maxStuck   = 3     // calls that the client library has not returned from, although their time is up
+	maxStalls  = 2     // times in a row that requests get their time anew, since this process stood still
 	tripAt     = 3     // batches in a row without an answer before a node is left out
 
 	// maxIdle is how long a connection may be idle before the pool has to check it.
@@ -50,8 +50,8 @@ type Options struct {
 
 // Redis is one master behind a Client.
 //
-// Requests queue in the order in which they were sent. One worker takes all queued
-// requests, sends them as one pipeline on one connection, and waits for the replies.
+// Requests queue in the order in which they were sent. One worker takes a batch of
+// them, sends it as one pipeline on one connection, and waits for the replies.
 // Requests that come meanwhile make the next batch. So order is kept without a lock per
 // key, and a slow node gets larger batches instead of more connections. Requests whose
 // time is up are ended by a timer, not by the worker.
@@ -73,12 +73,14 @@ type Redis struct {
 
 	mu         sync.Mutex
 	closed     bool
-	queue      []*call                    // requests to be sent
+	queue      queue                      // requests to be sent
+	renewals   queue                      // those that go first, see enqueue
 	ready      []answer                   // answers to be delivered after mu is released
 	flight     []*call                    // the batch that the present worker has sent
 	writing    writing                    // whether that has been written
 	newest     time.Time                  // when the last of its requests was queued
 	heard      time.Time                  // when the node last answered a worker
+	stalls     int                        // since then, see maxStalls
 	worker     *worker                    // the worker that sends; nil while there is nothing to do
 	resting    *worker                    // a worker that waits for work; nil if there is none
 	spare      *link                      // the connection for the next worker
@@ -255,20 +257,9 @@ func (r *Redis) accept(c *call) {
 		r.wanted.Store(true)
 	}
 	c.req.prepared() // computed here, since the worker and overdue may read it at the same time
-	c.queued = time.Now()
-	r.queue = append(r.queue, c)
+	r.enqueue(c)
 	r.arm(c.queued.Add(r.timeout))
 	r.work()
-}
-
-// dequeue removes the first n calls from the queue.
-func (r *Redis) dequeue(n int) {
-	if len(r.queue)-n <= maxBatch {
-		r.queue = slices.Delete(r.queue, 0, n) // keeps its memory
-		return
-	}
-	clear(r.queue[:n])
-	r.queue = r.queue[n:]
 }
 
 // creates reports whether the request may set the key. Its release must then be certain

@@ -54,6 +54,9 @@ func (r *Redis) overdue() {
 		return
 	}
 	now := time.Now()
+	if due, ok := r.nextDue(); ok && !now.Before(due) && r.stalls < maxStalls && (now.Sub(due) > r.timeout/4 || r.worker != nil && len(r.flight) == 0) {
+		r.stalls, r.heard = r.stalls+1, now // this process or its worker stood still, which is no silence of the node
+	}
 	silent, _ := r.explain(ErrTimeout)
 	if r.worker != nil && len(r.flight) > 0 && !now.Before(r.due(r.newest)) {
 		// The time of the whole batch is up. Another worker takes over; the old one ends
@@ -69,20 +72,15 @@ func (r *Redis) overdue() {
 			r.answer(c, Reply{Vote: quorum.Unknown, Sent: true, Err: silent})
 		}
 	}
-	old := 0
-	for old < len(r.queue) && now.Sub(r.queue[old].queued) >= r.timeout {
-		old++
-	}
-	kept := slices.DeleteFunc(r.queue[:old], func(c *call) bool {
-		late := !c.withdrawn && (c.moot() || !now.Before(r.due(c.queued)))
+	late := func(c *call) bool {
+		late := c.moot() || !now.Before(r.due(c.queued))
 		if late {
 			r.giveUp(c, silent, false, now)
 		}
-		return late || c.withdrawn
-	})
-	gone := old - len(kept)
-	copy(r.queue[gone:], kept)
-	r.dequeue(gone)
+		return late
+	}
+	r.renewals.sift(now.Add(-r.timeout), late)
+	r.queue.sift(now.Add(-r.timeout), late)
 	r.work()
 	if next, ok := r.nextDue(); ok {
 		r.arm(next)
@@ -113,14 +111,15 @@ func (r *Redis) nextDue() (time.Time, bool) {
 		}
 		return r.due(oldest), true
 	}
-	if len(r.queue) > 0 {
-		return r.due(r.queue[0].queued), true
+	firsts := slices.Concat(r.queue[:min(len(r.queue), 1)], r.renewals[:min(len(r.renewals), 1)])
+	if len(firsts) == 0 {
+		return time.Time{}, false
 	}
-	return time.Time{}, false
+	return r.due(slices.MinFunc(firsts, func(a, b *call) int { return a.queued.Compare(b.queued) }).queued), true
 }
 
 // dismiss gives the worker up, and returns its batch.
-func (r *Redis) dismiss() (batch []*call) {
+func (r *Redis) dismiss() (batch queue) {
 	if r.worker != nil {
 		r.worker.cancel()
 		r.worker = nil
@@ -134,10 +133,10 @@ func (r *Redis) dismiss() (batch []*call) {
 // drop answers all requests that are queued or in flight.
 func (r *Redis) drop(why error, permanent bool) {
 	now := time.Now()
-	for _, c := range slices.Concat(r.dismiss(), r.queue) {
+	for _, c := range slices.Concat(r.dismiss(), r.renewals, r.queue) {
 		if !c.withdrawn {
 			r.giveUp(c, why, permanent, now)
 		}
 	}
-	r.queue = nil
+	r.renewals, r.queue = nil, nil
 }

@@ -143,6 +143,45 @@ func TestTimeRunsFromTheLastAnswer(t *testing.T) {
 	})
 }
 
+// R7: while nothing is asked the node is not silent. But a worker that hangs does not hang its callers.
+func TestStallOfTheWorker(t *testing.T) {
+	t.Parallel()
+	for stall, wanted := range map[time.Duration]quorum.Vote{exact * 9 / 10: quorum.Refused, 2 * exact: quorum.Refused, 10 * exact: quorum.Unknown} {
+		busy(t, func(t *testing.T, r *Redis, _ *redlocktest.Node, _ *tap, _ <-chan Reply) {
+			r.Send(release("k", "stalls", ttl), func(Reply) { time.Sleep(stall) })
+			var last <-chan Reply
+			for range 3 * maxBatch {
+				last = send(t, r, release("k", newValue(), ttl))
+			}
+			want(t, fmt.Sprint("vote after ", stall), await(t, last).Vote, wanted)
+			time.Sleep(stall)
+		})
+	}
+}
+
+// R7: a renewal does not wait behind a crowd, unless the acquire of its value does.
+func TestRenewalsGoFirst(t *testing.T) {
+	t.Parallel()
+	busy(t, func(t *testing.T, r *Redis, _ *redlocktest.Node, _ *tap, first <-chan Reply) {
+		await(t, first)
+		for range 20 * maxBatch {
+			send(t, r, release("k", newValue(), ttl))
+		}
+		send(t, r, acquire("new", "new", ttl))
+		behind := send(t, r, extend("new", "new", ttl))
+		reply, took := timed(t, r, extend("first", "first", ttl))
+		want(t, "vote", reply.Vote, quorum.Granted)
+		want(t, "within two round trips", took <= 80*time.Millisecond, true)
+		want(t, "behind its acquire", await(t, behind).Vote, quorum.Granted)
+
+		for range 20 * maxBatch {
+			send(t, r, extend("first", "first", ttl))
+		}
+		_, took = timed(t, r, release("new", "new", ttl))
+		want(t, "nor do others starve", took <= 7*40*time.Millisecond, true)
+	})
+}
+
 // R7: each step of a new connection is an answer too.
 func TestConnectionToAFarNode(t *testing.T) {
 	t.Parallel()
@@ -158,7 +197,7 @@ func TestConnectionToAFarNode(t *testing.T) {
 }
 
 // R7: a node that is slower than the others drops what they have decided, and so is there for
-// what they have not. No release is lost through that.
+// what they have not. A release is repeated later.
 func TestSlowNodeDoesNotFallBehind(t *testing.T) {
 	t.Parallel()
 	busy(t, func(t *testing.T, r *Redis, n *redlocktest.Node, _ *tap, _ <-chan Reply) {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"runtime"
-	"slices"
 	"strings"
 	"time"
 )
@@ -21,6 +20,7 @@ type worker struct {
 	cancel context.CancelFunc
 	conn   *link
 	since  time.Time             // when conn was made
+	bound  time.Time             // since when the node has the server of the last batch
 	stale  bool                  // conn was idle for long, or its node has changed
 	unfit  bool                  // conn leads to the wrong server
 	knows  [len(operations)]bool // scripts that the server has run on conn
@@ -38,7 +38,7 @@ type worker struct {
 
 // work starts a worker if there are requests and no worker is busy.
 func (r *Redis) work() {
-	if r.worker != nil || len(r.queue) == 0 || r.stuck > maxStuck {
+	if r.worker != nil || len(r.queue)+len(r.renewals) == 0 || r.stuck > maxStuck {
 		return
 	}
 	w := r.resting
@@ -86,7 +86,7 @@ func (w *worker) sendAll(r *Redis) bool {
 			runtime.Gosched()
 			continue
 		}
-		if len(r.queue) == 0 {
+		if len(r.queue)+len(r.renewals) == 0 {
 			if w.stale {
 				w.closeConn()
 			}
@@ -121,17 +121,29 @@ func (w *worker) sendAll(r *Redis) bool {
 	}
 }
 
-// take removes the next batch from the queue. If the program has closed the client, only releases
-// are still sent over the present connection.
+// take removes the next batch from the queues.
 func (w *worker) take(r *Redis) []*call {
-	takes := func(c *call) bool { return !c.withdrawn && (c.creates() || c.req.Op == Extend) }
-	n, asked, closed := 0, false, false
-	for w.batch = w.batch[:0]; n < len(r.queue) && len(w.batch) < maxBatch; n++ {
-		c := r.queue[n]
-		if !asked && takes(c) {
-			asked, closed = true, r.client.Closed()
+	w.batch, r.newest = w.batch[:0], time.Time{}
+	w.fill(r, &r.renewals, maxBatch-min(len(r.queue), maxBatch/4))
+	w.fill(r, &r.queue, maxBatch)
+	if r.flight = w.batch; len(w.batch) > 0 {
+		if r.health.misses == 0 {
+			r.heard = time.Now() // nothing was asked since its last answer, so the node was not silent
 		}
-		switch {
+		r.writing.yes = true
+		r.writing.next.Store(false) // the last batch may have failed before its write
+		w.arrange()
+	}
+	return w.batch
+}
+
+// fill makes the batch up to size. If the program has closed the client, requests that take or
+// extend a lock are refused. Releases are still sent over the present connection.
+func (w *worker) fill(r *Redis, from *queue, size int) {
+	takes := func(c *call) bool { return c.creates() || c.req.Op == Extend }
+	n, closed := 0, from.next(takes) && r.client.Closed()
+	for ; n < len(*from) && len(w.batch) < size; n++ {
+		switch c := (*from)[n]; {
 		case c.withdrawn:
 			c.free()
 		case closed && takes(c):
@@ -139,16 +151,12 @@ func (w *worker) take(r *Redis) []*call {
 			r.refuse(c, errClientClosed, true)
 		default:
 			c.sent = true // from now on it may reach the node
-			w.batch, r.newest = append(w.batch, c), c.queued
+			if w.batch = append(w.batch, c); c.queued.After(r.newest) {
+				r.newest = c.queued
+			}
 		}
 	}
-	r.dequeue(n)
-	if r.flight = w.batch; len(w.batch) > 0 {
-		r.writing.yes = true
-		r.writing.next.Store(false) // the last batch may have failed before its write
-		w.arrange()
-	}
-	return w.batch
+	from.pop(n)
 }
 
 // arrange puts the releases of a batch before its acquires, so that each kind needs only
@@ -220,10 +228,7 @@ func (w *worker) exchange(r *Redis, batch []*call) ([]Result, error) {
 		w.since = time.Now()
 	}
 
-	if slices.ContainsFunc(batch, func(c *call) bool { return !w.conn.counts(c) }) {
-		return nil, errStranger
-	}
-
+	w.bound = w.conn.bound
 	w.results = append(w.results[:0], make([]Result, len(batch))...)
 	err := w.transmit(r, batch, w.results, false)
 	if i := unknownScript(w.results); err == nil && i >= 0 && r.hear(w) {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync/atomic"
 	"syscall"
+	"time"
 )
 
 // writing says whether requests are about to leave for the server. A program may exit
@@ -29,23 +30,16 @@ func (r *Redis) Written(value string) {
 	}
 	over := r.writing.over
 	r.mu.Unlock()
-	<-over
+	select {
+	case <-over:
+	case <-time.After(r.timeout): // a new connection may take longer
+	}
 }
 
 // has reports whether the release of a value is in this batch or the next. r.mu is held.
 func (r *Redis) has(value string) bool {
 	is := func(c *call) bool { return c.req.Value == value && c.req.Op.releases() }
-	n := 0
-	for _, c := range r.queue {
-		if !c.withdrawn {
-			if n++; n > maxBatch {
-				break
-			} else if is(c) {
-				return true
-			}
-		}
-	}
-	return slices.ContainsFunc(r.flight, is)
+	return slices.ContainsFunc(r.flight, is) || r.queue.next(is)
 }
 
 // endWriting ends the wait of Written. r.mu is held.

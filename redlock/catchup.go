@@ -165,7 +165,7 @@ func (l *Locker) barred(i int, since time.Time) bool {
 	return a.barred
 }
 
-// askOne asks one node and waits for its answer, at most a node timeout.
+// askOne asks one node and waits for its answer.
 func (l *Locker) askOne(i int, req node.Request) node.Reply {
 	replies := make(chan node.Reply, 1)
 	l.nodes[i].Send(req, func(reply node.Reply) { replies <- reply })
@@ -186,7 +186,7 @@ func (l *Locker) marks(i int) (m marks) {
 	q, known := l.newPoll(node.Request{Op: node.Mark, TTL: l.cfg.ttl}), make([]quorum.Vote, len(l.nodes))
 	known[i] = quorum.Unknown
 	q.ask(known)
-	<-q.complete // each node answers within its timeout
+	<-q.complete
 	t := q.tally()
 	for _, reply := range t.replies {
 		m.top, m.clock = max(m.top, reply.Token), max(m.clock, reply.Now)

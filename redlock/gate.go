@@ -5,7 +5,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -71,7 +70,7 @@ func (g *gate) join(lane lane, pause time.Duration) *turn {
 	return t
 }
 
-// quit gives up a turn that was not used. It may be nil.
+// quit gives up a turn that was not used, whether it has come or not. It may be nil.
 func (g *gate) quit(t *turn) {
 	if t == nil {
 		return
@@ -90,7 +89,7 @@ func (g *gate) quit(t *turn) {
 // in a round trip while answers are quick, then grows by one, and halves when they are late.
 func (g *gate) leave(q *question) {
 	q.mu.Lock()
-	silent := q.round.Outcome() == quorum.NoQuorum && count(q.replies, func(r *node.Reply) bool { return r.Sent && r.Err == node.ErrTimeout }) > 0
+	failed := q.round.Outcome() == quorum.NoQuorum
 	q.mu.Unlock()
 	now := q.l.clock.now()
 	took := now.Sub(q.t0)
@@ -98,7 +97,7 @@ func (g *gate) leave(q *question) {
 	defer g.mu.Unlock()
 	switch {
 	case g.out < int(g.room)/2 || q.t0.Before(g.cut): // a late answer is not the fault of a crowd
-	case silent || took > 2*g.timeout: // a request may wait for the batch before its own
+	case failed && took >= g.timeout || took > 2*g.timeout: // a request may wait for the batch before its own
 		g.room, g.cut = max(g.room/2, leastRoom), now
 	case took < g.timeout/2:
 		g.room = min(g.room+1, mostRoom)
@@ -145,10 +144,10 @@ func (g *gate) admit() {
 // pass waits for the turn of a call. The error is errWaited, ErrClosed or that of ctx.
 func (c *call) pass() error {
 	g := &c.l.gate
-	t, err := g.join(c.lane, c.rest), error(nil)
+	t, err := g.join(c.lane, min(c.rest, c.l.heartbeat())), error(nil)
 	if c.lane = prompt; t != admitted {
 		var over <-chan time.Time
-		if c.waits {
+		if !c.lc.once() {
 			over = time.After(c.left())
 		}
 		err = c.await(t.in, over)

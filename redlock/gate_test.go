@@ -243,30 +243,64 @@ func TestNodesFarAway(t *testing.T) {
 	})
 }
 
-// R13: only so many waiters of a Locker look. The others keep their order, and know why they wait.
-func TestCrowdAtOneName(t *testing.T) {
+// A call that begins with the queues still makes a round of its own, and so can say what is wrong.
+func TestFairCallInAnOutage(t *testing.T) {
+	bubble(t, "", func(t *testing.T) {
+		c := newClient(t, 3, redlock.WithRetry(func(int) time.Duration { return time.Minute }))
+		c.each((*link).die, 1, 2)
+		ctx, cancel := deadline(70 * time.Second)
+		defer cancel()
+		done := throng(t, 100, func(name string) error { _, _ = c.Lock(ctx, name); return nil })
+		time.Sleep(61 * time.Second)
+		_, err := c.Lock(background, "fair", redlock.Fair(), redlock.Wait(time.Second))
+		same(t, "nodes in the error", fmt.Sprint(c.servers.nodeErrors(err)), "[1 2]")
+		done()
+	})
+}
+
+// A set keeps its Wait at the gate of each of its Lockers.
+func TestSetBesideACrowdOfAnotherLocker(t *testing.T) {
+	bubble(t, "", func(t *testing.T) {
+		a, b := newClient(t, 3), newClient(t, 3)
+		b.each(func(n *link) { n.take(100*ms, 100*ms) })
+		done := throng(t, 3000, briefly(b.Locker, redlock.Wait(0)))
+		began := time.Now()
+		_, err := multilock.Join(multilock.On(a.Locker, "x"), multilock.On(b.Locker, "y")).Lock(background, redlock.Wait(300*ms))
+		only(t, "Lock", err, redlock.ErrNoQuorum)
+		took(t, "Lock", began, 300*ms)
+		a.servers.quiet(t, "the first name")
+		done()
+	})
+}
+
+// A key with an empty value is free to a look, and is not to a round.
+func TestWaiterThatIsWokenInVain(t *testing.T) {
 	bubble(t, "", func(t *testing.T) {
 		f := newTelling(t, 1)
-		holder, l, later := f.locker(), f.locker(), f.locker()
-		k, _ := holder.Lock(background, "x")
-		call := func(l *listener) func(string) error {
-			return func(string) error { return briefly(l.Locker, redlock.Fair())("x") }
+		f.Node(0).Client().Set(background, "x", "", time.Minute)
+		l := f.locker()
+		_, err := l.Lock(background, "x", redlock.Wait(5*time.Second))
+		only(t, "Lock", err, redlock.ErrHeld)
+		if n := l.asked(node.Acquire); n > 100 {
+			t.Errorf("%d rounds in 5 s", n)
 		}
-		first := throng(t, 1, call(l))
+	})
+}
+
+// ForceUnlock waits for a slow node too, and is not sent long after its caller has gone.
+func TestCrowdOfForceUnlocks(t *testing.T) {
+	bubble(t, "", func(t *testing.T) {
+		f := newTelling(t, 3)
+		l := f.locker()
+		throng(t, 1000, func(name string) error { _, err := l.Lock(background, name); return err })()
 		time.Sleep(100 * ms)
-		done := throng(t, 300, call(l))
-		time.Sleep(100 * ms)
-		other := throng(t, 1, call(later))
-		before := l.asked(node.Enter)
-		time.Sleep(4 * heartbeat)
-		same(t, "looks", l.asked(node.Enter)-before, 4*128)
-		_, err := l.Lock(background, "x", redlock.Wait(10*ms))
-		only(t, "Wait at the back", err, redlock.ErrHeld)
-		ctx, cancel := deadline(10 * ms)
+		f.Node(2).Delay(100 * ms)
+		done := throng(t, 999, func(name string) error { return l.ForceUnlock(background, name) })
+		ctx, cancel := deadline(50 * ms)
 		defer cancel()
-		_, err = l.Lock(ctx, "x")
-		only(t, "ctx at the back", err, redlock.ErrHeld, context.DeadlineExceeded)
-		_ = k.Unlock(background)
-		same(t, "in order", slices.IsSortedFunc(slices.Concat(first(), done(), other()), time.Time.Compare), true)
+		only(t, "ForceUnlock", l.ForceUnlock(ctx, "crowd/999"), context.DeadlineExceeded)
+		done()
+		time.Sleep(500 * ms)
+		same(t, "keys", fmt.Sprint(f.Keys("crowd/*")), "map[crowd/999:[2]]")
 	})
 }

@@ -38,8 +38,8 @@ type NodeState struct {
 	Err   error         // a *NodeError if the node did not answer
 }
 
-// Inspect asks all nodes who holds name, and changes nothing. It waits for every node, at
-// most a node timeout. ErrNoQuorum: too few nodes answered; State has the answers that
+// Inspect asks all nodes who holds name, and changes nothing. It waits for every node that is
+// not silent. ErrNoQuorum: too few nodes answered; State has the answers that
 // came.
 func (l *Locker) Inspect(ctx context.Context, name string) (State, error) {
 	t, err := l.pollName(ctx, name, node.Inspect)
@@ -107,6 +107,7 @@ func (l *Locker) pollName(ctx context.Context, name string, op node.Op) (tally, 
 func (l *Locker) poll(ctx context.Context, req node.Request) (tally, error) {
 	q, err := l.newPoll(req), l.ready(ctx)
 	if err == nil {
+		q.req.Decided = ctx.Done() // it wants all answers, but a ForceUnlock must not go out long after it has given up
 		q.ask(nil)
 		err = await(ctx, l, q.complete)
 	}

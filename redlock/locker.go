@@ -175,6 +175,7 @@ func NewNodes(nodes []node.Node, opts ...Option) (*Locker, error) {
 	}
 	l := newLocker(cfg)
 	l.nodes = append([]node.Node(nil), nodes...)
+	l.gate.timeout = max(cfg.nodeTimeout, min(cfg.ttl/4, longestTimeout)) // theirs is not known
 	l.start()
 	return l, nil
 }

@@ -73,8 +73,9 @@ func WithRevocation() Option { return func(c *config) { c.revocation = true } }
 // a third, locks are renewed more often, after half of that time.
 func WithDrift(factor float64) Option { return func(c *config) { c.drift = factor } }
 
-// WithNodeTimeout limits the time of every request to a node, whatever time-outs the
-// client has. The default is a twentieth of the TTL, but at least 10 ms and at most 250
+// WithNodeTimeout sets how long a node may be silent while a request waits, whatever time-outs
+// the client has. It must be more than a round trip. The default
+// is a twentieth of the TTL, but at least 10 ms and at most 250
 // ms. It does not apply to nodes given to NewNodes, which limit their requests
 // themselves.
 func WithNodeTimeout(d time.Duration) Option { return func(c *config) { c.nodeTimeout = d } }
@@ -84,7 +85,9 @@ func WithKeyPrefix(s string) Option { return func(c *config) { c.prefix = s } }
 
 // WithRetry sets the pause between two rounds of a Lock that nothing wakes. That is so
 // while too few nodes vote, while it is another waiter's turn, and with nodes that cannot
-// send messages. attempt counts from 1. The default grows from 2 ms to 100 ms, and varies
+// send messages. In an outage the waiters of a Locker ask one after the other, with that pause
+// (at most a second) between them. attempt counts from 1.
+// The default grows from 2 ms to 100 ms, and varies
 // at random by half up or down. The pause ends early when the holder's TTL runs out.
 // TryLock pauses so too, for at most a node timeout, when several clients try at once. Let
 // the pause vary, so that they do not meet again.
@@ -152,6 +155,9 @@ func defaultRetry(attempt int) time.Duration {
 	return pause/2 + rand.N(pause)
 }
 
+// longestTimeout is the default node timeout of long TTLs.
+const longestTimeout = 250 * time.Millisecond
+
 func newConfig(opts []Option) (config, []error) {
 	c := config{ttl: 10 * time.Second, drift: 0.01, guard: true, fencing: true, retry: defaultRetry, log: slog.New(slog.DiscardHandler)}
 	for _, opt := range opts {
@@ -170,7 +176,7 @@ func newConfig(opts []Option) (config, []error) {
 		faults = append(faults, fmt.Errorf("node timeout %v: must be above 0", c.nodeTimeout))
 	}
 	if c.nodeTimeout == 0 {
-		c.nodeTimeout = max(10*time.Millisecond, min(c.ttl/20, 250*time.Millisecond))
+		c.nodeTimeout = max(10*time.Millisecond, min(c.ttl/20, longestTimeout))
 	}
 	if c.maxTTL == 0 {
 		c.maxTTL = c.ttl

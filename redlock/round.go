@@ -2,12 +2,10 @@ package redlock
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"time"
 
 	"github.com/quorumlock/redlock/node"
-	"github.com/quorumlock/redlock/quorum"
 )
 
 // refusal is the error of a round that was not won, and what a waiter can learn from it.
@@ -28,14 +26,6 @@ func refuse(t tally, err error) *refusal {
 // outage reports whether the round has failed for want of nodes, and not for a fault of its name.
 func (r *refusal) outage() bool {
 	return r.replies != nil && !majority(r.replies, func(r *node.Reply) bool { return r.Err == nil || r.Permanent && r.Sent })
-}
-
-// vain reports whether the round was lost although the nodes may say that the name is free: some
-// answer looks, but do not vote.
-func (r *refusal) vain() bool {
-	return errors.Is(r.error, ErrNoQuorum) || r.asked != nil && majority(r.asked.tally().replies, func(r *node.Reply) bool {
-		return r.Vote != quorum.Refused && (r.Err == nil || r.Sent || r.Err == node.ErrWithdrawn)
-	})
 }
 
 func (c *call) roundForName() error { return c.round(c.wants, nil) }

@@ -71,6 +71,7 @@ func (s *Semaphore) TryAcquire(ctx context.Context, opts ...LockOption) (*Lock, 
 	if err != nil {
 		return nil, err
 	}
+	lc.wait, lc.waits = 0, true
 	w := waiter{call: s.l.newCall(ctx, lc, s.name), sem: s}
 	return w.result(w.search(true))
 }

@@ -148,6 +148,9 @@ func (w *waiter) roundForGroups(groups []*group, all []*Lock) (err error) {
 				err = w.ctx.Err() // this round has no result, so the last one counts
 			}
 		} else {
+			if !lc.once() {
+				lc.wait = max(w.left(), 1) // for the gate
+			}
 			c := g.l.newCall(w.ctx, lc, g.names...)
 			err = c.roundForSet()
 			locks, _ = c.locks(), c.end(err)

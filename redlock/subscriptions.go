@@ -62,7 +62,7 @@ func (s *subscriptions) addWaiter(name string) *crowd {
 	s.waiting++
 	c := s.names[name]
 	if c == nil {
-		c = &crowd{front: make(chan struct{}, front)}
+		c = newCrowd()
 		s.names[name] = c
 	}
 	c.size++
@@ -174,7 +174,7 @@ func (s *subscriptions) leaveQueues(req node.Request, known []quorum.Vote) {
 	s.mu.Lock()
 	s.leaving++
 	s.mu.Unlock()
-	q := s.l.newPoll(req)
+	q := s.l.newPoll(req) // as a question, so that a slow node may drop it
 	q.heard = func(int, node.Reply) {
 		if q.missing == 0 {
 			s.mu.Lock()

@@ -9,16 +9,18 @@ import (
 // errWaited ends a pause when the Wait of a Lock is over.
 var errWaited = errors.New("redlock: waited")
 
+var errUnserved = detail(ErrNoQuorum, errors.New("the nodes did not answer while it waited, or had too many other calls to serve"))
+
 const never = time.Duration(1<<63 - 1)
 
 // waiter is a call that waits: for a name, a permit, or a set. To a waiter, a name is a
 // semaphore with one slot, which may also be handed over. For a set the nodes have no queue.
 type waiter struct {
 	call
-	sem     *Semaphore // nil for names
-	topic   string     // the name or family in whose queue it may stand; "" for none
-	crowd   *crowd     // those who wait for the topic; nil until it is one of them
-	inFront bool       // of that
+	sem   *Semaphore    // nil for names
+	topic string        // the name or family in whose queue it may stand; "" for none
+	crowd *crowd        // those who wait for the topic; nil until it is one of them
+	front chan struct{} // of that crowd, once it is there
 
 	place   *claim // the value with which it stands in the queues; nil while it does not
 	ticket  uint64
@@ -32,15 +34,15 @@ type waiter struct {
 // none.
 //
 //	ctx ended         its error
-//	Wait is over      the last round's error
+//	Wait is over      errWaited
 //	Locker closed     ErrClosed
 //	nodes are broken  the last round's error
 func (w *waiter) wait(round func() error) error {
 	defer w.stop()
-	if w.waits = !w.lc.once(); w.waits {
+	if !w.lc.once() {
 		w.lane = arriving
 	}
-	skip := w.topic != "" && (w.lc.fair || w.l.subscriptions.busy(w.topic)) // a first round would push in, or be in vain
+	skip := w.topic != "" && (w.lc.fair || !w.lc.shared && w.l.subscriptions.busy(w.topic)) // a first round would push in, or be in vain
 	for n := 1; ; n++ {
 		r, handed, err := &refusal{free: never}, false, error(nil)
 		if n > 1 || !skip {
@@ -52,17 +54,13 @@ func (w *waiter) wait(round func() error) error {
 				return err
 			} else if r != nil {
 				w.last, err = r.error, nil
+				w.crowd.hear(w.last)
 			}
 		}
 		if err == nil {
 			handed, err = w.pause(n, r)
 		}
-		switch {
-		case err == errWaited && w.last == nil:
-			return detail(ErrNoQuorum, errors.New("the nodes did not answer while it waited, or had too many other calls to serve"))
-		case err == errWaited:
-			return w.last
-		case handed || err != nil:
+		if handed || err != nil {
 			return err
 		}
 	}
@@ -77,8 +75,8 @@ func (w *waiter) stop() {
 		w.quitPlace()
 		w.l.subscriptions.dropWaiter(w.topic)
 	}
-	if w.inFront {
-		<-w.crowd.front
+	if w.front != nil {
+		<-w.front
 	}
 }
 
@@ -97,16 +95,29 @@ func (w *waiter) pause(n int, r *refusal) (handed bool, err error) {
 	over := time.NewTimer(left)
 	defer over.Stop()
 	missing := errors.Is(w.last, ErrNoQuorum) // then only Fair has a use for the queues
-	stands := w.topic != "" && (w.lc.fair || !missing) && w.subscribed(min(left, l.cfg.nodeTimeout))
+	stands := w.topic != "" && (w.lc.fair || !missing)
+	if stands {
+		if err = w.advance(over.C); err != nil {
+			return false, err
+		}
+		stands = l.subscriptions.waitReady(w.ctx, min(w.left(), l.cfg.nodeTimeout))
+	}
 	if stands {
 		if handed, err = w.stand(over.C); handed || err != nil {
 			return handed, err
 		}
 	}
-	if err = w.rolledBack(r, over.C); err != nil || stands && !r.vain() {
+	if stands && !missing {
+		n -= races
+	}
+	if err = w.rolledBack(r, over.C); err != nil || n < 1 || stands && time.Since(began) > l.heartbeat() && !missing {
 		return false, err
 	}
-	w.lane, w.rest = retrying, l.cfg.retry(n)
+	if w.rest = l.cfg.retry(n); stands {
+		w.lane = looking // it would lose its place behind the retries of others
+	} else if w.last != nil {
+		w.lane = retrying
+	}
 	rest := max(w.rest, min(r.untilVotes(), l.heartbeat())) // Bootstrap may end a quarantine early
 	if !missing {
 		rest = min(rest, r.free)
@@ -114,13 +125,9 @@ func (w *waiter) pause(n int, r *refusal) (handed bool, err error) {
 	return false, l.idle(w.ctx, min(rest, left)-time.Since(began))
 }
 
-// subscribed counts the waiter, and reports whether the Locker receives messages.
-func (w *waiter) subscribed(most time.Duration) bool {
-	if w.crowd == nil {
-		w.crowd = w.l.subscriptions.addWaiter(w.topic)
-	}
-	return w.l.subscriptions.waitReady(w.ctx, most)
-}
+// races is how many rounds of a waiter that is woken count as bad luck. If it loses more, the nodes
+// may call a name free that they do not grant, and it retries like one that nothing wakes.
+const races = 4
 
 // heartbeat is the longest time between two looks of a waiter. A lost message delays it
 // by no more than that.

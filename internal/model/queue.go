@@ -67,7 +67,7 @@ func (s *Server) stand(key string, req *node.Request, me string) (first bool) {
 		slices.SortFunc(dead, func(a, b waiter) int {
 			return cmp.Or(cmp.Compare(b.expires, a.expires), strings.Compare(a.name, b.name))
 		})
-		s.without(key, func(x waiter) bool { return slices.Contains(dead[:min(len(dead), 16)], x) })
+		s.without(key, func(x waiter) bool { return slices.Contains(dead[:min(len(dead), 256)], x) })
 	}
 	q = s.queue(key)
 	return len(q) > 0 && q[0].name == me
@@ -103,7 +103,7 @@ func (s *Server) leave(req *node.Request) any {
 	}
 	next, shared := s.nextWriter(req.Key), e.value == node.ReadersHold
 	switch {
-	case !found || shared && next == "" && !node.Reader(req.Value):
+	case !found && next != "", (!found || shared) && next == "" && !node.Reader(req.Value):
 		s.wake(req.Key)
 	case !shared && next != "":
 		s.tell(node.Waits, req.Key, e.value, 0, next)
@@ -146,9 +146,10 @@ func (s *Server) nextWriter(key string) string {
 	return ""
 }
 
+// barred keeps no note, as the script does to save time.
 func (s *Server) barred(key, me string) bool {
-	for _, x := range s.queue(node.QueueKey(key)) {
-		if x.name == me {
+	for i, x := range s.queue(node.QueueKey(key)) {
+		if x.name == me || me == "" && i == 32 {
 			return false
 		}
 		if reads := node.Reader(x.value()); x.expires > s.millis() && (!reads || me == "") {

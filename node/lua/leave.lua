@@ -1,8 +1,8 @@
 -- Leave the queue of a key, and release the key if it was handed over to this waiter. The
 -- holder of a lock keeps it: this request may come late, when the node has extended it.
--- If the key is held, its holder is told who waits next. If it is free, the first waiter
--- is told, since the one that leaves may be the only one that knew. If a writer leaves,
--- readers that had to wait for it are told too.
+-- If the key is held, its holder is told who waits next. If it is free, a writer at
+-- the front is told, since the one that leaves may be the only one that knew. Readers are
+-- told when a writer leaves, and not by each of their own crowd.
 -- KEYS[1]  the lock's key   KEYS[2]  queue
 -- ARGV[1]  "TTL|value" of the waiter   ARGV[2]  '1' if it holds the lock, else ''
 -- Reply    1 if it was in the queue, else 0
@@ -18,9 +18,9 @@ if holder == value and ARGV[2] ~= '1' then
   holder = false
 end
 local next = next_writer(queue)
-if not holder or holder == marker and next == '' and not shared(value) then
+if not holder and next ~= '' or (not holder or holder == marker) and next == '' and not shared(value) then
   wake(key)
-elseif holder ~= marker and next ~= '' then
+elseif holder and holder ~= marker and next ~= '' then
   tell(micros(), holder, 'waits', key, holder, '0', next)
 end
 return was and 1 or 0

@@ -30,7 +30,7 @@ local function stand(queue, me, ticket, now, live)
   redis.call('PEXPIRE', queue, 5000) -- longer than any waiter stays
   local first = first_of(queue) == me
   if not first and fresh == 0 then -- those before it may have died: remove them
-    for _, dead in ipairs(redis.call('ZRANGEBYSCORE', queue, string.format('%.0f', -now / 1000), '(0', 'LIMIT', 0, 16)) do
+    for _, dead in ipairs(redis.call('ZRANGEBYSCORE', queue, string.format('%.0f', -now / 1000), '(0', 'LIMIT', 0, 256)) do
       redis.call('ZREM', queue, dead, string.sub(dead, 2))
     end
     first = first_of(queue) == me
@@ -108,7 +108,7 @@ local function barred(queue, me, ticket)
   end
   for next in waiters(queue, from) do
     passed, last = passed + 1, next
-    if next == me then
+    if next == me or not me and passed > 32 then -- so many have died: a writer behind them removes them
       break
     end
     local writes = not shared(string.match(next, '|(.*)$'))
