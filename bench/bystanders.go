@@ -81,7 +81,7 @@ func afterOutage(s settings, fleet *redlocktest.Fleet, sub subject) (map[string]
 	for _, n := range fleet.Nodes() {
 		n.Pause()
 	}
-	atOnce(2*s.locks, func(ctx context.Context, i int) error {
+	atOnce(2*s.locks, crowdWait, func(ctx context.Context, i int) error {
 		time.Sleep(2 * s.each * time.Duration(i) / time.Duration(2*s.locks))
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
@@ -94,7 +94,7 @@ func afterOutage(s settings, fleet *redlocktest.Fleet, sub subject) (map[string]
 			n.Resume()
 		}
 	})
-	if atOnce(1, func(ctx context.Context, _ int) error { _, err := sub.lock(ctx, freshName()); return err }) > 0 {
+	if atOnce(1, crowdWait, func(ctx context.Context, _ int) error { _, err := sub.lock(ctx, freshName()); return err }) > 0 {
 		return nil, errors.New("the last call got no lock")
 	}
 	return map[string]float64{"ms": ms(time.Since(back))}, nil
@@ -128,7 +128,7 @@ func readerStorm(s settings, fleet *redlocktest.Fleet, sub subject) (map[string]
 	var last atomic.Pointer[time.Time]
 	var readers sync.WaitGroup
 	readers.Go(func() {
-		failed = atOnce(s.locks*2/5, func(ctx context.Context, i int) error {
+		failed = atOnce(s.locks*2/5, crowdWait, func(ctx context.Context, i int) error {
 			k, err := lockers[i%len(lockers)].RLock(ctx, "storm")
 			if last.Store(new(time.Now())); err == nil {
 				time.Sleep(s.each / 2)

@@ -23,8 +23,8 @@ import (
 // jobEnv makes this program a process of a crowd. Its value is a job.
 const jobEnv = "REDLOCK_BENCH_JOB"
 
-// crowdWait is how long each call of a crowd may wait.
-const crowdWait = 30 * time.Second
+// crowdWait is how long each call of a crowd may wait. redsync gets as long as it takes.
+const crowdWait, rivalWait = 30 * time.Second, 3 * time.Minute
 
 // job is what one process does: it locks and unlocks so many names, all at once.
 type job struct {
@@ -76,8 +76,8 @@ func crowd(s settings) (*table, error) {
 		}
 		t.setOutcomes(r.name, rounds)
 	}
-	t.Notes = append(t.Notes, fmt.Sprintf("Each name is locked and unlocked by a goroutine of its own, which may wait for %v. Seconds until the last is done, in brackets of redsync in the same round, "+
-		"and the memory of the clients: medians of %d rounds. Failed calls and lost locks are of the worst round.", crowdWait, s.rounds))
+	t.Notes = append(t.Notes, fmt.Sprintf("Each name is locked and unlocked by a goroutine of its own, which may wait for %v (redsync: %v, with time-outs to match). Seconds until the last is done, in brackets of redsync in the same round, "+
+		"and the memory of the clients: medians of %d rounds. Failed calls and lost locks are of the worst round.", crowdWait, rivalWait, s.rounds))
 	return t, nil
 }
 
@@ -176,7 +176,11 @@ func work(text string) error {
 			valid = until
 		}
 	}
-	o := outcome{Failed: atOnce(j.Names, func(ctx context.Context, i int) error {
+	wait := crowdWait
+	if j.Rival {
+		wait = rivalWait
+	}
+	o := outcome{Failed: atOnce(j.Names, wait, func(ctx context.Context, i int) error {
 		unlock, err := sub.lock(ctx, fmt.Sprint(j.Prefix, i))
 		if err == nil {
 			_ = unlock(context.Background())
@@ -207,7 +211,8 @@ func (j job) open() (sub subject, held []*redlock.Lock, err error) {
 			}
 			clients = append(clients, redis.NewClient(o))
 		}
-		sub, err = patientRival(func(*redlocktest.Fleet) []redis.UniversalClient { return clients })(nil)
+		connect := func(*redlocktest.Fleet) []redis.UniversalClient { return clients }
+		sub, err = patientRival(connect, redsync.WithExpiry(rivalWait), redsync.WithTimeoutFactor(0.5))(nil) // with its defaults most calls fail
 		return sub, nil, err
 	}
 	l, err := redlock.Open(j.URLs)
@@ -220,13 +225,13 @@ func (j job) open() (sub subject, held []*redlock.Lock, err error) {
 }
 
 // patientRival is redsync that tries for as long as its ctx allows.
-func patientRival(connect func(*redlocktest.Fleet) []redis.UniversalClient) func(*redlocktest.Fleet) (subject, error) {
-	return rival(connect, redsync.WithFailFast(true), redsync.WithTries(1<<30))
+func patientRival(connect func(*redlocktest.Fleet) []redis.UniversalClient, opts ...redsync.Option) func(*redlocktest.Fleet) (subject, error) {
+	return rival(connect, append(opts, redsync.WithFailFast(true), redsync.WithTries(1<<30))...)
 }
 
 // atOnce makes n calls at once, and returns how many have failed.
-func atOnce(n int, call func(ctx context.Context, i int) error) int {
-	ctx, cancel := context.WithTimeout(context.Background(), crowdWait)
+func atOnce(n int, wait time.Duration, call func(ctx context.Context, i int) error) int {
+	ctx, cancel := context.WithTimeout(context.Background(), wait)
 	defer cancel()
 	var failed atomic.Int64
 	var all sync.WaitGroup

@@ -14,9 +14,9 @@ const (
 	lastProbe  = time.Second
 )
 
-// health is the circuit breaker of a node. After a few batches in a row without an
-// answer, the node is left out: its requests are answered Unknown at once, and cost no
-// time. A probe in the background notices when the node is back.
+// health says whether a node is left out, as it is after a few batches in a row without an
+// answer. Its requests are then answered Unknown at once: they cost no time, and need no release.
+// A probe in the background notices when the node is back. Load alone leaves no node out.
 type health struct {
 	misses    int // batches in a row without an answer
 	down      bool

@@ -75,7 +75,7 @@ func TestCheckOfASilentHost(t *testing.T) {
 	})
 }
 
-// Each request has its own deadline, also if it waits behind others.
+// On a silent node each request has its own deadline, also if it waits behind others.
 func TestEveryRequestInTheQueueIsTimed(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, r *Redis, n *redlocktest.Node) {

@@ -13,7 +13,8 @@ var (
 	// nodes answered to know that.
 	ErrHeld = errors.New("redlock: held by another")
 	// ErrNoQuorum: too few nodes answered, or they answered too late. Who holds the lock
-	// is not known. A NodeError for each node that failed is joined to it.
+	// is not known. A NodeError for each node that failed is joined to it. There is none
+	// if the Wait ended behind a crowd of other calls.
 	ErrNoQuorum = errors.New("redlock: no quorum")
 	// ErrLost: the lock was held and is not valid any more, because its time ran out or
 	// too few nodes still have its value. Another client may hold it.

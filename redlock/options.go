@@ -74,10 +74,9 @@ func WithRevocation() Option { return func(c *config) { c.revocation = true } }
 func WithDrift(factor float64) Option { return func(c *config) { c.drift = factor } }
 
 // WithNodeTimeout sets how long a node may be silent while a request waits, whatever time-outs
-// the client has. It must be more than a round trip. The default
-// is a twentieth of the TTL, but at least 10 ms and at most 250
-// ms. It does not apply to nodes given to NewNodes, which limit their requests
-// themselves.
+// the client has. It must be more than a round trip. The default is a twentieth of the TTL, but
+// at least 10 ms and at most 250 ms. Nodes given to NewNodes limit their requests themselves:
+// give their limit here if it is longer, or the Locker takes their answers for a sign of overload.
 func WithNodeTimeout(d time.Duration) Option { return func(c *config) { c.nodeTimeout = d } }
 
 // WithKeyPrefix puts s before every name to make its key. The default is no prefix.
@@ -86,9 +85,8 @@ func WithKeyPrefix(s string) Option { return func(c *config) { c.prefix = s } }
 // WithRetry sets the pause between two rounds of a Lock that nothing wakes. That is so
 // while too few nodes vote, while it is another waiter's turn, and with nodes that cannot
 // send messages. In an outage the waiters of a Locker ask one after the other, with that pause
-// (at most a second) between them. attempt counts from 1.
-// The default grows from 2 ms to 100 ms, and varies
-// at random by half up or down. The pause ends early when the holder's TTL runs out.
+// (at most a second) between them. attempt counts from 1. The default grows from 2 ms to 100 ms,
+// and varies at random by half up or down. The pause ends early when the holder's TTL runs out.
 // TryLock pauses so too, for at most a node timeout, when several clients try at once. Let
 // the pause vary, so that they do not meet again.
 func WithRetry(backoff func(attempt int) time.Duration) Option {
