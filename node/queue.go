@@ -42,11 +42,12 @@ func (q queue) next(is func(*call) bool) bool {
 	return false
 }
 
-// enqueue adds a call. Renewals do not wait behind a crowd, or their locks would be lost; but none
-// overtakes a request that sets its value, and a repair keeps its place. r.mu is held.
+// enqueue adds a call. Renewals do not wait behind a crowd, or their locks would be lost. But none
+// overtakes a request that sets its value, and a repair keeps its place before its release. r.mu is held.
 func (r *Redis) enqueue(c *call) {
 	c.queued = time.Now()
-	if c.req.Op == Extend && r.acquires[c.req.Value] == nil && (len(r.queue) >= maxBatch || len(r.renewals) > 0) {
+	a := r.acquires[c.req.Value]
+	if c.req.Op == Extend && !c.req.Repair && (a == nil || a.sent) && (len(r.queue) >= maxBatch || len(r.renewals) > 0) {
 		r.renewals = append(r.renewals, c)
 	} else {
 		r.queue = append(r.queue, c)

@@ -245,6 +245,9 @@ func (r *Redis) accept(c *call) {
 		r.refuse(c, r.health.why, r.health.permanent)
 		return
 	}
+	if len(r.queue) > 8*maxBatch {
+		c.req.Repair = false // as a plain renewal it goes first; the next one can repair
+	}
 	c.repeated = c.req.Op == Extend // if it repairs, the key may hold the value already
 	for value := range c.sets {
 		if first := r.acquires[value]; first != nil {

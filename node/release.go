@@ -12,6 +12,7 @@ import (
 const (
 	firstRetry = 250 * time.Millisecond
 	lastRetry  = 2 * time.Second
+	maxRepeats = 4 * maxBatch // under way at a time, so that other requests do not wait behind thousands
 )
 
 // pendingRelease is a release that has to be repeated.
@@ -51,6 +52,7 @@ func (r *Redis) newPending(req Request) *pendingRelease {
 	if len(r.pending) >= maxPending {
 		return nil
 	}
+	req.Decided = nil
 	req.Op = Release // also for a Pass: the next waiter was told, or finds out itself
 	r.repeated++
 	d := &pendingRelease{req: req, pause: firstRetry, number: r.repeated}
@@ -168,10 +170,19 @@ func (r *Redis) repeatDue(now time.Time) {
 			delete(r.acquires, value)
 		}
 	}
+	room := maxRepeats
+	for _, d := range r.pending {
+		if d.due.IsZero() {
+			room--
+		}
+	}
 	for _, d := range r.inOrder() {
 		switch {
 		case d.due.IsZero():
+		case room <= 0:
+			soon(now.Add(firstRetry / 5))
 		case !d.due.After(now):
+			room--
 			d.due = time.Time{}
 			r.accept(&call{req: d.req})
 		default:

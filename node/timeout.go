@@ -54,8 +54,8 @@ func (r *Redis) overdue() {
 		return
 	}
 	now := time.Now()
-	if due, ok := r.nextDue(); ok && !now.Before(due) && r.stalls < maxStalls && (now.Sub(due) > r.timeout/4 || r.worker != nil && len(r.flight) == 0) {
-		r.stalls, r.heard = r.stalls+1, now // this process or its worker stood still, which is no silence of the node
+	if r.stalls < maxStalls && r.stalled(now) {
+		r.stalls, r.heard = r.stalls+1, now
 	}
 	silent, _ := r.explain(ErrTimeout)
 	if r.worker != nil && len(r.flight) > 0 && !now.Before(r.due(r.newest)) {
@@ -88,6 +88,14 @@ func (r *Redis) overdue() {
 	r.deliver()
 }
 
+// stalled reports whether time has run out since this process stood still, or the worker between two
+// batches. That is no silence of the node.
+func (r *Redis) stalled(now time.Time) bool {
+	due, ok := r.nextDue()
+	between := r.worker != nil && len(r.flight) == 0 && r.health.misses == 0
+	return ok && !now.Before(due) && (between || now.Sub(due) > r.timeout/4)
+}
+
 // moot reports whether nobody needs the answer to a call. Answers do not renew the time of such
 // calls, or a node that is slower than the others would fall behind without end.
 func (c *call) moot() bool {
@@ -95,27 +103,21 @@ func (c *call) moot() bool {
 	case <-c.req.Decided:
 		return true
 	default:
-		return c.done == nil
+		return false
 	}
 }
 
-// nextDue is when the next request that somebody waits for is due. If there is none, it
-// is the deadline of the batch in flight.
+// nextDue is when the next request is due that has no answer yet, or the batch in flight.
 func (r *Redis) nextDue() (time.Time, bool) {
-	if len(r.flight) > 0 {
-		oldest := r.newest
-		for _, c := range r.flight {
-			if c.done != nil && c.queued.Before(oldest) {
-				oldest = c.queued
+	oldest, ok := r.newest, len(r.flight) > 0
+	for _, q := range []queue{r.flight, r.queue[:min(len(r.queue), 1)], r.renewals[:min(len(r.renewals), 1)]} {
+		for _, c := range q {
+			if (c.done != nil || !c.sent) && (!ok || c.queued.Before(oldest)) {
+				oldest, ok = c.queued, true
 			}
 		}
-		return r.due(oldest), true
 	}
-	firsts := slices.Concat(r.queue[:min(len(r.queue), 1)], r.renewals[:min(len(r.renewals), 1)])
-	if len(firsts) == 0 {
-		return time.Time{}, false
-	}
-	return r.due(slices.MinFunc(firsts, func(a, b *call) int { return a.queued.Compare(b.queued) }).queued), true
+	return r.due(oldest), ok
 }
 
 // dismiss gives the worker up, and returns its batch.

@@ -148,13 +148,15 @@ func TestStallOfTheWorker(t *testing.T) {
 	t.Parallel()
 	for stall, wanted := range map[time.Duration]quorum.Vote{exact * 9 / 10: quorum.Refused, 2 * exact: quorum.Refused, 10 * exact: quorum.Unknown} {
 		busy(t, func(t *testing.T, r *Redis, _ *redlocktest.Node, _ *tap, _ <-chan Reply) {
-			r.Send(release("k", "stalls", ttl), func(Reply) { time.Sleep(stall) })
-			var last <-chan Reply
-			for range 3 * maxBatch {
-				last = send(t, r, release("k", newValue(), ttl))
+			for range 3 {
+				r.Send(release("k", "stalls", ttl), func(Reply) { time.Sleep(stall) })
+				var last <-chan Reply
+				for range 3 * maxBatch {
+					last = send(t, r, release("k", newValue(), ttl))
+				}
+				want(t, fmt.Sprint("vote after ", stall), await(t, last).Vote, wanted)
+				time.Sleep(stall + 10*time.Second)
 			}
-			want(t, fmt.Sprint("vote after ", stall), await(t, last).Vote, wanted)
-			time.Sleep(stall)
 		})
 	}
 }

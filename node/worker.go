@@ -146,6 +146,8 @@ func (w *worker) fill(r *Redis, from *queue, size int) {
 		switch c := (*from)[n]; {
 		case c.withdrawn:
 			c.free()
+		case c.req.Op == Force && c.moot(): // the lock may be another holder's by now
+			r.giveUp(c, ErrWithdrawn, false, time.Now())
 		case closed && takes(c):
 			r.forget(c)
 			r.refuse(c, errClientClosed, true)

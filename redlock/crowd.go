@@ -55,7 +55,7 @@ func (w *waiter) advance(over <-chan time.Time) error {
 		return nil
 	default:
 	}
-	w.last, w.lane = *w.crowd.last.Load(), prompt // it must be in the queues before the others are served
+	w.last, w.lane = *w.crowd.last.Load(), woken // it must be in the queues before the others are served
 	w.tellWait()
 	defer func() { w.last = *w.crowd.last.Load() }()
 	select {

@@ -231,6 +231,21 @@ func TestWriteBackWithNodesLost(t *testing.T) {
 	})
 }
 
+// R8: after a node timeout the server of a vote may be that of another node, so it is asked again.
+func TestWriteBackAfterALongRound(t *testing.T) {
+	for trip, asked := range map[time.Duration]int{nodeTimeout - 2*ms: 0, nodeTimeout + 2*ms: 1} {
+		bubble(t, trip.String(), func(t *testing.T) {
+			c, _, token := ahead(t)
+			c.each(func(n *link) { n.set(func(w *weather) { w.there, w.back, w.timeout = trip/2, trip/2, time.Second }) }, 1, 2)
+			k, err := c.TryLock(background, "x")
+			same(t, "token", must(t, k, err).Token(), token)
+			same(t, "requests to the node that has the token", c.links[0].count(node.Fence), asked)
+			only(t, "Unlock", k.Unlock(background))
+			time.Sleep(time.Second)
+		})
+	}
+}
+
 // Validity counts from the acquire, so a write-back that ends later than that is too
 // late.
 func TestWriteBackTooLate(t *testing.T) {

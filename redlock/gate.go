@@ -29,7 +29,8 @@ type lane int
 
 const (
 	arriving lane = iota // the first question of a call that may wait
-	prompt               // a call that does not wait, was woken, or is in the middle of a round
+	prompt               // a call that does not wait, or is in the middle of a round
+	woken                // a waiter whose turn has come, at a name or in its crowd
 	looking              // a waiter that keeps its place
 	retrying             // a round after a pause
 	lanes

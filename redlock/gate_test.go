@@ -63,6 +63,7 @@ func TestGateServesInOrder(t *testing.T) {
 			}
 		}
 		same(t, "rounds", len(c.rounds()), 3000)
+		same(t, "round trips, with 512 at a time after the first", last(ends).Sub(c.rounds()[0])/(40*ms), 7)
 	})
 }
 
@@ -199,11 +200,11 @@ func TestTroubledNameBesideOthers(t *testing.T) {
 		ctx, cancel := context.WithCancel(background)
 		troubled := throng(t, 50, func(string) error { _, _ = l.Lock(ctx, "troubled"); return nil })
 		time.Sleep(2 * time.Second)
-		l.each(func(s *spy) { s.cut = true }, 0)
+		f.Node(0).Client().LPush(background, "crowd/0", "no lock either")
 		other, began := throng(t, 1, briefly(l.Locker)), time.Now()
-		time.Sleep(ms)
-		l.each(func(s *spy) { s.cut = false }, 0)
-		if after := other()[0].Sub(began); after > 2*time.Second {
+		time.Sleep(100 * ms)
+		f.Node(0).Client().Del(background, "crowd/0")
+		if after := other()[0].Sub(began); after > time.Second {
 			t.Errorf("served after %v", after)
 		}
 		cancel()
@@ -284,6 +285,45 @@ func TestWaiterThatIsWokenInVain(t *testing.T) {
 		if n := l.asked(node.Acquire); n > 100 {
 			t.Errorf("%d rounds in 5 s", n)
 		}
+	})
+}
+
+// Rounds that were lost in an outage do not slow a waiter that is woken after it.
+func TestWokenAfterAnOutage(t *testing.T) {
+	bubble(t, "", func(t *testing.T) {
+		f := newTelling(t, 1)
+		l := f.locker(redlock.WithRetry(func(int) time.Duration { return 5 * time.Second }))
+		k, _ := f.locker().Lock(background, "x")
+		l.each(func(s *spy) { s.cut = true })
+		done := throng(t, 1, writes(l))
+		time.Sleep(22 * time.Second)
+		l.each(func(s *spy) { s.cut = false })
+		for len(f.queued()) == 0 {
+			time.Sleep(100 * ms)
+		}
+		began := time.Now()
+		_ = k.Unlock(background)
+		same(t, "served at once", done()[0].Sub(began) < 100*ms, true)
+	})
+}
+
+// Tries do not queue behind a crowd that is woken.
+func TestTryBesideAWokenCrowd(t *testing.T) {
+	bubble(t, "", func(t *testing.T) {
+		f := newTelling(t, 1)
+		l := f.locker()
+		k, _ := f.locker().Lock(background, "x")
+		done := throng(t, 2000, reads(l, redlock.Fair()))
+		time.Sleep(500 * ms)
+		_ = k.Unlock(background)
+		l.each(func(s *spy) { s.back = 100 * ms })
+		for i := range 15 {
+			began := time.Now()
+			if _, err := l.TryLock(background, fmt.Sprint(i)); err != nil || time.Since(began) > 250*ms {
+				t.Errorf("TryLock: %v after %v", err, time.Since(began))
+			}
+		}
+		done()
 	})
 }
 

@@ -84,11 +84,11 @@ func WithKeyPrefix(s string) Option { return func(c *config) { c.prefix = s } }
 
 // WithRetry sets the pause between two rounds of a Lock that nothing wakes. That is so
 // while too few nodes vote, while it is another waiter's turn, and with nodes that cannot
-// send messages. In an outage the waiters of a Locker ask one after the other, with that pause
-// (at most a second) between them. attempt counts from 1. The default grows from 2 ms to 100 ms,
-// and varies at random by half up or down. The pause ends early when the holder's TTL runs out.
-// TryLock pauses so too, for at most a node timeout, when several clients try at once. Let
-// the pause vary, so that they do not meet again.
+// send messages. In an outage the waiters of a Locker that stand in no queue ask one after the
+// other, with that pause (at most a second) between them. attempt counts from 1. The default grows
+// from 2 ms to 100 ms, and varies at random by half up or down. The pause ends early when the holder's
+// TTL runs out. TryLock pauses so too, for at most a node timeout, when several clients try at once.
+// Let the pause vary, so that they do not meet again.
 func WithRetry(backoff func(attempt int) time.Duration) Option {
 	return func(c *config) { c.retry = backoff }
 }

@@ -137,7 +137,7 @@ func (w *waiter) roundForGroups(groups []*group, all []*Lock) (err error) {
 		if err := w.pass(); err != nil {
 			return err
 		}
-		w.l.gate.quit(admitted)
+		w.l.gate.quit(admitted) // each group passes for its own round
 	}
 	var held, locks []*Lock
 	for i, g := range groups {

@@ -26,6 +26,7 @@ type waiter struct {
 	ticket  uint64
 	rough   bool  // the ticket rests on its first look alone
 	vain    int   // looks in a row that found no quorum, or a free slot that is another waiter's turn
+	woken   int   // times in a row, each soon after the last
 	offered []int // slots that were free when its turn came
 }
 
@@ -108,9 +109,12 @@ func (w *waiter) pause(n int, r *refusal) (handed bool, err error) {
 		}
 	}
 	if stands && !missing {
-		n -= races
+		if w.woken++; time.Since(began) > l.heartbeat() {
+			w.woken = 0
+		}
+		n = w.woken - races
 	}
-	if err = w.rolledBack(r, over.C); err != nil || n < 1 || stands && time.Since(began) > l.heartbeat() && !missing {
+	if err = w.rolledBack(r, over.C); err != nil || n < 1 {
 		return false, err
 	}
 	if w.rest = l.cfg.retry(n); stands {
@@ -125,7 +129,7 @@ func (w *waiter) pause(n int, r *refusal) (handed bool, err error) {
 	return false, l.idle(w.ctx, min(rest, left)-time.Since(began))
 }
 
-// races is how many rounds of a waiter that is woken count as bad luck. If it loses more, the nodes
+// races is how often in a row a waiter may be woken in vain by bad luck. After that the nodes
 // may call a name free that they do not grant, and it retries like one that nothing wakes.
 const races = 4
 
