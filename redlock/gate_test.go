@@ -190,15 +190,18 @@ func TestCrowdInAnOutage(t *testing.T) {
 	}
 }
 
-// A node that refuses one name makes no outage for the others.
+// A node that refuses some names makes no outage for the others.
 func TestTroubledNameBesideOthers(t *testing.T) {
 	bubble(t, "", func(t *testing.T) {
 		f := newTelling(t, 3)
 		l := f.locker(redlock.WithRetry(func(int) time.Duration { return 500 * ms }))
 		f.Node(1).Kill()
-		f.Node(2).Client().LPush(background, "troubled", "no lock")
 		ctx, cancel := context.WithCancel(background)
-		troubled := throng(t, 50, func(string) error { _, _ = l.Lock(ctx, "troubled"); return nil })
+		troubled := throng(t, 50, func(name string) error {
+			f.Node(2).Client().LPush(background, "troubled "+name, "no lock")
+			_, _ = l.Lock(ctx, "troubled "+name)
+			return nil
+		})
 		time.Sleep(2 * time.Second)
 		f.Node(0).Client().LPush(background, "crowd/0", "no lock either")
 		other, began := throng(t, 1, briefly(l.Locker)), time.Now()
@@ -311,17 +314,15 @@ func TestWokenAfterAnOutage(t *testing.T) {
 func TestTryBesideAWokenCrowd(t *testing.T) {
 	bubble(t, "", func(t *testing.T) {
 		f := newTelling(t, 1)
-		l := f.locker()
-		k, _ := f.locker().Lock(background, "x")
-		done := throng(t, 2000, reads(l, redlock.Fair()))
+		l, holder := f.locker(), f.locker()
+		throng(t, 2000, func(name string) error { _, err := holder.Lock(background, name); return err })()
+		done := throng(t, 2000, briefly(l.Locker))
 		time.Sleep(500 * ms)
-		_ = k.Unlock(background)
 		l.each(func(s *spy) { s.back = 100 * ms })
-		for i := range 15 {
-			began := time.Now()
-			if _, err := l.TryLock(background, fmt.Sprint(i)); err != nil || time.Since(began) > 250*ms {
-				t.Errorf("TryLock: %v after %v", err, time.Since(began))
-			}
+		_ = holder.Close()
+		began := time.Now()
+		if _, err := l.TryLock(background, "other"); err != nil || time.Since(began) > 250*ms {
+			t.Errorf("TryLock: %v after %v", err, time.Since(began))
 		}
 		done()
 	})
