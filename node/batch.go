@@ -40,6 +40,7 @@ func (r *Redis) finishBatch(results []Result, failed error) {
 	}
 	if failed != nil {
 		r.failure(failed)
+		r.expire(now) // the socket may time out before the timer does, and what is due must not be sent
 		return
 	}
 	r.health.misses, r.stalls, r.heard = 0, 0, now

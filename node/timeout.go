@@ -53,7 +53,16 @@ func (r *Redis) overdue() {
 		r.mu.Unlock()
 		return
 	}
-	now := time.Now()
+	r.expire(time.Now())
+	r.work()
+	if next, ok := r.nextDue(); ok {
+		r.arm(next)
+	}
+	r.deliver()
+}
+
+// expire does that. r.mu is held.
+func (r *Redis) expire(now time.Time) {
 	if r.stalls < maxStalls && r.stalled(now) {
 		r.stalls, r.heard = r.stalls+1, now
 	}
@@ -81,11 +90,6 @@ func (r *Redis) overdue() {
 	}
 	r.renewals.sift(now.Add(-r.timeout), late)
 	r.queue.sift(now.Add(-r.timeout), late)
-	r.work()
-	if next, ok := r.nextDue(); ok {
-		r.arm(next)
-	}
-	r.deliver()
 }
 
 // stalled reports whether time has run out since this process stood still, or the worker between two
