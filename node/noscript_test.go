@@ -98,6 +98,25 @@ func TestBatchWithHalfTheScripts(t *testing.T) {
 	})
 }
 
+// actAsWorker lets the test send batches in place of the node's worker, once that rests.
+func actAsWorker(t *testing.T, r *Redis) (w *worker, resign func()) {
+	w = &worker{ctx: r.ctx, cancel: func() {}}
+	eventually(t, "the worker rests", func() bool {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		if r.worker == nil {
+			r.worker = w
+		}
+		return r.worker == w
+	})
+	return w, func() {
+		w.closeConn()
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.worker = nil
+	}
+}
+
 // exchange sends exactly this batch, which Send might have changed.
 func exchange(t *testing.T, r *Redis, reqs ...Request) []quorum.Vote {
 	t.Helper()
@@ -105,9 +124,8 @@ func exchange(t *testing.T, r *Redis, reqs ...Request) []quorum.Vote {
 	for _, req := range reqs {
 		batch = append(batch, &call{req: req, queued: time.Now()})
 	}
-	w := &worker{ctx: r.ctx}
-	r.worker = w
-	defer func() { w.closeConn(); r.worker = nil }()
+	w, resign := actAsWorker(t, r)
+	defer resign()
 	results, err := w.exchange(r, batch)
 	if err != nil {
 		t.Fatal(err)
@@ -211,11 +229,9 @@ func TestRerunBreaksOff(t *testing.T) {
 		for _, c := range batch {
 			c.queued, c.sent, c.done = time.Now(), true, func(Reply) {}
 		}
-		w := &worker{ctx: r.ctx}
-		r.worker = w
+		w, resign := actAsWorker(t, r)
 		results, err := w.exchange(r, batch)
-		w.closeConn()
-		r.worker = nil
+		resign()
 		if err == nil {
 			t.Fatal("the connection was to break")
 		}

@@ -61,9 +61,8 @@ func TestRepairInARerun(t *testing.T) {
 		for _, c := range batch {
 			c.queued = time.Now()
 		}
-		w := &worker{ctx: r.ctx}
-		r.worker = w
-		defer func() { w.closeConn(); r.worker = nil }()
+		w, resign := actAsWorker(t, r)
+		defer resign()
 		results, err := w.exchange(r, batch)
 		if err != nil {
 			t.Fatal(err)
