@@ -22,8 +22,8 @@ import (
 // are not of a test there is [redlocktest.Before], which touches only the
 // network.
 //
-// cfg.TTL is the TTL of the locks (WithTTL and WithMaxTTL are set from it, and
-// so is WithNodeTimeout, to an eighth), of which a plan takes twenty. Locks have
+// cfg.TTL is the TTL of the locks (WithTTL, WithMaxTTL and WithMinQuarantine are set
+// from it, and so is WithNodeTimeout, to an eighth), of which a plan takes twenty. Locks have
 // names that begin with "chaos/", and are gone at the end. The error is that of
 // a configuration that cannot work.
 //
@@ -39,7 +39,7 @@ func Attack(ctx context.Context, fleet *redlocktest.Fleet, cfg Config, opts ...r
 	}
 	open := func() (*redlock.Locker, error) {
 		return redlock.New(fleet.Clients(), append([]redlock.Option{
-			redlock.WithTTL(cfg.TTL), redlock.WithMaxTTL(cfg.TTL), redlock.WithNodeTimeout(cfg.TTL / 8),
+			redlock.WithTTL(cfg.TTL), redlock.WithMaxTTL(cfg.TTL), redlock.WithMinQuarantine(cfg.TTL), redlock.WithNodeTimeout(cfg.TTL / 8),
 		}, opts...)...)
 	}
 	l, err := open()

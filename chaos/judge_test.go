@@ -23,7 +23,7 @@ func TestJudge(t *testing.T) {
 			fleet := redlocktest.New(t, 3)
 			const ttl = 400 * time.Millisecond
 			dir := t.TempDir()
-			locker, err := redlock.New(fleet.Clients(), redlock.WithTTL(ttl), redlock.WithNodeTimeout(ttl/8))
+			locker, err := redlock.New(fleet.Clients(), redlock.WithTTL(ttl), redlock.WithMinQuarantine(ttl), redlock.WithNodeTimeout(ttl/8))
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -50,6 +50,7 @@ func (cfg Config) only(p fault.Plan, can []fault.Kind) fault.Plan {
 	if len(cfg.Faults) == 0 {
 		return p
 	}
+	p.TTLs, p.MinQuarantine = nil, 0 // a majority may lose its data now
 	return fault.Generate(p, cfg.Chosen(can), true)
 }
 

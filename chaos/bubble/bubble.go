@@ -44,7 +44,7 @@ func Plan(seed uint64) fault.Plan {
 	}
 	kinds := fault.Whole(Kinds())
 	r.Shuffle(len(kinds), func(i, j int) { kinds[i], kinds[j] = kinds[j], kinds[i] })
-	return unused(fault.Generate(p, kinds[:2+r.IntN(len(kinds)-1)], true).WithParts().WithWork(fault.DrawWork(seed, fault.Works())))
+	return unused(fault.Generate(p, kinds[:2+r.IntN(len(kinds)-1)], true).WithParts().WithWork(fault.DrawWork(seed, fault.Works()))).WithTTLs()
 }
 
 // unused makes of some plans one in which nobody wants anything for a while, and most
@@ -94,7 +94,7 @@ func run(p fault.Plan) Result {
 		return r
 	}
 	defer w.close()
-	fresh, err := w.start()
+	fresh, err := w.start(0)
 	if err != nil {
 		r.Err = err
 		return r
@@ -107,11 +107,11 @@ func run(p fault.Plan) Result {
 	w.log.Store(log)
 	store := &workload.Memory{Checks: p.Fencing}
 	crew := &stage.Crew{Plan: p, Store: store, Log: log, Share: cmp.Or(p.Share, 1+int(p.Seed%2)),
-		Start: func(int) (stage.Process, error) { return w.start() }}
+		Start: func(number int) (stage.Process, error) { return w.start(number) }}
 	s := stage.Stage{
-		Plan: p, Target: target{&w.nodes, w, crew}, Store: store, Log: log, Work: crew.Work, Fresh: fresh,
+		Plan: p, Target: target{&w.nodes, w, crew, fresh.Locker}, Store: store, Log: log, Work: crew.Work, Fresh: fresh,
 		Left:    func(context.Context) ([]string, error) { return procs.Left(w.nodes.Fleet), nil },
-		Visitor: func() (workload.Closer, error) { return w.start() },
+		Visitor: func() (workload.Closer, error) { return w.start(0) },
 		Scripts: func(context.Context) ([]int64, error) { return w.scripts(), nil },
 	}
 	r.Err = errors.Join(s.Play(ctx), crew.Err())

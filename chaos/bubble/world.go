@@ -28,6 +28,7 @@ type world struct {
 
 	mu        sync.Mutex
 	processes []*process
+	backups   [][]any // by node: see save
 }
 
 func newWorld(p fault.Plan) (*world, error) {
@@ -35,7 +36,7 @@ func newWorld(p fault.Plan) (*world, error) {
 	if err != nil {
 		return nil, err
 	}
-	w := &world{plan: p, began: time.Now(), nodes: procs.Nodes{Fleet: fleet}, sent: make([]atomic.Int64, p.Nodes)}
+	w := &world{plan: p, began: time.Now(), nodes: procs.Nodes{Fleet: fleet}, sent: make([]atomic.Int64, p.Nodes), backups: make([][]any, p.Nodes)}
 	for i := range fleet.Len() {
 		fleet.Node(i).Delay(w.distance(i))
 	}
@@ -74,8 +75,8 @@ type process struct {
 	net     *network
 }
 
-// start makes a process.
-func (w *world) start() (*process, error) {
+// start makes the process of that number; 0 is one that is no client's.
+func (w *world) start(number int) (*process, error) {
 	p := &process{w: w, net: &network{sent: w.sent}}
 	for i := range w.nodes.Fleet.Len() {
 		o := w.nodes.Fleet.Node(i).Options()
@@ -91,16 +92,8 @@ func (w *world) start() (*process, error) {
 	w.processes = append(w.processes, p)
 	retry := workload.Retry(w.plan.Seed*1000 + uint64(len(w.processes)))
 	w.mu.Unlock()
-	opts := []redlock.Option{
-		redlock.WithTTL(w.plan.TTL), redlock.WithMaxTTL(w.plan.MaxTTL), redlock.WithDrift(w.plan.Drift), redlock.WithRetry(retry),
-		redlock.WithObserver(func(_ context.Context, e redlock.Event) { w.observe(p, e) }),
-	}
-	if !w.plan.Guard {
-		opts = append(opts, redlock.WithoutRestartGuard())
-	}
-	if !w.plan.Fencing {
-		opts = append(opts, redlock.WithoutFencing())
-	}
+	opts := append(stage.Options(w.plan, number), redlock.WithRetry(retry),
+		redlock.WithObserver(func(_ context.Context, e redlock.Event) { w.observe(p, e) }))
 	locker, err := redlock.New(p.clients, opts...)
 	p.Redlock = workload.Redlock{Locker: locker}
 	return p, err
@@ -151,23 +144,32 @@ func (p *process) Close() (err error) {
 // target does the faults of a plan.
 type target struct {
 	*procs.Nodes
-	w    *world
-	crew *stage.Crew
+	w        *world
+	crew     *stage.Crew
+	operator *redlock.Locker
 }
 
 // Can implements nemesis.Target.
 func (t target) Can(kind fault.Kind, atPoint bool) bool {
-	return (kind.OfClient() && !atPoint) || t.Nodes.Can(kind, atPoint)
+	return ((kind.OfClient() || kind == fault.Restore) && !atPoint) || t.Nodes.Can(kind, atPoint)
 }
 
 // Begin implements nemesis.Target.
 func (t target) Begin(ctx context.Context, f fault.Fault, node int) error {
-	if f.Kind.OfClient() {
+	switch {
+	case f.Kind == fault.SetMaxTTL:
+		return stage.SetMaxTTL(ctx, t.operator, f.By)
+	case f.Kind.OfClient():
 		t.crew.Do(f)
 		return nil
-	}
-	if f.Kind == fault.Slow {
+	case f.Kind == fault.Slow:
 		f.By += t.w.distance(node - 1)
+	case f.Kind == fault.Restore:
+		f.Kind = fault.KillEmpty
+	case f.Kind == fault.Backup:
+		if err := t.w.save(ctx, node-1); err != nil {
+			return err
+		}
 	}
 	return t.Nodes.Begin(ctx, f, node)
 }
@@ -181,6 +183,8 @@ func (t target) End(ctx context.Context, f fault.Fault, node int) error {
 	switch f.Kind {
 	case fault.Slow:
 		t.Fleet.Node(node - 1).Delay(t.w.distance(node - 1))
+	case fault.Restore:
+		return t.w.restore(ctx, node-1)
 	default:
 		return t.Nodes.End(ctx, f, node)
 	}

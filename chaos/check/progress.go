@@ -64,6 +64,9 @@ func (c *Progress) Add(r history.Record) {
 			c.claimed, c.names, c.ills = false, nil, nil
 			return
 		}
+		if r.Kind == history.Try && stage.TooLong(c.plan, r.Text) {
+			return // it has no right to the name
+		}
 		c.checked++
 		d := c.names[r.Name]
 		if d == nil {
@@ -93,7 +96,7 @@ func (c *Progress) freed(r history.Record) time.Duration {
 }
 
 // keys is how long a key lives at most that nobody renews.
-func (c *Progress) keys() time.Duration { return max(c.plan.TTL, c.plan.MaxTTL) * 11 / 10 }
+func (c *Progress) keys() time.Duration { return c.plan.Longest() * 11 / 10 }
 
 func (c *Progress) ill(r history.Record, f fault.Fault) ill {
 	i := ill{stretch{r.Call, r.Return + c.keys() + stage.Settling}, r.Nodes}

@@ -142,7 +142,7 @@ const ttl = 2 * time.Second
 // locker is what a user would have on this fleet, with a short TTL.
 func locker(t *testing.T, f *Fleet) *redlock.Locker {
 	t.Helper()
-	l, err := redlock.Open(f.URLs(), redlock.WithTTL(ttl), redlock.WithNodeTimeout(450*time.Millisecond))
+	l, err := redlock.Open(f.URLs(), redlock.WithTTL(ttl), redlock.WithMinQuarantine(ttl), redlock.WithNodeTimeout(450*time.Millisecond))
 	must(t, err)
 	t.Cleanup(func() { _ = l.Close() })
 	for err = l.Bootstrap(within(t, guard)); errors.Is(err, redlock.ErrNoQuorum); err = l.Bootstrap(within(t, guard)) {

@@ -36,6 +36,8 @@ const (
 	PartOut     Kind = "part-out"     // its requests are executed, replies vanish
 	Backup      Kind = "backup"       // its data are copied as to a replica: another master_replid, and nothing lost
 	Failover    Kind = "failover"     // its replica is promoted; the master before it takes writes too until the end
+	Restore     Kind = "restore"      // SIGKILL; comes back with the data of its last Backup, or with nothing
+	SetMaxTTL   Kind = "set-maxttl"   // an operator sets the MaxTTL of the fleet to By, for all clients
 )
 
 // trait is what the generator and the checkers know of a kind.
@@ -50,6 +52,7 @@ type trait struct {
 	late    bool // requests that vanish meanwhile may be sent again, and arrive after it
 	outside bool // outside of the assumptions of C1
 	from    bool // of a client: from which Nodes
+	mixed   bool // is added by WithTTLs, and done in simulated time only
 }
 
 var traits = map[Kind]trait{
@@ -73,6 +76,8 @@ var traits = map[Kind]trait{
 	PartOut:     {client: true, from: true},
 	Backup:      {instant: true},
 	Failover:    {forgets: true},
+	Restore:     {silent: true, forgets: true, mixed: true},
+	SetMaxTTL:   {client: true, all: true, instant: true, by: true, mixed: true},
 }
 
 // Kinds are all of them, in the order of their names.
@@ -117,7 +122,7 @@ type Fault struct {
 	// which the point is reached. Of Part and its kin: those out of reach.
 	Nodes  []int
 	Client int           // from 1; of a fault of clients; 0 for all
-	By     time.Duration // of Slow, Jump and Sleep
+	By     time.Duration // of Slow, Jump, Sleep and SetMaxTTL
 	On     *Point
 }
 

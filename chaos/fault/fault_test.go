@@ -18,6 +18,7 @@ func TestPlansAreTheirText(t *testing.T) {
 		p := Generate(base(seed), Kinds(), true)
 		if seed%2 == 0 {
 			p = p.WithRates().WithParts().WithWork(Works()[seed%6])
+			p = p.WithTTLs()
 			p.Rest = time.Second
 		}
 		back, err := ParsePlan(p.String())

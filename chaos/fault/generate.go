@@ -57,6 +57,10 @@ func (g *generator) add(at time.Duration, kind Kind) {
 	case Sleep:
 		g.Faults = append(g.Faults, Nap(g.rand, at, g.TTL))
 		return
+	case SetMaxTTL: // never below the TTL of a client
+		f.By = g.between(g.Least(), 2*g.Least())
+		g.Faults = append(g.Faults, f)
+		return
 	}
 	if t.client {
 		if c := g.rand.IntN(g.Clients); g.client[c] <= at {

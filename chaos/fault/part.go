@@ -7,10 +7,10 @@ import (
 	"time"
 )
 
-// Whole are the kinds but for those that part a client from some nodes: these are
-// added by WithParts.
+// Whole are the kinds but for those that part a client from some nodes, which
+// WithParts adds, and those that WithTTLs adds.
 func Whole(kinds []Kind) []Kind {
-	return slices.DeleteFunc(slices.Clone(kinds), func(k Kind) bool { return traits[k].from })
+	return slices.DeleteFunc(slices.Clone(kinds), func(k Kind) bool { return traits[k].from || traits[k].mixed })
 }
 
 // WithParts parts clients from nodes that others reach, in some plans: one of them

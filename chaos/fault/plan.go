@@ -21,7 +21,7 @@ type Plan struct {
 	Share    int // clients with one Locker, in simulated time; 0 for one or two, by the seed
 	Names    int
 	TTL      time.Duration
-	MaxTTL   time.Duration
+	MaxTTL   time.Duration // of the fleet, at first
 	Drift    float64
 	Duration time.Duration
 	Persist  string        // none, everysec or always
@@ -31,6 +31,12 @@ type Plan struct {
 	Work     string        // shared, permits, sets, once or any; empty for exclusive locks alone
 	Rest     time.Duration // for so long nobody wants anything, in the middle
 	Faults   []Fault       // in the order of At
+
+	// TTLs are those of the clients' processes, in turn, which are then not told the MaxTTL.
+	// Without any, all have the TTL. In simulated time only.
+	TTLs []time.Duration
+	// MinQuarantine is the least quarantine; 0 for the MaxTTL.
+	MinQuarantine time.Duration
 }
 
 // Inside says whether the plan stays inside the assumptions of C1.
@@ -79,6 +85,10 @@ func (p Plan) WithWork(work string) Plan {
 func (p Plan) Slower(times int) Plan {
 	by := time.Duration(times)
 	p.TTL, p.MaxTTL, p.Duration, p.Rest = by*p.TTL, by*p.MaxTTL, by*p.Duration, by*p.Rest
+	p.MinQuarantine, p.TTLs = by*p.MinQuarantine, slices.Clone(p.TTLs)
+	for i := range p.TTLs {
+		p.TTLs[i] *= by
+	}
 	p.Faults = slices.Clone(p.Faults)
 	for i := range p.Faults {
 		f := &p.Faults[i]
@@ -99,6 +109,7 @@ func (p *Plan) fields() []struct {
 		{"tier", &p.Tier}, {"seed", &p.Seed}, {"nodes", &p.Nodes}, {"clients", &p.Clients}, {"share", &p.Share}, {"names", &p.Names},
 		{"ttl", &p.TTL}, {"maxttl", &p.MaxTTL}, {"drift", &p.Drift}, {"duration", &p.Duration}, {"persist", &p.Persist},
 		{"guard", &p.Guard}, {"fencing", &p.Fencing}, {"rates", &p.Rates}, {"work", &p.Work}, {"rest", &p.Rest},
+		{"ttls", &p.TTLs}, {"minquarantine", &p.MinQuarantine},
 	}
 }
 
@@ -118,16 +129,16 @@ func (p Plan) String() string {
 				fmt.Fprintln(&b, f.name, *v)
 			}
 		case *time.Duration:
-			if *v != 0 || f.name != "rest" {
+			if *v != 0 || f.name != "rest" && f.name != "minquarantine" {
 				fmt.Fprintln(&b, f.name, *v)
 			}
 		case *float64:
 			fmt.Fprintln(&b, f.name, *v)
 		case *bool:
 			fmt.Fprintln(&b, f.name, map[bool]string{true: "on", false: "off"}[*v])
-		case *[]float64:
-			if len(*v) > 0 {
-				fmt.Fprintln(&b, f.name, strings.Trim(strings.ReplaceAll(fmt.Sprint(*v), " ", ","), "[]"))
+		case *[]float64, *[]time.Duration:
+			if list := strings.Trim(fmt.Sprint(v), "&[]"); list != "" {
+				fmt.Fprintln(&b, f.name, strings.ReplaceAll(list, " ", ","))
 			}
 		}
 	}
@@ -191,6 +202,12 @@ func (p *Plan) set(name, value string) (err error) {
 				*v = append(*v, rate)
 				err = cmp.Or(err, bad)
 			}
+		case *[]time.Duration:
+			for _, word := range strings.Split(value, ",") {
+				d, bad := time.ParseDuration(word)
+				*v = append(*v, d)
+				err = cmp.Or(err, bad)
+			}
 		}
 		if err != nil {
 			return fmt.Errorf("%s: %w", name, err)
@@ -219,7 +236,13 @@ func (p *Plan) validate() error {
 	if len(p.Rates) > 0 && len(p.Rates) != p.Nodes {
 		fail("%d rates for %d nodes", len(p.Rates), p.Nodes)
 	}
+	if len(p.TTLs) > 0 && (slices.Min(p.TTLs) < p.TTL || p.Tier != "sim" && p.Tier != "stack") {
+		fail("ttls are for the tiers sim and stack, and none may be below the ttl")
+	}
 	for _, f := range p.Faults {
+		if f.Kind == SetMaxTTL && f.By < p.TTL {
+			fail("%v: locks of the ttl must stay possible", f)
+		}
 		for _, n := range f.Nodes {
 			if n > p.Nodes {
 				fail("%v: there are %d nodes", f, p.Nodes)

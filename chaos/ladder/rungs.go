@@ -57,7 +57,7 @@ func Rungs() []Rung {
 			}},
 		{Name: "redlock", Title: "this library", Nodes: 5,
 			open: func(clients []redis.UniversalClient, ttl time.Duration) (*redlock.Locker, error) {
-				return redlock.New(clients, redlock.WithTTL(ttl), redlock.WithNodeTimeout(ttl/8))
+				return redlock.New(clients, redlock.WithTTL(ttl), redlock.WithMinQuarantine(ttl), redlock.WithNodeTimeout(ttl/8))
 			}},
 	}
 }

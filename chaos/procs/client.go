@@ -124,14 +124,7 @@ func visitor(p fault.Plan, urls []string) (workload.Closer, error) {
 
 // Open makes the lock under test as a plan has it.
 func Open(p fault.Plan, urls []string) (*redlock.Locker, error) {
-	opts := []redlock.Option{redlock.WithTTL(p.TTL), redlock.WithMaxTTL(p.MaxTTL), redlock.WithDrift(p.Drift), redlock.WithNodeTimeout(NodeTimeout(p))}
-	if !p.Guard {
-		opts = append(opts, redlock.WithoutRestartGuard())
-	}
-	if !p.Fencing {
-		opts = append(opts, redlock.WithoutFencing())
-	}
-	return redlock.Open(urls, opts...)
+	return redlock.Open(urls, append(stage.Options(p, 0), redlock.WithNodeTimeout(NodeTimeout(p)))...)
 }
 
 // NodeTimeout is that of a plan's Lockers: more of the TTL than by default,

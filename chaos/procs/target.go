@@ -35,7 +35,7 @@ func (n *Nodes) Can(kind fault.Kind, atPoint bool) bool {
 		return able.Power
 	case kind == fault.Backup: // not of masters that are somebody's
 		return able.Empty
-	case kind == fault.Failover: // these nodes have no replicas
+	case kind == fault.Failover, kind == fault.Restore: // these nodes have no replicas, and keep no backups
 		return false
 	}
 	return true

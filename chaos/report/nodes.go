@@ -13,12 +13,12 @@ import (
 // looks are the kinds of faults as far as the eye tells them apart. They are
 // also the state of a node, where it lasts.
 var looks = map[fault.Kind]string{
-	fault.KillEmpty: "down", fault.KillKeep: "down", fault.PowerLoss: "down",
+	fault.KillEmpty: "down", fault.KillKeep: "down", fault.PowerLoss: "down", fault.Restore: "down",
 	fault.Pause: "paused", fault.StopClient: "paused", fault.Sleep: "paused", fault.KillClient: "down",
 	fault.Cut: "cut", fault.CutIn: "cut", fault.CutOut: "cut", fault.Reset: "cut",
 	fault.Part: "cut", fault.PartIn: "cut", fault.PartOut: "cut",
 	fault.Slow: "slow", fault.Flush: "wiped", fault.ScriptFlush: "wiped", fault.Failover: "wiped", fault.Jump: "clock",
-	fault.Backup: "other",
+	fault.Backup: "other", fault.SetMaxTTL: "other",
 }
 
 // injected is a Fault record, read.

@@ -155,8 +155,9 @@ var assumptions = []string{
 	"The clocks of nodes and holders run at about the same rate: apart by no more than the drift that is subtracted from every lease.",
 	"A machine is not suspended while a process on it holds a lock: its monotonic clock would stand still, and those of the nodes would not.",
 	"The wall clock of a node does not jump by more than the drift allowance while a lock is held on it.",
-	"A node that restarted, was flushed or was rolled back does not vote for a MaxTTL. The restart guard sees to that where it is on.",
-	"All clients have the same list of nodes and the same MaxTTL, and none uses the names of locks without this library.",
+	"A node that restarted, was flushed or was rolled back does not vote for the MaxTTL of the fleet, and at least for the least quarantine. The restart guard sees to that where it is on.",
+	"While a lock is held that is longer than the least quarantine, no majority of the nodes loses all its data, or comes back from a snapshot from before MaxTTL was raised.",
+	"All clients have the same list of nodes and the same least quarantine, and none uses the names of locks without this library.",
 	"Nobody calls ForceUnlock, and no node evicts keys.",
 	"For C2, and only that: the store keeps the largest token that it has seen and refuses any access with a smaller one.",
 }

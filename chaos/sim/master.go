@@ -20,6 +20,7 @@ type master struct {
 
 	server model.Server
 	synced model.Data // what has been fsynced, with everysec
+	backup model.Data // the last one
 	syncs  int64      // the number of the last fsync
 
 	downs   int    // faults that keep it down
@@ -40,6 +41,7 @@ type losses int
 const (
 	nothing losses = iota
 	unsynced
+	sinceBackup
 	everything
 )
 
@@ -56,7 +58,7 @@ func newMaster(w *world, i int) *master {
 	m.offset = int64((fraction(mix(w.plan.Seed, uint64(i), 1)) - 0.5) * float64(apart))
 	m.server = model.Server{Clock: m.clock, Publish: m.publish, Data: model.NewData()}
 	m.start()
-	m.synced = model.NewData()
+	m.synced, m.backup = model.NewData(), model.NewData()
 	return m
 }
 
@@ -132,6 +134,8 @@ func (m *master) revive() {
 	switch m.loses {
 	case everything:
 		m.server.Data = model.NewData()
+	case sinceBackup:
+		m.server.Data = m.backup.Clone()
 	case unsynced:
 		m.server.Data = m.synced.Clone()
 	}
@@ -188,6 +192,8 @@ func (m *master) suffer(f fault.Fault) {
 		m.kill(m.kept())
 	case fault.PowerLoss:
 		m.kill(m.fsynced())
+	case fault.Restore:
+		m.kill(sinceBackup)
 	case fault.Pause:
 		m.stopped = m.downs == 0
 	case fault.Slow:
@@ -211,7 +217,7 @@ func (m *master) suffer(f fault.Fault) {
 	case fault.ScriptFlush:
 		m.server.FlushScripts()
 	case fault.Backup:
-		m.server.Identity = m.name(3)
+		m.server.Identity, m.backup = m.name(3), m.server.Data.Clone()
 	case fault.Jump:
 		m.offset += int64(f.By)
 	case fault.Failover:
@@ -222,7 +228,7 @@ func (m *master) suffer(f fault.Fault) {
 // recover ends it.
 func (m *master) recover(f fault.Fault) {
 	switch f.Kind {
-	case fault.KillEmpty, fault.KillKeep, fault.PowerLoss:
+	case fault.KillEmpty, fault.KillKeep, fault.PowerLoss, fault.Restore:
 		m.revive()
 	case fault.Pause:
 		m.proceed()

@@ -46,7 +46,7 @@ func Plan(seed uint64) fault.Plan {
 	if !orderly(&p) { // there tokens depend on who can be asked
 		p = p.WithParts()
 	}
-	return varied(p.WithWork(fault.DrawWork(seed, fault.Works())))
+	return varied(p.WithWork(fault.DrawWork(seed, fault.Works()))).WithTTLs()
 }
 
 // inTurn silences a minority, lets one of the others forget, and when that has
@@ -95,7 +95,7 @@ func orderly(p *fault.Plan) bool {
 	var silent time.Duration      // when the last fault of another kind ends
 	for _, f := range p.Faults {
 		switch {
-		case f.Kind.OfClient() && f.Nodes != nil:
+		case f.Kind.OfClient() && f.Nodes != nil, f.Kind == fault.SetMaxTTL, len(p.TTLs) > 0:
 			return false
 		case f.Kind.OfClient():
 		case f.On != nil, f.Kind == fault.Jump, f.Kind == fault.Failover:

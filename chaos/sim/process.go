@@ -52,16 +52,8 @@ func (w *world) newProcess(number int) (*process, error) {
 	retry := workload.Retry(mix(w.plan.Seed, uint64(len(w.links))))
 	w.mu.Unlock()
 
-	opts := []redlock.Option{
-		redlock.WithTTL(w.ttlOf(number)), redlock.WithMaxTTL(w.plan.MaxTTL), redlock.WithDrift(w.plan.Drift),
-		redlock.WithNodeTimeout(w.timeout), redlock.WithRetry(retry), redlock.WithObserver(p.observe),
-	}
-	if !w.plan.Guard {
-		opts = append(opts, redlock.WithoutRestartGuard())
-	}
-	if !w.plan.Fencing {
-		opts = append(opts, redlock.WithoutFencing())
-	}
+	opts := append(stage.Options(w.plan, number), redlock.WithTTL(w.ttlOf(number)),
+		redlock.WithNodeTimeout(w.timeout), redlock.WithRetry(retry), redlock.WithObserver(p.observe))
 	locker, err := redlock.NewClients(clients, opts...)
 	if err != nil {
 		return nil, err
@@ -107,8 +99,8 @@ func told(p *fault.Plan) bool {
 
 // ttlOf is the TTL of a process: where clients use all of the library, each has its own.
 func (w *world) ttlOf(number int) time.Duration {
-	if w.plan.Work != "any" || number == 0 {
-		return w.plan.TTL
+	if w.plan.Work != "any" || number == 0 || len(w.plan.TTLs) > 0 {
+		return w.plan.TTLOf(number)
 	}
 	return time.Duration((1 + fraction(mix(w.plan.Seed, 13, uint64(number)))) / 2 * float64(w.plan.MaxTTL))
 }

@@ -51,7 +51,7 @@ func run(p fault.Plan) Result {
 		return w.newProcess(number)
 	}}
 	s := stage.Stage{
-		Plan: p, Target: target{w, crew}, Store: store, Log: log, Work: crew.Work, Fresh: fresh,
+		Plan: p, Target: target{w, crew, fresh.Locker}, Store: store, Log: log, Work: crew.Work, Fresh: fresh,
 		Left:    func(context.Context) ([]string, error) { return w.left(), nil },
 		Visitor: func() (workload.Closer, error) { return w.newProcess(0) },
 		Scripts: func(context.Context) ([]int64, error) { return w.scripts(), nil },

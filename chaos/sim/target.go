@@ -7,6 +7,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/stage"
 	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 // Kinds are the faults that can be simulated: all.
@@ -14,18 +15,21 @@ func Kinds() []fault.Kind { return fault.Kinds() }
 
 // target does the faults of a plan to a world.
 type target struct {
-	w    *world
-	crew *stage.Crew
+	w        *world
+	crew     *stage.Crew
+	operator *redlock.Locker
 }
 
 // Can implements nemesis.Target.
 func (t target) Can(fault.Kind, bool) bool { return true }
 
 // Begin implements nemesis.Target.
-func (t target) Begin(_ context.Context, f fault.Fault, n int) error {
+func (t target) Begin(ctx context.Context, f fault.Fault, n int) error {
 	switch {
 	case f.Kind == fault.Sleep:
 		t.w.sleep(f.By)
+	case f.Kind == fault.SetMaxTTL:
+		return stage.SetMaxTTL(ctx, t.operator, f.By)
 	case f.Kind.OfClient():
 		t.crew.Do(f)
 	default:

@@ -78,6 +78,15 @@ func (c *Crew) launch(i int) {
 	p, err := c.begin(i + 1)
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if err != nil && TooLong(c.Plan, err.Error()) { // it is started again and again, until MaxTTL is raised
+		if c.ctx.Err() == nil {
+			c.wg.Go(func() {
+				time.Sleep(c.Plan.TTL + apart(i))
+				c.launch(i)
+			})
+		}
+		return
+	}
 	if err != nil || c.ctx.Err() != nil {
 		c.errs = append(c.errs, err)
 		return
@@ -88,6 +97,7 @@ func (c *Crew) launch(i int) {
 		c.born++
 		m := mortal{l, n}
 		w := Worker(c.Plan, n, lifeLocker{m}, lifeStore{m}, lifeSink{m})
+		w.TTL, w.Patience = c.Plan.TTLOf(i+1), 2*c.Plan.TTLOf(i+1)
 		w.Rand = rand.New(rand.NewPCG(c.Plan.Seed, uint64(100*c.born+n)))
 		first := time.Duration(w.Rand.Int64N(int64(c.Plan.TTL / 20)))
 		ctx, end := context.WithCancel(context.WithoutCancel(c.ctx))

@@ -70,11 +70,11 @@ const Settling = 2 * time.Second
 // forgotten is in quarantine for a MaxTTL. (A clock that steps back prolongs one.)
 func Bound(p fault.Plan) time.Duration {
 	bound := p.TTL + Settling
-	if p.Work == "any" { // clients have TTLs of their own, up to the longest
-		bound = p.MaxTTL + Settling
+	if p.Work == "any" || len(p.TTLs) > 0 { // clients have TTLs of their own, up to the longest
+		bound = p.Longest() + Settling
 	}
 	if slices.ContainsFunc(p.Faults, func(f fault.Fault) bool { return f.Kind.Forgets() || f.Kind == fault.Jump }) {
-		bound += p.MaxTTL + beside(p)
+		bound += quarantine(p)
 	}
 	if realTime(p) {
 		bound += busy
@@ -94,7 +94,9 @@ func beside(p fault.Plan) (most time.Duration) {
 }
 
 // Voting is how long a node that may have forgotten locks does not vote at most.
-func Voting(p fault.Plan) time.Duration { return p.MaxTTL + beside(p) + time.Second }
+func Voting(p fault.Plan) time.Duration { return quarantine(p) + time.Second }
+
+func quarantine(p fault.Plan) time.Duration { return max(p.Longest(), p.Least()) + beside(p) }
 
 func realTime(p fault.Plan) bool {
 	return slices.Contains([]string{"processes", "docker", "nodes"}, p.Tier)
@@ -107,7 +109,7 @@ func Soon(p fault.Plan) time.Duration {
 	if realTime(p) {
 		return p.TTL/2 + busy
 	}
-	return p.TTL / 2
+	return slices.Max(append([]time.Duration{p.TTL}, p.TTLs...)) / 2
 }
 
 // Strays is how long after an outage a request may arrive that was lost in it, and whose

@@ -45,36 +45,6 @@ func later(d, unit time.Duration) func(string) string {
 	}
 }
 
-// oldSnapshots: 1 holds. All nodes come back with a snapshot from before that, and the
-// first to see it is 2, whose MaxTTL is shorter.
-func oldSnapshots(w *world, _ bool) error {
-	a, err := w.client(1, rules{})
-	if err != nil {
-		return err
-	}
-	first, err := a.must(w, workload.How{Lease: ttl})
-	if err != nil {
-		return err
-	}
-	for n := range nodes {
-		if err := w.epoch(n+1, identity, func(string) string { return strings.Repeat("a", 40) }); err != nil {
-			return err
-		}
-		if err := w.fleet.Node(n).Client().Del(w.ctx, name).Err(); err != nil {
-			return err
-		}
-	}
-	b, err := w.client(2, rules{ttl: ttl / 4})
-	if err != nil {
-		return err
-	}
-	b.Patience = ttl * 3 / 4
-	second := b.try(w, workload.How{})
-	second.unlock()
-	first.unlock()
-	return nil
-}
-
 // clockForward: 1 holds on nodes 1 to 3. Node 3 forgets, 2 sees it, and then the clock of
 // that node is set forward by an hour.
 func clockForward(w *world, _ bool) error {

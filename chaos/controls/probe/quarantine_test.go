@@ -70,7 +70,7 @@ func (w cron) Lock(ctx context.Context, name string, _ workload.How) (workload.H
 func (cron) Refused(error) bool { return false }
 
 func (w cron) once(name string) (*redlock.Lock, error) {
-	l, err := redlock.New(w.fleet.Clients(), redlock.WithTTL(ttl), redlock.WithNodeTimeout(timeout))
+	l, err := redlock.New(w.fleet.Clients(), redlock.WithTTL(ttl), redlock.WithMinQuarantine(ttl), redlock.WithNodeTimeout(timeout))
 	if err != nil {
 		return nil, err
 	}

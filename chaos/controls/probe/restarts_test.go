@@ -118,31 +118,6 @@ func noWriteBack(w *world, _ bool) error {
 	return err
 }
 
-// mismatch: 2 uses a MaxTTL shorter than the lease of 1. Node 3 is flushed, and
-// 2 is the first to see it.
-func mismatch(w *world, _ bool) error {
-	a, err := w.client(1, rules{unfenced: true})
-	if err != nil {
-		return err
-	}
-	b, err := w.client(2, rules{unfenced: true, ttl: ttl / 4})
-	if err != nil {
-		return err
-	}
-	first, err := onThree(w, a, workload.How{Lease: ttl})
-	if err != nil {
-		return err
-	}
-	if err := w.flush(3); err != nil {
-		return err
-	}
-	b.Patience = ttl / 2
-	second := b.try(w, workload.How{})
-	second.unlock()
-	first.unlock()
-	return nil
-}
-
 // naiveBootstrap: 1 holds on nodes 1 to 3, node 3 is flushed, and 2 bootstraps
 // before it tries, as a service does that calls it at every start.
 func naiveBootstrap(w *world, _ bool) error {

@@ -1,6 +1,7 @@
 package probe
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -96,7 +97,8 @@ func (w *world) close() {
 
 // rules are what a client may have other than the rest.
 type rules struct {
-	ttl       time.Duration // and MaxTTL; 0 for the usual
+	ttl       time.Duration // and the MaxTTL for nodes that have none; 0 for the usual
+	least     time.Duration // quarantine; 0 for the usual TTL
 	unguarded bool
 	unfenced  bool
 	tells     bool          // the nodes tell it when it waits; else it polls
@@ -114,9 +116,7 @@ type client struct {
 }
 
 func (w *world) client(number int, r rules) (*client, error) {
-	if r.ttl == 0 {
-		r.ttl = w.ttl()
-	}
+	r.ttl, r.least = cmp.Or(r.ttl, w.ttl()), cmp.Or(r.least, w.ttl())
 	c := &client{}
 	if r.like != nil {
 		c.locker, c.links = r.like.locker, r.like.links
@@ -144,7 +144,8 @@ func (c *client) open(w *world, r rules, number int) error {
 			list = append(list, l)
 		}
 	}
-	opts := []redlock.Option{redlock.WithTTL(r.ttl), redlock.WithNodeTimeout(w.timeout()), redlock.WithRetry(workload.Retry(uint64(number)))}
+	opts := []redlock.Option{redlock.WithTTL(r.ttl), redlock.WithMinQuarantine(r.least),
+		redlock.WithNodeTimeout(w.timeout()), redlock.WithRetry(workload.Retry(uint64(number)))}
 	if r.unguarded {
 		opts = append(opts, redlock.WithoutRestartGuard())
 	}
@@ -161,7 +162,7 @@ func (c *client) open(w *world, r rules, number int) error {
 // node is how a client speaks to one of them.
 func (w *world) node(rc redis.UniversalClient, r rules) node.Node {
 	o := node.Options{Timeout: w.timeout(), Rules: node.Rules{
-		Guard: !r.unguarded, MaxTTL: r.ttl, N: nodes, Fencing: !r.unfenced, Lag: r.lag,
+		Guard: !r.unguarded, MaxTTL: r.ttl, MinQuarantine: r.least, N: nodes, Fencing: !r.unfenced, Lag: r.lag,
 	}}
 	if r.roads != nil {
 		o.Peers = r.roads.peers
