@@ -123,7 +123,7 @@ spec:
           # Ready when its quarantine is over: MaxTTL (10 s by default) and some
           # seconds. Updates and evictions wait for that, or they would go on
           # to the next master while this one does not vote yet. Raise it with
-          # WithMaxTTL.
+          # the MaxTTL of the fleet.
           readinessProbe:
             exec: {command: [redis-cli, -e, ping]}
             initialDelaySeconds: 15

@@ -9,11 +9,13 @@ import (
 
 // Rules say when a node votes.
 type Rules struct {
-	// Guard keeps a node that may have forgotten locks from voting until MaxTTL has
-	// passed (R9). MaxTTL and N must be the same for all clients of the fleet.
-	Guard  bool
-	MaxTTL time.Duration
-	N      int
+	// Guard keeps a node that may have forgotten locks from voting until the MaxTTL of the
+	// fleet has passed, and at least MinQuarantine (R9). MaxTTL is the one for a fleet that
+	// has none yet. N must be the same for all clients of the fleet.
+	Guard         bool
+	MaxTTL        time.Duration
+	MinQuarantine time.Duration
+	N             int
 	// Fencing gives each lock a token (R10).
 	Fencing bool
 	// Lag is how long an old master may still take writes after its replica was promoted.
@@ -21,7 +23,7 @@ type Rules struct {
 	// settings of the node.
 	Lag time.Duration
 
-	maxTTLWord any // MaxTTL in the form that scripts take, made once
+	maxTTLWord any // that of the fleet, in the form that scripts take
 }
 
 // admit checks that the node is fit to hold locks. It starts the quarantine of a node
@@ -43,14 +45,16 @@ func (r *Redis) admit(ctx context.Context, c Conn) error {
 		wanted = 1
 	}
 	answers, err := query(ctx, c, []any{"eval", admitLua, 3, EpochKey, IdentityKey, CountersKey,
-		millis(r.rules.MaxTTL), r.rules.N, millis(r.rules.MaxTTL + lag), wanted, given(lag != 0, millis(lag), ""), time.Now().UnixMilli()})
+		millis(r.MaxTTL()), r.rules.N, millis(r.rules.MinQuarantine), wanted, given(lag != 0, millis(lag), ""), time.Now().UnixMilli()})
 	if err != nil {
 		return err
 	}
-	if reply, refused := noVote(answers[0], &r.rules); refused {
+	if reply, refused := noVote(answers[0], &r.rules, 0); refused {
 		return reply.Err
 	}
-	if answers[0] == int64(1) {
+	reply, _ := readEpoch(nil, answers[0])
+	r.learn(&reply)
+	if reply.MaxTTL != 0 {
 		r.wanted.Store(true) // the node belongs to a fleet now: if it loses its epoch, its data was deleted
 	}
 	return nil
@@ -105,8 +109,9 @@ func setting(answer any) int {
 // than that, and the clocks of a group may differ a little.
 const slack = 2 * time.Second
 
-// watch checks an idle node from time to time. A node that restarted or was flushed then
-// starts its quarantine before anybody needs it.
+// watch checks an idle node from time to time, and a busy one every second. A node that
+// restarted or was flushed then starts its quarantine before anybody needs it, and a new
+// MaxTTL gets known.
 func (r *Redis) watch() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -114,7 +119,9 @@ func (r *Redis) watch() {
 		return
 	}
 	r.watcher.Reset(r.watchEvery())
-	if r.worker == nil && !r.health.down && time.Since(r.idleSince) >= r.watchEvery() {
+	idle := r.worker == nil && time.Since(r.idleSince) >= r.watchEvery()
+	if !r.health.down && (idle || time.Since(r.watched) >= time.Second) {
+		r.watched = time.Now()
 		known := ""
 		if r.wanted.Load() {
 			known = "1"

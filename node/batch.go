@@ -56,7 +56,10 @@ func (r *Redis) finish(c *call, reply Reply, now time.Time) {
 	if c.req.Op == Vouch && reply.Vote == quorum.Granted {
 		r.wanted.Store(true) // the node belongs to a fleet now, as in admit
 	}
-	if c.req.Op == watch && reply.Behind && r.behind != nil {
+	if c.req.Op == watch || c.req.Op == Mark {
+		r.learn(&reply)
+	}
+	if c.req.Op == watch && r.behind != nil && (reply.Behind || reply.Vote == quorum.Refused && reply.MaxTTL != 0 && reply.MaxTTL != r.MaxTTL()) {
 		r.ready = append(r.ready, answer{done: func(Reply) { r.behind() }})
 	}
 	r.answer(c, reply)

@@ -52,6 +52,9 @@ var (
 	argLive = &word{
 		func(_ *Rules, req *Request) any { return millis(req.Live) },
 		func(_ *Command, req *Request, said any) { req.Live = duration(said) }}
+	argQuarantine = &word{
+		func(_ *Rules, req *Request) any { return millis(req.Quarantine) },
+		func(_ *Command, req *Request, said any) { req.Quarantine = duration(said) }}
 	argToken = &word{
 		func(_ *Rules, req *Request) any { return req.proposal() },
 		func(_ *Command, req *Request, said any) { req.Token = uint64(number(said)) }}
@@ -73,7 +76,7 @@ var (
 		func(rules *Rules, _ *Request) any { return given(rules.Guard, rules.maxTTL(), "") },
 		func(c *Command, _ *Request, said any) { c.Rules.Guard, c.Rules.MaxTTL = said != "", duration(said) }}
 	argMaxTTL = &word{
-		func(rules *Rules, _ *Request) any { return rules.maxTTL() },
+		func(rules *Rules, _ *Request) any { return millis(rules.MaxTTL) },
 		func(c *Command, _ *Request, said any) { c.Rules.MaxTTL = duration(said) }}
 	argNodes = &word{
 		func(rules *Rules, _ *Request) any { return rules.N },
@@ -106,7 +109,7 @@ func given(yes bool, v, otherwise any) any {
 	return otherwise
 }
 
-// maxTTL returns MaxTTL as an argument.
+// maxTTL returns the MaxTTL of the fleet as an argument.
 func (rules *Rules) maxTTL() any {
 	if rules.maxTTLWord != nil {
 		return rules.maxTTLWord

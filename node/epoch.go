@@ -15,8 +15,8 @@ type EpochRecord struct {
 	N          int
 	Admitted   time.Time     // start of the quarantine, on the node's clock
 	Quarantine time.Duration // its length
-	// CaughtUp says that the node knows above which token to stay. With fencing, a node
-	// does not vote before that, even if its quarantine is over.
+	// CaughtUp says that the node knows above which token to stay. A node does
+	// not vote before that, even if its quarantine is over.
 	CaughtUp bool
 }
 

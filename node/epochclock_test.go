@@ -1,7 +1,6 @@
 package node
 
 import (
-	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -62,19 +61,19 @@ func restarted(t *testing.T, n *redlocktest.Node) (epoch string) {
 func TestSettingsOutliveARestart(t *testing.T) {
 	t.Parallel()
 	onEach(t, func(t *testing.T, k kind, _ *Redis, n *redlocktest.Node) {
-		r := vouched(t, k, n, time.Minute)
+		vouched(t, k, n, time.Minute).Close()
 		epoch := restarted(t, n)
-		for _, rules := range []Rules{{MaxTTL: time.Second, N: 3}, {MaxTTL: time.Hour, N: 3}, {MaxTTL: time.Minute, N: 5}} {
-			rules.Guard, rules.Fencing = true, true
-			other := ruled(t, k, n, rules)
-			if err := other.Check(plain(t)); !errors.Is(err, ErrConfig) {
-				t.Errorf("Check with %v and N = %d: %v", rules.MaxTTL, rules.N, err)
-			}
-			mute(t, other, n, proposing("k", "mine", 0), ErrConfig)
-			want(t, "epoch", stored(t, n, EpochKey), epoch)
+		mute(t, ruled(t, k, n, Rules{Guard: true, MaxTTL: time.Minute, N: 5}), n, proposing("k", "mine", 0), ErrConfig)
+		want(t, "epoch", stored(t, n, EpochKey), epoch)
+		for _, own := range []time.Duration{fleetTTL, time.Hour} {
+			do(t, n, "SET", EpochKey, epoch)
+			r := guarded(t, k, n, own)
+			mute(t, r, n, proposing("k", "mine", 0), ErrQuarantine)
+			r.Close()
+			e, _ := ParseEpoch(stored(t, n, EpochKey))
+			want(t, "MaxTTL", e.MaxTTL, time.Minute)
+			want(t, "quarantine", e.Quarantine, time.Minute)
 		}
-		mute(t, r, n, proposing("k", "mine", 0), errNew)
-		mute(t, r, n, proposing("k", "mine", 0), ErrQuarantine)
 	})
 }
 

@@ -49,6 +49,16 @@ func vouchFor(t *testing.T, r *Redis) {
 	vote(t, r, Request{Op: Vouch, Other: survey.Identity, Token: 1}, quorum.Granted)
 }
 
+// grants reports whether the node grants a lock. If it is behind, it is settled for the next time.
+func grants(t *testing.T, r *Redis) bool {
+	t.Helper()
+	reply := ask(t, r, acquire("k", newValue(), time.Millisecond))
+	if reply.Behind {
+		ask(t, r, SettleAbove(0, ask(t, r, SurveyFor("*")).Now))
+	}
+	return reply.Vote == quorum.Granted
+}
+
 // onBoth runs f on an embedded and on a real node with this option.
 func onBoth(t *testing.T, opt redlocktest.Option, f func(t *testing.T, k kind, n *redlocktest.Node)) {
 	for _, k := range kinds {
@@ -152,28 +162,22 @@ func TestGuardConfig(t *testing.T) {
 		want(t, "permanent", reply.Permanent, true)
 		vote(t, r, acquire("k", "mine", 10*time.Second), quorum.Granted)
 		vote(t, r, release("k", "mine", time.Second), quorum.Granted)
-		for _, rules := range []Rules{
-			{Guard: true, MaxTTL: 20 * time.Second, N: 3},
-			{Guard: true, MaxTTL: 5 * time.Second, N: 3},
-			{Guard: true, MaxTTL: 10 * time.Second, N: 5},
-		} {
-			other := ruled(t, k, n, rules)
-			reply := mute(t, other, n, acquire("k", "mine", time.Second), ErrConfig)
-			want(t, "permanent", reply.Permanent, true)
-			err := other.Check(plain(t))
-			for _, err := range []error{err, reply.Err} {
-				if !errors.Is(err, ErrConfig) {
-					t.Fatalf("%v", err)
-				}
-				for _, text := range []string{"MaxTTL 10s and 3 nodes", fmt.Sprintf("%v and %d", rules.MaxTTL, rules.N)} {
-					if !strings.Contains(err.Error(), text) {
-						t.Errorf("%q does not say %q", err, text)
-					}
-				}
+		for _, own := range []time.Duration{5 * time.Second, 20 * time.Second} { // the node's counts, not the client's
+			other := guarded(t, k, n, own)
+			vote(t, other, acquire("k", "mine", 10*time.Second), quorum.Granted)
+			vote(t, other, release("k", "mine", time.Second), quorum.Granted)
+			want(t, "what the node allows", mute(t, other, n, acquire("k", "mine", 11*time.Second), ErrConfig).MaxTTL, 10*time.Second)
+			want(t, "what the client has heard", other.MaxTTL(), 10*time.Second)
+		}
+		other := ruled(t, k, n, Rules{Guard: true, MaxTTL: 10 * time.Second, N: 5})
+		reply = mute(t, other, n, acquire("k", "mine", time.Second), ErrConfig)
+		want(t, "permanent", reply.Permanent, true)
+		for _, err := range []error{other.Check(plain(t)), reply.Err} {
+			if !errors.Is(err, ErrConfig) || !strings.Contains(err.Error(), "list 3 nodes, this one lists 5") {
+				t.Error(err)
 			}
 		}
 		vote(t, r, acquire("k", "mine", time.Second), quorum.Granted)
-
 	})
 }
 
@@ -181,7 +185,7 @@ func TestGuardConfig(t *testing.T) {
 func TestGuardConfigLater(t *testing.T) {
 	t.Parallel()
 	for _, rules := range []Rules{
-		{Guard: true, MaxTTL: 20 * time.Second, N: 3},
+		{Guard: true, MaxTTL: time.Second / 2, N: 3},
 		{Guard: true, MaxTTL: 10 * time.Second, N: 5},
 	} {
 		onEach(t, func(t *testing.T, k kind, _ *Redis, n *redlocktest.Node) {

@@ -118,7 +118,7 @@ func (r *Redis) probe() {
 		_, err = query(ctx, c, []any{"ping"}) // connect asks a cluster nothing
 	}
 	var doubt error
-	if err == nil && r.rules.Guard && r.rules.Fencing {
+	if err == nil && r.rules.Guard {
 		answers, _ := query(ctx, c, []any{"get", EpochKey})
 		if e, ok := ParseEpoch(fmt.Sprint(answers[0])); ok && !e.CaughtUp {
 			doubt = errDoubt

@@ -145,7 +145,7 @@ func TestDuplicateOfAFaultyNode(t *testing.T) {
 			t.Cleanup(r.Close)
 			nodes = append(nodes, r)
 		}
-		vouched(t, kinds[1], fleet.Node(0), time.Second) // with another MaxTTL
+		vouched(t, kinds[1], fleet.Node(0), time.Second) // with another N
 		if err := nodes[0].Check(plain(t)); !errors.Is(err, ErrConfig) {
 			t.Fatal(err)
 		}
@@ -220,7 +220,7 @@ func TestAddressOfSeveralMasters(t *testing.T) {
 					}
 					fleet.lead(0, 1)
 					time.Sleep((manyAgree + 2) * lastProbe)
-					eventually(t, "it votes", func() bool { return ask(t, r, acquire("k", newValue(), time.Millisecond)).Vote == quorum.Granted })
+					eventually(t, "it votes", func() bool { return grants(t, r) })
 				})
 			})
 		}

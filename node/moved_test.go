@@ -43,9 +43,7 @@ func TestNameMovesToTheNewMaster(t *testing.T) {
 				client, leads := moving(t, old)
 				r := New(client, Options{Timeout: ample, Rules: rules})
 				t.Cleanup(r.Close)
-				votes := func() bool {
-					return ask(t, r, acquire("k", newValue(), time.Millisecond)).Vote == quorum.Granted
-				}
+				votes := func() bool { return grants(t, r) }
 				eventually(t, "it votes", votes)
 
 				host, port, _ := strings.Cut(promoted.Addr(), ":")

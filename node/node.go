@@ -38,11 +38,13 @@ const (
 	// Force deletes the key, whatever value it holds. A key of another type than a lock
 	// stays. Granted: there was a key.
 	Force
-	// Mark reads the highest counter of the node. Granted: the node has caught up.
+	// Mark reads the highest counter of the node, its MaxTTL, and as Left the longest TTL
+	// that a lock there may have. Granted: the node has caught up.
 	Mark
 	// Settle lets a node that is Behind grant again, with tokens above Token. Other is
 	// the time (Now) of a Survey of this node that was made before the other nodes were
-	// read.
+	// read. With a TTL, that becomes the node's MaxTTL first, and its quarantine lasts for
+	// at least Quarantine. Live is set if too few of the others vote.
 	Settle
 	// Survey examines a node before Bootstrap. Other is the pattern of lock keys. The
 	// result is in State.
@@ -76,6 +78,9 @@ const (
 	// Echo sends the text Next to the channel Other. Redis finds out with it to which
 	// server a subscription leads. Nobody else needs it.
 	Echo
+	// SetMaxTTL makes TTL the MaxTTL of the node. The reply has the one before. Refused: the
+	// node has no epoch.
+	SetMaxTTL
 
 	watch // used by Redis only: see watch.lua
 )
@@ -99,9 +104,10 @@ type Request struct {
 	Other string
 	// Next is the Waiter that gets the key from a Pass. Live is how long a waiter stays
 	// in the queue after its last Enter.
-	Next string
-	Live time.Duration
-	All  []Entry // of an AcquireAll, instead of Key and Value; no key twice
+	Next       string
+	Live       time.Duration
+	Quarantine time.Duration // of a Settle
+	All        []Entry       // of an AcquireAll, instead of Key and Value; no key twice
 	// Slots is the number of slots of a semaphore, at most MaxSlots.
 	Slots int
 	// Decided, if set, is closed when the other nodes have decided the matter. A Node that has
@@ -153,6 +159,9 @@ type Reply struct {
 	// negative for a key that never expires.
 	Holder string
 	Left   time.Duration
+	// MaxTTL is that of the node, in answer to Mark and SetMaxTTL. In other answers it says
+	// that the TTL was above that.
+	MaxTTL time.Duration
 	// Readers are the values of the readers that share the key, at most a hundred. They
 	// are set if an Inspect finds that Holder is ReadersHold.
 	Readers []string

@@ -30,7 +30,7 @@ func TestRecognise(t *testing.T) {
 				}
 				got, values, ok := Recognise(words)
 				switch op {
-				case Inspect, Force, Echo, Mark, Settle, Survey, Vouch, watch:
+				case Inspect, Force, Echo, Mark, Settle, Survey, Vouch, SetMaxTTL, watch:
 					if ok {
 						t.Errorf("%v: recognised as %v", words, got)
 					}
@@ -103,13 +103,14 @@ func TestReplies(t *testing.T) {
 	t.Parallel()
 	list := func(parts ...any) any { return parts }
 	const no, one, two, three = int64(0), int64(1), int64(2), int64(3)
-	grants, done := []Op{Acquire, AcquireAll, Resume}, []Op{Release, Fence, Force, Leave, LeaveSlots, Echo, Pass, Settle, Vouch, watch}
-	every := slices.Concat(grants, done, []Op{Extend, Inspect, Mark, Survey, Enter, Slots})
+	grants, done := []Op{Acquire, AcquireAll, Resume}, []Op{Release, Fence, Force, Leave, LeaveSlots, Echo, Pass, Settle, Vouch, SetMaxTTL}
+	every := slices.Concat(grants, done, []Op{watch, Extend, Inspect, Mark, Survey, Enter, Slots})
 	for _, c := range []struct {
 		said any
 		to   []Op
 	}{
-		{no, slices.Concat(grants, done)}, {one, slices.Concat(grants, done, []Op{Extend})}, {two, slices.Concat(grants, []Op{Extend})},
+		{no, slices.Concat(grants, done)}, {one, slices.Concat(grants, done, []Op{Extend})}, {two, slices.Concat(grants, []Op{Extend, SetMaxTTL})},
+		{list(two, one), []Op{watch}}, {list(one, "7", "8", two, three), []Op{Mark}}, {list("long", "9"), every},
 		{list(one, "x"), []Op{Acquire, Resume, Extend, Inspect}}, {list(one, "x", "reader"), []Op{Inspect}},
 		{list(one, "x", one), []Op{AcquireAll, Extend}}, {list(one, "x", two), []Op{AcquireAll}}, {list(one, "x", three), nil},
 		{list(one, "7", "8"), []Op{Mark, Inspect}}, {list("id", "blank", "8"), []Op{Survey}},

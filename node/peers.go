@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -15,6 +16,7 @@ import (
 type Peers struct {
 	mu       sync.Mutex
 	bindings map[string]*binding // by run_id
+	maxTTL   atomic.Int64        // see Redis.MaxTTL
 }
 
 // binding is the right of a node to the vote of a server. It stands as long as the node has

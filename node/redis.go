@@ -37,8 +37,8 @@ type Options struct {
 	// is left out; it matches ErrQuarantine if the node says that it is in quarantine;
 	// and it is nil if the node votes again. Notify must not block.
 	Notify func(addr string, err error)
-	// Behind, if set, is called when an idle node is out of quarantine and needs a
-	// Settle. It must not block.
+	// Behind, if set, is called when the node needs a Settle: it is out of quarantine, or
+	// is in one and has another MaxTTL than the others. It must not block.
 	Behind func()
 	// Name is the name of the node in errors. The default is the address that the client
 	// has.
@@ -67,8 +67,9 @@ type Redis struct {
 	ctx     context.Context // ends at Close
 	cancel  context.CancelFunc
 	workers sync.WaitGroup
-	wanted  atomic.Bool  // a client has asked for a lock here, so the node may start its quarantine
-	lag     atomic.Int64 // see Rules.Lag
+	wanted  atomic.Bool   // a client has asked for a lock here, so the node may start its quarantine
+	lag     atomic.Int64  // see Rules.Lag
+	maxTTL  *atomic.Int64 // see MaxTTL; shared by the Peers
 	behind  func()
 
 	mu         sync.Mutex
@@ -96,7 +97,8 @@ type Redis struct {
 	health     health
 	place      place
 	quarantine bool        // the node answers, but does not vote; see note
-	watcher    *time.Timer // checks an idle node, see admit.go
+	watcher    *time.Timer // checks the node, see admit.go
+	watched    time.Time   // when it last did
 }
 
 // call is a request and its state.
@@ -149,11 +151,15 @@ func NewClient(client Client, opts Options) *Redis {
 		peers:    opts.Peers,
 		notify:   opts.Notify,
 		behind:   opts.Behind,
+		maxTTL:   new(atomic.Int64),
+		watched:  time.Now(),
 		acquires: make(map[string]*call),
 		pending:  make(map[string]*pendingRelease),
 	}
 	r.lag.Store(int64(opts.Lag))
-	r.rules.maxTTLWord = millis(opts.MaxTTL)
+	if r.peers != nil {
+		r.maxTTL = &r.peers.maxTTL
+	}
 	if c, ok := client.(Teller); ok {
 		c.Tell(r.wrote)
 	}
@@ -256,7 +262,7 @@ func (r *Redis) accept(c *call) {
 			r.acquires[value] = c
 		}
 	}
-	if c.req.Op == Acquire || c.req.Op == AcquireAll {
+	if c.creates() {
 		r.wanted.Store(true)
 	}
 	c.req.prepared() // computed here, since the worker and overdue may read it at the same time

@@ -21,7 +21,9 @@ func TestRepair(t *testing.T) {
 		}
 		blank := guarded(t, k, n, time.Minute)
 		want(t, "repaired", mute(t, blank, n, repair, errNew).Repaired, false)
-		want(t, "epoch", stored(t, n, EpochKey), "")
+		want(t, "stored", stored(t, n, "k"), "")
+		blank.Close()
+		do(t, n, "FLUSHALL") // its quarantine has begun
 
 		r := vouched(t, k, n, time.Minute)
 		repair := repair

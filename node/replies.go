@@ -14,7 +14,7 @@ func (req *Request) reply(res Result, rules *Rules) Reply {
 		err, permanent := explain(res.Err)
 		return Reply{Vote: quorum.Unknown, Sent: true, Err: err, Permanent: permanent}
 	}
-	reply, ok := noVote(res.Value, rules)
+	reply, ok := noVote(res.Value, rules, req.TTL)
 	if !ok {
 		reply, ok = operations[req.Op].read(req, res.Value)
 	}
@@ -27,7 +27,7 @@ func (req *Request) reply(res Result, rules *Rules) Reply {
 
 // noVote reads why a node does not vote, which all scripts say in the same way: see
 // guard.lua, double.lua and kept.lua.
-func noVote(said any, rules *Rules) (reply Reply, ok bool) {
+func noVote(said any, rules *Rules, ttl time.Duration) (reply Reply, ok bool) {
 	if _, list := said.([]any); !list {
 		return reply, false // as most replies, which should cost little
 	}
@@ -35,8 +35,11 @@ func noVote(said any, rules *Rules) (reply Reply, ok bool) {
 	var ms, n uint64
 	switch {
 	case parts(said, &why, &ms, &n) && why == "config":
-		return Reply{Vote: quorum.Unknown, Permanent: true, Err: fmt.Errorf("%w: other clients of this node use MaxTTL %v and %d nodes, this one uses %v and %d: give this one the same, with WithMaxTTL or --max-ttl (its TTL may be shorter); to change it for all, stop all clients and delete the key redlock:epoch on every node",
-			ErrClientConfig, time.Duration(ms)*time.Millisecond, n, rules.MaxTTL, rules.N)}, true
+		return Reply{Vote: quorum.Unknown, Permanent: true, Err: fmt.Errorf("%w: other clients of this node list %d nodes, this one lists %d: give all the same list; to change the number, stop all clients and delete the key redlock:epoch on every node",
+			ErrClientConfig, n, rules.N)}, true
+	case parts(said, &why, &ms) && why == "long":
+		most := time.Duration(ms) * time.Millisecond
+		return Reply{Vote: quorum.Unknown, Permanent: true, MaxTTL: most, Err: TooLong(ttl, most)}, true
 	case parts(said, &why, &ms) && why == "quarantine":
 		left := time.Duration(ms) * time.Millisecond
 		return Reply{Vote: quorum.Unknown, Left: left, Err: fmt.Errorf("%w for another %v: it is new, or restarted, or lost its data, and may have forgotten locks", ErrQuarantine, left)}, true
@@ -166,9 +169,22 @@ func readSlots(req *Request, said any) (reply Reply, ok bool) {
 
 func readMark(_ *Request, said any) (reply Reply, ok bool) {
 	var ready bool
-	ok = parts(said, &ready, &reply.Token, &reply.Now)
+	ok = parts(said, &ready, &reply.Token, &reply.Now, &reply.MaxTTL, &reply.Left) || parts(said, &ready, &reply.Token, &reply.Now)
 	reply.Vote = granted(ready)
 	return reply, ok
+}
+
+// readEpoch reads the answers of watch.lua and admit.lua.
+func readEpoch(_ *Request, said any) (reply Reply, ok bool) {
+	var votes bool
+	ok = parts(said, &reply.MaxTTL, &votes)
+	reply.Vote = granted(votes)
+	return reply, ok
+}
+
+func readOldMaxTTL(_ *Request, said any) (reply Reply, ok bool) {
+	ms, ok := said.(int64)
+	return Reply{Vote: granted(ms > 0), MaxTTL: time.Duration(ms) * time.Millisecond}, ok
 }
 
 func readSurvey(_ *Request, said any) (reply Reply, ok bool) {

@@ -43,7 +43,7 @@ var rareLua = lua("queuekey") + "local made\nlocal function rare()\nif made then
 
 // Scripts for a new connection. Those of the operations are in their rows.
 var (
-	admitLua    = lua("kept", "guard", "identify", "admit")
+	admitLua    = lua("kept", "guard", "ttls", "identify", "admit")
 	commandsLua = lua("commands")
 )
 
@@ -51,6 +51,7 @@ var (
 const (
 	EpochKey    = "redlock:epoch"    // see guard.lua
 	IdentityKey = "redlock:identity" // see guard.lua
+	TTLsKey     = "redlock:ttls"     // see ttls.lua
 	CountersKey = "redlock:tokens"   // a sorted set of counters, by number
 	QueuePrefix = "redlock:queue:"   // see QueueKey
 	// ReadersPrefix begins the keys with the readers of a lock: see readers.lua.

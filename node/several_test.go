@@ -106,13 +106,13 @@ func TestAcquireAllIsGuarded(t *testing.T) {
 		if !errors.Is(reply.Err, errNew) && !errors.Is(reply.Err, ErrQuarantine) {
 			t.Errorf("%v", reply.Err)
 		}
-		eventually(t, "it is behind", func() bool { return ask(t, r, all("us", 0, "a", "b")).Behind })
-		want(t, "holders", holders(t, n, "a", "b"), ",")
 		long := all("us", 0, "a", "b")
 		long.TTL = 2 * fleetTTL
 		if reply := vote(t, r, long, quorum.Unknown); !errors.Is(reply.Err, ErrConfig) {
 			t.Errorf("a TTL above MaxTTL: %v", reply.Err)
 		}
+		eventually(t, "it is behind", func() bool { return ask(t, r, all("us", 0, "a", "b")).Behind })
+		want(t, "holders", holders(t, n, "a", "b"), ",")
 	})
 }
 

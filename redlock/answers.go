@@ -64,13 +64,14 @@ type tally struct {
 	outcome quorum.Outcome
 	votes   []quorum.Vote // by node
 	replies []node.Reply  // by node; zero if none has come, and maybe for a grant to a claim
+	tooLong error         // if the TTL is above the MaxTTL of the fleet
 }
 
 func (q *question) tally() tally {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	n := len(q.l.nodes)
-	t := tally{q.l.nodes, q.round.Outcome(), make([]quorum.Vote, n), make([]node.Reply, n)}
+	t := tally{q.l.nodes, q.round.Outcome(), make([]quorum.Vote, n), make([]node.Reply, n), q.tooLong()}
 	copy(t.replies, q.replies)
 	for i := range t.votes {
 		t.votes[i] = q.round.Vote(i)
@@ -90,7 +91,7 @@ func (t tally) unsent() bool {
 
 // broken reports whether so many nodes have a permanent fault that no majority is left.
 func (t tally) broken() bool {
-	return !majority(t.replies, func(r *node.Reply) bool { return !r.Permanent })
+	return t.tooLong != nil || !majority(t.replies, func(r *node.Reply) bool { return !r.Permanent })
 }
 
 // nodeErrors returns an error for each node that could not vote. A request that was
@@ -117,6 +118,9 @@ func (t tally) explain(kind error, format string, args ...any) error {
 
 // noQuorum is the error of a round that too few nodes answered.
 func (t tally) noQuorum() error {
+	if t.tooLong != nil {
+		return t.tooLong
+	}
 	return t.explain(ErrNoQuorum, "%d of %d nodes did not vote, %d must", len(t.nodeErrors()), len(t.votes), quorum.Majority(len(t.votes)))
 }
 

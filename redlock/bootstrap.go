@@ -17,11 +17,11 @@ import (
 // nobody holds a lock. Do not call it whenever a service starts: it would end the
 // quarantine of nodes that have lost their data.
 //
-// If all nodes vote already, Bootstrap does nothing. ErrNoQuorum: a node did not answer, or
+// The nodes get the MaxTTL of this Locker. If all nodes vote already, Bootstrap does nothing. ErrNoQuorum: a node did not answer, or
 // cannot vote, as a replica; all must. Some nodes may vote then; call it again on the same Locker, within half a
 // MaxTTL, to go on. Each call confirms anew that nobody holds a lock. ErrConfig: a node
-// has been in use, or has a key that may be a lock. In that case wait for MaxTTL from the
-// first attempt to lock: the nodes then vote by themselves.
+// has been in use, or has a key that may be a lock. In that case wait for the quarantine, from
+// the first attempt to lock: the nodes then vote by themselves.
 func (l *Locker) Bootstrap(ctx context.Context) error {
 	if !l.cfg.guard {
 		return nil
@@ -53,7 +53,7 @@ func (l *Locker) Bootstrap(ctx context.Context) error {
 		wrong = append(wrong, fmt.Errorf("%d of %d nodes are in use already", valid, len(l.nodes)))
 	}
 	if len(wrong) > 0 {
-		wrong = append(wrong, fmt.Errorf("Bootstrap is for new nodes only: wait %v (MaxTTL) from the first attempt to lock, and they vote by themselves", l.cfg.maxTTL))
+		wrong = append(wrong, fmt.Errorf("Bootstrap is for new nodes only: wait %v from the first attempt to lock, and they vote by themselves", max(l.MaxTTL(), l.cfg.minQuarantine)))
 		return detail(ErrConfig, wrong...)
 	}
 	if valid == 0 {
@@ -70,7 +70,7 @@ func (l *Locker) Bootstrap(ctx context.Context) error {
 		return err
 	}
 	if t.count(quorum.Granted) < len(l.nodes) {
-		return detail(ErrConfig, fmt.Errorf("a node changed while Bootstrap looked at it: wait %v (MaxTTL)", l.cfg.maxTTL))
+		return detail(ErrConfig, fmt.Errorf("a node changed while Bootstrap looked at it: wait %v", max(l.MaxTTL(), l.cfg.minQuarantine)))
 	}
 	l.sees(floor)
 	l.surveyed = nil
@@ -101,7 +101,7 @@ func (f *blankFleet) unchanged(t tally, most time.Duration) bool {
 
 // unfit says why Bootstrap refuses a node in this state.
 var unfit = map[node.State]string{
-	node.Epoch:   "has an epoch that is not valid: it restarted, is in quarantine, or is used with another MaxTTL or number of nodes",
+	node.Epoch:   "has an epoch that is not valid: it restarted, is in quarantine, or is used with another number of nodes",
 	node.Keys:    "has keys that may be locks",
 	node.Replica: "is a replica",
 }

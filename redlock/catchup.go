@@ -1,6 +1,7 @@
 package redlock
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -10,7 +11,7 @@ import (
 )
 
 // catchUp lets a node vote again after its quarantine. Before that, the node must learn a
-// number that its tokens have to stay above. One job per node is enough. done is closed
+// number that its tokens have to stay above, and the MaxTTL. One job per node is enough. done is closed
 // when the job ends.
 func (l *Locker) catchUp(i int) (done chan struct{}) {
 	l.mu.Lock()
@@ -57,7 +58,7 @@ func (l *Locker) caughtUp(ctx context.Context, t tally) bool {
 // askAround checks whether the nodes without a part in a hand-over have to catch up. An
 // acquire would show that, but there is none while holders hand the lock on.
 func (l *Locker) askAround(votes []quorum.Vote) {
-	if !l.cfg.guard || !l.cfg.fencing {
+	if !l.cfg.guard {
 		return
 	}
 	l.mu.Lock()
@@ -70,7 +71,7 @@ func (l *Locker) askAround(votes []quorum.Vote) {
 		if !due || votes[i] == quorum.Granted {
 			continue
 		}
-		n.Send(node.Request{Op: node.Mark, TTL: l.cfg.ttl}, func(reply node.Reply) {
+		n.Send(l.mark(i), func(reply node.Reply) {
 			if reply.Vote == quorum.Refused {
 				l.catchUp(i) // does nothing while the node is in quarantine
 			}
@@ -92,11 +93,12 @@ const (
 // stores a larger number on node i as its floor: the number that its tokens stay above.
 // It reads them after the quarantine has ended, or a token could repeat. It needs so many
 // nodes that have caught up themselves that every majority without node i contains one of
-// them. The others get four node timeouts to answer.
+// them. The others get four node timeouts to answer. From the same nodes it takes the MaxTTL,
+// and how long the quarantine must have been: if that is not over yet, another job follows.
 //
 // If there are too few, for instance after a majority lost its data, the floor is computed
 // from the clocks of the nodes. It is then above every token given so far, provided that
-// these clocks agree. A client that reaches fewer nodes than a lock needs leaves this to
+// these clocks agree. The quarantine is then the longest that any node knows of. A client that reaches fewer nodes than a lock needs leaves this to
 // others, who may hear more.
 func (l *Locker) settle(i int) {
 	n := len(l.nodes)
@@ -110,9 +112,18 @@ func (l *Locker) settle(i int) {
 		others := l.marks(i)
 		req := node.SettleAbove(max(others.top, others.clock, own.Now), own.Now)
 		short := others.ready < need && n > 1
-		if short && l.askOne(i, node.Request{Op: node.Mark, TTL: l.cfg.ttl}).Vote == quorum.Granted {
-			return // another client was quicker, and may have heard more of the others
+		req.TTL, req.Quarantine = others.longest(true)
+		if short || n == 1 {
+			self := l.askOne(i, l.mark(i))
+			if self.Vote != quorum.Refused {
+				return // another client was quicker, and may have heard more of the others
+			}
+			others.replies[i] = self
+			var known time.Duration
+			known, req.Quarantine = others.longest(false)
+			req.TTL = cmp.Or(req.TTL, known)
 		}
+		req.Quarantine = max(req.Quarantine, l.cfg.minQuarantine)
 		if short && others.reached+1 < quorum.Majority(n) {
 			return
 		}
@@ -160,10 +171,12 @@ func (l *Locker) barred(i int, since time.Time) bool {
 		return last.(answer).barred
 	}
 	a := answer{at: l.clock.now()}
-	a.barred = l.cfg.guard && l.cfg.fencing && l.askOne(i, node.Request{Op: node.Mark, TTL: l.cfg.ttl}).Vote == quorum.Refused
+	a.barred = l.cfg.guard && l.askOne(i, l.mark(i)).Vote == quorum.Refused
 	l.bars.Store(i, a)
 	return a.barred
 }
+
+func (l *Locker) mark(int) node.Request { return node.Request{Op: node.Mark, TTL: l.cfg.ttl} }
 
 // askOne asks one node and waits for its answer.
 func (l *Locker) askOne(i int, req node.Request) node.Reply {
@@ -179,11 +192,23 @@ type marks struct {
 	ready   int    // nodes that have caught up themselves
 	top     uint64 // the highest counter of all
 	clock   uint64 // the latest clock, in µs
+	replies []node.Reply
+}
+
+// longest returns the longest MaxTTL of the nodes, or only of those that vote, and the longest
+// TTL that a lock on them may have.
+func (m *marks) longest(voters bool) (maxTTL, lock time.Duration) {
+	for _, r := range m.replies {
+		if !voters || r.Vote == quorum.Granted {
+			maxTTL, lock = max(maxTTL, r.MaxTTL), max(lock, r.Left)
+		}
+	}
+	return maxTTL, lock
 }
 
 // marks asks all nodes but i.
 func (l *Locker) marks(i int) (m marks) {
-	q, known := l.newPoll(node.Request{Op: node.Mark, TTL: l.cfg.ttl}), make([]quorum.Vote, len(l.nodes))
+	q, known := l.newPoll(l.mark(i)), make([]quorum.Vote, len(l.nodes))
 	known[i] = quorum.Unknown
 	q.ask(known)
 	<-q.complete
@@ -194,7 +219,7 @@ func (l *Locker) marks(i int) (m marks) {
 			m.reached++
 		}
 	}
-	m.ready = t.count(quorum.Granted)
+	m.replies, m.ready = t.replies, t.count(quorum.Granted)
 	m.heard = len(t.votes) - t.count(quorum.Unknown)
 	m.reached += m.heard
 	return m

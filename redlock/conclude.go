@@ -40,7 +40,7 @@ func (q *question) confirm(ctx context.Context, wants []want) error {
 			return err
 		}
 	}
-	if won && q.l.clock.now().Before(q.until()) { // the process may have been suspended after the win
+	if now := q.l.clock.now(); won && now.Before(q.until()) && q.inTime(now) { // the process may have been suspended after the win
 		return nil
 	}
 	t := q.tally()

@@ -17,8 +17,7 @@
 //
 //   - the clocks of nodes and holders run at about the same rate ([WithDrift]), and
 //     the wall clock of a node does not jump while a lock is held;
-//   - every client lists the same nodes, with the same databases, and uses the
-//     same MaxTTL;
+//   - every client lists the same nodes, with the same databases;
 //   - nodes do not evict keys;
 //   - a holder stops at Until;
 //   - nobody calls [Locker.ForceUnlock] while a lock is held.
@@ -26,10 +25,10 @@
 // # Restarts
 //
 // A node may forget locks when it restarts, is flushed, or is replaced by its replica.
-// Such a node does not vote until the longest TTL in use ([WithMaxTTL]) has passed: by
-// then, every lock that it forgot has expired. This wait is its quarantine. The nodes
-// enforce it for every client. The nodes of a new fleet wait too, unless an operator
-// calls [Locker.Bootstrap].
+// Such a node does not vote until every lock that it forgot has expired: for the longest
+// TTL that the fleet grants ([Locker.MaxTTL]), and at least 10 s. This wait is its
+// quarantine. The nodes enforce it for every client. The nodes of a new fleet wait too,
+// unless an operator calls [Locker.Bootstrap].
 //
 // # Tokens
 //

@@ -28,14 +28,14 @@ func (c *call) try() error {
 // TTL, nobody may have gone on. Random values give no order, so that a simulation replays.
 func (c *call) draws(r *refusal, before tally, n int) bool {
 	l, ctx, q := c.l, c.ctx, r.asked
-	recent := q.req.TTL - l.cfg.nodeTimeout
+	recent, most := q.req.TTL-l.cfg.nodeTimeout, max(q.req.TTL, l.MaxTTL())
 	late := n > 2 && time.Since(c.began) >= 2*l.cfg.nodeTimeout // beside a silent node one draw lasts that long
-	if late || r.outcome != quorum.Held || r.taken(recent, l.cfg.maxTTL) || c.rolledBack(r, nil) != nil {
+	if late || r.outcome != quorum.Held || r.taken(recent, most) || c.rolledBack(r, nil) != nil {
 		return false
 	}
 	t := q.tally() // all nodes have answered by now
 	r.tally, r.error = t, t.err()
-	if t.taken(recent, l.cfg.maxTTL) || t.count(quorum.Granted) == 0 {
+	if t.taken(recent, most) || t.count(quorum.Granted) == 0 {
 		return false
 	}
 	first, place := -1, uint64(0)

@@ -42,7 +42,7 @@ func (w *waiter) adopt() (handed bool, err error) {
 	if w.lc.leased {
 		most = w.lc.ttl / 10 // nobody renews it
 	}
-	if tokenless || l.clock.now().Sub(t0) > most {
+	if tokenless || l.clock.now().Sub(t0) > min(most, l.cfg.minQuarantine/2) {
 		// A Resume gives a token and the full time, and leaves no gap for those who came later.
 		_, err := w.resume(c.req.Value) // nobody else knows the old value
 		return err == nil, nil

@@ -59,8 +59,9 @@ type Locker struct {
 // Locker before its clients.
 //
 // New asks every node for its identity. It fails if a node is listed twice
-// (ErrDuplicateNode), or if other clients of a node use another MaxTTL or number of nodes
-// (ErrConfig). A node that does not answer is no error: it counts in N, and takes part when
+// (ErrDuplicateNode), if other clients of a node list another number of nodes, or if the
+// TTL is above the MaxTTL of the fleet (ErrConfig).
+// A node that does not answer is no error: it counts in N, and takes part when
 // it is back. The same goes for a node that cannot vote, such as a replica or one that
 // evicts keys: the event NodeDown says why. Only if no majority is left without such nodes,
 // New fails (ErrConfig). A silent node delays New by at most two node timeouts, a slow one
@@ -132,7 +133,7 @@ func own(cfg config, n int, make func(i int, o node.Options) (own *node.Redis, u
 			Name:    cfg.nodeName(i),
 			Number:  i + 1,
 			Timeout: cfg.nodeTimeout,
-			Rules:   node.Rules{Guard: cfg.guard, MaxTTL: cfg.maxTTL, N: n, Fencing: cfg.fencing},
+			Rules:   node.Rules{Guard: cfg.guard, MaxTTL: cfg.maxTTL, MinQuarantine: cfg.minQuarantine, N: n, Fencing: cfg.fencing},
 			Peers:   peers,
 			Notify:  l.nodeChanged,
 			Behind:  func() { l.catchUp(i) },
@@ -173,6 +174,7 @@ func NewNodes(nodes []node.Node, opts ...Option) (*Locker, error) {
 			}
 		}
 	}
+	cfg.limit = cfg.maxTTL // such nodes may grant any TTL
 	l := newLocker(cfg)
 	l.nodes = append([]node.Node(nil), nodes...)
 	l.gate.timeout = max(cfg.nodeTimeout, min(cfg.ttl/4, longestTimeout)) // theirs is not known
@@ -230,7 +232,7 @@ func (l *Locker) check() error {
 		listed = listed || errors.Is(err, ErrDuplicateNode) || errors.Is(err, node.ErrClientConfig)
 	}
 	if !listed && len(l.own)-len(wrong) >= quorum.Majority(len(l.own)) {
-		return nil
+		return l.checkTTL(context.Background(), l.cfg.ttl)
 	}
 	return detail(kind, wrong...)
 }

@@ -29,7 +29,7 @@ func TestOneTryEndsAQuarantine(t *testing.T) {
 			fleet := redlocktest.New(t, 3)
 			try := func(last bool) error {
 				spoil(fleet, last)
-				l, err := redlock.New(fleet.Clients(), redlock.WithTTL(maxTTL), redlock.WithNodeTimeout(250*ms))
+				l, err := redlock.New(fleet.Clients(), redlock.WithTTL(maxTTL), redlock.WithMinQuarantine(maxTTL), redlock.WithNodeTimeout(250*ms))
 				if err != nil {
 					t.Fatal(err)
 				}

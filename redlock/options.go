@@ -1,6 +1,7 @@
 package redlock
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,30 +19,39 @@ import (
 type Option func(*config)
 
 type config struct {
-	ttl         time.Duration
-	maxTTL      time.Duration // zero: the TTL
-	drift       float64
-	nodeTimeout time.Duration // zero: derived from the TTL
-	prefix      string
-	guard       bool
-	fencing     bool
-	retry       func(attempt int) time.Duration
-	revocation  bool
-	early       bool     // Unlock does not wait for answers
-	names       []string // of the nodes; nil: their addresses
-	observe     func(context.Context, Event)
-	log         *slog.Logger
+	ttl           time.Duration
+	maxTTL        time.Duration // for a fleet that has none; zero: the TTL
+	limit         time.Duration // of the TTL of a lock; never if that is left to the nodes
+	minQuarantine time.Duration
+	drift         float64
+	nodeTimeout   time.Duration // zero: derived from the TTL
+	prefix        string
+	guard         bool
+	fencing       bool
+	retry         func(attempt int) time.Duration
+	revocation    bool
+	early         bool     // Unlock does not wait for answers
+	names         []string // of the nodes; nil: their addresses
+	observe       func(context.Context, Event)
+	log           *slog.Logger
 }
 
 // WithTTL sets how long a lock lives on the nodes; the default is 10 s. A lock is renewed
 // every third of its TTL. If a holder crashes, the next one waits up to a TTL.
 func WithTTL(d time.Duration) Option { return func(c *config) { c.ttl = d } }
 
-// WithMaxTTL sets the longest TTL or Lease that any client uses on these nodes. The
-// default is the TTL. All clients of the nodes must set the same value. A node that
-// restarted or lost its data does not vote for this long (R9). A longer TTL or Lease is
-// refused.
+// WithMaxTTL sets the longest TTL or Lease that this Locker asks for. Without it, the limit is
+// the MaxTTL of the fleet, which no Locker exceeds: see [Locker.SetMaxTTL]. Nodes of which none
+// has a MaxTTL yet get that of their first client: d, or without this option its TTL.
+//
+// Where the fleet cannot be asked (WithoutRestartGuard, NewNodes), the default limit is the TTL.
 func WithMaxTTL(d time.Duration) Option { return func(c *config) { c.maxTTL = d } }
+
+// WithMinQuarantine sets for how long at least a node that may have forgotten locks does not
+// vote, if the MaxTTL of the fleet is shorter. The default is 10 s: locks up to that length are
+// safe even if all nodes lose everything (R9). A round that takes longer is not counted. Less
+// is for tests that restart nodes in real time; all clients of the nodes must then agree.
+func WithMinQuarantine(d time.Duration) Option { return func(c *config) { c.minQuarantine = d } }
 
 // WithoutRestartGuard lets a node vote even if it may have forgotten locks. Then two
 // clients can hold the same lock after a node restarts empty or is flushed. A node that
@@ -153,11 +163,13 @@ func defaultRetry(attempt int) time.Duration {
 	return pause/2 + rand.N(pause)
 }
 
+const defaultTTL = 10 * time.Second
+
 // longestTimeout is the default node timeout of long TTLs.
 const longestTimeout = 250 * time.Millisecond
 
 func newConfig(opts []Option) (config, []error) {
-	c := config{ttl: 10 * time.Second, drift: 0.01, guard: true, fencing: true, retry: defaultRetry, log: slog.New(slog.DiscardHandler)}
+	c := config{ttl: defaultTTL, minQuarantine: defaultTTL, drift: 0.01, guard: true, fencing: true, retry: defaultRetry, log: slog.New(slog.DiscardHandler)}
 	for _, opt := range opts {
 		if opt != nil {
 			opt(&c)
@@ -176,7 +188,11 @@ func newConfig(opts []Option) (config, []error) {
 	if c.nodeTimeout == 0 {
 		c.nodeTimeout = max(10*time.Millisecond, min(c.ttl/20, longestTimeout))
 	}
-	if c.maxTTL == 0 {
+	switch c.limit = cmp.Or(c.maxTTL, c.ttl); {
+	case c.maxTTL != 0:
+	case c.guard:
+		c.maxTTL, c.limit = c.ttl, never
+	default:
 		c.maxTTL = c.ttl
 	}
 	if c.maxTTL < c.ttl {
@@ -190,6 +206,9 @@ func newConfig(opts []Option) (config, []error) {
 	}
 	if len(faults) == 0 {
 		faults = c.usable("TTL", c.ttl)
+	}
+	if len(faults) == 0 && c.minQuarantine != defaultTTL {
+		faults = c.usable("MinQuarantine", c.minQuarantine)
 	}
 	return c, faults
 }
@@ -209,8 +228,8 @@ func (c *config) allowed(what string, ttl time.Duration) []error {
 	switch {
 	case ttl <= 0:
 		return []error{fmt.Errorf("%s %v: must be above 0", what, ttl)}
-	case ttl > c.maxTTL:
-		return []error{fmt.Errorf("%s %v: is above the MaxTTL of %v: raise WithMaxTTL on every client of these nodes", what, ttl, c.maxTTL)}
+	case ttl > c.limit:
+		return []error{fmt.Errorf("%s %v: is above the MaxTTL of %v: raise WithMaxTTL, and that of the nodes with redlock init --max-ttl %v", what, ttl, c.limit, ttl)}
 	}
 	return c.usable(what, ttl)
 }
@@ -333,7 +352,7 @@ const maxName = 64 << 10 // a longer name would delay all other requests to the 
 // checkName refuses names that cannot be locked.
 func (c *config) checkName(name string) error {
 	switch key := c.prefix + name; {
-	case key == node.EpochKey, key == node.IdentityKey, key == node.CountersKey, strings.HasPrefix(key, node.QueuePrefix), strings.HasPrefix(key, node.ReadersPrefix):
+	case key == node.EpochKey, key == node.IdentityKey, key == node.TTLsKey, key == node.CountersKey, strings.HasPrefix(key, node.QueuePrefix), strings.HasPrefix(key, node.ReadersPrefix):
 		return fmt.Errorf("the name %q is a key that this library keeps for itself", name)
 	}
 	if name == "" {

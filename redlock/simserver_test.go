@@ -40,6 +40,9 @@ func (s *server) clock() int64 {
 func (s *server) execute(req node.Request) node.Reply {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if req.Op == node.Settle {
+		req.TTL = 0 // see simRules
+	}
 	return node.ParseReply(req, node.Result{Value: s.model.Answer(&simRules, &req)}, simRules)
 }
 

@@ -284,7 +284,7 @@ func (s *subscriptions) hear(i int, m node.Message) {
 		return
 	}
 	// The message is too late, or about another key: undo what it says.
-	req := node.Request{Key: m.Key, Value: m.Value, TTL: s.l.cfg.maxTTL}
+	req := node.Request{Key: m.Key, Value: m.Value, TTL: s.l.MaxTTL()}
 	switch m.Kind {
 	case node.Granted:
 		req.Op = node.Release

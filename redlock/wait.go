@@ -44,6 +44,7 @@ func (w *waiter) wait(round func() error) error {
 		w.lane = arriving
 	}
 	skip := w.topic != "" && (w.lc.fair || !w.lc.shared && w.l.subscriptions.busy(w.topic)) // a first round would push in, or be in vain
+	skip = skip && w.lc.ttl <= w.l.MaxTTL()                                                 // only a round is told that its TTL is too long
 	for n := 1; ; n++ {
 		r, handed, err := &refusal{free: never}, false, error(nil)
 		if n > 1 || !skip {

@@ -21,7 +21,7 @@ jobs:
       - uses: actions/setup-go@v6
         with:
           go-version-file: go.mod
-      - run: go test -timeout 100m ./chaos/... ./internal/acceptance
+      - run: go test -timeout 100m ./chaos/... ./internal/acceptance ./internal/fleetmodel
       - if: failure()
         uses: actions/upload-artifact@v4
         with:

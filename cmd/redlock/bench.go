@@ -31,8 +31,7 @@ majority of nodes costs is the difference. Without --nodes it starts five embedd
 nodes in its own process, which is good for a look at the command.
 
 It takes and releases locks named redlock-bench:… as fast as the nodes let it, so do
-not run it beside work that is in a hurry. It leaves nothing behind. --ttl and
---max-ttl have to be those of the nodes' other clients.
+not run it beside work that is in a hurry. It leaves nothing behind.
 
 Examples:
 

@@ -39,7 +39,7 @@ type chaosRun struct {
 	Faults   []string      `placeholder:"KIND" help:"Only these faults, on tiers that can do them: ${faults} (default: all)."`
 	Work     string        `enum:",exclusive,shared,permits,sets,once,any" default:"" placeholder:"WHAT" help:"What clients take: exclusive, shared, permits or sets; once, by clients that live for one try; or any, in all ways there are (default: the seed decides)."`
 	Nodes    nodeList      `placeholder:"URL" env:"REDLOCK_CHAOS_NODES" help:"Play on these masters instead of tiers. Only the network before them is broken."`
-	TTL      time.Duration `name:"ttl" default:"600ms" help:"TTL of the locks on --nodes; give the MaxTTL of their other clients (default: ${default})."`
+	TTL      time.Duration `name:"ttl" default:"600ms" help:"TTL of the locks on --nodes (default: ${default})."`
 	Controls bool          `help:"Also run the ladder and the negative controls: locks with known flaws, which must be found. Needs the source of this module and the go tool."`
 	chaosOut
 }
@@ -75,7 +75,7 @@ Notes:
 
 On masters of yours nothing is killed, stopped or deleted: proxies before them
 refuse, delay, cut and hold up. The locks chaos/* are deleted again;
-redlock:epoch (which keeps --ttl as the MaxTTL of all clients) and
+redlock:epoch (where new masters keep --ttl as their MaxTTL) and
 redlock:tokens stay. Masters that are new vote after a MaxTTL. Ctrl-C ends the
 run early, and reports what ran.
 

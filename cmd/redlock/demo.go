@@ -29,7 +29,7 @@ type run struct {
 	seed     uint64
 	workers  int
 	ttl      time.Duration
-	maxTTL   time.Duration // of all clients of the nodes
+	maxTTL   time.Duration // for nodes that are new
 	urls     []string      // of nodes that are not ours
 	embedded bool          // there are none: start our own and break them
 
@@ -159,7 +159,7 @@ func (r run) openLockers(urls []string, observe func(context.Context, redlock.Ev
 }
 
 func (r run) open(urls []string, observe func(context.Context, redlock.Event)) (*redlock.Locker, error) {
-	return redlock.Open(urls, redlock.WithTTL(r.ttl), redlock.WithMaxTTL(r.maxTTL),
+	return redlock.Open(urls, redlock.WithTTL(r.ttl), redlock.WithMaxTTL(r.maxTTL), redlock.WithMinQuarantine(r.maxTTL),
 		redlock.WithKeyPrefix(prefix), redlock.WithNodeTimeout(r.answer), redlock.WithObserver(observe))
 }
 

@@ -24,10 +24,13 @@ Reads, and changes nothing: no lock, no quarantine begins, no setting. What the
 user may do is found out with commands on keys that do not exist.
 
 A node votes if it is a master, listed once, safe from eviction, used with the
-same nodes and MaxTTL by all clients, and out of quarantine: one that restarted
+same nodes by all clients, and out of quarantine: one that restarted
 or lost its data may have forgotten locks, and does not vote until they must have
 expired. Clocks are compared with this machine's; if all nodes differ from it in
 the same way, it is this machine that is wrong.
+
+It also says how long a restart would last now, and whether the next node may be
+restarted or replaced (next_may_go with --json).
 
 A user with the least rights may lock some names only: give what they begin with
 as --prefix, or doctor is refused keys that nobody uses.

@@ -95,10 +95,10 @@ func TestDoctor(t *testing.T) {
 			n.User != "default" || n.Role != "master" || len(n.RunID) != 40 || n.RTT <= 0 || n.Epoch == nil || n.Epoch.MaxTTL != 30000 || n.Epoch.N != 3 {
 			t.Errorf("%+v", d)
 		}
-		if d = diagnose(t, fleet.URLs(), exitOK, "ok"); !d.found("note", fleet.Node(0).Addr(), "MaxTTL of 30s: each client has to say so") {
+		if d = diagnose(t, fleet.URLs(), exitOK, "ok"); !d.found("note", "", "does not vote for 30s") {
 			t.Errorf("%+v", d)
 		}
-		diagnose(t, fleet.URLs(), exitBroken, "failing", "--max-ttl", "1s")
+		diagnose(t, fleet.URLs(), exitBroken, "failing", "--max-ttl", "1m")
 		diagnose(t, fleet.URLs()[:2], exitBroken, "failing") // they are used as three
 
 		fleet.Node(0).Kill()

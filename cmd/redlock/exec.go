@@ -62,8 +62,8 @@ is believed. That includes the processes that it has started, unless they
 left its process group. Elsewhere than on Linux it is the command alone in the
 foreground of a terminal: let it end what it starts.
 
-Nodes that restarted while no client ran do not vote before a MaxTTL has passed since
-the first try: --try waits for that too, and the command runs later.
+Nodes that restarted while no client ran do not vote before a quarantine is over that begins
+with the first try: --try waits for that too, and the command runs later.
 
 In a terminal it says after a second what it waits for. Where somebody else holds
 the lock and --conflict-exit-code is 0, nothing is written elsewhere: cron mails
@@ -82,7 +82,7 @@ A job that several hosts start at the same time of day, and that takes less time
 than their clocks differ, would run on each of them, one after the other. With
 --min-hold the name stays locked for so long from the start on. The process ends with its
 command all the same, and leaves the name to the nodes, once the rest of the time
-fits into --max-ttl; until then it stays, as it does with several names and with
+fits into the MaxTTL of the nodes; until then it stays, as it does with several names and with
 permits. A signal that ends a program lets go at once.
 
 Examples:
@@ -208,7 +208,7 @@ func (c *execCmd) hold(l *redlock.Locker, signals <-chan os.Signal, news *await)
 		defer close(taken)
 		// The quarantine of nodes that restarted while no client ran begins with this try. If
 		// nobody waited for its end, the job would run on no host.
-		quarantine, late := false, time.Now().Add(2*max(c.TTL, c.MaxTTL))
+		quarantine, late := false, time.Now().Add(2*max(l.MaxTTL(), usualMaxTTL))
 		for ; ; idle(ctx, brisk) {
 			held, err = w.take(ctx, l)
 			quarantine = quarantine || errors.Is(err, node.ErrQuarantine)

@@ -78,7 +78,7 @@ func (r run) bootstrap(ctx context.Context, b *board, l *redlock.Locker) {
 	switch {
 	case err == nil, ctx.Err() != nil:
 	case misused(err):
-		b.say(odd, "not all of the nodes are new: those that do not vote yet do so by themselves, after a MaxTTL of %s", r.maxTTL)
+		b.say(odd, "not all of the nodes are new: those that do not vote yet do so by themselves, after a MaxTTL of %s", max(r.maxTTL, l.MaxTTL()))
 	default:
 		b.say(odd, "no Bootstrap, so nodes that are new vote after a MaxTTL of %s: %s", r.maxTTL, b.reason(err))
 	}

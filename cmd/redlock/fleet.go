@@ -22,7 +22,7 @@ type fleetFlags struct {
 // ttlFlags say how long locks live, for commands that take part in the voting.
 type ttlFlags struct {
 	TTL    time.Duration `name:"ttl" default:"10s" help:"How long a lock lives on the nodes unless it is renewed, which is done every third of it (default: ${default})."`
-	MaxTTL time.Duration `name:"max-ttl" placeholder:"DUR" help:"The longest TTL that any client of these nodes uses; the same for all of them (default: --ttl)."`
+	MaxTTL time.Duration `name:"max-ttl" placeholder:"DUR" help:"The longest TTL to ask for (default: what the nodes allow). Nodes that are all new keep it, or else --ttl, as their MaxTTL."`
 }
 
 // open makes a Locker of the nodes.

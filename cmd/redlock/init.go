@@ -1,9 +1,11 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"time"
 
 	"github.com/quorumlock/redlock/node"
@@ -12,28 +14,33 @@ import (
 
 type initCmd struct {
 	fleetFlags
-	MaxTTL time.Duration `name:"max-ttl" default:"10s" help:"The longest TTL that any client of these nodes will use; all clients must use the same (default: ${default})."`
+	MaxTTL time.Duration `name:"max-ttl" placeholder:"DUR" help:"The longest TTL that the nodes grant (default: 10s on new nodes; those in use keep theirs)."`
 }
 
 // Help is shown below the flags' summary.
 func (initCmd) Help() string {
 	return `
-A node that is new may be one that lost its data, and has forgotten who holds what.
-So it does not vote until a MaxTTL after the first attempt to lock. Who runs this
-command vouches that nobody holds a lock on these nodes. Run it once, by hand or
-when a fleet is set up, and never when a service starts: there it would lift a
-quarantine that is needed.
+On new nodes. A node that is new may be one that lost its data, and has forgotten
+who holds what. So it does not vote until a quarantine after the first attempt to
+lock. Who runs this command vouches that nobody holds a lock on these nodes. Run it
+once, by hand or when a fleet is set up, and never when a service starts: there it
+would lift a quarantine that is needed.
 
-It reads all nodes first. If all of them vote already, it does nothing. It refuses,
-and changes nothing, if
+On nodes in use, --max-ttl changes their MaxTTL, up or down, while locks are held.
+Longer locks are refused from then on, and those that are held stay held. A node that
+restarts does not vote for that long, and at least 10s. No older client may be left,
+of a version whose init cannot do this: it would get no new lock, and could end a
+quarantine too early.
 
-  - a node does not answer, is a replica, is listed twice or evicts keys,
-  - a node has been used before: it restarted, is in quarantine, or its other
-    clients use another MaxTTL or number of nodes,
-  - a node has keys that may be locks: any key that begins with --prefix.
+It reads all nodes first. If all of them vote already, with that MaxTTL, it does
+nothing. It refuses, and changes nothing, if
 
-After a refusal there is nothing to be done but to wait: the nodes vote by
-themselves a MaxTTL after the first attempt to lock.
+  - a node does not answer, is a replica or is listed twice,
+  - its other clients list another number of nodes,
+  - there is no MaxTTL to change, and a node evicts keys, has restarted, is in
+    quarantine, or has keys that may be locks: any key that begins with --prefix.
+
+Nodes that restarted or have keys vote by themselves after their quarantine.
 
 Examples:
 
@@ -42,31 +49,63 @@ Examples:
 
 Exit status:
 
-    0  all nodes vote
+    0  all nodes vote, or their MaxTTL was changed
     1  refused
     2  bad usage
-    3  not all nodes answered
+    3  not all nodes answered; if the MaxTTL was being changed, run it again
 `
 }
 
 func (a app) init(c initCmd) int {
-	l, err := c.open(redlock.WithTTL(c.MaxTTL))
-	if err == nil {
-		defer l.Close()
-		err = l.Bootstrap(context.Background())
+	var changed bool
+	var err error
+	if c.MaxTTL != 0 {
+		changed, err = c.change()
 	}
 	switch {
-	case err == nil:
-		n := len(c.Nodes)
-		fmt.Fprintf(a.stdout, "all %d nodes vote, with a MaxTTL of %v; all clients must list these %d, and use that MaxTTL\n", n, c.MaxTTL, n)
+	case changed && err == nil:
+		fmt.Fprintf(a.stdout, "the MaxTTL of all %d nodes is %v now; redlock doctor says how long a restart lasts\n", len(c.Nodes), c.MaxTTL)
 		return exitOK
-	case unreadable(err) != nil && l == nil:
-		fmt.Fprintln(a.stderr, printable(err.Error()))
-		return exitUsage
+	case !changed && (err == nil || misused(err)): // nothing to change, or what vouch will say too
+		err = c.vouch(a.stdout)
+	}
+	if err == nil {
+		return exitOK
 	}
 	fmt.Fprintln(a.stderr, printable(err.Error()))
-	if errors.Is(err, redlock.ErrNoQuorum) && !errors.Is(err, redlock.ErrConfig) && !errors.Is(err, node.ErrReplica) {
+	switch {
+	case errors.As(err, new(usageError)):
+		return exitUsage
+	case errors.Is(err, redlock.ErrNoQuorum) && !errors.Is(err, redlock.ErrConfig) && !errors.Is(err, node.ErrReplica):
 		return exitNothing
 	}
 	return exitBroken // waiting does not mend it
 }
+
+// change gives nodes that are in use another MaxTTL.
+func (c initCmd) change() (changed bool, err error) {
+	// Without the guard any TTL is let in, and no quarantine begins.
+	l, err := c.open(redlock.WithTTL(c.MaxTTL), redlock.WithoutRestartGuard())
+	if err != nil {
+		return false, err
+	}
+	defer l.Close()
+	return l.SetMaxTTL(context.Background(), c.MaxTTL)
+}
+
+// vouch lets new nodes vote.
+func (c initCmd) vouch(out io.Writer) error {
+	l, err := c.open(redlock.WithTTL(cmp.Or(c.MaxTTL, usualMaxTTL)))
+	if unreadable(err) != nil {
+		return usageError{err}
+	} else if err != nil {
+		return err
+	}
+	defer l.Close()
+	if err = l.Bootstrap(context.Background()); err == nil {
+		fmt.Fprintf(out, "all %d nodes vote, with a MaxTTL of %v; all clients must list these %[1]d\n", len(c.Nodes), l.MaxTTL())
+	}
+	return err
+}
+
+type usageError struct{ error }

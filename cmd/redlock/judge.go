@@ -15,13 +15,16 @@ import (
 
 // examination is what doctor has found. judge makes all of it but the nodes.
 type examination struct {
-	Verdict  verdictWord `json:"verdict"`
-	Text     string      `json:"text"`
-	Usable   bool        `json:"usable"` // a majority can vote now
-	Voting   int         `json:"voting"`
-	Majority int         `json:"majority"`
-	Findings []finding   `json:"findings"`
-	Nodes    []*sight    `json:"nodes"`
+	Verdict   verdictWord `json:"verdict"`
+	Text      string      `json:"text"`
+	Usable    bool        `json:"usable"` // a majority can vote now
+	Voting    int         `json:"voting"`
+	Majority  int         `json:"majority"`
+	MaxTTL    millis      `json:"max_ttl_ms"`  // of the fleet; 0 if it is new
+	Restart   millis      `json:"restart_ms"`  // for how long a node that restarts now does not vote
+	NextMayGo bool        `json:"next_may_go"` // another node may be restarted or replaced
+	Findings  []finding   `json:"findings"`
+	Nodes     []*sight    `json:"nodes"`
 
 	maxTTL  time.Duration // that was asked about; 0 for none
 	timeout time.Duration // that a node has when locks are taken
@@ -83,6 +86,7 @@ func (e *examination) judge() {
 	}
 	e.judgeClocks()
 	e.judgeFleet()
+	e.judgeRestart()
 	order := []severity{problem, warning, note}
 	slices.SortStableFunc(e.Findings, func(a, b finding) int {
 		return slices.Index(order, a.Severity) - slices.Index(order, b.Severity)
@@ -178,11 +182,9 @@ func (e *examination) judgeVersion(s *sight, broken func(string, ...any)) {
 	}
 }
 
-const usualMaxTTL = 10 * time.Second // of clients that are told nothing
-
 // judgeDisk says what persistence means. It never spares a node its quarantine.
 func (e *examination) judgeDisk(s *sight) {
-	const quarantine = "after a restart the node does not vote for a MaxTTL, whatever it has kept"
+	const quarantine = "after a restart the node is in quarantine, whatever it has kept"
 	switch kept := s.disk(); {
 	case kept == "none":
 		e.find(note, s, "keeps nothing on disk: %s. That is enough", quarantine)
@@ -213,8 +215,8 @@ func (s *sight) disk() string {
 // judgeEpoch finds the state of a node that has no other fault.
 func (e *examination) judgeEpoch(s *sight, refused func(string, ...any)) {
 	p := s.Epoch
-	if p != nil && e.maxTTL == 0 && time.Duration(p.MaxTTL) != usualMaxTTL {
-		e.find(note, s, "is used with a MaxTTL of %v: each client has to say so, with --max-ttl or WithMaxTTL", time.Duration(p.MaxTTL))
+	if p != nil && e.maxTTL != 0 && time.Duration(p.MaxTTL) != e.maxTTL {
+		e.find(problem, s, "is used with a MaxTTL of %v, not of %v: to change it run redlock init --max-ttl %[2]v", time.Duration(p.MaxTTL), e.maxTTL)
 	}
 	switch {
 	case p == nil:
@@ -224,11 +226,11 @@ func (e *examination) judgeEpoch(s *sight, refused func(string, ...any)) {
 		}
 	case p.N != len(e.Nodes):
 		refused("other clients use it as one of %d nodes, and %d are given: all must list the same ones", p.N, len(e.Nodes))
-	case e.maxTTL != 0 && time.Duration(p.MaxTTL) != e.maxTTL:
-		refused("other clients use it with a MaxTTL of %v, not of %v: all must use the same", time.Duration(p.MaxTTL), e.maxTTL)
+	case time.Duration(p.MaxTTL) < e.maxTTL:
+		refused("grants no TTL of %v", e.maxTTL)
 	case !p.Current:
 		s.State = restarted
-		e.find(warning, s, "has restarted, or lost its data, since it was last used: its quarantine of %v begins with the next lock", time.Duration(p.MaxTTL))
+		e.find(warning, s, "has restarted, or lost its data, since it was last used: its quarantine of %v begins with the next lock", max(time.Duration(p.MaxTTL), p.longest, usualMaxTTL)+p.lag)
 	case p.Left > 0:
 		s.State = inQuarant
 		e.find(warning, s, "in quarantine, and votes in %s: it is new, or restarted, or lost its data, and may have forgotten locks", short(time.Duration(p.Left)))
@@ -296,18 +298,11 @@ func (e *examination) judgeFleet() {
 	case n%2 == 0:
 		e.find(warning, nil, "%d nodes bear the loss of %d, as %d nodes do: use %d or %d", n, n-quorum.Majority(n), n-1, n-1, n+1)
 	}
-	ttls := map[millis][]string{}
 	hosts := map[string][]string{}
 	for _, s := range e.Nodes {
-		if s.Epoch != nil {
-			ttls[s.Epoch.MaxTTL] = append(ttls[s.Epoch.MaxTTL], s.Node)
-		}
 		if host, _, err := net.SplitHostPort(s.Node); err == nil && !local(s.Node) {
 			hosts[host] = append(hosts[host], s.Node)
 		}
-	}
-	if len(ttls) > 1 {
-		e.find(problem, nil, "the nodes are used with different MaxTTLs: all clients must use the same, on all nodes")
 	}
 	for _, s := range e.Nodes {
 		host, _, _ := net.SplitHostPort(s.Node)
@@ -359,12 +354,12 @@ func (e *examination) conclude() {
 		e.Text = fmt.Sprintf("NO LOCK CAN BE TAKEN: %d of %d nodes vote, %d must, and the others do not get well by waiting", e.Voting, n, e.Majority)
 	case count[brandNew] == n:
 		e.Verdict = newFleet
-		e.Text = fmt.Sprintf("all %d nodes are empty: they are new, or lost their data. The first lock waits for a MaxTTL; redlock init spares it that, if nobody holds anything", n)
+		e.Text = fmt.Sprintf("all %d nodes are empty: they are new, or lost their data. The first lock waits for their quarantine, 10s or more; redlock init spares it that, if nobody holds anything", n)
 	case missing <= len(left):
 		e.Verdict = waits
 		e.Text = fmt.Sprintf("no lock can be taken for another %s, until quarantines are over: %d of %d nodes vote, %d must", short(left[missing-1]), e.Voting, n, e.Majority)
 	default:
 		e.Verdict = waits
-		e.Text = fmt.Sprintf("no lock can be taken until a MaxTTL after the next attempt: %d of %d nodes vote, %d must", e.Voting, n, e.Majority)
+		e.Text = fmt.Sprintf("no lock can be taken until a quarantine after the next attempt: %d of %d nodes vote, %d must", e.Voting, n, e.Majority)
 	}
 }

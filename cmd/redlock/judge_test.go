@@ -29,6 +29,14 @@ func quarantine(s *sight, left time.Duration) {
 	s.Epoch.CaughtUp, s.Epoch.Left = false, millis(left)
 }
 
+func withMaxTTL(d time.Duration) func(*examination) {
+	return func(e *examination) {
+		for _, s := range e.Nodes {
+			s.Epoch.MaxTTL = millis(d)
+		}
+	}
+}
+
 // TestJudge: one change at a time, and what doctor makes of it.
 func TestJudge(t *testing.T) {
 	for _, c := range []struct {
@@ -74,8 +82,14 @@ func TestJudge(t *testing.T) {
 		{"password", 3, func(e *examination) { e.Nodes[0].password = true }, warned, `password crosses the network`},
 		{"password over TLS", 3, func(e *examination) { e.Nodes[0].password, e.Nodes[0].TLS = true, true }, allWell, ``},
 		{"other N", 3, func(e *examination) { e.Nodes[0].Epoch.N = 5 }, failing, `as one of 5 nodes, and 3 are given`},
-		{"other MaxTTL", 3, func(e *examination) { e.maxTTL = time.Second }, failing, `with a MaxTTL of 10s, not of 1s`},
-		{"MaxTTLs", 3, func(e *examination) { e.Nodes[0].Epoch.MaxTTL = millis(time.Second) }, degraded, `problem \[\] the nodes are used with different MaxTTLs`},
+		{"a shorter MaxTTL asked", 3, func(e *examination) { e.maxTTL = time.Second }, degraded, `with a MaxTTL of 10s, not of 1s`},
+		{"a longer one", 3, func(e *examination) { e.maxTTL = time.Minute }, failing, `not of 1m0s: .* redlock init --max-ttl 1m0s`},
+		{"a restart lasts", 3, func(e *examination) { e.Nodes[0].Epoch.lag = 3 * time.Second }, allWell, `MaxTTL is 10s, .* does not vote for 13s\n.*the next node may be`},
+		{"long", 3, withMaxTTL(time.Hour), allWell, `does not vote for 1h0m0s. If that is too long, .* redlock init --max-ttl 10s`},
+		{"short", 3, withMaxTTL(time.Second), allWell, `does not vote for 10s. Clients with the default TTL are refused`},
+		{"locks come back", 3, func(e *examination) { e.Nodes[0].Epoch.since = 5 * time.Second; e.Nodes[1].Epoch.since = time.Hour }, warned,
+			`warning \[n3:6379\] votes again, and held locks are still coming back to it: for another 5.33s(.*\n)*.*do not restart or replace`},
+		{"MaxTTLs", 3, func(e *examination) { e.Nodes[0].Epoch.MaxTTL = millis(time.Second) }, degraded, `problem \[\] the nodes have different MaxTTLs, from 1s to 10s: run redlock init`},
 		{"new fleet", 3, func(e *examination) {
 			for _, s := range e.Nodes {
 				s.Epoch = nil
@@ -90,7 +104,7 @@ func TestJudge(t *testing.T) {
 				quarantine(s, time.Duration(i+1)*time.Second)
 			}
 		}, waits, `verdict: no lock can be taken for another 2.00s.*1 of 5 nodes vote, 3 must`},
-		{"restarts", 3, func(e *examination) { e.Nodes[0].Epoch.Current, e.Nodes[1].Epoch = false, nil }, waits, `verdict: no lock can be taken until a MaxTTL after`},
+		{"restarts", 3, func(e *examination) { e.Nodes[0].Epoch.Current, e.Nodes[1].Epoch = false, nil }, waits, `verdict: no lock can be taken until a quarantine after`},
 		{"clock a minute off", 3, func(e *examination) { e.Nodes[2].ClockOffset = millis(time.Minute) }, degraded, `problem \[n3:6379\] its clock is 1m0s ahead`},
 		{"clock off", 3, func(e *examination) { e.Nodes[2].ClockOffset = -millis(5 * time.Second) }, warned, `warning \[n3:6379\] its clock is 5s behind`},
 		{"clock off, seen badly", 3, func(e *examination) {

@@ -56,7 +56,7 @@ type cli struct {
 	Doctor  doctorCmd  `cmd:"" help:"Say of each node whether it is fit to vote on locks, and whether a majority is."`
 	Inspect inspectCmd `cmd:"" help:"Show who holds a lock, as each node sees it."`
 	Unlock  unlockCmd  `cmd:"" help:"Delete a lock, whoever holds it."`
-	Init    initCmd    `cmd:"" help:"Let the nodes of a new fleet vote at once, without their first quarantine."`
+	Init    initCmd    `cmd:"" help:"Let the nodes of a new fleet vote at once, or change the MaxTTL of one in use."`
 	Bench   benchCmd   `cmd:"" help:"Measure locks on your masters: how many a second, how long those wait who want the same one."`
 	Demo    demoCmd    `cmd:"" help:"Watch locks under attack: five nodes are killed and emptied, paused and cut off while workers contend."`
 	Chaos   chaosCmd   `cmd:"" help:"Prove that locks keep their promises while everything breaks, and that the proof can fail."`
@@ -142,7 +142,7 @@ type demoCmd struct {
 	Nodes    nodeList      `placeholder:"URL" env:"REDLOCK_NODES" help:"Use these masters instead of embedded ones, and inject no faults. URLs as redis://user:password@host:6379/0, passwords percent-encoded."`
 	Workers  int           `default:"8" help:"How many workers contend."`
 	TTL      time.Duration `name:"ttl" default:"2s" help:"How long a lock lives on the nodes. A node has a twentieth of it to answer, and one that restarted empty does not vote for that long."`
-	MaxTTL   time.Duration `name:"max-ttl" default:"10s" help:"With --nodes: the longest TTL that any of their clients uses, the same for all of them (default: ${default}, as everywhere)."`
+	MaxTTL   time.Duration `name:"max-ttl" default:"10s" help:"With --nodes that are all new: the MaxTTL that they keep (default: ${default})."`
 }
 
 // Help is shown below the flags' summary.
@@ -176,8 +176,8 @@ overlaps counts it as over when it is deleted. Every lock comes with a token tha
 is above all tokens given for its name before.
 
 On nodes of your own no faults are injected and no locks deleted. The keys
-redlock-demo:* are deleted again; redlock:epoch (which keeps --max-ttl for all
-clients) and redlock:tokens stay. NO_COLOR is obeyed.
+redlock-demo:* are deleted again; redlock:epoch (on new nodes with
+--max-ttl) and redlock:tokens stay. NO_COLOR is obeyed.
 
 Exit status:
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -28,7 +29,7 @@ func (c *execCmd) stay(l *redlock.Locker, held locks, until time.Time, signals <
 	}
 	lost, stop := held.watch()
 	defer stop()
-	longest := max(c.TTL, c.MaxTTL)
+	longest := min(l.MaxTTL(), cmp.Or(c.MaxTTL, l.MaxTTL()))
 	if c.Permits != nil || len(held.each) > 1 {
 		longest = 0
 	}

@@ -170,8 +170,21 @@ func TestInit(t *testing.T) {
 		out, _ := operate(t, fleet, exitOK, "init", "--prefix", "mine:", "--max-ttl", "20s")
 		wantAll(t, out, `^all 3 nodes vote, with a MaxTTL of 20s; `)
 	}
-	_, errs = operate(t, fleet, exitBroken, "init", "--prefix", "mine:", "--max-ttl", "9s")
-	wantAll(t, errs, `other clients of this node use MaxTTL 20s and 3 nodes`)
+	out, _ := operate(t, fleet, exitOK, "init") // its default is for new nodes
+	wantAll(t, out, `^all 3 nodes vote, with a MaxTTL of 20s; `)
+	_, errs = operate(t, fleet, exitExecUsage, "exec", "--name", "a", "--ttl", "30s", "--", "true")
+	wantAll(t, errs, `above the MaxTTL of 20s .* redlock init --max-ttl 30s`)
+	for _, d := range []string{"30s", "9s", "20s"} {
+		out, _ = operate(t, fleet, exitOK, "init", "--max-ttl", d)
+		wantAll(t, out, `^the MaxTTL of all 3 nodes is `+d+` now`)
+		operate(t, fleet, exitOK, "exec", "--name", "a", "--ttl", d, "--", "true")
+	}
+	out, _ = operate(t, fleet, exitOK, "doctor", "--json")
+	wantAll(t, out, `"max_ttl_ms": 20000,`, `"restart_ms": 30000,`, `before MaxTTL was lowered`)
+	_, errs = operate(t, fleet, exitBroken, "init", "--max-ttl", "1m", "--nodes", strings.Join(fleet.URLs()[:2], ","))
+	wantAll(t, errs, `list 3 nodes, this one lists 2`)
+	fleet.Node(0).Kill()
+	operate(t, fleet, exitNothing, "init", "--max-ttl", "1m")
 	if err := fleet.Node(0).RestartEmpty(); err != nil {
 		t.Fatal(err)
 	}

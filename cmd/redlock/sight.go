@@ -74,6 +74,10 @@ type epochSight struct {
 	Current  bool   `json:"current"` // made for the data that the node has now
 	Left     millis `json:"quarantine_left_ms"`
 	CaughtUp bool   `json:"caught_up"`
+
+	longest time.Duration // TTL of the locks from before MaxTTL was lowered
+	lag     time.Duration // by which a quarantine is longer behind Sentinel
+	since   time.Duration // the end of its last quarantine
 }
 
 // diskSight is how the node keeps its data.
@@ -107,6 +111,7 @@ func (s *sight) read(ctx context.Context, client *redis.Client) {
 	info := pipe.Info(ctx)
 	epoch := pipe.Get(ctx, node.EpochKey)
 	kept := pipe.Get(ctx, node.IdentityKey)
+	ttls := pipe.ZRevRangeWithScores(ctx, node.TTLsKey, 0, -1)
 	who := pipe.Do(ctx, "acl", "whoami")
 	fsync := pipe.ConfigGet(ctx, "appendfsync")
 	save := pipe.ConfigGet(ctx, "save")
@@ -127,6 +132,15 @@ func (s *sight) read(ctx context.Context, client *redis.Client) {
 		s.Epoch = &epochSight{MaxTTL: millis(e.MaxTTL), N: e.N, Current: same || e.Identity == s.Identity, CaughtUp: e.CaughtUp}
 		if !e.CaughtUp && now.Err() == nil {
 			s.Epoch.Left = millis(e.Left(now.Val()))
+		}
+		s.Epoch.since = now.Val().Sub(e.Admitted.Add(e.Quarantine))
+		for _, z := range ttls.Val() { // see ttls.lua
+			if ttl, _ := time.ParseDuration(fmt.Sprint(z.Member, "ms")); int64(z.Score) >= now.Val().UnixMilli() {
+				s.Epoch.longest = max(s.Epoch.longest, ttl)
+			}
+		}
+		if parts := strings.Split(kept.Val(), "|"); len(parts) == 3 { // see kept.lua
+			s.Epoch.lag, _ = time.ParseDuration(parts[2] + "ms")
 		}
 	case epoch.Err() == nil:
 		s.refusals = append(s.refusals, fmt.Errorf("the key %s holds something that is no epoch of this library", node.EpochKey))

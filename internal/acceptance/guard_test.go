@@ -234,7 +234,7 @@ func TestBootstrap(t *testing.T) {
 	})
 }
 
-// A fleet that nobody bootstraps votes after MaxTTL.
+// A fleet that nobody bootstraps votes after a quarantine.
 func TestFleetVotesByItself(t *testing.T) {
 	t.Parallel()
 	onEach(t, func(t *testing.T, fleet *redlocktest.Fleet) {
@@ -263,29 +263,26 @@ func TestFleetVotesByItself(t *testing.T) {
 	})
 }
 
-// All clients of a fleet must agree on what the guard counts with.
+// All clients of a fleet must agree on the number of nodes.
 func TestClientsDisagree(t *testing.T) {
 	t.Parallel()
 	onEach(t, func(t *testing.T, fleet *redlocktest.Fleet) {
-		early := newLockerOf(t, fleet.Clients(), time.Second)
+		early := newLockerOf(t, fleet.Clients()[:3], time.Second)
 		l := newLocker(t, fleet, long)
 		_, err := early.Lock(within(t, guard), "lock:a")
 		wantErr(t, "Lock", err, redlock.ErrNoQuorum, redlock.ErrConfig)
-		says(t, "Lock", err, "MaxTTL 1m0s and 5 nodes", "1s and 5")
+		says(t, "Lock", err, "list 5 nodes, this one lists 3")
 
-		_, err = redlock.New(fleet.Clients(), redlock.WithTTL(time.Second), redlock.WithMaxTTL(2*time.Second))
-		wantErr(t, "New", err, redlock.ErrConfig)
-		says(t, "New", err, append(addrs(fleet.Nodes()), "MaxTTL 1m0s and 5 nodes", "2s and 5")...)
 		_, err = redlock.New(fleet.Clients()[:3], redlock.WithTTL(long))
 		wantErr(t, "New with three of five", err, redlock.ErrConfig)
-		says(t, "New with three of five", err, "MaxTTL 1m0s and 5 nodes", "1m0s and 3")
+		says(t, "New with three of five", err, append(addrs(fleet.Nodes()[:3]), "list 5 nodes, this one lists 3")...)
 		unlock(t, tryLock(t, l, "lock:a"))
 		unlock(t, tryLock(t, newLocker(t, fleet, time.Second, redlock.WithMaxTTL(long)), "lock:a"))
 
 		for _, n := range fleet.Nodes()[1:] { // all but one have forgotten
 			do(t, n, "DEL", "redlock:epoch")
 		}
-		_, err = redlock.New(fleet.Clients(), redlock.WithTTL(time.Second), redlock.WithMaxTTL(2*time.Second))
+		_, err = redlock.New(fleet.Clients()[:3])
 		wantErr(t, "New of a fleet that is nearly new", err, redlock.ErrConfig)
 	})
 }

@@ -124,9 +124,10 @@ func openLockerAt(t *testing.T, urls []string, ttl time.Duration, opts ...redloc
 }
 
 // patient allows for machines that are busy with other things: a node may take as
-// long to answer as the TTL allows.
+// long to answer as the TTL allows. And no quarantine is longer than it must be.
 func patient(ttl time.Duration, opts []redlock.Option) []redlock.Option {
-	return append([]redlock.Option{redlock.WithTTL(ttl), redlock.WithNodeTimeout(min(ttl*2/5, 2*time.Second))}, opts...)
+	return append([]redlock.Option{redlock.WithTTL(ttl), redlock.WithNodeTimeout(min(ttl*2/5, 2*time.Second)),
+		redlock.WithMinQuarantine(min(ttl, 10*time.Second))}, opts...)
 }
 
 // newborn are the fleets that were bootstrapped.

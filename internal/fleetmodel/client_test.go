@@ -50,9 +50,13 @@ func (w *world) renew(n *node, my *spec, ttl uint8) {
 		n.saved = n.longer
 	}
 	above := ttl > n.m && w.draft != noProlonging
-	waits := n.phase != voting && w.draft != noRecordInQuarantine // a settle may lower its m
-	if !my.old && (above || waits) {
-		n.longer.put(ttl)
+	if !my.old && above {
+		n.longer.put(ttl, ttl)
+		// The scripts always keep it twice as long, in case the next renewal is lost. Here
+		// that makes ten times the states, so it is left to the cases that need it.
+		if w.losesRenewals() && w.draft != noSpareTime {
+			n.longer.put(ttl, 2*ttl)
+		}
 	}
 }
 

@@ -6,9 +6,6 @@ func (w *walk) quarantineSteps(c, i int) {
 	admit := func(m, wait uint8) {
 		w.step("admits", c, i, func(s *state) {
 			to := &s.nodes[i]
-			if n.phase == stale && !my.old && w.draft != noLongerOnAdmission {
-				to.longer.put(m) // a settle may lower m while what the node granted still lives
-			}
 			to.phase, to.m, to.wait = quarantined, m, wait
 		})
 	}
@@ -69,7 +66,10 @@ func (w *walk) settleSteps(k int) {
 	w.step("a settle writes", -1, target, func(s *state) {
 		n := &s.nodes[target]
 		if w.draft != noLearning {
-			job.teach(n, enough, w.least)
+			was := n.m
+			if job.teach(n, enough, w.least); n.m < was && w.draft != noLongerOnSettle {
+				n.longer.put(was, was)
+			}
 		}
 		if s.endSettle(k); job.age >= n.wait {
 			s.letVote(target)

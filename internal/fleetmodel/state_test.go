@@ -29,11 +29,11 @@ const (
 	noLearning draft = iota + 1
 	noAcquireLimit
 	noRenewalLimit
-	noLongerOnAdmission
+	noLongerOnSettle
 	noLongerOnLowering
 	noProlonging
 	noRenewalCheck
-	noRecordInQuarantine
+	noSpareTime
 )
 
 const maxTTL = 3
@@ -113,12 +113,12 @@ func (s *state) count(is func(i int, n *node) bool) (sum uint8) {
 func (n *node) bound() uint8 { return max(n.m, n.longer[0]) }
 
 // ttls is a set of TTLs that expire: the largest that counts now, in one unit, and so on.
-type ttls [maxTTL]uint8
+type ttls [2 * maxTTL]uint8
 
-func (l *ttls) put(ttl uint8) {
-	for in := range ttl {
+func (l *ttls) put(ttl, time uint8) {
+	for in := range time {
 		l[in] = max(l[in], ttl)
 	}
 }
 
-func (l *ttls) tick() { *l = ttls{l[1], l[2]} }
+func (l *ttls) tick() { *l = ttls{l[1], l[2], l[3], l[4], l[5]} }

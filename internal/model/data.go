@@ -15,6 +15,7 @@ type Data struct {
 	readers  map[string]map[string]int64 // by key, when they end: ms
 	counters map[string]uint64           // by family
 	queues   map[string]line
+	ttls     map[int64]int64 // see ttls.lua
 	epoch    epoch
 	known    known
 	began    int64 // when its quarantine did, in ms by a client's clock
@@ -27,13 +28,14 @@ type entry struct {
 
 // NewData is that of an empty server.
 func NewData() Data {
-	return Data{keys: make(map[string]entry), readers: make(map[string]map[string]int64), counters: make(map[string]uint64), queues: make(map[string]line)}
+	return Data{keys: make(map[string]entry), readers: make(map[string]map[string]int64), counters: make(map[string]uint64), queues: make(map[string]line),
+		ttls: make(map[int64]int64)}
 }
 
 // Clone copies it, as a replica does or a file.
 func (d Data) Clone() Data {
 	c := d
-	c.keys, c.counters = maps.Clone(d.keys), maps.Clone(d.counters)
+	c.keys, c.counters, c.ttls = maps.Clone(d.keys), maps.Clone(d.counters), maps.Clone(d.ttls)
 	c.queues = maps.Clone(d.queues) // each is made anew when it changes
 	c.readers = make(map[string]map[string]int64, len(d.readers))
 	for k, readers := range d.readers {

@@ -1,6 +1,7 @@
 package model
 
 import (
+	"cmp"
 	"strconv"
 	"time"
 
@@ -23,31 +24,63 @@ type known struct{ run, identity string }
 func text(n int64) string { return strconv.FormatInt(n, 10) }
 
 // guard is that of guard.lua. A server here is always a master.
-func (s *Server) guard(maxTTL int64, n int, ttl int64, fencing bool) (no []any, floor uint64) {
+func (s *Server) guard(guess int64, n int, ttl int64) (no []any, floor uint64) {
 	ep := &s.Data.epoch
-	if ep.identity != "" && (ep.maxTTL != maxTTL || ep.n != n || ttl > maxTTL) {
+	long := ttl > cmp.Or(ep.maxTTL, guess)
+	switch {
+	case ep.identity == "" && long:
+		return []any{"long", text(guess)}, 0
+	case ep.identity == "":
+		return []any{"new"}, 0
+	case ep.n != n:
 		return []any{"config", text(ep.maxTTL), strconv.Itoa(ep.n)}, 0
-	}
-	if ep.identity == "" || ep.identity != s.Identity {
-		if ep.identity == "" || s.Data.known != (known{s.Run, ep.identity}) || s.Promoted {
+	case ep.identity != s.Identity:
+		if s.Data.known != (known{s.Run, ep.identity}) || s.Promoted {
 			return []any{"new"}, 0
 		}
 		ep.identity, s.Data.known.identity = s.Identity, s.Identity
 	}
-	if ep.settled {
+	switch left := s.begun(ep.wait) - s.micros(); {
+	case ep.settled && long:
+		return []any{"long", text(ep.maxTTL)}, 0
+	case ep.settled:
 		return nil, ep.floor
-	}
-	left := (ep.admitted+ep.wait)*1000 - s.micros()
-	switch {
 	case left > ep.wait*1000:
 		return []any{"new"}, 0
+	case left > 0 && long && ttl > guess:
+		return []any{"long", text(ep.maxTTL)}, 0
 	case left > 0:
 		s.Seen.Quarantine++
 		return []any{"quarantine", text((left + 999) / 1000)}, 0
-	case fencing:
-		return []any{"behind"}, 0
 	}
-	return nil, 0
+	return []any{"behind"}, 0
+}
+
+// longest and inUse are those of ttls.lua.
+func (s *Server) longest(most int64) int64 {
+	for ttl, ends := range s.Data.ttls {
+		if ends >= s.millis() {
+			most = max(most, ttl)
+		}
+	}
+	return most
+}
+
+func (s *Server) inUse(ttl, time int64) { s.Data.ttls[ttl] = max(s.Data.ttls[ttl], s.millis()+time) }
+
+func (s *Server) setMaxTTL(rules *node.Rules, req *node.Request) any {
+	ep := &s.Data.epoch
+	old := ep.maxTTL
+	switch {
+	case ep.identity == "":
+		return no
+	case ep.n != rules.N:
+		return []any{"config", text(old), strconv.Itoa(ep.n)}
+	case old > px(req.TTL):
+		s.inUse(old, old)
+	}
+	ep.maxTTL = px(req.TTL)
+	return old
 }
 
 // may is guard as the scripts call it that grant.
@@ -55,7 +88,7 @@ func (s *Server) may(rules *node.Rules, req *node.Request) (no []any, floor uint
 	if !rules.Guard {
 		return nil, 0
 	}
-	return s.guard(px(rules.MaxTTL), rules.N, px(req.TTL), rules.Fencing)
+	return s.guard(px(rules.MaxTTL), rules.N, px(req.TTL))
 }
 
 func (s *Server) begun(wait int64) int64 { return (s.Data.epoch.admitted + wait) * 1000 }
@@ -63,6 +96,7 @@ func (s *Server) begun(wait int64) int64 { return (s.Data.epoch.admitted + wait)
 // Quarantine begins one of this length, as a client does that finds new data.
 func (s *Server) Quarantine(rules node.Rules, d time.Duration) {
 	s.admit([]any{px(rules.MaxTTL), rules.N, px(d), 1, "", time.Now().UnixMilli()})
+	s.Data.epoch.wait = px(d)
 }
 
 // Floor is what the tokens of the server stay above; 0 if it has not caught up.
@@ -70,21 +104,23 @@ func (s *Server) Floor() uint64 { return s.Data.epoch.floor }
 
 // admit is admit.lua, with these arguments.
 func (s *Server) admit(args []any) any {
-	maxTTL, n, wait, wanted, lag := args[0].(int64), args[1].(int), args[2].(int64), args[3] == 1, args[4]
-	no, _ := s.guard(maxTTL, n, 0, true)
+	maxTTL, n, least, wanted, lag := cmp.Or(s.Data.epoch.maxTTL, args[0].(int64)), args[1].(int), args[2].(int64), args[3] == 1, args[4]
+	no, _ := s.guard(maxTTL, n, 0)
 	if no != nil && no[0] == "config" {
 		return no
 	}
 	if no != nil && no[0] == "new" {
 		if !wanted && s.Data.epoch.identity == "" {
-			return int64(0)
+			return []any{int64(0), int64(0)}
 		}
+		beside, _ := lag.(int64)
+		wait := max(s.longest(maxTTL), least) + beside
 		s.Data.epoch = epoch{identity: s.Identity, maxTTL: maxTTL, n: n, admitted: s.millis(), wait: wait}
 		s.Data.began = args[5].(int64)
 		s.Seen.Admissions++
 	}
 	s.identify(lag)
-	return yes
+	return []any{maxTTL, given(no == nil)}
 }
 
 // identify is that of identify.lua.
@@ -116,10 +152,10 @@ func (s *Server) mark() any {
 	if ready {
 		top = max(top, s.Data.epoch.floor)
 	}
-	return []any{given(ready), text(int64(top)), text(s.micros())}
+	return []any{given(ready), text(int64(top)), text(s.micros()), s.Data.epoch.maxTTL, s.longest(s.Data.epoch.maxTTL)}
 }
 
-func (s *Server) settle(req *node.Request) any {
+func (s *Server) settle(rules *node.Rules, req *node.Request) any {
 	ep := &s.Data.epoch
 	surveyed, _ := strconv.ParseInt(req.Other, 10, 64)
 	clock, err := strconv.ParseInt(req.Value, 10, 64)
@@ -128,10 +164,18 @@ func (s *Server) settle(req *node.Request) any {
 	}
 	passed := max(0, clock-s.Data.began)
 	switch {
-	case !s.valid():
+	case !s.valid(), !ep.settled && surveyed < s.begun(0):
 		return no
 	case ep.settled:
 		return yes
+	case req.TTL != 0:
+		if less := ep.maxTTL - px(req.TTL); less > 0 {
+			s.inUse(ep.maxTTL, ep.maxTTL)
+			ep.wait -= less * given(req.Live == 0)
+		}
+		ep.maxTTL, ep.wait = px(req.TTL), max(ep.wait, px(req.Quarantine)+px(rules.Lag))
+	}
+	switch {
 	case min(s.micros(), surveyed) < s.begun(ep.wait+px(req.Live)):
 		return no
 	case passed < ep.wait-500:
@@ -145,7 +189,7 @@ func (s *Server) settle(req *node.Request) any {
 func (s *Server) survey(rules *node.Rules) any {
 	ep, state := &s.Data.epoch, node.Blank
 	switch {
-	case s.valid() && ep.maxTTL == px(rules.MaxTTL) && ep.n == rules.N && (ep.settled || s.micros() >= s.begun(ep.wait)):
+	case s.valid() && ep.n == rules.N && (ep.settled || s.micros() >= s.begun(ep.wait)):
 		state = node.Valid
 	case ep.identity != "":
 		state = node.Epoch
@@ -169,17 +213,17 @@ func (s *Server) vouch(rules *node.Rules, req *node.Request) any {
 	return yes
 }
 
-func (s *Server) watch(rules *node.Rules, req *node.Request) any {
+func (s *Server) watch(req *node.Request) any {
 	ep := &s.Data.epoch
 	switch {
 	case s.valid() && !ep.settled && s.micros() < s.begun(0):
 		return []any{"new"}
-	case s.valid() && rules.Fencing && !ep.settled && s.micros() >= s.begun(ep.wait):
+	case s.valid() && !ep.settled && s.micros() >= s.begun(ep.wait):
 		return []any{"behind"}
 	case s.valid():
-		return yes
+		return []any{ep.maxTTL, given(ep.settled)}
 	case ep.identity != "" || req.Other == "1":
 		return []any{"new"}
 	}
-	return no
+	return []any{no, no}
 }

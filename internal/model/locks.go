@@ -1,6 +1,8 @@
 package model
 
 import (
+	"cmp"
+
 	"github.com/quorumlock/redlock/node"
 )
 
@@ -59,6 +61,10 @@ func (s *Server) acquireAll(rules *node.Rules, req *node.Request) any {
 func (s *Server) extend(rules *node.Rules, req *node.Request) any {
 	e, found := s.live(req.Key)
 	mine, reads := s.holds(req.Key, req.Value), node.Reader(req.Value)
+	maxTTL, behind := cmp.Or(s.Data.epoch.maxTTL, px(rules.MaxTTL)), rules.Guard && !s.Data.epoch.settled
+	if mine && rules.Guard && px(req.TTL) > s.longest(maxTTL) {
+		return []any{"long", text(maxTTL)}
+	}
 	if mine && s.doubled(rules, s.lives(req.Key, req.Value)) {
 		return []any{"double"}
 	}
@@ -67,12 +73,14 @@ func (s *Server) extend(rules *node.Rules, req *node.Request) any {
 			return s.holder(req.Key)
 		}
 		if !req.Repair {
-			emptied := rules.Guard && s.Data.epoch.identity == "" || rules.Fencing && rules.Guard && !s.Data.epoch.settled
-			return []any{int64(-2), "", given(emptied)}
+			return []any{int64(-2), "", given(behind)}
 		}
-		if no, _ := s.guard(px(rules.MaxTTL), rules.N, px(req.TTL), rules.Fencing); no != nil {
+		if no, _ := s.guard(px(rules.MaxTTL), rules.N, px(req.TTL)); no != nil {
 			return no
 		}
+	}
+	if rules.Guard && (s.Data.epoch.identity == "" || px(req.TTL) > maxTTL) {
+		s.inUse(px(req.TTL), 2*px(req.TTL))
 	}
 	switch {
 	case reads:

@@ -150,7 +150,7 @@ func TestModel(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) { ask(t, seed, asked) })
 	}
 	for _, op := range []node.Op{node.Acquire, node.AcquireAll, node.Extend, node.Release, node.Resume, node.Fence, node.Inspect, node.Force, node.Mark, node.Settle,
-		node.Survey, node.Vouch, node.Enter, node.Leave, node.Pass, node.Slots, node.LeaveSlots} {
+		node.Survey, node.Vouch, node.SetMaxTTL, node.Enter, node.Leave, node.Pass, node.Slots, node.LeaveSlots} {
 		if asked[op.String()] < 5 {
 			t.Errorf("%s was compared %d times", op, asked[op.String()])
 		}
@@ -160,7 +160,7 @@ func TestModel(t *testing.T) {
 
 func ask(t *testing.T, seed uint64, asked map[string]int) {
 	r := rand.New(rand.NewPCG(seed, 0))
-	rules := node.Rules{Guard: seed%5 > 0, Fencing: seed%7 > 0, MaxTTL: 4995 * time.Millisecond, N: 1}
+	rules := node.Rules{Guard: seed%5 > 0, Fencing: seed%7 > 0, MaxTTL: 4995 * time.Millisecond, MinQuarantine: 2995 * time.Millisecond, N: 1}
 	if seed%4 == 1 { // as if it had replicas
 		rules.Lag = 2 * time.Second
 	}
@@ -266,7 +266,7 @@ func random(r *rand.Rand, guard bool) node.Request {
 			return req
 		}
 	}
-	switch r.IntN(26) {
+	switch ttl := req.TTL; r.IntN(26) {
 	case 0, 1, 2, 3:
 		req.Op = node.Acquire
 	case 4, 5, 6:
@@ -291,8 +291,14 @@ func random(r *rand.Rand, guard bool) node.Request {
 		req = node.Request{Op: node.Mark}
 	case 14:
 		req = node.SettleAbove(req.Token, now-uint64(r.IntN(2))*5_000_000)
+		if r.IntN(2) == 0 {
+			req.TTL, req.Quarantine, req.Live = ttl, time.Duration(r.IntN(6))*995*time.Millisecond, time.Duration(r.IntN(2))*495*time.Millisecond
+		}
 	case 15:
 		req = node.SurveyFor("k*")
+		if r.IntN(3) == 0 {
+			req = node.Request{Op: node.SetMaxTTL, TTL: max(ttl, 1995*time.Millisecond)}
+		}
 	case 16, 17, 18, 19:
 		req.Op, req.Live = node.Enter, time.Duration(1+r.IntN(4))*95*time.Millisecond
 		if r.IntN(6) == 0 {

@@ -156,11 +156,13 @@ func (s *Server) Answer(rules *node.Rules, req *node.Request) any {
 	case node.Mark:
 		return s.mark()
 	case node.Settle:
-		return s.settle(req)
+		return s.settle(rules, req)
 	case node.Survey:
 		return s.survey(rules)
+	case node.SetMaxTTL:
+		return s.setMaxTTL(rules, req)
 	case node.Vouch:
 		return s.vouch(rules, req)
 	}
-	return s.watch(rules, req) // the node's own look at an idle server
+	return s.watch(req) // the node's own look at its server
 }

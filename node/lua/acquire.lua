@@ -4,7 +4,7 @@
 -- KEYS[1…n]  the locks' keys, then, with guard or fencing:
 -- KEYS[n+1]  epoch              KEYS[n+2]  counters
 -- ARGV[1]  TTL in ms            ARGV[2]  '1' with fencing, else ''
--- ARGV[3]  MaxTTL in ms, or '' without the guard      ARGV[4]  N
+-- ARGV[3]  the guess for guard, or '' without it      ARGV[4]  N
 -- ARGV[5…] for each lock: the holder's value, the name's counter, and the
 --          proposal in µs
 -- Reply    for each lock one of:
@@ -42,7 +42,7 @@ local n = (#ARGV - 4) / 3
 local replies = {}
 local no, floor = nil, 0
 if ARGV[3] ~= '' then
-  no, floor = guard(KEYS[n + 1], ARGV[3], ARGV[4], ARGV[1], fencing)
+  no, floor = guard(KEYS[n + 1], ARGV[3], ARGV[4], ARGV[1])
 end
 local highest = fencing and not no and cap()
 local granted = {} -- keys granted to writers: their tokens are made together

@@ -3,7 +3,7 @@
 -- KEYS[1…n]  the locks' keys, all different, then, with guard or fencing:
 -- KEYS[n+1]  epoch              KEYS[n+2]  counters
 -- ARGV[1]  TTL in ms            ARGV[2]  '1' with fencing, else ''
--- ARGV[3]  MaxTTL in ms, or '' without the guard      ARGV[4]  N
+-- ARGV[3]  the guess for guard, or '' without it      ARGV[4]  N
 -- ARGV[5]  the proposal in µs
 -- ARGV[6…5+n]  the value for each key
 -- ARGV[6+n…]   the counters of the names, without repetitions: names may share one
@@ -20,7 +20,7 @@ if fencing or ARGV[3] ~= '' then
 end
 if ARGV[3] ~= '' then
   local no
-  no, floor = guard(KEYS[n + 1], ARGV[3], ARGV[4], ARGV[1], fencing)
+  no, floor = guard(KEYS[n + 1], ARGV[3], ARGV[4], ARGV[1])
   if no then
     return no
   end

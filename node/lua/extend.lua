@@ -3,7 +3,7 @@
 -- KEYS[1…n]  the locks' keys, then, with guard or fencing:
 -- KEYS[n+1]  epoch              KEYS[n+2]  counters
 -- ARGV[1]  TTL in ms from now   ARGV[2]  '1' with fencing, else ''
--- ARGV[3]  MaxTTL in ms, or '' without the guard      ARGV[4]  N
+-- ARGV[3]  the guess for guard, or '' without it      ARGV[4]  N
 -- ARGV[5]  the lag, see doubled
 -- ARGV[6…] for each lock: the holder's value, the name's counter, the lock's
 --          token, and '1' to set a missing value again
@@ -13,6 +13,15 @@
 --          there is no holder; an error of Redis; or the reply of doubled or guard
 local ttl, fencing, epoch, counters = ARGV[1], ARGV[2] ~= '', KEYS[#KEYS - 1], KEYS[#KEYS]
 local scores = {} -- the least that each counter must be
+local max_ttl, floor = ttl, 0
+if ARGV[3] ~= '' then
+  max_ttl, floor = string.match(redis.call('GET', epoch) or '', '^%x+|(%d+)|.*|(%d*)$')
+end
+max_ttl = max_ttl or ARGV[3]
+local behind = not floor or floor == '' -- the node has not caught up yet
+-- A lock from before MaxTTL was lowered keeps its TTL, and restarts last as long meanwhile. (R9)
+local uncovered = not floor or tonumber(ttl) > tonumber(max_ttl)
+local long = uncovered and tonumber(ttl) > longest(max_ttl) and {'long', max_ttl}
 
 local function extend(key, value, counter, token, repair)
   local holder = redis.pcall('GET', key)
@@ -21,7 +30,7 @@ local function extend(key, value, counter, token, repair)
   end
   local reads = shared(value)
   local left = holder == value and redis.call('PTTL', key) or reads and left_of(key, value, holder)
-  local no = left and doubled(epoch, ARGV[5], left)
+  local no = left and (long or doubled(epoch, ARGV[5], left))
   if no then
     return no
   end
@@ -29,14 +38,16 @@ local function extend(key, value, counter, token, repair)
     if holder and not (reads and holder == marker) then
       return {redis.call('PTTL', key), holder}
     elseif repair ~= '1' then
-      local admitted = ARGV[3] == '' and '-' or redis.call('GET', epoch) or ''
-      local emptied = admitted == '' or fencing and string.sub(admitted, -1) == '|' -- the node has not caught up yet
-      return {-2, '', emptied and 1 or 0}
+      return {-2, '', behind and 1 or 0}
     end
-    no = guard(epoch, ARGV[3], ARGV[4], ttl, fencing)
+    no = guard(epoch, ARGV[3], ARGV[4], ttl)
     if no then
       return no
     end
+  end
+  if uncovered then
+    in_use(ttl, 2 * ttl) -- twice: a crash may lose the record of the next renewal
+    uncovered = false -- once is enough for a batch
   end
   if reads then
     join(key, value, ttl, holder)

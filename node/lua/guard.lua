@@ -14,61 +14,54 @@
 -- replica has read from a master. Its master's identity, master_replid2, still shows it
 -- for repl-backlog-ttl.)
 --
+-- guess is the MaxTTL of the fleet as the client has heard it, or else the client's own.
+--
 -- Returns nil and the floor if the node may vote. Otherwise it returns the reply to give:
 --   {'replica'}            the node is not a master
---   {'config', MaxTTL, N}  other clients use these settings, or did before a restart
+--   {'config', MaxTTL, N}  other clients list another number of nodes, or did before a restart
+--   {'long', MaxTTL}       the TTL is above that
 --   {'new'}                no epoch, or data of another identity, or a clock that was set
 --                          back: start a quarantine
 --   {'alone'}              see kept
 --   {'quarantine', left}   ms until the quarantine is over
---   {'behind'}             the quarantine is over, but the floor is missing
-local function guard(key, max_ttl, n, ttl, fencing)
+--   {'behind'}             the quarantine is over, but the node has not asked the others
+local function guard(key, guess, n, ttl)
   local info = redis.call('INFO', 'replication')
   local epoch = redis.call('GET', key) or ''
-  local ours = '|' .. max_ttl .. '|' .. n .. '|'
-  if string.sub(epoch, 41, 40 + #ours) == ours and tonumber(ttl) <= tonumber(max_ttl)
-    and string.find(info, 'master_replid:' .. string.sub(epoch, 1, 40), 1, true) and string.find(info, 'role:master', 1, true)
-    and kept(info) then
-    local floor = string.match(epoch, '|(%d+)$', 40 + #ours)
-    if floor then
-      return nil, tonumber(floor) -- the usual case: a floor is only there after the quarantine
-    end
-  end
+  local was, max_ttl, e_n, admitted, wait, floor = string.match(epoch, '^(%x+)|(%d+)|(%d+)|(%d+)|(%d+)|(%d*)$')
+  local long = tonumber(ttl) > tonumber(max_ttl or guess) and {'long', max_ttl or guess}
   if not string.find(info, 'role:master', 1, true) then
     return {'replica'}
-  end
-  local id = string.match(info, 'master_replid:(%x+)')
-  local was, e_ttl, e_n, admitted, wait =
-    string.match(epoch, '^(%x+)|(%d+)|(%d+)|(%d+)|(%d+)|')
-  if was and (e_ttl ~= max_ttl or e_n ~= n or tonumber(ttl) > tonumber(max_ttl)) then
-    return {'config', e_ttl, e_n} -- before the identity: a restart is no reason to change them
-  end
-  if not id or was ~= id then
+  elseif was and e_n ~= n then
+    return {'config', max_ttl, e_n} -- before the identity: a restart is no reason to change N
+  elseif not was then
+    return long or {'new'}
+  elseif not string.find(info, 'master_replid:' .. was, 1, true) then
+    local id = string.match(info, 'master_replid:(%x+)')
     local run, known = string.match(redis.call('GET', 'redlock:identity') or '', '^(%x+)|(%x+)$')
-    if id and was and known == was and string.find(info, 'master_replid2:' .. string.rep('0', 40), 1, true)
+    if id and known == was and string.find(info, 'master_replid2:' .. string.rep('0', 40), 1, true)
       and string.find(redis.call('INFO', 'server'), 'run_id:' .. run, 1, true)
       and string.find(redis.call('INFO', 'stats'), 'total_net_repl_input_bytes:0%s') then
       redis.call('SET', key, id .. string.sub(epoch, #was + 1))
       redis.call('SET', 'redlock:identity', run .. '|' .. id)
-      return guard(key, max_ttl, n, ttl, fencing)
+      return guard(key, guess, n, ttl)
     end
     return {'new'}
   end
+  local good = kept(info)
+  if good and floor ~= '' then -- the usual case: a floor is only there after the quarantine
+    return long or nil, tonumber(floor)
+  end
   local time = redis.call('TIME')
   local left = admitted + wait - (time[1] * 1000 + time[2] / 1000)
-  if left > tonumber(wait) and string.sub(epoch, -1) == '|' then
+  if left > tonumber(wait) and floor == '' then
     return {'new'}
-  end
-  if not kept(info) then
+  elseif not good then
     return {'alone'}
+  elseif left > 0 then -- its MaxTTL may be old, so the client must have heard the same
+    return tonumber(ttl) > tonumber(guess) and long or {'quarantine', string.format('%.0f', math.ceil(left))}
   end
-  if left > 0 then
-    return {'quarantine', string.format('%.0f', math.ceil(left))}
-  end
-  if fencing then
-    return {'behind'}
-  end
-  return nil, 0
+  return {'behind'}
 end
 
 -- cap is the highest proposal that the node accepts, a minute ahead of its clock. A higher

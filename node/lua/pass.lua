@@ -5,7 +5,7 @@
 -- KEYS[1]  the lock's key   KEYS[2]  queue
 -- KEYS[3]  epoch            KEYS[4]  counters
 -- ARGV[1]  the holder's value   ARGV[2]  "TTL|value" of the waiter
--- ARGV[3]  MaxTTL in ms, or '' without the guard      ARGV[4]  N
+-- ARGV[3]  the guess for guard, or '' without it      ARGV[4]  N
 -- ARGV[5]  the name's counter, or '' without fencing  ARGV[6]  proposal in µs
 -- Reply    1 if the key held the holder's value, else 0
 local key, queue, next = KEYS[1], KEYS[2], ARGV[2]
@@ -18,7 +18,7 @@ end
 local ttl, value = string.match(next, '^(%d+)|(.*)$')
 local no, floor = nil, 0
 if ARGV[3] ~= '' then
-  no, floor = guard(KEYS[3], ARGV[3], ARGV[4], ttl, ARGV[5] ~= '')
+  no, floor = guard(KEYS[3], ARGV[3], ARGV[4], ttl)
 end
 if not no and redis.call('ZREM', queue, next, '!' .. next) > 0 then
   local now, token = micros(), 0

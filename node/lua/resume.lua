@@ -2,14 +2,14 @@
 -- a writer; other readers may join it then. (R15)
 -- KEYS[1]  the lock's key       KEYS[2]  epoch       KEYS[3]  counters
 -- ARGV[1]  the new value        ARGV[2]  TTL in ms
--- ARGV[3]  MaxTTL in ms, or '' without the guard     ARGV[4]  N
+-- ARGV[3]  the guess for guard, or '' without it     ARGV[4]  N
 -- ARGV[5]  the name's counter, or '' without fencing ARGV[6]  proposal in µs
 -- ARGV[7]  the old value
 -- Reply    as acquire's for one lock, or {'resuming'} if another Resume has replaced the
 --          old value, and may still put it back
 local no, floor = nil, 0
 if ARGV[3] ~= '' then
-  no, floor = guard(KEYS[2], ARGV[3], ARGV[4], ARGV[2], ARGV[5] ~= '')
+  no, floor = guard(KEYS[2], ARGV[3], ARGV[4], ARGV[2])
   if no then
     return no
   end

@@ -1,21 +1,39 @@
 -- Let a node vote after its quarantine: store the floor, which its tokens stay above. (R10)
+-- Before that it takes over what the others say of MaxTTL, which may change how long its
+-- quarantine is. (R9)
 -- KEYS[1]  epoch   KEYS[2]  counters, and a client's time in ms when the quarantine began,
 --          with a minus sign
 -- ARGV[1]  floor in µs, computed from the other nodes after the quarantine had ended
 -- ARGV[2]  this node's time in µs before the others were read. The client may have been
 --          suspended since then, and the node may be in another quarantine
--- ARGV[3]  how long the quarantine must have been over at that time, in ms
+-- ARGV[3]  how long the quarantine must have been over at that time, in ms; 0 if
+--          enough of the others vote
 -- ARGV[4]  the client's time in ms, or ''
+-- ARGV[5]  MaxTTL in ms, or 0 to leave it   ARGV[6]  how long the quarantine must be, in ms
+-- ARGV[7]  the lag, see kept, or ''
 -- Reply    1 if the node may grant now, 0 if its quarantine was not over for that long, or
 --          if it has no valid epoch
 local id = string.match(redis.call('INFO', 'replication'), 'master_replid:(%x+)')
-local epoch = redis.call('GET', KEYS[1]) or ''
-local was, ttl, n, admitted, wait, floor = string.match(epoch, '^(%x+)|(%d+)|(%d+)|(%d+)|(%d+)|(%d*)$')
-if was ~= id then
+local was, ttl, n, admitted, wait, floor = string.match(redis.call('GET', KEYS[1]) or '', '^(%x+)|(%d+)|(%d+)|(%d+)|(%d+)|(%d*)$')
+if was ~= id or floor == '' and ARGV[2] / 1000 < tonumber(admitted) then
   return 0
 end
 if floor ~= '' then
   return 1
+end
+local function store(floor)
+  redis.call('SET', KEYS[1], string.format('%s|%s|%s|%.0f|%.0f|%s', id, ttl, n, admitted, wait, floor))
+end
+redis.call('DEL', KEYS[2] .. ':') -- so that a full node allows the other writes: see though_full in readers.lua
+admitted, wait = tonumber(admitted), tonumber(wait)
+if ARGV[5] ~= '0' then
+  local less = ttl - ARGV[5]
+  if less > 0 then
+    in_use(ttl, ttl + 0)
+    wait = ARGV[3] == '0' and wait - less or wait -- its own was a guess, or is from an old snapshot
+  end
+  ttl, wait = ARGV[5], math.max(wait, ARGV[6] + (tonumber(ARGV[7]) or 0))
+  store('')
 end
 local time = redis.call('TIME')
 local now = time[1] * 1000000 + time[2]
@@ -27,11 +45,11 @@ end
 -- second only. If this client's is behind that of the first, it counts from now.
 local clock = tonumber(ARGV[4]) or math.floor(now / 1000)
 local passed = math.max(0, clock + (redis.call('ZSCORE', KEYS[2], 'began') or 0))
-redis.call('DEL', KEYS[2] .. ':') -- so that a full node allows the other writes: see though_full in readers.lua
 if passed < wait - 500 then
-  redis.call('SET', KEYS[1], table.concat({id, ttl, n, string.format('%.0f', math.floor(now / 1000) - passed), wait, ''}, '|'))
+  admitted = math.floor(now / 1000) - passed
+  store('')
   redis.call('ZADD', KEYS[2], string.format('%.0f', passed - clock), 'began')
   return 0
 end
-redis.call('SET', KEYS[1], epoch .. string.format('%.0f', math.max(tonumber(ARGV[1]), now)))
+store(string.format('%.0f', math.max(tonumber(ARGV[1]), now)))
 return 1

@@ -1,7 +1,7 @@
 -- Examine a node before Bootstrap. (R9)
 -- KEYS[1]  epoch   KEYS[2]  counters
--- ARGV[1]  pattern of lock keys   ARGV[2]  MaxTTL in ms   ARGV[3]  N
--- ARGV[4]  where to go on in the keys, or '' to begin
+-- ARGV[1]  pattern of lock keys   ARGV[2]  N
+-- ARGV[3]  where to go on in the keys, or '' to begin
 -- Reply    {identity, state, now in µs}. state is
 --          'replica'  the node is not a master
 --          'valid'    the node has an epoch, and may vote for this client
@@ -19,19 +19,18 @@ if not string.find(info, 'role:master', 1, true) then
 end
 local epoch = redis.call('GET', KEYS[1])
 if epoch then
-  local was, ttl, n, admitted, wait, floor = string.match(epoch, '^(%x+)|(%d+)|(%d+)|(%d+)|(%d+)|(%d*)$')
-  local valid = was == id and ttl == ARGV[2] and n == ARGV[3]
-    and (floor ~= '' or now / 1000 >= admitted + wait)
+  local was, n, admitted, wait, floor = string.match(epoch, '^(%x+)|%d+|(%d+)|(%d+)|(%d+)|(%d*)$')
+  local valid = was == id and n == ARGV[2] and (floor ~= '' or now / 1000 >= admitted + wait)
   return {id, valid and 'valid' or 'epoch', now}
 end
 if redis.call('EXISTS', KEYS[2]) == 1 and redis.pcall('ZREVRANGE', KEYS[2], 0, 0)[1] ~= 'began' then -- pcall: the right is needed after a restart only
   return {id, 'keys', now}
 end
-local cursor = string.match(ARGV[4], '^' .. id .. ' (%d+)$') or '0' -- from the beginning if the data is other data now
+local cursor = string.match(ARGV[3], '^' .. id .. ' (%d+)$') or '0' -- from the beginning if the data is other data now
 for _ = 1, 10 do
   local page = redis.call('SCAN', cursor, 'MATCH', ARGV[1], 'COUNT', 1000)
   for _, key in ipairs(page[2]) do
-    if key ~= 'redlock:identity' and key ~= KEYS[2] then -- they stay when an operator deletes the epoch
+    if key ~= 'redlock:identity' and key ~= 'redlock:ttls' and key ~= KEYS[2] then -- they stay when an operator deletes the epoch
       return {id, 'keys', now}
     end
   end

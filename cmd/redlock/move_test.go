@@ -1,0 +1,119 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+// TestMoveToAnotherDataCentre replaces each of three servers as docs/operations.md says, while
+// programs contend for one name and others are held throughout.
+func TestMoveToAnotherDataCentre(t *testing.T) {
+	t.Parallel()
+	redlocktest.RequireServer(t)
+	const ttl = 3 * time.Second
+	fleet := redlocktest.New(t, 6, redlocktest.Processes())
+	list := fleet.URLs()[:3:3]
+	open := func() *redlock.Locker {
+		l, err := redlock.Open(list, redlock.WithTTL(ttl), redlock.WithMinQuarantine(ttl), redlock.WithNodeTimeout(time.Second))
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = l.Close() })
+		return l
+	}
+	keeper := open()
+	if err := keeper.Bootstrap(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	held := make([]*redlock.Lock, 20)
+	for i := range held {
+		var err error
+		if held[i], err = keeper.Lock(t.Context(), fmt.Sprint("held/", i)); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	var holders, turns atomic.Int64
+	var token atomic.Uint64
+	start := func() (stop func()) { // a program with the list of now
+		l := open()
+		ctx, cancel := context.WithCancel(t.Context())
+		var wg sync.WaitGroup
+		for range 3 {
+			wg.Go(func() {
+				for ctx.Err() == nil {
+					err := l.Do(ctx, "busy", func(_ context.Context, k *redlock.Lock) error {
+						if n, last := holders.Add(1), token.Swap(k.Token()); n != 1 || last >= k.Token() {
+							t.Errorf("%d holders, token %d after %d", n, k.Token(), last)
+						}
+						time.Sleep(5 * time.Millisecond)
+						holders.Add(-1)
+						turns.Add(1)
+						return nil
+					})
+					if err != nil && ctx.Err() == nil {
+						t.Log(err) // a lock of a bare majority may end with the server that is switched off
+					}
+				}
+			})
+		}
+		stop = func() { cancel(); wg.Wait(); _ = l.Close() }
+		t.Cleanup(stop)
+		return stop
+	}
+	served := func(when string) {
+		t.Helper()
+		before := turns.Load()
+		eventually(t, "locks are taken "+when, func() bool { return turns.Load() > before+20 })
+	}
+	nextMayGo := func() bool {
+		_, out, _ := inside("doctor", "--json", "--node-timeout", "5s", "--nodes", strings.Join(list, ","))
+		time.Sleep(100 * time.Millisecond)
+		return decode[struct {
+			Next bool `json:"next_may_go"`
+		}](t, out).Next
+	}
+
+	programs := []func(){start(), start()}
+	for old := range 3 {
+		eventually(t, "doctor lets the next node go", nextMayGo)
+		fleet.Node(old).Kill()
+		served("without the old server")
+		list = slices.Clone(list)
+		list[old] = fleet.Node(3 + old).URL()
+		for i, stop := range programs {
+			programs[i] = start()
+			stop()
+			served("while lists differ")
+		}
+		heir := open()
+		for i, k := range held {
+			value, err := k.Detach()
+			if err == nil {
+				held[i], err = heir.Resume(t.Context(), k.Name(), value)
+			}
+			if err != nil {
+				t.Fatalf("step %d, %s: %v", old+1, k.Name(), err)
+			}
+		}
+		_ = keeper.Close()
+		keeper = heir
+	}
+	eventually(t, "the move is over", nextMayGo)
+	served("on the new servers")
+	for _, k := range held {
+		if _, err := open().TryLock(t.Context(), k.Name()); !errors.Is(err, redlock.ErrHeld) || k.Unlock(t.Context()) != nil {
+			t.Errorf("%s: another client: %v; its holder: %v", k.Name(), err, k.Err())
+		}
+	}
+}

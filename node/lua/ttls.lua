@@ -1,0 +1,29 @@
+-- Included in the scripts that must know how long the locks on this node may be. (R9)
+-- redlock:ttls, a sorted set: TTLs in ms that the epoch may not cover, since MaxTTL was
+-- lowered. The score is until when there may be a lock of that TTL, in ms.
+local function now_ms()
+  local time = redis.call('TIME')
+  return time[1] * 1000 + math.floor(time[2] / 1000)
+end
+
+-- longest returns the longest TTL that a lock here may have.
+local function longest(max_ttl)
+  max_ttl = tonumber(max_ttl)
+  for _, ttl in ipairs(redis.call('ZRANGEBYSCORE', 'redlock:ttls', string.format('%.0f', now_ms()), '+inf')) do
+    max_ttl = math.max(max_ttl, ttl + 0)
+  end
+  return max_ttl
+end
+
+-- in_use records that there may be a lock of this TTL for so many ms.
+local function in_use(ttl, time)
+  local now = now_ms()
+  for _, over in ipairs(redis.call('ZRANGEBYSCORE', 'redlock:ttls', '-inf', string.format('%.0f', now - 1))) do
+    redis.call('ZREM', 'redlock:ttls', over)
+  end
+  redis.call('ZADD', 'redlock:ttls', 'GT', string.format('%.0f', now + time), ttl)
+  if redis.call('PTTL', 'redlock:ttls') < time then
+    redis.call('PEXPIRE', 'redlock:ttls', string.format('%.0f', time))
+  end
+end
+

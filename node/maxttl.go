@@ -1,0 +1,34 @@
+package node
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/quorumlock/redlock/quorum"
+)
+
+// MaxTTL is the MaxTTL of the fleet, as a node of the Peers has last said it; before that, it
+// is the one of the Rules. It is what an empty node is given until it learns better. No vote
+// rests on it, since each node has its own.
+func (r *Redis) MaxTTL() time.Duration {
+	if d := r.maxTTL.Load(); d != 0 {
+		return time.Duration(d)
+	}
+	return r.rules.MaxTTL
+}
+
+// learn takes the MaxTTL that the node has said. That of a node which does not vote may be
+// old or a guess, and counts only if nothing is known.
+func (r *Redis) learn(reply *Reply) {
+	if reply.Vote == quorum.Granted {
+		r.maxTTL.Store(int64(reply.MaxTTL))
+	} else {
+		r.maxTTL.CompareAndSwap(0, int64(reply.MaxTTL))
+	}
+}
+
+// TooLong is the error for a TTL above the MaxTTL of the fleet.
+func TooLong(ttl, maxTTL time.Duration) error {
+	return fmt.Errorf("%w: a TTL or Lease of %v is above the MaxTTL of %v that the nodes have: take a shorter one, or run redlock init --max-ttl %v",
+		ErrClientConfig, ttl, maxTTL, ttl)
+}
