@@ -23,7 +23,7 @@ const judgedTTL = time.Second
 // judged are the locks, used as their own documentation says, with the chaos suite for a
 // user. Those for one server use the first of the five.
 var judged = []entrant{
-	{"`redlock`", 5, openOurs(redlock.WithTTL(judgedTTL), redlock.WithNodeTimeout(judgedTTL/8))},
+	{"`redlock`", 5, openOurs(redlock.WithTTL(judgedTTL), redlock.WithMinQuarantine(judgedTTL), redlock.WithNodeTimeout(judgedTTL/8))},
 	{"redsync", 5, rival(tuned)},
 	{"redsync, `WithFailFast`", 5, rival(tuned, redsync.WithFailFast(true))},
 	{"redsync, `WithSetNXOnExtend`", 5, rival(tuned, redsync.WithFailFast(true), redsync.WithSetNXOnExtend())},

@@ -109,7 +109,7 @@ func setting(answer any) int {
 // than that, and the clocks of a group may differ a little.
 const slack = 2 * time.Second
 
-// watch checks an idle node from time to time, and a busy one every second. A node that
+// watch checks an idle node from time to time, and a busy one seldom. A node that
 // restarted or was flushed then starts its quarantine before anybody needs it, and a new
 // MaxTTL gets known.
 func (r *Redis) watch() {
@@ -120,7 +120,7 @@ func (r *Redis) watch() {
 	}
 	r.watcher.Reset(r.watchEvery())
 	idle := r.worker == nil && time.Since(r.idleSince) >= r.watchEvery()
-	if !r.health.down && (idle || time.Since(r.watched) >= time.Second) {
+	if !r.health.down && (idle || time.Since(r.watched) >= watchBusy) {
 		r.watched = time.Now()
 		known := ""
 		if r.wanted.Load() {
@@ -129,6 +129,8 @@ func (r *Redis) watch() {
 		r.accept(&call{req: Request{Op: watch, Other: known}}) // without done: nobody waits for the answer
 	}
 }
+
+const watchBusy = 9 * time.Second
 
 func (r *Redis) watchEvery() time.Duration {
 	return max(20*time.Millisecond, min(time.Second, r.rules.MaxTTL/8))

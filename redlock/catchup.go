@@ -115,7 +115,7 @@ func (l *Locker) settle(i int) {
 		req.TTL, req.Quarantine = others.longest(true)
 		if short || n == 1 {
 			self := l.askOne(i, l.mark(i))
-			if self.Vote != quorum.Refused {
+			if self.Vote == quorum.Granted {
 				return // another client was quicker, and may have heard more of the others
 			}
 			others.replies[i] = self

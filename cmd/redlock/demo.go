@@ -159,7 +159,11 @@ func (r run) openLockers(urls []string, observe func(context.Context, redlock.Ev
 }
 
 func (r run) open(urls []string, observe func(context.Context, redlock.Event)) (*redlock.Locker, error) {
-	return redlock.Open(urls, redlock.WithTTL(r.ttl), redlock.WithMaxTTL(r.maxTTL), redlock.WithMinQuarantine(r.maxTTL),
+	least := usualMaxTTL
+	if r.embedded { // there are no other clients, and who watches should see a node come back
+		least = r.ttl
+	}
+	return redlock.Open(urls, redlock.WithTTL(r.ttl), redlock.WithMaxTTL(r.maxTTL), redlock.WithMinQuarantine(least),
 		redlock.WithKeyPrefix(prefix), redlock.WithNodeTimeout(r.answer), redlock.WithObserver(observe))
 }
 

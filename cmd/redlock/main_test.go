@@ -161,11 +161,11 @@ func TestDemoOnNodes(t *testing.T) {
 	}
 	wantAll(t, out, nodesRefused)
 	ranOnNodes(t, fleet, out)
-	status, _, errs = command(t, environ(fleet), append(args, "--max-ttl", "30s")...)
+	status, _, errs = command(t, environ(fleet), append(args, "--ttl", "30s")...)
 	if status != exitUsage {
-		t.Errorf("another MaxTTL: exit status %d", status)
+		t.Errorf("too long a TTL: exit status %d", status)
 	}
-	wantAll(t, errs, "other clients of this node use MaxTTL 10s")
+	wantAll(t, errs, "above the MaxTTL of 10s")
 }
 
 // TestDemoOnSlowNodes: nodes that take longer than the usual node timeout are given

@@ -181,7 +181,7 @@ func TestInit(t *testing.T) {
 	}
 	out, _ = operate(t, fleet, exitOK, "doctor", "--json")
 	wantAll(t, out, `"max_ttl_ms": 20000,`, `"restart_ms": 30000,`, `before MaxTTL was lowered`)
-	_, errs = operate(t, fleet, exitBroken, "init", "--max-ttl", "1m", "--nodes", strings.Join(fleet.URLs()[:2], ","))
+	_, _, errs = inside("init", "--max-ttl", "1m", "--nodes", strings.Join(fleet.URLs()[:2], ","))
 	wantAll(t, errs, `list 3 nodes, this one lists 2`)
 	fleet.Node(0).Kill()
 	operate(t, fleet, exitNothing, "init", "--max-ttl", "1m")

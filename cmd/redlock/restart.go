@@ -35,7 +35,7 @@ func (e *examination) judgeRestart() {
 	}
 	switch {
 	case longest > max(maxTTL, usualMaxTTL):
-		e.find(note, nil, lasts+": locks from before MaxTTL was lowered may be that long. This ends by itself, at most %v after the last of them was renewed", maxTTL, restart, 2*longest)
+		e.find(note, nil, lasts+": locks from before MaxTTL was lowered may be that long. This ends by itself, at most %v after the last of them was renewed", maxTTL, restart, longest)
 	case maxTTL > usualMaxTTL:
 		e.find(note, nil, lasts+". If that is too long, give all clients shorter TTLs and run, for instance, redlock init --max-ttl %v", maxTTL, restart, usualMaxTTL)
 	case maxTTL < usualMaxTTL:

@@ -110,7 +110,7 @@ func trouble(ctx context.Context, fleet *redlocktest.Fleet) {
 		if err := n.Restart(); err != nil {
 			log.Print(err)
 		}
-		pause(ctx, 8*time.Second) // its quarantine, and some peace
+		pause(ctx, 15*time.Second) // its quarantine, and some peace
 	}
 }
 

@@ -177,7 +177,7 @@ func TestRestartsWithMixedTTLs(t *testing.T) {
 	onThree(t, "all lose everything, and a busy client remembers", least, func(t three) {
 		l := t.client(time.Second)
 		t.setMaxTTL(lengthy)
-		for end := time.Now().Add(least); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
+		for end := time.Now().Add(lengthy + least); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
 			unlock(t.T, tryLock(t.T, l, "lock:other"))
 		}
 		until := leased(t, lengthy)
@@ -264,7 +264,7 @@ func TestSetMaxTTL(t *testing.T) {
 		time.Sleep(lengthy + least)
 		refused(t, "Downgrade", k.Downgrade(t.Context()))
 		unlock(t.T, k) // it has stayed held
-		time.Sleep(2 * lengthy)
+		time.Sleep(lengthy)
 		t.restore("", 1)
 		began := time.Now()
 		if t.excluded(t.client(time.Second), began, least); time.Since(began) > lengthy-least {

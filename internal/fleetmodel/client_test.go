@@ -51,12 +51,7 @@ func (w *world) renew(n *node, my *spec, ttl uint8) {
 	}
 	above := ttl > n.m && w.draft != noProlonging
 	if !my.old && above {
-		n.longer.put(ttl, ttl)
-		// The scripts always keep it twice as long, in case the next renewal is lost. Here
-		// that makes ten times the states, so it is left to the cases that need it.
-		if w.losesRenewals() && w.draft != noSpareTime {
-			n.longer.put(ttl, 2*ttl)
-		}
+		n.longer.put(ttl)
 	}
 }
 

@@ -75,7 +75,7 @@ func (w *walk) spare(i int) bool {
 
 func (w *world) write(n *node, m uint8) {
 	if m < n.m && w.draft != noLongerOnLowering {
-		n.longer.put(n.m, n.m)
+		n.longer.put(n.m)
 		if w.losesRenewals() {
 			n.saved = n.longer
 		}

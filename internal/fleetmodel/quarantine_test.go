@@ -68,7 +68,7 @@ func (w *walk) settleSteps(k int) {
 		if w.draft != noLearning {
 			was := n.m
 			if job.teach(n, enough, w.least); n.m < was && w.draft != noLongerOnSettle {
-				n.longer.put(was, was)
+				n.longer.put(was)
 			}
 		}
 		if s.endSettle(k); job.age >= n.wait {

@@ -33,7 +33,6 @@ const (
 	noLongerOnLowering
 	noProlonging
 	noRenewalCheck
-	noSpareTime
 )
 
 const maxTTL = 3
@@ -113,12 +112,12 @@ func (s *state) count(is func(i int, n *node) bool) (sum uint8) {
 func (n *node) bound() uint8 { return max(n.m, n.longer[0]) }
 
 // ttls is a set of TTLs that expire: the largest that counts now, in one unit, and so on.
-type ttls [2 * maxTTL]uint8
+type ttls [maxTTL]uint8
 
-func (l *ttls) put(ttl, time uint8) {
-	for in := range time {
+func (l *ttls) put(ttl uint8) {
+	for in := range ttl {
 		l[in] = max(l[in], ttl)
 	}
 }
 
-func (l *ttls) tick() { *l = ttls{l[1], l[2], l[3], l[4], l[5]} }
+func (l *ttls) tick() { *l = ttls{l[1], l[2]} }

@@ -66,7 +66,7 @@ func (s *Server) longest(most int64) int64 {
 	return most
 }
 
-func (s *Server) inUse(ttl, time int64) { s.Data.ttls[ttl] = max(s.Data.ttls[ttl], s.millis()+time) }
+func (s *Server) inUse(ttl int64) { s.Data.ttls[ttl] = max(s.Data.ttls[ttl], s.millis()+ttl) }
 
 func (s *Server) setMaxTTL(rules *node.Rules, req *node.Request) any {
 	ep := &s.Data.epoch
@@ -77,7 +77,7 @@ func (s *Server) setMaxTTL(rules *node.Rules, req *node.Request) any {
 	case ep.n != rules.N:
 		return []any{"config", text(old), strconv.Itoa(ep.n)}
 	case old > px(req.TTL):
-		s.inUse(old, old)
+		s.inUse(old)
 	}
 	ep.maxTTL = px(req.TTL)
 	return old
@@ -170,7 +170,7 @@ func (s *Server) settle(rules *node.Rules, req *node.Request) any {
 		return yes
 	case req.TTL != 0:
 		if less := ep.maxTTL - px(req.TTL); less > 0 {
-			s.inUse(ep.maxTTL, ep.maxTTL)
+			s.inUse(ep.maxTTL)
 			ep.wait -= less * given(req.Live == 0)
 		}
 		ep.maxTTL, ep.wait = px(req.TTL), max(ep.wait, px(req.Quarantine)+px(rules.Lag))

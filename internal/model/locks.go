@@ -80,7 +80,7 @@ func (s *Server) extend(rules *node.Rules, req *node.Request) any {
 		}
 	}
 	if rules.Guard && (s.Data.epoch.identity == "" || px(req.TTL) > maxTTL) {
-		s.inUse(px(req.TTL), 2*px(req.TTL))
+		s.inUse(px(req.TTL))
 	}
 	switch {
 	case reads:

@@ -46,7 +46,7 @@ local function extend(key, value, counter, token, repair)
     end
   end
   if uncovered then
-    in_use(ttl, 2 * ttl) -- twice: a crash may lose the record of the next renewal
+    in_use(ttl)
     uncovered = false -- once is enough for a batch
   end
   if reads then

@@ -10,7 +10,7 @@ elseif n ~= ARGV[2] then
 end
 redis.call('DEL', KEYS[2] .. ':') -- so that a full node allows the other writes: see though_full in readers.lua
 if tonumber(old) > tonumber(ARGV[1]) then
-  in_use(old, old + 0)
+  in_use(old)
 end
 redis.call('SET', KEYS[1], table.concat({id, ARGV[1], n, rest}, '|'))
 return tonumber(old)

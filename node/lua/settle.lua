@@ -29,7 +29,7 @@ admitted, wait = tonumber(admitted), tonumber(wait)
 if ARGV[5] ~= '0' then
   local less = ttl - ARGV[5]
   if less > 0 then
-    in_use(ttl, ttl + 0)
+    in_use(ttl)
     wait = ARGV[3] == '0' and wait - less or wait -- its own was a guess, or is from an old snapshot
   end
   ttl, wait = ARGV[5], math.max(wait, ARGV[6] + (tonumber(ARGV[7]) or 0))

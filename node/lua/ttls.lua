@@ -15,15 +15,15 @@ local function longest(max_ttl)
   return max_ttl
 end
 
--- in_use records that there may be a lock of this TTL for so many ms.
-local function in_use(ttl, time)
+-- in_use records that a lock of this TTL may begin now.
+local function in_use(ttl)
   local now = now_ms()
   for _, over in ipairs(redis.call('ZRANGEBYSCORE', 'redlock:ttls', '-inf', string.format('%.0f', now - 1))) do
     redis.call('ZREM', 'redlock:ttls', over)
   end
-  redis.call('ZADD', 'redlock:ttls', 'GT', string.format('%.0f', now + time), ttl)
-  if redis.call('PTTL', 'redlock:ttls') < time then
-    redis.call('PEXPIRE', 'redlock:ttls', string.format('%.0f', time))
+  redis.call('ZADD', 'redlock:ttls', 'GT', string.format('%.0f', now + ttl), ttl)
+  if redis.call('PTTL', 'redlock:ttls') < tonumber(ttl) then
+    redis.call('PEXPIRE', 'redlock:ttls', ttl)
   end
 end
 
