@@ -126,7 +126,7 @@ spec:
           # the MaxTTL of the fleet.
           readinessProbe:
             exec: {command: [redis-cli, -e, ping]}
-            initialDelaySeconds: 15
+            initialDelaySeconds: 20
             periodSeconds: 5
             timeoutSeconds: 2
           # Slow to kill: a restart costs a quarantine, and clients leave out a

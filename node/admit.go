@@ -41,7 +41,7 @@ func (r *Redis) admit(ctx context.Context, c Conn) error {
 		r.lag.Store(int64(lag))
 	}
 	wanted := 0
-	if r.wanted.Load() {
+	if r.mayAdmit() {
 		wanted = 1
 	}
 	answers, err := query(ctx, c, []any{"eval", admitLua, 3, EpochKey, IdentityKey, CountersKey,
@@ -56,6 +56,8 @@ func (r *Redis) admit(ctx context.Context, c Conn) error {
 	r.learn(&reply)
 	if reply.MaxTTL != 0 {
 		r.wanted.Store(true) // the node belongs to a fleet now: if it loses its epoch, its data was deleted
+	} else {
+		r.peers.sawEmpty(r)
 	}
 	return nil
 }
@@ -123,7 +125,7 @@ func (r *Redis) watch() {
 	if !r.health.down && (idle || time.Since(r.watched) >= watchBusy) {
 		r.watched = time.Now()
 		known := ""
-		if r.wanted.Load() {
+		if r.mayAdmit() {
 			known = "1"
 		}
 		r.accept(&call{req: Request{Op: watch, Other: known}}) // without done: nobody waits for the answer

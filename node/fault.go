@@ -11,6 +11,7 @@ import (
 	"regexp"
 	"strings"
 	"syscall"
+	"time"
 )
 
 // Errors of a node, in addition to those of Redis and of the network.
@@ -30,7 +31,8 @@ var (
 	// nodes or its settings. Sound nodes do not make up for that.
 	ErrClientConfig = fmt.Errorf("%w", ErrConfig)
 	// ErrQuarantine: the node may have forgotten locks. It does not vote until the last
-	// of them has expired. Or it has lost sight of a replica.
+	// of them has expired. Or it has lost sight of a replica. Where the end is known, the
+	// error has a method Left() time.Duration.
 	ErrQuarantine = errors.New("in quarantine")
 	// ErrWithdrawn: the request was not sent, because its release came first. This is no
 	// fault of the node.
@@ -49,6 +51,15 @@ var (
 	errAlone    = fmt.Errorf("%w: it has lost sight of a replica, which Sentinel may have made a master, and votes when all its replicas keep up again (if one is gone for good, delete the key redlock:identity on this node)", ErrQuarantine)
 	errNoReply  = errors.New("the client returned no reply")
 )
+
+// quarantineLeft is an ErrQuarantine whose end is known.
+type quarantineLeft time.Duration
+
+func (q quarantineLeft) Left() time.Duration { return time.Duration(q) }
+func (q quarantineLeft) Unwrap() error       { return ErrQuarantine }
+func (q quarantineLeft) Error() string {
+	return fmt.Sprintf("%v for another %v: it is new, or restarted, or lost its data, and may have forgotten locks", ErrQuarantine, q.Left())
+}
 
 const permissions = "the user needs +info +eval +evalsha, the commands that scripts call (+set +get +del +pttl +pexpire +time +zadd +zscore +zrevrange +zrangebyscore +zrem +exists +scan +publish), to be woken +subscribe and the channels &redlock:*, and the key patterns of the lock names and of redlock:*"
 

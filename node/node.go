@@ -44,7 +44,8 @@ const (
 	// Settle lets a node that is Behind grant again, with tokens above Token. Other is
 	// the time (Now) of a Survey of this node that was made before the other nodes were
 	// read. With a TTL, that becomes the node's MaxTTL first, and its quarantine lasts for
-	// at least Quarantine. Live is set if too few of the others vote.
+	// at least Quarantine. Live is set if too few of the others vote. Next, if set, is the
+	// MaxTTL of that Survey in ms: the node must still have it.
 	Settle
 	// Survey examines a node before Bootstrap. Other is the pattern of lock keys. The
 	// result is in State.
@@ -159,7 +160,7 @@ type Reply struct {
 	// negative for a key that never expires.
 	Holder string
 	Left   time.Duration
-	// MaxTTL is that of the node, in answer to Mark and SetMaxTTL. In other answers it says
+	// MaxTTL is that of the node, in answer to Mark, Survey and SetMaxTTL. In other answers it says
 	// that the TTL was above that.
 	MaxTTL time.Duration
 	// Readers are the values of the readers that share the key, at most a hundred. They

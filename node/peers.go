@@ -17,6 +17,7 @@ type Peers struct {
 	mu       sync.Mutex
 	bindings map[string]*binding // by run_id
 	maxTTL   atomic.Int64        // see Redis.MaxTTL
+	empty    map[*Redis]bool     // nodes that were found without an epoch
 }
 
 // binding is the right of a node to the vote of a server. It stands as long as the node has
@@ -30,7 +31,9 @@ type binding struct {
 }
 
 // NewPeers makes an empty fleet, to be shared by its nodes.
-func NewPeers() *Peers { return &Peers{bindings: make(map[string]*binding)} }
+func NewPeers() *Peers {
+	return &Peers{bindings: make(map[string]*binding), empty: make(map[*Redis]bool)}
+}
 
 // bind gives the node one more connection to the server runID. It returns since when the node
 // has that server, or an error if another node has it.

@@ -22,8 +22,9 @@ func TestRepair(t *testing.T) {
 		blank := guarded(t, k, n, time.Minute)
 		want(t, "repaired", mute(t, blank, n, repair, errNew).Repaired, false)
 		want(t, "stored", stored(t, n, "k"), "")
+		eventually(t, "its quarantine begins", func() bool { ask(t, blank, repair); return stored(t, n, EpochKey) != "" })
 		blank.Close()
-		do(t, n, "FLUSHALL") // its quarantine has begun
+		do(t, n, "FLUSHALL")
 
 		r := vouched(t, k, n, time.Minute)
 		repair := repair

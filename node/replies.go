@@ -42,7 +42,7 @@ func noVote(said any, rules *Rules, ttl time.Duration) (reply Reply, ok bool) {
 		return Reply{Vote: quorum.Unknown, Permanent: true, MaxTTL: most, Err: TooLong(ttl, most)}, true
 	case parts(said, &why, &ms) && why == "quarantine":
 		left := time.Duration(ms) * time.Millisecond
-		return Reply{Vote: quorum.Unknown, Left: left, Err: fmt.Errorf("%w for another %v: it is new, or restarted, or lost its data, and may have forgotten locks", ErrQuarantine, left)}, true
+		return Reply{Vote: quorum.Unknown, Left: left, Err: quarantineLeft(left)}, true
 	case parts(said, &why):
 		reply, ok = noVotes[why]
 	}
@@ -189,7 +189,8 @@ func readOldMaxTTL(_ *Request, said any) (reply Reply, ok bool) {
 
 func readSurvey(_ *Request, said any) (reply Reply, ok bool) {
 	ok = parts(said, &reply.Identity, (*string)(&reply.State), &reply.Now) ||
-		parts(said, &reply.Identity, (*string)(&reply.State), &reply.Now, &reply.Key)
+		parts(said, &reply.Identity, (*string)(&reply.State), &reply.Now, &reply.Key) ||
+		parts(said, &reply.Identity, (*string)(&reply.State), &reply.Now, &reply.MaxTTL)
 	reply.Vote = quorum.Granted
 	return reply, ok
 }

@@ -79,7 +79,7 @@ func (l *Locker) Bootstrap(ctx context.Context) error {
 
 // blankFleet is what Bootstrap saw when all nodes were new. A call that reached only some
 // of them may go on for as long as none of the others can have voted: to do that it would
-// have to be admitted first, and then to wait in quarantine for a MaxTTL.
+// have to be admitted first, and then to wait in quarantine, for a MaxTTL at least.
 type blankFleet struct {
 	at         time.Time
 	identities []string

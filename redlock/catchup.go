@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"strconv"
 	"time"
 
 	"github.com/quorumlock/redlock/node"
@@ -113,6 +114,9 @@ func (l *Locker) settle(i int) {
 		req := node.SettleAbove(max(others.top, others.clock, own.Now), own.Now)
 		short := others.ready < need && n > 1
 		req.TTL, req.Quarantine = others.longest(true)
+		if own.MaxTTL != 0 {
+			req.Next = strconv.FormatInt(own.MaxTTL.Milliseconds(), 10)
+		}
 		if short || n == 1 {
 			self := l.askOne(i, l.mark(i))
 			if self.Vote == quorum.Granted {

@@ -20,7 +20,7 @@ func (l *Locker) MaxTTL() time.Duration {
 
 // SetMaxTTL changes the MaxTTL of the fleet while it works, as `redlock init --max-ttl` does.
 // It reports whether any node had another one. No client of a version without SetMaxTTL may
-// be left: it would get no new lock, and could end a quarantine too early.
+// be left: with the old MaxTTL it would get no new lock, and could end a quarantine too early.
 //
 // From then on locks up to d are granted. Locks that are held stay held, also longer ones;
 // a restart lasts as long as before until the old MaxTTL has passed, and while such a lock is renewed.

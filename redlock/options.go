@@ -163,7 +163,10 @@ func defaultRetry(attempt int) time.Duration {
 	return pause/2 + rand.N(pause)
 }
 
-const defaultTTL = 10 * time.Second
+const (
+	defaultTTL = 10 * time.Second
+	century    = 100 * 365 * 24 * time.Hour // sums of longer times overflow
+)
 
 // longestTimeout is the default node timeout of long TTLs.
 const longestTimeout = 250 * time.Millisecond
@@ -207,6 +210,9 @@ func newConfig(opts []Option) (config, []error) {
 	if len(faults) == 0 {
 		faults = c.usable("TTL", c.ttl)
 	}
+	if len(faults) == 0 {
+		faults = c.usable("MaxTTL", c.maxTTL)
+	}
 	if len(faults) == 0 && c.minQuarantine != defaultTTL {
 		faults = c.usable("MinQuarantine", c.minQuarantine)
 	}
@@ -216,6 +222,9 @@ func newConfig(opts []Option) (config, []error) {
 // usable returns an error if a lock of this TTL could not be used: one round takes up to
 // a node timeout, and an unlock or extension takes another.
 func (c *config) usable(what string, ttl time.Duration) []error {
+	if ttl > century {
+		return []error{fmt.Errorf("%s %v: must not be above 100 years", what, ttl)}
+	}
 	if valid := ttl - quorum.Drift(ttl, c.drift); valid <= 2*c.nodeTimeout {
 		return []error{fmt.Errorf("%s %v: what is left of it after drift (%v) must exceed two node timeouts of %v: raise the %s or lower the node timeout",
 			what, ttl, valid, c.nodeTimeout, what)}

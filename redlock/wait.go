@@ -39,12 +39,14 @@ type waiter struct {
 //	Locker closed     ErrClosed
 //	nodes are broken  the last round's error
 func (w *waiter) wait(round func() error) error {
+	if err := w.l.checkTTL(w.ctx, w.lc.ttl); err != nil { // the queues would not say so
+		return err
+	}
 	defer w.stop()
 	if !w.lc.once() {
 		w.lane = arriving
 	}
 	skip := w.topic != "" && (w.lc.fair || !w.lc.shared && w.l.subscriptions.busy(w.topic)) // a first round would push in, or be in vain
-	skip = skip && w.lc.ttl <= w.l.MaxTTL()                                                 // only a round is told that its TTL is too long
 	for n := 1; ; n++ {
 		r, handed, err := &refusal{free: never}, false, error(nil)
 		if n > 1 || !skip {

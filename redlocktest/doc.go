@@ -6,7 +6,7 @@
 //		fleet := redlocktest.New(t, 5)
 //		locker, err := redlock.New(fleet.Clients())
 //		...
-//		err = locker.Bootstrap(t.Context()) // new nodes vote at once, and not after MaxTTL
+//		err = locker.Bootstrap(t.Context()) // new nodes vote at once, and not after 10 s
 //		...
 //		fleet.Node(0).Kill() // a minority may fail
 //	}

@@ -66,7 +66,7 @@ func (r *run) fit(ctx context.Context, b *board, urls []string) error {
 }
 
 // bootstrap lets nodes that are new vote at once. Those that are not, vote by
-// themselves after a MaxTTL.
+// themselves after a quarantine.
 func (r run) bootstrap(ctx context.Context, b *board, l *redlock.Locker) {
 	err := l.Bootstrap(ctx)
 	for range 2 { // a busy machine may need longer than a node timeout to begin
@@ -78,8 +78,8 @@ func (r run) bootstrap(ctx context.Context, b *board, l *redlock.Locker) {
 	switch {
 	case err == nil, ctx.Err() != nil:
 	case misused(err):
-		b.say(odd, "not all of the nodes are new: those that do not vote yet do so by themselves, after a MaxTTL of %s", max(r.maxTTL, l.MaxTTL()))
+		b.say(odd, "not all of the nodes are new: those that do not vote yet do so by themselves, after a quarantine")
 	default:
-		b.say(odd, "no Bootstrap, so nodes that are new vote after a MaxTTL of %s: %s", r.maxTTL, b.reason(err))
+		b.say(odd, "no Bootstrap, so nodes that are new vote after a quarantine: %s", b.reason(err))
 	}
 }

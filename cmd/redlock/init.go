@@ -29,8 +29,8 @@ would lift a quarantine that is needed.
 On nodes in use, --max-ttl changes their MaxTTL, up or down, while locks are held.
 Longer locks are refused from then on, and those that are held stay held. A node that
 restarts does not vote for that long, and at least 10s. No older client may be left,
-of a version whose init cannot do this: it would get no new lock, and could end a
-quarantine too early.
+of a version whose init cannot do this: with the MaxTTL of before it would get no new
+lock, and could end a quarantine too early.
 
 It reads all nodes first. If all of them vote already, with that MaxTTL, it does
 nothing. It refuses, and changes nothing, if
@@ -66,7 +66,11 @@ func (a app) init(c initCmd) int {
 	case changed && err == nil:
 		fmt.Fprintf(a.stdout, "the MaxTTL of all %d nodes is %v now; redlock doctor says how long a restart lasts\n", len(c.Nodes), c.MaxTTL)
 		return exitOK
-	case !changed && (err == nil || misused(err)): // nothing to change, or what vouch will say too
+	case !changed && err == nil && c.MaxTTL != 0:
+		if err = c.vouch(a.stdout); err != nil {
+			err = fmt.Errorf("the MaxTTL is %v already, but not all nodes vote: %w", c.MaxTTL, err)
+		}
+	case !changed && (err == nil || misused(err)): // the nodes are new, or vouch will say the same
 		err = c.vouch(a.stdout)
 	}
 	if err == nil {

@@ -27,6 +27,7 @@ type examination struct {
 	Nodes     []*sight    `json:"nodes"`
 
 	maxTTL  time.Duration // that was asked about; 0 for none
+	longest time.Duration // TTL that a lock may have
 	timeout time.Duration // that a node has when locks are taken
 }
 
@@ -81,6 +82,7 @@ func (e *examination) has(sev severity) bool {
 // judge looks at each node for itself, at all together, and comes to a verdict.
 func (e *examination) judge() {
 	e.Findings = []finding{} // [] in JSON
+	e.measureRestart()
 	for i, s := range e.Nodes {
 		e.judgeNode(i, s)
 	}
@@ -217,6 +219,7 @@ func (e *examination) judgeEpoch(s *sight, refused func(string, ...any)) {
 	p := s.Epoch
 	if p != nil && e.maxTTL != 0 && time.Duration(p.MaxTTL) != e.maxTTL {
 		e.find(problem, s, "is used with a MaxTTL of %v, not of %v: to change it run redlock init --max-ttl %[2]v", time.Duration(p.MaxTTL), e.maxTTL)
+		s.refused = s.refused || time.Duration(p.MaxTTL) < e.maxTTL
 	}
 	switch {
 	case p == nil:
@@ -226,11 +229,9 @@ func (e *examination) judgeEpoch(s *sight, refused func(string, ...any)) {
 		}
 	case p.N != len(e.Nodes):
 		refused("other clients use it as one of %d nodes, and %d are given: all must list the same ones", p.N, len(e.Nodes))
-	case time.Duration(p.MaxTTL) < e.maxTTL:
-		refused("grants no TTL of %v", e.maxTTL)
 	case !p.Current:
 		s.State = restarted
-		e.find(warning, s, "has restarted, or lost its data, since it was last used: its quarantine of %v begins with the next lock", max(time.Duration(p.MaxTTL), p.longest, usualMaxTTL)+p.lag)
+		e.find(warning, s, "has restarted, or lost its data, since it was last used: its quarantine of %v begins with the next lock", time.Duration(e.Restart))
 	case p.Left > 0:
 		s.State = inQuarant
 		e.find(warning, s, "in quarantine, and votes in %s: it is new, or restarted, or lost its data, and may have forgotten locks", short(time.Duration(p.Left)))

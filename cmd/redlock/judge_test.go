@@ -89,7 +89,12 @@ func TestJudge(t *testing.T) {
 		{"short", 3, withMaxTTL(time.Second), allWell, `does not vote for 10s. Clients with the default TTL are refused`},
 		{"locks come back", 3, func(e *examination) { e.Nodes[0].Epoch.since = 5 * time.Second; e.Nodes[1].Epoch.since = time.Hour }, warned,
 			`warning \[n3:6379\] votes again, and held locks are still coming back to it: for another 5.33s(.*\n)*.*do not restart or replace`},
-		{"MaxTTLs", 3, func(e *examination) { e.Nodes[0].Epoch.MaxTTL = millis(time.Second) }, degraded, `problem \[\] the nodes have different MaxTTLs, from 1s to 10s: run redlock init`},
+		{"MaxTTLs", 3, func(e *examination) { e.Nodes[0].Epoch.MaxTTL = millis(time.Second) }, degraded, `problem \[n1:6379\] has a MaxTTL of 1s, and others have 10s: run redlock init`},
+		{"long locks", 3, func(e *examination) { e.Nodes[0].Epoch.longest, e.Nodes[1].Epoch.longest = time.Minute, time.Minute }, warned,
+			`warning \[n3:6379\] lacks the locks from before(.*\n)*.*does not vote for 1m0s(.*\n)*.*do not restart`},
+		{"an old snapshot", 3, func(e *examination) {
+			*e.Nodes[0].Epoch = epochSight{MaxTTL: millis(time.Second), N: 3, Current: true, wait: time.Second, since: 3 * time.Second}
+		}, warned, `in quarantine, and votes in 6.00s`},
 		{"new fleet", 3, func(e *examination) {
 			for _, s := range e.Nodes {
 				s.Epoch = nil

@@ -145,7 +145,7 @@ func TestHelp(t *testing.T) {
 	}
 }
 
-const nodesRefused = "not all of the nodes are new: .* after a MaxTTL of 10s$"
+const nodesRefused = "not all of the nodes are new: .* after a quarantine$"
 
 // TestDemoOnNodes runs on a fleet that is not the demo's own. Nodes that Bootstrap
 // refuses are told in a line, and what other clients agreed on must be met.

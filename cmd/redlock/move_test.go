@@ -84,9 +84,14 @@ func TestMoveToAnotherDataCentre(t *testing.T) {
 		}](t, out).Next
 	}
 
+	onAllNodes := func() bool { return len(fleet.Node(2).Client().Keys(t.Context(), "held/*").Val()) == len(held) }
+	eventually(t, "the third node has all locks", onAllNodes)
 	programs := []func(){start(), start()}
 	for old := range 3 {
 		eventually(t, "doctor lets the next node go", nextMayGo)
+		if keys := fleet.Node(2+old).Client().Keys(t.Context(), "held/*").Val(); len(keys) != len(held) {
+			t.Errorf("step %d may come, but the newest node has only %d of the locks", old+1, len(keys))
+		}
 		fleet.Node(old).Kill()
 		served("without the old server")
 		list = slices.Clone(list)

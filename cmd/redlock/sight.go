@@ -77,6 +77,7 @@ type epochSight struct {
 
 	longest time.Duration // TTL of the locks from before MaxTTL was lowered
 	lag     time.Duration // by which a quarantine is longer behind Sentinel
+	wait    time.Duration // of its last quarantine, as far as the node knows
 	since   time.Duration // the end of its last quarantine
 }
 
@@ -133,7 +134,7 @@ func (s *sight) read(ctx context.Context, client *redis.Client) {
 		if !e.CaughtUp && now.Err() == nil {
 			s.Epoch.Left = millis(e.Left(now.Val()))
 		}
-		s.Epoch.since = now.Val().Sub(e.Admitted.Add(e.Quarantine))
+		s.Epoch.wait, s.Epoch.since = e.Quarantine, now.Val().Sub(e.Admitted.Add(e.Quarantine))
 		for _, z := range ttls.Val() { // see ttls.lua
 			if ttl, _ := time.ParseDuration(fmt.Sprint(z.Member, "ms")); int64(z.Score) >= now.Val().UnixMilli() {
 				s.Epoch.longest = max(s.Epoch.longest, ttl)

@@ -4,7 +4,10 @@ package acceptance_test
 
 import (
 	"errors"
+	"fmt"
+	"math"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -90,20 +93,6 @@ func (t three) restore(epoch string, nodes ...int) {
 	}
 }
 
-// stranger is a short client that finds node 1 before it hears anything from the others.
-func (t three) stranger(opts ...redlock.Option) *redlock.Locker {
-	t.Node(0).Cut()
-	t.Node(2).Cut()
-	l := t.client(time.Second, opts...)
-	eventually(t.T, "node 1 is admitted", func() bool {
-		_, _ = l.TryLock(t.Context(), "lock:other")
-		return t.epoch(1).Quarantine > 0
-	})
-	t.Node(0).Mend()
-	t.Node(2).Mend()
-	return l
-}
-
 // excluded wants l to get the lock, but not before that time; and then all nodes with this MaxTTL.
 func (t three) excluded(l *redlock.Locker, until time.Time, maxTTL time.Duration) {
 	t.Helper()
@@ -127,25 +116,34 @@ func TestRestartsWithMixedTTLs(t *testing.T) {
 		return t.abandon(l, tryLock(t.T, l, "lock:a", redlock.Lease(d)))
 	}
 	for name, opt := range map[string]redlock.Option{"with tokens": nil, "without": redlock.WithoutFencing()} {
-		onThree(t, "one loses everything, "+name, lengthy, func(t three) {
+		onThree(t, "one comes back from before a raise, "+name, least, func(t three) {
+			snapshot := get(t.T, t.Node(1), node.EpochKey)
+			t.setMaxTTL(lengthy)
+			until := leased(t, lengthy)
+			t.restore(snapshot, 1)
+			t.excluded(t.client(time.Second, opt), until, lengthy)
+		})
+	}
+	for _, own := range []time.Duration{time.Second, time.Hour} {
+		onThree(t, fmt.Sprint("one loses everything, and is all that a client of ", own, " reaches"), lengthy, func(t three) {
 			until := leased(t, lengthy)
 			t.restore("", 1)
-			t.excluded(t.stranger(opt), until, lengthy)
+			t.Node(0).Cut()
+			t.Node(2).Cut()
+			l := t.client(time.Second, redlock.WithMaxTTL(own))
+			if _, err := l.Lock(t.Context(), "lock:other", redlock.Wait(least)); err == nil || t.epoch(1).MaxTTL != 0 {
+				t.Errorf("Lock: %v; the node has a MaxTTL of %v", err, t.epoch(1).MaxTTL)
+			}
+			t.Node(0).Mend()
+			t.Node(2).Mend()
+			t.excluded(l, until, lengthy)
 		})
 	}
 	onThree(t, "one loses everything, and one is out of reach", lengthy, func(t three) {
 		until := leased(t, lengthy)
 		t.restore("", 1)
-		l := t.stranger()
 		t.Node(0).Cut()
 		time.AfterFunc(lengthy-least, t.Node(0).Mend)
-		t.excluded(l, until, lengthy)
-	})
-	onThree(t, "one comes back from before a raise", least, func(t three) {
-		snapshot := get(t.T, t.Node(1), node.EpochKey)
-		t.setMaxTTL(lengthy)
-		until := leased(t, lengthy)
-		t.restore(snapshot, 1)
 		t.excluded(t.client(time.Second), until, lengthy)
 	})
 	onThree(t, "one comes back from before a lowering", time.Hour, func(t three) {
@@ -163,11 +161,13 @@ func TestRestartsWithMixedTTLs(t *testing.T) {
 		t.restore(get(t.T, t.Node(1), node.EpochKey), 0, 1, 2)
 		t.excluded(t.client(time.Second), until, lengthy)
 	})
-	onThree(t, "most lose everything, and one the last grants", lengthy, func(t three) {
+	onThree(t, "most come back from before a raise, and one loses the last grants", least, func(t three) {
+		snapshot := get(t.T, t.Node(1), node.EpochKey)
+		t.setMaxTTL(lengthy)
 		until := leased(t, lengthy)
 		t.restore(get(t.T, t.Node(0), node.EpochKey), 0)
-		t.restore("", 1, 2)
-		t.excluded(t.stranger(), until, lengthy)
+		t.restore(snapshot, 1, 2)
+		t.excluded(t.client(time.Second), until, lengthy)
 	})
 	onThree(t, "all lose everything", least, func(t three) {
 		until := leased(t, least)
@@ -205,7 +205,10 @@ func TestRestartsWithMixedTTLs(t *testing.T) {
 		old := get(t.T, t.Node(2), node.EpochKey)
 		t.restore(old, 0, 1)
 		do(t.T, t.Node(2), "SET", node.EpochKey, strings.Replace(old, "|10000|", "|2000|", 1)) // the command has not come there
-		t.excluded(t.client(time.Second), until, least)
+		l := t.client(time.Second)
+		eventually(t.T, "node 0 takes the MaxTTL of the one that votes", func() bool { return t.epoch(0).MaxTTL == least })
+		t.restore(get(t.T, t.Node(2), node.EpochKey), 1) // now only node 0 can tell of the lock
+		t.excluded(l, until, least)
 	})
 }
 
@@ -240,7 +243,15 @@ func TestSetMaxTTL(t *testing.T) {
 		_, err = t.holder(time.Second).Lock(within(t.T, guard), "lock:b", redlock.TTL(lengthy))
 		refused(t, "Lock beside a node that is down", err)
 		refused(t, "ExtendFor", k.ExtendFor(t.Context(), lengthy))
-		wantErr(t.T, "ExtendFor", k.ExtendFor(t.Context(), 1000*time.Hour), redlock.ErrConfig)
+		for _, d := range []time.Duration{1000 * time.Hour, math.MaxInt64} {
+			wantErr(t.T, "ExtendFor", k.ExtendFor(t.Context(), d), redlock.ErrConfig)
+		}
+		one := l.Semaphore("lock:s", 1)
+		if _, err := one.Acquire(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		_, err = one.Acquire(within(t.T, guard), redlock.Lease(lengthy))
+		refused(t, "Acquire", err)
 		if err := k.Downgrade(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -262,8 +273,10 @@ func TestSetMaxTTL(t *testing.T) {
 		_, err := l.Lock(within(t.T, guard), "lock:b")
 		refused(t, "Lock", err)
 		time.Sleep(lengthy + least)
-		refused(t, "Downgrade", k.Downgrade(t.Context()))
-		unlock(t.T, k) // it has stayed held
+		if err := k.Downgrade(t.Context()); err != nil { // it has stayed held
+			t.Fatal(err)
+		}
+		unlock(t.T, k)
 		time.Sleep(lengthy)
 		t.restore("", 1)
 		began := time.Now()
@@ -279,6 +292,7 @@ func TestSetMaxTTL(t *testing.T) {
 		}{
 			"a node is down": {t.holder(time.Second), lengthy, redlock.ErrNoQuorum},
 			"too short":      {t.client(time.Second), time.Millisecond, redlock.ErrConfig},
+			"too long":       {t.client(time.Second), math.MaxInt64, redlock.ErrConfig},
 			"another number": {t.clientOf(t.Clients()[:2], time.Second, redlock.WithoutRestartGuard()), lengthy, redlock.ErrConfig},
 			"new nodes":      {t.clientOf(t.Clients()[3:4], time.Second), lengthy, redlock.ErrConfig},
 		} {
@@ -308,4 +322,26 @@ func TestRoundLongerThanAQuarantine(t *testing.T) {
 			t.Errorf("Extend: %v, Until moved by %v", err, k.Until().Sub(until))
 		}
 	})
+}
+
+// A node is told the MaxTTL of the others just after an operator has changed it.
+func TestLateSettleLeavesMaxTTL(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(tt *testing.T, fleet *redlocktest.Fleet) {
+		t := three{tt, fleet}
+		l := bootstrap(tt, t.client(least))
+		held := make(chan struct{})
+		var once atomic.Bool
+		t.Node(1).Tap(func(c redlocktest.Command) redlocktest.Action {
+			if op, _, _ := node.Recognise(c.Args()); op != node.Settle || c.Args()[0] != "eval" || once.Swap(true) {
+				return redlocktest.Action{}
+			}
+			close(held)
+			return redlocktest.Action{Delay: 100 * time.Millisecond}
+		})
+		t.restore("", 1)
+		<-held
+		t.setMaxTTL(lengthy)
+		t.excluded(l, time.Now(), lengthy)
+	}, redlocktest.Tapped())
 }

@@ -168,6 +168,8 @@ func (s *Server) settle(rules *node.Rules, req *node.Request) any {
 		return no
 	case ep.settled:
 		return yes
+	case req.Next != "" && req.Next != text(ep.maxTTL):
+		return no
 	case req.TTL != 0:
 		if less := ep.maxTTL - px(req.TTL); less > 0 {
 			s.inUse(ep.maxTTL)
@@ -195,6 +197,9 @@ func (s *Server) survey(rules *node.Rules) any {
 		state = node.Epoch
 	case len(s.Data.counters) > 0 || len(s.Held("")) > 0:
 		state = node.Keys
+	}
+	if ep.identity != "" {
+		return []any{s.Identity, string(state), text(s.micros()), ep.maxTTL}
 	}
 	return []any{s.Identity, string(state), text(s.micros())}
 }

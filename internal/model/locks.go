@@ -127,6 +127,10 @@ func (s *Server) release(req *node.Request) any {
 
 func (s *Server) resume(rules *node.Rules, req *node.Request) any {
 	no, floor := s.may(rules, req)
+	uncovered := no != nil && no[0] == "long" && px(req.TTL) <= s.longest(cmp.Or(s.Data.epoch.maxTTL, px(rules.MaxTTL)))
+	if uncovered {
+		no, floor = s.may(rules, &node.Request{})
+	}
 	had := req.Other != node.ReadersHold && s.holds(req.Key, req.Other)
 	heir, _ := s.live(heirOf(req.Key, req.Other))
 	switch {
@@ -142,6 +146,9 @@ func (s *Server) resume(rules *node.Rules, req *node.Request) any {
 			left = px(req.TTL)
 		}
 		s.Data.keys[heirOf(req.Key, req.Other)] = entry{req.Value, s.millis() + max(1, left)}
+	}
+	if uncovered {
+		s.inUse(px(req.TTL))
 	}
 	switch {
 	case !node.Reader(req.Value):

@@ -293,6 +293,7 @@ func random(r *rand.Rand, guard bool) node.Request {
 		req = node.SettleAbove(req.Token, now-uint64(r.IntN(2))*5_000_000)
 		if r.IntN(2) == 0 {
 			req.TTL, req.Quarantine, req.Live = ttl, time.Duration(r.IntN(6))*995*time.Millisecond, time.Duration(r.IntN(2))*495*time.Millisecond
+			req.Next = []string{"", "4995"}[r.IntN(2)]
 		}
 	case 15:
 		req = node.SurveyFor("k*")

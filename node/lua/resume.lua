@@ -7,9 +7,13 @@
 -- ARGV[7]  the old value
 -- Reply    as acquire's for one lock, or {'resuming'} if another Resume has replaced the
 --          old value, and may still put it back
-local no, floor = nil, 0
+local no, floor, uncovered = nil, 0, false
 if ARGV[3] ~= '' then
   no, floor = guard(KEYS[2], ARGV[3], ARGV[4], ARGV[2])
+  if no and no[1] == 'long' and tonumber(ARGV[2]) <= longest(no[2]) then -- as a renewal: see extend.lua
+    no, floor = guard(KEYS[2], ARGV[3], ARGV[4], 0)
+    uncovered = true
+  end
   if no then
     return no
   end
@@ -24,6 +28,9 @@ if not had and not holds(key, value) then
   return {redis.call('PTTL', key), redis.call('GET', key) or ''}
 end
 though_full(key)
+if uncovered then
+  in_use(ARGV[2])
+end
 if had then -- the note lives for as long as the old value would, or for a TTL if that is for ever
   local left = shared(old) and left_of(key, old) or redis.call('PTTL', key)
   redis.pcall('SET', heir_of(key, old), value, 'PX', left < 0 and ARGV[2] or math.max(1, left))

@@ -11,6 +11,8 @@
 -- ARGV[4]  the client's time in ms, or ''
 -- ARGV[5]  MaxTTL in ms, or 0 to leave it   ARGV[6]  how long the quarantine must be, in ms
 -- ARGV[7]  the lag, see kept, or ''
+-- ARGV[8]  this node's MaxTTL before the others were read, or ''. An operator may have
+--          changed it since, and the others' too
 -- Reply    1 if the node may grant now, 0 if its quarantine was not over for that long, or
 --          if it has no valid epoch
 local id = string.match(redis.call('INFO', 'replication'), 'master_replid:(%x+)')
@@ -25,6 +27,9 @@ local function store(floor)
   redis.call('SET', KEYS[1], string.format('%s|%s|%s|%.0f|%.0f|%s', id, ttl, n, admitted, wait, floor))
 end
 redis.call('DEL', KEYS[2] .. ':') -- so that a full node allows the other writes: see though_full in readers.lua
+if ARGV[8] ~= '' and ARGV[8] ~= ttl then
+  return 0
+end
 admitted, wait = tonumber(admitted), tonumber(wait)
 if ARGV[5] ~= '0' then
   local less = ttl - ARGV[5]

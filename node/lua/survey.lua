@@ -5,7 +5,8 @@
 -- Reply    {identity, state, now in µs}. state is
 --          'replica'  the node is not a master
 --          'valid'    the node has an epoch, and may vote for this client
---          'epoch'    the node has an epoch, but may not vote for this client
+--          'epoch'    the node has an epoch, but may not vote for this client. With
+--                     these two, a fourth part is its MaxTTL
 --          'keys'     no epoch, but counters, or keys that may be locks
 --          'blank'    none of these
 --          'more'     none of these so far: there are more keys. A fourth part says where to
@@ -19,9 +20,9 @@ if not string.find(info, 'role:master', 1, true) then
 end
 local epoch = redis.call('GET', KEYS[1])
 if epoch then
-  local was, n, admitted, wait, floor = string.match(epoch, '^(%x+)|%d+|(%d+)|(%d+)|(%d+)|(%d*)$')
+  local was, max_ttl, n, admitted, wait, floor = string.match(epoch, '^(%x+)|(%d+)|(%d+)|(%d+)|(%d+)|(%d*)$')
   local valid = was == id and n == ARGV[2] and (floor ~= '' or now / 1000 >= admitted + wait)
-  return {id, valid and 'valid' or 'epoch', now}
+  return {id, valid and 'valid' or 'epoch', now, tonumber(max_ttl or 0)}
 end
 if redis.call('EXISTS', KEYS[2]) == 1 and redis.pcall('ZREVRANGE', KEYS[2], 0, 0)[1] ~= 'began' then -- pcall: the right is needed after a restart only
   return {id, 'keys', now}

@@ -9,6 +9,9 @@ end
 -- longest returns the longest TTL that a lock here may have.
 local function longest(max_ttl)
   max_ttl = tonumber(max_ttl)
+  if redis.call('PTTL', 'redlock:ttls') == -2 then -- as usual
+    return max_ttl
+  end
   for _, ttl in ipairs(redis.call('ZRANGEBYSCORE', 'redlock:ttls', string.format('%.0f', now_ms()), '+inf')) do
     max_ttl = math.max(max_ttl, ttl + 0)
   end
