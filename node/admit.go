@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strconv"
 	"time"
+
+	"github.com/quorumlock/redlock/quorum"
 )
 
 // Rules say when a node votes.
@@ -53,11 +55,9 @@ func (r *Redis) admit(ctx context.Context, c Conn) error {
 		return reply.Err
 	}
 	reply, _ := readEpoch(nil, answers[0])
-	r.learn(&reply)
+	r.learn(reply.MaxTTL, reply.Vote == quorum.Granted)
 	if reply.MaxTTL != 0 {
 		r.wanted.Store(true) // the node belongs to a fleet now: if it loses its epoch, its data was deleted
-	} else {
-		r.peers.sawEmpty(r)
 	}
 	return nil
 }

@@ -56,10 +56,11 @@ func (r *Redis) finish(c *call, reply Reply, now time.Time) {
 	if c.req.Op == Vouch && reply.Vote == quorum.Granted {
 		r.wanted.Store(true) // the node belongs to a fleet now, as in admit
 	}
-	if c.req.Op == watch || c.req.Op == Mark {
-		r.learn(&reply)
-	} else if c.creates() && c.req.Op != Extend && reply.Vote == quorum.Granted && c.req.TTL > r.MaxTTL() && r.rules.Guard {
-		r.maxTTL.Store(int64(c.req.TTL)) // it was raised
+	switch op, yes := c.req.Op, reply.Vote == quorum.Granted; {
+	case (op == watch || op == Mark) && reply.Err == nil:
+		r.learn(reply.MaxTTL, yes)
+	case (op == Acquire || op == AcquireAll) && yes && r.rules.Guard && c.req.TTL > r.MaxTTL():
+		r.learn(c.req.TTL, true) // it was raised
 	}
 	if c.req.Op == watch && r.behind != nil && (reply.Behind || reply.Vote == quorum.Refused && reply.MaxTTL != 0 && reply.MaxTTL != r.MaxTTL()) {
 		r.ready = append(r.ready, answer{done: func(Reply) { r.behind() }})

@@ -1,29 +1,43 @@
 package node
 
 import (
+	"cmp"
 	"fmt"
+	"sync"
+	"sync/atomic"
 	"time"
-
-	"github.com/quorumlock/redlock/quorum"
 )
 
-// MaxTTL is the MaxTTL of the fleet, as a node of the Peers has last said it; before that, it
-// is the one of the Rules. It is what an empty node is given until it learns better. No vote
-// rests on it, since each node has its own.
-func (r *Redis) MaxTTL() time.Duration {
-	if d := r.maxTTL.Load(); d != 0 {
-		return time.Duration(d)
-	}
-	return r.rules.MaxTTL
+// heard is what the nodes of one client have said of the MaxTTL. No vote rests on it, since
+// each node has its own.
+type heard struct {
+	maxTTL atomic.Int64
+
+	mu    sync.Mutex
+	voted bool            // it is from a node that votes
+	empty map[*Redis]bool // nodes that were found without an epoch
 }
 
-// learn takes the MaxTTL that the node has said. That of a node which does not vote may be
-// old or a guess, and counts only if nothing is known.
-func (r *Redis) learn(reply *Reply) {
-	if reply.Vote == quorum.Granted {
-		r.maxTTL.Store(int64(reply.MaxTTL))
-	} else {
-		r.maxTTL.CompareAndSwap(0, int64(reply.MaxTTL))
+func newHeard() *heard { return &heard{empty: make(map[*Redis]bool)} }
+
+// MaxTTL is the MaxTTL of the fleet, as the Peers have last heard it; before that, it is the
+// one of the Rules. An empty node gets it, until it has asked the others.
+func (r *Redis) MaxTTL() time.Duration {
+	return cmp.Or(time.Duration(r.fleet.maxTTL.Load()), r.rules.MaxTTL)
+}
+
+// learn takes the MaxTTL that the node has said; 0 if it has none. That of a node which does not
+// vote may be old. Then the longest counts, as for a node that catches up.
+func (r *Redis) learn(maxTTL time.Duration, votes bool) {
+	h := r.fleet
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	switch {
+	case maxTTL == 0:
+		h.empty[r] = true
+	case votes || !h.voted && int64(maxTTL) > h.maxTTL.Load():
+		h.maxTTL.Store(int64(maxTTL))
+		h.voted = votes
 	}
 }
 
@@ -31,20 +45,10 @@ func (r *Redis) learn(reply *Reply) {
 // fleet's, or the client's own if most of the nodes are empty. A client that has heard too few
 // would shut out others with its guess, and could not lock anyway.
 func (r *Redis) mayAdmit() bool {
-	if p := r.peers; p != nil && r.maxTTL.Load() == 0 {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		return r.wanted.Load() && 2*len(p.empty) > r.rules.N
-	}
-	return r.wanted.Load()
-}
-
-func (p *Peers) sawEmpty(r *Redis) {
-	if p != nil {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		p.empty[r] = true
-	}
+	h := r.fleet
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return r.wanted.Load() && (r.peers == nil || h.maxTTL.Load() != 0 || 2*len(h.empty) > r.rules.N)
 }
 
 // TooLong is the error for a TTL above the MaxTTL of the fleet.

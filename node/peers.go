@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"sync"
-	"sync/atomic"
 	"time"
 )
 
@@ -16,8 +15,7 @@ import (
 type Peers struct {
 	mu       sync.Mutex
 	bindings map[string]*binding // by run_id
-	maxTTL   atomic.Int64        // see Redis.MaxTTL
-	empty    map[*Redis]bool     // nodes that were found without an epoch
+	fleet    *heard
 }
 
 // binding is the right of a node to the vote of a server. It stands as long as the node has
@@ -32,7 +30,7 @@ type binding struct {
 
 // NewPeers makes an empty fleet, to be shared by its nodes.
 func NewPeers() *Peers {
-	return &Peers{bindings: make(map[string]*binding), empty: make(map[*Redis]bool)}
+	return &Peers{bindings: make(map[string]*binding), fleet: newHeard()}
 }
 
 // bind gives the node one more connection to the server runID. It returns since when the node

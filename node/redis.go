@@ -67,9 +67,9 @@ type Redis struct {
 	ctx     context.Context // ends at Close
 	cancel  context.CancelFunc
 	workers sync.WaitGroup
-	wanted  atomic.Bool   // a client has asked for a lock here, so the node may start its quarantine
-	lag     atomic.Int64  // see Rules.Lag
-	maxTTL  *atomic.Int64 // see MaxTTL; shared by the Peers
+	wanted  atomic.Bool  // a client has asked for a lock here, so the node may start its quarantine
+	lag     atomic.Int64 // see Rules.Lag
+	fleet   *heard       // shared by the Peers
 	behind  func()
 
 	mu         sync.Mutex
@@ -151,14 +151,14 @@ func NewClient(client Client, opts Options) *Redis {
 		peers:    opts.Peers,
 		notify:   opts.Notify,
 		behind:   opts.Behind,
-		maxTTL:   new(atomic.Int64),
+		fleet:    newHeard(),
 		watched:  time.Now(),
 		acquires: make(map[string]*call),
 		pending:  make(map[string]*pendingRelease),
 	}
 	r.lag.Store(int64(opts.Lag))
 	if r.peers != nil {
-		r.maxTTL = &r.peers.maxTTL
+		r.fleet = r.peers.fleet
 	}
 	if c, ok := client.(Teller); ok {
 		c.Tell(r.wrote)

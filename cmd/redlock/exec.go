@@ -208,15 +208,15 @@ func (c *execCmd) hold(l *redlock.Locker, signals <-chan os.Signal, news *await)
 		defer close(taken)
 		// The quarantine of nodes that restarted while no client ran begins with this try. If
 		// nobody waited for its end, the job would run on no host.
-		quarantine, late := false, time.Now().Add(2*usualMaxTTL)
+		quarantine, began, longest := false, time.Now(), time.Duration(0)
 		for ; ; idle(ctx, brisk) {
 			held, err = w.take(ctx, l)
 			quarantine = quarantine || errors.Is(err, node.ErrQuarantine)
 			var known interface{ Left() time.Duration }
-			if errors.As(err, &known) && time.Until(late) < known.Left()+usualMaxTTL {
-				late = time.Now().Add(known.Left() + usualMaxTTL)
+			if errors.As(err, &known) {
+				longest = max(longest, known.Left())
 			}
-			if !w.try || !quarantine || !errors.Is(err, redlock.ErrNoQuorum) || time.Now().After(late) {
+			if !w.try || !quarantine || !errors.Is(err, redlock.ErrNoQuorum) || time.Since(began) > longest+2*usualMaxTTL {
 				return
 			}
 			news.heard(ctx, redlock.Event{Kind: redlock.WaitStarted, Err: cmp.Or(errors.Unwrap(err), err)})

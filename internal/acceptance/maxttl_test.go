@@ -161,14 +161,17 @@ func TestRestartsWithMixedTTLs(t *testing.T) {
 		t.restore(get(t.T, t.Node(1), node.EpochKey), 0, 1, 2)
 		t.excluded(t.client(time.Second), until, lengthy)
 	})
-	onThree(t, "most come back from before a raise, and one loses the last grants", least, func(t three) {
-		snapshot := get(t.T, t.Node(1), node.EpochKey)
-		t.setMaxTTL(lengthy)
-		until := leased(t, lengthy)
-		t.restore(get(t.T, t.Node(0), node.EpochKey), 0)
-		t.restore(snapshot, 1, 2)
-		t.excluded(t.client(time.Second), until, lengthy)
-	})
+	for _, ttl := range []time.Duration{time.Second, lengthy} {
+		onThree(t, fmt.Sprint("most come back from before a raise, and one loses the last grants: ", ttl), least, func(t three) {
+			snapshot := get(t.T, t.Node(1), node.EpochKey)
+			t.setMaxTTL(lengthy)
+			until := leased(t, lengthy)
+			t.restore(get(t.T, t.Node(0), node.EpochKey), 0)
+			t.restore(snapshot, 1, 2)
+			t.Node(0).Delay(5 * time.Millisecond) // the client hears the old value first
+			t.excluded(t.client(ttl), until, lengthy)
+		})
+	}
 	onThree(t, "all lose everything", least, func(t three) {
 		until := leased(t, least)
 		t.restore("", 0, 1, 2)
@@ -276,12 +279,27 @@ func TestSetMaxTTL(t *testing.T) {
 		if err := k.Downgrade(t.Context()); err != nil { // it has stayed held
 			t.Fatal(err)
 		}
-		unlock(t.T, k)
+		if unlock(t.T, k); l.MaxTTL() != least {
+			t.Errorf("the client knows of a MaxTTL of %v", l.MaxTTL())
+		}
 		time.Sleep(lengthy)
 		t.restore("", 1)
 		began := time.Now()
 		if t.excluded(t.client(time.Second), began, least); time.Since(began) > lengthy-least {
 			t.Errorf("the restart lasted %v", time.Since(began))
+		}
+	})
+	onThree(t, "down, and a Lease goes on with less", lengthy, func(t three) {
+		k := tryLock(t.T, t.client(time.Second), "lock:a", redlock.Lease(lengthy))
+		t.setMaxTTL(least)
+		for range 12 {
+			time.Sleep(time.Second)
+			if err := k.ExtendFor(t.Context(), least); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := k.Downgrade(t.Context()); err != nil {
+			t.Error(err)
 		}
 	})
 	onThree(t, "refused", least, func(t three) {

@@ -35,6 +35,7 @@ var schedules = []schedule{
 	{name: "no write-back", play: noWriteBack},
 	{name: "TTL beyond MaxTTL", play: tooLong},
 	{name: "MaxTTL not learnt", play: shortGuess, unfenced: true},
+	{name: "least quarantine only", play: oldSnapshots},
 	{name: "no least quarantine", play: allLost},
 	{name: "longer locks forgotten", play: lowered},
 	{name: "naive Bootstrap", play: naiveBootstrap},
