@@ -179,7 +179,7 @@ func TestManifestWithout(t *testing.T) {
 		{"- --aclfile\n            - /etc/redis/users.acl", "- --requirepass\n            - secret", "users from a secret"},
 		{"mountPath: /data", "mountPath: /tmp", "a volume of its own"},
 		{"startupProbe:\n            exec: {command: [redis-cli, -e, ping]}", "startupProbe:\n            tcpSocket: {port: redis}", "probes that ask the server"},
-		{"initialDelaySeconds: 15", "initialDelaySeconds: 5", "readiness after the quarantine"},
+		{"initialDelaySeconds: 20", "initialDelaySeconds: 5", "readiness after the quarantine"},
 		{"failureThreshold: 6\n", "failureThreshold: 1\n", "patience before it is killed"},
 		{"runAsNonRoot: true", "runAsNonRoot: false", "a user that is not root"},
 		{"seccompProfile: {type: RuntimeDefault}", "seccompProfile: {type: Unconfined}", "a seccomp profile"},
