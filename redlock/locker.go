@@ -60,12 +60,11 @@ type Locker struct {
 //
 // New asks every node for its identity. It fails if a node is listed twice
 // (ErrDuplicateNode), if other clients of a node list another number of nodes, or if the
-// TTL is above the MaxTTL of the fleet (ErrConfig).
-// A node that does not answer is no error: it counts in N, and takes part when
-// it is back. The same goes for a node that cannot vote, such as a replica or one that
-// evicts keys: the event NodeDown says why. Only if no majority is left without such nodes,
-// New fails (ErrConfig). A silent node delays New by at most two node timeouts, a slow one
-// that answers each step in time by at most eight.
+// TTL is above the MaxTTL of the fleet (ErrConfig). A node that does not answer is no error:
+// it counts in N, and takes part when it is back. The same goes for a node that cannot vote,
+// such as a replica or one that evicts keys: the event NodeDown says why. Only if no majority
+// is left without such nodes, New fails (ErrConfig). A silent node delays New by at most two
+// node timeouts, a slow one that answers each step in time by at most eight.
 func New(clients []redis.UniversalClient, opts ...Option) (*Locker, error) {
 	cfg, faults := newConfig(opts)
 	if len(clients) == 0 {
