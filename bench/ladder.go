@@ -23,7 +23,7 @@ func rungs(s settings) (*table, error) {
 	subjects := make([]subject, len(all))
 	for i, r := range all {
 		if subjects[i], err = openRung(r, fleet); err != nil {
-			return t, fmt.Errorf("%s: %w", r.Name, err)
+			return t, fmt.Errorf("%s: %w", r.Title, err)
 		}
 		defer subjects[i].close()
 	}

@@ -36,8 +36,8 @@ go test ./chaos/controls -run 'TestEveryControlIsCaught/%[1]s'`, c.Name, e.File,
 }
 
 // overlay writes the files that controls change into dir, with all controls in
-// them, each off until ControlEnv names it. It returns the file for go test
-// -overlay. A control whose line is gone is left out: its Result says so.
+// them, each off until Env names it. It returns the file for go test
+// -overlay. A control whose line is gone is left out: its result says so.
 func overlay(module, dir string, controls []Control) (string, error) {
 	versions := map[string][]version{} // by file
 	for _, c := range controls {
@@ -63,7 +63,7 @@ func overlay(module, dir string, controls []Control) (string, error) {
 		folders[path.Dir(file)] = true
 	}
 	for folder := range folders {
-		texts[folder+"/0_controls.go"] = fmt.Sprintf(added, path.Base(folder), ControlEnv)
+		texts[folder+"/0_controls.go"] = fmt.Sprintf(added, path.Base(folder), Env)
 	}
 	reads, err := os.ReadFile(filepath.Join(module, "node", "scripts.go"))
 	if err != nil {
@@ -74,7 +74,7 @@ func overlay(module, dir string, controls []Control) (string, error) {
 		return "", fmt.Errorf("node/scripts.go does not read its scripts with one %q", read)
 	}
 	texts["node/scripts.go"] = strings.Replace(string(reads), read, "controlled(", 1)
-	texts["node/0_controls.go"] = fmt.Sprintf(added, "node", ControlEnv) +
+	texts["node/0_controls.go"] = fmt.Sprintf(added, "node", Env) +
 		"\nfunc controlled(file string) ([]byte, error) {\n" + scripts.String() + "\treturn sources.ReadFile(file)\n}\n"
 
 	replace := map[string]string{}

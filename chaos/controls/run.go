@@ -2,61 +2,103 @@ package controls
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
 	"runtime"
+	"strings"
 	"sync"
-	"time"
 
-	"github.com/quorumlock/redlock/chaos/check"
+	"github.com/quorumlock/redlock/chaos/report"
+)
+
+const (
+	// Env tells the library and the probe which control is on.
+	Env = "REDLOCK_CONTROL"
+	// Mark is before the line with which the probe reports: a report.Control, as JSON.
+	Mark = "control: "
 )
 
 // ErrNotHere says that controls cannot be run: the source of this module or the
 // go tool is not there.
 var ErrNotHere = errors.New("controls: not run")
 
-// Result is what came of one control.
-type Result struct {
-	Name   string `json:"name"`
-	Breaks string `json:"breaks"`
-	// Caught, By and Directed are of the directed schedule: whether that was
-	// found which has to be, all that was, and how long it took from the
-	// schedule's first step to the verdict, without the build.
-	Caught   bool          `json:"caught"`
-	By       []check.Kind  `json:"by"`
-	Directed time.Duration `json:"directed_ns"`
-	// Evidence is what was found, in a sentence; or why it was not caught.
-	Evidence string `json:"evidence"`
-	// Searched says on which tier seeds were tried, empty for none; Tried how
-	// many, the last of which found it if Seed is not 0; Search how long it took.
-	Searched string        `json:"searched,omitempty"`
-	Tried    int           `json:"tried,omitempty"`
-	Seed     uint64        `json:"seed,omitempty"`
-	Search   time.Duration `json:"search_ns,omitempty"`
-	// Build is how long it took to build the library with all controls in it.
-	Build time.Duration `json:"build_ns"`
-}
-
-// Run breaks the library whose source is in the directory module, in every way
-// there is, and searches seeds for each. A control that was not caught is a Result,
-// not an error. The error is ErrNotHere, that of the build, or that of ctx, with
-// what came of the controls until then.
-func Run(ctx context.Context, module string) ([]Result, error) {
-	p, err := build(ctx, module)
+// Run breaks the library whose source is in the directory module, in every way there is, and
+// searches seeds for each. A control that was not caught is no error: its Evidence says why.
+func Run(ctx context.Context, module string) ([]report.Control, error) {
+	dir, err := os.MkdirTemp("", "redlock-controls-")
 	if err != nil {
 		return nil, err
 	}
-	defer p.remove()
-	all := All()
-	results := make([]Result, len(all))
+	defer os.RemoveAll(dir)
+	p := probe{module, dir}
+	if err := p.build(ctx); err != nil {
+		return nil, err
+	}
+	results := make([]report.Control, len(All()))
 	free := make(chan struct{}, runtime.NumCPU())
-	var wg sync.WaitGroup
-	for i, c := range all {
-		wg.Go(func() {
+	var all sync.WaitGroup
+	for i, c := range All() {
+		all.Go(func() {
 			free <- struct{}{}
 			results[i] = p.play(ctx, c, true)
 			<-free
 		})
 	}
-	wg.Wait()
+	all.Wait()
 	return results, ctx.Err()
+}
+
+// probe is package probe as a test binary in dir, on the library with all controls in it.
+type probe struct{ module, dir string }
+
+func (p probe) binary() string { return filepath.Join(p.dir, "probe.test") }
+
+func (p probe) build(ctx context.Context) error {
+	module, err := filepath.Abs(p.module) // the overlay's files have to be
+	if _, missing := os.Stat(filepath.Join(module, "chaos", "controls", "probe")); err != nil || missing != nil {
+		return fmt.Errorf("%w: the source is not in %s", ErrNotHere, p.module)
+	}
+	if _, err := exec.LookPath("go"); err != nil {
+		return fmt.Errorf("%w: %w", ErrNotHere, err)
+	}
+	file, err := overlay(module, p.dir, All())
+	if err != nil {
+		return err
+	}
+	cmd := exec.CommandContext(ctx, "go", "test", "-C", module, "-c", "-overlay", file, "-o", p.binary(),
+		"-vet=off", "-ldflags=-s -w", "-gcflags=github.com/quorumlock/redlock/...=-N -l", // to build takes longer than to run
+		"./chaos/controls/probe")
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("build of the controls: %w\n%s", err, out)
+	}
+	return nil
+}
+
+// play has the control on for its schedule, and for a search if that is wanted.
+func (p probe) play(ctx context.Context, c Control, search bool) report.Control {
+	r := report.Control{Name: c.Name, Changed: c.Change(), Directed: &report.Detection{Seeds: 1}}
+	if _, err := c.changed(p.module); err != nil {
+		r.Evidence = err.Error()
+		return r
+	}
+	out, err := p.run(ctx, c.Name, "TestControl", fmt.Sprintf("-test.short=%t", !search))
+	if _, line, _ := strings.Cut(out, Mark); err == nil {
+		err = json.NewDecoder(strings.NewReader(line)).Decode(&r)
+	}
+	if err != nil {
+		r.Evidence = fmt.Sprintf("probe: %v\n%.4000s", err, out)
+	}
+	return r
+}
+
+// run has tests of package probe run with a control on, or with none.
+func (p probe) run(ctx context.Context, control, tests, flag string) (out string, err error) {
+	cmd := exec.CommandContext(ctx, p.binary(), flag, "-test.run=^"+tests+"$", "-test.timeout=2m")
+	cmd.Dir, cmd.Env = p.dir, append(os.Environ(), Env+"="+control, "GOGC=400")
+	text, err := cmd.CombinedOutput()
+	return string(text), err
 }

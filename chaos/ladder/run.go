@@ -2,100 +2,132 @@ package ladder
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/quorumlock/redlock/chaos/check"
+	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/history"
+	"github.com/quorumlock/redlock/chaos/internal/scene"
+	"github.com/quorumlock/redlock/chaos/report"
+	"github.com/quorumlock/redlock/chaos/workload"
+	"github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// Result is one rung under one schedule.
-type Result struct {
-	Rung     Rung
-	Schedule string
-	Caught   bool
-	By       []check.Kind  // what was found
-	Took     time.Duration // from the first step to the verdict
-	Header   history.Header
-	Records  []history.Record
-	Findings []check.Finding
-	Err      error // the schedule could not be played
-}
-
-// Run plays every rung under the schedule that shows its flaw, and this library
-// under all of them, on real redis-server processes. Good news is that every
-// rung but the last is caught, and the last never.
-func Run(ctx context.Context) []Result {
-	var results []Result
-	for _, r := range Rungs() {
-		for _, s := range schedules {
-			if r.schedule == "" || r.schedule == s.name {
-				results = append(results, Result{Rung: r, Schedule: s.name})
-			}
-		}
-	}
-	var wg sync.WaitGroup
+// Run plays every rung under the schedule that shows its flaw, and this library under all of them, on
+// real redis-server processes. Good news is that each flaw is found, and nothing on the last rung.
+// The error tells of schedules that could not be played.
+func Run(ctx context.Context) ([]report.Rung, error) {
+	found := make([]report.Rung, len(Rungs()))
+	var errs error
+	var mu sync.Mutex
+	var all sync.WaitGroup
 	free := make(chan struct{}, 6) // they mostly wait
-	for i := range results {
-		wg.Go(func() {
-			free <- struct{}{}
-			defer func() { <-free }()
-			results[i] = results[i].Rung.run(ctx, results[i].Schedule)
-		})
-	}
-	wg.Wait()
-	return results
-}
-
-// run plays one schedule, and judges its history.
-func (r Rung) run(ctx context.Context, of string) Result {
-	result := Result{Rung: r, Schedule: of}
-	s := schedules[slices.IndexFunc(schedules, func(s schedule) bool { return s.name == of })]
-	began := time.Now()
-	if result.Err = ctx.Err(); result.Err == nil {
-		result.Header, result.Records, result.Err = r.perform(ctx, s)
-	}
-	result.Findings = judge(result.Header, result.Records)
-	result.By = check.Kinds(result.Findings)
-	result.Caught = len(result.By) > 0
-	result.Took = time.Since(began).Round(time.Millisecond)
-	return result
-}
-
-// judge lists what breaks a rule that a lock without tokens has: C1, and that
-// its names can be had again.
-func judge(h history.Header, records []history.Record) (list []check.Finding) {
-	for _, r := range check.Records(h, records, check.Tally{}).Results {
-		for _, f := range r.Findings {
-			if f.Verdict() == check.False && !r.Waived {
-				list = append(list, f)
+	for i, r := range Rungs() {
+		entry := &found[i]
+		entry.Name, entry.Flaw = r.Title, r.Flaw
+		for _, s := range schedules {
+			if r.Flaw != "" && r.shownBy != s.name {
+				continue
 			}
+			entry.Schedule = strings.TrimPrefix(entry.Schedule+"; "+s.name, "; ")
+			all.Go(func() {
+				free <- struct{}{}
+				holds, findings, err := r.perform(ctx, s)
+				<-free
+				mu.Lock()
+				defer mu.Unlock()
+				entry.Holds += holds
+				errs = errors.Join(errs, err)
+				if r.Flaw == "" && len(findings) > 0 || slices.ContainsFunc(findings, s.shows) {
+					entry.Found, entry.Evidence = true, findings[0].Text
+				}
+			})
 		}
 	}
-	return list
+	all.Wait()
+	return found, errs
 }
 
-// String is a line of a table.
-func (r Result) String() string {
-	return fmt.Sprintf("%-20s %-36s caught %-5v by %v in %v", r.Rung.Name, r.Schedule, r.Caught, r.By, r.Took)
+// shows says whether a finding is the one that the schedule is about.
+func (s schedule) shows(f check.Finding) bool {
+	if s.pair == nil {
+		return f.Kind == check.Stuck
+	}
+	var pair []int
+	for _, r := range f.Records {
+		pair = append(pair, r.Client)
+	}
+	slices.Sort(pair)
+	return f.Kind == check.DoubleGrant && slices.Equal(pair, s.pair)
 }
 
-// Holds is how many locks were taken.
-func (r Result) Holds() (n int) {
-	for _, rec := range r.Records {
-		if rec.Kind == history.Hold {
-			n++
+// perform plays a schedule and judges it by the rules of a lock without tokens: C1, and that its
+// names can be had again. A busy machine gets several tries.
+func (r Rung) perform(ctx context.Context, s schedule) (holds int, findings []check.Finding, err error) {
+	records, err := r.once(ctx, s)
+	for try := 1; try < 10 && errors.Is(err, errLate); try++ {
+		records, err = r.once(ctx, s)
+	}
+	if err != nil {
+		err = fmt.Errorf("%s, %s: %w", r.Title, s.name, err)
+	}
+	for _, record := range records {
+		if record.Kind == history.Hold {
+			holds++
 		}
 	}
-	return n
+	plan := fault.Plan{Tier: "ladder", Nodes: r.nodes(), Clients: 3, Names: 1, TTL: ttl, MaxTTL: ttl, Duration: 5 * ttl, Guard: true}
+	h := history.Header{Plan: plan.String(), Lock: r.Title, Leases: true}
+	return holds, check.Records(h, records, check.Tally{}).Violations(), err
 }
 
-// Evidence is what was found first, in a sentence; empty for nothing.
-func (r Result) Evidence() string {
-	if len(r.Findings) == 0 {
-		return ""
+// play is one schedule on one rung.
+type play struct {
+	scene.Scene
+	rung  Rung
+	fleet *redlocktest.Fleet
+}
+
+func (r Rung) once(ctx context.Context, s schedule) ([]history.Record, error) {
+	fleet, err := redlocktest.Start(r.nodes(), redlocktest.Processes())
+	if err != nil {
+		return nil, err
 	}
-	return r.Findings[0].Text
+	defer fleet.Close()
+	p := &play{scene.Scene{Name: name, TTL: ttl, Patience: ttl * 3 / 2}, r, fleet}
+	return p.Play(ctx, func() {
+		first := p.actor()
+		if ours, ok := first.Locker.(workload.Redlock); ok { // lets a guarded majority vote at once
+			err := ours.Bootstrap(ctx)
+			for end := time.Now().Add(5 * ttl); errors.Is(err, redlock.ErrNoQuorum) && time.Now().Before(end); {
+				time.Sleep(ttl / 40)
+				err = ours.Bootstrap(ctx)
+			}
+			p.Check(err)
+		}
+		s.play(p, first)
+	})
+}
+
+// actor is a process of its own, as far as servers can see.
+type actor struct {
+	scene.Actor
+	*leash
+}
+
+func (p *play) actor() actor {
+	l, clients := &leash{}, p.fleet.Clients()
+	for _, c := range clients {
+		c.AddHook(l)
+	}
+	lock, end, err := p.rung.Open(clients, ttl)
+	p.Check(err)
+	p.Defer(end)
+	return actor{p.Actor(lock), l}
 }

@@ -2,206 +2,101 @@ package ladder
 
 import (
 	"errors"
-	"fmt"
 	"sync"
 	"time"
 
+	"github.com/quorumlock/redlock/chaos/internal/scene"
 	"github.com/quorumlock/redlock/chaos/workload"
 	"github.com/quorumlock/redlock/redlocktest"
 )
+
+// ttl is that of all locks in the schedules.
+const (
+	ttl  = 2 * time.Second
+	name = "ladder"
+)
+
+var plain, lease, shortLease = workload.How{}, workload.How{Lease: ttl}, workload.How{Lease: ttl / 3}
 
 // schedule is one course of events that a lock has to survive. Its steps wait
 // for one another, not for the clock, so that it shows the same on any machine.
 type schedule struct {
 	name string
-	// pair are the two clients who hold at once because of its flaw; none for a
-	// name that is locked for ever.
-	pair [2]int
-	play func(*play) error
+	pair []int                  // the clients who hold at once because of its flaw; none for a name that is locked for ever
+	play func(p *play, a actor) // a is client 1
 }
 
 var schedules = []schedule{
-	{name: "dies holding", play: diesHolding},
-	{name: "dies acquiring", play: diesAcquiring},
-	{name: "outlives its key", pair: [2]int{1, 2}, play: outlives},
-	{name: "outlives its key, frees another's", pair: [2]int{2, 3}, play: freesAnothers},
-	{name: "expires between compare and delete", pair: [2]int{2, 3}, play: expiresBetween},
-	{name: "restarts empty", pair: [2]int{1, 2}, play: restartsEmpty},
-	{name: "a voter restarts empty", pair: [2]int{1, 2}, play: voterRestarts},
-}
-
-// diesHolding: 1 holds, and its process dies.
-func diesHolding(p *play) error {
-	a, err := p.client(1)
-	if err != nil {
-		return err
-	}
-	k, err := a.must(p, workload.How{})
-	if err != nil {
-		return err
-	}
-	k.die()
-	return p.recover()
-}
-
-// diesAcquiring: 1 dies when the first command of its Lock was executed.
-func diesAcquiring(p *play) error {
-	a, err := p.client(1)
-	if err != nil {
-		return err
-	}
-	a.leash.dieAfter(touches(name))
-	if a.Patience = short; a.lock(p, workload.How{}) != nil {
-		return errors.New("a dead client holds the lock")
-	}
-	return p.recover()
-}
-
-// outlives: 1 holds for longer than a TTL, and 2 wants the lock.
-func outlives(p *play) error {
-	a, b, _, err := p.three()
-	if err != nil {
-		return err
-	}
-	first, err := a.must(p, workload.How{})
-	if err != nil {
-		return err
-	}
-	second := b.lock(p, workload.How{})
-	second.unlock()
-	first.unlock()
-	return nil
-}
-
-// freesAnothers: 1 holds for longer than its lease and then unlocks, when 2 has
-// the lock. 3 tries.
-func freesAnothers(p *play) error {
-	a, b, c, err := p.three()
-	if err != nil {
-		return err
-	}
-	first, err := a.must(p, workload.How{Lease: short})
-	if err != nil {
-		return err
-	}
-	second, err := b.must(p, workload.How{Lease: ttl})
-	if err != nil {
-		return err
-	}
-	first.unlock()
-	c.Patience = ttl / 8
-	third := c.lock(p, workload.How{})
-	third.unlock()
-	second.unlock()
-	return nil
-}
-
-// expiresBetween: 1 unlocks in time, but is stopped before the command that
-// deletes. Its lease ends, 2 gets the lock, 1 goes on. 3 tries.
-func expiresBetween(p *play) error {
-	a, b, c, err := p.three()
-	if err != nil {
-		return err
-	}
-	first, err := a.must(p, workload.How{Lease: short})
-	if err != nil {
-		return err
-	}
-	reached, freed := a.leash.holdAt(frees(name)), make(chan struct{})
-	go func() { defer close(freed); first.unlock() }()
-	select {
-	case <-reached:
-	case <-freed:
-		return errors.New("client 1 unlocked without a command that deletes")
-	}
-	second, err := b.must(p, workload.How{Lease: ttl})
-	a.leash.resume()
-	<-freed
-	if err != nil {
-		return err
-	}
-	c.Patience = ttl / 8
-	third := c.lock(p, workload.How{})
-	third.unlock()
-	second.unlock()
-	return nil
-}
-
-// restartsEmpty: 1 holds, on all servers, and one of these loses its data, as a
-// replica does that is promoted before it has heard of the lock. 2 tries. What
-// 1 sends meanwhile is late.
-func restartsEmpty(p *play) error {
-	a, b, _, err := p.three()
-	if err != nil {
-		return err
-	}
-	first, err := a.must(p, workload.How{})
-	if err != nil {
-		return err
-	}
-	for end := time.Now().Add(ttl / 2); len(p.fleet.Keys(name)[name]) < p.rung.Nodes; time.Sleep(time.Millisecond) {
-		if time.Now().After(end) {
-			return fmt.Errorf("%w: client 1 does not have the lock on all servers", errLate)
+	{"dies holding", nil, func(p *play, a actor) {
+		first := a.Gets(plain)
+		a.dead.Store(true)
+		first.Crash()
+		p.actor().Needs(plain, p.Bound())
+	}},
+	{"dies acquiring", nil, func(p *play, a actor) {
+		a.doomed.Store(true)
+		a.Within(ttl / 3).Fails(plain)
+		p.actor().Needs(plain, p.Bound())
+	}},
+	{"outlives its key", []int{1, 2}, func(p *play, a actor) {
+		a.Gets(plain)
+		p.actor().Try(plain)
+	}},
+	{"outlives its key, frees another's", []int{2, 3}, func(p *play, a actor) {
+		first := a.Gets(shortLease)
+		p.actor().Gets(lease)
+		first.Unlock()
+		p.actor().Within(ttl / 8).Try(plain)
+	}},
+	// 1 unlocks in time, but is stopped before the command that deletes, until 2 has the lock.
+	{"expires between compare and delete", []int{2, 3}, func(p *play, a actor) {
+		first := a.Gets(shortLease)
+		a.deletes.Lock()
+		p.Go(first.Unlock)
+		second := p.actor().Try(lease)
+		a.deletes.Unlock()
+		p.Given(second != nil, "client 2 gets the lock")
+		first.Unlock() // waits for the one above
+		p.actor().Within(ttl / 8).Try(plain)
+	}},
+	// 1 holds on all servers, and one loses its data, as a replica does that is promoted before it
+	// has heard of the lock.
+	{"restarts empty", []int{1, 2}, func(p *play, a actor) {
+		first := a.Gets(plain)
+		for len(p.fleet.Keys(name)[name]) < p.fleet.Len() {
+			p.inTime(first)
+			time.Sleep(time.Millisecond)
 		}
-	}
-	a.leash.holdAt(anything)
-	if err := first.outlast(p.fleet.Node(0)); err != nil {
-		return err
-	}
-	b.Patience = ttl / 4
-	second := b.lock(p, workload.How{})
-	a.leash.resume()
-	second.unlock()
-	first.unlock()
-	return nil
+		p.forget(a, first, p.fleet.Node(0))
+		p.actor().Within(ttl / 4).Try(plain)
+	}},
+	// 1 holds on nodes 1 to 3, since 4 and 5 are down. Node 3 restarts empty, 4 and 5 return,
+	// and 2, which never saw the fleet before, tries.
+	{"a voter restarts empty", []int{1, 2}, func(p *play, a actor) {
+		p.fleet.Node(3).Kill()
+		p.fleet.Node(4).Kill()
+		p.forget(a, a.Gets(plain), p.fleet.Nodes()[2:]...)
+		p.actor().Within(ttl / 4).Try(plain)
+	}},
 }
 
-// voterRestarts: 1 holds on nodes 1 to 3, since 4 and 5 are down. Node 3
-// restarts empty, 4 and 5 return, and 2, which never saw the fleet before,
-// tries.
-func voterRestarts(p *play) error {
-	a, err := p.client(1)
-	if err != nil {
-		return err
+// forget restarts nodes empty while a holds the lock, and is cut off so that it does not hear of it.
+func (p *play) forget(a actor, h *scene.Hold, nodes ...*redlocktest.Node) {
+	a.dead.Store(true)
+	var all sync.WaitGroup
+	for _, n := range nodes {
+		all.Go(func() { p.Check(n.RestartEmpty()) })
 	}
-	away := p.fleet.Nodes()[3:]
-	for _, n := range away {
-		n.Kill()
-	}
-	first, err := a.must(p, workload.How{})
-	if err != nil {
-		return err
-	}
-	a.leash.holdAt(anything)
-	if err := first.outlast(append(away, p.fleet.Node(2))...); err != nil {
-		return err
-	}
-	b, err := p.client(2)
-	if err != nil {
-		return err
-	}
-	b.Patience = ttl / 4
-	second := b.lock(p, workload.How{})
-	a.leash.resume()
-	second.unlock()
-	first.unlock()
-	return nil
+	all.Wait()
+	p.inTime(h)
 }
 
 // errLate is that of a schedule which shows nothing, since a hold was nearly over
 // when its turn came. It is played again.
 var errLate = errors.New("the servers took too long")
 
-// outlast restarts nodes empty while the lock is held, with time to spare.
-func (h *hold) outlast(nodes ...*redlocktest.Node) error {
-	errs := make([]error, len(nodes))
-	var wg sync.WaitGroup
-	for i, n := range nodes {
-		wg.Go(func() { errs[i] = n.RestartEmpty() })
+func (p *play) inTime(h *scene.Hold) {
+	if p.Log.Now()-h.Record.Call > ttl/2 {
+		p.Check(errLate)
 	}
-	wg.Wait()
-	if h.a.Log.Now()-h.r.Call > ttl/2 {
-		errs = append(errs, errLate)
-	}
-	return errors.Join(errs...)
 }

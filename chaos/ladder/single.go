@@ -1,10 +1,11 @@
 package ladder
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
-	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -13,163 +14,144 @@ import (
 )
 
 var (
-	errHeld     = errors.New("ladder: held by another")
-	errLost     = errors.New("ladder: lost")
-	errReleased = errors.New("ladder: released")
+	errHeld = errors.New("ladder: held by another")
+	errOver = errors.New("ladder: lost or released")
 )
 
-// Forever is how long a holder believes who does not count.
-const Forever = 100 * 365 * 24 * time.Hour
+// forever is how long a holder believes who does not count.
+const forever = 100 * 365 * 24 * time.Hour
 
-// steps are what the rungs on one server differ in. Each does its commands one
-// after the other, as its user wrote them.
-type steps struct {
-	// take is one attempt: does the caller have the key now?
-	take func(ctx context.Context, c redis.UniversalClient, key, value string, ttl time.Duration) (bool, error)
-	drop func(ctx context.Context, c redis.UniversalClient, key, value string) error
-	// renew, where there is a watchdog, says whether the key was still the
-	// caller's.
-	renew func(ctx context.Context, c redis.UniversalClient, key, value string, ttl time.Duration) (bool, error)
+// key is one attempt at a lock. Its methods are the steps that rungs differ in, as their users wrote
+// them. Each says whether the key is, or was, the caller's.
+type key struct {
+	db          redis.UniversalClient
+	name, value string
+	ttl         time.Duration
 }
 
-// single is a lock on one server.
+func (k key) setnx(ctx context.Context) (bool, error) {
+	return k.db.Do(ctx, "setnx", k.name, "1").Bool()
+}
+func (k key) setNxPx(ctx context.Context) (bool, error) {
+	return k.db.SetNX(ctx, k.name, k.value, k.ttl).Result()
+}
+func (k key) del(ctx context.Context) (bool, error) { return true, k.db.Del(ctx, k.name).Err() }
+
+func (k key) setnxThenExpire(ctx context.Context) (bool, error) {
+	if ok, err := k.setnx(ctx); !ok {
+		return false, err
+	}
+	return k.db.PExpire(ctx, k.name, k.ttl).Result()
+}
+
+func (k key) getThenDel(ctx context.Context) (bool, error) {
+	if value, err := k.db.Get(ctx, k.name).Result(); value != k.value {
+		return false, err
+	}
+	return k.del(ctx)
+}
+
+var (
+	setAndExpire = redis.NewScript(`return redis.call('SETNX', KEYS[1], '1') == 1 and redis.call('PEXPIRE', KEYS[1], ARGV[2]) or 0`)
+	deleteOwn    = redis.NewScript(`return redis.call('GET', KEYS[1]) == ARGV[1] and redis.call('DEL', KEYS[1]) or 0`)
+	expireOwn    = redis.NewScript(`return redis.call('GET', KEYS[1]) == ARGV[1] and redis.call('PEXPIRE', KEYS[1], ARGV[2]) or 0`)
+)
+
+func (k key) setnxAndExpire(ctx context.Context) (bool, error)   { return k.run(ctx, setAndExpire) }
+func (k key) compareAndDelete(ctx context.Context) (bool, error) { return k.run(ctx, deleteOwn) }
+func (k key) compareAndExpire(ctx context.Context) (bool, error) { return k.run(ctx, expireOwn) }
+
+func (k key) run(ctx context.Context, script *redis.Script) (bool, error) {
+	return script.Run(ctx, k.db, []string{k.name}, k.value, k.ttl.Milliseconds()).Bool()
+}
+
+// single is a lock on one server. With renew it has a watchdog.
 type single struct {
-	steps
-	client redis.UniversalClient
-	ttl    time.Duration
-	retry  func(attempt int) time.Duration
+	take, drop, renew func(key, context.Context) (bool, error)
+	db                redis.UniversalClient
+	ttl               time.Duration
 }
 
 // Lock polls until the key is there. What it may have taken when an error ends
 // it is left behind, as its users leave it.
-func (s *single) Lock(ctx context.Context, name string, how workload.How) (workload.Held, error) {
-	ttl := s.ttl
-	if how.Lease > 0 {
-		ttl = how.Lease
-	}
-	for attempt := 1; ; attempt++ {
-		value, t0 := rand.Text(), time.Now()
-		ok, err := s.take(ctx, s.client, name, value, ttl)
-		if err != nil {
+func (s single) Lock(ctx context.Context, name string, how workload.How) (workload.Held, error) {
+	for {
+		k, began := key{s.db, name, rand.Text(), cmp.Or(how.Lease, s.ttl)}, time.Now()
+		if ok, err := s.take(k, ctx); err != nil {
 			return nil, err
+		} else if ok {
+			return s.hold(k, began, how.Lease == 0), nil
 		}
-		if ok {
-			return s.hold(name, value, ttl, t0, how.Lease == 0), nil
-		}
-		pause := time.NewTimer(s.retry(attempt))
 		select {
-		case <-pause.C:
+		case <-time.After(25 * time.Millisecond):
 		case <-ctx.Done():
-			pause.Stop()
 			return nil, errors.Join(errHeld, ctx.Err())
 		}
 	}
 }
 
-// Refused says whether the name was held by another.
-func (*single) Refused(err error) bool { return errors.Is(err, errHeld) }
+func (single) Refused(err error) bool { return errors.Is(err, errHeld) }
 
 // held is a lock of one server.
 type held struct {
-	s           *single
-	name, value string
-	ttl         time.Duration
-	ctx         context.Context
-	end         context.CancelCauseFunc
-
-	mu    sync.Mutex
-	until time.Time
-	over  error
-
-	watch sync.WaitGroup // the watchdog
+	single
+	key   key
+	ctx   context.Context
+	end   context.CancelFunc
+	until atomic.Pointer[time.Time]
 }
 
-func (s *single) hold(name, value string, ttl time.Duration, t0 time.Time, auto bool) *held {
-	h := &held{s: s, name: name, value: value, ttl: ttl, until: t0.Add(Forever)}
-	h.ctx, h.end = context.WithCancelCause(context.Background())
+func (s single) hold(k key, began time.Time, renews bool) *held {
+	h := &held{single: s, key: k}
+	h.ctx, h.end = context.WithCancel(context.Background())
+	h.until.Store(new(began.Add(forever)))
 	if s.renew != nil {
-		h.until = t0.Add(ttl)
-		h.watch.Go(func() { h.watchdog(auto) })
+		h.until.Store(new(began.Add(k.ttl)))
+		go h.watchdog(renews)
 	}
 	return h
 }
 
-// watchdog renews every third of the TTL, and notices the end.
-func (h *held) watchdog(renew bool) {
-	const tries = 3
+// watchdog renews every third of the TTL, and notices the end. No answer is no news: the lock is
+// believed in for as long as it was.
+func (h *held) watchdog(renews bool) {
+	defer h.end()
 	for {
-		wait := time.Until(h.Until())
-		if renew {
-			wait = min(wait, h.ttl/tries)
-		}
-		pause := time.NewTimer(wait)
 		select {
 		case <-h.ctx.Done():
-			pause.Stop()
-			return
-		case <-pause.C:
+		case <-time.After(min(h.key.ttl/3, time.Until(h.Until()))):
 		}
 		if h.Err() != nil {
 			return
 		}
-		if renew {
-			h.renew()
+		if began := time.Now(); renews {
+			if ours, err := h.renew(h.key, h.ctx); ours {
+				h.until.Store(new(began.Add(h.key.ttl)))
+			} else if err == nil {
+				return
+			}
 		}
 	}
 }
 
-// renew asks once. No answer is no news: the lock is believed as long as it was.
-func (h *held) renew() {
-	t0 := time.Now()
-	ctx, stop := context.WithDeadline(h.ctx, h.Until())
-	defer stop()
-	ours, err := h.s.renew(ctx, h.s.client, h.name, h.value, h.ttl)
-	switch {
-	case err != nil:
-	case ours:
-		h.mu.Lock()
-		h.until = t0.Add(h.ttl)
-		h.mu.Unlock()
-	default:
-		h.finish(errLost)
-	}
-}
-
-func (h *held) finish(why error) {
-	h.mu.Lock()
-	if h.over == nil {
-		h.over = why
-	}
-	h.mu.Unlock()
-	h.end(why)
-}
-
 func (h *held) Context() context.Context { return h.ctx }
 func (h *held) Token() uint64            { return 0 }
-
-func (h *held) Until() time.Time {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.until
-}
+func (h *held) Until() time.Time         { return *h.until.Load() }
 
 func (h *held) Err() error {
-	h.mu.Lock()
-	over, late := h.over, !time.Now().Before(h.until)
-	h.mu.Unlock()
-	if over == nil && late {
-		h.finish(errLost)
-		return errLost
+	if h.ctx.Err() != nil || !time.Now().Before(h.Until()) {
+		return errOver
 	}
-	return over
+	return nil
 }
 
 func (h *held) Unlock(ctx context.Context) error {
-	err := h.Err()
-	h.finish(errReleased)
-	h.watch.Wait()
-	if err != nil {
+	defer h.end()
+	if err := h.Err(); err != nil {
 		return err
 	}
-	return h.s.drop(ctx, h.s.client, h.name, h.value)
+	if ours, err := h.drop(h.key, ctx); !ours || err != nil {
+		return cmp.Or(err, errOver)
+	}
+	return nil
 }

@@ -21,9 +21,15 @@ func (s *chaosSession) controls() {
 		s.fail("ladder and controls", errors.New("no redis-server on PATH"))
 		return
 	}
-	s.ladder()
+	var err error
+	if s.report.Ladder, err = ladder.Run(s.ctx); err != nil {
+		s.fail("ladder", err)
+	}
+	for _, r := range s.report.Ladder {
+		fmt.Fprintf(s.stdout, "rung       %-44s flaw found %v\n", r.Name, r.Found)
+	}
 	root, err := moduleRoot()
-	var results []controls.Result
+	var results []report.Control
 	if err == nil {
 		results, err = controls.Run(s.ctx, root)
 	}
@@ -31,44 +37,9 @@ func (s *chaosSession) controls() {
 		s.fail("negative controls", err)
 		return
 	}
-	for i, r := range results {
-		c := controls.All()[i]
-		schedule, _ := c.Schedule(root)
-		entry := report.Control{Name: r.Name, Changed: c.Change(), Caught: r.Caught, Evidence: r.Evidence,
-			Schedule: schedule,
-			Directed: &report.Detection{Found: r.Caught, Seeds: 1, Took: r.Directed}}
-		if r.Searched != "" {
-			entry.Random = &report.Detection{Found: r.Seed > 0, Seeds: r.Tried, Took: r.Search}
-		}
-		s.report.Controls = append(s.report.Controls, entry)
-		fmt.Fprintf(s.stdout, "control    %-28s caught %v, in %v\n", r.Name, r.Caught, r.Directed.Round(time.Millisecond))
-	}
-}
-
-// ladder is the rungs, each under the schedule that shows its flaw.
-func (s *chaosSession) ladder() {
-	byRung := map[string]*report.Rung{}
-	var order []string
-	for _, r := range ladder.Run(s.ctx) {
-		entry := byRung[r.Rung.Name]
-		if entry == nil {
-			entry = &report.Rung{Name: r.Rung.Title, Flaw: r.Rung.Flaw}
-			byRung[r.Rung.Name] = entry
-			order = append(order, r.Rung.Name)
-		}
-		entry.Found = entry.Found || r.Caught
-		entry.Holds += r.Holds()
-		entry.Schedule = strings.TrimPrefix(entry.Schedule+"; "+r.Schedule, "; ")
-		if r.Caught {
-			entry.Evidence = r.Evidence()
-		}
-		if r.Err != nil {
-			s.fail("ladder, "+r.Rung.Title, r.Err)
-		}
-	}
-	for _, name := range order {
-		s.report.Ladder = append(s.report.Ladder, *byRung[name])
-		fmt.Fprintf(s.stdout, "rung       %-44s flaw found %v\n", byRung[name].Name, byRung[name].Found)
+	s.report.Controls = results
+	for _, r := range results {
+		fmt.Fprintf(s.stdout, "control    %-28s caught %v, in %v\n", r.Name, r.Caught, r.Directed.Took.Round(time.Millisecond))
 	}
 }
 

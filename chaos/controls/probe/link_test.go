@@ -2,10 +2,12 @@ package probe
 
 import (
 	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/machine"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
@@ -33,36 +35,44 @@ type link struct {
 	arrives time.Time     // when the last of them does
 	arrival sync.Mutex    // one after the other
 	late    time.Duration // by how much what the node tells comes later
-	mute    bool          // it is kept back: see tell
-	told    []func()
-	sent    atomic.Int64 // requests
+	mute    bool          // it waits
+	sent    atomic.Int64  // requests
 }
 
 // match picks requests.
 type match func(node.Request) bool
 
-func all(node.Request) bool { return true }
-
 func op(wanted node.Op) match {
 	return func(r node.Request) bool { return r.Op == wanted }
 }
 
-func (l *link) set(f func(*link)) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	f(l)
+// links are those of one client. Their methods take nodes from 1, and none for all.
+type links []*link
+
+var every = []int{1, 2, 3, 4, 5}
+
+func (ls links) to(change func(*link), list ...int) {
+	for i, l := range ls {
+		if list == nil || slices.Contains(list, i+1) {
+			l.mu.Lock()
+			change(l)
+			l.mu.Unlock()
+		}
+	}
 }
 
-// cut and mend are for client.to.
-func cut(l *link)  { l.set(func(l *link) { l.cut = all }) }
-func mend(l *link) { l.set(func(l *link) { l.cut = nil }) }
+func (ls links) drop(m match, list ...int) { ls.to(func(l *link) { l.cut = m }, list...) }
+func (ls links) cut(list ...int)           { ls.drop(func(node.Request) bool { return true }, list...) }
+func (ls links) mend(list ...int)          { ls.drop(nil, list...) }
+func (ls links) mute(list ...int)          { ls.to(func(l *link) { l.mute = true }, list...) }
 
-// let delivers what waits, and opens the way.
-func (l *link) let() {
-	l.mu.Lock()
-	waiting := l.waiting
-	l.waiting, l.stop, l.stopped = nil, nil, false
-	l.mu.Unlock()
+// let delivers the requests and messages that were kept back, and opens the way.
+func (ls links) let() {
+	var waiting []func()
+	ls.to(func(l *link) {
+		waiting = append(waiting, l.waiting...)
+		l.waiting, l.stop, l.stopped, l.mute = nil, nil, false, false
+	})
 	for _, deliver := range waiting {
 		deliver()
 	}
@@ -73,8 +83,9 @@ func (l *link) Send(req node.Request, done func(node.Reply)) {
 	defer l.mu.Unlock()
 	l.sent.Add(1)
 	req = l.asSeen(req)
-	once := &answer{done: done}
-	time.AfterFunc(l.timeout, func() { once.give(node.Reply{Vote: quorum.Unknown, Sent: true, Err: errSilence}) })
+	var once sync.Once
+	give := func(reply node.Reply) { once.Do(func() { done(reply) }) }
+	time.AfterFunc(l.timeout, func() { give(node.Reply{Vote: quorum.Unknown, Sent: true, Err: errSilence}) })
 	if l.cut != nil && l.cut(req) {
 		return
 	}
@@ -82,7 +93,7 @@ func (l *link) Send(req node.Request, done func(node.Reply)) {
 	deliver := func() {
 		l.Node.Send(req, func(reply node.Reply) {
 			reply.Now += uint64(forward.Microseconds())
-			time.AfterFunc(back, func() { once.give(reply) })
+			time.AfterFunc(back, func() { give(reply) })
 		})
 	}
 	l.stopped = l.stopped || l.stop != nil && l.stop(req)
@@ -122,10 +133,22 @@ func (l *link) asSeen(req node.Request) node.Request {
 	return req
 }
 
-// answer is given once.
-type answer struct {
-	once sync.Once
-	done func(node.Reply)
-}
+// Suspended tells the Locker for how long its machine was: see world.sleep.
+func (l *link) Suspended() machine.Asleep { return machine.Asleep(l.slept.Load()) }
 
-func (a *answer) give(reply node.Reply) { a.once.Do(func() { a.done(reply) }) }
+// telling is a link on which the node can tell who waits.
+type telling struct{ *link }
+
+// Listen has what is told come late, or wait, as the link says.
+func (l telling) Listen(id string, hear func(node.Message), up func(bool)) (stop func(), ok bool) {
+	return l.Node.(node.Listener).Listen(id, func(m node.Message) {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		m.At += uint64(l.forward.Microseconds())
+		if l.mute {
+			l.waiting = append(l.waiting, func() { hear(m) })
+		} else {
+			time.AfterFunc(l.late, func() { hear(m) })
+		}
+	}, up)
+}

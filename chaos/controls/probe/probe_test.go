@@ -3,102 +3,84 @@ package probe
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"os"
+	"path"
+	"reflect"
+	"runtime"
 	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/redis/go-redis/v9/logging"
+
 	"github.com/quorumlock/redlock/chaos/check"
 	"github.com/quorumlock/redlock/chaos/controls"
-	"github.com/quorumlock/redlock/chaos/history"
+	"github.com/quorumlock/redlock/chaos/report"
 	"github.com/quorumlock/redlock/redlocktest"
 
 	_ "github.com/quorumlock/redlock/internal/racecrash" // bubbles, and -race
 )
 
+// schedules have the names of the controls whose flaws they show. Their clients a, b and c have
+// the numbers 1, 2 and 3, and what they hold in the end is unlocked, the latest first.
+type schedules map[string]func(w *world)
+
+var all = schedules{}
+
+func init() {
+	logging.Disable()
+	for _, some := range []schedules{majority, restarts, tokens, onProcesses, waiting, ways, regressions} {
+		maps.Copy(all, some)
+	}
+}
+
 // Nothing is found in the library, whatever the schedule.
 func TestClean(t *testing.T) {
-	for _, s := range schedules {
-		t.Run(s.name, func(t *testing.T) {
-			if s.real {
-				redlocktest.RequireFaketime(t)
-			}
-			h, records := s.perform(t, false)
-			for _, r := range check.Records(h, records, check.Tally{}).Results {
-				if r.Verdict == check.False && !r.Waived {
-					t.Errorf("%s: %v\n%s", r.Name, r.Findings, lines(records))
-				}
+	for name := range all {
+		t.Run(name, func(t *testing.T) {
+			if found := perform(t, name, false); len(found) > 0 {
+				t.Error(found)
 			}
 		})
 	}
 }
 
-// perform plays the schedule, in a bubble if it can.
-func (s schedule) perform(t *testing.T, on bool) (h history.Header, records []history.Record) {
-	play := func(t *testing.T) {
-		w, err := newWorld(t, s.real)
-		defer w.close()
-		if err == nil {
-			err = s.play(w, on)
-		}
-		h, records = w.header(s), w.log.Records()
-		if err != nil {
-			t.Errorf("%v\n%s", err, lines(records))
-		}
+// perform plays a schedule, in a bubble if it can, and returns all that breaks a rule.
+func perform(t *testing.T, name string, on bool) (found []check.Finding) {
+	if onProcesses[name] != nil {
+		redlocktest.RequireFaketime(t)
+		return newWorld(t, 5*ttl, redlocktest.Processes(), redlocktest.Proxied(), redlocktest.Faketime()).play(all[name], on)
 	}
-	if s.real {
-		play(t)
-	} else {
-		synctest.Test(t, play)
-	}
-	return h, records
+	synctest.Test(t, func(t *testing.T) { found = newWorld(t, ttl, redlocktest.Piped()).play(all[name], on) })
+	return found
 }
 
-// violations are all that breaks a rule, claimed or not.
-func violations(h history.Header, records []history.Record) []check.Finding {
-	return check.Records(h, records, check.Tally{}).Violations()
-}
-
-func control(name string) controls.Control {
-	all := controls.All()
-	return all[slices.IndexFunc(all, func(c controls.Control) bool { return c.Name == name })]
-}
-
-func lines(records []history.Record) string {
-	var out []byte
-	for _, r := range records {
-		line, _ := json.Marshal(r)
-		out = append(append(out, line...), '\n')
-	}
-	return string(out)
-}
-
-// TestControl plays the schedule of the control that is on, and reports what was
-// found.
+// TestControl plays the schedule of the control that is on, and reports what was found.
 func TestControl(t *testing.T) {
-	of := os.Getenv(controls.ControlEnv)
-	if of == "" {
+	name := os.Getenv(controls.Env)
+	if name == "" {
 		t.Skip("the library is as it is: see TestClean, and package controls")
+	} else if all[name] == nil {
+		t.Fatalf("control %q has no schedule", name)
 	}
-	for _, s := range schedules {
-		if s.name != of {
-			continue
-		}
-		began := time.Now()
-		list := violations(s.perform(t, true))
-		found := controls.Found{By: check.Kinds(list), Directed: time.Since(began)}
-		c := control(of)
-		if i := slices.IndexFunc(list, func(f check.Finding) bool { return f.Kind == c.By }); i >= 0 {
-			found.Evidence = list[i].Text
-		}
-		if !testing.Short() {
-			search(t, c, &found)
-		}
-		line, err := json.Marshal(found)
-		if err != nil {
-			t.Fatal(err)
-		}
-		fmt.Println(controls.Mark + string(line))
+	c := controls.All()[slices.IndexFunc(controls.All(), func(c controls.Control) bool { return c.Name == name })]
+	began := time.Now()
+	found := perform(t, name, true)
+	r := report.Control{Name: name, Changed: c.Change(), Evidence: fmt.Sprint("not caught; found: ", check.Kinds(found))}
+	if i := slices.IndexFunc(found, func(f check.Finding) bool { return f.Kind == c.By }); i >= 0 {
+		r.Caught, r.Evidence = true, found[i].Text
+	}
+	r.Directed = &report.Detection{Found: r.Caught, Seeds: 1, Took: time.Since(began)}
+	entry := reflect.ValueOf(all[name]).Pointer()
+	file, line := runtime.FuncForPC(entry).FileLine(entry)
+	r.Schedule = fmt.Sprintf("chaos/controls/probe/%s:%d", path.Base(file), line)
+	if !testing.Short() && c.Search != "" {
+		r.Random = search(t, c)
+	}
+	fmt.Print(controls.Mark)
+	if err := json.NewEncoder(os.Stdout).Encode(r); err != nil {
+		t.Error(err)
 	}
 }

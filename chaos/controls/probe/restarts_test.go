@@ -1,194 +1,159 @@
 package probe
 
 import (
-	"errors"
-	"fmt"
-	"strings"
+	"context"
 	"time"
 
+	"github.com/quorumlock/redlock/chaos/fault"
+	"github.com/quorumlock/redlock/chaos/procs"
 	"github.com/quorumlock/redlock/chaos/workload"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// noGuard: 1 holds on nodes 1 to 3, node 3 restarts empty, 2 tries.
-func noGuard(w *world, on bool) error {
-	c, first, err := holderOnThree(w, 2, rules{unguarded: on}, workload.How{Lease: ttl})
-	if err != nil {
-		return err
-	}
-	if err := w.fleet.Node(2).RestartEmpty(); err != nil {
-		return err
-	}
-	second := c[1].try(w, workload.How{})
-	second.unlock()
-	first.unlock()
-	return nil
-}
-
-// byUptime: 1 holds on nodes 1 to 3. Node 3 restarts empty, and before anybody
-// can see it its wall clock steps ahead by an hour. 2 tries.
-func byUptime(w *world, _ bool) error {
-	c, err := w.clients(2, rules{unfenced: true})
-	if err != nil {
-		return err
-	}
-	for _, one := range c { // a busy machine may keep real nodes from answering
-		one.Patience = w.ttl() / 4
-	}
-	first, err := onThree(w, c[0], workload.How{Lease: w.ttl()})
-	if err != nil {
-		return err
-	}
-	third := w.fleet.Node(2)
-	third.Cut()
-	if err := errors.Join(third.RestartEmpty(), third.SetClock(time.Hour)); err != nil {
-		return err
-	}
-	for !strings.Contains(third.Client().Info(w.ctx, "server").Val(), "uptime_in_seconds:36") {
-		time.Sleep(5 * time.Millisecond) // it looks ten times a second
-	}
-	third.Mend()
-	second := c[1].try(w, workload.How{})
-	second.unlock()
-	first.unlock()
-	return nil
-}
-
-// unguardedRepair: 1 holds on nodes 1 to 3. 2 has 4 and 5 already, and its
-// request to 3 is on the way when 4 is flushed. 1 extends: on 3 it cannot, on 4
-// its value is missing. Then its key on 3 runs out, and 2 arrives there.
-func unguardedRepair(w *world, _ bool) error {
-	c, err := w.clients(2, rules{})
-	if err != nil {
-		return err
-	}
-	a, b := c[0], c[1]
-	const lease = 4 * timeout
-	first, err := onThree(w, a, workload.How{Lease: lease})
-	if err != nil {
-		return err
-	}
-	a.to(cut, 3)
-	time.Sleep(lease - timeout*9/10)
-	b.to(func(l *link) { l.there = timeout * 19 / 20 }, 3)
-	b.Patience = ttl
-	got := make(chan *hold)
-	go func() { got <- b.try(w, workload.How{}) }()
-	time.Sleep(timeout / 20)
-	if err := w.flush(4); err != nil {
-		return err
-	}
-	for range 2 { // the first repairs, the second counts
-		ctx, stop := w.within(timeout / 10)
-		_ = first.k.(*redlock.Lock).Extend(ctx)
-		stop()
-	}
-	second := <-got
-	if second == nil {
-		return fmt.Errorf("%w: client 2 did not get the lock", errPremise)
-	}
-	second.unlock()
-	first.unlock()
-	return nil
-}
-
-// noWriteBack: the clock of 1 is ahead, and it reaches node 1 alone. 2 gets the
-// lock on nodes 1 to 3, which differ about its token. Then 3, who reaches all
-// but node 1.
-func noWriteBack(w *world, _ bool) error {
-	c, err := w.clients(3, rules{})
-	if err != nil {
-		return err
-	}
-	c[0].to(cut, 2, 3, 4, 5)
-	c[0].to(func(l *link) { l.ahead = 30 * time.Second }, 1)
-	if c[0].try(w, workload.How{}) != nil {
-		return fmt.Errorf("%w: client 1 got the lock", errPremise)
-	}
-	time.Sleep(timeout) // for its roll-back
-	second, err := onThree(w, c[1], workload.How{})
-	if err != nil {
-		return err
-	}
-	second.unlock()
-	c[2].to(cut, 1)
-	third, err := c[2].must(w, workload.How{})
-	third.unlock()
-	return err
-}
-
-// naiveBootstrap: 1 holds on nodes 1 to 3, node 3 is flushed, and 2 bootstraps
-// before it tries, as a service does that calls it at every start.
-func naiveBootstrap(w *world, _ bool) error {
-	c, first, err := holderOnThree(w, 2, rules{}, workload.How{Lease: ttl})
-	if err != nil {
-		return err
-	}
-	if err := w.flush(3); err != nil {
-		return err
-	}
-	_ = c[1].locker.Bootstrap(w.ctx) // refused
-	second := c[1].try(w, workload.How{})
-	second.unlock()
-	first.unlock()
-	return nil
-}
-
-// earlyFloor: node 5 forgets, and when its quarantine is over 1 reads the
-// tokens of the others, but is stopped before it stores the floor. 2 does it in
-// its place. 3, whose clock is ahead, locks on nodes 1, 2 and 5. Node 5 forgets
-// again, and after its quarantine 1 goes on. 4 locks on nodes 3 to 5.
-func earlyFloor(w *world, _ bool) error {
-	c, err := w.clients(4, rules{})
-	if err != nil {
-		return err
-	}
-	use := func(c *client) error {
-		h, err := c.mustName(w, "other", workload.How{})
-		time.Sleep(timeout) // for the slowest node
-		h.unlock()
-		time.Sleep(timeout)
-		return err
-	}
-	forget := func(admits *client) error {
-		if err := w.flush(5); err != nil {
-			return err
+// restarts is about nodes that have forgotten: when their quarantine begins, how long it is, and that it ends.
+var restarts = schedules{
+	"no restart guard": func(w *world) {
+		w.Guard = !w.on
+		a, b := w.two()
+		a.onThree(lease)
+		w.restart(3)
+		b.Try(plain)
+	},
+	// b has 4 and 5 already, and its request to 3 is on the way when 4 is flushed. a extends: on 3 it cannot,
+	// on 4 its value is missing. Then its key on 3 runs out, and b arrives there.
+	"unguarded repair": func(w *world) {
+		a, b := w.two()
+		first := a.onThree(workload.How{Lease: 4 * timeout})
+		a.cut(3)
+		time.Sleep(4*timeout - timeout*9/10)
+		b.to(func(l *link) { l.there = timeout * 19 / 20 }, 3)
+		time.AfterFunc(timeout/20, func() {
+			w.flush(4)
+			for range 2 { // the first repairs, the second counts
+				ctx, stop := context.WithTimeout(w.Ctx, timeout/10)
+				_ = first.Held.(*redlock.Lock).Extend(ctx)
+				stop()
+			}
+		})
+		b.Within(ttl).Gets(plain)
+	},
+	// b is a service that calls Bootstrap at every start.
+	"naive Bootstrap": func(w *world) {
+		a, b := w.two()
+		a.onThree(lease)
+		w.flush(3)
+		_ = b.locker.Bootstrap(w.Ctx) // refused
+		b.Try(plain)
+	},
+	"TTL beyond MaxTTL": func(w *world) {
+		w.MaxTTL = 4 * ttl
+		a := w.client()
+		a.cut(4, 5)
+		a.Try(workload.How{Lease: 4 * ttl})
+		w.flush(3)
+		w.MaxTTL = ttl
+		w.client().Within(2 * ttl).Gets(plain)
+	},
+	"MaxTTL not learnt": func(w *world) {
+		w.MinQuarantine, w.Fencing = short, false
+		w.client().onThree(lease)
+		w.flush(3)
+		w.newcomer()
+	},
+	"no least quarantine": func(w *world) {
+		w.client().onThree(lease)
+		w.flush(every...)
+		w.newcomer()
+	},
+	"longer locks forgotten": func(w *world) {
+		w.MinQuarantine = short
+		a := w.client()
+		a.onThree(lease)
+		_, err := a.locker.SetMaxTTL(w.Ctx, short)
+		w.Check(err)
+		w.flush(3)
+		w.newcomer()
+	},
+	"renewal beside a double": besideDouble,
+	"least quarantine only":   oldSnapshots,
+	"settings forgotten":      oldSnapshots,
+	"clock set forward": func(w *world) {
+		a, b := w.two()
+		a.onThree(lease)
+		w.flush(3)
+		b.Fails(plain) // and sees it
+		w.epoch(admitted, -time.Hour.Milliseconds(), 3)
+		b.Within(ttl / 2).Try(plain)
+	},
+	"clock set back": func(w *world) {
+		a := w.client()
+		w.flush(every...)
+		a.Fails(plain) // the quarantines begin
+		w.epoch(admitted, time.Minute.Milliseconds(), every...)
+		a.Needs(plain, 2*w.Bound())
+	},
+	// Only clients come that make one try, as from cron: ten in a TTL.
+	"quarantine without end": func(w *world) {
+		w.flush(every...)
+		_, err := w.visit()
+		w.Given(err != nil, "nodes that forgot do not vote")
+		time.Sleep(ttl)
+		w.Actor(taker(func(ctx context.Context) (*redlock.Lock, error) {
+			for ; ; time.Sleep(ttl / 10) {
+				if k, err := w.visit(); err == nil || ctx.Err() != nil {
+					return k, err
+				}
+			}
+		})).Needs(plain, w.Bound())
+	},
+	"restart unseen": func(w *world) {
+		w.claims.Progress = true
+		a := w.client()
+		a.Gets(plain).Unlock()
+		w.restart(every...)
+		time.Sleep(2 * ttl) // in which nobody wants anything
+		a.Within(2 * ttl).Gets(plain)
+	},
+	// All nodes are copied at the same time, which gives their data another master_replid.
+	"backup for a restart": func(w *world) {
+		w.claims.Progress = true
+		a := w.client()
+		a.Gets(plain).Unlock()
+		for _, n := range every {
+			w.Check((&procs.Nodes{Fleet: w.fleet}).Begin(w.Ctx, fault.Fault{Kind: fault.Backup}, n))
 		}
-		if err := use(admits); err != nil {
-			return err
-		}
-		time.Sleep(ttl + timeout)
-		return nil
+		a.Within(2 * ttl).Gets(plain)
+	},
+}
+
+// short is the TTL of a newcomer.
+const short = ttl / 4
+
+// newcomer starts a client that knows nothing of the fleet, and has it wait for most of a lease.
+func (w *world) newcomer() {
+	w.MaxTTL = short
+	w.client().Within(ttl * 3 / 4).Try(plain)
+}
+
+// oldSnapshots has all nodes come back with a snapshot from before the lock.
+func oldSnapshots(w *world) {
+	w.MinQuarantine = short
+	w.client().onThree(lease)
+	w.epoch(identity, 0, every...)
+	for _, n := range every {
+		w.Check(w.db(n).Del(w.Ctx, name).Err())
 	}
-	c[0].to(func(l *link) { l.stop = op(node.Settle) }, 5)
-	if err := forget(c[0]); err != nil {
-		return err
-	}
-	for _, settles := range c[:2] {
-		if err := use(settles); err != nil {
-			return err
-		}
-	}
-	if len(c[0].links[4].waiting) == 0 {
-		return fmt.Errorf("%w: client 1 does not settle node 5", errPremise)
-	}
-	c[2].to(cut, 3, 4)
-	c[2].to(func(l *link) { l.ahead = 30 * time.Second }, 1, 2, 3, 4, 5)
-	third, err := c[2].must(w, workload.How{})
-	third.unlock()
+	w.newcomer()
+}
+
+// visit is a client that lives for one try, unless it gets the lock.
+func (w *world) visit() (*redlock.Lock, error) {
+	l, err := redlock.New(w.fleet.Clients(), redlock.WithTTL(ttl), redlock.WithMinQuarantine(ttl), redlock.WithNodeTimeout(timeout))
+	w.Check(err)
+	w.Defer(func() { _ = l.Close() })
+	k, err := l.TryLock(w.Ctx, name)
 	if err != nil {
-		return err
+		_ = l.Close()
 	}
-	time.Sleep(timeout)
-	if err := forget(c[1]); err != nil {
-		return err
-	}
-	c[0].links[4].let()
-	time.Sleep(timeout)
-	c[3].to(func(l *link) { l.cut = op(node.Acquire) }, 1, 2)
-	c[3].Patience = ttl
-	fourth, err := c[3].must(w, workload.How{})
-	fourth.unlock()
-	return err
+	return k, err
 }

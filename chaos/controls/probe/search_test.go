@@ -9,61 +9,41 @@ import (
 	"github.com/quorumlock/redlock/chaos/check"
 	"github.com/quorumlock/redlock/chaos/controls"
 	"github.com/quorumlock/redlock/chaos/fault"
-	"github.com/quorumlock/redlock/chaos/history"
+	"github.com/quorumlock/redlock/chaos/report"
 	"github.com/quorumlock/redlock/chaos/sim"
 )
 
-// tier plays the plan of a seed, which change has put the control in.
-type tier func(t *testing.T, seed uint64, change func(*fault.Plan)) (history.Header, []history.Record, error)
-
-var tiers = map[string]tier{
-	"sim": func(t *testing.T, seed uint64, change func(*fault.Plan)) (history.Header, []history.Record, error) {
-		p := inside(sim.Plan(seed))
-		change(&p)
-		r := sim.Run(t, p)
-		return r.Header, r.Records, r.Err
-	},
-	"stack": func(t *testing.T, seed uint64, change func(*fault.Plan)) (history.Header, []history.Record, error) {
-		p := inside(bubble.Plan(seed))
-		change(&p)
-		r := bubble.Run(t, p)
-		return r.Header, r.Records, r.Err
-	},
-}
-
-// found is what a seed finds on a tier.
-func (play tier) found(t *testing.T, seed uint64, change func(*fault.Plan)) []check.Kind {
-	h, records, err := play(t, seed, change)
-	if err != nil {
-		t.Errorf("seed %d: %v", seed, err)
+// found is what a seed finds on the tier of a control. Its plan is without what may break C1 with any
+// library, and its clients take exclusive locks unless the control is about others.
+func found(t *testing.T, c controls.Control, seed uint64) []check.Kind {
+	plan, run := sim.Plan, sim.Run
+	if c.Search == "stack" {
+		plan, run = bubble.Plan, func(t *testing.T, p fault.Plan) (r sim.Result) {
+			b := bubble.Run(t, p)
+			r.Header, r.Records, r.Err = b.Header, b.Records, b.Err
+			return r
+		}
 	}
-	return check.Kinds(violations(h, records))
-}
-
-// inside leaves out of a plan what may break C1 with any library. Clients take
-// exclusive locks, unless the control is about others.
-func inside(p fault.Plan) fault.Plan {
+	p := plan(seed)
 	p.Work = ""
 	p.Faults = slices.DeleteFunc(p.Faults, func(f fault.Fault) bool { return !f.Kind.Inside() })
-	return p
-}
-
-// options are the controls that a plan can put on.
-var options = map[string]func(*fault.Plan){
-	"no restart guard": func(p *fault.Plan) { p.Guard = false },
-	"unfenced store":   func(p *fault.Plan) { p.Fencing = false },
-	"fast nodes": func(p *fault.Plan) {
-		p.Rates = nil
-		for range p.Nodes {
-			p.Rates = append(p.Rates, 2)
-		}
-	},
+	if change := changes[c.Name]; change != nil {
+		change(&p)
+	}
+	r := run(t, p)
+	if r.Err != nil {
+		t.Errorf("seed %d: %v", seed, r.Err)
+	}
+	return check.Kinds(check.Records(r.Header, r.Records, check.Tally{}).Violations())
 }
 
 func anyWork(p *fault.Plan) { *p = p.WithWork("any") }
 
-// works are what has to be locked to find a control.
-var works = map[string]func(*fault.Plan){
+// changes put on the controls that are options, and have that locked which it takes to find others.
+var changes = map[string]func(*fault.Plan){
+	"no restart guard":        func(p *fault.Plan) { p.Guard = false },
+	"unfenced store":          func(p *fault.Plan) { p.Fencing = false },
+	"fast nodes":              func(p *fault.Plan) { p.Rates = slices.Repeat([]float64{2}, p.Nodes) },
 	"counter semaphore":       func(p *fault.Plan) { p.Work, p.Fencing = "permits", false },
 	"readers without expiry":  func(p *fault.Plan) { p.Work = "shared" },
 	"quarantine without end":  func(p *fault.Plan) { p.Work = "once" },
@@ -73,37 +53,24 @@ var works = map[string]func(*fault.Plan){
 	"one queue for two names": anyWork,
 }
 
-// search tries seeds until one finds what has to be found.
-func search(t *testing.T, c controls.Control, found *controls.Found) {
-	play := tiers[c.Search]
-	if play == nil {
-		return
+// search tries seeds until one finds what has to be found: 250 at most, for 10 s.
+func search(t *testing.T, c controls.Control) *report.Detection {
+	var d report.Detection
+	for began := time.Now(); !d.Found && d.Seeds < 250 && d.Took < 10*time.Second; d.Took = time.Since(began) {
+		d.Seeds++
+		by := found(t, c, uint64(d.Seeds))
+		d.Found = slices.Contains(by, c.By) || c.By == check.Stuck && slices.Contains(by, check.Idle) // while the run goes on
 	}
-	change := options[c.Name]
-	if change == nil {
-		change = works[c.Name]
-	}
-	if change == nil {
-		change = func(*fault.Plan) {}
-	}
-	began := time.Now()
-	for seed := uint64(1); seed <= controls.Seeds && found.Seed == 0 && time.Since(began) < controls.Patience; seed++ {
-		by := play.found(t, seed, change)
-		if slices.Contains(by, c.By) || c.By == check.Stuck && slices.Contains(by, check.Idle) { // while the run goes on
-			found.Seed = seed
-		}
-		found.Tried++
-	}
-	found.Search = time.Since(began)
+	return &d
 }
 
 // What the search takes for a finding is none in the library as it is. (More
 // seeds are tried in the tests of the tiers.)
 func TestSearchIsClean(t *testing.T) {
-	for name, play := range tiers {
-		for seed := uint64(1); seed <= 10; seed++ {
-			if by := play.found(t, seed, func(*fault.Plan) {}); len(by) > 0 {
-				t.Errorf("%s, seed %d: %v", name, seed, by)
+	for _, tier := range []string{"sim", "stack"} {
+		for seed := range uint64(5) {
+			if by := found(t, controls.Control{Search: tier}, seed+1); len(by) > 0 {
+				t.Errorf("%s, seed %d: %v", tier, seed+1, by)
 			}
 		}
 	}

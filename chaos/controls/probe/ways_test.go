@@ -6,108 +6,141 @@ import (
 
 	"github.com/quorumlock/redlock/chaos/history"
 	"github.com/quorumlock/redlock/chaos/workload"
+	"github.com/quorumlock/redlock/multilock"
+	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// The schedules about other ways to hold a lock than Lock and Unlock.
-
-// nested: 1 has a second handle, and lets go of the first. 2 tries.
-func nested(w *world, _ bool) error {
-	c, first, err := w.held(workload.How{Way: workload.Nested})
-	if err != nil {
-		return err
-	}
-	second := c[1].try(w, workload.How{})
-	second.unlock()
-	first.unlock()
-	return nil
+// ways is about other ways to hold a lock than Lock and Unlock.
+var ways = schedules{
+	"inner handle forgotten": func(w *world) {
+		w.client().Gets(workload.How{Way: workload.Nested}) // has a second handle, and lets go of the first
+		w.client().Try(plain)
+	},
+	"outer handle forgotten": func(w *world) {
+		a, b := w.two()
+		inner, err := a.locker.Lock(a.Gets(plain).Held.Context(), name, redlock.Reentrant())
+		w.Check(err)
+		w.Check(inner.Unlock(w.Ctx))
+		b.Try(plain)
+	},
+	"TTL for Lease": func(w *world) {
+		w.client().Gets(brief)
+		w.client().Within(2 * ttl).Gets(plain)
+	},
+	"TTL for ExtendFor": func(w *world) {
+		w.Check(w.client().Gets(brief).Held.(*redlock.Lock).ExtendFor(w.Ctx, ttl))
+		w.client().Within(2 * ttl).Gets(plain)
+	},
+	"MaxHold unheeded": func(w *world) {
+		w.client().Gets(workload.How{MaxHold: ttl})
+		time.Sleep(ttl)
+		w.client().Needs(plain, w.Bound())
+	},
+	// The function of a works for two TTLs, and looks at its context only.
+	"Do goes on": func(w *world) {
+		a, b := w.two()
+		r := history.Record{Kind: history.Hold, Client: 1, Name: name, Call: w.Log.Now(), Outcome: history.OK}
+		w.Go(func() {
+			_ = a.locker.Do(w.Ctx, name, func(ctx context.Context, k *redlock.Lock) error {
+				r.Return, r.Token = w.Log.Now(), k.Token()
+				a.cut()
+				select {
+				case <-ctx.Done():
+				case <-time.After(2 * ttl):
+				}
+				a.Free(function{k, ctx}, r)
+				return nil
+			}) // lost
+		})
+		b.Within(2 * ttl).Gets(plain)
+	},
+	"readers without expiry": func(w *world) {
+		a, b := w.two()
+		reader := a.Gets(shared)
+		a.cut()
+		time.Sleep(ttl)
+		reader.Unlock()
+		b.Needs(plain, w.Bound())
+	},
+	// The request for the share takes a while. Nobody may write from the Lock of a to its Unlock, so that is
+	// recorded as one share.
+	"Downgrade in two steps": func(w *world) {
+		a, b := w.two()
+		first := a.Gets(plain)
+		first.Record.Mode = history.Shared
+		a.to(func(l *link) { l.stop = func(r node.Request) bool { return node.Reader(r.Value) } })
+		w.Beside.Go(func() { w.Check(first.Held.(*redlock.Lock).Downgrade(w.Ctx)) })
+		time.Sleep(timeout / 10)
+		b.Try(workload.How{Try: true}).Unlock()
+		a.let()
+		w.Beside.Wait()
+	},
+	"half a Downgrade left": func(w *world) {
+		a := w.client()
+		first := a.Gets(plain)
+		a.to(func(l *link) { l.back = timeout / 5 })
+		w.Beside.Go(func() { _ = first.Held.(*redlock.Lock).Downgrade(w.Ctx) }) // released
+		time.Sleep(timeout / 20)
+		w.Finish()
+		time.Sleep(timeout)
+		w.leftovers()
+	},
+	// Each node but the third has given one permit of two, and c asks these. (Tokens would have to be agreed on,
+	// about a key that such a node may not have taken.)
+	"counter semaphore": func(w *world) {
+		w.Fencing = false
+		a, b, c := w.three()
+		a.onThree(permit(2))
+		b.cut(1, 2)
+		b.Gets(permit(2))
+		c.cut(3)
+		c.Try(permit(2))
+	},
+	"one permit too many": func(w *world) {
+		how := workload.How{Mode: history.Permit, Permits: 2, Try: true}
+		w.client().Gets(how)
+		w.client().Gets(how)
+		w.client().Try(how)
+	},
+	// b has the permits of a semaphore on the name, and wants its lock with their context.
+	"permits for a lock": func(w *world) {
+		a, b := w.two()
+		a.Gets(plain)
+		permits, err := multilock.Permits(b.locker.Semaphore(name, 2), 2).Lock(w.Ctx)
+		w.Check(err)
+		b.Locker = taker(func(context.Context) (*redlock.Lock, error) {
+			return b.locker.TryLock(permits.Context(), name, redlock.Reentrant())
+		})
+		b.Try(plain).Unlock()
+		w.Check(permits.Unlock(w.Ctx))
+	},
+	// Two want x and y in opposite orders, with a Locker for each name, so that one is taken after the other.
+	"sets without order": func(w *world) {
+		on := func(name string) multilock.Member {
+			c := w.client()
+			c.to(func(l *link) { l.there = timeout / 10 }) // both have their first name before anybody has his second
+			return multilock.On(c.locker, name)
+		}
+		ctx, stop := context.WithCancel(w.Ctx)
+		defer stop()
+		for _, set := range []*multilock.Set{multilock.Join(on("x"), on("y")), multilock.Join(on("y"), on("x"))} {
+			w.Beside.Go(func() {
+				if k, err := set.Lock(ctx); err == nil {
+					_ = k.Unlock(w.Ctx)
+				}
+			})
+			time.Sleep(time.Millisecond)
+		}
+		time.Sleep(ttl)
+		w.client().On("x").Needs(plain, w.Bound())
+	},
 }
 
-// shortLease: 1 has a Lease of half a TTL, 2 waits for its end.
-func shortLease(w *world, _ bool) error {
-	c, first, err := w.held(workload.How{Lease: ttl / 2})
-	if err != nil {
-		return err
-	}
-	return c[1].after(w, first)
-}
-
-// innerFirst: 1 has a second handle, and lets go of that one. 2 tries.
-func innerFirst(w *world, _ bool) error {
-	c, first, err := w.held(workload.How{})
-	if err != nil {
-		return err
-	}
-	inner, err := c[0].locker.Lock(first.k.Context(), name, redlock.Reentrant())
-	if err != nil {
-		return err
-	}
-	err = inner.Unlock(w.ctx)
-	second := c[1].try(w, workload.How{})
-	second.unlock()
-	first.unlock()
-	return err
-}
-
-// function is the lock of a function that Do runs, and that looks at its context only.
+// function is the lock of a function that Do runs.
 type function struct {
 	workload.Held
 	ctx context.Context
 }
 
 func (f function) Err() error { return f.ctx.Err() }
-
-// obeys: 1 has Do run a function for two TTLs, which returns early if its context ends. It is
-// cut off from all nodes, and 2 waits.
-func obeys(w *world, _ bool) error {
-	c, err := w.clients(2, rules{})
-	if err != nil {
-		return err
-	}
-	over := make(chan struct{})
-	go func() {
-		defer close(over)
-		r := history.Record{Kind: history.Hold, Client: 1, Name: name, Call: w.log.Now(), Outcome: history.OK}
-		_ = c[0].locker.Do(w.ctx, name, func(ctx context.Context, k *redlock.Lock) error {
-			r.Return, r.Token = w.log.Now(), k.Token()
-			c[0].to(cut, 1, 2, 3, 4, 5)
-			select {
-			case <-ctx.Done():
-			case <-time.After(2 * ttl):
-			}
-			c[0].Free(function{k, ctx}, r)
-			return nil
-		}) // lost
-	}()
-	time.Sleep(timeout)
-	c[1].Patience = 2 * ttl
-	second, err := c[1].must(w, workload.How{})
-	second.unlock()
-	<-over
-	return err
-}
-
-// extendedFor: 1 has a Lease of half a TTL, and extends it for a whole one. 2 waits for its
-// end.
-func extendedFor(w *world, _ bool) error {
-	c, first, err := w.held(workload.How{Lease: ttl / 2})
-	if err != nil {
-		return err
-	}
-	if err := first.k.(*redlock.Lock).ExtendFor(w.ctx, ttl); err != nil {
-		return err
-	}
-	return c[1].after(w, first)
-}
-
-// hangs: 1 has a MaxHold, and does not let go. 2 wants the lock.
-func hangs(w *world, _ bool) error {
-	c, first, err := w.held(workload.How{MaxHold: ttl})
-	if err != nil {
-		return err
-	}
-	time.Sleep(ttl)
-	c[1].wants(w, workload.How{})
-	first.unlock()
-	return nil
-}

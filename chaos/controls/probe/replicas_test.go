@@ -1,0 +1,78 @@
+package probe
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/quorumlock/redlock/chaos/workload"
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+// onProcesses is what takes real servers, in real time: a wrong clock, or replication.
+var onProcesses = schedules{
+	// Before anybody can see that node 3 has restarted, its wall clock steps ahead by an hour.
+	"guard by uptime": func(w *world) {
+		w.Fencing, w.Patience = false, w.TTL/4 // a busy machine may keep real nodes from answering
+		a, b := w.two()
+		a.onThree(workload.How{Lease: w.TTL})
+		w.fleet.Node(2).Cut()
+		w.restart(3)
+		w.Check(w.fleet.Node(2).SetClock(time.Hour))
+		until(func() bool { return strings.Contains(w.db(3).Info(w.Ctx, "server").Val(), "uptime_in_seconds:36") })
+		w.fleet.Node(2).Mend()
+		b.Try(plain)
+	},
+	// Node 3 is behind Sentinel and has two replicas, one of which is promoted. The other keeps the old master
+	// taking writes. When all quarantines are over b locks on the new master, and a has not heard of it.
+	"replica out of sight": func(w *world) {
+		group := redlocktest.New(w.t, 2, redlocktest.Processes(), redlocktest.Args("--repl-diskless-sync-delay", "0"))
+		old, heir := w.db(3), group.Node(0).Client()
+		host, port, _ := strings.Cut(w.fleet.Node(2).Addr(), ":")
+		w.Check(old.ConfigSet(w.Ctx, "min-replicas-to-write", "1").Err())
+		for _, replica := range group.Nodes() {
+			w.Check(replica.Client().Do(w.Ctx, "REPLICAOF", host, port).Err())
+		}
+		until(func() bool { return strings.Contains(old.Info(w.Ctx, "replication").Val(), "min_slaves_good_slaves:2") })
+		w.Lag, w.Patience = 12*time.Second, w.TTL/4
+		a, b := w.two()
+		a.onThree(plain).Unlock()
+		until(func() bool { return heir.Exists(w.Ctx, name).Val() == 0 }) // it has heard of the release
+		w.Check(heir.Do(w.Ctx, "REPLICAOF", "NO", "ONE").Err())
+		_, id, _ := strings.Cut(heir.Info(w.Ctx, "replication").Val(), "master_replid:")
+		epoch := fmt.Sprintf("%.40s|%d|%d|0|0|%d", id, w.TTL.Milliseconds(), nodes, time.Now().UnixMicro())
+		w.Check(heir.Set(w.Ctx, node.EpochKey, epoch, 0).Err())
+		b.to(func(l *link) { l.Node = w.node(group.Clients()[0]) }, 3)
+		b.cut(1, 2)
+		b.Gets(plain)
+		a.cut(4, 5)
+		a.Try(plain)
+	},
+}
+
+func until(done func() bool) {
+	for !done() {
+		time.Sleep(5 * time.Millisecond)
+	}
+}
+
+// besideDouble has the replica of node 3 promoted, and a follow. b has not heard of it, and the
+// old master takes writes for two TTLs yet.
+func besideDouble(w *world) {
+	a, b := w.two()
+	a.cut(4, 5)
+	a.Gets(plain)
+	replica := redlocktest.New(w.t, 1, redlocktest.Piped())
+	from, into := w.db(3), replica.Node(0).Client()
+	for _, key := range from.Keys(w.Ctx, "*").Val() {
+		if key == node.CountersKey {
+			w.Check(into.ZAdd(w.Ctx, key, from.ZRangeWithScores(w.Ctx, key, 0, -1).Val()...).Err())
+		} else {
+			w.Check(into.Set(w.Ctx, key, from.Get(w.Ctx, key).Val(), max(0, from.PTTL(w.Ctx, key).Val())).Err())
+		}
+	}
+	w.Lag = 2 * ttl
+	a.to(func(l *link) { l.Node = w.node(replica.Clients()[0]) }, 3)
+	b.Within(2 * ttl).Gets(plain)
+}
