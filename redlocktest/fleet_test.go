@@ -1,291 +1,225 @@
-package redlocktest_test
+package redlocktest
 
 import (
-	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"math"
+	"net"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/redis/go-redis/v9"
-
-	"github.com/quorumlock/redlock/redlocktest"
 )
 
 func TestBadUse(t *testing.T) {
-	type opts = []redlocktest.Option
-	for _, c := range []struct {
-		n    int
-		opts opts
-		want string
-	}{
-		{0, nil, "at least one node"},
-		{-1, nil, "at least one node"},
-		{100000, nil, "at most"},
-		{1, opts{redlocktest.Piped(), redlocktest.Processes()}, "exclude each other"},
-		{1, opts{redlocktest.Args("--maxmemory", "1mb")}, "Args needs Processes"},
-		{1, opts{redlocktest.Processes(), redlocktest.Args("--port", "1")}, "--port"},
-		{1, opts{redlocktest.Persist(7)}, "Persistence(7)"},
-		{1, opts{redlocktest.Faketime()}, "need Processes"},
-		{1, opts{redlocktest.Processes(), redlocktest.ClockRate(1, 2)}, "node 1 of 1"},
-		{1, opts{redlocktest.Processes(), redlocktest.ClockRate(0, 0)}, "ClockRate of 0"},
-		{1, opts{redlocktest.Processes(), redlocktest.ClockRate(0, math.NaN())}, "ClockRate of NaN"},
-	} {
-		f, err := redlocktest.Start(c.n, c.opts...)
-		if err == nil {
-			f.Close()
-			t.Errorf("no error, want %q", c.want)
-		} else if !strings.Contains(err.Error(), c.want) {
-			t.Errorf("got %q, want %q", err, c.want)
+	refuses := func(want string) func(*Fleet, error) {
+		return func(_ *Fleet, err error) {
+			if err == nil || !matches(err.Error(), "…"+want+"…") || strings.Contains(err.Error(), "hunter2") {
+				t.Errorf("got %v, want %q and no password", err, want)
+			}
 		}
 	}
-	_, err := redlocktest.Start(0, redlocktest.Persist(7))
-	if err == nil || strings.Count(err.Error(), "redlocktest: ") != 2 {
-		t.Errorf("want both faults at once, got %v", err)
+	refuses("at least one node")(Start(-1))
+	refuses("at least one node…Persistence(7)")(Start(0, Persist(7)))
+	refuses("at most")(Start(100000))
+	refuses("exclude each other")(Start(1, Piped(), Processes()))
+	refuses("Args needs Processes")(Start(1, Args("--maxmemory", "1mb")))
+	refuses("--port")(Start(1, Processes(), Args("--port", "1")))
+	refuses("need Processes")(Start(1, Faketime()))
+	refuses("node 1 of 1")(Start(1, Processes(), ClockRate(1, 2)))
+	refuses("ClockRate of 0")(Start(1, Processes(), ClockRate(0, 0)))
+	refuses("ClockRate of NaN")(Start(1, Processes(), ClockRate(0, math.NaN())))
+	refuses("no nodes")(Before(nil))
+	refuses("node 1: not a URL…node 2: not a URL…node 3: not a URL")(
+		Before([]string{"redis://:hunter2@host:port", "rediss://:hunter2@host:6379", "unix:///tmp/x"}))
+	synctest.Test(t, func(*testing.T) { refuses("only Piped")(Start(1)) })
+
+	RequireServer(t)
+	leavesNothing(t)
+	refuses("its log ends…no-such-setting")(Start(2, Processes(), Args("--no-such-setting", "1")))
+}
+
+func TestNames(t *testing.T) {
+	got := fmt.Sprint(None, Everysec, Always, BeforeSend, BeforeReply, Point(2), Pass, Swallow, Reset, Tear, Fate(-1))
+	if got != "None Everysec Always BeforeSend BeforeReply Point(2) Pass Swallow Reset Tear Fate(-1)" {
+		t.Error(got)
 	}
 }
 
-func TestSocketsInABubbleAreRefused(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		f, err := redlocktest.Start(1)
-		if err == nil {
-			f.Close()
-		}
-		if err == nil || !strings.Contains(err.Error(), "only Piped") {
-			t.Fatalf("got %v", err)
+// leavesNothing wants the test to leave no goroutine and no temporary file.
+func leavesNothing(t *testing.T) {
+	dir, goroutines := t.TempDir(), runtime.NumGoroutine()
+	t.Setenv("TMPDIR", dir)
+	t.Cleanup(func() {
+		eventually(t, "all goroutines have ended", func() bool { return runtime.NumGoroutine() <= goroutines })
+		if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
+			t.Errorf("left behind: %v %v", left, err)
 		}
 	})
-}
-
-func TestRequireServer(t *testing.T) {
-	if os.Getenv("REDLOCKTEST_CHILD") != "" {
-		redlocktest.RequireServer(t)
-		return
-	}
-	for require, wanted := range map[string]string{
-		"":             "--- SKIP: TestRequireServer",
-		"docker,redis": "--- FAIL: TestRequireServer",
-	} {
-		child := exec.Command(os.Args[0], "-test.run=^TestRequireServer$", "-test.v")
-		child.Env = append(os.Environ(), "REDLOCKTEST_CHILD=1", "PATH=", "REDLOCK_TEST_REQUIRE="+require)
-		out, _ := child.CombinedOutput()
-		if !strings.Contains(string(out), wanted) || !strings.Contains(string(out), "apt install redis-server") {
-			t.Errorf("REDLOCK_TEST_REQUIRE=%q: %s", require, out)
-		}
-	}
-}
-
-func TestStartShowsTheLog(t *testing.T) {
-	redlocktest.RequireServer(t)
-	t.Setenv("TMPDIR", t.TempDir())
-	before := runtime.NumGoroutine()
-	_, err := redlocktest.Start(2, redlocktest.Processes(), redlocktest.Args("--no-such-setting", "1"))
-	if err == nil || !strings.Contains(err.Error(), "no-such-setting") {
-		t.Fatalf("got %v", err)
-	}
-	nothingLeft(t, before)
-}
-
-func TestArgs(t *testing.T) {
-	redlocktest.RequireServer(t)
-	f := redlocktest.New(t, 1, redlocktest.Processes(), redlocktest.Args("--requirepass", "secret"))
-	if err := f.Clients()[0].Ping(plain(t)).Err(); !redis.HasErrorPrefix(err, "NOAUTH") {
-		t.Fatalf("got %v", err)
-	}
-	set(t, f.Node(0).Client(), "k", "v", 0)
-	if err := f.Node(0).Restart(); err != nil {
-		t.Fatal(err)
-	}
-	want(t, "data", get(t, f.Node(0).Client(), "k"), "")
 }
 
 // Close leaves nothing, whatever state the nodes are in and whatever goes on.
-// In the bubble, synctest itself looks for goroutines.
-func TestCloseLeavesNothing(t *testing.T) {
-	onEach(t, func(t *testing.T, k kind) {
-		if !k.bubble {
-			t.Setenv("TMPDIR", t.TempDir())
-		}
-		before := runtime.NumGoroutine()
-		f, err := redlocktest.Start(5, append([]redlocktest.Option{redlocktest.Persist(redlocktest.Always)}, k.opts...)...)
-		if err != nil {
-			t.Fatal(err)
-		}
-		clients := f.Clients()
+func TestClose(t *testing.T) {
+	leavesNothing(t)
+	on(t, "all Always 5", func(s *stage) {
+		ctx, f, clients := context.Background(), s.fleet, s.fleet.Clients()
 		var busy sync.WaitGroup
+		defer busy.Wait()
 		for _, c := range clients {
-			sub := c.Subscribe(context.Background(), "news")
-			busy.Go(func() {
-				for range sub.Channel() { // drained until closed
-				}
-			})
-			busy.Go(func() { _ = c.BLPop(context.Background(), 0, "list").Err() })
-			if err := c.Publish(plain(t), "news", strings.Repeat("x", 100_000)).Err(); err != nil {
-				t.Fatal(err)
-			}
-			defer busy.Wait()
+			sub := c.Subscribe(ctx, "news")
 			defer sub.Close()
+			sub.Channel()
+			busy.Go(func() { c.BLPop(ctx, 0, "list") })
+			must(s, c.Publish(ctx, "news", strings.Repeat("x", 100_000)).Err())
 		}
-		f.Node(0).Kill()
-		f.Node(1).Pause()
-		if k.faults {
-			f.Node(2).Delay(time.Hour)
-			f.Node(3).Cut()
-			for i := range 4 {
-				busy.Go(func() { _ = clients[i].Ping(context.Background()).Err() })
-			}
-			time.Sleep(50 * time.Millisecond)
-		}
-		f.Close()
-		f.Close()
-		if err := f.Node(0).Restart(); err == nil {
-			t.Error("a closed fleet restarted a node")
-		}
-		if err := f.Clients()[0].Ping(plain(t)).Err(); err == nil {
-			t.Error("a client of a closed fleet works")
-		}
-		for _, n := range f.Nodes() {
-			want(t, "running", n.Running(), false)
-		}
-		t.Cleanup(func() { // after the deferred calls
-			if !k.bubble {
-				nothingLeft(t, before)
-			}
-		})
-	})
-}
-
-func nothingLeft(t *testing.T, goroutines int) {
-	t.Helper()
-	eventually(t, "all goroutines have ended", func() bool {
-		if runtime.NumGoroutine() <= goroutines {
-			return true
+		s.play("Kill", "node 1", "Pause", "node 2", "[network] Delay 1h", "node 3", "[network] Cut")
+		for _, c := range clients {
+			busy.Go(func() { c.Ping(ctx) })
 		}
 		time.Sleep(50 * time.Millisecond)
-		return false
+		f.Close()
+		f.Close()
+		s.play("node 4", "Restart => error: …closed", "client PING => error: …closed")
+		if slices.ContainsFunc(f.Nodes(), (*Node).Running) {
+			s.Error("a node still runs")
+		}
 	})
-	left, err := filepath.Glob(filepath.Join(os.Getenv("TMPDIR"), "redlocktest-*"))
-	if err != nil || len(left) > 0 {
-		t.Fatalf("left behind: %v %v", left, err)
-	}
+	// After many refused dials go-redis leaves a goroutine behind for a second, over which a bubble would panic.
+	on(t, "piped", func(s *stage) {
+		s.play("Kill", strings.Repeat("client PING => error: …refused\n", 15*runtime.GOMAXPROCS(0)))
+	})
 }
 
-// After many refused dials go-redis leaves a goroutine behind for a second,
-// over which a bubble would panic.
-func TestBubbleSurvivesARefusingNode(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		f := redlocktest.New(t, 1, redlocktest.Piped())
-		c := f.Clients()[0]
-		f.Node(0).Kill()
-		for range 15 * runtime.GOMAXPROCS(0) {
-			_ = c.Ping(plain(t)).Err()
+// Each node and each start has identities of its own, which scripts see too. The address stays.
+func TestIdentity(t *testing.T) {
+	on(t, "all Always 2", func(s *stage) {
+		seen, addr := map[string]bool{}, s.node.Addr()
+		for _, step := range []string{"node 1", "node 0", "Restart", "RestartEmpty"} {
+			s.play(step)
+			for section, name := range map[string]string{"server": "run_id", "replication": "master_replid"} {
+				id := field(s.T, s.node, name)
+				if len(id) != 40 || seen[id] {
+					s.Errorf("after %s: %s %q is malformed or not new", step, name, id)
+				}
+				seen[id] = true
+				s.play(fmt.Sprintf("client EVAL return␣redis.call('INFO','%s') 0 => …%s:%s…", section, name, id))
+			}
+		}
+		if urls := s.fleet.URLs(); s.fleet.Len() != 2 || !slices.Equal(urls, []string{"redis://" + addr, "redis://" + s.fleet.Node(1).Addr()}) {
+			s.Errorf("%d nodes at %q", s.fleet.Len(), urls)
 		}
 	})
 }
 
-// Kills and restarts while commands run, scripts among them, must not upset
-// the embedded server.
+// Kills and restarts while commands run, scripts among them, must not upset the embedded server.
 func TestKillUnderLoad(t *testing.T) {
-	onEach(t, func(t *testing.T, k kind) {
-		f := k.fleet(t, 1, redlocktest.Persist(redlocktest.Always))
-		ctx, stop := context.WithCancel(context.Background())
+	on(t, "all Always", func(s *stage) {
+		ctx, stop := context.WithCancel(s.Context())
 		var busy sync.WaitGroup
 		for range 4 {
-			c := f.Clients()[0]
 			busy.Go(func() {
-				for ctx.Err() == nil {
-					pipe := c.Pipeline()
-					for range 20 {
-						pipe.Eval(ctx, "return redis.call('INCR', KEYS[1])", []string{"n"})
-					}
-					_, _ = pipe.Exec(ctx)
-					time.Sleep(time.Millisecond)
+				for ; ctx.Err() == nil; time.Sleep(time.Millisecond) {
+					s.outcome("client " + strings.Repeat("EVAL return␣redis.call('INCR','n') 0 | ", 20) + "PING")
 				}
 			})
 		}
-		for range 5 {
-			time.Sleep(20 * time.Millisecond)
-			if err := f.Node(0).Restart(); err != nil {
-				t.Error(err)
-			}
-		}
-		stop()
-		busy.Wait()
-		set(t, f.Clients()[0], "k", "v", 0)
+		defer busy.Wait()
+		defer stop()
+		s.play(strings.Repeat("sleep 20ms \n Restart \n", 5), "soon client SET k v")
 	})
 }
 
-// Life of a test binary that is killed: its servers go with it.
-func TestProcessesDieWithTheirParent(t *testing.T) {
-	if os.Getenv("REDLOCKTEST_CHILD") != "" {
-		childFleet()
+// Masters that are not ours: their network is broken, their data stay.
+func TestBefore(t *testing.T) {
+	on(t, "bare password", func(theirs *stage) {
+		f, err := Before([]string{"redis://:secret@" + theirs.node.Addr() + "/3"})
+		must(theirs, err)
+		defer f.Close()
+		s := newStage(theirs.T, kind{}, f)
+		s.play("URL => redis://:secret@"+s.node.Addr()+"/3", "client SET k v", "tap all", "client GET k => v", "BeforeSend => …GET k")
+		s.play("Kill", "Running => false", "hasty GET k => error: …", "RestartEmpty => error: …not ours…")
+		s.play("Restart", "client GET k => v", "admin GET k => v")
+		theirs.play("Running => true", "admin INFO keyspace => …db3:keys=1…")
+	})
+}
+
+// go test runs packages side by side. If one got the port of a node that another has
+// killed, the clients of that node would write to it: so the kernel must know that it is taken.
+func TestPortOfAKilledNode(t *testing.T) {
+	f := New(t, 1)
+	f.Node(0).Kill()
+	addr, err := net.ResolveUDPAddr("udp", f.Node(0).Addr())
+	must(t, err)
+	if _, err := net.ListenUDP("udp", addr); err == nil || claim(addr.Port) == nil {
+		t.Error("the port is free")
 	}
+	f.Close()
+	c, err := net.ListenUDP("udp", addr)
+	must(t, err)
+	_ = c.Close()
+}
+
+const asChild = "REDLOCKTEST_CHILD"
+
+// child is this test in another process.
+func child(t *testing.T, env ...string) *exec.Cmd {
+	cmd := exec.Command(os.Args[0], "-test.v", "-test.run=^"+t.Name()+"$")
+	cmd.Env = slices.Concat(os.Environ(), env, []string{asChild + "=1"})
+	return cmd
+}
+
+// Without a server or the library a test skips or fails, and says what to install.
+func TestRequire(t *testing.T) {
+	if os.Getenv(asChild) != "" {
+		faketimeLibs = "/nowhere/*.so"
+		if _, err := Start(1, Processes(), Faketime()); !errors.Is(err, errNoFaketime) {
+			t.Fatalf("Start: %v", err)
+		}
+		RequireFaketime(t)
+		return
+	}
+	RequireServer(t)
+	for env, want := range map[string]string{
+		"REDLOCK_TEST_REQUIRE= PATH=":             "…apt install redis-server…--- SKIP…",
+		"REDLOCK_TEST_REQUIRE=docker,redis PATH=": "…apt install redis-server…--- FAIL…",
+		"REDLOCK_TEST_REQUIRE=redis":              "…apt install faketime…--- SKIP…",
+		"REDLOCK_TEST_REQUIRE=redis,faketime":     "…apt install faketime…--- FAIL…",
+	} {
+		if out, _ := child(t, strings.Fields(env)...).CombinedOutput(); !matches(string(out), want) {
+			t.Errorf("%s: %s", env, out)
+		}
+	}
+}
+
+// The servers of a test binary that is killed go with it, stopped ones too.
+func TestProcessesDieWithTheirParent(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("only Linux kills children with their parent")
 	}
-	redlocktest.RequireServer(t)
-	child := exec.Command(os.Args[0], "-test.run=^TestProcessesDieWithTheirParent$")
-	child.Env = append(os.Environ(), "REDLOCKTEST_CHILD=1", "TMPDIR="+t.TempDir())
-	out, err := child.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
+	RequireServer(t)
+	if os.Getenv(asChild) != "" {
+		f := New(t, 2, Processes())
+		fmt.Println("servers", field(t, f.Node(0), "process_id"), field(t, f.Node(1), "process_id"))
+		f.Node(1).Pause()
+		self, _ := os.FindProcess(os.Getpid())
+		must(t, self.Kill())
+		time.Sleep(hang)
 	}
-	if err := child.Start(); err != nil {
-		t.Fatal(err)
+	out, _ := child(t, "TMPDIR="+t.TempDir()).Output()
+	_, pids, _ := strings.Cut(string(out), "servers ")
+	if len(strings.Fields(pids)) != 2 {
+		t.Fatalf("the child said %q", out)
 	}
-	var pids []int
-	for lines := bufio.NewScanner(out); len(pids) < 2 && lines.Scan(); {
-		var pid int
-		if _, err := fmt.Sscanf(lines.Text(), "pid %d", &pid); err == nil {
-			pids = append(pids, pid)
-		}
-	}
-	_ = child.Process.Kill()
-	_ = child.Wait()
-	want(t, "servers seen", len(pids), 2)
-	for _, pid := range pids {
+	for _, pid := range strings.Fields(pids) {
 		eventually(t, "the server ends", func() bool {
-			p, _ := os.FindProcess(pid)
-			return p.Signal(syscall.Signal(0)) != nil || zombie(pid)
+			stat, err := os.ReadFile("/proc/" + pid + "/stat")
+			return err != nil || strings.Contains(string(stat), ") Z") // in a container nobody may reap orphans
 		})
 	}
-}
-
-// zombie: killed, but nobody in this container reaps orphans.
-func zombie(pid int) bool {
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	if err != nil {
-		return true
-	}
-	_, state, _ := strings.Cut(string(stat), ") ")
-	return strings.HasPrefix(state, "Z")
-}
-
-func childFleet() {
-	f, err := redlocktest.Start(2, redlocktest.Processes())
-	if err != nil {
-		fmt.Println(err)
-		os.Exit(1)
-	}
-	for _, n := range f.Nodes() {
-		text := n.Client().Info(context.Background(), "server").Val()
-		for line := range strings.SplitSeq(text, "\r\n") {
-			if pid, ok := strings.CutPrefix(line, "process_id:"); ok {
-				if n == f.Node(1) {
-					n.Pause() // a stopped server must go too
-				}
-				fmt.Println("pid", pid)
-			}
-		}
-	}
-	select {}
 }

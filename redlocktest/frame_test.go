@@ -2,6 +2,7 @@ package redlocktest
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"slices"
@@ -67,30 +68,41 @@ func TestForeignStreams(t *testing.T) {
 
 // What the tap is not asked about keeps its place between what it passes.
 func TestTappedStreamKeepsItsOrder(t *testing.T) {
-	w := newWire()
+	w, asked := newWire(), 0
 	w.tapped = true
-	asked := 0
-	w.setTap(func(Command) Action { asked++; return Action{} })
+	(&Node{wire: w}).Tap(func(Command) Action { asked++; return Action{} })
 	client, far := net.Pipe()
 	node, near := net.Pipe()
 	defer w.hangUp()
 	w.connect(far, near)
-
-	const commands = "PING\r\n\r\nPING\r\n"
-	go func() { _, _ = io.WriteString(client, commands) }()
-	got := make([]byte, len(commands))
-	if _, err := io.ReadFull(node, got); err != nil || string(got) != commands {
-		t.Fatalf("the node got %q, %v", got, err)
+	passes := func(from, to net.Conn, text string) {
+		go io.WriteString(from, text)
+		must(t, expect(to, text))
 	}
-	const replies = ">1\r\n$1\r\na\r\n+PONG\r\n>1\r\n$1\r\nb\r\n+PONG\r\n>1\r\n$1\r\nc\r\n"
-	go func() { _, _ = io.WriteString(node, replies) }()
-	got = make([]byte, len(replies))
-	if _, err := io.ReadFull(client, got); err != nil || string(got) != replies {
-		t.Fatalf("the client got %q, %v", got, err)
-	}
+	passes(client, node, "PING\r\n\r\nPING\r\n")
+	passes(node, client, ">1\r\n$1\r\na\r\n+PONG\r\n>1\r\n$1\r\nb\r\n+PONG\r\n>1\r\n$1\r\nc\r\n")
 	if asked != 4 {
 		t.Fatalf("asked %d times", asked)
 	}
+}
+
+// A client's own handshake and a pipeline of several parcels: each reply belongs to its command.
+func TestTapPairsAPipeline(t *testing.T) {
+	on(t, "network Tapped", func(s *stage) {
+		var sent, answered []string
+		for i := 1; i <= 500; i++ {
+			sent = append(sent, fmt.Sprint("RPUSH list ", i))
+			answered = append(answered, fmt.Sprintf("RPUSH list %d :%d", i, i))
+		}
+		s.play("client PING", "tap all", "client "+strings.Join(sent, " | ")+" => 500")
+		for point, want := range [][]string{BeforeSend: sent, BeforeReply: answered} {
+			s.mu.Lock()
+			if !slices.EqualFunc(s.seen[point], want, strings.HasSuffix) {
+				s.Errorf("%v: %q", Point(point), s.seen[point])
+			}
+			s.mu.Unlock()
+		}
+	})
 }
 
 func TestWords(t *testing.T) {
