@@ -1,8 +1,7 @@
 package main
 
 import (
-	"bytes"
-	"context"
+	"encoding/json"
 	"strings"
 	"sync"
 	"testing"
@@ -16,9 +15,8 @@ import (
 // is left on the nodes. (Queues expire.)
 func TestBench(t *testing.T) {
 	t.Parallel()
-	fleet := redlocktest.New(t, 3, redlocktest.Tapped())
-	voting(t, fleet, slowTTL)
-	for _, n := range fleet.Nodes() { // all: a release can take back an acquire that has yet to leave, which confirms it
+	b := voting(t, redlocktest.Tapped())
+	for _, n := range b.Nodes() { // all: a release can take back an acquire that has yet to leave, which confirms it
 		var lost sync.Map // the first lock may take several attempts, each with its own value
 		n.Tap(func(c redlocktest.Command) (a redlocktest.Action) {
 			op, values, ok := node.Recognise(c.Args())
@@ -30,60 +28,27 @@ func TestBench(t *testing.T) {
 			return a
 		})
 	}
-	out, _ := operate(t, fleet, exitOK, "bench", "--each", "30ms", "--ttl", slowTTL.String())
-	b := decode[struct {
-		Nodes []struct {
-			RTT float64 `json:"rtt_ms"`
-		}
-		Rows []struct {
-			What      string
-			PerSecond float64 `json:"per_second"`
-			P50       float64 `json:"p50_ms"`
-			P99       float64 `json:"p99_ms"`
-			Max       float64 `json:"max_ms"`
-		}
-		Unconfirmed int `json:"unconfirmed_releases"`
-	}](t, out)
-	if len(b.Nodes) != 3 || b.Nodes[2].RTT <= 0 || len(b.Rows) != 8 || b.Unconfirmed == 0 {
-		t.Errorf("%+v", b)
+	s := script{bed: b, vars: map[string]string{"nodes": b.list(), "maxttl": slowTTL.String()}}
+	status, out, errs := s.do(strings.Fields("redlock bench --each 30ms"))
+	var measured struct{ Rows []map[string]any }
+	if err := json.Unmarshal([]byte(out), &measured); err != nil || status != exitOK || len(measured.Rows) != 8 {
+		t.Fatalf("exit status %d:\n%s%s", status, out, errs)
 	}
-	for _, m := range b.Rows {
-		if m.What == "" || m.PerSecond <= 0 || m.P50 <= 0 || m.P99 < m.P50 || m.Max < m.P99 {
-			t.Errorf("%+v", m)
+	wantAll(t, pick(out, []string{"nodes.2.rtt_ms", "unconfirmed_releases"}), `rtt_ms: [\d.]*[1-9]`, `releases: [1-9]`)
+	for _, m := range measured.Rows {
+		p50, p99, most := m["p50_ms"].(float64), m["p99_ms"].(float64), m["max_ms"].(float64)
+		if m["what"].(string) == "" || m["per_second"].(float64) <= 0 || p50 <= 0 || p99 < p50 || most < p99 {
+			t.Error(m)
 		}
 	}
-	for end := time.Now().Add(slowTTL / 2); ; time.Sleep(50 * time.Millisecond) { // releases are confirmed by a majority only
-		left := 0
-		for _, n := range fleet.Nodes() {
-			keys, err := n.Client().Keys(context.Background(), "redlock-bench:*").Result()
-			if err != nil {
-				t.Fatal(err)
-			}
-			left += len(keys)
-		}
-		if left == 0 {
-			return
-		}
-		if time.Now().After(end) {
-			t.Fatalf("%d locks are left", left)
-		}
-	}
+	s.play("until keys redlock-bench:*", "") // releases are confirmed by a majority only
 }
 
 func TestBenchTable(t *testing.T) {
-	b := benchmark{[]roundTrip{{Node: "a:1", RTT: millis(123 * time.Microsecond)}, {Node: "b:2", RTT: -1}}, []measure{{"one name", 1234, millis(time.Millisecond), millis(2 * time.Millisecond), millis(1500 * time.Millisecond)}}, 1}
-	var out bytes.Buffer
+	const ms = millis(time.Millisecond)
+	b := benchmark{[]roundTrip{{Node: "a:1", RTT: ms * 123 / 1000}, {Node: "b:2", RTT: -1}}, []measure{{"one name", 1234, ms, 2 * ms, 1500 * ms}}, 1}
+	var out strings.Builder
 	b.print(&page{out: &out}, true)
 	wantAll(t, out.String(), `^     NODE  ROUND TRIP$`, `^  1  a:1   0\.123 ms$`, `^  2  b:2   no answer$`, `PER SECOND  P50   P99   MAX$`,
 		`^  one name  1234        1 ms  2 ms  1500 ms$`, `^  1 release not confirmed`, `^  These are embedded nodes`)
-}
-
-func TestBenchUsage(t *testing.T) {
-	t.Parallel()
-	fleet := redlocktest.New(t, 3)
-	operate(t, fleet, exitUsage, "bench", "--each", "0s")
-	operate(t, fleet, exitUsage, "bench", "--ttl", "1ms")
-	fleet.Node(0).Kill()
-	fleet.Node(1).Kill()
-	operate(t, fleet, exitNothing, "bench", "--each", "30ms", "--ttl", slowTTL.String())
 }

@@ -2,8 +2,6 @@ package main
 
 import (
 	"bytes"
-	"context"
-	"encoding/json"
 	"flag"
 	"fmt"
 	"os"
@@ -14,7 +12,6 @@ import (
 	"runtime"
 	"strconv"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -25,70 +22,59 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// binary is this test, which is the command for whoever starts it again: another
-// program would have to be linked first, which takes longer than most tests.
-var binary string
+var (
+	// binary is this test, which is the command for whoever starts it again: another
+	// program would have to be linked first, which takes longer than most tests.
+	binary   string
+	separate bool // has it linked all the same
+)
 
-// separate has it linked all the same.
-var separate bool
+const (
+	asCommand = "REDLOCK_TEST_COMMAND"
 
-const asCommand = "REDLOCK_TEST_COMMAND"
+	// Locks are not lost on a busy machine, and nodes have plenty of time to answer.
+	slowTTL     = 30 * time.Second
+	slowTimeout = 3 * time.Second
+)
 
 func TestMain(m *testing.M) {
 	if os.Getenv(asCommand) != "" {
 		main()
 	}
-	os.Exit(func() int {
-		var err error
-		if binary, err = os.Executable(); err == nil && separate {
-			binary = filepath.Join(os.TempDir(), fmt.Sprintf("redlock-%d.exe", os.Getpid()))
-			defer os.Remove(binary)
-			err = exec.Command("go", "build", "-o", binary, ".").Run()
+	var err error
+	if binary, err = os.Executable(); err == nil && separate {
+		binary = filepath.Join(os.TempDir(), fmt.Sprintf("redlock-%d.exe", os.Getpid()))
+		defer os.Remove(binary)
+		err = exec.Command("go", "build", "-o", binary, ".").Run()
+	}
+	if err == nil {
+		os.Stdin, err = os.Open(os.DevNull) // nobody is there to be asked
+	}
+	if err != nil {
+		panic(err)
+	}
+	_ = os.Setenv(asCommand, "1")
+	_ = os.Unsetenv("REDLOCK_NODES")
+	// A command inherits what is ignored here (by nohup, or in the background of
+	// a script). What is caught is back to normal in it.
+	for _, s := range []os.Signal{syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT} {
+		if signal.Ignored(s) {
+			signal.Notify(make(chan os.Signal, 1), s)
 		}
-		if err == nil {
-			os.Stdin, err = os.Open(os.DevNull) // nobody is there to be asked
-		}
-		if err != nil {
-			fmt.Fprintln(os.Stderr, err)
-			return 1
-		}
-		_ = os.Setenv(asCommand, "1")
-		_ = os.Unsetenv("REDLOCK_NODES")
-		// A command inherits what is ignored here (by nohup, or in the background of
-		// a script). What is caught is back to normal in it.
-		for _, s := range []os.Signal{syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT} {
-			if signal.Ignored(s) {
-				signal.Notify(make(chan os.Signal, 1), s)
-			}
-		}
-		redis.SetLogger(quiet{})
-		flag.Parse()
-		if side := flag.Lookup("test.parallel"); side.Value.String() == side.DefValue { // most tests wait
-			_ = side.Value.Set(strconv.Itoa(2 * runtime.GOMAXPROCS(0)))
-		}
-		return m.Run()
-	}())
+	}
+	redis.SetLogger(quiet{})
+	flag.Parse()
+	if side := flag.Lookup("test.parallel"); side.Value.String() == side.DefValue { // most tests wait
+		_ = side.Value.Set(strconv.Itoa(4 * runtime.GOMAXPROCS(0)))
+	}
+	m.Run()
 }
 
-// inside runs the command in this process, where no signal, terminal or variable
-// matters: that takes a tenth of the time.
-func inside(args ...string) (status int, stdout, stderr string) {
-	var out, errs bytes.Buffer
-	status = app{stdout: &out, stderr: &errs, getenv: os.Getenv}.main(args)
-	return status, out.String(), errs.String()
-}
-
-// command runs the binary and returns its exit status and what it wrote.
-func command(t *testing.T, env []string, args ...string) (status int, stdout, stderr string) {
+func must(t *testing.T, err error) {
 	t.Helper()
-	var out, errs bytes.Buffer
-	cmd := exec.Command(binary, args...)
-	cmd.Env = append(os.Environ(), env...)
-	cmd.Stdout, cmd.Stderr = &out, &errs
-	if err := cmd.Run(); err != nil && cmd.ProcessState == nil {
+	if err != nil {
 		t.Fatal(err)
 	}
-	return cmd.ProcessState.ExitCode(), out.String(), errs.String()
 }
 
 // missing skips a test for want of something that REDLOCK_TEST_REQUIRE may ask for.
@@ -109,39 +95,6 @@ func wantAll(t *testing.T, text string, patterns ...string) {
 	}
 }
 
-// started is a command that a test talks to.
-func started(t *testing.T, cmd *exec.Cmd, env ...string) *exec.Cmd {
-	t.Helper()
-	cmd.Env = append(os.Environ(), env...)
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if cmd.ProcessState == nil {
-			_ = cmd.Process.Kill()
-			_ = cmd.Wait()
-		}
-	})
-	return cmd
-}
-
-type lockedBuffer struct {
-	mu sync.Mutex
-	b  bytes.Buffer
-}
-
-func (l *lockedBuffer) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.Write(p)
-}
-
-func (l *lockedBuffer) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.String()
-}
-
 func eventually(t *testing.T, what string, ok func() bool) {
 	t.Helper()
 	for end := time.Now().Add(time.Minute); !ok(); time.Sleep(10 * time.Millisecond) {
@@ -151,97 +104,145 @@ func eventually(t *testing.T, what string, ok func() bool) {
 	}
 }
 
-// Tests of the commands for operators run on a fleet that they do not wait for:
-// its nodes vote from the start, and have plenty of time to answer.
-const (
-	slowTTL     = 30 * time.Second
-	slowTimeout = 3 * time.Second
-	patientTTL  = 8 * time.Second // of locks whose loss is waited for
-)
-
-// voting has the nodes of a fleet vote.
-func voting(t *testing.T, fleet *redlocktest.Fleet, ttl time.Duration) {
-	t.Helper()
-	l := library(t, fleet, redlock.WithTTL(ttl))
-	if err := l.Bootstrap(context.Background()); err != nil {
-		t.Fatal(err)
-	}
+// inside runs the command in this process, where no signal, terminal or variable
+// matters: that takes a tenth of the time.
+func inside(args ...string) (status int, stdout, stderr string) {
+	var out, errs bytes.Buffer
+	status = app{stdout: &out, stderr: &errs, getenv: os.Getenv}.main(args)
+	return status, out.String(), errs.String()
 }
 
-// library is a Locker on the fleet, beside the command.
-func library(t *testing.T, fleet *redlocktest.Fleet, opts ...redlock.Option) *redlock.Locker {
-	t.Helper()
-	l, err := redlock.New(fleet.Clients(), append([]redlock.Option{redlock.WithTTL(slowTTL), redlock.WithNodeTimeout(slowTimeout)}, opts...)...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = l.Close() })
+// bed is the nodes of a test.
+type bed struct {
+	*redlocktest.Fleet
+	t *testing.T
+}
+
+// voting is three nodes that vote.
+func voting(t *testing.T, opts ...redlocktest.Option) bed {
+	b := bed{redlocktest.New(t, 3, opts...), t}
+	b.vote(slowTTL)
+	return b
+}
+
+// vote lets new nodes vote, and leaves no client who would notice a restart.
+func (b bed) vote(maxTTL time.Duration) {
+	l := b.library(redlock.WithTTL(maxTTL))
+	must(b.t, l.Bootstrap(b.t.Context()))
+	must(b.t, l.Close())
+}
+
+// list is the value of --nodes.
+func (b bed) list() string { return strings.Join(b.URLs(), ",") }
+
+// library is a Locker beside the command.
+func (b bed) library(opts ...redlock.Option) *redlock.Locker {
+	l, err := redlock.Open(b.URLs(), append([]redlock.Option{redlock.WithTTL(slowTTL), redlock.WithNodeTimeout(slowTimeout)}, opts...)...)
+	must(b.t, err)
+	b.t.Cleanup(func() { _ = l.Close() })
 	return l
 }
 
-// holds takes a lock that somebody else is to find.
-func holds(t *testing.T, fleet *redlocktest.Fleet, name, meta string) *redlock.Lock {
-	t.Helper()
-	k, err := library(t, fleet).Lock(context.Background(), name, redlock.Meta(meta), redlock.Wait(slowTTL))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return k
+// hold takes a lock that somebody else is to find.
+func (b bed) hold(name, meta string) *redlock.Lock {
+	return b.everywhere(b.library().Lock(b.t.Context(), name, redlock.Meta(meta), redlock.Wait(slowTTL)))
 }
 
-// holdsEverywhere is holds, and waits for the nodes beyond the majority too.
-func holdsEverywhere(t *testing.T, fleet *redlocktest.Fleet, name, meta string) *redlock.Lock {
-	t.Helper()
-	k := holds(t, fleet, name, meta)
-	onAllNodes(t, fleet, name, 1)
-	return k
-}
-
-// onAllNodes waits until each node that runs has so many keys of the pattern.
-func onAllNodes(t *testing.T, fleet *redlocktest.Fleet, pattern string, keys int) {
-	t.Helper()
-	for _, n := range fleet.Nodes() {
-		if !n.Running() {
-			continue
-		}
-		eventually(t, fmt.Sprintf("%s has %d keys like %s", n.Addr(), keys, pattern), func() bool {
-			found, err := n.Client().Keys(t.Context(), pattern).Result()
-			return err == nil && len(found) == keys
+// everywhere waits until a lock is on the nodes beyond the majority too.
+func (b bed) everywhere(k *redlock.Lock, err error) *redlock.Lock {
+	must(b.t, err)
+	for _, n := range b.Nodes() {
+		eventually(b.t, n.Addr()+" has "+k.Name(), func() bool {
+			return !n.Running() || len(n.Client().Keys(b.t.Context(), k.Name()+"*").Val()) == len(b.Keys(k.Name()+"*"))
 		})
 	}
+	return k
 }
 
-// environ names the nodes, beside what the test has.
-func environ(fleet *redlocktest.Fleet) []string {
-	return []string{"REDLOCK_NODES=" + strings.Join(fleet.URLs(), ",")}
+// child is a process that a test talks to. It writes to files, so that its end is not
+// that of a pipe which it has handed on.
+type child struct {
+	*exec.Cmd
+	t         *testing.T
+	out, errs string // the files
+	heard     int    // lines of out
 }
 
-// operate runs a command on a fleet and checks its exit status.
-func operate(t *testing.T, fleet *redlocktest.Fleet, want int, args ...string) (stdout, stderr string) {
+// start starts it, with some variables beside those of the test.
+func start(t *testing.T, cmd *exec.Cmd, env ...string) *child {
 	t.Helper()
-	var status int
-	var out, errs string
-	if args[0] == "exec" { // whose command has our streams
-		status, out, errs = command(t, environ(fleet), args...)
-	} else {
-		status, out, errs = inside(append(args, "--node-timeout", slowTimeout.String(), "--nodes", strings.Join(fleet.URLs(), ","))...)
+	create := func() *os.File {
+		f, err := os.CreateTemp(t.TempDir(), "")
+		must(t, err)
+		t.Cleanup(func() { _ = f.Close() })
+		return f
 	}
-	if status != want {
-		t.Errorf("redlock %s: exit status %d, want %d\n%s%s", strings.Join(args, " "), status, want, out, errs)
+	out, errs := create(), create()
+	if cmd.Stdout == nil {
+		cmd.Stdout, cmd.Stderr = out, errs
 	}
-	return out, errs
+	cmd.Env = append(os.Environ(), env...)
+	must(t, cmd.Start())
+	k := &child{Cmd: cmd, t: t, out: out.Name(), errs: errs.Name()}
+	t.Cleanup(func() {
+		if cmd.ProcessState == nil {
+			_ = cmd.Process.Kill()
+			_ = cmd.Wait()
+			t.Logf("%q wrote:\n%s%s", cmd.Args, read(k.out), read(k.errs))
+		}
+	})
+	return k
 }
 
-func decode[T any](t *testing.T, text string) T {
-	t.Helper()
-	var v T
-	if err := json.Unmarshal([]byte(text), &v); err != nil {
-		t.Fatalf("not JSON: %v\n%s", err, text)
-	}
-	return v
+var escapes = regexp.MustCompile("\x1b\\[[0-9;?]*[a-zA-Z]|\r")
+
+func read(file string) string {
+	text, _ := os.ReadFile(file)
+	return string(text)
 }
 
-// unhurried are the flags of an exec whose lock is not lost on a busy machine.
-var unhurried = []string{"exec", "--ttl", slowTTL.String(), "--node-timeout", slowTimeout.String()}
+// text is what it has written so far, without what steers a terminal.
+func (k *child) text() string { return escapes.ReplaceAllString(read(k.out), "") }
 
-func execArgs(args ...string) []string { return append(append([]string(nil), unhurried...), args...) }
+// awaits waits until it has written something.
+func (k *child) awaits(pattern string) {
+	k.t.Helper()
+	eventually(k.t, pattern, func() bool { return regexp.MustCompile("(?m)" + pattern).MatchString(k.text() + read(k.errs)) })
+}
+
+// hear waits for its next line.
+func (k *child) hear() string {
+	k.t.Helper()
+	k.heard++
+	eventually(k.t, "another line", func() bool { return strings.Count(k.text(), "\n") >= k.heard })
+	return strings.Split(k.text(), "\n")[k.heard-1]
+}
+
+func (k *child) expect(want string) {
+	k.t.Helper()
+	if got := k.hear(); got != want {
+		k.t.Errorf("it says %q, want %q", got, want)
+	}
+}
+
+// pid is a process number that it tells.
+func (k *child) pid() int {
+	k.t.Helper()
+	pid, err := strconv.Atoi(k.hear())
+	must(k.t, err)
+	return pid
+}
+
+func (k *child) signal(s os.Signal) { _ = k.Process.Signal(s) }
+
+// ends waits for its end, and checks the exit status and what redlock has said on the
+// standard error: nothing, unless there are patterns.
+func (k *child) ends(status int, says ...string) {
+	k.t.Helper()
+	_ = k.Wait()
+	errs := read(k.errs)
+	if got := k.ProcessState.ExitCode(); got != status || len(says) == 0 && strings.Contains(errs, "redlock") {
+		k.t.Errorf("exit status %d, want %d:\n%s%s", got, status, k.text(), errs)
+	}
+	wantAll(k.t, errs, says...)
+}

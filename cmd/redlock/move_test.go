@@ -25,22 +25,17 @@ func TestMoveToAnotherDataCentre(t *testing.T) {
 	list := fleet.URLs()[:3:3]
 	open := func() *redlock.Locker {
 		l, err := redlock.Open(list, redlock.WithTTL(ttl), redlock.WithMinQuarantine(ttl), redlock.WithNodeTimeout(time.Second))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		t.Cleanup(func() { _ = l.Close() })
 		return l
 	}
 	keeper := open()
-	if err := keeper.Bootstrap(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	must(t, keeper.Bootstrap(t.Context()))
 	held := make([]*redlock.Lock, 20)
 	for i := range held {
 		var err error
-		if held[i], err = keeper.Lock(t.Context(), fmt.Sprint("held/", i)); err != nil {
-			t.Fatal(err)
-		}
+		held[i], err = keeper.Lock(t.Context(), fmt.Sprint("held/", i))
+		must(t, err)
 	}
 
 	var holders, turns atomic.Int64
@@ -79,9 +74,7 @@ func TestMoveToAnotherDataCentre(t *testing.T) {
 	nextMayGo := func() bool {
 		_, out, _ := inside("doctor", "--json", "--node-timeout", "5s", "--nodes", strings.Join(list, ","))
 		time.Sleep(100 * time.Millisecond)
-		return decode[struct {
-			Next bool `json:"next_may_go"`
-		}](t, out).Next
+		return strings.Contains(out, `"next_may_go": true`)
 	}
 
 	onAllNodes := func() bool { return len(fleet.Node(2).Client().Keys(t.Context(), "held/*").Val()) == len(held) }
@@ -104,12 +97,9 @@ func TestMoveToAnotherDataCentre(t *testing.T) {
 		heir := open()
 		for i, k := range held {
 			value, err := k.Detach()
-			if err == nil {
-				held[i], err = heir.Resume(t.Context(), k.Name(), value)
-			}
-			if err != nil {
-				t.Fatalf("step %d, %s: %v", old+1, k.Name(), err)
-			}
+			must(t, err)
+			held[i], err = heir.Resume(t.Context(), k.Name(), value)
+			must(t, err)
 		}
 		_ = keeper.Close()
 		keeper = heir

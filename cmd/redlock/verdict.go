@@ -143,7 +143,7 @@ func (l leftovers) String() string {
 	return fmt.Sprintf("on all %d nodes, %s after the last unlock", l.nodes, short(l.after))
 }
 
-func when(cond bool, yes, no mood) mood {
+func when[T any](cond bool, yes, no T) T {
 	if cond {
 		return yes
 	}
