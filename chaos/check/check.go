@@ -1,13 +1,6 @@
-// Package check judges histories of the chaos suite. Two claims are reported
-// apart: that leases exclude one another (C1), and that a store that checks
-// tokens is safe under any fault (C2).
-//
-// Every checker takes records one by one, as they are written down: a hold when
-// it has ended, so that a long one arrives after others that began later. None
-// keeps more than its window for each name, however long the run is. What a
-// window cannot decide any more is Unknown, and never passes in silence.
-//
-// Checkers are not safe for use by several goroutines at once.
+// Package check judges histories of the chaos suite, each as a whole and from memory.
+// Four claims are judged apart, see Claim. What cannot be decided is Unknown, and never
+// passes in silence.
 package check
 
 import (
@@ -65,8 +58,6 @@ type Kind string
 const (
 	DoubleGrant   Kind = "double grant"     // C1: a lock was granted while another client believed in it
 	TooMany       Kind = "too many permits" // C1: a permit of a semaphore was granted while all were held
-	NoOrder       Kind = "no order"         // C1, the model: no order of the holds explains the history
-	NoTokenOrder  Kind = "no token order"   // C2, the model: none in which tokens grow
 	TokenMissing  Kind = "token missing"    // C2: a lock without one
 	TokenRepeated Kind = "token repeated"   // C2: two locks with the same
 	TokenBack     Kind = "token goes back"  // C2: a later lock with a smaller one
@@ -82,14 +73,12 @@ const (
 	Undecided     Kind = "undecided"        // the checker could not decide
 )
 
-// verdict that a finding of the kind means.
-func (k Kind) verdict() Verdict {
-	switch k {
-	case TooLittle, Missing, Undecided:
-		return Unknown
-	}
-	return False
-}
+// Kinds that no checker gives any more. What they said is a DoubleGrant or TooMany, and
+// one of the findings about tokens.
+const (
+	NoOrder      Kind = "no order"
+	NoTokenOrder Kind = "no token order"
+)
 
 // Finding is one thing that a checker found.
 type Finding struct {
@@ -102,7 +91,12 @@ type Finding struct {
 }
 
 // Verdict is what the finding means for its rule.
-func (f Finding) Verdict() Verdict { return f.Kind.verdict() }
+func (f Finding) Verdict() Verdict {
+	if f.Kind == TooLittle || f.Kind == Missing || f.Kind == Undecided {
+		return Unknown
+	}
+	return False
+}
 
 // Result is what a checker says of a history.
 type Result struct {
@@ -122,72 +116,42 @@ type Result struct {
 // Passes says whether the result lets a run pass.
 func (r Result) Passes() bool { return r.Waived || r.Verdict == True }
 
-// Checker judges a history. Result may be asked for at any time, for what has
-// been seen until then; the rules about the end of a run fail before it.
-type Checker interface {
-	Add(history.Record)
-	Result() Result
-}
-
-// perKind is how many findings of a kind are kept.
+// perKind is how many findings of a kind a Result keeps.
 const perKind = 5
 
-// findings is what a checker has found.
-type findings struct {
-	verdict Verdict
-	counts  map[Kind]int
-	list    []Finding
-}
+// findings are all that a checker has found.
+type findings []Finding
 
-// add takes a finding about some records.
-func (f *findings) add(kind Kind, name string, records []history.Record, format string, args ...any) {
-	if f.counts == nil {
-		f.counts, f.verdict = make(map[Kind]int), True
-	}
-	f.counts[kind]++
-	f.verdict = f.verdict.And(kind.verdict())
-	if f.counts[kind] > perKind {
-		return
-	}
-	found := Finding{Kind: kind, Name: name, Text: fmt.Sprintf(format, args...), Records: slices.Clone(records)}
+// add takes a finding about some records, and the name that they are about.
+func (f *findings) add(kind Kind, records []history.Record, format string, args ...any) {
+	found := Finding{Kind: kind, Text: fmt.Sprintf(format, args...), Records: records}
 	for i, r := range records {
 		if i == 0 || r.Call < found.From {
 			found.From = r.Call
 		}
 		found.To = max(found.To, r.Call, r.Return, min(r.End, r.Until))
+		found.Name = cmp.Or(found.Name, r.Name)
 	}
-	f.list = append(f.list, found)
+	*f = append(*f, found)
 }
 
-// result is True unless something was found.
-func (f *findings) result(name string, claim Claim, checked int) Result {
-	r := Result{Name: name, Claim: claim, Verdict: True, Checked: checked}
-	if len(f.list) > 0 {
-		r.Verdict, r.Counts, r.Findings = f.verdict, make(map[Kind]int, len(f.counts)), slices.Clone(f.list)
-		for k, n := range f.counts {
-			r.Counts[k] = n
+func about(records ...history.Record) []history.Record { return records }
+
+// into completes a result: it is True unless something was found.
+func (f findings) into(r Result) Result {
+	r.Verdict = True
+	if len(f) > 0 {
+		r.Counts = make(map[Kind]int)
+	}
+	slices.SortStableFunc(f, func(a, b Finding) int { return cmp.Compare(a.From, b.From) })
+	for _, found := range f {
+		r.Verdict = r.Verdict.And(found.Verdict())
+		if r.Counts[found.Kind]++; r.Counts[found.Kind] <= perKind {
+			r.Findings = append(r.Findings, found)
 		}
-		slices.SortStableFunc(r.Findings, func(a, b Finding) int { return cmp.Compare(a.From, b.From) })
 	}
 	return r
 }
-
-// clone is for a checker that looks ahead.
-func (f *findings) clone() findings {
-	c := findings{verdict: f.verdict, list: slices.Clone(f.list)}
-	if f.counts != nil {
-		c.counts = make(map[Kind]int, len(f.counts))
-		for k, n := range f.counts {
-			c.counts[k] = n
-		}
-	}
-	return c
-}
-
-// Window is how many holds of a name the checkers of holds remember at least.
-// The workloads make some 50 of them in a TTL, so that a record may be late by
-// more than a hundred TTLs.
-const Window = 8192
 
 // who is a record's client in a sentence.
 func who(r history.Record) string {
@@ -195,10 +159,4 @@ func who(r history.Record) string {
 		return "the last phase"
 	}
 	return fmt.Sprintf("client %d", r.Client)
-}
-
-// believed is a hold in a sentence.
-func believed(r history.Record) string {
-	from, to := r.Believed()
-	return fmt.Sprintf("%s believed in it from %v to %v", who(r), from, to)
 }

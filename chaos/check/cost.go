@@ -3,33 +3,8 @@ package check
 import (
 	"time"
 
-	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/history"
 )
-
-// Cost is C4: what a node has to do is bounded by the calls that clients make, and by
-// time, whatever they wait for.
-type Cost struct {
-	plan    fault.Plan
-	claimed bool
-	calls   int
-	loads   []history.Record
-}
-
-// NewCost is for a history with this header and plan.
-func NewCost(h history.Header, p fault.Plan) *Cost { return &Cost{plan: p, claimed: h.Cost} }
-
-// Add takes a record.
-func (c *Cost) Add(r history.Record) {
-	switch r.Kind {
-	case history.Hold, history.Try:
-		c.calls += max(1, r.Set)
-	case history.Fault: // who was killed in a call has not recorded it
-		c.calls++
-	case history.Load:
-		c.loads = append(c.loads, r)
-	}
-}
 
 const (
 	// perCall is how many scripts a node runs for a call at most that waits for
@@ -43,25 +18,26 @@ const (
 	longestBeat = 100 * time.Millisecond
 )
 
-// Allowed is how many scripts a node may have run in that time.
-func (c *Cost) Allowed(within time.Duration) int64 {
-	beat := min(longestBeat, max(c.plan.TTL/10, 1))
-	return int64(perCall*(c.calls+c.plan.Clients)) + int64(perBeat*c.plan.Clients)*int64(within/beat+1)
-}
-
-// Result is what was seen until now.
-func (c *Cost) Result() Result {
+// cost is C4: what a node has to do is bounded by the calls that clients make, and by
+// time, whatever they wait for.
+func (r run) cost() Result {
 	var found findings
-	for _, r := range c.loads { // none where it is not claimed
-		if most := c.Allowed(r.Return - r.Call); r.Value > most {
-			found.add(TooMuch, "", []history.Record{r}, "node %d had to run %d scripts within %v, for %d calls of %d clients: at most %d are allowed",
-				r.Nodes[0], r.Value, r.Return-r.Call, c.calls, c.plan.Clients, most)
+	calls := 0
+	for _, c := range r.of(history.Hold, history.Try, history.Fault) { // who was killed in a call has not recorded it
+		calls += max(1, c.Set)
+	}
+	clients, beat := r.plan.Clients, min(longestBeat, max(r.plan.TTL/10, 1))
+	loads := r.of(history.Load) // none where it is not claimed
+	for _, l := range loads {
+		took := l.Return - l.Call
+		most := int64(perCall*(calls+clients)) + int64(perBeat*clients)*int64(took/beat+1)
+		if l.Value > most && len(l.Nodes) > 0 {
+			found.add(TooMuch, about(l), "node %d had to run %d scripts within %v, for %d calls of %d clients: at most %d are allowed",
+				l.Nodes[0], l.Value, took, calls, clients, most)
 		}
 	}
-	if c.claimed && len(c.loads) == 0 {
-		found.add(Missing, "", nil, "no record says what the nodes had to do")
+	if r.Cost && len(loads) == 0 {
+		found.add(Missing, nil, "no record says what the nodes had to do")
 	}
-	r := found.result("cost", C4, len(c.loads))
-	r.Waived = !c.claimed
-	return r
+	return found.into(Result{Name: "cost", Claim: C4, Waived: !r.Cost, Checked: len(loads)})
 }

@@ -1,8 +1,6 @@
 package check
 
 import (
-	"cmp"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -13,221 +11,141 @@ import (
 	"github.com/quorumlock/redlock/chaos/workload"
 )
 
-// Progress is C3 while a run goes on: where a majority of the nodes is well, a name
+// progress is C3 while a run goes on: where a majority of the nodes is well, a name
 // that is free, and that somebody wants, is had by somebody within stage.Soon. Who
 // that is, is left open.
 //
 // A node is well again when what a fault has left on it must be gone. After a fault of
 // a client, what that may have left anywhere must be. docs/chaos.md lists what is skipped.
-type Progress struct {
-	plan    fault.Plan
-	claimed bool
-	checked int
-	names   map[string]*demand
-	ills    []ill
-	found   findings
-}
-
-// demand is who wanted a name, and when it was not free. What was before edge has been
-// judged.
-type demand struct {
-	wanted []history.Record
-	taken  []stretch
-	edge   time.Duration
-}
-
-type stretch struct{ from, to time.Duration }
-
-// ill is when nodes may not vote, or not for everybody; nil for all.
-type ill struct {
-	stretch
-	nodes []int
-}
-
-// NewProgress is for a history with this header and plan.
-func NewProgress(h history.Header, p fault.Plan) *Progress {
-	return &Progress{plan: p, claimed: h.Progress, names: make(map[string]*demand)}
-}
-
-// Add takes a record.
-func (c *Progress) Add(r history.Record) {
-	if !c.claimed { // nobody has told of all that may be in the way
-		return
+func (r run) progress() Result {
+	var found findings
+	calls := r.of(history.Hold, history.Try, history.Visit)
+	// Who wants several names may have any of them in passing, and nobody records that.
+	if !r.Progress || slices.ContainsFunc(calls, func(c history.Record) bool { return c.Set > 0 }) {
+		return found.into(Result{Name: "progress", Claim: C3, Waived: true})
 	}
-	switch r.Kind {
-	case history.Fault:
-		if f, err := fault.Parse(r.Text); err == nil {
-			c.ills = append(c.ills, c.ill(r, f))
+	calls = slices.DeleteFunc(calls, func(c history.Record) bool {
+		return c.Kind == history.Try && stage.TooLong(r.plan, c.Text) // it has no right to the name
+	})
+	blocked := r.blocked()
+	for _, ofName := range byName(calls) {
+		r.idle(ofName, blocked, &found)
+	}
+	return found.into(Result{Name: "progress", Claim: C3, Checked: len(calls)})
+}
+
+// idle looks for times in which a name was free, and wanted, for too long.
+func (r run) idle(calls []history.Record, blocked []stretch, found *findings) {
+	bound := stage.Soon(r.plan)
+	pause := bound / 4 // who tries again within it has wanted the name all the time
+	wanted, taken := []stretch(nil), slices.Clone(blocked)
+	for _, c := range calls {
+		if c.Kind != history.Hold && c.Outcome != history.OK {
+			wanted = append(wanted, stretch{c.Call, c.Return + pause})
+		} else {
+			wanted = append(wanted, stretch{c.Call, c.Return})
 		}
-	case history.Hold, history.Try, history.Visit:
-		if r.Set > 0 { // who wants several may have any of them in passing, and nobody records that
-			c.claimed, c.names, c.ills = false, nil, nil
-			return
+		taken = append(taken, r.taken(c))
+	}
+	for _, s := range covered(append(covered(wanted, 1), outside(taken)...), 2) {
+		if s.to-s.from <= bound+pause {
+			continue
 		}
-		if r.Kind == history.Try && stage.TooLong(c.plan, r.Text) {
-			return // it has no right to the name
+		var first []history.Record
+		for _, c := range calls {
+			if c.Call < s.to && c.Return+pause > s.from && len(first) < 3 {
+				first = append(first, c)
+			}
 		}
-		c.checked++
-		d := c.names[r.Name]
-		if d == nil {
-			d = &demand{}
-			c.names[r.Name] = d
-		}
-		d.wanted = append(d.wanted, r)
-		if r.Kind == history.Hold {
-			d.taken = append(d.taken, stretch{r.Return, c.freed(r)})
-		} else if strings.Contains(r.Text, workload.ErrDetached.Error()) { // its keys live out their time
-			d.taken = append(d.taken, stretch{r.Call, r.Return + c.keys()})
-		}
-		if len(d.wanted) >= 2*Window {
-			edge := d.wanted[Window].Call
-			c.judge(r.Name, d, edge, &c.found)
-			d.trim(edge)
-		}
+		found.add(Idle, first,
+			"%s was free from %v to %v, and nobody got it who wanted it, though a majority of the nodes was well: %v are allowed",
+			calls[0].Name, s.from, s.to, bound)
 	}
 }
 
-// freed is when the keys of a hold were gone.
-func (c *Progress) freed(r history.Record) time.Duration {
-	if r.How == history.Crashed || r.Text != "" { // nobody, or not everybody, was told
-		return max(r.End, r.Freed) + c.keys()
+// taken is when the keys of a call were on the nodes.
+func (r run) taken(c history.Record) stretch {
+	switch {
+	case c.Kind == history.Hold && (c.How == history.Crashed || c.Text != ""): // nobody, or not everybody, was told
+		return stretch{c.Return, max(c.End, c.Freed) + r.keys()}
+	case c.Kind == history.Hold:
+		return stretch{c.Return, max(c.End, c.Freed)}
+	case strings.Contains(c.Text, workload.ErrDetached.Error()): // its keys live out their time
+		return stretch{c.Call, c.Return + r.keys()}
 	}
-	return max(r.End, r.Freed)
+	return stretch{}
 }
 
 // keys is how long a key lives at most that nobody renews.
-func (c *Progress) keys() time.Duration { return c.plan.Longest() * 11 / 10 }
-
-func (c *Progress) ill(r history.Record, f fault.Fault) ill {
-	i := ill{stretch{r.Call, r.Return + c.keys() + stage.Settling}, r.Nodes}
-	if f.Kind.Late() {
-		i.to += stage.Strays(c.plan, r.Return-r.Call)
-	}
-	switch {
-	case f.Kind.OfClient():
-		i.nodes = nil
-	case f.Kind == fault.Backup: // it leaves nothing
-		i.to = r.Return
-	case f.Kind == fault.Jump: // keys and quarantines end when its clock says so
-		i.to = 1 << 62
-	case f.Kind.Forgets():
-		if from, to := stage.Rest(c.plan); c.plan.Work == "once" && r.Return > from && r.Call < to {
-			i.to += max(0, to-r.Return) // nobody is there to notice: its quarantine begins with the next client
-		}
-		i.to += stage.Voting(c.plan)
-	}
-	return i
-}
+func (r run) keys() time.Duration { return r.plan.Longest() * 11 / 10 }
 
 // blocked is when too few nodes were well.
-func (c *Progress) blocked() (list []stretch) {
-	marks := make([]mark, 0, 2*len(c.ills))
-	for i, s := range c.ills {
-		marks = append(marks, mark{s.from, i, 1}, mark{s.to, i, -1})
-	}
-	slices.SortFunc(marks, mark.compare)
-	by, all, few := make([]int, c.plan.Nodes+1), 0, false
-	for _, m := range marks {
-		if nodes := c.ills[m.what].nodes; nodes == nil {
-			all += m.step
-		} else {
-			for _, n := range nodes {
-				if n < len(by) {
-					by[n] += m.step
-				}
+func (r run) blocked() []stretch {
+	ills := make([][]stretch, r.plan.Nodes)
+	for rec, f := range r.faults {
+		for i := range ills {
+			if f.Kind.OfClient() || rec.Nodes == nil || slices.Contains(rec.Nodes, i+1) {
+				ills[i] = append(ills[i], stretch{rec.Call, r.wellAgain(rec, f.Kind)})
 			}
 		}
-		well := 0
-		for _, n := range by[1:] {
-			if n == 0 {
-				well++
-			}
-		}
-		was := few
-		if few = all > 0 || well <= c.plan.Nodes/2; few && !was {
-			list = append(list, stretch{from: m.at, to: 1 << 62})
-		} else if was && !few {
-			list[len(list)-1].to = m.at
-		}
 	}
-	return list
+	var all []stretch
+	for _, ofNode := range ills {
+		all = append(all, covered(ofNode, 1)...)
+	}
+	return covered(all, r.plan.Nodes-r.plan.Nodes/2)
 }
 
-// mark is the beginning of something, or its end.
-type mark struct {
-	at         time.Duration
-	what, step int
+// wellAgain is when the nodes that a fault has hit must vote again, and for everybody.
+func (r run) wellAgain(rec history.Record, kind fault.Kind) time.Duration {
+	at := rec.Return + r.keys() + stage.Settling
+	if kind.Late() {
+		at += stage.Strays(r.plan, rec.Return-rec.Call)
+	}
+	switch {
+	case kind == fault.Backup: // it leaves nothing
+		return rec.Return
+	case kind == fault.Jump: // keys and quarantines end when its clock says so
+		return never
+	case kind.Forgets():
+		if from, to := stage.Rest(r.plan); r.plan.Work == "once" && rec.Return > from && rec.Call < to {
+			at += max(0, to-rec.Return) // nobody is there to notice: its quarantine begins with the next client
+		}
+		at += stage.Voting(r.plan)
+	}
+	return at
 }
 
-// compare has what ends at a moment come after what begins there: nothing lies between.
-func (m mark) compare(o mark) int { return cmp.Or(cmp.Compare(m.at, o.at), o.step-m.step) }
-
-// judge looks for times before edge in which a name was free, and wanted, for too long.
-func (c *Progress) judge(name string, d *demand, edge time.Duration, found *findings) {
-	const wanted, taken = 0, 1
-	var marks []mark
-	add := func(what int, from, to time.Duration) {
-		if from = max(from, d.edge); from < min(to, edge) {
-			marks = append(marks, mark{from, what, 1}, mark{min(to, edge), what, -1})
-		}
-	}
-	bound := stage.Soon(c.plan)
-	pause := bound / 4
-	for _, r := range d.wanted {
-		if r.Kind != history.Hold && r.Outcome != history.OK {
-			add(wanted, r.Call, r.Return+pause) // who tries again has wanted it all the time
-		} else {
-			add(wanted, r.Call, r.Return)
-		}
-	}
-	for _, s := range d.taken {
-		add(taken, s.from, s.to)
-	}
-	for _, s := range c.blocked() {
-		add(taken, s.from, s.to)
-	}
-	slices.SortFunc(marks, mark.compare)
-	var n [2]int
-	since := time.Duration(-1)
-	for _, m := range marks {
-		n[m.what] += m.step
-		switch idle := n[wanted] > 0 && n[taken] == 0; {
-		case idle && since < 0:
-			since = m.at
-		case !idle && since >= 0:
-			if m.at-since > bound+pause {
-				found.add(Idle, name, d.during(since, m.at),
-					"%s was free from %v to %v, and nobody got it who wanted it, though a majority of the nodes was well: %v are allowed", name, since, m.at, bound)
-			}
-			since = -1
+// faults yields the faults that were injected, with their records.
+func (r run) faults(yield func(history.Record, fault.Fault) bool) {
+	for _, rec := range r.of(history.Fault) {
+		if f, err := fault.Parse(rec.Text); err == nil && !yield(rec, f) {
+			return
 		}
 	}
 }
 
-// during is the first calls that wanted the name at that time.
-func (d *demand) during(from, to time.Duration) (list []history.Record) {
-	for _, r := range d.wanted {
-		if r.Call < to && r.Return > from && len(list) < 3 {
-			list = append(list, r)
+// recovery is C3 in the end: after all was healed every name could be had again, within
+// the bound of the plan.
+func (r run) recovery() Result {
+	var found findings
+	last, bound := r.of(history.Recover), stage.Bound(r.plan)
+	for _, l := range last {
+		switch took := l.Return - l.Call; {
+		case l.Outcome != history.OK:
+			found.add(Stuck, about(l), "%s could not be had within %v after all was healed: %s", l.Name, took, l.Text)
+		case took > bound:
+			found.add(Stuck, about(l), "%s was had %v after all was healed; the bound is %v", l.Name, took, bound)
 		}
 	}
-	return list
+	return found.into(Result{Name: "recovery", Claim: C3, Checked: len(last)})
 }
 
-// trim forgets what was over by then.
-func (d *demand) trim(edge time.Duration) {
-	d.edge = edge
-	d.wanted = slices.DeleteFunc(d.wanted, func(r history.Record) bool { return r.Return < edge })
-	d.taken = slices.DeleteFunc(d.taken, func(s stretch) bool { return s.to < edge })
-}
-
-// Result is what was seen until now.
-func (c *Progress) Result() Result {
-	found := c.found.clone()
-	for _, name := range slices.Sorted(maps.Keys(c.names)) {
-		c.judge(name, c.names[name], 1<<62, &found)
+// leftovers is the rest of C3: no key of ours was left on a node when all was released.
+func (r run) leftovers() Result {
+	var found findings
+	for _, key := range r.of(history.Leftover) {
+		found.add(Left, about(key), "the key %q was left, and nobody holds it", key.Name)
 	}
-	r := found.result("progress", C3, c.checked)
-	r.Waived = !c.claimed
-	return r
+	return found.into(Result{Name: "leftovers", Claim: C3, Checked: len(found)})
 }

@@ -1,7 +1,9 @@
 package check
 
 import (
-	"math/bits"
+	"cmp"
+	"slices"
+	"sort"
 	"time"
 
 	"github.com/quorumlock/redlock/chaos/fault"
@@ -53,127 +55,57 @@ func (s *Stats) Add(o Stats) {
 	}
 }
 
-// gauge collects Stats. It keeps two bits for each name and slot, which is
-// 100 kB for twelve hours of a TTL of a second, and the last acquisitions.
-type gauge struct {
-	slot, end    time.Duration // of the work: what comes after is the last phase
-	wanted, held map[string]bitmap
-	waits        Spread
-
-	recent  [1024]struct{ called, got time.Duration } // acquisitions, a ring
-	next    int
-	waiting []waiting
-	done    Stats // only its Recovery and Never
-}
-
-// waiting is a fault after which an acquisition is looked for.
-type waiting struct {
-	kind  fault.Kind
-	since time.Duration
-	until time.Duration // of the best one, 0 for none
-}
-
-// undecided is how many faults wait for an acquisition. It has been recorded
-// long before so many more faults are over.
-const undecided = 64
-
-func newGauge(p fault.Plan) *gauge {
-	g := &gauge{slot: p.TTL / 10, end: p.Duration, wanted: make(map[string]bitmap), held: make(map[string]bitmap)}
-	g.done.Add(Stats{})
-	return g
-}
-
-func (g *gauge) add(r history.Record) {
-	switch r.Kind {
-	case history.Hold:
-		g.waits.Take(r.Return - r.Call)
-		from, to := r.Believed()
-		g.mark(g.wanted, r.Name, r.Call, max(r.Return, to))
-		if from < to {
-			g.mark(g.held, r.Name, from, to)
+func (r run) stats() Stats {
+	s := Stats{Tally: r.tally(), Slots: r.slots(), Recovery: make(map[fault.Kind]*Spread), Never: make(map[fault.Kind]int)}
+	holds := r.of(history.Hold)
+	slices.SortFunc(holds, func(a, b history.Record) int { return cmp.Compare(a.Call, b.Call) })
+	got := make([]time.Duration, len(holds)+1) // when the first returned of those from this one on
+	got[len(holds)] = never
+	for i, h := range slices.Backward(holds) {
+		s.Waits.Take(h.Return - h.Call)
+		got[i] = min(h.Return, got[i+1])
+	}
+	for rec, f := range r.faults {
+		next := got[sort.Search(len(holds), func(i int) bool { return holds[i].Call >= rec.Call })]
+		if next == never {
+			s.Never[f.Kind]++
+			continue
 		}
-		last := &g.recent[g.next%len(g.recent)]
-		last.called, last.got = r.Call, r.Return
-		g.next++
-		for i := range g.waiting {
-			g.waiting[i].see(r.Call, r.Return)
+		if s.Recovery[f.Kind] == nil {
+			s.Recovery[f.Kind] = &Spread{}
 		}
-	case history.Try:
-		g.mark(g.wanted, r.Name, r.Call, r.Return)
-	case history.Fault:
-		if f, err := fault.Parse(r.Text); err == nil {
-			g.fault(f.Kind, r.Call)
-		}
-	}
-}
-
-func (g *gauge) fault(kind fault.Kind, since time.Duration) {
-	w := waiting{kind: kind, since: since}
-	for _, r := range g.recent[:min(g.next, len(g.recent))] {
-		w.see(r.called, r.got)
-	}
-	g.waiting = append(g.waiting, w)
-	if len(g.waiting) > undecided {
-		g.waiting[0].settle(&g.done)
-		g.waiting = g.waiting[1:]
-	}
-}
-
-func (w *waiting) see(called, got time.Duration) {
-	if called >= w.since && (w.until == 0 || got < w.until) {
-		w.until = got
-	}
-}
-
-func (w waiting) settle(s *Stats) {
-	if w.until == 0 {
-		s.Never[w.kind]++
-		return
-	}
-	if s.Recovery[w.kind] == nil {
-		s.Recovery[w.kind] = &Spread{}
-	}
-	s.Recovery[w.kind].Take(w.until - w.since)
-}
-
-// stats is what was measured until now.
-func (g *gauge) stats(t Tally) Stats {
-	var s Stats
-	s.Add(g.done)
-	s.Tally, s.Waits = t, g.waits
-	for _, w := range g.waiting {
-		w.settle(&s)
-	}
-	for name, wanted := range g.wanted {
-		s.Slots.Wanted += wanted.count()
-		s.Slots.Held += g.held[name].count()
+		s.Recovery[f.Kind].Take(next - rec.Call)
 	}
 	return s
 }
 
-// bitmap has a bit per slot.
-type bitmap []uint64
-
-// mark sets the slots from one time to another, the last one included.
-func (g *gauge) mark(in map[string]bitmap, name string, from, to time.Duration) {
-	to = min(to, g.end-1)
-	if g.slot <= 0 || from < 0 || to < from {
-		return
+func (r run) slots() (s Slots) {
+	for _, calls := range byName(r.of(history.Hold, history.Try)) {
+		var wanted, held []stretch
+		for _, c := range calls {
+			wanted = append(wanted, stretch{c.Call, max(c.Return, end(c))})
+			if c.Return < end(c) {
+				held = append(held, stretch{c.Return, end(c)})
+			}
+		}
+		s.Wanted += r.touched(wanted)
+		s.Held += r.touched(held)
 	}
-	b := in[name]
-	first, last := int(from/g.slot), int(to/g.slot)
-	for len(b) <= last/64 {
-		b = append(b, 0)
-	}
-	for i := first; i <= last; i++ {
-		b[i/64] |= 1 << (i % 64)
-	}
-	in[name] = b
+	return s
 }
 
-func (b bitmap) count() (n int) {
-	for _, word := range b {
-		n += bits.OnesCount64(word)
+// touched counts the slots that the stretches touch, with their ends too. The last phase
+// has none.
+func (r run) touched(list []stretch) (n int) {
+	slot := r.plan.TTL / 10
+	var slots []stretch // by their numbers
+	for _, s := range list {
+		if to := min(s.to, r.plan.Duration-1); slot > 0 && s.from <= to {
+			slots = append(slots, stretch{s.from / slot, to/slot + 1})
+		}
+	}
+	for _, s := range covered(slots, 1) {
+		n += int(s.to - s.from)
 	}
 	return n
 }

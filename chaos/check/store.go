@@ -1,7 +1,8 @@
 package check
 
 import (
-	"maps"
+	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -9,7 +10,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 )
 
-// Store is C2 as the store saw it. In the order in which it accepted accesses
+// store is C2 as the store saw it. In the order in which it accepted accesses
 // to a name,
 //   - no token is below one before it;
 //   - each read gives the value of the last write, and each write adds one to
@@ -19,88 +20,131 @@ import (
 // An access without an answer may or may not have happened, and so may one
 // whose client was killed before it could record it: they fill the gaps in the
 // store's count. A gap that they cannot fill leaves the rule open.
-//
-// Without Tokens in the header the store checks nothing, and the rule is waived.
-type Store struct {
-	tokens  bool
-	checked int
-	kills   int // clients that may have made accesses that nobody recorded
-	cells   map[string]*cell
-	found   findings
-}
-
-// late is how many accesses to a name may arrive before one that the store
-// accepted earlier.
-const late = 1024
-
-// NewStore is for a history with this header.
-func NewStore(h history.Header) *Store {
-	return &Store{tokens: h.Tokens, cells: make(map[string]*cell)}
-}
-
-// Add takes a record. Accesses and final values matter, and clients' deaths.
-func (s *Store) Add(r history.Record) {
-	switch {
-	case r.Kind == history.Hold && r.How == history.Crashed:
-		s.kills++
-	case r.Kind == history.Fault && strings.HasSuffix(r.Text, string(fault.KillClient)):
-		s.kills++
-	case r.Kind == history.Final:
-		s.checked++
-		s.cell(r.Name).final = &r
-	case r.Kind == history.Read || r.Kind == history.Write:
-		s.checked++
-		s.access(r)
-	}
-}
-
-func (s *Store) access(r history.Record) {
-	c := s.cell(r.Name)
-	switch r.Outcome {
-	case history.Unknown:
-		c.maybe(r)
-	case history.OK:
-		if r.Order < 1 {
-			s.found.add(Undecided, r.Name, []history.Record{r}, "%s: %s was accepted, but it has no place in the store's count", r.Name, does(r))
-			return
-		}
-		c.pending.put(r)
-		for c.pending.len() > 0 && (c.pending.first().Order <= c.order+1 || c.pending.len() > late) {
-			c.forced = c.forced || c.pending.first().Order > c.order+1
-			c.accept(c.pending.take(), &s.found)
+func (r run) store() Result {
+	var found findings
+	kills := 0 // clients that may have made accesses that nobody recorded
+	for _, rec := range r.records {
+		killed := rec.Kind == history.Fault && strings.HasSuffix(rec.Text, string(fault.KillClient))
+		if killed || rec.Kind == history.Hold && rec.How == history.Crashed {
+			kills++
 		}
 	}
-}
-
-func (s *Store) cell(name string) *cell {
-	c := s.cells[name]
-	if c == nil {
-		c = &cell{name: name, owed: make(map[int64]int), spare: make(map[int64]int)}
-		s.cells[name] = c
-	}
-	return c
-}
-
-// Result is what was seen until now, as if no more came.
-func (s *Store) Result() Result {
-	found, missing, written := s.found.clone(), int64(0), 0
-	for _, name := range slices.Sorted(maps.Keys(s.cells)) {
-		c := s.cells[name].clone()
-		for c.pending.len() > 0 {
-			c.accept(c.pending.take(), &found)
-		}
-		kills := max(0, s.kills-c.unexplained())
-		c.end(kills, &found)
-		missing += max(0, c.missing-c.unanswered)
-		written += c.unexplained()
+	accesses := r.of(history.Read, history.Write, history.Final)
+	missing, written := 0, 0
+	for _, ofName := range byName(accesses) {
+		c := cell{found: &found, spare: map[int64]int{}}
+		c.play(ofName, kills)
+		missing += max(0, c.missing)
+		written += c.written
 	}
 	// A client that is killed takes two records with it at most: that of its
 	// read and that of its write.
-	if missing > int64(2*s.kills) || written > s.kills {
-		found.add(Missing, "", nil, "the store accepted %d accesses, %d of them writes for sure, that are in no record, and %d killed clients do not explain them",
-			missing, written, s.kills)
+	if missing > 2*kills || written > kills {
+		found.add(Missing, nil,
+			"the store accepted %d accesses, %d of them writes for sure, that are in no record, and %d killed clients do not explain them",
+			missing, written, kills)
 	}
-	r := found.result("store", C2, s.checked)
-	r.Waived = !s.tokens
-	return r
+	return found.into(Result{Name: "store", Claim: C2, Waived: !r.Tokens, Checked: len(accesses)})
+}
+
+// cell is one name in the store, after the last access that was played.
+type cell struct {
+	found        *findings
+	token        uint64         // the largest
+	last, writer history.Record // the last access, and the last write
+
+	spare   map[int64]int // writes without an answer that explain nothing yet, by the value that they had read
+	missing int           // accesses in gaps, less those without an answer
+	written int           // writes in gaps that no record explains
+}
+
+// play plays the accesses to a name in the order of the store.
+func (c *cell) play(accesses []history.Record, kills int) {
+	var accepted []history.Record
+	var final *history.Record
+	for _, r := range accesses {
+		switch {
+		case r.Kind == history.Final:
+			final = &r
+		case r.Outcome == history.Unknown:
+			c.missing--
+			if r.Kind == history.Write {
+				c.spare[r.Saw]++
+			}
+		case r.Outcome == history.OK && r.Order < 1:
+			c.found.add(Undecided, about(r), "%s: %s was accepted, but it has no place in the store's count", r.Name, does(r))
+		case r.Outcome == history.OK:
+			accepted = append(accepted, r)
+		}
+	}
+	slices.SortStableFunc(accepted, func(a, b history.Record) int { return cmp.Compare(a.Order, b.Order) })
+	for _, r := range accepted {
+		c.accept(r)
+	}
+	if final != nil {
+		c.end(*final, kills-c.written)
+	}
+}
+
+// accept takes the next access.
+func (c *cell) accept(r history.Record) {
+	gap, value, pair := r.Order-c.last.Order-1, c.last.Value, about(c.last, r)
+	if gap < 0 {
+		c.found.add(WrongValue, pair, "%s: the store accepted two accesses as its %d. (of %s at %v, and of %s at %v)",
+			r.Name, r.Order, who(c.last), c.last.Call, who(r), r.Call)
+		return
+	}
+	if r.Token < c.token {
+		c.found.add(StaleAccess, pair, "%s: the store accepted %s with token %d, after it had seen token %d (access %d)",
+			r.Name, does(r), r.Token, c.token, r.Order)
+	}
+	was := r.Value
+	if r.Kind == history.Write {
+		was = r.Saw
+	}
+	switch {
+	case r.Kind == history.Write && r.Value != r.Saw+1:
+		c.found.add(WrongValue, pair, "%s: %s, which is not one more", r.Name, does(r))
+	case was < value:
+		c.found.add(LostUpdate, about(c.writer, r), "%s: %s, after %d had been written by %s: an update is lost",
+			r.Name, does(r), value, who(c.writer))
+	case was > value+gap:
+		c.found.add(WrongValue, pair, "%s: %s, but %d was the last value, and %d accesses in between are not recorded",
+			r.Name, does(r), value, gap)
+	default:
+		c.missing += int(gap)
+		for ; value < was; value++ { // somebody wrote value+1
+			if c.spare[value] > 0 {
+				c.spare[value]--
+			} else {
+				c.written++
+			}
+		}
+	}
+	c.token, c.last = max(c.token, r.Token), r
+	if r.Kind == history.Write {
+		c.writer = r
+	}
+}
+
+// end compares the final value with the last one. Writes without an answer, and
+// those of killed clients, may have come after it.
+func (c *cell) end(final history.Record, kills int) {
+	value := c.last.Value
+	for ; value < final.Value && (c.spare[value] > 0 || kills > 0); value++ {
+		if c.spare[value] == 0 {
+			kills--
+		}
+	}
+	if value != final.Value {
+		c.found.add(LostUpdate, about(c.writer, final), "%s: %d is in the store in the end, but the last write that it accepted was of %d, by %s",
+			final.Name, final.Value, c.last.Value, who(c.writer))
+	}
+}
+
+func does(r history.Record) string {
+	if r.Kind == history.Write {
+		return fmt.Sprintf("a write of %d by %s, which had read %d", r.Value, who(r), r.Saw)
+	}
+	return fmt.Sprintf("a read of %d by %s", r.Value, who(r))
 }

@@ -2,61 +2,80 @@ package check
 
 import (
 	"io"
+	"maps"
 	"slices"
-	"time"
 
 	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/history"
 )
 
-// Suite is all checkers on one history.
-type Suite struct {
-	checkers []Checker
-	complete *Complete
-	coverage *Coverage
-	gauge    *gauge
-}
-
-// Summary is what they say.
+// Summary is what all checkers say of one history.
 type Summary struct {
 	Verdict Verdict  `json:"verdict"` // on the run: what is waived does not count
 	Results []Result `json:"results"`
 	Stats   Stats    `json:"-"`
 }
 
-// All is all checkers, for a history with this header. Floors are what the run
-// must have tried; a run of many has none, and their tallies are compared
-// together.
-func All(h history.Header, floors Tally) *Suite {
-	plan, _ := fault.ParsePlan(h.Plan) // Complete says so if it is none
-	s := &Suite{complete: NewComplete(h), coverage: NewCoverage(plan, floors), gauge: newGauge(plan)}
-	s.checkers = []Checker{NewOverlap(h), NewTokens(h), NewStore(h), NewModel(h), NewRecovery(plan), &Leftover{}, NewProgress(h, plan), NewCost(h, plan), s.complete, s.coverage}
-	return s
+// Records judges a history. Floors are what the run must have tried; a run of many has
+// none, and their tallies are compared together.
+func Records(h history.Header, records []history.Record, floors Tally) Summary {
+	return judge(h, records, floors, nil)
 }
 
-// Add takes a record.
-func (s *Suite) Add(r history.Record) {
-	for _, c := range s.checkers {
-		c.Add(r)
+// Read judges a history from a file. What is behind a line that cannot be read
+// makes the verdict Unknown at best; only without a header there is an error.
+func Read(r io.Reader, floors Tally) (history.Header, Summary, error) {
+	h, records, err := history.ReadAll(r)
+	if h == (history.Header{}) {
+		return h, Summary{}, err
 	}
-	s.gauge.add(r)
+	return h, judge(h, records, floors, err), nil
 }
 
-// Broken notes why the rest of the history could not be read or written.
-func (s *Suite) Broken(err error) { s.complete.Broken(err) }
+// run is a history. The checkers are its methods.
+type run struct {
+	history.Header
+	plan    fault.Plan
+	records []history.Record // as they were written down: a hold when it has ended
+}
 
-// Summary is what was seen until now. Before the last phase its verdict is
-// Unknown at best.
-func (s *Suite) Summary() Summary {
-	sum := Summary{Verdict: True, Stats: s.gauge.stats(s.coverage.Tally())}
-	for _, c := range s.checkers {
-		r := c.Result()
-		sum.Results = append(sum.Results, r)
-		if !r.Waived {
-			sum.Verdict = sum.Verdict.And(r.Verdict)
+// judge is told by broken why the rest of the history could not be read.
+func judge(h history.Header, records []history.Record, floors Tally, broken error) Summary {
+	plan, planErr := fault.ParsePlan(h.Plan)
+	r := run{h, plan, records}
+	sum := Summary{Verdict: True, Stats: r.stats()}
+	sum.Results = []Result{
+		r.overlap(), r.tokens(), r.store(), r.recovery(), r.leftovers(), r.progress(), r.cost(),
+		r.complete(planErr, broken), coverage(sum.Stats.Tally, floors),
+	}
+	for _, result := range sum.Results {
+		if !result.Waived {
+			sum.Verdict = sum.Verdict.And(result.Verdict)
 		}
 	}
 	return sum
+}
+
+// of are the records of some kinds, in a slice of their own.
+func (r run) of(kinds ...history.Kind) (list []history.Record) {
+	for _, rec := range r.records {
+		if slices.Contains(kinds, rec.Kind) {
+			list = append(list, rec)
+		}
+	}
+	return list
+}
+
+// byName has a list for each name.
+func byName(records []history.Record) (lists [][]history.Record) {
+	names := map[string][]history.Record{}
+	for _, r := range records {
+		names[r.Name] = append(names[r.Name], r)
+	}
+	for _, name := range slices.Sorted(maps.Keys(names)) {
+		lists = append(lists, names[name])
+	}
+	return lists
 }
 
 // Result of the checker with this name.
@@ -104,45 +123,4 @@ func Kinds(list []Finding) (kinds []Kind) {
 		}
 	}
 	return kinds
-}
-
-// First is when the earliest of some findings ended: the time to detection. It
-// is 0 without any.
-func First(list []Finding) (at time.Duration) {
-	for i, f := range list {
-		if i == 0 || f.To < at {
-			at = f.To
-		}
-	}
-	return at
-}
-
-// Read judges a history from a file. What is behind a line that cannot be read
-// makes the verdict Unknown at best; only without a header there is an error.
-func Read(r io.Reader, floors Tally) (history.Header, Summary, error) {
-	d, h, err := history.NewDecoder(r)
-	if err != nil {
-		return h, Summary{}, err
-	}
-	s := All(h, floors)
-	for {
-		rec, err := d.Decode()
-		if err == io.EOF {
-			return h, s.Summary(), nil
-		}
-		if err != nil {
-			s.Broken(err)
-			return h, s.Summary(), nil
-		}
-		s.Add(rec)
-	}
-}
-
-// Records judges a history in memory.
-func Records(h history.Header, records []history.Record, floors Tally) Summary {
-	s := All(h, floors)
-	for _, r := range records {
-		s.Add(r)
-	}
-	return s.Summary()
 }

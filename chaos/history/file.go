@@ -7,8 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"sync"
-	"time"
 )
 
 // Version of the format. A reader refuses others.
@@ -28,148 +26,60 @@ type Header struct {
 	Cost     bool `json:"cost,omitempty"`
 }
 
-// Log takes records from many goroutines.
-type Log struct {
-	start time.Time
-
-	mu      sync.Mutex
-	records []Record
-	sink    func(Record)
-}
-
-// NewLog begins a run now. Each record is also handed to sink, if there is one,
-// one at a time; the log does not keep records then, so that a long run needs
-// no more memory than a short one.
-func NewLog(sink func(Record)) *Log { return NewLogAt(time.Now(), sink) }
-
-// NewLogAt is a log of a run that began at start, on this process's monotonic
-// clock: for a client that is a process of its own.
-func NewLogAt(start time.Time, sink func(Record)) *Log { return &Log{start: start, sink: sink} }
-
-// At is a time as records have it.
-func (l *Log) At(t time.Time) time.Duration { return t.Sub(l.start) }
-
-// Now is the present time as records have it.
-func (l *Log) Now() time.Duration { return time.Since(l.start) }
-
-// Start is when the run began.
-func (l *Log) Start() time.Time { return l.start }
-
-// Add takes a record.
-func (l *Log) Add(r Record) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.sink != nil {
-		l.sink(r)
-		return
-	}
-	l.records = append(l.records, r)
-}
-
-// Records are those that were added, in that order; none with a sink.
-func (l *Log) Records() []Record {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return append([]Record(nil), l.records...)
-}
-
-// Encoder writes a history line by line.
-type Encoder struct{ enc *json.Encoder }
-
-// NewEncoder writes the header.
-func NewEncoder(w io.Writer, h Header) (*Encoder, error) {
-	h.Version = Version
-	e := &Encoder{json.NewEncoder(w)}
-	return e, e.enc.Encode(h)
-}
-
-// Encode writes one record.
-func (e *Encoder) Encode(r Record) error { return e.enc.Encode(r) }
-
 // WriteAll writes a whole history.
 func WriteAll(w io.Writer, h Header, records []Record) error {
 	out := bufio.NewWriter(w)
-	e, err := NewEncoder(out, h)
+	lines := json.NewEncoder(out)
+	h.Version = Version
+	_ = lines.Encode(h) // only the writer can fail, and Flush says so
 	for _, r := range records {
-		err = errors.Join(err, e.Encode(r))
+		_ = lines.Encode(r)
 	}
-	return errors.Join(err, out.Flush())
+	return out.Flush()
 }
 
 // maxLine is how long a line may be. The header of a night has some megabytes
 // of faults.
 const maxLine = 16 << 20
 
-// Decoder reads a history line by line.
-type Decoder struct {
-	in   *bufio.Scanner
-	line int
-	cut  bool // the last line read has no end
-}
-
-// NewDecoder reads the header, and refuses other versions than its own.
-func NewDecoder(r io.Reader) (*Decoder, Header, error) {
-	d := &Decoder{in: bufio.NewScanner(r)}
-	d.in.Buffer(nil, maxLine)
-	d.in.Split(d.split)
-	var h Header
-	err := d.next(&h)
+// ReadAll reads a history as far as it can: with an error, which names the line, come
+// the records before it, and an empty header if not even that could be read. A last
+// line without an end is an error too: its writer was killed, and nobody knows what
+// is missing.
+func ReadAll(r io.Reader) (h Header, records []Record, err error) {
+	in, line, cut := bufio.NewScanner(r), 0, false
+	in.Buffer(nil, maxLine)
+	in.Split(func(data []byte, atEOF bool) (int, []byte, error) {
+		cut = cut || atEOF && len(data) > 0 && bytes.IndexByte(data, '\n') < 0
+		return bufio.ScanLines(data, atEOF)
+	})
+	for in.Scan() {
+		if line++; line == 1 {
+			if h, err = parseHeader(in.Bytes()); err != nil {
+				return Header{}, nil, fmt.Errorf("history, line 1: %w", err)
+			}
+			continue
+		}
+		var record Record
+		if err := json.Unmarshal(in.Bytes(), &record); err != nil {
+			return h, records, fmt.Errorf("history, line %d: %w", line, err)
+		}
+		records = append(records, record)
+	}
 	switch {
-	case err == io.EOF:
+	case in.Err() != nil:
+		err = fmt.Errorf("history, line %d: %w", line+1, in.Err())
+	case cut:
+		err = fmt.Errorf("history, line %d has no end, so the file was cut off: %w", line, io.ErrUnexpectedEOF)
+	case line == 0:
 		err = errors.New("history: the file is empty")
-	case err == nil && h.Version != Version:
-		err = fmt.Errorf("history, line 1: version %d; this program reads version %d", h.Version, Version)
 	}
-	return d, h, err
+	return h, records, err
 }
 
-// Decode reads the next record. At the end of the history it returns io.EOF;
-// any other error names the line. What comes after an error is not read.
-func (d *Decoder) Decode() (Record, error) {
-	var r Record
-	err := d.next(&r)
-	return r, err
-}
-
-func (d *Decoder) next(into any) error {
-	if !d.in.Scan() {
-		if err := d.in.Err(); err != nil {
-			return fmt.Errorf("history, line %d: %w", d.line+1, err)
-		}
-		if d.cut {
-			return fmt.Errorf("history, line %d has no end, so the file was cut off: %w", d.line, io.ErrUnexpectedEOF)
-		}
-		return io.EOF
-	}
-	d.line++
-	if err := json.Unmarshal(d.in.Bytes(), into); err != nil {
-		return fmt.Errorf("history, line %d: %w", d.line, err)
-	}
-	return nil
-}
-
-// split is bufio.ScanLines, but notes a last line without an end: its writer
-// was killed, and nobody knows what is missing.
-func (d *Decoder) split(data []byte, atEOF bool) (advance int, line []byte, err error) {
-	if atEOF && len(data) > 0 && bytes.IndexByte(data, '\n') < 0 {
-		d.cut = true
-	}
-	return bufio.ScanLines(data, atEOF)
-}
-
-// Scan reads a history, record by record. The error names the line; each has
-// had all records before it. A file that a killed run left without its last
-// line's end is an error too.
-func Scan(r io.Reader, each func(Record)) (Header, error) {
-	d, h, err := NewDecoder(r)
-	for err == nil {
-		var rec Record
-		if rec, err = d.Decode(); err == nil {
-			each(rec)
-		}
-	}
-	if err == io.EOF {
-		err = nil
+func parseHeader(line []byte) (h Header, err error) {
+	if err = json.Unmarshal(line, &h); err == nil && h.Version != Version {
+		err = fmt.Errorf("version %d; this program reads version %d", h.Version, Version)
 	}
 	return h, err
 }

@@ -1,0 +1,149 @@
+package check
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/redlock/chaos/history"
+)
+
+const plan = "tier sim\nnodes 5\nclients 6\nnames 1\nttl 1s\nmaxttl 1s\nduration 1m\n"
+
+// parse reads a history in the words of testdata/cases.txt.
+func parse(t *testing.T, text string) (h history.Header, records []history.Record) {
+	h = history.Header{Plan: plan, Leases: true, Tokens: true, Progress: true, Cost: true}
+	claims := map[string]*bool{"leases": &h.Leases, "tokens": &h.Tokens, "progress": &h.Progress, "cost": &h.Cost}
+	for line := range strings.Lines(text) {
+		switch word, rest, _ := strings.Cut(strings.TrimSpace(line), " "); word {
+		case "":
+		case "plan":
+			h.Plan += rest + "\n"
+		case "without":
+			*claims[rest] = false
+		default:
+			records = append(records, record(t, len(records)+1, line))
+		}
+	}
+	return h, records
+}
+
+func record(t *testing.T, client int, line string) (r history.Record) {
+	line, text, _ := strings.Cut(strings.TrimSpace(line), " : ")
+	words := strings.Fields(line)
+	fields := map[string]any{"kind": words[0], "client": client, "name": "x", "outcome": "ok", "text": text}
+	for i, word := range words[1:] {
+		key, value, named := strings.Cut(word, "=")
+		if !named {
+			key, value = []string{"call", "return", "end"}[i], word
+		}
+		switch key {
+		case "call", "return", "end", "until", "freed":
+			if !strings.ContainsAny(value, "smh") {
+				value += "ms"
+			}
+			d, err := time.ParseDuration(value)
+			must(t, err)
+			if fields[key] = d; key == "end" {
+				fields["until"], fields["freed"] = d, d
+			}
+		case "name", "how", "mode", "outcome":
+			fields[key] = value
+		case "nodes":
+			fields[key] = json.RawMessage("[" + value + "]")
+		default:
+			fields[key] = json.Number(value)
+		}
+	}
+	if words[0] == "hold" {
+		r.How = history.Released
+	}
+	data, err := json.Marshal(fields)
+	must(t, err)
+	must(t, json.Unmarshal(data, &r))
+	return r
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// counted is what some results have found, in the words of testdata/cases.txt.
+func counted(t *testing.T, results ...Result) string {
+	var list []string
+	for _, r := range results {
+		kept, verdict := 0, True
+		for kind, n := range r.Counts {
+			list = append(list, strings.TrimSuffix(fmt.Sprintf("%s x%d", kind, n), " x1"))
+			kept, verdict = kept+min(n, perKind), verdict.And(Finding{Kind: kind}.Verdict())
+		}
+		if len(r.Findings) != kept || r.Verdict != verdict || strings.Contains(fmt.Sprint(r.Findings), "%!") {
+			t.Errorf("%+v, want %v and %d findings in sentences", r, verdict, kept)
+		}
+	}
+	slices.Sort(list)
+	return strings.Join(list, ", ")
+}
+
+// Each kind of finding is found where it is, and not where it nearly is, in whichever order
+// the records were written down.
+func TestCases(t *testing.T) {
+	text, err := os.ReadFile("testdata/cases.txt")
+	must(t, err)
+	var checkers []string
+	for line := range strings.Lines(strings.ReplaceAll(string(text), "\n\t", "\t")) {
+		head, body, _ := strings.Cut(line, "\t")
+		name, want, isCase := strings.Cut(head, " ->")
+		if strings.HasPrefix(line, "==") {
+			checkers = strings.Fields(line)[1:]
+		}
+		if !isCase || strings.HasPrefix(line, "#") {
+			continue
+		}
+		t.Run(checkers[0]+"/"+name, func(t *testing.T) {
+			const lastPhase = "\nrecover name=chaos/1 token=1\nrecover name=chaos/1/long token=1\nfinal name=chaos/1"
+			h, records := parse(t, strings.ReplaceAll(body, "\t", "\n")+lastPhase)
+			for range 2 {
+				sum := Records(h, records, Tally{})
+				var results []Result
+				for _, name := range checkers {
+					results = append(results, sum.Result(name))
+				}
+				if got := counted(t, results...); got != strings.TrimSpace(want) {
+					t.Errorf("found %q, want %q: %+v", got, strings.TrimSpace(want), results)
+				}
+				if h.Plan != plan && checkers[0] != "complete" && sum.Result("complete").Verdict != True {
+					t.Errorf("the case is none: %+v", sum.Result("complete"))
+				}
+				slices.Reverse(records)
+			}
+		})
+	}
+}
+
+// Each claim is made by its own field of the header, and sets leave progress out.
+func TestClaims(t *testing.T) {
+	const all = "overlap C1, tokens C2, store C2, recovery C3, leftovers C3, progress C3, cost C4, complete , coverage "
+	for text, waived := range map[string]string{
+		"": "", "without leases": "overlap C1, ", "without tokens": "tokens C2, store C2, ",
+		"without progress": "progress C3, ", "try set=2": "progress C3, ", "without cost": "cost C4, ",
+	} {
+		h, records := parse(t, text)
+		var claimed []string
+		for _, r := range Records(h, records, Tally{}).Results {
+			if !r.Waived {
+				claimed = append(claimed, r.Name+" "+string(r.Claim))
+			}
+		}
+		if got := strings.Join(claimed, ", "); got != strings.Replace(all, waived, "", 1) {
+			t.Errorf("%q: claimed are %s", text, got)
+		}
+	}
+}

@@ -1,0 +1,80 @@
+package check
+
+import (
+	"slices"
+
+	"github.com/quorumlock/redlock/chaos/history"
+	"github.com/quorumlock/redlock/chaos/stage"
+)
+
+// complete says that the history is whole: its plan and all its lines could be read, its
+// records make sense, and the last phase has one for each name of the plan. If not, the
+// verdict is Unknown: what is missing may be what the other checkers look for.
+func (r run) complete(planErr, broken error) Result {
+	var found findings
+	if planErr != nil {
+		found.add(Missing, nil, "the plan of the history cannot be read: %v", planErr)
+	}
+	if broken != nil {
+		found.add(Missing, nil, "the history ends early: %v", broken)
+	}
+	for _, rec := range r.records {
+		if why := senseless(rec); why != "" {
+			found.add(Missing, about(rec), "a record makes no sense, %s: %+v", why, rec)
+		}
+	}
+	once := func(kind history.Kind, names []string, format string) {
+		counts := map[string]int{}
+		for _, rec := range r.of(kind) {
+			counts[rec.Name]++
+		}
+		for _, name := range names {
+			if counts[name] != 1 {
+				found.add(Missing, nil, format, counts[name], name)
+				found[len(found)-1].Name = name
+			}
+		}
+	}
+	recovers, finals := stage.Expect(r.plan)
+	once(history.Recover, recovers, "%d records say whether %s could be had in the end, and 1 should")
+	once(history.Final, finals, "%d records have the final value of %s, and 1 should")
+	return found.into(Result{Name: "complete", Checked: len(r.records)})
+}
+
+// The kinds that a checker of this version knows: those that are about a lock, and the others.
+var (
+	named = []history.Kind{
+		history.Hold, history.Try, history.Read, history.Write, history.Recover, history.Leftover, history.Final, history.Visit,
+	}
+	unnamed = []history.Kind{history.Fault, history.Node, history.Event, history.Load}
+)
+
+// senseless says why a record cannot be true.
+func senseless(r history.Record) string {
+	answered := r.Outcome == history.OK || r.Outcome == history.Fail
+	switch {
+	case !slices.Contains(named, r.Kind) && !slices.Contains(unnamed, r.Kind):
+		return "its kind is unknown"
+	case slices.Contains(named, r.Kind) && r.Name == "":
+		return "it has no name"
+	case r.Call < 0, r.Return != 0 && r.Return < r.Call:
+		return "it returned before it was called"
+	case r.Kind == history.Hold && r.End < r.Return:
+		return "it ended before it began"
+	case r.Kind == history.Hold && r.Freed != 0 && r.Freed < r.End:
+		return "it was freed before it ended"
+	case r.Kind == history.Hold && r.How != history.Released && r.How != history.Lost && r.How != history.Crashed:
+		return "how it ended is unknown"
+	case r.Mode != history.Exclusive && r.Mode != history.Shared && r.Mode != history.Permit:
+		return "its mode is unknown"
+	case (r.Mode == history.Permit) != (r.Permits > 0):
+		return "it is a permit of none, or none of some"
+	case (r.Kind == history.Read || r.Kind == history.Write || r.Kind == history.Try) && !answered && r.Outcome != history.Unknown:
+		return "its outcome is none of the three"
+	case (r.Kind == history.Recover || r.Kind == history.Visit) && !answered:
+		return "its outcome is none of the two"
+	case r.Kind == history.Load && len(r.Nodes) != 1:
+		return "it is not about one node"
+	}
+	return ""
+}
