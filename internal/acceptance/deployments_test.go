@@ -1,124 +1,205 @@
 package acceptance_test
 
+// Nodes that are reached in another way than by the IPv4 address of one server.
+
 import (
+	"fmt"
 	"net"
 	"os"
-	"slices"
+	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/multilock"
+	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// Nodes that are reached in another way than by the address of one server.
+// reachedAt locks on three servers by other addresses than the test's own. Errors name them by these.
+func (t *bed) reachedAt(scheme string, nodes []*server, addrs []string) {
+	urls := []string{scheme + addrs[0], scheme + addrs[1], scheme + addrs[2]}
+	l := t.bootstrap(t.lockerAt(urls, long))
+	k := t.lock(l, "lock:a")
+	t.all(nodes, "lock:a", k.Value())
+	t.unlock(k)
+	each(nodes[:2], (*server).Kill)
+	_, err := l.TryLock(t.ctx(), "lock:a")
+	t.fails(err, redlock.ErrNoQuorum)
+	t.blames(err, addrs[:2]...)
+	t.fails(errOf(redlock.Open([]string{urls[2], nodes[2].URL()}, redlock.WithoutRestartGuard())), redlock.ErrDuplicateNode)
+}
 
-// Nodes on ::1, in URLs and in errors as [::1]:port.
 func TestIPv6(t *testing.T) {
-	t.Parallel()
-	redlocktest.RequireServer(t)
-	if l, err := net.Listen("tcp", "[::1]:0"); err != nil {
-		if strings.Contains(os.Getenv("REDLOCK_TEST_REQUIRE"), "ipv6") {
-			t.Fatal(err)
-		}
-		t.Skipf("no IPv6 here: %v", err)
-	} else {
+	if l, err := net.Listen("tcp", "[::1]:0"); err == nil {
 		_ = l.Close()
+	} else if !strings.Contains(os.Getenv("REDLOCK_TEST_REQUIRE"), "ipv6") {
+		t.Skipf("no IPv6 here: %v", err)
 	}
-	fleet := servers(t, 3)
-	for _, n := range fleet.Nodes() {
-		do(t, n, "CONFIG", "SET", "bind", "127.0.0.1 ::1") // the test looks at them by the first
-	}
-	var urls, addrs []string
-	for _, u := range fleet.URLs() {
-		urls = append(urls, strings.Replace(u, "127.0.0.1", "[::1]", 1))
-		addrs = append(addrs, strings.TrimPrefix(urls[len(urls)-1], "redis://"))
-	}
-	l := bootstrap(t, openLockerAt(t, urls, long))
-	k := lock(t, l, "lock:a")
-	for _, n := range fleet.Nodes() {
-		eventually(t, "every node has the lock", func() bool { return get(t, n, "lock:a") == k.Value() })
-	}
-	unlock(t, k)
-	fleet.Node(0).Kill()
-	fleet.Node(2).Kill()
-	_, err := l.TryLock(within(t, guard), "lock:a")
-	wantErr(t, "TryLock", err, redlock.ErrNoQuorum)
-	want := []string{addrs[0], addrs[2]}
-	slices.Sort(want)
-	if named := blamed(err); !slices.Equal(named, want) {
-		t.Errorf("nodes named: %v, want %v", named, want)
-	}
-	_, err = redlock.Open([]string{urls[1], fleet.URLs()[1]}, redlock.WithoutRestartGuard())
-	wantErr(t, "one server by IPv4 and by IPv6", err, redlock.ErrDuplicateNode)
+	onServers(t, 3, func(t *bed) {
+		var addrs []string
+		for _, n := range t.Nodes() {
+			t.do(n, "CONFIG", "SET", "bind", "127.0.0.1 ::1")
+			addrs = append(addrs, strings.Replace(n.Addr(), "127.0.0.1", "[::1]", 1))
+		}
+		t.reachedAt("redis://", t.Nodes(), addrs)
+	})
 }
 
-// A Redis Cluster of three servers as one node beside two single ones: its vote
-// counts for names of all its slots, and where the server of a slot is gone it
-// is one node that does not vote.
+func TestUnixSocket(tt *testing.T) {
+	tt.Parallel()
+	t := &bed{T: tt}
+	dir, err := os.MkdirTemp("", "redlock-") // t.TempDir may be too long for a socket
+	t.ok(err)
+	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	var nodes []*server
+	paths := []string{dir + "/0", dir + "/1", dir + "/2"}
+	for _, path := range paths {
+		nodes = append(nodes, servers(tt, 1, redlocktest.Args("--unixsocket", path)).Node(0))
+	}
+	t.reachedAt("unix://", nodes, paths)
+}
+
+// A Redis Cluster of three servers as one node beside two single ones: its vote counts for names of all
+// its slots, and where the server of a slot is gone it is one node that does not vote.
 func TestClusterAsANode(t *testing.T) {
-	t.Parallel()
-	single := servers(t, 2)
-	cluster := servers(t, 3, redlocktest.Args("--cluster-enabled", "yes", "--cluster-require-full-coverage", "no"))
-	var addrs []string
-	for i, n := range cluster.Nodes() {
-		do(t, n, "CLUSTER", "ADDSLOTSRANGE", i*5462, min((i+1)*5462-1, 16383))
-		host, port, _ := strings.Cut(n.Addr(), ":")
-		do(t, cluster.Node(0), "CLUSTER", "MEET", host, port)
-		addrs = append(addrs, n.Addr())
-	}
-	for _, n := range cluster.Nodes() {
-		eventually(t, "all servers know all slots", func() bool {
-			info, err := n.Client().ClusterInfo(within(t, guard)).Result()
-			return err == nil && strings.Contains(info, "cluster_state:ok") && strings.Contains(info, "cluster_slots_ok:16384")
-		})
-	}
-	client := redis.NewClusterClient(&redis.ClusterOptions{Addrs: addrs})
-	t.Cleanup(func() { _ = client.Close() })
-	clients := append(single.Clients(), client)
-	_, err := redlock.New(clients)
-	wantErr(t, "New with guard and tokens", err, redlock.ErrConfig)
+	onServers(t, 3, func(t *bed) {
+		var addrs []string
+		for i, n := range t.Nodes() {
+			t.do(n, "CLUSTER", "ADDSLOTSRANGE", i*5462, min((i+1)*5462-1, 16383))
+			host, port, _ := strings.Cut(n.Addr(), ":")
+			t.do(t.Node(0), "CLUSTER", "MEET", host, port)
+			addrs = append(addrs, n.Addr())
+		}
+		for _, n := range t.Nodes() {
+			t.eventually("all servers know all slots", func() bool {
+				info := n.Client().ClusterInfo(t.ctx()).Val()
+				return strings.Contains(info, "cluster_state:ok") && strings.Contains(info, "cluster_slots_ok:16384")
+			})
+		}
+		t.fails(errOf(redlock.Open(t.URLs()[:1])), redlock.ErrConfig, "Cluster", addrs[0])
+		single, cluster := servers(t.T, 2), t.owned(redis.NewClusterClient(&redis.ClusterOptions{Addrs: addrs}))
+		t.fails(errOf(redlock.New(append(single.Clients(), cluster))), redlock.ErrConfig) // with guard and tokens
 
-	l := newLockerOf(t, clients, long, redlock.WithoutRestartGuard(), redlock.WithoutFencing())
-	names := []string{"lock:bar", "lock:2", "lock:3", "lock:4", "lock:5", "lock:6", "lock:7", "lock:8"}
-	single.Node(0).Kill() // so that its vote is needed
-	on := make(map[string]int)
-	for _, name := range names {
-		k := lock(t, l, name)
-		if got := client.Get(within(t, guard), name).Val(); got != k.Value() {
-			t.Errorf("%s: the cluster has %q, want %q", name, got, k.Value())
+		// The slots of a semaphore and its queue share a hash slot, and the names of a set must.
+		alone := t.lockerOf([]redis.UniversalClient{cluster}, long, redlock.WithoutRestartGuard(), redlock.WithoutFencing())
+		t.waitForAPermit(alone)
+		t.fails(errOf(multilock.New(alone, "lock:foo", "lock:bar").Lock(t.ctx())), redlock.ErrNoQuorum, "{tag}")
+		set, err := multilock.New(alone, "lock:{x}foo", "lock:{x}bar").Lock(t.ctx())
+		t.check(err == nil && len(t.Keys("lock:*")) == 2 && set.Unlock(t.ctx()) == nil, "a set of one slot: %v", err)
+		t.nothingLeft()
+
+		l := t.lockerOf(append(single.Clients(), cluster), long, redlock.WithoutRestartGuard(), redlock.WithoutFencing())
+		single.Node(0).Kill() // so that its vote is needed
+		for i, name := range []string{"lock:{b}", "lock:{c}", "lock:{a}"} {
+			k := t.lock(l, name)
+			t.all(t.Nodes()[i:i+1], name, k.Value())
+			t.ok(k.Extend(t.ctx()))
+			t.unlock(k)
 		}
-		if err := k.Extend(within(t, guard)); err != nil {
-			t.Errorf("Extend %s: %v", name, err)
-		}
-		server, err := client.MasterForKey(within(t, guard), name)
-		if err != nil {
-			t.Fatal(err)
-		}
-		on[server.Options().Addr]++
-		unlock(t, k)
-	}
-	if len(on) != 3 {
-		t.Errorf("the names are on %v: the test shows little", on)
-	}
-	cluster.Node(0).Kill()
-	_, err = l.TryLock(within(t, guard), nameOn(t, client, cluster.Node(0).Addr(), names))
-	wantErr(t, "TryLock of a name whose slot is gone", err, redlock.ErrNoQuorum)
-	says(t, "TryLock of a name whose slot is gone", err, "node cluster "+strings.Join(addrs, ",")+": ")
-	restart(t, single.Node(0))
-	unlock(t, lock(t, l, names[0])) // on the two single ones, or with the cluster's help
+		t.Node(0).Kill()
+		t.fails(errOf(l.TryLock(t.ctx(), "lock:{b}")), redlock.ErrNoQuorum, "node cluster "+strings.Join(addrs, ",")+": ")
+		t.restart(single.Node(0))
+		t.unlock(t.lock(l, "lock:{b}"))
+	}, redlocktest.Args("--cluster-enabled", "yes", "--cluster-require-full-coverage", "no"))
 }
 
-// nameOn is the name that lives on that server of the cluster.
-func nameOn(t *testing.T, client *redis.ClusterClient, addr string, names []string) string {
-	t.Helper()
-	for _, name := range names {
-		if server, err := client.MasterForKey(within(t, guard), name); err == nil && server.Options().Addr == addr {
-			return name
+// trio is a master with two replicas under a Sentinel, which fails over within a second or two.
+type trio struct {
+	*bed
+	sentinel string // its address
+}
+
+func newTrio(tt *testing.T) trio {
+	t := servers(tt, 3, redlocktest.Args("--min-replicas-to-write", "1", "--min-replicas-max-lag", "1", "--repl-diskless-sync-delay", "0"))
+	host, masterPort, _ := strings.Cut(t.Node(0).Addr(), ":")
+	t.doAll(t.Nodes()[1:], "REPLICAOF", host, masterPort)
+	conf, port := filepath.Join(t.TempDir(), "sentinel.conf"), t.freePort()
+	const text = "port %s\nbind 127.0.0.1\nsentinel monitor trio %s %s 1\nsentinel down-after-milliseconds trio 500\n"
+	t.ok(os.WriteFile(conf, fmt.Appendf(nil, text, port, host, masterPort), 0o600))
+	t.eventually("both replicas keep up, so the master votes", func() bool { return t.says(t.Node(0), "min_slaves_good_slaves:2") })
+	cmd := exec.Command("redis-server", conf, "--sentinel")
+	t.ok(cmd.Start())
+	t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
+	client := redis.NewSentinelClient(&redis.Options{Addr: "127.0.0.1:" + port})
+	defer client.Close()
+	t.eventually("Sentinel knows the replicas", func() bool {
+		known := client.Replicas(t.ctx(), "trio").Val()
+		return len(known) == 2 && known[0]["master-link-status"] == "ok" && known[1]["master-link-status"] == "ok"
+	})
+	return trio{t, "127.0.0.1:" + port}
+}
+
+func (t *bed) says(n *server, text string) bool {
+	return strings.Contains(n.Client().Info(t.ctx(), "replication").Val(), text)
+}
+
+// client follows whatever Sentinel says is the master.
+func (t trio) client() redis.UniversalClient {
+	return t.owned(redis.NewFailoverClient(&redis.FailoverOptions{MasterName: "trio", SentinelAddrs: []string{t.sentinel}}))
+}
+
+// failOver kills the master, and returns the one that was promoted, when it takes writes.
+func (t trio) failOver() (heir *server) {
+	t.Node(0).Kill()
+	t.eventually("a replica is promoted, and followed by the other", func() bool {
+		for _, heir = range t.Nodes()[1:] {
+			if t.says(heir, "role:master") && t.says(heir, "min_slaves_good_slaves:1") {
+				return true
+			}
 		}
-	}
-	t.Fatalf("no name on %s", addr)
-	return ""
+		return false
+	})
+	return heir
+}
+
+// R9: a node may be whatever master Sentinel names. The one that it promotes may have never heard of what
+// the old one granted last. So it does not vote until that has expired: for MaxTTL, and for as long as a
+// replica may lag behind. Without the guard two hold the lock. A lock whose key it has, it extends.
+func TestSentinelFailsOver(t *testing.T) {
+	onServers(t, 2, func(t *bed) {
+		f := newTrio(t.T)
+		open := func(opt redlock.Option) *redlock.Locker {
+			return t.lockerOf(append(t.Clients(), f.client()), long, opt, brisk, redlock.WithNodeNames("a", "b", "trio"))
+		}
+		l := t.bootstrap(open(nil))
+		kept := t.lock(l, "lock:kept")
+		t.all(append(f.Nodes(), t.Nodes()...), "lock:kept", kept.Value())
+		t.Node(1).Cut() // so that the heir is needed
+		forgotten := t.lock(l, "lock:a", redlock.Lease(long))
+		time.Sleep(nodeTimeout) // what was sent to the other is lost for good
+		heir := f.failOver()
+		t.do(heir, "DEL", "lock:a") // it never came as far as the replica
+
+		short := t.left(heir, "lock:kept")
+		t.ok(kept.Extend(t.ctx()))
+		t.check(t.left(heir, "lock:kept") > short, "the heir's key was not extended")
+		t.fails(errOf(l.TryLock(t.ctx(), "lock:b")), redlock.ErrNoQuorum, "node b: ", "node trio: in quarantine for another")
+		t.unlock(kept)
+		t.check(t.get(heir, "lock:kept") == "", "the heir still has the key")
+
+		t.Node(1).Mend()
+		t.check(!t.takesToo(open(nil), forgotten), "two holders")
+		epoch := t.get(heir, node.EpochKey)
+		t.check(strings.Contains(epoch, "|63000|"), "epoch %q: its quarantine is not MaxTTL, the lag and 2 s", epoch)
+		t.lock(open(redlock.WithoutRestartGuard()), "lock:a")
+		t.ok(forgotten.Err())
+	}, redlocktest.Proxied())
+}
+
+// A Sentinel is no node, and a fleet behind one that may lose any number of writes is refused.
+func TestSentinelWithoutABound(tt *testing.T) {
+	tt.Parallel()
+	t := newTrio(tt)
+	clients := []redis.UniversalClient{t.client()}
+	t.unlock(t.try(t.bootstrap(t.lockerOf(clients, long)), "lock:a"))
+	t.fails(errOf(redlock.Open([]string{"redis://" + t.sentinel})), redlock.ErrConfig, "this is a Sentinel")
+	t.doAll(t.Nodes(), "CONFIG", "SET", "min-replicas-to-write", "0")
+	_, err := redlock.New(clients, redlock.WithTTL(long))
+	t.fails(err, redlock.ErrConfig, "node sentinel#1: ", "min-replicas-to-write to 1 or more")
+	t.unlock(t.try(t.lockerOf(clients, long, redlock.WithoutRestartGuard()), "lock:a"))
 }

@@ -2,230 +2,24 @@ package acceptance_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"math/bits"
-	"math/rand/v2"
 	"net"
-	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/redlock"
-	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// nodeTimeout is for Lockers whose nodes hang: each of them costs as long.
-const nodeTimeout = 450 * time.Millisecond
+// deaf is a connection that knows no deadlines, as those of some tunnels.
+type deaf struct{ net.Conn }
 
-// Every mask of nodes that are dead, and every mask of nodes that hang.
-// The Lockers met the nodes while they were well. The dead come back empty, 32
-// times: without the guard, which would have each wait for a TTL.
-func TestEveryMaskDown(t *testing.T) {
-	t.Parallel()
-	for _, fault := range []struct {
-		name         string
-		strike, heal func(t *testing.T, n *redlocktest.Node)
-		opts         []redlock.Option
-	}{
-		{"dead", kill, restart, []redlock.Option{redlock.WithoutRestartGuard()}},
-		{"hung", pause, resume, nil},
-	} {
-		t.Run(fault.name, func(t *testing.T) {
-			onEach(t, func(t *testing.T, fleet *redlocktest.Fleet) {
-				for mask := range 32 {
-					open := newLocker
-					if mask%2 == bits.OnesCount(uint(mask))%2 { // both kinds for every number of nodes
-						open = openLocker
-					}
-					l := open(t, fleet, long, append(fault.opts, redlock.WithNodeTimeout(nodeTimeout))...)
-					bad, _ := masked(fleet, mask)
-					for _, n := range bad {
-						fault.strike(t, n)
-					}
-					checkMask(t, fleet, l, fmt.Sprintf("lock:%05b", mask), bad)
-					for _, n := range bad {
-						fault.heal(t, n)
-					}
-					_ = l.Close()
-				}
-			})
-		})
-	}
-}
+func (deaf) SetDeadline(time.Time) error      { return nil }
+func (deaf) SetReadDeadline(time.Time) error  { return nil }
+func (deaf) SetWriteDeadline(time.Time) error { return nil }
 
-func kill(_ *testing.T, n *redlocktest.Node)   { n.Kill() }
-func pause(_ *testing.T, n *redlocktest.Node)  { n.Pause() }
-func resume(_ *testing.T, n *redlocktest.Node) { n.Resume() }
-
-func restart(t *testing.T, n *redlocktest.Node) {
-	t.Helper()
-	if err := n.Restart(); err != nil {
-		t.Fatal(err)
-	}
-}
-
-// checkMask wants the lock exactly if a majority of the five nodes is sound,
-// and otherwise bad ones named, and none that is sound.
-func checkMask(t *testing.T, fleet *redlocktest.Fleet, l *redlock.Locker, name string, bad []*redlocktest.Node) {
-	t.Helper()
-	var k *redlock.Lock
-	var err error
-	prompt(t, fleet, "TryLock "+name, nodeTimeout, func() { k, err = l.TryLock(context.Background(), name) })
-	if len(bad) < 3 {
-		if err != nil {
-			t.Fatalf("%s: %v", name, err)
-		}
-		unlock(t, k)
-		return
-	}
-	wantErr(t, name, err, redlock.ErrNoQuorum)
-	named := blamed(err)
-	for _, node := range named {
-		if !slices.Contains(addrs(bad), node) {
-			t.Fatalf("%s: %s is sound, and named in %q", name, node, err)
-		}
-	}
-	// The round is lost with the third node, and may end without the others.
-	if len(named) < 3 {
-		t.Errorf("%s: fewer nodes named than it takes: %q", name, err)
-	}
-}
-
-// However slow the nodes are, a lock comes with time left, and what the
-// nodes took to answer is not part of it.
-func TestValidityLeft(t *testing.T) {
-	t.Parallel()
-	const ttl = time.Second
-	onEach(t, func(t *testing.T, fleet *redlocktest.Fleet) {
-		won := 0
-		for range 16 {
-			l := newLocker(t, fleet, ttl)
-			unlock(t, lock(t, l, "lock:first"))
-			var delays []time.Duration
-			for _, n := range fleet.Nodes() {
-				d := rand.N(ttl / 5) // there and back again
-				n.Delay(d)
-				delays = append(delays, d)
-			}
-			slices.Sort(delays)
-			took := 2 * delays[2] // at least, for the third answer
-
-			began := time.Now()
-			k, err := l.TryLock(context.Background(), "lock:a")
-			now := time.Now()
-			for _, n := range fleet.Nodes() {
-				n.Delay(0)
-			}
-			if err == nil {
-				won++
-				valid := k.Until().Sub(now)
-				if valid <= 0 && (now.Sub(began) < ttl/2 || k.Err() == nil) {
-					t.Errorf("returned %v after its end", -valid)
-				}
-				if most := ttl - ttl/100 - 2*time.Millisecond - took; valid > most {
-					t.Errorf("the nodes took %v of %v, and %v are left: validity counts from too late", took, ttl, valid)
-				}
-			}
-			_ = l.Close()
-		}
-		if won == 0 {
-			t.Error("never won: the test shows nothing")
-		}
-	}, redlocktest.Proxied())
-}
-
-// A node that hangs costs nobody more than the node timeout, whatever
-// the client's own time-outs: three seconds and three repeats with go-redis's
-// defaults.
-func TestHungNodes(t *testing.T) {
-	t.Parallel()
-	t.Run("embedded", func(t *testing.T) {
-		inBubble(t, func(t *testing.T, fleet *redlocktest.Fleet) {
-			hang(t, fleet, "default clients", fleet.Clients())
-			hang(t, fleet, "one connection each", clientsWith(t, fleet, func(o *redis.Options) { o.PoolSize = 1 }))
-			hang(t, fleet, "deaf connections", clientsWith(t, fleet, deafen))
-		})
-	})
-	t.Run("servers", func(t *testing.T) {
-		fleet := servers(t, 5)
-		hang(t, fleet, "deaf connections", clientsWith(t, fleet, deafen))
-		hang(t, fleet, "own clients", nil)
-	})
-}
-
-// hang stops two nodes and then a third under a Locker of these clients, or of its
-// own if there are none.
-func hang(t *testing.T, fleet *redlocktest.Fleet, how string, clients []redis.UniversalClient) {
-	t.Helper()
-	var l *redlock.Locker
-	if clients == nil {
-		l = openLockerAt(t, fleet.URLs(), long, redlock.WithNodeTimeout(nodeTimeout))
-	} else {
-		l = newLockerOf(t, clients, long, redlock.WithNodeTimeout(nodeTimeout))
-	}
-	defer l.Close()
-	bootstrapped(t, fleet, l)
-	bounded := func(what string, f func() error, kinds ...error) {
-		t.Helper()
-		what += ", " + how
-		prompt(t, fleet, what, nodeTimeout, func() { wantErr(t, what, f(), kinds...) })
-	}
-	// What a stopped server was sent may take effect after the Close of a Locker,
-	// and lives out its TTL then: names of its own, for each attempt.
-	tries := 0
-	tryUnlock := func() error {
-		tries++
-		k, err := l.TryLock(context.Background(), fmt.Sprintf("lock:%d %s", tries, how))
-		if err != nil {
-			return err
-		}
-		return k.Unlock(context.Background())
-	}
-	ctx := context.Background()
-	x, y := held(t, fleet, l, "lock:x "+how), held(t, fleet, l, "lock:y "+how)
-
-	fleet.Node(0).Pause()
-	fleet.Node(1).Pause()
-	for range 5 {
-		bounded("lock and unlock, two hang", tryUnlock)
-		bounded("extend, two hang", func() error { return x.Extend(ctx) })
-	}
-	bounded("unlock, two hang", func() error { return x.Unlock(ctx) })
-
-	fleet.Node(2).Pause()
-	for range 4 {
-		bounded("lock, three hang", tryUnlock, redlock.ErrNoQuorum)
-	}
-	_, err := l.TryLock(ctx, "lock:z "+how)
-	says(t, "who hangs is not asked any more", err, "left out since")
-	bounded("unlock, three hang", func() error { return y.Unlock(ctx) }, redlock.ErrNoQuorum)
-	for _, n := range fleet.Nodes() {
-		n.Resume()
-	}
-	unlock(t, lock(t, l, x.Name()))
-	unlock(t, lock(t, l, y.Name()))
-	if how != "deaf connections" { // these may send it later still, and it lives out its TTL
-		nothingLeftOf(t, fleet, "lock:* "+how)
-	}
-}
-
-// clientsWith makes clients with options of the test's own.
-func clientsWith(t *testing.T, fleet *redlocktest.Fleet, set func(*redis.Options)) []redis.UniversalClient {
-	var clients []redis.UniversalClient
-	for _, n := range fleet.Nodes() {
-		o := n.Options()
-		set(o)
-		c := redis.NewClient(o)
-		t.Cleanup(func() { _ = c.Close() })
-		clients = append(clients, c)
-	}
-	return clients
-}
-
-// deafen makes connections that know no deadlines, as those of some tunnels.
 func deafen(o *redis.Options) {
 	dial := o.Dialer
 	if dial == nil {
@@ -237,95 +31,169 @@ func deafen(o *redis.Options) {
 	}
 }
 
-type deaf struct{ net.Conn }
-
-func (deaf) SetDeadline(time.Time) error      { return nil }
-func (deaf) SetReadDeadline(time.Time) error  { return nil }
-func (deaf) SetWriteDeadline(time.Time) error { return nil }
-
-// Extend goes on asking while the lock is held and ctx allows it, and ends
-// with either.
-func TestExtendHung(t *testing.T) {
-	t.Parallel()
-	onEach(t, func(t *testing.T, fleet *redlocktest.Fleet) {
-		l := newLocker(t, fleet, long, redlock.WithNodeTimeout(nodeTimeout))
-		k := tryLock(t, l, "lock:a")
-		short := tryLock(t, l, "lock:b", redlock.Lease(3*time.Second))
-		for _, n := range fleet.Nodes()[:3] {
-			n.Pause()
-		}
-		prompt(t, fleet, "Extend with a context of a second", time.Second, func() {
-			until := k.Until()
-			err := k.Extend(within(t, time.Second))
-			if !errors.Is(err, context.DeadlineExceeded) {
-				t.Errorf("Extend: %v", err)
-			}
-			if k.Err() != nil || !k.Until().Equal(until) {
-				t.Errorf("a failed Extend changed the lock: %v, %v", k.Err(), k.Until().Sub(until))
-			}
+// A node that hangs costs nobody more than the node timeout, whatever the client's own time-outs. When
+// it goes on it executes what it was sent, after the roll-back and with the whole TTL. That is deleted again.
+func TestHungNodes(t *testing.T) {
+	for how, set := range map[string]func(*redis.Options){
+		"default clients": func(*redis.Options) {}, "one connection": func(o *redis.Options) { o.PoolSize = 1 }, "deaf": deafen,
+	} {
+		t.Run(how, func(t *testing.T) {
+			onBoth(t, func(t *bed) {
+				l, ctx := t.bootstrap(t.lockerOf(t.clientsWith(set), long, brisk)), t.Context()
+				x, y := t.held(l, "lock:x"), t.held(l, "lock:y")
+				each(t.Nodes()[:2], (*server).Pause)
+				for i := range 4 { // more than it takes to leave a node out
+					t.prompt(nodeTimeout, func() { t.unlock(t.try(l, fmt.Sprint("lock:won:", i))) })
+					t.prompt(nodeTimeout, func() { t.ok(x.Extend(ctx)) })
+				}
+				t.prompt(nodeTimeout, func() { t.unlock(x) })
+				t.Node(2).Pause()
+				for i := range 4 {
+					t.prompt(nodeTimeout, func() { t.fails(errOf(l.TryLock(ctx, fmt.Sprint("lock:lost:", i))), redlock.ErrNoQuorum) })
+				}
+				_, err := l.TryLock(ctx, "lock:z")
+				t.fails(err, redlock.ErrNoQuorum, "left out since")
+				t.blames(err, t.Node(0).Addr(), t.Node(1).Addr(), t.Node(2).Addr())
+				t.prompt(nodeTimeout, func() { t.fails(y.Unlock(ctx), redlock.ErrNoQuorum) })
+				time.Sleep(nodeTimeout) // the first repeat of the release has failed, too
+				each(t.Nodes(), (*server).Resume)
+				t.allVote(l, "lock:x")
+				t.allVote(l, "lock:y")
+				if how != "deaf" { // these may send it later still, and it lives out its TTL
+					t.nothingLeft()
+				}
+			})
 		})
-		prompt(t, fleet, "Extend up to the end of the lock", 2*time.Second, func() {
-			wantErr(t, "Extend", short.Extend(context.Background()), redlock.ErrLost)
-		})
-		if late := time.Since(short.Until()); late < 0 {
-			t.Errorf("lost %v before its end", -late)
-		}
-	})
-}
-
-// Waiting outlasts what passes: too few nodes now, and more of them later, also
-// such as were down when the Locker was made.
-func TestNodesDownAtStart(t *testing.T) {
-	t.Parallel()
-	onEach(t, func(t *testing.T, fleet *redlocktest.Fleet) {
-		for _, n := range fleet.Nodes() {
-			n.Kill()
-		}
-		l := newLockerOf(t, fleet.Clients(), time.Second) // nobody bootstraps them
-		_, err := l.TryLock(within(t, guard), "lock:a")
-		wantErr(t, "TryLock, all down", err, redlock.ErrNoQuorum)
-
-		locked := make(chan error, 1)
-		go func() {
-			k, err := l.Lock(within(t, guard), "lock:a")
-			if err == nil {
-				err = k.Unlock(context.Background())
-			}
-			locked <- err
-		}()
-		for _, n := range fleet.Nodes()[:2] {
-			restart(t, n)
-		}
-		// Two of the five that were listed are not a majority, though they are all
-		// that are up.
-		_, err = l.TryLock(within(t, guard), "lock:b")
-		wantErr(t, "TryLock, two of five up", err, redlock.ErrNoQuorum)
-		for _, n := range fleet.Nodes()[2:] {
-			restart(t, n)
-		}
-		if err := <-locked; err != nil {
-			t.Errorf("Lock while the nodes come up: %v", err)
-		}
-		everyNode(t, fleet, l, "lock:all")
-	})
-}
-
-// everyNode wants that a lock gets a vote of every node, in the end.
-func everyNode(t *testing.T, fleet *redlocktest.Fleet, l *redlock.Locker, name string) {
-	t.Helper()
-	for end := time.Now().Add(guard); ; {
-		k := lock(t, l, name)
-		for range 20 {
-			if len(fleet.Keys(name)[name]) == fleet.Len() {
-				unlock(t, k)
-				return
-			}
-			time.Sleep(2 * time.Millisecond)
-		}
-		on := fleet.Keys(name)[name]
-		_ = k.Unlock(within(t, guard))
-		if time.Now().After(end) {
-			t.Fatalf("a lock is on the nodes %v only", on)
-		}
 	}
+}
+
+// A request that the network holds up arrives after the release that was to undo it, which found nothing.
+func TestOvertakenByRelease(t *testing.T) {
+	inBubble(t, func(t *bed) {
+		l, slow := t.locker(long, brisk), t.Nodes()[:3]
+		t.unlock(t.held(l, "lock:first"))
+		each(slow, func(n *server) { n.Delay(4 * nodeTimeout) })
+		got := t.asks(l.TryLock)
+		time.Sleep(nodeTimeout / 4)
+		each(slow, func(n *server) { n.Delay(0) }) // what is on its way stays slow
+		t.fails((<-got).err, redlock.ErrNoQuorum)
+		time.Sleep(4 * nodeTimeout) // by now it has arrived
+		t.nothingLeft()
+	})
+}
+
+// Cut off from all nodes, a holder knows at Until, which is before the keys of its last renewal end by the whole drift.
+func TestCutOff(t *testing.T) {
+	const ttl = 5 * time.Second
+	for factor, drift := range map[float64]time.Duration{0.01: 52 * time.Millisecond, 0.1: 502 * time.Millisecond} {
+		inBubble(t, func(t *bed) {
+			k := t.held(t.locker(ttl, redlock.WithDrift(factor)), "lock:a")
+			time.Sleep(ttl / 2)
+			each(t.Nodes(), (*server).Cut)
+			<-k.Context().Done()
+			t.fails(context.Cause(k.Context()), redlock.ErrLost)
+			t.check(time.Now().Equal(k.Until()), "told %v after Until", time.Since(k.Until()))
+			for _, n := range t.Nodes() {
+				t.check(t.left(n, "lock:a") >= drift-2*time.Millisecond, "the key has %v left, want %v", t.left(n, "lock:a"), drift)
+			}
+		})
+	}
+}
+
+// Waiting outlasts too few nodes, also such as were down when the Locker was made. Nodes that restart,
+// one after the other or all at once, are all taken in again.
+func TestRestarts(t *testing.T) {
+	onEach(t, func(t *bed) {
+		each(t.Nodes(), (*server).Kill)
+		l := t.lockerOf(t.Clients(), 2*time.Second) // nobody bootstraps them
+		t.fails(errOf(l.TryLock(t.ctx(), "lock:b")), redlock.ErrNoQuorum)
+		got := t.asks(l.Lock)
+		each(t.Nodes()[:2], t.restart)
+		t.fails(errOf(l.TryLock(t.ctx(), "lock:c")), redlock.ErrNoQuorum) // all that are up are no majority
+		each(t.Nodes()[2:], t.restart)
+		o := <-got
+		t.unlock(t.got(o.k, o.err))
+		t.allVote(l, "lock:all")
+		for i, n := range t.Nodes() {
+			t.restart(n)
+			t.unlock(t.lock(l, fmt.Sprint("lock:", i)))
+		}
+		each(t.Nodes(), t.restart)
+		t.allVote(l, "lock:all")
+	})
+}
+
+// With a fault on a minority the lock is taken on the others. On a majority TryLock tells it. So does
+// Lock if somebody has to mend it; otherwise it waits it out.
+func TestFaultsOfServers(t *testing.T) {
+	mute, err := net.Listen("tcp", "127.0.0.1:0") // a master that says nothing: one that did would give its replicas new data
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = mute.Close() })
+	for _, c := range []struct {
+		strike, heal string // without heal it does not pass
+		says         []any
+	}{
+		{"ACL SETUSER default -@all +acl", "", []any{"NOPERM", "+eval"}},
+		{"ACL SETUSER default -set", "", []any{"+set"}},
+		{"ACL SETUSER default resetkeys ~other:*", "", []any{"key pattern"}},
+		{"REPLICAOF " + strings.Replace(mute.Addr().String(), ":", " ", 1), "", []any{"is a replica", "master"}},
+		{"CONFIG SET maxmemory 1", "CONFIG SET maxmemory 0", []any{"OOM"}},
+	} {
+		t.Run(fmt.Sprint(c.says[0]), func(t *testing.T) {
+			onServers(t, 3, func(t *bed) {
+				l, bad := t.locker(long), t.Nodes()[:2]
+				t.unlock(t.held(l, "lock:first"))
+				t.do(bad[0], words(c.strike)...)
+				t.unlock(t.lock(l, "lock:one"))
+				t.do(bad[1], words(c.strike)...)
+				_, err := l.TryLock(t.ctx(), "lock:two")
+				t.fails(err, append(c.says, redlock.ErrNoQuorum)...)
+				t.blames(err, bad[0].Addr(), bad[1].Addr())
+				got := t.asks(l.Lock)
+				if c.heal == "" {
+					t.fails((<-got).err, append(c.says, redlock.ErrNoQuorum)...)
+				} else {
+					time.Sleep(100 * time.Millisecond)
+					t.doAll(bad, words(c.heal)...)
+					t.unlock(t.comes(got))
+				}
+				t.eventually("no key of ours is left", func() bool { return t.get(t.Node(2), "lock:two")+t.get(t.Node(2), "lock:a") == "" })
+			})
+		})
+	}
+}
+
+func words(command string) (list []any) {
+	for _, word := range strings.Fields(command) {
+		list = append(list, word)
+	}
+	return list
+}
+
+// A server that cannot vote, as a replica, stops a program that starts only if too few others are
+// left. It votes again when it is mended.
+func TestOddNodes(t *testing.T) {
+	onServers(t, 3, func(t *bed) {
+		evicts, replica := t.Node(1), t.Node(2)
+		t.locker(long)
+		t.do(evicts, "CONFIG", "SET", "maxmemory", "100mb", "maxmemory-policy", "allkeys-lru")
+		var w witness
+		l := t.lockerAt(t.URLs(), long, w.watch())
+		t.unlock(t.try(l, "lock:a"))
+		t.eventually("a node is down", func() bool { return len(w.of(redlock.NodeDown)) > 0 })
+		t.fails(w.of(redlock.NodeDown)[0].Err, redlock.ErrConfig, "evicts")
+
+		host, port, _ := strings.Cut(t.Node(0).Addr(), ":")
+		t.do(replica, "REPLICAOF", host, port)
+		t.fails(errOf(redlock.New(t.Clients())), redlock.ErrConfig, "replica", replica.Addr(), "evicts", evicts.Addr())
+		t.fails(errOf(redlock.Open(t.URLs())), redlock.ErrConfig)
+
+		t.do(evicts, "CONFIG", "SET", "maxmemory-policy", "noeviction")
+		t.eventually("the mended node votes", func() bool {
+			k, err := l.TryLock(t.ctx(), "lock:a")
+			return err == nil && k.Unlock(t.ctx()) == nil
+		})
+	})
 }

@@ -1,9 +1,11 @@
 package acceptance_test
 
+// R10: whoever gets the lock later has the larger token.
+
 import (
 	"context"
 	"math/rand/v2"
-	"strings"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -11,205 +13,173 @@ import (
 
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
-	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// R10: whoever gets the lock later has the larger token, whatever a minority
-// of the nodes has forgotten meanwhile. REDLOCK_TEST_LONG=1 takes 100,000
-// locks.
-func TestTokensRise(t *testing.T) {
-	t.Parallel()
-	t.Run("embedded", func(t *testing.T) {
-		inBubble(t, func(t *testing.T, fleet *redlocktest.Fleet) {
-			for _, n := range fleet.Nodes() {
-				n.Delay(3 * time.Millisecond)
-			}
-			tokensRise(t, fleet, 4, 50)
-		})
-	})
-	t.Run("servers", func(t *testing.T) {
-		if nightly {
-			tokensRise(t, servers(t, 5), 16, 100_000)
-		} else {
-			tokensRise(t, servers(t, 5), 6, 100)
-		}
-	})
+// skewed is a node as a client sees it whose wall clock is off: what it proposes as a token is off by as much.
+type skewed struct {
+	node.Node
+	by time.Duration
 }
 
-func tokensRise(t *testing.T, fleet *redlocktest.Fleet, contenders int, wanted int64) {
-	t.Helper()
-	var writtenBack, settled, onClocks atomic.Int64
-	observe := redlock.WithObserver(func(_ context.Context, e redlock.Event) {
-		switch {
-		case e.Kind == redlock.TokenWrittenBack:
-			writtenBack.Add(1)
-		case e.Kind == redlock.NodeSettled && e.Err != nil:
-			onClocks.Add(1)
-		case e.Kind == redlock.NodeSettled:
-			settled.Add(1)
-		}
-	})
-	lockers := []*redlock.Locker{ // the clocks of two are of no help to them
-		newLocker(t, fleet, time.Second, observe), openLocker(t, fleet, time.Second, observe),
-		skewedLocker(t, fleet, time.Second, -3*time.Hour, observe), skewedLocker(t, fleet, time.Second, 5*time.Hour, observe),
+func (s skewed) Send(req node.Request, done func(node.Reply)) {
+	if req.Op == node.Acquire || req.Op == node.Resume || req.Op == node.Pass {
+		req.Token = uint64(max(0, int64(req.Token)+s.by.Microseconds()))
 	}
+	s.Node.Send(req, done)
+}
 
+func (t *bed) skewedLocker(ttl, by time.Duration, opts ...redlock.Option) *redlock.Locker {
+	var nodes []node.Node
+	for _, client := range t.Clients() {
+		r := node.New(client, node.Options{Timeout: nodeTimeout, Rules: node.Rules{Guard: true, MaxTTL: ttl, N: t.Len(), Fencing: true}})
+		t.Cleanup(r.Close)
+		nodes = append(nodes, skewed{r, by})
+	}
+	return t.closing(redlock.NewNodes(nodes, append(opts, redlock.WithTTL(ttl), brisk)...))
+}
+
+// ahead brings all counters of a node 30 s ahead of the clock.
+func (t *bed) ahead(n *server) {
+	words, score := []any{"ZADD", node.CountersKey}, time.Now().Add(30*time.Second).UnixMicro()
+	for i := range 4096 {
+		words = append(words, score, i)
+	}
+	t.do(n, words...)
+}
+
+// contend has a goroutine for each Locker take one name, until there were enough holders. Each is
+// alone, and has a greater token than the one before. It returns the last.
+func (t *bed) contend(lockers []*redlock.Locker, enough func(taken int) bool) (last uint64) {
 	var mu sync.Mutex
-	var last uint64
-	var taken, lost int64
-	var restarts atomic.Int64
-	stop := make(chan struct{})
-	var users, breaker sync.WaitGroup
-	for i := range contenders {
+	var before *redlock.Lock
+	var users sync.WaitGroup
+	taken := 0
+	for _, l := range lockers {
 		users.Go(func() {
-			for {
-				k, err := lockers[i%4].Lock(within(t, 3*guard), "lock:one")
-				if err != nil {
-					t.Error(err)
-					return
-				}
+			for done := false; !done; {
+				k, err := l.Lock(context.Background(), "lock:one", redlock.Wait(3*guard))
+				t.check(err == nil, "Lock: %v", err)
 				mu.Lock()
-				if k.Err() != nil { // lost before it was looked at
-					lost++
-				} else {
-					if k.Token() <= last {
-						t.Errorf("token %d after %d", k.Token(), last)
-					}
-					last = k.Token()
+				if k.Err() == nil { // else it was lost before it was looked at
+					t.check(before.Err() != nil && k.Token() > last, "token %d after %d, which is over: %v", k.Token(), last, before.Err())
+					before, last = k, k.Token()
 					taken++
 				}
-				enough := taken >= wanted && restarts.Load() >= 4 || t.Failed()
+				done = enough(taken) || t.Failed()
 				mu.Unlock()
+				time.Sleep(time.Millisecond)
 				_ = k.Unlock(context.Background())
-				if enough {
-					return
-				}
 			}
 		})
 	}
-	breaker.Go(func() {
-		for {
-			two := rand.Perm(5)[:2]
-			for _, i := range two {
-				n := fleet.Node(i)
-				if rand.N(3) == 0 {
-					n.Pause()
-					time.Sleep(100 * time.Millisecond)
-					n.Resume()
-				}
-				if err := n.RestartEmpty(); err != nil {
-					t.Error(err)
-					return
-				}
-				restarts.Add(1)
-			}
-			for _, i := range two { // a minority: the next when these are back
-				for end := time.Now().Add(guard); !votes(t, fleet.Node(i)); time.Sleep(10 * time.Millisecond) {
-					select {
-					case <-stop:
-						return
-					default:
-					}
-					if time.Now().After(end) {
-						t.Error("a node that restarted does not come back")
-						return
-					}
-				}
-			}
-		}
-	})
-	began := time.Now()
 	users.Wait()
-	close(stop)
-	breaker.Wait()
-	t.Logf("%d locks in %v, %d more were lost at once; %d restarts, %d times settled; written back: %d, %.1f %%",
-		taken, time.Since(began).Round(time.Millisecond), lost, restarts.Load(), settled.Load(), writtenBack.Load(), 100*float64(writtenBack.Load())/float64(taken+lost))
-	// A busy machine may keep one of the three that are left from answering in time.
-	if piped(fleet) && onClocks.Load() > 0 {
-		t.Errorf("%d times too few nodes were asked for their tokens, though only a minority had restarted", onClocks.Load())
-	}
+	return last
 }
 
-// votes says whether a node is out of quarantine and has caught up.
-func votes(t *testing.T, n *redlocktest.Node) bool {
-	t.Helper()
-	epoch := get(t, n, node.EpochKey)
-	return epoch != "" && !strings.HasSuffix(epoch, "|")
+// onClocks counts the nodes that were settled though too few others could be asked for their tokens.
+func (w *witness) onClocks() int {
+	return len(slices.DeleteFunc(w.of(redlock.NodeSettled), func(e redlock.Event) bool { return e.Err == nil }))
 }
 
-// Without faults and without contention the proposal is the token, everywhere.
-func TestTokenNeedsNoSecondRound(t *testing.T) {
-	t.Parallel()
-	onEach(t, func(t *testing.T, fleet *redlocktest.Fleet) {
-		var writtenBack atomic.Int64
-		observe := redlock.WithObserver(func(_ context.Context, e redlock.Event) {
-			if e.Kind == redlock.TokenWrittenBack {
-				writtenBack.Add(1)
-			}
+// Tokens rise whatever a minority of the nodes has forgotten meanwhile. At night over 100,000 locks.
+func TestTokensRiseOverRestarts(t *testing.T) {
+	onBoth(t, func(t *bed) {
+		var w witness
+		lockers := []*redlock.Locker{ // the clocks of two are of no help to them
+			t.locker(time.Second, w.watch()), t.skewedLocker(time.Second, -3*time.Hour, w.watch()),
+			t.locker(time.Second, w.watch()), t.skewedLocker(time.Second, 5*time.Hour, w.watch()),
+		}
+		wanted := 50
+		if t.piped {
+			each(t.Nodes(), func(n *server) { n.Delay(10 * time.Millisecond) })
+		} else if nightly {
+			lockers, wanted = slices.Repeat(lockers, 4), 100_000
+		}
+		var restarts atomic.Int64
+		var over atomic.Bool
+		var users sync.WaitGroup
+		defer users.Wait()
+		defer restarts.Add(4) // they end if the test fails below
+		users.Go(func() {
+			t.contend(lockers, func(taken int) bool { return taken >= wanted && restarts.Load() >= 4 })
+			over.Store(true)
 		})
-		lockers := []*redlock.Locker{newLocker(t, fleet, long, observe), openLocker(t, fleet, long, observe)}
+		for !over.Load() {
+			two := rand.Perm(5)[:2]
+			t.Node(two[0]).Pause()
+			time.Sleep(100 * time.Millisecond)
+			t.Node(two[0]).Resume()
+			each([]*server{t.Node(two[0]), t.Node(two[1])}, t.restartEmpty)
+			t.eventually("both are back", func() bool { return over.Load() || t.epoch(two[0]).CaughtUp && t.epoch(two[1]).CaughtUp })
+			restarts.Add(2)
+		}
+		// A busy machine may keep one of the three that are left from answering in time.
+		t.check(!t.piped || w.onClocks() == 0, "too few nodes were asked for their tokens, though only a minority had restarted")
+	})
+}
+
+// The clocks of clients are hours off in both directions, or stand at zero. None of them uses up the
+// numbers: a token is never more than a minute and a bit ahead of the nodes' clocks.
+func TestTokensOfSkewedClients(t *testing.T) {
+	onEach(t, func(t *bed) {
+		lockers := []*redlock.Locker{t.locker(long)}
+		for _, by := range []time.Duration{-3 * time.Hour, 5 * time.Hour, -100 * 365 * 24 * time.Hour, 24 * time.Hour, -time.Second} {
+			lockers = append(lockers, t.skewedLocker(long, by))
+		}
+		last := t.contend(lockers, func(taken int) bool { return taken >= 40 })
+		ahead := time.Until(time.UnixMicro(int64(last)))
+		t.check(ahead >= 30*time.Second && ahead <= 61*time.Second, "the last token is %v ahead", ahead)
+		t.nothingLeft()
+	})
+}
+
+// A majority, or all, forget everything at once. There is nobody left to ask: tokens then rest on the
+// nodes' clocks, which an event says. They rise though the clock of one client is 50 s ahead of these.
+func TestTokensWhenAMajorityForgets(t *testing.T) {
+	const ttl = 2 * time.Second
+	onEach(t, func(t *bed) {
+		var w witness
+		l, ahead := t.locker(ttl, w.watch()), t.skewedLocker(ttl, 50*time.Second)
 		var last uint64
-		for i := range 50 {
-			k := lock(t, lockers[i%2], "lock:one")
-			if k.Token() <= last {
-				t.Fatalf("token %d after %d", k.Token(), last)
-			}
+		rises := func(l *redlock.Locker) {
+			k := t.lock(l, "lock:a")
+			t.check(k.Token() > last, "token %d after %d", k.Token(), last)
 			last = k.Token()
-			unlock(t, k)
-			time.Sleep(time.Millisecond) // proposals come from the clock, which else stands still in a bubble
+			t.unlock(k)
 		}
-		if n := writtenBack.Load(); n > 25 || n > 0 && piped(fleet) {
-			t.Errorf("%d of 50 locks needed a second round trip", writtenBack.Load())
+		for _, forget := range []int{3, 5} {
+			rises(ahead)
+			before := w.onClocks()
+			each(t.Nodes()[:forget], t.restartEmpty)
+			rises(t.skewedLocker(ttl, -24*time.Hour, w.watch())) // it remembers nothing: its proposals are as low as can be
+			t.allVote(l, "lock:all")
+			t.check(w.onClocks() > before, "%d of 5 forgot, and no event says so", forget)
 		}
-		k := tryLock(t, newLockerOf(t, fleet.Clients(), long, redlock.WithoutFencing()), "lock:one")
-		if k.Token() != 0 {
-			t.Errorf("token %d without fencing", k.Token())
-		}
-		unlock(t, k)
 	})
 }
 
-// A token that one node alone knows is written back to a majority before the
-// lock is returned: the next token is larger even if that node is gone and
-// nobody who has seen it takes part.
+// Without faults and contention the proposal is the token, everywhere. One that a node alone knows is written back
+// to a majority before the lock is returned: the next is larger even if nobody who has seen it takes part.
 func TestTokenIsWrittenBack(t *testing.T) {
-	t.Parallel()
-	onEach(t, func(t *testing.T, fleet *redlocktest.Fleet) {
-		var writtenBack atomic.Int64
-		a := newLocker(t, fleet, long, redlock.WithNodeTimeout(nodeTimeout), redlock.WithObserver(func(_ context.Context, e redlock.Event) {
-			if e.Kind == redlock.TokenWrittenBack {
-				writtenBack.Add(1)
-			}
-		}))
-		b := openLocker(t, fleet, long, redlock.WithNodeTimeout(nodeTimeout))
-		unlock(t, held(t, fleet, a, "lock:first"))
-		aheadOf(t, fleet.Node(0))
-		for _, n := range fleet.Nodes()[3:] { // so that node 0 is part of the majority
-			n.Pause()
+	onEach(t, func(t *bed) {
+		var w witness
+		a, b := t.locker(long, brisk, w.watch()), t.locker(long, brisk, w.watch())
+		for _, l := range []*redlock.Locker{a, b, a, b} {
+			time.Sleep(time.Millisecond) // proposals come from the clock, which else stands still in a bubble
+			t.unlock(t.held(l, "lock:a"))
 		}
-		k := lock(t, a, "lock:a")
-		if ahead := int64(k.Token()) - time.Now().UnixMicro(); ahead < 20_000_000 {
-			t.Fatalf("the token is %d µs ahead: the test shows nothing", ahead)
-		}
-		unlock(t, k)
-		fleet.Node(0).Kill()
-		for _, n := range fleet.Nodes()[3:] {
-			n.Resume()
-		}
-		next := lock(t, b, "lock:a")
-		if next.Token() <= k.Token() {
-			t.Errorf("token %d after %d", next.Token(), k.Token())
-		}
-		if writtenBack.Load() == 0 {
-			t.Error("the observer was not told")
-		}
-		unlock(t, next)
-	})
-}
+		t.check(len(w.of(redlock.TokenWrittenBack)) == 0, "a token needed a second round trip")
+		t.check(t.try(t.locker(long, redlock.WithoutFencing()), "lock:b").Token() == 0, "a token without fencing")
 
-// aheadOf brings all counters of a node 30 s ahead of the clock.
-func aheadOf(t *testing.T, n *redlocktest.Node) {
-	t.Helper()
-	const script = "local t = redis.call('TIME') for i = 0, 4095 do redis.call('ZADD', KEYS[1], string.format('%.0f', (t[1] + 30) * 1000000), i) end return 1"
-	do(t, n, "EVAL", script, 1, node.CountersKey)
+		t.ahead(t.Node(0))
+		each(t.Nodes()[3:], (*server).Pause) // so that node 0 is part of the majority
+		k := t.lock(a, "lock:a")
+		t.check(time.Until(time.UnixMicro(int64(k.Token()))) > 20*time.Second, "the token is not that of node 0")
+		t.check(len(w.of(redlock.TokenWrittenBack)) > 0, "the observer was not told")
+		t.unlock(k)
+		t.Node(0).Kill()
+		each(t.Nodes()[3:], (*server).Resume)
+		next := t.lock(b, "lock:a")
+		t.check(next.Token() > k.Token(), "token %d after %d", next.Token(), k.Token())
+	})
 }
