@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/logging"
 
 	"github.com/quorumlock/redlock/leader"
 	"github.com/quorumlock/redlock/redlock"
@@ -21,45 +21,30 @@ const (
 	office = "leader/indexer"
 )
 
-type silence struct{}
+func init() { logging.Disable() }
 
-func (silence) Printf(context.Context, string, ...any) {}
-
-func init() { redis.SetLogger(silence{}) }
-
-// bubble runs f with five nodes that vote, on a clock that moves only when all goroutines
-// wait.
+// bubble runs f with three nodes that vote, on a clock that moves only when all goroutines wait.
 func bubble(t *testing.T, f func(t *testing.T, fleet *redlocktest.Fleet)) {
-	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		// A bubble with timers that never stop would not end.
-		watchdog := time.AfterFunc(5*time.Minute, func() { panic(t.Name() + ": runs for ever") })
+		watchdog := time.AfterFunc(5*time.Minute, func() { panic(t.Name() + ": waits for ever") })
 		t.Cleanup(func() { watchdog.Stop() })
-		fleet := redlocktest.New(t, 5, redlocktest.Piped())
-		if err := newLocker(t, fleet).Bootstrap(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		fleet := redlocktest.New(t, 3, redlocktest.Piped())
+		is(t, newLocker(t, fleet).Bootstrap(t.Context()), nil)
 		f(t, fleet)
 	})
 }
 
 func newLocker(t *testing.T, fleet *redlocktest.Fleet) *redlock.Locker {
-	t.Helper()
 	l, err := redlock.New(fleet.Clients())
-	if err != nil {
-		t.Fatal(err)
-	}
+	is(t, err, nil)
 	t.Cleanup(func() { _ = l.Close() })
 	return l
 }
 
-// candidate is a process that runs for office, and records its callbacks. Its channels
-// are large enough for every test.
+// candidate is a process that runs for office, and records its callbacks.
 type candidate struct {
-	*leader.Election
-	locker *redlock.Locker
-	end    context.CancelFunc // of the ctx of Run
-
+	locker  *redlock.Locker
+	end     context.CancelFunc // of the ctx of Run
 	terms   chan *leader.Term
 	stopped chan time.Time
 	heard   chan string
@@ -68,17 +53,10 @@ type candidate struct {
 
 // stand starts a candidate. work runs after its start was recorded.
 func stand(t *testing.T, fleet *redlocktest.Fleet, who string, work func(ctx context.Context)) *candidate {
-	t.Helper()
-	c := &candidate{
-		locker: newLocker(t, fleet),
-		terms:  make(chan *leader.Term, 100), stopped: make(chan time.Time, 100),
-		heard: make(chan string, 100), result: make(chan error, 1),
-	}
-	c.Election = leader.New(c.locker, office, who)
 	ctx, end := context.WithCancel(t.Context())
-	c.end = end
+	c := &candidate{newLocker(t, fleet), end, make(chan *leader.Term, 9), make(chan time.Time, 9), make(chan string, 9), make(chan error, 1)}
 	go func() {
-		c.result <- c.Run(ctx, leader.Callbacks{
+		c.result <- leader.New(c.locker, office, who).Run(ctx, leader.Callbacks{
 			OnStartedLeading: func(ctx context.Context, term *leader.Term) {
 				c.terms <- term
 				work(ctx)
@@ -93,36 +71,22 @@ func stand(t *testing.T, fleet *redlocktest.Fleet, who string, work func(ctx con
 // obeys is work that ends with its context.
 func obeys(ctx context.Context) { <-ctx.Done() }
 
-// elected waits for c to lead.
-func (c *candidate) elected(t *testing.T) *leader.Term {
+// idles fails if c comes to lead in the next two TTLs.
+func (c *candidate) idles(t *testing.T) {
 	t.Helper()
-	select {
-	case term := <-c.terms:
-		return term
-	case <-time.After(time.Minute): // of the bubble
-		t.Fatal("is never elected")
-		return nil
-	}
+	time.Sleep(2 * ttl)
+	same(t, "terms beside that of another", len(c.terms), 0)
 }
 
-// idle fails if c has had a callback for a term.
-func (c *candidate) idle(t *testing.T) {
-	t.Helper()
-	synctest.Wait()
-	if len(c.terms) > 0 {
-		t.Error("leads beside another")
-	}
+func (c *candidate) quit() error {
+	c.end()
+	return <-c.result
 }
 
-func only(t *testing.T, what string, err error, kinds ...error) {
+func is(t *testing.T, err, want error) {
 	t.Helper()
-	for _, kind := range kinds {
-		if !errors.Is(err, kind) {
-			t.Errorf("%s: error %v, want %v", what, err, kind)
-		}
-	}
-	if len(kinds) == 0 && err != nil {
-		t.Errorf("%s: %v", what, err)
+	if !errors.Is(err, want) {
+		t.Fatalf("error %v, want %v", err, want)
 	}
 }
 

@@ -4,154 +4,158 @@ import (
 	"context"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/quorumlock/redlock/leader"
+	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// When ctx ends, Run waits for the work. The next candidate leads as soon as it is done.
+// When ctx ends, Run waits for the work. The next candidate leads as soon as it is done. Each candidate
+// is told who leads, and the leader itself at once.
 func TestShutdown(t *testing.T) {
 	bubble(t, func(t *testing.T, fleet *redlocktest.Fleet) {
-		const tidying = 3 * time.Second
+		const tidying = 3300 * time.Millisecond // between two looks of an observer
 		one := stand(t, fleet, "one", func(ctx context.Context) {
 			<-ctx.Done()
 			time.Sleep(tidying)
 		})
-		first := one.elected(t)
+		first, began := <-one.terms, time.Now()
+		same(t, "one hears of", <-one.heard, "one")
+		same(t, "after", time.Since(began), 0)
 		two := stand(t, fleet, "two", obeys)
-		time.Sleep(2 * ttl) // the lock renews itself
-		two.idle(t)
+		same(t, "two hears of", <-two.heard, "one")
+		two.idles(t) // the lock renews itself
 
-		began := time.Now()
-		one.end()
-		second := two.elected(t)
-		same(t, "without a leader", time.Since(began), tidying)
-		only(t, "Run", <-one.result)
+		began = time.Now()
+		is(t, one.quit(), nil)
+		same(t, "the token rises", (<-two.terms).Token() > first.Token(), true)
+		same(t, "two hears of", <-two.heard, "two")
+		same(t, "after", time.Since(began), tidying)
 		same(t, "one stopped after", (<-one.stopped).Sub(began), tidying)
-		only(t, "the first term", context.Cause(first.Context()), redlock.ErrReleased)
-		if second.Token() <= first.Token() {
-			t.Errorf("term %d after %d", second.Token(), first.Token())
-		}
-		two.end()
-		only(t, "Run", <-two.result)
-		same(t, "terms of one", len(one.terms)+len(one.stopped), 0)
+		is(t, context.Cause(first.Context()), redlock.ErrReleased)
+		is(t, two.quit(), nil)
+		same(t, "more callbacks", len(one.terms)+len(one.stopped)+len(one.heard)+len(two.heard), 0)
 	})
 }
 
-// A leader that cannot reach the nodes is told by its Until, even if its work ignores the
-// context. Nobody else leads before that.
+// A leader that cannot reach the nodes is told by its Until, even if its work ignores the context.
+// It stands again when that work is done.
 func TestLoss(t *testing.T) {
 	bubble(t, func(t *testing.T, fleet *redlocktest.Fleet) {
 		deaf := make(chan struct{})
 		one := stand(t, fleet, "one", func(context.Context) { <-deaf })
-		term := one.elected(t)
-		time.Sleep(2 * ttl)
-		for i := range 3 {
-			fleet.Node(i).Cut()
-		}
-		stopped := <-one.stopped
-		same(t, "told after Until", stopped.Sub(term.Until()), 0)
-		only(t, "the term", context.Cause(term.Context()), redlock.ErrLost)
-
-		for i := range 3 {
-			fleet.Node(i).Mend()
-		}
-		two := stand(t, fleet, "two", obeys)
-		if next := two.elected(t); next.Token() <= term.Token() {
-			t.Errorf("term %d after %d", next.Token(), term.Token())
-		}
-		two.end()
-		only(t, "Run", <-two.result)
+		term := <-one.terms
 		time.Sleep(ttl)
-		one.idle(t) // its old work goes on
+		fleet.Node(0).Cut()
+		fleet.Node(1).Cut()
+		same(t, "told after Until", (<-one.stopped).Sub(term.Until()), 0)
+		is(t, context.Cause(term.Context()), redlock.ErrLost)
+
+		fleet.Node(0).Mend()
+		two := stand(t, fleet, "two", obeys)
+		same(t, "the token rises", (<-two.terms).Token() > term.Token(), true)
+		is(t, two.quit(), nil)
+		one.idles(t)
 		close(deaf)
-		one.elected(t)
-		one.end()
-		only(t, "Run", <-one.result)
+		<-one.terms
+		is(t, one.quit(), nil)
 	})
 }
 
 // When ctx ends, work that ignores it does not keep others from leading.
 func TestStillWorking(t *testing.T) {
 	bubble(t, func(t *testing.T, fleet *redlocktest.Fleet) {
-		deaf := make(chan struct{})
-		defer close(deaf)
-		one := stand(t, fleet, "one", func(context.Context) { <-deaf })
-		term := one.elected(t)
+		one := stand(t, fleet, "one", func(context.Context) { <-t.Context().Done() })
+		term := <-one.terms
 		two := stand(t, fleet, "two", obeys)
-		time.Sleep(2 * ttl)
+		two.idles(t)
 		until := term.Until()
 		one.end()
-		two.elected(t)
+		<-two.terms
 		same(t, "the next one leads after Until", time.Since(until), 0)
-		only(t, "Run", <-one.result, leader.ErrStillWorking)
+		is(t, <-one.result, leader.ErrStillWorking)
 		same(t, "calls of OnStoppedLeading", len(one.stopped), 1)
-		two.end()
-		only(t, "Run", <-two.result)
+		is(t, two.quit(), nil)
 	})
 }
 
-// A leader does not resign by returning. After it has resigned, it is at the end of the
-// queue.
+// A leader does not resign by returning. After it has resigned, it is at the end of the queue.
+// Run returns an error if waiting cannot help.
 func TestResign(t *testing.T) {
 	bubble(t, func(t *testing.T, fleet *redlocktest.Fleet) {
 		one := stand(t, fleet, "one", func(context.Context) {})
-		term := one.elected(t)
+		term := <-one.terms
 		two := stand(t, fleet, "two", obeys)
-		time.Sleep(2 * ttl)
-		two.idle(t)
-		only(t, "the term of work that has returned", term.Context().Err())
-		only(t, "Resign", term.Resign(t.Context()))
-		again := two.elected(t)
-		<-one.stopped
-		time.Sleep(2 * ttl)
-		one.idle(t)
-		only(t, "Resign", again.Resign(t.Context()))
-		one.elected(t)
-		only(t, "a second Resign", term.Resign(t.Context()), redlock.ErrReleased)
-		one.end()
-		two.end()
-		only(t, "Run", <-one.result)
-		only(t, "Run", <-two.result)
+		two.idles(t)
+		is(t, term.Context().Err(), nil)
+		is(t, term.Resign(t.Context()), nil)
+		one.idles(t)
+		is(t, (<-two.terms).Resign(t.Context()), nil)
+		<-one.terms
+		is(t, term.Resign(t.Context()), redlock.ErrReleased)
+		is(t, two.quit(), nil)
+
+		is(t, one.locker.Close(), nil)
+		is(t, <-one.result, redlock.ErrClosed)
+		same(t, "calls of OnStoppedLeading", len(one.stopped), 2)
+		is(t, leader.New(two.locker, "", "one").Run(t.Context(), leader.Callbacks{}), redlock.ErrConfig)
+		is(t, leader.New(two.locker, office, strings.Repeat("x", 2000)).Run(t.Context(), leader.Callbacks{}), redlock.ErrConfig)
 	})
 }
 
-// Each candidate is told who leads, and the leader itself at once.
-func TestNewLeader(t *testing.T) {
+// An observer sees each change within a second, and nothing that is not known. It outlasts an outage in which
+// a node answers that it has other settings. It ends with its context, the loop over it, or its Locker.
+func TestObserve(t *testing.T) {
 	bubble(t, func(t *testing.T, fleet *redlocktest.Fleet) {
-		one := stand(t, fleet, "one", obeys)
-		one.elected(t)
-		began := time.Now()
-		same(t, "one hears of", <-one.heard, "one")
-		same(t, "after", time.Since(began), 0)
-		two := stand(t, fleet, "two", obeys)
-		same(t, "two hears of", <-two.heard, "one")
-		time.Sleep(2 * ttl)
-		one.end()
-		two.elected(t)
-		began = time.Now()
-		same(t, "two hears of", <-two.heard, "two")
-		same(t, "after", time.Since(began), 0)
-		two.end()
-		only(t, "Run", <-two.result)
-		synctest.Wait()
-		same(t, "more news", len(one.heard)+len(two.heard), 0)
-	})
-}
+		locker, heard := newLocker(t, fleet), make(chan string, 9)
+		ctx, end := context.WithCancel(t.Context())
+		e := leader.New(locker, office, "nobody")
+		go func() {
+			defer close(heard)
+			for who := range e.Observe(ctx) {
+				heard <- who
+			}
+		}()
+		same(t, "at first", <-heard, "")
+		odd := fleet.Node(2)
+		odd.Client().Set(ctx, node.EpochKey, strings.Replace(odd.Client().Get(ctx, node.EpochKey).Val(), "|10000|3|", "|10000|4|", 1), 0)
+		odd.ResetConnections()
+		fleet.Node(0).Cut()
+		time.Sleep(ttl)
+		fleet.Node(0).Mend()
+		time.Sleep(ttl + 300*time.Millisecond)
 
-// Run returns an error if waiting cannot help.
-func TestRunFails(t *testing.T) {
-	bubble(t, func(t *testing.T, fleet *redlocktest.Fleet) {
-		locker := newLocker(t, fleet)
-		only(t, "no name", leader.New(locker, "", "one").Run(t.Context(), leader.Callbacks{}), redlock.ErrConfig)
-		only(t, "a long identity", leader.New(locker, office, strings.Repeat("x", 2000)).Run(t.Context(), leader.Callbacks{}), redlock.ErrConfig)
-		one := stand(t, fleet, "one", obeys)
-		one.elected(t)
-		one.locker.Close()
-		only(t, "a closed Locker", <-one.result, redlock.ErrClosed)
-		same(t, "calls of OnStoppedLeading", len(one.stopped), 1)
+		hears := func(want string) {
+			began := time.Now()
+			same(t, "then", <-heard, want)
+			same(t, "within a second", time.Since(began) <= time.Second, true)
+		}
+		term, err := leader.New(locker, office, "one").Campaign(ctx)
+		is(t, err, nil)
+		hears("one")
+		is(t, term.Resign(ctx), nil)
+		hears("")
+		_, err = leader.New(locker, office, "two").Campaign(ctx)
+		is(t, err, nil)
+		hears("two")
+		time.Sleep(ttl) // what stays is not told again
+		for range e.Observe(ctx) {
+			break
+		}
+		for range leader.New(locker, "", "one").Observe(ctx) {
+			t.Error("an office without a name")
+		}
+		fleet.Node(0).Cut()
+		fleet.Node(1).Cut()
+		time.Sleep(2 * ttl)
+		end()
+		_, more := <-heard
+		same(t, "news in an outage", more, false)
+		time.AfterFunc(time.Second, func() { _ = locker.Close() })
+		for range e.Observe(t.Context()) {
+			t.Error("news in an outage")
+		}
 	})
 }

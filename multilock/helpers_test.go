@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/logging"
 
 	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/node"
@@ -20,177 +22,146 @@ import (
 )
 
 const (
-	// long is a TTL that never ends during a test on real clocks. If a key is gone, it
-	// was deleted.
-	long = time.Minute
-	// patience ends a test that hangs. It measures nothing.
-	patience = 30 * time.Second
+	ttl   = 10 * time.Second           // the default
+	valid = ttl - 102*time.Millisecond // less 1 % and 2 ms
 )
 
-type silence struct{}
+func init() { logging.Disable() }
 
-func (silence) Printf(context.Context, string, ...any) {}
-
-func init() { redis.SetLogger(silence{}) }
-
-// onEach runs f on embedded and on real nodes; start makes a fleet of five.
-func onEach(t *testing.T, f func(t *testing.T, start func(opts ...redlocktest.Option) *redlocktest.Fleet)) {
-	for _, k := range []struct {
-		name string
-		opts []redlocktest.Option
-	}{
-		{"embedded", nil},
-		{"processes", []redlocktest.Option{redlocktest.Processes()}},
-	} {
-		t.Run(k.name, func(t *testing.T) {
-			if k.opts != nil {
-				redlocktest.RequireServer(t)
-			}
-			f(t, func(opts ...redlocktest.Option) *redlocktest.Fleet {
-				return redlocktest.New(t, 5, append(opts, k.opts...)...)
-			})
-		})
-	}
+// site is three nodes and a Locker of them.
+type site struct {
+	*redlocktest.Fleet
+	l *redlock.Locker
 }
 
-// bubble runs f on a clock that moves only when all goroutines wait. start makes a fleet
-// of five.
-func bubble(t *testing.T, f func(t *testing.T, start func() *redlocktest.Fleet)) {
-	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
-		f(t, func() *redlocktest.Fleet { return redlocktest.New(t, 5, redlocktest.Piped(), redlocktest.Tapped()) })
+// bed is a test with its sites, and what their Lockers have told.
+type bed struct {
+	*testing.T
+	sites  []site
+	mu     sync.Mutex
+	events []redlock.Event
+}
+
+// bubble runs f on a clock that moves only when all goroutines wait. No key may be left after it.
+func bubble(t *testing.T, f func(t *bed, a, b site)) {
+	synctest.Test(t, func(tt *testing.T) {
+		t := &bed{T: tt}
+		f(t, t.site(), t.site())
+		t.quiet()
 	})
 }
 
-// newLocker makes a Locker on a fleet that votes at once.
-func newLocker(t *testing.T, fleet *redlocktest.Fleet, opts ...redlock.Option) *redlock.Locker {
-	t.Helper()
-	l, err := redlock.New(fleet.Clients(), append([]redlock.Option{redlock.WithTTL(long), redlock.WithNodeTimeout(3 * time.Second)}, opts...)...)
-	if err != nil {
-		t.Fatal(err)
-	}
+// site adds one. Sets ask the sites in the order in which they were added, by the names of their nodes.
+func (t *bed) site(opts ...redlock.Option) site {
+	s := site{Fleet: redlocktest.New(t, 3, redlocktest.Piped(), redlocktest.Tapped())}
+	s.l = t.locker(s, append(opts, redlock.WithNodeNames(fmt.Sprint("site", len(t.sites)), "2", "3"))...)
+	t.is(s.l.Bootstrap(t.Context()))
+	t.sites = append(t.sites, s)
+	return s
+}
+
+func (t *bed) locker(s site, opts ...redlock.Option) *redlock.Locker {
+	l, err := redlock.New(s.Clients(), append(opts, redlock.WithObserver(func(_ context.Context, e redlock.Event) {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		t.events = append(t.events, e)
+	}))...)
+	t.is(err)
 	t.Cleanup(func() { _ = l.Close() })
-	for {
-		err := l.Bootstrap(within(t, patience))
-		if err == nil || errors.Is(err, redlock.ErrConfig) { // another Locker has
-			return l
-		}
-		if !errors.Is(err, redlock.ErrNoQuorum) { // a busy machine may keep a node from answering
-			t.Fatal(err)
-		}
-	}
+	return l
 }
 
-func within(t *testing.T, d time.Duration) context.Context {
+// told counts the events of a kind about names with this prefix. Of acquisitions, those count that got a lock.
+func (t *bed) told(kind redlock.EventKind, prefix string) int {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return len(slices.DeleteFunc(slices.Clone(t.events), func(e redlock.Event) bool {
+		return e.Kind != kind || !strings.HasPrefix(e.Name, prefix) || kind == redlock.AcquireEnded && e.Err != nil
+	}))
+}
+
+// both is the set of lock:x and lock:y at each of the sites.
+func both(sites ...site) *multilock.Set {
+	var members []multilock.Member
+	for _, s := range sites {
+		members = append(members, multilock.On(s.l, "lock:x"), multilock.On(s.l, "lock:y"))
+	}
+	return multilock.Join(members...)
+}
+
+func names(n int) (list []string) {
+	for i := range n {
+		list = append(list, fmt.Sprint("lock:", i))
+	}
+	return list
+}
+
+func (t *bed) lock(set *multilock.Set, opts ...redlock.LockOption) *multilock.Lock {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), d)
-	t.Cleanup(cancel)
-	return ctx
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	k, err := set.Lock(ctx, opts...)
+	t.is(err)
+	return k
 }
 
-// must fails if there is an error.
-func must(t *testing.T) func(k *multilock.Lock, err error) *multilock.Lock {
-	return func(k *multilock.Lock, err error) *multilock.Lock {
-		t.Helper()
-		if err != nil || k == nil {
-			t.Fatalf("lock %v, error %v", k, err)
-		}
-		return k
-	}
-}
-
-func unlock(t *testing.T, k interface{ Unlock(context.Context) error }) {
+func (t *bed) unlock(k interface{ Unlock(context.Context) error }) {
 	t.Helper()
-	if err := k.Unlock(within(t, patience)); err != nil {
-		t.Fatal(err)
-	}
+	t.is(k.Unlock(t.Context()))
 }
 
-// only checks that an error matches these kinds and no other.
-func only(t *testing.T, what string, err error, kinds ...error) {
+func errOf[T any](_ T, err error) error { return err }
+
+// is wants an error that matches these kinds and no other; without kinds, nil.
+func (t *bed) is(err error, kinds ...error) {
 	t.Helper()
 	for _, kind := range []error{
 		redlock.ErrHeld, redlock.ErrNoQuorum, redlock.ErrLost, redlock.ErrReleased, redlock.ErrNotHeld,
 		redlock.ErrClosed, redlock.ErrDuplicateNode, redlock.ErrConfig, context.Canceled, context.DeadlineExceeded,
 	} {
-		if wanted := slices.Contains(kinds, kind); errors.Is(err, kind) != wanted {
-			t.Fatalf("%s: error %v; matches %v: %t, want %t", what, err, kind, !wanted, wanted)
-		}
-	}
-	if len(kinds) == 0 && err != nil {
-		t.Fatalf("%s: %v", what, err)
-	}
-}
-
-func same[T comparable](t *testing.T, what string, got, want T) {
-	t.Helper()
-	if got != want {
-		t.Errorf("%s: %v, want %v", what, got, want)
-	}
-}
-
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for end := time.Now().Add(patience); !ok(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("never happened: %s", what)
+		if errors.Is(err, kind) != slices.Contains(kinds, kind) || err != nil && kinds == nil {
+			t.Fatalf("error %v, want %v", err, kinds)
 		}
 	}
 }
 
-// nothingLeft checks that every key of the fleets was deleted, long before its TTL ends.
-func nothingLeft(t *testing.T, fleets ...*redlocktest.Fleet) {
+func (t *bed) check(holds bool, otherwise string, args ...any) {
 	t.Helper()
-	for _, fleet := range fleets {
-		var keys map[string][]int
-		eventually(t, "no key is left", func() bool {
-			keys = fleet.Keys("lock:*")
-			return len(keys) == 0
-		})
-		same(t, "keys", len(keys), 0)
+	if !holds {
+		t.Errorf(otherwise, args...)
 	}
 }
 
-// put sets a key on all nodes for somebody else.
-func put(t *testing.T, fleet *redlocktest.Fleet, key string) {
+// quiet waits until all that is under way has ended, long before any TTL does. It fails if a key is left.
+func (t *bed) quiet() {
 	t.Helper()
-	for _, n := range fleet.Nodes() {
-		if err := n.Client().Set(within(t, patience), key, "stranger", long).Err(); err != nil {
-			t.Fatal(err)
-		}
+	time.Sleep(time.Second)
+	for i, s := range t.sites {
+		t.check(len(s.Keys("lock:*")) == 0, "left at site %d: %v", i, s.Keys("lock:*"))
 	}
 }
 
-func del(t *testing.T, fleet *redlocktest.Fleet, key string, nodes ...int) {
-	t.Helper()
-	for i, n := range fleet.Nodes() {
-		if len(nodes) > 0 && !slices.Contains(nodes, i) {
-			continue
-		}
-		if err := n.Client().Del(within(t, patience), key).Err(); err != nil {
-			t.Fatal(err)
-		}
+// do runs a command at all nodes of a site.
+func (t *bed) do(s site, words ...any) {
+	for _, n := range s.Nodes() {
+		t.is(n.Client().Do(t.Context(), words...).Err())
 	}
 }
 
-// onWire calls f for each request about locks that reaches a node.
-func onWire(fleet *redlocktest.Fleet, f func(n *redlocktest.Node, op node.Op, values int)) {
-	for _, n := range fleet.Nodes() {
+// onWire calls f for each request about locks that leaves for a node of the site.
+func (s site) onWire(f func(op node.Op, values int)) {
+	for _, n := range s.Nodes() {
 		n.Tap(func(c redlocktest.Command) redlocktest.Action {
-			if c.Point == redlocktest.BeforeSend {
-				if op, values, ok := node.Recognise(c.Args()); ok {
-					f(c.Node, op, len(values))
-				}
+			if op, values, ok := node.Recognise(c.Args()); ok && c.Point == redlocktest.BeforeSend {
+				f(op, len(values))
 			}
 			return redlocktest.Action{}
 		})
 	}
 }
 
-func names(n int) []string {
-	list := make([]string, n)
-	for i := range list {
-		list[i] = fmt.Sprintf("lock:%d", i)
+func (s site) each(f func(*redlocktest.Node)) {
+	for _, n := range s.Nodes() {
+		f(n)
 	}
-	return list
 }

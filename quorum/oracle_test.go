@@ -2,7 +2,6 @@ package quorum_test
 
 import (
 	"fmt"
-	"iter"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -108,53 +107,43 @@ func (e event) String() string {
 	return fmt.Sprintf("%d %v at until%+d", e.node, e.vote, e.now.Sub(until))
 }
 
-// play runs the events through a round and compares every step with the oracle. It also
-// repeats each event, and passes Pending as a vote. Neither may change anything.
-func play(n int, events []event, certain bool) error {
+// play runs the events through a round and compares every step with the oracle. It also repeats each
+// event, and passes Pending as a vote. Neither may change anything.
+func play(t *testing.T, n int, events []event, certain bool) {
 	r := quorum.NewRound(n, t0, ttl, drift)
 	r.Certain = certain
-	votes := make([]quorum.Vote, n)
-	outcome, decided := quorum.Undecided, 0
+	votes, outcome := make([]quorum.Vote, n), quorum.Undecided
 	for k, e := range events {
-		var got, want, again quorum.Step
+		var want quorum.Step
+		step := func(got quorum.Step) {
+			if got.Decided != want.Decided || !slices.Equal(got.Release, want.Release) || r.Outcome() != outcome {
+				t.Fatalf("N=%d, certain: %v, at %v: %v and %+v, want %v and %+v", n, certain, events[:k+1], r.Outcome(), got, outcome, want)
+			}
+			want = quorum.Step{}
+		}
 		if e.node < 0 {
 			if outcome == quorum.Undecided || outcome == quorum.Won {
-				want = quorum.Step{Decided: outcome == quorum.Undecided, Release: notRefused(votes)}
-				outcome = quorum.Abandoned
+				want, outcome = quorum.Step{Decided: outcome == quorum.Undecided, Release: notRefused(votes)}, quorum.Abandoned
 			}
-			got, again = r.Abandon(), r.Abandon()
-		} else {
-			again = r.Reply(e.node, quorum.Pending, e.now) // no vote at all
+			step(r.Abandon())
+			step(r.Abandon())
+			continue
+		}
+		step(r.Reply(e.node, quorum.Pending, e.now))
+		if votes[e.node] == quorum.Pending {
 			votes[e.node] = e.vote
 			want, outcome = expect(votes, e, outcome, certain)
-			got = r.Reply(e.node, e.vote, e.now)
-			for _, v := range answers {
-				s := r.Reply(e.node, v, e.now)
-				again.Decided = again.Decided || s.Decided
-				again.Release = append(again.Release, s.Release...)
-			}
 		}
-		if got.Decided {
-			decided++
-		}
-		switch {
-		case r.Outcome() != outcome:
-			return fmt.Errorf("after %v: outcome %v, want %v", events[:k+1], r.Outcome(), outcome)
-		case !sameStep(got, want):
-			return fmt.Errorf("after %v: step %+v, want %+v", events[:k+1], got, want)
-		case !sameStep(again, quorum.Step{}):
-			return fmt.Errorf("after %v: repeated, or pending as a vote: step %+v, want none", events[:k+1], again)
+		step(r.Reply(e.node, e.vote, e.now))
+		for _, v := range answers {
+			step(r.Reply(e.node, v, e.now))
 		}
 	}
 	for i, v := range votes {
 		if r.Vote(i) != v {
-			return fmt.Errorf("after %v: vote of %d is %v, want %v", events, i, r.Vote(i), v)
+			t.Fatalf("after %v: vote of %d is %v, want %v", events, i, r.Vote(i), v)
 		}
 	}
-	if open := outcome == quorum.Undecided; decided > 1 || (decided == 0) != open {
-		return fmt.Errorf("after %v: decided %d times, outcome %v", events, decided, outcome)
-	}
-	return nil
 }
 
 // expect returns the step and the outcome that the reply e must lead to. votes already
@@ -187,53 +176,53 @@ func notRefused(votes []quorum.Vote) (nodes []int) {
 	return nodes
 }
 
-func sameStep(a, b quorum.Step) bool {
-	return a.Decided == b.Decided && slices.Equal(a.Release, b.Release)
-}
-
-// TestEveryRound plays all combinations of votes in every order. The validity ends before
-// each of the replies, or not at all. The caller abandons the round before each of them,
-// or not at all.
+// TestEveryRound plays all combinations of votes in every order. The validity ends before each of the
+// replies, or not at all. The caller abandons the round before each of them, or not at all.
 func TestEveryRound(t *testing.T) {
+	all := 1
 	for n := 1; n <= 5; n++ {
-		t.Run(fmt.Sprintf("N=%d", n), func(t *testing.T) {
-			t.Parallel()
-			rounds := 0
-			for vector := range vectors(n) {
-				for order := range orders(n) {
-					for endsAt := 0; endsAt <= n; endsAt++ {
-						for leavesAt := 0; leavesAt <= n+1; leavesAt++ {
-							events := script(vector, order, endsAt, leavesAt)
-							err := play(n, events, false)
-							if err == nil && n < 5 { // larger ones are played at random
-								err = play(n, events, true)
-							}
-							if err != nil {
-								t.Fatal(err)
-							}
-							rounds++
-						}
+		all *= len(answers) * n
+		ballots := ballots(n)
+		if len(ballots) != all {
+			t.Fatalf("%d ballots of %d nodes, want 3^n × n! = %d", len(ballots), n, all)
+		}
+		for _, ballot := range ballots {
+			for endsAt := range n + 1 {
+				for leavesAt := range n + 2 {
+					events := script(ballot, endsAt, leavesAt)
+					play(t, n, events, false)
+					if n < 5 { // larger ones are played at random
+						play(t, n, events, true)
 					}
 				}
 			}
-			t.Logf("%d rounds", rounds)
-		})
+		}
 	}
 }
 
-// script makes the events of a round, with the votes in this order. They arrive at the
-// last moment of the validity, and from the endsAt-th on at the first moment after it.
-// The caller abandons the round before the leavesAt-th event.
-func script(vector []quorum.Vote, order []int, endsAt, leavesAt int) []event {
-	events := make([]event, 0, len(order)+1)
-	for k, node := range order {
-		now := lastMoment
-		if k >= endsAt {
-			now = until
-		}
-		events = append(events, event{node, vector[node], now})
+// ballots are all ways in which n nodes can answer: the last node with each answer, at each place among the others.
+func ballots(n int) (all [][]event) {
+	if n == 0 {
+		return [][]event{nil}
 	}
-	if leavesAt <= len(order) {
+	for _, others := range ballots(n - 1) {
+		for at := range n {
+			for _, v := range answers {
+				all = append(all, slices.Insert(slices.Clone(others), at, event{n - 1, v, lastMoment}))
+			}
+		}
+	}
+	return all
+}
+
+// script makes the votes arrive at the first moment after the validity, from the endsAt-th on.
+// The caller abandons the round before the leavesAt-th.
+func script(ballot []event, endsAt, leavesAt int) []event {
+	events := slices.Clone(ballot)
+	for k := endsAt; k < len(events); k++ {
+		events[k].now = until
+	}
+	if leavesAt <= len(ballot) {
 		events = slices.Insert(events, leavesAt, event{node: -1})
 	}
 	return events
@@ -242,81 +231,47 @@ func script(vector []quorum.Vote, order []int, endsAt, leavesAt int) []event {
 // TestRandomRounds does the same at random for larger rounds, with times from long before
 // the end of the validity to long after it.
 func TestRandomRounds(t *testing.T) {
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
-	rng := rand.New(rand.NewPCG(seed, 0))
 	times := []time.Time{t0, lastMoment, until, until.Add(time.Nanosecond), until.Add(time.Hour)}
 	for range 50_000 {
-		n := 1 + rng.IntN(9)
+		n := 1 + rand.IntN(9)
 		early := 0 // most rounds must not be late, or other outcomes would be rare
-		if rng.IntN(3) == 0 {
-			early = rng.IntN(len(times))
+		if rand.IntN(3) == 0 {
+			early = rand.IntN(len(times))
 		}
 		var events []event
-		for _, node := range rng.Perm(n) {
-			if rng.IntN(n) == 0 {
-				early = min(early+rng.IntN(2), len(times)-1)
+		for _, node := range rand.Perm(n) {
+			if rand.IntN(n) == 0 {
+				early = min(early+rand.IntN(2), len(times)-1)
 			}
-			events = append(events, event{node, answers[rng.IntN(3)], times[early]})
+			events = append(events, event{node, answers[rand.IntN(3)], times[early]})
 		}
-		if at := rng.IntN(2 * n); at <= n {
+		if at := rand.IntN(2 * n); at <= n {
 			events = slices.Insert(events, at, event{node: -1})
 		}
-		if err := play(n, events, rng.IntN(2) == 0); err != nil {
-			t.Fatalf("N=%d: %v", n, err)
-		}
+		play(t, n, events, rand.IntN(2) == 0)
 	}
 }
 
-// vectors yields all combinations of answers from n nodes.
-func vectors(n int) iter.Seq[[]quorum.Vote] {
-	return func(yield func([]quorum.Vote) bool) {
-		total := 1
-		for range n {
-			total *= len(answers)
+// FuzzRound turns bytes into a round and its events, two for each. In the first, the low two bits are the vote
+// (0: abandon) and the rest is the node. The second moves the clock, in steps that can pass the end of the
+// validity. A node may vote twice, and the caller may abandon the round twice.
+func FuzzRound(f *testing.F) {
+	const g, r, u = 1, 2, 3
+	f.Add(uint8(2), false, []byte{g, 0, 1<<2 | g, 1, 2<<2 | g, 2, 0, 0}) // all healthy
+	f.Add(uint8(2), true, []byte{r, 0, 1<<2 | r, 0, 2<<2 | g, 0})        // late grant after a loss
+	f.Add(uint8(2), false, []byte{g, 0, 1<<2 | g, 255, 2<<2 | g, 0})     // too late
+	f.Add(uint8(4), false, []byte{g, 0, g, 0, u, 0, 0, 0, 0, 0})         // duplicates
+	f.Fuzz(func(t *testing.T, size uint8, certain bool, data []byte) {
+		n, now := 1+int(size)%9, t0
+		var events []event
+		for ; len(data) >= 2; data = data[2:] {
+			now = now.Add(time.Duration(data[1]) * 50 * time.Millisecond)
+			e := event{int(data[0]>>2) % n, quorum.Vote(data[0] & 3), now}
+			if e.vote == quorum.Pending {
+				e.node = -1
+			}
+			events = append(events, e)
 		}
-		for code := range total {
-			v := make([]quorum.Vote, n)
-			for i := range v {
-				v[i], code = answers[code%len(answers)], code/len(answers)
-			}
-			if !yield(v) {
-				return
-			}
-		}
-	}
-}
-
-// orders yields every order of 0..n-1.
-func orders(n int) iter.Seq[[]int] {
-	return func(yield func([]int) bool) {
-		var extend func([]int) bool
-		extend = func(order []int) bool {
-			if len(order) == n {
-				return yield(order)
-			}
-			for i := range n {
-				if !slices.Contains(order, i) && !extend(append(order, i)) {
-					return false
-				}
-			}
-			return true
-		}
-		extend(make([]int, 0, n))
-	}
-}
-
-// TestGenerators checks that the exhaustive test is complete: there must be 3^n
-// combinations and n! orders, all different.
-func TestGenerators(t *testing.T) {
-	seen := map[string]bool{}
-	for v := range vectors(4) {
-		seen[fmt.Sprint(v)] = true
-	}
-	for o := range orders(4) {
-		seen[fmt.Sprint(o)] = true
-	}
-	if len(seen) != 81+24 {
-		t.Fatalf("%d different vectors and orders of 4, want 81 + 24", len(seen))
-	}
+		play(t, n, events, certain)
+	})
 }

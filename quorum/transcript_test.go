@@ -1,12 +1,11 @@
 package quorum_test
 
 import (
-	"bytes"
 	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
-	"strconv"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -37,130 +36,65 @@ func TestTranscripts(t *testing.T) {
 				t.Fatal(err)
 			}
 			want := strings.ReplaceAll(string(raw), "\r\n", "\n") // a checkout may convert
-			got, err := replay(want)
-			if err != nil {
-				t.Fatal(err)
+			got := replay(t, want)
+			if got != want && (!*update || os.WriteFile(file, []byte(got), 0o644) != nil) {
+				t.Errorf("it prints this now (to accept: go test ./quorum -run Transcripts -update):\n%s", got)
 			}
-			if got == want {
-				return
-			}
-			if *update {
-				if err := os.WriteFile(file, []byte(got), 0o644); err != nil {
-					t.Fatal(err)
-				}
-				return
-			}
-			t.Errorf("%s (to accept: go test ./quorum -run Transcripts -update)", firstDiff(want, got))
 		})
 	}
 }
 
-// replay runs the commands of a transcript, and returns the transcript with their present
-// output.
-func replay(transcript string) (string, error) {
-	var out bytes.Buffer
-	var s story
-	for i, line := range strings.Split(strings.TrimRight(transcript, "\n"), "\n") {
+// replay runs the commands of a transcript, and returns the transcript with their present output.
+func replay(t *testing.T, transcript string) string {
+	duration := func(text string) time.Duration {
+		d, err := time.ParseDuration(text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return d
+	}
+	var out strings.Builder
+	var round *quorum.Round
+	var n int
+	for line := range strings.Lines(transcript) {
+		if !strings.ContainsAny(line[:1], ">#\n") {
+			continue
+		}
+		out.WriteString(line)
+		is := func(format string, args ...any) bool {
+			_, err := fmt.Sscanf(line, format, args...)
+			return err == nil
+		}
+		var ttl, drift, at, vote string
+		var node int
 		switch {
-		case strings.HasPrefix(line, ">"):
-			printed, err := s.run(strings.Fields(line[1:]))
-			if err != nil {
-				return "", fmt.Errorf("line %d: %q: %w", i+1, line, err)
-			}
-			fmt.Fprintf(&out, "%s\n%s", line, printed)
-		case line == "", strings.HasPrefix(line, "#"):
-			fmt.Fprintln(&out, line)
+		case line[0] != '>':
+		case is("> round n=%d ttl=%s drift=%s", &n, &ttl, &drift):
+			round = quorum.NewRound(n, t0, duration(ttl), duration(drift))
+			fmt.Fprintf(&out, "valid until %v, %d of %d win\n", round.Until().Sub(t0), quorum.Majority(n), n)
+		case is("> %s abandon", &at):
+			show(&out, round, n, round.Abandon())
+		case is("> %s %d %s", &at, &node, &vote):
+			v := answers[slices.IndexFunc(answers, func(v quorum.Vote) bool { return v.String() == vote })]
+			show(&out, round, n, round.Reply(node, v, t0.Add(duration(at))))
+		default:
+			t.Fatalf("no such command: %s", line)
 		}
 	}
-	return out.String(), nil
+	return out.String()
 }
 
-// story is the round of a transcript.
-type story struct {
-	round *quorum.Round
-	n     int
-}
-
-func (s *story) run(args []string) (string, error) {
-	if len(args) < 2 {
-		return "", fmt.Errorf("too short")
+// show prints a round, and below it what a step has changed.
+func show(out *strings.Builder, round *quorum.Round, n int, step quorum.Step) {
+	for i := range n {
+		out.WriteByte(".gru"[round.Vote(i)])
 	}
-	if args[0] == "round" {
-		return s.start(args[1:])
-	}
-	if s.round == nil {
-		return "", fmt.Errorf("no round yet")
-	}
-	at, err := time.ParseDuration(args[0])
-	if err != nil {
-		return "", err
-	}
-	if args[1] == "abandon" {
-		return s.print(s.round.Abandon()), nil
-	}
-	node, err := strconv.Atoi(args[1])
-	if err != nil || node < 0 || node >= s.n || len(args) != 3 {
-		return "", fmt.Errorf("want: time node vote")
-	}
-	for _, v := range answers {
-		if v.String() == args[2] {
-			return s.print(s.round.Reply(node, v, t0.Add(at))), nil
-		}
-	}
-	return "", fmt.Errorf("no such vote: %s", args[2])
-}
-
-func (s *story) start(args []string) (string, error) {
-	var ttl, drift string
-	if _, err := fmt.Sscanf(strings.Join(args, " "), "n=%d ttl=%s drift=%s", &s.n, &ttl, &drift); err != nil {
-		return "", err
-	}
-	lease, err := time.ParseDuration(ttl)
-	if err != nil {
-		return "", err
-	}
-	lost, err := time.ParseDuration(drift)
-	if err != nil {
-		return "", err
-	}
-	s.round = quorum.NewRound(s.n, t0, lease, lost)
-	return fmt.Sprintf("valid until %v, %d of %d win\n", s.round.Until().Sub(t0), quorum.Majority(s.n), s.n), nil
-}
-
-// print shows the round, and below it what the step has changed.
-func (s *story) print(step quorum.Step) string {
-	var b strings.Builder
-	for i := range s.n {
-		if v := s.round.Vote(i); v == quorum.Pending {
-			b.WriteByte('.')
-		} else {
-			b.WriteByte(v.String()[0])
-		}
-	}
-	fmt.Fprintf(&b, " %v", s.round.Outcome())
+	fmt.Fprint(out, " ", round.Outcome())
 	if step.Decided {
-		b.WriteString(", decided now")
+		out.WriteString(", decided now")
 	}
-	b.WriteByte('\n')
+	out.WriteByte('\n')
 	if len(step.Release) > 0 {
-		fmt.Fprintln(&b, "release", strings.Trim(fmt.Sprint(step.Release), "[]"))
+		fmt.Fprintln(out, "release", strings.Trim(fmt.Sprint(step.Release), "[]"))
 	}
-	return b.String()
-}
-
-func firstDiff(want, got string) string {
-	w, g := strings.Split(want, "\n"), strings.Split(got, "\n")
-	for i := range max(len(w), len(g)) {
-		var a, b string
-		if i < len(w) {
-			a = w[i]
-		}
-		if i < len(g) {
-			b = g[i]
-		}
-		if a != b {
-			return fmt.Sprintf("line %d: printed %q, the transcript has %q", i+1, b, a)
-		}
-	}
-	return "equal"
 }
