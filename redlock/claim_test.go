@@ -1,143 +1,181 @@
 package redlock_test
 
 import (
-	"context"
+	"errors"
+	"fmt"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/quorumlock/redlock/node"
-	"github.com/quorumlock/redlock/redlock"
-	"github.com/quorumlock/redlock/redlocktest"
+	. "github.com/quorumlock/redlock/redlock"
 )
 
-// An observer gives the lock up when a renewal fails, which may be while that is being sent.
-func TestUnlockFromObserver(t *testing.T) {
-	bubble(t, "embedded nodes", func(t *testing.T) {
-		f := redlocktest.New(t, 3, redlocktest.Piped())
-		var lock atomic.Pointer[redlock.Lock]
-		l, err := redlock.New(f.Clients(), redlock.WithEarlyUnlock(), redlock.WithObserver(func(_ context.Context, e redlock.Event) {
-			if e.Kind != redlock.RenewEnded || e.Err == nil {
-				return
-			}
-			if k := lock.Swap(nil); k != nil {
-				done := make(chan error, 1)
-				go func() { done <- k.Unlock(background) }()
-				select {
-				case <-done:
-				case <-time.After(time.Minute):
-					t.Error("Unlock waits for the observer that called it")
-				}
-			}
-		}))
-		only(t, "New", err)
-		defer l.Close()
-		only(t, "Bootstrap", l.Bootstrap(background))
-		f.Nodes()[2].Kill()
-		k, err := l.TryLock(background, "x")
-		lock.Store(must(t, k, err))
-		f.Nodes()[1].Kill()
-		for range 5 { // until both are left out
-			_, _ = l.TryLock(background, "y")
-			time.Sleep(100 * ms)
+// A cancel at any millisecond of a round leaves no key, no renewal, and no request that could still set one.
+func TestCancelAtEveryMillisecond(t *testing.T) {
+	for name, strike := range map[string]func(c *client){
+		"in order":   func(*client) {},
+		"overtaking": func(c *client) { c.set(overtaken, 1, 2, 3, 4) },
+		"no replies": func(c *client) { c.set(loses(node.Acquire, lostReply), 0, 2, 4) },
+		"overdue":    func(c *client) { c.set(overdue, 2, 3, 4) },
+		"two hung, one slow": func(c *client) {
+			c.set(hung, 0, 1)
+			c.set(takes(12*ms, 15*ms), 2)
+		},
+	} {
+		for _, at := range steps(45, ms) {
+			t.Run(fmt.Sprint(name, " ", at), func(t *testing.T) {
+				rows(t, modelled(5, unobserved), lockOrTry, func(c *client, take way) {
+					strike(c)
+					ctx := cancelled(at)
+					if k, err := take(c, ctx); err == nil {
+						c.unlock(k)
+					} else if ctx.Err() != nil {
+						c.took(at)
+						c.that(errors.Is(err, canceled) && errors.Is(err, errOwn), "error %v", err)
+					}
+					c.clean()
+					c.silent(ttl)
+				})
+			})
 		}
-		time.Sleep(2 * time.Minute)
-		same(t, "observer was called", lock.Load() == nil, true)
-	})
-}
-
-// stalledRepair is a lock whose Extend has reached all nodes, and stays in the last Send for 2 s.
-func stalledRepair(t *testing.T) (*client, *redlock.Lock) {
-	c := newClient(t, 3)
-	c.links[2].die()
-	k, err := c.TryLock(background, "x")
-	must(t, k, err)
-	c.links[2].clear()
-	c.links[2].set(func(w *weather) { w.stall = 2 * time.Second })
-	go k.Extend(background)
-	time.Sleep(20 * ms)
-	c.links[2].clear()
-	t.Cleanup(func() { time.Sleep(2 * ttl) })
-	return c, k
-}
-
-// A repair does not hold back the release.
-func TestStalledRepair(t *testing.T) {
-	bubble(t, "Close", func(t *testing.T) {
-		c, _ := stalledRepair(t)
-		only(t, "Close", c.Close())
-		same(t, "keys after Close", len(c.servers.ours("x")), 0)
-	})
-	bubble(t, "Unlock with an ended ctx", func(t *testing.T) {
-		_, k := stalledRepair(t)
-		ctx, cancel := deadline(0)
-		defer cancel()
-		began := time.Now()
-		only(t, "Unlock", k.Unlock(ctx))
-		if d := time.Since(began); d > nodeTimeout {
-			t.Errorf("Unlock took %v", d)
-		}
-	})
-	bubble(t, "Unlock in a Downgrade", func(t *testing.T) {
-		c, k := stalledRepair(t)
-		c.each((*link).hang)
-		go k.Downgrade(background)
-		time.Sleep(ms)
-		c.each((*link).clear)
-		err := k.Unlock(background)
-		if left := c.servers.ours("x"); err == nil && len(left) > 1 {
-			t.Errorf("Unlock returned nil, and %d of 3 nodes have the key", len(left))
-		}
-	})
-}
-
-// A node that has yet to refuse a Downgrade does not hide a loss from Unlock.
-func TestReleaseAnsweredBeforeDowngrade(t *testing.T) {
-	bubble(t, "stranger on all nodes", func(t *testing.T) {
-		c := newClient(t, 3)
-		k, err := c.TryLock(background, "x")
-		must(t, k, err)
-		time.Sleep(20 * ms)
-		c.servers.seize("x", ttl, 0, 1, 2)
-		c.each(func(n *link) { n.take(ms, 50*ms) })
-		go k.Downgrade(background)
-		time.Sleep(5 * ms)
-		c.each(func(n *link) { n.take(ms, ms) })
-		only(t, "Unlock", k.Unlock(background), redlock.ErrLost)
-		time.Sleep(time.Second)
-	})
-}
-
-// A node that no repair has reached never had the lock, however old that is.
-func TestUnlockAfterUnsentRepair(t *testing.T) {
-	for name, want := range map[string][]error{"key deleted": {redlock.ErrLost}, "node silent": nil} {
-		bubble(t, name, func(t *testing.T) {
-			c := newClient(t, 3)
-			c.links[2].die()
-			k, err := c.TryLock(background, "x")
-			only(t, "Extend", must(t, k, err).Extend(background))
-			if want == nil {
-				c.links[1].hang()
-			} else {
-				c.servers[1].del("x")
-			}
-			only(t, "Unlock", k.Unlock(background), want...)
-		})
 	}
 }
 
-// Calls that really run at the same time leave no key, claim or timer.
+// A round is rolled back on the nodes that may have the value, and never before it was sent to them.
+func TestRollBack(t *testing.T) {
+	modelled(5).run(t, "cancelled", func(c *client) {
+		c.set(takes(10*ms, 10*ms))
+		c.set(dead, 0)
+		c.is(errOf(trying(c, c.ending(5*ms))), expired)
+		c.same("releases on the node that nothing was sent to", c.count(node.Release, 0), 0)
+		c.same("releases", c.times(c.sent(node.Release)), "[5ms 5ms 5ms 5ms]")
+		c.clean()
+	})
+	modelled(5).run(t, "lost before all nodes were asked", func(c *client) {
+		c.seize(time.Minute, 0, 1, 2)
+		c.set(takes(0, 0), 0, 1, 2)
+		c.set(stalls(10*ms), 3)
+		c.is(c.err(trying), ErrHeld)
+		c.same("releases on those that refused", c.count(node.Release, 0, 1, 2), 0)
+		c.same("releases", c.times(c.sent(node.Release)), "[10ms 10ms]")
+		c.clean()
+	})
+	modelled(3).run(t, "an acquire that was withdrawn is not released again", func(c *client) {
+		c.set(func(w *weather) { w.unsent = 5 * ms }, 2)
+		c.is(errOf(trying(c, c.ending(ms))), expired)
+		c.clean()
+		c.same("releases", c.count(node.Release, 2), 1)
+	})
+}
+
+// If an acquire arrives after its release, the key is released again when the grant is heard.
+func TestLateGrants(t *testing.T) {
+	rows(t, modelled(5, WithNodeTimeout(10*ms)), map[string]func(c *client){
+		"after an unlock":           func(c *client) { c.unlock(c.get(trying)) },
+		"after a loss to the clock": func(c *client) { <-c.get(trying, Lease(25*ms)).Context().Done() },
+		"after a loss": func(c *client) {
+			c.seize(time.Minute, 0, 1, 2)
+			c.is(c.err(trying), ErrHeld)
+			c.took(6 * ms)
+		},
+		"after a cancel": func(c *client) {
+			c.set(overtaken, 2)
+			c.is(errOf(trying(c, c.ending(10*ms))), expired)
+		},
+	}, func(c *client, end func(*client)) {
+		c.set(overtaken, 3, 4)
+		end(c)
+		c.at(45 * ms)
+		c.empty()
+		c.same("releases", []int{c.count(node.Release, 3), c.count(node.Release, 4)}, "[2 2]")
+	})
+}
+
+// holdWithout takes a lock while a node is dead, so that the first renewal repairs it.
+func (c *client) holdWithout(i int) *Lock {
+	c.set(dead, i)
+	defer c.set(well, i)
+	return c.get(trying)
+}
+
+// An Extend has reached all nodes, and stays in the Send of its repair. That does not hold back the release.
+func TestStalledRepair(t *testing.T) {
+	rows(t, modelled(3), map[string]func(c *client, k *Lock){
+		"Close": func(c *client, _ *Lock) {
+			c.ok(c.Close())
+			c.empty()
+		},
+		"Unlock with an ended ctx": func(c *client, k *Lock) {
+			c.ok(k.Unlock(c.ending(0)))
+			c.within(0, nodeTimeout)
+		},
+		"Unlock in a Downgrade": func(c *client, k *Lock) {
+			c.set(hung)
+			begin(k.Downgrade)
+			time.Sleep(ms)
+			c.set(well)
+			c.that(k.Unlock(background) != nil || len(c.left()) < 2, "Unlock returned nil, and a majority has the key")
+		},
+	}, func(c *client, end func(*client, *Lock)) {
+		k := c.holdWithout(2)
+		c.set(stalls(2*sec), 2)
+		begin(k.Extend)
+		time.Sleep(20 * ms)
+		c.set(well)
+		end(c, k)
+		time.Sleep(2 * ttl)
+	})
+}
+
+// A repair that the release has overtaken leaves no key after Close.
+func TestCloseAfterOvertakenRepair(t *testing.T) {
+	modelled(3).play(t, func(c *client) {
+		k := c.holdWithout(2)
+		c.set(stalls(2*ms), 0)
+		extended := begin(k.Extend)
+		time.Sleep(ms)
+		c.ok(c.Close())
+		c.empty()
+		c.is(extended(), ErrReleased, ErrClosed)
+	})
+}
+
+// Unlock is held up after the first node. A second release that falls due meanwhile must not come first: it
+// would delete the key, and the one that counts would find the lock lost.
+func TestSecondReleaseComesSecond(t *testing.T) {
+	rows(t, modelled(3), map[string]func(*client, *Lock){
+		"late grant": func(c *client, _ *Lock) { c.set(dead, 0) },
+		"Downgrade": func(c *client, k *Lock) {
+			time.Sleep(20 * ms)
+			c.set(takes(ms, 15*ms))
+			begin(k.Downgrade)
+			time.Sleep(ms)
+		},
+		"repair": func(c *client, k *Lock) {
+			c.del("x", 0)
+			c.set(stalls(2*ms), 0)
+			begin(k.Extend)
+			time.Sleep(ms)
+		},
+	}, func(c *client, meanwhile func(*client, *Lock)) {
+		c.set(takes(ms, 8*ms), 2)
+		k := c.get(trying)
+		c.set(func(w *weather) { w.halt = 10 * ms }, 0)
+		meanwhile(c, k)
+		c.unlock(k)
+		c.that(c.count(node.Release, 2) > 1, "there was no second release")
+		c.clean()
+	})
+}
+
+// Calls that really run at the same time leave nothing. This is for -race.
 func TestAllCallsAtOnce(t *testing.T) {
-	bubble(t, "for -race", func(t *testing.T) {
-		for n := range 300 {
-			c := newClient(t, 3)
-			c.each(func(n *link) { n.take(0, 0) })
-			c.links[2].die()
-			k, err := c.TryLock(background, "x")
-			must(t, k, err)
-			c.links[2].clear()
-			c.servers[0].setCounter("x", k.Token()+uint64(n%2*1000))
+	for n := range 300 {
+		modelled(3, unobserved).play(t, func(c *client) {
+			c.set(takes(0, 0))
+			k := c.holdWithout(2)
+			c.masters[0].outrun(time.Duration(n%2) * ms)
 			calls := []func(){
 				func() { _ = k.Extend(background) },
 				func() { _ = k.Downgrade(background) },
@@ -150,101 +188,7 @@ func TestAllCallsAtOnce(t *testing.T) {
 				wg.Go(calls[(i+n)%len(calls)])
 			}
 			wg.Wait()
-			c.servers.quiet(t, "all")
-			c.idle(t)
-		}
-	})
-}
-
-// The requests of a Downgrade are lost. Unlock still tells whether the lock was.
-func TestUnlockInLostDowngrade(t *testing.T) {
-	for _, kind := range []string{"held", "taken"} {
-		bubble(t, kind, func(t *testing.T) {
-			c := newClient(t, 3)
-			k, err := c.TryLock(background, "x")
-			must(t, k, err)
-			time.Sleep(20 * ms)
-			c.each((*link).hang)
-			go k.Downgrade(background)
-			time.Sleep(ms)
-			c.each((*link).clear)
-			var want []error
-			if kind == "taken" {
-				c.servers.seize("x", ttl, 0, 1, 2)
-				time.Sleep(248 * ms) // the release is answered after the time-out
-				want = append(want, redlock.ErrLost)
-			}
-			only(t, "Unlock", k.Unlock(background), want...)
-			time.Sleep(time.Second)
+			c.clean()
 		})
 	}
-}
-
-// A repair that the release has overtaken leaves no key after Close.
-func TestCloseAfterOvertakenRepair(t *testing.T) {
-	bubble(t, "", func(t *testing.T) {
-		c := newClient(t, 3)
-		c.links[2].die()
-		k, err := c.TryLock(background, "x")
-		must(t, k, err)
-		c.links[2].clear()
-		c.links[0].set(func(w *weather) { w.stall = 2 * ms })
-		go k.Extend(background)
-		time.Sleep(ms)
-		only(t, "Close", c.Close())
-		same(t, "keys after Close", len(c.servers.ours("x")), 0)
-		time.Sleep(time.Second)
-	})
-}
-
-// Unlock is held up after the first node. A second release that falls due meanwhile must not
-// come first: it would delete the key, and the one that counts would find the lock lost.
-func TestSecondReleaseComesSecond(t *testing.T) {
-	for name, meanwhile := range map[string]func(*client, *redlock.Lock){
-		"late grant": func(c *client, _ *redlock.Lock) { c.links[0].die() },
-		"Downgrade": func(c *client, k *redlock.Lock) {
-			time.Sleep(20 * ms)
-			c.each(func(n *link) { n.take(ms, 15*ms) })
-			go k.Downgrade(background)
-			time.Sleep(ms)
-		},
-		"repair": func(c *client, k *redlock.Lock) {
-			c.servers[0].del("x")
-			c.links[0].set(func(w *weather) { w.stall = 2 * ms })
-			go k.Extend(background)
-			time.Sleep(ms)
-		},
-	} {
-		bubble(t, name, func(t *testing.T) {
-			c := newClient(t, 3)
-			c.links[2].take(ms, 8*ms)
-			k, err := c.TryLock(background, "x")
-			must(t, k, err)
-			c.links[0].set(func(w *weather) { w.halt = 10 * ms })
-			meanwhile(c, k)
-			only(t, "Unlock", k.Unlock(background))
-			if c.links[2].count(node.Release) < 2 {
-				t.Error("there was no second release")
-			}
-			c.links[0].clear()
-			c.servers.quiet(t, "Unlock")
-		})
-	}
-}
-
-// One node never had the lock and one was emptied. Nobody else can have had it, in a Downgrade too.
-func TestUnlockInDowngradeBesideEmptiedNode(t *testing.T) {
-	bubble(t, "", func(t *testing.T) {
-		c := newClient(t, 3)
-		c.links[2].die()
-		k, err := c.TryLock(background, "x")
-		must(t, k, err)
-		time.Sleep(20 * ms)
-		c.links[2].clear()
-		c.servers[1].wipe(time.Minute, true)
-		go k.Downgrade(background)
-		time.Sleep(ms / 2)
-		only(t, "Unlock", k.Unlock(background))
-		c.servers.quiet(t, "Unlock")
-	})
 }

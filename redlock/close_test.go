@@ -6,226 +6,159 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/node"
-	"github.com/quorumlock/redlock/redlock"
+	. "github.com/quorumlock/redlock/redlock"
 )
 
 // Close releases all held locks, and waits until all nodes have confirmed that.
 func TestCloseReleases(t *testing.T) {
-	bubble(t, "", func(t *testing.T) {
-		c := newClient(t, 5)
-		var locks []*redlock.Lock
-		for i := range 10 {
-			k, err := c.TryLock(background, fmt.Sprint("x", i))
-			locks = append(locks, must(t, k, err))
+	modelled(5).play(t, func(c *client) {
+		for i := range 9 {
+			c.must(c.TryLock(background, fmt.Sprint(i)))
 		}
-		time.Sleep(20 * ms)
-		began := time.Now()
-		only(t, "Close", c.Close())
-		took(t, "Close", began, 10*ms+9) // the last of ten on one connection
-		if left := c.servers.ours(""); len(left) > 0 {
-			t.Errorf("left behind: %v", left)
+		c.hold()
+		c.ok(c.Close())
+		c.took(10*ms + 9) // the last of ten on one connection
+		c.empty()
+		c.idle()
+		for _, k := range c.kept {
+			c.ended(k, ErrClosed)
+			c.is(k.Unlock(background), ErrReleased, ErrClosed)
+			c.is(k.Extend(background), ErrReleased, ErrClosed)
 		}
-		for _, k := range locks {
-			only(t, "Err", k.Err(), redlock.ErrReleased, redlock.ErrClosed)
-			only(t, "cause", context.Cause(k.Context()), redlock.ErrClosed)
-		}
-		c.idle(t)
-		began = time.Now()
-		only(t, "second Close", c.Close())
-		took(t, "second Close", began, 0)
+		c.ok(c.Close())
+		c.took(10*ms + 9)
 	})
 }
 
-// A closed Locker sends nothing.
-func TestClosed(t *testing.T) {
-	bubble(t, "", func(t *testing.T) {
-		c := newClient(t, 3)
-		only(t, "Close", c.Close())
+// Nothing is sent by a closed Locker, or with a context that has ended.
+func TestNothingIsSent(t *testing.T) {
+	refuses := func(c *client, ctx context.Context, want ...error) {
 		for range 20 { // select may choose either case
-			for name, call := range calls(c) {
-				_, err := call(background, "x")
-				only(t, name, err, redlock.ErrClosed)
+			for _, take := range []way{locking, trying, reading, acquiring(2), tryAcquiring(2)} {
+				c.is(errOf(take(c, ctx)), want...)
 			}
-			_, err := c.Inspect(background, "x")
-			only(t, "Inspect", err, redlock.ErrClosed)
-			only(t, "ForceUnlock", c.ForceUnlock(background, "x"), redlock.ErrClosed)
-			only(t, "Do", c.Do(background, "x", nil), redlock.ErrClosed)
+			c.is(errOf(c.Inspect(ctx, "x")), want...)
+			c.is(errOf(c.Resume(ctx, "x", "value")), want...)
+			c.is(errOf(multilock.New(c.Locker, "x", "y").TryLock(ctx)), want...)
+			c.is(c.ForceUnlock(ctx, "x"), want...)
+			c.is(c.Do(ctx, "x", nil), want...)
+			c.is(c.TryDo(ctx, "x", nil), want...)
 		}
-		for _, n := range c.links {
-			same(t, "requests", len(n.log), 0)
-		}
+		c.same("requests", c.total(), 0)
+		c.idle()
+	}
+	modelled(3).run(t, "cancelled", func(c *client) { refuses(c, cancelled(0), canceled, errOwn) })
+	modelled(3).run(t, "closed", func(c *client) {
+		c.ok(c.Close())
+		refuses(c, background, ErrClosed)
 	})
 }
 
-// Close ends all waiters, in any state, and leaves nothing of theirs on the nodes.
+// Close ends all waiters at once, in any state, and leaves nothing of theirs on the nodes.
 func TestCloseEndsWaiters(t *testing.T) {
-	for at := range 30 {
-		bubble(t, fmt.Sprintf("after %d ms", at), func(t *testing.T) {
-			c := newClient(t, 5, every(7*ms))
-			c.servers.seize("x", 0, 0, 1, 2)
-			began := time.Now()
-			closed := time.Duration(at) * ms
-			results := make(chan error, 4)
-			for _, op := range []func() error{
-				func() error { _, err := c.Lock(background, "x"); return err },
-				func() error { return c.Do(background, "x", nil) },
-				func() error { _, err := c.Lock(background, "x", redlock.Wait(time.Minute)); return err },
-				func() error { ctx, cancel := deadline(time.Hour); defer cancel(); return c.Do(ctx, "x", nil) },
-			} {
-				go func() {
-					err := op()
-					took(t, "a waiter", began, closed)
-					results <- err
-				}()
-			}
-			time.Sleep(closed)
-			only(t, "Close", c.Close())
-			for range 4 {
-				only(t, "a waiter", <-results, redlock.ErrClosed)
-			}
-			took(t, "Close", began, max(time.Since(began), closed))
-			c.servers.quiet(t, "Close")
-		})
-	}
+	each(t, modelled(5, every(7*ms)), steps(30, ms), func(c *client, at time.Duration) {
+		c.seize(0, 0, 1, 2)
+		waiters := []*waiter{c.ask(locking), c.ask(locking, Wait(time.Minute)), c.ask(reading)}
+		closed := beginAfter(at, func(context.Context) error { return c.Close() })
+		c.is(c.Do(c.ending(time.Hour), "x", nil), ErrClosed)
+		for _, w := range waiters {
+			c.is(w.err(), ErrClosed)
+		}
+		c.took(at)
+		c.ok(closed())
+		c.clean()
+	})
 }
 
-// A Locker of New closes its connections in Close. So Close must first wait for the
-// requests that are under way, for as long as a node may take.
+// A Locker of New closes its connections in Close. So Close must first wait for the releases that are under
+// way, for as long as a node may take.
 func TestCloseWaitsForReleases(t *testing.T) {
-	slow := func(n *link) { n.take(20*ms, 20*ms) }
-	bubble(t, "of a round that it ends", func(t *testing.T) {
-		c := newClient(t, 3)
-		c.each(slow)
-		go func() { _, _ = c.TryLock(background, "x") }()
-		time.Sleep(10 * ms)
-		began := time.Now()
-		only(t, "Close", c.Close())
-		took(t, "Close", began, 40*ms)
-		c.nothingLeft(t)
+	rows(t, modelled(3), map[string]func(c *client){
+		"of a round that it ends": func(c *client) {
+			c.ask(trying)
+			time.Sleep(10 * ms)
+		},
+		"of a round that was cancelled": func(c *client) { c.is(errOf(trying(c, c.ending(10*ms))), expired) },
+		"of an unlock that only a majority has confirmed": func(c *client) {
+			k := c.hold()
+			c.set(takes(0, 0), 0, 1)
+			c.unlock(k)
+		},
+	}, func(c *client, before func(*client)) {
+		c.set(takes(20*ms, 20*ms))
+		before(c)
+		c.start()
+		c.ok(c.Close())
+		c.took(40 * ms)
+		c.empty()
 	})
-	bubble(t, "of a round that was cancelled", func(t *testing.T) {
-		c := newClient(t, 3)
-		c.each(slow)
-		ctx, cancel := deadline(10 * ms)
-		defer cancel()
-		_, err := c.TryLock(ctx, "x")
-		only(t, "TryLock", err, context.DeadlineExceeded)
-		began := time.Now()
-		only(t, "Close", c.Close())
-		took(t, "Close", began, 40*ms)
-		c.nothingLeft(t)
-	})
-	bubble(t, "of an unlock that nobody waits for", func(t *testing.T) {
-		c := newClient(t, 3)
-		k, err := c.TryLock(background, "x")
-		must(t, k, err)
-		time.Sleep(20 * ms)
-		c.each(slow)
-		ctx, cancel := context.WithCancel(background)
-		cancel()
-		began := time.Now()
-		only(t, "Unlock", k.Unlock(ctx)) // the node limits its requests itself
-		took(t, "Unlock", began, 40*ms)
-		c.nothingLeft(t)
-		only(t, "Close", c.Close())
-		took(t, "Close", began, 40*ms)
-	})
-	bubble(t, "of an unlock that only a majority has confirmed", func(t *testing.T) {
-		c := newClient(t, 3)
-		k, err := c.TryLock(background, "x")
-		must(t, k, err)
-		time.Sleep(20 * ms)
-		c.each(slow, 2)
-		only(t, "Unlock", k.Unlock(background))
-		began := time.Now()
-		only(t, "Close", c.Close())
-		took(t, "Close", began, 36*ms)
-		c.nothingLeft(t)
-	})
-}
-
-func (c *client) nothingLeft(t *testing.T) {
-	t.Helper()
-	if left := c.servers.ours(""); len(left) > 0 {
-		t.Errorf("left behind: %v", left)
-	}
 }
 
 // Close takes at most two node timeouts, whatever the nodes do.
 func TestCloseIsBounded(t *testing.T) {
-	for name, strike := range map[string]func(*link){
-		"hung": (*link).hang,
-		"slow": func(n *link) { n.set(func(w *weather) { w.timeout, w.there = time.Hour, time.Minute }) },
-		"dead": (*link).die,
+	slow := func(w *weather) { w.timeout, w.there = time.Hour, time.Minute }
+	for _, which := range [][]int{{4}, nil} {
+		rows(t, modelled(5, WithNodeTimeout(100*ms)), map[string]strike{"hung": hung, "slow": slow, "dead": dead}, func(c *client, s strike) {
+			c.must(c.TryLock(background, "y"))
+			k := c.hold()
+			c.set(s, which...)
+			c.ok(c.Close())
+			c.within(0, 200*ms)
+			c.ended(k, ErrClosed)
+			c.same("releases", c.count(node.Release), 10)
+		})
+	}
+}
+
+// Close meets another call at one moment. Either may be first, so each race is run many times.
+func TestCloseRaces(t *testing.T) {
+	for name, race := range map[string]func(c *client){
+		"with a win": func(c *client) {
+			w := c.ask(trying)
+			time.Sleep(4 * ms)
+			c.ok(c.Close())
+			if w.err() == nil {
+				c.ended(w.k, ErrClosed)
+			}
+		},
+		"with a win that the caller takes late": func(c *client) {
+			c.set(takes(0, 0))
+			c.set(stalls(10*ms), 2)
+			time.AfterFunc(5*ms, func() { _ = c.Close() })
+			k, err := trying(c, background)
+			c.is(err, ErrClosed)
+			c.that(k == nil, "there is a lock")
+		},
+		"with Unlock": func(c *client) {
+			k, result := c.get(trying), make(chan error)
+			go func() { result <- k.Unlock(background) }()
+			c.ok(c.Close())
+			if err := <-result; err != nil {
+				c.is(err, ErrReleased, ErrClosed)
+			}
+		},
 	} {
-		for _, which := range [][]int{{4}, {0, 1, 2, 3, 4}} {
-			bubble(t, fmt.Sprint(name, which), func(t *testing.T) {
-				c := newClient(t, 5, redlock.WithNodeTimeout(100*ms))
-				k, err := c.TryLock(background, "x")
-				must(t, k, err)
-				k2, err := c.TryLock(background, "y")
-				must(t, k2, err)
-				time.Sleep(20 * ms)
-				c.each(strike, which...)
-				began := time.Now()
-				only(t, "Close", c.Close())
-				if time.Since(began) > 200*ms {
-					t.Errorf("Close took %v", time.Since(began))
-				}
-				only(t, "Err", k.Err(), redlock.ErrReleased, redlock.ErrClosed)
-				same(t, "releases", c.count(node.Release), 10)
-				c.each((*link).clear)
+		for range 150 {
+			modelled(3).run(t, name, func(c *client) {
+				race(c)
+				c.clean()
 			})
 		}
 	}
 }
 
-// A lock that is won while the Locker closes is not returned: neither at the moment of
-// the Close, nor if the caller takes it late. (Send returns late here, as if the process
-// had been suspended.)
-func TestCloseRacesWithAWin(t *testing.T) {
-	bubble(t, "instant", func(t *testing.T) {
-		for range 100 {
-			c := newClient(t, 3)
-			result := make(chan *redlock.Lock, 1)
-			go func() { k, _ := c.TryLock(background, "x"); result <- k }()
-			time.Sleep(4 * ms) // the moment of the win
-			only(t, "Close", c.Close())
-			if k := <-result; k != nil {
-				only(t, "Err", k.Err(), redlock.ErrReleased, redlock.ErrClosed)
-			}
-			c.servers.quiet(t, "Close")
-		}
-	})
-	bubble(t, "slow", func(t *testing.T) {
-		for range 30 { // select may choose either case
-			c := newClient(t, 3)
-			c.each(func(n *link) { n.take(0, 0) })
-			c.links[2].set(func(w *weather) { w.stall = 10 * ms })
-			time.AfterFunc(5*ms, func() { _ = c.Close() })
-			k, err := c.TryLock(background, "x")
-			only(t, "TryLock", err, redlock.ErrClosed)
-			same(t, "lock", k, nil)
-			c.servers.quiet(t, "Close")
-		}
-	})
-}
-
-// If Unlock and Close meet, one of them releases the lock, and both report that.
-func TestCloseRacesWithUnlock(t *testing.T) {
-	bubble(t, "", func(t *testing.T) {
-		for range 300 {
-			c := newClient(t, 3)
-			k, err := c.TryLock(background, "x")
-			must(t, k, err)
-			result := make(chan error, 1)
-			go func() { result <- k.Unlock(background) }()
-			only(t, "Close", c.Close())
-			if err := <-result; err != nil {
-				only(t, "Unlock", err, redlock.ErrReleased, redlock.ErrClosed)
-			}
-			c.servers.quiet(t, "Close")
-		}
+// When Close returns, the waiters of a Locker that has its own nodes have left the queues.
+func TestCloseOfALockerWithItsNodes(t *testing.T) {
+	rows(t, scripted(3), map[string]way{"Lock": locking, "Fair": fairly}, func(holder *client, take way) {
+		k, c := holder.hold(), holder.plain()
+		w := c.ask(take)
+		time.Sleep(500 * ms)
+		c.same("places in the queues", c.queued(), 3)
+		c.ok(c.Close())
+		c.is(w.err(), ErrClosed)
+		c.same("places in the queues", c.queued(), 0)
+		c.done(k)
 	})
 }

@@ -7,202 +7,134 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/node"
+	. "github.com/quorumlock/redlock/redlock"
 )
 
-// doFunc is Do or TryDo.
-type doFunc func(ctx context.Context, name string, fn func(context.Context, *redlock.Lock) error, opts ...redlock.LockOption) error
+// under is the function of a Do.
+type under = func(ctx context.Context, k *Lock) error
 
-// eachDo runs f for Do and TryDo.
-func eachDo(t *testing.T, name string, f func(t *testing.T, c *client, do doFunc)) {
-	bubble(t, name+"/Do", func(t *testing.T) { c := newClient(t, 3); f(t, c, c.Do) })
-	bubble(t, name+"/TryDo", func(t *testing.T) { c := newClient(t, 3); f(t, c, c.TryDo) })
+// doing is Do or TryDo on x.
+type doing = func(ctx context.Context, fn under, opts ...LockOption) error
+
+func eachDo(t *testing.T, name string, f func(c *client, do doing)) {
+	rows(t, modelled(3), map[string]func(*Locker, context.Context, string, under, ...LockOption) error{
+		name + "/Do": (*Locker).Do, name + "/TryDo": (*Locker).TryDo,
+	}, func(c *client, method func(*Locker, context.Context, string, under, ...LockOption) error) {
+		f(c, func(ctx context.Context, fn under, opts ...LockOption) error {
+			return method(c.Locker, ctx, "x", fn, opts...)
+		})
+	})
 }
 
-// Do holds the lock while fn runs, returns fn's error unchanged, and releases the lock.
+// Do holds the lock while fn runs, returns the error of fn unchanged, and releases the lock whatever happens.
 func TestDo(t *testing.T) {
-	eachDo(t, "error", func(t *testing.T, c *client, do doFunc) {
+	eachDo(t, "fn returns", func(c *client, do doing) {
 		for _, result := range []error{nil, errOwn} {
-			err := do(context.WithValue(background, key{}, "v"), "x", func(ctx context.Context, k *redlock.Lock) error {
-				same(t, "value", ctx.Value(key{}), any("v"))
-				only(t, "ctx", ctx.Err())
-				only(t, "Err", k.Err())
+			var kept context.Context
+			c.start()
+			err := do(as("me"), func(ctx context.Context, k *Lock) error {
+				kept = ctx
+				c.same("value", ctx.Value(key{}), "me")
+				c.until(k, 988*ms)
 				time.Sleep(20 * ms)
-				same(t, "nodes", len(c.servers.have("x", k.Value())), 3)
+				c.ok(ctx.Err())
+				c.same("nodes", len(c.have(k.Value())), 3)
 				return result
-			})
-			same(t, "Do", err, result)
+			}, Lease(sec))
+			c.that(err == result, "error %v", err)
+			c.is(kept.Err(), canceled)
 			time.Sleep(20 * ms)
-			same(t, "nodes", len(c.servers.ours("x")), 0)
+			c.empty()
 		}
 	})
-	eachDo(t, "options", func(t *testing.T, c *client, do doFunc) {
-		began := time.Now()
-		err := do(background, "x", func(_ context.Context, k *redlock.Lock) error {
-			same(t, "Until", k.Until(), began.Add(988*ms))
-			return nil
-		}, redlock.Lease(time.Second))
-		only(t, "Do", err)
+	eachDo(t, "fn unlocks", func(c *client, do doing) {
+		c.ok(do(background, func(ctx context.Context, k *Lock) error {
+			defer func() { c.is(context.Cause(ctx), ErrReleased) }()
+			return k.Unlock(ctx) // its ctx ends with the lock
+		}))
+		c.clean()
 	})
-	eachDo(t, "unlocked by fn", func(t *testing.T, c *client, do doFunc) {
-		only(t, "Do", do(background, "x", func(ctx context.Context, k *redlock.Lock) error {
-			err := k.Unlock(ctx) // its ctx ends with the lock
-			want(t, "cause", context.Cause(ctx), redlock.ErrReleased)
-			if err != nil {
-				want(t, "Unlock", err, redlock.ErrNoQuorum, context.Canceled)
-			}
+	eachDo(t, "the release is not confirmed", func(c *client, do doing) {
+		c.ok(do(background, func(context.Context, *Lock) error {
+			c.at(50 * ms)
+			c.set(hung)
 			return nil
 		}))
-		c.servers.quiet(t, "Do")
+		c.took(50*ms + nodeTimeout)
+		c.clean()
+	})
+	eachDo(t, "panic", func(c *client, do doing) {
+		defer c.clean()
+		defer func() { c.same("recovered", recover(), "boom") }()
+		c.Errorf("returned %v", do(background, func(context.Context, *Lock) error { panic("boom") }))
+	})
+	eachDo(t, "Goexit", func(c *client, do doing) {
+		go func() {
+			c.Errorf("returned %v", do(background, func(context.Context, *Lock) error {
+				runtime.Goexit()
+				return nil
+			}))
+		}()
+		c.clean()
+		c.same("releases", c.asked(node.Release), 1)
 	})
 }
 
-// Without the lock fn does not run, and Do returns the error of Lock or TryLock.
+// Without the lock fn does not run (it is nil here). Do waits, and TryDo does not.
 func TestDoNotAcquired(t *testing.T) {
-	never := func(context.Context, *redlock.Lock) error { panic("fn runs without the lock") }
-	eachDo(t, "held", func(t *testing.T, c *client, do doFunc) {
-		c.servers.seize("x", 0, 0, 1)
-		only(t, "Do", do(background, "x", never, redlock.Wait(0)), redlock.ErrHeld)
-	})
-	eachDo(t, "dead context", func(t *testing.T, c *client, do doFunc) {
-		ctx, cancel := context.WithCancel(background)
-		cancel()
-		only(t, "Do", do(ctx, "x", never), context.Canceled)
-	})
-	eachDo(t, "no name", func(t *testing.T, c *client, do doFunc) {
-		only(t, "Do", do(background, "", never), redlock.ErrConfig)
-	})
-	bubble(t, "Do waits, TryDo does not", func(t *testing.T) {
-		c := newClient(t, 3, every(100*ms))
-		c.servers.seize("x", time.Second, 0, 1, 2)
-		only(t, "TryDo", c.TryDo(background, "x", never), redlock.ErrHeld)
-		ran := false
-		only(t, "Do", c.Do(background, "x", func(context.Context, *redlock.Lock) error { ran = true; return nil }))
-		same(t, "ran", ran, true)
+	modelled(3, every(100*ms)).play(t, func(c *client) {
+		c.seize(sec)
+		c.is(c.TryDo(background, "x", nil), ErrHeld)
+		c.is(c.Do(background, "x", nil, Wait(0)), ErrHeld)
+		c.is(c.Do(background, "x", func(context.Context, *Lock) error { return errOwn }), errOwn)
 	})
 }
 
-// The ctx of fn ends when the lock is lost. The error of Do then matches ErrLost and the
-// error of fn.
+// If the lock ends while fn runs, so does the ctx of fn. Another client may hold the lock then, so Do
+// says so beside the error of fn.
 func TestDoLost(t *testing.T) {
-	eachDo(t, "time is up", func(t *testing.T, c *client, do doFunc) {
-		began := time.Now()
-		err := do(background, "x", func(ctx context.Context, _ *redlock.Lock) error {
-			<-ctx.Done()
-			took(t, "fn", began, valid)
-			only(t, "cause", context.Cause(ctx), redlock.ErrLost)
-			return errOwn
-		}, redlock.Lease(ttl))
-		only(t, "Do", err, redlock.ErrLost)
-		want(t, "Do", err, errOwn)
-	})
-	eachDo(t, "fn returns too late, without an error", func(t *testing.T, c *client, do doFunc) {
-		only(t, "Do", do(background, "x", func(context.Context, *redlock.Lock) error {
-			time.Sleep(ttl)
-			return nil
-		}, redlock.Lease(ttl)), redlock.ErrLost)
-	})
-	eachDo(t, "taken away", func(t *testing.T, c *client, do doFunc) {
-		err := do(background, "x", func(context.Context, *redlock.Lock) error {
-			time.Sleep(20 * ms)
-			c.servers.seize("x", 0, 0, 1, 2)
-			return nil
+	for _, result := range [][]error{nil, {errOwn}} {
+		eachDo(t, "time is up", func(c *client, do doing) {
+			c.is(do(background, func(ctx context.Context, _ *Lock) error {
+				<-ctx.Done()
+				c.took(valid)
+				c.is(context.Cause(ctx), ErrLost)
+				return errors.Join(result...)
+			}, Lease(ttl)), append(result, ErrLost)...)
 		})
-		only(t, "Do", err, redlock.ErrLost)
-		same(t, "nodes of the stranger", len(c.servers.have("x", stranger)), 3)
+		eachDo(t, "closed", func(c *client, do doing) {
+			c.is(do(background, func(ctx context.Context, _ *Lock) error {
+				c.ok(c.Close())
+				c.is(context.Cause(ctx), ErrClosed)
+				return errors.Join(result...)
+			}), append(result, ErrReleased, ErrClosed)...)
+		})
+	}
+	eachDo(t, "taken away", func(c *client, do doing) {
+		c.is(do(background, func(context.Context, *Lock) error {
+			time.Sleep(20 * ms)
+			c.seize(0)
+			return nil
+		}), ErrLost)
+		c.same("nodes of the stranger", len(c.have(stranger)), 3)
 	})
 }
 
-// Close releases the lock while fn runs. Another client may hold it then, so Do must
-// return an error.
-func TestDoClosed(t *testing.T) {
-	eachDo(t, "", func(t *testing.T, c *client, do doFunc) {
-		for _, result := range []error{nil, errOwn} {
-			c := c.servers.client(t)
-			do := c.Do
-			err := do(background, "x", func(ctx context.Context, _ *redlock.Lock) error {
-				only(t, "Close", c.Close())
-				only(t, "cause", context.Cause(ctx), redlock.ErrClosed)
-				return result
-			})
-			only(t, "Do", err, redlock.ErrReleased, redlock.ErrClosed)
-			if result != nil {
-				want(t, "Do", err, result)
-			}
-		}
-	})
-}
-
-// The ctx of fn ends with the caller's ctx, for the same cause. The lock is held until fn
-// returns, and is then released although that ctx has ended.
+// The ctx of fn ends with the caller's, for the same cause. The lock is held until fn returns.
 func TestDoCancelled(t *testing.T) {
-	eachDo(t, "", func(t *testing.T, c *client, do doFunc) {
-		ctx, cancel := context.WithCancelCause(background)
-		time.AfterFunc(50*ms, func() { cancel(errOwn) })
-		began := time.Now()
-		err := do(ctx, "x", func(ctx context.Context, k *redlock.Lock) error {
+	eachDo(t, "", func(c *client, do doing) {
+		err := do(cancelled(50*ms), func(ctx context.Context, k *Lock) error {
 			<-ctx.Done()
-			took(t, "fn", began, 50*ms)
-			same(t, "cause", context.Cause(ctx), errOwn)
-			time.Sleep(100 * ms) // fn stops late
-			only(t, "Err", k.Err())
-			same(t, "nodes", len(c.servers.have("x", k.Value())), 3)
+			c.took(50 * ms)
+			c.is(context.Cause(ctx), errOwn)
+			time.Sleep(100 * ms)
+			c.ok(k.Err())
+			c.same("nodes", len(c.have(k.Value())), 3)
 			return ctx.Err()
 		})
-		same(t, "Do", err, context.Canceled)
-		took(t, "Do, which waits for a majority to confirm the release,", began, 154*ms)
-		time.Sleep(20 * ms)
-		same(t, "nodes", len(c.servers.ours("x")), 0)
-	})
-}
-
-// If the release cannot be confirmed, Do returns no error for that. It waits for no
-// longer than a node timeout.
-func TestDoReleaseNotConfirmed(t *testing.T) {
-	eachDo(t, "", func(t *testing.T, c *client, do doFunc) {
-		began := time.Now()
-		only(t, "Do", do(background, "x", func(context.Context, *redlock.Lock) error {
-			time.Sleep(50*ms - time.Since(began))
-			c.each((*link).hang)
-			return nil
-		}))
-		took(t, "Do", began, 300*ms)
-		c.each((*link).clear)
-		c.servers.quiet(t, "Do")
-	})
-}
-
-// After a panic or runtime.Goexit in fn, the lock is released, and the panic or exit
-// continues.
-func TestDoUnwinds(t *testing.T) {
-	eachDo(t, "panic", func(t *testing.T, c *client, do doFunc) {
-		defer func() {
-			same(t, "recovered", recover(), any("boom"))
-			time.Sleep(20 * ms)
-			same(t, "nodes", len(c.servers.ours("x")), 0)
-		}()
-		err := do(background, "x", func(context.Context, *redlock.Lock) error { panic("boom") })
-		t.Errorf("returned %v", err)
-	})
-	eachDo(t, "Goexit", func(t *testing.T, c *client, do doFunc) {
-		var after error = errors.New("not run")
-		ended := make(chan struct{})
-		go func() {
-			defer close(ended)
-			after = do(background, "x", func(context.Context, *redlock.Lock) error { runtime.Goexit(); return nil })
-		}()
-		<-ended
-		same(t, "what Do returned", after.Error(), "not run")
-		time.Sleep(20 * ms)
-		same(t, "nodes", len(c.servers.ours("x")), 0)
-	})
-}
-
-// The ctx of fn has ended when Do returns, even for a goroutine that still uses it.
-func TestDoEndsItsContext(t *testing.T) {
-	eachDo(t, "", func(t *testing.T, c *client, do doFunc) {
-		var kept context.Context
-		only(t, "Do", do(background, "x", func(ctx context.Context, _ *redlock.Lock) error { kept = ctx; return nil }))
-		only(t, "ctx", kept.Err(), context.Canceled)
+		c.that(err == canceled, "error %v", err)
+		c.took(154 * ms) // a majority has confirmed the release
+		c.clean()
 	})
 }

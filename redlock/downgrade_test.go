@@ -3,330 +3,290 @@ package redlock_test
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/quorumlock/redlock/node"
-	"github.com/quorumlock/redlock/redlock"
+	. "github.com/quorumlock/redlock/redlock"
 )
 
-// duringDowngrade calls f at any half millisecond of a Downgrade, and before and after it,
-// while the nodes are well, one of them is not, requests leave slowly, or the token has to
-// be written back. down returns the result of the Downgrade. In the end nothing may be left.
-func duringDowngrade(t *testing.T, f func(t *testing.T, c *client, k *redlock.Lock, down func() error)) {
-	for name, strike := range map[string]func(c *client){
+// A Downgrade gives the lock a new value and token, and wakes the readers that wait.
+func TestDowngrade(t *testing.T) {
+	scripted(5).play(t, func(a *client) {
+		b, w := a.client(), a.get(trying, Meta("me"))
+		ctx, value, token := w.Context(), w.Value(), w.Token()
+		first, second := b.ask(reading), a.client().queue(reading)
+		first.still()
+		a.start()
+		a.ok(w.Downgrade(background))
+		r1, r2 := first.lock(), second.lock()
+		a.within(0, heartbeat/2)
+		a.that(w.Value() != value && strings.HasSuffix(w.Value(), ":me"), "value %q after %q", w.Value(), value)
+		a.that(w.Token() > token, "token %d after %d", w.Token(), token)
+		a.ok(w.Downgrade(background)) // does nothing
+		time.Sleep(2 * ttl)
+		a.ok(ctx.Err())
+		a.unlock(r1, r2)
+		a.is(b.err(trying), ErrHeld)
+		a.unlock(w)
+		a.is(context.Cause(ctx), ErrReleased)
+		a.done(b.get(trying))
+	})
+}
+
+// Another call comes at any half millisecond of a Downgrade, or before or after it, while the nodes are
+// well, one of them is not, requests leave slowly, or the token has to be written back.
+func TestDuringDowngrade(t *testing.T) {
+	strikes := map[string]func(c *client){
 		"well":       func(*client) {},
-		"dead":       func(c *client) { c.links[0].die() },
-		"hung":       func(c *client) { c.links[1].hang() },
-		"slow":       func(c *client) { c.each(func(n *link) { n.set(func(w *weather) { w.stall = 2 * ms }) }) },
-		"slow to go": func(c *client) { c.each(func(n *link) { n.set(func(w *weather) { w.halt = 2 * ms }) }) },
-		"write-back": func(c *client) { c.servers[0].setCounter("x", 1<<62) },
-	} {
-		bubble(t, name, func(t *testing.T) {
-			for half := range 60 {
-				c := newClient(t, 5)
-				k, err := c.TryLock(background, "x", redlock.Lease(ttl/2))
-				must(t, k, err)
-				time.Sleep(time.Second)
-				strike(c)
-				result := make(chan error, 1)
-				time.AfterFunc(5*ms, func() { result <- k.Downgrade(background) })
-				time.Sleep(time.Duration(half)*ms/2 + 1)
-				f(t, c, k, func() error { return <-result })
-				c.each((*link).clear)
-				c.servers.quiet(t, fmt.Sprint("after ", time.Duration(half)*ms/2))
-				c.idle(t)
-				if t.Failed() {
-					t.Fatal("after ", time.Duration(half)*ms/2)
-				}
-			}
-		})
+		"dead":       func(c *client) { c.set(dead, 0) },
+		"hung":       func(c *client) { c.set(hung, 1) },
+		"slow":       func(c *client) { c.set(stalls(2 * ms)) },
+		"slow to go": func(c *client) { c.set(func(w *weather) { w.halt = 2 * ms }) },
+		"write-back": func(c *client) { c.masters[0].outrun(time.Hour) },
 	}
-}
-
-// Unlock releases the lock, whichever value the nodes have. Another client can have it at
-// once.
-func TestUnlockDuringDowngrade(t *testing.T) {
-	duringDowngrade(t, func(t *testing.T, c *client, k *redlock.Lock, down func() error) {
-		only(t, "Unlock", k.Unlock(background))
-		only(t, "Err", k.Err(), redlock.ErrReleased)
-		other, err := c.servers.client(t).TryLock(background, "x")
-		if err := down(); err != nil {
-			only(t, "Downgrade", err, redlock.ErrReleased)
+	for name, meet := range map[string]func(c *client, k *Lock, downgraded func() error){
+		"Unlock": func(c *client, k *Lock, downgraded func() error) {
+			c.unlock(k)
+			next := c.client().get(trying) // at once, whichever value the nodes had
+			if err := downgraded(); err != nil {
+				c.is(err, ErrReleased)
+			}
+			c.ended(k, ErrReleased)
+			c.unlock(next)
+		},
+		"Detach": func(c *client, k *Lock, downgraded func() error) { // it gives the lock up, or says that it does not
+			value, err := k.Detach()
+			if err != nil {
+				c.refused(err)
+				c.ok(downgraded())
+				c.unlock(k)
+				return
+			}
+			c.ended(k, ErrReleased)
+			if err := downgraded(); err != nil {
+				c.is(err, ErrReleased)
+			}
+			c.unlock(c.must(c.Resume(background, "x", value)))
+		},
+		"ExtendFor": func(c *client, k *Lock, downgraded func() error) {
+			c.start()
+			c.ok(k.ExtendFor(background, ttl))
+			c.that(k.Until().Sub(c.began) >= valid, "held for %v", k.Until().Sub(c.began))
+			c.ok(downgraded())
+			c.unlock(k)
+		},
+		"Close": func(c *client, k *Lock, downgraded func() error) {
+			c.ok(c.Close())
+			c.ended(k, ErrClosed)
+			if err := downgraded(); err != nil && err != ErrClosed {
+				c.is(err, ErrReleased, ErrClosed)
+			}
+		},
+	} {
+		for _, at := range steps(60, ms/2) {
+			t.Run(fmt.Sprint(name, " ", at), func(t *testing.T) {
+				rows(t, modelled(5, unobserved), strikes, func(c *client, strike func(*client)) {
+					k := c.hold(Lease(ttl / 2))
+					strike(c)
+					downgraded := beginAfter(5*ms, k.Downgrade)
+					time.Sleep(at)
+					meet(c, k, downgraded)
+					c.clean()
+				})
+			})
 		}
-		only(t, "Unlock of the next", must(t, other, err).Unlock(background))
-	})
-}
-
-// Detach gives up the lock, or says that it does not.
-func TestDetachDuringDowngrade(t *testing.T) {
-	duringDowngrade(t, func(t *testing.T, c *client, k *redlock.Lock, down func() error) {
-		value, err := k.Detach()
-		if err != nil {
-			only(t, "Detach", err, redlock.ErrConfig)
-			only(t, "Downgrade", down())
-			only(t, "Unlock", k.Unlock(background))
-			return
-		}
-		only(t, "Err", k.Err(), redlock.ErrReleased)
-		if err := down(); err != nil {
-			only(t, "Downgrade", err, redlock.ErrReleased)
-		}
-		again, err := c.Resume(background, "x", value)
-		only(t, "Unlock", must(t, again, err).Unlock(background))
-	})
-}
-
-// After ExtendFor the lock is held for that long, before and after the Downgrade.
-func TestExtendDuringDowngrade(t *testing.T) {
-	duringDowngrade(t, func(t *testing.T, _ *client, k *redlock.Lock, down func() error) {
-		began := time.Now()
-		only(t, "ExtendFor", k.ExtendFor(background, ttl))
-		if until := k.Until(); until.Before(began.Add(valid)) {
-			t.Errorf("held for %v", until.Sub(began))
-		}
-		only(t, "Downgrade", down())
-		only(t, "Unlock", k.Unlock(background))
-	})
-}
-
-// Close releases the lock too.
-func TestCloseDuringDowngrade(t *testing.T) {
-	duringDowngrade(t, func(t *testing.T, c *client, k *redlock.Lock, down func() error) {
-		only(t, "Close", c.Close())
-		only(t, "Err", k.Err(), redlock.ErrReleased, redlock.ErrClosed)
-		if err := down(); err != nil && err != redlock.ErrClosed {
-			only(t, "Downgrade", err, redlock.ErrReleased, redlock.ErrClosed)
-		}
-	})
+	}
 }
 
 // If ctx ends, the lock is shared by then, or lost.
 func TestDowngradeCancelled(t *testing.T) {
-	won := 0
-	bubble(t, "", func(t *testing.T) {
-		for half := range 40 {
-			c := newClient(t, 5)
-			k, err := c.TryLock(background, "x")
-			must(t, k, err)
-			time.Sleep(time.Second)
-			ctx, cancel := context.WithCancel(background)
-			time.AfterFunc(time.Duration(half)*ms/2+1, cancel)
-			err = k.Downgrade(ctx)
-			if err == nil {
-				won++
-				only(t, "Unlock", k.Unlock(background))
-			} else {
-				only(t, "Downgrade", err, redlock.ErrLost, context.Canceled)
-				only(t, "Unlock", k.Unlock(background), redlock.ErrLost)
-			}
-			c.servers.quiet(t, fmt.Sprint("after ", half))
-			c.idle(t)
+	each(t, modelled(5), steps(16, ms/2), func(c *client, at time.Duration) {
+		defer c.clean()
+		k := c.hold()
+		err := k.Downgrade(cancelled(at))
+		if at > 6*ms {
+			c.ok(err)
+			c.unlock(k)
+			return
 		}
-		if won == 0 || won == 40 {
-			t.Errorf("%d of 40 won", won)
-		}
+		c.is(err, ErrLost, canceled)
+		c.is(k.Unlock(background), ErrLost)
 	})
 }
 
 // If a majority has forgotten the lock, Unlock says so at any moment of a Downgrade.
 func TestLossDuringDowngrade(t *testing.T) {
-	bubble(t, "", func(t *testing.T) {
-		for half := range 40 {
-			c := newClient(t, 5)
-			k, err := c.TryLock(background, "x")
-			must(t, k, err)
-			time.Sleep(time.Second)
-			for _, s := range c.servers[1:4] {
-				s.del("x")
-			}
-			result := make(chan error, 1)
-			go func() { result <- k.Downgrade(background) }()
-			time.Sleep(time.Duration(half)*ms/2 + 1)
-			only(t, fmt.Sprint("Unlock after ", time.Duration(half)*ms/2), k.Unlock(background), redlock.ErrLost)
-			if err := <-result; err == nil {
-				t.Error("Downgrade of a lost lock")
-			}
-			c.servers.quiet(t, "Unlock")
-			c.idle(t)
-		}
+	each(t, modelled(5), steps(40, ms/2), func(c *client, at time.Duration) {
+		k := c.hold()
+		c.del("x", 1, 2, 3)
+		downgraded := begin(k.Downgrade)
+		time.Sleep(at)
+		c.is(k.Unlock(background), ErrLost)
+		c.that(downgraded() != nil, "a lost lock was downgraded")
+		c.clean()
 	})
 }
 
-// ForceUnlock by another client ends the lock at once with WithRevocation, also in the
-// middle of a Downgrade.
+// With WithRevocation, a ForceUnlock ends the lock at once, also in the middle of a Downgrade.
 func TestForceUnlockDuringDowngrade(t *testing.T) {
-	bubble(t, "", func(t *testing.T) {
-		f := newTelling(t, 5)
-		a, b := f.locker(redlock.WithRevocation()), f.locker()
-		time.Sleep(time.Second)
-		for half := range 40 {
-			k, err := a.Lock(background, "x")
-			must(t, k, err)
-			time.Sleep(time.Second)
-			result := make(chan error, 1)
-			time.AfterFunc(5*ms, func() { result <- k.Downgrade(background) })
-			time.Sleep(time.Duration(half)*ms/2 + 1)
-			only(t, "ForceUnlock", b.ForceUnlock(background, "x"))
+	scripted(5, WithRevocation()).play(t, func(a *client) {
+		b := a.client()
+		for _, at := range steps(40, ms/2) {
+			k := a.get(locking)
+			time.Sleep(sec)
+			downgraded := beginAfter(5*ms, k.Downgrade)
+			time.Sleep(at)
+			b.ok(b.ForceUnlock(background, "x"))
 			time.Sleep(50 * ms)
-			what := fmt.Sprint("after ", time.Duration(half)*ms/2)
-			only(t, what, k.Err(), redlock.ErrLost)
-			if err := <-result; err != nil {
-				only(t, what+": Downgrade", err, redlock.ErrLost)
+			a.ended(k, ErrLost)
+			if err := downgraded(); err != nil {
+				a.is(err, ErrLost)
 			}
-			only(t, what+": Unlock", k.Unlock(background), redlock.ErrLost)
-			unlock(t, b.writer(t))
-			f.clean(what)
+			a.is(k.Unlock(background), ErrLost)
+			b.done(b.get(trying))
 		}
 	})
 }
 
-// After a Downgrade that failed, Released says whether others can take the lock, whichever
-// value each node has.
-func TestReleasedAfterDowngrade(t *testing.T) {
-	bubble(t, "", func(t *testing.T) {
-		failed := 0
-		for code := range pow3(3) {
-			c := newClient(t, 3)
-			k, err := c.TryLock(background, "x")
-			must(t, k, err)
-			time.Sleep(time.Second)
-			for i, rest := 0, code; i < 3; i, rest = i+1, rest/3 {
-				fate := loss(rest % 3)
-				c.links[i].set(func(w *weather) { w.lose = func(node.Request) loss { return fate } })
-			}
-			err = k.Downgrade(background)
-			c.each((*link).clear)
-			if err == nil {
-				unlock(t, k)
-				continue
-			}
-			failed++
-			for _, what := range []string{"before Unlock", "after Unlock"} {
-				free, err := k.Released(background)
-				only(t, what, err)
-				other, err := c.servers.client(t).TryLock(background, "x")
-				same(t, fmt.Sprint(code, " ", what, ": Released"), free, err == nil)
-				if err == nil {
-					unlock(t, other)
-				}
-				only(t, "Unlock", k.Unlock(background), redlock.ErrLost)
-				time.Sleep(time.Second)
-			}
-			c.servers.quiet(t, fmt.Sprint(code))
-		}
-		same(t, "of 27, failed", failed, 20)
+// What Unlock says while the nodes have not all answered a Downgrade.
+func TestUnlockInAnUndecidedDowngrade(t *testing.T) {
+	// unlock begins a Downgrade. After d the network is well, and after more Unlock is called.
+	unlock := func(c *client, k *Lock, d, more time.Duration) error {
+		downgraded := begin(k.Downgrade)
+		time.Sleep(d)
+		c.set(well)
+		c.set(takes(ms, ms))
+		time.Sleep(more)
+		defer c.clean()
+		defer func() { c.is(downgraded(), ErrReleased) }()
+		return k.Unlock(background)
+	}
+	modelled(3).run(t, "its requests are lost", func(c *client) {
+		k := c.hold()
+		c.set(hung)
+		c.ok(unlock(c, k, ms, 0))
 	})
-}
-
-// Unlock does not count nodes as released that were down when the Downgrade began: they have
-// the old value.
-func TestUnlockDuringDowngradeWithoutQuorum(t *testing.T) {
-	bubble(t, "", func(t *testing.T) {
-		c := newClient(t, 5)
-		k, err := c.TryLock(background, "x")
-		must(t, k, err)
-		c.each((*link).die, 0, 1)
-		c.links[2].hang() // the Downgrade is not decided before its timeout
-		result := make(chan error, 1)
-		go func() { result <- k.Downgrade(background) }()
+	modelled(3).run(t, "its requests are lost, and so is the lock", func(c *client) {
+		k := c.hold()
+		c.set(hung)
+		c.seize(ttl)
+		c.is(unlock(c, k, ms, 248*ms), ErrLost) // the release is answered after the time-out
+	})
+	modelled(3).run(t, "nodes that have yet to refuse it hide no loss", func(c *client) {
+		k := c.hold()
+		c.seize(ttl)
+		c.set(takes(ms, 50*ms))
+		c.is(unlock(c, k, 5*ms, 0), ErrLost)
+	})
+	modelled(3).run(t, "one node never had the lock, and one was emptied", func(c *client) {
+		k := c.holdWithout(2)
+		time.Sleep(20 * ms)
+		c.masters[1].wipe(time.Minute, true)
+		c.ok(unlock(c, k, ms/2, 0))
+	})
+	modelled(3).run(t, "a node that refuses it had the lock", func(c *client) {
+		k := c.hold()
+		c.seize(time.Minute, 0, 2)
+		c.set(hung, 0)
+		begin(k.Downgrade)
+		time.Sleep(ms / 2)
+		c.is(k.Unlock(background), ErrNoQuorum)
+	})
+	modelled(5).run(t, "nodes that were down have the old value", func(c *client) {
+		k := c.get(trying)
+		c.set(dead, 0, 1)
+		c.set(hung, 2)
+		downgraded := begin(k.Downgrade)
 		time.Sleep(50 * ms)
-		only(t, "Unlock", k.Unlock(background), redlock.ErrNoQuorum)
-		only(t, "Downgrade", <-result, redlock.ErrReleased)
-		c.each((*link).clear)
-		c.servers.quiet(t, "Unlock")
-		c.idle(t)
+		c.is(k.Unlock(background), ErrNoQuorum)
+		c.is(downgraded(), ErrReleased)
+		c.clean()
 	})
-}
-
-// Unlock waits for the release of the old value also where the node has more to do, and was
-// not asked for the Downgrade yet.
-func TestUnlockDuringDowngradeOfBusyNodes(t *testing.T) {
-	bubble(t, "", func(t *testing.T) {
-		f := newTelling(t, 5)
-		a, b := f.locker(), f.locker()
-		unlock(t, b.writer(t)) // it is connected now
-		k := a.writer(t)
-		other := a.lock(background, "y")
+	scripted(5).run(t, "busy nodes were not asked yet", func(a *client) {
+		b := a.client()
+		b.unlock(b.get(trying)) // it is connected now
+		k, other := a.get(trying), a.ask(on("y", (*Locker).Lock))
 		time.Sleep(time.Nanosecond) // its requests are on their way
-		result := make(chan error, 1)
-		go func() { result <- k.Downgrade(background) }()
+		downgraded := begin(k.Downgrade)
 		time.Sleep(time.Nanosecond)
-		only(t, "Unlock", k.Unlock(background))
-		unlock(t, b.writer(t))
-		only(t, "Downgrade", <-result, redlock.ErrReleased)
-		g := <-other
-		unlock(t, must(t, g.k, g.err))
-		f.clean("Unlock")
+		a.unlock(k)
+		b.unlock(b.get(trying))
+		a.is(downgraded(), ErrReleased)
+		a.done(other.lock())
 	})
 }
 
-// The Reason of a lock that was lost in a Downgrade names the nodes that did not agree. After
-// a Downgrade that they agreed to, it does not name those that failed before.
-func TestReasonAfterDowngrade(t *testing.T) {
-	bubble(t, "", func(t *testing.T) {
-		c := newClient(t, 3)
-		k, err := c.TryLock(background, "x")
-		must(t, k, err)
-		c.servers[0].del("x")
-		c.servers[1].del("x")
-		only(t, "Downgrade", k.Downgrade(background), redlock.ErrLost)
-		same(t, "nodes named", fmt.Sprint(c.servers.nodeErrors(k.Reason())), "[0 1]")
-		only(t, "Unlock", k.Unlock(background), redlock.ErrLost)
-		time.Sleep(time.Second)
-
-		k, err = c.TryLock(background, "x", redlock.Lease(ttl))
-		must(t, k, err)
-		c.each((*link).hang)
-		ctx, cancel := deadline(time.Second)
-		defer cancel()
-		only(t, "Extend", k.Extend(ctx), redlock.ErrNoQuorum, context.DeadlineExceeded)
-		c.each((*link).clear)
-		only(t, "Downgrade", k.Downgrade(background))
-		time.Sleep(ttl)
-		only(t, "Reason", k.Reason(), redlock.ErrLost)
-		same(t, "nodes named", fmt.Sprint(c.servers.nodeErrors(k.Reason())), "[]")
-	})
-}
-
-// The holder may have read the Until of an ExtendFor: writers stay out for that long.
-func TestDowngradeAfterExtendFor(t *testing.T) {
-	bubble(t, "", func(t *testing.T) {
-		c := newClient(t, 3)
-		k, err := c.TryLock(background, "x", redlock.Lease(time.Second))
-		only(t, "ExtendFor", must(t, k, err).ExtendFor(background, ttl))
-		until := k.Until()
-		only(t, "Downgrade", k.Downgrade(background))
-		time.Sleep(time.Until(until) - 1)
-		only(t, "Err", k.Err())
-		_, err = c.servers.client(t).TryLock(background, "x")
-		only(t, "another writer", err, redlock.ErrHeld)
-	})
-}
-
-// No Downgrade asks for more than the MaxTTL, or moves Until back.
-func TestDowngradeKeepsUntil(t *testing.T) {
-	bubble(t, "", func(t *testing.T) {
-		f := newTelling(t, 3)
-		for _, n := range f.Nodes() {
-			n.Delay(0)
-		}
-		r := rand.New(rand.NewPCG(1, 2))
-		for _, drift := range []float64{0.01, 0.2} {
-			a := f.locker(redlock.WithDrift(drift))
-			for i := range 12 {
-				k, err := a.TryLock(background, fmt.Sprint(drift, i), redlock.Lease(time.Second))
-				must(t, k, err)
-				only(t, "ExtendFor", k.ExtendFor(background, ttl-time.Duration(i%2*r.IntN(5e9))))
-				time.Sleep(time.Duration(i % 3 * r.IntN(1e9)))
-				until := k.Until()
-				only(t, "Downgrade", k.Downgrade(background))
-				if k.Until().Before(until) {
-					t.Fatal("Until moved back")
-				}
-				unlock(t, k)
+// If no majority confirms a Downgrade, others may read already, so the lock is lost. Released says whether
+// others can take it, whichever value each node has.
+func TestDowngradeWithoutQuorum(t *testing.T) {
+	for code := range 27 {
+		fates := []loss{loss(code % 3), loss(code / 3 % 3), loss(code / 9)}
+		modelled(3).run(t, fmt.Sprint(fates), func(c *client) {
+			defer c.clean()
+			k := c.hold()
+			for i, fate := range fates {
+				c.set(loses(node.Resume, fate), i)
 			}
-		}
+			err := k.Downgrade(background)
+			if slices.Sorted(slices.Values(fates))[1] == delivered {
+				c.ok(err)
+				c.unlock(k)
+				return
+			}
+			c.is(err, ErrLost, ErrNoQuorum)
+			c.ended(k, ErrLost)
+			for range 2 { // before and after Unlock
+				free, err := k.Released(background)
+				c.ok(err)
+				c.same("Released", free, c.client().TryDo(background, "x", func(context.Context, *Lock) error { return nil }) == nil)
+				c.is(k.Unlock(background), ErrLost)
+				time.Sleep(sec)
+			}
+		})
+	}
+}
+
+// The Reason names the nodes that did not agree to a Downgrade. If they did, it does not name those that
+// failed before.
+func TestReasonAfterDowngrade(t *testing.T) {
+	modelled(3).run(t, "refused", func(c *client) {
+		k := c.get(trying)
+		c.del("x", 0, 1)
+		c.is(k.Downgrade(background), ErrLost)
+		c.blames(k.Reason(), 0, 1)
 	})
+	modelled(3).run(t, "agreed", func(c *client) {
+		k := c.get(trying, Lease(ttl))
+		c.set(hung)
+		c.is(k.Extend(c.ending(sec)), ErrNoQuorum, expired)
+		c.set(well)
+		c.ok(k.Downgrade(background))
+		time.Sleep(ttl)
+		c.is(k.Reason(), ErrLost)
+		c.blames(k.Reason())
+	})
+}
+
+// The holder may have read the Until of an ExtendFor. No Downgrade moves that back, or asks for more than
+// the MaxTTL, and writers stay out for that long.
+func TestDowngradeKeepsUntil(t *testing.T) {
+	dice := newDice(1)
+	for _, drift := range []float64{0.01, 0.2} {
+		scripted(3, WithDrift(drift)).play(t, func(c *client) {
+			c.distance(0)
+			for i := range time.Duration(12) {
+				k := c.get(locking, Lease(sec))
+				c.ok(k.ExtendFor(background, ttl-i%2*dice.upTo(5*sec)))
+				time.Sleep(i % 3 * dice.upTo(sec))
+				until := k.Until()
+				c.ok(k.Downgrade(background))
+				time.Sleep(time.Until(until) - 1)
+				c.is(c.err(trying), ErrHeld)
+				c.unlock(k)
+			}
+		})
+	}
 }

@@ -1,277 +1,164 @@
 package redlock_test
 
 import (
-	"context"
-	"fmt"
-	"slices"
-	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/quorumlock/redlock/node"
-	"github.com/quorumlock/redlock/redlock"
+	. "github.com/quorumlock/redlock/redlock"
 )
 
+// inOrder fails unless the waiters are served one after the other, when k is unlocked.
+func (f *fleet) inOrder(k *Lock, waiters ...*waiter) {
+	f.Helper()
+	for i, w := range waiters {
+		for _, behind := range waiters[i:] {
+			behind.still()
+		}
+		last := k
+		k = w.after(k)
+		f.rises(last, k)
+		time.Sleep(time.Duration(i) * 20 * ms)
+	}
+	f.done(k)
+}
+
 // Waiters with Fair are served in the order in which they came, over several Lockers.
-// Each holds the lock for a moment.
 func TestFairOrder(t *testing.T) {
-	bubble(t, "", func(t *testing.T) {
-		f := newTelling(t, 5)
-		var lockers []*listener
-		for range 4 {
-			l := f.locker()
-			k, err := l.Lock(background, "y", redlock.Fair()) // it knows the clocks of the nodes
-			unlock(t, must(t, k, err))
-			lockers = append(lockers, l)
-		}
-		first, err := lockers[0].Lock(background, "x")
-		must(t, first, err)
-		var all sync.WaitGroup
-		var served []int
-		var tokens []uint64
+	rows(t, scripted(5), lockOrPermit, func(f *client, take way) {
+		lockers, first := []*client{f, f.client(), f.client(), f.client()}, f.get(take)
+		var waiters []*waiter
 		for i := range 12 {
-			all.Go(func() {
-				k, err := lockers[i*7%4].Lock(background, "x", redlock.Fair())
-				if must(t, k, err); err == nil {
-					served, tokens = append(served, i), append(tokens, k.Token()) // only one holder at a time
-					time.Sleep(time.Duration(i) * 20 * ms)
-					unlock(t, k)
-				}
-			})
-			time.Sleep(50 * ms) // the waiter has its ticket
+			waiters = append(waiters, lockers[i*7%4].ask(take, Fair()))
+			time.Sleep(70 * ms) // it has its ticket
 		}
-		unlock(t, first)
-		all.Wait()
-		if !slices.IsSorted(tokens) {
-			t.Errorf("tokens %v", tokens)
-		}
-		if !slices.IsSorted(served) || len(served) != 12 {
-			t.Errorf("served in the order %v", served)
-		}
-		f.clean("all")
+		f.inOrder(first, waiters...)
+	})
+	scripted(5).run(t, "the first Locker is not connected yet", func(listens *client) {
+		held, early := listens.get(acquiring(1), Fair()), listens.client().ask(acquiring(1), Fair())
+		time.Sleep(10 * ms)
+		late := listens.ask(acquiring(1), Fair())
+		time.Sleep(500 * ms)
+		listens.inOrder(held, early, late)
 	})
 }
 
-// If the first waiter was cut off, the others wait until its time in the queues is over.
-// If its Locker is gone, they do not wait at all.
-func TestDeadHead(t *testing.T) {
-	for name, c := range map[string]struct {
-		die   func(l *listener)
-		bound time.Duration
+// Two calls of one Locker are served in their order, also beside a slow node (R14).
+func TestFairBesideASlowNode(t *testing.T) {
+	rows(t, scripted(3), lockOrPermit, func(c *client, take way) {
+		held := c.client().get(take)
+		c.set(takes(0, 200*ms), 2)
+		early, late := c.queue(take, Fair()), c.ask(take, Fair())
+		time.Sleep(50 * ms)
+		c.inOrder(held, early, late)
+	})
+	scripted(3).run(t, "a free name", func(c *client) {
+		c.set(takes(0, 200*ms), 2)
+		early, late := c.queue(fairly), c.ask(fairly)
+		c.inOrder(early.lock(), late)
+	})
+}
+
+// A newcomer does not take a free name while another waits, not even in the moment between two holders.
+func TestFairDoesNotBarge(t *testing.T) {
+	scripted(5).run(t, "at any moment", func(a *client) {
+		b, c := a.client(), a.client()
+		held := b.get(locking)
+		for _, at := range steps(30, ms/2) {
+			waits, unlocked := a.queue(fairly), begin(held.Unlock)
+			time.Sleep(at)
+			late := c.ask(fairly)
+			held = late.after(waits.lock())
+			a.ok(unlocked())
+			a, b, c = b, c, a
+		}
+		a.done(held)
+	})
+	scripted(5).run(t, "the first does not know yet that the name is free", func(a *client) {
+		held, waits := a.client().get(locking), a.queue(fairly)
+		a.set(deaf)
+		a.unlock(held)
+		late := a.client().ask(fairly)
+		a.inOrder(waits.lock(), late)
+	})
+}
+
+// If nobody wants a free name, Fair takes it in a few round trips. With Wait(0) there is one round in any case.
+func TestFairAlone(t *testing.T) {
+	scripted(5).play(t, func(a *client) {
+		b := a.client()
+		a.unlock(a.get(fairly)) // it connects first
+		for range 2 {
+			a.start()
+			k := a.get(fairly)
+			a.within(0, 50*ms)
+			a.unlock(k)
+		}
+		a.clean()
+		rounds, k := a.asked(node.Acquire), a.get(fairly, Wait(0))
+		a.same("rounds", a.asked(node.Acquire), rounds+1)
+		b.is(b.err(fairly, Wait(0)), ErrHeld)
+		b.same("rounds and looks", []int{b.asked(node.Acquire), b.asked(node.Enter)}, "[1 0]")
+		b.is(b.err(fairly, Wait(100*ms)), ErrHeld)
+		a.done(k)
+	})
+}
+
+// The clocks of the nodes are set while a Locker knows them, or while somebody waits; or the machine of a
+// Locker was suspended, which looks the same from there. Waiters are served in their order nevertheless.
+func TestFairAndClocks(t *testing.T) {
+	for name, r := range map[string]struct {
+		before, meanwhile time.Duration // steps of the nodes' clocks: before all wait, and as the first does
+		slept             time.Duration // by the machine of the last one
+		knows             int           // who has read the clocks before that
 	}{
-		"cut off": {func(l *listener) { l.each(func(s *spy) { s.cut = true; deaf(s) }) }, 3*heartbeat + heartbeat + nodeTimeout},
-		"gone": {func(l *listener) {
-			l.each(func(s *spy) { s.cut = true })
-			for _, s := range l.spies {
-				s.Redis.Close() // the process has ended
-			}
-		}, 100 * ms},
-		"cancelled": {nil, 100 * ms},
+		"set back":                  {before: -time.Hour, knows: 1},
+		"set forward":               {before: time.Hour, knows: 3},
+		"set back in the middle":    {meanwhile: -time.Hour},
+		"set forward in the middle": {meanwhile: time.Hour},
+		"suspended":                 {slept: time.Hour, knows: 3},
 	} {
-		bubble(t, name, func(t *testing.T) {
-			f := newTelling(t, 5)
-			a, b, dead := f.locker(), f.locker(), f.locker()
-			first, err := b.Lock(background, "x")
-			must(t, first, err)
-			ctx, stop := context.WithCancel(background)
-			defer stop()
-			_ = dead.lock(ctx, "x", redlock.Fair())
-			time.Sleep(100 * ms)
-			waits := a.lock(background, "x", redlock.Fair())
-			time.Sleep(100 * ms)
-			if c.die == nil {
-				stop()
-			} else {
-				c.die(dead)
-			}
-			time.Sleep(10 * ms)
-			began := time.Now()
-			unlock(t, first)
-			g := <-waits
-			must(t, g.k, g.err)
-			if d := g.at.Sub(began); d > c.bound {
-				t.Errorf("had after %v, at most %v", d, c.bound)
-			}
-			unlock(t, g.k)
-			if c.die == nil {
-				f.clean("it")
-			}
+		t.Run(name, func(t *testing.T) {
+			rows(t, scripted(5), lockOrPermit, func(f *client, take way) {
+				all := []*client{f, f.client(), f.client(), f.client()}
+				step := func(by time.Duration) {
+					for _, c := range all {
+						c.set(func(w *weather) { w.ahead += by })
+					}
+				}
+				f.unlock(f.must(all[r.knows].Lock(background, "y", Fair())))
+				if r.slept == 0 {
+					time.Sleep(heartbeat)
+				}
+				step(r.before)
+				all[3].suspend(r.slept)
+				held, first := f.get(take, Fair()), all[1].queue(take, Fair())
+				step(r.meanwhile)
+				second, third := all[2].queue(take, Fair()), all[3].queue(take, Fair())
+				time.Sleep(2*heartbeat + 300*ms) // two looks; who holds still listens
+				f.inOrder(held, first, second, third)
+			})
 		})
 	}
 }
 
-// With Fair, a newcomer does not take a free name while another waits, not even in the
-// moment between two holders.
-func TestFairDoesNotBarge(t *testing.T) {
-	bubble(t, "", func(t *testing.T) {
-		f := newTelling(t, 5)
-		a, b, c := f.locker(), f.locker(), f.locker()
-		held, err := b.Lock(background, "x")
-		must(t, held, err)
-		for i := range 30 {
-			waits := a.lock(background, "x", redlock.Fair())
-			time.Sleep(100 * ms)
-			go func() { _ = held.Unlock(background) }()
-			time.Sleep(time.Duration(i) * ms / 2)
-			late := c.lock(background, "x", redlock.Fair())
-			g := <-waits
-			must(t, g.k, g.err)
-			still(t, fmt.Sprint("it came later ", i), late)
-			unlock(t, g.k)
-			g = <-late
-			held = must(t, g.k, g.err)
-			a, b, c = b, c, a
-		}
-		unlock(t, held)
-		f.clean("it")
+// A Fair waiter corrects its ticket if its second look has read the clocks better than the first.
+func TestCorrection(t *testing.T) {
+	scripted(3).run(t, "it overtakes no earlier waiter of its Locker", func(c *client) {
+		held := c.client().get(locking)
+		c.set(func(w *weather) { w.ahead = 800 * ms }, 2)
+		c.set(hung, 0)
+		early := c.ask(fairly)
+		time.Sleep(600 * ms)
+		c.set(well)
+		late := c.ask(fairly)
+		time.Sleep(3 * sec)
+		c.inOrder(held, early, late)
 	})
-}
-
-// This is also so if the first waiter does not know yet that the name is free.
-func TestFairDoesNotBargeInSilence(t *testing.T) {
-	bubble(t, "", func(t *testing.T) {
-		f := newTelling(t, 5)
-		a, b, c := f.locker(), f.locker(), f.locker()
-		held, err := b.Lock(background, "x")
-		must(t, held, err)
-		waits := a.lock(background, "x", redlock.Fair())
-		time.Sleep(150 * ms)
-		a.each(deaf)
-		unlock(t, held)
-		late := c.lock(background, "x", redlock.Fair())
-		g := <-waits
-		must(t, g.k, g.err)
-		still(t, "it came later", late)
-		unlock(t, g.k)
-		g = <-late
-		unlock(t, must(t, g.k, g.err))
-		f.clean("it")
+	scripted(3).run(t, "it makes no look for that after its Wait", func(c *client) {
+		c.client().hold()
+		c.set(hung, 2)
+		c.is(c.err(fairly, Wait(100*ms)), ErrHeld)
+		c.within(0, 110*ms+nodeTimeout)
 	})
-}
-
-// If nobody wants a free name, Fair takes it in a few round trips. With Wait(0) there is
-// one round in any case.
-func TestFairAlone(t *testing.T) {
-	bubble(t, "", func(t *testing.T) {
-		f := newTelling(t, 5)
-		a, b := f.locker(), f.locker()
-		for i := range 3 {
-			began := time.Now()
-			k, err := a.Lock(background, "x", redlock.Fair())
-			must(t, k, err)
-			if d := time.Since(began); i > 0 && d > 50*ms { // the first Locker connects first
-				t.Errorf("took %v", d)
-			}
-			unlock(t, k)
-		}
-		f.clean("it")
-		rounds := a.asked(node.Acquire)
-		k, err := a.Lock(background, "x", redlock.Fair(), redlock.Wait(0))
-		must(t, k, err)
-		same(t, "rounds", a.asked(node.Acquire), rounds+1)
-		_, err = b.Lock(background, "x", redlock.Fair(), redlock.Wait(0))
-		only(t, "Lock", err, redlock.ErrHeld)
-		same(t, "rounds", b.asked(node.Acquire), 1)
-		same(t, "looks", b.asked(node.Enter), 0)
-		_, err = b.Lock(background, "x", redlock.Fair(), redlock.Wait(100*ms))
-		only(t, "Lock", err, redlock.ErrHeld)
-		unlock(t, k)
-		f.clean("it")
-	})
-}
-
-// Permits are given in the order of the calls, even if the first Locker is not connected
-// yet when it is its turn.
-func TestFairOrderOfCalls(t *testing.T) {
-	bubble(t, "", func(t *testing.T) {
-		f := newTelling(t, 5)
-		listens := f.locker()
-		g := <-listens.acquire(background, 1, redlock.Fair())
-		held := must(t, g.k, g.err)
-		early := f.locker().acquire(background, 1, redlock.Fair())
-		time.Sleep(10 * ms)
-		late := listens.acquire(background, 1, redlock.Fair())
-		time.Sleep(500 * ms)
-		unlock(t, held)
-		for i := range 2 {
-			select {
-			case g = <-early:
-				same(t, "early", i, 0)
-			case g = <-late:
-				same(t, "late", i, 1)
-			}
-			unlock(t, must(t, g.k, g.err))
-		}
-	})
-}
-
-// The clocks of the nodes are set while a Locker knows them, or while somebody waits; or the
-// machine of a Locker was suspended, which looks the same from there. Waiters are served in
-// the order in which they came nevertheless.
-func TestFairAndClocks(t *testing.T) {
-	const hour = time.Hour
-	for name, c := range map[string]struct {
-		before, meanwhile time.Duration // steps of the nodes' clocks, back: before all wait, and as the first does
-		slept             time.Duration // by the machine of the last one
-		knows             int           // who has read the clocks before that
-	}{
-		"set back":                  {before: hour, knows: 1},
-		"set forward":               {before: -hour, knows: 3},
-		"set back in the middle":    {meanwhile: hour},
-		"set forward in the middle": {meanwhile: -hour},
-		"suspended":                 {slept: hour, knows: 3},
-	} {
-		for what, take := range map[string]func(l *redlock.Locker) (*redlock.Lock, error){
-			"lock": func(l *redlock.Locker) (*redlock.Lock, error) { return l.Lock(background, "x", redlock.Fair()) },
-			"permit": func(l *redlock.Locker) (*redlock.Lock, error) {
-				return l.Semaphore("x", 1).Acquire(background, redlock.Fair())
-			},
-		} {
-			bubble(t, name+"/"+what, func(t *testing.T) {
-				f := newTelling(t, 5)
-				var steps, slept atomic.Int64
-				var lockers []*redlock.Locker
-				for i := range 4 {
-					asleep := new(atomic.Int64)
-					if i == 3 {
-						asleep = &slept
-					}
-					l := f.stepped(&steps, asleep)
-					if i == c.knows {
-						k, err := l.Lock(background, "y", redlock.Fair())
-						unlock(t, must(t, k, err))
-					}
-					lockers = append(lockers, l)
-				}
-				if c.slept == 0 {
-					time.Sleep(heartbeat)
-				}
-				steps.Store(c.before.Microseconds())
-				slept.Store(c.slept.Microseconds())
-				held, err := take(lockers[0])
-				must(t, held, err)
-				served := make(chan int, 3)
-				for i, l := range lockers[1:] {
-					go func() {
-						k, err := take(l)
-						must(t, k, err)
-						served <- i
-						time.Sleep(50 * ms)
-						unlock(t, k)
-					}()
-					time.Sleep(100 * ms)
-					if i == 0 {
-						steps.Add(c.meanwhile.Microseconds())
-					}
-				}
-				time.Sleep(2*heartbeat + 300*ms) // two looks; who holds still listens
-				unlock(t, held)
-				for i := range 3 {
-					same(t, "served", <-served, i)
-				}
-				time.Sleep(time.Second) // the last one unlocks
-			})
-		}
-	}
 }

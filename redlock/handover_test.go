@@ -1,352 +1,312 @@
 package redlock_test
 
 import (
+	"fmt"
+	"slices"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/quorumlock/redlock/node"
-	"github.com/quorumlock/redlock/redlock"
+	. "github.com/quorumlock/redlock/redlock"
 )
 
-// The holder hands the lock over (R13): the nodes send the lock to the waiter, which
-// makes no round.
+// The holder hands the lock over (R13): the nodes send it to the waiter, which makes no round. Two Lockers
+// do so again and again, each time with a greater token.
 func TestHandOver(t *testing.T) {
-	bubble(t, "", func(t *testing.T) {
-		f := newTelling(t, 5)
-		a, b, held, waits := f.pair()
+	scripted(5).play(t, func(a *client) {
+		b, held, waits := a.behind()
 		rounds := a.asked(node.Acquire)
 		time.Sleep(2 * heartbeat)
-		still(t, "while it is held", waits)
-		unlock(t, held)
-		g := <-waits
-		k := must(t, g.k, g.err)
-		same(t, "rounds while it waited, and at the hand-over", a.asked(node.Acquire), rounds)
-		same(t, "passed by", b.asked(node.Pass), 1)
-		if k.Token() <= held.Token() {
-			t.Errorf("token %d after %d", k.Token(), held.Token())
-		}
+		k := waits.after(held)
+		a.same("rounds and hand-overs", []int{a.asked(node.Acquire), b.asked(node.Pass)}, []int{rounds, 1})
+		a.that(a.events(AcquireEnded)[1].Handed, "the event does not say so")
+		a.rises(held, k)
 		time.Sleep(10 * ms) // for the slowest
-		same(t, "nodes that have it", f.holders("x", k.Value()), 5)
-		same(t, "error", k.Err(), nil)
-		if _, err := b.TryLock(background, "x"); err == nil {
-			t.Error("two holders")
-		}
-		unlock(t, k)
-		f.clean("two locks")
-	})
-}
+		a.same("nodes", len(a.have(k.Value())), 5)
+		b.is(b.err(trying), ErrHeld)
 
-// Two Lockers hand the lock over again and again. Each time the token is greater, and
-// there are never two holders.
-func TestHandOverAgainAndAgain(t *testing.T) {
-	bubble(t, "", func(t *testing.T) {
-		f := newTelling(t, 5)
-		a, b, held, waits := f.pair()
-		rounds := a.asked(node.Acquire) + b.asked(node.Acquire)
-		next := []*listener{b, a}
+		rounds, waits = a.asked(node.Acquire)+b.asked(node.Acquire), b.queue(locking)
 		for i := range 20 {
-			again := next[i%2].lock(background, "x")
+			again := []*client{a, b}[i%2].ask(locking)
 			time.Sleep(time.Duration(i) * 30 * ms)
-			still(t, "before the unlock", waits)
-			last := held.Token()
-			unlock(t, held)
-			g := <-waits
-			held, waits = must(t, g.k, g.err), again
-			if held.Token() <= last {
-				t.Fatalf("token %d after %d", held.Token(), last)
-			}
-			same(t, "of two minutes' use, error", held.Err(), nil)
+			held, k, waits = k, waits.after(k), again
+			a.rises(held, k)
 		}
-		asked := a.asked(node.Acquire) + b.asked(node.Acquire) - rounds
-		if asked > 21 { // one round before it waits, since the name was not known to be busy
-			t.Errorf("%d rounds for 20 hand-overs", asked)
-		}
-		if passed := a.asked(node.Pass) + b.asked(node.Pass); passed < 18 {
-			t.Errorf("%d of 20 locks were handed over", passed)
-		}
-		unlock(t, held)
-		g := <-waits
-		unlock(t, must(t, g.k, g.err))
-		f.clean("22 locks")
+		rounds = a.asked(node.Acquire) + b.asked(node.Acquire) - rounds // one before each wait, if the name is not known to be busy
+		passed := a.asked(node.Pass) + b.asked(node.Pass)
+		a.that(rounds <= 21 && passed >= 19, "%d rounds and %d hand-overs for 20 locks", rounds, passed)
+		a.done(waits.after(k))
 	})
 }
 
-// A node restarts while all locks are handed over, so that no acquire reaches it. After
-// its quarantine it takes part again (R10).
+// A node restarts while all locks are handed over, so that no acquire reaches it. After its quarantine it
+// takes part again (R10).
 func TestHandOverAfterARestart(t *testing.T) {
-	bubble(t, "", func(t *testing.T) {
-		f := newTelling(t, 5)
-		a, b, held, waits := f.pair()
-		if err := f.Node(4).RestartEmpty(); err != nil {
-			t.Fatal(err)
+	scripted(3).play(t, func(a *client) {
+		b, held, waits := a.behind()
+		a.ok(a.embedded.Node(2).RestartEmpty())
+		for i, end := 0, time.Now().Add(ttl+5*heartbeat); time.Now().Before(end); i++ {
+			again := []*client{b, a}[i%2].ask(locking)
+			time.Sleep(70 * ms) // too short for a renewal, and for setting the value on the other nodes
+			held, waits = waits.after(held), again
 		}
-		rounds := a.asked(node.Acquire) + b.asked(node.Acquire)
-		next := []*listener{b, a}
-		began := time.Now()
-		for i := 0; time.Since(began) < ttl+5*heartbeat; i++ {
-			again := next[i%2].lock(background, "x")
-			time.Sleep(50 * ms) // too short for a renewal, and for setting the value on the other nodes
-			unlock(t, held)
-			g := <-waits
-			held, waits = must(t, g.k, g.err), again
-		}
-		if n := a.asked(node.Acquire) + b.asked(node.Acquire) - rounds; n > 5 {
-			t.Errorf("%d rounds: the test shows nothing", n)
-		}
+		a.that(a.asked(node.Acquire)+b.asked(node.Acquire) < 10, "so many rounds that the test shows nothing")
 		time.Sleep(20 * ms)
-		same(t, "nodes that have it", f.holders("x", held.Value()), 5)
-		settled := 0
-		for _, l := range next {
-			l.mu.Lock()
-			for _, e := range l.events {
-				if e.Kind == redlock.NodeSettled {
-					settled++
-					only(t, "settled", e.Err)
-				}
-			}
-			l.mu.Unlock()
+		a.same("nodes", len(a.have(held.Value())), 3)
+		settled := append(a.events(NodeSettled), b.events(NodeSettled)...)
+		a.that(len(settled) == 1 || len(settled) == 2, "events %v", settled)
+		for _, e := range settled {
+			a.ok(e.Err)
 		}
-		if settled < 1 || settled > 2 {
-			t.Errorf("told %d times that it was settled", settled)
-		}
-		unlock(t, held)
-		g := <-waits
-		unlock(t, must(t, g.k, g.err))
-		f.clean("hand-overs")
+		a.done(waits.after(held))
 	})
-}
-
-// The validity of a lock counts from a moment before the nodes gave the key, however late
-// their messages arrive.
-func TestUntilOfAHandOver(t *testing.T) {
-	for _, late := range []time.Duration{0, 50 * ms, 200 * ms, 700 * ms, 900 * ms} {
-		bubble(t, late.String(), func(t *testing.T) {
-			f := newTelling(t, 3)
-			a, _, held, waits := f.pair()
-			a.each(func(s *spy) {
-				s.post = func(m node.Message, deliver func(node.Message)) {
-					time.AfterFunc(late, func() { deliver(m) })
-				}
-			})
-			time.Sleep(heartbeat - 150*ms) // a look has just been answered
-			looks := a.asked(node.Enter)
-			passed := time.Now()
-			unlock(t, held)
-			g := <-waits
-			k := must(t, g.k, g.err)
-			if a.asked(node.Enter) == looks && k.Until().After(passed.Add(valid)) {
-				t.Errorf("told %v late: believed in until %v after the hand-over, at most %v", late, k.Until().Sub(passed), valid)
-			}
-			if left := time.Until(k.Until()); left < ttl/2 {
-				t.Errorf("told %v late: only %v left", late, left)
-			}
-			f.outlived(k)
-			unlock(t, k)
-			f.clean("it")
-		})
-	}
 }
 
 // outlived fails unless a majority of the keys lives until Until.
-func (f telling) outlived(k *redlock.Lock) {
-	f.t.Helper()
-	live := 0
-	for _, n := range f.Nodes() {
-		left := n.Client().PTTL(background, "x").Val()
-		if n.Client().Get(background, "x").Val() == k.Value() && !time.Now().Add(left).Before(k.Until()) {
-			live++
-		}
-	}
-	if live <= f.Len()/2 {
-		f.t.Errorf("%d of %d keys outlive Until, in %v", live, f.Len(), time.Until(k.Until()))
-	}
+func (f *fleet) outlived(k *Lock) {
+	f.Helper()
+	live := slices.DeleteFunc(f.have(k.Value()), func(i int) bool { return f.expiry(i) < k.Until().Sub(f.began) })
+	f.that(len(live) >= f.majority(), "only the keys on %v outlive Until", live)
 }
 
-// A lock with a short TTL of its own has most of it left when it is handed over, also if
-// the nodes are slow. It is renewed in time, and each has one end by its events.
-func TestHandOverToAShortTTL(t *testing.T) {
-	for name, opt := range map[string]redlock.LockOption{"TTL": redlock.TTL(600 * ms), "Lease": redlock.Lease(600 * ms)} {
-		bubble(t, name, func(t *testing.T) {
-			f := newTelling(t, 3)
-			for i := range 4 {
-				a, _, held, waits := f.pair(opt)
-				a.each(func(s *spy) { s.back = time.Duration(i/2) * 100 * ms })
-				time.Sleep(time.Second + time.Duration(i%2*250+250)*ms)
-				unlock(t, held)
-				g := <-waits
-				k := must(t, g.k, g.err)
-				if left := time.Until(k.Until()); left < 300*ms {
-					t.Errorf("%v left", left)
-				}
-				time.Sleep(200 * ms)
-				unlock(t, k)
-				a.mu.Lock()
-				left := 0
-				for _, e := range a.events {
-					switch e.Kind {
-					case redlock.AcquireEnded:
-						left++
-					case redlock.LockLost, redlock.ReleaseEnded:
-						left--
-					}
-				}
-				a.mu.Unlock()
-				same(t, "held, by the events", left, 0)
-			}
-		})
-	}
-}
-
-// Validity counts from the latest look that a majority of grants came after. Here two
-// nodes give the key at the same time, and only the third has answered a look since.
-func TestUntilOfAHandOverInParts(t *testing.T) {
-	bubble(t, "", func(t *testing.T) {
-		f := newTelling(t, 3)
-		a, b, held, waits := f.pair()
-		var late box
-		a.each(func(s *spy) { s.post = late.keep })
-		a.each(func(s *spy) { s.cut = true }, 0, 1)
-		b.each(func(s *spy) { s.slow = 2 * time.Second }, 2)
-		unlock(t, held)
-		time.Sleep(2*time.Second + 50*ms)
-		still(t, "all nodes gave it the key, none has told it", waits)
-		same(t, "messages", late.open(), 3)
-		g := <-waits
-		k := must(t, g.k, g.err)
-		f.outlived(k)
-		if left := time.Until(k.Until()); left > ttl-2*time.Second {
-			t.Errorf("%v left", left)
-		}
+// The validity of a lock counts from a moment before the nodes gave the key, however late their messages
+// arrive: from when the last look was sent that a majority answered with "not yours".
+func TestUntilOfAHandOver(t *testing.T) {
+	each(t, scripted(3), []time.Duration{0, 50 * ms, 200 * ms, 700 * ms, 900 * ms}, func(a *client, late time.Duration) {
+		_, held, waits := a.behind()
+		a.set(toldLate(late))
+		time.Sleep(heartbeat - 150*ms)
+		looks := a.asked(node.Enter)
+		k := waits.after(held)
+		until := k.Until().Sub(a.began)
+		a.that(until <= valid || a.asked(node.Enter) > looks, "believed in until %v after the hand-over", until)
+		a.that(time.Until(k.Until()) > ttl/2, "only %v left", time.Until(k.Until()))
+		a.outlived(k)
+		a.done(k)
 	})
-}
-
-// Messages that arrive long after the keys have expired make no lock.
-func TestHandOverThatIsToldTooLate(t *testing.T) {
-	bubble(t, "", func(t *testing.T) {
-		f := newTelling(t, 3)
-		a, b, held, waits := f.pair(redlock.Lease(time.Second))
-		// Nothing reaches a, neither answers nor messages, until its keys have expired
-		// and b has the lock again. Then everything arrives, the messages last.
+	scripted(3).run(t, "while the answer to a look is on its way", func(a *client) {
+		_, held, waits := a.behind()
+		a.set(takes(0, 200*ms))
+		a.set(toldLate(300 * ms))
+		a.nextLook()
+		a.outlived(waits.after(held))
+	})
+	scripted(3).run(t, "two nodes gave it early, and only the third has answered a look since", func(a *client) {
+		b, held, waits := a.behind()
 		var late box
-		a.each(func(s *spy) { s.cut, s.post = true, late.keep })
-		unlock(t, held)
+		a.set(posts(late.keep))
+		a.set(hung, 0, 1)
+		b.set(takes(2*sec, 0), 2)
+		b.unlock(held)
+		time.Sleep(2*sec + 50*ms)
+		waits.still()
+		a.same("messages", late.open(), 3)
+		k := waits.lock()
+		a.outlived(k)
+		a.that(time.Until(k.Until()) <= ttl-2*sec, "%v left", time.Until(k.Until()))
+	})
+	scripted(3).run(t, "messages after the keys have expired make no lock", func(a *client) {
+		b, held, waits := a.behind(Lease(sec))
+		var late box
+		a.set(func(w *weather) { w.hung, w.post = true, late.keep })
+		b.unlock(held)
 		time.Sleep(100 * ms)
-		same(t, "nodes that gave a the key", f.holders("x", a.times(node.Enter)[0].Value), 3)
+		a.same("nodes that gave it the key", len(a.have(a.sent(node.Enter)[0].Value)), 3)
 		time.Sleep(1200 * ms)
-		k, err := b.TryLock(background, "x")
-		must(t, k, err)
-		a.each(func(s *spy) { s.cut = false })
+		held = b.get(trying)
+		a.set(well)
 		time.Sleep(heartbeat)
-		same(t, "messages", late.open(), 3)
+		a.same("messages", late.open(), 3)
 		time.Sleep(100 * ms)
-		still(t, "b holds it", waits)
-		a.each(func(s *spy) { s.post = nil })
-		unlock(t, k)
-		g := <-waits
-		k = must(t, g.k, g.err)
-		unlock(t, k)
-		f.clean("it")
+		a.done(waits.after(held))
 	})
 }
 
-// A look counts from the time when it was sent, not from its answer. The node may have
-// given the key in between.
-func TestUntilOfAHandOverDuringALook(t *testing.T) {
-	bubble(t, "", func(t *testing.T) {
-		f := newTelling(t, 3)
-		a, _, held, waits := f.pair()
-		a.each(func(s *spy) {
-			s.back = 200 * ms
-			s.post = func(m node.Message, deliver func(node.Message)) { time.AfterFunc(300*ms, func() { deliver(m) }) }
+// A lock with a short TTL of its own has most of it left when it is handed over, also if the nodes are
+// slow. It is renewed in time, and has one end by its events.
+func TestHandOverToAShortTTL(t *testing.T) {
+	for i := range time.Duration(4) {
+		rows(t, scripted(3), map[string]LockOption{"TTL": TTL(600 * ms), "Lease": Lease(600 * ms)}, func(a *client, opt LockOption) {
+			_, held, waits := a.behind(opt)
+			a.set(takes(0, i/2*100*ms))
+			time.Sleep(1250*ms + i%2*250*ms)
+			k := waits.after(held)
+			a.that(time.Until(k.Until()) >= 300*ms, "%v left", time.Until(k.Until()))
+			time.Sleep(200 * ms)
+			a.unlock(k)
+			a.same("ends", len(a.events(LockLost, ReleaseEnded)), len(a.events(AcquireEnded)))
 		})
-		for looks := a.asked(node.Enter); a.asked(node.Enter) == looks; {
-			time.Sleep(ms)
+	}
+}
+
+// A Lease has nine tenths of its time, however long ago the last look was.
+func TestLeaseHandedOver(t *testing.T) {
+	scripted(3).play(t, func(a *client) {
+		b := a.client()
+		for _, at := range steps(12, 80*ms) {
+			held, waits := a.get(locking), b.queue(locking, Lease(sec))
+			time.Sleep(sec + at)
+			k := waits.after(held)
+			a.that(time.Until(k.Until()) >= 900*ms, "%v left", time.Until(k.Until()))
+			a.unlock(k)
 		}
-		time.Sleep(10 * ms) // the node has answered, but the answer is still on its way
-		unlock(t, held)
-		g := <-waits
-		k := must(t, g.k, g.err)
-		f.outlived(k)
-		unlock(t, k)
 	})
 }
 
 // A hand-over also works without the guard and without tokens.
 func TestHandOverWithoutRules(t *testing.T) {
-	for name, opts := range map[string][]redlock.Option{
-		"no fencing": {redlock.WithoutFencing()},
-		"no guard":   {redlock.WithoutRestartGuard()},
-		"neither":    {redlock.WithoutFencing(), redlock.WithoutRestartGuard()},
-	} {
-		bubble(t, name, func(t *testing.T) {
-			f := newTelling(t, 3)
-			var lockers []*redlock.Locker
-			for range 2 {
-				l, err := redlock.New(f.Clients(), opts...)
-				if err != nil {
-					t.Fatal(err)
-				}
-				defer l.Close()
-				lockers = append(lockers, l)
-			}
-			k, err := lockers[0].Lock(background, "x")
-			must(t, k, err)
-			for i := range 6 {
-				got := make(chan *redlock.Lock)
-				go func() {
-					k, _ := lockers[1-i%2].Lock(background, "x")
-					got <- k
-				}()
-				time.Sleep(200 * ms)
-				began := time.Now()
-				unlock(t, k)
-				k = must(t, <-got, nil)
-				if d := time.Since(began); d > 50*ms {
-					t.Errorf("hand-over %d took %v", i, d)
-				}
-				f.outlived(k)
-			}
-			unlock(t, k)
-			f.clean("it")
-		})
-	}
+	rows(t, scripted(3), map[string][]Option{
+		"no fencing": {WithoutFencing()}, "no guard": {WithoutRestartGuard()}, "neither": {WithoutFencing(), WithoutRestartGuard()},
+	}, func(f *client, opts []Option) {
+		both := []*client{f.plain(opts...), f.plain(opts...)}
+		k := both[1].get(locking)
+		for i := range 6 {
+			k = both[i%2].queue(locking).after(k)
+			f.within(0, 50*ms)
+			f.outlived(k)
+		}
+		f.done(k)
+	})
 }
 
-// A holder WithoutFencing raises no counter when it hands the lock over. Who has fencing
-// gets a token nevertheless, above all before it, and is not overtaken for that.
+// A holder WithoutFencing raises no counter when it hands the lock over. Who has fencing gets a token
+// nevertheless, above all before it, and is not overtaken for that.
 func TestHandOverWithoutFencing(t *testing.T) {
-	for name, opts := range map[string][]redlock.LockOption{"": nil, "Fair": {redlock.Fair()}, "Lease": {redlock.Lease(ttl)}} {
-		bubble(t, name, func(t *testing.T) {
-			f := newTelling(t, 5)
-			plain, a, b := f.fenced(false), f.locker(), f.locker()
-			a.each(func(s *spy) { s.slow = 5 * ms }) // b would be quicker, if the name were free
-			last := uint64(0)
-			for range 5 {
-				g := <-plain.lock(background, "x", opts...)
-				held := must(t, g.k, g.err)
-				first := a.lock(background, "x", opts...)
-				time.Sleep(100 * ms)
-				second := b.lock(background, "x", opts...)
-				time.Sleep(2 * heartbeat) // plain learns who is next, if it listens
-				for _, waits := range []<-chan got{first, second} {
-					unlock(t, held)
-					g = <-waits
-					held = must(t, g.k, g.err)
-					if held.Token() <= last {
-						t.Errorf("token %d after %d", held.Token(), last)
-					}
-					last = held.Token()
+	rows(t, scripted(5), map[string]LockOption{"plain": nil, "Fair": Fair(), "Lease": Lease(ttl)}, func(a *client, opt LockOption) {
+		unfenced, b := a.plain(WithoutFencing()), a.client()
+		a.set(takes(5*ms, 0)) // b would be quicker, if the name were free
+		last := b.get(locking)
+		for range 3 {
+			held := unfenced.queue(locking, opt).after(last) // it has waited, and so listens
+			first, second := a.queue(locking, opt), b.ask(locking, opt)
+			time.Sleep(2 * heartbeat)
+			k := first.after(held)
+			next := second.after(k)
+			a.rises(last, k, next)
+			last = next
+		}
+		a.same("tokens that were asked for", a.asked(node.Resume), 3)
+		a.done(last)
+	})
+}
+
+// A node dies during a hand-over, or does not know the waiter. The waiter gets the lock all the same, and
+// grants of single nodes are released.
+func TestPartialHandOver(t *testing.T) {
+	type row struct {
+		strike func(a, holder *client)
+		most   time.Duration
+		alive  int
+	}
+	rows(t, scripted(5), map[string]row{
+		"two are deaf":    {func(a, _ *client) { a.set(deaf, 1, 3) }, 50 * ms, 5},
+		"three are deaf":  {func(a, _ *client) { a.set(deaf, 0, 1, 3) }, nodeTimeout + 100*ms, 5},
+		"all are deaf":    {func(a, _ *client) { a.set(deaf) }, heartbeat + nodeTimeout + 100*ms, 5},
+		"three forgot it": {func(a, _ *client) { a.del(node.QueueKey("x"), 0, 1, 2) }, nodeTimeout + 100*ms, 5},
+		"three hang":      {func(_, b *client) { b.set(takes(sec, 0), 0, 1, 2) }, sec + heartbeat + nodeTimeout + 100*ms, 5},
+		"two are killed": {func(a, _ *client) {
+			a.embedded.Node(0).Kill()
+			a.embedded.Node(1).Kill()
+		}, 50 * ms, 3},
+	}, func(a *client, r row) {
+		b, held, waits := a.behind()
+		r.strike(a, b)
+		a.start()
+		_ = held.Unlock(background) // too few nodes may have it by the time that it arrives
+		k := waits.lock()
+		a.within(0, r.most)
+		a.rises(held, k)
+		a.set(well)
+		time.Sleep(third + heartbeat) // the next renewal at the latest
+		a.same("nodes", len(a.have(k.Value())), r.alive)
+		a.done(k)
+	})
+}
+
+// A lock that was handed over is an ordinary lock. An early renewal sets it on the nodes that had no part.
+func TestHandedLockIsRenewed(t *testing.T) {
+	scripted(5).play(t, func(a *client) {
+		_, held, waits := a.behind()
+		a.del(node.QueueKey("x"), 3, 4)
+		a.seize(3*sec, 3)
+		k := waits.after(held)
+		for _, step := range []struct {
+			at    time.Duration
+			nodes string
+		}{{30 * ms, "[0 1 2]"}, {sec, "[0 1 2 4]"}, {3 * ttl, "[0 1 2 3 4]"}} {
+			a.at(step.at)
+			a.same("nodes", a.have(k.Value()), step.nodes)
+			a.that(time.Until(k.Until()) > ttl/2, "%v left", time.Until(k.Until()))
+		}
+		value := a.detach(k)
+		time.Sleep(50 * ms)
+		a.same("nodes, detached", len(a.have(value)), 5)
+		a.done(a.get(resuming(value)))
+	})
+}
+
+func TestHandedLockLeavesTheQueues(t *testing.T) {
+	scripted(5).run(t, "of a node that had no part, when it is released", func(a *client) {
+		_, held, waits := a.behind()
+		a.seize(0, 3)
+		k := waits.after(held)
+		time.Sleep(10 * ms)
+		a.same("places in the queues", a.queued(), 1)
+		a.done(k)
+	})
+	scripted(5).run(t, "late, when the node has extended the lock, and votes for it", func(a *client) {
+		_, held, waits := a.behind()
+		a.set(deaf, 0, 1)
+		k := waits.after(held)
+		time.Sleep(sec)
+		a.same("leaves", a.asked(node.Leave), 1)
+		a.repeatLast(node.Leave, 0, 1)
+		a.same("nodes", len(a.have(k.Value())), 5)
+		a.done(k)
+	})
+}
+
+// These are the formulas of docs/cost.md. A message to node i takes d(i), and m is the majority-th smallest
+// of these:
+//   - a lock takes 2m, however slow the other nodes are;
+//   - a hand-over takes 2m: m for the release, and m for the message to the waiter;
+//   - the last of w waiters waits for w times the hold and a hand-over.
+func TestCostModel(t *testing.T) {
+	for _, delays := range [][]time.Duration{{3}, {2, 5, 9}, {1, 2, 3, 4, 40}, {25, 25, 25, 25, 100}, {1, 1, 2, 3, 5, 8, 13}} {
+		scripted(len(delays)).run(t, fmt.Sprintf("%d", delays), func(f *client) {
+			for i, n := range f.embedded.Nodes() {
+				n.Delay(delays[i] * ms)
+			}
+			all, m := []*client{f, f.client(), f.client(), f.client(), f.client()}, delays[f.majority()-1]*ms
+			var warm sync.WaitGroup
+			for i, c := range all {
+				warm.Go(func() { // until it is connected and listens
+					own := on(fmt.Sprint(i), (*Locker).Lock)
+					k := c.get(own)
+					time.Sleep(3 * sec) // a distant node that was left out is back
+					c.is(c.err(own, Wait(600*ms)), ErrHeld)
+					c.unlock(k)
+					time.Sleep(300 * ms)
+				})
+			}
+			warm.Wait()
+			f.start()
+			k := f.get(trying)
+			f.within(2*m, 2*m+ms) // the bytes are sent one after the other
+			var waiters []*waiter
+			for _, c := range all[1:] {
+				waiters = append(waiters, c.queue(fairly))
+			}
+			time.Sleep(500 * ms)
+			for i, w := range waiters {
+				f.start()
+				unlocked := beginAfter(50*ms, k.Unlock)
+				if k = w.lock(); i > 1 { // the first use of a script takes another round trip
+					f.within(50*ms+2*m, 51*ms+2*m)
 				}
-				again := plain.lock(background, "x", opts...) // it waits, and so listens
-				time.Sleep(100 * ms)
-				unlock(t, held)
-				g = <-again
-				unlock(t, must(t, g.k, g.err))
+				defer func() { f.ok(unlocked()) }()
 			}
-			if plain.asked(node.Pass) < 4 {
-				t.Errorf("%d locks were handed over by the one without fencing", plain.asked(node.Pass))
-			}
-			f.clean("all")
 		})
 	}
 }

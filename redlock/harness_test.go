@@ -5,239 +5,355 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/quorumlock/redlock/node"
-	"github.com/quorumlock/redlock/redlock"
-
-	_ "github.com/quorumlock/redlock/internal/racecrash" // bubbles, and -race
+	"github.com/quorumlock/redlock/quorum"
+	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlocktest"
 )
+
+// A test says where it plays, and gets a Locker there:
+//
+//	modelled(5).play(t, func(c *client) {    five masters in Go, which send no messages: times are exact
+//	scripted(3).play(t, func(c *client) {    three embedded servers with the real scripts, for waiters and readers
+//
+// Node i is i+1 ms away, the name is "x", and the clock moves only when all goroutines wait. This file has
+// the fleet and the checks, harness_client_test.go what a Locker does, harness_link_test.go the network.
 
 const (
 	ms  = time.Millisecond
-	ttl = 10 * time.Second // the default
-	// valid is how long a lock of this TTL is valid: less 1 % and 2 ms.
-	valid    = ttl - 102*ms
+	sec = time.Second
+	// The defaults, and what follows from them.
+	ttl         = 10 * sec
+	valid       = ttl - 102*ms // less 1 % and 2 ms
+	third       = 3300 * ms    // between two renewals, on the grid of 50 ms
+	heartbeat   = sec          // between two looks of a waiter
+	nodeTimeout = 250 * ms
+
 	stranger = "somebody-else"
 )
 
-// bubble runs f on a clock that moves only when all goroutines wait. All goroutines of f
-// must have ended when it returns.
-func bubble(t *testing.T, name string, f func(t *testing.T)) {
+var (
+	background        = context.Background()
+	canceled, expired = context.Canceled, context.DeadlineExceeded
+	errOwn            = errors.New("the caller's own reason")
+)
+
+// setup is the nodes of a test, and the options of its first Locker.
+type setup struct {
+	n       int
+	opts    []Option
+	scripts bool
+	blank   bool // no Bootstrap
+}
+
+func modelled(n int, opts ...Option) setup { return setup{n: n, opts: opts} }
+func scripted(n int, opts ...Option) setup { return setup{n: n, opts: opts, scripts: true} }
+
+// play runs f in a bubble. All goroutines must have ended when f has returned and the Lockers are closed.
+func (s setup) play(t *testing.T, f func(c *client)) {
 	t.Helper()
-	t.Run(name, func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) {
-			// A bubble with timers that never stop would not end.
-			watchdog := time.AfterFunc(4*time.Hour, func() { panic(t.Name() + ": runs for ever") })
-			t.Cleanup(func() { watchdog.Stop() })
-			f(t)
-		})
+	synctest.Test(t, func(t *testing.T) {
+		watchdog := time.AfterFunc(4*time.Hour, func() { panic(t.Name() + ": runs for ever") })
+		t.Cleanup(func() { watchdog.Stop() })
+		f(s.build(t))
 	})
 }
 
-// fleet is N simulated masters. Each Locker has its own links to them. By default, the
-// link to node i takes i+1 ms each way.
-type fleet []*server
-
-func newFleet(n int) fleet {
-	f := make(fleet, n)
-	for i := range f {
-		f[i] = newServer(i)
-	}
-	return f
-}
-
-// client is a Locker and its links.
-type client struct {
-	*redlock.Locker
-	servers fleet
-	links   []*link
-}
-
-func (f fleet) client(t *testing.T, opts ...redlock.Option) *client {
+// run is play as a subtest.
+func (s setup) run(t *testing.T, name string, f func(c *client)) {
 	t.Helper()
-	c := &client{servers: f}
-	nodes := make([]node.Node, len(f))
-	for i, s := range f {
-		n := newLink(s, i)
-		c.links = append(c.links, n)
-		nodes[i] = n
-	}
-	var err error
-	if c.Locker, err = redlock.NewNodes(nodes, opts...); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = c.Close() })
-	return c
+	t.Run(name, func(t *testing.T) { s.play(t, f) })
 }
 
-// newClient is a Locker on n masters of its own.
-func newClient(t *testing.T, n int, opts ...redlock.Option) *client {
+// rows and each play f for every row or value, on nodes of its own.
+func rows[T any](t *testing.T, s setup, table map[string]T, f func(c *client, row T)) {
 	t.Helper()
-	return newFleet(n).client(t, opts...)
-}
-
-// each calls f for these links, or for all.
-func (c *client) each(f func(n *link), which ...int) {
-	for i, n := range c.links {
-		if len(which) == 0 || slices.Contains(which, i) {
-			f(n)
-		}
+	for name, row := range table {
+		s.run(t, name, func(c *client) { f(c, row) })
 	}
 }
 
-func (c *client) count(op node.Op) int {
-	sum := 0
-	for _, n := range c.links {
-		sum += n.count(op)
+func each[T any](t *testing.T, s setup, values []T, f func(c *client, value T)) {
+	t.Helper()
+	for _, value := range values {
+		s.run(t, fmt.Sprint(value), func(c *client) { f(c, value) })
 	}
-	return sum
 }
 
-// rounds returns when each round of acquires started.
-func (c *client) rounds() []time.Time { return c.links[0].times(node.Acquire) }
+// steps returns n moments, a step apart. Each is 1 ns late, so that no answer comes at the same time.
+func steps(n int, step time.Duration) (moments []time.Duration) {
+	for i := range n {
+		moments = append(moments, time.Duration(i)*step+1)
+	}
+	return moments
+}
 
-// have returns the nodes on which key holds value.
-func (f fleet) have(key, value string) []int {
-	on := []int{}
-	for i, s := range f {
-		if got, _ := s.get(key); got == value {
+// fleet is the nodes of a test, with its checks and a stopwatch. Where a method takes the numbers of
+// nodes, nil stands for all.
+type fleet struct {
+	*testing.T
+	servers  []server
+	masters  []*master          // if modelled
+	embedded *redlocktest.Fleet // if scripted
+	clients  []*client
+	began    time.Time
+
+	mu   sync.Mutex
+	kept []*Lock // so that the garbage collector ends none of them
+}
+
+func (s setup) build(t *testing.T) *client {
+	f := &fleet{T: t}
+	if s.scripts {
+		f.embed(s)
+	}
+	for i := len(f.servers); i < s.n; i++ {
+		m := newMaster(i)
+		m.vouch()
+		f.masters, f.servers = append(f.masters, m), append(f.servers, m)
+	}
+	defer f.start()
+	return f.client(s.opts...)
+}
+
+func (f *fleet) embed(s setup) {
+	f.embedded = redlocktest.New(f.T, s.n, redlocktest.Piped())
+	if !s.blank {
+		operator := f.plain()
+		f.ok(operator.Bootstrap(background))
+		f.ok(operator.Close())
+	}
+	for i, n := range f.embedded.Nodes() {
+		n.Delay(time.Duration(i+1) * ms)
+		f.servers = append(f.servers, embedded{n})
+	}
+}
+
+func (f *fleet) majority() int { return quorum.Majority(len(f.servers)) }
+
+// pick returns these elements.
+func pick[T any](all []T, which []int) (picked []T) {
+	if which == nil {
+		return all
+	}
+	for _, i := range which {
+		picked = append(picked, all[i])
+	}
+	return picked
+}
+
+// seize gives x to a stranger on these nodes, for ever if d is 0.
+func (f *fleet) seize(d time.Duration, on ...int) {
+	for _, s := range pick(f.servers, on) {
+		s.put("x", stranger, d)
+	}
+}
+
+// del deletes a key, and tells nobody.
+func (f *fleet) del(key string, on ...int) {
+	for _, s := range pick(f.servers, on) {
+		s.del(key)
+	}
+}
+
+// have returns the nodes on which x has this value.
+func (f *fleet) have(value string) (on []int) {
+	for i, s := range f.servers {
+		if got, _ := s.get("x"); got == value {
 			on = append(on, i)
 		}
 	}
 	return on
 }
 
-// seize sets key on these nodes for a stranger.
-func (f fleet) seize(key string, ttl time.Duration, on ...int) {
-	for _, i := range on {
-		f[i].put(key, stranger, ttl)
-	}
+// expiry is when x expires on a node, on the stopwatch.
+func (f *fleet) expiry(i int) time.Duration {
+	_, left := f.servers[i].get("x")
+	return f.elapsed() + left
 }
 
-// ours lists what anybody except the stranger has on any node, for key or, if key is "",
-// for all keys.
-func (f fleet) ours(key string) []string {
-	var found []string
-	for _, s := range f {
-		for _, k := range s.all() {
-			value, _ := s.get(k)
-			if (key == "" || key == k) && value != "" && value != stranger {
-				found = append(found, fmt.Sprintf("%s: %s=%s", s.addr, k, value))
+// left lists the keys and queues on all nodes, but for those of the stranger.
+func (f *fleet) left() (found []string) {
+	for i, s := range f.servers {
+		for _, key := range s.keys() {
+			if value, _ := s.get(key); value != stranger {
+				found = append(found, fmt.Sprintf("node %d: %s=%s", i, key, value))
 			}
 		}
 	}
 	return found
 }
 
-func (s *server) all() []string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.model.Held("")
+// The stopwatch runs from the beginning of the test, or from start.
+func (f *fleet) start()                 { f.began = time.Now() }
+func (f *fleet) elapsed() time.Duration { return time.Since(f.began) }
+
+// at waits for a time on the stopwatch, and for all that happens then.
+func (f *fleet) at(d time.Duration) {
+	time.Sleep(d - f.elapsed())
+	synctest.Wait()
 }
 
-// quiet waits until everything that is under way has ended, which is long before any TTL
-// does. It fails if a key of ours is left.
-func (f fleet) quiet(t *testing.T, what string) {
-	t.Helper()
-	time.Sleep(time.Second)
-	if left := f.ours(""); len(left) > 0 {
-		t.Errorf("%s: left behind: %v", what, left)
+// ending is a context that expires after d. cancelled is one that is cancelled then. The cause is errOwn.
+func (f *fleet) ending(d time.Duration) context.Context {
+	ctx, cancel := context.WithTimeoutCause(background, d, errOwn)
+	f.Cleanup(cancel)
+	return ctx
+}
+
+func cancelled(d time.Duration) context.Context {
+	ctx, cancel := context.WithCancelCause(background)
+	later(d, func() { cancel(errOwn) })
+	return ctx
+}
+
+func (f *fleet) that(holds bool, format string, args ...any) {
+	f.Helper()
+	if !holds {
+		f.Errorf(format, args...)
 	}
 }
 
-// idle fails if the Locker still keeps a lock, an attempt or a timer.
-func (c *client) idle(t *testing.T) {
-	t.Helper()
-	same(t, "locks kept in mind", c.Held(), 0)
-	same(t, "claims kept in mind", c.Open(), 0)
-	same(t, "locks to be woken", c.Planned(), 0)
+// same compares as text, so "[0 1]" stands for a list, and 0 for any kind of number.
+func (f *fleet) same(what string, got, want any) {
+	f.Helper()
+	f.that(fmt.Sprint(got) == fmt.Sprint(want), "%s: %v, want %v", what, got, want)
 }
 
-// took fails unless exactly d has passed since began.
-func took(t *testing.T, what string, began time.Time, d time.Duration) {
-	t.Helper()
-	if got := time.Since(began); got != d {
-		t.Errorf("%s took %v, want %v", what, got, d)
+// took and within check the stopwatch, and until checks a lock against it.
+func (f *fleet) took(d time.Duration) {
+	f.Helper()
+	f.within(d, d)
+}
+
+func (f *fleet) within(least, most time.Duration) {
+	f.Helper()
+	f.that(least <= f.elapsed() && f.elapsed() <= most, "took %v, want %v to %v", f.elapsed(), least, most)
+}
+
+func (f *fleet) until(k *Lock, d time.Duration) {
+	f.Helper()
+	f.same("Until", k.Until().Sub(f.began), d)
+}
+
+// rises fails unless each lock has a greater token than the one before.
+func (f *fleet) rises(locks ...*Lock) {
+	f.Helper()
+	for i, k := range locks[1:] {
+		f.that(k.Token() > locks[i].Token(), "token %d after %d", k.Token(), locks[i].Token())
 	}
 }
 
-// want fails unless err matches all of these errors.
-func want(t *testing.T, what string, err error, kinds ...error) {
-	t.Helper()
-	for _, kind := range kinds {
-		if !errors.Is(err, kind) {
-			t.Errorf("%s: error %v, want %v", what, err, kind)
-		}
-	}
+// kindsOf returns the errors of this package and of contexts that err matches.
+func kindsOf(err error) []error {
+	all := []error{ErrHeld, ErrNoQuorum, ErrLost, ErrReleased, ErrNotHeld, ErrClosed, ErrDuplicateNode, ErrConfig, canceled, expired}
+	return slices.DeleteFunc(all, func(kind error) bool { return !errors.Is(err, kind) })
 }
 
-// only fails unless err matches these errors and no other kind.
-func only(t *testing.T, what string, err error, kinds ...error) {
-	t.Helper()
-	for _, kind := range []error{
-		redlock.ErrHeld, redlock.ErrNoQuorum, redlock.ErrLost, redlock.ErrReleased, redlock.ErrNotHeld,
-		redlock.ErrClosed, redlock.ErrDuplicateNode, redlock.ErrConfig, context.Canceled, context.DeadlineExceeded,
-	} {
-		if wanted := slices.Contains(kinds, kind); errors.Is(err, kind) != wanted {
-			t.Errorf("%s: error %v; matches %v: %t, want %t", what, err, kind, !wanted, wanted)
-		}
-	}
-	if len(kinds) == 0 && err != nil {
-		t.Errorf("%s: %v", what, err)
-	}
+// is fails unless err matches all of these errors, and no other kind. With none, it must be nil.
+func (f *fleet) is(err error, want ...error) {
+	f.Helper()
+	missing := slices.ContainsFunc(want, func(e error) bool { return !errors.Is(err, e) })
+	extra := slices.ContainsFunc(kindsOf(err), func(e error) bool { return !slices.Contains(want, e) })
+	f.that(!missing && !extra && (err == nil) == (len(want) == 0), "error %v, want %q", err, want)
 }
 
-// must fails if there is an error.
-func must(t *testing.T, k *redlock.Lock, err error) *redlock.Lock {
-	t.Helper()
+func (f *fleet) ok(err error) {
+	f.Helper()
+	f.is(err)
+}
+
+// errOf is the error of a call with two results.
+func errOf[T any](_ T, err error) error { return err }
+
+func (f *fleet) must(k *Lock, err error) *Lock {
+	f.Helper()
 	if err != nil || k == nil {
-		t.Fatalf("lock %v, error %v", k, err)
+		f.Fatalf("lock %v, error %v", k, err)
 	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.kept = append(f.kept, k)
 	return k
 }
 
-// same fails unless the two are equal.
-func same[T comparable](t *testing.T, what string, got, want T) {
-	t.Helper()
-	if got != want {
-		t.Errorf("%s: %v, want %v", what, got, want)
+// ended fails unless the lock and its Context have ended for this cause.
+func (f *fleet) ended(k *Lock, cause error) {
+	f.Helper()
+	if cause == ErrClosed {
+		f.is(k.Err(), ErrReleased, ErrClosed)
+	} else {
+		f.that(k.Err() == cause, "Err is %v, want %v itself", k.Err(), cause) // programs compare it
+	}
+	f.is(k.Context().Err(), canceled)
+	f.is(context.Cause(k.Context()), cause)
+}
+
+// says fails unless the text of err has all these words.
+func (f *fleet) says(err error, words ...string) {
+	f.Helper()
+	for _, word := range words {
+		f.that(err != nil && strings.Contains(err.Error(), word), "%q does not say %q", err, word)
 	}
 }
 
-// nodeErrors returns the indexes of the nodes that an error names.
-func (f fleet) nodeErrors(err error) []int {
-	named := []int{}
-	walk(err, func(e error) {
-		if ne, ok := e.(*redlock.NodeError); ok {
-			named = append(named, slices.IndexFunc(f, func(s *server) bool { return s.addr == ne.Node }))
-		}
-	})
-	slices.Sort(named)
-	return slices.Compact(named)
-}
-
-// walk visits an error and all errors that it wraps.
-func walk(err error, visit func(error)) {
-	if err == nil {
-		return
-	}
-	visit(err)
+// blamed returns the nodes that an error names, in its order.
+func blamed(err error) (nodes []int) {
 	switch e := err.(type) {
-	case interface{ Unwrap() error }:
-		walk(e.Unwrap(), visit)
+	case *NodeError:
+		return []int{int(e.Node[len("node")] - '1')}
 	case interface{ Unwrap() []error }:
 		for _, inner := range e.Unwrap() {
-			walk(inner, visit)
+			nodes = append(nodes, blamed(inner)...)
 		}
+	}
+	return nodes
+}
+
+func (f *fleet) blames(err error, nodes ...int) {
+	f.Helper()
+	f.that(slices.Equal(blamed(err), nodes), "%q does not name exactly the nodes %v", err, nodes)
+}
+
+// empty fails if a key or a queue is left now.
+func (f *fleet) empty() {
+	f.Helper()
+	left := f.left()
+	f.that(left == nil, "left behind: %v", left)
+}
+
+// clean mends the network, and waits for what is under way, which ends long before any TTL. Then nothing
+// may be left: not on the nodes, and not in the Lockers.
+func (f *fleet) clean() {
+	f.Helper()
+	for _, c := range f.clients {
+		c.set(well)
+	}
+	if f.embedded == nil {
+		time.Sleep(700 * ms) // for releases that are repeated
+	}
+	time.Sleep(300 * ms)
+	f.empty()
+	for _, c := range f.clients {
+		c.idle()
 	}
 }
 
-// deadline is a context that ends after d.
-func deadline(d time.Duration) (context.Context, context.CancelFunc) {
-	return context.WithTimeout(background, d)
+func (f *fleet) unlock(locks ...*Lock) {
+	f.Helper()
+	for _, k := range locks {
+		f.ok(k.Unlock(background))
+	}
 }
 
-var background = context.Background()
+// done is unlock and clean.
+func (f *fleet) done(locks ...*Lock) {
+	f.Helper()
+	f.unlock(locks...)
+	f.clean()
+}

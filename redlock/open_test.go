@@ -2,72 +2,51 @@ package redlock_test
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"net/url"
-	"slices"
 	"strings"
 	"testing"
 
-	"github.com/redis/go-redis/v9"
-
-	"github.com/quorumlock/redlock/redlock"
+	. "github.com/quorumlock/redlock/redlock"
 )
 
 // If a URL is wrong, the error has its number.
 func TestOpenBadURLs(t *testing.T) {
+	f := &fleet{T: t}
 	for _, bad := range []string{
 		"", " ", "localhost", "localhost:6379", "127.0.0.1:6379", "http://127.0.0.1:6379", "redis://127.0.0.1:port",
 		"redis://[::1:6379", "redis://127.0.0.1:6379/zero", "redis://127.0.0.1:6379/0/1", "redis://127.0.0.1?colour=red",
 		"redis://127.0.0.1?db=first", "unix://", "://", "redis://%zz", "redis://127.0.0.1:6379\n",
 		"redis://127.0.0.1:1;redis://127.0.0.1:2",
 	} {
-		_, err := redlock.Open([]string{"redis://127.0.0.1:1", bad})
-		refused(t, bad, err, "node 2: ", "redis://user:password@host:6379/0")
-		if err != nil && strings.Contains(err.Error(), "node 1") {
-			t.Errorf("%q: node 1 is fine: %v", bad, err)
-		}
+		err := errOf(Open([]string{"redis://127.0.0.1:1", bad}))
+		f.refused(err, "node 2: ", "redis://user:password@host:6379/0")
+		f.that(!strings.Contains(fmt.Sprint(err), "node 1"), "%q: node 1 is fine: %v", bad, err)
 	}
 }
 
-// Nodes that cannot be reached at the start are no error (R8). Lock then returns
-// ErrNoQuorum, which has their addresses.
+// Nodes that cannot be reached at the start are no error (R8). The error of a lock has their addresses.
 func TestOpenUnreachable(t *testing.T) {
-	l, err := redlock.Open([]string{"redis://127.0.0.1:1", "redis://user:pass@127.0.0.1:2/3", "unix:///nowhere/redis.sock"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { only(t, "Close", l.Close()) }()
-	_, err = l.TryLock(background, "x")
-	only(t, "TryLock", err, redlock.ErrNoQuorum)
-	walk(err, func(e error) {
-		if ne, ok := e.(*redlock.NodeError); ok && !slices.Contains([]string{"127.0.0.1:1", "127.0.0.1:2", "/nowhere/redis.sock"}, ne.Node) {
-			t.Errorf("names a node %q", ne.Node)
-		}
-	})
-	var ne *redlock.NodeError
-	if !errors.As(err, &ne) {
-		t.Errorf("names no node: %v", err)
+	for url, addr := range map[string]string{
+		"redis://user:pass@127.0.0.1:2/3": "127.0.0.1:2", "unix:///nowhere/redis.sock": "/nowhere/redis.sock",
+	} {
+		c := (&client{fleet: &fleet{T: t}}).open(Open([]string{"redis://127.0.0.1:1", url}))
+		err := errOf(c.Inspect(background, "x")) // it waits for both
+		c.is(err, ErrNoQuorum)
+		c.says(err, "node 127.0.0.1:1: ", "node "+addr+": ")
+		c.is(c.err(trying), ErrNoQuorum)
+		c.ok(c.Close())
 	}
 }
 
-// Close of a Locker from New leaves the clients open.
 func TestCloseLeavesClientsOpen(t *testing.T) {
-	a := redis.NewClient(&redis.Options{Addr: "127.0.0.1:1", Dialer: func(context.Context, string, string) (net.Conn, error) {
-		ours, theirs := net.Pipe()
-		return ours, theirs.Close()
-	}})
-	l, err := redlock.New([]redis.UniversalClient{a})
-	if err != nil {
-		t.Fatal(err)
-	}
-	only(t, "Close", l.Close())
-	if err := a.Close(); err != nil {
-		t.Errorf("the caller's client is closed already: %v", err)
-	}
+	scripted(1).play(t, func(c *client) {
+		own := c.embedded.Clients()
+		c.ok((&client{fleet: c.fleet}).open(New(own)).Close())
+		c.ok(own[0].Ping(background).Err())
+	})
 }
 
 // Passwords that break a URL in different ways. Each half has a mark.
@@ -94,55 +73,49 @@ var places = []string{
 	"redis://127.0.0.1:1?colour=red&password=%s", "http://127.0.0.1:1?password=%s", "redis://127.0.0.1:1,password=%s",
 }
 
-// No error shows a password, whatever else is wrong. A percent-encoded password is not
-// shown either.
+// No error shows a password, whatever else is wrong. A percent-encoded password is not shown either.
 func TestNoErrorTellsAPassword(t *testing.T) {
-	tried := 0
+	f := &fleet{T: t}
 	for _, place := range places {
 		for _, middle := range awkward {
 			password := markA + middle + markB
 			for _, written := range []string{password, url.QueryEscape(password), url.PathEscape(password)} {
 				raw := fmt.Sprintf(place, written)
-				// With a second URL that is surely wrong, no connection is tried.
-				_, err := redlock.Open([]string{raw, "wrong"})
-				only(t, raw, err, redlock.ErrConfig)
-				tells(t, raw, err.Error())
-				tried++
+				err := errOf(Open([]string{raw, "wrong"})) // with a second URL that is surely wrong, no connection is tried
+				f.is(err, ErrConfig)
+				f.keepsSecret(raw, err)
 			}
 		}
 	}
-	t.Logf("%d URLs", tried)
 }
 
-// The error of a node that cannot be reached does not show it either.
+// The error of a node that cannot be reached does not show it either, and neither does the log.
 func TestNoNodeErrorTellsAPassword(t *testing.T) {
+	f := &fleet{T: t}
 	for _, middle := range awkward {
 		for _, place := range []string{
 			"redis://user:%s@127.0.0.1:1", "redis://:%s@127.0.0.1:99999/0", "rediss://:%s@127.0.0.1:1", "unix://u:%s@/nowhere/redis.sock",
 		} {
 			for _, written := range []string{markA + middle + markB, url.PathEscape(markA + middle + markB)} {
-				raw := fmt.Sprintf(place, written)
-				var log bytes.Buffer
-				l, err := redlock.Open([]string{raw}, redlock.WithNodeTimeout(50*ms), redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
-				if err != nil {
-					tells(t, raw, err.Error())
+				raw, log := fmt.Sprintf(place, written), new(bytes.Buffer)
+				l, err := Open([]string{raw}, WithNodeTimeout(50*ms), WithLogger(slog.New(slog.NewTextHandler(log, nil))))
+				if f.keepsSecret(raw, err); err != nil {
 					continue
 				}
 				for range 2 {
 					_, err = l.TryLock(background, "x")
-					want(t, raw, err, redlock.ErrNoQuorum)
-					tells(t, raw, err.Error())
+					f.that(errors.Is(err, ErrNoQuorum), "%q: %v", raw, err)
+					f.keepsSecret(raw, err)
 				}
-				only(t, "Close", l.Close())
-				tells(t, raw, log.String())
+				f.ok(l.Close())
+				f.keepsSecret(raw, log)
 			}
 		}
 	}
 }
 
-func tells(t *testing.T, raw, text string) {
-	t.Helper()
-	if strings.Contains(text, markA) || strings.Contains(text, markB) {
-		t.Errorf("%q: the password is in %q", raw, text)
-	}
+func (f *fleet) keepsSecret(raw string, shown any) {
+	f.Helper()
+	text := fmt.Sprint(shown)
+	f.that(!strings.Contains(text, markA) && !strings.Contains(text, markB), "%q: the password is in %q", raw, text)
 }

@@ -57,7 +57,7 @@ func BenchmarkOutage(b *testing.B) {
 		for _, node := range fleet.Nodes() {
 			node.Kill()
 		}
-		stalled, stop := stalls()
+		stalled, stop := lateness()
 		over.Wait()
 		close(stop)
 		b.ReportMetric(float64(<-stalled)/1e6, "ms-stalled")
@@ -66,9 +66,9 @@ func BenchmarkOutage(b *testing.B) {
 	}
 }
 
-// stalls measures by how much a timer of this process was late at most, until stop is
+// lateness measures by how much a timer of this process was late at most, until stop is
 // closed. That shows how busy the machine is.
-func stalls() (most <-chan time.Duration, stop chan struct{}) {
+func lateness() (most <-chan time.Duration, stop chan struct{}) {
 	found := make(chan time.Duration, 1)
 	stop = make(chan struct{})
 	go func() {

@@ -1,276 +1,241 @@
 package redlock_test
 
 import (
-	"context"
+	"errors"
 	"testing"
 	"time"
 
+	"github.com/redis/go-redis/v9"
+
 	"github.com/quorumlock/redlock/node"
-	"github.com/quorumlock/redlock/redlock"
+	. "github.com/quorumlock/redlock/redlock"
 )
 
-// However a waiting Lock ends, it leaves no place in a queue, no key and no subscription.
-// That is also so if it gets the lock at that moment.
+var lockOrPermit = map[string]way{"lock": locking, "permit": acquiring(1)}
+
+// distance puts all embedded nodes d away.
+func (f *fleet) distance(d time.Duration) {
+	for _, n := range f.embedded.Nodes() {
+		n.Delay(d)
+	}
+}
+
+// queued counts the places in the queues of x, on all nodes.
+func (f *fleet) queued() (places int64) {
+	for _, n := range f.embedded.Nodes() {
+		places += n.Client().ZCount(background, node.QueueKey("x"), "0", "+inf").Val()
+	}
+	return places
+}
+
+// However a wait ends, it leaves no place in a queue, no key and no subscription. That is also so if the
+// lock or the permit comes free at that moment. The next waiter for a permit is then told of it.
 func TestNothingIsLeftOfAWaiter(t *testing.T) {
-	type waiter struct {
-		a    *listener
-		stop context.CancelFunc
-	}
-	endings := map[string]struct {
-		end  func(w waiter) // nil for Wait
-		kind error
-	}{
-		"cancelled": {func(w waiter) { w.stop() }, context.Canceled},
-		"closed":    {func(w waiter) { _ = w.a.Close() }, redlock.ErrClosed},
-		"waited":    {nil, redlock.ErrHeld},
-	}
-	for name, c := range endings {
-		for _, after := range []time.Duration{-1, 0, ms, 3 * ms, 5 * ms, 7 * ms, 9 * ms, 12 * ms, 20 * ms} {
-			what := name + ", " + after.String() + " after the unlock"
-			if after < 0 {
-				what = name + ", held"
-			}
-			bubble(t, what, func(t *testing.T) {
-				f := newTelling(t, 5)
-				a, b, held, waits := f.pair()
-				unlock(t, held)
-				g := <-waits
-				held = must(t, g.k, g.err) // a has the lock; b waits, and gets it
-				ctx, stop := context.WithCancel(background)
-				defer stop()
-				began := time.Now()
-				opts := []redlock.LockOption{}
-				const wait = 500 * ms
-				if c.end == nil {
-					opts = append(opts, redlock.Wait(wait))
+	const wait = 500 * ms
+	for _, end := range []error{canceled, ErrClosed, ErrHeld} {
+		for _, before := range []time.Duration{-100 * ms, 0, ms, 3 * ms, 5 * ms, 7 * ms, 9 * ms, 12 * ms} { // the unlock comes so much earlier
+			each(t, scripted(3), []string{"lock", "permit"}, func(holder *client, kind string) {
+				take, c, opt := lockOrPermit[kind], holder.client(), map[error]LockOption{ErrHeld: Wait(wait)}[end]
+				first := c.get(take)
+				held := holder.queue(take).after(first) // now it listens
+				c.start()
+				w, unlocked := c.queue(take, opt), beginAfter(wait-100*ms-before, held.Unlock)
+				var next *waiter
+				if kind == "permit" {
+					next = c.client().ask(take)
 				}
-				waits = b.lock(ctx, "x", opts...)
-				time.Sleep(wait - max(after, 0))
-				if after >= 0 {
-					go func() { _ = held.Unlock(background) }()
-					time.Sleep(after)
+				if time.Sleep(wait - c.elapsed()); end == canceled {
+					w.cancel()
+				} else if end == ErrClosed {
+					c.ok(c.Close())
 				}
-				if c.end != nil {
-					c.end(waiter{b, stop})
+				err := w.err()
+				c.that(errors.Is(err, end) || err == nil && before >= 0, "%v after the unlock: error %v, want %v", before, err, end)
+				c.within(0, wait+50*ms)
+				_ = w.k.Unlock(background) // if it has come just in time
+				c.ok(unlocked())
+				if next != nil {
+					c.unlock(next.lock())
+					c.within(0, wait-before+100*ms)
 				}
-				g = <-waits
-				switch {
-				case g.err == nil && after < 0:
-					t.Error("two holders")
-				case g.err == nil:
-					_ = g.k.Unlock(background) // Close may have been first
-				default:
-					want(t, "Lock", g.err, c.kind)
+				c.clean()
+				time.Sleep(4 * sec)
+				for _, c := range c.clients {
+					c.listens(0)
 				}
-				if g.at.Sub(began) > wait+50*ms {
-					t.Errorf("took %v", g.at.Sub(began))
-				}
-				if after < 0 {
-					unlock(t, held)
-				}
-				time.Sleep(100 * ms)
-				if on := len(f.Keys("x")); on > 0 {
-					t.Errorf("the key is left: %v", f.Keys("x"))
-				}
-				f.clean(what)
-				k, err := a.TryLock(background, "x")
-				unlock(t, must(t, k, err))
-				time.Sleep(4 * time.Second)
-				for _, l := range []*listener{a, b} {
-					l.each(func(s *spy) { same(t, "subscriptions", s.on, 0) })
-				}
-				for _, n := range f.Nodes() {
-					same(t, "channels", len(n.Client().PubSubChannels(background, "*").Val()), 0)
-				}
+				c.same("channels", c.embedded.Node(0).Client().PubSubChannels(background, "*").Val(), "[]")
 			})
 		}
 	}
 }
 
-// A node dies during a hand-over, or does not know the waiter. The waiter gets the lock
-// all the same, and grants of single nodes are released.
-func TestPartialHandOver(t *testing.T) {
-	for name, c := range map[string]struct {
-		strike func(f telling, a, b *listener)
-		bound  time.Duration
-	}{
-		"two are killed":     {func(f telling, _, _ *listener) { f.Node(0).Kill(); f.Node(1).Kill() }, 50 * ms},
-		"two are deaf":       {func(_ telling, a, _ *listener) { a.each(deaf, 1, 3) }, 50 * ms},
-		"three are deaf":     {func(_ telling, a, _ *listener) { a.each(deaf, 0, 1, 3) }, nodeTimeout + 100*ms},
-		"all are deaf":       {func(_ telling, a, _ *listener) { a.each(deaf) }, heartbeat + nodeTimeout + 100*ms},
-		"three forgot it":    {func(f telling, _, _ *listener) { f.forget(0, 1, 2) }, nodeTimeout + 100*ms},
-		"three hang at once": {func(f telling, _, b *listener) { b.each(func(s *spy) { s.slow = time.Second }, 0, 1, 2) }, time.Second + heartbeat + nodeTimeout + 100*ms},
-	} {
-		bubble(t, name, func(t *testing.T) {
-			f := newTelling(t, 5)
-			a, b, held, waits := f.pair()
-			c.strike(f, a, b)
-			began := time.Now()
-			_ = held.Unlock(background)
-			g := <-waits
-			k := must(t, g.k, g.err)
-			if d := g.at.Sub(began); d > c.bound {
-				t.Errorf("had after %v, at most %v", d, c.bound)
-			}
-			if k.Token() <= held.Token() {
-				t.Errorf("token %d after %d", k.Token(), held.Token())
-			}
-			a.each(func(s *spy) { s.post = nil })
-			b.each(func(s *spy) { s.slow = 0 })
-			time.Sleep(ttl/3 + heartbeat) // the next renewal at the latest
-			same(t, "error", k.Err(), nil)
-			alive := 0
-			for _, n := range f.Nodes() {
-				if n.Running() {
-					alive++
-				}
-			}
-			same(t, "nodes that have it, after a while", f.holders("x", k.Value()), alive)
-			unlock(t, k)
-			f.clean(name)
+// Waiters get the lock or the permits of a holder that has died, was removed by force, or has closed.
+func TestHolderThatGoes(t *testing.T) {
+	const lease = 3400 * ms // between two heartbeats
+	type row struct {
+		goes func(holder *client)
+		by   time.Duration
+	}
+	table := map[string]row{
+		"it dies": {func(h *client) { h.set(hung) }, lease + 100*ms},
+		"Close":   {func(h *client) { h.ok(h.Close()) }, 300 * ms},
+		"ForceUnlock": {func(h *client) {
+			h.ok(h.ForceUnlock(background, "x"))
+			h.ok(h.Semaphore("x", 2).ForceUnlock(background))
+		}, 300 * ms},
+	}
+	for _, opt := range []LockOption{nil, Fair()} {
+		rows(t, scripted(5), table, func(holder *client, r row) {
+			holder.holdPermits(2, Lease(lease))
+			holder.hold(Lease(lease))
+			c := holder.client()
+			waiters := []*waiter{c.ask(locking, opt), c.ask(acquiring(2), opt), c.ask(acquiring(2), opt)}
+			time.Sleep(200 * ms)
+			r.goes(holder)
+			locks := []*Lock{waiters[0].lock(), waiters[1].lock(), waiters[2].lock()}
+			c.within(0, r.by)
+			c.ok(holder.Close())
+			c.done(locks...)
 		})
 	}
 }
 
-// deaf loses all messages of a node.
-func deaf(s *spy) { s.post = func(node.Message, func(node.Message)) {} }
-
-// forget makes nodes forget who waits.
-func (f telling) forget(which ...int) {
-	for _, i := range which {
-		f.Node(i).Client().Del(background, "redlock:queue:{x}")
+// If the first waiter was cut off, the next one waits until its time in the queues is over; only briefly
+// for a permit without Fair. If its process has ended or it has given up, nobody waits for it.
+func TestDeadHead(t *testing.T) {
+	cutOff := func(c *client, _ *waiter) {
+		c.set(func(w *weather) { w.hung, w.post = true, func(node.Message, func()) {} })
 	}
-}
-
-// A lock that was handed over is an ordinary lock: it is renewed, and the renewal sets it
-// on the nodes that had no part.
-func TestHandedLockIsRenewed(t *testing.T) {
-	bubble(t, "", func(t *testing.T) {
-		f := newTelling(t, 5)
-		a, _, held, waits := f.pair()
-		f.forget(3, 4)
-		f.Node(3).Client().Set(background, "x", stranger, 3*time.Second)
-		unlock(t, held)
-		g := <-waits
-		k := must(t, g.k, g.err)
-		time.Sleep(20 * ms)
-		same(t, "nodes that have it", f.holders("x", k.Value()), 3)
-		time.Sleep(time.Second) // long before the first renewal is due
-		same(t, "nodes that have it, but for the stranger's", f.holders("x", k.Value()), 4)
-		for range 6 {
-			time.Sleep(ttl)
-			same(t, "error", k.Err(), nil)
-			if left := time.Until(k.Until()); left < ttl/2 {
-				t.Errorf("%v left", left)
-			}
-		}
-		same(t, "nodes that have it, after a while", f.holders("x", k.Value()), 5)
-		value, err := k.Detach()
-		same(t, "Detach", err, nil)
-		time.Sleep(50 * ms)
-		same(t, "nodes that have it, detached", f.holders("x", value), 5)
-		k, err = a.Resume(background, "x", value)
-		unlock(t, must(t, k, err))
-		f.clean("it")
-	})
-}
-
-// On a node without a part in the hand-over, the holder stays in the queue until it
-// releases the lock, or until the node tells it that it is its turn.
-func TestHandedLockLeavesTheQueues(t *testing.T) {
-	bubble(t, "", func(t *testing.T) {
-		f := newTelling(t, 5)
-		_, _, held, waits := f.pair()
-		f.Node(3).Client().Set(background, "x", stranger, 0)
-		unlock(t, held)
-		g := <-waits
-		k := must(t, g.k, g.err)
-		same(t, "who waits", len(f.queued()), 1)
-		unlock(t, k)
-		f.Node(3).Client().Del(background, "x")
-		f.clean("it")
-	})
-}
-
-// What takes the holder out of a queue may come late, when the node has extended the lock,
-// and votes for it.
-func TestLateLeaveOfAHolder(t *testing.T) {
-	bubble(t, "", func(t *testing.T) {
-		f := newTelling(t, 5)
-		a, _, held, waits := f.pair()
-		a.each(deaf, 0, 1)
-		unlock(t, held)
-		g := <-waits
-		k := must(t, g.k, g.err)
-		time.Sleep(time.Second)
-		leaves := a.times(node.Leave)
-		if len(leaves) != 1 {
-			t.Fatalf("%d leaves", len(leaves))
-		}
-		a.each(func(s *spy) { s.Redis.Send(leaves[0], func(node.Reply) {}) }, 0, 1)
-		time.Sleep(50 * ms)
-		same(t, "nodes that have it", f.holders("x", k.Value()), 5)
-		unlock(t, k)
-		f.clean("it")
-	})
-}
-
-// A waiter gets the lock of a holder that has died, and of one that was removed by force.
-func TestHolderThatGoes(t *testing.T) {
-	for name, c := range map[string]struct {
-		go_   func(f telling, b *listener)
-		after time.Duration
-	}{
-		"its leases end": {func(telling, *listener) {}, 3*time.Second + 20*ms},
-		"ForceUnlock": {func(_ telling, b *listener) {
-			if err := b.ForceUnlock(background, "x"); err != nil {
-				panic(err)
+	type row struct {
+		take way
+		die  func(*client, *waiter)
+		most time.Duration
+	}
+	rows(t, scripted(5), map[string]row{
+		"cut off":              {fairly, cutOff, 4*heartbeat + nodeTimeout},
+		"cut off, permit":      {acquiring(1), cutOff, 2*heartbeat + 100*ms},
+		"cut off, fair permit": {acquiring(1).with(Fair()), cutOff, 5 * heartbeat},
+		"cancelled":            {fairly, func(_ *client, w *waiter) { w.cancel() }, 100 * ms},
+		"gone": {fairly, func(c *client, _ *waiter) {
+			c.set(hung)
+			for _, n := range c.links {
+				n.redis.Close()
 			}
 		}, 100 * ms},
-		"Close": {func(_ telling, b *listener) { _ = b.Close() }, 100 * ms},
-	} {
-		for _, opt := range [][]redlock.LockOption{nil, {redlock.Fair()}} {
-			bubble(t, name, func(t *testing.T) {
-				f := newTelling(t, 5)
-				a, b := f.locker(), f.locker()
-				k, err := b.Lock(background, "x", redlock.Lease(3*time.Second))
-				must(t, k, err)
-				began := time.Now()
-				waits := a.lock(background, "x", opt...)
-				time.Sleep(200 * ms)
-				c.go_(f, b)
-				g := <-waits
-				must(t, g.k, g.err)
-				if d := g.at.Sub(began); d > 200*ms+c.after {
-					t.Errorf("had after %v, at most %v", d, c.after)
-				}
-				unlock(t, g.k)
-				f.clean(name)
-			})
-		}
-	}
+	}, func(c *client, r row) {
+		held, head := c.client().get(r.take, Wait(0)), c.client() // it does not listen, and so hands nothing over
+		first, next := head.queue(r.take), c.queue(r.take)
+		r.die(head, first)
+		time.Sleep(10 * ms)
+		next.after(held)
+		c.within(0, r.most)
+	})
 }
 
-// The last request of a waiter to stay in the queues arrives after it has left them. Its
-// Locker does not hand the lock over to it, and takes it out.
+// The last request of a waiter to stay in the queues arrives after it has left them. Its Locker does not
+// hand the lock over to it, and takes it out.
 func TestStaysAfterItHasLeft(t *testing.T) {
-	bubble(t, "", func(t *testing.T) {
-		f := newTelling(t, 5)
-		a := f.locker()
-		held, err := a.Lock(background, "x")
-		must(t, held, err)
-		_, err = a.Lock(background, "x", redlock.Wait(50*ms))
-		only(t, "Lock", err, redlock.ErrHeld)
-		enters := a.times(node.Enter)
-		a.each(func(s *spy) { s.Redis.Send(enters[len(enters)-1], func(node.Reply) {}) })
-		time.Sleep(50 * ms)
-		for i, n := range f.Nodes() {
-			if left := n.Client().ZCard(background, "redlock:queue:{x}").Val(); left > 0 {
-				t.Errorf("node %d has %d entries for it", i, left)
-			}
+	scripted(5).play(t, func(c *client) {
+		held := c.get(locking)
+		c.is(c.err(locking, Wait(50*ms)), ErrHeld)
+		c.repeatLast(node.Enter)
+		c.same("places in the queues", c.queued(), 0)
+		c.done(held)
+		c.same("hand-overs", c.asked(node.Pass), 0)
+	})
+}
+
+// repeatLast has a request arrive once more.
+func (c *client) repeatLast(op node.Op, which ...int) {
+	all := c.sent(op, 0)
+	for _, n := range pick(c.links, which) {
+		n.to.Send(*all[len(all)-1].Request, func(node.Reply) {})
+	}
+	time.Sleep(50 * ms)
+}
+
+// A Lock has ended, but could not leave the queue. When it is its turn, its Locker is told once, and gives
+// up the place. Then the next waiter is told.
+func TestTurnOfOneWhoIsGone(t *testing.T) {
+	scripted(5).play(t, func(a *client) {
+		b, held, waits := a.behind()
+		a.unlock(waits.after(held))
+		k := a.client().get(locking) // by one who hears nothing
+		waits = a.queue(locking)
+		for _, n := range a.embedded.Nodes() {
+			n.Client().ZAdd(background, node.QueueKey("x"), redis.Z{Score: 1, Member: node.Waiter(held.Value()[:node.LockerID]+"gone", 2*sec)})
 		}
-		unlock(t, held)
-		same(t, "hand-overs", a.asked(node.Pass), 0)
-		f.clean("the lock")
+		before := b.asked(node.Leave)
+		k = waits.after(k)
+		a.within(0, 100*ms)
+		a.done(k)
+		b.same("leaves", b.asked(node.Leave)-before, 1)
+	})
+}
+
+// The answers to a look from before a lost round cause no further round.
+func TestLookFromBeforeARound(t *testing.T) {
+	scripted(3).play(t, func(a *client) {
+		b := a.client()
+		held, waits := b.get(locking), a.queue(locking)
+		var free box
+		a.set(posts(free.keep))
+		a.set(takes(0, 100*ms))
+		b.unlock(held)
+		a.nextLook()
+		b.get(trying)
+		rounds := a.asked(node.Acquire)
+		free.open()
+		time.Sleep(900 * ms)
+		waits.still()
+		a.same("rounds", a.asked(node.Acquire)-rounds, 1)
+	})
+}
+
+// The clocks of the nodes are set back by minutes while somebody waits, who is still served within two looks.
+func TestWaiterAndClocksSetBack(t *testing.T) {
+	rows(t, scripted(5), lockOrPermit, func(c *client, take way) {
+		held, waits := c.client().get(take), c.ask(take)
+		time.Sleep(3 * sec)
+		c.set(func(w *weather) { w.ahead = -2 * time.Minute })
+		time.Sleep(sec)
+		waits.after(held)
+		c.within(0, 2*heartbeat)
+	})
+}
+
+// A free name is taken at once, even if somebody waits for a name that differs only by braces, or by the
+// number of a permit.
+func TestNamesHaveTheirOwnQueues(t *testing.T) {
+	each(t, scripted(3), [][2]string{
+		{"x", "{x}"}, {"{x}", "x"}, {"{acme}:permit:4711", "{acme}:permit:4712"}, {"{acme}:permit:6", "{acme}:permit:7"},
+		{"{a}:permit", "{a}:permit:100"},
+	}, func(c *client, names [2]string) {
+		wanted, free := on(names[0], (*Locker).Lock), on(names[1], (*Locker).Lock)
+		held, waits := c.client().get(wanted), c.queue(wanted)
+		for _, take := range []way{free, free.with(Fair()), on(names[1], (*Locker).RLock)} {
+			c.unlock(c.get(take, Wait(sec)))
+		}
+		c.done(waits.after(held))
+	})
+	// Neither do a lock and a semaphore wait for each other, if the lock has the name that the permits share.
+	scripted(3).run(t, "permits", func(a *client) {
+		b, family := a.client(), on("x:{x}:permit", (*Locker).Lock).with(Fair())
+		permit, next := a.get(tryAcquiring(1)), b.queue(acquiring(1))
+		k, waits := b.get(family, Wait(sec)), a.queue(family)
+		a.unlock(waits.after(k), permit)
+		a.unlock(next.lock())
+		a.within(0, 100*ms)
+	})
+	// A waiter is not handed the lock on the other name. It would believe that it has its own.
+	scripted(5).run(t, "a hand-over", func(a *client) {
+		b, held, waits := a.behind()
+		braced := on("{x}", (*Locker).Lock)
+		other := b.get(braced)
+		a.is(a.client().err(braced, Wait(sec)), ErrHeld) // when it leaves, the holder is told who is first
+		time.Sleep(100 * ms)
+		b.unlock(other)
+		time.Sleep(500 * ms)
+		a.done(waits.after(held))
 	})
 }

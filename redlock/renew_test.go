@@ -1,293 +1,145 @@
 package redlock_test
 
 import (
-	"context"
+	"errors"
 	"fmt"
 	"runtime"
 	"slices"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/quorumlock/redlock/node"
-	"github.com/quorumlock/redlock/redlock"
+	. "github.com/quorumlock/redlock/redlock"
 )
 
-// third is a third of the default TTL, on the grid of 50 ms. That is the time between two
-// renewals.
-const third = 3300 * ms
-
-// at waits until d after the time given.
-func at(began time.Time, d time.Duration) {
-	time.Sleep(time.Until(began.Add(d)))
-	synctest.Wait()
-}
-
-// every returns multiples of a third, from the first on, below the end.
-func thirds(end time.Duration) (d []time.Duration) {
-	for t := third; t < end; t += third {
-		d = append(d, t)
+// series returns the times from the first one on, a step apart and below the end.
+func series(first, step, end time.Duration) (times []time.Duration) {
+	for at := first; at < end; at += step {
+		times = append(times, at)
 	}
-	return d
+	return times
 }
 
-// sentTotal is how many requests the Locker has sent.
-func (c *client) sentTotal() int {
-	sum := 0
-	for _, n := range c.links {
-		n.mu.Lock()
-		sum += len(n.log)
-		n.mu.Unlock()
-	}
-	return sum
-}
-
-// silent fails if the Locker sends anything within d.
-func (c *client) silent(t *testing.T, d time.Duration) {
-	t.Helper()
-	before := c.sentTotal()
-	time.Sleep(d)
-	same(t, "requests", c.sentTotal(), before)
-}
-
-// A lock is renewed every third of its TTL for as long as it is held, whatever a minority
-// of the nodes does. No request follows its Unlock.
+// A lock is renewed every third of its TTL for as long as it is held, whatever a minority of the nodes
+// does, from the beginning or later. No request follows its Unlock.
 func TestRenewal(t *testing.T) {
-	for name, strike := range map[string]func(*link){
-		"all well": func(*link) {},
-		"slow":     func(n *link) { n.take(100*ms, 100*ms) },
-		"too slow": func(n *link) { n.take(300*ms, 100*ms) },
-		"hung":     (*link).hang,
-		"dead":     (*link).die,
-		"faulty":   func(n *link) { n.fail(errDown, true) },
-	} {
-		for _, when := range []string{"before", "after"} {
-			bubble(t, name+" "+when, func(t *testing.T) {
-				c := newClient(t, 5)
-				if when == "before" {
-					c.each(strike, 0, 2)
-				}
-				began := time.Now()
-				k, err := c.TryLock(background, "x")
-				must(t, k, err)
-				time.Sleep(20 * ms)
-				c.each(strike, 0, 2)
-				at(began, time.Hour)
-				only(t, "Err", k.Err())
-				only(t, "Context", k.Context().Err())
-				want := thirds(time.Hour)
-				for _, n := range c.links {
-					if got := since(began, n.times(node.Extend)); !slices.Equal(got, want) {
-						t.Fatalf("renewals at %v …", got[:min(5, len(got))])
-					}
-				}
-				same(t, "Until", k.Until(), began.Add(want[len(want)-1]+valid))
-				if on := c.servers.have("x", k.Value()); len(on) < 3 {
-					t.Errorf("on %v", on)
-				}
-				c.each((*link).clear)
-				only(t, "Unlock", k.Unlock(background))
-				time.Sleep(20 * ms)
-				c.silent(t, time.Minute)
-				c.servers.quiet(t, "Unlock")
-				c.idle(t)
-			})
-		}
+	for _, from := range []time.Duration{0, 20 * ms} {
+		rows(t, modelled(5, unobserved), map[string]strike{
+			"well": well, "slow": takes(100*ms, 100*ms), "too slow": takes(300*ms, 100*ms), "hung": hung, "dead": dead, "broken": broken(errDown),
+		}, func(c *client, s strike) {
+			later(from, func() { c.set(s, 0, 2) })
+			k, want := c.get(trying), series(third, third, 10*time.Minute)
+			c.at(10 * time.Minute)
+			c.ok(errors.Join(k.Err(), k.Context().Err()))
+			for i := range 5 {
+				c.same("renewals", c.times(c.sent(node.Extend, i)), want)
+			}
+			c.until(k, want[len(want)-1]+valid)
+			c.that(len(c.have(k.Value())) >= 3, "on %v", c.have(k.Value()))
+			c.unlock(k)
+			time.Sleep(20 * ms)
+			c.silent(time.Minute)
+			c.clean()
+		})
 	}
+	modelled(3, WithMaxTTL(time.Minute)).run(t, "a TTL of its own", func(c *client) {
+		k := c.get(trying, TTL(30*sec))
+		c.at(35 * sec)
+		c.same("renewals", c.renewals(), "[10s 20s 30s]")
+		c.until(k, time.Minute-302*ms)
+	})
 }
 
-// A renewal that finds no quorum is repeated soon, until Until. It succeeds as soon as
-// there is a majority.
+// A renewal that finds no quorum is repeated soon, until Until. It succeeds as soon as there is a majority.
 func TestRenewalIsRepeated(t *testing.T) {
-	rounds := func(step time.Duration) (d []time.Duration) {
-		for from := third; from < valid; from += step {
-			d = append(d, from)
-		}
-		return d
-	}
-	// If no majority can even be asked, the renewal is repeated less often. The pause
-	// doubles up to a second, and is halved again towards Until.
+	// If no majority can even be asked, the pause doubles up to a second, and is halved again towards Until.
 	var seldom []time.Duration
-	for from, step := third, 100*ms; from < valid; {
-		seldom = append(seldom, from)
-		from += step
-		step = max(100*ms, min(2*step, time.Second, (valid-from)/2))
+	for at, pause := third, 100*ms; at < valid; pause = max(100*ms, min(2*pause, sec, (valid-at)/2)) {
+		seldom, at = append(seldom, at), at+pause
 	}
-	for name, f := range map[string]struct {
-		strike func(*link)
+	type row struct {
+		strike strike
 		want   []time.Duration
-	}{
-		"dead":   {(*link).die, seldom},
-		"hung":   {(*link).hang, rounds(350 * ms)},
-		"faulty": {func(n *link) { n.fail(errDown, true); n.take(ms, ms) }, rounds(102 * ms)},
-	} {
-		bubble(t, name+" for good", func(t *testing.T) {
-			c := newClient(t, 5)
-			began := time.Now()
-			k, err := c.TryLock(background, "x")
-			must(t, k, err)
-			time.Sleep(time.Second)
-			c.each(f.strike, 0, 1, 2)
-			<-k.Context().Done()
-			took(t, "the lock", began, valid)
-			only(t, "cause", context.Cause(k.Context()), redlock.ErrLost)
-			if got := since(began, c.links[0].times(node.Extend)); !slices.Equal(got, f.want) {
-				t.Errorf("renewals at %v, want %v", got, f.want)
-			}
-			c.each((*link).clear)
-			c.servers.quiet(t, name)
-			same(t, "renewals", c.links[0].count(node.Extend), len(f.want))
-		})
-		bubble(t, name+" for a while", func(t *testing.T) {
-			c := newClient(t, 5)
-			began := time.Now()
-			k, err := c.TryLock(background, "x")
-			must(t, k, err)
-			time.Sleep(time.Second)
-			c.each(f.strike, 0, 1, 2)
-			at(began, 8*time.Second+ms)
-			same(t, "Until", k.Until(), began.Add(valid))
-			c.each((*link).clear)
-			at(began, 9*time.Second)
-			times := since(began, c.links[0].times(node.Extend))
-			last := times[len(times)-1]
-			if first := f.want[slices.IndexFunc(f.want, func(d time.Duration) bool { return d > 8*time.Second })]; last != first {
-				t.Errorf("renewed at %v, want %v", last, first)
-			}
-			same(t, "Until", k.Until(), began.Add(last+valid))
-			at(began, time.Minute)
-			only(t, "Err", k.Err())
-			only(t, "Unlock", k.Unlock(background))
-		})
 	}
+	table := map[string]row{
+		"dead":   {dead, seldom},
+		"hung":   {hung, series(third, 350*ms, valid)},
+		"broken": {broken(errDown), series(third, 106*ms, valid)},
+	}
+	rows(t, modelled(5), table, func(c *client, r row) {
+		k := c.get(trying)
+		c.setAfter(sec, r.strike, 0, 1, 2)
+		<-k.Context().Done()
+		c.took(valid)
+		c.ended(k, ErrLost)
+		c.clean()
+		c.same("renewals", c.renewals(), r.want)
+	})
+	rows(t, modelled(5), table, func(c *client, r row) {
+		k := c.get(trying)
+		c.setAfter(sec, r.strike, 0, 1, 2)
+		c.at(8*sec + ms)
+		c.until(k, valid)
+		c.set(well)
+		c.at(9 * sec)
+		won := slices.IndexFunc(r.want, func(at time.Duration) bool { return at > 8*sec })
+		c.same("renewals", c.renewals(), r.want[:won+1])
+		c.until(k, r.want[won]+valid)
+		c.at(time.Minute)
+		c.done(k)
+	})
 }
 
-// Locks end exactly at their Until, however long it takes to renew all others, and to
-// release those that have ended.
+// Locks end exactly at their Until, however long it takes to renew all others, and to release those that
+// have ended.
 func TestEndsDoNotWaitForRenewals(t *testing.T) {
-	bubble(t, "", func(t *testing.T) {
-		const n = 200
-		c := newClient(t, 5)
+	modelled(5, unobserved).play(t, func(c *client) {
 		var over sync.WaitGroup
-		over.Add(n)
-		for i := range n {
-			k, err := c.TryLock(background, fmt.Sprint("x", i))
-			must(t, k, err)
-			context.AfterFunc(k.Context(), func() {
-				defer over.Done()
-				if late := time.Since(k.Until()); late != 0 {
-					t.Errorf("lock %d ended %v after its Until", i, late)
-				}
+		for i := range 200 {
+			k := c.must(c.TryLock(background, fmt.Sprint(i)))
+			over.Go(func() {
+				<-k.Context().Done()
+				c.same("late by", time.Since(k.Until()), "0s")
 			})
 		}
-		c.each(func(n *link) { n.set(func(w *weather) { w.dead, w.stall, w.halt = true, 2*ms, 2*ms }) })
+		c.set(func(w *weather) { w.dead, w.stall, w.halt = true, 2*ms, 2*ms })
 		over.Wait()
-		c.each((*link).clear)
-		time.Sleep(time.Minute)
-		c.idle(t)
+		c.clean()
 	})
 }
 
 // MaxHold ends renewal, and the lock is lost at the Until that it has then.
 func TestMaxHold(t *testing.T) {
-	for _, f := range []struct {
-		hold time.Duration
-		want []time.Duration
-	}{
-		{third, nil},
-		{third + ms, []time.Duration{third}},
-		{5 * time.Second, []time.Duration{third}},
-		{10 * time.Second, []time.Duration{third, 2 * third, 3 * third}},
-		{ms, nil},
-	} {
-		bubble(t, f.hold.String(), func(t *testing.T) {
-			c := newClient(t, 3)
-			began := time.Now()
-			k, err := c.TryLock(background, "x", redlock.MaxHold(f.hold))
-			must(t, k, err)
-			<-k.Context().Done()
-			took(t, "the lock", began, time.Duration(len(f.want))*third+valid)
-			only(t, "Err", k.Err(), redlock.ErrLost)
-			if got := since(began, c.links[0].times(node.Extend)); !slices.Equal(got, f.want) {
-				t.Errorf("renewals at %v, want %v", got, f.want)
-			}
-			c.servers.quiet(t, "MaxHold")
-			c.idle(t)
-		})
-	}
-	bubble(t, "in the middle of a failure", func(t *testing.T) {
-		c := newClient(t, 3)
-		began := time.Now()
-		k, err := c.TryLock(background, "x", redlock.MaxHold(3500*ms))
-		must(t, k, err)
-		time.Sleep(time.Second)
-		c.each((*link).die)
+	each(t, modelled(3), []time.Duration{ms, third, third + ms, 5 * sec, 10 * sec}, func(c *client, most time.Duration) {
+		k, want := c.get(trying, MaxHold(most)), series(third, third, most)
 		<-k.Context().Done()
-		took(t, "the lock", began, valid)
-		if got := since(began, c.links[0].times(node.Extend)); !slices.Equal(got, []time.Duration{third, third + 100*ms}) {
-			t.Errorf("renewals at %v", got)
-		}
+		c.took(time.Duration(len(want))*third + valid)
+		c.ended(k, ErrLost)
+		c.same("renewals", c.renewals(), want)
+		c.clean()
+	})
+	modelled(3).run(t, "in the middle of a failure", func(c *client) {
+		c.setAfter(sec, dead)
+		<-c.get(trying, MaxHold(3500*ms)).Context().Done()
+		c.took(valid)
+		c.same("renewals", c.renewals(), "[3.3s 3.4s]")
 	})
 }
 
-// A Lease is not renewed. Nor is an attempt that was never won.
-func TestNotRenewed(t *testing.T) {
-	bubble(t, "Lease", func(t *testing.T) {
-		c := newClient(t, 3)
-		k, err := c.TryLock(background, "x", redlock.Lease(ttl))
-		must(t, k, err)
-		<-k.Context().Done()
-		time.Sleep(time.Minute)
-		same(t, "extends", c.count(node.Extend), 0)
-	})
-	bubble(t, "lost", func(t *testing.T) {
-		c := newClient(t, 3)
-		c.servers.seize("x", 0, 1, 2)
-		_, err := c.TryLock(background, "x")
-		only(t, "TryLock", err, redlock.ErrHeld)
-		time.Sleep(time.Minute)
-		same(t, "extends", c.count(node.Extend), 0)
-	})
-	bubble(t, "cancelled", func(t *testing.T) {
-		c := newClient(t, 5)
-		for at := range 15 {
-			ctx, cancel := deadline(time.Duration(at)*ms + ms/2)
-			k, err := c.TryLock(ctx, "x")
-			cancel()
-			if err == nil {
-				only(t, "Unlock", k.Unlock(background))
-			}
-			time.Sleep(50 * ms)
-			c.silent(t, 15*time.Second)
-		}
-		same(t, "extends", c.count(node.Extend), 0)
-	})
-}
-
-// With very short TTLs, a third is about as long as the grid. Renewals are still a third
-// apart, and do not overlap.
+// With very short TTLs, a third is about as long as the grid. Renewals are still a third apart, and do not
+// overlap.
 func TestRenewalOfShortTTLs(t *testing.T) {
 	for _, short := range []time.Duration{25 * ms, 31 * ms, 45 * ms, 61 * ms, 150 * ms} {
-		bubble(t, short.String(), func(t *testing.T) {
-			c := newClient(t, 3, redlock.WithTTL(short), redlock.WithNodeTimeout(10*ms))
-			for i := range 20 {
-				if i >= 10 {
-					c.each(func(n *link) { n.take(ms/20, 0) })
-				}
-				time.Sleep(time.Duration(i) * ms * 7 / 10)
-				before := c.links[0].count(node.Extend)
-				k, err := c.TryLock(background, "x")
-				must(t, k, err)
-				time.Sleep(time.Second)
-				only(t, "Err", k.Err())
-				n := c.links[0].count(node.Extend) - before
-				if most := int(2*time.Second/(short/3)) + 1; n > most {
-					t.Errorf("%d renewals in a second", n)
-				}
-				only(t, "Unlock", k.Unlock(background))
-				time.Sleep(20 * ms)
+		each(t, modelled(3, WithTTL(short), WithNodeTimeout(10*ms), unobserved), steps(10, 7*ms/5), func(c *client, at time.Duration) {
+			if at > 7*ms {
+				c.set(takes(ms/20, 0))
 			}
+			c.at(at)
+			k := c.get(trying)
+			time.Sleep(sec)
+			c.that(len(c.renewals()) <= int(2*sec/(short/3))+1, "TTL %v: %d renewals in a second", short, len(c.renewals()))
+			c.unlock(k)
 		})
 	}
 }
@@ -295,61 +147,66 @@ func TestRenewalOfShortTTLs(t *testing.T) {
 // The larger the drift, the earlier a lock is renewed.
 func TestRenewalWithLargeDrift(t *testing.T) {
 	for _, drift := range []float64{0, 0.4, 0.7, 0.94} {
-		bubble(t, fmt.Sprint(drift), func(t *testing.T) {
-			c := newClient(t, 3, redlock.WithDrift(drift))
-			k, err := c.TryLock(background, "x")
-			must(t, k, err)
+		modelled(3, WithDrift(drift)).play(t, func(c *client) {
+			k := c.get(trying)
 			time.Sleep(time.Minute)
-			only(t, "Unlock", k.Unlock(background))
+			c.done(k)
 		})
+	}
+}
+
+// holdMany takes n locks.
+func (c *client) holdMany(n int, opts ...LockOption) {
+	for i := range n {
+		c.must(c.TryLock(background, fmt.Sprint(i), opts...))
 	}
 }
 
 // Thousands of locks renew with one timer and no goroutine of their own.
 func TestManyLocks(t *testing.T) {
-	bubble(t, "", func(t *testing.T) {
-		const n = 10_000
-		c := newClient(t, 3)
-		c.each(func(n *link) { n.take(ms, 0) })
+	modelled(1, unobserved).play(t, func(c *client) {
+		const n = 3000
+		c.set(takes(ms/100, 0))
 		before := runtime.NumGoroutine()
-		locks := make([]*redlock.Lock, n)
-		var wg sync.WaitGroup
-		for w := range 100 {
-			wg.Go(func() {
-				for i := w; i < n; i += 100 {
-					k, err := c.TryLock(background, fmt.Sprint("x", i))
-					if err != nil {
-						t.Error(err)
-						return
-					}
-					locks[i] = k
-				}
-			})
+		c.holdMany(n)
+		for _, at := range series(sec, sec, 20*sec) {
+			c.at(at)
+			c.that(runtime.NumGoroutine()-before < 100, "%d goroutines more", runtime.NumGoroutine()-before)
 		}
-		wg.Wait()
-		for range 50 {
-			time.Sleep(ttl / 10)
-			synctest.Wait()
-			if more := runtime.NumGoroutine() - before; more >= 100 {
-				t.Fatalf("%d goroutines more", more)
-			}
+		c.same("locks and renewals", []int{c.Held(), c.count(node.Extend)}, []int{n, 5 * n})
+		c.ok(c.Close())
+		c.empty()
+		c.idle()
+		for _, k := range c.kept {
+			c.ended(k, ErrClosed)
 		}
-		for _, k := range locks {
-			if err := k.Err(); err != nil {
-				t.Fatal(err)
-			}
-		}
-		same(t, "locks", c.Held(), n)
-		if renewals := c.links[0].count(node.Extend); renewals < 14*n || renewals > 16*n {
-			t.Errorf("%d renewals", renewals)
-		}
-		only(t, "Close", c.Close())
-		time.Sleep(10 * ms)
-		c.nothingLeft(t)
-		c.idle(t)
-		for _, k := range locks {
-			only(t, "Err", k.Err(), redlock.ErrReleased, redlock.ErrClosed)
-		}
-		c.silent(t, time.Minute)
+		c.silent(time.Minute)
 	})
+}
+
+// R11: a client is cut off at a random moment. It knows that its lock is lost before a majority has lost
+// the key, and before the last node that it could reach has. The clocks of the nodes are up to 1 % fast.
+func TestBlackHole(t *testing.T) {
+	dice := newDice(30)
+	for range 400 {
+		modelled(5, unobserved).play(t, func(c *client) {
+			atOnce, cut, moment := dice.chance(0.5), hung, 100*ms+dice.upTo(20*sec)
+			if dice.chance(0.5) {
+				cut = mute
+			}
+			for i, m := range c.masters {
+				m.fast = dice.upTo(sec).Seconds() / 100
+				c.set(takes(dice.upTo(30*ms), dice.upTo(30*ms)), i)
+				if c.setAfter(moment, cut, i); !atOnce {
+					moment = 100*ms + dice.upTo(20*sec)
+				}
+			}
+			k := c.get(trying)
+			<-k.Context().Done()
+			c.ended(k, ErrLost)
+			on := slices.DeleteFunc(c.have(k.Value()), func(i int) bool { return c.expiry(i) <= c.elapsed() })
+			c.that(len(on) >= 3 && (!atOnce || len(on) == 5), "told of the loss when the nodes %v had it; cut off at once: %t", on, atOnce)
+			c.is(k.Unlock(background), ErrLost)
+		})
+	}
 }

@@ -3,336 +3,182 @@ package redlock_test
 import (
 	"context"
 	"slices"
-	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/quorumlock/redlock/node"
-	"github.com/quorumlock/redlock/redlock"
+	. "github.com/quorumlock/redlock/redlock"
 )
 
-// Shared locks (R15), with the scripts on embedded nodes.
-
-func (l *listener) rlock(ctx context.Context, name string, opts ...redlock.LockOption) <-chan got {
-	ch := make(chan got, 1)
-	go func() {
-		k, err := l.RLock(ctx, name, opts...)
-		ch <- got{k, err, time.Now()}
-	}()
-	return ch
-}
-
-// reader is one who reads x.
-func (l *listener) reader(t *testing.T, opts ...redlock.LockOption) *redlock.Lock {
-	t.Helper()
-	k, err := l.TryRLock(background, "x", opts...)
-	return must(t, k, err)
-}
-
-func (l *listener) writer(t *testing.T, opts ...redlock.LockOption) *redlock.Lock {
-	t.Helper()
-	k, err := l.TryLock(background, "x", opts...)
-	return must(t, k, err)
-}
-
-// refused fails if a writer gets x. Unless only writers are asked for, it also fails if a
-// reader does.
-func (l *listener) refused(t *testing.T, what string, readers bool) {
-	t.Helper()
-	_, err := l.TryLock(background, "x")
-	only(t, what+": a writer", err, redlock.ErrHeld)
-	if readers {
-		_, err = l.TryRLock(background, "x")
-		only(t, what+": a reader", err, redlock.ErrHeld)
-	}
-}
-
+// R15: readers hold a name together, and each renews itself. They keep writers out, also those of other
+// libraries, and a writer keeps them out.
 func TestReadersTogether(t *testing.T) {
-	bubble(t, "", func(t *testing.T) {
-		f := newTelling(t, 5)
-		a, b := f.locker(), f.locker()
-		r1, r2, r3 := a.reader(t, redlock.Meta("one")), a.reader(t), b.reader(t)
-		b.refused(t, "with three readers", false)
-		for i, n := range f.Nodes() {
-			if n.Client().SetNX(background, "x", stranger, ttl).Val() {
-				t.Errorf("node %d: somebody who knows nothing of readers gets the key", i)
-			}
+	scripted(5).play(t, func(a *client) {
+		b := a.client()
+		readers := []*Lock{a.get(tryReading, Meta("one")), a.get(tryReading), b.get(tryReading)}
+		time.Sleep(2 * ttl)
+		for _, n := range a.embedded.Nodes() {
+			a.that(!n.Client().SetNX(background, "x", stranger, ttl).Val(), "somebody who knows nothing of readers gets the key")
 		}
 		s, err := a.Inspect(background, "x")
-		want := []string{r1.Value(), r2.Value(), r3.Value()}
-		slices.Sort(want)
-		if err != nil || !s.Held || s.Value != "" || !slices.Equal(s.Readers, want) {
-			t.Errorf("Inspect: %+v, %v", s, err)
-		}
-		time.Sleep(10 * ttl) // each renews itself
-		for _, r := range []*redlock.Lock{r1, r2, r3} {
-			b.refused(t, "with a reader left", false)
-			same(t, "error of a reader", r.Err(), nil)
-			unlock(t, r)
-			same(t, "state of who has unlocked", r.Err(), redlock.ErrReleased)
-		}
-		unlock(t, b.writer(t))
-		f.clean("three readers")
-	})
-}
-
-func TestWriterAmongReaders(t *testing.T) {
-	bubble(t, "", func(t *testing.T) {
-		f := newTelling(t, 5)
-		a, b := f.locker(), f.locker()
-		w := a.writer(t)
-		b.refused(t, "with a writer", true)
-		unlock(t, w)
-		r := b.reader(t)
-		unlock(t, r)
-		unlock(t, a.writer(t))
-		f.clean("writers and a reader")
-	})
-}
-
-// A reader's token lies between those of the writers before and after. Readers that hold
-// the lock together agree on theirs without a second round trip.
-func TestTokensOfReaders(t *testing.T) {
-	bubble(t, "", func(t *testing.T) {
-		f := newTelling(t, 5)
-		a, b := f.locker(), f.locker()
-		for range 5 {
-			w := a.writer(t)
-			unlock(t, w)
-			r1, r2 := b.reader(t), a.reader(t)
-			if r1.Token() <= w.Token() || r2.Token() < r1.Token() {
-				t.Errorf("writer %d, then readers %d and %d", w.Token(), r1.Token(), r2.Token())
-			}
-			unlock(t, r1)
-			unlock(t, r2)
-			after := b.writer(t)
-			if after.Token() <= max(r1.Token(), r2.Token()) {
-				t.Errorf("readers %d and %d, then a writer %d", r1.Token(), r2.Token(), after.Token())
-			}
-			unlock(t, after)
-		}
-		b.each(func(s *spy) { s.slow = time.Duration(5-2*s.number) * 2 * ms }) // the last node first
-		b.each(func(s *spy) { s.slow = 0 }, 3, 4)
-		var readers []*redlock.Lock
-		first := b.reader(t)
-		time.Sleep(100 * ms) // it is on all nodes
-		for _, l := range []*listener{a, b} {
-			l.mu.Lock()
-			l.events = nil
-			l.mu.Unlock()
-		}
-		for range 10 {
-			one, other := a.rlock(background, "x"), b.rlock(background, "x")
-			g, h := <-one, <-other
-			readers = append(readers, must(t, g.k, g.err), must(t, h.k, h.err))
-		}
-		readers = append(readers, first)
-		for _, l := range []*listener{a, b} {
-			l.mu.Lock()
-			for _, e := range l.events {
-				if e.Kind == redlock.TokenWrittenBack {
-					t.Error("a token of readers had to be written back")
-				}
-			}
-			l.mu.Unlock()
-		}
+		want := slices.Sorted(slices.Values([]string{readers[0].Value(), readers[1].Value(), readers[2].Value()}))
+		a.that(err == nil && s.Held && s.Value == "" && slices.Equal(s.Readers, want), "Inspect: %+v, %v", s, err)
 		for _, r := range readers {
-			unlock(t, r)
+			b.is(b.err(trying), ErrHeld)
+			b.unlock(r)
+			b.ended(r, ErrReleased)
 		}
+		w := b.get(trying)
+		a.is(a.err(trying), ErrHeld)
+		a.is(a.err(tryReading), ErrHeld)
+		a.done(w)
 	})
 }
 
-// A holder can downgrade its lock. That wakes the waiting readers.
-func TestDowngrade(t *testing.T) {
-	bubble(t, "", func(t *testing.T) {
-		f := newTelling(t, 5)
-		a, b, c := f.locker(), f.locker(), f.locker()
-		w := a.writer(t, redlock.Meta("me"))
-		ctx, value, token := w.Context(), w.Value(), w.Token()
-		first, second := b.rlock(background, "x"), c.rlock(background, "x")
-		time.Sleep(100 * ms) // both stand in the queues
-		still(t, "beside a writer", first)
-		began := time.Now()
-		if err := w.Downgrade(background); err != nil {
-			t.Fatal(err)
+// A reader's token lies between those of the writers before and after. Readers that hold the lock together
+// agree on theirs without a second round trip.
+func TestTokensOfReaders(t *testing.T) {
+	scripted(5).play(t, func(a *client) {
+		b := a.client()
+		w := a.get(trying)
+		for range 5 {
+			a.unlock(w)
+			r1, r2, before := b.get(tryReading), a.get(tryReading), w
+			a.that(r2.Token() >= r1.Token(), "readers %d and %d", r1.Token(), r2.Token())
+			a.unlock(r1, r2)
+			w = b.get(trying)
+			a.rises(before, r1, w)
+			a.rises(r2, w)
 		}
-		g, h := <-first, <-second
-		r1, r2 := must(t, g.k, g.err), must(t, h.k, h.err)
-		if took := time.Since(began); took > heartbeat/2 {
-			t.Errorf("readers came in after %v: nobody woke them", took)
+		a.done(w)
+		for i := range 3 {
+			b.set(takes(time.Duration(10-4*i)*ms, 0), i) // the last node first
 		}
-		if w.Value() == value || w.Token() <= token || ctx.Err() != nil || w.Err() != nil {
-			t.Errorf("downgraded: value %q, token %d after %d, context %v, error %v", w.Value(), w.Token(), token, ctx.Err(), w.Err())
+		b.get(tryReading)
+		time.Sleep(100 * ms) // it is on all nodes
+		before := a.count(node.Fence) + b.count(node.Fence)
+		for range 10 {
+			other := b.ask(reading)
+			a.get(reading)
+			other.lock()
 		}
-		if _, meta, _ := strings.Cut(w.Value(), ":"); meta != "me" {
-			t.Errorf("Meta is %q", meta)
-		}
-		same(t, "a second Downgrade", w.Downgrade(background), nil)
-		time.Sleep(3 * ttl)
-		same(t, "renewed as a reader", w.Err(), nil)
-		b.refused(t, "with readers", false)
-		unlock(t, r1)
-		unlock(t, r2)
-		b.refused(t, "with a downgraded writer", false)
-		unlock(t, w)
-		same(t, "error after the release", context.Cause(ctx), redlock.ErrReleased)
-		unlock(t, b.writer(t))
-		f.clean("a downgraded lock")
+		a.same("write-backs", a.count(node.Fence)+b.count(node.Fence), before)
 	})
 }
 
-// If no majority confirms the Downgrade, others may read already. So the lock is lost,
-// and no key is left.
-func TestDowngradeWithoutQuorum(t *testing.T) {
-	bubble(t, "", func(t *testing.T) {
-		f := newTelling(t, 5)
-		a := f.locker()
-		w := a.writer(t)
-		a.each(func(s *spy) { s.cut = true }, 2, 3, 4)
-		only(t, "Downgrade", w.Downgrade(background), redlock.ErrLost, redlock.ErrNoQuorum)
-		only(t, "state", w.Err(), redlock.ErrLost)
-		same(t, "cause", context.Cause(w.Context()), redlock.ErrLost)
-		a.each(func(s *spy) { s.cut = false })
-		time.Sleep(ttl + time.Second)
-		unlock(t, f.locker().writer(t))
-		f.clean("a Downgrade in vain")
-	})
-}
-
-// A lock with nested handles is not downgraded.
-func TestDowngradeOfNested(t *testing.T) {
-	bubble(t, "", func(t *testing.T) {
-		a := newTelling(t, 3).locker()
-		w := a.writer(t)
-		inner, err := a.Lock(w.Context(), "x", redlock.Reentrant())
-		must(t, inner, err)
-		only(t, "Downgrade", w.Downgrade(background), redlock.ErrConfig)
-		unlock(t, inner)
-		same(t, "Downgrade", w.Downgrade(background), nil)
-		unlock(t, w)
-	})
-}
-
-// Readers that died keep a writer out for at most their TTL. A reader with a short TTL
-// does not shorten that of another.
+// A reader that died keeps a writer out for at most its TTL. One with a short TTL does not shorten that of
+// another, and one with a long TTL that leaves frees all it had.
 func TestReadersEnd(t *testing.T) {
-	bubble(t, "", func(t *testing.T) {
-		f := newTelling(t, 5)
-		a, b := f.locker(), f.locker()
-		dead := a.reader(t)
-		a.each(func(s *spy) { s.cut = true })
-		began := time.Now()
-		k, err := b.Lock(background, "x")
-		must(t, k, err)
-		if took := time.Since(began); took > ttl+heartbeat {
-			t.Errorf("a dead reader kept a writer out for %v", took)
-		}
-		if !time.Now().After(dead.Until()) {
-			t.Error("the writer came before the reader's Until")
-		}
-		only(t, "the dead reader", dead.Err(), redlock.ErrLost)
-		unlock(t, k)
-		a.each(func(s *spy) { s.cut = false })
-
-		long := b.reader(t, redlock.Lease(8*time.Second))
-		short := b.reader(t, redlock.Lease(2*time.Second))
-		if _, err := short.Detach(); err != nil { // it is not released either
-			t.Fatal(err)
-		}
-		time.Sleep(3 * time.Second)
-		same(t, "the long one", long.Err(), nil)
-		b.refused(t, "with a long reader", false)
-		unlock(t, long)
-		unlock(t, b.writer(t))
-		long = b.reader(t, redlock.Lease(8*time.Second)) // and one that leaves frees all it had
-		short = b.reader(t, redlock.Lease(2*time.Second))
-		unlock(t, long)
-		b.refused(t, "with a short reader", false)
-		same(t, "the short one", short.Err(), nil)
+	scripted(5).run(t, "dead", func(c *client) {
+		r := c.get(tryReading)
+		c.set(hung)
+		c.start()
+		c.client().get(locking)
+		c.within(0, ttl+heartbeat)
+		c.ended(r, ErrLost)
+	})
+	scripted(5).run(t, "of several lengths", func(c *client) {
+		long := c.get(tryReading, Lease(8*sec))
+		c.detach(c.get(tryReading, Lease(2*sec))) // it is not released either
+		time.Sleep(3 * sec)
+		c.is(c.err(trying), ErrHeld)
+		c.unlock(long)
+		c.unlock(c.get(trying))
+		long, short := c.get(tryReading, Lease(8*sec)), c.get(tryReading, Lease(2*sec))
+		c.unlock(long)
+		c.is(c.err(trying), ErrHeld)
+		c.ok(short.Err())
 		time.Sleep(2100 * ms)
-		unlock(t, b.writer(t))
-		f.clean("readers of all lengths")
+		c.done(c.get(trying))
 	})
 }
 
-// If a majority has lost a reader's share, its next renewal says so, even if other
-// readers still hold the name, or do so again.
+// If a majority has lost a reader's share, its next renewal says so, even if other readers hold the name again.
 func TestReaderIsLost(t *testing.T) {
-	bubble(t, "", func(t *testing.T) {
-		f := newTelling(t, 5)
-		a, b := f.locker(), f.locker()
-		r := a.reader(t)
-		if err := b.ForceUnlock(background, "x"); err != nil {
-			t.Fatal(err)
-		}
-		other := b.reader(t)
-		time.Sleep(ttl/2 + time.Second)
-		only(t, "a reader whose share is gone", r.Err(), redlock.ErrLost)
-		same(t, "the other one", other.Err(), nil)
-		unlock(t, other)
-
-		r = a.reader(t)
-		for _, n := range f.Nodes() { // an operator who knows nothing of readers
-			n.Client().Del(background, "x")
-		}
-		unlock(t, b.writer(t))
-		other = b.reader(t)
-		time.Sleep(ttl/2 + time.Second)
-		only(t, "a reader whose key was deleted", r.Err(), redlock.ErrLost)
-		same(t, "the other one", other.Err(), nil)
-		unlock(t, other)
-		f.clean("lost readers")
+	rows(t, scripted(5), map[string]func(b *client){
+		"ForceUnlock": func(b *client) { b.ok(b.ForceUnlock(background, "x")) },
+		"an operator who knows nothing of readers": func(b *client) {
+			b.del("x")
+			b.unlock(b.get(trying))
+		},
+	}, func(a *client, lose func(*client)) {
+		r, b := a.get(tryReading), a.client()
+		time.Sleep(20 * ms)
+		lose(b)
+		other := b.get(tryReading)
+		time.Sleep(ttl / 2)
+		a.ended(r, ErrLost)
+		a.is(r.Unlock(background), ErrLost)
+		b.done(other)
 	})
 }
 
-// A node that has forgotten a reader gets it again, as it does for a writer.
-func TestReaderIsRepaired(t *testing.T) {
-	bubble(t, "", func(t *testing.T) {
-		f := newTelling(t, 5)
-		a, b := f.locker(), f.locker()
-		r, other := a.reader(t), b.reader(t)
-		for _, n := range f.Nodes()[:2] {
-			n.Client().ZRem(background, node.ReadersPrefix+"{x}", r.Value())
-		}
-		time.Sleep(ttl)
-		same(t, "error", r.Err(), nil)
-		for i, n := range f.Nodes() {
-			if n.Client().ZScore(background, node.ReadersPrefix+"{x}", r.Value()).Err() != nil {
-				t.Errorf("node %d: the reader is missing", i)
-			}
-		}
-		unlock(t, other)
-		unlock(t, r)
-		f.clean("a repaired reader")
+// A writer that waits keeps new readers out, until it has had its turn, gives up, or has been dead for so
+// long that it loses its place. Who is next is woken.
+func TestWaitingWriterComesFirst(t *testing.T) {
+	rows(t, scripted(5), map[string]func(c, writer *client, r *Lock, writes *waiter){
+		"it has its turn": func(c, _ *client, r *Lock, writes *waiter) {
+			late := c.ask(reading)
+			time.Sleep(3 * heartbeat)
+			late.still()
+			k := writes.after(r)
+			c.within(0, heartbeat/2)
+			time.Sleep(heartbeat)
+			c.done(late.after(k))
+		},
+		"it gives up": func(c, _ *client, r *Lock, writes *waiter) {
+			late := c.queue(reading)
+			late.still()
+			c.start()
+			writes.cancel()
+			c.is(writes.err(), canceled, ErrHeld)
+			k := late.lock()
+			c.within(0, heartbeat/2)
+			c.done(k, r)
+		},
+		"it is cut off": func(c, writer *client, r *Lock, writes *waiter) {
+			writer.set(hung)
+			time.Sleep(3*heartbeat + 100*ms)
+			c.unlock(c.get(tryReading))
+			writer.set(well)
+			c.done(writes.after(r))
+		},
+	}, func(c *client, then func(c, writer *client, r *Lock, writes *waiter)) {
+		r, writer := c.client().get(tryReading), c.client()
+		writes := writer.queue(locking)
+		c.is(c.err(trying), ErrHeld)
+		c.is(c.err(tryReading), ErrHeld)
+		then(c, writer, r, writes)
 	})
 }
 
-// A reader can be detached and resumed by another process, like a writer.
-func TestReaderIsResumed(t *testing.T) {
-	bubble(t, "", func(t *testing.T) {
-		f := newTelling(t, 5)
-		a, b := f.locker(), f.locker()
-		r, other := a.reader(t), b.reader(t)
-		value, err := r.Detach()
-		if err != nil {
-			t.Fatal(err)
+// Readers that come again and again, each for 150 ms, do not starve a writer.
+func TestWriterIsNotStarved(t *testing.T) {
+	scripted(3).play(t, func(w *client) {
+		ctx, stop := context.WithCancel(background)
+		var readers sync.WaitGroup
+		lockers := []*client{w.client(), w.client(), w.client()}
+		for i, at := range steps(30, 5*ms) {
+			readers.Go(func() {
+				for time.Sleep(at); ctx.Err() == nil; {
+					if k, err := reading(lockers[i%3], ctx); err == nil {
+						time.Sleep(150 * ms)
+						w.unlock(k)
+					}
+				}
+			})
 		}
-		k, err := b.Resume(background, "x", value)
-		must(t, k, err)
-		unlock(t, other)
-		a.refused(t, "with a resumed reader", false)
-		_, err = a.Resume(background, "x", value)
-		only(t, "a second Resume", err, redlock.ErrLost)
-		unlock(t, k)
-		unlock(t, a.writer(t))
-		f.clean("a resumed reader")
-	})
-}
-
-// Names that equal the library's own keys for readers are refused.
-func TestReadersKeysAreReserved(t *testing.T) {
-	bubble(t, "", func(t *testing.T) {
-		_, err := newTelling(t, 1).locker().TryLock(background, node.ReadersPrefix+"{x}")
-		only(t, "TryLock", err, redlock.ErrConfig)
+		for range 5 {
+			time.Sleep(300 * ms)
+			w.start()
+			k := w.get(locking)
+			w.within(0, 2*heartbeat)
+			time.Sleep(10 * ms)
+			w.unlock(k)
+		}
+		stop()
+		readers.Wait()
+		w.clean()
 	})
 }

@@ -208,7 +208,7 @@ func (w *world) agree(k holder) {
 // free unlocks everything. Then anybody can have it, and no key is left.
 func (w *world) free() {
 	for _, m := range w.masters {
-		m.lose(nothing)
+		m.lose(delivered)
 	}
 	var token uint64
 	for _, k := range append(slices.Clone(w.others), w.h.holder) {

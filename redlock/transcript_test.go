@@ -2,7 +2,6 @@ package redlock_test
 
 import (
 	"cmp"
-	"context"
 	"flag"
 	"fmt"
 	"os"
@@ -14,11 +13,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
-	"github.com/quorumlock/redlock/redlock"
+	. "github.com/quorumlock/redlock/redlock"
 )
 
 var update = flag.Bool("update", false, "write the transcripts anew")
@@ -32,33 +29,24 @@ func TestWaitingTranscripts(t *testing.T) {
 	if err != nil || len(files) == 0 {
 		t.Fatal("no transcripts: ", err)
 	}
-	for _, file := range files {
-		bubble(t, strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
-			want, err := os.ReadFile(file)
-			if err != nil {
-				t.Fatal(err)
-			}
-			got := newStage(t).play(string(want))
-			if *update {
-				err = os.WriteFile(file, []byte(got), 0o644)
-			} else if got != string(want) {
-				err = fmt.Errorf("%s has changed:\n%s", file, got)
-			}
-			if err != nil {
-				t.Error(err)
-			}
-		})
-	}
+	each(t, scripted(3), files, func(c *client, file string) {
+		want, err := os.ReadFile(file)
+		c.ok(err)
+		if got := newStage(c).play(string(want)); *update {
+			c.ok(os.WriteFile(file, []byte(got), 0o644))
+		} else {
+			c.that(got == string(want), "%s has changed:\n%s", file, got)
+		}
+	})
 }
 
 // stage is where a transcript is played.
 type stage struct {
-	telling
-	began   time.Time
-	lockers map[string]*redlock.Locker
-	held    map[string]*redlock.Lock
+	*fleet
+	lockers map[string]*client
 
 	mu    sync.Mutex
+	held  map[string]*Lock
 	lines []line
 }
 
@@ -70,37 +58,18 @@ type line struct {
 	nodes []string // the messages were sent to nodes, or by nodes
 }
 
-func newStage(t *testing.T) *stage {
-	s := &stage{telling: newTelling(t, 3), began: time.Now(), lockers: map[string]*redlock.Locker{}, held: map[string]*redlock.Lock{}}
+// newStage makes three clients that are connected and know the scripts.
+func newStage(f *client) *stage {
+	s := &stage{fleet: f.fleet, lockers: map[string]*client{}, held: map[string]*Lock{}}
 	for _, who := range []string{"a", "b", "c"} {
-		s.join(who)
+		c := f.client().through(func(i int, n *link) node.Node { return &scribe{n, s, who, fmt.Sprint(i + 1)} })
+		c.unlock(c.must(c.Lock(background, "warm")))
+		s.lockers[who] = c
+		time.Sleep(100 * ms)
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.lines, s.began = nil, time.Now()
+	s.said()
+	s.start()
 	return s
-}
-
-// join makes a client that is connected and knows the scripts.
-func (s *stage) join(who string) {
-	var nodes []node.Node
-	for i, c := range s.Clients() {
-		r := node.New(c.(*redis.Client), node.Options{
-			Timeout: nodeTimeout, Rules: node.Rules{Guard: true, MaxTTL: ttl, N: 3, Fencing: true},
-		})
-		s.t.Cleanup(r.Close)
-		nodes = append(nodes, &scribe{r, s, who, fmt.Sprint(i + 1)})
-	}
-	l, err := redlock.NewNodes(nodes)
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	s.t.Cleanup(func() { _ = l.Close() })
-	s.lockers[who] = l
-	k, err := l.Lock(background, "warm")
-	must(s.t, k, err)
-	unlock(s.t, k)
-	time.Sleep(100 * ms)
 }
 
 // play does what a transcript says, and returns it with the results.
@@ -116,26 +85,21 @@ func (s *stage) play(text string) string {
 			out.WriteString(s.said())
 		}
 	}
-	for _, k := range s.held {
-		unlock(s.t, k)
-	}
 	return out.String()
 }
 
-// do executes "a lock x", "a unlock x", "a gives up", "node 2 cut" or "node 2 mend". The
+// do executes "a lock x", "a unlock x", "node 2 cut" or "node 2 mend". The
 // time at the end of a command passes after it.
 func (s *stage) do(words []string) {
 	passes, err := time.ParseDuration(words[len(words)-1])
 	if err != nil {
-		s.t.Fatalf("%q has no time at its end", words)
+		s.Fatalf("%q has no time at its end", words)
 	}
 	who := words[0]
 	switch words[1] {
 	case "lock":
-		ctx, cancel := context.WithCancel(background)
-		s.t.Cleanup(cancel)
 		go func() {
-			k, err := s.lockers[who].Lock(ctx, words[2])
+			k, err := s.lockers[who].Lock(background, words[2])
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			if err == nil {
@@ -144,14 +108,12 @@ func (s *stage) do(words []string) {
 			s.note(who, "has "+words[2], "")
 		}()
 	case "unlock":
-		k := s.held[who]
-		delete(s.held, who)
-		unlock(s.t, k)
+		s.unlock(s.held[who])
 	case "1", "2", "3":
-		n := s.Node(int(words[1][0] - '1'))
+		n := s.embedded.Node(int(words[1][0] - '1'))
 		map[string]func(){"cut": n.Cut, "mend": n.Mend}[words[2]]()
 	default:
-		s.t.Fatalf("what is %q?", words)
+		s.Fatalf("what is %q?", words)
 	}
 	time.Sleep(passes)
 	synctest.Wait()
@@ -188,7 +150,7 @@ func (s *stage) said() string {
 
 // scribe is the connection of a client to a node. It writes down the messages.
 type scribe struct {
-	*node.Redis
+	*link
 	s         *stage
 	who, name string
 }
@@ -201,7 +163,7 @@ func (n *scribe) write(what string) {
 
 func (n *scribe) Send(req node.Request, done func(node.Reply)) {
 	n.write(fmt.Sprintf("→ %s %s", req.Op, req.Key))
-	n.Redis.Send(req, func(r node.Reply) {
+	n.link.Send(req, func(r node.Reply) {
 		text := fmt.Sprintf("← %s %s: %v", req.Op, req.Key, r.Vote)
 		if r.First && r.Vote == quorum.Refused {
 			text += ", and it is the first in the queue"
@@ -212,7 +174,7 @@ func (n *scribe) Send(req node.Request, done func(node.Reply)) {
 }
 
 func (n *scribe) Listen(id string, hear func(node.Message), up func(bool)) (func(), bool) {
-	return n.Redis.Listen(id, func(m node.Message) {
+	return n.link.Listen(id, func(m node.Message) {
 		n.write(fmt.Sprintf("⇐ %s is %s", m.Key, map[node.MessageKind]string{
 			node.Free: "free", node.Granted: "yours now", node.Waits: "wanted by another", node.Forced: "taken by force",
 		}[m.Kind]))

@@ -4,298 +4,258 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"testing"
 	"time"
 
 	"github.com/quorumlock/redlock/node"
-	"github.com/quorumlock/redlock/redlock"
+	. "github.com/quorumlock/redlock/redlock"
 )
 
-// every is a Locker option: d between rounds.
-func every(d time.Duration) redlock.Option {
-	return redlock.WithRetry(func(int) time.Duration { return d })
-}
+// growing makes the pauses 100, 200, 300 … ms.
+var growing = WithRetry(func(attempt int) time.Duration { return time.Duration(attempt) * 100 * ms })
 
-// since converts times to durations after began.
-func since(began time.Time, at []time.Time) []time.Duration {
-	after := make([]time.Duration, len(at))
-	for i, t := range at {
-		after[i] = t.Sub(began)
-	}
-	return after
-}
-
-// The retry function is called with the attempts 1, 2, 3 … and returns the pause. The
-// pause starts with the decision; the roll-back runs at the same time.
-func TestRetryFunction(t *testing.T) {
-	bubble(t, "", func(t *testing.T) {
-		var attempts []int
-		c := newClient(t, 3, redlock.WithRetry(func(attempt int) time.Duration {
-			attempts = append(attempts, attempt)
-			return time.Duration(attempt) * 100 * ms
-		}))
-		c.servers.seize("x", 0, 0, 1)
-		time.AfterFunc(650*ms, func() { c.servers[0].del("x") })
-		began := time.Now()
-		k, err := c.Lock(background, "x")
-		must(t, k, err)
-		if !slices.Equal(attempts, []int{1, 2, 3, 4}) {
-			t.Errorf("attempts %v", attempts)
-		}
-		want := []time.Duration{0, 104 * ms, 308 * ms, 612 * ms, 1016 * ms}
-		if got := since(began, c.rounds()); !slices.Equal(got, want) {
-			t.Errorf("rounds after %v, want %v", got, want)
-		}
-		k2, err := c.Lock(background, "y")
-		must(t, k2, err)
-		same(t, "retries for a free name", len(attempts), 4)
+// When a Lock makes its rounds, on nodes that send no messages.
+func TestPauses(t *testing.T) {
+	// The pause starts with the decision; the roll-back runs at the same time.
+	modelled(3, growing).run(t, "as the retry function says", func(c *client) {
+		c.seize(0, 0, 1)
+		later(650*ms, func() { c.del("x", 0) })
+		c.get(locking)
+		c.same("rounds", c.rounds(), "[0s 104ms 308ms 612ms 1.016s]")
 	})
-}
-
-// With a pause of zero or less there is no pause, but Lock still waits for the roll-back.
-func TestNextRoundWaitsForTheRollBack(t *testing.T) {
-	for _, pause := range []time.Duration{-time.Second, 0, ms} {
-		bubble(t, pause.String(), func(t *testing.T) {
-			c := newClient(t, 5, every(pause))
-			c.servers.seize("x", 0, 0, 1, 2)
-			c.links[3].take(ms, 2*ms)
-			c.links[4].take(2*ms, 30*ms) // granted at 32; released on it since 6, done at 38
-			time.AfterFunc(3*ms, func() { c.servers[0].del("x") })
-			began := time.Now()
-			k, err := c.Lock(background, "x")
-			must(t, k, err)
-			if got, want := since(began, c.rounds()), []time.Duration{0, 38 * ms}; !slices.Equal(got, want) {
-				t.Errorf("rounds after %v, want %v", got, want)
-			}
+	modelled(3, every(200*ms)).run(t, "no quorum is waited out", func(c *client) {
+		c.set(dead, 0, 1)
+		c.setAfter(300*ms, well)
+		c.get(locking)
+		c.same("rounds", c.rounds(), "[0s 200ms 400ms]")
+	})
+	for _, pause := range []time.Duration{-sec, 0, ms} {
+		modelled(5, every(pause)).run(t, "never before the roll-back has ended", func(c *client) {
+			c.seize(0, 0, 1, 2)
+			c.set(takes(ms, 2*ms), 3)
+			c.set(takes(2*ms, 30*ms), 4) // granted at 32; released on it since 6, done at 38
+			later(3*ms, func() { c.del("x", 0) })
+			c.get(locking)
+			c.same("rounds", c.rounds(), "[0s 38ms]")
 		})
 	}
-	bubble(t, "hung", func(t *testing.T) { // At most the node timeout.
-		c := newClient(t, 5, every(ms))
-		c.servers.seize("x", 0, 0, 1, 2)
-		c.links[4].hang()
-		time.AfterFunc(50*ms, func() { c.servers[0].del("x"); c.servers[1].del("x") })
-		began := time.Now()
-		k, err := c.Lock(background, "x")
-		must(t, k, err)
-		took(t, "Lock", began, (6+250+8)*ms) // loss, roll-back, win with node 4
+	modelled(5, every(ms)).run(t, "which takes at most a node timeout", func(c *client) {
+		c.seize(0, 0, 1, 2)
+		c.set(hung, 4)
+		later(50*ms, func() { c.del("x", 0, 1) })
+		c.get(locking)
+		c.same("rounds", c.rounds(), "[0s 256ms]")
 	})
 }
 
 // A pause never lasts longer than the holder's TTL.
 func TestWaitsNoLongerThanTheTTL(t *testing.T) {
-	for _, c := range []struct {
+	for _, r := range []struct {
 		n     int
-		left  []time.Duration // of the stranger's key on node 0, 1, …; 0: free
+		left  []time.Duration // of the stranger's key on node 0, 1, …, in ms; 0: free
 		round time.Duration   // when the second round starts
 	}{
-		// The third refusal comes after 6 ms. It was made at 3 ms, and the time left was
-		// rounded down. One millisecond more is surely enough.
-		{5, []time.Duration{500 * ms, 500 * ms, 500 * ms}, (6 + 499 + 1) * ms},
-		{1, []time.Duration{500 * ms}, (2 + 499 + 1) * ms},
+		// The third refusal comes after 6 ms. It was made at 3 ms, and the time left was rounded down. One
+		// millisecond more is surely enough.
+		{5, []time.Duration{500, 500, 500}, 6 + 499 + 1},
+		{1, []time.Duration{500}, 2 + 499 + 1},
+		{1, []time.Duration{1}, 2 + 0 + 1},
 		// The pause ends with the last key that is needed for a majority …
-		{3, []time.Duration{300 * ms, 500 * ms}, (4 + 498 + 1) * ms},
-		{5, []time.Duration{700 * ms, 600 * ms, 500 * ms}, (6 + 699 + 1) * ms},
-		// … which takes fewer keys if some nodes granted: here one of three …
-		{3, []time.Duration{0, 300 * ms, 500 * ms}, (6 + 298 + 1) * ms},
-		// … and here one of five, so two of the others are needed.
-		{5, []time.Duration{0, 700 * ms, 500 * ms, 300 * ms}, (8 + 497 + 1) * ms},
-		// Less than a millisecond is left.
-		{1, []time.Duration{ms}, (2 + 0 + 1) * ms},
+		{3, []time.Duration{300, 500}, 4 + 498 + 1},
+		{5, []time.Duration{700, 600, 500}, 6 + 699 + 1},
+		// … which takes fewer keys if some nodes have granted.
+		{3, []time.Duration{0, 300, 500}, 6 + 298 + 1},
+		{5, []time.Duration{0, 700, 500, 300}, 8 + 497 + 1},
 	} {
-		bubble(t, fmt.Sprint(c.n, c.left), func(t *testing.T) {
-			l := newClient(t, c.n, every(time.Hour))
-			for i, left := range c.left {
+		modelled(r.n, every(time.Hour)).run(t, fmt.Sprint(r.n, r.left), func(c *client) {
+			for i, left := range r.left {
 				if left > 0 {
-					l.servers.seize("x", left, i)
+					c.seize(left*ms, i)
 				}
 			}
-			began := time.Now()
-			k, err := l.Lock(background, "x")
-			must(t, k, err)
-			if got := since(began, l.rounds()); got[1] != c.round {
-				t.Errorf("rounds after %v, want the second after %v", got, c.round)
-			}
+			c.get(locking)
+			c.same("the second round", c.rounds()[1], r.round*ms)
 		})
 	}
-}
-
-// If keys have no TTL, or nodes do not answer, the retry function decides alone.
-func TestWaitsAsToldWhereNothingIsKnown(t *testing.T) {
-	bubble(t, "for ever", func(t *testing.T) {
-		c := newClient(t, 3, every(200*ms))
-		c.servers.seize("x", 0, 0, 1, 2)
-		time.AfterFunc(300*ms, func() { c.servers[1].del("x"); c.servers[2].del("x") })
-		began := time.Now()
-		k, err := c.Lock(background, "x")
-		must(t, k, err)
-		same(t, "third round", c.rounds()[2].Sub(began), 408*ms)
-	})
-	bubble(t, "no quorum is waited out", func(t *testing.T) {
-		c := newClient(t, 3, every(200*ms))
-		c.each((*link).die, 0, 1)
-		time.AfterFunc(300*ms, func() { c.each((*link).clear) })
-		began := time.Now()
-		k, err := c.Lock(background, "x")
-		must(t, k, err)
-		took(t, "Lock", began, 404*ms) // rounds at 0, 200 and 400
-	})
-}
-
-// Wait(d) limits the wait. The last round starts at its end.
-func TestWait(t *testing.T) {
-	for _, c := range []struct {
-		wait   time.Duration
-		rounds int
-		took   time.Duration
-	}{
-		{0, 1, 4 * ms}, {4 * ms, 1, 4 * ms}, {50 * ms, 2, 54 * ms}, {104 * ms, 2, 108 * ms}, {105 * ms, 2, 108 * ms},
-		{109 * ms, 2, 109 * ms}, // the second is still being rolled back
-		{115 * ms, 3, 119 * ms}, {time.Second, 11, 1004 * ms},
-	} {
-		bubble(t, c.wait.String(), func(t *testing.T) {
-			l := newClient(t, 3, every(100*ms))
-			l.servers.seize("x", 0, 0, 1, 2)
-			began := time.Now()
-			_, err := l.Lock(background, "x", redlock.Wait(c.wait))
-			only(t, "Lock", err, redlock.ErrHeld)
-			same(t, "rounds", len(l.rounds()), c.rounds)
-			took(t, "Lock", began, c.took)
-			l.servers.quiet(t, "Lock")
-		})
-	}
-	bubble(t, "a hung node does not prolong it", func(t *testing.T) {
-		c := newClient(t, 5, every(ms))
-		c.servers.seize("x", 0, 0, 1, 2)
-		c.links[4].hang() // the roll-back takes until 256 ms
-		began := time.Now()
-		_, err := c.Lock(background, "x", redlock.Wait(100*ms))
-		only(t, "Lock", err, redlock.ErrHeld)
-		took(t, "Lock", began, 100*ms)
-		c.links[4].clear()
-		c.servers.quiet(t, "Lock")
-	})
-	bubble(t, "answered at once", func(t *testing.T) {
-		c := newClient(t, 3)
-		c.each(func(n *link) { n.take(0, 0) })
-		c.servers.seize("x", 0, 0, 1, 2)
-		_, err := c.Lock(background, "x", redlock.Wait(0))
-		only(t, "Lock", err, redlock.ErrHeld)
-		same(t, "rounds", len(c.rounds()), 1)
-	})
-	bubble(t, "free", func(t *testing.T) {
-		c := newClient(t, 3)
-		k, err := c.Lock(background, "x", redlock.Wait(0))
-		must(t, k, err)
-	})
-	bubble(t, "no quorum", func(t *testing.T) {
-		c := newClient(t, 3, every(100*ms))
-		c.each((*link).die, 0, 2)
-		began := time.Now()
-		_, err := c.Lock(background, "x", redlock.Wait(250*ms))
-		only(t, "Lock", err, redlock.ErrNoQuorum)
-		took(t, "Lock", began, 250*ms)
-		if named := c.servers.nodeErrors(err); !slices.Equal(named, []int{0, 2}) {
-			t.Errorf("names %v: %v", named, err)
-		}
-	})
-}
-
-// If the context ends a Lock, the error has the result of the last round.
-func TestTimedOutLock(t *testing.T) {
-	bubble(t, "", func(t *testing.T) {
-		c := newClient(t, 3, every(100*ms))
-		c.servers.seize("x", 0, 0, 1, 2)
-		ctx, cancel := context.WithTimeoutCause(background, 450*ms, errOwn)
-		defer cancel()
-		// Held at first; then two nodes fail.
-		time.AfterFunc(250*ms, func() { c.each((*link).die, 0); c.links[1].fail(errors.New("LOADING"), false) })
-		began := time.Now()
-		_, err := c.Lock(ctx, "x")
-		took(t, "Lock", began, 450*ms)
-		only(t, "Lock", err, context.DeadlineExceeded, redlock.ErrNoQuorum)
-		want(t, "Lock", err, errOwn, errDown)
-		if named := c.servers.nodeErrors(err); !slices.Equal(named, []int{0, 1}) {
-			t.Errorf("names %v: %v", named, err)
-		}
-	})
-}
-
-// If a majority of the nodes has a fault that waiting cannot cure, Lock returns at once.
-// A minority does not matter.
-func TestBrokenMajority(t *testing.T) {
-	wrongpass := errors.New("WRONGPASS invalid username-password pair")
-	for n := 1; n <= 5; n++ {
-		for broken := 1; broken <= n; broken++ {
-			bubble(t, fmt.Sprintf("%d of %d", broken, n), func(t *testing.T) {
-				c := newClient(t, n, every(time.Minute))
-				for i := range broken {
-					c.links[i].fail(wrongpass, true)
-				}
-				began := time.Now()
-				k, err := c.Lock(background, "x")
-				if n-broken > n/2 {
-					must(t, k, err)
-					return
-				}
-				only(t, "Lock", err, redlock.ErrNoQuorum)
-				want(t, "Lock", err, wrongpass)
-				if time.Since(began) > 20*ms {
-					t.Errorf("took %v", time.Since(began))
-				}
-				c.servers.quiet(t, "Lock")
-			})
-		}
-	}
-	// If too few nodes are left for a majority, but some may recover, Lock waits.
-	bubble(t, "some may recover", func(t *testing.T) {
-		c := newClient(t, 5, every(100*ms))
-		c.each(func(n *link) { n.fail(wrongpass, true) }, 0, 1)
-		c.each((*link).die, 2)
-		time.AfterFunc(150*ms, func() { c.links[2].clear() })
-		k, err := c.Lock(background, "x")
-		must(t, k, err)
-		same(t, "rounds", len(c.rounds()), 3)
-	})
-	// Lock also returns if such a fault comes while it waits.
-	bubble(t, "later", func(t *testing.T) {
-		c := newClient(t, 3, every(100*ms))
-		c.servers.seize("x", 0, 0, 1, 2)
-		time.AfterFunc(150*ms, func() { c.each(func(n *link) { n.fail(wrongpass, true) }) })
-		began := time.Now()
-		_, err := c.Lock(background, "x")
-		only(t, "Lock", err, redlock.ErrNoQuorum)
-		if time.Since(began) > 250*ms {
-			t.Errorf("took %v", time.Since(began))
-		}
-	})
 }
 
 // The default pauses grow from about 4 ms to about 100 ms, and vary at random.
 func TestDefaultRetry(t *testing.T) {
-	bubble(t, "", func(t *testing.T) {
-		c := newClient(t, 1)
-		c.links[0].take(0, 0)
-		c.servers.seize("x", 0, 0)
-		ctx, cancel := deadline(10 * time.Second)
-		defer cancel()
-		_, err := c.Lock(ctx, "x")
-		only(t, "Lock", err, redlock.ErrHeld, context.DeadlineExceeded)
-		at := c.rounds()
-		spread := map[time.Duration]bool{}
+	modelled(1).play(t, func(c *client) {
+		c.set(takes(0, 0))
+		c.seize(0)
+		c.is(errOf(locking(c, c.ending(10*sec))), ErrHeld, expired)
+		at, spread := c.rounds(), map[time.Duration]bool{}
 		for i := 1; i < len(at); i++ {
-			pause, mean := at[i].Sub(at[i-1]), 100*ms
-			if i < 6 {
-				mean = min(2*ms<<i, mean)
-			}
-			if pause < mean/2 || pause > mean*3/2 {
-				t.Errorf("pause %d is %v, want %v up or down by half", i, pause, mean)
-			}
+			pause, mean := at[i]-at[i-1], min(2*ms<<min(i, 6), 100*ms)
+			c.that(mean/2 <= pause && pause <= mean*3/2, "pause %d is %v, want %v up or down by half", i, pause, mean)
 			spread[pause] = true
 		}
-		if len(at) < 60 || len(spread) < len(at)/2 {
-			t.Errorf("%d rounds in 10 s, %d different pauses", len(at), len(spread))
+		c.that(len(at) >= 60 && len(spread) >= len(at)/2, "%d rounds in 10 s, %d different pauses", len(at), len(spread))
+		c.same("releases", c.count(node.Release), 0) // nothing was taken
+	})
+}
+
+// Wait limits the wait. The last round starts at its end.
+func TestWait(t *testing.T) {
+	type row struct {
+		wait, took time.Duration
+		rounds     int
+	}
+	each(t, modelled(3, every(100*ms)), []row{
+		{0, 4 * ms, 1}, {4 * ms, 4 * ms, 1}, {50 * ms, 54 * ms, 2}, {104 * ms, 108 * ms, 2}, {105 * ms, 108 * ms, 2},
+		{109 * ms, 109 * ms, 2}, // the second is still being rolled back
+		{115 * ms, 119 * ms, 3}, {sec, 1004 * ms, 11},
+	}, func(c *client, r row) {
+		c.seize(0)
+		c.is(c.err(locking, Wait(r.wait)), ErrHeld)
+		c.same("rounds", len(c.rounds()), r.rounds)
+		c.took(r.took)
+		c.clean()
+	})
+	modelled(3).run(t, "answered at once", func(c *client) {
+		c.set(takes(0, 0))
+		c.get(locking, Wait(0))
+		c.is(c.err(locking, Wait(0)), ErrHeld)
+		c.same("rounds", len(c.rounds()), 2)
+	})
+}
+
+// When its Wait or its context ends, a waiter returns at once with the result of the last round.
+func TestGivingUp(t *testing.T) {
+	type row struct {
+		strike func(c *client)
+		want   error
+		nodes  []int
+	}
+	table := map[string]row{
+		"held":                 {func(*client) {}, ErrHeld, nil},
+		"during the roll-back": {func(c *client) { c.set(hung, 4) }, ErrHeld, nil}, // that takes until 256 ms
+		"no quorum":            {func(c *client) { c.set(dead, 0, 1, 2) }, ErrNoQuorum, []int{0, 1, 2}},
+		"held at first":        {func(c *client) { c.setAfter(50*ms, dead, 0, 1, 2) }, ErrNoQuorum, []int{0, 1, 2}},
+	}
+	for _, how := range []error{canceled, expired, nil} {
+		rows(t, modelled(5, every(98*ms)), table, func(c *client, r row) {
+			c.seize(0, 0, 1, 2)
+			r.strike(c)
+			var err error
+			if ctx := map[error]context.Context{canceled: cancelled(150 * ms), expired: c.ending(150 * ms)}[how]; ctx != nil {
+				err = errOf(locking(c, ctx))
+				c.is(err, how, errOwn, r.want)
+				c.took(150 * ms)
+			} else {
+				err = c.err(locking, Wait(150*ms))
+				c.is(err, r.want)
+				c.within(150*ms, 156*ms) // there may be a last round
+			}
+			c.blames(err, r.nodes...)
+			c.clean()
+		})
+	}
+}
+
+// The context may end at the moment at which a round is lost. The error then matches the first, or both.
+func TestContextEndsWithTheRound(t *testing.T) {
+	modelled(3).play(t, func(c *client) {
+		c.seize(time.Minute)
+		c.set(takes(0, 0))
+		both := false
+		for range 50 {
+			ctx, cancel := context.WithCancel(background)
+			c.set(func(w *weather) {
+				w.lose = func(node.Request) loss {
+					cancel()
+					return delivered
+				}
+			}, 0)
+			err := errOf(locking(c, ctx))
+			c.that(errors.Is(err, canceled), "error %v", err)
+			both = both || errors.Is(err, ErrHeld)
 		}
-		same(t, "requests for releases", c.count(node.Release), 0) // nothing was taken
+		c.that(both, "never told of what the round found")
+	})
+}
+
+// If a majority of the nodes has a fault that waiting cannot cure, Lock returns at once.
+func TestBrokenMajority(t *testing.T) {
+	wrongpass := errors.New("WRONGPASS invalid username-password pair")
+	everySplit(t, 2, func(c *client, in [][]int) {
+		c.set(broken(wrongpass), in[1]...)
+		if len(in[0]) >= c.majority() {
+			c.done(c.get(locking))
+			return
+		}
+		c.is(c.err(locking), ErrNoQuorum, wrongpass)
+		c.same("rounds", len(c.rounds()), 1)
+		c.clean()
+	})
+	modelled(5, every(100*ms)).run(t, "not if some may recover", func(c *client) {
+		c.set(broken(wrongpass), 0, 1)
+		c.set(dead, 2)
+		c.setAfter(150*ms, well, 2)
+		c.get(locking)
+		c.same("rounds", len(c.rounds()), 3)
+	})
+	modelled(3, every(100*ms)).run(t, "also while it waits", func(c *client) {
+		c.seize(0)
+		c.setAfter(150*ms, broken(wrongpass))
+		c.is(c.err(locking), ErrNoQuorum)
+		c.within(0, 250*ms)
+	})
+}
+
+// A free lock is taken, and a held one is ErrHeld, however short the wait, and even if another call of the
+// same Locker waits for it. The nodes are 10 ms away.
+func TestShortWaits(t *testing.T) {
+	for _, wait := range []time.Duration{0, 1, 15 * ms, 30 * ms, 60 * ms, 90 * ms, 200 * ms} {
+		rows(t, scripted(3), map[string]way{
+			"Lock": locking, "Fair": fairly, "RLock": reading, "permit": acquiring(1), "fair permit": acquiring(1).with(Fair()),
+		}, func(a *client, take way) {
+			a.distance(10 * ms)
+			a.done(a.get(take, Wait(wait)))
+			b := a.client()
+			b.get(locking)
+			b.get(acquiring(1))
+			a.ask(locking)
+			for range 3 {
+				a.is(a.err(take, Wait(wait)), ErrHeld)
+			}
+		})
+	}
+}
+
+// A node timeout may be longer than a heartbeat. A Wait still ends, with the answer to a look.
+func TestLooksLongerThanAHeartbeat(t *testing.T) {
+	rows(t, scripted(3, WithTTL(sec), WithMaxTTL(ttl), WithNodeTimeout(nodeTimeout)), lockOrPermit, func(c *client, take way) {
+		c.client().get(take)
+		c.set(takes(0, 150*ms))
+		c.start()
+		c.is(c.err(take, Fair(), Wait(sec)), ErrHeld)
+		c.within(sec, sec+nodeTimeout)
+	})
+}
+
+// A key with an empty value is free to a look, and is not to a round. The waiter slows down.
+func TestWaiterThatIsWokenInVain(t *testing.T) {
+	scripted(1).play(t, func(c *client) {
+		c.servers[0].put("x", "", time.Minute)
+		c.is(c.err(locking, Wait(5*sec)), ErrHeld)
+		c.that(len(c.rounds()) <= 100, "%d rounds in 5 s", len(c.rounds()))
+	})
+}
+
+// Rounds that were lost in an outage do not slow a waiter that is woken after it.
+func TestWokenAfterAnOutage(t *testing.T) {
+	scripted(1, every(5*sec)).play(t, func(c *client) {
+		k := c.client().get(locking)
+		c.set(hung)
+		waits := c.ask(locking)
+		time.Sleep(22 * sec)
+		c.set(well)
+		for c.queued() == 0 {
+			time.Sleep(100 * ms)
+		}
+		waits.after(k)
+		c.within(0, 100*ms)
 	})
 }

@@ -1,0 +1,150 @@
+package redlock_test
+
+import (
+	"fmt"
+	"math"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/node"
+	. "github.com/quorumlock/redlock/redlock"
+)
+
+// refused fails unless err is ErrConfig, and says all these words.
+func (f *fleet) refused(err error, words ...string) {
+	f.Helper()
+	f.is(err, ErrConfig)
+	f.says(err, words...)
+}
+
+// Each option that cannot work is refused, in all constructors.
+func TestOptions(t *testing.T) {
+	c := modelled(1).build(t)
+	own := redis.NewClient(&redis.Options{Addr: "127.0.0.1:1"})
+	defer own.Close()
+	for says, opts := range map[string][]Option{
+		"TTL 0s":            {WithTTL(0)},
+		"TTL -1s":           {WithTTL(-sec)},
+		"drift factor -0.1": {WithDrift(-0.1)},
+		"drift factor 1":    {WithDrift(1)},
+		"drift factor 7":    {WithDrift(7)},
+		"drift factor NaN":  {WithDrift(math.NaN())},
+		"drift factor -Inf": {WithDrift(math.Inf(-1))},
+		"MaxTTL":            {WithMaxTTL(9 * sec), WithMaxTTL(-sec)},
+		"node timeout -1ns": {WithNodeTimeout(-1)},
+		"retry function":    {WithRetry(nil)},
+		"logger":            {WithLogger(nil)},
+		// Of 10 s, 9.898 s are valid. Of 22 ms it is 19.78 ms, and the node timeout is at least 10 ms.
+		"two node timeouts": {WithNodeTimeout(4949 * ms), WithTTL(22 * ms), WithDrift(0.96)},
+	} {
+		for _, opt := range opts {
+			c.refused(errOf(NewNodes(c.nodes(), opt)), says)
+			c.refused(errOf(Open([]string{"redis://127.0.0.1:1"}, opt)), says)
+			c.refused(errOf(New([]redis.UniversalClient{own}, opt)), says)
+		}
+	}
+	// The limits themselves are allowed, and 0 is the default node timeout.
+	for _, opt := range []Option{nil, WithDrift(0), WithMaxTTL(ttl), WithNodeTimeout(4949*ms - 1), WithTTL(23 * ms), WithNodeTimeout(0)} {
+		c.ok(errOf(NewNodes(c.nodes(), opt)))
+	}
+}
+
+// The node timeout is a twentieth of the TTL, at least 10 ms and at most 250 ms.
+func TestDefaultNodeTimeout(t *testing.T) {
+	c := modelled(1).build(t)
+	for ttl, want := range map[time.Duration]time.Duration{
+		100 * ms: 10 * ms, 200 * ms: 10 * ms, sec: 50 * ms, 4 * sec: 200 * ms, 5 * sec: 250 * ms, time.Minute: 250 * ms,
+	} {
+		c.same(fmt.Sprint("node timeout for ", ttl), c.client(WithTTL(ttl)).NodeTimeout(), want)
+	}
+}
+
+// All faults are reported together, those of the nodes and those of the options.
+func TestAllFaultsAtOnce(t *testing.T) {
+	c := modelled(1).build(t)
+	bad := []Option{WithTTL(-1), WithDrift(2), WithRetry(nil), WithLogger(nil), WithNodeTimeout(-5)}
+	refused := func(err error, words ...string) {
+		t.Helper()
+		c.refused(err, append(words, "TTL -1ns", "drift factor 2", "retry function", "logger", "node timeout -5ns")...)
+	}
+	refused(errOf(New(nil, bad...)), "no nodes")
+	refused(errOf(Open(nil, bad...)), "no nodes")
+	refused(errOf(NewNodes(nil, bad...)), "no nodes")
+
+	ring := redis.NewRing(&redis.RingOptions{Addrs: map[string]string{"a": "127.0.0.1:1"}})
+	defer ring.Close()
+	refused(errOf(New([]redis.UniversalClient{nil, (*redis.Client)(nil), (*redis.ClusterClient)(nil), ring, (*redis.Ring)(nil)}, bad...)),
+		"node 1: the client is nil", "node 2: the client is nil", "node 3: the client is nil", "node 4: a Ring", "node 5: the client is nil")
+	refused(errOf(NewNodes([]node.Node{nil, c.links[0], nil, (*node.Redis)(nil)}, bad...)), "node 1 is nil", "node 3 is nil", "node 4 is nil")
+	err := errOf(Open([]string{"", "redis://127.0.0.1:1", "http://127.0.0.1", "redis://127.0.0.1:x"}, bad...))
+	refused(err, "node 1: ", "node 3: ", "node 4: ")
+	c.that(!strings.Contains(err.Error(), "node 2"), "node 2 is fine: %v", err)
+}
+
+// Names and lock options that cannot work are refused, all faults together, and nothing is sent.
+func TestLockOptions(t *testing.T) {
+	modelled(3, WithMaxTTL(time.Minute)).play(t, func(c *client) {
+		for says, opts := range map[string][]LockOption{
+			"Lease 0s":                     {Lease(0)},
+			"Lease -1ns":                   {Lease(-1)},
+			"Lease 1m0.000000001s|MaxTTL":  {Lease(time.Minute + 1)},
+			"Lease 507ms|two node timeout": {Lease(507 * ms)},
+			"TTL 0s":                       {TTL(0)},
+			"TTL 1m1s|MaxTTL":              {TTL(61 * sec)},
+			"TTL and Lease":                {TTL(sec), Lease(sec)},
+			"Meta of 1025 bytes":           {Meta(strings.Repeat("m", 1025))},
+			"Wait -1ns|Lease 1h0m0s":       {Wait(-1), Lease(time.Hour)},
+		} {
+			for _, take := range []way{locking, trying, acquiring(1), tryAcquiring(1)} {
+				c.refused(c.err(take, opts...), strings.Split(says, "|")...)
+			}
+			c.refused(c.Do(background, "", nil, opts...), strings.Split(says+"|name is empty", "|")...)
+			c.refused(c.TryDo(background, "x", nil, opts...), strings.Split(says, "|")...)
+		}
+		for name, says := range map[string]string{"": "name is empty", node.EpochKey: "for itself", node.ReadersPrefix + "{x}": "for itself"} {
+			c.refused(errOf(c.TryLock(background, name)), says)
+			c.refused(errOf(c.Inspect(background, name)), says)
+			c.refused(errOf(c.Resume(background, name, "value")), says)
+			c.refused(errOf(c.Semaphore(name, 1).Acquire(background)), says)
+			c.refused(c.ForceUnlock(background, name), says)
+		}
+		for _, n := range []int{-1, 0, 101} {
+			says := fmt.Sprint(n, " permits: must be from 1 to 100")
+			c.refused(c.err(acquiring(n), Reentrant(), Lease(-1)), says, "Reentrant", "Lease -1ns")
+			c.refused(c.err(tryAcquiring(n)), says)
+			c.refused(errOf(c.Semaphore("x", n).Inspect(background)), says)
+			c.refused(c.Semaphore("x", n).ForceUnlock(background), says)
+		}
+		c.refused(errOf(c.Semaphore("}x", 1).Acquire(background)), "{tag}")
+		c.refused(errOf(c.Resume(background, "x", "")))
+		c.refused(errOf(c.Resume(background, "x", node.ReadersHold))) // the marker on a shared key is nobody's value
+		c.same("requests", c.total(), 0)
+
+		c.unlock(c.get(trying, nil, Lease(time.Minute), Wait(0), Meta(strings.Repeat("m", 1024))))
+		c.unlock(c.get(locking, Lease(508*ms))) // 508 − 5.08 − 2 > 500
+		c.done(c.get(acquiring(1)), c.get(acquiring(100)))
+	})
+}
+
+// uncomparable is a node that cannot be compared with ==.
+type uncomparable struct {
+	*link
+	_ []int
+}
+
+// A node that is listed twice is refused. The list is copied: a later change by the caller has no effect.
+func TestListOfNodes(t *testing.T) {
+	modelled(2).play(t, func(c *client) {
+		a, b := c.links[0], c.links[1]
+		err := errOf(NewNodes([]node.Node{a, b, a}))
+		c.is(err, ErrDuplicateNode)
+		c.blames(err, 0)
+		nodes := []node.Node{uncomparable{link: a}, uncomparable{link: b}}
+		other := (&client{fleet: c.fleet}).open(NewNodes(nodes))
+		clear(nodes)
+		other.done(other.get(trying))
+	})
+}
