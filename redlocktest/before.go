@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/url"
-	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -26,12 +26,7 @@ func Before(urls []string) (*Fleet, error) {
 	f := &Fleet{able: Abilities{Network: true, Tap: true}}
 	var faults []error
 	for i, raw := range urls {
-		n, port, err := before(raw)
-		if err == nil {
-			n.wire.tapped = true
-			f.ports = append(f.ports, port)
-			err = n.start(false)
-		}
+		n, err := startNode(func(n *Node) error { return n.buildForeign(raw) })
 		if err != nil {
 			faults = append(faults, fmt.Errorf("redlocktest: node %d: %w", i+1, err))
 			continue
@@ -48,24 +43,23 @@ func Before(urls []string) (*Fleet, error) {
 	return f, nil
 }
 
-func before(raw string) (*Node, int, error) {
+func (n *Node) buildForeign(raw string) error {
 	opts, err := redis.ParseURL(raw)
 	if err != nil || opts.Network != "tcp" || opts.TLSConfig != nil {
 		// Not the URL itself, nor what url.Parse says of it: a password may be in it.
-		return nil, 0, errors.New("not a URL that can be proxied: write redis://user:password@host:6379/0, with the password percent-encoded, without TLS")
+		return errors.New("not a URL that can be proxied: write redis://user:password@host:6379/0, with the password percent-encoded, without TLS")
 	}
-	port, err := reservePort()
-	if err != nil {
-		return nil, 0, err
+	if n.addr, err = n.reservePort(); err != nil {
+		return err
 	}
-	n := &Node{addr: loopback(port), socket: true, life: make(chan struct{}, 1), wire: newWire()}
+	n.wire = n.newWire(true)
 	n.server = &foreign{addr: opts.Addr, wire: n.wire}
 	opts.ContextTimeoutEnabled = true
 	n.admin = redis.NewClient(opts)
 	u, _ := url.Parse(raw) // ParseURL could
 	u.Host = n.addr
 	n.url = u.String()
-	return n, port, nil
+	return nil
 }
 
 // foreign is a server that is not ours: all that can be done to it is not to
@@ -73,37 +67,23 @@ func before(raw string) (*Node, int, error) {
 type foreign struct {
 	addr string
 	wire *wire
-
-	mu sync.Mutex
-	up bool
+	up   atomic.Bool
 }
 
 func (s *foreign) start(empty bool) error {
 	if empty {
 		return errors.New("redlocktest: a node that is not ours cannot be emptied")
 	}
-	s.set(true)
+	s.up.Store(true)
 	return nil
 }
 
-func (s *foreign) set(up bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.up = up
-}
-
 func (s *foreign) kill() {
-	s.set(false)
+	s.up.Store(false)
 	s.wire.resume()
 }
 
-func (s *foreign) alive() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.up
-}
-
+func (s *foreign) alive() bool             { return s.up.Load() }
 func (s *foreign) dial() (net.Conn, error) { return net.DialTimeout("tcp", s.addr, 5*time.Second) }
 func (s *foreign) pause()                  { s.wire.pause() }
 func (s *foreign) resume()                 { s.wire.resume() }
-func (s *foreign) close()                  {}

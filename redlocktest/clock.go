@@ -1,6 +1,7 @@
 package redlocktest
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -8,7 +9,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 )
 
@@ -40,37 +40,26 @@ type clock struct {
 	file    string // read by libfaketime whenever the process asks for the time
 	rate    float64
 
-	mu     sync.Mutex
+	// Guarded by the lock of the Node.
 	offset time.Duration
 	lead   time.Duration // gained by the rate before the present process started
 	start  time.Time     // of the present process
 }
 
+// newClock takes a rate of 0 for 1.
 func newClock(dir string, rate float64) (*clock, error) {
 	libs, err := preload()
-	if err != nil {
-		return nil, err
-	}
-	return &clock{preload: libs, file: filepath.Join(dir, "clock"), rate: rate}, nil
+	return &clock{preload: libs, file: filepath.Join(dir, "clock"), rate: cmp.Or(rate, 1)}, err
 }
 
 // begin is called before each start. libfaketime counts the rate from the start
 // of the process, a machine's clock goes on while the process is down.
 func (c *clock) begin() error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
 	now := time.Now()
 	if !c.start.IsZero() {
 		c.lead += time.Duration(float64(now.Sub(c.start)) * (c.rate - 1))
 	}
 	c.start = now
-	return c.write()
-}
-
-func (c *clock) set(offset time.Duration) error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.offset = offset
 	return c.write()
 }
 
@@ -82,12 +71,9 @@ func (c *clock) write() error {
 	}
 	next := c.file + ".next"
 	if err := os.WriteFile(next, []byte(text+"\n"), 0o600); err != nil {
-		return fmt.Errorf("redlocktest: %w", err)
+		return err
 	}
-	if err := os.Rename(next, c.file); err != nil {
-		return fmt.Errorf("redlocktest: %w", err)
-	}
-	return nil
+	return os.Rename(next, c.file)
 }
 
 // environ is the environment of the process. The monotonic clock stays right:
@@ -120,10 +106,13 @@ func (n *Node) SetClock(offset time.Duration) error {
 	if !ok || p.clock == nil {
 		panic("redlocktest: Node.SetClock needs the options Processes and Faketime")
 	}
-	n.life <- struct{}{} // closing removes the file's directory
-	defer func() { <-n.life }()
+	defer n.lock()()
 	if n.closed {
 		return errClosed
 	}
-	return p.clock.set(offset)
+	p.clock.offset = offset
+	if err := p.clock.write(); err != nil {
+		return fmt.Errorf("redlocktest: %w", err)
+	}
+	return nil
 }

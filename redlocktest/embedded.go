@@ -93,7 +93,6 @@ func (e *embedded) alive() bool {
 
 func (e *embedded) pause()  { e.wire.pause() }
 func (e *embedded) resume() { e.wire.resume() }
-func (e *embedded) close()  { e.kill() }
 
 // refused is the error that a dial to a closed port gets.
 func refused(addr string) error {

@@ -8,7 +8,6 @@ type exchanges struct {
 	seq        uint64
 	waiting    []*exchange
 	subscribed bool // once: from then on an array may be a message
-	opaque     bool // no longer looked into
 }
 
 // exchange is a command that has not been answered yet.
@@ -65,21 +64,16 @@ func (x *exchanges) answered(reply []byte) *exchange {
 		return nil
 	}
 	e := x.waiting[0]
-	if pushed {
-		if e.name != kind {
-			return nil
-		}
-		first := !e.begun
-		e.begun = true
-		if e.confirm--; e.confirm == 0 {
-			x.waiting = x.waiting[1:]
-		}
-		if !first {
-			return nil
-		}
-		return e
+	if pushed && e.name != kind {
+		return nil
 	}
-	x.waiting = x.waiting[1:]
+	if e.confirm--; !pushed || e.confirm == 0 {
+		x.waiting = x.waiting[1:]
+	}
+	if pushed && e.begun {
+		return nil
+	}
+	e.begun = true
 	return e
 }
 

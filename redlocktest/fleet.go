@@ -25,8 +25,6 @@ type Fleet struct {
 	mu      sync.Mutex
 	clients []*redis.Client
 	closed  bool
-	ports   []int
-	keeper  *keeper
 }
 
 // New starts n masters, embedded ones unless an option says otherwise, and
@@ -46,7 +44,7 @@ func New(t testing.TB, n int, opts ...Option) *Fleet {
 // every fault of the arguments at once, or carries the end of the log of the
 // process that did not start; nothing is left running then.
 func Start(n int, opts ...Option) (*Fleet, error) {
-	cfg := &config{n: n}
+	cfg := &config{n: n, rates: map[int]float64{}}
 	for _, o := range opts {
 		o(cfg)
 	}
@@ -54,8 +52,12 @@ func Start(n int, opts ...Option) (*Fleet, error) {
 		return nil, err
 	}
 	f := &Fleet{able: cfg.abilities()}
+	build := (*Node).buildEmbedded
+	if cfg.processes {
+		build = (*Node).buildProcess
+	}
 	for i := range n {
-		node, err := f.add(cfg, i)
+		node, err := startNode(func(node *Node) error { return build(node, cfg, i) })
 		if err != nil {
 			f.Close()
 			return nil, err
@@ -64,6 +66,9 @@ func Start(n int, opts ...Option) (*Fleet, error) {
 	}
 	return f, nil
 }
+
+// Abilities returns what the options of this fleet make possible.
+func (f *Fleet) Abilities() Abilities { return f.able }
 
 // Len returns the number of nodes, dead ones included.
 func (f *Fleet) Len() int { return len(f.nodes) }
@@ -151,19 +156,8 @@ func (f *Fleet) Close() {
 	for _, n := range f.nodes {
 		n.close()
 	}
-	for _, p := range f.ports {
-		releasePort(p)
-	}
-	if f.keeper != nil {
-		f.keeper.end()
-	}
-	f.outlast()
-}
-
-// outlast sits out, in a synctest bubble, what go-redis leaves behind: after
-// many refused dials a closed client still has a goroutine that sleeps for up
-// to a second, and a bubble panics over it. Sleeping there costs nothing.
-func (f *Fleet) outlast() {
+	// After many refused dials a closed go-redis client still has a goroutine that sleeps
+	// for up to a second, and a bubble panics over it. Sleeping there costs nothing.
 	if inBubble() {
 		time.Sleep(2 * time.Second)
 	}

@@ -156,7 +156,7 @@ func TestPortOfAKilledNode(t *testing.T) {
 	f.Node(0).Kill()
 	addr, err := net.ResolveUDPAddr("udp", f.Node(0).Addr())
 	must(t, err)
-	if _, err := net.ListenUDP("udp", addr); err == nil || claim(addr.Port) == nil {
+	if _, err := net.ListenUDP("udp", addr); err == nil || new(Node).claim(addr.String()) == nil {
 		t.Error("the port is free")
 	}
 	f.Close()
@@ -167,8 +167,8 @@ func TestPortOfAKilledNode(t *testing.T) {
 
 const asChild = "REDLOCKTEST_CHILD"
 
-// child is this test in another process.
-func child(t *testing.T, env ...string) *exec.Cmd {
+// again is this test in another process.
+func again(t *testing.T, env ...string) *exec.Cmd {
 	cmd := exec.Command(os.Args[0], "-test.v", "-test.run=^"+t.Name()+"$")
 	cmd.Env = slices.Concat(os.Environ(), env, []string{asChild + "=1"})
 	return cmd
@@ -191,7 +191,7 @@ func TestRequire(t *testing.T) {
 		"REDLOCK_TEST_REQUIRE=redis":              "…apt install faketime…--- SKIP…",
 		"REDLOCK_TEST_REQUIRE=redis,faketime":     "…apt install faketime…--- FAIL…",
 	} {
-		if out, _ := child(t, strings.Fields(env)...).CombinedOutput(); !matches(string(out), want) {
+		if out, _ := again(t, strings.Fields(env)...).CombinedOutput(); !matches(string(out), want) {
 			t.Errorf("%s: %s", env, out)
 		}
 	}
@@ -211,7 +211,7 @@ func TestProcessesDieWithTheirParent(t *testing.T) {
 		must(t, self.Kill())
 		time.Sleep(hang)
 	}
-	out, _ := child(t, "TMPDIR="+t.TempDir()).Output()
+	out, _ := again(t, "TMPDIR="+t.TempDir()).Output()
 	_, pids, _ := strings.Cut(string(out), "servers ")
 	if len(strings.Fields(pids)) != 2 {
 		t.Fatalf("the child said %q", out)

@@ -68,9 +68,8 @@ func TestForeignStreams(t *testing.T) {
 
 // What the tap is not asked about keeps its place between what it passes.
 func TestTappedStreamKeepsItsOrder(t *testing.T) {
-	w, asked := newWire(), 0
-	w.tapped = true
-	(&Node{wire: w}).Tap(func(Command) Action { asked++; return Action{} })
+	w, asked := new(Node).newWire(true), 0
+	w.tap = func(Command) Action { asked++; return Action{} }
 	client, far := net.Pipe()
 	node, near := net.Pipe()
 	defer w.hangUp()

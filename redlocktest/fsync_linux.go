@@ -44,11 +44,8 @@ func watchFsyncs(pid int, dir string) (*fsyncWatch, error) {
 		stop: make(chan struct{}), over: make(chan struct{}),
 	}
 	// A server may answer before its threads have given themselves names.
-	for deadline := time.Now().Add(nameBound); w.thread == ""; w.thread = w.fsyncThread() {
-		if time.Now().After(deadline) {
-			return nil, fmt.Errorf("redlocktest: PowerLoss: no thread bio_aof* in %s", w.threads)
-		}
-		time.Sleep(time.Millisecond)
+	if !poll(nameBound, time.Millisecond, w.findThread) {
+		return nil, fmt.Errorf("redlocktest: PowerLoss: no thread bio_aof* in %s", w.threads)
 	}
 	if err := w.begin(); err != nil {
 		return nil, fmt.Errorf("redlocktest: PowerLoss: %w", err)
@@ -76,14 +73,15 @@ func (w *fsyncWatch) begin() error {
 	return err
 }
 
-func (w *fsyncWatch) fsyncThread() string {
+func (w *fsyncWatch) findThread() bool {
 	names, _ := filepath.Glob(w.threads + "/*/comm")
 	for _, name := range names {
 		if text, err := os.ReadFile(name); err == nil && bytes.HasPrefix(text, []byte("bio_aof")) {
-			return filepath.Dir(name)
+			w.thread = filepath.Dir(name)
+			return true
 		}
 	}
-	return ""
+	return false
 }
 
 // aofFiles are those that the server appends to: since Redis 7 in a directory
@@ -162,7 +160,7 @@ func (w *fsyncWatch) holds(now glimpse) bool {
 func (w *fsyncWatch) finish() (int64, bool) {
 	w.halt()
 	defer w.counts.Close()
-	if !w.stopped() || !w.known {
+	if !poll(stopBound, time.Millisecond, w.stopped) || !w.known {
 		return 0, false
 	}
 	last, err := w.look()
@@ -175,17 +173,10 @@ func (w *fsyncWatch) finish() (int64, bool) {
 	return w.safe, same && w.safe < info.Size()
 }
 
-// stopped waits until every thread stands still.
+// stopped reports whether every thread stands still.
 func (w *fsyncWatch) stopped() bool {
-	for deadline := time.Now().Add(stopBound); time.Now().Before(deadline); {
-		stats, _ := filepath.Glob(w.threads + "/*/stat")
-		moving := slices.ContainsFunc(stats, func(name string) bool { return threadState(name) != "T" })
-		if len(stats) > 0 && !moving {
-			return true
-		}
-		time.Sleep(time.Millisecond)
-	}
-	return false
+	threads, _ := filepath.Glob(w.threads + "/*")
+	return len(threads) > 0 && !slices.ContainsFunc(threads, moves)
 }
 
 // glimpse is the state of the fsyncing thread at one moment.
@@ -196,17 +187,14 @@ type glimpse struct {
 }
 
 // ran is how often the thread has been on a CPU.
-func (w *fsyncWatch) ran() (int, error) {
+func (w *fsyncWatch) ran() (runs int, err error) {
 	var text [128]byte
-	n, err := w.counts.ReadAt(text[:], 0) // ns on a CPU, ns waiting for one, runs
-	if n == 0 {
-		return 0, err
-	}
-	fields := bytes.Fields(text[:n])
-	if len(fields) != 3 {
+	n, _ := w.counts.ReadAt(text[:], 0)
+	var onCPU, waited uint64 // in ns
+	if _, err := fmt.Sscan(string(text[:n]), &onCPU, &waited, &runs); err != nil {
 		return 0, fmt.Errorf("%s/schedstat: %q", w.thread, text[:n])
 	}
-	return strconv.Atoi(string(fields[2]))
+	return runs, nil
 }
 
 func (w *fsyncWatch) look() (glimpse, error) {
@@ -215,26 +203,12 @@ func (w *fsyncWatch) look() (glimpse, error) {
 		return glimpse{}, err
 	}
 	call, err := os.ReadFile(w.thread + "/syscall")
-	if err != nil {
-		return glimpse{}, err
-	}
 	number, _, _ := strings.Cut(string(call), " ")
-	return glimpse{
-		runs:    runs,
-		asleep:  number == strconv.Itoa(syscall.SYS_FUTEX),
-		stopped: threadState(w.thread+"/stat") == "T",
-	}, nil
+	return glimpse{runs: runs, asleep: number == strconv.Itoa(syscall.SYS_FUTEX), stopped: !moves(w.thread)}, err
 }
 
-// threadState is one letter, behind a name that may hold anything.
-func threadState(name string) string {
-	text, err := os.ReadFile(name)
-	if err != nil {
-		return ""
-	}
-	fields := bytes.Fields(text[bytes.LastIndexByte(text, ')')+1:])
-	if len(fields) == 0 {
-		return ""
-	}
-	return string(fields[0])
+// moves is false for a thread in the state T. That stands behind a name that may hold anything.
+func moves(thread string) bool {
+	text, _ := os.ReadFile(thread + "/stat")
+	return !bytes.HasPrefix(text[bytes.LastIndexByte(text, ')')+1:], []byte(" T "))
 }

@@ -4,6 +4,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -17,6 +18,7 @@ type link struct {
 	ends         sync.WaitGroup // lines that have delivered everything
 	lost         bool           // guarded by wire.mu: bytes were swallowed
 	exchanges    exchanges      // guarded by wire.mu
+	opaque       atomic.Bool    // no longer looked into
 }
 
 // watch closes the link when both directions have delivered their end.

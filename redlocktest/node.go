@@ -1,6 +1,7 @@
 package redlocktest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,7 +22,6 @@ type backend interface {
 	alive() bool
 	pause()
 	resume()
-	close()
 }
 
 // Node is one independent master of a Fleet. Its methods may be called from
@@ -32,18 +32,25 @@ type backend interface {
 // it, and SetClock its machine: they outlast a restart, until Delay(0), Mend,
 // Tap(nil) and SetClock(0).
 type Node struct {
-	addr   string
-	url    string // "" for redis:// and addr
-	server backend
-	wire   *wire // what clients pass; nil for a process without Proxied
-	side   *wire // what the administrative client passes, free of faults; nil for processes
-	socket bool  // whether the wire is reached through a port
-	front  *proxy
-	admin  *redis.Client
-	// life is a lock (a channel of one place, so that waiting for it is durably
-	// blocking in a synctest bubble) for everything that starts or stops.
-	life   chan struct{}
+	addr    string
+	url     string // "" for redis:// and addr
+	server  backend
+	wire    *wire // what clients pass; nil for a process without Proxied
+	side    *wire // what the administrative client passes, free of faults; nil for processes
+	piped   bool  // the wire is not reached through a port
+	front   *proxy
+	admin   *redis.Client
+	release []func() error // ports and files, when the node is closed
+
+	life   chan struct{} // see lock
 	closed bool
+}
+
+// lock is taken by everything that starts or stops. It is a channel of one place, so that
+// waiting for it is durably blocking in a synctest bubble.
+func (n *Node) lock() (unlock func()) {
+	n.life <- struct{}{}
+	return func() { <-n.life }
 }
 
 // Addr returns host:port as clients see it. It never changes, restarts
@@ -54,12 +61,7 @@ func (n *Node) Addr() string { return n.addr }
 // URL returns redis://host:port, for clients that are configured by URLs. It
 // carries no password, but for a node that is not ours (Before), and leads
 // nowhere when the fleet is Piped.
-func (n *Node) URL() string {
-	if n.url != "" {
-		return n.url
-	}
-	return "redis://" + n.addr
-}
+func (n *Node) URL() string { return cmp.Or(n.url, "redis://"+n.addr) }
 
 // Client returns an administrative client for looking into the node: one per
 // node, closed with the fleet. It bypasses Delay and Cut and, unlike a go-redis
@@ -80,8 +82,7 @@ func (n *Node) Running() bool { return n.server.alive() }
 // Behind a Cut a client learns of the kill all the same, which a real
 // partition would keep from it.
 func (n *Node) Kill() {
-	n.life <- struct{}{}
-	defer func() { <-n.life }()
+	defer n.lock()()
 	n.kill()
 }
 
@@ -89,10 +90,10 @@ func (n *Node) kill() { n.end(n.server.kill) }
 
 // end lets stop end the server.
 func (n *Node) end(stop func()) {
-	front := n.front
-	n.front = nil
-	if front != nil {
+	if front := n.front; front != nil {
+		n.front = nil
 		front.shut()
+		defer front.wait()
 	}
 	// Cut off first: nothing sent before the kill may be executed after it.
 	if n.wire != nil {
@@ -102,9 +103,6 @@ func (n *Node) end(stop func()) {
 		n.side.hangUp()
 	}
 	stop()
-	if front != nil {
-		front.wait()
-	}
 }
 
 // Restart starts the node again on the same address, with the data that
@@ -118,8 +116,7 @@ func (n *Node) Restart() error { return n.restart(false) }
 func (n *Node) RestartEmpty() error { return n.restart(true) }
 
 func (n *Node) restart(empty bool) error {
-	n.life <- struct{}{}
-	defer func() { <-n.life }()
+	defer n.lock()()
 	if n.closed {
 		return errClosed
 	}
@@ -145,7 +142,7 @@ func (n *Node) start(empty bool) error {
 		return nil
 	}
 	n.wire.up()
-	if !n.socket {
+	if n.piped {
 		return nil
 	}
 	front, err := listen(n.addr, n.wire, n.server.dial)
@@ -163,8 +160,7 @@ func (n *Node) start(empty bool) error {
 // counted from then. It does nothing to a node that is down. An embedded node
 // finishes what it is executing and keeps the reply back.
 func (n *Node) Pause() {
-	n.life <- struct{}{}
-	defer func() { <-n.life }()
+	defer n.lock()()
 	if n.server.alive() {
 		n.server.pause()
 	}
@@ -172,8 +168,7 @@ func (n *Node) Pause() {
 
 // Resume ends Pause; the node then works off what it was sent meanwhile.
 func (n *Node) Resume() {
-	n.life <- struct{}{}
-	defer func() { <-n.life }()
+	defer n.lock()()
 	n.server.resume()
 }
 
@@ -184,13 +179,9 @@ func (n *Node) Resume() {
 //
 // On a process it needs Proxied and panics without.
 func (n *Node) Delay(d time.Duration) {
-	if n.wire == nil {
-		if d > 0 {
-			panic("redlocktest: Node.Delay on a process needs the option Proxied")
-		}
-		return
+	if d > 0 || n.wire != nil {
+		n.network("Delay").setDelay(d)
 	}
-	n.wire.setDelay(d)
 }
 
 // Cut makes the network before the node a black hole: bytes of both
@@ -260,19 +251,24 @@ func (n *Node) Options() *redis.Options {
 		return o
 	}
 	o := &redis.Options{Addr: n.addr}
-	if !n.socket && n.wire != nil { // piped
+	if n.piped {
 		o.Dialer = n.dialer(n.wire)
 	}
 	return o
 }
 
+// close also takes a node whose building has failed.
 func (n *Node) close() {
-	n.life <- struct{}{}
+	unlock := n.lock()
 	n.closed = true
-	_ = n.admin.Close()
-	n.kill()
-	n.server.close()
-	<-n.life
+	if n.server != nil {
+		_ = n.admin.Close()
+		n.kill()
+	}
+	for _, release := range n.release {
+		_ = release()
+	}
+	unlock()
 	if n.wire != nil {
 		n.wire.tapping.Wait() // a tap may be waiting for its turn to kill the node
 	}

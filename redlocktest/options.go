@@ -3,6 +3,7 @@ package redlocktest
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -26,15 +27,15 @@ const (
 
 // String returns the name of the constant.
 func (p Persistence) String() string {
-	switch p {
-	case None:
-		return "None"
-	case Everysec:
-		return "Everysec"
-	case Always:
-		return "Always"
+	return constant("Persistence", int(p), "None", "Everysec", "Always")
+}
+
+// constant is the name of value i of a type, whose constants count from 0.
+func constant(kind string, i int, names ...string) string {
+	if i < 0 || i >= len(names) {
+		return fmt.Sprintf("%s(%d)", kind, i)
 	}
-	return fmt.Sprintf("Persistence(%d)", int(p))
+	return names[i]
 }
 
 // Option changes what New and Start build.
@@ -98,12 +99,23 @@ func Faketime() Option { return func(c *config) { c.faketime = true } }
 // at half speed. Timers and network delays keep their pace. It includes
 // Faketime.
 func ClockRate(i int, factor float64) Option {
-	return func(c *config) {
-		if c.rates == nil {
-			c.rates = map[int]float64{}
-		}
-		c.faketime, c.rates[i] = true, factor
-	}
+	return func(c *config) { c.faketime, c.rates[i] = true, factor }
+}
+
+// Abilities says which faults the nodes of a fleet can suffer, beside Kill,
+// Restart and Pause, which all can. The methods for the others panic, or return
+// an error if they return one.
+type Abilities struct {
+	Empty   bool // RestartEmpty
+	Network bool // Delay, Cut and their kin
+	Tap     bool
+	Clock   bool // SetClock
+	Power   bool // PowerLoss
+}
+
+func (c *config) abilities() Abilities {
+	network := !c.processes || c.proxied || c.tapped
+	return Abilities{Empty: true, Network: network, Tap: c.tapped, Clock: c.faketime, Power: c.processes}
 }
 
 // fixed are the arguments that the fleet itself depends on.
@@ -153,10 +165,8 @@ func (c *config) validate() error {
 		}
 	}
 	for _, a := range c.args {
-		for _, f := range fixed {
-			if strings.EqualFold(a, f) {
-				fault("Args must not set %s: the fleet sets it itself", f)
-			}
+		if a = strings.ToLower(a); slices.Contains(fixed, a) {
+			fault("Args must not set %s: the fleet sets it itself", a)
 		}
 	}
 	return errors.Join(faults...)
@@ -164,13 +174,6 @@ func (c *config) validate() error {
 
 // maxRate keeps a node's clock within what Redis can count.
 const maxRate = 1000
-
-func (c *config) rate(i int) float64 {
-	if r, ok := c.rates[i]; ok {
-		return r
-	}
-	return 1
-}
 
 // password is what --requirepass was given, or "".
 func (c *config) password() string {

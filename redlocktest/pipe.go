@@ -45,14 +45,7 @@ type nearEnd struct {
 	noticed atomic.Bool // a write has gone into the void already
 }
 
-func (c *nearEnd) farGone() bool {
-	select {
-	case <-c.far.gone:
-		return true
-	default:
-		return false
-	}
-}
+func (c *nearEnd) farGone() bool { return isClosed(c.far.gone) }
 
 func (c *nearEnd) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)

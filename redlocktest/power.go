@@ -33,8 +33,7 @@ func (n *Node) PowerLoss() error {
 	if !ok {
 		panic("redlocktest: Node.PowerLoss needs the option Processes")
 	}
-	n.life <- struct{}{}
-	defer func() { <-n.life }()
+	defer n.lock()()
 	if p.watchErr != nil {
 		return p.watchErr
 	}

@@ -193,9 +193,8 @@ func compile(source string) *lua.FunctionProto {
 	}
 	var proto *lua.FunctionProto
 	if chunk, err := parse.Parse(strings.NewReader(source), "<string>"); err == nil {
-		if proto, err = lua.Compile(chunk, ""); err != nil || wantsMore(proto) {
-			proto = nil
-		} else {
+		if p, err := lua.Compile(chunk, ""); err == nil && !wantsMore(p) {
+			proto = p
 			proto.IsVarArg &^= lua.VarArgNeedsArg // a table that no script looks at
 		}
 	}

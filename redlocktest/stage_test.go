@@ -165,10 +165,8 @@ func must(t testing.TB, err error) {
 
 func eventually(t *testing.T, what string, ok func() bool) {
 	t.Helper()
-	for end := time.Now().Add(hang); !ok(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("never happened: %s", what)
-		}
+	if !poll(hang, 5*time.Millisecond, ok) {
+		t.Fatalf("never happened: %s", what)
 	}
 }
 

@@ -20,15 +20,7 @@ const (
 )
 
 // String returns the name of the constant.
-func (p Point) String() string {
-	switch p {
-	case BeforeSend:
-		return "BeforeSend"
-	case BeforeReply:
-		return "BeforeReply"
-	}
-	return fmt.Sprintf("Point(%d)", int(p))
-}
+func (p Point) String() string { return constant("Point", int(p), "BeforeSend", "BeforeReply") }
 
 // Fate is what becomes of a command or reply that a tap has seen.
 type Fate int
@@ -50,19 +42,7 @@ const (
 )
 
 // String returns the name of the constant.
-func (f Fate) String() string {
-	switch f {
-	case Pass:
-		return "Pass"
-	case Swallow:
-		return "Swallow"
-	case Reset:
-		return "Reset"
-	case Tear:
-		return "Tear"
-	}
-	return fmt.Sprintf("Fate(%d)", int(f))
-}
+func (f Fate) String() string { return constant("Fate", int(f), "Pass", "Swallow", "Reset", "Tear") }
 
 // Action is a tap's answer. The zero value lets the command or reply pass.
 type Action struct {
@@ -132,12 +112,7 @@ func (n *Node) Tap(f func(Command) Action) {
 	if n.wire == nil || !n.wire.tapped {
 		panic("redlocktest: Node.Tap needs the option Tapped")
 	}
-	if f == nil {
-		n.wire.setTap(nil)
-		return
-	}
-	n.wire.setTap(func(c Command) Action {
-		c.Node = n
-		return f(c)
-	})
+	n.wire.mu.Lock()
+	defer n.wire.mu.Unlock()
+	n.wire.tap = f
 }

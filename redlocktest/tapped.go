@@ -1,11 +1,5 @@
 package redlocktest
 
-func (w *wire) setTap(f func(Command) Action) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.tap = f
-}
-
 // inspect delivers a parcel of a tapped fleet frame by frame, each after the
 // tap has had its say. What the tap is not asked about goes in one piece.
 // False when the line has ended.
@@ -15,7 +9,7 @@ func (d *line) inspect(p parcel) bool {
 	}
 	frames, err := d.frames.add(p.data)
 	if err != nil {
-		d.link.makeOpaque()
+		d.link.opaque.Store(true)
 	}
 	var quiet []byte
 	for _, frame := range frames {
@@ -32,7 +26,7 @@ func (d *line) inspect(p parcel) bool {
 			return true
 		}
 	}
-	if d.link.isOpaque() {
+	if d.link.opaque.Load() {
 		quiet = append(quiet, d.frames.rest...)
 		d.frames.rest = nil
 	}
@@ -45,7 +39,7 @@ func (d *line) pair(frame []byte) (*exchange, func(Command) Action) {
 	w, x := d.link.wire, &d.link.exchanges
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if x.opaque {
+	if d.link.opaque.Load() {
 		return nil, nil
 	}
 	if !d.toNode {
@@ -53,14 +47,14 @@ func (d *line) pair(frame []byte) (*exchange, func(Command) Action) {
 	}
 	e := x.sent(frame)
 	if e != nil && e.endsFraming() {
-		x.opaque = true
+		d.link.opaque.Store(true)
 	}
 	return e, w.tap
 }
 
 // decide asks the tap about a frame and does what it says.
 func (d *line) decide(tap func(Command) Action, e *exchange, frame []byte) bool {
-	c := Command{Conn: d.link.number, Seq: e.seq, raw: e.raw, gone: d.link.done}
+	c := Command{Node: d.link.wire.node, Conn: d.link.number, Seq: e.seq, raw: e.raw, gone: d.link.done}
 	if !d.toNode {
 		c.Point, c.reply = BeforeReply, frame
 	}
@@ -125,16 +119,4 @@ func (l *link) lose() {
 	l.wire.mu.Lock()
 	defer l.wire.mu.Unlock()
 	l.lost = true
-}
-
-func (l *link) makeOpaque() {
-	l.wire.mu.Lock()
-	defer l.wire.mu.Unlock()
-	l.exchanges.opaque = true
-}
-
-func (l *link) isOpaque() bool {
-	l.wire.mu.Lock()
-	defer l.wire.mu.Unlock()
-	return l.exchanges.opaque
 }

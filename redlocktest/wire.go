@@ -23,12 +23,15 @@ type wire struct {
 	numbers uint64
 	running sync.WaitGroup // the goroutines of all links
 
-	tapped  bool // links are framed, whether there is a tap or not; never changes
+	node    *Node // which a tap is told
+	tapped  bool  // links are framed, whether there is a tap or not; never changes
 	tap     func(Command) Action
 	tapping sync.WaitGroup // calls of taps
 }
 
-func newWire() *wire { return &wire{links: map[*link]struct{}{}} }
+func (n *Node) newWire(tapped bool) *wire {
+	return &wire{node: n, tapped: tapped, links: map[*link]struct{}{}}
+}
 
 // setDelay changes the delay for what is sent from now on.
 func (w *wire) setDelay(d time.Duration) {
@@ -66,12 +69,7 @@ func (w *wire) cut(in, out bool) {
 func (w *wire) mend() {
 	w.mu.Lock()
 	w.cutIn, w.cutOut = false, false
-	var torn []*link
-	for l := range w.links {
-		if l.lost {
-			torn = append(torn, l)
-		}
-	}
+	torn := slices.DeleteFunc(slices.Collect(maps.Keys(w.links)), func(l *link) bool { return !l.lost })
 	w.mu.Unlock()
 	for _, l := range torn {
 		l.close()
