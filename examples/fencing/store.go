@@ -4,51 +4,36 @@ import (
 	"context"
 	"database/sql"
 	"errors"
-	"fmt"
-
-	_ "modernc.org/sqlite" // a SQL database in pure Go
 )
 
-// errStale: the write came from a holder that has been overtaken.
-var errStale = errors.New("stale token: somebody with a later lock has written")
+const schema = `
+	CREATE TABLE account (id INTEGER PRIMARY KEY, balance INTEGER NOT NULL, token BIGINT NOT NULL);
+	INSERT INTO account VALUES (1, 0, 0), (2, 0, 0)`
 
-// store is an account in a SQL database. It knows nothing of locks: it
-// remembers the largest token that it has seen, and refuses a smaller one in
-// the same statement that writes.
-type store struct{ db *sql.DB }
+var errStale = errors.New("stale token: somebody with a later lock has been here")
 
-func openStore(path string) (*store, error) {
-	db, err := sql.Open("sqlite", "file:"+path+"?_pragma=busy_timeout(5000)")
-	if err != nil {
-		return nil, err
-	}
-	_, err = db.Exec(`
-		CREATE TABLE IF NOT EXISTS account (id INTEGER PRIMARY KEY, balance INTEGER NOT NULL, token INTEGER NOT NULL);
-		INSERT OR IGNORE INTO account VALUES (1, 0, 0)`)
-	if err != nil {
-		return nil, errors.Join(fmt.Errorf("open %s: %w", path, err), db.Close())
-	}
-	return &store{db}, nil
+// account is a row in a SQL database. It knows nothing of locks: it remembers the largest
+// token that it has seen, and refuses a smaller one in the same statement that writes.
+type account struct {
+	db *sql.DB
+	id int
 }
 
-func (s *store) balance(ctx context.Context) (n int, err error) {
-	err = s.db.QueryRowContext(ctx, `SELECT balance FROM account WHERE id = 1`).Scan(&n)
-	return n, err
+// balance leaves the token too. Else an earlier holder could still write after this
+// read, and what is worked out from the read would overwrite that.
+func (a account) balance(ctx context.Context, token uint64) (int, error) {
+	return fenced(a.db.QueryRowContext(ctx, `UPDATE account SET token = $1 WHERE id = $2 AND token <= $1 RETURNING balance`, token, a.id))
 }
 
-// set writes the balance under a fencing token. With token 0 it does not check.
-func (s *store) set(ctx context.Context, balance int, token uint64) error {
-	if token == 0 {
-		_, err := s.db.ExecContext(ctx, `UPDATE account SET balance = ? WHERE id = 1`, balance)
-		return err
+func (a account) set(ctx context.Context, token uint64, balance int) error {
+	_, err := fenced(a.db.QueryRowContext(ctx,
+		`UPDATE account SET token = $1, balance = $2 WHERE id = $3 AND token <= $1 RETURNING balance`, token, balance, a.id))
+	return err
+}
+
+func fenced(row *sql.Row) (balance int, err error) {
+	if err = row.Scan(&balance); errors.Is(err, sql.ErrNoRows) {
+		err = errStale
 	}
-	res, err := s.db.ExecContext(ctx,
-		`UPDATE account SET balance = ?, token = ? WHERE id = 1 AND token <= ?`, balance, int64(token), int64(token))
-	if err != nil {
-		return err
-	}
-	if n, err := res.RowsAffected(); err != nil || n == 0 {
-		return errors.Join(err, errStale)
-	}
-	return nil
+	return balance, err
 }

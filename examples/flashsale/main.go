@@ -1,89 +1,81 @@
-// Flashsale sells a limited number of vouchers, one to a customer, from several
-// seller processes at once, while sellers and lock nodes are killed. In the
-// end the orders are counted: none too many, and no customer has two.
-//
-//	go -C examples run ./flashsale               # holds
-//	go -C examples run ./flashsale -lock=false   # the same without the lock: goes wrong
-//
-// The sellers are this program, started again. The vouchers and orders are in a
-// SQL database, the locks on five embedded nodes.
+// Flashsale sells a limited number of vouchers, one to a customer, from four sellers at
+// once, while a seller is suspended and nodes are killed: see seller.go. The exit status
+// is 1 if there are too many orders or charges in the end, as with -lock=false.
 package main
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"flag"
 	"fmt"
-	"io"
-	"log"
-	"os"
-	"strconv"
-	"strings"
-	"time"
+	"sync"
 
-	"github.com/quorumlock/redlock/examples/internal/crew"
-	"github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/examples/internal/stage"
 )
 
-const ttl = time.Second // what a killed seller costs the others
+var (
+	lock  = flag.Bool("lock", true, "sell under a lock")
+	stock = flag.Int("stock", 20, "how many vouchers there are, at least 3")
+)
 
 var errWrong = errors.New("the sale went wrong")
 
-func main() {
-	log.SetFlags(0)
-	err := run(context.Background(), os.Args[1:], os.Stdout)
-	if err != nil && !errors.Is(err, flag.ErrHelp) {
-		log.Fatal(err)
-	}
-}
+func main() { stage.Main(schema, play) }
 
-func run(ctx context.Context, args []string, out io.Writer) error {
-	if crew.IsChild() {
-		return sellerProcess(ctx, args, os.Stdin, out)
+func play(ctx context.Context, s *stage.Stage) error {
+	if *stock < 3 {
+		return fmt.Errorf("-stock %d: at least 3", *stock)
 	}
-	flags := flag.NewFlagSet("flashsale", flag.ContinueOnError)
-	flags.SetOutput(out)
-	d := director{out: out}
-	flags.BoolVar(&d.lock, "lock", true, "sell under a lock")
-	flags.IntVar(&d.stock, "stock", 20, "how many vouchers there are, at least 3")
-	flags.Usage = func() {
-		fmt.Fprint(out, "Usage: flashsale [-lock=false] [-stock N]\n\n"+
-			"Sells vouchers from four processes while nodes and sellers are killed, and\ncounts the orders. Exit status 1: too many, or two to one customer.\n\n")
-		flags.PrintDefaults()
-	}
-	if err := flags.Parse(args); err != nil {
+	if _, err := s.DB.Exec(`CREATE TABLE charges (key INTEGER PRIMARY KEY); INSERT INTO voucher VALUES ($1, 0)`, *stock); err != nil {
 		return err
 	}
-	if d.stock < 3 {
-		return fmt.Errorf("-stock %d: at least 3", d.stock)
-	}
-	if flags.NArg() > 0 {
-		return fmt.Errorf("unexpected argument %q", flags.Arg(0))
-	}
-	return d.direct(ctx)
-}
-
-// sellerProcess is the child: seller number, database, and the URLs of the
-// nodes or nothing.
-func sellerProcess(ctx context.Context, args []string, in io.Reader, out io.Writer) error {
-	number, err := strconv.Atoi(args[0])
-	if err != nil {
-		return err
-	}
-	s := &seller{number: number, out: out, orders: bufio.NewScanner(in)}
-	if s.ids, err = newIDs(number); err != nil {
-		return err
-	}
-	if s.shop, err = openShop(args[1]); err != nil {
-		return err
-	}
-	defer s.shop.db.Close()
-	if args[2] != "" {
-		if s.locker, err = redlock.Open(strings.Split(args[2], ","), redlock.WithTTL(ttl)); err != nil {
+	hire := func(h *stage.Host) *seller {
+		hired := &seller{db: s.DB, approve: func(context.Context, int) error { return nil }}
+		hired.charge = func(ctx context.Context, order int64) error { // the provider charges once for each key
+			_, err := s.DB.ExecContext(ctx, `INSERT OR IGNORE INTO charges VALUES ($1)`, order)
 			return err
 		}
-		defer s.locker.Close()
+		if *lock {
+			hired.locker = h.Locker
+		}
+		return hired
 	}
-	return s.serve(ctx)
+
+	fmt.Println("a customer clicks twice, and the seller of the first click is suspended between look and write")
+	host := s.Host()
+	first, second := hire(host), hire(s.Host())
+	first.approve = func(_ context.Context, customer int) error {
+		host.CutOff()
+		defer host.Reconnect()
+		return second.buy(ctx, customer)
+	}
+	if err := first.buy(ctx, 0); err != nil {
+		return err
+	}
+
+	fmt.Printf("two of five nodes are killed, and each of %d customers tries four sellers\n", 2**stock)
+	s.Nodes.Node(0).Kill()
+	s.Nodes.Node(1).Kill()
+	var rush sync.WaitGroup
+	errs := make([]error, 4)
+	for i := range errs {
+		hired := hire(s.Host())
+		rush.Go(func() {
+			for n := 0; n < 2**stock && errs[i] == nil; n++ {
+				if err := hired.buy(ctx, (n+13*i)%(2**stock)); !errors.Is(err, errSoldOut) { // each begins elsewhere
+					errs[i] = err
+				}
+			}
+		})
+	}
+	rush.Wait()
+
+	var orders, customers, charges, left int
+	err := s.DB.QueryRow(`SELECT count(*), count(DISTINCT customer), (SELECT count(*) FROM charges), (SELECT stock FROM voucher) FROM orders`).
+		Scan(&orders, &customers, &charges, &left)
+	fmt.Printf("=> %d vouchers, %d orders of %d customers, %d charges, %d left\n", *stock, orders, customers, charges, left)
+	if orders != *stock || customers != orders || charges != orders || left != 0 {
+		errs = append(errs, errWrong)
+	}
+	return errors.Join(append(errs, err)...)
 }

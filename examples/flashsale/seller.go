@@ -1,136 +1,103 @@
 package main
 
 import (
-	"bufio"
 	"context"
+	"database/sql"
 	"errors"
-	"fmt"
-	"io"
-	"strconv"
-	"strings"
 
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// seller is one process that sells. What a reader would copy is buy and once.
-type seller struct {
-	number int
-	shop   *shop
-	locker *redlock.Locker // nil: it sells without a lock
-	ids    *ids
-	out    io.Writer
-	orders *bufio.Scanner // of the director: see serve
-}
+// That one sale is not two has been left to the lock on purpose, to show what it does: there
+// is neither UNIQUE (customer) nor CHECK (stock >= 0). In a shop of yours, put them in. If a
+// sale is one transaction and no more, they are all that you need. The lock is for what lies
+// between the look and the write and in no database of yours: a partner that is asked.
+const schema = `
+	CREATE TABLE voucher (stock INTEGER NOT NULL, token BIGINT NOT NULL);
+	CREATE TABLE orders (id INTEGER PRIMARY KEY, customer INTEGER NOT NULL)`
 
-const (
-	voucher   = "voucher/1" // the name that is locked
-	looked    = "has looked: "
-	waits     = "waits, another seller has the lock"
-	sold      = "sold order "
-	refused   = "sold none to customer "
-	knocksOff = "knocks off: "
+var (
+	errSoldOut = errors.New("sold out")
+	errStale   = errors.New("stale token: somebody with a later lock has been here")
 )
 
-// buy sells a voucher to a customer. Before it writes it calls between, which
-// stands for charging the card. The customer gets an answer: nil,
-// errOrdered or errSoldOut.
-func (s *seller) buy(ctx context.Context, customer int, between func() error) (id int64, err error) {
+// seller sells vouchers, one to a customer, beside any number of other sellers.
+type seller struct {
+	locker  *redlock.Locker // nil: it sells without a lock
+	db      *sql.DB
+	approve func(ctx context.Context, customer int) error // may be asked again for the same sale
+	charge  func(ctx context.Context, order int64) error  // the order is the provider's idempotency key
+}
+
+// buy returns nil when the customer has an order and has paid, or errSoldOut. After any
+// other error, call it again: an order that was written is found, and paid once.
+//
+// The card is charged when the order stands, and not under the lock: what is done there is
+// done again after a lost lock, and may end with no voucher left.
+func (s *seller) buy(ctx context.Context, customer int) error {
 	for {
-		id, err = s.once(ctx, customer, between)
-		// After these it is open whether the order was written. Look again: if it
-		// was, the customer has one.
-		if !errors.Is(err, redlock.ErrLost) && !errors.Is(err, errStale) {
-			return id, err
+		order, err := s.lockAndOrder(ctx, customer)
+		switch {
+		case err == nil:
+			return s.charge(ctx, order)
+		case !errors.Is(err, redlock.ErrLost) && !errors.Is(err, errStale): // after these, look again
+			return err
 		}
 	}
 }
 
-func (s *seller) once(ctx context.Context, customer int, between func() error) (id int64, err error) {
-	sale := func(ctx context.Context, token uint64) error {
-		stock, err := s.shop.look(ctx, customer)
-		if err != nil {
-			return err
-		}
-		if err := between(); err != nil {
-			return err
-		}
-		id = s.ids.next()
-		return s.shop.sell(ctx, order{id, customer, s.number}, stock-1, token) // ctx ends when the lock is lost
-	}
+func (s *seller) lockAndOrder(ctx context.Context, customer int) (order int64, err error) {
 	if s.locker == nil {
-		return id, sale(ctx, 0)
+		return s.order(ctx, customer, 0)
 	}
-	locked := func(ctx context.Context, k *redlock.Lock) error { return sale(ctx, k.Token()) }
-	err = s.locker.TryDo(ctx, voucher, locked)
-	if errors.Is(err, redlock.ErrHeld) || errors.Is(err, redlock.ErrNoQuorum) {
-		// Do alone would do. That it waits is said for the story.
-		fmt.Fprintln(s.out, waits)
-		err = s.locker.Do(ctx, voucher, locked)
-	}
-	return id, err
+	err = s.locker.Do(ctx, "voucher", func(ctx context.Context, k *redlock.Lock) (err error) {
+		order, err = s.order(ctx, customer, k.Token()) // ctx ends when the lock is lost
+		return err
+	})
+	return order, err
 }
 
-// serve does what the director says, a line at a time: "sell 7" sells to
-// customer 7 and stops between look and write until it is told "go"; "rush 1
-// 100" sells to all of these until there is nothing left.
-func (s *seller) serve(ctx context.Context) error {
-	for s.orders.Scan() {
-		words := strings.Fields(s.orders.Text())
-		var numbers []int
-		for _, w := range words[1:] {
-			n, err := strconv.Atoi(w)
-			if err != nil {
-				return err
-			}
-			numbers = append(numbers, n)
-		}
-		var err error
-		switch words[0] {
-		case "sell":
-			err = s.answer(ctx, numbers[0], func() error {
-				fmt.Fprintf(s.out, "%sa voucher is left, and customer %d has none\n", looked, numbers[0])
-				s.orders.Scan()
-				return s.orders.Err()
-			})
-		case "rush":
-			err = s.rush(ctx, numbers[0], numbers[1])
-		}
-		if err != nil {
-			return err
-		}
+// order finds the customer's order, or writes it. Look and write both carry the token, so
+// that from the look on a seller who was suspended for longer than its lock lived is refused.
+func (s *seller) order(ctx context.Context, customer int, token uint64) (order int64, err error) {
+	var stock int
+	err = s.db.QueryRowContext(ctx, `UPDATE voucher SET token = $1 WHERE token <= $1 RETURNING stock`, token).Scan(&stock)
+	if err != nil {
+		return 0, fenced(err)
 	}
-	return s.orders.Err()
-}
-
-// answer sells and says what came of it.
-func (s *seller) answer(ctx context.Context, customer int, between func() error) error {
-	id, err := s.buy(ctx, customer, between)
+	err = s.db.QueryRowContext(ctx, `SELECT id FROM orders WHERE customer = $1`, customer).Scan(&order)
 	switch {
-	case err == nil:
-		fmt.Fprintf(s.out, "%s%d to customer %d\n", sold, id, customer)
-	case errors.Is(err, errOrdered), errors.Is(err, errSoldOut):
-		fmt.Fprintf(s.out, "%s%d: %v\n", refused, customer, err)
-		return nil
+	case !errors.Is(err, sql.ErrNoRows):
+		return order, err
+	case stock <= 0:
+		return 0, errSoldOut
+	}
+	if err := s.approve(ctx, customer); err != nil {
+		return 0, err
+	}
+	return s.write(ctx, customer, stock-1, token)
+}
+
+// write writes the order and the stock, both or neither: a seller that dies has not sold half.
+func (s *seller) write(ctx context.Context, customer, stock int, token uint64) (order int64, err error) {
+	tx, err := s.db.BeginTx(ctx, nil)
+	if err != nil {
+		return 0, err
+	}
+	defer tx.Rollback() // nothing after Commit
+	err = tx.QueryRowContext(ctx, `UPDATE voucher SET stock = $1 WHERE token <= $2 RETURNING stock`, stock, token).Scan(&stock)
+	if err != nil {
+		return 0, fenced(err)
+	}
+	if err := tx.QueryRowContext(ctx, `INSERT INTO orders (customer) VALUES ($1) RETURNING id`, customer).Scan(&order); err != nil {
+		return 0, err
+	}
+	return order, tx.Commit()
+}
+
+func fenced(err error) error {
+	if errors.Is(err, sql.ErrNoRows) {
+		return errStale
 	}
 	return err
-}
-
-// rush serves each of these customers once, whom all other sellers serve too.
-func (s *seller) rush(ctx context.Context, first, last int) error {
-	for i := range last - first + 1 {
-		customer := first + (i+s.number*13)%(last-first+1) // each seller begins elsewhere
-		id, err := s.buy(ctx, customer, func() error { return nil })
-		switch {
-		case errors.Is(err, errSoldOut):
-			fmt.Fprintf(s.out, "%ssold out\n", knocksOff)
-			return nil
-		case errors.Is(err, errOrdered):
-		case err != nil:
-			return err
-		default:
-			fmt.Fprintf(s.out, "%s%d to customer %d\n", sold, id, customer)
-		}
-	}
-	fmt.Fprintf(s.out, "%sno customer is left\n", knocksOff)
-	return nil
 }

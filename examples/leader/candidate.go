@@ -1,65 +1,51 @@
-//go:build unix
-
 package main
 
 import (
-	"bufio"
 	"context"
-	"fmt"
-	"io"
-	"strings"
+	"database/sql"
+	"log"
+	"time"
 
 	"github.com/quorumlock/redlock/leader"
-	"github.com/quorumlock/redlock/redlock"
 )
 
-const (
-	leads   = "leads in term "
-	wrote   = "has written"
-	refused = "was refused: "
-	over    = "leads no more"
-)
+const schema = `
+	CREATE TABLE journal (n INTEGER PRIMARY KEY, term BIGINT NOT NULL);
+	CREATE TABLE fence (token BIGINT NOT NULL, writes BIGINT NOT NULL);
+	INSERT INTO fence VALUES (0, 0)`
 
-// candidate is the child process. When it leads it does as it is told: "write"
-// or "resign".
-func candidate(ctx context.Context, name, path, urls string, in io.Reader, out io.Writer) error {
-	j, err := openJournal(path)
-	if err != nil {
-		return err
-	}
-	defer j.db.Close()
-	locker, err := redlock.Open(strings.Split(urls, ","), redlock.WithTTL(ttl))
-	if err != nil {
-		return err
-	}
-	defer locker.Close()
-	told := make(chan string)
-	go func() {
-		for lines := bufio.NewScanner(in); lines.Scan(); {
-			told <- lines.Text()
+// rest is how long a candidate stays out after its term. Without it, work that fails
+// everywhere, as when the store is down, makes hundreds of terms a second.
+const rest = time.Second
+
+// stand stands for election until ctx ends, and works while it leads. When work
+// returns, it resigns, so that another one can try at once.
+func stand(ctx context.Context, e *leader.Election, work func(ctx context.Context, term uint64) error) error {
+	return e.Run(ctx, leader.Callbacks{OnStartedLeading: func(leading context.Context, term *leader.Term) {
+		if err := work(leading, term.Token()); err != nil && leading.Err() == nil {
+			log.Print("resigns: ", err)
 		}
-	}()
-	return leader.New(locker, office, name).Run(ctx, leader.Callbacks{
-		OnStartedLeading: func(ctx context.Context, term *leader.Term) {
-			defer term.Resign(context.WithoutCancel(ctx)) // that it is over is told by OnStoppedLeading
-			fmt.Fprintf(out, "%s%d, and is about to write\n", leads, term.Token())
-			// It has just looked at ctx. Here it is suspended, and here it goes on.
-			for what := <-told; ; {
-				if what == "resign" {
-					return
-				}
-				if err := j.add(context.WithoutCancel(ctx), term.Token(), name); err != nil {
-					fmt.Fprintf(out, "%s%v\n", refused, err)
-					return
-				}
-				fmt.Fprintln(out, wrote)
-				select {
-				case what = <-told:
-				case <-ctx.Done(): // what a leader has to look at before each thing it does
-					return
-				}
-			}
-		},
-		OnStoppedLeading: func() { fmt.Fprintln(out, over) },
-	})
+		_ = term.Resign(ctx) // if that fails, the term is over or ends with its TTL
+		select {             // Run stands again when this has returned
+		case <-time.After(rest):
+		case <-ctx.Done():
+		}
+	}})
+}
+
+// write adds to the journal, unless a later leader has. It does so in the transaction
+// in which the term was compared: between two, another could lead.
+func write(ctx context.Context, db *sql.DB, term uint64) error {
+	tx, err := db.BeginTx(ctx, nil)
+	if err != nil {
+		return err
+	}
+	defer tx.Rollback() // nothing after Commit
+	if err := leader.FenceSQL(ctx, tx, "fence", term); err != nil {
+		return err
+	}
+	if _, err := tx.ExecContext(ctx, `INSERT INTO journal (term) VALUES ($1)`, term); err != nil {
+		return err
+	}
+	return tx.Commit()
 }

@@ -1,85 +1,54 @@
-//go:build unix
-
-// Leader elects one of four processes: see candidate.go. One leader is killed, one
-// resigns, and one is suspended by the operating system and goes on to write when
-// another has taken its place: the journal refuses that by its term.
-//
-//	go -C examples run ./leader
-//
-// The candidates are this program, started again. The journal is a SQL
-// database, the locks are on five embedded nodes.
+// Leader elects one of three hosts: see candidate.go. One leader dies, one resigns, and
+// one is suspended and goes on to write when another has taken its place: the journal
+// refuses that by its term.
 package main
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"log"
-	"os"
-	"path/filepath"
-	"strings"
-	"time"
+	"sync/atomic"
 
-	"github.com/quorumlock/redlock/examples/internal/crew"
+	"github.com/quorumlock/redlock/examples/internal/stage"
+	"github.com/quorumlock/redlock/leader"
 )
 
-const (
-	office = "leader/indexer"
-	ttl    = time.Second // so long after its death is a leader followed
-)
+func main() { stage.Main(schema, play) }
 
-var errWrong = errors.New("two have led at a time")
-
-func main() {
-	log.SetFlags(0)
-	if err := run(context.Background(), os.Args[1:], os.Stdout); err != nil {
-		log.Fatal(err)
-	}
-}
-
-func run(ctx context.Context, args []string, out io.Writer) error {
-	if crew.IsChild() {
-		return candidate(ctx, args[0], args[1], args[2], os.Stdin, out)
-	}
-	if len(args) > 0 {
-		return errors.New("usage: leader, without arguments; see the top of main.go")
-	}
-	fleet, err := crew.Nodes(ctx, ttl)
-	if err != nil {
-		return err
-	}
-	defer fleet.Close()
-	dir, err := os.MkdirTemp("", "leader")
-	if err != nil {
-		return err
-	}
-	defer os.RemoveAll(dir)
-	path := filepath.Join(dir, "journal.db")
-	j, err := openJournal(path)
-	if err != nil {
-		return err
-	}
-	defer j.db.Close()
-	c := crew.New(out)
-	defer c.Close()
-	for n := range 4 {
-		name := fmt.Sprintf("candidate %d", n+1)
-		if _, err := c.Start(ctx, "  "+name, name, path, strings.Join(fleet.URLs(), ",")); err != nil {
-			return err
+func play(ctx context.Context, s *stage.Stage) error {
+	ctx, end := context.WithCancelCause(ctx)
+	defer end(nil)
+	var terms atomic.Int64
+	overtaken, ended := make(chan error), make(chan error)
+	for _, name := range []string{"a", "b", "c"} {
+		host := s.Host()
+		work := func(leading context.Context, term uint64) error {
+			fmt.Println(name, "leads in term", term)
+			switch terms.Add(1) {
+			case 1:
+				fmt.Println(name, "dies")
+				host.CutOff()
+			case 2:
+				return errors.New("the disk of " + name + " is full")
+			case 3:
+				fmt.Println(name, "is about to write, and is suspended")
+				host.CutOff()
+				end(errors.Join(<-overtaken, write(ctx, s.DB, term)))
+			case 4:
+				fmt.Println(name, "writes")
+				overtaken <- write(ctx, s.DB, term)
+			}
+			<-leading.Done()
+			return nil
 		}
+		go func() { ended <- stand(ctx, leader.New(host.Locker, "leader/indexer", name), work) }()
 	}
-	d := &director{out: out, crew: c}
-	if err := d.direct(ctx); err != nil {
+	if err := errors.Join(<-ended, <-ended, <-ended); err != nil {
 		return err
 	}
-	entries, terms, late, err := j.audit(ctx)
-	if err != nil {
-		return err
+	if late := context.Cause(ctx); !errors.Is(late, leader.ErrDeposed) {
+		return fmt.Errorf("the suspended leader was not refused: %w", late)
 	}
-	fmt.Fprintf(out, "=> %d entries of %d terms, %d of them after a later leader's\n", entries, terms, late)
-	if late > 0 {
-		return errWrong
-	}
+	fmt.Println("=> the suspended leader goes on, and its write is refused:", leader.ErrDeposed)
 	return nil
 }

@@ -1,63 +1,92 @@
-// Once is an HTTP handler for payments that charges once for each
-// Idempotency-Key: see handler.go. Two servers get the same requests, twice
-// and more, and die before and after they have charged.
-//
-//	go -C examples run ./once
-//
-// The servers are this program, started again. Their ledger and the bank are
-// SQL databases, the locks are on five embedded nodes.
+// Once is an HTTP handler for payments that charges once for each Idempotency-Key: see
+// handler.go. Servers get the same request twice and more, and die before and after they charge.
 package main
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"log"
-	"os"
-	"path/filepath"
+	"net/http"
+	"net/http/httptest"
+	"slices"
 	"strings"
-	"time"
 
-	"github.com/quorumlock/redlock/examples/internal/crew"
+	"github.com/quorumlock/redlock/examples/internal/stage"
 )
 
-const ttl = time.Second // so long does a payment stand still whose server has died
+func main() { stage.Main("", play) }
 
-var errWrong = errors.New("a customer was not charged once")
+func play(_ context.Context, s *stage.Stage) error {
+	b := &simpleBank{receipts: map[string]receipt{}}
+	server := func(h *stage.Host) http.Handler { return &payments{h.Locker, b} }
+	one, two, other := s.Host(), s.Host(), server(s.Host())
 
-func main() {
-	log.SetFlags(0)
-	if err := run(context.Background(), os.Args[1:], os.Stdout); err != nil {
-		log.Fatal(err)
+	fmt.Println("A: the customer cannot wait, and asks another server while the first is at the bank")
+	b.before = func() { pay(other, "A", 1250, http.StatusServiceUnavailable) }
+	pay(server(one), "A", 1250, unknown...)
+	pay(other, "A", 1250, unknown...)
+
+	fmt.Println("B: the server dies before the charge")
+	for b.before, b.dies = one.CutOff, true; b.before != nil; {
+		post(server(one), "B", 1250)
 	}
+	pay(other, "B", 1250, unknown...)
+
+	fmt.Println("C: the server dies after the charge, and the customer tries another amount first")
+	for b.before = two.CutOff; b.before != nil; {
+		post(server(two), "C", 1250)
+	}
+	pay(other, "C", 2000, unknown...)
+	pay(other, "C", 1250, unknown...)
+
+	fmt.Printf("=> %d payments, %d charges\n", len(b.receipts), b.charges)
+	if b.charges != 3 {
+		return errors.New("a customer was not charged once")
+	}
+	return nil
 }
 
-func run(ctx context.Context, args []string, out io.Writer) error {
-	if crew.IsChild() {
-		return serve(ctx, args[0], args[1], args[2], os.Stdin, out)
+var unknown = []int{http.StatusConflict, http.StatusServiceUnavailable}
+
+// pay is a customer, who asks again after these answers.
+func pay(server http.Handler, key string, cents int, retry ...int) {
+	answer := post(server, key, cents)
+	for slices.Contains(retry, answer.Code) {
+		answer = post(server, key, cents)
 	}
-	if len(args) > 0 {
-		return fmt.Errorf("usage: once, without arguments; see the top of main.go")
+	fmt.Printf("  %d cents: %d %s", cents, answer.Code, answer.Body)
+}
+
+func post(server http.Handler, key string, cents int) *httptest.ResponseRecorder {
+	r := httptest.NewRequest(http.MethodPost, "/", strings.NewReader(fmt.Sprintf(`{"cents": %d}`, cents)))
+	r.Header.Set("Idempotency-Key", key)
+	answer := httptest.NewRecorder()
+	server.ServeHTTP(answer, r)
+	return answer
+}
+
+// simpleBank does not notice that it is told the same twice.
+type simpleBank struct {
+	receipts map[string]receipt
+	charges  int64
+	before   func() // happens when the next server is about to charge
+	dies     bool   // and that one never gets to it
+}
+
+func (b *simpleBank) Find(_ context.Context, reference string) (receipt, error) {
+	return b.receipts[reference], nil
+}
+
+func (b *simpleBank) Charge(_ context.Context, reference string, cents int64) (receipt, error) {
+	before, dies := b.before, b.dies
+	b.before, b.dies = nil, false
+	if before != nil {
+		before()
 	}
-	fleet, err := crew.Nodes(ctx, ttl)
-	if err != nil {
-		return err
+	if dies {
+		return receipt{}, errors.New("the server is dead")
 	}
-	defer fleet.Close()
-	dir, err := os.MkdirTemp("", "once")
-	if err != nil {
-		return err
-	}
-	defer os.RemoveAll(dir)
-	bankPath := filepath.Join(dir, "bank.db")
-	b, err := openBank(bankPath)
-	if err != nil {
-		return err
-	}
-	defer b.db.Close()
-	d := &director{out: out, fleet: fleet, crew: crew.New(out), bank: b,
-		args: []string{filepath.Join(dir, "ledger.db"), bankPath, strings.Join(fleet.URLs(), ",")}}
-	defer d.crew.Close()
-	return d.direct(ctx)
+	b.charges++
+	b.receipts[reference] = receipt{b.charges, cents}
+	return b.receipts[reference], nil
 }

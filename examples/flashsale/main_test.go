@@ -1,0 +1,35 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"testing"
+
+	"github.com/quorumlock/redlock/examples/internal/stage"
+)
+
+// Without the lock the same schedule sells twice, every time, and is found out.
+func TestSale(t *testing.T) {
+	for locked, want := range map[bool]error{true: nil, false: errWrong} {
+		*lock, *stock = locked, 5
+		if err := stage.Run(schema, play); !errors.Is(err, want) {
+			t.Errorf("-lock=%v: %v", locked, err)
+		}
+	}
+}
+
+// A seller that does not notice the loss of its lock is refused as soon as a later one has looked.
+func TestStaleSeller(t *testing.T) {
+	err := stage.Run(schema+"; INSERT INTO voucher VALUES (2, 0)", func(ctx context.Context, s *stage.Stage) error {
+		late := &seller{db: s.DB}
+		late.approve = func(context.Context, int) error {
+			_, err := late.write(ctx, 1, 1, 7)
+			return err
+		}
+		_, err := late.order(ctx, 2, 8)
+		return err
+	})
+	if !errors.Is(err, errStale) {
+		t.Error(err)
+	}
+}
