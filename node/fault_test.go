@@ -11,16 +11,7 @@ import (
 	"os"
 	"strings"
 	"testing"
-	"time"
-
-	"github.com/redis/go-redis/v9"
-
-	"github.com/quorumlock/redlock/quorum"
-	"github.com/quorumlock/redlock/redlocktest"
 )
-
-// Which faults are permanent, by the message of the server. server_test.go has those that
-// a real server can be made to send.
 
 // said is an error as a server sends it.
 type said string
@@ -28,160 +19,158 @@ type said string
 func (said) RedisError()     {}
 func (s said) Error() string { return string(s) }
 
-func TestExplainServerErrors(t *testing.T) {
+const inScript6 = "ERR Error running script (call to f_0123456789abcdef0123456789abcdef01234567): @user_script:6: " // Redis before 7.0
+
+func TestPermanentServerErrors(t *testing.T) {
 	t.Parallel()
-	const call = "ERR Error running script (call to f_0123456789abcdef0123456789abcdef01234567): "
-	permanent := map[string]string{ // and a word of the advice
-		"NOAUTH Authentication required.":                                                  "password",
-		"NOAUTH HELLO must be called with the client already authenticated":                "password",
-		"WRONGPASS invalid username-password pair or user is disabled.":                    "password",
-		"ERR AUTH <password> called without any password configured for the default user.": "password",
-		"ERR Client sent AUTH, but no password is set":                                     "password",
-		"ERR invalid password":         "password",
-		"ERR DB index is out of range": "database",
-		"ERR invalid DB index":         "database",
-		"NOPERM this user has no permissions to run the 'evalsha' command":                        "+evalsha",
-		"NOPERM No permissions to access a key":                                                   "key pattern",
-		"READONLY You can't write against a read only replica.":                                   "master",
-		"WRONGTYPE Operation against a key holding the wrong kind of value":                       "another type",
-		"MOVED 3999 127.0.0.1:6381":                                                               "Cluster",
-		"CROSSSLOT Keys in request don't hash to the same slot":                                   "Cluster",
-		"ERR unknown command 'evalsha', with args beginning with: ":                               "command",
-		"DENIED Redis is running in protected mode because protected mode is enabled":             "protected",
-		"WRONGTYPE Operation against a key holding the wrong kind of value script: 01, on …":      "another type",
-		"ERR The user executing the script can't run this command or subcommand script: 01, on …": "+evalsha",
-		"ERR ACL failure in script: User u has no permissions to run the 'set' command script: …": "+evalsha",
-		"section (server) is not supported":                                                       "redlocktest", // miniredis
-		// Redis before 7.0
-		call + "@user_script:6: @user_script: 6: The user executing the script can't run this command or subcommand ": "+evalsha",
-		call + "@user_script:6: @user_script: 6: -READONLY You can't write against a read only replica. ":             "master",
-		call + "@user_script:9: WRONGTYPE Operation against a key holding the wrong kind of value ":                   "another type",
-		// Dragonfly, miniredis
-		"ERR Error running script (call to 0123): @user_script:2: -READONLY You can't write against a read only replica.":  "master",
-		"ERR Error compiling script (new function): :9: WRONGTYPE Operation against a key holding the wrong kind of value": "another type",
-	}
-	for text, hint := range permanent {
-		for _, err := range []error{said(text), fmt.Errorf("failed to authenticate: %w", said(text))} {
-			explained, final := explain(err)
-			if !final {
-				t.Errorf("%q passes as a fault that goes away", text)
-			}
-			_, added, _ := strings.Cut(explained.Error(), text)
-			if !strings.Contains(added, hint) {
-				t.Errorf("%q: no hint %q in %q", text, hint, explained)
-			}
-			if !errors.Is(explained, said(text)) {
-				t.Errorf("%q is not wrapped", text)
+	const readOnly = "READONLY You can't write against a read only replica."
+	const wrongType = "WRONGTYPE Operation against a key holding the wrong kind of value"
+	const mayNot = "The user executing the script can't run this command or subcommand "
+	for advice, texts := range map[string][]string{
+		"password": {
+			"NOAUTH Authentication required.", "NOAUTH HELLO must be called with the client already authenticated",
+			"WRONGPASS invalid username-password pair or user is disabled.", "ERR Client sent AUTH, but no password is set",
+			"ERR AUTH <password> called without any password configured for the default user.", "ERR invalid password",
+		},
+		"+evalsha": {
+			"NOPERM this user has no permissions to run the 'evalsha' command", "ERR " + mayNot + "script: 01, on …",
+			"ERR ACL failure in script: User u has no permissions to run the 'set' command script: …",
+			inScript6 + "@user_script: 6: " + mayNot,
+		},
+		"master": {
+			readOnly, inScript6 + "@user_script: 6: -" + readOnly,
+			"ERR Error running script (call to 0123): @user_script:2: -" + readOnly, // Dragonfly
+		},
+		"another type": {
+			wrongType, wrongType + " script: 01, on …", inScript6 + wrongType,
+			"ERR Error compiling script (new function): :9: " + wrongType, // miniredis
+		},
+		"database":    {"ERR DB index is out of range", "ERR invalid DB index"},
+		"key pattern": {"NOPERM No permissions to access a key"},
+		"Cluster":     {"MOVED 3999 127.0.0.1:6381", "CROSSSLOT Keys in request don't hash to the same slot"},
+		"command":     {"ERR unknown command 'evalsha', with args beginning with: "},
+		"protected":   {"DENIED Redis is running in protected mode because protected mode is enabled"},
+		"redlocktest": {"section (server) is not supported"}, // a plain miniredis
+	} {
+		for _, text := range texts {
+			for _, err := range []error{said(text), fmt.Errorf("failed to authenticate: %w", said(text))} {
+				explained, permanent := explain(err)
+				_, added, _ := strings.Cut(explained.Error(), text)
+				if !permanent || !strings.Contains(added, advice) || !errors.Is(explained, said(text)) {
+					t.Errorf("%v, permanent %v; want it wrapped, with %q", explained, permanent, advice)
+				}
 			}
 		}
 	}
-	passing := []string{
-		"OOM command not allowed when used memory > 'maxmemory'.",
-		"LOADING Redis is loading the dataset in memory",
+}
+
+func TestPassingServerErrors(t *testing.T) {
+	t.Parallel()
+	const full = "OOM command not allowed when used memory > 'maxmemory'."
+	for _, text := range []said{
+		full, inScript6 + "@user_script: 6: -" + full, "LOADING Redis is loading the dataset in memory",
 		"BUSY Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN NOSAVE.",
 		"MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.",
-		"CLUSTERDOWN Hash slot not served",
-		"TRYAGAIN Multiple keys request during rehashing of slot",
-		"ASK 3999 127.0.0.1:6381",
+		"CLUSTERDOWN Hash slot not served", "TRYAGAIN Multiple keys request during rehashing of slot", "ASK 3999 127.0.0.1:6381",
 		"MISCONF Redis is configured to save RDB snapshots, but it's currently unable to persist to disk.",
-		"NOREPLICAS Not enough good replicas to write.",
-		"ERR max number of clients reached",
-		"EXECABORT Transaction discarded because of previous errors.",
-		"ERR something of the value WRONGTYPE",
-		call + "@user_script:6: @user_script: 6: -OOM command not allowed when used memory > 'maxmemory'. ",
-	}
-	for _, text := range passing {
-		if explained, final := explain(said(text)); final || explained.Error() != text {
-			t.Errorf("%q: permanent %v, %q", text, final, explained)
-		}
+		"NOREPLICAS Not enough good replicas to write.", "ERR max number of clients reached",
+		"EXECABORT Transaction discarded because of previous errors.", "ERR something of the value WRONGTYPE",
+	} {
+		want(t, "explained", fmt.Sprint(explain(text)), fmt.Sprint(text.Error(), false))
 	}
 }
 
-func TestExplainOtherErrors(t *testing.T) {
+func TestOtherErrors(t *testing.T) {
 	t.Parallel()
-	refused := &net.OpError{Op: "dial", Err: errors.New("connection refused")}
-	slow := &net.OpError{Op: "read", Err: os.ErrDeadlineExceeded}
-	cases := []struct {
-		err       error
-		permanent bool
-		is        error
-	}{
-		{context.DeadlineExceeded, false, ErrTimeout},
-		{context.Canceled, false, ErrTimeout},
-		{fmt.Errorf("dial: %w", context.DeadlineExceeded), false, ErrTimeout},
-		{fmt.Errorf("dial: %w", context.Canceled), false, ErrTimeout},
-		{slow, false, ErrTimeout},
-		{fmt.Errorf("wrapped: %w", slow), false, ErrTimeout},
-		{refused, false, refused},
-		{&net.OpError{Op: "dial", Err: &net.DNSError{Err: "server misbehaving", Name: "h", IsTimeout: true}}, false, ErrTimeout},
-		{io.EOF, false, io.EOF},
-		{errNoReply, false, errNoReply},
-		{ErrReplica, true, ErrReplica},
-		{fmt.Errorf("%w: a and b", ErrDuplicate), true, ErrDuplicate},
-		{tls.RecordHeaderError{Msg: "first record does not look like a TLS handshake"}, true, nil},
-		{&tls.CertificateVerificationError{Err: x509.UnknownAuthorityError{}}, true, nil},
-		{&net.OpError{Op: "remote error", Err: errors.New("tls: certificate required")}, true, nil},
-		{&net.OpError{Op: "remote error", Err: errors.New("tls: error decrypting message")}, true, nil},
-		{&net.OpError{Op: "remote error", Err: errors.New("tls: internal error")}, false, nil},
-		{&net.OpError{Op: "read", Err: errors.New("certificate")}, false, nil},
-	}
-	for _, c := range cases {
-		explained, permanent := explain(c.err)
-		if permanent != c.permanent || (c.is != nil && !errors.Is(explained, c.is)) {
-			t.Errorf("%v: %v, permanent %v", c.err, explained, permanent)
-		}
-		foreignContext(t, explained)
-		if again, _ := explain(explained); !errors.Is(again, explained) && again.Error() != explained.Error() {
-			t.Errorf("explained twice: %v", again)
+	op := func(op string, err error) error { return &net.OpError{Op: op, Err: err} }
+	wrapped := func(err error) error { return fmt.Errorf("wrapped: %w", err) }
+	slow := op("read", os.ErrDeadlineExceeded)
+	for expected, errs := range map[string][]error{
+		"timeout": {
+			context.DeadlineExceeded, context.Canceled, wrapped(context.DeadlineExceeded), wrapped(context.Canceled), slow, wrapped(slow),
+			op("dial", &net.DNSError{Err: "server misbehaving", Name: "h", IsTimeout: true}),
+		},
+		"error wraps": {
+			op("dial", errors.New("connection refused")), io.EOF, errNoReply,
+			op("remote error", errors.New("tls: internal error")), op("read", errors.New("certificate")),
+		},
+		`error wraps "no such host (check the host name of this node)"`: {
+			wrapped(op("dial", &net.DNSError{Err: "no such host", Name: "h", IsNotFound: true})),
+		},
+		"error permanent wraps": {
+			tls.RecordHeaderError{Msg: "first record does not look like a TLS handshake"},
+			&tls.CertificateVerificationError{Err: x509.UnknownAuthorityError{}},
+			op("remote error", errors.New("tls: certificate required")), op("remote error", errors.New("tls: error decrypting message")),
+		},
+		"replica permanent wraps":   {ErrReplica},
+		"duplicate permanent wraps": {wrapped(ErrDuplicate)},
+	} {
+		for _, err := range errs {
+			explained, permanent := explain(err)
+			again, _ := explain(explained)
+			var got outcome
+			got.fail(explained)
+			got.add(permanent, "permanent")
+			got.add(errors.Is(explained, err), "wraps")
+			got.add(!errors.Is(again, explained) && again.Error() != explained.Error(), "changes-again")
+			(&subject{stage: &stage{t: t}}).expect(err.Error(), got, expected)
 		}
 	}
 }
 
-func TestUnknownHost(t *testing.T) {
+// The advice is only for nodes that have never answered, and for clients with TLS.
+func TestTimeoutsAreNotBlamedOnTLS(t *testing.T) {
 	t.Parallel()
-	unknown := &net.OpError{Op: "dial", Err: &net.DNSError{Err: "no such host", Name: "h", IsNotFound: true}}
-	explained, permanent := explain(fmt.Errorf("wrapped: %w", unknown))
-	if permanent || !errors.Is(explained, unknown) || !strings.Contains(explained.Error(), "no such host (check the host name of this node)") {
-		t.Errorf("%v, permanent %v", explained, permanent)
+	for _, r := range []*Redis{{target: Target{TLS: true}}, {}} {
+		r.met.Store(r.target.TLS)
+		err, _ := r.explain(context.DeadlineExceeded)
+		want(t, "error", err, ErrTimeout)
 	}
 }
 
-// faulty asks a node that answers with a fault. It checks that the error has the server's
-// message and our advice.
-func faulty(t *testing.T, r *Redis, req Request, permanent bool, words ...string) {
-	t.Helper()
-	reply := vote(t, r, req, quorum.Unknown)
-	want(t, "permanent", reply.Permanent, permanent)
-	for _, w := range words {
-		if !strings.Contains(reply.Err.Error(), w) {
-			t.Errorf("%s: no %q in %q", req.Op, w, reply.Err)
+// scripted is a Client with prepared answers of its server, by the first two words of a command.
+type scripted struct {
+	Client
+	answers scriptedConn
+}
+
+func (s scripted) Connect() Conn { return s.answers }
+func (scripted) Target() Target  { return Target{Name: "scripted"} }
+func (scripted) Closed() bool    { return false }
+func (scripted) Close()          {}
+
+type scriptedConn map[string]any
+
+func (scriptedConn) Close(bool) {}
+func (answers scriptedConn) Do(_ context.Context, commands [][]any, results []Result) error {
+	for i, words := range commands {
+		results[i].Value = answers[fmt.Sprint(words[0], " ", words[1])]
+		if results[i].Value == nil {
+			results[i].Value = []any{} // nothing is missing
 		}
 	}
-	foreignContext(t, reply.Err)
+	return nil
 }
 
-// On every connection: the first one, and those of probes.
-func alwaysFaulty(t *testing.T, r *Redis, words ...string) {
-	t.Helper()
-	for range 3 {
-		for op := Acquire; op <= Force; op++ {
-			faulty(t, r, Request{Op: op, Key: "k", Value: newValue(), TTL: time.Second}, true, words...)
+// If scripts may not call INFO, or the server has no identity, nobody would notice a restart.
+func TestServersWithoutIdentity(t *testing.T) {
+	t.Parallel()
+	const role = "role:master\r\n"
+	for _, answers := range []scriptedConn{
+		{"info replication": role},
+		{"info replication": role + "master_replid:" + strings.Repeat("0", 40)},
+		{"info replication": role + "master_replid:1234", "eval " + commandsLua: []any{"INFO"}},
+	} {
+		answers["info server"] = "run_id:1\r\n"
+		for _, guard := range []bool{true, false} {
+			r := NewClient(scripted{answers: answers}, Options{Timeout: ample, Rules: Rules{Guard: guard, MaxTTL: patience, N: 1}})
+			defer r.Close()
+			s := &subject{stage: &stage{t: t}, Redis: r}
+			s.do(`canguard -> config "WithoutRestartGuard"`)
+			if guard {
+				s.do(`check -> config "WithoutRestartGuard"`)
+				s.do(`acquire k mine -> unknown config permanent unsent "WithoutRestartGuard"`)
+			}
 		}
-		time.Sleep(2 * firstProbe)
 	}
-	if err := r.Check(plain(t)); err == nil || !strings.Contains(err.Error(), words[0]) {
-		t.Errorf("Check: %v, want %s", err, words[0])
-	} else {
-		foreignContext(t, err)
-	}
-}
-
-// withOptions makes a node from a client with changed options.
-func withOptions(t *testing.T, n *redlocktest.Node, change func(*redis.Options)) *Redis {
-	t.Helper()
-	opts := &redis.Options{Addr: n.Addr()}
-	change(opts)
-	client := redis.NewClient(opts)
-	t.Cleanup(func() { _ = client.Close() })
-	return open(t, client, ample)
 }

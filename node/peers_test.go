@@ -2,130 +2,125 @@ package node
 
 import (
 	"context"
-	"errors"
+	"crypto/x509"
+	"fmt"
 	"net"
-	"strings"
-	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
-
-	"github.com/quorumlock/redlock/quorum"
-	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// R8: each server has one vote.
+// R8: each server has one vote, wherever addresses lead to.
 
-// listed makes the nodes of one list. Entries may be the same server.
-func listed(t *testing.T, timeout time.Duration, clients ...redis.UniversalClient) []*Redis {
-	t.Helper()
-	peers := NewPeers()
-	var nodes []*Redis
-	for _, c := range clients {
-		r := New(c, Options{Timeout: timeout, Peers: peers})
-		t.Cleanup(r.Close)
-		nodes = append(nodes, r)
-	}
-	return nodes
+// duplicate is the reply of a node whose server another one has.
+func (s *subject) duplicate() string {
+	return fmt.Sprintf(` -> unknown duplicate permanent unsent %q "run_id"`, s.Addr())
 }
 
-func duplicate(t *testing.T, r *Redis, err error) {
+// pair runs f on two nodes of one fleet, each with a server of its own.
+func pair(t *testing.T, f func(a, b *subject)) {
 	t.Helper()
-	if !errors.Is(err, ErrDuplicate) || !strings.Contains(err.Error(), r.Addr()) || !strings.Contains(err.Error(), "run_id") {
-		t.Fatalf("got %v", err)
-	}
+	simulated(t, func(s *subject) { f(s.another("peer"), s.beside("peer")) })
 }
 
 func TestDuplicateNode(t *testing.T) {
 	t.Parallel()
-	onEach(t, func(t *testing.T, k kind, _ *Redis, n *redlocktest.Node) {
-		for _, byCheck := range []bool{true, false} {
-			for first := range 2 {
-				same := func() redis.UniversalClient {
-					c := redis.NewClient(n.Options())
-					t.Cleanup(func() { _ = c.Close() })
-					return c
-				}
-				nodes := listed(t, k.timeout, same(), same())
-				one, other := nodes[first], nodes[1-first]
-				if byCheck {
-					if err := one.Check(plain(t)); err != nil {
-						t.Fatal(err)
-					}
-					duplicate(t, other, other.Check(plain(t)))
-				}
-				vote(t, one, acquire("k", "mine", ttl), quorum.Granted)
-				for range 3 {
-					reply := vote(t, other, acquire("k", "mine", ttl), quorum.Unknown)
-					want(t, "permanent", reply.Permanent, true)
-					want(t, "sent", reply.Sent, false)
-					want(t, "left out at once", isDown(other), true)
-					duplicate(t, other, reply.Err)
-				}
-				vote(t, one, release("k", "mine", ttl), quorum.Granted)
-				time.Sleep(3 * firstProbe) // the probe refuses it too
-				duplicate(t, other, ask(t, other, acquire("k", "mine", ttl)).Err)
-			}
+	onBoth(t, func(s *subject) {
+		one, checked, asked := s.another("peer"), s.another("peer"), s.another("peer")
+		one.do("check -> none")
+		checked.do(`check -> duplicate "run_id"`)
+		one.do("acquire k mine -> granted")
+		for _, other := range []*subject{checked, asked} {
+			other.do("acquire k mine" + other.duplicate())
+			other.do("state -> down")
+			other.do("sleep 150ms") // the probe refuses it too
+			other.do("acquire k mine" + other.duplicate())
 		}
+		one.do("release k mine -> granted")
+
+		asked.lead(s.beside(""))
+		asked.do("until acquire k mine -> granted")
 	})
 }
 
-// The node was down when the list was first checked.
-func TestDuplicateThatWasDown(t *testing.T) {
+// A node that was down at the start comes back, and is a server that is listed already. An
+// expired certificate, which tells the time, is a fault of the same kind with each probe.
+func TestLaterFaultsAreToldOnce(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		fleet := redlocktest.New(t, 1, redlocktest.Piped())
-		nodes := listed(t, exact, fleet.Clients()[0], fleet.Clients()[0])
-		fleet.Node(0).Kill()
-		for _, r := range nodes {
-			err := r.Check(plain(t))
-			if err == nil || errors.Is(err, ErrDuplicate) {
-				t.Fatalf("got %v", err)
+	pair(t, func(a, b *subject) {
+		a.do("check -> none")
+		b.do("kill")
+		late := b.another("peer", func(o *redis.Options) {
+			dial := o.Dialer
+			o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
+				if time.Since(a.began) > 10*time.Second {
+					return nil, x509.CertificateInvalidError{Reason: x509.Expired, Detail: time.Now().String()}
+				}
+				return dial(ctx, network, addr)
 			}
-			foreignContext(t, err)
-			for range tripAt {
-				vote(t, r, acquire("k", "mine", ttl), quorum.Unknown)
-			}
-		}
-		if err := fleet.Node(0).Restart(); err != nil {
-			t.Fatal(err)
-		}
-		time.Sleep(5 * time.Second)
-		granted := 0
-		for _, r := range nodes {
-			reply := ask(t, r, acquire("k", "mine", ttl))
-			if reply.Vote == quorum.Granted {
-				granted++
-				continue
-			}
-			want(t, "permanent", reply.Permanent, true)
-			duplicate(t, r, reply.Err)
-		}
-		want(t, "nodes that vote", granted, 1)
+		})
+		late.do("3x acquire k mine -> unknown error unsent")
+		late.do("sleep 5s")
+		late.do(`told -> error "refused"`)
+		late.lead(a)
+		late.do("sleep 10s")
+		late.do(`told -> duplicate error "certificate is not trusted"`)
 	})
 }
 
-// A restart changes the run_id, which is no duplicate.
+// A restart changes the run_id, which is no duplicate, and old ones are forgotten.
 func TestRestartIsNoDuplicate(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		fleet := redlocktest.New(t, 3, redlocktest.Piped())
-		nodes := listed(t, exact, fleet.Clients()...)
-		for round := range 6 {
-			for _, r := range nodes {
-				vote(t, r, acquire("k", newValue(), time.Millisecond), quorum.Granted)
-				time.Sleep(10 * time.Millisecond)
-			}
-			if err := fleet.Node(round % 3).Restart(); err != nil {
-				t.Fatal(err)
-			}
-			time.Sleep(maxIdle + time.Second)
+	pair(t, func(a, b *subject) {
+		for _, n := range []*subject{a, b, a, b, a, b} {
+			a.do("acquire $new mine -> granted")
+			b.do("acquire $new mine -> granted")
+			n.do("restart")
+			n.do("sleep 6s")
 		}
-		if known := len(nodes[0].peers.bindings); known > 4 { // the last one that was left may be among them
-			t.Errorf("%d servers are known", known)
+		want(a.t, "few servers are known", len(a.list.bindings) <= 3, true) // the last one that was left may be among them
+	})
+}
+
+// Two masters exchange their addresses. Each goes on to vote, for the other node, but not
+// in a round in which it has voted.
+func TestExchangedAddresses(t *testing.T) {
+	t.Parallel()
+	pair(t, func(a, b *subject) {
+		both := func(line string) {
+			a.do(line)
+			b.do(line)
 		}
+		both("acquire k mine -> granted")
+		was := a.Server() + " " + b.Server()
+		a.lead(b)
+		b.lead(a)
+		both("reset")
+		both("acquire k mine -> unknown error") // they notice that their connections are broken
+		both(`acquire k mine -> unknown error unsent "may have its vote soon"`)
+		b.do("until acquire k mine -> granted")
+		b.do("mark -> refused now=T+200ms..T+1200ms")
+		a.do("sleep 1s")
+		both("acquire k mine -> granted")
+		want(a.t, "servers", b.Server()+" "+a.Server(), was)
+	})
+}
+
+// After a restart, a name leads for a moment to the server of another one. That one gets
+// its server back, though the connection there is sound.
+func TestNameThatWasStale(t *testing.T) {
+	t.Parallel()
+	pair(t, func(a, b *subject) {
+		b.lead(a)
+		b.do("acquire $new mine -> granted")
+		b.lead(b)
+		a.do("acquire $new mine" + a.duplicate())
+		for range 5 {
+			b.do("acquire $new mine -> granted")
+			b.do("sleep 1s")
+		}
+		a.do("acquire $new mine -> granted")
 	})
 }
 
@@ -133,28 +128,125 @@ func TestRestartIsNoDuplicate(t *testing.T) {
 // for another, whose address leads there by then.
 func TestServerChangesItsNodeDuringARound(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		fleet := redlocktest.New(t, 2, redlocktest.Piped())
-		var moved atomic.Int32
-		o := fleet.Node(0).Options()
-		o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
-			return fleet.Node(int(moved.Load())).Options().Dialer(ctx, network, addr)
+	pair(t, func(a, b *subject) {
+		a.do("acquire warm x -> granted")
+		a.do("delay 20ms")
+		a.do("2560x & release other $new ttl=0")
+		a.do(`& acquire k mine -> unknown error "the server has changed"`)
+		b.do("acquire k mine -> granted")
+		b.do("close")
+		a.do("sleep 401ms")
+		a.lead(b)
+		a.do("reset")
+		a.do("await")
+		a.do("until acquire later v -> granted")
+	})
+}
+
+// A wrapper is used as it is, with connections of its own. The node finds out when these
+// lead elsewhere, before it believes a vote.
+func TestWrapperThatMoves(t *testing.T) {
+	t.Parallel()
+	type client = redis.UniversalClient
+	for _, wrap := range []func(*redis.Client) client{
+		func(c *redis.Client) client { return struct{ *redis.Client }{c} },
+		func(c *redis.Client) client { return struct{ redis.UniversalClient }{c} },
+		func(c *redis.Client) client { return &struct{ redis.UniversalClient }{struct{ *redis.Client }{c}} },
+	} {
+		pair(t, func(a, b *subject) {
+			a.of(wrap(a.program), "peer").do("acquire k mine -> granted")
+			b.of(wrap(b.program), "peer").do("acquire k mine -> granted")
+			a.lead(b)
+			a.do("reset")
+			a.do(`acquire k mine -> unknown error "another server answers"`)
+			a.do("5x acquire k mine" + a.duplicate())
+			b.do("acquire k mine -> granted")
+			a.lead(a)
+			b.do("reset")
+			a.do("until acquire k mine -> granted")
+		})
+	}
+}
+
+// One address leads to several masters. Clients that list it would not exclude each other.
+func TestAddressOfSeveralMasters(t *testing.T) {
+	t.Parallel()
+	for _, settings := range []string{"", "guard"} {
+		for _, byChance := range []bool{false, true} {
+			simulated(t, func(s *subject) {
+				a, b, c := s.another(settings), s.beside("guard"), s.beside("")
+				b.do("vouch -> granted")
+				a.lead(a, b, c)
+				if byChance { // it is found when the connection is made anew
+					a.lead(c, c, a, b, b, b, a, a, c, a, b)
+					a.do("check -> none")
+					c.do("reset")
+					a.do("acquire k mine -> unknown error")
+				} else {
+					a.do(`check -> config "several masters"`)
+				}
+				for range 30 {
+					a.do(`acquire k mine -> unknown config permanent unsent "several masters"`)
+					a.do("sleep 1s")
+				}
+				a.lead(b)
+				a.do("sleep 22s")
+				a.do("acquire k mine -> granted")
+			})
 		}
-		client := redis.NewClient(o)
-		defer client.Close()
-		nodes := listed(t, exact, client, fleet.Clients()[1])
-		vote(t, nodes[0], acquire("warm", "x", ttl), quorum.Granted)
-		fleet.Node(0).Delay(20 * time.Millisecond)
-		for range 20 * maxBatch {
-			send(t, nodes[0], Request{Op: Release, Key: "other", Value: newValue()})
+	}
+}
+
+// A master that is replaced is still one: a virtual address may go and come back.
+func TestAddressThatMoves(t *testing.T) {
+	t.Parallel()
+	simulated(t, func(s *subject) {
+		at := s
+		for _, to := range []*subject{s, s.beside(""), s, s.beside(""), s} {
+			s.lead(to)
+			at.do("reset")
+			s.do("acquire $new mine")
+			s.do("sleep 1s")
+			s.do("acquire $new mine -> granted")
+			at = to
 		}
-		second := send(t, nodes[0], acquire("k", "mine", ttl))
-		vote(t, nodes[1], acquire("k", "mine", ttl), quorum.Granted)
-		nodes[1].Close()
-		time.Sleep(4 * exact)
-		moved.Store(1)
-		fleet.Node(0).ResetConnections()
-		want(t, "second vote", await(t, second).Vote, quorum.Unknown)
-		eventually(t, "it votes in later rounds", func() bool { return ask(t, nodes[0], acquire("later", "v", ttl)).Vote == quorum.Granted })
+	})
+}
+
+// A message can be a vote too. So nothing is heard of a server that another node has.
+func TestMessagesOfAnotherServer(t *testing.T) {
+	t.Parallel()
+	pair(t, func(a, b *subject) {
+		a.do("acquire k mine -> granted")
+		b.do("acquire k mine -> granted")
+		a.lead(b) // its connection stays where it is
+		a.do("listen")
+		b.do("listen")
+		for range 50 {
+			b.do("sleep 101ms")
+			b.do("silence") // publishes a message, which b hears
+		}
+		a.do("subscription -> none")
+		want(a.t, "messages of another server", len(a.messages.drain()), 0)
+		a.lead(a)
+		a.do("until subscription -> up")
+	})
+}
+
+// A subscription ends when the node speaks to another server, and begins there.
+func TestSubscriptionMoves(t *testing.T) {
+	t.Parallel()
+	pair(t, func(a, b *subject) {
+		a.do("listen")
+		a.lead(b)
+		a.locked(func() {
+			a.spare.Close(false) // that of the subscription stays
+			a.spare = nil
+		})
+		a.do("acquire k mine -> granted")
+		a.do("sleep 1s")
+		a.do("subscription -> up down up")
+		a.server = b.server
+		a.do("silence")
 	})
 }

@@ -26,8 +26,8 @@ const (
 type subject struct {
 	*testing.T
 	*node.Redis
-	server  *redlocktest.Node
-	program *program
+	server       *redlocktest.Node
+	slow, exited atomic.Bool // the program that has the client, see exit
 }
 
 // Dial makes the connections of the client to be tested.
@@ -36,220 +36,181 @@ type Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 // Test runs all tests on embedded and on real servers. plug makes a node with the client
 // to be tested.
 func Test(t *testing.T, plug func(n *redlocktest.Node, o node.Options, dial Dial) *node.Redis) {
-	for name, opts := range map[string][]redlocktest.Option{
-		"embedded":  {redlocktest.Proxied()},
-		"processes": {redlocktest.Processes(), redlocktest.Proxied()},
-	} {
-		for what, test := range map[string]func(s subject){
-			"operations": operations, "order": order, "server errors": serverErrors, "silence": silence, "restart": restart, "another server": another, "messages": messages, "exit": exit,
-		} {
-			t.Run(name+"/"+what, func(t *testing.T) {
+	tests := map[string]func(*subject){
+		"operations": operations, "order": order, "silence": silence, "restarts": restarts, "messages": messages, "exit": exit,
+	}
+	for kind, opts := range map[string][]redlocktest.Option{"embedded": nil, "processes": {redlocktest.Processes()}} {
+		for what, test := range tests {
+			t.Run(kind+"/"+what, func(t *testing.T) {
 				t.Parallel()
-				if name == "processes" {
+				if kind == "processes" {
 					redlocktest.RequireServer(t)
 				}
-				n := redlocktest.New(t, 1, opts...).Node(0)
-				limit := ample
-				if what == "silence" || what == "another server" {
-					limit = timeout
+				s := &subject{T: t, server: redlocktest.New(t, 1, append(opts, redlocktest.Proxied())...).Node(0)}
+				o := node.Options{Timeout: ample, Peers: node.NewPeers(), Rules: node.Rules{Fencing: true, N: 1, MaxTTL: ttl}}
+				dial := new(net.Dialer).DialContext
+				switch what {
+				case "silence", "restarts":
+					o.Timeout = timeout
+				case "exit":
+					dial = s.dialMortal
 				}
-				p, dial := new(program), new(net.Dialer).DialContext
-				if what == "exit" {
-					dial = p.dial
-				}
-				r := plug(n, node.Options{Timeout: limit, Peers: node.NewPeers(), Rules: node.Rules{Fencing: true, N: 1, MaxTTL: ttl}}, dial)
-				t.Cleanup(r.Close)
-				test(subject{t, r, n, p})
+				s.Redis = plug(s.server, o, dial)
+				t.Cleanup(s.Close)
+				test(s)
 			})
 		}
 	}
-}
-
-func (s subject) ask(req node.Request) node.Reply {
-	s.Helper()
-	replies := make(chan node.Reply, 1)
-	s.Send(req, func(r node.Reply) { replies <- r })
-	select {
-	case r := <-replies:
-		return r
-	case <-time.After(2 * ample):
-		s.Fatalf("%s: no reply", req.Op)
-		panic("unreachable")
-	}
-}
-
-func (s subject) vote(req node.Request, want quorum.Vote) node.Reply {
-	s.Helper()
-	r := s.ask(req)
-	if r.Vote != want {
-		s.Fatalf("%s: %v (%v), want %v", req.Op, r.Vote, r.Err, want)
-	}
-	return r
 }
 
 func request(op node.Op, key, value string) node.Request {
-	return node.Request{Op: op, Key: key, Value: value, TTL: ttl, Token: 7}
+	all := []node.Entry{{Key: key + "1", Value: value + "1"}, {Key: key + "2", Value: value + "2"}}
+	return node.Request{Op: op, Key: key, Value: value, TTL: ttl, Token: 7, Live: ample, All: all}
 }
 
-func operations(s subject) {
-	if r := s.vote(request(node.Acquire, "k", "mine"), quorum.Granted); r.Token != 7 {
-		s.Errorf("token %d", r.Token)
+func (s *subject) send(op node.Op, key, value string) <-chan node.Reply {
+	replies := make(chan node.Reply, 1)
+	s.Send(request(op, key, value), func(r node.Reply) { replies <- r })
+	return replies
+}
+
+func receive[T any](s *subject, from <-chan T) (v T) {
+	s.Helper()
+	select {
+	case v = <-from:
+	case <-time.After(2 * ample):
+		s.Fatalf("no %T has come", v)
 	}
-	if r := s.vote(request(node.Acquire, "k", "other"), quorum.Refused); r.Holder != "mine" || r.Left <= 0 || r.Left > ttl {
-		s.Errorf("refused for %q, with %v left", r.Holder, r.Left)
+	return v
+}
+
+func (s *subject) must(ok bool, got ...any) {
+	s.Helper()
+	if !ok {
+		s.Fatalf("got %+v", got)
 	}
-	s.vote(request(node.Extend, "k", "mine"), quorum.Granted)
-	s.vote(request(node.Extend, "k", "other"), quorum.Refused)
-	s.vote(request(node.Release, "k", "other"), quorum.Refused)
-	s.vote(request(node.Inspect, "k", ""), quorum.Granted)
-	s.vote(request(node.Release, "k", "mine"), quorum.Granted)
-	s.vote(request(node.Inspect, "k", ""), quorum.Refused)
-	all := node.Request{Op: node.AcquireAll, TTL: ttl, All: []node.Entry{{Key: "a", Value: "1"}, {Key: "b", Value: "2"}}}
-	s.vote(all, quorum.Granted)
+}
+
+func (s *subject) vote(op node.Op, key, value string, want quorum.Vote) node.Reply {
+	s.Helper()
+	r := receive(s, s.send(op, key, value))
+	s.must(r.Vote == want, r)
+	return r
+}
+
+func (s *subject) eventually(ok func() bool) {
+	s.Helper()
+	for ends := time.Now().Add(2 * ample); !ok(); time.Sleep(10 * time.Millisecond) {
+		s.must(time.Now().Before(ends), "no further within", 2*ample)
+	}
+}
+
+// grants waits until the node does so for the key k.
+func (s *subject) grants(op node.Op) {
+	s.Helper()
+	s.eventually(func() bool { return receive(s, s.send(op, "k", "mine")).Vote == quorum.Granted })
+}
+
+// Answers of all shapes are read. An error of the server reaches the user, and does not
+// affect other requests.
+func operations(s *subject) {
+	s.server.Client().RPush(s.Context(), "list", "x")
+	r := s.vote(node.Acquire, "list", "mine", quorum.Unknown)
+	s.must(r.Permanent && strings.Contains(r.Err.Error(), "WRONGTYPE"), r)
+	r = s.vote(node.Acquire, "k", "mine", quorum.Granted)
+	s.must(r.Token == 7, r)
+	r = s.vote(node.Acquire, "k", "other", quorum.Refused)
+	s.must(r.Holder == "mine" && r.Left > 0 && r.Left <= ttl, r)
+	s.vote(node.Extend, "k", "mine", quorum.Granted)
+	s.vote(node.Extend, "k", "other", quorum.Refused)
+	s.vote(node.Release, "k", "other", quorum.Refused)
+	s.vote(node.Inspect, "k", "", quorum.Granted)
+	s.vote(node.Release, "k", "mine", quorum.Granted)
+	s.vote(node.Inspect, "k", "", quorum.Refused)
+	s.vote(node.AcquireAll, "k", "mine", quorum.Granted)
 }
 
 // Requests are executed in the order in which they were sent, in batches too.
-func order(s subject) {
-	const n = 500
-	replies := make(chan error, 2*n)
-	for i := range n {
-		for _, op := range []node.Op{node.Acquire, node.Release} {
-			s.Send(request(op, "k", fmt.Sprint("v", i)), func(r node.Reply) {
-				if r.Vote != quorum.Granted && !errors.Is(r.Err, node.ErrWithdrawn) {
-					replies <- fmt.Errorf("%d, %s: %v, %v, held by %q", i, op, r.Vote, r.Err, r.Holder)
-					return
-				}
-				replies <- nil
-			})
-		}
+func order(s *subject) {
+	var all []<-chan node.Reply
+	for i := range 500 {
+		all = append(all, s.send(node.Acquire, "k", fmt.Sprint("v", i)), s.send(node.Release, "k", fmt.Sprint("v", i)))
 	}
-	for range 2 * n {
-		if err := <-replies; err != nil {
-			s.Error(err)
-		}
+	for i, replies := range all {
+		r := receive(s, replies)
+		s.must(r.Vote == quorum.Granted || errors.Is(r.Err, node.ErrWithdrawn), i, r)
 	}
-}
-
-// An error of the server reaches the user, and does not affect other requests.
-func serverErrors(s subject) {
-	if err := s.server.Client().RPush(s.Context(), "list", "x").Err(); err != nil {
-		s.Fatal(err)
-	}
-	r := s.vote(request(node.Acquire, "list", "mine"), quorum.Unknown)
-	if !r.Permanent || !strings.Contains(r.Err.Error(), "WRONGTYPE") {
-		s.Errorf("permanent %v, %v", r.Permanent, r.Err)
-	}
-	s.vote(request(node.Acquire, "k", "mine"), quorum.Granted)
 }
 
 // A request to a server that hangs ends with the node timeout. The node votes again when
 // the server is back.
-func silence(s subject) {
-	eventually(s, "a first vote", func() bool { return s.ask(request(node.Acquire, "k", "mine")).Vote == quorum.Granted })
+func silence(s *subject) {
+	s.grants(node.Acquire)
 	s.server.Cut()
 	began := time.Now()
-	r := s.vote(request(node.Extend, "k", "mine"), quorum.Unknown)
-	if took := time.Since(began); took > ample || !errors.Is(r.Err, node.ErrTimeout) {
-		s.Errorf("after %v: %v", took, r.Err)
-	}
+	r := s.vote(node.Extend, "k", "mine", quorum.Unknown)
+	s.must(time.Since(began) <= ample && errors.Is(r.Err, node.ErrTimeout), time.Since(began), r)
 	s.server.Mend()
-	eventually(s, "a vote", func() bool { return s.ask(request(node.Extend, "k", "mine")).Vote == quorum.Granted })
+	s.grants(node.Extend)
 }
 
-// After a restart, the server knows no scripts, and the old connection is broken.
-func restart(s subject) {
-	s.vote(request(node.Acquire, "k", "mine"), quorum.Granted)
+// After a restart, the server knows no scripts, and the old connection is broken. One that breaks
+// while nobody uses it is not made again unseen: the node must learn which server it speaks to.
+func restarts(s *subject) {
+	s.grants(node.Acquire)
 	s.server.Kill()
-	if r := s.vote(request(node.Acquire, "k2", "mine"), quorum.Unknown); r.Err == nil {
-		s.Error("no reason")
-	}
-	if err := s.server.RestartEmpty(); err != nil {
-		s.Fatal(err)
-	}
-	eventually(s, "a vote", func() bool { return s.ask(request(node.Acquire, "k3", "mine")).Vote == quorum.Granted })
-}
-
-// A connection that breaks while nobody uses it is not made again unseen: the node must
-// learn which server it speaks to.
-func another(s subject) {
-	eventually(s, "a first vote", func() bool { return s.ask(request(node.Acquire, "k", "mine")).Vote == quorum.Granted })
-	s.server.Kill()
-	if err := s.server.RestartEmpty(); err != nil {
-		s.Fatal(err)
-	}
-	time.Sleep(4 * timeout) // some libraries look at their connections now and then
-	eventually(s, "a vote", func() bool { return s.ask(request(node.Acquire, "k2", "mine")).Vote == quorum.Granted })
-	info := s.server.Client().Info(s.Context(), "server").Val()
-	if id, _, _ := strings.Cut(s.Server(), "/"); id == "" || !strings.Contains(info, "run_id:"+id) {
-		s.Errorf("it votes, and the node takes the server for %s:\n%s", id, info)
+	s.must(s.vote(node.Acquire, "k2", "mine", quorum.Unknown).Err != nil, "no reason")
+	for _, idle := range []time.Duration{0, 4 * timeout} { // some libraries look at their connections now and then
+		err := s.server.RestartEmpty()
+		s.must(err == nil, err)
+		time.Sleep(idle)
+		s.grants(node.Acquire)
+		id, _, _ := strings.Cut(s.Server(), "/")
+		s.must(id != "" && strings.Contains(s.server.Client().Info(s.Context(), "server").Val(), "run_id:"+id), "another server:", id)
 	}
 }
 
 // A waiter gets a message when the key is free.
-func messages(s subject) {
+func messages(s *subject) {
 	const locker = "AAAAAAAAAAA"
 	heard, up := make(chan node.Message, 9), make(chan bool, 9)
 	stop, ok := s.Listen(locker, func(m node.Message) { heard <- m }, func(is bool) { up <- is })
-	if !ok {
-		s.Fatal("it cannot listen")
-	}
+	s.must(ok && receive(s, up), "no subscription")
 	defer stop()
-	if !<-up {
-		s.Fatal("down before it was up")
-	}
-	s.vote(request(node.Acquire, "k", "mine"), quorum.Granted)
-	waits := request(node.Enter, "k", locker+"waits")
-	waits.Live = ample
-	s.vote(waits, quorum.Refused)
-	s.vote(request(node.Release, "k", "mine"), quorum.Granted)
-	select {
-	case m := <-heard:
-		if m.Kind != node.Free || m.Key != "k" || m.Value != waits.Value {
-			s.Errorf("told %+v", m)
-		}
-	case <-time.After(ample):
-		s.Error("nothing was told")
-	}
+	s.vote(node.Acquire, "k", "mine", quorum.Granted)
+	s.vote(node.Enter, "k", locker+"waits", quorum.Refused)
+	s.vote(node.Release, "k", "mine", quorum.Granted)
+	m := receive(s, heard)
+	s.must(m.Kind == node.Free && m.Key == "k" && m.Value == locker+"waits", m)
 }
 
 // A program may exit when Written has returned: the release has left by then.
-func exit(s subject) {
-	s.vote(request(node.Acquire, "k", "mine"), quorum.Granted)
-	s.program.slow.Store(true)
-	s.Send(request(node.Release, "k", "mine"), func(node.Reply) {})
+func exit(s *subject) {
+	s.vote(node.Acquire, "k", "mine", quorum.Granted)
+	s.slow.Store(true)
+	s.send(node.Release, "k", "mine")
 	s.Written("mine")
-	s.program.exited.Store(true)
-	eventually(s, "the key is gone", func() bool { return s.server.Client().Exists(s.Context(), "k").Val() == 0 })
+	s.exited.Store(true)
+	s.eventually(func() bool { return s.server.Client().Exists(s.Context(), "k").Val() == 0 })
 }
 
-// program is the one that has the client. What it has not written when it exits never leaves.
-type program struct{ slow, exited atomic.Bool }
-
-func (p *program) dial(ctx context.Context, network, addr string) (net.Conn, error) {
+func (s *subject) dialMortal(ctx context.Context, network, addr string) (net.Conn, error) {
 	conn, err := new(net.Dialer).DialContext(ctx, network, addr)
-	return mortal{conn, p}, err
+	return mortal{conn, s}, err
 }
 
+// mortal is a connection of a program. What that has not written when it exits never leaves.
 type mortal struct {
 	net.Conn
-	*program
+	program *subject
 }
 
 func (c mortal) Write(p []byte) (int, error) {
-	if c.slow.Load() {
+	if c.program.slow.Load() {
 		time.Sleep(50 * time.Millisecond)
 	}
-	if c.exited.Load() {
+	if c.program.exited.Load() {
 		return 0, net.ErrClosed
 	}
 	return c.Conn.Write(p)
-}
-
-func eventually(s subject, what string, ok func() bool) {
-	s.Helper()
-	for ends := time.Now().Add(2 * ample); !ok(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(ends) {
-			s.Fatalf("%s: not within %v", what, 2*ample)
-		}
-	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -29,86 +28,60 @@ var lockers = []string{"AAAAAAAAAAA", "BBBBBBBBBBB"}
 // permits is what the slots of a semaphore have in common.
 var permits, _ = node.SlotsOf("", "k{s}")
 
-// twins is a node.Client whose commands go to a server with the real scripts, and to a
-// model of it. It compares what they say.
+// twins is a hook of a client. The scripts that it sends to a server with the real ones go to a
+// model too, and it compares what the two say.
 type twins struct {
 	t      *testing.T
-	server *redis.Client
+	server *redlocktest.Node
 	model  *Server
+	asked  map[node.Op]int // how often each was compared
 
-	mu    sync.Mutex // the node asks by itself now and then
-	told  []string   // messages of the model that the server has not published yet
-	log   []string
-	asked map[string]int // commands that were compared, by what they are
+	mu   sync.Mutex // the node asks by itself now and then
+	told []string   // messages of the model that the server has not published yet
+	log  []string
 }
 
-func (tw *twins) Target() node.Target { return node.Target{Name: "twins"} }
-func (tw *twins) Closed() bool        { return false }
-func (tw *twins) Close()              {}
-func (tw *twins) Connect() node.Conn  { return twinConn{tw, tw.server.Conn()} }
-func (tw *twins) Subscribe(ctx context.Context, _ string, _ time.Duration, _ func(), _ func(string)) error {
-	<-ctx.Done()
-	return ctx.Err()
-}
-
-type twinConn struct {
-	*twins
-	conn *redis.Conn
-}
-
-func (c twinConn) Close(bool) { _ = c.conn.Close() }
-
-func (c twinConn) Do(ctx context.Context, commands [][]any, results []node.Result) error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for i, words := range commands {
-		c.introduce(ctx)
-		cmd := redis.NewCmd(ctx, words...)
-		_ = c.conn.Process(ctx, cmd)
-		results[i].Value, results[i].Err = cmd.Result()
-		if _, answered := results[i].Err.(node.ServerError); results[i].Err != nil && !answered {
-			return results[i].Err
+func (*twins) DialHook(next redis.DialHook) redis.DialHook          { return next }
+func (*twins) ProcessHook(next redis.ProcessHook) redis.ProcessHook { return next }
+func (tw *twins) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(ctx context.Context, cmds []redis.Cmder) error {
+		tw.mu.Lock()
+		defer tw.mu.Unlock()
+		info := tw.server.Client().InfoMap(ctx, "server", "replication")
+		if run := info.Item("Server", "run_id"); run != tw.model.Run {
+			tw.model.Start(run)
 		}
-		if words[0] != "info" {
-			c.compare(words, results[i])
+		tw.model.Identity = info.Item("Replication", "master_replid")
+		err := next(ctx, cmds)
+		for _, cmd := range cmds {
+			value, err := cmd.(*redis.Cmd).Result()
+			if _, refused := err.(node.ServerError); strings.HasPrefix(cmd.Name(), "eval") && (value != nil || refused) {
+				tw.compare(cmd.Args(), node.Result{Value: value, Err: err})
+			}
 		}
+		return err
 	}
-	return nil
-}
-
-// introduce tells the model who the server is.
-func (c twinConn) introduce(ctx context.Context) {
-	info := c.conn.Info(ctx, "server", "replication").Val()
-	field := func(name string) string {
-		_, rest, _ := strings.Cut(info, name+":")
-		value, _, _ := strings.Cut(rest, "\r\n")
-		return value
-	}
-	if run := field("run_id"); run != "" && run != c.model.Run {
-		c.model.Start(run)
-	}
-	c.model.Identity = field("master_replid")
 }
 
 func (tw *twins) compare(words []any, server node.Result) {
-	model := tw.model.Do(words)
-	brief := slices.Clone(words)
-	brief[1] = ""
-	what := "eval"
-	if c, ok := node.ParseCommand(words); ok {
-		what = c.Op.String()
-	}
-	tw.asked[what]++
 	said := func(r node.Result) string {
 		if r.Err != nil {
-			word, _, _ := strings.Cut(r.Err.Error(), " ")
-			return word
+			return strings.Fields(r.Err.Error())[0]
 		}
 		return fmt.Sprintf("%#v", r.Value)
 	}
-	tw.log = append(tw.log, fmt.Sprintf("%v %s %v -> %s", time.Now().Format("05.000"), what, brief, said(server)))
-	if said(server) != said(model) {
-		tw.t.Fatalf("%s\nthe model says %s", strings.Join(tw.log[max(0, len(tw.log)-30):], "\n"), said(model))
+	what := "eval"
+	if c, ok := node.ParseCommand(words); ok {
+		what = c.Op.String()
+		tw.asked[c.Op]++
+	}
+	tw.log = append(tw.log, fmt.Sprintf("%v %s %v -> %s", time.Now().Format("05.000"), what, words[2:], said(server)))
+	tw.same(said(server), said(tw.model.Do(words)))
+}
+
+func (tw *twins) same(server, model string) {
+	if server != model {
+		tw.t.Fatalf("%s\nthe server says %s\nthe model says  %s", strings.Join(tw.log[max(0, len(tw.log)-30):], "\n"), server, model)
 	}
 }
 
@@ -121,7 +94,7 @@ func (tw *twins) both(change func()) {
 
 // listen subscribes as the first locker does.
 func (tw *twins) listen() *redis.PubSub {
-	sub := tw.server.Subscribe(tw.t.Context(), "redlock:"+lockers[0])
+	sub := tw.server.Client().Subscribe(tw.t.Context(), "redlock:"+lockers[0])
 	sub.Channel()
 	time.Sleep(step)
 	return sub
@@ -130,35 +103,31 @@ func (tw *twins) listen() *redis.PubSub {
 // hear takes what the server has published, which the model must have said as well.
 func (tw *twins) hear(sub *redis.PubSub) {
 	synctest.Wait()
-	tw.mu.Lock()
-	defer tw.mu.Unlock()
 	var heard []string
 	for len(sub.Channel()) > 0 {
 		heard = append(heard, (<-sub.Channel()).Payload)
 	}
-	if !slices.Equal(heard, tw.told) {
-		tw.t.Fatalf("%s\npublished %q\nmodel     %q", strings.Join(tw.log[max(0, len(tw.log)-30):], "\n"), heard, tw.told)
-	}
-	tw.told = nil
+	tw.both(func() {
+		tw.same(fmt.Sprintf("%q", heard), fmt.Sprintf("%q", tw.told))
+		tw.told = nil
+	})
 }
 
 // TestModel asks a server with the real scripts and the model the same, at the same times,
 // and flushes, copies and restarts both.
 func TestModel(t *testing.T) {
-	asked := make(map[string]int)
+	asked := make(map[node.Op]int)
 	for seed := range uint64(10) {
 		synctest.Test(t, func(t *testing.T) { ask(t, seed, asked) })
 	}
-	for _, op := range []node.Op{node.Acquire, node.AcquireAll, node.Extend, node.Release, node.Resume, node.Fence, node.Inspect, node.Force, node.Mark, node.Settle,
-		node.Survey, node.Vouch, node.SetMaxTTL, node.Enter, node.Leave, node.Pass, node.Slots, node.LeaveSlots} {
-		if asked[op.String()] < 5 {
-			t.Errorf("%s was compared %d times", op, asked[op.String()])
+	for op := range node.SetMaxTTL + 1 {
+		if asked[op] < 5 && op != node.Echo {
+			t.Errorf("%s was compared %d times", op, asked[op])
 		}
 	}
-	t.Log(asked)
 }
 
-func ask(t *testing.T, seed uint64, asked map[string]int) {
+func ask(t *testing.T, seed uint64, asked map[node.Op]int) {
 	r := rand.New(rand.NewPCG(seed, 0))
 	rules := node.Rules{Guard: seed%5 > 0, Fencing: seed%7 > 0, MaxTTL: 4995 * time.Millisecond, MinQuarantine: 2995 * time.Millisecond, N: 1}
 	if seed%4 == 1 { // as if it had replicas
@@ -166,7 +135,7 @@ func ask(t *testing.T, seed uint64, asked map[string]int) {
 	}
 	persist := []redlocktest.Persistence{redlocktest.None, redlocktest.Always}[seed%2]
 	n := redlocktest.New(t, 1, redlocktest.Piped(), redlocktest.Persist(persist)).Node(0)
-	tw := &twins{t: t, server: n.Client().(*redis.Client), asked: asked, model: &Server{Data: NewData(), Clock: func() int64 { return time.Now().UnixNano() }}}
+	tw := &twins{t: t, server: n, asked: asked, model: &Server{Data: NewData(), Clock: func() int64 { return time.Now().UnixNano() }}}
 	tw.model.Publish = func(channel, message string) bool {
 		listens := channel == "redlock:"+lockers[0]
 		if listens {
@@ -174,21 +143,25 @@ func ask(t *testing.T, seed uint64, asked map[string]int) {
 		}
 		return listens
 	}
-	real := node.NewClient(tw, node.Options{Timeout: time.Second, Rules: rules})
+	client := redis.NewClient(n.Options())
+	defer client.Close()
+	client.AddHook(tw)
+	real := node.New(client, node.Options{Timeout: time.Second, Rules: rules})
 	defer real.Close()
 	sub := tw.listen()
 	defer func() { _ = sub.Close() }()
-	if seed%3 == 0 {
-		vouch(real)
+	if now := uint64(time.Now().UnixMicro()); seed%3 == 0 { // Bootstrap
+		real.Send(node.SurveyFor("*"), func(r node.Reply) { real.Send(node.VouchFor(r.Identity, now, now+1e6), func(node.Reply) {}) })
+		synctest.Wait()
 	}
 	for range 600 {
 		switch r.IntN(100) {
 		case 0:
-			tw.both(func() { _ = tw.server.FlushAll(t.Context()).Err(); tw.model.Data = NewData() })
+			tw.both(func() { _ = n.Client().FlushAll(t.Context()).Err(); tw.model.Data = NewData() })
 		case 1:
-			tw.both(func() { _ = tw.server.ScriptFlush(t.Context()).Err(); tw.model.FlushScripts() })
+			tw.both(func() { _ = n.Client().ScriptFlush(t.Context()).Err(); tw.model.FlushScripts() })
 		case 2: // a backup begins: the data gets another identity, but nothing is forgotten
-			o := tw.server.Options()
+			o := n.Options()
 			if c, err := o.Dialer(t.Context(), o.Network, o.Addr); err == nil {
 				_, _ = c.Write([]byte("*1\r\n$4\r\nSYNC\r\n"))
 				synctest.Wait()
@@ -208,19 +181,8 @@ func ask(t *testing.T, seed uint64, asked map[string]int) {
 			sub = tw.listen()
 			time.Sleep(3 * time.Second) // the node is found back at some moment between two steps
 			time.Sleep(step - time.Duration(time.Now().UnixNano())%step)
-		case 4, 5, 6: // two Resumes of one value, which may be released or resumed meanwhile
-			mark := []string{"v", node.ReaderMark}[r.IntN(2)]
-			old, first, second, third := lockers[0]+mark+"old", lockers[0]+mark+"first", lockers[0]+mark+"second", lockers[0]+mark+"third"
-			for _, req := range []node.Request{
-				{Op: node.Force}, {Op: node.Acquire, Value: old}, {Op: node.Resume, Value: first, Other: old},
-				{Op: []node.Op{node.Release, node.Inspect}[r.IntN(2)], Value: old}, {Op: node.Resume, Value: second, Other: old},
-				{Op: []node.Op{node.Resume, node.Inspect}[r.IntN(2)], Value: third, Other: first},
-				{Op: node.Release, Value: first, Other: old}, {Op: node.Release, Value: third, Other: first}, {Op: node.Inspect},
-			} {
-				req.Key, req.TTL = "k0", 1995*time.Millisecond
-				real.Send(req, func(node.Reply) {})
-				time.Sleep(step) // a release would withdraw an acquire that waits to be sent
-			}
+		case 4, 5, 6:
+			resumes(r, real)
 		}
 		few := 1 + r.IntN(6)/4*r.IntN(8) // those of one moment are often one command
 		for range few {
@@ -235,13 +197,20 @@ func ask(t *testing.T, seed uint64, asked map[string]int) {
 	}
 }
 
-// vouch is Bootstrap.
-func vouch(real *node.Redis) {
-	said := make(chan node.Reply, 1)
-	real.Send(node.SurveyFor("*"), func(r node.Reply) { said <- r })
-	now := uint64(time.Now().UnixMicro())
-	real.Send(node.VouchFor((<-said).Identity, now, now+1e6), func(r node.Reply) { said <- r })
-	<-said
+// resumes makes two Resumes of one value, which may be released or resumed meanwhile.
+func resumes(r *rand.Rand, real *node.Redis) {
+	who := lockers[0] + []string{"v", node.ReaderMark}[r.IntN(2)]
+	old, first, second, third := who+"old", who+"first", who+"second", who+"third"
+	for _, req := range []node.Request{
+		{Op: node.Force}, {Op: node.Acquire, Value: old}, {Op: node.Resume, Value: first, Other: old},
+		{Op: []node.Op{node.Release, node.Inspect}[r.IntN(2)], Value: old}, {Op: node.Resume, Value: second, Other: old},
+		{Op: []node.Op{node.Resume, node.Inspect}[r.IntN(2)], Value: third, Other: first},
+		{Op: node.Release, Value: first, Other: old}, {Op: node.Release, Value: third, Other: first}, {Op: node.Inspect},
+	} {
+		req.Key, req.TTL = "k0", 1995*time.Millisecond
+		real.Send(req, func(node.Reply) {})
+		time.Sleep(step) // a release would withdraw an acquire that waits to be sent
+	}
 }
 
 // random is a request about one of two keys and few values, so that all cases come up, or
@@ -250,7 +219,7 @@ func random(r *rand.Rand, guard bool) node.Request {
 	now := uint64(time.Now().UnixMicro())
 	req := node.Request{
 		Key: fmt.Sprint("k", r.IntN(2)), Value: value(r),
-		TTL:   []time.Duration{95 * time.Millisecond, 1995 * time.Millisecond, 4995 * time.Millisecond, 5995 * time.Millisecond}[r.IntN(8)/2],
+		TTL:   []time.Duration{95, 1995, 4995, 5995}[r.IntN(8)/2] * time.Millisecond,
 		Token: now + uint64(r.IntN(4)-2)*70_000_000,
 	}
 	if r.IntN(2) == 0 {

@@ -1,0 +1,113 @@
+package node
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/redlock/quorum"
+)
+
+// What the scripts do is in testdata. These tests need loops, or odd bytes.
+
+// Values and keys may have any bytes, also those that are special in Lua or RESP.
+func TestOddNames(t *testing.T) {
+	t.Parallel()
+	onBoth(t, func(s *subject) {
+		for _, odd := range []string{"a b", "a\r\nb", "\x00", "ключ", "%s", "'\"\\", "{x}y", strings.Repeat("v", 100_000)} {
+			ask := func(op Op, value string) Reply {
+				replies := make(chan Reply, 1)
+				s.Send(Request{Op: op, Key: odd, Value: value, TTL: time.Minute}, func(r Reply) { replies <- r })
+				return <-replies
+			}
+			want(s.t, "acquire", ask(Acquire, odd).Vote, quorum.Granted)
+			want(s.t, "holder", ask(Acquire, "other").Holder, odd)
+			want(s.t, "extend", ask(Extend, odd).Vote, quorum.Granted)
+			want(s.t, "release", ask(Release, odd).Vote, quorum.Granted)
+			s.do("DBSIZE -> 0")
+		}
+	})
+}
+
+// Long names slow their batch down, and do no other harm.
+func TestLongNamesInABatch(t *testing.T) {
+	t.Parallel()
+	s := process(t)
+	s.do("128x + acquire ${i}" + strings.Repeat("x", 64<<10) + " $new -> granted")
+	s.do("acquire short mine -> granted")
+}
+
+// R15: however many readers wait, a writer among them bars those behind it, and no others.
+func TestWriterInACrowdOfReaders(t *testing.T) {
+	t.Parallel()
+	onBoth(t, func(s *subject) {
+		reader := func(i, writerAt int) {
+			reply := map[bool]string{true: "refused first", false: "refused holder=" + ReadersHold}[i < writerAt]
+			s.do(fmt.Sprintf("enter k B~%d ticket=%d -> %s", i, 1000+2*i, reply))
+		}
+		s.do("acquire k B~holds -> granted")
+		s.do("enter k B-writer ticket=1000+120-1")
+		for i := range 2 * 80 {
+			reader(i*7%80, 60)
+		}
+		s.do("enter k B-late ticket=1000+80-1") // with an early ticket
+		s.do("sleep 260ms")
+		for i := range 80 {
+			reader(i, 40)
+		}
+		s.do("leave k B-late -> granted")
+		s.do("leave k B-writer")
+		reader(79, 80)
+		s.do("DEL redlock:queue:{k}")
+		s.do("sleep 260ms")
+		s.do("KEYS redlock:queue:* -> none")
+	})
+}
+
+// The key of a queue is the same in Go and in the scripts.
+func TestQueueKey(t *testing.T) {
+	t.Parallel()
+	keys := []string{
+		"s", "{s}", "s:permit:1", "{s}:permit", "{s}:permit:", "{s}:permit:1", "{s}:permit:12345678901234567890", "{s}:permit:1x",
+		"{}:permit:1", "{}{s}:permit:1", "a{s}b:permit:permit:0", "}{s}:permit:1", "{s:permit:1", "{s}\n:permit:1", "{s}permit:1",
+		"{s}:permit:1}",
+	}
+	onBoth(t, func(s *subject) {
+		for _, key := range keys {
+			want(s.t, key, s.command("EVAL", lua("queuekey")+"return queue_of(KEYS[1])", 1, key), any(QueueKey(key)))
+		}
+	})
+}
+
+func TestKeysOfSlots(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ prefix, name, family string }{
+		{"", "s", "s:{s}:permit"},
+		{"", "{s}", "{s}:permit"},
+		{"lock:", "s", "lock:s:{s}:permit"},
+		{"", "a{b}c", "a{b}c:permit"},
+		{"", "a{c", "a{c:{a{c}:permit"},
+		{"{p}", "s", "{p}s:{s}:permit"},
+		{"", "s:permit:3", "s:permit:3:{s:permit:3}:permit"},
+		{"", "}s", ""}, {"", "a{}c", ""}, {"{}", "s", ""},
+	} {
+		if got, ok := SlotsOf(c.prefix, c.name); ok != (c.family != "") || ok && got != c.family {
+			t.Errorf("%q, %q: %q, %v", c.prefix, c.name, got, ok)
+		}
+	}
+	for key, slot := range map[string]int{"{s}:permit:1": 1, "{s}:permit:007": 7, "{s}:permit:12345678901234567890": -1} {
+		want(t, key, fmt.Sprint(ParseSlot(key)), fmt.Sprint("{s}:permit", slot, true))
+	}
+	want(t, "waiter", SlotWaiter("v", 2), "v#2")
+}
+
+func TestMalformedEpochs(t *testing.T) {
+	t.Parallel()
+	for _, text := range []string{
+		"", "x", "|||||", "ab|1|2|3|4", "ab|1|2|3|4|5|6", "AB|1|2|3|4|", "ab|99999999999999999999|2|3|4|", "ab|9223372036854775807|2|3|4|",
+	} {
+		_, ok := ParseEpoch(text)
+		want(t, text+" is read", ok, false)
+	}
+}
