@@ -26,7 +26,7 @@ type drawing struct {
 	Faults  []box
 	Holds   []hold
 	Tries   []box
-	Uses    []use
+	Uses    []box // of the store
 	Doubles []box // two holders
 	Found   []box // what checkers found
 	Rows    []row
@@ -62,24 +62,18 @@ type box struct {
 
 // hold is the bar of a Hold.
 type hold struct {
-	ID, Title, Label, How string
-	Record                int // its index in the history
-	Client                int
-	Class                 string
-	Y                     float64
-	CallX, X, W           float64 // waiting; believed
-	TailX, TailW          float64 // not believed any more, though nodes may keep it
-	HowX                  float64
-}
-
-// use is an access to the store.
-type use struct {
-	Class, Title string
-	X, Y         float64
+	Class, Title, Label, How string
+	Record, Client           int // its index in the history, and its holder
+	Y, HowX                  float64
+	CallX, X, W              float64 // waiting; believed
+	TailX, TailW             float64 // not believed any more, though nodes may keep it
 }
 
 // row is a line of the table that says the same in words.
-type row struct{ At, Who, What, Until string }
+type row struct {
+	At, Until time.Duration
+	Who, What string
+}
 
 const (
 	minWidth, maxWidth = 1000, 6000
@@ -105,6 +99,7 @@ func (t Timeline) draw(prefix string, limit int) *drawing {
 	d.H = d.names(d.HoldsY) + axis
 	d.shades()
 	d.fill()
+	d.Doubles, d.Found = d.wrong(overlaps(d.Records)), d.wrong(d.Marks)
 	return d
 }
 
@@ -157,13 +152,6 @@ func (b *box) label(text string) (end float64) {
 		b.LabelX = b.X + b.W + 4
 	}
 	return max(b.X+b.W, b.LabelX+width)
-}
-
-// labelInside labels a box only where there is room in it.
-func (b *box) labelInside(text string) {
-	if b.label(text); !b.Inside || text == "up" {
-		b.Label = ""
-	}
 }
 
 // names makes a lane for each name, and in it one for each client that wants it

@@ -8,16 +8,12 @@ import (
 )
 
 // number groups digits by three.
-func number[T int | uint64](n T) string {
-	s := fmt.Sprint(n)
-	sign := ""
-	if s[0] == '-' {
-		sign, s = "-", s[1:]
-	}
-	for at := len(s) - 3; at > 0; at -= 3 {
+func number(n int) string {
+	s := strconv.Itoa(n)
+	for at := len(s) - 3; at > 0 && s[at-1] != '-'; at -= 3 {
 		s = s[:at] + "," + s[at:]
 	}
-	return sign + s
+	return s
 }
 
 // count is a number with its noun.
@@ -64,15 +60,8 @@ func span(d time.Duration) string {
 
 // digits is three of them, and no exponent.
 func digits(f float64) string {
-	decimals := 2
-	for scale := 10.0; decimals > 0 && (f >= scale || f <= -scale); scale *= 10 {
-		decimals--
-	}
-	s := strconv.FormatFloat(f, 'f', decimals, 64)
-	if strings.Contains(s, ".") {
-		s = strings.TrimRight(strings.TrimRight(s, "0"), ".")
-	}
-	return s
+	rounded, _ := strconv.ParseFloat(strconv.FormatFloat(f, 'g', 3, 64), 64)
+	return strconv.FormatFloat(rounded, 'f', -1, 64)
 }
 
 // signed is a span with its sign, for clock offsets.

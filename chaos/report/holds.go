@@ -5,18 +5,13 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"time"
+	"strings"
 
 	"github.com/quorumlock/redlock/chaos/history"
 )
 
-// fill draws what clients did, and what was wrong with it.
+// fill draws what clients did.
 func (d *drawing) fill() {
-	type dated struct {
-		at time.Duration
-		row
-	}
-	var table []dated
 	short := d.tokens()
 	latest := map[float64]int{} // the last hold of each row
 	for i, r := range d.Records {
@@ -27,7 +22,6 @@ func (d *drawing) fill() {
 		switch r.Kind {
 		case history.Hold:
 			h := d.hold(i, r, y)
-			h.Label = ""
 			if token := short(r.Token); charW*float64(len([]rune(token)))+4 <= h.W {
 				h.Label = token
 			}
@@ -38,7 +32,7 @@ func (d *drawing) fill() {
 			latest[h.Y] = len(d.Holds)
 			d.Holds = append(d.Holds, h)
 			from, to := r.Believed()
-			table = append(table, dated{from, row{moment(from), who, fmt.Sprintf("held %s, token %d, %s", r.Name, r.Token, r.How), moment(to)}})
+			d.Rows = append(d.Rows, row{from, to, who, fmt.Sprintf("held %s, token %d, %s", r.Name, r.Token, r.How)})
 		case history.Try:
 			x, w := d.extent(r.Call, r.Return)
 			d.Tries = append(d.Tries, box{Class: string(r.Outcome), X: x, Y: y + rowH/2, W: max(w, 1), H: 1,
@@ -47,17 +41,13 @@ func (d *drawing) fill() {
 			u := d.use(r, y)
 			d.Uses = append(d.Uses, u)
 			if r.Outcome != history.OK {
-				table = append(table, dated{r.Call, row{moment(r.Call), who, u.Title, moment(r.Return)}})
+				d.Rows = append(d.Rows, row{r.Call, r.Return, who, u.Title})
 			}
 		case history.Fault:
-			table = append(table, dated{r.Call, row{moment(r.Call), victims(r), r.Text, moment(r.Return)}})
+			d.Rows = append(d.Rows, row{r.Call, r.Return, victims(r), r.Text})
 		}
 	}
-	slices.SortStableFunc(table, func(a, b dated) int { return cmp.Compare(a.at, b.at) })
-	for _, line := range table {
-		d.Rows = append(d.Rows, line.row)
-	}
-	d.wrong()
+	slices.SortStableFunc(d.Rows, func(a, b row) int { return cmp.Compare(a.At, b.At) })
 }
 
 // victims says to whom a fault was done.
@@ -68,19 +58,12 @@ func victims(r history.Record) string {
 	case len(r.Nodes) == 0:
 		return "all clients"
 	}
-	text := "node "
-	for i, n := range r.Nodes {
-		if i > 0 {
-			text += ", "
-		}
-		text += strconv.Itoa(n)
-	}
-	return text
+	return "node " + strings.NewReplacer("[", "", "]", "", " ", ", ").Replace(fmt.Sprint(r.Nodes))
 }
 
 func (d *drawing) hold(i int, r history.Record, y float64) hold {
 	from, to := r.Believed()
-	h := hold{ID: fmt.Sprintf("%s-hold-%d", d.Prefix, i), Record: i, Client: r.Client, Class: colour(r.Client), Y: y + (rowH-barH)/2, How: r.How, CallX: d.x(r.Call)}
+	h := hold{Record: i, Client: r.Client, Class: colour(r.Client), Y: y + (rowH-barH)/2, How: r.How, CallX: d.x(r.Call)}
 	h.X, h.W = d.extent(from, max(from, to))
 	if to < d.From { // held before the window, noticed in it
 		h.W = 0
@@ -102,8 +85,8 @@ func (d *drawing) hold(i int, r history.Record, y float64) hold {
 	return h
 }
 
-func (d *drawing) use(r history.Record, y float64) use {
-	u := use{Class: string(r.Kind), X: d.x(r.Call), Y: y + rowH/2}
+func (d *drawing) use(r history.Record, y float64) box {
+	u := box{Class: string(r.Kind), X: d.x(r.Call), Y: y + rowH/2}
 	did := fmt.Sprintf("read %d", r.Value)
 	if r.Kind == history.Write {
 		did = fmt.Sprintf("wrote %d", r.Value)
@@ -118,37 +101,25 @@ func (d *drawing) use(r history.Record, y float64) use {
 	return u
 }
 
-// wrong draws two holders at once, over the whole lane of the name, and what
-// checkers found.
-func (d *drawing) wrong() {
-	top, bottom := map[string]float64{}, map[string]float64{}
-	for p, y := range d.rowY {
-		if p.client == 0 {
-			top[p.name] = y
-		}
-		bottom[p.name] = max(bottom[p.name], y+rowH)
-	}
-	add := func(to *[]box, m Mark, text string) {
-		y, there := top[m.Name]
+// wrong draws what is wrong over all lanes of its name, or of all names.
+func (d *drawing) wrong(marks []Mark) (boxes []box) {
+	for _, m := range marks {
 		if m.From > d.To || m.To < d.From {
-			return
+			continue
 		}
-		b := box{Title: fmt.Sprintf("%s, %s", m.Text, between(m.From, m.To)), Y: y, H: bottom[m.Name] - y}
-		if !there {
-			b.Y, b.H = d.HoldsY, d.H-axis-d.HoldsY
+		top, bottom := d.HoldsY, d.H-axis
+		for _, p := range d.places {
+			if p.name == m.Name {
+				top, bottom = d.rowY[place{p.name, 0}], d.rowY[p]+rowH
+			}
 		}
+		b := box{Title: fmt.Sprintf("%s, %s", m.Text, between(m.From, m.To)), Y: top, H: bottom - top}
 		b.X, b.W = d.extent(m.From, m.To)
 		b.W = max(b.W, 2)
-		b.label(text)
 		b.LabelX = b.X + b.W + 4
-		*to = append(*to, b)
+		boxes = append(boxes, b)
 	}
-	for _, m := range overlaps(d.Records) {
-		add(&d.Doubles, m, "two holders")
-	}
-	for _, m := range d.Marks {
-		add(&d.Found, m, m.Text)
-	}
+	return boxes
 }
 
 // tokens returns how tokens are written on bars: without the digits that all of
@@ -157,7 +128,7 @@ func (d *drawing) tokens() func(uint64) string {
 	var all []string
 	for _, r := range d.Records {
 		if r.Kind == history.Hold && r.Token > 0 && d.shown(r) {
-			all = append(all, plain(r.Token))
+			all = append(all, fmt.Sprint(r.Token))
 		}
 	}
 	n := 0
@@ -169,17 +140,13 @@ func (d *drawing) tokens() func(uint64) string {
 		}
 	}
 	return func(token uint64) string {
-		s := plain(token)
-		if n < 4 || len(s) <= n {
+		switch s := fmt.Sprint(token); {
+		case token == 0:
+			return ""
+		case n < 4 || len(s) <= n:
 			return s
+		default:
+			return "…" + s[n:]
 		}
-		return "…" + s[n:]
 	}
-}
-
-func plain(token uint64) string {
-	if token == 0 {
-		return ""
-	}
-	return strconv.FormatUint(token, 10)
 }

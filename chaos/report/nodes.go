@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -23,14 +24,10 @@ var looks = map[fault.Kind]string{
 
 // injected is a Fault record, read.
 type injected struct {
-	record  int
-	from    time.Duration
-	to      time.Duration
-	fault   fault.Fault
-	instant bool
-	look    string
-	label   string
-	title   string
+	fault.Fault        // with the nodes that it has hit
+	record             int
+	from, to           time.Duration
+	look, label, title string
 }
 
 // faults are those of the history up to the end of the window: a clock that
@@ -42,14 +39,14 @@ func (d *drawing) faults() (all []injected) {
 		}
 		in := injected{record: i, from: r.Call, to: max(r.Call, r.Return), look: "other", label: r.Text}
 		if f, err := fault.Parse(r.Text); err == nil {
-			in.fault, in.instant, in.look, in.label = f, f.Kind.Instant(), looks[f.Kind], string(f.Kind)
+			in.Fault, in.look, in.label = f, looks[f.Kind], string(f.Kind)
 			if f.By != 0 {
 				in.label += " " + signed(f.By)
 			}
 		}
-		in.fault.Nodes, in.fault.Client = r.Nodes, r.Client
+		in.Nodes, in.Client = r.Nodes, r.Client
 		when := "at " + moment(in.from)
-		if !in.instant {
+		if !in.Kind.Instant() {
 			when = between(in.from, in.to)
 		}
 		in.title = fmt.Sprintf("%s, %s. In the plan: %s", in.label, when, r.Text)
@@ -71,7 +68,7 @@ func (d *drawing) nodes(y float64) float64 {
 		top := y
 		var mine []injected
 		for _, f := range faults {
-			if slices.Contains(f.fault.Nodes, n) && !f.fault.Kind.OfClient() {
+			if slices.Contains(f.Nodes, n) && !f.Kind.OfClient() {
 				mine = append(mine, f)
 			}
 		}
@@ -98,7 +95,7 @@ func (d *drawing) injections(n int, mine []injected, y float64) float64 {
 		}
 		x, w := d.extent(f.from, f.to)
 		b := box{ID: fmt.Sprintf("%s-fault-%d-%d", d.Prefix, f.record, n), Class: f.look, X: x, W: max(w, 2), H: barH,
-			Instant: f.instant, Title: fmt.Sprintf("node %d: %s", n, f.title)}
+			Instant: f.Kind.Instant(), Title: fmt.Sprintf("node %d: %s", n, f.title)}
 		end := b.label(f.label) + 4
 		at := slices.IndexFunc(ends, func(e float64) bool { return e <= x })
 		if at < 0 {
@@ -115,65 +112,60 @@ func (d *drawing) injections(n int, mine []injected, y float64) float64 {
 // states draws what a node was: as it was recorded, and paused and cut off as
 // its faults have it. Without any record, so is down.
 func (d *drawing) states(n int, mine []injected, y float64) {
-	type state struct {
-		from time.Duration
-		text string
-	}
-	known := []state{{0, "up"}}
+	known := []history.Record{{Text: "up"}}
 	for _, r := range d.Records {
 		if r.Kind == history.Node && slices.Contains(r.Nodes, n) {
-			known = append(known, state{r.Call, r.Text})
+			known = append(known, r)
 		}
 	}
-	slices.SortStableFunc(known, func(a, b state) int { return int(a.from - b.from) })
+	slices.SortStableFunc(known, func(a, b history.Record) int { return cmp.Compare(a.Call, b.Call) })
 	add := func(from, to time.Duration, text string) {
-		if from > d.To || to <= d.From || from == to {
-			return
+		if from <= d.To && to > d.From && from != to {
+			d.state(box{Class: text, Label: text, Title: fmt.Sprintf("node %d %s", n, text), Y: y}, from, to)
 		}
-		x, w := d.extent(from, to)
-		b := box{Class: text, X: x, Y: y, W: w, H: barH - 2, Title: fmt.Sprintf("node %d %s, %s", n, text, between(from, to))}
-		b.labelInside(text)
-		d.States = append(d.States, b)
 	}
 	for i, s := range known {
 		to := d.To
 		if i+1 < len(known) {
-			to = known[i+1].from
+			to = known[i+1].Call
 		}
-		add(s.from, to, s.text)
+		add(s.Call, to, s.Text)
 	}
 	for _, f := range mine {
-		if !f.instant && (f.look == "paused" || f.look == "cut" || (f.look == "down" && len(known) == 1)) {
+		if !f.Kind.Instant() && (f.look == "paused" || f.look == "cut" || (f.look == "down" && len(known) == 1)) {
 			add(f.from, f.to, f.look)
 		}
 	}
 }
 
-// clock draws by how much the clock of a node is off, if it ever is.
+// state places the bar of a state, which keeps its label only where there is room in it.
+func (d *drawing) state(b box, from, to time.Duration) {
+	b.X, b.W = d.extent(from, to)
+	b.H, b.Title = barH-2, b.Title+", "+between(from, to)
+	if b.label(b.Label); !b.Inside || b.Label == "up" {
+		b.Label = ""
+	}
+	d.States = append(d.States, b)
+}
+
+// clock draws by how much the clock of a node is off, if it ever is, and returns the end.
 func (d *drawing) clock(n int, mine []injected, y float64) float64 {
 	var offset, from time.Duration
-	drawn := false
+	end := y
 	add := func(to time.Duration) {
-		if offset == 0 || to <= d.From {
-			return
+		if offset != 0 && to > d.From {
+			d.state(box{Class: "clock", Label: "clock " + signed(offset), Title: fmt.Sprintf("node %d: clock off by %v", n, offset), Y: y}, from, to)
+			end = y + barH + 1
 		}
-		x, w := d.extent(from, to)
-		b := box{Class: "clock", X: x, Y: y, W: w, H: barH - 2, Title: fmt.Sprintf("node %d: clock off by %v, %s", n, offset, between(from, to))}
-		b.labelInside("clock " + signed(offset))
-		d.States = append(d.States, b)
-		drawn = true
 	}
 	for _, f := range mine {
-		if f.fault.Kind == fault.Jump {
+		if f.Kind == fault.Jump {
 			add(f.from)
-			offset, from = offset+f.fault.By, f.from
+			offset, from = offset+f.By, f.from
 		}
 	}
 	add(d.To)
-	if drawn {
-		return y + barH + 1
-	}
-	return y
+	return end
 }
 
 // shades draws the faults of nodes over the lanes of names, and those of clients
@@ -184,14 +176,14 @@ func (d *drawing) shades() {
 			continue
 		}
 		x, w := d.extent(f.from, f.to)
-		b := box{Class: f.look, Title: f.title, X: x, W: max(w, 1), Y: d.HoldsY, H: d.H - axis - d.HoldsY, Instant: f.instant}
-		if !f.fault.Kind.OfClient() {
+		b := box{Class: f.look, Title: f.title, X: x, W: max(w, 1), Y: d.HoldsY, H: d.H - axis - d.HoldsY, Instant: f.Kind.Instant()}
+		if !f.Kind.OfClient() {
 			d.Shades = append(d.Shades, b)
 			continue
 		}
 		for i, p := range d.places {
 			b.Title = fmt.Sprintf("client %d: %s", p.client, f.title)
-			if p.client > 0 && (p.client == f.fault.Client || f.fault.Client == 0) { // 0: all
+			if p.client > 0 && (p.client == f.Client || f.Client == 0) { // 0: all
 				b.ID, b.Y, b.H = fmt.Sprintf("%s-fault-%d-row-%d", d.Prefix, f.record, i), d.rowY[p], rowH
 				d.Faults = append(d.Faults, b)
 			}

@@ -1,12 +1,16 @@
 package report
 
 import (
+	"context"
+	"encoding/hex"
+	"encoding/json"
 	"fmt"
+	"html"
 	"math"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -14,143 +18,145 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 )
 
-// What is drawn is what happened: every hold and every fault of the window is
-// there once, at its time, in the lane of its client or node.
-func TestTimelineInABrowser(t *testing.T) {
-	for name, bad := range map[string]bool{"good": false, "violated": true} {
-		t.Run(name, func(t *testing.T) {
-			r, p := look(t, name)
-			w := r.Timelines[0]
-			scale := perTTL / float64(w.Plan.TTL)
-			at := func(when time.Duration) float64 {
-				return scale * float64(max(w.From, min(w.To, when))-w.From)
-			}
-			lanes := map[float64]string{} // of the names, by where they begin
-			name := ""
-			for _, l := range p.Lanes {
-				if strings.Contains(l.Class, "name") {
-					name = l.Label
-				} else if strings.Contains(l.Class, "client") {
-					lanes[l.Top] = name + " " + l.Label
-				}
-			}
-			var holds, faults []string
-			for i, rec := range w.Records {
-				switch {
-				case rec.Call > w.To:
-				case rec.Kind == history.Hold && rec.End >= w.From:
-					id := fmt.Sprintf("t1-hold-%d", i)
-					holds = append(holds, id)
-					from, to := rec.Return, min(rec.End, rec.Until)
-					s := find(t, p.Holds, id, at(from), at(to)-at(from))
-					for _, part := range []string{fmt.Sprint("token ", rec.Token, "."), rec.Name, moment(from), moment(to), rec.How} {
-						if !strings.Contains(s.Title, part) {
-							t.Errorf("%s: its title lacks %q: %s", id, part, s.Title)
-						}
-					}
-					if want := fmt.Sprintf("%s client %d", rec.Name, rec.Client); lanes[s.Y-3] != want {
-						t.Errorf("%s is in the lane %q, not in %q", id, lanes[s.Y-3], want)
-					}
-				case rec.Kind == history.Fault && rec.Client > 0: // in the lanes of the client
-				case rec.Kind == history.Fault && rec.Return >= w.From:
-					for _, n := range rec.Nodes {
-						id := fmt.Sprintf("t1-fault-%d-%d", i, n)
-						faults = append(faults, id)
-						from := at(rec.Call)
-						if rec.Call == rec.Return {
-							from -= 5 // a diamond, around its time
-						}
-						if s := find(t, p.Faults, id, from, max(2, at(rec.Return)-at(rec.Call))); !strings.Contains(s.Title, rec.Text) || !strings.Contains(s.Title, moment(rec.Call)) {
-							t.Errorf("%s: %s", id, s.Title)
-						}
-					}
-				}
-			}
-			if len(holds) < 20 || len(faults) < 2 {
-				t.Fatalf("%d holds and %d faults are too few to tell", len(holds), len(faults))
-			}
-			same(t, "holds", holds, ids(p.Holds, ""))
-			same(t, "faults of nodes", faults, ids(p.Faults, "-row-"))
-			if want := map[bool]int{true: 1}[bad]; p.Doubles != want {
-				t.Errorf("%d times with two holders, not %d", p.Doubles, want)
-			}
-			if p.Rows < len(holds) {
-				t.Errorf("%d lines in words for %d holds", p.Rows, len(holds))
-			}
-		})
+// Whatever a name, an error or a plan has in it, it is text on the page, which has nothing
+// that runs or is fetched.
+func TestEverythingIsEscaped(t *testing.T) {
+	const evil = `</title></style></script>"'><script>alert(1)</script><img>`
+	r := drawn(t)
+	active := regexp.MustCompile(`(?i)<(script|link|img|iframe|object|embed)|` +
+		`\b(src|srcset|action|xlink:href)=|href="[^#]|@import|url\([^#]|\bon[a-z]+=`)
+	text, err := json.Marshal(r)
+	must(t, err)
+	quoted, _ := json.Marshal(evil)
+	text = regexp.MustCompile(`([:\[])"[^"]*[^"Z]"([,}\]])`).ReplaceAll(text, fmt.Append(nil, "$1", string(quoted), "$2")) // all but the time
+	must(t, json.Unmarshal(text, r))
+	r.Tiers[0].Faults[evil] = 1
+	for i := range r.Timelines[0].Records {
+		rec := &r.Timelines[0].Records[i]
+		rec.Name, rec.How, rec.Text = evil, evil, evil
+	}
+	page := written(t, r, HTML)
+	closed := strings.Count(page, "</style>") + strings.Count(page, "</title>") - strings.Count(page, "<title>")
+	if n := strings.Count(page, "alert(1)"); active.MatchString(page) || n < 100 || closed != 1 {
+		t.Errorf("the page has %q in it, and %d strings, which closed %d elements", active.FindString(page), n, closed-1)
 	}
 }
 
-// find checks the place of a shape, to a pixel. Of a short one only where it
-// begins.
-func find(t *testing.T, all []shape, id string, x, w float64) shape {
-	t.Helper()
-	i := slices.IndexFunc(all, func(s shape) bool { return s.ID == id })
-	if i < 0 {
-		t.Errorf("%s is not drawn", id)
-		return shape{}
+// A page of the longest run can be opened on a phone.
+func TestHugePage(t *testing.T) {
+	r := small(t)
+	c, line := &r.Tiers[0].Checks[0], &r.Timelines[0]
+	c.Found, c.Findings = 20000, make([]Finding, 5000)
+	line.Window, line.Marks = Window{0, 20 * time.Second}, []Mark{{From: 15 * time.Second, To: 15 * time.Second, Text: "In sight."}}
+	for at := ms; at < line.To; at += 2 * ms {
+		line.Records = append(line.Records, held(1, at, at+ms))
 	}
-	if s := all[i]; math.Abs(s.X-x) > 1 || (w > 10 && math.Abs(s.W-w) > 1) {
-		t.Errorf("%s is drawn at %v, %v wide; want %.1f, %.1f", id, s.X, s.W, x, w)
+	r.Timelines = append(r.Timelines, *line)
+	r.Timelines[1].Marks = nil
+	page := written(t, r, HTML)
+	if n := strings.Count(page, "data-record"); len(page) > 2<<20 || n > recordsDrawn || n < recordsDrawn*3/4 {
+		t.Errorf("the page has %d bytes and %d holds", len(page), n)
 	}
-	return all[i]
-}
-
-func ids(all []shape, without string) (ids []string) {
-	for _, s := range all {
-		if without == "" || !strings.Contains(s.ID, without) {
-			ids = append(ids, s.ID)
-		}
-	}
-	return ids
-}
-
-func same(t *testing.T, what string, want, got []string) {
-	t.Helper()
-	slices.Sort(want)
-	slices.Sort(got)
-	if !slices.Equal(want, got) {
-		t.Errorf("%s: drawn %v, want %v", what, got, want)
-	}
-}
-
-// On a phone nothing but what is in a box of its own is wider than the page,
-// with all details open, and the top line is there.
-func TestPhone(t *testing.T) {
-	for _, name := range []string{"violated, on a phone", "empty, on a phone"} {
-		r, p := look(t, name)
-		if p.Width != 390 || p.ScrollWidth > p.Width || len(p.TooWide) > 0 {
-			t.Errorf("%s: the page is %v wide in a window of %v; too wide: %v", name, p.ScrollWidth, p.Width, p.TooWide)
-		}
-		if want := strings.NewReplacer(", ", " ", ";", "").Replace(r.Totals().String()); p.Text != want {
-			t.Errorf("%s: totals %q, want %q", name, p.Text, want)
+	for _, want := range []string{"The first 10 of 20,000 are shown. summary.json has 5,000.", "Too much happened", "In sight."} {
+		if !strings.Contains(page, want) {
+			t.Errorf("the page does not say %q", want)
 		}
 	}
 }
 
-// The page asks for nothing. What it would ask for is seen by the proxy, and
-// its policy forbids it.
-func TestNothingIsFetched(t *testing.T) {
-	page := render(t, sample(true))
-	if bad := regexp.MustCompile(`(?i)<(script|link|img|iframe|object|embed)|\b(src|srcset|action|xlink:href)=|href="[^#]|@import|url\([^#]|\bon[a-z]+=`).FindString(page); bad != "" {
-		t.Errorf("the page has %q in it", bad)
-	}
-	look(t, "violated")
-	if got := slices.Compact(slices.Sorted(slices.Values(screen.asked))); !slices.Equal(got, []string{allowed}) {
-		t.Errorf("the proxy was asked for %v, and only a page without the policy may ask", got)
+// Texts can be read in both themes: a contrast of 4.5 to 1, as WCAG 2 has it.
+func TestContrast(t *testing.T) {
+	const pairs = `text/card text/ground text/faint text/bad-ground text/unsure-ground quiet/card quiet/ground ok/card bad/card
+		bad/bad-ground unsure/card link/card bar-text/c1 bar-text/c2 bar-text/c3 bar-text/c4 bar-text/c5 bar-text/c6 bar-text/c7
+		bar-text/c8 bar-text/down bar-text/slow`
+	light, dark, _ := strings.Cut(strings.ReplaceAll(string(style), "#fff;", "#ffffff;"), "prefers-color-scheme: dark")
+	for theme, css := range map[string]string{"light": light, "dark": dark} {
+		luminance := func(name string) (sum float64) {
+			_, rest, _ := strings.Cut(css, "--"+name+": #")
+			rgb, err := hex.DecodeString(rest[:6])
+			must(t, err)
+			for i, weight := range []float64{0.2126, 0.7152, 0.0722} {
+				sum += weight * math.Pow((float64(rgb[i])/255+0.055)/1.055, 2.4)
+			}
+			return sum
+		}
+		for _, pair := range strings.Fields(pairs) {
+			front, back, _ := strings.Cut(pair, "/")
+			a, b := luminance(front), luminance(back)
+			if ratio := (max(a, b) + 0.05) / (min(a, b) + 0.05); ratio < 4.5 {
+				t.Errorf("%s: %s has a contrast of %.2f", theme, pair, ratio)
+			}
+		}
 	}
 }
 
-func TestNoBrowser(t *testing.T) {
-	if os.Getenv("REPORT_CHILD") != "" {
-		browser(t)
-		return
+// probe tells the page around it what a page looks like from inside: whether its policy lets an image load,
+// what is wider than the page and does not scroll, and where the bars are. It is put into a copy only.
+const probe = `<img src="data:image/gif;base64,R0lGODlhAQABAAAAACwAAAAAAQABAAACAkQBADs="><script>onload = () => {
+  const all = s => [...document.querySelectorAll(s)], box = e => e.getBoundingClientRect();
+  const say = text => parent.document.body.append('[' + frameElement.id + ': ' + text + ']');
+  const scrolls = e => e && (/auto|scroll/.test(getComputedStyle(e).overflowX) || scrolls(e.parentElement));
+  all('details').forEach(d => d.open = true);
+  const wide = all('body *').filter(e => box(e).right > innerWidth + 1 && !scrolls(e.parentElement)).map(e => e.tagName);
+  say('image ' + document.images[0].naturalWidth + ', ' + document.documentElement.scrollWidth + ' wide, beyond that (' + wide + ')');
+  for (const bar of all('.scroll .believed')) {
+    const b = box(bar), lane = all('.lane').find(l => box(l).top <= b.top && b.bottom <= box(l).bottom);
+    say(lane.title + ' from ' + Math.round(b.x - box(bar.ownerSVGElement).x) + ' for ' + Math.round(b.width));
+  }
+}</script></body>`
+
+// In a browser holds are at their times and in the lanes of their clients, nothing is loaded, and
+// on a phone nothing is wider than the page. A window cannot be as narrow; a frame in it can.
+func TestInABrowser(t *testing.T) {
+	var page strings.Builder
+	var want []string
+	for _, f := range []struct {
+		id     string
+		report *Report
+		width  int
+	}{{"desk", drawn(t), 1280}, {"phone", drawn(t), 390}, {"empty", &Report{}, 390}} {
+		text := strings.Replace(written(t, f.report, HTML), "default-src 'none';", "default-src 'none'; script-src 'unsafe-inline';", 1)
+		text = html.EscapeString(strings.Replace(text, "</body>", probe, 1))
+		fmt.Fprintf(&page, `<iframe id="%s" width="%d" height="800" frameborder="0" srcdoc="%s"></iframe>`, f.id, f.width, text)
+		want = append(want, fmt.Sprintf("[%s: image 0, %d wide, beyond that ()]", f.id, f.width))
 	}
-	for require, want := range map[string]string{"": "--- SKIP: TestNoBrowser", "redis,chromium": "--- FAIL: TestNoBrowser"} {
-		child := exec.Command(os.Args[0], "-test.run=^TestNoBrowser$", "-test.v")
-		child.Env = append(os.Environ(), "REPORT_CHILD=1", "PATH=", "REDLOCK_TEST_REQUIRE="+require)
-		if out, _ := child.CombinedOutput(); !strings.Contains(string(out), want) || !strings.Contains(string(out), "apt install chromium") {
-			t.Errorf("REDLOCK_TEST_REQUIRE=%q: %s", require, out)
+	for _, r := range history.Held(drawn(t).Timelines[0].Records) {
+		if from, to := r.Believed(); from > time.Second && to-from > 2*ms {
+			want = append(want, fmt.Sprintf("[desk: client %d from %d for %d]", r.Client, (from-time.Second)/ms, (to-from)/ms))
 		}
 	}
+	dom := open(t, "<!DOCTYPE html><body>"+page.String())
+	for _, said := range want {
+		if !strings.Contains(dom, said) {
+			t.Errorf("%s is not among %s", said, dom[strings.LastIndex(dom, "</iframe>"):])
+		}
+	}
+}
+
+// open returns the DOM that a browser without a network makes of a page. Without a browser the test
+// is skipped, or failed where REDLOCK_TEST_REQUIRE has "chromium" in it.
+func open(t *testing.T, page string) string {
+	file := filepath.Join(t.TempDir(), HTML)
+	must(t, os.WriteFile(file, []byte(page), 0o644))
+	ctx, stop := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer stop()
+	for _, name := range []string{"chromium", "chromium-browser", "google-chrome", "google-chrome-stable"} {
+		cmd := exec.CommandContext(ctx, name, "--headless=new", "--no-sandbox", "--disable-gpu", "--hide-scrollbars", "--no-first-run",
+			"--disable-background-networking", "--disable-component-update", "--no-proxy-server", "--host-resolver-rules=MAP * ~NOTFOUND",
+			"--user-data-dir="+t.TempDir(), "--window-size=1500,900", "--virtual-time-budget=3000", "--dump-dom", "file://"+file)
+		if cmd.WaitDelay = 10 * time.Second; cmd.Err != nil {
+			continue
+		}
+		dom, err := cmd.CombinedOutput()
+		if err != nil || !strings.Contains(string(dom), "</iframe>") {
+			t.Fatalf("%s: %v: %.2000s", name, err, dom)
+		}
+		return string(dom)
+	}
+	const why = "no chromium on PATH: the report is not looked at in a browser (install it with: apt install chromium)"
+	if strings.Contains(os.Getenv("REDLOCK_TEST_REQUIRE"), "chromium") {
+		t.Fatal(why + "; REDLOCK_TEST_REQUIRE asks for it")
+	}
+	t.Skip(why)
+	return ""
 }

@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -136,12 +137,8 @@ func (r *Report) Judge() (Verdict, []string) {
 		}
 	}
 	for _, c := range r.Matrix {
-		j.take(c.C1, fmt.Sprintf("C1 under %s (%s)", c.Fault, c.Config))
-		j.take(c.C2, fmt.Sprintf("C2 under %s (%s)", c.Fault, c.Config))
-		for _, later := range []Claim{{"C3", c.C3}, {"C4", c.C4}} {
-			if later.Verdict != "" {
-				j.take(later.Verdict, fmt.Sprintf("%s under %s (%s)", later.Name, c.Fault, c.Config))
-			}
+		for i, v := range []Verdict{c.C1, c.C2, cmp.Or(c.C3, NotClaimed), cmp.Or(c.C4, NotClaimed)} {
+			j.take(v, fmt.Sprintf("C%d under %s (%s)", i+1, c.Fault, c.Config))
 		}
 	}
 	for _, c := range r.Controls {
@@ -197,25 +194,6 @@ func (j *judgement) tier(t Tier) {
 // All is the number of findings, kept or not.
 func (c Check) All() int { return max(c.Found, len(c.Findings)) }
 
-// verdict of a tier alone.
-func (t Tier) verdict() Verdict {
-	v, _ := (&Report{Tiers: []Tier{t}}).Judge()
-	return v
-}
-
-// faults is the number of faults of a tier.
-func (t Tier) faults() (n int) {
-	for _, of := range t.Faults {
-		n += of
-	}
-	return n
-}
-
-// headline says a verdict in words.
-func (v Verdict) headline() string {
-	return map[Verdict]string{OK: "No violation found", Violated: "A claim was violated", Undecided: "Undecided"}[v]
-}
-
 // known is the verdict with all that is none of them made Undecided.
 func (v Verdict) known() Verdict {
 	switch v {
@@ -224,6 +202,3 @@ func (v Verdict) known() Verdict {
 	}
 	return Undecided
 }
-
-// class is a verdict as a CSS class.
-func (v Verdict) class() string { return strings.ReplaceAll(string(v.known()), " ", "-") }

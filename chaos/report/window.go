@@ -63,11 +63,7 @@ func Worst(records []history.Record, marks []Mark, width time.Duration) (Window,
 	slices.Sort(starts)
 	best, most := 0, 0
 	for i, from := range starts {
-		n := 1
-		for n < len(starts)-i && starts[i+n]-from < width*9/10 {
-			n++
-		}
-		if n > most {
+		if n, _ := slices.BinarySearch(starts[i:], from+width*9/10); n > most {
 			best, most = i, n
 		}
 	}
@@ -77,32 +73,14 @@ func Worst(records []history.Record, marks []Mark, width time.Duration) (Window,
 // overlaps are the times at which two clients believed in one name that they may
 // not share. (Too many permits are not among them: a checker counts those.)
 func overlaps(records []history.Record) (found []Mark) {
-	byName := map[string][]history.Record{}
-	for _, r := range records {
-		if from, to := r.Believed(); r.Kind == history.Hold && from < to {
-			byName[r.Name] = append(byName[r.Name], r)
-		}
+	for _, pair := range history.Overlaps(records) {
+		first, then := pair[0], pair[1]
+		_, until := first.Believed()
+		from, to := then.Believed()
+		to = min(to, until)
+		found = append(found, Mark{then.Name, from, to, fmt.Sprintf("client %d and client %d both believed in %s for %s",
+			first.Client, then.Client, then.Name, span(to-from))})
 	}
-	for name, holds := range byName {
-		slices.SortStableFunc(holds, func(a, b history.Record) int { return cmp.Compare(a.Return, b.Return) })
-		last := map[history.Mode]history.Record{} // of those before, the one that lasts longest
-		for _, h := range holds {
-			from, to := h.Believed()
-			for mode, other := range last {
-				if _, until := other.Believed(); from < until && (mode != h.Mode || mode == history.Exclusive) {
-					both := min(to, until)
-					found = append(found, Mark{name, from, both, fmt.Sprintf("client %d and client %d both believed in %s for %s",
-						other.Client, h.Client, name, span(both-from))})
-				}
-			}
-			if _, until := last[h.Mode].Believed(); to > until {
-				last[h.Mode] = h
-			}
-		}
-	}
-	slices.SortFunc(found, func(a, b Mark) int {
-		return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Text, b.Text))
-	})
 	return found
 }
 
