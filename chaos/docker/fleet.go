@@ -2,107 +2,70 @@ package docker
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
+	"math/rand/v2"
+	"net"
+	"net/netip"
+	"strings"
 	"sync"
-	"testing"
-	"time"
-
-	"github.com/quorumlock/redlock/redlocktest"
 )
 
-const (
-	maxNodes   = 200         // addresses in the fleet's network
-	callBound  = time.Minute // of a command to a daemon that hangs
-	startBound = 30 * time.Second
-)
+const maxNodes = 200 // addresses in the network of a fleet
 
-// Options of a fleet. The zero value is what a lock service must survive at the
-// very least: nodes that forget everything when they restart.
-type Options struct {
-	// Persist is what a node still knows after Kill and Restart(false). A kill
-	// is not a power loss: what Redis has written, the kernel keeps.
-	Persist redlocktest.Persistence
-	// Direct makes clients reach nodes over their addresses in the fleet's
-	// network, so that Disconnect is a partition and not a crash. It works where
-	// containers can be reached so: on Linux, with a daemon of this machine.
-	Direct bool
+// fleet is a number of independent masters in containers, on a network of their own.
+//
+// Clients reach them over their addresses in that network (direct), which needs a Linux
+// whose own daemon this is, or over ports that are published on 127.0.0.1. Both stay the
+// same for the life of the fleet. Only for the first is a cut a partition: silence in both
+// directions, and what was sent is delivered afterwards. Docker's proxy for a port ends with
+// the node's place in the network, and its connections with it, so that a client sees a crash.
+type fleet struct {
+	name, image string
+	persist     string // as a plan has it. A kill is not a power loss: what Redis has written, the kernel keeps.
+	direct      bool
+	nodes       []*node
 }
 
-// Fleet is a number of independent masters in containers, on a network of their
-// own.
-type Fleet struct {
-	nodes []*Node
-	image string
-	id    string
-	opts  Options
-
-	mu     sync.Mutex
-	closed bool
-}
-
-// New starts n masters for a test and removes them when it ends. Without a
-// daemon it skips the test as RequireDocker does; it fails it if they do not
-// start.
-func New(t testing.TB, n int, opts Options) *Fleet {
-	t.Helper()
-	RequireDocker(t)
-	f, err := Start(t.Context(), n, opts)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := f.Close(); err != nil {
-			t.Error(err)
-		}
-	})
-	return f
-}
-
-// Start gets the image (see EnsureImage) and starts n masters that are reached
-// over 127.0.0.1, each on a port that is its own for the life of the fleet. It
-// returns when all answer. The caller closes the fleet; after an error nothing
-// is left of it. What a program left that was killed before its Close is removed
-// first.
-func Start(ctx context.Context, n int, opts Options) (*Fleet, error) {
+// start returns when n masters answer. After an error nothing is left of them. What a program
+// left that was killed before it could close its fleet is removed first.
+func start(ctx context.Context, n int, persist string, direct bool) (*fleet, error) {
 	if n < 1 || n > maxNodes {
 		return nil, fmt.Errorf("docker: a fleet has 1 to %d nodes, not %d", maxNodes, n)
-	}
-	if opts.Persist < redlocktest.None || opts.Persist > redlocktest.Always {
-		return nil, fmt.Errorf("docker: unknown %v", opts.Persist)
 	}
 	image, err := EnsureImage(ctx)
 	if err != nil {
 		return nil, err
 	}
-	// Best effort: somebody else may be removing the same at this moment.
-	_ = remove(ctx, abandoned)
-	f := &Fleet{image: image, id: rand.Text()[:8], opts: opts}
-	if err := f.start(ctx, n); err != nil {
-		return nil, errors.Join(err, f.Close())
+	_ = remove(ctx, abandoned) // best effort: somebody else may be removing the same at this moment
+	f := &fleet{name: fmt.Sprintf("redlock-%08x", rand.Uint32()), image: image, persist: persist, direct: direct}
+	if err := f.populate(ctx, n); err != nil {
+		return nil, errors.Join(err, f.close())
 	}
 	return f, nil
 }
 
-func (f *Fleet) start(ctx context.Context, n int) error {
+func (f *fleet) populate(ctx context.Context, n int) error {
+	port, err := FreePorts(n)
+	if err != nil {
+		return err
+	}
 	subnet, err := f.createNetwork(ctx)
 	if err != nil {
 		return err
 	}
-	for i := range n {
-		node, err := f.newNode(i, subnet)
-		if err != nil {
-			return err
-		}
-		f.nodes = append(f.nodes, node)
-	}
 	errs := make([]error, n)
 	var wg sync.WaitGroup
-	for i, node := range f.nodes {
+	for i := range n {
+		ip := subnet.Addr().As4()
+		ip[3] += byte(10 + i) // clear of the gateway's
+		node := &node{fleet: f, name: fmt.Sprintf("%s-%d", f.name, i+1), ip: netip.AddrFrom4(ip).String()}
+		if node.addr = node.ip + ":6379"; !f.direct {
+			node.addr = fmt.Sprintf("127.0.0.1:%d", port+i)
+		}
+		f.nodes = append(f.nodes, node)
 		wg.Go(func() {
-			errs[i] = node.create(ctx)
-			if errs[i] == nil {
+			if errs[i] = node.create(ctx); errs[i] == nil {
 				errs[i] = node.start(ctx)
 			}
 		})
@@ -111,37 +74,57 @@ func (f *Fleet) start(ctx context.Context, n int) error {
 	return errors.Join(errs...)
 }
 
-// Len returns the number of nodes, dead ones included.
-func (f *Fleet) Len() int { return len(f.nodes) }
-
-// Node returns node i, counted from 0.
-func (f *Fleet) Node(i int) *Node { return f.nodes[i] }
-
-// URLs returns the URL of every node, in order. They do not change.
-func (f *Fleet) URLs() []string {
-	urls := make([]string, len(f.nodes))
-	for i, n := range f.nodes {
-		urls[i] = n.URL()
-	}
-	return urls
+// close removes the containers with their volumes, and the network.
+func (f *fleet) close() error {
+	return remove(context.Background(), func(o owner) bool { return o.fleet == f.name })
 }
 
-// Close removes the containers with their volumes, and the network. A second
-// call does nothing. The error tells what could not be removed; the next Start
-// of another program tries again.
-func (f *Fleet) Close() error {
-	f.mu.Lock()
-	done := f.closed
-	f.closed = true
-	f.mu.Unlock()
-	if done {
-		return nil
+// createNetwork makes the fleet's network. Docker gives out the address of a
+// dead or disconnected container again, and fixes addresses only in a network
+// whose subnet was asked for. So it is left to choose a free one, which is then
+// asked for.
+func (f *fleet) createNetwork(ctx context.Context) (netip.Prefix, error) {
+	create := append([]string{"network", "create"}, labels(f.name)...)
+	for attempt := 1; ; attempt++ {
+		if err := do(ctx, append(create, f.name)...); err != nil {
+			return netip.Prefix{}, err
+		}
+		offered, err := docker(ctx, "network", "inspect", "--format", "{{range .IPAM.Config}}{{.Subnet}} {{end}}", f.name)
+		subnet, roomErr := roomy(offered)
+		if err := errors.Join(err, roomErr, do(ctx, "network", "rm", f.name)); err != nil {
+			return subnet, err
+		}
+		if err := do(ctx, append(create, "--subnet", subnet.String(), f.name)...); err == nil || attempt == 5 { // else somebody was faster
+			return subnet, err
+		}
 	}
-	for _, n := range f.nodes { // a restart under way must not bring one back
-		n.mu.Lock()
-		n.closed = true
-		n.mu.Unlock()
-		releasePort(n.port)
+}
+
+// roomy returns the one of some subnets that has room for a fleet.
+func roomy(subnets string) (netip.Prefix, error) {
+	for text := range strings.FieldsSeq(subnets) {
+		if subnet, err := netip.ParsePrefix(text); err == nil && subnet.Addr().Is4() && subnet.Bits() <= 24 {
+			return subnet.Masked(), nil
+		}
 	}
-	return remove(context.Background(), func(o owner) bool { return o.fleet == f.id })
+	return netip.Prefix{}, fmt.Errorf("docker: no room for %d nodes in the subnets %q", maxNodes, subnets)
+}
+
+// FreePorts returns the first of n free ports in a row on 127.0.0.1. It ends in 1, as those of
+// compose.yaml do. They are below the range that systems hand out to outgoing connections, and
+// outside of the one that redlocktest uses; fleets are kept apart by chance.
+func FreePorts(n int) (first int, err error) {
+search:
+	for range 50 {
+		first = 10*(1200+rand.IntN(780)) + 1
+		for port := first; port < first+n; port++ {
+			var l net.Listener
+			if l, err = net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port)); err != nil {
+				continue search
+			}
+			_ = l.Close()
+		}
+		return first, nil
+	}
+	return 0, fmt.Errorf("docker: no %d free ports in a row: %w", n, err)
 }

@@ -1,10 +1,20 @@
 package docker
 
 import (
+	"archive/tar"
 	"bytes"
 	"context"
+	"crypto/sha256"
+	"errors"
 	"fmt"
+	"maps"
 	"os"
+	"os/exec"
+	"path"
+	"regexp"
+	"runtime"
+	"slices"
+	"strings"
 	"sync"
 )
 
@@ -14,6 +24,10 @@ const (
 	// contentLabel tells an image that was made of other files, or in another
 	// way, from what would be made now.
 	contentLabel = "io.quorumlock.redlock.content"
+	binDir       = "/usr/local/bin"
+	// redisUser owns /data, as in the official images: nothing in the container
+	// needs root, and a volume can be moved between the images.
+	redisUser = 999
 )
 
 // EnsureImage returns the image that fleets run, and sees to it that the daemon
@@ -25,39 +39,122 @@ const (
 // That needs a Linux of the daemon's architecture; where it cannot be done but an
 // image is there, that one is used. A failure leaves no image behind.
 func EnsureImage(ctx context.Context) (string, error) {
-	if image := os.Getenv("REDLOCK_IMAGE"); image != "" {
-		return image, pull(ctx, image)
+	image := os.Getenv("REDLOCK_IMAGE")
+	if image == "" {
+		return LocalImage, build(ctx, LocalImage)
 	}
-	have, err := docker(ctx, "images", "--quiet", LocalImage)
-	if err != nil {
-		return "", err
+	if do(ctx, "image", "inspect", "--format", "{{.Id}}", image) != nil { // it may be a digest or an id
+		if _, err := long(ctx, nil, "pull", "--quiet", image); err != nil {
+			return "", fmt.Errorf("REDLOCK_IMAGE=%s is not here and was not pulled: %w", image, err)
+		}
 	}
-	now, err := hostImage()
-	switch {
-	case err != nil && have != "":
-		return LocalImage, nil
-	case err != nil:
-		return "", fmt.Errorf("docker: %s cannot be made of this machine's files: %w;"+
-			" REDLOCK_IMAGE can name an image of a registry, such as redis:7.4", LocalImage, err)
+	return image, nil
+}
+
+// build imports a root file system, without a Dockerfile: no builder is needed, of which there
+// are two kinds.
+func build(ctx context.Context, tag string) error {
+	now, cannot := hostImage()
+	list := []string{"images", "--quiet", tag}
+	if cannot == nil {
+		list = append(list, "--filter", "label="+contentLabel+"="+now.content)
 	}
-	if same, err := docker(ctx, "images", "--quiet", "--filter", "label="+contentLabel+"="+now.content, LocalImage); err != nil || same != "" {
-		return LocalImage, err
+	if have, err := docker(ctx, list...); err != nil || have != "" {
+		return err
 	}
-	_, err = long(ctx, bytes.NewReader(now.rootfs), now.args()...)
-	return LocalImage, err
+	if cannot != nil {
+		return fmt.Errorf("docker: %s cannot be made of this machine's files: %w;"+
+			" REDLOCK_IMAGE can name an image of a registry, such as redis:7.4", tag, cannot)
+	}
+	args := []string{"import", "--change", "LABEL " + contentLabel + "=" + now.content}
+	for _, line := range now.config {
+		args = append(args, "--change", line)
+	}
+	_, err := long(ctx, bytes.NewReader(now.rootfs), append(args, "-", tag)...)
+	return err
+}
+
+type image struct {
+	rootfs  []byte // a tar archive
+	config  []string
+	content string // the same for the same image
 }
 
 // hostImage is the image that would be made now. A fleet is started in a second, and
 // a good part of that would go into reading the same files again.
-var hostImage = sync.OnceValues(func() (image, error) { return readImage(context.Background()) })
+var hostImage = sync.OnceValues(readImage)
 
-// pull gets an image unless the daemon has it.
-func pull(ctx context.Context, image string) error {
-	if _, err := docker(ctx, "image", "inspect", "--format", "{{.Id}}", image); err == nil { // it may be a digest or an id
-		return nil
+// readImage packs redis-server, redis-cli and the libraries that they load. Flags
+// alone are a complete command, as with the official images of Redis and Valkey.
+func readImage() (image, error) {
+	if runtime.GOOS != "linux" {
+		return image{}, fmt.Errorf("they are for %s", runtime.GOOS)
 	}
-	if _, err := long(ctx, nil, "pull", "--quiet", image); err != nil {
-		return fmt.Errorf("REDLOCK_IMAGE=%s is not here and was not pulled: %w", image, err)
+	files := map[string]string{} // in the image → here
+	libs := map[string]bool{}
+	for _, name := range []string{"redis-server", "redis-cli"} {
+		here, err := exec.LookPath(name)
+		if err != nil {
+			return image{}, err
+		}
+		files[path.Join(binDir, name)] = here
+		needs, err := libraries(here)
+		if err != nil {
+			return image{}, err
+		}
+		for _, lib := range needs {
+			files[lib] = lib
+			libs[path.Dir(lib)] = true
+		}
 	}
-	return nil
+	rootfs, err := pack(files)
+	i := image{rootfs: rootfs, config: []string{
+		"ENV PATH=" + binDir,
+		"ENV LD_LIBRARY_PATH=" + strings.Join(slices.Sorted(maps.Keys(libs)), ":"),
+		fmt.Sprintf("USER %d:%[1]d", redisUser),
+		"VOLUME /data",
+		"WORKDIR /data",
+		"EXPOSE 6379",
+		`ENTRYPOINT ["redis-server"]`,
+	}}
+	i.content = fmt.Sprintf("%x", sha256.Sum256(fmt.Append(rootfs, i.config)))
+	return i, err
+}
+
+// loaded finds the files in what ldd says, and not what the kernel brings:
+//
+//	linux-vdso.so.1 (0x00007f59d183b000)
+//	libm.so.6 => /lib/x86_64-linux-gnu/libm.so.6 (0x00007f59d173a000)
+//	/lib64/ld-linux-x86-64.so.2 (0x00007f59d183d000)
+var loaded = regexp.MustCompile(`(/\S+) \(0x`)
+
+// libraries lists what the dynamic loader would load for a program, the loader
+// itself included. A static one needs nothing.
+func libraries(program string) (libs []string, err error) {
+	out, err := exec.Command("ldd", program).CombinedOutput()
+	said := string(bytes.TrimSpace(out))
+	static := strings.Contains(said, "not a dynamic executable") || strings.Contains(said, "statically linked")
+	if !static && (err != nil || strings.Contains(said, "not found")) {
+		return nil, errors.Join(fmt.Errorf("ldd %s: %s", program, said), err)
+	}
+	for _, match := range loaded.FindAllStringSubmatch(said, -1) {
+		libs = append(libs, match[1])
+	}
+	return libs, nil
+}
+
+// pack makes the root of the image. Links are followed: the name is what the loader looks for.
+// Files have no time, so that the same ones make the same image.
+func pack(files map[string]string) ([]byte, error) {
+	var out bytes.Buffer
+	w := tar.NewWriter(&out)
+	err := w.WriteHeader(&tar.Header{Name: "data/", Typeflag: tar.TypeDir, Mode: 0o755, Uid: redisUser, Gid: redisUser})
+	for _, name := range slices.Sorted(maps.Keys(files)) {
+		data, readErr := os.ReadFile(files[name])
+		headErr := w.WriteHeader(&tar.Header{Name: strings.TrimPrefix(name, "/"), Mode: 0o755, Size: int64(len(data))})
+		_, writeErr := w.Write(data)
+		err = errors.Join(err, readErr, headErr, writeErr)
+	}
+	err = errors.Join(err, w.Close())
+	return out.Bytes(), err
 }

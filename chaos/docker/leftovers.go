@@ -14,7 +14,7 @@ import (
 // Every container and network has these labels. Volumes have none: they are
 // anonymous, and go with their container.
 const (
-	fleetLabel = "io.quorumlock.redlock.fleet" // the fleet's id
+	fleetLabel = "io.quorumlock.redlock.fleet" // the fleet's name
 	hostLabel  = "io.quorumlock.redlock.host"  // where its program runs
 	pidLabel   = "io.quorumlock.redlock.pid"
 )
@@ -22,13 +22,11 @@ const (
 // owner is what the labels say.
 type owner struct{ fleet, host, pid string }
 
-func (f *Fleet) labels() []string {
+func labels(fleet string) []string {
 	return []string{
-		"--label", fleetLabel + "=" + f.id, "--label", hostLabel + "=" + hostname(), "--label", pidLabel + "=" + strconv.Itoa(os.Getpid()),
+		"--label", fleetLabel + "=" + fleet, "--label", hostLabel + "=" + hostname(), "--label", pidLabel + "=" + strconv.Itoa(os.Getpid()),
 	}
 }
-
-func (f *Fleet) name() string { return "redlock-" + f.id }
 
 func hostname() string {
 	name, _ := os.Hostname()
@@ -67,7 +65,7 @@ func remove(ctx context.Context, ours func(owner) bool) error {
 	} {
 		ids, err := list(ctx, ours, c.list...)
 		if len(ids) > 0 {
-			_, err = docker(ctx, append(c.remove, ids...)...)
+			err = do(ctx, append(c.remove, ids...)...)
 		}
 		errs = append(errs, err)
 	}

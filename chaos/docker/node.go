@@ -4,73 +4,106 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
-	"net/netip"
-	"strconv"
+	"os/exec"
 	"strings"
 	"sync"
 	"time"
 
-	"github.com/quorumlock/redlock/redlocktest"
+	"github.com/redis/go-redis/v9"
 )
 
-// Node is one independent master of a Fleet. Its methods may be called from
-// several goroutines; those that break or heal it take turns. They do nothing
-// where there is nothing to do: Kill to a dead node, Pause to one that is dead
-// or paused, and so on.
-type Node struct {
-	fleet *Fleet
-	name  string
-	ip    string // in the fleet's network
-	port  int    // on 127.0.0.1
+const startBound = 30 * time.Second
 
-	mu      sync.Mutex
-	running bool
-	paused  bool
-	cut     bool // disconnected
-	closed  bool
+// node is one master. What breaks or heals it does nothing where there is nothing to do: to kill
+// a dead one, to pause one that is dead or paused, and so on.
+type node struct {
+	fleet          *fleet
+	name, ip, addr string // ip is in the fleet's network; addr is where clients reach it
+
+	mu                   sync.Mutex // held by who breaks or heals it
+	running, paused, cut bool
 }
 
-func (f *Fleet) newNode(i int, subnet netip.Prefix) (*Node, error) {
-	port, err := reservePort()
-	if err != nil {
-		return nil, err
+// create makes the container. Flags are a whole command line for our image and for the official ones.
+func (n *node) create(ctx context.Context) error {
+	f := n.fleet
+	args := append([]string{"create", "--name", n.name, "--network", f.name, "--ip", n.ip}, labels(f.name)...)
+	if !f.direct {
+		args = append(args, "--publish", n.addr+":6379")
 	}
-	return &Node{fleet: f, name: fmt.Sprintf("%s-%d", f.name(), i+1), ip: address(subnet, i), port: port}, nil
-}
-
-// Addr returns host:port as clients see it. It never changes.
-func (n *Node) Addr() string {
-	if n.fleet.opts.Direct {
-		return net.JoinHostPort(n.ip, "6379")
+	if n.persists() {
+		args = append(args, f.image, "--appendonly", "yes", "--appendfsync", f.persist)
+	} else { // in memory, so that a restart also forgets what a client had it save
+		args = append(args, "--tmpfs", fmt.Sprintf("/data:uid=%d", redisUser), f.image, "--appendonly", "no")
 	}
-	return net.JoinHostPort("127.0.0.1", strconv.Itoa(n.port))
+	return do(ctx, append(args, "--save", "", "--maxmemory-policy", "noeviction", "--loglevel", "warning",
+		"--protected-mode", "no", // clients do not come from the container's loopback
+	)...)
 }
 
-// URL returns redis://host:port.
-func (n *Node) URL() string { return "redis://" + n.Addr() }
+func (n *node) persists() bool { return n.fleet.persist == "everysec" || n.fleet.persist == "always" }
 
-// Running reports whether the node was started and not killed. A paused or
-// disconnected one runs.
-func (n *Node) Running() bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.running
-}
-
-// Kill ends the server at once with SIGKILL, paused or not.
-func (n *Node) Kill() error {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.kill()
-}
-
-func (n *Node) kill() error {
-	if !n.running {
-		return nil
+// turn has a command change a state, unless that is so already.
+func turn(ctx context.Context, state *bool, to bool, args ...string) (err error) {
+	if *state != to {
+		if err = do(ctx, args...); err == nil {
+			*state = to
+		}
 	}
-	if err := n.do("kill", n.name); err != nil {
-		if runs, inspectErr := n.runs(context.Background()); runs || inspectErr != nil { // else it had died by itself
+	return err
+}
+
+// start returns when the server answers, its file loaded.
+func (n *node) start(ctx context.Context) error {
+	bounded, cancel := context.WithTimeout(ctx, startBound)
+	defer cancel()
+	if err := turn(bounded, &n.running, true, "start", n.name); err != nil {
+		return err
+	}
+	for err := n.ping(bounded); err != nil; err = n.ping(bounded) {
+		if runs, inspectErr := n.runs(bounded); !runs {
+			ctx, cancel := context.WithTimeout(ctx, startBound)
+			defer cancel()
+			log, _ := exec.CommandContext(ctx, "docker", "logs", "--tail", "20", n.name).CombinedOutput()
+			return fmt.Errorf("docker: %s does not start: %w\nits log ends:\n%s", n.name, errors.Join(err, inspectErr), log)
+		}
+		time.Sleep(10 * time.Millisecond)
+	}
+	return nil
+}
+
+// runs asks the daemon whether the container does.
+func (n *node) runs(ctx context.Context) (bool, error) {
+	said, err := docker(ctx, "inspect", "--format", "{{.State.Running}}", n.name)
+	return said == "true", err
+}
+
+// ping asks from inside only where it must: to start a command in a container costs as much as
+// a fifth of the container. With -e that fails also where the server answers with an error, as
+// it does while it loads its file.
+func (n *node) ping(ctx context.Context) error {
+	if n.cut {
+		return do(ctx, "exec", n.name, "redis-cli", "-e", "ping")
+	}
+	return n.command(ctx, -1, "ping")
+}
+
+// command asks as clients do, with so many retries as go-redis counts them.
+func (n *node) command(ctx context.Context, retries int, args ...any) error {
+	c := redis.NewClient(&redis.Options{Addr: n.addr, ContextTimeoutEnabled: true, MaxRetries: retries, DialerRetries: 1})
+	defer func() { _ = c.Close() }()
+	ctx, cancel := context.WithTimeout(ctx, startBound)
+	defer cancel()
+	if err := c.Do(ctx, args...).Err(); err != nil {
+		return fmt.Errorf("%s: %w", n.name, err)
+	}
+	return nil
+}
+
+// kill ends the server at once with SIGKILL, paused or not.
+func (n *node) kill(ctx context.Context) error {
+	if err := turn(ctx, &n.running, false, "kill", n.name); err != nil {
+		if runs, inspectErr := n.runs(ctx); runs || inspectErr != nil { // else it had died by itself
 			return err
 		}
 	}
@@ -78,111 +111,39 @@ func (n *Node) kill() error {
 	return nil
 }
 
-// Restart starts the node again, with the data that Options.Persist says, or
-// with none. If it runs, it is killed first. It returns when the server answers,
-// which a disconnected one does to itself: Restart does not connect it.
-func (n *Node) Restart(empty bool) error {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.closed {
-		return errors.New("docker: the fleet is closed")
+// restart starts the server anew, with the data that it has persisted, or in a new container
+// with a new volume. One that was unplugged stays so.
+func (n *node) restart(ctx context.Context, empty bool) error {
+	err := n.kill(ctx)
+	if err == nil && empty && n.persists() { // else its data is gone already
+		cut := n.cut
+		n.cut = false
+		err = errors.Join(do(ctx, "rm", "--force", "--volumes", n.name), n.create(ctx), n.unplug(ctx, cut))
 	}
-	if err := n.kill(); err != nil {
+	if err != nil {
 		return err
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), startBound)
-	defer cancel()
-	if empty && n.fleet.opts.Persist != redlocktest.None { // else its data is gone already
-		if err := n.replace(ctx); err != nil {
-			return err
-		}
 	}
 	return n.start(ctx)
 }
 
-// replace puts a new container with a new volume in the place of the old one.
-func (n *Node) replace(ctx context.Context) error {
-	if err := n.do("rm", "--force", "--volumes", n.name); err != nil {
-		return err
-	}
-	if err := n.create(ctx); err != nil {
-		return err
-	}
-	if n.cut {
-		return n.disconnect()
-	}
-	return nil
-}
-
-// Pause freezes every process of the container, as SIGSTOP would.
-func (n *Node) Pause() error {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if !n.running || n.paused {
-		return nil
+// pause freezes every process of the container, as SIGSTOP would, or thaws them.
+func (n *node) pause(ctx context.Context, on bool) error {
+	if !on || !n.running {
+		return turn(ctx, &n.paused, false, "unpause", n.name)
 	}
 	for end := time.Now().Add(startBound); ; {
-		err := n.do("pause", n.name)
-		if err == nil {
-			break
-		}
 		// runc gives up soon where a busy machine takes its time to freeze a process.
-		if !strings.Contains(err.Error(), "unable to freeze") || time.Now().After(end) {
+		err := turn(ctx, &n.paused, true, "pause", n.name)
+		if err == nil || !strings.Contains(err.Error(), "unable to freeze") || time.Now().After(end) {
 			return err
 		}
 	}
-	n.paused = true
-	return nil
 }
 
-// Unpause ends Pause.
-func (n *Node) Unpause() error {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if !n.paused {
-		return nil
+// unplug takes the node off the network, or puts it back at its address. The server runs on.
+func (n *node) unplug(ctx context.Context, on bool) error {
+	if on {
+		return turn(ctx, &n.cut, true, "network", "disconnect", "--force", n.fleet.name, n.name)
 	}
-	if err := n.do("unpause", n.name); err != nil {
-		return err
-	}
-	n.paused = false
-	return nil
-}
-
-// Disconnect takes the node off the network; the server runs on. It outlasts a
-// restart, until Connect. The package documentation has what clients see.
-func (n *Node) Disconnect() error {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.cut {
-		return nil
-	}
-	if err := n.disconnect(); err != nil {
-		return err
-	}
-	n.cut = true
-	return nil
-}
-
-func (n *Node) disconnect() error {
-	return n.do("network", "disconnect", "--force", n.fleet.name(), n.name)
-}
-
-// Connect ends Disconnect, with the same address and port.
-func (n *Node) Connect() error {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if !n.cut {
-		return nil
-	}
-	if err := n.do("network", "connect", "--ip", n.ip, n.fleet.name(), n.name); err != nil {
-		return err
-	}
-	n.cut = false
-	return nil
-}
-
-func (n *Node) do(args ...string) error {
-	_, err := docker(context.Background(), args...)
-	return err
+	return turn(ctx, &n.cut, false, "network", "connect", "--ip", n.ip, n.fleet.name, n.name)
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
+	"slices"
 	"testing"
 	"time"
 
@@ -14,7 +15,6 @@ import (
 	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/procs"
 	"github.com/quorumlock/redlock/redlock"
-	"github.com/quorumlock/redlock/redlocktest"
 )
 
 var kinds = []fault.Kind{fault.KillEmpty, fault.KillKeep, fault.Pause, fault.Cut, fault.Flush, fault.ScriptFlush}
@@ -27,30 +27,68 @@ func init() {
 		Plan: func(seed uint64, cfg chaos.Config) fault.Plan {
 			return fault.Generate(chaos.RealTime(chaos.Docker, seed, 2*time.Second, cfg), cfg.Chosen(kinds), false)
 		},
-		Play: play,
-		Ready: func(ctx context.Context) error {
-			if err := Available(ctx); err != nil {
-				return fmt.Errorf("start Docker, or say with DOCKER_HOST where it is: %w", err)
-			}
-			return nil
-		},
+		Play: play, Ready: ready,
 	})
 }
 
 func play(ctx context.Context, _ *testing.T, p fault.Plan) chaos.Outcome {
-	persist := map[string]redlocktest.Persistence{"everysec": redlocktest.Everysec, "always": redlocktest.Always}[p.Persist]
-	fleet, err := Start(ctx, p.Nodes, Options{Persist: persist, Direct: runtime.GOOS == "linux"})
+	f, err := start(ctx, p.Nodes, p.Persist, runtime.GOOS == "linux")
 	if err != nil {
 		return chaos.Outcome{Err: err}
 	}
-	var nodes []redis.UniversalClient
-	for i := range fleet.Len() {
-		nodes = append(nodes, redis.NewClient(&redis.Options{Addr: fleet.Node(i).Addr()}))
+	var urls []string
+	var clients []redis.UniversalClient
+	for _, n := range f.nodes {
+		c := redis.NewClient(&redis.Options{Addr: n.addr})
+		defer c.Close()
+		urls, clients = append(urls, "redis://"+n.addr), append(clients, c)
 	}
-	o := chaos.PlayOn(ctx, p, Target{fleet}, nodes, func() (*redlock.Locker, error) { return procs.Open(p, fleet.URLs()) })
-	for _, n := range nodes {
-		o.Err = errors.Join(o.Err, n.Close())
-	}
-	o.Err = errors.Join(o.Err, fleet.Close())
+	o := chaos.PlayOn(ctx, p, f, clients, func() (*redlock.Locker, error) { return procs.Open(p, urls) })
+	o.Err = errors.Join(o.Err, f.close())
 	return o
+}
+
+// Can knows what a container can suffer. Nobody looks at the wire here, so there are no points.
+func (f *fleet) Can(kind fault.Kind, atPoint bool) bool {
+	return !atPoint && slices.Contains(kinds, kind)
+}
+
+// Arm does nothing: Can says no to every point.
+func (f *fleet) Arm(fault.Fault, func(node int)) (disarm func()) { return func() {} }
+
+// Begin does a fault to a node, counted from 1.
+func (f *fleet) Begin(ctx context.Context, x fault.Fault, node int) error {
+	n := f.nodes[node-1]
+	switch x.Kind {
+	case fault.Flush:
+		return n.command(ctx, 3, "flushall")
+	case fault.ScriptFlush:
+		return n.command(ctx, 3, "script", "flush")
+	}
+	return n.suffer(ctx, x.Kind, true)
+}
+
+// End heals it.
+func (f *fleet) End(ctx context.Context, x fault.Fault, node int) error {
+	if x.Kind.Instant() {
+		return nil
+	}
+	return f.nodes[node-1].suffer(ctx, x.Kind, false)
+}
+
+// suffer begins or ends a fault that lasts.
+func (n *node) suffer(ctx context.Context, kind fault.Kind, on bool) error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	switch {
+	case kind == fault.Pause:
+		return n.pause(ctx, on)
+	case kind == fault.Cut:
+		return n.unplug(ctx, on)
+	case kind != fault.KillEmpty && kind != fault.KillKeep:
+		return fmt.Errorf("docker: cannot do %s", kind)
+	case on:
+		return n.kill(ctx)
+	}
+	return n.restart(ctx, kind == fault.KillEmpty)
 }

@@ -77,7 +77,8 @@ func (d *drawing) hold(i int, r history.Record, y float64) hold {
 	h.Title = fmt.Sprintf("client %d held %s, token %d. Called at %s; believed %s; until %s; %s at %s",
 		r.Client, r.Name, r.Token, moment(r.Call), between(from, to), moment(r.Until), cmp.Or(r.How, "ended"), moment(r.End))
 	if from >= to {
-		h.Title = fmt.Sprintf("client %d got %s, token %d, too late to believe in it: %s, until %s", r.Client, r.Name, r.Token, moment(r.Return), moment(r.Until))
+		h.Title = fmt.Sprintf("client %d got %s, token %d, too late to believe in it: %s, until %s",
+			r.Client, r.Name, r.Token, moment(r.Return), moment(r.Until))
 	}
 	if r.Text != "" {
 		h.Title += "; " + r.Text

@@ -19,20 +19,13 @@ import (
 
 // users is the list of users in the head of the manifest, for that password.
 func users(t *testing.T, password string) string {
-	t.Helper()
-	var list []string
-	for line := range strings.Lines(read(t)) {
-		line, ok := strings.CutPrefix(line, "#   user ")
-		if !ok {
-			continue
-		}
-		hash := fmt.Sprintf("%x", sha256.Sum256([]byte(password)))
-		list = append(list, "user "+strings.Replace(strings.TrimSpace(line), `$(printf %s "$PASSWORD" | sha256sum | cut -d' ' -f1)`, hash, 1))
-	}
+	hash := fmt.Sprintf("%x", sha256.Sum256([]byte(password)))
+	text := strings.Replace(read(t).text, `$(printf %s "$PASSWORD" | sha256sum | cut -d' ' -f1)`, hash, 1)
+	list := regexp.MustCompile(`(?m)^#   user .*\n`).FindAllString(text, -1)
 	if len(list) != 2 {
 		t.Fatalf("users: %q", list)
 	}
-	return strings.Join(list, "\n") + "\n"
+	return strings.ReplaceAll(strings.Join(list, ""), "#   user ", "user ")
 }
 
 // A server that is started as the manifest says takes locks of the one user, and
@@ -45,28 +38,18 @@ func TestServer(t *testing.T) {
 		}
 		t.Skip(err)
 	}
-	m, err := decode([]byte(read(t)))
-	if err != nil {
-		t.Fatal(err)
-	}
 	dir := t.TempDir()
-	acl := filepath.Join(dir, "users.acl")
-	if err := os.WriteFile(acl, []byte("\n"+users(t, "correct-horse")), 0o600); err != nil {
-		t.Fatal(err)
+	must(t, os.WriteFile(filepath.Join(dir, "users.acl"), []byte("\n"+users(t, "correct-horse")), 0o600))
+	free, err := net.Listen("tcp", "127.0.0.1:0")
+	must(t, err)
+	addr := free.Addr().String()
+	must(t, free.Close())
+	cmd := exec.Command(binary)
+	for _, arg := range read(t).masters.Spec.Template.Spec.Containers[0].Args {
+		cmd.Args = append(cmd.Args, strings.NewReplacer("/data", dir, "/etc/redis", dir).Replace(arg))
 	}
-	var args []string
-	for _, arg := range m.server().Args {
-		args = append(args, map[string]string{"/data": dir, "/etc/redis/users.acl": acl}[arg])
-		if args[len(args)-1] == "" {
-			args[len(args)-1] = arg
-		}
-	}
-	addr := freeAddr(t)
-	_, port, _ := net.SplitHostPort(addr)
-	cmd := exec.Command(binary, append(args, "--port", port, "--bind", "127.0.0.1")...)
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	cmd.Args = append(cmd.Args, "--bind", "127.0.0.1", "--port", strings.TrimPrefix(addr, "127.0.0.1:"))
+	must(t, cmd.Start())
 	t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
 
 	anybody := redis.NewClient(&redis.Options{Addr: addr})
@@ -81,10 +64,9 @@ func TestServer(t *testing.T) {
 			t.Errorf("anybody: %v", err)
 		}
 	}
-	l, err := redlock.Open([]string{"redis://locks:correct-horse@" + addr}, redlock.WithKeyPrefix("lock:"), redlock.WithNodeTimeout(450*time.Millisecond))
-	if err != nil {
-		t.Fatal(err)
-	}
+	l, err := redlock.Open([]string{"redis://locks:correct-horse@" + addr},
+		redlock.WithKeyPrefix("lock:"), redlock.WithNodeTimeout(450*time.Millisecond))
+	must(t, err)
 	defer l.Close()
 	for err = l.Bootstrap(t.Context()); err != nil; err = l.Bootstrap(t.Context()) { // a busy machine
 		if !strings.Contains(err.Error(), "no answer") {
@@ -92,32 +74,16 @@ func TestServer(t *testing.T) {
 		}
 	}
 	k, err := l.Lock(t.Context(), "a", redlock.Wait(20*time.Second))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := k.Unlock(t.Context()); err != nil {
-		t.Error(err)
-	}
+	must(t, err)
+	must(t, k.Unlock(t.Context()))
 }
 
 // The rights of the user are those that are documented, and tested word by word.
 func TestRights(t *testing.T) {
-	source, err := os.ReadFile("../../internal/acceptance/access_test.go")
-	if err != nil {
-		t.Fatal(err)
+	docs, err := os.ReadFile("../../docs/operations.md")
+	must(t, err)
+	rights := regexp.MustCompile(`~lock:\* .*\+\w+`).FindString(string(docs))
+	if rights == "" || !strings.HasSuffix(users(t, "x"), " "+rights+"\n") {
+		t.Errorf("the user is not given exactly %q", rights)
 	}
-	found := regexp.MustCompile(`leastPrivilege = "([^"]+)"`).FindStringSubmatch(string(source))
-	if found == nil || !strings.HasSuffix(users(t, "x"), " "+found[1]+"\n") {
-		t.Errorf("the user is not given exactly %q", found)
-	}
-}
-
-func freeAddr(t *testing.T) string {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return l.Addr().String()
 }

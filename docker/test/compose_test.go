@@ -1,12 +1,11 @@
-// Package compose_test tests the compose file, as text and running.
-package compose_test
+// Package test tests ../compose.yaml: as text, run by Compose, and run by ory/dockertest,
+// as the database of many a service is in its tests.
+package test
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
-	"net"
 	"os"
 	"os/exec"
 	"slices"
@@ -15,6 +14,7 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/logging"
 	"gopkg.in/yaml.v3"
 
 	"github.com/quorumlock/redlock/chaos/docker"
@@ -22,230 +22,133 @@ import (
 )
 
 const (
-	file  = "compose.yaml"
+	file  = "../compose.yaml"
 	guard = time.Minute // there for hangs
 )
 
-// file's text has these fields and no others.
-type compose struct {
-	Master   service            `yaml:"x-master"`
-	Services map[string]service `yaml:"services"`
-	Volumes  map[string]any     `yaml:"volumes"`
-}
+func init() { logging.Disable() } // what go-redis has to say about dead nodes
 
 type service struct {
-	Image       string   `yaml:"image"`
-	Command     []string `yaml:"command"`
-	Restart     string   `yaml:"restart"`
-	Ports       []string `yaml:"ports"`
-	Volumes     []string `yaml:"volumes"`
-	Healthcheck struct {
-		Test     []string      `yaml:"test"`
-		Interval time.Duration `yaml:"interval"`
-		Timeout  time.Duration `yaml:"timeout"`
-		Retries  int           `yaml:"retries"`
-	} `yaml:"healthcheck"`
+	Image, Restart          string
+	Command, Ports, Volumes []string
+	Healthcheck             struct {
+		Test              []string
+		Interval, Timeout time.Duration
+		Retries           int
+	}
 }
 
-func read(t *testing.T) compose {
-	t.Helper()
-	f, err := os.Open(file)
-	if err != nil {
-		t.Fatal(err)
+// services are the five of the file, which has the fields of service and no others.
+func services(t *testing.T) map[string]service {
+	var c struct {
+		Master   service `yaml:"x-master"`
+		Services map[string]service
+		Volumes  map[string]any
 	}
-	defer f.Close()
-	var c compose
-	decoder := yaml.NewDecoder(f)
+	text, err := os.ReadFile(file)
+	decoder := yaml.NewDecoder(strings.NewReader(string(text)))
 	decoder.KnownFields(true)
-	if err := decoder.Decode(&c); err != nil {
-		t.Fatal(err)
-	}
-	return c
-}
-
-// flag returns what follows a flag of the command, or "".
-func (s service) flag(name string) string {
-	if i := slices.Index(s.Command, name); i >= 0 && i+1 < len(s.Command) {
-		return s.Command[i+1]
-	}
-	return ""
-}
-
-// TestFile: five masters that share nothing, each as the rules of a lock
-// service want it.
-func TestFile(t *testing.T) {
-	c := read(t)
+	must(t, errors.Join(err, decoder.Decode(&c)))
 	if len(c.Services) != 5 || len(c.Volumes) != 5 {
-		t.Errorf("%d services, %d volumes, want 5", len(c.Services), len(c.Volumes))
+		t.Fatalf("%d services, %d volumes, want 5", len(c.Services), len(c.Volumes))
 	}
-	for i := range 5 {
-		name := fmt.Sprintf("master-%d", i+1)
-		s, ok := c.Services[name]
-		if !ok {
-			t.Errorf("no %s", name)
-			continue
-		}
+	return c.Services
+}
+
+// Five masters that share nothing, each as the rules of a lock service want it.
+func TestFile(t *testing.T) {
+	for name, s := range services(t) {
+		n, command, health := strings.TrimPrefix(name, "master-"), strings.Join(s.Command, " "), s.Healthcheck
 		for what, ok := range map[string]bool{
-			"a port of its own, on loopback": slices.Equal(s.Ports, []string{fmt.Sprintf("127.0.0.1:${REDLOCK_PORTS:-700}%d:6379", i+1)}),
+			"a port of its own, on loopback": slices.Equal(s.Ports, []string{"127.0.0.1:${REDLOCK_PORTS:-700}" + n + ":6379"}),
 			"a volume of its own":            slices.Equal(s.Volumes, []string{name + ":/data"}),
 			"the image by a variable":        s.Image == "${REDLOCK_IMAGE:-"+docker.LocalImage+"}",
-			"no eviction":                    s.flag("--maxmemory-policy") == "noeviction" && s.flag("--maxmemory") != "",
-			"persistence by choice":          s.flag("--appendonly") == "yes" && s.flag("--appendfsync") == "everysec",
-			"independence":                   !slices.Contains(s.Command, "--replicaof"),
-			"flags for any image":            strings.HasPrefix(s.Command[0], "-"),
+			"no eviction":                    strings.Contains(command, "--maxmemory-policy noeviction") && slices.Contains(s.Command, "--maxmemory"),
+			"persistence by choice":          strings.Contains(command, "--appendonly yes --appendfsync everysec"),
+			"independence":                   !strings.Contains(command, "--replicaof"),
+			"flags for any image":            strings.HasPrefix(command, "-"),
 			"a restart policy":               s.Restart == "unless-stopped",
-			"a health check without shell":   slices.Equal(s.Healthcheck.Test, []string{"CMD", "redis-cli", "-e", "ping"}),
-			"a health check that ends":       s.Healthcheck.Timeout > 0 && s.Healthcheck.Interval > 0 && s.Healthcheck.Retries > 0,
+			"a health check without shell":   slices.Equal(health.Test, []string{"CMD", "redis-cli", "-e", "ping"}),
+			"a health check that ends":       health.Timeout > 0 && health.Interval > 0 && health.Retries > 0,
 		} {
 			if !ok {
 				t.Errorf("%s lacks %s: %+v", name, what, s)
 			}
 		}
-		if _, ok := c.Volumes[name]; !ok {
-			t.Errorf("no volume %s", name)
+	}
+}
+
+// compose runs docker compose, or else docker-compose, under a name of its own.
+func compose(t *testing.T, args ...string) string {
+	command := []string{"docker", "compose"}
+	if exec.Command("docker", "compose", "version").Run() != nil {
+		if _, err := exec.LookPath("docker-compose"); err != nil {
+			docker.Missing(t, "neither docker compose nor docker-compose is here")
 		}
+		command = []string{"docker-compose"}
 	}
-}
-
-// quiet keeps what go-redis has to say about dead nodes out of the output.
-type quiet struct{}
-
-func (quiet) Printf(context.Context, string, ...any) {}
-
-func init() { redis.SetLogger(quiet{}) }
-
-// project is the compose file under a name and on ports of its own.
-type project struct {
-	command []string
-	env     []string
-	ports   int // its masters' but for the last digit
-}
-
-// newProject takes docker compose, or else docker-compose.
-func newProject(t *testing.T) project {
-	t.Helper()
-	docker.RequireDocker(t)
-	p := project{ports: freePorts(t)}
-	switch {
-	case exec.Command("docker", "compose", "version").Run() == nil:
-		p.command = []string{"docker", "compose"}
-	case exec.Command("docker-compose", "version").Run() == nil:
-		p.command = []string{"docker-compose"}
-	default:
-		docker.Missing(t, "neither docker compose nor docker-compose is here")
-	}
-	image, err := docker.EnsureImage(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	p.command = append(p.command, "-p", fmt.Sprintf("redlock-test-%d", os.Getpid()), "-f", file)
-	p.env = append(os.Environ(), "REDLOCK_IMAGE="+image, fmt.Sprintf("REDLOCK_PORTS=%d", p.ports))
-	return p
-}
-
-func (p project) run(ctx context.Context, args ...string) (string, error) {
-	args = append(p.command[1:len(p.command):len(p.command)], args...)
-	cmd := exec.CommandContext(ctx, p.command[0], args...)
-	cmd.Env = p.env
-	out, err := cmd.CombinedOutput()
-	if err != nil {
-		err = fmt.Errorf("%v: %w: %s", cmd, err, out)
-	}
-	return string(out), err
-}
-
-// freePorts finds five in a row, below the range of outgoing connections and
-// apart from those of the other tests.
-func freePorts(t *testing.T) int {
-	t.Helper()
-next:
-	for range 50 {
-		tens := 1200 + rand.IntN(200)
-		for i := 1; i <= 5; i++ {
-			l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d%d", tens, i))
-			if err != nil {
-				continue next
-			}
-			_ = l.Close()
-		}
-		return tens
-	}
-	t.Fatal("no five free ports in a row")
-	return 0
-}
-
-// TestUp brings the masters up, waits until Docker calls them healthy, and takes
-// a lock on them; a killed one comes back by itself, and votes after its quarantine.
-func TestUp(t *testing.T) {
-	p := newProject(t)
-	ctx, cancel := context.WithTimeout(t.Context(), 5*guard)
+	command = append(command, "-p", fmt.Sprint("redlock-test-", os.Getpid()), "-f", file)
+	ctx, cancel := context.WithTimeout(context.Background(), 5*guard)
 	defer cancel()
-	if _, err := p.run(ctx, "config", "-q"); err != nil {
-		t.Fatal(err)
+	out, err := exec.CommandContext(ctx, command[0], append(command[1:], args...)...).CombinedOutput()
+	if err != nil {
+		t.Fatalf("%v %v: %v: %s", command, args, err, out)
 	}
-	t.Cleanup(func() {
-		if _, err := p.run(context.Background(), "down", "-v"); err != nil {
-			t.Error(err)
-		}
-	})
-	if _, err := p.run(ctx, "up", "-d"); err != nil {
-		t.Fatal(err)
-	}
-	p.awaitHealthy(t, ctx)
+	return string(out)
+}
+
+// The masters come up, Docker calls them healthy, and they give locks; one that ends comes
+// back by itself, and votes after its quarantine.
+func TestUp(t *testing.T) {
+	docker.RequireDocker(t)
+	image, imageErr := docker.EnsureImage(t.Context())
+	port, err := docker.FreePorts(5)
+	must(t, errors.Join(imageErr, err))
+	t.Setenv("REDLOCK_IMAGE", image)
+	t.Setenv("REDLOCK_PORTS", fmt.Sprint(port/10))
+	compose(t, "config", "-q")
+	defer compose(t, "down", "-v")
+	compose(t, "up", "-d")
+	eventually(t, "all are healthy", func() bool { return strings.Count(compose(t, "ps"), "(healthy)") == 5 })
 
 	var urls []string
-	for i := 1; i <= 5; i++ {
-		urls = append(urls, fmt.Sprintf("redis://127.0.0.1:%d%d", p.ports, i))
+	for i := range 5 {
+		urls = append(urls, fmt.Sprint("redis://127.0.0.1:", port+i))
 	}
-	l, err := redlock.Open(urls, redlock.WithTTL(2*time.Second), redlock.WithNodeTimeout(450*time.Millisecond))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	for err = l.Bootstrap(ctx); errors.Is(err, redlock.ErrNoQuorum); err = l.Bootstrap(ctx) {
-		time.Sleep(50 * time.Millisecond) // a busy machine may keep a node from answering
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	lockAndUnlock(t, l, "lock:first")
-
-	first := redis.NewClient(&redis.Options{Addr: strings.TrimPrefix(urls[0], "redis://")})
+	l, ctx := open(t, urls, true), t.Context()
+	first := redis.NewClient(&redis.Options{Addr: fmt.Sprint("127.0.0.1:", port)})
 	defer first.Close()
-	first.ShutdownNoSave(ctx) // not our doing, for Docker
-	lockAndUnlock(t, l, "lock:meanwhile")
-	eventually(t, "the master is back, and votes", func() bool {
-		k, err := l.Lock(ctx, "lock:all")
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer k.Unlock(ctx)
+	votes := func() bool {
+		k, err := l.Lock(ctx, "job", redlock.Wait(guard))
+		must(t, err)
+		defer func() { must(t, k.Unlock(ctx)) }()
 		time.Sleep(50 * time.Millisecond) // a win does not wait for the slowest
 		return first.Get(ctx, k.Name()).Val() == k.Value()
-	})
-}
-
-func (p project) awaitHealthy(t *testing.T, ctx context.Context) {
-	t.Helper()
-	eventually(t, "all are healthy", func() bool {
-		table, err := p.run(ctx, "ps")
-		if err != nil {
-			t.Fatal(err)
-		}
-		return strings.Count(table, "(healthy)") == 5
-	})
-}
-
-func lockAndUnlock(t *testing.T, l *redlock.Locker, name string) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), guard)
-	defer cancel()
-	k, err := l.Lock(ctx, name)
-	if err != nil {
-		t.Fatalf("Lock %s: %v", name, err)
 	}
-	if err := k.Unlock(ctx); err != nil {
-		t.Fatalf("Unlock %s: %v", name, err)
+	eventually(t, "the master votes", votes)
+	first.ShutdownNoSave(ctx) // not our doing, for Docker
+	eventually(t, "the master is back, and votes", votes)
+}
+
+// open is a Locker on masters that may still be starting.
+func open(t *testing.T, urls []string, bootstrap bool) *redlock.Locker {
+	l, err := redlock.Open(urls, redlock.WithTTL(4*time.Second), redlock.WithNodeTimeout(time.Second))
+	must(t, err)
+	t.Cleanup(func() { _ = l.Close() })
+	if bootstrap {
+		eventually(t, "a majority answers", func() bool {
+			err = l.Bootstrap(t.Context())
+			return !errors.Is(err, redlock.ErrNoQuorum)
+		})
+		must(t, err)
+	}
+	return l
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
 	}
 }
 

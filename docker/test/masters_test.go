@@ -1,10 +1,7 @@
-// Package test has ory/dockertest run the five masters of compose.yaml, as it runs
-// the database of many a service in its tests.
 package test
 
 import (
 	"context"
-	"errors"
 	"os"
 	"strconv"
 	"strings"
@@ -15,30 +12,11 @@ import (
 
 	"github.com/ory/dockertest/v3"
 	dc "github.com/ory/dockertest/v3/docker"
-	"github.com/redis/go-redis/v9"
-	"gopkg.in/yaml.v3"
 
 	"github.com/quorumlock/redlock/chaos/docker"
 	"github.com/quorumlock/redlock/node"
-	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
-
-const guard = time.Minute // there for hangs
-
-// quiet keeps what go-redis has to say about dead nodes out of the output.
-type quiet struct{}
-
-func (quiet) Printf(context.Context, string, ...any) {}
-
-func init() { redis.SetLogger(quiet{}) }
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // masters starts those of the compose file, and returns their URLs and how to kill
 // one.
@@ -48,12 +26,6 @@ func masters(t *testing.T) (urls []string, kill func(i int) error) {
 	image, err := docker.EnsureImage(t.Context())
 	must(t, err)
 	name, tag, _ := strings.Cut(image, ":")
-	text, err := os.ReadFile("../compose.yaml")
-	must(t, err)
-	var file struct {
-		Services map[string]struct{ Command []string }
-	}
-	must(t, yaml.Unmarshal(text, &file))
 	pool, err := dockertest.NewPool("")
 	must(t, err)
 	host, err := os.Hostname()
@@ -62,21 +34,18 @@ func masters(t *testing.T) (urls []string, kill func(i int) error) {
 		"io.quorumlock.redlock.fleet": "dockertest", "io.quorumlock.redlock.host": host, "io.quorumlock.redlock.pid": strconv.Itoa(os.Getpid()),
 	}
 	var ids []string
-	for _, master := range file.Services {
+	for _, master := range services(t) {
 		r, err := pool.RunWithOptions(&dockertest.RunOptions{Repository: name, Tag: tag, Cmd: master.Command, Labels: labels})
 		must(t, err)
 		t.Cleanup(func() { must(t, pool.Purge(r)) })
 		ids, urls = append(ids, r.Container.ID), append(urls, "redis://"+r.GetHostPort("6379/tcp"))
-	}
-	if len(urls) != 5 {
-		t.Fatalf("%d masters, want 5", len(urls))
 	}
 	return urls, func(i int) error {
 		return pool.Client.KillContainer(dc.KillContainerOptions{ID: ids[i], Signal: dc.SIGKILL})
 	}
 }
 
-// TestKillInMidAcquire: four clients want the same lock, and one of the masters dies
+// Four clients want the same lock, and one of the masters dies
 // when it has granted it and not yet replied. Nobody gets it beside another, and
 // tokens rise.
 func TestKillInMidAcquire(t *testing.T) {
@@ -105,15 +74,7 @@ func TestKillInMidAcquire(t *testing.T) {
 	var inside, last atomic.Uint64
 	var wg sync.WaitGroup
 	for worker := range 4 {
-		l, err := redlock.Open(proxies.URLs(), redlock.WithTTL(4*time.Second), redlock.WithNodeTimeout(time.Second))
-		must(t, err)
-		defer l.Close()
-		if worker == 0 {
-			for err = l.Bootstrap(ctx); errors.Is(err, redlock.ErrNoQuorum); err = l.Bootstrap(ctx) {
-				time.Sleep(50 * time.Millisecond) // they are starting
-			}
-			must(t, err)
-		}
+		l := open(t, proxies.URLs(), worker == 0)
 		wg.Go(func() {
 			for range 50 {
 				k, err := l.Lock(ctx, "job")

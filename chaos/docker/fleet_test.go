@@ -1,0 +1,166 @@
+package docker
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"regexp"
+	"runtime"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/logging"
+
+	"github.com/quorumlock/redlock/chaos/fault"
+)
+
+const (
+	guard   = 30 * time.Second       // there for hangs
+	silence = 300 * time.Millisecond // how long nothing must come for it to count as that
+)
+
+func TestMain(m *testing.M) {
+	logging.Disable()                  // what go-redis has to say about dead nodes
+	_ = flag.Set("test.parallel", "6") // unless the command line says otherwise: tests mostly wait for the daemon
+	os.Exit(m.Run())
+}
+
+func must(t *testing.T, errs ...error) {
+	t.Helper()
+	if err := errors.Join(errs...); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// hear tells the next line of a connection: "silence" if none comes in time, "broken" if it breaks.
+func hear(conn net.Conn, wait time.Duration) string {
+	_ = conn.SetReadDeadline(time.Now().Add(wait))
+	line, err := bufio.NewReader(conn).ReadString('\n')
+	switch {
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		return "silence"
+	case err != nil:
+		return "broken"
+	}
+	return strings.TrimSpace(line)
+}
+
+// strike begins the faults on the first node, each twice, and ends them in the same order. It
+// tells what a client sees that is connected and writes meanwhile, and what is left afterwards.
+func strike(t *testing.T, f *fleet, want string, kinds ...fault.Kind) {
+	ctx, n := t.Context(), f.nodes[0]
+	c := redis.NewClient(&redis.Options{Addr: n.addr, ReadTimeout: guard})
+	defer c.Close()
+	runID := func() string { return regexp.MustCompile(`run_id:\w+`).FindString(c.Info(ctx, "server").Val()) }
+	script, id := c.ScriptLoad(ctx, "return 1"), runID()
+	conn, err := net.Dial("tcp", n.addr)
+	must(t, err, script.Err(), c.Del(ctx, "late").Err(), c.Set(ctx, "key", 1, 0).Err(), c.Save(ctx).Err())
+	defer conn.Close()
+	fmt.Fprint(conn, "PING\r\n")
+	saw := []string{hear(conn, guard)}
+	for _, kind := range kinds {
+		must(t, f.Begin(ctx, fault.Fault{Kind: kind}, 1), f.Begin(ctx, fault.Fault{Kind: kind}, 1))
+	}
+	fmt.Fprint(conn, "SET late 1\r\n")
+	patience := map[bool]time.Duration{true: silence, false: guard}[strings.HasPrefix(want, "silence")]
+	saw = append(saw, hear(conn, patience))
+	for i, kind := range kinds {
+		brief, cancel := context.WithTimeout(ctx, silence)
+		if err := n.command(brief, -1, "ping"); err == nil && !kind.Instant() {
+			t.Errorf("%v: it answers before the end of %v", kinds, kinds[i:])
+		}
+		cancel()
+		must(t, f.nodes[1].command(ctx, 3, "ping"), f.End(ctx, fault.Fault{Kind: kind}, 1))
+	}
+	if saw[1] == "silence" {
+		saw = append(saw, hear(conn, guard))
+	}
+	saw = append(saw, fmt.Sprint("key ", c.Exists(ctx, "key").Val()), fmt.Sprint("late ", c.Exists(ctx, "late").Val()))
+	saw = append(saw, fmt.Sprint("script ", c.ScriptExists(ctx, script.Val()).Val()), fmt.Sprint("same ", runID() == id))
+	if got := strings.Join(saw, ", "); got != "+PONG, "+want {
+		t.Errorf("%v: %s, want +PONG, %s", kinds, got, want)
+	}
+}
+
+// Nodes are struck in every way, for clients on published ports and for those in the nodes' network.
+// To start a container takes most of the time, so each of the two has one fleet for all of it.
+func TestFaultsOnPublishedPorts(t *testing.T) {
+	f := started(t, "everysec", false)
+	strike(t, f, "silence, +OK, key 1, late 1, script [true], same true", fault.Pause)
+	strike(t, f, "broken, key 1, late 0, script [true], same true", fault.Cut)
+	strike(t, f, "+OK, key 0, late 1, script [true], same true", fault.Flush)
+	strike(t, f, "+OK, key 1, late 1, script [false], same true", fault.ScriptFlush)
+	strike(t, f, "broken, key 1, late 0, script [false], same false", fault.KillKeep, fault.Cut)
+	strike(t, f, "broken, key 0, late 0, script [false], same false", fault.KillEmpty, fault.Cut)
+	for _, kind := range fault.Kinds() {
+		if f.Can(kind, true) || !f.Can(kind, false) && f.Begin(t.Context(), fault.Fault{Kind: kind}, 1) == nil {
+			t.Errorf("%s: it claims to know points, or does what it cannot", kind)
+		}
+	}
+}
+
+func TestFaultsInTheNetwork(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("containers are reached by their addresses on Linux only: partitions are left out")
+	}
+	f := started(t, "none", true)
+	strike(t, f, "silence, +OK, key 1, late 1, script [true], same true", fault.Cut)
+	strike(t, f, "broken, key 0, late 0, script [false], same false", fault.Pause, fault.KillKeep)
+	// Nodes that were away together come back at their own addresses, in whatever order.
+	a, b, ctx := f.nodes[0], f.nodes[1], t.Context()
+	must(t, b.command(ctx, 3, "set", "mine", 1), a.kill(ctx), a.pause(ctx, true), b.unplug(ctx, true))
+	must(t, b.unplug(ctx, false), a.restart(ctx, false), b.command(ctx, 3, "get", "mine"))
+}
+
+// started is a fleet of two, of which nothing may be left, however they were broken.
+func started(t *testing.T, persist string, direct bool) *fleet {
+	RequireDocker(t)
+	t.Parallel()
+	f, err := start(t.Context(), 2, persist, direct)
+	must(t, err)
+	t.Cleanup(func() {
+		ctx, a, b := context.Background(), f.nodes[0], f.nodes[1]
+		volume, err := docker(ctx, "inspect", "--format", "{{range .Mounts}}{{.Name}}{{end}}", a.name)
+		must(t, err, a.kill(ctx), a.unplug(ctx, true), b.pause(ctx, true), f.close())
+		if there(a.name) || there(b.name) || there(f.name) || (volume != "") != a.persists() || volume != "" && there(volume) {
+			t.Errorf("something is left of %s, or of its volume %q", f.name, volume)
+		}
+	})
+	return f
+}
+
+// there says whether the daemon knows something of that name.
+func there(name string) bool { return do(context.Background(), "inspect", name) == nil }
+
+// What a program left that has ended is removed by the next start, and nothing of one that runs.
+func TestAbandoned(t *testing.T) {
+	RequireDocker(t)
+	ended := exec.Command("docker", "--version")
+	image, err := EnsureImage(t.Context())
+	must(t, err, ended.Run())
+	runs, left := &fleet{name: fmt.Sprint("redlock-runs-", os.Getpid())}, fmt.Sprint("redlock-left-", os.Getpid())
+	defer runs.close()
+	must(t, do(t.Context(), append(append([]string{"create", "--name", runs.name}, labels(runs.name)...), image)...))
+	dead := fmt.Sprint(pidLabel, "=", ended.Process.Pid)
+	must(t, do(t.Context(), append(append([]string{"create", "--name", left}, labels(left)...), "--label", dead, image)...))
+
+	// This one fails, for an image without a server, and must leave nothing itself.
+	t.Setenv("REDLOCK_IMAGE", decoy(t))
+	_, err = start(t.Context(), 1, "none", false)
+	name := regexp.MustCompile(`redlock-[0-9a-f]{8}`).FindString(fmt.Sprint(err))
+	if name == "" || there(name) || there(left) || !there(runs.name) {
+		t.Errorf("%v; left of it: %v, of one that has ended: %v, of one that runs: %v", err, there(name), there(left), there(runs.name))
+	}
+	for _, n := range []int{0, maxNodes + 1} {
+		if _, err := start(t.Context(), n, "none", false); err == nil || !strings.Contains(err.Error(), "1 to 200 nodes") {
+			t.Errorf("%d nodes: %v", n, err)
+		}
+	}
+}
