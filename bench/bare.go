@@ -4,9 +4,6 @@ import (
 	"bufio"
 	"context"
 	"crypto/rand"
-	"crypto/sha1"
-	"encoding/base64"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"hash/fnv"
@@ -14,319 +11,163 @@ import (
 	"os"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
-	"github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// bare is the limit: what one socket a node can do with nothing around it. What
-// has queued goes out as one write, replies are read in order. There are no
-// time-outs, no clean-up and no errors but the end.
-type bare struct {
-	nodes []*wire
-	words commands
+// bare are the limit: what one socket a node can do with nothing around it. What has queued goes out
+// as one write, replies are read in order. There are no time-outs, no clean-up and no errors but the end.
+func bare(nodes int) []entrant {
+	return []entrant{{"bare sockets, same scripts", nodes, sameScripts}, {"bare sockets, SET NX PX", nodes, textbook}}
 }
 
-// commands are what a bare lock sends to each node for a batch of locks.
-type commands interface {
-	// acquire and release write commands for n = len(keys) locks.
-	acquire(b []byte, keys, values []string) []byte
-	release(b []byte, keys, values []string) []byte
-	// grouped says whether one reply stands for the whole batch.
-	grouped() bool
-}
-
-type bareCall struct {
+type call struct {
 	release    bool
 	key, value string
-	votes      chan<- bool
+	votes      chan bool
 }
 
-func (c bareCall) kind() int {
-	if c.release {
-		return 1
-	}
-	return 0
-}
+// encoder appends the commands for a batch, whose order it may change. Each call has to get one value in the replies.
+type encoder func(buf []byte, batch []call) []byte
 
-type wire struct {
-	conn  net.Conn
-	calls chan bareCall
-	sent  chan []bareCall
-}
-
-const bareBatch = 128
-
-func openBare(words func(*redlocktest.Fleet) (commands, error)) func(*redlocktest.Fleet) (subject, error) {
-	return func(fleet *redlocktest.Fleet) (subject, error) {
-		w, err := words(fleet)
-		if err != nil {
-			return subject{}, err
-		}
-		b := &bare{words: w}
-		for _, n := range fleet.Nodes() {
-			conn, err := net.Dial("tcp", n.Addr())
-			if err != nil {
-				return subject{}, err
+// textbook is SET NX PX, and a script that compares and deletes.
+func textbook(fleet *redlocktest.Fleet) subject {
+	sha := loadScript(fleet, `if redis.call("GET", KEYS[1]) == ARGV[1] then return redis.call("DEL", KEYS[1]) end return 0`)
+	return sockets(fleet, func(buf []byte, batch []call) []byte {
+		for _, c := range batch {
+			if c.release {
+				buf = resp(buf, "EVALSHA", sha, "1", c.key, c.value)
+			} else {
+				buf = resp(buf, "SET", c.key, c.value, "NX", "PX", "10000")
 			}
-			// sent is bounded: so many batches are on their way at most.
-			link := &wire{conn: conn, calls: make(chan bareCall, 1024), sent: make(chan []bareCall, 2)}
-			b.nodes = append(b.nodes, link)
-			go link.write(w)
-			go func() {
-				if err := link.read(w); err != nil && !errors.Is(err, net.ErrClosed) {
-					panic(fmt.Errorf("bare sockets: %w", err)) // nobody could go on
-				}
-			}()
 		}
-		return subject{try: b.try, close: b.close}, nil
-	}
+		return buf
+	})
 }
 
-func (b *bare) close() {
-	for _, w := range b.nodes {
-		close(w.calls)
-		_ = w.conn.Close()
-	}
-}
-
-func (b *bare) try(_ context.Context, name string) (func(context.Context) error, error) {
-	var random [20]byte
-	_, _ = rand.Read(random[:])
-	value := base64.RawURLEncoding.EncodeToString(random[:])
-	if err := b.ask(bareCall{key: name, value: value}); err != nil {
-		return nil, err
-	}
-	return func(context.Context) error { return b.ask(bareCall{release: true, key: name, value: value}) }, nil
-}
-
-// ask waits for a majority, as everybody else does.
-func (b *bare) ask(c bareCall) error {
-	votes := make(chan bool, len(b.nodes))
-	c.votes = votes
-	for _, w := range b.nodes {
-		w.calls <- c
-	}
-	yes := 0
-	for range b.nodes {
-		if <-votes {
-			yes++
-		}
-		if yes > len(b.nodes)/2 {
-			return nil
-		}
-	}
-	return errors.New("no majority")
-}
-
-func (w *wire) write(words commands) {
-	defer close(w.sent)
-	var buf []byte
-	for c := range w.calls {
-		batch := []bareCall{c}
-		for len(batch) < bareBatch {
-			select {
-			case c, ok := <-w.calls:
-				if ok {
-					batch = append(batch, c)
-					continue
-				}
-			default:
+// sameScripts are those of this library, with guard and tokens, as node/scripts.go joins and calls them.
+// They are read where they are kept: the command runs in the directory of this module.
+func sameScripts(fleet *redlocktest.Fleet) subject {
+	ours()(fleet).close() // the nodes have to be admitted
+	lua := func(name string) string { return string(must(os.ReadFile("../node/lua/" + name + ".lua"))) }
+	rare := lua("queuekey") + "local made\nlocal function rare()\nif made then return made end\n" + lua("readers") + lua("queue") +
+		"made = {share = share, part = part, wake = wake}\nreturn made\nend\n"
+	acquire, release := loadScript(fleet, lua("kept")+lua("guard")+rare+lua("acquire")), loadScript(fleet, rare+lua("release"))
+	return sockets(fleet, func(buf []byte, batch []call) []byte {
+		var keys, args []string
+		n := 0
+		for i, c := range batch { // as the library does: releases first
+			if c.release {
+				batch[i], batch[n], n = batch[n], c, n+1
+				keys, args = append(keys, c.key), append(args, c.value, "")
 			}
-			break
 		}
-		if words.grouped() { // as the library does: releases first
-			slices.SortStableFunc(batch, func(a, b bareCall) int { return b.kind() - a.kind() })
+		if n > 0 {
+			buf = resp(buf, slices.Concat([]string{"EVALSHA", release, strconv.Itoa(n)}, keys, args)...)
 		}
-		buf = encode(buf[:0], batch, words)
-		w.sent <- batch
-		if _, err := w.conn.Write(buf); err != nil {
-			return
+		if n == len(batch) {
+			return buf
 		}
-	}
-}
-
-// encode makes a command of every run of calls of one kind.
-func encode(buf []byte, batch []bareCall, words commands) []byte {
-	for len(batch) > 0 {
-		n := runOf(batch, words)
-		var keys, values []string
-		for _, c := range batch[:n] {
-			keys, values = append(keys, c.key), append(values, c.value)
+		keys, args = keys[:0], append(args[:0], node.EpochKey, node.CountersKey, "10000", "1", "10000", strconv.Itoa(fleet.Len()))
+		now := strconv.FormatInt(time.Now().UnixMicro(), 10)
+		for _, c := range batch[n:] {
+			counter := fnv.New32a()
+			_, _ = counter.Write([]byte(c.key))
+			keys, args = append(keys, c.key), append(args, c.value, strconv.Itoa(int(counter.Sum32()%4096)), now)
 		}
-		if batch[0].release {
-			buf = words.release(buf, keys, values)
-		} else {
-			buf = words.acquire(buf, keys, values)
-		}
-		batch = batch[n:]
-	}
-	return buf
+		return resp(buf, slices.Concat([]string{"EVALSHA", acquire, strconv.Itoa(len(keys) + 2)}, keys, args)...)
+	})
 }
 
-func runOf(batch []bareCall, words commands) int {
-	n := 1
-	for words.grouped() && n < len(batch) && batch[n].release == batch[0].release {
-		n++
-	}
-	return n
-}
-
-func (w *wire) read(words commands) error {
-	in := bufio.NewReaderSize(w.conn, 32<<10)
-	for batch := range w.sent {
-		for len(batch) > 0 {
-			n := 1
-			if words.grouped() {
-				n = runOf(batch, words)
-				if line, err := in.ReadSlice('\n'); err != nil || line[0] != '*' {
-					return errors.Join(err, fmt.Errorf("reply %q", line))
-				}
-			}
-			for _, c := range batch[:n] {
-				ok, err := positive(in)
-				if err != nil {
-					return err
-				}
-				c.votes <- ok
-			}
-			batch = batch[n:]
-		}
-	}
-	return nil
-}
-
-// positive reads one reply: is it OK, an integer above 0, or a string?
-func positive(in *bufio.Reader) (bool, error) {
-	line, err := in.ReadSlice('\n')
-	if err != nil {
-		return false, err
-	}
-	switch line[0] {
-	case '+':
-		return true, nil
-	case ':':
-		return line[1] != '0', nil
-	case '$':
-		n, _ := strconv.Atoi(strings.TrimSpace(string(line[1:])))
-		if n < 0 {
-			return false, nil
-		}
-		_, err := in.Discard(n + 2)
-		return true, err
-	}
-	return false, fmt.Errorf("reply %q", line)
-}
-
-func words(b []byte, words ...string) []byte {
-	b = append(b, '*')
-	b = strconv.AppendInt(b, int64(len(words)), 10)
-	b = append(b, '\r', '\n')
-	for _, w := range words {
-		b = append(b, '$')
-		b = strconv.AppendInt(b, int64(len(w)), 10)
-		b = append(b, '\r', '\n')
-		b = append(b, w...)
-		b = append(b, '\r', '\n')
-	}
-	return b
-}
-
-// plainSet is the textbook: SET NX PX, and a script that compares and deletes.
-type plainSet struct{ sha string }
-
-const compareAndDelete = `if redis.call("GET", KEYS[1]) == ARGV[1] then return redis.call("DEL", KEYS[1]) end return 0`
-
-func textbook(fleet *redlocktest.Fleet) (commands, error) {
-	return plainSet{shaOf(compareAndDelete)}, loadScripts(fleet, compareAndDelete)
-}
-
-func (plainSet) grouped() bool { return false }
-func (plainSet) acquire(b []byte, keys, values []string) []byte {
-	return words(b, "SET", keys[0], values[0], "NX", "PX", "10000")
-}
-func (p plainSet) release(b []byte, keys, values []string) []byte {
-	return words(b, "EVALSHA", p.sha, "1", keys[0], values[0])
-}
-
-// sameScripts are the scripts of this library, with guard and tokens.
-type sameScripts struct{ acquireSHA, releaseSHA, nodes string }
-
-func shaOf(source string) string {
-	sum := sha1.Sum([]byte(source))
-	return hex.EncodeToString(sum[:])
-}
-
-func loadScripts(fleet *redlocktest.Fleet, sources ...string) error {
+func loadScript(fleet *redlocktest.Fleet, source string) (sha string) {
 	for _, n := range fleet.Nodes() {
-		for _, source := range sources {
-			if err := n.Client().ScriptLoad(context.Background(), source).Err(); err != nil {
-				return err
+		sha = must(n.Client().ScriptLoad(context.Background(), source).Result())
+	}
+	return sha
+}
+
+func resp(b []byte, words ...string) []byte {
+	b = strconv.AppendInt(append(b, '*'), int64(len(words)), 10)
+	for _, w := range words {
+		b = strconv.AppendInt(append(b, "\r\n$"...), int64(len(w)), 10)
+		b = append(append(b, "\r\n"...), w...)
+	}
+	return append(b, "\r\n"...)
+}
+
+func sockets(fleet *redlocktest.Fleet, encode encoder) subject {
+	var wires []chan call
+	for _, n := range fleet.Nodes() {
+		conn, calls := must(net.Dial("tcp", n.Addr())), make(chan call, 1024)
+		sent := make(chan []call, 2) // so many batches are on their way at most
+		wires = append(wires, calls)
+		go write(conn, calls, sent, encode)
+		go read(conn, sent)
+	}
+	ask := func(c call) error { // waits for a majority, as everybody else does
+		c.votes = make(chan bool, len(wires))
+		for _, w := range wires {
+			w <- c
+		}
+		for yes, heard := 0, 0; yes <= len(wires)/2; heard++ {
+			if heard == len(wires) {
+				return errors.New("no majority")
+			} else if <-c.votes {
+				yes++
 			}
 		}
+		return nil
 	}
-	return nil
-}
-
-// scriptFiles reads the scripts where they are kept: the command runs in the
-// directory of this module.
-func scriptFiles(names ...string) (string, error) {
-	var source strings.Builder
-	for _, name := range names {
-		text, err := os.ReadFile("../node/lua/" + name)
-		if err != nil {
-			return "", err
+	try := func(_ context.Context, name string) (unlocker, error) {
+		value := rand.Text()
+		return func(context.Context) error { return ask(call{release: true, key: name, value: value}) }, ask(call{key: name, value: value})
+	}
+	return subject{try: try, close: func() {
+		for _, w := range wires {
+			close(w)
 		}
-		source.Write(text)
-	}
-	return source.String(), nil
+	}}
 }
 
-func same(fleet *redlocktest.Fleet) (commands, error) {
-	guard, err1 := scriptFiles("kept.lua", "guard.lua")
-	rare, err2 := scriptFiles("readers.lua", "queue.lua")
-	key, err5 := scriptFiles("queuekey.lua")
-	acquire, err3 := scriptFiles("acquire.lua")
-	release, err4 := scriptFiles("release.lua")
-	if err := errors.Join(err1, err2, err3, err4, err5); err != nil {
-		return nil, err
+func write(conn net.Conn, calls <-chan call, sent chan<- []call, encode encoder) {
+	defer close(sent)
+	var buf []byte
+	for c := range calls {
+		batch := []call{c}
+		for len(batch) < 128 && len(calls) > 0 {
+			batch = append(batch, <-calls)
+		}
+		buf = encode(buf[:0], batch)
+		sent <- batch
+		_, _ = conn.Write(buf) // read finds out
 	}
-	rare = key + "local made\nlocal function rare()\nif made then return made end\n" + rare +
-		"made = {share = share, part = part, wake = wake}\nreturn made\nend\n" // as node/scripts.go has it
-	acquire, release = guard+rare+acquire, rare+release
-	l, err := redlock.Open(fleet.URLs()) // the nodes have to be admitted
-	if err != nil {
-		return nil, err
-	}
-	defer l.Close()
-	return sameScripts{shaOf(acquire), shaOf(release), strconv.Itoa(fleet.Len())}, errors.Join(l.Bootstrap(context.Background()), loadScripts(fleet, acquire, release))
 }
 
-func (sameScripts) grouped() bool { return true }
-
-func (s sameScripts) acquire(b []byte, keys, values []string) []byte {
-	args := append([]string{"EVALSHA", s.acquireSHA, strconv.Itoa(len(keys) + 2)}, keys...)
-	args = append(args, "redlock:epoch", "redlock:tokens", "10000", "1", "10000", s.nodes)
-	now := strconv.FormatInt(time.Now().UnixMicro(), 10)
-	for i, key := range keys {
-		args = append(args, values[i], counterOf(key), now)
+func read(conn net.Conn, sent <-chan []call) {
+	defer conn.Close()
+	in := bufio.NewReaderSize(conn, 32<<10)
+	for batch := range sent {
+		for _, c := range batch {
+			c.votes <- positive(in)
+		}
 	}
-	return words(b, args...)
 }
 
-func (s sameScripts) release(b []byte, keys, values []string) []byte {
-	args := append([]string{"EVALSHA", s.releaseSHA, strconv.Itoa(len(keys))}, keys...)
-	for _, value := range values {
-		args = append(args, value, "")
+// positive reads one value, of an array too: is it OK, an integer above 0, or a string?
+func positive(in *bufio.Reader) bool {
+	switch line, err := in.ReadSlice('\n'); {
+	case err != nil:
+		return false
+	case line[0] == '*':
+		return positive(in)
+	case line[0] == '-':
+		panic(fmt.Sprintf("bare sockets: reply %q", line)) // nobody could go on
+	case line[0] == '$' && line[1] != '-':
+		_, err = in.ReadSlice('\n')
+		return err == nil
+	default:
+		return line[1] != '0' && line[1] != '-'
 	}
-	return words(b, args...)
-}
-
-// counterOf is the counter of a name: see node/scripts.go.
-func counterOf(key string) string {
-	h := fnv.New32a()
-	_, _ = h.Write([]byte(key))
-	return strconv.Itoa(int(h.Sum32() % 4096))
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -9,7 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
-	"sync"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -20,6 +19,8 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
+// The suites with thousands of calls or locks at a time.
+
 // jobEnv makes this program a process of a crowd. Its value is a job.
 const jobEnv = "REDLOCK_BENCH_JOB"
 
@@ -28,220 +29,228 @@ const crowdWait, rivalWait = 30 * time.Second, 3 * time.Minute
 
 // job is what one process does: it locks and unlocks so many names, all at once.
 type job struct {
-	Rival  bool
-	URLs   []string
-	Prefix string
-	Names  int
-	Held   int // locks that it holds meanwhile
+	Names int
+	Held  int  // locks that it holds meanwhile
+	Same  bool // names as the other processes
+	Rival bool
+	URLs  []string
 }
 
-// outcome is what came of the jobs of a crowd.
-type outcome struct {
-	Took         time.Duration
-	Failed, Lost int
-	Memory       uint64 // bytes that the processes took from the system
+func crowd(r *run) {
+	for _, percent := range []int{30, 120, 400, 1000} {
+		r.crowd(fmt.Sprint(r.locks*percent/100, " names, one process"), 1, job{Names: r.locks * percent / 100})
+	}
+	for _, percent := range []int{30, 120, 400, 1000} {
+		r.crowd(fmt.Sprint(r.locks*percent/100, " names, in ten processes"), 10, job{Names: r.locks * percent / 1000})
+	}
+	r.crowd(fmt.Sprintf("ten processes, each the same %d names", r.locks*3/10), 10, job{Names: r.locks * 3 / 10, Same: true})
+	r.crowd(fmt.Sprintf("%d names beside %d held locks", 10*r.locks, r.locks/2), 1, job{Names: 10 * r.locks, Held: r.locks / 2})
+	r.note("Each name is locked and unlocked by a goroutine of its own, which may wait for %v (redsync: %v, with time-outs to match). "+
+		"Seconds until the last is done, in brackets of redsync in the same round, and the memory of the clients: medians of %d rounds. "+
+		"Failed calls and lost locks are of the worst round.", crowdWait, rivalWait, r.rounds)
 }
 
-// crowd measures calls that all come at once, in processes of their own.
-func crowd(s settings) (*table, error) {
-	t := &table{Columns: []string{"`redlock`", reference}}
-	type row struct {
-		name                   string
-		processes, names, held int
-		same                   bool
+func (r *run) crowd(row string, processes int, j job) {
+	columns := []string{"`redlock`", reference}
+	if j.Held > 0 {
+		columns = columns[:1] // redsync renews nothing
 	}
-	var rows []row
-	for _, processes := range []int{1, 10} {
-		for _, percent := range []int{30, 120, 400, 1000} {
-			n := s.locks * percent / 100
-			rows = append(rows, row{fmt.Sprintf("%d names, %s", n, map[int]string{1: "one process", 10: "in ten processes"}[processes]), processes, n / processes, 0, false})
+	all := r.inTurns(row, len(columns), func(i int) (n numbers) {
+		alone(ours(), func(s subject) {
+			j.Rival, j.URLs = i > 0, s.fleet.URLs()
+			n = gather(j, processes)
+		})
+		return n
+	})
+	for i, s := range all {
+		n, text := s.medians("seconds", "ratio", "mb"), "$seconds; ${mb.0} MB; ${failed.0} failed"
+		if n["failed"], n["lost"] = s.max("failed"), s.max("lost"); j.Held > 0 {
+			text += ", ${lost.0} lost"
+		} else if i == 0 {
+			n["ratio"], text = s.ratio("seconds", all[1]), "$seconds (${ratio.2}); ${mb.0} MB; ${failed.0} failed"
 		}
-	}
-	rows = append(rows, row{fmt.Sprintf("ten processes, each the same %d names", s.locks*3/10), 10, s.locks * 3 / 10, 0, true},
-		row{fmt.Sprintf("%d names beside %d held locks", 10*s.locks, s.locks/2), 1, 10 * s.locks, s.locks / 2, false})
-	for _, r := range rows {
-		rounds := make([][]outcome, len(t.Columns))
-		for round := range s.rounds {
-			fmt.Fprintf(s.log, "%s, round %d of %d\n", r.name, round+1, s.rounds)
-			for i := range rounds {
-				if i > 0 && r.held > 0 { // redsync renews nothing
-					continue
-				}
-				o, err := gather(job{Rival: i > 0, Names: r.names, Held: r.held}, r.processes, r.same)
-				if err != nil {
-					return t, fmt.Errorf("%s, %s: %w", r.name, t.Columns[i], err)
-				}
-				rounds[i] = append(rounds[i], o)
-			}
-		}
-		t.setOutcomes(r.name, rounds)
-	}
-	t.Notes = append(t.Notes, fmt.Sprintf("Each name is locked and unlocked by a goroutine of its own, which may wait for %v (redsync: %v, with time-outs to match). Seconds until the last is done, in brackets of redsync in the same round, "+
-		"and the memory of the clients: medians of %d rounds. Failed calls and lost locks are of the worst round.", crowdWait, rivalWait, s.rounds))
-	return t, nil
-}
-
-// setOutcomes fills a row.
-func (t *table) setOutcomes(name string, rounds [][]outcome) {
-	for i, column := range t.Columns {
-		var seconds, ratios, memory []float64
-		failed, lost := 0, 0
-		for round, o := range rounds[i] {
-			seconds, memory = append(seconds, o.Took.Seconds()), append(memory, float64(o.Memory>>20))
-			failed, lost = max(failed, o.Failed), max(lost, o.Lost)
-			if i == 0 && rounds[1] != nil {
-				ratios = append(ratios, o.Took.Seconds()/rounds[1][round].Took.Seconds())
-			}
-		}
-		if seconds == nil {
-			continue
-		}
-		text := short(median(seconds))
-		if ratios != nil {
-			text += fmt.Sprintf(" (%.2f)", median(ratios))
-		}
-		text += fmt.Sprintf("; %.0f MB; %d failed", median(memory), failed)
-		if rounds[1] == nil {
-			text += fmt.Sprintf(", %d lost", lost)
-		}
-		t.set(name, column, text, map[string]float64{"seconds": median(seconds), "ratio": median(ratios), "mb": median(memory), "failed": float64(failed), "lost": float64(lost)})
+		r.set(row, columns[i], text, n)
 	}
 }
 
-// gather has processes do a job on a new fleet. They begin when all are ready.
-func gather(j job, processes int, same bool) (all outcome, err error) {
-	fleet, _, stop, err := open()
-	if err != nil {
-		return all, err
-	}
-	defer stop()
-	program, err := os.Executable()
-	if err != nil {
-		return all, err
-	}
+// gather has processes do a job. They begin when all are ready.
+func gather(j job, processes int) numbers {
 	begin, signal, err := os.Pipe()
-	if err != nil {
-		return all, err
-	}
+	check(err)
 	defer begin.Close()
 	defer signal.Close()
-	var reports []*bufio.Reader
+	var reports []*json.Decoder
 	for i := range processes {
-		if j.URLs = fleet.URLs(); !same {
-			j.Prefix = fmt.Sprint(i, "/")
-		}
-		text, _ := json.Marshal(j)
-		cmd := exec.Command(program)
-		cmd.Env, cmd.Stdin, cmd.Stderr = append(os.Environ(), jobEnv+"="+string(text)), begin, os.Stderr
-		out, err := cmd.StdoutPipe()
-		if err == nil {
-			err = cmd.Start()
-		}
-		if err != nil {
-			return all, err
-		}
+		cmd := exec.Command(must(os.Executable()))
+		cmd.Env, cmd.Stdin, cmd.Stderr = append(os.Environ(), jobEnv+"="+string(must(json.Marshal(j)))), begin, os.Stderr
+		reports = append(reports, json.NewDecoder(must(cmd.StdoutPipe())))
+		check(cmd.Start())
 		defer func() { _ = cmd.Process.Kill(); _ = cmd.Wait() }()
-		reports = append(reports, bufio.NewReader(out))
-		if _, err := reports[i].ReadString('\n'); err != nil {
-			return all, fmt.Errorf("a process did not get ready: %w", err)
+		if err := reports[i].Decode(new(numbers)); err != nil {
+			check(fmt.Errorf("a process did not get ready: %w", err))
 		}
 	}
 	_ = signal.Close()
-	for _, report := range reports {
-		var o outcome
-		if err := json.NewDecoder(report).Decode(&o); err != nil {
-			return all, fmt.Errorf("a process did not report: %w", err)
+	all := make(series, processes)
+	for i, report := range reports {
+		if err := report.Decode(&all[i]); err != nil {
+			check(fmt.Errorf("a process did not report: %w", err))
 		}
-		all = outcome{max(all.Took, o.Took), all.Failed + o.Failed, all.Lost + o.Lost, all.Memory + o.Memory}
 	}
-	return all, nil
+	return numbers{"seconds": all.max("seconds"), "failed": all.sum("failed"), "lost": all.sum("lost"), "mb": all.sum("mb")}
 }
 
-// work does a job. It writes a line when it is ready, begins at the end of its input, and writes its outcome.
-func work(text string) error {
-	quietGoRedis()
+// work does a job. It reports when it is ready, begins at the end of its input, and reports what came of it.
+func work(text string) {
 	var j job
-	if err := json.Unmarshal([]byte(text), &j); err != nil {
-		return err
+	check(json.Unmarshal([]byte(text), &j))
+	var s subject
+	wait, prefix := crowdWait, fmt.Sprint(os.Getpid(), "/")
+	if j.Same {
+		prefix = ""
 	}
-	sub, held, err := j.open()
-	if err != nil {
-		return err
-	}
-	fmt.Println("ready")
-	_, _ = io.Copy(io.Discard, os.Stdin)
-	began, valid := time.Now(), time.Time{}
-	for _, k := range held {
-		if until := k.Until(); until.After(valid) {
-			valid = until
-		}
-	}
-	wait := crowdWait
 	if j.Rival {
-		wait = rivalWait
+		var clients []redis.UniversalClient
+		for _, url := range j.URLs {
+			clients = append(clients, redis.NewClient(must(redis.ParseURL(url))))
+		}
+		// With its defaults most calls fail.
+		s, wait = redsyncOn(clients, failFast, patient, redsync.WithExpiry(rivalWait), redsync.WithTimeoutFactor(0.5)), rivalWait
+	} else {
+		s = using(must(redlock.Open(j.URLs)))
 	}
-	o := outcome{Failed: atOnce(j.Names, wait, func(ctx context.Context, i int) error {
-		unlock, err := sub.lock(ctx, fmt.Sprint(j.Prefix, i))
+	held := s.hold(j.Held)
+	fmt.Println("{}")
+	_, _ = io.Copy(io.Discard, os.Stdin)
+	began, valid := time.Now(), time.Duration(0)
+	for _, k := range held {
+		valid = max(valid, k.Until().Sub(began))
+	}
+	failed := atOnce(j.Names, wait, func(ctx context.Context, i int) error {
+		unlock, err := s.lock(ctx, fmt.Sprint(prefix, i))
 		if err == nil {
 			_ = unlock(context.Background())
 		}
 		return err
-	})}
-	o.Took = time.Since(began)
-	time.Sleep(time.Until(valid)) // a lock that was not renewed has ended by then
-	for _, k := range held {
-		if k.Err() != nil {
-			o.Lost++
-		}
-	}
-	var m runtime.MemStats
-	runtime.ReadMemStats(&m)
-	o.Memory = m.Sys
-	return json.NewEncoder(os.Stdout).Encode(o)
+	})
+	took := time.Since(began)
+	time.Sleep(valid - took) // a lock that was not renewed has ended by then
+	n := numbers{"seconds": took.Seconds(), "failed": failed, "lost": lost(held), "mb": float64(memory().Sys) / (1 << 20)}
+	check(json.NewEncoder(os.Stdout).Encode(n))
 }
 
-// open makes the library of a job, and takes the locks that it holds.
-func (j job) open() (sub subject, held []*redlock.Lock, err error) {
-	if j.Rival {
-		var clients []redis.UniversalClient
-		for _, url := range j.URLs {
-			o, err := redis.ParseURL(url)
-			if err != nil {
-				return sub, nil, err
-			}
-			clients = append(clients, redis.NewClient(o))
-		}
-		connect := func(*redlocktest.Fleet) []redis.UniversalClient { return clients }
-		sub, err = patientRival(connect, redsync.WithExpiry(rivalWait), redsync.WithTimeoutFactor(0.5))(nil) // with its defaults most calls fail
-		return sub, nil, err
+// hold takes n locks that renew themselves.
+func (s subject) hold(n int) (held []*redlock.Lock) {
+	for range n {
+		held = append(held, must(s.locker.Lock(context.Background(), freshName())))
 	}
-	l, err := redlock.Open(j.URLs)
-	sub, err = ours(l, err)
-	for i := 0; err == nil && i < j.Held; i++ {
-		k, failed := l.Lock(context.Background(), fmt.Sprint("held/", i))
-		held, err = append(held, k), failed
-	}
-	return sub, held, err
+	return held
 }
 
-// patientRival is redsync that tries for as long as its ctx allows.
-func patientRival(connect func(*redlocktest.Fleet) []redis.UniversalClient, opts ...redsync.Option) func(*redlocktest.Fleet) (subject, error) {
-	return rival(connect, append(opts, redsync.WithFailFast(true), redsync.WithTries(1<<30))...)
+func lost(held []*redlock.Lock) float64 {
+	return float64(len(slices.DeleteFunc(held, func(k *redlock.Lock) bool { return k.Err() == nil })))
 }
 
-// atOnce makes n calls at once, and returns how many have failed.
-func atOnce(n int, wait time.Duration, call func(ctx context.Context, i int) error) int {
-	ctx, cancel := context.WithTimeout(context.Background(), wait)
-	defer cancel()
-	var failed atomic.Int64
-	var all sync.WaitGroup
-	for i := range n {
-		all.Go(func() {
-			if call(ctx, i) != nil {
-				failed.Add(1)
-			}
+// renewal holds many locks for a while and counts what that takes.
+func renewal(r *run) {
+	fleet := start(5)
+	defer fleet.Close()
+	calm, idle, most := runtime.NumGoroutine(), memory().HeapAlloc, 0
+	s := ours(redlock.WithTTL(r.ttl))(fleet)
+	defer s.close()
+	held := s.hold(r.locks)
+	time.Sleep(r.ttl / 2) // the first renewals are behind them
+	runtime.GC()
+	heap := (float64(memory().HeapAlloc) - float64(idle)) / float64(r.locks) / 1024
+	cpu, began := cpuTime(), time.Now()
+	for ; time.Since(began) < r.steady; time.Sleep(50 * time.Millisecond) { // more often would cost as much as it measures
+		most = max(most, runtime.NumGoroutine()-calm)
+	}
+	row := fmt.Sprintf("%d locks held for %v, TTL %v", r.locks, r.steady, r.ttl)
+	r.set(row, "CPU of the client, % of a core", "${percent.1}", numbers{"percent": 100 * ms(cpuTime()-cpu) / ms(time.Since(began))})
+	r.set(row, "goroutines at most", "${goroutines.0}", numbers{"goroutines": float64(most)})
+	r.set(row, "locks lost", "${lost.0}", numbers{"lost": lost(held)})
+	r.set(row, "heap for each, KB", "${heap.1}", numbers{"heap": heap})
+}
+
+// bystanders measures what others get where a library might take load for a fault.
+func bystanders(r *run) {
+	both := []entrant{{"`redlock`", 5, ours()}, {reference, 5, rival(defaults, failFast, patient)}}
+	row := func(name, text string, entrants []entrant, measure func(subject) numbers, opts ...redlocktest.Option) {
+		all := r.inTurns(name, len(entrants), func(i int) (n numbers) {
+			alone(entrants[i].open, func(s subject) { n = measure(s) }, opts...)
+			return n
 		})
+		for i, s := range all {
+			n := numbers{}
+			for key := range s[0] {
+				if n[key] = s.median(key); key == "failed" {
+					n[key] = s.max(key)
+				}
+			}
+			r.set(name, entrants[i].name, text, n)
+		}
 	}
-	all.Wait()
-	return int(failed.Load())
+	row(fmt.Sprintf("a free name after an outage in which %d calls gave up", 2*r.locks),
+		"${ms.0} ms", both, r.afterOutage, redlocktest.Proxied())
+	row("two goroutines, nodes 150 ms away: tries that failed", "${failed.0} of ${tries.0}", both, r.farAway, redlocktest.Proxied())
+	row(fmt.Sprintf("%d readers behind a writer: the last after its `Unlock`; p99 of other names meanwhile, and before", r.locks*2/5),
+		"${ms.0} ms; ${p99.1} ms, ${before.1} ms; ${failed.0} failed", both[:1], r.readerStorm) // redsync has no readers
+	r.note("Default options. Medians of %d rounds; failures are of the worst.", r.rounds)
+}
+
+// afterOutage stops all nodes. Calls come and give up after a second; the last one waits on.
+func (r *run) afterOutage(s subject) numbers {
+	lock := func(within time.Duration) error {
+		ctx, cancel := context.WithTimeout(context.Background(), within)
+		defer cancel()
+		_, err := s.lock(ctx, freshName())
+		return err
+	}
+	for _, n := range s.fleet.Nodes() {
+		n.Pause()
+	}
+	atOnce(2*r.locks, crowdWait, func(_ context.Context, i int) error {
+		time.Sleep(r.each * time.Duration(i) / time.Duration(r.locks))
+		return lock(time.Second)
+	})
+	back := time.Now().Add(time.Second)
+	for _, n := range s.fleet.Nodes() {
+		time.AfterFunc(time.Second, n.Resume)
+	}
+	check(lock(crowdWait))
+	return numbers{"ms": ms(time.Since(back))}
+}
+
+func (r *run) farAway(s subject) numbers {
+	for _, n := range s.fleet.Nodes() {
+		n.Delay(75 * time.Millisecond)
+	}
+	got := s.pairs(2, 2*r.each)
+	return numbers{"failed": got["failed"], "tries": got["pairs"]}
+}
+
+// readerStorm has the readers of four Lockers wait for a writer, and one goroutine try other names.
+func (r *run) readerStorm(s subject) numbers {
+	var lockers [4]*redlock.Locker
+	for i := range lockers {
+		lockers[i] = must(redlock.Open(s.fleet.URLs()))
+		defer lockers[i].Close()
+	}
+	before, unlock := s.pairs(1, r.each/2), must(s.lock(context.Background(), "storm"))
+	freed, others := time.Now().Add(r.each), make(chan numbers, 1)
+	time.AfterFunc(r.each, func() { _ = unlock(context.Background()) })
+	go func() { others <- s.pairs(1, 2*r.each) }()
+	var last atomic.Int64
+	failed := atOnce(r.locks*2/5, crowdWait, func(ctx context.Context, i int) error {
+		k, err := lockers[i%len(lockers)].RLock(ctx, "storm")
+		if last.Store(int64(time.Since(freed))); err == nil {
+			time.Sleep(r.each / 2)
+			err = k.Unlock(ctx)
+		}
+		return err
+	})
+	meanwhile := <-others
+	failed += meanwhile["failed"]
+	return numbers{"ms": ms(time.Duration(last.Load())), "p99": meanwhile["p99"], "before": before["p99"], "failed": failed}
 }

@@ -4,196 +4,274 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"runtime"
-	"slices"
+	"strings"
+	"sync/atomic"
 	"time"
 
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/internal/load"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// faults measures what nodes that are slow, stopped or dead cost their users.
-func faults(s settings) (*table, error) {
-	t := &table{}
+// The suites in which nodes are slow, stopped or dead.
+
+// dogged waits for every node, a stopped one too: there it takes seconds for a call, and is asked a few times only.
+const dogged = "redsync"
+
+var variants = []entrant{
+	{"`redlock.New`", 5, func(fleet *redlocktest.Fleet) subject { return using(must(redlock.New(fleet.Clients()))) }},
+	{"`redlock.Open`", 5, ours()},
+	{dogged, 5, rival(defaults)},
+	{reference, 5, rival(defaults, failFast)},
+	{"redsync, tuned clients", 5, rival(tuned)},
+}
+
+// episode is a fault of the last nodes of a fleet.
+type episode struct {
+	name         string
+	nodes        int
+	strike, heal func(*server)
+	// The fault lasts for warmup before it is measured, so that whoever learns from it has learnt.
+	// After recovery every node is in use again.
+	warmup, recovery time.Duration
+	hangs            bool
+}
+
+type server = redlocktest.Node
+
+func delay(d time.Duration) func(*server) { return func(n *server) { n.Delay(d) } }
+func restart(n *server)                   { check(n.Restart()) }
+
+func faults(r *run) {
+	r.episode(episode{name: "all five well"})
+	r.episode(episode{"one 50 ms away in each direction", 1, delay(50 * time.Millisecond), delay(0), time.Second, time.Second / 5, false},
+		redlocktest.Proxied())
+	r.episode(episode{"one stopped (SIGSTOP)", 1, (*server).Pause, (*server).Resume, 2 * time.Second, 1500 * time.Millisecond, true})
+	r.episode(episode{"two killed", 2, (*server).Kill, restart, time.Second, 12 * time.Second, false}) // a quarantine is 10 s
 	for _, v := range variants {
-		t.Columns = append(t.Columns, v.name)
-	}
-	for _, e := range episodes {
-		if err := e.run(s, t); err != nil {
-			return t, fmt.Errorf("%s: %w", e.name, err)
+		fmt.Fprintln(progress, v.name)
+		alone(v.open, func(s subject) { r.noMajority(v.name, s) })
+		if v.name != dogged {
+			alone(v.open, func(s subject) { r.pileUp(v.name, s) })
 		}
+		alone(v.open, func(s subject) { r.keysOfSlow(v.name, s) }, redlocktest.Proxied())
+		alone(v.open, func(s subject) { r.keysOfCancelled(v.name, s) }, redlocktest.Proxied())
 	}
-	for _, part := range []func(settings, *table) error{noMajority, goroutines, keysOfSlow, keysOfCancelled} {
-		if err := part(s, t); err != nil {
-			return t, err
-		}
-	}
-	t.Notes = append(t.Notes,
-		fmt.Sprintf("Times of lock and unlock together, p50 / p99 / max in ms, and how many times the p50 and p99 of the same nodes when well; "+
-			"five `redis-server` processes without persistence on loopback, %d goroutines, a new name for every lock, no hold time, "+
-			"default options; medians of %d rounds in turns of %v each. The delay is made by a proxy, there for all variants, well or not.",
-			s.workers, s.rounds, s.each),
-		"Clients have go-redis's default options, for `redlock.New` too; tuned clients are as `redlock.Open` makes them (no retries, time-outs of 250 ms).",
-		fmt.Sprintf("redsync waits for the stopped node: with default clients this was measured once, with %d calls.", s.workers))
-	return t, nil
+	r.note("Times of lock and unlock together, p50 / p99 / max in ms, and how many times the p50 and p99 of the same nodes when well; "+
+		"five nodes, %d goroutines, a new name for every lock, no hold time, default options. %s "+
+		"The delay is made by a proxy, there for all variants, well or not.", r.workers, r.where())
+	r.note("Clients have go-redis's default options, for `redlock.New` too; " +
+		"tuned clients are as `redlock.Open` makes them (no retries, time-outs of 250 ms).")
+	r.note("redsync waits for the stopped node: with default clients this was measured once, with %d calls.", r.workers)
 }
 
-// on opens every variant on one new fleet and hands them over.
-func on(opts []redlocktest.Option, f func(fleet *redlocktest.Fleet, subjects []subject) error) error {
-	fleet, err := redlocktest.Start(5, append([]redlocktest.Option{redlocktest.Processes()}, opts...)...)
-	if err != nil {
-		return err
-	}
-	defer fleet.Close()
-	var subjects []subject
-	for _, v := range variants {
-		s, err := v.open(fleet)
-		if err != nil {
-			return err
+// episode measures every variant, well and under the fault.
+func (r *run) episode(e episode, opts ...redlocktest.Option) {
+	enter(variants, func(subjects []subject) {
+		for _, s := range subjects {
+			s.pairs(r.workers, r.each/4)
 		}
-		defer s.close()
-		subjects = append(subjects, s)
-	}
-	return f(fleet, subjects)
-}
-
-// noMajority kills three nodes and looks at what the callers are told.
-func noMajority(s settings, t *table) error {
-	const tries = 20
-	return on(nil, func(fleet *redlocktest.Fleet, subjects []subject) error {
-		for i := range subjects {
-			closed(subjects[i], s.workers, s.each/4)
-		}
-		var dead []string
-		for _, n := range fleet.Nodes()[2:] {
-			n.Kill()
-			dead = append(dead, n.Addr())
-		}
-		slices.Sort(dead)
-		for i, v := range variants {
-			fmt.Fprintf(s.log, "three killed, %s\n", v.name)
-			wrong, named := 0, 0
-			var took sample
-			for range tries {
-				began := time.Now()
-				_, err := subjects[i].try(context.Background(), freshName())
-				took.Took = append(took.Took, time.Since(began))
-				switch {
-				case err == nil:
-					wrong++
-				case errors.Is(err, redlock.ErrNoQuorum) && slices.Equal(blamed(err), dead):
-					named++
-				}
+		well := make([]series, len(variants))
+		var recovered time.Time
+		ill := r.inTurns(e.name, len(variants), func(i int) numbers {
+			time.Sleep(time.Until(recovered))
+			s, slow := subjects[i], e.hangs && variants[i].name == dogged
+			well[i] = append(well[i], s.pairs(r.workers, r.each))
+			if e.nodes == 0 || slow && len(well[i]) > 1 {
+				return nil
 			}
-			slices.Sort(took.Took)
-			text := fmt.Sprintf("error in %s / %s / %s", short(ms(took.Quantile(0.5))), short(ms(took.Quantile(0.99))), short(ms(took.Quantile(1))))
-			if named > 0 {
-				text = fmt.Sprintf("`ErrNoQuorum`, %d of %d name the three, in %s", named, tries, text[len("error in "):])
-			}
-			if wrong > 0 {
-				text += fmt.Sprintf(", %d of %d locked", wrong, tries)
-			}
-			t.set("three killed: the answer", v.name, text, map[string]float64{
-				"max": ms(took.Quantile(1)), "locked": float64(wrong), "named": float64(named), "tries": tries})
-		}
-		return nil
-	})
-}
-
-// blamed lists the nodes that an error of ours names, sorted.
-func blamed(err error) []string {
-	var nodes []string
-	var walk func(error)
-	walk = func(err error) {
-		switch e := err.(type) {
-		case *redlock.NodeError:
-			nodes = append(nodes, e.Node)
-		case interface{ Unwrap() []error }:
-			for _, inner := range e.Unwrap() {
-				walk(inner)
-			}
-		}
-	}
-	walk(err)
-	slices.Sort(nodes)
-	return slices.Compact(nodes)
-}
-
-// goroutines counts what piles up behind a stopped node.
-func goroutines(s settings, t *table) error {
-	const rate = 1000
-	return on(nil, func(fleet *redlocktest.Fleet, subjects []subject) error {
-		for i, v := range variants {
-			if v.patient {
-				continue
-			}
-			fmt.Fprintf(s.log, "%d locks per second with one node stopped, %s\n", rate, v.name)
-			closed(subjects[i], s.workers, s.each/4)
 			calm := runtime.NumGoroutine()
-			fleet.Node(4).Pause()
-			taken, most := steady(subjects[i], rate, s.steady)
-			fleet.Node(4).Resume()
+			for _, n := range s.fleet.Nodes()[5-e.nodes:] {
+				e.strike(n)
+			}
+			if !slow {
+				s.pairs(r.workers, e.warmup)
+			}
+			got := s.pairs(r.workers, r.each)
+			for _, n := range s.fleet.Nodes()[5-e.nodes:] {
+				e.heal(n)
+			}
 			drain(calm)
-			t.set(fmt.Sprintf("one stopped, %d locks/s for %v: goroutines at most", rate, s.steady), v.name,
-				fmt.Sprintf("%d (%.0f locks/s)", most, float64(taken)/s.steady.Seconds()),
-				map[string]float64{"goroutines": float64(most), "locks": float64(taken)})
-		}
-		return nil
-	})
-}
-
-// keysOfSlow counts the keys on the nodes a second after the last unlock, when
-// one node is slow.
-func keysOfSlow(s settings, t *table) error {
-	const locks = 200
-	return keys(s, t, fmt.Sprintf("keys left 1 s after %d locks, one node 50 ms away", locks), func(fleet *redlocktest.Fleet, sub subject) (int, error) {
-		fleet.Node(4).Delay(50 * time.Millisecond)
-		defer fleet.Node(4).Delay(0)
-		for range locks {
-			if err := pair(sub); err != nil {
-				return 0, err
-			}
-		}
-		time.Sleep(time.Second)
-		return len(fleet.Keys("bench:*")), nil
-	})
-}
-
-// keysOfCancelled does so after attempts that were cancelled at random moments.
-func keysOfCancelled(s settings, t *table) error {
-	const attempts = 600
-	return keys(s, t, fmt.Sprintf("keys left 1 s after %d attempts, cancelled at random moments", attempts), func(fleet *redlocktest.Fleet, sub subject) (int, error) {
-		for _, n := range fleet.Nodes() {
-			n.Delay(time.Millisecond)
-			defer n.Delay(0)
-		}
-		won := cancelled(sub, attempts, s.workers, 6*time.Millisecond)
-		fmt.Fprintf(s.log, "  %d of %d were not cancelled in time\n", won, attempts)
-		time.Sleep(time.Second)
-		return len(fleet.Keys("bench:*")), nil
-	})
-}
-
-func keys(s settings, t *table, name string, count func(*redlocktest.Fleet, subject) (int, error)) error {
-	return on(behindProxy, func(fleet *redlocktest.Fleet, subjects []subject) error {
+			recovered = time.Now().Add(e.recovery)
+			return got
+		})
 		for i, v := range variants {
-			fmt.Fprintf(s.log, "%s, %s\n", name, v.name)
-			if err := pair(subjects[i]); err != nil {
-				return err
+			r.setTimes(e.name, v.name, ill[i], well[i])
+		}
+	}, opts...)
+}
+
+func (t *table) setTimes(row, column string, ill, well series) {
+	s, text := well, "$p50 / $p99 / $max"
+	if ill != nil {
+		s, text = ill, text+" (×${p50 ratio}, ×${p99 ratio})"
+	}
+	n := s.medians("p50", "p99", "max")
+	if n["pairs"], n["errors"] = s.sum("pairs"), s.sum("failed"); ill != nil {
+		for _, q := range []string{"p50", "p99"} {
+			n["well "+q], n[q+" ratio"] = well.median(q), n[q]/well.median(q)
+		}
+	}
+	t.set(row, column, text+"|${errors.0} of ${pairs.0} failed", n)
+}
+
+// drain waits until the goroutines that calls have left behind are gone, down to the number before.
+func drain(before int) {
+	for end := time.Now().Add(30 * time.Second); runtime.NumGoroutine() > before+20 && time.Now().Before(end); {
+		time.Sleep(20 * time.Millisecond)
+	}
+}
+
+// noMajority kills three nodes and looks at what the caller is told.
+func (r *run) noMajority(column string, s subject) {
+	s.pairs(r.workers, r.each/4)
+	for _, n := range s.fleet.Nodes()[2:] {
+		n.Kill()
+	}
+	var took load.Sample
+	n := numbers{"tries": 20, "locked": 0, "named": 0}
+	for range 20 {
+		began := time.Now()
+		_, err := s.try(context.Background(), freshName())
+		took.Took = append(took.Took, time.Since(began))
+		named := errors.Is(err, redlock.ErrNoQuorum)
+		for i, node := range s.fleet.Nodes() {
+			named = named && strings.Contains(err.Error(), "node "+node.Addr()+":") == (i >= 2)
+		}
+		if err == nil {
+			n["locked"]++
+		} else if named {
+			n["named"]++
+		}
+	}
+	text := "error"
+	if n["max"] = times(took)["max"]; n["named"] > 0 {
+		text = "`ErrNoQuorum`, ${named.0} of 20 name the three,"
+	}
+	r.set("three killed: the answer", column, text+times(took).format(" in $p50 / $p99 / $max")+"|${locked.0} of 20 locked", n)
+}
+
+// pileUp counts the goroutines behind a stopped node, beside those of a steady load.
+func (r *run) pileUp(column string, s subject) {
+	const rate, workers = 1000, 64
+	s.pairs(r.workers, r.each/4)
+	calm, most := runtime.NumGoroutine(), 0
+	s.fleet.Node(4).Pause()
+	var due, won atomic.Int64
+	began := time.Now()
+	during(time.Millisecond, func() { most = max(most, runtime.NumGoroutine()-calm-workers-1) }, func() {
+		_, _ = load.Run(workers, r.steady, func(int) (time.Duration, error) {
+			at := time.Duration(due.Add(1)) * time.Second / rate
+			if time.Sleep(at - time.Since(began)); at <= r.steady && s.pair(context.Background()) == nil {
+				won.Add(1)
 			}
-			left, err := count(fleet, subjects[i])
-			if err != nil {
-				return fmt.Errorf("%s: %s: %w", name, v.name, err)
-			}
-			t.set(name, v.name, fmt.Sprint(left), map[string]float64{"keys": float64(left)})
-			for _, n := range fleet.Nodes() { // the next finds none of these
-				for key := range fleet.Keys("bench:*") {
-					if err := n.Client().Del(context.Background(), key).Err(); err != nil {
-						return err
-					}
-				}
-			}
+			return 0, nil
+		})
+	})
+	s.fleet.Node(4).Resume()
+	drain(calm)
+	r.set(fmt.Sprintf("one stopped, %d locks/s for %v: goroutines at most", rate, r.steady), column,
+		fmt.Sprintf("%d (%.0f locks/s)", most, float64(won.Load())/r.steady.Seconds()),
+		numbers{"goroutines": float64(most), "locks": float64(won.Load())})
+}
+
+func (r *run) keysOfSlow(column string, s subject) {
+	check(s.pair(context.Background()))
+	s.fleet.Node(4).Delay(50 * time.Millisecond)
+	for range 200 {
+		check(s.pair(context.Background()))
+	}
+	r.keysLeft("200 locks, one node 50 ms away", column, s)
+}
+
+func (r *run) keysOfCancelled(column string, s subject) {
+	check(s.pair(context.Background()))
+	for _, n := range s.fleet.Nodes() {
+		n.Delay(time.Millisecond)
+	}
+	var made atomic.Int64
+	atOnce(r.workers, time.Hour, func(ctx context.Context, _ int) error {
+		for made.Add(1) <= 600 {
+			ctx, cancel := context.WithTimeout(ctx, rand.N(6*time.Millisecond))
+			_ = s.pair(ctx)
+			cancel()
 		}
 		return nil
 	})
+	r.keysLeft("600 attempts, cancelled at random moments", column, s)
+}
+
+func (r *run) keysLeft(after, column string, s subject) {
+	time.Sleep(time.Second)
+	r.set("keys left 1 s after "+after, column, "${keys.0}", numbers{"keys": float64(len(s.fleet.Keys("bench:*")))})
+}
+
+// strain measures this library alone where nodes hold it up.
+func strain(r *run) {
+	for _, workers := range []int{8, 64, 256} {
+		alone(ours(), func(s subject) { r.stopped(s, workers) })
+	}
+	for _, trip := range []time.Duration{5 * time.Millisecond, 50 * time.Millisecond} {
+		alone(ours(), func(s subject) { r.distant(s, trip) }, redlocktest.Proxied())
+	}
+	r.note("Five nodes, default options. %s Stopped is SIGSTOP in the midst of the load; what the first time-outs cost is part of it. "+
+		"The distance is made by a proxy; p50 of Lock alone against the p50 of a PING to the nodes that are not ten times as far.", r.where())
+}
+
+// stopped compares the throughput with a node that stops under load with that of the moment before.
+func (r *run) stopped(s subject, workers int) {
+	s.pairs(workers, r.each/2)
+	row := "one node stopped, " + many(workers, "goroutines")
+	all := r.inTurns(row, 1, func(int) (ill numbers) {
+		well, calm, most, heap := s.pairs(workers, r.each), runtime.NumGoroutine(), 0, uint64(0)
+		strike := time.AfterFunc(r.each/10, s.fleet.Node(4).Pause)
+		during(20*time.Millisecond, func() { most, heap = max(most, runtime.NumGoroutine()-calm-workers-1), max(heap, memory().HeapAlloc) },
+			func() { ill = s.pairs(workers, r.each) })
+		strike.Stop()
+		s.fleet.Node(4).Resume()
+		time.Sleep(1500 * time.Millisecond) // a probe finds it, debts are paid
+		if ill["failed"] > 0 {
+			check(fmt.Errorf("%.0f of the locks failed while one node of five was stopped", ill["failed"]))
+		}
+		ill["ratio"], ill["goroutines"], ill["heap_mb"] = ill["rate"]/well["rate"], float64(most), float64(heap)/(1<<20)
+		return ill
+	})[0]
+	n := all.medians("rate", "ratio")
+	n["goroutines"], n["heap_mb"] = all.max("goroutines"), all.max("heap_mb")
+	r.set(row+": per second (of well); goroutines beside the load, heap at most", "`redlock`",
+		"${rate.0} (${ratio.2}); ${goroutines.0}, ${heap_mb.0} MB", n)
+}
+
+// distant measures Lock on nodes that are a round trip away, and one that is ten.
+func (r *run) distant(s subject, trip time.Duration) {
+	for _, n := range s.fleet.Nodes() {
+		n.Delay(trip / 2)
+	}
+	s.fleet.Node(4).Delay(5 * trip)
+	ctx, near := context.Background(), redis.NewClient(s.fleet.Node(0).Options())
+	defer near.Close()
+	p50 := func(f func() error) float64 {
+		return times(must(load.Run(1, r.each, func(int) (time.Duration, error) {
+			began := time.Now()
+			err := f()
+			return time.Since(began), err
+		})))["p50"]
+	}
+	row := fmt.Sprintf("nodes %v away, one %v", trip, 10*trip)
+	all := r.inTurns(row, 1, func(int) numbers {
+		ping := p50(func() error { return near.Ping(ctx).Err() })
+		lock := p50(func() error {
+			unlock, err := s.try(ctx, freshName())
+			if err == nil {
+				time.AfterFunc(r.each, func() { _ = unlock(ctx) }) // when the last was taken
+			}
+			return err
+		})
+		return numbers{"p50": lock, "ratio": lock / ping}
+	})[0]
+	r.set(row+": p50 of Lock in ms (of a round trip)", "`redlock`", "$p50 (${ratio.2})", all.medians("p50", "ratio"))
 }

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -13,80 +12,44 @@ import (
 // measuredBy is the line below a table that names the command behind it.
 var measuredBy = regexp.MustCompile("\\(`go -C bench run \\. ([^`]+)`\\)")
 
-// page measures the tables of a page again. Each one whose command stands below
-// it is replaced, and with it the file that its chart is drawn from.
-func page(args []string) error {
+// page measures the tables of a page again: each one whose command stands below it is replaced.
+func page(args []string) {
 	if len(args) == 0 {
-		return errors.New("usage: go -C bench run . page FILE.md [SUITE ...]; without suites all tables are measured again")
+		check(errors.New("usage: go -C bench run . page FILE.md [SUITE ...]; without suites all tables are measured again"))
 	}
 	file, wanted := args[0], args[1:]
-	for _, suite := range wanted {
-		if suites[suite] == nil {
-			return fmt.Errorf("no suite is called %q", suite)
+	read := func() string { return string(must(os.ReadFile(file))) }
+	commands := slices.DeleteFunc(measuredBy.FindAllStringSubmatch(read(), -1), func(m []string) bool {
+		_, _, ok := tableAbove(read(), m[0]) // or it is a figure in a sentence
+		return !ok || len(wanted) > 0 && !slices.Contains(wanted, strings.Fields(m[1])[0])
+	})
+	for _, suite := range wanted { // rather now than after minutes
+		if !slices.ContainsFunc(commands, func(m []string) bool { return strings.Fields(m[1])[0] == suite }) {
+			check(fmt.Errorf("%s: no table of a suite %q is there", file, suite))
 		}
 	}
-	text, err := os.ReadFile(file)
-	if err != nil {
-		return err
+	if len(commands) == 0 {
+		check(fmt.Errorf("%s: no table is there", file))
 	}
-	count := 0
-	for _, m := range measuredBy.FindAllStringSubmatch(string(text), -1) {
-		command := strings.Fields(m[1])
-		if len(wanted) > 0 && !slices.Contains(wanted, command[0]) {
-			continue
+	for _, m := range commands {
+		r := must(parse(strings.Fields(m[1])))
+		check(r.measure())
+		before, after, ok := tableAbove(read(), m[0]) // who edits the page meanwhile keeps what he wrote
+		if !ok {
+			check(fmt.Errorf("the table of %s is no longer on the page", m[0]))
 		}
-		if _, _, err := tableAbove(string(text), m[0]); err != nil {
-			if len(wanted) > 0 {
-				return err // rather now than after minutes
-			}
-			continue // a figure in a sentence
-		}
-		result, _, err := measure(command)
-		if err != nil {
-			return err
-		}
-		// Who edits the page meanwhile keeps what he wrote.
-		if text, err = os.ReadFile(file); err != nil {
-			return err
-		}
-		from, to, err := tableAbove(string(text), m[0])
-		if err != nil {
-			return err
-		}
-		text = []byte(string(text[:from]) + result.grid() + string(text[to:]))
-		if err := os.WriteFile(file, text, 0o644); err != nil {
-			return err
-		}
-		drawnFrom := filepath.Join(filepath.Dir(file), "bench", result.Suite+".json")
-		if _, err := os.Stat(drawnFrom); err == nil {
-			if err := result.save(drawnFrom); err != nil {
-				return err
-			}
-		}
-		fmt.Printf("%s: %s\n", file, result.Command)
-		count++
+		check(os.WriteFile(file, []byte(before+r.grid()+after), 0o644))
+		fmt.Printf("%s: %s\n", file, r.Command)
 	}
-	if count == 0 {
-		return fmt.Errorf("%s: no such table is there", file)
-	}
-	return nil
 }
 
-// tableAbove finds the last table before a command, which starts with an empty
-// cell as those of the suites do.
-func tableAbove(text, command string) (from, to int, err error) {
-	end := strings.Index(text, command)
-	if end < 0 {
-		return 0, 0, fmt.Errorf("%s is no longer on the page", command)
+// tableAbove cuts out the last table before a command, under the same heading. It starts with
+// an empty cell, as those of the suites do.
+func tableAbove(text, command string) (before, after string, ok bool) {
+	above, _, ok := strings.Cut(text, command)
+	from := strings.LastIndex(above, "\n|  |") + 1
+	for after = text[from:]; strings.HasPrefix(after, "|"); {
+		_, after, _ = strings.Cut(after, "\n")
 	}
-	from = strings.LastIndex(text[:end], "\n|  |")
-	if from < 0 || strings.Contains(text[from:end], "\n#") {
-		return 0, 0, fmt.Errorf("no table stands above %s under the same heading", command)
-	}
-	from++
-	to = from
-	for strings.HasPrefix(text[to:], "|") {
-		to += strings.IndexByte(text[to:], '\n') + 1
-	}
-	return from, to, nil
+	return text[:from], after, ok && from > 0 && !strings.Contains(above[from:], "\n#")
 }

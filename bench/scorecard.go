@@ -11,7 +11,6 @@ import (
 	"github.com/go-redsync/redsync/v4"
 
 	"github.com/quorumlock/redlock/chaos"
-	"github.com/quorumlock/redlock/chaos/check"
 	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
@@ -23,58 +22,49 @@ const judgedTTL = time.Second
 // judged are the locks, used as their own documentation says, with the chaos suite for a
 // user. Those for one server use the first of the five.
 var judged = []entrant{
-	{"`redlock`", 5, openOurs(redlock.WithTTL(judgedTTL), redlock.WithMinQuarantine(judgedTTL), redlock.WithNodeTimeout(judgedTTL/8))},
+	{"`redlock`", 5, ours(redlock.WithTTL(judgedTTL), redlock.WithMinQuarantine(judgedTTL), redlock.WithNodeTimeout(judgedTTL/8))},
 	{"redsync", 5, rival(tuned)},
-	{"redsync, `WithFailFast`", 5, rival(tuned, redsync.WithFailFast(true))},
-	{"redsync, `WithSetNXOnExtend`", 5, rival(tuned, redsync.WithFailFast(true), redsync.WithSetNXOnExtend())},
-	{"redislock, one node", 5, oneNodeLock},
+	{"redsync, `WithFailFast`", 5, rival(tuned, failFast)},
+	{"redsync, `WithSetNXOnExtend`", 5, rival(tuned, failFast, redsync.WithSetNXOnExtend())},
+	{"redislock, one node", 5, bsm},
 	{"rueidislock, one node", 5, rueidisFor(judgedTTL)},
 }
 
-// extended keeps a lock by asking for more time every third of its TTL, as the others
-// leave it to their users. until says how long the lock may be believed in. It and extend
-// are called by one goroutine only.
-func extended(until func() time.Time, extend func(ctx context.Context) error, ttl time.Duration, unlock func(context.Context) error) *chaos.Taken {
+// extended keeps a lock by asking for more time every third of its TTL, as the others leave it to
+// their users. extend is told until when the lock may be believed in, and says so anew.
+func extended(until time.Time, ttl time.Duration, unlock unlocker, extend func(context.Context, time.Time) time.Time) *chaos.Taken {
 	ctx, stop := context.WithCancel(context.Background())
 	var valid atomic.Pointer[time.Time]
-	look := func() { now := until(); valid.Store(&now) }
-	look()
+	valid.Store(&until)
 	var over sync.WaitGroup
 	over.Go(func() {
 		for {
-			pause := time.NewTimer(ttl / 3)
 			select {
-			case <-pause.C:
+			case <-time.After(ttl / 3):
+				valid.Store(new(extend(ctx, *valid.Load())))
 			case <-ctx.Done():
-				pause.Stop()
 				return
 			}
-			_ = extend(ctx) // what it fails, until tells
-			look()
 		}
 	})
-	return &chaos.Taken{
-		Until: func() time.Time { return *valid.Load() },
-		Unlock: func(ctx context.Context) error {
-			stop()
-			over.Wait()
-			return unlock(ctx)
-		},
-	}
+	return &chaos.Taken{Until: func() time.Time { return *valid.Load() }, Unlock: func(ctx context.Context) error {
+		stop()
+		over.Wait()
+		return unlock(ctx)
+	}}
 }
 
-// trials are what befalls the nodes: random faults of one kind, or a plan.
+// trials are what befalls the nodes: a plan, or random faults of one kind.
 var trials = []struct {
 	name string
-	kind fault.Kind
-	plan string
+	chaos.Config
 }{
-	{name: "a voter restarts empty", plan: forgetful().String()},
-	{name: "nodes restart empty", kind: fault.KillEmpty},
-	{name: "nodes restart with what is on disk", kind: fault.KillKeep},
-	{name: "nodes hang", kind: fault.Pause},
-	{name: "replies get lost", kind: fault.CutOut},
-	{name: "connections break", kind: fault.Reset},
+	{"a voter restarts empty", chaos.Config{Plan: forgetful().String()}},
+	{"nodes restart empty", chaos.Config{Faults: []fault.Kind{fault.KillEmpty}}},
+	{"nodes restart with what is on disk", chaos.Config{Faults: []fault.Kind{fault.KillKeep}}},
+	{"nodes hang", chaos.Config{Faults: []fault.Kind{fault.Pause}}},
+	{"replies get lost", chaos.Config{Faults: []fault.Kind{fault.CutOut}}},
+	{"connections break", chaos.Config{Faults: []fault.Kind{fault.Reset}}},
 }
 
 // forgetful has a lock taken on three nodes while two are out of reach. One of the three
@@ -93,64 +83,35 @@ func forgetful() fault.Plan {
 	return p
 }
 
-// scorecard plays the same plans of the chaos suite on each lock.
-func scorecard(s settings) (*table, error) {
-	t := &table{}
-	for _, j := range judged {
-		t.Columns = append(t.Columns, j.name)
-	}
+// scorecard plays the same plans of the chaos suite on each lock, on a fleet of its own.
+func scorecard(r *run) {
 	for _, trial := range trials {
-		fmt.Fprintln(s.log, trial.name)
-		var mu sync.Mutex
-		var errs []error
+		fmt.Fprintln(progress, trial.name)
+		trial.TTL, trial.Runs, trial.Floors.Holds = judgedTTL, r.rounds, 1
+		found, errs := make([]*chaos.Found, len(judged)), make([]error, len(judged))
 		var all sync.WaitGroup
-		for _, j := range judged { // most of a plan is waiting
-			all.Go(func() {
-				text, numbers, err := judge(j, chaos.Config{TTL: judgedTTL, Runs: s.rounds, Floors: check.Tally{Holds: 1}, Plan: trial.plan}, trial.kind)
-				mu.Lock()
-				defer mu.Unlock()
-				t.set(trial.name, j.name, text, numbers)
-				errs = append(errs, err)
-			})
+		for i, e := range judged { // most of a plan is waiting
+			judge := func(s subject) {
+				found[i] = must(chaos.Judge(context.Background(), s.fleet, trial.Config, chaos.Subject{Name: e.name, Take: s.judge}))
+			}
+			all.Go(func() { errs[i] = attempt(func() { alone(e.open, judge, redlocktest.Proxied()) }) })
 		}
 		all.Wait()
-		if err := errors.Join(errs...); err != nil {
-			return t, err
+		check(errors.Join(errs...))
+		for i, f := range found {
+			text := "${had.0} % had"
+			if f.Grants > 0 {
+				text = "**two holders, ${grants.0} times**; " + text
+			}
+			if left := f.Checks["leftovers"]; left != nil && left.Found > 0 {
+				text += fmt.Sprintf("; %d keys left", left.Found)
+			}
+			r.set(trial.name, judged[i].name, text,
+				numbers{"grants": float64(f.Grants), "had": 100 * f.Stats.Slots.Part(), "holds": float64(f.Stats.Holds)})
 		}
 	}
-	t.Notes = append(t.Notes, fmt.Sprintf("Five `redis-server` processes, six clients, %d plans of %v for each fault, with the same seeds for all; a majority of the nodes is well most of the time. "+
-		"Each lock is used as its documentation says, and extended every third of its TTL. \"Two holders\" is how often a client was granted a name that another one still believed in; "+
-		"\"had\" is the part of the time in which a wanted name was held. Locks for one node use the first of the five.", s.rounds, 20*judgedTTL))
-	return t, nil
-}
-
-// judge plays plans on a fleet of its own. Random ones have one kind of fault.
-func judge(e entrant, cfg chaos.Config, kind fault.Kind) (text string, numbers map[string]float64, err error) {
-	fleet, err := redlocktest.Start(5, redlocktest.Processes(), redlocktest.Proxied())
-	if err != nil {
-		return "", nil, err
-	}
-	defer fleet.Close()
-	lock, err := e.open(fleet)
-	if err != nil {
-		return "", nil, fmt.Errorf("%s: %w", e.name, err)
-	}
-	defer lock.close()
-	if cfg.Plan == "" {
-		cfg.Faults = []fault.Kind{kind}
-	}
-	found, err := chaos.Judge(context.Background(), fleet, cfg,
-		chaos.Subject{Name: e.name, Take: lock.judge})
-	if err != nil {
-		return "", nil, fmt.Errorf("%s: %w", e.name, err)
-	}
-	had := 100 * found.Stats.Slots.Part()
-	text = fmt.Sprintf("%.0f %% had", had)
-	if found.Grants > 0 {
-		text = fmt.Sprintf("**two holders, %d times**; %s", found.Grants, text)
-	}
-	if left := found.Checks["leftovers"]; left != nil && left.Found > 0 {
-		text += fmt.Sprintf("; %d keys left", left.Found)
-	}
-	return text, map[string]float64{"grants": float64(found.Grants), "had": had, "holds": float64(found.Stats.Holds)}, nil
+	r.note("Five `redis-server` processes, six clients, %d plans of %v for each fault, with the same seeds for all; a majority of "+
+		"the nodes is well most of the time. Each lock is used as its documentation says, and extended every third of its TTL. "+
+		"\"Two holders\" is how often a client was granted a name that another one still believed in; \"had\" is the part of the "+
+		"time in which a wanted name was held. Locks for one node use the first of the five.", r.rounds, 20*judgedTTL)
 }

@@ -1,22 +1,20 @@
 package main
 
 import (
-	"context"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"os"
-	"os/exec"
 	"regexp"
 	"runtime"
 	"runtime/debug"
 	"slices"
 	"strings"
 
-	"github.com/redis/go-redis/v9"
+	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// table is the result of a suite: a row for each thing measured, a column for
-// each library.
+// table is the result of a suite: a row for each thing measured, a column for each library.
 type table struct {
 	Suite, Command, Versions, Date string
 	Cores                          int
@@ -33,53 +31,49 @@ type row struct {
 // cell is what the reader sees, and the numbers behind it.
 type cell struct {
 	Text    string
-	Numbers map[string]float64 `json:",omitempty"` // milliseconds, or counts
+	Numbers numbers `json:",omitempty"`
 }
 
-func (t *table) set(name, column, text string, numbers map[string]float64) {
+// set fills a cell. In its text $key is a number with two digits or three, and ${key.1} one with
+// one decimal. What follows a | begins with a count of failures, and is left out if there are none.
+func (t *table) set(name, column, text string, n numbers) {
+	if !slices.Contains(t.Columns, column) {
+		t.Columns = append(t.Columns, column)
+	}
 	i := slices.IndexFunc(t.Rows, func(r row) bool { return r.Name == name })
 	if i < 0 {
-		i = len(t.Rows)
-		t.Rows = append(t.Rows, row{name, map[string]cell{}})
+		i, t.Rows = len(t.Rows), append(t.Rows, row{name, map[string]cell{}})
 	}
-	t.Rows[i].Cells[column] = cell{text, numbers}
+	t.Rows[i].Cells[column] = cell{n.format(text), n}
+}
+
+func (t *table) note(format string, args ...any) {
+	t.Notes = append(t.Notes, fmt.Sprintf(format, args...))
 }
 
 // grid is the table itself in Markdown.
 func (t *table) grid() string {
-	var b strings.Builder
-	line := func(words []string) { fmt.Fprintf(&b, "| %s |\n", strings.Join(words, " | ")) }
-	line(append([]string{""}, t.Columns...))
-	line(slices.Repeat([]string{"---"}, len(t.Columns)+1))
+	text := "|  | " + strings.Join(t.Columns, " | ") + " |\n|" + strings.Repeat(" --- |", len(t.Columns)+1) + "\n"
 	for _, r := range t.Rows {
-		words := []string{r.Name}
+		text += "| " + r.Name
 		for _, c := range t.Columns {
-			text := r.Cells[c].Text
-			if text == "" {
-				text = "–"
-			}
-			words = append(words, text)
+			text += " | " + cmp.Or(r.Cells[c].Text, "–")
 		}
-		line(words)
+		text += " |\n"
 	}
-	return b.String()
+	return text
 }
 
 // markdown is the table with what belongs to it.
 func (t *table) markdown() string {
-	var b strings.Builder
-	b.WriteString(t.grid() + "\n")
-	for _, note := range t.Notes {
-		fmt.Fprintf(&b, "%s\n", note)
-	}
-	fmt.Fprintf(&b, "\n`%s`, %s, %d cores, %s\n", t.Command, t.Versions, t.Cores, t.Date)
-	return b.String()
+	foot := fmt.Sprintf("\n`%s`, %s, %d cores, %s\n", t.Command, t.Versions, t.Cores, t.Date)
+	return strings.Join(slices.Concat([]string{t.grid()}, t.Notes, []string{foot}), "\n")
 }
 
-// save writes the numbers to a file that charts can be drawn from.
+// save writes the table as JSON, if there is a file.
 func (t *table) save(file string) error {
 	text, err := json.MarshalIndent(t, "", "  ")
-	if err != nil {
+	if err != nil || file == "" {
 		return err
 	}
 	return os.WriteFile(file, append(text, '\n'), 0o644)
@@ -87,35 +81,23 @@ func (t *table) save(file string) error {
 
 // versions tells what was measured.
 func versions() string {
-	words := []string{"redis-server ?"}
-	if out, err := exec.Command("redis-server", "--version").Output(); err == nil {
-		if m := regexp.MustCompile(`v=(\S+)`).FindSubmatch(out); m != nil {
-			words[0] = "redis-server " + string(m[1])
-		}
+	text := "redis-server ?"
+	if m := regexp.MustCompile(`v=(\S+)`).FindStringSubmatch(redlocktest.ServerVersion()); m != nil {
+		text = "redis-server " + m[1]
+	}
+	names := map[string]string{
+		"github.com/redis/go-redis/v9": "go-redis", "github.com/go-redsync/redsync/v4": "redsync",
+		"github.com/bsm/redislock": "redislock", "github.com/redis/rueidis": "rueidislock",
 	}
 	if info, ok := debug.ReadBuildInfo(); ok {
 		for _, dep := range info.Deps {
-			for path, name := range map[string]string{
-				"github.com/redis/go-redis/v9":     "go-redis",
-				"github.com/go-redsync/redsync/v4": "redsync",
-				"github.com/bsm/redislock":         "redislock",
-				"github.com/redis/rueidis":         "rueidislock",
-			} {
-				if dep.Path == path {
-					words = append(words, name+" "+dep.Version)
-				}
+			if name := names[dep.Path]; name != "" {
+				text += ", " + name + " " + dep.Version
 			}
 		}
 	}
-	return strings.Join(append(words, runtime.Version()), ", ")
+	return text + ", " + runtime.Version()
 }
-
-// quietGoRedis keeps what go-redis logs of dead nodes out of the way.
-func quietGoRedis() { redis.SetLogger(quiet{}) }
-
-type quiet struct{}
-
-func (quiet) Printf(context.Context, string, ...any) {}
 
 // many is a number of things, of one as well.
 func many(n int, things string) string {

@@ -1,0 +1,98 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"regexp"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+func TestMain(m *testing.M) {
+	if progress = io.Discard; os.Getenv(jobEnv) != "" {
+		main()
+		return
+	}
+	os.Exit(m.Run())
+}
+
+var rivals = regexp.MustCompile(`^(redsync|redislock|rueidislock)`)
+
+// A suite that is cut short still measures all it promises. Its numbers mean nothing, and on a
+// busy machine some calls fail: that is for the table to tell.
+func TestSuites(t *testing.T) {
+	redlocktest.RequireServer(t)
+	variants, judged, trials = variants[1:2], judged[:1], trials[:1] // the rivals are not ours to test
+	for _, c := range []struct {
+		args     string
+		cells    int
+		positive string // numbers that are above 0 wherever they stand
+		zero     string // and those that are 0 for this library
+	}{
+		{"faults --steady 300ms --workers 4", 8, "p50 pairs locks named", "errors keys locked"},
+		{"cost --workers 4", 3*4 + 4, "rate server_us", ""},
+		{"renewal --steady 100ms --locks 20 --ttl 1s", 4, "goroutines", "lost"},
+		{"throughput", 8 * 9, "rate ratio cpu_us allocs", ""},
+		{"strain --each 200ms", 5, "ratio", ""},
+		{"ladder", 9 * 3, "rate", ""},
+		{"nodes", 10 * 3, "rate p50", ""},
+		{"readers", 2, "rate ratio", ""},
+		{"sets", 4 * 3, "ms ratio", ""},
+		{"contend", 15 * 8, "acquired scripts", "failed"},
+		{"waiters", 15 * 2, "acquired scripts", "failed"},
+		{"permits", 10 * 3, "acquired scripts", "failed"},
+		{"handover --rounds 2", 8, "times p50 p99", "failed"},
+		{"crowd --locks 40", 19, "seconds mb", "failed lost"},
+		{"bystanders --locks 40 --each 100ms", 5, "ms tries", ""},
+		{"scorecard", 1, "holds", "grants"},
+	} {
+		suite, flags, _ := strings.Cut(c.args, " ")
+		t.Run(suite, func(t *testing.T) {
+			r := must(parse(strings.Fields(suite + " --rounds 1 --each 30ms " + flags)))
+			if err := r.measure(); err != nil {
+				t.Fatal(err)
+			}
+			for _, row := range r.Rows {
+				for column, cell := range row.Cells {
+					c.cells--
+					for key, n := range cell.Numbers {
+						among := func(keys string) bool { return strings.Contains(" "+keys+" ", " "+key+" ") }
+						if among(c.positive) && !(n > 0) || among(c.zero) && n != 0 && !rivals.MatchString(column) {
+							t.Errorf("%s, %s: %s is %v", row.Name, column, key, n)
+						}
+					}
+				}
+			}
+			if c.cells != 0 {
+				t.Errorf("%d cells are missing in\n%s", c.cells, r.markdown())
+			}
+		})
+	}
+}
+
+// For profiles: go -C bench test -run '^$' -bench 'Pairs/redlock$/64$' -cpuprofile cpu.out
+func BenchmarkPairs(b *testing.B) {
+	redlocktest.RequireServer(b)
+	enter(runners, func(subjects []subject) {
+		for i, s := range subjects {
+			for _, workers := range []int{1, 8, 64, 256} {
+				b.Run(fmt.Sprint(strings.ReplaceAll(runners[i].name, "`", ""), "/", workers), func(b *testing.B) {
+					b.ReportAllocs()
+					var made atomic.Int64
+					atOnce(workers, time.Hour, func(context.Context, int) error {
+						for made.Add(1) <= int64(b.N) {
+							_ = s.pair(context.Background())
+						}
+						return nil
+					})
+				})
+			}
+		}
+	})
+}
