@@ -4,15 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"runtime"
+	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
-	"github.com/redis/go-redis/v9"
 	"go.opentelemetry.io/otel/attribute"
-	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/sdk/metric"
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 	"go.opentelemetry.io/otel/sdk/trace"
@@ -21,267 +21,178 @@ import (
 	redlockotel "github.com/quorumlock/redlock/otel"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
+
+	_ "github.com/quorumlock/redlock/internal/racecrash" // bubbles, and -race
 )
-
-const guard = 20 * time.Second // there for hangs
-
-// quiet keeps what go-redis has to say about dead nodes out of the output.
-type quiet struct{}
-
-func (quiet) Printf(context.Context, string, ...any) {}
-
-func init() { redis.SetLogger(quiet{}) }
 
 // sdk is OpenTelemetry with its exporters in memory.
 type sdk struct {
+	*testing.T
 	spans   *tracetest.InMemoryExporter
-	tracer  *trace.TracerProvider
 	reader  *metric.ManualReader
+	request context.Context // has a span
 	observe func(context.Context, redlock.Event)
 }
 
-func newSDK(t *testing.T, opts ...redlockotel.Option) *sdk {
-	t.Helper()
-	s := &sdk{spans: tracetest.NewInMemoryExporter(), reader: metric.NewManualReader()}
-	s.tracer = trace.NewTracerProvider(trace.WithSyncer(s.spans))
-	var err error
-	s.observe, err = redlockotel.Observer(append(opts, redlockotel.WithTracerProvider(s.tracer),
-		redlockotel.WithMeterProvider(metric.NewMeterProvider(metric.WithReader(s.reader))))...)
+func bubble(t *testing.T, f func(s *sdk), opts ...redlockotel.Option) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &sdk{T: t, spans: tracetest.NewInMemoryExporter(), reader: metric.NewManualReader()}
+		tracers, meters := trace.NewTracerProvider(trace.WithSyncer(s.spans)), metric.NewMeterProvider(metric.WithReader(s.reader))
+		request, root := tracers.Tracer("test").Start(t.Context(), "request")
+		root.End()
+		observe, err := redlockotel.Observer(append(opts, redlockotel.WithTracerProvider(tracers), redlockotel.WithMeterProvider(meters))...)
+		s.must(err)
+		s.request, s.observe = request, observe
+		f(s)
+	})
+}
+
+func (s *sdk) must(err error) {
+	s.Helper()
 	if err != nil {
-		t.Fatal(err)
-	}
-	return s
-}
-
-// spansOf waits for n spans of that name, and fails where there are more.
-func (s *sdk) spansOf(t *testing.T, name string, n int) tracetest.SpanStubs {
-	t.Helper()
-	var found tracetest.SpanStubs
-	for end := time.Now().Add(guard); ; time.Sleep(5 * time.Millisecond) {
-		found = nil
-		for _, span := range s.spans.GetSpans() {
-			if span.Name == name {
-				found = append(found, span)
-			}
-		}
-		if len(found) == n {
-			return found
-		}
-		if len(found) > n || time.Now().After(end) {
-			t.Fatalf("%d spans %s, want %d", len(found), name, n)
-		}
+		s.Fatal(err)
 	}
 }
 
-// points are the metrics by name and attributes: the value of a counter or
-// gauge, the number of values of a histogram.
-func (s *sdk) points(t *testing.T) map[string]int64 {
-	t.Helper()
+// text has a line for each span, numbered in the order of their ends, and then one for each series.
+func (s *sdk) text() string {
+	encode := func(set attribute.Set) string { return "{" + set.Encoded(attribute.DefaultEncoder()) + "}" }
+	var spans, series []string
+	stubs, number := s.spans.GetSpans(), map[any]int{}
+	for i, span := range stubs {
+		number[span.SpanContext.SpanID()] = i + 1
+	}
+	for i, span := range stubs {
+		line := fmt.Sprintf("#%d %s%s in #%d, %v", i+1, span.Name, encode(attribute.NewSet(span.Attributes...)),
+			number[span.Parent.SpanID()], span.EndTime.Sub(span.StartTime))
+		for _, l := range span.Links {
+			line += fmt.Sprintf(", linked to #%d", number[l.SpanContext.SpanID()])
+		}
+		for _, e := range span.Events {
+			line += ", " + e.Name + encode(attribute.NewSet(e.Attributes...))
+		}
+		spans = append(spans, fmt.Sprintf("%s: %v %q\n", line, span.Status.Code, span.Status.Description))
+	}
 	var all metricdata.ResourceMetrics
-	if err := s.reader.Collect(context.Background(), &all); err != nil {
-		t.Fatal(err)
-	}
-	points := make(map[string]int64)
+	s.must(s.reader.Collect(s.Context(), &all))
 	for _, m := range all.ScopeMetrics[0].Metrics {
-		key := func(set attribute.Set) string { return m.Name + "{" + set.Encoded(attribute.DefaultEncoder()) + "}" }
-		switch data := m.Data.(type) {
-		case metricdata.Sum[int64]:
-			for _, p := range data.DataPoints {
-				points[key(p.Attributes)] = p.Value
-			}
-		case metricdata.Gauge[int64]:
-			for _, p := range data.DataPoints {
-				points[key(p.Attributes)] = p.Value
-			}
-		case metricdata.Histogram[float64]:
-			if m.Unit != "s" {
-				t.Errorf("%s is in %q", m.Name, m.Unit)
-			}
-			for _, p := range data.DataPoints {
-				points[key(p.Attributes)] = int64(p.Count)
-			}
-		default:
-			t.Errorf("%s is %T", m.Name, m.Data)
-		}
 		if m.Description == "" {
-			t.Errorf("%s has no description", m.Name)
+			s.Errorf("%s has no description", m.Name)
+		}
+		sum, _ := m.Data.(metricdata.Sum[int64])
+		gauge, _ := m.Data.(metricdata.Gauge[int64])
+		for _, p := range slices.Concat(sum.DataPoints, gauge.DataPoints) {
+			series = append(series, fmt.Sprintf("%s%s %d\n", m.Name, encode(p.Attributes), p.Value))
+		}
+		histogram, _ := m.Data.(metricdata.Histogram[float64])
+		for _, p := range histogram.DataPoints {
+			series = append(series, fmt.Sprintf("%s%s %d in %v %s\n", m.Name, encode(p.Attributes), p.Count, p.Sum, m.Unit))
 		}
 	}
-	return points
+	slices.Sort(series)
+	return strings.Join(append(spans, series...), "")
 }
 
-func same[T comparable](t *testing.T, what string, got, want T) {
-	t.Helper()
-	if got != want {
-		t.Errorf("%s: %v, want %v", what, got, want)
-	}
-}
-
-// attr is an attribute of a span as text, or "".
-func attr(span tracetest.SpanStub, key attribute.Key) string {
-	for _, kv := range span.Attributes {
-		if kv.Key == key {
-			return kv.Value.String()
+// shows wants lines in the text, in which … stands for anything; none for one that begins with "no ".
+func (s *sdk) shows(lines ...string) {
+	s.Helper()
+	synctest.Wait()
+	text := s.text()
+	for _, line := range lines {
+		pattern, none := strings.CutPrefix(regexp.QuoteMeta(line), "no ")
+		if regexp.MustCompile("(?m)^"+strings.ReplaceAll(pattern, "…", ".*")+"$").MatchString(text) == none {
+			s.Fatalf("want %s in\n%s", line, text)
 		}
 	}
-	return ""
+}
+
+// What is made of events in any order that a Locker can tell them is in testdata/stories.txt.
+func TestStories(t *testing.T) {
+	want, err := os.ReadFile("testdata/stories.txt")
+	bubble(t, func(s *sdk) {
+		s.must(err)
+		var id uint64
+		call := func(name string, events ...redlock.Event) {
+			id++
+			for _, e := range append([]redlock.Event{{Kind: redlock.AcquireStarted}}, events...) {
+				e.ID, e.Name = id, name
+				s.observe(s.request, e)
+			}
+		}
+		type is = redlock.Event
+		// Taken, its token written back, and lost before the call had returned.
+		call("lost/1", is{Kind: redlock.TokenWrittenBack, Token: 7}, is{Kind: redlock.LockLost, Token: 7, Err: redlock.ErrLost},
+			is{Kind: redlock.AcquireEnded, Token: 7, Rounds: 2, Duration: time.Second})
+		// Detached; a renewal comes back after that, and has nothing to be linked to.
+		call("detached/1", is{Kind: redlock.AcquireEnded, Token: 8}, is{Kind: redlock.LockDetached, Token: 8, Held: time.Hour},
+			is{Kind: redlock.RenewEnded, Token: 8, Duration: time.Minute})
+		// Forgotten, and released by Close: a span of that would tell nothing.
+		call("closed/1", is{Kind: redlock.AcquireEnded, Token: 9}, is{Kind: redlock.LockForgotten, Token: 9},
+			is{Kind: redlock.ReleaseEnded, Token: 9, Err: redlock.ErrClosed})
+		// Text that is no UTF-8 would cost an exporter the whole batch.
+		call("caf\xe9", is{Kind: redlock.WaitStarted}, is{Kind: redlock.WaitEnded}, is{Kind: redlock.RenewEnded},
+			is{Kind: redlock.AcquireEnded, Err: errors.New("node \xe9")})
+		// The classes of errors, the more telling first.
+		for _, err := range []error{errors.Join(context.Canceled, redlock.ErrHeld), errors.Join(context.DeadlineExceeded, redlock.ErrNoQuorum),
+			redlock.ErrClosed, redlock.ErrLost, fmt.Errorf("%w: node a", redlock.ErrNoQuorum), redlock.ErrHeld} {
+			call("failed/1", is{Kind: redlock.AcquireEnded, Err: err})
+		}
+		for _, e := range []redlock.Event{
+			{Kind: redlock.NodeDown, Node: "late"}, // told by a Locker that was closed
+			{Kind: redlock.NodeAdded, Node: "\xe9"},
+			{Kind: redlock.NodeAdded, Node: "empty"}, {Kind: redlock.NodeQuarantined, Node: "empty", Err: errors.New("for 10s")},
+			{Kind: redlock.NodeAdded, Node: "back"}, {Kind: redlock.NodeQuarantined, Node: "back"}, {Kind: redlock.NodeSettled, Node: "back"},
+			{Kind: redlock.NodeSettled, Node: "back", Err: errors.New("clocks")}, {Kind: redlock.NodeUp, Node: "back"},
+		} {
+			s.observe(s.Context(), e)
+		}
+		if got := s.text(); got != string(want) {
+			s.Errorf("got:\n%s", got)
+		}
+	}, redlockotel.WithNames(func(lock string) string { return strings.TrimSuffix(lock, "/1") }))
 }
 
 // Locks on nodes: one that is taken, waited for, extended and released, one that
 // is lost, and nodes that go and come back.
-func TestObserver(t *testing.T) {
-	s := newSDK(t)
-	fleet := redlocktest.New(t, 3)
-	open := func() *redlock.Locker {
-		l, err := redlock.Open(fleet.URLs(), redlock.WithTTL(5*time.Second), redlock.WithNodeTimeout(time.Second), redlock.WithObserver(s.observe))
-		if err != nil {
-			t.Fatal(err)
+func TestLocker(t *testing.T) {
+	bubble(t, func(s *sdk) {
+		fleet, ctx := redlocktest.New(s, 3, redlocktest.Piped()), s.request
+		open := func() *redlock.Locker {
+			l, err := redlock.New(fleet.Clients(), redlock.WithNodeNames("a", "b", "c"), redlock.WithObserver(s.observe))
+			s.must(err)
+			s.Cleanup(func() { _ = l.Close() })
+			return l
 		}
-		t.Cleanup(func() { _ = l.Close() })
-		return l
-	}
-	l := open()
-	ctx, root := s.tracer.Tracer("test").Start(context.Background(), "request")
-	if err := l.Bootstrap(ctx); err != nil {
-		t.Fatal(err)
-	}
+		l := open()
+		s.must(l.Bootstrap(ctx))
+		k, err := l.Lock(ctx, "x", redlock.Meta("host-7"))
+		s.must(errors.Join(err, k.Extend(ctx)))
+		_, _ = l.TryLock(ctx, "x")
+		go l.Do(ctx, "x", func(ctx context.Context, _ *redlock.Lock) error { <-ctx.Done(); return nil })
+		s.shows(fmt.Sprintf(`#2 redlock.acquire{redlock.acquire.rounds=1,redlock.lock.name=x,redlock.lock.token=%d} in #1, 0s: Unset ""`, k.Token()),
+			`#3 redlock.renew{…name=x…} in #1, 0s, linked to #2: Unset ""`, `#4 redlock.acquire{error.type=held,…name=x} in #1, 0s: Unset ""`,
+			"redlock.wait.active{} 1", "redlock.acquire.active{} 1", "redlock.lock.active{} 1", "redlock.renew.duration{} 1 in 0 s")
+		s.must(k.Unlock(ctx))
+		time.Sleep(time.Second)
 
-	k, err := l.Lock(ctx, "x", redlock.Meta("host-7"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := k.Extend(ctx); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := l.TryLock(ctx, "x"); !errors.Is(err, redlock.ErrHeld) {
-		t.Fatal(err)
-	}
-	got := make(chan *redlock.Lock)
-	go func() {
-		second, err := l.Lock(ctx, "x")
-		if err != nil {
-			t.Error(err)
-		}
-		got <- second
-	}()
-	for points := s.points(t); points["redlock.wait.active{}"] != 1; points = s.points(t) {
-		time.Sleep(time.Millisecond)
-	}
-	same(t, "calls in progress", s.points(t)["redlock.acquire.active{}"], 1)
-	same(t, "held", s.points(t)["redlock.lock.active{}"], 1)
-	if err := k.Unlock(ctx); err != nil {
-		t.Fatal(err)
-	}
-	second := <-got
-	root.End()
+		fleet.Node(0).Kill()
+		fleet.Node(1).Kill()
+		time.Sleep(15 * time.Second)
+		s.shows(`… redlock.release{…name=x…} in #1, 0s, linked to #2: Unset ""`, "… redlock.wait{…name=x…} in #7, …",
+			"… redlock.loss{error.type=lost,…name=x…} in #1, 0s, linked to #7: Error …", "no …"+k.Value()+"…", "no …host-7…",
+			"redlock.acquire.duration{} 2 …", "redlock.acquire.duration{error.type=held} 1 …", "redlock.acquire.active{} 0",
+			"redlock.wait.duration{} 1 …", "redlock.wait.active{} 0", "redlock.release.duration{} 1 …",
+			"redlock.renew.duration{error.type=no_quorum} …", "redlock.lock.active{} 0", "redlock.lock.lost{} 1",
+			"redlock.lock.duration{…=released} 1 …", "redlock.lock.duration{…=lost} 1 …",
+			"redlock.node.up{…=a} 0", "redlock.node.up{…=b} 0", "redlock.node.up{…=c} 1")
 
-	for _, n := range fleet.Nodes()[:2] {
-		n.Kill()
-	}
-	select {
-	case <-second.Context().Done():
-	case <-time.After(guard):
-		t.Fatal("never lost")
-	}
-	runtime.KeepAlive(second) // or it is forgotten, and renews itself no more
-	loss := s.spansOf(t, "redlock.loss", 1)[0]
-
-	acquired := s.spansOf(t, "redlock.acquire", 3)
-	first, refused, waited := acquired[0], acquired[1], acquired[2]
-	same(t, "token", attr(first, "redlock.lock.token"), fmt.Sprint(k.Token()))
-	same(t, "rounds", attr(first, "redlock.acquire.rounds"), "1")
-	same(t, "error.type", attr(refused, "error.type"), "held")
-	same(t, "status", refused.Status.Code, codes.Unset)
-	wait := s.spansOf(t, "redlock.wait", 1)[0]
-	same(t, "parent of the wait", wait.Parent.SpanID(), waited.SpanContext.SpanID())
-	release := s.spansOf(t, "redlock.release", 1)[0]
-	same(t, "the release's link", release.Links[0].SpanContext.SpanID(), first.SpanContext.SpanID())
-	same(t, "the loss's link", loss.Links[0].SpanContext.SpanID(), waited.SpanContext.SpanID())
-	same(t, "status of the loss", loss.Status.Code, codes.Error)
-	same(t, "its class", attr(loss, "error.type"), "lost")
-	for _, span := range []tracetest.SpanStub{first, refused, waited, release, loss} {
-		same(t, "parent of "+span.Name, span.Parent.SpanID(), root.SpanContext().SpanID())
-		same(t, "name in "+span.Name, attr(span, "redlock.lock.name"), "x")
-	}
-	for _, span := range s.spans.GetSpans() {
-		if span.Name == "redlock.renew" && (len(span.Links) != 1 || span.EndTime.Before(span.StartTime)) {
-			t.Errorf("a renewal: %+v", span)
-		}
-		if text := fmt.Sprintf("%+v", span); strings.Contains(text, k.Value()) || strings.Contains(text, "host-7") {
-			t.Errorf("the value is in %s", text)
-		}
-	}
-
-	points := s.points(t)
-	for key, want := range map[string]int64{
-		"redlock.acquire.duration{}":                       2,
-		"redlock.acquire.duration{error.type=held}":        1,
-		"redlock.acquire.active{}":                         0,
-		"redlock.wait.duration{}":                          1,
-		"redlock.wait.active{}":                            0,
-		"redlock.release.duration{}":                       1,
-		"redlock.lock.active{}":                            0,
-		"redlock.lock.lost{}":                              1,
-		"redlock.lock.duration{redlock.lock.end=released}": 1,
-		"redlock.lock.duration{redlock.lock.end=lost}":     1,
-	} {
-		same(t, key, points[key], want)
-	}
-	if points["redlock.renew.duration{}"] < 1 || points["redlock.renew.duration{error.type=no_quorum}"] < 1 {
-		t.Errorf("renewals: %v", points)
-	}
-
-	up := func(n int) string { return "redlock.node.up{redlock.node.name=" + fleet.Node(n).Addr() + "}" }
-	eventually(t, "two nodes are down, and one is up", func() bool {
-		_, _ = l.TryLock(ctx, "y") // somebody has to ask them
-		points := s.points(t)
-		zero, told := points[up(0)]
-		return told && zero == 0 && points[up(1)] == 0 && points[up(2)] == 1
+		s.must(errors.Join(fleet.Node(0).Restart(), fleet.Node(1).Restart()))
+		s.must(l.Do(ctx, "y", func(context.Context, *redlock.Lock) error { time.Sleep(5 * time.Second); return nil }))
+		other := open()
+		s.must(l.Close())
+		s.shows("redlock.node.up{…=a} 1", "redlock.node.up{…=b} 1", "redlock.node.up{…=c} 1",
+			"redlock.node.events{…=down,…=a} …", "redlock.node.events{…=quarantined,…=a} …", "redlock.node.events{…=up,…=a} …")
+		s.must(other.Close())
+		s.shows("no redlock.node.up…")
 	})
-	for _, n := range fleet.Nodes()[:2] {
-		if err := n.Restart(); err != nil {
-			t.Fatal(err)
-		}
-	}
-	eventually(t, "they vote again, after their quarantine", func() bool {
-		if k, err := l.TryLock(ctx, "y"); err == nil {
-			_ = k.Unlock(ctx)
-		}
-		points := s.points(t)
-		return points[up(0)] == 1 && points[up(1)] == 1
-	})
-	other := open()
-	_ = l.Close()
-	same(t, "nodes that another Locker has", len(nodesOf(s.points(t))), 3)
-	_ = other.Close()
-	same(t, "nodes that nobody has", len(nodesOf(s.points(t))), 0)
-	var told []string
-	for key := range s.points(t) {
-		if strings.HasPrefix(key, "redlock.node.events{") && strings.Contains(key, fleet.Node(0).Addr()) {
-			told = append(told, key[strings.Index(key, "event=")+6:strings.Index(key, ",")])
-		}
-	}
-	for _, event := range []string{"down", "quarantined", "up"} {
-		if !slices.Contains(told, event) {
-			t.Errorf("events of a node: %v, want %s", told, event)
-		}
-	}
-}
-
-func nodesOf(points map[string]int64) (keys []string) {
-	for key := range points {
-		if strings.HasPrefix(key, "redlock.node.up{") {
-			keys = append(keys, key)
-		}
-	}
-	return keys
-}
-
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for end := time.Now().Add(guard); !ok(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("never happened: %s", what)
-		}
-	}
 }

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -21,8 +22,20 @@ import (
 )
 
 func option(n *redlocktest.Node) rueidis.ClientOption {
-	o := n.Options()
-	return rueidis.ClientOption{InitAddress: []string{o.Addr}, Username: o.Username, Password: o.Password}
+	return rueidis.ClientOption{InitAddress: []string{n.Addr()}}
+}
+
+func ask(c node.Conn, within time.Duration) error {
+	ctx, cancel := context.WithTimeout(context.Background(), within)
+	defer cancel()
+	return c.Do(ctx, [][]any{{"EXISTS", "k"}}, make([]node.Result, 1))
+}
+
+func is(t *testing.T, err, want error) {
+	t.Helper()
+	if !errors.Is(err, want) {
+		t.Fatalf("got %v, want %v", err, want)
+	}
 }
 
 func TestConformance(t *testing.T) {
@@ -37,25 +50,17 @@ func TestConformance(t *testing.T) {
 
 // A connection that was made in a hurry does not hurry for ever.
 func TestHurry(t *testing.T) {
-	n := redlocktest.New(t, 1, redlocktest.Proxied()).Node(0)
 	const hurry = 200 * time.Millisecond
-	var c node.Conn
-	ask := func(within time.Duration) error {
-		ctx, cancel := context.WithTimeout(t.Context(), within)
-		defer cancel()
-		return c.Do(ctx, [][]any{{"EXISTS", "k"}}, make([]node.Result, 1))
-	}
-	for tries := 0; c == nil || ask(hurry) != nil; tries++ { // the machine may be busy
-		if tries == 50 {
-			t.Fatal("it never connects")
+	n := redlocktest.New(t, 1).Node(0)
+	for range 50 { // the machine may be busy
+		if c := redlockrueidis.Client(option(n)).Connect(); ask(c, hurry) == nil {
+			defer c.Close(true)
+			n.Delay(hurry)
+			is(t, ask(c, time.Minute), nil)
+			return
 		}
-		c = redlockrueidis.Client(option(n)).Connect()
 	}
-	defer c.Close(true)
-	n.Delay(hurry)
-	if err := ask(time.Minute); err != nil {
-		t.Error(err)
-	}
+	t.Fatal("it never connects")
 }
 
 // watched is a connection whose writes return late, and that says when it is closed.
@@ -88,10 +93,8 @@ func TestLateWrites(t *testing.T) {
 	}
 	client := redlockrueidis.Client(master).(node.Teller)
 	client.Tell(func() { told.Add(1) })
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
 	c := client.Connect()
-	if err := c.Do(ctx, [][]any{{"EXISTS", "k"}}, make([]node.Result, 1)); err != nil || writes.Load() > 0 || told.Swap(0) == 0 {
+	if err := ask(c, time.Minute); err != nil || writes.Load() > 0 || told.Swap(0) == 0 {
 		t.Fatalf("a request was not told before its answer (%v)", err)
 	}
 	c.Close(true)
@@ -103,50 +106,29 @@ func TestLateWrites(t *testing.T) {
 
 // A lock is had, waited for and kept while a minority of the nodes is down.
 func TestLocker(t *testing.T) {
-	fleet := redlocktest.New(t, 3)
-	var masters []rueidis.ClientOption
-	for _, n := range fleet.Nodes() {
-		masters = append(masters, option(n))
-	}
-	locker, err := redlockrueidis.New(masters, redlock.WithTTL(3*time.Second))
-	if err != nil {
-		t.Fatal(err)
-	}
+	fleet, ctx := redlocktest.New(t, 3), t.Context()
+	a, b, c := option(fleet.Node(0)), option(fleet.Node(1)), option(fleet.Node(2))
+	locker, err := redlockrueidis.New([]rueidis.ClientOption{a, b, c}, redlock.WithTTL(3*time.Second))
+	is(t, err, nil)
 	defer locker.Close()
-	if err := locker.Bootstrap(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	is(t, locker.Bootstrap(ctx), nil)
 	fleet.Node(0).Kill()
-	k, err := locker.Lock(t.Context(), "x")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := locker.TryLock(t.Context(), "x"); !errors.Is(err, redlock.ErrHeld) {
-		t.Error(err)
-	}
+	k, err := locker.Lock(ctx, "x")
+	is(t, err, nil)
+	_, err = locker.TryLock(ctx, "x")
+	is(t, err, redlock.ErrHeld)
 	had := make(chan error, 1)
-	go func() {
-		next, err := locker.Lock(t.Context(), "x")
-		if err == nil {
-			err = next.Unlock(t.Context())
-		}
-		had <- err
-	}()
-	for until := k.Until(); !k.Until().After(until); time.Sleep(10 * time.Millisecond) {
-		if err := k.Err(); err != nil {
-			t.Fatalf("not renewed: %v", err)
-		}
+	go func() { had <- locker.Do(ctx, "x", func(context.Context, *redlock.Lock) error { return nil }) }()
+	for until := k.Until(); !k.Until().After(until); time.Sleep(10 * time.Millisecond) { // until it is renewed
+		is(t, k.Err(), nil)
 	}
-	if err := errors.Join(k.Unlock(t.Context()), <-had); err != nil {
-		t.Error(err)
-	}
-	if _, err := redlockrueidis.New([]rueidis.ClientOption{masters[1], masters[1], masters[2]}); !errors.Is(err, redlock.ErrDuplicateNode) {
-		t.Errorf("one master twice: %v", err)
-	}
-	one := masters[0]
-	one.InitAddress = []string{"a:1", "b:1", "c:1"}
-	_, err = redlockrueidis.New([]rueidis.ClientOption{one})
-	_, later := redlock.NewClients([]node.Client{redlockrueidis.Client(one)})
+	is(t, errors.Join(k.Unlock(ctx), <-had), nil)
+
+	_, err = redlockrueidis.New([]rueidis.ClientOption{b, b, c})
+	is(t, err, redlock.ErrDuplicateNode)
+	all := rueidis.ClientOption{InitAddress: slices.Concat(a.InitAddress, b.InitAddress, c.InitAddress)}
+	_, err = redlockrueidis.New([]rueidis.ClientOption{all})
+	_, later := redlock.NewClients([]node.Client{redlockrueidis.Client(all)})
 	for _, err := range []error{err, later} {
 		if !errors.Is(err, redlock.ErrConfig) || !strings.Contains(err.Error(), "each master a ClientOption of its own") {
 			t.Errorf("three masters in one option: %v", err)

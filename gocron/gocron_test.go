@@ -1,0 +1,180 @@
+package redlockgocron_test
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/go-co-op/gocron/v2"
+	"github.com/jonboulle/clockwork"
+
+	redlockgocron "github.com/quorumlock/redlock/gocron"
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlocktest"
+
+	_ "github.com/quorumlock/redlock/internal/racecrash" // bubbles, and -race
+)
+
+const period = 10 * time.Second // of the job
+
+// world is five nodes that may vote, and hosts with the same job.
+type world struct {
+	*testing.T
+	fleet *redlocktest.Fleet
+	stop  []func() // ends a host as a program does that was told to
+
+	mu    sync.Mutex
+	due   []int64 // for each run that began: when it was due,
+	where []int   // and on which host
+}
+
+func bubble(t *testing.T, name string, f func(w *world)) {
+	t.Run(name, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			w := &world{T: t, fleet: redlocktest.New(t, 5, redlocktest.Piped())}
+			w.is(w.locks().Bootstrap(t.Context()), nil)
+			time.Sleep(period / 2) // nobody begins when a run is due
+			f(w)
+		})
+	})
+}
+
+func (w *world) is(err, want error) {
+	w.Helper()
+	if !errors.Is(err, want) {
+		w.Fatalf("got %v, want %v", err, want)
+	}
+}
+
+func (w *world) locks() *redlock.Locker {
+	l, err := redlock.New(w.fleet.Clients())
+	w.is(err, nil)
+	w.Cleanup(func() { _ = l.Close() })
+	return l
+}
+
+func (w *world) elector(locks *redlock.Locker) *redlockgocron.Elector {
+	e, err := redlockgocron.NewElector(locks, "scheduler")
+	w.is(err, nil)
+	return e
+}
+
+func (w *world) elected(locks *redlock.Locker) gocron.SchedulerOption {
+	return gocron.WithDistributedElector(w.elector(locks))
+}
+
+func (w *world) locked(locks *redlock.Locker) gocron.SchedulerOption {
+	l, err := redlockgocron.NewLocker(locks, 5*time.Second)
+	w.is(err, nil)
+	return gocron.WithDistributedLocker(l)
+}
+
+// clock is ahead of the real one.
+type clock struct {
+	clockwork.Clock
+	ahead time.Duration
+}
+
+func (c clock) Now() time.Time { return c.Clock.Now().Add(c.ahead) }
+
+// hosts starts a host for each number, whose clock is ahead by so many seconds.
+func (w *world) hosts(coordinate func(*redlock.Locker) gocron.SchedulerOption, takes time.Duration, ahead ...time.Duration) {
+	for host, seconds := range ahead {
+		locks, its := w.locks(), clock{clockwork.NewRealClock(), seconds * time.Second}
+		s, err := gocron.NewScheduler(coordinate(locks), gocron.WithClock(its), gocron.WithLocation(time.UTC))
+		w.is(err, nil)
+		_, err = s.NewJob(gocron.CronJob("*/10 * * * * *", true), gocron.NewTask(func() {
+			w.mu.Lock()
+			w.due, w.where = append(w.due, time.Now().Round(period).Unix()), append(w.where, host)
+			w.mu.Unlock()
+			time.Sleep(takes)
+		}), gocron.WithName("report"))
+		w.is(err, nil)
+		s.Start()
+		w.stop = append(w.stop, func() { _ = errors.Join(s.Shutdown(), locks.Close()) })
+		w.Cleanup(w.stop[host])
+	}
+}
+
+// after waits, and wants so many runs since the beginning, each due at another time. It returns their hosts.
+func (w *world) after(d time.Duration, runs int) []int {
+	w.Helper()
+	time.Sleep(d)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if len(w.due) != runs || len(slices.Compact(slices.Sorted(slices.Values(w.due)))) != runs {
+		w.Fatalf("runs at %v on %v, want %d different times", w.due, w.where, runs)
+	}
+	return slices.Clone(w.where)
+}
+
+func TestLocker(t *testing.T) {
+	bubble(t, "all ask in one moment", func(w *world) {
+		w.hosts(w.locked, time.Millisecond, 0, 0, 0, 0, 0)
+		w.after(10*period, 10)
+	})
+	bubble(t, "each thinks that it is due at another moment", func(w *world) {
+		w.hosts(w.locked, time.Millisecond, -2, -1, 0, 1, 2)
+		w.after(10*period, 10)
+	})
+	bubble(t, "runs are skipped while a long one renews its lock", func(w *world) {
+		w.hosts(w.locked, 5*period/2, 0, 0, 0)
+		w.after(9*period+period/4, 3)
+	})
+	bubble(t, "who ends right after a run does not free it for one that is behind", func(w *world) {
+		w.hosts(w.locked, time.Millisecond, 0, -1)
+		w.after(period/2+10*time.Millisecond, 1)
+		w.stop[0]()
+		w.after(3*period/2, 2)
+	})
+	bubble(t, "nodes that were off between two runs wait for a request before they vote", func(w *world) {
+		w.hosts(w.locked, time.Millisecond, 0, 0)
+		w.after(period, 1)
+		for _, n := range w.fleet.Nodes() {
+			w.is(n.Restart(), nil)
+		}
+		w.after(2*period, 2) // they are in quarantine when the first of these is due
+	})
+	bubble(t, "a hold that the nodes would not keep is found at the start", func(w *world) {
+		for _, hold := range []time.Duration{-1, 0, time.Millisecond, 11 * time.Second} {
+			_, err := redlockgocron.NewLocker(w.locks(), hold)
+			w.is(err, redlock.ErrConfig)
+		}
+	})
+}
+
+func TestElector(t *testing.T) {
+	bubble(t, "one host runs all jobs, and then another", func(w *world) {
+		w.hosts(w.elected, time.Millisecond, 0, 0, 0, 0, 0)
+		led := slices.Compact(w.after(5*period, 5))
+		if len(led) != 1 {
+			w.Errorf("hosts %v have led", led)
+		}
+		w.stop[led[0]]()
+		w.after(5*period, 10)
+	})
+	bubble(t, "resign", func(w *world) {
+		one, two, ctx := w.elector(w.locks()), w.elector(w.locks()), w.Context()
+		w.is(one.Resign(ctx), redlock.ErrNotHeld)
+		w.is(one.IsLeader(ctx), nil)
+		w.is(one.IsLeader(ctx), nil)
+		w.is(two.IsLeader(ctx), redlock.ErrHeld)
+		w.is(one.Resign(ctx), nil)
+		w.is(two.IsLeader(ctx), nil)
+		w.is(one.IsLeader(ctx), redlock.ErrHeld)
+	})
+	bubble(t, "no name is a fault; a node with other settings is none, also when two start at once", func(w *world) {
+		one, two, odd, ctx := w.locks(), w.locks(), w.fleet.Node(0).Client(), w.Context()
+		_, err := redlockgocron.NewElector(one, "")
+		w.is(err, redlock.ErrConfig)
+		odd.Set(ctx, node.EpochKey, strings.Replace(odd.Get(ctx, node.EpochKey).Val(), "|10000|", "|20000|", 1), 0)
+		_, err = one.Lock(ctx, "scheduler/prepare")
+		w.is(err, nil)
+		w.elector(two)
+	})
+}
