@@ -16,11 +16,13 @@ type Redlock struct {
 	*redlock.Locker
 	// Heir is who takes over what is detached; nil for the Locker itself.
 	Heir func() *redlock.Locker
+	// Options are given to every call, beside those that How asks for.
+	Options []redlock.LockOption
 }
 
 // Lock takes a lock, a share of one, a permit or a set.
 func (r Redlock) Lock(ctx context.Context, name string, how How) (Held, error) {
-	var opts []redlock.LockOption
+	opts := append([]redlock.LockOption(nil), r.Options...)
 	if how.Lease > 0 {
 		opts = append(opts, redlock.Lease(how.Lease))
 	}

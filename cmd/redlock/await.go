@@ -1,16 +1,13 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
-	"os"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
-
-	"golang.org/x/term"
 
 	"github.com/quorumlock/redlock/redlock"
 )
@@ -22,15 +19,9 @@ const (
 
 // await knows what the nodes said, and says what exec waits for.
 type await struct {
-	out io.Writer // nil: nobody wants to know
+	out io.Writer // io.Discard: nobody wants to know
 	mu  sync.Mutex
 	why error // what the first round came to; once there is a lock, its last renewal
-}
-
-// terminalErrors says whether somebody is likely to read what is not an error.
-func (a app) terminalErrors() bool {
-	file, isFile := a.stderr.(*os.File)
-	return isFile && term.IsTerminal(int(file.Fd()))
 }
 
 // heard is the observer of the Locker.
@@ -52,7 +43,7 @@ func (w *await) last() error {
 // begin looks from time to time. Once the function that it returns was called,
 // nothing is written any more.
 func (w *await) begin(c *execCmd, l *redlock.Locker) (end func()) {
-	if w.out == nil {
+	if w.out == io.Discard {
 		return func() {}
 	}
 	ctx, cancel := context.WithCancel(context.Background())
@@ -62,10 +53,10 @@ func (w *await) begin(c *execCmd, l *redlock.Locker) (end func()) {
 			who, since := c.holder(l)
 			w.mu.Lock()
 			if who == "" && w.why != nil {
-				who = strings.TrimPrefix(w.why.Error(), "redlock: ")
+				who = bare(w.why)
 			}
 			if ctx.Err() == nil && who != told {
-				w.say("waiting for %s: %s%s", c.quoted(), who, since)
+				w.say("waiting for %s: %s%s", quoted(c.Name), who, since)
 				told = who
 			}
 			w.mu.Unlock()
@@ -79,43 +70,48 @@ func (w *await) begin(c *execCmd, l *redlock.Locker) (end func()) {
 }
 
 func (w *await) say(format string, args ...any) {
-	if w.out != nil {
-		fmt.Fprintln(w.out, "redlock: "+printable(fmt.Sprintf(format, args...)))
-	}
-}
-
-// quoted are the names, for people.
-func (c *execCmd) quoted() string {
-	var names []string
-	for _, name := range c.wanted().names {
-		names = append(names, strconv.Quote(name))
-	}
-	return strings.Join(names, ", ")
+	fmt.Fprintln(w.out, "redlock: "+printable(fmt.Sprintf(format, args...)))
 }
 
 // holder says who is in the way, and since when if that is known.
 func (c *execCmd) holder(l *redlock.Locker) (who, since string) {
-	w := c.wanted()
-	if len(w.names) > 1 || c.Permits != nil {
-		if who = w.holders(l); who != "" {
-			who = "held by " + who
-		}
-		return who, ""
+	if len(c.Name) > 1 || c.Permits != nil {
+		who = c.holders(l)
+		return when(who == "", "", "held by "+who), ""
 	}
-	look := inspectCmd{Name: w.names[0], fleetFlags: c.fleetFlags}
-	s, _ := look.see(l)
+	s, _ := (&inspectCmd{Name: c.Name[0], fleetFlags: c.fleetFlags}).seeLock(l)
 	switch {
 	case len(s.Readers) > 0:
-		return "shared by " + readers(s.Readers), ""
+		return "shared by " + readers(s.state.Readers), ""
 	case !s.Held:
 		return "", ""
 	case s.Since != nil:
 		since = " for " + inWords(time.Since(*s.Since))
 	}
-	if s.Holder == "" {
-		return "held by another", since
+	return "held by " + cmp.Or(s.Holder, "another"), since
+}
+
+// holders is what the nodes know of who has what was refused.
+func (c *execCmd) holders(l *redlock.Locker) string {
+	var states []redlock.State
+	if c.Permits != nil {
+		states, _ = l.Semaphore(c.Name[0], *c.Permits).Inspect(context.Background())
+	} else {
+		for _, name := range c.Name {
+			s, _ := l.Inspect(context.Background(), name)
+			states = append(states, s)
+		}
 	}
-	return "held by " + s.Holder, since
+	var who []string
+	for _, s := range states {
+		switch {
+		case s.Held && s.Meta != "":
+			who = append(who, s.Meta)
+		case len(s.Readers) > 0:
+			who = append(who, readers(s.Readers))
+		}
+	}
+	return strings.Join(who, ", ")
 }
 
 // inWords is a time that somebody may have waited.

@@ -1,12 +1,9 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"os/signal"
-	"strconv"
-	"syscall"
+	"io"
 	"time"
 
 	"github.com/quorumlock/redlock/node"
@@ -53,6 +50,8 @@ type benchmark struct {
 	Rows  []measure   `json:"rows"`
 	// Unconfirmed are releases that too few nodes confirmed in time.
 	Unconfirmed int `json:"unconfirmed_releases,omitempty"`
+
+	embedded bool
 }
 
 type roundTrip struct {
@@ -71,15 +70,14 @@ type measure struct {
 	Max       millis  `json:"max_ms"`
 }
 
-func (a app) bench(c benchCmd) int {
-	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
+func (c *benchCmd) run(a app) int {
+	ctx, stop := interruptible()
 	defer stop()
 	if c.Each <= 0 {
-		fmt.Fprintln(a.stderr, "redlock: --each must be above 0")
-		return exitUsage
+		return a.refuse(exitUsage, "redlock: --each must be above 0")
 	}
-	embedded := len(c.Nodes) == 0
-	if embedded {
+	m := meter{benchCmd: c, benchmark: benchmark{embedded: len(c.Nodes) == 0}, progress: when(attended(a.stderr), a.stderr, io.Discard)}
+	if m.benchmark.embedded {
 		fleet, err := redlocktest.Start(nodes)
 		if err != nil {
 			return a.fail(err)
@@ -87,63 +85,47 @@ func (a app) bench(c benchCmd) int {
 		defer fleet.Close()
 		c.Nodes = fleet.URLs()
 	}
-	m := meter{benchCmd: &c, progress: func(string, ...any) {}}
-	if a.terminalErrors() {
-		m.progress = func(format string, args ...any) { fmt.Fprintf(a.stderr, "\r\x1b[K"+format, args...) } // over the last
-	}
-	b, err := m.measure(ctx, embedded)
-	m.progress("")
-	p := a.page(c.outFlags)
-	switch {
-	case p != nil && (err == nil || len(b.Rows) > 0): // what was measured before it failed is worth a look
-		b.print(p, embedded)
-	case err == nil:
-		a.printJSON(b)
+	err := m.measure(ctx)
+	fmt.Fprint(m.progress, overLast)
+	if err == nil || len(m.benchmark.Rows) > 0 && !a.wantsJSON(c.outFlags) { // what was measured before it failed is worth a look
+		a.show(c.outFlags, &m.benchmark)
 	}
 	switch {
 	case ctx.Err() != nil:
-		return a.fail(errors.New("redlock: interrupted"))
+		return a.refuse(exitNothing, "redlock: interrupted")
 	case err != nil:
 		return a.fail(err)
 	}
 	return exitOK
 }
 
-func (b *benchmark) print(p *page, embedded bool) {
-	t := table{head: []string{"", "NODE", "ROUND TRIP"}}
+func (b *benchmark) print(p *page) {
+	var trips, rows [][]any
 	for i, n := range b.Nodes {
-		rtt := "no answer"
+		var rtt any = "no answer"
 		if n.RTT >= 0 {
 			rtt = msText(n.RTT)
 		} else if errors.As(n.err, new(node.ServerError)) { // as with a wrong password
-			rtt = printable(n.err.Error())
+			rtt = n.err
 		}
-		t.rows = append(t.rows, []span{{strconv.Itoa(i + 1), dim}, {n.Node, normal}, {rtt, normal}})
+		trips = append(trips, []any{dim.of("%d", i+1), n.Node, rtt})
 	}
-	t.print(p)
-	fmt.Fprintln(p.out)
-	t = table{head: []string{"", "PER SECOND", "P50", "P99", "MAX"}}
 	for _, m := range b.Rows {
-		t.rows = append(t.rows, []span{{m.What, normal}, {strconv.FormatFloat(m.PerSecond, 'f', 0, 64), normal},
-			{msText(m.P50), normal}, {msText(m.P99), normal}, {msText(m.Max), normal}})
+		rows = append(rows, []any{m.What, int(m.PerSecond), msText(m.P50), msText(m.P99), msText(m.Max)})
 	}
-	t.print(p)
+	p.table([]string{"", "NODE", "ROUND TRIP"}, trips)
+	p.print()
+	p.table([]string{"", "PER SECOND", "P50", "P99", "MAX"}, rows)
 	if b.Unconfirmed > 0 {
-		fmt.Fprintln(p.out)
-		p.paragraph(span{"", normal}, "", fmt.Sprintf("%d%s not confirmed in time by a majority of the nodes: these or this machine have more to do than they can.",
-			b.Unconfirmed, plural(b.Unconfirmed, " release")), 2)
+		p.note(some(b.Unconfirmed, "release") + " not confirmed in time by a majority of the nodes: these or this machine have more to do than they can.")
 	}
-	if embedded {
-		fmt.Fprintln(p.out)
-		p.paragraph(span{"", normal}, "", "These are embedded nodes in this process: give --nodes to measure masters of yours.", 2)
+	if b.embedded {
+		p.note("These are embedded nodes in this process: give --nodes to measure masters of yours.")
 	}
 }
 
 // msText is a time in milliseconds, to three digits.
 func msText(d millis) string {
-	ms := float64(time.Duration(d)) / float64(time.Millisecond)
-	if ms >= 100 {
-		return strconv.FormatFloat(ms, 'f', 0, 64) + " ms"
-	}
-	return strconv.FormatFloat(ms, 'g', 3, 64) + " ms"
+	ms := float64(d) / float64(time.Millisecond)
+	return fmt.Sprintf(when(ms >= 100, "%.0f ms", "%.3g ms"), ms)
 }

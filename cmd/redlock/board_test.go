@@ -1,152 +1,203 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"math/rand/v2"
+	"fmt"
+	"io"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/quorumlock/redlock/chaos/fault"
+	"github.com/quorumlock/redlock/chaos/history"
+	"github.com/quorumlock/redlock/chaos/workload"
 	"github.com/quorumlock/redlock/redlock"
 )
 
-func told(b *board) string {
-	var text strings.Builder
-	for _, e := range b.snapshot().events {
-		text.WriteString(e.text + "\n")
-	}
-	return text.String()
+// stage is the board of a demo of 15 s on five nodes, in simulated time.
+func stage(t *testing.T, play func(*testing.T, *board)) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBoard(demoCmd{Duration: 15 * time.Second, Seed: new(uint64(42)), Workers: 8, TTL: 2 * time.Second})
+		b.heard(t.Context(), redlock.Event{Kind: redlock.NodeUp, Node: "n2"}) // before there are nodes
+		b.begin([]redlock.NodeState{{Node: "n1"}, {Node: "n2"}, {Node: "n3"}, {Node: "n4"}, {Node: "n5"}})
+		play(t, b)
+	})
 }
 
 // TestQuarantine: a node that restarted is not counted until the library says
 // that it votes again, which either Locker may say, or both.
 func TestQuarantine(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		b := newBoard(nil, time.Minute)
-		b.heard(context.Background(), redlock.Event{Kind: redlock.NodeUp, Node: "b"}) // before there are nodes
-		b.begin([]string{"a", "b", "c"})
-		hear := func(kind redlock.EventKind, addr string, err error) {
-			b.heard(context.Background(), redlock.Event{Kind: kind, Node: addr, Err: err})
-		}
-		see := func(what, state string, voting int) (until time.Duration) {
+	stage(t, func(t *testing.T, b *board) {
+		hear := func(kind redlock.EventKind, addr, want string) {
 			t.Helper()
-			s := b.snapshot()
-			n := s.nodes[1]
-			if n.state != state || countUp(s.nodes) != voting {
-				t.Errorf("%s: %q, %d vote; want %q, %d", what, n.state, countUp(s.nodes), state, voting)
-			}
-			return n.until
+			time.Sleep(100 * time.Millisecond)
+			b.heard(t.Context(), redlock.Event{Kind: kind, Node: addr, Err: errors.New("rests on clocks")})
+			wantAll(t, b.nodeLines(b.now())[1].render(0, false)+fmt.Sprint("; ", b.voting()), want+"$")
 		}
-		hear(redlock.NodeSettled, "b", nil)
-		see("settled without a restart", "up", 3)
-		b.struck(1, fault.KillEmpty, false, nil)
-		hear(redlock.NodeSettled, "b", nil)
-		see("killed", "killed", 2)
-		b.struck(1, fault.KillEmpty, true, nil)
-		restarted := see("restarted", quarantined, 2)
-		time.Sleep(time.Millisecond)
-		hear(redlock.NodeUp, "b", nil)
-		found := see("found", quarantined, 2)
-		if found != restarted+time.Millisecond {
-			t.Errorf("the quarantine ends at %v, want a millisecond after %v", found, restarted)
-		}
-		time.Sleep(time.Millisecond)
-		hear(redlock.NodeUp, "b", nil) // the other Locker, too late to matter
-		if again := see("found again", quarantined, 2); again != found {
-			t.Errorf("the quarantine ends at %v, then at %v", found, again)
-		}
-		hear(redlock.NodeSettled, "c", nil)
-		hear(redlock.NodeSettled, "elsewhere", nil)
-		see("another settled", quarantined, 2)
-		hear(redlock.NodeSettled, "b", errors.New("rests on clocks"))
-		see("settled", "up", 3)
-		hear(redlock.NodeSettled, "b", nil)
-		if n := strings.Count(told(b), "node 2: votes again, "); n != 1 || b.stats.settled != 1 || !strings.Contains(told(b), "restart: rests on clocks\n") {
-			t.Errorf("told %d times, %d settled:\n%s", n, b.stats.settled, told(b))
-		}
-
-		b.struck(0, fault.KillEmpty, false, nil)
-		b.struck(0, fault.KillEmpty, true, nil)
-		b.struck(1, fault.Pause, false, nil)
-		b.struck(1, fault.Pause, true, nil)
-		if text := told(b); !strings.Contains(text, "quorum lost: 1 of 3 nodes vote, 2 needed\n") || !strings.Contains(text, "quorum back: 2 of 3 nodes vote\n") {
-			t.Errorf("a node in quarantine and one paused are no outage:\n%s", text)
-		}
+		hear(redlock.NodeSettled, "n2", "up; 5")
+		_ = b.struck(1, fault.KillEmpty, false, nil)
+		hear(redlock.NodeSettled, "n2", "killed +for 0.1s; 4")
+		_ = b.struck(1, fault.KillEmpty, true, nil)
+		hear(redlock.NodeSettled, "n3", "quarantined  another 1.9s; 4")
+		hear(redlock.NodeUp, "n2", "another 2.0s; 4") // it begins now
+		hear(redlock.NodeUp, "n2", "another 1.9s; 4") // the other Locker, too late to matter
+		_, _ = b.struck(0, fault.Pause, false, nil), b.struck(2, fault.Cut, false, nil)
+		hear(redlock.NodeSettled, "elsewhere", "another 1.8s; 2")
+		hear(redlock.NodeSettled, "n2", "up; 3")
+		hear(redlock.NodeSettled, "n2", "up; 3")
+		wantAll(t, b.plainly()()+fmt.Sprint(b.settled), `cut off\n.*quorum lost: 2 of 5 nodes vote, 3 needed\n`+
+			`.*node 2: votes again, 500ms after the restart: rests on clocks\n.*quorum back: 3 of 5 nodes vote\n1\z`)
 	})
 }
 
-// losable is a lock that ends when it is told to.
-type losable struct {
-	fake
-	ctx context.Context
+// TestSetbacks: all are counted, and an outage is told once.
+func TestSetbacks(t *testing.T) {
+	stage(t, func(t *testing.T, b *board) {
+		c := claim{history.Record{Client: 1, Return: time.Second}, asOne, names[:1]}
+		silent := fmt.Errorf("%w; node n1: refused", redlock.ErrNoQuorum)
+		for _, err := range []error{nil, redlock.ErrHeld, silent, silent, io.EOF, io.EOF} {
+			b.gaveUp(c, err)
+		}
+		b.got(c)
+		b.unlocked(c, 0, silent)
+		b.unlocked(c, 0, redlock.ErrLost)
+		var out strings.Builder
+		b.verdict(&page{out: &out}, leftovers{})
+		wantAll(t, b.plainly()()+out.String(), `\A.*\n.* w1 gave up on "accounts" after 1.00s: redlock: no quorum\n.* w1, "accounts": EOF\n`+
+			`.* recovered: w1 got "accounts", 1.00s after the last acquisition\n.* lock lost: w1, .*, not renewed in time\n\n`,
+			`^  gave up       5 .*: 2 no quorum, 1 held by another, 2 other errors\n  late releases 1 `, `^  losses        1 .*, 1 not renewed`)
+	})
 }
 
-func (l losable) Context() context.Context { return l.ctx }
-func (l losable) Unlock(context.Context) error {
-	if l.ctx.Err() != nil {
-		return redlock.ErrLost
-	}
-	return nil
+// planted is a lock that a test has made up.
+type planted struct {
+	ctx    context.Context
+	until  time.Time
+	token  uint64
+	unlock func()
 }
 
-var long = want{asKeeper, []string{longName}}
+func (p planted) Context() context.Context { return p.ctx }
+func (p planted) Until() time.Time         { return p.until }
+func (p planted) Token() uint64            { return p.token }
+func (p planted) Err() error               { return when(p.ctx.Err() == nil, nil, redlock.ErrLost) }
 
-// now is a claim that begins, of worker 1.
-func now(token uint64) claim {
-	return claim{want: long, worker: 1, token: token, call: time.Now(), from: time.Now()}
+func (p planted) Unlock(context.Context) error {
+	defer p.unlock()
+	return p.Err()
 }
 
-// TestForcedClaim: what an operator deleted may be taken before its holder is
-// told. That is no overlap. Without an operator it is one.
-func TestForcedClaim(t *testing.T) {
-	t.Parallel()
-	for _, operator := range []bool{true, false} {
-		b := newBoard([]string{longName}, 2*time.Second) // long before it would be let go
-		b.begin([]string{"a"})
-		ctx, lose := context.WithCancel(context.Background())
-		k := losable{fake{time.Now().Add(time.Minute), 1, nil}, ctx}
-		next := claim{want: long, worker: 2, token: 2}
-		w := worker{id: 1, board: b, rand: rand.New(rand.NewPCG(1, 1))}
-		tries := 0
-		takeOver := func(context.Context, string) error { // another takes it, and then the holder is told
-			if tries++; operator && tries == 1 {
-				return redlock.ErrNoQuorum // not confirmed, but it may have been deleted
+// plant is how they are given out.
+type plant struct {
+	room     map[way]int           // how many each way lets in on a name, whatever the other ways do
+	token    func(n uint64) uint64 // of the nth
+	expired  bool                  // before they are returned
+	operator bool                  // deletes some of those of keepers
+}
+
+// play has the workers of a demo take them, and returns all that it prints.
+func (p plant) play(t *testing.T, b *board) (status int, text string) {
+	var mu sync.Mutex
+	var n, tries uint64
+	var deleted func() // the last lock of a keeper
+	places := map[string]chan bool{}
+	take := func(ctx context.Context, c claim) (workload.Held, error) {
+		key := fmt.Sprint(c.way, c.names)
+		mu.Lock()
+		place := cmp.Or(places[key], make(chan bool, p.room[c.way]))
+		places[key] = place
+		mu.Unlock()
+		select {
+		case place <- true:
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+		time.Sleep(time.Duration(c.Client)) // no two at the same instant
+		mu.Lock()
+		defer mu.Unlock()
+		n++
+		held, lose := context.WithCancel(t.Context())
+		k := planted{held, time.Now().Add(when(p.expired, -1, time.Minute)), n, sync.OnceFunc(func() { <-place })}
+		if p.token != nil {
+			k.token = p.token(n)
+		}
+		if c.way == asKeeper {
+			deleted = func() { // another has it before the holder is told
+				k.unlock()
+				time.AfterFunc(330*time.Millisecond, lose)
 			}
-			next.call = time.Now()
-			next.from, next.to = next.call, next.call.Add(5*time.Millisecond)
-			time.AfterFunc(20*time.Millisecond, lose)
-			return nil
 		}
-		if operator {
-			w.force = takeOver
-		} else {
-			time.AfterFunc(30*time.Millisecond, func() { _ = takeOver(ctx, longName) })
+		return k, nil
+	}
+	force := func(context.Context, string) error {
+		mu.Lock()
+		defer mu.Unlock()
+		if tries++; tries%2 == 1 {
+			return redlock.ErrNoQuorum // it has to be done again
 		}
-		w.hold(context.Background(), k, now(1), 2)
-		b.letGo(next)
-		s := b.stats
-		if s.lost != 1 || (operator && tries != 2) || s.falls != 0 || (s.overlaps == 0) != operator || (s.forced == 1) != operator {
-			t.Errorf("operator %v: %d lost, %d of them forced, %d overlaps, %d falls\n%s", operator, s.lost, s.forced, s.overlaps, s.falls, told(b))
-		}
+		deleted()
+		return nil
+	}
+	if b.Duration = time.Second; p.room[asKeeper] > 0 {
+		b.Duration, b.Workers = 8*time.Second, 1
+	}
+	b.work(t.Context(), take, when(p.operator, force, nil), func(context.Context) {})
+	var out strings.Builder
+	return b.verdict(&page{out: &out}, leftovers{}), b.plainly()() + out.String()
+}
+
+// TestPlanted shows that the demo fails for each kind of lock that lets one too many in, or
+// whose tokens do not rise, and only then.
+func TestPlanted(t *testing.T) {
+	const fine, crowded, fallen = `^verdict  no lock had a holder too many, tokens rose$`, `^verdict  A LOCK HAD A HOLDER TOO MANY$`,
+		`^verdict  TOKENS DID NOT RISE$`
+	const none, several, two = `^  overlaps      0 `, `^  overlaps      [1-9]`, `OVERLAP: w\d+ and w\d+ held "\w+" at once for \S+, until \d\.\d+s$`
+	alone := map[way]int{asOne: 1}
+	for what, c := range map[string]struct {
+		plant
+		says []string // the verdict first
+	}{
+		"one at a time":                  {plant{room: alone}, []string{fine, none, `^  tokens        rising     [1-9]`}},
+		"everybody":                      {plant{room: map[way]int{asOne: 8}}, []string{crowded, several, two}},
+		"over before they were returned": {plant{room: map[way]int{asOne: 8}, expired: true}, []string{fine, none, `rising     0,`}},
+		"the same token": {plant{room: alone, token: func(uint64) uint64 { return 7 }},
+			[]string{fallen, none, `TOKEN: w\d+ got "\w+" with 7, after w\d+ with 7$`, `^  tokens        \d+ violations `}},
+		"one too low": {plant{room: alone, token: func(n uint64) uint64 { return when(n == 20, 1, n) }},
+			[]string{fallen, `TOKEN: w\d+ got "\w+" with 1, after`, `^  tokens        1 violation `}},
+		"readers": {plant{room: map[way]int{asReader: 3}}, []string{fine, none, `^  readers       0 +beside a writer; [1-9]`}},
+		"a writer beside readers": {plant{room: map[way]int{asReader: 3, asWriter: 1}}, []string{crowded, several, `^  readers       [1-9]`,
+			`OVERLAP: (reader w\d+ and w\d+|w\d+ and reader w\d+) held "catalog" at once for `}},
+		"two permits": {plant{room: map[way]int{asPermit: 2}}, []string{fine, none, `^  permits       0 +beyond the 2 of "uploads"; [1-9]`}},
+		"three permits": {plant{room: map[way]int{asPermit: 3}},
+			[]string{crowded, several, `^  permits       [1-9]`, `OVERLAP: w\d+ and w\d+ and w\d+ held "uploads" at once for `}},
+		"a pair beside others": {plant{room: map[way]int{asOne: 1, asPair: 1}}, []string{crowded, two, `^  pairs         [1-9]`}},
+		"keepers":              {plant{room: map[way]int{asOne: 1, asKeeper: 1}}, []string{fine, `^  renewed holds [23] `, `^  losses        0 `}},
+		"two keepers":          {plant{room: map[way]int{asKeeper: 2}}, []string{crowded, `held "backup" at once`}},
+		"what an operator deleted": {plant{room: map[way]int{asOne: 1, asKeeper: 1}, operator: true},
+			[]string{fine, none, `told 430ms after ForceUnlock$`, `^  losses        1 +1 told after ForceUnlock, 0 not`}},
+	} {
+		t.Run(what, func(t *testing.T) {
+			stage(t, func(t *testing.T, b *board) {
+				status, text := c.play(t, b)
+				wantAll(t, text+fmt.Sprint("exit ", status), append(c.says, when(c.says[0] == fine, "exit 0", "exit 1"))...)
+			})
+		})
 	}
 }
 
-// TestRenewedHold: one that lasts longer than the TTL counts, and the view has
-// its new Until.
-func TestRenewedHold(t *testing.T) {
-	t.Parallel()
-	b := newBoard([]string{longName}, time.Second)
-	b.begin([]string{"a"})
-	w := worker{id: 1, board: b, rand: rand.New(rand.NewPCG(1, 1))}
-	k := fake{time.Now().Add(time.Minute), 1, func() {}}
-	w.hold(context.Background(), k, now(1), 1)
-	short, end := context.WithTimeout(context.Background(), 50*time.Millisecond)
-	defer end()
-	w.hold(short, k, now(2), 2) // the run ends
-	if b.stats.renewed != 1 || b.stats.lost != 0 || b.stats.overlaps != 0 || b.stats.falls != 0 {
-		t.Errorf("%+v", b.stats.renewed)
+// TestTooLittle: eight locks in a quarter of a minute show nothing, however they went.
+func TestTooLittle(t *testing.T) {
+	for tried, want := range map[int]int{0: exitNothing, 8: exitNothing, 74: exitNothing, 75: exitOK} {
+		b := board{elapsed: 15 * time.Second, stats: stats{took: [ways]int{asOne: tried / 2, asReader: tried - tried/2}}}
+		headline, status := b.headline()
+		b.overlaps = 1
+		_, overlapped := b.headline()
+		if status != want || overlapped != exitBroken || (headline.style == green) != (want == exitOK) || len(headline.text) > 70 {
+			t.Errorf("%d acquisitions: status %d, %q; with an overlap %d", tried, status, headline.text, overlapped)
+		}
 	}
 }

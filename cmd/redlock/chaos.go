@@ -1,35 +1,21 @@
 package main
 
 import (
-	"context"
-	"errors"
 	"fmt"
-	"math/rand/v2"
-	"os"
-	"os/signal"
 	"path/filepath"
-	"runtime"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/quorumlock/redlock/chaos"
 	"github.com/quorumlock/redlock/chaos/check"
 	_ "github.com/quorumlock/redlock/chaos/docker" // the tier
 	"github.com/quorumlock/redlock/chaos/fault"
-	"github.com/quorumlock/redlock/chaos/report"
-	"github.com/quorumlock/redlock/redlocktest"
 )
 
 type chaosCmd struct {
 	Run     chaosRun     `cmd:"" default:"withargs" help:"Break nodes, networks, clocks and clients while locks are taken, and judge what happened."`
 	Replay  chaosReplay  `cmd:"" help:"Play a plan again that a run has left."`
 	Recheck chaosRecheck `cmd:"" help:"Judge a history again that a run has left."`
-}
-
-// chaosOut is where results go.
-type chaosOut struct {
-	Report string `placeholder:"DIR" default:"chaos-report" help:"Folder for report.html, summary.json, and plans and histories of runs that failed (default: ${default})."`
 }
 
 type chaosRun struct {
@@ -41,7 +27,9 @@ type chaosRun struct {
 	Nodes    nodeList      `placeholder:"URL" env:"REDLOCK_CHAOS_NODES" help:"Play on these masters instead of tiers. Only the network before them is broken."`
 	TTL      time.Duration `name:"ttl" default:"600ms" help:"TTL of the locks on --nodes (default: ${default})."`
 	Controls bool          `help:"Also run the ladder and the negative controls: locks with known flaws, which must be found. Needs the source of this module and the go tool."`
-	chaosOut
+	Report   string        `placeholder:"DIR" default:"chaos-report" help:"Folder for report.html, summary.json, and plans and histories of runs that failed (default: ${default})."`
+
+	seed uint64
 }
 
 // Help is shown below the flags' summary.
@@ -100,51 +88,28 @@ type chaosRecheck struct {
 	History string `arg:"" help:"File."`
 }
 
-// available are the tiers that this machine can play on without a daemon.
-func available() []string {
-	tiers := []string{"core", "sim", "stack"}
-	if redlocktest.HasServer() {
-		tiers = append(tiers, "processes")
-	}
-	return tiers
-}
-
 // Validate is called by kong; its error is bad usage.
 func (c *chaosRun) Validate() error {
-	var faults []string
+	var wrong clauses
 	for _, t := range c.Tier {
-		if t != "core" && !chaos.Known(chaos.Tier(t)) {
-			faults = append(faults, fmt.Sprintf("--tier %s: core, sim, stack, processes or docker", t))
-		}
+		wrong.addIf(t != "core" && !chaos.Known(chaos.Tier(t)), "--tier %s: core, sim, stack, processes or docker", t)
 	}
 	for _, k := range c.Faults {
-		if !fault.Known(fault.Kind(k)) {
-			faults = append(faults, fmt.Sprintf("--faults %s: any of %s", k, kindList()))
-		}
+		wrong.addIf(!fault.Known(fault.Kind(k)), "--faults %s: any of %s", k, kindList())
 	}
 	for _, t := range c.Tier {
-		if err := c.config(t).Possible(); len(faults) == 0 && t != "core" && err != nil {
-			faults = append(faults, err.Error())
-		}
+		err := c.config(t).Possible()
+		wrong.addIf(len(wrong) == 0 && t != "core" && err != nil, "%v", err)
 	}
-	if c.Duration < time.Second || c.Duration > 30*24*time.Hour {
-		faults = append(faults, fmt.Sprintf("--duration %s: from 1s to 30 days", c.Duration))
-	}
-	if c.TTL < 200*time.Millisecond || c.TTL > time.Minute {
-		faults = append(faults, fmt.Sprintf("--ttl %s: from 200ms to 1m", c.TTL))
-	}
-	if len(c.Nodes) > 0 && len(c.Tier) > 0 {
-		faults = append(faults, "--nodes and --tier exclude each other")
-	}
-	if len(faults) == 0 {
-		return nil
-	}
-	return errors.New(strings.Join(faults, "; "))
+	wrong.addIf(c.Duration < time.Second || c.Duration > 30*24*time.Hour, "--duration %s: from 1s to 30 days", c.Duration)
+	wrong.addIf(c.TTL < 200*time.Millisecond || c.TTL > time.Minute, "--ttl %s: from 200ms to 1m", c.TTL)
+	wrong.addIf(len(c.Nodes) > 0 && len(c.Tier) > 0, "--nodes and --tier exclude each other")
+	return wrong.err()
 }
 
 // config is that of a tier.
 func (c *chaosRun) config(tier string) chaos.Config {
-	cfg := chaos.Config{Tier: chaos.Tier(tier), Duration: c.Duration, Dir: c.Report, TTL: c.TTL, Work: c.Work,
+	cfg := chaos.Config{Tier: chaos.Tier(tier), Seed: c.seed, Duration: c.Duration, Dir: c.Report, TTL: c.TTL, Work: c.Work,
 		Floors: check.Tally{Holds: 20, Injected: 1}}
 	if c.Work == chaos.Exclusive { // others may share what they meet
 		cfg.Floors.Contended = 5
@@ -163,124 +128,61 @@ func kindList() string {
 	return strings.Join(words, ", ")
 }
 
-// chaosSession is one call of the command.
-type chaosSession struct {
-	app
-	ctx    context.Context
-	report *report.Report
-	dir    string
-	failed error  // what kept it from running
-	said   string // the last line of progress
-}
-
-func (a app) newSession(dir string) (*chaosSession, func()) {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	return &chaosSession{
-		app: a, ctx: ctx, dir: dir,
-		report: &report.Report{Began: time.Now(), Versions: report.Versions{
-			Library: version(), Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH,
-		}},
-	}, stop
-}
-
-// chaosCommand does one of the commands below chaos.
-func (a app) chaosCommand(command string, c chaosCmd) int {
-	switch {
-	case strings.HasPrefix(command, "chaos replay"):
-		return a.replay(c.Replay)
-	case strings.HasPrefix(command, "chaos recheck"):
-		return a.recheck(c.Recheck)
-	}
-	return a.chaos(c.Run)
-}
-
-func (a app) chaos(c chaosRun) int {
-	s, stop := a.newSession(c.Report)
-	defer stop()
-	seed := rand.Uint64N(1_000_000)
-	if c.Seed != nil {
-		seed = *c.Seed
-	}
-	s.report.Seed, s.report.Command = seed, c.command(seed)
-	if len(c.Nodes) > 0 {
-		cfg := c.config("nodes")
-		cfg.Seed = seed
-		s.attack(c.Nodes, cfg)
-		s.skip("all tiers", "only without --nodes")
-	} else {
-		s.tiers(c, seed)
-	}
-	if c.Controls {
-		s.controls()
-	} else {
-		s.skip("ladder and controls", "locks with known flaws, which must be found; only with --controls")
-	}
-	return s.end()
+func (c *chaosRun) run(a app) int {
+	c.seed = seed(c.Seed)
+	return a.chaos(c.Report, c.command(), func(s *chaosSession) {
+		s.report.Seed = c.seed
+		if len(c.Nodes) > 0 {
+			s.attack(c.Nodes, c.config("nodes"))
+			s.skip("all tiers", "only without --nodes")
+		} else {
+			s.tiers(c)
+		}
+		if c.Controls {
+			s.controls()
+		} else {
+			s.skip("ladder and controls", "locks with known flaws, which must be found; only with --controls")
+		}
+	})
 }
 
 // command is what repeats the run.
-func (c *chaosRun) command(seed uint64) string {
-	words := []string{"redlock chaos", "--seed", fmt.Sprint(seed), "--duration", c.Duration.String()}
-	if len(c.Tier) > 0 {
-		words = append(words, "--tier", strings.Join(c.Tier, ","))
-	}
-	if len(c.Faults) > 0 {
-		words = append(words, "--faults", strings.Join(c.Faults, ","))
-	}
-	if c.Work != "" {
-		words = append(words, "--work", c.Work)
-	}
-	if len(c.Nodes) > 0 {
-		words = append(words, "--ttl", c.TTL.String(), "--nodes URL,…") // passwords are in them
-	}
-	if c.Controls {
-		words = append(words, "--controls")
-	}
+func (c *chaosRun) command() string {
+	var words clauses
+	words.addIf(true, "redlock chaos --seed %d --duration %s", c.seed, c.Duration)
+	words.addIf(len(c.Tier) > 0, "--tier %s", strings.Join(c.Tier, ","))
+	words.addIf(len(c.Faults) > 0, "--faults %s", strings.Join(c.Faults, ","))
+	words.addIf(c.Work != "", "--work %s", c.Work)
+	words.addIf(len(c.Nodes) > 0, "--ttl %s --nodes URL,…", c.TTL) // passwords are in them
+	words.addIf(c.Controls, "--controls")
 	return strings.Join(words, " ")
 }
 
-func (a app) replay(c chaosReplay) int {
-	s, stop := a.newSession(c.Report)
-	defer stop()
-	s.report.Command = fmt.Sprintf("redlock chaos replay %s", c.Plan)
-	cfg := chaos.Config{Runs: c.Times, Dir: c.Report}
-	if len(c.Nodes) > 0 {
-		s.report.Command += " --nodes URL,…"
-		cfg, err := chaos.Load(c.Plan, cfg)
-		if err != nil {
+func (c *chaosReplay) run(a app) int {
+	return a.chaos(c.Report, "redlock chaos replay "+c.Plan+when(len(c.Nodes) > 0, " --nodes URL,…", ""), func(s *chaosSession) {
+		cfg := chaos.Config{Runs: c.Times, Dir: c.Report}
+		if len(c.Nodes) == 0 {
+			found, err := chaos.Replay(s.ctx, c.Plan, s.telling(cfg, nil))
+			s.take("replay", found, err)
+		} else if cfg, err := chaos.Load(c.Plan, cfg); err != nil {
 			s.take("replay", nil, err)
 		} else {
 			s.attack(c.Nodes, cfg)
 		}
-		return s.end()
-	}
-	found, err := chaos.Replay(s.ctx, c.Plan, s.telling(cfg, nil))
-	s.take("replay", found, err)
-	return s.end()
+	})
 }
 
-func (a app) recheck(c chaosRecheck) int {
+func (c *chaosRecheck) run(a app) int {
 	h, sum, err := chaos.Recheck(c.History)
 	if err != nil {
-		fmt.Fprintln(a.stderr, printable(err.Error()))
-		return exitNothing
+		return a.refuse(exitNothing, "%v", err)
 	}
 	fmt.Fprintf(a.stdout, "%s of %s\n", filepath.Base(c.History), h.Lock)
 	for _, r := range sum.Results {
-		verdict := r.Verdict.String()
-		if r.Waived {
-			verdict += ", not claimed"
-		}
-		fmt.Fprintf(a.stdout, "  %-10s %s\n", r.Name, verdict)
+		fmt.Fprintf(a.stdout, "  %-10s %s%s\n", r.Name, r.Verdict, when(r.Waived, ", not claimed", ""))
 		for _, f := range r.Findings {
 			fmt.Fprintf(a.stdout, "             %s\n", printable(f.Text))
 		}
 	}
-	switch sum.Verdict {
-	case check.True:
-		return exitOK
-	case check.False:
-		return exitBroken
-	}
-	return exitNothing
+	return map[check.Verdict]int{check.True: exitOK, check.False: exitBroken, check.Unknown: exitNothing}[sum.Verdict]
 }

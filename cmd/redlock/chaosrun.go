@@ -1,10 +1,12 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"time"
 
@@ -13,6 +15,43 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
+// chaosSession is one call of the command.
+type chaosSession struct {
+	app
+	ctx    context.Context
+	report *report.Report
+	failed error  // what kept it from running
+	said   string // the last line of progress
+}
+
+// chaos has something played, writes the report to a folder, and returns the exit status.
+func (a app) chaos(dir, command string, play func(*chaosSession)) int {
+	ctx, stop := interruptible()
+	defer stop()
+	r := &report.Report{Began: time.Now(), Command: command}
+	s := &chaosSession{app: a, ctx: ctx, report: r}
+	play(s)
+	r.Took = time.Since(r.Began)
+	r.Versions = report.Versions{Library: version(), Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH, Server: s.servers()}
+	if len(r.Tiers) == 0 {
+		return a.refuse(exitNothing, "nothing was played%s", when(s.failed == nil, "", fmt.Sprint(": ", s.failed)))
+	}
+	verdict, reasons := r.Judge()
+	fmt.Fprintf(a.stdout, "\n%s\n", r.Totals())
+	for _, c := range r.Claims() {
+		fmt.Fprintf(a.stdout, "%s: %s\n", c.Name, c.Verdict)
+	}
+	fmt.Fprintf(a.stdout, "verdict: %s\n", verdict)
+	for _, reason := range reasons {
+		fmt.Fprintf(a.stdout, "  %s\n", printable(reason))
+	}
+	if err := report.Write(dir, r); err != nil {
+		return a.refuse(exitNothing, "%v", err)
+	}
+	fmt.Fprintf(a.stdout, "report: %s\nagain: %s\n", filepath.Join(dir, report.HTML), command)
+	return when(verdict == report.OK, exitOK, when(verdict == report.Violated, exitBroken, exitNothing))
+}
+
 // every is how often a long run says how far it is.
 const every = 5 * time.Second
 
@@ -20,26 +59,20 @@ const every = 5 * time.Second
 func (s *chaosSession) telling(cfg chaos.Config, before *chaos.Found) chaos.Config {
 	last := time.Now()
 	cfg.Progress = func(f *chaos.Found) {
-		if time.Since(last) < every {
-			return
+		if time.Since(last) >= every {
+			last = time.Now()
+			s.line(f, before)
 		}
-		last = time.Now()
-		s.line(f, before)
 	}
 	return cfg
 }
 
 // line is one of progress, or the last of a tier.
 func (s *chaosSession) line(f, before *chaos.Found) {
-	runs, took, holds, faults, grants, stale := 0, time.Duration(0), 0, 0, 0, 0
-	for _, part := range []*chaos.Found{f, before} {
-		if part != nil {
-			runs, took, holds = runs+part.Runs, took+part.Took, holds+part.Stats.Holds
-			faults, grants, stale = faults+part.Stats.Injected, grants+part.Grants, stale+part.Stale
-		}
-	}
+	b := cmp.Or(before, &chaos.Found{})
 	text := fmt.Sprintf("%-10s %6d %s, %7d acquisitions, %6d faults, %d double grants, %d stale writes, %v\n",
-		f.Config.Tier, runs, f.Unit, holds, faults, grants, stale, took.Round(time.Second))
+		f.Config.Tier, f.Runs+b.Runs, f.Unit, f.Stats.Holds+b.Stats.Holds, f.Stats.Injected+b.Stats.Injected,
+		f.Grants+b.Grants, f.Stale+b.Stale, (f.Took + b.Took).Round(time.Second))
 	if text != s.said { // the last of progress may be the last of all
 		fmt.Fprint(s.stdout, text)
 	}
@@ -52,7 +85,7 @@ const slice = time.Minute
 
 // tiers plays those that were asked for, or all that this machine can without a
 // daemon and that can do what was asked for.
-func (s *chaosSession) tiers(c chaosRun, seed uint64) {
+func (s *chaosSession) tiers(c *chaosRun) {
 	var list []string
 	for _, t := range []string{"core", "sim", "stack", "processes", "docker"} {
 		err := c.config(t).Possible()
@@ -61,8 +94,10 @@ func (s *chaosSession) tiers(c chaosRun, seed uint64) {
 			list = append(list, t)
 		case len(c.Tier) > 0:
 			s.skip("tier "+t, "not asked for")
-		case !slices.Contains(available(), t):
-			s.skip("tier "+t, map[bool]string{true: "only with --tier docker", false: "no redis-server on PATH"}[t == "docker"])
+		case t == "docker":
+			s.skip("tier "+t, "only with --tier docker")
+		case t == "processes" && !redlocktest.HasServer():
+			s.skip("tier "+t, "no redis-server on PATH")
 		case t != "core" && err != nil:
 			s.skip("tier "+t, err.Error())
 		default:
@@ -73,7 +108,7 @@ func (s *chaosSession) tiers(c chaosRun, seed uint64) {
 	for left := c.Duration; left > 0 && len(list) > 0; left -= slice {
 		list = slices.DeleteFunc(list, func(t string) bool {
 			cfg := c.config(t)
-			cfg.Seed, cfg.Duration = seed, min(left, slice)
+			cfg.Duration = min(left, slice)
 			return !s.play(chaos.Tier(t), cfg, found)
 		})
 	}
@@ -164,38 +199,4 @@ func (s *chaosSession) servers() string {
 		return redlocktest.ServerVersion()
 	}
 	return ""
-}
-
-// end writes the report, and returns the exit status.
-func (s *chaosSession) end() int {
-	s.report.Took, s.report.Versions.Server = time.Since(s.report.Began), s.servers()
-	if len(s.report.Tiers) == 0 {
-		why := "nothing was played"
-		if s.failed != nil {
-			why += ": " + s.failed.Error()
-		}
-		fmt.Fprintln(s.stderr, printable(why))
-		return exitNothing
-	}
-	verdict, reasons := s.report.Judge()
-	fmt.Fprintf(s.stdout, "\n%s\n", s.report.Totals())
-	for _, c := range s.report.Claims() {
-		fmt.Fprintf(s.stdout, "%s: %s\n", c.Name, c.Verdict)
-	}
-	fmt.Fprintf(s.stdout, "verdict: %s\n", verdict)
-	for _, r := range reasons {
-		fmt.Fprintf(s.stdout, "  %s\n", printable(r))
-	}
-	if err := report.Write(s.dir, s.report); err != nil {
-		fmt.Fprintln(s.stderr, printable(err.Error()))
-		return exitNothing
-	}
-	fmt.Fprintf(s.stdout, "report: %s\nagain: %s\n", filepath.Join(s.dir, report.HTML), s.report.Command)
-	switch verdict {
-	case report.OK:
-		return exitOK
-	case report.Violated:
-		return exitBroken
-	}
-	return exitNothing
 }

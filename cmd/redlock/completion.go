@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -27,16 +28,8 @@ Examples:
 `
 }
 
-// complete writes the script for a shell.
-func complete(out io.Writer, shell string, root *kong.Node) {
-	if shell == "fish" {
-		completeFish(out, root)
-		return
-	}
-	if shell == "zsh" { // which can do as bash does
-		fmt.Fprintln(out, "autoload -U +X bashcompinit && bashcompinit")
-	}
-	fmt.Fprint(out, `_redlock() {
+// bashScript has places for how a word leads to a command, and for the words behind each.
+const bashScript = `_redlock() {
 	local cur=${COMP_WORDS[COMP_CWORD]} at= words= i
 	COMPREPLY=()
 	for ((i = 1; i < COMP_CWORD; i++)); do
@@ -45,23 +38,37 @@ func complete(out io.Writer, shell string, root *kong.Node) {
 			return
 		fi
 		case "$at ${COMP_WORDS[i]}" in
-`)
-	var words strings.Builder
-	walk(root, func(path []string, n *kong.Node) {
-		at := strings.Join(path, " ")
-		if len(path) > 0 {
-			fmt.Fprintf(out, "\t\t'%s %s') at='%s' ;;\n", strings.Join(path[:len(path)-1], " "), n.Name, at)
-		}
-		fmt.Fprintf(&words, "\t'%s') words='%s' ;;\n", at, strings.Join(choices(n), " "))
-	})
-	fmt.Fprintf(out, `		esac
+%s		esac
 	done
 	case "$at" in
 %s	esac
 	COMPREPLY=($(compgen -W "$words" -- "$cur"))
 }
 complete -o default -F _redlock redlock
-`, words.String())
+`
+
+func (c completionCmd) run(a app) int {
+	if c.Shell == "fish" {
+		walk(a.commands, func(path []string, n *kong.Node) { completeFish(a.stdout, path, n) })
+		return exitOK
+	}
+	if c.Shell == "zsh" { // which can do as bash does
+		fmt.Fprintln(a.stdout, "autoload -U +X bashcompinit && bashcompinit")
+	}
+	var leads, words string
+	walk(a.commands, func(path []string, n *kong.Node) {
+		at := strings.Join(path, " ")
+		if len(path) > 0 {
+			leads += fmt.Sprintf("\t\t'%s %s') at='%s' ;;\n", strings.Join(path[:len(path)-1], " "), n.Name, at)
+		}
+		below, values, flags := choices(n)
+		for _, flag := range flags {
+			values = append(values, "--"+flag.Name)
+		}
+		words += fmt.Sprintf("\t'%s') words='%s' ;;\n", at, strings.Join(append(below, values...), " "))
+	})
+	fmt.Fprintf(a.stdout, bashScript, leads, words)
+	return exitOK
 }
 
 // walk visits a command and those below it.
@@ -72,69 +79,34 @@ func walk(n *kong.Node, visit func(path []string, n *kong.Node), path ...string)
 	}
 }
 
-// choices are the words that may stand behind a command.
-func choices(n *kong.Node) (words []string) {
+// choices are what may stand behind a command: those below it, the values of its arguments,
+// its flags, and those of the command that is meant where none below it is named.
+func choices(n *kong.Node) (below, values []string, flags []*kong.Flag) {
 	for _, child := range n.Children {
-		words = append(words, child.Name)
+		below = append(below, child.Name)
 	}
 	for _, p := range n.Positional {
-		if p.Enum != "" {
-			words = append(words, strings.Split(p.Enum, ",")...)
-		}
+		values = append(values, strings.Fields(strings.ReplaceAll(p.Enum, ",", " "))...)
 	}
-	for _, flag := range flags(n) {
-		words = append(words, "--"+flag.Name)
-	}
-	return words
+	return below, values, append(slices.Concat(n.AllFlags(true)...), cmp.Or(n.DefaultCmd, &kong.Node{}).Flags...)
 }
 
-// flags are those of a command, and of the one that is meant where none below it is
-// named.
-func flags(n *kong.Node) (all []*kong.Flag) {
-	for _, group := range n.AllFlags(true) {
-		all = append(all, group...)
+func completeFish(out io.Writer, path []string, n *kong.Node) {
+	const seen = "__fish_seen_subcommand_from "
+	quote := strings.NewReplacer(`\`, `\\`, `'`, `\'`).Replace
+	below, values, flags := choices(n)
+	here := "__fish_use_subcommand"
+	if len(path) > 0 {
+		here = seen + strings.Join(path, "; and "+seen) + when(len(below) > 0, "; and not "+seen+strings.Join(below, " "), "")
 	}
-	if n.DefaultCmd != nil {
-		all = append(all, n.DefaultCmd.Flags...)
+	for _, child := range n.Children {
+		fmt.Fprintf(out, "complete -c redlock -f -n '%s' -a %s -d '%s'\n", here, child.Name, quote(child.Help))
 	}
-	return all
-}
-
-func completeFish(out io.Writer, root *kong.Node) {
-	quote := func(text string) string {
-		return "'" + strings.NewReplacer(`\`, `\\`, `'`, `\'`).Replace(text) + "'"
+	if len(values) > 0 {
+		fmt.Fprintf(out, "complete -c redlock -f -n '%s' -a '%s'\n", here, strings.Join(values, " "))
 	}
-	walk(root, func(path []string, n *kong.Node) {
-		when := "__fish_use_subcommand"
-		var seen []string
-		for _, word := range path {
-			seen = append(seen, "__fish_seen_subcommand_from "+word)
-		}
-		if len(path) > 0 {
-			when = strings.Join(seen, "; and ")
-		}
-		var below []string
-		for _, child := range n.Children {
-			below = append(below, child.Name)
-		}
-		if len(path) > 0 && len(below) > 0 {
-			when += "; and not __fish_seen_subcommand_from " + strings.Join(below, " ")
-		}
-		for _, child := range n.Children {
-			fmt.Fprintf(out, "complete -c redlock -f -n %s -a %s -d %s\n", quote(when), child.Name, quote(child.Help))
-		}
-		for _, p := range n.Positional {
-			if p.Enum != "" {
-				fmt.Fprintf(out, "complete -c redlock -f -n %s -a %s\n", quote(when), quote(strings.ReplaceAll(p.Enum, ",", " ")))
-			}
-		}
-		for _, flag := range flags(n) {
-			value := ""
-			if !flag.IsBool() {
-				value = " -r"
-			}
-			help, _, _ := strings.Cut(flag.Help, ". ")
-			fmt.Fprintf(out, "complete -c redlock -n %s -l %s%s -d %s\n", quote(when), flag.Name, value, quote(help))
-		}
-	})
+	for _, flag := range flags {
+		help, _, _ := strings.Cut(flag.Help, ". ")
+		fmt.Fprintf(out, "complete -c redlock -n '%s' -l %s%s -d '%s'\n", here, flag.Name, when(flag.IsBool(), "", " -r"), quote(help))
+	}
 }

@@ -3,192 +3,117 @@ package main
 import (
 	"context"
 	"crypto/rand"
-	"fmt"
-	"io"
-	"slices"
-	"sync"
 	"time"
 
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
+type demoCmd struct {
+	Duration time.Duration `default:"15s" help:"How long the attack lasts."`
+	Seed     *uint64       `placeholder:"N" help:"Repeat the faults of the run that printed this seed, with the same --duration and --ttl (default: random)."`
+	Nodes    nodeList      `placeholder:"URL" env:"REDLOCK_NODES" help:"Use these masters instead of embedded ones, and inject no faults. URLs as redis://user:password@host:6379/0, passwords percent-encoded."`
+	Workers  int           `default:"8" help:"How many workers contend."`
+	TTL      time.Duration `name:"ttl" default:"2s" help:"How long a lock lives on the nodes. A node has a twentieth of it to answer, and one that restarted empty does not vote for that long."`
+	MaxTTL   time.Duration `name:"max-ttl" default:"10s" help:"With --nodes that are all new: the MaxTTL that they keep (default: ${default})."`
+}
+
+// Help is shown below the flags' summary.
+func (demoCmd) Help() string {
+	return `
+Workers contend for three names through two Lockers and hold each lock for some
+milliseconds. Two more hold a fourth name for longer than the TTL, so that it is
+renewed. Others read and write under a shared lock, want the two permits of a
+semaphore, and take two of the three names at once. Meanwhile nodes are killed
+and come back empty, paused, slowed down and cut off: as many as leave a majority
+to vote, and now and then three of the five, so that the quorum is lost and comes
+back. An operator deletes some locks while they are held, and the holder is told.
+At the end stands a verdict. In a terminal the run is drawn live; in a pipe it is
+one line per event. Ctrl-C ends it early.
+
+Examples:
+
+    redlock demo
+    redlock demo --duration 1m --seed 42
+    redlock demo --nodes redis://a:6379,redis://b:6379,redis://c:6379
+    redlock demo | tee demo.log
+
+Notes:
+
+First it measures how long a lock takes here, and gives the nodes time accordingly.
+
+A node that comes back empty may have forgotten a grant, so it is in quarantine
+for a TTL: it does not vote. When an operator deletes a lock, its holder learns
+that at the next renewal, and another may have the lock before; the check for
+overlaps counts it as over when it is deleted. Every lock comes with a token that
+is above all tokens given for its name before.
+
+On nodes of your own no faults are injected and no locks deleted. The keys
+redlock-demo:* are deleted again; redlock:epoch (on new nodes with
+--max-ttl) and redlock:tokens stay. NO_COLOR is obeyed.
+
+Exit status:
+
+    0  no lock had a holder too many, and tokens rose
+    1  a lock had a holder too many: two who exclude each other, a writer beside
+       a reader, or a third on two permits; or tokens did not rise
+    2  bad usage
+    3  the demo could not run, or too few locks were acquired to tell anything
+`
+}
+
+// Validate is called by kong; its error is bad usage. What else cannot work
+// with a TTL the library knows.
+func (d *demoCmd) Validate() error {
+	var wrong clauses
+	wrong.addIf(d.Duration < time.Second || d.Duration > 24*time.Hour, "--duration %s: from 1s to 24h", d.Duration)
+	wrong.addIf(d.Workers < 1 || d.Workers > 100, "--workers %d: from 1 to 100", d.Workers)
+	wrong.addIf(d.TTL < 100*time.Millisecond || d.TTL > time.Minute, "--ttl %s: from 100ms to 1m", d.TTL)
+	return wrong.err()
+}
+
 const (
 	nodes   = 5 // embedded ones
 	lockers = 2
 	prefix  = "redlock-demo:"
-	redraw  = 100 * time.Millisecond
 )
 
-// names are contended for by all workers but the keepers.
-var names = []string{"accounts", "invoices", "orders"}
-
-// run is what a demo is asked to do.
-type run struct {
-	duration time.Duration
-	seed     uint64
-	workers  int
-	ttl      time.Duration
-	maxTTL   time.Duration // for nodes that are new
-	urls     []string      // of nodes that are not ours
-	embedded bool          // there are none: start our own and break them
-
-	answer   time.Duration // how long a node has for one
-	patience time.Duration // how long a worker waits for a lock
-}
-
-func (r run) describe() string {
-	what := fmt.Sprintf("%d workers on %d names and %d on %q through %d Lockers, TTL %s, for %s",
-		r.workers, len(names), keepers, longName, lockers, r.ttl, r.duration)
-	if r.embedded {
-		return fmt.Sprintf("%d embedded nodes, %s; seed %d", nodes, what, r.seed)
-	}
-	return fmt.Sprintf("nodes of yours: %d, %s; no faults injected, keys %s*", len(r.urls), what, prefix)
-}
-
-// demo runs until the duration is over or ctx ends, heals the nodes and
-// returns the verdict. It calls shown when the screen is closed and the rest
-// may be waited for.
-func (r run) demo(ctx context.Context, open func() screen, shown func(), plant acquire) (verdict, error) {
-	var fleet *redlocktest.Fleet
-	urls := r.urls
-	if r.embedded {
-		var err error
-		if fleet, err = redlocktest.Start(nodes); err != nil {
-			return verdict{}, err
+func (d *demoCmd) run(a app) int {
+	ctx, stop := interruptible()
+	defer stop()
+	b := newBoard(*d)
+	var all [lockers]*redlock.Locker
+	weather := func(ctx context.Context) { b.probe(ctx, all[0]) }
+	if b.embedded {
+		fleet, err := redlocktest.Start(nodes)
+		if err != nil {
+			return a.fail(err)
 		}
 		defer fleet.Close()
-		urls = fleet.URLs()
+		b.Nodes, weather = fleet.URLs(), func(ctx context.Context) { b.inject(ctx, fleet) }
 	}
-	every := append(slices.Clone(names), longName)
-	b := newBoard(every, r.ttl)
-	b.whole = !r.embedded
-	r.usual()
-	if plant == nil {
-		if err := r.fit(ctx, b, urls); err != nil {
-			return verdict{}, err
-		}
-	}
-	all, err := r.openLockers(urls, b.heard)
-	for _, l := range all {
-		defer l.Close()
-	}
+	err := b.fit(ctx)
 	if err != nil {
-		return verdict{}, err
+		return a.fail(err)
+	}
+	for i := range all {
+		if all[i], err = b.open(b.answer); err != nil {
+			return a.fail(err)
+		}
+		defer all[i].Close()
 	}
 	state, _ := all[0].Inspect(ctx, names[0]) // an error is what the nodes' lines show
-	var addrs []string
-	for _, n := range state.Nodes {
-		addrs = append(addrs, n.Node)
-	}
-	tag := newTag()
-	take := plant
-	if take == nil {
-		take = through(all, tag, r.patience)
-	}
-	var force deletes
-	if r.embedded && plant == nil {
-		force = all[0].ForceUnlock
-	}
-
-	if !r.embedded && plant == nil {
-		if err := r.broken(ctx, all[0]); err != nil {
-			return verdict{}, err
+	if !b.embedded {
+		if err := b.broken(ctx, all[0]); err != nil {
+			return a.fail(err)
 		}
 	}
-	b.begin(addrs)
-	elapsed := r.watch(ctx, b, open, func(ctx context.Context) {
-		var wg sync.WaitGroup
-		if r.embedded {
-			wg.Go(func() { inject(ctx, b, fleet, plan(r.seed, r.duration, r.ttl)) })
-		} else {
-			wg.Go(func() { probe(ctx, b, all[0]) })
-		}
-		wg.Go(func() { work(ctx, b, r.seed, r.workers, take, force) })
-		wg.Wait()
-	})
-	shown()
-	v := verdict{run: r, elapsed: elapsed, left: lookLeft(all[0], append(every, readName), tag, r.ttl)}
-	b.mu.Lock() // the Lockers still tell it what they notice
-	defer b.mu.Unlock()
-	v.stats = b.stats
-	return v, nil
-}
-
-// watch shows what the board says while the play goes on. The play ends with
-// the run's duration or with ctx; watch returns when that was.
-func (r run) watch(ctx context.Context, b *board, open func() screen, play func(context.Context)) (elapsed time.Duration) {
-	ctx, cancel := context.WithDeadline(ctx, b.start.Add(r.duration))
-	defer cancel()
-	over := make(chan struct{})
-	go func() { play(ctx); close(over) }()
-
-	view := open()
-	defer view.close()
-	ticker := time.NewTicker(redraw)
-	defer ticker.Stop()
-	ended := ctx.Done()
-	for {
-		view.draw(b.snapshot())
-		select {
-		case <-ticker.C:
-		case <-ended:
-			ended, elapsed = nil, min(time.Since(b.start), r.duration)
-		case <-over: // ctx has ended, workers have unlocked, nodes are healed
-			if ended != nil {
-				elapsed = min(time.Since(b.start), r.duration)
-			}
-			view.draw(b.snapshot())
-			return elapsed
-		}
-	}
-}
-
-// openLockers opens them all; those that it returns are to be closed, error or
-// not.
-func (r run) openLockers(urls []string, observe func(context.Context, redlock.Event)) ([]*redlock.Locker, error) {
-	var all []*redlock.Locker
-	for range lockers {
-		l, err := r.open(urls, observe)
-		if err != nil {
-			return all, err
-		}
-		all = append(all, l)
-	}
-	return all, nil
-}
-
-func (r run) open(urls []string, observe func(context.Context, redlock.Event)) (*redlock.Locker, error) {
-	least := usualMaxTTL
-	if r.embedded { // there are no other clients, and who watches should see a node come back
-		least = r.ttl
-	}
-	return redlock.Open(urls, redlock.WithTTL(r.ttl), redlock.WithMaxTTL(r.maxTTL), redlock.WithMinQuarantine(least),
-		redlock.WithKeyPrefix(prefix), redlock.WithNodeTimeout(r.answer), redlock.WithObserver(observe))
-}
-
-// broken says what is wrong with nodes of which a majority has a fault that no
-// waiting cures: then Lock does not wait.
-func (r run) broken(ctx context.Context, l *redlock.Locker) error {
-	ctx, cancel := context.WithTimeout(ctx, r.patience)
-	defer cancel()
-	k, err := l.Lock(ctx, longName)
-	switch {
-	case err == nil:
-		_ = k.Unlock(ctx)
-	case ctx.Err() == nil:
-		return err
-	}
-	return nil
-}
-
-// newTag marks the values of one run, so that another demo on the same nodes
-// is not taken for its leftovers.
-func newTag() string { return "demo-" + rand.Text() }
-
-// print writes the verdict.
-func (v verdict) print(out io.Writer, width int, colour bool) {
-	for _, l := range v.lines() {
-		fmt.Fprintln(out, l.render(width, colour))
-	}
+	// It marks the values of this run, so that those of another are not taken for its leftovers.
+	tag := "demo-" + rand.Text()
+	b.begin(state.Nodes)
+	page, hide := a.watch(b)
+	b.work(ctx, b.through(all, tag), when(b.embedded, all[0].ForceUnlock, nil), weather)
+	hide()
+	stop() // from now on Ctrl-C ends the command at once
+	return b.verdict(page, lookLeft(all[0], tag, b.TTL))
 }

@@ -1,14 +1,10 @@
 package main
 
 import (
-	"context"
+	"cmp"
 	"fmt"
-	"sync"
+	"strings"
 	"time"
-
-	"github.com/redis/go-redis/v9"
-
-	"github.com/quorumlock/redlock/node"
 )
 
 type doctorCmd struct {
@@ -48,79 +44,63 @@ Exit status:
 `
 }
 
-// doctor looks at all nodes at once.
-func (a app) doctor(c doctorCmd) int {
-	v, err := c.examine()
-	if err != nil {
-		fmt.Fprintln(a.stderr, printable(err.Error()))
-		return exitUsage
-	}
-	if p := a.page(c.outFlags); p != nil {
-		v.print(p)
-	} else {
-		a.printJSON(v)
-	}
-	if v.Verdict.healthy() {
-		return exitOK
-	}
-	return exitBroken
-}
-
-const (
-	patient = time.Second            // how long a node has to answer, if not given: longer than for a lock
-	brisk   = 250 * time.Millisecond // the longest that it has by default when locks are taken
-)
-
-// examine returns an error if the command line cannot be used.
-func (c *doctorCmd) examine() (*examination, error) {
+func (c *doctorCmd) run(a app) int {
 	l, err := c.look() // it knows how to read URLs, and to tell nothing of their passwords
 	if l != nil {
 		_ = l.Close()
 	}
-	if err := unreadable(err); err != nil {
-		return nil, err
+	if unreadable(err) {
+		return a.refuse(exitUsage, "%v", err)
 	}
-	sights := make([]*sight, len(c.Nodes))
-	var wg sync.WaitGroup
-	for i, url := range c.Nodes {
-		opts, err := node.ParseURL(url)
-		if err != nil {
-			return nil, fmt.Errorf("redlock: node %d: not a URL", i+1) // look has accepted it
-		}
-		wg.Go(func() { sights[i] = lookAt(opts, c.Prefix, c.timeout(patient)) })
+	e := &examination{maxTTL: c.MaxTTL, timeout: cmp.Or(c.NodeTimeout, brisk)}
+	if e.Nodes, err = each(&c.fleetFlags, patient, c.lookAt); err != nil {
+		return a.refuse(exitUsage, "%v", err)
 	}
-	wg.Wait()
-	e := &examination{Nodes: sights, maxTTL: c.MaxTTL, timeout: c.timeout(brisk)}
 	e.judge()
-	return e, nil
+	a.show(c.outFlags, e)
+	return when(e.Verdict.healthy(), exitOK, exitBroken)
 }
 
-// lookAt reads all that can be read of one node.
-func lookAt(opts *redis.Options, prefix string, timeout time.Duration) *sight {
-	client := plainClient(opts, timeout)
-	defer client.Close()
-	// Without the guard: admitting a node would begin its quarantine.
-	n := node.New(client, node.Options{Timeout: timeout})
-	defer n.Close()
-	ctx, cancel := context.WithTimeout(context.Background(), 10*timeout)
-	defer cancel()
+// styles are those of the words of doctor that are not yellow.
+var styles = map[any]style{votes: green, catchesUp: green, unusable: red, unreachable: red, problem: red, note: dim,
+	allWell: green, warned: green, failing: red}
 
-	s := &sight{Node: n.Addr(), TLS: opts.TLSConfig != nil, network: opts.Network, password: opts.Password != ""}
-	if s.User = opts.Username; s.User == "" {
-		s.User = "default"
-	}
-	s.meet(ctx, n)
-	for range 2 { // a load balancer may have led all connections of n to one master
-		if s.Reachable {
-			again := node.New(client, node.Options{Timeout: timeout})
-			s.meet(ctx, again)
-			again.Close()
+func styled(format string, word any) span { return cmp.Or(styles[word], yellow).of(format, word) }
+
+// print is the examination for people: a line per node, then what was found,
+// the worst first, then the verdict.
+func (e *examination) print(p *page) {
+	var rows [][]any
+	for i, s := range e.Nodes {
+		state := styled("%s", s.State)
+		if s.State == inQuarant {
+			state.text += " " + short(time.Duration(s.Epoch.Left))
 		}
+		row := []any{dim.of("%d", i+1), s.Node, state}
+		if s.Reachable {
+			rtt, offset := s.times()
+			row = append(row, s.Server+" "+s.Version+when(s.TLS, " TLS", ""), rtt, offset, s.disk())
+		}
+		rows = append(rows, row)
 	}
-	if s.Reachable {
-		s.read(ctx, client)
-		s.clock(ctx, client)
-		s.try(ctx, client, n, prefix)
+	p.table([]string{"", "NODE", "STATE", "SERVER", "RTT", "CLOCK", "DISK"}, rows)
+	p.print()
+	for _, f := range e.Findings {
+		where := when(len(f.Nodes) == len(e.Nodes), "all nodes", strings.Join(f.Nodes, ", "))
+		p.paragraph(styled("%-7s", f.Severity), when(where == "", "", where+": ")+f.Text, 11)
 	}
-	return s
+	if len(e.Findings) > 0 {
+		p.print()
+	}
+	p.paragraph(styled("%s", e.Verdict), e.Text, 2)
+}
+
+// times are the round trip to a node, and the offset of its clock.
+func (s *sight) times() (rtt, offset string) {
+	if !s.timed {
+		return "?", "?"
+	}
+	trip, off := time.Duration(s.RTT), time.Duration(s.ClockOffset)
+	return when(trip < time.Millisecond, fmt.Sprintf("%dµs", trip.Microseconds()), short(trip)),
+		when(off.Abs() <= time.Duration(s.ClockError), "same", when(off > 0, "+", "-")+short(off.Abs()))
 }

@@ -1,11 +1,16 @@
 package main
 
 import (
+	"encoding/json"
+	"errors"
+	"fmt"
 	"io"
 	"net"
+	"reflect"
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlocktest"
@@ -79,5 +84,64 @@ func TestDoctorReads(t *testing.T) {
 		`"waiting"\n.*"restarted"\n.*"votes"\n.*"warning".*has restarted, or lost its data`)
 	if after := writes(); after != before {
 		t.Errorf("doctor has written:\n%s\n%s", before, after)
+	}
+}
+
+// judged is what doctor makes of n nodes that are well but for some changes, such as
+// 12.Epoch.Left=4s for a field of the first two, or maxTTL=1m for one of the examination.
+func judged(t *testing.T, n int, changes []string) (text string) {
+	e := &examination{timeout: brisk}
+	for i := range n {
+		e.Nodes = append(e.Nodes, &sight{
+			Node: fmt.Sprintf("n%d:6379", i+1), Reachable: true, Server: "Redis", Version: "7.0.15", Mode: "standalone", User: "default",
+			Role: "master", RunID: fmt.Sprintf("run%d", i+1), Eviction: "noeviction", network: "tcp",
+			timed: true, RTT: millis(time.Millisecond), ClockError: millis(2 * time.Millisecond),
+			Epoch: &epochSight{MaxTTL: millis(10 * time.Second), N: n, Current: true, CaughtUp: true},
+			Disk:  diskSight{AOF: new(false), readAs: true},
+		})
+	}
+	for _, change := range changes {
+		path, value, _ := strings.Cut(change, "=")
+		which, field, ofNodes := strings.Cut(path, ".")
+		if !ofNodes {
+			assign(t, e, path, value)
+			continue
+		}
+		for _, i := range which {
+			assign(t, e.Nodes[i-'1'], field, value)
+		}
+	}
+	e.judge()
+	if e.Verdict.healthy() && e.has(problem) {
+		t.Errorf("%s: healthy, with a problem", changes)
+	}
+	for _, f := range e.Findings {
+		text += fmt.Sprintln(f.Severity, f.Nodes, f.Text)
+	}
+	return fmt.Sprintf("%s%s: %s\n", text, e.Verdict, e.Text)
+}
+
+// assign sets a field to a duration, an error, or what the value is as JSON. INFO is an answer to that.
+func assign(t *testing.T, of any, path, value string) {
+	if path == "INFO" {
+		of.(*sight).learn(value)
+		return
+	}
+	for name := range strings.SplitSeq(path, ".") {
+		field := reflect.Indirect(reflect.ValueOf(of).Elem()).FieldByName(name)
+		of = reflect.NewAt(field.Type(), field.Addr().UnsafePointer()).Interface() // also one that is not exported
+	}
+	if d, err := time.ParseDuration(value); err == nil {
+		value = fmt.Sprint(int64(d))
+	}
+	switch field := of.(type) {
+	case *string:
+		*field = value
+	case *error:
+		*field = errors.New(value)
+	case *[]error:
+		*field = []error{errors.New(value)}
+	default:
+		must(t, json.Unmarshal([]byte(value), of))
 	}
 }

@@ -2,9 +2,8 @@ package main
 
 import (
 	"cmp"
-	"context"
 	"errors"
-	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"os/exec"
@@ -15,7 +14,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -106,40 +104,26 @@ Exit status: that of the command, 128 + n if signal n ended it, or
 `
 }
 
-// Validate is called by kong; its error is bad usage.
+// Validate is called by kong; its error is bad usage. It sorts the names, and leaves each once.
 func (c *execCmd) Validate() error {
-	var faults []string
+	var wrong clauses
 	if len(c.Command) > 0 && c.Command[0] == "--" {
 		c.Command = c.Command[1:]
 	}
-	if len(c.Command) == 0 {
-		faults = append(faults, "no command: give one after --")
-	}
+	wrong.addIf(len(c.Command) == 0, "no command: give one after --")
 	for _, name := range c.Name {
-		if name == "" || strings.ContainsAny(name, "\x00\n") {
-			faults = append(faults, fmt.Sprintf("--name %q: a name is not empty, and is one line", name))
-		}
+		wrong.addIf(name == "" || strings.ContainsAny(name, "\x00\n"), "--name %q: a name is not empty, and is one line", name)
 	}
-	if c.Permits != nil && len(c.wanted().names) > 1 {
-		faults = append(faults, "--permits: takes one --name")
-	}
-	if c.MinHold < 0 {
-		faults = append(faults, fmt.Sprintf("--min-hold %s: must not be below 0", c.MinHold))
-	}
-	if c.Wait != nil && *c.Wait < 0 {
-		faults = append(faults, fmt.Sprintf("--wait %s: must not be below 0", *c.Wait))
-	}
-	if c.Grace != nil && (*c.Grace < 0 || *c.Grace > c.TTL/2) {
-		faults = append(faults, fmt.Sprintf("--grace %s: from 0s to half of the TTL of %s", *c.Grace, c.TTL))
-	}
-	if len(faults) == 0 {
-		return nil
-	}
-	return errors.New(strings.Join(faults, "; "))
+	c.Name = slices.Compact(slices.Sorted(slices.Values(c.Name)))
+	wrong.addIf(c.Permits != nil && len(c.Name) > 1, "--permits: takes one --name")
+	wrong.addIf(c.MinHold < 0, "--min-hold %s: must not be below 0", c.MinHold)
+	wrong.addIf(c.Wait != nil && *c.Wait < 0, "--wait %s: must not be below 0", c.Wait)
+	wrong.addIf(c.Grace != nil && (*c.Grace < 0 || *c.Grace > c.TTL/2), "--grace %s: from 0s to half of the TTL of %s", c.Grace, c.TTL)
+	return wrong.err()
 }
 
-// exec runs the command while it holds the locks.
-func (a app) exec(c execCmd) int {
+// run runs the command while it holds the locks.
+func (c *execCmd) run(a app) int {
 	cmd := exec.Command(c.Command[0], c.Command[1:]...)
 	if cmd.Err != nil {
 		return a.notStarted(c.Command[0], cmd.Err) // and nobody had to wait for a lock
@@ -147,167 +131,72 @@ func (a app) exec(c execCmd) int {
 	signals := make(chan os.Signal, 16)
 	listen(signals)
 	defer signal.Stop(signals)
-	news := &await{}
-	if a.terminalErrors() && !c.Quiet {
-		news.out = a.stderr
-	}
+	news := &await{out: when(attended(a.stderr) && !c.Quiet, a.stderr, io.Discard)}
 	l, err := c.open(append(c.options(), redlock.WithObserver(news.heard))...)
 	if err != nil {
 		return a.notHeld(c, nil, err)
 	}
 	defer l.Close()
 
-	told := news.begin(&c, l)
+	told := news.begin(c, l)
 	held, ended, err := c.hold(l, signals, news)
 	told()
 	until := time.Now().Add(c.MinHold)
 	switch {
 	case ended != nil:
-		return 128 + number(ended)
+		return 128 + int(ended.(syscall.Signal))
 	case err != nil:
 		return a.notHeld(c, l, err)
 	}
-	j := &job{cmd: cmd, held: held, grace: c.TTL / 5, renewal: news.last, stderr: a.stderr}
-	if c.Grace != nil {
-		j.grace = *c.Grace
-	}
+	j := &job{cmd: cmd, held: held, grace: *cmp.Or(c.Grace, new(c.TTL/5)), renewal: news.last, stderr: a.stderr}
 	cmd.Env = append(os.Environ(), held.environment()...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
 	runtime.LockOSThread() // the kernel kills the child when the thread that started it ends
 	if err := j.start(signals); err != nil {
-		_ = held.unlock(context.Background())
+		_ = held.unlock()
 		return a.notStarted(c.Command[0], err)
 	}
 	lost := j.run(signals)
 	if lost == nil && !j.stopped && time.Now().Before(until) {
-		left, err := c.stay(l, held, until, signals, news)
-		if err != nil {
-			fmt.Fprintf(a.stderr, "%s; the command had ended with status %d, and others may run before the time of --min-hold is over\n", printable(err.Error()), j.status())
-		}
-		if left || err != nil {
+		if left, err := c.stay(l, held, until, signals, news); err != nil {
+			return a.refuse(j.status(), "%v; the command had ended with status %d, and others may run before the time of --min-hold is over", err, j.status())
+		} else if left {
 			return j.status()
 		}
 	}
 	return a.over(j, lost)
 }
 
-func (c *execCmd) wanted() wanted {
-	names := slices.Sorted(slices.Values(c.Name))
-	return wanted{names: slices.Compact(names), try: c.Try, shared: c.Shared, permits: c.Permits, wait: c.Wait,
-		opts: []redlock.LockOption{redlock.Meta(c.meta())}}
-}
-
-// hold takes the locks, unless a signal that ends a program comes first. What
-// was taken by then is given back.
-func (c *execCmd) hold(l *redlock.Locker, signals <-chan os.Signal, news *await) (held locks, ended os.Signal, err error) {
-	w := c.wanted()
-	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
-	taken := make(chan struct{})
-	go func() {
-		defer close(taken)
-		// The quarantine of nodes that restarted while no client ran begins with this try. If
-		// nobody waited for its end, the job would run on no host.
-		quarantine, began, longest := false, time.Now(), time.Duration(0)
-		for ; ; idle(ctx, brisk) {
-			held, err = w.take(ctx, l)
-			quarantine = quarantine || errors.Is(err, node.ErrQuarantine)
-			var known interface{ Left() time.Duration }
-			if errors.As(err, &known) {
-				longest = max(longest, known.Left())
-			}
-			if !w.try || !quarantine || !errors.Is(err, redlock.ErrNoQuorum) || time.Since(began) > longest+2*usualMaxTTL {
-				return
-			}
-			news.heard(ctx, redlock.Event{Kind: redlock.WaitStarted, Err: cmp.Or(errors.Unwrap(err), err)})
-		}
-	}()
-	for {
-		select {
-		case s := <-signals:
-			if !ends(s) {
-				continue
-			}
-			cancel()
-			<-taken
-			if err == nil {
-				_ = held.unlock(context.Background())
-			}
-			return locks{}, s, nil
-		case <-taken:
-			return held, nil, err
-		}
-	}
-}
-
-func (c *execCmd) meta() string {
-	if c.Meta != "" {
-		return c.Meta
-	}
-	host, err := os.Hostname()
-	if err != nil {
-		host = "unknown host"
-	}
-	return fmt.Sprintf("%s pid %d", host, os.Getpid())
-}
-
 // notHeld says why there is no lock, and who has it.
-func (a app) notHeld(c execCmd, l *redlock.Locker, err error) int {
-	status, text := exitNoQuorum, printable(err.Error())
-	switch {
-	case errors.Is(err, redlock.ErrHeld):
-		status = int(c.ConflictExitCode)
-		if c.Quiet || status == exitOK && !a.terminalErrors() { // cron mails what is written
-			return status
-		}
-		if who := c.wanted().holders(l); who != "" {
-			text += ": " + who
-		}
-	case misused(err):
-		status = exitExecUsage
+func (a app) notHeld(c *execCmd, l *redlock.Locker, err error) int {
+	if !errors.Is(err, redlock.ErrHeld) {
+		return a.refuse(when(misused(err), exitExecUsage, exitNoQuorum), "%v", err)
 	}
-	fmt.Fprintln(a.stderr, text)
-	return status
+	status := int(c.ConflictExitCode)
+	if c.Quiet || status == exitOK && !attended(a.stderr) { // cron mails what is written
+		return status
+	}
+	who := c.holders(l)
+	return a.refuse(status, "%v%s", err, when(who == "", "", ": "+who))
 }
 
-// over releases the locks of a command that has ended, and returns the exit
-// status.
+// over releases the locks of a command that has ended, and returns the exit status.
 func (a app) over(j *job, lost error) int {
-	status := j.status()
-	err := j.held.unlock(context.Background())
-	switch {
+	switch err := j.held.unlock(); {
 	case lost != nil:
-		fmt.Fprintf(a.stderr, "%s; the command ended with status %d\n", printable(lost.Error()), status)
-		return exitLost
+		return a.refuse(exitLost, "%v; the command ended with status %d", lost, j.status())
 	case errors.Is(err, redlock.ErrLost): // nobody had noticed
-		fmt.Fprintf(a.stderr, "%s; the command had ended with status %d before this was noticed\n", printable(err.Error()), status)
-		return exitLost
+		return a.refuse(exitLost, "%v; the command had ended with status %d before this was noticed", err, j.status())
 	case err != nil:
-		fmt.Fprintf(a.stderr, "%s; it is released when its time is up\n", printable(err.Error()))
+		return a.refuse(j.status(), "%v; it is released when its time is up", err)
 	}
-	return status
+	return j.status()
 }
 
 func (a app) notStarted(name string, err error) int {
-	var path *fs.PathError
-	var look *exec.Error
-	switch {
-	case errors.As(err, &path):
-		err = path.Err
-	case errors.As(err, &look):
-		err = look.Err
+	status := when(errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist), exitNotFound, exitCannotRun)
+	if errors.As(err, new(*fs.PathError)) || errors.As(err, new(*exec.Error)) { // they repeat the name
+		err = errors.Unwrap(err)
 	}
-	fmt.Fprintf(a.stderr, "redlock: %s: %s\n", printable(name), printable(err.Error()))
-	if errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) {
-		return exitNotFound
-	}
-	return exitCannotRun
-}
-
-// number is that of a signal.
-func number(s os.Signal) int {
-	if n, ok := s.(syscall.Signal); ok {
-		return int(n)
-	}
-	return 0
+	return a.refuse(status, "redlock: %s: %v", name, err)
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
@@ -134,6 +135,7 @@ func TestExecInterrupted(t *testing.T) {
 		k := b.exec("--name b", "echo ran")
 		eventually(t, "it asks for both at once", func() bool { return len(rounds) >= 3 })
 		k.signal(syscall.SIGUSR1) // there is no command yet that it could be for
+		time.Sleep(together)      // or the one with the smaller number comes first
 		k.signal(s)
 		k.ends(128 + int(s))
 		for len(rounds) > 0 {
@@ -148,8 +150,8 @@ func TestExecInterrupted(t *testing.T) {
 func TestTake(t *testing.T) {
 	t.Parallel()
 	for _, shared := range []bool{false, true} {
-		b, c := voting(t), execCmd{Name: []string{"c", "a", "b", "a"}, Shared: shared}
-		held, err := c.wanted().take(t.Context(), b.library())
+		b, c := voting(t), execCmd{Name: []string{"a", "b", "c"}, Shared: shared}
+		held, err := c.take(t.Context(), b.library())
 		must(t, err)
 		wantAll(t, held.environment()[0], `=a\nb\nc\z`)
 		must(t, held.lost())
@@ -158,7 +160,7 @@ func TestTake(t *testing.T) {
 			t.Error("one of three is over, and the three are not")
 		}
 	}
-	if got := (app{stderr: io.Discard}).notHeld(execCmd{Name: []string{"a"}}, nil, redlock.ErrLost); got != exitNoQuorum {
+	if got := (app{stderr: io.Discard}).notHeld(&execCmd{Name: []string{"a"}}, nil, redlock.ErrLost); got != exitNoQuorum {
 		t.Errorf("lost before the command ran: exit status %d", got)
 	}
 }

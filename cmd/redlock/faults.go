@@ -1,33 +1,26 @@
 package main
 
 import (
-	"context"
 	"math/rand/v2"
 	"time"
 
 	"github.com/quorumlock/redlock/chaos/fault"
-	"github.com/quorumlock/redlock/chaos/history"
-	"github.com/quorumlock/redlock/chaos/nemesis"
-	"github.com/quorumlock/redlock/chaos/procs"
-	"github.com/quorumlock/redlock/redlocktest"
 )
-
-const quarantined = "quarantined"
 
 // tale is how a fault is told.
 type tale struct {
 	kind       fault.Kind
 	begin, end string // what is done to the node, and what heals it
 	state      string // what it is in meanwhile
-	down       bool   // it cannot vote then
+	style      style  // red if it cannot vote then
 }
 
 // tales are those of the faults of a demo.
 var tales = [...]tale{
-	{fault.KillEmpty, "kill", "restart empty", "killed", true},
-	{fault.Pause, "pause", "resume", "paused", true},
-	{fault.Slow, "slow down", "speed up", "slow +50ms", false},
-	{fault.Cut, "cut off", "reconnect", "cut off", true},
+	{fault.KillEmpty, "kill", "restart empty", "killed", red},
+	{fault.Pause, "pause", "resume", "paused", red},
+	{fault.Slow, "slow down", "speed up", "slow +50ms", yellow},
+	{fault.Cut, "cut off", "reconnect", "cut off", red},
 }
 
 // turn is a fault of an act. Its time and length are parts of the act's, a fiftieth
@@ -41,7 +34,7 @@ type turn struct {
 var (
 	kills = []fault.Kind{fault.KillEmpty}
 	mutes = []fault.Kind{fault.Pause, fault.Cut}
-	some  = []fault.Kind{fault.Pause, fault.Slow, fault.Cut, fault.Slow}
+	light = []fault.Kind{fault.Pause, fault.Slow, fault.Cut, fault.Slow}
 )
 
 // act is what happens in ten seconds, or in all of a shorter run: a node is emptied,
@@ -53,11 +46,11 @@ var (
 // nor an outage in a quarter of a minute.
 var act = []turn{
 	{.07, .09, 0, kills},
-	{.20, .09, 1, some},
-	{.34, .08, 1, some},
-	{.50, .08, 2, some},
+	{.20, .09, 1, light},
+	{.34, .08, 1, light},
+	{.50, .08, 2, light},
 	{outage, .12, 0, kills}, {outage, .12, 3, mutes}, {outage, .12, 4, mutes},
-	{.85, .07, 1, some},
+	{.85, .07, 1, light},
 }
 
 const (
@@ -102,27 +95,4 @@ func plan(seed uint64, d, ttl time.Duration) (faults []fault.Fault) {
 		}
 	}
 	return faults
-}
-
-// inject does the faults to the fleet until ctx ends, and heals what is broken then.
-func inject(ctx context.Context, b *board, fleet *redlocktest.Fleet, faults []fault.Fault) {
-	nemesis.Run(ctx, staged{&procs.Nodes{Fleet: fleet}, b}, faults, history.NewLogAt(b.start, func(history.Record) {}))
-}
-
-// staged has the board tell what is done to the nodes.
-type staged struct {
-	*procs.Nodes
-	board *board
-}
-
-func (s staged) Begin(ctx context.Context, f fault.Fault, node int) error {
-	err := s.Nodes.Begin(ctx, f, node)
-	s.board.struck(node-1, f.Kind, false, err)
-	return err
-}
-
-func (s staged) End(ctx context.Context, f fault.Fault, node int) error {
-	err := s.Nodes.End(ctx, f, node)
-	s.board.struck(node-1, f.Kind, true, err)
-	return err
 }

@@ -3,8 +3,8 @@ package main
 import (
 	"cmp"
 	"fmt"
+	"reflect"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -12,24 +12,8 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-func lines(faults []fault.Fault) string {
-	var b strings.Builder
-	for _, f := range faults {
-		fmt.Fprintln(&b, f)
-	}
-	return b.String()
-}
-
-func TestPlanIsRepeatable(t *testing.T) {
-	for seed := range uint64(50) {
-		a, b := lines(plan(seed, 15*time.Second, 2*time.Second)), lines(plan(seed, 15*time.Second, 2*time.Second))
-		if other := lines(plan(seed+1, 15*time.Second, 2*time.Second)); a != b || a == other {
-			t.Fatalf("seed %d, the same, and the next:\n%s\n%s\n%s", seed, a, b, other)
-		}
-	}
-}
-
-// TestPlanKeepsItsRules plays the plans of many seeds. A majority votes but in
+// TestPlanKeepsItsRules plays the plans of many seeds, each its own and the same
+// every time. A majority votes but in
 // outages, in which a majority exactly does not; no node has two faults at a time, or
 // any in quarantine; more than a minority is never empty; all is healed at the end; a
 // run that is long enough shows an outage, and a whole quarantine.
@@ -39,11 +23,14 @@ func TestPlanKeepsItsRules(t *testing.T) {
 			used := map[fault.Kind]int{}
 			for seed := range uint64(100) {
 				faults := plan(seed, d, ttl)
+				if !reflect.DeepEqual(faults, plan(seed, d, ttl)) || reflect.DeepEqual(faults, plan(seed+1, d, ttl)) {
+					t.Fatalf("seed %d gives two plans, or that of the next: %v", seed, faults)
+				}
 				for _, f := range faults {
 					used[f.Kind]++
 				}
 				if why := breaks(faults, d, ttl); why != "" {
-					t.Fatalf("seed %d, %s, TTL %s: %s in\n%s", seed, d, ttl, why, lines(faults))
+					t.Fatalf("seed %d, %s, TTL %s: %s in\n%v", seed, d, ttl, why, faults)
 				}
 			}
 			for _, s := range tales {
@@ -57,13 +44,10 @@ func TestPlanKeepsItsRules(t *testing.T) {
 
 // breaks says which rule a plan breaks.
 func breaks(faults []fault.Fault, d, ttl time.Duration) string {
-	type span struct {
-		from, to time.Duration
-		node     int
-	}
+	type span struct{ from, to time.Duration }
 	var mute, empty []span // who does not vote, and who has forgotten
 	var last [nodes + 1]time.Duration
-	whole := 0
+	whole := false
 	slices.SortFunc(faults, func(a, b fault.Fault) int { return cmp.Compare(a.At, b.At) })
 	for _, f := range faults {
 		n, end := f.Nodes[0], f.At+f.For
@@ -76,20 +60,16 @@ func breaks(faults []fault.Fault, d, ttl time.Duration) string {
 		last[n] = end
 		if f.Kind == fault.KillEmpty {
 			last[n] = end + ttl
-			empty = append(empty, span{end, last[n], n})
-			if last[n] <= d {
-				whole++
-			}
+			empty = append(empty, span{end, last[n]})
+			whole = whole || last[n] <= d
 		}
 		if f.Kind != fault.Slow {
-			mute = append(mute, span{f.At, last[n], n})
+			mute = append(mute, span{f.At, last[n]})
 		}
 	}
 	at := func(list []span, t time.Duration) (n int) {
 		for _, s := range list {
-			if s.from <= t && t < s.to {
-				n++
-			}
+			n += when(s.from <= t && t < s.to, 1, 0)
 		}
 		return n
 	}
@@ -109,7 +89,7 @@ func breaks(faults []fault.Fault, d, ttl time.Duration) string {
 	switch {
 	case outages != max(1, int((d+2*time.Second)/(10*time.Second))):
 		return fmt.Sprint(outages, " outages")
-	case d >= 8*time.Second && ttl <= 2*time.Second && whole == 0:
+	case d >= 8*time.Second && ttl <= 2*time.Second && !whole:
 		return "no whole quarantine"
 	}
 	return ""

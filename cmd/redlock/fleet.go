@@ -1,15 +1,23 @@
 package main
 
 import (
-	"encoding/json"
+	"cmp"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/maintnotifications"
 
+	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
+)
+
+// How long a node has to answer, if that is not given.
+const (
+	brisk   = 250 * time.Millisecond // the longest that it has when locks are taken
+	patient = time.Second            // for doctor
 )
 
 // fleetFlags say which masters a command is about.
@@ -44,23 +52,38 @@ func (f *fleetFlags) look() (*redlock.Locker, error) {
 	return f.open(redlock.WithTTL(ttl), redlock.WithoutRestartGuard(), redlock.WithoutFencing())
 }
 
-// timeout is how long a node has to answer, if that was not given.
-func (f *fleetFlags) timeout(otherwise time.Duration) time.Duration {
-	if f.NodeTimeout != 0 {
-		return f.NodeTimeout
+// client is one to look at a node with, beside what the library does. It asks once, and
+// gives up after --node-timeout or else the usual time.
+func (f *fleetFlags) client(i int, usual time.Duration) (*redis.Client, error) {
+	opts, err := node.ParseURL(f.Nodes[i])
+	if err != nil {
+		return nil, fmt.Errorf("redlock: node %d: not a URL", i+1) // the error may tell its password
 	}
-	return otherwise
-}
-
-// plainClient makes a client to look at a node with, beside what the library
-// does. It asks once, and gives up in time.
-func plainClient(opts *redis.Options, timeout time.Duration) *redis.Client {
+	timeout := cmp.Or(f.NodeTimeout, usual)
 	opts.MaxRetries, opts.DialerRetries = -1, 1
 	opts.DialTimeout, opts.ReadTimeout, opts.WriteTimeout = timeout, timeout, timeout
 	opts.ContextTimeoutEnabled = true
 	opts.Protocol = 2
 	opts.MaintNotificationsConfig = &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}
-	return redis.NewClient(opts)
+	return redis.NewClient(opts), nil
+}
+
+// each asks all nodes at once.
+func each[T any](f *fleetFlags, usual time.Duration, ask func(*redis.Client) T) ([]T, error) {
+	answers := make([]T, len(f.Nodes))
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	for i := range f.Nodes {
+		client, err := f.client(i, usual)
+		if err != nil {
+			return answers, err
+		}
+		wg.Go(func() {
+			defer client.Close()
+			answers[i] = ask(client)
+		})
+	}
+	return answers, nil
 }
 
 func (t *ttlFlags) options() []redlock.Option {
@@ -71,13 +94,15 @@ func (t *ttlFlags) options() []redlock.Option {
 	return opts
 }
 
-// fail prints an error of the library and returns the exit status for it.
+// refuse says why a command ends, and returns the exit status.
+func (a app) refuse(status int, format string, args ...any) int {
+	fmt.Fprintln(a.stderr, printable(fmt.Sprintf(format, args...)))
+	return status
+}
+
+// fail is refuse for an error of the library.
 func (a app) fail(err error) int {
-	fmt.Fprintln(a.stderr, printable(err.Error()))
-	if misused(err) {
-		return exitUsage
-	}
-	return exitNothing
+	return a.refuse(when(misused(err), exitUsage, exitNothing), "%v", err)
 }
 
 // misused reports whether the nodes or the command line cannot be used so. What a round
@@ -87,18 +112,15 @@ func misused(err error) bool {
 		!errors.Is(err, redlock.ErrNoQuorum) && !errors.Is(err, redlock.ErrHeld)
 }
 
-// unreadable is the part of an error that is about the command line, as
-// against what a node said: nil if a node said it.
-func unreadable(err error) error {
-	if errors.Is(err, redlock.ErrConfig) && !errors.As(err, new(*redlock.NodeError)) {
-		return err
-	}
-	return nil
+// unreadable reports whether an error is about the command line, as against what a node said.
+func unreadable(err error) bool {
+	return errors.Is(err, redlock.ErrConfig) && !errors.As(err, new(*redlock.NodeError))
 }
 
-func (a app) printJSON(v any) {
-	out := json.NewEncoder(a.stdout)
-	out.SetIndent("", "  ")
-	out.SetEscapeHTML(false)
-	_ = out.Encode(v)
+// ofNode is an error without the address of its node.
+func ofNode(err error) error {
+	if ne, ok := errors.AsType[*redlock.NodeError](err); ok {
+		return ne.Err
+	}
+	return err
 }

@@ -108,7 +108,7 @@ func eventually(t *testing.T, what string, ok func() bool) {
 // matters: that takes a tenth of the time.
 func inside(args ...string) (status int, stdout, stderr string) {
 	var out, errs bytes.Buffer
-	status = app{stdout: &out, stderr: &errs, getenv: os.Getenv}.main(args)
+	status = app{stdout: &out, stderr: &errs}.main(args)
 	return status, out.String(), errs.String()
 }
 

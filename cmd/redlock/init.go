@@ -56,7 +56,7 @@ Exit status:
 `
 }
 
-func (a app) init(c initCmd) int {
+func (c *initCmd) run(a app) int {
 	var changed bool
 	var err error
 	if c.MaxTTL != 0 {
@@ -73,21 +73,19 @@ func (a app) init(c initCmd) int {
 	case !changed && (err == nil || misused(err)): // the nodes are new, or vouch will say the same
 		err = c.vouch(a.stdout)
 	}
-	if err == nil {
-		return exitOK
-	}
-	fmt.Fprintln(a.stderr, printable(err.Error()))
 	switch {
+	case err == nil:
+		return exitOK
 	case errors.As(err, new(usageError)):
-		return exitUsage
+		return a.refuse(exitUsage, "%v", err)
 	case errors.Is(err, redlock.ErrNoQuorum) && !errors.Is(err, redlock.ErrConfig) && !errors.Is(err, node.ErrReplica):
-		return exitNothing
+		return a.refuse(exitNothing, "%v", err)
 	}
-	return exitBroken // waiting does not mend it
+	return a.refuse(exitBroken, "%v", err) // waiting does not mend it
 }
 
 // change gives nodes that are in use another MaxTTL.
-func (c initCmd) change() (changed bool, err error) {
+func (c *initCmd) change() (changed bool, err error) {
 	// Without the guard any TTL is let in, and no quarantine begins.
 	l, err := c.open(redlock.WithTTL(c.MaxTTL), redlock.WithoutRestartGuard())
 	if err != nil {
@@ -98,12 +96,10 @@ func (c initCmd) change() (changed bool, err error) {
 }
 
 // vouch lets new nodes vote.
-func (c initCmd) vouch(out io.Writer) error {
+func (c *initCmd) vouch(out io.Writer) error {
 	l, err := c.open(redlock.WithTTL(cmp.Or(c.MaxTTL, usualMaxTTL)))
-	if unreadable(err) != nil {
-		return usageError{err}
-	} else if err != nil {
-		return err
+	if err != nil {
+		return when[error](unreadable(err), usageError{err}, err)
 	}
 	defer l.Close()
 	if err = l.Bootstrap(context.Background()); err == nil {

@@ -1,12 +1,12 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"os/exec"
-	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -78,27 +78,26 @@ func (j *job) run(signals <-chan os.Signal) error {
 			j.note(s)
 			j.pass(s)
 		case <-lost:
-			err := j.held.lost()
-			j.terminate()
-			j.end(signals)
-			return err
+			return j.abort(j.held.lost(), signals)
 		case <-clock.C:
 			if left := j.left(); left > 0 {
 				clock.Reset(left)
 				continue
 			}
-			err := j.held.lost()
-			if err == nil {
-				err = &refused{[]string{j.held.next().Name()}, errExpiring}
-				if why := j.renewal(); why != nil {
-					err = fmt.Errorf("%w: %s", err, strings.TrimPrefix(why.Error(), "redlock: "))
-				}
+			err := about([]string{j.held.next().Name()}, errExpiring)
+			if why := j.renewal(); why != nil {
+				err = fmt.Errorf("%w: %s", err, bare(why))
 			}
-			j.terminate()
-			j.end(signals)
-			return err
+			return j.abort(cmp.Or(j.held.lost(), err), signals)
 		}
 	}
+}
+
+// abort ends a job whose locks are lost, or about to be.
+func (j *job) abort(why error, signals <-chan os.Signal) error {
+	j.terminate()
+	j.end(signals)
+	return why
 }
 
 const together = 100 * time.Millisecond // who signals many processes needs no longer
@@ -143,7 +142,7 @@ func (j *job) note(s os.Signal) {
 func (j *job) left() time.Duration {
 	// Until of a lock that is lost is the moment of the loss. The keys that are left
 	// keep others out for longer, and the command needs that time to end.
-	if until := j.held.until(); j.held.lost() == nil {
+	if until := j.held.next().Until(); j.held.lost() == nil {
 		j.until = until
 	}
 	return time.Until(j.until) - j.grace
@@ -158,7 +157,7 @@ func (j *job) end(signals <-chan os.Signal) {
 			j.terminate() // what a script has started with & ignores SIGINT
 		}
 		_ = j.left() // the locks may still be renewed
-		next := time.Until(minTime(began.Add(j.grace), j.until.Add(-j.grace/10)))
+		next := min(j.grace-time.Since(began), time.Until(j.until)-j.grace/10)
 		if next <= 0 {
 			if j.over() && !told {
 				told = true

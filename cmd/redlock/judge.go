@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -168,18 +167,13 @@ func (e *examination) judgeNode(i int, s *sight) {
 
 // judgeVersion: the scripts need ZADD GT, and are tested with 7.
 func (e *examination) judgeVersion(s *sight, broken func(string, ...any)) {
-	if s.Server != "Redis" {
-		return
-	}
-	major, rest, _ := strings.Cut(s.Version, ".")
-	minor, _, _ := strings.Cut(rest, ".")
-	m, err1 := strconv.Atoi(major)
-	n, err2 := strconv.Atoi(minor)
+	var major, minor int
+	_, err := fmt.Sscanf(s.Version, "%d.%d", &major, &minor)
 	switch {
-	case err1 != nil || err2 != nil:
-	case m < 6 || (m == 6 && n < 2):
+	case err != nil || s.Server != "Redis":
+	case major < 6 || major == 6 && minor < 2:
 		broken("Redis %s is too old for the scripts of this library: use 7 or newer, or Valkey", s.Version)
-	case m < 7:
+	case major < 7:
 		e.find(warning, s, "Redis %s is older than what this library is tested with: use 7 or newer, or Valkey", s.Version)
 	}
 }
@@ -274,20 +268,13 @@ func (e *examination) judgeClocks() {
 		if !s.timed || off.Abs()-time.Duration(s.ClockError) < clockOff {
 			continue
 		}
-		sev := warning
-		if off.Abs() >= clockFar {
-			sev = problem
-		}
+		sev := when(off.Abs() >= clockFar, problem, warning)
 		e.find(sev, s, "its clock is %s: if it is set right by a step while locks are held, they expire at a wrong time. Stop using the node for a MaxTTL, set the clock, and keep it with NTP", ahead(off))
 	}
 }
 
 func ahead(d time.Duration) string {
-	text := d.Abs().Round(100 * time.Millisecond).String()
-	if d > 0 {
-		return text + " ahead"
-	}
-	return text + " behind"
+	return d.Abs().Round(100*time.Millisecond).String() + when(d > 0, " ahead", " behind")
 }
 
 // judgeFleet is about the nodes together.
@@ -299,15 +286,14 @@ func (e *examination) judgeFleet() {
 	case n%2 == 0:
 		e.find(warning, nil, "%d nodes bear the loss of %d, as %d nodes do: use %d or %d", n, n-quorum.Majority(n), n-1, n-1, n+1)
 	}
-	hosts := map[string][]string{}
+	hosts := map[string]int{}
 	for _, s := range e.Nodes {
 		if host, _, err := net.SplitHostPort(s.Node); err == nil && !local(s.Node) {
-			hosts[host] = append(hosts[host], s.Node)
+			hosts[host]++
 		}
 	}
 	for _, s := range e.Nodes {
-		host, _, _ := net.SplitHostPort(s.Node)
-		if on := hosts[host]; len(on) > 1 {
+		if host, _, _ := net.SplitHostPort(s.Node); hosts[host] > 1 {
 			e.find(warning, s, "several nodes are on the host %s, and fail together with it: use a machine for each", host)
 		}
 	}
@@ -316,8 +302,7 @@ func (e *examination) judgeFleet() {
 // local says whether a node is on this machine.
 func local(addr string) bool {
 	host, _, err := net.SplitHostPort(addr)
-	ip := net.ParseIP(host)
-	return err != nil || host == "localhost" || (ip != nil && ip.IsLoopback())
+	return err != nil || host == "localhost" || net.ParseIP(host).IsLoopback()
 }
 
 // conclude counts who votes.
@@ -345,10 +330,7 @@ func (e *examination) conclude() {
 		e.Verdict = degraded
 		e.Text = fmt.Sprintf("locks can be taken, but not all is well: %d of %d nodes vote, %d must, %d more may fail", e.Voting, n, e.Majority, spare)
 	case e.Usable:
-		e.Verdict = allWell
-		if e.has(warning) {
-			e.Verdict = warned
-		}
+		e.Verdict = when(e.has(warning), warned, allWell)
 		e.Text = fmt.Sprintf("locks can be taken: %d of %d nodes vote, %d must, %d may fail", e.Voting, n, e.Majority, spare)
 	case fit < e.Majority:
 		e.Verdict = failing

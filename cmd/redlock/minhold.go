@@ -20,7 +20,7 @@ const shortRest = time.Second
 // Otherwise the locks are to be released; an error says that they were lost meanwhile.
 func (c *execCmd) stay(l *redlock.Locker, held locks, until time.Time, signals <-chan os.Signal, news *await) (left bool, err error) {
 	for _, k := range held.each {
-		ctx, cancel := context.WithTimeout(context.Background(), c.timeout(brisk))
+		ctx, cancel := context.WithTimeout(context.Background(), cmp.Or(c.NodeTimeout, brisk))
 		err := k.Extend(ctx)
 		cancel()
 		if errors.Is(err, redlock.ErrLost) { // while the command ran, as the release will say
@@ -46,11 +46,10 @@ func (c *execCmd) stay(l *redlock.Locker, held locks, until time.Time, signals <
 			return false, nil
 		}
 		if pause > shortRest {
-			news.say("keeping %s for another %s, as --min-hold asks: Ctrl-C lets go", c.quoted(), inWords(rest))
+			news.say("keeping %s for another %s, as --min-hold asks: Ctrl-C lets go", quoted(c.Name), inWords(rest))
 		}
-		clock := time.NewTimer(min(rest, max(pause, shortRest)))
 		select {
-		case <-clock.C:
+		case <-time.After(min(rest, max(pause, shortRest))):
 		case <-lost:
 			return false, held.lost()
 		case s := <-signals:
@@ -58,7 +57,6 @@ func (c *execCmd) stay(l *redlock.Locker, held locks, until time.Time, signals <
 				return false, nil
 			}
 		}
-		clock.Stop()
 	}
 }
 
@@ -66,9 +64,8 @@ func (c *execCmd) stay(l *redlock.Locker, held locks, until time.Time, signals <
 // is as it was.
 func (c *execCmd) leave(l *redlock.Locker, k *redlock.Lock, rest time.Duration) bool {
 	last, err := l.Resume(context.Background(), k.Name(), k.Value(), redlock.Lease(rest), redlock.Meta(c.meta()+", ended"))
-	if err != nil {
-		return false
+	if err == nil {
+		_, err = last.Detach()
 	}
-	_, err = last.Detach()
 	return err == nil
 }

@@ -36,7 +36,7 @@ func TestScripts(t *testing.T) {
 				}
 				t.Parallel()
 				s := script{bed: bed{t: t}, vars: map[string]string{"dir": t.TempDir(), "redlock": binary}}
-				for _, step := range strings.Split("\n"+head+"\n"+rest, "\n$ ")[1:] {
+				for _, step := range strings.Split("\n"+head+"\n\n"+rest, "\n$ ")[1:] {
 					command, want, _ := strings.Cut(step, "\n")
 					for _, command := range variants(command) {
 						s.play(command, want)
@@ -177,6 +177,8 @@ func (s *script) do(words []string) (status int, stdout, stderr string) {
 	switch verb, arg := words[0], words[1]; verb {
 	case "nodes":
 		s.nodes(arg, words[2:])
+	case "judge":
+		stdout = judged(s.t, int(arg[0]-'0'), words[2:])
 	case "set":
 		s.vars[arg] = strings.Join(words[2:], ",")
 	case "hold":

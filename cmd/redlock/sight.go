@@ -6,7 +6,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -89,21 +88,28 @@ type diskSight struct {
 	readAs bool   // the settings could be read
 }
 
-// millis is a duration that JSON shows in milliseconds.
-type millis time.Duration
-
-func (m millis) MarshalJSON() ([]byte, error) {
-	ms := math.Round(float64(m)/float64(time.Microsecond)) / 1000
-	return strconv.AppendFloat(nil, ms, 'f', -1, 64), nil
-}
-
-// meet connects. A replica, or whoever else answers, is reached.
-func (s *sight) meet(ctx context.Context, n *node.Redis) {
-	err := n.Check(ctx)
-	s.Reachable = err == nil || errors.Is(err, node.ErrReplica)
-	if !s.Reachable {
-		s.failed = err
+// lookAt reads all that can be read of one node.
+func (c *doctorCmd) lookAt(client *redis.Client) *sight {
+	opts := client.Options()
+	ctx, cancel := context.WithTimeout(context.Background(), 10*opts.ReadTimeout)
+	defer cancel()
+	s := &sight{TLS: opts.TLSConfig != nil, User: cmp.Or(opts.Username, "default"), network: opts.Network, password: opts.Password != ""}
+	var n *node.Redis
+	for range 3 { // a load balancer may have led all connections of the first to one master
+		// Without the guard: admitting a node would begin its quarantine.
+		n = node.New(client, node.Options{Timeout: opts.ReadTimeout})
+		defer n.Close()
+		s.Node = n.Addr()
+		if err := n.Check(ctx); err != nil && !errors.Is(err, node.ErrReplica) { // a replica is reached
+			s.failed = err
+			return s
+		}
 	}
+	s.Reachable = true
+	s.read(ctx, client)
+	s.clock(ctx, client)
+	s.try(ctx, client, n, c.Prefix)
+	return s
 }
 
 // read asks for what the node says of itself.
@@ -168,8 +174,7 @@ func (s *sight) learn(info string) map[string]string {
 	s.UsedMemory, _ = strconv.ParseInt(fields["used_memory"], 10, 64)
 	s.Eviction = fields["maxmemory_policy"]
 	if v, ok := fields["aof_enabled"]; ok {
-		on := v == "1"
-		s.Disk.AOF = &on
+		s.Disk.AOF = new(v == "1")
 	}
 	return fields
 }

@@ -5,6 +5,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -171,6 +172,14 @@ func TestTerminal(t *testing.T) {
 			y.types(ctrlC)
 			y.shows(exitNothing, `^1 of 8: the first node alone, 1 at once …2 of 8: `, `PER SECOND`, `^  a name each, 1 at once +[1-9]`,
 				`^redlock: interrupted$`)
+		},
+		"the demo is drawn in the second buffer, and leaves its verdict": func(t *testing.T, b bed) {
+			y := b.terminal(binary, "demo", "--workers", "1", "--ttl", "10s")
+			y.awaits(`your nodes, no faults injected(.*\n)+  quorum  yes(.*\n)+  acquired [1-9]`)
+			y.types(ctrlC)
+			_ = y.Wait()
+			<-y.done
+			wantAll(t, read(y.out), `\A`+regexp.QuoteMeta(enter), regexp.QuoteMeta(leave)+`\r\n.*verdict`, "\x1b\\[32m")
 		},
 		"bash completes": func(t *testing.T, b bed) {
 			if _, err := exec.LookPath("bash"); err != nil {

@@ -6,10 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
-	"time"
-
-	"golang.org/x/term"
 
 	"github.com/quorumlock/redlock/redlock"
 )
@@ -47,80 +45,101 @@ Exit status:
 `
 }
 
-func (a app) unlock(c unlockCmd) int {
-	tty := term.IsTerminal(int(os.Stdin.Fd()))
-	if !c.Force && !tty {
-		fmt.Fprintln(a.stderr, "redlock: unlock asks before it deletes a lock: there is no terminal to ask in, give --force")
-		return exitUsage
+func (c *unlockCmd) run(a app) int {
+	if !c.Force && !attended(os.Stdin) {
+		return a.refuse(exitUsage, "redlock: unlock asks before it deletes a lock: there is no terminal to ask in, give --force")
 	}
 	l, err := c.look()
 	if err != nil {
 		return a.fail(err)
 	}
 	defer l.Close()
-	if c.Permits != nil {
-		return a.unlockPermits(c, l)
-	}
-	look := inspectCmd{Name: c.Name, fleetFlags: c.fleetFlags}
-	before, err := look.see(l)
+	inspect := inspectCmd{Name: c.Name, Permits: c.Permits, fleetFlags: c.fleetFlags}
+	before, err := inspect.see(l)
 	if err != nil && !errors.Is(err, redlock.ErrNoQuorum) {
 		return a.fail(err)
 	}
-	if n := before.permits(l); n > 0 {
-		fmt.Fprintf(a.stderr, "redlock: %s is a semaphore, with %d%s held: to delete them all, give --permits N\n", printable(c.Name), n, plural(n, " permit"))
-		return exitBroken
-	}
-	if before.most() == 0 {
-		fmt.Fprintf(a.stdout, "%s: nobody holds it, there is nothing to delete\n", printable(c.Name))
+	switch why, status := before.spare(); {
+	case status != exitOK:
+		return a.refuse(status, "redlock: %s %s", c.Name, why)
+	case why != "":
+		fmt.Fprintf(a.stdout, "%s: %s, there is nothing to delete\n", printable(c.Name), why)
 		return exitOK
+	case !c.Force && !a.sure(c.Name, before):
+		return a.refuse(exitBroken, "redlock: nothing was deleted")
+	case c.Permits != nil:
+		err = l.Semaphore(c.Name, *c.Permits).ForceUnlock(context.Background())
+	default:
+		err = l.ForceUnlock(context.Background(), c.Name)
 	}
-	if !c.Force {
-		before.print(a.page(outFlags{Table: true}), false)
-		if !a.sure(c.Name) {
-			fmt.Fprintln(a.stderr, "redlock: nothing was deleted")
-			return exitBroken
-		}
-	}
-	if err := l.ForceUnlock(context.Background(), c.Name); err != nil {
+	if err != nil {
 		return a.fail(err)
 	}
-	after, _ := look.see(l)
-	fmt.Fprintln(a.stdout, printable(c.Name)+": "+forced(before, after))
+	after, _ := inspect.see(l)
+	fmt.Fprintf(a.stdout, "%s: %s\n", printable(c.Name), before.forced(after))
 	return exitOK
 }
 
 // sure asks, and takes nothing but the name for a yes.
-func (a app) sure(name string) bool {
+func (a app) sure(name string, h holdings) bool {
+	h.print(a.page())
 	fmt.Fprintf(a.stderr, "\nIf its holder lives, two may hold it until the old one is told. To delete it, type its name: ")
 	answer, _ := bufio.NewReader(os.Stdin).ReadString('\n')
 	return strings.TrimSpace(answer) == strings.TrimSpace(name)
 }
 
-// forced says what was done, and until when there is no exclusion.
-func forced(before, after *lockSight) string {
-	text := "deleted"
-	silent, had := 0, false
-	for i, n := range after.Nodes {
-		if n.Error != "" {
-			silent++
-		}
-		had = had || before.Nodes[i].Value != ""
+func (s *lockSight) spare() (string, int) {
+	if s.Permits > 0 {
+		return "is a semaphore, with " + some(s.Permits, "permit") + " held: to delete them all, give --permits N", exitBroken
 	}
+	return when(s.values+s.silent == 0, "nobody holds it", ""), exitOK
+}
+
+func (s *permitsSight) spare() (string, int) {
+	idle := s.Known && !slices.ContainsFunc(s.Slots, func(slot slotSight) bool { return slot.Held || slot.MayBe })
+	return when(idle, fmt.Sprintf("none of %d permits is held", s.Permits), ""), exitOK
+}
+
+const lookAgain = ". Look again with redlock inspect"
+
+func (s *lockSight) forced(h holdings) string {
+	after, text := h.(*lockSight), "deleted"
 	switch {
-	case after.Held && after.Value == before.Value:
+	case after.Held && after.state.Value == s.state.Value:
 		text = "deleted, but the holder has renewed it: look again with redlock inspect, and repeat"
 	case after.Held:
 		text = "deleted, and taken by another already"
-	case silent > 0 && !had:
-		text = fmt.Sprintf("nobody holds it on the nodes that answered, but %d%s did not. Look again with redlock inspect", silent, plural(silent, " node"))
-	case silent > 0:
-		text = fmt.Sprintf("deleted, but %d%s did not answer: from there the holder may set it again. Look again with redlock inspect", silent, plural(silent, " node"))
+	case after.silent > 0 && s.values == 0:
+		text = "nobody holds it on the nodes that answered, but " + some(after.silent, "node") + " did not" + lookAgain
+	case after.silent > 0:
+		text = "deleted, but " + some(after.silent, "node") + " did not answer: from there the holder may set it again" + lookAgain
 	}
 	switch {
-	case before.Held && before.Left > 0:
-		text += fmt.Sprintf("; its holder, if it lives, may believe in it for another %s: until then two may hold it", short(time.Duration(before.Left)))
-	case before.Held:
+	case s.Held && s.Left > 0:
+		text += "; its holder, if it lives, may believe in it for another " + remaining(s.Left) + ": until then two may hold it"
+	case s.Held:
 		text += "; its time had no end, so its holder may believe in it for ever"
+	}
+	return text
+}
+
+func (s *permitsSight) forced(h holdings) string {
+	after, text := h.(*permitsSight), some(s.Held, "permit")+" deleted"
+	left, renewed := millis(0), 0
+	for i, slot := range s.Slots {
+		left = max(left, slot.Left)
+		if slot.Held && i < len(after.Slots) && after.Slots[i].value == slot.value {
+			renewed++
+		}
+	}
+	if renewed > 0 {
+		text += fmt.Sprintf(", of which %d came back, renewed: look again with redlock inspect, and repeat", renewed)
+	}
+	if n := len(after.Errors); n > 0 {
+		text += ", but " + some(n, "node") + " did not answer: from there holders may set them again" + lookAgain
+	}
+	if left > 0 {
+		text += fmt.Sprintf("; holders that live may believe in them for another %s: until then there may be more than %d", remaining(left), s.Permits)
 	}
 	return text
 }

@@ -1,158 +1,138 @@
 package main
 
 import (
+	"context"
 	"fmt"
+	"slices"
 	"strings"
+	"sync"
 	"time"
+
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/redlock"
 )
 
-// verdict is what a run has shown.
-type verdict struct {
-	run     run
-	elapsed time.Duration
-	stats   stats
-	left    leftovers
+// verdict prints what a demo has shown, each figure with what it means beside it, and
+// returns the exit status.
+func (b *board) verdict(p *page, left leftovers) int {
+	defer b.lock()() // the Lockers still tell it what they notice
+	row := func(name string, figure span, meaning string, args ...any) {
+		p.print(normal.of("  %-14s", name), figure, tab(27), dim.of(meaning, args...))
+	}
+	plain := func(n int) span { return normal.of("%s", count(n)) }
+	none := func(n int) span { return when(n == 0, green, red).of("%s", count(n)) }
+	headline, status := b.headline()
+	p.print()
+	p.print(bold.of("verdict  "), headline)
+
+	row("acquisitions", plain(b.took[asOne]), "%d workers, %d names, %d Lockers, %s%s",
+		b.Workers, len(names), lockers, short(b.elapsed), when(b.elapsed < b.Duration, " of "+b.Duration.String(), ""))
+	row("overlaps", none(b.overlaps), "of [Lock returned, Unlock called or Until] per name")
+	row("tokens", b.order(), "%s, each compared with the one before on its name", count(b.compared))
+	row("readers", none(b.crowded[asReader]+b.crowded[asWriter]), "beside a writer; %d reads, %d writes of %q",
+		b.took[asReader], b.took[asWriter], readName)
+	row("permits", none(b.crowded[asPermit]), "beyond the %d of %q; %d taken", permitRoom, permitName, b.took[asPermit])
+	row("pairs", plain(b.took[asPair]), "two of the %d names at once, by multilock", len(names))
+	good, all, share := b.available(b.elapsed)
+	row("availability", normal.of("%.1f %%", share), "%d of %d slots of 100ms with an acquisition", good, all)
+	row("longest gap", normal.of("%s", short(max(b.longest, b.elapsed-b.last))), "without an acquisition")
+	row("waits", normal.of("p50 %s", short(b.waits.Quantile(.5))), "p99 %s, max %s; Lock calls that succeeded",
+		short(b.waits.Quantile(.99)), short(b.waits.Max))
+	row("gave up", plain(b.givenUp()), "after %s: %d no quorum, %d held by another%s",
+		short(b.patience), b.noQuorum, b.held, when(b.failed > 0, fmt.Sprintf(", %d other errors", b.failed), ""))
+	row("late releases", plain(b.unconfirmed), "confirmed only after Unlock had returned")
+	row("renewed holds", plain(b.renewed), "longer than the TTL, by %d more workers on %q", keepers, longName)
+	row("losses", when(b.lost == b.forced, normal, yellow).of("%s", count(b.lost)), "%d told after ForceUnlock, %d not renewed in time",
+		b.forced, b.lost-b.forced)
+	total, kinds := 0, []string{}
+	for i, n := range b.faults {
+		total, kinds = total+n, append(kinds, fmt.Sprintf("%s %d", tales[i].begin, n))
+	}
+	row("faults", plain(total), "%s", when(b.embedded, strings.Join(kinds, ", "), "injected: the nodes are yours"))
+	if b.embedded {
+		row("quarantines", plain(b.emptied), "restarted empty, no vote for %s; %d voted again", b.TTL, b.settled)
+	}
+	figure, where := left.told()
+	row("keys left", figure, "%s%s after the last unlock", where, short(left.after))
+	if b.embedded {
+		p.print(dim.of("  the same faults again: redlock demo --duration %s --ttl %s --seed %d", b.Duration, b.TTL, b.seed))
+	}
+	return status
 }
 
-// status is the exit status of the command.
-func (v verdict) status() int {
-	switch {
-	case v.stats.overlaps > 0, v.stats.falls > 0:
-		return exitBroken
-	case v.tried() < v.enough():
-		return exitNothing
+func (b *board) headline() (_ span, status int) {
+	tried := 0
+	for _, n := range b.took {
+		tried += n
 	}
-	return exitOK
+	// A few times a second, of what are dozens where the machine and the nodes are well.
+	switch enough := max(1, int(5*b.elapsed.Seconds())); {
+	case b.overlaps > 0:
+		return red.of("A LOCK HAD A HOLDER TOO MANY"), exitBroken
+	case b.falls > 0:
+		return red.of("TOKENS DID NOT RISE"), exitBroken
+	case tried == 0:
+		return yellow.of("nothing was shown: no lock was acquired"), exitNothing
+	case tried < enough:
+		return yellow.of("too little was tried: %d acquisitions, %d would do. Try a longer --ttl", tried, enough), exitNothing
+	}
+	return green.of("no lock had a holder too many, tokens rose"), exitOK
 }
 
-// tried is how often something was acquired, by whichever way.
-func (v verdict) tried() (n int) {
-	for _, took := range v.stats.took {
-		n += took
-	}
-	return n
+// leftovers are the keys that a run has left on the nodes after everything was
+// unlocked.
+type leftovers struct {
+	keys  int           // a name on three nodes counts three times
+	blind int           // nodes that could not be looked at
+	nodes int           // all of them
+	after time.Duration // how long the look took until nothing was left
 }
 
-// enough is how often that has to be for the verdict to mean something: a few times
-// a second, of what are dozens where the machine and the nodes are well.
-func (v verdict) enough() int { return max(1, int(5*v.elapsed.Seconds())) }
-
-// lines is the verdict for people. Each figure has what it means beside it.
-func (v verdict) lines() []line {
-	s := &v.stats
-	var lines []line
-	row := func(m mood, name, figure, meaning string, args ...any) {
-		var l line
-		l.add(normal, "  %-14s", name)
-		l.add(of(m), "%s", figure)
-		l.pad(27)
-		l.add(dim, meaning, args...)
-		lines = append(lines, l)
-	}
-	lines = append(lines, line{}, v.headline())
-
-	row(plain, "acquisitions", count(s.took[asOne]), "%d workers, %d names, %d Lockers, %s%s",
-		v.run.workers, len(names), lockers, short(v.elapsed), v.early())
-	row(when(s.overlaps == 0, good, bad), "overlaps", count(s.overlaps), "of [Lock returned, Unlock called or Until] per name")
-	row(when(s.falls == 0, good, bad), "tokens", s.order(), "%s, each compared with the one before on its name", count(s.tokens))
-	n := s.crowded[asReader] + s.crowded[asWriter]
-	row(when(n == 0, good, bad), "readers", count(n), "beside a writer; %d reads, %d writes of %q", s.took[asReader], s.took[asWriter], readName)
-	n = s.crowded[asPermit]
-	row(when(n == 0, good, bad), "permits", count(n), "beyond the %d of %q; %d taken", permitRoom, permitName, s.took[asPermit])
-	row(plain, "pairs", count(s.took[asPair]), "two of the %d names at once, by multilock", len(names))
-	ok, all := s.available(v.elapsed)
-	row(plain, "availability", fmt.Sprintf("%.1f %%", s.availability(v.elapsed)), "%d of %d slots of 100ms with an acquisition", ok, all)
-	row(plain, "longest gap", short(max(s.longest, v.elapsed-s.last)), "without an acquisition")
-	row(plain, "waits", "p50 "+short(s.waits.Quantile(.5)), "p99 %s, max %s; Lock calls that succeeded",
-		short(s.waits.Quantile(.99)), short(s.waits.Max))
-	row(plain, "gave up", count(s.gaveUp()), "after %s: %d no quorum, %d held by another%s",
-		short(v.run.patience), s.noQuorum, s.held, other(s.failed))
-	row(plain, "late releases", count(s.unconfirmed), "confirmed only after Unlock had returned")
-	row(plain, "renewed holds", count(s.renewed), "longer than the TTL, by %d more workers on %q", keepers, longName)
-	row(when(s.lost == s.forced, plain, odd), "losses", count(s.lost), "%d told after ForceUnlock, %d not renewed in time", s.forced, s.lost-s.forced)
-	if v.run.embedded {
-		total, text := v.injected()
-		row(plain, "faults", count(total), "%s", text)
-		row(plain, "quarantines", count(s.emptied), "restarted empty, no vote for %s; %d voted again", v.run.ttl, s.settled)
-	} else {
-		row(plain, "faults", "0", "injected: the nodes are yours")
-	}
-	row(when(v.left.keys == 0 && v.left.blind == 0, good, bad), "keys left", v.left.figure(), "%s", v.left)
-	if v.run.embedded {
-		var l line
-		l.add(dim, "  the same faults again: redlock demo --duration %s --ttl %s --seed %d", v.run.duration, v.run.ttl, v.run.seed)
-		lines = append(lines, l)
-	}
-	return lines
-}
-
-func (v verdict) headline() line {
-	var l line
-	l.add(bold, "verdict  ")
-	switch {
-	case v.stats.overlaps > 0:
-		l.add(red, "A LOCK HAD A HOLDER TOO MANY")
-	case v.stats.falls > 0:
-		l.add(red, "TOKENS DID NOT RISE")
-	case v.tried() == 0:
-		l.add(yellow, "nothing was shown: no lock was acquired")
-	case v.status() == exitNothing:
-		l.add(yellow, "too little was tried: %d acquisitions, %d would do. Try a longer --ttl", v.tried(), v.enough())
-	default:
-		l.add(green, "no lock had a holder too many, tokens rose")
-	}
-	return l
-}
-
-// injected counts the faults.
-func (v verdict) injected() (total int, text string) {
-	var parts []string
-	for i, n := range v.stats.faults {
-		total += n
-		parts = append(parts, fmt.Sprintf("%s %d", tales[i].begin, n))
-	}
-	return total, strings.Join(parts, ", ")
-}
-
-// early tells how long the run should have been, where it was not.
-func (v verdict) early() string {
-	if v.elapsed >= v.run.duration {
-		return ""
-	}
-	return " of " + v.run.duration.String()
-}
-
-// figure is the number, where it is known.
-func (l leftovers) figure() string {
-	if l.blind == 0 {
-		return count(l.keys)
-	}
-	if l.keys == 0 {
-		return "unknown"
-	}
-	return count(l.keys) + " or more"
-}
-
-func (l leftovers) String() string {
+func (l leftovers) told() (figure span, where string) {
 	switch {
 	case l.blind > 0:
-		return fmt.Sprintf("%d of %d nodes not seen, %s after the last unlock", l.blind, l.nodes, short(l.after))
+		return when(l.keys == 0, red.of("unknown"), red.of("%s or more", count(l.keys))), fmt.Sprintf("%d of %d nodes not seen, ", l.blind, l.nodes)
 	case l.keys > 0:
-		return fmt.Sprintf("on %d nodes, still %s after the last unlock", l.nodes, short(l.after))
+		return red.of("%s", count(l.keys)), fmt.Sprintf("on %d nodes, still ", l.nodes)
 	}
-	return fmt.Sprintf("on all %d nodes, %s after the last unlock", l.nodes, short(l.after))
+	return green.of("0"), fmt.Sprintf("on all %d nodes, ", l.nodes)
 }
 
-func when[T any](cond bool, yes, no T) T {
-	if cond {
-		return yes
+// lookLeft looks on all nodes until nothing of this run is left, at most as
+// long as the bound. A look waits for every node.
+func lookLeft(l *redlock.Locker, tag string, bound time.Duration) leftovers {
+	for began := time.Now(); ; time.Sleep(20 * time.Millisecond) {
+		left := look(l, tag)
+		if left.after = time.Since(began); left.keys+left.blind == 0 || left.after >= bound {
+			return left
+		}
 	}
-	return no
 }
 
-func other(n int) string {
-	if n == 0 {
-		return ""
+// look asks for all names at once.
+func look(l *redlock.Locker, tag string) leftovers {
+	names := append(slices.Clip(lined), readName)
+	states := make([]redlock.State, len(names))
+	var wg sync.WaitGroup
+	for i, name := range names {
+		wg.Go(func() { states[i], _ = l.Inspect(context.Background(), name) })
 	}
-	return fmt.Sprintf(", %d other errors", n)
+	var slots []redlock.State
+	wg.Go(func() { slots, _ = l.Semaphore(permitName, permitRoom).Inspect(context.Background()) })
+	wg.Wait()
+	var left leftovers
+	unseen := make(map[int]bool)
+	for _, state := range append(states, slots...) {
+		left.nodes = len(state.Nodes)
+		others := slices.ContainsFunc(state.Readers, func(value string) bool { return !strings.HasSuffix(value, tag) })
+		for i, n := range state.Nodes {
+			if n.Err != nil {
+				unseen[i] = true
+			} else if strings.HasSuffix(n.Value, tag) || n.Value == node.ReadersHold && !others { // a node does not say whose readers
+				left.keys++
+			}
+		}
+	}
+	left.blind = len(unseen)
+	return left
 }

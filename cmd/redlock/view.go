@@ -12,192 +12,96 @@ import (
 
 // frame is the live view, for a terminal of that size: the run, a line per
 // node and per name, the totals, and as many of the last events as fit in.
-func frame(r run, s snapshot, width, height int) []line {
-	lines := []line{header(r, s), {}}
-	lines = append(lines, nodeLines(s)...)
-	lines = append(lines, quorumLine(r, s), line{})
-	lines = append(lines, nameLines(r, s)...)
-	lines = append(lines, line{}, sparkline(r, s, width), line{})
-	lines = append(lines, totals(r, s)...)
-	lines = append(lines, line{})
-	if room := height - len(lines); room > 0 {
-		lines = append(lines, eventLines(s, room)...)
+func (b *board) frame(width, height int) []line {
+	now, up, need := b.now(), b.voting(), quorum.Majority(len(b.nodes))
+	header := line{bold.of("redlock demo"), normal.of("  %.1fs of %s  ", min(now, b.Duration).Seconds(), b.Duration),
+		when(b.embedded, bold.of("seed %d", b.seed), normal.of("your nodes, no faults injected")),
+		dim.of("  %d workers, %d Lockers, TTL %s", b.Workers, lockers, b.TTL)}
+	majority := line{dim.of("  quorum  "), when(up >= need, green.of("yes"), red.of("LOST")),
+		normal.of("  %d of %d vote, %d needed", up, len(b.nodes), need)}
+	totals := line{normal.of("  acquired %s   ", count(b.took[asOne])),
+		when(b.overlaps == 0, green.of("overlaps 0"), red.of("OVERLAPS %s", count(b.overlaps))),
+		normal.of("   tokens "), b.order(), normal.of("   renewed %d   lost %d", b.renewed, b.lost)}
+	waits := line{normal.of("  waiting %d   gave up %s   waits p50 %s  p99 %s  max %s   shared %s", b.waiting, count(b.givenUp()),
+		short(b.waits.Quantile(.5)), short(b.waits.Quantile(.99)), short(b.waits.Max), count(b.shared()))}
+
+	lines := slices.Concat([]line{header, {}}, b.nodeLines(now), []line{majority, {}}, b.nameLines(now),
+		[]line{{}, b.sparkline(now, width), {}, totals, waits, {}})
+	room := max(0, height-len(lines))
+	for _, e := range b.events[max(0, len(b.events)-room):] {
+		lines = append(lines, e.line())
 	}
 	return lines[:min(len(lines), height)]
 }
 
-func header(r run, s snapshot) line {
-	var l line
-	l.add(bold, "redlock demo")
-	l.add(normal, "  %.1fs of %s  ", min(s.at, r.duration).Seconds(), r.duration)
-	if r.embedded {
-		l.add(bold, "seed %d", r.seed)
-	} else {
-		l.add(normal, "your nodes, no faults injected")
-	}
-	l.add(dim, "  %d workers, %d Lockers, TTL %s", r.workers, lockers, r.ttl)
-	return l
-}
-
-func nodeLines(s snapshot) []line {
+func (b *board) nodeLines(now time.Duration) (lines []line) {
 	column := 0
-	for _, n := range s.nodes {
+	for _, n := range b.nodes {
 		column = max(column, len("  1  ")+len(n.addr)+3)
 	}
-	var lines []line
-	for i, n := range s.nodes {
-		var l line
-		l.add(dim, "  %d  ", i+1)
-		l.add(normal, "%s", n.addr)
-		l.pad(column)
-		l.add(of(n.mood), "%s", n.state)
+	for i, n := range b.nodes {
+		l := line{dim.of("  %d  ", i+1), normal.of("%s", n.addr), tab(column), n.style.of("%s", n.state)}
 		switch {
 		case n.state == quarantined:
-			l.pad(column + 13)
-			if left := n.until - s.at; left > 0 {
-				l.add(dim, "another %.1fs", left.Seconds())
-			} else {
-				l.add(dim, "over, catching up")
-			}
-		case n.mood != good:
-			l.pad(column + 13)
-			l.add(dim, "for %.1fs", (s.at - n.since).Seconds())
+			l = append(l, tab(column+13), when(n.until > now, dim.of("another %.1fs", (n.until-now).Seconds()), dim.of("over, catching up")))
+		case n.style != green:
+			l = append(l, tab(column+13), dim.of("for %.1fs", (now-n.since).Seconds()))
 		}
 		lines = append(lines, l)
 	}
 	return lines
 }
 
-// quorumLine says whether a majority can vote.
-func quorumLine(r run, s snapshot) line {
-	up, need := countUp(s.nodes), quorum.Majority(len(s.nodes))
-	var l line
-	l.add(dim, "  quorum  ")
-	if up >= need {
-		l.add(green, "yes")
-	} else {
-		l.add(red, "LOST")
-	}
-	l.add(normal, "  %d of %d vote, %d needed", up, len(s.nodes), need)
-	return l
-}
-
-func nameLines(r run, s snapshot) []line {
-	const holder, valid, acquired, token = 15, 27, 50, 61
-	var head line
-	head.add(dim, "  lock")
-	head.pad(holder)
-	head.add(dim, "held by")
-	head.pad(valid)
-	head.add(dim, "believed for")
-	head.pad(acquired)
-	head.add(dim, "acquired")
-	head.pad(token)
-	head.add(dim, "last token")
-	lines := []line{head}
-	for _, n := range s.names {
-		var l line
-		l.add(normal, "  %s", n.name)
-		l.pad(holder)
+func (b *board) nameLines(now time.Duration) []line {
+	holder, valid, acquired, token := tab(15), tab(27), tab(50), tab(61)
+	lines := []line{{dim.of("  lock"), holder, dim.of("held by"), valid, dim.of("believed for"), acquired, dim.of("acquired"),
+		token, dim.of("last token")}}
+	for _, name := range lined {
+		n, l := b.names[name], line{normal.of("  %s", name), holder}
 		var who []string // believes that it has it
 		var left time.Duration
 		for _, w := range slices.Sorted(maps.Keys(n.holders)) {
-			if until := n.holders[w]; until > s.at {
-				who, left = append(who, fmt.Sprintf("w%d", w)), until-s.at
+			if until := n.holders[w]; until > now {
+				who, left = append(who, fmt.Sprintf("w%d", w)), until-now
 			}
 		}
 		switch len(who) {
 		case 0:
-			l.add(dim, "free")
-			if n.latest > 0 {
-				l.add(dim, ", was w%d", n.latest)
-			}
+			l = append(l, when(n.latest > 0, dim.of("free, was w%d", n.latest), dim.of("free")))
 		case 1:
-			l.add(bold, "%s", who[0])
-			l.pad(valid)
-			l.add(normal, "%-6s %s", short(left), bar(left, r.ttl, 12))
+			l = append(l, bold.of("%s", who[0]), valid, normal.of("%-6s %s", short(left), bar(left, b.TTL, 12)))
 		default:
-			l.add(red, "%s AT ONCE", strings.Join(who, " and "))
+			l = append(l, red.of("%s AT ONCE", strings.Join(who, " and ")))
 		}
-		l.pad(acquired)
-		l.add(normal, "%8s", count(n.count))
-		if n.token > 0 {
-			l.pad(token)
-			l.add(normal, "%s", tail(n.token))
+		l = append(l, acquired, normal.of("%8s", count(n.count)))
+		if n.token > 0 { // its end is enough to see it rise
+			l = append(l, token, when(n.token < 1e9, normal.of("%d", n.token), normal.of("…%09d", n.token%1e9)))
 		}
 		lines = append(lines, l)
 	}
 	return lines
 }
 
-// tail is the end of a token: enough to see it rise.
-func tail(token uint64) string {
-	const digits = 9
-	text := fmt.Sprint(token)
-	if len(text) <= digits {
-		return text
-	}
-	return "…" + text[len(text)-digits:]
-}
-
 // bar shows part of whole in that many columns.
 func bar(part, whole time.Duration, columns int) string {
-	full := int((int64(part)*int64(columns) + int64(whole)/2) / int64(whole))
-	full = max(0, min(full, columns))
+	full := max(0, min(int((part*time.Duration(columns)+whole/2)/whole), columns))
 	return strings.Repeat("█", full) + strings.Repeat("░", columns-full)
 }
 
 // sparkline shows the last slots, a column each, and those without any
 // acquisition in a way of their own.
-func sparkline(r run, s snapshot, width int) line {
-	label := fmt.Sprintf("  available %.1f %%  ", s.stats.availability(min(s.at, r.duration)))
-	counts := s.stats.recent(s.at, max(0, width-len(label)-2))
-	most := 1
-	for _, n := range counts {
-		most = max(most, n)
-	}
-	var l line
-	l.add(dim, "%s", label)
+func (b *board) sparkline(now time.Duration, width int) line {
+	_, _, share := b.available(min(now, b.Duration))
+	l := line{dim.of("  available %.1f %%  ", share)}
+	counts, room := b.upTo(now), max(0, width-len(l[0].text)-2)
+	counts = counts[max(0, len(counts)-room):]
 	levels := []rune("▁▂▃▄▅▆▇█")
 	for _, n := range counts {
 		if n == 0 {
-			l.add(red, "×")
-			continue
+			l = append(l, red.of("×"))
+		} else {
+			l = append(l, green.of("%c", levels[(n*int32(len(levels))-1)/slices.Max(counts)]))
 		}
-		l.add(green, "%c", levels[(n*len(levels)-1)/most])
 	}
-	return l
-}
-
-func totals(r run, s snapshot) []line {
-	var a, b line
-	a.add(normal, "  acquired %s   ", count(s.stats.took[asOne]))
-	if s.stats.overlaps == 0 {
-		a.add(green, "overlaps 0")
-	} else {
-		a.add(red, "OVERLAPS %s", count(s.stats.overlaps))
-	}
-	a.add(normal, "   tokens ")
-	a.add(of(when(s.stats.falls == 0, good, bad)), "%s", s.stats.order())
-	a.add(normal, "   renewed %d   lost %d", s.stats.renewed, s.stats.lost)
-	w := &s.stats.waits
-	b.add(normal, "  waiting %d   gave up %s   waits p50 %s  p99 %s  max %s   shared %s",
-		s.waiting, count(s.stats.gaveUp()), short(w.Quantile(.5)), short(w.Quantile(.99)), short(w.Max), count(s.stats.shared()))
-	return []line{a, b}
-}
-
-// eventLines are the last events, the newest below.
-func eventLines(s snapshot, room int) []line {
-	var lines []line
-	for _, e := range s.events[max(0, len(s.events)-room):] {
-		lines = append(lines, eventLine(e))
-	}
-	return lines
-}
-
-func eventLine(e event) line {
-	var l line
-	l.add(dim, "%9s  ", clock(e.at))
-	l.add(of(e.mood), "%s", printable(e.text))
 	return l
 }

@@ -1,14 +1,16 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/quorumlock/redlock/chaos/history"
-	"github.com/quorumlock/redlock/multilock"
+	"github.com/quorumlock/redlock/chaos/workload"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -25,231 +27,146 @@ const (
 	ways
 )
 
-var modes = [ways]history.Mode{asReader: history.Shared, asPermit: history.Permit}
+const (
+	longName   = "backup"
+	readName   = "catalog"
+	permitName = "uploads"
+	keepers    = 2
+	permitRoom = 2
 
-// want is what a worker asks for.
-type want struct {
+	writeEvery  = 8 // of how many holds of readers one is a writer's, on average
+	forcedEvery = 3 // of how many holds of keepers an operator deletes one, the second first
+)
+
+var (
+	names = []string{"accounts", "invoices", "orders"} // of the plain workers, and of pairs
+	lined = append(slices.Clip(names), longName)       // those that have a line in the view
+
+	// crew is who works beside the plain workers. Of those who want permits there is one too many.
+	crew = []way{asKeeper, asKeeper, asReader, asReader, asReader, asPermit, asPermit, asPermit, asPair}
+)
+
+// claim is what a worker asks for, and its record as far as the worker could believe in it: from
+// the moment when Lock had returned until Unlock was called, or until Until where that came
+// first; where an operator deleted it, until then.
+type claim struct {
+	history.Record
 	way   way
 	names []string
 }
 
-func (x want) String() string { return strings.Join(x.names, " and ") }
+func (c claim) String() string { return strings.Join(c.names, " and ") }
 
-// shared says whether others may hold the same name at the same time.
-func (x want) shared() bool { return x.way >= asReader }
+// acquire takes what a worker wants. A test plants one that breaks the promise.
+type acquire func(context.Context, claim) (workload.Held, error)
 
-const (
-	longName   = "backup"
-	keepers    = 2 // workers on that name
-	readName   = "catalog"
-	readRoom   = 3 // workers on that name
-	writeEvery = 8 // of how many holds one is a writer's, on average
-	permitName = "uploads"
-	permitRoom = 2
-	uploaders  = 3 // workers on that name: one too many
-
-	// Work is short, so that two CPUs stay half idle.
-	minHold = 2 * time.Millisecond
-	maxHold = 10 * time.Millisecond
-	minRest = 10 * time.Millisecond
-	maxRest = 50 * time.Millisecond
-
-	// What is shared is held for longer, so that holders meet.
-	minShare = 30 * time.Millisecond
-	maxShare = 100 * time.Millisecond
-
-	forcedEvery = 3 // of how many holds of keepers an operator deletes one, the second first
-)
-
-// crew is who works beside the plain workers, and what each wants.
-var crew = []struct {
-	n    int
-	next func(*rand.Rand) want
-}{
-	{keepers, func(*rand.Rand) want { return want{asKeeper, []string{longName}} }},
-	{readRoom, func(r *rand.Rand) want {
-		if r.IntN(writeEvery) == 0 {
-			return want{asWriter, []string{readName}}
+// through spreads the workers over the Lockers, which they use as those of the chaos suite do.
+func (b *board) through(all [lockers]*redlock.Locker, tag string) acquire {
+	return func(ctx context.Context, c claim) (workload.Held, error) {
+		l := workload.Redlock{Locker: all[c.Client%lockers], Options: []redlock.LockOption{redlock.Meta(tag)}}
+		if c.way != asKeeper {
+			l.Options = append(l.Options, redlock.Wait(b.patience))
 		}
-		return want{asReader, []string{readName}}
-	}},
-	{uploaders, func(*rand.Rand) want { return want{asPermit, []string{permitName}} }},
-	{1, func(r *rand.Rand) want {
-		i := r.IntN(len(names))
-		return want{asPair, []string{names[i], names[(i+1)%len(names)]}}
-	}},
-}
-
-func one(r *rand.Rand) want { return want{asOne, []string{names[r.IntN(len(names))]}} }
-
-// held is what the workers need of a *redlock.Lock.
-type held interface {
-	Context() context.Context
-	Until() time.Time
-	Token() uint64
-	Unlock(context.Context) error
-}
-
-// set is a multilock as a worker needs it. Its names share a token.
-type set struct{ *multilock.Lock }
-
-func (s set) Token() uint64 { return s.Locks()[0].Token() }
-
-// acquire takes for a worker what it wants. The demo's uses a Locker; a test may
-// plant one that breaks the promise.
-type acquire func(ctx context.Context, worker int, x want) (held, error)
-
-// through spreads the workers over the Lockers. The tag marks the values of
-// this run on the nodes.
-func through(lockers []*redlock.Locker, tag string, patience time.Duration) acquire {
-	return func(ctx context.Context, worker int, x want) (held, error) {
-		l, name := lockers[worker%len(lockers)], x.names[0]
-		opts := []redlock.LockOption{redlock.Meta(tag)}
-		if x.way != asKeeper {
-			opts = append(opts, redlock.Wait(patience))
-		}
-		take := l.Lock
-		switch x.way {
-		case asPair:
-			k, err := multilock.New(l, x.names...).Lock(ctx, opts...)
-			if err != nil {
-				return nil, err
-			}
-			return set{k}, nil
-		case asReader:
-			take = l.RLock
-		case asPermit:
-			take = func(ctx context.Context, name string, opts ...redlock.LockOption) (*redlock.Lock, error) {
-				return l.Semaphore(name, permitRoom).Acquire(ctx, opts...)
-			}
-		}
-		k, err := take(ctx, name, opts...)
-		if err != nil {
-			return nil, err // and no *Lock in an interface
-		}
-		return k, nil
+		return l.Lock(ctx, c.names[0], workload.How{Mode: c.Mode, Permits: c.Permits, With: c.names[1:]})
 	}
 }
 
-// deletes is how an operator removes a lock, whoever holds it; nil where there
-// is no operator.
-type deletes func(ctx context.Context, name string) error
-
 type worker struct {
+	*board
 	id    int
-	board *board
+	way   way
 	take  acquire
-	force deletes
+	force func(ctx context.Context, name string) error // how an operator deletes a lock; nil where there is none
 	rand  *rand.Rand
 }
 
-// work runs n workers and the crew until ctx ends, and returns when all have unlocked.
-func work(ctx context.Context, b *board, seed uint64, n int, take acquire, force deletes) {
+// work runs all workers and the weather for the duration, or until ctx ends. It returns when
+// all have unlocked, and the nodes are healed.
+func (b *board) work(ctx context.Context, take acquire, force func(context.Context, string) error, weather func(context.Context)) {
+	ctx, cancel := context.WithDeadline(ctx, b.start.Add(b.Duration))
+	defer cancel()
 	var wg sync.WaitGroup
-	id := 0
-	start := func(n int, next func(*rand.Rand) want) {
-		for range n {
-			id++
-			w := &worker{id, b, take, force, rand.New(rand.NewPCG(seed, uint64(id)))}
-			wg.Go(func() { w.run(ctx, next) })
-		}
-	}
-	start(n, one)
-	for _, c := range crew {
-		start(c.n, c.next)
-	}
-	wg.Wait()
-}
-
-func (w *worker) run(ctx context.Context, next func(*rand.Rand) want) {
-	for ctx.Err() == nil {
-		c := claim{want: next(w.rand), worker: w.id, call: time.Now()}
-		w.board.asks(+1)
-		k, err := w.take(ctx, w.id, c.want)
-		c.from = time.Now() // before anything else: the claim begins here
-		w.board.asks(-1)
-		switch {
-		case err == nil:
-			c.token = k.Token()
-			w.hold(ctx, k, c, w.board.took(c, k.Until()))
-		case ctx.Err() != nil:
-			return
-		default:
-			w.board.gaveUp(c, err)
-		}
-		idle(ctx, w.board.pace*between(w.rand, minRest, maxRest))
-	}
-}
-
-// hold does the work that the lock protects: none. If it is short, it does not
-// end with the run, only with the lock. It is the nth of its name.
-func (w *worker) hold(ctx context.Context, k held, c claim, nth int) {
-	var void time.Time // when an operator began to delete it
-	switch {
-	case c.way == asKeeper:
-		void = w.keep(ctx, k, c, nth)
-	case c.shared():
-		idleWith(ctx, k, between(w.rand, minShare, maxShare))
-	default:
-		idle(k.Context(), between(w.rand, minHold, maxHold))
-	}
-	c.to = minTime(time.Now(), k.Until()) // before Unlock is called
-	if !void.IsZero() {
-		c.to = minTime(c.to, void)
-	}
-	w.board.letGo(c)
-	w.board.unlocked(c, void, k.Unlock(context.Background()))
-}
-
-// keep holds for longer than a TTL, or until the lock is lost, or the run ends. Of
-// some holds an operator deletes the keys: the next renewal tells the holder. By the
-// documentation of ForceUnlock exclusion is void until then, so the claim ends when
-// the operator begins.
-func (w *worker) keep(ctx context.Context, k held, c claim, nth int) (void time.Time) {
-	ttl := w.board.ttl
-	strike := c.from.Add(between(w.rand, ttl*3/10, ttl*6/10))
-	end := c.from.Add(between(w.rand, ttl*12/10, ttl*16/10))
-	done := w.force == nil || nth%forcedEvery != 2
-	for now := c.from; now.Before(end) && k.Context().Err() == nil && ctx.Err() == nil; now = time.Now() {
-		if !done && now.After(strike) {
-			if void.IsZero() {
-				w.board.voided(c)
-				void = time.Now()
+	defer wg.Wait()
+	wg.Go(func() { weather(ctx) })
+	for i, way := range append(slices.Repeat([]way{asOne}, b.Workers), crew...) {
+		w := worker{b, i + 1, way, take, force, rand.New(rand.NewPCG(b.seed, uint64(i+1)))}
+		wg.Go(func() {
+			for ; ctx.Err() == nil; idle(ctx, b.pace*w.between(10*time.Millisecond, 50*time.Millisecond)) {
+				w.round(ctx)
 			}
-			done = w.force(ctx, longName) == nil // else too few nodes answered: again
+		})
+	}
+	<-ctx.Done()
+	b.elapsed = min(b.now(), b.Duration)
+}
+
+// draw is what the worker wants next.
+func (w worker) draw() claim {
+	i := w.rand.IntN(len(names))
+	c := claim{history.Record{Kind: history.Hold, How: history.Released, Client: w.id}, w.way, names[i : i+1]}
+	switch {
+	case w.way == asKeeper:
+		c.names = []string{longName}
+	case w.way == asPair:
+		c.names = []string{names[i], names[(i+1)%len(names)]}
+	case w.way == asPermit:
+		c.names, c.Mode, c.Permits = []string{permitName}, history.Permit, permitRoom
+	case w.way == asReader && w.rand.IntN(writeEvery) == 0:
+		c.names, c.way = []string{readName}, asWriter
+	case w.way == asReader:
+		c.names, c.Mode = []string{readName}, history.Shared
+	}
+	return c
+}
+
+// round takes a lock, does the work that it protects, which is none, and lets go.
+func (w worker) round(ctx context.Context) {
+	c := w.draw()
+	w.asks()
+	c.Call = w.now()
+	k, err := w.take(ctx, c)
+	c.Return = w.now() // before anything else: the claim begins here
+	if err != nil {
+		w.gaveUp(c, when(ctx.Err() == nil, err, nil))
+		return
+	}
+	c.Token, c.Until = k.Token(), k.Until().Sub(w.start)
+	held, stop := context.WithCancel(k.Context()) // ends with the lock, or with the run
+	defer stop()
+	defer context.AfterFunc(ctx, stop)()
+	var void time.Duration // when an operator began to delete it
+	switch nth := w.got(c); c.way {
+	case asKeeper:
+		void = w.keep(held, k, c, w.force != nil && nth%forcedEvery == 2)
+	case asOne, asPair: // short, so that two CPUs stay half idle; that does not end with the run
+		idle(k.Context(), w.between(2*time.Millisecond, 10*time.Millisecond))
+	default: // what is shared is held for longer, so that holders meet
+		idle(held, w.between(30*time.Millisecond, 100*time.Millisecond))
+	}
+	c.End = min(cmp.Or(void, w.now()), k.Until().Sub(w.start)) // before Unlock is called
+	w.letGo(c)
+	w.unlocked(c, void, k.Unlock(context.Background()))
+}
+
+// keep holds for longer than a TTL, or until ctx ends. Of a hold that is doomed an operator
+// deletes the keys: the next renewal tells the holder. By the documentation of ForceUnlock
+// exclusion is void until then, so the claim ends when the operator begins.
+func (w worker) keep(ctx context.Context, k workload.Held, c claim, doomed bool) (void time.Duration) {
+	strike, end := c.Return+w.between(w.TTL*3/10, w.TTL*6/10), c.Return+w.between(w.TTL*12/10, w.TTL*16/10)
+	for ; w.now() < end && ctx.Err() == nil; idle(ctx, min(redraw, w.TTL/20)) {
+		if doomed && w.now() > strike && void == 0 {
+			w.say(yellow, "operator: ForceUnlock of %q, which w%d holds", c, c.Client)
+			void = w.now()
 		}
-		idleWith(ctx, k, min(redraw, ttl/20))
-		w.board.believes(c, k.Until())
+		w.believes(c, when(void == 0, k.Until().Sub(w.start), 0))
+		if doomed && void > 0 {
+			doomed = w.force(ctx, longName) != nil // too few nodes answered: again
+		}
 	}
 	return void
 }
 
 // between is a whole number of milliseconds from low to high.
-func between(r *rand.Rand, low, high time.Duration) time.Duration {
-	return (low + time.Duration(r.Int64N(int64(high-low)+1))).Truncate(time.Millisecond)
-}
-
-// idleWith sleeps for d, or until the run or the lock ends.
-func idleWith(ctx context.Context, k held, d time.Duration) {
-	ended, stop := context.WithCancel(k.Context())
-	defer stop()
-	defer context.AfterFunc(ctx, stop)()
-	idle(ended, d)
-}
-
-// idle sleeps for d or until ctx ends.
-func idle(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
-}
-
-func minTime(a, b time.Time) time.Time {
-	if a.Before(b) {
-		return a
-	}
-	return b
+func (w worker) between(low, high time.Duration) time.Duration {
+	return (low + time.Duration(w.rand.Int64N(int64(high-low)+1))).Truncate(time.Millisecond)
 }
