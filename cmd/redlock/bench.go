@@ -117,7 +117,8 @@ func (b *benchmark) print(p *page) {
 	p.print()
 	p.table([]string{"", "PER SECOND", "P50", "P99", "MAX"}, rows)
 	if b.Unconfirmed > 0 {
-		p.note(some(b.Unconfirmed, "release") + " not confirmed in time by a majority of the nodes: these or this machine have more to do than they can.")
+		p.note(some(b.Unconfirmed, "release") + " not confirmed in time by a majority of the nodes: " +
+			"these or this machine have more to do than they can.")
 	}
 	if b.embedded {
 		p.note("These are embedded nodes in this process: give --nodes to measure masters of yours.")

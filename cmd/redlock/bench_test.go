@@ -46,7 +46,8 @@ func TestBench(t *testing.T) {
 
 func TestBenchTable(t *testing.T) {
 	const ms = millis(time.Millisecond)
-	b := benchmark{[]roundTrip{{Node: "a:1", RTT: ms * 123 / 1000}, {Node: "b:2", RTT: -1}}, []measure{{"one name", 1234, ms, 2 * ms, 1500 * ms}}, 1, true}
+	b := benchmark{[]roundTrip{{Node: "a:1", RTT: ms * 123 / 1000}, {Node: "b:2", RTT: -1}},
+		[]measure{{"one name", 1234, ms, 2 * ms, 1500 * ms}}, 1, true}
 	var out strings.Builder
 	b.print(&page{out: &out})
 	wantAll(t, out.String(), `^     NODE  ROUND TRIP$`, `^  1  a:1   0\.123 ms$`, `^  2  b:2   no answer$`, `PER SECOND  P50   P99   MAX$`,

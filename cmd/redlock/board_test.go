@@ -155,7 +155,8 @@ func (p plant) play(t *testing.T, b *board) (status int, text string) {
 func TestPlanted(t *testing.T) {
 	const fine, crowded, fallen = `^verdict  no lock had a holder too many, tokens rose$`, `^verdict  A LOCK HAD A HOLDER TOO MANY$`,
 		`^verdict  TOKENS DID NOT RISE$`
-	const none, several, two = `^  overlaps      0 `, `^  overlaps      [1-9]`, `OVERLAP: w\d+ and w\d+ held "\w+" at once for \S+, until \d\.\d+s$`
+	const none, several = `^  overlaps      0 `, `^  overlaps      [1-9]`
+	const two = `OVERLAP: w\d+ and w\d+ held "\w+" at once for \S+, until \d\.\d+s$`
 	alone := map[way]int{asOne: 1}
 	for what, c := range map[string]struct {
 		plant
@@ -175,8 +176,9 @@ func TestPlanted(t *testing.T) {
 		"three permits": {plant{room: map[way]int{asPermit: 3}},
 			[]string{crowded, several, `^  permits       [1-9]`, `OVERLAP: w\d+ and w\d+ and w\d+ held "uploads" at once for `}},
 		"a pair beside others": {plant{room: map[way]int{asOne: 1, asPair: 1}}, []string{crowded, two, `^  pairs         [1-9]`}},
-		"keepers":              {plant{room: map[way]int{asOne: 1, asKeeper: 1}}, []string{fine, `^  renewed holds [23] `, `^  losses        0 `}},
-		"two keepers":          {plant{room: map[way]int{asKeeper: 2}}, []string{crowded, `held "backup" at once`}},
+		"keepers": {plant{room: map[way]int{asOne: 1, asKeeper: 1}},
+			[]string{fine, `^  renewed holds [23] `, `^  losses        0 `}},
+		"two keepers": {plant{room: map[way]int{asKeeper: 2}}, []string{crowded, `held "backup" at once`}},
 		"what an operator deleted": {plant{room: map[way]int{asOne: 1, asKeeper: 1}, operator: true},
 			[]string{fine, none, `told 430ms after ForceUnlock$`, `^  losses        1 +1 told after ForceUnlock, 0 not`}},
 	} {

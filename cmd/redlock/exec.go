@@ -159,7 +159,8 @@ func (c *execCmd) run(a app) int {
 	lost := j.run(signals)
 	if lost == nil && !j.stopped && time.Now().Before(until) {
 		if left, err := c.stay(l, held, until, signals, news); err != nil {
-			return a.refuse(j.status(), "%v; the command had ended with status %d, and others may run before the time of --min-hold is over", err, j.status())
+			return a.refuse(j.status(), "%v; the command had ended with status %d, and others may run before the time of --min-hold is over",
+				err, j.status())
 		} else if left {
 			return j.status()
 		}

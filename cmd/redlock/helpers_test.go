@@ -65,7 +65,7 @@ func TestMain(m *testing.M) {
 	redis.SetLogger(quiet{})
 	flag.Parse()
 	if side := flag.Lookup("test.parallel"); side.Value.String() == side.DefValue { // most tests wait
-		_ = side.Value.Set(strconv.Itoa(4 * runtime.GOMAXPROCS(0)))
+		_ = side.Value.Set(strconv.Itoa(3 * runtime.GOMAXPROCS(0)))
 	}
 	m.Run()
 }

@@ -157,7 +157,7 @@ func (j *job) end(signals <-chan os.Signal) {
 			j.terminate() // what a script has started with & ignores SIGINT
 		}
 		_ = j.left() // the locks may still be renewed
-		next := min(j.grace-time.Since(began), time.Until(j.until)-j.grace/10)
+		next := min(j.grace-time.Since(began), time.Until(j.until.Add(-j.grace/10)))
 		if next <= 0 {
 			if j.over() && !told {
 				told = true

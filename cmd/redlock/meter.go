@@ -69,7 +69,8 @@ func (m *meter) measure(ctx context.Context) (err error) {
 		if err = cmp.Or(err, ctx.Err()); err != nil {
 			return err
 		}
-		b.Rows = append(b.Rows, measure{row.what, math.Round(s.PerSecond()), millis(s.Quantile(0.5)), millis(s.Quantile(0.99)), millis(s.Quantile(1))})
+		b.Rows = append(b.Rows, measure{row.what, math.Round(s.PerSecond()),
+			millis(s.Quantile(0.5)), millis(s.Quantile(0.99)), millis(s.Quantile(1))})
 		b.Unconfirmed = int(m.unconfirmed.Load())
 	}
 	return nil
@@ -100,7 +101,8 @@ func (m *meter) rows(ctx context.Context, lockers []*redlock.Locker, first *redi
 }
 
 // take holds a lock for a time, and says how long it took to get it.
-func (m *meter) take(ctx context.Context, l *redlock.Locker, name string, hold time.Duration, opts ...redlock.LockOption) (time.Duration, error) {
+func (m *meter) take(ctx context.Context, l *redlock.Locker, name string, hold time.Duration,
+	opts ...redlock.LockOption) (time.Duration, error) {
 	began := time.Now()
 	k, err := l.Lock(ctx, name, opts...)
 	took := time.Since(began)

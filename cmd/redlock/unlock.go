@@ -139,7 +139,8 @@ func (s *permitsSight) forced(h holdings) string {
 		text += ", but " + some(n, "node") + " did not answer: from there holders may set them again" + lookAgain
 	}
 	if left > 0 {
-		text += fmt.Sprintf("; holders that live may believe in them for another %s: until then there may be more than %d", remaining(left), s.Permits)
+		text += fmt.Sprintf("; holders that live may believe in them for another %s: until then there may be more than %d",
+			remaining(left), s.Permits)
 	}
 	return text
 }

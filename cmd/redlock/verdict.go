@@ -91,7 +91,8 @@ type leftovers struct {
 func (l leftovers) told() (figure span, where string) {
 	switch {
 	case l.blind > 0:
-		return when(l.keys == 0, red.of("unknown"), red.of("%s or more", count(l.keys))), fmt.Sprintf("%d of %d nodes not seen, ", l.blind, l.nodes)
+		figure = when(l.keys == 0, red.of("unknown"), red.of("%s or more", count(l.keys)))
+		return figure, fmt.Sprintf("%d of %d nodes not seen, ", l.blind, l.nodes)
 	case l.keys > 0:
 		return red.of("%s", count(l.keys)), fmt.Sprintf("on %d nodes, still ", l.nodes)
 	}

@@ -51,7 +51,8 @@ func (b *board) becomes(i int, state string, s style, why span) {
 
 // inject has the chaos suite do the faults to the fleet until ctx ends, and heal what is broken then.
 func (b *board) inject(ctx context.Context, fleet *redlocktest.Fleet) {
-	nemesis.Run(ctx, staged{&procs.Nodes{Fleet: fleet}, b}, plan(b.seed, b.Duration, b.TTL), history.NewLogAt(b.start, func(history.Record) {}))
+	log := history.NewLogAt(b.start, func(history.Record) {})
+	nemesis.Run(ctx, staged{&procs.Nodes{Fleet: fleet}, b}, plan(b.seed, b.Duration, b.TTL), log)
 }
 
 // staged has the board tell what is done to the nodes.
