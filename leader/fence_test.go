@@ -23,7 +23,10 @@ func TestFenceRedis(t *testing.T) {
 	for _, step := range []struct {
 		token uint64
 		want  error
-	}{{9, nil}, {9, nil}, {10, nil}, {9, leader.ErrDeposed}, {large, nil}, {large - 1, leader.ErrDeposed}, {10, leader.ErrDeposed}, {last, nil}} {
+	}{
+		{9, nil}, {9, nil}, {10, nil}, {9, leader.ErrDeposed},
+		{large, nil}, {large - 1, leader.ErrDeposed}, {10, leader.ErrDeposed}, {last, nil},
+	} {
 		is(t, do(step.token, "INCR", "n").Err(), step.want)
 	}
 	for says, cmd := range map[string]*redis.Cmd{

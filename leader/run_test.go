@@ -137,10 +137,11 @@ func TestObserve(t *testing.T) {
 		hears("one")
 		is(t, term.Resign(ctx), nil)
 		hears("")
-		_, err = leader.New(locker, office, "two").Campaign(ctx)
+		term, err = leader.New(locker, office, "two").Campaign(ctx)
 		is(t, err, nil)
+		defer term.Resign(ctx) // a term that is dropped is not renewed
 		hears("two")
-		time.Sleep(ttl) // what stays is not told again
+		time.Sleep(ttl + 300*time.Millisecond) // what stays is not told again; then between two looks
 		for range e.Observe(ctx) {
 			break
 		}

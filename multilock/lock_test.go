@@ -49,7 +49,7 @@ func TestUntil(t *testing.T) {
 			time.Sleep(valid - 1)
 			t.is(k.Err())
 			t.is(k.Context().Err())
-			time.Sleep(1)
+			time.Sleep(time.Nanosecond)
 			t.is(k.Err(), redlock.ErrLost)
 			t.is(context.Cause(k.Context()), redlock.ErrLost)
 			a.each((*redlocktest.Node).Mend)

@@ -57,15 +57,17 @@ func TestAllOrNothing(t *testing.T) {
 func TestOneRoundTrip(t *testing.T) {
 	bubble(t, func(t *bed, a, _ site) {
 		set := multilock.New(a.l, names(100)...)
-		t.unlock(t.lock(set)) // the nodes know the scripts
+		k := t.lock(set)
+		time.Sleep(1500 * time.Millisecond) // all nodes know the scripts, also the one by which a Locker looks after them
+		t.unlock(k)
 		t.quiet()
 		var asked atomic.Int64
 		a.onWire(func(op node.Op, values int) {
 			t.check(op == node.Release || op == node.AcquireAll && values == 100 && asked.Add(1) <= 3, "%v of %d", op, values)
 		})
-		k := t.lock(set)
-		t.check(len(a.Keys("lock:*")) == 100 && asked.Load() >= 2, "%d keys by %d requests", len(a.Keys("lock:*")), asked.Load())
+		k = t.lock(set)
 		time.Sleep(time.Second)
+		t.check(len(a.Keys("lock:*")) == 100 && asked.Load() == 3, "%d keys by %d requests", len(a.Keys("lock:*")), asked.Load())
 		t.unlock(k)
 	})
 }

@@ -43,13 +43,8 @@ func TestRightsInDocs(t *testing.T) {
 
 // grant makes a user with the least privilege, less some words, and returns the nodes as he sees them.
 func (t *bed) grant(user string, less ...string) []string {
-	words := []any{"ACL", "SETUSER", user, "reset", "on", ">secret"}
-	for _, word := range strings.Fields(leastPrivilege) {
-		if !slices.Contains(less, word) {
-			words = append(words, word)
-		}
-	}
-	t.doAll(t.Nodes(), words...)
+	rights := slices.DeleteFunc(strings.Fields(leastPrivilege), func(word string) bool { return slices.Contains(less, word) })
+	t.doAll(t.Nodes(), words("ACL SETUSER "+user+" reset on >secret "+strings.Join(rights, " "))...)
 	return t.urlsOf(user + ":secret@")
 }
 
@@ -101,10 +96,7 @@ func TestEveryRightIsNeeded(t *testing.T) {
 					err = t.catchesUp(urls)
 					t.check(strings.Contains(fmt.Sprint(err), "could be asked for their tokens"), "catching up: %v", err)
 				default:
-					t.fails(err, redlock.ErrNoQuorum, "redlock:*")
-					for _, needed := range strings.Fields(leastPrivilege)[2:] {
-						t.fails(err, redlock.ErrNoQuorum, needed)
-					}
+					t.fails(err, append(words(leastPrivilege)[2:], "redlock:*", redlock.ErrNoQuorum)...)
 					t.check(len(blamed(err)) >= 2, "too few nodes are named in %q", err)
 				}
 			})
@@ -227,7 +219,8 @@ func TestWrongPassword(t *testing.T) {
 			t.check(!strings.Contains(told, wrong), "the password is in %q", told)
 			_ = l.Close()
 			for _, text := range []string{fmt.Sprintf("%+v", w.events), lines.String()} {
-				t.check(!strings.Contains(text, wrong) && strings.Contains(text, "node down") && strings.Contains(text, want), "told %s", text)
+				t.check(strings.Contains(text, "node down") && strings.Contains(text, want), "told %s", text)
+				t.check(!strings.Contains(text, wrong), "the password is in %q", text)
 			}
 		}
 		t.unlock(t.try(t.bootstrap(t.lockerAt(t.urlsOf(":"+right+"@"), long)), "lock:a"))

@@ -160,11 +160,14 @@ type witness struct {
 	events []redlock.Event
 }
 
-func (w *witness) watch() redlock.Option {
+// watch is for events of these kinds, or else of all.
+func (w *witness) watch(kinds ...redlock.EventKind) redlock.Option {
 	return redlock.WithObserver(func(_ context.Context, e redlock.Event) {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		w.events = append(w.events, e)
+		if kinds == nil || slices.Contains(kinds, e.Kind) {
+			w.events = append(w.events, e)
+		}
 	})
 }
 

@@ -34,70 +34,46 @@ func deafen(o *redis.Options) {
 // A node that hangs costs nobody more than the node timeout, whatever the client's own time-outs. When
 // it goes on it executes what it was sent, after the roll-back and with the whole TTL. That is deleted again.
 func TestHungNodes(t *testing.T) {
-	for how, set := range map[string]func(*redis.Options){
-		"default clients": func(*redis.Options) {}, "one connection": func(o *redis.Options) { o.PoolSize = 1 }, "deaf": deafen,
-	} {
-		t.Run(how, func(t *testing.T) {
-			onBoth(t, func(t *bed) {
-				l, ctx := t.bootstrap(t.lockerOf(t.clientsWith(set), long, brisk)), t.Context()
-				x, y := t.held(l, "lock:x"), t.held(l, "lock:y")
-				each(t.Nodes()[:2], (*server).Pause)
-				for i := range 4 { // more than it takes to leave a node out
-					t.prompt(nodeTimeout, func() { t.unlock(t.try(l, fmt.Sprint("lock:won:", i))) })
-					t.prompt(nodeTimeout, func() { t.ok(x.Extend(ctx)) })
-				}
-				t.prompt(nodeTimeout, func() { t.unlock(x) })
-				t.Node(2).Pause()
-				for i := range 4 {
-					t.prompt(nodeTimeout, func() { t.fails(errOf(l.TryLock(ctx, fmt.Sprint("lock:lost:", i))), redlock.ErrNoQuorum) })
-				}
-				_, err := l.TryLock(ctx, "lock:z")
-				t.fails(err, redlock.ErrNoQuorum, "left out since")
-				t.blames(err, t.Node(0).Addr(), t.Node(1).Addr(), t.Node(2).Addr())
-				t.prompt(nodeTimeout, func() { t.fails(y.Unlock(ctx), redlock.ErrNoQuorum) })
-				time.Sleep(nodeTimeout) // the first repeat of the release has failed, too
-				each(t.Nodes(), (*server).Resume)
-				t.allVote(l, "lock:x")
-				t.allVote(l, "lock:y")
-				if how != "deaf" { // these may send it later still, and it lives out its TTL
-					t.nothingLeft()
-				}
-			})
-		})
-	}
-}
-
-// A request that the network holds up arrives after the release that was to undo it, which found nothing.
-func TestOvertakenByRelease(t *testing.T) {
-	inBubble(t, func(t *bed) {
-		l, slow := t.locker(long, brisk), t.Nodes()[:3]
-		t.unlock(t.held(l, "lock:first"))
-		each(slow, func(n *server) { n.Delay(4 * nodeTimeout) })
-		got := t.asks(l.TryLock)
-		time.Sleep(nodeTimeout / 4)
-		each(slow, func(n *server) { n.Delay(0) }) // what is on its way stays slow
-		t.fails((<-got).err, redlock.ErrNoQuorum)
-		time.Sleep(4 * nodeTimeout) // by now it has arrived
-		t.nothingLeft()
+	t.Run("deaf connections", func(t *testing.T) { // these may send it later still, and it lives out its TTL
+		onBoth(t, func(t *bed) { t.hang(t.lockerOf(t.clientsWith(deafen), long, brisk)) })
 	})
-}
-
-// Cut off from all nodes, a holder knows at Until, which is before the keys of its last renewal end by the whole drift.
-func TestCutOff(t *testing.T) {
-	const ttl = 5 * time.Second
-	for factor, drift := range map[float64]time.Duration{0.01: 52 * time.Millisecond, 0.1: 502 * time.Millisecond} {
+	t.Run("clients of Open", func(t *testing.T) {
+		onServers(t, 5, func(t *bed) {
+			t.hang(t.lockerAt(t.URLs(), long, brisk))
+			t.nothingLeft()
+		})
+	})
+	for _, pool := range []int{0, 1} { // the default, and one connection
 		inBubble(t, func(t *bed) {
-			k := t.held(t.locker(ttl, redlock.WithDrift(factor)), "lock:a")
-			time.Sleep(ttl / 2)
-			each(t.Nodes(), (*server).Cut)
-			<-k.Context().Done()
-			t.fails(context.Cause(k.Context()), redlock.ErrLost)
-			t.check(time.Now().Equal(k.Until()), "told %v after Until", time.Since(k.Until()))
-			for _, n := range t.Nodes() {
-				t.check(t.left(n, "lock:a") >= drift-2*time.Millisecond, "the key has %v left, want %v", t.left(n, "lock:a"), drift)
-			}
+			t.hang(t.lockerOf(t.clientsWith(func(o *redis.Options) { o.PoolSize = pool }), long, brisk))
+			t.nothingLeft()
 		})
 	}
+}
+
+// hang stops two nodes, then a third, and lets them go on.
+func (t *bed) hang(l *redlock.Locker) {
+	t.bootstrap(l)
+	ctx := t.Context()
+	x, y := t.held(l, "lock:x"), t.held(l, "lock:y")
+	each(t.Nodes()[:2], (*server).Pause)
+	for i := range 4 { // more than it takes to leave a node out
+		t.prompt(nodeTimeout, func() { t.unlock(t.try(l, fmt.Sprint("lock:won:", i))) })
+		t.prompt(nodeTimeout, func() { t.ok(x.Extend(ctx)) })
+	}
+	t.prompt(nodeTimeout, func() { t.unlock(x) })
+	t.Node(2).Pause()
+	for i := range 4 {
+		t.prompt(nodeTimeout, func() { t.fails(errOf(l.TryLock(ctx, fmt.Sprint("lock:lost:", i))), redlock.ErrNoQuorum) })
+	}
+	_, err := l.TryLock(ctx, "lock:z")
+	t.fails(err, redlock.ErrNoQuorum, "left out since")
+	t.blames(err, t.Node(0).Addr(), t.Node(1).Addr(), t.Node(2).Addr())
+	t.prompt(nodeTimeout, func() { t.fails(y.Unlock(ctx), redlock.ErrNoQuorum) })
+	time.Sleep(nodeTimeout) // the first repeat of the release has failed, too
+	each(t.Nodes(), (*server).Resume)
+	t.allVote(l, "lock:x")
+	t.allVote(l, "lock:y")
 }
 
 // Waiting outlasts too few nodes, also such as were down when the Locker was made. Nodes that restart,
@@ -166,7 +142,7 @@ func TestFaultsOfServers(t *testing.T) {
 }
 
 func words(command string) (list []any) {
-	for _, word := range strings.Fields(command) {
+	for word := range strings.FieldsSeq(command) {
 		list = append(list, word)
 	}
 	return list

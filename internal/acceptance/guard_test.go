@@ -182,9 +182,9 @@ func TestClientsDisagree(t *testing.T) {
 // The guard and the tokens cost no round trip: a lock and its release are one call each at every node.
 func TestNoExtraRoundTrips(t *testing.T) {
 	const pairs = 50
-	most := map[string]int{ // all but the first are called by the scripts
-		"evalsha": 2*pairs + 20, "info": pairs + 20, "get": 2*pairs + 40, "time": pairs + 10,
-		"set": pairs, "zadd": pairs, "del": pairs, "exists": pairs,
+	most := map[string]int{
+		"evalsha": 2*pairs + 20, "eval": 1, // on a busy machine the test lasts until a Locker looks after its nodes
+		"info": pairs + 20, "get": 2*pairs + 40, "time": pairs + 10, "set": pairs, "zadd": pairs, "del": pairs, "exists": pairs,
 	}
 	onServers(t, 3, func(t *bed) {
 		l := t.locker(long)

@@ -5,15 +5,18 @@ package acceptance_test
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// A lock from its grant to its release, on nodes that forget their scripts. Its keys outlive what its holder believes.
+// A lock from its grant to its release, on nodes that forget their scripts. Its keys outlive what its holder
+// believes. A stranger who has taken the key on a minority keeps it as it is.
 func TestLifeOfALock(t *testing.T) {
 	onBoth(t, func(t *bed) {
 		l := t.locker(long)
@@ -21,52 +24,37 @@ func TestLifeOfALock(t *testing.T) {
 		t.doAll(t.Nodes(), "SCRIPT", "FLUSH")
 		t.fails(errOf(t.locker(long).TryLock(t.ctx(), "lock:a")), redlock.ErrHeld)
 		t.doAll(t.Nodes(), "PEXPIRE", "lock:a", guard.Milliseconds())
+		t.doAll(t.Nodes()[:2], "SET", "lock:a", "stranger", "EX", 30)
 		before := k.Until()
 		time.Sleep(time.Millisecond)
 		t.ok(k.Extend(t.ctx()))
 		t.check(k.Until().After(before) && time.Until(k.Until()) <= long, "Until moved by %v", k.Until().Sub(before))
-		for _, n := range t.Nodes() {
+		for _, n := range t.Nodes()[2:] {
 			t.eventually("the key lives up to Until", func() bool { return t.left(n, "lock:a") >= time.Until(k.Until()) })
 		}
 		t.unlock(k)
-		t.nothingLeft()
+		t.all(t.Nodes()[2:], "lock:a", "")
+		for _, n := range t.Nodes()[:2] {
+			t.check(t.get(n, "lock:a") == "stranger" && t.left(n, "lock:a") <= 30*time.Second, "the stranger's key has changed")
+		}
 	})
 }
 
-// A stranger has the key on a minority, and then on a majority: from the start, or since the lock
-// was taken. His keys stay as they are, and none of ours is left.
-func TestStrangers(t *testing.T) {
-	onEach(t, func(t *bed) {
-		l, ttls := t.locker(long), []time.Duration{time.Hour, 0, 10 * time.Second} // above ours, none, below
-		for call, lost := range map[string]error{"TryLock": redlock.ErrHeld, "Extend": redlock.ErrLost, "Unlock": redlock.ErrLost} {
-			for _, taken := range []int{2, 3} {
-				t.doAll(t.Nodes(), "DEL", "lock:a")
-				var k *redlock.Lock
-				if call != "TryLock" {
-					k = t.held(l, "lock:a")
-				}
-				for i, ttl := range ttls[:taken] {
-					t.ok(t.Node(i).Client().Set(t.ctx(), "lock:a", "stranger", ttl).Err())
-				}
-				var err error
-				switch call {
-				case "TryLock":
-					k, err = l.TryLock(t.ctx(), "lock:a")
-				case "Extend":
-					err = k.Extend(t.ctx())
-				}
-				if err = cmp.Or(err, k.Unlock(t.ctx())); taken == 3 {
-					t.fails(err, lost)
-				} else {
-					t.ok(err)
-				}
-				t.all(t.Nodes()[taken:], "lock:a", "")
-				for i, ttl := range ttls[:taken] {
-					v, is := t.get(t.Node(i), "lock:a"), t.left(t.Node(i), "lock:a")
-					t.check(v == "stranger" && is <= ttl && max(is, 0) >= ttl/2, "%s: his key of %v is now %q for %v", call, ttl, v, is)
-				}
-			}
+// A set of as many names as one may have is taken all or none.
+func TestLargestSet(t *testing.T) {
+	onServers(t, 3, func(t *bed) {
+		l, names := t.locker(long), make([]string, 100)
+		for i := range names {
+			names[i] = fmt.Sprint("lock:", i)
 		}
+		last := t.held(l, names[99])
+		t.fails(errOf(multilock.New(l, names...).TryLock(t.ctx())), redlock.ErrHeld, names[99])
+		t.check(len(t.Keys("lock:*")) == 1, "a set that was refused has keys")
+		t.unlock(last)
+		k, err := multilock.New(l, names...).Lock(t.ctx())
+		t.check(k.Token() > last.Token() && len(t.Keys("lock:*")) == 100, "token %d after %d: %v", k.Token(), last.Token(), err)
+		t.ok(cmp.Or(k.Extend(t.ctx()), k.Unlock(t.ctx())))
+		t.nothingLeft()
 	})
 }
 

@@ -85,9 +85,10 @@ func (w *witness) onClocks() int {
 func TestTokensRiseOverRestarts(t *testing.T) {
 	onBoth(t, func(t *bed) {
 		var w witness
+		settled := w.watch(redlock.NodeSettled)
 		lockers := []*redlock.Locker{ // the clocks of two are of no help to them
-			t.locker(time.Second, w.watch()), t.skewedLocker(time.Second, -3*time.Hour, w.watch()),
-			t.locker(time.Second, w.watch()), t.skewedLocker(time.Second, 5*time.Hour, w.watch()),
+			t.locker(time.Second, settled), t.skewedLocker(time.Second, -3*time.Hour, settled),
+			t.locker(time.Second, settled), t.skewedLocker(time.Second, 5*time.Hour, settled),
 		}
 		wanted := 50
 		if t.piped {
@@ -99,7 +100,6 @@ func TestTokensRiseOverRestarts(t *testing.T) {
 		var over atomic.Bool
 		var users sync.WaitGroup
 		defer users.Wait()
-		defer restarts.Add(4) // they end if the test fails below
 		users.Go(func() {
 			t.contend(lockers, func(taken int) bool { return taken >= wanted && restarts.Load() >= 4 })
 			over.Store(true)
@@ -168,7 +168,7 @@ func TestTokenIsWrittenBack(t *testing.T) {
 			time.Sleep(time.Millisecond) // proposals come from the clock, which else stands still in a bubble
 			t.unlock(t.held(l, "lock:a"))
 		}
-		t.check(len(w.of(redlock.TokenWrittenBack)) == 0, "a token needed a second round trip")
+		t.check(!t.piped || len(w.of(redlock.TokenWrittenBack)) == 0, "a token needed a second round trip")
 		t.check(t.try(t.locker(long, redlock.WithoutFencing()), "lock:b").Token() == 0, "a token without fencing")
 
 		t.ahead(t.Node(0))

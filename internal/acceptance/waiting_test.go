@@ -3,6 +3,8 @@ package acceptance_test
 import (
 	"context"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -178,5 +180,38 @@ func TestWriterAndReadersTakeTurns(t *testing.T) {
 			t.shared(b)
 		}
 		t.unlock(t.follows(t.follows(readers[2], writer), reader))
+	})
+}
+
+// A crowd wants three permits, and a name to read or to write, while a node is restarted empty. All get their
+// turn, and never more at a time than may.
+func TestCrowd(t *testing.T) {
+	onEach(t, func(t *bed) {
+		var permits, shares atomic.Int64
+		var crowd sync.WaitGroup
+		use := func(take call, inside *atomic.Int64, weight, room int64) {
+			for range 4 {
+				k, err := take(t.within(2*guard), "lock:a")
+				t.check(inside.Add(weight) <= room && err == nil, "too many at a time, or: %v", err)
+				time.Sleep(20 * time.Millisecond)
+				inside.Add(-weight)
+				_ = k.Unlock(t.ctx())
+			}
+		}
+		for range 3 {
+			l := t.locker(long)
+			permit := func(ctx context.Context, name string, _ ...redlock.LockOption) (*redlock.Lock, error) {
+				return l.Semaphore(name, 3).Acquire(ctx)
+			}
+			crowd.Go(func() { use(l.Lock, &shares, 100, 100) })
+			for range 3 {
+				crowd.Go(func() { use(l.RLock, &shares, 1, 100) })
+				crowd.Go(func() { use(permit, &permits, 1, 3) })
+			}
+		}
+		time.Sleep(30 * time.Millisecond)
+		t.restartEmpty(t.Node(1))
+		crowd.Wait()
+		t.nothingLeft()
 	})
 }
