@@ -31,6 +31,9 @@ func TestClose(t *testing.T) {
 			s.do("close -> after=0..100ms")
 			s.do("await")
 			s.do("7x $op k $new -> unknown closed unsent after=0")
+			for _, fired := range []func(){s.overdue, s.probe, s.repeatReleases, s.watch} { // a moment before
+				fired()
+			}
 			for _, timer := range []*time.Timer{s.clock, s.repeat, s.health.probe} {
 				want(s.t, name+": a timer is set", timer != nil && timer.Stop(), false)
 			}

@@ -83,7 +83,10 @@ type subject struct {
 // simulated runs f in a bubble, which panics if a goroutine is left over.
 func simulated(t *testing.T, f func(s *subject), opts ...redlocktest.Option) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) { f(start(t, true, append(opts, redlocktest.Piped()))) })
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(600 * time.Millisecond) // a bubble begins at a full second, which would hide faults in reading TIME
+		f(start(t, true, append(opts, redlocktest.Piped())))
+	})
 }
 
 // process returns a node on a real server.
