@@ -133,7 +133,7 @@ func TestStats(t *testing.T) {
 		hold 4 10 15
 		hold 5 190 200
 		hold 6 170 180
-		fault 5 6 : 5ms +1ms node 1 pause
+		fault 6 7 : 6ms +1ms node 1 pause
 		fault 7 8 : 7ms +1ms node 1 cut`)
 	one := Records(h, records, Tally{}).Stats
 	var s Stats
@@ -143,7 +143,7 @@ func TestStats(t *testing.T) {
 	if s.Slots != (Slots{Wanted: 20, Held: 6}) || s.Slots.Part() != 0.3 || (Slots{}).Part() != 1 {
 		t.Errorf("%+v", s.Slots)
 	}
-	if r := s.Recovery[fault.Pause]; r.N != 2 || r.Max != 165*ms || one.Recovery[fault.Pause].N != 1 || s.Never[fault.Cut] != 2 {
+	if r := s.Recovery[fault.Pause]; r.N != 2 || r.Max != 164*ms || one.Recovery[fault.Pause].N != 1 || s.Never[fault.Cut] != 2 {
 		t.Errorf("%d recoveries of up to %v, never %v", r.N, r.Max, s.Never)
 	}
 	if s.Holds != 6 || s.Faults[fault.Cut] != 2 || s.Waits.N != 6 || s.Waits.Max != 185*ms {
