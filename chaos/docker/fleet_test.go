@@ -73,11 +73,11 @@ func strike(t *testing.T, f *fleet, want string, kinds ...fault.Kind) {
 	saw = append(saw, hear(conn, patience))
 	for i, kind := range kinds {
 		brief, cancel := context.WithTimeout(ctx, silence)
-		if err := n.command(brief, -1, "ping"); err == nil && !kind.Instant() {
+		if err := n.command(brief, "ping"); err == nil && !kind.Instant() {
 			t.Errorf("%v: it answers before the end of %v", kinds, kinds[i:])
 		}
 		cancel()
-		must(t, f.nodes[1].command(ctx, 3, "ping"), f.End(ctx, fault.Fault{Kind: kind}, 1))
+		must(t, f.nodes[1].command(ctx, "ping"), f.End(ctx, fault.Fault{Kind: kind}, 1))
 	}
 	if saw[1] == "silence" {
 		saw = append(saw, hear(conn, guard))
@@ -115,8 +115,8 @@ func TestFaultsInTheNetwork(t *testing.T) {
 	strike(t, f, "broken, key 0, late 0, script [false], same false", fault.Pause, fault.KillKeep)
 	// Nodes that were away together come back at their own addresses, in whatever order.
 	a, b, ctx := f.nodes[0], f.nodes[1], t.Context()
-	must(t, b.command(ctx, 3, "set", "mine", 1), a.kill(ctx), a.pause(ctx, true), b.unplug(ctx, true))
-	must(t, b.unplug(ctx, false), a.restart(ctx, false), b.command(ctx, 3, "get", "mine"))
+	must(t, b.command(ctx, "set", "mine", 1), a.kill(ctx), a.pause(ctx, true), b.unplug(ctx, true))
+	must(t, b.unplug(ctx, false), a.restart(ctx, false), b.command(ctx, "get", "mine"))
 }
 
 // started is a fleet of two, of which nothing may be left, however they were broken.

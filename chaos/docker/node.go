@@ -85,12 +85,17 @@ func (n *node) ping(ctx context.Context) error {
 	if n.cut {
 		return do(ctx, "exec", n.name, "redis-cli", "-e", "ping")
 	}
-	return n.command(ctx, -1, "ping")
+	return n.ask(ctx, redis.Options{MaxRetries: -1, DialerRetries: 1}, "ping")
 }
 
-// command asks as clients do, with so many retries as go-redis counts them.
-func (n *node) command(ctx context.Context, retries int, args ...any) error {
-	c := redis.NewClient(&redis.Options{Addr: n.addr, ContextTimeoutEnabled: true, MaxRetries: retries, DialerRetries: 1})
+// command asks as clients do, and tries again for a while: a node may be late in coming back.
+func (n *node) command(ctx context.Context, args ...any) error {
+	return n.ask(ctx, redis.Options{}, args...)
+}
+
+func (n *node) ask(ctx context.Context, o redis.Options, args ...any) error {
+	o.Addr, o.ContextTimeoutEnabled = n.addr, true
+	c := redis.NewClient(&o)
 	defer func() { _ = c.Close() }()
 	ctx, cancel := context.WithTimeout(ctx, startBound)
 	defer cancel()

@@ -61,9 +61,9 @@ func (f *fleet) Begin(ctx context.Context, x fault.Fault, node int) error {
 	n := f.nodes[node-1]
 	switch x.Kind {
 	case fault.Flush:
-		return n.command(ctx, 3, "flushall")
+		return n.command(ctx, "flushall")
 	case fault.ScriptFlush:
-		return n.command(ctx, 3, "script", "flush")
+		return n.command(ctx, "script", "flush")
 	}
 	return n.suffer(ctx, x.Kind, true)
 }
