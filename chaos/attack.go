@@ -1,7 +1,9 @@
 package chaos
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -10,7 +12,11 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/chaos/fault"
+	"github.com/quorumlock/redlock/chaos/history"
+	"github.com/quorumlock/redlock/chaos/nemesis"
 	"github.com/quorumlock/redlock/chaos/procs"
+	"github.com/quorumlock/redlock/chaos/stage"
+	"github.com/quorumlock/redlock/chaos/workload"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -33,7 +39,7 @@ import (
 // WithoutRestartGuard and WithoutFencing among the options are not known here:
 // C1 and C2 are claimed all the same, and will not be kept.
 func Attack(ctx context.Context, fleet *redlocktest.Fleet, cfg Config, opts ...redlock.Option) (*Found, error) {
-	cfg, target, can, err := cfg.on(fleet)
+	cfg, p, err := cfg.on(fleet, true)
 	if err != nil {
 		return nil, err
 	}
@@ -49,47 +55,77 @@ func Attack(ctx context.Context, fleet *redlocktest.Fleet, cfg Config, opts ...r
 	if err := l.Close(); err != nil {
 		return nil, err
 	}
-	p := Player{
-		What: "nodes of yours, with your options", Unit: "plans", Kinds: can,
-		Plan: func(seed uint64, cfg Config) fault.Plan {
-			return fault.Generate(RealTime(Nodes, seed, cfg.TTL, cfg), cfg.Chosen(can), fleet.Abilities().Tap)
-		},
-		Play: func(ctx context.Context, _ *testing.T, p fault.Plan) Outcome {
-			return PlayOn(ctx, p, target, admins(fleet), open)
-		},
+	p.What, p.again = "nodes of yours, with your options", "redlock chaos replay %s --nodes URL,…" // passwords are in them
+	target := &procs.Nodes{Fleet: fleet}
+	p.Play = func(ctx context.Context, _ *testing.T, p fault.Plan) Outcome {
+		return PlayOn(ctx, p, target, procs.Admins(fleet), open)
 	}
 	return enough(ctx, nil, cfg, p), ctx.Err()
 }
 
-// on completes cfg for a fleet, and says which faults that can suffer.
-func (cfg Config) on(fleet *redlocktest.Fleet) (Config, *procs.Nodes, []fault.Kind, error) {
-	cfg.Tier, cfg.Size = Nodes, fleet.Len()
-	if cfg.TTL == 0 {
-		cfg.TTL = 600 * time.Millisecond
-	}
-	target := &procs.Nodes{Fleet: fleet}
+// on completes cfg for a fleet, and begins its Player: with the faults that the fleet can suffer, and plans of these.
+func (cfg Config) on(fleet *redlocktest.Fleet, tokens bool) (Config, Player, error) {
+	cfg.Tier, cfg.Size, cfg.TTL = Nodes, fleet.Len(), cmp.Or(cfg.TTL, 600*time.Millisecond)
+	target, able := &procs.Nodes{Fleet: fleet}, fleet.Abilities()
 	can := slices.DeleteFunc(fault.Kinds(), func(k fault.Kind) bool {
-		return !target.Can(k, false) || k == fault.Jump && len(cfg.Faults) == 0 // jumps void C1
+		empties := k == fault.KillEmpty || k == fault.Flush
+		return !target.Can(k, false) || empties && !able.Empty || k == fault.Jump && len(cfg.Faults) == 0 // jumps void C1
 	})
-	if !fleet.Abilities().Empty {
-		can = slices.DeleteFunc(can, func(k fault.Kind) bool { return k == fault.KillEmpty || k == fault.Flush })
-	}
+	player := Player{Unit: "plans", Kinds: can, Plan: func(seed uint64, cfg Config) fault.Plan {
+		p := RealTime(Nodes, seed, cfg.TTL, cfg)
+		p.Fencing = tokens
+		return fault.Generate(p, cfg.Chosen(can), able.Tap)
+	}}
 	if err := cfg.possible(can); err != nil || cfg.Plan == "" {
-		return cfg, target, can, err
+		return cfg, player, err
 	}
-	p, err := cfg.plan(Player{}, cfg.Seed)
-	switch {
-	case err != nil:
+	p, err := cfg.plan(player, cfg.Seed)
+	if err != nil {
 		err = fmt.Errorf("chaos: %w", err)
-	case p.Nodes != cfg.Size:
+	} else if p.Nodes != cfg.Size {
 		err = fmt.Errorf("chaos: the plan is for %d nodes, and the fleet has %d", p.Nodes, cfg.Size)
 	}
-	return cfg, target, can, err
+	return cfg, player, err
 }
 
-func admins(fleet *redlocktest.Fleet) (clients []redis.UniversalClient) {
-	for _, n := range fleet.Nodes() {
-		clients = append(clients, n.Client())
+// PlayOn plays a plan on nodes that are there, with clients in this process,
+// which share two Lockers, and the store in its memory.
+func PlayOn(ctx context.Context, p fault.Plan, target nemesis.Target, nodes []redis.UniversalClient, open func() (*redlock.Locker, error)) Outcome {
+	lockers := make([]*redlock.Locker, 3) // the third has seen no fault
+	for i := range lockers {
+		l, err := open()
+		if err != nil {
+			return Outcome{Err: err}
+		}
+		defer l.Close()
+		lockers[i] = l
 	}
-	return clients
+	// Nodes that are in use are no business of Bootstrap's: they vote already.
+	if err := procs.Bootstrap(ctx, lockers[2], p); err != nil && !errors.Is(err, redlock.ErrConfig) {
+		return Outcome{Err: fmt.Errorf("bootstrap: %w", err)}
+	}
+	s := inProcess(p, target, nodes, workload.Redlock{Locker: lockers[2]}, func(client int) workload.Locker {
+		if stage.IsBrief(p, client) {
+			return workload.Brief{Open: procs.Visitor(open)}
+		}
+		return workload.Redlock{Locker: lockers[client%2], Heir: func() *redlock.Locker { return lockers[(client+1)%2] }}
+	})
+	s.Visitor = procs.Visitor(open)
+	h := Header(p)
+	if h.Cost = p.Tier != string(Nodes); h.Cost { // masters of the caller's may have other clients
+		s.Scripts = func(ctx context.Context) ([]int64, error) { return procs.Scripts(ctx, nodes) }
+	}
+	err := s.Play(ctx)
+	return Outcome{h, s.Log.Records(), err}
+}
+
+// inProcess is the stage of clients in this process, with the store in its memory.
+func inProcess(p fault.Plan, target nemesis.Target, nodes []redis.UniversalClient,
+	fresh workload.Locker, locker func(client int) workload.Locker,
+) stage.Stage {
+	log, store := history.NewLog(nil), &workload.Memory{Checks: p.Fencing}
+	return stage.Stage{
+		Plan: p, Target: target, Store: store, Log: log, Fresh: fresh, Work: stage.Workers(p, store, log, locker),
+		Left: func(ctx context.Context) ([]string, error) { return procs.Left(ctx, nodes) },
+	}
 }

@@ -1,38 +1,19 @@
 package chaos
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"os"
-	"os/exec"
-	"os/signal"
-	"path/filepath"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/quorumlock/redlock/chaos/fault"
+	"github.com/quorumlock/redlock/chaos/history"
+	"github.com/quorumlock/redlock/chaos/internal/child"
 	"github.com/quorumlock/redlock/chaos/procs"
 )
-
-// bubbleEnv names the file that has a job for a process which is to be a test.
-// Beside it, with seedsOf at its end, is one to which that process writes which
-// seeds it has begun and ended.
-const (
-	bubbleEnv = "REDLOCK_CHAOS_BUBBLE"
-	seedsOf   = ".seeds"
-)
-
-// job is a run in a bubble, in a process of its own. The process writes Found
-// back.
-type job struct {
-	Config Config
-	Found  *Found `json:",omitempty"`
-}
 
 // Main has to be called first by the main function of a program that runs the
 // suite, of a test by TestMain. Where the program was started again by the
@@ -40,125 +21,116 @@ type job struct {
 // outside of go test, a bubble. Otherwise it returns at once.
 func Main() {
 	procs.ClientMain()
-	path := os.Getenv(bubbleEnv)
-	if path == "" {
-		return
+	if parent, ok := child.Is("bubble"); ok {
+		asTest(func(t *testing.T) { serve(t, parent) })
 	}
-	signal.Ignore(os.Interrupt) // the process that started this one decides
-	// testing/synctest needs a test, so this process is one.
+}
+
+// asTest makes a test of this process, and exits.
+//
+// Simulated time is to be had from synctest.Test alone, which wants a *testing.T, as Player.Play
+// does. Package testing gives one to a program that go test has not built only through Main,
+// MainStart and RunTests, none of which it promises to keep; of these it calls Main preserved "as much
+// as possible". If that goes, only this function has to change, and RunInTest works all the same.
+func asTest(test func(*testing.T)) {
 	os.Args = []string{os.Args[0], "-test.timeout=0"}
-	testing.Main(func(_, _ string) (bool, error) { return true, nil }, []testing.InternalTest{{
-		Name: "Bubble",
-		F: func(t *testing.T) {
-			if err := inTest(t, path); err != nil {
-				t.Fatal(err)
-			}
-		},
-	}}, nil, nil)
+	testing.Main(func(_, _ string) (bool, error) { return true, nil }, []testing.InternalTest{{Name: "Bubble", F: test}}, nil, nil)
 }
 
-// inTest plays what the job says. It ends early when the standard input does.
-func inTest(t *testing.T, path string) error {
-	text, err := os.ReadFile(path)
-	if err != nil {
-		return err
+// errand is what a bubble is given to play, and played what it tells of that.
+type (
+	errand struct {
+		Tier Tier
+		Plan fault.Plan
 	}
-	var j job
-	if err := json.Unmarshal(text, &j); err != nil {
-		return err
+	played struct {
+		Header  history.Header
+		Records []history.Record
+		Err     string
 	}
-	seeds, err := os.Create(path + seedsOf)
-	if err != nil {
-		return err
-	}
-	defer seeds.Close()
+)
+
+// serve plays errands until the parent has no more; one under way is ended early then.
+func serve(t *testing.T, parent child.Line) {
 	ctx, stop := context.WithCancel(t.Context())
-	defer stop()
+	errands := make(chan errand)
 	go func() {
-		_, _ = io.Copy(io.Discard, os.Stdin)
+		for e := new(errand); parent.Decode(e) == nil; e = new(errand) {
+			errands <- *e
+		}
 		stop()
+		close(errands)
 	}()
-	p := players[j.Config.Tier]
-	playOne := p.Play
-	p.Play = func(ctx context.Context, t *testing.T, plan fault.Plan) Outcome {
-		fmt.Fprintln(seeds, "+", plan.Seed) // one write, that a crash does not take back
-		o := playOne(ctx, t, plan)
-		fmt.Fprintln(seeds, "-", plan.Seed) // not deferred: a panic must not look like an end
-		return o
+	for e := range errands {
+		o := players[e.Tier].Play(ctx, t, e.Plan)
+		told := played{Header: o.Header, Records: o.Records}
+		if o.Err != nil {
+			told.Err = o.Err.Error()
+		}
+		if err := parent.Encode(told); err != nil {
+			t.Fatal(err)
+		}
 	}
-	j.Found = play(ctx, t, j.Config, p)
-	if text, err = json.Marshal(j); err != nil {
-		return err
-	}
-	return os.WriteFile(path, text, 0o600)
 }
 
-// A process of bubbles that takes longer than patience hangs: it plays for some
-// seconds. So does one that takes longer than grace when it is to end.
+// bubble plays the plans of a tier in another process, one after the other. If that does not
+// live to tell, it is a finding: a library must neither panic nor hang nor leave a goroutine
+// behind, whatever happens to its nodes.
+type bubble struct {
+	tier  Tier
+	child *child.Process // nil before the first plan, and after a crash
+}
+
+// crash is the Err of such a plan.
+type crash struct {
+	error
+	said string // by the process
+}
+
+// A plan that takes longer than patience hangs. So does one that takes longer than grace when it is to end.
 var patience, grace = 5 * time.Minute, 20 * time.Second
 
-// inBubble runs the plans of a tier in another process. If that does not live to
-// tell, it is a finding: a library must neither panic nor hang nor leave a
-// goroutine behind, whatever happens to its nodes.
-func inBubble(ctx context.Context, cfg Config) (*Found, error) {
-	dir, err := os.MkdirTemp("", "redlock-chaos-")
-	if err != nil {
-		return nil, err
+func (b *bubble) start() (err error) {
+	if b.child == nil { // each plan is a world that is garbage soon, and has little use for a second processor
+		b.child, err = child.Start("bubble", "GOGC=400", "GOMAXPROCS=1")
 	}
-	defer os.RemoveAll(dir)
-	path := filepath.Join(dir, "job")
-	text, err := json.Marshal(job{Config: cfg})
-	if err != nil {
-		return nil, err
-	}
-	if err := os.WriteFile(path, text, 0o600); err != nil {
-		return nil, err
-	}
-	said, ran := execBubble(ctx, path)
-	if text, err = os.ReadFile(path); err != nil {
-		return nil, err
-	}
-	var j job
-	if err := json.Unmarshal(text, &j); err != nil || j.Found == nil {
-		return crashed(cfg, path+seedsOf, said, errors.Join(err, ran))
-	}
-	if ran != nil { // a data race, say
-		j.Found.fail(fmt.Sprintf("the process of the bubble: %v\n%s", ran, said[:min(len(said), fewBytes)]))
-	}
-	return j.Found, nil
+	return err
 }
 
-// execBubble starts this program again for a job. When ctx ends it is asked to
-// end; if it hangs, it is made to say where.
-func execBubble(ctx context.Context, path string) (said []byte, err error) {
-	self, err := os.Executable()
-	if err != nil {
-		return nil, err
+func (b *bubble) end() (err error) {
+	if b.child != nil {
+		_ = b.child.Input.Close()
+		err, b.child = b.child.Wait(), nil
 	}
-	bound, stop := context.WithTimeout(context.WithoutCancel(ctx), patience)
-	defer stop()
-	var out bytes.Buffer
-	cmd := exec.CommandContext(bound, self)
-	cmd.Env = append(os.Environ(), bubbleEnv+"="+path)
-	cmd.Stdout, cmd.Stderr = &out, &out
-	cmd.Cancel = func() error {
-		if cmd.Process.Signal(syscall.SIGQUIT) != nil { // the Go runtime prints all goroutines
-			return cmd.Process.Kill()
+	return err
+}
+
+func (b *bubble) play(ctx context.Context, _ *testing.T, p fault.Plan) Outcome {
+	if err := b.start(); err != nil {
+		return Outcome{Err: err}
+	}
+	c := b.child
+	hung := time.AfterFunc(patience, func() {
+		if c.Process.Signal(syscall.SIGQUIT) == nil { // the Go runtime says where all goroutines are
+			time.Sleep(5 * time.Second)
 		}
-		return nil
+		_ = c.Process.Kill()
+	})
+	stop := context.AfterFunc(ctx, func() { hung.Reset(grace) })
+	var told played
+	err := c.Encode(errand{b.tier, p})
+	if err == nil {
+		defer context.AfterFunc(ctx, func() { _ = c.Input.Close() })()
+		err = c.Decode(&told)
 	}
-	cmd.WaitDelay = 5 * time.Second
-	stdin, err := cmd.StdinPipe()
-	if err != nil {
-		return nil, err
+	stop()
+	switch inTime := hung.Stop(); {
+	case err != nil && !inTime:
+		return Outcome{Err: crash{fmt.Errorf("it hung, and was ended: %v", b.end()), c.Said.String()}}
+	case err != nil:
+		return Outcome{Err: crash{fmt.Errorf("%v", b.end()), c.Said.String()}}
+	case told.Err != "":
+		err = errors.New(told.Err)
 	}
-	defer context.AfterFunc(ctx, func() {
-		_ = stdin.Close()
-		time.AfterFunc(grace, stop)
-	})()
-	err = cmd.Run()
-	if bound.Err() != nil {
-		err = fmt.Errorf("it hung, and was ended: %w", err)
-	}
-	return out.Bytes(), err
+	return Outcome{told.Header, told.Records, err}
 }

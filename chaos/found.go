@@ -2,13 +2,17 @@ package chaos
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
+	"io"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/quorumlock/redlock/chaos/check"
 	"github.com/quorumlock/redlock/chaos/fault"
+	"github.com/quorumlock/redlock/chaos/history"
 	"github.com/quorumlock/redlock/chaos/report"
 )
 
@@ -29,8 +33,7 @@ type Found struct {
 	Grants int       // double grants that break C1
 	Stale  int       // stale accesses that break C2
 	Kept   int       // failed runs whose plan and history were kept
-	began  time.Time
-	again  string // see Player
+	again  string    // see Player
 }
 
 // Cell is all runs of a configuration that had a kind of fault.
@@ -61,14 +64,15 @@ const (
 
 func newFound(cfg Config, p Player) *Found {
 	cfg.Progress, cfg.Floors = nil, cfg.floors()
-	return &Found{Config: cfg, What: p.What, Unit: p.Unit, Checks: make(map[string]*report.Check), Matrix: make(map[string]*Cell), began: time.Now(), again: p.again}
+	return &Found{Config: cfg, What: p.What, Unit: p.Unit, Checks: map[string]*report.Check{}, Matrix: map[string]*Cell{}, again: p.again}
 }
 
 // take judges one run.
 func (f *Found) take(p fault.Plan, o Outcome) {
 	f.Runs++
-	f.Took = time.Since(f.began)
-	if o.Err != nil {
+	if c, ok := errors.AsType[crash](o.Err); ok {
+		f.crashed(p, c)
+	} else if o.Err != nil {
 		f.fail(fmt.Sprintf("seed %d: %v", p.Seed, o.Err))
 	}
 	if o.Header.Version == 0 {
@@ -76,20 +80,54 @@ func (f *Found) take(p fault.Plan, o Outcome) {
 	}
 	sum := check.Records(o.Header, o.Records, check.Tally{})
 	x := Exhibit{Outcome: o, Seed: p.Seed, Faults: len(p.Faults)}
-	if sum.Verdict != check.True && f.Config.Dir != "" && f.Kept < cmp.Or(f.Config.Keep, fewKept) {
-		f.Kept++
-		k, err := keep(f.Config.Dir, p, o)
-		if x.Plan, x.File = k.plan, k.history; err != nil {
-			f.fail(fmt.Sprintf("seed %d: keep the history: %v", p.Seed, err))
-		}
-		x.Replay = f.replay(k.plan)
+	if sum.Verdict != check.True {
+		x.Plan, x.File, x.Replay = f.keep(p, ".history", func(w io.Writer) error { return history.WriteAll(w, o.Header, o.Records) })
 	}
 	for _, r := range sum.Results {
-		f.judge(r, &x)
+		if r.Name != "coverage" { // which is of all runs together
+			f.judge(r, &x)
+		}
+	}
+	config := string(f.Config.Tier)
+	if f.Config.Tier != Sim && f.Config.Tier != Stack {
+		config += ", persistence " + p.Persist
+	}
+	claim := func(c check.Claim) report.Verdict { return verdict(sum.Claim(c)) }
+	for kind := range sum.Stats.Faults {
+		f.addCell(Cell{kind, config, sum.Stats, claim(check.C1), claim(check.C2), claim(check.C3), claim(check.C4)})
 	}
 	f.Stats.Add(sum.Stats)
-	f.chart(p, sum)
 	f.show(x)
+}
+
+// why finds the line in which the Go runtime says why a process ends, with what follows.
+var why = regexp.MustCompile(`(?s)(panic|fatal error|SIGQUIT): .*`)
+
+// crashed takes a run whose process did not live to tell. All that it said is kept beside the plan.
+func (f *Found) crashed(p fault.Plan, c crash) {
+	text := fmt.Sprintf("the process that played it crashed (%v): %.2000s", c, cmp.Or(why.FindString(c.said), c.said))
+	found := report.Finding{Seed: p.Seed, Text: text}
+	found.Plan, _, found.Replay = f.keep(p, ".log", func(w io.Writer) error {
+		_, err := io.WriteString(w, c.said)
+		return err
+	})
+	f.addCheck(report.Check{Name: "process", Verdict: report.Violated, Checked: 1, Found: 1, Findings: []report.Finding{found}})
+}
+
+// keep keeps a run, if there is a place and room for it, and says how to play it again.
+func (f *Found) keep(p fault.Plan, ending string, write func(io.Writer) error) (plan, beside, replay string) {
+	if f.Config.Dir == "" || f.Kept >= cmp.Or(f.Config.Keep, fewKept) {
+		return "", "", ""
+	}
+	f.Kept++
+	plan, beside, err := keep(f.Config.Dir, p, ending, write)
+	if err != nil {
+		f.fail(fmt.Sprintf("seed %d: keep the plan and its %s: %v", p.Seed, ending[1:], err))
+	}
+	if plan != "" {
+		replay = fmt.Sprintf(cmp.Or(f.again, "redlock chaos replay %s"), plan)
+	}
+	return plan, beside, replay
 }
 
 func (f *Found) fail(text string) {
@@ -111,23 +149,11 @@ func verdict(v check.Verdict, claimed bool) report.Verdict {
 	return report.Undecided
 }
 
-// worse is the verdict on two runs.
-func worse(a, b report.Verdict) report.Verdict { return a.And(b) }
-
 // judge takes what one checker said of a run.
 func (f *Found) judge(r check.Result, x *Exhibit) {
-	if r.Name == "coverage" {
-		return // of all runs together
-	}
-	c := f.Checks[r.Name]
-	if c == nil {
-		c = &report.Check{Name: r.Name, Claim: string(r.Claim), Verdict: report.NotClaimed}
-		f.Checks[r.Name] = c
-	}
-	c.Verdict = worse(c.Verdict, verdict(r.Verdict, !r.Waived))
-	c.Checked++
+	c := report.Check{Name: r.Name, Claim: string(r.Claim), Verdict: verdict(r.Verdict, !r.Waived), Checked: 1}
 	if r.Waived {
-		return
+		r.Counts, r.Findings = nil, nil
 	}
 	for _, n := range r.Counts {
 		c.Found += n
@@ -136,44 +162,24 @@ func (f *Found) judge(r check.Result, x *Exhibit) {
 	f.Stale += r.Counts[check.StaleAccess] + r.Counts[check.LostUpdate]
 	for _, found := range r.Findings {
 		x.Marks = append(x.Marks, report.Mark{Name: found.Name, From: found.From, To: found.To, Text: found.Text})
-		if len(c.Findings) < fewFindings {
-			c.Findings = append(c.Findings, report.Finding{Text: found.Text, Seed: x.Seed, Plan: x.Plan, History: x.File, Replay: x.Replay})
-		}
+		c.Findings = append(c.Findings, report.Finding{Text: found.Text, Seed: x.Seed, Plan: x.Plan, History: x.File, Replay: x.Replay})
 	}
+	f.addCheck(c)
 }
 
-// replay is how to play a plan again that was kept; none if it was not.
-func (f *Found) replay(plan string) string {
-	switch {
-	case plan == "":
-		return ""
-	case f.again != "":
-		return fmt.Sprintf(f.again, plan)
-	case f.Config.Tier == Nodes:
-		return "redlock chaos replay " + plan + " --nodes URL,…" // passwords are in them
-	}
-	return "redlock chaos replay " + plan
+func (f *Found) addCheck(o report.Check) {
+	c := cmp.Or(f.Checks[o.Name], &report.Check{Name: o.Name, Claim: o.Claim, Verdict: o.Verdict})
+	f.Checks[o.Name] = c
+	c.Verdict, c.Checked, c.Found = c.Verdict.And(o.Verdict), c.Checked+o.Checked, c.Found+o.Found
+	c.Findings = append(c.Findings, o.Findings[:min(len(o.Findings), fewFindings-len(c.Findings))]...)
 }
 
-// chart enters a run into the matrix.
-func (f *Found) chart(p fault.Plan, sum check.Summary) {
-	config := string(f.Config.Tier)
-	if f.Config.Tier != Sim && f.Config.Tier != Stack {
-		config += ", persistence " + p.Persist
-	}
-	for kind := range sum.Stats.Faults {
-		key := string(kind) + "|" + config
-		c := f.Matrix[key]
-		if c == nil {
-			c = &Cell{Kind: kind, Config: config, C1: report.NotClaimed, C2: report.NotClaimed, C3: report.NotClaimed, C4: report.NotClaimed}
-			f.Matrix[key] = c
-		}
-		c.Stats.Add(sum.Stats)
-		c.C1 = worse(c.C1, verdict(sum.Claim(check.C1)))
-		c.C2 = worse(c.C2, verdict(sum.Claim(check.C2)))
-		c.C3 = worse(c.C3, verdict(sum.Claim(check.C3)))
-		c.C4 = worse(c.C4, verdict(sum.Claim(check.C4)))
-	}
+func (f *Found) addCell(o Cell) {
+	key := string(o.Kind) + "|" + o.Config
+	c := cmp.Or(f.Matrix[key], &Cell{Kind: o.Kind, Config: o.Config, C1: o.C1, C2: o.C2, C3: o.C3, C4: o.C4})
+	f.Matrix[key] = c
+	c.Stats.Add(o.Stats)
+	c.C1, c.C2, c.C3, c.C4 = c.C1.And(o.C1), c.C2.And(o.C2), c.C3.And(o.C3), c.C4.And(o.C4)
 }
 
 // show keeps a run if it is worth more of a look than others.
@@ -212,26 +218,11 @@ func (f *Found) Add(o *Found) {
 	f.Stats.Add(o.Stats)
 	f.Grants += o.Grants
 	f.Stale += o.Stale
-	for name, c := range o.Checks {
-		mine := f.Checks[name]
-		if mine == nil {
-			f.Checks[name] = c
-			continue
-		}
-		mine.Verdict = worse(mine.Verdict, c.Verdict)
-		mine.Checked += c.Checked
-		mine.Found += c.Found
-		mine.Findings = append(mine.Findings, c.Findings[:min(len(c.Findings), fewFindings-len(mine.Findings))]...)
+	for _, c := range o.Checks {
+		f.addCheck(*c)
 	}
-	for key, c := range o.Matrix {
-		mine := f.Matrix[key]
-		if mine == nil {
-			f.Matrix[key] = c
-			continue
-		}
-		mine.Stats.Add(c.Stats)
-		mine.C1, mine.C2 = worse(mine.C1, c.C1), worse(mine.C2, c.C2)
-		mine.C3, mine.C4 = worse(mine.C3, c.C3), worse(mine.C4, c.C4)
+	for _, c := range o.Matrix {
+		f.addCell(*c)
 	}
 	for _, e := range o.Errors {
 		f.fail(e)
@@ -241,9 +232,9 @@ func (f *Found) Add(o *Found) {
 	}
 }
 
-// short says whether too little was tried.
-func (f *Found) short() bool {
-	return slices.ContainsFunc(f.Stats.Against(f.Config.Floors), func(f check.Floor) bool { return f.Got < f.Want })
+// short is the floors that were not reached.
+func (f *Found) short() []check.Floor {
+	return slices.DeleteFunc(f.Stats.Against(f.Config.Floors), func(f check.Floor) bool { return f.Got >= f.Want })
 }
 
 // Err is nil if all that ran kept its promises, and enough of it did.
@@ -262,10 +253,8 @@ func (f *Found) Err() error {
 		}
 		faults = append(faults, text)
 	}
-	for _, floor := range f.Stats.Against(f.Config.Floors) {
-		if floor.Got < floor.Want {
-			faults = append(faults, fmt.Sprintf("too little was tried: %d %s, at least %d are needed", floor.Got, floor.Name, floor.Want))
-		}
+	for _, floor := range f.short() {
+		faults = append(faults, fmt.Sprintf("too little was tried: %d %s, at least %d are needed", floor.Got, floor.Name, floor.Want))
 	}
 	faults = append(faults, f.Errors...)
 	if len(faults) == 0 {

@@ -1,6 +1,7 @@
 package chaos
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync/atomic"
@@ -8,8 +9,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/chaos/fault"
-	"github.com/quorumlock/redlock/chaos/history"
-	"github.com/quorumlock/redlock/chaos/stage"
+	"github.com/quorumlock/redlock/chaos/procs"
 	"github.com/quorumlock/redlock/chaos/workload"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -44,34 +44,21 @@ func Judge(ctx context.Context, fleet *redlocktest.Fleet, cfg Config, lock Subje
 		return nil, errors.New("chaos: the Subject has no Take")
 	}
 	cfg.Work = Exclusive
-	cfg, target, can, err := cfg.on(fleet)
+	cfg, p, err := cfg.on(fleet, lock.Tokens)
 	if err != nil {
 		return nil, err
 	}
-	locker := &subject{Subject: lock, ttl: cfg.TTL}
-	p := Player{
-		What: "the lock of " + lock.Name + " on nodes of yours", Unit: "plans", Kinds: can,
-		again: "play it again: cfg, err := chaos.Load(%q, cfg), then chaos.Judge with that cfg",
-		Plan: func(seed uint64, cfg Config) fault.Plan {
-			p := RealTime(Nodes, seed, cfg.TTL, cfg)
-			p.Fencing = lock.Tokens
-			return fault.Generate(p, cfg.Chosen(can), fleet.Abilities().Tap)
-		},
-		Play: func(ctx context.Context, _ *testing.T, p fault.Plan) Outcome {
-			log, store := history.NewLog(nil), &workload.Memory{Checks: p.Fencing}
-			s := stage.Stage{
-				Plan: p, Target: target, Store: store, Log: log, Fresh: locker,
-				Work: stage.Workers(p, store, log, func(int) workload.Locker { return locker }),
-				Left: func(ctx context.Context) ([]string, error) { return left(ctx, admins(fleet)) },
-			}
-			h := Header(p)
-			h.Lock = lock.Name
-			err := s.Play(ctx)
-			if locker.misused.Load() {
-				err = errors.Join(errNoUnlock, err)
-			}
-			return Outcome{h, log.Records(), err}
-		},
+	locker, target := &subject{Subject: lock, ttl: cfg.TTL}, &procs.Nodes{Fleet: fleet}
+	p.What = "the lock of " + lock.Name + " on nodes of yours"
+	p.again = "play it again: cfg, err := chaos.Load(%q, cfg), then chaos.Judge with that cfg"
+	p.Play = func(ctx context.Context, _ *testing.T, p fault.Plan) Outcome {
+		s, h := inProcess(p, target, procs.Admins(fleet), locker, func(int) workload.Locker { return locker }), Header(p)
+		h.Lock = lock.Name
+		err := s.Play(ctx)
+		if locker.misused.Load() {
+			err = errors.Join(errNoUnlock, err)
+		}
+		return Outcome{h, s.Log.Records(), err}
 	}
 	return enough(ctx, nil, cfg, p), ctx.Err()
 }
@@ -89,11 +76,7 @@ type subject struct {
 func (*subject) Refused(error) bool { return false }
 
 func (s *subject) Lock(ctx context.Context, name string, how workload.How) (workload.Held, error) {
-	ttl := s.ttl
-	if how.Lease > 0 {
-		ttl = how.Lease
-	}
-	began := time.Now()
+	ttl, began := cmp.Or(how.Lease, s.ttl), time.Now()
 	taken, err := s.Take(ctx, name, ttl)
 	if err != nil {
 		return nil, err
@@ -131,13 +114,11 @@ var errOver = errors.New("chaos: the lock is over")
 // watch ends the context with the lock.
 func (h *taking) watch() {
 	for h.Err() == nil {
-		over := time.NewTimer(time.Until(h.Until()))
 		select {
-		case <-over.C:
+		case <-time.After(time.Until(h.Until())):
 		case <-h.Lost:
 		case <-h.ctx.Done():
 		}
-		over.Stop()
 	}
 	h.end(errOver)
 }

@@ -1,12 +1,16 @@
 package chaos
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
+	"github.com/quorumlock/redlock/chaos/check"
 	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/history"
 )
@@ -33,36 +37,20 @@ func Dir(t testing.TB) string {
 	return dir
 }
 
-// kept is where a run that is worth a look was put.
-type kept struct{ plan, history string }
-
-// keep writes the plan and the history of a run into a folder, for Replay and
-// Recheck.
-func keep(dir string, p fault.Plan, o Outcome) (kept, error) {
+// keep writes a plan into a folder, for Replay, and beside it a file with that ending.
+func keep(dir string, p fault.Plan, ending string, write func(io.Writer) error) (plan, beside string, err error) {
 	f, err := create(dir, p)
 	if err != nil {
-		return kept{}, err
+		return "", "", err
 	}
-	_, err = f.WriteString(o.Header.Plan)
-	k := kept{f.Name(), beside(f.Name(), ".history")}
-	if err = errors.Join(err, f.Close()); err != nil {
-		return k, err
-	}
-	if f, err = os.Create(k.history); err != nil {
-		return k, err
-	}
-	return k, errors.Join(history.WriteAll(f, o.Header, o.Records), f.Close())
-}
-
-// keepCrash writes the plan of a run that has no history, and beside it what the
-// process said in the end.
-func keepCrash(dir string, p fault.Plan, said []byte) (plan string, err error) {
-	f, err := create(dir, p)
-	if err != nil {
-		return "", err
-	}
+	plan, beside = f.Name(), strings.TrimSuffix(f.Name(), ".plan")+ending
 	_, err = f.WriteString(p.String())
-	return f.Name(), errors.Join(err, f.Close(), os.WriteFile(beside(f.Name(), ".log"), said, 0o644))
+	if err = errors.Join(err, f.Close()); err == nil {
+		if f, err = os.Create(beside); err == nil {
+			err = errors.Join(write(f), f.Close())
+		}
+	}
+	return plan, beside, err
 }
 
 // create makes the file of a plan: tier-seed.plan, or tier-seed-2.plan and so on,
@@ -83,4 +71,45 @@ func create(dir string, p fault.Plan) (*os.File, error) {
 	}
 }
 
-func beside(plan, ext string) string { return plan[:len(plan)-len(".plan")] + ext }
+// Replay plays the plan in a file again. In a simulation the history is the
+// same to the nanosecond, on the stack verdict and order of faults are, and
+// elsewhere the plan is. One of Attack needs its nodes: see Load.
+func Replay(ctx context.Context, path string, cfg Config) (*Found, error) {
+	cfg, err := Load(path, cfg)
+	if err != nil {
+		return nil, err
+	}
+	if cfg.Tier == Nodes {
+		return nil, fmt.Errorf("%s is a plan for nodes of yours: say which, with redlock chaos replay --nodes, or in a test with Load and Attack", path)
+	}
+	return Run(ctx, cfg)
+}
+
+// Load reads a plan that a run has left into the configuration of one that plays
+// it again.
+func Load(path string, cfg Config) (Config, error) {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return cfg, err
+	}
+	p, err := fault.ParsePlan(string(text))
+	if err != nil {
+		return cfg, fmt.Errorf("%s: %w", path, err)
+	}
+	cfg.Tier, cfg.Seed, cfg.Plan, cfg.TTL = Tier(p.Tier), p.Seed, string(text), p.TTL
+	return cfg, nil
+}
+
+// Recheck judges a history in a file again.
+func Recheck(path string) (history.Header, check.Summary, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return history.Header{}, check.Summary{}, err
+	}
+	defer f.Close()
+	h, sum, err := check.Read(f, check.Tally{})
+	if err != nil {
+		err = fmt.Errorf("%s: %w", path, err)
+	}
+	return h, sum, err
+}

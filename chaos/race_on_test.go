@@ -1,6 +1,6 @@
 //go:build race
 
-package chaos_test
+package chaos
 
 // The race detector makes all ten times slower, so a tenth of the seeds runs, and
 // plans in real time take twice as long.

@@ -1,6 +1,7 @@
 package chaos
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"runtime"
@@ -56,13 +57,14 @@ func Run(ctx context.Context, cfg Config) (*Found, error) {
 	if err == nil && p.Ready != nil {
 		err = p.Ready(ctx)
 	}
+	if err == nil && p.Bubble { // a program that cannot be one is no finding
+		var b bubble
+		err = cmp.Or(b.start(), b.end())
+	}
 	if err != nil {
 		return nil, err
 	}
-	if !p.Bubble {
-		return play(ctx, nil, cfg, p), ctx.Err()
-	}
-	return inBubbles(ctx, cfg)
+	return play(ctx, nil, cfg, p), ctx.Err()
 }
 
 // RunInTest is Run in the process of a test, which is not failed by what was
@@ -82,7 +84,7 @@ func RunInTest(t *testing.T, cfg Config) *Found {
 // take longer each time, but for those of Attack, whose TTL is the caller's.
 func enough(ctx context.Context, t *testing.T, cfg Config, p Player) *Found {
 	all := play(ctx, t, cfg, p)
-	for try := 1; try < 5 && !p.Bubble && cfg.Duration == 0 && ctx.Err() == nil && all.short(); try++ {
+	for try := 1; try < 5 && !p.Bubble && cfg.Duration == 0 && ctx.Err() == nil && len(all.short()) > 0; try++ {
 		next := all.Next(cfg)
 		if cfg.Tier != Nodes {
 			next.slower = min(1<<try, 8)
@@ -92,85 +94,56 @@ func enough(ctx context.Context, t *testing.T, cfg Config, p Player) *Found {
 	return all
 }
 
-// One process of bubbles plays so many plans, or for so long, before progress is
-// told and ctx looked at.
-const (
-	chunk      = 50
-	chunkTakes = 5 * time.Second
-)
-
-func inBubbles(ctx context.Context, cfg Config) (*Found, error) {
-	all := newFound(cfg, players[cfg.Tier])
-	end := time.Now().Add(cfg.Duration)
-	for ctx.Err() == nil {
-		part := all.Next(cfg)
-		if cfg.Duration > 0 {
-			part.Duration = min(time.Until(end), chunkTakes)
-		} else {
-			part.Runs = min(chunk, max(cfg.Runs, 1)-all.Runs)
-		}
-		if cfg.Duration > 0 && part.Duration <= 0 || cfg.Duration == 0 && part.Runs == 0 {
-			return all, nil
-		}
-		found, err := inBubble(ctx, part)
-		if err != nil {
-			return all, err
-		}
-		all.Add(found)
-		if cfg.Progress != nil {
-			cfg.Progress(all)
-		}
-	}
-	return all, ctx.Err()
-}
-
 // hopeless is after how many plans in a row that could not be played at all the rest is
 // not tried.
 const hopeless = 5
 
-// play plays the plans in this process.
+// play plays the plans: those in bubbles on all processors, and without a test in other processes.
 func play(ctx context.Context, t *testing.T, cfg Config, p Player) *Found {
-	all := newFound(cfg, p)
-	end := time.Now().Add(cfg.Duration)
+	all, began := newFound(cfg, p), time.Now()
 	var mu sync.Mutex
 	var next, failed atomic.Int64
-	each := func(t *testing.T) {
+	each := func(t *testing.T, playOne func(context.Context, *testing.T, fault.Plan) Outcome) {
 		for ctx.Err() == nil && failed.Load() < hopeless {
 			i := next.Add(1) - 1
-			if cfg.Duration > 0 && time.Now().After(end) || cfg.Duration == 0 && i >= int64(max(cfg.Runs, 1)) {
+			if cfg.Duration > 0 && time.Since(began) > cfg.Duration || cfg.Duration == 0 && i >= int64(max(cfg.Runs, 1)) {
 				return
 			}
 			plan, err := cfg.plan(p, cfg.Seed+uint64(i))
 			o := Outcome{Err: err}
 			if err == nil {
-				o = p.Play(ctx, t, plan)
+				o = playOne(ctx, t, plan)
 			}
 			if failed.Add(1); o.Header.Version != 0 {
 				failed.Store(0)
 			}
 			mu.Lock()
 			all.take(plan, o)
-			if cfg.Progress != nil {
+			if all.Took = time.Since(began); cfg.Progress != nil {
 				cfg.Progress(all)
 			}
 			mu.Unlock()
 		}
 	}
 	if !p.Bubble {
-		each(t)
+		each(t, p.Play)
 		return all
 	}
-	// Each plan is a world that is garbage soon: a quarter of the time would go into
-	// collecting it.
+	// Each plan is a world that is garbage soon: a quarter of the time would go into collecting it.
 	defer debug.SetGCPercent(debug.SetGCPercent(400))
-	t.Run(string(cfg.Tier), func(t *testing.T) {
-		for range runtime.GOMAXPROCS(0) {
-			t.Run("", func(t *testing.T) {
-				t.Parallel()
-				each(t)
-			})
-		}
-	})
+	var wg sync.WaitGroup
+	for range runtime.GOMAXPROCS(0) {
+		wg.Go(func() {
+			if t != nil {
+				t.Run(string(cfg.Tier), func(t *testing.T) { each(t, p.Play) })
+				return
+			}
+			b := bubble{tier: cfg.Tier}
+			defer b.end()
+			each(nil, b.play)
+		})
+	}
+	wg.Wait()
 	return all
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/check"
 	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/history"
+	"github.com/quorumlock/redlock/chaos/stage"
 )
 
 // Tier is a way to play plans. All have the same faults, as far as they can do
@@ -38,7 +39,7 @@ type Player struct {
 	// Ready, if set, says what is missing to play here, and what to do about it.
 	Ready func(ctx context.Context) error
 
-	again string // how to play a plan again that was kept, with %q for its file; empty for the command
+	again string // how to play a plan again that was kept, with a verb for its file; empty for the command
 }
 
 // Outcome is what became of a plan.
@@ -114,9 +115,7 @@ func (cfg Config) floors() check.Tally {
 }
 
 // Header is that of a plan for this library.
-func Header(p fault.Plan) history.Header {
-	return history.Header{Version: history.Version, Plan: p.String(), Lock: "redlock", Tokens: p.Fencing, Leases: p.Inside(), Progress: true}
-}
+func Header(p fault.Plan) history.Header { return stage.Header(p) }
 
 // RealTime is the start of a plan for a tier that does not simulate: one whose
 // faults are still to be generated.
@@ -124,7 +123,7 @@ func RealTime(t Tier, seed uint64, ttl time.Duration, cfg Config) fault.Plan {
 	p := fault.Plan{
 		Tier: string(t), Seed: seed, Nodes: 5, Clients: 6, Names: 2, TTL: ttl, MaxTTL: ttl, Drift: 0.01,
 		Duration: 20 * ttl, Persist: [...]string{"none", "everysec", "always"}[seed%3], Guard: true, Fencing: true,
-	}.WithWork(fault.DrawWork(seed, fault.Works()))
+	}.WithWork(fault.DrawWork(seed))
 	if cfg.Size > 0 {
 		p.Nodes = cfg.Size
 	}

@@ -3,36 +3,21 @@ package chaos
 import (
 	"context"
 	"errors"
+	"fmt"
 	"testing"
 	"time"
 
-	"github.com/quorumlock/redlock/chaos/bubble"
+	"github.com/quorumlock/redlock/chaos/core"
 	"github.com/quorumlock/redlock/chaos/fault"
-	"github.com/quorumlock/redlock/chaos/history"
 	"github.com/quorumlock/redlock/chaos/procs"
+	"github.com/quorumlock/redlock/chaos/report"
 	"github.com/quorumlock/redlock/chaos/sim"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
 func init() {
-	Register(Sim, Player{
-		What: "the library on simulated masters, networks, clocks and processes, in simulated time",
-		Unit: "schedules", Bubble: true, Kinds: sim.Kinds(),
-		Plan: func(seed uint64, cfg Config) fault.Plan { return cfg.only(sim.Plan(seed), sim.Kinds()) },
-		Play: func(_ context.Context, t *testing.T, p fault.Plan) Outcome {
-			r := sim.Run(t, p)
-			return Outcome{r.Header, r.Records, r.Err}
-		},
-	})
-	Register(Stack, Player{
-		What: "go-redis and the Lua scripts on embedded nodes, in simulated time",
-		Unit: "schedules", Bubble: true, Kinds: bubble.Kinds(),
-		Plan: func(seed uint64, cfg Config) fault.Plan { return cfg.only(bubble.Plan(seed), bubble.Kinds()) },
-		Play: func(_ context.Context, t *testing.T, p fault.Plan) Outcome {
-			r := bubble.Run(t, p)
-			return Outcome{r.Header, r.Records, r.Err}
-		},
-	})
+	simulated(Sim, sim.Plan, "the library on simulated masters, networks, clocks and processes, in simulated time")
+	simulated(Stack, sim.StackPlan, "go-redis and the Lua scripts on embedded nodes, in simulated time")
 	Register(Processes, Player{
 		What: "redis-server processes behind proxies, with clients that are processes",
 		Unit: "plans", Kinds: procs.Kinds(), Plan: processPlan, Play: playProcesses,
@@ -45,13 +30,23 @@ func init() {
 	})
 }
 
-// only draws the faults of a plan anew where some kinds are asked for.
-func (cfg Config) only(p fault.Plan, can []fault.Kind) fault.Plan {
-	if len(cfg.Faults) == 0 {
-		return p
-	}
-	p.TTLs, p.MinQuarantine = nil, 0 // a majority may lose its data now
-	return fault.Generate(p, cfg.Chosen(can), true)
+func simulated(tier Tier, plan func(seed uint64) fault.Plan, what string) {
+	kinds := sim.Kinds(string(tier))
+	Register(tier, Player{
+		What: what, Unit: "schedules", Bubble: true, Kinds: kinds,
+		Plan: func(seed uint64, cfg Config) fault.Plan {
+			p := plan(seed)
+			if len(cfg.Faults) == 0 {
+				return p
+			}
+			p.TTLs, p.MinQuarantine = nil, 0 // a majority may lose its data now
+			return fault.Generate(p, cfg.Chosen(kinds), true)
+		},
+		Play: func(_ context.Context, t *testing.T, p fault.Plan) Outcome {
+			r := sim.Run(t, p)
+			return Outcome{r.Header, r.Records, r.Err}
+		},
+	})
 }
 
 // processPlan keeps jumps of clocks, which void C1, to one plan in four.
@@ -68,12 +63,32 @@ func processPlan(seed uint64, cfg Config) fault.Plan {
 }
 
 func playProcesses(ctx context.Context, _ *testing.T, p fault.Plan) Outcome {
-	var log *history.Log
-	err := procs.Play(ctx, p, func() *history.Log { log = history.NewLog(nil); return log })
+	log, err := procs.Play(ctx, p)
 	if log == nil {
-		return Outcome{Err: err} // nothing was played
+		return Outcome{Err: err}
 	}
 	h := Header(p)
 	h.Cost = true
 	return Outcome{h, log.Records(), err}
+}
+
+// RunCore plays rounds of votes against an oracle: all vectors and orders of up
+// to five nodes, and random ones of up to nine until cfg.Duration is over. There
+// are no locks in it, so it has a report and no Found.
+func RunCore(ctx context.Context, cfg Config) report.Tier {
+	began := time.Now()
+	t := report.Tier{Name: string(Core), What: "the decision core against an oracle", Unit: "rounds", FirstSeed: cfg.Seed, LastSeed: cfg.Seed}
+	c := report.Check{Name: "oracle", Claim: "C1", Verdict: report.OK, Checked: 1}
+	take := func(what string, r core.Result) {
+		if t.Runs += r.Rounds; r.Wrong != nil {
+			c.Verdict, c.Found = report.Violated, 1
+			c.Findings = []report.Finding{{Text: fmt.Sprintf("%s: %v", what, r.Wrong), Seed: t.LastSeed}}
+		}
+	}
+	take("every vector and order of votes", core.Exhaust(5))
+	for ; c.Found == 0 && ctx.Err() == nil && time.Since(began) < cfg.Duration; t.LastSeed++ {
+		take("random votes", core.Random(t.LastSeed, 10_000))
+	}
+	t.Took, t.Checks = time.Since(began), []report.Check{c}
+	return t
 }

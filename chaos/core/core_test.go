@@ -1,150 +1,75 @@
 package core
 
 import (
-	"reflect"
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/quorumlock/redlock/quorum"
 )
 
+// All rounds are played, and they come to all that they can. (Package chaos plays five nodes.)
 func TestExhaust(t *testing.T) {
-	r, err := Exhaust(5)
-	if err != nil {
-		t.Fatal(err)
-	}
 	rounds := 0
-	for n, factorial, vectors := 1, 1, 3; n <= 5; n++ {
-		factorial *= max(1, n)
-		rounds += vectors * factorial * (n + 1) * (n + 2)
-		vectors *= 3
+	for n, orders := 1, 1; n <= 4; n++ {
+		orders *= 3 * n
+		rounds += orders * (n + 1) * (n + 2)
 	}
-	if r.Rounds != rounds {
-		t.Errorf("%d rounds, want %d", r.Rounds, rounds)
+	r := Exhaust(4)
+	if r.Wrong != nil || r.Rounds != rounds || slices.Min(r.Outcomes[quorum.Won:]) < rounds/200 || r.Again < rounds/10 {
+		t.Errorf("%+v, want %d rounds", r, rounds)
 	}
-	for _, o := range []string{"won", "held", "no-quorum", "late", "abandoned"} {
-		if r.Outcomes[o] < rounds/200 {
-			t.Errorf("%d rounds of %d are %s", r.Outcomes[o], rounds, o)
-		}
-	}
-	if r.Again < rounds/10 {
-		t.Errorf("%d late votes were released again", r.Again)
-	}
-	t.Logf("%+v", r)
 }
 
 // The same seed gives the same, another gives another.
 func TestRandom(t *testing.T) {
-	want, err := Random(1, 2000)
-	if err != nil {
-		t.Fatal(err)
+	r := Random(1, 50_000)
+	if r.Wrong != nil || slices.Min(r.Outcomes[quorum.Won:]) == 0 || r != Random(1, 50_000) || Random(2, 100) == Random(1, 100) {
+		t.Errorf("%+v", r)
 	}
-	for range 49 {
-		if got, err := Random(1, 2000); err != nil || !reflect.DeepEqual(got, want) {
-			t.Fatalf("%+v, %v, want %+v", got, err, want)
-		}
-	}
-	if other, err := Random(2, 50_000); err != nil || other.Digest == want.Digest || len(other.Outcomes) < 5 {
-		t.Errorf("%+v, %v", other, err)
-	}
-}
-
-// broken is a core with a flaw.
-type broken struct {
-	*quorum.Round
-	reply   func(*quorum.Round, int, quorum.Vote, time.Time) quorum.Step
-	abandon func(*quorum.Round) quorum.Step
-}
-
-func (b broken) Reply(i int, v quorum.Vote, now time.Time) quorum.Step {
-	if b.reply != nil {
-		return b.reply(b.Round, i, v, now)
-	}
-	return b.Round.Reply(i, v, now)
-}
-
-func (b broken) Abandon() quorum.Step {
-	if b.abandon != nil {
-		return b.abandon(b.Round)
-	}
-	return b.Round.Abandon()
 }
 
 // The oracle finds flaws, and shows the round.
 func TestFlaws(t *testing.T) {
-	for name, b := range map[string]broken{
-		"unknown counts": {reply: func(r *quorum.Round, i int, v quorum.Vote, now time.Time) quorum.Step {
-			if v == quorum.Unknown {
-				v = quorum.Granted
+	after := func(change func(a *attempt, e event, s *quorum.Step)) func(*attempt, event) quorum.Step {
+		return func(a *attempt, e event) quorum.Step {
+			s := a.step(e)
+			change(a, e, &s)
+			return s
+		}
+	}
+	for why, flaw := range map[string]func(*attempt, event) quorum.Step{
+		"outcome": func(a *attempt, e event) quorum.Step { // a minority wins: who does not answer counts
+			if e.vote == quorum.Unknown {
+				e.vote = quorum.Granted
 			}
-			return r.Reply(i, v, now)
-		}},
-		"late by a nanosecond": {reply: func(r *quorum.Round, i int, v quorum.Vote, now time.Time) quorum.Step {
-			return r.Reply(i, v, now.Add(-1))
-		}},
-		"late grants stay": {reply: func(r *quorum.Round, i int, v quorum.Vote, now time.Time) quorum.Step {
-			over := r.Outcome() != quorum.Undecided
-			s := r.Reply(i, v, now)
-			if over {
+			return a.step(e)
+		},
+		"want late": func(a *attempt, e event) quorum.Step { // by a nanosecond
+			if e != leave {
+				e.now = e.now.Add(-1)
+			}
+			return a.step(e)
+		},
+		"for ever": after(func(_ *attempt, e event, s *quorum.Step) { // late grants stay
+			if !s.Decided && e != leave {
 				s.Release = nil
 			}
-			return s
-		}},
-		"unknown is not released": {abandon: func(r *quorum.Round) quorum.Step {
-			s := r.Abandon()
-			for k, i := range s.Release {
-				if r.Vote(i) == quorum.Unknown {
-					s.Release = append(s.Release[:k:k], s.Release[k+1:]...)
-					break
-				}
-			}
-			return s
-		}},
-		"not decided": {reply: func(r *quorum.Round, i int, v quorum.Vote, now time.Time) quorum.Step {
-			s := r.Reply(i, v, now)
-			s.Decided = false
-			return s
-		}},
+		}),
+		"may hold": after(func(a *attempt, _ event, s *quorum.Step) {
+			s.Release = slices.DeleteFunc(s.Release, func(i int) bool { return a.Vote(i) == quorum.Unknown })
+		}),
+		"decided false": after(func(_ *attempt, _ event, s *quorum.Step) { s.Decided = false }),
+		"twice at once": after(func(_ *attempt, _ event, s *quorum.Step) { s.Release = slices.Repeat(s.Release, 2) }),
 	} {
-		flawed := func(n int) core {
-			b := b
-			b.Round = quorum.NewRound(n, t0, ttl, drift)
-			return b
-		}
-		for how, play := range map[string]func() (Result, error){
-			"exhaust": func() (Result, error) { return exhaust(4, flawed) },
-			"random":  func() (Result, error) { return random(1, 5000, flawed) },
-		} {
-			r, err := play()
-			if err == nil || !strings.Contains(r.Counterexample, "nodes:\n\t") {
-				t.Errorf("%s, %s: not found in %d rounds", name, how, r.Rounds)
+		all, some := newGame(), newGame()
+		all.step, some.step = flaw, flaw
+		all.exhaust(3, nil, times[1:3])
+		for _, r := range []Result{all.Result, some.random(1, 5000)} {
+			if text := fmt.Sprint(r.Wrong); !strings.Contains(text, "nodes:\n\t") || !strings.Contains(text, why) {
+				t.Errorf("%q was not found in %d rounds: %v", why, r.Rounds, r.Wrong)
 			}
 		}
 	}
-}
-
-// A minority that wins, and a validity without its drift, are found too.
-func TestOtherCores(t *testing.T) {
-	minority := func(n int) core { return smaller{quorum.NewRound(max(1, n-1), t0, ttl, drift), n} }
-	if r, err := exhaust(4, minority); err == nil {
-		t.Errorf("a minority wins in %d rounds", r.Rounds)
-	}
-	noDrift := func(n int) core { return quorum.NewRound(n, t0, ttl, 0) }
-	if r, err := exhaust(3, noDrift); err == nil {
-		t.Errorf("no drift in %d rounds", r.Rounds)
-	}
-}
-
-// smaller leaves its last node out of account.
-type smaller struct {
-	*quorum.Round
-	n int
-}
-
-func (s smaller) Reply(i int, v quorum.Vote, now time.Time) quorum.Step {
-	if i == s.n-1 && s.n > 1 {
-		return quorum.Step{}
-	}
-	return s.Round.Reply(i, v, now)
 }

@@ -8,168 +8,129 @@ import (
 )
 
 // tally is how many nodes voted what.
-type tally struct{ granted, refused, unknown, pending int }
+type tally [quorum.Unknown + 1]int
+
+// wins is whether some of the ways in which a round can go on win, and whether all do.
+type wins struct{ some, all bool }
 
 // oracle remembers what it found out about tallies.
-type oracle map[tally]ends
+type oracle map[tally]wins
 
-// ends is how a round can still end, whatever the pending votes will be.
-type ends struct {
-	some, all bool // some of the ways win, all do
-	blame     bool // some would, had those that refused granted
-}
-
-// ends tries every way, vote by vote.
-func (o oracle) ends(t tally) ends {
-	e, known := o[t]
+// wins tries every way, vote by vote.
+func (o oracle) wins(t tally) wins {
+	if t[quorum.Pending] == 0 {
+		won := t[quorum.Granted] > t[quorum.Refused]+t[quorum.Unknown] // a majority: more than all others together
+		return wins{won, won}
+	}
+	w, known := o[t]
 	if !known {
-		e.some, e.all = ways(t)
-		t2 := t
-		t2.granted, t2.refused = t.granted+t.refused, 0
-		e.blame, _ = ways(t2)
-		o[t] = e
+		w.all = true
+		for _, vote := range answers {
+			next := t
+			next[quorum.Pending]--
+			next[vote]++
+			w = wins{w.some || o.wins(next).some, w.all && o.wins(next).all}
+		}
+		o[t] = w
 	}
-	return e
-}
-
-func ways(t tally) (some, all bool) {
-	if t.pending == 0 {
-		wins := t.granted > t.refused+t.unknown // a majority: more than all others together
-		return wins, wins
-	}
-	t.pending--
-	g, r, u := t, t, t
-	g.granted++
-	r.refused++
-	u.unknown++
-	all = true
-	for _, next := range []tally{g, r, u} {
-		s, a := ways(next)
-		some, all = some || s, all && a
-	}
-	return some, all
+	return w
 }
 
 // witness watches one round and knows what has to be true of it. It keeps no
 // count and makes no decision: it looks at what the nodes may hold.
 type witness struct {
-	oracle   oracle
-	n        int
-	votes    []quorum.Vote
-	may      []bool // may hold the value, and is to be released if the round is not won
-	released []bool
-	again    int // released more than once
-	outcome  quorum.Outcome
-	decided  int
+	*game
+	attempt *attempt
+	nodes   []known
+	outcome quorum.Outcome
+	seen    int // events
 }
 
-func (w *witness) tally() (t tally) {
-	for _, v := range w.votes {
-		switch v {
-		case quorum.Granted:
-			t.granted++
-		case quorum.Refused:
-			t.refused++
-		case quorum.Unknown:
-			t.unknown++
-		default:
-			t.pending++
+// known is what a witness knows of a node.
+type known struct {
+	vote     quorum.Vote
+	released bool
+	clean    bool // it has refused, or was released after its vote: what is under way may get there after a release
+}
+
+// watch judges each event, and then the end: if the round is not a lock, no node may
+// hold its value. Whatever is said once more changes nothing.
+func (w *witness) watch(events []event) error {
+	a := w.attempt
+	if !a.Until().Equal(until) {
+		return fmt.Errorf("validity ends at %v, not at %v", a.Until(), until)
+	}
+	for _, e := range events {
+		w.seen++
+		if err := w.judge(e, w.step(a, e)); err != nil {
+			return err
 		}
 	}
-	return t
+	for i, n := range w.nodes {
+		if !n.clean && w.outcome != quorum.Won {
+			return fmt.Errorf("node %d may hold the value for ever", i+1)
+		}
+		for v := range quorum.Unknown + 1 {
+			if s := w.step(a, event{i, v, t0}); s.Decided || len(s.Release) > 0 || a.Outcome() != w.outcome {
+				return fmt.Errorf("node %d votes again, %v: %+v, %v", i+1, v, s, a.Outcome())
+			}
+		}
+	}
+	return nil
 }
 
-// voted judges what a vote has brought. It returns what is wrong, or "".
-func (w *witness) voted(e event, step quorum.Step, outcome quorum.Outcome) string {
-	w.votes[e.node] = e.vote
-	if e.vote == quorum.Refused {
-		w.may[e.node] = false
-	}
-	want := w.outcome
-	if want == quorum.Undecided {
-		want = w.verdict(e)
-	}
-	return w.step(step, outcome, want, e.node)
-}
-
-// verdict is what the round must have come to with this vote.
+// verdict is what the round must have come to with an event.
 func (w *witness) verdict(e event) quorum.Outcome {
-	switch end := w.oracle.ends(w.tally()); {
-	case !end.some && end.blame:
-		return quorum.Held
-	case !end.some:
+	var t tally
+	for _, n := range w.nodes {
+		t[n.vote]++
+	}
+	willing := t // had those that refused granted
+	willing[quorum.Granted], willing[quorum.Refused] = t[quorum.Granted]+t[quorum.Refused], 0
+	switch {
+	case e == leave && w.outcome <= quorum.Won:
+		return quorum.Abandoned
+	case w.outcome != quorum.Undecided:
+		return w.outcome
+	case !w.oracle.wins(willing).some:
 		return quorum.NoQuorum
+	case !w.oracle.wins(t).some:
+		return quorum.Held
 	case !e.now.Before(until):
 		return quorum.Late
-	case end.all:
+	case w.oracle.wins(t).all:
 		return quorum.Won
 	}
 	return quorum.Undecided
 }
 
-// left judges what it has brought that the owner left.
-func (w *witness) left(step quorum.Step, outcome quorum.Outcome) string {
-	want := w.outcome
-	if want == quorum.Undecided || want == quorum.Won {
-		want = quorum.Abandoned
+// judge says what is wrong with the step that an event has brought.
+func (w *witness) judge(e event, step quorum.Step) error {
+	if e != leave {
+		w.nodes[e.node].vote, w.nodes[e.node].clean = e.vote, e.vote == quorum.Refused
 	}
-	return w.step(step, outcome, want, -1)
-}
-
-// step judges a step that must have led to the outcome wanted.
-func (w *witness) step(step quorum.Step, outcome, want quorum.Outcome, voter int) string {
-	before := w.outcome
-	w.outcome = outcome
-	if step.Decided {
-		w.decided++
-	}
-	switch {
-	case outcome != want:
-		return fmt.Sprintf("outcome %v, want %v", outcome, want)
-	case step.Decided != (before == quorum.Undecided && outcome != quorum.Undecided):
-		return fmt.Sprintf("decided %t, from %v to %v", step.Decided, before, outcome)
-	case len(step.Release) > 0 && (outcome == quorum.Undecided || outcome == quorum.Won):
-		return fmt.Sprintf("releases %v of a round that is %v", step.Release, outcome)
+	before, want := w.outcome, w.verdict(e)
+	switch w.outcome = w.attempt.Outcome(); {
+	case w.outcome != want:
+		return fmt.Errorf("outcome %v, want %v", w.outcome, want)
+	case step.Decided != (before == quorum.Undecided && want != quorum.Undecided):
+		return fmt.Errorf("decided %t, from %v to %v", step.Decided, before, want)
+	case len(step.Release) > 0 && want <= quorum.Won:
+		return fmt.Errorf("releases %v of a round that is %v", step.Release, want)
 	}
 	for k, i := range step.Release {
+		n := &w.nodes[i]
 		switch {
 		case slices.Contains(step.Release[:k], i):
-			return fmt.Sprintf("releases node %d twice at once", i+1)
-		case w.votes[i] == quorum.Refused:
-			return fmt.Sprintf("releases node %d, which refused", i+1)
-		case w.released[i] && i != voter:
-			return fmt.Sprintf("releases node %d once more for nothing", i+1)
-		case w.released[i]:
-			w.again++
+			return fmt.Errorf("releases node %d twice at once", i+1)
+		case n.vote == quorum.Refused:
+			return fmt.Errorf("releases node %d, which refused", i+1)
+		case n.released && i != e.node:
+			return fmt.Errorf("releases node %d once more for nothing", i+1)
+		case n.released:
+			w.Again++
 		}
-		w.released[i] = true
-		// What is still under way may get there after the release.
-		w.may[i] = w.votes[i] == quorum.Pending
+		n.released, n.clean = true, n.vote != quorum.Pending
 	}
-	return ""
-}
-
-// over judges the round when all has been said: if it is not a lock, no node may
-// hold its value. Whatever is said once more changes nothing.
-func (w *witness) over(c core) string {
-	lock := w.outcome == quorum.Won
-	for i, may := range w.may {
-		if may && !lock && w.votes[i] != quorum.Pending {
-			return fmt.Sprintf("node %d may hold the value for ever", i+1)
-		}
-	}
-	if decided := w.outcome != quorum.Undecided; (w.decided == 1) != decided {
-		return fmt.Sprintf("decided %d times, and is %v", w.decided, w.outcome)
-	}
-	for i := range w.n {
-		if w.votes[i] == quorum.Pending {
-			continue
-		}
-		for _, v := range append(answers, quorum.Pending) {
-			if s := c.Reply(i, v, t0); s.Decided || len(s.Release) > 0 || c.Outcome() != w.outcome {
-				return fmt.Sprintf("node %d votes again, %v: %+v, %v", i+1, v, s, c.Outcome())
-			}
-		}
-	}
-	return ""
+	return nil
 }

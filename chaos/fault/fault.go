@@ -5,6 +5,7 @@ package fault
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -81,14 +82,7 @@ var traits = map[Kind]trait{
 }
 
 // Kinds are all of them, in the order of their names.
-func Kinds() []Kind {
-	kinds := make([]Kind, 0, len(traits))
-	for k := range traits {
-		kinds = append(kinds, k)
-	}
-	slices.Sort(kinds)
-	return kinds
-}
+func Kinds() []Kind { return slices.Sorted(maps.Keys(traits)) }
 
 // Known says whether there is such a kind.
 func Known(k Kind) bool { _, known := traits[k]; return known }
@@ -174,11 +168,11 @@ func (f Fault) String() string {
 	case f.On != nil:
 		words = append(words, "node", "?")
 	default:
-		words = append(words, "node", f.nodes())
+		words = append(words, "node", format(f.Nodes))
 	}
 	words = append(words, string(f.Kind))
 	if traits[f.Kind].from {
-		words = append(words, f.nodes())
+		words = append(words, format(f.Nodes))
 	}
 	if traits[f.Kind].by {
 		words = append(words, f.By.String())
@@ -189,22 +183,10 @@ func (f Fault) String() string {
 	return strings.Join(words, " ")
 }
 
-func (f Fault) nodes() string {
-	list := make([]string, len(f.Nodes))
-	for i, n := range f.Nodes {
-		list[i] = strconv.Itoa(n)
-	}
-	return strings.Join(list, ",")
-}
-
 // parseNodes reads a list of nodes; nil if it is none.
 func parseNodes(text string) (nodes []int) {
-	for _, word := range strings.Split(text, ",") {
-		n, err := strconv.Atoi(word)
-		if err != nil || n < 1 {
-			return nil
-		}
-		nodes = append(nodes, n)
+	if parseList(text, &nodes) != nil || slices.Min(nodes) < 1 {
+		return nil
 	}
 	return nodes
 }

@@ -1,11 +1,47 @@
 package fault
 
 import (
-	"cmp"
 	"math/rand/v2"
 	"slices"
 	"time"
 )
+
+// Dice draw a plan. Each part of a plan has dice of its own, so that a seed keeps
+// its other parts when one is added or changed.
+type Dice struct{ *rand.Rand }
+
+// NewDice are those of a seed for one part of its plan.
+func NewDice(seed, part uint64) Dice { return Dice{rand.New(rand.NewPCG(seed, part))} }
+
+// Upto is a duration below most.
+func (d Dice) Upto(most time.Duration) time.Duration { return time.Duration(d.Int64N(int64(most))) }
+
+// Between is a duration from from on, and below to.
+func (d Dice) Between(from, to time.Duration) time.Duration { return from + d.Upto(to-from) }
+
+// Order is the nodes 1 to n, in any order.
+func (d Dice) Order(n int) []int {
+	nodes := d.Perm(n)
+	for i := range nodes {
+		nodes[i]++
+	}
+	return nodes
+}
+
+// some are one node or more out of n.
+func (d Dice) some(n int) []int { return Sorted(d.Order(n)[:1+d.IntN(n)]) }
+
+// Nap is a Sleep, for less than a lock lives or for more. A machine takes longer to wake
+// than 50 ms, and the library counts nothing below that.
+func (d Dice) Nap(at, ttl time.Duration) Fault {
+	return Fault{At: at, Kind: Sleep, By: 60*time.Millisecond + d.Upto(3*ttl)}
+}
+
+// Pick is one of some choices.
+func Pick[T any](d Dice, choices ...T) T { return choices[d.IntN(len(choices))] }
+
+// Sorted are nodes as a fault has them.
+func Sorted(nodes []int) []int { return slices.Sorted(slices.Values(nodes)) }
 
 // Generate makes the faults of a plan from its seed: the same arguments give the
 // same plan. Only the kinds listed occur, at points of the protocol too if
@@ -15,173 +51,128 @@ import (
 // one in eight takes no care of that. The first and the last tenth of the
 // duration stay calm.
 func Generate(p Plan, kinds []Kind, points bool) Plan {
-	g := &generator{Plan: p, rand: rand.New(rand.NewPCG(p.Seed, 0)), points: points}
-	g.server, g.network = make([]time.Duration, p.Nodes), make([]time.Duration, p.Nodes)
-	g.silent = make([]time.Duration, p.Nodes)
-	g.client = make([]time.Duration, p.Clients)
-	g.Faults = nil
+	g := &generator{p: p, Dice: NewDice(p.Seed, 0), points: points, busy: make(map[spot]time.Duration)}
+	p.Faults = nil
 	calm := p.Duration / 10
 	for at := calm; len(kinds) > 0; {
-		at += time.Duration(g.rand.ExpFloat64() * float64(p.TTL) * 2 / 3)
-		if at >= p.Duration-calm {
+		if at += time.Duration(g.ExpFloat64() * float64(p.TTL) * 2 / 3); at >= p.Duration-calm {
 			break
 		}
-		g.add(at, kinds[g.rand.IntN(len(kinds))])
-	}
-	slices.SortStableFunc(g.Faults, func(a, b Fault) int { return cmp.Compare(a.At, b.At) })
-	return g.Plan
-}
-
-// generator knows until when each node and client is busy with a fault.
-type generator struct {
-	Plan
-	rand            *rand.Rand
-	points          bool
-	server, network []time.Duration // by node: until when one of its own, or one of its network, lasts
-	silent          []time.Duration // by node: until when it does not vote
-	client          []time.Duration
-}
-
-// add puts one fault into the plan, if there is room for it.
-func (g *generator) add(at time.Duration, kind Kind) {
-	t := traits[kind]
-	f := Fault{At: at, Kind: kind}
-	if !t.instant {
-		f.For = g.between(g.TTL/20, g.TTL*5/4)
-	}
-	switch kind {
-	case Slow:
-		f.By = g.between(g.TTL/400, g.TTL/10)
-	case Jump:
-		f.By = g.between(-g.TTL, 2*g.TTL)
-	case Sleep:
-		g.Faults = append(g.Faults, Nap(g.rand, at, g.TTL))
-		return
-	case SetMaxTTL: // never below the TTL of a client
-		f.By = g.between(g.Least(), 2*g.Least())
-		g.Faults = append(g.Faults, f)
-		return
-	}
-	if t.client {
-		if c := g.rand.IntN(g.Clients); g.client[c] <= at {
-			f.Client = c + 1
-			if t.from {
-				f.Nodes = some(g.rand, g.Nodes)
-			}
-			g.client[c] = at + f.For + g.TTL/4
-			g.Faults = append(g.Faults, f)
+		if f := (Fault{At: at, Kind: Pick(g.Dice, kinds...)}); g.place(&f) {
+			p.Faults = append(p.Faults, f)
 		}
-		return
-	}
-	careless := g.rand.IntN(8) == 0
-	if g.points && t.silent && !careless && g.rand.IntN(3) == 0 {
-		g.addAtPoint(f, t)
-		return
-	}
-	count := 1
-	switch {
-	case careless:
-		count = 1 + g.rand.IntN(g.Nodes)
-	case g.rand.IntN(4) == 0:
-		count = 2
-	}
-	busy := g.server
-	if t.network {
-		busy = g.network
-	}
-	for _, n := range g.rand.Perm(g.Nodes) {
-		if len(f.Nodes) == count || busy[n] > at || (!careless && t.keeps() && g.voters(at) <= g.Nodes/2+1) {
-			continue
-		}
-		f.Nodes = append(f.Nodes, n+1)
-		busy[n] = at + f.For + g.TTL/50 // its end takes a moment
-		g.hush(n, f, t)
-	}
-	if len(f.Nodes) > 0 {
-		slices.Sort(f.Nodes)
-		g.Faults = append(g.Faults, f.torn(g))
-	}
-}
-
-// torn makes a failpoint of half of the resets: a connection that breaks in the
-// middle of a reply. It draws no number of the others' sequence.
-func (f Fault) torn(g *generator) Fault {
-	r := rand.New(rand.NewPCG(g.Seed, uint64(f.At)))
-	if f.Kind != Reset || !g.points || r.IntN(2) == 0 {
-		return f
-	}
-	f.Nodes, f.On = nil, &Point{Op: []Op{Acquire, Extend, Release}[r.IntN(3)], After: true, Vote: 1 + r.IntN(g.Nodes)}
-	return f
-}
-
-// keeps says whether a fault keeps its node from voting.
-func (t trait) keeps() bool { return t.silent || t.forgets }
-
-// hush notes until when the fault keeps node n from voting.
-func (g *generator) hush(n int, f Fault, t trait) {
-	until := f.At
-	if t.silent {
-		until += f.For
-	}
-	if t.forgets {
-		until += g.MaxTTL
-	}
-	g.silent[n] = max(g.silent[n], until)
-}
-
-// voters is how many nodes vote at a time, as far as the plan knows.
-func (g *generator) voters(at time.Duration) int {
-	n := 0
-	for _, until := range g.silent {
-		if until <= at {
-			n++
-		}
-	}
-	return n
-}
-
-// addAtPoint adds a fault that hits whichever node reaches a point. Which one
-// is not known, so all are counted as busy meanwhile: no two faults shall meet
-// on one node.
-func (g *generator) addAtPoint(f Fault, t trait) {
-	for n := range g.Nodes {
-		if g.server[n] > f.At || g.network[n] > f.At {
-			return
-		}
-	}
-	f.On = &Point{Op: Acquire, After: g.rand.IntN(2) == 0, Vote: 1 + g.rand.IntN(g.Nodes)}
-	switch g.rand.IntN(6) {
-	case 0:
-		f.On.Op = Extend
-	case 1:
-		f.On.Op = Release
-	}
-	// It is hit soon after it is armed, or not at all.
-	end := f.At + g.TTL/2 + f.For
-	for n := range g.Nodes {
-		g.server[n], g.network[n] = end, end
-	}
-	g.hush(g.rand.IntN(g.Nodes), f, t)
-	g.Faults = append(g.Faults, f)
-}
-
-// Nap is a Sleep, for less than a lock lives or for more. A machine takes longer to wake
-// than 50 ms, and the library counts nothing below that.
-func Nap(r *rand.Rand, at, ttl time.Duration) Fault {
-	return Fault{At: at, Kind: Sleep, By: 60*time.Millisecond + time.Duration(r.Int64N(int64(3*ttl)))}
-}
-
-func (g *generator) between(from, to time.Duration) time.Duration {
-	return from + time.Duration(g.rand.Int64N(int64(to-from)))
-}
-
-// WithRates gives each node a clock of its own speed, inside the drift of the
-// plan.
-func (p Plan) WithRates() Plan {
-	r := rand.New(rand.NewPCG(p.Seed, 1))
-	p.Rates = make([]float64, p.Nodes)
-	for i := range p.Rates {
-		p.Rates[i] = 1 + (2*r.Float64()-1)*p.Drift*0.9
 	}
 	return p
+}
+
+type generator struct {
+	Dice
+	p      Plan
+	points bool
+	busy   map[spot]time.Duration // until when a fault has it
+}
+
+// spot is a client, or a node's "server", "network" or "vote".
+type spot struct {
+	what   string
+	number int
+}
+
+// place draws the rest of a fault, and says whether there is room for it.
+func (g *generator) place(f *Fault) bool {
+	t, ttl := traits[f.Kind], g.p.TTL
+	if !t.instant {
+		f.For = g.Between(ttl/20, ttl*5/4)
+	}
+	switch f.Kind {
+	case Slow:
+		f.By = g.Between(ttl/400, ttl/10)
+	case Jump:
+		f.By = g.Between(-ttl, 2*ttl)
+	case Sleep:
+		*f = g.Nap(f.At, ttl)
+		return true
+	case SetMaxTTL: // never below the TTL of a client
+		f.By = g.Between(g.p.Least(), 2*g.p.Least())
+		return true
+	}
+	if !t.client {
+		careless := g.IntN(8) == 0
+		if g.points && t.silent && !careless && g.IntN(3) == 0 {
+			return g.atPoint(f)
+		}
+		return g.onNodes(f, careless)
+	}
+	if f.Client = 1 + g.IntN(g.p.Clients); g.busy[spot{"client", f.Client}] > f.At {
+		return false
+	}
+	if t.from {
+		f.Nodes = g.some(g.p.Nodes)
+	}
+	g.busy[spot{"client", f.Client}] = f.At + f.For + ttl/4
+	return true
+}
+
+func (g *generator) onNodes(f *Fault, careless bool) bool {
+	t, count, what := traits[f.Kind], 1, "server"
+	if t.network {
+		what = "network"
+	}
+	if careless {
+		count = 1 + g.IntN(g.p.Nodes)
+	} else if g.IntN(4) == 0 {
+		count = 2
+	}
+	for _, n := range g.Order(g.p.Nodes) {
+		needed := !careless && (t.silent || t.forgets) && g.free("vote", f.At) <= g.p.Nodes/2+1
+		if len(f.Nodes) < count && g.busy[spot{what, n}] <= f.At && !needed {
+			f.Nodes = Sorted(append(f.Nodes, n))
+			g.busy[spot{what, n}] = f.At + f.For + g.p.TTL/50 // its end takes a moment
+			g.hush(n, f)
+		}
+	}
+	placed := len(f.Nodes) > 0
+	// Half of the resets break a connection in the middle of a reply.
+	if d := NewDice(g.p.Seed, uint64(f.At)); f.Kind == Reset && g.points && d.IntN(2) > 0 {
+		f.Nodes, f.On = nil, &Point{Op: Pick(d, Acquire, Extend, Release), After: true, Vote: 1 + d.IntN(g.p.Nodes)}
+	}
+	return placed
+}
+
+// atPoint has a fault hit whichever node reaches a point. Which one is not known, so all
+// are counted as busy meanwhile: no two faults shall meet on one node.
+func (g *generator) atPoint(f *Fault) bool {
+	if g.free("server", f.At) < g.p.Nodes || g.free("network", f.At) < g.p.Nodes {
+		return false
+	}
+	f.On = &Point{After: g.IntN(2) == 0, Vote: 1 + g.IntN(g.p.Nodes)}
+	f.On.Op = Pick(g.Dice, Extend, Release, Acquire, Acquire, Acquire, Acquire)
+	end := f.At + g.p.TTL/2 + f.For // it is hit soon after it is armed, or not at all
+	for n := 1; n <= g.p.Nodes; n++ {
+		g.busy[spot{"server", n}], g.busy[spot{"network", n}] = end, end
+	}
+	g.hush(1+g.IntN(g.p.Nodes), f)
+	return true
+}
+
+// hush notes until when a fault keeps node n from voting.
+func (g *generator) hush(n int, f *Fault) {
+	until := f.At
+	if traits[f.Kind].silent {
+		until += f.For
+	}
+	if f.Kind.Forgets() {
+		until += g.p.MaxTTL
+	}
+	g.busy[spot{"vote", n}] = max(g.busy[spot{"vote", n}], until)
+}
+
+// free is of how many nodes no fault has that spot at a time.
+func (g *generator) free(what string, at time.Duration) (nodes int) {
+	for n := 1; n <= g.p.Nodes; n++ {
+		if g.busy[spot{what, n}] <= at {
+			nodes++
+		}
+	}
+	return nodes
 }

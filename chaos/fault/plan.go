@@ -1,11 +1,10 @@
 package fault
 
 import (
-	"bufio"
 	"cmp"
 	"errors"
 	"fmt"
-	"math/rand/v2"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -51,65 +50,47 @@ func (p Plan) Inside() bool {
 	return p.Guard && !slices.ContainsFunc(p.Faults, func(f Fault) bool { return !f.Kind.Inside() })
 }
 
-// Works are all values of Work.
-func Works() []string { return []string{"", "shared", "permits", "sets", "once", "any"} }
+// Has says whether a plan has a fault of one of these kinds.
+func Has(p Plan, kinds ...Kind) bool {
+	return slices.ContainsFunc(p.Faults, func(f Fault) bool { return slices.Contains(kinds, f.Kind) })
+}
 
-// DrawWork is the work of a seed, out of those that a tier can do: in a third of the
-// plans exclusive locks alone, in another all there is. It takes no number of those that faults are drawn from, so that
-// a seed keeps its faults.
-func DrawWork(seed uint64, works []string) string {
-	r := rand.New(rand.NewPCG(seed, 6))
-	switch r.IntN(3) {
-	case 0:
-		return ""
-	case 1:
-		if slices.Contains(works, "any") {
-			return "any"
+// TTLOf is the TTL of a process of clients, from 1. Process 0 is the suite's own.
+func (p Plan) TTLOf(process int) time.Duration {
+	if process == 0 || len(p.TTLs) == 0 {
+		return p.TTL
+	}
+	return p.TTLs[(process-1)%len(p.TTLs)]
+}
+
+// Least is the least quarantine.
+func (p Plan) Least() time.Duration { return cmp.Or(p.MinQuarantine, p.MaxTTL, p.TTL) }
+
+// Longest is the highest MaxTTL that the fleet ever has.
+func (p Plan) Longest() time.Duration {
+	most := max(p.TTL, p.MaxTTL)
+	for _, f := range p.Faults {
+		if f.Kind == SetMaxTTL {
+			most = max(most, f.By)
 		}
 	}
-	return works[r.IntN(len(works))]
+	return most
 }
 
-// WithWork is the plan with another work. Sets need names to choose from.
-func (p Plan) WithWork(work string) Plan {
-	switch p.Work = work; work {
-	case "sets":
-		p.Names = max(p.Names, 3)
-	case "any":
-		p.Names = max(p.Names, 2)
-	}
-	return p
+// field is a line of a plan before its faults.
+type field struct {
+	name   string
+	at     any
+	always bool // else it is left out where it is not set
 }
 
-// Slower is the plan for a machine that is slow: all takes so many times as long.
-func (p Plan) Slower(times int) Plan {
-	by := time.Duration(times)
-	p.TTL, p.MaxTTL, p.Duration, p.Rest = by*p.TTL, by*p.MaxTTL, by*p.Duration, by*p.Rest
-	p.MinQuarantine, p.TTLs = by*p.MinQuarantine, slices.Clone(p.TTLs)
-	for i := range p.TTLs {
-		p.TTLs[i] *= by
-	}
-	p.Faults = slices.Clone(p.Faults)
-	for i := range p.Faults {
-		f := &p.Faults[i]
-		f.At, f.For, f.By = by*f.At, by*f.For, by*f.By
-	}
-	return p
-}
-
-// fields are the lines of a plan before its faults, in their order.
-func (p *Plan) fields() []struct {
-	name string
-	at   any
-} {
-	return []struct {
-		name string
-		at   any
-	}{
-		{"tier", &p.Tier}, {"seed", &p.Seed}, {"nodes", &p.Nodes}, {"clients", &p.Clients}, {"share", &p.Share}, {"names", &p.Names},
-		{"ttl", &p.TTL}, {"maxttl", &p.MaxTTL}, {"drift", &p.Drift}, {"duration", &p.Duration}, {"persist", &p.Persist},
-		{"guard", &p.Guard}, {"fencing", &p.Fencing}, {"rates", &p.Rates}, {"work", &p.Work}, {"rest", &p.Rest},
-		{"ttls", &p.TTLs}, {"minquarantine", &p.MinQuarantine},
+func (p *Plan) fields() []field {
+	return []field{
+		{"tier", &p.Tier, true}, {"seed", &p.Seed, true}, {"nodes", &p.Nodes, true}, {"clients", &p.Clients, true},
+		{"share", &p.Share, false}, {"names", &p.Names, true}, {"ttl", &p.TTL, true}, {"maxttl", &p.MaxTTL, true},
+		{"drift", &p.Drift, true}, {"duration", &p.Duration, true}, {"persist", &p.Persist, true},
+		{"guard", &p.Guard, true}, {"fencing", &p.Fencing, true}, {"rates", &p.Rates, false}, {"work", &p.Work, false},
+		{"rest", &p.Rest, false}, {"ttls", &p.TTLs, false}, {"minquarantine", &p.MinQuarantine, false},
 	}
 }
 
@@ -117,29 +98,8 @@ func (p *Plan) fields() []struct {
 func (p Plan) String() string {
 	var b strings.Builder
 	for _, f := range p.fields() {
-		switch v := f.at.(type) {
-		case *string:
-			if *v != "" || f.name != "work" { // as plans were before there was any
-				fmt.Fprintln(&b, f.name, *v)
-			}
-		case *uint64:
-			fmt.Fprintln(&b, f.name, *v)
-		case *int:
-			if *v != 0 || f.name != "share" {
-				fmt.Fprintln(&b, f.name, *v)
-			}
-		case *time.Duration:
-			if *v != 0 || f.name != "rest" && f.name != "minquarantine" {
-				fmt.Fprintln(&b, f.name, *v)
-			}
-		case *float64:
-			fmt.Fprintln(&b, f.name, *v)
-		case *bool:
-			fmt.Fprintln(&b, f.name, map[bool]string{true: "on", false: "off"}[*v])
-		case *[]float64, *[]time.Duration:
-			if list := strings.Trim(fmt.Sprint(v), "&[]"); list != "" {
-				fmt.Fprintln(&b, f.name, strings.ReplaceAll(list, " ", ","))
-			}
+		if v := reflect.ValueOf(f.at).Elem(); f.always || !v.IsZero() && format(v.Interface()) != "" {
+			fmt.Fprintln(&b, f.name, format(v.Interface()))
 		}
 	}
 	for _, f := range p.Faults {
@@ -148,73 +108,81 @@ func (p Plan) String() string {
 	return b.String()
 }
 
+// format writes a value, or a list of them, as parse reads it.
+func format(v any) string {
+	if on, ok := v.(bool); ok {
+		return map[bool]string{true: "on", false: "off"}[on]
+	}
+	return strings.ReplaceAll(strings.Trim(fmt.Sprint(v), "[]"), " ", ",")
+}
+
+func parse(text string, at any) (err error) {
+	switch v := at.(type) {
+	case *string:
+		*v = text
+	case *uint64:
+		*v, err = strconv.ParseUint(text, 10, 64)
+	case *int:
+		*v, err = strconv.Atoi(text)
+	case *time.Duration:
+		*v, err = time.ParseDuration(text)
+	case *float64:
+		*v, err = strconv.ParseFloat(text, 64)
+	case *bool:
+		if *v = text == "on"; !*v && text != "off" {
+			err = errors.New("is on or off")
+		}
+	case *[]float64:
+		err = parseList(text, v)
+	case *[]time.Duration:
+		err = parseList(text, v)
+	}
+	return err
+}
+
+func parseList[T any](text string, list *[]T) (err error) {
+	for word := range strings.SplitSeq(text, ",") {
+		var v T
+		err = cmp.Or(err, parse(word, &v))
+		*list = append(*list, v)
+	}
+	return err
+}
+
 // ParsePlan reads what String writes. Empty lines and lines that begin with #
 // are skipped.
 func ParsePlan(text string) (Plan, error) {
 	var p Plan
-	in := bufio.NewScanner(strings.NewReader(text))
-	for line := 1; in.Scan(); line++ {
-		word := strings.TrimSpace(in.Text())
-		if word == "" || word[0] == '#' {
+	for i, line := range strings.Split(text, "\n") {
+		name, value, _ := strings.Cut(strings.TrimSpace(line), " ")
+		if name == "" || name[0] == '#' {
 			continue
 		}
-		name, value, _ := strings.Cut(word, " ")
 		if err := p.set(name, strings.TrimSpace(value)); err != nil {
-			return Plan{}, fmt.Errorf("plan, line %d: %w", line, err)
+			return Plan{}, fmt.Errorf("plan, line %d: %w", i+1, err)
 		}
 	}
-	slices.SortStableFunc(p.Faults, func(a, b Fault) int { return cmp.Compare(a.At, b.At) })
+	p = With(p)
 	if err := p.validate(); err != nil {
 		return Plan{}, err
 	}
 	return p, nil
 }
 
-func (p *Plan) set(name, value string) (err error) {
+func (p *Plan) set(name, value string) error {
 	if name == "fault" {
 		f, err := Parse(value)
 		p.Faults = append(p.Faults, f)
 		return err
 	}
-	for _, f := range p.fields() {
-		if f.name != name {
-			continue
-		}
-		switch v := f.at.(type) {
-		case *string:
-			*v = value
-		case *uint64:
-			*v, err = strconv.ParseUint(value, 10, 64)
-		case *int:
-			*v, err = strconv.Atoi(value)
-		case *time.Duration:
-			*v, err = time.ParseDuration(value)
-		case *float64:
-			*v, err = strconv.ParseFloat(value, 64)
-		case *bool:
-			*v = value == "on"
-			if value != "on" && value != "off" {
-				err = errors.New("is on or off")
-			}
-		case *[]float64:
-			for _, word := range strings.Split(value, ",") {
-				rate, bad := strconv.ParseFloat(word, 64)
-				*v = append(*v, rate)
-				err = cmp.Or(err, bad)
-			}
-		case *[]time.Duration:
-			for _, word := range strings.Split(value, ",") {
-				d, bad := time.ParseDuration(word)
-				*v = append(*v, d)
-				err = cmp.Or(err, bad)
-			}
-		}
-		if err != nil {
-			return fmt.Errorf("%s: %w", name, err)
-		}
-		return nil
+	i := slices.IndexFunc(p.fields(), func(f field) bool { return f.name == name })
+	if i < 0 {
+		return fmt.Errorf("unknown field %q", name)
 	}
-	return fmt.Errorf("unknown field %q", name)
+	if err := parse(value, p.fields()[i].at); err != nil {
+		return fmt.Errorf("%s: %w", name, err)
+	}
+	return nil
 }
 
 // validate names every fault of the plan at once.
@@ -243,10 +211,8 @@ func (p *Plan) validate() error {
 		if f.Kind == SetMaxTTL && f.By < p.TTL {
 			fail("%v: locks of the ttl must stay possible", f)
 		}
-		for _, n := range f.Nodes {
-			if n > p.Nodes {
-				fail("%v: there are %d nodes", f, p.Nodes)
-			}
+		if len(f.Nodes) > 0 && slices.Max(f.Nodes) > p.Nodes {
+			fail("%v: there are %d nodes", f, p.Nodes)
 		}
 		if f.Client > p.Clients {
 			fail("%v: there are %d clients", f, p.Clients)

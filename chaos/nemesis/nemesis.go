@@ -3,15 +3,14 @@
 package nemesis
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
 	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/history"
+	"github.com/quorumlock/redlock/chaos/workload"
 )
 
 // Target is what faults are done to. Its methods are called from several
@@ -31,14 +30,12 @@ type Target interface {
 
 // driver is one run of a plan.
 type driver struct {
-	ctx    context.Context // of the calls of the target; not that of the plan
+	ctx    context.Context // ends when all is to be healed
 	target Target
 	log    *history.Log
 
 	mu   sync.Mutex
 	errs []error
-	wg   sync.WaitGroup // faults under way
-	end  chan struct{}  // closed when all is to be healed
 }
 
 // Run carries out the faults until ctx ends, then heals what is still broken.
@@ -46,75 +43,25 @@ type driver struct {
 // what could not be done was not injected, and a run with one proves less than
 // it says.
 func Run(ctx context.Context, target Target, faults []fault.Fault, log *history.Log) []error {
-	d := &driver{ctx: context.WithoutCancel(ctx), target: target, log: log, end: make(chan struct{})}
-	faults = slices.Clone(faults)
-	slices.SortStableFunc(faults, func(a, b fault.Fault) int { return cmp.Compare(a.At, b.At) })
-	for _, f := range faults {
-		if !sleepUntil(ctx, log.Start().Add(f.At)) {
+	d := &driver{ctx: ctx, target: target, log: log}
+	var wg sync.WaitGroup
+	for _, f := range fault.With(fault.Plan{}, faults...).Faults {
+		if workload.Idle(ctx, f.At-log.Now()); ctx.Err() != nil {
 			break
 		}
-		if f.On == nil {
-			nodes := f.Nodes
-			if f.Kind.OfClient() {
-				nodes = []int{0}
-			}
-			d.wg.Go(func() { d.inflict(f, nodes) })
-		} else {
-			d.wg.Go(func() { d.ambush(f) })
+		if f.On != nil {
+			wg.Go(func() { d.ambush(f) })
+			continue
 		}
-	}
-	<-ctx.Done()
-	close(d.end)
-	d.wg.Wait()
-	return d.errs
-}
-
-func sleepUntil(ctx context.Context, at time.Time) bool {
-	timer := time.NewTimer(time.Until(at))
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
-
-// inflict does a fault to its nodes at once, and heals them after its time.
-func (d *driver) inflict(f fault.Fault, nodes []int) {
-	r := history.Record{Kind: history.Fault, Call: d.log.Now(), Client: f.Client, Nodes: f.Nodes, Text: f.String()}
-	d.each(nodes, "inject", f, d.target.Begin)
-	d.heal(r, f, nodes)
-}
-
-// heal waits for the end of a fault that has begun, ends it and records it.
-func (d *driver) heal(r history.Record, f fault.Fault, nodes []int) {
-	if !f.Kind.Instant() {
-		timer := time.NewTimer(f.For)
-		select {
-		case <-timer.C:
-		case <-d.end:
-			timer.Stop()
-		}
-		d.each(nodes, "heal", f, d.target.End)
-	}
-	r.Return = d.log.Now()
-	d.log.Add(r)
-}
-
-// each does something to all nodes at the same time.
-func (d *driver) each(nodes []int, what string, f fault.Fault, do func(context.Context, fault.Fault, int) error) {
-	var wg sync.WaitGroup
-	for _, n := range nodes {
 		wg.Go(func() {
-			if err := do(d.ctx, f, n); err != nil {
-				d.mu.Lock()
-				d.errs = append(d.errs, fmt.Errorf("%s %v: %w", what, f, err))
-				d.mu.Unlock()
-			}
+			began := log.Now()
+			d.each("inject", target.Begin, f, f.Nodes)
+			d.heal(f, f.Nodes, began)
 		})
 	}
+	<-ctx.Done()
 	wg.Wait()
+	return d.errs
 }
 
 // ambush waits for the point of a fault. One that was not reached by the end is
@@ -124,15 +71,38 @@ func (d *driver) ambush(f fault.Fault) {
 	disarm := d.target.Arm(f, func(node int) { hits <- node })
 	select {
 	case node := <-hits:
-		r := history.Record{Kind: history.Fault, Call: d.log.Now(), Nodes: []int{node}, Text: f.String()}
-		d.heal(r, f, []int{node})
+		d.heal(f, []int{node}, d.log.Now())
 		disarm()
-	case <-d.end:
-		disarm()
-		select {
-		case node := <-hits: // in the last moment
-			d.each([]int{node}, "heal", f, d.target.End)
-		default:
+	case <-d.ctx.Done():
+		if disarm(); len(hits) > 0 { // in the last moment
+			d.each("heal", d.target.End, f, []int{<-hits})
 		}
 	}
+}
+
+// heal waits for the end of a fault that has begun, ends it and records it.
+func (d *driver) heal(f fault.Fault, nodes []int, began time.Duration) {
+	if !f.Kind.Instant() {
+		workload.Idle(d.ctx, f.For)
+		d.each("heal", d.target.End, f, nodes)
+	}
+	d.log.Add(history.Record{Kind: history.Fault, Call: began, Return: d.log.Now(), Client: f.Client, Nodes: nodes, Text: f.String()})
+}
+
+// each does something to all nodes at the same time, or to the client of the fault.
+func (d *driver) each(what string, do func(context.Context, fault.Fault, int) error, f fault.Fault, nodes []int) {
+	if f.Kind.OfClient() {
+		nodes = []int{0}
+	}
+	var wg sync.WaitGroup
+	for _, n := range nodes {
+		wg.Go(func() {
+			if err := do(context.WithoutCancel(d.ctx), f, n); err != nil {
+				d.mu.Lock()
+				defer d.mu.Unlock()
+				d.errs = append(d.errs, fmt.Errorf("%s %v: %w", what, f, err))
+			}
+		})
+	}
+	wg.Wait()
 }

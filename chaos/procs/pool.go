@@ -1,25 +1,26 @@
 package procs
 
 import (
-	"bytes"
+	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"os"
-	"os/exec"
+	"slices"
 	"sync"
 
+	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/history"
+	"github.com/quorumlock/redlock/chaos/internal/child"
 )
 
-// pool is the client processes of a run.
+// pool is the client processes of a run, and with its nodes the nemesis.Target.
 type pool struct {
-	job job // of all; Number is each one's
+	Nodes
+	job job // of all; Number and Start are each one's
+	log *history.Log
 
 	mu      sync.Mutex
-	log     *history.Log // once the plan begins
 	clients []*process
 	ended   bool
 	errs    []error
@@ -28,148 +29,94 @@ type pool struct {
 
 // process is one client.
 type process struct {
-	number int
-	cmd    *exec.Cmd
-	stdin  io.WriteCloser
-	stderr bytes.Buffer
-	ready  chan struct{} // closed when it waits for its job
-	read   chan struct{} // closed when all that it wrote has been read
-	killed bool          // by us
-
-	holding map[string]history.Record // by name, what it has, as far as it said
+	*child.Process
+	read    chan struct{}             // closed when all that it told has been read
+	killed  bool                      // by us
+	holding map[string]history.Record // by name, as far as it told
 }
 
-// prepare starts n clients, and the log when they wait for their jobs: a busy
-// machine takes its time for that, and a plan has little.
-func (p *pool) prepare(n int, newLog func() *history.Log) *history.Log {
-	p.mu.Lock()
-	p.clients = make([]*process, n)
-	for i := range n {
-		p.spawn(i + 1)
-	}
-	p.mu.Unlock()
-	for _, c := range p.clients {
-		if c != nil {
-			select {
-			case <-c.ready:
-			case <-c.read: // it has ended, and listen says why
-			}
-		}
-	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.log = newLog()
-	return p.log
+// spawn starts a client, which waits for its job. A busy machine takes its time for that.
+func spawn() (*process, error) {
+	c, err := child.Start("client")
+	return &process{Process: c, read: make(chan struct{}), holding: make(map[string]history.Record)}, err
 }
 
-// run has the clients work, and returns when ctx has ended and they are done.
-func (p *pool) run(ctx context.Context) {
+// work has the clients work, and returns when ctx has ended and they are done.
+func (p *pool) work(ctx context.Context) {
 	p.mu.Lock()
-	for _, c := range p.clients {
-		p.employ(c)
+	for i, c := range p.clients {
+		p.employ(c, i+1)
 	}
 	p.mu.Unlock()
 	<-ctx.Done()
 	p.mu.Lock()
 	p.ended = true
 	for _, c := range p.clients {
-		if c != nil {
-			_ = c.stdin.Close()
-			_ = contProcess(c.cmd.Process)
-		}
+		_ = c.Input.Close()
+		_ = c.Cmd.Process.Signal(sigCont)
 	}
 	p.mu.Unlock()
 	p.wg.Wait()
 }
 
-// spawn starts client number. It is called with the lock held, as employ is.
-func (p *pool) spawn(number int) {
-	c := &process{number: number, ready: make(chan struct{}), read: make(chan struct{}), holding: make(map[string]history.Record)}
-	if err := p.exec(c); err != nil {
-		p.errs = append(p.errs, fmt.Errorf("client %d: %w", number, err))
-		return
-	}
-	p.clients[number-1] = c
-}
-
-func (p *pool) exec(c *process) error {
-	self, err := os.Executable()
-	if err != nil {
-		return err
-	}
-	c.cmd = exec.Command(self)
-	c.cmd.Env = append(os.Environ(), clientEnv+"=1")
-	c.cmd.Stderr = &c.stderr
-	if c.stdin, err = c.cmd.StdinPipe(); err != nil {
-		return err
-	}
-	stdout, err := c.cmd.StdoutPipe()
-	if err != nil {
-		return err
-	}
-	if err := c.cmd.Start(); err != nil {
-		return err
-	}
-	p.wg.Go(func() { p.listen(c, stdout) })
-	return nil
-}
-
-// employ gives a client its job.
-func (p *pool) employ(c *process) {
-	if c == nil {
-		return
-	}
+// employ gives a client its job, and takes what it tells, and its end. (With p.mu held.)
+func (p *pool) employ(c *process, number int) {
 	j := p.job
-	j.Number, j.Start = c.number, p.log.Start().Sub(epoch())
-	if err := json.NewEncoder(c.stdin).Encode(j); err != nil {
-		p.errs = append(p.errs, fmt.Errorf("client %d: %w", c.number, errors.Join(err, c.cmd.Process.Kill())))
-	}
-}
-
-// listen takes what a client says, and its end.
-func (p *pool) listen(c *process, stdout io.Reader) {
-	dec := json.NewDecoder(stdout)
-	for {
-		var s said
-		if err := dec.Decode(&s); err != nil {
-			break // its end; a line that it did not finish is lost with it
+	j.Number, j.Start, p.clients[number-1] = number, p.log.Start().Sub(epoch()), c
+	told := c.Encode(j)
+	p.wg.Go(func() {
+		for s := new(said); c.Decode(s) == nil; s = new(said) { // what it did not finish to tell is lost with it
+			if s.Holds {
+				c.holding[s.Name] = s.Record
+				continue
+			}
+			if p.log.Add(s.Record); s.Kind == history.Hold {
+				delete(c.holding, s.Name)
+			}
 		}
-		if s.Record.Kind == "" {
-			close(c.ready)
-			continue
-		}
+		close(c.read)
+		err := errors.Join(told, c.Wait())
 		p.mu.Lock()
-		log := p.log
-		if s.Holds {
-			c.holding[s.Record.Name] = s.Record
-		} else if s.Record.Kind == history.Hold {
-			delete(c.holding, s.Record.Name)
+		defer p.mu.Unlock()
+		if err != nil && !c.killed {
+			p.errs = append(p.errs, fmt.Errorf("client %d ended: %w %s", number, err, &c.Said))
 		}
-		p.mu.Unlock()
-		if !s.Holds {
-			log.Add(s.Record)
-		}
-	}
-	close(c.read)
-	err := c.cmd.Wait()
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if err != nil && !c.killed {
-		p.errs = append(p.errs, fmt.Errorf("client %d ended: %w %s", c.number, err, c.stderr.Bytes()))
-	}
+	})
 }
 
-// stop and cont are SIGSTOP and SIGCONT.
-func (p *pool) stop(number int) error { return p.signal(number, stopProcess) }
-func (p *pool) cont(number int) error { return p.signal(number, contProcess) }
+func (p *pool) Can(kind fault.Kind, atPoint bool) bool {
+	return kind.OfClient() && !atPoint && slices.Contains(Kinds(), kind) || p.Nodes.Can(kind, atPoint)
+}
 
-func (p *pool) signal(number int, send func(*os.Process) error) error {
+func (p *pool) Begin(ctx context.Context, f fault.Fault, node int) error {
+	switch f.Kind {
+	case fault.StopClient:
+		_, err := p.signal(f.Client, sigStop)
+		return err
+	case fault.KillClient:
+		return p.kill(f.Client)
+	}
+	return p.Nodes.Begin(ctx, f, node)
+}
+
+func (p *pool) End(ctx context.Context, f fault.Fault, node int) error {
+	if f.Kind.OfClient() {
+		_, err := p.signal(f.Client, sigCont)
+		return err
+	}
+	return p.Nodes.End(ctx, f, node)
+}
+
+// signal returns the client that it has sent one to: none when the run is over, or the next is still starting.
+func (p *pool) signal(number int, s os.Signal) (*process, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if c := p.clients[number-1]; c != nil && !p.ended {
-		return send(c.cmd.Process)
+	c := p.clients[number-1]
+	if p.ended || c.killed {
+		return nil, nil
 	}
-	return nil
+	c.killed = s == os.Kill
+	return c, c.Cmd.Process.Signal(s)
 }
 
 // kill ends a client at once and puts another in its place. What it held is
@@ -177,29 +124,31 @@ func (p *pool) signal(number int, send func(*os.Process) error) error {
 // first Until said; renewals are not known here, so that it may have been
 // believed for longer.
 func (p *pool) kill(number int) error {
-	p.mu.Lock()
-	c := p.clients[number-1]
-	if c == nil || p.ended {
-		p.mu.Unlock()
-		return nil
-	}
-	c.killed = true
-	p.mu.Unlock()
-	if err := c.cmd.Process.Kill(); err != nil {
+	c, err := p.signal(number, os.Kill)
+	if c == nil || err != nil {
 		return err
 	}
 	at := p.log.Now()
 	<-c.read
-
-	p.mu.Lock()
-	defer p.mu.Unlock()
 	for _, h := range c.holding {
-		h.How, h.End, h.Freed = history.Crashed, at, at
+		h.How, h.End, h.Freed = history.Crashed, cmp.Or(h.End, at), at
 		p.log.Add(h)
 	}
-	if !p.ended {
-		p.spawn(number)
-		p.employ(p.clients[number-1])
+	if c, err = spawn(); err != nil {
+		return err
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.ended {
+		c.dismiss()
+	} else {
+		p.employ(c, number)
 	}
 	return nil
+}
+
+// dismiss ends a client that has got no job.
+func (c *process) dismiss() {
+	_ = c.Input.Close()
+	_ = c.Wait()
 }

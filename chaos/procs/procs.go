@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -22,65 +23,87 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// Play runs a plan on a fleet of its own and hands what happens to log. The
-// error tells what could not be done: the history is worth nothing then.
-//
-// The clock of a plan starts when the nodes are up and the log begins, so
-// newLog is called then.
-func Play(ctx context.Context, p fault.Plan, newLog func() *history.Log) error {
-	clocks := p.Rates != nil || slices.ContainsFunc(p.Faults, func(f fault.Fault) bool { return f.Kind == fault.Jump })
-	fleet, err := redlocktest.Start(p.Nodes, options(p, clocks)...)
+// Kinds are the faults that processes on this machine can suffer. No client is parted from
+// nodes: proxies stand before these, and are there for all clients.
+func Kinds() []fault.Kind {
+	return slices.DeleteFunc(fault.Whole(fault.Failover, fault.Sleep), func(k fault.Kind) bool {
+		return k == fault.Jump && !redlocktest.HasFaketime() || k == fault.StopClient && sigStop == nil
+	})
+}
+
+// Play runs a plan on a fleet of its own. The error tells what could not be done;
+// without a log nothing was played.
+func Play(ctx context.Context, p fault.Plan) (*history.Log, error) {
+	fleet, err := redlocktest.Start(p.Nodes, options(p)...)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer fleet.Close()
 	vault, err := redlocktest.Start(1, redlocktest.Processes())
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer vault.Close()
 	fresh, err := Open(p, fleet.URLs())
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer fresh.Close()
 	if err := Bootstrap(ctx, fresh, p); err != nil {
-		return err
+		return nil, err
 	}
-
-	db := vault.Clients()[0]
-	clients := &pool{job: job{Plan: p.String(), Nodes: fleet.URLs(), Store: vault.URLs()[0], Checks: p.Fencing}}
-	log := clients.prepare(p.Clients, newLog)
+	crew := &pool{Nodes: Nodes{Fleet: fleet}, job: job{Plan: p, Nodes: fleet.URLs(), Store: vault.Node(0).Addr()}}
+	for range p.Clients {
+		c, err := spawn()
+		if err != nil {
+			for _, c := range crew.clients {
+				c.dismiss()
+			}
+			return nil, err
+		}
+		crew.clients = append(crew.clients, c)
+	}
+	crew.log = history.NewLog(nil) // the clock of a plan starts when all are ready
 	s := stage.Stage{
-		Plan:    p,
-		Target:  &target{&Nodes{Fleet: fleet}, clients},
-		Store:   workload.Redis{Client: db, Checks: p.Fencing},
-		Log:     log,
-		Work:    func(ctx context.Context) { clients.run(ctx) },
-		Fresh:   workload.Redlock{Locker: fresh},
-		Left:    func(context.Context) ([]string, error) { return Left(fleet), nil },
-		Visitor: func() (workload.Closer, error) { return visitor(p, fleet.URLs()) },
+		Plan: p, Target: crew, Store: workload.Redis{Client: vault.Clients()[0]}, Log: crew.log, Work: crew.work,
+		Fresh: workload.Redlock{Locker: fresh}, Visitor: Visitor(opener(p, fleet.URLs())),
+		Left:    func(ctx context.Context) ([]string, error) { return Left(ctx, Admins(fleet)) },
 		Scripts: func(ctx context.Context) ([]int64, error) { return Scripts(ctx, fleet.Clients()) },
 	}
 	err = s.Play(ctx)
-	return errors.Join(append(clients.errs, err)...)
+	return crew.log, errors.Join(append(crew.errs, err)...)
 }
 
-func options(p fault.Plan, clocks bool) []redlocktest.Option {
+func options(p fault.Plan) []redlocktest.Option {
 	opts := []redlocktest.Option{redlocktest.Processes(), redlocktest.Proxied(), redlocktest.Tapped()}
-	switch p.Persist {
-	case "everysec":
-		opts = append(opts, redlocktest.Persist(redlocktest.Everysec))
-	case "always":
-		opts = append(opts, redlocktest.Persist(redlocktest.Always))
+	if how, ok := map[string]redlocktest.Persistence{"everysec": redlocktest.Everysec, "always": redlocktest.Always}[p.Persist]; ok {
+		opts = append(opts, redlocktest.Persist(how))
 	}
-	if clocks {
+	if p.Rates != nil || fault.Has(p, fault.Jump) {
 		opts = append(opts, redlocktest.Faketime())
-		for i, rate := range p.Rates {
-			opts = append(opts, redlocktest.ClockRate(i, rate))
-		}
+	}
+	for i, rate := range p.Rates {
+		opts = append(opts, redlocktest.ClockRate(i, rate))
 	}
 	return opts
+}
+
+// Open makes the lock under test as a plan has it. Its node timeout is more of the TTL
+// than by default, since a busy machine would otherwise see no quorum for long.
+func Open(p fault.Plan, urls []string) (*redlock.Locker, error) {
+	return redlock.Open(urls, append(stage.Options(p, 0), redlock.WithNodeTimeout(p.TTL/5))...)
+}
+
+func opener(p fault.Plan, urls []string) func() (*redlock.Locker, error) {
+	return func() (*redlock.Locker, error) { return Open(p, urls) }
+}
+
+// Visitor opens Lockers as workloads know them.
+func Visitor(open func() (*redlock.Locker, error)) func() (workload.Closer, error) {
+	return func() (workload.Closer, error) {
+		l, err := open()
+		return workload.Redlock{Locker: l}, err
+	}
 }
 
 // Bootstrap lets the nodes of a new fleet vote at once. A busy machine may need
@@ -101,6 +124,8 @@ func Bootstrap(ctx context.Context, l *redlock.Locker, p fault.Plan) (err error)
 	return err
 }
 
+var scriptCalls = regexp.MustCompile(`cmdstat_eval(?:sha)?:calls=(\d+)`)
+
 // Scripts is how many each node has run since its last start, as it counts them: not
 // all, where it was killed.
 func Scripts(ctx context.Context, nodes []redis.UniversalClient) (list []int64, err error) {
@@ -115,92 +140,33 @@ func Scripts(ctx context.Context, nodes []redis.UniversalClient) (list []int64, 
 		}
 		err = errors.Join(err, failed)
 		var runs int64
-		for _, command := range []string{"cmdstat_eval:calls=", "cmdstat_evalsha:calls="} {
-			if _, after, ok := strings.Cut(text, command); ok {
-				digits, _, _ := strings.Cut(after, ",")
-				n, bad := strconv.ParseInt(digits, 10, 64)
-				runs, err = runs+n, errors.Join(err, bad)
-			}
+		for _, calls := range scriptCalls.FindAllStringSubmatch(text, -1) {
+			n, _ := strconv.ParseInt(calls[1], 10, 64) // they are digits
+			runs += n
 		}
 		list = append(list, runs)
 	}
 	return list, err
 }
 
-// Left lists what the clients' locks have left on the nodes.
-func Left(fleet *redlocktest.Fleet) (left []string) {
-	for key, nodes := range fleet.Keys("*chaos/*") {
-		if !strings.HasPrefix(key, "redlock:") { // those who waited, which expires
-			left = append(left, fmt.Sprintf("%s on %v", key, nodes))
+// Left lists the locks of a run that nodes still have, whatever their prefix.
+func Left(ctx context.Context, nodes []redis.UniversalClient) (keys []string, err error) {
+	for i, n := range nodes {
+		scan := n.Scan(ctx, 0, "*chaos/*", 1000).Iterator()
+		for key := range scan.Vals(ctx) {
+			if !strings.HasPrefix(key, "redlock:") { // those who waited, which expires
+				keys = append(keys, fmt.Sprintf("%s on node %d", key, i+1))
+			}
 		}
+		err = errors.Join(err, scan.Err())
 	}
-	for key := range fleet.Keys("!*") { // nodes that do not answer
-		left = append(left, key)
-	}
-	slices.Sort(left)
-	return left
+	return keys, err
 }
 
-// target is the nodes and the clients.
-type target struct {
-	*Nodes
-	clients *pool
-}
-
-// Can says what this machine can do.
-func (t *target) Can(kind fault.Kind, atPoint bool) bool {
-	switch kind {
-	case fault.StopClient:
-		return canStop && !atPoint
-	case fault.KillClient:
-		return !atPoint
-	case fault.Part, fault.PartIn, fault.PartOut:
-		return false // proxies stand before nodes, and are there for all clients
+// Admins are clients of a fleet's nodes that no fault of the network touches.
+func Admins(fleet *redlocktest.Fleet) (clients []redis.UniversalClient) {
+	for _, n := range fleet.Nodes() {
+		clients = append(clients, n.Client())
 	}
-	return t.Nodes.Can(kind, atPoint)
-}
-
-// Begin does a fault to a node or client.
-func (t *target) Begin(ctx context.Context, f fault.Fault, node int) error {
-	switch f.Kind {
-	case fault.StopClient:
-		return t.clients.stop(f.Client)
-	case fault.KillClient:
-		return t.clients.kill(f.Client)
-	}
-	return t.Nodes.Begin(ctx, f, node)
-}
-
-// End heals it.
-func (t *target) End(ctx context.Context, f fault.Fault, node int) error {
-	if f.Kind == fault.StopClient {
-		return t.clients.cont(f.Client)
-	}
-	return t.Nodes.End(ctx, f, node)
-}
-
-// KillTrials is a plan of n trials: in each, the node that is the k-th to be
-// asked for one lock is killed before it executes the request, or after and
-// before its reply, and comes back empty (or with what it kept). Between two
-// trials it serves its quarantine. The next seed goes on with the moments.
-func KillTrials(seed uint64, n int, persist string) fault.Plan {
-	p := fault.Plan{Tier: "processes", Seed: seed, Nodes: 5, Clients: 6, Names: 2, TTL: 480 * time.Millisecond, MaxTTL: 480 * time.Millisecond,
-		Drift: 0.01, Persist: persist, Guard: true, Fencing: true}
-	kinds := []fault.Kind{fault.KillEmpty, fault.KillKeep}
-	at := 300 * time.Millisecond
-	for i := int(seed%100) * n; len(p.Faults) < n; i++ {
-		f := fault.Fault{At: at, For: time.Duration(40+37*i%80) * time.Millisecond, Kind: kinds[i%2],
-			On: &fault.Point{Op: fault.Acquire, After: i/2%2 == 0, Vote: 1 + i/4%p.Nodes}}
-		p.Faults = append(p.Faults, f)
-		at += f.For + p.MaxTTL*2/3 // another may be hit while it is in quarantine still
-	}
-	p.Duration = at + p.TTL
-	return p
-}
-
-// Kinds are the faults that processes on this machine can suffer.
-func Kinds() []fault.Kind {
-	return slices.DeleteFunc(fault.Whole(fault.Kinds()), func(k fault.Kind) bool {
-		return k == fault.Failover || k == fault.Sleep || k == fault.Jump && !redlocktest.HasFaketime() || k == fault.StopClient && !canStop
-	})
+	return clients
 }

@@ -4,7 +4,4 @@ package procs
 
 import "os"
 
-const canStop = false // processes cannot be stopped and continued here
-
-func stopProcess(*os.Process) error { return nil }
-func contProcess(*os.Process) error { return nil }
+var sigStop, sigCont os.Signal // processes cannot be stopped and continued here

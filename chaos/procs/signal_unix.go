@@ -7,7 +7,4 @@ import (
 	"syscall"
 )
 
-const canStop = true
-
-func stopProcess(p *os.Process) error { return p.Signal(syscall.SIGSTOP) }
-func contProcess(p *os.Process) error { return p.Signal(syscall.SIGCONT) }
+var sigStop, sigCont os.Signal = syscall.SIGSTOP, syscall.SIGCONT

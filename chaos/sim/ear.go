@@ -1,25 +1,19 @@
 package sim
 
 import (
-	"cmp"
 	"context"
-	"maps"
 	"os"
-	"slices"
 	"syscall"
 	"time"
 )
 
 // ear is a client's subscription to a master.
 type ear struct {
-	l       *link
-	channel string
-	boot    int  // of the master that it is connected to
-	over    bool // nobody listens any more
-	checks  int  // in a row that were not answered
-	back    int64
-	told    uint64 // messages in all
-	said    chan said
+	*link
+	over  bool   // nobody listens any more
+	last  int64  // when the last message comes
+	told  uint64 // messages in all
+	heard chan said
 }
 
 // said is what a subscription has to say: that it is up, a message, or why it ended.
@@ -29,20 +23,21 @@ type said struct {
 	err  error
 }
 
-// Subscribe implements node.Client.
 func (l *link) Subscribe(ctx context.Context, channel string, silent time.Duration, up func(), hear func(string)) error {
-	e := &ear{l: l, channel: channel, said: make(chan said, 64)}
-	l.w.mu.Lock()
-	e.connect(silent)
-	l.w.mu.Unlock()
+	e := &ear{link: l, heard: make(chan said, 64)}
+	l.n.mu.Lock()
+	e.connect(channel, int64(silent))
+	l.n.mu.Unlock()
 	defer func() {
-		l.w.mu.Lock()
-		e.end()
-		l.w.mu.Unlock()
+		l.n.mu.Lock()
+		defer l.n.mu.Unlock()
+		if e.over = true; l.m.ears[channel] == e {
+			delete(l.m.ears, channel)
+		}
 	}()
 	for {
 		select {
-		case s := <-e.said:
+		case s := <-e.heard:
 			switch {
 			case s.err != nil:
 				return s.err
@@ -58,99 +53,65 @@ func (l *link) Subscribe(ctx context.Context, channel string, silent time.Durati
 }
 
 // connect subscribes, or gives up after a while.
-func (e *ear) connect(silent time.Duration) {
-	l := e.l
-	now := l.w.now()
-	draw := mix(l.w.plan.Seed, l.id, uint64(now), 11)
-	there, lost := l.weather.there(draw)
-	l.at(now+there, draw, func() {
-		now, m := l.w.now(), l.m
-		switch {
-		case e.over || l.p.dead:
-		case lost || e.astray(now):
-			e.say(now+int64(silent), said{err: os.ErrDeadlineExceeded})
-		case m.downs > 0:
-			e.say(now+l.weather.back(draw), said{err: syscall.ECONNREFUSED})
+func (e *ear) connect(channel string, silent int64) {
+	draw := mix(e.n.plan.Seed, e.id, uint64(e.n.now()), 11)
+	there, lost := e.weather.there(draw)
+	e.at(e.n.now()+there, draw, func() {
+		switch now := e.n.now(); {
+		case e.over || e.p.dead():
+		case lost || e.astray():
+			e.say(now+silent, said{err: os.ErrDeadlineExceeded})
+		case e.m.downs > 0:
+			e.say(now+e.weather.back(draw), said{err: syscall.ECONNREFUSED})
 		default:
-			e.boot = m.boot
-			m.ears[e.channel] = e
-			e.say(now+l.weather.back(draw), said{up: true})
-			e.check(silent)
+			e.m.ears[channel] = e
+			e.say(now+e.weather.back(draw), said{up: true})
+			e.check(silent, false)
 		}
 	})
 }
 
-// astray says whether the master cannot be heard.
-func (e *ear) astray(now int64) bool {
-	return e.l.m.stopped || e.l.cut(e.l.m, now, true) || e.l.cut(e.l.m, now, false)
-}
-
 // check asks now and then whether the master still answers, and gives up when it does not
 // for the second time.
-func (e *ear) check(silent time.Duration) {
-	now := e.l.w.now()
-	e.l.w.until(e.l.slot(now+int64(silent)), 0, &e.over, func() {
-		if !e.astray(e.l.w.now()) {
-			e.checks = 0
-		} else if e.checks++; e.checks == 2 {
-			e.say(e.l.w.now(), said{err: os.ErrDeadlineExceeded})
+func (e *ear) check(every int64, missed bool) {
+	e.until(e.n.now()+every, 0, &e.over, func() {
+		if missed && e.astray() {
+			e.say(e.n.now(), said{err: os.ErrDeadlineExceeded})
 			return
 		}
-		e.check(silent)
+		e.check(every, e.astray())
 	})
 }
 
 // say gets to the client, unless the process is stopped or gone.
 func (e *ear) say(at int64, s said) {
-	p := e.l.p
-	e.l.at(at, e.told, func() {
-		switch {
-		case e.over || p.dead:
-		case p.stopped:
-			p.later = append(p.later, held{e.l, func() { e.say(e.l.w.now(), s) }})
-		case len(e.said) < cap(e.said): // else it is lost, as a message may be
-			e.said <- s
+	e.at(at, e.told, func() {
+		if e.over || e.p.dead() || e.held(func() { e.say(e.n.now(), s) }) {
+			return
+		}
+		if len(e.heard) < cap(e.heard) { // else it is lost, as a message may be
+			e.heard <- s
 		}
 	})
-}
-
-// end is that of a subscription.
-func (e *ear) end() {
-	e.over = true
-	if e.l.m.ears[e.channel] == e {
-		delete(e.l.m.ears, e.channel)
-	}
-}
-
-// cutOff ends those subscriptions to a master that of selects.
-func (m *master) cutOff(of func(*ear) bool) {
-	earlier := func(a, b *ear) int { return cmp.Compare(a.l.id, b.l.id) } // the names of Lockers are random
-	for _, e := range slices.SortedFunc(maps.Values(m.ears), earlier) {
-		if of(e) {
-			delete(m.ears, e.channel)
-			e.say(e.l.w.now()+e.l.weather.back(uint64(e.l.w.now())), said{err: syscall.ECONNRESET})
-		}
-	}
 }
 
 // publish is PUBLISH. What is told may get lost, come late, and come twice: it is not TCP's
 // but the suite's doing, for a wake-up must never be relied on.
 func (m *master) publish(channel, text string) bool {
 	e := m.ears[channel]
-	if e == nil || e.over || e.l.p.dead || e.boot != m.boot {
+	if e == nil || e.over || e.p.dead() {
 		return false
 	}
-	l := e.l
-	now := l.w.now()
+	now := m.n.now()
 	e.told++
-	draw := mix(m.w.plan.Seed, l.id, uint64(now), e.told, 12)
-	if l.cut(m, now, false) || l.weather.loses(draw) {
+	draw := mix(m.n.plan.Seed, e.id, uint64(now), e.told, 12)
+	if e.cutOut(m) || e.weather.loses(draw) {
 		return true
 	}
-	e.back = l.slot(max(now+l.weather.back(draw)+int64(m.slow), e.back+1))
-	e.say(e.back, said{text: text})
-	if after, again := l.weather.twice(draw); again {
-		e.say(e.back+after, said{text: text})
+	e.last = e.slot(max(now+e.weather.back(draw)+int64(m.slow), e.last+1))
+	e.say(e.last, said{text: text})
+	if after, again := e.weather.twice(draw); again {
+		e.say(e.last+after, said{text: text})
 	}
 	return true
 }

@@ -9,62 +9,91 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// link is one client's way to one master: a node.Client on a simulated network.
+// link is one Locker's way to one master: a node.Client on a simulated network.
 type link struct {
-	w       *world
-	p       *process
-	m       *master
-	id      uint64
-	addr    string // of the first master: the one after it has the same
-	weather weather
-	boot    int  // of the master, when the process began
-	ill     bool // something on it was lost, late, or doubled
+	n         *network
+	p         *process
+	m         *master
+	id, first uint64 // its own, and that of its Locker's first
+	weather   weather
+	boot      int    // of the master, when the link was made
+	ill       bool   // something on it was lost, late, doubled or out of order
+	locker    string // with which the values of its Locker begin; "" before there is one
 
-	turns  turns
 	conns  uint64   // that were made
 	resets int      // connections from before them are gone
 	flying []*batch // not answered yet
 }
 
-// Target implements node.Client.
-func (l *link) Target() node.Target { return node.Target{Name: l.addr} }
+func (l *link) Target() node.Target { return node.Target{Name: l.n.addrs[l.m.number-1]} }
+func (l *link) Closed() bool        { return false }
+func (l *link) Close()              {}
 
-// Closed implements node.Client.
-func (l *link) Closed() bool { return false }
-
-// Close implements node.Client.
-func (l *link) Close() {}
-
-// Connect implements node.Client.
 func (l *link) Connect() node.Conn {
-	l.w.mu.Lock()
-	defer l.w.mu.Unlock()
+	l.n.mu.Lock()
+	defer l.n.mu.Unlock()
 	l.conns++
 	return &conn{l: l, number: l.conns}
 }
 
-// at plans an event of this link. tie is what it is about.
-func (l *link) at(at int64, tie uint64, run func()) { l.w.at(l.slot(at), tie, run) }
+// slots is how many links can have nanoseconds of their own: whatever happens
+// on a link happens at a time that is its number modulo slots.
+const slots = 1024
 
 // slot is the first nanosecond from at on that is this link's own.
-func (l *link) slot(at int64) int64 {
-	return at + int64((l.id+slots-uint64(at)%slots)%slots)
+func (l *link) slot(at int64) int64 { return at + int64((l.id+slots-uint64(at)%slots)%slots) }
+
+// at plans an event of this link. tie is what it is about.
+func (l *link) at(at int64, tie uint64, run func()) { l.until(at, tie, nil, run) }
+
+// until is at, for what need not happen if void is set by then.
+func (l *link) until(at int64, tie uint64, void *bool, run func()) {
+	l.n.schedule(&event{l.slot(at), l.n.now(), tie, run, void})
 }
 
-// cut says whether requests, or replies, vanish on the way.
-func (l *link) cut(m *master, now int64, in bool) bool {
-	if in {
-		return m.cutIn > 0 || l.p.reach.In(m.number) || l.weather.cut(now, true)
+// held says whether the process is stopped, and then has run happen when it continues.
+func (l *link) held(run func()) bool {
+	if l.p.gate == nil {
+		return false
 	}
-	return m.cutOut > 0 || l.p.reach.Out(m.number) || l.weather.cut(now, false)
+	l.ill = true
+	l.p.later = append(l.p.later, func(turn int) {
+		l.n.mu.Lock()
+		defer l.n.mu.Unlock()
+		l.at(l.n.now()+int64(turn+1)*slots, uint64(turn), run)
+	})
+	return true
 }
 
-// reset ends all connections, with what is out on them.
+// cutIn says whether requests vanish on the way to a master, and cutOut whether its replies do.
+func (l *link) cutIn(m *master) bool {
+	return m.cuts.in+l.p.cuts[m.number].in+l.weather.cuts(l.n.now()).in > 0
+}
+
+func (l *link) cutOut(m *master) bool {
+	return m.cuts.out+l.p.cuts[m.number].out+l.weather.cuts(l.n.now()).out > 0
+}
+
+// astray says whether the master cannot be heard.
+func (l *link) astray() bool { return l.m.stopped || l.cutIn(l.m) || l.cutOut(l.m) }
+
+// reset ends all connections for batches, with what is out on them.
 func (l *link) reset() {
 	l.resets++
-	for _, b := range slices.Clone(l.flying) {
+	for _, b := range l.flying {
 		if b.conn.m != nil { // else it has not been sent yet
 			b.fail(syscall.ECONNRESET)
+		}
+	}
+}
+
+// hangUp ends the subscription too.
+func (l *link) hangUp() {
+	l.reset()
+	for channel, e := range l.m.ears {
+		if now := l.n.now(); e.link == l {
+			delete(l.m.ears, channel)
+			e.say(now+l.weather.back(uint64(now)), said{err: syscall.ECONNRESET})
 		}
 	}
 }
@@ -78,23 +107,22 @@ type conn struct {
 	resets int     // of its link, before it was opened
 }
 
-// Close implements node.Conn.
 func (c *conn) Close(bool) {}
 
 // batch is a pipeline that is on its way.
 type batch struct {
+	*link
 	conn     *conn
 	commands [][]any
-	resets   int    // of its link, when it was sent
+	era      int    // the resets of its link, when it was sent
 	draw     uint64 // what befalls it
 	tries    int    // retransmissions
+	lost     bool   // for good
 	extra    bool   // a second delivery: nobody waits for its answer
 	over     bool   // nobody waits any more
 	done     chan outcome
-
-	first    *batch // itself, or that of which it is the second delivery
 	sentAt   int64
-	recalled bool // its client was closed at that very moment: it never left
+	recalled *bool // its client was closed at that very moment: it never left
 }
 
 type outcome struct {
@@ -102,163 +130,117 @@ type outcome struct {
 	err     error
 }
 
-// Do implements node.Conn.
 func (c *conn) Do(ctx context.Context, commands [][]any, results []node.Result) error {
-	w, l := c.l.w, c.l
-	w.mu.Lock()
-	b := &batch{conn: c, commands: slices.Clone(commands), done: make(chan outcome, 1)}
-	b.first = b
-	l.flying = append(l.flying, b)
-	if l.p.stopped {
-		l.p.later = append(l.p.later, held{l, b.send})
-	} else {
+	n, l := c.l.n, c.l
+	n.mu.Lock()
+	b := &batch{link: l, conn: c, commands: slices.Clone(commands), done: make(chan outcome, 1), recalled: new(false)}
+	if l.flying = append(l.flying, b); !l.held(b.send) {
 		b.send()
 	}
-	ends := w.now() + int64(w.timeout)
+	ends := n.now() + int64(n.timeout)
 	if at, ok := ctx.Deadline(); ok {
-		ends = min(ends, int64(at.Sub(w.start)))
+		ends = min(ends, int64(at.Sub(n.start)))
 	}
 	// The node itself gives up at that time, and must always be the first to do so.
-	w.until(l.slot(ends+2*slots), c.number, &b.over, func() { b.end(outcome{err: os.ErrDeadlineExceeded}) })
-	w.mu.Unlock()
-
-	late := ctx.Done()
-	for {
-		select {
-		case o := <-b.done:
-			copy(results, o.answers)
-			return o.err
-		case <-late:
-			w.mu.Lock()
-			if w.now() >= ends { // as above
-				w.mu.Unlock()
-				late = nil
-				continue
-			}
-			l.ill, b.recalled = true, b.sentAt == w.now()
-			b.leave()
-			w.mu.Unlock()
-			return ctx.Err()
+	l.until(ends+2*slots, c.number, &b.over, func() { b.end(outcome{err: os.ErrDeadlineExceeded}) })
+	n.mu.Unlock()
+	defer context.AfterFunc(ctx, func() {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		if !b.over && n.now() < ends { // as above
+			*b.recalled = b.sentAt == n.now()
+			b.end(outcome{err: ctx.Err()})
 		}
-	}
+	})()
+	o := <-b.done
+	copy(results, o.answers)
+	return o.err
 }
 
 // send puts a batch on the wire.
 func (b *batch) send() {
-	c, l := b.conn, b.conn.l
-	now := l.w.now()
+	c, now := b.conn, b.n.now()
 	if c.m == nil {
-		c.m, c.resets = l.m, l.resets
+		c.m, c.resets = b.m, b.resets
 	}
-	b.resets, b.sentAt = l.resets, now
-	b.draw = mix(l.w.plan.Seed, l.id, uint64(now), uint64(len(b.commands)), c.number)
-	there, lost := l.weather.there(b.draw)
-	switch {
-	case l.p.dead || b.over:
+	if b.era, b.sentAt = b.resets, now; b.p.dead() || b.over {
 		return // and nobody knows of it
-	case lost:
-		l.at(now+there, b.draw, func() {
-			if !b.recalled {
-				l.w.stats.Lost++
-			}
-		})
-		return
 	}
+	b.draw = mix(b.n.plan.Seed, b.id, uint64(now), uint64(len(b.commands)), c.number)
+	there, lost := b.weather.there(b.draw)
 	arrives := now + there + int64(c.m.slow)
-	l.at(arrives, b.draw, b.arrive)
-	if after, again := l.weather.twice(b.draw); again {
-		l.ill = true // what was released may come back
+	b.lost = lost
+	b.at(arrives, b.draw, b.arrive)
+	if after, again := b.weather.twice(b.draw); again && !lost {
 		second := *b
-		second.extra = true
-		l.at(arrives+after, b.draw, second.arrive)
+		second.extra, b.ill = true, true // what was released may come back
+		b.at(arrives+after, b.draw, second.arrive)
 	}
 }
 
-// arrive is a batch at its master.
+// arrive is a batch at its master, unless something is in the way.
 func (b *batch) arrive() {
-	c, m, l := b.conn, b.conn.m, b.conn.l
-	now := l.w.now()
+	c, m := b.conn, b.conn.m
 	switch {
-	case b.first.recalled:
-		return
-	case l.cut(m, now, true):
-		b.lose(now)
-		return
-	case c.resets != b.resets, c.boot != 0 && c.boot != m.boot: // a connection that is no more
+	case *b.recalled:
+	case b.lost, b.cutIn(m) && (b.tries == 4 || b.extra):
+		b.n.seen["lost"]++
+	case b.cutIn(m): // TCP sends it again, later and later, also when its connection was given up long ago
+		b.tries++
+		rto := b.weather.rto
+		b.at(b.n.now()+rto<<(b.tries-1)+int64(mix(b.draw, uint64(b.tries))%uint64(rto)), b.draw, b.arrive)
+	case c.resets != b.era, c.boot != 0 && c.boot != m.boot: // a connection that is no more
 		b.fail(syscall.ECONNRESET)
-		return
 	case m.downs > 0:
 		b.fail(syscall.ECONNREFUSED)
-		return
-	case b.resets != l.resets && b.draw&1 == 0: // it was reset meanwhile, and what was on it arrives or not
-		return
-	case m.stopped:
-		m.inbox = append(m.inbox, b)
-		return
+	case b.era != b.resets && b.draw&1 == 0: // it was reset meanwhile, and what was on it arrives or not
+	case m.stopped: // it goes on connection by connection, in no certain order of these
+		m.later = append(m.later, func() { b.at(b.n.now()+int64(mix(b.draw, uint64(b.n.now()))%4096)*slots, b.draw, b.arrive) })
+	default:
+		b.execute()
 	}
-	c.boot = m.boot
-	if l.w.reached(b, false) { // and the fault that was waiting for it has begun
+}
+
+func (b *batch) execute() {
+	c, m := b.conn, b.conn.m
+	if c.boot = m.boot; b.n.reached(b, false) { // and the fault that was waiting for it has begun
 		b.arrive()
 		return
 	}
-	switch {
-	case b.extra:
-		l.w.stats.Duplicates++
-	case b.over:
-		l.w.stats.Late++
+	if b.extra {
+		b.n.seen["executed twice"]++
+	} else if b.over {
+		b.n.seen["executed late"]++
 	}
 	answers := m.execute(b.commands)
-	l.w.reached(b, true)
-	if b.extra || c.boot != m.boot {
-		return
+	switch b.n.reached(b, true); {
+	case b.extra || c.boot != m.boot:
+	case m.stopped:
+		m.later = append(m.later, func() { b.reply(answers) })
+	default:
+		b.reply(answers)
 	}
-	if m.stopped {
-		m.outbox = append(m.outbox, func() { b.reply(answers) })
-		return
-	}
-	b.reply(answers)
-}
-
-// lose is what TCP does about a packet that was lost: it is sent again, a few times, later
-// and later, also when its connection was given up long ago.
-func (b *batch) lose(now int64) {
-	l := b.conn.l
-	if b.tries++; b.tries > 4 || b.extra {
-		l.w.stats.Lost++
-		return
-	}
-	rto := l.weather.rto
-	l.at(now+rto<<(b.tries-1)+int64(mix(b.draw, uint64(b.tries))%uint64(rto)), b.draw, b.arrive)
 }
 
 // reply takes the answers back to the client.
 func (b *batch) reply(answers []node.Result) {
-	l := b.conn.l
-	now := l.w.now()
-	if l.cut(b.conn.m, now, false) || l.weather.loses(b.draw) {
-		l.w.stats.Lost++
+	if b.cutOut(b.conn.m) || b.weather.loses(b.draw) {
+		b.n.seen["lost"]++
 		return // it comes too late for anybody
 	}
-	l.at(now+l.weather.back(b.draw)+int64(b.conn.m.slow), b.draw, func() { b.hear(outcome{answers: answers}) })
+	b.at(b.n.now()+b.weather.back(b.draw)+int64(b.conn.m.slow), b.draw, func() { b.hear(outcome{answers: answers}) })
 }
 
 // fail tells the client that the connection is gone, unless that is lost too.
 func (b *batch) fail(why error) {
-	l := b.conn.l
-	l.w.stats.Refused++
-	if now := l.w.now(); !b.extra && !l.cut(b.conn.m, now, false) {
-		l.at(now+l.weather.back(b.draw), b.draw, func() { b.hear(outcome{err: why}) })
+	if !b.extra && !b.cutOut(b.conn.m) {
+		b.at(b.n.now()+b.weather.back(b.draw), b.draw, func() { b.hear(outcome{err: why}) })
 	}
 }
 
 // hear is what has come to the client.
 func (b *batch) hear(o outcome) {
-	p := b.conn.l.p
-	switch {
-	case p.dead:
-	case p.stopped:
-		p.later = append(p.later, held{b.conn.l, func() { b.hear(o) }})
-	default:
+	if !b.p.dead() && !b.held(func() { b.hear(o) }) {
 		b.end(o)
 	}
 }
@@ -266,14 +248,8 @@ func (b *batch) hear(o outcome) {
 // end ends a batch, once.
 func (b *batch) end(o outcome) {
 	if !b.over {
-		b.leave()
-		b.conn.l.ill = b.conn.l.ill || o.err != nil
+		b.over, b.ill = true, b.ill || o.err != nil
+		b.flying = slices.DeleteFunc(b.flying, func(other *batch) bool { return other == b })
 		b.done <- o
 	}
-}
-
-func (b *batch) leave() {
-	b.over = true
-	l := b.conn.l
-	l.flying = slices.DeleteFunc(l.flying, func(other *batch) bool { return other == b })
 }

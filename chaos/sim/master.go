@@ -2,19 +2,18 @@ package sim
 
 import (
 	"fmt"
-	"strconv"
 	"time"
 
 	"github.com/quorumlock/redlock/chaos/fault"
+	"github.com/quorumlock/redlock/chaos/history"
 	"github.com/quorumlock/redlock/internal/model"
 	"github.com/quorumlock/redlock/node"
 )
 
 // master is one simulated Redis: its data, its clock, and whether it runs.
 type master struct {
-	w      *world
-	number int // from 1
-	addr   string
+	n      *network
+	number int     // from 1
 	rate   float64 // of its clock
 	offset int64   // of its clock, in ns
 
@@ -23,60 +22,61 @@ type master struct {
 	backup model.Data // the last one
 	syncs  int64      // the number of the last fsync
 
-	downs   int    // faults that keep it down
-	loses   losses // what it will have lost when it is back
-	boot    int    // number of its start, from 1: connections do not outlive it
-	stopped bool   // SIGSTOP
-	inbox   []*batch
-	outbox  []func() // replies that it had made when it was stopped
-	cutIn   int      // faults that make requests vanish
-	cutOut  int      // … and replies
+	downs   int      // faults that keep it down
+	boot    int      // number of its start, from 1: connections do not outlive it
+	stopped bool     // SIGSTOP
+	later   []func() // what it does when it continues
+	cuts    cuts
 	slow    time.Duration
 	ears    map[string]*ear // subscriptions, by channel
 	before  *master         // whose replica it was
 }
 
-type losses int
-
-const (
-	nothing losses = iota
-	unsynced
-	sinceBackup
-	everything
-)
-
-func newMaster(w *world, i int) *master {
-	m := &master{w: w, number: i + 1, addr: "node" + strconv.Itoa(i+1) + ":6379", rate: 1, ears: make(map[string]*ear)}
-	if len(w.plan.Rates) > 0 {
-		m.rate = w.plan.Rates[i]
+func newMaster(n *network, i int) *master {
+	m := &master{n: n, number: i + 1, rate: 1, synced: model.NewData(), backup: model.NewData()}
+	if len(n.plan.Rates) > 0 {
+		m.rate = n.plan.Rates[i]
 	}
-	// Wall clocks are never quite alike, and need not be.
-	apart := w.plan.TTL / 2
-	if told(&w.plan) {
+	apart := n.plan.TTL / 2 // wall clocks are never quite alike, and need not be
+	if told(n.plan) {
 		apart = time.Minute
 	}
-	m.offset = int64((fraction(mix(w.plan.Seed, uint64(i), 1)) - 0.5) * float64(apart))
-	m.server = model.Server{Clock: m.clock, Publish: m.publish, Data: model.NewData()}
-	m.start()
-	m.synced, m.backup = model.NewData(), model.NewData()
+	m.offset = int64((fraction(n.plan.Seed, uint64(i), 1) - 0.5) * float64(apart))
+	m.start(model.NewData(), false)
 	return m
 }
 
 // start begins a new process, whose data is another's than before.
-func (m *master) start() {
+func (m *master) start(data model.Data, promoted bool) {
 	m.boot++
+	m.stopped, m.later, m.ears = false, nil, make(map[string]*ear)
+	m.server.Clock, m.server.Publish, m.server.Data, m.server.Promoted = m.clock, m.publish, data, promoted
 	m.server.Start(m.name(1))
 	m.server.Identity = m.name(2)
+	m.synced, m.syncs = data.Clone(), m.n.now()/everysec
 }
 
 // name is one that nothing else has.
 func (m *master) name(what uint64) string {
-	return fmt.Sprintf("%016x", mix(uint64(m.number), uint64(m.boot), uint64(m.w.now()), what))
+	return fmt.Sprintf("%016x", mix(uint64(m.number), uint64(m.boot), uint64(m.n.now()), what))
 }
 
 // clock is the master's wall clock, in ns.
 func (m *master) clock() int64 {
-	return m.w.start.UnixNano() + m.offset + int64(float64(m.w.now())*m.rate) + int64(m.w.slept)
+	return m.n.start.UnixNano() + m.offset + int64(float64(m.n.now())*m.rate) + int64(m.n.slept)
+}
+
+// note records a change of its state.
+func (m *master) note(state string) {
+	m.n.record(history.Record{Kind: history.Node, Nodes: []int{m.number}, Text: state})
+}
+
+// held lists the keys that hold locks whose values begin so.
+func (m *master) held(prefix string) (keys []string) {
+	for _, key := range m.server.Held(prefix) {
+		keys = append(keys, fmt.Sprintf("%s on node %d", key, m.number))
+	}
+	return keys
 }
 
 // execute has the server do what has arrived.
@@ -87,7 +87,7 @@ func (m *master) execute(commands [][]any) []node.Result {
 		answers[i] = m.server.Do(words)
 	}
 	if m.server.Seen.Admissions > admissions {
-		m.w.note(m, "quarantined")
+		m.note("quarantined")
 	}
 	return answers
 }
@@ -97,122 +97,29 @@ const everysec = int64(time.Second)
 
 // sync takes note of what the last fsync has written, before anything changes.
 func (m *master) sync() {
-	if m.w.plan.Persist != "everysec" {
-		return
-	}
-	if n := m.w.now() / everysec; n > m.syncs {
+	if n := m.n.now() / everysec; n > m.syncs && m.n.plan.Persist == "everysec" {
 		m.synced, m.syncs = m.server.Data.Clone(), n
-	}
-}
-
-// kill ends the process. Connections are gone, and what waited in them.
-func (m *master) kill(loses losses) {
-	m.sync()
-	m.downs++
-	m.loses = max(m.loses, loses)
-	m.w.note(m, "down")
-	m.hangUp()
-}
-
-// hangUp ends all that a process has to do with others.
-func (m *master) hangUp() {
-	m.boot++
-	m.stopped, m.inbox, m.outbox = false, nil, nil
-	for _, l := range m.w.links {
-		if l.m == m {
-			l.reset()
-		}
-	}
-	m.cutOff(func(*ear) bool { return true })
-}
-
-// revive starts it again, with what it has not lost.
-func (m *master) revive() {
-	if m.downs--; m.downs > 0 {
-		return
-	}
-	switch m.loses {
-	case everything:
-		m.server.Data = model.NewData()
-	case sinceBackup:
-		m.server.Data = m.backup.Clone()
-	case unsynced:
-		m.server.Data = m.synced.Clone()
-	}
-	m.loses = nothing
-	m.start()
-	m.server.Promoted = false
-	m.synced, m.syncs = m.server.Data.Clone(), m.w.now()/everysec
-	m.w.note(m, "up")
-}
-
-// kept is what persistence leaves of a kill, and fsynced of a power loss. What
-// was written to a file survives its process in the page cache.
-func (m *master) kept() losses {
-	if m.w.plan.Persist == "everysec" || m.w.plan.Persist == "always" {
-		return nothing
-	}
-	return everything
-}
-
-func (m *master) fsynced() losses {
-	switch m.w.plan.Persist {
-	case "everysec":
-		return unsynced
-	case "always":
-		return nothing
-	}
-	return everything
-}
-
-// proceed continues a stopped master. It executes now what it was sent
-// meanwhile: connection by connection, in no certain order of these.
-func (m *master) proceed() {
-	if !m.stopped {
-		return
-	}
-	m.stopped = false
-	inbox, outbox := m.inbox, m.outbox
-	m.inbox, m.outbox = nil, nil
-	now := m.w.now()
-	for _, b := range inbox {
-		b.conn.l.at(now+int64(mix(b.draw, uint64(now))%4096)*slots, b.draw, b.arrive)
-	}
-	for _, reply := range outbox {
-		reply()
 	}
 }
 
 // suffer begins a fault.
 func (m *master) suffer(f fault.Fault) {
+	m.sync()
 	switch f.Kind {
-	case fault.KillEmpty:
-		m.kill(everything)
-	case fault.KillKeep:
-		m.kill(m.kept())
-	case fault.PowerLoss:
-		m.kill(m.fsynced())
-	case fault.Restore:
-		m.kill(sinceBackup)
+	case fault.KillEmpty, fault.KillKeep, fault.PowerLoss, fault.Restore:
+		m.server.Data = m.survives(f.Kind).Clone()
+		m.synced = m.server.Data
+		m.note("down")
+		m.retire()
 	case fault.Pause:
 		m.stopped = m.downs == 0
 	case fault.Slow:
 		m.slow += f.By
-	case fault.Cut:
-		m.cutIn++
-		m.cutOut++
-	case fault.CutIn:
-		m.cutIn++
-	case fault.CutOut:
-		m.cutOut++
+	case fault.Cut, fault.CutIn, fault.CutOut:
+		m.cuts.count(f.Kind, 1)
 	case fault.Reset:
-		for _, l := range m.w.links {
-			if l.m == m {
-				l.reset()
-			}
-		}
+		m.eachLink((*link).reset)
 	case fault.Flush:
-		m.sync()
 		m.server.Data = model.NewData()
 	case fault.ScriptFlush:
 		m.server.FlushScripts()
@@ -225,23 +132,71 @@ func (m *master) suffer(f fault.Fault) {
 	}
 }
 
-// recover ends it.
+// survives is the data that it comes back with. What was written to a file outlives its process in the page cache.
+func (m *master) survives(kind fault.Kind) *model.Data {
+	switch persist := m.n.plan.Persist; {
+	case kind == fault.Restore:
+		return &m.backup
+	case kind == fault.KillEmpty, persist != "everysec" && persist != "always":
+		return new(model.NewData())
+	case kind == fault.PowerLoss && persist == "everysec":
+		return &m.synced
+	}
+	return &m.server.Data
+}
+
+// recover ends a fault.
 func (m *master) recover(f fault.Fault) {
 	switch f.Kind {
 	case fault.KillEmpty, fault.KillKeep, fault.PowerLoss, fault.Restore:
-		m.revive()
+		if m.downs--; m.downs == 0 {
+			m.start(m.server.Data, false)
+			m.note("up")
+		}
 	case fault.Pause:
-		m.proceed()
+		for _, run := range m.later {
+			run()
+		}
+		m.stopped, m.later = false, nil
 	case fault.Slow:
 		m.slow -= f.By
-	case fault.Cut:
-		m.cutIn--
-		m.cutOut--
-	case fault.CutIn:
-		m.cutIn--
-	case fault.CutOut:
-		m.cutOut--
+	case fault.Cut, fault.CutIn, fault.CutOut:
+		m.cuts.count(f.Kind, -1)
 	case fault.Failover:
 		m.before.retire()
 	}
+}
+
+// retire ends the process. Connections are gone, and what waited in them.
+func (m *master) retire() {
+	m.downs++
+	m.boot++
+	m.stopped, m.later = false, nil
+	m.eachLink((*link).hangUp)
+}
+
+func (m *master) eachLink(do func(*link)) {
+	for _, l := range m.n.links {
+		if l.m == m {
+			do(l)
+		}
+	}
+}
+
+// promote puts the replica of a master in its place, as a Sentinel does. That has what it had
+// been sent, and is another server. Clients hear of it one after the other, and until then the
+// master before it serves them: for a time the node is there twice.
+func (m *master) promote(within time.Duration) {
+	heir, now := *m, m.n.now()
+	heir.before, m.n.masters[m.number-1] = m, &heir
+	heir.start(m.server.Data.Clone(), true)
+	m.eachLink(func(l *link) {
+		hears := int64(fraction(m.n.plan.Seed, mix(uint64(l.p.number), l.first), uint64(now), 15) * float64(within) * 0.9)
+		l.at(now+hears, l.id, func() {
+			if !l.p.dead() {
+				l.hangUp()
+				l.m = &heir
+			}
+		})
+	})
 }

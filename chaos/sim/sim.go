@@ -1,3 +1,17 @@
+// Package sim plays plans in simulated time, in a synctest bubble: clients in processes
+// that are stopped, parted and killed, on a fleet of one of two kinds.
+//
+// The tier "stack" has go-redis and the Lua scripts on embedded nodes, over connections that
+// are no sockets. A plan gives the same faults in the same order and the same verdict again,
+// but not the same history: the scheduler of goroutines has a say there.
+//
+// The tier "sim" has the masters of package model, with clocks, disks and replicas, behind
+// networks with weather. There a plan always gives the same history, which needs care, since
+// goroutines that wake at the same time run in no certain order. So nothing is drawn from a
+// sequence: what befalls a batch is a hash of the seed, the link and the time. All events of
+// the network happen one after the other, each at a nanosecond that no other link has. What
+// a client sends at one moment is put in order (see turns). And the random values of locks,
+// which differ from run to run, go into nothing.
 package sim
 
 import (
@@ -6,116 +20,148 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/history"
-	"github.com/quorumlock/redlock/chaos/internal/inbubble"
 	"github.com/quorumlock/redlock/chaos/stage"
 	"github.com/quorumlock/redlock/chaos/workload"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 // Result is what became of a plan.
 type Result struct {
 	Header  history.Header
-	Records []history.Record // in order of Return
-	Stats   Stats
-	Err     error // what could not be done: the run proves less than it says
+	Records []history.Record // in order of their ends
+	Seen    map[string]int   // what the tier sim went through that its history does not show
+	Err     error            // what could not be done: the run proves less than it says
 }
 
-// Run plays a plan in a bubble of its own. The same plan gives the same Result.
+// Run plays a plan in a bubble of its own, on the fleet of its tier.
 func Run(t *testing.T, p fault.Plan) (r Result) {
-	inbubble.Run(t, func() { r = run(p) })
+	defer alone()()
+	synctest.Test(t, func(*testing.T) {
+		w := &world{plan: p, store: &workload.Memory{Checks: p.Fencing}, result: Result{Header: stage.Header(p)}}
+		err := w.run()
+		r, r.Err = w.result, err
+	})
 	return r
 }
 
-func run(p fault.Plan) Result {
-	w := newWorld(p)
-	defer w.end()
-	fresh, err := w.newProcess(0)
-	if err != nil {
-		return Result{Err: err}
-	}
-	ctx := context.Background()
-	if err := fresh.Bootstrap(ctx); err != nil {
-		return Result{Err: fmt.Errorf("bootstrap: %w", err)}
-	}
-	log := history.NewLog(nil)
-	w.mu.Lock()
-	w.log = log
-	w.mu.Unlock()
-	store := &workload.Memory{Checks: p.Fencing}
-	crew := &stage.Crew{Plan: p, Store: store, Log: log, Share: share(p), Start: func(number int) (stage.Process, error) {
-		return w.newProcess(number)
-	}}
-	s := stage.Stage{
-		Plan: p, Target: target{w, crew, fresh.Locker}, Store: store, Log: log, Work: crew.Work, Fresh: fresh,
-		Left:    func(context.Context) ([]string, error) { return w.left(), nil },
-		Visitor: func() (workload.Closer, error) { return w.newProcess(0) },
-		Scripts: func(context.Context) ([]int64, error) { return w.scripts(), nil },
-	}
-	err = errors.Join(s.Play(ctx), crew.Err())
-	w.mu.Lock()
-	stats := w.stats
-	for _, m := range w.masters {
-		stats.Seen.Add(m.server.Seen)
-	}
-	w.mu.Unlock()
-	w.close()
-	records := log.Records()
-	slices.SortFunc(records, compare)
-	return Result{
-		Header: history.Header{Version: history.Version, Plan: p.String(), Lock: "redlock", Tokens: p.Fencing, Leases: p.Inside(),
-			Progress: fair(&p), Cost: true},
-		Records: records, Stats: stats, Err: err,
-	}
+// alone is what a bubble needs of the process until end is called: see race.go.
+var alone = func() (end func()) { return func() {} }
+
+// fleet is the nodes of a world and the ways to them. Begin, End and Arm are those of a nemesis.Target.
+type fleet interface {
+	Begin(ctx context.Context, f fault.Fault, node int) error
+	End(ctx context.Context, f fault.Fault, node int) error
+	Arm(f fault.Fault, hit func(node int)) (disarm func())
+	// connect makes the Locker of l, and says what is to be done when that is closed.
+	connect(l *locker, opts []redlock.Option) (_ *redlock.Locker, closed func(), _ error)
+	left(context.Context) ([]string, error)
+	scripts(context.Context) ([]int64, error)
+	close()
 }
 
-// share is how many clients have a Locker in common.
-func share(p fault.Plan) int { return cmp.Or(p.Share, 1+int(mix(p.Seed, 5)%3)/2) }
+// world is all that is simulated, and the nemesis.Target of its plan.
+type world struct {
+	fleet
+	plan     fault.Plan
+	addrs    []string // of the nodes
+	share    int      // clients with one process, unless the plan says
+	store    *workload.Memory
+	operator *locker
+	result   Result
 
-// close closes all Lockers, so that the bubble can end.
-func (w *world) close() {
+	mu      sync.Mutex   // also of the fleet, and of all processes
+	log     *history.Log // nil before the run
+	ctx     context.Context
+	crew    map[int]*process // the last of each number
+	born    int              // clients in all
+	lockers []*locker
+	errs    []error
+	wg      sync.WaitGroup
+}
+
+func (w *world) run() (err error) {
+	if w.plan.Tier != "stack" {
+		w.fleet = newNetwork(w)
+	} else if w.fleet, err = newStack(w); err != nil {
+		return err
+	}
+	defer w.end()
+	ctx, own := context.Background(), w.newProcess(0)
+	if w.operator, err = own.open(); err != nil {
+		return err
+	}
+	if err := w.operator.Bootstrap(ctx); err != nil {
+		return fmt.Errorf("bootstrap: %w", err)
+	}
 	w.mu.Lock()
-	processes := slices.Clone(w.processes)
+	w.log, w.share, w.result.Header.Cost = history.NewLog(nil), cmp.Or(w.plan.Share, w.share), true
 	w.mu.Unlock()
-	for _, p := range processes {
-		_ = p.Close()
+	s := stage.Stage{
+		Plan: w.plan, Target: w, Store: w.store, Log: w.log, Work: w.work, Fresh: w.operator,
+		Left: w.left, Visitor: own.visitor, Scripts: w.scripts,
+	}
+	err = s.Play(ctx)
+	return errors.Join(append(w.errs, err)...)
+}
+
+// end closes all, so that the bubble can end, and takes the records.
+func (w *world) end() {
+	for _, l := range w.lockers { // nobody makes any more
+		_ = l.Close()
 	}
 	time.Sleep(time.Second) // those that were killed close by themselves
-}
-
-// scripts is how many each master has executed.
-func (w *world) scripts() (list []int64) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	for _, m := range w.masters {
-		list = append(list, int64(m.server.Seen.Scripts))
+	if w.close(); w.log == nil {
+		w.result.Header = history.Header{} // nothing was played
+		return
 	}
-	return list
+	// Goroutines add the records of one moment in any order.
+	w.result.Records = slices.SortedFunc(slices.Values(w.log.Records()), func(a, b history.Record) int {
+		return cmp.Or(
+			cmp.Compare(max(a.Return, a.Call, a.Freed), max(b.Return, b.Call, b.Freed)),
+			cmp.Compare(a.Call, b.Call), cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Client, b.Client),
+			cmp.Compare(a.Name, b.Name), slices.Compare(a.Nodes, b.Nodes), cmp.Compare(a.Text, b.Text),
+			cmp.Compare(a.Token, b.Token), cmp.Compare(a.Order, b.Order),
+		)
+	})
 }
 
-// left lists the keys that hold locks, on any master.
-func (w *world) left() (keys []string) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	for _, m := range w.masters {
-		for _, key := range m.server.Held("") {
-			keys = append(keys, fmt.Sprintf("%s on node %d", key, m.number))
+// record adds what happens now to the history, once there is one. (With w.mu held.)
+func (w *world) record(r history.Record) {
+	if w.log != nil {
+		r.Call = w.log.Now()
+		w.log.Add(r)
+	}
+}
+
+func (w *world) Can(kind fault.Kind, _ bool) bool { return slices.Contains(Kinds(w.plan.Tier), kind) }
+
+func (w *world) Begin(ctx context.Context, f fault.Fault, node int) error {
+	switch {
+	case f.Kind == fault.SetMaxTTL:
+		// It is given once: where a node does not answer, the fleet stays as that leaves it,
+		// changed on some nodes or on none, which must be safe too.
+		if _, err := w.operator.SetMaxTTL(ctx, f.By); !errors.Is(err, redlock.ErrNoQuorum) {
+			return err
 		}
+	case f.Client > 0:
+		w.befall(f, 1)
+	default:
+		return w.fleet.Begin(ctx, f, node)
 	}
-	slices.Sort(keys)
-	return keys
+	return nil
 }
 
-// compare orders records. Goroutines add those of one moment in any order.
-func compare(a, b history.Record) int {
-	return cmp.Or(
-		cmp.Compare(max(a.Return, a.Call, a.Freed), max(b.Return, b.Call, b.Freed)),
-		cmp.Compare(a.Call, b.Call), strings.Compare(string(a.Kind), string(b.Kind)), cmp.Compare(a.Client, b.Client),
-		strings.Compare(a.Name, b.Name), slices.Compare(a.Nodes, b.Nodes), strings.Compare(a.Text, b.Text),
-		cmp.Compare(a.Token, b.Token), cmp.Compare(a.Order, b.Order),
-	)
+func (w *world) End(ctx context.Context, f fault.Fault, node int) error {
+	if f.Client == 0 {
+		return w.fleet.End(ctx, f, node)
+	}
+	w.befall(f, -1)
+	return nil
 }

@@ -1,12 +1,12 @@
 package sim
 
 import (
-	"bytes"
-	"flag"
 	"fmt"
 	"runtime"
-	"sync"
+	"slices"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/quorumlock/redlock/chaos/check"
 	"github.com/quorumlock/redlock/chaos/fault"
@@ -14,130 +14,59 @@ import (
 	"github.com/quorumlock/redlock/chaos/internal/seeds"
 )
 
-var (
-	plans   = flag.Int("seeds", seeds.Some(100, 300), "plans to play")
-	from    = flag.Uint64("from", 0, "the first seed")
-	repeats = flag.Int("repeats", seeds.Some(5, 50), "times that each plan is replayed")
-)
-
-// found is what several plans came to.
-type found struct {
-	mu    sync.Mutex
-	tally check.Tally
-	stats Stats
-	texts map[string]int // of events and states
-	bad   int
-}
-
-func (f *found) add(t *testing.T, p fault.Plan, r Result) {
-	sum := check.Records(r.Header, r.Records, check.Tally{})
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if sum.Verdict != check.True || r.Err != nil {
-		f.bad++
-		for _, res := range sum.Results {
-			for _, finding := range res.Findings {
-				t.Errorf("seed %d: %s: %v", p.Seed, res.Name, finding)
-			}
-		}
-		t.Errorf("seed %d: verdict %v, error %v\n%v", p.Seed, sum.Verdict, r.Err, p)
-	}
-	f.tally.Add(sum.Stats.Tally)
-	f.stats.add(r.Stats)
+// repeatable is what a plan gives each time: on the stack the verdict and the faults that wait for no point, else
+// all but tokens. Two that a Locker proposes at one moment may be the other way round.
+func repeatable(t *testing.T, p fault.Plan) []string {
+	r := Run(t, p)
+	lines := []string{fmt.Sprint(check.Records(r.Header, r.Records, check.Tally{}).Verdict, r.Err, r.Seen)}
 	for _, rec := range r.Records {
-		if rec.Kind == history.Event || rec.Kind == history.Node {
-			f.texts[string(rec.Kind)+" "+rec.Text]++
+		if rec.Token = 0; p.Tier == "sim" {
+			lines = append(lines, fmt.Sprintf("%+v", rec))
+		} else if rec.Kind == history.Fault && !strings.Contains(rec.Text, "node ?") {
+			lines = append(lines, fmt.Sprint(rec.Call, rec.Text))
 		}
 	}
+	return append(lines, "the end")
 }
 
-func (s *Stats) add(o Stats) {
-	s.Seen.Add(o.Seen)
-	s.Late += o.Late
-	s.Duplicates += o.Duplicates
-	s.Lost += o.Lost
-	s.Refused += o.Refused
-}
-
-// TestSeeds plays plans and judges them, and looks whether they try what they
-// are meant to.
-func TestSeeds(t *testing.T) {
-	f := found{texts: make(map[string]int)}
-	workers := runtime.GOMAXPROCS(0)
-	t.Run("play", func(t *testing.T) {
-		for w := range workers {
-			t.Run(fmt.Sprint(w), func(t *testing.T) {
-				t.Parallel()
-				for i := w; i < *plans; i += workers {
-					p := Plan(*from + uint64(i))
-					f.add(t, p, Run(t, p))
-				}
-			})
-		}
-	})
-	t.Logf("%d plans: %+v\n%+v\n%v", *plans, f.tally, f.stats, f.texts)
-	per100 := *plans / 100
-	for _, floor := range f.tally.Against(check.Tally{
-		Holds: 2000 * per100, Contended: 500 * per100, Renewed: 20 * per100, Lost: 80 * per100, Crashed: 10 * per100, Points: 20 * per100,
-		Unanswered: 20 * per100, Stale: 1 * per100,
-	}) {
-		if floor.Got < floor.Want {
-			t.Errorf("%s: %d, want %d at least", floor.Name, floor.Got, floor.Want)
-		}
-	}
-	for _, k := range Kinds() {
-		if f.tally.Faults[k] < 2*per100 {
-			t.Errorf("%d faults %s", f.tally.Faults[k], k)
-		}
-	}
-	s := f.stats
-	for what, n := range map[string]int{"late": s.Late, "twice": s.Duplicates, "lost": s.Lost, "sent with their source": s.Unknown,
-		"repaired": s.Repaired, "passed on": s.Passed, "quarantine": s.Quarantine, "settled": f.texts["event node settled"], "written back": f.texts["event token written back"]} {
-		if n < 20*per100 {
-			t.Errorf("%s: %d", what, n)
-		}
-	}
-}
-
-// encode leaves out tokens: two that a Locker proposes at one moment may be the other way
-// round.
-func encode(t *testing.T, r Result) []byte {
-	var b bytes.Buffer
-	for i := range r.Records {
-		r.Records[i].Token = 0
-	}
-	if err := history.WriteAll(&b, r.Header, r.Records); err != nil {
-		t.Fatal(err)
-	}
-	_, _ = fmt.Fprintf(&b, "%+v", r.Stats)
-	return b.Bytes()
-}
-
-// TestReplay plays plans again and again, on one processor and on several: each
-// history is the same to the byte, but for tokens.
+// Plans are played again and again, on one processor and on several. (Package chaos judges many more.)
 func TestReplay(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
-	for seed := range uint64(5) {
-		p := Plan(seed)
+	for _, p := range []fault.Plan{Plan(0), Plan(1), Plan(2), Plan(3), Plan(4), StackPlan(0), StackPlan(1), StackPlan(2)} {
 		if p.Work == "any" || p.Work == "permits" { // which are the same but for some ns, or for the permit that is taken
 			p.Work = "once"
 		}
-		want := encode(t, Run(t, p))
-		for i := range *repeats {
-			runtime.GOMAXPROCS([...]int{1, 2, 4}[i%3])
-			if got := encode(t, Run(t, p)); !bytes.Equal(got, want) {
-				t.Fatalf("seed %d, run %d: %s", seed, i+2, difference(got, want))
+		want := repeatable(t, p)
+		for run := range map[string]int{"sim": seeds.Some(3, 50), "stack": seeds.Some(1, 3)}[p.Tier] {
+			runtime.GOMAXPROCS([]int{2, 1, 4}[run%3])
+			for i, got := range repeatable(t, p) {
+				if got != want[i] || len(want) < 3 {
+					t.Fatalf("%s, seed %d, run %d, line %d of %d:\n%s\nwas\n%s", p.Tier, p.Seed, run+2, i+1, len(want), got, want[i])
+				}
 			}
 		}
 	}
 }
 
-// difference is the first line that is not the same.
-func difference(got, want []byte) string {
-	g, w := bytes.Split(got, []byte("\n")), bytes.Split(want, []byte("\n"))
-	at := 0
-	for at < min(len(g), len(w))-1 && bytes.Equal(g[at], w[at]) {
-		at++
+// A client that is parted from two of three nodes, or stopped, gets no lock meanwhile, and the others do.
+func TestFaultsOfClients(t *testing.T) {
+	for _, tier := range []string{"sim", "stack"} {
+		for _, what := range []string{"part 1,3", "part-in 1,3", "part-out 1,3", "stop-client"} {
+			p, err := fault.ParsePlan("tier " + tier + "\nseed 2\nnodes 3\nclients 3\nshare 1\nnames 3\nttl 300ms\nmaxttl 300ms\n" +
+				"drift 0.01\nduration 3s\npersist none\nguard on\nfencing on\nfault 1s +1s client 1 " + what)
+			if err != nil {
+				t.Fatal(err)
+			}
+			r := Run(t, p)
+			var got [3][]int // by second: the clients
+			for _, h := range r.Records {
+				if at := h.Return / time.Second; h.Kind == history.Hold && at < 3 && at == h.Call/time.Second {
+					got[at] = append(got[at], h.Client)
+				}
+			}
+			if r.Err != nil || !slices.Contains(got[0], 1) || slices.Contains(got[1], 1) || got[1] == nil || !slices.Contains(got[2], 1) {
+				t.Errorf("%s, %s: %v, locks before, meanwhile and after: %v", tier, what, r.Err, got)
+			}
+		}
 	}
-	return fmt.Sprintf("line %d of %d:\n%s\nwas\n%s", at+1, len(w), g[at], w[at])
 }

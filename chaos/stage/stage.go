@@ -6,7 +6,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
+	"math"
+	"math/rand/v2"
 	"strings"
 	"sync"
 	"time"
@@ -30,103 +31,36 @@ type Stage struct {
 	Fresh workload.Locker
 	// Left lists the keys of ours on the nodes that hold locks.
 	Left func(ctx context.Context) ([]string, error)
-	// Visitor makes a client that lives for one try, on nodes that are well.
+	// Visitor, if set, makes a client that lives for one try, on nodes that are well.
 	Visitor func() (workload.Closer, error)
 	// Scripts counts what clients had each node run until now; nil where nobody
 	// counts, so that C4 is not claimed.
 	Scripts func(ctx context.Context) ([]int64, error)
 }
 
-// Names are those that the clients of a plan contend for; those that are held
-// for long are apart.
-func Names(p fault.Plan) (names []string) {
-	for i := range p.Names {
-		name := fmt.Sprintf("chaos/%d", i+1)
-		if p.Work == "any" && i%2 > 0 { // the same but for the braces, which decide on a hash slot
-			name = "{" + names[i-1] + "}"
+// Worker makes client number (from 1) of a plan.
+func Worker(p fault.Plan, number int, locker workload.Locker, store workload.Store, log workload.Sink) *workload.Client {
+	kinds := workload.Mix[p.Work]
+	from, to := Rest(p)
+	return &workload.Client{
+		Number: number, Kind: kinds[(number-1)%len(kinds)], Names: Names(p),
+		TTL: p.TTL, Patience: 2 * p.TTL, Locker: locker, Store: store, Log: log,
+		Rand: rand.New(rand.NewPCG(p.Seed, uint64(100+number))), RestFrom: from, RestTo: to,
+		Punctual: !realTime(p) && !fault.Has(p, fault.StopClient, fault.Sleep),
+	}
+}
+
+// Workers runs the clients of a plan in this process. locker returns the one of
+// a client; clients may share it.
+func Workers(p fault.Plan, store workload.Store, log *history.Log, locker func(client int) workload.Locker) func(context.Context) {
+	return func(ctx context.Context) {
+		var wg sync.WaitGroup
+		for n := 1; n <= p.Clients; n++ {
+			wg.Go(func() { Worker(p, n, locker(n), store, log).Run(ctx) })
 		}
-		names = append(names, name)
+		wg.Wait()
 	}
-	return names
 }
-
-// every is Names and those that workloads make of them.
-func every(p fault.Plan) (names []string) {
-	for _, n := range Names(p) {
-		names = append(names, n, n+"/long")
-		if p.Work == "permits" {
-			names = append(names, workload.Semaphore(n))
-		}
-	}
-	return names
-}
-
-// Settling is how long after the end of the last fault a node may need to be
-// found back: the longest pause of a breaker, and the time to catch up.
-const Settling = 2 * time.Second
-
-// Bound is how long a name may take to be acquirable after all was healed: what
-// crashed holders left expires within a TTL, and a majority that may have
-// forgotten is in quarantine for a MaxTTL. (A clock that steps back prolongs one.)
-func Bound(p fault.Plan) time.Duration {
-	bound := p.TTL + Settling
-	if p.Work == "any" || len(p.TTLs) > 0 { // clients have TTLs of their own, up to the longest
-		bound = p.Longest() + Settling
-	}
-	if slices.ContainsFunc(p.Faults, func(f fault.Fault) bool { return f.Kind.Forgets() || f.Kind == fault.Jump }) {
-		bound += quarantine(p)
-	}
-	if realTime(p) {
-		bound += busy
-	}
-	return bound
-}
-
-// beside is for how long at most a master is served beside its replica: quarantines
-// are longer by that.
-func beside(p fault.Plan) (most time.Duration) {
-	for _, f := range p.Faults {
-		if f.Kind == fault.Failover {
-			most = max(most, f.For+p.TTL/20)
-		}
-	}
-	return most
-}
-
-// Voting is how long a node that may have forgotten locks does not vote at most.
-func Voting(p fault.Plan) time.Duration { return quarantine(p) + time.Second }
-
-func quarantine(p fault.Plan) time.Duration { return max(p.Longest(), p.Least()) + beside(p) }
-
-func realTime(p fault.Plan) bool {
-	return slices.Contains([]string{"processes", "docker", "nodes"}, p.Tier)
-}
-
-// Soon is how long a name may stay free at most that somebody wants, while a majority
-// of the nodes is well (C3): some looks of one who waits, each a tenth of a TTL after
-// the one before.
-func Soon(p fault.Plan) time.Duration {
-	if realTime(p) {
-		return p.TTL/2 + busy
-	}
-	return slices.Max(append([]time.Duration{p.TTL}, p.TTLs...)) / 2
-}
-
-// Strays is how long after an outage a request may arrive that was lost in it, and whose
-// client has ended, so that nobody releases what it takes: TCP sends it again after pauses
-// that double, the last of which is as long as the outage and a bit.
-func Strays(p fault.Plan, outage time.Duration) time.Duration {
-	ends := p.Work == "once" || p.Work == "any" || slices.ContainsFunc(p.Faults, func(f fault.Fault) bool { return f.Kind == fault.KillClient })
-	if !ends {
-		return 0
-	}
-	return outage + 5*min(p.TTL, 500*time.Millisecond)/4
-}
-
-// busy is how much longer it may take on a machine that has other things to do:
-// in real time it is only there to catch a name that is stuck. Simulated time is
-// exact.
-const busy = 10 * time.Second
 
 // Play runs the plan. ctx ends it early, and what ran until then counts. The
 // error joins what the target could not do.
@@ -139,14 +73,32 @@ func (s *Stage) Play(ctx context.Context) error {
 	s.Work(acting)
 	wg.Wait()
 
-	after := context.WithoutCancel(ctx)
-	errs = append(errs, s.loads(after))
-	for _, name := range every(s.Plan) {
-		wg.Go(func() { Recover(after, s.Fresh, name, how(name), Bound(s.Plan), s.Log) })
+	ctx = context.WithoutCancel(ctx)
+	if s.Scripts != nil {
+		scripts, err := s.Scripts(ctx)
+		errs = append(errs, err)
+		for i, n := range scripts {
+			s.Log.Add(history.Record{Kind: history.Load, Nodes: []int{i + 1}, Return: s.Log.Now(), Value: n})
+		}
+	}
+	names, stored := Expect(s.Plan)
+	for _, name := range names {
+		wg.Go(func() { Recover(ctx, s.Fresh, name, how(name), Bound(s.Plan), s.Log) })
 		time.Sleep(time.Microsecond) // no two at the same moment
 	}
 	wg.Wait()
-	errs = append(errs, s.final(after), s.leftovers(after), s.visits(after))
+	for _, name := range stored {
+		r := history.Record{Kind: history.Read, Name: name, Token: math.MaxUint64}
+		if err := s.Store.Access(ctx, &r); err != nil {
+			errs = append(errs, fmt.Errorf("the store's value for %q: %w", name, err))
+			continue
+		}
+		s.Log.Add(history.Record{Kind: history.Final, Name: name, Call: s.Log.Now(), Value: r.Value})
+	}
+	errs = append(errs, s.note(s.leftovers(ctx, names)))
+	if s.Visitor != nil {
+		errs = append(errs, s.note(s.visits(ctx, names[0])))
+	}
 	return errors.Join(errs...)
 }
 
@@ -161,42 +113,118 @@ func how(name string) workload.How {
 // Recover acquires a name within the bound, lets it go, and records both. Of a
 // semaphore it is all permits at once.
 func Recover(ctx context.Context, locker workload.Locker, name string, how workload.How, bound time.Duration, log workload.Sink) {
-	ctx, stop := context.WithTimeout(ctx, bound)
+	patience, stop := context.WithTimeout(ctx, bound)
 	defer stop()
 	r := history.Record{Kind: history.Recover, Name: name, Call: log.Now(), Outcome: history.OK, Mode: how.Mode, Permits: how.Permits}
-	k, err := locker.Lock(ctx, name, how)
-	for n := 1; n < how.Permits && err == nil; n++ {
-		var more workload.Held
-		if more, err = locker.Lock(ctx, name, how); err == nil {
-			defer func() { _ = more.Unlock(context.WithoutCancel(ctx)) }()
+	var held []workload.Held
+	for len(held) < max(how.Permits, 1) && r.Outcome == history.OK {
+		if k, err := locker.Lock(patience, name, how); err != nil {
+			r.Outcome, r.Text, r.Token = history.Fail, err.Error(), 0
+		} else {
+			held = append(held, k)
+			r.Token = held[0].Token()
 		}
 	}
 	r.Return = log.Now()
-	if err != nil {
-		r.Outcome, r.Text = history.Fail, err.Error()
-		if k != nil { // but not all permits
-			_ = k.Unlock(context.WithoutCancel(ctx))
+	for _, k := range held {
+		if err := k.Unlock(ctx); err != nil && r.Text == "" {
+			r.Text = fmt.Sprintf("unlock: %v", err)
 		}
-		log.Add(r)
-		return
-	}
-	r.Token = k.Token()
-	if err := k.Unlock(ctx); err != nil {
-		r.Text = fmt.Sprintf("unlock: %v", err)
 	}
 	log.Add(r)
 }
 
-// final records what the store came to.
-func (s *Stage) final(ctx context.Context) error {
-	var errs []error
-	for _, name := range Names(s.Plan) {
-		value, err := s.Store.Final(ctx, name)
-		if err != nil {
-			errs = append(errs, fmt.Errorf("the store's value for %q: %w", name, err))
+// note records keys that were left.
+func (s *Stage) note(keys []string, err error) error {
+	for _, key := range keys {
+		s.Log.Add(history.Record{Kind: history.Leftover, Name: key, Call: s.Log.Now()})
+	}
+	return err
+}
+
+// leftovers looks whether locks leave keys behind. What crashed clients left has
+// expired a TTL after all was healed. Then each name is used once more, and
+// nothing may remain of that for longer than a release takes: not a TTL, since by
+// then any key is gone, whoever forgot it.
+//
+// What a fault has held up may arrive only now, and a busy machine may be late. So
+// keys count when they are there each time, until the end of the bound.
+func (s *Stage) leftovers(ctx context.Context, names []string) ([]string, error) {
+	for end := time.Now().Add(2 * Bound(s.Plan)); ; {
+		time.Sleep(s.Plan.TTL)
+		for i, name := range names {
+			if strings.HasSuffix(name, "/long") {
+				continue // a lock like the others
+			}
+			// The second gives up while its requests are on their way: nodes grant it all the
+			// same, and it has to be rolled back.
+			for _, patience := range []time.Duration{s.Plan.TTL, s.Plan.TTL / 5000 * time.Duration(i+1)} {
+				bound, stop := context.WithTimeout(ctx, patience)
+				if k, err := s.Fresh.Lock(bound, name, how(name)); err == nil {
+					_ = k.Unlock(ctx)
+				}
+				stop()
+			}
+		}
+		if keys, err := s.remain(ctx); err == nil && len(keys) == 0 || time.Now().After(end) {
+			return keys, err
+		}
+	}
+}
+
+// remain waits until no key is left, for two node timeouts at most, and those are long.
+func (s *Stage) remain(ctx context.Context) ([]string, error) {
+	within := s.Plan.TTL / 4
+	for end := time.Now().Add(within); ; time.Sleep(within / 20) {
+		if keys, err := s.Left(ctx); err == nil && len(keys) == 0 || time.Now().After(end) {
+			return keys, err
+		}
+	}
+}
+
+// visits has clients come one after the other that live for one try. All nodes are
+// well and nobody holds anything, so the first gets the lock, and leaves in order:
+// nothing of it may be there when it has gone, neither for the next nor on a node.
+func (s *Stage) visits(ctx context.Context, name string) (left []string, err error) {
+	for had, end := 0, time.Now().Add(2*Soon(s.Plan)); had < 3 && err == nil && time.Now().Before(end); {
+		var ok bool
+		if ok, err = s.visit(ctx, name); !ok || err != nil {
+			time.Sleep(s.Plan.TTL / 20)
 			continue
 		}
-		s.Log.Add(history.Record{Kind: history.Final, Name: name, Call: s.Log.Now(), Value: value})
+		switch had++; {
+		case s.Plan.Tier == "sim": // each Locker looks for itself when it is closed, and knows what is a stray of others
+		case realTime(s.Plan):
+			// On a busy machine a node may do what it was asked after the client has gone.
+			// So keys count if the next clients leave some too, until the end of the bound.
+			if left, err = s.remain(ctx); len(left) > 0 {
+				had = 0
+			}
+		default:
+			if left, err = s.Left(ctx); len(left) > 0 {
+				return left, err
+			}
+		}
 	}
-	return errors.Join(errs...)
+	return left, err
+}
+
+func (s *Stage) visit(ctx context.Context, name string) (ok bool, err error) {
+	r := history.Record{Kind: history.Visit, Name: name, Call: s.Log.Now(), Outcome: history.OK}
+	v, err := s.Visitor()
+	if err != nil {
+		return false, err
+	}
+	k, err := v.Lock(ctx, name, workload.How{Try: true})
+	if err == nil {
+		r.Token = k.Token()
+		err = k.Unlock(ctx)
+	}
+	if err != nil {
+		r.Outcome, r.Text = history.Fail, err.Error()
+	}
+	err = v.Close()
+	r.Return = s.Log.Now()
+	s.Log.Add(r)
+	return r.Outcome == history.OK, err
 }

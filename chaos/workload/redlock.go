@@ -33,13 +33,27 @@ func (r Redlock) Lock(ctx context.Context, name string, how How) (Held, error) {
 	if how.Fair {
 		opts = append(opts, redlock.Fair())
 	}
+	var k *redlock.Lock
+	var err error
 	switch {
 	case len(how.With) > 0:
-		return r.set(ctx, append([]string{name}, how.With...), how, opts)
+		names := append([]string{name}, how.With...)
+		m := multilock.New(r.Locker, names...)
+		all, err := either(how, m.Lock, m.TryLock)(ctx, opts...)
+		if err != nil {
+			return nil, err
+		}
+		return set{all, names}, nil
 	case how.Way == Do:
 		return r.do(ctx, name, how, opts)
+	case how.Mode == history.Shared:
+		k, err = either(how, r.RLock, r.TryRLock)(ctx, name, opts...)
+	case how.Mode == history.Permit:
+		s := r.Semaphore(name, how.Permits)
+		k, err = either(how, s.Acquire, s.TryAcquire)(ctx, opts...)
+	default:
+		k, err = either(how, r.Locker.Lock, r.TryLock)(ctx, name, opts...)
 	}
-	k, err := r.taker(how)(ctx, name, opts...)
 	switch {
 	case err != nil:
 		return nil, err // and no *redlock.Lock in an interface
@@ -51,38 +65,11 @@ func (r Redlock) Lock(ctx context.Context, name string, how How) (Held, error) {
 	return k, nil
 }
 
-// taker is what takes a lock that is not one of a set.
-func (r Redlock) taker(how How) func(ctx context.Context, name string, opts ...redlock.LockOption) (*redlock.Lock, error) {
-	switch {
-	case how.Mode == history.Shared && how.Try:
-		return r.TryRLock
-	case how.Mode == history.Shared:
-		return r.RLock
-	case how.Mode == history.Permit:
-		return func(ctx context.Context, name string, opts ...redlock.LockOption) (*redlock.Lock, error) {
-			s := r.Semaphore(name, how.Permits)
-			if how.Try {
-				return s.TryAcquire(ctx, opts...)
-			}
-			return s.Acquire(ctx, opts...)
-		}
-	case how.Try:
-		return r.TryLock
-	}
-	return r.Locker.Lock
-}
-
-func (r Redlock) set(ctx context.Context, names []string, how How, opts []redlock.LockOption) (Held, error) {
-	m := multilock.New(r.Locker, names...)
-	lock := m.Lock
+func either[F any](how How, wait, try F) F {
 	if how.Try {
-		lock = m.TryLock
+		return try
 	}
-	k, err := lock(ctx, opts...)
-	if err != nil {
-		return nil, err
-	}
-	return set{k, names}, nil
+	return wait
 }
 
 // set is a Held of several names, which have one token.
@@ -91,8 +78,7 @@ type set struct {
 	names []string
 }
 
-func (s set) Token() uint64   { return s.Locks()[0].Token() }
-func (s set) Names() []string { return s.names }
+func (s set) Token() uint64 { return s.Locks()[0].Token() }
 
 // Refused says whether the name was held by another.
 func (Redlock) Refused(err error) bool {
@@ -109,13 +95,46 @@ func Retry(seed uint64) func(attempt int) time.Duration {
 	}
 }
 
-// Notable says whether a history has to tell of it: what the clients did is in
-// it already.
-func Notable(e redlock.Event) bool {
-	switch e.Kind {
-	case redlock.LockLost, redlock.LockForgotten, redlock.TokenWrittenBack,
-		redlock.NodeDown, redlock.NodeUp, redlock.NodeQuarantined, redlock.NodeSettled:
-		return true
+// Closer is a Locker that can be closed.
+type Closer interface {
+	Locker
+	Close() error
+}
+
+// Brief is a Locker of clients that live for one lock, as from cron: each is made for
+// it, and closed when it has let go of it, or has not got it.
+type Brief struct{ Open func() (Closer, error) }
+
+// Lock makes a client, and takes a lock with it.
+func (b Brief) Lock(ctx context.Context, name string, how How) (Held, error) {
+	l, err := b.Open()
+	if err != nil {
+		return nil, err
 	}
-	return false
+	k, err := l.Lock(ctx, name, how)
+	if err != nil {
+		return nil, errors.Join(err, l.Close())
+	}
+	return guest{k, l}, nil
+}
+
+func (Brief) Close() error           { return nil } // each client is closed when it has let go
+func (Brief) Refused(err error) bool { return Redlock{}.Refused(err) }
+
+// guest is a lock that its client does not outlive.
+type guest struct {
+	Held
+	of Closer
+}
+
+func (g guest) Unlock(ctx context.Context) error {
+	return errors.Join(g.Held.Unlock(ctx), g.of.Close())
+}
+
+// unwrap is the lock with all that it can do.
+func unwrap(k Held) Held {
+	if g, ok := k.(guest); ok {
+		return g.Held
+	}
+	return k
 }

@@ -21,26 +21,14 @@ const (
 	Moved  Way = "moved"  // detached, and resumed by its value, by another process where there is one
 )
 
-var ways = []Way{Plain, Do, Nested, Called, Moved}
-
-// Extender is a Held that can be asked for more time.
-type Extender interface {
-	Extend(context.Context) error
-	ExtendFor(context.Context, time.Duration) error
-}
-
 // do has the lock held by a function that returns when it is unlocked, or over.
 func (r Redlock) do(ctx context.Context, name string, how How, opts []redlock.LockOption) (Held, error) {
-	run := r.Do
-	if how.Try {
-		run = r.TryDo
-	}
 	got, d := make(chan done, 1), done{leave: make(chan struct{}), over: make(chan error, 1)}
 	all, end := context.WithCancel(context.WithoutCancel(ctx))
 	holds := context.AfterFunc(ctx, end) // which is for the wait alone
 	go func() {
 		defer end()
-		d.over <- run(all, name, func(ctx context.Context, k *redlock.Lock) error {
+		d.over <- either(how, r.Do, r.TryDo)(all, name, func(ctx context.Context, k *redlock.Lock) error {
 			if !holds() {
 				return ctx.Err()
 			}

@@ -7,74 +7,41 @@ package workload
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/quorumlock/redlock/chaos/history"
 )
 
-// Held is a lock that was acquired. *redlock.Lock is one.
-type Held interface {
-	Context() context.Context
-	Until() time.Time
-	Err() error
-	Token() uint64
-	Unlock(context.Context) error
-}
-
-// How says what a client wants of a lock.
-type How struct {
-	Lease time.Duration // fixed, without renewal; 0 for one that renews itself
-	Mode  history.Mode
-	// Permits of the semaphore, in that mode; With are other names that are taken
-	// at the same time, in the exclusive one.
-	Permits int
-	With    []string
-	// Those who use all of the library want more than that.
-	Try     bool // one round, without waiting
-	Fair    bool
-	MaxHold time.Duration // 0 for none
-	Way     Way
-	Pause   time.Duration // in the middle of that, as programs have it
-}
-
-// Locker takes locks for a client. Refused says whether an error of Lock means
-// that somebody else has it, as against no answer.
-type Locker interface {
-	Lock(ctx context.Context, name string, how How) (Held, error)
-	Refused(err error) bool
-}
-
-// ErrStale is what a store says to an access whose token is below one that it
-// has seen. Nothing was read or written.
-var ErrStale = errors.New("stale token")
-
-// Store is what the lock protects: a number per name. Each access carries the
-// token of the lock under which it is made; a store that checks them refuses
-// one below the largest it has seen, for reads too: a read under an old token
-// followed by a write under it, between which a newer holder has read, would
-// lose an update.
-type Store interface {
-	Read(ctx context.Context, name string, token uint64) (value, order int64, err error)
-	Write(ctx context.Context, name string, token uint64, value int64) (order int64, err error)
-	Final(ctx context.Context, name string) (value int64, err error)
-}
-
 // Kind is what a client does.
 type Kind string
 
-// The workloads. See Mix for who does which.
+// The workloads.
 const (
 	Contend Kind = "contend" // read, hold shortly, write: few names, one after the other
 	Modify  Kind = "modify"  // read, hold about a TTL long on a Lease, write
 	Renew   Kind = "renew"   // holds over many TTLs
+	Share   Kind = "share"   // readers, and writers who mostly become readers
+	Permit  Kind = "permit"  // permits of semaphores
+	Set     Kind = "set"     // two names at a time, in any order
+	Once    Kind = "once"    // one try, mostly: for clients that do not live for longer
+	Any     Kind = "any"     // locks, shared or not, in all ways that the library has
 )
 
-// Kinds are all workloads. From four clients on two of them renew: one alone
-// would have its long names for itself.
-var Kinds = []Kind{Contend, Renew, Modify, Renew}
+// Mix is the workloads of a plan's clients, one after the other, by its work. From four
+// clients on two of them renew: one alone would have its long names for itself. Beside
+// readers and sets there is always one who wants the plain lock.
+var Mix = map[string][]Kind{
+	"": {Contend, Renew, Modify, Renew}, "shared": {Share, Contend, Share}, "sets": {Set, Contend, Set},
+	"permits": {Permit}, "once": {Once}, "any": {Any},
+}
+
+// Permits is how many a semaphore has.
+const Permits = 2
+
+// Semaphore is the one beside a name.
+func Semaphore(name string) string { return name + "/permits" }
 
 // Client is one worker.
 type Client struct {
@@ -93,12 +60,13 @@ type Client struct {
 	heard    time.Duration // until when it last has
 	// From RestFrom to RestTo, as records have it, it wants nothing.
 	RestFrom, RestTo time.Duration
-	// Began, if set, is told of each lock when it has been acquired, for those
-	// who may not live to record its end.
-	Began func(k Held, r history.Record)
+	// Began, if set, is told of each hold when it begins, and Frees when it is about to be
+	// let go: for clients who may not live to record its end.
+	Began, Frees func(k Held, r history.Record)
 }
 
-// Sink takes records. *history.Log is one.
+// Sink takes records. *history.Log is one. A client asks for Now before it does anything
+// that others could see, so that is where a simulation can stop it.
 type Sink interface {
 	At(time.Time) time.Duration
 	Now() time.Duration
@@ -109,107 +77,104 @@ type Sink interface {
 func (c *Client) Run(ctx context.Context) {
 	for ctx.Err() == nil {
 		if now := c.Log.Now(); now >= c.RestFrom && now < c.RestTo {
-			idle(ctx, c.RestTo-now+c.between(0, c.TTL/20))
+			Idle(ctx, c.RestTo-now+c.between(0, c.TTL/20))
 			continue
 		}
 		c.round(ctx)
-		idle(ctx, c.between(c.TTL/200, c.TTL/20))
+		Idle(ctx, c.between(c.TTL/200, c.TTL/20))
 	}
+}
+
+// want is what a client is up to in one round.
+type want struct {
+	How
+	kind   Kind
+	name   string
+	hold   time.Duration
+	modify bool // the store's number
 }
 
 // round acquires one name, uses it, and releases it.
 func (c *Client) round(ctx context.Context) {
-	name := c.Names[c.Rand.IntN(len(c.Names))]
-	kind := c.Kind
-	if kind == Any {
-		kind = anyOf[c.Rand.IntN(len(anyOf))]
-	}
-	hold, how, modify := c.between(c.TTL/500, c.TTL/25), How{}, kind == Modify
-	switch kind {
-	case Contend:
-		switch c.Rand.IntN(6) {
-		case 0:
-			// A name that is held for long: if its holder lives on what a minority
-			// renews, this is who gets the lock beside it.
-			name += "/long"
-		case 1, 2, 3:
-			// If who modifies is late, this is whose update is lost.
-			modify = true
-		}
-	case Modify:
-		// Now and then the work takes longer than the lease.
-		hold, how = c.between(c.TTL/10, c.TTL*23/20), How{Lease: c.TTL}
-	case Renew:
-		name += "/long" // or nobody else would ever get it
-		hold = c.between(c.TTL, c.TTL*4)
-	case Share, Permit, Set:
-		name, how = c.want(kind, name)
-		if hold = c.between(c.TTL/500, c.TTL/8); c.Rand.IntN(16) == 0 {
-			hold = c.between(c.TTL, c.TTL*3/2)
-		}
-		modify = kind == Share && how.Mode == history.Exclusive && c.Rand.IntN(2) == 0
-	case Once:
-		how.Try, modify = c.Rand.IntN(4) > 0, c.Rand.IntN(2) == 0
-	}
+	w := c.draw()
 	if c.Kind == Any {
-		how = c.vary(how, hold)
+		c.vary(&w)
 	}
-	k, r := c.Acquire(ctx, name, how)
+	k, r := c.Acquire(ctx, w.name, w.How)
 	if k == nil {
 		return
 	}
-	if modify {
-		c.modify(ctx, k, name, hold)
+	if w.modify {
+		c.modify(ctx, k, w)
 	} else {
-		if how.Mode == history.Shared {
-			c.Read(ctx, name, k.Token())
+		if w.Mode == history.Shared {
+			c.Read(ctx, w.name, k.Token())
 		}
-		c.extend(ctx, k, hold)
-		c.use(ctx, k, hold)
+		if c.Kind == Any && c.oneIn(8) {
+			c.extend(ctx, k, w.hold/2)
+		}
+		c.use(ctx, k, w.hold)
 	}
-	left := c.downgrade(ctx, kind, k, r)
-	if left == nil {
-		return
+	if d, ok := unwrap(k).(Downgrader); ok && w.kind == Share && w.Mode == history.Exclusive && !c.oneIn(4) && c.holds(k) {
+		if !c.downgrade(k, d, &r) {
+			return
+		}
+		c.use(ctx, k, w.hold)
 	}
-	if left.Mode != r.Mode {
-		c.use(ctx, k, hold)
-	}
-	c.Free(k, *left)
+	c.Free(k, r)
 }
 
-// Acquire takes a lock and begins its record, for Free. If there is none it
-// records that and returns nil.
-func (c *Client) Acquire(ctx context.Context, name string, how How) (Held, history.Record) {
-	patience, stop := context.WithTimeout(ctx, c.Patience)
-	defer stop()
-	call := c.Log.Now()
-	k, err := c.Locker.Lock(patience, name, how)
-	returned := c.Log.Now() // before anything else: belief begins here
-	if err != nil {
-		r := history.Record{Kind: history.Try, Client: c.Number, Name: name, Call: call, Return: returned,
-			Outcome: history.Unknown, Text: err.Error(), Mode: how.Mode, Permits: how.Permits, Set: how.set()}
-		if c.Locker.Refused(err) {
-			r.Outcome = history.Fail
-		}
-		c.Log.Add(r)
-		return nil, r
+func (c *Client) draw() want {
+	w := want{name: pick(c, c.Names...), kind: c.Kind}
+	if w.kind == Any { // permits have plans of their own
+		w.kind = pick(c, Contend, Contend, Contend, Modify, Renew, Share, Share, Once)
 	}
-	r := history.Record{Kind: history.Hold, Client: c.Number, Name: name, Call: call, Return: returned, Token: k.Token(), Outcome: history.OK,
-		Mode: how.Mode, Permits: how.Permits, Set: how.set()}
-	if c.Began != nil {
-		for _, r := range each(k, r) {
-			c.Began(k, r)
+	w.hold = c.between(c.TTL/500, c.TTL/25)
+	switch w.kind {
+	case Contend:
+		switch c.Rand.IntN(6) {
+		case 0: // if its holder lives on what a minority renews, this is who gets the lock beside it
+			w.name += "/long"
+		case 1, 2, 3: // if who modifies is late, this is whose update is lost
+			w.modify = true
+		}
+	case Modify: // now and then the work takes longer than the lease
+		w.hold, w.Lease, w.modify = c.between(c.TTL/10, c.TTL*23/20), c.TTL, true
+	case Renew: // a name of their own, or nobody else would ever get it
+		w.name, w.hold = w.name+"/long", c.between(c.TTL, c.TTL*4)
+	case Once:
+		w.Try, w.modify = !c.oneIn(4), c.oneIn(2)
+	case Share:
+		w.Mode = pick(c, history.Exclusive, history.Shared, history.Shared, history.Shared)
+	case Permit:
+		w.name, w.Mode, w.Permits, w.Try = Semaphore(w.name), history.Permit, Permits, c.oneIn(4)
+	case Set:
+		names := slices.Clone(c.Names)
+		c.Rand.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
+		if len(names) > 1 {
+			w.name, w.With, w.Try = names[0], names[1:2], c.oneIn(4)
 		}
 	}
-	return k, r
+	if w.kind == Share || w.kind == Permit || w.kind == Set {
+		if w.hold = c.between(c.TTL/500, c.TTL/8); c.oneIn(16) {
+			w.hold = c.between(c.TTL, c.TTL*3/2)
+		}
+		w.modify = w.kind == Share && w.Mode == history.Exclusive && c.oneIn(2)
+	}
+	return w
 }
 
-// set is how many names are wanted at once, 0 for one alone.
-func (how How) set() int {
-	if len(how.With) == 0 {
-		return 0
+// vary draws in which way a lock is taken, and with which options.
+func (c *Client) vary(w *want) {
+	w.Try, w.Fair = w.Try || c.oneIn(8), c.oneIn(4)
+	if n := c.Rand.IntN(8); n == 0 && w.Lease == 0 {
+		w.MaxHold = c.between(w.hold/2, 2*w.hold+1)
+	} else if n == 1 {
+		w.Lease = c.between(c.TTL/2, c.TTL)
 	}
-	return 1 + len(how.With)
+	if w.Mode == history.Exclusive {
+		w.Way, w.Pause = pick(c, Plain, Do, Nested, Called, Moved), c.between(c.TTL/2000, c.TTL/50)
+	}
 }
 
 // use holds the lock for a while. The end of the run cuts it short.
@@ -217,91 +182,50 @@ func (c *Client) use(ctx context.Context, k Held, d time.Duration) {
 	held, stop := context.WithCancel(k.Context())
 	defer stop()
 	defer context.AfterFunc(ctx, stop)()
-	idle(held, d)
+	Idle(held, d)
 	c.heard = c.Log.Now()
 }
 
-// until is when the client stops to believe in a lock.
-func (c *Client) until(k Held) time.Duration {
-	until := c.Log.At(k.Until())
-	if c.Punctual {
-		until = max(until, c.heard)
-	}
-	return until
+// holds says whether the lock is held, when the client gets to look.
+func (c *Client) holds(k Held) bool {
+	c.Log.Now()
+	return k.Err() == nil
 }
 
 // modify adds one to the store's number, as a client without the lock's context
 // would: it looks at the lock before it writes, and then may be late all the
 // same. That is what tokens are for.
-func (c *Client) modify(ctx context.Context, k Held, name string, hold time.Duration) {
-	bound, stop := context.WithTimeout(context.WithoutCancel(ctx), 4*c.TTL)
+func (c *Client) modify(ctx context.Context, k Held, w want) {
+	bound, stop := c.bound()
 	defer stop()
-	r := c.Read(bound, name, k.Token())
+	r := c.Read(bound, w.name, k.Token())
 	if r.Outcome != history.OK {
 		return
 	}
-	believed := c.Rand.IntN(2) == 0 // this one looks, and stops when the lock is lost
-	if believed {
-		c.use(ctx, k, hold)
-		if k.Err() != nil {
-			return
-		}
-	} else {
-		idle(bound, hold)
+	if !c.oneIn(2) {
+		Idle(bound, w.hold)
+	} else if c.use(ctx, k, w.hold); k.Err() != nil { // this one looks, and stops when the lock is lost
+		return
 	}
 	c.Write(bound, r)
 }
 
-// Read reads the store's number and records it.
-func (c *Client) Read(ctx context.Context, name string, token uint64) history.Record {
-	r := history.Record{Kind: history.Read, Client: c.Number, Name: name, Token: token, Call: c.Log.Now()}
-	var err error
-	r.Value, r.Order, err = c.Store.Read(ctx, name, token)
-	return c.add(r, err)
-}
-
-// Write adds one to what was read, under the same token, and records it.
-func (c *Client) Write(ctx context.Context, read history.Record) {
-	w := history.Record{Kind: history.Write, Client: c.Number, Name: read.Name, Token: read.Token, Call: c.Log.Now(),
-		Saw: read.Value, Value: read.Value + 1}
-	var err error
-	w.Order, err = c.Store.Write(ctx, w.Name, w.Token, w.Value)
-	c.add(w, err)
-}
-
-func (c *Client) add(r history.Record, err error) history.Record {
-	r.Return = c.Log.Now()
-	switch {
-	case err == nil:
-		r.Outcome = history.OK
-	case errors.Is(err, ErrStale):
-		r.Outcome = history.Fail
-	default:
-		r.Outcome, r.Text = history.Unknown, err.Error()
-	}
-	c.Log.Add(r)
-	return r
-}
-
-// Free releases the lock and records the hold.
-func (c *Client) Free(k Held, r history.Record) {
-	r.End = c.Log.Now() // before Err: what says now that it is held was held then
-	r.How = history.Released
-	if k.Err() != nil {
-		r.How = history.Lost
-	}
-	r.Until = c.until(k)
-	// The bound is that of the library: a node timeout. This one is for locks of
-	// the ladder, which have none.
-	bound, stop := context.WithTimeout(context.Background(), 4*c.TTL)
+// extend asks for more time, after a while. What comes of it, k tells.
+func (c *Client) extend(ctx context.Context, k Held, after time.Duration) {
+	c.use(ctx, k, after)
+	bound, stop := context.WithTimeout(ctx, c.TTL)
 	defer stop()
-	if err := k.Unlock(bound); err != nil {
-		r.Text = fmt.Sprintf("unlock: %v", err)
+	if e, ok := unwrap(k).(extender); ok && c.oneIn(2) {
+		_ = e.Extend(bound)
+	} else if ok {
+		_ = e.ExtendFor(bound, c.TTL)
 	}
-	r.Freed = c.Log.Now()
-	for _, r := range each(k, r) {
-		c.Log.Add(r)
-	}
+}
+
+// bound is for what the end of the run does not cut short. The library has a bound of its own,
+// a node timeout; the locks of the ladder have none.
+func (c *Client) bound() (context.Context, context.CancelFunc) {
+	return context.WithTimeout(context.Background(), 4*c.TTL)
 }
 
 // between is a random duration, to the nanosecond: in a simulation no two
@@ -310,12 +234,14 @@ func (c *Client) between(from, to time.Duration) time.Duration {
 	return from + time.Duration(c.Rand.Int64N(int64(to-from)))
 }
 
-// idle sleeps for d or until ctx ends.
-func idle(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
+func (c *Client) oneIn(n int) bool { return c.Rand.IntN(n) == 0 }
+
+func pick[T any](c *Client, choices ...T) T { return choices[c.Rand.IntN(len(choices))] }
+
+// Idle sleeps for d, or until ctx ends.
+func Idle(ctx context.Context, d time.Duration) {
 	select {
-	case <-timer.C:
+	case <-time.After(d):
 	case <-ctx.Done():
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorumlock/redlock/chaos/bubble"
 	"github.com/quorumlock/redlock/chaos/check"
 	"github.com/quorumlock/redlock/chaos/controls"
 	"github.com/quorumlock/redlock/chaos/fault"
@@ -16,21 +15,16 @@ import (
 // found is what a seed finds on the tier of a control. Its plan is without what may break C1 with any
 // library, and its clients take exclusive locks unless the control is about others.
 func found(t *testing.T, c controls.Control, seed uint64) []check.Kind {
-	plan, run := sim.Plan, sim.Run
+	p := sim.Plan(seed)
 	if c.Search == "stack" {
-		plan, run = bubble.Plan, func(t *testing.T, p fault.Plan) (r sim.Result) {
-			b := bubble.Run(t, p)
-			r.Header, r.Records, r.Err = b.Header, b.Records, b.Err
-			return r
-		}
+		p = sim.StackPlan(seed)
 	}
-	p := plan(seed)
 	p.Work = ""
 	p.Faults = slices.DeleteFunc(p.Faults, func(f fault.Fault) bool { return !f.Kind.Inside() })
 	if change := changes[c.Name]; change != nil {
 		change(&p)
 	}
-	r := run(t, p)
+	r := sim.Run(t, p)
 	if r.Err != nil {
 		t.Errorf("seed %d: %v", seed, r.Err)
 	}

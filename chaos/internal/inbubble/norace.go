@@ -1,5 +1,0 @@
-//go:build !race
-
-package inbubble
-
-func alone() (end func()) { return func() {} }

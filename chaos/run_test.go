@@ -1,0 +1,208 @@
+package chaos
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/redlock/chaos/check"
+	"github.com/quorumlock/redlock/chaos/fault"
+	"github.com/quorumlock/redlock/chaos/history"
+	"github.com/quorumlock/redlock/chaos/report"
+	"github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+var playedNothing = Outcome{Header: history.Header{Version: history.Version}}
+
+// odd is a Player whose plans come to what play says.
+func odd(play func(fault.Plan) Outcome) Player {
+	return Player{
+		Plan: func(seed uint64, _ Config) fault.Plan {
+			return fault.Plan{Tier: "odd", Seed: seed, TTL: time.Second, Duration: 3 * time.Second, Faults: []fault.Fault{{At: time.Second}}}
+		},
+		Play: func(_ context.Context, _ *testing.T, p fault.Plan) Outcome { return play(p) },
+	}
+}
+
+// Tiers whose fourth plan is too much for them.
+func init() {
+	for tier, end := range map[Tier]func(){"panic: too much": func() { panic("too much") }, "SIGQUIT": func() { time.Sleep(time.Hour) }} {
+		p := odd(func(p fault.Plan) Outcome {
+			if p.Seed == 4 {
+				end()
+			}
+			return playedNothing
+		})
+		p.Bubble = true
+		Register(tier, p)
+	}
+}
+
+// A process that dies is a violation, and its plan is kept. One that hangs can be ended, and says where it was.
+func TestCrash(t *testing.T) {
+	defer func(was time.Duration) { grace = was }(grace)
+	grace = 500 * time.Millisecond
+	for _, why := range []string{"panic: too much", "SIGQUIT"} {
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		found, err := Run(ctx, Config{Tier: Tier(why), Seed: 1, Runs: 4, Dir: t.TempDir(), Progress: func(f *Found) {
+			if why == "SIGQUIT" && f.Runs == 3 {
+				time.AfterFunc(grace, stop) // when the fourth has begun
+			}
+		}})
+		var r report.Report
+		found.Report(&r)
+		c := found.Checks["process"]
+		if verdict, _ := r.Judge(); !errors.Is(err, ctx.Err()) || verdict != report.Violated || c == nil || c.Found != 1 || found.Runs != 4 {
+			t.Fatalf("%s: %v, %v, %d runs, %v", why, err, verdict, found.Runs, found.Err())
+		}
+		f := c.Findings[0]
+		plan, _ := os.ReadFile(f.Plan)
+		log, _ := os.ReadFile(strings.TrimSuffix(f.Plan, ".plan") + ".log")
+		if !strings.Contains(f.Text, why) || !strings.Contains(string(plan), "seed 4\n") || !strings.Contains(string(log), why) {
+			t.Errorf("%+v\n%s\n%s", f, plan, log)
+		}
+	}
+}
+
+// What is asked for is in the plan, or is refused.
+func TestFaultsThatWereAskedFor(t *testing.T) {
+	for _, tier := range []Tier{Sim, Stack, Processes} {
+		for _, kind := range []fault.Kind{fault.PowerLoss, fault.KillEmpty, fault.Jump} {
+			cfg := Config{Tier: tier, Faults: []fault.Kind{kind}}
+			if !slices.Contains(Kinds(tier), kind) {
+				if _, err := Run(t.Context(), cfg); !strings.Contains(fmt.Sprint(err), string(kind)) {
+					t.Errorf("%s on %s: error %v", kind, tier, err)
+				}
+				continue
+			}
+			for seed := range uint64(12) {
+				p := players[tier].Plan(seed, cfg)
+				other := fault.Has(p, Without(fault.Kinds(), kind)...)
+				if len(p.Faults) == 0 && tier != Sim || other || kind == fault.PowerLoss && tier == Processes && p.Persist == "none" {
+					t.Errorf("%s on %s, seed %d:\n%v", kind, tier, seed, p)
+				}
+			}
+		}
+	}
+}
+
+// A run that took no lock, or broke nothing, proves nothing, whether or not its caller has thought of that.
+func TestLeastFloors(t *testing.T) {
+	const calm = "tier sim\nnodes 1\nclients 1\nnames 1\nttl 1s\nduration 1s"
+	for name, c := range map[string]struct {
+		Config
+		got check.Tally
+		ok  bool
+	}{
+		"nothing":        {},
+		"no faults":      {got: check.Tally{Holds: 99}},
+		"no locks":       {got: check.Tally{Injected: 9}},
+		"enough":         {got: check.Tally{Holds: 99, Injected: 9}, ok: true},
+		"floors of his":  {Config{Floors: check.Tally{Holds: 9}}, check.Tally{Holds: 99}, true},
+		"plan without":   {Config{Plan: calm}, check.Tally{Holds: 99}, true},
+		"plan with some": {Config{Plan: calm + "\nfault 1s node 1 flush"}, check.Tally{Holds: 99}, false},
+	} {
+		f := newFound(c.Config, Player{})
+		if f.Stats.Tally = c.got; (f.Err() == nil) != c.ok {
+			t.Errorf("%s: %v", name, f.Err())
+		}
+	}
+}
+
+// On a machine on which too little happens, plans get more time.
+func TestSlowMachine(t *testing.T) {
+	for tier, want := range map[Tier]string{Processes: "[1s 2s 4s 8s 8s]", Nodes: "[1s 1s 1s 1s 1s]"} {
+		var ttls []time.Duration
+		enough(t.Context(), t, Config{Tier: tier, Floors: check.Tally{Holds: 1}}, odd(func(p fault.Plan) Outcome {
+			if ttls = append(ttls, p.TTL); p.Duration != 3*p.TTL || p.Faults[0].At != p.TTL {
+				t.Errorf("%v", p)
+			}
+			return playedNothing
+		}))
+		if fmt.Sprint(ttls) != want {
+			t.Errorf("%s: TTLs %v, want %v", tier, ttls, want)
+		}
+	}
+}
+
+// Where no plan can be played, as without an image for Docker, a run gives up.
+func TestGivesUp(t *testing.T) {
+	p := odd(func(p fault.Plan) Outcome { return map[uint64]Outcome{2: playedNothing}[p.Seed] })
+	if f := play(t.Context(), nil, Config{Runs: 100}, p); f.Runs != 3+hopeless {
+		t.Errorf("%d plans, want %d", f.Runs, 3+hopeless)
+	}
+}
+
+// A night in which all goes wrong leaves so much, and not a full disk.
+func TestKeepsFew(t *testing.T) {
+	cfg, p := Config{Dir: t.TempDir(), Runs: 2, Keep: 3}, odd(func(fault.Plan) Outcome { return playedNothing })
+	all := play(t.Context(), nil, cfg, p)
+	again := all.Next(cfg)
+	again.Seed = 0 // whose files are there
+	all.Add(play(t.Context(), nil, again, p))
+	files, err := os.ReadDir(cfg.Dir)
+	if all.Runs != 4 || all.Kept != 3 || len(files) != 6 || err != nil || all.Next(cfg).Dir != "" || all.Next(cfg).Seed != 4 {
+		t.Errorf("%d kept of %d, %v, %v", all.Kept, all.Runs, files, err)
+	}
+}
+
+func TestJudgeFindsNothingHere(t *testing.T) {
+	t.Parallel()
+	const ttl = 400 * time.Millisecond
+	fleet := redlocktest.New(t, 3)
+	locker, err := redlock.New(fleet.Clients(), redlock.WithTTL(ttl), redlock.WithMinQuarantine(ttl), redlock.WithNodeTimeout(ttl/8))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer locker.Close()
+	found, err := Judge(t.Context(), fleet, Config{TTL: ttl, Dir: Dir(t), Faults: []fault.Kind{fault.KillEmpty}}, Subject{
+		Tokens: true,
+		Take: func(ctx context.Context, key string, ttl time.Duration) (*Taken, error) {
+			k, err := locker.Lock(ctx, key, redlock.TTL(ttl))
+			if err != nil {
+				return nil, err
+			}
+			return &Taken{Unlock: k.Unlock, Until: k.Until, Lost: k.Context().Done(), Token: k.Token()}, nil
+		},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	judge(t, found)
+}
+
+// Judge finds two holders where nothing keeps them apart, and says how to play that again.
+// A lock that cannot be released is a mistake of its author, and named as such.
+func TestJudgeFinds(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	for taken, wants := range map[*Taken][]string{
+		{Unlock: func(context.Context) error { return nil }}: {
+			"was granted the lock", "chaos.Load(" + strconv.Quote(filepath.Join(dir, "nodes-0.plan")),
+		},
+		{}:  {"without Unlock"},
+		nil: {"without Unlock"},
+	} {
+		cfg := Config{TTL: 50 * time.Millisecond, Floors: check.Tally{Injected: 1}}
+		if len(wants) > 1 {
+			cfg.Dir = dir
+		}
+		found, err := Judge(t.Context(), redlocktest.New(t, 1), cfg, Subject{
+			Take: func(context.Context, string, time.Duration) (*Taken, error) { return taken, nil },
+		})
+		for _, want := range wants {
+			if err != nil || !strings.Contains(fmt.Sprint(found.Err()), want) {
+				t.Errorf("%v, %v, want %q", err, found.Err(), want)
+			}
+		}
+	}
+}

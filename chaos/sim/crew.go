@@ -1,0 +1,292 @@
+package sim
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"math/rand/v2"
+	"runtime"
+	"slices"
+	"time"
+
+	"github.com/quorumlock/redlock/chaos/fault"
+	"github.com/quorumlock/redlock/chaos/history"
+	"github.com/quorumlock/redlock/chaos/stage"
+	"github.com/quorumlock/redlock/chaos/workload"
+	"github.com/quorumlock/redlock/redlock"
+)
+
+// process is what clients have in common that live and die together: a Locker, or one for each lock.
+//
+// When it is killed nothing leaves it and nothing reaches it any more. While it is stopped
+// the timers of its Locker go on, as they would not. But whatever they start leaves when
+// it continues, and nothing that reaches it has an effect before: that is how a process
+// looks that was stopped between a look at the clock and the sending.
+type process struct {
+	w       *world
+	number  int             // from 1; 0 is the suite's own, which nothing befalls
+	life    context.Context // ends when it is killed
+	die     context.CancelFunc
+	gate    chan struct{}    // nil unless it is stopped; closed when it continues
+	later   []func(turn int) // what comes in or goes out then
+	cuts    []cuts           // by node, from 1
+	clients []*client
+}
+
+func (w *world) newProcess(number int) *process {
+	p := &process{w: w, number: number, cuts: make([]cuts, w.plan.Nodes+1)}
+	p.life, p.die = context.WithCancel(context.Background())
+	return p
+}
+
+func (p *process) dead() bool { return p.life.Err() != nil }
+
+// cuts is how many faults make requests vanish on their way in to a node, and replies on theirs out.
+type cuts struct{ in, out int }
+
+// count takes a fault in (by 1) or out (by -1). One that began with the process before was never in.
+func (c *cuts) count(kind fault.Kind, by int) {
+	if kind != fault.CutOut && kind != fault.PartOut {
+		c.in = max(0, c.in+by)
+	}
+	if kind != fault.CutIn && kind != fault.PartIn {
+		c.out = max(0, c.out+by)
+	}
+}
+
+// apart keeps things from happening at the same moment: neither among themselves nor at a whole millisecond.
+func apart(i int) time.Duration { return time.Duration(1009 * i) }
+
+// processOf is the number of a client's process.
+func (w *world) processOf(client int) int { return 1 + (client-1)/w.share }
+
+// work runs all clients until ctx ends, and returns when they hold nothing.
+func (w *world) work(ctx context.Context) {
+	w.ctx, w.crew = ctx, make(map[int]*process)
+	for number := 1; number <= w.processOf(w.plan.Clients); number++ {
+		time.Sleep(apart(number))
+		w.launch(number)
+	}
+	<-ctx.Done()
+	w.wg.Wait()
+}
+
+// launch starts a process with its clients, unless the run is over.
+func (w *world) launch(number int) {
+	p := w.newProcess(number)
+	var locks workload.Locker = workload.Brief{Open: p.visitor}
+	var err error
+	if !stage.IsBrief(w.plan, number) {
+		locks, err = p.open()
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	switch {
+	case w.ctx.Err() != nil:
+	case err != nil && stage.TooLong(w.plan, err.Error()): // it is started again and again, until MaxTTL is raised
+		w.wg.Go(func() {
+			time.Sleep(w.plan.TTL + apart(number))
+			w.launch(number)
+		})
+	case err != nil:
+		w.errs = append(w.errs, err)
+	default:
+		w.crew[number] = p
+		for n := (number-1)*w.share + 1; n <= min(number*w.share, w.plan.Clients); n++ {
+			p.employ(n, locks)
+		}
+	}
+}
+
+// befall begins (by 1) or ends (by -1) a fault of a client.
+func (w *world) befall(f fault.Fault, by int) {
+	w.mu.Lock()
+	p := w.crew[w.processOf(f.Client)]
+	then := func() {}
+	switch {
+	case p == nil || p.dead(): // with another client of it, and the next is still starting
+	case f.Kind == fault.KillClient:
+		p.die()
+		then = p.replace
+	case f.Kind != fault.StopClient:
+		for _, n := range f.Nodes {
+			p.cuts[n].count(f.Kind, by)
+		}
+	case by < 0:
+		then = p.proceed
+	case p.gate == nil:
+		p.gate = make(chan struct{})
+	}
+	w.mu.Unlock()
+	then()
+}
+
+// replace records what the clients of a process held that was killed, and starts the next.
+func (p *process) replace() {
+	for _, c := range p.clients {
+		p.w.mu.Lock()
+		held, holds := c.held, maps.Clone(c.holds)
+		p.w.mu.Unlock()
+		for _, r := range holds {
+			r.How, r.Until, r.End = history.Crashed, c.At(held.Until()), cmp.Or(r.End, c.Log.Now())
+			c.Log.Add(r)
+		}
+	}
+	p.proceed()
+	p.w.launch(p.number)
+}
+
+// proceed continues a process, if it is stopped.
+func (p *process) proceed() {
+	p.w.mu.Lock()
+	gate, later := p.gate, p.later
+	p.gate, p.later = nil, nil
+	p.w.mu.Unlock()
+	for turn, run := range later {
+		run(turn)
+	}
+	if gate != nil {
+		close(gate)
+	}
+}
+
+// client is a worker in a process, and its workload.Sink.
+type client struct {
+	*history.Log
+	p      *process
+	number int
+	held   workload.Held
+	holds  map[string]history.Record // by name: those whose end is not recorded
+}
+
+// employ starts client n. (With w.mu held.)
+func (p *process) employ(n int, locks workload.Locker) {
+	w := p.w
+	w.born++
+	c := &client{Log: w.log, p: p, number: n, holds: make(map[string]history.Record)}
+	p.clients = append(p.clients, c)
+	worker, ttl := stage.Worker(w.plan, n, locks, w.store, c), w.plan.TTLOf(p.number)
+	worker.TTL, worker.Patience, worker.Began, worker.Frees = ttl, 2*ttl, c.has, c.has
+	worker.Rand = rand.New(rand.NewPCG(w.plan.Seed, uint64(100*w.born+n)))
+	ctx, end := context.WithCancel(p.life)
+	context.AfterFunc(w.ctx, func() {
+		time.Sleep(apart(n+1) + 500) // nor when a lock that it holds is renewed
+		end()
+	})
+	w.wg.Go(func() {
+		time.Sleep(time.Duration(worker.Rand.Int64N(int64(w.plan.TTL / 20))))
+		worker.Run(ctx)
+	})
+}
+
+// Now waits while the process is stopped. Who was killed does not return from it, and so does nothing any more.
+func (c *client) Now() time.Duration {
+	for !c.p.dead() {
+		c.p.w.mu.Lock()
+		gate := c.p.gate
+		c.p.w.mu.Unlock()
+		if gate == nil {
+			return c.Log.Now()
+		}
+		<-gate
+		time.Sleep(apart(c.number + 1))
+	}
+	runtime.Goexit()
+	return 0
+}
+
+func (c *client) has(k workload.Held, r history.Record) {
+	c.p.w.mu.Lock()
+	defer c.p.w.mu.Unlock()
+	c.held, c.holds[r.Name] = k, r
+}
+
+func (c *client) Add(r history.Record) {
+	c.p.w.mu.Lock()
+	defer c.p.w.mu.Unlock()
+	if r.Kind == history.Hold {
+		delete(c.holds, r.Name)
+	}
+	c.Log.Add(r)
+}
+
+// locker is a Locker of a process, with connections of its own.
+type locker struct {
+	workload.Redlock
+	p      *process
+	closed func() // nil when it has been called
+	strays bool   // a lock was detached, which may leave keys where nobody resumes it
+}
+
+func (p *process) open() (*locker, error) {
+	l := &locker{p: p}
+	inner, closed, err := p.w.connect(l, append(stage.Options(p.w.plan, p.number), redlock.WithObserver(p.observe)))
+	if err != nil {
+		closed()
+		return nil, err
+	}
+	p.w.mu.Lock()
+	defer p.w.mu.Unlock()
+	l.Redlock, l.closed = workload.Redlock{Locker: inner, Heir: l.heir}, closed
+	p.w.lockers = append(p.w.lockers, l)
+	context.AfterFunc(p.life, func() { _ = l.Close() }) // until then it goes on by itself, unheard
+	return l, nil
+}
+
+func (p *process) visitor() (workload.Closer, error) { return p.open() }
+
+// heir is the Locker of another process that lives on, if there is one.
+func (l *locker) heir() *redlock.Locker {
+	w := l.p.w
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, other := range w.lockers {
+		if n := other.p.number; n != l.p.number && n > 0 && !other.p.dead() && other.closed != nil && !stage.IsBrief(w.plan, n) {
+			return other.Locker
+		}
+	}
+	return l.Locker
+}
+
+func (l *locker) Lock(ctx context.Context, name string, how workload.How) (workload.Held, error) {
+	k, err := l.Redlock.Lock(ctx, name, how)
+	l.p.w.mu.Lock()
+	defer l.p.w.mu.Unlock()
+	l.strays = l.strays || how.Way == workload.Moved
+	if how.Way == workload.Moved && err == nil { // another process has it now, and would renew it for ever
+		context.AfterFunc(l.p.life, func() { _ = k.Unlock(context.Background()) })
+	}
+	return k, err
+}
+
+func (l *locker) Close() error {
+	time.Sleep(2 * slots) // not at the moment at which a node has given up on something
+	err := l.Locker.Close()
+	l.p.w.mu.Lock()
+	closed := l.closed
+	l.closed = nil
+	l.p.w.mu.Unlock()
+	if closed != nil {
+		closed()
+	}
+	return err
+}
+
+// notable is what a history has to tell of: what the clients did is in it already.
+var notable = []redlock.EventKind{
+	redlock.LockLost, redlock.LockForgotten, redlock.TokenWrittenBack,
+	redlock.NodeDown, redlock.NodeUp, redlock.NodeQuarantined, redlock.NodeSettled,
+}
+
+func (p *process) observe(_ context.Context, e redlock.Event) {
+	if p.dead() || !slices.Contains(notable, e.Kind) {
+		return
+	}
+	r := history.Record{Kind: history.Event, Name: e.Name, Token: e.Token, Text: string(e.Kind)}
+	if i := slices.Index(p.w.addrs, e.Node); i >= 0 {
+		r.Nodes = []int{i + 1}
+	}
+	p.w.mu.Lock()
+	defer p.w.mu.Unlock()
+	p.w.record(r)
+}

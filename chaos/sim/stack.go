@@ -1,0 +1,226 @@
+package sim
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"net"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/maintnotifications"
+
+	"github.com/quorumlock/redlock/chaos/fault"
+	"github.com/quorumlock/redlock/chaos/procs"
+	"github.com/quorumlock/redlock/chaos/workload"
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+// stack is the fleet of embedded nodes.
+type stack struct {
+	procs.Nodes
+	w       *world
+	lockers uint64  // that were made
+	sent    []int64 // scripts, by node
+	backups [][]any // by node: what saveLua has returned
+}
+
+func newStack(w *world) (*stack, error) {
+	opts := []redlocktest.Option{redlocktest.Piped(), redlocktest.Tapped()}
+	if w.plan.Persist != "none" {
+		opts = append(opts, redlocktest.Persist(redlocktest.Always))
+	}
+	fleet, err := redlocktest.Start(w.plan.Nodes, opts...)
+	if err != nil {
+		return nil, err
+	}
+	s := &stack{Nodes: procs.Nodes{Fleet: fleet}, w: w, sent: make([]int64, fleet.Len()), backups: make([][]any, fleet.Len())}
+	for i, n := range fleet.Nodes() {
+		n.Delay(s.distance(i + 1))
+		w.addrs = append(w.addrs, n.Addr())
+	}
+	w.share, w.result.Header.Server = 1+int(w.plan.Seed%2), "miniredis"
+	return s, nil
+}
+
+// distance is how long a packet takes to a node when nothing is wrong: no two answer at the same time.
+func (s *stack) distance(number int) time.Duration {
+	return time.Duration(number)*(s.w.plan.TTL/1500) + time.Duration(7*number-6)*time.Microsecond
+}
+
+func (s *stack) close() { s.Fleet.Close() }
+
+func (s *stack) left(ctx context.Context) ([]string, error) {
+	return procs.Left(ctx, procs.Admins(s.Fleet))
+}
+
+func (s *stack) scripts(context.Context) ([]int64, error) {
+	s.w.mu.Lock()
+	defer s.w.mu.Unlock()
+	return slices.Clone(s.sent), nil
+}
+
+// Embedded nodes write no files, so scripts copy their data: strings and sorted sets, which
+// is all that the library keeps. For each key: its name, type, end in ms or 0, and value.
+const (
+	saveLua = `local time = redis.call('TIME')
+local now = time[1] * 1000 + math.floor(time[2] / 1000)
+local all = {}
+for _, key in ipairs(redis.call('KEYS', '*')) do
+  local kind, left = redis.call('TYPE', key).ok, redis.call('PTTL', key)
+  local value = kind == 'string' and {redis.call('GET', key)} or redis.call('ZRANGE', key, 0, -1, 'WITHSCORES')
+  all[#all + 1] = cjson.encode({key, kind, string.format('%.0f', left < 0 and 0 or now + left), value})
+end
+return all`
+	restoreLua = `for _, text in ipairs(ARGV) do
+  local key, kind, ends, value = unpack(cjson.decode(text))
+  if kind == 'string' then
+    redis.call('SET', key, value[1])
+  end
+  for i = 2, #value, 2 do
+    redis.call('ZADD', key, value[i], value[i - 1])
+  end
+  if ends ~= '0' then
+    redis.call('PEXPIREAT', key, ends)
+  end
+end
+return 1`
+)
+
+func (s *stack) Begin(ctx context.Context, f fault.Fault, number int) (err error) {
+	switch {
+	case f.Kind == fault.Slow:
+		f.By += s.distance(number)
+	case f.Kind == fault.Restore:
+		f.Kind = fault.KillEmpty
+	case f.Kind == fault.Backup && fault.Has(s.w.plan, fault.Restore) && s.Fleet.Node(number-1).Running():
+		var data []any
+		data, err = s.Fleet.Node(number-1).Client().Eval(ctx, saveLua, nil).Slice()
+		s.w.mu.Lock()
+		s.backups[number-1] = data
+		s.w.mu.Unlock()
+	}
+	return errors.Join(err, s.Nodes.Begin(ctx, f, number))
+}
+
+func (s *stack) End(ctx context.Context, f fault.Fault, number int) error {
+	switch n := s.Fleet.Node(number - 1); f.Kind {
+	case fault.Slow:
+		n.Delay(s.distance(number))
+		return nil
+	case fault.Restore: // no client sees it empty: this takes no time, and their way to it does
+		s.w.mu.Lock()
+		data := s.backups[number-1]
+		s.w.mu.Unlock()
+		return errors.Join(n.RestartEmpty(), n.Client().Eval(ctx, restoreLua, nil, data...).Err())
+	}
+	return s.Nodes.End(ctx, f, number)
+}
+
+func (s *stack) connect(l *locker, opts []redlock.Option) (*redlock.Locker, func(), error) {
+	var clients []redis.UniversalClient
+	for i, n := range s.Fleet.Nodes() {
+		o := n.Options()
+		dial := o.Dialer
+		o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
+			c, err := dial(ctx, network, addr)
+			if err != nil {
+				return node.NoConn{Err: err}, nil
+			}
+			return &pipe{Conn: c, s: s, p: l.p, node: i + 1, closed: make(chan struct{})}, nil
+		}
+		o.PoolSize, o.MaxRetries, o.ContextTimeoutEnabled = 4, -1, true
+		o.ReadBufferSize, o.WriteBufferSize = 4096, 4096 // a run makes hundreds of connections
+		o.MaintNotificationsConfig = &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}
+		clients = append(clients, redis.NewClient(o))
+	}
+	s.w.mu.Lock()
+	s.lockers++
+	retry := workload.Retry(s.w.plan.Seed*1000 + s.lockers)
+	s.w.mu.Unlock()
+	locker, err := redlock.New(clients, append(opts, redlock.WithRetry(retry))...)
+	return locker, func() {
+		for _, c := range clients {
+			_ = c.Close()
+		}
+	}, err
+}
+
+// pipe is one connection of a process to an embedded node.
+type pipe struct {
+	net.Conn
+	s       *stack
+	p       *process
+	node    int
+	once    sync.Once
+	closed  chan struct{}
+	in, out bool // requests were lost, or replies: none comes through any more
+}
+
+// eval is in each command that runs a script, and in hardly anything else.
+var eval = []byte("\r\neval")
+
+// Write keeps what a stopped process writes for later, and throws away what leads nowhere.
+func (c *pipe) Write(b []byte) (int, error) {
+	c.p.w.mu.Lock()
+	c.s.sent[c.node-1] += int64(bytes.Count(b, eval))
+	c.in = c.in || c.p.dead() || c.p.cuts[c.node].in > 0
+	passes := !c.in && c.p.gate == nil
+	if !c.in && !passes {
+		kept := bytes.Clone(b)
+		c.p.later = append(c.p.later, func(int) {
+			if !c.p.dead() {
+				_, _ = c.Conn.Write(kept) // whoever reads finds out
+			}
+		})
+	}
+	c.p.w.mu.Unlock()
+	if passes {
+		return c.Conn.Write(b)
+	}
+	return len(b), nil
+}
+
+// Read lets a stopped process wait for what has come, and does not find what was lost.
+func (c *pipe) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	for {
+		c.p.w.mu.Lock()
+		c.out = c.out || c.p.dead() || c.p.cuts[c.node].out > 0
+		lost, gate := c.out, c.p.gate
+		c.p.w.mu.Unlock()
+		switch {
+		case lost && err == nil:
+			n, err = c.Conn.Read(b)
+		case lost:
+			return 0, err
+		case gate == nil:
+			return n, err
+		default:
+			select {
+			case <-gate:
+			case <-c.closed:
+				return 0, net.ErrClosed
+			}
+		}
+	}
+}
+
+func (c *pipe) Close() error {
+	c.once.Do(func() { close(c.closed) })
+	return c.Conn.Close()
+}
+
+// SyscallConn is what go-redis asks whether an idle connection is still open.
+func (c *pipe) SyscallConn() (syscall.RawConn, error) {
+	if s, ok := c.Conn.(syscall.Conn); ok {
+		return s.SyscallConn()
+	}
+	return nil, io.EOF
+}

@@ -1,0 +1,136 @@
+package stage
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorumlock/redlock/chaos/fault"
+	"github.com/quorumlock/redlock/chaos/history"
+	"github.com/quorumlock/redlock/chaos/workload"
+	"github.com/quorumlock/redlock/redlock"
+)
+
+// Header is that of a plan for this library.
+func Header(p fault.Plan) history.Header {
+	return history.Header{Version: history.Version, Plan: p.String(), Lock: "redlock", Tokens: p.Fencing, Leases: p.Inside(), Progress: true}
+}
+
+// Options are those that a plan gives to the Locker of a process. Process 0 bootstraps the
+// fleet, so it always knows the MaxTTL.
+func Options(p fault.Plan, process int) []redlock.Option {
+	opts := []redlock.Option{redlock.WithTTL(p.TTLOf(process)), redlock.WithMinQuarantine(p.Least()), redlock.WithDrift(p.Drift)}
+	if process == 0 || len(p.TTLs) == 0 {
+		opts = append(opts, redlock.WithMaxTTL(p.MaxTTL))
+	}
+	if !p.Guard {
+		opts = append(opts, redlock.WithoutRestartGuard())
+	}
+	if !p.Fencing {
+		opts = append(opts, redlock.WithoutFencing())
+	}
+	return opts
+}
+
+// TooLong says whether an error, of which histories have only the text, refuses a TTL above
+// the MaxTTL in a plan where that may be.
+func TooLong(p fault.Plan, text string) bool {
+	return len(p.TTLs) > 0 && strings.Contains(text, "above the MaxTTL")
+}
+
+// IsBrief says whether the clients of a process, counted from 1, live for one lock each.
+func IsBrief(p fault.Plan, process int) bool {
+	return p.Work == "once" || p.Work == "any" && (p.Seed+uint64(process))%4 == 0
+}
+
+// Rest is when nobody wants anything.
+func Rest(p fault.Plan) (from, to time.Duration) { return p.Duration / 3, p.Duration/3 + p.Rest }
+
+// Names are those that the clients of a plan contend for; those that are held
+// for long are apart.
+func Names(p fault.Plan) (names []string) {
+	for i := range p.Names {
+		name := fmt.Sprintf("chaos/%d", i+1)
+		if p.Work == "any" && i%2 > 0 { // the same but for the braces, which decide on a hash slot
+			name = "{" + names[i-1] + "}"
+		}
+		names = append(names, name)
+	}
+	return names
+}
+
+// Expect is what the last phase of a plan records when it is whole: a Recover for each of
+// Names and of those that workloads make of them, and a Final for each of Names.
+func Expect(p fault.Plan) (recovers, finals []string) {
+	for _, n := range Names(p) {
+		recovers = append(recovers, n, n+"/long")
+		if p.Work == "permits" {
+			recovers = append(recovers, workload.Semaphore(n))
+		}
+	}
+	return recovers, Names(p)
+}
+
+// Settling is how long after the end of the last fault a node may need to be
+// found back: the longest pause of a breaker, and the time to catch up.
+const Settling = 2 * time.Second
+
+// Bound is how long a name may take to be acquirable after all was healed: what
+// crashed holders left expires within a TTL, and a majority that may have
+// forgotten is in quarantine for a MaxTTL. (A clock that steps back prolongs one.)
+func Bound(p fault.Plan) time.Duration {
+	bound := p.TTL
+	if p.Work == "any" || len(p.TTLs) > 0 { // clients have TTLs of their own, up to the longest
+		bound = p.Longest()
+	}
+	if slices.ContainsFunc(p.Faults, func(f fault.Fault) bool { return f.Kind.Forgets() || f.Kind == fault.Jump }) {
+		bound += quarantine(p)
+	}
+	return bound + Settling + busy(p)
+}
+
+// Beside is for how long at most a master is served beside its replica, and a bit.
+func Beside(p fault.Plan) (most time.Duration) {
+	for _, f := range p.Faults {
+		if f.Kind == fault.Failover {
+			most = max(most, f.For+p.TTL/20)
+		}
+	}
+	return most
+}
+
+func quarantine(p fault.Plan) time.Duration { return max(p.Longest(), p.Least()) + Beside(p) }
+
+// Voting is how long a node that may have forgotten locks does not vote at most.
+func Voting(p fault.Plan) time.Duration { return quarantine(p) + time.Second }
+
+// Soon is how long a name may stay free at most that somebody wants, while a majority
+// of the nodes is well (C3): some looks of one who waits, each a tenth of a TTL after
+// the one before.
+func Soon(p fault.Plan) time.Duration {
+	return slices.Max(append([]time.Duration{p.TTL}, p.TTLs...))/2 + busy(p)
+}
+
+// Strays is how long after an outage a request may arrive that was lost in it, and whose
+// client has ended, so that nobody releases what it takes: TCP sends it again after pauses
+// that double, the last of which is as long as the outage and a bit.
+func Strays(p fault.Plan, outage time.Duration) time.Duration {
+	if p.Work != "once" && p.Work != "any" && !fault.Has(p, fault.KillClient) {
+		return 0
+	}
+	return outage + 5*min(p.TTL, 500*time.Millisecond)/4
+}
+
+func realTime(p fault.Plan) bool {
+	return slices.Contains([]string{"processes", "docker", "nodes"}, p.Tier)
+}
+
+// busy is how much longer all may take on a machine that has other things to do: in real
+// time a bound is only there to catch a name that is stuck. Simulated time is exact.
+func busy(p fault.Plan) time.Duration {
+	if realTime(p) {
+		return 10 * time.Second
+	}
+	return 0
+}

@@ -1,0 +1,155 @@
+package workload
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/quorumlock/redlock/chaos/history"
+)
+
+// Held is a lock that was acquired. *redlock.Lock is one.
+type Held interface {
+	Context() context.Context
+	Until() time.Time
+	Err() error
+	Token() uint64
+	Unlock(context.Context) error
+}
+
+// Downgrader is a Held that can become a shared one.
+type Downgrader interface{ Downgrade(context.Context) error }
+
+// extender is a Held that can be asked for more time.
+type extender interface {
+	Extend(context.Context) error
+	ExtendFor(context.Context, time.Duration) error
+}
+
+// How says what a client wants of a lock.
+type How struct {
+	Lease   time.Duration // fixed, without renewal; 0 for one that renews itself
+	Mode    history.Mode
+	Permits int      // of the semaphore, in that mode
+	With    []string // other names that are taken at the same time, in the exclusive one
+	Try     bool     // one round, without waiting
+	Fair    bool
+	MaxHold time.Duration // 0 for none
+	Way     Way
+	Pause   time.Duration // in the middle of that, as programs have it
+}
+
+// Locker takes locks for a client. Refused says whether an error of Lock means
+// that somebody else has it, as against no answer.
+type Locker interface {
+	Lock(ctx context.Context, name string, how How) (Held, error)
+	Refused(err error) bool
+}
+
+// Acquire takes a lock and begins its record, for Free. If there is none it
+// records that and returns nil.
+func (c *Client) Acquire(ctx context.Context, name string, how How) (Held, history.Record) {
+	r := history.Record{Client: c.Number, Name: name, Mode: how.Mode, Permits: how.Permits}
+	if len(how.With) > 0 {
+		r.Set = 1 + len(how.With)
+	}
+	patience, stop := context.WithTimeout(ctx, c.Patience)
+	defer stop()
+	r.Call = c.Log.Now()
+	k, err := c.Locker.Lock(patience, name, how)
+	r.Return = c.Log.Now() // before anything else: belief begins here
+	if err != nil {
+		r.Kind, r.Outcome, r.Text = history.Try, history.Unknown, err.Error()
+		if c.Locker.Refused(err) {
+			r.Outcome = history.Fail
+		}
+		c.Log.Add(r)
+		return nil, r
+	}
+	r.Kind, r.Outcome, r.Token = history.Hold, history.OK, k.Token()
+	tell(c.Began, k, r)
+	return k, r
+}
+
+// Free releases the lock and records the hold.
+func (c *Client) Free(k Held, r history.Record) {
+	r.End, r.How = c.Log.Now(), history.Released // before Err: what says now that it is held was held then
+	if k.Err() != nil {
+		r.How = history.Lost
+	}
+	r.Until = c.until(k)
+	tell(c.Frees, k, r)
+	bound, stop := c.bound()
+	defer stop()
+	if err := k.Unlock(bound); err != nil {
+		r.Text = fmt.Sprintf("unlock: %v", err)
+	}
+	r.Freed = c.Log.Now()
+	tell(func(_ Held, r history.Record) { c.Log.Add(r) }, k, r)
+}
+
+// downgrade makes a reader of a writer, whose record it ends: r is that of the reader then.
+// If it fails, nothing is held any more.
+func (c *Client) downgrade(k Held, d Downgrader, r *history.Record) (ok bool) {
+	writer := *r
+	writer.Until, writer.End, writer.How = c.until(k), c.Log.Now(), history.Released // nobody believes in writing from now on
+	tell(c.Frees, k, writer)
+	bound, stop := c.bound()
+	defer stop()
+	err := d.Downgrade(bound)
+	if err != nil {
+		writer.How, writer.Text = history.Lost, fmt.Sprintf("downgrade: %v", err)
+		_ = k.Unlock(bound)
+	}
+	writer.Freed = c.Log.Now()
+	if c.Log.Add(writer); err != nil {
+		return false
+	}
+	r.Mode, r.Call, r.Return, r.Token = history.Shared, writer.End, writer.End, k.Token() // no writer comes in between
+	tell(c.Began, k, *r)
+	return true
+}
+
+// tell gives the records of a hold, one for each name, to whom there is.
+func tell(whom func(Held, history.Record), k Held, r history.Record) {
+	names := []string{r.Name}
+	if s, ok := k.(set); ok {
+		names = s.names
+	}
+	for _, r.Name = range names {
+		if whom != nil {
+			whom(k, r)
+		}
+	}
+}
+
+// until is when the client stops to believe in a lock.
+func (c *Client) until(k Held) time.Duration {
+	if c.Punctual {
+		return max(c.Log.At(k.Until()), c.heard)
+	}
+	return c.Log.At(k.Until())
+}
+
+// Read reads the store's number and records it.
+func (c *Client) Read(ctx context.Context, name string, token uint64) history.Record {
+	return c.access(ctx, history.Record{Kind: history.Read, Name: name, Token: token})
+}
+
+// Write adds one to what was read, under the same token, and records it.
+func (c *Client) Write(ctx context.Context, read history.Record) {
+	c.access(ctx, history.Record{Kind: history.Write, Name: read.Name, Token: read.Token, Saw: read.Value, Value: read.Value + 1})
+}
+
+func (c *Client) access(ctx context.Context, r history.Record) history.Record {
+	r.Client, r.Outcome, r.Call = c.Number, history.OK, c.Log.Now()
+	err := c.Store.Access(ctx, &r)
+	if r.Return = c.Log.Now(); errors.Is(err, ErrStale) {
+		r.Outcome = history.Fail
+	} else if err != nil {
+		r.Outcome, r.Text = history.Unknown, err.Error()
+	}
+	c.Log.Add(r)
+	return r
+}
