@@ -53,14 +53,15 @@ func TestFaultsOfClients(t *testing.T) {
 	for _, tier := range []string{"sim", "stack"} {
 		for _, what := range []string{"part 1,3", "part-in 1,3", "part-out 1,3", "stop-client"} {
 			p, err := fault.ParsePlan("tier " + tier + "\nseed 2\nnodes 3\nclients 3\nshare 1\nnames 3\nttl 300ms\nmaxttl 300ms\n" +
-				"drift 0.01\nduration 3s\npersist none\nguard on\nfencing on\nfault 1s +1s client 1 " + what)
+				"drift 0.01\nduration 2500ms\npersist none\nguard on\nfencing on\nfault 500ms +500ms client 1 " + what)
 			if err != nil {
 				t.Fatal(err)
 			}
 			r := Run(t, p)
-			var got [3][]int // by second: the clients
+			var got [3][]int // the clients: before, meanwhile, after
+			when := func(at time.Duration) time.Duration { return min(at/p.Faults[0].At, 2) }
 			for _, h := range r.Records {
-				if at := h.Return / time.Second; h.Kind == history.Hold && at < 3 && at == h.Call/time.Second {
+				if at := when(h.Return); h.Kind == history.Hold && at == when(h.Call) {
 					got[at] = append(got[at], h.Client)
 				}
 			}
