@@ -279,7 +279,7 @@ func TestGivingUpInACrowd(t *testing.T) {
 		time.Sleep(300 * ms)
 		c.ok(c.embedded.Node(0).RestartEmpty())
 		done()
-		c.that(!slices.ContainsFunc(c.events(WaitStarted), func(e event) bool { return e.Err == nil }), "a WaitStarted has no reason")
+		c.that(!slices.ContainsFunc(c.events(WaitStarted), func(e Event) bool { return e.Err == nil }), "a WaitStarted has no reason")
 	})
 }
 
@@ -297,17 +297,5 @@ func TestWriterBehindACrowdOfReaders(t *testing.T) {
 		read, written := last(readers()), writer()[0]
 		a.that(written.Before(late()[0]), "the later reader came before the writer")
 		a.that(opt == nil || read.Before(written), "the writer came before earlier readers")
-	})
-}
-
-// Readers who wait do not draw all later ones into the queues.
-func TestReaderBesideWaitingReaders(t *testing.T) {
-	scripted(1).play(t, func(c *client) {
-		k, waits := c.client().get(locking), c.queue(reading)
-		c.set(deaf)
-		c.unlock(k)
-		looks, r := c.asked(node.Enter), c.get(reading)
-		c.same("looks", c.asked(node.Enter), looks)
-		c.done(r, waits.lock())
 	})
 }

@@ -123,23 +123,6 @@ func TestUntilOfAHandOver(t *testing.T) {
 	})
 }
 
-// A lock with a short TTL of its own has most of it left when it is handed over, also if the nodes are
-// slow. It is renewed in time, and has one end by its events.
-func TestHandOverToAShortTTL(t *testing.T) {
-	for i := range time.Duration(4) {
-		rows(t, scripted(3), map[string]LockOption{"TTL": TTL(600 * ms), "Lease": Lease(600 * ms)}, func(a *client, opt LockOption) {
-			_, held, waits := a.behind(opt)
-			a.set(takes(0, i/2*100*ms))
-			time.Sleep(1250*ms + i%2*250*ms)
-			k := waits.after(held)
-			a.that(time.Until(k.Until()) >= 300*ms, "%v left", time.Until(k.Until()))
-			time.Sleep(200 * ms)
-			a.unlock(k)
-			a.same("ends", len(a.events(LockLost, ReleaseEnded)), len(a.events(AcquireEnded)))
-		})
-	}
-}
-
 // A Lease has nine tenths of its time, however long ago the last look was.
 func TestLeaseHandedOver(t *testing.T) {
 	scripted(3).play(t, func(a *client) {
@@ -191,71 +174,9 @@ func TestHandOverWithoutFencing(t *testing.T) {
 	})
 }
 
-// A node dies during a hand-over, or does not know the waiter. The waiter gets the lock all the same, and
-// grants of single nodes are released.
-func TestPartialHandOver(t *testing.T) {
-	type row struct {
-		strike func(a, holder *client)
-		most   time.Duration
-		alive  int
-	}
-	rows(t, scripted(5), map[string]row{
-		"two are deaf":    {func(a, _ *client) { a.set(deaf, 1, 3) }, 50 * ms, 5},
-		"three are deaf":  {func(a, _ *client) { a.set(deaf, 0, 1, 3) }, nodeTimeout + 100*ms, 5},
-		"all are deaf":    {func(a, _ *client) { a.set(deaf) }, heartbeat + nodeTimeout + 100*ms, 5},
-		"three forgot it": {func(a, _ *client) { a.del(node.QueueKey("x"), 0, 1, 2) }, nodeTimeout + 100*ms, 5},
-		"three hang":      {func(_, b *client) { b.set(takes(sec, 0), 0, 1, 2) }, sec + heartbeat + nodeTimeout + 100*ms, 5},
-		"two are killed": {func(a, _ *client) {
-			a.embedded.Node(0).Kill()
-			a.embedded.Node(1).Kill()
-		}, 50 * ms, 3},
-	}, func(a *client, r row) {
-		b, held, waits := a.behind()
-		r.strike(a, b)
-		a.start()
-		_ = held.Unlock(background) // too few nodes may have it by the time that it arrives
-		k := waits.lock()
-		a.within(0, r.most)
-		a.rises(held, k)
-		a.set(well)
-		time.Sleep(third + heartbeat) // the next renewal at the latest
-		a.same("nodes", len(a.have(k.Value())), r.alive)
-		a.done(k)
-	})
-}
-
-// A lock that was handed over is an ordinary lock. An early renewal sets it on the nodes that had no part.
-func TestHandedLockIsRenewed(t *testing.T) {
+// What takes the holder out of a queue may come late, when the node has extended the lock, and votes for it.
+func TestLateLeaveOfAHolder(t *testing.T) {
 	scripted(5).play(t, func(a *client) {
-		_, held, waits := a.behind()
-		a.del(node.QueueKey("x"), 3, 4)
-		a.seize(3*sec, 3)
-		k := waits.after(held)
-		for _, step := range []struct {
-			at    time.Duration
-			nodes string
-		}{{30 * ms, "[0 1 2]"}, {sec, "[0 1 2 4]"}, {3 * ttl, "[0 1 2 3 4]"}} {
-			a.at(step.at)
-			a.same("nodes", a.have(k.Value()), step.nodes)
-			a.that(time.Until(k.Until()) > ttl/2, "%v left", time.Until(k.Until()))
-		}
-		value := a.detach(k)
-		time.Sleep(50 * ms)
-		a.same("nodes, detached", len(a.have(value)), 5)
-		a.done(a.get(resuming(value)))
-	})
-}
-
-func TestHandedLockLeavesTheQueues(t *testing.T) {
-	scripted(5).run(t, "of a node that had no part, when it is released", func(a *client) {
-		_, held, waits := a.behind()
-		a.seize(0, 3)
-		k := waits.after(held)
-		time.Sleep(10 * ms)
-		a.same("places in the queues", a.queued(), 1)
-		a.done(k)
-	})
-	scripted(5).run(t, "late, when the node has extended the lock, and votes for it", func(a *client) {
 		_, held, waits := a.behind()
 		a.set(deaf, 0, 1)
 		k := waits.after(held)

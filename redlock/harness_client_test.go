@@ -17,13 +17,7 @@ type client struct {
 	links []*link
 
 	observed sync.Mutex
-	log      []event
-}
-
-// event is an Event, and the caller whose ctx it came with.
-type event struct {
-	Event
-	caller any
+	log      []Event
 }
 
 // key is that of a value in a context.
@@ -31,7 +25,7 @@ type key struct{}
 
 func as(caller string) context.Context { return context.WithValue(background, key{}, caller) }
 
-// unobserved is for a Locker whose events nobody reads.
+// unobserved is for a Locker whose Events nobody reads.
 var unobserved = WithObserver(nil)
 
 func every(d time.Duration) Option { return WithRetry(func(int) time.Duration { return d }) }
@@ -85,18 +79,18 @@ func (c *client) open(l *Locker, err error) *client {
 }
 
 func (c *client) observing(opts []Option) []Option {
-	return append([]Option{WithObserver(func(ctx context.Context, e Event) {
+	return append([]Option{WithObserver(func(_ context.Context, e Event) {
 		c.observed.Lock()
 		defer c.observed.Unlock()
-		c.log = append(c.log, event{e, ctx.Value(key{})})
+		c.log = append(c.log, e)
 	})}, opts...)
 }
 
 // events returns those of these kinds, or all.
-func (c *client) events(kinds ...EventKind) []event {
+func (c *client) events(kinds ...EventKind) []Event {
 	c.observed.Lock()
 	defer c.observed.Unlock()
-	return slices.DeleteFunc(slices.Clone(c.log), func(e event) bool { return kinds != nil && !slices.Contains(kinds, e.Kind) })
+	return slices.DeleteFunc(slices.Clone(c.log), func(e Event) bool { return kinds != nil && !slices.Contains(kinds, e.Kind) })
 }
 
 // way is a call that takes a lock.

@@ -1,9 +1,11 @@
 package redlock_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -249,9 +251,14 @@ func (f *fleet) rises(locks ...*Lock) {
 	}
 }
 
+var kindNames = map[error]string{
+	ErrHeld: "ErrHeld", ErrNoQuorum: "ErrNoQuorum", ErrLost: "ErrLost", ErrReleased: "ErrReleased", ErrNotHeld: "ErrNotHeld",
+	ErrClosed: "ErrClosed", ErrDuplicateNode: "ErrDuplicateNode", ErrConfig: "ErrConfig", canceled: "Canceled", expired: "DeadlineExceeded",
+}
+
 // kindsOf returns the errors of this package and of contexts that err matches.
 func kindsOf(err error) []error {
-	all := []error{ErrHeld, ErrNoQuorum, ErrLost, ErrReleased, ErrNotHeld, ErrClosed, ErrDuplicateNode, ErrConfig, canceled, expired}
+	all := slices.SortedFunc(maps.Keys(kindNames), func(a, b error) int { return cmp.Compare(kindNames[a], kindNames[b]) })
 	return slices.DeleteFunc(all, func(kind error) bool { return !errors.Is(err, kind) })
 }
 

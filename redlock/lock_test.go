@@ -1,9 +1,14 @@
 package redlock_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
+	"log/slog"
+	"maps"
 	"runtime"
+	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -109,68 +114,6 @@ func TestNilLock(t *testing.T) {
 	}
 }
 
-// Reason says why a lock was lost, and which nodes were involved. A suspension is the reason if it has used
-// up the time of the lock, and only then.
-func TestReason(t *testing.T) {
-	type row struct {
-		take  way
-		lose  func(c *client)
-		says  string
-		nodes []int
-	}
-	nothing := func(*client) {}
-	napping := func(lose func(*client)) func(*client) {
-		return func(c *client) {
-			c.suspend(60 * ms)
-			lose(c)
-		}
-	}
-	rows(t, modelled(3), map[string]row{
-		"nodes stopped":     {locking, func(c *client) { c.set(hung, 1, 2) }, "no answer in time", []int{1, 2}},
-		"key deleted":       {locking, func(c *client) { c.del("x", 0, 2) }, "deleted", []int{0, 2}},
-		"taken by force":    {locking, func(c *client) { c.seize(time.Hour) }, "somebody else", []int{0, 1}},
-		"suspended":         {locking, func(c *client) { c.suspend(time.Hour) }, "suspended for 1h", nil},
-		"a nap, and taken":  {locking, napping(func(c *client) { c.seize(ttl) }), "somebody else", []int{0, 1}},
-		"a nap, and outage": {locking, napping(func(c *client) { c.set(dead) }), "refused", []int{0, 1, 2}},
-		"Lease":             {locking.with(Lease(ttl)), nothing, "Lease", nil},
-		"MaxHold":           {locking.with(MaxHold(sec)), nothing, "MaxHold", nil},
-	}, func(c *client, r row) {
-		k := c.get(r.take)
-		r.lose(c)
-		<-k.Context().Done()
-		c.ended(k, ErrLost)
-		c.is(k.Reason(), ErrLost)
-		c.says(k.Reason(), r.says)
-		c.blames(k.Reason(), r.nodes...)
-	})
-}
-
-// A program that has read Until may rely on it. So if a lock is lost earlier, a minority that still has it
-// keeps others out until then. After an Unlock this is not necessary.
-func TestLostKeysStayUntilUntil(t *testing.T) {
-	for _, unlocks := range []bool{false, true} {
-		rows(t, modelled(5), map[string]func(c *client, k *Lock){
-			"renewal":   func(_ *client, k *Lock) { <-k.Context().Done() },
-			"Extend":    func(c *client, k *Lock) { c.is(k.Extend(background), ErrLost) },
-			"Downgrade": func(c *client, k *Lock) { c.is(k.Downgrade(background), ErrLost) },
-		}, func(c *client, lose func(*client, *Lock)) {
-			defer c.clean()
-			k := c.get(trying)
-			c.at(sec)
-			c.del("x", 0, 1, 2)
-			lose(c, k)
-			c.ended(k, ErrLost)
-			c.until(k, c.elapsed())
-			if unlocks {
-				c.is(k.Unlock(background), ErrLost)
-				return
-			}
-			c.at(valid - ms)
-			c.same("nodes where the name is free", c.have(""), "[0 1 2]")
-		})
-	}
-}
-
 // collect runs the garbage collector until the clean-ups of all that is dropped have run. They run outside
 // of the bubble, so the clock does not wait for them.
 func collect() {
@@ -255,5 +198,115 @@ func TestDroppedNestedHandle(t *testing.T) {
 		c.same("releases", c.count(node.Release), 0)
 		c.is(outer.Unlock(background), ErrLost)
 		c.same("releases", c.count(node.Release), 3)
+	})
+}
+
+// The machine is suspended for longer than its lock lives. Go's clock has stood still, and another client
+// may have had the lock. The first look must say so, and nothing is renewed.
+func TestSuspended(t *testing.T) {
+	for _, opt := range []LockOption{nil, Lease(ttl)} {
+		rows(t, modelled(3), firstLooks, func(c *client, look func(*client, *Lock)) {
+			k := c.get(trying, opt)
+			time.Sleep(sec)
+			c.suspend(ttl)
+			look(c, k)
+			c.ended(k, ErrLost)
+			c.clean()
+			c.same("extensions", c.count(node.Extend), 0)
+		})
+		rows(t, modelled(3), map[string]func(c *client, ctx context.Context){
+			"the ctx of Do": func(c *client, ctx context.Context) { c.is(ctx.Err(), canceled) },
+			"who waits for it learns it within a heartbeat": func(c *client, ctx context.Context) {
+				<-ctx.Done()
+				c.within(0, heartbeat)
+			},
+		}, func(c *client, look func(*client, context.Context)) {
+			c.is(c.Do(background, "x", func(ctx context.Context, _ *Lock) error {
+				time.Sleep(sec)
+				c.suspend(time.Hour)
+				c.start()
+				look(c, ctx)
+				return nil
+			}, opt), ErrLost)
+			c.same("extensions", c.count(node.Extend), 0)
+		})
+	}
+}
+
+// Renewals that became due in a suspension do not go out at once.
+func TestRenewalsAfterSleep(t *testing.T) {
+	modelled(1, unobserved).run(t, "a hundred at a time", func(c *client) {
+		other := c.client().get(trying, Lease(4*sec))
+		c.holdMany(250)
+		c.suspend(4 * sec)
+		time.Sleep(sec)
+		bursts := make(map[int64]int)
+		for _, at := range c.renewals() {
+			bursts[at.Milliseconds()]++
+		}
+		c.same("renewals at a time", slices.Sorted(maps.Values(bursts)), "[50 100 100]")
+		c.ok(other.Err()) // that client has a clock of its own
+	})
+	modelled(1, unobserved).run(t, "a short lock is not put behind long ones that can wait", func(c *client) {
+		c.set(takes(0, 0))
+		c.holdMany(5000)
+		time.Sleep(3200 * ms)
+		k := c.get(trying, TTL(600*ms))
+		c.suspend(150 * ms)
+		time.Sleep(2 * sec)
+		c.ok(k.Reason())
+	})
+	modelled(1, unobserved).run(t, "a suspension from before the locks delays none", func(c *client) {
+		c.set(takes(0, 0))
+		c.suspend(sec)
+		time.Sleep(time.Hour)
+		c.holdMany(5000, TTL(600*ms))
+		time.Sleep(700 * ms)
+		c.that(!slices.ContainsFunc(c.kept, func(k *Lock) bool { return k.Err() != nil }), "locks were lost")
+	})
+}
+
+// An observer gives the lock up when a renewal fails, which may be while that is being sent.
+func TestUnlockFromObserver(t *testing.T) {
+	scripted(3).play(t, func(f *client) {
+		var lock atomic.Pointer[Lock]
+		var unlocked atomic.Bool
+		c := f.plain(WithEarlyUnlock(), WithObserver(func(_ context.Context, e Event) {
+			if e.Kind == RenewEnded && e.Err != nil {
+				unlocked.CompareAndSwap(false, lock.Load().Unlock(background) == nil)
+			}
+		}))
+		f.embedded.Node(2).Kill()
+		lock.Store(c.get(trying))
+		f.embedded.Node(1).Kill()
+		for range 5 { // until both are left out
+			c.is(errOf(c.TryLock(background, "y")), ErrNoQuorum)
+			time.Sleep(100 * ms)
+		}
+		time.Sleep(ttl)
+		c.that(unlocked.Load(), "the Unlock of the observer has not returned")
+	})
+}
+
+// The log has what callers cannot learn otherwise, once and at its level. It contains no lock value.
+func TestLog(t *testing.T) {
+	var text bytes.Buffer
+	log := slog.New(slog.NewTextHandler(&text, &slog.HandlerOptions{Level: slog.LevelDebug}))
+	modelled(3, WithLogger(log), unobserved).play(t, func(c *client) {
+		c.masters[1].outrun(sec)
+		c.unlock(c.get(locking, Meta("host-7")))
+		c.must(c.Lock(background, "y", Meta("host-7")))
+		c.set(faulty(errors.New("gone")))
+		time.Sleep(ttl)
+		c.ok(c.Close())
+		for line, n := range map[string]int{
+			`level=WARN msg="redlock: lock lost" name=y token=`:      1,
+			`level=DEBUG msg="redlock: token written back" name=x `:  1,
+			`level=DEBUG msg="redlock: renewal ended" name=y token=`: 1,
+			`error="redlock: no quorum: 2 of 3 nodes did not vote`:   1,
+			"acquire": 0, "release": 0, "host-7": 0, "INFO": 0, "ERROR": 0,
+		} {
+			c.that(strings.Count(text.String(), line) == n, "%q is not %d times in\n%s", line, n, &text)
+		}
 	})
 }

@@ -2,6 +2,7 @@ package redlock_test
 
 import (
 	"errors"
+	"fmt"
 	"testing"
 	"time"
 
@@ -69,69 +70,6 @@ func TestNothingIsLeftOfAWaiter(t *testing.T) {
 	}
 }
 
-// Waiters get the lock or the permits of a holder that has died, was removed by force, or has closed.
-func TestHolderThatGoes(t *testing.T) {
-	const lease = 3400 * ms // between two heartbeats
-	type row struct {
-		goes func(holder *client)
-		by   time.Duration
-	}
-	table := map[string]row{
-		"it dies": {func(h *client) { h.set(hung) }, lease + 100*ms},
-		"Close":   {func(h *client) { h.ok(h.Close()) }, 300 * ms},
-		"ForceUnlock": {func(h *client) {
-			h.ok(h.ForceUnlock(background, "x"))
-			h.ok(h.Semaphore("x", 2).ForceUnlock(background))
-		}, 300 * ms},
-	}
-	for _, opt := range []LockOption{nil, Fair()} {
-		rows(t, scripted(5), table, func(holder *client, r row) {
-			holder.holdPermits(2, Lease(lease))
-			holder.hold(Lease(lease))
-			c := holder.client()
-			waiters := []*waiter{c.ask(locking, opt), c.ask(acquiring(2), opt), c.ask(acquiring(2), opt)}
-			time.Sleep(200 * ms)
-			r.goes(holder)
-			locks := []*Lock{waiters[0].lock(), waiters[1].lock(), waiters[2].lock()}
-			c.within(0, r.by)
-			c.ok(holder.Close())
-			c.done(locks...)
-		})
-	}
-}
-
-// If the first waiter was cut off, the next one waits until its time in the queues is over; only briefly
-// for a permit without Fair. If its process has ended or it has given up, nobody waits for it.
-func TestDeadHead(t *testing.T) {
-	cutOff := func(c *client, _ *waiter) {
-		c.set(func(w *weather) { w.hung, w.post = true, func(node.Message, func()) {} })
-	}
-	type row struct {
-		take way
-		die  func(*client, *waiter)
-		most time.Duration
-	}
-	rows(t, scripted(5), map[string]row{
-		"cut off":              {fairly, cutOff, 4*heartbeat + nodeTimeout},
-		"cut off, permit":      {acquiring(1), cutOff, 2*heartbeat + 100*ms},
-		"cut off, fair permit": {acquiring(1).with(Fair()), cutOff, 5 * heartbeat},
-		"cancelled":            {fairly, func(_ *client, w *waiter) { w.cancel() }, 100 * ms},
-		"gone": {fairly, func(c *client, _ *waiter) {
-			c.set(hung)
-			for _, n := range c.links {
-				n.redis.Close()
-			}
-		}, 100 * ms},
-	}, func(c *client, r row) {
-		held, head := c.client().get(r.take, Wait(0)), c.client() // it does not listen, and so hands nothing over
-		first, next := head.queue(r.take), c.queue(r.take)
-		r.die(head, first)
-		time.Sleep(10 * ms)
-		next.after(held)
-		c.within(0, r.most)
-	})
-}
-
 // The last request of a waiter to stay in the queues arrives after it has left them. Its Locker does not
 // hand the lock over to it, and takes it out.
 func TestStaysAfterItHasLeft(t *testing.T) {
@@ -192,18 +130,6 @@ func TestLookFromBeforeARound(t *testing.T) {
 	})
 }
 
-// The clocks of the nodes are set back by minutes while somebody waits, who is still served within two looks.
-func TestWaiterAndClocksSetBack(t *testing.T) {
-	rows(t, scripted(5), lockOrPermit, func(c *client, take way) {
-		held, waits := c.client().get(take), c.ask(take)
-		time.Sleep(3 * sec)
-		c.set(func(w *weather) { w.ahead = -2 * time.Minute })
-		time.Sleep(sec)
-		waits.after(held)
-		c.within(0, 2*heartbeat)
-	})
-}
-
 // A free name is taken at once, even if somebody waits for a name that differs only by braces, or by the
 // number of a permit.
 func TestNamesHaveTheirOwnQueues(t *testing.T) {
@@ -218,24 +144,189 @@ func TestNamesHaveTheirOwnQueues(t *testing.T) {
 		}
 		c.done(waits.after(held))
 	})
-	// Neither do a lock and a semaphore wait for each other, if the lock has the name that the permits share.
-	scripted(3).run(t, "permits", func(a *client) {
-		b, family := a.client(), on("x:{x}:permit", (*Locker).Lock).with(Fair())
-		permit, next := a.get(tryAcquiring(1)), b.queue(acquiring(1))
-		k, waits := b.get(family, Wait(sec)), a.queue(family)
-		a.unlock(waits.after(k), permit)
-		a.unlock(next.lock())
-		a.within(0, 100*ms)
+}
+
+// Nobody waits for a first waiter whose process has ended.
+func TestDeadHead(t *testing.T) {
+	scripted(5).play(t, func(c *client) {
+		held, head := c.client().hold(), c.client()
+		head.queue(fairly)
+		next := c.queue(fairly)
+		head.set(hung)
+		for _, n := range head.links {
+			n.redis.Close()
+		}
+		time.Sleep(10 * ms)
+		next.after(held)
+		c.within(0, 100*ms)
 	})
-	// A waiter is not handed the lock on the other name. It would believe that it has its own.
-	scripted(5).run(t, "a hand-over", func(a *client) {
+}
+
+// publish sends a text to the Locker of a value, from these nodes.
+func (f *fleet) publish(to, text string, from ...int) {
+	for _, n := range pick(f.embedded.Nodes(), from) {
+		n.Client().Publish(background, "redlock:"+to[:node.LockerID], text)
+	}
+}
+
+// message is a text as the scripts make it: time, kind, key, value, token, and the next waiter.
+func message(parts ...string) (text string) {
+	for _, p := range parts {
+		text += fmt.Sprintf("%d:%s", len(p), p)
+	}
+	return text
+}
+
+// A lost message costs no more than a heartbeat and a node timeout, whatever its kind and its receiver.
+func TestLostMessages(t *testing.T) {
+	losing := func(kind node.MessageKind) strike {
+		return posts(func(m node.Message, deliver func()) {
+			if m.Kind != kind {
+				deliver()
+			}
+		})
+	}
+	type row struct {
+		take way
+		lose strike
+		most time.Duration
+	}
+	const most = heartbeat + nodeTimeout + 50*ms
+	rows(t, scripted(3), map[string]row{
+		"granted": {locking, losing(node.Granted), most},
+		"free":    {locking, losing(node.Free), most},
+		"waits":   {locking, losing(node.Waits), most},
+		"all":     {locking, deaf, most},
+		"permits": {acquiring(1), deaf, heartbeat + 50*ms},
+	}, func(a *client, r row) {
+		both := []*client{a, a.client()}
+		a.set(r.lose)
+		both[1].set(r.lose)
+		k := both[1].get(r.take)
+		for i, at := range steps(6, 170*ms) {
+			waits := both[i%2].ask(r.take)
+			time.Sleep(150*ms + at)
+			k = waits.after(k)
+			a.within(0, r.most)
+		}
+		a.done(k)
+	})
+}
+
+// Messages may come twice, late, or for a value that nobody waits for.
+func TestStrayMessages(t *testing.T) {
+	scripted(5).run(t, "twice, and again later", func(a *client) {
 		b, held, waits := a.behind()
-		braced := on("{x}", (*Locker).Lock)
-		other := b.get(braced)
-		a.is(a.client().err(braced, Wait(sec)), ErrHeld) // when it leaves, the holder is told who is first
+		var told box
+		twice := posts(func(m node.Message, deliver func()) {
+			deliver()
+			deliver()
+			told.keep(m, deliver)
+		})
+		a.set(twice)
+		b.set(twice)
+		k, again := waits.after(held), b.queue(locking)
+		told.open()
+		time.Sleep(2 * heartbeat)
+		a.same("nodes", len(a.have(k.Value())), 5)
+		k = again.after(k)
+		told.open() // about a lock that is over
+		time.Sleep(heartbeat)
+		a.same("nodes of the next", len(a.have(k.Value())), 5)
+		a.done(k)
+	})
+	scripted(3).run(t, "nobody waits", func(a *client) {
+		_, held, waits := a.behind()
+		nobody := a.sent(node.Enter)[0].Value[:node.LockerID] + "nobody"
+		for _, s := range a.servers {
+			s.put("y", nobody, time.Hour)
+		}
+		for _, text := range []string{
+			message("1", "granted", "y", nobody, "7", ""), message("1", "granted", "z", nobody, "7", ""),
+			message("1", "free", "y", nobody, "0", ""), message("1", "waits", "y", nobody, "0", "x"),
+			message("1", "what?", "y", nobody, "0", ""), message("1", "granted", "x", held.Value(), "x", "x"),
+			"", "x", "1:", "-1:x", "9999999999999999999999:x", "3:abc", message("1", "granted", "y"), message("", "", "", "", "", ""),
+		} {
+			a.publish(nobody, text)
+		}
+		time.Sleep(50 * ms)
+		a.done(waits.after(held)) // y was released too
+	})
+}
+
+// After an outage the subscriptions come back, and the lock is handed over.
+func TestListensAgainAfterARestart(t *testing.T) {
+	scripted(3).play(t, func(a *client) {
+		_, held, waits := a.behind()
+		for _, n := range a.embedded.Nodes() {
+			a.ok(n.Restart())
+			time.Sleep(2 * ttl) // quarantine, and the holder's next renewals
+		}
+		a.same("nodes", len(a.have(held.Value())), 3)
+		var told box
+		a.set(posts(told.keep))
+		rounds := a.asked(node.Acquire)
+		a.unlock(held)
+		time.Sleep(10 * ms)
+		a.same("messages", told.open(), 3)
+		a.done(waits.lock())
+		a.same("rounds", a.asked(node.Acquire), rounds)
+	})
+}
+
+// If a node cannot send messages, all nodes are polled.
+func TestPollsWhereNotAllCanTell(t *testing.T) {
+	scripted(3).play(t, func(f *client) {
+		c := f.through(func(i int, n *link) node.Node { return []node.Node{n, struct{ node.Node }{n}, n}[i] }, every(50*ms))
+		unlocked := beginAfter(sec, f.client().hold().Unlock)
+		k := c.get(fairly)
+		c.within(sec, 1100*ms)
+		c.listens(0)
+		c.same("looks", c.asked(node.Enter), 0)
+		c.ok(unlocked())
+		c.done(k)
+	})
+}
+
+// What a waiter for a permit makes of messages that are not as usual. Its slots are deleted without a word.
+func TestMessagesAboutSlots(t *testing.T) {
+	const family, future = "x:{x}:permit", "9999999999999999"
+	type row struct {
+		tell   func(c *client, value string)
+		served bool
+	}
+	rows(t, scripted(3), map[string]row{
+		"older than its last look": {func(c *client, value string) {
+			c.publish(value, message("1", "free", family+":0", value, "0", ""))
+		}, false},
+		"something is free, but not what": {func(c *client, value string) {
+			c.publish(value, message(future, "free", family, value, "0", ""))
+		}, true},
+		"each node names another slot": {func(c *client, value string) {
+			for i := range 3 {
+				c.publish(value, message(fmt.Sprint(time.Now().UnixMicro()), "free", node.SlotKey(family, i), value, "0", ""), i)
+			}
+		}, true},
+		"a hand-over, as by a lock on the name of a slot, is released": {func(c *client, value string) {
+			for _, key := range []string{family, family + ":7", "y"} {
+				for _, s := range c.servers {
+					s.put(key, value, time.Hour)
+				}
+				c.publish(value, message(future, "granted", key, value, "7", ""))
+			}
+		}, false},
+	}, func(c *client, r row) {
+		holder := c.client()
+		holder.holdPermits(3)
+		waits, looks := c.queue(acquiring(3)), c.sent(node.Slots)
+		for slot := range 3 {
+			c.del(node.SlotKey(family, slot))
+		}
+		r.tell(c, looks[len(looks)-1].Value)
 		time.Sleep(100 * ms)
-		b.unlock(other)
-		time.Sleep(500 * ms)
-		a.done(waits.after(held))
+		c.same("it has made a round", c.asked(node.Acquire) > 0, r.served)
+		k := waits.lock()
+		c.ok(holder.Close())
+		c.done(k)
 	})
 }

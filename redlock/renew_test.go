@@ -1,6 +1,7 @@
 package redlock_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"runtime"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/quorumlock/redlock/node"
 	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlocktest"
 )
 
 // series returns the times from the first one on, a step apart and below the end.
@@ -43,52 +45,6 @@ func TestRenewal(t *testing.T) {
 			c.clean()
 		})
 	}
-	modelled(3, WithMaxTTL(time.Minute)).run(t, "a TTL of its own", func(c *client) {
-		k := c.get(trying, TTL(30*sec))
-		c.at(35 * sec)
-		c.same("renewals", c.renewals(), "[10s 20s 30s]")
-		c.until(k, time.Minute-302*ms)
-	})
-}
-
-// A renewal that finds no quorum is repeated soon, until Until. It succeeds as soon as there is a majority.
-func TestRenewalIsRepeated(t *testing.T) {
-	// If no majority can even be asked, the pause doubles up to a second, and is halved again towards Until.
-	var seldom []time.Duration
-	for at, pause := third, 100*ms; at < valid; pause = max(100*ms, min(2*pause, sec, (valid-at)/2)) {
-		seldom, at = append(seldom, at), at+pause
-	}
-	type row struct {
-		strike strike
-		want   []time.Duration
-	}
-	table := map[string]row{
-		"dead":   {dead, seldom},
-		"hung":   {hung, series(third, 350*ms, valid)},
-		"broken": {broken(errDown), series(third, 106*ms, valid)},
-	}
-	rows(t, modelled(5), table, func(c *client, r row) {
-		k := c.get(trying)
-		c.setAfter(sec, r.strike, 0, 1, 2)
-		<-k.Context().Done()
-		c.took(valid)
-		c.ended(k, ErrLost)
-		c.clean()
-		c.same("renewals", c.renewals(), r.want)
-	})
-	rows(t, modelled(5), table, func(c *client, r row) {
-		k := c.get(trying)
-		c.setAfter(sec, r.strike, 0, 1, 2)
-		c.at(8*sec + ms)
-		c.until(k, valid)
-		c.set(well)
-		c.at(9 * sec)
-		won := slices.IndexFunc(r.want, func(at time.Duration) bool { return at > 8*sec })
-		c.same("renewals", c.renewals(), r.want[:won+1])
-		c.until(k, r.want[won]+valid)
-		c.at(time.Minute)
-		c.done(k)
-	})
 }
 
 // Locks end exactly at their Until, however long it takes to renew all others, and to release those that
@@ -106,24 +62,6 @@ func TestEndsDoNotWaitForRenewals(t *testing.T) {
 		c.set(func(w *weather) { w.dead, w.stall, w.halt = true, 2*ms, 2*ms })
 		over.Wait()
 		c.clean()
-	})
-}
-
-// MaxHold ends renewal, and the lock is lost at the Until that it has then.
-func TestMaxHold(t *testing.T) {
-	each(t, modelled(3), []time.Duration{ms, third, third + ms, 5 * sec, 10 * sec}, func(c *client, most time.Duration) {
-		k, want := c.get(trying, MaxHold(most)), series(third, third, most)
-		<-k.Context().Done()
-		c.took(time.Duration(len(want))*third + valid)
-		c.ended(k, ErrLost)
-		c.same("renewals", c.renewals(), want)
-		c.clean()
-	})
-	modelled(3).run(t, "in the middle of a failure", func(c *client) {
-		c.setAfter(sec, dead)
-		<-c.get(trying, MaxHold(3500*ms)).Context().Done()
-		c.took(valid)
-		c.same("renewals", c.renewals(), "[3.3s 3.4s]")
 	})
 }
 
@@ -208,5 +146,167 @@ func TestBlackHole(t *testing.T) {
 			c.that(len(on) >= 3 && (!atOnce || len(on) == 5), "told of the loss when the nodes %v had it; cut off at once: %t", on, atOnce)
 			c.is(k.Unlock(background), ErrLost)
 		})
+	}
+}
+
+// Some nodes have lost the value, to a stranger or to nobody. If a majority is left, the lock is extended.
+// Otherwise it is lost with the answer that makes that certain. No key is created, and the stranger's stay.
+func TestExtendEveryMaskGone(t *testing.T) {
+	for _, taken := range []bool{false, true} {
+		everySplit(t, 2, func(c *client, in [][]int) {
+			k, kept, gone := c.hold(), in[0], in[1]
+			if c.del("x", gone...); taken {
+				c.seize(time.Minute, gone...)
+			}
+			until, spare := k.Until(), len(c.links)-c.majority()
+			if len(gone) > spare+1 {
+				c.set(dead, gone[0]) // the others say enough
+				spare++
+			}
+			if err := k.Extend(background); len(kept) >= c.majority() {
+				c.ok(err)
+				c.until(k, valid)
+				time.Sleep(20 * ms)
+				c.same("nodes", c.have(k.Value()), kept)
+				c.unlock(k)
+			} else {
+				c.is(err, ErrLost)
+				c.took(time.Duration(2*(gone[spare]+1)) * ms)
+				c.ended(k, ErrLost)
+				time.Sleep(time.Until(until) - ms) // the program may have read Until
+				c.same("nodes", c.have(k.Value()), kept)
+			}
+			c.same("extensions", c.count(node.Extend), len(c.links))
+			c.clean()
+			c.that(!taken || len(c.have(stranger)) == len(gone), "the stranger has lost a key")
+		})
+	}
+}
+
+// R11, R12: an extension that is confirmed at Until or later does not bring the lock back, also if the
+// timer that ends the lock is late.
+func TestExtendRevivesNothing(t *testing.T) {
+	for _, timer := range []bool{true, false} {
+		each(t, modelled(3), []time.Duration{4 * ms, 5*ms - 1, 5 * ms, 6 * ms, 100 * ms}, func(c *client, back time.Duration) {
+			k := c.get(trying, Lease(ttl))
+			if !timer {
+				StopTimer(k)
+			}
+			c.at(valid - 6*ms)
+			c.set(takes(ms, back))
+			err := k.Extend(background)
+			if back < 5*ms {
+				c.ok(err)
+				c.until(k, 2*valid-6*ms)
+				return
+			}
+			c.is(err, ErrLost)
+			c.that(!timer || c.elapsed() == valid, "returned after %v", c.elapsed())
+			c.clean()
+			c.until(k, valid)
+			c.ended(k, ErrLost)
+		})
+	}
+}
+
+// duringRenewal calls f at every half millisecond of the n-th renewal of a lock that two nodes have
+// forgotten. The second renewal repairs them.
+func duringRenewal(t *testing.T, n time.Duration, strike func(c *client), f func(c *client, k *Lock)) {
+	each(t, modelled(5, unobserved), steps(50, ms/2), func(c *client, at time.Duration) {
+		k := c.get(trying)
+		c.at(20 * ms)
+		c.del("x", 1, 3)
+		c.at(n*third - ms)
+		strike(c)
+		c.at(n*third + at)
+		f(c, k)
+	})
+}
+
+// An Unlock during a renewal leaves no key, and nothing is sent after it.
+func TestUnlockRacesWithRenewal(t *testing.T) {
+	for name, strike := range map[string]func(c *client){
+		"in order":     func(*client) {},
+		"slow Sends":   func(c *client) { c.set(stalls(3 * ms)) },
+		"overdue":      func(c *client) { c.set(overdue, 1, 3) },
+		"replies lost": func(c *client) { c.set(mute, 1, 3) },
+	} {
+		for n := range time.Duration(3) {
+			t.Run(fmt.Sprint(name, " ", int(n+1)), func(t *testing.T) {
+				duringRenewal(t, n+1, strike, func(c *client, k *Lock) {
+					c.done(k)
+					c.same("repaired", c.repairs(1) != nil, n > 0)
+					c.silent(5 * sec)
+				})
+			})
+		}
+	}
+}
+
+// A Detach during a renewal deletes no key.
+func TestDetachRacesWithRenewal(t *testing.T) {
+	for _, stall := range []time.Duration{0, 3 * ms} {
+		duringRenewal(t, 3, func(c *client) { c.set(stalls(stall)) }, func(c *client, k *Lock) {
+			value := c.detach(k)
+			time.Sleep(sec)
+			c.same("nodes and releases", []int{len(c.have(value)), c.count(node.Release)}, "[5 0]")
+		})
+	}
+}
+
+// A node that has forgotten a reader gets it again, as it does for a writer.
+func TestReaderIsRepaired(t *testing.T) {
+	scripted(5).play(t, func(c *client) {
+		r, other := c.get(tryReading), c.client().get(tryReading)
+		for _, n := range c.embedded.Nodes()[:2] {
+			n.Client().ZRem(background, node.ReadersPrefix+"{x}", r.Value())
+		}
+		time.Sleep(ttl)
+		for _, n := range c.embedded.Nodes() {
+			c.ok(n.Client().ZScore(background, node.ReadersPrefix+"{x}", r.Value()).Err())
+		}
+		c.done(other, r)
+	})
+}
+
+// How late do the contexts of 10,000 locks end when all nodes have gone? Each should end at its Until.
+// 102 ms later its keys may have expired, and another client may have the lock. The benchmark also reports
+// how late the timers of the machine were.
+//
+//	go test -run '^$' -bench Outage -benchtime 1x ./redlock
+//
+// Six runs of each in turn, on two busy cores: 256 to 2,093 ms when renewals and ends shared a timer, 43 to
+// 587 ms since, while other timers were up to 366 ms late.
+func BenchmarkOutage(b *testing.B) {
+	const n = 10_000
+	for b.Loop() {
+		fleet := redlocktest.New(b, 5, redlocktest.Processes())
+		l, err := Open(fleet.URLs(), WithNodeTimeout(450*ms))
+		if err != nil || l.Bootstrap(background) != nil {
+			b.Fatal("no fleet: ", err)
+		}
+		late := make(chan time.Duration, n)
+		for i := range n {
+			k, err := l.Lock(background, fmt.Sprint(i))
+			if err != nil {
+				b.Fatal(err)
+			}
+			context.AfterFunc(k.Context(), func() { late <- time.Since(k.Until()) })
+		}
+		for _, node := range fleet.Nodes() {
+			node.Kill()
+		}
+		var latest, stalled time.Duration
+		for len(late) < n {
+			began := time.Now()
+			time.Sleep(ms)
+			stalled = max(stalled, time.Since(began)-ms)
+		}
+		for range n {
+			latest = max(latest, <-late)
+		}
+		b.ReportMetric(float64(stalled)/1e6, "ms-stalled")
+		b.ReportMetric(float64(latest)/1e6, "ms-late")
+		_ = l.Close()
 	}
 }

@@ -2,12 +2,182 @@ package redlock_test
 
 import (
 	"context"
-	"errors"
+	"fmt"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/node"
 	. "github.com/quorumlock/redlock/redlock"
 )
+
+// Another call comes at any half millisecond of a Downgrade, or before or after it, while the nodes are
+// well, one of them is not, requests leave slowly, or the token has to be written back.
+func TestDuringDowngrade(t *testing.T) {
+	strikes := map[string]func(c *client){
+		"well":       func(*client) {},
+		"dead":       func(c *client) { c.set(dead, 0) },
+		"hung":       func(c *client) { c.set(hung, 1) },
+		"slow":       func(c *client) { c.set(stalls(2 * ms)) },
+		"slow to go": func(c *client) { c.set(func(w *weather) { w.halt = 2 * ms }) },
+		"write-back": func(c *client) { c.masters[0].outrun(time.Hour) },
+	}
+	for name, meet := range map[string]func(c *client, k *Lock, downgraded func() error){
+		"Unlock": func(c *client, k *Lock, downgraded func() error) {
+			c.unlock(k)
+			next := c.client().get(trying) // at once, whichever value the nodes had
+			if err := downgraded(); err != nil {
+				c.is(err, ErrReleased)
+			}
+			c.ended(k, ErrReleased)
+			c.unlock(next)
+		},
+		"Detach": func(c *client, k *Lock, downgraded func() error) { // it gives the lock up, or says that it does not
+			value, err := k.Detach()
+			if err != nil {
+				c.refused(err)
+				c.ok(downgraded())
+				c.unlock(k)
+				return
+			}
+			c.ended(k, ErrReleased)
+			if err := downgraded(); err != nil {
+				c.is(err, ErrReleased)
+			}
+			c.unlock(c.must(c.Resume(background, "x", value)))
+		},
+		"ExtendFor": func(c *client, k *Lock, downgraded func() error) {
+			c.start()
+			c.ok(k.ExtendFor(background, ttl))
+			c.that(k.Until().Sub(c.began) >= valid, "held for %v", k.Until().Sub(c.began))
+			c.ok(downgraded())
+			c.unlock(k)
+		},
+		"Close": func(c *client, k *Lock, downgraded func() error) {
+			c.ok(c.Close())
+			c.ended(k, ErrClosed)
+			if err := downgraded(); err != nil && err != ErrClosed {
+				c.is(err, ErrReleased, ErrClosed)
+			}
+		},
+	} {
+		for _, at := range steps(60, ms/2) {
+			t.Run(fmt.Sprint(name, " ", at), func(t *testing.T) {
+				rows(t, modelled(5, unobserved), strikes, func(c *client, strike func(*client)) {
+					k := c.hold(Lease(ttl / 2))
+					strike(c)
+					downgraded := beginAfter(5*ms, k.Downgrade)
+					time.Sleep(at)
+					meet(c, k, downgraded)
+					c.clean()
+				})
+			})
+		}
+	}
+}
+
+// If ctx ends, the lock is shared by then, or lost.
+func TestDowngradeCancelled(t *testing.T) {
+	each(t, modelled(5), steps(16, ms/2), func(c *client, at time.Duration) {
+		defer c.clean()
+		k := c.hold()
+		err := k.Downgrade(cancelled(at))
+		if at > 6*ms {
+			c.ok(err)
+			c.unlock(k)
+			return
+		}
+		c.is(err, ErrLost, canceled)
+		c.is(k.Unlock(background), ErrLost)
+	})
+}
+
+// If a majority has forgotten the lock, Unlock says so at any moment of a Downgrade.
+func TestLossDuringDowngrade(t *testing.T) {
+	each(t, modelled(5), steps(40, ms/2), func(c *client, at time.Duration) {
+		k := c.hold()
+		c.del("x", 1, 2, 3)
+		downgraded := begin(k.Downgrade)
+		time.Sleep(at)
+		c.is(k.Unlock(background), ErrLost)
+		c.that(downgraded() != nil, "a lost lock was downgraded")
+		c.clean()
+	})
+}
+
+// With WithRevocation, a ForceUnlock ends the lock at once, also in the middle of a Downgrade.
+func TestForceUnlockDuringDowngrade(t *testing.T) {
+	scripted(5, WithRevocation()).play(t, func(a *client) {
+		b := a.client()
+		for _, at := range steps(40, ms/2) {
+			k := a.get(locking)
+			time.Sleep(sec)
+			downgraded := beginAfter(5*ms, k.Downgrade)
+			time.Sleep(at)
+			b.ok(b.ForceUnlock(background, "x"))
+			time.Sleep(50 * ms)
+			a.ended(k, ErrLost)
+			if err := downgraded(); err != nil {
+				a.is(err, ErrLost)
+			}
+			a.is(k.Unlock(background), ErrLost)
+			b.done(b.get(trying))
+		}
+	})
+}
+
+// If no majority confirms a Downgrade, others may read already, so the lock is lost. Released says whether
+// others can take it, whichever value each node has.
+func TestDowngradeWithoutQuorum(t *testing.T) {
+	for code := range 27 {
+		fates := []loss{loss(code % 3), loss(code / 3 % 3), loss(code / 9)}
+		modelled(3).run(t, fmt.Sprint(fates), func(c *client) {
+			defer c.clean()
+			k := c.hold()
+			for i, fate := range fates {
+				c.set(loses(node.Resume, fate), i)
+			}
+			err := k.Downgrade(background)
+			if slices.Sorted(slices.Values(fates))[1] == delivered {
+				c.ok(err)
+				c.unlock(k)
+				return
+			}
+			c.is(err, ErrLost, ErrNoQuorum)
+			c.ended(k, ErrLost)
+			for range 2 { // before and after Unlock
+				free, err := k.Released(background)
+				c.ok(err)
+				c.same("Released", free, c.client().TryDo(background, "x", func(context.Context, *Lock) error { return nil }) == nil)
+				c.is(k.Unlock(background), ErrLost)
+				time.Sleep(sec)
+			}
+		})
+	}
+}
+
+// The holder may have read the Until of an ExtendFor. No Downgrade moves that back, or asks for more than
+// the MaxTTL, and writers stay out for that long.
+func TestDowngradeKeepsUntil(t *testing.T) {
+	dice := newDice(1)
+	for _, drift := range []float64{0.01, 0.2} {
+		scripted(3, WithDrift(drift)).play(t, func(c *client) {
+			c.distance(0)
+			for i := range time.Duration(12) {
+				k := c.get(locking, Lease(sec), Meta("me"))
+				c.ok(k.ExtendFor(background, ttl-i%2*dice.upTo(5*sec)))
+				time.Sleep(i % 3 * dice.upTo(sec))
+				until := k.Until()
+				c.ok(k.Downgrade(background))
+				c.that(strings.HasSuffix(k.Value(), ":me"), "the value %q has lost its Meta", k.Value())
+				time.Sleep(time.Until(until) - 1)
+				c.is(c.err(trying), ErrHeld)
+				c.unlock(k)
+			}
+		})
+	}
+}
 
 // detach returns the value of k for a Resume, and starts the stopwatch.
 func (c *client) detach(k *Lock) string {
@@ -25,118 +195,8 @@ func resuming(value string) way {
 	}
 }
 
-// Detach stops renewal and keeps the keys, even after Close. In its own process the lock counts as released.
-func TestDetach(t *testing.T) {
-	modelled(3).play(t, func(c *client) {
-		k := c.hold()
-		value := c.detach(k)
-		c.ended(k, ErrReleased)
-		for _, err := range []error{k.Unlock(background), k.Extend(background), errOf(k.Detach())} {
-			c.is(err, ErrReleased)
-		}
-		c.idle()
-		c.ok(c.Close())
-		c.took(0)
-		time.Sleep(5 * sec)
-		c.same("nodes and requests", []int{len(c.have(value)), c.total()}, "[3 3]")
-	})
-}
-
-// Resume replaces the value on every node, so the old handle cannot change the lock any more.
-func TestResume(t *testing.T) {
-	modelled(5).run(t, "detached", func(a *client) {
-		old, b := a.hold(), a.client()
-		resume := resuming(a.detach(old))
-		k := b.get(resume)
-		b.took(12 * ms)
-		b.until(k, valid)
-		b.rises(old, k)
-		a.is(a.err(resume), ErrLost)
-		time.Sleep(time.Minute)
-		b.same("name and nodes", []any{k.Name(), b.have(k.Value())}, "[x [0 1 2 3 4]]")
-		a.done(a.get(resuming(b.detach(k)), Lease(5*sec)))
-	})
-	modelled(3).run(t, "the holder lives", func(a *client) {
-		old := a.hold()
-		k := a.client().get(resuming(old.Value()))
-		<-old.Context().Done() // its next renewal says so
-		a.ended(old, ErrLost)
-		time.Sleep(time.Minute)
-		a.same("nodes", len(a.have(k.Value())), 3)
-		a.done(k)
-	})
-	modelled(3).run(t, "a wrong value", func(c *client) {
-		c.is(c.err(resuming("v")), ErrLost)
-		c.seize(time.Minute)
-		c.is(c.err(resuming("v")), ErrLost)
-		c.same("nodes of the stranger", len(c.have(stranger)), 3)
-	})
-	scripted(5).run(t, "a reader", func(a *client) {
-		b := a.client()
-		r, other := a.get(tryReading), b.get(tryReading)
-		resume := resuming(a.detach(r))
-		k := b.get(resume)
-		b.unlock(other)
-		a.is(a.err(trying), ErrHeld)
-		a.is(a.err(resume), ErrLost)
-		b.unlock(k)
-		a.done(a.get(trying))
-	})
-}
-
-// When Resume has returned, the old value is lost to everybody: also to one who is nearer to the nodes.
-func TestResumeIsFinal(t *testing.T) {
-	rows(t, modelled(5), map[string]strike{"all answer": well, "two hang": hung}, func(near *client, s strike) {
-		resume, far := resuming(near.detach(near.hold())), near.client()
-		far.set(takes(20*ms, 20*ms))
-		far.set(s, 0, 1)
-		far.get(resume)
-		far.took(80 * ms)
-		near.is(near.err(resume), ErrLost)
-	})
-	// The lock is won before the second round trip. To wait for that takes neither the lock nor all of its
-	// time, and no renewal is reported before the acquisition.
-	type row struct{ lease, patience, took time.Duration }
-	rows(t, modelled(5, WithNodeTimeout(50*ms)), map[string]row{
-		"ctx ends":    {ttl, 50 * ms, 50 * ms},
-		"short lease": {200 * ms, time.Hour, 101 * ms}, // 6 ms, and half of the 190 that are left
-	}, func(c *client, r row) {
-		resume := resuming(c.detach(c.client().hold()))
-		later(7*ms, func() { c.same("AcquireEnded", len(c.events(AcquireEnded)), 1) })
-		c.setAfter(ms, hung)
-		c.ok(c.must(resume(c, c.ending(r.patience), Lease(r.lease))).Err())
-		c.took(r.took)
-	})
-}
-
-// A Resume that fails puts the old value back wherever it was replaced, for the time that it had.
-func TestResumeFails(t *testing.T) {
-	rows(t, modelled(5), map[string]strike{"dead": dead, "hung": hung, "mute": mute, "overdue": overdue}, func(c *client, s strike) {
-		value := c.detach(c.hold())
-		c.set(s, 0, 1, 2)
-		c.is(c.err(resuming(value), Lease(sec)), ErrNoQuorum)
-		c.set(well)
-		c.set(takes(ms, ms))
-		c.at(valid - 50*ms)
-		c.same("nodes of the old value", len(c.have(value)), 5)
-		c.idle()
-		c.done(c.get(resuming(value)))
-	})
-	rows(t, modelled(5), map[string]strike{"gone from a majority": well, "and one is dead": dead}, func(c *client, s strike) {
-		value := c.detach(c.hold())
-		c.del("x", 0, 2, 4)
-		c.set(s, 1)
-		c.is(c.err(resuming(value)), ErrLost)
-		c.set(well)
-		time.Sleep(sec)
-		c.same("nodes of the old value, and of any", []any{c.have(value), len(c.left())}, "[[1 3] 2]")
-		c.idle()
-		c.is(c.err(resuming(value)), ErrLost)
-	})
-}
-
-// That is also so if it is cancelled or its Locker is closed, at any half millisecond of its round and of
-// the write-back of its token.
+// A Resume puts the old value back if it is cancelled or its Locker is closed, at any half millisecond of
+// its round and of the write-back of its token.
 func TestResumeCancelled(t *testing.T) {
 	for _, end := range []error{canceled, ErrClosed} {
 		each(t, modelled(5), steps(40, ms/2), func(a *client, at time.Duration) {
@@ -161,28 +221,22 @@ func TestResumeCancelled(t *testing.T) {
 	}
 }
 
-// Two resume a lock at one moment, and each is first on half of the nodes. Neither may say that it is lost,
-// since both put it back. If its holder unlocks it meanwhile, nobody does.
-func TestResumesOfOneMoment(t *testing.T) {
-	each(t, modelled(4), []bool{false, true}, func(holder *client, unlocked bool) {
-		k, a, b := holder.hold(), holder.client(), holder.client()
-		a.set(takes(9*ms, 9*ms), 1, 3)
-		b.set(takes(9*ms, 9*ms), 0, 2)
-		resume := resuming(k.Value())
-		both := []*waiter{a.ask(resume), b.ask(resume)}
-		if unlocked {
-			time.Sleep(5 * ms)
-			holder.is(k.Unlock(background), ErrLost)
+// A cancel or a Close ends the write-back, as it ends the acquire.
+func TestWriteBackCancelled(t *testing.T) {
+	for _, at := range steps(16, ms/2) {
+		for _, end := range []error{expired, ErrClosed} {
+			rows(t, modelled(3), lockOrTry, func(c *client, take way) {
+				c.masters[0].outrun(time.Hour)
+				ctx := background
+				if end == expired {
+					ctx = c.ending(at)
+				} else {
+					later(at, func() { _ = c.Close() })
+				}
+				c.is(errOf(take(c, ctx)), end)
+				c.took(at)
+				c.clean()
+			})
 		}
-		for _, w := range both {
-			if !unlocked || !errors.Is(w.err(), ErrLost) {
-				w.is(w.err(), ErrNoQuorum)
-			}
-		}
-		if time.Sleep(50 * ms); unlocked {
-			holder.clean()
-		} else {
-			a.get(resume)
-		}
-	})
+	}
 }

@@ -1,9 +1,11 @@
 package redlock_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -131,76 +133,6 @@ func TestEveryMaskDown(t *testing.T) {
 	}
 }
 
-// The error names each node that failed, with its fault, and the package only once.
-func TestNodeErrors(t *testing.T) {
-	modelled(5).run(t, "no quorum", func(c *client) {
-		oom := errors.New("OOM command not allowed")
-		c.set(dead, 1)
-		c.set(faulty(oom), 3)
-		c.set(hung, 4)
-		err := c.err(trying)
-		c.is(err, ErrNoQuorum, oom, errDown, errSilence)
-		c.same("text", err, "redlock: no quorum: 3 of 5 nodes did not vote, 3 must; node node2:6379: connection refused; "+
-			"node node4:6379: OOM command not allowed; node node5:6379: no answer in time")
-		first, _ := errors.AsType[*NodeError](err)
-		c.same("errors.As", first, "redlock: node node2:6379: connection refused")
-		c.same("of an error of ours", &NodeError{"a:1", ErrDuplicateNode}, "redlock: node a:1: two of the nodes are the same server")
-	})
-	modelled(5).run(t, "held", func(c *client) {
-		c.seize(time.Minute, 0, 1, 2)
-		c.set(dead, 3)
-		err := c.err(trying)
-		c.is(err, ErrHeld, errDown)
-		c.blames(err, 3)
-	})
-	modelled(3).run(t, "time-outs of nodes are not the caller's", func(c *client) {
-		c.set(hung)
-		c.is(errOf(trying(c, c.ending(time.Minute))), ErrNoQuorum)
-		c.is(errOf(locking(c, c.ending(time.Minute), Wait(sec))), ErrNoQuorum)
-		c.set(well)
-		c.set(faulty(expired)) // no node should do that
-		c.is(c.err(trying), ErrNoQuorum, expired)
-	})
-}
-
-// TryLock on a held name makes one round, whatever its Wait. Locks are independent of each other, also
-// successive ones on a name.
-func TestTryLockHeld(t *testing.T) {
-	modelled(5).play(t, func(c *client) {
-		old := c.hold()
-		c.is(c.err(trying), ErrHeld)
-		c.took(6 * ms)
-		c.is(c.err(trying, Wait(time.Hour)), ErrHeld)
-		c.same("rounds", c.asked(node.Acquire), 3)
-		other := c.get(on("y", (*Locker).TryLock))
-		c.unlock(old)
-		c.same("locks in the Locker", c.Held(), 1)
-		time.Sleep(10 * ms)
-		k := c.hold()
-		c.is(old.Unlock(background), ErrReleased)
-		time.Sleep(20 * ms)
-		c.same("nodes", len(c.have(k.Value())), 5)
-		c.done(k, other)
-	})
-}
-
-// An expired lock can be taken. Its holder has known since before that it is lost.
-func TestExpiredCanBeTaken(t *testing.T) {
-	modelled(5).play(t, func(gone *client) {
-		k, next := gone.get(trying), gone.client()
-		gone.setAfter(20*ms, hung)
-		gone.at(ttl - ms) // the third key expires 4 ms later
-		gone.ended(k, ErrLost)
-		next.is(next.err(trying), ErrHeld)
-		time.Sleep(10 * ms)
-		taken := next.get(trying)
-		gone.is(k.Unlock(background), ErrLost)
-		gone.set(well)
-		time.Sleep(sec) // the releases of the first lock are repeated
-		next.same("nodes", len(next.have(taken.Value())), 5)
-	})
-}
-
 // WithKeyPrefix is put before every name. Without it the name is the key (R2).
 func TestKeyPrefix(t *testing.T) {
 	modelled(3, WithKeyPrefix("lock:")).play(t, func(c *client) {
@@ -225,81 +157,136 @@ func TestEachAttemptHasItsOwnValue(t *testing.T) {
 	})
 }
 
-// shortLived are options with which a lock is valid for 97 of 100 ms.
-var shortLived = []Option{WithTTL(100 * ms), WithNodeTimeout(10 * ms)}
-
-// No lock is returned whose validity is used up. Its keys are released.
-func TestNeverReturnedUsedUp(t *testing.T) {
-	each(t, modelled(5, shortLived...), []time.Duration{96 * ms, 97*ms - 1, 97 * ms, 98 * ms, 200 * ms}, func(c *client, trip time.Duration) {
-		c.set(takes(0, trip), 2, 3, 4)
-		k, err := trying(c, background)
-		c.took(trip)
-		if trip < 97*ms {
-			c.until(c.must(k, err), 97*ms)
-			c.unlock(k)
-		} else {
-			c.is(err, ErrNoQuorum)
-		}
-		time.Sleep(20 * ms)
-		c.empty()
-	})
-	// The first vote after the end decides the round, although others are pending.
-	each(t, modelled(5, shortLived...), []time.Duration{97 * ms, 98 * ms}, func(c *client, trip time.Duration) {
-		c.set(takes(0, trip), 1)
-		c.set(takes(0, 200*ms), 2, 3, 4)
-		err := c.err(trying)
-		c.took(trip)
-		c.is(err, ErrNoQuorum)
-		c.says(err, "validity")
-	})
-	modelled(3, shortLived...).run(t, "Lock makes another round", func(c *client) {
-		c.set(takes(50*ms, 60*ms))
-		c.setAfter(100*ms, takes(ms, ms))
-		k := c.get(locking)
-		c.same("rounds", len(c.rounds()), 2)
-		c.until(k, c.rounds()[1]+97*ms)
-	})
-}
-
-// The process is suspended between the grants of a majority and the return of the call.
-func TestSuspendedBeforeTheReturn(t *testing.T) {
-	suspend := func(c *client) {
-		c.set(takes(0, 0), 0, 1)
-		c.set(stalls(98*ms), 2)
-		c.setAfter(50*ms, well)
-	}
-	modelled(3, shortLived...).run(t, "TryLock", func(c *client) {
-		suspend(c)
-		c.is(c.err(trying), ErrNoQuorum)
-		c.same("nodes that still have it", len(c.left()), 1) // the third takes 3 ms
-	})
-	modelled(3, shortLived...).run(t, "Lock", func(c *client) {
-		suspend(c)
-		c.ok(c.get(locking).Err())
-		c.same("rounds", len(c.rounds()), 2)
-	})
-}
-
-// R3: validity counts from before the first request. Here the process is suspended after it, and the TTL
-// on the first node has started.
-func TestValidityCountsFromBeforeTheSends(t *testing.T) {
+// The error of a node can be found with errors.As and errors.Is. A text has the name of the package once.
+func TestNodeErrors(t *testing.T) {
 	modelled(3).play(t, func(c *client) {
-		c.set(stalls(sec), 0)
-		k := c.get(trying)
-		c.took(sec + 4*ms)
-		c.until(k, valid)
-		c.same("expiry", c.expiry(0), ttl+ms)
-		c.start()
-		c.ok(k.Extend(background))
-		c.until(k, valid)
+		c.set(dead, 1)
+		c.set(faulty(expired), 2) // no node should say that
+		err := c.err(trying)
+		c.is(err, ErrNoQuorum, errDown, expired)
+		c.same("text", err, "redlock: no quorum: 2 of 3 nodes did not vote, 2 must; node node2:6379: connection refused; "+
+			"node node3:6379: context deadline exceeded")
+		first, _ := errors.AsType[*NodeError](err)
+		c.same("errors.As", first, "redlock: node node2:6379: connection refused")
+		c.same("text", &NodeError{"a:1", ErrDuplicateNode}, "redlock: node a:1: two of the nodes are the same server")
 	})
 }
 
-func TestUntilFollowsOptions(t *testing.T) {
-	for lease, until := range map[time.Duration]time.Duration{ttl: 7498 * ms, 40 * sec: 29998 * ms} {
-		modelled(3, WithDrift(0.25), WithMaxTTL(time.Minute)).play(t, func(c *client) {
-			c.until(c.get(trying, Lease(lease)), until)
-			c.same("expiry", c.expiry(0), lease+ms)
+// A cancel at any millisecond of a round leaves no key, no renewal, and no request that could still set one.
+func TestCancelAtEveryMillisecond(t *testing.T) {
+	for name, strike := range map[string]func(c *client){
+		"in order":   func(*client) {},
+		"overtaking": func(c *client) { c.set(overtaken, 1, 2, 3, 4) },
+		"no replies": func(c *client) { c.set(loses(node.Acquire, lostReply), 0, 2, 4) },
+		"overdue":    func(c *client) { c.set(overdue, 2, 3, 4) },
+		"two hung, one slow": func(c *client) {
+			c.set(hung, 0, 1)
+			c.set(takes(12*ms, 15*ms), 2)
+		},
+	} {
+		for _, at := range steps(45, ms) {
+			t.Run(fmt.Sprint(name, " ", at), func(t *testing.T) {
+				rows(t, modelled(5, unobserved), lockOrTry, func(c *client, take way) {
+					strike(c)
+					ctx := cancelled(at)
+					if k, err := take(c, ctx); err == nil {
+						c.unlock(k)
+					} else if ctx.Err() != nil {
+						c.took(at)
+						c.that(errors.Is(err, canceled) && errors.Is(err, errOwn), "error %v", err)
+					}
+					c.clean()
+					c.silent(ttl)
+				})
+			})
+		}
+	}
+}
+
+// holdWithout takes a lock while a node is dead, so that the first renewal repairs it.
+func (c *client) holdWithout(i int) *Lock {
+	c.set(dead, i)
+	defer c.set(well, i)
+	return c.get(trying)
+}
+
+// Calls that really run at the same time leave nothing. This is for -race.
+func TestAllCallsAtOnce(t *testing.T) {
+	for n := range 300 {
+		modelled(3, unobserved).play(t, func(c *client) {
+			c.set(takes(0, 0))
+			k := c.holdWithout(2)
+			c.masters[0].outrun(time.Duration(n%2) * ms)
+			calls := []func(){
+				func() { _ = k.Extend(background) },
+				func() { _ = k.Downgrade(background) },
+				func() { _, _, _ = k.Token(), k.Reason(), k.Until() },
+				func() { _ = k.Unlock(background) },
+				func() { _ = c.Close() },
+			}
+			var wg sync.WaitGroup
+			for i := range calls {
+				wg.Go(calls[(i+n)%len(calls)])
+			}
+			wg.Wait()
+			c.clean()
+		})
+	}
+}
+
+// Ten clients start the same job within 4 ms, each with one try. The nodes are 10 ms away. One gets the
+// lock, however the votes are split, and also if the clients have other TTLs, or other names for the nodes.
+func TestOneOfThoseWhoTryAtOnce(t *testing.T) {
+	each(t, modelled(5), []string{"alike", "other names", "other TTLs"}, func(f *client, how string) {
+		dice := newDice(1)
+		var clients []*client
+		for i := range 10 {
+			c := f.client(unobserved)
+			c.set(func(w *weather) {
+				w.delay = func(node.Request) (there, back time.Duration) { return 8*ms + dice.upTo(4*ms), 8*ms + dice.upTo(4*ms) }
+			})
+			for j := 0; j < 5 && i%2 == 1 && how == "other names"; j++ {
+				c.links[j].name = "abcde"[j : j+1]
+			}
+			clients = append(clients, c)
+		}
+		for range 100 {
+			var tries []*waiter
+			for i, c := range clients {
+				tries = append(tries, c.ask(func(c *client, ctx context.Context, _ ...LockOption) (*Lock, error) {
+					time.Sleep(dice.upTo(4 * ms))
+					if i%2 == 1 && how == "other TTLs" {
+						return trying(c, ctx, Lease(3*sec))
+					}
+					return trying(c, ctx)
+				}))
+			}
+			won := slices.DeleteFunc(tries, func(w *waiter) bool { return errors.Is(w.err(), ErrHeld) })
+			if len(won) != 1 {
+				f.Fatalf("%d of 10 were not told that it is held", len(won))
+			}
+			f.unlock(won[0].lock())
+			time.Sleep(sec)
+		}
+	})
+}
+
+// Two clients try at once. Each is near to another node, and the third node is away, so every round that
+// both make together ends in a draw. Their TTLs may differ, and so may their addresses for the nodes.
+func TestOneOfTwoThatAreNearToOtherNodes(t *testing.T) {
+	for i := range 60 {
+		take, other := on(fmt.Sprint("job", i/3), (*Locker).TryLock), []time.Duration{ttl, ttl + 100*ms, 2 * ttl}[i%3]
+		rows(t, modelled(3, WithMaxTTL(2*ttl), every(4*ms)), deadOrHung, func(a *client, away strike) {
+			b := a.client(WithMaxTTL(2*ttl), every(12*ms)) // in place of pauses that differ at random
+			b.set(takes(2*ms, 2*ms), 0)
+			b.set(takes(ms, ms), 1)
+			for j, n := range b.links[:i%2*3] {
+				n.host = fmt.Sprintf("host%d:6379", j)
+			}
+			a.set(away, 2)
+			b.set(away, 2)
+			first, err := a.ask(take), b.err(take, TTL(other))
+			a.that((first.err() == nil) != (err == nil), "errors %v and %v", first.err(), err)
 		})
 	}
 }

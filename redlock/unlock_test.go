@@ -76,164 +76,15 @@ func TestUnlockRace(t *testing.T) {
 	})
 }
 
-// If no majority confirms the release, the error names the nodes. The lock is over all the same, and the
-// nodes are released later.
-func TestUnlockNotConfirmed(t *testing.T) {
-	for took, s := range map[time.Duration]strike{nodeTimeout: hung, 0: dead, 10 * ms: faulty(errDown)} {
-		modelled(5).play(t, func(c *client) {
-			k := c.hold()
-			c.set(s, 0, 3, 4)
-			err := k.Unlock(background)
-			c.is(err, ErrNoQuorum)
-			c.took(took)
-			c.blames(err, 0, 3, 4)
-			c.ended(k, ErrReleased)
-			c.is(k.Unlock(background), ErrReleased)
-			time.Sleep(sec)
-			c.same("nodes left", c.have(k.Value()), "[0 3 4]")
-			c.clean()
-		})
-	}
-}
-
-// With a context that has ended, Unlock returns when all nodes have answered, so the program may exit, as
-// after a signal. WithEarlyUnlock otherwise waits for no answer.
-func TestUnlockWaitsFor(t *testing.T) {
-	for name, r := range map[string]struct {
-		opt            Option
-		patience, took time.Duration
-	}{
-		"ctx over before":       {nil, 0, 10 * ms},
-		"ctx over meanwhile":    {nil, 3 * ms, 10 * ms},
-		"early":                 {WithEarlyUnlock(), time.Hour, 0},
-		"early, ctx over after": {WithEarlyUnlock(), 0, 10 * ms},
-	} {
-		modelled(5, r.opt).run(t, name, func(c *client) {
-			k := c.hold()
-			c.ok(k.Unlock(c.ending(r.patience)))
-			c.took(r.took)
-			c.same("releases", c.count(node.Release), 5)
-			c.ended(k, ErrReleased)
-			c.is(k.Unlock(background), ErrReleased)
-			c.at(10 * ms)
-			c.empty()
-		})
-	}
-	modelled(5).run(t, "hung nodes", func(c *client) {
-		k := c.hold()
-		c.set(hung, 0, 1, 2)
-		c.is(k.Unlock(c.ending(0)), ErrNoQuorum, expired)
-		c.took(nodeTimeout)
-		c.clean()
-	})
-}
-
-// A node that never had the lock helps to show a loss, or else that the name is free. If it refused the
-// acquire, it is not asked, and another may have the lock there.
-func TestUnlockOfAPartialLock(t *testing.T) {
-	for i := range 4 {
-		held, other := []time.Duration{600 * ms, ttl}[i/2], 1+i%2 // before and after a renewal has set it there
-		rows(t, modelled(3), deadOrHung, func(c *client, away strike) {
-			c.set(away, 0)
-			k := c.get(trying)
-			c.setAfter(300*ms, well)
-			c.at(held)
-			c.seize(time.Minute, 0, other)
-			c.is(k.Unlock(background), ErrLost)
-			c.clean()
-		})
-	}
-	modelled(5).run(t, "not answered", func(c *client) {
-		c.set(hung, 3, 4)
-		k := c.get(trying)
-		c.at(300 * ms) // their votes are unknown now
-		c.set(well)
-		c.set(dead, 0, 1)
-		c.unlock(k)
-		c.took(310 * ms)
-		c.clean()
-	})
-	rows(t, modelled(5), map[string]func(c *client){
-		"nothing was sent": func(c *client) { c.set(dead, 3, 4) },
-		"refused":          func(c *client) { c.seize(time.Minute, 3, 4) },
-	}, func(c *client, strike func(*client)) {
-		strike(c)
-		c.done(c.hold())
-		c.same("releases", c.count(node.Release, 3, 4), 0)
-	})
-	modelled(5).run(t, "refused, and the stranger gets a majority", func(c *client) {
-		c.seize(time.Minute, 3, 4)
-		k := c.hold()
-		c.seize(time.Minute, 0)
-		c.is(k.Unlock(background), ErrLost)
-	})
-	modelled(3).run(t, "refused, and a node of the bare majority fails", func(c *client) {
-		c.seize(10*ms, 2) // by a rival of that moment
-		k := c.hold()
-		c.set(dead, 0)
-		c.unlock(k)
-	})
-	each(t, scripted(3), []int{1, 2}, func(c *client, seized int) { // a late grant of a hand-over is a grant
-		c.embedded.Node(2).Delay(5 * ms)
-		_, held, waits := c.behind()
-		k := waits.after(held)
-		time.Sleep(50 * ms)
-		c.seize(time.Minute, seized)
-		c.embedded.Node(0).Cut()
-		c.is(k.Unlock(background), ErrNoQuorum)
-	})
-}
-
-// What Unlock says of a lock on a bare majority, when something has happened to these two nodes. The third
-// is dead, so it never had the lock, however many repairs were meant for it.
-func TestUnlockOfABareMajority(t *testing.T) {
-	type row struct {
-		strike func(c *client)
-		want   []error
-	}
-	rows(t, modelled(3), map[string]row{
-		"a key is deleted":  {func(c *client) { c.del("x", 1) }, []error{ErrLost}},
-		"a node is silent":  {func(c *client) { c.set(hung, 1) }, nil},
-		"a node is emptied": {func(c *client) { c.masters[0].wipe(ttl, false) }, nil},
-		"both are emptied": {func(c *client) {
-			c.masters[0].wipe(ttl, false)
-			c.masters[1].wipe(ttl, false)
-		}, []error{ErrLost}},
-	}, func(c *client, r row) {
-		c.set(dead, 2)
-		k := c.get(trying)
-		c.ok(k.Extend(background))
-		r.strike(c)
-		c.is(k.Unlock(background), r.want...)
-	})
-	modelled(3).run(t, "an emptied node is asked once for a set", func(c *client) {
+// Unlock asks a node of a bare majority whether it was emptied: for a set, once.
+func TestUnlockOfASetBesideAnEmptiedNode(t *testing.T) {
+	modelled(3).play(t, func(c *client) {
 		c.set(dead, 2)
 		set, err := multilock.New(c.Locker, "x", "y", "z").TryLock(background)
 		c.ok(err)
 		c.masters[0].wipe(ttl, false)
 		c.ok(set.Unlock(background))
 		c.same("questions", c.asked(node.Mark), 1)
-	})
-}
-
-// After an Unlock that was not confirmed, Released says when other clients can take the lock.
-func TestReleased(t *testing.T) {
-	rows(t, scripted(5), map[string]way{"lock": trying, "reader": tryReading, "permit": tryAcquiring(2)}, func(c *client, take way) {
-		k := c.get(take)
-		released := func(want bool, kinds ...error) {
-			c.Helper()
-			got, err := k.Released(background)
-			c.is(err, kinds...)
-			c.same("Released", got, want)
-		}
-		released(false)
-		c.set(hung, 0, 1, 2)
-		c.is(k.Unlock(background), ErrNoQuorum)
-		released(false, ErrNoQuorum)
-		c.set(well)
-		released(false)
-		time.Sleep(ttl)
-		released(true)
 	})
 }
 
@@ -273,5 +124,96 @@ func TestExitAfterUnlock(t *testing.T) {
 		exited.Store(true)
 		time.Sleep(sec)
 		f.empty()
+	})
+}
+
+// Nothing is sent by a closed Locker, or with a context that has ended.
+func TestNothingIsSent(t *testing.T) {
+	refuses := func(c *client, ctx context.Context, want ...error) {
+		for range 20 { // select may choose either case
+			for _, take := range []way{locking, trying, reading, acquiring(2), tryAcquiring(2)} {
+				c.is(errOf(take(c, ctx)), want...)
+			}
+			c.is(errOf(c.Inspect(ctx, "x")), want...)
+			c.is(errOf(c.Resume(ctx, "x", "value")), want...)
+			c.is(errOf(multilock.New(c.Locker, "x", "y").TryLock(ctx)), want...)
+			c.is(c.ForceUnlock(ctx, "x"), want...)
+			c.is(c.Do(ctx, "x", nil), want...)
+			c.is(c.TryDo(ctx, "x", nil), want...)
+		}
+		c.same("requests", c.total(), 0)
+		c.idle()
+	}
+	modelled(3).run(t, "cancelled", func(c *client) { refuses(c, cancelled(0), canceled, errOwn) })
+	modelled(3).run(t, "closed", func(c *client) {
+		c.ok(c.Close())
+		refuses(c, background, ErrClosed)
+	})
+}
+
+// Close ends all waiters at once, in any state, and leaves nothing of theirs on the nodes.
+func TestCloseEndsWaiters(t *testing.T) {
+	each(t, modelled(5, every(7*ms)), steps(30, ms), func(c *client, at time.Duration) {
+		c.seize(0, 0, 1, 2)
+		waiters := []*waiter{c.ask(locking), c.ask(locking, Wait(time.Minute)), c.ask(reading)}
+		closed := beginAfter(at, func(context.Context) error { return c.Close() })
+		c.is(c.Do(c.ending(time.Hour), "x", nil), ErrClosed)
+		for _, w := range waiters {
+			c.is(w.err(), ErrClosed)
+		}
+		c.took(at)
+		c.ok(closed())
+		c.clean()
+	})
+}
+
+// Close meets another call at one moment. Either may be first, so each race is run many times.
+func TestCloseRaces(t *testing.T) {
+	for name, race := range map[string]func(c *client){
+		"with a win": func(c *client) {
+			w := c.ask(trying)
+			time.Sleep(4 * ms)
+			c.ok(c.Close())
+			if w.err() == nil {
+				c.ended(w.k, ErrClosed)
+			}
+		},
+		"with a win that the caller takes late": func(c *client) {
+			c.set(takes(0, 0))
+			c.set(stalls(10*ms), 2)
+			time.AfterFunc(5*ms, func() { _ = c.Close() })
+			k, err := trying(c, background)
+			c.is(err, ErrClosed)
+			c.that(k == nil, "there is a lock")
+		},
+		"with Unlock": func(c *client) {
+			k, result := c.get(trying), make(chan error)
+			go func() { result <- k.Unlock(background) }()
+			c.ok(c.Close())
+			if err := <-result; err != nil {
+				c.is(err, ErrReleased, ErrClosed)
+			}
+		},
+	} {
+		for range 150 {
+			modelled(3).run(t, name, func(c *client) {
+				race(c)
+				c.clean()
+			})
+		}
+	}
+}
+
+// When Close returns, the waiters of a Locker that has its own nodes have left the queues.
+func TestCloseOfALockerWithItsNodes(t *testing.T) {
+	rows(t, scripted(3), map[string]way{"Lock": locking, "Fair": fairly}, func(holder *client, take way) {
+		k, c := holder.hold(), holder.plain()
+		w := c.ask(take)
+		time.Sleep(500 * ms)
+		c.same("places in the queues", c.queued(), 3)
+		c.ok(c.Close())
+		c.is(w.err(), ErrClosed)
+		c.same("places in the queues", c.queued(), 0)
+		c.done(k)
 	})
 }

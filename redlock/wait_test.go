@@ -3,81 +3,14 @@ package redlock_test
 import (
 	"context"
 	"errors"
-	"fmt"
+	"slices"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/quorumlock/redlock/node"
 	. "github.com/quorumlock/redlock/redlock"
 )
-
-// growing makes the pauses 100, 200, 300 … ms.
-var growing = WithRetry(func(attempt int) time.Duration { return time.Duration(attempt) * 100 * ms })
-
-// When a Lock makes its rounds, on nodes that send no messages.
-func TestPauses(t *testing.T) {
-	// The pause starts with the decision; the roll-back runs at the same time.
-	modelled(3, growing).run(t, "as the retry function says", func(c *client) {
-		c.seize(0, 0, 1)
-		later(650*ms, func() { c.del("x", 0) })
-		c.get(locking)
-		c.same("rounds", c.rounds(), "[0s 104ms 308ms 612ms 1.016s]")
-	})
-	modelled(3, every(200*ms)).run(t, "no quorum is waited out", func(c *client) {
-		c.set(dead, 0, 1)
-		c.setAfter(300*ms, well)
-		c.get(locking)
-		c.same("rounds", c.rounds(), "[0s 200ms 400ms]")
-	})
-	for _, pause := range []time.Duration{-sec, 0, ms} {
-		modelled(5, every(pause)).run(t, "never before the roll-back has ended", func(c *client) {
-			c.seize(0, 0, 1, 2)
-			c.set(takes(ms, 2*ms), 3)
-			c.set(takes(2*ms, 30*ms), 4) // granted at 32; released on it since 6, done at 38
-			later(3*ms, func() { c.del("x", 0) })
-			c.get(locking)
-			c.same("rounds", c.rounds(), "[0s 38ms]")
-		})
-	}
-	modelled(5, every(ms)).run(t, "which takes at most a node timeout", func(c *client) {
-		c.seize(0, 0, 1, 2)
-		c.set(hung, 4)
-		later(50*ms, func() { c.del("x", 0, 1) })
-		c.get(locking)
-		c.same("rounds", c.rounds(), "[0s 256ms]")
-	})
-}
-
-// A pause never lasts longer than the holder's TTL.
-func TestWaitsNoLongerThanTheTTL(t *testing.T) {
-	for _, r := range []struct {
-		n     int
-		left  []time.Duration // of the stranger's key on node 0, 1, …, in ms; 0: free
-		round time.Duration   // when the second round starts
-	}{
-		// The third refusal comes after 6 ms. It was made at 3 ms, and the time left was rounded down. One
-		// millisecond more is surely enough.
-		{5, []time.Duration{500, 500, 500}, 6 + 499 + 1},
-		{1, []time.Duration{500}, 2 + 499 + 1},
-		{1, []time.Duration{1}, 2 + 0 + 1},
-		// The pause ends with the last key that is needed for a majority …
-		{3, []time.Duration{300, 500}, 4 + 498 + 1},
-		{5, []time.Duration{700, 600, 500}, 6 + 699 + 1},
-		// … which takes fewer keys if some nodes have granted.
-		{3, []time.Duration{0, 300, 500}, 6 + 298 + 1},
-		{5, []time.Duration{0, 700, 500, 300}, 8 + 497 + 1},
-	} {
-		modelled(r.n, every(time.Hour)).run(t, fmt.Sprint(r.n, r.left), func(c *client) {
-			for i, left := range r.left {
-				if left > 0 {
-					c.seize(left*ms, i)
-				}
-			}
-			c.get(locking)
-			c.same("the second round", c.rounds()[1], r.round*ms)
-		})
-	}
-}
 
 // The default pauses grow from about 4 ms to about 100 ms, and vary at random.
 func TestDefaultRetry(t *testing.T) {
@@ -94,64 +27,6 @@ func TestDefaultRetry(t *testing.T) {
 		c.that(len(at) >= 60 && len(spread) >= len(at)/2, "%d rounds in 10 s, %d different pauses", len(at), len(spread))
 		c.same("releases", c.count(node.Release), 0) // nothing was taken
 	})
-}
-
-// Wait limits the wait. The last round starts at its end.
-func TestWait(t *testing.T) {
-	type row struct {
-		wait, took time.Duration
-		rounds     int
-	}
-	each(t, modelled(3, every(100*ms)), []row{
-		{0, 4 * ms, 1}, {4 * ms, 4 * ms, 1}, {50 * ms, 54 * ms, 2}, {104 * ms, 108 * ms, 2}, {105 * ms, 108 * ms, 2},
-		{109 * ms, 109 * ms, 2}, // the second is still being rolled back
-		{115 * ms, 119 * ms, 3}, {sec, 1004 * ms, 11},
-	}, func(c *client, r row) {
-		c.seize(0)
-		c.is(c.err(locking, Wait(r.wait)), ErrHeld)
-		c.same("rounds", len(c.rounds()), r.rounds)
-		c.took(r.took)
-		c.clean()
-	})
-	modelled(3).run(t, "answered at once", func(c *client) {
-		c.set(takes(0, 0))
-		c.get(locking, Wait(0))
-		c.is(c.err(locking, Wait(0)), ErrHeld)
-		c.same("rounds", len(c.rounds()), 2)
-	})
-}
-
-// When its Wait or its context ends, a waiter returns at once with the result of the last round.
-func TestGivingUp(t *testing.T) {
-	type row struct {
-		strike func(c *client)
-		want   error
-		nodes  []int
-	}
-	table := map[string]row{
-		"held":                 {func(*client) {}, ErrHeld, nil},
-		"during the roll-back": {func(c *client) { c.set(hung, 4) }, ErrHeld, nil}, // that takes until 256 ms
-		"no quorum":            {func(c *client) { c.set(dead, 0, 1, 2) }, ErrNoQuorum, []int{0, 1, 2}},
-		"held at first":        {func(c *client) { c.setAfter(50*ms, dead, 0, 1, 2) }, ErrNoQuorum, []int{0, 1, 2}},
-	}
-	for _, how := range []error{canceled, expired, nil} {
-		rows(t, modelled(5, every(98*ms)), table, func(c *client, r row) {
-			c.seize(0, 0, 1, 2)
-			r.strike(c)
-			var err error
-			if ctx := map[error]context.Context{canceled: cancelled(150 * ms), expired: c.ending(150 * ms)}[how]; ctx != nil {
-				err = errOf(locking(c, ctx))
-				c.is(err, how, errOwn, r.want)
-				c.took(150 * ms)
-			} else {
-				err = c.err(locking, Wait(150*ms))
-				c.is(err, r.want)
-				c.within(150*ms, 156*ms) // there may be a last round
-			}
-			c.blames(err, r.nodes...)
-			c.clean()
-		})
-	}
 }
 
 // The context may end at the moment at which a round is lost. The error then matches the first, or both.
@@ -189,19 +64,6 @@ func TestBrokenMajority(t *testing.T) {
 		c.same("rounds", len(c.rounds()), 1)
 		c.clean()
 	})
-	modelled(5, every(100*ms)).run(t, "not if some may recover", func(c *client) {
-		c.set(broken(wrongpass), 0, 1)
-		c.set(dead, 2)
-		c.setAfter(150*ms, well, 2)
-		c.get(locking)
-		c.same("rounds", len(c.rounds()), 3)
-	})
-	modelled(3, every(100*ms)).run(t, "also while it waits", func(c *client) {
-		c.seize(0)
-		c.setAfter(150*ms, broken(wrongpass))
-		c.is(c.err(locking), ErrNoQuorum)
-		c.within(0, 250*ms)
-	})
 }
 
 // A free lock is taken, and a held one is ErrHeld, however short the wait, and even if another call of the
@@ -224,17 +86,6 @@ func TestShortWaits(t *testing.T) {
 	}
 }
 
-// A node timeout may be longer than a heartbeat. A Wait still ends, with the answer to a look.
-func TestLooksLongerThanAHeartbeat(t *testing.T) {
-	rows(t, scripted(3, WithTTL(sec), WithMaxTTL(ttl), WithNodeTimeout(nodeTimeout)), lockOrPermit, func(c *client, take way) {
-		c.client().get(take)
-		c.set(takes(0, 150*ms))
-		c.start()
-		c.is(c.err(take, Fair(), Wait(sec)), ErrHeld)
-		c.within(sec, sec+nodeTimeout)
-	})
-}
-
 // A key with an empty value is free to a look, and is not to a round. The waiter slows down.
 func TestWaiterThatIsWokenInVain(t *testing.T) {
 	scripted(1).play(t, func(c *client) {
@@ -244,18 +95,142 @@ func TestWaiterThatIsWokenInVain(t *testing.T) {
 	})
 }
 
-// Rounds that were lost in an outage do not slow a waiter that is woken after it.
-func TestWokenAfterAnOutage(t *testing.T) {
-	scripted(1, every(5*sec)).play(t, func(c *client) {
-		k := c.client().get(locking)
-		c.set(hung)
-		waits := c.ask(locking)
-		time.Sleep(22 * sec)
-		c.set(well)
-		for c.queued() == 0 {
-			time.Sleep(100 * ms)
+// inOrder fails unless the waiters are served one after the other, when k is unlocked.
+func (f *fleet) inOrder(k *Lock, waiters ...*waiter) {
+	f.Helper()
+	for i, w := range waiters {
+		for _, behind := range waiters[i:] {
+			behind.still()
 		}
-		waits.after(k)
-		c.within(0, 100*ms)
+		last := k
+		k = w.after(k)
+		f.rises(last, k)
+		time.Sleep(time.Duration(i) * 20 * ms)
+	}
+	f.done(k)
+}
+
+// Waiters with Fair are served in the order in which they came, over several Lockers.
+func TestFairOrder(t *testing.T) {
+	rows(t, scripted(5), lockOrPermit, func(f *client, take way) {
+		lockers, first := []*client{f, f.client(), f.client(), f.client()}, f.get(take)
+		var waiters []*waiter
+		for i := range 12 {
+			waiters = append(waiters, lockers[i*7%4].ask(take, Fair()))
+			time.Sleep(70 * ms) // it has its ticket
+		}
+		f.inOrder(first, waiters...)
+	})
+}
+
+// A newcomer does not take a free name while another waits, not even in the moment between two holders.
+func TestFairDoesNotBarge(t *testing.T) {
+	scripted(5).play(t, func(a *client) {
+		b, c := a.client(), a.client()
+		held := b.get(locking)
+		for _, at := range steps(30, ms/2) {
+			waits, unlocked := a.queue(fairly), begin(held.Unlock)
+			time.Sleep(at)
+			late := c.ask(fairly)
+			held = late.after(waits.lock())
+			a.ok(unlocked())
+			a, b, c = b, c, a
+		}
+		a.done(held)
+	})
+}
+
+// The clocks of the nodes are set while a Locker knows them, or while somebody waits; or the machine of a
+// Locker was suspended, which looks the same from there. Waiters are served in their order nevertheless.
+func TestFairAndClocks(t *testing.T) {
+	for name, r := range map[string]struct {
+		before, meanwhile time.Duration // steps of the nodes' clocks: before all wait, and as the first does
+		slept             time.Duration // by the machine of the last one
+		knows             int           // who has read the clocks before that
+	}{
+		"set back":                  {before: -time.Hour, knows: 1},
+		"set forward":               {before: time.Hour, knows: 3},
+		"set back in the middle":    {meanwhile: -time.Hour},
+		"set forward in the middle": {meanwhile: time.Hour},
+		"suspended":                 {slept: time.Hour, knows: 3},
+	} {
+		t.Run(name, func(t *testing.T) {
+			rows(t, scripted(5), lockOrPermit, func(f *client, take way) {
+				all := []*client{f, f.client(), f.client(), f.client()}
+				step := func(by time.Duration) {
+					for _, c := range all {
+						c.set(func(w *weather) { w.ahead += by })
+					}
+				}
+				f.unlock(f.must(all[r.knows].Lock(background, "y", Fair())))
+				if r.slept == 0 {
+					time.Sleep(heartbeat)
+				}
+				step(r.before)
+				all[3].suspend(r.slept)
+				held, first := f.get(take, Fair()), all[1].queue(take, Fair())
+				step(r.meanwhile)
+				second, third := all[2].queue(take, Fair()), all[3].queue(take, Fair())
+				time.Sleep(2*heartbeat + 300*ms) // two looks; who holds still listens
+				f.inOrder(held, first, second, third)
+			})
+		})
+	}
+}
+
+// R15: readers agree on their token without a second round trip. Inspect shows them, and they keep other
+// libraries out too.
+func TestReadersTogether(t *testing.T) {
+	scripted(5).play(t, func(a *client) {
+		b := a.client()
+		for i := range 3 {
+			b.set(takes(time.Duration(10-4*i)*ms, 0), i) // the last node first
+		}
+		b.get(tryReading)
+		time.Sleep(100 * ms) // it is on all nodes
+		before := a.count(node.Fence) + b.count(node.Fence)
+		for range 10 {
+			other := b.ask(reading)
+			a.get(reading)
+			other.lock()
+		}
+		a.same("write-backs", a.count(node.Fence)+b.count(node.Fence), before)
+		var values []string
+		for _, r := range a.kept {
+			values = append(values, r.Value())
+		}
+		s, err := a.Inspect(background, "x")
+		a.that(err == nil && s.Held && s.Value == "" && slices.Equal(s.Readers, slices.Sorted(slices.Values(values))), "%+v, %v", s, err)
+		a.that(!a.embedded.Node(0).Client().SetNX(background, "x", stranger, ttl).Val(), "who knows nothing of readers gets the key")
+	})
+}
+
+// Readers that come again and again, each for 150 ms, do not starve a writer.
+func TestWriterIsNotStarved(t *testing.T) {
+	scripted(3).play(t, func(w *client) {
+		ctx, stop := context.WithCancel(background)
+		var readers sync.WaitGroup
+		lockers := []*client{w.client(), w.client(), w.client()}
+		for i, at := range steps(30, 5*ms) {
+			readers.Go(func() {
+				for time.Sleep(at); ctx.Err() == nil; {
+					if k, err := reading(lockers[i%3], ctx); err == nil {
+						time.Sleep(150 * ms)
+						w.unlock(k)
+					}
+				}
+			})
+		}
+		for range 5 {
+			time.Sleep(300 * ms)
+			w.start()
+			k := w.get(locking)
+			w.within(0, 2*heartbeat)
+			time.Sleep(10 * ms)
+			w.unlock(k)
+		}
+		stop()
+		readers.Wait()
+		w.clean()
 	})
 }

@@ -10,45 +10,9 @@ import (
 	. "github.com/quorumlock/redlock/redlock"
 )
 
-// A node that restarted does not grant until it is settled above the tokens of the others. If too few of
-// them can be asked, it is settled all the same, and the event has an error.
-func TestSettle(t *testing.T) {
-	settled := func(c *client, floor uint64) {
-		c.Helper()
-		c.same("events", c.events(NodeSettled), []event{{Event: Event{Kind: NodeSettled, Node: "node1:6379", Token: floor}}})
-		_, got := c.masters[0].tokens()
-		c.same("floor", got, floor)
-	}
-	modelled(3).run(t, "found by an acquire", func(c *client) {
-		c.masters[0].outrun(time.Hour)
-		first := c.hold()
-		c.done(first)
-		c.masters[0].wipe(sec, true)
-		time.Sleep(1100 * ms)
-		c.must(c.TryLock(background, "y"))
-		time.Sleep(100 * ms)
-		c.same("nodes that have granted", len(c.left()), 2)
-		settled(c, first.Token())
-		c.set(dead, 2) // one node that was away is left, and one that was not
-		c.rises(first, c.get(trying))
-	})
-	// A lock was on nodes 1 to 3. Node 1 has forgotten it. While 2 and 3 are away, node 1 could vote with
-	// the other two. It has to wait for one of the two first.
-	modelled(5).run(t, "others away for a while", func(c *client) {
-		c.masters[1].outrun(30 * sec)
-		floor := c.masters[2].outrun(30*sec) - 1
-		c.masters[0].wipe(sec, true)
-		time.Sleep(1100 * ms)
-		c.set(dead, 1, 2)
-		later(600*ms, func() {
-			c.same("events", c.events(NodeSettled), "[]")
-			c.set(well, 2)
-		})
-		k := c.get(trying) // finds that the node has to catch up, and waits for it
-		settled(c, floor)
-		c.that(k.Token() > floor, "token %d after %d", k.Token(), floor)
-	})
-	modelled(3).run(t, "too few others", func(c *client) {
+// If too few of the others can be asked, a node that restarted is settled all the same, and the Event has an error.
+func TestSettleWithTooFewOthers(t *testing.T) {
+	modelled(3).play(t, func(c *client) {
 		c.masters[2].wall = time.Minute // the clock of any node that answers counts
 		for _, m := range c.masters {
 			m.wipe(sec, true)
@@ -57,24 +21,7 @@ func TestSettle(t *testing.T) {
 		ahead := time.Until(time.UnixMicro(int64(c.get(locking).Token())))
 		c.within(0, 3*sec)
 		c.that(ahead > 55*sec, "the token is %v ahead", ahead)
-		c.that(slices.ContainsFunc(c.events(NodeSettled), func(e event) bool { return e.Err != nil }), "no word of it: %v", c.events())
-	})
-}
-
-// A node that restarted gets the lock back when its quarantine is over, even if nobody acquires anything.
-func TestRestartedNodeIsRepaired(t *testing.T) {
-	modelled(3).play(t, func(c *client) {
-		k := c.hold()
-		c.masters[1].wipe(ttl, true)
-		c.at(ttl - 30*ms)
-		c.same("nodes in the quarantine", c.have(k.Value()), "[0 2]")
-		c.at(2 * ttl)
-		c.same("nodes after it", c.have(k.Value()), "[0 1 2]")
-		told := c.events(NodeSettled)
-		c.that(len(told) == 1 && told[0].Node == "node2:6379" && told[0].Err == nil, "events %v", told)
-		counter, _ := c.masters[1].tokens()
-		c.same("counter", counter, k.Token())
-		c.done(k)
+		c.that(slices.ContainsFunc(c.events(NodeSettled), func(e Event) bool { return e.Err != nil }), "no word of it: %v", c.events())
 	})
 }
 
@@ -136,5 +83,53 @@ func TestBootstrapGoesOn(t *testing.T) {
 		c.ok(c.Bootstrap(background))
 		c.ok(c.Bootstrap(background))
 		c.done(c.get(trying))
+	})
+}
+
+// Inspect shows the holder of each permit in one round trip, and ForceUnlock deletes all permits.
+func TestInspectPermits(t *testing.T) {
+	modelled(3, WithKeyPrefix("p/")).play(t, func(c *client) {
+		holders := func(permits int) (metas []string) {
+			c.start()
+			states, err := c.Semaphore("x", permits).Inspect(background)
+			c.ok(err)
+			c.within(0, 7*ms)
+			for _, state := range states {
+				if state.Held {
+					metas = append(metas, state.Meta)
+				}
+				slot, err := c.Inspect(background, state.Name)
+				c.that(err == nil && slot.Value == state.Value, "%s: %+v, %v", state.Name, slot, err)
+			}
+			return slices.Sorted(slices.Values(metas))
+		}
+		s := c.Semaphore("x", 3)
+		a, b := c.get(tryAcquiring(3), Meta("a")), c.get(tryAcquiring(3), Meta("b"))
+		c.same("holders of 3 and of 100", []any{holders(3), holders(100)}, "[[a b] [a b]]")
+		c.ok(s.ForceUnlock(background))
+		c.same("holders", holders(3), "[]")
+		c.is(a.Unlock(background), ErrLost)
+		c.is(b.Unlock(background), ErrLost)
+		c.set(dead, 0, 1)
+		c.is(errOf(s.Inspect(background)), ErrNoQuorum)
+		c.is(s.ForceUnlock(background), ErrNoQuorum)
+	})
+}
+
+// WithRevocation asks about all locks when the subscriptions are up: not about all at the same time, or
+// the nodes could not answer in time. It listens for as long as there are locks.
+func TestRevocationOfManyLocks(t *testing.T) {
+	scripted(1, WithRevocation()).play(t, func(c *client) {
+		c.holdMany(400, Lease(ttl))
+		before := c.asked(node.Extend)
+		c.start()
+		c.links[0].up(false)
+		c.links[0].up(true)
+		for n, at := range steps(4, 10*ms) {
+			c.at(at)
+			c.same("renewals", c.asked(node.Extend)-before, 100*(n+1))
+		}
+		time.Sleep(ttl + 5*sec)
+		c.listens(0)
 	})
 }

@@ -1,0 +1,255 @@
+package redlock_test
+
+import (
+	"context"
+	"errors"
+	"runtime"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/redlock/multilock"
+	"github.com/quorumlock/redlock/node"
+	. "github.com/quorumlock/redlock/redlock"
+)
+
+// nest returns another handle of k.
+func (c *client) nest(k *Lock) *Lock {
+	c.Helper()
+	return c.must(locking(c, k.Context(), Reentrant()))
+}
+
+// With Reentrant, a holder gets another handle of its lock, at once and without a request. Each handle has
+// its own Context and Unlock. The last Unlock releases the lock, in whatever order.
+func TestReentrant(t *testing.T) {
+	type depth struct{}
+	each(t, modelled(3), [][]int{{2, 1, 0}, {0, 1, 2}, {1, 0, 2}}, func(c *client, order []int) {
+		handles := []*Lock{c.must(locking(c, as("me"), Reentrant()))}
+		for i, take := range []way{locking, trying} {
+			outer := handles[i]
+			k := c.must(take(c, context.WithValue(outer.Context(), depth{}, i), Reentrant()))
+			c.same("values of the context", []any{k.Context().Value(key{}), k.Context().Value(depth{})}, []any{"me", i})
+			c.same("the lock", []any{k.Value(), k.Token(), k.Until()}, []any{outer.Value(), outer.Token(), outer.Until()})
+			handles = append(handles, k)
+		}
+		c.took(4 * ms)
+		c.same("rounds and locks", []int{c.asked(node.Acquire), c.Held()}, "[1 1]")
+		time.Sleep(time.Minute)
+		for n, k := range pick(handles, order) {
+			for _, open := range pick(handles, order[n:]) {
+				c.ok(errors.Join(open.Err(), open.Context().Err()))
+			}
+			c.same("releases", c.count(node.Release), 0)
+			c.unlock(k)
+			c.is(k.Unlock(background), ErrReleased)
+			c.is(k.Extend(background), ErrReleased)
+			c.ended(k, ErrReleased)
+		}
+		c.same("releases", c.count(node.Release), 3)
+		c.clean()
+	})
+}
+
+// Many goroutines open and unlock handles, each twice at once. The lock is released with the last handle.
+func TestReentrantConcurrently(t *testing.T) {
+	modelled(3).play(t, func(c *client) {
+		outer := c.hold()
+		c.throng(50, func(string) error {
+			for range 20 {
+				k := c.nest(outer)
+				first, second := beginAfter(ms, k.Unlock), beginAfter(ms, k.Unlock)
+				c.that((first() == nil) != (second() == nil), "not one of two Unlocks has counted")
+			}
+			return nil
+		})()
+		c.same("releases", c.count(node.Release), 0)
+		c.done(outer)
+	})
+}
+
+// A call that would wait for a lock which its own context holds is refused at once.
+func TestLockWithItsOwnContext(t *testing.T) {
+	scripted(3).play(t, func(c *client) {
+		d, wait, three := modelled(3).build(c.T), Wait(time.Minute), c.Semaphore("x", 3)
+		k := c.get(locking)
+		set, err := multilock.Join(multilock.On(c.Locker, "a"), multilock.On(d.Locker, "b")).Lock(k.Context())
+		c.ok(err)
+		first := c.must(acquiring(1)(c, k.Context()))
+		others, err := multilock.Permits(three, 2).Lock(first.Context())
+		c.ok(err)
+		r := c.must(c.RLock(background, "r"))
+		c.unlock(c.must(c.RLock(r.Context(), "r")))
+		c.queue(on("r", (*Locker).Lock))
+
+		c.start()
+		for _, err := range []error{
+			errOf(locking(c, k.Context(), wait)),
+			errOf(trying(c, k.Context())),
+			errOf(reading(c, k.Context(), wait)),
+			errOf(multilock.New(c.Locker, "y", "x").Lock(k.Context(), wait)),
+			errOf(multilock.New(d.Locker, "y", "b").Lock(set.Context(), wait)),
+			errOf(locking(c, set.Context(), wait)), // the lock around the set
+			errOf(three.Acquire(others.Context(), wait)),
+			errOf(multilock.Permits(three, 3).Lock(first.Context(), wait)),
+			errOf(c.RLock(r.Context(), "r", wait, Fair())), // behind the writer that waits for r
+		} {
+			c.is(err, ErrHeld)
+			c.says(err, "wait for itself")
+		}
+		c.within(0, sec)
+		c.unlock(first)
+		c.unlock(c.must(acquiring(1)(c, others.Context(), wait)), k) // the permits of that context are others
+		c.is(errOf(locking(c, k.Context(), wait)), canceled, ErrReleased)
+	})
+}
+
+// Nothing is nested in what is over, or with a context that has ended. The call has the usual errors.
+func TestReentrantWithWhatIsOver(t *testing.T) {
+	modelled(3).play(t, func(c *client) {
+		outer := c.hold()
+		inner := c.nest(outer)
+		child, cancel := context.WithCancel(inner.Context())
+		cancel()
+		c.unlock(outer)
+		for _, take := range []way{locking, trying, tryReading} {
+			c.is(errOf(take(c, outer.Context(), Reentrant())), canceled, ErrReleased) // its cause
+			c.is(errOf(take(c, child, Reentrant())), canceled)
+		}
+		beyond := func(k *Lock) (*Lock, error) { return trying(c, context.WithoutCancel(k.Context()), Reentrant()) }
+		c.is(errOf(beyond(outer)), ErrHeld)
+		c.done(inner)
+		lost := c.get(tryReading, Lease(sec))
+		time.Sleep(2 * sec)
+		k := c.must(beyond(lost))
+		c.that(k.Value() != lost.Value(), "nested in a lock that was lost")
+		c.ok(c.Close())
+		c.is(errOf(beyond(k)), ErrClosed)
+	})
+}
+
+// under is the function of a Do.
+type under = func(ctx context.Context, k *Lock) error
+
+// doing is Do or TryDo on x.
+type doing = func(ctx context.Context, fn under, opts ...LockOption) error
+
+func eachDo(t *testing.T, name string, f func(c *client, do doing)) {
+	rows(t, modelled(3), map[string]func(*Locker, context.Context, string, under, ...LockOption) error{
+		name + "/Do": (*Locker).Do, name + "/TryDo": (*Locker).TryDo,
+	}, func(c *client, method func(*Locker, context.Context, string, under, ...LockOption) error) {
+		f(c, func(ctx context.Context, fn under, opts ...LockOption) error {
+			return method(c.Locker, ctx, "x", fn, opts...)
+		})
+	})
+}
+
+// Do holds the lock while fn runs, returns the error of fn unchanged, and releases the lock whatever happens.
+func TestDo(t *testing.T) {
+	eachDo(t, "fn returns", func(c *client, do doing) {
+		for _, result := range []error{nil, errOwn} {
+			var kept context.Context
+			c.start()
+			err := do(as("me"), func(ctx context.Context, k *Lock) error {
+				kept = ctx
+				c.same("value", ctx.Value(key{}), "me")
+				c.until(k, 988*ms)
+				time.Sleep(20 * ms)
+				c.ok(ctx.Err())
+				c.same("nodes", len(c.have(k.Value())), 3)
+				return result
+			}, Lease(sec))
+			c.that(err == result, "error %v", err)
+			c.is(kept.Err(), canceled)
+			time.Sleep(20 * ms)
+			c.empty()
+		}
+	})
+	eachDo(t, "fn unlocks", func(c *client, do doing) {
+		c.ok(do(background, func(ctx context.Context, k *Lock) error {
+			defer func() { c.is(context.Cause(ctx), ErrReleased) }()
+			return k.Unlock(ctx) // its ctx ends with the lock
+		}))
+		c.clean()
+	})
+	eachDo(t, "the release is not confirmed", func(c *client, do doing) {
+		c.ok(do(background, func(context.Context, *Lock) error {
+			c.at(50 * ms)
+			c.set(hung)
+			return nil
+		}))
+		c.took(50*ms + nodeTimeout)
+		c.clean()
+	})
+	eachDo(t, "panic", func(c *client, do doing) {
+		defer c.clean()
+		defer func() { c.same("recovered", recover(), "boom") }()
+		c.Errorf("returned %v", do(background, func(context.Context, *Lock) error { panic("boom") }))
+	})
+	eachDo(t, "Goexit", func(c *client, do doing) {
+		go func() {
+			c.Errorf("returned %v", do(background, func(context.Context, *Lock) error {
+				runtime.Goexit()
+				return nil
+			}))
+		}()
+		c.clean()
+		c.same("releases", c.asked(node.Release), 1)
+	})
+}
+
+// Without the lock fn does not run (it is nil here). Do waits, and TryDo does not.
+func TestDoNotAcquired(t *testing.T) {
+	modelled(3, every(100*ms)).play(t, func(c *client) {
+		c.seize(sec)
+		c.is(c.TryDo(background, "x", nil), ErrHeld)
+		c.is(c.Do(background, "x", nil, Wait(0)), ErrHeld)
+		c.is(c.Do(background, "x", func(context.Context, *Lock) error { return errOwn }), errOwn)
+	})
+}
+
+// If the lock ends while fn runs, so does the ctx of fn. Another client may hold the lock then, so Do
+// says so beside the error of fn.
+func TestDoLost(t *testing.T) {
+	for _, result := range [][]error{nil, {errOwn}} {
+		eachDo(t, "time is up", func(c *client, do doing) {
+			c.is(do(background, func(ctx context.Context, _ *Lock) error {
+				<-ctx.Done()
+				c.took(valid)
+				c.is(context.Cause(ctx), ErrLost)
+				return errors.Join(result...)
+			}, Lease(ttl)), append(result, ErrLost)...)
+		})
+		eachDo(t, "closed", func(c *client, do doing) {
+			c.is(do(background, func(ctx context.Context, _ *Lock) error {
+				c.ok(c.Close())
+				c.is(context.Cause(ctx), ErrClosed)
+				return errors.Join(result...)
+			}), append(result, ErrReleased, ErrClosed)...)
+		})
+	}
+	eachDo(t, "taken away", func(c *client, do doing) {
+		c.is(do(background, func(context.Context, *Lock) error {
+			time.Sleep(20 * ms)
+			c.seize(0)
+			return nil
+		}), ErrLost)
+		c.same("nodes of the stranger", len(c.have(stranger)), 3)
+	})
+}
+
+// The ctx of fn ends with the caller's, for the same cause. The lock is held until fn returns.
+func TestDoCancelled(t *testing.T) {
+	eachDo(t, "", func(c *client, do doing) {
+		err := do(cancelled(50*ms), func(ctx context.Context, k *Lock) error {
+			<-ctx.Done()
+			c.took(50 * ms)
+			c.is(context.Cause(ctx), errOwn)
+			time.Sleep(100 * ms)
+			c.ok(k.Err())
+			c.same("nodes", len(c.have(k.Value())), 3)
+			return ctx.Err()
+		})
+		c.that(err == canceled, "error %v", err)
+		c.took(154 * ms) // a majority has confirmed the release
+		c.clean()
+	})
+}
