@@ -121,6 +121,7 @@ func (p plant) play(t *testing.T, b *board) (status int, text string) {
 		defer mu.Unlock()
 		n++
 		held, lose := context.WithCancel(t.Context())
+		t.Cleanup(lose)
 		k := planted{held, time.Now().Add(when(p.expired, -1, time.Minute)), n, sync.OnceFunc(func() { <-place })}
 		if p.token != nil {
 			k.token = p.token(n)
