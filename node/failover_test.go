@@ -185,7 +185,7 @@ func TestReplicaForAMoment(t *testing.T) {
 		return answered(c.Do(deadline{t.Context(), time.Now().Add(ample)}, [][]any{{"SET", "k2", "x"}}, results)) || results[0].replied()
 	}
 	want(t, "the server sets", set(), true)
-	s.do("REPLICAOF 127.0.0.1 1")
+	s.do("demote")
 	s.do(`acquire k2 mine -> unknown error permanent "READONLY"`)
 	want(t, "the server refuses", set(), true)
 	s.do("REPLICAOF NO ONE")

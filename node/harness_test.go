@@ -5,6 +5,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"net"
 	"os"
 	"runtime"
 	"runtime/debug"
@@ -176,6 +177,14 @@ func (s *subject) info(section, field string) string {
 // follow makes the server a replica of that of master.
 func (s *subject) follow(master *subject) {
 	s.do("REPLICAOF " + strings.Replace(master.server.Addr(), ":", " ", 1))
+}
+
+// demote makes the server a replica of a port that never answers, so it keeps its data.
+func (s *subject) demote() {
+	master, err := net.Listen("tcp", "127.0.0.1:0")
+	want(s.t, "listen", err, nil)
+	s.t.Cleanup(func() { _ = master.Close() })
+	s.command("REPLICAOF", "127.0.0.1", master.Addr().(*net.TCPAddr).Port)
 }
 
 func want[T comparable](t *testing.T, what string, got, wanted T) {

@@ -42,7 +42,7 @@ func TestWhichClientsListen(t *testing.T) {
 				Mode: maintnotifications.ModeEnabled, EndpointType: maintnotifications.EndpointTypeNone,
 			}
 		}).do("listen -> none")
-		cluster := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{"127.0.0.1:1"}})
+		cluster := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{s.server.Addr()}, Dialer: s.wire.dial})
 		defer cluster.Close() // otherwise the garbage collector does, outside the bubble
 		s.of(cluster, "").do("listen -> deaf")
 		s.of(struct{ redis.UniversalClient }{s.program}, "").do("listen -> deaf")

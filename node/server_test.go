@@ -27,16 +27,14 @@ func (s *subject) faulty(kind, phrases string) {
 
 func TestPermanentFaults(t *testing.T) {
 	t.Parallel()
-	for _, c := range []struct{ args, settings, kind, phrases string }{
-		{"--requirepass secret", "", "error", `"NOAUTH" "give the client a password"`},
-		{"--requirepass secret", "password=guess", "error", `"WRONGPASS" "check the user name and password"`},
-		{"--requirepass secret", "user=nobody password=secret", "error", `"WRONGPASS" "check the user name and password"`},
-		{"", "db=99", "error", `"DB index is out of range" "no such database"`},
-		{"--replicaof 127.0.0.1 1", "", "replica", `"is a replica" "list its master"`},
-		{"--rename-command PEXPIRE hidden", "", "config", `"cannot call PEXPIRE on"`},
-	} {
-		process(t, redlocktest.Args(strings.Fields(c.args)...)).another(c.settings).faulty(c.kind, c.phrases)
-	}
+	s := process(t, redlocktest.Args("--requirepass", "secret"))
+	s.faulty("error", `"NOAUTH" "give the client a password"`)
+	s.another("password=guess").faulty("error", `"WRONGPASS" "check the user name and password"`)
+	s.another("user=nobody password=secret").faulty("error", `"WRONGPASS" "check the user name and password"`)
+	s.another("password=secret db=99").faulty("error", `"DB index is out of range" "no such database"`)
+	s.do("demote")
+	s.another("password=secret").faulty("replica", `"is a replica" "list its master"`)
+	process(t, redlocktest.Args("--rename-command", "PEXPIRE", "")).faulty("config", `"cannot call PEXPIRE on"`)
 }
 
 func withTLS(o *redis.Options) { o.Dialer, o.TLSConfig = nil, &tls.Config{InsecureSkipVerify: true} }
@@ -84,7 +82,7 @@ func TestWordsOfTheServer(t *testing.T) {
 		{"RPUSH list x", "", "GET list", "another type"},
 		{"PING", "", "NOSUCH k", "does not know"},
 		{"PING", "", "SELECT 99", "no such database"},
-		{"REPLICAOF 127.0.0.1 1", "", "SET k v", "list its master"},
+		{"demote", "", "SET k v", "list its master"},
 	} {
 		s.do(c.before)
 		s.do(fmt.Sprintf("ACL SETUSER user%d on >secret ~* &* +@all %s", i, c.rules))

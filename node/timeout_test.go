@@ -95,10 +95,11 @@ func TestStallOfTheWorker(t *testing.T) {
 	t.Parallel()
 	for stall, reply := range map[string]string{"90ms": "refused", "200ms": "refused", "1s": "unknown timeout unsent"} {
 		simulated(t, func(s *subject) {
+			stall := s.span(stall)
 			s.do("acquire first first -> granted")
 			s.do("delay 20ms")
 			for range 3 {
-				s.Send(s.request(split("release k stalls")), func(Reply) { time.Sleep(s.span(stall)) })
+				s.Send(s.request(split("release k stalls")), func(Reply) { time.Sleep(stall) })
 				s.do("383x & release k $new")
 				s.do("release k last -> " + reply)
 				s.do("sleep 11s")

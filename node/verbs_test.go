@@ -128,7 +128,7 @@ func (s *subject) act(verb string, args []string) bool {
 	arg := strings.Join(args, " ")
 	f := map[string]func(){
 		"cut": s.server.Cut, "cutin": s.server.CutIn, "cutout": s.server.CutOut, "mend": s.server.Mend,
-		"reset": s.server.ResetConnections, "kill": s.server.Kill,
+		"reset": s.server.ResetConnections, "kill": s.server.Kill, "demote": s.demote,
 		"pause": s.pause, "continue": s.server.Resume, "await": s.await, "close": s.Close,
 		"restart":  func() { want(s.t, "restart", s.server.Restart(), nil) },
 		"delay":    func() { s.server.Delay(s.span(arg)) },
