@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -182,14 +183,19 @@ func TestClientsDisagree(t *testing.T) {
 // The guard and the tokens cost no round trip: a lock and its release are one call each at every node.
 func TestNoExtraRoundTrips(t *testing.T) {
 	const pairs = 50
-	most := map[string]int{
-		"evalsha": 2*pairs + 20, "eval": 1, // on a busy machine the test lasts until a Locker looks after its nodes
-		"info": pairs + 20, "get": 2*pairs + 40, "time": pairs + 10, "set": pairs, "zadd": pairs, "del": pairs, "exists": pairs,
+	most := map[string]int{ // all but the first are called by the scripts
+		"evalsha": 2*pairs + 20, "info": pairs + 20, "get": 2*pairs + 40, "time": pairs + 10,
+		"set": pairs, "zadd": pairs, "del": pairs, "exists": pairs,
 	}
 	onServers(t, 3, func(t *bed) {
 		l := t.locker(long)
 		t.unlock(t.held(l, "lock:first"))
 		t.nothingLeft()
+		t.doAll(t.Nodes(), "CONFIG", "RESETSTAT")
+		stats := func(n *server) string { return n.Client().Info(t.ctx(), "commandstats").Val() }
+		for _, n := range t.Nodes() { // a batch with a script that the node does not know is sent twice
+			t.eventually("the Locker has looked after the idle node", func() bool { return strings.Contains(stats(n), "cmdstat_time:") })
+		}
 		t.doAll(t.Nodes(), "CONFIG", "RESETSTAT")
 		for i := range pairs {
 			k := t.try(l, fmt.Sprint("lock:", i))
@@ -200,8 +206,7 @@ func TestNoExtraRoundTrips(t *testing.T) {
 		t.nothingLeft()
 		scripts := 0
 		for _, n := range t.Nodes() {
-			stats := n.Client().Info(t.ctx(), "commandstats").Val()
-			for _, m := range regexp.MustCompile(`cmdstat_(\w+):calls=(\d+)`).FindAllStringSubmatch(stats, -1) {
+			for _, m := range regexp.MustCompile(`cmdstat_(\w+):calls=(\d+)`).FindAllStringSubmatch(stats(n), -1) {
 				calls, _ := strconv.Atoi(m[2])
 				t.check(calls <= most[m[1]] || m[1] == "keys", "%s, and at most %d are needed", m[0], most[m[1]]) // KEYS is the test's
 				if m[1] == "evalsha" {
