@@ -70,6 +70,9 @@ func TestAgreeWithTheDefinition(t *testing.T) {
 					t.Fatalf("%+v: %d double grants, the checker says %+v", whole.records, doubles, o)
 				}
 			}
+			if m := whole.model(); (m.Counts[NoOrder] > 0) != (whole.Leases && doubles > 0) || whole.Leases && ordered && m.Claim != C1 {
+				t.Fatalf("%+v: %d double grants, tokens in order %v, the model says %+v", whole.records, doubles, ordered, m)
+			}
 			for _, k := range []Result{whole.tokens(), tokens.Result()} {
 				if (k.Verdict == True) != ordered || k.Checked != len(whole.records) {
 					t.Fatalf("%+v: tokens in order %v, the checker says %+v", whole.records, ordered, k)
@@ -85,10 +88,11 @@ func TestAgreeWithTheDefinition(t *testing.T) {
 // However long a run goes on, what is remembered of it does not grow, and all is counted.
 func TestLiveForgets(t *testing.T) {
 	o := NewOverlap(history.Header{Leases: true})
-	for at := range time.Duration(2 * recent) {
-		o.Add(history.Record{Kind: history.Hold, Name: "x", Return: at, End: at + 2, How: history.Released})
+	for at := range time.Duration(recent + 10) {
+		o.Add(history.Record{Kind: history.Hold, Name: "x", Return: at, End: at + 1, How: history.Released, Token: uint64(at)})
 	}
-	if got := counted(t, o.Result()); got != "double grant x511" || len(o.holds["x"]) != recent {
+	o.Add(history.Record{Kind: history.Hold, Name: "x", Return: 10, End: 17, How: history.Released, Token: 10}) // very late
+	if got := counted(t, o.Result()); got != "double grant x7" || len(o.holds["x"]) != recent {
 		t.Errorf("%s, %d holds are kept", got, len(o.holds["x"]))
 	}
 }

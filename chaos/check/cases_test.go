@@ -130,7 +130,7 @@ func TestCases(t *testing.T) {
 
 // Each claim is made by its own field of the header, and sets leave progress out.
 func TestClaims(t *testing.T) {
-	const all = "overlap C1, tokens C2, store C2, recovery C3, leftovers C3, progress C3, cost C4, complete , coverage "
+	const all = "overlap C1, tokens C2, store C2, model C1, recovery C3, leftovers C3, progress C3, cost C4, complete , coverage "
 	for text, waived := range map[string]string{
 		"": "", "without leases": "overlap C1, ", "without tokens": "tokens C2, store C2, ",
 		"without progress": "progress C3, ", "try set=2": "progress C3, ", "without cost": "cost C4, ",
@@ -142,7 +142,11 @@ func TestClaims(t *testing.T) {
 				claimed = append(claimed, r.Name+" "+string(r.Claim))
 			}
 		}
-		if got := strings.Join(claimed, ", "); got != strings.Replace(all, waived, "", 1) {
+		want := strings.Replace(all, waived, "", 1)
+		if !h.Leases {
+			want = strings.Replace(want, "model C1", "model C2", 1)
+		}
+		if got := strings.Join(claimed, ", "); got != want {
 			t.Errorf("%q: claimed are %s", text, got)
 		}
 	}

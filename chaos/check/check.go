@@ -58,6 +58,8 @@ type Kind string
 const (
 	DoubleGrant   Kind = "double grant"     // C1: a lock was granted while another client believed in it
 	TooMany       Kind = "too many permits" // C1: a permit of a semaphore was granted while all were held
+	NoOrder       Kind = "no order"         // C1, the model: no order of the holds explains the history
+	NoTokenOrder  Kind = "no token order"   // C2, the model: none in which tokens grow
 	TokenMissing  Kind = "token missing"    // C2: a lock without one
 	TokenRepeated Kind = "token repeated"   // C2: two locks with the same
 	TokenBack     Kind = "token goes back"  // C2: a later lock with a smaller one
@@ -71,13 +73,6 @@ const (
 	TooLittle     Kind = "too little"       // the run did not try enough
 	Missing       Kind = "missing"          // the history is not whole
 	Undecided     Kind = "undecided"        // the checker could not decide
-)
-
-// Kinds that no checker gives any more. What they said is a DoubleGrant or TooMany, and
-// one of the findings about tokens.
-const (
-	NoOrder      Kind = "no order"
-	NoTokenOrder Kind = "no token order"
 )
 
 // Finding is one thing that a checker found.

@@ -19,8 +19,9 @@ func NewOverlap(h history.Header) *Overlap { return &Overlap{newLive(h, run.over
 // NewTokens is for holds of a history with this header.
 func NewTokens(h history.Header) *Tokens { return &Tokens{newLive(h, run.tokens)} }
 
-// recent is with how many holds of its name a new one is compared.
-const recent = 256
+// A new hold is compared with the recent ones of its name. Of a lock that is badly broken
+// nearly all have to do with it, and the nearest are enough.
+const recent, nearest = 8192, 256
 
 type live struct {
 	judge func([]history.Record) Result
@@ -37,9 +38,16 @@ func newLive(h history.Header, checker func(run) Result) live {
 
 // Add takes a hold that has ended. What is found with it, and not without, is new.
 func (l *live) Add(r history.Record) {
-	holds := append(l.holds[r.Name], r)
-	before, now := l.judge(holds[:len(holds)-1]), l.judge(holds)
-	l.holds[r.Name] = holds[max(0, len(holds)-recent):]
+	holds := l.holds[r.Name]
+	l.holds[r.Name] = append(holds[max(0, len(holds)+1-recent):], r)
+	var near []history.Record // not those wholly before it with smaller tokens, or after it with larger ones
+	for i := len(holds) - 1; i >= 0 && len(near) < nearest; i-- {
+		if h := &holds[i]; (h.End > r.Return || h.Token >= r.Token) && (h.Return < r.End || h.Token <= r.Token) {
+			near = append(near, holds[i])
+		}
+	}
+	slices.Reverse(near)
+	before, now := l.judge(near), l.judge(append(near, r))
 	for _, f := range now.Findings {
 		known := slices.ContainsFunc(before.Findings, func(old Finding) bool { return old.Text == f.Text })
 		if !known && l.all.Counts[f.Kind] < perKind {

@@ -1,50 +1,81 @@
 package check
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/quorumlock/redlock/chaos/history"
 )
 
 // overlap is C1: of one name, the intervals in which holders believed never overlap, but
 // for those of shared holds among one another; and of a semaphore there are never more
-// than it has permits. (If its number is changed, more than the largest in use.)
+// than it has permits.
 func (r run) overlap() Result {
 	var found findings
-	holds := r.of(history.Hold)
-	for _, pair := range history.Overlaps(holds) {
-		a, b := pair[0], pair[1]
-		found.add(DoubleGrant, about(a, b), "%s: %s was granted the lock at %v while %s (tokens %d and %d)",
-			a.Name, who(b), b.Return, believed(a), b.Token, a.Token)
-	}
-	checked := len(holds)
-	permits := slices.DeleteFunc(holds, func(h history.Record) bool { return h.Mode != history.Permit })
-	for _, ofName := range byName(history.Held(permits)) {
-		countPermits(ofName, &found)
-	}
-	return found.into(Result{Name: "overlap", Claim: C1, Waived: !r.Leases, Checked: checked})
-}
-
-// countPermits looks how many were held at the moment in which each began.
-func countPermits(permits []history.Record, found *findings) {
-	var held []history.Record // the latest first
-	for _, p := range permits {
-		held = slices.DeleteFunc(slices.Insert(held, 0, p), func(h history.Record) bool { return end(h) <= p.Return })
-		most := 1
-		for _, h := range held {
-			most = max(most, h.Permits)
-		}
-		if len(held) > most {
-			found.add(TooMany, slices.Clone(held),
+	for _, crowd := range history.Crowds(r.records) {
+		other, h := crowd[len(crowd)-2], crowd[len(crowd)-1]
+		believed := fmt.Sprintf("%s believed in it from %v to %v", who(other), other.Return, history.End(other))
+		if h.Mode == history.Permit {
+			found.add(TooMany, crowd,
 				"%s: %s was granted a permit at %v (token %d), the %dth of %d at that moment; one of the others is that of: %s",
-				p.Name, who(p), p.Return, p.Token, len(held), most, believed(held[1]))
+				h.Name, who(h), h.Return, h.Token, len(crowd), history.Room(crowd), believed)
+		} else {
+			found.add(DoubleGrant, crowd, "%s: %s was granted the lock at %v while %s (tokens %d and %d)",
+				h.Name, who(h), h.Return, believed, h.Token, other.Token)
 		}
 	}
+	return found.into(Result{Name: "overlap", Claim: C1, Waived: !r.Leases, Checked: len(r.of(history.Hold))})
 }
 
-// believed is a hold in a sentence.
-func believed(r history.Record) string {
-	from, to := r.Believed()
-	return fmt.Sprintf("%s believed in it from %v to %v", who(r), from, to)
+// model asks for one order of all holds of a name, each granted at a moment between its call and
+// its return, that a lock with leases could have played, by the rules that are claimed. It needs
+// no search: leases fit unless there is a crowd, and tokens allow one order only. Its claim is C1
+// where that is claimed, unless tokens alone are out of order.
+func (r run) model() Result {
+	const text = "%s: no order of the holds explains the history: that of %s, granted between %v and %v with token %d, has no place, since %s"
+	var found findings
+	holds, claim := history.Held(r.records), C1
+	for _, ofName := range byName(holds) {
+		if crowds := history.Crowds(ofName); r.Leases && len(crowds) > 0 {
+			h := crowds[0][len(crowds[0])-1]
+			found.add(NoOrder, crowds[0], text, h.Name, who(h), h.Call, h.Return, h.Token, "the lease of the holder before had not ended")
+		} else if h, is := r.misplaced(ofName); r.Tokens && is {
+			found.add(NoTokenOrder, about(h), text, h.Name, who(h), h.Call, h.Return, h.Token, "their tokens do not grow")
+		}
+	}
+	if !r.Leases || slices.Equal(Kinds(found), []Kind{NoTokenOrder}) {
+		claim = C2
+	}
+	return found.into(Result{Name: "model", Claim: claim, Waived: !r.Leases && !r.Tokens, Checked: len(holds)})
+}
+
+// misplaced plays holds in the order of their tokens, and returns the first that came too early
+// for its place. An exclusive hold comes after all with smaller tokens; another after the last
+// exclusive one, and so after the readers before that, which no comparison of two holds shows.
+func (r run) misplaced(holds []history.Record) (history.Record, bool) {
+	slices.SortFunc(holds, func(a, b history.Record) int {
+		return cmp.Or(cmp.Compare(a.Token, b.Token), cmp.Compare(a.Mode, b.Mode))
+	})
+	var all, writer struct { // the latest and largest of all until now, and until the last exclusive hold
+		called, got time.Duration
+		token       uint64
+	}
+	for _, h := range holds {
+		before := writer
+		if h.Mode == history.Exclusive {
+			before = all
+		}
+		if h.Return < before.called || r.Leases && history.End(h) <= before.got || h.Mode != history.Permit && h.Token == before.token {
+			return h, true
+		}
+		if h.Mode != history.Permit {
+			all.called, all.got, all.token = max(all.called, h.Call), max(all.got, h.Return), h.Token
+		}
+		if h.Mode == history.Exclusive {
+			writer = all
+		}
+	}
+	return history.Record{}, false
 }

@@ -1,6 +1,7 @@
 package check
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -40,12 +41,11 @@ func (r run) idle(calls []history.Record, blocked []stretch, found *findings) {
 	pause := bound / 4 // who tries again within it has wanted the name all the time
 	wanted, taken := []stretch(nil), slices.Clone(blocked)
 	for _, c := range calls {
+		s := stretch{c.Call, c.Return}
 		if c.Kind != history.Hold && c.Outcome != history.OK {
-			wanted = append(wanted, stretch{c.Call, c.Return + pause})
-		} else {
-			wanted = append(wanted, stretch{c.Call, c.Return})
+			s.to += pause
 		}
-		taken = append(taken, r.taken(c))
+		wanted, taken = append(wanted, s), append(taken, r.taken(c))
 	}
 	for _, s := range covered(append(covered(wanted, 1), outside(taken)...), 2) {
 		if s.to-s.from <= bound+pause {
@@ -125,27 +125,41 @@ func (r run) faults(yield func(history.Record, fault.Fault) bool) {
 	}
 }
 
-// recovery is C3 in the end: after all was healed every name could be had again, within
-// the bound of the plan.
-func (r run) recovery() Result {
-	var found findings
-	last, bound := r.of(history.Recover), stage.Bound(r.plan)
-	for _, l := range last {
-		switch took := l.Return - l.Call; {
-		case l.Outcome != history.OK:
-			found.add(Stuck, about(l), "%s could not be had within %v after all was healed: %s", l.Name, took, l.Text)
-		case took > bound:
-			found.add(Stuck, about(l), "%s was had %v after all was healed; the bound is %v", l.Name, took, bound)
+// stretch is a half-open interval of time.
+type stretch struct{ from, to time.Duration }
+
+const never time.Duration = 1 << 62
+
+// covered are the times at which at least so many of the stretches lie, in their order.
+// Nothing lies between two that touch.
+func covered(list []stretch, least int) (times []stretch) {
+	type edge struct {
+		at   time.Duration
+		step int
+	}
+	edges := make([]edge, 0, 2*len(list))
+	for _, s := range list {
+		if s.from < s.to {
+			edges = append(edges, edge{s.from, 1}, edge{s.to, -1})
 		}
 	}
-	return found.into(Result{Name: "recovery", Claim: C3, Checked: len(last)})
+	slices.SortFunc(edges, func(a, b edge) int { return cmp.Or(cmp.Compare(a.at, b.at), b.step-a.step) })
+	n := 0
+	for _, e := range edges {
+		if n += e.step; n == least && e.step > 0 {
+			times = append(times, stretch{e.at, never})
+		} else if n == least-1 && e.step < 0 {
+			times[len(times)-1].to = e.at
+		}
+	}
+	return times
 }
 
-// leftovers is the rest of C3: no key of ours was left on a node when all was released.
-func (r run) leftovers() Result {
-	var found findings
-	for _, key := range r.of(history.Leftover) {
-		found.add(Left, about(key), "the key %q was left, and nobody holds it", key.Name)
+// outside are the times at which none of the stretches lies.
+func outside(list []stretch) (times []stretch) {
+	from := time.Duration(0)
+	for _, s := range covered(list, 1) {
+		times, from = append(times, stretch{from, s.from}), s.to
 	}
-	return found.into(Result{Name: "leftovers", Claim: C3, Checked: len(found)})
+	return append(times, stretch{from, never})
 }

@@ -45,7 +45,7 @@ func judge(h history.Header, records []history.Record, floors Tally, broken erro
 	r := run{h, plan, records}
 	sum := Summary{Verdict: True, Stats: r.stats()}
 	sum.Results = []Result{
-		r.overlap(), r.tokens(), r.store(), r.recovery(), r.leftovers(), r.progress(), r.cost(),
+		r.overlap(), r.tokens(), r.store(), r.model(), r.recovery(), r.leftovers(), r.progress(), r.cost(),
 		r.complete(planErr, broken), coverage(sum.Stats.Tally, floors),
 	}
 	for _, result := range sum.Results {
@@ -90,16 +90,15 @@ func (s Summary) Result(name string) Result {
 
 // Claim is the verdict on C1 to C4, and whether it is claimed for the history.
 func (s Summary) Claim(c Claim) (v Verdict, claimed bool) {
-	v = True
 	for _, r := range s.Results {
 		if r.Claim == c && !r.Waived {
-			v, claimed = v.And(r.Verdict), true
+			if !claimed {
+				v, claimed = True, true
+			}
+			v = v.And(r.Verdict)
 		}
 	}
-	if !claimed {
-		return Unknown, false
-	}
-	return v, true
+	return v, claimed
 }
 
 // Violations are everything that breaks a rule, waived or not: what a control that

@@ -3,7 +3,6 @@ package check
 import (
 	"cmp"
 	"slices"
-	"time"
 
 	"github.com/quorumlock/redlock/chaos/history"
 )
@@ -28,13 +27,17 @@ func (r run) tokens() Result {
 		above := map[history.Mode]larger{}
 		for i := range ofName {
 			l := &ofName[i]
-			from, to := l.Believed()
-			held := r.Leases && l.Kind == history.Hold && from < to && l.Mode != history.Permit
+			held := r.Leases && l.Kind == history.Hold && l.Return < history.End(*l) && l.Mode != history.Permit
 			compare(l, held, above, &found)
 			above[l.Mode] = above[l.Mode].with(l, held)
 		}
 	}
 	return found.into(Result{Name: "tokens", Claim: C2, Waived: !r.Tokens, Checked: len(locks)})
+}
+
+// ordered are the modes of the locks with whose tokens that of a lock is compared.
+var ordered = map[history.Mode][]history.Mode{
+	history.Exclusive: {history.Shared, history.Exclusive}, history.Shared: {history.Exclusive}, history.Permit: {history.Permit},
 }
 
 // larger is what matters of the locks of one mode whose tokens are no smaller than that of
@@ -47,7 +50,7 @@ func (s larger) with(l *history.Record, held bool) larger {
 	if s.gotFirst == nil || l.Return < s.gotFirst.Return {
 		s.gotFirst = l
 	}
-	if held && (s.endedFirst == nil || end(*l) < end(*s.endedFirst)) {
+	if held && (s.endedFirst == nil || history.End(*l) < history.End(*s.endedFirst)) {
 		s.endedFirst = l
 	}
 	return s
@@ -59,12 +62,8 @@ func compare(l *history.Record, held bool, above map[history.Mode]larger, found 
 		found.add(TokenMissing, about(*l), "%s: %s got the lock at %v without a token", l.Name, who(*l), l.Return)
 		return
 	}
-	modes := history.Excludes[l.Mode]
-	if l.Mode == history.Permit {
-		modes = []history.Mode{history.Permit}
-	}
 	var before *history.Record // with a token that is no smaller
-	for _, mode := range modes {
+	for _, mode := range ordered[l.Mode] {
 		switch s := above[mode]; {
 		case s.smallest == nil:
 		case s.smallest.Token == l.Token && mode != history.Permit:
@@ -73,7 +72,7 @@ func compare(l *history.Record, held bool, above map[history.Mode]larger, found 
 			return
 		case s.gotFirst.Return < l.Call:
 			before = s.gotFirst
-		case held && s.endedFirst != nil && end(*s.endedFirst) <= l.Return:
+		case held && s.endedFirst != nil && history.End(*s.endedFirst) <= l.Return:
 			before = s.endedFirst
 		}
 	}
@@ -82,10 +81,4 @@ func compare(l *history.Record, held bool, above map[history.Mode]larger, found 
 			"%s: %s got token %d at %v, and %s after that (called at %v, got it at %v) %d, which is no larger",
 			l.Name, who(*before), before.Token, before.Return, who(*l), l.Call, l.Return, l.Token)
 	}
-}
-
-// end is when the holder of a hold ceased to believe in it.
-func end(h history.Record) time.Duration {
-	_, to := h.Believed()
-	return to
 }

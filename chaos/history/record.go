@@ -5,7 +5,11 @@
 // Times are nanoseconds since the run began, on one monotonic clock.
 package history
 
-import "time"
+import (
+	"cmp"
+	"slices"
+	"time"
+)
 
 // Kind says what a record is about.
 type Kind string
@@ -118,4 +122,50 @@ func (r Record) Believed() (from, to time.Duration) {
 		return r.Return, r.End
 	}
 	return r.Return, min(r.End, r.Until)
+}
+
+// Held are the holds that somebody believed in, in the order in which they began.
+func Held(records []Record) (holds []Record) {
+	for _, r := range records {
+		if r.Kind == Hold && r.Return < End(r) {
+			holds = append(holds, r)
+		}
+	}
+	slices.SortStableFunc(holds, func(a, b Record) int { return cmp.Compare(a.Return, b.Return) })
+	return holds
+}
+
+// End is when the holder of a hold ceased to believe in it.
+func End(h Record) time.Duration {
+	_, to := h.Believed()
+	return to
+}
+
+// Crowds has a list for each hold that began while its name had no room for it, with that hold
+// last. Before a permit come all that were held; before another hold, of those in its way, the one
+// that ends last. Shared holds are not in the way of one another. Where the number of permits is
+// changed, the largest in use counts. One hold may begin at the moment at which another ends.
+func Crowds(records []Record) (crowds [][]Record) {
+	open := map[string][]Record{}
+	for _, h := range Held(records) {
+		others := slices.DeleteFunc(open[h.Name], func(o Record) bool { return End(o) <= h.Return })
+		open[h.Name] = append(others, h)
+		others = slices.DeleteFunc(slices.Clone(others), func(o Record) bool { return o.Mode == Shared && h.Mode == Shared })
+		if len(others) < Room(append(others, h)) {
+			continue
+		}
+		if h.Mode != Permit {
+			others = []Record{slices.MaxFunc(others, func(a, b Record) int { return cmp.Compare(End(a), End(b)) })}
+		}
+		crowds = append(crowds, append(others, h))
+	}
+	return crowds
+}
+
+// Room is how many of some holds may be believed in at once: one, unless all are permits.
+func Room(holds []Record) int {
+	if slices.ContainsFunc(holds, func(h Record) bool { return h.Mode != Permit }) {
+		return 1
+	}
+	return max(1, slices.MaxFunc(holds, func(a, b Record) int { return a.Permits - b.Permits }).Permits)
 }

@@ -2,11 +2,10 @@ package report
 
 import (
 	"cmp"
-	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/quorumlock/redlock/chaos/history"
@@ -19,8 +18,8 @@ type drawing struct {
 	Cut     bool   // the window was narrowed: too much happened in it
 	W, H    float64
 	HoldsY  float64 // where the lanes of names begin
-	Ticks   []tick
-	Lanes   []lane
+	Ticks   []box
+	Lanes   []box // labels in the margin
 	Shades  []box // faults, over the lanes of names
 	States  []box
 	Faults  []box
@@ -41,32 +40,21 @@ type place struct {
 	client int
 }
 
-type tick struct {
-	X     float64
-	Label string
-}
-
-// lane is a label in the margin.
-type lane struct {
-	Label, More, Class string
-	Y, H               float64
-}
-
 // box is a rectangle with a label, which is inside of it or right of it.
 type box struct {
-	ID, Class, Title, Label string
-	X, Y, W, H              float64
-	LabelX                  float64
-	Instant, Inside         bool
+	ID, Class, Title, Label, More string
+	X, Y, W, H                    float64
+	LabelX                        float64
+	Instant, Inside               bool
 }
 
-// hold is the bar of a Hold.
+// hold is the bar of a Hold, which is the time in which it was believed in.
 type hold struct {
-	Class, Title, Label, How string
-	Record, Client           int // its index in the history, and its holder
-	Y, HowX                  float64
-	CallX, X, W              float64 // waiting; believed
-	TailX, TailW             float64 // not believed any more, though nodes may keep it
+	box
+	How            string
+	Record, Client int     // its index in the history, and its holder
+	CallX, HowX    float64 // where it began to wait, and where it ended
+	TailX, TailW   float64 // not believed any more, though nodes may keep it
 }
 
 // row is a line of the table that says the same in words.
@@ -89,15 +77,12 @@ func (t Timeline) draw(prefix string, limit int) *drawing {
 	d.To = max(d.To, d.From+1)
 	d.Window = d.narrow(limit)
 	d.Cut = d.Window != t.Window && t.To > t.From
-	d.W = minWidth
-	if t.Plan.TTL > 0 {
-		d.W = math.Round(min(maxWidth, max(minWidth, perTTL*float64(d.To-d.From)/float64(t.Plan.TTL))))
-	}
+	d.W = when(t.Plan.TTL > 0, math.Round(min(maxWidth, max(minWidth, perTTL*float64(d.To-d.From)/float64(t.Plan.TTL)))), minWidth)
 	d.ruler()
-	y := d.nodes(axis + 4)
-	d.HoldsY = y + 6
+	faults := d.faults()
+	d.HoldsY = d.nodes(faults, axis+4) + 6
 	d.H = d.names(d.HoldsY) + axis
-	d.shades()
+	d.shades(faults)
 	d.fill()
 	d.Doubles, d.Found = d.wrong(overlaps(d.Records)), d.wrong(d.Marks)
 	return d
@@ -109,10 +94,11 @@ func (d *drawing) x(t time.Duration) float64 {
 	return math.Round(d.W*float64(t-d.From)/float64(d.To-d.From)*10) / 10
 }
 
-// extent is the place and the width of a time from one to another.
-func (d *drawing) extent(from, to time.Duration) (x, w float64) {
-	x = d.x(from)
-	return x, math.Round((d.x(to)-x)*10) / 10
+// over places a box from one time to another, at least so wide.
+func (d *drawing) over(from, to time.Duration, least float64, b box) box {
+	b.X = d.x(from)
+	b.W = max(least, math.Round((d.x(to)-b.X)*10)/10)
+	return b
 }
 
 // ruler marks round times, about 100 pixels apart.
@@ -123,52 +109,38 @@ func (d *drawing) ruler() {
 		step = step * []time.Duration{2, 5, 2}[by%3] / []time.Duration{1, 2, 1}[by%3] // 1, 2, 5, 10
 	}
 	for at := (d.From + step - 1) / step * step; at <= d.To; at += step {
-		d.Ticks = append(d.Ticks, tick{d.x(at), moment(at)})
+		d.Ticks = append(d.Ticks, box{X: d.x(at), Label: moment(at)})
 	}
-}
-
-// moment is a time since the run began, without needless digits.
-func moment(t time.Duration) string {
-	s := fmt.Sprintf("%d.%09d", t/time.Second, t%time.Second) // exact, as no float64 is
-	return strings.TrimRight(strings.TrimRight(s, "0"), ".") + " s"
-}
-
-// between says a time from one to another exactly.
-func between(from, to time.Duration) string {
-	return fmt.Sprintf("%s to %s (%s)", moment(from), moment(to), to-from)
 }
 
 // label puts a text into a box, or beside it where it does not fit or the box
 // is hatched, and says where the whole ends.
 func (b *box) label(text string) (end float64) {
 	b.Label = text
-	width := charW * float64(len([]rune(text)))
 	switch {
 	case b.Instant:
 		b.LabelX = b.X + 8
-	case width+6 <= b.W && b.Class != "paused" && b.Class != "cut":
+	case width(text)+6 <= b.W && b.Class != "paused" && b.Class != "cut":
 		b.LabelX, b.Inside = b.X+4, true
 	default:
 		b.LabelX = b.X + b.W + 4
 	}
-	return max(b.X+b.W, b.LabelX+width)
+	return max(b.X+b.W, b.LabelX+width(text))
 }
+
+func width(label string) float64 { return charW * float64(len([]rune(label))) }
 
 // names makes a lane for each name, and in it one for each client that wants it
 // in the window: so two holders are one above the other. It returns the end.
 func (d *drawing) names(y float64) float64 {
-	var all []place
 	for _, r := range d.Records {
 		if d.shown(r) && r.Kind != history.Fault && r.Name != "" {
-			all = append(all, place{r.Name, 0}, place{r.Name, r.Client})
+			d.rowY[place{r.Name, 0}], d.rowY[place{r.Name, r.Client}] = 0, 0
 		}
 	}
-	slices.SortFunc(all, func(a, b place) int {
-		return cmp.Or(cmp.Compare(a.name, b.name), cmp.Compare(a.client, b.client))
-	})
-	d.places = slices.Compact(all)
+	d.places = slices.SortedFunc(maps.Keys(d.rowY), func(a, b place) int { return cmp.Or(cmp.Compare(a.name, b.name), a.client-b.client) })
 	for _, p := range d.places {
-		l := lane{Label: "client " + strconv.Itoa(p.client), Class: "client " + colour(p.client), Y: y, H: rowH}
+		l := box{Label: "client " + strconv.Itoa(p.client), Class: "client " + colour(p.client), Y: y, H: rowH}
 		if p.client == 0 {
 			l.Label, l.Class, l.H = p.name, "name", rowH+4
 		}

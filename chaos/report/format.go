@@ -19,22 +19,22 @@ func number(n int) string {
 // count is a number with its noun.
 func count(n int, of string) string { return number(n) + " " + noun(n, of) }
 
-func noun(n int, of string) string {
-	if n == 1 {
-		return of
+func noun(n int, of string) string { return when(n == 1, of, of+"s") }
+
+// when is one of two values.
+func when[T any](so bool, then, otherwise T) T {
+	if so {
+		return then
 	}
-	return of + "s"
+	return otherwise
 }
 
 // server is the name and the version of what a server says of itself, which has its build
 // in it too: "Redis server v=7.0.15 sha=00000000:0 malloc=jemalloc-5.3.0 bits=64 build=…".
 func server(says string) string {
 	name, rest, found := strings.Cut(says, " server v=")
-	if !found {
-		return says
-	}
 	version, _, _ := strings.Cut(rest, " ")
-	return name + " " + version
+	return when(found, name+" "+version, says)
 }
 
 // span is a duration to three digits, for tables.
@@ -66,10 +66,7 @@ func digits(f float64) string {
 
 // signed is a span with its sign, for clock offsets.
 func signed(d time.Duration) string {
-	if d > 0 {
-		return "+" + span(d)
-	}
-	return strings.Replace(span(d), "-", "−", 1)
+	return when(d > 0, "+", "") + strings.Replace(span(d), "-", "−", 1)
 }
 
 // percent of a part from 0 to 1. Only all is 100 %, and only nothing is 0 %.
@@ -82,4 +79,25 @@ func percent(part float64) string {
 		return "< 0.1 %"
 	}
 	return strings.TrimSuffix(s, ".0") + " %"
+}
+
+// moment is a time since the run began, without needless digits.
+func moment(t time.Duration) string {
+	s := fmt.Sprintf("%d.%09d", t/time.Second, t%time.Second) // exact, as no float64 is
+	return strings.TrimRight(strings.TrimRight(s, "0"), ".") + " s"
+}
+
+// between says a time from one to another exactly.
+func between(from, to time.Duration) string {
+	return fmt.Sprintf("%s to %s (%s)", moment(from), moment(to), to-from)
+}
+
+// those are the ones of a list of which something is so.
+func those[T any](list []T, so func(T) bool) (some []T) {
+	for _, x := range list {
+		if so(x) {
+			some = append(some, x)
+		}
+	}
+	return some
 }

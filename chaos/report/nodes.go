@@ -45,19 +45,18 @@ func (d *drawing) faults() (all []injected) {
 			}
 		}
 		in.Nodes, in.Client = r.Nodes, r.Client
-		when := "at " + moment(in.from)
-		if !in.Kind.Instant() {
-			when = between(in.from, in.to)
-		}
-		in.title = fmt.Sprintf("%s, %s. In the plan: %s", in.label, when, r.Text)
+		at := when(in.Kind.Instant(), "at "+moment(in.from), between(in.from, in.to))
+		in.title = fmt.Sprintf("%s, %s. In the plan: %s", in.label, at, r.Text)
 		all = append(all, in)
 	}
 	return all
 }
 
+// lasts says whether a fault is not over before the window.
+func (d *drawing) lasts(f injected) bool { return f.to >= d.From }
+
 // nodes makes the lanes of the nodes from y on, and returns their end.
-func (d *drawing) nodes(y float64) float64 {
-	faults := d.faults()
+func (d *drawing) nodes(faults []injected, y float64) float64 {
 	count := d.Plan.Nodes
 	for _, r := range d.Records {
 		for _, n := range r.Nodes {
@@ -66,17 +65,11 @@ func (d *drawing) nodes(y float64) float64 {
 	}
 	for n := 1; n <= count; n++ {
 		top := y
-		var mine []injected
-		for _, f := range faults {
-			if slices.Contains(f.Nodes, n) && !f.Kind.OfClient() {
-				mine = append(mine, f)
-			}
-		}
+		mine := those(faults, func(f injected) bool { return slices.Contains(f.Nodes, n) && !f.Kind.OfClient() })
 		y = d.injections(n, mine, y)
 		d.states(n, mine, y)
-		y += barH + 1
-		y = d.clock(n, mine, y)
-		l := lane{Label: "node " + strconv.Itoa(n), Class: "node", Y: top, H: y - top}
+		y = d.clock(n, mine, y+barH+1)
+		l := box{Label: "node " + strconv.Itoa(n), Class: "node", Y: top, H: y - top}
 		if n <= len(d.Plan.Rates) {
 			l.More = "clock ×" + strconv.FormatFloat(d.Plan.Rates[n-1], 'f', 4, 64)
 		}
@@ -89,15 +82,11 @@ func (d *drawing) nodes(y float64) float64 {
 // injections draws the faults of a node, one below the other where they meet.
 func (d *drawing) injections(n int, mine []injected, y float64) float64 {
 	var ends []float64 // of each row, label included
-	for _, f := range mine {
-		if f.to < d.From {
-			continue
-		}
-		x, w := d.extent(f.from, f.to)
-		b := box{ID: fmt.Sprintf("%s-fault-%d-%d", d.Prefix, f.record, n), Class: f.look, X: x, W: max(w, 2), H: barH,
-			Instant: f.Kind.Instant(), Title: fmt.Sprintf("node %d: %s", n, f.title)}
+	for _, f := range those(mine, d.lasts) {
+		b := d.over(f.from, f.to, 2, box{Class: f.look, H: barH, Instant: f.Kind.Instant()})
+		b.ID, b.Title = fmt.Sprintf("%s-fault-%d-%d", d.Prefix, f.record, n), fmt.Sprintf("node %d: %s", n, f.title)
 		end := b.label(f.label) + 4
-		at := slices.IndexFunc(ends, func(e float64) bool { return e <= x })
+		at := slices.IndexFunc(ends, func(e float64) bool { return e <= b.X })
 		if at < 0 {
 			at = len(ends)
 			ends = append(ends, 0)
@@ -112,12 +101,9 @@ func (d *drawing) injections(n int, mine []injected, y float64) float64 {
 // states draws what a node was: as it was recorded, and paused and cut off as
 // its faults have it. Without any record, so is down.
 func (d *drawing) states(n int, mine []injected, y float64) {
-	known := []history.Record{{Text: "up"}}
-	for _, r := range d.Records {
-		if r.Kind == history.Node && slices.Contains(r.Nodes, n) {
-			known = append(known, r)
-		}
-	}
+	known := those(d.Records, func(r history.Record) bool { return r.Kind == history.Node && slices.Contains(r.Nodes, n) })
+	recorded := len(known) > 0
+	known = slices.Insert(known, 0, history.Record{Text: "up"})
 	slices.SortStableFunc(known, func(a, b history.Record) int { return cmp.Compare(a.Call, b.Call) })
 	add := func(from, to time.Duration, text string) {
 		if from <= d.To && to > d.From && from != to {
@@ -132,7 +118,7 @@ func (d *drawing) states(n int, mine []injected, y float64) {
 		add(s.Call, to, s.Text)
 	}
 	for _, f := range mine {
-		if !f.Kind.Instant() && (f.look == "paused" || f.look == "cut" || (f.look == "down" && len(known) == 1)) {
+		if !f.Kind.Instant() && (f.look == "paused" || f.look == "cut" || (f.look == "down" && !recorded)) {
 			add(f.from, f.to, f.look)
 		}
 	}
@@ -140,7 +126,7 @@ func (d *drawing) states(n int, mine []injected, y float64) {
 
 // state places the bar of a state, which keeps its label only where there is room in it.
 func (d *drawing) state(b box, from, to time.Duration) {
-	b.X, b.W = d.extent(from, to)
+	b = d.over(from, to, 0, b)
 	b.H, b.Title = barH-2, b.Title+", "+between(from, to)
 	if b.label(b.Label); !b.Inside || b.Label == "up" {
 		b.Label = ""
@@ -170,13 +156,9 @@ func (d *drawing) clock(n int, mine []injected, y float64) float64 {
 
 // shades draws the faults of nodes over the lanes of names, and those of clients
 // over the lanes of theirs.
-func (d *drawing) shades() {
-	for _, f := range d.faults() {
-		if f.to < d.From {
-			continue
-		}
-		x, w := d.extent(f.from, f.to)
-		b := box{Class: f.look, Title: f.title, X: x, W: max(w, 1), Y: d.HoldsY, H: d.H - axis - d.HoldsY, Instant: f.Kind.Instant()}
+func (d *drawing) shades(faults []injected) {
+	for _, f := range those(faults, d.lasts) {
+		b := d.over(f.from, f.to, 1, box{Class: f.look, Title: f.title, Y: d.HoldsY, H: d.H - axis - d.HoldsY, Instant: f.Kind.Instant()})
 		if !f.Kind.OfClient() {
 			d.Shades = append(d.Shades, b)
 			continue

@@ -3,8 +3,8 @@ package report
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
-	"strings"
 )
 
 // Totals are the numbers of the top line.
@@ -19,45 +19,28 @@ type Totals struct {
 }
 
 // Totals adds up what ran.
-func (r *Report) Totals() Totals {
-	var t Totals
+func (r *Report) Totals() (t Totals) {
 	kinds := map[string]bool{}
 	for _, tier := range r.Tiers {
 		t.Acquisitions += tier.Holds
 		t.DoubleGrants += tier.DoubleGrants
 		t.StaleWrites += tier.StaleWrites
 		for kind, n := range tier.Faults {
-			t.Faults += n
-			if n > 0 {
+			if t.Faults += n; n > 0 {
 				kinds[kind] = true
 			}
 		}
 	}
 	t.Kinds = len(kinds)
-	for _, c := range r.Controls {
-		t.control(c.Caught)
-	}
-	for _, rung := range r.Ladder {
-		if rung.Flaw != "" {
-			t.control(rung.Found)
-		}
-	}
+	t.Controls = len(r.Controls) + len(those(r.Ladder, func(g Rung) bool { return g.Flaw != "" }))
+	t.Caught = len(those(r.Controls, func(c Control) bool { return c.Caught })) +
+		len(those(r.Ladder, func(g Rung) bool { return g.Flaw != "" && g.Found }))
 	return t
-}
-
-func (t *Totals) control(caught bool) {
-	t.Controls++
-	if caught {
-		t.Caught++
-	}
 }
 
 // String is the top line.
 func (t Totals) String() string {
-	controls := "no controls run"
-	if t.Controls > 0 {
-		controls = fmt.Sprintf("%d/%d controls caught", t.Caught, t.Controls)
-	}
+	controls := when(t.Controls > 0, fmt.Sprintf("%d/%d controls caught", t.Caught, t.Controls), "no controls run")
 	return fmt.Sprintf("%s, %s of %s, %s, %s; %s",
 		count(t.Acquisitions, "acquisition"), count(t.Faults, "fault"), count(t.Kinds, "kind"),
 		count(t.DoubleGrants, "double grant"), count(t.StaleWrites, "stale write"), controls)
@@ -71,17 +54,15 @@ type Claim struct {
 
 // Claims are those that any check was about, in their order.
 func (r *Report) Claims() (list []Claim) {
+	all := map[string]Verdict{}
 	for _, t := range r.Tiers {
 		for _, c := range t.Checks {
-			if c.Claim == "" {
-				continue
-			}
-			at, known := slices.BinarySearchFunc(list, c.Claim, func(a Claim, name string) int { return strings.Compare(a.Name, name) })
-			if !known {
-				list = slices.Insert(list, at, Claim{c.Claim, NotClaimed})
-			}
-			list[at].Verdict = list[at].Verdict.And(c.Verdict)
+			all[c.Claim] = cmp.Or(all[c.Claim], NotClaimed).And(c.Verdict)
 		}
+	}
+	delete(all, "")
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		list = append(list, Claim{name, all[name]})
 	}
 	return list
 }
@@ -96,45 +77,33 @@ func (v Verdict) And(w Verdict) Verdict {
 	return NotClaimed
 }
 
-// judgement collects reasons, those of a violation apart: they go first.
-type judgement struct{ violated, undecided []string }
+// judgement is reasons, by the verdict that they lead to.
+type judgement map[Verdict][]string
 
-func (j *judgement) violate(format string, args ...any) {
-	j.violated = append(j.violated, fmt.Sprintf(format, args...))
-}
-
-func (j *judgement) doubt(format string, args ...any) {
-	j.undecided = append(j.undecided, fmt.Sprintf(format, args...))
+// add takes a reason if something is so.
+func (j judgement) add(v Verdict, so bool, format string, args ...any) {
+	if so {
+		j[v] = append(j[v], fmt.Sprintf(format, args...))
+	}
 }
 
 // take judges one verdict of a part that what names.
-func (j *judgement) take(v Verdict, what string) {
-	switch v {
-	case OK, NotClaimed:
-	case Violated:
-		j.violate("%s: violated.", what)
-	default:
-		j.doubt("%s: could not be decided.", what)
-	}
+func (j judgement) take(v Verdict, what string) {
+	j.add(Violated, v == Violated, "%s: violated.", what)
+	j.add(Undecided, v.known() == Undecided, "%s: could not be decided.", what)
 }
 
 // Judge gives the verdict on the whole run, and in a sentence each why it is
 // not OK. A run that looked at too little, or whose checkers miss a control,
 // has not decided anything.
 func (r *Report) Judge() (Verdict, []string) {
-	var j judgement
-	runs := 0
+	j := judgement{}
 	for _, t := range r.Tiers {
-		runs += t.Runs
 		j.tier(t)
 	}
-	if runs == 0 {
-		j.doubt("Nothing was run.")
-	}
+	j.add(Undecided, !slices.ContainsFunc(r.Tiers, func(t Tier) bool { return t.Runs > 0 }), "Nothing was run.")
 	for _, s := range r.Skipped {
-		if s.Failed {
-			j.doubt("%s could not be run: %s", s.What, s.Why)
-		}
+		j.add(Undecided, s.Failed, "%s could not be run: %s", s.What, s.Why)
 	}
 	for _, c := range r.Matrix {
 		for i, v := range []Verdict{c.C1, c.C2, cmp.Or(c.C3, NotClaimed), cmp.Or(c.C4, NotClaimed)} {
@@ -142,53 +111,34 @@ func (r *Report) Judge() (Verdict, []string) {
 		}
 	}
 	for _, c := range r.Controls {
-		if !c.Caught {
-			j.doubt("The control %q was not caught, so the suite may be blind to such a flaw.", c.Name)
-		}
+		j.add(Undecided, !c.Caught, "The control %q was not caught, so the suite may be blind to such a flaw.", c.Name)
 	}
-	for _, rung := range r.Ladder {
-		switch {
-		case rung.Flaw != "" && !rung.Found:
-			j.doubt("The flaw of the rung %q was not found, so the suite may be blind to it.", rung.Name)
-		case rung.Flaw == "" && rung.Found:
-			j.violate("The rung %q must have no flaw: %s", rung.Name, rung.Evidence)
-		}
+	for _, g := range r.Ladder {
+		j.add(Undecided, g.Flaw != "" && !g.Found, "The flaw of the rung %q was not found, so the suite may be blind to it.", g.Name)
+		j.add(Violated, g.Flaw == "" && g.Found, "The rung %q must have no flaw: %s", g.Name, g.Evidence)
 	}
-	reasons := append(j.violated, j.undecided...)
-	switch {
-	case len(j.violated) > 0:
-		return Violated, reasons
-	case len(j.undecided) > 0:
-		return Undecided, reasons
+	verdict := OK
+	for v := range j {
+		verdict = verdict.And(v)
 	}
-	return OK, nil
+	return verdict, append(j[Violated], j[Undecided]...)
 }
 
-func (j *judgement) tier(t Tier) {
+func (j judgement) tier(t Tier) {
 	for _, c := range t.Checks {
-		what := t.Name + ": " + c.Name
-		if c.Claim != "" {
-			what += " (" + c.Claim + ")"
-		}
-		j.take(c.Verdict, what)
+		j.take(c.Verdict, t.Name+": "+c.Name+when(c.Claim != "", " ("+c.Claim+")", ""))
 	}
 	// A count is believed without a check that says the same.
-	if t.DoubleGrants+t.StaleWrites > 0 && !slices.ContainsFunc(t.Checks, func(c Check) bool { return c.Verdict == Violated }) {
-		j.violate("%s: %s and %s, though no check says so.", t.Name, count(t.DoubleGrants, "double grant"), count(t.StaleWrites, "stale write"))
-	}
+	said := slices.ContainsFunc(t.Checks, func(c Check) bool { return c.Verdict == Violated })
+	j.add(Violated, t.DoubleGrants+t.StaleWrites > 0 && !said,
+		"%s: %s and %s, though no check says so.", t.Name, count(t.DoubleGrants, "double grant"), count(t.StaleWrites, "stale write"))
 	for _, f := range t.Coverage {
-		if f.Got < f.Want {
-			j.doubt("%s: too little was covered: %s %s, at least %s wanted.", t.Name, number(f.Got), f.Name, number(f.Want))
-		}
+		j.add(Undecided, f.Got < f.Want, "%s: too little was covered: %s %s, at least %s wanted.", t.Name, number(f.Got), f.Name, number(f.Want))
 	}
-	// What could not be done was not tried, and a process that failed may have had
-	// more to tell.
-	for _, e := range t.Errors {
-		j.doubt("%s: something could not be done: %s", t.Name, e)
+	for _, e := range t.Errors { // it was not tried, and a process that failed may have had more to tell
+		j.add(Undecided, true, "%s: something could not be done: %s", t.Name, e)
 	}
-	if t.Runs > 0 && len(t.Checks) == 0 {
-		j.doubt("%s: no checker looked at it.", t.Name)
-	}
+	j.add(Undecided, t.Runs > 0 && len(t.Checks) == 0, "%s: no checker looked at it.", t.Name)
 }
 
 // All is the number of findings, kept or not.
@@ -196,9 +146,5 @@ func (c Check) All() int { return max(c.Found, len(c.Findings)) }
 
 // known is the verdict with all that is none of them made Undecided.
 func (v Verdict) known() Verdict {
-	switch v {
-	case OK, Violated, NotClaimed:
-		return v
-	}
-	return Undecided
+	return when(v == OK || v == Violated || v == NotClaimed, v, Undecided)
 }

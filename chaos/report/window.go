@@ -73,28 +73,20 @@ func Worst(records []history.Record, marks []Mark, width time.Duration) (Window,
 // overlaps are the times at which two clients believed in one name that they may
 // not share. (Too many permits are not among them: a checker counts those.)
 func overlaps(records []history.Record) (found []Mark) {
-	for _, pair := range history.Overlaps(records) {
-		first, then := pair[0], pair[1]
-		_, until := first.Believed()
-		from, to := then.Believed()
-		to = min(to, until)
-		found = append(found, Mark{then.Name, from, to, fmt.Sprintf("client %d and client %d both believed in %s for %s",
-			first.Client, then.Client, then.Name, span(to-from))})
+	for _, crowd := range history.Crowds(records) {
+		if first, then := crowd[0], crowd[len(crowd)-1]; then.Mode != history.Permit {
+			to := min(history.End(first), history.End(then))
+			found = append(found, Mark{then.Name, then.Return, to, fmt.Sprintf("client %d and client %d both believed in %s for %s",
+				first.Client, then.Client, then.Name, span(to-then.Return))})
+		}
 	}
 	return found
 }
 
 // shown says whether a record has a part in the window.
 func (w Window) shown(r history.Record) bool {
-	from, to := r.Call, max(r.Call, r.Return)
-	switch r.Kind {
-	case history.Hold:
-		to = max(to, r.End)
-	case history.Try, history.Read, history.Write, history.Fault:
-	default:
-		return false
-	}
-	return from <= w.To && to >= w.From
+	drawn := slices.Contains([]history.Kind{history.Hold, history.Try, history.Read, history.Write, history.Fault}, r.Kind)
+	return drawn && r.Call <= w.To && max(r.Call, r.Return, r.End) >= w.From
 }
 
 // narrow makes the window smaller until at most limit records are drawn in it,
@@ -105,16 +97,8 @@ func (t Timeline) narrow(limit int) Window {
 	if i := slices.IndexFunc(t.Marks, func(m Mark) bool { return m.From >= w.From && m.From <= w.To }); i >= 0 {
 		focus = t.Marks[i].From
 	}
-	for {
-		n := 0
-		for _, r := range t.Records {
-			if w.shown(r) {
-				n++
-			}
-		}
-		if n <= limit || w.To-w.From < time.Microsecond {
-			return w
-		}
+	for in := those(t.Records, w.shown); len(in) > limit && w.To-w.From >= time.Microsecond; in = those(in, w.shown) {
 		w.From, w.To = focus-(focus-w.From)*4/5, focus+(w.To-focus)*4/5
 	}
+	return w
 }

@@ -36,10 +36,13 @@ var page = template.Must(template.New("page.html").Funcs(template.FuncMap{
 	"number": number, "count": count, "noun": noun, "span": span, "percent": percent, "moment": moment, "server": server,
 	"verdict": Verdict.known,
 	"class":   func(v Verdict) string { return strings.ReplaceAll(string(v.known()), " ", "-") },
+	"alone":   func(t Tier) summary { return summarise(&Report{Tiers: []Tier{t}}) },
+	"style":   func() template.CSS { return style },
 	"few":     func(all []Finding) []Finding { return all[:min(len(all), findingsShown)] },
 }).ParseFS(templates, "*.html"))
 
-// summary is the report with its verdict. Its JSON is without the records of timelines.
+// summary is the report with its verdict. Its JSON is without the records of timelines; its
+// methods are for the page.
 type summary struct {
 	Verdict Verdict  `json:"verdict"`
 	Line    string   `json:"line"`
@@ -49,43 +52,13 @@ type summary struct {
 	*Report
 }
 
-// view is what the page shows.
-type view struct {
-	summary
-	Style    template.CSS
-	TierRows []tierRow
-	Found    []foundBy
-	Configs  []string
-	Matrix   []matrixRow
-	Drawings []*drawing
-}
-
-type tierRow struct {
-	Tier
-	Verdict Verdict
-	Sum     int // of faults
-}
-
-// foundBy is a check with findings.
-type foundBy struct {
-	Tier string
-	Check
-}
-
-// matrixRow has a cell for each configuration, nil where nothing ran.
-type matrixRow struct {
-	Fault string
-	Cells []*Cell
-}
-
 // Write makes report.html and summary.json in dir, which is made if it is
 // missing. On an error none, one or both of them may have been written.
 func Write(dir string, r *Report) error {
-	s := summary{Line: r.Totals().String(), Totals: r.Totals(), Claims: r.Claims(), Report: r}
-	s.Verdict, s.Reasons = r.Judge()
+	s := summarise(r)
 	var html bytes.Buffer
 	text, err := json.MarshalIndent(s, "", "  ")
-	if err := errors.Join(err, page.Execute(&html, s.view())); err != nil {
+	if err := errors.Join(err, page.Execute(&html, s)); err != nil {
 		return fmt.Errorf("report: %w", err)
 	}
 	return errors.Join(
@@ -95,40 +68,44 @@ func Write(dir string, r *Report) error {
 	)
 }
 
-func (s summary) view() view {
-	r, v := s.Report, view{summary: s, Style: style}
-	for _, t := range r.Tiers {
-		alone := Report{Tiers: []Tier{t}}
-		verdict, _ := alone.Judge()
-		v.TierRows = append(v.TierRows, tierRow{t, verdict, alone.Totals().Faults})
-		for _, c := range t.Checks {
-			if c.All() > 0 {
-				v.Found = append(v.Found, foundBy{t.Name, c})
-			}
-		}
-	}
-	v.Configs, v.Matrix = r.matrix()
-	for i, t := range r.Timelines {
-		v.Drawings = append(v.Drawings, t.draw(fmt.Sprintf("t%d", i+1), recordsDrawn/len(r.Timelines)))
-	}
-	return v
+func summarise(r *Report) summary {
+	verdict, reasons := r.Judge()
+	return summary{verdict, r.Totals().String(), reasons, r.Totals(), r.Claims(), r}
 }
 
-// matrix lays the cells out, in the order in which their faults and
-// configurations first occur.
-func (r *Report) matrix() (configs []string, rows []matrixRow) {
-	for _, c := range r.Matrix {
-		if !slices.Contains(configs, c.Config) {
-			configs = append(configs, c.Config)
-		}
+// Found says whether any check has findings.
+func (s summary) Found() bool {
+	return slices.ContainsFunc(s.Tiers, func(t Tier) bool {
+		return slices.ContainsFunc(t.Checks, func(c Check) bool { return c.All() > 0 })
+	})
+}
+
+// Drawings are the timelines, laid out.
+func (s summary) Drawings() (list []*drawing) {
+	for i, t := range s.Timelines {
+		list = append(list, t.draw(fmt.Sprintf("t%d", i+1), recordsDrawn/len(s.Timelines)))
 	}
-	for i, c := range r.Matrix {
-		at := slices.IndexFunc(rows, func(row matrixRow) bool { return row.Fault == c.Fault })
-		if at < 0 {
-			at = len(rows)
-			rows = append(rows, matrixRow{c.Fault, make([]*Cell, len(configs))})
+	return list
+}
+
+// grid is the matrix: its faults and configurations, in the order in which they first occur,
+// and the cells by both.
+type grid struct {
+	Faults, Configs []string
+	Cells           map[string]map[string]*Cell
+}
+
+// Grid lays the matrix out.
+func (s summary) Grid() grid {
+	g := grid{Cells: map[string]map[string]*Cell{}}
+	for _, c := range s.Matrix {
+		if !slices.Contains(g.Configs, c.Config) {
+			g.Configs = append(g.Configs, c.Config)
 		}
-		rows[at].Cells[slices.Index(configs, c.Config)] = &r.Matrix[i]
+		if g.Cells[c.Fault] == nil {
+			g.Faults, g.Cells[c.Fault] = append(g.Faults, c.Fault), map[string]*Cell{}
+		}
+		g.Cells[c.Fault][c.Config] = &c
 	}
-	return configs, rows
+	return g
 }
