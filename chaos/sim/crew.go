@@ -62,7 +62,7 @@ func (w *world) processOf(client int) int { return 1 + (client-1)/w.share }
 
 // work runs all clients until ctx ends, and returns when they hold nothing.
 func (w *world) work(ctx context.Context) {
-	w.ctx, w.crew = ctx, make(map[int]*process)
+	w.ctx = ctx
 	for number := 1; number <= w.processOf(w.plan.Clients); number++ {
 		time.Sleep(apart(number))
 		w.launch(number)

@@ -44,7 +44,8 @@ type Result struct {
 func Run(t *testing.T, p fault.Plan) (r Result) {
 	defer alone()()
 	synctest.Test(t, func(*testing.T) {
-		w := &world{plan: p, store: &workload.Memory{Checks: p.Fencing}, result: Result{Header: stage.Header(p)}}
+		w := &world{plan: p, store: &workload.Memory{Checks: p.Fencing}, crew: make(map[int]*process)}
+		w.result.Header = stage.Header(p)
 		err := w.run()
 		r, r.Err = w.result, err
 	})
