@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorumlock/redlock/chaos/workload"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -49,7 +50,7 @@ func (w *await) begin(c *execCmd, l *redlock.Locker) (end func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	go func() {
 		told := ""
-		for idle(ctx, firstNews); ctx.Err() == nil; idle(ctx, nextNews) {
+		for workload.Idle(ctx, firstNews); ctx.Err() == nil; workload.Idle(ctx, nextNews) {
 			who, since := c.holder(l)
 			w.mu.Lock()
 			if who == "" && w.why != nil {

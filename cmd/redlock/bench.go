@@ -1,12 +1,23 @@
 package main
 
 import (
+	"cmp"
+	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
+	"math"
+	"slices"
+	"strconv"
+	"sync/atomic"
 	"time"
 
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/internal/load"
 	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
@@ -17,7 +28,6 @@ type benchCmd struct {
 	Each time.Duration `default:"2s" help:"How long each row is measured (default: ${default})."`
 }
 
-// Help is shown below the flags' summary.
 func (benchCmd) Help() string {
 	return `
 Measures locks on your masters, from where you start it: how many are taken and
@@ -129,4 +139,134 @@ func (b *benchmark) print(p *page) {
 func msText(d millis) string {
 	ms := float64(d) / float64(time.Millisecond)
 	return fmt.Sprintf(when(ms >= 100, "%.0f ms", "%.3g ms"), ms)
+}
+
+const overLast = "\r\x1b[K" // a line takes the place of the one before
+
+// meter makes the measurements.
+type meter struct {
+	*benchCmd
+	benchmark   benchmark
+	progress    io.Writer
+	unconfirmed atomic.Int64
+}
+
+// measure makes all rows, or those before an error.
+func (m *meter) measure(ctx context.Context) (err error) {
+	lockers := make([]*redlock.Locker, 8)
+	for i := range lockers {
+		if lockers[i], err = m.open(m.options()...); err != nil {
+			return err
+		}
+		defer lockers[i].Close()
+	}
+	b, prefix := &m.benchmark, "redlock-bench:"+rand.Text()+":"
+	if b.embedded {
+		if err := lockers[0].Bootstrap(ctx); err != nil {
+			return err
+		}
+	}
+	if _, err := m.take(ctx, lockers[0], prefix+"first", 0, redlock.Wait(5*time.Second)); err != nil {
+		return err
+	}
+	var clients []*redis.Client
+	for i := range m.Nodes {
+		client, err := m.client(i, brisk)
+		if err != nil {
+			return err
+		}
+		defer client.Close()
+		clients, b.Nodes = append(clients, client), append(b.Nodes, trip(ctx, client))
+	}
+	return m.rows(ctx, lockers, clients[0], prefix)
+}
+
+// rows measures one after the other, up to the first error.
+func (m *meter) rows(ctx context.Context, lockers []*redlock.Locker, first *redis.Client, prefix string) (err error) {
+	b := &m.benchmark
+	row := func(what string, sample func() (load.Sample, error)) {
+		if err != nil {
+			return
+		}
+		fmt.Fprintf(m.progress, overLast+"%d of 8: %s …", len(b.Rows)+1, what)
+		s, failed := sample()
+		if err = cmp.Or(failed, ctx.Err()); err == nil {
+			b.Rows = append(b.Rows, measure{what, math.Round(s.PerSecond()),
+				millis(s.Quantile(0.5)), millis(s.Quantile(0.99)), millis(s.Quantile(1))})
+			b.Unconfirmed = int(m.unconfirmed.Load())
+		}
+	}
+	add := func(what string, n int, do func(i int) (time.Duration, error)) {
+		row(fmt.Sprintf(what, n), func() (load.Sample, error) { return load.Run(n, m.Each, do) })
+	}
+	add("the first node alone, %d at once", 1, func(int) (time.Duration, error) { return m.alone(ctx, first, m.Prefix+prefix+"alone") })
+	for _, n := range []int{1, 8, 64} {
+		add("a name each, %d at once", n, func(i int) (time.Duration, error) { return m.take(ctx, lockers[0], prefix+strconv.Itoa(i), 0) })
+	}
+	for _, n := range []int{2, 8, 32} {
+		add("one name, %d want it, held for 1 ms", n, func(i int) (time.Duration, error) {
+			return m.take(ctx, lockers[i%len(lockers)], prefix+"one", time.Millisecond)
+		})
+	}
+	var two [2]load.Lock
+	for i := range two {
+		two[i] = func(ctx context.Context) (func(context.Context) error, error) {
+			k, err := lockers[i].Lock(ctx, prefix+"two")
+			return func(ctx context.Context) error { return m.release(ctx, k) }, err
+		}
+	}
+	standing := func() time.Duration { return 2 * time.Millisecond } // until the other is in the queue
+	row("from one holder to the next", func() (load.Sample, error) { return load.HandOver(ctx, two, m.Each, standing) })
+	return err
+}
+
+// take holds a lock for a time, and says how long it took to get it.
+func (m *meter) take(ctx context.Context, l *redlock.Locker, name string, hold time.Duration,
+	opts ...redlock.LockOption) (time.Duration, error) {
+	began := time.Now()
+	k, err := l.Lock(ctx, name, opts...)
+	took := time.Since(began)
+	if err == nil {
+		time.Sleep(hold)
+		err = m.release(ctx, k)
+	}
+	return took, err
+}
+
+// release counts those that are not confirmed: they go on, and spoil no row.
+func (m *meter) release(ctx context.Context, k *redlock.Lock) error {
+	err := k.Unlock(ctx)
+	if errors.Is(err, redlock.ErrNoQuorum) && ctx.Err() == nil {
+		m.unconfirmed.Add(1)
+		return nil
+	}
+	return err
+}
+
+var releaseAlone = redis.NewScript(`if redis.call('GET', KEYS[1]) == ARGV[1] then return redis.call('DEL', KEYS[1]) end return 0`)
+
+// alone is take for a lock on one node only, as many begin with.
+func (m *meter) alone(ctx context.Context, client *redis.Client, key string) (time.Duration, error) {
+	began, value := time.Now(), rand.Text()
+	err := client.SetArgs(ctx, key, value, redis.SetArgs{Mode: "NX", TTL: m.TTL}).Err()
+	took := time.Since(began)
+	if err == nil {
+		err = releaseAlone.Run(ctx, client, []string{key}, value).Err()
+	}
+	return took, err
+}
+
+// trip is the round trip to a node; negative if it does not answer.
+func trip(ctx context.Context, client *redis.Client) roundTrip {
+	r := roundTrip{Node: client.Options().Addr}
+	var all load.Sample
+	for range 21 {
+		began := time.Now()
+		if r.err = client.Time(ctx).Err(); r.err == nil { // no PING: the user may lack that right
+			all.Took = append(all.Took, time.Since(began))
+		}
+	}
+	slices.Sort(all.Took)
+	r.RTT = when(all.Took == nil, -1, millis(all.Quantile(0.5)))
+	return r
 }

@@ -22,7 +22,7 @@ type chaosRun struct {
 	Tier     []string      `placeholder:"TIER" help:"Tiers to play on: core, sim, stack, processes, docker (default: all but docker that this machine can)."`
 	Duration time.Duration `default:"15s" help:"How long each tier takes (default: ${default}). Hours are fine: memory does not grow, and tiers take turns."`
 	Seed     *uint64       `placeholder:"N" help:"First seed; plans take it and those that follow (default: random)."`
-	Faults   []string      `placeholder:"KIND" help:"Only these faults, on tiers that can do them: ${faults} (default: all)."`
+	Faults   []fault.Kind  `placeholder:"KIND" help:"Only these faults, on tiers that can do them: ${faults} (default: all)."`
 	Work     string        `enum:",exclusive,shared,permits,sets,once,any" default:"" placeholder:"WHAT" help:"What clients take: exclusive, shared, permits or sets; once, by clients that live for one try; or any, in all ways there are (default: the seed decides)."`
 	Nodes    nodeList      `placeholder:"URL" env:"REDLOCK_CHAOS_NODES" help:"Play on these masters instead of tiers. Only the network before them is broken."`
 	TTL      time.Duration `name:"ttl" default:"600ms" help:"TTL of the locks on --nodes (default: ${default})."`
@@ -32,7 +32,6 @@ type chaosRun struct {
 	seed uint64
 }
 
-// Help is shown below the flags' summary.
 func (chaosRun) Help() string {
 	return `
 Four claims are tested. C1: no two clients believe in the same lock at a time,
@@ -95,7 +94,7 @@ func (c *chaosRun) Validate() error {
 		wrong.addIf(t != "core" && !chaos.Known(chaos.Tier(t)), "--tier %s: core, sim, stack, processes or docker", t)
 	}
 	for _, k := range c.Faults {
-		wrong.addIf(!fault.Known(fault.Kind(k)), "--faults %s: any of %s", k, kindList())
+		wrong.addIf(!fault.Known(k), "--faults %s: any of %s", k, joined(fault.Kinds(), ", "))
 	}
 	for _, t := range c.Tier {
 		err := c.config(t).Possible()
@@ -110,22 +109,18 @@ func (c *chaosRun) Validate() error {
 // config is that of a tier.
 func (c *chaosRun) config(tier string) chaos.Config {
 	cfg := chaos.Config{Tier: chaos.Tier(tier), Seed: c.seed, Duration: c.Duration, Dir: c.Report, TTL: c.TTL, Work: c.Work,
-		Floors: check.Tally{Holds: 20, Injected: 1}}
+		Faults: c.Faults, Floors: check.Tally{Holds: 20, Injected: 1}}
 	if c.Work == chaos.Exclusive { // others may share what they meet
 		cfg.Floors.Contended = 5
-	}
-	for _, k := range c.Faults {
-		cfg.Faults = append(cfg.Faults, fault.Kind(k))
 	}
 	return cfg
 }
 
-func kindList() string {
-	var words []string
-	for _, k := range fault.Kinds() {
-		words = append(words, string(k))
+func joined(kinds []fault.Kind, between string) (text string) {
+	for i, k := range kinds {
+		text += when(i == 0, "", between) + string(k)
 	}
-	return strings.Join(words, ", ")
+	return text
 }
 
 func (c *chaosRun) run(a app) int {
@@ -151,7 +146,7 @@ func (c *chaosRun) command() string {
 	var words clauses
 	words.addIf(true, "redlock chaos --seed %d --duration %s", c.seed, c.Duration)
 	words.addIf(len(c.Tier) > 0, "--tier %s", strings.Join(c.Tier, ","))
-	words.addIf(len(c.Faults) > 0, "--faults %s", strings.Join(c.Faults, ","))
+	words.addIf(len(c.Faults) > 0, "--faults %s", joined(c.Faults, ","))
 	words.addIf(c.Work != "", "--work %s", c.Work)
 	words.addIf(len(c.Nodes) > 0, "--ttl %s --nodes URL,…", c.TTL) // passwords are in them
 	words.addIf(c.Controls, "--controls")

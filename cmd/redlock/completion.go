@@ -14,7 +14,6 @@ type completionCmd struct {
 	Shell string `arg:"" enum:"bash,zsh,fish" help:"bash, zsh or fish."`
 }
 
-// Help is shown below the flags' summary.
 func (completionCmd) Help() string {
 	return `
 Prints a script that has the shell complete commands and flags of redlock with the

@@ -13,7 +13,6 @@ type doctorCmd struct {
 	outFlags
 }
 
-// Help is shown below the flags' summary.
 func (doctorCmd) Help() string {
 	return `
 Reads, and changes nothing: no lock, no quarantine begins, no setting. What the

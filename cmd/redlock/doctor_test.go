@@ -16,16 +16,6 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// diagnose returns some fields of what doctor says of nodes that are not well.
-func diagnose(t *testing.T, nodes string, fields ...string) string {
-	t.Helper()
-	status, out, errs := inside("doctor", "--node-timeout", "10s", "--nodes", nodes)
-	if status != exitBroken || errs != "" {
-		t.Errorf("exit status %d:\n%s%s", status, out, errs)
-	}
-	return pick(out, fields)
-}
-
 // TestDoctorBalancer: one address of several masters, as a Kubernetes Service has. Each
 // connection gets the next one.
 func TestDoctorBalancer(t *testing.T) {
@@ -46,21 +36,20 @@ func TestDoctorBalancer(t *testing.T) {
 			}
 		}
 	}()
-	wantAll(t, diagnose(t, "redis://"+front.Addr().String(), "verdict", "nodes.0.state", "findings.0"),
-		`"failing"`, `"unusable"`, `"problem".*leads to several masters.*Service for each`)
+	newScript(t, nil).play(fmt.Sprintf("redlock doctor --node-timeout 10s --nodes redis://%s | json verdict nodes.0.state findings.0", front.Addr()),
+		"verdict: *failing*\n*unusable*\n*problem*leads to several masters*Service for each*\nexit 1")
 }
 
 // TestDoctorReads: nothing changes, not even where a lock would have begun a
 // quarantine. And a backup is not taken for a restart.
 func TestDoctorReads(t *testing.T) {
-	redlocktest.RequireServer(t)
 	t.Parallel()
-	b, ctx := voting(t, redlocktest.Processes(), redlocktest.Persist(redlocktest.Always)), t.Context()
+	b, ctx := newScript(t, nil), t.Context()
+	b.play("nodes 3 processes durable", "")
 	l := b.library()
-	b.everywhere(l.Lock(ctx, "a"))
+	b.took(l.Lock(ctx, "a"))
 	must(t, l.Close())
-	must(t, b.Node(0).Restart())
-	must(t, b.Node(1).Restart())
+	b.play("node 12 restarted", "")
 	info := func(n *redlocktest.Node, field string) string {
 		return regexp.MustCompile(field + `:\w+`).FindString(n.Client().Info(ctx).Val())
 	}
@@ -80,8 +69,8 @@ func TestDoctorReads(t *testing.T) {
 		return all
 	}
 	before := writes()
-	wantAll(t, diagnose(t, b.list(), "verdict", "nodes.0.state", "nodes.2.state", "findings.0"),
-		`"waiting"\n.*"restarted"\n.*"votes"\n.*"warning".*has restarted, or lost its data`)
+	b.play("redlock doctor --node-timeout 10s | json verdict nodes.0.state nodes.2.state findings.0",
+		"verdict: *waiting*\n*restarted*\n*votes*\n*warning*has restarted, or lost its data*\nexit 1")
 	if after := writes(); after != before {
 		t.Errorf("doctor has written:\n%s\n%s", before, after)
 	}

@@ -10,14 +10,17 @@ import (
 	"path/filepath"
 	"regexp"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
 
-	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/logging"
 
+	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -62,7 +65,7 @@ func TestMain(m *testing.M) {
 			signal.Notify(make(chan os.Signal, 1), s)
 		}
 	}
-	redis.SetLogger(quiet{})
+	logging.Disable()
 	flag.Parse()
 	if side := flag.Lookup("test.parallel"); side.Value.String() == side.DefValue { // most tests wait
 		_ = side.Value.Set(strconv.Itoa(3 * runtime.GOMAXPROCS(0)))
@@ -112,60 +115,101 @@ func inside(args ...string) (status int, stdout, stderr string) {
 	return status, out.String(), errs.String()
 }
 
-// bed is the nodes of a test.
-type bed struct {
-	*redlocktest.Fleet
-	t *testing.T
-}
-
-// voting is three nodes that vote.
-func voting(t *testing.T, opts ...redlocktest.Option) bed {
-	b := bed{redlocktest.New(t, 3, opts...), t}
-	b.vote(slowTTL)
-	return b
-}
-
-// vote lets new nodes vote, and leaves no client who would notice a restart.
-func (b bed) vote(maxTTL time.Duration) {
-	l := b.library(redlock.WithTTL(maxTTL))
-	must(b.t, l.Bootstrap(b.t.Context()))
-	must(b.t, l.Close())
-}
-
 // list is the value of --nodes.
-func (b bed) list() string { return strings.Join(b.URLs(), ",") }
+func (s *script) list() string { return strings.Join(s.URLs(), ",") }
 
 // library is a Locker beside the command.
-func (b bed) library(opts ...redlock.Option) *redlock.Locker {
-	l, err := redlock.Open(b.URLs(), append([]redlock.Option{redlock.WithTTL(slowTTL), redlock.WithNodeTimeout(slowTimeout)}, opts...)...)
-	must(b.t, err)
-	b.t.Cleanup(func() { _ = l.Close() })
+func (s *script) library(opts ...redlock.Option) *redlock.Locker {
+	l, err := redlock.Open(s.URLs(), append([]redlock.Option{redlock.WithTTL(slowTTL), redlock.WithNodeTimeout(slowTimeout)}, opts...)...)
+	must(s.t, err)
+	s.t.Cleanup(func() { _ = l.Close() })
 	return l
 }
 
-// hold takes a lock that somebody else is to find.
-func (b bed) hold(name, meta string) *redlock.Lock {
-	return b.everywhere(b.library().Lock(b.t.Context(), name, redlock.Meta(meta), redlock.Wait(slowTTL)))
+// nodes starts those of the script.
+func (s *script) nodes(n string, kinds []string) {
+	var opts []redlocktest.Option
+	for _, kind := range kinds {
+		switch kind {
+		case "processes":
+			redlocktest.RequireServer(s.t)
+			opts = append(opts, redlocktest.Processes())
+		case "password":
+			opts = append(opts, redlocktest.Args("--requirepass", "hunter2", "--masterauth", "hunter2"))
+		case "faketime":
+			redlocktest.RequireFaketime(s.t)
+			opts = append(opts, redlocktest.Faketime())
+		case "tapped":
+			opts = append(opts, redlocktest.Tapped())
+		case "durable":
+			opts = append(opts, redlocktest.Persist(redlocktest.Always))
+		}
+	}
+	s.Fleet = redlocktest.New(s.t, int(n[0]-'0'), opts...)
+	s.vars["nodes"], s.vars["maxttl"], s.vars["left"] = s.list(), slowTTL.String(), "`([12]\\d\\.\\d\\d|30\\.00)s`"
+	s.vars["exec"] = fmt.Sprintf("'%s' exec --nodes %s --ttl %s --node-timeout %s --name a", binary, s.list(), slowTTL, slowTimeout)
+	s.vars["tidy"] = fmt.Sprintf("sh testdata/unix/tidy.sh '%s' %s", binary, s.list())
+	for i, n := range s.Nodes() {
+		s.vars[fmt.Sprint("node", i+1)] = n.Addr()
+		_, s.vars[fmt.Sprint("port", i+1)], _ = strings.Cut(n.Addr(), ":")
+	}
+	if !slices.Contains(kinds, "new") {
+		l := s.library()
+		must(s.t, l.Bootstrap(s.t.Context()))
+		must(s.t, l.Close()) // no client is left who would notice a restart
+	}
 }
 
-// everywhere waits until a lock is on the nodes beyond the majority too.
-func (b bed) everywhere(k *redlock.Lock, err error) *redlock.Lock {
-	must(b.t, err)
-	for _, n := range b.Nodes() {
-		eventually(b.t, n.Addr()+" has "+k.Name(), func() bool {
-			return !n.Running() || len(n.Client().Keys(b.t.Context(), k.Name()+"*").Val()) == len(b.Keys(k.Name()+"*"))
+// took waits until a lock is on the nodes beyond the majority too, and notes what a script may want to know of it.
+func (s *script) took(k *redlock.Lock, err error) {
+	must(s.t, err)
+	for _, n := range s.Nodes() {
+		eventually(s.t, n.Addr()+" has "+k.Name(), func() bool {
+			return !n.Running() || len(n.Client().Keys(s.t.Context(), k.Name()+"*").Val()) == len(s.Keys(k.Name()+"*"))
 		})
 	}
-	return k
+	name, _, _ := strings.Cut(k.Name(), ":") // of its semaphore, if it is a permit
+	s.locks[name] = k
+	random, _, _ := strings.Cut(k.Value(), ":")
+	s.values = append(s.values, random[:12], random[len(random)-12:])
+	s.vars["value"], s.vars["end"] = k.Value(), random[len(random)-8:]
+	s.vars["token"], s.vars["counter"] = fmt.Sprint(k.Token()), node.Counter(k.Name())
+}
+
+// touch does something to a node.
+func (s *script) touch(n *redlocktest.Node, what string, args []string) error {
+	d, _ := time.ParseDuration(strings.Join(args, ""))
+	switch what {
+	case "killed":
+		n.Kill()
+	case "paused":
+		n.Pause()
+	case "delayed":
+		n.Delay(d)
+	case "restarted":
+		return n.Restart()
+	case "emptied":
+		return n.RestartEmpty()
+	case "ahead":
+		return n.SetClock(d)
+	default:
+		command := []any{what}
+		for _, arg := range args {
+			command = append(command, arg)
+		}
+		return n.Client().Do(s.t.Context(), command...).Err()
+	}
+	return nil
 }
 
 // child is a process that a test talks to. It writes to files, so that its end is not
 // that of a pipe which it has handed on.
 type child struct {
 	*exec.Cmd
-	t         *testing.T
-	out, errs string // the files
-	heard     int    // lines of out
+	out, errs string         // the files
+	heard     int            // lines of out
+	keys      *os.File       // of its terminal, if it has one: what is written here is typed
+	copied    sync.WaitGroup // the screen of that, to out
 }
 
 // start starts it, with some variables beside those of the test.
@@ -183,11 +227,13 @@ func start(t *testing.T, cmd *exec.Cmd, env ...string) *child {
 	}
 	cmd.Env = append(os.Environ(), env...)
 	must(t, cmd.Start())
-	k := &child{Cmd: cmd, t: t, out: out.Name(), errs: errs.Name()}
+	k := &child{Cmd: cmd, out: out.Name(), errs: errs.Name()}
 	t.Cleanup(func() {
 		if cmd.ProcessState == nil {
 			_ = cmd.Process.Kill()
 			_ = cmd.Wait()
+		}
+		if t.Failed() {
 			t.Logf("%q wrote:\n%s%s", cmd.Args, read(k.out), read(k.errs))
 		}
 	})
@@ -203,46 +249,3 @@ func read(file string) string {
 
 // text is what it has written so far, without what steers a terminal.
 func (k *child) text() string { return escapes.ReplaceAllString(read(k.out), "") }
-
-// awaits waits until it has written something.
-func (k *child) awaits(pattern string) {
-	k.t.Helper()
-	eventually(k.t, pattern, func() bool { return regexp.MustCompile("(?m)" + pattern).MatchString(k.text() + read(k.errs)) })
-}
-
-// hear waits for its next line.
-func (k *child) hear() string {
-	k.t.Helper()
-	k.heard++
-	eventually(k.t, "another line", func() bool { return strings.Count(k.text(), "\n") >= k.heard })
-	return strings.Split(k.text(), "\n")[k.heard-1]
-}
-
-func (k *child) expect(want string) {
-	k.t.Helper()
-	if got := k.hear(); got != want {
-		k.t.Errorf("it says %q, want %q", got, want)
-	}
-}
-
-// pid is a process number that it tells.
-func (k *child) pid() int {
-	k.t.Helper()
-	pid, err := strconv.Atoi(k.hear())
-	must(k.t, err)
-	return pid
-}
-
-func (k *child) signal(s os.Signal) { _ = k.Process.Signal(s) }
-
-// ends waits for its end, and checks the exit status and what redlock has said on the
-// standard error: nothing, unless there are patterns.
-func (k *child) ends(status int, says ...string) {
-	k.t.Helper()
-	_ = k.Wait()
-	errs := read(k.errs)
-	if got := k.ProcessState.ExitCode(); got != status || len(says) == 0 && strings.Contains(errs, "redlock") {
-		k.t.Errorf("exit status %d, want %d:\n%s%s", got, status, k.text(), errs)
-	}
-	wantAll(k.t, errs, says...)
-}

@@ -17,7 +17,6 @@ type initCmd struct {
 	MaxTTL time.Duration `name:"max-ttl" placeholder:"DUR" help:"The longest TTL that the nodes grant (default: 10s on new nodes; those in use keep theirs)."`
 }
 
-// Help is shown below the flags' summary.
 func (initCmd) Help() string {
 	return `
 On new nodes. A node that is new may be one that lost its data, and has forgotten

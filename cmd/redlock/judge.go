@@ -62,16 +62,14 @@ const (
 // find adds a finding; what is the same on several nodes is told once.
 func (e *examination) find(sev severity, s *sight, format string, args ...any) {
 	text := printable(fmt.Sprintf(format, args...))
-	if s == nil {
+	switch i := slices.IndexFunc(e.Findings, func(f finding) bool { return f.Text == text && f.Severity == sev }); {
+	case s == nil:
 		e.Findings = append(e.Findings, finding{sev, nil, text})
-		return
-	}
-	i := slices.IndexFunc(e.Findings, func(f finding) bool { return f.Text == text && f.Severity == sev && f.Nodes != nil })
-	if i >= 0 {
+	case i < 0:
+		e.Findings = append(e.Findings, finding{sev, []string{s.Node}, text})
+	default:
 		e.Findings[i].Nodes = append(e.Findings[i].Nodes, s.Node)
-		return
 	}
-	e.Findings = append(e.Findings, finding{sev, []string{s.Node}, text})
 }
 
 func (e *examination) has(sev severity) bool {

@@ -21,9 +21,10 @@ import (
 	"time"
 
 	"github.com/alecthomas/kong"
-	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/logging"
 
 	"github.com/quorumlock/redlock/chaos"
+	"github.com/quorumlock/redlock/chaos/fault"
 )
 
 // Exit statuses, as the help tells them.
@@ -36,14 +37,9 @@ const (
 
 func main() {
 	chaos.Main()
-	redis.SetLogger(quiet{})
+	logging.Disable() // what go-redis says of nodes that are down would spoil the terminal
 	os.Exit(app{stdout: os.Stdout, stderr: os.Stderr}.main(os.Args[1:]))
 }
-
-// quiet keeps what go-redis says of nodes that are down off the terminal.
-type quiet struct{}
-
-func (quiet) Printf(context.Context, string, ...any) {}
 
 // app is the command with what it touches.
 type app struct {
@@ -51,7 +47,8 @@ type app struct {
 	commands       *kong.Node
 }
 
-// command is one of cli. run returns the exit status.
+// command is one of cli. run returns the exit status. If it has a method Help, kong shows that
+// below its summary.
 type command interface{ run(app) int }
 
 type cli struct {
@@ -93,7 +90,7 @@ func (a app) main(args []string) int {
 		kong.Description(intro),
 		kong.Writers(a.stdout, a.stderr),
 		kong.Exit(func(int) { helped = true }), // after the help was printed, or the version
-		kong.Vars{"faults": kindList(), "version": version()},
+		kong.Vars{"faults": joined(fault.Kinds(), ", "), "version": version()},
 		kong.TypeMapper(reflect.TypeFor[time.Duration](), kong.MapperFunc(duration)),
 		kong.ConfigureHelp(kong.HelpOptions{WrapUpperBound: 100}),
 	)

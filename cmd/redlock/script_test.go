@@ -15,28 +15,29 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// TestScripts plays the sessions in testdata. Its README says how they read.
-func TestScripts(t *testing.T) {
+func TestScripts(t *testing.T) { playAll(t, "testdata", nil) }
+
+// playAll plays the sessions in a folder, side by side. The README of testdata says how they read.
+func playAll(t *testing.T, dir string, more verbs) {
 	t.Parallel()
-	files, _ := filepath.Glob("testdata/*.txt")
+	files, _ := filepath.Glob(dir + "/*.txt")
 	if len(files) == 0 {
 		t.Fatal("no scripts")
 	}
 	for _, file := range files {
-		head, rest, _ := strings.Cut(comments.ReplaceAllString(read(file), ""), "\n\n")
-		for _, head := range variants(head) {
-			t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
-				if runtime.GOOS == "windows" && strings.Contains(rest, " exec ") {
+		for _, text := range sessions(read(file)) {
+			title, steps, _ := strings.Cut(text, "\n$ ")
+			t.Run(strings.TrimSuffix(filepath.Base(file), ".txt")+strings.TrimRight(title, "\n"), func(t *testing.T) {
+				if runtime.GOOS == "windows" && strings.Contains(steps, " exec ") {
 					t.Skip("its jobs are those of Unix")
 				}
 				t.Parallel()
-				s := script{bed: bed{t: t}, vars: map[string]string{"dir": t.TempDir(), "redlock": binary}}
-				for _, step := range strings.Split("\n"+head+"\n\n"+rest, "\n$ ")[1:] {
+				s := newScript(t, more)
+				for step := range strings.SplitSeq(steps, "\n$ ") {
 					command, want, _ := strings.Cut(step, "\n")
 					for _, command := range variants(command) {
 						s.play(command, want)
@@ -45,6 +46,23 @@ func TestScripts(t *testing.T) {
 			})
 		}
 	}
+}
+
+// sessions are those of a file, each with its title, if it has one, and without comments.
+func sessions(file string) (all []string) {
+	for text := range strings.SplitSeq("\n"+strings.ReplaceAll(file, "\n> ", " "), "\n##") {
+		head, rest, _ := strings.Cut(comments.ReplaceAllString(text, ""), "\n\n$ ")
+		switch {
+		case !strings.Contains(head, "\n$ "):
+		case rest == "":
+			all = append(all, head)
+		default:
+			for _, head := range variants(head) {
+				all = append(all, head+"\n\n$ "+rest)
+			}
+		}
+	}
+	return all
 }
 
 var (
@@ -83,9 +101,27 @@ func matches(want, got string) bool {
 
 // script is one that is being played.
 type script struct {
-	bed
+	*redlocktest.Fleet
+	t      *testing.T
+	more   verbs
 	vars   map[string]string
-	values []string // ends and beginnings of those of locks: with them anybody could take these over
+	values []string                 // ends and beginnings of those of locks: with them anybody could take these over
+	locks  map[string]*redlock.Lock // the last of each name
+	before *redlocktest.Fleet       // proxies
+	kids   []*child                 // that run in the background; commands are about the last
+}
+
+// verbs does commands that only some systems have.
+type verbs func(s *script, words []string) (status int, stdout, stderr string)
+
+func newScript(t *testing.T, more verbs) *script {
+	return &script{t: t, more: more, locks: map[string]*redlock.Lock{}, vars: map[string]string{
+		"dir":      t.TempDir(),
+		"redlock":  binary,
+		"briskly":  "--ttl 8s --node-timeout 1s",
+		"forever":  "while :; do sleep 0.05; done",
+		"obedient": "sleep 1000 & trap 'kill $!; exit 5' USR1; echo ready; wait",
+	}}
 }
 
 func (s *script) expand(text string) string {
@@ -96,20 +132,24 @@ func (s *script) expand(text string) string {
 func (s *script) play(command, want string) {
 	line, patient := strings.CutPrefix(s.expand(command), "until ")
 	line, fields, picks := strings.Cut(line, " | json ")
+	line, job, shell := strings.Cut(line, " :: ")
 	words := aWord.FindAllString(line, -1)
 	for i, word := range words {
 		if words[i] = strings.Trim(word, "'"); word[0] == '"' {
 			words[i], _ = strconv.Unquote(word)
 		}
 	}
-	secrets := []string{"hun", "ter2", "wrong4711"}
+	if shell {
+		words = append(words, "--", "sh", "-c", job)
+	}
+	secrets := []string{"hun", "ter2", "wrong4711", "OVERLAP", "TOKEN: w"}
 	if !slices.Contains(words, "--values") {
 		secrets = append(secrets, s.values...)
 	}
 	for began := time.Now(); ; time.Sleep(20 * time.Millisecond) {
 		status, out, errs := s.do(words)
 		if slices.ContainsFunc(secrets, func(secret string) bool { return strings.Contains(out+errs, secret) }) {
-			s.t.Errorf("$ %s\ntells a password or a value:\n%s%s", command, out, errs)
+			s.t.Errorf("$ %s\ntells a password, a value, or of a broken promise:\n%s%s", command, out, errs)
 		}
 		if picks {
 			out = pick(out, strings.Fields(fields))
@@ -121,9 +161,8 @@ func (s *script) play(command, want string) {
 		if matches(s.expand(want), out) && !strings.Contains(out, "\x1b") && (status == 0 || strings.Contains(want, "exit ")) {
 			return
 		}
-		if !patient || time.Since(began) > slowTTL/2 { // not until keys expire
-			s.t.Errorf("$ %s\n%s\nwant:\n%s", command, out, s.expand(want))
-			return
+		if !patient || time.Since(began) > when(strings.TrimSpace(want) == "", slowTTL/2, time.Minute) { // not until keys expire
+			s.t.Fatalf("$ %s\n%s\nwant:\n%s", command, out, s.expand(want))
 		}
 	}
 }
@@ -174,21 +213,33 @@ func (s *script) do(words []string) (status int, stdout, stderr string) {
 		return s.redlock(words[:i], slices.Clone(words[i+1:]))
 	}
 	ctx, meta := s.t.Context(), redlock.Meta(words[len(words)-1])
-	switch verb, arg := words[0], words[1]; verb {
+	switch verb, arg := words[0], append(words, "")[1]; verb {
 	case "nodes":
 		s.nodes(arg, words[2:])
 	case "judge":
 		stdout = judged(s.t, int(arg[0]-'0'), words[2:])
 	case "set":
 		s.vars[arg] = strings.Join(words[2:], ",")
+	case "let":
+		for _, word := range words[1:] {
+			name, value, _ := strings.Cut(word, "=")
+			s.vars[name] = value
+		}
 	case "hold":
-		s.took(s.hold(arg, words[2]))
+		s.took(s.library().Lock(ctx, arg, meta, redlock.Wait(slowTTL)))
 	case "share":
-		s.took(s.everywhere(s.library().RLock(ctx, arg, when(len(words) > 2, []redlock.LockOption{meta}, nil)...)))
+		s.took(s.library().RLock(ctx, arg, when(len(words) > 2, []redlock.LockOption{meta}, nil)...))
 	case "permit":
-		s.took(s.everywhere(s.library().Semaphore(arg, int(words[2][0]-'0')).Acquire(ctx, meta)))
+		s.took(s.library().Semaphore(arg, int(words[2][0]-'0')).Acquire(ctx, meta))
+	case "release":
+		must(s.t, s.locks[arg].Unlock(ctx))
+	case "force":
+		must(s.t, s.library().ForceUnlock(ctx, arg))
 	case "want":
 		go s.library().Lock(ctx, arg)
+	case "leftovers":
+		figure, where := lookLeft(s.library(), arg, 0)
+		stdout = figure.text + " " + where
 	case "keys":
 		keys := s.Keys(arg)
 		for _, key := range slices.Sorted(maps.Keys(keys)) {
@@ -203,64 +254,7 @@ func (s *script) do(words []string) (status int, stdout, stderr string) {
 			must(s.t, s.touch(s.Node(int(i-'1')), words[2], words[3:]))
 		}
 	default:
-		s.t.Fatalf("no command %q", verb)
+		return s.more(s, words)
 	}
 	return 0, stdout, ""
-}
-
-// nodes starts those of the script.
-func (s *script) nodes(n string, kinds []string) {
-	var opts []redlocktest.Option
-	if slices.Contains(kinds, "processes") {
-		redlocktest.RequireServer(s.t)
-		opts = append(opts, redlocktest.Processes())
-	}
-	if slices.Contains(kinds, "password") {
-		opts = append(opts, redlocktest.Args("--requirepass", "hunter2", "--masterauth", "hunter2"))
-	}
-	if slices.Contains(kinds, "faketime") {
-		redlocktest.RequireFaketime(s.t)
-		opts = append(opts, redlocktest.Faketime())
-	}
-	s.Fleet = redlocktest.New(s.t, int(n[0]-'0'), opts...)
-	s.vars["nodes"], s.vars["maxttl"], s.vars["left"] = s.list(), slowTTL.String(), "`([12]\\d\\.\\d\\d|30\\.00)s`"
-	for i, n := range s.Nodes() {
-		s.vars[fmt.Sprint("node", i+1)] = n.Addr()
-		_, s.vars[fmt.Sprint("port", i+1)], _ = strings.Cut(n.Addr(), ":")
-	}
-	if !slices.Contains(kinds, "new") {
-		s.vote(slowTTL)
-	}
-}
-
-// took notes what a script may want to know of a lock.
-func (s *script) took(k *redlock.Lock) {
-	random, _, _ := strings.Cut(k.Value(), ":")
-	s.values = append(s.values, random[:12], random[len(random)-12:])
-	s.vars["value"], s.vars["end"] = k.Value(), random[len(random)-8:]
-	s.vars["token"], s.vars["counter"] = fmt.Sprint(k.Token()), node.Counter(k.Name())
-}
-
-// touch does something to a node.
-func (s *script) touch(n *redlocktest.Node, what string, args []string) error {
-	d, _ := time.ParseDuration(strings.Join(args, ""))
-	switch what {
-	case "killed":
-		n.Kill()
-	case "paused":
-		n.Pause()
-	case "delayed":
-		n.Delay(d)
-	case "emptied":
-		return n.RestartEmpty()
-	case "ahead":
-		return n.SetClock(d)
-	default:
-		command := []any{what}
-		for _, arg := range args {
-			command = append(command, arg)
-		}
-		return n.Client().Do(s.t.Context(), command...).Err()
-	}
-	return nil
 }

@@ -264,22 +264,18 @@ func (s *sight) lacks() (need, wake []string) {
 
 // note sorts out what a command was answered.
 func (s *sight) note(command string, err error) {
-	switch {
-	case err == nil, errors.Is(err, redis.Nil):
-	case strings.HasPrefix(err.Error(), "NOSCRIPT"):
-	case strings.HasPrefix(err.Error(), "READONLY") && s.Role != "master": // known
-	case strings.HasPrefix(err.Error(), "NOPERM") && strings.Contains(err.Error(), " key"):
-		s.noKeys = true
-	case strings.HasPrefix(err.Error(), "NOPERM") && strings.Contains(err.Error(), " channel"):
-		if !slices.Contains(s.Missing, "&redlock:*") { // PUBLISH and SUBSCRIBE miss the same
-			s.Missing = append(s.Missing, "&redlock:*")
-		}
-	case strings.HasPrefix(err.Error(), "NOPERM"):
-		s.Missing = append(s.Missing, "+"+command)
-	default:
-		known := func(e error) bool { return e.Error() == err.Error() }
-		if !slices.ContainsFunc(s.refusals, known) {
+	switch said := fmt.Sprint(err); {
+	case err == nil, errors.Is(err, redis.Nil), strings.HasPrefix(said, "NOSCRIPT"):
+	case strings.HasPrefix(said, "READONLY") && s.Role != "master": // known
+	case !strings.HasPrefix(said, "NOPERM"):
+		if !slices.ContainsFunc(s.refusals, func(known error) bool { return known.Error() == said }) {
 			s.refusals = append(s.refusals, err)
 		}
+	case strings.Contains(said, " key"):
+		s.noKeys = true
+	case !strings.Contains(said, " channel"):
+		s.Missing = append(s.Missing, "+"+command)
+	case !slices.Contains(s.Missing, "&redlock:*"): // PUBLISH and SUBSCRIBE miss the same
+		s.Missing = append(s.Missing, "&redlock:*")
 	}
 }

@@ -19,7 +19,6 @@ type unlockCmd struct {
 	fleetFlags
 }
 
-// Help is shown below the flags' summary.
 func (unlockCmd) Help() string {
 	return `
 For an operator, when a holder is known to be dead and nobody can wait until its

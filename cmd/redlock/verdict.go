@@ -14,7 +14,7 @@ import (
 
 // verdict prints what a demo has shown, each figure with what it means beside it, and
 // returns the exit status.
-func (b *board) verdict(p *page, left leftovers) int {
+func (b *board) verdict(p *page, left span, where string) int {
 	defer b.lock()() // the Lockers still tell it what they notice
 	row := func(name string, figure span, meaning string, args ...any) {
 		p.print(normal.of("  %-14s", name), figure, tab(27), dim.of(meaning, args...))
@@ -52,8 +52,7 @@ func (b *board) verdict(p *page, left leftovers) int {
 	if b.embedded {
 		row("quarantines", plain(b.emptied), "restarted empty, no vote for %s; %d voted again", b.TTL, b.settled)
 	}
-	figure, where := left.told()
-	row("keys left", figure, "%s%s after the last unlock", where, short(left.after))
+	row("keys left", left, "%s", where)
 	if b.embedded {
 		p.print(dim.of("  the same faults again: redlock demo --duration %s --ttl %s --seed %d", b.Duration, b.TTL, b.seed))
 	}
@@ -79,39 +78,28 @@ func (b *board) headline() (_ span, status int) {
 	return green.of("no lock had a holder too many, tokens rose"), exitOK
 }
 
-// leftovers are the keys that a run has left on the nodes after everything was
-// unlocked.
-type leftovers struct {
-	keys  int           // a name on three nodes counts three times
-	blind int           // nodes that could not be looked at
-	nodes int           // all of them
-	after time.Duration // how long the look took until nothing was left
-}
-
-func (l leftovers) told() (figure span, where string) {
-	switch {
-	case l.blind > 0:
-		figure = when(l.keys == 0, red.of("unknown"), red.of("%s or more", count(l.keys)))
-		return figure, fmt.Sprintf("%d of %d nodes not seen, ", l.blind, l.nodes)
-	case l.keys > 0:
-		return red.of("%s", count(l.keys)), fmt.Sprintf("on %d nodes, still ", l.nodes)
-	}
-	return green.of("0"), fmt.Sprintf("on all %d nodes, ", l.nodes)
-}
-
-// lookLeft looks on all nodes until nothing of this run is left, at most as
-// long as the bound. A look waits for every node.
-func lookLeft(l *redlock.Locker, tag string, bound time.Duration) leftovers {
+// lookLeft looks on all nodes until nothing of this run is left after everything was unlocked,
+// at most as long as the bound. It returns the figure for the verdict, and what that means.
+func lookLeft(l *redlock.Locker, tag string, bound time.Duration) (figure span, meaning string) {
 	for began := time.Now(); ; time.Sleep(20 * time.Millisecond) {
-		left := look(l, tag)
-		if left.after = time.Since(began); left.keys+left.blind == 0 || left.after >= bound {
-			return left
+		keys, blind, nodes := look(l, tag)
+		after := short(time.Since(began)) + " after the last unlock"
+		switch {
+		case keys+blind == 0:
+			return green.of("0"), fmt.Sprintf("on all %d nodes, %s", nodes, after)
+		case time.Since(began) < bound:
+		case blind == 0:
+			return red.of("%s", count(keys)), fmt.Sprintf("on %d nodes, still %s", nodes, after)
+		default:
+			figure = when(keys == 0, red.of("unknown"), red.of("%s or more", count(keys)))
+			return figure, fmt.Sprintf("%d of %d nodes not seen, %s", blind, nodes, after)
 		}
 	}
 }
 
-// look asks for all names at once.
-func look(l *redlock.Locker, tag string) leftovers {
+// look asks for all names at once, and waits for every node. A name on three nodes is three
+// keys; blind are the nodes that could not be looked at.
+func look(l *redlock.Locker, tag string) (keys, blind, nodes int) {
 	names := append(slices.Clip(lined), readName)
 	states := make([]redlock.State, len(names))
 	var wg sync.WaitGroup
@@ -121,19 +109,17 @@ func look(l *redlock.Locker, tag string) leftovers {
 	var slots []redlock.State
 	wg.Go(func() { slots, _ = l.Semaphore(permitName, permitRoom).Inspect(context.Background()) })
 	wg.Wait()
-	var left leftovers
 	unseen := make(map[int]bool)
 	for _, state := range append(states, slots...) {
-		left.nodes = len(state.Nodes)
+		nodes = len(state.Nodes)
 		others := slices.ContainsFunc(state.Readers, func(value string) bool { return !strings.HasSuffix(value, tag) })
 		for i, n := range state.Nodes {
 			if n.Err != nil {
 				unseen[i] = true
 			} else if strings.HasSuffix(n.Value, tag) || n.Value == node.ReadersHold && !others { // a node does not say whose readers
-				left.keys++
+				keys++
 			}
 		}
 	}
-	left.blind = len(unseen)
-	return left
+	return keys, len(unseen), nodes
 }

@@ -3,12 +3,12 @@ package main
 import (
 	"cmp"
 	"context"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/history"
 	"github.com/quorumlock/redlock/chaos/workload"
 	"github.com/quorumlock/redlock/redlock"
@@ -77,7 +77,7 @@ type worker struct {
 	way   way
 	take  acquire
 	force func(ctx context.Context, name string) error // how an operator deletes a lock; nil where there is none
-	rand  *rand.Rand
+	dice  fault.Dice
 }
 
 // work runs all workers and the weather for the duration, or until ctx ends. It returns when
@@ -89,9 +89,9 @@ func (b *board) work(ctx context.Context, take acquire, force func(context.Conte
 	defer wg.Wait()
 	wg.Go(func() { weather(ctx) })
 	for i, way := range append(slices.Repeat([]way{asOne}, b.Workers), crew...) {
-		w := worker{b, i + 1, way, take, force, rand.New(rand.NewPCG(b.seed, uint64(i+1)))}
+		w := worker{b, i + 1, way, take, force, fault.NewDice(b.seed, uint64(i+1))}
 		wg.Go(func() {
-			for ; ctx.Err() == nil; idle(ctx, b.pace*w.between(10*time.Millisecond, 50*time.Millisecond)) {
+			for ; ctx.Err() == nil; workload.Idle(ctx, b.pace*w.dice.Between(10*time.Millisecond, 50*time.Millisecond)) {
 				w.round(ctx)
 			}
 		})
@@ -102,7 +102,7 @@ func (b *board) work(ctx context.Context, take acquire, force func(context.Conte
 
 // draw is what the worker wants next.
 func (w worker) draw() claim {
-	i := w.rand.IntN(len(names))
+	i := w.dice.IntN(len(names))
 	c := claim{history.Record{Kind: history.Hold, How: history.Released, Client: w.id}, w.way, names[i : i+1]}
 	switch {
 	case w.way == asKeeper:
@@ -111,7 +111,7 @@ func (w worker) draw() claim {
 		c.names = []string{names[i], names[(i+1)%len(names)]}
 	case w.way == asPermit:
 		c.names, c.Mode, c.Permits = []string{permitName}, history.Permit, permitRoom
-	case w.way == asReader && w.rand.IntN(writeEvery) == 0:
+	case w.way == asReader && w.dice.IntN(writeEvery) == 0:
 		c.names, c.way = []string{readName}, asWriter
 	case w.way == asReader:
 		c.names, c.Mode = []string{readName}, history.Shared
@@ -139,9 +139,9 @@ func (w worker) round(ctx context.Context) {
 	case asKeeper:
 		void = w.keep(held, k, c, w.force != nil && nth%forcedEvery == 2)
 	case asOne, asPair: // short, so that two CPUs stay half idle; that does not end with the run
-		idle(k.Context(), w.between(2*time.Millisecond, 10*time.Millisecond))
+		workload.Idle(k.Context(), w.dice.Between(2*time.Millisecond, 10*time.Millisecond))
 	default: // what is shared is held for longer, so that holders meet
-		idle(held, w.between(30*time.Millisecond, 100*time.Millisecond))
+		workload.Idle(held, w.dice.Between(30*time.Millisecond, 100*time.Millisecond))
 	}
 	c.End = min(cmp.Or(void, w.now()), k.Until().Sub(w.start)) // before Unlock is called
 	w.letGo(c)
@@ -152,8 +152,8 @@ func (w worker) round(ctx context.Context) {
 // deletes the keys: the next renewal tells the holder. By the documentation of ForceUnlock
 // exclusion is void until then, so the claim ends when the operator begins.
 func (w worker) keep(ctx context.Context, k workload.Held, c claim, doomed bool) (void time.Duration) {
-	strike, end := c.Return+w.between(w.TTL*3/10, w.TTL*6/10), c.Return+w.between(w.TTL*12/10, w.TTL*16/10)
-	for ; w.now() < end && ctx.Err() == nil; idle(ctx, min(redraw, w.TTL/20)) {
+	strike, end := c.Return+w.dice.Between(w.TTL*3/10, w.TTL*6/10), c.Return+w.dice.Between(w.TTL*12/10, w.TTL*16/10)
+	for ; w.now() < end && ctx.Err() == nil; workload.Idle(ctx, min(redraw, w.TTL/20)) {
 		if doomed && w.now() > strike && void == 0 {
 			w.say(yellow, "operator: ForceUnlock of %q, which w%d holds", c, c.Client)
 			void = w.now()
@@ -164,9 +164,4 @@ func (w worker) keep(ctx context.Context, k workload.Held, c claim, doomed bool)
 		}
 	}
 	return void
-}
-
-// between is a whole number of milliseconds from low to high.
-func (w worker) between(low, high time.Duration) time.Duration {
-	return (low + time.Duration(w.rand.Int64N(int64(high-low)+1))).Truncate(time.Millisecond)
 }

@@ -3,6 +3,7 @@
 package load
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -45,9 +46,7 @@ func Run(workers int, d time.Duration, do func(worker int) (time.Duration, error
 			mu.Lock()
 			defer mu.Unlock()
 			s.Took = append(s.Took, own...)
-			if first == nil {
-				first = err
-			}
+			first = cmp.Or(first, err)
 		})
 	}
 	running.Wait()
@@ -63,41 +62,25 @@ type Lock func(ctx context.Context) (unlock func(context.Context) error, err err
 // from the call of unlock until the other one, who waits meanwhile, has the lock. hold
 // returns how long a turn lasts.
 func HandOver(ctx context.Context, two [2]Lock, d time.Duration, hold func() time.Duration) (s Sample, err error) {
-	type taken struct {
-		unlock func(context.Context) error
-		at     time.Time
-		err    error
-	}
 	began := time.Now()
-	unlock, err := two[0](ctx)
-	if err != nil {
-		return s, err
-	}
-	for next := 1; ; next = 1 - next {
-		there := make(chan taken, 1)
+	unlock, lockErr := two[0](ctx)
+	for next := 1; cmp.Or(err, lockErr) == nil && (s.Took == nil || time.Since(began) < d); next = 1 - next {
+		release, got := unlock, make(chan time.Time)
 		go func() {
-			unlock, err := two[next](ctx)
-			there <- taken{unlock, time.Now(), err}
+			unlock, lockErr = two[next](ctx)
+			got <- time.Now()
 		}()
 		time.Sleep(hold())
 		from := time.Now()
-		failed := unlock(ctx)
-		other := <-there
-		if other.err == nil {
-			s.Took, unlock = append(s.Took, other.at.Sub(from)), other.unlock
-		}
-		if err = failed; err == nil {
-			err = other.err
-		}
-		if over := time.Since(began) >= d; over || err != nil {
-			if other.err == nil {
-				if failed := unlock(ctx); err == nil {
-					err = failed
-				}
-			}
-			s.Span = time.Since(began)
-			slices.Sort(s.Took)
-			return s, err
+		err = release(ctx)
+		if at := <-got; lockErr == nil {
+			s.Took = append(s.Took, at.Sub(from))
 		}
 	}
+	if lockErr == nil {
+		lockErr = unlock(ctx)
+	}
+	s.Span = time.Since(began)
+	slices.Sort(s.Took)
+	return s, cmp.Or(err, lockErr)
 }

@@ -1,0 +1,116 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+	"unsafe"
+)
+
+func TestLinux(t *testing.T) { playAll(t, "testdata/linux", (*script).linux) }
+
+// linux does the commands of a script that are about terminals, and about the guard.
+func (s *script) linux(words []string) (status int, stdout, stderr string) {
+	switch verb, args := words[0], words[1:]; verb {
+	case "terminal":
+		s.terminal(args)
+	case "type":
+		_, err := s.last().keys.WriteString(args[0])
+		must(s.t, err)
+		for _, shows := range args[1:] {
+			eventually(s.t, shows, func() bool { return strings.Contains(s.last().text(), shows) })
+		}
+	case "need":
+		if _, err := exec.LookPath(args[1]); err != nil || args[0] == "root" && os.Getuid() != 0 {
+			missing(s.t, args[0], "it takes "+strings.Join(args, " and "))
+		}
+	case "find":
+		threads, _ := filepath.Glob(s.expand("/proc/$pid/task/*/children"))
+		for _, thread := range threads {
+			for pid := range strings.FieldsSeq(read(thread)) {
+				if read("/proc/"+pid+"/comm") == guardName+"\n" {
+					s.vars[args[0]] = pid
+				}
+			}
+		}
+	case "jolt":
+		for i := range 4000 {
+			_ = syscall.Kill(s.number(args[0]), when(i%2 == 0, syscall.SIGSTOP, syscall.SIGCONT))
+			time.Sleep(200 * time.Microsecond)
+		}
+	default:
+		return s.unix(words)
+	}
+	return 0, "", ""
+}
+
+// terminal starts a command in the foreground of one with 80 columns.
+func (s *script) terminal(words []string) {
+	master, err := os.OpenFile("/dev/ptmx", os.O_RDWR, 0)
+	if err != nil {
+		missing(s.t, "terminal", "no terminals here: "+err.Error())
+	}
+	s.t.Cleanup(func() { _ = master.Close() })
+	control := func(request uintptr, arg unsafe.Pointer) {
+		if _, _, errno := syscall.Syscall(syscall.SYS_IOCTL, master.Fd(), request, uintptr(arg)); errno != 0 {
+			s.t.Fatal(errno)
+		}
+	}
+	var unlocked, n int32
+	control(syscall.TIOCSPTLCK, unsafe.Pointer(&unlocked))
+	control(syscall.TIOCGPTN, unsafe.Pointer(&n))
+	control(syscall.TIOCSWINSZ, unsafe.Pointer(&[4]uint16{24, 80}))
+	slave, err := os.OpenFile(fmt.Sprintf("/dev/pts/%d", n), os.O_RDWR|syscall.O_NOCTTY, 0)
+	must(s.t, err)
+	defer slave.Close()
+	cmd := exec.Command(words[0], words[1:]...)
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = slave, slave, slave
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
+	k := start(s.t, cmd, "REDLOCK_NODES="+s.list(), "TERM=xterm", "CI=", "NO_COLOR=")
+	screen, err := os.Create(k.out)
+	must(s.t, err)
+	k.keys = master
+	k.copied.Go(func() {
+		_, _ = io.Copy(screen, master) // until the last who had it open has ended
+		_ = screen.Close()
+	})
+	s.begun(k)
+}
+
+// TestGuardForgets a signal that came before the job began.
+func TestGuardForgets(t *testing.T) {
+	t.Parallel()
+	g := newGuard(true)
+	defer func() { _ = g.cmd.Wait() }()
+	defer g.ask.Close()
+	must(t, g.cmd.Process.Signal(syscall.SIGTERM))
+	time.Sleep(2 * together)
+	_, _ = fmt.Fprintln(g.ask, 0)
+	before := g.heard(syscall.SIGTERM)
+	must(t, g.cmd.Process.Signal(syscall.SIGTERM))
+	if after := g.heard(syscall.SIGTERM); before || !after {
+		t.Errorf("heard before the job began: %v, after: %v", before, after)
+	}
+}
+
+// TestMembersWithoutProc: what runs in the group of the job is found all the same.
+func TestMembersWithoutProc(t *testing.T) {
+	defer func(was string) { proc = was }(proc)
+	proc = t.TempDir()
+	j := &job{cmd: exec.Command("sleep", "1000"), own: true, ended: make(chan struct{})}
+	j.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	start(t, j.cmd)
+	close(j.ended) // the command was another
+	running := j.members()
+	must(t, j.cmd.Process.Kill())
+	_ = j.cmd.Wait()
+	if ended := j.members(); len(running) == 0 || len(ended) > 0 {
+		t.Errorf("the lock is kept for %v while it runs, and for %v when it has ended", running, ended)
+	}
+}
