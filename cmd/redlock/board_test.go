@@ -103,7 +103,7 @@ type plant struct {
 // play has the workers of a demo take them, and returns all that it prints.
 func (p plant) play(t *testing.T, b *board) (status int, text string) {
 	var mu sync.Mutex
-	var n, tries uint64
+	var n uint64
 	var deleted func() // the last lock of a keeper
 	places := map[string]chan bool{}
 	take := func(ctx context.Context, c claim) (workload.Held, error) {
@@ -138,11 +138,8 @@ func (p plant) play(t *testing.T, b *board) (status int, text string) {
 	force := func(context.Context, string) error {
 		mu.Lock()
 		defer mu.Unlock()
-		if tries++; tries%2 == 1 {
-			return redlock.ErrNoQuorum // it has to be done again
-		}
 		deleted()
-		return nil
+		return redlock.ErrNoQuorum // the answers are late: a second try would delete the lock of the next holder
 	}
 	if b.Duration = time.Second; p.room[asKeeper] > 0 {
 		b.Duration, b.Workers = 8*time.Second, 1
@@ -182,7 +179,7 @@ func TestPlanted(t *testing.T) {
 			[]string{fine, `^  renewed holds [23] `, `^  losses        0 `}},
 		"two keepers": {plant{room: map[way]int{asKeeper: 2}}, []string{crowded, `held "backup" at once`}},
 		"what an operator deleted": {plant{room: map[way]int{asOne: 1, asKeeper: 1}, operator: true},
-			[]string{fine, none, `told 430ms after ForceUnlock$`, `^  losses        1 +1 told after ForceUnlock, 0 not`}},
+			[]string{fine, none, `told 330ms after ForceUnlock$`, `^  losses        1 +1 told after ForceUnlock, 0 not`}},
 	} {
 		t.Run(what, func(t *testing.T) {
 			stage(t, func(t *testing.T, b *board) {

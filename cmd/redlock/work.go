@@ -157,11 +157,10 @@ func (w worker) keep(ctx context.Context, k workload.Held, c claim, doomed bool)
 		if doomed && w.now() > strike && void == 0 {
 			w.say(yellow, "operator: ForceUnlock of %q, which w%d holds", c, c.Client)
 			void = w.now()
+			w.believes(c, 0)
+			_ = w.force(ctx, longName) // once: where answers were only late, a second try would hit the next holder
 		}
 		w.believes(c, when(void == 0, k.Until().Sub(w.start), 0))
-		if doomed && void > 0 {
-			doomed = w.force(ctx, longName) != nil // too few nodes answered: again
-		}
 	}
 	return void
 }
