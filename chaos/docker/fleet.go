@@ -7,8 +7,11 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/netip"
+	"os"
+	"strconv"
 	"strings"
 	"sync"
+	"syscall"
 )
 
 const maxNodes = 200 // addresses in the network of a fleet
@@ -37,7 +40,7 @@ func start(ctx context.Context, n int, persist string, direct bool) (*fleet, err
 	if err != nil {
 		return nil, err
 	}
-	_ = remove(ctx, abandoned) // best effort: somebody else may be removing the same at this moment
+	_ = removeAbandoned(ctx) // best effort: somebody else may be removing the same at this moment
 	f := &fleet{name: fmt.Sprintf("redlock-%08x", rand.Uint32()), image: image, persist: persist, direct: direct}
 	if err := f.populate(ctx, n); err != nil {
 		return nil, errors.Join(err, f.close())
@@ -46,12 +49,9 @@ func start(ctx context.Context, n int, persist string, direct bool) (*fleet, err
 }
 
 func (f *fleet) populate(ctx context.Context, n int) error {
-	port, err := FreePorts(n)
-	if err != nil {
-		return err
-	}
+	port, portErr := FreePorts(n)
 	subnet, err := f.createNetwork(ctx)
-	if err != nil {
+	if err := errors.Join(portErr, err); err != nil {
 		return err
 	}
 	errs := make([]error, n)
@@ -76,7 +76,7 @@ func (f *fleet) populate(ctx context.Context, n int) error {
 
 // close removes the containers with their volumes, and the network.
 func (f *fleet) close() error {
-	return remove(context.Background(), func(o owner) bool { return o.fleet == f.name })
+	return remove(context.Background(), fleetLabel+"="+f.name, func(int) bool { return true })
 }
 
 // createNetwork makes the fleet's network. Docker gives out the address of a
@@ -127,4 +127,56 @@ search:
 		return first, nil
 	}
 	return 0, fmt.Errorf("docker: no %d free ports in a row: %w", n, err)
+}
+
+// Every container and network has these labels. Volumes have none: they are
+// anonymous, and go with their container.
+const (
+	fleetLabel = "io.quorumlock.redlock.fleet" // the fleet's name
+	hostLabel  = "io.quorumlock.redlock.host"  // where its program runs
+	pidLabel   = "io.quorumlock.redlock.pid"
+)
+
+func labels(fleet string) []string {
+	return []string{
+		"--label", fleetLabel + "=" + fleet, "--label", hostLabel + "=" + hostname(), "--label", pidLabel + "=" + strconv.Itoa(os.Getpid()),
+	}
+}
+
+func hostname() string {
+	name, _ := os.Hostname()
+	return name
+}
+
+// removeAbandoned removes the fleets whose program has ended. Of other machines it cannot know
+// that: several may share a daemon. If the number of a process was given out again, what it left
+// stays a while longer.
+func removeAbandoned(ctx context.Context) error {
+	return remove(ctx, hostLabel+"="+hostname(), func(pid int) bool {
+		p, err := os.FindProcess(pid)
+		if err != nil {
+			return true // on Windows; a Unix always finds it
+		}
+		defer func() { _ = p.Release() }()
+		return errors.Is(p.Signal(syscall.Signal(0)), os.ErrProcessDone)
+	})
+}
+
+// remove takes away the containers and then the networks that have a label, if their program is done with them.
+func remove(ctx context.Context, label string, done func(pid int) bool) (err error) {
+	only := []string{"--no-trunc", "--filter", "label=" + label, "--format", fmt.Sprintf("{{.ID}} {{.Label %q}}", pidLabel)}
+	for _, c := range []struct{ list, remove string }{{"ps --all", "rm --force --volumes"}, {"network ls", "network rm"}} {
+		said, listErr := docker(ctx, append(strings.Fields(c.list), only...)...)
+		var ids []string
+		for line := range strings.Lines(said) {
+			id, number, _ := strings.Cut(strings.TrimSpace(line), " ")
+			if pid, err := strconv.Atoi(number); err == nil && done(pid) {
+				ids = append(ids, id)
+			}
+		}
+		if err = errors.Join(err, listErr); len(ids) > 0 {
+			err = errors.Join(err, do(ctx, append(strings.Fields(c.remove), ids...)...))
+		}
+	}
+	return err
 }

@@ -3,6 +3,7 @@ package docker
 import (
 	"archive/tar"
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -93,15 +94,12 @@ func readImage() (image, error) {
 	files := map[string]string{} // in the image → here
 	libs := map[string]bool{}
 	for _, name := range []string{"redis-server", "redis-cli"} {
-		here, err := exec.LookPath(name)
-		if err != nil {
+		here, lookErr := exec.LookPath(name)
+		needs, err := libraries(here)
+		if err := cmp.Or(lookErr, err); err != nil {
 			return image{}, err
 		}
 		files[path.Join(binDir, name)] = here
-		needs, err := libraries(here)
-		if err != nil {
-			return image{}, err
-		}
 		for _, lib := range needs {
 			files[lib] = lib
 			libs[path.Dir(lib)] = true

@@ -9,16 +9,22 @@ import (
 	"os"
 	"os/exec"
 	"slices"
+	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/ory/dockertest/v3"
+	dc "github.com/ory/dockertest/v3/docker"
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/logging"
 	"gopkg.in/yaml.v3"
 
 	"github.com/quorumlock/redlock/chaos/docker"
+	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlocktest"
 )
 
 const (
@@ -158,5 +164,64 @@ func eventually(t *testing.T, what string, ok func() bool) {
 		if time.Now().After(end) {
 			t.Fatalf("never happened: %s", what)
 		}
+	}
+}
+
+// masters starts those of the compose file, and returns their URLs and how to kill
+// one.
+func masters(t *testing.T) (urls []string, kill func(i int) error) {
+	t.Helper()
+	docker.RequireDocker(t)
+	image, imageErr := docker.EnsureImage(t.Context())
+	pool, poolErr := dockertest.NewPool("")
+	host, err := os.Hostname()
+	must(t, errors.Join(imageErr, poolErr, err))
+	name, tag, _ := strings.Cut(image, ":")
+	labels := map[string]string{ // by which the next run of chaos/docker removes what a killed test left
+		"io.quorumlock.redlock.fleet": "dockertest", "io.quorumlock.redlock.host": host, "io.quorumlock.redlock.pid": strconv.Itoa(os.Getpid()),
+	}
+	var ids []string
+	for _, master := range services(t) {
+		r, err := pool.RunWithOptions(&dockertest.RunOptions{Repository: name, Tag: tag, Cmd: master.Command, Labels: labels})
+		must(t, err)
+		t.Cleanup(func() { must(t, pool.Purge(r)) })
+		ids, urls = append(ids, r.Container.ID), append(urls, "redis://"+r.GetHostPort("6379/tcp"))
+	}
+	return urls, func(i int) error {
+		return pool.Client.KillContainer(dc.KillContainerOptions{ID: ids[i], Signal: dc.SIGKILL})
+	}
+}
+
+// One of the masters dies when it has granted a lock and not yet replied. The lock is had all the
+// same, by nobody else, and the next has a larger token.
+func TestKillInMidAcquire(t *testing.T) {
+	urls, kill := masters(t)
+	proxies, err := redlocktest.Before(urls)
+	must(t, err)
+	defer proxies.Close()
+	a, b, ctx := open(t, proxies.URLs(), true), open(t, proxies.URLs(), false), t.Context()
+	var dying atomic.Bool
+	killed := make(chan error, 1)
+	for i, n := range proxies.Nodes() {
+		n.Tap(func(c redlocktest.Command) redlocktest.Action {
+			op, _, ok := node.Recognise(c.Args())
+			if !ok || op != node.Acquire || c.Point != redlocktest.BeforeReply || dying.Swap(true) {
+				return redlocktest.Action{}
+			}
+			killed <- kill(i)
+			return redlocktest.Action{Fate: redlocktest.Reset}
+		})
+	}
+	first, err := a.Lock(ctx, "job", redlock.Wait(guard))
+	must(t, err)
+	eventually(t, "a master is killed", func() bool { return len(killed) > 0 })
+	if _, err := b.Lock(ctx, "job", redlock.Wait(time.Second)); err == nil {
+		t.Fatal("two hold it")
+	}
+	must(t, errors.Join(<-killed, first.Unlock(ctx)))
+	next, err := b.Lock(ctx, "job", redlock.Wait(guard))
+	must(t, err)
+	if next.Token() <= first.Token() {
+		t.Errorf("token %d after %d", next.Token(), first.Token())
 	}
 }

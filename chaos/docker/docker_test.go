@@ -2,6 +2,7 @@ package docker
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"errors"
 	"flag"
@@ -9,6 +10,7 @@ import (
 	"net"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"runtime"
 	"strings"
@@ -18,7 +20,11 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/logging"
 
+	"github.com/quorumlock/redlock/chaos"
+	"github.com/quorumlock/redlock/chaos/check"
 	"github.com/quorumlock/redlock/chaos/fault"
+	"github.com/quorumlock/redlock/chaos/internal/seeds"
+	"github.com/quorumlock/redlock/redlocktest"
 )
 
 const (
@@ -163,4 +169,97 @@ func TestAbandoned(t *testing.T) {
 			t.Errorf("%d nodes: %v", n, err)
 		}
 	}
+}
+
+// decoy makes an empty image, and returns its tag.
+func decoy(t *testing.T) string {
+	tag := fmt.Sprint("redlock-decoy:", os.Getpid())
+	id, err := long(t.Context(), bytes.NewReader(make([]byte, 1024)), "import", "--change", `ENTRYPOINT ["none"]`, "-", tag)
+	must(t, err)
+	t.Cleanup(func() { _ = do(context.Background(), "rmi", tag, id) })
+	return tag
+}
+
+// An image that was made of other files is made anew, and one that is up to date is left alone.
+func TestImage(t *testing.T) {
+	RequireDocker(t)
+	redlocktest.RequireServer(t)
+	tag := decoy(t)
+	var ids [3]string
+	for i := range ids {
+		id, err := docker(t.Context(), "inspect", "--format", "{{.Id}}", tag)
+		must(t, err, build(t.Context(), tag))
+		ids[i] = id
+	}
+	first, _ := hostImage()
+	if again, err := readImage(); err != nil || again.content != first.content || ids[1] == ids[0] || ids[2] != ids[1] {
+		t.Errorf("read twice: %s and %s, %v; images %q", first.content, again.content, err, ids)
+	}
+	t.Setenv("REDLOCK_IMAGE", ids[1])
+	if image, err := EnsureImage(t.Context()); err != nil || image != ids[1] {
+		t.Errorf("an image that is there: %s, %v", image, err)
+	}
+	t.Setenv("REDLOCK_IMAGE", "No Image") // the command refuses the name, and asks no registry
+	if image, err := EnsureImage(t.Context()); err == nil || !strings.Contains(err.Error(), "was not pulled") {
+		t.Errorf("an image that cannot be had: %s, %v", image, err)
+	}
+}
+
+func TestMissingLibrary(t *testing.T) {
+	dir := t.TempDir()
+	must(t, os.WriteFile(filepath.Join(dir, "ldd"), []byte("#!/bin/sh\necho 'libx.so.1 => not found'\n"), 0o755))
+	t.Setenv("PATH", dir)
+	if libs, err := libraries("server"); err == nil {
+		t.Errorf("it is passed over: %q", libs)
+	}
+}
+
+// ending is a test that tells how it was ended first.
+type ending struct {
+	testing.TB
+	said string
+}
+
+func (e *ending) Fatal(why ...any) { e.said += fmt.Sprint("fail ", why) }
+func (e *ending) Skip(why ...any)  { e.said += fmt.Sprint("skip ", why) }
+
+func TestRequireDocker(t *testing.T) {
+	t.Setenv("PATH", "")
+	for require, want := range map[string]string{"": "skip", "redis,docker": "fail"} {
+		t.Setenv("REDLOCK_TEST_REQUIRE", require)
+		e := &ending{TB: t}
+		if RequireDocker(e); !strings.HasPrefix(e.said, want) || !strings.Contains(e.said, "no answer from the daemon") {
+			t.Errorf("REDLOCK_TEST_REQUIRE=%q: %s", require, e.said)
+		}
+	}
+}
+
+// short has each fault once, and few containers.
+const short = `tier docker
+seed 1
+nodes 3
+clients 4
+names 2
+ttl 1s
+maxttl 1s
+drift 0.01
+duration 9s
+persist none
+guard on
+fencing on
+fault 1s +500ms node 1 pause
+fault 2s +600ms node 2 cut
+fault 3s +200ms node 3 kill-empty
+fault 6.5s node 1 flush
+fault 8s node 2 script-flush
+`
+
+// A plan on containers, which are killed, frozen, unplugged and flushed.
+func TestTier(t *testing.T) {
+	RequireDocker(t)
+	t.Parallel()
+	floors := check.Tally{Holds: 20, Contended: 5, Renewed: 1, Writes: 5,
+		Faults: map[fault.Kind]int{fault.KillEmpty: 1, fault.Pause: 1, fault.Cut: 1, fault.Flush: 1}}
+	cfg := chaos.Config{Tier: chaos.Docker, Plan: seeds.Some(short, ""), Work: chaos.Exclusive, Dir: chaos.Dir(t), Floors: floors}
+	must(t, chaos.RunInTest(t, cfg).Err())
 }
