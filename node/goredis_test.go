@@ -33,7 +33,7 @@ func TestHooks(t *testing.T) {
 		s.of(s.program, "")
 		s.program.AddHook(into(&late)) // in time for the first connection
 		s.do("acquire k mine -> granted")
-		s.do("+ extend k mine -> granted")
+		s.do("+ extend k mine")
 		s.do("+ release k mine -> granted") // it brings its script at once
 		s.do("inspect x -> refused")
 		s.do("cut")

@@ -37,8 +37,9 @@ func (s *subject) do(line string) {
 }
 
 // try does what is before the arrow. It returns what came of it, and what should have.
-func (s *subject) try(line string) (got outcome, expected string) {
+func (s *subject) try(line string) (outcome, string) {
 	s.t.Helper()
+	var got outcome
 	asked, expected, _ := strings.Cut(s.expand(line), "->")
 	words, at, began := split(asked), s.at, time.Now()
 	switch verb := words[0]; {
