@@ -70,73 +70,6 @@ func (f *fleet) outlived(k *Lock) {
 	f.that(len(live) >= f.majority(), "only the keys on %v outlive Until", live)
 }
 
-// The validity of a lock counts from a moment before the nodes gave the key, however late their messages
-// arrive: from when the last look was sent that a majority answered with "not yours".
-func TestUntilOfAHandOver(t *testing.T) {
-	each(t, scripted(3), []time.Duration{0, 50 * ms, 200 * ms, 700 * ms, 900 * ms}, func(a *client, late time.Duration) {
-		_, held, waits := a.behind()
-		a.set(toldLate(late))
-		time.Sleep(heartbeat - 150*ms)
-		looks := a.asked(node.Enter)
-		k := waits.after(held)
-		until := k.Until().Sub(a.began)
-		a.that(until <= valid || a.asked(node.Enter) > looks, "believed in until %v after the hand-over", until)
-		a.that(time.Until(k.Until()) > ttl/2, "only %v left", time.Until(k.Until()))
-		a.outlived(k)
-		a.done(k)
-	})
-	scripted(3).run(t, "while the answer to a look is on its way", func(a *client) {
-		_, held, waits := a.behind()
-		a.set(takes(0, 200*ms))
-		a.set(toldLate(300 * ms))
-		a.nextLook()
-		a.outlived(waits.after(held))
-	})
-	scripted(3).run(t, "two nodes gave it early, and only the third has answered a look since", func(a *client) {
-		b, held, waits := a.behind()
-		var late box
-		a.set(posts(late.keep))
-		a.set(hung, 0, 1)
-		b.set(takes(2*sec, 0), 2)
-		b.unlock(held)
-		time.Sleep(2*sec + 50*ms)
-		waits.still()
-		a.same("messages", late.open(), 3)
-		k := waits.lock()
-		a.outlived(k)
-		a.that(time.Until(k.Until()) <= ttl-2*sec, "%v left", time.Until(k.Until()))
-	})
-	scripted(3).run(t, "messages after the keys have expired make no lock", func(a *client) {
-		b, held, waits := a.behind(Lease(sec))
-		var late box
-		a.set(func(w *weather) { w.hung, w.post = true, late.keep })
-		b.unlock(held)
-		time.Sleep(100 * ms)
-		a.same("nodes that gave it the key", len(a.have(a.sent(node.Enter)[0].Value)), 3)
-		time.Sleep(1200 * ms)
-		held = b.get(trying)
-		a.set(well)
-		time.Sleep(heartbeat)
-		a.same("messages", late.open(), 3)
-		time.Sleep(100 * ms)
-		a.done(waits.after(held))
-	})
-}
-
-// A Lease has nine tenths of its time, however long ago the last look was.
-func TestLeaseHandedOver(t *testing.T) {
-	scripted(3).play(t, func(a *client) {
-		b := a.client()
-		for _, at := range steps(12, 80*ms) {
-			held, waits := a.get(locking), b.queue(locking, Lease(sec))
-			time.Sleep(sec + at)
-			k := waits.after(held)
-			a.that(time.Until(k.Until()) >= 900*ms, "%v left", time.Until(k.Until()))
-			a.unlock(k)
-		}
-	})
-}
-
 // A hand-over also works without the guard and without tokens.
 func TestHandOverWithoutRules(t *testing.T) {
 	rows(t, scripted(3), map[string][]Option{
@@ -171,20 +104,6 @@ func TestHandOverWithoutFencing(t *testing.T) {
 		}
 		a.same("tokens that were asked for", a.asked(node.Resume), 3)
 		a.done(last)
-	})
-}
-
-// What takes the holder out of a queue may come late, when the node has extended the lock, and votes for it.
-func TestLateLeaveOfAHolder(t *testing.T) {
-	scripted(5).play(t, func(a *client) {
-		_, held, waits := a.behind()
-		a.set(deaf, 0, 1)
-		k := waits.after(held)
-		time.Sleep(sec)
-		a.same("leaves", a.asked(node.Leave), 1)
-		a.repeatLast(node.Leave, 0, 1)
-		a.same("nodes", len(a.have(k.Value())), 5)
-		a.done(k)
 	})
 }
 

@@ -145,15 +145,6 @@ func (c *client) hold(opts ...LockOption) *Lock {
 	return c.get(trying, opts...)
 }
 
-// holdPermits takes all of n permits.
-func (c *client) holdPermits(n int, opts ...LockOption) (held []*Lock) {
-	c.Helper()
-	for range n {
-		held = append(held, c.get(tryAcquiring(n), opts...))
-	}
-	return held
-}
-
 // waiter is a call in the background.
 type waiter struct {
 	*fleet

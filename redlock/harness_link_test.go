@@ -88,8 +88,13 @@ func posts(post func(node.Message, func())) strike {
 	return func(w *weather) { w.post = post }
 }
 
-func toldLate(d time.Duration) strike {
-	return posts(func(_ node.Message, deliver func()) { time.AfterFunc(d, deliver) })
+// ignores loses the messages of one kind.
+func ignores(kind node.MessageKind) strike {
+	return posts(func(m node.Message, deliver func()) {
+		if m.Kind != kind {
+			deliver()
+		}
+	})
 }
 
 func loses(op node.Op, how loss) strike {

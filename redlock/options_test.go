@@ -108,7 +108,10 @@ func TestLockOptions(t *testing.T) {
 			c.refused(c.Do(background, "", nil, opts...), strings.Split(says+"|name is empty", "|")...)
 			c.refused(c.TryDo(background, "x", nil, opts...), strings.Split(says, "|")...)
 		}
-		for name, says := range map[string]string{"": "name is empty", node.EpochKey: "for itself", node.ReadersPrefix + "{x}": "for itself"} {
+		for name, says := range map[string]string{
+			"": "name is empty", node.EpochKey: "for itself", node.CountersKey: "for itself", node.QueueKey("x"): "for itself",
+			node.ReadersPrefix + "{x}": "for itself",
+		} {
 			c.refused(errOf(c.TryLock(background, name)), says)
 			c.refused(errOf(c.Inspect(background, name)), says)
 			c.refused(errOf(c.Resume(background, name, "value")), says)
@@ -180,14 +183,6 @@ func TestOpenUnreachable(t *testing.T) {
 		c.is(c.err(trying), ErrNoQuorum)
 		c.ok(c.Close())
 	}
-}
-
-func TestCloseLeavesClientsOpen(t *testing.T) {
-	scripted(1).play(t, func(c *client) {
-		own := c.embedded.Clients()
-		c.ok((&client{fleet: c.fleet}).open(New(own)).Close())
-		c.ok(own[0].Ping(background).Err())
-	})
 }
 
 // Passwords that break a URL in different ways. Each half has a mark.

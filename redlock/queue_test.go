@@ -70,28 +70,6 @@ func TestNothingIsLeftOfAWaiter(t *testing.T) {
 	}
 }
 
-// The last request of a waiter to stay in the queues arrives after it has left them. Its Locker does not
-// hand the lock over to it, and takes it out.
-func TestStaysAfterItHasLeft(t *testing.T) {
-	scripted(5).play(t, func(c *client) {
-		held := c.get(locking)
-		c.is(c.err(locking, Wait(50*ms)), ErrHeld)
-		c.repeatLast(node.Enter)
-		c.same("places in the queues", c.queued(), 0)
-		c.done(held)
-		c.same("hand-overs", c.asked(node.Pass), 0)
-	})
-}
-
-// repeatLast has a request arrive once more.
-func (c *client) repeatLast(op node.Op, which ...int) {
-	all := c.sent(op, 0)
-	for _, n := range pick(c.links, which) {
-		n.to.Send(*all[len(all)-1].Request, func(node.Reply) {})
-	}
-	time.Sleep(50 * ms)
-}
-
 // A Lock has ended, but could not leave the queue. When it is its turn, its Locker is told once, and gives
 // up the place. Then the next waiter is told.
 func TestTurnOfOneWhoIsGone(t *testing.T) {
@@ -130,38 +108,6 @@ func TestLookFromBeforeARound(t *testing.T) {
 	})
 }
 
-// A free name is taken at once, even if somebody waits for a name that differs only by braces, or by the
-// number of a permit.
-func TestNamesHaveTheirOwnQueues(t *testing.T) {
-	each(t, scripted(3), [][2]string{
-		{"x", "{x}"}, {"{x}", "x"}, {"{acme}:permit:4711", "{acme}:permit:4712"}, {"{acme}:permit:6", "{acme}:permit:7"},
-		{"{a}:permit", "{a}:permit:100"},
-	}, func(c *client, names [2]string) {
-		wanted, free := on(names[0], (*Locker).Lock), on(names[1], (*Locker).Lock)
-		held, waits := c.client().get(wanted), c.queue(wanted)
-		for _, take := range []way{free, free.with(Fair()), on(names[1], (*Locker).RLock)} {
-			c.unlock(c.get(take, Wait(sec)))
-		}
-		c.done(waits.after(held))
-	})
-}
-
-// Nobody waits for a first waiter whose process has ended.
-func TestDeadHead(t *testing.T) {
-	scripted(5).play(t, func(c *client) {
-		held, head := c.client().hold(), c.client()
-		head.queue(fairly)
-		next := c.queue(fairly)
-		head.set(hung)
-		for _, n := range head.links {
-			n.redis.Close()
-		}
-		time.Sleep(10 * ms)
-		next.after(held)
-		c.within(0, 100*ms)
-	})
-}
-
 // publish sends a text to the Locker of a value, from these nodes.
 func (f *fleet) publish(to, text string, from ...int) {
 	for _, n := range pick(f.embedded.Nodes(), from) {
@@ -175,42 +121,6 @@ func message(parts ...string) (text string) {
 		text += fmt.Sprintf("%d:%s", len(p), p)
 	}
 	return text
-}
-
-// A lost message costs no more than a heartbeat and a node timeout, whatever its kind and its receiver.
-func TestLostMessages(t *testing.T) {
-	losing := func(kind node.MessageKind) strike {
-		return posts(func(m node.Message, deliver func()) {
-			if m.Kind != kind {
-				deliver()
-			}
-		})
-	}
-	type row struct {
-		take way
-		lose strike
-		most time.Duration
-	}
-	const most = heartbeat + nodeTimeout + 50*ms
-	rows(t, scripted(3), map[string]row{
-		"granted": {locking, losing(node.Granted), most},
-		"free":    {locking, losing(node.Free), most},
-		"waits":   {locking, losing(node.Waits), most},
-		"all":     {locking, deaf, most},
-		"permits": {acquiring(1), deaf, heartbeat + 50*ms},
-	}, func(a *client, r row) {
-		both := []*client{a, a.client()}
-		a.set(r.lose)
-		both[1].set(r.lose)
-		k := both[1].get(r.take)
-		for i, at := range steps(6, 170*ms) {
-			waits := both[i%2].ask(r.take)
-			time.Sleep(150*ms + at)
-			k = waits.after(k)
-			a.within(0, r.most)
-		}
-		a.done(k)
-	})
 }
 
 // Messages may come twice, late, or for a value that nobody waits for.
@@ -251,26 +161,6 @@ func TestStrayMessages(t *testing.T) {
 		}
 		time.Sleep(50 * ms)
 		a.done(waits.after(held)) // y was released too
-	})
-}
-
-// After an outage the subscriptions come back, and the lock is handed over.
-func TestListensAgainAfterARestart(t *testing.T) {
-	scripted(3).play(t, func(a *client) {
-		_, held, waits := a.behind()
-		for _, n := range a.embedded.Nodes() {
-			a.ok(n.Restart())
-			time.Sleep(2 * ttl) // quarantine, and the holder's next renewals
-		}
-		a.same("nodes", len(a.have(held.Value())), 3)
-		var told box
-		a.set(posts(told.keep))
-		rounds := a.asked(node.Acquire)
-		a.unlock(held)
-		time.Sleep(10 * ms)
-		a.same("messages", told.open(), 3)
-		a.done(waits.lock())
-		a.same("rounds", a.asked(node.Acquire), rounds)
 	})
 }
 
@@ -317,7 +207,9 @@ func TestMessagesAboutSlots(t *testing.T) {
 		}, false},
 	}, func(c *client, r row) {
 		holder := c.client()
-		holder.holdPermits(3)
+		for range 3 {
+			holder.get(tryAcquiring(3))
+		}
 		waits, looks := c.queue(acquiring(3)), c.sent(node.Slots)
 		for slot := range 3 {
 			c.del(node.SlotKey(family, slot))

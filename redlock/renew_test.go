@@ -82,17 +82,6 @@ func TestRenewalOfShortTTLs(t *testing.T) {
 	}
 }
 
-// The larger the drift, the earlier a lock is renewed.
-func TestRenewalWithLargeDrift(t *testing.T) {
-	for _, drift := range []float64{0, 0.4, 0.7, 0.94} {
-		modelled(3, WithDrift(drift)).play(t, func(c *client) {
-			k := c.get(trying)
-			time.Sleep(time.Minute)
-			c.done(k)
-		})
-	}
-}
-
 // holdMany takes n locks.
 func (c *client) holdMany(n int, opts ...LockOption) {
 	for i := range n {
@@ -179,32 +168,6 @@ func TestExtendEveryMaskGone(t *testing.T) {
 			c.same("extensions", c.count(node.Extend), len(c.links))
 			c.clean()
 			c.that(!taken || len(c.have(stranger)) == len(gone), "the stranger has lost a key")
-		})
-	}
-}
-
-// R11, R12: an extension that is confirmed at Until or later does not bring the lock back, also if the
-// timer that ends the lock is late.
-func TestExtendRevivesNothing(t *testing.T) {
-	for _, timer := range []bool{true, false} {
-		each(t, modelled(3), []time.Duration{4 * ms, 5*ms - 1, 5 * ms, 6 * ms, 100 * ms}, func(c *client, back time.Duration) {
-			k := c.get(trying, Lease(ttl))
-			if !timer {
-				StopTimer(k)
-			}
-			c.at(valid - 6*ms)
-			c.set(takes(ms, back))
-			err := k.Extend(background)
-			if back < 5*ms {
-				c.ok(err)
-				c.until(k, 2*valid-6*ms)
-				return
-			}
-			c.is(err, ErrLost)
-			c.that(!timer || c.elapsed() == valid, "returned after %v", c.elapsed())
-			c.clean()
-			c.until(k, valid)
-			c.ended(k, ErrLost)
 		})
 	}
 }

@@ -203,19 +203,14 @@ func TestCancelAtEveryMillisecond(t *testing.T) {
 	}
 }
 
-// holdWithout takes a lock while a node is dead, so that the first renewal repairs it.
-func (c *client) holdWithout(i int) *Lock {
-	c.set(dead, i)
-	defer c.set(well, i)
-	return c.get(trying)
-}
-
 // Calls that really run at the same time leave nothing. This is for -race.
 func TestAllCallsAtOnce(t *testing.T) {
 	for n := range 300 {
 		modelled(3, unobserved).play(t, func(c *client) {
 			c.set(takes(0, 0))
-			k := c.holdWithout(2)
+			c.set(dead, 2) // so that an extension repairs it
+			k := c.get(trying)
+			c.set(well)
 			c.masters[0].outrun(time.Duration(n%2) * ms)
 			calls := []func(){
 				func() { _ = k.Extend(background) },

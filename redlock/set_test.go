@@ -31,8 +31,8 @@ func TestSetIsLostWithoutTimer(t *testing.T) {
 
 // However a set ends, or the round for it, nothing is left of its names.
 func TestSetLeavesNothing(t *testing.T) {
-	each(t, scripted(3), []time.Duration{10 * ms}, func(c *client, away time.Duration) {
-		c.distance(away)
+	scripted(3).run(t, "given up", func(c *client) {
+		c.distance(10 * ms)
 		for _, at := range steps(60, ms) { // the round is abandoned at every stage
 			if set, err := multilock.New(c.Locker, "a", "b", "c").TryLock(c.ending(at), Meta("m")); err == nil {
 				c.same("locks in the Locker", c.Held(), 3)

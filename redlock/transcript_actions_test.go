@@ -89,11 +89,11 @@ func (s *stage) set(n string, a action) {
 	if a.words["WithRetry"] == "growing" {
 		retry = WithRetry(func(attempt int) time.Duration { return time.Duration(attempt) * 100 * ms })
 	}
+	drift, _ := strconv.ParseFloat(a.words["WithDrift"], 64)
 	s.opts = append(chosen(a, map[string]Option{
-		"WithTTL": WithTTL(a.time("WithTTL")), "WithMaxTTL": WithMaxTTL(a.time("WithMaxTTL")), "WithDrift": WithDrift(0.25),
+		"WithTTL": WithTTL(a.time("WithTTL")), "WithMaxTTL": WithMaxTTL(a.time("WithMaxTTL")), "WithDrift": WithDrift(drift),
 		"WithNodeTimeout": WithNodeTimeout(a.time("WithNodeTimeout")), "WithEarlyUnlock": WithEarlyUnlock(),
-		"WithRevocation": WithRevocation(),
-		"WithoutFencing": WithoutFencing(), "WithoutRestartGuard": WithoutRestartGuard(),
+		"WithRevocation": WithRevocation(), "WithoutFencing": WithoutFencing(), "WithoutRestartGuard": WithoutRestartGuard(),
 	}), retry)
 	s.fleet, s.tokens = setup{n: int(n[0] - '0'), scripts: a.verb == "servers"}.build(s.t).fleet, map[string]uint64{}
 	s.ctx, s.cancel = context.WithCancel(background)
@@ -137,7 +137,7 @@ func (s *stage) strike(a action) {
 			s.embedded.Node(i).Delay(a.times[0])
 		default:
 			n := s.embedded.Node(i)
-			map[string]func(){"cut": n.Cut, "mend": n.Mend, "kill": n.Kill}[a.verb]()
+			map[string]func(){"cut": n.Cut, "mend": n.Mend, "kill": n.Kill, "restart": func() { s.ok(n.Restart()) }}[a.verb]()
 		}
 	}
 }
@@ -171,7 +171,9 @@ func (s *stage) act(c *client, a action) {
 	change := map[string]strike{
 		"well": well, "dead": dead, "hung": hung, "deaf": deaf, "mute": mute, "overdue": overdue, "overtaken": overtaken,
 		"faulty": faulty(errors.New("LOADING")), "broken": broken(errors.New("WRONGPASS")), "takes": takes(d, a.times[1]),
-		"stalls": stalls(d), "told": toldLate(d), "unfenced": loses(node.Fence, lostRequest),
+		"stalls": stalls(d), "unfenced": loses(node.Fence, lostRequest),
+		"ungranted": ignores(node.Granted), "unfreed": ignores(node.Free), "unwanted": ignores(node.Waits),
+		"told":   posts(func(_ node.Message, deliver func()) { time.AfterFunc(d, deliver) }),
 		"halts":  func(w *weather) { w.halt = d },
 		"unsent": func(w *weather) { w.unsent = d },
 		"lags":   func(w *weather) { w.lag = d },
@@ -184,6 +186,20 @@ func (s *stage) act(c *client, a action) {
 		c.set(change, a.nodes...)
 	case a.verb == "hurries":
 		c.Saw(uint64(time.Now().Add(d).UnixMicro()))
+	case a.verb == "timerless":
+		StopTimer(s.handle(a.who))
+	case a.verb == "outlived":
+		s.outlived(s.handle(a.who))
+	case a.verb == "exits":
+		c.set(hung)
+		for _, n := range c.links {
+			n.redis.Close()
+		}
+	case a.verb == "repeats":
+		all := c.requests(func(r sent) bool { return a.has(r.Op.String()) }, 0)
+		for _, n := range pick(c.links, a.nodes) {
+			n.to.Send(*all[len(all)-1].Request, func(node.Reply) {})
+		}
 	case a.verb == "holds":
 		a.verb = "TryLock"
 		s.ok(errOf(s.call(c, s.ctx, a)))

@@ -178,14 +178,6 @@ func TestCloseRaces(t *testing.T) {
 				c.ended(w.k, ErrClosed)
 			}
 		},
-		"with a win that the caller takes late": func(c *client) {
-			c.set(takes(0, 0))
-			c.set(stalls(10*ms), 2)
-			time.AfterFunc(5*ms, func() { _ = c.Close() })
-			k, err := trying(c, background)
-			c.is(err, ErrClosed)
-			c.that(k == nil, "there is a lock")
-		},
 		"with Unlock": func(c *client) {
 			k, result := c.get(trying), make(chan error)
 			go func() { result <- k.Unlock(background) }()

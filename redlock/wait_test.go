@@ -95,34 +95,6 @@ func TestWaiterThatIsWokenInVain(t *testing.T) {
 	})
 }
 
-// inOrder fails unless the waiters are served one after the other, when k is unlocked.
-func (f *fleet) inOrder(k *Lock, waiters ...*waiter) {
-	f.Helper()
-	for i, w := range waiters {
-		for _, behind := range waiters[i:] {
-			behind.still()
-		}
-		last := k
-		k = w.after(k)
-		f.rises(last, k)
-		time.Sleep(time.Duration(i) * 20 * ms)
-	}
-	f.done(k)
-}
-
-// Waiters with Fair are served in the order in which they came, over several Lockers.
-func TestFairOrder(t *testing.T) {
-	rows(t, scripted(5), lockOrPermit, func(f *client, take way) {
-		lockers, first := []*client{f, f.client(), f.client(), f.client()}, f.get(take)
-		var waiters []*waiter
-		for i := range 12 {
-			waiters = append(waiters, lockers[i*7%4].ask(take, Fair()))
-			time.Sleep(70 * ms) // it has its ticket
-		}
-		f.inOrder(first, waiters...)
-	})
-}
-
 // A newcomer does not take a free name while another waits, not even in the moment between two holders.
 func TestFairDoesNotBarge(t *testing.T) {
 	scripted(5).play(t, func(a *client) {
@@ -138,44 +110,6 @@ func TestFairDoesNotBarge(t *testing.T) {
 		}
 		a.done(held)
 	})
-}
-
-// The clocks of the nodes are set while a Locker knows them, or while somebody waits; or the machine of a
-// Locker was suspended, which looks the same from there. Waiters are served in their order nevertheless.
-func TestFairAndClocks(t *testing.T) {
-	for name, r := range map[string]struct {
-		before, meanwhile time.Duration // steps of the nodes' clocks: before all wait, and as the first does
-		slept             time.Duration // by the machine of the last one
-		knows             int           // who has read the clocks before that
-	}{
-		"set back":                  {before: -time.Hour, knows: 1},
-		"set forward":               {before: time.Hour, knows: 3},
-		"set back in the middle":    {meanwhile: -time.Hour},
-		"set forward in the middle": {meanwhile: time.Hour},
-		"suspended":                 {slept: time.Hour, knows: 3},
-	} {
-		t.Run(name, func(t *testing.T) {
-			rows(t, scripted(5), lockOrPermit, func(f *client, take way) {
-				all := []*client{f, f.client(), f.client(), f.client()}
-				step := func(by time.Duration) {
-					for _, c := range all {
-						c.set(func(w *weather) { w.ahead += by })
-					}
-				}
-				f.unlock(f.must(all[r.knows].Lock(background, "y", Fair())))
-				if r.slept == 0 {
-					time.Sleep(heartbeat)
-				}
-				step(r.before)
-				all[3].suspend(r.slept)
-				held, first := f.get(take, Fair()), all[1].queue(take, Fair())
-				step(r.meanwhile)
-				second, third := all[2].queue(take, Fair()), all[3].queue(take, Fair())
-				time.Sleep(2*heartbeat + 300*ms) // two looks; who holds still listens
-				f.inOrder(held, first, second, third)
-			})
-		})
-	}
 }
 
 // R15: readers agree on their token without a second round trip. Inspect shows them, and they keep other

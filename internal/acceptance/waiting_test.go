@@ -38,19 +38,6 @@ func (t *bed) asks(calls ...call) <-chan outcome {
 	return got
 }
 
-// waits returns when a call stands in the queues.
-func (t *bed) waits(ctx context.Context, lock call, opts ...redlock.LockOption) <-chan outcome {
-	t.Helper()
-	before := t.inQueue()
-	got := t.asks(func(_ context.Context, name string, _ ...redlock.LockOption) (*redlock.Lock, error) {
-		return lock(ctx, name, opts...)
-	})
-	t.eventually("it waits", func() bool {
-		return slices.ContainsFunc(t.inQueue(), func(who string) bool { return !slices.Contains(before, who) })
-	})
-	return got
-}
-
 // inQueue is what stands in the queues of a majority of the nodes.
 func (t *bed) inQueue() (all []string) {
 	on := map[string]int{}
@@ -97,7 +84,10 @@ func TestWakes(t *testing.T) {
 		lockers := []*redlock.Locker{t.locker(waitTTL), t.locker(waitTTL)}
 		held := t.lock(lockers[1], "lock:a")
 		for i := range 8 {
-			got := t.waits(t.ctx(), lockers[i%2].Lock)
+			before, got := t.inQueue(), t.asks(lockers[i%2].Lock)
+			t.eventually("it waits", func() bool {
+				return slices.ContainsFunc(t.inQueue(), func(who string) bool { return !slices.Contains(before, who) })
+			})
 			if i >= 4 && t.piped {
 				t.doAll(t.Nodes(), "DEL", node.QueueKey("lock:a"))
 			} else if i >= 4 {
@@ -108,78 +98,6 @@ func TestWakes(t *testing.T) {
 		t.unlock(held)
 		t.waitForAPermit(lockers[0])
 		t.nothingLeft()
-	})
-}
-
-// A waiter that left, also in the moment of the hand-over, keeps no place in a queue, no key and no subscription.
-func TestWaiterLeaves(t *testing.T) {
-	onEach(t, func(t *bed) {
-		a, b := t.locker(waitTTL), t.locker(waitTTL)
-		for i := range 6 {
-			held := t.lock(a, "lock:a")
-			ctx, cancel := context.WithCancel(t.ctx())
-			got := t.waits(ctx, b.Lock)
-			if i%2 > 0 {
-				t.unlock(held)
-				time.Sleep(time.Duration(i/2) * 400 * time.Microsecond)
-			}
-			cancel()
-			if o := <-got; o.err == nil {
-				t.unlock(o.k)
-			} else {
-				t.fails(o.err, context.Canceled, redlock.ErrHeld)
-			}
-			if i%2 == 0 {
-				t.unlock(held)
-			}
-			t.nothingLeft()
-		}
-		t.eventually("the queues are gone", func() bool { return len(t.Keys("redlock:queue:*")) == 0 })
-		for _, n := range t.Nodes() {
-			t.eventually("nobody listens", func() bool { return len(n.Client().PubSubChannels(t.ctx(), "*").Val()) == 0 })
-		}
-	})
-}
-
-// First come, first served, over several Lockers; one that was closed meanwhile is passed over.
-func TestFair(t *testing.T) {
-	onEach(t, func(t *bed) {
-		lockers := []*redlock.Locker{t.locker(waitTTL), t.locker(waitTTL), t.locker(waitTTL), t.locker(waitTTL)}
-		for _, l := range lockers {
-			t.unlock(t.lock(l, "lock:b", redlock.Fair())) // it knows the clocks of the nodes
-		}
-		held := t.lock(lockers[0], "lock:a")
-		t.waits(t.ctx(), lockers[3].Lock, redlock.Fair())
-		var line []<-chan outcome
-		for i := range 6 {
-			line = append(line, t.waits(t.ctx(), lockers[(i+1)%3].Lock, redlock.Fair()))
-			time.Sleep(20 * time.Millisecond) // Lockers know the nodes' clocks to a round trip, which is long on a busy machine
-		}
-		t.ok(lockers[3].Close())
-		for _, got := range line {
-			held = t.follows(held, got)
-		}
-		t.unlock(held)
-		t.nothingLeft()
-	})
-}
-
-// A Downgrade wakes the readers who wait. A writer who waits then keeps new ones out, and comes after the last.
-func TestWriterAndReadersTakeTurns(t *testing.T) {
-	onEach(t, func(t *bed) {
-		a, b := t.locker(waitTTL), t.locker(waitTTL)
-		w := t.try(a, "lock:a")
-		one, two := t.waits(t.ctx(), b.RLock), t.waits(t.ctx(), t.locker(waitTTL).RLock)
-		t.ok(w.Downgrade(t.ctx()))
-		readers := []*redlock.Lock{t.comes(one), w, t.comes(two)}
-		writer := t.waits(t.ctx(), a.Lock)
-		t.fails(errOf(b.TryRLock(t.ctx(), "lock:a")), redlock.ErrHeld)
-		reader := t.waits(t.ctx(), b.RLock)
-		for _, k := range readers[:2] {
-			t.unlock(k)
-			t.shared(b)
-		}
-		t.unlock(t.follows(t.follows(readers[2], writer), reader))
 	})
 }
 
