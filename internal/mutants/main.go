@@ -26,6 +26,7 @@ var (
 	size     = flag.Int("n", 200, "size of the sample")
 	only     = flag.String("only", "", "draw from the faults that match this regular expression, such as redlock/gate.go")
 	again    = flag.String("again", "", "in place of a sample: the faults that this earlier output has as caught")
+	skip     = flag.String("skip", "TestTable", "a test that is left out; this one takes as long as all others")
 	packages = flag.String("tests", "quorum node redlock multilock leader internal/acceptance internal/model .", "packages whose tests are run")
 )
 

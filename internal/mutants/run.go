@@ -33,7 +33,9 @@ func survey(dir, overlay string, packages []string) ([]*test, error) {
 			return nil, err
 		}
 		for _, name := range strings.Fields(string(names)) {
-			tests = append(tests, &test{pkg: pkg, binary: binary, name: name, limit: 10 * time.Minute})
+			if name != *skip {
+				tests = append(tests, &test{pkg: pkg, binary: binary, name: name, limit: 10 * time.Minute})
+			}
 		}
 	}
 	each(tests, func(t *test) {
