@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -43,11 +44,10 @@ func Attack(ctx context.Context, fleet *redlocktest.Fleet, cfg Config, opts ...r
 	if err != nil {
 		return nil, err
 	}
-	open := func() (*redlock.Locker, error) {
-		return redlock.New(fleet.Clients(), append([]redlock.Option{
-			redlock.WithTTL(cfg.TTL), redlock.WithMaxTTL(cfg.TTL), redlock.WithMinQuarantine(cfg.TTL), redlock.WithNodeTimeout(cfg.TTL / 8),
-		}, opts...)...)
-	}
+	opts = append([]redlock.Option{
+		redlock.WithTTL(cfg.TTL), redlock.WithMaxTTL(cfg.TTL), redlock.WithMinQuarantine(cfg.TTL), redlock.WithNodeTimeout(cfg.TTL / 8),
+	}, opts...)
+	open := func() (*redlock.Locker, error) { return redlock.New(fleet.Clients(), opts...) }
 	l, err := open()
 	if err != nil {
 		return nil, err // before a plan is spent on it
@@ -101,31 +101,32 @@ func PlayOn(ctx context.Context, p fault.Plan, target nemesis.Target, nodes []re
 		lockers[i] = l
 	}
 	// Nodes that are in use are no business of Bootstrap's: they vote already.
-	if err := procs.Bootstrap(ctx, lockers[2], p); err != nil && !errors.Is(err, redlock.ErrConfig) {
+	if err := procs.Bootstrap(ctx, lockers[2]); err != nil && !errors.Is(err, redlock.ErrConfig) {
 		return Outcome{Err: fmt.Errorf("bootstrap: %w", err)}
 	}
+	visitor := procs.Opener(open).Visitor
 	s := inProcess(p, target, nodes, workload.Redlock{Locker: lockers[2]}, func(client int) workload.Locker {
 		if stage.IsBrief(p, client) {
-			return workload.Brief{Open: procs.Visitor(open)}
+			return workload.Brief{Open: visitor}
 		}
 		return workload.Redlock{Locker: lockers[client%2], Heir: func() *redlock.Locker { return lockers[(client+1)%2] }}
 	})
-	s.Visitor = procs.Visitor(open)
-	h := Header(p)
-	if h.Cost = p.Tier != string(Nodes); h.Cost { // masters of the caller's may have other clients
-		s.Scripts = func(ctx context.Context) ([]int64, error) { return procs.Scripts(ctx, nodes) }
+	if s.Visitor = visitor; p.Tier != string(Nodes) { // masters of the caller's may have other clients
+		s.Scripts = procs.Clients(nodes).Scripts
 	}
-	err := s.Play(ctx)
-	return Outcome{h, s.Log.Records(), err}
+	return Outcome(s.Play(ctx))
 }
 
-// inProcess is the stage of clients in this process, with the store in its memory.
-func inProcess(p fault.Plan, target nemesis.Target, nodes []redis.UniversalClient,
-	fresh workload.Locker, locker func(client int) workload.Locker,
-) stage.Stage {
+// inProcess is the stage of clients in this process, with the store in its memory. They may share Lockers.
+func inProcess(p fault.Plan, target nemesis.Target, nodes procs.Clients,
+	fresh workload.Locker, of func(client int) workload.Locker,
+) *stage.Stage {
 	log, store := history.NewLog(nil), &workload.Memory{Checks: p.Fencing}
-	return stage.Stage{
-		Plan: p, Target: target, Store: store, Log: log, Fresh: fresh, Work: stage.Workers(p, store, log, locker),
-		Left: func(ctx context.Context) ([]string, error) { return procs.Left(ctx, nodes) },
-	}
+	return &stage.Stage{Plan: p, Target: target, Store: store, Log: log, Fresh: fresh, Left: nodes.Left, Work: func(ctx context.Context) {
+		var wg sync.WaitGroup
+		for n := 1; n <= p.Clients; n++ {
+			wg.Go(func() { stage.Worker(p, n, of(n), store, log).Run(ctx) })
+		}
+		wg.Wait()
+	}}
 }

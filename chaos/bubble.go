@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/chaos/fault"
-	"github.com/quorumlock/redlock/chaos/history"
 	"github.com/quorumlock/redlock/chaos/internal/child"
 	"github.com/quorumlock/redlock/chaos/procs"
 )
@@ -37,18 +36,17 @@ func asTest(test func(*testing.T)) {
 	testing.Main(func(_, _ string) (bool, error) { return true, nil }, []testing.InternalTest{{Name: "Bubble", F: test}}, nil, nil)
 }
 
-// errand is what a bubble is given to play, and played what it tells of that.
-type (
-	errand struct {
-		Tier Tier
-		Plan fault.Plan
-	}
-	played struct {
-		Header  history.Header
-		Records []history.Record
-		Err     string
-	}
-)
+// errand is what a bubble is given to play.
+type errand struct {
+	Tier Tier
+	Plan fault.Plan
+}
+
+// played is what it tells of that: of an error, the text.
+type played struct {
+	Outcome
+	Failed string
+}
 
 // serve plays errands until the parent has no more; one under way is ended early then.
 func serve(t *testing.T, parent child.Line) {
@@ -62,10 +60,9 @@ func serve(t *testing.T, parent child.Line) {
 		close(errands)
 	}()
 	for e := range errands {
-		o := players[e.Tier].Play(ctx, t, e.Plan)
-		told := played{Header: o.Header, Records: o.Records}
-		if o.Err != nil {
-			told.Err = o.Err.Error()
+		told := played{Outcome: players[e.Tier].Play(ctx, t, e.Plan)}
+		if told.Err != nil {
+			told.Err, told.Failed = nil, told.Err.Error()
 		}
 		if err := parent.Encode(told); err != nil {
 			t.Fatal(err)
@@ -97,12 +94,16 @@ func (b *bubble) start() (err error) {
 	return err
 }
 
-func (b *bubble) end() (err error) {
-	if b.child != nil {
-		_ = b.child.Input.Close()
-		err, b.child = b.child.Wait(), nil
+// end returns a crash unless the process ends well. One that has played all may not: after a data race, say.
+func (b *bubble) end() error {
+	c := b.child
+	if b.child = nil; c == nil {
+		return nil
 	}
-	return err
+	if err := c.End(); err != nil {
+		return crash{err, c.Said.String()}
+	}
+	return nil
 }
 
 func (b *bubble) play(ctx context.Context, _ *testing.T, p fault.Plan) Outcome {
@@ -129,8 +130,8 @@ func (b *bubble) play(ctx context.Context, _ *testing.T, p fault.Plan) Outcome {
 		return Outcome{Err: crash{fmt.Errorf("it hung, and was ended: %v", b.end()), c.Said.String()}}
 	case err != nil:
 		return Outcome{Err: crash{fmt.Errorf("%v", b.end()), c.Said.String()}}
-	case told.Err != "":
-		err = errors.New(told.Err)
+	case told.Failed != "":
+		told.Err = errors.New(told.Failed)
 	}
-	return Outcome{told.Header, told.Records, err}
+	return told.Outcome
 }

@@ -67,7 +67,7 @@ func TestSim(t *testing.T) {
 				seen[record.Text]++
 			}
 		}
-		return Outcome{r.Header, r.Records, r.Err}
+		return Outcome(r.Result)
 	}
 	judge(t, play(t.Context(), t, search(t, Sim, n, n/20, check.Tally{
 		Holds: 20 * n, Contended: 8 * n, Renewed: n, Lost: max(n/2, 80*hundreds), Crashed: max(n/20, 10*hundreds), Writes: 4 * n,

@@ -114,22 +114,6 @@ func (f *Found) crashed(p fault.Plan, c crash) {
 	f.addCheck(report.Check{Name: "process", Verdict: report.Violated, Checked: 1, Found: 1, Findings: []report.Finding{found}})
 }
 
-// keep keeps a run, if there is a place and room for it, and says how to play it again.
-func (f *Found) keep(p fault.Plan, ending string, write func(io.Writer) error) (plan, beside, replay string) {
-	if f.Config.Dir == "" || f.Kept >= cmp.Or(f.Config.Keep, fewKept) {
-		return "", "", ""
-	}
-	f.Kept++
-	plan, beside, err := keep(f.Config.Dir, p, ending, write)
-	if err != nil {
-		f.fail(fmt.Sprintf("seed %d: keep the plan and its %s: %v", p.Seed, ending[1:], err))
-	}
-	if plan != "" {
-		replay = fmt.Sprintf(cmp.Or(f.again, "redlock chaos replay %s"), plan)
-	}
-	return plan, beside, replay
-}
-
 func (f *Found) fail(text string) {
 	if len(f.Errors) < fewErrors {
 		f.Errors = append(f.Errors, text)

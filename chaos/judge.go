@@ -52,13 +52,11 @@ func Judge(ctx context.Context, fleet *redlocktest.Fleet, cfg Config, lock Subje
 	p.What = "the lock of " + lock.Name + " on nodes of yours"
 	p.again = "play it again: cfg, err := chaos.Load(%q, cfg), then chaos.Judge with that cfg"
 	p.Play = func(ctx context.Context, _ *testing.T, p fault.Plan) Outcome {
-		s, h := inProcess(p, target, procs.Admins(fleet), locker, func(int) workload.Locker { return locker }), Header(p)
-		h.Lock = lock.Name
-		err := s.Play(ctx)
-		if locker.misused.Load() {
-			err = errors.Join(errNoUnlock, err)
+		o := inProcess(p, target, procs.Admins(fleet), locker, func(int) workload.Locker { return locker }).Play(ctx)
+		if o.Header.Lock = lock.Name; locker.misused.Load() {
+			o.Err = errors.Join(errNoUnlock, o.Err)
 		}
-		return Outcome{h, s.Log.Records(), err}
+		return Outcome(o)
 	}
 	return enough(ctx, nil, cfg, p), ctx.Err()
 }

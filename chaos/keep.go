@@ -1,6 +1,8 @@
 package chaos
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -37,20 +39,25 @@ func Dir(t testing.TB) string {
 	return dir
 }
 
-// keep writes a plan into a folder, for Replay, and beside it a file with that ending.
-func keep(dir string, p fault.Plan, ending string, write func(io.Writer) error) (plan, beside string, err error) {
-	f, err := create(dir, p)
+// keep writes a plan, and beside it a file with that ending, if there is a place and room
+// for them. It says how to play the plan again.
+func (f *Found) keep(p fault.Plan, ending string, write func(io.Writer) error) (plan, beside, replay string) {
+	if f.Config.Dir == "" || f.Kept >= cmp.Or(f.Config.Keep, fewKept) {
+		return "", "", ""
+	}
+	f.Kept++
+	file, err := create(f.Config.Dir, p)
+	if err == nil {
+		plan, beside = file.Name(), strings.TrimSuffix(file.Name(), ".plan")+ending
+		replay = fmt.Sprintf(cmp.Or(f.again, "redlock chaos replay %s"), plan)
+		var text bytes.Buffer
+		_, err = file.WriteString(p.String())
+		err = errors.Join(err, file.Close(), write(&text), os.WriteFile(beside, text.Bytes(), 0o666))
+	}
 	if err != nil {
-		return "", "", err
+		f.fail(fmt.Sprintf("seed %d: keep the plan and its %s: %v", p.Seed, ending[1:], err))
 	}
-	plan, beside = f.Name(), strings.TrimSuffix(f.Name(), ".plan")+ending
-	_, err = f.WriteString(p.String())
-	if err = errors.Join(err, f.Close()); err == nil {
-		if f, err = os.Create(beside); err == nil {
-			err = errors.Join(write(f), f.Close())
-		}
-	}
-	return plan, beside, err
+	return plan, beside, replay
 }
 
 // create makes the file of a plan: tier-seed.plan, or tier-seed-2.plan and so on,

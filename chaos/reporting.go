@@ -26,12 +26,7 @@ func (f *Found) tier() report.Tier {
 	for kind, n := range f.Stats.Faults {
 		t.Faults[string(kind)] = n
 	}
-	rank := func(name string) int {
-		if i := slices.Index(order, name); i >= 0 {
-			return i
-		}
-		return len(order)
-	}
+	rank := func(name string) uint { return uint(slices.Index(order, name)) } // the others last
 	for _, name := range slices.SortedFunc(maps.Keys(f.Checks), func(a, b string) int {
 		return cmp.Or(cmp.Compare(rank(a), rank(b)), strings.Compare(a, b))
 	}) {

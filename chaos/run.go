@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"runtime"
 	"runtime/debug"
 	"sync"
@@ -139,8 +140,12 @@ func play(ctx context.Context, t *testing.T, cfg Config, p Player) *Found {
 				return
 			}
 			b := bubble{tier: cfg.Tier}
-			defer b.end()
 			each(nil, b.play)
+			if c, ok := errors.AsType[crash](b.end()); ok {
+				mu.Lock()
+				defer mu.Unlock()
+				all.fail(fmt.Sprintf("the process of the bubble: %v\n%.2000s", c, c.said))
+			}
 		})
 	}
 	wg.Wait()

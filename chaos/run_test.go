@@ -44,16 +44,24 @@ func init() {
 		p.Bubble = true
 		Register(tier, p)
 	}
+	// As the race detector does, this one lets all be played and fails the process in the end.
+	p := players["SIGQUIT"]
+	p.Play = func(_ context.Context, t *testing.T, _ fault.Plan) Outcome {
+		t.Error("a race")
+		return playedNothing
+	}
+	Register("races", p)
 }
 
-// A process that dies is a violation, and its plan is kept. One that hangs can be ended, and says where it was.
+// A process that dies is a violation, its plan is kept, and the next are played.
+// One that hangs can be ended, and says where it was.
 func TestCrash(t *testing.T) {
 	defer func(was time.Duration) { grace = was }(grace)
 	grace = 500 * time.Millisecond
-	for _, why := range []string{"panic: too much", "SIGQUIT"} {
+	for why, runs := range map[string]int{"panic: too much": 10, "SIGQUIT": 4} {
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
-		found, err := Run(ctx, Config{Tier: Tier(why), Seed: 1, Runs: 4, Dir: t.TempDir(), Progress: func(f *Found) {
+		found, err := Run(ctx, Config{Tier: Tier(why), Seed: 1, Runs: runs, Dir: t.TempDir(), Progress: func(f *Found) {
 			if why == "SIGQUIT" && f.Runs == 3 {
 				time.AfterFunc(grace, stop) // when the fourth has begun
 			}
@@ -61,7 +69,7 @@ func TestCrash(t *testing.T) {
 		var r report.Report
 		found.Report(&r)
 		c := found.Checks["process"]
-		if verdict, _ := r.Judge(); !errors.Is(err, ctx.Err()) || verdict != report.Violated || c == nil || c.Found != 1 || found.Runs != 4 {
+		if verdict, _ := r.Judge(); !errors.Is(err, ctx.Err()) || verdict != report.Violated || c == nil || c.Found != 1 || found.Runs != runs {
 			t.Fatalf("%s: %v, %v, %d runs, %v", why, err, verdict, found.Runs, found.Err())
 		}
 		f := c.Findings[0]
@@ -70,6 +78,12 @@ func TestCrash(t *testing.T) {
 		if !strings.Contains(f.Text, why) || !strings.Contains(string(plan), "seed 4\n") || !strings.Contains(string(log), why) {
 			t.Errorf("%+v\n%s\n%s", f, plan, log)
 		}
+	}
+}
+
+func TestBubbleThatEndsBadly(t *testing.T) {
+	if found, err := Run(t.Context(), Config{Tier: "races"}); err != nil || !strings.Contains(fmt.Sprint(found.Errors), "a race") {
+		t.Errorf("%v, %+v", err, found)
 	}
 }
 

@@ -20,7 +20,8 @@ func init() {
 	simulated(Stack, sim.StackPlan, "go-redis and the Lua scripts on embedded nodes, in simulated time")
 	Register(Processes, Player{
 		What: "redis-server processes behind proxies, with clients that are processes",
-		Unit: "plans", Kinds: procs.Kinds(), Plan: processPlan, Play: playProcesses,
+		Unit: "plans", Kinds: procs.Kinds(), Plan: processPlan,
+		Play: func(ctx context.Context, _ *testing.T, p fault.Plan) Outcome { return Outcome(procs.Play(ctx, p)) },
 		Ready: func(context.Context) error {
 			if !redlocktest.HasServer() {
 				return errors.New("install redis-server (apt install redis-server, brew install redis, …): there is none on the PATH")
@@ -42,10 +43,7 @@ func simulated(tier Tier, plan func(seed uint64) fault.Plan, what string) {
 			p.TTLs, p.MinQuarantine = nil, 0 // a majority may lose its data now
 			return fault.Generate(p, cfg.Chosen(kinds), true)
 		},
-		Play: func(_ context.Context, t *testing.T, p fault.Plan) Outcome {
-			r := sim.Run(t, p)
-			return Outcome{r.Header, r.Records, r.Err}
-		},
+		Play: func(_ context.Context, t *testing.T, p fault.Plan) Outcome { return Outcome(sim.Run(t, p).Result) },
 	})
 }
 
@@ -60,16 +58,6 @@ func processPlan(seed uint64, cfg Config) fault.Plan {
 		kinds = Without(kinds, fault.Jump)
 	}
 	return fault.Generate(p, kinds, true)
-}
-
-func playProcesses(ctx context.Context, _ *testing.T, p fault.Plan) Outcome {
-	log, err := procs.Play(ctx, p)
-	if log == nil {
-		return Outcome{Err: err}
-	}
-	h := Header(p)
-	h.Cost = true
-	return Outcome{h, log.Records(), err}
 }
 
 // RunCore plays rounds of votes against an oracle: all vectors and orders of up

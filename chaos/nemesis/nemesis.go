@@ -5,19 +5,26 @@ package nemesis
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/history"
 	"github.com/quorumlock/redlock/chaos/workload"
+	"github.com/quorumlock/redlock/node"
 )
 
-// Target is what faults are done to. Its methods are called from several
-// goroutines, but never at the same time for one node or client.
+// Target is a Victim that knows what it can suffer.
 type Target interface {
+	Victim
 	// Can says whether it can do a kind of fault, and whether at a point.
 	Can(kind fault.Kind, atPoint bool) bool
+}
+
+// Victim is what faults are done to. Its methods are called from several
+// goroutines, but never at the same time for one node or client.
+type Victim interface {
 	// Begin does the fault f to one node (from 1), or to f.Client.
 	Begin(ctx context.Context, f fault.Fault, node int) error
 	// End heals it.
@@ -31,7 +38,7 @@ type Target interface {
 // driver is one run of a plan.
 type driver struct {
 	ctx    context.Context // ends when all is to be healed
-	target Target
+	target Victim
 	log    *history.Log
 
 	mu   sync.Mutex
@@ -42,7 +49,7 @@ type driver struct {
 // It records each fault when it is healed. The errors are those of the target:
 // what could not be done was not injected, and a run with one proves less than
 // it says.
-func Run(ctx context.Context, target Target, faults []fault.Fault, log *history.Log) []error {
+func Run(ctx context.Context, target Victim, faults []fault.Fault, log *history.Log) []error {
 	d := &driver{ctx: ctx, target: target, log: log}
 	var wg sync.WaitGroup
 	for _, f := range fault.With(fault.Plan{}, faults...).Faults {
@@ -105,4 +112,46 @@ func (d *driver) each(what string, do func(context.Context, fault.Fault, int) er
 		})
 	}
 	wg.Wait()
+}
+
+// Trap is a fault that waits for its point, as Victim.Arm was given it.
+type Trap struct {
+	fault.Fault
+	Hit    func(node int)
+	Acting sync.WaitGroup   // for a target whose faults take a while, as a kill does
+	seen   map[string][]int // by value: the nodes that it has come to
+}
+
+// Traps are those that are set. They are guarded by whoever has them.
+type Traps []*Trap
+
+// Set adds a trap.
+func (ts *Traps) Set(f fault.Fault, hit func(node int)) *Trap {
+	t := &Trap{Fault: f, Hit: hit, seen: make(map[string][]int)}
+	*ts = append(*ts, t)
+	return t
+}
+
+// Remove takes one away, if it is still there.
+func (ts *Traps) Remove(t *Trap) {
+	*ts = slices.DeleteFunc(*ts, func(other *Trap) bool { return other == t })
+}
+
+var ops = map[node.Op]fault.Op{
+	node.Acquire: fault.Acquire, node.Extend: fault.Extend, node.Release: fault.Release, node.Pass: fault.Release,
+}
+
+// Spring notes that a request about a value has come to a node, which has executed it or
+// not yet. It removes and returns the first trap whose point that is; nil if there is none.
+func (ts *Traps) Spring(op node.Op, value string, number int, after bool) *Trap {
+	for _, t := range *ts {
+		if t.On.Op != ops[op] || t.On.After != after || slices.Contains(t.seen[value], number) {
+			continue
+		}
+		if t.seen[value] = append(t.seen[value], number); len(t.seen[value]) == t.On.Vote {
+			ts.Remove(t)
+			return t
+		}
+	}
+	return nil
 }

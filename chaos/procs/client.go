@@ -13,6 +13,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/internal/child"
 	"github.com/quorumlock/redlock/chaos/stage"
 	"github.com/quorumlock/redlock/chaos/workload"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 // job is what a client process is told. It ends when its input does.
@@ -23,6 +24,8 @@ type job struct {
 	Nodes  []string      // URLs
 	Store  string        // address
 }
+
+func (j job) open() (*redlock.Locker, error) { return Open(j.Plan, j.Nodes) }
 
 // said is what it tells: a record, or one of a hold that has not ended yet.
 type said struct {
@@ -50,7 +53,7 @@ func client(parent child.Line) (err error) {
 		_ = parent.Decode(new(job)) // until the parent closes it, or is gone
 		stop()
 	}()
-	open := Visitor(opener(j.Plan, j.Nodes))
+	open := Opener(j.open).Visitor
 	var locker workload.Closer = workload.Brief{Open: open}
 	if !stage.IsBrief(j.Plan, j.Number) {
 		if locker, err = open(); err != nil {

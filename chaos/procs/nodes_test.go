@@ -13,15 +13,19 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// A trap that is set while the last one is taken away works all the same.
-func TestArmWhileDisarming(t *testing.T) {
-	fleet := redlocktest.New(t, 5, redlocktest.Tapped())
+func tapped(t *testing.T, n int, opts ...redlocktest.Option) (*Nodes, *redlock.Locker) {
+	fleet := redlocktest.New(t, n, append(opts, redlocktest.Tapped())...)
 	l, err := redlock.New(fleet.Clients(), redlock.WithoutRestartGuard(), redlock.WithTTL(20*time.Second))
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer l.Close()
-	nodes := &Nodes{Fleet: fleet}
+	t.Cleanup(func() { _ = l.Close() })
+	return &Nodes{Fleet: fleet}, l
+}
+
+// A trap that is set while the last one is taken away works all the same.
+func TestArmWhileDisarming(t *testing.T) {
+	nodes, l := tapped(t, 5)
 	f := fault.Fault{Kind: fault.ScriptFlush, On: &fault.Point{Op: fault.Acquire, Vote: 5}}
 	hits := make(chan int, 1)
 	disarm := nodes.Arm(f, func(int) {})
@@ -84,20 +88,14 @@ func TestBackup(t *testing.T) {
 // would stay as it is.
 func TestDisarmInMidFault(t *testing.T) {
 	redlocktest.RequireServer(t)
-	fleet := redlocktest.New(t, 1, redlocktest.Processes(), redlocktest.Tapped())
-	nodes := &Nodes{Fleet: fleet}
-	l, err := redlock.New(fleet.Clients(), redlock.WithoutRestartGuard())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
+	nodes, l := tapped(t, 1, redlocktest.Processes())
 	var told atomic.Bool
 	disarm := nodes.Arm(fault.Fault{Kind: fault.KillEmpty, On: &fault.Point{Op: fault.Acquire, Vote: 1}}, func(int) {
 		time.Sleep(50 * time.Millisecond)
 		told.Store(true)
 	})
 	go func() { _, _ = l.TryLock(t.Context(), "name") }()
-	for fleet.Node(0).Running() {
+	for nodes.Fleet.Node(0).Running() {
 		time.Sleep(time.Millisecond)
 	}
 	if disarm(); !told.Load() {

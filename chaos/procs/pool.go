@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"slices"
 	"sync"
 
 	"github.com/quorumlock/redlock/chaos/fault"
@@ -14,7 +13,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/internal/child"
 )
 
-// pool is the client processes of a run, and with its nodes the nemesis.Target.
+// pool is the client processes of a run, and with its nodes the nemesis.Victim.
 type pool struct {
 	Nodes
 	job job // of all; Number and Start are each one's
@@ -84,10 +83,6 @@ func (p *pool) employ(c *process, number int) {
 	})
 }
 
-func (p *pool) Can(kind fault.Kind, atPoint bool) bool {
-	return kind.OfClient() && !atPoint && slices.Contains(Kinds(), kind) || p.Nodes.Can(kind, atPoint)
-}
-
 func (p *pool) Begin(ctx context.Context, f fault.Fault, node int) error {
 	switch f.Kind {
 	case fault.StopClient:
@@ -140,15 +135,9 @@ func (p *pool) kill(number int) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.ended {
-		c.dismiss()
+		_ = c.End() // it has got no job
 	} else {
 		p.employ(c, number)
 	}
 	return nil
-}
-
-// dismiss ends a client that has got no job.
-func (c *process) dismiss() {
-	_ = c.Input.Close()
-	_ = c.Wait()
 }

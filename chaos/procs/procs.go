@@ -31,47 +31,45 @@ func Kinds() []fault.Kind {
 	})
 }
 
-// Play runs a plan on a fleet of its own. The error tells what could not be done;
-// without a log nothing was played.
-func Play(ctx context.Context, p fault.Plan) (*history.Log, error) {
+// Play runs a plan on a fleet of its own.
+func Play(ctx context.Context, p fault.Plan) stage.Result {
 	fleet, err := redlocktest.Start(p.Nodes, options(p)...)
 	if err != nil {
-		return nil, err
+		return stage.Result{Err: err}
 	}
 	defer fleet.Close()
 	vault, err := redlocktest.Start(1, redlocktest.Processes())
 	if err != nil {
-		return nil, err
+		return stage.Result{Err: err}
 	}
 	defer vault.Close()
-	fresh, err := Open(p, fleet.URLs())
+	crew := &pool{Nodes: Nodes{Fleet: fleet}, job: job{Plan: p, Nodes: fleet.URLs(), Store: vault.Node(0).Addr()}}
+	fresh, err := crew.job.open()
 	if err != nil {
-		return nil, err
+		return stage.Result{Err: err}
 	}
 	defer fresh.Close()
-	if err := Bootstrap(ctx, fresh, p); err != nil {
-		return nil, err
-	}
-	crew := &pool{Nodes: Nodes{Fleet: fleet}, job: job{Plan: p, Nodes: fleet.URLs(), Store: vault.Node(0).Addr()}}
-	for range p.Clients {
-		c, err := spawn()
-		if err != nil {
-			for _, c := range crew.clients {
-				c.dismiss()
-			}
-			return nil, err
+	for err = Bootstrap(ctx, fresh); err == nil && len(crew.clients) < p.Clients; {
+		var c *process
+		if c, err = spawn(); err == nil {
+			crew.clients = append(crew.clients, c)
 		}
-		crew.clients = append(crew.clients, c)
+	}
+	if err != nil {
+		for _, c := range crew.clients {
+			_ = c.End()
+		}
+		return stage.Result{Err: err}
 	}
 	crew.log = history.NewLog(nil) // the clock of a plan starts when all are ready
 	s := stage.Stage{
 		Plan: p, Target: crew, Store: workload.Redis{Client: vault.Clients()[0]}, Log: crew.log, Work: crew.work,
-		Fresh: workload.Redlock{Locker: fresh}, Visitor: Visitor(opener(p, fleet.URLs())),
-		Left:    func(ctx context.Context) ([]string, error) { return Left(ctx, Admins(fleet)) },
-		Scripts: func(ctx context.Context) ([]int64, error) { return Scripts(ctx, fleet.Clients()) },
+		Fresh: workload.Redlock{Locker: fresh}, Visitor: Opener(crew.job.open).Visitor,
+		Left: Admins(fleet).Left, Scripts: Clients(fleet.Clients()).Scripts,
 	}
-	err = s.Play(ctx)
-	return crew.log, errors.Join(append(crew.errs, err)...)
+	r := s.Play(ctx)
+	r.Err = errors.Join(append(crew.errs, r.Err)...)
+	return r
 }
 
 func options(p fault.Plan) []redlocktest.Option {
@@ -94,25 +92,19 @@ func Open(p fault.Plan, urls []string) (*redlock.Locker, error) {
 	return redlock.Open(urls, append(stage.Options(p, 0), redlock.WithNodeTimeout(p.TTL/5))...)
 }
 
-func opener(p fault.Plan, urls []string) func() (*redlock.Locker, error) {
-	return func() (*redlock.Locker, error) { return Open(p, urls) }
-}
+// Opener opens a Locker.
+type Opener func() (*redlock.Locker, error)
 
-// Visitor opens Lockers as workloads know them.
-func Visitor(open func() (*redlock.Locker, error)) func() (workload.Closer, error) {
-	return func() (workload.Closer, error) {
-		l, err := open()
-		return workload.Redlock{Locker: l}, err
-	}
+// Visitor opens one as workloads know it.
+func (open Opener) Visitor() (workload.Closer, error) {
+	l, err := open()
+	return workload.Redlock{Locker: l}, err
 }
 
 // Bootstrap lets the nodes of a new fleet vote at once. A busy machine may need
 // longer than a node timeout to begin. If some of the nodes have heard of it by
 // then, the others will vote after their quarantine.
-func Bootstrap(ctx context.Context, l *redlock.Locker, p fault.Plan) (err error) {
-	if !p.Guard {
-		return nil
-	}
+func Bootstrap(ctx context.Context, l *redlock.Locker) (err error) {
 	for end := time.Now().Add(30 * time.Second); ctx.Err() == nil && time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
 		again := err != nil
 		if err = l.Bootstrap(ctx); again && errors.Is(err, redlock.ErrConfig) {
@@ -124,11 +116,14 @@ func Bootstrap(ctx context.Context, l *redlock.Locker, p fault.Plan) (err error)
 	return err
 }
 
+// Clients are one for each node.
+type Clients []redis.UniversalClient
+
 var scriptCalls = regexp.MustCompile(`cmdstat_eval(?:sha)?:calls=(\d+)`)
 
 // Scripts is how many each node has run since its last start, as it counts them: not
 // all, where it was killed.
-func Scripts(ctx context.Context, nodes []redis.UniversalClient) (list []int64, err error) {
+func (nodes Clients) Scripts(ctx context.Context) (list []int64, err error) {
 	for _, n := range nodes {
 		var text string
 		var failed error
@@ -150,7 +145,7 @@ func Scripts(ctx context.Context, nodes []redis.UniversalClient) (list []int64, 
 }
 
 // Left lists the locks of a run that nodes still have, whatever their prefix.
-func Left(ctx context.Context, nodes []redis.UniversalClient) (keys []string, err error) {
+func (nodes Clients) Left(ctx context.Context) (keys []string, err error) {
 	for i, n := range nodes {
 		scan := n.Scan(ctx, 0, "*chaos/*", 1000).Iterator()
 		for key := range scan.Vals(ctx) {
@@ -164,7 +159,7 @@ func Left(ctx context.Context, nodes []redis.UniversalClient) (keys []string, er
 }
 
 // Admins are clients of a fleet's nodes that no fault of the network touches.
-func Admins(fleet *redlocktest.Fleet) (clients []redis.UniversalClient) {
+func Admins(fleet *redlocktest.Fleet) (clients Clients) {
 	for _, n := range fleet.Nodes() {
 		clients = append(clients, n.Client())
 	}

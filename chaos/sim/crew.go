@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"maps"
-	"math/rand/v2"
 	"runtime"
 	"slices"
 	"time"
@@ -167,14 +166,14 @@ func (p *process) employ(n int, locks workload.Locker) {
 	p.clients = append(p.clients, c)
 	worker, ttl := stage.Worker(w.plan, n, locks, w.store, c), w.plan.TTLOf(p.number)
 	worker.TTL, worker.Patience, worker.Began, worker.Frees = ttl, 2*ttl, c.has, c.has
-	worker.Rand = rand.New(rand.NewPCG(w.plan.Seed, uint64(100*w.born+n)))
+	worker.Dice = fault.NewDice(w.plan.Seed, uint64(100*w.born+n))
 	ctx, end := context.WithCancel(p.life)
 	context.AfterFunc(w.ctx, func() {
 		time.Sleep(apart(n+1) + 500) // nor when a lock that it holds is renewed
 		end()
 	})
 	w.wg.Go(func() {
-		time.Sleep(time.Duration(worker.Rand.Int64N(int64(w.plan.TTL / 20))))
+		time.Sleep(worker.Dice.Upto(w.plan.TTL / 20))
 		worker.Run(ctx)
 	})
 }

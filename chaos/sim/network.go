@@ -10,7 +10,6 @@ import (
 
 	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/nemesis"
-	"github.com/quorumlock/redlock/chaos/stage"
 	"github.com/quorumlock/redlock/node"
 )
 
@@ -25,7 +24,6 @@ type network struct {
 	links   []*link
 	traps   nemesis.Traps
 	ids     map[string]uint64 // of values: see identify
-	seen    map[string]int
 
 	queue []*event // the next is the last
 	timer *time.Timer
@@ -33,14 +31,14 @@ type network struct {
 }
 
 func newNetwork(w *world) *network {
-	n := &network{world: w, start: time.Now(), ids: make(map[string]uint64), seen: make(map[string]int)}
+	n := &network{world: w, start: time.Now(), ids: make(map[string]uint64)}
 	n.timeout = max(10*time.Millisecond, min(w.plan.TTL/20, 250*time.Millisecond)) // the default of WithNodeTimeout
 	n.timer = time.AfterFunc(math.MaxInt64/4, n.ring)
 	for i := range w.plan.Nodes {
 		n.masters = append(n.masters, newMaster(n, i))
 		w.addrs = append(w.addrs, fmt.Sprintf("node%d:6379", i+1))
 	}
-	w.share, w.result.Header.Progress = 1+int(mix(w.plan.Seed, 5)%3)/2, fair(w.plan)
+	w.share = 1 + int(mix(w.plan.Seed, 5)%3)/2
 	return n
 }
 
@@ -176,19 +174,11 @@ func (n *network) left(context.Context) (keys []string, _ error) {
 func (n *network) close() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.queue, n.result.Seen = nil, n.seen
+	n.queue = nil
 	for _, m := range n.masters {
 		n.seen["sent with their source"] += m.server.Seen.Unknown
 		n.seen["repaired"] += m.server.Seen.Repaired
 		n.seen["passed on"] += m.server.Seen.Passed
 		n.seen["votes withheld"] += m.server.Seen.Quarantine
 	}
-}
-
-// lag is what the nodes are configured with for masters with replicas. Without the restart guard nobody asks for it.
-func (n *network) lag() time.Duration {
-	if !n.plan.Guard {
-		return 0
-	}
-	return stage.Beside(n.plan)
 }

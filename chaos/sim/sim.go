@@ -27,6 +27,7 @@ import (
 
 	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/history"
+	"github.com/quorumlock/redlock/chaos/nemesis"
 	"github.com/quorumlock/redlock/chaos/stage"
 	"github.com/quorumlock/redlock/chaos/workload"
 	"github.com/quorumlock/redlock/redlock"
@@ -34,32 +35,38 @@ import (
 
 // Result is what became of a plan.
 type Result struct {
-	Header  history.Header
-	Records []history.Record // in order of their ends
-	Seen    map[string]int   // what the tier sim went through that its history does not show
-	Err     error            // what could not be done: the run proves less than it says
+	stage.Result                // with records in order of their ends
+	Seen         map[string]int // what the tier sim went through that its history does not show
 }
 
 // Run plays a plan in a bubble of its own, on the fleet of its tier.
 func Run(t *testing.T, p fault.Plan) (r Result) {
 	defer alone()()
 	synctest.Test(t, func(*testing.T) {
-		w := &world{plan: p, store: &workload.Memory{Checks: p.Fencing}, crew: make(map[int]*process)}
-		w.result.Header = stage.Header(p)
-		err := w.run()
-		r, r.Err = w.result, err
+		w := &world{plan: p, store: &workload.Memory{Checks: p.Fencing}, crew: make(map[int]*process), seen: make(map[string]int)}
+		if r.Header, r.Err = w.run(); w.log != nil {
+			r.Records, r.Seen = slices.SortedFunc(slices.Values(w.log.Records()), byEnd), w.seen
+		}
 	})
 	return r
+}
+
+// byEnd is an order of all records: goroutines add those of one moment in any.
+func byEnd(a, b history.Record) int {
+	return cmp.Or(
+		cmp.Compare(max(a.Return, a.Call, a.Freed), max(b.Return, b.Call, b.Freed)),
+		cmp.Compare(a.Call, b.Call), cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Client, b.Client),
+		cmp.Compare(a.Name, b.Name), slices.Compare(a.Nodes, b.Nodes), cmp.Compare(a.Text, b.Text),
+		cmp.Compare(a.Token, b.Token), cmp.Compare(a.Order, b.Order),
+	)
 }
 
 // alone is what a bubble needs of the process until end is called: see race.go.
 var alone = func() (end func()) { return func() {} }
 
-// fleet is the nodes of a world and the ways to them. Begin, End and Arm are those of a nemesis.Target.
+// fleet is the nodes of a world and the ways to them.
 type fleet interface {
-	Begin(ctx context.Context, f fault.Fault, node int) error
-	End(ctx context.Context, f fault.Fault, node int) error
-	Arm(f fault.Fault, hit func(node int)) (disarm func())
+	nemesis.Victim
 	// connect makes the Locker of l, and says what is to be done when that is closed.
 	connect(l *locker, opts []redlock.Option) (_ *redlock.Locker, closed func(), _ error)
 	left(context.Context) ([]string, error)
@@ -67,7 +74,7 @@ type fleet interface {
 	close()
 }
 
-// world is all that is simulated, and the nemesis.Target of its plan.
+// world is all that is simulated, and the nemesis.Victim of its plan.
 type world struct {
 	fleet
 	plan     fault.Plan
@@ -75,7 +82,7 @@ type world struct {
 	share    int      // clients with one process, unless the plan says
 	store    *workload.Memory
 	operator *locker
-	result   Result
+	seen     map[string]int // see Result
 
 	mu      sync.Mutex   // also of the fleet, and of all processes
 	log     *history.Log // nil before the run
@@ -87,50 +94,43 @@ type world struct {
 	wg      sync.WaitGroup
 }
 
-func (w *world) run() (err error) {
+func (w *world) run() (h history.Header, err error) {
 	if w.plan.Tier != "stack" {
 		w.fleet = newNetwork(w)
 	} else if w.fleet, err = newStack(w); err != nil {
-		return err
+		return h, err
 	}
 	defer w.end()
 	ctx, own := context.Background(), w.newProcess(0)
 	if w.operator, err = own.open(); err != nil {
-		return err
+		return h, err
 	}
 	if err := w.operator.Bootstrap(ctx); err != nil {
-		return fmt.Errorf("bootstrap: %w", err)
+		return h, fmt.Errorf("bootstrap: %w", err)
 	}
 	w.mu.Lock()
-	w.log, w.share, w.result.Header.Cost = history.NewLog(nil), cmp.Or(w.plan.Share, w.share), true
+	w.log, w.share = history.NewLog(nil), cmp.Or(w.plan.Share, w.share)
 	w.mu.Unlock()
 	s := stage.Stage{
 		Plan: w.plan, Target: w, Store: w.store, Log: w.log, Work: w.work, Fresh: w.operator,
 		Left: w.left, Visitor: own.visitor, Scripts: w.scripts,
 	}
-	err = s.Play(ctx)
-	return errors.Join(append(w.errs, err)...)
+	r := s.Play(ctx)
+	if w.plan.Tier == "stack" {
+		r.Header.Server = "miniredis"
+	} else {
+		r.Header.Progress = fair(w.plan)
+	}
+	return r.Header, errors.Join(append(w.errs, r.Err)...)
 }
 
-// end closes all, so that the bubble can end, and takes the records.
+// end closes all, so that the bubble can end.
 func (w *world) end() {
 	for _, l := range w.lockers { // nobody makes any more
 		_ = l.Close()
 	}
 	time.Sleep(time.Second) // those that were killed close by themselves
-	if w.close(); w.log == nil {
-		w.result.Header = history.Header{} // nothing was played
-		return
-	}
-	// Goroutines add the records of one moment in any order.
-	w.result.Records = slices.SortedFunc(slices.Values(w.log.Records()), func(a, b history.Record) int {
-		return cmp.Or(
-			cmp.Compare(max(a.Return, a.Call, a.Freed), max(b.Return, b.Call, b.Freed)),
-			cmp.Compare(a.Call, b.Call), cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Client, b.Client),
-			cmp.Compare(a.Name, b.Name), slices.Compare(a.Nodes, b.Nodes), cmp.Compare(a.Text, b.Text),
-			cmp.Compare(a.Token, b.Token), cmp.Compare(a.Order, b.Order),
-		)
-	})
+	w.close()
 }
 
 // record adds what happens now to the history, once there is one. (With w.mu held.)
@@ -140,8 +140,6 @@ func (w *world) record(r history.Record) {
 		w.log.Add(r)
 	}
 }
-
-func (w *world) Can(kind fault.Kind, _ bool) bool { return slices.Contains(Kinds(w.plan.Tier), kind) }
 
 func (w *world) Begin(ctx context.Context, f fault.Fault, node int) error {
 	switch {

@@ -26,7 +26,6 @@ import (
 type stack struct {
 	procs.Nodes
 	w       *world
-	lockers uint64  // that were made
 	sent    []int64 // scripts, by node
 	backups [][]any // by node: what saveLua has returned
 }
@@ -45,7 +44,7 @@ func newStack(w *world) (*stack, error) {
 		n.Delay(s.distance(i + 1))
 		w.addrs = append(w.addrs, n.Addr())
 	}
-	w.share, w.result.Header.Server = 1+int(w.plan.Seed%2), "miniredis"
+	w.share = 1 + int(w.plan.Seed%2)
 	return s, nil
 }
 
@@ -56,9 +55,7 @@ func (s *stack) distance(number int) time.Duration {
 
 func (s *stack) close() { s.Fleet.Close() }
 
-func (s *stack) left(ctx context.Context) ([]string, error) {
-	return procs.Left(ctx, procs.Admins(s.Fleet))
-}
+func (s *stack) left(ctx context.Context) ([]string, error) { return procs.Admins(s.Fleet).Left(ctx) }
 
 func (s *stack) scripts(context.Context) ([]int64, error) {
 	s.w.mu.Lock()
@@ -141,8 +138,7 @@ func (s *stack) connect(l *locker, opts []redlock.Option) (*redlock.Locker, func
 		clients = append(clients, redis.NewClient(o))
 	}
 	s.w.mu.Lock()
-	s.lockers++
-	retry := workload.Retry(s.w.plan.Seed*1000 + s.lockers)
+	retry := workload.Retry(s.w.plan.Seed*1000 + uint64(len(s.w.lockers)+1))
 	s.w.mu.Unlock()
 	locker, err := redlock.New(clients, append(opts, redlock.WithRetry(retry))...)
 	return locker, func() {

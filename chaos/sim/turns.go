@@ -6,6 +6,7 @@ import (
 
 	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/history"
+	"github.com/quorumlock/redlock/chaos/stage"
 	"github.com/quorumlock/redlock/chaos/workload"
 	"github.com/quorumlock/redlock/internal/machine"
 	"github.com/quorumlock/redlock/node"
@@ -68,7 +69,9 @@ type turns struct {
 // NewNode makes the node of a Locker: see redlock.NewClients. No two begin at the same
 // moment, so that no two look at their idle servers at the same moment.
 func (l *link) NewNode(o node.Options) (*node.Redis, node.Node) {
-	o.Lag = l.n.lag()
+	if l.n.plan.Guard { // without which nobody asks for it
+		o.Lag = stage.Beside(l.n.plan)
+	}
 	o.Timeout -= 8 * slots // who waits as long as for a node must always be the last to give up
 	time.Sleep(time.Duration(l.slot(l.n.now()+1) - l.n.now()))
 	r := node.NewClient(l, o)

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"math/rand/v2"
 	"strings"
 	"sync"
 	"time"
@@ -21,11 +20,11 @@ import (
 // Stage is what a tier brings.
 type Stage struct {
 	Plan   fault.Plan
-	Target nemesis.Target
+	Target nemesis.Victim
 	Store  workload.Store
 	Log    *history.Log
 	// Work runs the clients until ctx ends, and returns when they hold nothing
-	// any more. Workers makes one for clients in this process.
+	// any more.
 	Work func(ctx context.Context)
 	// Fresh is a Locker for the last phase, which no fault has touched.
 	Fresh workload.Locker
@@ -45,26 +44,20 @@ func Worker(p fault.Plan, number int, locker workload.Locker, store workload.Sto
 	return &workload.Client{
 		Number: number, Kind: kinds[(number-1)%len(kinds)], Names: Names(p),
 		TTL: p.TTL, Patience: 2 * p.TTL, Locker: locker, Store: store, Log: log,
-		Rand: rand.New(rand.NewPCG(p.Seed, uint64(100+number))), RestFrom: from, RestTo: to,
+		Dice: fault.NewDice(p.Seed, uint64(100+number)), RestFrom: from, RestTo: to,
 		Punctual: !realTime(p) && !fault.Has(p, fault.StopClient, fault.Sleep),
 	}
 }
 
-// Workers runs the clients of a plan in this process. locker returns the one of
-// a client; clients may share it.
-func Workers(p fault.Plan, store workload.Store, log *history.Log, locker func(client int) workload.Locker) func(context.Context) {
-	return func(ctx context.Context) {
-		var wg sync.WaitGroup
-		for n := 1; n <= p.Clients; n++ {
-			wg.Go(func() { Worker(p, n, locker(n), store, log).Run(ctx) })
-		}
-		wg.Wait()
-	}
+// Result is what became of a plan. With an empty Header nothing was played.
+type Result struct {
+	Header  history.Header
+	Records []history.Record
+	Err     error // what could not be done: the run proves less than it says
 }
 
-// Play runs the plan. ctx ends it early, and what ran until then counts. The
-// error joins what the target could not do.
-func (s *Stage) Play(ctx context.Context) error {
+// Play runs the plan. ctx ends it early, and what ran until then counts.
+func (s *Stage) Play(ctx context.Context) Result {
 	acting, stop := context.WithTimeout(ctx, s.Plan.Duration-s.Log.Now())
 	defer stop()
 	var errs []error
@@ -74,7 +67,8 @@ func (s *Stage) Play(ctx context.Context) error {
 	wg.Wait()
 
 	ctx = context.WithoutCancel(ctx)
-	if s.Scripts != nil {
+	h := Header(s.Plan)
+	if h.Cost = s.Scripts != nil; h.Cost {
 		scripts, err := s.Scripts(ctx)
 		errs = append(errs, err)
 		for i, n := range scripts {
@@ -99,7 +93,7 @@ func (s *Stage) Play(ctx context.Context) error {
 	if s.Visitor != nil {
 		errs = append(errs, s.note(s.visits(ctx, names[0])))
 	}
-	return errors.Join(errs...)
+	return Result{h, s.Log.Records(), errors.Join(errs...)}
 }
 
 // how is what of a name must be had in the end: of a semaphore, all permits.

@@ -7,10 +7,10 @@ package workload
 
 import (
 	"context"
-	"math/rand/v2"
 	"slices"
 	"time"
 
+	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/history"
 )
 
@@ -53,7 +53,7 @@ type Client struct {
 	Locker   Locker
 	Store    Store
 	Log      Sink
-	Rand     *rand.Rand // its own
+	Dice     fault.Dice // its own; they draw to the nanosecond, so that no two clients of a simulation wake at the same time
 	// Punctual: contexts of locks end in time here, since no process or machine stops. So
 	// the client believes in a lock for as long as it has waited on its context.
 	Punctual bool
@@ -77,11 +77,11 @@ type Sink interface {
 func (c *Client) Run(ctx context.Context) {
 	for ctx.Err() == nil {
 		if now := c.Log.Now(); now >= c.RestFrom && now < c.RestTo {
-			Idle(ctx, c.RestTo-now+c.between(0, c.TTL/20))
+			Idle(ctx, c.RestTo-now+c.Dice.Between(0, c.TTL/20))
 			continue
 		}
 		c.round(ctx)
-		Idle(ctx, c.between(c.TTL/200, c.TTL/20))
+		Idle(ctx, c.Dice.Between(c.TTL/200, c.TTL/20))
 	}
 }
 
@@ -125,39 +125,39 @@ func (c *Client) round(ctx context.Context) {
 }
 
 func (c *Client) draw() want {
-	w := want{name: pick(c, c.Names...), kind: c.Kind}
+	w := want{name: fault.Pick(c.Dice, c.Names...), kind: c.Kind}
 	if w.kind == Any { // permits have plans of their own
-		w.kind = pick(c, Contend, Contend, Contend, Modify, Renew, Share, Share, Once)
+		w.kind = fault.Pick(c.Dice, Contend, Contend, Contend, Modify, Renew, Share, Share, Once)
 	}
-	w.hold = c.between(c.TTL/500, c.TTL/25)
+	w.hold = c.Dice.Between(c.TTL/500, c.TTL/25)
 	switch w.kind {
 	case Contend:
-		switch c.Rand.IntN(6) {
+		switch c.Dice.IntN(6) {
 		case 0: // if its holder lives on what a minority renews, this is who gets the lock beside it
 			w.name += "/long"
 		case 1, 2, 3: // if who modifies is late, this is whose update is lost
 			w.modify = true
 		}
 	case Modify: // now and then the work takes longer than the lease
-		w.hold, w.Lease, w.modify = c.between(c.TTL/10, c.TTL*23/20), c.TTL, true
+		w.hold, w.Lease, w.modify = c.Dice.Between(c.TTL/10, c.TTL*23/20), c.TTL, true
 	case Renew: // a name of their own, or nobody else would ever get it
-		w.name, w.hold = w.name+"/long", c.between(c.TTL, c.TTL*4)
+		w.name, w.hold = w.name+"/long", c.Dice.Between(c.TTL, c.TTL*4)
 	case Once:
 		w.Try, w.modify = !c.oneIn(4), c.oneIn(2)
 	case Share:
-		w.Mode = pick(c, history.Exclusive, history.Shared, history.Shared, history.Shared)
+		w.Mode = fault.Pick(c.Dice, history.Exclusive, history.Shared, history.Shared, history.Shared)
 	case Permit:
 		w.name, w.Mode, w.Permits, w.Try = Semaphore(w.name), history.Permit, Permits, c.oneIn(4)
 	case Set:
 		names := slices.Clone(c.Names)
-		c.Rand.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
+		c.Dice.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
 		if len(names) > 1 {
 			w.name, w.With, w.Try = names[0], names[1:2], c.oneIn(4)
 		}
 	}
 	if w.kind == Share || w.kind == Permit || w.kind == Set {
-		if w.hold = c.between(c.TTL/500, c.TTL/8); c.oneIn(16) {
-			w.hold = c.between(c.TTL, c.TTL*3/2)
+		if w.hold = c.Dice.Between(c.TTL/500, c.TTL/8); c.oneIn(16) {
+			w.hold = c.Dice.Between(c.TTL, c.TTL*3/2)
 		}
 		w.modify = w.kind == Share && w.Mode == history.Exclusive && c.oneIn(2)
 	}
@@ -167,13 +167,13 @@ func (c *Client) draw() want {
 // vary draws in which way a lock is taken, and with which options.
 func (c *Client) vary(w *want) {
 	w.Try, w.Fair = w.Try || c.oneIn(8), c.oneIn(4)
-	if n := c.Rand.IntN(8); n == 0 && w.Lease == 0 {
-		w.MaxHold = c.between(w.hold/2, 2*w.hold+1)
+	if n := c.Dice.IntN(8); n == 0 && w.Lease == 0 {
+		w.MaxHold = c.Dice.Between(w.hold/2, 2*w.hold+1)
 	} else if n == 1 {
-		w.Lease = c.between(c.TTL/2, c.TTL)
+		w.Lease = c.Dice.Between(c.TTL/2, c.TTL)
 	}
 	if w.Mode == history.Exclusive {
-		w.Way, w.Pause = pick(c, Plain, Do, Nested, Called, Moved), c.between(c.TTL/2000, c.TTL/50)
+		w.Way, w.Pause = fault.Pick(c.Dice, Plain, Do, Nested, Called, Moved), c.Dice.Between(c.TTL/2000, c.TTL/50)
 	}
 }
 
@@ -228,15 +228,7 @@ func (c *Client) bound() (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.Background(), 4*c.TTL)
 }
 
-// between is a random duration, to the nanosecond: in a simulation no two
-// clients shall wake at the same time.
-func (c *Client) between(from, to time.Duration) time.Duration {
-	return from + time.Duration(c.Rand.Int64N(int64(to-from)))
-}
-
-func (c *Client) oneIn(n int) bool { return c.Rand.IntN(n) == 0 }
-
-func pick[T any](c *Client, choices ...T) T { return choices[c.Rand.IntN(len(choices))] }
+func (c *Client) oneIn(n int) bool { return c.Dice.IntN(n) == 0 }
 
 // Idle sleeps for d, or until ctx ends.
 func Idle(ctx context.Context, d time.Duration) {

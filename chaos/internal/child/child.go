@@ -55,6 +55,12 @@ func Start(part string, env ...string) (*Process, error) {
 	return p, nil
 }
 
+// End asks the child to end, and waits for that.
+func (p *Process) End() error {
+	_ = p.Input.Close()
+	return p.Wait()
+}
+
 // Is says whether this process was started for a part, and then tells its parent that it is ready.
 func Is(part string) (Line, bool) {
 	if os.Getenv(partEnv) != part {
