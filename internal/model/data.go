@@ -28,8 +28,8 @@ type entry struct {
 
 // NewData is that of an empty server.
 func NewData() Data {
-	return Data{keys: make(map[string]entry), readers: make(map[string]map[string]int64), counters: make(map[string]uint64), queues: make(map[string]line),
-		ttls: make(map[int64]int64)}
+	return Data{keys: make(map[string]entry), readers: make(map[string]map[string]int64), counters: make(map[string]uint64),
+		queues: make(map[string]line), ttls: make(map[int64]int64)}
 }
 
 // Clone copies it, as a replica does or a file.
@@ -102,21 +102,8 @@ func (s *Server) holder(key string) []any {
 	return []any{s.pttl(key), e.value}
 }
 
-// raise is that of guard.lua.
-func (s *Server) raise(key string, proposal, floor uint64) uint64 {
-	family := node.Family(key)
-	p := max(min(proposal, s.cap()), floor+1, s.Data.counters[family]+1)
-	s.Data.counters[family] = p
-	return p
-}
-
 // atLeast is ZADD with GT, of a counter.
-func (s *Server) atLeast(key string, token uint64) {
-	family := node.Family(key)
-	s.Data.counters[family] = max(s.Data.counters[family], token)
-}
-
-func (s *Server) cap() uint64 { return uint64(s.micros()) + 60e6 }
+func (s *Server) atLeast(key string, token uint64) { s.SetCounter(key, max(s.Counter(key), token)) }
 
 // Put sets a key for a client of another kind, for ever if the TTL is 0.
 func (s *Server) Put(key, value string, ttl time.Duration) {

@@ -119,14 +119,14 @@ func (s *Server) admit(args []any) any {
 		s.Data.began = args[5].(int64)
 		s.Seen.Admissions++
 	}
-	s.identify(lag)
+	s.identify(lag != "")
 	return []any{maxTTL, given(no == nil)}
 }
 
 // identify is that of identify.lua.
-func (s *Server) identify(lag any) {
+func (s *Server) identify(lags bool) {
 	run := s.Run
-	if lag != "" || s.Data.known == (known{"", s.Identity}) { // behind Sentinel
+	if lags || s.Data.known == (known{"", s.Identity}) { // behind Sentinel
 		run = ""
 	}
 	s.Data.known = known{run, s.Identity}
@@ -210,11 +210,7 @@ func (s *Server) vouch(rules *node.Rules, req *node.Request) any {
 		return no
 	}
 	s.Data.epoch = epoch{s.Identity, px(rules.MaxTTL), rules.N, 0, 0, req.Token, true}
-	lag := ""
-	if rules.Lag != 0 {
-		lag = text(px(rules.Lag))
-	}
-	s.identify(lag)
+	s.identify(rules.Lag != 0)
 	return yes
 }
 

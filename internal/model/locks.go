@@ -6,12 +6,14 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// token is a grant: 0 without fencing.
-func (s *Server) token(rules *node.Rules, req *node.Request, floor uint64) any {
+// token is that of a grant, as raise of guard.lua makes it: 0 without fencing.
+func (s *Server) token(rules *node.Rules, req *node.Request, floor uint64) int64 {
 	if !rules.Fencing {
 		return no
 	}
-	return int64(s.raise(req.Key, req.Token, floor))
+	p := max(min(req.Token, uint64(s.micros())+60e6), floor+1, s.Counter(req.Key)+1)
+	s.SetCounter(req.Key, p)
+	return int64(p)
 }
 
 func (s *Server) acquire(rules *node.Rules, req *node.Request) any {
@@ -44,18 +46,15 @@ func (s *Server) acquireAll(rules *node.Rules, req *node.Request) any {
 		if _, found := s.live(want.Key); !found {
 			s.set(want.Key, want.Value, req.TTL)
 		}
+		floor = max(floor, s.Counter(want.Key))
 	}
-	if !rules.Fencing {
-		return int64(0)
-	}
-	p := max(min(req.Token, s.cap()), floor+1)
+	token := s.token(rules, &node.Request{Key: req.All[0].Key, Token: req.Token}, floor)
 	for _, want := range req.All {
-		p = max(p, s.Data.counters[node.Family(want.Key)]+1)
+		if token != 0 {
+			s.atLeast(want.Key, uint64(token))
+		}
 	}
-	for _, want := range req.All {
-		s.atLeast(want.Key, p)
-	}
-	return int64(p)
+	return token
 }
 
 func (s *Server) extend(rules *node.Rules, req *node.Request) any {
@@ -90,7 +89,7 @@ func (s *Server) extend(rules *node.Rules, req *node.Request) any {
 	}
 	if rules.Fencing {
 		if reads && !found { // writers may have come since it got its token
-			s.atLeast(req.Key, s.Data.counters[node.Family(req.Key)]+1)
+			s.atLeast(req.Key, s.Counter(req.Key)+1)
 		}
 		s.atLeast(req.Key, req.Token)
 	}

@@ -121,11 +121,7 @@ func (s *Server) pass(rules *node.Rules, req *node.Request) any {
 	value, ttl, _ := node.ParseWaiter(req.Next)
 	grant := node.Request{Key: req.Key, Value: value, TTL: ttl, Token: req.Token}
 	if not, floor := s.may(rules, &grant); not == nil && s.out(node.QueueKey(req.Key), req.Next) {
-		token := uint64(0)
-		if rules.Fencing {
-			token = s.raise(req.Key, req.Token, floor)
-		}
-		if s.tell(node.Granted, req.Key, value, token, s.nextWriter(req.Key)) {
+		if s.tell(node.Granted, req.Key, value, s.token(rules, req, floor), s.nextWriter(req.Key)) {
 			s.set(req.Key, value, ttl)
 			s.Seen.Passed++
 			return given(mine)
@@ -186,9 +182,9 @@ func (s *Server) wakeIn(queue, key string, slot int) {
 }
 
 // tell sends a message to the Locker of a value.
-func (s *Server) tell(kind node.MessageKind, key, value string, token uint64, next string) bool {
+func (s *Server) tell(kind node.MessageKind, key, value string, token int64, next string) bool {
 	var b strings.Builder
-	for _, part := range []string{text(s.micros()), string(kind), key, value, strconv.FormatUint(token, 10), next} {
+	for _, part := range []string{text(s.micros()), string(kind), key, value, text(token), next} {
 		b.WriteString(strconv.Itoa(len(part)))
 		b.WriteByte(':')
 		b.WriteString(part)

@@ -63,7 +63,7 @@ func (s *Server) share(rules *node.Rules, req *node.Request, floor uint64) any {
 		return s.holder(req.Key)
 	}
 	s.join(req.Key, req.Value, px(req.TTL))
-	if counter := s.Data.counters[node.Family(req.Key)]; found && rules.Fencing && counter > floor {
+	if counter := s.Counter(req.Key); found && rules.Fencing && counter > floor {
 		return int64(counter)
 	}
 	return s.token(rules, req, floor)

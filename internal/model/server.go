@@ -28,23 +28,11 @@ type Server struct {
 // Seen counts what a server has been through.
 type Seen struct {
 	Scripts    int // that it has run
-	Requests   int // that it has answered
 	Admissions int // quarantines that began
 	Quarantine int // votes withheld because of one
 	Repaired   int // values that were set again (R12)
 	Passed     int // keys that went to who waited for them (R13)
 	Unknown    int // scripts that it did not know any more
-}
-
-// Add takes in what another server has seen.
-func (s *Seen) Add(o Seen) {
-	s.Scripts += o.Scripts
-	s.Requests += o.Requests
-	s.Admissions += o.Admissions
-	s.Quarantine += o.Quarantine
-	s.Repaired += o.Repaired
-	s.Passed += o.Passed
-	s.Unknown += o.Unknown
 }
 
 // Start begins a new process with the data that is there.
@@ -98,7 +86,6 @@ func (s *Server) eval(words []any) node.Result {
 		s.Seen.Unknown++
 		return node.Result{Err: serverError("NOSCRIPT No matching script. Please use EVAL.")}
 	}
-	s.Seen.Requests += len(c.Requests)
 	answers := make([]any, len(c.Requests))
 	for i := range c.Requests {
 		answers[i] = s.Answer(&c.Rules, &c.Requests[i])
