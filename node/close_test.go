@@ -87,42 +87,6 @@ func TestCloseUnderLoad(t *testing.T) {
 	want(t, "no goroutine is left", eventually(func() bool { return goroutines() == 0 }), true)
 }
 
-// written sends a release, and asks for it before the worker has had its turn.
-func (s *subject) written(value, after string) {
-	s.t.Helper()
-	s.try("& release k " + value)
-	s.do("written " + value + " -> after=" + after)
-}
-
-// Written waits for what can leave without the server's help, and for no more.
-func TestWritten(t *testing.T) {
-	t.Parallel()
-	simulated(t, func(s *subject) {
-		s.do("written mine -> after=0")
-		s.do("acquire k mine -> granted")
-		s.do("written mine -> after=0")
-		s.do("writes 10ms")
-		s.do("delay 2ms")
-		s.written("mine", "10ms")
-		s.written("queued", "0")
-		s.do("await")
-		s.do("& release k mine")
-		s.do("written another -> after=0")
-		s.do("await")
-		s.do("writes 1s") // a connection that takes nothing
-		s.written("mine", "100ms")
-		s.do("writes 0")
-		s.do("sleep 1s")
-
-		s.of(struct{ redis.UniversalClient }{s.program}, "").do("acquire k2 mine -> granted")
-		s.written("mine", "4ms") // a client that does not tell: until the answer
-
-		s.do("delay 20ms")
-		s.another("guard").written("mine", "100ms") // not for all steps of a new connection
-		s.do("await")
-	})
-}
-
 // After a batch that failed without a write, the set-up of a connection does not pass for a release.
 func TestWrittenAfterAnUnwrittenBatch(t *testing.T) {
 	t.Parallel()
@@ -136,7 +100,7 @@ func TestWrittenAfterAnUnwrittenBatch(t *testing.T) {
 		s.do("acquire k mine -> granted")
 		s.do(`extend k mine -> unknown error "refused by a hook"`)
 		s.do("writes 1ms")
-		s.written("mine", "1ms..100ms")
+		s.do("unlock k mine -> after=1ms..100ms")
 		s.do("GET k -> nil")
 	})
 }

@@ -9,6 +9,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/auth"
+
+	"github.com/quorumlock/redlock/redlocktest"
 )
 
 // What a node may do with the program's client, and what not.
@@ -59,6 +61,8 @@ func TestClientIsLeftAlone(t *testing.T) {
 		s.do("1000x & acquire k $new -> refused holder=mine")
 		s.do("await")
 		want(s.t, "connections", s.client.(*goRedis).own.PoolStats().TotalConns, 1)
+		s.do("3x check -> none")
+		want(s.t, "one more for all checks", s.client.(*goRedis).own.PoolStats().TotalConns <= 2, true)
 		want(s.t, "connections of the program", s.program.PoolStats().TotalConns, 0)
 		taken := s.program.Conn()
 		defer taken.Close()
@@ -181,7 +185,7 @@ func TestNewPasswordReachesTheConnection(t *testing.T) {
 		func(o *redis.Options) { o.CredentialsProvider = p.ask },
 	} {
 		p.change("one")
-		s := process(t).another("", use)
+		s := process(t, redlocktest.Args("--requirepass", "secret")).another("", use) // so that it must log in
 		s.do("ACL SETUSER app on >one >two ~* &* +@all")
 		s.do("2x acquire k mine -> granted")
 		s.do("CONFIG RESETSTAT")

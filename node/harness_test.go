@@ -58,13 +58,14 @@ type stage struct {
 	options   []redlocktest.Option
 	began     time.Time
 	list      *Peers
-	nodes     int      // how many were made
-	at        string   // the place in a transcript
-	i         int      // counts the repetitions of a line
-	token     uint64   // the last one that a node has answered
-	cursor    string   // of the last survey
-	batch     []*call  // requests that wait for the rest of their batch
-	open      []func() // each waits for a reply, and checks it
+	named     map[string]*subject // the nodes of a transcript
+	nodes     int                 // how many were made
+	at        string              // the place in a transcript
+	i         int                 // counts the repetitions of a line
+	token     uint64              // the last one that a node has answered
+	cursor    string              // of the last survey
+	batch     []*call             // requests that wait for the rest of their batch
+	open      []func()            // each waits for a reply, and checks it
 }
 
 // subject is a node that is tested, with all around it. Tests speak to it in the notation
@@ -118,13 +119,21 @@ func (s *subject) another(settings string, changes ...func(*redis.Options)) *sub
 	n := &subject{stage: s.stage, server: s.server}
 	n.lead(s)
 	o := &redis.Options{Addr: s.server.Addr(), Dialer: n.wire.dial}
-	s.set(split(settings), map[string]any{"user": &o.Username, "password": &o.Password, "db": &o.DB, "name": &o.ClientName})
+	var wrap string
+	rest := s.set(split(settings), map[string]any{
+		"user": &o.Username, "password": &o.Password, "db": &o.DB, "name": &o.ClientName, "wrap": &wrap,
+	})
 	for _, change := range changes {
 		change(o)
 	}
 	n.program = redis.NewClient(o)
 	s.t.Cleanup(func() { _ = n.program.Close() })
-	return n.of(n.program, settings)
+	return n.of(map[string]redis.UniversalClient{
+		"":          n.program,
+		"client":    struct{ *redis.Client }{n.program},
+		"interface": struct{ redis.UniversalClient }{n.program},
+		"twice":     &struct{ redis.UniversalClient }{struct{ *redis.Client }{n.program}},
+	}[wrap], strings.Join(rest, " "))
 }
 
 // of replaces the node by one of this client.
@@ -136,10 +145,11 @@ func (s *subject) of(client redis.UniversalClient, settings string) *subject {
 		o.Timeout = exact
 	}
 	var peer, watching bool
-	s.set(split(settings), map[string]any{
+	unknown := s.set(split(settings), map[string]any{
 		"timeout": &o.Timeout, "guard": &o.Guard, "fencing": &o.Fencing, "maxttl": &o.MaxTTL, "least": &o.MinQuarantine,
 		"n": &o.N, "lag": &o.Lag, "peer": &peer, "watching": &watching,
 	})
+	want(s.t, s.at+"unknown settings", strings.Join(unknown, " "), "")
 	if peer {
 		o.Peers = s.list
 	}

@@ -45,7 +45,7 @@ func TestWhichClientsListen(t *testing.T) {
 		cluster := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{s.server.Addr()}, Dialer: s.wire.dial})
 		defer cluster.Close() // otherwise the garbage collector does, outside the bubble
 		s.of(cluster, "").do("listen -> deaf")
-		s.of(struct{ redis.UniversalClient }{s.program}, "").do("listen -> deaf")
+		s.another("wrap=interface").do("listen -> deaf")
 	})
 }
 

@@ -49,6 +49,8 @@ func (s *subject) expand(line string) string {
 			return newValue()
 		case name == "id":
 			return s.info("replication", "master_replid")
+		case name == "name":
+			return s.Addr()
 		case name == "op":
 			return opNames[s.i%int(Force+1)]
 		case inMillis:

@@ -48,6 +48,9 @@ func TestParseCommand(t *testing.T) {
 			roundTrip(t, rules, requests, false, c.values)
 		}
 	}
+	c, _ := ParseCommand([]any{"evalsha", operations[Inspect].hash, 1, 7})
+	want(t, "a key that is a number", c.Requests[0].Key, "7")
+	want(t, "a TTL is rounded up, even by a ns", millis(time.Minute+1), 60_001)
 	acquire := "evalsha " + operations[Acquire].hash
 	for _, line := range []string{"get k", "evalsha 0 1 k v", acquire + " x k v", acquire + " 9223372036854775807 k v"} {
 		_, _, ok := Recognise(split(line))

@@ -3,45 +3,21 @@ package node
 import (
 	"context"
 	"crypto/x509"
-	"fmt"
+	"errors"
 	"net"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 )
 
-// R8: each server has one vote, wherever addresses lead to.
-
-// duplicate is the reply of a node whose server another one has.
-func (s *subject) duplicate() string {
-	return fmt.Sprintf(` -> unknown duplicate permanent unsent %q "run_id"`, s.Addr())
-}
+// R8: each server has one vote, wherever addresses lead to. See also testdata/peers.txt.
 
 // pair runs f on two nodes of one fleet, each with a server of its own.
 func pair(t *testing.T, f func(a, b *subject)) {
 	t.Helper()
 	simulated(t, func(s *subject) { f(s.another("peer"), s.beside("peer")) })
-}
-
-func TestDuplicateNode(t *testing.T) {
-	t.Parallel()
-	onBoth(t, func(s *subject) {
-		one, checked, asked := s.another("peer"), s.another("peer"), s.another("peer")
-		one.do("check -> none")
-		checked.do(`check -> duplicate "run_id"`)
-		one.do("acquire k mine -> granted")
-		for _, other := range []*subject{checked, asked} {
-			other.do("acquire k mine" + other.duplicate())
-			other.do("state -> down")
-			other.do("sleep 150ms") // the probe refuses it too
-			other.do("acquire k mine" + other.duplicate())
-		}
-		one.do("release k mine -> granted")
-
-		asked.lead(s.beside(""))
-		asked.do("until acquire k mine -> granted")
-	})
 }
 
 // A node that was down at the start comes back, and is a server that is listed already. An
@@ -61,6 +37,8 @@ func TestLaterFaultsAreToldOnce(t *testing.T) {
 			}
 		})
 		late.do("3x acquire k mine -> unknown error unsent")
+		got, _ := late.try("acquire k mine")
+		want(a.t, "it wraps the cause", errors.Is(got.err, syscall.ECONNREFUSED), true)
 		late.do("sleep 5s")
 		late.do(`told -> error "refused"`)
 		late.lead(a)
@@ -80,136 +58,6 @@ func TestRestartIsNoDuplicate(t *testing.T) {
 			n.do("sleep 6s")
 		}
 		want(a.t, "few servers are known", len(a.list.bindings) <= 3, true) // the last one that was left may be among them
-	})
-}
-
-// Two masters exchange their addresses. Each goes on to vote, for the other node, but not
-// in a round in which it has voted.
-func TestExchangedAddresses(t *testing.T) {
-	t.Parallel()
-	pair(t, func(a, b *subject) {
-		both := func(line string) {
-			a.do(line)
-			b.do(line)
-		}
-		both("acquire k mine -> granted")
-		was := a.Server() + " " + b.Server()
-		a.lead(b)
-		b.lead(a)
-		both("reset")
-		both("acquire k mine -> unknown error") // they notice that their connections are broken
-		both(`acquire k mine -> unknown error unsent "may have its vote soon"`)
-		b.do("until acquire k mine -> granted")
-		b.do("mark -> refused now=T+200ms..T+1200ms")
-		a.do("sleep 1s")
-		both("acquire k mine -> granted")
-		want(a.t, "servers", b.Server()+" "+a.Server(), was)
-	})
-}
-
-// After a restart, a name leads for a moment to the server of another one. That one gets
-// its server back, though the connection there is sound.
-func TestNameThatWasStale(t *testing.T) {
-	t.Parallel()
-	pair(t, func(a, b *subject) {
-		b.lead(a)
-		b.do("acquire $new mine -> granted")
-		b.lead(b)
-		a.do("acquire $new mine" + a.duplicate())
-		for range 5 {
-			b.do("acquire $new mine -> granted")
-			b.do("sleep 1s")
-		}
-		a.do("acquire $new mine -> granted")
-	})
-}
-
-// A request may wait in a queue for long. A server that has voted on it for one node must not do so
-// for another, whose address leads there by then.
-func TestServerChangesItsNodeDuringARound(t *testing.T) {
-	t.Parallel()
-	pair(t, func(a, b *subject) {
-		a.do("acquire warm x -> granted")
-		a.do("delay 20ms")
-		a.do("2560x & release other $new ttl=0")
-		a.do(`& acquire k mine -> unknown error "the server has changed"`)
-		b.do("acquire k mine -> granted")
-		b.do("close")
-		a.do("sleep 401ms")
-		a.lead(b)
-		a.do("reset")
-		a.do("await")
-		a.do("until acquire later v -> granted")
-	})
-}
-
-// A wrapper is used as it is, with connections of its own. The node finds out when these
-// lead elsewhere, before it believes a vote.
-func TestWrapperThatMoves(t *testing.T) {
-	t.Parallel()
-	type client = redis.UniversalClient
-	for _, wrap := range []func(*redis.Client) client{
-		func(c *redis.Client) client { return struct{ *redis.Client }{c} },
-		func(c *redis.Client) client { return struct{ redis.UniversalClient }{c} },
-		func(c *redis.Client) client { return &struct{ redis.UniversalClient }{struct{ *redis.Client }{c}} },
-	} {
-		pair(t, func(a, b *subject) {
-			a.of(wrap(a.program), "peer").do("acquire k mine -> granted")
-			b.of(wrap(b.program), "peer").do("acquire k mine -> granted")
-			a.lead(b)
-			a.do("reset")
-			a.do(`acquire k mine -> unknown error "another server answers"`)
-			a.do("5x acquire k mine" + a.duplicate())
-			b.do("acquire k mine -> granted")
-			a.lead(a)
-			b.do("reset")
-			a.do("until acquire k mine -> granted")
-		})
-	}
-}
-
-// One address leads to several masters. Clients that list it would not exclude each other.
-func TestAddressOfSeveralMasters(t *testing.T) {
-	t.Parallel()
-	for _, settings := range []string{"", "guard"} {
-		for _, byChance := range []bool{false, true} {
-			simulated(t, func(s *subject) {
-				a, b, c := s.another(settings), s.beside("guard"), s.beside("")
-				b.do("vouch -> granted")
-				a.lead(a, b, c)
-				if byChance { // it is found when the connection is made anew
-					a.lead(c, c, a, b, b, b, a, a, c, a, b)
-					a.do("check -> none")
-					c.do("reset")
-					a.do("acquire k mine -> unknown error")
-				} else {
-					a.do(`check -> config "several masters"`)
-				}
-				for range 30 {
-					a.do(`acquire k mine -> unknown config permanent unsent "several masters"`)
-					a.do("sleep 1s")
-				}
-				a.lead(b)
-				a.do("sleep 22s")
-				a.do("acquire k mine -> granted")
-			})
-		}
-	}
-}
-
-// A master that is replaced is still one: a virtual address may go and come back.
-func TestAddressThatMoves(t *testing.T) {
-	t.Parallel()
-	simulated(t, func(s *subject) {
-		at := s
-		for _, to := range []*subject{s, s.beside(""), s, s.beside(""), s} {
-			s.lead(to)
-			at.do("reset")
-			s.do("acquire $new mine")
-			s.do("sleep 1s")
-			s.do("acquire $new mine -> granted")
-			at = to
-		}
 	})
 }
 

@@ -13,53 +13,6 @@ import (
 
 // R7: time-outs, and nodes that are left out. See also testdata/timeouts.txt and health.txt.
 
-// silences are how each begins and ends.
-var silences = map[string]string{"pause": "continue", "cut": "mend", "delay 1m": "delay 0"}
-
-// Requests end exactly at the node timeout, whatever the client's options say. Here these
-// are the defaults of go-redis, with seconds of ReadTimeout and three retries.
-func TestSilentNode(t *testing.T) {
-	t.Parallel()
-	for begin, end := range silences {
-		simulated(t, func(s *subject) {
-			for _, op := range opNames[:Force+1] {
-				s := s.another("")
-				for _, unsent := range []string{"unsent?", ""} { // the second time it has a connection
-					s.do(begin)
-					s.do(op + " k mine -> unknown timeout after=100ms " + unsent)
-					s.do(end)
-					s.do("acquire $new mine -> granted after=0")
-				}
-			}
-		})
-	}
-}
-
-// A silent node costs its timeout three times, and then nothing until a probe finds it again.
-func TestBreaker(t *testing.T) {
-	t.Parallel()
-	for begin, end := range silences {
-		simulated(t, func(s *subject) {
-			s.do("acquire k mine -> granted")
-			s.do(begin)
-			for range tripAt {
-				s.do("told -> none")
-				s.do("state -> up owing?")
-				s.do("acquire k $new -> unknown timeout unsent? after=100ms")
-			}
-			s.do(`7x $op k $new ttl=1s -> unknown timeout unsent after=0 "left out since ` + time.Now().Format("15:04:05.000") + `"`)
-			s.do("told -> timeout")
-			s.do("sleep 20s")
-			s.do("state -> down owing")
-			s.do("told -> none")
-			s.do(end)
-			s.do("sleep 1100ms")
-			s.do("told -> votes")
-			s.do("acquire k2 mine -> granted after=0")
-		})
-	}
-}
-
 func TestPausesBetweenProbes(t *testing.T) {
 	t.Parallel()
 	simulated(t, func(s *subject) {

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -17,7 +18,8 @@ type step struct{ at, line string }
 
 type scenario struct {
 	title string
-	on    []string // the words of its line "on …"
+	on    []string   // the words of its line "on …"
+	each  [][]string // the words of its lines "each …"
 	steps []step
 }
 
@@ -30,7 +32,7 @@ func TestTranscripts(t *testing.T) {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
 			t.Parallel()
 			for _, sc := range readTranscript(t, file) {
-				t.Run(sc.title, sc.run)
+				t.Run(sc.title, sc.vary)
 			}
 		})
 	}
@@ -44,18 +46,38 @@ func readTranscript(t *testing.T, file string) []scenario {
 	all := []scenario{{}} // the first has the lines that all others begin with
 	for i, line := range strings.Split(string(text), "\n") {
 		line = strings.TrimSpace(comment.ReplaceAllString(line, ""))
+		sc := &all[len(all)-1]
 		switch first, rest, _ := strings.Cut(line, " "); first {
 		case "":
 		case "==":
-			all = append(all, scenario{rest, all[0].on, slices.Clone(all[0].steps)})
+			all = append(all, scenario{rest, all[0].on, nil, slices.Clone(all[0].steps)})
 		case "on":
-			all[len(all)-1].on = split(rest)
+			sc.on = split(rest)
+		case "each":
+			sc.each = append(sc.each, split(rest))
 		default:
-			sc := &all[len(all)-1]
 			sc.steps = append(sc.steps, step{fmt.Sprintf("%s:%d: ", file, i+1), line})
 		}
 	}
 	return all[1:]
+}
+
+// vary runs the scenario with all combinations of the values in its lines "each".
+func (sc scenario) vary(t *testing.T) {
+	if len(sc.each) == 0 {
+		sc.run(t)
+		return
+	}
+	names := strings.Split(sc.each[0][0], "|")
+	for _, values := range sc.each[0][1:] {
+		one := scenario{sc.title, sc.on, sc.each[1:], slices.Clone(sc.steps)}
+		for i, value := range strings.Split(unquote(values), "|") {
+			for j, step := range one.steps {
+				one.steps[j].line = strings.ReplaceAll(step.line, "<"+names[i]+">", value)
+			}
+		}
+		t.Run(unquote(values), one.vary)
+	}
 }
 
 func (sc scenario) run(t *testing.T) {
@@ -81,21 +103,25 @@ func (sc scenario) run(t *testing.T) {
 }
 
 func (sc scenario) play(s *subject) {
-	nodes := map[string]*subject{"": s}
+	s.named = map[string]*subject{"": s}
 	for _, step := range sc.steps {
-		name, line, _ := strings.Cut(step.line, " ")
-		if !strings.HasSuffix(name, ":") {
+		first, line, _ := strings.Cut(step.line, " ")
+		name, named := strings.CutSuffix(first, ":")
+		if !named {
 			name, line = "", step.line
 		}
 		s.at = step.at
-		if settings, ok := strings.CutPrefix(line, "node"); ok {
-			nodes[name] = s.another(settings)
-		} else {
-			nodes[name].do(line)
+		switch verb, settings, _ := strings.Cut(line, " "); verb {
+		case "node":
+			s.named[name] = cmp.Or(s.named[name], s).another(settings)
+		case "server":
+			s.named[name] = s.beside(settings)
+		default:
+			s.named[name].do(line)
 		}
 	}
 	s.await()
 	if !strings.HasPrefix(sc.steps[len(sc.steps)-1].line, "state") {
-		nodes[""].do("state -> up")
+		s.named[""].do("state -> up")
 	}
 }

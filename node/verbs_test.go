@@ -137,15 +137,29 @@ func (s *subject) act(verb string, args []string) bool {
 		"sleep":    func() { time.Sleep(s.span(arg)) },
 		"flush":    func() { s.Flush(s.t.Context()) },
 		"written":  func() { s.Written(arg) },
+		"follow":   func() { s.follow(s.named[arg]) },
+		"stuck":    func() { s.locked(func() { s.stuck = int(s.sum(arg)) }) },
+		"tear":     func() { s.wire.tear.Store(new(fmt.Sprint("eval\r\n$", len(operationOf(arg).source)))) },
 		"unlisten": func() { s.unlisten() },
 		"clock":    func() { s.setClock(s.span(arg)) },
 		"age": func() {
 			s.setClock(s.span(arg))
 			s.command("ZINCRBY", CountersKey, s.span(arg).Milliseconds(), "began")
 		},
+		"unlock": func() { // Written is asked before the worker has had its turn
+			s.try("& release " + arg)
+			s.Written(args[1])
+		},
+		"lead": func() {
+			var to []*subject
+			for _, name := range args {
+				to = append(to, s.named[name])
+			}
+			s.lead(to...)
+		},
 		"load": func() {
 			for _, name := range args {
-				s.command("SCRIPT", "LOAD", operations[slices.Index(opNames, name)].source)
+				s.command("SCRIPT", "LOAD", operationOf(name).source)
 			}
 		},
 	}[verb]
@@ -154,6 +168,8 @@ func (s *subject) act(verb string, args []string) bool {
 	}
 	return f != nil
 }
+
+func operationOf(name string) operation { return operations[slices.Index(opNames, name)] }
 
 // pause returns when the server has stopped, since a signal takes some time.
 func (s *subject) pause() {
@@ -221,13 +237,15 @@ func (s *subject) lookAtNode(verb, arg string) (o outcome) {
 			o.numbers = numbers{"releases": int64(len(s.pending)), "acquires": int64(len(s.acquires)), "queued": int64(len(s.queue)),
 				"stuck": int64(s.stuck), "maxttl": s.MaxTTL().Microseconds()}
 		})
+	case "speaks":
+		o.add(s.Server() == s.named[arg].info("server", "run_id")+"/0", "yes")
 	case "told":
 		for _, err := range s.told.drain() {
 			o.fail(err)
 			o.add(err == nil, "votes")
 		}
 	case "wire":
-		op := operations[slices.Index(opNames, arg)]
+		op := operationOf(arg)
 		var times []time.Time
 		for _, w := range s.wire.writes.drain() {
 			for range strings.Count(w.data, op.hash) + strings.Count(w.data, op.source) {

@@ -126,61 +126,6 @@ func TestBatchWithHalfTheScripts(t *testing.T) {
 	}
 }
 
-// The second try of a batch breaks off between an acquire and its release. The first try
-// has executed both. The release does not count as done.
-func TestRerunBreaksOff(t *testing.T) {
-	t.Parallel()
-	simulated(t, func(s *subject) {
-		s.do("load acquire")
-		s.do("release warm x -> refused") // from now on it is sent by its hash
-		s.wire.tear.Store(new(fmt.Sprint("eval\r\n$", len(operations[Release].source))))
-		s.do("+ inspect elsewhere")
-		s.do("+ acquire k mine")
-		s.do("release k mine -> unknown error")
-		s.do("GET k -> mine")
-		s.do("sleep 5s")
-		s.do("GET k -> nil")
-		s.do("state -> up")
-	})
-}
-
-// An acquire arrives late, but within its TTL after it was given up. Each of its keys is
-// then deleted within the longest pause.
-func TestLateAcquireIsDeleted(t *testing.T) {
-	t.Parallel()
-	simulated(t, func(s *subject) {
-		for _, lands := range []string{"0", "100ms", "300ms", "1s", "3s", "7s", "9999ms"} {
-			for request, keys := range map[string]int{"acquire k0 k0-us": 1, "acquireall k0,k1,k2 us": 3} {
-				s.do("inspect k -> refused") // it connects, or the acquire would not be sent
-				s.do("cut")
-				s.do(request + " ttl=10s -> unknown timeout")
-				s.do("mend")
-				s.do(fmt.Sprint(keys, "x release k$i k$i-us ttl=10s -> refused"))
-				s.do("sleep " + lands)
-				s.do(fmt.Sprint(keys, "x SET k$i k$i-us"))
-				s.do("sleep 2s")
-				s.do("DBSIZE -> 0")
-				s.do("sleep 20s")
-				s.do("state -> up")
-			}
-		}
-	})
-}
-
-// The release was never sent, so it did not delete the key. If the first try finds
-// nothing, the lock was gone before.
-func TestReleaseThatWasNotSent(t *testing.T) {
-	t.Parallel()
-	simulated(t, func(s *subject) {
-		s.do("acquire k mine -> granted")
-		s.locked(func() { s.stuck = maxStuck + 1 }) // there is no free worker, as with a client that hangs
-		s.do("release k mine -> unknown timeout unsent")
-		s.locked(func() { s.stuck = 0 })
-		s.do("DEL k") // it expires
-		s.do("release k mine -> refused")
-	})
-}
-
 // However long the queue, each request has one answer, and no key outlives its release.
 func TestCrowdUnderFaults(t *testing.T) {
 	t.Parallel()

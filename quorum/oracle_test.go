@@ -26,20 +26,12 @@ var (
 // tally counts the votes of a round by kind.
 type tally struct{ granted, refused, unknown, pending int }
 
-func count(votes []quorum.Vote) (t tally) {
+func count(votes []quorum.Vote) tally {
+	var n [4]int
 	for _, v := range votes {
-		switch v {
-		case quorum.Granted:
-			t.granted++
-		case quorum.Refused:
-			t.refused++
-		case quorum.Unknown:
-			t.unknown++
-		default:
-			t.pending++
-		}
+		n[v]++
 	}
-	return t
+	return tally{n[quorum.Granted], n[quorum.Refused], n[quorum.Unknown], n[quorum.Pending]}
 }
 
 // wins is the definition of a majority: more votes than all the others together.
