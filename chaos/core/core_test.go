@@ -2,35 +2,14 @@ package core
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// All rounds are played, and they come to all that they can. (Package chaos plays five nodes.)
-func TestExhaust(t *testing.T) {
-	rounds := 0
-	for n, orders := 1, 1; n <= 4; n++ {
-		orders *= 3 * n
-		rounds += orders * (n + 1) * (n + 2)
-	}
-	r := Exhaust(4)
-	if r.Wrong != nil || r.Rounds != rounds || slices.Min(r.Outcomes[quorum.Won:]) < rounds/200 || r.Again < rounds/10 {
-		t.Errorf("%+v, want %d rounds", r, rounds)
-	}
-}
-
-// The same seed gives the same, another gives another.
-func TestRandom(t *testing.T) {
-	r := Random(1, 50_000)
-	if r.Wrong != nil || slices.Min(r.Outcomes[quorum.Won:]) == 0 || r != Random(1, 50_000) || Random(2, 100) == Random(1, 100) {
-		t.Errorf("%+v", r)
-	}
-}
-
-// The oracle finds flaws, and shows the round.
+// The oracle finds flaws, and shows the round. That it finds none in package quorum is tested there.
 func TestFlaws(t *testing.T) {
 	after := func(change func(a *attempt, e event, s *quorum.Step)) func(*attempt, event) quorum.Step {
 		return func(a *attempt, e event) quorum.Step {
@@ -40,7 +19,7 @@ func TestFlaws(t *testing.T) {
 		}
 	}
 	for why, flaw := range map[string]func(*attempt, event) quorum.Step{
-		"outcome": func(a *attempt, e event) quorum.Step { // a minority wins: who does not answer counts
+		"outcome|the vote of": func(a *attempt, e event) quorum.Step { // a minority wins: who does not answer counts
 			if e.vote == quorum.Unknown {
 				e.vote = quorum.Granted
 			}
@@ -67,7 +46,7 @@ func TestFlaws(t *testing.T) {
 		all.step, some.step = flaw, flaw
 		all.exhaust(3, nil, times[1:3])
 		for _, r := range []Result{all.Result, some.random(1, 5000)} {
-			if text := fmt.Sprint(r.Wrong); !strings.Contains(text, "nodes:\n\t") || !strings.Contains(text, why) {
+			if text := fmt.Sprint(r.Wrong); !regexp.MustCompile("(?s)nodes:\n\t.*(" + why + ")").MatchString(text) {
 				t.Errorf("%q was not found in %d rounds: %v", why, r.Rounds, r.Wrong)
 			}
 		}

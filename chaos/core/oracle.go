@@ -1,6 +1,8 @@
 package core
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -62,21 +64,35 @@ func (w *witness) watch(events []event) error {
 	}
 	for _, e := range events {
 		w.seen++
-		if err := w.judge(e, w.step(a, e)); err != nil {
+		if e != leave && w.changes(event{e.node, quorum.Pending, e.now}) {
+			return errors.New("it was changed by what is no vote")
+		}
+		if err := cmp.Or(w.judge(e, w.step(a, e)), a.split); err != nil {
 			return err
+		}
+		for _, v := range answers {
+			if e != leave {
+				e.vote = v
+			}
+			if w.changes(e) {
+				return fmt.Errorf("it was changed by a repetition: %v", e)
+			}
 		}
 	}
 	for i, n := range w.nodes {
 		if !n.clean && w.outcome != quorum.Won {
 			return fmt.Errorf("node %d may hold the value for ever", i+1)
 		}
-		for v := range quorum.Unknown + 1 {
-			if s := w.step(a, event{i, v, t0}); s.Decided || len(s.Release) > 0 || a.Outcome() != w.outcome {
-				return fmt.Errorf("node %d votes again, %v: %+v, %v", i+1, v, s, a.Outcome())
-			}
+		if a.Vote(i) != n.vote {
+			return fmt.Errorf("the vote of node %d is said to be %v", i+1, a.Vote(i))
 		}
 	}
-	return nil
+	return a.split
+}
+
+func (w *witness) changes(e event) bool {
+	s := w.step(w.attempt, e)
+	return s.Decided || len(s.Release) > 0 || w.attempt.Outcome() != w.outcome
 }
 
 // verdict is what the round must have come to with an event.
@@ -87,15 +103,22 @@ func (w *witness) verdict(e event) quorum.Outcome {
 	}
 	willing := t // had those that refused granted
 	willing[quorum.Granted], willing[quorum.Refused] = t[quorum.Granted]+t[quorum.Refused], 0
+	silent := t // had those that said nothing granted
+	silent[quorum.Granted], silent[quorum.Unknown] = t[quorum.Granted]+t[quorum.Unknown], 0
+	lost := !w.oracle.wins(t).some
 	switch {
 	case e == leave && w.outcome <= quorum.Won:
 		return quorum.Abandoned
 	case w.outcome != quorum.Undecided:
 		return w.outcome
-	case !w.oracle.wins(willing).some:
-		return quorum.NoQuorum
-	case !w.oracle.wins(t).some:
+	case lost && w.certain && !w.oracle.wins(silent).some: // no majority can have the value
 		return quorum.Held
+	case lost && w.certain && w.oracle.wins(silent).all: // one may have it, whatever is still to come
+		return quorum.NoQuorum
+	case lost && !w.certain && w.oracle.wins(willing).some:
+		return quorum.Held
+	case lost && !w.certain:
+		return quorum.NoQuorum
 	case !e.now.Before(until):
 		return quorum.Late
 	case w.oracle.wins(t).all:
