@@ -3,6 +3,9 @@ package controls
 import (
 	"encoding/json"
 	"fmt"
+	"go/ast"
+	"go/parser"
+	"go/token"
 	"maps"
 	"os"
 	"path"
@@ -47,7 +50,6 @@ func overlay(module, dir string, controls []Control) (string, error) {
 		}
 	}
 	texts := map[string]string{}
-	folders := map[string]bool{}
 	var scripts strings.Builder // what each control has in the place of a script
 	for _, file := range slices.Sorted(maps.Keys(versions)) {
 		if path.Ext(file) == ".lua" {
@@ -60,10 +62,7 @@ func overlay(module, dir string, controls []Control) (string, error) {
 		if texts[file], err = beside(filepath.Join(module, file), versions[file]); err != nil {
 			return "", err
 		}
-		folders[path.Dir(file)] = true
-	}
-	for folder := range folders {
-		texts[folder+"/0_controls.go"] = fmt.Sprintf(added, path.Base(folder), Env)
+		texts[path.Dir(file)+"/0_controls.go"] = fmt.Sprintf(added, path.Base(path.Dir(file)), Env)
 	}
 	reads, err := os.ReadFile(filepath.Join(module, "node", "scripts.go"))
 	if err != nil {
@@ -93,12 +92,77 @@ func overlay(module, dir string, controls []Control) (string, error) {
 	return at, os.WriteFile(at, list, 0o600)
 }
 
+// version is a file as a control would have it.
+type version struct{ control, text string }
+
+// beside puts all versions of a Go file beside its own text. A function that
+// differs has all of its bodies, and asks which control is on:
+//
+//	func Majority(n int) int {if broken("half is enough") { return n / 2 } else { return n/2 + 1 }}
+func beside(file string, versions []version) (string, error) {
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return "", err
+	}
+	own, err := split(file, string(text))
+	if err != nil {
+		return "", err
+	}
+	parts, others := slices.Clone(own), map[int]string{} // by part
+	for _, v := range versions {
+		its, err := split(file, v.text)
+		if err != nil {
+			return "", fmt.Errorf("control %q: %w", v.control, err)
+		}
+		for i, part := range its {
+			switch {
+			case len(its) == len(own) && part == own[i]:
+			case i == 0 && parts[0] == own[0]: // one control may add imports
+				parts[0] = part
+			case len(its) != len(own) || i%2 == 0:
+				return "", fmt.Errorf("control %q changes more of %s than the bodies of functions", v.control, file)
+			default:
+				others[i] += fmt.Sprintf("if broken(%q) /*line control %[1]q:1:1*/%s else ", v.control, part)
+			}
+		}
+	}
+	for i, bodies := range others {
+		line := 1 + strings.Count(strings.Join(own[:i], ""), "\n")
+		parts[i] = fmt.Sprintf("{%s/*line %s:%d:1*/%s}", bodies, file, line, own[i])
+	}
+	return strings.Join(parts, ""), nil
+}
+
+// split cuts Go source into parts. Those at odd places are the bodies of its functions.
+func split(file, text string) (parts []string, err error) {
+	tree, err := parser.ParseFile(token.NewFileSet(), file, text, parser.SkipObjectResolution)
+	if err != nil {
+		return nil, err
+	}
+	var done token.Pos
+	for _, d := range tree.Decls {
+		if fn, ok := d.(*ast.FuncDecl); ok {
+			from, to := fn.Body.Pos()-tree.FileStart, fn.Body.End()-tree.FileStart
+			parts, done = append(parts, text[done:from], text[from:to]), to
+		}
+	}
+	return append(parts, text[done:]), nil
+}
+
 // added is a file for each package that is changed.
 const added = `package %s
 
-import "os"
+import (
+	"os"
+	"time"
+)
 
 var control = os.Getenv(%q)
 
 func broken(name string) bool { return name == control }
+
+func wallStep() time.Duration {
+	step, _ := time.ParseDuration(os.Getenv("REDLOCK_CONTROL_WALL_STEP"))
+	return step
+}
 `

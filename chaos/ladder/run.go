@@ -15,7 +15,6 @@ import (
 	"github.com/quorumlock/redlock/chaos/internal/scene"
 	"github.com/quorumlock/redlock/chaos/report"
 	"github.com/quorumlock/redlock/chaos/workload"
-	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
@@ -67,24 +66,19 @@ func (s schedule) shows(f check.Finding) bool {
 	return f.Kind == check.DoubleGrant && slices.Equal(pair, s.pair)
 }
 
-// perform plays a schedule and judges it by the rules of a lock without tokens: C1, and that its
-// names can be had again. A busy machine gets several tries.
+// perform plays a schedule. If that shows nothing, or not the flaw that it is there for, the machine
+// may be busy: it is played again with twice the TTL, by which all of its times are measured.
 func (r Rung) perform(ctx context.Context, s schedule) (holds int, findings []check.Finding, err error) {
-	records, err := r.once(ctx, s)
-	for try := 1; try < 10 && errors.Is(err, errLate); try++ {
-		records, err = r.once(ctx, s)
+	for ttl := 2 * time.Second; ttl <= 32*time.Second; ttl *= 2 {
+		holds, findings, err = r.once(ctx, s, ttl)
+		if ctx.Err() != nil || err == nil && (r.shownBy != s.name || slices.ContainsFunc(findings, s.shows)) {
+			break
+		}
 	}
 	if err != nil {
 		err = fmt.Errorf("%s, %s: %w", r.Title, s.name, err)
 	}
-	for _, record := range records {
-		if record.Kind == history.Hold {
-			holds++
-		}
-	}
-	plan := fault.Plan{Tier: "ladder", Nodes: r.nodes(), Clients: 3, Names: 1, TTL: ttl, MaxTTL: ttl, Duration: 5 * ttl, Guard: true}
-	h := history.Header{Plan: plan.String(), Lock: r.Title, Leases: true}
-	return holds, check.Records(h, records, check.Tally{}).Violations(), err
+	return holds, findings, err
 }
 
 // play is one schedule on one rung.
@@ -94,25 +88,29 @@ type play struct {
 	fleet *redlocktest.Fleet
 }
 
-func (r Rung) once(ctx context.Context, s schedule) ([]history.Record, error) {
+// once judges a play by the rules of a lock without tokens: C1, and that its names can be had again.
+func (r Rung) once(ctx context.Context, s schedule, ttl time.Duration) (holds int, findings []check.Finding, err error) {
 	fleet, err := redlocktest.Start(r.nodes(), redlocktest.Processes())
 	if err != nil {
-		return nil, err
+		return 0, nil, err
 	}
 	defer fleet.Close()
 	p := &play{scene.Scene{Name: name, TTL: ttl, Patience: ttl * 3 / 2}, r, fleet}
-	return p.Play(ctx, func() {
+	records, err := p.Play(ctx, func() {
 		first := p.actor()
-		if ours, ok := first.Locker.(workload.Redlock); ok { // lets a guarded majority vote at once
-			err := ours.Bootstrap(ctx)
-			for end := time.Now().Add(5 * ttl); errors.Is(err, redlock.ErrNoQuorum) && time.Now().Before(end); {
-				time.Sleep(ttl / 40)
-				err = ours.Bootstrap(ctx)
-			}
-			p.Check(err)
+		if ours, ok := first.Locker.(workload.Redlock); ok {
+			p.Bootstrap(ours.Locker)
 		}
 		s.play(p, first)
 	})
+	for _, record := range records {
+		if record.Kind == history.Hold {
+			holds++
+		}
+	}
+	plan := fault.Plan{Tier: "ladder", Nodes: r.nodes(), Clients: 3, Names: 1, TTL: ttl, MaxTTL: ttl, Duration: 5 * ttl, Guard: true}
+	h := history.Header{Plan: plan.String(), Lock: r.Title, Leases: true}
+	return holds, check.Records(h, records, check.Tally{}).Violations(), err
 }
 
 // actor is a process of its own, as far as servers can see.
@@ -126,7 +124,7 @@ func (p *play) actor() actor {
 	for _, c := range clients {
 		c.AddHook(l)
 	}
-	lock, end, err := p.rung.Open(clients, ttl)
+	lock, end, err := p.rung.Open(clients, p.TTL)
 	p.Check(err)
 	p.Defer(end)
 	return actor{p.Actor(lock), l}

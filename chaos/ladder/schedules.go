@@ -10,13 +10,11 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// ttl is that of all locks in the schedules.
-const (
-	ttl  = 2 * time.Second
-	name = "ladder"
-)
+const name = "ladder"
 
-var plain, lease, shortLease = workload.How{}, workload.How{Lease: ttl}, workload.How{Lease: ttl / 3}
+var plain workload.How
+
+func lease(d time.Duration) workload.How { return workload.How{Lease: d} }
 
 // schedule is one course of events that a lock has to survive. Its steps wait
 // for one another, not for the clock, so that it shows the same on any machine.
@@ -35,7 +33,7 @@ var schedules = []schedule{
 	}},
 	{"dies acquiring", nil, func(p *play, a actor) {
 		a.doomed.Store(true)
-		a.Within(ttl / 3).Fails(plain)
+		a.Within(p.TTL / 3).Fails(plain)
 		p.actor().Needs(plain, p.Bound())
 	}},
 	{"outlives its key", []int{1, 2}, func(p *play, a actor) {
@@ -43,21 +41,21 @@ var schedules = []schedule{
 		p.actor().Try(plain)
 	}},
 	{"outlives its key, frees another's", []int{2, 3}, func(p *play, a actor) {
-		first := a.Gets(shortLease)
-		p.actor().Gets(lease)
+		first := a.Gets(lease(p.TTL / 3))
+		p.actor().Gets(lease(p.TTL))
 		first.Unlock()
-		p.actor().Within(ttl / 8).Try(plain)
+		p.actor().Within(p.TTL / 8).Try(plain)
 	}},
 	// 1 unlocks in time, but is stopped before the command that deletes, until 2 has the lock.
 	{"expires between compare and delete", []int{2, 3}, func(p *play, a actor) {
-		first := a.Gets(shortLease)
+		first := a.Gets(lease(p.TTL / 3))
 		a.deletes.Lock()
 		p.Go(first.Unlock)
-		second := p.actor().Try(lease)
+		second := p.actor().Try(lease(p.TTL))
 		a.deletes.Unlock()
 		p.Given(second != nil, "client 2 gets the lock")
 		first.Unlock() // waits for the one above
-		p.actor().Within(ttl / 8).Try(plain)
+		p.actor().Within(p.TTL / 8).Try(plain)
 	}},
 	// 1 holds on all servers, and one loses its data, as a replica does that is promoted before it
 	// has heard of the lock.
@@ -68,7 +66,7 @@ var schedules = []schedule{
 			time.Sleep(time.Millisecond)
 		}
 		p.forget(a, first, p.fleet.Node(0))
-		p.actor().Within(ttl / 4).Try(plain)
+		p.actor().Within(p.TTL / 4).Try(plain)
 	}},
 	// 1 holds on nodes 1 to 3, since 4 and 5 are down. Node 3 restarts empty, 4 and 5 return,
 	// and 2, which never saw the fleet before, tries.
@@ -76,7 +74,7 @@ var schedules = []schedule{
 		p.fleet.Node(3).Kill()
 		p.fleet.Node(4).Kill()
 		p.forget(a, a.Gets(plain), p.fleet.Nodes()[2:]...)
-		p.actor().Within(ttl / 4).Try(plain)
+		p.actor().Within(p.TTL / 4).Try(plain)
 	}},
 }
 
@@ -91,12 +89,9 @@ func (p *play) forget(a actor, h *scene.Hold, nodes ...*redlocktest.Node) {
 	p.inTime(h)
 }
 
-// errLate is that of a schedule which shows nothing, since a hold was nearly over
-// when its turn came. It is played again.
-var errLate = errors.New("the servers took too long")
-
+// inTime ends a schedule that shows nothing, since a hold was nearly over when its turn came.
 func (p *play) inTime(h *scene.Hold) {
-	if p.Log.Now()-h.Record.Call > ttl/2 {
-		p.Check(errLate)
+	if p.Log.Now()-h.Record.Call > p.TTL/2 {
+		p.Check(errors.New("the servers took too long"))
 	}
 }

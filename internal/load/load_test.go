@@ -61,11 +61,15 @@ func TestHandOver(t *testing.T) {
 				free <- struct{}{}
 				return nil, fails
 			}
-			return func(context.Context) error { free <- struct{}{}; return nil }, nil
+			return func(context.Context) error {
+				time.Sleep(2 * ms) // which counts: a hand-over begins with the call
+				free <- struct{}{}
+				return nil
+			}, nil
 		}
-		hold := func() time.Duration { return 7 * ms }
+		hold := func() time.Duration { return 5 * ms }
 		s, err := load.HandOver(t.Context(), [2]load.Lock{lock, lock}, 100*ms, hold)
-		if err != nil || len(s.Took) != 10 || s.Quantile(0.5) != 3*ms || s.Quantile(1) != 3*ms || len(free) != 1 {
+		if err != nil || len(s.Took) != 10 || s.Quantile(0.5) != 5*ms || s.Quantile(1) != 5*ms || len(free) != 1 {
 			t.Errorf("%v, %v, free %d", s.Took, err, len(free))
 		}
 		s, err = load.HandOver(t.Context(), [2]load.Lock{lock, lock}, time.Hour, hold)

@@ -65,11 +65,7 @@ func (w *world) play(schedule func(*world), on bool) []check.Finding {
 	w.on = on
 	records, err := w.Play(w.t.Context(), func() {
 		operator, _ := w.locker()
-		err := operator.Bootstrap(w.Ctx)
-		for tries := 1; err != nil && tries < 20; tries++ { // a busy machine may keep a real node from answering
-			err = operator.Bootstrap(w.Ctx)
-		}
-		w.Check(err)
+		w.Bootstrap(operator)
 		schedule(w)
 	})
 	if err != nil {
