@@ -4,7 +4,8 @@
 //
 //	go -C bench run .                           lists the suites
 //	go -C bench run . contend --short           over in seconds, and rough
-//	go -C bench run . faults --json faults.json
+//	go -C bench run . contend --json /tmp/results/contend.json
+//	go -C bench run . charts /tmp/results       bars in an SVG, for each file that has a chart
 //	go -C bench run . page ../docs/benchmarks.md throughput contend
 //
 // The last measures tables of a page again, each by the command below it.
@@ -75,8 +76,8 @@ func command(args []string) error {
 	if job := os.Getenv(jobEnv); job != "" {
 		return attempt(func() { work(job) })
 	}
-	if len(args) > 0 && args[0] == "page" {
-		return attempt(func() { page(args[1:]) })
+	if tools := map[string]func([]string){"page": page, "charts": charts}; len(args) > 0 && tools[args[0]] != nil {
+		return attempt(func() { tools[args[0]](args[1:]) })
 	}
 	r, err := parse(args)
 	if err != nil {
@@ -94,7 +95,7 @@ var brief = map[string]string{"rounds": "1", "each": "400ms", "steady": "2s", "l
 
 func parse(args []string) (*run, error) {
 	if len(args) == 0 || suites[args[0]] == nil {
-		return nil, fmt.Errorf("usage: go -C bench run . %s [flags], or page FILE.md; --help tells the flags",
+		return nil, fmt.Errorf("usage: go -C bench run . %s [flags], charts DIR, or page FILE.md; --help tells the flags",
 			strings.Join(slices.Sorted(maps.Keys(suites)), "|"))
 	}
 	r := &run{}

@@ -94,7 +94,11 @@ func scorecard(r *run) {
 			judge := func(s subject) {
 				found[i] = must(chaos.Judge(context.Background(), s.fleet, trial.Config, chaos.Subject{Name: e.name, Take: s.judge}))
 			}
-			all.Go(func() { errs[i] = attempt(func() { alone(e.open, judge, redlocktest.Proxied()) }) })
+			all.Go(func() {
+				if err := attempt(func() { alone(e.open, judge, redlocktest.Proxied()) }); err != nil {
+					errs[i] = fmt.Errorf("%s: %w", e.name, err)
+				}
+			})
 		}
 		all.Wait()
 		check(errors.Join(errs...))

@@ -19,6 +19,7 @@ func TestMain(m *testing.M) {
 		main()
 		return
 	}
+	variants, judged, trials = variants[1:2], judged[:1], trials[:1] // the rivals are not ours to test
 	os.Exit(m.Run())
 }
 
@@ -28,7 +29,6 @@ var rivals = regexp.MustCompile(`^(redsync|redislock|rueidislock)`)
 // busy machine some calls fail: that is for the table to tell.
 func TestSuites(t *testing.T) {
 	redlocktest.RequireServer(t)
-	variants, judged, trials = variants[1:2], judged[:1], trials[:1] // the rivals are not ours to test
 	for _, c := range []struct {
 		args     string
 		cells    int
@@ -68,6 +68,14 @@ func TestSuites(t *testing.T) {
 						}
 					}
 				}
+			}
+			dir := t.TempDir()
+			check(r.save(dir + "/result.json"))
+			if err := command([]string{"charts", dir}); (err == nil) != (drawn[suite] != nil) {
+				t.Errorf("charts: %v", err)
+			}
+			for _, c := range drawn[suite] {
+				want(t, string(must(os.ReadFile(dir+"/result"+c.more+".svg"))), "<rect x=")
 			}
 			if c.cells != 0 {
 				t.Errorf("%d cells are missing in\n%s", c.cells, r.markdown())
