@@ -20,52 +20,69 @@ func TestMain(m *testing.M) {
 
 // page is a text for users: its prose, and its blocks of code.
 type page struct {
-	path   string
 	prose  []string // by line; empty within a block
 	blocks []block
 }
 
 type block struct {
 	lang, text string
-	line       int // of its first line, from 1
+	at         string // the file and its first line there
 }
 
-func (b block) at(p page) string { return fmt.Sprintf("%s:%d", p.path, b.line) }
-
-// pages are all texts in Markdown that this module shows its users.
-func pages(t *testing.T) []page {
+func must(t *testing.T, err error) {
 	t.Helper()
-	var paths []string
-	for _, glob := range []string{"*.md", "docs/*.md", "examples/*.md"} {
-		found, err := filepath.Glob(glob)
-		if err != nil || len(found) == 0 {
-			t.Fatalf("%s: %v, %v", glob, found, err)
-		}
-		paths = append(paths, found...)
+	if err != nil {
+		t.Fatal(err)
 	}
-	var list []page
-	for _, path := range paths {
-		text, err := os.ReadFile(path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		p, err := parse(path, string(text))
-		if err != nil {
-			t.Error(err)
-		}
-		list = append(list, p)
+}
+
+func read(t *testing.T, file string) string {
+	t.Helper()
+	text, err := os.ReadFile(file)
+	must(t, err)
+	return string(text)
+}
+
+// glob fails where it finds nothing: a test of nothing would pass.
+func glob(t *testing.T, pattern string) []string {
+	t.Helper()
+	found, err := filepath.Glob(pattern)
+	if len(found) == 0 {
+		t.Fatalf("no %s (%v)", pattern, err)
+	}
+	return found
+}
+
+// pages are all texts in Markdown that this module shows its users, by their paths.
+func pages(t *testing.T) map[string]page {
+	all := map[string]page{}
+	for _, path := range slices.Concat(glob(t, "*.md"), glob(t, "docs/*.md"), glob(t, "examples/*.md")) {
+		p, err := parse(path, read(t, path))
+		must(t, err)
+		all[path] = p
+	}
+	return all
+}
+
+// blocks are those of all pages in a language. There must be one.
+func blocks(t *testing.T, lang string) (list []block) {
+	for _, p := range pages(t) {
+		list = append(list, slices.DeleteFunc(p.blocks, func(b block) bool { return b.lang != lang })...)
+	}
+	if len(list) == 0 {
+		t.Fatalf("no block of %s", lang)
 	}
 	return list
 }
 
 func parse(path, text string) (page, error) {
-	p := page{path: path}
+	var p page
 	var open *block
 	for i, line := range strings.Split(text, "\n") {
 		lang, fence := strings.CutPrefix(line, "```")
 		switch {
 		case fence && open == nil:
-			open = &block{lang: lang, line: i + 2}
+			open = &block{lang: lang, at: fmt.Sprint(path, ":", i+2)}
 		case fence:
 			p.blocks = append(p.blocks, *open)
 			open = nil
@@ -78,7 +95,7 @@ func parse(path, text string) (page, error) {
 		p.prose = append(p.prose, line)
 	}
 	if open != nil {
-		return p, fmt.Errorf("%s:%d: the block of code does not end", path, open.line)
+		return p, fmt.Errorf("%s: the block of code does not end", open.at)
 	}
 	return p, nil
 }
@@ -88,70 +105,50 @@ func parse(path, text string) (page, error) {
 // one package, so that one build does.
 func TestDocsGo(t *testing.T) {
 	t.Parallel()
-	dir := t.TempDir()
-	args := []string{"build", "-gcflags=-N -l"} // nothing of it is run
-	programs := 0
-	for _, p := range pages(t) {
-		for _, b := range p.blocks {
-			if b.lang != "go" {
-				continue
-			}
-			text, isProgram := strings.CutPrefix(b.text, "package main\n")
-			if isProgram {
-				programs++
-				if !strings.Contains(text, "\nfunc main() {\n") {
-					t.Errorf("%s: a program without main", b.at(p))
-				}
-				text = "package part\n" + strings.Replace(text, "func main() {", "func _() {", 1)
-			} else {
-				text = surround(text)
-			}
-			file := filepath.Join(dir, strings.NewReplacer("/", "_", ".", "_", ":", "_").Replace(b.at(p))+".go")
-			if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-				t.Fatal(err)
-			}
-			args = append(args, file)
+	dir, args := t.TempDir(), []string{"build", "-gcflags=-N -l"} // nothing of it is run
+	programs, all := 0, blocks(t, "go")
+	for _, b := range all {
+		text, isProgram := strings.CutPrefix(b.text, "package main\n")
+		switch {
+		case !isProgram:
+			text = surround(text)
+		case !strings.Contains(text, "\nfunc main() {\n"):
+			t.Errorf("%s: a program without main", b.at)
+		default:
+			programs++
 		}
+		file := filepath.Join(dir, strings.NewReplacer("/", "_", ".", "_", ":", "_").Replace(b.at)+".go")
+		must(t, os.WriteFile(file, []byte("package part\n"+strings.Replace(text, "func main() {", "func _() {", 1)), 0o600))
+		args = append(args, file)
 	}
-	if programs == 0 || len(args) < programs+3 {
-		t.Errorf("%d programs among %d blocks", programs, len(args)-2)
+	if programs == 0 || programs == len(all) {
+		t.Errorf("%d programs among %d blocks", programs, len(all))
 	}
+	slices.Sort(args[2:]) // for the build cache
 	if out, err := exec.Command("go", args...).CombinedOutput(); err != nil {
 		t.Errorf("not every block builds (the files end in their lines): %v\n%s", err, out)
 	}
 }
 
 // known are the packages that a block may use without an import.
-var known = map[string]string{
-	"context": "context", "errors": "errors", "fmt": "fmt", "http": "net/http", "log": "log", "os": "os",
-	"slog": "log/slog", "strings": "strings", "testing": "testing", "time": "time", "tls": "crypto/tls",
-	"multilock":   "github.com/quorumlock/redlock/multilock",
-	"redis":       "github.com/redis/go-redis/v9",
-	"redlock":     "github.com/quorumlock/redlock/redlock",
-	"redlocktest": "github.com/quorumlock/redlock/redlocktest",
+var known = []string{
+	"context", "errors", "fmt", "net/http", "log", "os", "log/slog", "strings", "testing", "time", "crypto/tls",
+	"github.com/quorumlock/redlock/multilock", "github.com/quorumlock/redlock/redlock",
+	"github.com/quorumlock/redlock/redlocktest", "github.com/redis/go-redis/v9",
 }
 
-// used finds the packages that a block names.
-var used = regexp.MustCompile(`\b([a-z]+)\.[A-Z]`)
-
-// surround makes a file of a block: statements become the body of a function
+// surround gives a block its imports. Statements become the body of a function
 // that has what they may refer to.
 func surround(text string) string {
-	names := map[string]bool{}
-	declares := regexp.MustCompile(`(?m)^(func|type) `).MatchString(text)
-	if !declares {
+	if !regexp.MustCompile(`(?m)^(func|type) `).MatchString(text) {
 		text = "func _(ctx context.Context, locker *redlock.Locker, clients []redis.UniversalClient, urls []string,\n" +
 			"\tship func(context.Context, uint64) error, work func(context.Context) error) error {\n{\n" + text + "\n}\nreturn nil\n}\n"
 	}
-	for _, m := range used.FindAllStringSubmatch(text, -1) {
-		names[m[1]] = true
-	}
-	var imports []string
-	for name := range names {
-		if path := known[name]; path != "" {
-			imports = append(imports, fmt.Sprintf("import %q\n", path))
+	for _, path := range known {
+		name := filepath.Base(strings.Replace(path, "go-redis/v9", "redis", 1))
+		if regexp.MustCompile(`\b` + name + `\.[A-Z]`).MatchString(text) {
+			text = fmt.Sprintf("import %q\n%s", path, text)
 		}
 	}
-	slices.Sort(imports)
-	return "package part\n\n" + strings.Join(imports, "") + "\n" + text
+	return text
 }

@@ -1,6 +1,7 @@
 package docs_test
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -9,7 +10,6 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"unicode"
 )
 
 var link = regexp.MustCompile(`\]\(([^()\s]*)\)`)
@@ -17,14 +17,10 @@ var link = regexp.MustCompile(`\]\(([^()\s]*)\)`)
 // Every link within the repository leads to a file, and to a heading in it if
 // it names one.
 func TestDocsLinks(t *testing.T) {
-	all := map[string]page{}
-	for _, p := range pages(t) {
-		all[p.path] = p
-	}
-	checked := 0
-	for _, p := range all {
+	all, checked := pages(t), 0
+	for path, p := range all {
 		for _, m := range p.undefined() {
-			t.Errorf("%s: %s leads nowhere", p.path, m)
+			t.Errorf("%s: %s leads nowhere", path, m)
 		}
 		for i, line := range p.prose {
 			for _, m := range link.FindAllStringSubmatch(line, -1) {
@@ -33,14 +29,14 @@ func TestDocsLinks(t *testing.T) {
 				}
 				checked++
 				file, anchor, _ := strings.Cut(m[1], "#")
-				target := p.path
+				target := path
 				if file != "" {
-					target = filepath.Join(filepath.Dir(p.path), file)
+					target = filepath.Join(filepath.Dir(path), file)
 				}
 				if _, err := os.Stat(target); err != nil {
-					t.Errorf("%s:%d: link to %s: %v", p.path, i+1, m[1], err)
+					t.Errorf("%s:%d: link to %s: %v", path, i+1, m[1], err)
 				} else if anchor != "" && !all[target].anchors()[anchor] {
-					t.Errorf("%s:%d: link to %s: no such heading", p.path, i+1, m[1])
+					t.Errorf("%s:%d: link to %s: no such heading", path, i+1, m[1])
 				}
 			}
 		}
@@ -65,10 +61,7 @@ func (p page) undefined() (wrong []string) {
 			continue
 		}
 		for _, m := range reference.FindAllStringSubmatch(line, -1) {
-			name := m[1]
-			if m[3] != "" {
-				name = m[3]
-			}
+			name := cmp.Or(m[3], m[1])
 			wanted[name] = true
 			if !slices.ContainsFunc(p.prose, func(l string) bool { return strings.HasPrefix(l, "["+name+"]: ") }) {
 				wrong = append(wrong, m[0])
@@ -83,23 +76,20 @@ func (p page) undefined() (wrong []string) {
 	return wrong
 }
 
+var (
+	heading     = regexp.MustCompile(`^#+ +(.*?)\s*$`)
+	punctuation = regexp.MustCompile(`[^\pL\p{Nd}_ -]`)
+)
+
 // anchors are those that GitHub gives the headings of a page.
 func (p page) anchors() map[string]bool {
 	found := map[string]bool{}
 	for _, line := range p.prose {
-		level := len(line) - len(strings.TrimLeft(line, "#"))
-		if level == 0 || !strings.HasPrefix(line[level:], " ") {
+		m := heading.FindStringSubmatch(link.ReplaceAllString(line, "]"))
+		if m == nil {
 			continue
 		}
-		slug := strings.Map(func(r rune) rune {
-			switch {
-			case unicode.IsLetter(r), unicode.IsDigit(r), r == '-', r == '_':
-				return unicode.ToLower(r)
-			case r == ' ':
-				return '-'
-			}
-			return -1
-		}, strings.TrimSpace(link.ReplaceAllString(line[level:], "]")))
+		slug := strings.ReplaceAll(strings.ToLower(punctuation.ReplaceAllString(m[1], "")), " ", "-")
 		for n := 1; found[slug]; n++ {
 			slug = strings.TrimSuffix(slug, "-"+strconv.Itoa(n-1)) + "-" + strconv.Itoa(n)
 		}
@@ -111,16 +101,9 @@ func (p page) anchors() map[string]bool {
 // The checks find what they are there to find.
 func TestDocsChecks(t *testing.T) {
 	p, err := parse("x.md", "# One `two`, three\n## R1 to R16\n## R1 to R16\n```go\n# not a heading\n```\n[a](b#c) [d](https://e)\n")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, a := range []string{"one-two-three", "r1-to-r16", "r1-to-r16-1"} {
-		if !p.anchors()[a] {
-			t.Errorf("no anchor %s in %v", a, p.anchors())
-		}
-	}
-	if len(p.anchors()) != 3 || len(p.blocks) != 1 || p.blocks[0].line != 5 {
-		t.Errorf("%v", p)
+	must(t, err)
+	if fmt.Sprint(p.anchors(), p.blocks) != "map[one-two-three:true r1-to-r16:true r1-to-r16-1:true] [{go # not a heading\n x.md:5}]" {
+		t.Error(p.anchors(), p.blocks)
 	}
 	if m := link.FindAllStringSubmatch(p.prose[6], -1); len(m) != 2 || m[0][1] != "b#c" {
 		t.Errorf("links: %v", m)

@@ -1,9 +1,7 @@
 package docs_test
 
 import (
-	"errors"
 	"io/fs"
-	"os"
 	"path"
 	"path/filepath"
 	"slices"
@@ -40,7 +38,7 @@ func TestModulesAreLookedAfter(t *testing.T) {
 			}
 		}
 	}
-	strictly(t, ".github/dependabot.yml", &updates)
+	must(t, strictly(read(t, ".github/dependabot.yml"), &updates))
 	var updated []string
 	for _, u := range updates.Updates {
 		for _, dir := range append(u.Directories, u.Directory) {
@@ -58,13 +56,7 @@ func TestModulesAreLookedAfter(t *testing.T) {
 			}
 		}
 	}
-	text, err := os.ReadFile(".github/workflows/ci.yml")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := yaml.Unmarshal(text, &ci); err != nil {
-		t.Fatal(err)
-	}
+	must(t, yaml.Unmarshal([]byte(read(t, ".github/workflows/ci.yml")), &ci))
 	for what, got := range map[string][]string{"dependabot.yml": updated, "ci.yml, vulnerabilities": ci.Jobs.Vulnerabilities.Strategy.Matrix.Module} {
 		slices.Sort(got)
 		slices.Sort(modules)
@@ -76,24 +68,11 @@ func TestModulesAreLookedAfter(t *testing.T) {
 
 // A workflow that users are to copy is one, and has the actions in the versions of ours.
 func TestWorkflowsToCopy(t *testing.T) {
-	texts := map[string]string{}
-	files, err := filepath.Glob("docs/*.yml")
-	for _, file := range files {
-		text, bad := os.ReadFile(file)
-		texts[file], err = string(text), errors.Join(err, bad)
+	ours, workflows := read(t, ".github/workflows/ci.yml"), blocks(t, "yaml")
+	for _, file := range glob(t, "docs/*.yml") {
+		workflows = append(workflows, block{text: read(t, file), at: file})
 	}
-	for _, p := range pages(t) {
-		for _, b := range p.blocks {
-			if b.lang == "yaml" {
-				texts[b.at(p)] = b.text
-			}
-		}
-	}
-	ours, bad := os.ReadFile(".github/workflows/ci.yml")
-	if err = errors.Join(err, bad); err != nil || len(texts) < 2 {
-		t.Fatalf("%d workflows, %v", len(texts), err)
-	}
-	for at, text := range texts {
+	for _, b := range workflows {
 		var w struct {
 			Name        string
 			On          map[string]any
@@ -108,35 +87,25 @@ func TestWorkflowsToCopy(t *testing.T) {
 				}
 			}
 		}
-		decoder := yaml.NewDecoder(strings.NewReader(text))
-		decoder.KnownFields(true)
-		if err := decoder.Decode(&w); err != nil || len(w.On) == 0 || w.Permissions["contents"] != "read" || len(w.Jobs) == 0 {
-			t.Errorf("%s is no workflow that only reads: %v", at, err)
+		if err := strictly(b.text, &w); err != nil || len(w.On) == 0 || w.Permissions["contents"] != "read" || len(w.Jobs) == 0 {
+			t.Errorf("%s is no workflow that only reads: %v", b.at, err)
 		}
 		for name, job := range w.Jobs {
 			if job.Timeout == 0 || len(job.Steps) == 0 {
-				t.Errorf("%s: job %s has no steps, or no end", at, name)
+				t.Errorf("%s: job %s has no steps, or no end", b.at, name)
 			}
 			for _, s := range job.Steps {
-				if s.Run == "" && !strings.Contains(string(ours), "uses: "+s.Uses+"\n") {
-					t.Errorf("%s: %q is not what ours use", at, s.Uses)
+				if s.Run == "" && !strings.Contains(ours, "uses: "+s.Uses+"\n") {
+					t.Errorf("%s: %q is not what ours use", b.at, s.Uses)
 				}
 			}
 		}
 	}
 }
 
-// strictly decodes a file with the fields that v has, and no others.
-func strictly(t *testing.T, file string, v any) {
-	t.Helper()
-	f, err := os.Open(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close()
-	decoder := yaml.NewDecoder(f)
+// strictly decodes a text with the fields that v has, and no others.
+func strictly(text string, v any) error {
+	decoder := yaml.NewDecoder(strings.NewReader(text))
 	decoder.KnownFields(true)
-	if err := decoder.Decode(v); err != nil {
-		t.Fatalf("%s: %v", file, err)
-	}
+	return decoder.Decode(v)
 }

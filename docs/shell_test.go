@@ -26,28 +26,24 @@ func TestDocsShell(t *testing.T) {
 	if out, err := exec.Command("go", "run", "-exec", "cp", "./cmd/redlock", command).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	help := map[string]string{}
-	blocks := 0
-	for _, p := range pages(t) {
-		for _, b := range p.blocks {
-			if b.lang != "sh" {
-				continue
-			}
-			blocks++
-			parse := exec.Command("bash", "-n")
-			parse.Stdin = strings.NewReader(b.text)
-			if out, err := parse.CombinedOutput(); err != nil {
-				t.Errorf("%s: %v\n%s", b.at(p), err, out)
-			}
-			for _, words := range commands(b.text) {
-				if err := exists(command, words, help); err != nil {
-					t.Errorf("%s: %s: %v", b.at(p), strings.Join(words, " "), err)
-				}
+	asked := map[string]string{}
+	help := func(sub string) string {
+		if _, known := asked[sub]; !known {
+			if out, err := exec.Command(command, strings.Fields(sub+" --help")...).CombinedOutput(); err == nil {
+				asked[sub] = string(out)
 			}
 		}
+		return asked[sub]
 	}
-	if blocks == 0 {
-		t.Error("no shell block found")
+	for _, b := range blocks(t, "sh") {
+		if out, err := exec.Command("bash", "-n", "-c", b.text).CombinedOutput(); err != nil {
+			t.Errorf("%s: %v\n%s", b.at, err, out)
+		}
+		for _, words := range commands(b.text) {
+			if err := exists(words, help); err != nil {
+				t.Errorf("%s: %s: %v", b.at, strings.Join(words, " "), err)
+			}
+		}
 	}
 }
 
@@ -73,11 +69,11 @@ func commands(text string) (list [][]string) {
 	return list
 }
 
-// exists says what is wrong with a command.
-func exists(redlock string, words []string, help map[string]string) error {
+// exists says what is wrong with a command. help is that of a subcommand of ours, "" if there is none.
+func exists(words []string, help func(sub string) string) error {
 	switch {
 	case words[0] == "redlock":
-		return knows(redlock, words[1:], help)
+		return knows(words[1:], help)
 	case words[0] == "make":
 		text, err := os.ReadFile("Makefile")
 		if err == nil && !strings.Contains(string(text), "\n"+words[1]+":") {
@@ -104,14 +100,14 @@ func exists(redlock string, words []string, help map[string]string) error {
 		return err
 	}
 	if args[0] == "run" && args[i] == "./cmd/redlock" {
-		return knows(redlock, args[i+1:], help)
+		return knows(args[i+1:], help)
 	}
 	return nil
 }
 
 // knows asks the command for its help: with the subcommand given, or it has
 // none, and it should name each flag.
-func knows(redlock string, args []string, help map[string]string) error {
+func knows(args []string, help func(sub string) string) error {
 	var sub []string
 	for _, a := range args {
 		if !regexp.MustCompile(`^[a-z]+$`).MatchString(a) || len(sub) == 2 {
@@ -123,14 +119,12 @@ func knows(redlock string, args []string, help map[string]string) error {
 	if len(sub) == 1 && sub[0] == "chaos" {
 		sub = append(sub, "run")
 	}
-	text, err := "", error(nil)
-	for ; len(sub) > 0; sub = sub[:len(sub)-1] { // the last word may be an argument
-		if text, err = asked(redlock, sub, help); err == nil {
-			break
-		}
+	if len(sub) == 2 && help(strings.Join(sub, " ")) == "" { // the last word is an argument
+		sub = sub[:1]
 	}
-	if len(sub) == 0 {
-		return fmt.Errorf("no such command: %v", err)
+	text := help(strings.Join(sub, " "))
+	if len(sub) == 0 || text == "" {
+		return fmt.Errorf("no such command: %v", sub)
 	}
 	for _, a := range args {
 		flag, _, _ := strings.Cut(a, "=")
@@ -142,19 +136,6 @@ func knows(redlock string, args []string, help map[string]string) error {
 		}
 	}
 	return nil
-}
-
-func asked(redlock string, sub []string, help map[string]string) (string, error) {
-	key := strings.Join(sub, " ")
-	if text := help[key]; text != "" {
-		return text, nil
-	}
-	out, err := exec.Command(redlock, append(slices.Clone(sub), "--help")...).CombinedOutput()
-	if err != nil {
-		return "", fmt.Errorf("%v: %w", sub, err)
-	}
-	help[key] = string(out)
-	return string(out), nil
 }
 
 // The check finds a command, a flag and a folder that do not exist.
@@ -170,7 +151,7 @@ func TestDocsShellChecks(t *testing.T) {
 		"go run ./cmd/redlock demo --node x": false, "go -C nowhere run ./x": false, "go test ./chaos/...": true,
 		"make nothing": false, "make test": true, "rm -rf x": false, ".ci/run": true, ".ci/ran": false,
 	} {
-		if err := exists("/nowhere/redlock", strings.Fields(text), help); (err == nil) != fine {
+		if err := exists(strings.Fields(text), func(sub string) string { return help[sub] }); (err == nil) != fine {
 			t.Errorf("%s: %v", text, err)
 		}
 	}

@@ -33,7 +33,7 @@ var (
 	spells = []float64{.001, .005, .01, .05, .1, .5, 1, 5, 10, 30, 60, 300, 1800, 7200}
 )
 
-func (m *meters) make(meter metric.Meter, ns *nodes) error {
+func (m *meters) make(meter metric.Meter, nodes metric.Int64Callback) error {
 	var errs []error
 	histogram := func(h *metric.Float64Histogram, name, description string, bounds []float64) {
 		var err error
@@ -62,7 +62,7 @@ func (m *meters) make(meter metric.Meter, ns *nodes) error {
 	counter(&m.forgotten, "redlock.lock.forgotten", "{lock}", "Locks whose handle was dropped without Unlock.")
 	counter(&m.writtenBack, "redlock.token.written_back", "{token}", "Fencing tokens that took a second round trip.")
 	counter(&m.nodeEvents, "redlock.node.events", "{event}", "Changes in the health of a node.")
-	_, err := meter.Int64ObservableGauge("redlock.node.up", metric.WithInt64Callback(ns.report),
+	_, err := meter.Int64ObservableGauge("redlock.node.up", metric.WithInt64Callback(nodes),
 		metric.WithDescription("1 if the node answers and votes, 0 if it is left out or in quarantine."))
 	return errors.Join(append(errs, err)...)
 }
@@ -140,4 +140,36 @@ func (m *meters) countNode(ctx context.Context, e redlock.Event) {
 	if what != "" {
 		m.nodeEvents.Add(ctx, 1, metric.WithAttributes(nodeKey.String(e.Node), nodeEventKey.String(what)))
 	}
+}
+
+// hear keeps what is known of the nodes.
+func (o *observer) hear(e redlock.Event) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	n := o.nodes[e.Node]
+	switch {
+	case e.Kind == redlock.NodeAdded && n == nil:
+		o.nodes[e.Node] = &node{lockers: 1, up: 1}
+	case n == nil: // told late, by a Locker that was closed
+	case e.Kind == redlock.NodeAdded:
+		n.lockers++
+	case e.Kind == redlock.NodeRemoved:
+		if n.lockers--; n.lockers == 0 {
+			delete(o.nodes, e.Node)
+		}
+	case e.Kind == redlock.NodeUp:
+		n.up = 1
+	case e.Kind == redlock.NodeDown, e.Kind == redlock.NodeQuarantined:
+		n.up = 0
+	}
+}
+
+// report is called when metrics are collected.
+func (o *observer) report(_ context.Context, gauge metric.Int64Observer) error {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for name, n := range o.nodes {
+		gauge.Observe(n.up, metric.WithAttributes(nodeKey.String(name)))
+	}
+	return nil
 }

@@ -47,34 +47,37 @@ import (
 const scope = "github.com/quorumlock/redlock/otel"
 
 // Option is an option of an Observer.
-type Option func(*config)
-
-type config struct {
-	tracers trace.TracerProvider
-	meters  metric.MeterProvider
-	names   func(lock string) string
-}
+type Option func(*observer)
 
 // WithTracerProvider sets where spans go: default [otel.GetTracerProvider].
-func WithTracerProvider(p trace.TracerProvider) Option { return func(c *config) { c.tracers = p } }
+func WithTracerProvider(p trace.TracerProvider) Option { return func(o *observer) { o.tracers = p } }
 
 // WithMeterProvider sets where metrics go: default [otel.GetMeterProvider].
-func WithMeterProvider(p metric.MeterProvider) Option { return func(c *config) { c.meters = p } }
+func WithMeterProvider(p metric.MeterProvider) Option { return func(o *observer) { o.provider = p } }
 
 // WithNames adds the attribute redlock.lock.name to the metrics of locks: what f
 // makes of a lock's name. There should be few of them: "order" for "order/42".
-func WithNames(f func(lock string) string) Option { return func(c *config) { c.names = f } }
+func WithNames(f func(lock string) string) Option { return func(o *observer) { o.names = f } }
 
 // observer tells of locks and nodes. The state between events is small: one
 // record for each acquisition and lock that is not over, one for each node.
 type observer struct {
+	tracers  trace.TracerProvider
+	provider metric.MeterProvider
+	names    func(lock string) string
+
 	tracer trace.Tracer
 	meters
-	nodes nodes
-	names func(string) string
 
 	mu    sync.Mutex
 	known map[uint64]*record // by Event.ID
+	nodes map[string]*node
+}
+
+// node is what was last told of one.
+type node struct {
+	lockers int   // that have it
+	up      int64 // 1 or 0
 }
 
 // record is an acquisition, and then its lock.
@@ -87,17 +90,12 @@ type record struct {
 // Observer makes what is given to [redlock.WithObserver]. One may serve several
 // Lockers. The error is that of an instrument which could not be made.
 func Observer(opts ...Option) (func(context.Context, redlock.Event), error) {
-	c := config{tracers: otel.GetTracerProvider(), meters: otel.GetMeterProvider()}
+	o := &observer{tracers: otel.GetTracerProvider(), provider: otel.GetMeterProvider()}
 	for _, opt := range opts {
-		opt(&c)
+		opt(o)
 	}
-	o := &observer{
-		tracer: c.tracers.Tracer(scope),
-		nodes:  nodes{known: make(map[string]*node)},
-		names:  c.names,
-		known:  make(map[uint64]*record),
-	}
-	if err := o.meters.make(c.meters.Meter(scope), &o.nodes); err != nil {
+	o.tracer, o.known, o.nodes = o.tracers.Tracer(scope), map[uint64]*record{}, map[string]*node{}
+	if err := o.meters.make(o.provider.Meter(scope), o.report); err != nil {
 		return nil, err
 	}
 	return o.observe, nil
@@ -107,7 +105,7 @@ func (o *observer) observe(ctx context.Context, e redlock.Event) {
 	switch e.Kind {
 	case redlock.NodeAdded, redlock.NodeRemoved, redlock.NodeDown, redlock.NodeUp, redlock.NodeQuarantined, redlock.NodeSettled:
 		e.Node = valid(e.Node)
-		o.nodes.hear(e)
+		o.hear(e)
 		o.countNode(ctx, e)
 		return
 	}

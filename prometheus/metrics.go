@@ -49,6 +49,9 @@ type Metrics struct {
 	names func(string) string
 	known sync.Map // labels that names has made
 
+	mu      sync.Mutex
+	lockers map[string]int // how many have a node
+
 	acquired   *prometheus.HistogramVec
 	waiting    *prometheus.GaugeVec
 	held       *prometheus.GaugeVec
@@ -56,13 +59,13 @@ type Metrics struct {
 	lost       *prometheus.CounterVec
 	forgotten  *prometheus.CounterVec
 	renewals   *prometheus.CounterVec
-	nodes      *nodes
+	nodeUp     *prometheus.GaugeVec
 	nodeEvents *prometheus.CounterVec
 }
 
 // New makes the Metrics. Nothing is registered.
 func New(opts ...Option) *Metrics {
-	m := &Metrics{nodes: newNodes()}
+	m := &Metrics{lockers: map[string]int{}}
 	for _, opt := range opts {
 		opt(m)
 	}
@@ -71,7 +74,7 @@ func New(opts ...Option) *Metrics {
 		labels = []string{"lock"}
 	}
 	outcome := append([]string{"outcome"}, labels...)
-	gauge := func(name, help string) *prometheus.GaugeVec {
+	gauge := func(name, help string, labels []string) *prometheus.GaugeVec {
 		return prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: name, Help: help}, labels)
 	}
 	counter := func(name, help string, labels []string) *prometheus.CounterVec {
@@ -83,11 +86,12 @@ func New(opts ...Option) *Metrics {
 	m.holds = prometheus.NewHistogramVec(prometheus.HistogramOpts{
 		Name: "redlock_hold_seconds", Help: "Time for which locks were held.",
 		Buckets: []float64{.001, .005, .01, .05, .1, .5, 1, 5, 10, 30, 60, 300, 1800, 7200}}, labels)
-	m.waiting = gauge("redlock_waiters", "Calls that wait for a lock.")
-	m.held = gauge("redlock_locks_held", "Locks that are held.")
+	m.waiting = gauge("redlock_waiters", "Calls that wait for a lock.", labels)
+	m.held = gauge("redlock_locks_held", "Locks that are held.", labels)
 	m.lost = counter("redlock_locks_lost_total", "Locks that were lost: somebody else may have held them.", labels)
 	m.forgotten = counter("redlock_locks_forgotten_total", "Locks whose handle was dropped without Unlock.", labels)
 	m.renewals = counter("redlock_renewals_total", "Rounds in which the nodes were asked for more time.", outcome)
+	m.nodeUp = gauge("redlock_node_up", "1 if the node answers and votes, 0 if it is left out or in quarantine.", []string{"node"})
 	m.nodeEvents = counter("redlock_node_events_total", "Changes in the health of a node.", []string{"node", "event"})
 	if m.names == nil {
 		m.begin()
@@ -112,7 +116,7 @@ func (m *Metrics) begin(lock ...string) {
 func valid(text string) string { return strings.ToValidUTF8(text, "\uFFFD") }
 
 func (m *Metrics) collectors() []prometheus.Collector {
-	return []prometheus.Collector{m.acquired, m.waiting, m.held, m.holds, m.lost, m.forgotten, m.renewals, m.nodes, m.nodeEvents}
+	return []prometheus.Collector{m.acquired, m.waiting, m.held, m.holds, m.lost, m.forgotten, m.renewals, m.nodeUp, m.nodeEvents}
 }
 
 // Describe is for the registry.
@@ -132,16 +136,7 @@ func (m *Metrics) Collect(to chan<- prometheus.Metric) {
 // Observe is for [redlock.WithObserver].
 func (m *Metrics) Observe(_ context.Context, e redlock.Event) {
 	if e.Node != "" {
-		e.Node = valid(e.Node)
-		m.nodes.hear(e)
-		if e.Kind == redlock.NodeAdded {
-			for _, what := range nodeEvents {
-				m.nodeEvents.WithLabelValues(e.Node, what)
-			}
-		}
-		if what := nodeEvent(e); what != "" {
-			m.nodeEvents.WithLabelValues(e.Node, what).Inc()
-		}
+		m.observeNode(valid(e.Node), e)
 		return
 	}
 	var lock []string

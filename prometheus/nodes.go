@@ -1,81 +1,42 @@
 package redlockprometheus
 
-import (
-	"sync"
+import "github.com/quorumlock/redlock/redlock"
 
-	"github.com/prometheus/client_golang/prometheus"
-
-	"github.com/quorumlock/redlock/redlock"
-)
-
-// nodes are those that some Locker has, and what was last told of each.
-type nodes struct {
-	up *prometheus.Desc
-
-	mu    sync.Mutex
-	known map[string]*node
+var nodeEvents = map[redlock.EventKind]string{
+	redlock.NodeUp: "up", redlock.NodeDown: "down", redlock.NodeQuarantined: "quarantined", redlock.NodeSettled: "settled",
 }
 
-type node struct {
-	lockers int // that have it
-	up      float64
-}
+const settledByClock = "settled_by_clock"
 
-func newNodes() *nodes {
-	return &nodes{
-		up: prometheus.NewDesc("redlock_node_up",
-			"1 if the node answers and votes, 0 if it is left out or in quarantine.", []string{"node"}, nil),
-		known: make(map[string]*node),
-	}
-}
-
-func (ns *nodes) hear(e redlock.Event) {
-	ns.mu.Lock()
-	defer ns.mu.Unlock()
-	n := ns.known[e.Node]
+// observeNode keeps redlock_node_up for as long as some Locker has the node.
+func (m *Metrics) observeNode(name string, e redlock.Event) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	switch {
-	case e.Kind == redlock.NodeAdded && n == nil:
-		ns.known[e.Node] = &node{lockers: 1, up: 1}
-	case n == nil: // told late, by a Locker that was closed
 	case e.Kind == redlock.NodeAdded:
-		n.lockers++
+		if m.lockers[name]++; m.lockers[name] == 1 {
+			m.nodeUp.WithLabelValues(name).Set(1)
+		}
+		for _, what := range nodeEvents {
+			m.nodeEvents.WithLabelValues(name, what)
+		}
+		m.nodeEvents.WithLabelValues(name, settledByClock)
+	case m.lockers[name] == 0: // told late, by a Locker that was closed
 	case e.Kind == redlock.NodeRemoved:
-		if n.lockers--; n.lockers == 0 {
-			delete(ns.known, e.Node)
+		if m.lockers[name]--; m.lockers[name] == 0 {
+			delete(m.lockers, name)
+			m.nodeUp.DeleteLabelValues(name)
 		}
 	case e.Kind == redlock.NodeUp:
-		n.up = 1
+		m.nodeUp.WithLabelValues(name).Set(1)
 	case e.Kind == redlock.NodeDown, e.Kind == redlock.NodeQuarantined:
-		n.up = 0
+		m.nodeUp.WithLabelValues(name).Set(0)
 	}
-}
-
-var nodeEvents = []string{"up", "down", "quarantined", "settled", "settled_by_clock"}
-
-// nodeEvent is what is counted of an event; empty for nothing.
-func nodeEvent(e redlock.Event) string {
-	switch e.Kind {
-	case redlock.NodeUp:
-		return "up"
-	case redlock.NodeDown:
-		return "down"
-	case redlock.NodeQuarantined:
-		return "quarantined"
-	case redlock.NodeSettled:
-		if e.Err != nil {
-			return "settled_by_clock"
-		}
-		return "settled"
+	what := nodeEvents[e.Kind]
+	if e.Kind == redlock.NodeSettled && e.Err != nil {
+		what = settledByClock
 	}
-	return ""
-}
-
-func (ns *nodes) Describe(to chan<- *prometheus.Desc) { to <- ns.up }
-
-func (ns *nodes) Collect(to chan<- prometheus.Metric) {
-	ns.mu.Lock()
-	defer ns.mu.Unlock()
-	for name, n := range ns.known {
-		to <- prometheus.MustNewConstMetric(ns.up, prometheus.GaugeValue, n.up, name)
+	if what != "" {
+		m.nodeEvents.WithLabelValues(name, what).Inc()
 	}
 }

@@ -4,11 +4,11 @@ import (
 	"bufio"
 	"context"
 	"crypto/rand"
-	"encoding/hex"
 	"fmt"
 	"io"
 	"net"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -25,8 +25,8 @@ type embedded struct {
 	persist Persistence
 	wire    *wire // holds back what a paused node must not see
 
-	mu   sync.Mutex // guards up and server; held for a dial, never for a wait
-	up   bool
+	mu   sync.Mutex // for changes of up and data; held for a dial, never for a wait
+	up   atomic.Bool
 	data *miniredis.Miniredis // kept over a restart when persistence says so
 }
 
@@ -52,7 +52,8 @@ func (e *embedded) start(empty bool) error {
 	m.Server().SetPreHook(func(c *server.Peer, cmd string, args ...string) bool {
 		return info(c, cmd, args...) || scripts.hook(c, cmd, args)
 	})
-	e.data, e.up = m, true
+	e.data = m
+	e.up.Store(true)
 	return nil
 }
 
@@ -60,8 +61,7 @@ func (e *embedded) start(empty bool) error {
 // start that wants them.
 func (e *embedded) kill() {
 	e.mu.Lock()
-	wasUp, m := e.up, e.data
-	e.up = false
+	wasUp, m := e.up.Swap(false), e.data
 	e.mu.Unlock()
 	if !wasUp {
 		return
@@ -79,20 +79,15 @@ func (e *embedded) kill() {
 func (e *embedded) dial() (net.Conn, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if !e.up { // miniredis would start itself again
+	if !e.up.Load() { // miniredis would start itself again
 		return nil, refused(e.addr)
 	}
 	return e.data.Dial()
 }
 
-func (e *embedded) alive() bool {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	return e.up
-}
-
-func (e *embedded) pause()  { e.wire.pause() }
-func (e *embedded) resume() { e.wire.resume() }
+func (e *embedded) alive() bool { return e.up.Load() }
+func (e *embedded) pause()      { e.wire.pause() }
+func (e *embedded) resume()     { e.wire.resume() }
 
 // refused is the error that a dial to a closed port gets.
 func refused(addr string) error {
@@ -109,34 +104,18 @@ func infoHook(m *miniredis.Miniredis, persist Persistence) server.Hook {
 	srv, runID := m.Server(), randomID()
 	var replID atomic.Value
 	replID.Store(randomID())
-	aof := 0
-	if persist != None {
-		aof = 1
-	}
-	sections := []struct {
-		name string
-		text func() string
-	}{
-		{"server", func() string {
-			return "# Server\r\nredis_version:7.0.15\r\nredis_mode:standalone\r\nrun_id:" + runID + "\r\n"
-		}},
-		{"clients", func() string {
-			return fmt.Sprintf("# Clients\r\nconnected_clients:%d\r\n", srv.ClientsLen())
-		}},
-		{"memory", func() string {
-			return "# Memory\r\nmaxmemory:0\r\nmaxmemory_policy:noeviction\r\n"
-		}},
-		{"persistence", func() string {
-			return fmt.Sprintf("# Persistence\r\nloading:0\r\naof_enabled:%d\r\n", aof)
-		}},
-		{"stats", func() string {
-			return fmt.Sprintf("# Stats\r\ntotal_connections_received:%d\r\ntotal_commands_processed:%d\r\ntotal_net_repl_input_bytes:0\r\n",
-				srv.TotalConnections(), srv.TotalCommands())
-		}},
-		{"replication", func() string {
-			return "# Replication\r\nrole:master\r\nconnected_slaves:0\r\nmaster_replid:" + replID.Load().(string) +
-				"\r\nmaster_replid2:" + strings.Repeat("0", 40) + "\r\nmaster_repl_offset:0\r\n"
-		}},
+	aof := min(int(persist), 1)
+	sections := func() []string {
+		return []string{
+			"# Server\r\nredis_version:7.0.15\r\nredis_mode:standalone\r\nrun_id:" + runID + "\r\n",
+			fmt.Sprintf("# Clients\r\nconnected_clients:%d\r\n", srv.ClientsLen()),
+			"# Memory\r\nmaxmemory:0\r\nmaxmemory_policy:noeviction\r\n",
+			fmt.Sprintf("# Persistence\r\nloading:0\r\naof_enabled:%d\r\n", aof),
+			fmt.Sprintf("# Stats\r\ntotal_connections_received:%d\r\ntotal_commands_processed:%d\r\ntotal_net_repl_input_bytes:0\r\n",
+				srv.TotalConnections(), srv.TotalCommands()),
+			"# Replication\r\nrole:master\r\nconnected_slaves:0\r\nmaster_replid:" + replID.Load().(string) +
+				"\r\nmaster_replid2:" + strings.Repeat("0", 40) + "\r\nmaster_repl_offset:0\r\n",
+		}
 	}
 	return func(c *server.Peer, cmd string, args ...string) bool {
 		switch cmd {
@@ -150,16 +129,12 @@ func infoHook(m *miniredis.Miniredis, persist Persistence) server.Hook {
 		default:
 			return false
 		}
-		wanted := map[string]bool{}
-		for _, a := range args {
-			wanted[strings.ToLower(a)] = true
+		wanted := func(name string) bool {
+			return slices.ContainsFunc(args, func(a string) bool { return strings.EqualFold(a, name) })
 		}
-		all := len(args) == 0 || wanted["default"] || wanted["all"] || wanted["everything"]
-		var found []string
-		for _, s := range sections {
-			if all || wanted[s.name] {
-				found = append(found, s.text())
-			}
+		found := sections()
+		if len(args) > 0 && !wanted("default") && !wanted("all") && !wanted("everything") {
+			found = slices.DeleteFunc(found, func(s string) bool { return !wanted(s[len("# "):strings.IndexByte(s, '\r')]) })
 		}
 		c.WriteBulk(strings.Join(found, "\r\n")) // an unknown section is empty, as in Redis
 		return true
@@ -169,5 +144,5 @@ func infoHook(m *miniredis.Miniredis, persist Persistence) server.Hook {
 func randomID() string {
 	var b [20]byte
 	_, _ = rand.Read(b[:]) // never fails
-	return hex.EncodeToString(b[:])
+	return fmt.Sprintf("%x", b)
 }

@@ -3,6 +3,8 @@ package redlocktest
 import (
 	"bytes"
 	"errors"
+	"iter"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -108,36 +110,30 @@ func header(b []byte) ([]byte, error) {
 	return nil, errShort
 }
 
-// bulk splits a frame of strings behind its first one. What is no string (or
-// null) comes back as nil.
-func bulk(b []byte) (w, rest []byte) {
-	line, err := header(b)
-	if err != nil || line[0] != '$' {
-		return nil, nil
+// bulks are the strings with which a complete list begins, up to what is no string.
+func bulks(frame []byte) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		_, b, _ := bytes.Cut(frame, []byte("\n"))
+		for len(b) > 0 && b[0] == '$' {
+			line, rest, _ := bytes.Cut(b[1:], []byte("\n"))
+			size, err := strconv.Atoi(string(bytes.TrimSpace(line)))
+			if err != nil || size < 0 || size+2 > len(rest) || !yield(string(rest[:size])) {
+				return
+			}
+			b = rest[size+2:]
+		}
 	}
-	size, err := strconv.Atoi(string(bytes.TrimSpace(line[1:])))
-	b = b[len(line):]
-	if err != nil || size < 0 || size+2 > len(b) {
-		return nil, nil
-	}
-	return b[:size], b[size+2:]
-}
-
-// elements is what follows the head line of a complete frame.
-func elements(frame []byte) []byte {
-	line, _ := header(frame)
-	return frame[len(line):]
 }
 
 // firstWord returns the name of a command, or the kind of a message that the
 // node pushes.
 func firstWord(frame []byte) string {
-	if strings.IndexByte("*>", frame[0]) >= 0 {
-		w, _ := bulk(elements(frame))
-		return string(w)
+	all := bulks(frame)
+	if frame[0] != '*' && frame[0] != '>' {
+		all = strings.FieldsSeq(string(frame))
 	}
-	if w := words(frame); len(w) > 0 {
-		return w[0]
+	for w := range all {
+		return w
 	}
 	return ""
 }
@@ -148,13 +144,5 @@ func words(frame []byte) []string {
 	if frame[0] != '*' {
 		return strings.Fields(string(frame))
 	}
-	var all []string
-	for b := elements(frame); len(b) > 0; {
-		var w []byte
-		if w, b = bulk(b); w == nil {
-			break
-		}
-		all = append(all, string(w))
-	}
-	return all
+	return slices.Collect(bulks(frame))
 }

@@ -68,12 +68,12 @@ func TestForeignStreams(t *testing.T) {
 
 // What the tap is not asked about keeps its place between what it passes.
 func TestTappedStreamKeepsItsOrder(t *testing.T) {
-	w, asked := new(Node).newWire(true), 0
-	w.tap = func(Command) Action { asked++; return Action{} }
 	client, far := net.Pipe()
 	node, near := net.Pipe()
+	w, asked := new(Node).newWire(true), 0
+	w.tap = func(Command) Action { asked++; return Action{} }
 	defer w.hangUp()
-	w.connect(far, near)
+	must(t, w.connect(far, func() (net.Conn, error) { return near, nil }))
 	passes := func(from, to net.Conn, text string) {
 		go io.WriteString(from, text)
 		must(t, expect(to, text))

@@ -14,17 +14,11 @@ type link struct {
 	number       uint64 // of this link among those of the wire, from 1
 	client, node net.Conn
 	once         sync.Once
-	done         chan struct{}  // closed by close
-	ends         sync.WaitGroup // lines that have delivered everything
-	lost         bool           // guarded by wire.mu: bytes were swallowed
-	exchanges    exchanges      // guarded by wire.mu
-	opaque       atomic.Bool    // no longer looked into
-}
-
-// watch closes the link when both directions have delivered their end.
-func (l *link) watch() {
-	l.ends.Wait()
-	l.close()
+	done         chan struct{} // closed by close
+	ends         atomic.Int32  // lines that have delivered everything
+	lost         atomic.Bool   // bytes were swallowed
+	exchanges    exchanges     // guarded by wire.mu
+	opaque       atomic.Bool   // no longer looked into
 }
 
 // close ends both connections at once; what is under way is gone.
@@ -61,8 +55,8 @@ type line struct {
 	ready    chan struct{} // holds a value when the queue may have work
 
 	// Only the writing goroutine uses these.
-	frames *framer // nil unless the fleet is tapped
-	dead   bool    // a frame was swallowed: nothing behind it gets through
+	frames framer // if the fleet is tapped
+	dead   bool   // a frame was swallowed: nothing behind it gets through
 }
 
 // parcel is what one Read returned, or the end of the stream.
@@ -98,11 +92,7 @@ func (d *line) put(p parcel) {
 	w := d.link.wire
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if d.isCut() {
-		d.link.lost = true // a lost end too: the other side must not learn of it
-		return
-	}
-	if d.broken {
+	if d.loses() || d.broken { // a lost end too: the other side must not learn of it
 		return
 	}
 	p.due = time.Now().Add(w.delay)
@@ -135,34 +125,34 @@ func (d *line) take() (parcel, bool) {
 	}
 }
 
-// write delivers parcel after parcel, each in its time.
+// write delivers parcel after parcel. The second line to end closes the link.
 func (d *line) write() {
-	defer d.link.ends.Done()
-	for {
-		p, ok := d.take()
-		if !ok {
-			return
-		}
-		if d.dead {
-			if d.drained(p) {
-				return
-			}
-			continue
-		}
-		if !d.travel(&p) {
-			return
-		}
-		if d.swallowed() {
-			continue
-		}
-		arrive := d.deliver
-		if d.frames != nil {
-			arrive = d.inspect
-		}
-		if !arrive(p) {
-			return
-		}
+	for p, ok := d.take(); ok && d.carry(p); {
+		p, ok = d.take()
 	}
+	if d.link.ends.Add(1) == 2 {
+		d.link.close()
+	}
+}
+
+// carry brings a parcel to the other end in its time; false when the line is over.
+func (d *line) carry(p parcel) bool {
+	switch {
+	case d.dead:
+		// The end is not passed on either, save that the node learns when the client
+		// gives up: it would keep such a connection for ever.
+		if p.end && d.toNode {
+			d.link.close()
+		}
+		return !p.end
+	case !d.travel(&p):
+		return false
+	case d.swallowed():
+		return true
+	case d.link.wire.tapped:
+		return d.inspect(p)
+	}
+	return d.deliver(p)
 }
 
 // deliver hands the parcel over; false when it was the last one.
@@ -231,19 +221,17 @@ func (d *line) swallowed() bool {
 	w := d.link.wire
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if d.isCut() {
-		d.link.lost = true
-		return true
-	}
-	return false
+	return d.loses()
 }
 
-// isCut needs wire.mu.
-func (d *line) isCut() bool {
-	if d.toNode {
-		return d.link.wire.cutIn
+// loses reports whether this direction is cut, and notes the loss if so. It needs wire.mu.
+func (d *line) loses() bool {
+	w := d.link.wire
+	cut := d.toNode && w.cutIn || !d.toNode && w.cutOut
+	if cut {
+		d.link.lost.Store(true)
 	}
-	return d.link.wire.cutOut
+	return cut
 }
 
 // deliverEnd passes the end of the stream on. Towards the node only our

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"sync"
 	"syscall"
 	"time"
 
@@ -35,10 +36,11 @@ type Node struct {
 	addr    string
 	url     string // "" for redis:// and addr
 	server  backend
-	wire    *wire // what clients pass; nil for a process without Proxied
-	side    *wire // what the administrative client passes, free of faults; nil for processes
-	piped   bool  // the wire is not reached through a port
-	front   *proxy
+	wire    *wire          // what clients pass; nil for a process without Proxied
+	side    *wire          // what the administrative client passes, free of faults; nil for processes
+	piped   bool           // the wire is not reached through a port
+	front   net.Listener   // of the wire, from a start to the kill: the port of a killed node refuses
+	serving sync.WaitGroup // the goroutines of front
 	admin   *redis.Client
 	release []func() error // ports and files, when the node is closed
 
@@ -90,10 +92,10 @@ func (n *Node) kill() { n.end(n.server.kill) }
 
 // end lets stop end the server.
 func (n *Node) end(stop func()) {
-	if front := n.front; front != nil {
+	if n.front != nil {
+		_ = n.front.Close()
 		n.front = nil
-		front.shut()
-		defer front.wait()
+		defer n.serving.Wait() // when the server is gone, else a dial may still hang
 	}
 	// Cut off first: nothing sent before the kill may be executed after it.
 	if n.wire != nil {
@@ -145,13 +147,28 @@ func (n *Node) start(empty bool) error {
 	if n.piped {
 		return nil
 	}
-	front, err := listen(n.addr, n.wire, n.server.dial)
+	front, err := net.Listen("tcp", n.addr)
 	if err != nil {
 		n.kill()
 		return fmt.Errorf("redlocktest: node %s: %w", n.addr, err)
 	}
 	n.front = front
+	n.serving.Go(func() { n.serve(front) })
 	return nil
+}
+
+// serve runs the connections to a port over the wire, until the port is closed.
+func (n *Node) serve(front net.Listener) {
+	for {
+		switch client, err := front.Accept(); {
+		case errors.Is(err, net.ErrClosed):
+			return
+		case err != nil: // no file descriptor left, or the like: it may pass
+			time.Sleep(5 * time.Millisecond)
+		default: // a stopped process with a full backlog may delay its dial: the next client must not wait for that
+			n.serving.Go(func() { _ = n.wire.connect(client, n.server.dial) })
+		}
+	}
 }
 
 // Pause stops the node as SIGSTOP does (and, for a process, with it):
@@ -213,7 +230,11 @@ func (n *Node) Mend() {
 // the moment, as an RST does; new ones work at once. What was under way is
 // lost, so a command may have been executed without an answer. Node.Client
 // keeps its connections.
-func (n *Node) ResetConnections() { n.network("ResetConnections").resetAll() }
+func (n *Node) ResetConnections() {
+	for _, l := range n.network("ResetConnections").present() {
+		l.reset()
+	}
+}
 
 // network is the wire, for a fault that cannot do without.
 func (n *Node) network(fault string) *wire {
@@ -229,14 +250,9 @@ func (n *Node) dialer(w *wire) func(context.Context, string, string) (net.Conn, 
 		if err := ctx.Err(); err != nil {
 			return nil, err
 		}
-		server, err := n.server.dial()
-		if err != nil {
-			return nil, err
-		}
 		client, far := newPipe()
-		if !w.connect(far, server) {
-			_ = client.Close()
-			return nil, refused(n.addr)
+		if err := w.connect(far, n.server.dial); err != nil {
+			return nil, err
 		}
 		return client, nil
 	}

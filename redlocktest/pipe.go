@@ -4,7 +4,6 @@ import (
 	"io"
 	"net"
 	"os"
-	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -16,14 +15,13 @@ import (
 // it uses it. On a bare net.Pipe it hands out connections that died long ago.
 func newPipe() (near, far net.Conn) {
 	a, b := net.Pipe()
-	far = &farEnd{Conn: b, gone: make(chan struct{})}
+	far = &farEnd{Conn: b}
 	return &nearEnd{Conn: a, far: far.(*farEnd)}, far
 }
 
 type farEnd struct {
 	net.Conn
-	once  sync.Once
-	gone  chan struct{} // closed with this end
+	gone  atomic.Bool // it is closed
 	abort atomic.Bool
 }
 
@@ -35,7 +33,7 @@ func (c *farEnd) SetLinger(int) error {
 }
 
 func (c *farEnd) Close() error {
-	c.once.Do(func() { close(c.gone) })
+	c.gone.Store(true)
 	return c.Conn.Close()
 }
 
@@ -44,8 +42,6 @@ type nearEnd struct {
 	far     *farEnd
 	noticed atomic.Bool // a write has gone into the void already
 }
-
-func (c *nearEnd) farGone() bool { return isClosed(c.far.gone) }
 
 func (c *nearEnd) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
@@ -65,7 +61,7 @@ func (c *nearEnd) Write(b []byte) (int, error) {
 	switch {
 	case err != io.ErrClosedPipe:
 		return n, err
-	case !c.farGone():
+	case !c.far.gone.Load():
 		return n, opError("write", net.ErrClosed)
 	case c.far.abort.Load(): // the answer has come already
 	case c.noticed.CompareAndSwap(false, true):
@@ -83,7 +79,7 @@ func (c *nearEnd) bound(err error) error {
 	switch {
 	case err != io.ErrClosedPipe:
 		return err
-	case c.farGone():
+	case c.far.gone.Load():
 		return nil
 	}
 	return opError("set", net.ErrClosed)
@@ -97,7 +93,7 @@ func opError(op string, err error) error {
 // descriptor to show it; the error says that the far end has closed, and
 // idle lets it find nothing to object to.
 func (c *nearEnd) SyscallConn() (syscall.RawConn, error) {
-	if c.farGone() {
+	if c.far.gone.Load() {
 		return nil, io.EOF
 	}
 	return idle{}, nil

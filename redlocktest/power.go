@@ -49,7 +49,6 @@ func (p *process) losePower() error {
 		return nil
 	}
 	w := p.watch
-	p.watch = nil // finish ends it
 	p.pause()
 	keep, cut := w.finish()
 	p.kill()

@@ -49,7 +49,7 @@ type child struct {
 // launch starts cmd from an OS thread that lives as long as it does: Linux ties "killed
 // with its parent" to the thread that started the child, and Go ends threads as it sees fit.
 func launch(cmd *exec.Cmd) (*child, error) {
-	dieWithParent(cmd)
+	cmd.SysProcAttr = dieWithParent()
 	started, gone := make(chan error), make(chan struct{})
 	go func() {
 		defer close(gone)
@@ -147,12 +147,11 @@ func (p *process) probe(pid int) error {
 	}
 	defer conn.Close()
 	_ = conn.SetDeadline(time.Now().Add(time.Second))
-	ask := "INFO\r\n" // unlike PING it is answered while loading, and says so
+	ask := "INFO\r\nQUIT\r\n" // unlike PING, INFO is answered while loading, and says so
 	if p.password != "" {
 		ask = fmt.Sprintf("*2\r\n$4\r\nAUTH\r\n$%d\r\n%s\r\n%s", len(p.password), p.password, ask)
 	}
 	_, _ = io.WriteString(conn, ask)
-	_ = conn.(*net.TCPConn).CloseWrite() // the server answers, and then closes too
 	text, err := io.ReadAll(conn)
 	has := func(part string) bool { return bytes.Contains(text, []byte(part)) }
 	switch {

@@ -65,7 +65,7 @@ func (d *line) decide(tap func(Command) Action, e *exchange, frame []byte) bool 
 	switch a.Fate {
 	case Swallow:
 		d.dead = true
-		d.link.lose()
+		d.link.lost.Store(true)
 		return true
 	case Reset:
 		d.link.reset()
@@ -103,20 +103,4 @@ func (d *line) forward(data []byte) bool {
 		return true
 	}
 	return d.deliver(parcel{data: data})
-}
-
-// drained takes what comes behind a swallowed frame; true when the line is
-// over. The end is not passed on either, save that the node learns when the
-// client gives up: it would keep such a connection for ever.
-func (d *line) drained(p parcel) bool {
-	if p.end && d.toNode {
-		d.link.close()
-	}
-	return p.end
-}
-
-func (l *link) lose() {
-	l.wire.mu.Lock()
-	defer l.wire.mu.Unlock()
-	l.lost = true
 }

@@ -69,17 +69,10 @@ func (w *wire) cut(in, out bool) {
 func (w *wire) mend() {
 	w.mu.Lock()
 	w.cutIn, w.cutOut = false, false
-	torn := slices.DeleteFunc(slices.Collect(maps.Keys(w.links)), func(l *link) bool { return !l.lost })
+	torn := slices.DeleteFunc(slices.Collect(maps.Keys(w.links)), func(l *link) bool { return !l.lost.Load() })
 	w.mu.Unlock()
 	for _, l := range torn {
 		l.close()
-	}
-}
-
-// resetAll breaks the links that there are now.
-func (w *wire) resetAll() {
-	for _, l := range w.present() {
-		l.reset()
 	}
 }
 
@@ -108,34 +101,27 @@ func (w *wire) hangUp() {
 	w.running.Wait()
 }
 
-// connect joins the two connections until one of them ends. It owns both.
-func (w *wire) connect(client, node net.Conn) bool {
-	l := &link{wire: w, client: client, node: node, done: make(chan struct{})}
-	l.ends.Add(2)
-	up := &line{link: l, from: client, to: node, toNode: true, ready: make(chan struct{}, 1)}
-	down := &line{link: l, from: node, to: client, ready: make(chan struct{}, 1)}
-	if w.tapped {
-		up.frames, down.frames = &framer{requests: true}, &framer{}
+// connect joins a client to the server until one of them ends. It owns the connection.
+func (w *wire) connect(client net.Conn, dial func() (net.Conn, error)) error {
+	node, err := dial()
+	if err != nil {
+		_ = client.Close()
+		return err
 	}
-
 	w.mu.Lock()
+	defer w.mu.Unlock()
 	if w.down {
-		w.mu.Unlock()
 		_ = client.Close()
 		_ = node.Close()
-		return false
+		return refused(w.node.addr)
 	}
 	w.numbers++
-	l.number = w.numbers
+	l := &link{wire: w, number: w.numbers, client: client, node: node, done: make(chan struct{})}
 	w.links[l] = struct{}{}
-	w.running.Add(5)
-	w.mu.Unlock()
-
-	for _, f := range []func(){up.read, up.write, down.read, down.write, l.watch} {
-		go func() {
-			defer w.running.Done()
-			f()
-		}()
+	for _, d := range []*line{{from: client, to: node, toNode: true}, {from: node, to: client}} {
+		d.link, d.ready, d.frames.requests = l, make(chan struct{}, 1), d.toNode
+		w.running.Go(d.read)
+		w.running.Go(d.write)
 	}
-	return true
+	return nil
 }

@@ -30,12 +30,11 @@ const queue = "asynq:{default}:pending"
 func (h host) MakeRedisClient() any       { return redis.NewClient(h.Options()) }
 func (h host) report(ctx context.Context) { h.Client().RPush(ctx, queue, h.name) }
 
-// recipes are by their file.
 var recipes = map[string]func(context.Context, host) error{
-	"cron.go":   func(ctx context.Context, h host) error { return Cron(ctx, h.locker, h.name, h.report) },
-	"gocron.go": func(ctx context.Context, h host) error { return Gocron(ctx, h.locker, h.report) },
-	"asynq.go":  func(ctx context.Context, h host) error { return Asynq(ctx, h.locker, h.name, h) },
-	"once.go": func(ctx context.Context, h host) (err error) {
+	"cron":   func(ctx context.Context, h host) error { return Cron(ctx, h.locker, h.name, h.report) },
+	"gocron": func(ctx context.Context, h host) error { return Gocron(ctx, h.locker, h.report) },
+	"asynq":  func(ctx context.Context, h host) error { return Asynq(ctx, h.locker, h.name, h) },
+	"once": func(ctx context.Context, h host) (err error) {
 		late := map[string]time.Duration{"1": 5800 * time.Millisecond}[h.name] // the first host is long done by then
 		for err == nil {
 			select {
@@ -52,7 +51,7 @@ var recipes = map[string]func(context.Context, host) error{
 // With each recipe what is due every minute is done once, on one of two hosts, also
 // after the first of them has ended.
 func TestOnceAMinute(t *testing.T) {
-	for file, recipe := range recipes {
+	for name, recipe := range recipes {
 		synctest.Test(t, func(t *testing.T) {
 			fleet := redlocktest.New(t, 3, redlocktest.Piped())
 			var hosts sync.WaitGroup
@@ -66,7 +65,7 @@ func TestOnceAMinute(t *testing.T) {
 					ctx, cancel := context.WithTimeout(t.Context(), lives)
 					defer cancel()
 					if err := recipe(ctx, host{fleet.Node(0), fmt.Sprint(i), locker}); err != nil {
-						t.Errorf("%s: %v", file, err)
+						t.Errorf("%s: %v", name, err)
 					}
 				})
 				time.Sleep(10 * time.Second)
@@ -74,7 +73,7 @@ func TestOnceAMinute(t *testing.T) {
 			for minute := range int64(4) {
 				time.Sleep(time.Minute)
 				if n := fleet.Node(0).Client().LLen(t.Context(), queue).Val(); n != minute+1 {
-					t.Errorf("%s: %d reports in %d minutes", file, n, minute+1)
+					t.Errorf("%s: %d reports in %d minutes", name, n, minute+1)
 				}
 			}
 			hosts.Wait()
@@ -89,14 +88,10 @@ func TestPage(t *testing.T) {
 	if len(blocks) != len(recipes) {
 		t.Fatalf("%d blocks (%v)", len(blocks), err)
 	}
-	code := ""
-	for file := range recipes {
-		text, _ := os.ReadFile(file)
-		code += string(text)
-	}
+	code, _ := os.ReadFile("recipes.go")
 	for _, b := range blocks {
-		if text, _, _ := strings.Cut(b, "```"); !strings.Contains(code, text) {
-			t.Errorf("no file here has\n%s", text)
+		if text, _, _ := strings.Cut(b, "```"); !strings.Contains(string(code), text) {
+			t.Errorf("recipes.go has not\n%s", text)
 		}
 	}
 }

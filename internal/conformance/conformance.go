@@ -194,23 +194,30 @@ func exit(s *subject) {
 	s.eventually(func() bool { return s.server.Client().Exists(s.Context(), "k").Val() == 0 })
 }
 
+// dialMortal makes the connections of a program. What that has not written when it exits never leaves.
 func (s *subject) dialMortal(ctx context.Context, network, addr string) (net.Conn, error) {
 	conn, err := new(net.Dialer).DialContext(ctx, network, addr)
-	return mortal{conn, s}, err
+	return hooked{conn, func() {}, func(p []byte) (int, error) {
+		if s.slow.Load() {
+			time.Sleep(50 * time.Millisecond)
+		}
+		if s.exited.Load() {
+			return 0, net.ErrClosed
+		}
+		return conn.Write(p)
+	}}, err
 }
 
-// mortal is a connection of a program. What that has not written when it exits never leaves.
-type mortal struct {
+// hooked is a connection that says when it is closed, and writes as a test likes.
+type hooked struct {
 	net.Conn
-	program *subject
+	closed func()
+	write  func([]byte) (int, error)
 }
 
-func (c mortal) Write(p []byte) (int, error) {
-	if c.program.slow.Load() {
-		time.Sleep(50 * time.Millisecond)
-	}
-	if c.program.exited.Load() {
-		return 0, net.ErrClosed
-	}
-	return c.Conn.Write(p)
+func (c hooked) Write(p []byte) (int, error) { return c.write(p) }
+
+func (c hooked) Close() error {
+	defer c.closed()
+	return c.Conn.Close()
 }

@@ -4,13 +4,10 @@
 package install_test
 
 import (
-	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 )
@@ -20,52 +17,8 @@ const (
 	root   = "../.."
 )
 
-// uses are what somebody writes with each module of ours; "." is the main one.
-var uses = map[string]string{
-	".": `import (
-		"context"
-		"github.com/quorumlock/redlock/leader"
-		"github.com/quorumlock/redlock/redlock"
-	)
-	func Use() {
-		locker, _ := redlock.Open([]string{"redis://a", "redis://b", "redis://c"})
-		_ = leader.New(locker, "office", "me").Run(context.Background(), leader.Callbacks{})
-	}`,
-	"otel": `import (
-		redlockotel "github.com/quorumlock/redlock/otel"
-		"github.com/quorumlock/redlock/redlock"
-	)
-	func Use() {
-		observe, _ := redlockotel.Observer()
-		_, _ = redlock.Open([]string{"redis://a"}, redlock.WithObserver(observe))
-	}`,
-	"prometheus": `import (
-		redlockprometheus "github.com/quorumlock/redlock/prometheus"
-		"github.com/quorumlock/redlock/redlock"
-	)
-	func Use() { _, _ = redlock.Open([]string{"redis://a"}, redlock.WithObserver(redlockprometheus.New().Observe)) }`,
-	"rueidis": `import (
-		"github.com/redis/rueidis"
-		redlockrueidis "github.com/quorumlock/redlock/rueidis"
-	)
-	func Use() { _, _ = redlockrueidis.New([]rueidis.ClientOption{{InitAddress: []string{"a:6379"}}}) }`,
-	"valkey": `import (
-		"github.com/valkey-io/valkey-go"
-		redlockvalkey "github.com/quorumlock/redlock/valkey"
-	)
-	func Use() { _, _ = redlockvalkey.New([]valkey.ClientOption{{InitAddress: []string{"a:6379"}}}) }`,
-	"gocron": `import (
-		"time"
-		"github.com/go-co-op/gocron/v2"
-		redlockgocron "github.com/quorumlock/redlock/gocron"
-		"github.com/quorumlock/redlock/redlock"
-	)
-	func Use() {
-		locks, _ := redlock.Open([]string{"redis://a"})
-		locker, _ := redlockgocron.NewLocker(locks, time.Second)
-		_, _ = gocron.NewScheduler(gocron.WithDistributedLocker(locker))
-	}`,
-}
+// beside are the modules that users get beside the main one.
+var beside = []string{"otel", "prometheus", "rueidis", "valkey", "gocron"}
 
 // Each module can be had from main by itself, and all of them by version. The
 // repository is a clone of this one, with a commit of the files as they are; git and
@@ -82,12 +35,13 @@ func TestInstall(t *testing.T) {
 	repo := clone(t)
 	user := newUser(t, repo)
 	build := os.Getenv("REDLOCK_TEST_LONG") != ""
-	for folder := range uses {
+	all := append([]string{"redlock"}, beside...) // of the main one a package, as most people get it
+	for _, folder := range all {
 		t.Run("main/"+folder, func(t *testing.T) {
 			dir := user.gets(t, "main", folder)
-			user.run(t, dir, "go", "list", "-deps", "./use0")
+			user.run(t, dir, "go", "list", "-deps")
 			if build {
-				user.run(t, dir, "go", "build", "./use0") // not linked: that takes most of the time
+				user.run(t, dir, "go", "build", module+"/"+folder) // not linked: that takes most of the time
 			}
 		})
 	}
@@ -97,7 +51,7 @@ func TestInstall(t *testing.T) {
 	const version = "v0.1.0"
 	release(t, repo, version)
 	t.Run(version, func(t *testing.T) {
-		user.run(t, user.gets(t, version, slices.Collect(maps.Keys(uses))...), "go", "build", "-o", "program", ".")
+		user.run(t, user.gets(t, version, all...), "go", "build", "-o", "program", ".")
 	})
 	t.Run("command", func(t *testing.T) {
 		bin := t.TempDir()
@@ -142,17 +96,13 @@ func release(t *testing.T, repo, version string) {
 	t.Helper()
 	here := environment(nil)
 	here.run(t, repo, "git", "tag", version)
-	for folder := range uses {
-		if folder != "." {
-			here.run(t, filepath.Join(repo, folder), "go", "mod", "edit", "-require="+module+"@"+version)
-		}
+	for _, folder := range beside {
+		here.run(t, filepath.Join(repo, folder), "go", "mod", "edit", "-require="+module+"@"+version)
 	}
 	here.run(t, repo, "git", "add", "--all")
 	commit(t, here, repo)
-	for folder := range uses {
-		if folder != "." {
-			here.run(t, repo, "git", "tag", folder+"/"+version)
-		}
+	for _, folder := range beside {
+		here.run(t, repo, "git", "tag", folder+"/"+version)
 	}
 }
 
@@ -193,31 +143,21 @@ func newUser(t *testing.T, repo string) environment {
 	}
 }
 
-// gets makes a program that uses modules of ours, and gets them at a version.
+// gets makes a program that imports packages of ours, and gets them at a version.
 func (e environment) gets(t *testing.T, version string, folders ...string) (dir string) {
 	t.Helper()
 	dir = t.TempDir()
-	write := func(file, text string) {
-		t.Helper()
-		file = filepath.Join(dir, file)
-		if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file, []byte(text), 0o600)); err != nil {
-			t.Fatal(err)
+	get, imports := []string{"get"}, ""
+	for _, folder := range folders {
+		get = append(get, module+"/"+folder+"@"+version)
+		imports += fmt.Sprintf("import _ %q\n", module+"/"+folder)
+		if folder == "redlock" { // the other packages of the module come with it
+			imports += fmt.Sprintf("import _ %q\n", module+"/leader")
 		}
 	}
-	get := []string{"get"}
-	var imports, calls string
-	for i, folder := range folders {
-		if folder == "." {
-			get = append(get, module+"/redlock@"+version) // a package, as most people do
-		} else {
-			get = append(get, module+"/"+folder+"@"+version)
-		}
-		name := fmt.Sprint("use", i)
-		write(name+"/use.go", "package "+name+"\n"+uses[folder])
-		imports += fmt.Sprintf("import %q\n", "example.org/try/"+name)
-		calls += name + ".Use()\n"
+	if err := os.WriteFile(filepath.Join(dir, "main.go"), []byte("package main\n"+imports+"func main() {}\n"), 0o600); err != nil {
+		t.Fatal(err)
 	}
-	write("main.go", "package main\n"+imports+"func main() {\n"+calls+"}\n")
 	e.run(t, dir, "go", "mod", "init", "example.org/try")
 	e.run(t, dir, "go", get...)
 	return dir

@@ -2,7 +2,10 @@
 
 package redlocktest
 
-import "errors"
+import (
+	"errors"
+	"syscall"
+)
 
 // fsyncWatch needs Linux's /proc.
 type fsyncWatch struct{ file string }
@@ -13,3 +16,7 @@ func watchFsyncs(int, string) (*fsyncWatch, error) {
 
 func (*fsyncWatch) end()                  {}
 func (*fsyncWatch) finish() (int64, bool) { return 0, false }
+
+// dieWithParent is nothing that the kernel knows here: a test binary that is
+// killed leaves its servers behind.
+func dieWithParent() *syscall.SysProcAttr { return nil }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 )
@@ -17,6 +18,10 @@ const (
 	nameBound   = 5 * time.Second
 	stopBound   = 2 * time.Second // for a thread that waits for the disk
 )
+
+// dieWithParent has the kernel kill the child when the thread that starts it
+// ends (see launch), so that a test binary that is killed leaves no server.
+func dieWithParent() *syscall.SysProcAttr { return &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} }
 
 // fsyncWatch knows how much of a server's AOF may have been fsynced. Redis
 // leaves the fsyncs of everysec to one thread, which otherwise sleeps. While
@@ -30,7 +35,7 @@ type fsyncWatch struct {
 	file    string
 	first   os.FileInfo
 
-	stop, over chan struct{}
+	halt func() // returns when nobody watches any more
 
 	// Of the watching goroutine, then of finish.
 	known bool // the two below hold
@@ -39,10 +44,7 @@ type fsyncWatch struct {
 }
 
 func watchFsyncs(pid int, dir string) (*fsyncWatch, error) {
-	w := &fsyncWatch{
-		threads: fmt.Sprintf("/proc/%d/task", pid), dir: dir,
-		stop: make(chan struct{}), over: make(chan struct{}),
-	}
+	w := &fsyncWatch{threads: fmt.Sprintf("/proc/%d/task", pid), dir: dir}
 	// A server may answer before its threads have given themselves names.
 	if !poll(nameBound, time.Millisecond, w.findThread) {
 		return nil, fmt.Errorf("redlocktest: PowerLoss: no thread bio_aof* in %s", w.threads)
@@ -50,7 +52,9 @@ func watchFsyncs(pid int, dir string) (*fsyncWatch, error) {
 	if err := w.begin(); err != nil {
 		return nil, fmt.Errorf("redlocktest: PowerLoss: %w", err)
 	}
-	go w.run()
+	stop := make(chan struct{})
+	w.halt = sync.OnceFunc(func() { stop <- struct{}{} })
+	go w.run(stop)
 	return w, nil
 }
 
@@ -94,8 +98,7 @@ func aofFiles(dir string) []string {
 	return files
 }
 
-func (w *fsyncWatch) run() {
-	defer close(w.over)
+func (w *fsyncWatch) run(stop <-chan struct{}) {
 	// All watches look at the same moments, so that the program wakes once for them.
 	time.Sleep(sampleEvery - time.Duration(time.Now().UnixNano())%sampleEvery)
 	ticker := time.NewTicker(sampleEvery)
@@ -104,21 +107,16 @@ func (w *fsyncWatch) run() {
 		select {
 		case <-ticker.C:
 			w.sample()
-		case <-w.stop:
+		case <-stop:
 			return
 		}
 	}
 }
 
-// end returns when nobody watches any more.
+// end may be called after finish.
 func (w *fsyncWatch) end() {
 	w.halt()
 	_ = w.counts.Close()
-}
-
-func (w *fsyncWatch) halt() {
-	close(w.stop)
-	<-w.over
 }
 
 // sample keeps or renews what is known. The file is measured between two looks
@@ -155,11 +153,10 @@ func (w *fsyncWatch) holds(now glimpse) bool {
 	return now.asleep && (now.runs == w.runs || now.stopped && now.runs == w.runs+1)
 }
 
-// finish ends the watch on a process that was told to stop, and returns the
+// finish halts the watch on a process that was told to stop, and returns the
 // length to which its file is cut; false when it is not to be cut.
 func (w *fsyncWatch) finish() (int64, bool) {
 	w.halt()
-	defer w.counts.Close()
 	if !poll(stopBound, time.Millisecond, w.stopped) || !w.known {
 		return 0, false
 	}
