@@ -36,9 +36,9 @@ func (n *Node) buildEmbedded(cfg *config, i int) (err error) {
 	} else if n.addr, err = n.reservePort(); err != nil {
 		return err
 	}
-	n.wire, n.side = n.newWire(cfg.tapped), n.newWire(false)
+	n.wire = n.newWire(cfg.tapped)
 	n.server = &embedded{addr: n.addr, persist: cfg.persist, wire: n.wire}
-	n.admin = redis.NewClient(&redis.Options{Addr: n.addr, Dialer: n.dialer(n.side), ContextTimeoutEnabled: true})
+	n.admin = redis.NewClient(&redis.Options{Addr: n.addr, Dialer: n.dialer(n.newWire(false)), ContextTimeoutEnabled: true})
 	return nil
 }
 

@@ -165,11 +165,13 @@ func (d *line) deliver(p parcel) bool {
 		d.deliverEnd()
 		return false
 	}
-	if _, err := d.to.Write(p.data); err != nil {
-		d.breakOff()
-		return false
+	_, err := d.to.Write(p.data)
+	if err != nil { // the receiver has gone, which the line from there reports
+		d.link.wire.mu.Lock()
+		defer d.link.wire.mu.Unlock()
+		d.broken, d.queue = true, nil
 	}
-	return true
+	return err == nil
 }
 
 // travel sleeps until the parcel is due; false when the link was closed.
@@ -245,14 +247,4 @@ func (d *line) deliverEnd() {
 		return
 	}
 	_ = d.to.Close()
-}
-
-// breakOff drops what cannot be delivered: the receiver has gone, which the
-// line from there reports.
-func (d *line) breakOff() {
-	w := d.link.wire
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	d.broken = true
-	d.queue = nil
 }

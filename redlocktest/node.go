@@ -37,7 +37,7 @@ type Node struct {
 	url     string // "" for redis:// and addr
 	server  backend
 	wire    *wire          // what clients pass; nil for a process without Proxied
-	side    *wire          // what the administrative client passes, free of faults; nil for processes
+	wires   []*wire        // that one, and the one of the administrative client of an embedded node, free of faults
 	piped   bool           // the wire is not reached through a port
 	front   net.Listener   // of the wire, from a start to the kill: the port of a killed node refuses
 	serving sync.WaitGroup // the goroutines of front
@@ -98,11 +98,8 @@ func (n *Node) end(stop func()) {
 		defer n.serving.Wait() // when the server is gone, else a dial may still hang
 	}
 	// Cut off first: nothing sent before the kill may be executed after it.
-	if n.wire != nil {
-		n.wire.hangUp()
-	}
-	if n.side != nil {
-		n.side.hangUp()
+	for _, w := range n.wires {
+		w.hangUp()
 	}
 	stop()
 }
@@ -137,14 +134,10 @@ func (n *Node) start(empty bool) error {
 	if err := n.server.start(empty); err != nil {
 		return err
 	}
-	if n.side != nil {
-		n.side.up()
+	for _, w := range n.wires {
+		w.up()
 	}
-	if n.wire == nil {
-		return nil
-	}
-	n.wire.up()
-	if n.piped {
+	if n.wire == nil || n.piped {
 		return nil
 	}
 	front, err := net.Listen("tcp", n.addr)

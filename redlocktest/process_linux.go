@@ -2,6 +2,7 @@ package redlocktest
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -127,22 +128,15 @@ func (w *fsyncWatch) sample() {
 		return // it still sleeps
 	}
 	before, err := w.look()
-	if err != nil {
-		w.known = false
-		return
-	}
-	if w.known && w.holds(before) {
+	if w.known = w.known && err == nil && w.holds(before); w.known {
 		w.runs = before.runs
 		return
 	}
-	info, err := os.Stat(w.file)
-	if err != nil {
-		w.known = false
-		return
+	info, statErr := os.Stat(w.file)
+	after, lookErr := w.look()
+	if cmp.Or(err, statErr, lookErr) == nil && before.asleep && after == before {
+		w.known, w.runs, w.safe = true, before.runs, info.Size()
 	}
-	after, err := w.look()
-	w.known = err == nil && before.asleep && after == before
-	w.runs, w.safe = before.runs, info.Size()
 }
 
 // holds reports whether no fsync can have begun since the last sample. A thread

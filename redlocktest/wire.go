@@ -30,7 +30,9 @@ type wire struct {
 }
 
 func (n *Node) newWire(tapped bool) *wire {
-	return &wire{node: n, tapped: tapped, links: map[*link]struct{}{}}
+	w := &wire{node: n, tapped: tapped, links: map[*link]struct{}{}}
+	n.wires = append(n.wires, w)
+	return w
 }
 
 // setDelay changes the delay for what is sent from now on.

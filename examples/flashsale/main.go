@@ -8,6 +8,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"os"
 	"sync"
 
 	"github.com/quorumlock/redlock/examples/internal/stage"
@@ -20,11 +21,21 @@ var (
 
 var errWrong = errors.New("the sale went wrong")
 
-func main() { stage.Main(schema, play) }
+func main() {
+	flag.CommandLine.Init("flashsale", flag.ContinueOnError)
+	if err := flag.CommandLine.Parse(os.Args[1:]); err == nil {
+		stage.Main(schema, play)
+	} else if !errors.Is(err, flag.ErrHelp) {
+		os.Exit(1)
+	}
+}
 
 func play(ctx context.Context, s *stage.Stage) error {
 	if *stock < 3 {
 		return fmt.Errorf("-stock %d: at least 3", *stock)
+	}
+	if flag.NArg() > 0 {
+		return fmt.Errorf("unexpected argument %q", flag.Arg(0))
 	}
 	if _, err := s.DB.Exec(`CREATE TABLE charges (key INTEGER PRIMARY KEY); INSERT INTO voucher VALUES ($1, 0)`, *stock); err != nil {
 		return err

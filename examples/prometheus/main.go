@@ -29,7 +29,7 @@ import (
 
 func main() {
 	listen := flag.String("listen", "127.0.0.1:2112", "where to serve /metrics")
-	flag.Parse() // a wrong flag ends it with status 2
+	flag.Parse()
 	stage.Main("", func(ctx context.Context, s *stage.Stage) error {
 		ctx, stop := signal.NotifyContext(ctx, os.Interrupt)
 		defer stop()

@@ -63,7 +63,6 @@ func TestInstall(t *testing.T) {
 // clone makes a repository whose branch main has the files of this one, and its
 // history: nothing that other branches have.
 func clone(t *testing.T) (dir string) {
-	t.Helper()
 	here, err := filepath.Abs(root)
 	if err != nil {
 		t.Fatal(err)

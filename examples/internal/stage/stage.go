@@ -6,7 +6,6 @@ import (
 	"context"
 	"database/sql"
 	"errors"
-	"flag"
 	"log"
 	"os"
 	"path/filepath"
@@ -31,20 +30,11 @@ type Stage struct {
 	hosts []*Host
 }
 
-// Main reads the flags and calls Run. The exit status is 1 after an error.
+// Main calls Run. The exit status is 1 after an error.
 func Main(schema string, play func(context.Context, *Stage) error) {
 	log.SetFlags(0)
-	flag.CommandLine.Init(os.Args[0], flag.ContinueOnError)
-	switch err := flag.CommandLine.Parse(os.Args[1:]); {
-	case errors.Is(err, flag.ErrHelp):
-	case err != nil:
-		os.Exit(1)
-	case flag.NArg() > 0:
-		log.Fatalf("unexpected argument %q", flag.Arg(0))
-	default:
-		if err := Run(schema, play); err != nil {
-			log.Fatal(err)
-		}
+	if err := Run(schema, play); err != nil {
+		log.Fatal(err)
 	}
 }
 
@@ -84,7 +74,8 @@ type Host struct {
 // Host adds a host.
 func (s *Stage) Host(opts ...redlock.Option) *Host {
 	network := must(redlocktest.Before(s.Nodes.URLs()))
-	h := &Host{must(redlock.Open(network.URLs(), append(opts, redlock.WithTTL(TTL))...)), network}
+	opts = append(opts, redlock.WithTTL(TTL), redlock.WithNodeTimeout(TTL/5)) // the default of 100 ms is short for a busy machine
+	h := &Host{must(redlock.Open(network.URLs(), opts...)), network}
 	s.hosts = append(s.hosts, h)
 	return h
 }
