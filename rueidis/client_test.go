@@ -23,5 +23,5 @@ func option(dial conformance.Dial, addrs ...string) rueidis.ClientOption {
 }
 
 func TestConformance(t *testing.T) {
-	conformance.Library[rueidis.ClientOption]{Option: option, Client: Client, New: New}.Test(t)
+	conformance.Library[rueidis.ClientOption]{Option: option, Client: Client}.Test(t)
 }

@@ -23,5 +23,5 @@ func option(dial conformance.Dial, addrs ...string) valkey.ClientOption {
 }
 
 func TestConformance(t *testing.T) {
-	conformance.Library[valkey.ClientOption]{Option: option, Client: Client, New: New}.Test(t)
+	conformance.Library[valkey.ClientOption]{Option: option, Client: Client}.Test(t)
 }
