@@ -182,11 +182,11 @@ func (b *board) letGo(c claim) {
 // found tells what a checker has found since it was asked last, and how much it is in
 // all. Of many findings it keeps the first.
 func (b *board) found(r check.Result) (n int) {
-	for kind, more := range r.Counts {
-		n += when(kind == check.Undecided, 0, more) // a record that came hours late
+	for _, more := range r.Counts {
+		n += more
 	}
 	for _, f := range r.Findings {
-		if f.Kind != check.Undecided && !b.told[f.Text] {
+		if !b.told[f.Text] {
 			b.told[f.Text] = true
 			b.tell(red, "%s", sentence(f))
 		}

@@ -39,7 +39,7 @@ var mayImport = map[string]string{
 	"chaos":       "redlock multilock node quorum redlocktest internal go-redis",
 	"docker":      "chaos", // the image that chaos builds
 	"cmd":         "chaos redlock multilock node quorum redlocktest internal go-redis",
-	"bench":       "chaos redlock multilock redlocktest internal go-redis",
+	"bench":       "chaos redlock multilock node redlocktest internal go-redis",
 	"examples":    "redlock multilock leader gocron prometheus redlocktest go-redis",
 }
 
