@@ -28,32 +28,6 @@ type benchCmd struct {
 	Each time.Duration `default:"2s" help:"How long each row is measured (default: ${default})."`
 }
 
-func (benchCmd) Help() string {
-	return `
-Measures locks on your masters, from where you start it: how many are taken and
-released on names of their own, how long those wait who want the same name, and how
-long a lock takes from one holder to the next. The first row is a lock on the first
-node alone (SET with NX and PX, and a script that compares and deletes): what a
-majority of nodes costs is the difference. Without --nodes it starts five embedded
-nodes in its own process, which is good for a look at the command.
-
-It takes and releases locks named redlock-bench:… as fast as the nodes let it, so do
-not run it beside work that is in a hurry. It leaves nothing behind.
-
-Examples:
-
-    redlock bench
-    redlock bench --nodes redis://a:6379,redis://b:6379,redis://c:6379
-    redlock bench --each 10s --json > before.json
-
-Exit status:
-
-    0  measured
-    2  bad usage, or nodes that cannot be used so
-    3  no quorum, or interrupted
-`
-}
-
 // benchmark is what was measured.
 type benchmark struct {
 	Nodes []roundTrip `json:"nodes"`

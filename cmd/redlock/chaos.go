@@ -32,49 +32,6 @@ type chaosRun struct {
 	seed uint64
 }
 
-func (chaosRun) Help() string {
-	return `
-Four claims are tested. C1: no two clients believe in the same lock at a time,
-as long as clocks keep within the drift. C2: a store that checks tokens accepts
-no stale write and loses no update, under any fault. C3: a free name is had in
-time while a majority of the nodes is well, and who leaves leaves nothing
-locked. C4: calls and time bound what a node has to do. A plan is a list of faults
-drawn from a seed; its history is judged by several checkers, and a run that
-tried too little fails as well.
-
-Tiers:
-
-    core       every vote and order of votes against an oracle
-    sim        the library on simulated nodes, in simulated time
-    stack      the same with go-redis and the Lua scripts on embedded nodes
-    processes  redis-server processes, client processes, wrong clocks, power loss
-    docker     redis-server in containers
-
-Examples:
-
-    redlock chaos
-    redlock chaos --tier sim --duration 8h --report nightly
-    redlock chaos --tier processes --faults kill-empty,power-loss --seed 7
-    redlock chaos --nodes redis://a:6379,redis://b:6379,redis://c:6379
-    redlock chaos replay chaos-report/processes-7.plan
-
-Notes:
-
-On masters of yours nothing is killed, stopped or deleted: proxies before them
-refuse, delay, cut and hold up. The locks chaos/* are deleted again;
-redlock:epoch (where new masters keep --ttl as their MaxTTL) and
-redlock:tokens stay. Masters that are new vote after a MaxTTL. Ctrl-C ends the
-run early, and reports what ran.
-
-Exit status:
-
-    0  all claims were kept
-    1  a claim was violated, or a control was not caught
-    2  bad usage
-    3  undecided: too little was tried, or something could not be done
-`
-}
-
 type chaosReplay struct {
 	Plan  string   `arg:"" help:"File."`
 	Times int      `default:"1" help:"How often (default: ${default})."`

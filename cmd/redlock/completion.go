@@ -14,19 +14,6 @@ type completionCmd struct {
 	Shell string `arg:"" enum:"bash,zsh,fish" help:"bash, zsh or fish."`
 }
 
-func (completionCmd) Help() string {
-	return `
-Prints a script that has the shell complete commands and flags of redlock with the
-Tab key, and behind exec -- those of the system.
-
-Examples:
-
-    source <(redlock completion bash)     # in ~/.bashrc
-    source <(redlock completion zsh)      # in ~/.zshrc, behind compinit
-    redlock completion fish | source      # in ~/.config/fish/config.fish
-`
-}
-
 // bashScript has places for how a word leads to a command, and for the words behind each.
 const bashScript = `_redlock() {
 	local cur=${COMP_WORDS[COMP_CWORD]} at= words= i

@@ -22,49 +22,6 @@ type demoCmd struct {
 	MaxTTL   time.Duration `name:"max-ttl" default:"10s" help:"With --nodes that are all new: the MaxTTL that they keep (default: ${default})."`
 }
 
-func (demoCmd) Help() string {
-	return `
-Workers contend for three names through two Lockers and hold each lock for some
-milliseconds. Two more hold a fourth name for longer than the TTL, so that it is
-renewed. Others read and write under a shared lock, want the two permits of a
-semaphore, and take two of the three names at once. Meanwhile nodes are killed
-and come back empty, paused, slowed down and cut off: as many as leave a majority
-to vote, and now and then three of the five, so that the quorum is lost and comes
-back. An operator deletes some locks while they are held, and the holder is told.
-At the end stands a verdict. In a terminal the run is drawn live; in a pipe it is
-one line per event. Ctrl-C ends it early.
-
-Examples:
-
-    redlock demo
-    redlock demo --duration 1m --seed 42
-    redlock demo --nodes redis://a:6379,redis://b:6379,redis://c:6379
-    redlock demo | tee demo.log
-
-Notes:
-
-First it measures how long a lock takes here, and gives the nodes time accordingly.
-
-A node that comes back empty may have forgotten a grant, so it is in quarantine
-for a TTL: it does not vote. When an operator deletes a lock, its holder learns
-that at the next renewal, and another may have the lock before; the check for
-overlaps counts it as over when it is deleted. Every lock comes with a token that
-is above all tokens given for its name before.
-
-On nodes of your own no faults are injected and no locks deleted. The keys
-redlock-demo:* are deleted again; redlock:epoch (on new nodes with
---max-ttl) and redlock:tokens stay. NO_COLOR is obeyed.
-
-Exit status:
-
-    0  no lock had a holder too many, and tokens rose
-    1  a lock had a holder too many: two who exclude each other, a writer beside
-       a reader, or a third on two permits; or tokens did not rise
-    2  bad usage
-    3  the demo could not run, or too few locks were acquired to tell anything
-`
-}
-
 // Validate is called by kong; its error is bad usage. What else cannot work
 // with a TTL the library knows.
 func (d *demoCmd) Validate() error {

@@ -13,36 +13,6 @@ type doctorCmd struct {
 	outFlags
 }
 
-func (doctorCmd) Help() string {
-	return `
-Reads, and changes nothing: no lock, no quarantine begins, no setting. What the
-user may do is found out with commands on keys that do not exist.
-
-A node votes if it is a master, listed once, safe from eviction, used with the
-same nodes by all clients, and out of quarantine: one that restarted
-or lost its data may have forgotten locks, and does not vote until they must have
-expired. Clocks are compared with this machine's; if all nodes differ from it in
-the same way, it is this machine that is wrong.
-
-It also says how long a restart would last now, and whether the next node may be
-restarted or replaced (next_may_go with --json).
-
-A user with the least rights may lock some names only: give what they begin with
-as --prefix, or doctor is refused keys that nobody uses.
-
-Examples:
-
-    redlock doctor --nodes redis://a:6379,redis://b:6379,redis://c:6379
-    redlock doctor --prefix lock: --json | jq .verdict
-
-Exit status:
-
-    0  a majority can vote and no node has a problem; or the fleet is new
-    1  a node has a problem, or no majority can vote
-    2  bad usage
-`
-}
-
 func (c *doctorCmd) run(a app) int {
 	l, err := c.look() // it knows how to read URLs, and to tell nothing of their passwords
 	if l != nil {

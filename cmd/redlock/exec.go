@@ -45,65 +45,6 @@ type execCmd struct {
 	Command []string `arg:"" passthrough:"partial" help:"The command and its arguments, best after a --."`
 }
 
-func (execCmd) Help() string {
-	return `
-The lock is renewed while the command runs, and released when it ends. Standard
-input, output and error are the command's own. In its environment are REDLOCK_NAME
-and REDLOCK_TOKEN, the fencing token: hand it to the store with each write, and
-let the store refuse a smaller one than it has seen. With several names each of
-the two has a line per name, sorted by name. While it waits for several names it
-holds none of them.
-
-When the lock is lost, or was not renewed until shortly before it would be, the
-command gets SIGTERM, and SIGKILL after the grace, but never later than the lock
-is believed. That includes the processes that it has started, unless they
-left its process group. Elsewhere than on Linux it is the command alone in the
-foreground of a terminal: let it end what it starts.
-
-Nodes that restarted while no client ran do not vote before a quarantine is over that begins
-with the first try: --try waits for that too, and the command runs later.
-
-In a terminal it says after a second what it waits for. Where somebody else holds
-the lock and --conflict-exit-code is 0, nothing is written elsewhere: cron mails
-what is.
-
-Signals that redlock gets are passed on (INT, TERM, HUP, QUIT, USR1, USR2, WINCH,
-TSTP, CONT), and the lock is kept until the command ends. Where it was stopped, as
-the shell of sh -c 'job; next' is at once, the lock is kept until what it had started
-has ended too; after the grace that is killed. While it waits for the lock, INT, TERM,
-HUP and QUIT end it, and nothing stays locked. If redlock itself is killed with
-SIGKILL, the command and what it has started are killed too on Linux; elsewhere they go
-on without a lock after at most a TTL. Processes that a command leaves behind when it
-ends by itself hold no lock.
-
-A job that several hosts start at the same time of day, and that takes less time
-than their clocks differ, would run on each of them, one after the other. With
---min-hold the name stays locked for so long from the start on. The process ends with its
-command all the same, and leaves the name to the nodes, once the rest of the time
-fits into the MaxTTL of the nodes; until then it stays, as it does with several names and with
-permits. A signal that ends a program lets go at once.
-
-Examples:
-
-    redlock exec --name deploy -- ./job.sh
-    redlock exec --name nightly --try --conflict-exit-code 0 --min-hold 10s -- ./report.sh
-    redlock exec --name accounts --name orders --wait 30s -- ./migrate.sh
-    redlock exec --shared --name config -- ./serve.sh
-    redlock exec --permits 4 --name gpu -- ./train.sh
-    redlock exec --name job -- sh -c 'echo "token $REDLOCK_TOKEN"'
-
-Exit status: that of the command, 128 + n if signal n ended it, or
-
-    64     bad usage, or nodes that cannot be used so
-    69     no quorum: too few nodes answered
-    75     somebody else holds the lock, or all permits are held (or --conflict-exit-code)
-    79     the lock was lost, and the command ended; it may not have finished
-    126    the command could not be started
-    127    the command was not found
-    128+n  signal n ended the wait for the lock
-`
-}
-
 // Validate is called by kong; its error is bad usage. It sorts the names, and leaves each once.
 func (c *execCmd) Validate() error {
 	var wrong clauses

@@ -17,44 +17,6 @@ type initCmd struct {
 	MaxTTL time.Duration `name:"max-ttl" placeholder:"DUR" help:"The longest TTL that the nodes grant (default: 10s on new nodes; those in use keep theirs)."`
 }
 
-func (initCmd) Help() string {
-	return `
-On new nodes. A node that is new may be one that lost its data, and has forgotten
-who holds what. So it does not vote until a quarantine after the first attempt to
-lock. Who runs this command vouches that nobody holds a lock on these nodes. Run it
-once, by hand or when a fleet is set up, and never when a service starts: there it
-would lift a quarantine that is needed.
-
-On nodes in use, --max-ttl changes their MaxTTL, up or down, while locks are held.
-Longer locks are refused from then on, and those that are held stay held. A node that
-restarts does not vote for that long, and at least 10s. No older client may be left,
-of a version whose init cannot do this: with the MaxTTL of before it would get no new
-lock, and could end a quarantine too early.
-
-It reads all nodes first. If all of them vote already, with that MaxTTL, it does
-nothing. It refuses, and changes nothing, if
-
-  - a node does not answer, is a replica or is listed twice,
-  - its other clients list another number of nodes,
-  - there is no MaxTTL to change, and a node evicts keys, has restarted, is in
-    quarantine, or has keys that may be locks: any key that begins with --prefix.
-
-Nodes that restarted or have keys vote by themselves after their quarantine.
-
-Examples:
-
-    redlock init --nodes redis://a:6379,redis://b:6379,redis://c:6379
-    redlock init --max-ttl 30s --prefix lock:
-
-Exit status:
-
-    0  all nodes vote, or their MaxTTL was changed
-    1  refused
-    2  bad usage
-    3  not all nodes answered; if the MaxTTL was being changed, run it again
-`
-}
-
 func (c *initCmd) run(a app) int {
 	var changed bool
 	var err error

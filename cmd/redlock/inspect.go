@@ -24,35 +24,6 @@ type inspectCmd struct {
 	outFlags
 }
 
-func (inspectCmd) Help() string {
-	return `
-Asks every node, and changes nothing. What it prints may be out of date at once:
-look at it, and decide nothing by it.
-
-The token of a node is its counter for the name, and the largest of those that
-hold the lock is the lock's (or slightly more, if another name shares the
-counter). It is about when the lock was taken, in microseconds.
-
-Of a value it shows the end, which is enough to tell it from others: with all of it
-anybody could take the lock over, as Resume of the library does.
-
-Each permit of a semaphore is a slot, and each slot a lock with a name of its own,
-which inspect and unlock take too.
-
-Examples:
-
-    redlock inspect deploy
-    redlock inspect deploy --json | jq .held
-    redlock inspect gpu --permits 4
-
-Exit status:
-
-    0  a majority of the nodes answered: the lock is held, or free
-    2  bad usage, or nodes that cannot be used so
-    3  too few nodes answered
-`
-}
-
 // holdings are what the nodes say of a lock, or of the permits of a semaphore.
 type holdings interface {
 	print(*page)

@@ -6,6 +6,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"embed"
 	"errors"
 	"fmt"
 	"io"
@@ -47,8 +48,7 @@ type app struct {
 	commands       *kong.Node
 }
 
-// command is one of cli. run returns the exit status. If it has a method Help, kong shows that
-// below its summary.
+// command is one of cli. run returns the exit status.
 type command interface{ run(app) int }
 
 type cli struct {
@@ -79,6 +79,17 @@ or, with REDLOCK_NODES set to the URLs of masters of yours:
     redlock exec --name deploy -- ./job.sh
 `
 
+// manual has what --help says of a command below its summary, in a file of its name.
+//
+//go:embed help
+var manual embed.FS
+
+func explain(path []string, n *kong.Node) {
+	if text, err := manual.ReadFile("help/" + strings.Join(path, "-") + ".txt"); err == nil {
+		n.Detail = "\n" + string(text)
+	}
+}
+
 // main returns the exit status.
 func (a app) main(args []string) int {
 	if len(args) == 0 {
@@ -94,6 +105,7 @@ func (a app) main(args []string) int {
 		kong.TypeMapper(reflect.TypeFor[time.Duration](), kong.MapperFunc(duration)),
 		kong.ConfigureHelp(kong.HelpOptions{WrapUpperBound: 100}),
 	)
+	walk(parser.Model.Node, explain)
 	parsed, err := parser.Parse(args)
 	if err == nil && !helped {
 		err = checkNodes(parsed)

@@ -19,31 +19,6 @@ type unlockCmd struct {
 	fleetFlags
 }
 
-func (unlockCmd) Help() string {
-	return `
-For an operator, when a holder is known to be dead and nobody can wait until its
-time is up. The holder is not asked. If it lives, it goes on in the belief that
-it holds the lock until its next renewal, or the end of its time, tells it
-otherwise; until then somebody else may hold the lock too. A store that checks
-tokens refuses what the old holder writes as soon as the new one has written.
-
-In a terminal it shows who holds the lock and asks; elsewhere it needs --force.
-
-Examples:
-
-    redlock unlock deploy
-    redlock unlock deploy --force
-    redlock unlock gpu --permits 4 --force
-
-Exit status:
-
-    0  a majority of the nodes has confirmed it, or nobody held the lock
-    1  not done: the answer was no, or it is a semaphore and there is no --permits
-    2  bad usage, or nodes that cannot be used so
-    3  too few nodes answered; where they were reached, the lock is deleted
-`
-}
-
 func (c *unlockCmd) run(a app) int {
 	if !c.Force && !attended(os.Stdin) {
 		return a.refuse(exitUsage, "redlock: unlock asks before it deletes a lock: there is no terminal to ask in, give --force")
