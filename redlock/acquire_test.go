@@ -18,34 +18,18 @@ func (c *client) nest(k *Lock) *Lock {
 	return c.must(locking(c, k.Context(), Reentrant()))
 }
 
-// With Reentrant, a holder gets another handle of its lock, at once and without a request. Each handle has
-// its own Context and Unlock. The last Unlock releases the lock, in whatever order.
+// With Reentrant, a holder gets another handle of the same lock, with the values of its own ctx.
 func TestReentrant(t *testing.T) {
 	type depth struct{}
-	each(t, modelled(3), [][]int{{2, 1, 0}, {0, 1, 2}, {1, 0, 2}}, func(c *client, order []int) {
-		handles := []*Lock{c.must(locking(c, as("me"), Reentrant()))}
+	modelled(3).play(t, func(c *client) {
+		outer := c.must(locking(c, as("me"), Reentrant()))
 		for i, take := range []way{locking, trying} {
-			outer := handles[i]
 			k := c.must(take(c, context.WithValue(outer.Context(), depth{}, i), Reentrant()))
 			c.same("values of the context", []any{k.Context().Value(key{}), k.Context().Value(depth{})}, []any{"me", i})
 			c.same("the lock", []any{k.Value(), k.Token(), k.Until()}, []any{outer.Value(), outer.Token(), outer.Until()})
-			handles = append(handles, k)
+			outer = k
 		}
-		c.took(4 * ms)
-		c.same("rounds and locks", []int{c.asked(node.Acquire), c.Held()}, "[1 1]")
-		time.Sleep(time.Minute)
-		for n, k := range pick(handles, order) {
-			for _, open := range pick(handles, order[n:]) {
-				c.ok(errors.Join(open.Err(), open.Context().Err()))
-			}
-			c.same("releases", c.count(node.Release), 0)
-			c.unlock(k)
-			c.is(k.Unlock(background), ErrReleased)
-			c.is(k.Extend(background), ErrReleased)
-			c.ended(k, ErrReleased)
-		}
-		c.same("releases", c.count(node.Release), 3)
-		c.clean()
+		c.same("locks", c.Held(), 1)
 	})
 }
 

@@ -271,14 +271,6 @@ func (c *client) repairs(which ...int) []time.Duration {
 	return c.times(c.requests(func(s sent) bool { return s.Repair }, which...))
 }
 
-// nextLook waits until a look has reached the nodes. Its answers may still be on their way.
-func (c *client) nextLook() {
-	for looks := c.asked(node.Enter); c.asked(node.Enter) == looks; {
-		time.Sleep(ms)
-	}
-	time.Sleep(10 * ms)
-}
-
 // silent fails if c sends anything within d.
 func (c *client) silent(d time.Duration) {
 	c.Helper()

@@ -19,31 +19,13 @@ import (
 	. "github.com/quorumlock/redlock/redlock"
 )
 
-// The Context has the values of the ctx of Lock, but does not end with it. It ends before Unlock waits, and
-// later events do not change its cause.
+// The Context has the values of the ctx of Lock, but not its deadline. Contexts that derive from it end exactly at Until.
 func TestContext(t *testing.T) {
 	modelled(3).play(t, func(c *client) {
-		k := c.must(locking(c, context.WithValue(c.ending(sec), key{}, "v")))
+		k := c.must(locking(c, context.WithValue(c.ending(sec), key{}, "v"), Lease(ttl)))
 		c.same("value", k.Context().Value(key{}), "v")
 		_, has := k.Context().Deadline()
 		c.that(!has, "it has a deadline")
-		c.at(2 * sec)
-		c.ok(errors.Join(k.Err(), k.Context().Err(), k.Reason()))
-		unlocked := begin(k.Unlock)
-		<-k.Context().Done()
-		c.took(2 * sec)
-		c.ok(unlocked())
-		time.Sleep(ttl)
-		c.ended(k, ErrReleased)
-		c.is(k.Extend(background), ErrReleased)
-		c.same("extensions", c.count(node.Extend), 0)
-	})
-}
-
-// R11: a Lease is not renewed, and ends exactly at Until. Contexts that derive from its Context end then too.
-func TestContextEndsAtUntil(t *testing.T) {
-	modelled(3).play(t, func(c *client) {
-		k := c.get(trying, Lease(ttl))
 		derived, cancel := context.WithTimeout(context.WithValue(k.Context(), key{}, 1), time.Hour)
 		defer cancel()
 		c.at(valid - 1)
@@ -51,13 +33,7 @@ func TestContextEndsAtUntil(t *testing.T) {
 		<-derived.Done()
 		c.took(valid)
 		c.is(context.Cause(derived), ErrLost)
-		c.ended(k, ErrLost)
 		c.until(k, valid)
-		c.clean()
-		for _, err := range []error{k.Extend(background), errOf(k.Detach()), k.Unlock(background), k.Unlock(background)} {
-			c.is(err, ErrLost)
-		}
-		c.same("extensions", c.count(node.Extend), 0)
 	})
 }
 

@@ -98,7 +98,10 @@ func TestLookFromBeforeARound(t *testing.T) {
 		a.set(posts(free.keep))
 		a.set(takes(0, 100*ms))
 		b.unlock(held)
-		a.nextLook()
+		for looks := a.asked(node.Enter); a.asked(node.Enter) == looks; {
+			time.Sleep(ms)
+		}
+		time.Sleep(10 * ms) // the look has reached the nodes, and its answers are on their way
 		b.get(trying)
 		rounds := a.asked(node.Acquire)
 		free.open()

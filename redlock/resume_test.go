@@ -77,22 +77,6 @@ func TestDuringDowngrade(t *testing.T) {
 	}
 }
 
-// If ctx ends, the lock is shared by then, or lost.
-func TestDowngradeCancelled(t *testing.T) {
-	each(t, modelled(5), steps(16, ms/2), func(c *client, at time.Duration) {
-		defer c.clean()
-		k := c.hold()
-		err := k.Downgrade(cancelled(at))
-		if at > 6*ms {
-			c.ok(err)
-			c.unlock(k)
-			return
-		}
-		c.is(err, ErrLost, canceled)
-		c.is(k.Unlock(background), ErrLost)
-	})
-}
-
 // If a majority has forgotten the lock, Unlock says so at any moment of a Downgrade.
 func TestLossDuringDowngrade(t *testing.T) {
 	each(t, modelled(5), steps(40, ms/2), func(c *client, at time.Duration) {

@@ -268,6 +268,7 @@ func (s *stage) call(c *client, ctx context.Context, a action) (string, error) {
 		_, err = k.Detach()
 	case "Reason":
 		err = k.Reason()
+		s.that(errors.Is(err, context.Cause(k.Context())), "Reason is %v, the Context says %v", err, context.Cause(k.Context()))
 	case "Until":
 		return round(k.Until().Sub(s.began)).String(), nil
 	case "Released":
