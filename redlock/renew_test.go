@@ -1,7 +1,6 @@
 package redlock_test
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"runtime"
@@ -12,7 +11,6 @@ import (
 
 	"github.com/quorumlock/redlock/node"
 	. "github.com/quorumlock/redlock/redlock"
-	"github.com/quorumlock/redlock/redlocktest"
 )
 
 // series returns the times from the first one on, a step apart and below the end.
@@ -230,46 +228,4 @@ func TestReaderIsRepaired(t *testing.T) {
 		}
 		c.done(other, r)
 	})
-}
-
-// How late do the contexts of 10,000 locks end when all nodes have gone? Each should end at its Until.
-// 102 ms later its keys may have expired, and another client may have the lock. The benchmark also reports
-// how late the timers of the machine were.
-//
-//	go test -run '^$' -bench Outage -benchtime 1x ./redlock
-//
-// Six runs of each in turn, on two busy cores: 256 to 2,093 ms when renewals and ends shared a timer, 43 to
-// 587 ms since, while other timers were up to 366 ms late.
-func BenchmarkOutage(b *testing.B) {
-	const n = 10_000
-	for b.Loop() {
-		fleet := redlocktest.New(b, 5, redlocktest.Processes())
-		l, err := Open(fleet.URLs(), WithNodeTimeout(450*ms))
-		if err != nil || l.Bootstrap(background) != nil {
-			b.Fatal("no fleet: ", err)
-		}
-		late := make(chan time.Duration, n)
-		for i := range n {
-			k, err := l.Lock(background, fmt.Sprint(i))
-			if err != nil {
-				b.Fatal(err)
-			}
-			context.AfterFunc(k.Context(), func() { late <- time.Since(k.Until()) })
-		}
-		for _, node := range fleet.Nodes() {
-			node.Kill()
-		}
-		var latest, stalled time.Duration
-		for len(late) < n {
-			began := time.Now()
-			time.Sleep(ms)
-			stalled = max(stalled, time.Since(began)-ms)
-		}
-		for range n {
-			latest = max(latest, <-late)
-		}
-		b.ReportMetric(float64(stalled)/1e6, "ms-stalled")
-		b.ReportMetric(float64(latest)/1e6, "ms-late")
-		_ = l.Close()
-	}
 }
