@@ -14,7 +14,7 @@ import (
 // startNode starts the node that build makes, with other ports if somebody was faster.
 func startNode(build func(*Node) error) (*Node, error) {
 	for attempt := 1; ; attempt++ {
-		n := &Node{life: make(chan struct{}, 1)}
+		n := &Node{owned: &owned{}, life: make(chan struct{}, 1)}
 		err := build(n)
 		if err == nil {
 			if err = n.start(false); err == nil {

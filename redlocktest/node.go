@@ -37,15 +37,20 @@ type Node struct {
 	url     string // "" for redis:// and addr
 	server  backend
 	wire    *wire          // what clients pass; nil for a process without Proxied
-	wires   []*wire        // that one, and the one of the administrative client of an embedded node, free of faults
 	piped   bool           // the wire is not reached through a port
 	front   net.Listener   // of the wire, from a start to the kill: the port of a killed node refuses
 	serving sync.WaitGroup // the goroutines of front
 	admin   *redis.Client
-	release []func() error // ports and files, when the node is closed
+	*owned
 
 	life   chan struct{} // see lock
 	closed bool
+}
+
+// owned is behind a pointer, so that a Node stays comparable.
+type owned struct {
+	wires   []*wire        // that of clients, and the one of the administrative client of an embedded node, free of faults
+	release []func() error // ports and files, when the node is closed
 }
 
 // lock is taken by everything that starts or stops. It is a channel of one place, so that
