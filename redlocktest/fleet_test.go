@@ -156,7 +156,7 @@ func TestPortOfAKilledNode(t *testing.T) {
 	f.Node(0).Kill()
 	addr, err := net.ResolveUDPAddr("udp", f.Node(0).Addr())
 	must(t, err)
-	if _, err := net.ListenUDP("udp", addr); err == nil || new(Node).claim(addr.String()) == nil {
+	if _, err := net.ListenUDP("udp", addr); err == nil || (&Node{owned: &owned{}}).claim(addr.String()) == nil {
 		t.Error("the port is free")
 	}
 	f.Close()

@@ -70,7 +70,7 @@ func TestForeignStreams(t *testing.T) {
 func TestTappedStreamKeepsItsOrder(t *testing.T) {
 	client, far := net.Pipe()
 	node, near := net.Pipe()
-	w, asked := new(Node).newWire(true), 0
+	w, asked := (&Node{owned: &owned{}}).newWire(true), 0
 	w.tap = func(Command) Action { asked++; return Action{} }
 	defer w.hangUp()
 	must(t, w.connect(far, func() (net.Conn, error) { return near, nil }))
