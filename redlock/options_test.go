@@ -75,6 +75,7 @@ func TestAllFaultsAtOnce(t *testing.T) {
 		c.refused(err, append(words, "TTL -1ns", "drift factor 2", "retry function", "logger", "node timeout -5ns")...)
 	}
 	refused(errOf(New(nil, bad...)), "no nodes")
+	refused(errOf(NewClients(nil, bad...)), "no nodes")
 	refused(errOf(Open(nil, bad...)), "no nodes")
 	refused(errOf(NewNodes(nil, bad...)), "no nodes")
 
