@@ -26,28 +26,52 @@ type Rules struct {
 	Lag time.Duration
 
 	maxTTLWord any // that of the fleet, in the form that scripts take
+	eviction   evictionState
+}
+
+// updateRules sets rules to those of the node, with what it has learnt from the servers.
+func (r *Redis) updateRules(rules *Rules) {
+	word := rules.maxTTLWord
+	if ms := millis(r.MaxTTL()); word != ms { // The old word is kept to save an allocation.
+		word = ms
+	}
+	*rules = r.rules
+	rules.maxTTLWord = word
+	rules.Lag = time.Duration(r.lag.Load())
+	rules.eviction = r.eviction.Load().(evictionState)
+}
+
+// admitRequest makes the request that starts a quarantine, if the node needs one.
+func (r *Redis) admitRequest() Request {
+	return Request{
+		Op:         admit,
+		Quarantine: r.rules.MinQuarantine,
+		Other:      r.admitFlag(),
+		Value:      strconv.FormatInt(time.Now().UnixMilli(), 10),
+	}
+}
+
+// admitFlag is mayAdmit as an argument of a script.
+func (r *Redis) admitFlag() string {
+	if r.mayAdmit() {
+		return "1"
+	}
+	return ""
 }
 
 // admit checks that the node is fit to hold locks. It starts the quarantine of a node
 // whose data is not the data that its epoch was made for (R9).
 func (r *Redis) admit(ctx context.Context, c Conn) error {
-	if err := evicts(ctx, c); err != nil {
-		return err
-	}
-	lag := r.rules.Lag
 	if r.target.Failover {
-		var err error
-		if lag, err = failoverLag(ctx, c); err != nil {
+		lag, err := failoverLag(ctx, c)
+		if err != nil {
 			return err
 		}
 		r.lag.Store(int64(lag))
 	}
-	wanted := 0
-	if r.mayAdmit() {
-		wanted = 1
-	}
-	answers, err := query(ctx, c, []any{"eval", admitLua, 3, EpochKey, IdentityKey, CountersKey,
-		millis(r.MaxTTL()), r.rules.N, millis(r.rules.MinQuarantine), wanted, given(lag != 0, millis(lag), ""), time.Now().UnixMilli()})
+	var rules Rules
+	r.updateRules(&rules)
+	answers, err := query(ctx, c, rules.command([]*call{{req: r.admitRequest()}}, true))
 	if err != nil {
 		return err
 	}
@@ -60,21 +84,6 @@ func (r *Redis) admit(ctx context.Context, c Conn) error {
 		r.wanted.Store(true) // the node belongs to a fleet now: if it loses its epoch, its data was deleted
 	}
 	return nil
-}
-
-// evicts returns an error if the node may evict locks. Some proxies have no such section
-// in INFO; there is nothing to check then.
-func evicts(ctx context.Context, c Conn) error {
-	answers, err := query(ctx, c, []any{"info", "memory"})
-	if !answered(err) {
-		return err
-	}
-	memory, _ := answers[0].(string)
-	limit, policy := infoField(memory, "maxmemory"), infoField(memory, "maxmemory_policy")
-	if limit == "" || limit == "0" || policy == "noeviction" {
-		return nil
-	}
-	return fmt.Errorf("%w: the node evicts keys when its memory is full (maxmemory-policy %s), locks among them: set noeviction", ErrConfig, policy)
 }
 
 // failoverLag is how far a replica may be behind when Sentinel promotes it. The
@@ -110,30 +119,3 @@ func setting(answer any) int {
 // slack is added to min-replicas-max-lag. A master takes writes for up to a second longer
 // than that, and the clocks of a group may differ a little.
 const slack = 2 * time.Second
-
-// watch checks an idle node from time to time, and a busy one seldom. A node that
-// restarted or was flushed then starts its quarantine before anybody needs it, and a new
-// MaxTTL gets known.
-func (r *Redis) watch() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.closed {
-		return
-	}
-	r.watcher.Reset(r.watchEvery())
-	idle := r.worker == nil && time.Since(r.idleSince) >= r.watchEvery()
-	if !r.health.down && (idle || time.Since(r.watched) >= watchBusy) {
-		r.watched = time.Now()
-		known := ""
-		if r.mayAdmit() {
-			known = "1"
-		}
-		r.accept(&call{req: Request{Op: watch, Other: known}}) // without done: nobody waits for the answer
-	}
-}
-
-const watchBusy = 9 * time.Second
-
-func (r *Redis) watchEvery() time.Duration {
-	return max(20*time.Millisecond, min(time.Second, r.rules.MaxTTL/8))
-}

@@ -21,6 +21,10 @@ func (r *Redis) finishBatch(results []Result, failed error) {
 			r.giveUp(c, err, permanent, now)
 			continue
 		}
+		if operations[c.req.Op].infoSection != "" {
+			r.finishInfo(c, results[i])
+			continue
+		}
 		reply := c.req.reply(results[i], &r.rules)
 		if reply.Vote != quorum.Unknown && r.worker.bound.Sub(c.queued) > r.timeout { // it may have voted on this for another node (R8)
 			reply = Reply{Vote: quorum.Unknown, Sent: true, Err: errMoved}
@@ -30,6 +34,11 @@ func (r *Redis) finishBatch(results []Result, failed error) {
 			if c.req.Op == watch {
 				r.accept(&call{req: c.req}) // send it again at once
 			}
+		}
+		if reply.Err == errEvicted && c.req.Op == watch {
+			// Only the watcher starts this quarantine, and on the same connection. A server that
+			// evicts all the time would otherwise get a new connection for every batch.
+			r.accept(&call{req: r.admitRequest()})
 		}
 		elsewhere := reply.Err == ErrReplica || r.deposed(results[i].Err) ||
 			reply.Err == errAlone && now.Sub(r.worker.since) > time.Second // this may go on for long
@@ -57,7 +66,7 @@ func (r *Redis) finish(c *call, reply Reply, now time.Time) {
 		r.wanted.Store(true) // the node belongs to a fleet now, as in admit
 	}
 	switch op, yes := c.req.Op, reply.Vote == quorum.Granted; {
-	case (op == watch || op == Mark) && reply.Err == nil:
+	case (op == watch || op == admit || op == Mark) && reply.Err == nil:
 		r.learn(reply.MaxTTL, yes)
 	case (op == Acquire || op == AcquireAll) && yes && r.rules.Guard && c.req.TTL > r.MaxTTL():
 		r.learn(c.req.TTL, true) // it was raised

@@ -84,6 +84,9 @@ var (
 	argLag = &word{
 		func(rules *Rules, _ *Request) any { return given(rules.Guard && rules.Lag != 0, millis(rules.Lag), "") },
 		func(c *Command, _ *Request, said any) { c.Rules.Lag = duration(said) }}
+	argEviction = &word{
+		func(rules *Rules, _ *Request) any { return rules.eviction.argument() },
+		func(c *Command, _ *Request, said any) { c.Rules.eviction = evictionState(text(said)) }}
 	argTime = &word{ // of requests that have no holder
 		func(_ *Rules, req *Request) any { return req.Value },
 		func(_ *Command, req *Request, said any) { req.Value = text(said) }}
@@ -127,6 +130,9 @@ func millis(d time.Duration) int64 {
 func (rules *Rules) command(run []*call, bySource bool) []any {
 	req := &run[0].req
 	op := &operations[req.Op]
+	if op.infoSection != "" {
+		return []any{"info", op.infoSection}
+	}
 	words := make([]any, 3, 3+len(op.keys)+len(op.args)+len(run)*(1+len(op.each))+req.Slots+3*len(req.All))
 	words[0], words[1] = "evalsha", op.word
 	if bySource {
@@ -191,7 +197,7 @@ type allWords struct{ keys, values, counters any }
 // changed since Prepare.
 func (req *Request) prepared() *words {
 	if w := req.words; w == nil || w.key != req.Key || w.value != req.Value || w.ttl != millis(req.TTL) ||
-		w.all == nil && operations[req.Op].keys[0] == keysOfAll {
+		w.all == nil && slices.Contains(operations[req.Op].keys, keysOfAll) {
 		req.Prepare()
 	}
 	return req.words

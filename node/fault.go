@@ -43,7 +43,8 @@ var (
 	errClientClosed = fmt.Errorf("%w: the client was closed: close it after the Locker, and make a new one", ErrClientConfig)
 	errSentinel     = fmt.Errorf("%w: this is a Sentinel, which keeps no locks: list the masters, or give redlock.New a redis.NewFailoverClient for each group", ErrConfig)
 
-	errDoubt    = fmt.Errorf("%w: it is new, or restarted, or lost its data, and may have forgotten locks", ErrQuarantine)
+	errDoubt    = fmt.Errorf("%w: %s", ErrQuarantine, causeDataLoss)
+	errEvicted  = fmt.Errorf("%w: %s", ErrQuarantine, causeEviction)
 	errNew      = fmt.Errorf("has just been admitted, and is %w", ErrQuarantine)
 	errBehind   = errors.New("is out of quarantine and catching up with the tokens of the others")
 	errResuming = errors.New("another Resume has the lock there, and may still fail: try again")
@@ -52,13 +53,22 @@ var (
 	errNoReply  = errors.New("the client returned no reply")
 )
 
-// quarantineLeft is an ErrQuarantine whose end is known.
-type quarantineLeft time.Duration
+// These are the causes of a quarantine, as errors give them.
+const (
+	causeDataLoss = "it is new, or restarted, or lost its data, and may have forgotten locks"
+	causeEviction = "it evicts keys, or has been set to, and may have forgotten locks: give it more memory, or set maxmemory-policy noeviction"
+)
 
-func (q quarantineLeft) Left() time.Duration { return time.Duration(q) }
-func (q quarantineLeft) Unwrap() error       { return ErrQuarantine }
-func (q quarantineLeft) Error() string {
-	return fmt.Sprintf("%v for another %v: it is new, or restarted, or lost its data, and may have forgotten locks", ErrQuarantine, q.Left())
+// quarantineError is an ErrQuarantine whose end is known.
+type quarantineError struct {
+	left  time.Duration
+	cause string
+}
+
+func (q quarantineError) Left() time.Duration { return q.left }
+func (q quarantineError) Unwrap() error       { return ErrQuarantine }
+func (q quarantineError) Error() string {
+	return fmt.Sprintf("%v for another %v: %s", ErrQuarantine, q.left, q.cause)
 }
 
 const permissions = "the user needs +info +eval +evalsha, the commands that scripts call (+set +get +del +pttl +pexpire +time +zadd +zscore +zrevrange +zrangebyscore +zrem +exists +scan +publish), to be woken +subscribe and the channels &redlock:*, and the key patterns of the lock names and of redlock:*"

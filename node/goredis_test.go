@@ -42,7 +42,7 @@ func TestHooks(t *testing.T) {
 		s.do("acquire k mine -> unknown timeout")
 		for _, seen := range []*record[string]{&early, &late} {
 			want(s.t, "batches", strings.Join(seen.drain(), " "),
-				"info info eval | evalsha | eval | evalsha eval evalsha | eval eval eval | evalsha |")
+				"info info eval info info | evalsha | eval | evalsha eval evalsha | eval eval eval | evalsha |")
 		}
 	})
 }

@@ -77,6 +77,7 @@ type subject struct {
 	program  *redis.Client // the node was made of it
 	wire     wire
 	told     record[error]   // by Notify
+	warned   record[error]   // by MayEvict
 	ups      record[bool]    // of its subscription
 	messages record[Message] // that it has heard there
 	unlisten func()
@@ -141,6 +142,7 @@ func (s *subject) of(client redis.UniversalClient, settings string) *subject {
 	s.nodes++
 	o := Options{Timeout: ample, Name: fmt.Sprint("node", s.nodes), Rules: Rules{MaxTTL: time.Minute, N: 3}}
 	o.Notify = func(_ string, err error) { s.told.add(err) }
+	o.MayEvict = func(_ string, err error) { s.warned.add(err) }
 	if s.simulated {
 		o.Timeout = exact
 	}
@@ -158,7 +160,7 @@ func (s *subject) of(client redis.UniversalClient, settings string) *subject {
 	}
 	s.Redis = New(client, o)
 	s.t.Cleanup(s.Redis.Close)
-	if o.Guard && !watching { // so that nothing happens between two lines
+	if s.watcher != nil && !watching { // so that nothing happens between two lines
 		s.locked(func() { s.watcher.Stop() })
 	}
 	return s

@@ -72,14 +72,14 @@ func (r *Redis) tell(err error) {
 	}
 }
 
-// note calls Notify when the node first says that it is in quarantine, and when it votes
-// again.
+// note calls Notify when the node first says that it is in quarantine or evicts keys, and
+// when it votes again.
 func (r *Redis) note(op Op, reply *Reply) {
 	switch {
 	case reply.Err == errNew && !r.quarantine:
 		r.quarantine = true
 		r.tell(errDoubt)
-	case reply.Err != nil && !r.quarantine && errors.Is(reply.Err, ErrQuarantine):
+	case reply.Err != nil && !r.quarantine && (errors.Is(reply.Err, ErrQuarantine) || reply.Err == errEvicts):
 		r.quarantine = true
 		r.tell(reply.Err)
 	case r.quarantine && (reply.Vote != quorum.Unknown && (op == Acquire || op == AcquireAll || op == Resume) ||

@@ -26,7 +26,9 @@ func (r *Redis) connect(ctx context.Context, w *worker) (*link, error) {
 // meet checks the identity of the server, and that it can do what locks need.
 func (r *Redis) meet(ctx context.Context, c *link) error {
 	probe := append([]any{"eval", commandsLua, 0}, r.rules.called()...)
-	answers, err := query(ctx, c, []any{"info", "server"}, []any{"info", "replication"}, probe)
+	const required = 3 // Some proxies know no other sections of INFO.
+	answers, err := queryOptional(ctx, c, required,
+		[]any{"info", "server"}, []any{"info", "replication"}, probe, []any{"info", "memory"}, []any{"info", "stats"})
 	if strings.Contains(fmt.Sprint(answers[0]), "_mode:sentinel") {
 		return errSentinel
 	}
@@ -52,6 +54,9 @@ func (r *Redis) meet(ctx context.Context, c *link) error {
 	second := r.lookAgain(ctx, id) // meanwhile the rest is checked
 	if missing, _ := answers[2].([]any); len(missing) > 0 {
 		return lacks(missing)
+	}
+	if err := r.checkEviction(fmt.Sprint(answers[3]), fmt.Sprint(answers[4])); err != nil {
+		return err
 	}
 	if r.rules.Guard {
 		if !r.target.Pooled && strings.Contains(server, "_mode:cluster") { // epoch and counters are in different slots
@@ -114,11 +119,18 @@ func lacks(missing []any) error {
 
 // query sends commands, each of which must succeed.
 func query(ctx context.Context, c Conn, commands ...[]any) ([]any, error) {
+	return queryOptional(ctx, c, len(commands), commands...)
+}
+
+// queryOptional is query, but only the first commands are required to succeed. The answer to
+// a later one is nil if the server has refused it.
+func queryOptional(ctx context.Context, c Conn, required int, commands ...[]any) ([]any, error) {
 	results, answers := make([]Result, len(commands)), make([]any, len(commands))
 	err := c.Do(ctx, commands, results)
 	for i, res := range results {
 		answers[i] = res.Value
 		switch {
+		case i >= required && res.replied():
 		case res.Err != nil:
 			return answers, res.Err
 		case res.Value == nil:

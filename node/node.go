@@ -89,7 +89,11 @@ const (
 	// others: ask again with the Key of the reply as Value.
 	Scan
 
-	watch // used by Redis only: see watch.lua
+	// Redis sends the following operations by itself, to learn whether its server may vote.
+	watch         // see watch.lua
+	admit         // see admit.lua
+	readPolicy    // reads the eviction policy
+	readEvictions // reads how many keys were evicted
 )
 
 // Request is one question to one node.

@@ -26,7 +26,7 @@ var (
 
 	// opNames are in the order of the Ops.
 	opNames = strings.Fields("acquire extend release resume fence inspect force mark settle survey vouch " +
-		"enter leave pass acquireall slots leaveslots echo setmaxttl expire scan watch")
+		"enter leave pass acquireall slots leaveslots echo setmaxttl expire scan watch admit")
 )
 
 // split returns the words of a line. A phrase in quotes is one.

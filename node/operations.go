@@ -4,6 +4,9 @@ package node
 type operation struct {
 	name string // for errors
 	script
+	// infoSection is set instead of a script for an operation that is a plain INFO, which
+	// some servers do not allow in scripts.
+	infoSection string
 	// keys and args are the KEYS and ARGV of the script. In a batch every lock has the
 	// first of the keys, and after the args a set of each.
 	keys, args, each []*word
@@ -16,15 +19,15 @@ type operation struct {
 // operations has a row for each Op. A new one is a row and its script; creates and releases
 // say whether it sets or deletes the value of a lock.
 var operations = [...]operation{
-	Acquire: {name: "acquire", script: newScript(lua("kept", "guard") + rareLua + lua("acquire")), read: readGrant,
-		keys: []*word{keyLock, keysGuard}, args: []*word{argTTL, argFencing, argGuard, argNodes}, each: []*word{argValue, argCounter, argToken}},
-	AcquireAll: {name: "acquire of all", script: newScript(lua("kept", "guard", "acquireall")), read: readGrantOfAll,
-		keys: []*word{keysOfAll, keysGuard}, args: []*word{argTTL, argFencing, argGuard, argNodes, argToken, argValuesOfAll, argCountersOfAll}},
-	Extend: {name: "extend", script: newScript(lua("kept", "guard", "ttls", "double", "readers", "extend")), read: readExtend, once: 2,
-		keys: []*word{keyLock, keysGuard}, args: []*word{argTTL, argFencing, argGuard, argNodes, argLag}, each: []*word{argValue, argCounter, argToken, argRepair}},
+	Acquire: {name: "acquire", script: newScript(guardLua + rareLua + lua("acquire")), read: readGrant,
+		keys: []*word{keyLock, keysGuard}, args: []*word{argTTL, argFencing, argGuard, argNodes, argEviction}, each: []*word{argValue, argCounter, argToken}},
+	AcquireAll: {name: "acquire of all", script: newScript(guardLua + lua("acquireall")), read: readGrantOfAll,
+		keys: []*word{keysOfAll, keysGuard}, args: []*word{argTTL, argFencing, argGuard, argNodes, argEviction, argToken, argValuesOfAll, argCountersOfAll}},
+	Extend: {name: "extend", script: newScript(guardLua + lua("ttls", "double", "readers", "extend")), read: readExtend, once: 2,
+		keys: []*word{keyLock, keysGuard}, args: []*word{argTTL, argFencing, argGuard, argNodes, argLag, argEviction}, each: []*word{argValue, argCounter, argToken, argRepair}},
 	Release: {name: "release", script: newScript(rareLua + lua("release")), read: readDone, once: 1, keys: []*word{keyLock}, each: []*word{argValue, argOld}},
-	Resume: {name: "resume", script: newScript(lua("kept", "guard", "ttls", "readers", "queuekey", "queue", "resume")), read: readGrant,
-		keys: []*word{keyLock, keysGuard}, args: []*word{argValue, argTTL, argGuard, argNodes, argFencingCounter, argToken, argOld}},
+	Resume: {name: "resume", script: newScript(guardLua + lua("ttls", "readers", "queuekey", "queue", "resume")), read: readGrant,
+		keys: []*word{keyLock, keysGuard}, args: []*word{argValue, argTTL, argGuard, argNodes, argFencingCounter, argToken, argOld, argEviction}},
 	Fence: {name: "fence", script: newScript(lua("kept", "double", "readers", "fence")), read: readDone,
 		keys: []*word{keyLock, keyCounters, keyEpoch}, args: []*word{argValue, argCounter, argToken, argLag}},
 	Inspect: {name: "inspect", script: newScript(lua("readers", "inspect")), read: readInspect, keys: []*word{keyLock}},
@@ -33,26 +36,30 @@ var operations = [...]operation{
 		keys: []*word{keyLock, keyQueue}, args: []*word{argWaiter, argToken, argLive}},
 	Leave: {name: "leave", script: newScript(lua("readers", "queuekey", "queue", "leave")), read: readDone,
 		keys: []*word{keyLock, keyQueue}, args: []*word{argWaiter, argHeld}},
-	Pass: {name: "pass", script: newScript(lua("kept", "guard", "readers", "queuekey", "queue", "pass")), read: readDone, once: 1,
-		keys: []*word{keyLock, keyQueue, keysGuard}, args: []*word{argValue, argNext, argGuard, argNodes, argFencingCounter, argToken}},
+	Pass: {name: "pass", script: newScript(guardLua + lua("readers", "queuekey", "queue", "pass")), read: readDone, once: 1,
+		keys: []*word{keyLock, keyQueue, keysGuard}, args: []*word{argValue, argNext, argGuard, argNodes, argFencingCounter, argToken, argEviction}},
 	Slots: {name: "look at permits", script: newScript(lua("readers", "queuekey", "queue", "slots")), read: readSlots,
 		keys: []*word{keysOfAll, keySlots}, args: []*word{argWaiter, argToken, argLive}},
 	LeaveSlots: {name: "leave of permits", script: newScript(lua("readers", "queuekey", "queue", "leaveslots")), read: readDone,
 		keys: []*word{keysOfAll, keySlots}, args: []*word{argWaiter}},
 	Echo: {name: "echo", script: newScript(lua("echo")), read: readDone, keys: []*word{keyEpoch}, args: []*word{argOther, argNext}},
-	Mark: {name: "mark", script: newScript(lua("kept", "ttls", "mark")), read: readMark, keys: []*word{keyEpoch, keyCounters}},
+	Mark: {name: "mark", script: newScript(lua("kept", "evictions", "ttls", "mark")), read: readMark, keys: []*word{keyEpoch, keyCounters}},
 	Settle: {name: "settle", script: newScript(lua("ttls", "settle")), read: readDone,
 		keys: []*word{keyEpoch, keyCounters}, args: []*word{argToken, argSurveyed, argLive, argClock, argTTL, argQuarantine, argLag, argNext}},
 	Survey: {name: "survey", script: newScript(lua("survey")), read: readSurvey,
 		keys: []*word{keyEpoch, keyCounters}, args: []*word{argPattern, argNodes, argCursor}},
-	Vouch: {name: "vouch", script: newScript(lua("kept", "identify", "vouch")), read: readDone, once: 1,
-		keys: []*word{keyEpoch, keyIdentity}, args: []*word{argMaxTTL, argNodes, argIdentity, argToken, argLatest, argLag}},
+	Vouch: {name: "vouch", script: newScript(lua("kept", "evictions", "recordevictions", "identify", "vouch")), read: readDone, once: 1,
+		keys: []*word{keyEpoch, keyIdentity}, args: []*word{argMaxTTL, argNodes, argIdentity, argToken, argLatest, argLag, argEviction}},
 	SetMaxTTL: {name: "change of MaxTTL", script: newScript(lua("ttls", "setmaxttl")), read: readOldMaxTTL,
 		keys: []*word{keyEpoch, keyCounters}, args: []*word{argTTL, argNodes}},
 	Expire: {name: "expire", script: newScript(lua("readers", "queuekey", "queue", "expire")), read: readDone, once: 1,
 		keys: []*word{keyLock}, args: []*word{argValue, argNext, argLive}},
 	Scan:  {name: "scan", script: newScript(lua("readers", "scan")), read: readScan, keys: []*word{keyEpoch}, args: []*word{argPattern, argCursor}},
-	watch: {name: "watch", script: newScript(lua("watch")), read: readEpoch, keys: []*word{keyEpoch}, args: []*word{argKnown}},
+	watch: {name: "watch", script: newScript(lua("evictions", "watch")), read: readEpoch, keys: []*word{keyEpoch}, args: []*word{argKnown, argEviction}},
+	admit: {name: "admit", script: newScript(guardLua + lua("recordevictions", "ttls", "identify", "admit")), read: readEpoch,
+		keys: []*word{keyEpoch, keyIdentity, keyCounters}, args: []*word{argGuard, argNodes, argQuarantine, argKnown, argLag, argClock, argEviction}},
+	readPolicy:    {name: "read of the eviction policy", infoSection: "memory"},
+	readEvictions: {name: "read of the eviction counter", infoSection: "stats"},
 }
 
 // String names the operation for errors.

@@ -26,7 +26,7 @@ func ParseCommand(words []any) (c Command, ok bool) {
 	if !strings.EqualFold(how, "evalsha") && !strings.EqualFold(how, "eval") {
 		return c, false
 	}
-	at := slices.IndexFunc(operations[:], func(o operation) bool { return o.hash == script || o.source == script })
+	at := slices.IndexFunc(operations[:], func(o operation) bool { return o.infoSection == "" && (o.hash == script || o.source == script) })
 	if at < 0 || n < 1 || n > len(words)-3 {
 		return c, false
 	}
@@ -89,7 +89,7 @@ func Recognise(words []string) (op Op, values []string, ok bool) {
 		said[i] = w
 	}
 	c, ok := ParseCommand(said)
-	if !ok || c.Op == Survey || c.Op == Scan || c.Op == Vouch || c.Op == Settle { // which have no holder
+	if !ok || c.Op == Survey || c.Op == Scan || c.Op == Vouch || c.Op == Settle || c.Op == admit { // which have no holder
 		return c.Op, nil, false
 	}
 	for _, req := range c.Requests {

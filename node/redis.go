@@ -41,6 +41,9 @@ type Options struct {
 	// Behind, if set, is called when the node needs a Settle: its quarantine is over, or
 	// it is in quarantine and its MaxTTL differs from the others'. It must not block.
 	Behind func()
+	// MayEvict, if set, is called when the server is found to have an eviction policy. err
+	// names the policy and says what to do. MayEvict must not block.
+	MayEvict func(addr string, err error)
 	// Name is the name of the node in errors. The default is the address that the client
 	// has.
 	Name string
@@ -57,21 +60,23 @@ type Options struct {
 // key, and a slow node gets larger batches instead of more connections. Requests whose
 // time is up are ended by a timer, not by the worker.
 type Redis struct {
-	addr    string
-	client  Client
-	target  Target
-	met     atomic.Bool // the node has answered at least once
-	timeout time.Duration
-	rules   Rules
-	peers   *Peers
-	notify  func(string, error)
-	ctx     context.Context // ends at Close
-	cancel  context.CancelFunc
-	workers sync.WaitGroup
-	wanted  atomic.Bool  // a client has asked for a lock here, so the node may start its quarantine
-	lag     atomic.Int64 // see Rules.Lag
-	fleet   *heard       // shared by the Peers
-	behind  func()
+	addr     string
+	client   Client
+	target   Target
+	met      atomic.Bool // the node has answered at least once
+	timeout  time.Duration
+	rules    Rules
+	peers    *Peers
+	notify   func(string, error)
+	ctx      context.Context // ends at Close
+	cancel   context.CancelFunc
+	workers  sync.WaitGroup
+	wanted   atomic.Bool  // a client has asked for a lock here, so the node may start its quarantine
+	lag      atomic.Int64 // see Rules.Lag
+	fleet    *heard       // shared by the Peers
+	behind   func()
+	mayEvict func(string, error)
+	eviction atomic.Value // an evictionState
 
 	mu         sync.Mutex
 	closed     bool
@@ -98,8 +103,8 @@ type Redis struct {
 	health     health
 	place      place
 	quarantine bool        // the node answers, but does not vote; see note
-	watcher    *time.Timer // checks the node, see admit.go
-	watched    time.Time   // when it last did
+	watcher    *time.Timer // checks the node, see watch.go
+	policy     string      // the server's eviction policy as last read; empty if it has none
 }
 
 // call is a request and its state.
@@ -153,11 +158,15 @@ func NewClient(client Client, opts Options) *Redis {
 		notify:   opts.Notify,
 		behind:   opts.Behind,
 		fleet:    newHeard(),
-		watched:  time.Now(),
+		mayEvict: opts.MayEvict,
 		acquires: make(map[string]*call),
 		pending:  make(map[string]*pendingRelease),
 	}
 	r.lag.Store(int64(opts.Lag))
+	r.eviction.Store(noEviction)
+	if r.target.Cluster {
+		r.eviction.Store(mayEvict) // Each master has a policy of its own, so the scripts always look.
+	}
 	if r.peers != nil {
 		r.fleet = r.peers.fleet
 	}
@@ -166,7 +175,7 @@ func NewClient(client Client, opts Options) *Redis {
 	}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	r.place.stay, r.place.move = context.WithCancel(r.ctx)
-	if r.rules.Guard {
+	if r.rules.Guard || !r.target.Cluster {
 		r.mu.Lock()
 		r.watcher = time.AfterFunc(r.watchEvery(), r.watch)
 		r.mu.Unlock()

@@ -31,7 +31,7 @@ func noVote(said any, rules *Rules, ttl time.Duration) (reply Reply, ok bool) {
 	if _, list := said.([]any); !list {
 		return reply, false // as most replies, which should cost little
 	}
-	var why string
+	var why, cause string
 	var ms, n uint64
 	switch {
 	case parts(said, &why, &ms, &n) && why == "config":
@@ -42,7 +42,10 @@ func noVote(said any, rules *Rules, ttl time.Duration) (reply Reply, ok bool) {
 		return Reply{Vote: quorum.Unknown, Permanent: true, MaxTTL: most, Err: TooLong(ttl, most)}, true
 	case parts(said, &why, &ms) && why == "quarantine":
 		left := time.Duration(ms) * time.Millisecond
-		return Reply{Vote: quorum.Unknown, Left: left, Err: quarantineLeft(left)}, true
+		return Reply{Vote: quorum.Unknown, Left: left, Err: quarantineError{left, causeDataLoss}}, true
+	case parts(said, &why, &ms, &cause) && why == "quarantine" && cause == "evicted":
+		left := time.Duration(ms) * time.Millisecond
+		return Reply{Vote: quorum.Unknown, Left: left, Err: quarantineError{left, causeEviction}}, true
 	case parts(said, &why):
 		reply, ok = noVotes[why]
 	}
@@ -53,6 +56,8 @@ var noVotes = map[string]Reply{
 	"resuming": {Vote: quorum.Unknown, Err: errResuming},
 	"replica":  {Vote: quorum.Unknown, Err: ErrReplica, Permanent: true},
 	"new":      {Vote: quorum.Unknown, Err: errNew},
+	"evicted":  {Vote: quorum.Unknown, Err: errEvicted},
+	"evicts":   {Vote: quorum.Unknown, Err: errEvicts, Permanent: true},
 	"double":   {Vote: quorum.Unknown, Err: errDouble},
 	"alone":    {Vote: quorum.Unknown, Err: errAlone},
 	"behind":   {Vote: quorum.Unknown, Err: errBehind, Behind: true},

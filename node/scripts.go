@@ -41,11 +41,11 @@ func newScript(source string) script {
 var rareLua = lua("queuekey") + "local made\nlocal function rare()\nif made then return made end\n" + lua("readers", "queue") +
 	"made = {share = share, follow = follow, part = part, swap = swap, wake = wake, though_full = though_full}\nreturn made\nend\n"
 
-// Scripts for a new connection. Those of the operations are in their rows.
-var (
-	admitLua    = lua("kept", "guard", "ttls", "identify", "admit")
-	commandsLua = lua("commands")
-)
+// guardLua defines guard, and the functions that it calls.
+var guardLua = lua("kept", "evictions", "guard")
+
+// commandsLua is for a new connection. The scripts of the operations are in their rows.
+var commandsLua = lua("commands")
 
 // The keys on every node, in addition to the locks.
 const (
@@ -54,6 +54,8 @@ const (
 	TTLsKey     = "redlock:ttls"     // see ttls.lua
 	CountersKey = "redlock:tokens"   // a sorted set of counters, by number
 	QueuePrefix = "redlock:queue:"   // see QueueKey
+	// EvictionsKey has the number of evictions that the epoch covers: see evictions.lua.
+	EvictionsKey = "redlock:evictions"
 	// ReadersPrefix begins the keys with the readers of a lock: see readers.lua.
 	ReadersPrefix = "redlock:readers:"
 )

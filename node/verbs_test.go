@@ -146,6 +146,11 @@ func (s *subject) act(verb string, args []string) bool {
 			s.setClock(s.span(arg))
 			s.command("ZINCRBY", CountersKey, s.span(arg).Milliseconds(), "began")
 		},
+		"evict": func() {
+			s.command("SET", "cached", "1", "PX", time.Hour.Milliseconds())
+			s.command("CONFIG", "SET", "maxmemory", 1)
+			s.command("CONFIG", "SET", "maxmemory", 100<<20)
+		},
 		"unlock": func() { // Written is asked before the worker has had its turn
 			s.try("& release " + arg)
 			s.Written(args[1])
@@ -243,6 +248,10 @@ func (s *subject) lookAtNode(verb, arg string) (o outcome) {
 		for _, err := range s.told.drain() {
 			o.fail(err)
 			o.add(err == nil, "votes")
+		}
+	case "warned":
+		for _, err := range s.warned.drain() {
+			o.fail(err)
 		}
 	case "wire":
 		op := operationOf(arg)

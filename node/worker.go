@@ -26,7 +26,7 @@ type worker struct {
 	knows  [len(operations)]bool // scripts that the server has run on conn
 
 	// Reused for every batch.
-	rules           Rules // with the lag and the MaxTTL of now
+	rules           Rules // see updateRules
 	batch, acquires []*call
 	taking          map[string]struct{} // values of the acquires in the batch, see arrange
 	commands        [][]any
@@ -262,12 +262,7 @@ func (d deadline) Deadline() (time.Time, bool) { return d.at, true }
 // transmit sends the batch as one pipeline and fills results. It returns the error of the
 // connection. Errors of Redis are in the results.
 func (w *worker) transmit(r *Redis, batch []*call, results []Result, bySource bool) error {
-	word := w.rules.maxTTLWord
-	if ms := millis(r.MaxTTL()); word != ms {
-		word = ms
-	}
-	w.rules = r.rules
-	w.rules.Lag, w.rules.maxTTLWord = time.Duration(r.lag.Load()), word
+	r.updateRules(&w.rules)
 	w.commands, w.answers, w.runs = w.commands[:0], w.answers[:0], w.runs[:0]
 	for rest := batch; len(rest) > 0; {
 		n := r.run(rest)

@@ -103,7 +103,8 @@ func Observer(opts ...Option) (func(context.Context, redlock.Event), error) {
 
 func (o *observer) observe(ctx context.Context, e redlock.Event) {
 	switch e.Kind {
-	case redlock.NodeAdded, redlock.NodeRemoved, redlock.NodeDown, redlock.NodeUp, redlock.NodeQuarantined, redlock.NodeSettled:
+	case redlock.NodeAdded, redlock.NodeRemoved, redlock.NodeDown, redlock.NodeUp, redlock.NodeQuarantined, redlock.NodeSettled,
+		redlock.NodeMayEvict:
 		e.Node = valid(e.Node)
 		o.hear(e)
 		o.countNode(ctx, e)

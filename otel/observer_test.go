@@ -143,6 +143,7 @@ func TestStories(t *testing.T) {
 			{Kind: redlock.NodeAdded, Node: "empty"}, {Kind: redlock.NodeQuarantined, Node: "empty", Err: errors.New("for 10s")},
 			{Kind: redlock.NodeAdded, Node: "back"}, {Kind: redlock.NodeQuarantined, Node: "back"}, {Kind: redlock.NodeSettled, Node: "back"},
 			{Kind: redlock.NodeSettled, Node: "back", Err: errors.New("clocks")}, {Kind: redlock.NodeUp, Node: "back"},
+			{Kind: redlock.NodeMayEvict, Node: "back"},
 		} {
 			s.observe(s.Context(), e)
 		}

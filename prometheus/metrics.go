@@ -16,8 +16,9 @@
 //	redlock_node_events_total       counter    changes in a node's health          node, event
 //
 // The outcome is ok, held, no_quorum, lost or other. A wait that ended with its
-// context has that of its last round. The event is up, down, quarantined, settled, or
-// settled_by_clock where too few other nodes could be asked for their tokens.
+// context has that of its last round. The event is up, down, quarantined, settled,
+// settled_by_clock where too few other nodes could be asked for their tokens, or
+// may_evict where a node has an eviction policy.
 //
 // Names of locks are no label, since their number has no bound: see [WithNames].
 //

@@ -23,6 +23,7 @@ func observed(opts ...redlockprometheus.Option) *redlockprometheus.Metrics {
 		{Kind: redlock.NodeAdded, Node: "a"}, {Kind: redlock.NodeRemoved, Node: "a"}, // by another Locker
 		{Kind: redlock.NodeDown, Node: "a"}, {Kind: redlock.NodeQuarantined, Node: "b"}, {Kind: redlock.NodeRemoved, Node: "c"},
 		{Kind: redlock.NodeSettled, Node: "b"}, {Kind: redlock.NodeSettled, Node: "b", Err: errors.New("clocks")}, {Kind: redlock.NodeUp, Node: "b"},
+		{Kind: redlock.NodeMayEvict, Node: "b"},
 		{Kind: redlock.NodeDown, Node: "c"}, // told late
 		{Kind: redlock.AcquireStarted}, {Kind: redlock.TokenWrittenBack},
 		{Kind: redlock.WaitStarted}, {Kind: redlock.WaitStarted}, {Kind: redlock.WaitEnded},

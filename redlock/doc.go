@@ -18,7 +18,8 @@
 //   - the clocks of nodes and holders run at about the same rate ([WithDrift]), and
 //     the wall clock of a node does not jump while a lock is held;
 //   - every client lists the same nodes, with the same databases;
-//   - nodes do not evict keys;
+//   - a node that evicts keys says so in INFO, and has had its eviction policy for
+//     two seconds;
 //   - a holder stops at Until;
 //   - nobody calls [Locker.ForceUnlock] while a lock is held.
 //

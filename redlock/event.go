@@ -71,6 +71,10 @@ const (
 	// says why and, if known, for how long. The event comes with the first request that
 	// the node refuses for this reason, or when a node that was down is back.
 	NodeQuarantined EventKind = "node quarantined"
+	// NodeMayEvict: the node has an eviction policy, so it loses its vote when its memory
+	// is full. Err names the policy and says what to do. The event comes when the Locker
+	// first connects, and when the policy changes to one that evicts.
+	NodeMayEvict EventKind = "node may evict"
 	// NodeUp: the node answers again and is not in quarantine, or its quarantine is over.
 	NodeUp EventKind = "node up"
 	// NodeSettled: the quarantine of a node is over, and this Locker has told it above
@@ -134,7 +138,7 @@ func (l *Locker) log(ctx context.Context, e Event) {
 // return value anyway, and for what is normal.
 func (e *Event) level() (level slog.Level, logged bool) {
 	switch e.Kind {
-	case LockLost, LockForgotten, NodeDown, NodeQuarantined:
+	case LockLost, LockForgotten, NodeDown, NodeQuarantined, NodeMayEvict:
 		return slog.LevelWarn, true
 	case NodeSettled:
 		if e.Err != nil {

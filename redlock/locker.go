@@ -129,13 +129,14 @@ func own(cfg config, n int, make func(i int, o node.Options) (own *node.Redis, u
 	peers := node.NewPeers()
 	for i := range n {
 		r, used := make(i, node.Options{
-			Name:    cfg.nodeName(i),
-			Number:  i + 1,
-			Timeout: cfg.nodeTimeout,
-			Rules:   node.Rules{Guard: cfg.guard, MaxTTL: cfg.maxTTL, MinQuarantine: cfg.minQuarantine, N: n, Fencing: cfg.fencing},
-			Peers:   peers,
-			Notify:  l.nodeChanged,
-			Behind:  func() { l.catchUp(i) },
+			Name:     cfg.nodeName(i),
+			Number:   i + 1,
+			Timeout:  cfg.nodeTimeout,
+			Rules:    node.Rules{Guard: cfg.guard, MaxTTL: cfg.maxTTL, MinQuarantine: cfg.minQuarantine, N: n, Fencing: cfg.fencing},
+			Peers:    peers,
+			Notify:   l.nodeChanged,
+			Behind:   func() { l.catchUp(i) },
+			MayEvict: l.nodeMayEvict,
 		})
 		l.own = append(l.own, r)
 		l.nodes = append(l.nodes, used)
@@ -245,6 +246,10 @@ func (l *Locker) nodeChanged(addr string, err error) {
 		kind = NodeDown
 	}
 	l.emit(context.Background(), Event{Kind: kind, Node: addr, Err: err})
+}
+
+func (l *Locker) nodeMayEvict(addr string, err error) {
+	l.emit(context.Background(), Event{Kind: NodeMayEvict, Node: addr, Err: err})
 }
 
 // eachNode emits an event of this kind for every node.

@@ -377,7 +377,8 @@ const maxName = 64 << 10 // a longer name would delay all other requests to the 
 // checkName refuses names that cannot be locked.
 func (c *config) checkName(name string) error {
 	switch key := c.prefix + name; {
-	case key == node.EpochKey, key == node.IdentityKey, key == node.TTLsKey, key == node.CountersKey, strings.HasPrefix(key, node.QueuePrefix), strings.HasPrefix(key, node.ReadersPrefix):
+	case key == node.EpochKey, key == node.IdentityKey, key == node.TTLsKey, key == node.CountersKey, key == node.EvictionsKey,
+		strings.HasPrefix(key, node.QueuePrefix), strings.HasPrefix(key, node.ReadersPrefix):
 		return fmt.Errorf("the name %q is a key that this library keeps for itself", name)
 	}
 	if name == "" {

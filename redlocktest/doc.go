@@ -34,9 +34,11 @@
 // An embedded node is miniredis with time-to-lives that follow the clock, INFO
 // answered as Redis 7.0 does for the fields that identify a node, and a network
 // link before it. It executes commands and Lua scripts with the same outcome as
-// Redis for what a lock needs; it does not evict, replicate (SYNC only gives it a
-// new master_replid), limit memory, know ACLs or CONFIG, and inside MULTI it
-// answers INFO at once instead of queueing it. Its Lua writes 1.7e15 as
+// Redis for what a lock needs; it does not replicate (SYNC only gives it a new
+// master_replid), limit memory or know ACLs, and inside MULTI it answers INFO at
+// once instead of queueing it. Of CONFIG it knows SET for maxmemory, in bytes, and
+// for maxmemory-policy: a limit of 1 makes it evict, once, every key that the policy
+// allows. Its Lua writes 1.7e15 as
 // 1700000000000000 where Redis writes 1.7e+15, and accepts some scripts that
 // Redis refuses. What passes on embedded nodes should run on real ones too before
 // it is believed.

@@ -44,10 +44,12 @@ func (e *embedded) start(empty bool) error {
 		return fmt.Errorf("redlocktest: embedded node %s: %w", e.addr, err)
 	}
 	_ = first.Close()
-	scripts, info := newScripts(m, m.Server()), infoHook(m, e.persist)
+	scripts := newScripts(m, m.Server())
+	memory := newMemory(m)
+	info := infoHook(m, e.persist, memory)
 	scripts.dispatch("SCRIPT", "FLUSH") // no Redis keeps its script cache over a restart
 	m.Server().SetPreHook(func(c *server.Peer, cmd string, args ...string) bool {
-		return info(c, cmd, args...) || scripts.hook(c, cmd, args)
+		return info(c, cmd, args...) || memory.hook(c, cmd, args) || scripts.hook(c, cmd, args)
 	})
 	e.data = m
 	e.up.Store(true)
@@ -97,7 +99,7 @@ func refused(addr string) error {
 // sees redis.call('INFO', ...) from a script, which miniredis dispatches like
 // any other command. Each call makes new identities, as each start of Redis
 // does. SYNC, with which a replica or a backup begins, gives the data a new one.
-func infoHook(m *miniredis.Miniredis, persist Persistence) server.Hook {
+func infoHook(m *miniredis.Miniredis, persist Persistence, memory *memory) server.Hook {
 	srv, runID := m.Server(), randomID()
 	var replID atomic.Value
 	replID.Store(randomID())
@@ -106,10 +108,10 @@ func infoHook(m *miniredis.Miniredis, persist Persistence) server.Hook {
 		return []string{
 			"# Server\r\nredis_version:7.0.15\r\nredis_mode:standalone\r\nrun_id:" + runID + "\r\n",
 			fmt.Sprintf("# Clients\r\nconnected_clients:%d\r\n", srv.ClientsLen()),
-			"# Memory\r\nmaxmemory:0\r\nmaxmemory_policy:noeviction\r\n",
+			"# Memory\r\n" + memory.settings(),
 			fmt.Sprintf("# Persistence\r\nloading:0\r\naof_enabled:%d\r\n", aof),
 			fmt.Sprintf("# Stats\r\ntotal_connections_received:%d\r\ntotal_commands_processed:%d\r\ntotal_net_repl_input_bytes:0\r\n",
-				srv.TotalConnections(), srv.TotalCommands()),
+				srv.TotalConnections(), srv.TotalCommands()) + memory.stats(),
 			"# Replication\r\nrole:master\r\nconnected_slaves:0\r\nmaster_replid:" + replID.Load().(string) +
 				"\r\nmaster_replid2:" + strings.Repeat("0", 40) + "\r\nmaster_repl_offset:0\r\n",
 		}

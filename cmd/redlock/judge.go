@@ -127,13 +127,7 @@ func (e *examination) judgeNode(i int, s *sight) {
 		}
 	}
 	e.judgeVersion(s, broken)
-	if s.MaxMemory > 0 && s.Eviction != "noeviction" {
-		broken("evicts keys when its memory is full (maxmemory-policy %s), locks among them: CONFIG SET maxmemory-policy noeviction", s.Eviction)
-	} else if s.Eviction != "" && s.Eviction != "noeviction" {
-		e.find(warning, s, "would evict keys (maxmemory-policy %s) as soon as maxmemory is set: set noeviction", s.Eviction)
-	} else if s.MaxMemory > 0 && s.UsedMemory > s.MaxMemory/10*9 {
-		e.find(warning, s, "uses more than nine tenths of its maxmemory: when it is full it refuses locks")
-	}
+	e.judgeMemory(s, broken)
 	if s.noKeys {
 		broken("the user %s may not use the keys of locks, or redlock:*: grant ~redlock:* and the names (and give what these begin with as --prefix)", s.User)
 	}
@@ -224,6 +218,12 @@ func (e *examination) judgeEpoch(s *sight, refused func(string, ...any)) {
 	case !p.Current:
 		s.State = restarted
 		e.find(warning, s, "has restarted, or lost its data, since it was last used: its quarantine of %v begins with the next lock", time.Duration(e.Restart))
+	case p.evicted:
+		s.State = restarted
+		e.find(warning, s, "has evicted keys, or got an eviction policy, since it was last used: its quarantine of %v begins with the next lock", time.Duration(e.Restart))
+	case p.Left > 0 && p.byEviction:
+		s.State = inQuarant
+		e.find(warning, s, "in quarantine, and votes in %s unless it evicts again: it has evicted keys, or got an eviction policy, and may have forgotten locks", short(time.Duration(p.Left)))
 	case p.Left > 0:
 		s.State = inQuarant
 		e.find(warning, s, "in quarantine, and votes in %s: it is new, or restarted, or lost its data, and may have forgotten locks", short(time.Duration(p.Left)))

@@ -42,6 +42,8 @@ type sight struct {
 	MaxMemory  int64  `json:"maxmemory"`
 	UsedMemory int64  `json:"used_memory"`
 	Eviction   string `json:"maxmemory_policy,omitempty"`
+	// EvictedKeys is nil if the node hides that counter.
+	EvictedKeys *int64 `json:"evicted_keys,omitempty"`
 
 	Missing []string `json:"missing_permissions,omitempty"`
 
@@ -53,6 +55,8 @@ type sight struct {
 	unsafe   error   // why its restarts would go unnoticed
 	refused  bool    // programs do not start with this node in their list
 	timed    bool    // RTT and clock are known
+
+	limitHidden bool // INFO has no maxmemory.
 }
 
 type nodeStatus string
@@ -78,6 +82,9 @@ type epochSight struct {
 	lag     time.Duration // by which a quarantine is longer behind Sentinel
 	wait    time.Duration // of its last quarantine, as far as the node knows
 	since   time.Duration // the end of its last quarantine
+
+	evicted    bool // The node may have evicted keys since, so another quarantine is due.
+	byEviction bool // An eviction was the cause of its last quarantine.
 }
 
 // diskSight is how the node keeps its data.
@@ -118,6 +125,7 @@ func (s *sight) read(ctx context.Context, client *redis.Client) {
 	info := pipe.Info(ctx)
 	epoch := pipe.Get(ctx, node.EpochKey)
 	kept := pipe.Get(ctx, node.IdentityKey)
+	evictions := pipe.Get(ctx, node.EvictionsKey)
 	ttls := pipe.ZRevRangeWithScores(ctx, node.TTLsKey, 0, -1)
 	who := pipe.Do(ctx, "acl", "whoami")
 	fsync := pipe.ConfigGet(ctx, "appendfsync")
@@ -141,6 +149,8 @@ func (s *sight) read(ctx context.Context, client *redis.Client) {
 			s.Epoch.Left = millis(e.Left(now.Val()))
 		}
 		s.Epoch.wait, s.Epoch.since = e.Quarantine, now.Val().Sub(e.Admitted.Add(e.Quarantine))
+		s.Epoch.evicted = s.evictedSince(evictions.Val())
+		s.Epoch.byEviction = strings.HasSuffix(evictions.Val(), "|evicted")
 		for _, z := range ttls.Val() { // see ttls.lua
 			if ttl, _ := time.ParseDuration(fmt.Sprint(z.Member, "ms")); int64(z.Score) >= now.Val().UnixMilli() {
 				s.Epoch.longest = max(s.Epoch.longest, ttl)
@@ -173,6 +183,10 @@ func (s *sight) learn(info string) map[string]string {
 	s.MaxMemory, _ = strconv.ParseInt(fields["maxmemory"], 10, 64)
 	s.UsedMemory, _ = strconv.ParseInt(fields["used_memory"], 10, 64)
 	s.Eviction = fields["maxmemory_policy"]
+	s.limitHidden = fields["maxmemory"] == ""
+	if count, err := strconv.ParseInt(fields["evicted_keys"], 10, 64); err == nil {
+		s.EvictedKeys = &count
+	}
 	if v, ok := fields["aof_enabled"]; ok {
 		s.Disk.AOF = new(v == "1")
 	}

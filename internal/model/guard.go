@@ -95,31 +95,31 @@ func (s *Server) begun(wait int64) int64 { return (s.Data.epoch.admitted + wait)
 
 // Quarantine begins one of this length, as a client does that finds new data.
 func (s *Server) Quarantine(rules node.Rules, d time.Duration) {
-	s.admit([]any{px(rules.MaxTTL), rules.N, px(d), 1, "", time.Now().UnixMilli()})
+	rules.Lag = 0
+	s.admit(&rules, &node.Request{Quarantine: d, Other: "1", Value: text(time.Now().UnixMilli())})
 	s.Data.epoch.wait = px(d)
 }
 
 // Floor is what the tokens of the server stay above; 0 if it has not caught up.
 func (s *Server) Floor() uint64 { return s.Data.epoch.floor }
 
-// admit is admit.lua, with these arguments.
-func (s *Server) admit(args []any) any {
-	maxTTL, n, least, wanted, lag := cmp.Or(s.Data.epoch.maxTTL, args[0].(int64)), args[1].(int), args[2].(int64), args[3] == 1, args[4]
-	no, _ := s.guard(maxTTL, n, 0)
+// admit is admit.lua.
+func (s *Server) admit(rules *node.Rules, req *node.Request) any {
+	maxTTL := cmp.Or(s.Data.epoch.maxTTL, px(rules.MaxTTL))
+	no, _ := s.guard(maxTTL, rules.N, 0)
 	if no != nil && no[0] == "config" {
 		return no
 	}
 	if no != nil && no[0] == "new" {
-		if !wanted && s.Data.epoch.identity == "" {
+		if req.Other != "1" && s.Data.epoch.identity == "" {
 			return []any{int64(0), int64(0)}
 		}
-		beside, _ := lag.(int64)
-		wait := max(s.longest(maxTTL), least) + beside
-		s.Data.epoch = epoch{identity: s.Identity, maxTTL: maxTTL, n: n, admitted: s.millis(), wait: wait}
-		s.Data.began = args[5].(int64)
+		wait := max(s.longest(maxTTL), px(req.Quarantine)) + px(rules.Lag)
+		s.Data.epoch = epoch{identity: s.Identity, maxTTL: maxTTL, n: rules.N, admitted: s.millis(), wait: wait}
+		s.Data.began, _ = strconv.ParseInt(req.Value, 10, 64)
 		s.Seen.Admissions++
 	}
-	s.identify(lag != "")
+	s.identify(rules.Lag != 0)
 	return []any{maxTTL, given(no == nil)}
 }
 

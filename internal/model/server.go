@@ -1,6 +1,6 @@
 // Package model is one Redis master in Go, as far as locks need one. It answers the
 // commands of package node as the Lua scripts do, and much faster. A test asks both the
-// same. Simulations use it.
+// same. Simulations use it. It has no eviction policy.
 package model
 
 import (
@@ -68,6 +68,8 @@ func (s *Server) info(section any) string {
 		return "run_id:" + s.Run + "\r\n"
 	case "replication":
 		return "role:master\r\nmaster_replid:" + s.Identity + "\r\n"
+	case "stats":
+		return "evicted_keys:0\r\n"
 	}
 	return "maxmemory:0\r\nmaxmemory_policy:noeviction\r\n"
 }
@@ -76,10 +78,8 @@ func (s *Server) eval(words []any) node.Result {
 	s.Seen.Scripts++
 	c, ok := node.ParseCommand(words)
 	switch {
-	case !ok && words[2] == 0: // asks which commands are missing
+	case !ok: // The only script that is no operation asks which commands are missing.
 		return node.Result{Value: []any{}}
-	case !ok: // the only other script that is no operation
-		return node.Result{Value: s.admit(words[6:])}
 	case words[0] == "eval":
 		s.scripts[c.Op.String()] = true
 	case !s.scripts[c.Op.String()]:
@@ -153,5 +153,8 @@ func (s *Server) Answer(rules *node.Rules, req *node.Request) any {
 	case node.Vouch:
 		return s.vouch(rules, req)
 	}
-	return s.watch(req) // the node's own look at its server
+	if req.Op.String() == "admit" { // The operations that a node sends by itself are not exported.
+		return s.admit(rules, req)
+	}
+	return s.watch(req)
 }

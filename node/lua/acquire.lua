@@ -5,7 +5,8 @@
 -- KEYS[n+1]  epoch              KEYS[n+2]  counters
 -- ARGV[1]  TTL in ms            ARGV[2]  '1' with fencing, else ''
 -- ARGV[3]  the guess for guard, or '' without it      ARGV[4]  N
--- ARGV[5…] for each lock: the holder's value, the name's counter, and the
+-- ARGV[5]  eviction, see evictions.lua
+-- ARGV[6…] for each lock: the holder's value, the name's counter, and the
 --          proposal in µs
 -- Reply    for each lock one of:
 --          the token (0 without fencing) if the key holds our value now. That is
@@ -17,9 +18,9 @@
 local function raise_all(counters, granted, replies, floor, cap)
   local pairs, fits = {}, #granted > 1
   for _, i in ipairs(granted) do
-    local p = tonumber(ARGV[3 * i + 4])
+    local p = tonumber(ARGV[3 * i + 5])
     replies[i], fits = p, fits and p > floor and p <= cap
-    pairs[#pairs + 1], pairs[#pairs + 2] = ARGV[3 * i + 4], ARGV[3 * i + 3]
+    pairs[#pairs + 1], pairs[#pairs + 2] = ARGV[3 * i + 5], ARGV[3 * i + 4]
   end
   local raised = fits and redis.call('ZADD', counters, 'GT', 'CH', unpack(pairs)) or 0
   if raised == #granted then
@@ -27,30 +28,27 @@ local function raise_all(counters, granted, replies, floor, cap)
   end
   local own, n = {}, 0 -- keys whose counter is at its proposal. If they are as many as were raised, they are the raised ones
   for _, i in ipairs(raised > 0 and granted or {}) do
-    own[i] = tonumber(redis.call('ZSCORE', counters, ARGV[3 * i + 3])) == replies[i]
+    own[i] = tonumber(redis.call('ZSCORE', counters, ARGV[3 * i + 4])) == replies[i]
     n = n + (own[i] and 1 or 0)
   end
   for _, i in ipairs(granted) do
     if not own[i] or n ~= raised then
-      replies[i] = raise(counters, ARGV[3 * i + 3], ARGV[3 * i + 4], floor, cap)
+      replies[i] = raise(counters, ARGV[3 * i + 4], ARGV[3 * i + 5], floor, cap)
     end
   end
 end
 
 local fencing = ARGV[2] ~= ''
-local n = (#ARGV - 4) / 3
+local n = (#ARGV - 5) / 3
 local replies = {}
-local no, floor = nil, 0
-if ARGV[3] ~= '' then
-  no, floor = guard(KEYS[n + 1], ARGV[3], ARGV[4], ARGV[1])
-end
+local no, floor = guard(KEYS[n + 1], ARGV[3], ARGV[4], ARGV[1], ARGV[5])
 local highest = fencing and not no and cap()
 local granted = {} -- keys granted to writers: their tokens are made together
 -- By key: the first reader that got it while any reader may join, and those that follow it
 -- in. One ZADD adds these in the end.
 local leads, behind = {}, {}
 for i = 1, n do
-  local key, value, holder, reads, others, open = KEYS[i], ARGV[3 * i + 2], nil, false, false, false
+  local key, value, holder, reads, others, open = KEYS[i], ARGV[3 * i + 3], nil, false, false, false
   if no then
     holder = no
   elseif string.sub(value, 12, 12) == '~' then
@@ -72,7 +70,7 @@ for i = 1, n do
   elseif not fencing then
     replies[i] = 0
   elseif reads then
-    replies[i] = (others and keep or raise)(KEYS[n + 2], ARGV[3 * i + 3], ARGV[3 * i + 4], floor, highest)
+    replies[i] = (others and keep or raise)(KEYS[n + 2], ARGV[3 * i + 4], ARGV[3 * i + 5], floor, highest)
   else
     granted[#granted + 1] = i
   end

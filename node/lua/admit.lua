@@ -1,4 +1,5 @@
--- Start a node's quarantine if its data is not the data that the epoch was made for. (R9)
+-- Start a node's quarantine if its data is not the data that the epoch was made for, or
+-- if it has evicted keys. (R9)
 -- KEYS[1]  epoch   KEYS[2]  redlock:identity, see identify   KEYS[3]  counters
 -- ARGV[1]  MaxTTL in ms, for a node without an epoch   ARGV[2]  N
 -- ARGV[3]  the shortest quarantine in ms
@@ -6,10 +7,10 @@
 --          only when they want a lock; otherwise no fleet would be new enough for Bootstrap
 -- ARGV[5]  the lag, see kept; '' for a node without replicas. Only there may the epoch stay
 --          valid when master_replid changes
--- ARGV[6]  the client's time in ms, see settle
+-- ARGV[6]  the client's time in ms, see settle   ARGV[7]  eviction, see evictions.lua
 -- Reply    {its MaxTTL or 0 if it has no epoch, 1 if it votes}, or the reply of guard for
 --          a replica and for an N that other clients do not use
-local no = guard(KEYS[1], ARGV[1], ARGV[2], 0)
+local no = guard(KEYS[1], ARGV[1], ARGV[2], 0, ARGV[7])
 local why = no and no[1]
 if why == 'config' or why == 'replica' then
   return no
@@ -17,13 +18,16 @@ end
 redis.call('DEL', KEYS[3] .. ':') -- so that a full node goes on with the locks that it has: see though_full in readers.lua
 local id = string.match(redis.call('INFO', 'replication'), 'master_replid:(%x+)')
 local max_ttl = string.match(redis.call('GET', KEYS[1]) or '', '^%x+|(%d+)|') or ARGV[1]
-if why == 'new' then
+-- guard does not look at a server without an eviction policy, but it may have had one until now.
+local evicted = why ~= 'new' and evicted_since_epoch(ARGV[7])
+if why == 'new' or evicted then
   if ARGV[4] ~= '1' and redis.call('EXISTS', KEYS[1]) == 0 then
     return {0, 0}
   end
   local wait = math.max(longest(max_ttl), ARGV[3] + 0) + (tonumber(ARGV[5]) or 0)
   redis.call('SET', KEYS[1], string.format('%s|%s|%s|%.0f|%.0f|', id, max_ttl, ARGV[2], now_ms(), wait))
   redis.call('ZADD', KEYS[3], '-' .. ARGV[6], 'began') -- below all counters
+  record_evictions(ARGV[7], evicted)
 end
 identify(KEYS[2], id, ARGV[5])
-return {tonumber(max_ttl), no and 0 or 1}
+return {tonumber(max_ttl), (no or evicted) and 0 or 1}

@@ -4,8 +4,8 @@
 -- KEYS[n+1]  epoch              KEYS[n+2]  counters
 -- ARGV[1]  TTL in ms from now   ARGV[2]  '1' with fencing, else ''
 -- ARGV[3]  the guess for guard, or '' without it      ARGV[4]  N
--- ARGV[5]  the lag, see doubled
--- ARGV[6…] for each lock: the holder's value, the name's counter, the lock's
+-- ARGV[5]  the lag, see doubled ARGV[6]  eviction, see evictions.lua
+-- ARGV[7…] for each lock: the holder's value, the name's counter, the lock's
 --          token, and '1' to set a missing value again
 -- Reply    for each lock one of:
 --          1 if the key holds our value; 2 if it was missing and was set again;
@@ -39,8 +39,10 @@ local function extend(key, value, counter, token, repair)
       return {redis.call('PTTL', key), holder}
     elseif repair ~= '1' then
       return {-2, '', behind and 1 or 0}
+    elseif ARGV[3] == '' then
+      return redis.error_reply('ERR a repair needs the restart guard')
     end
-    no = guard(epoch, ARGV[3], ARGV[4], ttl)
+    no = guard(epoch, ARGV[3], ARGV[4], ttl, ARGV[6])
     if no then
       return no
     end
@@ -64,11 +66,11 @@ local function extend(key, value, counter, token, repair)
   return left and 1 or 2
 end
 
-if fencing or ARGV[3] ~= '' or shared(ARGV[6]) then -- others only need PEXPIRE
+if fencing or ARGV[3] ~= '' or shared(ARGV[7]) then -- others only need PEXPIRE
   though_full(KEYS[1])
 end
 local replies = {}
-for i = 6, #ARGV, 4 do
+for i = 7, #ARGV, 4 do
   local n = #replies + 1
   replies[n] = extend(KEYS[n], ARGV[i], ARGV[i + 1], ARGV[i + 2], ARGV[i + 3])
 end

@@ -14,7 +14,8 @@
 -- replica has read from a master. Its master's identity, master_replid2, still shows it
 -- for repl-backlog-ttl.)
 --
--- guess is the MaxTTL of the fleet as the client has heard it, or else the client's own.
+-- guess is the MaxTTL of the fleet as the client has heard it, or else the client's own. It
+-- is '' for a client without the guard. eviction is explained in evictions.lua.
 --
 -- Returns nil and the floor if the node may vote. Otherwise it returns the reply to give:
 --   {'replica'}            the node is not a master
@@ -22,10 +23,16 @@
 --   {'long', MaxTTL}       the TTL is above that
 --   {'new'}                no epoch, or data of another identity, or a clock that was set
 --                          back: start a quarantine
+--   {'evicted'}            keys were evicted since the epoch was written: start a quarantine
+--   {'evicts'}             without the guard: keys were evicted at any time
 --   {'alone'}              see kept
---   {'quarantine', left}   ms until the quarantine is over
+--   {'quarantine', left}   ms until the quarantine is over; 'evicted' follows if that was
+--                          its cause
 --   {'behind'}             the quarantine is over, but the node has not asked the others
-local function guard(key, guess, n, ttl)
+local function guard(key, guess, n, ttl, eviction)
+  if guess == '' then
+    return evicted_ever(eviction) and {'evicts'} or nil, 0
+  end
   local info = redis.call('INFO', 'replication')
   local epoch = redis.call('GET', key) or ''
   local was, max_ttl, e_n, admitted, wait, floor = string.match(epoch, '^(%x+)|(%d+)|(%d+)|(%d+)|(%d+)|(%d*)$')
@@ -44,9 +51,12 @@ local function guard(key, guess, n, ttl)
       and string.find(redis.call('INFO', 'stats'), 'total_net_repl_input_bytes:0%s') then
       redis.call('SET', key, id .. string.sub(epoch, #was + 1))
       redis.call('SET', 'redlock:identity', run .. '|' .. id)
-      return guard(key, guess, n, ttl)
+      return guard(key, guess, n, ttl, eviction)
     end
     return {'new'}
+  end
+  if eviction ~= '' and evicted_since_epoch(eviction) then
+    return {'evicted'}
   end
   local good = kept(info)
   if good and floor ~= '' then -- the usual case: a floor is only there after the quarantine
@@ -58,10 +68,13 @@ local function guard(key, guess, n, ttl)
     return {'new'}
   elseif not good then
     return {'alone'}
-  elseif left > 0 then -- its MaxTTL may be old, so the client must have heard the same
-    return tonumber(ttl) > tonumber(guess) and long or {'quarantine', string.format('%.0f', math.ceil(left))}
+  elseif left <= 0 then
+    return {'behind'}
+  elseif long and tonumber(ttl) > tonumber(guess) then -- Its MaxTTL may be old, so the client must have heard the same.
+    return long
   end
-  return {'behind'}
+  local cause = string.match(redis.call('GET', 'redlock:evictions') or '', '|(evicted)$')
+  return {'quarantine', string.format('%.0f', math.ceil(left)), cause}
 end
 
 -- cap is the highest proposal that the node accepts, a minute ahead of its clock. A higher

@@ -4,13 +4,14 @@
 --          the longest TTL of a lock here}
 -- A replica counts as not caught up, although it has the epoch and the counters of its
 -- master. A master whose replicas may follow another one does not answer, see kept: its
--- counters may be old.
+-- counters may be old. A node that has evicted keys counts as not caught up: it may have had
+-- a policy that evicts counters too.
 local info = redis.call('INFO', 'replication')
 local id = string.match(info, 'master_replid:(%x+)')
 local was, max_ttl, floor = string.match(redis.call('GET', KEYS[1]) or '', '^(%x+)|(%d+)|.*|(%d*)$')
 local top = redis.call('ZREVRANGE', KEYS[2], 0, 0, 'WITHSCORES')
 local time = redis.call('TIME')
-local ready = string.find(info, 'role:master', 1, true) and was == id and floor ~= ''
+local ready = string.find(info, 'role:master', 1, true) and was == id and floor ~= '' and not evicted_since_epoch('')
 if ready and not kept(info) then
   return {'alone'}
 elseif ready then

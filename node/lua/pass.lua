@@ -7,6 +7,7 @@
 -- ARGV[1]  the holder's value   ARGV[2]  "TTL|value" of the waiter
 -- ARGV[3]  the guess for guard, or '' without it      ARGV[4]  N
 -- ARGV[5]  the name's counter, or '' without fencing  ARGV[6]  proposal in µs
+-- ARGV[7]  eviction, see evictions.lua
 -- Reply    1 if the key held the holder's value, else 0
 local key, queue, next = KEYS[1], KEYS[2], ARGV[2]
 local holder = redis.call('GET', key)
@@ -16,10 +17,7 @@ if holder and not mine then
   return 0
 end
 local ttl, value = string.match(next, '^(%d+)|(.*)$')
-local no, floor = nil, 0
-if ARGV[3] ~= '' then
-  no, floor = guard(KEYS[3], ARGV[3], ARGV[4], ttl)
-end
+local no, floor = guard(KEYS[3], ARGV[3], ARGV[4], ttl, ARGV[7])
 if not no and redis.call('ZREM', queue, next, '!' .. next) > 0 then
   local now, token = micros(), 0
   if ARGV[5] ~= '' then

@@ -4,19 +4,16 @@
 -- ARGV[1]  the new value        ARGV[2]  TTL in ms
 -- ARGV[3]  the guess for guard, or '' without it     ARGV[4]  N
 -- ARGV[5]  the name's counter, or '' without fencing ARGV[6]  proposal in µs
--- ARGV[7]  the old value
+-- ARGV[7]  the old value        ARGV[8]  eviction, see evictions.lua
 -- Reply    as acquire's for one lock, or {'resuming'} if another Resume has replaced the
 --          old value, and may still put it back
-local no, floor, uncovered = nil, 0, false
-if ARGV[3] ~= '' then
-  no, floor = guard(KEYS[2], ARGV[3], ARGV[4], ARGV[2])
-  if no and no[1] == 'long' and tonumber(ARGV[2]) <= longest(no[2]) then -- as a renewal: see extend.lua
-    no, floor = guard(KEYS[2], ARGV[3], ARGV[4], 0)
-    uncovered = true
-  end
-  if no then
-    return no
-  end
+local no, floor = guard(KEYS[2], ARGV[3], ARGV[4], ARGV[2], ARGV[8])
+local uncovered = no and no[1] == 'long' and tonumber(ARGV[2]) <= longest(no[2]) -- as a renewal: see extend.lua
+if uncovered then
+  no, floor = guard(KEYS[2], ARGV[3], ARGV[4], 0, ARGV[8])
+end
+if no then
+  return no
 end
 local key, value, old = KEYS[1], ARGV[1], ARGV[7]
 local had = old ~= marker and holds(key, old)

@@ -27,11 +27,13 @@ end
 if redis.call('EXISTS', KEYS[2]) == 1 and redis.pcall('ZREVRANGE', KEYS[2], 0, 0)[1] ~= 'began' then -- pcall: the right is needed after a restart only
   return {id, 'keys', now}
 end
+-- These keys stay when an operator deletes the epoch, and are no locks.
+local ours = {['redlock:identity'] = true, ['redlock:ttls'] = true, ['redlock:evictions'] = true, [KEYS[2]] = true}
 local cursor = string.match(ARGV[3], '^' .. id .. ' (%d+)$') or '0' -- from the beginning if the data is other data now
 for _ = 1, 10 do
   local page = redis.call('SCAN', cursor, 'MATCH', ARGV[1], 'COUNT', 1000)
   for _, key in ipairs(page[2]) do
-    if key ~= 'redlock:identity' and key ~= 'redlock:ttls' and key ~= KEYS[2] then -- they stay when an operator deletes the epoch
+    if not ours[key] then
       return {id, 'keys', now}
     end
   end

@@ -1,6 +1,7 @@
 -- Included in the scripts that must know how long the locks on this node may be. (R9)
 -- redlock:ttls, a sorted set: TTLs in ms that the epoch may not cover, since MaxTTL was
--- lowered. The score is until when there may be a lock of that TTL, in ms.
+-- lowered. The score is until when there may be a lock of that TTL, in ms. The key has no
+-- expiry, since a volatile-* policy could evict it then. Old members go when a new one comes.
 local function now_ms()
   local time = redis.call('TIME')
   return time[1] * 1000 + math.floor(time[2] / 1000)
@@ -25,7 +26,8 @@ local function in_use(ttl)
     redis.call('ZREM', 'redlock:ttls', over)
   end
   redis.call('ZADD', 'redlock:ttls', 'GT', string.format('%.0f', now + ttl), ttl)
-  if redis.call('PTTL', 'redlock:ttls') < tonumber(ttl) then
+  local left = redis.call('PTTL', 'redlock:ttls')
+  if left >= 0 and left < tonumber(ttl) then -- Older clients set an expiry, which must not come too early.
     redis.call('PEXPIRE', 'redlock:ttls', ttl)
   end
 end

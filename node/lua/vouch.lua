@@ -5,6 +5,7 @@
 -- ARGV[5]  the latest time for it, in µs on the node's clock, or ''. A request that
 --          arrives after its sender has given up may not match the state of the node
 -- ARGV[6]  the lag, see kept; '' for a node without replicas
+-- ARGV[7]  eviction, see evictions.lua
 -- Reply    1 if the node may vote now, 0 if it has changed since the survey, or if the
 --          request came too late
 local id = string.match(redis.call('INFO', 'replication'), 'master_replid:(%x+)')
@@ -16,5 +17,6 @@ if ARGV[5] ~= '' and time[1] * 1000000 + time[2] > tonumber(ARGV[5]) then
   return 0
 end
 redis.call('SET', KEYS[1], table.concat({id, ARGV[1], ARGV[2], '0', '0', ARGV[4]}, '|'))
+record_evictions(ARGV[7], false)
 identify(KEYS[2], id, ARGV[6])
 return 1

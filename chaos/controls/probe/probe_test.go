@@ -31,7 +31,7 @@ var all = schedules{}
 
 func init() {
 	logging.Disable()
-	for _, some := range []schedules{majority, restarts, tokens, onProcesses, waiting, ways, regressions} {
+	for _, some := range []schedules{majority, restarts, evictions, tokens, onProcesses, waiting, ways, regressions} {
 		maps.Copy(all, some)
 	}
 }
