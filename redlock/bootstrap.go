@@ -17,8 +17,11 @@ import (
 // nobody holds a lock. Do not call it whenever a service starts: it would end the
 // quarantine of nodes that have lost their data.
 //
-// The nodes get the MaxTTL of this Locker. If all nodes vote already, Bootstrap does nothing. ErrNoQuorum: a node did not answer, or
-// cannot vote, as a replica; all must. Some nodes may vote then; call it again on the same Locker, within half a
+// The nodes get the MaxTTL of this Locker. Their tokens begin a minute ahead of their clocks,
+// above any that they gave before they were emptied. If all nodes vote already, Bootstrap does
+// nothing.
+//
+// ErrNoQuorum: a node did not answer, or cannot vote, as a replica; all must. Some nodes may vote then; call it again on the same Locker, within half a
 // MaxTTL, to go on. Each call confirms anew that nobody holds a lock. ErrConfig: a node
 // has been in use, or has a key that may be a lock. In that case wait for the quarantine, from
 // the first attempt to lock: the nodes then vote by themselves.
@@ -34,10 +37,10 @@ func (l *Locker) Bootstrap(ctx context.Context) error {
 		return err
 	}
 	var wrong []error
-	var floor uint64
+	var clock uint64
 	valid := 0
 	for i, reply := range t.replies {
-		floor = max(floor, reply.Now)
+		clock = max(clock, reply.Now)
 		if reply.State == node.Valid {
 			valid++
 		} else if why := unfit[reply.State]; why != "" {
@@ -59,6 +62,8 @@ func (l *Locker) Bootstrap(ctx context.Context) error {
 	if valid == 0 {
 		l.surveyed = newBlankFleet(t)
 	}
+	// Empty nodes may have given tokens before they lost their data.
+	floor := floorByClocks(clock+uint64(bootstrapMargin.Microseconds()), 0)
 	t, err = l.all(ctx, func(i int) node.Request {
 		if t.replies[i].State == node.Valid {
 			return survey // it votes since an earlier call
@@ -76,6 +81,11 @@ func (l *Locker) Bootstrap(ctx context.Context) error {
 	l.surveyed = nil
 	return nil
 }
+
+// bootstrapMargin covers tokens that were counted up from an earlier floor while the clocks of
+// the nodes did not move, as coarse and simulated clocks do. After a quarantine its length
+// covers them, but Bootstrap has none.
+const bootstrapMargin = 10 * time.Millisecond
 
 // blankFleet is what Bootstrap saw when all nodes were new. A call that reached only some
 // of them may go on for as long as none of the others can have voted: to do that it would

@@ -97,10 +97,10 @@ const (
 // them. The others get four node timeouts to answer. From the same nodes it takes the MaxTTL,
 // and how long the quarantine must have been: if that is not over yet, another job follows.
 //
-// If there are too few, for instance after a majority lost its data, the floor is computed
-// from the clocks of the nodes. It is then above every token given so far, provided that
-// these clocks agree. The quarantine is then the longest that any node knows of. A client that reaches fewer nodes than a lock needs leaves this to
-// others, who may hear more.
+// If there are too few, as after a majority lost its data or in a fleet of one node, the floor
+// is computed from the clocks of the nodes. The quarantine is then the longest that any node
+// knows of. A client that reaches fewer nodes than a lock needs leaves this to others, who may
+// hear more.
 func (l *Locker) settle(i int) {
 	n := len(l.nodes)
 	need := n - quorum.Majority(n) + 1
@@ -123,6 +123,7 @@ func (l *Locker) settle(i int) {
 				return // another client was quicker, and may have heard more of the others
 			}
 			others.replies[i] = self
+			req.Token = floorByClocks(max(others.clock, own.Now), max(others.top, self.Token))
 			var known time.Duration
 			known, req.Quarantine = others.longest(false)
 			req.TTL = cmp.Or(req.TTL, known)
@@ -132,10 +133,6 @@ func (l *Locker) settle(i int) {
 			return
 		}
 		if short {
-			req.Token = max(others.clock, own.Now) + uint64(lead.Microseconds())
-			if others.top > req.Token { // a clock was wrong once: other tokens may be as far ahead
-				req.Token = others.top + uint64(lead.Microseconds())
-			}
 			req.Live = grace
 		}
 		vote := quorum.Refused
@@ -153,6 +150,21 @@ func (l *Locker) settle(i int) {
 			return
 		}
 	}
+}
+
+// floorByClocks returns a floor for nodes whose earlier tokens nobody can tell. clock is the
+// latest clock of the nodes, and top their highest counter, both in µs. The floor is above every
+// token given so far if the clocks agree, since no token is more than lead ahead of them. (R10)
+func floorByClocks(clock, top uint64) uint64 {
+	ahead := uint64(lead.Microseconds())
+	if top <= clock+ahead {
+		return clock + ahead
+	}
+	// Some clock was faster, and the tokens that are lost may be above top too. The allowance for
+	// them grows with the excess. A whole lead for an excess of a millisecond would put the
+	// tokens two minutes ahead, above any floor that could follow a total loss.
+	excess := top - (clock + ahead)
+	return top + min(excess, ahead)
 }
 
 func (l *Locker) settled(i int, floor uint64, ready, need int) {

@@ -4,15 +4,18 @@ package acceptance_test
 
 import (
 	"context"
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlocktest"
 )
 
 // skewed is a node as a client sees it whose wall clock is off: what it proposes as a token is off by as much.
@@ -38,9 +41,9 @@ func (t *bed) skewedLocker(ttl, by time.Duration, opts ...redlock.Option) *redlo
 	return t.closing(redlock.NewNodes(nodes, append(opts, redlock.WithTTL(ttl), brisk)...))
 }
 
-// ahead brings all counters of a node 30 s ahead of the clock.
+// ahead brings all counters of a node above any proposal and floor.
 func (t *bed) ahead(n *server) {
-	words, score := []any{"ZADD", node.CountersKey}, time.Now().Add(30*time.Second).UnixMicro()
+	words, score := []any{"ZADD", node.CountersKey}, time.Now().Add(2*time.Minute).UnixMicro()
 	for i := range 4096 {
 		words = append(words, score, i)
 	}
@@ -141,4 +144,36 @@ func TestTokensWhenAMajorityForgets(t *testing.T) {
 			t.check(w.onClocks() > before, "%d of 5 forgot, and no event says so", forget)
 		}
 	})
+}
+
+// After a total loss, tokens are above those of a client whose clock was ahead, however many nodes
+// the fleet has, and whether it waits out its quarantine or an operator bootstraps it.
+func TestTokensAfterATotalLoss(t *testing.T) {
+	t.Parallel()
+	const ttl = 2 * time.Second
+	for _, n := range []int{1, 2, 3} {
+		for _, bootstrap := range []bool{false, true} {
+			t.Run(fmt.Sprintf("%d nodes, bootstrap %t", n, bootstrap), func(t *testing.T) {
+				synctest.Test(t, func(test *testing.T) {
+					t := &bed{T: test, Fleet: redlocktest.New(test, n, redlocktest.Piped()), piped: true}
+					ahead := t.skewedLocker(ttl, 50*time.Second)
+					var last uint64
+					for range 3 { // The first token follows a quarantine, and has the floor of that.
+						k := t.lock(ahead, "lock:a")
+						last = k.Token()
+						t.unlock(k)
+					}
+					t.ok(ahead.Close())
+
+					each(t.Nodes(), t.restartEmpty)
+					l := t.lockerOf(t.Clients(), ttl)
+					if bootstrap {
+						t.bootstrap(l)
+					}
+					token := t.lock(l, "lock:a").Token()
+					t.check(token > last, "token %d after %d", token, last)
+				})
+			})
+		}
+	}
 }

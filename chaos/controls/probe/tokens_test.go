@@ -71,6 +71,17 @@ var tokens = schedules{
 		b.cut(1, 2)
 		b.Within(3 * ttl).Gets(plain)
 	},
+	"Bootstrap without a lead": func(w *world) {
+		a := w.client()
+		a.to(func(l *link) { l.ahead = 50 * time.Second })
+		a.Gets(plain).Unlock()
+		time.Sleep(timeout) // The release reaches all nodes.
+		w.Check(a.locker.Close())
+		w.restart(every...)
+		b := w.client()
+		w.Bootstrap(b.locker)
+		b.Gets(plain)
+	},
 	// The nodes restart one after the other, each when the one before votes again.
 	"floor of its own": func(w *world) {
 		a, b := w.two()
