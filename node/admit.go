@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"strconv"
 	"time"
-
-	"github.com/quorumlock/redlock/quorum"
 )
 
 // Rules say when a node votes.
@@ -45,6 +43,7 @@ func (r *Redis) updateRules(rules *Rules) {
 func (r *Redis) admitRequest() Request {
 	return Request{
 		Op:         admit,
+		TTL:        r.fleet.longestLock(),
 		Quarantine: r.rules.MinQuarantine,
 		Other:      r.admitFlag(),
 		Value:      strconv.FormatInt(time.Now().UnixMilli(), 10),
@@ -79,7 +78,7 @@ func (r *Redis) admit(ctx context.Context, c Conn) error {
 		return reply.Err
 	}
 	reply, _ := readEpoch(nil, answers[0])
-	r.learn(reply.MaxTTL, reply.Vote == quorum.Granted)
+	r.learnFrom(reply)
 	if reply.MaxTTL != 0 {
 		r.wanted.Store(true) // the node belongs to a fleet now: if it loses its epoch, its data was deleted
 	}

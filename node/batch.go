@@ -67,7 +67,7 @@ func (r *Redis) finish(c *call, reply Reply, now time.Time) {
 	}
 	switch op, yes := c.req.Op, reply.Vote == quorum.Granted; {
 	case (op == watch || op == admit || op == Mark) && reply.Err == nil:
-		r.learn(reply.MaxTTL, yes)
+		r.learnFrom(reply)
 	case (op == Acquire || op == AcquireAll) && yes && r.rules.Guard && c.req.TTL > r.MaxTTL():
 		r.learn(c.req.TTL, true) // it was raised
 	}

@@ -3,9 +3,12 @@ package node
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/quorumlock/redlock/quorum"
 )
 
 // heard is what the nodes of one client have said of the MaxTTL. No vote rests on it, since
@@ -13,12 +16,48 @@ import (
 type heard struct {
 	maxTTL atomic.Int64
 
-	mu    sync.Mutex
-	voted bool            // it is from a node that votes
-	empty map[*Redis]bool // nodes that were found without an epoch
+	mu      sync.Mutex
+	voted   bool              // it is from a node that votes
+	empty   map[*Redis]bool   // nodes that were found without an epoch
+	reports map[*Redis]report // the latest of each node that had an epoch
 }
 
-func newHeard() *heard { return &heard{empty: make(map[*Redis]bool)} }
+// report is what a node with an epoch has said of itself. It outlives the node's data: after
+// a total loss, only clients can tell that locks from before a lowering of MaxTTL may be held.
+type report struct {
+	at      time.Time
+	longest time.Duration // the longest TTL that a lock on the node may have
+}
+
+func newHeard() *heard {
+	return &heard{empty: make(map[*Redis]bool), reports: make(map[*Redis]report)}
+}
+
+// longestLock returns the longest TTL that a lock in the fleet may have, as far as the nodes
+// have said. It is 0 if none has.
+func (h *heard) longestLock() (longest time.Duration) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, report := range h.reports {
+		longest = max(longest, report.longest)
+	}
+	return longest
+}
+
+// learnFrom takes the reply to a watch, an admit or a Mark.
+func (r *Redis) learnFrom(reply Reply) {
+	r.learn(reply.MaxTTL, reply.Vote == quorum.Granted)
+	if reply.MaxTTL == 0 {
+		return
+	}
+	h := r.fleet
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	// The report of a node that is gone must not prolong quarantines for ever. It is dropped
+	// only when another node reports, since that one would know of a lock that is still renewed.
+	maps.DeleteFunc(h.reports, func(_ *Redis, old report) bool { return time.Since(old.at) > old.longest })
+	h.reports[r] = report{at: time.Now(), longest: reply.Left}
+}
 
 // MaxTTL is the MaxTTL of the fleet, as the Peers have last heard it; before that, it is
 // Rules.MaxTTL. An empty node uses it until it has asked the others.

@@ -55,9 +55,9 @@ var operations = [...]operation{
 	Expire: {name: "expire", script: newScript(lua("readers", "queuekey", "queue", "expire")), read: readDone, once: 1,
 		keys: []*word{keyLock}, args: []*word{argValue, argNext, argLive}},
 	Scan:  {name: "scan", script: newScript(lua("readers", "scan")), read: readScan, keys: []*word{keyEpoch}, args: []*word{argPattern, argCursor}},
-	watch: {name: "watch", script: newScript(lua("evictions", "watch")), read: readEpoch, keys: []*word{keyEpoch}, args: []*word{argKnown, argEviction}},
+	watch: {name: "watch", script: newScript(lua("evictions", "ttls", "watch")), read: readEpoch, keys: []*word{keyEpoch}, args: []*word{argKnown, argEviction}},
 	admit: {name: "admit", script: newScript(guardLua + lua("recordevictions", "ttls", "identify", "admit")), read: readEpoch,
-		keys: []*word{keyEpoch, keyIdentity, keyCounters}, args: []*word{argGuard, argNodes, argQuarantine, argKnown, argLag, argClock, argEviction}},
+		keys: []*word{keyEpoch, keyIdentity, keyCounters}, args: []*word{argGuard, argNodes, argQuarantine, argKnown, argLag, argClock, argEviction, argTTL}},
 	readPolicy:    {name: "read of the eviction policy", infoSection: "memory"},
 	readEvictions: {name: "read of the eviction counter", infoSection: "stats"},
 }

@@ -94,7 +94,7 @@ func TestReplies(t *testing.T) {
 		to   []Op
 	}{
 		{no, done}, {one, slices.Concat(done, []Op{Extend})}, {two, slices.Concat(grants, []Op{Extend, SetMaxTTL})},
-		{list(two, one), []Op{watch}}, {list("id", "blank", "8"), []Op{Survey}}, {list("7", "key"), []Op{Scan}},
+		{list(two, one, three), []Op{watch}}, {list("id", "blank", "8"), []Op{Survey}}, {list("7", "key"), []Op{Scan}},
 		{list(one, "7", "8", two, three), []Op{Mark}}, {list(one, "7", "8"), []Op{Mark, Inspect}},
 		{list(one, "x"), []Op{Acquire, Resume, Extend, Inspect}}, {list(one, "x", "reader"), []Op{Inspect}},
 		{list(one, "x", one), []Op{AcquireAll, Extend}}, {list(one, "x", two), []Op{AcquireAll}}, {list(one, "x", three), nil},

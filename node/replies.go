@@ -182,7 +182,7 @@ func readMark(_ *Request, said any) (reply Reply, ok bool) {
 // readEpoch reads the answers of watch.lua and admit.lua.
 func readEpoch(_ *Request, said any) (reply Reply, ok bool) {
 	var votes bool
-	ok = parts(said, &reply.MaxTTL, &votes)
+	ok = parts(said, &reply.MaxTTL, &votes, &reply.Left)
 	reply.Vote = granted(votes)
 	return reply, ok
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // MaxTTL is the longest TTL or Lease that the nodes grant, as they have last said it: a
-// change is known within 10 s. If no node has one yet, it is the Locker's own (WithMaxTTL).
+// change is known within two seconds. If no node has one yet, it is the Locker's own (WithMaxTTL).
 func (l *Locker) MaxTTL() time.Duration {
 	if len(l.own) == 0 {
 		return l.cfg.maxTTL

@@ -172,6 +172,33 @@ func TestRestartsWithMixedTTLs(t *testing.T) {
 		t.restore("", 0, 1, 2)
 		t.excluded(l, until, lengthy)
 	})
+	onThree(t, "all lose everything after a lowering, and a client remembers", lengthy, func(t *bed) {
+		until := t.leased(lengthy)
+		t.setMaxTTL(least)
+		l := t.client(time.Second) // It has never heard of the longer MaxTTL, only of the longer locks.
+		t.restore("", 0, 1, 2)
+		t.excluded(l, until, least)
+	})
+	onThree(t, "all lose everything long after a lowering, while a long lock is renewed", lengthy, func(t *bed) {
+		l := t.client(time.Second)
+		holder := t.holder(lengthy)
+		k := t.try(holder, "lock:a")
+		t.setMaxTTL(least)
+		time.Sleep(lengthy + least)
+		until := t.abandon(holder, k)
+		t.restore("", 0, 1, 2)
+		t.excluded(l, until, least)
+	})
+	onThree(t, "a client forgets long locks that are over, also those of a node that is gone", lengthy, func(t *bed) {
+		l := t.client(time.Second)
+		t.setMaxTTL(least)
+		t.Node(2).Kill()
+		time.Sleep(lengthy + least)
+		t.restore("", 0, 1)
+		t.unlock(t.lock(l, "lock:a"))
+		quarantine := t.epoch(0).Quarantine
+		t.check(quarantine == least, "the quarantine lasted %v, want %v", quarantine, least)
+	})
 	onThree(t, "one loses everything after a lowering", lengthy, func(t *bed) {
 		until := t.leased(lengthy)
 		t.setMaxTTL(least)
@@ -237,7 +264,7 @@ func TestSetMaxTTL(t *testing.T) {
 		t.ok(k.Downgrade(t.Context())) // it has stayed held
 		t.unlock(k)
 		t.check(l.MaxTTL() == least, "the client knows of a MaxTTL of %v", l.MaxTTL())
-		time.Sleep(lengthy)
+		time.Sleep(lengthy + 2*time.Second) // Clients hear a little later that the long locks are over.
 		t.restore("", 1)
 		t.prompt(lengthy-least, func() { t.excluded(t.client(time.Second), time.Now(), least) })
 	})

@@ -112,7 +112,10 @@ func (s *Server) admit(rules *node.Rules, req *node.Request) any {
 	}
 	if no != nil && no[0] == "new" {
 		if req.Other != "1" && s.Data.epoch.identity == "" {
-			return []any{int64(0), int64(0)}
+			return []any{int64(0), int64(0), int64(0)}
+		}
+		if px(req.TTL) > s.longest(maxTTL) {
+			s.inUse(px(req.TTL))
 		}
 		wait := max(s.longest(maxTTL), px(req.Quarantine)) + px(rules.Lag)
 		s.Data.epoch = epoch{identity: s.Identity, maxTTL: maxTTL, n: rules.N, admitted: s.millis(), wait: wait}
@@ -120,7 +123,7 @@ func (s *Server) admit(rules *node.Rules, req *node.Request) any {
 		s.Seen.Admissions++
 	}
 	s.identify(rules.Lag != 0)
-	return []any{maxTTL, given(no == nil)}
+	return []any{maxTTL, given(no == nil), s.longest(maxTTL)}
 }
 
 // identify is that of identify.lua.
@@ -222,9 +225,9 @@ func (s *Server) watch(req *node.Request) any {
 	case s.valid() && !ep.settled && s.micros() >= s.begun(ep.wait):
 		return []any{"behind"}
 	case s.valid():
-		return []any{ep.maxTTL, given(ep.settled)}
+		return []any{ep.maxTTL, given(ep.settled), s.longest(ep.maxTTL)}
 	case ep.identity != "" || req.Other == "1":
 		return []any{"new"}
 	}
-	return []any{no, no}
+	return []any{no, no, no}
 }

@@ -8,8 +8,9 @@
 -- ARGV[5]  the lag, see kept; '' for a node without replicas. Only there may the epoch stay
 --          valid when master_replid changes
 -- ARGV[6]  the client's time in ms, see settle   ARGV[7]  eviction, see evictions.lua
--- Reply    {its MaxTTL or 0 if it has no epoch, 1 if it votes}, or the reply of guard for
---          a replica and for an N that other clients do not use
+-- ARGV[8]  the longest TTL in ms that a lock may have, as the client has heard it, or 0
+-- Reply    {its MaxTTL, 1 if it votes, the longest TTL of a lock here}; {0, 0, 0} if it has no
+--          epoch; or the reply of guard for a replica and for an N that other clients do not use
 local no = guard(KEYS[1], ARGV[1], ARGV[2], 0, ARGV[7])
 local why = no and no[1]
 if why == 'config' or why == 'replica' then
@@ -22,7 +23,10 @@ local max_ttl = string.match(redis.call('GET', KEYS[1]) or '', '^%x+|(%d+)|') or
 local evicted = why ~= 'new' and evicted_since_epoch(ARGV[7])
 if why == 'new' or evicted then
   if ARGV[4] ~= '1' and redis.call('EXISTS', KEYS[1]) == 0 then
-    return {0, 0}
+    return {0, 0, 0}
+  end
+  if tonumber(ARGV[8]) > longest(max_ttl) then
+    in_use(ARGV[8]) -- MaxTTL was lowered. If all nodes have lost their data, only the client remembers that.
   end
   local wait = math.max(longest(max_ttl), ARGV[3] + 0) + (tonumber(ARGV[5]) or 0)
   redis.call('SET', KEYS[1], string.format('%s|%s|%s|%.0f|%.0f|', id, max_ttl, ARGV[2], now_ms(), wait))
@@ -30,4 +34,4 @@ if why == 'new' or evicted then
   record_evictions(ARGV[7], evicted)
 end
 identify(KEYS[2], id, ARGV[5])
-return {tonumber(max_ttl), (no or evicted) and 0 or 1}
+return {tonumber(max_ttl), (no or evicted) and 0 or 1, longest(max_ttl)}

@@ -74,6 +74,16 @@ var restarts = schedules{
 		w.flush(3)
 		w.newcomer()
 	},
+	"longer locks forgotten by clients": func(w *world) {
+		w.MinQuarantine = short
+		a, b := w.two()
+		a.onThree(lease)
+		_, err := a.locker.SetMaxTTL(w.Ctx, short)
+		w.Check(err)
+		time.Sleep(ttl/8 + timeout) // All clients hear of the new MaxTTL.
+		w.flush(every...)
+		b.Within(2 * ttl).Gets(workload.How{Lease: short})
+	},
 	"renewal beside a double": besideDouble,
 	"least quarantine only":   oldSnapshots,
 	"settings forgotten":      oldSnapshots,
