@@ -109,6 +109,13 @@ func (w *world) run() (h history.Header, err error) {
 		return h, fmt.Errorf("bootstrap: %w", err)
 	}
 	w.mu.Lock()
+	if n, ok := w.fleet.(*network); ok {
+		// Bootstrap starts tokens a minute ahead, which is longer than most plans. The clocks of
+		// clients decide tokens only in an older fleet, so that is what the model starts as.
+		for _, m := range n.masters {
+			m.server.LowerFloor(time.Minute)
+		}
+	}
 	w.log, w.share = history.NewLog(nil), cmp.Or(w.plan.Share, w.share)
 	w.mu.Unlock()
 	s := stage.Stage{

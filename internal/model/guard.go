@@ -103,6 +103,9 @@ func (s *Server) Quarantine(rules node.Rules, d time.Duration) {
 // Floor is what the tokens of the server stay above; 0 if it has not caught up.
 func (s *Server) Floor() uint64 { return s.Data.epoch.floor }
 
+// LowerFloor lowers what the tokens of the server stay above, as if it had been set that much earlier.
+func (s *Server) LowerFloor(by time.Duration) { s.Data.epoch.floor -= uint64(by.Microseconds()) }
+
 // admit is admit.lua.
 func (s *Server) admit(rules *node.Rules, req *node.Request) any {
 	maxTTL := cmp.Or(s.Data.epoch.maxTTL, px(rules.MaxTTL))

@@ -66,6 +66,9 @@ func (w *world) play(schedule func(*world), on bool) []check.Finding {
 	records, err := w.Play(w.t.Context(), func() {
 		operator, _ := w.locker()
 		w.Bootstrap(operator)
+		// Bootstrap starts tokens a minute ahead. The schedules play on a fleet that is older
+		// than that, where the clocks of clients decide them.
+		w.epoch(floor, -time.Minute.Microseconds(), every...)
 		schedule(w)
 	})
 	if err != nil {
