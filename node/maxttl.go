@@ -26,6 +26,7 @@ type heard struct {
 // a total loss, only clients can tell that locks from before a lowering of MaxTTL may be held.
 type report struct {
 	at      time.Time
+	votes   bool
 	longest time.Duration // the longest TTL that a lock on the node may have
 }
 
@@ -56,7 +57,7 @@ func (r *Redis) learnFrom(reply Reply) {
 	// The report of a node that is gone must not prolong quarantines for ever. It is dropped
 	// only when another node reports, since that one would know of a lock that is still renewed.
 	maps.DeleteFunc(h.reports, func(_ *Redis, old report) bool { return time.Since(old.at) > old.longest })
-	h.reports[r] = report{at: time.Now(), longest: reply.Left}
+	h.reports[r] = report{at: time.Now(), votes: reply.Vote == quorum.Granted, longest: reply.Left}
 }
 
 // MaxTTL is the MaxTTL of the fleet, as the Peers have last heard it; before that, it is

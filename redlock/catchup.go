@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/quorumlock/redlock/node"
@@ -30,6 +31,29 @@ func (l *Locker) catchUp(i int) (done chan struct{}) {
 		close(done)
 	})
 	return done
+}
+
+// rejoin is called by a new Locker. It starts the quarantine of nodes that have lost their data,
+// and lets those catch up whose quarantine is over. Locks do both too, but in the background: a
+// program that exits after one lock would never finish either.
+func (l *Locker) rejoin() {
+	ctx, cancel := context.WithTimeout(context.Background(), 8*l.cfg.nodeTimeout)
+	defer cancel()
+	var nodes sync.WaitGroup
+	for i, n := range l.own {
+		nodes.Go(func() {
+			if behind := n.Rejoin(ctx); !behind {
+				return
+			}
+			l.mu.Lock()
+			done := l.catching[i] // The node has started this job, through Options.Behind.
+			l.mu.Unlock()
+			if done != nil {
+				_ = await(ctx, l, done) // If the time is up, the job goes on in the background.
+			}
+		})
+	}
+	nodes.Wait()
 }
 
 // caughtUp is called after a round. If the round was lost only because nodes have to

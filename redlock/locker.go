@@ -65,6 +65,10 @@ type Locker struct {
 // such as a replica or one that evicts keys: the event NodeDown says why. Only if no majority
 // is left without such nodes, New fails (ErrConfig). A silent node delays New by at most two
 // node timeouts, a slow one that answers each step in time by at most eight.
+//
+// If a node is due to vote again after a quarantine, New lets it catch up before it returns,
+// which takes a few round trips and at most eight node timeouts more. So programs that live for
+// one lock bring a restarted node back too.
 func New(clients []redis.UniversalClient, opts ...Option) (*Locker, error) {
 	cfg, faults := newConfig(opts)
 	if len(clients) == 0 {
@@ -146,6 +150,7 @@ func own(cfg config, n int, make func(i int, o node.Options) (own *node.Redis, u
 		l.Close()
 		return nil, err
 	}
+	l.rejoin()
 	return l, nil
 }
 

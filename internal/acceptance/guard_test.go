@@ -219,3 +219,28 @@ func TestNoExtraRoundTrips(t *testing.T) {
 		t.check(per >= 1.9 && per <= 2.1, "want 2")
 	})
 }
+
+// Programs that exit at once, even without Close, bring a restarted node back: one starts its
+// quarantine, and one lets it catch up. That also holds for a distant node, beside one that hangs.
+func TestShortLivedProgramsBringANodeBack(t *testing.T) {
+	const ttl = 10 * time.Second
+	t.Parallel()
+	inBubble(t, func(t *bed) {
+		t.ok(t.locker(ttl).Close())
+		program := func() {
+			l := t.lockerOf(t.Clients(), ttl, brisk)
+			each(t.Nodes(), (*server).CutIn) // Nothing that it sends from now on arrives, as after its exit.
+			t.ok(l.Close())
+			each(t.Nodes()[:4], (*server).Mend)
+		}
+		t.Node(4).Cut()
+		t.restartEmpty(t.Node(0))
+		t.Node(0).Delay(50 * time.Millisecond)
+
+		program()
+		t.check(t.epoch(0).Quarantine == ttl, "the quarantine has not begun: %+v", t.epoch(0))
+		time.Sleep(ttl)
+		program()
+		t.check(t.epoch(0).CaughtUp, "the node has not caught up")
+	})
+}
