@@ -24,10 +24,10 @@ import (
 // ErrNoQuorum: a node did not answer, or cannot vote, as a replica; all must. Some nodes may vote then; call it again on the same Locker, within half a
 // MaxTTL, to go on. Each call confirms anew that nobody holds a lock. ErrConfig: a node
 // has been in use, or has a key that may be a lock. In that case wait for the quarantine, from
-// the first attempt to lock: the nodes then vote by themselves.
+// the first attempt to lock: the nodes then vote by themselves. ErrClosed: the Locker was closed.
 func (l *Locker) Bootstrap(ctx context.Context) error {
 	if !l.cfg.guard {
-		return nil
+		return l.ready(context.Background()) // There is nothing to do, unless it is to report ErrClosed.
 	}
 	l.booting.Lock()
 	defer l.booting.Unlock()
@@ -118,6 +118,9 @@ var unfit = map[node.State]string{
 
 // all asks every node and needs an answer from each.
 func (l *Locker) all(ctx context.Context, req func(i int) node.Request) (tally, error) {
+	if err := l.ready(ctx); err != nil {
+		return tally{}, orGaveUp(ctx, err, nil)
+	}
 	q := l.newPoll(node.Request{TTL: l.cfg.ttl})
 	for i, n := range l.nodes {
 		survey(ctx, n, req(i), nil, func(reply node.Reply) { q.hear(i, reply) })
@@ -126,10 +129,13 @@ func (l *Locker) all(ctx context.Context, req func(i int) node.Request) (tally, 
 		return tally{}, orGaveUp(ctx, err, nil)
 	}
 	t := q.tally()
-	if t.nodeErrors() != nil {
-		return t, t.explain(ErrNoQuorum, "all nodes must answer")
+	if t.nodeErrors() == nil {
+		return t, nil
 	}
-	return t, nil
+	if err := l.ready(ctx); err != nil { // Close or ctx has ended the requests, and no node is to blame.
+		return t, orGaveUp(ctx, err, nil)
+	}
+	return t, t.explain(ErrNoQuorum, "all nodes must answer")
 }
 
 // survey sends a request to a node. A Survey or Scan of many keys takes several; found are the

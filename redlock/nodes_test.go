@@ -4,10 +4,12 @@ import (
 	"context"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/quorumlock/redlock/node"
 	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlocktest"
 )
 
 // If too few of the others can be asked, a node that restarted is settled all the same, and the Event has an error.
@@ -132,4 +134,27 @@ func TestRevocationOfManyLocks(t *testing.T) {
 		time.Sleep(ttl + 5*sec)
 		c.listens(0)
 	})
+}
+
+// After Close, the calls that need every node say so, and do not blame the nodes.
+func TestFleetCallsOfAClosedLocker(t *testing.T) {
+	for name, option := range map[string]Option{"with the guard": nil, "without": WithoutRestartGuard()} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				l, err := New(redlocktest.New(t, 1, redlocktest.Piped()).Clients(), option)
+				if err != nil {
+					t.Fatal(err)
+				}
+				_ = l.Close()
+				for range 20 { // A select that could take either way does so at random.
+					if _, err := l.SetMaxTTL(background, time.Minute); err != ErrClosed {
+						t.Fatalf("SetMaxTTL: %v", err)
+					}
+					if err := l.Bootstrap(background); err != ErrClosed {
+						t.Fatalf("Bootstrap: %v", err)
+					}
+				}
+			})
+		})
+	}
 }
