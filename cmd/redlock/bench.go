@@ -69,7 +69,7 @@ func (c *benchCmd) run(a app) int {
 		defer fleet.Close()
 		c.Nodes = fleet.URLs()
 	}
-	err := m.measure(ctx)
+	err := m.measure(ctx, a.stderr)
 	fmt.Fprint(m.progress, overLast)
 	if err == nil || len(m.benchmark.Rows) > 0 && !a.wantsJSON(c.outFlags) { // what was measured before it failed is worth a look
 		a.show(c.outFlags, &m.benchmark)
@@ -125,8 +125,8 @@ type meter struct {
 	unconfirmed atomic.Int64
 }
 
-// measure makes all rows, or those before an error.
-func (m *meter) measure(ctx context.Context) (err error) {
+// measure makes all rows, or those before an error. It says on out what it waits for.
+func (m *meter) measure(ctx context.Context, out io.Writer) (err error) {
 	lockers := make([]*redlock.Locker, 8)
 	for i := range lockers {
 		if lockers[i], err = m.open(m.options()...); err != nil {
@@ -139,6 +139,8 @@ func (m *meter) measure(ctx context.Context) (err error) {
 		if err := lockers[0].Bootstrap(ctx); err != nil {
 			return err
 		}
+	} else {
+		awaitQuarantine(ctx, lockers[0], len(m.Nodes), prefix, out)
 	}
 	if _, err := m.take(ctx, lockers[0], prefix+"first", 0, redlock.Wait(5*time.Second)); err != nil {
 		return err

@@ -35,7 +35,7 @@ type board struct {
 	dry     bool // somebody found no quorum, and nobody has acquired since
 	overlap *check.Overlap
 	tokens  *check.Tokens
-	told    map[string]bool // their findings
+	told    map[string]bool // findings and quarantines, each of which is told once
 	stats
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"io"
 	"slices"
 	"strconv"
 	"time"
@@ -57,12 +58,15 @@ func (d *demoCmd) run(a app) int {
 // play does the demo, and returns the exit status. It calls shown when only the verdict is left.
 func (b *board) play(ctx context.Context, a app, shown func()) int {
 	var all [lockers]*redlock.Locker
-	err := b.fit(ctx)
+	err := b.prepare(ctx, a.stderr)
+	if ctx.Err() != nil {
+		return a.refuse(exitNothing, "redlock: interrupted")
+	}
 	if err != nil {
 		return a.fail(err)
 	}
 	for i := range all {
-		if all[i], err = b.open(b.answer); err != nil {
+		if all[i], err = b.open(b.answer, redlock.WithObserver(b.heard)); err != nil {
 			return a.fail(err)
 		}
 		defer all[i].Close()
@@ -92,27 +96,40 @@ const (
 )
 
 // open makes a Locker whose nodes have so long to answer.
-func (b *board) open(answer time.Duration) (*redlock.Locker, error) {
+func (b *board) open(answer time.Duration, opts ...redlock.Option) (*redlock.Locker, error) {
 	maxTTL, least := max(b.MaxTTL, b.TTL), usualMaxTTL
 	if b.embedded { // there are no other clients, and who watches should see a node come back
 		maxTTL, least = b.TTL, b.TTL
 	}
-	return b.connect(redlock.WithTTL(b.TTL), redlock.WithMaxTTL(maxTTL), redlock.WithMinQuarantine(least),
-		redlock.WithKeyPrefix(prefix), redlock.WithNodeTimeout(answer), redlock.WithObserver(b.heard))
+	opts = append(opts, redlock.WithTTL(b.TTL), redlock.WithMaxTTL(maxTTL), redlock.WithMinQuarantine(least),
+		redlock.WithKeyPrefix(prefix), redlock.WithNodeTimeout(answer))
+	return b.connect(opts...)
+}
+
+// longestAnswer is the most time that a node can be given: a TTL has to exceed two node timeouts.
+func (b *board) longestAnswer() time.Duration { return b.TTL * 2 / 5 }
+
+// prepare gets the nodes to vote, and measures how fast they are. It says on out what it waits for.
+func (b *board) prepare(ctx context.Context, out io.Writer) error {
+	l, err := b.open(b.longestAnswer())
+	if err != nil {
+		return err
+	}
+	defer l.Close()
+	if b.embedded {
+		b.bootstrap(ctx, l)
+	} else {
+		awaitQuarantine(ctx, l, len(b.Nodes), "", out)
+	}
+	b.fit(ctx, l)
+	return nil
 }
 
 // fit gives the nodes as much time to answer as they need here, so that the run is
 // about the faults that it injects and not about a machine that has other work; there
 // workers rest for longer too. Who asks meanwhile are as many as the workers.
-func (b *board) fit(ctx context.Context) error {
+func (b *board) fit(ctx context.Context, l *redlock.Locker) {
 	usual := max(10*time.Millisecond, min(b.TTL/20, brisk)) // as in the library
-	most := b.TTL * 2 / 5                                   // a TTL has to exceed two of them
-	l, err := b.open(most)
-	if err != nil {
-		return err
-	}
-	defer l.Close()
-	b.bootstrap(ctx, l)
 	slowest := make([]time.Duration, b.Workers+len(crew))
 	// An error is of nodes that do not vote yet, or that broken will tell of.
 	_, _ = load.Run(len(slowest), fitFor, func(i int) (time.Duration, error) {
@@ -124,7 +141,7 @@ func (b *board) fit(ctx context.Context) error {
 		return 0, err
 	})
 	longest := slices.Max(slowest)
-	b.answer = max(usual, min(margin*longest, most))
+	b.answer = max(usual, min(margin*longest, b.longestAnswer()))
 	b.patience = max(b.patience, 3*b.answer)
 	if b.embedded { // it is this machine that is slow
 		b.pace = min(1+longest/easy, 20)
@@ -132,24 +149,18 @@ func (b *board) fit(ctx context.Context) error {
 	if longest > usual/3 {
 		b.say(yellow, "slow nodes, or a busy machine: a lock took %s, so that a node has %s to answer", short(longest), short(b.answer))
 	}
-	return nil
 }
 
-// bootstrap lets nodes that are new vote at once. Those that are not, vote by
-// themselves after a quarantine.
+// bootstrap lets the embedded nodes vote at once. The demo has just started them, so nobody holds a lock there.
 func (b *board) bootstrap(ctx context.Context, l *redlock.Locker) {
 	err := l.Bootstrap(ctx)
 	for range 2 { // a busy machine may need longer than a node timeout to begin
-		if !b.embedded || !errors.Is(err, redlock.ErrNoQuorum) {
+		if !errors.Is(err, redlock.ErrNoQuorum) {
 			break
 		}
 		err = l.Bootstrap(ctx)
 	}
-	switch {
-	case err == nil, ctx.Err() != nil:
-	case misused(err):
-		b.say(yellow, "not all of the nodes are new: those that do not vote yet do so by themselves, after a quarantine")
-	default:
+	if err != nil {
 		b.say(yellow, "no Bootstrap, so nodes that are new vote after a quarantine: %s", b.reason(err))
 	}
 }

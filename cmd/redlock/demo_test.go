@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"reflect"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/chaos/fault"
+	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
@@ -36,6 +38,7 @@ func simulate(t *testing.T, d demoCmd, meanwhile func(*redlocktest.Fleet)) (text
 		var out strings.Builder
 		status := b.play(ctx, app{stdout: &out, stderr: &out}, func() {})
 		text = fmt.Sprint(&out, "exit ", status)
+		<-ctx.Done()
 	})
 	return text
 }
@@ -52,10 +55,43 @@ func TestDemoShowsAll(t *testing.T) {
 		`^  losses        [1-9] +[1-9]\d* told`, `^  quarantines   [1-9] .*; [1-9] voted again$`, `keys left     0 +on all 5`, `^exit 0$`)
 }
 
+// usersNodes make a simulated demo take its nodes for the user's.
+var usersNodes = make(nodeList, nodes)
+
+// TestDemoWaitsOutTheQuarantine: new nodes of the user grant no lock before their quarantine is over,
+// however long that is, and the run has its whole duration afterwards.
+func TestDemoWaitsOutTheQuarantine(t *testing.T) {
+	d := demoCmd{Duration: time.Second, Nodes: usersNodes, Workers: 2, TTL: 2 * time.Second, MaxTTL: 30 * time.Second}
+	text := simulate(t, d, func(fleet *redlocktest.Fleet) {
+		time.Sleep(d.MaxTTL - time.Second)
+		l, err := redlock.New(fleet.Clients())
+		if err != nil {
+			t.Error(err)
+			return
+		}
+		defer l.Close()
+		if _, err := l.TryLock(context.Background(), "pay"); !errors.Is(err, node.ErrQuarantine) {
+			t.Errorf("a lock shortly before the end of the quarantine: %v", err)
+		}
+		time.Sleep(10 * time.Second)
+	})
+	wantAll(t, text, `\Aredlock: waiting about (29|30)s for nodes in quarantine`, `^verdict  no lock had`, `^exit 0$`)
+	if n := strings.Count(text, "in quarantine"); n != 1 {
+		t.Errorf("the quarantine is told %d times:\n%s", n, text)
+	}
+}
+
+// TestDemoIsInterruptedInTheQuarantine: Ctrl-C ends the wait, and there is no verdict on a run that never began.
+func TestDemoIsInterruptedInTheQuarantine(t *testing.T) {
+	d := demoCmd{Duration: time.Second, Nodes: usersNodes, Workers: 2, TTL: 2 * time.Second}
+	wantAll(t, simulate(t, d, func(*redlocktest.Fleet) { time.Sleep(3 * time.Second) }), `locks there\.\nredlock: interrupted\nexit 3\z`)
+}
+
 // TestDemoFails: on nodes that forget locks it ends with 1.
 func TestDemoFails(t *testing.T) {
-	d := demoCmd{Duration: time.Minute, Nodes: nodeList{"not its own"}, Workers: 2, TTL: 2 * time.Second}
+	d := demoCmd{Duration: time.Minute, Nodes: usersNodes, Workers: 2, TTL: 2 * time.Second}
 	wantAll(t, simulate(t, d, func(fleet *redlocktest.Fleet) {
+		time.Sleep(usualMaxTTL + time.Second) // The nodes are new.
 		for range 10 {
 			time.Sleep(200 * time.Millisecond)
 			for _, n := range fleet.Nodes() {

@@ -181,6 +181,10 @@ func (b *board) struck(node int, kind fault.Kind, healed bool, err error) error 
 // heard is told what the Lockers notice of the nodes. What both of them do is told once.
 func (b *board) heard(_ context.Context, e redlock.Event) {
 	defer b.lock()()
+	if !b.embedded {
+		b.tellQuarantine(e)
+		return
+	}
 	i := slices.IndexFunc(b.nodes, func(n nodeState) bool { return n.addr == e.Node && n.state == quarantined })
 	switch {
 	case i < 0:
@@ -190,6 +194,19 @@ func (b *board) heard(_ context.Context, e redlock.Event) {
 		b.settled++
 		why := green.of("votes again, %s after the restart", short(b.now()-b.nodes[i].since))
 		b.becomes(i, "up", green, when(e.Err == nil, why, yellow.of("%s: %v", why.text, e.Err)))
+	}
+}
+
+// tellQuarantine says once of each of the user's nodes that it is in quarantine during the run.
+// It is called with the lock held.
+func (b *board) tellQuarantine(e redlock.Event) {
+	if e.Kind != redlock.NodeQuarantined {
+		return
+	}
+	text := e.Node + " is in quarantine: it is new, restarted or emptied, and votes by itself afterwards"
+	if !b.told[text] {
+		b.told[text] = true
+		b.tell(yellow, "%s", text)
 	}
 }
 
