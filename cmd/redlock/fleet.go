@@ -46,7 +46,8 @@ func (f *fleetFlags) open(opts ...redlock.Option) (*redlock.Locker, error) {
 }
 
 // look opens the nodes to look at them, or to delete keys. Such a Locker does
-// not vote and leaves the guard's records alone, so that any TTL will do.
+// not vote and leaves the guard's records alone, so that any TTL will do. It
+// does not notice a partial list of nodes: see refusal.
 func (f *fleetFlags) look() (*redlock.Locker, error) {
 	ttl := max(10*time.Second, 4*f.NodeTimeout)
 	return f.open(redlock.WithTTL(ttl), redlock.WithoutRestartGuard(), redlock.WithoutFencing())

@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -40,8 +39,8 @@ func (c *inspectCmd) run(a app) int {
 	}
 	defer l.Close()
 	s, err := c.see(l)
-	if err != nil && !errors.Is(err, redlock.ErrNoQuorum) {
-		return a.fail(err)
+	if refusal := c.refusal(err); refusal != nil {
+		return a.fail(refusal)
 	}
 	a.show(c.outFlags, s)
 	return when(err == nil, exitOK, exitNothing)

@@ -3,11 +3,8 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
 	"strconv"
-
-	"github.com/quorumlock/redlock/redlock"
 )
 
 type listCmd struct {
@@ -39,8 +36,8 @@ func (c *listCmd) run(a app) int {
 	}
 	defer l.Close()
 	states, err := l.List(context.Background(), c.Begin)
-	if err != nil && !errors.Is(err, redlock.ErrNoQuorum) {
-		return a.fail(err)
+	if refusal := c.refusal(err); refusal != nil {
+		return a.fail(refusal)
 	}
 	s, inspect := &listSight{Known: err == nil, Locks: []listedLock{}}, inspectCmd{fleetFlags: c.fleetFlags}
 	for _, state := range states {
@@ -48,7 +45,8 @@ func (c *listCmd) run(a app) int {
 		who := when(k.Readers != nil, "shared by "+readers(state.Readers), cmp.Or(k.Holder, "somebody who gave no name"))
 		s.Locks = append(s.Locks, listedLock{k.Name, k.Held, k.Holder, k.Readers, k.Left, who})
 	}
-	if a.show(c.outFlags, s); err != nil {
+	a.show(c.outFlags, s)
+	if err != nil {
 		return a.fail(err)
 	}
 	return exitOK

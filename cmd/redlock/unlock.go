@@ -3,13 +3,10 @@ package main
 import (
 	"bufio"
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"slices"
 	"strings"
-
-	"github.com/quorumlock/redlock/redlock"
 )
 
 type unlockCmd struct {
@@ -29,9 +26,9 @@ func (c *unlockCmd) run(a app) int {
 	}
 	defer l.Close()
 	inspect := inspectCmd{Name: c.Name, Permits: c.Permits, fleetFlags: c.fleetFlags}
-	before, err := inspect.see(l)
-	if err != nil && !errors.Is(err, redlock.ErrNoQuorum) {
-		return a.fail(err)
+	before, lookErr := inspect.see(l)
+	if refusal := c.refusal(lookErr); refusal != nil {
+		return a.fail(refusal)
 	}
 	switch why, status := before.spare(); {
 	case status != exitOK:
@@ -45,6 +42,9 @@ func (c *unlockCmd) run(a app) int {
 		err = l.Semaphore(c.Name, *c.Permits).ForceUnlock(context.Background())
 	default:
 		err = l.ForceUnlock(context.Background(), c.Name)
+	}
+	if err == nil && lookErr != nil { // Nodes that were silent have come back, and may know a longer list.
+		err = c.refusal(nil)
 	}
 	if err != nil {
 		return a.fail(err)
