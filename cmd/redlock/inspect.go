@@ -94,6 +94,11 @@ func (c *inspectCmd) shown(value string) string {
 }
 
 // lockSight is who has a lock.
+//
+// The nodes keep neither the token of a lock nor the time at which it was taken. They keep a
+// counter, which many names share, and which the latest lock on any of them has set to about its
+// own time. So Token is only an upper bound, and Since stays empty: taken from the counter, it would
+// make a lock that has been stuck for hours look new.
 type lockSight struct {
 	Name     string      `json:"name"`
 	Held     bool        `json:"held"`
@@ -101,8 +106,8 @@ type lockSight struct {
 	Holder   string      `json:"holder,omitempty"` // Meta
 	Value    string      `json:"value,omitempty"`
 	Readers  []string    `json:"readers,omitempty"` // the values of those who share it
-	Token    uint64      `json:"token,omitempty"`
-	Since    *time.Time  `json:"since,omitempty"`        // by the token
+	Token    uint64      `json:"token,omitempty"`   // the highest counter of the nodes that agree
+	Since    *time.Time  `json:"since,omitempty"`
 	Left     millis      `json:"left_ms"`                // negative: for ever
 	Waiting  int         `json:"waiting"`                // in the longest queue
 	Permits  int         `json:"permits_held,omitempty"` // of a semaphore of this name, if it is no lock
@@ -120,7 +125,7 @@ type nodeSight struct {
 	Node    string `json:"node"`
 	Value   string `json:"value,omitempty"`
 	Left    millis `json:"left_ms"`
-	Token   uint64 `json:"token,omitempty"`
+	Token   uint64 `json:"token,omitempty"`   // its counter
 	Waiting int    `json:"waiting,omitempty"` // in its queue
 	Error   string `json:"error,omitempty"`
 }
@@ -157,10 +162,6 @@ func (c *inspectCmd) sight(state redlock.State, besides []beside) *lockSight {
 		s.Nodes, s.Waiting = append(s.Nodes, ns), max(s.Waiting, ns.Waiting)
 	}
 	s.values, s.MayBe = len(on), !s.Held && s.silent+most >= s.Majority
-	since := time.UnixMicro(int64(s.Token))
-	if s.Token > 0 && since.Before(time.Now().Add(time.Second)) { // after a restart tokens are ahead of the clocks for a while
-		s.Since = &since
-	}
 	return s
 }
 
@@ -187,23 +188,19 @@ func (s *lockSight) print(p *page) {
 		}
 		rows = append(rows, row)
 	}
-	p.table([]string{"", "NODE", "HOLDS", "LEFT", "TOKEN"}, rows)
+	p.table([]string{"", "NODE", "HOLDS", "LEFT", "COUNTER"}, rows)
 	p.note(s.agreement())
 }
 
 func (s *lockSight) headline() string {
-	since := ""
-	if s.Since != nil {
-		since = ", since about " + s.Since.Format(time.DateTime)
-	}
 	left := when(s.Left < 0, ", for ever: such a key is not this library's", ", for another "+remaining(s.Left)+" unless it is renewed")
 	switch {
 	case len(s.Readers) > 0:
 		return "is shared by " + readers(s.state.Readers) + left
 	case s.Held && s.Holder != "":
-		return "is held by " + s.Holder + since + left
+		return "is held by " + s.Holder + left
 	case s.Held:
-		return "is held, by somebody who gave no name" + since + left
+		return "is held, by somebody who gave no name" + left
 	case !s.Known:
 		return "too few nodes answered to say who holds it"
 	case s.MayBe:
