@@ -89,8 +89,13 @@ func (c *inspectCmd) shown(value string) string {
 		return value
 	}
 	random, meta, _ := strings.Cut(value, ":")
-	end := random[len(random)-min(8, len(random)/2):] // all of one Locker begin alike
-	return strings.TrimSpace("…" + end + " " + meta)
+	// All values of one Locker begin alike. That of another library may be any text, so it is not cut within a character.
+	runes := []rune(random)
+	end := "…" + string(runes[len(runes)-min(8, len(runes)/2):])
+	if meta == "" {
+		return end
+	}
+	return end + " " + meta
 }
 
 // lockSight is who has a lock.
@@ -140,7 +145,7 @@ func (c *inspectCmd) seeLock(l *redlock.Locker) (*lockSight, error) {
 
 // sight puts together what was asked.
 func (c *inspectCmd) sight(state redlock.State, besides []beside) *lockSight {
-	s := &lockSight{Name: state.Name, Held: state.Held, Holder: printable(state.Meta), Value: c.shown(state.Value),
+	s := &lockSight{Name: state.Name, Held: state.Held, Holder: state.Meta, Value: c.shown(state.Value),
 		Left: millis(state.Left), Majority: quorum.Majority(len(c.Nodes)), Nodes: []nodeSight{}, state: state}
 	for _, value := range state.Readers {
 		s.Readers = append(s.Readers, c.shown(value))
@@ -149,7 +154,8 @@ func (c *inspectCmd) sight(state redlock.State, besides []beside) *lockSight {
 	for i, n := range state.Nodes {
 		ns := nodeSight{Node: n.Node, Value: c.shown(n.Value), Left: millis(n.Left), Token: besides[i].token, Waiting: besides[i].waiting}
 		if n.Err != nil {
-			ns.Error, ns.Token, ns.Waiting = printable(ofNode(n.Err).Error()), 0, 0
+			ns.Error = ofNode(n.Err).Error()
+			ns.Token, ns.Waiting = 0, 0
 			s.silent++
 		} else if n.Value != "" {
 			on[n.Value]++
@@ -228,7 +234,7 @@ func readers(values []string) string {
 	var names []string
 	for _, value := range values {
 		if _, meta, ok := strings.Cut(value, ":"); ok && len(names) < 5 {
-			names = append(names, printable(meta))
+			names = append(names, meta)
 		}
 	}
 	text := when(len(values) == 1, "a reader", fmt.Sprintf("%d readers", len(values)))

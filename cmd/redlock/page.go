@@ -57,10 +57,12 @@ func (a app) show(f outFlags, found interface{ print(*page) }) {
 		found.print(a.page())
 		return
 	}
-	out := json.NewEncoder(a.stdout)
+	var encoded strings.Builder
+	out := json.NewEncoder(&encoded)
 	out.SetIndent("", "  ")
 	out.SetEscapeHTML(false)
 	_ = out.Encode(found)
+	fmt.Fprint(a.stdout, printableJSON(encoded.String()))
 }
 
 func (p *page) print(l ...span) { fmt.Fprintln(p.out, line(l).render(p.width, p.colour)) }
@@ -166,17 +168,6 @@ func (l line) render(width int, colour bool) string {
 		}
 	}
 	return b.String()
-}
-
-// printable makes control characters harmless: an error text may hold what a
-// server sent.
-func printable(text string) string {
-	return strings.Map(func(r rune) rune {
-		if r < ' ' || (r >= 0x7f && r < 0xa0) {
-			return ' '
-		}
-		return r
-	}, text)
 }
 
 // short is a duration with two or three digits that matter.
