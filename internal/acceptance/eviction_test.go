@@ -24,7 +24,11 @@ func TestCacheThatFillsUp(t *testing.T) {
 		}
 		first := t.try(holder, "lock:a", redlock.Lease(ttl))
 
-		for i := 0; t.get(t.Node(0), "lock:a") != ""; i++ {
+		evicted := func() bool {
+			count := t.Node(0).Client().InfoMap(t.ctx(), "stats").Item("Stats", "evicted_keys")
+			return count != "0" && t.get(t.Node(0), "lock:a") == ""
+		}
+		for i := 0; !evicted(); i++ {
 			t.do(t.Node(0), "SET", fmt.Sprint("cache:", i), strings.Repeat("x", 100_000), "EX", 3600)
 		}
 		t.fails(errOf(rival.TryLock(t.ctx(), "lock:a")), redlock.ErrNoQuorum, "in quarantine", "evicts keys", "noeviction")

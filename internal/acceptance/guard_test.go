@@ -187,6 +187,7 @@ func TestNoExtraRoundTrips(t *testing.T) {
 		"evalsha": 2*pairs + 20, "info": pairs + 20, "get": 2*pairs + 40, "time": pairs + 10,
 		"set": pairs, "zadd": pairs, "del": pairs, "exists": pairs,
 	}
+	perSecond := map[string]int{"evalsha": 1, "info": 3, "get": 2, "time": 1, "pttl": 1} // of the Locker's check of a node
 	onServers(t, 3, func(t *bed) {
 		l := t.locker(long)
 		t.unlock(t.held(l, "lock:first"))
@@ -196,6 +197,7 @@ func TestNoExtraRoundTrips(t *testing.T) {
 		for _, n := range t.Nodes() { // a batch with a script that the node does not know is sent twice
 			t.eventually("the Locker has looked after the idle node", func() bool { return strings.Contains(stats(n), "cmdstat_time:") })
 		}
+		began := time.Now()
 		t.doAll(t.Nodes(), "CONFIG", "RESETSTAT")
 		for i := range pairs {
 			k := t.try(l, fmt.Sprint("lock:", i))
@@ -208,6 +210,7 @@ func TestNoExtraRoundTrips(t *testing.T) {
 		for _, n := range t.Nodes() {
 			for _, m := range regexp.MustCompile(`cmdstat_(\w+):calls=(\d+)`).FindAllStringSubmatch(stats(n), -1) {
 				calls, _ := strconv.Atoi(m[2])
+				calls -= perSecond[m[1]] * (1 + int(time.Since(began).Seconds()))
 				t.check(calls <= most[m[1]] || m[1] == "keys", "%s, and at most %d are needed", m[0], most[m[1]]) // KEYS is the test's
 				if m[1] == "evalsha" {
 					scripts += calls
