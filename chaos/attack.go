@@ -29,10 +29,14 @@ import (
 // are not of a test there is [redlocktest.Before], which touches only the
 // network.
 //
-// cfg.TTL is the TTL of the locks (WithTTL, WithMaxTTL and WithMinQuarantine are set
-// from it, and so is WithNodeTimeout, to an eighth), of which a plan takes twenty. Locks have
-// names that begin with "chaos/", and are gone at the end. The error is that of
-// a configuration that cannot work.
+// cfg.TTL is the TTL of the locks (WithTTL and WithMaxTTL are set from it, and so is
+// WithNodeTimeout, to an eighth), of which a plan takes twenty. Locks have names that begin
+// with "chaos/", and are gone at the end. The error is that of a configuration that cannot
+// work, of nodes of which no majority answers, or of ctx.
+//
+// Attack never calls Bootstrap: it waits until the quarantine of new nodes is over, and tells
+// cfg.Notify so. That takes cfg.TTL on nodes that redlocktest has started, and the default
+// of WithMinQuarantine, 10 s, behind [redlocktest.Before].
 //
 // A plan that failed is kept in cfg.Dir (in a test: Dir). Load makes the cfg that
 // plays it again.
@@ -44,15 +48,21 @@ func Attack(ctx context.Context, fleet *redlocktest.Fleet, cfg Config, opts ...r
 	if err != nil {
 		return nil, err
 	}
-	opts = append([]redlock.Option{
-		redlock.WithTTL(cfg.TTL), redlock.WithMaxTTL(cfg.TTL), redlock.WithMinQuarantine(cfg.TTL), redlock.WithNodeTimeout(cfg.TTL / 8),
-	}, opts...)
+	defaults := []redlock.Option{redlock.WithTTL(cfg.TTL), redlock.WithMaxTTL(cfg.TTL), redlock.WithNodeTimeout(cfg.TTL / 8)}
+	// Only nodes of a test can be emptied, and need a short quarantine. Any other node may have
+	// forgotten locks that are much longer than those of the suite.
+	if fleet.Abilities().Empty {
+		defaults = append(defaults, redlock.WithMinQuarantine(cfg.TTL))
+	}
+	opts = append(defaults, opts...)
 	open := func() (*redlock.Locker, error) { return redlock.New(fleet.Clients(), opts...) }
 	l, err := open()
 	if err != nil {
 		return nil, err // before a plan is spent on it
 	}
-	if err := l.Close(); err != nil {
+	// The wait comes before the plans, so that it does not use up cfg.Duration.
+	err = errors.Join(awaitQuorum(ctx, l, cfg.Notify), l.Close())
+	if err != nil && ctx.Err() == nil {
 		return nil, err
 	}
 	p.What, p.again = "nodes of yours, with your options", "redlock chaos replay %s --nodes URL,…" // passwords are in them
@@ -67,10 +77,14 @@ func Attack(ctx context.Context, fleet *redlocktest.Fleet, cfg Config, opts ...r
 func (cfg Config) on(fleet *redlocktest.Fleet, tokens bool) (Config, Player, error) {
 	cfg.Tier, cfg.Size, cfg.TTL = Nodes, fleet.Len(), cmp.Or(cfg.TTL, 600*time.Millisecond)
 	target, able := &procs.Nodes{Fleet: fleet}, fleet.Abilities()
-	can := slices.DeleteFunc(fault.Kinds(), func(k fault.Kind) bool {
+	suffers := slices.DeleteFunc(fault.Kinds(), func(k fault.Kind) bool {
 		empties := k == fault.KillEmpty || k == fault.Flush
-		return !target.Can(k, false) || empties && !able.Empty || k == fault.Jump && len(cfg.Faults) == 0 // jumps void C1
+		return !target.Can(k, false) || empties && !able.Empty
 	})
+	can := suffers
+	if len(cfg.Faults) == 0 {
+		can = Without(suffers, fault.Jump) // Jumps void C1, so they have to be asked for.
+	}
 	player := Player{Unit: "plans", Kinds: can, Plan: func(seed uint64, cfg Config) fault.Plan {
 		p := RealTime(Nodes, seed, cfg.TTL, cfg)
 		p.Fencing = tokens
@@ -81,15 +95,27 @@ func (cfg Config) on(fleet *redlocktest.Fleet, tokens bool) (Config, Player, err
 	}
 	p, err := cfg.plan(player, cfg.Seed)
 	if err != nil {
-		err = fmt.Errorf("chaos: %w", err)
-	} else if p.Nodes != cfg.Size {
-		err = fmt.Errorf("chaos: the plan is for %d nodes, and the fleet has %d", p.Nodes, cfg.Size)
+		return cfg, player, fmt.Errorf("chaos: %w", err)
 	}
-	return cfg, player, err
+	if p.Nodes != cfg.Size {
+		return cfg, player, fmt.Errorf("chaos: the plan is for %d nodes, and the fleet has %d", p.Nodes, cfg.Size)
+	}
+	return cfg, player, playable(p, suffers)
+}
+
+// playable refuses a plan that has a fault of another kind than these.
+func playable(p fault.Plan, kinds []fault.Kind) error {
+	for _, f := range p.Faults {
+		if !slices.Contains(kinds, f.Kind) {
+			return fmt.Errorf("chaos: the plan has the fault %q, and tier %s cannot do %s here: it can %v", f, p.Tier, f.Kind, kinds)
+		}
+	}
+	return nil
 }
 
 // PlayOn plays a plan on nodes that are there, with clients in this process,
-// which share two Lockers, and the store in its memory.
+// which share two Lockers, and the store in its memory. It waits until a majority
+// of the nodes votes: whoever has started them may call Bootstrap before.
 func PlayOn(ctx context.Context, p fault.Plan, target nemesis.Target, nodes []redis.UniversalClient, open func() (*redlock.Locker, error)) Outcome {
 	lockers := make([]*redlock.Locker, 3) // the third has seen no fault
 	for i := range lockers {
@@ -100,9 +126,8 @@ func PlayOn(ctx context.Context, p fault.Plan, target nemesis.Target, nodes []re
 		defer l.Close()
 		lockers[i] = l
 	}
-	// Nodes that are in use are no business of Bootstrap's: they vote already.
-	if err := procs.Bootstrap(ctx, lockers[2]); err != nil && !errors.Is(err, redlock.ErrConfig) {
-		return Outcome{Err: fmt.Errorf("bootstrap: %w", err)}
+	if err := awaitQuorum(ctx, lockers[2], nil); err != nil {
+		return Outcome{Err: err}
 	}
 	visitor := procs.Opener(open).Visitor
 	s := inProcess(p, target, nodes, workload.Redlock{Locker: lockers[2]}, func(client int) workload.Locker {

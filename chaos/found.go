@@ -63,7 +63,8 @@ const (
 )
 
 func newFound(cfg Config, p Player) *Found {
-	cfg.Progress, cfg.Floors = nil, cfg.floors()
+	cfg.Progress, cfg.Notify = nil, nil
+	cfg.Floors = cfg.floors()
 	return &Found{Config: cfg, What: p.What, Unit: p.Unit, Checks: map[string]*report.Check{}, Matrix: map[string]*Cell{}, again: p.again}
 }
 

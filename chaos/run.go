@@ -44,6 +44,8 @@ type Config struct {
 	Keep int
 	// Progress, if set, is told now and then what was found so far.
 	Progress func(*Found) `json:"-"`
+	// Notify, if set, is told in a sentence why a run waits before its first plan.
+	Notify func(text string) `json:"-"`
 
 	slower int // so many times as much time for plans; 0 is 1
 }

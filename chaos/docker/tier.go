@@ -43,9 +43,26 @@ func play(ctx context.Context, _ *testing.T, p fault.Plan) chaos.Outcome {
 		defer c.Close()
 		urls, clients = append(urls, "redis://"+n.addr), append(clients, c)
 	}
-	o := chaos.PlayOn(ctx, p, f, clients, func() (*redlock.Locker, error) { return procs.Open(p, urls) })
+	open := func() (*redlock.Locker, error) { return procs.Open(p, urls) }
+	if err := bootstrap(ctx, open); err != nil {
+		return chaos.Outcome{Err: errors.Join(err, f.close())}
+	}
+	o := chaos.PlayOn(ctx, p, f, clients, open)
 	o.Err = errors.Join(o.Err, f.close())
 	return o
+}
+
+// bootstrap lets containers vote at once that this process has just started.
+func bootstrap(ctx context.Context, open procs.Opener) error {
+	l, err := open()
+	if err != nil {
+		return err
+	}
+	defer l.Close()
+	if err := procs.Bootstrap(ctx, l); err != nil {
+		return fmt.Errorf("bootstrap: %w", err)
+	}
+	return nil
 }
 
 // Can knows what a container can suffer. Nobody looks at the wire here, so there are no points.

@@ -101,9 +101,9 @@ func (open Opener) Visitor() (workload.Closer, error) {
 	return workload.Redlock{Locker: l}, err
 }
 
-// Bootstrap lets the nodes of a new fleet vote at once. A busy machine may need
-// longer than a node timeout to begin. If some of the nodes have heard of it by
-// then, the others will vote after their quarantine.
+// Bootstrap lets nodes vote at once that the caller has just started; it is never for those
+// of a user. A busy machine may need longer than a node timeout to begin. If some of the
+// nodes have heard of it by then, the others will vote after their quarantine.
 func Bootstrap(ctx context.Context, l *redlock.Locker) (err error) {
 	for end := time.Now().Add(30 * time.Second); ctx.Err() == nil && time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
 		again := err != nil

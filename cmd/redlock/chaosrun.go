@@ -187,6 +187,7 @@ func (s *chaosSession) attack(urls []string, cfg chaos.Config) {
 		return
 	}
 	defer fleet.Close()
+	cfg.Notify = func(text string) { fmt.Fprintln(s.stdout, text) }
 	found, err := chaos.Attack(s.ctx, fleet, s.telling(cfg, nil))
 	s.take("nodes", found, err)
 }

@@ -1,0 +1,96 @@
+package chaos
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/redlock/chaos/check"
+	"github.com/quorumlock/redlock/chaos/fault"
+	"github.com/quorumlock/redlock/chaos/procs"
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+const shortNodesPlan = "tier nodes\nnodes 1\nclients 2\nnames 1\nttl 400ms\nmaxttl 400ms\nduration 800ms\nguard on\nfencing on\n"
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// usersNode returns a new node, and a fleet that has it as the master of somebody else.
+func usersNode(t *testing.T) (own, proxied *redlocktest.Fleet) {
+	own = redlocktest.New(t, 1)
+	proxied, err := redlocktest.Before(own.URLs())
+	must(t, err)
+	t.Cleanup(proxied.Close)
+	return own, proxied
+}
+
+// An empty node may have forgotten a lock of 10 s. The suite must not let it vote sooner, neither
+// by Bootstrap nor by a quarantine that is as short as its own locks.
+func TestUsersNodesKeepTheirQuarantine(t *testing.T) {
+	t.Parallel()
+	const ttl = 400 * time.Millisecond
+	entries := map[string]func(context.Context, *redlocktest.Fleet) error{
+		"Attack": func(ctx context.Context, fleet *redlocktest.Fleet) error {
+			_, err := Attack(ctx, fleet, Config{TTL: ttl, Plan: shortNodesPlan})
+			return err
+		},
+		"PlayOn": func(ctx context.Context, fleet *redlocktest.Fleet) error {
+			plan, _ := fault.ParsePlan(shortNodesPlan) // Attack would say so if it could not be read.
+			open := func() (*redlock.Locker, error) { return redlock.Open(fleet.URLs(), redlock.WithTTL(ttl)) }
+			return PlayOn(ctx, plan, &procs.Nodes{Fleet: fleet}, procs.Admins(fleet), open).Err
+		},
+	}
+	for name, play := range entries {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			own, proxied := usersNode(t)
+			ctx, stop := context.WithTimeout(t.Context(), 4*ttl)
+			defer stop()
+			if err := play(ctx, proxied); !errors.Is(err, context.DeadlineExceeded) {
+				t.Errorf("it did not wait: %v", err)
+			}
+			other, err := redlock.Open(own.URLs(), redlock.WithTTL(ttl), redlock.WithNodeTimeout(ttl/3))
+			must(t, err)
+			defer other.Close()
+			if _, err := other.TryLock(t.Context(), "pay"); !errors.Is(err, node.ErrQuarantine) {
+				t.Errorf("the node is not in quarantine: %v", err)
+			}
+		})
+	}
+}
+
+func TestAttackWaitsForTheQuarantineAndSaysWhy(t *testing.T) {
+	t.Parallel()
+	_, proxied := usersNode(t)
+	var notices []string
+	cfg := Config{TTL: 400 * time.Millisecond, Plan: shortNodesPlan, Floors: check.Tally{Holds: 1}}
+	cfg.Notify = func(text string) { notices = append(notices, text) }
+	found, err := Attack(t.Context(), proxied, cfg, redlock.WithMinQuarantine(time.Second))
+	must(t, err)
+	judge(t, found)
+	if len(notices) != 1 || !strings.Contains(notices[0], "quarantine") {
+		t.Errorf("notices: %q", notices)
+	}
+}
+
+// A plan is a file that anybody may have written. It cannot delete the data of a user's master.
+func TestPlanCannotEmptyUsersNodes(t *testing.T) {
+	for _, line := range []string{"fault 0s node 1 flush", "fault 0s +1ms node 1 kill-empty", "fault 0s node 1 backup"} {
+		own, proxied := usersNode(t)
+		db := own.Node(0).Client()
+		must(t, db.Set(t.Context(), "precious", "data", 0).Err())
+		_, err := Attack(t.Context(), proxied, Config{Plan: shortNodesPlan + line}, redlock.WithMinQuarantine(time.Second))
+		if err == nil || !strings.Contains(err.Error(), "cannot do") || db.Get(t.Context(), "precious").Val() != "data" {
+			t.Errorf("%s: error %v, keys %v", line, err, own.Keys("*"))
+		}
+	}
+}
