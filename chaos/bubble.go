@@ -58,6 +58,9 @@ func serve(t *testing.T, parent child.Line) {
 		}
 		stop()
 		close(errands)
+		// A simulation does not heed ctx, and a parent that was killed cannot end it.
+		time.Sleep(2 * grace)
+		os.Exit(1)
 	}()
 	for e := range errands {
 		told := played{Outcome: players[e.Tier].Play(ctx, t, e.Plan)}
@@ -82,10 +85,17 @@ type bubble struct {
 type crash struct {
 	error
 	said string // by the process
+	// interrupted says that the process was killed because the run was ended early. It may
+	// have hung, or its plan may only have been long.
+	interrupted bool
 }
 
-// A plan that takes longer than patience hangs. So does one that takes longer than grace when it is to end.
-var patience, grace = 5 * time.Minute, 20 * time.Second
+var (
+	// patience is the time after which a plan is taken to hang.
+	patience = 5 * time.Minute
+	// grace is how long a plan may go on after the run was ended early.
+	grace = 5 * time.Second
+)
 
 func (b *bubble) start() (err error) {
 	if b.child == nil { // each plan is a world that is garbage soon, and has little use for a second processor
@@ -101,7 +111,7 @@ func (b *bubble) end() error {
 		return nil
 	}
 	if err := c.End(); err != nil {
-		return crash{err, c.Said.String()}
+		return crash{error: err, said: c.Said.String()}
 	}
 	return nil
 }
@@ -110,7 +120,7 @@ func (b *bubble) play(ctx context.Context, _ *testing.T, p fault.Plan) Outcome {
 	if err := b.start(); err != nil {
 		return Outcome{Err: err}
 	}
-	c := b.child
+	c, began := b.child, time.Now()
 	hung := time.AfterFunc(patience, func() {
 		if c.Process.Signal(syscall.SIGQUIT) == nil { // the Go runtime says where all goroutines are
 			time.Sleep(5 * time.Second)
@@ -125,13 +135,23 @@ func (b *bubble) play(ctx context.Context, _ *testing.T, p fault.Plan) Outcome {
 		err = c.Decode(&told)
 	}
 	stop()
-	switch inTime := hung.Stop(); {
-	case err != nil && !inTime:
-		return Outcome{Err: crash{fmt.Errorf("it hung, and was ended: %v", b.end()), c.Said.String()}}
-	case err != nil:
-		return Outcome{Err: crash{fmt.Errorf("%v", b.end()), c.Said.String()}}
-	case told.Failed != "":
-		told.Err = errors.New(told.Failed)
+	inTime := hung.Stop()
+	if err == nil {
+		if told.Failed != "" {
+			told.Err = errors.New(told.Failed)
+		}
+		return told.Outcome
 	}
-	return told.Outcome
+	exit := b.end()
+	failure := crash{said: c.Said.String()}
+	switch {
+	case inTime:
+		failure.error = fmt.Errorf("%v", exit)
+	case time.Since(began) < patience:
+		failure.error = fmt.Errorf("it went on for %v after the run was ended early, and was killed", grace)
+		failure.interrupted = true
+	default:
+		failure.error = fmt.Errorf("it hung, and was ended: %v", exit)
+	}
+	return Outcome{Err: failure}
 }

@@ -106,13 +106,17 @@ var why = regexp.MustCompile(`(?s)(panic|fatal error|SIGQUIT): .*`)
 
 // crashed takes a run whose process did not live to tell. All that it said is kept beside the plan.
 func (f *Found) crashed(p fault.Plan, c crash) {
-	text := fmt.Sprintf("the process that played it crashed (%v): %.2000s", c, cmp.Or(why.FindString(c.said), c.said))
+	verdict, fate := report.Violated, "crashed"
+	if c.interrupted {
+		verdict, fate = report.Undecided, "did not finish"
+	}
+	text := fmt.Sprintf("the process that played it %s (%v): %.2000s", fate, c, cmp.Or(why.FindString(c.said), c.said))
 	found := report.Finding{Seed: p.Seed, Text: text}
 	found.Plan, _, found.Replay = f.keep(p, ".log", func(w io.Writer) error {
 		_, err := io.WriteString(w, c.said)
 		return err
 	})
-	f.addCheck(report.Check{Name: "process", Verdict: report.Violated, Checked: 1, Found: 1, Findings: []report.Finding{found}})
+	f.addCheck(report.Check{Name: "process", Verdict: verdict, Checked: 1, Found: 1, Findings: []report.Finding{found}})
 }
 
 func (f *Found) fail(text string) {

@@ -51,7 +51,8 @@ type Config struct {
 }
 
 // Run plays plans on a tier and judges them. What it found is worth something
-// even with an error, which says why not all was played: ctx ended, say.
+// even with an error, which says why not all was played: ctx ended, say. Of the plan
+// that is under way then, only what happened before is judged.
 //
 // Tiers in simulated time play in another process, which is this program
 // started again: see Main.
@@ -116,6 +117,9 @@ func play(ctx context.Context, t *testing.T, cfg Config, p Player) *Found {
 			o := Outcome{Err: err}
 			if err == nil {
 				o = playOne(ctx, t, plan)
+			}
+			if ctx.Err() != nil && o.Header.Version == 0 && !errors.As(o.Err, new(crash)) {
+				return // The run was ended before this plan began.
 			}
 			if failed.Add(1); o.Header.Version != 0 {
 				failed.Store(0)

@@ -54,7 +54,7 @@ func init() {
 }
 
 // A process that dies is a violation, its plan is kept, and the next are played.
-// One that hangs can be ended, and says where it was.
+// One that hangs can be ended, and says where it was. That is undecided: its plan may be long.
 func TestCrash(t *testing.T) {
 	defer func(was time.Duration) { grace = was }(grace)
 	grace = 500 * time.Millisecond
@@ -69,7 +69,11 @@ func TestCrash(t *testing.T) {
 		var r report.Report
 		found.Report(&r)
 		c := found.Checks["process"]
-		if verdict, _ := r.Judge(); !errors.Is(err, ctx.Err()) || verdict != report.Violated || c == nil || c.Found != 1 || found.Runs != runs {
+		want := report.Violated
+		if ctx.Err() != nil {
+			want = report.Undecided
+		}
+		if verdict, _ := r.Judge(); !errors.Is(err, ctx.Err()) || verdict != want || c == nil || c.Verdict != want || c.Found != 1 || found.Runs != runs {
 			t.Fatalf("%s: %v, %v, %d runs, %v", why, err, verdict, found.Runs, found.Err())
 		}
 		f := c.Findings[0]
@@ -218,5 +222,15 @@ func TestJudgeFinds(t *testing.T) {
 				t.Errorf("%v, %v, want %q", err, found.Err(), want)
 			}
 		}
+	}
+}
+
+// A plan that goes on for longer than any should is a violation.
+func TestHang(t *testing.T) {
+	defer func(was time.Duration) { patience = was }(patience)
+	patience = 500 * time.Millisecond
+	found, err := Run(t.Context(), Config{Tier: "SIGQUIT", Seed: 4})
+	if c := found.Checks["process"]; err != nil || c == nil || c.Verdict != report.Violated {
+		t.Errorf("%v, %v", err, found.Err())
 	}
 }

@@ -36,10 +36,18 @@ func (r run) complete(planErr, broken error) Result {
 			}
 		}
 	}
-	recovers, finals := stage.Expect(r.plan)
-	once(history.Recover, recovers, "%d records say whether %s could be had in the end, and 1 should")
-	once(history.Final, finals, "%d records have the final value of %s, and 1 should")
+	if !r.interrupted() {
+		recovers, finals := stage.Expect(r.plan)
+		once(history.Recover, recovers, "%d records say whether %s could be had in the end, and 1 should")
+		once(history.Final, finals, "%d records have the final value of %s, and 1 should")
+	}
 	return found.into(Result{Name: "complete", Checked: len(r.records)})
+}
+
+// interrupted says whether the run was ended early. What its last phase had found by then
+// counts, but it is not claimed that there was nothing more to find.
+func (r run) interrupted() bool {
+	return slices.ContainsFunc(r.records, func(rec history.Record) bool { return rec.Kind == history.Interrupt })
 }
 
 // The kinds that a checker of this version knows: those that are about a lock, and the others.
@@ -47,7 +55,7 @@ var (
 	named = []history.Kind{
 		history.Hold, history.Try, history.Read, history.Write, history.Recover, history.Leftover, history.Final, history.Visit,
 	}
-	unnamed = []history.Kind{history.Fault, history.Node, history.Event, history.Load}
+	unnamed = []history.Kind{history.Fault, history.Node, history.Event, history.Load, history.Interrupt}
 )
 
 // senseless says why a record cannot be true.
@@ -93,7 +101,7 @@ func (r run) recovery() Result {
 			found.add(Stuck, about(l), "%s was had %v after all was healed; the bound is %v", l.Name, took, bound)
 		}
 	}
-	return found.into(Result{Name: "recovery", Claim: C3, Checked: len(last)})
+	return found.into(Result{Name: "recovery", Claim: C3, Waived: r.interrupted() && len(found) == 0, Checked: len(last)})
 }
 
 // leftovers is the rest of C3: no key of ours was left on a node when all was released.
@@ -102,7 +110,7 @@ func (r run) leftovers() Result {
 	for _, key := range r.of(history.Leftover) {
 		found.add(Left, about(key), "the key %q was left, and nobody holds it", key.Name)
 	}
-	return found.into(Result{Name: "leftovers", Claim: C3, Checked: len(found)})
+	return found.into(Result{Name: "leftovers", Claim: C3, Waived: r.interrupted() && len(found) == 0, Checked: len(found)})
 }
 
 const (

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/quorumlock/redlock/chaos/internal/child"
 	"github.com/quorumlock/redlock/chaos/report"
 )
 
@@ -57,6 +58,15 @@ type probe struct{ module, dir string }
 
 func (p probe) binary() string { return filepath.Join(p.dir, "probe.test") }
 
+// command is killed with its children when ctx ends. They cannot remove their temporary
+// files then, so these are in dir.
+func (p probe) command(ctx context.Context, program string, args ...string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, program, args...)
+	cmd.Env = append(os.Environ(), "TMPDIR="+p.dir)
+	child.OwnGroup(cmd)
+	return cmd
+}
+
 func (p probe) build(ctx context.Context) error {
 	module, err := filepath.Abs(p.module) // the overlay's files have to be
 	if _, missing := os.Stat(filepath.Join(module, "chaos", "controls", "probe")); err != nil || missing != nil {
@@ -69,10 +79,14 @@ func (p probe) build(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	cmd := exec.CommandContext(ctx, "go", "test", "-C", module, "-c", "-overlay", file, "-o", p.binary(),
+	cmd := p.command(ctx, "go", "test", "-C", module, "-c", "-overlay", file, "-o", p.binary(),
 		"-vet=off", "-ldflags=-s -w", "-gcflags=github.com/quorumlock/redlock/...=-N -l", // to build takes longer than to run
 		"./chaos/controls/probe")
-	if out, err := cmd.CombinedOutput(); err != nil {
+	out, err := cmd.CombinedOutput()
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	if err != nil {
 		return fmt.Errorf("build of the controls: %w\n%s", err, out)
 	}
 	return nil
@@ -97,8 +111,9 @@ func (p probe) play(ctx context.Context, c Control, search bool) report.Control 
 
 // run has tests of package probe run with a control on, or with none.
 func (p probe) run(ctx context.Context, control, tests, flag string) (out string, err error) {
-	cmd := exec.CommandContext(ctx, p.binary(), flag, "-test.run=^"+tests+"$", "-test.timeout=2m")
-	cmd.Dir, cmd.Env = p.dir, append(os.Environ(), Env+"="+control, "GOGC=400")
+	cmd := p.command(ctx, p.binary(), flag, "-test.run=^"+tests+"$", "-test.timeout=2m")
+	cmd.Dir = p.dir
+	cmd.Env = append(cmd.Env, Env+"="+control, "GOGC=400")
 	text, err := cmd.CombinedOutput()
 	return string(text), err
 }

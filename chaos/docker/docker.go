@@ -18,6 +18,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/quorumlock/redlock/chaos/internal/child"
 )
 
 // docker runs the docker command, which knows how to reach the daemon, and returns
@@ -38,7 +40,7 @@ func do(ctx context.Context, args ...string) error {
 func long(ctx context.Context, in io.Reader, args ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, "docker", args...)
 	cmd.Stdin = in
-	apart(cmd)
+	child.OwnGroup(cmd) // A Ctrl-C that ends a run must not end the commands that heal its nodes.
 	out, err := cmd.Output()
 	if failed := (*exec.ExitError)(nil); errors.As(err, &failed) {
 		err = fmt.Errorf("%w: %s", err, bytes.TrimSpace(failed.Stderr))

@@ -47,6 +47,9 @@ const (
 	// Load is what a node had to do from Call to Return: Value is how many scripts
 	// clients had it run.
 	Load Kind = "load"
+	// Interrupt says that the run was ended early, so that its last phase is missing in
+	// whole or in part.
+	Interrupt Kind = "interrupt"
 )
 
 // Outcome of an operation. Without an answer it is Unknown: it may or may not

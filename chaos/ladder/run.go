@@ -20,7 +20,8 @@ import (
 
 // Run plays every rung under the schedule that shows its flaw, and this library under all of them, on
 // real redis-server processes. Good news is that each flaw is found, and nothing on the last rung.
-// The error tells of schedules that could not be played.
+// The error tells of schedules that could not be played. If ctx ends, the error is that of ctx, and
+// only those rungs are returned on which something was found before.
 func Run(ctx context.Context) ([]report.Rung, error) {
 	found := make([]report.Rung, len(Rungs()))
 	var errs error
@@ -50,6 +51,9 @@ func Run(ctx context.Context) ([]report.Rung, error) {
 		}
 	}
 	all.Wait()
+	if ctx.Err() != nil {
+		return slices.DeleteFunc(found, func(r report.Rung) bool { return !r.Found }), ctx.Err()
+	}
 	return found, errs
 }
 
@@ -69,11 +73,14 @@ func (s schedule) shows(f check.Finding) bool {
 // perform plays a schedule. If that shows nothing, or not the flaw that it is there for, the machine
 // may be busy: it is played again with twice the TTL, by which all of its times are measured.
 func (r Rung) perform(ctx context.Context, s schedule) (holds int, findings []check.Finding, err error) {
-	for ttl := 2 * time.Second; ttl <= 32*time.Second; ttl *= 2 {
+	for ttl := 2 * time.Second; ttl <= 32*time.Second && ctx.Err() == nil; ttl *= 2 {
 		holds, findings, err = r.once(ctx, s, ttl)
-		if ctx.Err() != nil || err == nil && (r.shownBy != s.name || slices.ContainsFunc(findings, s.shows)) {
+		if err == nil && (r.shownBy != s.name || slices.ContainsFunc(findings, s.shows)) {
 			break
 		}
+	}
+	if ctx.Err() != nil {
+		return 0, nil, ctx.Err() // The signal that has ended ctx may have ended the servers too.
 	}
 	if err != nil {
 		err = fmt.Errorf("%s, %s: %w", r.Title, s.name, err)

@@ -68,7 +68,9 @@ func Play(ctx context.Context, p fault.Plan) stage.Result {
 		Left: Admins(fleet).Left, Scripts: Clients(fleet.Clients()).Scripts,
 	}
 	r := s.Play(ctx)
-	r.Err = errors.Join(append(crew.errs, r.Err)...)
+	if ctx.Err() == nil { // Otherwise the signal may have hit a client that was just starting.
+		r.Err = errors.Join(append(crew.errs, r.Err)...)
+	}
 	return r
 }
 

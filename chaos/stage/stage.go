@@ -57,6 +57,9 @@ type Result struct {
 }
 
 // Play runs the plan. ctx ends it early, and what ran until then counts.
+//
+// Nothing counts that fails afterwards, since the signal that has ended ctx may have ended the
+// servers too: the last phase is left out, or cut short.
 func (s *Stage) Play(ctx context.Context) Result {
 	acting, stop := context.WithTimeout(ctx, s.Plan.Duration-s.Log.Now())
 	defer stop()
@@ -66,15 +69,34 @@ func (s *Stage) Play(ctx context.Context) Result {
 	s.Work(acting)
 	wg.Wait()
 
-	ctx = context.WithoutCancel(ctx)
 	h := Header(s.Plan)
-	if h.Cost = s.Scripts != nil; h.Cost {
-		scripts, err := s.Scripts(ctx)
-		errs = append(errs, err)
-		for i, n := range scripts {
-			s.Log.Add(history.Record{Kind: history.Load, Nodes: []int{i + 1}, Return: s.Log.Now(), Value: n})
-		}
+	if ctx.Err() == nil && s.Scripts != nil {
+		h.Cost = true
+		errs = append(errs, s.recordLoads(ctx))
 	}
+	if ctx.Err() == nil {
+		errs = append(errs, s.lastPhase(ctx))
+	}
+	if ctx.Err() != nil {
+		s.Log.Add(history.Record{Kind: history.Interrupt, Call: s.Log.Now()})
+		errs = nil
+	}
+	return Result{h, s.Log.Records(), errors.Join(errs...)}
+}
+
+// recordLoads records how many scripts each node has run.
+func (s *Stage) recordLoads(ctx context.Context) error {
+	scripts, err := s.Scripts(ctx)
+	for i, n := range scripts {
+		s.Log.Add(history.Record{Kind: history.Load, Nodes: []int{i + 1}, Return: s.Log.Now(), Value: n})
+	}
+	return err
+}
+
+// lastPhase tries what must work again when all faults are healed.
+func (s *Stage) lastPhase(ctx context.Context) error {
+	var errs []error
+	var wg sync.WaitGroup
 	names, stored := Expect(s.Plan)
 	for _, name := range names {
 		wg.Go(func() { Recover(ctx, s.Fresh, name, how(name), Bound(s.Plan), s.Log) })
@@ -89,11 +111,15 @@ func (s *Stage) Play(ctx context.Context) Result {
 		}
 		s.Log.Add(history.Record{Kind: history.Final, Name: name, Call: s.Log.Now(), Value: r.Value})
 	}
-	errs = append(errs, s.note(s.leftovers(ctx, names)))
+	keys, err := s.leftovers(ctx, names)
+	s.recordLeftovers(ctx, keys)
+	errs = append(errs, err)
 	if s.Visitor != nil {
-		errs = append(errs, s.note(s.visits(ctx, names[0])))
+		keys, err := s.visits(ctx, names[0])
+		s.recordLeftovers(ctx, keys)
+		errs = append(errs, err)
 	}
-	return Result{h, s.Log.Records(), errors.Join(errs...)}
+	return errors.Join(errs...)
 }
 
 // how is what of a name must be had in the end: of a semaphore, all permits.
@@ -105,7 +131,7 @@ func how(name string) workload.How {
 }
 
 // Recover acquires a name within the bound, lets it go, and records both. Of a
-// semaphore it is all permits at once.
+// semaphore it is all permits at once. A failure is not recorded if ctx has ended.
 func Recover(ctx context.Context, locker workload.Locker, name string, how workload.How, bound time.Duration, log workload.Sink) {
 	patience, stop := context.WithTimeout(ctx, bound)
 	defer stop()
@@ -125,15 +151,19 @@ func Recover(ctx context.Context, locker workload.Locker, name string, how workl
 			r.Text = fmt.Sprintf("unlock: %v", err)
 		}
 	}
-	log.Add(r)
+	if r.Outcome == history.OK || ctx.Err() == nil {
+		log.Add(r)
+	}
 }
 
-// note records keys that were left.
-func (s *Stage) note(keys []string, err error) error {
+// recordLeftovers records keys that were left, unless ctx has cut short the wait for them to go.
+func (s *Stage) recordLeftovers(ctx context.Context, keys []string) {
+	if ctx.Err() != nil {
+		return
+	}
 	for _, key := range keys {
 		s.Log.Add(history.Record{Kind: history.Leftover, Name: key, Call: s.Log.Now()})
 	}
-	return err
 }
 
 // leftovers looks whether locks leave keys behind. What crashed clients left has
@@ -145,7 +175,10 @@ func (s *Stage) note(keys []string, err error) error {
 // keys count when they are there each time, until the end of the bound.
 func (s *Stage) leftovers(ctx context.Context, names []string) ([]string, error) {
 	for end := time.Now().Add(2 * Bound(s.Plan)); ; {
-		time.Sleep(s.Plan.TTL)
+		workload.Idle(ctx, s.Plan.TTL)
+		if ctx.Err() != nil {
+			return nil, ctx.Err()
+		}
 		for i, name := range names {
 			if strings.HasSuffix(name, "/long") {
 				continue // a lock like the others
@@ -170,7 +203,8 @@ func (s *Stage) leftovers(ctx context.Context, names []string) ([]string, error)
 func (s *Stage) remain(ctx context.Context) ([]string, error) {
 	within := s.Plan.TTL / 4
 	for end := time.Now().Add(within); ; time.Sleep(within / 20) {
-		if keys, err := s.Left(ctx); err == nil && len(keys) == 0 || time.Now().After(end) {
+		keys, err := s.Left(ctx)
+		if err == nil && len(keys) == 0 || time.Now().After(end) || ctx.Err() != nil {
 			return keys, err
 		}
 	}
@@ -180,7 +214,7 @@ func (s *Stage) remain(ctx context.Context) ([]string, error) {
 // well and nobody holds anything, so the first gets the lock, and leaves in order:
 // nothing of it may be there when it has gone, neither for the next nor on a node.
 func (s *Stage) visits(ctx context.Context, name string) (left []string, err error) {
-	for had, end := 0, time.Now().Add(2*Soon(s.Plan)); had < 3 && err == nil && time.Now().Before(end); {
+	for had, end := 0, time.Now().Add(2*Soon(s.Plan)); had < 3 && err == nil && ctx.Err() == nil && time.Now().Before(end); {
 		var ok bool
 		if ok, err = s.visit(ctx, name); !ok || err != nil {
 			time.Sleep(s.Plan.TTL / 20)

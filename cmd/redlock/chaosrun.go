@@ -6,10 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/signal"
 	"path/filepath"
 	"runtime"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/quorumlock/redlock/chaos"
@@ -32,6 +34,10 @@ type chaosSession struct {
 func (a app) chaos(dir, command string, play func(*chaosSession)) int {
 	ctx, stop := interruptible()
 	defer stop()
+	if !signal.Ignored(syscall.SIGHUP) { // Under nohup the run is meant to go on.
+		ctx, stop = signal.NotifyContext(ctx, syscall.SIGHUP)
+		defer stop()
+	}
 	r := &report.Report{Began: time.Now(), Command: command}
 	s := &chaosSession{app: a, ctx: ctx, report: r}
 	play(s)
@@ -55,6 +61,9 @@ func (a app) chaos(dir, command string, play func(*chaosSession)) int {
 	fmt.Fprintf(a.stdout, "report: %s\nagain: %s\n", filepath.Join(dir, report.HTML), command)
 	return when(verdict == report.OK, exitOK, when(verdict == report.Violated, exitBroken, exitNothing))
 }
+
+// endedEarly is the reason for all that a signal has kept from running.
+const endedEarly = "the run was ended early"
 
 // every is how often a long run says how far it is.
 const every = 5 * time.Second
@@ -127,7 +136,7 @@ func (s *chaosSession) tiers(c *chaosRun) {
 // has one: its votes have no time.
 func (s *chaosSession) play(t chaos.Tier, cfg chaos.Config, found map[string]*chaos.Found) (more bool) {
 	if s.ctx.Err() != nil {
-		s.skip("the rest of tier "+string(t), "the run was ended early")
+		s.skip("the rest of tier "+string(t), endedEarly)
 		return false
 	}
 	if t == chaos.Core {
@@ -162,8 +171,8 @@ func (s *chaosSession) take(what string, found *chaos.Found, err error) {
 	}
 	switch {
 	case err == nil:
-	case errors.Is(err, context.Canceled):
-		s.skip("the rest of "+what, "the run was ended early")
+	case s.ctx.Err() != nil:
+		s.skip("the rest of "+what, endedEarly)
 	default:
 		s.fail(what, err)
 	}
@@ -175,6 +184,9 @@ func (s *chaosSession) skip(what, why string) {
 
 // fail is skip for what was to run and could not: the run is undecided then.
 func (s *chaosSession) fail(what string, err error) {
+	if errors.Is(err, context.Canceled) {
+		err = errors.New(endedEarly)
+	}
 	s.failed = errors.Join(s.failed, err)
 	s.report.Skipped = append(s.report.Skipped, report.Skip{What: what, Why: printable(err.Error()), Failed: true})
 }

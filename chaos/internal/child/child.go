@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
+	"syscall"
 )
 
 // partEnv says which part a process has.
@@ -66,7 +67,9 @@ func Is(part string) (Line, bool) {
 	if os.Getenv(partEnv) != part {
 		return Line{}, false
 	}
-	signal.Ignore(os.Interrupt) // the parent decides
+	// A terminal, timeout(1) and systemd signal all processes of a run. The parent decides when
+	// its children end, or it could not tell their death from a crash.
+	signal.Ignore(os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	l := Line{gob.NewEncoder(os.Stdout), gob.NewDecoder(os.Stdin)}
 	os.Stdout = os.Stderr // for whoever prints
 	_ = l.Encode(part)    // if the parent is gone, reading finds out

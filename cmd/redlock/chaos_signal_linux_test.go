@@ -1,0 +1,80 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+// sessionMembers returns the live processes of a session but its leader, each with the clock
+// ticks of 10 ms for which it has run.
+func sessionMembers(leader int) map[int]int {
+	members := map[int]int{}
+	files, _ := filepath.Glob("/proc/[0-9]*/stat") // The pattern is well-formed.
+	for _, file := range files {
+		pid, _ := strconv.Atoi(filepath.Base(filepath.Dir(file)))
+		_, afterName, _ := strings.Cut(read(file), ") ")
+		fields := strings.Fields(afterName)
+		const state, session, userTime, systemTime = 0, 3, 11, 12
+		if len(fields) <= systemTime || fields[state] == "Z" || fields[session] != strconv.Itoa(leader) || pid == leader {
+			continue
+		}
+		user, _ := strconv.Atoi(fields[userTime])
+		system, _ := strconv.Atoi(fields[systemTime])
+		members[pid] = user + system
+	}
+	return members
+}
+
+// childAtWork says whether a child that plays or takes locks has run for longer than its start takes.
+func childAtWork(leader int) bool {
+	for pid, ticks := range sessionMembers(leader) {
+		if ticks >= 6 && strings.Contains(read(fmt.Sprintf("/proc/%d/environ", pid)), "REDLOCK_CHAOS_PART=") {
+			return true
+		}
+	}
+	return false
+}
+
+// A signal to all processes of a run is no finding, and none of them stays.
+func TestChaosEndsOnSignals(t *testing.T) {
+	plan := filepath.Join(t.TempDir(), "processes.plan")
+	const text = "tier processes\nnodes 3\nclients 2\nnames 1\nttl 600ms\nmaxttl 600ms\nduration 10m\nguard on\nfencing on\n"
+	must(t, os.WriteFile(plan, []byte(text), 0o644))
+	simulation := []string{"--tier", "sim", "--duration", "10m"}
+	for _, c := range []struct {
+		signal syscall.Signal
+		args   []string
+	}{
+		{syscall.SIGTERM, simulation},
+		{syscall.SIGHUP, simulation},
+		{syscall.SIGTERM, []string{"replay", plan}},
+		{syscall.SIGINT, []string{"replay", plan}},
+	} {
+		t.Run(fmt.Sprint(c.signal, " ", c.args[0]), func(t *testing.T) {
+			if c.args[0] == "replay" {
+				redlocktest.RequireServer(t)
+			}
+			cmd := exec.Command(binary, append(append([]string{"chaos"}, c.args...), "--report", t.TempDir())...)
+			cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+			k := start(t, cmd, "GOMAXPROCS=1")
+			eventually(t, "a child is at work", func() bool { return childAtWork(cmd.Process.Pid) })
+			must(t, syscall.Kill(-cmd.Process.Pid, c.signal))
+			_ = cmd.Wait() // The status is looked at below.
+			status := cmd.ProcessState.ExitCode()
+			if status != exitOK && status != exitNothing || strings.Contains(k.text(), "could not be") {
+				t.Errorf("it ended with %v", cmd.ProcessState)
+			}
+			if left := sessionMembers(cmd.Process.Pid); len(left) > 0 {
+				t.Errorf("processes are left: %v", left)
+			}
+		})
+	}
+}
