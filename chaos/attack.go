@@ -90,6 +90,9 @@ func (cfg Config) on(fleet *redlocktest.Fleet, tokens bool) (Config, Player, err
 		p.Fencing = tokens
 		return fault.Generate(p, cfg.Chosen(can), able.Tap)
 	}}
+	if cfg.TTL < fault.ShortestTTL || cfg.TTL > fault.LongestTTL {
+		return cfg, player, fmt.Errorf("chaos: ttl %v: must be from %v to %v", cfg.TTL, fault.ShortestTTL, fault.LongestTTL)
+	}
 	if err := cfg.possible(can); err != nil || cfg.Plan == "" {
 		return cfg, player, err
 	}

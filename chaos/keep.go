@@ -95,7 +95,12 @@ func Replay(ctx context.Context, path string, cfg Config) (*Found, error) {
 // Load reads a plan that a run has left into the configuration of one that plays
 // it again.
 func Load(path string, cfg Config) (Config, error) {
-	text, err := os.ReadFile(path)
+	file, err := os.Open(path)
+	if err != nil {
+		return cfg, err
+	}
+	defer file.Close()
+	text, err := io.ReadAll(io.LimitReader(file, fault.MaxPlanSize+1)) // ParsePlan refuses the extra byte.
 	if err != nil {
 		return cfg, err
 	}
@@ -114,9 +119,22 @@ func Recheck(path string) (history.Header, check.Summary, error) {
 		return history.Header{}, check.Summary{}, err
 	}
 	defer f.Close()
+	if err := checkSize(f); err != nil {
+		return history.Header{}, check.Summary{}, fmt.Errorf("%s: %w", path, err)
+	}
 	h, sum, err := check.Read(f, check.Tally{})
 	if err != nil {
 		err = fmt.Errorf("%s: %w", path, err)
 	}
 	return h, sum, err
+}
+
+// checkSize refuses a history that is too large before any of it is in memory. A pipe can be
+// read only once, so it is left to the limits of the reader.
+func checkSize(f *os.File) error {
+	info, err := f.Stat()
+	if err != nil || !info.Mode().IsRegular() {
+		return err
+	}
+	return history.CheckSize(io.NewSectionReader(f, 0, info.Size()))
 }

@@ -72,7 +72,17 @@ func (cfg Config) player() (Player, error) {
 	if work := cfg.work(); p.Works != nil && !slices.Contains(p.Works, work) || !slices.Contains(fault.Works(), work) {
 		return p, fmt.Errorf("chaos: tier %s cannot work on %s", cfg.Tier, work)
 	}
-	return p, cfg.possible(p.Kinds)
+	if err := cfg.possible(p.Kinds); err != nil || cfg.Plan == "" {
+		return p, err
+	}
+	plan, err := cfg.plan(p, cfg.Seed)
+	if err != nil {
+		return p, fmt.Errorf("chaos: %w", err)
+	}
+	if p.Kinds == nil { // A tier of another program need not list them.
+		return p, nil
+	}
+	return p, playable(plan, p.Kinds)
 }
 
 // Exclusive is the Work of clients that take locks of their own only.
@@ -93,6 +103,9 @@ func (cfg Config) Possible() error {
 }
 
 func (cfg Config) possible(can []fault.Kind) error {
+	if cfg.Size > fault.MaxNodes {
+		return fmt.Errorf("chaos: %d nodes: at most %d", cfg.Size, fault.MaxNodes)
+	}
 	for _, k := range cfg.Faults {
 		if !slices.Contains(can, k) {
 			return fmt.Errorf("chaos: tier %s cannot do %s here: it can %v", cfg.Tier, k, can)

@@ -23,7 +23,8 @@ func Records(h history.Header, records []history.Record, floors Tally) Summary {
 }
 
 // Read judges a history from a file. What is behind a line that cannot be read
-// makes the verdict Unknown at best; only without a header there is an error.
+// makes the verdict Unknown at best; there is an error only without a header, and for a
+// history beyond the limits.
 func Read(r io.Reader, floors Tally) (history.Header, Summary, error) {
 	h, records, err := history.ReadAll(r)
 	if h == (history.Header{}) {

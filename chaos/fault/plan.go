@@ -150,16 +150,24 @@ func parseList[T any](text string, list *[]T) (err error) {
 }
 
 // ParsePlan reads what String writes. Empty lines and lines that begin with #
-// are skipped.
+// are skipped. A plan beyond the limits, MaxPlanSize and those beside it, is an error.
 func ParsePlan(text string) (Plan, error) {
+	if len(text) > MaxPlanSize {
+		return Plan{}, fmt.Errorf("plan: it has more than %d MiB", MaxPlanSize>>20)
+	}
 	var p Plan
-	for i, line := range strings.Split(text, "\n") {
+	number := 0
+	for line := range strings.SplitSeq(text, "\n") {
+		number++
+		if len(line) > MaxLineSize {
+			return Plan{}, fmt.Errorf("plan, line %d: more than %d bytes", number, MaxLineSize)
+		}
 		name, value, _ := strings.Cut(strings.TrimSpace(line), " ")
 		if name == "" || name[0] == '#' {
 			continue
 		}
 		if err := p.set(name, strings.TrimSpace(value)); err != nil {
-			return Plan{}, fmt.Errorf("plan, line %d: %w", i+1, err)
+			return Plan{}, fmt.Errorf("plan, line %d: %w", number, err)
 		}
 	}
 	p = With(p)
@@ -183,40 +191,4 @@ func (p *Plan) set(name, value string) error {
 		return fmt.Errorf("%s: %w", name, err)
 	}
 	return nil
-}
-
-// validate names every fault of the plan at once.
-func (p *Plan) validate() error {
-	var errs []error
-	fail := func(format string, args ...any) { errs = append(errs, fmt.Errorf("plan: "+format, args...)) }
-	if p.Nodes < 1 || p.Clients < 1 || p.Names < 1 {
-		fail("nodes %d, clients %d and names %d must be at least 1", p.Nodes, p.Clients, p.Names)
-	}
-	if p.Share < 0 {
-		fail("share %d must not be below 0", p.Share)
-	}
-	if p.TTL <= 0 || p.Duration <= 0 {
-		fail("ttl %v and duration %v must be above 0", p.TTL, p.Duration)
-	}
-	if !slices.Contains(Works(), p.Work) {
-		fail("no work is called %q", p.Work)
-	}
-	if len(p.Rates) > 0 && len(p.Rates) != p.Nodes {
-		fail("%d rates for %d nodes", len(p.Rates), p.Nodes)
-	}
-	if len(p.TTLs) > 0 && (slices.Min(p.TTLs) < p.TTL || p.Tier != "sim" && p.Tier != "stack") {
-		fail("ttls are for the tiers sim and stack, and none may be below the ttl")
-	}
-	for _, f := range p.Faults {
-		if f.Kind == SetMaxTTL && f.By < p.TTL {
-			fail("%v: locks of the ttl must stay possible", f)
-		}
-		if len(f.Nodes) > 0 && slices.Max(f.Nodes) > p.Nodes {
-			fail("%v: there are %d nodes", f, p.Nodes)
-		}
-		if f.Client > p.Clients {
-			fail("%v: there are %d clients", f, p.Clients)
-		}
-	}
-	return errors.Join(errs...)
 }

@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+
+	"github.com/quorumlock/redlock/chaos/fault"
 )
 
 // Version of the format. A reader refuses others.
@@ -38,24 +40,33 @@ func WriteAll(w io.Writer, h Header, records []Record) error {
 	return out.Flush()
 }
 
-// maxLine is how long a line may be. The header of a night has some megabytes
-// of faults.
-const maxLine = 16 << 20
-
 // ReadAll reads a history as far as it can: with an error, which names the line, come
 // the records before it, and an empty header if not even that could be read. A last
 // line without an end is an error too: its writer was killed, and nobody knows what
-// is missing.
-func ReadAll(r io.Reader) (h Header, records []Record, err error) {
-	in, line, cut := bufio.NewScanner(r), 0, false
-	in.Buffer(nil, maxLine)
+// is missing. A history beyond the limits gives ErrTooLarge, and nothing else.
+func ReadAll(r io.Reader) (Header, []Record, error) {
+	limited := &limitedReader{r: r}
+	h, records, err := readLines(limited)
+	if limited.exceeded != nil { // It may have cut a line in two, whose error would mislead.
+		return Header{}, nil, limited.exceeded
+	}
+	return h, records, err
+}
+
+func readLines(r io.Reader) (h Header, records []Record, err error) {
+	var line, faults int
+	var cut bool
+	in := bufio.NewScanner(r)
+	in.Buffer(nil, MaxLineSize+len("\n"))
 	in.Split(func(data []byte, atEOF bool) (int, []byte, error) {
 		cut = cut || atEOF && len(data) > 0 && bytes.IndexByte(data, '\n') < 0
 		return bufio.ScanLines(data, atEOF)
 	})
 	for in.Scan() {
-		if line++; line == 1 {
-			if h, err = parseHeader(in.Bytes()); err != nil {
+		line++
+		if line == 1 {
+			h, err = parseHeader(in.Bytes())
+			if err != nil {
 				return Header{}, nil, fmt.Errorf("history, line 1: %w", err)
 			}
 			continue
@@ -64,9 +75,20 @@ func ReadAll(r io.Reader) (h Header, records []Record, err error) {
 		if err := json.Unmarshal(in.Bytes(), &record); err != nil {
 			return h, records, fmt.Errorf("history, line %d: %w", line, err)
 		}
+		if len(record.Nodes) > fault.MaxNodes {
+			return h, records, fmt.Errorf("history, line %d: more than %d nodes", line, fault.MaxNodes)
+		}
+		if record.Kind == Fault {
+			faults++
+		}
+		if faults > fault.MaxFaults {
+			return Header{}, nil, errFaults
+		}
 		records = append(records, record)
 	}
 	switch {
+	case errors.Is(in.Err(), bufio.ErrTooLong):
+		err = fmt.Errorf("history, line %d: more than %d MiB: %w", line+1, MaxLineSize>>20, in.Err())
 	case in.Err() != nil:
 		err = fmt.Errorf("history, line %d: %w", line+1, in.Err())
 	case cut:

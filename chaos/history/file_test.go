@@ -1,7 +1,6 @@
 package history
 
 import (
-	"bufio"
 	"errors"
 	"io"
 	"math"
@@ -56,8 +55,9 @@ func TestBadFiles(t *testing.T) {
 		{file + "\n" + file, "line 4", 2},
 		{file + `{"kind":"try","call":1} {}` + "\n", "line 4", 2},
 		{file + `{"kind":"try","call":"soon"}` + "\n", "line 4", 2},
-		// The plan of a night has megabytes, but what never ends is not read for ever.
-		{strings.Replace(file, "nodes 5", strings.Repeat("x", 1<<20), 1) + strings.Repeat("x", maxLine), "line 4: " + bufio.ErrTooLong.Error(), 2},
+		// A plan may have a megabyte, but what never ends is not read for ever.
+		{strings.Replace(file, "nodes 5", strings.Repeat("x", 1<<20), 1) + strings.Repeat("x", MaxLineSize+1), "line 4: more than 2 MiB", 2},
+		{file + `{"kind":"fault","nodes":[1` + strings.Repeat(",1", 200) + "]}\n", "line 4: more than 200 nodes", 2},
 	} {
 		h, got, err := ReadAll(strings.NewReader(c.text))
 		if err == nil || !strings.Contains(err.Error(), c.why) || len(got) != c.records || (h == Header{}) != (c.records == 0) {

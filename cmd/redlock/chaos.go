@@ -60,6 +60,18 @@ func (c *chaosRun) Validate() error {
 	wrong.addIf(c.Duration < time.Second || c.Duration > 30*24*time.Hour, "--duration %s: from 1s to 30 days", c.Duration)
 	wrong.addIf(c.TTL < 200*time.Millisecond || c.TTL > time.Minute, "--ttl %s: from 200ms to 1m", c.TTL)
 	wrong.addIf(len(c.Nodes) > 0 && len(c.Tier) > 0, "--nodes and --tier exclude each other")
+	wrong.addIf(len(c.Nodes) > fault.MaxNodes, "--nodes: %d nodes, at most %d", len(c.Nodes), fault.MaxNodes)
+	return wrong.err()
+}
+
+// maxReplays is the limit of --times.
+const maxReplays = 1_000_000
+
+// Validate is called by kong; its error is bad usage.
+func (c *chaosReplay) Validate() error {
+	var wrong clauses
+	wrong.addIf(c.Times < 1 || c.Times > maxReplays, "--times %d: from 1 to %s", c.Times, count(maxReplays))
+	wrong.addIf(len(c.Nodes) > fault.MaxNodes, "--nodes: %d nodes, at most %d", len(c.Nodes), fault.MaxNodes)
 	return wrong.err()
 }
 

@@ -1,0 +1,150 @@
+package fault
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+)
+
+// The limits of a plan. They keep its run, and the history of that, within the time and the
+// memory of an ordinary machine.
+const (
+	MaxPlanSize  = 1 << 20 // bytes of its text
+	MaxLineSize  = 4 << 10 // bytes of one line
+	MaxNodes     = 200
+	MaxClients   = 1000
+	MaxProcesses = 100 // clients on the tier processes, where each is a process
+	MaxNames     = 1000
+	MaxFaults    = 10_000
+	// MaxClientTTLs bounds the work of a run: its clients, times its duration in TTLs.
+	MaxClientTTLs = 20_000
+	// MaxTTLRatio is how many times the TTL any other TTL or a quarantine may be.
+	MaxTTLRatio = 1000
+
+	ShortestTTL = time.Millisecond
+	LongestTTL  = 24 * time.Hour
+	// MaxDuration bounds the duration and the rest of a plan, and all times of its faults.
+	MaxDuration = 30 * 24 * time.Hour
+
+	minRate, maxRate = 0.01, 100
+	maxTierSize      = 64 // bytes
+	// maxProblems is how many problems of a plan an error names.
+	maxProblems = 10
+)
+
+// persistences are the values of Persist, which may also be left out.
+var persistences = []string{"none", "everysec", "always"}
+
+// problems are all that is wrong with a plan.
+type problems []error
+
+func (list *problems) add(format string, args ...any) {
+	if len(*list) < maxProblems {
+		*list = append(*list, fmt.Errorf("plan: "+format, args...))
+	}
+}
+
+// inRange adds a problem unless a value is from least to most. NaN is in no range.
+func inRange[T int | float64 | time.Duration](list *problems, what string, value, least, most T) {
+	if !(value >= least && value <= most) {
+		list.add("%s %v: must be from %v to %v", what, value, least, most)
+	}
+}
+
+// validate names the problems of the plan at once.
+func (p *Plan) validate() error {
+	var list problems
+	p.validateWords(&list)
+	p.validateCounts(&list)
+	p.validateTimes(&list)
+	for _, f := range p.Faults {
+		p.validateFault(&list, f)
+	}
+	return errors.Join(list...)
+}
+
+func (p *Plan) validateWords(list *problems) {
+	// Programs register tiers of their own, so whoever plays the plan says whether its tier is known.
+	if len(p.Tier) > maxTierSize || strings.ContainsFunc(p.Tier, unicode.IsControl) {
+		list.add("tier %.64q: must be a name of at most %d bytes, without control characters", p.Tier, maxTierSize)
+	}
+	if p.Persist != "" && !slices.Contains(persistences, p.Persist) {
+		list.add("persist %.64q: must be one of %s", p.Persist, strings.Join(persistences, ", "))
+	}
+	if !slices.Contains(Works(), p.Work) {
+		list.add("work %.64q: must be one of %s, or be left out for exclusive locks", p.Work, strings.Join(Works()[1:], ", "))
+	}
+}
+
+func (p *Plan) validateCounts(list *problems) {
+	mostClients := MaxClients
+	if p.Tier == "processes" {
+		mostClients = MaxProcesses
+	}
+	inRange(list, "nodes", p.Nodes, 1, MaxNodes)
+	inRange(list, "clients", p.Clients, 1, mostClients)
+	inRange(list, "share", p.Share, 0, MaxClients)
+	inRange(list, "names", p.Names, 1, MaxNames)
+	if len(p.Faults) > MaxFaults {
+		list.add("%d faults: at most %d", len(p.Faults), MaxFaults)
+	}
+	if len(p.TTLs) > MaxClients {
+		list.add("%d ttls: at most %d", len(p.TTLs), MaxClients)
+	}
+	if len(p.Rates) > 0 && len(p.Rates) != p.Nodes {
+		list.add("%d rates for %d nodes", len(p.Rates), p.Nodes)
+	}
+}
+
+func (p *Plan) validateTimes(list *problems) {
+	if !(p.Drift >= 0 && p.Drift < 1) {
+		list.add("drift %v: must be at least 0 and below 1", p.Drift)
+	}
+	for _, rate := range p.Rates {
+		inRange(list, "rates", rate, minRate, maxRate)
+	}
+	inRange(list, "duration", p.Duration, time.Millisecond, MaxDuration)
+	inRange(list, "rest", p.Rest, 0, MaxDuration)
+	inRange(list, "ttl", p.TTL, ShortestTTL, LongestTTL)
+	if p.TTL < ShortestTTL || p.TTL > LongestTTL {
+		return // The other limits are multiples of it.
+	}
+	inRange(list, "maxttl", p.MaxTTL, 0, MaxTTLRatio*p.TTL)
+	inRange(list, "minquarantine", p.MinQuarantine, 0, MaxTTLRatio*p.TTL)
+	for _, ttl := range p.TTLs {
+		inRange(list, "ttls", ttl, p.TTL, MaxTTLRatio*p.TTL)
+	}
+	if len(p.TTLs) > 0 && p.Tier != "sim" && p.Tier != "stack" {
+		list.add("ttls are for the tiers sim and stack")
+	}
+	if float64(p.Clients)*float64(p.Duration)/float64(p.TTL) > MaxClientTTLs {
+		list.add("clients %d, duration %v and ttl %v: clients * duration / ttl must be at most %d; play several shorter plans",
+			p.Clients, p.Duration, p.TTL, MaxClientTTLs)
+	}
+}
+
+func (p *Plan) validateFault(list *problems, f Fault) {
+	what := fmt.Sprintf("fault %.100s:", f)
+	inRange(list, what+" its time", f.At, 0, MaxDuration)
+	inRange(list, what+" its length", f.For, 0, MaxDuration)
+	switch f.Kind {
+	case SetMaxTTL:
+		inRange(list, what+" the MaxTTL", f.By, p.TTL, MaxTTLRatio*min(p.TTL, LongestTTL))
+	case Jump:
+		inRange(list, what+" the step", f.By, -MaxDuration, MaxDuration)
+	default:
+		inRange(list, what+" the delay", f.By, 0, MaxDuration)
+	}
+	if len(f.Nodes) > 0 && slices.Max(f.Nodes) > p.Nodes || f.On != nil && f.On.Vote > p.Nodes {
+		list.add("%s there are %d nodes", what, p.Nodes)
+	}
+	if len(slices.Compact(Sorted(f.Nodes))) < len(f.Nodes) {
+		list.add("%s a node is listed twice", what)
+	}
+	if f.Client > p.Clients {
+		list.add("%s there are %d clients", what, p.Clients)
+	}
+}

@@ -1,0 +1,61 @@
+package fault
+
+import (
+	"strings"
+	"testing"
+)
+
+// Each field is accepted at its limit, and refused beyond it with its name.
+func TestLimits(t *testing.T) {
+	const flush = "fault 1s node 1 flush\n"
+	padding := strings.Repeat("\n", MaxPlanSize-len(base(1).String()))
+	for _, c := range []struct{ good, bad, why string }{
+		{"nodes 200", "nodes 201", "nodes 201: must be from 1 to 200"},
+		{"clients 1000", "duration 1s\nclients 1001", "clients 1001: must be"},
+		{"tier processes\nclients 100", "tier processes\nclients 101", "clients 101: must be from 1 to 100"},
+		{"names 1000", "names 1001", "names 1001"},
+		{"share 1000", "share 1001", "share 1001"},
+		{"share 0", "share -1", "share -1"},
+		{"ttl 24h", "ttl 25h", "ttl 25h"},
+		{"ttl 1ms\nduration 1s", "ttl 999us\nduration 1s", "ttl 999µs"},
+		{"ttl 24h\nduration 720h", "ttl 24h\nduration 721h", "duration 721h"},
+		{"duration 2500s", "duration 2501s", "clients * duration / ttl"},
+		{"rest 720h", "rest 721h", "rest 721h"},
+		{"rest 0s", "rest -1s", "rest -1s"},
+		{"maxttl 1000s", "maxttl 1001s", "maxttl 16m41s"},
+		{"minquarantine 1000s", "minquarantine 1001s", "minquarantine 16m41s"},
+		{"ttls 1s,1000s", "ttls 1s,1001s", "ttls 16m41s"},
+		{"ttls 1s", "ttls 999ms", "ttls 999ms"},
+		{"ttls 1s" + strings.Repeat(",1s", 999), "ttls 1s" + strings.Repeat(",1s", 1000), "1001 ttls"},
+		{"drift 0.99", "drift 1", "drift 1"},
+		{"drift 0", "drift NaN", "drift NaN"},
+		{"rates 0.01,1,1,1,100", "rates 0,1,1,1,1", "rates 0"},
+		{"rates 1,1,1,1,1", "rates 1,1,1,1,Inf", "rates +Inf"},
+		{"persist everysec", "persist evrysec", `persist "evrysec": must be one of none, everysec, always`},
+		{"work shared", "work shraed", `work "shraed"`},
+		{"guard off", "guard of", "guard: is on or off"},
+		{"fencing off", "fencing no", "fencing: is on or off"},
+		{"tier mine", "tier \x1b[2J", `tier "\x1b[2J"`},
+		{"tier " + strings.Repeat("x", 64), "tier " + strings.Repeat("x", 65), "at most 64 bytes"},
+		{"fault 720h node 1 flush", "fault 721h node 1 flush", "its time"},
+		{"fault 1s +720h node 1 cut", "fault 1s +721h node 1 cut", "its length"},
+		{"fault 1s node 1 jump -720h", "fault 1s node 1 jump -721h", "the step"},
+		{"fault 1s +1s node 1 slow 0s", "fault 1s +1s node 1 slow -1s", "the delay"},
+		{"fault 1s client all sleep 720h", "fault 1s client all sleep 721h", "the delay"},
+		{"fault 1s client all set-maxttl 1000s", "fault 1s client all set-maxttl 1001s", "the MaxTTL"},
+		{"fault 1s node 1,2 flush", "fault 1s node 1,1 flush", "listed twice"},
+		{"fault 1s +1s node ? cut on extend after 5", "fault 1s +1s node ? cut on extend after 6", "there are 5 nodes"},
+		{strings.Repeat(flush, MaxFaults), strings.Repeat(flush, MaxFaults+1), "10001 faults"},
+		{strings.Repeat("#", MaxLineSize), strings.Repeat("#", MaxLineSize+1), "line 13: more than 4096 bytes"},
+		{padding, padding + "\n", "more than 1 MiB"},
+		{"", strings.Repeat("fault 1s node 9 flush\n", 1000), "there are 5 nodes"},
+	} {
+		if _, err := ParsePlan(base(1).String() + c.good); err != nil {
+			t.Errorf("%.50q: %v", c.good, err)
+		}
+		_, err := ParsePlan(base(1).String() + c.bad)
+		if err == nil || !strings.Contains(err.Error(), c.why) || len(err.Error()) > 1000 {
+			t.Errorf("%.50q: error %.1100v, want a short one with %q", c.bad, err, c.why)
+		}
+	}
+}

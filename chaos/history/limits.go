@@ -1,0 +1,56 @@
+package history
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/quorumlock/redlock/chaos/fault"
+)
+
+// The limits of a history, which is judged as a whole and from memory.
+const (
+	MaxFileSize = 256 << 20 // bytes
+	// MaxLineSize leaves room for a header with the largest plan.
+	MaxLineSize = 2 * fault.MaxPlanSize
+	MaxRecords  = 1_000_000
+)
+
+// ErrTooLarge is the error for a history beyond the limits.
+var ErrTooLarge = errors.New("history: too large")
+
+var (
+	errFileSize = fmt.Errorf("%w: it has more than %d MiB", ErrTooLarge, MaxFileSize>>20)
+	errRecords  = fmt.Errorf("%w: it has more than %d records", ErrTooLarge, MaxRecords)
+	errFaults   = fmt.Errorf("%w: it has more than %d faults, which no plan can have", ErrTooLarge, fault.MaxFaults)
+)
+
+// CheckSize reads a history without keeping it, and refuses one with too many bytes or records.
+// ReadAll has the same limits, but has used the memory for a whole history when it reaches them.
+func CheckSize(r io.Reader) error {
+	_, err := io.Copy(io.Discard, &limitedReader{r: r})
+	return err
+}
+
+// limitedReader fails when it has read more bytes or lines than a history may have.
+type limitedReader struct {
+	r            io.Reader
+	bytes, lines int
+	exceeded     error // nil while it is within the limits
+}
+
+func (l *limitedReader) Read(buffer []byte) (int, error) {
+	n, err := l.r.Read(buffer)
+	l.bytes += n
+	l.lines += bytes.Count(buffer[:n], []byte("\n"))
+	switch {
+	case l.bytes > MaxFileSize:
+		l.exceeded = errFileSize
+	case l.lines > 1+MaxRecords: // The header is a line too.
+		l.exceeded = errRecords
+	default:
+		return n, err
+	}
+	return 0, l.exceeded
+}
