@@ -15,14 +15,14 @@ import (
 func (r run) overlap() Result {
 	var found findings
 	for _, crowd := range history.Crowds(r.records) {
-		other, h := crowd[len(crowd)-2], crowd[len(crowd)-1]
+		other, h := crowd.Other, crowd.Hold
 		believed := fmt.Sprintf("%s believed in it from %v to %v", who(other), other.Return, history.End(other))
 		if h.Mode == history.Permit {
-			found.add(TooMany, crowd,
+			found.add(TooMany, about(other, h),
 				"%s: %s was granted a permit at %v (token %d), the %dth of %d at that moment; one of the others is that of: %s",
-				h.Name, who(h), h.Return, h.Token, len(crowd), history.Room(crowd), believed)
+				h.Name, who(h), h.Return, h.Token, crowd.Holders, crowd.Room, believed)
 		} else {
-			found.add(DoubleGrant, crowd, "%s: %s was granted the lock at %v while %s (tokens %d and %d)",
+			found.add(DoubleGrant, about(other, h), "%s: %s was granted the lock at %v while %s (tokens %d and %d)",
 				h.Name, who(h), h.Return, believed, h.Token, other.Token)
 		}
 	}
@@ -39,8 +39,9 @@ func (r run) model() Result {
 	holds, claim := history.Held(r.records), C1
 	for _, ofName := range byName(holds) {
 		if crowds := history.Crowds(ofName); r.Leases && len(crowds) > 0 {
-			h := crowds[0][len(crowds[0])-1]
-			found.add(NoOrder, crowds[0], text, h.Name, who(h), h.Call, h.Return, h.Token, "the lease of the holder before had not ended")
+			h := crowds[0].Hold
+			found.add(NoOrder, about(crowds[0].Other, h), text, h.Name, who(h), h.Call, h.Return, h.Token,
+				"the lease of the holder before had not ended")
 		} else if h, is := r.misplaced(ofName); r.Tokens && is {
 			found.add(NoTokenOrder, about(h), text, h.Name, who(h), h.Call, h.Return, h.Token, "their tokens do not grow")
 		}

@@ -1,7 +1,6 @@
 package check
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -28,64 +27,83 @@ func (r run) progress() Result {
 	calls = slices.DeleteFunc(calls, func(c history.Record) bool {
 		return c.Kind == history.Try && stage.TooLong(r.plan, c.Text) // it has no right to the name
 	})
-	blocked := r.blocked()
+	healthy := r.tooLong(outside(r.blocked()))
 	for _, ofName := range byName(calls) {
-		r.idle(ofName, blocked, &found)
+		r.idle(ofName, healthy, &found)
 	}
 	return found.into(Result{Name: "progress", Claim: C3, Checked: len(calls)})
 }
 
-// idle looks for times in which a name was free, and wanted, for too long.
-func (r run) idle(calls []history.Record, blocked []stretch, found *findings) {
-	bound := stage.Soon(r.plan)
-	pause := bound / 4 // who tries again within it has wanted the name all the time
-	wanted, taken := []stretch(nil), slices.Clone(blocked)
+// maxIdle is after how many findings progress stops to look: each takes a pass over the calls of its name.
+const maxIdle = 100
+
+// retryPause is within which time a client has to try again, to have wanted a name all the time.
+func (r run) retryPause() time.Duration { return stage.Soon(r.plan) / 4 }
+
+// tooLong keeps the stretches that are too long for a name to be free and wanted.
+func (r run) tooLong(list []stretch) []stretch {
+	allowed := stage.Soon(r.plan) + r.retryPause()
+	return slices.DeleteFunc(list, func(s stretch) bool { return s.to-s.from <= allowed })
+}
+
+// idle looks for times in which a name was free, and wanted, for too long, while a majority was healthy.
+func (r run) idle(calls []history.Record, healthy []stretch, found *findings) {
+	pause := r.retryPause()
+	var wanted, taken []stretch
 	for _, c := range calls {
 		s := stretch{c.Call, c.Return}
 		if c.Kind != history.Hold && c.Outcome != history.OK {
 			s.to += pause
 		}
-		wanted, taken = append(wanted, s), append(taken, r.taken(c))
+		wanted = append(wanted, s)
+		taken = append(taken, r.taken(c))
 	}
-	for _, s := range covered(append(covered(wanted, 1), outside(taken)...), 2) {
-		if s.to-s.from <= bound+pause {
-			continue
+	for _, free := range covered(append(covered(wanted, 1), outside(taken)...), 2) {
+		if len(*found) >= maxIdle {
+			return
 		}
-		var first []history.Record
-		for _, c := range calls {
-			if c.Call < s.to && c.Return+pause > s.from && len(first) < 3 {
-				first = append(first, c)
+		for _, s := range r.tooLong(within(healthy, free)) {
+			if len(*found) >= maxIdle {
+				return
 			}
+			found.add(Idle, firstCalls(calls, stretch{s.from - pause, s.to}),
+				"%s was free from %v to %v, and nobody got it who wanted it, though a majority of the nodes was well: %v are allowed",
+				calls[0].Name, s.from, s.to, stage.Soon(r.plan))
 		}
-		found.add(Idle, first,
-			"%s was free from %v to %v, and nobody got it who wanted it, though a majority of the nodes was well: %v are allowed",
-			calls[0].Name, s.from, s.to, bound)
 	}
+}
+
+// firstCalls returns up to three calls that were under way in a stretch.
+func firstCalls(calls []history.Record, s stretch) (first []history.Record) {
+	for _, c := range calls {
+		if c.Call < s.to && c.Return > s.from && len(first) < 3 {
+			first = append(first, c)
+		}
+	}
+	return first
 }
 
 // taken is when the keys of a call were on the nodes.
 func (r run) taken(c history.Record) stretch {
 	switch {
 	case c.Kind == history.Hold && (c.How == history.Crashed || c.Text != ""): // nobody, or not everybody, was told
-		return stretch{c.Return, max(c.End, c.Freed) + r.keys()}
+		return stretch{c.Return, max(c.End, c.Freed) + r.keyLife}
 	case c.Kind == history.Hold:
 		return stretch{c.Return, max(c.End, c.Freed)}
 	case strings.Contains(c.Text, workload.ErrDetached.Error()): // its keys live out their time
-		return stretch{c.Call, c.Return + r.keys()}
+		return stretch{c.Call, c.Return + r.keyLife}
 	}
 	return stretch{}
 }
-
-// keys is how long a key lives at most that nobody renews.
-func (r run) keys() time.Duration { return r.plan.Longest() * 11 / 10 }
 
 // blocked is when too few nodes were well.
 func (r run) blocked() []stretch {
 	ills := make([][]stretch, r.plan.Nodes)
 	for rec, f := range r.faults {
+		ill := stretch{rec.Call, r.wellAgain(rec, f.Kind)}
 		for i := range ills {
 			if f.Kind.OfClient() || rec.Nodes == nil || slices.Contains(rec.Nodes, i+1) {
-				ills[i] = append(ills[i], stretch{rec.Call, r.wellAgain(rec, f.Kind)})
+				ills[i] = append(ills[i], ill)
 			}
 		}
 	}
@@ -98,7 +116,7 @@ func (r run) blocked() []stretch {
 
 // wellAgain is when the nodes that a fault has hit must vote again, and for everybody.
 func (r run) wellAgain(rec history.Record, kind fault.Kind) time.Duration {
-	at := rec.Return + r.keys() + stage.Settling
+	at := rec.Return + r.keyLife + stage.Settling
 	if kind.Late() {
 		at += stage.Strays(r.plan, rec.Return-rec.Call)
 	}
@@ -123,43 +141,4 @@ func (r run) faults(yield func(history.Record, fault.Fault) bool) {
 			return
 		}
 	}
-}
-
-// stretch is a half-open interval of time.
-type stretch struct{ from, to time.Duration }
-
-const never time.Duration = 1 << 62
-
-// covered are the times at which at least so many of the stretches lie, in their order.
-// Nothing lies between two that touch.
-func covered(list []stretch, least int) (times []stretch) {
-	type edge struct {
-		at   time.Duration
-		step int
-	}
-	edges := make([]edge, 0, 2*len(list))
-	for _, s := range list {
-		if s.from < s.to {
-			edges = append(edges, edge{s.from, 1}, edge{s.to, -1})
-		}
-	}
-	slices.SortFunc(edges, func(a, b edge) int { return cmp.Or(cmp.Compare(a.at, b.at), b.step-a.step) })
-	n := 0
-	for _, e := range edges {
-		if n += e.step; n == least && e.step > 0 {
-			times = append(times, stretch{e.at, never})
-		} else if n == least-1 && e.step < 0 {
-			times[len(times)-1].to = e.at
-		}
-	}
-	return times
-}
-
-// outside are the times at which none of the stretches lies.
-func outside(list []stretch) (times []stretch) {
-	from := time.Duration(0)
-	for _, s := range covered(list, 1) {
-		times, from = append(times, stretch{from, s.from}), s.to
-	}
-	return append(times, stretch{from, never})
 }

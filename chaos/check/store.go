@@ -33,7 +33,7 @@ func (r run) store() Result {
 	missing, written := 0, 0
 	for _, ofName := range byName(accesses) {
 		c := cell{found: &found, spare: map[int64]int{}}
-		c.play(ofName, kills)
+		c.play(ofName, kills, kills-written)
 		missing += max(0, c.missing)
 		written += c.written
 	}
@@ -47,6 +47,10 @@ func (r run) store() Result {
 	return found.into(Result{Name: "store", Claim: C2, Waived: !r.Tokens, Checked: len(accesses)})
 }
 
+// hugeGap is more accesses than all records of a history can explain. A larger gap is counted
+// as this, so that sums do not overflow.
+const hugeGap = 4 * history.MaxRecords
+
 // cell is one name in the store, after the last access that was played.
 type cell struct {
 	found        *findings
@@ -58,8 +62,9 @@ type cell struct {
 	written int           // writes in gaps that no record explains
 }
 
-// play plays the accesses to a name in the order of the store.
-func (c *cell) play(accesses []history.Record, kills int) {
+// play plays the accesses to a name in the order of the store. Of the killed clients, unusedKills
+// are not needed to explain writes to the names before.
+func (c *cell) play(accesses []history.Record, kills, unusedKills int) {
 	var accepted []history.Record
 	var final *history.Record
 	for _, r := range accesses {
@@ -79,15 +84,15 @@ func (c *cell) play(accesses []history.Record, kills int) {
 	}
 	slices.SortStableFunc(accepted, func(a, b history.Record) int { return cmp.Compare(a.Order, b.Order) })
 	for _, r := range accepted {
-		c.accept(r)
+		c.accept(r, unusedKills-c.written)
 	}
 	if final != nil {
 		c.end(*final, kills-c.written)
 	}
 }
 
-// accept takes the next access.
-func (c *cell) accept(r history.Record) {
+// accept takes the next access. So many killed clients are left to explain writes that have no record.
+func (c *cell) accept(r history.Record, kills int) {
 	gap, value, pair := r.Order-c.last.Order-1, c.last.Value, about(c.last, r)
 	if gap < 0 {
 		c.found.add(WrongValue, pair, "%s: the store accepted two accesses as its %d. (of %s at %v, and of %s at %v)",
@@ -112,14 +117,8 @@ func (c *cell) accept(r history.Record) {
 		c.found.add(WrongValue, pair, "%s: %s, but %d was the last value, and %d accesses in between are not recorded",
 			r.Name, does(r), value, gap)
 	default:
-		c.missing += int(gap)
-		for ; value < was; value++ { // somebody wrote value+1
-			if c.spare[value] > 0 {
-				c.spare[value]--
-			} else {
-				c.written++
-			}
-		}
+		c.missing += int(min(gap, hugeGap))
+		c.explain(value, was, kills)
 	}
 	c.token, c.last = max(c.token, r.Token), r
 	if r.Kind == history.Write {
@@ -127,16 +126,34 @@ func (c *cell) accept(r history.Record) {
 	}
 }
 
+// explain accounts for the writes in a gap, which took the value from one number to another.
+// Once the killed clients do not suffice, the rule is left open whatever follows, so the rest is
+// not counted one by one: a damaged history may have a gap of any size.
+func (c *cell) explain(from, to int64, kills int) {
+	for value := from; value < to; value++ {
+		switch {
+		case c.spare[value] > 0:
+			c.spare[value]--
+		case kills > 0:
+			kills--
+			c.written++
+		default:
+			c.written += int(min(to-value, hugeGap))
+			return
+		}
+	}
+}
+
 // end compares the final value with the last one. Writes without an answer, and
 // those of killed clients, may have come after it.
 func (c *cell) end(final history.Record, kills int) {
-	value := c.last.Value
-	for ; value < final.Value && (c.spare[value] > 0 || kills > 0); value++ {
-		if c.spare[value] == 0 {
-			kills--
+	unexplained := final.Value - c.last.Value
+	for saw, count := range c.spare {
+		if count > 0 && saw >= c.last.Value && saw < final.Value {
+			unexplained--
 		}
 	}
-	if value != final.Value {
+	if unexplained < 0 || unexplained > int64(max(kills, 0)) {
 		c.found.add(LostUpdate, about(c.writer, final), "%s: %d is in the store in the end, but the last write that it accepted was of %d, by %s",
 			final.Name, final.Value, c.last.Value, who(c.writer))
 	}

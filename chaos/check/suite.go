@@ -4,6 +4,7 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/history"
@@ -38,12 +39,13 @@ type run struct {
 	history.Header
 	plan    fault.Plan
 	records []history.Record // as they were written down: a hold when it has ended
+	keyLife time.Duration    // how long a key lives at most that nobody renews
 }
 
 // judge is told by broken why the rest of the history could not be read.
 func judge(h history.Header, records []history.Record, floors Tally, broken error) Summary {
 	plan, planErr := fault.ParsePlan(h.Plan)
-	r := run{h, plan, records}
+	r := run{Header: h, plan: plan, records: records, keyLife: plan.Longest() * 11 / 10}
 	sum := Summary{Verdict: True, Stats: r.stats()}
 	sum.Results = []Result{
 		r.overlap(), r.tokens(), r.store(), r.model(), r.recovery(), r.leftovers(), r.progress(), r.cost(),

@@ -143,32 +143,3 @@ func End(h Record) time.Duration {
 	_, to := h.Believed()
 	return to
 }
-
-// Crowds has a list for each hold that began while its name had no room for it, with that hold
-// last. Before a permit come all that were held; before another hold, of those in its way, the one
-// that ends last. Shared holds are not in the way of one another. Where the number of permits is
-// changed, the largest in use counts. One hold may begin at the moment at which another ends.
-func Crowds(records []Record) (crowds [][]Record) {
-	open := map[string][]Record{}
-	for _, h := range Held(records) {
-		others := slices.DeleteFunc(open[h.Name], func(o Record) bool { return End(o) <= h.Return })
-		open[h.Name] = append(others, h)
-		others = slices.DeleteFunc(slices.Clone(others), func(o Record) bool { return o.Mode == Shared && h.Mode == Shared })
-		if len(others) < Room(append(others, h)) {
-			continue
-		}
-		if h.Mode != Permit {
-			others = []Record{slices.MaxFunc(others, func(a, b Record) int { return cmp.Compare(End(a), End(b)) })}
-		}
-		crowds = append(crowds, append(others, h))
-	}
-	return crowds
-}
-
-// Room is how many of some holds may be believed in at once: one, unless all are permits.
-func Room(holds []Record) int {
-	if slices.ContainsFunc(holds, func(h Record) bool { return h.Mode != Permit }) {
-		return 1
-	}
-	return max(1, slices.MaxFunc(holds, func(a, b Record) int { return a.Permits - b.Permits }).Permits)
-}

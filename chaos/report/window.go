@@ -74,7 +74,7 @@ func Worst(records []history.Record, marks []Mark, width time.Duration) (Window,
 // not share. (Too many permits are not among them: a checker counts those.)
 func overlaps(records []history.Record) (found []Mark) {
 	for _, crowd := range history.Crowds(records) {
-		if first, then := crowd[0], crowd[len(crowd)-1]; then.Mode != history.Permit {
+		if first, then := crowd.Other, crowd.Hold; then.Mode != history.Permit {
 			to := min(history.End(first), history.End(then))
 			found = append(found, Mark{then.Name, then.Return, to, fmt.Sprintf("client %d and client %d both believed in %s for %s",
 				first.Client, then.Client, then.Name, span(to-then.Return))})

@@ -1,0 +1,81 @@
+package check
+
+import (
+	"fmt"
+	"runtime"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/redlock/chaos/history"
+)
+
+// largeHistories make the i-th records of histories in which each record has to do with all others.
+var largeHistories = map[string]func(i int) []history.Record{
+	"simultaneous readers": func(i int) []history.Record { return about(longHold(i, history.Shared, 0)) },
+	"simultaneous writers": func(i int) []history.Record { return about(longHold(i, history.Exclusive, 0)) },
+	"simultaneous permits": func(i int) []history.Record { return about(longHold(i, history.Permit, 2)) },
+	"names and faults": func(i int) []history.Record {
+		at := time.Duration(i) * time.Minute
+		return about(
+			history.Record{Kind: history.Try, Name: fmt.Sprint(i), Return: 1000 * time.Hour, Outcome: history.Fail},
+			history.Record{Kind: history.Fault, Call: at, Return: at, Text: "0s client 1 kill-client"},
+		)
+	},
+}
+
+func longHold(i int, mode history.Mode, permits int) history.Record {
+	return history.Record{
+		Kind: history.Hold, Client: i, Name: "x", Mode: mode, Permits: permits, Token: uint64(i + 1),
+		Call: time.Duration(i), Return: time.Duration(i), End: time.Hour, How: history.Released,
+	}
+}
+
+func largeHistory(name string, n int) (records []history.Record) {
+	for i := range n {
+		records = append(records, largeHistories[name](i)...)
+	}
+	return records
+}
+
+var allClaims = history.Header{Plan: plan, Leases: true, Tokens: true, Progress: true}
+
+// Memory stands in for time here, since it does not depend on the load of the machine.
+func TestCheckersAreNotQuadratic(t *testing.T) {
+	for name := range largeHistories {
+		allocated := func(n int) uint64 {
+			records := largeHistory(name, n)
+			var before, after runtime.MemStats
+			runtime.ReadMemStats(&before)
+			Records(allClaims, records, Tally{})
+			runtime.ReadMemStats(&after)
+			return after.TotalAlloc - before.TotalAlloc
+		}
+		if few, many := allocated(200), allocated(2000); many > 25*few {
+			t.Errorf("%s: 200 take %d KiB, and 2000 take %d KiB", name, few>>10, many>>10)
+		}
+	}
+}
+
+// The numbers in a history say nothing of how long it takes to judge it.
+func TestHugeGapInTheStore(t *testing.T) {
+	const huge = 1 << 62
+	records := about(
+		history.Record{Kind: history.Read, Name: "x", Outcome: history.OK, Order: huge + 1, Value: huge},
+		history.Record{Kind: history.Read, Name: "y", Outcome: history.OK, Order: huge + 1, Value: huge},
+		history.Record{Kind: history.Final, Name: "x", Value: huge},
+	)
+	if got := counted(t, Records(allClaims, records, Tally{}).Result("store")); got != "missing" {
+		t.Errorf("found %q", got)
+	}
+}
+
+func BenchmarkLargeHistories(b *testing.B) {
+	for name := range largeHistories {
+		records := largeHistory(name, 10_000)
+		b.Run(name, func(b *testing.B) {
+			for b.Loop() {
+				Records(allClaims, records, Tally{})
+			}
+		})
+	}
+}
