@@ -141,7 +141,7 @@ func (c *chaosRecheck) run(a app) int {
 	if err != nil {
 		return a.refuse(exitNothing, "%v", err)
 	}
-	fmt.Fprintf(a.stdout, "%s of %s\n", filepath.Base(c.History), h.Lock)
+	fmt.Fprintf(a.stdout, "%s of %s\n", printable(filepath.Base(c.History)), printable(h.Lock))
 	for _, r := range sum.Results {
 		fmt.Fprintf(a.stdout, "  %-10s %s%s\n", r.Name, r.Verdict, when(r.Waived, ", not claimed", ""))
 		for _, f := range r.Findings {

@@ -58,7 +58,7 @@ func (a app) chaos(dir, command string, play func(*chaosSession)) int {
 	if err := report.Write(dir, r); err != nil {
 		return a.refuse(exitNothing, "%v", err)
 	}
-	fmt.Fprintf(a.stdout, "report: %s\nagain: %s\n", filepath.Join(dir, report.HTML), command)
+	fmt.Fprintf(a.stdout, "report: %s\nagain: %s\n", printable(filepath.Join(dir, report.HTML)), printable(command))
 	return when(verdict == report.OK, exitOK, when(verdict == report.Violated, exitBroken, exitNothing))
 }
 

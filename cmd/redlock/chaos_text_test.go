@@ -1,0 +1,38 @@
+package main
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"unicode"
+)
+
+// What a plan or a history says, or is called, cannot steer the terminal.
+func TestChaosPrintsNoControlCharacters(t *testing.T) {
+	const raw, escaped = "\x1b[2J\u009b", `\u001b[2J\u009b\r`
+	dir := t.TempDir()
+	write := func(name, text string) string {
+		path := filepath.Join(dir, name+"\u009b") // Every system allows this one in a name.
+		must(t, os.WriteFile(path, []byte(text), 0o644))
+		return path
+	}
+	plan := read(filepath.Join("testdata", "sim.plan"))
+	history := strings.ReplaceAll(`{"version":1,"plan":"work X","lock":"X"}`+"\n"+`{"kind":"X","name":"X"}`+"\n", "X", escaped)
+	report := filepath.Join(dir, "report\u009b")
+	for _, args := range [][]string{
+		{"recheck", write("history", history)},
+		{"recheck", write("noise", raw)},
+		{"replay", write("good", plan), "--report", report},
+		{"replay", write("tier", plan+"tier "+raw), "--report", report},
+		{"replay", write("fault", plan+"fault 1s node 1 flush "+raw), "--report", report},
+	} {
+		k := start(t, exec.Command(binary, append([]string{"chaos"}, args...)...))
+		_ = k.Wait() // Only the output matters.
+		printed := read(k.out) + read(k.errs)
+		if printed == "" || strings.ContainsFunc(printed, func(r rune) bool { return r != '\n' && unicode.IsControl(r) }) {
+			t.Errorf("%q prints %q", args, printed)
+		}
+	}
+}
