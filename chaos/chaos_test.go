@@ -22,7 +22,7 @@ import (
 )
 
 var (
-	many = flag.Int("seeds", 0, "how many plans TestSim and TestStack play")
+	many = flag.Int("seeds", 0, "how many plans TestSim, TestStack and TestMinHold play")
 	from = flag.Uint64("from", 0, "their first seed")
 )
 
@@ -89,6 +89,15 @@ func TestStack(t *testing.T) {
 		Holds: 15 * n, Contended: 5 * n, Renewed: n, Lost: n / 3, Crashed: n / 20, Writes: 4 * n, Points: n / 10,
 		Shared: 25 * fifties, Permits: 50 * fifties, Together: 15 * fifties, InSets: 25 * fifties,
 	})))
+}
+
+// No seed draws clients with a MinHold, so they have plans of their own.
+func TestMinHold(t *testing.T) {
+	for tier, plans := range map[Tier]int{Sim: seeds.Some(40, 1000), Stack: seeds.Some(12, 200)} {
+		n := cmp.Or(*many, plans/part)
+		floors := check.Tally{MinHolds: 3 * n, Contended: 3 * n, Injected: n}
+		judge(t, RunInTest(t, Config{Tier: tier, Seed: *from, Runs: n, Work: fault.MinHoldWork, Dir: Dir(t), Floors: floors}))
+	}
 }
 
 func TestCore(t *testing.T) {

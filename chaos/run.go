@@ -27,8 +27,8 @@ type Config struct {
 	// Faults are the kinds to inject; none for all that the tier can do, see
 	// Kinds.
 	Faults []fault.Kind
-	// Work is what clients take: exclusive, shared, permits or sets. Without it the
-	// seed decides.
+	// Work is what clients take: exclusive, or one of fault.Works. Without it the
+	// seed decides, but never for minhold.
 	Work string
 	Size int           // nodes; 0 for five. The plans of simulations draw it.
 	TTL  time.Duration // of Attack; 0 for 600 ms

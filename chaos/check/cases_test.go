@@ -42,7 +42,7 @@ func record(t *testing.T, client int, line string) (r history.Record) {
 			key, value = []string{"call", "return", "end"}[i], word
 		}
 		switch key {
-		case "call", "return", "end", "until", "freed":
+		case "call", "return", "end", "until", "freed", "minhold", "acquired":
 			if !strings.ContainsAny(value, "smh") {
 				value += "ms"
 			}

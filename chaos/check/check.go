@@ -45,7 +45,7 @@ type Claim string
 
 // The claims.
 const (
-	C1 Claim = "C1" // intervals in which holders believed never overlap
+	C1 Claim = "C1" // intervals in which holders believed never overlap, and a MinHold is kept
 	C2 Claim = "C2" // no stale access is accepted, no update is lost
 	C3 Claim = "C3" // a free name is had in time, and who leaves leaves nothing locked
 	C4 Claim = "C4" // the scripts on a node are bounded by acquisitions and by time
@@ -58,6 +58,7 @@ type Kind string
 const (
 	DoubleGrant   Kind = "double grant"     // C1: a lock was granted while another client believed in it
 	TooMany       Kind = "too many permits" // C1: a permit of a semaphore was granted while all were held
+	EarlyGrant    Kind = "early grant"      // C1: a lock was granted before the MinHold of another was over
 	NoOrder       Kind = "no order"         // C1, the model: no order of the holds explains the history
 	NoTokenOrder  Kind = "no token order"   // C2, the model: none in which tokens grow
 	TokenMissing  Kind = "token missing"    // C2: a lock without one

@@ -74,6 +74,8 @@ func senseless(r history.Record) string {
 		return "it was freed before it ended"
 	case r.Kind == history.Hold && r.How != history.Released && r.How != history.Lost && r.How != history.Crashed:
 		return "how it ended is unknown"
+	case r.MinHold < 0, r.Acquired > r.Return:
+		return "its MinHold is below 0, or begins after its lock was granted"
 	case r.Mode != history.Exclusive && r.Mode != history.Shared && r.Mode != history.Permit:
 		return "its mode is unknown"
 	case (r.Mode == history.Permit) != (r.Permits > 0):

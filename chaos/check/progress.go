@@ -87,9 +87,9 @@ func firstCalls(calls []history.Record, s stretch) (first []history.Record) {
 func (r run) taken(c history.Record) stretch {
 	switch {
 	case c.Kind == history.Hold && (c.How == history.Crashed || c.Text != ""): // nobody, or not everybody, was told
-		return stretch{c.Return, max(c.End, c.Freed) + r.keyLife}
+		return stretch{c.Return, max(c.End, c.Freed) + r.keyLife + r.minHoldLeft(c)}
 	case c.Kind == history.Hold:
-		return stretch{c.Return, max(c.End, c.Freed)}
+		return stretch{c.Return, max(c.End, c.Freed) + r.minHoldLeft(c)}
 	case strings.Contains(c.Text, workload.ErrDetached.Error()): // its keys live out their time
 		return stretch{c.Call, c.Return + r.keyLife}
 	}
@@ -116,7 +116,8 @@ func (r run) blocked() []stretch {
 
 // wellAgain is when the nodes that a fault has hit must vote again, and for everybody.
 func (r run) wellAgain(rec history.Record, kind fault.Kind) time.Duration {
-	at := rec.Return + r.keyLife + stage.Settling
+	// A release that the fault has held up begins its MinHold late.
+	at := rec.Return + r.keyLife + stage.LongestMinHold(r.plan) + stage.Settling
 	if kind.Late() {
 		at += stage.Strays(r.plan, rec.Return-rec.Call)
 	}

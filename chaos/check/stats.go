@@ -118,6 +118,7 @@ type Tally struct {
 	Permits    int
 	Together   int // of both, those that began while another client had the same
 	InSets     int // holds of names that were taken together with others
+	MinHolds   int // holds that were released with a MinHold
 	Lost       int // holds whose holder was told, or noticed, that they were over
 	Crashed    int // holds whose client was killed
 	Reads      int // that the store accepted
@@ -148,6 +149,7 @@ func (t *Tally) numbers() []number {
 		{"permits", &t.Permits}, {"shared holds and permits that were held together", &t.Together},
 		{"holds in sets", &t.InSets}, {"lost holds", &t.Lost}, {"holds of killed clients", &t.Crashed}, {"reads", &t.Reads},
 		{"writes", &t.Writes}, {"stale accesses refused", &t.Stale}, {"failpoints hit", &t.Points}, {"faults", &t.Injected},
+		{"holds with a MinHold", &t.MinHolds},
 	}
 }
 
@@ -211,6 +213,7 @@ func (r run) tally() Tally {
 		case history.Hold:
 			t.Holds++
 			count(&t.Renewed, history.End(rec)-rec.Return > r.plan.TTL && r.plan.TTL > 0)
+			count(&t.MinHolds, confirmedMinHold(rec))
 			count(&t.InSets, rec.Set > 0)
 			count(&t.Shared, rec.Mode == history.Shared)
 			count(&t.Permits, rec.Mode == history.Permit)

@@ -49,12 +49,22 @@ func outside(list []stretch) (times []stretch) {
 // within returns the parts of some stretches that lie inside of a window. The stretches must be
 // in order and apart, as covered returns them.
 func within(list []stretch, window stretch) (parts []stretch) {
-	first := sort.Search(len(list), func(i int) bool { return list[i].to > window.from })
-	for _, s := range list[first:] {
+	for _, s := range endingAfter(list, window.from) {
 		if s.from >= window.to {
 			break
 		}
 		parts = append(parts, stretch{max(s.from, window.from), min(s.to, window.to)})
 	}
 	return parts
+}
+
+// touches says whether within would return anything.
+func touches(list []stretch, window stretch) bool {
+	later := endingAfter(list, window.from)
+	return len(later) > 0 && later[0].from < window.to
+}
+
+// endingAfter leaves out the first of some stretches in order, which are over at a time.
+func endingAfter(list []stretch, at time.Duration) []stretch {
+	return list[sort.Search(len(list), func(i int) bool { return list[i].to > at }):]
 }

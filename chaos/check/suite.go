@@ -51,6 +51,9 @@ func judge(h history.Header, records []history.Record, floors Tally, broken erro
 		r.overlap(), r.tokens(), r.store(), r.model(), r.recovery(), r.leftovers(), r.progress(), r.cost(),
 		r.complete(planErr, broken), coverage(sum.Stats.Tally, floors),
 	}
+	if sum.Stats.MinHolds > 0 {
+		sum.Results = append(sum.Results, r.minHold())
+	}
 	for _, result := range sum.Results {
 		if !result.Waived {
 			sum.Verdict = sum.Verdict.And(result.Verdict)

@@ -6,8 +6,14 @@ import (
 	"time"
 )
 
+// MinHoldWork is the Work of clients whose locks have a MinHold.
+const MinHoldWork = "minhold"
+
+// drawnWorks are those from which a seed draws. One more would change the plans of all seeds.
+var drawnWorks = []string{"", "shared", "permits", "sets", "once", "any"}
+
 // Works are all values of Work.
-func Works() []string { return []string{"", "shared", "permits", "sets", "once", "any"} }
+func Works() []string { return append(slices.Clone(drawnWorks), MinHoldWork) }
 
 // DrawWork is the work of a seed: in a third of the plans exclusive locks alone, in another all there is.
 func DrawWork(seed uint64) string {
@@ -15,7 +21,7 @@ func DrawWork(seed uint64) string {
 	if third := d.IntN(3); third < 2 {
 		return []string{"", "any"}[third]
 	}
-	return Pick(d, Works()...)
+	return Pick(d, drawnWorks...)
 }
 
 // Whole are all kinds, but for these and for those that WithParts and WithTTLs add.

@@ -99,6 +99,11 @@ type Record struct {
 	How   string        `json:"how,omitempty"`
 	Token uint64        `json:"token,omitempty"`
 
+	// Of a Hold with a MinHold, which counts from when the lock was acquired. That was
+	// not before Acquired, nor before Call, and not after Return.
+	MinHold  time.Duration `json:"minhold,omitempty"`
+	Acquired time.Duration `json:"acquired,omitempty"`
+
 	// Of a Hold, a Try or a Recover. Permits is how many a semaphore has; Set is
 	// how many names were taken at once, this one among them.
 	Mode    Mode `json:"mode,omitempty"`

@@ -77,7 +77,7 @@ func Expect(p fault.Plan) (recovers, finals []string) {
 const Settling = 2 * time.Second
 
 // Bound is how long a name may take to be acquirable after all was healed: what
-// crashed holders left expires within a TTL, and a majority that may have
+// crashed holders left expires within a TTL, a MinHold ends, and a majority that may have
 // forgotten is in quarantine for a MaxTTL. (A clock that steps back prolongs one.)
 func Bound(p fault.Plan) time.Duration {
 	bound := p.TTL
@@ -87,7 +87,20 @@ func Bound(p fault.Plan) time.Duration {
 	if slices.ContainsFunc(p.Faults, func(f fault.Fault) bool { return f.Kind.Forgets() || f.Kind == fault.Jump }) {
 		bound += quarantine(p)
 	}
-	return bound + Settling + busy(p)
+	return bound + LongestMinHold(p) + Settling + busy(p)
+}
+
+// LongestMinHold is for how long at most a name stays taken after its release.
+func LongestMinHold(p fault.Plan) time.Duration {
+	if p.Work != fault.MinHoldWork {
+		return 0
+	}
+	return workload.LongestMinHold(longestTTL(p))
+}
+
+// longestTTL is the longest that a client has.
+func longestTTL(p fault.Plan) time.Duration {
+	return slices.Max(append([]time.Duration{p.TTL}, p.TTLs...))
 }
 
 // Beside is for how long at most a master is served beside its replica, and a bit.
@@ -109,7 +122,7 @@ func Voting(p fault.Plan) time.Duration { return quarantine(p) + time.Second }
 // of the nodes is well (C3): some looks of one who waits, each a tenth of a TTL after
 // the one before.
 func Soon(p fault.Plan) time.Duration {
-	return slices.Max(append([]time.Duration{p.TTL}, p.TTLs...))/2 + busy(p)
+	return longestTTL(p)/2 + busy(p)
 }
 
 // Strays is how long after an outage a request may arrive that was lost in it, and whose

@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -36,6 +37,7 @@ type How struct {
 	Try     bool     // one round, without waiting
 	Fair    bool
 	MaxHold time.Duration // 0 for none
+	MinHold time.Duration // 0 for none
 	Way     Way
 	Pause   time.Duration // in the middle of that, as programs have it
 }
@@ -68,6 +70,12 @@ func (c *Client) Acquire(ctx context.Context, name string, how How) (Held, histo
 		return nil, r
 	}
 	r.Kind, r.Outcome, r.Token = history.Hold, history.OK, k.Token()
+	r.MinHold = how.MinHold
+	if how.MinHold > 0 && c.Punctual {
+		// The validity counts from before the acquisition. A client that may have been stopped
+		// cannot use that: its lock may have been renewed since.
+		r.Acquired = c.Log.At(k.Until()) - cmp.Or(how.Lease, c.TTL)
+	}
 	tell(c.Began, k, r)
 	return k, r
 }

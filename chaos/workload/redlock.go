@@ -29,6 +29,9 @@ func (r Redlock) Lock(ctx context.Context, name string, how How) (Held, error) {
 	if how.MaxHold > 0 {
 		opts = append(opts, redlock.MaxHold(how.MaxHold))
 	}
+	if how.MinHold > 0 {
+		opts = append(opts, redlock.MinHold(how.MinHold))
+	}
 	lives := opts // those that Resume takes too
 	if how.Fair {
 		opts = append(opts, redlock.Fair())

@@ -27,6 +27,7 @@ const (
 	Set     Kind = "set"     // two names at a time, in any order
 	Once    Kind = "once"    // one try, mostly: for clients that do not live for longer
 	Any     Kind = "any"     // locks, shared or not, in all ways that the library has
+	MinHold Kind = "minhold" // short holds, shared or not, whose name stays taken after Unlock
 )
 
 // Mix is the workloads of a plan's clients, one after the other, by its work. From four
@@ -34,7 +35,7 @@ const (
 // readers and sets there is always one who wants the plain lock.
 var Mix = map[string][]Kind{
 	"": {Contend, Renew, Modify, Renew}, "shared": {Share, Contend, Share}, "sets": {Set, Contend, Set},
-	"permits": {Permit}, "once": {Once}, "any": {Any},
+	"permits": {Permit}, "once": {Once}, "any": {Any}, fault.MinHoldWork: {MinHold, Contend, MinHold, Share},
 }
 
 // Permits is how many a semaphore has.
@@ -146,6 +147,8 @@ func (c *Client) draw() want {
 		w.Try, w.modify = !c.oneIn(4), c.oneIn(2)
 	case Share:
 		w.Mode = fault.Pick(c.Dice, history.Exclusive, history.Shared, history.Shared, history.Shared)
+	case MinHold:
+		c.drawMinHold(&w)
 	case Permit:
 		w.name, w.Mode, w.Permits, w.Try = Semaphore(w.name), history.Permit, Permits, c.oneIn(4)
 	case Set:
@@ -162,6 +165,28 @@ func (c *Client) draw() want {
 		w.modify = w.kind == Share && w.Mode == history.Exclusive && c.oneIn(2)
 	}
 	return w
+}
+
+// LongestMinHold is the limit of the MinHolds of a client with this TTL.
+func LongestMinHold(ttl time.Duration) time.Duration { return 2 * ttl }
+
+// drawMinHold draws a lock with a MinHold. Most are short, so that a plan has many of them.
+func (c *Client) drawMinHold(w *want) {
+	w.MinHold = c.Dice.Between(c.TTL/50, c.TTL/3)
+	if c.oneIn(10) { // It outlasts the keys of the lock, and in most plans the MaxTTL.
+		w.MinHold = c.Dice.Between(c.TTL, LongestMinHold(c.TTL))
+	}
+	w.Try = c.oneIn(4)
+	w.Fair = c.oneIn(4)
+	switch c.Dice.IntN(8) {
+	case 0:
+		w.Mode = history.Shared
+	case 1: // The lease may end before the work does, and then there is no MinHold.
+		w.Lease = c.TTL / 2
+		w.hold = c.Dice.Between(c.TTL/4, c.TTL*3/4)
+	default:
+		w.modify = c.oneIn(2)
+	}
 }
 
 // vary draws in which way a lock is taken, and with which options.

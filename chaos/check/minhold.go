@@ -1,0 +1,77 @@
+package check
+
+import (
+	"slices"
+	"sort"
+	"time"
+
+	"github.com/quorumlock/redlock/chaos/fault"
+	"github.com/quorumlock/redlock/chaos/history"
+)
+
+// minHold is a part of C1: if Unlock of a lock with a MinHold has returned nil, nobody whom that
+// lock excluded gets the name before the MinHold is over (R11).
+//
+// Nobody renews a MinHold, so one node that loses its data can end it. That excuses an early
+// grant. So does a suspension of the clients' machine, whose time passes on the nodes but not
+// in the history.
+func (r run) minHold() Result {
+	var found findings
+	checked := 0
+	excuses := r.minHoldExcuses()
+	for _, holds := range byName(history.Held(r.records)) {
+		writers := slices.DeleteFunc(slices.Clone(holds), func(h history.Record) bool { return h.Mode == history.Shared })
+		for _, h := range holds {
+			if !confirmedMinHold(h) {
+				continue
+			}
+			checked++
+			excluded := holds
+			if h.Mode == history.Shared {
+				excluded = writers
+			}
+			i := sort.Search(len(excluded), func(i int) bool { return excluded[i].Return >= h.End })
+			if i == len(excluded) {
+				continue
+			}
+			next, end := excluded[i], r.earliestEnd(h)
+			if next.Return < end && !touches(excuses, stretch{h.Call, next.Return}) {
+				found.add(EarlyGrant, about(h, next), "%s: %s was granted the lock at %v, though %s had left it at %v with a MinHold of %v, until %v",
+					h.Name, who(next), next.Return, who(h), h.End, h.MinHold, end)
+			}
+		}
+	}
+	return found.into(Result{Name: "minhold", Claim: C1, Waived: !r.Leases, Checked: checked})
+}
+
+// confirmedMinHold says whether a hold had a MinHold, and its Unlock has returned nil.
+func confirmedMinHold(h history.Record) bool {
+	return h.MinHold > 0 && h.How == history.Released && h.Text == ""
+}
+
+// earliestEnd is before when the MinHold of a hold is not over on any node. Their clocks may be
+// fast by the drift, and they count in milliseconds.
+func (r run) earliestEnd(h history.Record) time.Duration {
+	return max(h.Call, h.Acquired) + time.Duration(float64(h.MinHold)*(1-r.plan.Drift)) - 2*time.Millisecond
+}
+
+// minHoldExcuses are the times at which a fault may have ended a MinHold.
+func (r run) minHoldExcuses() []stretch {
+	var list []stretch
+	for rec, f := range r.faults {
+		if f.Kind.Forgets() || f.Kind == fault.Sleep {
+			list = append(list, stretch{rec.Call, rec.Return + 1}) // An instant fault has a length too.
+		}
+	}
+	return covered(list, 1)
+}
+
+// minHoldLeft is for how long at most the release of a hold asks the nodes to keep the name.
+// A lock that was lost has no MinHold.
+func (r run) minHoldLeft(h history.Record) time.Duration {
+	if h.MinHold == 0 || h.How == history.Lost {
+		return 0
+	}
+	left := max(0, h.Return+h.MinHold-h.End)
+	return time.Duration(float64(left) / (1 - r.plan.Drift))
+}
