@@ -19,8 +19,10 @@ const (
 	MaxProcesses = 100 // clients on the tier processes, where each is a process
 	MaxNames     = 1000
 	MaxFaults    = 10_000
-	// MaxClientTTLs bounds the work of a run: its clients, times its duration in TTLs.
-	MaxClientTTLs = 20_000
+	// MaxLoad bounds what a run has to do: its nodes, times its clients, times its duration in TTLs.
+	MaxLoad = 100_000
+	// MaxStackLoad is that bound on the tier stack, whose embedded nodes are slow.
+	MaxStackLoad = 20_000
 	// MaxTTLRatio is how many times the TTL any other TTL or a quarantine may be.
 	MaxTTLRatio = 1000
 
@@ -120,9 +122,17 @@ func (p *Plan) validateTimes(list *problems) {
 	if len(p.TTLs) > 0 && p.Tier != "sim" && p.Tier != "stack" {
 		list.add("ttls are for the tiers sim and stack")
 	}
-	if float64(p.Clients)*float64(p.Duration)/float64(p.TTL) > MaxClientTTLs {
-		list.add("clients %d, duration %v and ttl %v: clients * duration / ttl must be at most %d; play several shorter plans",
-			p.Clients, p.Duration, p.TTL, MaxClientTTLs)
+	p.validateLoad(list)
+}
+
+func (p *Plan) validateLoad(list *problems) {
+	most := MaxLoad
+	if p.Tier == "stack" {
+		most = MaxStackLoad
+	}
+	load := float64(p.Nodes) * float64(p.Clients) * float64(p.Duration) / float64(p.TTL)
+	if load > float64(most) {
+		list.add("nodes * clients * duration / ttl is %.0f: at most %d; play several shorter plans", load, most)
 	}
 }
 
