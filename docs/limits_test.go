@@ -1,0 +1,99 @@
+package docs_test
+
+import (
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/redlock/chaos/fault"
+	"github.com/quorumlock/redlock/chaos/history"
+	"github.com/quorumlock/redlock/multilock"
+	"github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+// wantLimit fails the test unless the row of an input in docs/limits.md has a limit that begins with this text.
+func wantLimit(t *testing.T, input, limit string) {
+	t.Helper()
+	row := fmt.Sprintf("| %s | %s", input, limit)
+	_, rest, found := strings.Cut(read(t, "docs/limits.md"), row)
+	if !found || !strings.HasPrefix(strings.TrimLeft(rest, ",;"), " ") { // 1 is not the beginning of 1,000.
+		t.Errorf("docs/limits.md has no row that begins with %q", row)
+	}
+}
+
+// grouped writes a number as the docs do.
+func grouped(n int) string {
+	if n < 1000 {
+		return strconv.Itoa(n)
+	}
+	return fmt.Sprintf("%s,%03d", grouped(n/1000), n%1000)
+}
+
+// The library accepts each input at its documented limit, and refuses one more.
+func TestLimitsOfTheLibrary(t *testing.T) {
+	ctx := t.Context()
+	locker, err := redlock.Open(redlocktest.New(t, 1).URLs(), redlock.WithTTL(time.Minute), redlock.WithNodeTimeout(20*time.Second))
+	must(t, err)
+	defer locker.Close()
+	must(t, locker.Bootstrap(ctx))
+	const year = 365 * 24 * time.Hour
+	for _, c := range []struct {
+		input, limit string
+		most         int
+		try          func(n int) (any, error)
+	}{
+		{"a name", "1 byte to 64 KiB", 64 << 10, func(n int) (any, error) {
+			return locker.TryLock(ctx, strings.Repeat("x", n))
+		}},
+		{"`Meta`", "1,024 bytes", 1024, func(n int) (any, error) {
+			return locker.TryLock(ctx, "meta", redlock.Meta(strings.Repeat("x", n)))
+		}},
+		{"permits of a semaphore", "1 to 100", 100, func(n int) (any, error) {
+			return locker.Semaphore("permits", n).TryAcquire(ctx)
+		}},
+		{"names of a set, for each Locker", "1 to 100", 100, func(n int) (any, error) {
+			var names []string
+			for i := range n {
+				names = append(names, strconv.Itoa(i))
+			}
+			return multilock.New(locker, names...).TryLock(ctx)
+		}},
+		{"`MinHold`", "0 to 100 years", 100, func(n int) (any, error) {
+			return locker.TryLock(ctx, "minhold", redlock.MinHold(time.Duration(n)*year))
+		}},
+	} {
+		wantLimit(t, c.input, c.limit)
+		if _, err := c.try(c.most + 1); !errors.Is(err, redlock.ErrConfig) {
+			t.Errorf("%s beyond its limit: %.200v", c.input, err)
+		}
+		if _, err := c.try(c.most); err != nil {
+			t.Errorf("%s at its limit: %.200v", c.input, err)
+		}
+	}
+}
+
+// The packages of these constants test that they are enforced.
+func TestLimitsOfPlansAndHistories(t *testing.T) {
+	for input, limit := range map[string]string{
+		"`chaos --nodes`":           fmt.Sprint(fault.MaxNodes, " nodes"),
+		"a plan":                    fmt.Sprint(fault.MaxPlanSize>>20, " MiB"),
+		"a line of a plan":          fmt.Sprint(fault.MaxLineSize>>10, " KiB"),
+		"`nodes`, `Config.Size`":    "1 to " + grouped(fault.MaxNodes),
+		"`clients`":                 "1 to " + grouped(fault.MaxClients) + "; " + grouped(fault.MaxProcesses),
+		"`names`":                   "1 to " + grouped(fault.MaxNames),
+		"`ttl`, `Config.TTL`":       fmt.Sprintf("%d ms to %.0f h", fault.ShortestTTL.Milliseconds(), fault.LongestTTL.Hours()),
+		"`maxttl`, `minquarantine`": grouped(fault.MaxTTLRatio) + " times",
+		"`duration`, `rest`, each time in a `fault`": fmt.Sprintf("%.0f days", fault.MaxDuration.Hours()/24),
+		"`nodes` × `clients` × `duration` / `ttl`":   grouped(fault.MaxLoad) + "; " + grouped(fault.MaxStackLoad),
+		"faults of a plan":                           grouped(fault.MaxFaults),
+		"a history":                                  fmt.Sprint(history.MaxFileSize>>20, " MiB"),
+		"records of a history":                       grouped(history.MaxRecords) + ", of which " + grouped(fault.MaxFaults),
+		"a line of a history":                        fmt.Sprintf("%d MiB, and %d nodes", history.MaxLineSize>>20, fault.MaxNodes),
+	} {
+		wantLimit(t, input, limit)
+	}
+}
