@@ -88,7 +88,7 @@ func (h *holding) tellRenewal(ctx context.Context, q *question, failing bool) {
 	if t := q.tally(); t.outcome == quorum.Held {
 		e.Err = ErrLost
 	} else if t.outcome != quorum.Won {
-		e.Err = t.noQuorum()
+		e.Err = t.err()
 	}
 	h.l.observe(ctx, e)
 	if !failing {
