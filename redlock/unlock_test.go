@@ -88,6 +88,36 @@ func TestUnlockOfASetBesideAnEmptiedNode(t *testing.T) {
 	})
 }
 
+// Unlock of a lost set waits for the release of each name, so that the program may exit.
+func TestUnlockOfALostSet(t *testing.T) {
+	modelled(3).play(t, func(c *client) {
+		set, err := multilock.New(c.Locker, "x", "y").TryLock(background)
+		c.ok(err)
+		time.Sleep(20 * ms)
+		c.del("x", 0, 1)
+		c.is(set.Extend(background), ErrLost)
+		c.is(set.Unlock(cancelled(0)), ErrLost)
+		c.empty()
+	})
+}
+
+// An observer may answer LockLost with Unlock, which needs the node that has just told of the loss.
+func TestUnlockFromObserverOfALoss(t *testing.T) {
+	scripted(1).play(t, func(f *client) {
+		var lock atomic.Pointer[Lock]
+		unlocked := make(chan error, 1)
+		c := f.plain(WithObserver(func(_ context.Context, e Event) {
+			if e.Kind == LockLost {
+				unlocked <- lock.Load().Unlock(background)
+			}
+		}))
+		lock.Store(c.hold())
+		f.del("x")
+		f.is(<-unlocked, ErrLost)
+		f.within(0, third+20*ms)
+	})
+}
+
 // mortal is a connection of a program that may have exited.
 type mortal struct {
 	net.Conn
