@@ -251,8 +251,9 @@ func (r *Redis) accept(c *call) {
 	case r.closed:
 		r.refuse(c, ErrClosed, false)
 		return
-	case c.req.Op.releases() && r.waiting(c.req.Value):
-		// The acquire that this release should undo was not sent. Drop both.
+	case c.req.Op.releases() && c.req.Op != Expire && r.waiting(c.req.Value):
+		// The acquire that this release should undo was not sent. Drop both. That does not
+		// do for an Expire, whose grant says that the node keeps the key.
 		r.withdraw(c.req.Value)
 		r.answer(c, Reply{Vote: quorum.Granted})
 		c.free()
