@@ -178,3 +178,35 @@ func TestDo(t *testing.T) {
 		t.check(strings.Contains(err.Error(), `"lock:y"`), "%v does not say which", err)
 	})
 }
+
+// A set that Unlock finds lost keeps none of its names for the MinHold.
+func TestLostSetHasNoMinHold(t *testing.T) {
+	bubble(t, func(t *bed, a, b site) {
+		k := t.lock(both(a, b), redlock.MinHold(time.Hour))
+		t.is(b.l.ForceUnlock(t.Context(), "lock:y"))
+		t.is(k.Unlock(t.Context()), redlock.ErrLost)
+		t.quiet()
+	})
+}
+
+// The MinHold of a set begins only if its caller gets it. Here Close releases the first names earlier.
+func TestSetThatCloseEndsHasNoMinHold(t *testing.T) {
+	bubble(t, func(t *bed, a, b site) {
+		b.each(func(n *redlocktest.Node) { n.Delay(50 * time.Millisecond) })
+		time.AfterFunc(40*time.Millisecond, func() { _ = a.l.Close() })
+		t.is(errOf(both(a, b).TryLock(t.Context(), redlock.MinHold(time.Hour))), redlock.ErrClosed)
+		t.check(t.told(redlock.AcquireEnded, "lock:x") == 1, "the first names were not held")
+		t.quiet()
+	})
+}
+
+// Names and permits are kept for the MinHold that the call has asked for.
+func TestMinHoldOfASet(t *testing.T) {
+	bubble(t, func(t *bed, a, b site) {
+		for _, set := range []*multilock.Set{both(a), both(a, b), multilock.Permits(a.l.Semaphore("lock:s", 2), 2)} {
+			t.unlock(t.lock(set, redlock.MinHold(time.Minute)))
+			t.is(errOf(set.TryLock(t.Context())), redlock.ErrHeld)
+			time.Sleep(time.Minute)
+		}
+	})
+}

@@ -40,6 +40,14 @@ func (d *pendingRelease) request() Request {
 	return req
 }
 
+// supersede notes a later release of the same value. After a Release, an Expire must not be
+// repeated: the caller no longer wants the key to be kept.
+func (d *pendingRelease) supersede(req Request) {
+	if d.req.Op == Expire && req.Op == Release {
+		d.req.Op = Release
+	}
+}
+
 // releaseLater plans the repetition of a release. lost says that the release was sent,
 // but not answered.
 func (r *Redis) releaseLater(req Request, lost bool) {
@@ -51,6 +59,7 @@ func (r *Redis) releaseLater(req Request, lost bool) {
 			return
 		}
 	}
+	d.supersede(req)
 	d.lost = d.lost || lost
 	d.silence = now
 	r.again(d, now)
@@ -80,6 +89,9 @@ func (r *Redis) again(d *pendingRelease, now time.Time) {
 // released takes the answer to a release, and decides whether to repeat it.
 func (r *Redis) released(req Request, reply Reply, now time.Time) Reply {
 	d := r.pending[req.Value]
+	if d != nil {
+		d.supersede(req)
+	}
 	acquire := r.acquires[req.Value]
 	final := true
 	switch {

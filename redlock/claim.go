@@ -4,7 +4,6 @@ import (
 	"crypto/rand"
 	"encoding/base64"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -17,7 +16,7 @@ import (
 type claim struct {
 	l        *Locker
 	req      node.Request   // the first request
-	undone   chan struct{}  // closed when every node has answered the release
+	undone   chan struct{}  // closed when every node has answered the release, and a reservation is settled
 	dispatch sync.WaitGroup // from end until every node has been given the release
 
 	// mu guards the fields below, the questions and notices of the claim, and its holding. The
@@ -31,12 +30,13 @@ type claim struct {
 	queued   bool          // the value may stand in the queues of the nodes
 	sending  int           // requests that a release must not overtake, see sent
 	longest  time.Duration // that an ExtendFor has asked for: a release is repeated for that long
-	rest     time.Duration // for which the release leaves the name taken, see MinHold
 	notices  *notices      // nil if no messages about the value are expected
 	replaces *claim        // while a Downgrade asks for this value: the old one
 	release  *question     // nil until end
 	released bool          // every node has been given it
 	again    []int         // nodes that get it a second time then
+
+	reservation *reservation // set before end, if the release is to leave the name taken
 }
 
 func (l *Locker) newClaim(req node.Request, mu *sync.Mutex) *claim {
@@ -87,13 +87,18 @@ func (c *claim) end(next string) {
 	if !c.held && node.Reader(req.Value) == node.Reader(c.req.Other) {
 		req.Other = c.req.Other // a Resume that failed puts the old value back; a Downgrade does not
 	}
-	if c.rest > 0 {
-		_, meta, _ := strings.Cut(req.Value, metaMark)
-		req.Op, req.Live, req.Next = node.Expire, c.rest, c.l.newValue(node.Reader(req.Value), strings.TrimPrefix(meta+", ended", ", "))
+	if c.reservation != nil {
+		req.Op = node.Expire
+		req.Live = c.reservation.length
+		req.Next = c.placeholder()
 	}
 	req.TTL = max(req.TTL, c.longest)
 	c.release = c.l.newQuestion(req, c.l.clock.now(), c.mu)
-	c.release.releases, c.release.complete = c, c.undone
+	if c.reservation == nil {
+		c.release.releases, c.release.complete = c, c.undone
+	} else {
+		c.release.complete = make(chan struct{}) // the reservation finishes the claim, see settle
+	}
 	c.dispatch.Add(1)
 	c.sending++ // to leave the queues comes first, or the value could be handed the key again
 	followed := c.notices != nil
@@ -140,10 +145,16 @@ func (c *claim) releaseAgain(i int) {
 	if c.release != nil && !now {
 		c.again = append(c.again, i)
 	}
+	withdrawn := c.reservation != nil && c.reservation.withdrawn
 	c.mu.Unlock()
-	if now {
-		c.l.nodes[i].Send(c.release.req, func(node.Reply) {})
+	if !now {
+		return
 	}
+	req := c.release.req
+	if withdrawn {
+		req.Op = node.Release
+	}
+	c.l.nodes[i].Send(req, func(node.Reply) {})
 }
 
 // leaveQueues takes the value out of the queues. A node that has handed a lock over has done

@@ -106,8 +106,8 @@ func WithRetry(backoff func(attempt int) time.Duration) Option {
 // WithEarlyUnlock lets Unlock return once the release has left for the nodes, without
 // their answers. That saves a round trip, which counts if the nodes are far away. Unlock
 // then does not tell whether the release was confirmed, or the lock lost at the last
-// moment. With a ctx that has ended, Unlock waits for the nodes as usual. A program that
-// exits at once should close its Locker before, see Unlock.
+// moment. With a ctx that has ended, and while a MinHold lasts, Unlock waits for the nodes
+// as usual. A program that exits at once should close its Locker before, see Unlock.
 func WithEarlyUnlock() Option { return func(c *config) { c.early = true } }
 
 // WithNodeNames sets the names of the nodes of New or Open in errors, events and logs, in
@@ -288,13 +288,15 @@ func MaxHold(d time.Duration) LockOption {
 // MinHold keeps the name taken until d after the lock was acquired, even if Unlock or Close comes
 // earlier. So a short job that several hosts try at about the same time runs on only one of them.
 //
-// Unlock does not wait: it ends the lock as usual, and the nodes that have the lock keep the name for the
+// Unlock does not wait for that: it ends the lock as usual, and the nodes that have the lock keep the name for the
 // rest of the time, also after the program has exited. ForceUnlock frees it at once. d may exceed the MaxTTL.
 // But nobody renews the name, so it is free earlier once a majority is without it: if the lock was won
 // by a bare majority, one node that loses its data is enough, after its quarantine.
 //
-// The release starts the hold. So there is none if the release reaches no majority, the holder dies,
-// or the lock is lost, as at the end of a Lease or MaxHold. Detach does not pass it on to Resume.
+// The release starts the hold, and Unlock returns nil only if a majority has confirmed that. There is no
+// hold if the holder dies, if the lock is lost, as at the end of a Lease or MaxHold, or if the call for
+// a set fails. Detach does not pass it on to Resume. On Linux, d includes the time for which the machine
+// was suspended.
 func MinHold(d time.Duration) LockOption { return func(c *lockConfig) { c.minHold = d } }
 
 // Reentrant lets a holder lock the same name again. If ctx descends from the Context of a

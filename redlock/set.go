@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/several"
@@ -21,7 +22,9 @@ func (sets) Lock(ctx context.Context, lockers []*Locker, names []string, opts []
 	if err != nil {
 		return nil, err
 	}
+	minHold := groups[0].lc.minHold
 	for _, g := range groups {
+		g.lc.minHold = 0 // see withMinHold
 		if try {
 			g.lc.wait, g.lc.waits = 0, true
 		}
@@ -31,13 +34,34 @@ func (sets) Lock(ctx context.Context, lockers []*Locker, names []string, opts []
 			}
 		}
 	}
+	locks, err := lockGroups(ctx, groups, len(names))
+	return withMinHold(locks, err, minHold)
+}
+
+// withMinHold gives the locks of a set their MinHold, if the call for it has succeeded. They do not
+// have it from the start: if the set then failed, as when Close ends one of its Lockers, other hosts
+// would be kept from a job that has never run.
+func withMinHold(locks []*Lock, err error, d time.Duration) ([]*Lock, error) {
+	if err != nil {
+		return nil, err
+	}
+	if d > 0 {
+		for _, k := range locks {
+			k.SetMinHold(d)
+		}
+	}
+	return locks, nil
+}
+
+// lockGroups takes all n names of the groups or none.
+func lockGroups(ctx context.Context, groups []*group, n int) ([]*Lock, error) {
 	if len(groups) == 1 {
 		return groups[0].lock(ctx, groups[0].lc)
 	}
 	ctx, cancel := untilClosed(ctx, groups)
 	defer cancel()
-	w, locks := waiter{call: groups[0].l.newCall(ctx, groups[0].lc)}, make([]*Lock, len(names))
-	err = w.end(w.wait(func() error { return w.roundForGroups(groups, locks) }))
+	w, locks := waiter{call: groups[0].l.newCall(ctx, groups[0].lc)}, make([]*Lock, n)
+	err := w.end(w.wait(func() error { return w.roundForGroups(groups, locks) }))
 	if err != nil && slices.ContainsFunc(groups, func(g *group) bool { return g.l.ready(context.Background()) != nil }) {
 		return nil, ErrClosed
 	}
@@ -62,9 +86,11 @@ func (sets) Acquire(ctx context.Context, s *Semaphore, n int, opts []LockOption,
 	if err := s.notItself(ctx, n); err != nil {
 		return nil, err
 	}
+	minHold := lc.minHold
+	lc.minHold = 0 // see withMinHold
 	w := waiter{call: s.l.newCall(ctx, lc, slices.Repeat([]string{s.name}, n)...), sem: s}
 	err = w.end(w.wait(w.roundForPermits))
-	return w.locks(), err
+	return withMinHold(w.locks(), err, minHold)
 }
 
 func (sets) Unlock(ctx context.Context, locks []*Lock) []error {
@@ -76,6 +102,15 @@ func (sets) Unlock(ctx context.Context, locks []*Lock) []error {
 		if begun[i] {
 			errs[i] = k.released(ctx, began)
 		}
+	}
+	if errors.Is(errors.Join(errs...), ErrLost) { // a set is lost as a whole, so no name of it is kept
+		var withdrawals sync.WaitGroup
+		for i, k := range locks {
+			if begun[i] && !errors.Is(errs[i], ErrLost) && k.h.newest().reservation != nil {
+				withdrawals.Go(k.h.newest().reservation.withdraw)
+			}
+		}
+		withdrawals.Wait()
 	}
 	return errs
 }
@@ -181,7 +216,6 @@ func (c *call) allOrNone(locks []*Lock, err error) error {
 		err = &refusal{error: detail(ErrNoQuorum, errors.New("the first locks ran out before the last ones were acquired")), free: never}
 	}
 	for _, k := range locks {
-		k.SetMinHold(0) // the caller never had it
 		if begun, _ := k.release(); begun {
 			go k.released(context.WithoutCancel(c.ctx), time.Now()) // for its event
 			if r, refused := err.(*refusal); refused {

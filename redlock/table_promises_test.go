@@ -40,14 +40,15 @@ var reasons = []struct {
 	fits func(w *world, a *answer) bool
 }{
 	{redlock.ErrHeld, func(w *world, a *answer) bool {
-		return a.part || a.others || a.took < time.Second || a.begun&robs != 0 || w.bad || len(w.detached) > 0
+		return a.part || a.others || a.took < time.Second || a.begun&robs != 0 || w.bad || len(w.detached) > 0 || w.is&kept != 0
 	}},
 	{redlock.ErrNoQuorum, func(w *world, a *answer) bool {
 		// A renewal holds the first call back for a round trip.
 		together := w.when == 0 || w.is&eager != 0 && w.when > 0 && w.when < 6*ms
 
-		split := w.state > 0 && together && a.begun&robs != 0                                        // each of two calls is first on one node, and the third is away
-		return split || w.bad || a.is&expires != 0 || a.is&robs != 0 && w.first.is&(robs|downs) != 0 // while one replaces a value, another cannot
+		split := w.state > 0 && together && a.begun&robs != 0                                                    // each of two calls is first on one node, and the third is away
+		minority := w.is&bare != 0 && w.state > 0                                                                // the MinHold reaches one node
+		return split || minority || w.bad || a.is&expires != 0 || a.is&robs != 0 && w.first.is&(robs|downs) != 0 // while one replaces a value, another cannot
 	}},
 	{redlock.ErrLost, func(w *world, a *answer) bool {
 		return a.begun&robs != 0 || w.bad || w.lapsed()
@@ -113,6 +114,35 @@ func (w *world) call(c call) {
 		}
 	}
 	w.judge(a)
+}
+
+// unlock is Unlock, and notes what its result promises about the MinHold.
+func (w *world) unlock(ctx context.Context, h *ours) error {
+	err := h.Unlock(ctx)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.kept = w.kept || w.is&kept != 0 && err == nil
+	w.dropped = w.dropped || errors.Is(err, redlock.ErrLost) && w.endings <= 1 // else the other call may have kept a part
+	return err
+}
+
+// outlast waits for the end of a MinHold. If Unlock has confirmed it, nobody gets the name before.
+// Of a lost lock nothing is kept.
+func (w *world) outlast() {
+	ends := w.h.began.Add(minHold)
+	defer func() { time.Sleep(time.Until(ends) + time.Second) }()
+	if time.Until(ends) < ttl { // the keys of the lock itself may last for as long
+		return
+	}
+	time.Sleep(time.Until(ends) - 20*ms)
+	for _, m := range w.masters {
+		w.never(w.dropped && len(m.held("")) > 0, "lost, and the MinHold is left: %v", m.held(""))
+	}
+	if w.kept && w.begun&forces == 0 {
+		k, err := w.b.TryLock(background, "x")
+		w.never(!errors.Is(err, redlock.ErrHeld), "Unlock has confirmed the MinHold, and before its end TryLock says: %v", err)
+		_ = k.Unlock(background)
+	}
 }
 
 // lock and slot note what a call has got. There must be no other holder then.
@@ -213,7 +243,12 @@ func (w *world) free() {
 	var token uint64
 	for _, k := range append(slices.Clone(w.others), w.h.holder) {
 		before := k.Err()
-		err := k.Unlock(background)
+		var err error
+		if k == w.h.holder {
+			err = w.unlock(background, w.h)
+		} else {
+			err = k.Unlock(background)
+		}
 		w.never(err != nil && before == nil && w.begun&robs == 0, "Unlock at the end: %v", err)
 		if !k.permit {
 			token = max(token, k.Token())
@@ -224,6 +259,9 @@ func (w *world) free() {
 	}
 	if w.bad {
 		time.Sleep(2 * ttl) // what could not be released expires
+	}
+	if w.is&kept != 0 {
+		w.outlast()
 	}
 	k, err := w.b.TryLock(background, "x")
 	w.never(err != nil, "all is unlocked, and TryLock says: %v", err)

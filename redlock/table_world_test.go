@@ -29,6 +29,8 @@ type world struct {
 	detached    []string
 	begun, done trait // of calls that have begun, and that have returned no error
 	endings     int   // calls that would release the handle
+	kept        bool  // an Unlock has confirmed the MinHold
+	dropped     bool  // an Unlock has found the lock lost, so there is no MinHold
 	events      map[redlock.EventKind]int
 	faults      []string
 }
@@ -45,6 +47,7 @@ type ours struct {
 	one   *redlock.Lock
 	value string
 	until time.Time // its first Until
+	began time.Time // a moment before it was taken
 }
 
 func (h holder) locks() []*redlock.Lock {
@@ -97,8 +100,9 @@ func (w *world) observe(_ context.Context, e redlock.Event) {
 // play runs a cell, and returns what is wrong.
 func (c cell) play(t *testing.T) []string {
 	return c.in(t, func(w *world) {
+		began := time.Now()
 		h := w.taken()
-		w.h = &ours{h, h.locks()[0], h.locks()[0].Value(), h.Until()}
+		w.h = &ours{h, h.locks()[0], h.locks()[0].Value(), h.Until(), began}
 		time.Sleep(10 * ms)
 		states[c.state].set(w)
 		w.meet()
