@@ -85,7 +85,7 @@ func (s *Set) do(ctx context.Context, fn func(context.Context, *Lock) error, opt
 	if err != nil {
 		return err
 	}
-	return core.Run(ctx, k.locks[0], k, func(ctx context.Context) error { return fn(ctx, k) })
+	return core.Run(ctx, k, k.locks, func(ctx context.Context) error { return fn(ctx, k) })
 }
 
 func (s *Set) take(ctx context.Context, opts []redlock.LockOption, try bool) (k *Lock, err error) {
@@ -109,8 +109,8 @@ var core = several.Core.(interface {
 	Acquire(ctx context.Context, s *redlock.Semaphore, n int, opts []redlock.LockOption, try bool) ([]*redlock.Lock, error)
 	// Unlock starts all releases before it waits for one.
 	Unlock(context.Context, []*redlock.Lock) []error
-	// Run runs fn under a set, and releases it. The Locker of first logs what is left to say.
-	Run(ctx context.Context, first *redlock.Lock, set several.Held, fn func(context.Context) error) error
+	// Run runs fn under a set, and releases it. The Locker of its first lock logs what is left to say.
+	Run(ctx context.Context, set several.Held, locks []*redlock.Lock, fn func(context.Context) error) error
 	// FirstOver is the index of the first lock whose Err is not nil, or -1. It reads a clock once.
 	FirstOver([]*redlock.Lock) int
 	// Value is the Value of a ctx that carries these locks, as the Context of each does.

@@ -8,14 +8,18 @@ import (
 )
 
 // Do holds the lock on name while fn runs. It waits for the lock as Lock does. The ctx of
-// fn ends when the lock is lost, and when the caller's ctx ends. fn must return then. It has no
-// deadline: after the caller's, its Err is context.Canceled, and context.Cause says why.
+// fn is a child of the caller's: it ends together with that, and has its deadline, error and cause.
+// It also ends when the lock does: its Err is then context.Canceled, and context.Cause says why.
+// fn must return when its ctx ends. The lock is held until it has.
 //
 // Do returns the error of fn. If the lock was lost before fn returned, Do returns the Reason,
 // which matches ErrLost: alone if fn returned nil or only the error of its ctx, and else joined to
 // the error of fn. The result then does not match context.Canceled, so that a loss does not pass
 // for a cancelled request. If Close released the lock, ErrClosed is joined to the error of fn. In
 // both cases another client may have held the lock during the last steps of fn.
+//
+// A release that no majority confirms is logged, and is not an error of Do. To know that a MinHold
+// is in place, call Unlock at the end of fn, and return its error.
 //
 // If the lock was not acquired, fn does not run, and Do returns the error of Lock. Do
 // also releases the lock if fn panics or calls runtime.Goexit.
@@ -60,47 +64,35 @@ func do(ctx context.Context, k *Lock, err error, fn func(ctx context.Context, k 
 	if err != nil {
 		return err
 	}
-	return k.h.l.run(ctx, k, func(ctx context.Context) error { return fn(ctx, k) })
+	return run(ctx, k, []*Lock{k}, func(ctx context.Context) error { return fn(ctx, k) })
 }
 
-// run runs fn under a lock or a set, and then releases that.
-func (l *Locker) run(ctx context.Context, k several.Held, fn func(context.Context) error) (err error) {
-	under, cancel := context.WithCancelCause(k.Context())
-	stop := context.AfterFunc(ctx, func() { cancel(context.Cause(ctx)) })
+// run runs fn under a lock or a set, and then releases that. k consists of locks.
+func run(ctx context.Context, k several.Held, locks []*Lock, fn func(context.Context) error) (err error) {
+	work, stop := newWorkContext(ctx, k.Context(), locks)
 	defer func() {
 		stop()
-		cancel(nil)
 		// The release does not depend on ctx: node timeouts limit it. A release
 		// that was not confirmed is repeated in the background.
 		switch unlock := k.Unlock(context.WithoutCancel(ctx)); {
 		case unlock == ErrLost:
-			err = withLoss(err, k.Reason())
+			err = withLoss(work, err, k.Reason())
 		case errors.Is(unlock, ErrLost):
-			err = withLoss(err, unlock)
+			err = withLoss(work, err, unlock)
 		case errors.Is(unlock, ErrClosed):
 			err = errors.Join(err, unlock)
 		case unlock != nil && !errors.Is(unlock, ErrReleased): // fn may have unlocked it
-			l.cfg.log.WarnContext(ctx, "redlock: release not confirmed", "name", k.Name(), "error", unlock)
+			locks[0].h.l.cfg.log.WarnContext(ctx, "redlock: release not confirmed", "name", k.Name(), "error", unlock)
 		}
 	}()
-	return fn(workContext{under, k})
+	return fn(work)
 }
 
-// workContext checks the clock in Err, as the Context of a lock does.
-type workContext struct {
-	context.Context
-	k several.Held
-}
-
-func (c workContext) Err() error {
-	_ = c.k.Err()
-	return c.Context.Err()
-}
-
-// withLoss is the error of a Do whose lock was lost, if its function has returned err.
-func withLoss(err, reason error) error {
+// withLoss is the error of a Do whose lock was lost, if its function has returned err. work is the
+// ctx of that function.
+func withLoss(work context.Context, err, reason error) error {
 	switch {
-	case err == nil, err == context.Canceled, err == ErrLost: // the last two are Err and Cause of its ctx
+	case err == nil, err == work.Err(), err == context.Canceled, err == ErrLost: // nothing but the end of its ctx
 		return reason
 	case errors.Is(err, context.Canceled): // as a driver returns it, with words of its own
 		err = uncancelled{err}

@@ -115,8 +115,8 @@ func (sets) Unlock(ctx context.Context, locks []*Lock) []error {
 	return errs
 }
 
-func (sets) Run(ctx context.Context, first *Lock, set several.Held, fn func(context.Context) error) error {
-	return first.h.l.run(ctx, set, fn)
+func (sets) Run(ctx context.Context, set several.Held, locks []*Lock, fn func(context.Context) error) error {
+	return run(ctx, set, locks, fn)
 }
 
 func (sets) FirstOver(locks []*Lock) int {

@@ -1,0 +1,107 @@
+package redlock_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/redlock/multilock"
+	. "github.com/quorumlock/redlock/redlock"
+)
+
+// everyDo has a Do of each kind, with a Lease of a TTL. For a set, fn gets its last lock.
+var everyDo = map[string]func(c *client, ctx context.Context, fn under) error{
+	"Do":     func(c *client, ctx context.Context, fn under) error { return c.Do(ctx, "x", fn, Lease(ttl)) },
+	"TryRDo": func(c *client, ctx context.Context, fn under) error { return c.TryRDo(ctx, "x", fn, Lease(ttl)) },
+	"permit": func(c *client, ctx context.Context, fn under) error {
+		return c.Semaphore("x", 2).Do(ctx, fn, Lease(ttl))
+	},
+	"set": func(c *client, ctx context.Context, fn under) error {
+		return multilock.New(c.Locker, "x", "y").Do(ctx, func(ctx context.Context, k *multilock.Lock) error {
+			return fn(ctx, k.Locks()[1])
+		}, Lease(ttl))
+	},
+	"nested": func(c *client, ctx context.Context, fn under) error {
+		return c.Do(ctx, "x", func(ctx context.Context, _ *Lock) error {
+			return c.Do(ctx, "x", fn, Reentrant())
+		}, Lease(ttl))
+	},
+}
+
+// endsAtOnce fails unless ctx and a child of it have ended, for this cause, as soon as end returns.
+func (f *fleet) endsAtOnce(ctx context.Context, end func(), cause error) {
+	f.Helper()
+	child, cancel := context.WithCancel(ctx)
+	defer cancel()
+	f.ok(ctx.Err())
+	end()
+	f.is(child.Err(), canceled)
+	f.is(ctx.Err(), canceled)
+	f.is(context.Cause(ctx), cause)
+}
+
+// The ctx of a Do is a child of the caller's, and also ends in the same step as its lock.
+func TestWorkContext(t *testing.T) {
+	for name, do := range everyDo {
+		modelled(3).run(t, name+"/the caller cancels", func(c *client) {
+			parent, cancel := context.WithCancelCause(background)
+			defer cancel(nil)
+			c.ok(do(c, parent, func(ctx context.Context, k *Lock) error {
+				c.endsAtOnce(ctx, func() { cancel(errOwn) }, errOwn)
+				return k.Err()
+			}))
+		})
+		modelled(3).run(t, name+"/the caller's deadline", func(c *client) {
+			c.is(do(c, c.ending(sec), func(ctx context.Context, k *Lock) error {
+				deadline, _ := ctx.Deadline()
+				c.same("deadline", deadline.Sub(c.began), sec)
+				<-ctx.Done()
+				c.is(context.Cause(ctx), errOwn)
+				c.ok(k.Err())
+				return ctx.Err()
+			}), expired)
+		})
+		modelled(3).run(t, name+"/a loss after that deadline is only a loss", func(c *client) {
+			c.is(do(c, c.ending(sec), func(ctx context.Context, _ *Lock) error {
+				time.Sleep(2 * ttl)
+				return ctx.Err()
+			}), ErrLost)
+		})
+		modelled(3).run(t, name+"/the lock is found lost", func(c *client) {
+			c.is(do(c, background, func(ctx context.Context, k *Lock) error {
+				c.endsAtOnce(ctx, func() {
+					c.suspend(ttl)
+					c.is(k.Err(), ErrLost)
+				}, ErrLost)
+				return nil
+			}), ErrLost)
+		})
+		modelled(3).run(t, name+"/Err reads the clock", func(c *client) {
+			c.is(do(c, background, func(ctx context.Context, _ *Lock) error {
+				c.endsAtOnce(ctx, func() {
+					c.suspend(ttl)
+					c.is(ctx.Err(), canceled)
+				}, ErrLost)
+				return nil
+			}), ErrLost)
+		})
+		modelled(3).run(t, name+"/the function unlocks", func(c *client) {
+			c.ok(do(c, background, func(ctx context.Context, k *Lock) error {
+				c.endsAtOnce(ctx, func() { c.unlock(k) }, ErrReleased)
+				return nil
+			}))
+		})
+	}
+}
+
+// Err also reads the clock for an outer lock, whose Context the caller has given.
+func TestWorkContextInsideAnotherLock(t *testing.T) {
+	modelled(3).play(t, func(c *client) {
+		outer := c.must(c.Lock(background, "y", Lease(sec)))
+		c.ok(c.Do(outer.Context(), "x", func(ctx context.Context, _ *Lock) error {
+			c.suspend(sec)
+			c.is(context.Cause(ctx), ErrLost)
+			return nil
+		}))
+	})
+}
