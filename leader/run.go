@@ -5,12 +5,21 @@ import (
 	"errors"
 	"sync"
 	"time"
+
+	"github.com/quorumlock/redlock/internal/several"
+	"github.com/quorumlock/redlock/redlock"
 )
+
+// core is what redlock does for this package beyond its public API.
+var core = several.Core.(interface {
+	// WorkContext is the context that Do would give to its function: a child of ctx that also ends with the lock.
+	WorkContext(ctx context.Context, k *redlock.Lock) (work context.Context, stop func())
+})
 
 // Callbacks are the functions that Run calls. Each may be nil.
 type Callbacks struct {
-	// OnStartedLeading is called in its own goroutine when the candidate leads. ctx ends
-	// when the lock is lost or resigned, and when the ctx of Run ends. Return soon then,
+	// OnStartedLeading is called in its own goroutine when the candidate leads. ctx is a
+	// child of the ctx of Run, and also ends when the lock is lost or resigned. Return soon then,
 	// since the next leader waits for that. Returning earlier does not end the term;
 	// [Term.Resign] does.
 	OnStartedLeading func(ctx context.Context, term *Term)
@@ -86,9 +95,8 @@ func hint(turn chan<- struct{}) {
 // OnStartedLeading is still running when ctx has ended and the term is over, lead returns
 // ErrStillWorking.
 func (t *Term) lead(ctx context.Context, c Callbacks) error {
-	work, end := context.WithCancelCause(t.Context())
-	defer end(nil)
-	defer context.AfterFunc(ctx, func() { end(context.Cause(ctx)) })()
+	work, stop := core.WorkContext(ctx, t.lock)
+	defer stop()
 	done := make(chan struct{})
 	go func() {
 		defer close(done)

@@ -105,6 +105,21 @@ func TestResign(t *testing.T) {
 	})
 }
 
+// The context of the work ends in the same step as that of Run.
+func TestWorkEndsWithRun(t *testing.T) {
+	bubble(t, func(t *testing.T, fleet *redlocktest.Fleet) {
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		var seen error
+		work := func(ctx context.Context, _ *leader.Term) {
+			cancel()
+			seen = ctx.Err()
+		}
+		is(t, leader.New(newLocker(t, fleet), office, "one").Run(ctx, leader.Callbacks{OnStartedLeading: work}), nil)
+		is(t, seen, context.Canceled)
+	})
+}
+
 // An observer sees each change within a second, and nothing that is not known. It outlasts an outage in which
 // a node answers that it has other settings. It ends with its context, the loop over it, or its Locker.
 func TestObserve(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 )
 
 // sets is what package multilock needs beyond the public API: to take and release several
-// locks at once. Its methods are described there, in the interface core.
+// locks at once. Package leader needs WorkContext. Each describes its methods in the interface core.
 type sets struct{}
 
 func init() { several.Core = sets{} }
@@ -117,6 +117,10 @@ func (sets) Unlock(ctx context.Context, locks []*Lock) []error {
 
 func (sets) Run(ctx context.Context, set several.Held, locks []*Lock, fn func(context.Context) error) error {
 	return run(ctx, set, locks, fn)
+}
+
+func (sets) WorkContext(ctx context.Context, k *Lock) (work context.Context, stop func()) {
+	return newWorkContext(ctx, k.Context(), []*Lock{k})
 }
 
 func (sets) FirstOver(locks []*Lock) int {

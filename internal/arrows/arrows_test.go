@@ -28,7 +28,7 @@ var mayImport = map[string]string{
 	"node":        "quorum go-redis",
 	"redlock":     "node quorum internal go-redis", // New takes clients
 	"multilock":   "redlock internal",
-	"leader":      "redlock go-redis", // the store that FenceRedis writes to
+	"leader":      "redlock internal go-redis", // the store that FenceRedis writes to
 	"gocron":      "redlock",
 	"otel":        "redlock",
 	"prometheus":  "redlock",

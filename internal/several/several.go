@@ -1,11 +1,11 @@
-// Package several connects redlock and multilock. redlock offers multilock a few
+// Package several connects redlock with multilock and leader. redlock offers them a few
 // functions here that it does not export to users.
 package several
 
 import "context"
 
 // Core has these functions as methods. redlock sets it when it is initialised, and imports this
-// package for that. So the interface of Core, which names types of redlock, stands in multilock.
+// package for that. So the interface of Core, which names types of redlock, stands where it is used.
 var Core any
 
 // Held is a lock or a set of locks, as Do runs a function under it.
