@@ -2,6 +2,7 @@ package probe
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/quorumlock/redlock/chaos/history"
@@ -81,6 +82,48 @@ var ways = schedules{
 		time.Sleep(timeout / 20)
 		w.Finish()
 		time.Sleep(timeout)
+		w.leftovers()
+	},
+	// The release misses one node of a bare majority. If Unlock confirms the MinHold all the same, that is recorded as a hold.
+	"MinHold on a minority": func(w *world) {
+		a, b := w.two()
+		r := history.Record{Kind: history.Hold, Client: 1, Name: name, Call: w.Log.Now(), Outcome: history.OK}
+		for _, n := range []int{4, 5} {
+			w.Check(w.db(n).Set(w.Ctx, name, "a rival of that moment", timeout).Err())
+		}
+		k, err := a.locker.TryLock(w.Ctx, name, redlock.MinHold(3*ttl))
+		w.Check(err)
+		r.Return, r.Token = w.Log.Now(), k.Token()
+		a.cut(1)
+		confirmed := k.Unlock(w.Ctx) == nil
+		b.Within(2 * ttl).Gets(plain).Unlock()
+		if confirmed {
+			r.End = w.Log.Now()
+			r.Until = r.End
+			w.Log.Add(r)
+		}
+	},
+	"MinHold of a lost lock": func(w *world) {
+		k, err := w.client().locker.TryLock(w.Ctx, name, redlock.MinHold(3*ttl))
+		w.Check(err)
+		time.Sleep(timeout)
+		w.flush(1, 2, 3)
+		w.Given(errors.Is(k.Unlock(w.Ctx), redlock.ErrLost), "Unlock finds the lock lost")
+		time.Sleep(ttl)
+		w.leftovers()
+	},
+	// What is on the nodes when Unlock returns would stay there if the program exited.
+	"lost and left": func(w *world) {
+		a := w.client()
+		k, err := a.locker.TryLock(w.Ctx, name)
+		w.Check(err)
+		time.Sleep(timeout)
+		w.flush(1, 2, 3)
+		w.Given(errors.Is(k.Extend(w.Ctx), redlock.ErrLost), "Extend finds the lock lost")
+		a.to(func(l *link) { l.there = timeout / 5 })
+		signalled, stop := context.WithCancel(w.Ctx)
+		stop()
+		_ = k.Unlock(signalled) // lost
 		w.leftovers()
 	},
 	// Each node but the third has given one permit of two, and c asks these. (Tokens would have to be agreed on,
