@@ -20,15 +20,20 @@ var ErrDeposed = errors.New("leader: there has been a later leader")
 var errNoToken = errors.New("leader: the token is 0: that of no lock, or of a Locker made WithoutFencing")
 
 // FenceSQL lets a transaction continue only if no later leader has written. Call it first
-// in each transaction, with the token of the term. After ErrDeposed, roll back and stop
-// leading. Each office needs a table of its own, with one row:
+// in each transaction, with the token of the term. After any error, roll back; after
+// ErrDeposed, also stop leading. Each office needs a table of its own, with a row. These
+// statements make it, and may be run again at each start:
 //
-//	CREATE TABLE indexer_term (token BIGINT NOT NULL, writes BIGINT NOT NULL);
-//	INSERT INTO indexer_term VALUES (0, 0);
+//	CREATE TABLE IF NOT EXISTS indexer_term (token BIGINT NOT NULL, writes BIGINT NOT NULL);
+//	INSERT INTO indexer_term SELECT 0, 0 WHERE NOT EXISTS (SELECT * FROM indexer_term);
 //
-// The row stays locked until the transaction ends. So the transactions that use this
+// In a table with several rows the largest token counts, and NULL counts as 0. A table
+// without a row is an error other than ErrDeposed.
+//
+// The rows stay locked until the transaction ends. So the transactions that use this
 // table run one after the other: those of one leader, and also those of an old and a new
-// leader. With pgx, use [FencePgx].
+// leader. Above READ COMMITTED, PostgreSQL fails the one that had to wait with a
+// serialization error: run it again. With pgx, use [FencePgx].
 func FenceSQL(ctx context.Context, tx *sql.Tx, table string, token uint64) error {
 	return fenceTable(table, token, func(update string) (int64, error) {
 		res, err := tx.ExecContext(ctx, update)
@@ -70,25 +75,43 @@ func fenceTable(table string, token uint64, exec func(string) (int64, error), sc
 	if !identifier.MatchString(table) {
 		return fmt.Errorf("leader: %q is not the name of a table", table)
 	}
-	// The numbers are in the text of the query, since each database has its own syntax
+	failed := func(err error) error { return fmt.Errorf("leader: fence %s: %w", table, err) }
+
+	// The token is in the text of the statements, since each database has its own syntax
 	// for arguments. The column writes makes every update change the row: MySQL does not
 	// count a row that stays the same.
 	number := strconv.FormatUint(token, 10)
-	changed, err := exec("UPDATE " + table + " SET token = " + number + ", writes = writes + 1 WHERE token <= " + number)
+	update := "UPDATE " + table + " SET writes = coalesce(writes, 0) + 1"
+
+	claimed, err := exec(update + ", token = " + number + " WHERE token <= " + number + " OR token IS NULL")
 	if err != nil {
-		return fmt.Errorf("leader: fence %s: %w", table, err)
+		return failed(err)
 	}
-	if changed == 1 {
-		return nil
+	if claimed == 0 {
+		var rows int
+		err := scan("SELECT count(*) FROM "+table, &rows)
+		if err != nil {
+			return failed(err)
+		}
+		if rows == 0 {
+			return failed(fmt.Errorf("the table has no row: add one with INSERT INTO %s (token, writes) VALUES (0, 0)", table))
+		}
+		return ErrDeposed
 	}
-	var rows int
-	if err := scan("SELECT count(*) FROM "+table, &rows); err != nil {
-		return fmt.Errorf("leader: fence %s: %w", table, err)
+
+	// A claimed row does not prove that there is no later leader: the row may have been
+	// inserted after that leader wrote its token to the others. MySQL allows no subquery
+	// on the table of an UPDATE, so a second statement looks for such a token. It is an
+	// UPDATE too, because in MySQL a SELECT may read an old snapshot, and SQLite has no
+	// SELECT FOR UPDATE.
+	later, err := exec(update + " WHERE token > " + number)
+	if err != nil {
+		return failed(err)
 	}
-	if rows != 1 {
-		return fmt.Errorf("leader: fence %s: it has %d rows, and must have one", table, rows)
+	if later > 0 {
+		return ErrDeposed
 	}
-	return ErrDeposed
+	return nil
 }
 
 var identifier = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_.]*$`)

@@ -37,7 +37,7 @@ func play(ctx context.Context, s *stage.Stage) error {
 	if flag.NArg() > 0 {
 		return fmt.Errorf("unexpected argument %q", flag.Arg(0))
 	}
-	if _, err := s.DB.Exec(`CREATE TABLE charges (key INTEGER PRIMARY KEY); INSERT INTO voucher VALUES ($1, 0)`, *stock); err != nil {
+	if _, err := s.DB.Exec(`CREATE TABLE charges (key INTEGER PRIMARY KEY); INSERT INTO voucher VALUES (1, $1, 0)`, *stock); err != nil {
 		return err
 	}
 	hire := func(h *stage.Host) *seller {
@@ -82,7 +82,7 @@ func play(ctx context.Context, s *stage.Stage) error {
 	rush.Wait()
 
 	var orders, customers, charges, left int
-	err := s.DB.QueryRow(`SELECT count(*), count(DISTINCT customer), (SELECT count(*) FROM charges), (SELECT stock FROM voucher) FROM orders`).
+	err := s.DB.QueryRow(`SELECT count(*), count(DISTINCT customer), (SELECT count(*) FROM charges), (SELECT stock FROM voucher WHERE id = 1) FROM orders`).
 		Scan(&orders, &customers, &charges, &left)
 	fmt.Printf("=> %d vouchers, %d orders of %d customers, %d charges, %d left\n", *stock, orders, customers, charges, left)
 	if orders != *stock || customers != orders || charges != orders || left != 0 {

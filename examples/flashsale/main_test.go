@@ -20,7 +20,7 @@ func TestSale(t *testing.T) {
 
 // A seller that does not notice the loss of its lock is refused as soon as a later one has looked.
 func TestStaleSeller(t *testing.T) {
-	err := stage.Run(schema+"; INSERT INTO voucher VALUES (2, 0)", func(ctx context.Context, s *stage.Stage) error {
+	err := stage.Run(schema+"; INSERT INTO voucher VALUES (1, 2, 0)", func(ctx context.Context, s *stage.Stage) error {
 		late := &seller{db: s.DB}
 		late.approve = func(context.Context, int) error {
 			_, err := late.write(ctx, 1, 1, 7)
@@ -31,5 +31,21 @@ func TestStaleSeller(t *testing.T) {
 	})
 	if !errors.Is(err, errStale) {
 		t.Error(err)
+	}
+}
+
+// The row of another voucher, which no later seller has marked, does not let a stale seller through.
+func TestStaleSellerBesideAnotherRow(t *testing.T) {
+	err := stage.Run(schema+"; INSERT INTO voucher VALUES (1, 2, 8), (2, 2, 0)", func(ctx context.Context, s *stage.Stage) error {
+		stale := &seller{db: s.DB, approve: func(context.Context, int) error { return errors.New("the look was not refused") }}
+		_, err := stale.order(ctx, 1, 7)
+		if !errors.Is(err, errStale) {
+			return err
+		}
+		_, err = stale.write(ctx, 1, 1, 7)
+		return err
+	})
+	if !errors.Is(err, errStale) {
+		t.Errorf("got %v, want %v", err, errStale)
 	}
 }

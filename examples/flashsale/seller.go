@@ -12,8 +12,11 @@ import (
 // is neither UNIQUE (customer) nor CHECK (stock >= 0). In a shop of yours, put them in. If a
 // sale is one transaction and no more, they are all that you need. The lock is for what lies
 // between the look and the write and in no database of yours: a partner that is asked.
+//
+// Each statement names the voucher by its key. Otherwise a second row, with a smaller
+// token, would let a stale seller through.
 const schema = `
-	CREATE TABLE voucher (stock INTEGER NOT NULL, token BIGINT NOT NULL);
+	CREATE TABLE voucher (id INTEGER PRIMARY KEY, stock INTEGER NOT NULL, token BIGINT NOT NULL);
 	CREATE TABLE orders (id INTEGER PRIMARY KEY, customer INTEGER NOT NULL)`
 
 var (
@@ -61,7 +64,7 @@ func (s *seller) lockAndOrder(ctx context.Context, customer int) (order int64, e
 // that from the look on a seller who was suspended for longer than its lock lived is refused.
 func (s *seller) order(ctx context.Context, customer int, token uint64) (order int64, err error) {
 	var stock int
-	err = s.db.QueryRowContext(ctx, `UPDATE voucher SET token = $1 WHERE token <= $1 RETURNING stock`, token).Scan(&stock)
+	err = s.db.QueryRowContext(ctx, `UPDATE voucher SET token = $1 WHERE id = 1 AND token <= $1 RETURNING stock`, token).Scan(&stock)
 	if err != nil {
 		return 0, fenced(err)
 	}
@@ -85,7 +88,7 @@ func (s *seller) write(ctx context.Context, customer, stock int, token uint64) (
 		return 0, err
 	}
 	defer tx.Rollback() // nothing after Commit
-	err = tx.QueryRowContext(ctx, `UPDATE voucher SET stock = $1 WHERE token <= $2 RETURNING stock`, stock, token).Scan(&stock)
+	err = tx.QueryRowContext(ctx, `UPDATE voucher SET stock = $1 WHERE id = 1 AND token <= $2 RETURNING stock`, stock, token).Scan(&stock)
 	if err != nil {
 		return 0, fenced(err)
 	}

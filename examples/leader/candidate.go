@@ -9,10 +9,11 @@ import (
 	"github.com/quorumlock/redlock/leader"
 )
 
+// schema may be run again at each start.
 const schema = `
-	CREATE TABLE journal (n INTEGER PRIMARY KEY, term BIGINT NOT NULL);
-	CREATE TABLE fence (token BIGINT NOT NULL, writes BIGINT NOT NULL);
-	INSERT INTO fence VALUES (0, 0)`
+	CREATE TABLE IF NOT EXISTS journal (n INTEGER PRIMARY KEY, term BIGINT NOT NULL);
+	CREATE TABLE IF NOT EXISTS fence (token BIGINT NOT NULL, writes BIGINT NOT NULL);
+	INSERT INTO fence SELECT 0, 0 WHERE NOT EXISTS (SELECT * FROM fence)`
 
 // rest is how long a candidate stays out after its term. Without it, work that fails
 // everywhere, as when the store is down, makes hundreds of terms a second.
