@@ -3,14 +3,10 @@ package leader
 import (
 	"context"
 	"database/sql"
-	_ "embed"
 	"errors"
 	"fmt"
 	"regexp"
 	"strconv"
-	"strings"
-
-	"github.com/redis/go-redis/v9"
 )
 
 // ErrDeposed: the store has seen the token of a later term. Nothing was written.
@@ -115,32 +111,3 @@ func fenceTable(table string, token uint64, exec func(string) (int64, error), sc
 }
 
 var identifier = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_.]*$`)
-
-//go:embed fence.lua
-var fenceLua string
-
-var fence = redis.NewScript(fenceLua)
-
-// FenceRedis executes a command, unless a later leader has executed one with the same
-// key. The key stores the largest token. Comparison and command are one step. In a
-// Cluster, key and the keys of the command need a common hash tag.
-//
-//	err := leader.FenceRedis(ctx, client, "indexer:term", term.Token(), "SET", "indexer:at", 42).Err()
-//
-// ErrDeposed: a later leader has used the key, and the command was not executed. The
-// command must have fewer than 8,000 words, which is the limit of a script.
-func FenceRedis(ctx context.Context, client redis.Scripter, key string, token uint64, command ...any) *redis.Cmd {
-	if token == 0 {
-		refused := redis.NewCmd(ctx)
-		refused.SetErr(errNoToken)
-		return refused
-	}
-	// As text: the client may format a number in a way that the script does not read.
-	done := fence.Run(ctx, client, []string{key}, append([]any{strconv.FormatUint(token, 10)}, command...)...)
-	if redis.HasErrorPrefix(done.Err(), "DEPOSED") {
-		done.SetErr(ErrDeposed)
-	} else if err := done.Err(); err != nil && strings.Contains(err.Error(), "too many results to unpack") {
-		done.SetErr(fmt.Errorf("leader: the command has %d words, and was not executed: a script can pass on fewer than 8,000", len(command)))
-	}
-	return done
-}
