@@ -2,7 +2,7 @@ package redlockgocron
 
 import (
 	"context"
-	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorumlock/redlock/redlock"
@@ -18,8 +18,14 @@ type Elector struct {
 	locks *redlock.Locker
 	name  string
 
-	mu   sync.Mutex
-	term *redlock.Lock // the last one; nil before the first
+	term     atomic.Pointer[redlock.Lock] // the last one; nil before the first
+	attempts atomic.Uint64                // how many have begun
+
+	// turn is a mutex that a context can give up on. It is held for one attempt or for Resign,
+	// and guards the fields below.
+	turn          chan struct{}
+	failure       outcome // that of the last attempt that failed
+	failedAttempt uint64  // the number of that attempt
 }
 
 // NewElector makes an Elector. The name is that of a lock, and the same on all hosts;
@@ -28,31 +34,60 @@ func NewElector(locks *redlock.Locker, name string) (*Elector, error) {
 	if err := prepare(locks, name); err != nil {
 		return nil, err
 	}
-	return &Elector{locks: locks, name: name}, nil
+	return &Elector{locks: locks, name: name, turn: make(chan struct{}, 1)}, nil
 }
 
 // IsLeader is called by gocron when a job is due: nil says that it runs here.
 // redlock.ErrHeld says that another host leads, and redlock.ErrNoQuorum, after a second
 // of attempts, that perhaps none does. gocron skips the run and drops the error without
-// calling gocron.AfterLockError: to hear of it, wrap this method.
+// calling gocron.AfterLockError: to hear of it, wrap this method. Jobs that are due together
+// share their attempts, so the last is answered as soon as the first.
 func (e *Elector) IsLeader(ctx context.Context) error {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if e.term.Err() == nil {
+	if e.leads() {
 		return nil
 	}
-	k, err := take(ctx, e.locks, time.Second, e.name)
-	if err == nil {
-		e.term = k
-	}
+	_, err := retry(ctx, time.Second, func() outcome { return e.campaign(ctx) })
 	return err
+}
+
+func (e *Elector) leads() bool { return e.term.Load().Err() == nil }
+
+// campaign makes one attempt to lead. The jobs of a host take turns, or one would be refused
+// because another has just won. A job that has waited for its turn adopts the failure of an
+// attempt that began meanwhile, so it waits for two attempts at most. An earlier attempt does
+// not count, since the leader may have resigned after it.
+func (e *Elector) campaign(ctx context.Context) outcome {
+	earlier := e.attempts.Load()
+	select {
+	case e.turn <- struct{}{}:
+	case <-ctx.Done():
+		return outcome{err: ctx.Err(), final: true}
+	}
+	defer func() { <-e.turn }()
+
+	if e.leads() {
+		return outcome{final: true}
+	}
+	if e.failedAttempt > earlier {
+		return e.failure
+	}
+	number := e.attempts.Add(1)
+	result := attempt(ctx, e.locks, e.name)
+	switch {
+	case result.err == nil:
+		e.term.Store(result.lock)
+	case ctx.Err() == nil: // The end of one job's context is no answer for the others.
+		e.failure = result
+		e.failedAttempt = number
+	}
+	return result
 }
 
 // Resign lets another host lead. Call it when the scheduler was shut down; closing
 // the redlock.Locker does the same. The errors are those of redlock.Lock.Unlock:
 // redlock.ErrNotHeld if this host has never led.
 func (e *Elector) Resign(ctx context.Context) error {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	return e.term.Unlock(ctx)
+	e.turn <- struct{}{} // An attempt that is under way may still win.
+	defer func() { <-e.turn }()
+	return e.term.Load().Unlock(ctx)
 }

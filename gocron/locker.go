@@ -63,7 +63,8 @@ func NewLocker(locks *redlock.Locker, hold time.Duration) (*Locker, error) {
 //
 // After an error gocron skips the run and calls the job's gocron.AfterLockError.
 // redlock.ErrHeld is normal: another host has the run. With redlock.ErrNoQuorum
-// perhaps none has; Lock has tried for half of hold, or of the MaxTTL if that is less.
+// perhaps none has; Lock has tried for half of hold, or of the MaxTTL if that is less,
+// for each of the two names.
 func (l *Locker) Lock(ctx context.Context, name string) (gocron.Lock, error) {
 	// A host that still asked when hold is over would begin the run once more.
 	patience := min(l.hold, l.locks.MaxTTL()) / 2

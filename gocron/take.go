@@ -10,29 +10,47 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// take makes attempts until it is known who has the name, or patience is over. gocron
+// outcome is the result of one attempt to take a name.
+type outcome struct {
+	lock  *redlock.Lock
+	err   error
+	final bool // Another attempt would not help: somebody has the name, or the settings are wrong.
+}
+
+// attempt tries once to take a name.
+func attempt(ctx context.Context, locks *redlock.Locker, name string) outcome {
+	lock, err := locks.TryLock(ctx, name, host())
+	if errors.Is(err, redlock.ErrHeld) {
+		status, _ := locks.Inspect(ctx, name)
+		return outcome{err: err, final: status.Held}
+	}
+	return outcome{lock: lock, err: err, final: !errors.Is(err, redlock.ErrNoQuorum)}
+}
+
+// retry makes attempts until it is known who has the name, or patience is over. gocron
 // asks once for each run, and where no host got an answer, the job would run nowhere:
 //
 //   - Where several hosts ask in one moment, each may get the votes of some nodes and
 //     none a majority. Then all are refused.
 //   - A node that restarted while nobody wanted a lock needs a request to be back.
-func take(ctx context.Context, locks *redlock.Locker, patience time.Duration, name string) (*redlock.Lock, error) {
-	for began := time.Now(); ; {
-		k, err := locks.TryLock(ctx, name, host())
-		known := !errors.Is(err, redlock.ErrNoQuorum) // ErrConfig, or that it is ours
-		if errors.Is(err, redlock.ErrHeld) {
-			s, _ := locks.Inspect(ctx, name)
-			known = s.Held
-		}
-		if known || time.Since(began) >= patience {
-			return k, err
+func retry(ctx context.Context, patience time.Duration, try func() outcome) (*redlock.Lock, error) {
+	began := time.Now()
+	for {
+		last := try()
+		if last.final || time.Since(began) >= patience {
+			return last.lock, last.err
 		}
 		select {
 		case <-time.After(rand.N(50 * time.Millisecond)):
 		case <-ctx.Done():
-			return nil, err
+			return nil, last.err
 		}
 	}
+}
+
+// take tries to take a name until it is known who has it, or patience is over.
+func take(ctx context.Context, locks *redlock.Locker, patience time.Duration, name string) (*redlock.Lock, error) {
+	return retry(ctx, patience, func() outcome { return attempt(ctx, locks, name) })
 }
 
 // prepare takes a lock beside name once: to hear of a name and of options that cannot
