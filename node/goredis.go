@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"reflect"
 	"strings"
 	"sync"
 	"time"
@@ -337,7 +336,7 @@ type borrowed struct {
 
 func (b *borrowed) Target() Target {
 	t := Target{Name: numbered(fmt.Sprintf("%T", b.UniversalClient), b.number)}
-	switch c := embedded(b.UniversalClient).(type) {
+	switch c := Unwrap(b.UniversalClient).(type) {
 	case *redis.ClusterClient:
 		t = Target{Name: "cluster " + strings.Join(c.Options().Addrs, ","), Cluster: true}
 	case interface{ Options() *redis.Options }:
@@ -347,27 +346,6 @@ func (b *borrowed) Target() Target {
 	}
 	t.Deaf, t.Pooled = true, true
 	return t
-}
-
-// embedded returns the client that a wrapper has embedded, whatever its depth. A client
-// that is no such wrapper is returned itself.
-func embedded(client redis.UniversalClient) redis.UniversalClient {
-	switch client.(type) {
-	case *redis.Client, *redis.ClusterClient, *redis.Ring:
-		return client
-	}
-	wrapper := reflect.Indirect(reflect.ValueOf(client))
-	if wrapper.Kind() != reflect.Struct {
-		return client
-	}
-	for field, value := range wrapper.Fields() {
-		if field.Anonymous && value.CanInterface() && !value.IsZero() {
-			if inner, ok := value.Interface().(redis.UniversalClient); ok {
-				return embedded(inner)
-			}
-		}
-	}
-	return client
 }
 
 func (b *borrowed) Connect() Conn { return borrowedConn{b.UniversalClient} }

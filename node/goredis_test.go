@@ -143,7 +143,7 @@ func TestName(t *testing.T) {
 		defer c.client.Close()
 		r := New(c.client, c.opts)
 		want(t, "name", r.Addr(), c.name)
-		want(t, "is checked as one behind Sentinel", r.Target().Failover, embedded(c.client) == redis.UniversalClient(sentinel))
+		want(t, "is checked as one behind Sentinel", r.Target().Failover, Unwrap(c.client) == redis.UniversalClient(sentinel))
 		r.Close()
 	}
 }
