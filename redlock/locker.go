@@ -49,9 +49,11 @@ type Locker struct {
 	bars     sync.Map              // by node: what barred found last
 }
 
-// New makes a Locker from clients, each connected to one independent master. It accepts
-// any go-redis client (with Sentinel, TLS, hooks …) except a Ring, which spreads keys
-// over servers.
+// New makes a Locker from clients, each connected to one independent master. It accepts a
+// redis.Client (with Sentinel, TLS, hooks …), and a ClusterClient if WithoutRestartGuard and
+// WithoutFencing are given. It refuses a Ring and a MultiDBClient (ErrConfig), which move
+// names to another server by themselves. An AutoPipeliner, or a struct of yours around a
+// client, counts as the client in it: see [node.Unwrap].
 //
 // The clients stay the caller's: the Locker does not change them, and Close leaves them
 // open. The Locker does not use their pools. It makes its own connection to each node,
@@ -76,15 +78,9 @@ func New(clients []redis.UniversalClient, opts ...Option) (*Locker, error) {
 	}
 	faults = append(faults, cfg.checkNames(len(clients))...)
 	for i, client := range clients {
-		_, ring := client.(*redis.Ring)
-		_, cluster := client.(*redis.ClusterClient)
-		switch {
-		case isNil(client):
-			faults = append(faults, fmt.Errorf("node %d: the client is nil", i+1))
-		case cluster && (cfg.guard || cfg.fencing):
-			faults = append(faults, fmt.Errorf("node %d: a Cluster client needs WithoutRestartGuard and WithoutFencing: names, epoch and counters are not on one server there", i+1))
-		case ring:
-			faults = append(faults, fmt.Errorf("node %d: a Ring spreads names over servers and moves them when one fails: give one client per master", i+1))
+		err := cfg.checkClient(client)
+		if err != nil {
+			faults = append(faults, fmt.Errorf("node %d: %w", i+1, err))
 		}
 	}
 	if err := configError(faults); err != nil {

@@ -1,0 +1,45 @@
+package redlock
+
+import (
+	"errors"
+	"fmt"
+	"reflect"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/node"
+)
+
+// checkClient returns an error if a go-redis client cannot be one node. All programs must
+// reach the same master through it. A client that picks among independent servers by itself
+// breaks that: two programs pick differently, and both are granted the same lock.
+func (c *config) checkClient(client redis.UniversalClient) error {
+	inner := node.Unwrap(client)
+	if isNil(inner) {
+		return errors.New("the client is nil")
+	}
+	switch inner.(type) {
+	case *redis.Client:
+		return nil // If it leads to a replica, as with ReplicaOnly, the node finds that out.
+	case *redis.ClusterClient:
+		if c.guard || c.fencing {
+			return errors.New("a Cluster client needs WithoutRestartGuard and WithoutFencing: names, epoch and counters are not on one server there " +
+				"(for a master behind Sentinel, use redis.NewFailoverClient, without RouteByLatency and RouteRandomly)")
+		}
+		return nil
+	case *redis.Ring:
+		return errors.New("a Ring spreads names over servers and moves them when one fails: give one client per master")
+	case *redis.MultiDBClient:
+		return errors.New("a MultiDBClient moves to another server when one fails, and the locks do not move with it: give one client per master")
+	}
+	// A program may be built with a later go-redis, which may have more types.
+	if declaredByGoRedis(inner) {
+		return fmt.Errorf("it is not known whether a %T stays with one master: give one redis.Client per master", inner)
+	}
+	return nil
+}
+
+func declaredByGoRedis(client redis.UniversalClient) bool {
+	declared := reflect.Indirect(reflect.ValueOf(client)).Type()
+	return declared.PkgPath() == reflect.TypeFor[redis.Options]().PkgPath()
+}
