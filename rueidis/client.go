@@ -27,7 +27,8 @@ import (
 )
 
 // New makes a Locker of masters that are reached with rueidis. Of each option it uses
-// what leads to the server and logs in there: the connections are the Locker's own.
+// what leads to the server and logs in there: the connections are the Locker's own, and
+// lead only to the master. So Standalone and SendToReplicas are ignored.
 func New(masters []rueidis.ClientOption, opts ...redlock.Option) (*redlock.Locker, error) {
 	clients := make([]node.Client, len(masters))
 	for i, o := range masters {
@@ -49,6 +50,9 @@ func newClient(o rueidis.ClientOption) *client {
 		target.Name = "sentinel " + o.Sentinel.MasterSet
 	}
 	o.ForceSingleClient = !target.Failover
+	// These would send requests to other servers than the one that the node has checked.
+	o.Standalone = rueidis.StandaloneOption{}
+	o.SendToReplicas = nil
 	o.DisableRetry = true // what is sent again may overtake the release of what it takes
 	o.DisableCache, o.AlwaysRESP2 = true, true
 	o.ClientSetInfo = rueidis.DisableClientSetInfo // it needs a permission that few give

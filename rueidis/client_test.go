@@ -96,3 +96,26 @@ func TestFromClients(t *testing.T) {
 		t.Errorf("a silent server was waited for: %v", err)
 	}
 }
+
+// The Locker speaks only to the master, whatever other servers the program's option leads to.
+func TestOptionsForReplicasAreIgnored(t *testing.T) {
+	redlocktest.RequireServer(t)
+	fleet := redlocktest.New(t, 2, redlocktest.Processes())
+	for name, standalone := range map[string]rueidis.StandaloneOption{
+		"ReplicaAddress": {ReplicaAddress: []string{fleet.Node(1).Addr()}},
+		"EnableRedirect": {EnableRedirect: true},
+	} {
+		o := option(nil, fleet.Node(0).Addr())
+		o.Standalone = standalone
+		o.SendToReplicas = func(rueidis.Completed) bool { return true }
+		locker, err := New([]rueidis.ClientOption{o}, redlock.WithoutRestartGuard(), redlock.WithNodeTimeout(2*time.Second))
+		if err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		_, err = locker.TryLock(t.Context(), name)
+		if err != nil || fleet.Node(0).Client().Exists(t.Context(), name).Val() != 1 {
+			t.Errorf("%s: the master does not have the lock: %v", name, err)
+		}
+		locker.Close()
+	}
+}
