@@ -10,7 +10,7 @@ test: ## all tests; those on real servers need redis-server
 race: ## all tests with the race detector
 	go test -race -timeout 30m ./...
 
-lint: ## gofmt, go vet, staticcheck
+lint: ## gofmt, go vet and staticcheck on all modules
 	@.ci/run lint
 
 fuzz: ## every fuzz target for a minute
