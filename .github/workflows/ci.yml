@@ -90,7 +90,7 @@ jobs:
           go-version-file: go.mod
       - run: bash .ci/run fuzz 1m
 
-  # Against the last version; there is nothing to compare with before the first.
+  # Against the released commits and the last tag.
   api:
     runs-on: ubuntu-latest
     timeout-minutes: 15
