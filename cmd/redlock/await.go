@@ -7,6 +7,7 @@ import (
 	"io"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorumlock/redlock/chaos/workload"
@@ -22,23 +23,32 @@ const (
 type await struct {
 	out io.Writer // io.Discard: nobody wants to know
 	mu  sync.Mutex
-	why error // what the first round came to; once there is a lock, its last renewal
+	why error // what the first round came to
+
+	// Renewals do not take mu, which is held while a line is written to an output that may block.
+	renewal atomic.Pointer[error] // what the last one came to
+	renewed chan struct{}         // is ready after each
 }
 
 // heard is the observer of the Locker.
 func (w *await) heard(_ context.Context, e redlock.Event) {
-	if e.Kind == redlock.WaitStarted || e.Kind == redlock.RenewEnded {
+	switch e.Kind {
+	case redlock.WaitStarted:
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		w.why = e.Err
+	case redlock.RenewEnded:
+		w.renewal.Store(&e.Err)
+		offer(w.renewed, struct{}{})
 	}
 }
 
-// last is what it has heard last.
-func (w *await) last() error {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.why
+// renewalError is why the last renewal failed, or nil.
+func (w *await) renewalError() error {
+	if err := w.renewal.Load(); err != nil {
+		return *err
+	}
+	return nil
 }
 
 // begin looks from time to time. Once the function that it returns was called,

@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
 	"os/exec"
 	"os/signal"
-	"runtime"
 	"slices"
 	"strings"
 	"syscall"
@@ -68,12 +68,15 @@ func (c *execCmd) Validate() error {
 func (c *execCmd) run(a app) int {
 	cmd := exec.Command(c.Command[0], c.Command[1:]...)
 	if cmd.Err != nil {
-		return a.notStarted(c.Command[0], cmd.Err) // and nobody had to wait for a lock
+		return a.notStarted(c, startFailure(cmd.Err)) // and nobody had to wait for a lock
 	}
 	signals := make(chan os.Signal, 16)
 	listen(signals)
 	defer signal.Stop(signals)
-	news := &await{out: when(c.Verbose || attended(a.stderr) && !c.Quiet, a.stderr, io.Discard)}
+	news := &await{
+		out:     when(c.Verbose || attended(a.stderr) && !c.Quiet, a.stderr, io.Discard),
+		renewed: make(chan struct{}, 1),
+	}
 	l, err := c.open(append(c.options(), redlock.WithObserver(news.heard))...)
 	if err != nil {
 		return a.notHeld(c, nil, err)
@@ -86,26 +89,53 @@ func (c *execCmd) run(a app) int {
 	until := time.Now().Add(c.MinHold)
 	switch {
 	case ended != nil:
-		return 128 + int(ended.(syscall.Signal))
+		return signalStatus(ended.(syscall.Signal))
 	case err != nil:
 		return a.notHeld(c, l, err)
 	}
-	j := &job{cmd: cmd, held: held, grace: *cmp.Or(c.Grace, new(c.TTL/5)), renewal: news.last, stderr: a.stderr}
-	cmd.Env = append(os.Environ(), held.environment()...)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
-	runtime.LockOSThread() // the kernel kills the child when the thread that started it ends
-	if err := j.start(signals); err != nil {
-		_ = held.unlock()
-		return a.notStarted(c.Command[0], err)
-	}
-	lost := j.run(signals)
-	if lost == nil && !j.stopped && time.Now().Before(until) {
+	j := &job{spec: c.jobSpec(cmd, held), held: held, renewed: news.renewed}
+	outcome := j.run(signals, a.stderr)
+	lost := lossOf(held, outcome, news.renewalError())
+	if outcome.Started && lost == nil && !outcome.StopRequested && time.Now().Before(until) {
 		if err := c.stay(l, held, until, signals, news); err != nil {
-			return a.refuse(j.status(), "%v; the command had ended with status %d, and others may run before the time of --min-hold is over",
-				err, j.status())
+			<-j.printed
+			return a.refuse(outcome.Status, "%v; the command had ended with status %d, and others may run before the time of --min-hold is over",
+				err, outcome.Status)
 		}
 	}
-	return a.over(j, lost)
+	released := held.unlock() // It comes first, since standard error may block.
+	<-j.printed
+	return a.conclude(c, outcome, lost, released)
+}
+
+// jobSpec describes the job for its supervisor, but for what is known only at its start.
+func (c *execCmd) jobSpec(cmd *exec.Cmd, held locks) jobSpec {
+	grace := *cmp.Or(c.Grace, new(c.TTL/5))
+	return jobSpec{
+		Path:       cmd.Path,
+		Args:       cmd.Args,
+		Env:        append(os.Environ(), held.environment()...),
+		Holder:     os.Getpid(),
+		Grace:      grace,
+		KillMargin: max(grace/10, c.TTL/50), // Killing takes time, also with --grace 0.
+	}
+}
+
+var (
+	errExpiring   = errors.New("redlock: lock lost: too few nodes have renewed it, and its time is almost up")
+	errNotRenewed = errors.New("redlock: lock lost: it was not renewed in time, as when redlock is stopped or the nodes are slow")
+)
+
+// lossOf says why a job that has ended could not rely on its locks, or is nil. renewal is the
+// result of the last one.
+func lossOf(held locks, outcome jobOutcome, renewal error) error {
+	if lost := held.lost(); lost != nil || !outcome.Expired {
+		return lost
+	}
+	if renewal == nil {
+		return about(held.names(), errNotRenewed)
+	}
+	return fmt.Errorf("%w: %s", about([]string{held.next().Name()}, errExpiring), bare(renewal))
 }
 
 // notHeld says why there is no lock, and who has it.
@@ -121,26 +151,38 @@ func (a app) notHeld(c *execCmd, l *redlock.Locker, err error) int {
 	return a.refuse(status, "%v%s", err, when(who == "", "", ": "+who))
 }
 
-// over releases the locks of a command that has ended, and returns the exit status.
-func (a app) over(j *job, lost error) int {
-	switch err := j.held.unlock(); {
+// conclude says what went wrong with a job or with the release of its locks, and returns the exit status.
+func (a app) conclude(c *execCmd, outcome jobOutcome, lost, released error) int {
+	switch {
+	case outcome.StartError != "":
+		return a.notStarted(c, outcome)
+	case !outcome.Started:
+		return a.refuse(exitLost, "%v; the command was not started", lost)
 	case lost != nil:
-		return a.refuse(exitLost, "%v; the command ended with status %d", lost, j.status())
-	case errors.Is(err, redlock.ErrLost): // nobody had noticed
-		return a.refuse(exitLost, "%v; the command had ended with status %d before this was noticed", err, j.status())
-	case err != nil:
-		return a.refuse(j.status(), "%v; it is released when its time is up", err)
+		return a.refuse(exitLost, "%v; the command ended with status %d", lost, outcome.Status)
+	case errors.Is(released, redlock.ErrLost): // nobody had noticed
+		return a.refuse(exitLost, "%v; the command had ended with status %d before this was noticed", released, outcome.Status)
+	case released != nil:
+		return a.refuse(outcome.Status, "%v; it is released when its time is up", released)
 	}
-	return j.status()
+	return outcome.Status
 }
 
-func (a app) notStarted(name string, err error) int {
+func (a app) notStarted(c *execCmd, outcome jobOutcome) int {
+	return a.refuse(outcome.Status, "redlock: %s: %s", c.Command[0], outcome.StartError)
+}
+
+// startFailure is the outcome of a command that could not be started.
+func startFailure(err error) jobOutcome {
 	status := when(errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist), exitNotFound, exitCannotRun)
 	if errors.As(err, new(*fs.PathError)) || errors.As(err, new(*exec.Error)) { // they repeat the name
 		err = errors.Unwrap(err)
 	}
-	return a.refuse(status, "redlock: %s: %v", name, err)
+	return jobOutcome{Status: status, StartError: err.Error()}
 }
+
+// signalStatus is the exit status that shells show for a process that a signal has ended.
+func signalStatus(n syscall.Signal) int { return 128 + int(n) }
 
 // stay sees to the --min-hold of a command that has ended: a host whose clock is behind has yet to
 // ask for the locks. A process that only waits holds up a script, and cron's mail. So it renews them

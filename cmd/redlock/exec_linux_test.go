@@ -15,7 +15,7 @@ import (
 
 func TestLinux(t *testing.T) { playAll(t, "testdata/linux", (*script).linux) }
 
-// linux does the commands of a script that are about terminals, and about the guard.
+// linux does the commands of a script that are about terminals, and about the supervisor.
 func (s *script) linux(words []string) (status int, stdout, stderr string) {
 	switch verb, args := words[0], words[1:]; verb {
 	case "terminal":
@@ -34,10 +34,13 @@ func (s *script) linux(words []string) (status int, stdout, stderr string) {
 		threads, _ := filepath.Glob(s.expand("/proc/$pid/task/*/children"))
 		for _, thread := range threads {
 			for pid := range strings.FieldsSeq(read(thread)) {
-				if read("/proc/"+pid+"/comm") == guardName+"\n" {
+				if read("/proc/"+pid+"/comm") == "job-"+args[0]+"\n" {
 					s.vars[args[0]] = pid
 				}
 			}
+		}
+		if s.vars[args[0]] == "" {
+			s.t.Fatal("redlock has no " + args[0])
 		}
 	case "jolt":
 		for i := range 4000 {
@@ -83,34 +86,20 @@ func (s *script) terminal(words []string) {
 	s.begun(k)
 }
 
-// TestGuardForgets a signal that came before the job began.
-func TestGuardForgets(t *testing.T) {
+// The alarm rings by the boot clock, although Go's timer is far from due, as after a suspension.
+func TestAlarmFollowsTheBootClock(t *testing.T) {
 	t.Parallel()
-	g := newGuard(true)
-	defer func() { _ = g.cmd.Wait() }()
-	defer g.ask.Close()
-	must(t, g.cmd.Process.Signal(syscall.SIGTERM))
-	time.Sleep(2 * together)
-	_, _ = fmt.Fprintln(g.ask, 0)
-	before := g.heard(syscall.SIGTERM)
-	must(t, g.cmd.Process.Signal(syscall.SIGTERM))
-	if after := g.heard(syscall.SIGTERM); before || !after {
-		t.Errorf("heard before the job began: %v, after: %v", before, after)
-	}
-}
-
-// TestMembersWithoutProc: what runs in the group of the job is found all the same.
-func TestMembersWithoutProc(t *testing.T) {
-	defer func(was string) { proc = was }(proc)
-	proc = t.TempDir()
-	j := &job{cmd: exec.Command("sleep", "1000"), own: true, ended: make(chan struct{})}
-	j.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	start(t, j.cmd)
-	close(j.ended) // the command was another
-	running := j.members()
-	must(t, j.cmd.Process.Kill())
-	_ = j.cmd.Wait()
-	if ended := j.members(); len(running) == 0 || len(ended) > 0 {
-		t.Errorf("the lock is kept for %v while it runs, and for %v when it has ended", running, ended)
+	wake := newAlarm()
+	<-wake.rings // A new alarm rings once.
+	wake.addBootTimer()
+	deadline := bootClock() + 20*time.Millisecond
+	wake.set(deadline, deadline-time.Hour)
+	select {
+	case <-wake.rings:
+		if early := deadline - bootClock(); early > 0 {
+			t.Errorf("it rang %v too early", early)
+		}
+	case <-time.After(slowTTL):
+		t.Error("it did not ring")
 	}
 }

@@ -148,7 +148,7 @@ func TestExecInterrupted(t *testing.T) {
 		s.play("start $exec --name b :: echo ran", "")
 		eventually(t, "it asks for both at once", func() bool { return len(rounds) >= 3 })
 		s.play("kill USR1 $pid", "") // there is no command yet that it could be for
-		time.Sleep(together)         // or the one with the smaller number comes first
+		time.Sleep(signalSpread)     // or the one with the smaller number comes first
 		s.play("kill "+name+" $pid", "")
 		s.play("end", fmt.Sprint("exit ", 128+int(signalNames[name])))
 		for len(rounds) > 0 {

@@ -1,205 +1,149 @@
 package main
 
 import (
-	"cmp"
-	"errors"
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
-	"sync"
+	"os/signal"
+	"runtime"
 	"syscall"
 	"time"
 )
 
-// job is the command that runs under locks.
+// maxNotices is how many lines of a supervisor may wait for a standard error that blocks.
+const maxNotices = 64
+
+// job is the command and all that it starts, as redlock sees it: a supervisor runs it, and
+// redlock tells that of its locks and of the signals that it receives.
 type job struct {
-	cmd    *exec.Cmd
-	held   locks
-	grace  time.Duration
-	stderr io.Writer
-	own    bool          // it has a process group of its own
-	ended  chan struct{} // closed when the command has ended; what it has started may go on
-	guard  *guard        // nil if there is none
-	deaf   sync.Map      // processes that we may not signal
-	asking sync.Map      // signals that are being passed on
-
-	asked   os.Signal    // SIGTERM if it has got that, or the last of those that end a program
-	stopped bool         // somebody wanted it to end
-	until   time.Time    // that of the locks, as it was while they were held
-	renewal func() error // what the last one came to
+	spec    jobSpec
+	held    locks
+	renewed <-chan struct{} // is ready after a renewal
+	notices chan string     // of the supervisor
+	printed chan struct{}   // is closed after the last notice was written
 }
 
-var errExpiring = errors.New("redlock: lock lost: too few nodes have renewed it, and its time is almost up")
+// supervision is the connection to a supervisor.
+type supervision struct {
+	// send returns when the order will be carried out even if redlock is stopped.
+	send    func(jobOrder)
+	outcome <-chan jobOutcome
+	// groupSignals are those that were sent to the process group of redlock. It is nil if that cannot be told.
+	groupSignals <-chan syscall.Signal
+}
 
-// begin starts the command and has somebody wait for its end.
-func (j *job) begin() error {
-	if err := j.cmd.Start(); err != nil {
-		return err
+// run has a supervisor run the job, and returns when that is over. The job's notices go to
+// stderr, but run does not wait for that.
+func (j *job) run(signals chan os.Signal, stderr io.Writer) jobOutcome {
+	j.notices = make(chan string, maxNotices)
+	j.printed = make(chan struct{})
+	go j.printNotices(stderr)
+	defer close(j.notices)
+
+	// In the foreground of a terminal the job stays in our process group. In one of its own it
+	// could not read, and Ctrl-C and Ctrl-Z have to reach the rest of a pipeline or script too.
+	j.spec.OwnGroup = !foreground()
+	if j.spec.OwnGroup {
+		listenForJobControl(signals)
 	}
-	j.ended = make(chan struct{})
-	go func() {
-		_ = j.cmd.Wait() // the state has it
-		close(j.ended)
-	}()
-	return nil
-}
-
-// run passes signals on until the command has ended. It ends the command when
-// a lock is lost or about to be, and says so then.
-//
-// A command that ends by itself may leave processes behind. But where somebody ends
-// it, a shell is gone at once, and what it has started still cleans up under the lock.
-//
-// The command needs time to end by itself, and at Until nobody may believe in
-// the lock any more. So it is told the grace before Until, at which a lock that
-// is renewed never arrives; that renewal may succeed after that does not help.
-func (j *job) run(signals <-chan os.Signal) error {
-	defer j.unguarded()
+	link, err := j.supervise()
+	if err != nil {
+		return jobOutcome{Status: exitCannotRun, StartError: "cannot start its supervisor: " + err.Error()}
+	}
 	lost, stop := j.held.watch()
 	defer stop()
-	clock := time.NewTimer(j.left())
-	defer clock.Stop()
+	stopRequested := false
 	for {
 		select {
-		case <-j.ended:
-			by := j.endedBy()
-			if by <= 0 {
-				j.overhear(signals)
-			}
-			if by > 0 && by != j.asked && j.asked != syscall.SIGTERM {
-				j.pass(syscall.SIGTERM) // the others may not have heard of it
-			}
-			if by > 0 || j.stopped {
-				j.end(signals)
-			}
-			return j.held.lost()
-		case s := <-signals:
-			j.note(s)
-			j.pass(s)
+		case outcome := <-link.outcome:
+			outcome.StopRequested = outcome.StopRequested || stopRequested
+			return outcome
+		case <-j.renewed:
+			link.send(jobOrder{Until: j.until()})
 		case <-lost:
-			return j.abort(j.held.lost(), signals)
-		case <-clock.C:
-			if left := j.left(); left > 0 {
-				clock.Reset(left)
-				continue
-			}
-			err := about([]string{j.held.next().Name()}, errExpiring)
-			if why := j.renewal(); why != nil {
-				err = fmt.Errorf("%w: %s", err, bare(why))
-			}
-			return j.abort(cmp.Or(j.held.lost(), err), signals)
+			lost = nil
+			link.send(jobOrder{LockLost: true})
+		case n := <-link.groupSignals:
+			link.send(jobOrder{GroupSignal: n})
+		case received := <-signals:
+			stopRequested = stopRequested || requestsStop(received)
+			j.forward(received.(syscall.Signal), link)
 		}
 	}
 }
 
-// abort ends a job whose locks are lost, or about to be.
-func (j *job) abort(why error, signals <-chan os.Signal) error {
-	j.terminate()
-	j.end(signals)
-	return why
+// forward tells the supervisor of a signal.
+func (j *job) forward(n syscall.Signal, link supervision) {
+	if n == continueSignal && j.held.lost() != nil {
+		return // The job is ended first.
+	}
+	order := jobOrder{Signal: n}
+	if link.groupSignals == nil && !j.spec.OwnGroup && (n == syscall.SIGINT || n == syscall.SIGQUIT) {
+		order.GroupSignal = n // It was most likely typed.
+	}
+	link.send(order)
+	suspendAfter(n)
 }
 
-const together = 100 * time.Millisecond // who signals many processes needs no longer
+// until is when the first of the locks ends unless it is renewed, on bootClock. For a lock that
+// is lost it is in the past. The supervisor keeps the latest that it was told, since the keys
+// that are left keep others out for so long, and the job needs that time to end.
+func (j *job) until() time.Duration {
+	// The clock is read first, so that a pause between the two readings gives a time that is too early.
+	now := bootClock()
+	return now + time.Until(j.held.next().Until())
+}
 
-// overhear finds out whether a command has ended by itself, if that matters since it has
-// left processes behind. A signal for all of them can reach us after its end.
-func (j *job) overhear(signals <-chan os.Signal) {
-	if len(j.members()) == 0 {
-		return
+func (j *job) printNotices(stderr io.Writer) {
+	defer close(j.printed)
+	for notice := range j.notices {
+		fmt.Fprintln(stderr, "redlock: "+notice)
 	}
-	others := make(chan syscall.Signal, 1) // what the guard has got
+}
+
+// superviseInProcess runs the supervisor as a goroutine. It is stopped and killed with redlock,
+// and knows only the process group of the job.
+func (j *job) superviseInProcess() supervision {
+	j.spec.Until = j.until()
+	orders := make(chan jobOrder)
+	outcome := make(chan jobOutcome, 1)
+	done := make(chan struct{})
 	go func() {
-		defer close(others)
-		time.Sleep(together)
-		for _, n := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT} {
-			if j.guard.heard(n) {
-				others <- n
-				return
-			}
+		defer close(done)
+		runtime.LockOSThread() // Linux kills the command when the thread that started it ends.
+		s := newSupervisor(j.spec, j.notices)
+		if s.start(nil) {
+			s.run(orders, nil, newAlarm())
 		}
+		outcome <- s.outcome
 	}()
-	for !j.stopped {
-		select {
-		case s := <-signals:
-			j.note(s)
-			j.pass(s)
-		case n := <-others:
-			if n > 0 {
-				j.note(n)
-				j.asked = n
+	send := func(order jobOrder) {
+		// The supervisor takes the empty order when it has carried out the one before.
+		for _, next := range []jobOrder{order, {}} {
+			select {
+			case orders <- next:
+			case <-done:
 			}
-			return
 		}
 	}
+	return supervision{send: send, outcome: outcome}
 }
 
-func (j *job) note(s os.Signal) {
-	j.stopped = j.stopped || ends(s) && s != syscall.SIGHUP // which often means: read the settings again
+// processFinder finds the descendants of a supervisor, whatever their process group.
+type processFinder interface {
+	descendants() []descendant
+	// children is much quicker than descendants. It may find none.
+	children() []int
 }
 
-// left is how long the command may run if nothing is renewed.
-func (j *job) left() time.Duration {
-	// Until of a lock that is lost is the moment of the loss. The keys that are left
-	// keep others out for longer, and the command needs that time to end.
-	if until := j.held.next().Until(); j.held.lost() == nil {
-		j.until = until
-	}
-	return time.Until(j.until) - j.grace
-}
+type descendant struct{ pid, parent, group int }
 
-// end waits until nothing runs any more of a job that was asked to end. What does after
-// the grace, or shortly before the locks end, is killed.
-func (j *job) end(signals <-chan os.Signal) {
-	began, told := time.Now(), false
-	for !j.over() || len(j.members()) > 0 {
-		if j.asked != syscall.SIGTERM && time.Since(began) > j.grace/2 {
-			j.terminate() // what a script has started with & ignores SIGINT
-		}
-		_ = j.left() // the locks may still be renewed
-		next := min(j.grace-time.Since(began), time.Until(j.until.Add(-j.grace/10)))
-		if next <= 0 {
-			if j.over() && !told {
-				told = true
-				j.say("what the command had started goes on after the grace of %s, and is killed", j.grace)
-			}
-			j.kill()
-			next = time.Second
-		}
-		select {
-		case <-time.After(min(next, max(time.Since(began)/10, 5*time.Millisecond))):
-		case s := <-signals: // it is ending already
-			j.note(s)
+// notifyUnlessIgnored is signal.Notify for those that were not ignored when this program began.
+// The others (nohup, a script's background) stay ignored, for the command too.
+func notifyUnlessIgnored(signals chan<- os.Signal, wanted ...os.Signal) {
+	for _, s := range wanted {
+		if !signal.Ignored(s) {
+			signal.Notify(signals, s)
 		}
 	}
-}
-
-// over says whether the command has ended.
-func (j *job) over() bool {
-	select {
-	case <-j.ended:
-		return true
-	default:
-		return false
-	}
-}
-
-func (j *job) say(format string, args ...any) {
-	fmt.Fprintf(j.stderr, "redlock: "+format+"\n", args...)
-}
-
-// endedBy is the signal that has ended the command, or below 0.
-func (j *job) endedBy() syscall.Signal {
-	if ws, ok := j.cmd.ProcessState.Sys().(syscall.WaitStatus); ok && ws.Signaled() {
-		return ws.Signal()
-	}
-	return -1
-}
-
-// status is the exit status of a command that has ended.
-func (j *job) status() int {
-	if by := j.endedBy(); by > 0 {
-		return 128 + int(by)
-	}
-	return j.cmd.ProcessState.ExitCode()
 }

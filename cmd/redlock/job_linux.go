@@ -1,134 +1,190 @@
 package main
 
 import (
-	"bytes"
-	"fmt"
+	"encoding/gob"
 	"os"
+	"os/exec"
 	"strconv"
 	"syscall"
-	"unsafe"
+	"time"
 )
 
-const subreaper = 36 // PR_SET_CHILD_SUBREAPER
+// These are the names under which exec starts this program again. They have nothing of
+// "redlock" in them, so that pkill by that name does not reach them.
+const (
+	supervisorName = "job-supervisor"
+	witnessName    = "job-witness"
+)
 
-// prepare has the job end should this program be killed: it would go on with a lock
-// that nobody renews. And it has all become our children whose parents have ended.
-func (j *job) prepare() {
-	_, _, _ = syscall.RawSyscall(syscall.SYS_PRCTL, subreaper, 1, 0)
-	j.guard = newGuard(j.own)
-	if j.own || j.guard == nil { // else the guard finds the others by their parent
-		j.cmd.SysProcAttr.Pdeathsig = syscall.SIGKILL
+// runIfHelper does not return if this process was started as a supervisor or a witness.
+func runIfHelper() {
+	var helper func()
+	switch os.Args[0] {
+	case supervisorName:
+		helper = runSupervisor
+	case witnessName:
+		helper = runWitness
+	default:
+		return
 	}
+	_ = os.WriteFile("/proc/self/comm", []byte(os.Args[0]), 0) // Otherwise ps and top show "exe".
+	helper()
+	os.Exit(0)
 }
 
-// guarded tells the guard what to kill.
-func (j *job) guarded() {
-	if j.guard != nil {
-		_, _ = fmt.Fprintln(j.guard.ask, j.whole())
-	}
+// helperCommand starts this program again, even if its file was replaced.
+func helperCommand(args ...string) *exec.Cmd {
+	return &exec.Cmd{Path: "/proc/self/exe", Args: args, SysProcAttr: &syscall.SysProcAttr{}}
 }
 
-// unguarded is for a job that is over. What it has left behind may go on.
-func (j *job) unguarded() {
-	if j.guard != nil {
-		_ = j.guard.cmd.Process.Kill()
-	}
+// adoptOrphans makes this process the parent of its descendants whose own parents end.
+func adoptOrphans() {
+	const setChildSubreaper = 36 // PR_SET_CHILD_SUBREAPER
+	_, _, _ = syscall.RawSyscall(syscall.SYS_PRCTL, setChildSubreaper, 1, 0)
 }
 
-// told says whether the job has got a signal that we have got.
-func (j *job) told(n syscall.Signal) bool {
-	if group, err := syscall.Getpgid(j.cmd.Process.Pid); !j.own && err == nil && group != syscall.Getpgrp() {
-		return false // as an interactive shell, which makes a group of its own
-	}
-	if j.guard == nil {
-		return j.typed(n)
-	}
-	return j.guard.heard(n)
+func dieWithParent(attr *syscall.SysProcAttr) { attr.Pdeathsig = syscall.SIGKILL }
+
+// supervisorProcess is a supervisor in a process of its own, as redlock sees it.
+type supervisorProcess struct {
+	job     *job
+	socket  *os.File
+	reports *gob.Decoder
+	ended   chan syscall.WaitStatus
+	witness *witness // is nil if the job has a process group of its own
+	orphans procfs   // finds the job should the supervisor be killed
 }
 
-// members are the processes of the job that run, each with its parent.
-func (j *job) members() map[int]int {
-	group := j.cmd.Process.Pid
-	if !j.own {
-		group = syscall.Getpgrp()
+// supervise starts the supervisor, and has it start the job.
+func (j *job) supervise() (supervision, error) {
+	adoptOrphans()
+	if !hasProcfs() {
+		return j.superviseInProcess(), nil
 	}
-	all := kin(os.Getpid(), group)
-	if all == nil {
-		return j.any()
+	p := &supervisorProcess{job: j, ended: make(chan syscall.WaitStatus, 1)}
+	var link supervision
+	if !j.spec.OwnGroup {
+		p.witness = startWitness()
 	}
-	if j.guard != nil {
-		delete(all, j.guard.cmd.Process.Pid)
+	if p.witness != nil {
+		link.groupSignals = p.witness.signals
 	}
-	if !j.over() {
-		all[j.cmd.Process.Pid] = os.Getpid() // whatever its group
+	// redlock may have children that are not of the job, as after "helper & exec redlock …".
+	spared := map[int]bool{}
+	for _, process := range p.orphans.descendants() {
+		spared[process.pid] = true
 	}
-	return all
+	p.orphans.spared = spared
+	if err := p.start(); err != nil {
+		p.witness.stop()
+		return supervision{}, err
+	}
+
+	// A message fails only if the supervisor has ended, and await deals with that.
+	orders := gob.NewEncoder(p.socket)
+	_ = p.reports.Decode(new(jobReport)) // It is ready.
+	p.witness.forget()
+	j.spec.Until = j.until()
+	_ = orders.Encode(j.spec)
+	link.send = func(order jobOrder) { _ = orders.Encode(order) }
+
+	outcome := make(chan jobOutcome, 1)
+	go func() { outcome <- p.await() }()
+	link.outcome = outcome
+	return link, nil
 }
 
-// reap takes note of the end of processes that we have not started, or they stay as
-// zombies. The status of the command is for somebody else; that it was stopped is not.
-func (j *job) reap() {
+func (p *supervisorProcess) start() error {
+	ends, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return err
+	}
+	p.socket = os.NewFile(uintptr(ends[0]), "supervisor")
+	p.reports = gob.NewDecoder(p.socket)
+	defer syscall.Close(ends[1])
+	// A duplicate stays open across exec, under a number that was free. ExtraFiles would take
+	// number 3, which the caller of redlock may have opened for the job.
+	inherited, err := syscall.Dup(ends[1])
+	if err != nil {
+		return err
+	}
+	defer syscall.Close(inherited)
+
+	cmd := helperCommand(supervisorName, strconv.Itoa(inherited))
+	cmd.Stdin = os.Stdin
+	cmd.Stdout = os.Stdout
+	cmd.Stderr = os.Stderr
+	cmd.SysProcAttr.Setpgid = p.job.spec.OwnGroup // Otherwise it leaves our group after the start of the job.
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	go p.reap(cmd.Process.Pid)
+	return nil
+}
+
+// reap collects all children of redlock, which has more than the supervisor if it is the first
+// process of a container. It lets the supervisor go on whenever somebody stops that.
+func (p *supervisorProcess) reap(supervisor int) {
 	for {
-		pid, stopped, by, errno := wait(0, 0, syscall.WEXITED|syscall.WSTOPPED|syscall.WNOWAIT)
+		var status syscall.WaitStatus
+		pid, err := syscall.Wait4(-1, &status, syscall.WUNTRACED, nil)
 		switch {
-		case errno == syscall.EINTR:
-		case errno != 0: // there are none any more
+		case err == syscall.EINTR:
+		case err != nil:
 			return
-		case pid != j.cmd.Process.Pid:
-			_, _ = syscall.Wait4(pid, nil, syscall.WNOHANG|syscall.WUNTRACED, nil)
-		case !stopped:
-			<-j.ended
+		case pid != supervisor:
+		case status.Stopped():
+			_ = syscall.Kill(supervisor, syscall.SIGCONT)
 		default:
-			_, _, _, _ = wait(1, pid, syscall.WSTOPPED|syscall.WNOHANG) // it may go on already
-			if by == syscall.SIGTTIN || by == syscall.SIGTTOU {
-				j.say("the command is stopped, since it asks for the terminal in the background; it keeps the lock until kill %d ends it", os.Getpid())
-			}
+			p.ended <- status
+			supervisor = 0
 		}
 	}
 }
 
-// wait is waitid(2), which the package syscall lacks.
-func wait(kind, id, options int) (pid int, stopped bool, by syscall.Signal, errno syscall.Errno) {
-	var info [32]int32 // siginfo_t
-	_, _, errno = syscall.Syscall6(syscall.SYS_WAITID, uintptr(kind), uintptr(id), uintptr(unsafe.Pointer(&info)), uintptr(options), 0, 0)
-	at := 2 + unsafe.Sizeof(uintptr(0))/4 // behind three words, aligned
-	return int(info[at]), info[2] == 5 /* CLD_STOPPED */, syscall.Signal(info[at+2]), errno
+// await reads the reports of the supervisor until the job is over.
+func (p *supervisorProcess) await() jobOutcome {
+	defer p.socket.Close()
+	defer p.witness.stop()
+	for {
+		var report jobReport
+		if err := p.reports.Decode(&report); err != nil {
+			return p.killOrphans()
+		}
+		if report.Outcome != nil {
+			<-p.ended // Otherwise it may stay as a zombie below an init that reaps nothing.
+			return *report.Outcome
+		}
+		offer(p.job.notices, report.Notice)
+	}
 }
 
-var proc = "/proc" // a test has none
+// killOrphans ends the job of a supervisor that has died, since nothing would end it if redlock
+// were stopped. The kernel has killed the command, and has made the rest children of redlock.
+func (p *supervisorProcess) killOrphans() jobOutcome {
+	status := <-p.ended
+	offer(p.job.notices, "the "+supervisorName+" process has died, and the job is killed")
+	began := time.Now()
+	for p.killOnce() {
+		time.Sleep(killPause(time.Since(began)))
+	}
+	// Ctrl-C ends a supervisor that has only just been started. It counts as that of the command.
+	endedBy := syscall.SIGKILL
+	if status.Signaled() {
+		endedBy = status.Signal()
+	}
+	return jobOutcome{Started: true, Status: signalStatus(endedBy), StopRequested: true}
+}
 
-// kin are the processes that have come from one, directly or not, that run, and that are
-// in this process group; each with its parent. It is nil if that cannot be told.
-func kin(of, group int) map[int]int {
-	found := map[int]int{}
-	type process struct{ parent, group int }
-	all := map[int]process{}
-	dirs, _ := os.ReadDir(proc)
-	for _, dir := range dirs {
-		pid, err := strconv.Atoi(dir.Name())
-		if err != nil {
-			continue
-		}
-		stat, _ := os.ReadFile(proc + "/" + dir.Name() + "/stat")
-		var state string
-		var p process
-		// Its name is in brackets, and may hold anything.
-		_, err = fmt.Sscan(string(stat[bytes.LastIndexByte(stat, ')')+1:]), &state, &p.parent, &p.group)
-		if err == nil && state != "Z" {
-			all[pid] = p
-		}
+// killOnce kills the orphans that it finds, and reports whether there were any.
+func (p *supervisorProcess) killOnce() (found bool) {
+	for _, pid := range p.orphans.children() {
+		found = true
+		_ = syscall.Kill(pid, syscall.SIGKILL)
 	}
-	if len(all) == 0 {
-		return nil
-	}
-	for pid, p := range all {
-		up := p.parent
-		for up != of && up != 0 {
-			up = all[up].parent
-		}
-		if up == of && p.group == group {
-			found[pid] = p.parent
-		}
+	for _, process := range p.orphans.descendants() {
+		found = true
+		_ = syscall.Kill(process.pid, syscall.SIGKILL)
 	}
 	return found
 }

@@ -1,22 +1,20 @@
-//go:build unix && !linux
+//go:build !linux
 
 package main
 
-import "syscall"
+import (
+	"syscall"
+	"time"
+)
 
-// guard: there is none here.
-type guard struct{}
+// runIfHelper returns at once: only on Linux does exec start this program again.
+func runIfHelper() {}
 
-func (*guard) heard(syscall.Signal) bool { return false }
+func (j *job) supervise() (supervision, error) { return j.superviseInProcess(), nil }
 
-func (j *job) prepare()   {}
-func (j *job) guarded()   {}
-func (j *job) unguarded() {}
+func dieWithParent(*syscall.SysProcAttr) {}
 
-// reap has nothing to do where there are no containers.
-func (j *job) reap() {}
+var programStart = time.Now()
 
-// told says whether the job has got a signal that we have got.
-func (j *job) told(n syscall.Signal) bool { return j.typed(n) }
-
-func (j *job) members() map[int]int { return j.any() }
+// bootClock is Go's monotonic clock, on which the library keeps its locks on these systems.
+func bootClock() time.Duration { return time.Since(programStart) }

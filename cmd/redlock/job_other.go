@@ -4,29 +4,58 @@ package main
 
 import (
 	"os"
+	"os/exec"
 	"os/signal"
 	"syscall"
 )
 
-// listen: Ctrl-C reaches the command by the console that it shares with us.
+// continueSignal stands for SIGCONT, which these systems lack.
+const continueSignal = syscall.Signal(-1)
+
+// listen has Ctrl-C sent. It reaches the command by the console that it shares with us.
 func listen(signals chan<- os.Signal) { signal.Notify(signals, os.Interrupt) }
+
+func listenForJobControl(chan<- os.Signal) {}
+
+func suspendAfter(syscall.Signal) {}
 
 func ends(os.Signal) bool { return true }
 
-func (j *job) start(chan<- os.Signal) error { return j.begin() }
+func targetsOf(syscall.Signal, bool) jobPart { return 0 }
 
-func (j *job) pass(os.Signal) {}
+func foreground() bool { return true }
 
-type guard struct{}
+// commandProcess is all that is known of a job: what the command starts cannot be told from others.
+type commandProcess struct {
+	cmd   *exec.Cmd
+	ended chan os.Signal // is closed when the command has ended
+}
 
-func (*guard) heard(syscall.Signal) bool { return false }
+func startProcesses(spec jobSpec, _ processFinder, _ func(string, ...any)) (jobProcesses, error) {
+	cmd := &exec.Cmd{Path: spec.Path, Args: spec.Args, Env: spec.Env, Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr}
+	if err := cmd.Start(); err != nil {
+		return nil, err
+	}
+	p := &commandProcess{cmd: cmd, ended: make(chan os.Signal)}
+	go func() {
+		_ = cmd.Wait() // The ProcessState has the result.
+		close(p.ended)
+	}()
+	return p, nil
+}
 
-func (j *job) unguarded() {}
+func (p *commandProcess) changed() <-chan os.Signal { return p.ended }
 
-// members: what the command has started cannot be told from others.
-func (j *job) members() map[int]int { return nil }
+func (p *commandProcess) poll() jobState {
+	select {
+	case <-p.ended:
+		return jobState{commandEnded: true, status: p.cmd.ProcessState.ExitCode()}
+	default:
+		return jobState{running: true}
+	}
+}
 
-// terminate: there is no asking here.
-func (j *job) terminate() {}
+// signal does nothing, since a process cannot be asked to end here.
+func (p *commandProcess) signal(syscall.Signal, jobPart) {}
 
-func (j *job) kill() { _ = j.cmd.Process.Kill() }
+func (p *commandProcess) kill() { _ = p.cmd.Process.Kill() }

@@ -37,6 +37,7 @@ const (
 )
 
 func main() {
+	runIfHelper()
 	chaos.Main()
 	logging.Disable() // what go-redis says of nodes that are down would spoil the terminal
 	os.Exit(app{stdout: os.Stdout, stderr: os.Stderr}.main(os.Args[1:]))

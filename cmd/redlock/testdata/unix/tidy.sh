@@ -3,7 +3,7 @@
 # Its arguments are the program and the nodes.
 for s in TERM INT HUP QUIT; do trap "n=\$((n+1)) by=$s" $s; done
 
-# The guard learns that the job has begun. Of a signal before that it cannot know whether
+# The supervisor learns that the job has begun. Of a signal before that it cannot know whether
 # the job has got it too, and so the job may get it twice.
 sleep 0.3
 
