@@ -104,6 +104,7 @@ func (a app) main(args []string) int {
 		kong.Writers(a.stdout, a.stderr),
 		kong.Exit(func(int) { helped = true }), // after the help was printed, or the version
 		kong.Vars{"faults": joined(fault.Kinds(), ", "), "version": version()},
+		kong.KindMapper(reflect.String, kong.MapperFunc(decodeString)),
 		kong.TypeMapper(reflect.TypeFor[time.Duration](), kong.MapperFunc(duration)),
 		kong.ConfigureHelp(kong.HelpOptions{WrapUpperBound: 100}),
 	)
@@ -146,8 +147,8 @@ func seed(given *uint64) uint64 { return *cmp.Or(given, new(rand.Uint64N(1_000_0
 // duration reads the value of a flag. A number alone is seconds, as sleep and
 // timeout take it.
 func duration(ctx *kong.DecodeContext, target reflect.Value) error {
-	var text string
-	if err := ctx.Scan.PopValueInto("duration", &text); err != nil {
+	text, err := popText(ctx, "duration")
+	if err != nil {
 		return err
 	}
 	d, err := time.ParseDuration(text)
