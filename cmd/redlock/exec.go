@@ -64,15 +64,29 @@ func (c *execCmd) Validate() error {
 	return wrong.err()
 }
 
-// run runs the command while it holds the locks.
+// run is runLocked, but dies of a SIGINT that has ended the command or the wait. A shell shows
+// the same status for that as for exit 130. But it goes on with its script after an exit, since
+// it takes that for a program that has dealt with Ctrl-C.
 func (c *execCmd) run(a app) int {
+	signals := make(chan os.Signal, 16)
+	listen(signals)
+	interrupts := make(chan os.Signal, 1)
+	notifyUnlessIgnored(interrupts, os.Interrupt)
+	status := c.runLocked(a, signals)
+	signal.Stop(signals)
+	signal.Stop(interrupts)
+	if status == signalStatus(syscall.SIGINT) && len(interrupts) > 0 {
+		dieOfInterrupt()
+	}
+	return status
+}
+
+// runLocked runs the command while it holds the locks.
+func (c *execCmd) runLocked(a app, signals chan os.Signal) int {
 	cmd := exec.Command(c.Command[0], c.Command[1:]...)
 	if cmd.Err != nil {
 		return a.notStarted(c, startFailure(cmd.Err)) // and nobody had to wait for a lock
 	}
-	signals := make(chan os.Signal, 16)
-	listen(signals)
-	defer signal.Stop(signals)
 	news := &await{
 		out:     when(c.Verbose || attended(a.stderr) && !c.Quiet, a.stderr, io.Discard),
 		renewed: make(chan struct{}, 1),

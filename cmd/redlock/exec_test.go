@@ -47,7 +47,11 @@ func (s *script) unix(words []string) (status int, stdout, stderr string) {
 		_ = k.Wait()
 		k.copied.Wait()
 		stdout, stderr = k.news()
-		status, s.kids = k.ProcessState.ExitCode(), s.kids[:len(s.kids)-1]
+		status = k.ProcessState.ExitCode()
+		if ended := k.ProcessState.Sys().(syscall.WaitStatus); ended.Signaled() {
+			status = signalStatus(ended.Signal())
+		}
+		s.kids = s.kids[:len(s.kids)-1]
 	case "kill":
 		for _, pid := range args[1:] {
 			_ = syscall.Kill(s.number(pid), signalNames[args[0]])

@@ -19,6 +19,8 @@ func listenForJobControl(chan<- os.Signal) {}
 
 func suspendAfter(syscall.Signal) {}
 
+func dieOfInterrupt() {}
+
 func ends(os.Signal) bool { return true }
 
 func targetsOf(syscall.Signal, bool) jobPart { return 0 }

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/signal"
 	"syscall"
+	"time"
 	"unsafe"
 )
 
@@ -32,6 +33,16 @@ func suspendAfter(n syscall.Signal) {
 	if n == syscall.SIGTSTP {
 		_ = syscall.Kill(os.Getpid(), syscall.SIGSTOP)
 	}
+}
+
+// dieOfInterrupt ends this process by SIGINT, which nobody may listen for any more. It returns
+// in the first process of a container, which the kernel protects from that.
+func dieOfInterrupt() {
+	if os.Getpid() == 1 {
+		return
+	}
+	_ = syscall.Kill(os.Getpid(), syscall.SIGINT)
+	time.Sleep(5 * time.Second) // Another thread may take the signal, a moment later.
 }
 
 // ends says whether a signal ends a program that waits for a lock.
