@@ -117,7 +117,7 @@ func (a app) main(args []string) int {
 	case helped:
 		return exitOK
 	case err != nil:
-		fmt.Fprintf(a.stderr, "redlock: %s\nTry: redlock --help\n", hide(err.Error(), args))
+		fmt.Fprintf(a.stderr, "redlock: %s\nTry: redlock --help\n", printable(hide(err.Error(), args)))
 		return when(args[0] == "exec", exitExecUsage, exitUsage)
 	}
 	a.commands = parser.Model.Node
