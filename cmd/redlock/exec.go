@@ -29,8 +29,16 @@ const (
 	exitNotFound  = 127
 )
 
+// The limits of --name. Names that are locked together go to a node in one script, which the
+// library keeps short. Shared names are taken one by one, but all their tokens go into one
+// variable, and Linux allows 128 KiB for that.
+const (
+	maxNames       = 100
+	maxSharedNames = 5000
+)
+
 type execCmd struct {
-	Name             []string       `required:"" sep:"none" placeholder:"NAME" help:"What to lock. Several times for several names: all are held, or none."`
+	Name             nameList       `required:"" sep:"none" placeholder:"NAME" help:"What to lock. Several times for several names: all are held, or none. At most 100, or 5000 with --shared."`
 	Wait             *time.Duration `placeholder:"DUR" xor:"wait" help:"How long to wait for the lock (default: for ever). A number alone is seconds, for every flag that is a time."`
 	Try              bool           `xor:"wait" help:"Do not wait for somebody who holds it."`
 	Shared           bool           `xor:"kind" help:"Share the lock with others who do, while nobody has it alone."`
@@ -53,10 +61,14 @@ func (c *execCmd) Validate() error {
 		c.Command = c.Command[1:]
 	}
 	wrong.addIf(len(c.Command) == 0, "no command: give one after --")
+	c.Name = slices.Compact(slices.Sorted(slices.Values(c.Name)))
+	if limit := when(c.Shared, maxSharedNames, maxNames); len(c.Name) > limit {
+		return fmt.Errorf("--name: %d names, and at most %d can be %s together: use one name that stands for a group of them",
+			len(c.Name), limit, when(c.Shared, "shared", "locked"))
+	}
 	for _, name := range c.Name {
 		wrong.addIf(name == "" || strings.ContainsAny(name, "\x00\n"), "--name %q: a name is not empty, and is one line", name)
 	}
-	c.Name = slices.Compact(slices.Sorted(slices.Values(c.Name)))
 	wrong.addIf(c.Permits != nil && len(c.Name) > 1, "--permits: takes one --name")
 	wrong.addIf(c.MinHold < 0, "--min-hold %s: must not be below 0", c.MinHold)
 	wrong.addIf(c.Wait != nil && *c.Wait < 0, "--wait %s: must not be below 0", c.Wait)

@@ -49,11 +49,12 @@ func (r *refused) Unwrap() error { return r.err }
 func bare(err error) string { return strings.TrimPrefix(err.Error(), "redlock: ") }
 
 // quoted are names, for people.
-func quoted(names []string) (text string) {
+func quoted(names []string) string {
+	each := make([]string, len(names))
 	for i, name := range names {
-		text += when(i == 0, "", ", ") + strconv.Quote(name)
+		each[i] = strconv.Quote(name)
 	}
-	return text
+	return strings.Join(each, ", ")
 }
 
 // unlock releases all, and joins what went wrong.

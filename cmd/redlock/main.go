@@ -98,7 +98,8 @@ func (a app) main(args []string) int {
 		args = []string{"--help"}
 	}
 	helped := false
-	parser := kong.Must(&cli{},
+	var line cli
+	parser := kong.Must(&line,
 		kong.Name("redlock"),
 		kong.Description(intro),
 		kong.Writers(a.stdout, a.stderr),
@@ -109,7 +110,9 @@ func (a app) main(args []string) int {
 		kong.ConfigureHelp(kong.HelpOptions{WrapUpperBound: 100}),
 	)
 	walk(parser.Model.Node, explain)
-	parsed, err := parser.Parse(args)
+	head, tail := splitCommand(args)
+	parsed, err := parser.Parse(head)
+	line.Exec.Command = append(line.Exec.Command, tail...)
 	if err == nil && !helped {
 		err = checkNodes(parsed)
 	}
@@ -117,7 +120,7 @@ func (a app) main(args []string) int {
 	case helped:
 		return exitOK
 	case err != nil:
-		fmt.Fprintf(a.stderr, "redlock: %s\nTry: redlock --help\n", printable(hide(err.Error(), args)))
+		fmt.Fprintf(a.stderr, "redlock: %s\nTry: redlock --help\n", printable(hide(err.Error(), head)))
 		return when(args[0] == "exec", exitExecUsage, exitUsage)
 	}
 	a.commands = parser.Model.Node
