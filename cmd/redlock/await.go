@@ -61,13 +61,13 @@ func (w *await) begin(c *execCmd, l *redlock.Locker) (end func()) {
 	go func() {
 		told := ""
 		for workload.Idle(ctx, firstNews); ctx.Err() == nil; workload.Idle(ctx, nextNews) {
-			who, since := c.holder(l)
+			who := c.holder(l)
 			w.mu.Lock()
 			if who == "" && w.why != nil {
 				who = bare(w.why)
 			}
 			if ctx.Err() == nil && who != told {
-				w.say("waiting for %s: %s%s", quoted(c.Name), who, since)
+				w.say("waiting for %s: %s", quoted(c.Name), who)
 				told = who
 			}
 			w.mu.Unlock()
@@ -84,22 +84,20 @@ func (w *await) say(format string, args ...any) {
 	fmt.Fprintln(w.out, "redlock: "+printable(fmt.Sprintf(format, args...)))
 }
 
-// holder says who is in the way, and since when if that is known.
-func (c *execCmd) holder(l *redlock.Locker) (who, since string) {
+// holder says who is in the way, or returns "" if nobody is known to be.
+func (c *execCmd) holder(l *redlock.Locker) string {
 	if len(c.Name) > 1 || c.Permits != nil {
-		who = c.holders(l)
-		return when(who == "", "", "held by "+who), ""
+		who := c.holders(l)
+		return when(who == "", "", "held by "+who)
 	}
 	s, _ := (&inspectCmd{Name: c.Name[0], fleetFlags: c.fleetFlags}).seeLock(l)
 	switch {
 	case len(s.Readers) > 0:
-		return "shared by " + readers(s.state.Readers), ""
+		return "shared by " + readers(s.state.Readers)
 	case !s.Held:
-		return "", ""
-	case s.Since != nil && !strings.HasSuffix(", "+s.Holder, ", ended"): // see MinHold
-		since = " for " + inWords(time.Since(*s.Since))
+		return ""
 	}
-	return "held by " + cmp.Or(s.Holder, "another"), since
+	return "held by " + cmp.Or(s.Holder, "another")
 }
 
 // holders is what the nodes know of who has what was refused.

@@ -16,8 +16,8 @@ type nodeList []string
 
 // Decode is called by kong for each --nodes.
 func (l *nodeList) Decode(ctx *kong.DecodeContext) error {
-	var text string
-	if err := ctx.Scan.PopValueInto("URL", &text); err != nil {
+	text, err := popText(ctx, "URL")
+	if err != nil {
 		return err
 	}
 	*l = append(*l, redlock.SplitNodes(text)...)
