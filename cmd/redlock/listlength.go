@@ -24,7 +24,10 @@ func (f *fleetFlags) refusal(lookErr error) error {
 	if lookErr != nil && !errors.Is(lookErr, redlock.ErrNoQuorum) {
 		return lookErr
 	}
-	sizes, err := each(f, patient, readFleetSize)
+	// The library gives a node two node timeouts to connect, since TLS takes several round trips.
+	relaxed := *f
+	relaxed.NodeTimeout *= 2
+	sizes, err := each(&relaxed, patient, readFleetSize)
 	if err != nil {
 		return err
 	}
