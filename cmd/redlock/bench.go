@@ -136,11 +136,12 @@ func (m *meter) measure(ctx context.Context, out io.Writer) (err error) {
 	}
 	b, prefix := &m.benchmark, "redlock-bench:"+rand.Text()+":"
 	if b.embedded {
-		if err := lockers[0].Bootstrap(ctx); err != nil {
-			return err
-		}
+		err = lockers[0].Bootstrap(ctx)
 	} else {
-		awaitQuarantine(ctx, lockers[0], len(m.Nodes), prefix, out)
+		err = awaitQuarantine(ctx, lockers[0], len(m.Nodes), prefix, out)
+	}
+	if err != nil {
+		return err
 	}
 	if _, err := m.take(ctx, lockers[0], prefix+"first", 0, redlock.Wait(5*time.Second)); err != nil {
 		return err

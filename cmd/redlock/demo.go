@@ -119,7 +119,10 @@ func (b *board) prepare(ctx context.Context, out io.Writer) error {
 	if b.embedded {
 		b.bootstrap(ctx, l)
 	} else {
-		awaitQuarantine(ctx, l, len(b.Nodes), "", out)
+		err = awaitQuarantine(ctx, l, len(b.Nodes), "", out)
+	}
+	if err != nil {
+		return err
 	}
 	b.fit(ctx, l)
 	return nil

@@ -87,6 +87,23 @@ func TestDemoIsInterruptedInTheQuarantine(t *testing.T) {
 	wantAll(t, simulate(t, d, func(*redlocktest.Fleet) { time.Sleep(3 * time.Second) }), `locks there\.\nredlock: interrupted\nexit 3\z`)
 }
 
+// TestDemoGivesUpOnNodesThatKeepEvicting: each eviction restarts the quarantine, so waiting does not help.
+func TestDemoGivesUpOnNodesThatKeepEvicting(t *testing.T) {
+	d := demoCmd{Duration: time.Second, Nodes: usersNodes, Workers: 2, TTL: 2 * time.Second}
+	text := simulate(t, d, func(fleet *redlocktest.Fleet) {
+		ctx := context.Background()
+		for range 20 {
+			for _, n := range fleet.Nodes() {
+				n.Client().ConfigSet(ctx, "maxmemory-policy", "volatile-lru")
+				n.Client().Set(ctx, "cached", "page", time.Hour)
+				n.Client().ConfigSet(ctx, "maxmemory", "1")
+			}
+			time.Sleep(2 * time.Second)
+		}
+	})
+	wantAll(t, text, `^redlock: gave up waiting, since the quarantine has begun again: .*evicts keys.*noeviction`, `^exit 3$`)
+}
+
 // TestDemoFails: on nodes that forget locks it ends with 1.
 func TestDemoFails(t *testing.T) {
 	d := demoCmd{Duration: time.Minute, Nodes: usersNodes, Workers: 2, TTL: 2 * time.Second}

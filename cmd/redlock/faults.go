@@ -203,7 +203,7 @@ func (b *board) tellQuarantine(e redlock.Event) {
 	if e.Kind != redlock.NodeQuarantined {
 		return
 	}
-	text := e.Node + " is in quarantine: it is new, restarted or emptied, and votes by itself afterwards"
+	text := e.Node + " is in quarantine: it may have forgotten locks, and votes by itself afterwards"
 	if !b.told[text] {
 		b.told[text] = true
 		b.tell(yellow, "%s", text)

@@ -35,7 +35,7 @@ func TestAwaitQuarantineWaitsOnlyWhereThatHelps(t *testing.T) {
 				}
 
 				began := time.Now()
-				awaitQuarantine(t.Context(), l, 5, "", io.Discard)
+				must(t, awaitQuarantine(t.Context(), l, 5, "", io.Discard))
 				waited := time.Since(began)
 				err = l.Ready(t.Context())
 				if c.votes && err != nil {
