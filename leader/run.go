@@ -12,7 +12,8 @@ import (
 
 // core is what redlock does for this package beyond its public API.
 var core = several.Core.(interface {
-	// WorkContext is the context that Do would give to its function: a child of ctx that also ends with the lock.
+	// WorkContext is the context that Do would give to its function: a child of ctx that also ends
+	// with the lock. k must have been taken with ctx.
 	WorkContext(ctx context.Context, k *redlock.Lock) (work context.Context, stop func())
 })
 

@@ -15,8 +15,9 @@ type workContext struct {
 	held            context.Context // the Context of the lock, or of the set
 }
 
-// newWorkContext makes the context for work under locks, whose Context is held. A handle can have
-// only one. Call stop when the work is done.
+// newWorkContext makes the context for work under locks that were taken with ctx. held is the
+// Context of the lock, or of their set. A handle can have only one workContext at a time. Call stop
+// when the work is done.
 func newWorkContext(ctx, held context.Context, locks []*Lock) (work context.Context, stop func()) {
 	child, cancel := context.WithCancelCause(ctx)
 	for _, k := range locks {
@@ -39,18 +40,19 @@ func (c workContext) Err() error {
 	return c.Context.Err()
 }
 
-// Value finds the locks in held, and other values in the caller's context first. Among those is
-// the one by which package context finds the child.
+// Value finds locks in held, and all else in the child: package context also uses Value to find
+// the context that cancels this one.
+//
+// Both have the caller's values. To ask one after the other for a missing value would double the
+// cost with each nested Do.
 func (c workContext) Value(key any) any {
-	if _, isLock := key.(holdingKey); !isLock {
-		if v := c.Context.Value(key); v != nil {
-			return v
-		}
+	if _, isLock := key.(holdingKey); isLock {
+		return c.held.Value(key)
 	}
-	return c.held.Value(key)
+	return c.Context.Value(key)
 }
 
-// addWork has cancel called when the lock ends, or when its handle k is unlocked.
+// addWork registers cancel, to be called when the lock ends or its handle k is unlocked.
 func (h *holding) addWork(k *Lock, cancel context.CancelCauseFunc) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

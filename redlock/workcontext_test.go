@@ -105,3 +105,37 @@ func TestWorkContextInsideAnotherLock(t *testing.T) {
 		}))
 	})
 }
+
+// countingContext counts how often it is asked for the value of key{}.
+type countingContext struct {
+	context.Context
+	lookups *int
+}
+
+func (c countingContext) Value(k any) any {
+	if k == (key{}) {
+		*c.lookups++
+	}
+	return c.Context.Value(k)
+}
+
+// A value that is missing is looked for once, however many calls of Do are nested. Loggers and
+// tracers ask for such values all the time.
+func TestWorkContextAsksItsCallerOnce(t *testing.T) {
+	each(t, modelled(3), []string{"abcdefgh", "xxxxxxxx"}, func(c *client, names string) {
+		var lookups int
+		var descend func(ctx context.Context, names string) error
+		descend = func(ctx context.Context, names string) error {
+			if names == "" {
+				lookups = 0
+				c.same("value", ctx.Value(key{}), nil)
+				c.same("lookups", lookups, 1)
+				return nil
+			}
+			return c.Do(ctx, names[:1], func(ctx context.Context, _ *Lock) error {
+				return descend(ctx, names[1:])
+			}, Reentrant())
+		}
+		c.ok(descend(countingContext{background, &lookups}, names))
+	})
+}
