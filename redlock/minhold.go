@@ -43,7 +43,12 @@ type reservation struct {
 // reserve gives the claims of a lock that is over their reservation. There is none if the MinHold
 // is over, or the lock was not held to the end. h.mu is held.
 func (h *holding) reserve() {
-	if h.minHold <= 0 || h.state == lost || h.state == detached || h.late() {
+	if h.minHold <= 0 || h.state == lost || h.state == detached {
+		return
+	}
+	// Close does not read the clock before it ends a lock, so the lock may have run out long ago.
+	// Unlock has just found it held, and its result must tell of the MinHold: there the nodes decide.
+	if h.state == closed && h.late() {
 		return
 	}
 	length := h.minHold - h.l.clock.now().Sub(h.acquired)

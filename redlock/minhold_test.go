@@ -1,0 +1,39 @@
+package redlock_test
+
+import (
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/machine"
+	"github.com/quorumlock/redlock/node"
+	. "github.com/quorumlock/redlock/redlock"
+)
+
+// drowsyLink suspends the machine for a TTL, just after the next reading of the clock.
+type drowsyLink struct {
+	*link
+	client *client
+	armed  *atomic.Bool
+}
+
+func (n drowsyLink) Suspended() machine.Asleep {
+	asleep := n.link.Suspended()
+	if n.armed.Swap(false) {
+		n.client.suspend(ttl)
+	}
+	return asleep
+}
+
+// The lock's time may run out after Unlock has found it held. A result of nil still means that
+// the name is kept.
+func TestMinHoldOfALockThatRunsOutDuringUnlock(t *testing.T) {
+	modelled(3).play(t, func(other *client) {
+		var armed atomic.Bool
+		c := other.through(func(_ int, n *link) node.Node { return drowsyLink{n, other, &armed} })
+		k := c.hold(MinHold(time.Minute))
+		armed.Store(true)
+		c.unlock(k)
+		c.is(other.err(trying), ErrHeld)
+	})
+}
