@@ -19,7 +19,12 @@ import (
 // both cases another client may have held the lock during the last steps of fn.
 //
 // A release that no majority confirms is logged, and is not an error of Do. To know that a MinHold
-// is in place, call Unlock at the end of fn, and return its error.
+// is in place, end fn with
+//
+//	return k.Unlock(context.WithoutCancel(ctx))
+//
+// Unlock ends the ctx of fn. Given that ctx itself, it would wait for every node, and ErrNoQuorum
+// would also match context.Canceled.
 //
 // If the lock was not acquired, fn does not run, and Do returns the error of Lock. Do
 // also releases the lock if fn panics or calls runtime.Goexit.

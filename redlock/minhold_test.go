@@ -1,6 +1,7 @@
 package redlock_test
 
 import (
+	"context"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -35,5 +36,17 @@ func TestMinHoldOfALockThatRunsOutDuringUnlock(t *testing.T) {
 		armed.Store(true)
 		c.unlock(k)
 		c.is(other.err(trying), ErrHeld)
+	})
+}
+
+// This is how the docs of Do say to learn of a MinHold that was not confirmed. The error must not
+// pass for a cancelled request.
+func TestDoReportsAnUnconfirmedMinHold(t *testing.T) {
+	modelled(3).play(t, func(c *client) {
+		err := c.Do(background, "x", func(ctx context.Context, k *Lock) error {
+			c.set(dead, 0, 1)
+			return k.Unlock(context.WithoutCancel(ctx))
+		}, MinHold(time.Minute))
+		c.is(err, ErrNoQuorum)
 	})
 }
