@@ -72,7 +72,7 @@ func do(ctx context.Context, k *Lock, err error, fn func(ctx context.Context, k 
 	return run(ctx, k, []*Lock{k}, func(ctx context.Context) error { return fn(ctx, k) })
 }
 
-// run runs fn under a lock or a set, and then releases that. k consists of locks.
+// run runs fn under a lock or a set, and then releases that. locks are the members of k.
 func run(ctx context.Context, k several.Held, locks []*Lock, fn func(context.Context) error) (err error) {
 	work, stop := newWorkContext(ctx, k.Context(), locks)
 	defer func() {

@@ -27,11 +27,11 @@ func (k *Lock) SetMinHold(d time.Duration) {
 // time is over. (R11)
 //
 // Only a node that has the value takes the placeholder, and only the answers show whether the lock
-// was still held. If it was lost, the reservation is withdrawn. On a minority it would keep nobody
-// out, but it would cost the name its tolerance of a failed node, for a time that no TTL limits.
+// was still held. If it was lost, the placeholders are withdrawn. On a minority they would keep nobody
+// out, but they would cost the name its tolerance of a failed node, for a time that no TTL limits.
 //
-// The claims of a reservation count as undone only when that is settled, so that Close waits for a
-// withdrawal too.
+// The undone channels of the claims are closed only after that decision and any withdrawal, so
+// that Close waits for those too.
 type reservation struct {
 	length    time.Duration
 	claims    []*claim       // that of the lock, and that of a Downgrade that was under way

@@ -288,15 +288,16 @@ func MaxHold(d time.Duration) LockOption {
 // MinHold keeps the name taken until d after the lock was acquired, even if Unlock or Close comes
 // earlier. So a short job that several hosts try at about the same time runs on only one of them.
 //
-// Unlock does not wait for that: it ends the lock as usual, and the nodes that have the lock keep the name for the
-// rest of the time, also after the program has exited. ForceUnlock frees it at once. d may exceed the MaxTTL.
+// Unlock does not wait until then: it ends the lock as usual, and the nodes that have the lock keep the name
+// for the rest of the time, also after the program has exited. ForceUnlock frees it at once. d may exceed the MaxTTL.
 // But nobody renews the name, so it is free earlier once a majority is without it: if the lock was won
 // by a bare majority, one node that loses its data is enough, after its quarantine.
 //
 // The release starts the hold, and Unlock returns nil only if a majority has confirmed that. There is no
 // hold if the holder dies, if the lock is lost, as at the end of a Lease or MaxHold, or if the call for
-// a set fails. Detach does not pass it on to Resume. On Linux, d includes the time for which the machine
-// was suspended.
+// a set fails. But Close judges each name of a set by itself: if only its release shows that one was
+// lost, the others are kept. Detach does not pass the hold on to Resume. On Linux, d includes the time
+// for which the machine was suspended.
 func MinHold(d time.Duration) LockOption { return func(c *lockConfig) { c.minHold = d } }
 
 // Reentrant lets a holder lock the same name again. If ctx descends from the Context of a

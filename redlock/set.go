@@ -12,7 +12,8 @@ import (
 )
 
 // sets is what package multilock needs beyond the public API: to take and release several
-// locks at once. Package leader needs WorkContext. Each describes its methods in the interface core.
+// locks at once. It also has WorkContext, for package leader. Both packages describe the methods
+// that they use at their variable core.
 type sets struct{}
 
 func init() { several.Core = sets{} }
@@ -106,8 +107,11 @@ func (sets) Unlock(ctx context.Context, locks []*Lock) []error {
 	if errors.Is(errors.Join(errs...), ErrLost) { // a set is lost as a whole, so no name of it is kept
 		var withdrawals sync.WaitGroup
 		for i, k := range locks {
-			if begun[i] && !errors.Is(errs[i], ErrLost) && k.h.newest().reservation != nil {
-				withdrawals.Go(k.h.newest().reservation.withdraw)
+			if !begun[i] || errors.Is(errs[i], ErrLost) { // a name that was lost has withdrawn its own
+				continue
+			}
+			if r := k.h.newest().reservation; r != nil {
+				withdrawals.Go(r.withdraw)
 			}
 		}
 		withdrawals.Wait()
