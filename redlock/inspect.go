@@ -2,7 +2,6 @@ package redlock
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"strings"
 	"sync"
@@ -41,8 +40,7 @@ type NodeState struct {
 
 // Inspect asks all nodes who holds name, and changes nothing. It waits for every node that is
 // not silent. ErrNoQuorum: too few nodes answered; State has the answers that
-// came. ErrConfig: the name cannot be used, or a node says that its other clients list another
-// number of nodes. A Locker WithoutRestartGuard does not notice that.
+// came.
 func (l *Locker) Inspect(ctx context.Context, name string) (State, error) {
 	t, err := l.pollName(ctx, name, node.Inspect)
 	if err != nil {
@@ -72,24 +70,10 @@ func (l *Locker) Inspect(ctx context.Context, name string) (State, error) {
 		s.Readers = t.readers(need)
 		s.Held = len(s.Readers) > 0
 	}
-	return s, t.inconclusive()
-}
-
-// inconclusive returns an error if the answers say nothing about the fleet as a whole.
-//
-// New refuses a list of nodes whose length differs from that of the other clients, but only if a
-// node that knows the number answers then. If that node answers later, the rest of the list may
-// be emptied nodes, which know nothing and are a majority of the list but not of the fleet.
-func (t tally) inconclusive() error {
 	if t.silent() {
-		return t.noQuorum()
+		return s, t.noQuorum()
 	}
-	for i, reply := range t.replies {
-		if errors.Is(reply.Err, node.ErrClientConfig) {
-			return detail(ErrConfig, &NodeError{t.nodes[i].Addr(), reply.Err})
-		}
-	}
-	return nil
+	return s, nil
 }
 
 // ForceUnlock deletes the lock on name on all nodes, whoever holds it. It is for
@@ -99,15 +83,17 @@ func (t tally) inconclusive() error {
 //
 // If nodes that have the lock cannot be reached, and nobody else takes the lock, the old
 // holder may keep it. Look with Inspect, and repeat. It is no error if nobody holds the
-// name. ErrNoQuorum: no majority confirmed the deletion. ErrConfig: as for Inspect; the
-// lock may still be held by nodes that are not listed. A key that is not a lock, of another
-// type, is left alone.
+// name. ErrNoQuorum: no majority confirmed the deletion. A key that is not a lock, of
+// another type, is left alone.
 func (l *Locker) ForceUnlock(ctx context.Context, name string) error {
 	t, err := l.pollName(ctx, name, node.Force)
 	if err != nil {
 		return err
 	}
-	return t.inconclusive()
+	if t.silent() {
+		return t.noQuorum()
+	}
+	return nil
 }
 
 func (l *Locker) pollName(ctx context.Context, name string, op node.Op) (tally, error) {

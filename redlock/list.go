@@ -8,12 +8,12 @@ import (
 	"strings"
 
 	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/quorum"
 )
 
 // List returns the locks whose names begin with prefix, sorted by name, as Inspect shows them.
 // A permit has the name of its slot. Held is false where nodes that did not answer make the
-// difference. ErrNoQuorum: too few nodes answered, and the list may lack some. ErrConfig: as
-// for Inspect.
+// difference. ErrNoQuorum: too few nodes answered, and the list may lack some.
 //
 // List scans the keys of each node, so its time grows with the database. It leaves out other
 // data, and with it the locks of other libraries. It does not work on a Redis Cluster. If other data
@@ -67,6 +67,9 @@ func (l *Locker) names(ctx context.Context, prefix string) (names []string, err 
 			}
 		}
 	}
+	if t.count(quorum.Granted) < quorum.Majority(len(l.nodes)) {
+		err = t.noQuorum()
+	}
 	slices.Sort(names)
-	return slices.Compact(names), t.inconclusive()
+	return slices.Compact(names), err
 }
