@@ -3,6 +3,7 @@ package check
 import (
 	"fmt"
 	"runtime"
+	"strings"
 	"testing"
 	"time"
 
@@ -66,6 +67,15 @@ func TestHugeGapInTheStore(t *testing.T) {
 	)
 	if got := counted(t, Records(allClaims, records, Tally{}).Result("store")); got != "missing" {
 		t.Errorf("found %q", got)
+	}
+}
+
+// A write without an answer explains its part of a gap, also if nothing explains the part before.
+func TestUnexplainedWritesAreCountedExactly(t *testing.T) {
+	h, records := parse(t, "write saw=1 value=2 outcome=unknown\nread order=4 value=3")
+	found := Records(h, records, Tally{}).Result("store").Findings
+	if len(found) != 1 || !strings.Contains(found[0].Text, "2 accesses, 2 of them writes") {
+		t.Errorf("found %+v", found)
 	}
 }
 

@@ -32,8 +32,8 @@ func (r run) store() Result {
 	accesses := r.of(history.Read, history.Write, history.Final)
 	missing, written := 0, 0
 	for _, ofName := range byName(accesses) {
-		c := cell{found: &found, spare: map[int64]int{}}
-		c.play(ofName, kills, kills-written)
+		c := cell{found: &found}
+		c.play(ofName, kills)
 		missing += max(0, c.missing)
 		written += c.written
 	}
@@ -57,14 +57,13 @@ type cell struct {
 	token        uint64         // the largest
 	last, writer history.Record // the last access, and the last write
 
-	spare   map[int64]int // writes without an answer that explain nothing yet, by the value that they had read
-	missing int           // accesses in gaps, less those without an answer
-	written int           // writes in gaps that no record explains
+	spare   []int64 // the values that writes without an answer had read, in order and each once, until they are used
+	missing int     // accesses in gaps, less those without an answer
+	written int     // writes in gaps that no record explains
 }
 
-// play plays the accesses to a name in the order of the store. Of the killed clients, unusedKills
-// are not needed to explain writes to the names before.
-func (c *cell) play(accesses []history.Record, kills, unusedKills int) {
+// play plays the accesses to a name in the order of the store.
+func (c *cell) play(accesses []history.Record, kills int) {
 	var accepted []history.Record
 	var final *history.Record
 	for _, r := range accesses {
@@ -74,7 +73,7 @@ func (c *cell) play(accesses []history.Record, kills, unusedKills int) {
 		case r.Outcome == history.Unknown:
 			c.missing--
 			if r.Kind == history.Write {
-				c.spare[r.Saw]++
+				c.spare = append(c.spare, r.Saw)
 			}
 		case r.Outcome == history.OK && r.Order < 1:
 			c.found.add(Undecided, about(r), "%s: %s was accepted, but it has no place in the store's count", r.Name, does(r))
@@ -82,17 +81,19 @@ func (c *cell) play(accesses []history.Record, kills, unusedKills int) {
 			accepted = append(accepted, r)
 		}
 	}
+	slices.Sort(c.spare)
+	c.spare = slices.Compact(c.spare)
 	slices.SortStableFunc(accepted, func(a, b history.Record) int { return cmp.Compare(a.Order, b.Order) })
 	for _, r := range accepted {
-		c.accept(r, unusedKills-c.written)
+		c.accept(r)
 	}
 	if final != nil {
 		c.end(*final, kills-c.written)
 	}
 }
 
-// accept takes the next access. So many killed clients are left to explain writes that have no record.
-func (c *cell) accept(r history.Record, kills int) {
+// accept takes the next access.
+func (c *cell) accept(r history.Record) {
 	gap, value, pair := r.Order-c.last.Order-1, c.last.Value, about(c.last, r)
 	if gap < 0 {
 		c.found.add(WrongValue, pair, "%s: the store accepted two accesses as its %d. (of %s at %v, and of %s at %v)",
@@ -118,7 +119,7 @@ func (c *cell) accept(r history.Record, kills int) {
 			r.Name, does(r), value, gap)
 	default:
 		c.missing += int(min(gap, hugeGap))
-		c.explain(value, was, kills)
+		c.written += int(min(c.unexplained(value, was), hugeGap))
 	}
 	c.token, c.last = max(c.token, r.Token), r
 	if r.Kind == history.Write {
@@ -126,33 +127,24 @@ func (c *cell) accept(r history.Record, kills int) {
 	}
 }
 
-// explain accounts for the writes in a gap, which took the value from one number to another.
-// Once the killed clients do not suffice, the rule is left open whatever follows, so the rest is
-// not counted one by one: a damaged history may have a gap of any size.
-func (c *cell) explain(from, to int64, kills int) {
-	for value := from; value < to; value++ {
-		switch {
-		case c.spare[value] > 0:
-			c.spare[value]--
-		case kills > 0:
-			kills--
-			c.written++
-		default:
-			c.written += int(min(to-value, hugeGap))
-			return
+// unexplained counts the writes that took the value from one number up to another, and that no
+// write without an answer explains. It uses up those of the latter that had read less than the
+// new value. It does not step through the values: a damaged history may have a gap of any size.
+func (c *cell) unexplained(from, to int64) int64 {
+	writes := to - from
+	for len(c.spare) > 0 && c.spare[0] < to {
+		if c.spare[0] >= from {
+			writes--
 		}
+		c.spare = c.spare[1:]
 	}
+	return writes
 }
 
 // end compares the final value with the last one. Writes without an answer, and
 // those of killed clients, may have come after it.
 func (c *cell) end(final history.Record, kills int) {
-	unexplained := final.Value - c.last.Value
-	for saw, count := range c.spare {
-		if count > 0 && saw >= c.last.Value && saw < final.Value {
-			unexplained--
-		}
-	}
+	unexplained := c.unexplained(c.last.Value, final.Value)
 	if unexplained < 0 || unexplained > int64(max(kills, 0)) {
 		c.found.add(LostUpdate, about(c.writer, final), "%s: %d is in the store in the end, but the last write that it accepted was of %d, by %s",
 			final.Name, final.Value, c.last.Value, who(c.writer))
