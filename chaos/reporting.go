@@ -56,7 +56,7 @@ func (f *Found) Report(r *report.Report) {
 		if i > 0 && len(x.Marks) == 0 {
 			break // one that is good is enough
 		}
-		plan, err := fault.ParsePlan(x.Header.Plan)
+		plan, err := fault.ParsePlayedPlan(x.Header.Plan)
 		if err != nil {
 			continue // Complete has said so
 		}

@@ -99,7 +99,7 @@ func (r run) recovery() Result {
 		switch took := l.Return - l.Call; {
 		case l.Outcome != history.OK:
 			found.add(Stuck, about(l), "%s could not be had within %v after all was healed: %s", l.Name, took, l.Text)
-		case took > bound:
+		case r.hasPlan && took > bound:
 			found.add(Stuck, about(l), "%s was had %v after all was healed; the bound is %v", l.Name, took, bound)
 		}
 	}
@@ -131,6 +131,9 @@ const (
 // time, whatever they wait for.
 func (r run) cost() Result {
 	var found findings
+	if !r.hasPlan {
+		return found.into(Result{Name: "cost", Claim: C4, Waived: true})
+	}
 	calls := 0
 	for _, c := range r.of(history.Hold, history.Try, history.Fault) { // who was killed in a call has not recorded it
 		calls += max(1, c.Set)

@@ -17,6 +17,9 @@ import (
 // in the history.
 func (r run) minHold() Result {
 	var found findings
+	if !r.hasPlan {
+		return found.into(Result{Name: "minhold", Claim: C1, Waived: true})
+	}
 	checked := 0
 	excuses := r.minHoldExcuses()
 	for _, holds := range byName(history.Held(r.records)) {

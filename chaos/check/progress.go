@@ -21,7 +21,7 @@ func (r run) progress() Result {
 	var found findings
 	calls := r.of(history.Hold, history.Try, history.Visit)
 	// Who wants several names may have any of them in passing, and nobody records that.
-	if !r.Progress || slices.ContainsFunc(calls, func(c history.Record) bool { return c.Set > 0 }) {
+	if !r.Progress || !r.hasPlan || slices.ContainsFunc(calls, func(c history.Record) bool { return c.Set > 0 }) {
 		return found.into(Result{Name: "progress", Claim: C3, Waived: true})
 	}
 	calls = slices.DeleteFunc(calls, func(c history.Record) bool {

@@ -38,14 +38,15 @@ func Read(r io.Reader, floors Tally) (history.Header, Summary, error) {
 type run struct {
 	history.Header
 	plan    fault.Plan
+	hasPlan bool             // If the plan could not be read, no bound that follows from it is checked.
 	records []history.Record // as they were written down: a hold when it has ended
 	keyLife time.Duration    // how long a key lives at most that nobody renews
 }
 
 // judge is told by broken why the rest of the history could not be read.
 func judge(h history.Header, records []history.Record, floors Tally, broken error) Summary {
-	plan, planErr := fault.ParsePlan(h.Plan)
-	r := run{Header: h, plan: plan, records: records, keyLife: plan.Longest() * 11 / 10}
+	plan, planErr := fault.ParsePlayedPlan(h.Plan)
+	r := run{Header: h, plan: plan, hasPlan: planErr == nil, records: records, keyLife: plan.Longest() * 11 / 10}
 	sum := Summary{Verdict: True, Stats: r.stats()}
 	sum.Results = []Result{
 		r.overlap(), r.tokens(), r.store(), r.model(), r.recovery(), r.leftovers(), r.progress(), r.cost(),

@@ -151,7 +151,13 @@ func parseList[T any](text string, list *[]T) (err error) {
 
 // ParsePlan reads what String writes. Empty lines and lines that begin with #
 // are skipped. A plan beyond the limits, MaxPlanSize and those beside it, is an error.
-func ParsePlan(text string) (Plan, error) {
+func ParsePlan(text string) (Plan, error) { return parsePlan(text, (*Plan).validate) }
+
+// ParsePlayedPlan is ParsePlan for the plan of a history, and has only the limits that judging
+// needs. Another version, or the tier of another program, may have played more than ParsePlan allows.
+func ParsePlayedPlan(text string) (Plan, error) { return parsePlan(text, (*Plan).validatePlayed) }
+
+func parsePlan(text string, validate func(*Plan) error) (Plan, error) {
 	if len(text) > MaxPlanSize {
 		return Plan{}, fmt.Errorf("plan: it has more than %d MiB", MaxPlanSize>>20)
 	}
@@ -171,7 +177,7 @@ func ParsePlan(text string) (Plan, error) {
 		}
 	}
 	p = With(p)
-	if err := p.validate(); err != nil {
+	if err := validate(&p); err != nil {
 		return Plan{}, err
 	}
 	return p, nil

@@ -56,16 +56,45 @@ func inRange[T int | float64 | time.Duration](list *problems, what string, value
 	}
 }
 
-// validate names the problems of the plan at once.
+// validate names the problems of a plan that is to be played, all at once.
 func (p *Plan) validate() error {
 	var list problems
 	p.validateWords(&list)
+	p.validateBasics(&list)
 	p.validateCounts(&list)
 	p.validateTimes(&list)
 	for _, f := range p.Faults {
 		p.validateFault(&list, f)
 	}
 	return errors.Join(list...)
+}
+
+// validatePlayed names the problems that keep the history of a plan from being judged.
+func (p *Plan) validatePlayed() error {
+	var list problems
+	p.validateBasics(&list)
+	if p.Clients < 1 || p.TTL <= 0 || p.Duration <= 0 {
+		list.add("clients %d, ttl %v and duration %v must be above 0", p.Clients, p.TTL, p.Duration)
+	}
+	return errors.Join(list...)
+}
+
+// validateBasics checks what both playing and judging rely on.
+func (p *Plan) validateBasics(list *problems) {
+	if !slices.Contains(Works(), p.Work) {
+		list.add("work %.64q: must be one of %s, or be left out for exclusive locks", p.Work, strings.Join(Works()[1:], ", "))
+	}
+	inRange(list, "nodes", p.Nodes, 1, MaxNodes)
+	inRange(list, "names", p.Names, 1, MaxNames)
+	if !(p.Drift >= 0 && p.Drift < 1) {
+		list.add("drift %v: must be at least 0 and below 1", p.Drift)
+	}
+	if len(p.Faults) > MaxFaults {
+		list.add("%d faults: at most %d", len(p.Faults), MaxFaults)
+	}
+	if len(p.TTLs) > MaxClients {
+		list.add("%d ttls: at most %d", len(p.TTLs), MaxClients)
+	}
 }
 
 func (p *Plan) validateWords(list *problems) {
@@ -76,9 +105,6 @@ func (p *Plan) validateWords(list *problems) {
 	if p.Persist != "" && !slices.Contains(persistences, p.Persist) {
 		list.add("persist %.64q: must be one of %s", p.Persist, strings.Join(persistences, ", "))
 	}
-	if !slices.Contains(Works(), p.Work) {
-		list.add("work %.64q: must be one of %s, or be left out for exclusive locks", p.Work, strings.Join(Works()[1:], ", "))
-	}
 }
 
 func (p *Plan) validateCounts(list *problems) {
@@ -86,25 +112,14 @@ func (p *Plan) validateCounts(list *problems) {
 	if p.Tier == "processes" {
 		mostClients = MaxProcesses
 	}
-	inRange(list, "nodes", p.Nodes, 1, MaxNodes)
 	inRange(list, "clients", p.Clients, 1, mostClients)
 	inRange(list, "share", p.Share, 0, MaxClients)
-	inRange(list, "names", p.Names, 1, MaxNames)
-	if len(p.Faults) > MaxFaults {
-		list.add("%d faults: at most %d", len(p.Faults), MaxFaults)
-	}
-	if len(p.TTLs) > MaxClients {
-		list.add("%d ttls: at most %d", len(p.TTLs), MaxClients)
-	}
 	if len(p.Rates) > 0 && len(p.Rates) != p.Nodes {
 		list.add("%d rates for %d nodes", len(p.Rates), p.Nodes)
 	}
 }
 
 func (p *Plan) validateTimes(list *problems) {
-	if !(p.Drift >= 0 && p.Drift < 1) {
-		list.add("drift %v: must be at least 0 and below 1", p.Drift)
-	}
 	for _, rate := range p.Rates {
 		inRange(list, "rates", rate, minRate, maxRate)
 	}
