@@ -78,6 +78,7 @@ func TestLimitsOfTheLibrary(t *testing.T) {
 
 // The packages of these constants test that they are enforced.
 func TestLimitsOfPlansAndHistories(t *testing.T) {
+	load := fmt.Sprintf("%s; %s on the tier `sim`, %s", grouped(fault.MaxLoad), grouped(fault.MaxSimLoad), grouped(fault.MaxStackLoad))
 	for input, limit := range map[string]string{
 		"`chaos --nodes`":           fmt.Sprint(fault.MaxNodes, " nodes"),
 		"a plan":                    fmt.Sprint(fault.MaxPlanSize>>20, " MiB"),
@@ -88,7 +89,7 @@ func TestLimitsOfPlansAndHistories(t *testing.T) {
 		"`ttl`, `Config.TTL`":       fmt.Sprintf("%d ms to %.0f h", fault.ShortestTTL.Milliseconds(), fault.LongestTTL.Hours()),
 		"`maxttl`, `minquarantine`": grouped(fault.MaxTTLRatio) + " times",
 		"`duration`, `rest`, each time in a `fault`": fmt.Sprintf("%.0f days", fault.MaxDuration.Hours()/24),
-		"`nodes` × `clients` × `duration` / `ttl`":   grouped(fault.MaxLoad) + "; " + grouped(fault.MaxStackLoad),
+		"`nodes` × `clients` × `duration` / `ttl`":   load,
 		"faults of a plan":                           grouped(fault.MaxFaults),
 		"a history":                                  fmt.Sprint(history.MaxFileSize>>20, " MiB"),
 		"records of a history":                       grouped(history.MaxRecords) + ", of which " + grouped(fault.MaxFaults),

@@ -9,8 +9,7 @@ import (
 	"unicode"
 )
 
-// The limits of a plan. They keep its run, and the history of that, within the time and the
-// memory of an ordinary machine.
+// The limits of a plan. They keep its run within the time and the memory of an ordinary machine.
 const (
 	MaxPlanSize  = 1 << 20 // bytes of its text
 	MaxLineSize  = 4 << 10 // bytes of one line
@@ -20,8 +19,10 @@ const (
 	MaxNames     = 1000
 	MaxFaults    = 10_000
 	// MaxLoad bounds what a run has to do: its nodes, times its clients, times its duration in TTLs.
-	MaxLoad = 100_000
-	// MaxStackLoad is that bound on the tier stack, whose embedded nodes are slow.
+	MaxLoad = 1_000_000
+	// MaxSimLoad is that bound on the tier sim, where a plan that takes minutes counts as a hang.
+	MaxSimLoad = 100_000
+	// MaxStackLoad is that bound on the tier stack, whose embedded nodes are slower still.
 	MaxStackLoad = 20_000
 	// MaxTTLRatio is how many times the TTL any other TTL or a quarantine may be.
 	MaxTTLRatio = 1000
@@ -142,7 +143,10 @@ func (p *Plan) validateTimes(list *problems) {
 
 func (p *Plan) validateLoad(list *problems) {
 	most := MaxLoad
-	if p.Tier == "stack" {
+	switch p.Tier {
+	case "sim":
+		most = MaxSimLoad
+	case "stack":
 		most = MaxStackLoad
 	}
 	load := float64(p.Nodes) * float64(p.Clients) * float64(p.Duration) / float64(p.TTL)

@@ -21,6 +21,7 @@ func TestLimits(t *testing.T) {
 		{"ttl 24h\nduration 720h", "ttl 24h\nduration 721h", "duration 721h"},
 		{"duration 2500s", "duration 2501s", "duration / ttl is 100040: at most 100000"},
 		{"tier stack\nduration 500s", "tier stack\nduration 501s", "at most 20000"},
+		{"tier processes\nduration 25000s", "tier processes\nduration 25001s", "at most 1000000"},
 		{"rest 720h", "rest 721h", "rest 721h"},
 		{"rest 0s", "rest -1s", "rest -1s"},
 		{"maxttl 1000s", "maxttl 1001s", "maxttl 16m41s"},
