@@ -27,7 +27,7 @@ import (
 // locks kept their promises. All faults are injected that the fleet can suffer
 // (see [redlocktest.Fleet.Abilities]), or those of cfg.Faults. For masters that
 // are not of a test there is [redlocktest.Before], which touches only the
-// network.
+// network; their script cache is flushed only if cfg.Faults or cfg.Plan says so.
 //
 // cfg.TTL is the TTL of the locks (WithTTL and WithMaxTTL are set from it, and so is
 // WithNodeTimeout, to an eighth), of which a plan takes twenty. Locks have names that begin
@@ -83,7 +83,10 @@ func (cfg Config) on(fleet *redlocktest.Fleet, tokens bool) (Config, Player, err
 	})
 	can := suffers
 	if len(cfg.Faults) == 0 {
-		can = Without(suffers, fault.Jump) // Jumps void C1, so they have to be asked for.
+		can = Without(can, fault.Jump) // Jumps void C1, so they have to be asked for.
+		if !able.Empty {
+			can = Without(can, fault.ScriptFlush) // It would delete the scripts of other programs too.
+		}
 	}
 	player := Player{Unit: "plans", Kinds: can, Plan: func(seed uint64, cfg Config) fault.Plan {
 		p := RealTime(Nodes, seed, cfg.TTL, cfg)

@@ -82,6 +82,30 @@ func TestAttackWaitsForTheQuarantineAndSaysWhy(t *testing.T) {
 	}
 }
 
+// Other programs have their scripts on a user's master, so the script cache is emptied only on request.
+func TestUsersNodesKeepTheirScripts(t *testing.T) {
+	own, proxied := usersNode(t)
+	for name, c := range map[string]struct {
+		fleet   *redlocktest.Fleet
+		faults  []fault.Kind
+		flushes bool
+	}{
+		"nodes of a test": {fleet: own, flushes: true},
+		"a user's nodes":  {fleet: proxied},
+		"on request":      {fleet: proxied, faults: []fault.Kind{fault.ScriptFlush}, flushes: true},
+	} {
+		cfg, player, err := Config{Faults: c.faults}.on(c.fleet, true)
+		must(t, err)
+		flushes := false
+		for seed := range uint64(20) {
+			flushes = flushes || fault.Has(player.Plan(seed, cfg), fault.ScriptFlush)
+		}
+		if flushes != c.flushes {
+			t.Errorf("%s: plans have script-flush: %v", name, flushes)
+		}
+	}
+}
+
 // A plan is a file that anybody may have written. It cannot delete the data of a user's master.
 func TestPlanCannotEmptyUsersNodes(t *testing.T) {
 	for _, line := range []string{"fault 0s node 1 flush", "fault 0s +1ms node 1 kill-empty", "fault 0s node 1 backup"} {
