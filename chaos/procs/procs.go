@@ -68,9 +68,8 @@ func Play(ctx context.Context, p fault.Plan) stage.Result {
 		Left: Admins(fleet).Left, Scripts: Clients(fleet.Clients()).Scripts,
 	}
 	r := s.Play(ctx)
-	if ctx.Err() == nil { // Otherwise the signal may have hit a client that was just starting.
-		r.Err = errors.Join(append(crew.errs, r.Err)...)
-	}
+	// A client ignores signals before it gets its job, so its errors count in an interrupted run too.
+	r.Err = errors.Join(append(crew.errs, r.Err)...)
 	return r
 }
 

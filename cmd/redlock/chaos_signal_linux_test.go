@@ -33,21 +33,28 @@ func sessionMembers(leader int) map[int]int {
 	return members
 }
 
-// childAtWork says whether a child that plays or takes locks has run for longer than its start takes.
-func childAtWork(leader int) bool {
+// childAtWork returns a child that plays or takes locks, and has run for longer than its start
+// takes. It returns 0 if there is none.
+func childAtWork(leader int) int {
 	for pid, ticks := range sessionMembers(leader) {
 		if ticks >= 6 && strings.Contains(read(fmt.Sprintf("/proc/%d/environ", pid)), "REDLOCK_CHAOS_PART=") {
-			return true
+			return pid
 		}
 	}
-	return false
+	return 0
+}
+
+// longProcessesPlan returns the file of a plan that goes on until a signal ends it.
+func longProcessesPlan(t *testing.T) string {
+	plan := filepath.Join(t.TempDir(), "processes.plan")
+	const text = "tier processes\nnodes 3\nclients 2\nnames 1\nttl 600ms\nmaxttl 600ms\nduration 10m\nguard on\nfencing on\n"
+	must(t, os.WriteFile(plan, []byte(text), 0o644))
+	return plan
 }
 
 // A signal to all processes of a run is no finding, and none of them stays.
 func TestChaosEndsOnSignals(t *testing.T) {
-	plan := filepath.Join(t.TempDir(), "processes.plan")
-	const text = "tier processes\nnodes 3\nclients 2\nnames 1\nttl 600ms\nmaxttl 600ms\nduration 10m\nguard on\nfencing on\n"
-	must(t, os.WriteFile(plan, []byte(text), 0o644))
+	plan := longProcessesPlan(t)
 	simulation := []string{"--tier", "sim", "--duration", "10m"}
 	for _, c := range []struct {
 		signal syscall.Signal
@@ -65,7 +72,7 @@ func TestChaosEndsOnSignals(t *testing.T) {
 			cmd := exec.Command(binary, append(append([]string{"chaos"}, c.args...), "--report", t.TempDir())...)
 			cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 			k := start(t, cmd, "GOMAXPROCS=1")
-			eventually(t, "a child is at work", func() bool { return childAtWork(cmd.Process.Pid) })
+			eventually(t, "a child is at work", func() bool { return childAtWork(cmd.Process.Pid) != 0 })
 			must(t, syscall.Kill(-cmd.Process.Pid, c.signal))
 			_ = cmd.Wait() // The status is looked at below.
 			status := cmd.ProcessState.ExitCode()
@@ -76,5 +83,43 @@ func TestChaosEndsOnSignals(t *testing.T) {
 				t.Errorf("processes are left: %v", left)
 			}
 		})
+	}
+}
+
+// A signal does not hide that a client has crashed before it.
+func TestChaosReportsACrashBeforeTheSignal(t *testing.T) {
+	redlocktest.RequireServer(t)
+	cmd := exec.Command(binary, "chaos", "replay", longProcessesPlan(t), "--report", t.TempDir())
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	k := start(t, cmd)
+	var client int
+	eventually(t, "a client is at work", func() bool {
+		client = childAtWork(cmd.Process.Pid)
+		return client != 0
+	})
+	must(t, syscall.Kill(client, syscall.SIGKILL))
+	must(t, cmd.Process.Signal(syscall.SIGTERM))
+	_ = cmd.Wait() // The status is looked at below.
+	if cmd.ProcessState.ExitCode() != exitNothing || !strings.Contains(k.text(), "ended: signal: killed") {
+		t.Errorf("it ended with %v", cmd.ProcessState)
+	}
+}
+
+// In "redlock chaos | tee log", Ctrl-C ends tee too.
+func TestChaosWritesItsReportWithoutAReader(t *testing.T) {
+	reader, writer, err := os.Pipe()
+	must(t, err)
+	defer writer.Close()
+	dir := t.TempDir()
+	cmd := exec.Command(binary, "chaos", "--tier", "sim", "--duration", "10m", "--report", dir)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	cmd.Stdout = writer
+	start(t, cmd, "GOMAXPROCS=1")
+	eventually(t, "a child is at work", func() bool { return childAtWork(cmd.Process.Pid) != 0 })
+	must(t, syscall.Kill(-cmd.Process.Pid, syscall.SIGINT))
+	must(t, reader.Close())
+	_ = cmd.Wait() // Too little may have been tried.
+	if _, err := os.Stat(filepath.Join(dir, "summary.json")); err != nil {
+		t.Errorf("it ended with %v: %v", cmd.ProcessState, err)
 	}
 }

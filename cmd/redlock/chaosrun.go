@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/signal"
 	"path/filepath"
@@ -38,6 +39,7 @@ func (a app) chaos(dir, command string, play func(*chaosSession)) int {
 		ctx, stop = signal.NotifyContext(ctx, syscall.SIGHUP)
 		defer stop()
 	}
+	a.stdout = interruptibleOutput{ctx, a.stdout}
 	r := &report.Report{Began: time.Now(), Command: command}
 	s := &chaosSession{app: a, ctx: ctx, report: r}
 	play(s)
@@ -60,6 +62,20 @@ func (a app) chaos(dir, command string, play func(*chaosSession)) int {
 	}
 	fmt.Fprintf(a.stdout, "report: %s\nagain: %s\n", printable(filepath.Join(dir, report.HTML)), printable(command))
 	return when(verdict == report.OK, exitOK, when(verdict == report.Violated, exitBroken, exitNothing))
+}
+
+// interruptibleOutput lets a run write its report if a signal has also ended the reader of its
+// output, as in "redlock chaos | tee log". Until a signal comes, a broken pipe ends the command.
+type interruptibleOutput struct {
+	ctx context.Context
+	out io.Writer
+}
+
+func (w interruptibleOutput) Write(text []byte) (int, error) {
+	if w.ctx.Err() != nil {
+		signal.Ignore(syscall.SIGPIPE)
+	}
+	return w.out.Write(text)
 }
 
 // endedEarly is the reason for all that a signal has kept from running.
