@@ -100,6 +100,24 @@ func TestMinHold(t *testing.T) {
 	}
 }
 
+// A run in which no Unlock has confirmed a MinHold says nothing about those.
+func TestMinHoldHasAFloor(t *testing.T) {
+	const plan = "nodes 1\nclients 1\nnames 1\nttl 1s\nduration 1s\n"
+	for _, c := range []struct {
+		cfg    Config
+		wanted bool
+	}{
+		{Config{Work: fault.MinHoldWork}, true},
+		{Config{Plan: plan + "work minhold"}, true},
+		{Config{Plan: plan, Work: fault.MinHoldWork}, false},
+		{Config{}, false},
+	} {
+		if floor := c.cfg.floors().MinHolds; (floor > 0) != c.wanted {
+			t.Errorf("%+v: a floor of %d", c.cfg, floor)
+		}
+	}
+}
+
 func TestCore(t *testing.T) {
 	if part > 1 {
 		t.Skip("the core has no goroutines that could race")

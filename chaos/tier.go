@@ -121,8 +121,13 @@ func (cfg Config) floors() check.Tally {
 		return cfg.Floors
 	}
 	least := check.Tally{Holds: 5, Injected: 1}
-	if p, err := fault.ParsePlan(cfg.Plan); err == nil && len(p.Faults) == 0 {
-		least.Injected = 0
+	work := cfg.Work
+	if p, err := fault.ParsePlan(cfg.Plan); err == nil {
+		work = p.Work
+		least.Injected = min(least.Injected, len(p.Faults))
+	}
+	if work == fault.MinHoldWork { // Only a MinHold that Unlock has confirmed is checked.
+		least.MinHolds = 1
 	}
 	return least
 }

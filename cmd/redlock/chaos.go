@@ -82,6 +82,9 @@ func (c *chaosRun) config(tier string) chaos.Config {
 	if c.Work == chaos.Exclusive { // others may share what they meet
 		cfg.Floors.Contended = 5
 	}
+	if c.Work == fault.MinHoldWork { // Only a MinHold that Unlock has confirmed is checked.
+		cfg.Floors.MinHolds = 5
+	}
 	return cfg
 }
 
