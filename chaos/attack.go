@@ -32,7 +32,7 @@ import (
 // cfg.TTL is the TTL of the locks (WithTTL and WithMaxTTL are set from it, and so is
 // WithNodeTimeout, to an eighth), of which a plan takes twenty. Locks have names that begin
 // with "chaos/", and are gone at the end. The error is that of a configuration that cannot
-// work, of nodes of which no majority answers, or of ctx.
+// work, of nodes of which no majority votes, or of ctx.
 //
 // Attack never calls Bootstrap: it waits until the quarantine of new nodes is over, and tells
 // cfg.Notify so. That takes cfg.TTL on nodes that redlocktest has started, and the default
@@ -61,7 +61,7 @@ func Attack(ctx context.Context, fleet *redlocktest.Fleet, cfg Config, opts ...r
 		return nil, err // before a plan is spent on it
 	}
 	// The wait comes before the plans, so that it does not use up cfg.Duration.
-	err = errors.Join(awaitQuorum(ctx, l, cfg.Notify), l.Close())
+	err = errors.Join(awaitQuorum(ctx, l.Ready, cfg.Notify), l.Close())
 	if err != nil && ctx.Err() == nil {
 		return nil, err
 	}
@@ -132,7 +132,7 @@ func PlayOn(ctx context.Context, p fault.Plan, target nemesis.Target, nodes []re
 		defer l.Close()
 		lockers[i] = l
 	}
-	if err := awaitQuorum(ctx, lockers[2], nil); err != nil {
+	if err := awaitQuorum(ctx, lockers[2].Ready, nil); err != nil {
 		return Outcome{Err: err}
 	}
 	visitor := procs.Opener(open).Visitor

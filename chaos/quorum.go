@@ -7,43 +7,60 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/chaos/workload"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 )
 
 const (
-	// quorumTimeout is how long a majority may be missing for another reason than a quarantine.
+	// quorumTimeout is how long a majority may be missing, beyond the length of a quarantine.
 	quorumTimeout = 30 * time.Second
 	// quorumPoll is the pause between two attempts to reach a majority.
 	quorumPoll = 100 * time.Millisecond
 )
 
-const quarantineNotice = "waiting for the quarantine of the nodes to end: they are new or have lost their data, " +
-	"and may have forgotten locks that are still held. Only redlock init, run before the first lock, lets new nodes vote at once"
+const quarantineNotice = "waiting for the quarantine of the nodes to end: about %v. They are new or have lost data, " +
+	"so they may have forgotten locks that are still held"
 
-// awaitQuorum returns when a majority of the nodes grants locks. If it has to wait for a
-// quarantine, it calls notify once, unless that is nil.
+// awaitQuorum returns when ready, which is Locker.Ready, finds a majority that grants locks. If it
+// has to wait for a quarantine, it calls notify once, unless that is nil. It waits for the length
+// of one quarantine only: a node that keeps evicting begins one after the other.
 //
 // It does not call Bootstrap, although that would save the wait. A node that was emptied looks
 // like a new one, and only its operator can know that nobody holds a lock that it has forgotten.
-func awaitQuorum(ctx context.Context, l *redlock.Locker, notify func(string)) error {
-	deadline := time.Now().Add(quorumTimeout)
+func awaitQuorum(ctx context.Context, ready func(context.Context) error, notify func(string)) error {
+	began := time.Now()
+	var quarantine time.Duration
 	for {
-		err := l.Ready(ctx)
-		switch {
-		case ctx.Err() != nil:
+		err := ready(ctx)
+		if ctx.Err() != nil {
 			return ctx.Err()
-		case !errors.Is(err, redlock.ErrNoQuorum):
+		}
+		if !errors.Is(err, redlock.ErrNoQuorum) {
 			return err
-		case errors.Is(err, node.ErrQuarantine):
-			deadline = time.Now().Add(quorumTimeout)
-			if notify != nil {
-				notify(quarantineNotice)
-				notify = nil
-			}
-		case time.Now().After(deadline):
-			return fmt.Errorf("chaos: no majority of the nodes voted within %v: %w", quorumTimeout, err)
+		}
+		quarantine = max(quarantine, longestQuarantine(err))
+		if quarantine > 0 && notify != nil {
+			notify(fmt.Sprintf(quarantineNotice, max(time.Second, quarantine.Round(time.Second))))
+			notify = nil
+		}
+		if waited := time.Since(began); waited >= quarantine+quorumTimeout {
+			return fmt.Errorf("chaos: no majority of the nodes voted within %v: %w", waited.Round(time.Second), err)
 		}
 		workload.Idle(ctx, quorumPoll)
 	}
+}
+
+// longestQuarantine is the most that is left of a quarantine in err, where errors.As would find
+// only that of the first node. It is 0 if no end of one is known.
+func longestQuarantine(err error) (longest time.Duration) {
+	switch err := err.(type) {
+	case interface{ Left() time.Duration }:
+		return err.Left()
+	case interface{ Unwrap() error }:
+		return longestQuarantine(err.Unwrap())
+	case interface{ Unwrap() []error }:
+		for _, reason := range err.Unwrap() {
+			longest = max(longest, longestQuarantine(reason))
+		}
+	}
+	return longest
 }
