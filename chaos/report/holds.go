@@ -32,7 +32,7 @@ func (d *drawing) fill() {
 			latest[h.Y] = len(d.Holds)
 			d.Holds = append(d.Holds, h)
 			from, to := r.Believed()
-			d.Rows = append(d.Rows, row{from, to, who, fmt.Sprintf("held %s, token %d, %s", r.Name, r.Token, r.How)})
+			d.Rows = append(d.Rows, row{from, to, who, fmt.Sprintf("held %s, token %d%s, %s", r.Name, r.Token, minHold(r), r.How)})
 		case history.Try:
 			title := fmt.Sprintf("%s did not get %s, %s: %s", who, r.Name, between(r.Call, r.Return), r.Text)
 			d.Tries = append(d.Tries, d.over(r.Call, r.Return, 1, box{Class: string(r.Outcome), Title: title, Y: y + rowH/2}))
@@ -48,6 +48,9 @@ func (d *drawing) fill() {
 	}
 	slices.SortStableFunc(d.Rows, func(a, b row) int { return cmp.Compare(a.At, b.At) })
 }
+
+// minHold is the clause that names the MinHold of a hold; empty if it has none.
+func minHold(r history.Record) string { return when(r.MinHold > 0, ", MinHold "+span(r.MinHold), "") }
 
 // victims says to whom a fault was done.
 func victims(r history.Record) string {
@@ -65,8 +68,8 @@ func (d *drawing) hold(i int, r history.Record, y float64) hold {
 		tail := d.over(max(from, to), r.Until, 0, box{})
 		h.TailX, h.TailW = tail.X, tail.W
 	}
-	h.Title = fmt.Sprintf("client %d held %s, token %d. Called at %s; believed %s; until %s; %s at %s",
-		r.Client, r.Name, r.Token, moment(r.Call), between(from, to), moment(r.Until), cmp.Or(r.How, "ended"), moment(r.End))
+	h.Title = fmt.Sprintf("client %d held %s, token %d%s. Called at %s; believed %s; until %s; %s at %s",
+		r.Client, r.Name, r.Token, minHold(r), moment(r.Call), between(from, to), moment(r.Until), cmp.Or(r.How, "ended"), moment(r.End))
 	if from >= to {
 		h.Title = fmt.Sprintf("client %d got %s, token %d, too late to believe in it: %s, until %s",
 			r.Client, r.Name, r.Token, moment(r.Return), moment(r.Until))

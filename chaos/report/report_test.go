@@ -178,6 +178,18 @@ func TestLooks(t *testing.T) {
 	}
 }
 
+// The picture does not show why a name stays taken after its release, so the words have to.
+func TestMinHoldIsNamed(t *testing.T) {
+	h := held(1, 100*ms, 300*ms)
+	h.MinHold = 500 * ms
+	d := Timeline{Window: Window{0, time.Second}, Records: []history.Record{h}}.draw("t", 9)
+	for _, text := range []string{d.Holds[0].Title, fmt.Sprint(d.Rows[0])} {
+		if !strings.Contains(text, "MinHold 500 ms") {
+			t.Errorf("no MinHold in %q", text)
+		}
+	}
+}
+
 // Tokens leave out what all have in common, never so much that they mislead.
 func TestTokens(t *testing.T) {
 	for want, tokens := range map[string][2]uint64{
