@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -31,17 +32,7 @@ func (s *script) linux(words []string) (status int, stdout, stderr string) {
 			missing(s.t, args[0], "it takes "+strings.Join(args, " and "))
 		}
 	case "find":
-		threads, _ := filepath.Glob(s.expand("/proc/$pid/task/*/children"))
-		for _, thread := range threads {
-			for pid := range strings.FieldsSeq(read(thread)) {
-				if read("/proc/"+pid+"/comm") == "job-"+args[0]+"\n" {
-					s.vars[args[0]] = pid
-				}
-			}
-		}
-		if s.vars[args[0]] == "" {
-			s.t.Fatal("redlock has no " + args[0])
-		}
+		s.vars["supervisor"] = s.findSupervisor(args[1:])
 	case "jolt":
 		for i := range 4000 {
 			_ = syscall.Kill(s.number(args[0]), when(i%2 == 0, syscall.SIGSTOP, syscall.SIGCONT))
@@ -51,6 +42,32 @@ func (s *script) linux(words []string) (status int, stdout, stderr string) {
 		return s.unix(words)
 	}
 	return 0, "", ""
+}
+
+// findSupervisor returns the process number of the supervisor, once that has left the process group
+// of redlock. It is the parent of the command if that is given, and else a child of $pid.
+func (s *script) findSupervisor(command []string) string {
+	var candidates []string
+	for _, pid := range command {
+		process, _ := readStat(pid)
+		candidates = append(candidates, strconv.Itoa(process.parent))
+	}
+	threads, _ := filepath.Glob(s.expand("/proc/$pid/task/*/children"))
+	for _, thread := range threads {
+		candidates = append(candidates, strings.Fields(read(thread))...)
+	}
+	for _, pid := range candidates {
+		if read("/proc/"+pid+"/comm") != supervisorName+"\n" {
+			continue
+		}
+		eventually(s.t, "the supervisor leads a process group", func() bool {
+			process, _ := readStat(pid)
+			return process.group == process.pid
+		})
+		return pid
+	}
+	s.t.Fatal("redlock has no supervisor")
+	return ""
 }
 
 // terminal starts a command in the foreground of one with 80 columns.

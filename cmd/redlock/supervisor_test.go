@@ -158,6 +158,16 @@ func TestSupervisor(t *testing.T) {
 			},
 			want: []string{"100ms interrupt command", "100ms terminated others", "1.1s terminated group", "2.1s killed"},
 		},
+		"two signals at once, as from timeout(1), are passed on as one": {
+			play: func(f *supervised) {
+				f.orders <- jobOrder{Signal: syscall.SIGTERM}
+				time.Sleep(25 * time.Millisecond)
+				f.orders <- jobOrder{Signal: syscall.SIGTERM}
+				time.Sleep(second)
+				f.become(jobState{commandEnded: true})
+			},
+			want: []string{"100ms terminated all"},
+		},
 		"an earlier signal for all does not hide a later one for redlock": {
 			play: func(f *supervised) {
 				f.ownSignals <- syscall.SIGHUP
