@@ -94,7 +94,11 @@ func (p *unixProcesses) noteCommand(status syscall.WaitStatus) {
 	case status.Signaled():
 		p.state = jobState{commandEnded: true, status: signalStatus(status.Signal()), endedBy: status.Signal()}
 	case status.StopSignal() == syscall.SIGTTIN || status.StopSignal() == syscall.SIGTTOU:
-		p.notify("the command is stopped, since it asks for the terminal in the background; it keeps the lock until kill %d ends it", p.redlock)
+		// The terminal stops a whole process group. If redlock is in it, the shell reports that, and the lock is not kept.
+		group, _ := syscall.Getpgid(p.command)
+		if p.ownGroup || group != p.group {
+			p.notify("the command is stopped, since it asks for the terminal in the background; it keeps the lock until kill %d ends it", p.redlock)
+		}
 	}
 }
 
