@@ -4,10 +4,8 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"io"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/quorumlock/redlock/chaos/workload"
@@ -21,40 +19,38 @@ const (
 
 // await knows what the nodes said, and says what exec waits for.
 type await struct {
-	out io.Writer // io.Discard: nobody wants to know
-	mu  sync.Mutex
-	why error // what the first round came to
+	notices chan<- string // is nil if nobody wants to know
+	renewed chan struct{} // is ready after each renewal
 
-	// Renewals do not take mu, which is held while a line is written to an output that may block.
-	renewal atomic.Pointer[error] // what the last one came to
-	renewed chan struct{}         // is ready after each
+	mu      sync.Mutex
+	why     error // what the first round came to
+	renewal error // what the last renewal came to
 }
 
 // heard is the observer of the Locker.
 func (w *await) heard(_ context.Context, e redlock.Event) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	switch e.Kind {
 	case redlock.WaitStarted:
-		w.mu.Lock()
-		defer w.mu.Unlock()
 		w.why = e.Err
 	case redlock.RenewEnded:
-		w.renewal.Store(&e.Err)
+		w.renewal = e.Err
 		offer(w.renewed, struct{}{})
 	}
 }
 
 // renewalError is why the last renewal failed, or nil.
 func (w *await) renewalError() error {
-	if err := w.renewal.Load(); err != nil {
-		return *err
-	}
-	return nil
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.renewal
 }
 
 // begin looks from time to time. Once the function that it returns was called,
-// nothing is written any more.
+// it says nothing more.
 func (w *await) begin(c *execCmd, l *redlock.Locker) (end func()) {
-	if w.out == io.Discard {
+	if w.notices == nil {
 		return func() {}
 	}
 	ctx, cancel := context.WithCancel(context.Background())
@@ -81,7 +77,7 @@ func (w *await) begin(c *execCmd, l *redlock.Locker) (end func()) {
 }
 
 func (w *await) say(format string, args ...any) {
-	fmt.Fprintln(w.out, "redlock: "+printable(fmt.Sprintf(format, args...)))
+	offer(w.notices, fmt.Sprintf(format, args...))
 }
 
 // holder says who is in the way, or returns "" if nobody is known to be.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"os/exec"
@@ -99,38 +98,40 @@ func (c *execCmd) runLocked(a app, signals chan os.Signal) int {
 	if cmd.Err != nil {
 		return a.notStarted(c, startFailure(cmd.Err)) // and nobody had to wait for a lock
 	}
-	news := &await{
-		out:     when(c.Verbose || attended(a.stderr) && !c.Quiet, a.stderr, io.Discard),
-		renewed: make(chan struct{}, 1),
-	}
+	news := &await{renewed: make(chan struct{}, 1)}
 	l, err := c.open(append(c.options(), redlock.WithObserver(news.heard))...)
 	if err != nil {
 		return a.notHeld(c, nil, err)
 	}
 	defer l.Close()
 
+	notices := newNoticePrinter(a.stderr)
+	if c.Verbose || attended(a.stderr) && !c.Quiet {
+		news.notices = notices.lines
+	}
 	told := news.begin(c, l)
 	held, ended, err := c.hold(l, signals, news)
 	told()
 	until := time.Now().Add(c.MinHold)
 	switch {
 	case ended != nil:
-		return signalStatus(ended.(syscall.Signal))
+		return signalStatus(ended.(syscall.Signal)) // It does not wait for notices, which may block.
 	case err != nil:
+		notices.finish()
 		return a.notHeld(c, l, err)
 	}
-	j := &job{spec: c.jobSpec(cmd, held), held: held, renewed: news.renewed}
-	outcome := j.run(signals, a.stderr)
+	j := &job{spec: c.jobSpec(cmd, held), held: held, renewed: news.renewed, notices: notices.lines}
+	outcome := j.run(signals)
 	lost := lossOf(held, outcome, news.renewalError())
 	if outcome.Started && lost == nil && !outcome.StopRequested && time.Now().Before(until) {
 		if err := c.stay(l, held, until, signals, news); err != nil {
-			<-j.printed
+			notices.finish()
 			return a.refuse(outcome.Status, "%v; the command had ended with status %d, and others may run before the time of --min-hold is over",
 				err, outcome.Status)
 		}
 	}
 	released := held.unlock() // It comes first, since standard error may block.
-	<-j.printed
+	notices.finish()
 	return a.conclude(c, outcome, lost, released)
 }
 

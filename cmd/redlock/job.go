@@ -1,8 +1,6 @@
 package main
 
 import (
-	"fmt"
-	"io"
 	"os"
 	"os/signal"
 	"runtime"
@@ -10,17 +8,13 @@ import (
 	"time"
 )
 
-// maxNotices is how many lines of a supervisor may wait for a standard error that blocks.
-const maxNotices = 64
-
 // job is the command and all that it starts, as redlock sees it: a supervisor runs it, and
 // redlock tells that of its locks and of the signals that it receives.
 type job struct {
 	spec    jobSpec
 	held    locks
 	renewed <-chan struct{} // is ready after a renewal
-	notices chan string     // of the supervisor
-	printed chan struct{}   // is closed after the last notice was written
+	notices chan<- string   // takes lines for the user
 }
 
 // supervision is the connection to a supervisor.
@@ -32,14 +26,8 @@ type supervision struct {
 	groupSignals <-chan syscall.Signal
 }
 
-// run has a supervisor run the job, and returns when that is over. The job's notices go to
-// stderr, but run does not wait for that.
-func (j *job) run(signals chan os.Signal, stderr io.Writer) jobOutcome {
-	j.notices = make(chan string, maxNotices)
-	j.printed = make(chan struct{})
-	go j.printNotices(stderr)
-	defer close(j.notices)
-
+// run has a supervisor run the job, and returns when that is over.
+func (j *job) run(signals chan os.Signal) jobOutcome {
 	// In the foreground of a terminal the job stays in our process group. In one of its own it
 	// could not read, and Ctrl-C and Ctrl-Z have to reach the rest of a pipeline or script too.
 	j.spec.OwnGroup = !foreground()
@@ -92,13 +80,6 @@ func (j *job) until() time.Duration {
 	// The clock is read first, so that a pause between the two readings gives a time that is too early.
 	now := bootClock()
 	return now + time.Until(j.held.next().Until())
-}
-
-func (j *job) printNotices(stderr io.Writer) {
-	defer close(j.printed)
-	for notice := range j.notices {
-		fmt.Fprintln(stderr, "redlock: "+notice)
-	}
 }
 
 // superviseInProcess runs the supervisor as a goroutine. It is stopped and killed with redlock,

@@ -266,11 +266,3 @@ func (s *supervisor) stopLeftovers(endedBy syscall.Signal) {
 func (s *supervisor) notify(format string, args ...any) {
 	offer(s.notices, fmt.Sprintf(format, args...))
 }
-
-// offer sends a value, unless the channel is full.
-func offer[T any](to chan<- T, value T) {
-	select {
-	case to <- value:
-	default:
-	}
-}
