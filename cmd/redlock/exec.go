@@ -120,8 +120,8 @@ func (c *execCmd) runLocked(a app, signals chan os.Signal) int {
 		notices.finish()
 		return a.notHeld(c, l, err)
 	}
-	j := &job{spec: c.jobSpec(cmd, held), held: held, renewed: news.renewed, notices: notices.lines}
-	outcome := j.run(signals)
+	j := &job{spec: c.jobSpec(cmd, held), held: held, signals: signals, renewed: news.renewed, notices: notices.lines}
+	outcome := j.run()
 	lost := lossOf(held, outcome, news.renewalError())
 	if outcome.Started && lost == nil && !outcome.StopRequested && time.Now().Before(until) {
 		if err := c.stay(l, held, until, signals, news); err != nil {
@@ -183,6 +183,8 @@ func (a app) conclude(c *execCmd, outcome jobOutcome, lost, released error) int 
 	switch {
 	case outcome.StartError != "":
 		return a.notStarted(c, outcome)
+	case !outcome.Started && lost == nil: // A signal came first.
+		return outcome.Status
 	case !outcome.Started:
 		return a.refuse(exitLost, "%v; the command was not started", lost)
 	case lost != nil:

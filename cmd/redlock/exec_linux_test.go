@@ -16,6 +16,23 @@ import (
 
 func TestLinux(t *testing.T) { playAll(t, "testdata/linux", (*script).linux) }
 
+// A session can have the start of a supervisor go wrong, if it runs $test as the command.
+func init() {
+	if os.Args[0] != supervisorName {
+		return
+	}
+	switch os.Getenv("REDLOCK_TEST_SUPERVISOR") {
+	case "fails":
+		os.Exit(3)
+	case "signals-redlock":
+		_ = syscall.Kill(os.Getppid(), syscall.SIGTERM)
+		time.Sleep(time.Second)
+	case "is-signalled":
+		_ = syscall.Kill(os.Getpid(), syscall.SIGTERM)
+		time.Sleep(time.Minute)
+	}
+}
+
 // linux does the commands of a script that are about terminals, and about the supervisor.
 func (s *script) linux(words []string) (status int, stdout, stderr string) {
 	switch verb, args := words[0], words[1:]; verb {

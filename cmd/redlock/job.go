@@ -13,6 +13,7 @@ import (
 type job struct {
 	spec    jobSpec
 	held    locks
+	signals chan os.Signal  // those that redlock receives
 	renewed <-chan struct{} // is ready after a renewal
 	notices chan<- string   // takes lines for the user
 }
@@ -27,16 +28,16 @@ type supervision struct {
 }
 
 // run has a supervisor run the job, and returns when that is over.
-func (j *job) run(signals chan os.Signal) jobOutcome {
+func (j *job) run() jobOutcome {
 	// In the foreground of a terminal the job stays in our process group. In one of its own it
 	// could not read, and Ctrl-C and Ctrl-Z have to reach the rest of a pipeline or script too.
 	j.spec.OwnGroup = !foreground()
 	if j.spec.OwnGroup {
-		listenForJobControl(signals)
+		listenForJobControl(j.signals)
 	}
-	link, err := j.supervise()
-	if err != nil {
-		return jobOutcome{Status: exitCannotRun, StartError: "cannot start its supervisor: " + err.Error()}
+	link, interruption := j.supervise()
+	if interruption != 0 {
+		return jobOutcome{Status: signalStatus(interruption), StopRequested: true}
 	}
 	lost, stop := j.held.watch()
 	defer stop()
@@ -53,7 +54,7 @@ func (j *job) run(signals chan os.Signal) jobOutcome {
 			link.send(jobOrder{LockLost: true})
 		case n := <-link.groupSignals:
 			link.send(jobOrder{GroupSignal: n})
-		case received := <-signals:
+		case received := <-j.signals:
 			stopRequested = stopRequested || requestsStop(received)
 			j.forward(received.(syscall.Signal), link)
 		}

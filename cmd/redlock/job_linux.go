@@ -1,10 +1,14 @@
 package main
 
 import (
+	"cmp"
 	"encoding/gob"
+	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"strconv"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
@@ -50,24 +54,22 @@ type supervisorProcess struct {
 	job     *job
 	socket  *os.File
 	reports *gob.Decoder
+	ready   atomic.Bool // it has sent its first report
 	ended   chan syscall.WaitStatus
 	witness *witness // is nil if the job has a process group of its own
 	orphans procfs   // finds the job should the supervisor be killed
 }
 
-// supervise starts the supervisor, and has it start the job.
-func (j *job) supervise() (supervision, error) {
+// supervise starts the supervisor, and has it start the job. It starts no job, and returns the
+// signal, if one that ends a program comes first.
+func (j *job) supervise() (supervision, syscall.Signal) {
 	adoptOrphans()
 	if !hasProcfs() {
-		return j.superviseInProcess(), nil
+		return j.superviseInProcess(), 0
 	}
 	p := &supervisorProcess{job: j, ended: make(chan syscall.WaitStatus, 1)}
-	var link supervision
 	if !j.spec.OwnGroup {
 		p.witness = startWitness()
-	}
-	if p.witness != nil {
-		link.groupSignals = p.witness.signals
 	}
 	// redlock may have children that are not of the job, as after "helper & exec redlock …".
 	spared := map[int]bool{}
@@ -75,26 +77,77 @@ func (j *job) supervise() (supervision, error) {
 		spared[process.pid] = true
 	}
 	p.orphans.spared = spared
-	if err := p.start(); err != nil {
-		p.witness.stop()
-		return supervision{}, err
-	}
 
+	endedBy, err := p.start()
+	p.witness.forget()
+	if n := cmp.Or(j.pendingEnd(), endedBy); n != 0 {
+		p.witness.stop()
+		if err == nil {
+			_ = p.socket.Close() // The supervisor exits at that.
+			<-p.ended
+		}
+		return supervision{}, n
+	}
+	if err != nil {
+		p.witness.stop()
+		offer(j.notices, fmt.Sprintf("cannot start the %s process (%v): the job can outlive its lock if redlock is stopped or killed", supervisorName, err))
+		return j.superviseInProcess(), 0
+	}
+	return p.startJob(), 0
+}
+
+// pendingEnd takes a signal that ends a program from those that redlock has received, or returns 0.
+// Other signals stay, for the job.
+func (j *job) pendingEnd() syscall.Signal {
+	for range len(j.signals) {
+		received := <-j.signals
+		if ends(received) {
+			return received.(syscall.Signal)
+		}
+		offer(j.signals, received)
+	}
+	return 0
+}
+
+// startJob sends the job to a supervisor that is ready.
+func (p *supervisorProcess) startJob() supervision {
 	// A message fails only if the supervisor has ended, and await deals with that.
 	orders := gob.NewEncoder(p.socket)
-	_ = p.reports.Decode(new(jobReport)) // It is ready.
-	p.witness.forget()
-	j.spec.Until = j.until()
-	_ = orders.Encode(j.spec)
-	link.send = func(order jobOrder) { _ = orders.Encode(order) }
+	p.job.spec.Until = p.job.until()
+	_ = orders.Encode(p.job.spec)
 
 	outcome := make(chan jobOutcome, 1)
 	go func() { outcome <- p.await() }()
-	link.outcome = outcome
-	return link, nil
+	link := supervision{send: func(order jobOrder) { _ = orders.Encode(order) }, outcome: outcome}
+	if p.witness != nil {
+		link.groupSignals = p.witness.signals
+	}
+	return link
 }
 
-func (p *supervisorProcess) start() error {
+// start returns when the supervisor is ready, or has failed. Until it is ready, a signal such as
+// Ctrl-C ends it like any program, and that signal is returned with the error.
+func (p *supervisorProcess) start() (endedBy syscall.Signal, err error) {
+	if err := p.spawn(); err != nil {
+		_ = p.socket.Close()
+		return 0, err
+	}
+	if p.reports.Decode(new(jobReport)) == nil {
+		p.ready.Store(true)
+		return 0, nil
+	}
+	_ = p.socket.Close()
+	status := <-p.ended
+	if !status.Signaled() {
+		return 0, fmt.Errorf("it has ended with status %d", status.ExitStatus())
+	}
+	if ends(status.Signal()) {
+		endedBy = status.Signal()
+	}
+	return endedBy, errors.New(status.Signal().String())
+}
+
+func (p *supervisorProcess) spawn() error {
 	ends, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return err
@@ -135,6 +188,9 @@ func (p *supervisorProcess) reap(supervisor int) {
 		case pid != supervisor:
 		case status.Stopped():
 			_ = syscall.Kill(supervisor, syscall.SIGCONT)
+		case !p.ready.Load():
+			p.ended <- status
+			return // superviseInProcess may take over, and must get the status of the command.
 		default:
 			p.ended <- status
 			supervisor = 0
@@ -162,18 +218,13 @@ func (p *supervisorProcess) await() jobOutcome {
 // killOrphans ends the job of a supervisor that has died, since nothing would end it if redlock
 // were stopped. The kernel has killed the command, and has made the rest children of redlock.
 func (p *supervisorProcess) killOrphans() jobOutcome {
-	status := <-p.ended
+	<-p.ended
 	offer(p.job.notices, "the "+supervisorName+" process has died, and the job is killed")
 	began := time.Now()
 	for p.killOnce() {
 		time.Sleep(killPause(time.Since(began)))
 	}
-	// Ctrl-C ends a supervisor that has only just been started. It counts as that of the command.
-	endedBy := syscall.SIGKILL
-	if status.Signaled() {
-		endedBy = status.Signal()
-	}
-	return jobOutcome{Started: true, Status: signalStatus(endedBy), StopRequested: true}
+	return jobOutcome{Started: true, Status: signalStatus(syscall.SIGKILL), StopRequested: true}
 }
 
 // killOnce kills the orphans that it finds, and reports whether there were any.

@@ -10,7 +10,7 @@ import (
 // runIfHelper returns at once: only on Linux does exec start this program again.
 func runIfHelper() {}
 
-func (j *job) supervise() (supervision, error) { return j.superviseInProcess(), nil }
+func (j *job) supervise() (supervision, syscall.Signal) { return j.superviseInProcess(), 0 }
 
 func dieWithParent(*syscall.SysProcAttr) {}
 

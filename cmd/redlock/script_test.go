@@ -115,9 +115,12 @@ type script struct {
 type verbs func(s *script, words []string) (status int, stdout, stderr string)
 
 func newScript(t *testing.T, more verbs) *script {
+	test, err := os.Executable()
+	must(t, err)
 	return &script{t: t, more: more, locks: map[string]*redlock.Lock{}, vars: map[string]string{
 		"dir":      t.TempDir(),
 		"redlock":  binary,
+		"test":     test,
 		"briskly":  "--ttl 8s --node-timeout 1s",
 		"forever":  "while :; do sleep 0.05; done",
 		"obedient": "sleep 1000 & trap 'kill $!; exit 5' USR1; echo ready; wait",

@@ -51,7 +51,7 @@ type jobReport struct {
 type jobOutcome struct {
 	// Status is the exit status of the command, 128 + n if signal n ended it, or 126 or 127 with a StartError.
 	Status int
-	// Started is false if there is a StartError, or if the locks were about to end before the start.
+	// Started is false if there is a StartError, if the locks were about to end, or if a signal came first.
 	Started bool
 	// StartError says why the command could not be started.
 	StartError string
