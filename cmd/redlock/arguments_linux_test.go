@@ -1,9 +1,12 @@
 package main
 
 import (
+	"fmt"
 	"io"
 	"net"
+	"os"
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -48,5 +51,31 @@ func relay(listener net.Listener, address string) {
 		}
 		go copyAndClose(server, client)
 		go copyAndClose(client, server)
+	}
+}
+
+// Names that just fit into $REDLOCK_NAME reach the job. One byte more is refused before anything is locked.
+func TestNamesFitIntoTheirVariable(t *testing.T) {
+	t.Parallel()
+	s := newScript(t, nil)
+	s.play("nodes 1", "")
+	const count = 64
+	length := maxNameBytes() / count
+	args := []string{"exec"}
+	for i := range count - 1 {
+		args = append(args, fmt.Sprintf("--name=%0*d", length-1, i)) // A line break follows each.
+	}
+	last := strings.Repeat("x", maxNameBytes()-(count-1)*length)
+
+	status, _, stderr := inside(slices.Concat(args, []string{"--name", last + "x", "--", "true"})...)
+	if status != exitExecUsage || !strings.Contains(stderr, "fit into $REDLOCK_NAME") {
+		t.Errorf("status %d, errors %.200q", status, stderr)
+	}
+	if os.Getpagesize() > 4096 {
+		return // So many bytes may not fit into a command line either.
+	}
+	status, stdout, stderr := s.redlock(nil, slices.Concat(args, []string{"--name", last, "--", "printenv", "REDLOCK_NAME"}))
+	if status != exitOK || len(stdout) != maxNameBytes()+1 {
+		t.Errorf("status %d, %d bytes of output, errors %.200q", status, len(stdout), stderr)
 	}
 }

@@ -6,9 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"os"
 	"os/exec"
 	"os/signal"
+	"runtime"
 	"slices"
 	"strings"
 	"syscall"
@@ -35,6 +37,15 @@ const (
 	maxNames       = 100
 	maxSharedNames = 5000
 )
+
+// maxNameBytes is how long all names may be together, with a line break between two. Linux starts
+// no command with a variable of more than 32 pages, which is 128 KiB on most machines.
+func maxNameBytes() int {
+	if runtime.GOOS != "linux" {
+		return math.MaxInt
+	}
+	return 32*os.Getpagesize() - len("REDLOCK_NAME=\x00")
+}
 
 type execCmd struct {
 	Name             nameList       `required:"" sep:"none" placeholder:"NAME" help:"What to lock. Several times for several names: all are held, or none. At most 100, or 5000 with --shared."`
@@ -64,6 +75,9 @@ func (c *execCmd) Validate() error {
 	if limit := when(c.Shared, maxSharedNames, maxNames); len(c.Name) > limit {
 		return fmt.Errorf("--name: %d names, and at most %d can be %s together: use one name that stands for a group of them",
 			len(c.Name), limit, when(c.Shared, "shared", "locked"))
+	}
+	if size := len(strings.Join(c.Name, "\n")); size > maxNameBytes() {
+		return fmt.Errorf("--name: the names have %d bytes together, and at most %d fit into $REDLOCK_NAME: use fewer or shorter ones", size, maxNameBytes())
 	}
 	for _, name := range c.Name {
 		wrong.addIf(name == "" || strings.ContainsAny(name, "\x00\n"), "--name %q: a name is not empty, and is one line", name)
