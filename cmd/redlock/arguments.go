@@ -62,8 +62,9 @@ func (l *nameList) popJoined(scan *kong.Scanner) {
 	}
 }
 
-// splitCommand cuts a command line of exec behind the first word that can only be one of its
-// command. That is a word after "--", or the second of two without a hyphen: no flag has two values.
+// splitCommand cuts a command line of exec behind the first word that must belong to the command.
+// That is the word after "--", or the second of two words in a row that do not begin with a
+// hyphen, since no flag takes two values. Only the head is given to kong.
 func splitCommand(args []string) (head, tail []string) {
 	if args[0] != "exec" {
 		return args, nil

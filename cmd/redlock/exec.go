@@ -89,9 +89,9 @@ func (c *execCmd) Validate() error {
 	return wrong.err()
 }
 
-// run is runLocked, but dies of a SIGINT that has ended the command or the wait. A shell shows
-// the same status for that as for exit 130. But it goes on with its script after an exit, since
-// it takes that for a program that has dealt with Ctrl-C.
+// run calls runLocked. If SIGINT has ended the command or the wait, it then dies of SIGINT, so
+// that a calling shell stops its script. Exit status 130 would not do: a shell takes any exit for
+// a sign that the program has dealt with Ctrl-C, and goes on.
 func (c *execCmd) run(a app) int {
 	signals := make(chan os.Signal, 16)
 	listen(signals)
@@ -149,7 +149,7 @@ func (c *execCmd) runLocked(a app, signals chan os.Signal) int {
 	return a.conclude(c, outcome, lost, released)
 }
 
-// jobSpec describes the job for its supervisor, but for what is known only at its start.
+// jobSpec describes the job for its supervisor. OwnGroup and Until are set when the job starts.
 func (c *execCmd) jobSpec(cmd *exec.Cmd, held locks) jobSpec {
 	grace := *cmp.Or(c.Grace, new(c.TTL/5))
 	return jobSpec{
@@ -167,8 +167,8 @@ var (
 	errNotRenewed = errors.New("redlock: lock lost: it was not renewed in time, as when redlock is stopped or the nodes are slow")
 )
 
-// lossOf says why a job that has ended could not rely on its locks, or is nil. renewal is the
-// result of the last one.
+// lossOf says why a job that has ended could not rely on its locks. It is nil if the job could.
+// renewal is the error of the last renewal.
 func lossOf(held locks, outcome jobOutcome, renewal error) error {
 	if lost := held.lost(); lost != nil || !outcome.Expired {
 		return lost

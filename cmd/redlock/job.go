@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// job is the command and all that it starts, as redlock sees it: a supervisor runs it, and
-// redlock tells that of its locks and of the signals that it receives.
+// job is the command and all that it starts, as redlock sees it. A supervisor runs the job.
+// redlock tells the supervisor how long the locks last, and which signals redlock receives.
 type job struct {
 	spec    jobSpec
 	held    locks
@@ -75,8 +75,8 @@ func (j *job) forward(n syscall.Signal, link supervision) {
 }
 
 // until is when the first of the locks ends unless it is renewed, on bootClock. For a lock that
-// is lost it is in the past. The supervisor keeps the latest that it was told, since the keys
-// that are left keep others out for so long, and the job needs that time to end.
+// is lost it is in the past. The supervisor keeps the latest time that it was told, so that the
+// job of a lock that is lost early still has its grace.
 func (j *job) until() time.Duration {
 	// The clock is read first, so that a pause between the two readings gives a time that is too early.
 	now := bootClock()

@@ -175,8 +175,8 @@ func (p *supervisorProcess) spawn() error {
 	return nil
 }
 
-// reap collects all children of redlock, which has more than the supervisor if it is the first
-// process of a container. It lets the supervisor go on whenever somebody stops that.
+// reap collects all children of redlock, also the orphans that it adopts. It continues the
+// supervisor whenever somebody stops it.
 func (p *supervisorProcess) reap(supervisor int) {
 	for {
 		var status syscall.WaitStatus

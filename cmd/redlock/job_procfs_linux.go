@@ -39,7 +39,7 @@ func (p procfs) descendants() []descendant {
 	return found
 }
 
-// readStat reads an entry of /proc. It returns false if that is no process, or no longer.
+// readStat reads an entry of /proc. It returns false if that is no process, or one that is gone.
 func readStat(name string) (descendant, bool) {
 	pid, err := strconv.Atoi(name)
 	if err != nil {
@@ -56,7 +56,7 @@ func readStat(name string) (descendant, bool) {
 	return descendant{pid: pid, parent: parent, group: group}, true
 }
 
-// children finds none on a kernel without CONFIG_PROC_CHILDREN.
+// children lists the children of this process. It finds none on a kernel without CONFIG_PROC_CHILDREN.
 func (p procfs) children() []int {
 	var pids []int
 	lists, _ := filepath.Glob("/proc/self/task/*/children")

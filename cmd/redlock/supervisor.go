@@ -41,9 +41,9 @@ type jobProcesses interface {
 // supervisor starts a job, passes signals on to it, and ends it before its locks end.
 //
 // redlock holds the locks, and tells the supervisor each new Until. The supervisor needs
-// nothing else from it: when no news come, the job gets SIGTERM a grace before Until, which
-// a lock that is renewed never gets so close to, and SIGKILL shortly before Until. On Linux the
-// supervisor is a process of its own, so this works while redlock is stopped or dead.
+// nothing else from it: without a new Until, the job gets SIGTERM a grace before the last one,
+// and SIGKILL shortly before it. A lock that is renewed never gets that close to its end. On Linux
+// the supervisor is a process of its own, so this works while redlock is stopped or dead.
 // Elsewhere it is a goroutine of redlock.
 //
 // A job is in one of these phases:

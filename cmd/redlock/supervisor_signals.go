@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// This file has how a supervisor sees to it that a job gets each signal once.
+// This file makes sure that a job gets each signal once, whether it was sent to redlock alone,
+// to its process group, or to every process of a service.
 
 const (
 	// signalSpread is how long somebody who signals many processes may need to reach them all.
@@ -14,7 +15,7 @@ const (
 	signalSpread = 100 * time.Millisecond
 	spreadSteps  = 10
 
-	// signalMemory is the age from which a signal that others received is taken for another one.
+	// signalMemory is how far apart two processes may receive a signal for it to count as one.
 	signalMemory = time.Second
 )
 
