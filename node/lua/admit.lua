@@ -26,12 +26,13 @@ if why == 'new' or evicted then
     return {0, 0, 0}
   end
   if tonumber(ARGV[8]) > longest(max_ttl) then
-    in_use(ARGV[8]) -- MaxTTL was lowered. If all nodes have lost their data, only the client remembers that.
+    in_use(ARGV[8], ARGV[7]) -- MaxTTL was lowered. If all nodes have lost their data, only the client remembers that.
   end
   local wait = math.max(longest(max_ttl), ARGV[3] + 0) + (tonumber(ARGV[5]) or 0)
   redis.call('SET', KEYS[1], string.format('%s|%s|%s|%.0f|%.0f|', id, max_ttl, ARGV[2], now_ms(), wait))
   redis.call('ZADD', KEYS[3], '-' .. ARGV[6], 'began') -- below all counters
   record_evictions(ARGV[7], evicted)
 end
+set_ttls_expiry(ARGV[7]) -- Clients connect anew when the eviction policy changes.
 identify(KEYS[2], id, ARGV[5])
 return {tonumber(max_ttl), (no or evicted) and 0 or 1, longest(max_ttl)}

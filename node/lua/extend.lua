@@ -48,7 +48,7 @@ local function extend(key, value, counter, token, repair)
     end
   end
   if uncovered then
-    in_use(ttl)
+    in_use(ttl, ARGV[6])
     uncovered = false -- once is enough for a batch
   end
   if reads then

@@ -26,7 +26,7 @@ if not had and not holds(key, value) then
 end
 though_full(key)
 if uncovered then
-  in_use(ARGV[2])
+  in_use(ARGV[2], ARGV[8])
 end
 if had then -- the note lives for as long as the old value would, or for a TTL if that is for ever
   local left = shared(old) and left_of(key, old) or redis.call('PTTL', key)

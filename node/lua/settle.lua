@@ -13,6 +13,7 @@
 -- ARGV[7]  the lag, see kept, or ''
 -- ARGV[8]  this node's MaxTTL before the others were read, or ''. An operator may have
 --          changed it since, and the others' too
+-- ARGV[9]  eviction, see evictions.lua
 -- Reply    1 if the node may grant now, 0 if its quarantine was not over for that long, or
 --          if it has no valid epoch
 local id = string.match(redis.call('INFO', 'replication'), 'master_replid:(%x+)')
@@ -34,7 +35,7 @@ admitted, wait = tonumber(admitted), tonumber(wait)
 if ARGV[5] ~= '0' then
   local less = ttl - ARGV[5]
   if less > 0 then
-    in_use(ttl)
+    in_use(ttl, ARGV[9])
     wait = ARGV[3] == '0' and wait - less or wait -- its own was a guess, or is from an old snapshot
   end
   ttl, wait = ARGV[5], math.max(wait, ARGV[6] + (tonumber(ARGV[7]) or 0))

@@ -1,7 +1,6 @@
 -- Included in the scripts that must know how long the locks on this node may be. (R9)
 -- redlock:ttls, a sorted set: TTLs in ms that the epoch may not cover, since MaxTTL was
--- lowered. The score is until when there may be a lock of that TTL, in ms. The key has no
--- expiry, since a volatile-* policy could evict it then. Old members go when a new one comes.
+-- lowered. The score is until when there may be a lock of that TTL, in ms.
 local function now_ms()
   local time = redis.call('TIME')
   return time[1] * 1000 + math.floor(time[2] / 1000)
@@ -19,16 +18,34 @@ local function longest(max_ttl)
   return max_ttl
 end
 
+-- set_ttls_expiry lets the key expire with its last member. Older clients rely on that: they give
+-- a key without an expiry the TTL of their own lock, which may be shorter. Under an eviction
+-- policy, which older clients refuse, the key gets no expiry, so that it cannot be evicted.
+-- eviction is explained in evictions.lua.
+local function set_ttls_expiry(eviction)
+  local left = redis.call('PTTL', 'redlock:ttls')
+  if left == -2 then
+    return
+  end
+  local members = redis.call('ZRANGEBYSCORE', 'redlock:ttls', '-inf', '+inf', 'WITHSCORES')
+  if eviction == '' then
+    local last_left = math.max(0, members[#members] - now_ms())
+    redis.call('PEXPIRE', 'redlock:ttls', string.format('%.0f', last_left + 1)) -- A member counts in its last ms too.
+  elseif left >= 0 then
+    redis.call('DEL', 'redlock:ttls') -- PERSIST would need another right.
+    for i = 1, #members, 2 do
+      redis.call('ZADD', 'redlock:ttls', members[i + 1], members[i])
+    end
+  end
+end
+
 -- in_use records that a lock of this TTL may begin now.
-local function in_use(ttl)
+local function in_use(ttl, eviction)
   local now = now_ms()
   for _, over in ipairs(redis.call('ZRANGEBYSCORE', 'redlock:ttls', '-inf', string.format('%.0f', now - 1))) do
     redis.call('ZREM', 'redlock:ttls', over)
   end
   redis.call('ZADD', 'redlock:ttls', 'GT', string.format('%.0f', now + ttl), ttl)
-  local left = redis.call('PTTL', 'redlock:ttls')
-  if left >= 0 and left < tonumber(ttl) then -- Older clients set an expiry, which must not come too early.
-    redis.call('PEXPIRE', 'redlock:ttls', ttl)
-  end
+  set_ttls_expiry(eviction)
 end
 
