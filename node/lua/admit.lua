@@ -25,8 +25,11 @@ if why == 'new' or evicted then
   if ARGV[4] ~= '1' and redis.call('EXISTS', KEYS[1]) == 0 then
     return {0, 0, 0}
   end
-  if tonumber(ARGV[8]) > longest(max_ttl) then
-    in_use(ARGV[8], ARGV[7]) -- MaxTTL was lowered. If all nodes have lost their data, only the client remembers that.
+  -- If MaxTTL was lowered and all nodes have lost their data, only the client remembers the longer
+  -- locks. A node that has evicted keys still has its own record, and must not renew it from
+  -- what it has told the client: while it goes on evicting, the record would never end.
+  if why == 'new' and tonumber(ARGV[8]) > longest(max_ttl) then
+    in_use(ARGV[8], ARGV[7])
   end
   local wait = math.max(longest(max_ttl), ARGV[3] + 0) + (tonumber(ARGV[5]) or 0)
   redis.call('SET', KEYS[1], string.format('%s|%s|%s|%.0f|%.0f|', id, max_ttl, ARGV[2], now_ms(), wait))
