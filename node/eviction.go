@@ -106,8 +106,9 @@ func (r *Redis) finishInfo(c *call, result Result) {
 		r.setEvictionState(infoField(info, "evicted_keys"))
 	case evictionPolicy(info) != r.policy:
 		// A new connection makes all checks that depend on the policy, before any further
-		// request is sent. The request is repeated so that an idle node connects too.
+		// request is sent. An idle node needs a request to connect. Another readPolicy would
+		// not do: behind a proxy it might differ again, and so on without a pause.
 		r.worker.stale = true
-		r.accept(&call{req: c.req})
+		r.accept(&call{req: Request{Op: readEvictions}})
 	}
 }

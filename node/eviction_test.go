@@ -1,7 +1,9 @@
 package node
 
 import (
+	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -86,4 +88,34 @@ func TestEvictionInACluster(t *testing.T) {
 	s.do(`acquire k other -> unknown config permanent "evicts keys"`)
 	s.do("CONFIG SET maxmemory-policy noeviction")
 	s.do("acquire k other -> granted")
+}
+
+// A proxy may lead to servers with different policies. The node must not connect again and again
+// until two answers agree.
+func TestPolicyThatNewConnectionsDoNotSee(t *testing.T) {
+	t.Parallel()
+	simulated(t, func(s *subject) {
+		s.do("CONFIG SET maxmemory 100000000")
+		s.do("CONFIG SET maxmemory-policy volatile-lru")
+		var connections atomic.Int32
+		s.program.AddHook(hook(func(cmds []redis.Cmder) error {
+			isNewConnection := slices.Contains(cmds[0].Args(), any("server"))
+			if !isNewConnection {
+				return nil
+			}
+			if connections.Add(1) > 20 {
+				return nil // This ends a loop, in which simulated time would stand still.
+			}
+			for _, cmd := range cmds {
+				if slices.Contains(cmd.Args(), any("memory")) {
+					cmd.Args()[1] = "unknown"
+				}
+			}
+			return nil
+		}))
+		s.of(s.program, "watching")
+		s.do("acquire k mine -> granted")
+		time.Sleep(3*time.Second + time.Millisecond)
+		want(t, "connections: the first, and one each second", connections.Load(), 4)
+	})
 }
