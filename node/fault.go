@@ -48,7 +48,7 @@ var (
 	errNew      = fmt.Errorf("has just been admitted, and is %w", ErrQuarantine)
 	errBehind   = errors.New("is out of quarantine and catching up with the tokens of the others")
 	errResuming = errors.New("another Resume has the lock there, and may still fail: try again")
-	errDouble   = errors.New("was promoted a moment ago, and the old master may still grant locks")
+	errDouble   = errors.New("was promoted a moment ago, and the old master may still grant locks; or it has evicted keys, which counts the same behind Sentinel")
 	errAlone    = fmt.Errorf("%w: it has lost sight of a replica, which Sentinel may have made a master, and votes when all its replicas keep up again (if one is gone for good, delete the key redlock:identity on this node)", ErrQuarantine)
 	errNoReply  = errors.New("the client returned no reply")
 )
