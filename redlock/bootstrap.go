@@ -21,10 +21,11 @@ import (
 // above any that they gave before they were emptied. If all nodes vote already, Bootstrap does
 // nothing.
 //
-// ErrNoQuorum: a node did not answer, or cannot vote, as a replica; all must. Some nodes may vote then; call it again on the same Locker, within half a
-// MaxTTL, to go on. Each call confirms anew that nobody holds a lock. ErrConfig: a node
-// has been in use, or has a key that may be a lock. In that case wait for the quarantine, from
-// the first attempt to lock: the nodes then vote by themselves. ErrClosed: the Locker was closed.
+// ErrNoQuorum: a node did not answer, or cannot vote, as a replica; all must. Some nodes may
+// vote then; call it again on the same Locker, within half a MaxTTL, to go on. Each call confirms
+// anew that nobody holds a lock. ErrConfig: a node has been in use, or has a key that may be a
+// lock. In that case wait for the quarantine, from the first attempt to lock: the nodes then vote
+// by themselves. ErrClosed: the Locker was closed.
 func (l *Locker) Bootstrap(ctx context.Context) error {
 	if !l.cfg.guard {
 		return l.ready(context.Background()) // There is nothing to do, unless it is to report ErrClosed.

@@ -64,9 +64,9 @@ type Locker struct {
 // (ErrDuplicateNode), if other clients of a node list another number of nodes, or if the
 // TTL is above the MaxTTL of the fleet (ErrConfig). A node that does not answer is no error:
 // it counts in N, and takes part when it is back. The same goes for a node that cannot vote,
-// such as a replica or one that evicts keys: the event NodeDown says why. Only if no majority
-// is left without such nodes, New fails (ErrConfig). A silent node delays New by at most two
-// node timeouts, a slow one that answers each step in time by at most eight.
+// such as a replica or one with an allkeys-* eviction policy: the event NodeDown says why. Only
+// if no majority is left without such nodes, New fails (ErrConfig). A silent node delays New by
+// at most two node timeouts, a slow one that answers each step in time by at most eight.
 //
 // If a node is due to vote again after a quarantine, New lets it catch up before it returns,
 // which takes a few round trips and at most eight node timeouts more. So programs that live for

@@ -27,7 +27,7 @@ func (l *Locker) MaxTTL() time.Duration {
 //
 // ErrNoQuorum: a node did not answer; all must. If that happens half way, the nodes differ,
 // which is safe: call it again. ErrConfig: d is too short, or the nodes are new (see
-// Bootstrap), or their clients list another number of them.
+// Bootstrap), or their clients list another number of them. ErrClosed: the Locker was closed.
 func (l *Locker) SetMaxTTL(ctx context.Context, d time.Duration) (changed bool, err error) {
 	if faults := l.cfg.usable("MaxTTL", d); faults != nil {
 		return false, configError(faults)
