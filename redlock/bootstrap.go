@@ -53,7 +53,7 @@ func (l *Locker) Bootstrap(ctx context.Context) error {
 		l.surveyed = nil // what is new from now on has lost its data
 		return nil
 	case len(wrong) == 0 && l.surveyed.unchanged(t, l.cfg.maxTTL/2):
-	case valid > 0 && len(wrong) == 0:
+	case valid > 0:
 		wrong = append(wrong, fmt.Errorf("%d of %d nodes are in use already", valid, len(l.nodes)))
 	}
 	if len(wrong) > 0 {
