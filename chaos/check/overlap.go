@@ -26,7 +26,38 @@ func (r run) overlap() Result {
 				h.Name, who(h), h.Return, believed, h.Token, other.Token)
 		}
 	}
-	return found.into(Result{Name: "overlap", Claim: C1, Waived: !r.Leases, Checked: len(r.of(history.Hold))})
+	return r.withAllHolders(found.into(Result{Name: "overlap", Claim: C1, Waived: !r.Leases, Checked: len(r.of(history.Hold))}))
+}
+
+// withAllHolders gives each finding about a permit too many the records of all that held the name
+// then, since any two of them may be within their rights. It is called for the few findings that a
+// result keeps: for every crowd it would cost the square of the number of holders.
+func (r run) withAllHolders(result Result) Result {
+	for i, f := range result.Findings {
+		if f.Kind != TooMany {
+			continue
+		}
+		var whole findings
+		whole.add(f.Kind, r.holdersUpTo(f.Records[len(f.Records)-1]), "%s", f.Text)
+		result.Findings[i] = whole[0]
+	}
+	return result
+}
+
+// holdersUpTo returns the holds of the name that were open when last began, followed by last.
+func (r run) holdersUpTo(last history.Record) (open []history.Record) {
+	for _, h := range history.Held(r.records) {
+		if h.Name != last.Name {
+			continue
+		}
+		if h.Client == last.Client && h.Call == last.Call && h.Return == last.Return && h.Token == last.Token {
+			break
+		}
+		if history.End(h) > last.Return {
+			open = append(open, h)
+		}
+	}
+	return append(open, last)
 }
 
 // model asks for one order of all holds of a name, each granted at a moment between its call and
