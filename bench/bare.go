@@ -54,7 +54,8 @@ func sameScripts(fleet *redlocktest.Fleet) subject {
 	lua := func(name string) string { return string(must(os.ReadFile("../node/lua/" + name + ".lua"))) }
 	rare := lua("queuekey") + "local made\nlocal function rare()\nif made then return made end\n" + lua("readers") + lua("queue") +
 		"made = {share = share, part = part, wake = wake}\nreturn made\nend\n"
-	acquire, release := loadScript(fleet, lua("kept")+lua("guard")+rare+lua("acquire")), loadScript(fleet, rare+lua("release"))
+	acquire := loadScript(fleet, lua("kept")+lua("evictions")+lua("guard")+rare+lua("acquire"))
+	release := loadScript(fleet, rare+lua("release"))
 	return sockets(fleet, func(buf []byte, batch []call) []byte {
 		var keys, args []string
 		n := 0
@@ -70,7 +71,7 @@ func sameScripts(fleet *redlocktest.Fleet) subject {
 		if n == len(batch) {
 			return buf
 		}
-		keys, args = keys[:0], append(args[:0], node.EpochKey, node.CountersKey, "10000", "1", "10000", strconv.Itoa(fleet.Len()))
+		keys, args = keys[:0], append(args[:0], node.EpochKey, node.CountersKey, "10000", "1", "10000", strconv.Itoa(fleet.Len()), "")
 		now := strconv.FormatInt(time.Now().UnixMicro(), 10)
 		for _, c := range batch[n:] {
 			counter := fnv.New32a()

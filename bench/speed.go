@@ -120,19 +120,31 @@ func readers(r *run) {
 	r.note("64 goroutines lock and unlock; in brackets, of those with names of their own in the same round. %s", r.where())
 }
 
-// cost has guard and tokens on against off, and counts how often a token needs a second round trip.
+// cost has guard and tokens on against off, and on nodes with an eviction policy. It counts how often
+// a token needs a second round trip.
 func cost(r *run) {
 	unguarded, unfenced := redlock.WithoutRestartGuard(), redlock.WithoutFencing()
 	kinds := []entrant{{"neither", 5, ours(unguarded, unfenced)}, {"guard", 5, ours(unfenced)},
 		{"fencing", 5, ours(unguarded)}, {"both (default)", 5, ours()}}
-	r.race(kinds, []int{1, 8, 64}, func(workers int, all []series) {
+	evicting := start(5, redlocktest.Args("--maxmemory", "1gb", "--maxmemory-policy", "volatile-lru"))
+	defer evicting.Close()
+	withPolicy := ours()(evicting)
+	defer withPolicy.close()
+	withPolicy.fleet = evicting
+	var columns []string
+	for _, kind := range kinds {
+		columns = append(columns, kind.name)
+	}
+	columns = append(columns, "both, `volatile-lru`")
+	report := func(workers int, all []series) {
 		row := many(workers, "goroutines") + "[: lock + unlock per second (of neither); µs per pair: scripts on a node, CPU of the client]"
 		for i, s := range all {
 			n := s.medians("rate", "server_us")
 			n["ratio"], n["client_us"] = n["rate"]/all[0].median("rate"), s.median("cpu_us")
-			r.set(row, kinds[i].name, "[${rate.0} (]${ratio.2}[)]; ${server_us.1}[, ${client_us.0}]", n)
+			r.set(row, columns[i], "[${rate.0} (]${ratio.2}[)]; ${server_us.1}[, ${client_us.0}]", n)
 		}
-	})
+	}
+	enter(kinds, func(subjects []subject) { r.raceOf(append(subjects, withPolicy), []int{1, 8, 64}, report) })
 	r.writeBacks("one Locker, fresh names", 1, 0)
 	r.writeBacks("one Locker, 16 names", 1, 16)
 	r.writeBacks("four Lockers, fresh names", 4, 0)

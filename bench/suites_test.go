@@ -36,7 +36,7 @@ func TestSuites(t *testing.T) {
 		zero     string // and those that are 0 for this library
 	}{
 		{"faults --steady 300ms --workers 4", 8, "p50 pairs locks named", "errors keys locked"},
-		{"cost --workers 4", 3*4 + 4, "rate server_us", ""},
+		{"cost --workers 4", 3*5 + 4, "rate server_us", ""},
 		{"renewal --steady 100ms --locks 20 --ttl 1s", 4, "goroutines", "lost"},
 		{"throughput", 8 * 9, "rate ratio cpu_us allocs", ""},
 		{"strain --each 200ms", 5, "ratio", ""},
