@@ -3,7 +3,7 @@ module github.com/quorumlock/redlock/valkey
 go 1.26.0
 
 require (
-	github.com/quorumlock/redlock v0.0.0-20261226090311-35c5f271f784
+	github.com/quorumlock/redlock v0.0.0-20261226125225-54615bcd5c06
 	github.com/valkey-io/valkey-go v1.0.80
 )
 
