@@ -17,8 +17,8 @@ x-master: &master
   image: ${REDLOCK_IMAGE:-redlock-redis:local}
   # Flags only: our image and the official ones put their server before them.
   command:
-    # A lock that is evicted is a lock that two may hold. Full nodes refuse new
-    # locks instead, which is an error that passes.
+    # A node that evicts a key sits out a quarantine. Without eviction a full
+    # node keeps its locks, and refuses new ones only until it has room again.
     - --maxmemory
     - 256mb
     - --maxmemory-policy

@@ -80,8 +80,8 @@ spec:
           image: redis:7.4
           command: [redis-server]
           args:
-            # A lock that is evicted is a lock that two may hold. A full master
-            # refuses new locks instead, which is an error that passes.
+            # A master that evicts a key sits out a quarantine. Without eviction a full
+            # master keeps its locks, and refuses new ones only until it has room again.
             - --maxmemory
             - 256mb
             - --maxmemory-policy
