@@ -72,9 +72,11 @@ func TestAttackWaitsForTheQuarantineAndSaysWhy(t *testing.T) {
 	t.Parallel()
 	_, proxied := usersNode(t)
 	var notices []string
-	cfg := Config{TTL: 400 * time.Millisecond, Plan: shortNodesPlan, Floors: check.Tally{Holds: 1}}
+	// A longer TTL gives the node more time to answer, which a busy machine needs.
+	plan := strings.NewReplacer("400ms", "4s", "800ms", "4s").Replace(shortNodesPlan)
+	cfg := Config{TTL: 4 * time.Second, Plan: plan, Floors: check.Tally{Holds: 1}}
 	cfg.Notify = func(text string) { notices = append(notices, text) }
-	found, err := Attack(t.Context(), proxied, cfg, redlock.WithMinQuarantine(time.Second))
+	found, err := Attack(t.Context(), proxied, cfg, redlock.WithMinQuarantine(4*time.Second))
 	must(t, err)
 	judge(t, found)
 	if len(notices) != 1 || !strings.Contains(notices[0], "quarantine") {

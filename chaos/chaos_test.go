@@ -137,6 +137,9 @@ func TestPlans(t *testing.T) {
 		t.Fatalf("%d plans, %v", len(files), err)
 	}
 	for _, file := range files {
+		if part > 1 && strings.HasSuffix(file, "-ttls.plan") {
+			continue // These are the longest, and show the race detector nothing that the others do not.
+		}
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".plan"), func(t *testing.T) {
 			cfg, err := Load(file, Config{Dir: Dir(t), Floors: check.Tally{Holds: 10, Faults: map[fault.Kind]int{}}})
 			if err != nil {
