@@ -35,8 +35,10 @@ func usersNode(t *testing.T) (own, proxied *redlocktest.Fleet) {
 
 // An empty node may have forgotten a lock of 10 s. The suite must not let it vote sooner, neither
 // by Bootstrap nor by a quarantine that is as short as its own locks.
+//
+// This test and the next run in real time, so they do not run beside the simulations, which take
+// all processors.
 func TestUsersNodesKeepTheirQuarantine(t *testing.T) {
-	t.Parallel()
 	const ttl = 400 * time.Millisecond
 	entries := map[string]func(context.Context, *redlocktest.Fleet) error{
 		"Attack": func(ctx context.Context, fleet *redlocktest.Fleet) error {
@@ -61,7 +63,12 @@ func TestUsersNodesKeepTheirQuarantine(t *testing.T) {
 			other, err := redlock.Open(own.URLs(), redlock.WithTTL(ttl), redlock.WithNodeTimeout(ttl/3))
 			must(t, err)
 			defer other.Close()
-			if _, err := other.TryLock(t.Context(), "pay"); !errors.Is(err, node.ErrQuarantine) {
+			_, err = other.TryLock(t.Context(), "pay")
+			for try := 0; try < 20 && errors.Is(err, node.ErrTimeout); try++ { // A busy machine may keep the node from answering.
+				time.Sleep(100 * time.Millisecond)
+				_, err = other.TryLock(t.Context(), "pay")
+			}
+			if !errors.Is(err, node.ErrQuarantine) {
 				t.Errorf("the node is not in quarantine: %v", err)
 			}
 		})
@@ -69,7 +76,6 @@ func TestUsersNodesKeepTheirQuarantine(t *testing.T) {
 }
 
 func TestAttackWaitsForTheQuarantineAndSaysWhy(t *testing.T) {
-	t.Parallel()
 	_, proxied := usersNode(t)
 	var notices []string
 	// A longer TTL gives the node more time to answer, which a busy machine needs.
