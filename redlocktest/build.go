@@ -102,7 +102,8 @@ func (n *Node) claim(addr string) error {
 		return err
 	}
 	n.release = append(n.release, mark.Close)
-	return l.Close()
+	stopListening(l)
+	return nil
 }
 
 func loopback(port int) string { return fmt.Sprintf("127.0.0.1:%d", port) }

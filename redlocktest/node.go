@@ -98,7 +98,7 @@ func (n *Node) kill() { n.end(n.server.kill) }
 // end lets stop end the server.
 func (n *Node) end(stop func()) {
 	if n.front != nil {
-		_ = n.front.Close()
+		stopListening(n.front)
 		n.front = nil
 		defer n.serving.Wait() // when the server is gone, else a dial may still hang
 	}

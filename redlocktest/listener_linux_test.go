@@ -1,0 +1,22 @@
+package redlocktest
+
+import (
+	"errors"
+	"net"
+	"syscall"
+	"testing"
+)
+
+// The copy stands for that of a child process between its fork and its exec.
+func TestKilledNodeRefusesWhileItsSocketHasACopy(t *testing.T) {
+	n := New(t, 1).Nodes()[0]
+	copied, err := n.front.(*net.TCPListener).File()
+	must(t, err)
+	defer copied.Close()
+
+	n.Kill()
+	if _, err := net.Dial("tcp", n.Addr()); !errors.Is(err, syscall.ECONNREFUSED) {
+		t.Fatalf("a dial to the killed node got %v, want a refusal", err)
+	}
+	must(t, n.Restart())
+}
