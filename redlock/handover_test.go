@@ -129,7 +129,8 @@ func TestCostModel(t *testing.T) {
 			for _, c := range all[1:] {
 				waiters = append(waiters, c.queue(fairly))
 			}
-			time.Sleep(500 * ms)
+			// A request waits for a check of its node that is under way, and those begin at whole seconds.
+			time.Sleep(time.Until(time.Now().Truncate(sec).Add(sec + 250*ms)))
 			for i, w := range waiters {
 				f.start()
 				unlocked := beginAfter(50*ms, k.Unlock)
