@@ -3,7 +3,7 @@ module github.com/quorumlock/redlock/valkey
 go 1.26.0
 
 require (
-	github.com/quorumlock/redlock v0.0.0-20261226125225-54615bcd5c06
+	github.com/quorumlock/redlock v0.0.0-20261226151711-e92646e31b22
 	github.com/valkey-io/valkey-go v1.0.80
 )
 
