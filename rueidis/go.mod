@@ -3,7 +3,7 @@ module github.com/quorumlock/redlock/rueidis
 go 1.26.0
 
 require (
-	github.com/quorumlock/redlock v0.0.0-20261226151711-e92646e31b22
+	github.com/quorumlock/redlock v0.0.0-20261226155814-d450082e879c
 	github.com/redis/rueidis v1.0.79
 )
 
