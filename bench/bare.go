@@ -61,7 +61,8 @@ func sameScripts(fleet *redlocktest.Fleet) subject {
 		n := 0
 		for i, c := range batch { // as the library does: releases first
 			if c.release {
-				batch[i], batch[n], n = batch[n], c, n+1
+				batch[i], batch[n] = batch[n], c
+				n++
 				keys, args = append(keys, c.key), append(args, c.value, "")
 			}
 		}

@@ -72,7 +72,9 @@ func nodes(r *run) {
 	r.race(entrants, []int{1, 8}, func(workers int, all []series) {
 		for i, e := range entrants {
 			n := all[i].medians("rate", "p50")
-			n["nodes"], n["goroutines"], n["failed"] = float64(e.nodes), float64(workers), all[i].sum("failed")
+			n["nodes"] = float64(e.nodes)
+			n["goroutines"] = float64(workers)
+			n["failed"] = all[i].sum("failed")
 			r.set(fmt.Sprint(many(workers, "goroutines"), ", N = ", e.nodes), e.name, "${rate.0}; $p50|${failed.0} failed", n)
 		}
 	})
@@ -86,7 +88,8 @@ func rungs(r *run) {
 	for _, rung := range ladder.Rungs() {
 		entrants = append(entrants, entrant{rung.Title, 5, func(fleet *redlocktest.Fleet) subject {
 			lock, done, err := rung.Open(tuned(fleet), 10*time.Second)
-			if check(err); rung.Flaw == "" {
+			check(err)
+			if rung.Flaw == "" {
 				return using(lock.(workload.Redlock).Locker)
 			}
 			return subject{close: done, try: func(ctx context.Context, name string) (unlocker, error) {

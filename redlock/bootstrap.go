@@ -143,7 +143,8 @@ func (l *Locker) all(ctx context.Context, req func(i int) node.Request) (tally, 
 // keys of those before.
 func survey(ctx context.Context, n node.Node, req node.Request, found []string, hear func(node.Reply)) {
 	n.Send(req, func(reply node.Reply) {
-		switch reply.Keys = append(found, reply.Keys...); {
+		reply.Keys = append(found, reply.Keys...)
+		switch {
 		case reply.State != node.More:
 			hear(reply)
 		case ctx.Err() != nil:

@@ -31,7 +31,8 @@ func startNode(build func(*Node) error) (*Node, error) {
 
 // buildEmbedded gives node i its server and both its wires.
 func (n *Node) buildEmbedded(cfg *config, i int) (err error) {
-	if n.piped = cfg.piped; n.piped {
+	n.piped = cfg.piped
+	if n.piped {
 		n.addr = loopback(i + 1)
 	} else if n.addr, err = n.reservePort(); err != nil {
 		return err

@@ -103,7 +103,9 @@ func (r run) misplaced(holds []history.Record) (history.Record, bool) {
 			return h, true
 		}
 		if h.Mode != history.Permit {
-			all.called, all.got, all.token = max(all.called, h.Call), max(all.got, h.Return), h.Token
+			all.called = max(all.called, h.Call)
+			all.got = max(all.got, h.Return)
+			all.token = h.Token
 		}
 		if h.Mode == history.Exclusive {
 			writer = all
