@@ -159,7 +159,7 @@ func (n *Node) start(empty bool) error {
 func (n *Node) serve(front net.Listener) {
 	for {
 		switch client, err := front.Accept(); {
-		case errors.Is(err, net.ErrClosed):
+		case errors.Is(err, net.ErrClosed), errors.Is(err, syscall.EINVAL): // EINVAL follows the shutdown in stopListening.
 			return
 		case err != nil: // no file descriptor left, or the like: it may pass
 			time.Sleep(5 * time.Millisecond)
