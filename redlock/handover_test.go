@@ -129,7 +129,8 @@ func TestCostModel(t *testing.T) {
 			for _, c := range all[1:] {
 				waiters = append(waiters, c.queue(fairly))
 			}
-			// A request waits for a check of its node that is under way, and those begin at whole seconds.
+			// A request waits for a check of its node that is under way. The clients check once a
+			// second from their creation, which the simulated clock puts at a whole second.
 			time.Sleep(time.Until(time.Now().Truncate(sec).Add(sec + 250*ms)))
 			for i, w := range waiters {
 				f.start()
