@@ -21,9 +21,8 @@ var (
 	keyLock = &word{
 		func(_ *Rules, req *Request) any { return req.words.key },
 		func(_ *Command, req *Request, said any) { req.Key = text(said) }}
-	keysOfAll   = &word{of: func(_ *Rules, req *Request) any { return req.words.all.keys }} // entries or slots, see readAll
-	keyQueue    = &word{of: func(_ *Rules, req *Request) any { return QueueKey(req.Key) }}
-	keySlots    = &word{of: func(_ *Rules, req *Request) any { return QueuePrefix + req.Key }}
+	keysOfAll   = &word{of: func(_ *Rules, req *Request) any { return req.words.all.keys }} // see readAll
+	keyQueue    = &word{of: func(_ *Rules, req *Request) any { return req.queueKey() }}
 	keyEpoch    = &word{of: func(*Rules, *Request) any { return EpochKey }}
 	keyCounters = &word{of: func(*Rules, *Request) any { return CountersKey }}
 	keyIdentity = &word{of: func(*Rules, *Request) any { return IdentityKey }}
@@ -64,6 +63,19 @@ var (
 	argHeld = &word{
 		func(_ *Rules, req *Request) any { return given(req.Held, "1", "") },
 		func(_ *Command, req *Request, said any) { req.Held = said != "" }}
+	argWake = &word{
+		func(_ *Rules, req *Request) any { return given(req.Wake, "1", "") },
+		func(_ *Command, req *Request, said any) { req.Wake = said != "" }}
+	argStanding = &word{
+		func(_ *Rules, req *Request) any { return req.Standing.word() },
+		func(_ *Command, req *Request, said any) { req.Standing = Standing(text(said)) }}
+	argSuffix = &word{
+		func(_ *Rules, req *Request) any { return req.Suffix },
+		func(_ *Command, req *Request, said any) { req.Suffix = text(said) }}
+	argSlots = &word{
+		func(_ *Rules, req *Request) any { return req.Slots },
+		func(_ *Command, req *Request, said any) { req.Slots = int(number(said)) }}
+	argPlaces         = &word{of: func(_ *Rules, req *Request) any { return placeWords(req.Places) }} // see readPlaces
 	argCounter        = &word{of: func(_ *Rules, req *Request) any { return req.words.counter }}
 	argFencingCounter = &word{
 		func(rules *Rules, req *Request) any { return given(rules.Fencing, req.words.counter, "") },
@@ -112,6 +124,33 @@ func given(yes bool, v, otherwise any) any {
 	return otherwise
 }
 
+// queueKey is the key of the queue that a request is about.
+func (req *Request) queueKey() string {
+	if req.Slots > 0 {
+		return QueuePrefix + Family(req.Key)
+	}
+	return QueueKey(req.Key)
+}
+
+// word returns the Standing as an argument. Constants need no allocation for that.
+func (s Standing) word() any {
+	switch s {
+	case Newcomer:
+		return string(Newcomer)
+	case Trying:
+		return string(Trying)
+	}
+	return string(s)
+}
+
+func placeWords(places []Place) several {
+	words := make(several, 0, 3*len(places))
+	for _, p := range places {
+		words = append(words, p.Waiter, p.Ticket, millis(p.Live))
+	}
+	return words
+}
+
 // maxTTL returns the MaxTTL of the fleet as an argument.
 func (rules *Rules) maxTTL() any {
 	if rules.maxTTLWord != nil {
@@ -133,7 +172,7 @@ func (rules *Rules) command(run []*call, bySource bool) []any {
 	if op.infoSection != "" {
 		return []any{"info", op.infoSection}
 	}
-	words := make([]any, 3, 3+len(op.keys)+len(op.args)+len(run)*(1+len(op.each))+req.Slots+3*len(req.All))
+	words := make([]any, 3, 3+len(op.keys)+len(op.args)+len(run)*(1+len(op.each))+3*len(req.Places)+3*len(req.All))
 	words[0], words[1] = "evalsha", op.word
 	if bySource {
 		words[0], words[1] = "eval", op.source
@@ -168,27 +207,21 @@ func (rules *Rules) write(words []any, list []*word, req *Request) []any {
 func (req *Request) Prepare() {
 	w := &words{key: req.Key, value: req.Value, counter: counterOf(req.Key), token: req.Token, ttl: millis(req.TTL)}
 	req.words = w
-	switch n := len(req.All); req.Op {
-	case AcquireAll:
+	if req.Op == AcquireAll {
+		n := len(req.All)
 		keys, values, counters := make(several, n), make(several, n), make(several, n)
 		for i, e := range req.All {
 			keys[i], values[i], counters[i] = e.Key, e.Value, counterOf(e.Key)
 		}
 		slices.SortFunc(counters, func(a, b any) int { return a.(int) - b.(int) })
 		w.all = &allWords{keys, values, slices.Compact(counters)} // names may share a counter
-	case Slots, LeaveSlots:
-		keys := make(several, req.Slots)
-		for i := range keys {
-			keys[i] = SlotKey(req.Key, i)
-		}
-		w.all = &allWords{keys: keys}
 	}
 }
 
 // words are the parts of a request in the form that go-redis takes.
 type words struct {
 	key, value, counter, token, ttl any
-	all                             *allWords // of an AcquireAll; for slots only the keys
+	all                             *allWords // of an AcquireAll
 }
 
 type allWords struct{ keys, values, counters any }
@@ -197,7 +230,7 @@ type allWords struct{ keys, values, counters any }
 // changed since Prepare.
 func (req *Request) prepared() *words {
 	if w := req.words; w == nil || w.key != req.Key || w.value != req.Value || w.ttl != millis(req.TTL) ||
-		w.all == nil && slices.Contains(operations[req.Op].keys, keysOfAll) {
+		w.all == nil && req.Op == AcquireAll {
 		req.Prepare()
 	}
 	return req.words

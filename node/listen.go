@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// Listener is a Node that sends messages to the clients that wait for a key. Its Enter,
-// Leave and Pass must work. Other Nodes need not support these operations.
+// Listener is a Node that sends messages to the clients that wait for a key. Its Look
+// and Pass must work. Other Nodes need not support these operations.
 type Listener interface {
 	Node
 	// Listen receives the messages to the Locker named id, and calls hear for each. It
@@ -45,18 +45,9 @@ type Message struct {
 	Key, Value string
 	Token      uint64
 	Next       string // the first in the queue behind Value; empty if there is none
-}
-
-// Waiter is the entry of a waiter in the queues of the nodes.
-func Waiter(value string, ttl time.Duration) string {
-	return strconv.FormatInt(millis(ttl), 10) + "|" + value
-}
-
-// ParseWaiter is the reverse of Waiter.
-func ParseWaiter(s string) (value string, ttl time.Duration, ok bool) {
-	ms, value, ok := strings.Cut(s, "|")
-	n, err := strconv.ParseInt(ms, 10, 64)
-	return value, time.Duration(n) * time.Millisecond, ok && err == nil
+	// Rival is the ticket of the first waiter of another Locker, after a Pass with a Suffix. It is
+	// 0 if there is none.
+	Rival uint64
 }
 
 // QueueKey is the key of the queue for a lock's key. It is in the same hash slot. The
@@ -79,8 +70,11 @@ func hasTag(key string) bool {
 
 // parseMessage reads a message that tell in queue.lua has written.
 func parseMessage(s string) (Message, bool) {
-	var parts [6]string
+	parts := [7]string{6: "0"}
 	for i := range parts {
+		if i == 6 && s == "" {
+			break // Only a message to an agent has the last part: older clients would reject it.
+		}
 		length, rest, ok := strings.Cut(s, ":")
 		n, err := strconv.Atoi(length)
 		if !ok || err != nil || n < 0 || n > len(rest) {
@@ -90,10 +84,11 @@ func parseMessage(s string) (Message, bool) {
 	}
 	at, err1 := strconv.ParseUint(parts[0], 10, 64)
 	token, err2 := strconv.ParseUint(parts[4], 10, 64)
-	if err1 != nil || err2 != nil || s != "" {
+	rival, err3 := strconv.ParseUint(parts[6], 10, 64)
+	if err1 != nil || err2 != nil || err3 != nil || s != "" {
 		return Message{}, false
 	}
-	return Message{at, MessageKind(parts[1]), parts[2], parts[3], token, parts[5]}, true
+	return Message{at, MessageKind(parts[1]), parts[2], parts[3], token, parts[5], rival}, true
 }
 
 // Listen implements Listener.

@@ -61,8 +61,8 @@ const (
 	// Leave takes the value out of the queue, and releases the key if it holds the value,
 	// unless Held is set.
 	Leave
-	// Pass is a Release that hands the key over to the waiter Next. Token is the proposal
-	// for its token.
+	// Pass is a Release that hands the key over to the waiter Next, or without one to the first
+	// in the queue. Token is the proposal for its token. With Slots the key is a permit.
 	Pass
 	// AcquireAll acquires every key in All, or none. Granted: all keys hold their values,
 	// and share one token. Refused: another client has one of them, and nothing was
@@ -88,6 +88,11 @@ const (
 	// Scan finds the keys of locks that match the pattern Other. If State is More, there are
 	// others: ask again with the Key of the reply as Value.
 	Scan
+	// Look keeps or removes the Places of the Locker named Value in a queue, and reads what is
+	// free and who else waits. Key is that of a lock, or with Slots the Family of a semaphore.
+	// Granted: the node may vote. A Node without this operation answers Unknown, with a
+	// Permanent fault, and waiters then poll.
+	Look
 
 	// Redis sends the following operations by itself, to learn whether its server may vote.
 	watch         // see watch.lua
@@ -119,8 +124,16 @@ type Request struct {
 	Live       time.Duration
 	Quarantine time.Duration // of a Settle
 	All        []Entry       // of an AcquireAll, instead of Key and Value; no key twice
-	// Slots is the number of slots of a semaphore, at most MaxSlots.
-	Slots int
+	// Slots is the number of slots of a semaphore.
+	Slots    int
+	Standing Standing // of an Acquire or AcquireAll
+	// Suffix lets a Pass hand the key to the Locker of Next even if that waiter has just left.
+	// The new value is the Stem of the waiter's value, then Suffix, then the holder's text.
+	Suffix string
+	// Places are those that a Look keeps or removes. With Wake it also tells other waiters what
+	// is free for them.
+	Places []Place
+	Wake   bool
 	// Decided, if set, is closed when the other nodes have decided the matter. A Node that has
 	// fallen behind may then answer Unknown without sending the request.
 	Decided <-chan struct{}
@@ -128,7 +141,20 @@ type Request struct {
 	words *words // see Prepare
 }
 
-// Entry is one key of an AcquireAll, and the value for it.
+// Standing says whether an acquire leaves a free key to those who wait for it. With the zero
+// Standing, only a reader does: to a writer that is the first in the queue.
+type Standing string
+
+const (
+	// Newcomer is refused once the first waiter has waited for 50 ms.
+	Newcomer Standing = "new"
+	// Trying is like Newcomer, but overtakes a set until that has waited for 2 s.
+	Trying Standing = "try"
+	// InTurn is a waiter whose turn has come. The queue never keeps it out.
+	InTurn Standing = "turn"
+)
+
+// Entry is a key, and the value for it.
 type Entry struct{ Key, Value string }
 
 // SurveyFor makes a Survey. pattern is that of lock keys.
@@ -161,7 +187,7 @@ type Reply struct {
 	// gives it a floor for its tokens. The vote is Unknown.
 	Behind bool
 	// First says that the value is the first in the queue, for Enter and Slots. If Slots
-	// only looks, First says that nobody waits.
+	// only looks, First says that nobody waits, or that more slots are free than they need.
 	First bool
 	// Err says why the vote is Unknown.
 	Err error
@@ -182,17 +208,22 @@ type Reply struct {
 	// Keys are those that a Scan has found.
 	Keys []string
 	// Token is the node's counter for the key. For a grant, it is the token that this
-	// node gives the lock.
+	// node gives the lock. For a Look at a semaphore, no permit there has had a higher one.
 	Token uint64
 	// State, Identity and Now answer a Survey. Now is in µs, on the node's clock; Mark,
-	// Enter and Slots set it too. If an Extend is refused by a node that has lost its
+	// Enter, Slots and Look set it too. If an Extend is refused by a node that has lost its
 	// data, State is Blank.
 	State    State
 	Identity string
 	Now      uint64
-	// Free are the numbers of the slots that are free. Left is then the time until the
-	// first other slot expires; it is negative if none will.
+	// Free are the numbers of free slots in rising order, at most MaxFree. To a Look, a free
+	// name is slot 0. Left is then the time until another slot may expire; it is negative if
+	// none will.
 	Free []int
+	// Places are the first places of others that a Look has found, in their order.
+	Places []Place
+	// Handed are the keys that a Look has found handed over to one of its Places.
+	Handed []Entry
 }
 
 // State is the result of a Survey.

@@ -36,7 +36,11 @@ func ParseCommand(words []any) (c Command, ok bool) {
 	if row.each != nil {
 		run = (len(args) - len(row.args)) / len(row.each)
 	}
-	if run < 1 || run > n || len(args) < len(row.args) {
+	fixed := len(row.args)
+	if c.Op == Look {
+		fixed-- // A Look may have no places.
+	}
+	if run < 1 || run > n || len(args) < fixed {
 		return c, false
 	}
 	c.Requests = make([]Request, run)
@@ -45,9 +49,19 @@ func ParseCommand(words []any) (c Command, ok bool) {
 		req.Op = c.Op
 		c.read(req, row.keys[:1], keys[i:])
 		c.read(req, row.args, args)
-		c.read(req, row.each, args[len(row.args)+i*len(row.each):])
+		c.read(req, row.each, args[fixed+i*len(row.each):])
 	}
-	return c, row.keys[0] != keysOfAll || c.readAll(&c.Requests[0], keys, args)
+	if c.Op == Look {
+		c.Requests[0].Places = readPlaces(args[fixed:])
+	}
+	return c, c.Op != AcquireAll || readAll(&c.Requests[0], keys, args)
+}
+
+func readPlaces(args []any) (places []Place) {
+	for ; len(args) >= 3; args = args[3:] {
+		places = append(places, Place{Waiter: text(args[0]), Ticket: uint64(number(args[1])), Live: duration(args[2])})
+	}
+	return places
 }
 
 func (c *Command) read(req *Request, list []*word, said []any) {
@@ -59,12 +73,7 @@ func (c *Command) read(req *Request, list []*word, said []any) {
 }
 
 // readAll reads the words that stand for several keys or values.
-func (c *Command) readAll(req *Request, keys, args []any) bool {
-	if c.Op != AcquireAll {
-		req.Slots = len(keys) - 1 // the last is the queue
-		req.Key = Family(text(keys[0]))
-		return req.Slots > 0
-	}
+func readAll(req *Request, keys, args []any) bool {
 	if i := slices.Index(keys, any(EpochKey)); i >= 0 {
 		keys = keys[:i]
 	}

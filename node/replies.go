@@ -2,6 +2,7 @@ package node
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
@@ -81,6 +82,10 @@ func parts(said any, into ...any) bool {
 				n = 0
 			}
 			*to = time.Duration(n) * time.Millisecond
+		case *[]any:
+			*to, ok = part.([]any)
+		case *[]int: // slots
+			*to, ok = numbers(part)
 		case *string:
 			*to, ok = part.(string)
 		case *uint64: // written as text: it may be too large for the numbers of scripts
@@ -94,6 +99,17 @@ func parts(said any, into ...any) bool {
 		}
 	}
 	return true
+}
+
+// numbers reads a list of numbers.
+func numbers(said any) (all []int, ok bool) {
+	list, ok := said.([]any)
+	for _, part := range list {
+		n, isNumber := part.(int64)
+		ok = ok && isNumber
+		all = append(all, int(n))
+	}
+	return all, ok
 }
 
 // The readers of the operations. Each knows the answers of its own script: ok is false for
@@ -161,15 +177,37 @@ func readEnter(req *Request, said any) (reply Reply, ok bool) {
 }
 
 func readSlots(req *Request, said any) (reply Reply, ok bool) {
-	var free string // a digit for each slot
-	ok = parts(said, &reply.Left, &free, &reply.Now, &reply.First) && len(free) == req.Slots
-	for i := range free {
-		if free[i] == '1' {
-			reply.Free = append(reply.Free, i)
-		}
-	}
+	ok = parts(said, &reply.Left, &reply.Free, &reply.Now, &reply.First)
 	reply.Vote = granted(len(reply.Free) > 0)
-	return reply, ok
+	return reply, ok && req.hasSlots(reply.Free)
+}
+
+func readLook(req *Request, said any) (reply Reply, ok bool) {
+	var others, handed []any
+	if !parts(said, &reply.Now, &reply.Token, &reply.Left, &reply.Holder, &reply.Free, &others, &handed) {
+		return reply, false
+	}
+	for pair := range slices.Chunk(others, 2) {
+		var p Place
+		if !parts(pair, &p.Waiter, &p.Ticket) {
+			return reply, false
+		}
+		reply.Places = append(reply.Places, p)
+	}
+	for pair := range slices.Chunk(handed, 2) {
+		var e Entry
+		if !parts(pair, &e.Key, &e.Value) {
+			return reply, false
+		}
+		reply.Handed = append(reply.Handed, e)
+	}
+	reply.Vote = quorum.Granted
+	return reply, req.hasSlots(reply.Free)
+}
+
+// hasSlots reports whether all these slots are among those that the request is about.
+func (req *Request) hasSlots(slots []int) bool {
+	return !slices.ContainsFunc(slots, func(slot int) bool { return slot < 0 || slot >= max(req.Slots, 1) })
 }
 
 func readMark(_ *Request, said any) (reply Reply, ok bool) {

@@ -39,7 +39,10 @@ func newScript(source string) script {
 // somebody waits. They are defined at the first use, since defining them takes longer
 // than the rest of the script.
 var rareLua = lua("queuekey") + "local made\nlocal function rare()\nif made then return made end\n" + lua("readers", "queue") +
-	"made = {share = share, follow = follow, part = part, swap = swap, wake = wake, though_full = though_full}\nreturn made\nend\n"
+	"made = {share = share, follow = follow, part = part, swap = swap, wake = wake, promised = promised, though_full = though_full}\nreturn made\nend\n"
+
+// queueLua defines the functions for queues, and those that they call.
+var queueLua = lua("readers", "queuekey", "queue")
 
 // guardLua defines guard, and the functions that it calls.
 var guardLua = lua("kept", "evictions", "guard")

@@ -5,9 +5,12 @@ import (
 	"strings"
 )
 
-// MaxSlots is the largest number of slots of a semaphore. One script looks at all of
-// them, and keeps the node busy meanwhile.
+// MaxSlots is the largest number of slots that a script reads one by one. For a larger
+// semaphore the node keeps a list of free slots: see vacancies.lua.
 const MaxSlots = 100
+
+// MaxFree is the largest number of free slots in one Reply.
+const MaxFree = 256
 
 // SlotsOf returns the Family of a semaphore's slots. Their keys are all in one hash slot,
 // and begin with the name. So a user who may lock names of a pattern may also use
@@ -23,22 +26,6 @@ func SlotsOf(prefix, name string) (family string, ok bool) {
 
 // SlotKey is the key of a slot. Each slot is an ordinary lock.
 func SlotKey(family string, slot int) string { return family + ":" + strconv.Itoa(slot) }
-
-// SlotWaiter returns the value of a waiter for one of the permits of a semaphore. It
-// contains the number of slots, so that nodes do not offer the waiter a slot that it
-// cannot use. Room reads that number, and so does room in queue.lua.
-func SlotWaiter(value string, slots int) string { return value + "#" + strconv.Itoa(slots) }
-
-// Room returns how many slots a waiter can use: 0 if the value says nothing about slots,
-// like that of a waiter for a lock.
-func Room(value string) int {
-	value, slots, _ := strings.Cut(value, "#")
-	n, err := strconv.Atoi(slots)
-	if err != nil || strings.Contains(value, ":") { // the holder's own text follows
-		return 0
-	}
-	return n
-}
 
 // Family returns the common part of the keys of a semaphore's slots. The slots of a
 // family share a queue, and a counter, so that tokens rise over all of them. Any other

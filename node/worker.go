@@ -301,7 +301,7 @@ func (r *Redis) run(batch []*call) int {
 	if !first.Op.batched() || r.target.Cluster {
 		return 1
 	}
-	for n < len(batch) && batch[n].req.Op == first.Op && (first.Op == Release || batch[n].req.TTL == first.TTL) {
+	for n < len(batch) && batch[n].req.Op == first.Op && (first.Op == Release || batch[n].req.TTL == first.TTL && batch[n].req.Standing == first.Standing) {
 		n++
 	}
 	return n

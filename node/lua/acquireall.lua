@@ -5,14 +5,15 @@
 -- ARGV[1]  TTL in ms            ARGV[2]  '1' with fencing, else ''
 -- ARGV[3]  the guess for guard, or '' without it      ARGV[4]  N
 -- ARGV[5]  eviction, see evictions.lua                ARGV[6]  the proposal in µs
--- ARGV[7…6+n]  the value for each key
--- ARGV[7+n…]   the counters of the names, without repetitions: names may share one
+-- ARGV[7]  see Standing in node.go
+-- ARGV[8…7+n]  the value for each key
+-- ARGV[8+n…]   the counters of the names, without repetitions: names may share one
 -- Reply    one of:
 --          one token for all keys (0 without fencing) if every key holds its value
 --          now. That is also so if some did before: a lost reply makes clients
 --          repeat the request;
---          {PTTL, value, i} of the holder of KEYS[i]; an error of Redis; or the
---          reply of guard
+--          {PTTL, value, i} of the holder of KEYS[i], or {-2, '', i} if that key is left
+--          to a waiter; an error of Redis; or the reply of guard
 local fencing = ARGV[2] ~= ''
 local n = #KEYS
 if fencing or ARGV[3] ~= '' then
@@ -29,14 +30,21 @@ for i = 1, n do
   if type(holder) == 'table' then -- a key of another type
     return redis.error_reply(holder.err .. ' (' .. KEYS[i] .. ')')
   end
-  if holder and holder ~= ARGV[6 + i] then
+  if holder and holder ~= ARGV[7 + i] then
     return {redis.call('PTTL', KEYS[i]), holder, i}
   end
   free[i] = not holder
 end
+if yields(ARGV[7], n) and not any then
+  for i = 1, n do
+    if rare().promised(KEYS[i], ARGV[7]) then
+      return {-2, '', i}
+    end
+  end
+end
 for i = 1, n do
   if free[i] then
-    redis.call('SET', KEYS[i], ARGV[6 + i], 'PX', ARGV[1])
+    redis.call('SET', KEYS[i], ARGV[7 + i], 'PX', ARGV[1])
   end
 end
 if not fencing then
@@ -46,7 +54,7 @@ end
 -- were below p.
 local function bring(p)
   local scores, text = {}, string.format('%.0f', p)
-  for i = 7 + n, #ARGV do
+  for i = 8 + n, #ARGV do
     scores[#scores + 1] = text
     scores[#scores + 1] = ARGV[i]
   end
@@ -57,7 +65,7 @@ if p > floor and bring(p) then
   return p
 end
 p = math.max(p, floor + 1)
-for i = 7 + n, #ARGV do
+for i = 8 + n, #ARGV do
   p = math.max(p, (redis.call('ZSCORE', KEYS[n + 2], ARGV[i]) or 0) + 1)
 end
 bring(p)

@@ -7,23 +7,36 @@
 --          A reader is the first if no writer has the key or waits before it. The key is
 --          then reported as free, even if other readers share it
 local key, queue, me, ticket = KEYS[1], KEYS[2], ARGV[1], ARGV[2]
-local value = string.match(me, '^%d+|(.*)$')
+local value = value_of(me)
 local reads = shared(value)
 local holder = redis.call('GET', key)
 local left = holder and redis.call('PTTL', key) or -2
-local now = micros()
+
+-- leads returns true if nobody waits before this waiter. A reader does not count other readers.
+local function leads()
+  for place in places(queue) do
+    if place == me then
+      return true
+    elseif not reads or not shared(value_of(place)) then
+      return false
+    end
+  end
+end
+
 local first = false
 if holder == value or reads and left_of(key, value, holder) then
   holder = value
 elseif ticket ~= '0' then
-  first = stand(queue, me, ticket, now, ARGV[3])
+  purge(queue)
+  stand(queue, me, ticket, ARGV[3])
+  first = leads()
   if reads then
-    first = (not holder or holder == marker) and not barred(queue, me, ticket)
+    first = first and (not holder or holder == marker)
     if first and holder == marker then
       left, holder = -2, false
     end
   elseif first and holder and holder ~= marker then
-    tell(now, holder, 'waits', key, holder, '0', me)
+    tell(holder, 'waits', key, holder, '0', me)
   end
 end
-return {left, holder or '', string.format('%.0f', now), first and 1 or 0}
+return {left, holder or '', string.format('%.0f', micros()), first and 1 or 0}

@@ -13,7 +13,7 @@ if holder == marker then
 end
 redis.call('DEL', key, readers_of(key))
 for _, value in ipairs(holders) do
-  tell(micros(), value, 'forced', key, value, '0', '')
+  tell(value, 'forced', key, value, '0', '')
 end
 wake(key)
 return 1

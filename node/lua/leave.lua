@@ -7,8 +7,8 @@
 -- ARGV[1]  "TTL|value" of the waiter   ARGV[2]  '1' if it holds the lock, else ''
 -- Reply    1 if it was in the queue, else 0
 local key, queue, me = KEYS[1], KEYS[2], ARGV[1]
-local value = string.match(me, '^%d+|(.*)$')
-local was = redis.call('ZREM', queue, me, '!' .. me) > 0
+local value = value_of(me)
+local was = remove(queue, me)
 local holder = redis.pcall('GET', key)
 if type(holder) == 'table' then -- a key of another type
   return was and 1 or 0
@@ -17,10 +17,11 @@ if holder == value and ARGV[2] ~= '1' then
   redis.call('DEL', key)
   holder = false
 end
-local next = next_writer(queue)
+purge(queue)
+local next = successor(queue, 0)
 if not holder and next ~= '' or (not holder or holder == marker) and next == '' and not shared(value) then
   wake(key)
 elseif holder and holder ~= marker and next ~= '' then
-  tell(micros(), holder, 'waits', key, holder, '0', next)
+  tell(holder, 'waits', key, holder, '0', next)
 end
 return was and 1 or 0

@@ -1,135 +1,198 @@
--- Included in the scripts that use the queue of a key. (R13, R14)
--- queue    a sorted set with two members for each waiter:
---          "TTL|value" has the ticket as its score. TTL is in ms. The value is what
---          the key would get, and begins with the name of the waiter's Locker;
---          "!TTL|value" has the time until which the waiter stays in the queue, unless
---          it enters again. That is in ms, with a minus sign.
+-- Included in the scripts that use the queue of a key or of a semaphore. (R13, R14)
+-- A queue is a sorted set with these members:
+--   "TTL|value"   a place, with its ticket as the score. See Place in place.go
+--   "!TTL|value"  when that place lapses, in ms and with a minus sign
+--   "@Locker#k"   when the last place of an agent lapses, in the same form. k is the number
+--                 of slots, and 0 for a name. Older clients have no agents
 -- A Locker with waiters listens on a channel of its name.
--- first_of returns the first waiter, or nil: also if the user may not read the queue.
-local function first_of(queue)
-  return redis.pcall('ZRANGEBYSCORE', queue, 0, '+inf', 'LIMIT', 0, 1)[1]
-end
 
--- waiters goes through a queue, from a ticket on, in pages that grow: mostly the first waiter will do.
-local function waiters(queue, from)
-  local page, at, i = {}, 0, 0
+-- places goes through a queue, and returns each place with its ticket. The pages grow, since
+-- the first place is mostly enough. A queue that the user may not read seems empty.
+local function places(queue)
+  local page, skipped, i = {}, 0, 0
   return function()
     if i == #page then
-      at, i = at + i, 0
-      page = redis.pcall('ZRANGEBYSCORE', queue, from or 0, '+inf', 'LIMIT', at, math.max(8, 8 * #page))
+      skipped = skipped + i / 2
+      page = redis.pcall('ZRANGEBYSCORE', queue, 0, '+inf', 'WITHSCORES', 'LIMIT', skipped, math.max(8, 2 * #page))
+      i = 0
     end
-    i = i + 1
-    return page[i]
+    i = i + 2
+    return page[i - 1], tonumber(page[i] or 0)
   end
 end
 
--- stand puts a waiter into the queue, or keeps it there. It returns true if the waiter is
--- the first.
-local function stand(queue, me, ticket, now, live)
-  local fresh = redis.call('ZADD', queue, ticket, me, string.format('%.0f', -now / 1000 - live), '!' .. me)
-  redis.call('PEXPIRE', queue, 5000) -- longer than any waiter stays
-  local first = first_of(queue) == me
-  if not first and fresh == 0 then -- those before it may have died: remove them
-    for _, dead in ipairs(redis.call('ZRANGEBYSCORE', queue, string.format('%.0f', -now / 1000), '(0', 'LIMIT', 0, 256)) do
-      redis.call('ZREM', queue, dead, string.sub(dead, 2))
+local function value_of(place)
+  return string.match(place, '|(.*)$') or ''
+end
+
+local function locker_of(value)
+  return string.sub(value, 1, 11)
+end
+
+-- slots_of returns the number of slots of the semaphore that a place waits for, or nil.
+local function slots_of(place)
+  return tonumber(string.match(place, '^%d+|[%w_-]+#(%d+)') or '')
+end
+
+-- can_use returns true if the waiter can use this slot. Older clients do not always say how many
+-- slots they have, but it is never more than 100. A name is slot 0.
+local function can_use(place, slot)
+  return (slots_of(place) or 100) > slot
+end
+
+-- set_size returns how many slots a set needs here, or nil if the place is not that of a set.
+local function set_size(place)
+  return tonumber(string.match(place, '^%d+|[%w_#-]+%*(%d+)') or '')
+end
+
+local function agent_of(place)
+  return '@' .. locker_of(value_of(place)) .. '#' .. (slots_of(place) or 0)
+end
+
+-- lapse_in returns the score of a member that lapses after so many ms.
+local function lapse_in(live)
+  return string.format('%.0f', -millis() - live)
+end
+
+local function remove(queue, place)
+  return redis.call('ZREM', queue, place, '!' .. place) > 0
+end
+
+-- purge removes what has lapsed. Every script does that before it reads a queue.
+local function purge(queue)
+  repeat
+    local lapsed = redis.pcall('ZRANGEBYSCORE', queue, lapse_in(0), '(0', 'LIMIT', 0, 256)
+    for _, member in ipairs(lapsed) do
+      redis.call('ZREM', queue, member, string.sub(member, 2))
     end
-    first = first_of(queue) == me
+  until #lapsed < 256
+end
+
+-- keep_queue lets a queue live longer than any place in it.
+local function keep_queue(queue)
+  redis.call('PEXPIRE', queue, 5000)
+end
+
+-- stand puts a place into the queue, or keeps it there.
+local function stand(queue, place, ticket, live)
+  redis.call('ZADD', queue, ticket, place, lapse_in(live), '!' .. place)
+  keep_queue(queue)
+end
+
+-- first_for returns the first place that can use a slot, and its ticket.
+local function first_for(queue, slot)
+  for place, ticket in places(queue) do
+    if can_use(place, slot) then
+      return place, ticket
+    end
+  end
+end
+
+-- successor returns the first place for a slot if it can be handed the key, else ''. Readers
+-- and sets cannot: they are told that the key is free.
+local function successor(queue, slot)
+  local first = first_for(queue, slot)
+  if not first or shared(value_of(first)) or set_size(first) then
+    return ''
   end
   return first
 end
 
--- room returns how many slots of a semaphore a waiter can use. Clients write it at the
--- end of the value; older ones do not.
-local function room(waiter)
-  return tonumber(string.match(waiter, '^%d+|[%w_-]+#(%d+)$') or 100)
-end
-
 -- tell sends a message to the Locker of a value. It returns false if nobody listens there.
--- A message has six parts: the time in µs, kind, key, value, token, and a waiter. Each
--- part has its length before it.
-local function tell(now, value, ...)
-  local parts = {string.format('%.0f', now), ...}
+-- See Message in listen.go for the parts. Each part has its length before it.
+local function tell(value, ...)
+  local parts = {string.format('%.0f', micros()), ...}
   for i, part in ipairs(parts) do
     parts[i] = #part .. ':' .. part
   end
-  local heard = redis.pcall('PUBLISH', 'redlock:' .. string.sub(value, 1, 11), table.concat(parts))
+  local heard = redis.pcall('PUBLISH', 'redlock:' .. locker_of(value), table.concat(parts))
   return type(heard) == 'number' and heard > 0
 end
 
--- next_writer returns the first waiter if it is a writer, else ''. A key is handed over
--- only to a writer. Readers are told that it is free, all at once.
-local function next_writer(queue)
-  local first = first_of(queue)
-  return first and not shared(string.match(first, '|(.*)$')) and first or ''
+local function tell_free(place, key)
+  local value = value_of(place)
+  return tell(value, 'free', key, value, '0', place)
 end
 
--- wake_in tells the first waiter that the key is free: the first writer, or all readers that
--- wait before it. It removes waiters that do not listen, and skips those that cannot use
--- this slot.
-local function wake_in(queue, key, slot)
-  local told, gone = 0, {} -- readers, and waiters to remove
-  for next in waiters(queue) do
-    local value = string.match(next, '^%d+|(.*)$')
-    if not value or told > 0 and not shared(value) or told + #gone == 256 then
+-- wake_in tells the first waiter that the key is free: the first writer or set, or all readers
+-- before it. An agent is told once for all its readers. If readers have the key, only readers
+-- are told. Places whose Locker does not listen are removed.
+local function wake_in(queue, key, slot, has_readers)
+  local readers_told, agents_told, deaf = false, {}, {}
+  for place in places(queue) do
+    local reads = shared(value_of(place))
+    if not reads and (readers_told or has_readers) then
       break
-    elseif room(next) > slot then
-      if not tell(micros(), value, 'free', key, value, '0', next) then
-        gone[#gone + 1] = next
-      elseif shared(value) then
-        told = told + 1
-      else
+    end
+    local agent = agent_of(place)
+    if can_use(place, slot) and not agents_told[agent] then
+      if not tell_free(place, key) then
+        deaf[#deaf + 1] = place
+      elseif not reads then
         break
+      else
+        readers_told = true
+        agents_told[agent] = redis.call('ZSCORE', queue, agent)
       end
     end
   end
-  for _, next in ipairs(gone) do
-    redis.call('ZREM', queue, next, '!' .. next)
+  for _, place in ipairs(deaf) do
+    remove(queue, place)
   end
 end
 
+-- wake tells those who wait for a key that it has come free.
 local function wake(key)
-  local queue, slots, slot = queue_of(key)
+  local queue, slots_queue, slot = queue_of(key)
+  purge(queue)
   wake_in(queue, key, 0)
-  if slots then
-    wake_in(slots, key, tonumber(slot))
+  if not slots_queue then
+    return
   end
+  local vacancies = vacancies_of(slots_queue)
+  if redis.pcall('EXISTS', vacancies) == 1 then
+    redis.pcall('ZADD', vacancies, slot, slot)
+  end
+  purge(slots_queue)
+  wake_in(slots_queue, key, slot)
 end
 
--- barred returns true if a writer waits before this reader, and is alive. For a reader that
--- is not in the queue (me is nil), that is a writer at the front.
--- Thousands of readers must not each go through all before them. So who has gone far notes up
--- to which ticket there was no writer, and the others go on from there. The note is made anew
--- after 250 ms, since a writer may enter late with an early ticket.
-local function barred(queue, me, ticket)
-  local note, passed, last, bars = 'redlock:queue:!' .. queue, 0, nil, false
-  local from = me and redis.call('GET', note)
-  if from and tonumber(ticket) < tonumber(from) then
+-- overdue returns true if the first waiter for a slot has waited so long that a newcomer must
+-- not overtake it. That waiter is told that the key is free, which also shows that it listens.
+-- A try overtakes a set for longer, since the set may be waiting for another name.
+local function overdue(queue, key, slot, standing)
+  purge(queue)
+  local first, ticket = first_for(queue, slot)
+  if not first then
     return false
   end
-  for next in waiters(queue, from) do
-    passed, last = passed + 1, next
-    if next == me or not me and passed > 32 then -- so many have died: a writer behind them removes them
-      break
-    end
-    local writes = not shared(string.match(next, '|(.*)$'))
-    if (writes or not me) and -(redis.call('ZSCORE', queue, '!' .. next) or 0) > micros() / 1000 then
-      bars = writes
-      break
-    end
-  end
-  if me and passed > 32 then
-    redis.call('SET', note, redis.call('ZSCORE', queue, last), 'PX', from and math.max(1, redis.call('PTTL', note)) or 250)
-  end
-  return bars
+  local patience = standing == 'try' and set_size(first) and 2000000 or 50000 -- µs
+  return micros() - ticket > patience and tell_free(first, key)
 end
 
--- share lets a reader join the readers of a key, unless a writer has the key or waits for
--- it. It returns the value that is in the way, or nil; whether there were other readers;
--- and whether any reader may join now.
-local function share(key, value, ttl)
+-- promised returns true if a key is free, but is left to a waiter. (R14)
+local function promised(key, standing)
+  if redis.call('EXISTS', key) == 1 then
+    return false
+  end
+  local queue, slots_queue, slot = queue_of(key)
+  return overdue(queue, key, 0, standing) or slots_queue and overdue(slots_queue, key, slot, standing)
+end
+
+-- share lets a reader join the readers of a key, unless a writer has the key. A writer or set
+-- that is first in the queue keeps it out too, unless it is the reader's turn. share returns the
+-- value that is in the way, or nil; whether there were other readers; and whether any reader
+-- with this standing may join now.
+local function share(key, value, ttl, standing)
   local holder = redis.pcall('GET', key)
   local others = holder == marker
-  local open = (not holder or others) and not barred((queue_of(key)))
+  local open = not holder or others
+  if open and standing ~= 'turn' then
+    local queue = queue_of(key)
+    purge(queue)
+    local first = first_for(queue, 0)
+    open = not first or shared(value_of(first))
+  end
   if open or others and left_of(key, value, holder) then
     join(key, value, ttl, holder)
     holder = nil

@@ -5,8 +5,18 @@ local function queue_of(key)
   if not tag or tag == '' then
     return 'redlock:queue:{' .. key .. '}'
   end
-  local family, slot = string.match(key, '^(.*:permit):([1-9]?%d)$')
-  return 'redlock:queue::' .. key, family and 'redlock:queue:' .. family, slot -- with "::", or "{x}" would use the queue of "x"
+  local own = 'redlock:queue::' .. key -- with "::", or "{x}" would use the queue of "x"
+  local family, slot = string.match(key, '^(.*:permit):(%d%d?%d?%d?)$')
+  if not family or string.find(slot, '^0%d') then
+    return own
+  end
+  return own, 'redlock:queue:' .. family, tonumber(slot)
+end
+
+-- vacancies_of returns the key that lists the free slots of a large semaphore, from the key
+-- of its queue. See vacancies.lua.
+local function vacancies_of(queue)
+  return queue .. ':free'
 end
 
 -- heir_of returns the key that names the value which a Resume has put in the place of this

@@ -63,8 +63,12 @@ for i, key in ipairs(KEYS) do
   else
     replies[i], gone[key] = 1, true
     mine[#mine + 1] = key
-    local queue, slots = queue_of(key)
-    queues[#queues + 1], queues[#queues + 2] = queue, slots
+    local queue, slots_queue = queue_of(key)
+    table.insert(queues, queue)
+    if slots_queue then
+      table.insert(queues, slots_queue)
+      table.insert(queues, vacancies_of(slots_queue))
+    end
   end
 end
 for key in pairs(parting) do

@@ -39,8 +39,10 @@ else
   if shared(old) then
     redis.call('ZREM', readers_of(key), old)
     mark(key)
-  elseif next_writer(queue_of(key)) == '' then
-    wake(key) -- the readers that waited for the writer
+  else
+    local queue = queue_of(key)
+    purge(queue)
+    wake_in(queue, key, 0, true) -- the readers that waited for the writer
   end
 end
 if ARGV[5] == '' then

@@ -1,0 +1,144 @@
+-- Keep the places of an agent in a queue, and return what is free and who else waits. A node
+-- that may not vote only removes places. (R13, R14)
+-- KEYS[1]  the lock's key, or the family of the slots   KEYS[2]  queue
+-- KEYS[3]  epoch                                        KEYS[4]  counters
+-- ARGV[1]  the name of the Locker, or '' only to remove places
+-- ARGV[2]  the number of slots, or 0 for a name
+-- ARGV[3]  the guess for guard, or '' without it        ARGV[4]  N
+-- ARGV[5]  eviction, see evictions.lua                  ARGV[6]  the counter, or '' without fencing
+-- ARGV[7]  '1' to tell other waiters what is free for them, else ''
+-- ARGV[8…] for each place: "TTL|value", its ticket, and the ms until it lapses, or 0 to remove it
+-- Reply    the reply of guard, or {now, counter, left, holder, free, others, handed}:
+--          now      the time in µs
+--          counter  of a semaphore: no permit here has had a higher token
+--          left     the ms until the key or a slot may expire; negative if none will
+--          holder   of a name: the value of its key, or ''
+--          free     a list of free slots; a name is slot 0
+--          others   a list with the first places of others, each followed by its ticket
+--          handed   a list of keys, each followed by its value, that were handed to one of
+--                   the places. It is empty for more than 100 slots
+local key, queue, locker, slots = KEYS[1], KEYS[2], ARGV[1], tonumber(ARGV[2])
+local no, floor = guard(KEYS[3], ARGV[3], ARGV[4], 0, ARGV[5])
+local holder = slots == 0 and redis.call('GET', key) or ''
+
+-- stem_of returns the part of a value that a hand-over keeps. See Stem in place.go.
+local function stem_of(value)
+  return string.sub(value, 1, 30)
+end
+
+-- update_places returns the agent's places and their stems, both as sets.
+local function update_places()
+  local own, stems, kept, removed, longest = {}, {}, {}, {}, 0
+  for i = 8, #ARGV, 3 do
+    local place, live = ARGV[i], tonumber(ARGV[i + 2])
+    own[place] = true
+    stems[stem_of(value_of(place))] = true
+    if live == 0 or no then
+      table.insert(removed, place)
+      table.insert(removed, '!' .. place)
+    else
+      table.insert(kept, ARGV[i + 1])
+      table.insert(kept, place)
+      table.insert(kept, lapse_in(live))
+      table.insert(kept, '!' .. place)
+      longest = math.max(longest, live)
+    end
+  end
+  local agent = '@' .. locker .. '#' .. slots
+  if longest == 0 then
+    table.insert(removed, agent)
+  else
+    redis.call('ZADD', queue, lapse_in(longest), agent, unpack(kept))
+    keep_queue(queue)
+  end
+  if #removed > 0 then
+    redis.call('ZREM', queue, unpack(removed))
+  end
+  return own, stems
+end
+
+-- look_at_name lists the first other place, and the first that is not a reader's: nothing else
+-- decides whose turn it is.
+local function look_at_name(own)
+  local others = {}
+  for place, ticket in places(queue) do
+    local reads = shared(value_of(place))
+    if not own[place] and (#others == 0 or not reads) then
+      table.insert(others, place)
+      table.insert(others, string.format('%.0f', ticket))
+      if not reads then
+        break
+      end
+    end
+  end
+  local taken = redis.call('PTTL', key)
+  if taken ~= -2 and holder ~= marker then
+    tell(holder, 'waits', key, holder, '0', successor(queue, 0))
+  elseif ARGV[7] ~= '' then
+    wake_in(queue, key, 0, holder == marker)
+  end
+  return taken == -2 and {0} or {}, taken, others
+end
+
+-- offer_slots tells the first waiters one free slot each. A set takes several, and those behind
+-- it get none until it has enough.
+local function offer_slots(own, free)
+  local next_free = 1
+  for place in places(queue) do
+    local slot = free[next_free]
+    if not slot then
+      return
+    end
+    if can_use(place, slot) then
+      next_free = next_free + (set_size(place) or 1)
+      if not own[place] then
+        tell_free(place, key .. ':' .. slot)
+      end
+    end
+  end
+end
+
+-- look_at_slots lists enough other places for the free slots, and 32 more as successors.
+local function look_at_slots(own)
+  local free, left = free_slots(queue, key, slots)
+  local others = {}
+  for place, ticket in places(queue) do
+    if #others / 2 >= #free + 32 then
+      break
+    end
+    if not own[place] and can_use(place, free[1] or 0) then
+      table.insert(others, place)
+      table.insert(others, string.format('%.0f', ticket))
+    end
+  end
+  if ARGV[7] ~= '' then
+    offer_slots(own, free)
+  end
+  return free, left, others
+end
+
+-- handed_to finds the hand-overs whose messages may have been lost.
+local function handed_to(stems)
+  local handed = {}
+  local keys = slots == 0 and {key} or slots <= 100 and slot_keys(key, 0, slots) or {}
+  for _, each in ipairs(keys) do
+    local value = redis.pcall('GET', each)
+    if type(value) == 'string' and stems[stem_of(value)] then
+      table.insert(handed, each)
+      table.insert(handed, value)
+    end
+  end
+  return handed
+end
+
+purge(queue)
+local own, stems = update_places()
+if no then
+  return no
+end
+local free, left, others = (slots == 0 and look_at_name or look_at_slots)(own)
+local counter = 0
+if slots > 0 and ARGV[6] ~= '' then
+  counter = math.max(floor, tonumber(redis.call('ZSCORE', KEYS[4], ARGV[6]) or 0))
+end
+return {string.format('%.0f', micros()), string.format('%.0f', counter), left, holder, free, others, handed_to(stems)}

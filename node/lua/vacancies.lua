@@ -1,0 +1,88 @@
+-- Included in the scripts that look for the free slots of a semaphore. (R15)
+-- Up to 100 slots are read one by one. A larger semaphore has a sorted set of vacancies:
+--   "7"        a slot that was free, with its number as the score. Releases add these
+--   "swept k"  when all k slots were last read, in ms and with a minus sign
+-- The set is only a hint: each slot in it is checked before it is reported.
+local most_listed = 256 -- MaxFree in slots.go
+
+local function slot_keys(family, from, to)
+  local keys = {}
+  for slot = from, to - 1 do
+    keys[#keys + 1] = family .. ':' .. slot
+  end
+  return keys
+end
+
+-- read_slots returns the free slots of a small semaphore, and the least PTTL of the others.
+local function read_slots(family, slots)
+  local free, soonest = {}, -1
+  for i, key in ipairs(slot_keys(family, 0, slots)) do
+    local left = redis.call('PTTL', key)
+    if left == -2 then
+      free[#free + 1] = i - 1
+    elseif left >= 0 and (soonest < 0 or left < soonest) then
+      soonest = left
+    end
+  end
+  return free, soonest
+end
+
+-- read_vacancies returns the lowest vacancies that are still free, and removes those that are not.
+local function read_vacancies(vacancies, family, slots)
+  local free, from = {}, 0
+  while #free < most_listed do
+    local page = redis.call('ZRANGEBYSCORE', vacancies, from, slots - 1, 'LIMIT', 0, most_listed - #free)
+    if #page == 0 then
+      break
+    end
+    for _, slot in ipairs(page) do
+      if redis.call('EXISTS', family .. ':' .. slot) == 0 then
+        free[#free + 1] = tonumber(slot)
+      else
+        redis.call('ZREM', vacancies, slot)
+      end
+    end
+    from = tonumber(page[#page]) + 1
+  end
+  return free
+end
+
+-- sweep finds the slots that have expired or that older clients have released. It starts at the
+-- lowest, so that all nodes list the same. The more held slots it has passed, the more free ones
+-- it collects, so that the cost for each free one does not grow with the number of slots.
+local function sweep(vacancies, family, slots)
+  local found = 0
+  for from = 0, slots - 1, 100 do
+    if found >= math.max(most_listed, from / 4) then
+      return
+    end
+    local keys = slot_keys(family, from, math.min(from + 100, slots))
+    if redis.call('EXISTS', unpack(keys)) < #keys then
+      for i, key in ipairs(keys) do
+        if redis.call('EXISTS', key) == 0 then
+          redis.call('ZADD', vacancies, from + i - 1, from + i - 1)
+          found = found + 1
+        end
+      end
+    end
+  end
+  redis.call('ZADD', vacancies, string.format('%.0f', -millis()), 'swept ' .. slots)
+end
+
+-- free_slots returns free slots in rising order, and the time in ms until another may expire
+-- (-1 for never). All clients together cause at most one whole sweep in 400 ms.
+local function free_slots(queue, family, slots)
+  if slots <= 100 then
+    return read_slots(family, slots)
+  end
+  local sweep_every = 400
+  local vacancies = vacancies_of(queue)
+  local free = read_vacancies(vacancies, family, slots)
+  local since_sweep = millis() + (redis.call('ZSCORE', vacancies, 'swept ' .. slots) or 0)
+  if #free < most_listed / 2 and (since_sweep >= sweep_every or since_sweep < 0) then
+    sweep(vacancies, family, slots)
+    free = read_vacancies(vacancies, family, slots)
+  end
+  redis.call('PEXPIRE', vacancies, 5000)
+  return free, sweep_every
+end
