@@ -11,14 +11,15 @@ import (
 
 // Data is what a master keeps.
 type Data struct {
-	keys     map[string]entry
-	readers  map[string]map[string]int64 // by key, when they end: ms
-	counters map[string]uint64           // by family
-	queues   map[string]line
-	ttls     map[int64]int64 // see ttls.lua
-	epoch    epoch
-	known    known
-	began    int64 // when its quarantine did, in ms by a client's clock
+	keys      map[string]entry
+	readers   map[string]map[string]int64 // by key, when they end: ms
+	counters  map[string]uint64           // by family
+	queues    map[string]*queue           // by the key of the queue
+	vacancies map[string]*vacancies       // by family
+	ttls      map[int64]int64             // see ttls.lua
+	epoch     epoch
+	known     known
+	began     int64 // when its quarantine did, in ms by a client's clock
 }
 
 type entry struct {
@@ -29,14 +30,21 @@ type entry struct {
 // NewData is that of an empty server.
 func NewData() Data {
 	return Data{keys: make(map[string]entry), readers: make(map[string]map[string]int64), counters: make(map[string]uint64),
-		queues: make(map[string]line), ttls: make(map[int64]int64)}
+		queues: make(map[string]*queue), vacancies: make(map[string]*vacancies), ttls: make(map[int64]int64)}
 }
 
 // Clone copies it, as a replica does or a file.
 func (d Data) Clone() Data {
 	c := d
 	c.keys, c.counters, c.ttls = maps.Clone(d.keys), maps.Clone(d.counters), maps.Clone(d.ttls)
-	c.queues = maps.Clone(d.queues) // each is made anew when it changes
+	c.queues = make(map[string]*queue, len(d.queues))
+	for key, q := range d.queues {
+		c.queues[key] = q.clone()
+	}
+	c.vacancies = make(map[string]*vacancies, len(d.vacancies))
+	for family, v := range d.vacancies {
+		c.vacancies[family] = v.clone()
+	}
 	c.readers = make(map[string]map[string]int64, len(d.readers))
 	for k, readers := range d.readers {
 		c.readers[k] = maps.Clone(readers)

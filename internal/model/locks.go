@@ -24,6 +24,8 @@ func (s *Server) acquire(rules *node.Rules, req *node.Request) any {
 		return no
 	case node.Reader(req.Value):
 		return s.share(rules, req, floor)
+	case s.promised(req.Key, req.Standing):
+		return s.holder(req.Key)
 	case !found:
 		s.set(req.Key, req.Value, req.TTL)
 	case e.value != req.Value:
@@ -37,8 +39,16 @@ func (s *Server) acquireAll(rules *node.Rules, req *node.Request) any {
 	if no != nil {
 		return no
 	}
+	repeated := false
 	for i, want := range req.All {
-		if e, found := s.live(want.Key); found && e.value != want.Value {
+		e, found := s.live(want.Key)
+		if found && e.value != want.Value {
+			return append(s.holder(want.Key), int64(i+1))
+		}
+		repeated = repeated || found
+	}
+	for i, want := range req.All {
+		if !repeated && s.promised(want.Key, req.Standing) {
 			return append(s.holder(want.Key), int64(i+1))
 		}
 	}
@@ -171,9 +181,7 @@ func (s *Server) resume(rules *node.Rules, req *node.Request) any {
 		s.shared(req.Key)
 	default:
 		s.join(req.Key, req.Value, px(req.TTL))
-		if s.nextWriter(req.Key) == "" {
-			s.wake(req.Key)
-		}
+		s.wakeIn(s.queueOfName(req.Key), req.Key, 0, true, nil)
 	}
 	return s.token(rules, req, floor)
 }

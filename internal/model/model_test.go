@@ -22,8 +22,8 @@ import (
 // ends the embedded node and Redis differ.
 const step = 30 * time.Millisecond
 
-// lockers are two who may wait; only the first listens.
-var lockers = []string{"AAAAAAAAAAA", "BBBBBBBBBBB"}
+// lockers are those who may wait. The second does not listen.
+var lockers = []string{"AAAAAAAAAAA", "BBBBBBBBBBB", "CCCCCCCCCCC"}
 
 // permits is what the slots of a semaphore have in common.
 var permits, _ = node.SlotsOf("", "k{s}")
@@ -39,6 +39,32 @@ type twins struct {
 	mu   sync.Mutex // the node asks by itself now and then
 	told []string   // messages of the model that the server has not published yet
 	log  []string
+}
+
+// newTwins starts a server and its model, and returns the node that asks both.
+func newTwins(t *testing.T, rules node.Rules, asked map[node.Op]int, options ...redlocktest.Option) (*twins, *node.Redis) {
+	server := redlocktest.New(t, 1, append(options, redlocktest.Piped())...).Node(0)
+	tw := &twins{t: t, server: server, asked: asked, model: &Server{Data: NewData(), Clock: func() int64 { return time.Now().UnixNano() }}}
+	tw.model.Publish = func(channel, message string) bool {
+		listens := channel == "redlock:"+lockers[0] || channel == "redlock:"+lockers[2]
+		if listens {
+			tw.told = append(tw.told, message)
+		}
+		return listens
+	}
+	client := redis.NewClient(server.Options())
+	t.Cleanup(func() { _ = client.Close() })
+	client.AddHook(tw)
+	real := node.New(client, node.Options{Timeout: time.Second, Rules: rules})
+	t.Cleanup(func() { real.Close() })
+	return tw, real
+}
+
+// bootstrap lets a node vote without a quarantine.
+func bootstrap(real *node.Redis) {
+	now := uint64(time.Now().UnixMicro())
+	real.Send(node.SurveyFor("*"), func(r node.Reply) { real.Send(node.VouchFor(r.Identity, now, now+1e6), func(node.Reply) {}) })
+	synctest.Wait()
 }
 
 func (*twins) DialHook(next redis.DialHook) redis.DialHook          { return next }
@@ -92,9 +118,17 @@ func (tw *twins) both(change func()) {
 	change()
 }
 
-// listen subscribes as the first locker does.
+// flush deletes the data of both.
+func (tw *twins) flush() {
+	tw.both(func() {
+		_ = tw.server.Client().FlushAll(tw.t.Context()).Err()
+		tw.model.Data = NewData()
+	})
+}
+
+// listen subscribes as the lockers do.
 func (tw *twins) listen() *redis.PubSub {
-	sub := tw.server.Client().Subscribe(tw.t.Context(), "redlock:"+lockers[0])
+	sub := tw.server.Client().Subscribe(tw.t.Context(), "redlock:"+lockers[0], "redlock:"+lockers[2])
 	sub.Channel()
 	time.Sleep(step)
 	return sub
@@ -134,30 +168,17 @@ func ask(t *testing.T, seed uint64, asked map[node.Op]int) {
 		rules.Lag = 2 * time.Second
 	}
 	persist := []redlocktest.Persistence{redlocktest.None, redlocktest.Always}[seed%2]
-	n := redlocktest.New(t, 1, redlocktest.Piped(), redlocktest.Persist(persist)).Node(0)
-	tw := &twins{t: t, server: n, asked: asked, model: &Server{Data: NewData(), Clock: func() int64 { return time.Now().UnixNano() }}}
-	tw.model.Publish = func(channel, message string) bool {
-		listens := channel == "redlock:"+lockers[0]
-		if listens {
-			tw.told = append(tw.told, message)
-		}
-		return listens
-	}
-	client := redis.NewClient(n.Options())
-	defer client.Close()
-	client.AddHook(tw)
-	real := node.New(client, node.Options{Timeout: time.Second, Rules: rules})
-	defer real.Close()
+	tw, real := newTwins(t, rules, asked, redlocktest.Persist(persist))
+	n := tw.server
 	sub := tw.listen()
 	defer func() { _ = sub.Close() }()
-	if now := uint64(time.Now().UnixMicro()); seed%3 == 0 { // Bootstrap
-		real.Send(node.SurveyFor("*"), func(r node.Reply) { real.Send(node.VouchFor(r.Identity, now, now+1e6), func(node.Reply) {}) })
-		synctest.Wait()
+	if seed%3 == 0 {
+		bootstrap(real)
 	}
 	for range 600 {
 		switch r.IntN(100) {
 		case 0:
-			tw.both(func() { _ = n.Client().FlushAll(t.Context()).Err(); tw.model.Data = NewData() })
+			tw.flush()
 		case 1:
 			tw.both(func() { _ = n.Client().ScriptFlush(t.Context()).Err(); tw.model.FlushScripts() })
 		case 2: // a backup begins: the data gets another identity, but nothing is forgotten

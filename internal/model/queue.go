@@ -2,237 +2,246 @@ package model
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/quorumlock/redlock/node"
 )
 
-// line is the queue of one key: see queue.lua.
-type line struct {
-	waiters []waiter // in the order of the tickets
-	expires int64    // ms
+// queue has the waiters of one name or semaphore: see queue.lua. Times are in ms.
+type queue struct {
+	places  []place         // in the order of the tickets
+	agents  map[agent]int64 // when the last place of each lapses
+	expires int64
 }
 
-type waiter struct {
-	name    string // as node.Waiter makes it
-	ticket  uint64
-	expires int64 // ms
+type place struct {
+	waiter string // as node.Waiter makes it
+	ticket uint64
+	lapses int64
 }
 
-func (a waiter) compare(b waiter) int {
-	return cmp.Or(cmp.Compare(a.ticket, b.ticket), strings.Compare(a.name, b.name))
+// agent is a Locker, and the number of slots that it waits for.
+type agent struct {
+	locker string
+	slots  int
 }
 
-func (a waiter) value() string {
-	value, _, _ := node.ParseWaiter(a.name)
-	return value
+// keptFor is how long a queue and a list of vacancies outlive their last use, in ms.
+const keptFor = 5000
+
+func (p place) compare(other place) int {
+	return cmp.Or(cmp.Compare(p.ticket, other.ticket), strings.Compare(p.waiter, other.waiter))
 }
 
-// uses is room in queue.lua, compared with a slot.
-func (a waiter) uses(slot int) bool {
-	room := node.Room(a.value())
-	return room == 0 || room > slot
+func (p place) value() string { return node.Place{Waiter: p.waiter}.Value() }
+func (p place) reads() bool   { return node.Reader(p.value()) }
+func (p place) isSet() bool   { return node.SetSize(p.value()) > 0 }
+func (p place) agent() agent  { return agent{lockerOf(p.value()), node.Room(p.value())} }
+
+// needs returns the number of slots that the waiter needs.
+func (p place) needs() int { return max(1, node.SetSize(p.value())) }
+
+func (p place) canUse(slot int) bool { return cmp.Or(node.Room(p.value()), node.MaxSlots) > slot }
+func (p place) canBeHanded() bool    { return !p.reads() && !p.isSet() }
+
+func lockerOf(value string) string { return value[:min(len(value), node.LockerID)] }
+
+func (q *queue) clone() *queue {
+	return &queue{slices.Clone(q.places), maps.Clone(q.agents), q.expires}
 }
 
-// queue are those who wait there: in the QueueKey of a lock, or the queue of a semaphore.
-func (s *Server) queue(key string) []waiter {
-	if q := s.Data.queues[key]; s.millis() <= q.expires {
-		return q.waiters
+// queue returns the queue with this key, without what has lapsed.
+func (s *Server) queue(key string) *queue {
+	q := s.unpurged(key)
+	now := s.millis()
+	q.places = slices.DeleteFunc(q.places, func(p place) bool { return p.lapses <= now })
+	maps.DeleteFunc(q.agents, func(_ agent, lapses int64) bool { return lapses <= now })
+	return q
+}
+
+// unpurged returns the queue with this key. A new one is stored only when a place is added.
+func (s *Server) unpurged(key string) *queue {
+	q := s.Data.queues[key]
+	if q == nil || s.millis() > q.expires {
+		delete(s.Data.queues, key)
+		return &queue{}
 	}
-	return nil
+	return q
 }
 
-// without takes those out of a queue that gone says, and tells whether there were
-// any.
-func (s *Server) without(key string, gone func(waiter) bool) bool {
+func (s *Server) queueOfName(key string) *queue { return s.queue(node.QueueKey(key)) }
+
+// queueKey returns the key of the queue that a request is about.
+func queueKey(req *node.Request) string {
+	if req.Slots > 0 {
+		return node.QueuePrefix + node.Family(req.Key)
+	}
+	return node.QueueKey(req.Key)
+}
+
+// slotOf is the part of queue_of in queuekey.lua that recognises the key of a slot.
+func slotOf(key string) (family string, slot int, ok bool) {
+	family, slot, ok = node.ParseSlot(key)
+	return family, slot, ok && slot >= 0 && slot <= 9999 && key == node.SlotKey(family, slot)
+}
+
+// stand puts places into a queue, or keeps them there, and returns the queue.
+func (s *Server) stand(key string, places ...node.Place) *queue {
 	q := s.queue(key)
-	left := slices.DeleteFunc(slices.Clone(q), gone)
-	s.Data.queues[key] = line{left, s.Data.queues[key].expires}
-	return len(left) < len(q)
-}
-
-func (s *Server) out(key, name string) bool {
-	return s.without(key, func(x waiter) bool { return x.name == name })
-}
-
-func (s *Server) stand(key string, req *node.Request, me string) (first bool) {
-	again := s.out(key, me)
-	q := append(s.queue(key), waiter{me, req.Token, s.millis() + px(req.Live)})
-	slices.SortFunc(q, waiter.compare)
-	s.Data.queues[key] = line{q, s.millis() + 5000}
-	if again && q[0].name != me {
-		dead := slices.DeleteFunc(slices.Clone(q), func(x waiter) bool { return x.expires > s.millis() })
-		slices.SortFunc(dead, func(a, b waiter) int {
-			return cmp.Or(cmp.Compare(b.expires, a.expires), strings.Compare(a.name, b.name))
-		})
-		s.without(key, func(x waiter) bool { return slices.Contains(dead[:min(len(dead), 256)], x) })
-	}
-	q = s.queue(key)
-	return len(q) > 0 && q[0].name == me
-}
-
-func (s *Server) enter(req *node.Request) any {
-	e, _ := s.live(req.Key)
-	left, holder, first := s.pttl(req.Key), e.value, false
-	reads, me := node.Reader(req.Value), node.Waiter(req.Value, req.TTL)
-	if s.holds(req.Key, req.Value) {
-		holder = req.Value
-	} else if req.Token != 0 {
-		first = s.stand(node.QueueKey(req.Key), req, me)
-		switch {
-		case reads:
-			first = (holder == "" || holder == node.ReadersHold) && !s.barred(req.Key, me)
-			if first && holder == node.ReadersHold {
-				left, holder = -2, ""
-			}
-		case first && holder != "" && holder != node.ReadersHold:
-			s.tell(node.Waits, req.Key, holder, 0, me)
+	missing := waitersOf(places)
+	q.removeAll(missing)
+	for _, p := range slices.Backward(places) { // Of a waiter that is listed twice, the last entry counts.
+		if missing[p.Waiter] {
+			q.places = append(q.places, place{p.Waiter, p.Ticket, s.millis() + px(p.Live)})
+			delete(missing, p.Waiter)
 		}
 	}
-	return []any{left, holder, text(s.micros()), given(first)}
+	slices.SortFunc(q.places, place.compare)
+	q.expires = s.millis() + keptFor
+	s.Data.queues[key] = q
+	return q
 }
 
-func (s *Server) leave(req *node.Request) any {
-	was := s.out(node.QueueKey(req.Key), node.Waiter(req.Value, req.TTL))
-	e, found := s.live(req.Key)
-	if found && e.value == req.Value && !req.Held {
-		delete(s.Data.keys, req.Key)
-		found = false
+func waitersOf(places []node.Place) map[string]bool {
+	waiters := make(map[string]bool, len(places))
+	for _, p := range places {
+		waiters[p.Waiter] = true
 	}
-	next, shared := s.nextWriter(req.Key), e.value == node.ReadersHold
-	switch {
-	case !found && next != "", (!found || shared) && next == "" && !node.Reader(req.Value):
-		s.wake(req.Key)
-	case !shared && next != "":
-		s.tell(node.Waits, req.Key, e.value, 0, next)
-	}
-	return given(was)
+	return waiters
 }
 
-func (s *Server) pass(rules *node.Rules, req *node.Request) any {
-	e, found := s.live(req.Key)
-	mine := found && e.value == req.Value
-	if found && !mine {
-		delete(s.Data.keys, heirOf(req.Key, req.Value))
-		return no
-	}
-	value, ttl, _ := node.ParseWaiter(req.Next)
-	grant := node.Request{Key: req.Key, Value: value, TTL: ttl, Token: req.Token}
-	if not, floor := s.may(rules, &grant); not == nil && s.out(node.QueueKey(req.Key), req.Next) {
-		if s.tell(node.Granted, req.Key, value, s.token(rules, req, floor), s.nextWriter(req.Key)) {
-			s.set(req.Key, value, ttl)
-			s.Seen.Passed++
-			return given(mine)
+func (q *queue) has(waiter string) bool {
+	return slices.ContainsFunc(q.places, func(p place) bool { return p.waiter == waiter })
+}
+
+func (q *queue) hasAgent(a agent) bool {
+	_, found := q.agents[a]
+	return found
+}
+
+// remove reports whether the waiter had a place.
+func (q *queue) remove(waiter string) bool {
+	before := len(q.places)
+	q.places = slices.DeleteFunc(q.places, func(p place) bool { return p.waiter == waiter })
+	return len(q.places) < before
+}
+
+func (q *queue) removeAll(waiters map[string]bool) {
+	q.places = slices.DeleteFunc(q.places, func(p place) bool { return waiters[p.waiter] })
+}
+
+// firstFor returns the first place that can use a slot.
+func (q *queue) firstFor(slot int) (first place, found bool) {
+	for _, p := range q.places {
+		if p.canUse(slot) {
+			return p, true
 		}
 	}
-	if mine {
-		delete(s.Data.keys, req.Key)
-		s.wake(req.Key)
-	}
-	return given(mine)
+	return place{}, false
 }
 
-// nextWriter is the first in the queue, if it is no reader.
-func (s *Server) nextWriter(key string) string {
-	if q := s.queue(node.QueueKey(key)); len(q) > 0 && !node.Reader(q[0].value()) {
-		return q[0].name
+// successor returns the first waiter for a slot if it can be handed the key, else "".
+func (q *queue) successor(slot int) string {
+	first, found := q.firstFor(slot)
+	if !found || !first.canBeHanded() {
+		return ""
 	}
-	return ""
+	return first.waiter
 }
 
-// barred keeps no note, as the script does to save time.
-func (s *Server) barred(key, me string) bool {
-	for i, x := range s.queue(node.QueueKey(key)) {
-		if x.name == me || me == "" && i == 32 {
-			return false
-		}
-		if reads := node.Reader(x.value()); x.expires > s.millis() && (!reads || me == "") {
-			return !reads
-		}
-	}
-	return false
-}
-
-func (s *Server) wake(key string) {
-	s.wakeIn(node.QueueKey(key), key, 0)
-	if family, slot, ok := node.ParseSlot(key); ok && slot >= 0 && slot < node.MaxSlots && key == node.SlotKey(family, slot) {
-		s.wakeIn(node.QueuePrefix+family, key, slot)
-	}
-}
-
-// wakeIn tells the first in a queue who can use this slot.
-func (s *Server) wakeIn(queue, key string, slot int) {
-	told := 0
-	for _, next := range s.queue(queue) {
-		reads := node.Reader(next.value())
-		switch {
-		case told > 0 && !reads:
-			return
-		case !next.uses(slot):
-		case !s.tell(node.Free, key, next.value(), 0, next.name):
-			s.out(queue, next.name)
-		case reads:
-			told++
-		default:
-			return
-		}
-	}
-}
-
-// tell sends a message to the Locker of a value.
-func (s *Server) tell(kind node.MessageKind, key, value string, token int64, next string) bool {
+// tell sends a message to the Locker of a value, and reports whether it listens. more are the
+// parts that only some messages have.
+func (s *Server) tell(kind node.MessageKind, key, value string, token int64, next string, more ...string) bool {
 	var b strings.Builder
-	for _, part := range []string{text(s.micros()), string(kind), key, value, text(token), next} {
+	for _, part := range append([]string{text(s.micros()), string(kind), key, value, text(token), next}, more...) {
 		b.WriteString(strconv.Itoa(len(part)))
 		b.WriteByte(':')
 		b.WriteString(part)
 	}
-	return s.Publish("redlock:"+value[:min(len(value), node.LockerID)], b.String())
+	return s.Publish("redlock:"+lockerOf(value), b.String())
 }
 
-func (s *Server) slots(req *node.Request) any {
-	free, soonest, lowest := make([]byte, req.Slots), int64(-1), -1
-	for i := range free {
-		left := s.pttl(node.SlotKey(req.Key, i))
-		free[i] = '0'
-		if left == -2 {
-			free[i] = '1'
-			if lowest < 0 {
-				lowest = i
-			}
-		} else if soonest < 0 || left < soonest {
-			soonest = left
-		}
-	}
-	queue := node.QueuePrefix + req.Key
-	first := len(s.queue(queue)) == 0
-	if req.Token != 0 {
-		me := node.Waiter(req.Value, req.TTL)
-		first = s.stand(queue, req, me) || lowest >= 0 && s.first(queue, lowest) == me
-	}
-	return []any{soonest, string(free), text(s.micros()), given(first)}
+func (s *Server) tellFree(p place, key string) bool {
+	return s.tell(node.Free, key, p.value(), 0, p.waiter)
 }
 
-// first is the first in a queue who can use that slot.
-func (s *Server) first(queue string, slot int) string {
-	for _, x := range s.queue(queue) {
-		if x.uses(slot) {
-			return x.name
-		}
+// wake tells those who wait for a key that it has come free.
+func (s *Server) wake(key string) {
+	s.wakeIn(s.queueOfName(key), key, 0, false, nil)
+	family, slot, ok := slotOf(key)
+	if !ok {
+		return
 	}
-	return ""
+	if v := s.vacancies(family); v != nil {
+		v.add(slot)
+	}
+	s.wakeIn(s.queue(node.QueuePrefix+family), key, slot, false, nil)
 }
 
-func (s *Server) leaveSlots(req *node.Request) any {
-	queue := node.QueuePrefix + req.Key
-	was := s.out(queue, node.Waiter(req.Value, req.TTL))
-	for i := range req.Slots {
-		if slot := node.SlotKey(req.Key, i); s.pttl(slot) == -2 {
-			s.wakeIn(queue, slot, i)
+// wakeIn is wake_in of queue.lua.
+func (s *Server) wakeIn(q *queue, key string, slot int, onlyReaders bool, informed map[string]bool) {
+	agentsTold := make(map[agent]bool)
+	deaf := make(map[string]bool)
+	for _, p := range q.places {
+		if onlyReaders && !p.reads() {
 			break
 		}
+		if !p.canUse(slot) || agentsTold[p.agent()] {
+			continue
+		}
+		if !informed[p.waiter] && !s.tellFree(p, key) {
+			deaf[p.waiter] = true
+			continue
+		}
+		if !p.reads() {
+			break
+		}
+		onlyReaders = true
+		agentsTold[p.agent()] = q.hasAgent(p.agent())
 	}
-	return given(was)
+	q.removeAll(deaf)
+}
+
+// waited returns the time since the ticket of a place.
+func (s *Server) waited(p place) time.Duration {
+	return time.Duration(s.micros()-int64(p.ticket)) * time.Microsecond
+}
+
+func (s *Server) tryOvertakes(p place, standing node.Standing) bool {
+	return standing == node.Trying && p.isSet() && s.waited(p) <= 2*time.Second
+}
+
+// overdue is that of queue.lua.
+func (s *Server) overdue(q *queue, key string, slot int, standing node.Standing) bool {
+	first, found := q.firstFor(slot)
+	if !found || s.tryOvertakes(first, standing) {
+		return false
+	}
+	return s.waited(first) > 50*time.Millisecond && s.tellFree(first, key)
+}
+
+// promised reports whether a key is free, but is left to a waiter.
+func (s *Server) promised(key string, standing node.Standing) bool {
+	_, taken := s.live(key)
+	if taken || standing != node.Newcomer && standing != node.Trying {
+		return false
+	}
+	if s.overdue(s.queueOfName(key), key, 0, standing) {
+		return true
+	}
+	family, slot, ok := slotOf(key)
+	return ok && s.overdue(s.queue(node.QueuePrefix+family), key, slot, standing)
+}
+
+// barred reports whether the queue keeps a new reader out.
+func (s *Server) barred(key string, standing node.Standing) bool {
+	if standing == node.InTurn {
+		return false
+	}
+	first, found := s.queueOfName(key).firstFor(0)
+	return found && !first.reads() && !s.tryOvertakes(first, standing)
 }

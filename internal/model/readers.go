@@ -59,7 +59,7 @@ func (s *Server) shared(key string) bool {
 
 func (s *Server) share(rules *node.Rules, req *node.Request, floor uint64) any {
 	e, found := s.live(req.Key)
-	if found && e.value != node.ReadersHold || s.left(req.Key, req.Value) == 0 && s.barred(req.Key, "") {
+	if found && e.value != node.ReadersHold || s.left(req.Key, req.Value) == 0 && s.barred(req.Key, req.Standing) {
 		return s.holder(req.Key)
 	}
 	s.join(req.Key, req.Value, px(req.TTL))

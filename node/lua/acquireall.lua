@@ -35,7 +35,7 @@ for i = 1, n do
   end
   free[i] = not holder
 end
-if yields(ARGV[7], n) and not any then
+if not any and yields(ARGV[7], n) then
   for i = 1, n do
     if rare().promised(KEYS[i], ARGV[7]) then
       return {-2, '', i}

@@ -21,23 +21,29 @@ local key, queue, locker, slots = KEYS[1], KEYS[2], ARGV[1], tonumber(ARGV[2])
 local no, floor = guard(KEYS[3], ARGV[3], ARGV[4], 0, ARGV[5])
 local holder = slots == 0 and redis.call('GET', key) or ''
 
--- stem_of returns the part of a value that a hand-over keeps. See Stem in place.go.
-local function stem_of(value)
-  return string.sub(value, 1, 30)
+-- in_parts runs a command on the queue with a list of any length: unpack takes only some
+-- thousand. It returns the first error.
+local function in_parts(command, list)
+  for from = 1, #list, 1000 do
+    local reply = redis.pcall(command, queue, unpack(list, from, math.min(from + 999, #list)))
+    if type(reply) == 'table' then
+      return reply
+    end
+  end
 end
 
--- update_places returns the agent's places and their stems, both as sets.
+-- update_places keeps and removes the agent's places, and returns an error or nil. It adds
+-- before it removes: a node at its maxmemory refuses only the first write of a script, and a
+-- node that grants nothing must not look as if it did.
 local function update_places()
-  local own, stems, kept, removed, longest = {}, {}, {}, {}, 0
+  local kept, removed, longest = {}, {}, 0
   for i = 8, #ARGV, 3 do
-    local place, live = ARGV[i], tonumber(ARGV[i + 2])
-    own[place] = true
-    stems[stem_of(value_of(place))] = true
+    local place, ticket, live = ARGV[i], ARGV[i + 1], tonumber(ARGV[i + 2])
     if live == 0 or no then
       table.insert(removed, place)
       table.insert(removed, '!' .. place)
     else
-      table.insert(kept, ARGV[i + 1])
+      table.insert(kept, ticket)
       table.insert(kept, place)
       table.insert(kept, lapse_in(live))
       table.insert(kept, '!' .. place)
@@ -47,14 +53,15 @@ local function update_places()
   local agent = '@' .. locker .. '#' .. slots
   if longest == 0 then
     table.insert(removed, agent)
-  else
-    redis.call('ZADD', queue, lapse_in(longest), agent, unpack(kept))
+    return in_parts('ZREM', removed)
+  end
+  table.insert(kept, lapse_in(longest))
+  table.insert(kept, agent)
+  local not_kept = in_parts('ZADD', kept)
+  if not not_kept then
     keep_queue(queue)
   end
-  if #removed > 0 then
-    redis.call('ZREM', queue, unpack(removed))
-  end
-  return own, stems
+  return in_parts('ZREM', removed) or not_kept
 end
 
 -- look_at_name lists the first other place, and the first that is not a reader's: nothing else
@@ -71,13 +78,17 @@ local function look_at_name(own)
       end
     end
   end
-  local taken = redis.call('PTTL', key)
-  if taken ~= -2 and holder ~= marker then
+  local left = redis.call('PTTL', key)
+  local is_free = left == -2
+  if not is_free and holder ~= marker then
     tell(holder, 'waits', key, holder, '0', successor(queue, 0))
   elseif ARGV[7] ~= '' then
-    wake_in(queue, key, 0, holder == marker)
+    wake_in(queue, key, 0, holder == marker, own)
   end
-  return taken == -2 and {0} or {}, taken, others
+  if is_free then
+    return {0}, -1, others
+  end
+  return {}, left, others
 end
 
 -- offer_slots tells the first waiters one free slot each. A set takes several, and those behind
@@ -118,10 +129,15 @@ local function look_at_slots(own)
 end
 
 -- handed_to finds the hand-overs whose messages may have been lost.
-local function handed_to(stems)
-  local handed = {}
-  local keys = slots == 0 and {key} or slots <= 100 and slot_keys(key, 0, slots) or {}
-  for _, each in ipairs(keys) do
+local function handed_to(own)
+  local handed, stems = {}, {}
+  if slots > most_read or next(own) == nil then
+    return handed
+  end
+  for place in pairs(own) do
+    stems[stem_of(value_of(place))] = true
+  end
+  for _, each in ipairs(slots == 0 and {key} or slot_keys(key, 0, slots)) do
     local value = redis.pcall('GET', each)
     if type(value) == 'string' and stems[stem_of(value)] then
       table.insert(handed, each)
@@ -131,14 +147,18 @@ local function handed_to(stems)
   return handed
 end
 
+local failure = update_places()
+if no or failure then
+  return no or failure
+end
 purge(queue)
-local own, stems = update_places()
-if no then
-  return no
+local own = {}
+for i = 8, #ARGV, 3 do
+  own[ARGV[i]] = true
 end
 local free, left, others = (slots == 0 and look_at_name or look_at_slots)(own)
 local counter = 0
 if slots > 0 and ARGV[6] ~= '' then
   counter = math.max(floor, tonumber(redis.call('ZSCORE', KEYS[4], ARGV[6]) or 0))
 end
-return {string.format('%.0f', micros()), string.format('%.0f', counter), left, holder, free, others, handed_to(stems)}
+return {string.format('%.0f', micros()), string.format('%.0f', counter), left, holder, free, others, handed_to(own)}

@@ -23,10 +23,10 @@ end
 -- key for any of its waiters. An older client takes only the value of its place, and no permit.
 local function new_value(place)
   local value = value_of(place)
-  if suffix ~= '' and redis.call('ZSCORE', queue, agent_of(place)) then
-    return string.sub(value, 1, 30) .. suffix .. (string.match(value, ':.*$') or ''), true
+  if suffix ~= '' and has(queue, agent_of(place)) then
+    return stem_of(value) .. suffix .. (string.match(value, ':.*$') or ''), true
   end
-  return not permit and redis.call('ZSCORE', queue, place) and value or nil, false
+  return not permit and has(queue, place) and value or nil, false
 end
 
 -- new_token keeps the proposal for a permit that comes straight from its holder. Hand-overs of
@@ -56,7 +56,7 @@ end
 
 local function hand_over(place)
   local ttl = string.match(place, '^(%d+)|')
-  if not ttl then
+  if not ttl or not can_be_handed(place) or not can_use(place, slot) then
     return false
   end
   local value, to_agent = new_value(place)

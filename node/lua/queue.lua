@@ -29,9 +29,14 @@ local function locker_of(value)
   return string.sub(value, 1, 11)
 end
 
+-- stem_of returns the part of a value that a hand-over keeps. See Stem in place.go.
+local function stem_of(value)
+  return string.sub(value, 1, 30)
+end
+
 -- slots_of returns the number of slots of the semaphore that a place waits for, or nil.
 local function slots_of(place)
-  return tonumber(string.match(place, '^%d+|[%w_-]+#(%d+)') or '')
+  return tonumber(string.match(place, '^[^:#]*#(%d+)') or '')
 end
 
 -- can_use returns true if the waiter can use this slot. Older clients do not always say how many
@@ -42,7 +47,7 @@ end
 
 -- set_size returns how many slots a set needs here, or nil if the place is not that of a set.
 local function set_size(place)
-  return tonumber(string.match(place, '^%d+|[%w_#-]+%*(%d+)') or '')
+  return tonumber(string.match(place, '^[^:*]*%*(%d+)') or '')
 end
 
 local function agent_of(place)
@@ -52,6 +57,11 @@ end
 -- lapse_in returns the score of a member that lapses after so many ms.
 local function lapse_in(live)
   return string.format('%.0f', -millis() - live)
+end
+
+-- has returns true if a place or an agent is in a queue.
+local function has(queue, member)
+  return type(redis.pcall('ZSCORE', queue, member)) == 'string'
 end
 
 local function remove(queue, place)
@@ -88,14 +98,16 @@ local function first_for(queue, slot)
   end
 end
 
--- successor returns the first place for a slot if it can be handed the key, else ''. Readers
--- and sets cannot: they are told that the key is free.
+-- can_be_handed returns false for readers and sets. They are told that a key is free, and take it
+-- themselves.
+local function can_be_handed(place)
+  return not shared(value_of(place)) and not set_size(place)
+end
+
+-- successor returns the first place for a slot if it can be handed the key, else ''.
 local function successor(queue, slot)
   local first = first_for(queue, slot)
-  if not first or shared(value_of(first)) or set_size(first) then
-    return ''
-  end
-  return first
+  return first and can_be_handed(first) and first or ''
 end
 
 -- tell sends a message to the Locker of a value. It returns false if nobody listens there.
@@ -115,24 +127,26 @@ local function tell_free(place, key)
 end
 
 -- wake_in tells the first waiter that the key is free: the first writer or set, or all readers
--- before it. An agent is told once for all its readers. If readers have the key, only readers
--- are told. Places whose Locker does not listen are removed.
-local function wake_in(queue, key, slot, has_readers)
-  local readers_told, agents_told, deaf = false, {}, {}
+-- before it. An agent is told once for all its readers. Places whose Locker does not listen are
+-- removed. only_readers is for a key that readers have. informed, if given, is a set of places
+-- that need no message.
+local function wake_in(queue, key, slot, only_readers, informed)
+  local agents_told, deaf = {}, {}
   for place in places(queue) do
     local reads = shared(value_of(place))
-    if not reads and (readers_told or has_readers) then
+    if only_readers and not reads then
       break
     end
     local agent = agent_of(place)
     if can_use(place, slot) and not agents_told[agent] then
-      if not tell_free(place, key) then
+      local knows = informed and informed[place] or tell_free(place, key)
+      if not knows then
         deaf[#deaf + 1] = place
       elseif not reads then
         break
       else
-        readers_told = true
-        agents_told[agent] = redis.call('ZSCORE', queue, agent)
+        only_readers = true
+        agents_told[agent] = has(queue, agent)
       end
     end
   end
@@ -157,17 +171,22 @@ local function wake(key)
   wake_in(slots_queue, key, slot)
 end
 
--- overdue returns true if the first waiter for a slot has waited so long that a newcomer must
--- not overtake it. That waiter is told that the key is free, which also shows that it listens.
--- A try overtakes a set for longer, since the set may be waiting for another name.
+-- try_overtakes returns true if a try may still overtake this place. It overtakes a set for 2 s,
+-- since the set may be waiting for another name.
+local function try_overtakes(place, ticket, standing)
+  return standing == 'try' and set_size(place) ~= nil and micros() - ticket <= 2000000
+end
+
+-- overdue returns true if the first waiter for a slot has waited for more than 50 ms, so that a
+-- newcomer must not overtake it. That waiter is told that the key is free, which also shows that
+-- it listens.
 local function overdue(queue, key, slot, standing)
   purge(queue)
   local first, ticket = first_for(queue, slot)
-  if not first then
+  if not first or try_overtakes(first, ticket, standing) then
     return false
   end
-  local patience = standing == 'try' and set_size(first) and 2000000 or 50000 -- µs
-  return micros() - ticket > patience and tell_free(first, key)
+  return micros() - ticket > 50000 and tell_free(first, key)
 end
 
 -- promised returns true if a key is free, but is left to a waiter. (R14)
@@ -179,8 +198,8 @@ local function promised(key, standing)
   return overdue(queue, key, 0, standing) or slots_queue and overdue(slots_queue, key, slot, standing)
 end
 
--- share lets a reader join the readers of a key, unless a writer has the key. A writer or set
--- that is first in the queue keeps it out too, unless it is the reader's turn. share returns the
+-- share lets a reader join the readers of a key, unless a writer has the key. A writer that
+-- is first in the queue keeps it out too, unless it is the reader's turn. share returns the
 -- value that is in the way, or nil; whether there were other readers; and whether any reader
 -- with this standing may join now.
 local function share(key, value, ttl, standing)
@@ -190,8 +209,8 @@ local function share(key, value, ttl, standing)
   if open and standing ~= 'turn' then
     local queue = queue_of(key)
     purge(queue)
-    local first = first_for(queue, 0)
-    open = not first or shared(value_of(first))
+    local first, ticket = first_for(queue, 0)
+    open = not first or shared(value_of(first)) or try_overtakes(first, ticket, standing)
   end
   if open or others and left_of(key, value, holder) then
     join(key, value, ttl, holder)
@@ -207,8 +226,8 @@ local function part(key, values, holder)
   -- Usually no reader has expired. Who is still in the set then has a share.
   local dead = holder == marker and redis.call('ZRANGEBYSCORE', readers, 0, string.format('%.0f', millis()), 'LIMIT', 0, 1)[1]
   for i, value in ipairs(values) do
-    local has = holder == marker and (not dead or left_of(key, value, holder))
-    replies[i] = has and redis.call('ZREM', readers, value) > 0 and 1 or 0
+    local lives = holder == marker and (not dead or left_of(key, value, holder))
+    replies[i] = lives and redis.call('ZREM', readers, value) > 0 and 1 or 0
     any = any or replies[i] == 1
   end
   if any and not mark(key) then

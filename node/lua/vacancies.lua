@@ -1,8 +1,10 @@
 -- Included in the scripts that look for the free slots of a semaphore. (R15)
 -- Up to 100 slots are read one by one. A larger semaphore has a sorted set of vacancies:
 --   "7"        a slot that was free, with its number as the score. Releases add these
---   "swept k"  when all k slots were last read, in ms and with a minus sign
+--   "swept k"  when the last sweep of k slots was, in ms and with a minus sign
+--   "more k"   that sweep had found enough before the last slot. The score is -1
 -- The set is only a hint: each slot in it is checked before it is reported.
+local most_read = 100 -- MaxSlots in slots.go
 local most_listed = 256 -- MaxFree in slots.go
 
 local function slot_keys(family, from, to)
@@ -47,39 +49,57 @@ local function read_vacancies(vacancies, family, slots)
   return free
 end
 
+-- add_vacancies reads some slots, and returns how many of them are free. Mostly all or none are,
+-- and one call shows that.
+local function add_vacancies(vacancies, family, from, to)
+  local keys = slot_keys(family, from, to)
+  local held = redis.call('EXISTS', unpack(keys))
+  if held == #keys then
+    return 0
+  end
+  local members = {}
+  for i, key in ipairs(keys) do
+    if held == 0 or redis.call('EXISTS', key) == 0 then
+      local slot = from + i - 1
+      table.insert(members, slot) -- the score
+      table.insert(members, slot)
+    end
+  end
+  redis.call('ZADD', vacancies, unpack(members))
+  return #keys - held
+end
+
 -- sweep finds the slots that have expired or that older clients have released. It starts at the
 -- lowest, so that all nodes list the same. The more held slots it has passed, the more free ones
 -- it collects, so that the cost for each free one does not grow with the number of slots.
 local function sweep(vacancies, family, slots)
+  redis.call('ZADD', vacancies, string.format('%.0f', -millis()), 'swept ' .. slots)
   local found = 0
   for from = 0, slots - 1, 100 do
     if found >= math.max(most_listed, from / 4) then
+      redis.call('ZADD', vacancies, -1, 'more ' .. slots)
       return
     end
-    local keys = slot_keys(family, from, math.min(from + 100, slots))
-    if redis.call('EXISTS', unpack(keys)) < #keys then
-      for i, key in ipairs(keys) do
-        if redis.call('EXISTS', key) == 0 then
-          redis.call('ZADD', vacancies, from + i - 1, from + i - 1)
-          found = found + 1
-        end
-      end
-    end
+    found = found + add_vacancies(vacancies, family, from, math.min(from + 100, slots))
   end
-  redis.call('ZADD', vacancies, string.format('%.0f', -millis()), 'swept ' .. slots)
+  redis.call('ZREM', vacancies, 'more ' .. slots)
 end
 
 -- free_slots returns free slots in rising order, and the time in ms until another may expire
 -- (-1 for never). All clients together cause at most one whole sweep in 400 ms.
+--
+-- A sweep is due after that time even if the list is long. Otherwise nodes that swept at different
+-- moments would keep lists without a common slot, and no slot would be free on a majority.
 local function free_slots(queue, family, slots)
-  if slots <= 100 then
+  if slots <= most_read then
     return read_slots(family, slots)
   end
   local sweep_every = 400
   local vacancies = vacancies_of(queue)
-  local free = read_vacancies(vacancies, family, slots)
   local since_sweep = millis() + (redis.call('ZSCORE', vacancies, 'swept ' .. slots) or 0)
-  if #free < most_listed / 2 and (since_sweep >= sweep_every or since_sweep < 0) then
+  local due = since_sweep >= sweep_every or since_sweep < 0 -- The clock may have been set back.
+  local free = not due and read_vacancies(vacancies, family, slots)
+  if due or #free < most_listed / 2 and has(vacancies, 'more ' .. slots) then
     sweep(vacancies, family, slots)
     free = read_vacancies(vacancies, family, slots)
   end
