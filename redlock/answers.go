@@ -42,6 +42,9 @@ func (q *question) hear(i int, reply node.Reply) {
 	if decided {
 		close(q.decided)
 	}
+	if q.quorate != nil && (decided || q.majorityVoted()) {
+		closeOnce(q.quorate)
+	}
 	q.mu.Unlock()
 
 	for _, c := range again {
@@ -55,6 +58,26 @@ func (q *question) hear(i int, reply node.Reply) {
 	}
 	if complete && q.releases != nil {
 		q.l.forget(q.releases)
+	}
+}
+
+// majorityVoted reports whether a majority has granted or refused. q.mu is held.
+func (q *question) majorityVoted() bool {
+	voted := 0
+	for i := range q.l.nodes {
+		if vote := q.round.Vote(i); vote == quorum.Granted || vote == quorum.Refused {
+			voted++
+		}
+	}
+	return voted >= quorum.Majority(len(q.l.nodes))
+}
+
+// closeOnce closes a channel unless it is closed. A mutex must keep its callers apart.
+func closeOnce(c chan struct{}) {
+	select {
+	case <-c:
+	default:
+		close(c)
 	}
 }
 

@@ -58,8 +58,8 @@ func (l *Locker) rejoin() {
 
 // caughtUp is called after a round. If the round was lost only because nodes have to
 // catch up, caughtUp waits for them and returns true: another round may win. So a caller
-// that makes only one round gets a lock too.
-func (l *Locker) caughtUp(ctx context.Context, t tally) bool {
+// that makes only one round gets a lock too. over, which may be nil, ends that wait.
+func (l *Locker) caughtUp(ctx context.Context, t tally, over <-chan time.Time) bool {
 	behind, out := 0, t.count(quorum.Refused)+t.count(quorum.Unknown)
 	for _, reply := range t.replies {
 		if reply.Behind {
@@ -73,35 +73,11 @@ func (l *Locker) caughtUp(ctx context.Context, t tally) bool {
 		return false
 	}
 	for i, reply := range t.replies {
-		if reply.Behind && await(ctx, l, l.catchUp(i)) != nil {
+		if reply.Behind && awaitUntil(ctx, l, l.catchUp(i), over) != nil {
 			return false
 		}
 	}
 	return true
-}
-
-// askAround checks whether the nodes without a part in a hand-over have to catch up. An
-// acquire would show that, but there is none while holders hand the lock on.
-func (l *Locker) askAround(votes []quorum.Vote) {
-	if !l.cfg.guard {
-		return
-	}
-	l.mu.Lock()
-	due := time.Since(l.around) >= l.heartbeat()
-	if due {
-		l.around = time.Now()
-	}
-	l.mu.Unlock()
-	for i, n := range l.nodes {
-		if !due || votes[i] == quorum.Granted {
-			continue
-		}
-		n.Send(l.mark(i), func(reply node.Reply) {
-			if reply.Vote == quorum.Refused {
-				l.catchUp(i) // does nothing while the node is in quarantine
-			}
-		})
-	}
 }
 
 const (

@@ -3,7 +3,6 @@ package redlock
 import (
 	"crypto/rand"
 	"encoding/base64"
-	"slices"
 	"sync"
 	"time"
 
@@ -27,7 +26,6 @@ type claim struct {
 	token    uint64
 	held     bool          // it became a lock
 	handed   bool          // a majority has handed it the key
-	queued   bool          // the value may stand in the queues of the nodes
 	sending  int           // requests that a release must not overtake, see sent
 	longest  time.Duration // that an ExtendFor has asked for: a release is repeated for that long
 	notices  *notices      // nil if no messages about the value are expected
@@ -74,10 +72,14 @@ func (c *claim) request(op node.Op, token uint64) node.Request {
 
 // end gives the value up, and releases it wherever it may be. If next is set, that waiter gets
 // the key. Only the first call counts.
-func (c *claim) end(next string) {
+func (c *claim) end(next *successor) {
 	req := c.request(node.Release, 0)
-	if next != "" {
-		req.Op, req.Next, req.Token = node.Pass, next, c.l.propose()
+	if next != nil {
+		req.Op = node.Pass
+		req.Next = next.waiter
+		req.Slots = next.slots
+		req.Suffix = newSuffix()
+		req.Token = c.l.propose()
 	}
 	c.mu.Lock()
 	if c.release != nil {
@@ -100,12 +102,11 @@ func (c *claim) end(next string) {
 		c.release.complete = make(chan struct{}) // the reservation finishes the claim, see settle
 	}
 	c.dispatch.Add(1)
-	c.sending++ // to leave the queues comes first, or the value could be handed the key again
+	c.sending++ // Messages must not go to the claim any more when the release leaves: a late grant would stay.
 	followed := c.notices != nil
 	c.mu.Unlock()
 	if followed {
 		c.l.subscriptions.unfollow(c.req.Value)
-		c.leaveQueues()
 	}
 	c.sent()
 }
@@ -155,28 +156,6 @@ func (c *claim) releaseAgain(i int) {
 		req.Op = node.Release
 	}
 	c.l.nodes[i].Send(req, func(node.Reply) {})
-}
-
-// leaveQueues takes the value out of the queues. A node that has handed a lock over has done
-// that itself. This comes before the first extension, so no other node Had the value.
-func (c *claim) leaveQueues() {
-	c.mu.Lock()
-	if !c.queued {
-		c.mu.Unlock()
-		return
-	}
-	known := make([]quorum.Vote, len(c.l.nodes))
-	for i := range known {
-		if c.held && c.seats.Had(i) {
-			known[i] = quorum.Granted
-		}
-	}
-	req := c.req
-	req.Held, c.queued = c.held, false
-	c.mu.Unlock()
-	if slices.Contains(known, quorum.Pending) {
-		c.l.subscriptions.leaveQueues(req, known)
-	}
 }
 
 // newValue makes a value that no other claim has. It consists of the Locker's name, the

@@ -11,16 +11,16 @@ import (
 
 // conclude makes locks of the claims of a question if it is won, and else rolls them back.
 func (c *call) conclude(wants []want, q *question) error {
-	err := await(c.ctx, c.l, q.decided)
+	err := c.awaitDecision(q)
 	if err == nil {
-		err = q.confirm(c.ctx, wants)
+		err = q.confirm(c.ctx, wants, c.attemptOver())
 	}
 	for i := 0; err == nil && i < len(wants); i++ {
 		wants[i].lock, err = c.hold(wants[i], q.claims[i], q)
 	}
 	if err != nil {
 		for _, each := range q.claims {
-			each.end("")
+			each.end(nil)
 		}
 	}
 	if r, refused := err.(*refusal); refused {
@@ -30,13 +30,13 @@ func (c *call) conclude(wants []want, q *question) error {
 }
 
 // confirm returns nil if the claims of a question may become locks: it is won, a majority has
-// their token, and there is time left.
-func (q *question) confirm(ctx context.Context, wants []want) error {
+// their token, and there is time left. over, which may be nil, ends the wait for the token.
+func (q *question) confirm(ctx context.Context, wants []want, over <-chan time.Time) error {
 	q.mu.Lock()
 	won := q.round.Outcome() == quorum.Won
 	q.mu.Unlock()
 	if won && q.l.cfg.fencing {
-		if err := q.fence(ctx, wants); err != nil {
+		if err := q.fence(ctx, wants, over); err != nil {
 			return err
 		}
 	}

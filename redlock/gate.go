@@ -28,10 +28,8 @@ type gate struct {
 type lane int
 
 const (
-	arriving lane = iota // the first question of a call that may wait
+	patient  lane = iota // the first round of a call that may wait, a round in its turn, or a look
 	prompt               // a call that does not wait, or is in the middle of a round
-	woken                // a waiter whose turn has come, at a name or in its crowd
-	looking              // a waiter that keeps its place
 	retrying             // a round after a pause
 	lanes
 )
@@ -147,11 +145,7 @@ func (c *call) pass() error {
 	g := &c.l.gate
 	t, err := g.join(c.lane, min(c.rest, c.l.heartbeat())), error(nil)
 	if c.lane = prompt; t != admitted {
-		var over <-chan time.Time
-		if !c.lc.once() {
-			over = time.After(c.left())
-		}
-		err = c.await(t.in, over)
+		err = c.await(t.in, c.over())
 	}
 	if err == nil {
 		err = c.l.ready(c.ctx)

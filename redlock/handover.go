@@ -1,62 +1,115 @@
 package redlock
 
 import (
-	"slices"
+	"sync"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/waiting"
+	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// adopt makes a lock from the grants of a majority. If it returns false, a round is next.
-//
-// A holder that knows the next waiter hands the key over when it unlocks: each node
-// replaces the holder's value by the waiter's, and sends the waiter a message
-// (node.Granted). If a majority does so, the waiter has the lock. These grants are as
-// good as those of a round, since they are made under the same guard and with tokens.
-//
-// But the waiter has sent no request, so there is no t0 from which validity counts. The
-// arrival of the message is too late: the lock would be valid for longer than the node
-// keeps the key. Validity counts instead from the last time at which the node surely had
-// not given the key yet. That is when the last look was sent which the node answered with
-// "not yours".
-//
-// In all other cases the waiter makes a round: if a message or a look says that the key
-// is free, and if only some nodes granted. In the last case it releases its value and
-// takes a new one, so late messages about the old value do no harm.
-func (w *waiter) adopt() (handed bool, err error) {
-	defer w.quitPlace()
-	l, c := w.l, w.place
-	votes, tokenless := make([]quorum.Vote, len(l.nodes)), false
-	var since []time.Time
-	c.mu.Lock()
-	for i, n := range c.notices.nodes {
-		votes[i] = quorum.Unknown // the node may still grant
-		if c.seats.Had(i) {
-			votes[i], since = quorum.Granted, append(since, n.notYet)
-			tokenless = tokenless || l.cfg.fencing && c.seats.TokenOf(i) == 0 // the last holder was WithoutFencing, and raised no counter
+// successor is whom a release hands the key to.
+type successor struct {
+	waiter string // "" for the first in the queue of each node
+	slots  int    // of the semaphore, if the key is a permit
+}
+
+// successorOfName returns nil unless the nodes have told the holder who waits.
+func (h *holding) successorOfName(c *claim) *successor {
+	if c.notices == nil {
+		return nil
+	}
+	waiter := c.notices.nextWaiter()
+	if waiter == "" {
+		return nil
+	}
+	h.l.agents.noteHandOver(waiting.Topic{Key: c.req.Key})
+	return &successor{waiter: waiter}
+}
+
+// successorOfPermit returns nil if nothing suggests that anybody waits: a plain release costs the
+// nodes less, and still wakes a waiter.
+func (h *holding) successorOfPermit(c *claim) *successor {
+	family, slot, _ := node.ParseSlot(c.req.Key)
+	waiter, callsWait := h.l.agents.successorForPermit(waiting.Topic{Key: family, Slots: h.permits}, slot)
+	if !callsWait && !h.waited {
+		return nil
+	}
+	return &successor{waiter: waiter, slots: h.permits}
+}
+
+// claimOfGrant makes the claim for a value that was handed over, and lets it have later messages.
+func (l *Locker) claimOfGrant(g *waiting.Grant, ttl time.Duration) *claim {
+	c := l.newClaim(node.Request{Op: node.Acquire, Key: g.Key, Value: g.Value, TTL: ttl}, new(sync.Mutex))
+	c.handed = true
+	c.notices = newNotices(c)
+	for i, n := range g.Nodes {
+		c.notices.nodes[i].next = n.Next
+		if n.Told {
+			c.seats.Handed(i, n.Token)
 		}
 	}
-	c.mu.Unlock()
-	slices.SortFunc(since, time.Time.Compare)
-	t0, most := since[len(since)-quorum.Majority(len(votes))], w.lc.ttl/4
+	l.subscriptions.follow(c)
+	return c
+}
+
+// adopt makes the waiter's lock of a grant. If that fails it gives the grant back, and returns a
+// refusal unless the call is over.
+func (w *waiter) adopt(woken wakeup) (*refusal, error) {
+	w.wants[0].key = woken.Grant.Key
+	w.attempted = true // Only a first round may run beyond the Wait.
+	var err error
+	if w.canKeep(woken.Grant) {
+		err = w.keep(woken.Grant, woken.claim)
+	} else {
+		err = w.replace(woken.claim)
+	}
+	if r, refused := err.(*refusal); refused {
+		return r, nil
+	}
+	return nil, err
+}
+
+// canKeep reports whether a grant is good enough to be the lock as it is.
+func (w *waiter) canKeep(g *waiting.Grant) bool {
+	for _, n := range g.Nodes {
+		if n.Told && n.Token == 0 && w.l.cfg.fencing {
+			return false // The last holder was WithoutFencing, and raised no counter.
+		}
+	}
+	mostUsedUp := w.lc.ttl / 4
 	if w.lc.leased {
-		most = w.lc.ttl / 10 // nobody renews it
+		mostUsedUp = w.lc.ttl / 10 // Nobody renews it.
 	}
-	if tokenless || l.clock.now().Sub(t0) > min(most, l.cfg.minQuarantine/2) {
-		// A Resume gives a token and the full time, and leaves no gap for those who came later.
-		_, err := w.resume(c.req.Value) // nobody else knows the old value
-		return err == nil, nil
+	return g.Fits && w.l.clock.now().Sub(g.Since) <= min(mostUsedUp, w.l.cfg.minQuarantine/2)
+}
+
+// keep treats the grants of the nodes as the votes of a round that began at g.Since.
+func (w *waiter) keep(g *waiting.Grant, c *claim) error {
+	if !w.l.remember(c) {
+		w.l.agents.giveBack(c)
+		return ErrClosed
 	}
-	if !l.remember(c) {
-		return false, ErrClosed
+	votes := make([]quorum.Vote, len(g.Nodes))
+	for i, n := range g.Nodes {
+		votes[i] = quorum.Unknown // The node may still grant.
+		if n.Told {
+			votes[i] = quorum.Granted
+		}
 	}
-	q := l.newQuestion(c.req, t0, c.mu)
-	q.claims = []*claim{c}
+	q := w.newBid(c.req, g.Since, []*claim{c})
 	q.ask(votes)
-	l.askAround(votes)
-	if w.conclude(w.wants, q) != nil {
-		return false, l.ready(w.ctx)
+	return w.conclude(w.wants, q)
+}
+
+// replace puts a new value in the place of a grant, as Resume does. That gives a token and the full
+// TTL, and leaves no gap for those who came later.
+func (w *waiter) replace(c *claim) error {
+	if _, err := w.resume(c.req.Value); err != nil {
+		w.l.agents.giveBack(c)
+		return err
 	}
-	w.place = nil // the value belongs to the lock now
-	return true, nil
+	w.l.subscriptions.unfollow(c.req.Value)
+	return nil
 }

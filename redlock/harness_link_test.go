@@ -3,6 +3,7 @@ package redlock_test
 import (
 	"cmp"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -183,8 +184,11 @@ func (n *link) Send(req node.Request, done func(node.Reply)) {
 		n.released[req.Value], pause = req.Other, w.halt
 	}
 	n.mu.Unlock()
-	if (req.Op == node.Enter || req.Op == node.Slots) && req.Token > 0 {
-		req.Token -= uint64(w.slept.Microseconds()) // in a bubble the clock of the node has stood still too
+	req.Places = slices.Clone(req.Places)
+	for i := range req.Places {
+		if p := &req.Places[i]; p.Ticket > 0 {
+			p.Ticket -= uint64(w.slept.Microseconds()) // in a bubble the clock of the node has stood still too
+		}
 	}
 	if w.dead || w.fault != nil && !w.permanent {
 		n.owe(req, time.Now())
@@ -222,7 +226,11 @@ func (n *link) travel(req node.Request, done func(node.Reply), w weather) {
 	}
 	later(trip, func() {
 		n.arrive(req, w, trip > timeout, func(r node.Reply) {
-			if r.Now = n.clock(r.Now); !silent {
+			r.Now = n.clock(r.Now)
+			for i := range r.Places {
+				r.Places[i].Ticket += uint64(w.slept.Microseconds())
+			}
+			if !silent {
 				later(back, func() { done(r) })
 			}
 		})
@@ -282,6 +290,9 @@ func (n *link) Listen(id string, hear func(node.Message), up func(bool)) (func()
 	}
 	stop, ok := n.redis.Listen(id, func(m node.Message) {
 		m.At = n.clock(m.At)
+		if m.Rival > 0 {
+			m.Rival += uint64(n.now().slept.Microseconds())
+		}
 		if post := n.now().post; post != nil {
 			post(m, func() { hear(m) })
 		} else {

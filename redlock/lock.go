@@ -139,7 +139,7 @@ type holdingKey struct {
 // value is the Value of a Context that carries locks.
 func value(ctx context.Context, key any, locks ...*Lock) any {
 	if _, ok := key.(holdingKey); ok {
-		found := slices.DeleteFunc(slices.Clone(locks), func(k *Lock) bool { return key != holdingKey{k.h.l, k.h.name, k.h.permit} })
+		found := slices.DeleteFunc(slices.Clone(locks), func(k *Lock) bool { return key != holdingKey{k.h.l, k.h.name, k.h.permits > 0} })
 		if len(found) > 0 {
 			return found
 		}

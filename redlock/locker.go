@@ -31,7 +31,8 @@ type Locker struct {
 	renewals      schedule
 	ends          schedule
 	subscriptions *subscriptions
-	slots         slots
+	agents        *agents
+	vacancies     vacancies
 	gate          gate
 	leave         func(*question) // of the gate, made once
 	seen          atomic.Uint64   // the largest token that was proposed or seen
@@ -45,7 +46,6 @@ type Locker struct {
 	losses   []*holding            // lost locks that handleLosses has to handle
 	open     map[*claim]struct{}   // claims that may still have keys on the nodes
 	catching map[int]chan struct{} // nodes that are catching up; each channel is closed when its node is done
-	around   time.Time             // when askAround last asked
 	bars     sync.Map              // by node: what barred found last
 }
 
@@ -191,14 +191,14 @@ func isNil(v any) bool {
 
 func newLocker(cfg config) *Locker {
 	return &Locker{
-		cfg:      cfg,
-		clock:    clock{suspended: suspended},
-		closing:  make(chan struct{}),
-		held:     make(map[*holding]struct{}),
-		open:     make(map[*claim]struct{}),
-		catching: make(map[int]chan struct{}),
-		slots:    slots{fresh: cfg.nodeTimeout},
-		gate:     gate{timeout: cfg.nodeTimeout, room: firstRoom},
+		cfg:       cfg,
+		clock:     clock{suspended: suspended},
+		closing:   make(chan struct{}),
+		held:      make(map[*holding]struct{}),
+		open:      make(map[*claim]struct{}),
+		catching:  make(map[int]chan struct{}),
+		vacancies: vacancies{fresh: cfg.nodeTimeout},
+		gate:      gate{timeout: cfg.nodeTimeout, room: firstRoom},
 	}
 }
 
@@ -207,7 +207,9 @@ func (l *Locker) start() {
 	l.clock.start(l.nodes[0])
 	l.renewals = schedule{l: l, wake: (*holding).renew, epoch: l.clock.now()}
 	l.ends = schedule{l: l, wake: func(h *holding, _ int) { h.expire() }}
-	l.subscriptions, l.leave = newSubscriptions(l), l.gate.leave
+	l.subscriptions = newSubscriptions(l)
+	l.agents = newAgents(l)
+	l.leave = l.gate.leave
 	l.eachNode(NodeAdded)
 }
 
@@ -287,7 +289,7 @@ func (l *Locker) Close() error {
 	}
 	l.renewals.stop()
 	l.ends.stop()
-	l.subscriptions.close()
+	l.agents.close()
 	// An undecided round is abandoned by the goroutine that waits for it.
 	bound, cancel := context.WithTimeout(context.Background(), l.cfg.nodeTimeout)
 	defer cancel()
@@ -301,10 +303,7 @@ func (l *Locker) Close() error {
 		case <-bound.Done():
 		}
 	}
-	select {
-	case <-l.subscriptions.gone:
-	case <-bound.Done():
-	}
+	l.subscriptions.close(bound)
 	flushed.Wait()
 	var wg sync.WaitGroup
 	for _, n := range l.own {

@@ -1,64 +1,92 @@
 package redlock
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
 
+	"github.com/quorumlock/redlock/internal/waiting"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// roundForPermit is a round of a waiter for a permit.
+// roundForPermit is an attempt of a waiter for a permit.
 func (w *waiter) roundForPermit() error {
-	if free := w.offered; free != nil {
-		w.offered = nil
-		// It leaves the queues right after its requests: the next waiter need not wait for the
-		// answers. A later look puts it back in its old place.
-		return w.roundForSlot(0, free[rand.N(len(free))], w.place.leaveQueues)
+	if w.inTurn {
+		return w.roundForSlot(0, w.slot)
 	}
-	return w.search(w.lc.once() || w.last != nil && w.place == nil) // in the second case the nodes cannot say when it is its turn
+	polls := w.last != nil // Then the nodes cannot say when it is its turn.
+	return w.search(w.lc.once() || polls)
 }
 
 // roundForSlot asks for one slot, as the i-th lock of the call.
-func (w *waiter) roundForSlot(i, slot int, asked func()) error {
+func (w *waiter) roundForSlot(i, slot int) error {
 	w.wants[i].key = node.SlotKey(w.sem.family, slot)
-	err := w.round(w.wants[i:i+1], asked)
+	err := w.round(w.wants[i : i+1])
 	if r, refused := err.(*refusal); refused {
-		r.free, r.claims = never, nil // they are about this slot, and the next round may take another
+		// These are about this slot, and the next round may take another.
+		r.free = never
+		r.claims = nil
 	}
 	return err
 }
 
-// searches is how often search tries to take a slot that looks free.
-const searches = 4
+// search looks for a free slot and takes it. It leaves free slots to those who wait for them,
+// unless push is set.
+func (w *waiter) search(push bool) error {
+	s, vacancies := w.sem, &w.l.vacancies
+	var err error
 
-// search looks for a free slot and takes it. While others wait it leaves free slots to
-// them, unless push is set.
-func (w *waiter) search(push bool) (err error) {
-	s := w.sem
-	slot, known := s.l.slots.take(s.family, s.permits, push)
-	for range searches {
-		if !known {
-			v, err := w.view(1)
-			if err != nil {
-				return err
-			}
-			if len(v.free) == 0 || v.crowded && !push {
-				return refuse(v.tally, s.full(v.tally))
-			}
-			slot = v.free[rand.N(len(v.free))]
+	// Nodes list only so many free slots at once, so a crowd needs more tries at a large semaphore.
+	tries := 4 + s.permits/node.MaxFree
+	if slot, ok := vacancies.guess(s, push); ok {
+		err = w.roundForVacancy(slot, false)
+		if !heldByAnother(err) {
+			return err
 		}
-		err = w.roundForSlot(0, slot, nil)
-		if r, refused := err.(*refusal); !refused || r.final || r.outcome != quorum.Held {
+		vacancies.saw(s, false)
+		tries--
+	}
+	for range tries {
+		if err != nil && w.overdue() {
 			break
 		}
-		if known {
-			s.l.slots.saw(s.family, false) // another client was quicker: what is known of free slots is out of date
+		v, failure := w.view(1)
+		if failure != nil {
+			return failure
 		}
-		known = false
+		if len(v.free) == 0 || v.crowded && !push {
+			return refuse(v.tally, s.full(v.tally))
+		}
+		if w.overdue() {
+			return errWaited
+		}
+		slot, ok := vacancies.pick(s, v.free)
+		if !ok {
+			err = refuse(v.tally, detail(ErrHeld, errors.New("other calls are taking the free permits")))
+			continue
+		}
+		err = w.roundForVacancy(slot, !v.crowded)
+		if !heldByAnother(err) {
+			break
+		}
 	}
 	return err
+}
+
+// roundForVacancy asks for a slot of guess or pick. A spare slot is one that no waiter needs.
+func (w *waiter) roundForVacancy(slot int, spare bool) error {
+	w.inTurn = spare
+	err := w.roundForSlot(0, slot)
+	w.inTurn = false
+	w.l.vacancies.answered(w.sem, slot)
+	return err
+}
+
+func heldByAnother(err error) bool {
+	r, refused := err.(*refusal)
+	return refused && !r.final && r.outcome == quorum.Held
 }
 
 // roundForPermits takes several permits or none. Their slots are taken like several names.
@@ -71,8 +99,12 @@ func (w *waiter) roundForPermits() error {
 		return refuse(v.tally, v.noQuorum())
 	case len(v.free) < len(w.wants):
 		return refuse(v.tally, detail(ErrHeld, fmt.Errorf("%d of %d permits are free", len(v.free), w.sem.permits)))
+	case w.overdue():
+		return errWaited
 	}
-	rand.Shuffle(len(v.free), func(i, j int) { v.free[i], v.free[j] = v.free[j], v.free[i] })
+	if !w.inTurn { // In its turn it takes the lowest, since those behind it ask for the next.
+		rand.Shuffle(len(v.free), func(i, j int) { v.free[i], v.free[j] = v.free[j], v.free[i] })
+	}
 	slots := v.free[:len(w.wants)]
 	allFree := func(r *node.Reply) bool {
 		return !slices.ContainsFunc(slots, func(slot int) bool { return !slices.Contains(r.Free, slot) })
@@ -86,7 +118,11 @@ func (w *waiter) roundForPermits() error {
 	// A node gives all slots of a set or none, and too few nodes have them all: something was
 	// left on one slot here, and on another there. So take one after the other.
 	for i, slot := range slots {
-		if err := w.roundForSlot(i, slot, nil); err != nil {
+		err := errWaited
+		if !w.overdue() {
+			err = w.roundForSlot(i, slot)
+		}
+		if err != nil {
 			return w.allOrNone(w.locks()[:i], err)
 		}
 	}
@@ -97,7 +133,7 @@ func (w *waiter) roundForPermits() error {
 type view struct {
 	tally
 	free    []int // slots that are free on a majority
-	crowded bool  // somebody waits for a permit
+	crowded bool  // whether waiters need all of them
 }
 
 // view asks all nodes which slots are free. It returns as soon as it is certain whether as
@@ -107,42 +143,33 @@ func (w *waiter) view(wanted int) (view, error) {
 	if err := w.pass(); err != nil {
 		return view{}, err
 	}
-	q, heard := s.l.newPoll(s.request(s.l.cfg.ttl)), make(chan struct{}, len(s.l.nodes))
+	heard := make(chan struct{}, len(s.l.nodes))
+	q := s.l.newPoll(s.request(s.l.cfg.ttl))
 	q.heard = func(int, node.Reply) { heard <- struct{}{} }
 	q.then = s.l.leave
 	q.ask(nil)
-	for need := quorum.Majority(len(s.l.nodes)); ; {
-		if err := await(w.ctx, s.l, heard); err != nil {
+	need := quorum.Majority(len(s.l.nodes))
+	over := w.attemptOver()
+	for {
+		if err := w.await(heard, over); err != nil {
 			return view{}, err
 		}
-		t, free := q.tally(), make(vacancies, s.permits)
-		for _, reply := range t.replies {
-			free.add(reply.Free)
+		t := q.tally()
+		lists := make([][]int, len(t.replies))
+		for i, reply := range t.replies {
+			lists[i] = reply.Free
 		}
-		v := view{t, free.on(need), !majority(t.replies, func(r *node.Reply) bool { return r.First })}
-		pending, voted := t.count(quorum.Pending), t.count(quorum.Granted)+t.count(quorum.Refused)
-		if pending == 0 || len(v.free) >= wanted || voted >= need && len(free.on(need-pending)) < wanted {
-			s.l.slots.saw(s.family, !v.crowded)
+		v := view{
+			tally:   t,
+			free:    waiting.FreeSlots(lists, need),
+			crowded: !majority(t.replies, func(r *node.Reply) bool { return r.First }),
+		}
+		pending := t.count(quorum.Pending)
+		voted := t.count(quorum.Granted) + t.count(quorum.Refused)
+		tooFew := voted >= need && len(waiting.FreeSlots(lists, need-pending)) < wanted
+		if pending == 0 || len(v.free) >= wanted || tooFew {
+			s.l.vacancies.saw(s, !v.crowded)
 			return v, nil
 		}
 	}
-}
-
-// vacancies counts for each slot the nodes on which it is free.
-type vacancies []int
-
-func (v vacancies) add(free []int) {
-	for _, slot := range free {
-		v[slot]++
-	}
-}
-
-// on returns the slots that are free on at least so many nodes.
-func (v vacancies) on(nodes int) (free []int) {
-	for slot, n := range v {
-		if n >= nodes {
-			free = append(free, slot)
-		}
-	}
-	return free
 }

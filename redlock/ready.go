@@ -25,7 +25,7 @@ func (l *Locker) Ready(ctx context.Context) error {
 		if err != nil || t.outcome == quorum.Won {
 			return orGaveUp(ctx, err, last)
 		}
-		if last = t.err(); !l.caughtUp(ctx, t) {
+		if last = t.err(); !l.caughtUp(ctx, t, nil) {
 			break
 		}
 	}
@@ -44,7 +44,7 @@ func (l *Locker) probe(ctx context.Context) (tally, error) {
 	if !l.remember(c) {
 		return tally{}, ErrClosed
 	}
-	defer c.end("")
+	defer c.end(nil)
 	q := l.newQuestion(c.req, l.clock.now(), c.mu)
 	q.claims = []*claim{c}
 	q.ask(nil)

@@ -28,17 +28,21 @@ func (r *refusal) outage() bool {
 	return r.replies != nil && !majority(r.replies, func(r *node.Reply) bool { return r.Err == nil || r.Permanent && r.Sent })
 }
 
-func (c *call) roundForName() error { return c.round(c.wants, nil) }
+func (c *call) roundForName() error { return c.round(c.wants) }
 
 // roundForSet does not wait for nodes that catch up: a set may hold other names meanwhile.
-func (c *call) roundForSet() error { return c.attempt(c.wants, nil) }
+func (c *call) roundForSet() error { return c.attempt(c.wants) }
 
-// round takes all of wants or none. The error is a *refusal, ErrClosed or that of ctx. asked,
-// if set, is called as soon as the nodes have been asked.
-func (c *call) round(wants []want, asked func()) (err error) {
+// round takes all of wants or none. The error is a *refusal, ErrClosed or that of ctx.
+func (c *call) round(wants []want) (err error) {
 	for range len(c.l.nodes) + 1 { // each time it may hear of other nodes that have to catch up
-		err = c.attempt(wants, asked)
-		if r, refused := err.(*refusal); !refused || !c.l.caughtUp(c.ctx, r.tally) || c.rolledBack(r, nil) != nil {
+		err = c.attempt(wants)
+		r, refused := err.(*refusal)
+		if !refused {
+			break
+		}
+		over := c.over()
+		if !c.l.caughtUp(c.ctx, r.tally, over) || c.rolledBack(r, over) != nil {
 			break
 		}
 	}
@@ -47,7 +51,7 @@ func (c *call) round(wants []want, asked func()) (err error) {
 
 // attempt asks the nodes once. Each name has a claim of its own, and becomes an ordinary lock. But
 // a node gets one request for all of them, so they have one outcome.
-func (c *call) attempt(wants []want, asked func()) error {
+func (c *call) attempt(wants []want) error {
 	l := c.l
 	op, then, err := node.Resume, (func(*question))(nil), l.ready(c.ctx)
 	if err == nil && c.lc.old == "" { // a Resume cannot wait: the old value runs out
@@ -56,7 +60,7 @@ func (c *call) attempt(wants []want, asked func()) error {
 	if err != nil {
 		return err
 	}
-	req := node.Request{Op: op, TTL: c.lc.ttl, Token: l.propose(), Other: c.lc.old}
+	req := node.Request{Op: op, TTL: c.lc.ttl, Token: l.propose(), Other: c.lc.old, Standing: c.standing()}
 	claims, mu := make([]*claim, len(wants)), new(sync.Mutex)
 	for i := range wants {
 		wants[i].rounds++
@@ -64,7 +68,7 @@ func (c *call) attempt(wants []want, asked func()) error {
 		claims[i] = l.newClaim(req, mu)
 	}
 	if req = claims[0].req; len(claims) > 1 {
-		req = node.Request{Op: node.AcquireAll, TTL: req.TTL, Token: req.Token, All: make([]node.Entry, len(claims))}
+		req = node.Request{Op: node.AcquireAll, TTL: req.TTL, Token: req.Token, Standing: req.Standing, All: make([]node.Entry, len(claims))}
 		for i, each := range claims {
 			req.All[i] = node.Entry{Key: each.req.Key, Value: each.req.Value}
 		}
@@ -73,13 +77,20 @@ func (c *call) attempt(wants []want, asked func()) error {
 	if !l.remember(claims...) {
 		return ErrClosed
 	}
-	q := l.newQuestion(req, l.clock.now(), mu)
-	q.claims, q.then = claims, then
+	q := c.newBid(req, l.clock.now(), claims)
+	q.then = then
 	q.ask(nil)
-	if asked != nil {
-		asked()
-	}
 	return c.conclude(wants, q)
+}
+
+// newBid makes the question by which claims become locks. They share a mutex.
+func (c *call) newBid(req node.Request, t0 time.Time, claims []*claim) *question {
+	q := c.l.newQuestion(req, t0, claims[0].mu)
+	q.claims = claims
+	if c.limited() {
+		q.quorate = make(chan struct{})
+	}
+	return q
 }
 
 // rolledBack waits for the roll-back of a round.
@@ -88,33 +99,6 @@ func (c *call) rolledBack(r *refusal, over <-chan time.Time) (err error) {
 		err = c.await(r.claims[i].undone, over)
 	}
 	return err
-}
-
-// await waits for an event, but not beyond the Wait (errWaited), ctx or Close.
-func (c *call) await(event <-chan struct{}, over <-chan time.Time) error {
-	select {
-	case <-event: // checked first: if that is so when the Wait is over, there is still one round
-		return nil
-	default:
-	}
-	select {
-	case <-event:
-		return nil
-	case <-over:
-		return errWaited
-	case <-c.ctx.Done():
-		return c.ctx.Err()
-	case <-c.l.closing:
-		return ErrClosed
-	}
-}
-
-// left is the rest of the Wait.
-func (c *call) left() time.Duration {
-	if !c.lc.waits {
-		return never
-	}
-	return c.lc.wait - time.Since(c.began)
 }
 
 // ready returns an error if ctx has ended or the Locker is closed: then nothing is sent.

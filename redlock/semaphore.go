@@ -5,10 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
-	"sync"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/waiting"
 	"github.com/quorumlock/redlock/node"
 )
 
@@ -38,7 +37,10 @@ type Semaphore struct {
 	fits    bool   // all keys are in one hash slot
 }
 
-// Semaphore makes a Semaphore on name, with 1 to 100 permits. It is independent of a lock
+// MaxPermits is the largest number of permits of a Semaphore.
+const MaxPermits = 10_000
+
+// Semaphore makes a Semaphore on name, with 1 to [MaxPermits] permits. It is independent of a lock
 // on the same name: they do not exclude each other. A wrong name or number is reported by
 // Acquire and TryAcquire, with ErrConfig.
 func (l *Locker) Semaphore(name string, permits int) *Semaphore {
@@ -49,7 +51,7 @@ func (l *Locker) Semaphore(name string, permits int) *Semaphore {
 // Acquire takes a permit, and waits for one if necessary. It takes the options of
 // [Locker.Lock] except Reentrant, and returns the same errors: ErrHeld at once, if ctx
 // descends from the Contexts of all permits. Waiters are served in the order in which they
-// came. Without [Fair], a newcomer may take a permit in the moment when it is released.
+// came. Without [Fair], a call may overtake one that came a moment earlier: see R14 in docs/rules.md.
 func (s *Semaphore) Acquire(ctx context.Context, opts ...LockOption) (*Lock, error) {
 	lc, err := s.lockConfig(opts)
 	if err == nil {
@@ -58,22 +60,31 @@ func (s *Semaphore) Acquire(ctx context.Context, opts ...LockOption) (*Lock, err
 	if err != nil {
 		return nil, err
 	}
-	w := waiter{call: s.l.newCall(ctx, lc, s.name), sem: s, topic: s.family + "#" + strconv.Itoa(s.permits)} // who has more permits does not wait behind others
+	w := s.newWaiter(ctx, lc, 1)
 	return w.result(w.wait(w.roundForPermit))
 }
 
 // TryAcquire takes a permit if one is free. It needs one round trip to find a free slot,
 // and another to take it. It skips the first if this Locker has just released a permit.
 // ErrHeld: no permit is free, or others were quicker. ErrNoQuorum: too few nodes
-// answered. The option Wait does not apply.
+// answered. The option Wait does not apply. With more than 100 permits, one that has expired
+// may go unnoticed for up to a second.
 func (s *Semaphore) TryAcquire(ctx context.Context, opts ...LockOption) (*Lock, error) {
 	lc, err := s.lockConfig(opts)
 	if err != nil {
 		return nil, err
 	}
 	lc.wait, lc.waits = 0, true
-	w := waiter{call: s.l.newCall(ctx, lc, s.name), sem: s}
+	w := s.newWaiter(ctx, lc, 1)
 	return w.result(w.search(true))
+}
+
+// newWaiter makes a call for n permits.
+func (s *Semaphore) newWaiter(ctx context.Context, lc lockConfig, n int) waiter {
+	w := waiter{call: s.l.newCall(ctx, lc, slices.Repeat([]string{s.name}, n)...)}
+	w.sem = s
+	w.topics = []waiting.Topic{{Key: s.family, Slots: s.permits}}
+	return w
 }
 
 func (s *Semaphore) lockConfig(opts []LockOption) (lockConfig, error) {
@@ -81,8 +92,8 @@ func (s *Semaphore) lockConfig(opts []LockOption) (lockConfig, error) {
 	if lc.reentrant {
 		faults = append(faults, errors.New("Reentrant does not apply to permits: each one is held by itself"))
 	}
-	if s.permits < 1 || s.permits > node.MaxSlots {
-		faults = append(faults, fmt.Errorf("%d permits: must be from 1 to %d", s.permits, node.MaxSlots))
+	if s.permits < 1 || s.permits > MaxPermits {
+		faults = append(faults, fmt.Errorf("%d permits: must be from 1 to %d", s.permits, MaxPermits))
 	}
 	if err := s.l.cfg.checkName(s.name); err != nil {
 		faults = append(faults, err)
@@ -118,68 +129,4 @@ func (s *Semaphore) full(t tally) error {
 // request asks which slots are free.
 func (s *Semaphore) request(ttl time.Duration) node.Request {
 	return node.Request{Op: node.Slots, Key: s.family, TTL: ttl, Slots: s.permits}
-}
-
-// slots is what a Locker remembers about its semaphores, by the family of their keys.
-type slots struct {
-	mu    sync.Mutex
-	known map[string]*known
-	fresh time.Duration // how long an observation that nobody waited is trusted
-}
-
-type known struct {
-	free  []int     // slots that this Locker has released, the latest at the end
-	quiet time.Time // when nobody waited
-}
-
-// of returns what is known about a family. (With the lock held.)
-func (s *slots) of(family string) *known {
-	k := s.known[family]
-	if k == nil {
-		if s.known == nil || len(s.known) >= maxCrowded {
-			s.known = make(map[string]*known)
-		}
-		k = &known{}
-		s.known[family] = k
-	}
-	return k
-}
-
-// released notes that a slot was released.
-func (s *slots) released(family string, slot int) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if k := s.of(family); !slices.Contains(k.free, slot) {
-		k.free = append(k.free, slot)
-	}
-}
-
-// take returns a slot that was released and may still be free. Waiters have been told
-// about it, so take returns none unless push is set or nobody waited a moment ago.
-func (s *slots) take(family string, permits int, push bool) (slot int, ok bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	k := s.of(family)
-	if !push && time.Since(k.quiet) >= s.fresh {
-		return 0, false
-	}
-	for n := len(k.free); n > 0; n-- {
-		slot = k.free[n-1]
-		k.free = k.free[:n-1]
-		if 0 <= slot && slot < permits { // below 0: a lock that is only named like a permit
-			return slot, true
-		}
-	}
-	return 0, false
-}
-
-// saw notes whether nobody waited.
-func (s *slots) saw(family string, quiet bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if k := s.of(family); quiet {
-		k.quiet = time.Now()
-	} else {
-		*k = known{}
-	}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/several"
+	"github.com/quorumlock/redlock/internal/waiting"
 )
 
 // sets is what package multilock needs beyond the public API: to take and release several
@@ -57,7 +58,7 @@ func withMinHold(locks []*Lock, err error, d time.Duration) ([]*Lock, error) {
 // lockGroups takes all n names of the groups or none.
 func lockGroups(ctx context.Context, groups []*group, n int) ([]*Lock, error) {
 	if len(groups) == 1 {
-		return groups[0].lock(ctx, groups[0].lc)
+		return groups[0].lock(ctx, groups[0].lc, false)
 	}
 	ctx, cancel := untilClosed(ctx, groups)
 	defer cancel()
@@ -79,6 +80,8 @@ func (sets) Acquire(ctx context.Context, s *Semaphore, n int, opts []LockOption,
 		return nil, err
 	case n < 1 || n > s.permits:
 		return nil, detail(ErrConfig, fmt.Errorf("%d permits of %d: take at least one, and not more than there are", n, s.permits))
+	case n > maxNames:
+		return nil, detail(ErrConfig, fmt.Errorf("%d permits: one call takes at most %d at once", n, maxNames))
 	case lc.fair:
 		return nil, detail(ErrConfig, errors.New("Fair does not apply to several permits: they are taken together or not at all, whoever came first"))
 	case try:
@@ -89,8 +92,12 @@ func (sets) Acquire(ctx context.Context, s *Semaphore, n int, opts []LockOption,
 	}
 	minHold := lc.minHold
 	lc.minHold = 0 // see withMinHold
-	w := waiter{call: s.l.newCall(ctx, lc, slices.Repeat([]string{s.name}, n)...), sem: s}
-	err = w.end(w.wait(w.roundForPermits))
+	w := s.newWaiter(ctx, lc, n)
+	attempt := w.roundForPermits
+	if n == 1 {
+		attempt = w.roundForPermit
+	}
+	err = w.end(w.wait(attempt))
 	return withMinHold(w.locks(), err, minHold)
 }
 
@@ -165,12 +172,17 @@ func (m *member) OnEnd(f func(several.Member, error)) {
 	}
 }
 
-// lock takes all names of a group or none, and holds nothing while it waits.
-func (g *group) lock(ctx context.Context, lc lockConfig) ([]*Lock, error) {
+// lock takes all names of a group or none, and holds nothing while it waits. attempted says that
+// the call which it is part of has had its first attempt.
+func (g *group) lock(ctx context.Context, lc lockConfig, attempted bool) ([]*Lock, error) {
 	w := waiter{call: g.l.newCall(ctx, lc, g.names...)}
+	w.attempted = attempted
+	for _, each := range w.wants {
+		w.topics = append(w.topics, waiting.Topic{Key: each.key})
+	}
 	round := w.roundForSet
 	if len(g.names) == 1 && !lc.once() {
-		w.topic, round = g.names[0], w.roundForName
+		round = w.roundForName
 	}
 	err := w.end(w.wait(round))
 	return w.locks(), err
@@ -189,16 +201,19 @@ func (w *waiter) roundForGroups(groups []*group, all []*Lock) (err error) {
 	var held, locks []*Lock
 	for i, g := range groups {
 		if lc := g.lc; i == 0 && !lc.once() {
-			lc.wait = max(lc.wait-time.Since(w.began), 0)
-			locks, err = g.lock(w.ctx, lc)
+			lc.wait = max(w.left(), 1)
+			locks, err = g.lock(w.ctx, lc, w.attempted)
 			if err != nil && w.ctx.Err() != nil && w.last != nil && !errors.Is(err, ErrHeld) && !errors.Is(err, ErrNoQuorum) {
 				err = w.ctx.Err() // this round has no result, so the last one counts
 			}
+		} else if w.overdue() {
+			err = errWaited
 		} else {
 			if !lc.once() {
 				lc.wait = max(w.left(), 1) // for the gate
 			}
 			c := g.l.newCall(w.ctx, lc, g.names...)
+			c.attempted = w.attempted
 			err = c.roundForSet()
 			locks, _ = c.locks(), c.end(err)
 		}

@@ -1,0 +1,257 @@
+package waiting
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"github.com/quorumlock/redlock/node"
+)
+
+// agent acts for all places of a Locker at one topic. Only the first of them stand in the queues of
+// the nodes, and one look keeps them all there. So thousands of calls cost the nodes no more than
+// a few dozen do. The others keep their tickets, and enter as the first are served.
+type agent struct {
+	m     *Machine
+	topic Topic
+	state agentState
+	calls int
+
+	// Readers have a line of their own. Otherwise a writer behind many readers would be in no
+	// queue, and would not keep later readers out.
+	writers, readers line
+	withdrawn        []*place // of sets that yield
+	departed         []*place // the oldest first; a late hand-over for one of them serves another
+
+	views      []view // by node
+	anyFree    bool   // whether a majority of the views had something free when they were last counted
+	stall      stall
+	leadingSet *place // the place in line whose prospect is not waits
+
+	// attempted has the slots that own calls have tried to take, each with the number of the last
+	// look that may have missed the outcome. Such a look may call the slot free, wrongly.
+	attempted      map[int]int
+	readerAttempts int
+	losses         int // rounds that were lost since a call last departed from an attempt
+
+	named      map[string]time.Time // waiters that a release has named as its successor, and when
+	openGrants []*grant
+
+	looks
+}
+
+type agentState int
+
+const (
+	joining  agentState = iota // No look has been decided yet.
+	standing                   // A majority answers its looks, and keeps its places.
+	cutOff                     // Too few nodes vote. It has withdrawn its places, which would only hold others up.
+)
+
+func (s agentState) String() string { return [...]string{"joining", "standing", "cut off"}[s] }
+
+const (
+	// wholeTopic is the slot of an attempt that may take any: that of a name, or of a set.
+	wholeTopic = -1
+	// underWay stands in attempted until the attempt has ended.
+	underWay = math.MaxInt
+	// depth is how many places of each line stand in the queues while nothing is free. They are
+	// topped up when half are left, which must outlast the round trips of a look.
+	depth = 32
+)
+
+func newAgent(m *Machine, topic Topic) *agent {
+	a := &agent{
+		m:         m,
+		topic:     topic,
+		views:     make([]view, m.cfg.Nodes),
+		attempted: make(map[int]int),
+		named:     make(map[string]time.Time),
+	}
+	a.lookTimer.fire = a.requestLook
+	return a
+}
+
+func (a *agent) lineOf(p *place) *line {
+	if p.call.Kind == Reader {
+		return &a.readers
+	}
+	return &a.writers
+}
+
+// add gives a call its place.
+func (a *agent) add(c *Call, value string) *place {
+	if a.topic.Slots > 0 {
+		value = node.SlotWaiter(value, a.topic.Slots)
+	}
+	if c.Kind == Set {
+		value = node.SetWaiter(value, c.Size)
+	}
+	p := &place{call: c, agent: a, created: a.m.now}
+	p.setValue(value)
+	a.m.places[node.Stem(value)] = p
+	a.calls++
+	a.enterLine(p)
+	a.inform(p)
+	a.topUp()
+	return p
+}
+
+// enterLine puts a place in line. It gets no turn before a later look, since the views may be older
+// than waiters that came before it.
+func (a *agent) enterLine(p *place) {
+	a.lineOf(p).insert(p)
+	p.looked = false
+	p.prospect = waits
+	a.unlooked = append(a.unlooked, p)
+}
+
+func (a *agent) leaveLine(p *place) {
+	a.lineOf(p).remove(p)
+	if a.leadingSet == p {
+		a.leadingSet = nil
+	}
+}
+
+// topUp looks at once if too few places stand in the queues.
+func (a *agent) topUp() {
+	for _, l := range []*line{&a.writers, &a.readers} {
+		for p := range a.foremost(l, depth/2) {
+			if !p.entered {
+				a.lookNow()
+				return
+			}
+		}
+	}
+}
+
+// beginAttempt takes a place out of its line, and forgets that the slot was free.
+func (a *agent) beginAttempt(p *place, slot int) {
+	a.leaveLine(p)
+	p.slot = slot
+	for i := range a.views {
+		a.views[i].take(slot, p.call.Kind == Reader)
+	}
+	if p.call.Kind == Reader {
+		a.readerAttempts++
+	} else {
+		a.attempted[slot] = underWay
+	}
+}
+
+func (a *agent) endAttempt(p *place) {
+	if p.call.Kind == Reader {
+		a.readerAttempts--
+	} else {
+		a.attempted[p.slot] = a.begun
+	}
+}
+
+// races is how many rounds in a row may be lost by bad luck. After that the nodes may be calling
+// something free that they do not grant, and the agent pauses before each look.
+const races = 4
+
+// lost puts a place back after a failed attempt.
+func (a *agent) lost(p *place) {
+	a.endAttempt(p)
+	a.enterLine(p)
+	p.handedOut = false
+	a.losses++
+	a.lookBy(a.m.now.Add(a.backOff(a.losses - races)))
+}
+
+// backOff is the pause after the n-th failure in a row. It is 0 before the first.
+func (a *agent) backOff(n int) time.Duration {
+	if n < 1 {
+		return 0
+	}
+	return min(2*time.Millisecond<<min(n, 10), a.m.cfg.Heartbeat/4)
+}
+
+// remove takes the place of a departed call out of the line, and out of the queues.
+func (a *agent) remove(p *place, attempted bool) {
+	if attempted {
+		a.endAttempt(p)
+		a.losses = 0
+	}
+	a.leaveLine(p)
+	a.withdrawn = slices.DeleteFunc(a.withdrawn, func(w *place) bool { return w == p })
+	a.calls--
+	p.left = a.m.now
+	a.departed = append(a.departed, p)
+
+	urgent := a.holdsOthersUp(p)
+	a.leaveQueues(p)
+	switch {
+	case a.calls == 0 && (urgent || a.m.closed):
+		a.windDown(a.m.now)
+	case a.calls == 0:
+		a.windDown(a.m.now.Add(a.grace()))
+	case urgent || p.call.Kind == Reader && a.readerAttempts == 0:
+		a.lookNow()
+	default:
+		a.topUp()
+	}
+}
+
+// holdsOthersUp reports whether the departure of a call takes a look at once. Needless looks cost
+// throughput: a connection carries one batch at a time, so the next hand-over would wait for them.
+func (a *agent) holdsOthersUp(p *place) bool {
+	c := p.call
+	lapsed := !c.Deadline.IsZero() && !a.m.now.Before(c.Deadline)
+	switch {
+	case c.Kind == Set:
+		return true
+	case !p.entered || p.handedOut:
+		return false
+	case lapsed && a.calls > 0:
+		return a.anyFree || a.countViews(func(v *view) bool { return v.shared }) > 0
+	}
+	return true
+}
+
+// leaveQueues lets the next look remove a place from the queues.
+func (a *agent) leaveQueues(p *place) {
+	if p.entered {
+		p.entered = false
+		a.leaving = append(a.leaving, p.waiter)
+	}
+}
+
+// windDown is for an agent without calls. It leaves the queues by that time, and then ends.
+func (a *agent) windDown(by time.Time) {
+	for _, g := range slices.Clone(a.openGrants) {
+		a.giveBack(g)
+	}
+	if len(a.leaving) > 0 {
+		a.lookBy(by)
+	} else if a.lookState == resting && a.unanswered == 0 {
+		a.end()
+	}
+}
+
+func (a *agent) end() {
+	a.m.timers.stop(&a.lookTimer)
+	a.forgetDeparted(a.m.now)
+	delete(a.m.agents, a.topic)
+}
+
+// forgetDeparted forgets the places whose calls had departed by then.
+func (a *agent) forgetDeparted(by time.Time) {
+	for len(a.departed) > 0 && !a.departed[0].left.After(by) {
+		delete(a.m.places, node.Stem(a.departed[0].value))
+		a.departed[0] = nil
+		a.departed = a.departed[1:]
+	}
+}
+
+// grace is how long the agent waits for the other nodes to say what one has said.
+func (a *agent) grace() time.Duration {
+	return min(max(4*a.roundTrip, 20*time.Millisecond), a.m.cfg.NodeTimeout)
+}
+
+// firstIsBlocked reports whether a look has found that the first place in line has to wait.
+func (a *agent) firstIsBlocked() bool {
+	writer, reader := a.writers.first(), a.readers.first()
+	return writer != nil && writer.looked || reader != nil && reader.looked
+}

@@ -1,0 +1,91 @@
+package waiting
+
+import (
+	"container/list"
+	"time"
+
+	"github.com/quorumlock/redlock/node"
+)
+
+// place is one call at one topic.
+type place struct {
+	call    *Call
+	agent   *agent
+	value   string
+	waiter  string // its name in the queues of the nodes
+	created time.Time
+
+	element *list.Element // in a line of the agent; nil during an attempt, while withdrawn, and after Depart
+	entered bool          // whether nodes may have it in their queues
+	looked  bool          // whether a majority has answered a look that began after it came or lost a round
+
+	// tokenFloor is the highest token that a look found after the call had begun. The token of a
+	// permit must be above it. It is valid if hasFloor is set.
+	tokenFloor uint64
+	hasFloor   bool
+
+	slot      int               // of its present attempt, or wholeTopic
+	prospect  prospect          // of a set
+	handedOut bool              // whether nodes have taken it out of their queues, in a hand-over
+	grants    map[string]*grant // by value: the hand-overs that were meant for it
+	left      time.Time         // when its call departed
+}
+
+func (p *place) setValue(value string) {
+	p.value = value
+	p.waiter = node.Waiter(value, p.call.TTL)
+}
+
+// inLine reports whether the place waits for its turn.
+func (p *place) inLine() bool { return p.element != nil }
+
+// entry is the place as nodes order it.
+func (p *place) entry() node.Place { return node.Place{Waiter: p.waiter, Ticket: p.call.ticket} }
+
+func (p *place) before(other *place) bool { return p.call.Came.Before(other.call.Came) }
+
+// line is places in the order in which their calls came.
+type line struct{ list list.List }
+
+// insert searches from the nearer end, since places mostly arrive last or return first.
+func (l *line) insert(p *place) {
+	if first := l.first(); first != nil && !first.before(p) && p.before(l.list.Back().Value.(*place)) {
+		p.element = l.list.PushFront(p)
+		return
+	}
+	e := l.list.Back()
+	for e != nil && p.before(e.Value.(*place)) {
+		e = e.Prev()
+	}
+	if e == nil {
+		p.element = l.list.PushFront(p)
+	} else {
+		p.element = l.list.InsertAfter(p, e)
+	}
+}
+
+func (l *line) remove(p *place) {
+	if p.element != nil {
+		l.list.Remove(p.element)
+		p.element = nil
+	}
+}
+
+// first returns nil if the line is empty.
+func (l *line) first() *place {
+	if l.list.Len() == 0 {
+		return nil
+	}
+	return l.list.Front().Value.(*place)
+}
+
+// all yields the places in their order. The one that it yields may be removed.
+func (l *line) all(yield func(*place) bool) {
+	for e := l.list.Front(); e != nil; {
+		next := e.Next()
+		if !yield(e.Value.(*place)) {
+			return
+		}
+		e = next
+	}
+}

@@ -1,0 +1,217 @@
+package waiting
+
+import (
+	"slices"
+	"time"
+
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/quorum"
+)
+
+// view is what an agent knows of one node: the last answer to a look, and the offers since. An
+// offer is a message that says that a key is free, and that it is the turn of one of the places.
+type view struct {
+	look      int       // the number of the look
+	lookBegan time.Time // when it began
+	clock     uint64    // the node's time in its answer, in µs; 0 before the first answer
+
+	free    []int        // slots
+	shared  bool         // whether readers have the name
+	others  []node.Place // the first places that are not this agent's
+	expires time.Time    // when a held slot may expire; zero if none will
+
+	offerClock uint64     // the node's time in the last offer; 0 if there was none since the look
+	offerHeard time.Time  // when that offer arrived
+	offerPlace node.Place // the place that it was made to
+}
+
+// updateView takes the reply of node i to a look.
+func (a *agent) updateView(look *Look, i int, reply node.Reply) {
+	v := &a.views[i]
+	if look.number < v.look {
+		return
+	}
+	if reply.Vote != quorum.Granted {
+		if reply.Err != node.ErrWithdrawn {
+			*v = view{look: look.number, lookBegan: v.lookBegan, clock: v.clock}
+		}
+		return
+	}
+	old := *v
+	*v = view{
+		look:      look.number,
+		lookBegan: look.began,
+		clock:     reply.Now,
+		free:      slices.Clone(reply.Free),
+		shared:    reply.Holder == node.ReadersHold,
+		others:    a.othersAmong(reply.Places),
+	}
+	nameIsFree := a.topic.Slots == 0 && len(reply.Free) > 0
+	if reply.Left >= 0 && !nameIsFree {
+		v.expires = a.m.now.Add(reply.Left + time.Millisecond) // The time left was rounded down.
+	}
+	for slot, lastMissing := range a.attempted {
+		if look.number <= lastMissing {
+			v.take(slot, false)
+		}
+	}
+
+	// Offers come over another connection, and may overtake the answer to an earlier look.
+	if old.offerClock >= reply.Now && !old.offerHeard.Before(look.began) {
+		for _, slot := range old.free {
+			v.offer(slot, old.offerPlace)
+		}
+	}
+}
+
+// othersAmong returns the places that are not the agent's. If one of its own should have left the
+// queue, the node has missed that, and is told again.
+func (a *agent) othersAmong(places []node.Place) (others []node.Place) {
+	for _, entry := range places {
+		p := a.m.places[node.Stem(entry.Value())]
+		switch {
+		case p == nil || p.agent != a:
+			others = append(others, entry)
+		case !p.entered || p.waiter != entry.Waiter:
+			a.leaveAgain(entry.Waiter)
+		}
+	}
+	return others
+}
+
+func (a *agent) leaveAgain(waiter string) {
+	if !slices.Contains(a.leaving, waiter) {
+		a.leaving = append(a.leaving, waiter)
+	}
+	a.lookBy(a.m.now.Add(a.grace()))
+}
+
+// offered takes the offer of node i to a place.
+func (a *agent) offered(i int, p *place, msg node.Message) {
+	v := &a.views[i]
+	slot, known := a.topic.slotOf(msg.Key)
+	switch {
+	case msg.At < v.clock:
+		return // The node has answered a look since.
+	case !known || !p.entered:
+		// Older clients do not always name the slot. A place that has left passes the offer on.
+		a.wakeOthers = true
+		if !p.entered {
+			a.leaveAgain(p.waiter)
+		}
+		a.lookNow()
+		return
+	case a.attempted[slot] == underWay || a.attempted[wholeTopic] == underWay:
+		return // A look follows the attempt.
+	}
+	if v.offerClock == 0 {
+		v.free = nil // What the look found may have gone to others since.
+	}
+	v.offerClock = msg.At
+	v.offerHeard = a.m.now
+	v.offerPlace = p.entry()
+	v.offer(slot, v.offerPlace)
+	a.serve()
+
+	switch {
+	case a.topic.Slots > 0 && a.anyFree:
+		// Each release tells only the first waiter, which is not to take them all.
+		a.wakeOthers = true
+		a.lookNow()
+	case p.inLine() && p.prospect != canTake:
+		a.lookBy(a.m.now.Add(a.grace())) // The offers of the other nodes may be lost.
+	}
+}
+
+// offer notes that a slot is free, and that nobody who can use it waits before this place.
+func (v *view) offer(slot int, to node.Place) {
+	if at, found := slices.BinarySearch(v.free, slot); !found {
+		v.free = slices.Insert(v.free, at, slot)
+	}
+	v.others = slices.DeleteFunc(v.others, func(other node.Place) bool { return other.Before(to) })
+}
+
+// take notes that an own call is about to take a slot, or to share the name.
+func (v *view) take(slot int, reads bool) {
+	v.shared = reads && v.open()
+	if slot == wholeTopic {
+		v.free = nil
+	} else {
+		v.free = slices.DeleteFunc(v.free, func(free int) bool { return free == slot })
+	}
+}
+
+// open reports whether a reader could get the name.
+func (v *view) open() bool { return v.shared || len(v.free) > 0 }
+
+// slotsAhead is how many slots the others before a place need. A reader does not wait for readers.
+func (v *view) slotsAhead(p *place) (slots int) {
+	for _, other := range v.others {
+		if !other.Before(p.entry()) {
+			break
+		}
+		if p.call.Kind != Reader || !node.Reader(other.Value()) {
+			slots += max(1, node.SetSize(other.Value()))
+		}
+	}
+	return slots
+}
+
+func (a *agent) countViews(is func(*view) bool) (n int) {
+	for i := range a.views {
+		if is(&a.views[i]) {
+			n++
+		}
+	}
+	return n
+}
+
+// nextExpiry is when so many keys may have expired that something is free on a majority.
+func (a *agent) nextExpiry() (at time.Time, known bool) {
+	missing := a.m.majority()
+	if a.topic.Slots == 0 {
+		missing -= a.countViews(func(v *view) bool { return len(v.free) > 0 })
+	}
+	var expiries []time.Time
+	for _, v := range a.views {
+		if v.expires.After(a.m.now) {
+			expiries = append(expiries, v.expires)
+		}
+	}
+	if missing < 1 || missing > len(expiries) {
+		return time.Time{}, false
+	}
+	slices.SortFunc(expiries, time.Time.Compare)
+	return expiries[missing-1], true
+}
+
+// FreeSlots returns, in rising order, the slots that are free on at least so many nodes. It takes
+// the list of each node. A list of node.MaxFree slots may have been cut short. So if the lists have
+// too little in common, such a node is taken to have every slot free that another has listed.
+func FreeSlots(lists [][]int, nodes int) []int {
+	var listed []int
+	for _, list := range lists {
+		listed = append(listed, list...)
+	}
+	slices.Sort(listed)
+	var certain, likely []int
+	for _, slot := range slices.Compact(listed) {
+		listing, cutShort := 0, 0
+		for _, list := range lists {
+			if _, found := slices.BinarySearch(list, slot); found {
+				listing++
+			} else if len(list) >= node.MaxFree {
+				cutShort++
+			}
+		}
+		if listing >= nodes {
+			certain = append(certain, slot)
+		} else if listing+cutShort >= nodes {
+			likely = append(likely, slot)
+		}
+	}
+	if certain == nil {
+		return likely
+	}
+	return certain
+}
