@@ -49,9 +49,12 @@ func crowd(r *run) {
 }
 
 func (r *run) crowd(row string, processes int, j job) {
+	if !r.rows.MatchString(row) {
+		return
+	}
 	columns := []string{"`redlock`", reference}
-	if j.Held > 0 {
-		columns = columns[:1] // redsync renews nothing
+	if j.Held > 0 || !r.rivals { // redsync renews nothing
+		columns = columns[:1]
 	}
 	all := r.inTurns(row, len(columns), func(i int) (n numbers) {
 		alone(ours(), func(s subject) {
@@ -64,7 +67,7 @@ func (r *run) crowd(row string, processes int, j job) {
 		n, text := s.medians("seconds", "ratio", "mb"), "$seconds s; ${mb.0} MB|${failed.0} failed"
 		if n["failed"], n["lost"] = s.max("failed"), s.max("lost"); j.Held > 0 {
 			text = "$seconds s; ${mb.0} MB; ${lost.0} lost|${failed.0} failed"
-		} else if i == 0 {
+		} else if i == 0 && r.rivals {
 			n["ratio"], text = s.ratio("seconds", all[1]), "$seconds s[ (${ratio.2})]; ${mb.0} MB|${failed.0} failed"
 		}
 		r.set(row, columns[i], text, n)
@@ -173,8 +176,11 @@ func renewal(r *run) {
 
 // bystanders measures what others get where a library might take load for a fault.
 func bystanders(r *run) {
-	both := []entrant{{"`redlock`", 5, ours()}, {reference, 5, rival(defaults, failFast, patient)}}
+	both := r.admitted([]entrant{{"`redlock`", 5, ours()}, {reference, 5, rival(defaults, failFast, patient)}})
 	row := func(name, text string, entrants []entrant, measure func(subject) numbers, opts ...redlocktest.Option) {
+		if !r.rows.MatchString(name) {
+			return
+		}
 		all := r.inTurns(name, len(entrants), func(i int) (n numbers) {
 			alone(entrants[i].open, func(s subject) { n = measure(s) }, opts...)
 			return n

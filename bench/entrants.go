@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -64,6 +65,11 @@ func enter(entrants []entrant, f func([]subject), opts ...redlocktest.Option) {
 		subjects = append(subjects, s)
 	}
 	f(subjects)
+}
+
+// admitted leaves out the other libraries, if the run is without rivals.
+func (r *run) admitted(entrants []entrant) []entrant {
+	return slices.DeleteFunc(slices.Clone(entrants), func(e entrant) bool { return !r.rivals && !strings.HasPrefix(e.name, "`redlock`") })
 }
 
 // alone is enter for one, on five nodes.

@@ -5,6 +5,7 @@
 //	go -C bench run .                           lists the suites
 //	go -C bench run . contend --short           over in seconds, and rough
 //	go -C bench run . contend --json /tmp/results/contend.json
+//	go -C bench run . turns --rows overrun      only some rows
 //	go -C bench run . charts /tmp/results       bars in an SVG, for each file that has a chart
 //	go -C bench run . page ../docs/benchmarks.md throughput contend
 //
@@ -45,6 +46,7 @@ var suites = map[string]func(*run){
 	"nodes":      nodes,      // one master to nine
 	"waiters":    waiters,    // commands for a hand-over, 2 to 200 waiters
 	"permits":    permits,    // a semaphore of ten, 100 who want a permit
+	"turns":      turns,      // waiting against its aims: no idle permits, no starvation, Wait on time
 	"readers":    readers,    // 64 who share a name, beside 64 with names of their own
 	"sets":       sets,       // 2, 10 and 100 names as one, beside as many locks
 	"scorecard":  scorecard,  // two holders, and time without a lock, beside the others
@@ -56,6 +58,8 @@ type run struct {
 	rounds, workers, locks int
 	each, steady, ttl      time.Duration
 	file                   string
+	rows                   *regexp.Regexp
+	rivals                 bool
 	table
 }
 
@@ -98,15 +102,28 @@ func parse(args []string) (*run, error) {
 		return nil, fmt.Errorf("usage: go -C bench run . %s [flags], charts DIR, or page FILE.md; --help tells the flags",
 			strings.Join(slices.Sorted(maps.Keys(suites)), "|"))
 	}
-	r := &run{}
+	r := &run{rounds: 5, each: 2 * time.Second, rows: regexp.MustCompile(""), rivals: true}
+	if args[0] == "turns" { // Its many rows then take about a minute.
+		r.rounds = 3
+		r.each = 600 * time.Millisecond
+	}
 	flags := flag.NewFlagSet(args[0], flag.ContinueOnError)
-	flags.IntVar(&r.rounds, "rounds", 5, "`times` that everything is measured, in turns; medians are reported")
-	flags.DurationVar(&r.each, "each", 2*time.Second, "`time` of one measurement")
+	flags.IntVar(&r.rounds, "rounds", r.rounds, "`times` that everything is measured, in turns; medians are reported")
+	flags.DurationVar(&r.each, "each", r.each, "`time` of one measurement")
 	flags.DurationVar(&r.steady, "steady", 30*time.Second, "`time` for which 1,000 locks per second are taken")
 	flags.IntVar(&r.locks, "locks", 10_000, "`locks` that are held at once, for renewal; crowds grow with it")
 	flags.DurationVar(&r.ttl, "ttl", 10*time.Second, "`TTL` of these locks")
 	flags.IntVar(&r.workers, "workers", 8, "`goroutines` that lock and unlock")
 	flags.StringVar(&r.file, "json", "", "also write the numbers to this `file`")
+	if slices.Contains([]string{"turns", "crowd", "bystanders"}, args[0]) {
+		flags.Func("rows", "measure only the rows whose names match this `regexp`", func(text string) (err error) {
+			r.rows, err = regexp.Compile(text)
+			return err
+		})
+	}
+	if slices.Contains([]string{"handover", "contend", "crowd", "bystanders"}, args[0]) {
+		flags.BoolVar(&r.rivals, "rivals", true, "measure the other libraries too")
+	}
 	hasty := flags.Bool("short", false, "measure once and briefly, where the other flags do not say otherwise")
 	if err := flags.Parse(args[1:]); err != nil {
 		return nil, err
@@ -139,6 +156,9 @@ func (r *run) measure() error {
 	return attempt(func() {
 		check(os.MkdirAll(filepath.Dir(r.file), 0o755)) // rather now than after minutes
 		suites[r.Suite](r)
+		if len(r.Rows) == 0 {
+			check(fmt.Errorf("no row of %s matches %q", r.Suite, r.rows))
+		}
 	})
 }
 

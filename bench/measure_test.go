@@ -25,7 +25,8 @@ func want(t *testing.T, got any, part string) {
 }
 
 func TestFlags(t *testing.T) {
-	for _, args := range []string{"", "nonsense", "faults --rounds 0", "faults --nonsense", "faults more", "page", "charts"} {
+	for _, args := range []string{"", "nonsense", "faults --rounds 0", "faults --nonsense", "faults more", "faults --rows a", "turns --rows (",
+		"turns --rows nonsense", "page", "charts"} {
 		if command(strings.Fields(args)) == nil {
 			t.Errorf("%q: no error", args)
 		}

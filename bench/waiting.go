@@ -37,7 +37,7 @@ const pollers = "redsync gives up after 32 tries, 50 to 250 ms apart; with brisk
 	"every 5 ms; rueidislock is woken. Clients of redsync are as `redlock.Open` makes them: no retries of their own, time-outs of 250 ms."
 
 func contend(r *run) {
-	r.contests(contenders, []int{2, 8, 32}, 1)
+	r.contests(r.admitted(contenders), []int{2, 8, 32}, 1)
 	r.note(pollers)
 }
 
@@ -184,11 +184,12 @@ func overtaken(turns []turn) float64 {
 const shortHold, longHold = 20 * time.Millisecond, 60 * time.Millisecond
 
 func handover(r *run) {
-	took := make([]load.Sample, len(contenders)) // of all rounds, which have too few for a p99
-	all := r.inTurns("hand-over", len(contenders), func(i int) numbers {
-		return r.anew(contenders[i], 2, func(two []subject) numbers { return numbers{"failed": pass(two, r.each, &took[i])} })
+	entrants := r.admitted(contenders)
+	took := make([]load.Sample, len(entrants)) // of all rounds, which have too few for a p99
+	all := r.inTurns("hand-over", len(entrants), func(i int) numbers {
+		return r.anew(entrants[i], 2, func(two []subject) numbers { return numbers{"failed": pass(two, r.each, &took[i])} })
 	})
-	for i, e := range contenders {
+	for i, e := range entrants {
 		n := times(took[i])
 		delete(n, "max")
 		n["times"], n["failed"] = float64(len(took[i].Took)), all[i].sum("failed")

@@ -1,0 +1,112 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/quorumlock/redlock/redlock"
+)
+
+// The suite that holds waiting against its aims. What it measures is in turns_permits.go and turns_waits.go.
+
+// aim is what a row has to reach.
+type aim struct {
+	words  string
+	figure string // The text of the cell, as table.set takes it.
+	key    string // The number that is judged.
+	met    func(float64) bool
+}
+
+func atLeast(bound float64) func(float64) bool { return func(x float64) bool { return x >= bound } }
+func atMost(bound float64) func(float64) bool  { return func(x float64) bool { return x <= bound } }
+
+var (
+	wellUsed   = aim{"85 % or more", "${percent.1} %", "percent", atLeast(85)}
+	keepsRate  = aim{"0.9 or more", "${ratio.2} (${rate.0} of ${base.0} per second)", "ratio", atLeast(0.9)}
+	servedSoon = aim{"500 ms at most", "${longest.0} ms[ (worst ${worst.0})]", "longest", atMost(500)}
+	endsOnTime = aim{"1 round trip at most", "${overrun.2} round trips[ (worst ${worst.2})]", "overrun", atMost(1)}
+	keepsCost  = aim{"1.5 at most", "${ratio.2} (${us.0} against ${base.0} µs)", "ratio", atMost(1.5)}
+)
+
+// turnsRow is one row of the suite. Besides the numbers of its aim, measure may return how many calls
+// have "failed", how often there was a holder too many ("surplus"), or that the library has "refused" the task.
+type turnsRow struct {
+	name    string
+	aim     aim
+	measure func(each time.Duration) numbers
+}
+
+var turnsRows = []turnsRow{
+	{"in use: 10 permits, held for 60 ms", wellUsed, inUse(10, 10*roundTrip)},
+	{"in use: 100 permits, held for 60 ms", wellUsed, inUse(100, 10*roundTrip)},
+	{"in use: 1,000 permits, held for 600 ms so that two cores can serve the rate", wellUsed, inUse(1000, 100*roundTrip)},
+	{"grants: 100 clients against 10, at 10 permits", keepsRate, grantsToMany},
+	{"longest wait: a set of 2 names, behind 3 clients on each", servedSoon, longestWait(apart, setOfTwo, 6, eitherName)},
+	{"longest wait: a set of 2 names, behind 6 readers of one", servedSoon, longestWait(apart, setOfTwo, 6, reader)},
+	{"longest wait: 8 of 10 permits, behind 9 clients", servedSoon, longestWait(apart, permitsOfTen(8), 9, permitOfTen)},
+	{"longest wait: a lock from twice as far, behind 1 client", servedSoon, longestWait(oneDistant, writer(), 1, writer())},
+	{"overrun: a lock", endsOnTime, overrun(writer(), writer(), 0)},
+	{"overrun: a lock, one node hung", endsOnTime, overrun(writer(), writer(), 1)},
+	{"overrun: `Fair`", endsOnTime, overrun(writer(redlock.Fair()), writer(), 0)},
+	{"overrun: `Fair`, one node hung", endsOnTime, overrun(writer(redlock.Fair()), writer(), 1)},
+	{"overrun: a permit", endsOnTime, overrun(permitOfTen, permitsOfTen(10), 0)},
+	{"overrun: a permit, one node hung", endsOnTime, overrun(permitOfTen, permitsOfTen(10), 1)},
+	{"overrun: a set", endsOnTime, overrun(setOfTwo, writer(), 0)},
+	{"overrun: a set, one node hung", endsOnTime, overrun(setOfTwo, writer(), 1)},
+	{"overload: one name, sixfold, against its best rate", keepsRate, overload},
+	{"server cost: 10,000 permits against 100, a tenth free", keepsCost, costOfMany(90)},
+	{"server cost: 10,000 permits against 100, none free", keepsCost, costOfMany(100)},
+}
+
+func turns(r *run) {
+	rows := slices.DeleteFunc(slices.Clone(turnsRows), func(row turnsRow) bool { return !r.rows.MatchString(row.name) })
+	all := r.inTurns("turns", len(rows), func(i int) numbers { return rows[i].measure(r.each) })
+	met := 0
+	for i, row := range rows {
+		if r.setAgainstAim(row.name, row.aim, all[i]) {
+			met++
+		}
+	}
+	r.note("%d of %d aims are met. Three nodes and four Lockers; a proxy adds a round trip of %v, and the last column has what a PING "+
+		"took through it meanwhile, p50 / p99 in ms. A longest wait or overrun is the median of the longest in each round. "+
+		"A failed call in any round misses the aim. %s", met, len(rows), roundTrip, r.where())
+	if slices.ContainsFunc(all, func(s series) bool { return s.sum("surplus") > 0 }) {
+		check(errors.New("there was a holder too many"))
+	}
+}
+
+// setAgainstAim fills a row, and reports whether it meets its aim.
+func (t *table) setAgainstAim(row string, a aim, s series) bool {
+	n := numbers{}
+	for key := range s[0] {
+		n[key] = s.median(key)
+	}
+	n["worst"] = s.max(a.key)
+	for _, count := range []string{"failed", "surplus", "refused"} {
+		n[count] = s.sum(count)
+	}
+	figure := a.figure + "|${failed.0} failed"
+	trip := "$trip_p50 / $trip_p99"
+	if n["trip_p50"] == 0 {
+		trip = "loopback"
+	}
+	switch {
+	case n["refused"] > 0:
+		figure = "refused"
+		trip = "–"
+	case n["surplus"] > 0:
+		figure = fmt.Sprintf("**one too many, %.0f×**; %s", n["surplus"], figure)
+	}
+	met := a.met(n[a.key]) && n["failed"]+n["surplus"]+n["refused"] == 0
+	verdict := "**no**"
+	if met {
+		verdict = "yes"
+	}
+	t.set(row, "measured", figure, n)
+	t.set(row, "aim", a.words, nil)
+	t.set(row, "met", verdict, nil)
+	t.set(row, "round trip", n.format(trip), nil)
+	return met
+}

@@ -1,0 +1,159 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/quorumlock/redlock/redlock"
+)
+
+// The measurements of turns that are about semaphores.
+
+func (b testbed) acquire(ctx context.Context, caller int, name string, permits int) (unlocker, error) {
+	k, err := b.locker(caller).Semaphore(name, permits).Acquire(ctx)
+	return k.Unlock, err
+}
+
+// refuses reports whether the library has no semaphores of this size.
+func (b testbed) refuses(permits int) bool {
+	unlock, err := b.acquire(context.Background(), 0, freshName(), permits)
+	if errors.Is(err, redlock.ErrConfig) {
+		return true
+	}
+	check(err)
+	check(unlock(context.Background()))
+	return false
+}
+
+// inUse measures for what part of the time permits are held, with four callers for each.
+func inUse(permits int, hold time.Duration) func(time.Duration) numbers {
+	return func(each time.Duration) numbers {
+		return apart.run(func(b testbed) numbers {
+			if b.refuses(permits) {
+				return numbers{"refused": 1}
+			}
+			name := freshName()
+			m, ctx := newMeter(permits, hold+each/4, each)
+			var granted atomic.Int64
+			work := func() {
+				// The first holds end one after the other. With equal ones, all permits
+				// would change hands at the same moment, again and again.
+				share := min(granted.Add(1), int64(permits))
+				select {
+				case <-time.After(hold * time.Duration(share) / time.Duration(permits)):
+				case <-ctx.Done():
+				}
+			}
+			var callers sync.WaitGroup
+			for i := range 4 * permits {
+				lock := func(ctx context.Context) (unlocker, error) { return b.acquire(ctx, i, name, permits) }
+				callers.Go(func() { m.loop(ctx, lock, work) })
+			}
+			callers.Wait()
+			return m.numbers()
+		})
+	}
+}
+
+// grantsToMany compares the rate of a semaphore at which most clients wait with one at which none has to.
+func grantsToMany(each time.Duration) numbers {
+	const permits = 10
+	return loopback.run(func(b testbed) numbers {
+		with := func(clients int) numbers {
+			name := freshName()
+			lock := func(ctx context.Context, i int) (unlocker, error) { return b.acquire(ctx, i, name, permits) }
+			return briefTurns(clients, permits, each, lock)
+		}
+		few := with(permits)
+		return against(with(100), few)
+	})
+}
+
+// costOfMany compares the time in scripts that a node needs for an acquisition and its release,
+// at a large and a small semaphore. Of both, so many percent are held all the time.
+func costOfMany(percentHeld int) func(time.Duration) numbers {
+	return func(each time.Duration) numbers {
+		with := func(permits int) numbers {
+			measure := func(b testbed) numbers {
+				if b.refuses(permits) {
+					return numbers{"refused": 1}
+				}
+				return b.rotate(permits, permits*percentHeld/100, each/2)
+			}
+			return loopback.run(measure, redlock.WithTTL(time.Minute+6*each)) // No renewal is to count as cost.
+		}
+		large := with(10_000)
+		if large["refused"] > 0 {
+			return large
+		}
+		small := with(100)
+		return numbers{
+			"us": large["us"], "base": small["us"], "ratio": large["us"] / max(1, small["us"]),
+			"commands": large["commands"], "base_commands": small["commands"], "failed": large["failed"] + small["failed"],
+		}
+	}
+}
+
+// rotate takes so many permits. Then it releases the oldest for each new one, for a time, and counts what
+// that costs a node. A caller that took and released the same permit would never have to search for one.
+func (b testbed) rotate(permits, held int, d time.Duration) numbers {
+	name := freshName()
+	ctx, cancel := context.WithTimeout(context.Background(), d+patience)
+	var callers sync.WaitGroup
+	defer callers.Wait()
+	defer cancel()
+
+	const fillers = 32
+	oldestFirst := make(chan unlocker, held)
+	var begun atomic.Int64
+	failed := atOnce(fillers, patience, func(ctx context.Context, i int) error {
+		for begun.Add(1) <= int64(held) {
+			unlock, err := b.acquire(ctx, i, name, permits)
+			if err != nil {
+				return err
+			}
+			oldestFirst <- unlock
+		}
+		return nil
+	})
+	if failed > 0 {
+		return numbers{"failed": failed}
+	}
+
+	// Each Locker has one more call under way, whose permit is passed on when an old one has been released.
+	fresh := make(chan unlocker)
+	for i := range b.lockers {
+		callers.Go(func() {
+			for ctx.Err() == nil {
+				unlock, err := b.acquire(ctx, i, name, permits)
+				if err != nil {
+					cancel()
+					return
+				}
+				select {
+				case fresh <- unlock:
+				case <-ctx.Done():
+				}
+			}
+		})
+	}
+	time.Sleep(settling)
+	since := served(b.fleet)
+	count := 0.0
+	for began := time.Now(); count == 0 || time.Since(began) < d; count++ {
+		if unlock := <-oldestFirst; unlock(ctx) != nil {
+			return numbers{"failed": 1}
+		}
+		select {
+		case unlock := <-fresh:
+			oldestFirst <- unlock
+		case <-ctx.Done():
+			return numbers{"failed": 1}
+		}
+	}
+	used := since()
+	return numbers{"us": used["scripts_us"] / count, "commands": used["commands"] / count}
+}
