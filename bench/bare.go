@@ -53,8 +53,8 @@ func sameScripts(fleet *redlocktest.Fleet) subject {
 	ours()(fleet).close() // the nodes have to be admitted
 	lua := func(name string) string { return string(must(os.ReadFile("../node/lua/" + name + ".lua"))) }
 	rare := lua("queuekey") + "local made\nlocal function rare()\nif made then return made end\n" + lua("readers") + lua("queue") +
-		"made = {share = share, part = part, wake = wake}\nreturn made\nend\n"
-	acquire := loadScript(fleet, lua("kept")+lua("evictions")+lua("guard")+rare+lua("acquire"))
+		"made = {share = share, part = part, wake = wake, promised = promised}\nreturn made\nend\n"
+	acquire := loadScript(fleet, lua("kept")+lua("evictions")+lua("guard")+rare+lua("yields")+lua("acquire"))
 	release := loadScript(fleet, rare+lua("release"))
 	return sockets(fleet, func(buf []byte, batch []call) []byte {
 		var keys, args []string
@@ -72,7 +72,7 @@ func sameScripts(fleet *redlocktest.Fleet) subject {
 		if n == len(batch) {
 			return buf
 		}
-		keys, args = keys[:0], append(args[:0], node.EpochKey, node.CountersKey, "10000", "1", "10000", strconv.Itoa(fleet.Len()), "")
+		keys, args = keys[:0], append(args[:0], node.EpochKey, node.CountersKey, "10000", "1", "10000", strconv.Itoa(fleet.Len()), "", string(node.Newcomer))
 		now := strconv.FormatInt(time.Now().UnixMicro(), 10)
 		for _, c := range batch[n:] {
 			counter := fnv.New32a()

@@ -19,14 +19,17 @@ import (
 
 const lockerA, lockerB = "AAAAAAAAAAA", "BBBBBBBBBBB"
 
+// padding fills a value such as A-1 up to the length of a Stem.
+var padding = strings.Repeat("_", StemLength-len(lockerA+"-1"))
+
 var (
 	summand   = regexp.MustCompile(`-?[^+-]+`)
-	lockers   = strings.NewReplacer("A-", lockerA+"-", "A~", lockerA+"~", "B-", lockerB+"-", "B~", lockerB+"~")
+	lockers   = strings.NewReplacer("A-", lockerA+"-", "A~", lockerA+"~", "B-", lockerB+"-", "B~", lockerB+"~", "…", padding)
 	lastValue atomic.Uint64
 
 	// opNames are in the order of the Ops.
 	opNames = strings.Fields("acquire extend release resume fence inspect force mark settle survey vouch " +
-		"enter leave pass acquireall slots leaveslots echo setmaxttl expire scan watch admit")
+		"enter leave pass acquireall slots leaveslots echo setmaxttl expire scan look watch admit")
 )
 
 // split returns the words of a line. A phrase in quotes is one.
@@ -111,8 +114,10 @@ func (s *subject) set(words []string, fields map[string]any) (rest []string) {
 }
 
 func (s *subject) request(words []string) Request {
-	req := Request{Op: Op(slices.Index(opNames, words[0])), TTL: time.Minute, Live: time.Minute, Slots: 3}
+	req := Request{Op: Op(slices.Index(opNames, words[0])), TTL: time.Minute, Live: time.Minute}
 	switch req.Op {
+	case Slots, LeaveSlots:
+		req.Slots = 3
 	case Survey:
 		req = SurveyFor("*")
 	case Vouch:
@@ -121,12 +126,15 @@ func (s *subject) request(words []string) Request {
 		req = SettleAbove(1, uint64(s.sum("now")))
 	}
 	var decided, more bool
+	var kept, removed string
 	rest := s.set(words[1:], map[string]any{
 		"ttl": &req.TTL, "live": &req.Live, "quarantine": &req.Quarantine, "repair": &req.Repair, "held": &req.Held,
 		"token": &req.Token, "ticket": &req.Token, "floor": &req.Token, "next": &req.Next, "had": &req.Next,
 		"old": &req.Other, "pattern": &req.Other, "identity": &req.Other, "surveyed": &req.Other, "known": &req.Other,
 		"clock": &req.Value, "latest": &req.Value, "decided": &decided, "more": &more,
+		"slots": &req.Slots, "standing": (*string)(&req.Standing), "suffix": &req.Suffix, "wake": &req.Wake, "keep": &kept, "remove": &removed,
 	})
+	req.Places = append(s.places(kept, req.TTL, req.Live), s.places(removed, req.TTL, 0)...)
 	switch {
 	case len(rest) > 2:
 		s.t.Fatalf("%swhat is %q?", s.at, rest[2])
@@ -139,12 +147,43 @@ func (s *subject) request(words []string) Request {
 	case len(rest) > 0:
 		req.Key, req.Value = rest[0], strings.Join(rest[1:], "")
 	}
+	if req.Op == Look {
+		req.Value = strings.Repeat(req.Value, LockerID)
+	}
 	if decided {
 		closed := make(chan struct{})
 		close(closed)
 		req.Decided = closed
 	}
 	return req
+}
+
+// places reads a list such as "A-1@7,A-2@now". A ticket follows the "@".
+func (s *subject) places(list string, ttl, live time.Duration) (places []Place) {
+	for word := range strings.FieldsFuncSeq(list, func(r rune) bool { return r == ',' }) {
+		value, ticket, _ := strings.Cut(word, "@")
+		places = append(places, Place{Waiter(value, ttl), uint64(s.sum(ticket)), live})
+	}
+	return places
+}
+
+// ranges writes numbers as a list, with "3..6" for three or more in a row.
+func ranges(all []int) string {
+	var list []string
+	for len(all) > 0 {
+		n := 1
+		for n < len(all) && all[n] == all[0]+n {
+			n++
+		}
+		if n < 3 {
+			list = append(list, fmt.Sprint(all[0]))
+			all = all[1:]
+			continue
+		}
+		list = append(list, fmt.Sprint(all[0], "..", all[n-1]))
+		all = all[n:]
+	}
+	return strings.Join(list, ",")
 }
 
 // outcome is what came of a line. An expectation has all of its words, and any of its numbers.
@@ -195,7 +234,16 @@ func describe(op Op, r Reply) outcome {
 	o.add(r.Holder != "", "holder=", r.Holder)
 	o.add(r.Key != "" && op != Survey, "key=", r.Key)
 	o.add(r.Readers != nil, "readers=", strings.Join(r.Readers, ","))
-	o.add(r.Free != nil, "free=", strings.ReplaceAll(strings.Trim(fmt.Sprint(r.Free), "[]"), " ", ","))
+	o.add(r.Free != nil, "free=", ranges(r.Free))
+	var others, handed []string
+	for _, p := range r.Places {
+		others = append(others, fmt.Sprint(p.Value(), "@", p.Ticket))
+	}
+	for _, e := range r.Handed {
+		handed = append(handed, e.Key+"="+e.Value)
+	}
+	o.add(others != nil, "others=", strings.Join(others, ","))
+	o.add(handed != nil, "handed=", strings.Join(handed, ","))
 	return o
 }
 

@@ -85,7 +85,7 @@ func parts(said any, into ...any) bool {
 		case *[]any:
 			*to, ok = part.([]any)
 		case *[]int: // slots
-			*to, ok = numbers(part)
+			*to, ok = integers(part)
 		case *string:
 			*to, ok = part.(string)
 		case *uint64: // written as text: it may be too large for the numbers of scripts
@@ -101,8 +101,8 @@ func parts(said any, into ...any) bool {
 	return true
 }
 
-// numbers reads a list of numbers.
-func numbers(said any) (all []int, ok bool) {
+// integers reads a list of numbers.
+func integers(said any) (all []int, ok bool) {
 	list, ok := said.([]any)
 	for _, part := range list {
 		n, isNumber := part.(int64)
@@ -244,8 +244,12 @@ func readScan(_ *Request, said any) (reply Reply, ok bool) {
 	if len(list) == 0 || !parts(list[:1], &cursor) {
 		return reply, false
 	}
-	for _, key := range list[1:] {
-		reply.Keys = append(reply.Keys, text(key))
+	for _, part := range list[1:] {
+		key, isText := part.(string)
+		if !isText {
+			return reply, false
+		}
+		reply.Keys = append(reply.Keys, key)
 	}
 	if reply.Vote = quorum.Granted; cursor != 0 {
 		reply.State, reply.Key = More, text(list[0])

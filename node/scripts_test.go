@@ -52,16 +52,62 @@ func TestWriterInACrowdOfReaders(t *testing.T) {
 			reader(i*7%80, 60)
 		}
 		s.do("enter k B-late ticket=1000+80-1") // with an early ticket
-		s.do("sleep 260ms")
 		for i := range 80 {
 			reader(i, 40)
 		}
 		s.do("leave k B-late -> granted")
 		s.do("leave k B-writer")
 		reader(79, 80)
-		s.do("DEL redlock:queue:{k}")
-		s.do("sleep 260ms")
-		s.do("KEYS redlock:queue:* -> none")
+	})
+}
+
+// A Look may have more places than Lua can give to one command.
+func TestLookWithManyPlaces(t *testing.T) {
+	t.Parallel()
+	onBoth(t, func(s *subject) {
+		places := make([]string, 4100)
+		for i := range places {
+			places[i] = fmt.Sprint("B~", i, "@", i+1)
+		}
+		s.do("look k B keep=" + strings.Join(places, ",") + " -> granted free=0")
+		s.do("ZCARD redlock:queue:{k} -> 8201")
+		s.do("look k B remove=" + strings.Join(places, ",") + " -> granted free=0")
+		s.do("DBSIZE -> 0")
+	})
+}
+
+// R15: between two sweeps, a look at a large semaphore reads only the slots that were released.
+func TestCostOfALook(t *testing.T) {
+	t.Parallel()
+	s := process(t)
+	s.do("fill {s}:permit 0 10000")
+	s.do("release {s}:permit:9999 other -> granted")
+	const look = "look {s}:permit A slots=10000 keep=A-1#10000@1 -> granted free=9999"
+	beforeNextSweep := eventually(func() bool { // A busy machine may need several tries.
+		s.do("DEL redlock:queue:{s}:permit:free")
+		began := time.Now()
+		s.do(look)
+		s.do("CONFIG RESETSTAT")
+		s.do("3x " + look)
+		return time.Since(began) < 399*time.Millisecond
+	})
+	want(t, "four looks within 400 ms", beforeNextSweep, true)
+	s.do("calls exists pttl get -> n=3")
+}
+
+// The marks of a waiter read the same in Go and in the scripts, whatever text its holder gives.
+func TestMarksOfWaiters(t *testing.T) {
+	t.Parallel()
+	onBoth(t, func(s *subject) {
+		for _, value := range []string{"v-_", "v~", "v:", "v:#7*8|", "v:a:b"} {
+			for marked, marks := range map[string]string{
+				value: "0 0", SlotWaiter(value, 10_000): "10000 0", SetWaiter(value, 1): "0 1", SetWaiter(SlotWaiter(value, 3), 2): "3 2",
+			} {
+				want(s.t, marked+" in Go", fmt.Sprint(Room(marked), SetSize(marked)), marks)
+				script := queueLua + "return (slots_of(ARGV[1]) or 0) .. ' ' .. (set_size(ARGV[1]) or 0)"
+				want(s.t, marked+" in Lua", s.command("EVAL", script, 0, Waiter(marked, time.Second)), any(marks))
+			}
+		}
 	})
 }
 

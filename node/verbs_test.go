@@ -151,6 +151,9 @@ func (s *subject) act(verb string, args []string) bool {
 			s.command("CONFIG", "SET", "maxmemory", 1)
 			s.command("CONFIG", "SET", "maxmemory", 100<<20)
 		},
+		"fill": func() {
+			s.command("EVAL", "for i = tonumber(ARGV[2]), ARGV[3] - 1 do redis.call('SET', ARGV[1] .. ':' .. i, 'other') end", 0, args[0], args[1], args[2])
+		},
 		"unlock": func() { // Written is asked before the worker has had its turn
 			s.try("& release " + arg)
 			s.Written(args[1])
@@ -275,7 +278,7 @@ func (s *subject) lookAtNode(verb, arg string) (o outcome) {
 		m := s.messages.next()
 		o = listed(fmt.Sprint(m.Kind, " ", m.Key, " ", m.Value))
 		o.add(m.Next != "", "next=", m.Next)
-		o.numbers = numbers{"at": int64(m.At), "token": int64(m.Token), "rise": int64(m.Token - s.token)}
+		o.numbers = numbers{"at": int64(m.At), "token": int64(m.Token), "rise": int64(m.Token - s.token), "rival": int64(m.Rival)}
 	case "silence": // messages are sent before the reply, but on another connection; so one more follows them
 		s.do("PUBLISH redlock:" + lockerA + " " + message("1", "last", "", "", "0", ""))
 		s.do("hear -> last")

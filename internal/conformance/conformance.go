@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -37,7 +38,7 @@ type Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 // to be tested.
 func Test(t *testing.T, plug func(n *redlocktest.Node, o node.Options, dial Dial) *node.Redis) {
 	tests := map[string]func(*subject){
-		"operations": operations, "order": order, "silence": silence, "restarts": restarts, "messages": messages, "exit": exit,
+		"operations": operations, "looks": looks, "order": order, "silence": silence, "restarts": restarts, "messages": messages, "exit": exit,
 	}
 	for kind, opts := range map[string][]redlocktest.Option{"embedded": nil, "processes": {redlocktest.Processes()}} {
 		for what, test := range tests {
@@ -69,8 +70,12 @@ func request(op node.Op, key, value string) node.Request {
 }
 
 func (s *subject) send(op node.Op, key, value string) <-chan node.Reply {
+	return s.sendRequest(request(op, key, value))
+}
+
+func (s *subject) sendRequest(req node.Request) <-chan node.Reply {
 	replies := make(chan node.Reply, 1)
-	s.Send(request(op, key, value), func(r node.Reply) { replies <- r })
+	s.Send(req, func(r node.Reply) { replies <- r })
 	return replies
 }
 
@@ -128,6 +133,24 @@ func operations(s *subject) {
 	s.vote(node.Release, "k", "mine", quorum.Granted)
 	s.vote(node.Inspect, "k", "", quorum.Refused)
 	s.vote(node.AcquireAll, "k", "mine", quorum.Granted)
+}
+
+// The lists within the answer to a Look are read, whether they are empty or not.
+func looks(s *subject) {
+	const family, first, second = "{s}:permit", "AAAAAAAAAAA", "BBBBBBBBBBB"
+	look := func(locker string, place node.Place) node.Reply {
+		place.Live = ttl
+		return receive(s, s.sendRequest(node.Request{Op: node.Look, Key: family, Slots: 3, Value: locker, Places: []node.Place{place}}))
+	}
+	other := node.Place{Waiter: node.Waiter(first+"waits", ttl), Ticket: 1_800_000_000_000_001}
+	r := look(first, other)
+	s.must(r.Vote == quorum.Granted && slices.Equal(r.Free, []int{0, 1, 2}) && r.Places == nil && r.Handed == nil && r.Left < 0, r)
+
+	handed := node.Entry{Key: node.SlotKey(family, 1), Value: second + "waits"}
+	s.vote(node.Acquire, handed.Key, handed.Value, quorum.Granted)
+	r = look(second, node.Place{Waiter: node.Waiter(handed.Value, ttl), Ticket: 1})
+	s.must(r.Vote == quorum.Granted && slices.Equal(r.Free, []int{0, 2}) && r.Token == 7 && r.Left > 0 && r.Now > 0, r)
+	s.must(slices.Equal(r.Places, []node.Place{other}) && slices.Equal(r.Handed, []node.Entry{handed}), r)
 }
 
 // Requests are executed in the order in which they were sent, in batches too.

@@ -67,8 +67,9 @@ func (s *Server) slots(req *node.Request) any {
 		first = s.queue(queueKey(req)).anySpare(len(free))
 	} else {
 		me := placeOf(req)
-		p, _ := s.stand(queueKey(req), me).firstFor(lowest(free))
-		first = p.waiter == me.Waiter
+		q := s.stand(queueKey(req), me)
+		p, _ := q.firstFor(lowest(free))
+		first = q.places[0].waiter == me.Waiter || p.waiter == me.Waiter
 	}
 	return []any{left, numbers(free), text(s.micros()), given(first)}
 }

@@ -29,13 +29,11 @@ if holder == value or reads and left_of(key, value, holder) then
 elseif ticket ~= '0' then
   purge(queue)
   stand(queue, me, ticket, ARGV[3])
-  first = leads()
-  if reads then
-    first = first and (not holder or holder == marker)
-    if first and holder == marker then
-      left, holder = -2, false
-    end
-  elseif first and holder and holder ~= marker then
+  local writer_holds = holder and holder ~= marker
+  first = not (reads and writer_holds) and leads()
+  if first and reads then
+    left, holder = -2, false
+  elseif first and writer_holds then
     tell(holder, 'waits', key, holder, '0', me)
   end
 end

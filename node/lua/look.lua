@@ -32,9 +32,24 @@ local function in_parts(command, list)
   end
 end
 
--- update_places keeps and removes the agent's places, and returns an error or nil. It adds
--- before it removes: a node at its maxmemory refuses only the first write of a script, and a
--- node that grants nothing must not look as if it did.
+-- keep_places adds the agent and these members, each after its score. It returns an error or nil.
+-- Without members it changes nothing, but fails too if the node is at its maxmemory: such a node
+-- grants nothing, and must not look as if it did.
+local function keep_places(members, agent, longest)
+  if #members == 0 then
+    return in_parts('ZADD', {'XX', 0, ''})
+  end
+  table.insert(members, lapse_in(longest))
+  table.insert(members, agent)
+  local failure = in_parts('ZADD', members)
+  if not failure then
+    keep_queue(queue)
+  end
+  return failure
+end
+
+-- update_places keeps and removes the agent's places, and returns an error or nil. It keeps
+-- before it removes, since a node at its maxmemory refuses only the first write of a script.
 local function update_places()
   local kept, removed, longest = {}, {}, 0
   for i = 8, #ARGV, 3 do
@@ -51,17 +66,11 @@ local function update_places()
     end
   end
   local agent = '@' .. locker .. '#' .. slots
-  if longest == 0 then
+  if #kept == 0 then
     table.insert(removed, agent)
-    return in_parts('ZREM', removed)
   end
-  table.insert(kept, lapse_in(longest))
-  table.insert(kept, agent)
-  local not_kept = in_parts('ZADD', kept)
-  if not not_kept then
-    keep_queue(queue)
-  end
-  return in_parts('ZREM', removed) or not_kept
+  local failure = keep_places(kept, agent, longest)
+  return in_parts('ZREM', removed) or failure
 end
 
 -- look_at_name lists the first other place, and the first that is not a reader's: nothing else

@@ -70,8 +70,11 @@ end
 
 -- purge removes what has lapsed. Every script does that before it reads a queue.
 local function purge(queue)
+  if not redis.pcall('ZRANGEBYSCORE', queue, '-inf', '+inf', 'LIMIT', 0, 1)[1] then
+    return -- A user who only takes plain locks may read neither queues nor the time.
+  end
   repeat
-    local lapsed = redis.pcall('ZRANGEBYSCORE', queue, lapse_in(0), '(0', 'LIMIT', 0, 256)
+    local lapsed = redis.call('ZRANGEBYSCORE', queue, lapse_in(0), '(0', 'LIMIT', 0, 256)
     for _, member in ipairs(lapsed) do
       redis.call('ZREM', queue, member, string.sub(member, 2))
     end

@@ -8,8 +8,9 @@
 --          left   the ms until a slot may expire, or -1
 --          free   a list of free slots
 --          now    the time in µs
---          first  1 if the waiter is the first in the queue that can use a free slot, else
---                 0. If it only looks: 1 if nobody waits, or if more is free than they need
+--          first  1 if the waiter is the first in the queue, or the first that can use a free
+--                 slot, else 0. If it only looks: 1 if nobody waits, or if more is free than
+--                 they need
 local family, queue, place, ticket = KEYS[1], KEYS[2], ARGV[1], ARGV[2]
 local free, left = free_slots(queue, family, tonumber(ARGV[4]))
 
@@ -30,6 +31,6 @@ if ticket == '0' then
   first = any_spare()
 else
   stand(queue, place, ticket, ARGV[3])
-  first = first_for(queue, free[1] or 0) == place
+  first = first_for(queue, 0) == place or first_for(queue, free[1] or 0) == place
 end
 return {left, free, string.format('%.0f', micros()), first and 1 or 0}
