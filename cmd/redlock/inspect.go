@@ -53,7 +53,7 @@ func (c *inspectCmd) see(l *redlock.Locker) (holdings, error) {
 	}
 	s, err := c.seeLock(l)
 	if s.values == 0 { // it may be a semaphore, of whatever size
-		slots, _ := l.Semaphore(c.Name, node.MaxSlots).Inspect(context.Background())
+		slots, _ := c.inspectSlots(l, redlock.MaxPermits)
 		s.Permits = len(slices.DeleteFunc(slots, func(s redlock.State) bool { return !s.Held }))
 	}
 	return s, err
@@ -74,12 +74,27 @@ func (c *inspectCmd) besides(name string) []beside {
 	all, _ := each(&c.fleetFlags, brisk, func(client *redis.Client) beside {
 		b := beside{token: uint64(client.ZScore(ctx, node.CountersKey, node.Counter(key)).Val())}
 		for _, queue := range queues {
-			waiters, _ := client.Do(ctx, "ZRANGEBYSCORE", queue, 0, "+inf").Slice()
-			b.waiting += len(waiters)
+			b.waiting += livePlaces(ctx, client, queue)
 		}
 		return b
 	})
 	return all
+}
+
+// livePlaces counts the places in a queue that have not lapsed. Those that have lapsed stay there
+// until a script reads the queue: see node/lua/queue.lua.
+func livePlaces(ctx context.Context, client *redis.Client, queue string) (n int) {
+	now, err := client.Time(ctx).Result()
+	if err != nil {
+		return 0
+	}
+	members, _ := client.Do(ctx, "ZRANGEBYSCORE", queue, "-inf", fmt.Sprint("(", -now.UnixMilli())).StringSlice()
+	for _, member := range members {
+		if strings.HasPrefix(member, "!") { // The others are agents.
+			n++
+		}
+	}
+	return n
 }
 
 // shown is what may be shown of a value: enough to tell it from others and too
@@ -275,7 +290,7 @@ type nodeError struct {
 }
 
 func (c *inspectCmd) seePermits(l *redlock.Locker) (*permitsSight, error) {
-	states, err := l.Semaphore(c.Name, *c.Permits).Inspect(context.Background())
+	states, err := c.inspectSlots(l, *c.Permits)
 	s := &permitsSight{Name: c.Name, Permits: *c.Permits, Known: err == nil}
 	for i, state := range states {
 		slot := c.sight(state, make([]beside, len(c.Nodes))) // they share a counter, which says nothing of one
@@ -294,12 +309,28 @@ func (c *inspectCmd) seePermits(l *redlock.Locker) (*permitsSight, error) {
 	return s, err
 }
 
+// longestTable is the most permits for which the table has a row for each.
+const longestTable = 100
+
+// unlisted describes the slots that a table of the held ones leaves out.
+func (s *permitsSight) unlisted() string {
+	unknown := 0
+	for _, slot := range s.Slots {
+		unknown += when(slot.MayBe, 1, 0)
+	}
+	return "only slots that are held are listed" + when(unknown > 0, fmt.Sprintf("; of %d others it is not known", unknown), "")
+}
+
 func (s *permitsSight) print(p *page) {
 	text := when(s.Known, fmt.Sprintf("%d of %d permits are held", s.Held, s.Permits), "too few nodes answered to say who holds the permits")
 	p.paragraph(bold.of("%s", s.Name), text+when(s.Waiting > 0, fmt.Sprint("; waiting for one: ", s.Waiting), ""), 2)
 	p.print()
 	var rows [][]any
+	onlyHeld := s.Permits > longestTable
 	for i, slot := range s.Slots {
+		if onlyHeld && !slot.Held {
+			continue
+		}
 		row := []any{dim.of("%d", i+1), slot.Name, when(slot.MayBe, yellow.of("not known"), dim.of("free"))}
 		if slot.Held {
 			row = append(row[:2], slot.Value, remaining(slot.Left), slot.Agree)
@@ -307,6 +338,9 @@ func (s *permitsSight) print(p *page) {
 		rows = append(rows, row)
 	}
 	p.table([]string{"", "SLOT", "HOLDS", "LEFT", "NODES"}, rows)
+	if onlyHeld {
+		p.note(s.unlisted())
+	}
 	if len(s.Errors) > 0 {
 		p.print()
 	}
