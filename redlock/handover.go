@@ -1,6 +1,7 @@
 package redlock
 
 import (
+	"errors"
 	"sync"
 	"time"
 
@@ -64,6 +65,9 @@ func (w *waiter) adopt(woken wakeup) (*refusal, error) {
 		err = w.keep(woken.Grant, woken.claim)
 	} else {
 		err = w.replace(woken.claim)
+	}
+	if errors.Is(err, ErrLost) { // The grant has expired, or was deleted.
+		return &refusal{error: err}, nil
 	}
 	if r, refused := err.(*refusal); refused {
 		return r, nil

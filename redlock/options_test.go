@@ -120,8 +120,8 @@ func TestLockOptions(t *testing.T) {
 			c.refused(errOf(c.Semaphore(name, 1).Acquire(background)), says)
 			c.refused(c.ForceUnlock(background, name), says)
 		}
-		for _, n := range []int{-1, 0, 101} {
-			says := fmt.Sprint(n, " permits: must be from 1 to 100")
+		for _, n := range []int{-1, 0, MaxPermits + 1} {
+			says := fmt.Sprint(n, " permits: must be from 1 to 10000")
 			c.refused(c.err(acquiring(n), Reentrant(), Lease(-1)), says, "Reentrant", "Lease -1ns")
 			c.refused(c.err(tryAcquiring(n)), says)
 			c.refused(errOf(c.Semaphore("x", n).Inspect(background)), says)

@@ -276,22 +276,38 @@ func (n *scribe) Send(req node.Request, done func(node.Reply)) {
 	if req.Repair {
 		op = "repair"
 	}
-	n.write(strings.Fields(op)[0], "→ "+op)
+	n.write(strings.Fields(op)[0], "→ "+op+placesOf(req))
 	n.link.Send(req, func(r node.Reply) {
 		text := fmt.Sprintf("← %s: %v", op, r.Vote)
-		if r.First && r.Vote == quorum.Refused {
-			text += ", and it is the first in the queue"
+		if req.Op == node.Look && r.Vote == quorum.Granted {
+			text = fmt.Sprintf("← look: %d free, %d other waiting", len(r.Free), len(r.Places))
 		}
 		n.write("replies", text)
 		done(r)
 	})
 }
 
+// placesOf says what a look does to the places of its Locker.
+func placesOf(req node.Request) (text string) {
+	for _, p := range req.Places {
+		if p.Live > 0 {
+			text += ", keep a place"
+		} else {
+			text += ", remove a place"
+		}
+	}
+	return text
+}
+
 func (n *scribe) Listen(id string, hear func(node.Message), up func(bool)) (func(), bool) {
 	return n.link.Listen(id, func(m node.Message) {
-		n.write("messages", fmt.Sprintf("⇐ %s is %s", m.Key, map[node.MessageKind]string{
+		state := map[node.MessageKind]string{
 			node.Free: "free", node.Granted: "yours now", node.Waits: "wanted by another", node.Forced: "taken by force",
-		}[m.Kind]))
+		}[m.Kind]
+		if m.Kind == node.Waits && m.Next == "" {
+			state = "wanted by nobody"
+		}
+		n.write("messages", fmt.Sprintf("⇐ %s is %s", m.Key, state))
 		hear(m)
 	}, up)
 }

@@ -22,6 +22,8 @@ type waiter struct {
 	call
 	topics []waiting.Topic // in whose queues it may stand; nil if it can only poll
 	slot   int             // that it was told to ask for, in its turn
+
+	subscribed bool // whether it retains the subscriptions, which it does until its wait ends
 }
 
 // wait makes attempts until one wins, or until a holder hands the lock over.
@@ -34,6 +36,7 @@ func (w *waiter) wait(attempt func() error) error {
 	if err := w.l.checkTTL(w.ctx, w.lc.ttl); err != nil { // the queues would not say so
 		return err
 	}
+	defer w.unsubscribe()
 	if !w.lc.once() {
 		w.lane = patient
 	}
@@ -62,6 +65,12 @@ func (w *waiter) wait(attempt func() error) error {
 		if err := w.pause(n, r, refused); err != nil {
 			return err
 		}
+	}
+}
+
+func (w *waiter) unsubscribe() {
+	if w.subscribed {
+		w.l.subscriptions.release()
 	}
 }
 

@@ -185,11 +185,24 @@ func (m *Machine) LookAnswered(now time.Time, look *Look, i int, reply node.Repl
 	case look == a.decided && a.state == standing && reply.Vote == quorum.Granted:
 		a.act()
 	}
+	if a.calls > 0 {
+		a.awaitVote(reply)
+	}
 	if look.count(failedForGood) > m.cfg.Nodes-m.majority() {
 		a.dismissAll()
 	}
 	if a.calls == 0 {
 		a.windDown(now.Add(a.grace()))
+	}
+}
+
+// awaitVote plans a look for when a node that has lost its data may vote again. Its vote may be the
+// one that is missing, and no message tells of it.
+func (a *agent) awaitVote(reply node.Reply) {
+	if reply.Behind {
+		a.lookBy(a.m.now.Add(a.m.cfg.Heartbeat / 10))
+	} else if failed(reply) && reply.Left > 0 {
+		a.lookBy(a.m.now.Add(reply.Left))
 	}
 }
 

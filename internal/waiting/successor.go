@@ -19,8 +19,12 @@ func (m *Machine) Successor(now time.Time, topic Topic, slot int) string {
 	if a == nil || a.state != standing {
 		return ""
 	}
+	view := a.newestView()
+	if now.Sub(view.lookBegan) > a.grace() {
+		return "" // Little happens here, and the nodes know better who waits by now.
+	}
 	own := a.firstUnnamed()
-	other, seenAt := a.firstOtherUnnamed(slot)
+	other := a.firstOtherUnnamed(view, slot)
 	ownFirst := own != nil && (other.Waiter == "" || own.call.ticket <= other.Ticket+a.preference(own))
 	switch {
 	case ownFirst && own.looked && own.call.Kind == Single:
@@ -28,8 +32,6 @@ func (m *Machine) Successor(now time.Time, topic Topic, slot int) string {
 		return own.waiter
 	case ownFirst || other.Waiter == "" || node.SetSize(other.Value()) > 0:
 		return ""
-	case now.Sub(seenAt) > a.grace():
-		return "" // Little happens here, and the nodes know better who still waits.
 	}
 	a.named[other.Waiter] = now
 	return other.Waiter
@@ -56,20 +58,23 @@ func (a *agent) firstUnnamed() *place {
 	return nil
 }
 
-// firstOtherUnnamed returns the first place of another agent that can use a slot, by the newest
-// view, and when that view was asked for.
-func (a *agent) firstOtherUnnamed(slot int) (node.Place, time.Time) {
+func (a *agent) newestView() *view {
 	newest := &a.views[0]
 	for i := range a.views {
 		if a.views[i].lookBegan.After(newest.lookBegan) {
 			newest = &a.views[i]
 		}
 	}
-	for _, other := range newest.others {
+	return newest
+}
+
+// firstOtherUnnamed returns the first place of another agent that can use a slot, or the zero Place.
+func (a *agent) firstOtherUnnamed(v *view, slot int) node.Place {
+	for _, other := range v.others {
 		room := node.Room(other.Value())
 		if (room == 0 || slot < room) && !a.isNamed(other.Waiter) {
-			return other, newest.lookBegan
+			return other
 		}
 	}
-	return node.Place{}, time.Time{}
+	return node.Place{}
 }
