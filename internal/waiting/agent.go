@@ -55,8 +55,7 @@ const (
 	wholeTopic = -1
 	// underWay stands in attempted until the attempt has ended.
 	underWay = math.MaxInt
-	// depth is how many places of each line stand in the queues while nothing is free. They are
-	// topped up when half are left, which must outlast the round trips of a look.
+	// depth is how many places of each line stand in the queues while nothing is free.
 	depth = 32
 )
 
@@ -113,16 +112,25 @@ func (a *agent) leaveLine(p *place) {
 	}
 }
 
-// topUp looks at once if too few places stand in the queues.
+// topUp looks at once if too few places stand in the queues to outlast the round trips of a look.
 func (a *agent) topUp() {
-	for _, l := range []*line{&a.writers, &a.readers} {
-		for p := range a.foremost(l, depth/2) {
-			if !p.entered {
-				a.lookNow()
-				return
-			}
+	writers := depth / 2
+	if a.topic.Slots == 0 {
+		writers = 4 // A name serves only one in a round trip.
+	}
+	if !a.haveEntered(&a.writers, writers) || !a.haveEntered(&a.readers, depth/2) {
+		a.lookNow()
+	}
+}
+
+// haveEntered reports whether the first n places of a line stand in the queues.
+func (a *agent) haveEntered(l *line, n int) bool {
+	for p := range a.foremost(l, n) {
+		if !p.entered {
+			return false
 		}
 	}
+	return true
 }
 
 // beginAttempt takes a place out of its line, and forgets that the slot was free.
