@@ -61,7 +61,7 @@ func (a *agents) handle(event func(now time.Time)) {
 	for _, w := range effects.Wakeups {
 		a.deliver(w)
 	}
-	for range effects.Releases {
+	for range effects.Returns {
 		a.l.subscriptions.retain() // until the nodes have answered, so that Close waits for that
 	}
 	a.planTick(now)
@@ -69,8 +69,8 @@ func (a *agents) handle(event func(now time.Time)) {
 	a.mu.Unlock()
 
 	// A node may answer from within Send, so nothing is sent while the mutex is held.
-	for _, grant := range effects.Releases {
-		a.release(grant)
+	for _, returned := range effects.Returns {
+		a.release(a.requestFor(returned))
 	}
 	for _, topic := range effects.Looks {
 		a.lookThroughGate(topic)
@@ -192,12 +192,25 @@ func (a *agents) look(topic waiting.Topic) {
 func (a *agents) giveBack(c *claim) {
 	a.l.subscriptions.unfollow(c.req.Value)
 	a.l.subscriptions.retain()
-	a.release(node.Entry{Key: c.req.Key, Value: c.req.Value})
+	a.release(c.request(node.Release, 0))
 }
 
-// release deletes a grant on all nodes, and then releases the subscriptions once.
-func (a *agents) release(grant node.Entry) {
-	q := a.l.newPoll(node.Request{Op: node.Release, Key: grant.Key, Value: grant.Value, TTL: a.l.MaxTTL()})
+// requestFor makes the request that gives a grant back.
+func (a *agents) requestFor(returned waiting.Return) node.Request {
+	g := returned.Grant
+	req := node.Request{Op: node.Release, Key: g.Key, Value: g.Value, TTL: a.l.MaxTTL()}
+	if !returned.PassOn {
+		return req
+	}
+	for _, n := range g.Nodes {
+		a.l.sees(n.Token) // The next token must be above that of the last holder.
+	}
+	return a.l.passTo(successor{waiter: returned.Next, slots: returned.Topic.Slots}, req)
+}
+
+// release gives a grant back on all nodes. It ends one retain of the subscriptions when all have answered.
+func (a *agents) release(req node.Request) {
+	q := a.l.newPoll(req)
 	q.heard = func(int, node.Reply) {
 		if q.missing == 0 {
 			a.l.subscriptions.release()
@@ -227,7 +240,9 @@ func (a *agents) noteHandOver(topic waiting.Topic) {
 // successorForPermit returns the waiter that is to get a slot, or "" for the first on each node. It
 // also reports whether any call of this Locker waits for a permit.
 func (a *agents) successorForPermit(topic waiting.Topic, slot int) (waiter string, callsWait bool) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.machine.Successor(a.l.clock.now(), topic, slot), a.machine.Waits(topic)
+	a.handle(func(now time.Time) {
+		waiter = a.machine.Successor(now, topic, slot)
+		callsWait = a.machine.Waits(topic)
+	})
+	return waiter, callsWait
 }

@@ -75,11 +75,7 @@ func (c *claim) request(op node.Op, token uint64) node.Request {
 func (c *claim) end(next *successor) {
 	req := c.request(node.Release, 0)
 	if next != nil {
-		req.Op = node.Pass
-		req.Next = next.waiter
-		req.Slots = next.slots
-		req.Suffix = newSuffix()
-		req.Token = c.l.propose()
+		req = c.l.passTo(*next, req)
 	}
 	c.mu.Lock()
 	if c.release != nil {

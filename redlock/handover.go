@@ -16,25 +16,35 @@ type successor struct {
 	slots  int    // of the semaphore, if the key is a permit
 }
 
-// successorOfName returns nil unless the nodes have told the holder who waits.
+// passTo turns a release into a hand-over.
+func (l *Locker) passTo(next successor, release node.Request) node.Request {
+	release.Op = node.Pass
+	release.Next = next.waiter
+	release.Slots = next.slots
+	release.Suffix = newSuffix()
+	release.Token = l.propose()
+	return release
+}
+
+// successorOfName returns nil if nothing suggests that anybody waits: a plain release costs the nodes
+// less, and still wakes a waiter.
 func (h *holding) successorOfName(c *claim) *successor {
 	if c.notices == nil {
 		return nil
 	}
 	waiter := c.notices.nextWaiter()
-	if waiter == "" {
+	if waiter == "" && !h.queued {
 		return nil
 	}
 	h.l.agents.noteHandOver(waiting.Topic{Key: c.req.Key})
 	return &successor{waiter: waiter}
 }
 
-// successorOfPermit returns nil if nothing suggests that anybody waits: a plain release costs the
-// nodes less, and still wakes a waiter.
+// successorOfPermit is successorOfName for a permit.
 func (h *holding) successorOfPermit(c *claim) *successor {
 	family, slot, _ := node.ParseSlot(c.req.Key)
 	waiter, callsWait := h.l.agents.successorForPermit(waiting.Topic{Key: family, Slots: h.permits}, slot)
-	if !callsWait && !h.waited {
+	if !callsWait && !h.queued {
 		return nil
 	}
 	return &successor{waiter: waiter, slots: h.permits}
@@ -59,6 +69,7 @@ func (l *Locker) claimOfGrant(g *waiting.Grant, ttl time.Duration) *claim {
 // refusal unless the call is over.
 func (w *waiter) adopt(woken wakeup) (*refusal, error) {
 	w.wants[0].key = woken.Grant.Key
+	w.queued = true
 	w.attempted = true // Only a first round may run beyond the Wait.
 	var err error
 	if w.canKeep(woken.Grant) {

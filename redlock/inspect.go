@@ -185,13 +185,18 @@ func (s *Semaphore) slots() ([]string, error) {
 	return names, nil
 }
 
-// each calls f for all names at once, so that the requests to a node go out in few
-// batches. It returns the first error, since all errors are about the same nodes.
+// each calls f for a hundred names at a time, so that the requests to a node go out in few
+// batches, and do not crowd out those of locks. It returns the first error, since all errors are about the same nodes.
 func each(names []string, f func(i int, name string) error) error {
 	errs := make([]error, len(names))
+	running := make(chan struct{}, node.MaxSlots)
 	var all sync.WaitGroup
 	for i, name := range names {
-		all.Go(func() { errs[i] = f(i, name) })
+		running <- struct{}{}
+		all.Go(func() {
+			errs[i] = f(i, name)
+			<-running
+		})
 	}
 	all.Wait()
 	for _, err := range errs {

@@ -34,8 +34,9 @@ type agent struct {
 	readerAttempts int
 	losses         int // rounds that were lost since a call last departed from an attempt
 
-	named      map[string]time.Time // waiters that a release has named as its successor, and when
-	openGrants []*grant
+	named       map[string]time.Time // waiters that a release has named as its successor, and when
+	lastRelease time.Time            // of a permit, by this Locker
+	openGrants  []*grant
 
 	looks
 }
@@ -163,7 +164,7 @@ const races = 4
 func (a *agent) lost(p *place) {
 	a.endAttempt(p)
 	a.enterLine(p)
-	p.handedOut = false
+	p.canLeaveLater = false
 	a.losses++
 	a.lookBy(a.m.now.Add(a.backOff(a.losses - races)))
 }
@@ -195,6 +196,8 @@ func (a *agent) remove(p *place, attempted bool) {
 		a.windDown(a.m.now)
 	case a.calls == 0:
 		a.windDown(a.m.now.Add(a.grace()))
+	case urgent && attempted && a.busy() && !a.anyFree:
+		a.lookBy(a.m.now.Add(2 * a.roundTrip)) // More permits are about to come, and one look does for all.
 	case urgent || p.call.Kind == Reader && a.readerAttempts == 0:
 		a.lookNow()
 	default:
@@ -210,7 +213,7 @@ func (a *agent) holdsOthersUp(p *place) bool {
 	switch {
 	case c.Kind == Set:
 		return true
-	case !p.entered || p.handedOut:
+	case !p.entered || p.canLeaveLater:
 		return false
 	case lapsed && a.calls > 0:
 		return a.anyFree || a.countViews(func(v *view) bool { return v.shared }) > 0
@@ -228,12 +231,12 @@ func (a *agent) leaveQueues(p *place) {
 
 // windDown is for an agent without calls. It leaves the queues by that time, and then ends.
 func (a *agent) windDown(by time.Time) {
-	for _, g := range slices.Clone(a.openGrants) {
-		a.giveBack(g)
+	for a.m.closed && len(a.openGrants) > 0 {
+		a.giveBack(a.openGrants[0])
 	}
 	if len(a.leaving) > 0 {
 		a.lookBy(by)
-	} else if a.lookState == resting && a.unanswered == 0 {
+	} else if a.lookState == resting && a.unanswered == 0 && len(a.openGrants) == 0 {
 		a.end()
 	}
 }

@@ -67,7 +67,7 @@ func (a *agent) granted(i int, p *place, msg node.Message) bool {
 		clock: msg.At,
 		rival: msg.Rival,
 	}
-	if g.count(func(n NodeGrant) bool { return n.Told }) >= a.m.majority() || a.calls == 0 {
+	if g.told() >= a.m.majority() || a.m.closed {
 		a.giveOut(g)
 	}
 	return true
@@ -137,6 +137,9 @@ func (a *agent) openGrant(p *place, entry node.Entry) *grant {
 	return g
 }
 
+// told is how many nodes have sent their message.
+func (g *grant) told() int { return g.count(func(n NodeGrant) bool { return n.Told }) }
+
 func (g *grant) count(is func(NodeGrant) bool) (n int) {
 	for _, each := range g.Nodes {
 		if is(each) {
@@ -165,7 +168,12 @@ func (a *agent) giveOut(g *grant) {
 		g.Since = since[len(since)-a.m.majority()]
 		g.Fits = a.fits(g, p)
 	}
-	p.handedOut = p == g.place && !a.mayHaveReentered(g)
+	if p == g.place {
+		p.canLeaveLater = !a.mayHaveReentered(g) // The hand-over has taken it out of the queues.
+	} else {
+		// Its place may draw the next hand-over too, which is within the bound or is passed on.
+		p.canLeaveLater = a.topic.Slots == 0 && a.calls > 1
+	}
 	a.settle(g)
 
 	slot := wholeTopic
@@ -202,7 +210,7 @@ const overtakingBound = 50 * time.Millisecond
 // overtakesRival reports whether a waiter of another Locker has a better right to a grant.
 func (a *agent) overtakesRival(g *grant, p *place) bool {
 	bound := overtakingBound + 8*a.roundTrip
-	if p.call.Fair && !g.place.inLine() {
+	if p.call.Fair && !g.place.inLine() && !a.busy() {
 		bound = 0
 	}
 	a.m.clocks.updateTicket(p.call, a.m.now)
@@ -241,12 +249,19 @@ func (a *agent) mayHaveReentered(g *grant) bool {
 	return a.lookState == sent
 }
 
-// giveBack releases a grant. The nodes then tell their first waiter that the key is free.
+// giveBack has a grant released, or handed to the next waiter.
 func (a *agent) giveBack(g *grant) {
 	a.settle(g)
-	a.m.effects.Releases = append(a.m.effects.Releases, node.Entry{Key: g.Key, Value: g.Value})
+	returned := Return{Topic: a.topic, Grant: &g.Grant, PassOn: g.told() >= a.m.majority()}
+	if returned.PassOn && a.busy() {
+		slot, _ := a.topic.slotOf(g.Key)
+		returned.Next = a.nameOneOf(a.firstOfEachLocker(a.newestView(), slot))
+	}
+	a.m.effects.Returns = append(a.m.effects.Returns, returned)
 	if a.calls > 0 {
 		a.lookNow() // The hand-over has taken a place out of the queues.
+	} else {
+		a.windDown(a.m.now.Add(a.grace()))
 	}
 }
 

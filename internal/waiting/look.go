@@ -255,8 +255,10 @@ func (a *agent) act() {
 		return
 	}
 	a.topUp()
-	if first := a.writers.first(); first != nil && first.call.Fair && a.m.clocks.wouldCorrect(first.call, a.m.now) {
-		a.lookNow()
+	for _, first := range []*place{a.writers.first(), a.readers.first()} {
+		if first != nil && a.m.clocks.needsCorrection(first.call, a.m.now) {
+			a.lookNow()
+		}
 	}
 	if expiry, known := a.nextExpiry(); known {
 		a.lookBy(expiry)

@@ -1,6 +1,7 @@
 package waiting
 
 import (
+	"math/rand/v2"
 	"time"
 
 	"github.com/quorumlock/redlock/node"
@@ -45,8 +46,18 @@ type Effects struct {
 	Looks []Topic
 	// Wakeups go to their calls. A call gets at most one Blocked, and one other until it reports.
 	Wakeups []Wakeup
-	// Releases are grants that nobody takes. They must be released on all nodes.
-	Releases []node.Entry
+	// Returns are grants that no call takes.
+	Returns []Return
+}
+
+// Return is a grant that must be released on all nodes.
+type Return struct {
+	Topic Topic
+	Grant *Grant
+	// PassOn says that a majority has the value, so it can be handed to the waiter Next, or
+	// without one to the first in the queue.
+	PassOn bool
+	Next   string
 }
 
 // Machine is the state of all waiting calls of one Locker. It is not safe for concurrent use.
@@ -59,6 +70,7 @@ type Machine struct {
 	places  map[string]*place // by the stem of their value, also for a while after their call has departed
 	clocks  clocks
 	timers  timers
+	random  *rand.Rand // seeded with the time of New, so that a simulation replays
 	effects Effects
 }
 
@@ -69,6 +81,7 @@ func New(cfg Config, now time.Time) *Machine {
 		agents: make(map[Topic]*agent),
 		places: make(map[string]*place),
 		clocks: newClocks(cfg, now),
+		random: rand.New(rand.NewPCG(uint64(now.UnixNano()), 0)),
 	}
 }
 

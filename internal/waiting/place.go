@@ -24,11 +24,11 @@ type place struct {
 	tokenFloor uint64
 	hasFloor   bool
 
-	slot      int               // of its present attempt, or wholeTopic
-	prospect  prospect          // of a set
-	handedOut bool              // whether nodes have taken it out of their queues, in a hand-over
-	grants    map[string]*grant // by value: the hand-overs that were meant for it
-	left      time.Time         // when its call departed
+	slot          int               // of its present attempt, or wholeTopic
+	prospect      prospect          // of a set
+	canLeaveLater bool              // whether its departure with a grant needs no look at once
+	grants        map[string]*grant // by value: the hand-overs that were meant for it
+	left          time.Time         // when its call departed
 }
 
 func (p *place) setValue(value string) {

@@ -9,53 +9,75 @@ import (
 // Successor returns the waiter that is to get a permit which this Locker releases, or "" to let
 // each node take its first.
 //
-// Nodes hear of the releases of different Lockers in different orders. If many are under way, they
-// would give each slot to different Lockers, and none would have a majority. So an agent names the
-// waiter. It prefers its own calls, unless another came some round trips earlier: other agents name
-// from the same queue at the same time, and only the own calls are not named twice.
+// While permits are released one at a time, the nodes take the same waiter, in exact order. But they
+// hear of the releases of different Lockers in different orders. If many are under way, each node
+// would give a slot to another Locker, and none would have a majority. So a busy agent names the
+// waiter. It does no harm if two agents name the same: its Locker serves its next call.
 func (m *Machine) Successor(now time.Time, topic Topic, slot int) string {
 	m.now = now
 	a := m.agents[topic]
-	if a == nil || a.state != standing {
+	if a == nil || a.state != standing || a.calls == 0 {
 		return ""
 	}
+	busy := a.busy()
+	a.lastRelease = now
+	if !busy {
+		return ""
+	}
+
+	// The next look must not leave before this release, which would have to wait for it.
 	view := a.newestView()
-	if now.Sub(view.lookBegan) > a.grace() {
-		return "" // Little happens here, and the nodes know better who waits by now.
-	}
-	own := a.firstUnnamed()
-	other := a.firstOtherUnnamed(view, slot)
-	ownFirst := own != nil && (other.Waiter == "" || own.call.ticket <= other.Ticket+a.preference(own))
-	switch {
-	case ownFirst && own.looked && own.call.Kind == Single:
-		a.named[own.waiter] = now
-		return own.waiter
-	case ownFirst || other.Waiter == "" || node.SetSize(other.Value()) > 0:
+	viewAge := now.Sub(view.lookBegan)
+	a.lookBy(now.Add(max(2*a.grace()-viewAge, time.Millisecond)))
+	if viewAge > 3*a.grace() {
 		return ""
 	}
-	a.named[other.Waiter] = now
-	return other.Waiter
+
+	candidates := a.firstOfEachLocker(view, slot)
+	for own := range a.foremost(&a.writers, 1) {
+		if !own.looked {
+			return ""
+		}
+		// The first places of the view have been served since, or will be in a moment.
+		entry := own.entry()
+		entry.Ticket -= uint64((viewAge + a.roundTrip).Microseconds())
+		candidates = append(candidates, entry)
+	}
+	return a.nameOneOf(candidates)
 }
 
-// preference is by how many µs an own call may have come later, and still be named first.
-func (a *agent) preference(p *place) uint64 {
-	if p.call.Fair {
-		return 0
+// busy reports whether the Locker has released a permit so recently that hand-overs may overlap.
+func (a *agent) busy() bool { return a.m.now.Sub(a.lastRelease) < 2*a.grace() }
+
+// nameOneOf returns one of the earliest places, and notes that a permit is on its way to it. It
+// returns "" if there is none, or if the earliest is that of a set, which is handed nothing.
+//
+// To take the very first would be wrong. All agents act on views that are some round trips old, so
+// all would give every permit to the same Locker until it has far too many. A random delay of each
+// ticket spreads them, and still gives the more to a Locker the further it has fallen behind.
+func (a *agent) nameOneOf(candidates []node.Place) string {
+	spread := uint64(min(8*a.roundTrip, overtakingBound).Microseconds()) + 1
+	var earliest, chosen node.Place
+	for _, p := range candidates {
+		if earliest.Waiter == "" || p.Before(earliest) {
+			earliest = p
+		}
+		p.Ticket += a.m.random.Uint64N(spread)
+		if node.SetSize(p.Value()) == 0 && (chosen.Waiter == "" || p.Before(chosen)) {
+			chosen = p
+		}
 	}
-	return uint64(max(3*a.roundTrip, 2*time.Millisecond).Microseconds())
+	if chosen.Waiter == "" || node.SetSize(earliest.Value()) > 0 {
+		return ""
+	}
+	a.named[chosen.Waiter] = a.m.now
+	return chosen.Waiter
 }
 
 // isNamed reports whether a hand-over to this waiter may be under way.
 func (a *agent) isNamed(waiter string) bool {
 	at, named := a.named[waiter]
 	return named && a.m.now.Sub(at) < a.grace()
-}
-
-func (a *agent) firstUnnamed() *place {
-	for p := range a.foremost(&a.writers, 1) {
-		return p
-	}
-	return nil
 }
 
 func (a *agent) newestView() *view {
@@ -68,13 +90,18 @@ func (a *agent) newestView() *view {
 	return newest
 }
 
-// firstOtherUnnamed returns the first place of another agent that can use a slot, or the zero Place.
-func (a *agent) firstOtherUnnamed(v *view, slot int) node.Place {
+// firstOfEachLocker returns the first place of each other Locker that can use a slot, and has not
+// been named.
+func (a *agent) firstOfEachLocker(v *view, slot int) (firsts []node.Place) {
+	seen := make(map[string]bool)
 	for _, other := range v.others {
-		room := node.Room(other.Value())
-		if (room == 0 || slot < room) && !a.isNamed(other.Waiter) {
-			return other
+		value := other.Value()
+		locker := value[:min(len(value), node.LockerID)]
+		room := node.Room(value)
+		if !seen[locker] && (room == 0 || slot < room) && !a.isNamed(other.Waiter) {
+			seen[locker] = true
+			firsts = append(firsts, other)
 		}
 	}
-	return node.Place{}
+	return firsts
 }

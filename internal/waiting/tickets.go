@@ -63,6 +63,16 @@ func (c *clocks) wouldCorrect(call *Call, now time.Time) bool {
 	return better > 0 && better+uint64(c.tolerance(now.Sub(call.Came)).Microseconds()) < call.ticket
 }
 
+// needsCorrection reports whether a better ticket is worth a look of its own. Without Fair it is only
+// if the error is a good part of the overtaking bound.
+func (c *clocks) needsCorrection(call *Call, now time.Time) bool {
+	if !c.wouldCorrect(call, now) {
+		return false
+	}
+	lateBy := time.Duration(call.ticket-c.ticketFor(call.Came)) * time.Microsecond
+	return call.Fair || lateBy > overtakingBound/2
+}
+
 func (c *clocks) updateTicket(call *Call, now time.Time) {
 	if call.ticket == 0 || c.wouldCorrect(call, now) {
 		call.ticket = c.ticketFor(call.Came)
