@@ -44,7 +44,7 @@ type Message struct {
 	Kind       MessageKind
 	Key, Value string
 	Token      uint64
-	Next       string // the first in the queue behind Value; empty if there is none
+	Next       string // the first in the queue behind Value; empty if there is none, and for a permit
 	// Rival is the ticket of the first waiter of another Locker, after a Pass with a Suffix. It is
 	// 0 if there is none.
 	Rival uint64

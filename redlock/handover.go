@@ -121,10 +121,7 @@ func (w *waiter) keep(g *waiting.Grant, c *claim) error {
 // replace puts a new value in the place of a grant, as Resume does. That gives a token and the full
 // TTL, and leaves no gap for those who came later.
 func (w *waiter) replace(c *claim) error {
-	if _, err := w.resume(c.req.Value); err != nil {
-		w.l.agents.giveBack(c)
-		return err
-	}
-	w.l.subscriptions.unfollow(c.req.Value)
-	return nil
+	_, err := w.resume(c.req.Value)
+	w.l.agents.giveBack(c) // Even after a win, a slow node may have set the old value only now.
+	return err
 }

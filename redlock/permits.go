@@ -36,10 +36,14 @@ func (w *waiter) roundForSlot(i, slot int) error {
 // unless push is set.
 func (w *waiter) search(push bool) error {
 	s, vacancies := w.sem, &w.l.vacancies
-	var err error
+	endSearch := vacancies.beginSearch(s)
+	defer endSearch()
 
-	// Nodes list only so many free slots at once, so a crowd needs more tries at a large semaphore.
-	tries := 4 + s.permits/node.MaxFree
+	var err error
+	tries := 4
+	if push {
+		tries += s.permits / node.MaxFree // Nodes list only so many at once, and a crowd has no queue to go to.
+	}
 	if slot, ok := vacancies.guess(s, push); ok {
 		err = w.roundForVacancy(slot, false)
 		if !heldByAnother(err) {

@@ -20,9 +20,10 @@ type vacancies struct {
 
 // family is what is known of the slots of one semaphore.
 type family struct {
-	free  []int        // slots that may still be free; the last is the best bet
-	asked map[int]bool // slots that a round of this Locker is asking for
-	quiet time.Time    // when nobody waited
+	free      []int        // slots that may still be free; the last is the best bet
+	asked     map[int]bool // slots that a round of this Locker is asking for
+	searchers int          // calls that are looking for a slot by themselves
+	quiet     time.Time    // when nobody waited
 }
 
 // of returns what is known about a family. v.mu is held.
@@ -36,6 +37,28 @@ func (v *vacancies) of(name string) *family {
 		v.families[name] = f
 	}
 	return f
+}
+
+// maxSearchers is how many calls that may wait look for a slot by themselves at one time.
+const maxSearchers = 8
+
+func (v *vacancies) searchers(s *Semaphore) int {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.of(s.family).searchers
+}
+
+// beginSearch counts a searcher until end is called.
+func (v *vacancies) beginSearch(s *Semaphore) (end func()) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	f := v.of(s.family)
+	f.searchers++
+	return func() {
+		v.mu.Lock()
+		defer v.mu.Unlock()
+		f.searchers--
+	}
 }
 
 // released notes that a slot was released.

@@ -79,6 +79,9 @@ func (w *waiter) queuesFirst() bool {
 	if len(w.topics) != 1 || len(w.wants) != 1 || w.lc.once() {
 		return false
 	}
+	if w.sem != nil && w.l.vacancies.searchers(w.sem) >= maxSearchers {
+		return true // One look of the agent does for the whole crowd.
+	}
 	return w.lc.fair || !w.lc.shared && w.l.agents.contended(w.topics[0])
 }
 

@@ -44,13 +44,20 @@ func (s *Server) handOver(rules *node.Rules, req *node.Request, mine bool) bool 
 	if no != nil {
 		return false
 	}
-	q.remove(next.waiter)
 	var more []string
 	if toAgent {
-		more = append(more, text(int64(q.rivalOf(value, slot))))
+		served, rival := q.around(next, slot)
+		q.remove(cmp.Or(served, next.waiter))
+		more = append(more, text(int64(rival)))
+	} else {
+		q.remove(next.waiter)
+	}
+	successor := ""
+	if !permit {
+		successor = q.successor(slot)
 	}
 	token := s.handOverToken(rules, req, floor, permit && mine)
-	if !s.tell(node.Granted, req.Key, value, token, q.successor(slot), more...) {
+	if !s.tell(node.Granted, req.Key, value, token, successor, more...) {
 		return false
 	}
 	s.set(req.Key, value, ttl)
@@ -75,12 +82,23 @@ func (s *Server) handOverToken(rules *node.Rules, req *node.Request, floor uint6
 	return s.token(rules, req, floor)
 }
 
-// rivalOf returns the ticket of the first waiter of any other Locker, or 0.
-func (q *queue) rivalOf(value string, slot int) uint64 {
+// around is the function of that name in pass.lua.
+func (q *queue) around(named place, slot int) (served string, rival uint64) {
+	behindRival := 0
 	for _, p := range q.places {
-		if lockerOf(p.value()) != lockerOf(value) && p.canUse(slot) {
-			return p.ticket
+		if lockerOf(p.value()) != lockerOf(named.value()) {
+			if rival == 0 && p.canUse(slot) {
+				rival = p.ticket
+			}
+		} else if served == "" && p.canBeHanded() && p.agent() == named.agent() {
+			served = p.waiter
+		}
+		if rival > 0 {
+			behindRival++
+			if served != "" || behindRival > 32 {
+				break
+			}
 		}
 	}
-	return 0
+	return served, rival
 }

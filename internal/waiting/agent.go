@@ -115,10 +115,7 @@ func (a *agent) leaveLine(p *place) {
 
 // topUp looks at once if too few places stand in the queues to outlast the round trips of a look.
 func (a *agent) topUp() {
-	writers := depth / 2
-	if a.topic.Slots == 0 {
-		writers = 4 // A name serves only one in a round trip.
-	}
+	const writers = 4 // A name serves one in a round trip, and a busy semaphore has looks anyway.
 	if !a.haveEntered(&a.writers, writers) || !a.haveEntered(&a.readers, depth/2) {
 		a.lookNow()
 	}
@@ -189,15 +186,15 @@ func (a *agent) remove(p *place, attempted bool) {
 	p.left = a.m.now
 	a.departed = append(a.departed, p)
 
-	urgent := a.holdsOthersUp(p)
+	urgent := a.holdsOthersUp(p, attempted)
 	a.leaveQueues(p)
 	switch {
 	case a.calls == 0 && (urgent || a.m.closed):
 		a.windDown(a.m.now)
 	case a.calls == 0:
 		a.windDown(a.m.now.Add(a.grace()))
-	case urgent && attempted && a.busy() && !a.anyFree:
-		a.lookBy(a.m.now.Add(2 * a.roundTrip)) // More permits are about to come, and one look does for all.
+	case urgent && attempted:
+		a.lookSoon()
 	case urgent || p.call.Kind == Reader && a.readerAttempts == 0:
 		a.lookNow()
 	default:
@@ -207,7 +204,7 @@ func (a *agent) remove(p *place, attempted bool) {
 
 // holdsOthersUp reports whether the departure of a call takes a look at once. Needless looks cost
 // throughput: a connection carries one batch at a time, so the next hand-over would wait for them.
-func (a *agent) holdsOthersUp(p *place) bool {
+func (a *agent) holdsOthersUp(p *place, attempted bool) bool {
 	c := p.call
 	lapsed := !c.Deadline.IsZero() && !a.m.now.Before(c.Deadline)
 	switch {
@@ -215,7 +212,7 @@ func (a *agent) holdsOthersUp(p *place) bool {
 		return true
 	case !p.entered || p.canLeaveLater:
 		return false
-	case lapsed && a.calls > 0:
+	case lapsed && a.calls > 0 && !attempted:
 		return a.anyFree || a.countViews(func(v *view) bool { return v.shared }) > 0
 	}
 	return true

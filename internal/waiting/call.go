@@ -38,6 +38,7 @@ type Call struct {
 	Owner any
 
 	state    callState
+	arrival  int    // orders calls that came at the same time
 	ticket   uint64 // 0 until the clocks of the nodes are known
 	places   []*place
 	informed bool // whether it has had its Blocked

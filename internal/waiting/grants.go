@@ -54,6 +54,9 @@ type grant struct {
 func (a *agent) granted(i int, p *place, msg node.Message) bool {
 	g := a.openGrant(p, node.Entry{Key: msg.Key, Value: msg.Value})
 	if g == nil {
+		if p.inLine() {
+			a.lookSoon() // This node has taken the place out of its queue.
+		}
 		return false
 	}
 	if g.Nodes[i].Told {
@@ -168,12 +171,10 @@ func (a *agent) giveOut(g *grant) {
 		g.Since = since[len(since)-a.m.majority()]
 		g.Fits = a.fits(g, p)
 	}
-	if p == g.place {
-		p.canLeaveLater = !a.mayHaveReentered(g) // The hand-over has taken it out of the queues.
-	} else {
-		// Its place may draw the next hand-over too, which is within the bound or is passed on.
-		p.canLeaveLater = a.topic.Slots == 0 && a.calls > 1
-	}
+
+	// A hand-over takes the agent's first place out of the queues. If a look has put it back, it draws
+	// the next hand-over of a name too, which serves the next call or is passed on.
+	p.canLeaveLater = !a.mayHaveReentered(g) || a.topic.Slots == 0 && a.calls > 1
 	a.settle(g)
 
 	slot := wholeTopic
@@ -181,6 +182,9 @@ func (a *agent) giveOut(g *grant) {
 		slot, _ = a.topic.slotOf(g.Key)
 	}
 	a.m.attempt(Wakeup{Call: p.call, Reason: Handed, Grant: &g.Grant}, slot)
+	if g.place.inLine() && !p.entered {
+		a.lookSoon() // The hand-over has taken another place out of the queues.
+	}
 }
 
 // recipient returns the place that is to have a grant, or nil. That is the first in line, even if
@@ -259,7 +263,7 @@ func (a *agent) giveBack(g *grant) {
 	}
 	a.m.effects.Returns = append(a.m.effects.Returns, returned)
 	if a.calls > 0 {
-		a.lookNow() // The hand-over has taken a place out of the queues.
+		a.lookSoon() // The hand-over has taken a place out of the queues.
 	} else {
 		a.windDown(a.m.now.Add(a.grace()))
 	}

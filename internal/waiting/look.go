@@ -3,6 +3,7 @@ package waiting
 import (
 	"iter"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/quorumlock/redlock/node"
@@ -21,6 +22,7 @@ type looks struct {
 	wakeOthers bool     // whether something is free that other Lockers may not know of
 	extraDepth int      // how many more places to keep in the queues, because that many slots are free
 
+	enrolled   bool          // whether the last look kept any place, without which nodes hand the agent nothing
 	begun      int           // looks so far
 	unanswered int           // replies that are still to come, to any look
 	failures   int           // looks in a row that found no quorum
@@ -50,6 +52,15 @@ type Look struct {
 }
 
 func (a *agent) lookNow() { a.lookBy(a.m.now) }
+
+// lookSoon is lookNow, except that a busy agent makes one look for the hand-overs of several round trips.
+func (a *agent) lookSoon() {
+	if a.busy() && !a.anyFree {
+		a.lookBy(a.m.now.Add(a.grace()))
+	} else {
+		a.lookNow()
+	}
+}
 
 // lookBy plans a look for that time at the latest.
 func (a *agent) lookBy(at time.Time) {
@@ -101,18 +112,36 @@ func (m *Machine) StartLook(now time.Time, topic Topic) *Look {
 		look.Request.Places = append(look.Request.Places, node.Place{Waiter: waiter})
 	}
 	a.leaving = nil
+	a.enrolled = false
 
 	if a.state == cutOff {
 		return look
 	}
-	for _, l := range []*line{&a.writers, &a.readers} {
-		for p := range a.foremost(l, depth+a.extraDepth) {
-			if !leaving[p.waiter] {
-				look.keep(p)
-			}
+	foremost := slices.Collect(a.foremost(&a.writers, depth+a.extraDepth))
+	foremost = slices.AppendSeq(foremost, a.foremost(&a.readers, depth+a.extraDepth))
+	slices.SortFunc(foremost, (*place).compare)
+	a.updateTickets(foremost)
+	for _, p := range foremost {
+		if !leaving[p.waiter] {
+			look.keep(p)
 		}
 	}
 	return look
+}
+
+// updateTickets makes the tickets of these places rise, so that nodes order them as the agent does.
+// Otherwise a waiter of another Locker could stand between two that are swapped: the first in line
+// would wait for it, and it for the second.
+func (a *agent) updateTickets(places []*place) {
+	var previous uint64
+	for _, p := range places {
+		c := p.call
+		a.m.clocks.updateTicket(c, a.m.now)
+		if c.ticket > 0 {
+			c.ticket = max(c.ticket, previous+1)
+			previous = c.ticket
+		}
+	}
 }
 
 func (a *agent) forgetOutdated() {
@@ -148,7 +177,6 @@ func (a *agent) timeLeft(p *place) time.Duration {
 // keep adds a place to the request, if it can have a ticket yet.
 func (look *Look) keep(p *place) {
 	a := look.agent
-	a.m.clocks.updateTicket(p.call, a.m.now)
 	if p.call.ticket == 0 {
 		return
 	}
@@ -156,6 +184,7 @@ func (look *Look) keep(p *place) {
 	entry.Live = a.timeLeft(p)
 	look.Request.Places = append(look.Request.Places, entry)
 	p.entered = true
+	a.enrolled = true
 
 	// The validity of a hand-over counts from the last look, so that must be recent.
 	look.interval = min(look.interval, p.call.TTL/10)

@@ -63,15 +63,16 @@ type Return struct {
 // Machine is the state of all waiting calls of one Locker. It is not safe for concurrent use.
 // After each event, take its Effects and set a timer for its NextTick.
 type Machine struct {
-	cfg     Config
-	now     time.Time // of the event that is being handled
-	closed  bool
-	agents  map[Topic]*agent
-	places  map[string]*place // by the stem of their value, also for a while after their call has departed
-	clocks  clocks
-	timers  timers
-	random  *rand.Rand // seeded with the time of New, so that a simulation replays
-	effects Effects
+	cfg      Config
+	now      time.Time // of the event that is being handled
+	closed   bool
+	arrivals int
+	agents   map[Topic]*agent
+	places   map[string]*place // by the stem of their value, also for a while after their call has departed
+	clocks   clocks
+	timers   timers
+	random   *rand.Rand // seeded with the time of New, so that a simulation replays
+	effects  Effects
 }
 
 // New makes a Machine without calls.
@@ -104,6 +105,8 @@ func (m *Machine) Tick(now time.Time) {
 // Arrive lets a call wait, until Depart.
 func (m *Machine) Arrive(now time.Time, c *Call) {
 	m.now = now
+	m.arrivals++
+	c.arrival = m.arrivals
 	c.reservation = m.cfg.Heartbeat / 2
 	c.timer.fire = func() { m.reservationOrPauseOver(c) }
 	for i, topic := range c.Topics {

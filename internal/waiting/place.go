@@ -1,6 +1,7 @@
 package waiting
 
 import (
+	"cmp"
 	"container/list"
 	"time"
 
@@ -42,7 +43,11 @@ func (p *place) inLine() bool { return p.element != nil }
 // entry is the place as nodes order it.
 func (p *place) entry() node.Place { return node.Place{Waiter: p.waiter, Ticket: p.call.ticket} }
 
-func (p *place) before(other *place) bool { return p.call.Came.Before(other.call.Came) }
+func (p *place) before(other *place) bool { return p.compare(other) < 0 }
+
+func (p *place) compare(other *place) int {
+	return cmp.Or(p.call.Came.Compare(other.call.Came), cmp.Compare(p.call.arrival, other.call.arrival))
+}
 
 // line is places in the order in which their calls came.
 type line struct{ list list.List }

@@ -35,7 +35,7 @@ func (m *Machine) Successor(now time.Time, topic Topic, slot int) string {
 
 	candidates := a.firstOfEachLocker(view, slot)
 	for own := range a.foremost(&a.writers, 1) {
-		if !own.looked {
+		if !own.looked || !a.enrolled {
 			return ""
 		}
 		// The first places of the view have been served since, or will be in a moment.

@@ -23,6 +23,9 @@ type view struct {
 	offerClock uint64     // the node's time in the last offer; 0 if there was none since the look
 	offerHeard time.Time  // when that offer arrived
 	offerPlace node.Place // the place that it was made to
+	// writersUnknown says that an offer has shown the first other writer to be gone. A look lists no
+	// more than that one, so another may wait anywhere behind offerPlace.
+	writersUnknown bool
 }
 
 // updateView takes the reply of node i to a look.
@@ -109,14 +112,20 @@ func (a *agent) offered(i int, p *place, msg node.Message) {
 	}
 	v.offerClock = msg.At
 	v.offerHeard = a.m.now
-	v.offerPlace = p.entry()
-	v.offer(slot, v.offerPlace)
+	v.offer(slot, p.entry())
+	wasAttempting := p.call.state == attempting
 	a.serve()
 
 	switch {
+	case a.topic.Slots > 0 && a.anyFree && wasAttempting:
+		// A look does not list this place, so it would bring the same offer again.
+		a.wakeOthers = true
+		a.lookBy(a.m.now.Add(a.grace()))
 	case a.topic.Slots > 0 && a.anyFree:
 		// Each release tells only the first waiter, which is not to take them all.
 		a.wakeOthers = true
+		a.lookNow()
+	case v.writersUnknown && !p.inLine() && a.readers.first() != nil:
 		a.lookNow()
 	case p.inLine() && p.prospect != canTake:
 		a.lookBy(a.m.now.Add(a.grace())) // The offers of the other nodes may be lost.
@@ -128,7 +137,11 @@ func (v *view) offer(slot int, to node.Place) {
 	if at, found := slices.BinarySearch(v.free, slot); !found {
 		v.free = slices.Insert(v.free, at, slot)
 	}
-	v.others = slices.DeleteFunc(v.others, func(other node.Place) bool { return other.Before(to) })
+	v.offerPlace = to
+	for len(v.others) > 0 && v.others[0].Before(to) {
+		v.writersUnknown = v.writersUnknown || !node.Reader(v.others[0].Value())
+		v.others = v.others[1:]
+	}
 }
 
 // take notes that an own call is about to take a slot, or to share the name.
@@ -146,6 +159,9 @@ func (v *view) open() bool { return v.shared || len(v.free) > 0 }
 
 // slotsAhead is how many slots the others before a place need. A reader does not wait for readers.
 func (v *view) slotsAhead(p *place) (slots int) {
+	if p.call.Kind == Reader && v.writersUnknown && v.offerPlace.Before(p.entry()) {
+		return 1
+	}
 	for _, other := range v.others {
 		if !other.Before(p.entry()) {
 			break

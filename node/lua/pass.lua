@@ -44,14 +44,28 @@ local function new_token(floor)
   return raise(KEYS[4], ARGV[5], ARGV[6], floor, highest)
 end
 
--- rival_of returns the ticket of the first waiter of any other Locker, or 0.
-local function rival_of(value)
+-- around finds two things for the agent of a place. The first is the place that the agent will serve:
+-- its first that can be handed a key, or nil. The second is the ticket of the first waiter of any other
+-- Locker, or 0. The search for its place ends 32 places behind that rival, to bound the cost.
+local function around(named)
+  local locker, slots = locker_of(value_of(named)), slots_of(named)
+  local served, rival, behind_rival = nil, 0, 0
   for place, ticket in places(queue) do
-    if locker_of(value_of(place)) ~= locker_of(value) and can_use(place, slot) then
-      return ticket
+    if locker_of(value_of(place)) ~= locker then
+      if rival == 0 and can_use(place, slot) then
+        rival = ticket
+      end
+    elseif not served and can_be_handed(place) and slots_of(place) == slots then
+      served = place
+    end
+    if rival > 0 then
+      behind_rival = behind_rival + 1
+      if served or behind_rival > 32 then
+        break
+      end
     end
   end
-  return 0
+  return served, rival
 end
 
 local function hand_over(place)
@@ -67,10 +81,15 @@ local function hand_over(place)
   if no then
     return false
   end
-  remove(queue, place)
-  local message = {'granted', key, value, string.format('%.0f', new_token(floor)), successor(queue, slot)}
+  local served, rival
   if to_agent then
-    table.insert(message, string.format('%.0f', rival_of(value)))
+    served, rival = around(place)
+  end
+  remove(queue, served or place)
+  local next = permit and '' or successor(queue, slot) -- It would be outdated when a permit is released.
+  local message = {'granted', key, value, string.format('%.0f', new_token(floor)), next}
+  if to_agent then
+    table.insert(message, string.format('%.0f', rival))
   end
   if not tell(value, unpack(message)) then
     return false
