@@ -10,7 +10,7 @@ import (
 const MaxSlots = 100
 
 // MaxFree is the largest number of free slots in one Reply.
-const MaxFree = 256
+const MaxFree = 128
 
 // SlotsOf returns the Family of a semaphore's slots. Their keys are all in one hash slot,
 // and begin with the name. So a user who may lock names of a pattern may also use

@@ -244,7 +244,7 @@ func (c *client) using(take way, d time.Duration, opts ...LockOption) func(strin
 	}
 }
 
-// R13: only so many waiters of a Locker look. The others keep their order, also if they came before the
+// R13: one look does for all waiters of a Locker. Those that are in no queue yet keep their order, also if they came before the
 // Locker listened and knew the clocks.
 func TestCrowdAtOneName(t *testing.T) {
 	scripted(1).play(t, func(c *client) {
@@ -253,9 +253,9 @@ func TestCrowdAtOneName(t *testing.T) {
 		c.distance(10 * ms)
 		done := c.throng(300, c.using(fairly, 0))
 		time.Sleep(500 * ms)
-		other, before := c.throng(1, c.client().using(fairly, 0)), c.asked(node.Enter)
+		other, before := c.throng(1, c.client().using(fairly, 0)), c.asked(node.Look)
 		time.Sleep(4 * heartbeat)
-		c.same("looks", c.asked(node.Enter)-before, 4*128)
+		c.same("looks", c.asked(node.Look)-before, 4)
 		c.unlock(k)
 		c.that(slices.IsSortedFunc(slices.Concat(done(), other()), time.Time.Compare), "not served in their order")
 	})

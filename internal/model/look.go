@@ -89,6 +89,7 @@ func (s *Server) lookAtName(req *node.Request, q *queue, own map[string]bool) an
 
 // offerSlots is offer_slots of look.lua.
 func (s *Server) offerSlots(family string, q *queue, own map[string]bool, free []int) {
+	offers := make(map[string]int)
 	for _, p := range q.places {
 		if len(free) == 0 {
 			return
@@ -96,7 +97,8 @@ func (s *Server) offerSlots(family string, q *queue, own map[string]bool, free [
 		if !p.canUse(free[0]) {
 			continue
 		}
-		if !own[p.waiter] {
+		if locker := lockerOf(p.value()); !own[p.waiter] && offers[locker] < 4 {
+			offers[locker]++
 			s.tellFree(p, node.SlotKey(family, free[0]))
 		}
 		free = free[min(p.needs(), len(free)):]

@@ -131,13 +131,22 @@ func (a *agent) openGrant(p *place, entry node.Entry) *grant {
 	}
 	g := &grant{Grant: Grant{Key: entry.Key, Value: entry.Value, Nodes: make([]NodeGrant, a.m.cfg.Nodes)}, place: p}
 	g.timer.fire = func() { a.giveOut(g) }
-	a.m.timers.set(&g.timer, a.m.now.Add(a.grace()))
+	a.m.timers.set(&g.timer, a.m.now.Add(a.patienceForGrant()))
 	if p.grants == nil {
 		p.grants = make(map[string]*grant)
 	}
 	p.grants[entry.Value] = g
 	a.openGrants = append(a.openGrants, g)
 	return g
+}
+
+// patienceForGrant is how long the grants of a minority are kept. A busy agent waits longer. Its
+// hand-overs are named and seldom split, and under load it would give back many that are only late.
+func (a *agent) patienceForGrant() time.Duration {
+	if a.busy() {
+		return a.m.cfg.NodeTimeout
+	}
+	return a.grace()
 }
 
 // told is how many nodes have sent their message.

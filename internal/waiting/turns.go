@@ -95,7 +95,7 @@ func (a *agent) serveWriter() {
 // servePermits gives the n-th waiter of the queue the n-th free slot. Other agents count in the same
 // way, so they do not ask for the same slots.
 func (a *agent) servePermits(free []int) {
-	a.extraDepth = min(len(free), 3*depth)
+	a.extraDepth = min(len(free), depth)
 	othersWait := a.countViews(func(v *view) bool { return len(v.others) > 0 }) >= a.m.majority()
 	served := 0
 	for p := range a.writers.all {

@@ -101,9 +101,9 @@ local function look_at_name(own)
 end
 
 -- offer_slots tells the first waiters one free slot each. A set takes several, and those behind
--- it get none until it has enough.
+-- it get none until it has enough. A Locker gets at most four offers, and then looks by itself.
 local function offer_slots(own, free)
-  local next_free = 1
+  local next_free, offers = 1, {}
   for place in places(queue) do
     local slot = free[next_free]
     if not slot then
@@ -111,7 +111,9 @@ local function offer_slots(own, free)
     end
     if can_use(place, slot) then
       next_free = next_free + (set_size(place) or 1)
-      if not own[place] then
+      local locker = locker_of(value_of(place))
+      if not own[place] and offers[locker] ~= 4 then
+        offers[locker] = (offers[locker] or 0) + 1
         tell_free(place, key .. ':' .. slot)
       end
     end

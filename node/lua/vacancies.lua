@@ -5,7 +5,7 @@
 --   "more k"   that sweep had found enough before the last slot. The score is -1
 -- The set is only a hint: each slot in it is checked before it is reported.
 local most_read = 100 -- MaxSlots in slots.go
-local most_listed = 256 -- MaxFree in slots.go
+local most_listed = 128 -- MaxFree in slots.go
 
 local function slot_keys(family, from, to)
   local keys = {}
