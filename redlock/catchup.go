@@ -146,7 +146,9 @@ func (l *Locker) settle(i int) {
 		if vote == quorum.Unknown || !short || time.Now().After(patience.Add(2*grace)) {
 			return // not reachable, or in quarantine again
 		}
-		if l.idle(context.Background(), min(l.cfg.nodeTimeout, grace/2)) != nil {
+		// Each pass asks all nodes, and after a restart of all there is such a job for each of them.
+		pause := min(max(l.cfg.nodeTimeout, grace/10), grace/2)
+		if l.idle(context.Background(), pause) != nil {
 			return
 		}
 	}

@@ -102,7 +102,7 @@ func TestLookFromBeforeARound(t *testing.T) {
 			time.Sleep(ms)
 		}
 		time.Sleep(10 * ms) // the look has reached the nodes, and its answers are on their way
-		b.get(trying)
+		a.seize(time.Minute)
 		rounds := a.asked(node.Acquire)
 		free.open()
 		time.Sleep(900 * ms)
@@ -207,7 +207,7 @@ func TestMessagesAboutSlots(t *testing.T) {
 				}
 				c.publish(value, message(future, "granted", key, value, "7", ""))
 			}
-		}, false},
+		}, true}, // The hand-over may have removed its place, so it looks.
 	}, func(c *client, r row) {
 		holder := c.client()
 		for range 3 {

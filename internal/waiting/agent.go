@@ -25,6 +25,7 @@ type agent struct {
 
 	views      []view // by node
 	anyFree    bool   // whether a majority of the views had something free when they were last counted
+	leftFree   []int  // the slots that were free after the last look, and went to no own call
 	stall      stall
 	leadingSet *place // the place in line whose prospect is not waits
 

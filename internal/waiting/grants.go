@@ -45,17 +45,18 @@ type NodeGrant struct {
 // grant is a Grant from the first word of a node until it is given out or given back.
 type grant struct {
 	Grant
-	place   *place // that it was meant for
-	settled bool
-	timer   timer // ends the wait for a majority
+	place     *place // that it was meant for
+	settled   bool
+	givenBack bool
+	timer     timer // ends the wait for a majority
 }
 
 // granted takes the message of node i that it has handed a key over.
 func (a *agent) granted(i int, p *place, msg node.Message) bool {
 	g := a.openGrant(p, node.Entry{Key: msg.Key, Value: msg.Value})
 	if g == nil {
-		if p.inLine() {
-			a.lookSoon() // This node has taken the place out of its queue.
+		if old := p.grants[msg.Value]; old == nil || old.givenBack {
+			a.m.strayGrant(msg.Key)
 		}
 		return false
 	}
@@ -74,6 +75,25 @@ func (a *agent) granted(i int, p *place, msg node.Message) bool {
 		a.giveOut(g)
 	}
 	return true
+}
+
+// strayGrant is for a hand-over that serves no call. The node has still taken the first place of the
+// agent out of its queue.
+func (m *Machine) strayGrant(key string) {
+	topics := []Topic{{Key: key}}
+	if family, _, isSlot := node.ParseSlot(key); isSlot {
+		for topic := range m.agents {
+			if topic.Key == family && topic.Slots > 0 {
+				topics = append(topics, topic)
+			}
+		}
+		slices.SortFunc(topics, func(a, b Topic) int { return a.Slots - b.Slots }) // so that a simulation replays
+	}
+	for _, topic := range topics {
+		if m.Waits(topic) {
+			m.agents[topic].lookSoon()
+		}
+	}
 }
 
 // grantedSince returns a time from which the key that node i set at grantClock lives for a TTL.
@@ -265,6 +285,7 @@ func (a *agent) mayHaveReentered(g *grant) bool {
 // giveBack has a grant released, or handed to the next waiter.
 func (a *agent) giveBack(g *grant) {
 	a.settle(g)
+	g.givenBack = true
 	returned := Return{Topic: a.topic, Grant: &g.Grant, PassOn: g.told() >= a.m.majority()}
 	if returned.PassOn && a.busy() {
 		slot, _ := a.topic.slotOf(g.Key)

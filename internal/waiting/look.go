@@ -184,6 +184,7 @@ func (look *Look) keep(p *place) {
 	entry.Live = a.timeLeft(p)
 	look.Request.Places = append(look.Request.Places, entry)
 	p.entered = true
+	p.enteredWith = entry.Ticket
 	a.enrolled = true
 
 	// The validity of a hand-over counts from the last look, so that must be recent.
@@ -280,14 +281,13 @@ func (a *agent) lookWon(look *Look) {
 // act serves the places whose turn it is, and plans the look that the others need.
 func (a *agent) act() {
 	a.serve()
+	a.leftFree = a.freeSlots()
 	if a.calls == 0 {
 		return
 	}
 	a.topUp()
-	for _, first := range []*place{a.writers.first(), a.readers.first()} {
-		if first != nil && a.m.clocks.needsCorrection(first.call, a.m.now) {
-			a.lookNow()
-		}
+	if a.hasLateTicket() {
+		a.lookNow()
 	}
 	if expiry, known := a.nextExpiry(); known {
 		a.lookBy(expiry)
@@ -296,6 +296,23 @@ func (a *agent) act() {
 		// Nobody tells when the place of a waiter that does not take its turn lapses.
 		a.lookBy(a.m.now.Add(a.m.cfg.Heartbeat / 4))
 	}
+}
+
+// hasLateTicket reports whether a place stands in the queues with a ticket that is worth a look to
+// correct. Without Fair that is only so if the error is a good part of the overtaking bound.
+func (a *agent) hasLateTicket() bool {
+	for _, l := range []*line{&a.writers, &a.readers} {
+		for p := range a.foremost(l, depth) {
+			allowed := 2 * a.m.clocks.tolerance(a.m.now.Sub(p.call.Came))
+			if !p.call.Fair {
+				allowed += overtakingBound / 4
+			}
+			if p.entered && a.m.clocks.lateness(p.enteredWith, p.call.Came) > allowed {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // lookLost is called when too few nodes vote. Places on the remaining nodes would keep a free

@@ -149,6 +149,9 @@ func (m *Machine) Message(now time.Time, i int, msg node.Message) bool {
 	m.now = now
 	p := m.places[node.Stem(msg.Value)]
 	if p == nil {
+		if msg.Kind == node.Granted {
+			m.strayGrant(msg.Key)
+		}
 		return false
 	}
 	switch msg.Kind {

@@ -16,9 +16,10 @@ type place struct {
 	waiter  string // its name in the queues of the nodes
 	created time.Time
 
-	element *list.Element // in a line of the agent; nil during an attempt, while withdrawn, and after Depart
-	entered bool          // whether nodes may have it in their queues
-	looked  bool          // whether a majority has answered a look that began after it came or lost a round
+	element     *list.Element // in a line of the agent; nil during an attempt, while withdrawn, and after Depart
+	entered     bool          // whether nodes may have it in their queues
+	enteredWith uint64        // the ticket that the last look gave it there
+	looked      bool          // whether a majority has answered a look that began after it came or lost a round
 
 	// tokenFloor is the highest token that a look found after the call had begun. The token of a
 	// permit must be above it. It is valid if hasFloor is set.

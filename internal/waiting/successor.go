@@ -19,6 +19,9 @@ func (m *Machine) Successor(now time.Time, topic Topic, slot int) string {
 	if a == nil || a.state != standing || a.calls == 0 {
 		return ""
 	}
+	if topic.Slots == 1 {
+		return "" // The hand-overs of a single permit cannot overlap.
+	}
 	busy := a.busy()
 	a.lastRelease = now
 	if !busy {

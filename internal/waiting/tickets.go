@@ -39,42 +39,41 @@ func (c *clocks) holdsAt(r reading, t time.Time) bool {
 	return !r.at.IsZero() && t.Sub(r.at) <= c.maxAge
 }
 
-// ticketFor returns 0 while the clocks of too few nodes are known. It takes the median clock. With
-// some clocks unknown it errs on the late side, so better knowledge only ever lowers a ticket.
+// ticketFor returns 0 unless a majority of the clocks was read lately. It takes the median clock. A
+// node that does not answer counts with its last reading, or the median would move by the skew of the
+// clocks. With a clock never read it errs on the late side, so that reading it only lowers a ticket.
 func (c *clocks) ticketFor(came time.Time) uint64 {
-	var ahead []time.Duration
+	ahead := make([]time.Duration, 0, 9)
+	recent := 0
 	for _, r := range c.readings {
-		if c.holdsAt(r, came) {
+		if !r.at.IsZero() {
 			ahead = append(ahead, r.ahead)
+		}
+		if c.holdsAt(r, came) {
+			recent++
 		}
 	}
 	majority := quorum.Majority(len(c.readings))
-	if len(ahead) < majority {
+	if recent < majority {
 		return 0
 	}
 	slices.Sort(ahead)
 	return uint64((ahead[majority-1] + came.Sub(c.start)).Microseconds())
 }
 
-// wouldCorrect reports whether a call should have an earlier ticket. The first reading may have
-// included the time to connect, or the clocks were set back: then all later calls would be before it.
-func (c *clocks) wouldCorrect(call *Call, now time.Time) bool {
-	better := c.ticketFor(call.Came)
-	return better > 0 && better+uint64(c.tolerance(now.Sub(call.Came)).Microseconds()) < call.ticket
-}
-
-// needsCorrection reports whether a better ticket is worth a look of its own. Without Fair it is only
-// if the error is a good part of the overtaking bound.
-func (c *clocks) needsCorrection(call *Call, now time.Time) bool {
-	if !c.wouldCorrect(call, now) {
-		return false
+// lateness is by how much a ticket is later than it should be, by what is known now. The first reading
+// may have included the time to connect, or the clocks were set back.
+func (c *clocks) lateness(ticket uint64, came time.Time) time.Duration {
+	better := c.ticketFor(came)
+	if better == 0 || better > ticket {
+		return 0
 	}
-	lateBy := time.Duration(call.ticket-c.ticketFor(call.Came)) * time.Microsecond
-	return call.Fair || lateBy > overtakingBound/2
+	return time.Duration(ticket-better) * time.Microsecond
 }
 
+// updateTicket gives a call its first ticket, or an earlier one.
 func (c *clocks) updateTicket(call *Call, now time.Time) {
-	if call.ticket == 0 || c.wouldCorrect(call, now) {
+	if call.ticket == 0 || c.lateness(call.ticket, call.Came) > c.tolerance(now.Sub(call.Came)) {
 		call.ticket = c.ticketFor(call.Came)
 	}
 }

@@ -113,16 +113,12 @@ func (a *agent) offered(i int, p *place, msg node.Message) {
 	v.offerClock = msg.At
 	v.offerHeard = a.m.now
 	v.offer(slot, p.entry())
-	wasAttempting := p.call.state == attempting
 	a.serve()
 
 	switch {
-	case a.topic.Slots > 0 && a.anyFree && wasAttempting:
-		// A look does not list this place, so it would bring the same offer again.
-		a.wakeOthers = true
-		a.lookBy(a.m.now.Add(a.grace()))
-	case a.topic.Slots > 0 && a.anyFree:
-		// Each release tells only the first waiter, which is not to take them all.
+	case a.topic.Slots > 0 && slices.ContainsFunc(a.freeSlots(), a.isNewlyFree):
+		// Each release tells only the first waiter, which is not to take them all. Only news is
+		// passed on: the look causes offers too, and agents would answer each other without end.
 		a.wakeOthers = true
 		a.lookNow()
 	case v.writersUnknown && !p.inLine() && a.readers.first() != nil:
@@ -131,6 +127,8 @@ func (a *agent) offered(i int, p *place, msg node.Message) {
 		a.lookBy(a.m.now.Add(a.grace())) // The offers of the other nodes may be lost.
 	}
 }
+
+func (a *agent) isNewlyFree(slot int) bool { return !slices.Contains(a.leftFree, slot) }
 
 // offer notes that a slot is free, and that nobody who can use it waits before this place.
 func (v *view) offer(slot int, to node.Place) {

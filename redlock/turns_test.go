@@ -1,0 +1,346 @@
+package redlock_test
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/redlock/multilock"
+	"github.com/quorumlock/redlock/node"
+	. "github.com/quorumlock/redlock/redlock"
+)
+
+// These tests show with the real scripts that every waiter gets its turn (R13 to R15). Package
+// waiting has the single steps.
+
+// looping starts callers that take and hold again and again. stop ends them, and waits for that.
+func (f *fleet) looping(lockers []*client, callers int, take way, hold func()) (stop func()) {
+	ctx, cancel := context.WithCancel(background)
+	var all sync.WaitGroup
+	for i := range callers {
+		all.Go(func() {
+			for ctx.Err() == nil {
+				if k, err := take(lockers[i%len(lockers)], ctx); err == nil {
+					hold()
+					f.unlock(k)
+				}
+			}
+		})
+		time.Sleep(1300 * time.Microsecond)
+	}
+	return func() {
+		cancel()
+		all.Wait()
+	}
+}
+
+func holdFor(d time.Duration) func() { return func() { time.Sleep(d) } }
+
+func (f *fleet) lockers(n int) (all []*client) {
+	for range n {
+		all = append(all, f.plain(unobserved))
+	}
+	return all
+}
+
+// unlocker is a lock or a set.
+type unlocker interface{ Unlock(context.Context) error }
+
+func bothNames(c *client, opts ...LockOption) (unlocker, error) {
+	return multilock.New(c.Locker, "x", "y").Lock(background, opts...)
+}
+
+func threeOfFour(c *client, opts ...LockOption) (unlocker, error) {
+	return multilock.Permits(c.Semaphore("x", 4), 3).Lock(background, opts...)
+}
+
+func single(take way) func(*client, ...LockOption) (unlocker, error) {
+	return func(c *client, opts ...LockOption) (unlocker, error) { return take(c, background, opts...) }
+}
+
+// Whatever a waiter wants, clients that never pause do not keep it out, although they are nearer.
+func TestNobodyStarves(t *testing.T) {
+	type row struct {
+		loop    way
+		callers int
+		wants   func(*client, ...LockOption) (unlocker, error)
+	}
+	rows(t, scripted(3), map[string]row{
+		"a writer behind one writer":    {locking, 1, single(locking)},
+		"a writer behind tries":         {paced(trying), 1, single(locking)},
+		"a reader behind one writer":    {locking, 1, single(reading)},
+		"a permit behind tries":         {paced(tryAcquiring(1)), 1, single(acquiring(1))},
+		"a set behind writers":          {locking, 3, bothNames},
+		"a set behind readers":          {reading, 3, bothNames},
+		"three permits behind one each": {acquiring(4), 6, threeOfFour},
+	}, func(far *client, r row) {
+		far.distance(ms)
+		far.set(takes(3*ms, 3*ms))
+		stop := far.looping(far.lockers(2), r.callers, r.loop, holdFor(20*ms))
+		defer stop()
+		time.Sleep(100 * ms)
+		k, err := r.wants(far, Wait(300*ms))
+		if far.ok(err); err == nil {
+			far.ok(k.Unlock(background))
+		}
+	})
+}
+
+// paced is a try that pauses after a refusal, as a loop must in simulated time.
+func paced(try way) way {
+	return func(c *client, ctx context.Context, opts ...LockOption) (*Lock, error) {
+		k, err := try(c, ctx, opts...)
+		if err != nil {
+			time.Sleep(ms)
+		}
+		return k, err
+	}
+}
+
+// A program holds x and asks for y, behind a set that waits for both. The set gives way, holds nothing
+// meanwhile, and is served when the program is done.
+func TestSetGivesWay(t *testing.T) {
+	scripted(3).play(t, func(program *client) {
+		x := program.get(locking)
+		served := begin(func(context.Context) error {
+			set, err := bothNames(program.client())
+			if err != nil {
+				return err
+			}
+			return set.Unlock(background)
+		})
+		time.Sleep(150 * ms)
+		program.start()
+		y := program.get(on("y", (*Locker).Lock))
+		program.within(300*ms, heartbeat/2) // the rest of the reservation
+		program.unlock(y)
+
+		program.start()
+		for range 5 {
+			program.unlock(program.get(on("y", (*Locker).Lock)))
+		}
+		program.within(0, 150*ms)
+
+		program.start()
+		program.unlock(x)
+		program.ok(served())
+		program.within(0, 60*ms)
+		program.clean()
+	})
+}
+
+// Holds that are longer than the first reservation, and never end together, do not keep a set out.
+func TestSetOutlastsLongHolds(t *testing.T) {
+	scripted(1).play(t, func(c *client) {
+		stopX := c.looping(c.lockers(1), 2, locking, holdFor(3*sec))
+		defer stopX()
+		time.Sleep(1500 * ms)
+		stopY := c.looping(c.lockers(1), 2, on("y", (*Locker).Lock), holdFor(3*sec))
+		defer stopY()
+		set, err := bothNames(c, Wait(20*sec))
+		if c.ok(err); err == nil {
+			c.ok(set.Unlock(background))
+		}
+	})
+}
+
+// With four callers for each permit and holds of ten round trips, permits are hardly ever idle.
+func TestPermitsStayInUse(t *testing.T) {
+	const permits = 20
+	each(t, scripted(3), []int{1, 4}, func(f *client, lockers int) {
+		all := f.lockers(lockers)
+		f.distance(3 * ms)
+		var held atomic.Int64
+		stop := f.looping(all, 4*permits, acquiring(permits), func() {
+			f.that(held.Add(1) <= permits, "one permit too many")
+			time.Sleep(60 * ms)
+			held.Add(-1)
+		})
+		defer stop()
+		time.Sleep(200 * ms)
+		const samples = 400
+		var sum int64
+		for range samples {
+			time.Sleep(ms)
+			sum += held.Load()
+		}
+		share := float64(sum) / samples / permits
+		f.that(share >= 0.8, "%.0f %% are in use", 100*share)
+	})
+}
+
+// Permits that come free together go to the first waiters together, also if no message tells of them.
+func TestFreePermitsGoAtOnce(t *testing.T) {
+	each(t, scripted(3), []int{12, 300}, func(f *client, permits int) {
+		const free = 12
+		family, _ := node.SlotsOf("", "x")
+		for slot := range permits {
+			lasts := time.Hour
+			if slot >= permits-free {
+				lasts = 1500 * ms
+			}
+			for _, s := range f.servers {
+				s.put(node.SlotKey(family, slot), stranger, lasts)
+			}
+		}
+		f.start()
+		lockers := f.lockers(3)
+		var waiters []*waiter
+		for i := range free + 3 {
+			waiters = append(waiters, lockers[i%3].ask(acquiring(permits)))
+			time.Sleep(20 * ms)
+		}
+		waiters[0].lock()
+		f.within(1500*ms, 2500*ms)
+		f.start()
+		for _, w := range waiters[:free] {
+			w.lock()
+		}
+		f.within(0, 50*ms) // One after the other they would take twice that.
+		for _, w := range waiters[free:] {
+			w.still()
+		}
+	})
+}
+
+// A crowd of calls takes as many permits of a large semaphore as it needs, each its own.
+func TestLargeSemaphore(t *testing.T) {
+	rows(t, scripted(1, unobserved), map[string]way{
+		"Acquire": acquiring(MaxPermits), "TryAcquire": tryAcquiring(MaxPermits),
+	}, func(c *client, take way) {
+		const calls = 150 // more than a node lists at once
+		c.throng(calls, func(string) error { return c.get(take).Err() })()
+		c.same("keys", len(c.embedded.Keys("x:*")), calls)
+	})
+}
+
+// The place of a waiter lasts only while it can use a lock, so nobody is held up by it afterwards.
+func TestPlaceLapses(t *testing.T) {
+	type row struct {
+		wait  LockOption
+		fault func(c *client)
+		after time.Duration
+	}
+	silent := func(c *client) {
+		c.set(hung)
+		c.set(deaf)
+	}
+	rows(t, scripted(3), map[string]row{
+		"its host is gone":              {nil, silent, 3*heartbeat + 100*ms},
+		"gone, and its Wait is over":    {Wait(400 * ms), silent, 500 * ms},
+		"it reaches only the last node": {nil, func(c *client) { c.set(dead, 0, 1) }, 3*heartbeat + 100*ms},
+	}, func(c *client, r row) {
+		holder, held, waits := c.behind(r.wait)
+		defer waits.cancel()
+		r.fault(c)
+		time.Sleep(r.after)
+		holder.set(dead, 0) // So the last node is needed for a majority.
+		c.del("x", 0)
+		c.unlock(held)
+		time.Sleep(20 * ms)
+		c.ok(holder.err(trying))
+	})
+}
+
+// While a majority answers, a Wait ends at most a round trip late, whatever the other nodes do.
+func TestWaitEndsOnTime(t *testing.T) {
+	const trip = 2 * ms
+	kinds := map[string]func(*client, ...LockOption) (unlocker, error){
+		"Lock": single(locking), "Fair": single(fairly), "RLock": single(reading),
+		"permit": single(acquiring(4)), "set": bothNames, "permits": threeOfFour,
+	}
+	rows(t, scripted(5), kinds, func(f *client, take func(*client, ...LockOption) (unlocker, error)) {
+		c := f.plain()
+		f.hold()
+		for range 4 {
+			f.get(tryAcquiring(4))
+		}
+		f.distance(trip / 2)
+		f.embedded.Node(4).Pause()
+		for _, wait := range []time.Duration{20 * ms, 21 * ms, 60 * ms, 400 * ms} {
+			c.start()
+			_, err := take(c, Wait(wait))
+			c.is(err, ErrHeld)
+			c.within(wait, wait+trip+ms)
+		}
+	})
+	// The votes of the others are split, so the decision would hang on the silent node.
+	modelled(3).run(t, "a later round", func(c *client) {
+		c.seize(0)
+		c.setAfter(8*ms, hung, 2)
+		later(8*ms, func() { c.del("x", 0) })
+		c.is(c.err(locking, Wait(50*ms)), ErrHeld)
+		c.within(50*ms, 50*ms+ms)
+	})
+	modelled(3).run(t, "nodes catch up", func(c *client) {
+		c.masters[0].wipe(sec, true)
+		c.masters[1].wipe(sec, true)
+		c.set(hung, 2)
+		time.Sleep(1100 * ms)
+		c.start()
+		c.is(c.err(locking, Wait(50*ms)), ErrNoQuorum)
+		c.within(50*ms, 51*ms)
+	})
+}
+
+// Most calls for an overloaded name give up just before their turn. It is handed on all the same.
+func TestOverloadedName(t *testing.T) {
+	scripted(3).play(t, func(f *client) {
+		const hold, trip, span = 4 * ms, 6 * ms, sec
+		lockers := f.lockers(4)
+		f.distance(trip / 2)
+		var served atomic.Int64
+		var calls sync.WaitGroup
+		f.start()
+		for i := 0; f.elapsed() < span; i++ {
+			calls.Go(func() {
+				k, err := locking(lockers[i%4], background, Wait(100*ms))
+				if err != nil {
+					f.that(errors.Is(err, ErrHeld), "error %v", err)
+					return
+				}
+				served.Add(1)
+				time.Sleep(hold)
+				f.unlock(k)
+			})
+			time.Sleep((hold + trip) / 6)
+		}
+		calls.Wait()
+		best := int64(span / (hold + trip))
+		f.that(served.Load() >= best*9/10, "%d were served, of at best %d", served.Load(), best)
+	})
+}
+
+// One release wakes the readers of all Lockers, however many they are.
+func TestEveryReaderIsWoken(t *testing.T) {
+	scripted(1).play(t, func(f *client) {
+		k := f.get(locking)
+		var crowds []func() []time.Time
+		for _, c := range f.lockers(10) {
+			crowds = append(crowds, c.throng(40, func(string) error { return c.get(reading).Err() }))
+		}
+		time.Sleep(100 * ms)
+		f.start()
+		f.unlock(k)
+		for _, done := range crowds {
+			done()
+		}
+		f.within(0, 50*ms)
+	})
+}
+
+// A waiter says that the nodes do not vote, not that another has the lock.
+func TestQuarantineIsNoQuorum(t *testing.T) {
+	rows(t, setup{n: 3, scripts: true, blank: true}, map[string]way{
+		"name": fairly, "permit": acquiring(2).with(Fair()),
+	}, func(f *client, take way) {
+		for i, w := range []*waiter{f.plain().queue(take, Wait(2*sec)), f.plain().queue(take, Wait(sec))} {
+			err := w.err()
+			f.is(err, ErrNoQuorum)
+			f.that(!errors.Is(err, ErrHeld), "call %d: %v", i, err)
+		}
+	})
+}
