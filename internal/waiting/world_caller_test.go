@@ -1,0 +1,319 @@
+package waiting
+
+import (
+	"slices"
+	"time"
+
+	"github.com/quorumlock/redlock/node"
+)
+
+// caller is one call and its lock. It does what redlock/queue.go and redlock/handover.go do.
+type caller struct {
+	Call
+	w      *world
+	locker *locker
+	name   string
+	text   string        // that its values end with
+	hold   time.Duration // 0 if it holds until it is told to unlock
+
+	phase     phase
+	queued    bool // whether it has had to wait for others
+	goroutine lane
+	deadline  *event
+	inbox     []Wakeup
+	entries   []node.Entry // that it holds, or tries to get
+	replaced  *Grant       // that its present round replaces
+	token     uint64
+	until     time.Time // when its lock ends
+
+	record record
+}
+
+type phase int
+
+const (
+	pushing phase = iota // It makes a first round, before it waits.
+	waiting
+	holding
+	done
+)
+
+func (c *caller) waits() bool { return c.phase <= waiting }
+
+// wants ignores the number of permits, since all calls for a semaphore share its slots.
+func (c *caller) wants(topic Topic) bool {
+	return slices.ContainsFunc(c.Topics, func(own Topic) bool { return own.Key == topic.Key })
+}
+
+func (c *caller) newValue() string {
+	start := c.locker.id
+	if c.Kind == Reader {
+		start += node.ReaderMark
+	}
+	value := start + c.w.unique(node.StemLength-len(start)) + "--------" + c.text
+	c.w.byStem[node.Stem(value)] = c
+	return value
+}
+
+// begin starts the call. A newcomer first makes a round for slot 0, or for its names.
+func (c *caller) begin(newcomer bool) {
+	c.w.judge.began(c)
+	if !c.Deadline.IsZero() {
+		c.deadline = c.w.after(c.Deadline.Sub(c.w.now), c.giveUp)
+	}
+	if newcomer {
+		c.round(0, node.Newcomer)
+	} else {
+		c.arrive()
+	}
+}
+
+func (c *caller) arrive() {
+	c.phase = waiting
+	c.Owner = c
+	for range c.Topics {
+		c.Values = append(c.Values, c.newValue())
+	}
+	c.locker.machine.Arrive(c.w.now, &c.Call)
+	c.locker.carryOut()
+}
+
+// deliver puts a wake-up into the channel of the call.
+func (c *caller) deliver(wakeup Wakeup) {
+	c.w.judge.woken(c, wakeup)
+	if g := wakeup.Grant; g != nil {
+		next := new([nodes]string)
+		for i, n := range g.Nodes {
+			next[i] = n.Next
+		}
+		c.locker.claims[g.Value] = next
+	}
+	c.inbox = append(c.inbox, wakeup)
+	c.w.plan(0, &event{lane: &c.goroutine, kind: workEvent, do: c.wake, what: func() string { return "wake-up of " + c.name }})
+}
+
+func (c *caller) wake() {
+	if !c.waits() {
+		return
+	}
+	wakeup := c.inbox[0]
+	c.inbox = c.inbox[1:]
+	c.w.noteWakeup(c, wakeup)
+	switch wakeup.Reason {
+	case Blocked:
+		c.queued = true
+	case Turn:
+		c.round(wakeup.Slot, node.InTurn)
+	case Handed:
+		c.queued = true
+		c.adopt(wakeup.Grant)
+	case Unsupported:
+		c.depart(done)
+	}
+}
+
+// round asks for the names of the call, for a slot, or for the lowest free slots.
+func (c *caller) round(slot int, standing node.Standing) {
+	topic := c.Topics[0]
+	var keys []string
+	switch {
+	case topic.Slots == 0:
+		for _, topic := range c.Topics {
+			keys = append(keys, topic.Key)
+		}
+	case c.Kind == Single:
+		keys = []string{node.SlotKey(topic.Key, slot)}
+	default:
+		keys = c.lowestSlots(topic)
+	}
+	req := node.Request{Op: node.AcquireAll, Standing: standing}
+	for _, key := range keys {
+		req.All = append(req.All, node.Entry{Key: key, Value: c.newValue()})
+	}
+	entries := req.All
+	if c.Kind != Set {
+		req = node.Request{Op: node.Acquire, Key: entries[0].Key, Value: entries[0].Value, Standing: standing}
+	}
+	c.bid(req, entries)
+}
+
+// lowestSlots returns keys for a set of permits: free ones, as far as there are any.
+func (c *caller) lowestSlots(topic Topic) (keys []string) {
+	var lists [][]int
+	for i, k := range c.locker.links {
+		if !k.cut {
+			lists = append(lists, c.w.peek(i, topic).Free)
+		}
+	}
+	slots := FreeSlots(lists, majority)
+	for slot := 0; len(slots) < c.Size; slot++ {
+		if !slices.Contains(slots, slot) {
+			slots = append(slots, slot)
+		}
+	}
+	for _, slot := range slots[:c.Size] {
+		keys = append(keys, node.SlotKey(topic.Key, slot))
+	}
+	return keys
+}
+
+func (c *caller) bid(req node.Request, entries []node.Entry) {
+	c.entries = entries
+	for _, e := range entries {
+		c.locker.claims[e.Value] = new([nodes]string)
+	}
+	req.TTL = c.TTL
+	req.Token = c.locker.highestToken + 1
+	c.until = c.w.now.Add(c.TTL)
+	c.locker.ask(req, c.conclude)
+}
+
+// adopt keeps a grant that is good enough, and else replaces its value.
+func (c *caller) adopt(g *Grant) {
+	if !g.Fits || c.w.now.Sub(g.Since) > c.TTL/4 {
+		c.replaced = g
+		e := node.Entry{Key: g.Key, Value: c.newValue()}
+		c.bid(node.Request{Op: node.Resume, Key: e.Key, Value: e.Value, Other: g.Value}, []node.Entry{e})
+		return
+	}
+	c.entries = []node.Entry{{Key: g.Key, Value: g.Value}}
+	c.until = g.Since.Add(c.TTL)
+	c.conclude(tokensOf(g))
+}
+
+func tokensOf(g *Grant) (tokens []uint64) {
+	for _, n := range g.Nodes {
+		if n.Told {
+			tokens = append(tokens, n.Token)
+		}
+	}
+	return tokens
+}
+
+// conclude ends an attempt. If the nodes disagree on the token, a majority must get the highest first.
+func (c *caller) conclude(tokens []uint64) {
+	if !c.waits() {
+		return
+	}
+	if len(tokens) < majority {
+		c.lose()
+		return
+	}
+	c.token = slices.Max(tokens)
+	c.locker.sees(c.token)
+	if slices.Min(tokens) == c.token {
+		c.win()
+		return
+	}
+	fence := node.Request{Op: node.Fence, Key: c.entries[0].Key, Value: c.entries[0].Value, Token: c.token}
+	c.locker.ask(fence, func(fenced []uint64) { c.conclude(slices.Repeat([]uint64{c.token}, len(fenced))) })
+}
+
+func (c *caller) win() {
+	c.releaseReplaced()
+	c.tell("has %s", shortKeys(c.entries))
+	c.w.judge.won(c)
+	c.depart(holding)
+	if c.hold > 0 {
+		c.w.after(c.hold, func() { c.unlock(newSuffix) })
+	}
+}
+
+func (c *caller) lose() {
+	c.tell("loses its round")
+	c.rollBack()
+	if c.phase == pushing {
+		c.arrive()
+		return
+	}
+	c.record.woken = false
+	c.locker.machine.Lost(c.w.now, &c.Call)
+	c.locker.carryOut()
+}
+
+func (c *caller) rollBack() {
+	for _, e := range c.entries {
+		c.locker.release(e)
+	}
+	c.entries = nil
+	c.releaseReplaced()
+}
+
+// releaseReplaced removes a grant from the nodes on which the round did not replace it.
+func (c *caller) releaseReplaced() {
+	if g := c.replaced; g != nil {
+		c.locker.release(node.Entry{Key: g.Key, Value: g.Value})
+	}
+	c.replaced = nil
+}
+
+func (c *caller) giveUp() {
+	c.tell("gives up")
+	c.rollBack()
+	c.depart(done)
+}
+
+// depart ends the wait, and gives back a grant that the call has not seen.
+func (c *caller) depart(next phase) {
+	arrived := c.phase == waiting
+	c.phase = next
+	c.deadline.cancel()
+	c.w.judge.progress()
+	if arrived {
+		c.locker.machine.Depart(c.w.now, &c.Call)
+		c.locker.carryOut()
+	}
+	for _, wakeup := range c.inbox {
+		if g := wakeup.Grant; g != nil {
+			c.locker.release(node.Entry{Key: g.Key, Value: g.Value})
+		}
+	}
+}
+
+// passing is how a holder hands its key over.
+type passing int
+
+const (
+	newSuffix   passing = iota // The value gets a new suffix, and goes to the agent of the waiter.
+	olderClient                // The key gets the value of the place.
+	plainly                    // The key is released, even if somebody waits.
+)
+
+// unlock does nothing unless the call holds.
+func (c *caller) unlock(how passing) {
+	if c.phase != holding {
+		return
+	}
+	c.phase = done
+	c.w.judge.progress()
+	for _, e := range c.entries {
+		req := node.Request{Op: node.Release, Key: e.Key, Value: e.Value}
+		if next, passes := c.successor(e); passes && how != plainly {
+			req = c.locker.passTo(next, c.Topics[0], req)
+		}
+		if how == olderClient {
+			req.Suffix = ""
+		}
+		c.tell("%s", c.w.describeRelease(req))
+		c.locker.end(req)
+	}
+}
+
+// successor returns the waiter that is to get a key, and whether to hand it over at all.
+func (c *caller) successor(e node.Entry) (waiter string, passes bool) {
+	if _, slot, isPermit := node.ParseSlot(e.Key); isPermit {
+		waiter = c.locker.machine.Successor(c.w.now, c.Topics[0], slot)
+		c.locker.carryOut()
+		return waiter, true
+	}
+	next := c.locker.claims[e.Value]
+	if next[1] != "" && next[1] == next[2] {
+		return next[1], true
+	}
+	for _, waiter := range next {
+		if waiter != "" {
+			return waiter, true
+		}
+	}
+	return "", c.queued && c.Kind != Reader
+}

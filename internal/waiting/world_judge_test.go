@@ -1,0 +1,279 @@
+package waiting
+
+import (
+	"slices"
+	"time"
+
+	"github.com/quorumlock/redlock/node"
+)
+
+// judge checks the promises of the Machine in every run. It knows what happens in the world, and
+// reads nothing from within a Machine until the end.
+type judge struct {
+	w              *world
+	harm           harm      // the worst so far
+	lostGrant      bool      // whether a message about a hand-over was lost
+	strangerLeaves time.Time // when the last key or place ends that no Locker owns
+	fates          map[node.Entry]string
+	highestToken   map[Topic]uint64
+
+	// These count from the last progress or disturbance.
+	quietSince time.Time
+	events     int
+	looks      map[*locker]int
+}
+
+// record is what the judge knows of a call.
+type record struct {
+	blocked, woken bool
+	tokenFloor     uint64    // the highest token of a lock that was held before it began
+	behind         []*caller // the calls that it must not overtake
+}
+
+// harm is how bad a disturbance is. The worse it is, the less is promised.
+type harm int
+
+const (
+	none     harm = iota
+	reorders      // Events change places, or a call gives up.
+	delays        // Something takes longer than an agent waits for it.
+	loses         // A request, a reply or a message is lost.
+	cutsOff       // A Locker reaches no majority.
+)
+
+func newJudge(w *world) judge {
+	return judge{
+		w:            w,
+		quietSince:   w.now,
+		fates:        make(map[node.Entry]string),
+		highestToken: make(map[Topic]uint64),
+		looks:        make(map[*locker]int),
+	}
+}
+
+func (j *judge) progress() {
+	j.quietSince = j.w.now
+	j.events = 0
+	clear(j.looks)
+}
+
+func (j *judge) disturbed(harm harm) {
+	j.harm = max(j.harm, harm)
+	j.progress()
+}
+
+func (j *judge) strangerStays(d time.Duration) {
+	if leaves := j.w.now.Add(d); leaves.After(j.strangerLeaves) {
+		j.strangerLeaves = leaves
+	}
+}
+
+func (j *judge) lostMessage(msg node.Message) {
+	j.lostGrant = j.lostGrant || msg.Kind == node.Granted
+}
+
+// beforeEvent checks that the run gets somewhere.
+func (j *judge) beforeEvent() {
+	w := j.w
+	j.events++
+	if j.events > 20_000 {
+		w.fail("the run does not end")
+	}
+	quiet := min(w.now.Sub(j.quietSince), w.now.Sub(j.strangerLeaves))
+	if quiet <= nodeTimeout || j.faultsLast() {
+		return
+	}
+	for _, c := range w.callers {
+		if c.waits() && quiet > j.patience(c) && j.couldBeServed(c) {
+			w.fail("%s has waited for %v although nothing is in its way", c.name, quiet)
+		}
+	}
+}
+
+// patience is how long a call may wait for something that nobody holds.
+func (j *judge) patience(c *caller) time.Duration {
+	switch {
+	case j.lostGrant:
+		return ttl + 2*heartbeat // The key may have gone to a call that has left.
+	case j.harm >= loses:
+		return 5 * heartbeat
+	case c.Kind == Set && j.w.now.Sub(c.Came) > heartbeat/2:
+		return heartbeat + nodeTimeout // It may have yielded, and then gets no message.
+	}
+	return nodeTimeout
+}
+
+func (j *judge) faultsLast() bool {
+	return slices.ContainsFunc(j.w.lockers, func(l *locker) bool {
+		return slices.ContainsFunc(l.links[:], (*link).isFaulty)
+	})
+}
+
+// couldBeServed reports whether enough is free for a call, and no other call has a right to be first.
+// Tickets are not exact, so a call that came a little later may be first too, while it has to wait.
+func (j *judge) couldBeServed(c *caller) bool {
+	earlier := true
+	for _, other := range j.w.callers {
+		earlier = earlier && other != c
+		if other == c || !other.waits() || !slices.ContainsFunc(c.Topics, other.wants) {
+			continue
+		}
+		if earlier || other.Came.Sub(c.Came) < overtakingBound && !j.enoughIsFree(other) {
+			return false
+		}
+	}
+	return j.enoughIsFree(c)
+}
+
+func (j *judge) enoughIsFree(c *caller) bool {
+	for _, topic := range c.Topics {
+		free := max(topic.Slots, 1)
+		for _, other := range j.w.callers {
+			if other.phase == holding && other.wants(topic) && (c.Kind != Reader || other.Kind != Reader) {
+				free -= other.Size
+			}
+		}
+		if free < c.Size {
+			return false
+		}
+	}
+	return true
+}
+
+// looked checks that looks are few and short.
+func (j *judge) looked(l *locker, req node.Request) {
+	j.looks[l]++
+	quiet := j.w.now.Sub(j.quietSince)
+	if j.looks[l] > 24+int(12*quiet/heartbeat) {
+		j.w.fail("%s has looked %d times in %v, and nothing has happened", l.name, j.looks[l], quiet)
+	}
+	kept := 0
+	for _, p := range req.Places {
+		if p.Live > 0 {
+			kept++
+		}
+	}
+	if kept > 4*depth {
+		j.w.fail("a look of %s keeps %d places", l.name, kept)
+	}
+}
+
+func (j *judge) began(c *caller) {
+	j.progress()
+	c.record.tokenFloor = j.highestToken[c.Topics[0]]
+	lead := overtakingBound + 60*time.Millisecond // The bound includes eight round trips, which may be slow.
+	if c.Fair && c.Topics[0].Slots <= 1 {
+		lead = 10 * time.Millisecond // That is enough to get into the queues.
+	}
+	for _, other := range j.w.callers {
+		shares := c.Kind == Reader && other.Kind == Reader
+		if other.Kind != Set && !shares && c.Came.Sub(other.Came) >= lead && slices.Equal(other.Topics, c.Topics) {
+			c.record.behind = append(c.record.behind, other)
+		}
+	}
+}
+
+// woken checks a wake-up when the Machine gives it out.
+func (j *judge) woken(c *caller, wakeup Wakeup) {
+	had := &c.record.woken
+	if wakeup.Reason == Blocked {
+		had = &c.record.blocked
+	}
+	if *had || c.phase != waiting {
+		j.w.fail("%s gets a wake-up too many", c.name)
+	}
+	*had = true
+	if g := wakeup.Grant; g != nil {
+		j.settled(node.Entry{Key: g.Key, Value: g.Value}, "given out")
+		if g.Fits {
+			j.checkFit(c, g)
+		}
+	}
+}
+
+// settled checks that a value is given out or given back only once.
+func (j *judge) settled(grant node.Entry, fate string) {
+	if earlier, known := j.fates[grant]; known {
+		j.w.fail("a value that was %s is %s", earlier, fate)
+	}
+	j.fates[grant] = fate
+}
+
+// checkFit checks a grant that a call may keep as its lock.
+func (j *judge) checkFit(c *caller, g *Grant) {
+	w := j.w
+	until := g.Since.Add(c.TTL)
+	living := 0
+	for _, s := range w.servers {
+		value, left := s.Get(g.Key)
+		if value == g.Value && w.now.Add(left+time.Millisecond).After(until) {
+			living++
+		}
+	}
+	if living < majority && until.After(w.now) {
+		w.fail("only %d keys of the grant for %s live until %v", living, c.name, until.Sub(epoch))
+	}
+	if g.Value[node.StemLength+node.SuffixLength:] != c.text {
+		w.fail("the grant for %s has the text of another call", c.name)
+	}
+	if token := slices.Max(tokensOf(g)); token <= c.record.tokenFloor {
+		w.fail("the grant for %s has the token %d, but %d was held before it began", c.name, token, c.record.tokenFloor)
+	}
+}
+
+// won checks exclusion and order.
+func (j *judge) won(c *caller) {
+	w := j.w
+	for _, other := range w.callers {
+		if other.phase != holding || !other.until.After(w.now) || c.Kind == Reader && other.Kind == Reader {
+			continue
+		}
+		for _, e := range c.entries {
+			if slices.ContainsFunc(other.entries, func(held node.Entry) bool { return held.Key == e.Key }) {
+				w.fail("%s and %s both have %s", c.name, other.name, e.Key)
+			}
+		}
+	}
+	for _, earlier := range c.record.behind {
+		if earlier.waits() && !earlier.record.woken && j.harm <= reorders {
+			w.fail("%s is served before %s, which came %v earlier", c.name, earlier.name, c.Came.Sub(earlier.Came))
+		}
+	}
+	for _, topic := range c.Topics {
+		j.highestToken[topic] = max(j.highestToken[topic], c.token)
+	}
+}
+
+// atEnd checks that all calls are over and have left nothing behind.
+func (j *judge) atEnd() {
+	w := j.w
+	for _, l := range w.lockers {
+		if m := l.machine; !m.Idle() || !m.NextTick().IsZero() || len(m.places) > 0 {
+			w.fail("%s is left with %d agents, %d timers and %d places", l.name, len(m.agents), len(m.timers), len(m.places))
+		}
+	}
+	topics := make(map[Topic]bool)
+	for _, c := range w.callers {
+		if c.phase != done {
+			w.fail("%s is never served", c.name)
+		}
+		for _, topic := range c.Topics {
+			topics[topic] = true
+		}
+	}
+	if j.harm >= loses {
+		w.run(3 * heartbeat) // The places whose removal was lost lapse.
+	}
+	for i, s := range w.servers {
+		for _, l := range w.lockers {
+			if held := s.Held(l.id); len(held) > 0 && !j.lostGrant {
+				w.fail("%s has left %v on node %d", l.name, held, i+1)
+			}
+		}
+		for topic := range topics {
+			if places := w.peek(i, topic).Places; len(places) > 0 && w.now.After(j.strangerLeaves) {
+				w.fail("%s is left in the queue of node %d", w.nameOf(places[0].Value()), i+1)
+			}
+		}
+	}
+}

@@ -1,0 +1,135 @@
+package waiting
+
+import (
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/quorum"
+)
+
+// link is the two connections between a Locker and a node: one for requests and their replies, and
+// one for messages.
+type link struct {
+	w      *world
+	locker *locker
+	node   int
+
+	requests, replies, messages lane
+
+	distance  time.Duration // each way
+	lag       time.Duration // that messages take in addition
+	deaf      bool          // Messages are lost.
+	cut       bool          // Everything is lost.
+	broken    bool          // The node answers with an error that stays.
+	refuses   bool          // The node refuses every acquire, although its looks say that the key is free.
+	votesFrom time.Time     // when the quarantine of the node ends
+	repeats   []node.Request
+}
+
+var errTimeout = errors.New("no answer")
+
+// send is node.Node.Send: done is called once, and a release is repeated until it arrives.
+func (k *link) send(req node.Request, done func(node.Reply)) {
+	w := k.w
+	releases := req.Op == node.Release || req.Op == node.Pass
+	timeOut := func() { k.reply(nodeTimeout, req, node.Reply{Vote: quorum.Unknown, Err: errTimeout}, done) }
+	e := &event{lane: &k.requests, link: k, kind: requestEvent, lose: timeOut}
+	if releases {
+		e.kind = releaseEvent
+	}
+	e.what = func() string { return fmt.Sprintf("%v of %s to node %d", req.Op, k.locker.name, k.node+1) }
+	e.do = func() {
+		switch {
+		case k.cut && releases:
+			k.repeats = append(k.repeats, req)
+		case k.cut:
+			timeOut()
+		case k.broken && req.Op == node.Look:
+			k.reply(k.distance, req, node.Reply{Vote: quorum.Unknown, Permanent: true}, done)
+		case w.now.Before(k.votesFrom) && !releases:
+			k.reply(k.distance, req, node.Reply{Vote: quorum.Unknown, Left: k.votesFrom.Sub(w.now)}, done)
+		case k.refuses && req.Op == node.Acquire:
+			k.reply(k.distance, req, node.Reply{Vote: quorum.Refused}, done)
+		default:
+			k.reply(k.distance, req, w.answer(k.node, req), done)
+		}
+	}
+	w.plan(k.distance, e)
+}
+
+func (k *link) reply(after time.Duration, req node.Request, reply node.Reply, done func(node.Reply)) {
+	if done == nil {
+		return
+	}
+	k.w.plan(after, &event{
+		lane: &k.replies,
+		link: k,
+		kind: replyEvent,
+		do:   func() { done(reply) },
+		lose: func() { k.reply(nodeTimeout, req, node.Reply{Vote: quorum.Unknown, Err: errTimeout}, done) },
+		what: func() string { return fmt.Sprintf("reply of node %d to %v of %s", k.node+1, req.Op, k.locker.name) },
+	})
+}
+
+func (k *link) tell(msg node.Message) {
+	lose := func() { k.w.judge.lostMessage(msg) }
+	if k.deaf || k.cut {
+		lose()
+		return
+	}
+	k.w.plan(k.distance+k.lag, &event{
+		lane: &k.messages,
+		link: k,
+		kind: messageEvent,
+		do:   func() { k.locker.hear(k.node, msg) },
+		lose: lose,
+		what: func() string { return fmt.Sprintf("%q of node %d to %s", msg.Kind, k.node+1, k.locker.name) },
+	})
+}
+
+func (k *link) isFaulty() bool { return k.cut || k.deaf || k.refuses || k.lag > 0 }
+
+// mend ends the faults of a link.
+func (k *link) mend() {
+	if k.isFaulty() {
+		k.w.judge.disturbed(loses)
+	}
+	k.cut = false
+	k.deaf = false
+	k.broken = false
+	k.refuses = false
+	k.lag = 0
+	for _, req := range k.repeats {
+		k.send(req, nil)
+	}
+	k.repeats = nil
+}
+
+// parseMessage reads what tell in queue.lua writes: parts that each have their length before them.
+func parseMessage(text string) node.Message {
+	var parts [7]string
+	for i := 0; text != ""; i++ {
+		length, rest, _ := strings.Cut(text, ":")
+		parts[i] = rest[:number(length)]
+		text = rest[number(length):]
+	}
+	return node.Message{
+		At:    number(parts[0]),
+		Kind:  node.MessageKind(parts[1]),
+		Key:   parts[2],
+		Value: parts[3],
+		Token: number(parts[4]),
+		Next:  parts[5],
+		Rival: number(parts[6]),
+	}
+}
+
+// number returns 0 for an empty text.
+func number(digits string) uint64 {
+	n, _ := strconv.ParseUint(digits, 10, 64)
+	return n
+}

@@ -1,0 +1,197 @@
+package waiting
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/quorum"
+)
+
+// locker drives a Machine as redlock/agents.go and redlock/subscriptions.go do.
+type locker struct {
+	w        *world
+	name, id string
+	machine  *Machine
+	links    [nodes]*link
+	gate     lane
+	tick     *event
+	looks    int
+
+	// highestToken makes the proposals. They do not follow the clock as real ones do, since that
+	// would hide a token that is too low.
+	highestToken uint64
+	// claims has the values that messages go to, each with the waiter that each node has named.
+	claims map[string]*[nodes]string
+}
+
+// locker returns the Locker of that name, which it makes if need be.
+func (w *world) locker(name string) *locker {
+	for _, l := range w.lockers {
+		if l.name == name {
+			return l
+		}
+	}
+	l := &locker{w: w, name: name, id: lockerID(name), claims: make(map[string]*[nodes]string)}
+	l.machine = New(Config{
+		Locker:      l.id,
+		Nodes:       nodes,
+		Heartbeat:   heartbeat,
+		NodeTimeout: nodeTimeout,
+		TTL:         ttl,
+		Drift:       0.01,
+		NewSuffix:   func() string { return w.unique(node.SuffixLength) },
+	}, w.now)
+	for i := range l.links {
+		l.links[i] = &link{w: w, locker: l, node: i, distance: time.Millisecond}
+	}
+	w.lockers = append(w.lockers, l)
+	return l
+}
+
+func lockerID(name string) string { return name + strings.Repeat("_", node.LockerID-len(name)) }
+
+// carryOut does what the last event of the Machine calls for.
+func (l *locker) carryOut() {
+	w := l.w
+	effects := l.machine.Effects()
+	for _, wakeup := range effects.Wakeups {
+		wakeup.Call.Owner.(*caller).deliver(wakeup)
+	}
+	for _, returned := range effects.Returns {
+		l.giveBack(returned)
+	}
+	for _, topic := range effects.Looks {
+		w.plan(0, &event{
+			lane: &l.gate,
+			kind: workEvent,
+			do:   func() { l.look(topic) },
+			what: func() string { return "start of a look of " + l.name },
+		})
+	}
+	l.planTick()
+	w.noteSets(l)
+}
+
+func (l *locker) giveBack(returned Return) {
+	g := returned.Grant
+	l.w.judge.settled(node.Entry{Key: g.Key, Value: g.Value}, "given back")
+	req := node.Request{Op: node.Release, Key: g.Key, Value: g.Value}
+	if returned.PassOn {
+		l.sees(slices.Max(tokensOf(g)))
+		req = l.passTo(returned.Next, returned.Topic, req)
+	}
+	l.w.say(l.name, "takes no grant for %s, and %s", l.w.nameOf(g.Value), l.w.describeRelease(req))
+	l.end(req)
+}
+
+// passTo turns a release into a hand-over.
+func (l *locker) passTo(waiter string, topic Topic, release node.Request) node.Request {
+	release.Op = node.Pass
+	release.Next = waiter
+	release.Slots = topic.Slots
+	release.Suffix = l.w.unique(node.SuffixLength)
+	release.Token = l.highestToken + 1
+	return release
+}
+
+// close ends the calls that wait, as the Close of a Locker does.
+func (l *locker) close() {
+	l.machine.Close(l.w.now)
+	l.carryOut()
+	for _, c := range l.w.callers {
+		if c.locker == l && c.waits() {
+			c.giveUp()
+		}
+	}
+}
+
+func (l *locker) planTick() {
+	at := l.machine.NextTick()
+	if l.tick != nil && l.tick.at.Equal(at) {
+		return
+	}
+	l.tick.cancel()
+	l.tick = nil
+	if at.IsZero() {
+		return
+	}
+	l.tick = l.w.after(at.Sub(l.w.now), func() {
+		l.tick = nil
+		l.machine.Tick(l.w.now)
+		l.carryOut()
+	})
+}
+
+func (l *locker) look(topic Topic) {
+	w := l.w
+	look := l.machine.StartLook(w.now, topic)
+	l.looks++
+	w.judge.looked(l, look.Request)
+	w.noteLook(l, look.Request)
+	l.carryOut()
+	for i, k := range l.links {
+		k.send(look.Request, func(reply node.Reply) {
+			l.sees(reply.Token)
+			l.machine.LookAnswered(w.now, look, i, reply)
+			l.carryOut()
+		})
+	}
+}
+
+func (l *locker) sees(token uint64) { l.highestToken = max(l.highestToken, token) }
+
+// hear passes a message of node i to the Machine, else to a claim, and else undoes it.
+func (l *locker) hear(i int, msg node.Message) {
+	l.w.noteMessage(l, i, msg)
+	used := l.machine.Message(l.w.now, i, msg)
+	l.carryOut()
+	next := l.claims[msg.Value]
+	switch {
+	case used:
+	case msg.Kind == node.Free:
+		req := node.Request{Op: node.Look, Key: node.Family(msg.Key), Slots: node.Room(msg.Value), Wake: true}
+		req.Places = []node.Place{{Waiter: msg.Next}}
+		l.links[i].send(req, nil)
+	case next != nil:
+		next[i] = msg.Next
+	case msg.Kind == node.Granted:
+		l.w.sayOfNode(l.name, i, "releases the stray "+shortKey(msg.Key)+" on")
+		l.links[i].send(node.Request{Op: node.Release, Key: msg.Key, Value: msg.Value}, nil)
+	}
+}
+
+func (l *locker) release(e node.Entry) {
+	l.end(node.Request{Op: node.Release, Key: e.Key, Value: e.Value})
+}
+
+// end sends the request that gives a value up.
+func (l *locker) end(req node.Request) {
+	delete(l.claims, req.Value)
+	for _, k := range l.links {
+		k.send(req, nil)
+	}
+}
+
+// ask sends a request to all nodes. It calls decided once, with the tokens of those that granted it.
+func (l *locker) ask(req node.Request, decided func(tokens []uint64)) {
+	var tokens []uint64
+	others := 0
+	for _, k := range l.links {
+		k.send(req, func(reply node.Reply) {
+			l.sees(reply.Token)
+			if len(tokens) == majority || others == majority {
+				return
+			}
+			if reply.Vote == quorum.Granted {
+				tokens = append(tokens, reply.Token)
+			} else {
+				others++
+			}
+			if len(tokens) == majority || others == majority {
+				decided(tokens)
+			}
+		})
+	}
+}

@@ -1,0 +1,199 @@
+package waiting
+
+import (
+	"fmt"
+	"slices"
+	"sort"
+	"strings"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/model"
+	"github.com/quorumlock/redlock/node"
+)
+
+const (
+	nodes       = 3
+	majority    = 2
+	ttl         = 10 * time.Second
+	heartbeat   = time.Second
+	nodeTimeout = 100 * time.Millisecond
+)
+
+var (
+	epoch = time.Unix(1_800_000_000, 0)
+	rules = node.Rules{Fencing: true, MaxTTL: time.Hour, N: nodes}
+)
+
+// world is Lockers, their calls, three nodes and the network between them. It has no goroutine and
+// no real clock: all that will happen is an event in one list. So a script and a choice of
+// deviations always give the same run.
+type world struct {
+	now     time.Time
+	events  []*event // the earliest first
+	servers [nodes]*model.Server
+	skews   [nodes]time.Duration // how far the clock of each node is ahead
+	lockers []*locker
+	callers []*caller
+	byStem  map[string]*caller
+	serial  int // makes values unique
+
+	// choose is asked before each event that can deviate. It returns nil for the calm course.
+	choose func([]*deviation) *deviation
+	judge  judge
+	log    *log // nil unless somebody reads it
+}
+
+// event is something that happens at a certain time.
+type event struct {
+	at        time.Time
+	do        func()
+	cancelled bool
+
+	lane *lane // nil for a timer, which is never late
+	link *link // nil unless it travels to or from a node
+	kind eventKind
+	lose func() // what happens in its place if it is lost
+	what func() string
+}
+
+// lane is a connection, or a goroutine: its events keep their order.
+type lane struct{ last time.Time }
+
+func newWorld() *world {
+	w := &world{now: epoch, byStem: make(map[string]*caller)}
+	w.judge = newJudge(w)
+	for i := range w.servers {
+		w.servers[i] = &model.Server{
+			Clock:   func() int64 { return w.now.Add(w.skews[i]).UnixNano() },
+			Publish: func(channel, text string) bool { return w.publish(i, channel, text) },
+			Data:    model.NewData(),
+		}
+	}
+	return w
+}
+
+// violation is what the world panics with when a promise is broken.
+type violation string
+
+func (w *world) fail(format string, args ...any) {
+	panic(violation(fmt.Sprintf("at %v: ", w.now.Sub(epoch)) + fmt.Sprintf(format, args...)))
+}
+
+// after sets a timer.
+func (w *world) after(d time.Duration, do func()) *event { return w.plan(d, &event{do: do}) }
+
+// plan lets an event happen after d, or later if its lane is held up.
+func (w *world) plan(d time.Duration, e *event) *event {
+	e.at = w.now.Add(max(d, 0))
+	if e.lane != nil {
+		if e.at.Before(e.lane.last) {
+			e.at = e.lane.last
+		}
+		e.lane.last = e.at
+	}
+	i := sort.Search(len(w.events), func(i int) bool { return w.events[i].at.After(e.at) })
+	w.events = slices.Insert(w.events, i, e)
+	return e
+}
+
+func (e *event) cancel() {
+	if e != nil {
+		e.cancelled = true
+	}
+}
+
+// holdUp puts off an event that is due, and all that follow it in its lane.
+func (w *world) holdUp(e *event, d time.Duration) {
+	var behind []*event
+	w.events = slices.DeleteFunc(w.events, func(other *event) bool {
+		if other.lane == e.lane {
+			behind = append(behind, other)
+		}
+		return other.lane == e.lane
+	})
+	e.lane.last = w.now
+	w.plan(d, e)
+	for _, other := range behind {
+		w.plan(other.at.Sub(w.now), other)
+	}
+}
+
+// run lets time pass.
+func (w *world) run(d time.Duration) {
+	end := w.now.Add(d)
+	for len(w.events) > 0 && !w.events[0].at.After(end) {
+		w.step()
+	}
+	w.now = end
+}
+
+func (w *world) step() {
+	e := w.events[0]
+	w.events = w.events[1:]
+	if e.cancelled {
+		return
+	}
+	w.now = e.at
+	w.judge.beforeEvent()
+	if w.choose != nil && e.kind != exactEvent {
+		if d := w.choose(deviationsOf[e.kind]); d != nil {
+			if w.log != nil {
+				w.say("!", "%s: %s", e.what(), d.name)
+			}
+			e.kind = exactEvent
+			w.judge.disturbed(d.harm)
+			d.apply(w, e)
+			return
+		}
+	}
+	e.do()
+}
+
+// finish ends all faults and all holds, and runs until nothing happens any more.
+func (w *world) finish() {
+	for _, l := range w.lockers {
+		for _, k := range l.links {
+			k.mend()
+		}
+	}
+	for _, c := range w.callers {
+		if c.hold == 0 {
+			c.hold = time.Millisecond
+			c.unlock(newSuffix)
+		}
+	}
+	for len(w.events) > 0 {
+		w.step()
+	}
+	w.judge.atEnd()
+}
+
+// answer lets node i execute a request.
+func (w *world) answer(i int, req node.Request) node.Reply {
+	return node.ParseReply(req, node.Result{Value: w.servers[i].Answer(&rules, &req)}, rules)
+}
+
+// peek looks at a topic on node i, and lets no message out.
+func (w *world) peek(i int, topic Topic) node.Reply {
+	s := w.servers[i]
+	publish := s.Publish
+	defer func() { s.Publish = publish }()
+	s.Publish = func(string, string) bool { return true }
+	return w.answer(i, node.Request{Op: node.Look, Key: topic.Key, Slots: topic.Slots})
+}
+
+// publish sends a message of node i. A client that is no Locker of the world listens, and does nothing.
+func (w *world) publish(i int, channel, text string) bool {
+	for _, l := range w.lockers {
+		if strings.HasSuffix(channel, l.id) {
+			l.links[i].tell(parseMessage(text))
+		}
+	}
+	return true
+}
+
+// unique returns n characters that no other call of it returns.
+func (w *world) unique(n int) string {
+	w.serial++
+	return fmt.Sprintf("%0*d", n, w.serial)
+}
