@@ -52,8 +52,11 @@ func TestLimitsOfTheLibrary(t *testing.T) {
 		{"`Meta`", "1,024 bytes", 1024, func(n int) (any, error) {
 			return locker.TryLock(ctx, "meta", redlock.Meta(strings.Repeat("x", n)))
 		}},
-		{"permits of a semaphore", "1 to 100", 100, func(n int) (any, error) {
+		{"permits of a semaphore", "1 to 10,000", 10_000, func(n int) (any, error) {
 			return locker.Semaphore("permits", n).TryAcquire(ctx)
+		}},
+		{"permits of a set", "1 to 100", 100, func(n int) (any, error) {
+			return multilock.Permits(locker.Semaphore("several", 200), n).TryLock(ctx)
 		}},
 		{"names of a set, for each Locker", "1 to 100", 100, func(n int) (any, error) {
 			var names []string

@@ -19,8 +19,8 @@
 //
 // # Names of several Lockers
 //
-// [Join] takes the names of one Locker after those of another. It waits for the names of
-// the first Locker. If a name of a later one is not free, it releases everything and
+// [Join] takes the names of one Locker after those of another. It queues for the names of
+// the first Locker only. If a name of a later one is not free, it releases everything and
 // begins again after a pause.
 //
 // The order of the Lockers comes from the names of their nodes, not from the order of the
@@ -33,8 +33,12 @@
 // order their names are listed. This does not hold if you take another lock while you
 // hold a set, or a set while you hold another lock.
 //
-// The price is that a set is not fair. It needs a moment in which all its names are free,
-// and may wait for long if many clients want one of them. Keep sets small.
+// # Waiting
+//
+// A set stands in the queues of all its names. When it is the first for a name, others leave
+// that name free for it, at first for a twentieth of the Locker's TTL and at most 500 ms. If its
+// other names are still held then, it gives way. It tries again when its turn comes at one of those,
+// each time for twice as long, up to a TTL. So a waiting set can delay others. Keep sets small.
 //
 // # Loss
 //

@@ -46,7 +46,7 @@ func Join(members ...Member) *Set {
 }
 
 // Permits makes a Set of n permits of a semaphore. It takes all of them or none, and
-// holds none while it waits. It may wait for long if many clients want single permits.
+// holds none while it waits. It has its turn among those who want single permits. n is at most 100.
 func Permits(semaphore *redlock.Semaphore, n int) *Set { return &Set{semaphore: semaphore, n: n} }
 
 // Lock takes all names of the set, and waits for them if necessary. The options apply to

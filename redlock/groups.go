@@ -76,7 +76,7 @@ func (g *group) check(opts []LockOption) (faults []error) {
 		faults = append(faults, errors.New("Reentrant does not apply to several names: lock those that ctx does not hold"))
 	}
 	if g.lc.fair {
-		faults = append(faults, errors.New("Fair does not apply to several names: they are taken together or not at all, whoever came first"))
+		faults = append(faults, errors.New("Fair does not apply to several names: a set gives way to later calls while one of its names is held"))
 	}
 	if len(g.names) > maxNames {
 		faults = append(faults, fmt.Errorf("%d names: one Locker takes at most %d at once", len(g.names), maxNames))

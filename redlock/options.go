@@ -93,7 +93,7 @@ func WithNodeTimeout(d time.Duration) Option { return func(c *config) { c.nodeTi
 func WithKeyPrefix(s string) Option { return func(c *config) { c.prefix = s } }
 
 // WithRetry sets the pause between two rounds of a Lock that nothing wakes. That is so
-// while too few nodes vote, while it is another waiter's turn, and with nodes that cannot
+// while too few nodes vote, and with nodes that cannot
 // send messages. In an outage the waiters of a Locker that stand in no queue ask one after the
 // other, with that pause (at most a second) between them. attempt counts from 1. The default grows
 // from 2 ms to 100 ms, and varies at random by half up or down. The pause ends early when the holder's
@@ -311,7 +311,9 @@ func Reentrant() LockOption { return func(c *lockConfig) { c.reentrant = true } 
 
 // Fair serves all waiters that use Fair in the order in which they came, by the clocks of
 // the nodes. Without Fair, a newcomer may take the lock in the moment between two
-// holders, although others wait. Fair costs one more round trip when nobody waits.
+// holders, until the first waiter has waited 50 ms. Fair costs one more round trip when nobody
+// waits. Permits that are released in quick succession keep the order only roughly: see
+// docs/operations.md.
 //
 // A waiter whose process died or was cut off loses its place after three tenths of the
 // TTL, at most 3 s. There is no order if the nodes cannot send messages (docs/rules.md,
@@ -319,7 +321,8 @@ func Reentrant() LockOption { return func(c *lockConfig) { c.reentrant = true } 
 func Fair() LockOption { return func(c *lockConfig) { c.fair = true } }
 
 // Wait limits how long Lock waits, in addition to its ctx. With 0, Lock makes one round,
-// as TryLock does.
+// as TryLock does. While a majority of the nodes answers, the call ends at most a round trip
+// after d. Only its first attempt runs to its decision, however long that takes.
 func Wait(d time.Duration) LockOption {
 	return func(c *lockConfig) { c.wait, c.waits = d, true }
 }

@@ -83,7 +83,7 @@ func (sets) Acquire(ctx context.Context, s *Semaphore, n int, opts []LockOption,
 	case n > maxNames:
 		return nil, detail(ErrConfig, fmt.Errorf("%d permits: one call takes at most %d at once", n, maxNames))
 	case lc.fair:
-		return nil, detail(ErrConfig, errors.New("Fair does not apply to several permits: they are taken together or not at all, whoever came first"))
+		return nil, detail(ErrConfig, errors.New("Fair does not apply to several permits: a set gives way to later calls while too few are free"))
 	case try:
 		lc.wait, lc.waits = 0, true
 	}

@@ -59,6 +59,12 @@ func allowed(folder, path string) bool {
 	return folder != "quorum" || !slices.ContainsFunc(impure, under)
 }
 
+// bringsIO reports whether a file of the waiting machine imports what it must do without. Its
+// random numbers are seeded, so math/rand is fine.
+func bringsIO(file, path string) bool {
+	return strings.HasPrefix(file, "internal/waiting/") && path != "math/rand" && slices.Contains(impure, path)
+}
+
 // forbidden lists the imports in a tree that break a rule.
 func forbidden(t *testing.T, tree fs.FS) (faults []string) {
 	t.Helper()
@@ -73,7 +79,7 @@ func forbidden(t *testing.T, tree fs.FS) (faults []string) {
 		file, err := parser.ParseFile(token.NewFileSet(), name, text, parser.ImportsOnly)
 		folder, _, _ := strings.Cut(name, "/")
 		for _, spec := range file.Imports {
-			if path := strings.Trim(spec.Path.Value, "\"`"); !allowed(folder, path) {
+			if path := strings.Trim(spec.Path.Value, "\"`"); !allowed(folder, path) || bringsIO(name, path) {
 				faults = append(faults, name+" must not import "+path)
 			}
 		}
@@ -103,6 +109,7 @@ func TestPlanted(t *testing.T) {
 		{"quorum/a.go", "osmosis.example/x", true},
 		{"quorum/a.go", "math/rand/v2", false},
 		{"quorum/a_test.go", "net", true},
+		{"internal/waiting/a.go", "sync", false},
 		{"node/a.go", goRedis, true},
 		{"node/sub/a.go", module + "/redlock", false},
 		{"multilock/a.go", goRedis, false},
