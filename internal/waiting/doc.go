@@ -21,6 +21,6 @@
 // an attempt, and the machine hears [Machine.Lost] or [Machine.Depart]. A set needs its turn at
 // several topics at once (sets.go).
 //
-// A wrong turn costs a lost round and no more, since the nodes vote on it. Only grants.go bears on
-// exclusion.
+// A wrong turn costs a lost round and no more, since the nodes vote on it. Only grants.go and
+// validity.go bear on exclusion.
 package waiting

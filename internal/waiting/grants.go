@@ -16,7 +16,7 @@ import (
 //
 //   - A value is given out once. Its stem names the place that it was meant for, and that place
 //     remembers it. A message about a place that is forgotten makes no grant.
-//   - Validity does not count from the arrival of a message, which may be late: see grantedSince.
+//   - Validity does not count from the arrival of a message, which may be late: see validity.go.
 
 // Grant is a key that a majority of the nodes has handed over.
 type Grant struct {
@@ -67,7 +67,7 @@ func (a *agent) granted(i int, p *place, msg node.Message) bool {
 		Told:  true,
 		Token: msg.Token,
 		Next:  msg.Next,
-		since: a.grantedSince(i, p, msg.At),
+		since: a.grantedSince(a.views[i].sighting, p, msg),
 		clock: msg.At,
 		rival: msg.Rival,
 	}
@@ -94,22 +94,6 @@ func (m *Machine) strayGrant(key string) {
 			m.agents[topic].lookSoon()
 		}
 	}
-}
-
-// grantedSince returns a time from which the key that node i set at grantClock lives for a TTL.
-//
-// The node's clock showed v.clock some time after the last look began. If the key was set later, it
-// lives for a TTL from that look. If it was set earlier, the difference is used up already.
-func (a *agent) grantedSince(i int, p *place, grantClock uint64) time.Time {
-	v := &a.views[i]
-	afterLook := time.Duration(int64(grantClock-v.clock)) * time.Microsecond
-	sinceLook := a.m.now.Sub(v.lookBegan)
-	clockWasSet := afterLook > sinceLook+a.m.clocks.tolerance(sinceLook)
-	since := v.lookBegan.Add(min(afterLook, 0))
-	if v.clock == 0 || clockWasSet || since.Before(p.created) {
-		return p.created // Nobody knew the stem before that.
-	}
-	return since
 }
 
 // foundHanded takes the grants that a look has found on node i. Their messages may be on their way,
@@ -275,7 +259,7 @@ func holderText(value string) string {
 // mayHaveReentered reports whether a look may have put a place back after a hand-over removed it.
 func (a *agent) mayHaveReentered(g *grant) bool {
 	for i, n := range g.Nodes {
-		if n.Told && a.views[i].clock >= n.clock {
+		if n.Told && a.views[i].sighting.clock >= n.clock {
 			return true
 		}
 	}

@@ -30,7 +30,7 @@ func (m *Machine) Successor(now time.Time, topic Topic, slot int) string {
 
 	// The next look must not leave before this release, which would have to wait for it.
 	view := a.newestView()
-	viewAge := now.Sub(view.lookBegan)
+	viewAge := now.Sub(view.sighting.began)
 	a.lookBy(now.Add(max(2*a.grace()-viewAge, time.Millisecond)))
 	if viewAge > 3*a.grace() {
 		return ""
@@ -86,7 +86,7 @@ func (a *agent) isNamed(waiter string) bool {
 func (a *agent) newestView() *view {
 	newest := &a.views[0]
 	for i := range a.views {
-		if a.views[i].lookBegan.After(newest.lookBegan) {
+		if a.views[i].sighting.began.After(newest.sighting.began) {
 			newest = &a.views[i]
 		}
 	}

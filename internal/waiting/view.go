@@ -11,9 +11,8 @@ import (
 // view is what an agent knows of one node: the last answer to a look, and the offers since. An
 // offer is a message that says that a key is free, and that it is the turn of one of the places.
 type view struct {
-	look      int       // the number of the look
-	lookBegan time.Time // when it began
-	clock     uint64    // the node's time in its answer, in µs; 0 before the first answer
+	look     int // the number of the look
+	sighting sighting
 
 	free    []int        // slots
 	shared  bool         // whether readers have the name
@@ -36,18 +35,17 @@ func (a *agent) updateView(look *Look, i int, reply node.Reply) {
 	}
 	if reply.Vote != quorum.Granted {
 		if reply.Err != node.ErrWithdrawn {
-			*v = view{look: look.number, lookBegan: v.lookBegan, clock: v.clock}
+			*v = view{look: look.number, sighting: v.sighting}
 		}
 		return
 	}
 	old := *v
 	*v = view{
-		look:      look.number,
-		lookBegan: look.began,
-		clock:     reply.Now,
-		free:      slices.Clone(reply.Free),
-		shared:    reply.Holder == node.ReadersHold,
-		others:    a.othersAmong(reply.Places),
+		look:     look.number,
+		sighting: a.nextSighting(old.sighting, look, reply),
+		free:     slices.Clone(reply.Free),
+		shared:   reply.Holder == node.ReadersHold,
+		others:   a.othersAmong(reply.Places),
 	}
 	nameIsFree := a.topic.Slots == 0 && len(reply.Free) > 0
 	if reply.Left >= 0 && !nameIsFree {
@@ -94,7 +92,7 @@ func (a *agent) offered(i int, p *place, msg node.Message) {
 	v := &a.views[i]
 	slot, known := a.topic.slotOf(msg.Key)
 	switch {
-	case msg.At < v.clock:
+	case msg.At < v.sighting.clock:
 		return // The node has answered a look since.
 	case !known || !p.entered:
 		// Older clients do not always name the slot. A place that has left passes the offer on.
