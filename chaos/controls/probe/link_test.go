@@ -124,8 +124,11 @@ func (l *link) asSeen(req node.Request) node.Request {
 	if req.Op == node.Acquire {
 		req.Token += uint64(l.ahead.Microseconds())
 	}
-	if req.Op == node.Enter && req.Token > 0 {
-		req.Token -= uint64(l.forward.Microseconds())
+	req.Places = slices.Clone(req.Places) // All nodes get the same list.
+	for i, place := range req.Places {
+		if place.Live > 0 {
+			req.Places[i].Ticket -= uint64(l.forward.Microseconds())
+		}
 	}
 	if l.fast > 0 {
 		req.TTL = time.Duration(float64(req.TTL) / l.fast)

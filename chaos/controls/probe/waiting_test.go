@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/chaos/internal/scene"
+	"github.com/quorumlock/redlock/chaos/workload"
 	"github.com/quorumlock/redlock/node"
 )
 
@@ -23,21 +24,10 @@ func (w *world) handing() (first *scene.Hold, b, c client) {
 	return first, b, w.client()
 }
 
-// waiting is about locks that are handed over (R13), and about progress (C3) and cost (C4) of who waits.
-var waiting = schedules{
-	// b hears of its lock half a TTL later, and gets no answer to what it asks meanwhile.
-	"validity from the message": func(w *world) {
-		first, b, c := w.handing()
-		got := b.Waits(lease)
-		b.to(func(l *link) { l.cut, l.late = op(node.Enter), ttl/2 })
-		first.Unlock()
-		got()
-		b.to(func(l *link) { l.cut, l.late = nil, 0 })
-		c.Within(2 * ttl).Gets(plain)
-	},
-	// b is cut off until its keys have run out and c has them. What it was told arrives after an answer
-	// to what it asks then.
-	"late message": func(w *world) {
+// hearsLate has b cut off until the keys that it was handed have run out, and c has them. Then the clocks
+// of the nodes are set back. What b was told arrives after an answer to what it asks then.
+func hearsLate(setBack time.Duration) func(*world) {
+	return func(w *world) {
 		first, b, c := w.handing()
 		b.Waits(brief)
 		b.cut()
@@ -45,22 +35,72 @@ var waiting = schedules{
 		first.Unlock()
 		time.Sleep(ttl / 2)
 		c.Gets(plain)
+		b.to(func(l *link) { l.forward = -setBack })
 		b.mend()
 		time.Sleep(ttl / 5)
 		b.drop(op(node.Extend)) // which would show it
 		b.let()
 		time.Sleep(timeout)
+	}
+}
+
+// waiting is about locks that are handed over (R13), and about progress (C3) and cost (C4) of who waits.
+var waiting = schedules{
+	// b hears of its lock half a TTL later, and gets no answer to what it asks meanwhile.
+	"validity from the message": func(w *world) {
+		first, b, c := w.handing()
+		got := b.Waits(lease)
+		b.to(func(l *link) { l.cut, l.late = op(node.Look), ttl/2 })
+		first.Unlock()
+		got()
+		b.to(func(l *link) { l.cut, l.late = nil, 0 })
+		c.Within(2 * ttl).Gets(plain)
 	},
-	// b stands in the queues of nodes 1 and 2 alone.
+	"late message":                  hearsLate(0),
+	"hand-over across a clock step": hearsLate(time.Hour),
+	// b stands in the queues of nodes 1 and 2 alone: the others have lost its place.
 	"hand-over by a minority": func(w *world) {
 		first, b, c := w.handing()
-		b.drop(func(r node.Request) bool { return r.Op == node.Enter && r.Token > 0 }, 3, 4, 5)
 		b.Waits(plain)
+		for _, n := range []int{3, 4, 5} {
+			w.Check(w.db(n).Del(w.Ctx, node.QueueKey(name)).Err())
+		}
+		b.cut(3, 4, 5)
 		first.Unlock()
 		third := c.Gets(plain)
 		time.Sleep(timeout)
 		third.Unlock()
 		b.mend()
+	},
+	// Two calls of b's Locker wait. Nodes 4 and 5 tell of the hand-over when the first call has the lock.
+	"value given out twice": func(w *world) {
+		first, b, _ := w.handing()
+		time.Sleep(ttl / 2) // for a renewal, so that there are keys on all nodes to hand over
+		got := b.Waits(plain)
+		w.Actor(b.Locker).Within(ttl).Waits(plain)
+		b.to(func(l *link) { l.late = timeout / 10 }, 4, 5)
+		first.Unlock()
+		second := got()
+		time.Sleep(timeout)
+		second.Unlock()
+	},
+	// a has waited for its permit, so it hands that over to c. It proposes a token by its own clock, and
+	// has not seen that of b, whose clock is ahead.
+	"permit below its floor": func(w *world) {
+		w.tells = true
+		a, b, c := w.three()
+		one, other := b.Gets(permit(2)), b.Gets(permit(2))
+		got := a.Waits(permit(2))
+		one.Unlock()
+		first := got()
+		other.Unlock()
+		time.Sleep(timeout) // for the last look of a
+		b.to(func(l *link) { l.ahead = 30 * time.Second })
+		b.Gets(permit(2))
+		time.Sleep(timeout)
+		got = c.Within(ttl).Waits(permit(2))
+		first.Unlock()
+		w.Given(got() != nil, "client 3 gets a permit")
 	},
 	// b hears of its lock late from nodes 4 and 5, and loses sight of node 1. When the key has run out there,
 	// it detaches the lock, for another process that knows its Until; and then it hears.
@@ -80,12 +120,14 @@ var waiting = schedules{
 		c.Within(2 * ttl).Gets(plain).Unlock()
 		time.Sleep(time.Until(second.Held.Until()))
 	},
-	// a does not know who is next as it lets go, and c comes before b has heard of that.
+	// a does not know who is next as it lets go, and c comes before b has heard of that. b has waited so
+	// briefly that the nodes let a newcomer overtake it.
 	"Fair unheeded": func(w *world) {
 		w.tells = true
 		a, b, c := w.three()
 		first := a.Gets(plain)
-		w.Go(func() { b.Needs(fair, w.Bound()) })
+		w.Beside.Go(func() { b.Needs(fair, w.Bound()) })
+		time.Sleep(timeout / 10)
 		b.to(func(l *link) { l.late = timeout / 10 })
 		first.Unlock()
 		c.Gets(fair)
@@ -105,12 +147,16 @@ var waiting = schedules{
 		got()
 		time.Sleep(w.Bound())
 	},
+	// c only tries, since a call that waits would pass over the place of b after a while.
 	"one queue for two names": func(w *world) {
 		w.tells, w.claims.Progress = true, true
 		a, b, c := w.three()
 		a.Gets(plain)
 		b.Within(4 * ttl).Waits(plain)
-		c.On("{" + name + "}").Within(2 * ttl).Try(fair)
+		for range 20 {
+			c.On("{" + name + "}").Try(workload.How{Try: true}).Unlock()
+			time.Sleep(timeout)
+		}
 	},
 	"deaf waiter": func(w *world) {
 		w.tells, w.claims.Progress = true, true
@@ -123,7 +169,7 @@ var waiting = schedules{
 		a, b := w.two()
 		a.Gets(plain)
 		b.Within(4 * ttl).Waits(plain)
-		time.Sleep(2 * ttl)
+		time.Sleep(ttl / 2)
 		w.loads()
 	},
 	"wait without a pause": func(w *world) {
