@@ -106,8 +106,8 @@ func (t *turns) Send(req node.Request, done func(node.Reply)) {
 	if proposes && req.Token == uint64(time.Now().UnixMicro()) {
 		req.Token += uint64((t.skew + n.slept).Microseconds())
 	}
-	if op == node.Leave || op == node.Pass {
-		op = node.Release // a holder leaves the queue first, or it could be handed the key after its release
+	if op == node.Pass {
+		op = node.Release // The two stay in order if they are about one value.
 	}
 	if now != t.sentAt {
 		t.sentAt = now
@@ -128,7 +128,11 @@ func (n *network) identify(req node.Request) uint64 {
 		value, key = req.All[0].Value, req.All[0].Key
 	}
 	h := fnv.New64a()
-	if _, _ = h.Write([]byte(key)); value == "" {
+	_, _ = h.Write([]byte(key))
+	if req.Op == node.Look {
+		return mix(h.Sum64(), uint64(req.Slots)) // Its Value is the Locker's name, which all its looks share.
+	}
+	if value == "" {
 		return h.Sum64()
 	}
 	if _, known := n.ids[value]; !known {
