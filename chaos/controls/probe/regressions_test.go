@@ -28,6 +28,40 @@ var regressions = schedules{
 		b.mend()
 		time.Sleep(timeout)
 	},
+	// The step back is as long as the message is late, so the message seems to follow the last look.
+	"a clock step hides a late message": hearsLate(7 * ttl / 10),
+	// The keys that b was handed are deleted by force, and c takes the name. b looks before it hears of them.
+	"late message after ForceUnlock": func(w *world) {
+		first, b, c := w.handing()
+		b.Waits(plain)
+		b.mute()
+		first.Unlock()
+		time.Sleep(time.Millisecond)
+		w.Check(c.locker.ForceUnlock(w.Ctx, name))
+		c.Gets(plain)
+		time.Sleep(ttl / 8)
+		b.let()
+		time.Sleep(timeout)
+	},
+	// b extends its Lease on nodes 3 to 5, and detaches it. Nodes 4 and 5 tell of the hand-over when the
+	// first Lease would be over.
+	"Detach after ExtendFor": func(w *world) {
+		first, b, c := w.handing()
+		time.Sleep(ttl / 2) // for a renewal, so that there are keys on all nodes to hand over
+		got := b.Waits(workload.How{Lease: ttl / 4})
+		b.mute(4, 5)
+		first.Unlock()
+		second := got()
+		b.cut(1, 2)
+		w.Check(second.Held.(*redlock.Lock).ExtendFor(w.Ctx, ttl))
+		_, err := relies(second).Detach()
+		w.Check(err)
+		time.Sleep(ttl/4 + timeout)
+		b.let()
+		time.Sleep(timeout / 10)
+		c.Within(2 * ttl).Gets(plain).Unlock()
+		time.Sleep(time.Until(second.Held.Until()))
+	},
 	"Lock pauses while a minority votes":    pauses(plain, name),
 	"Fair pauses while a minority votes":    pauses(fair, name),
 	"RLock pauses while a minority votes":   pauses(shared, name),
