@@ -51,11 +51,12 @@ type grant struct {
 	timer     timer // ends the wait for a majority
 }
 
-// granted takes the message of node i that it has handed a key over.
-func (a *agent) granted(i int, p *place, msg node.Message) bool {
-	g := a.openGrant(p, node.Entry{Key: msg.Key, Value: msg.Value})
+// granted takes the message of node i that it has handed a key over. It returns false if the
+// value is settled or of no use. That value is then a lock already, or must be released on this node.
+func (a *agent) granted(i int, named *place, msg node.Message) bool {
+	g := a.openGrant(named, node.Entry{Key: msg.Key, Value: msg.Value})
 	if g == nil {
-		if old := p.grants[msg.Value]; old == nil || old.givenBack {
+		if old := named.grants[msg.Value]; old == nil || old.givenBack {
 			a.m.strayGrant(msg.Key)
 		}
 		return false
@@ -67,7 +68,7 @@ func (a *agent) granted(i int, p *place, msg node.Message) bool {
 		Told:  true,
 		Token: msg.Token,
 		Next:  msg.Next,
-		since: a.grantedSince(a.views[i].sighting, p, msg),
+		since: a.grantedSince(a.views[i].sighting, named, msg),
 		clock: msg.At,
 		rival: msg.Rival,
 	}
@@ -167,6 +168,9 @@ func (g *grant) count(is func(NodeGrant) bool) (n int) {
 
 // giveOut wakes the call that is to have a grant. If there is none, or too few nodes have the
 // value, it gives the grant back.
+//
+// A node on which only a look has found the value counts here, but never toward Fits. The call then
+// replaces the value in a round, which is safe whatever has become of it.
 func (a *agent) giveOut(g *grant) {
 	p := a.recipient(g)
 	if p == nil || g.count(func(n NodeGrant) bool { return n.Told || n.found }) < a.m.majority() {
@@ -246,7 +250,8 @@ func (a *agent) fits(g *grant, p *place) bool {
 		return true
 	}
 	// The token of a permit may be the proposal of the last holder, whatever the counters were. It
-	// must exceed those of all permits from before the call began. (R15)
+	// must exceed those of all permits from before the call began. One node is enough, since the lock
+	// gets the largest token of all. (R15)
 	aboveFloor := g.count(func(n NodeGrant) bool { return n.Token > p.tokenFloor })
 	return p.hasFloor && (p.tokenFloor == 0 || aboveFloor > 0)
 }
