@@ -80,7 +80,7 @@ func (j *judge) beforeEvent() {
 		w.fail("the run does not end")
 	}
 	quiet := min(w.now.Sub(j.quietSince), w.now.Sub(j.strangerLeaves))
-	if quiet <= nodeTimeout || j.faultsLast() {
+	if quiet <= shortestPatience || j.faultsLast() {
 		return
 	}
 	for _, c := range w.callers {
@@ -89,6 +89,10 @@ func (j *judge) beforeEvent() {
 		}
 	}
 }
+
+// shortestPatience covers a split hand-over, which an agent keeps for up to a node timeout. It is too
+// short for a call that is only served by a periodic look.
+const shortestPatience = 2 * nodeTimeout
 
 // patience is how long a call may wait for something that nobody holds.
 func (j *judge) patience(c *caller) time.Duration {
@@ -100,7 +104,7 @@ func (j *judge) patience(c *caller) time.Duration {
 	case c.Kind == Set && j.w.now.Sub(c.Came) > heartbeat/2:
 		return heartbeat + nodeTimeout // It may have yielded, and then gets no message.
 	}
-	return nodeTimeout
+	return shortestPatience
 }
 
 func (j *judge) faultsLast() bool {
