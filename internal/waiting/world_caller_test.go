@@ -57,7 +57,7 @@ func (c *caller) newValue() string {
 
 // begin starts the call. A newcomer first makes a round for slot 0, or for its names.
 func (c *caller) begin(newcomer bool) {
-	c.w.judge.began(c)
+	c.w.judge.began(c, newcomer)
 	if !c.Deadline.IsZero() {
 		c.deadline = c.w.after(c.Deadline.Sub(c.w.now), c.giveUp)
 	}
@@ -126,15 +126,29 @@ func (c *caller) round(slot int, standing node.Standing) {
 	default:
 		keys = c.lowestSlots(topic)
 	}
-	req := node.Request{Op: node.AcquireAll, Standing: standing}
+	var entries []node.Entry
+	var singly []node.Request
 	for _, key := range keys {
-		req.All = append(req.All, node.Entry{Key: key, Value: c.newValue()})
+		e := node.Entry{Key: key, Value: c.newValue()}
+		entries = append(entries, e)
+		singly = append(singly, node.Request{Op: node.Acquire, Key: e.Key, Value: e.Value, Standing: standing})
 	}
-	entries := req.All
-	if c.Kind != Set {
-		req = node.Request{Op: node.Acquire, Key: entries[0].Key, Value: entries[0].Value, Standing: standing}
+	if c.Kind != Set || topic.Slots > 0 && standing == node.InTurn && !c.majorityHasAllFree(keys) {
+		c.bid(entries, singly...)
+	} else {
+		c.bid(entries, node.Request{Op: node.AcquireAll, All: entries, Standing: standing})
 	}
-	c.bid(req, entries)
+}
+
+// majorityHasAllFree reports whether one request can get all these slots: see roundForPermits.
+func (c *caller) majorityHasAllFree(keys []string) bool {
+	agreeing := 0
+	for _, s := range c.w.servers {
+		if !slices.ContainsFunc(s.Held(""), func(key string) bool { return slices.Contains(keys, key) }) {
+			agreeing++
+		}
+	}
+	return agreeing >= majority
 }
 
 // lowestSlots returns keys for a set of permits: free ones, as far as there are any.
@@ -157,15 +171,30 @@ func (c *caller) lowestSlots(topic Topic) (keys []string) {
 	return keys
 }
 
-func (c *caller) bid(req node.Request, entries []node.Entry) {
+// bid makes a round that is won if each request has a majority.
+func (c *caller) bid(entries []node.Entry, requests ...node.Request) {
 	c.entries = entries
 	for _, e := range entries {
 		c.locker.claims[e.Value] = new([nodes]string)
 	}
-	req.TTL = c.TTL
-	req.Token = c.locker.highestToken + 1
 	c.until = c.w.now.Add(c.TTL)
-	c.locker.ask(req, c.conclude)
+	var granted []uint64
+	undecided := len(requests)
+	for _, req := range requests {
+		req.TTL = c.TTL
+		req.Token = c.locker.highestToken + 1
+		c.locker.ask(req, func(tokens []uint64) {
+			granted = append(granted, tokens...)
+			undecided--
+			if undecided > 0 {
+				return
+			}
+			if len(granted) < majority*len(requests) {
+				granted = nil
+			}
+			c.conclude(granted)
+		})
+	}
 }
 
 // adopt keeps a grant that is good enough, and else replaces its value.
@@ -173,7 +202,7 @@ func (c *caller) adopt(g *Grant) {
 	if !g.Fits || c.w.now.Sub(g.Since) > c.TTL/4 {
 		c.replaced = g
 		e := node.Entry{Key: g.Key, Value: c.newValue()}
-		c.bid(node.Request{Op: node.Resume, Key: e.Key, Value: e.Value, Other: g.Value}, []node.Entry{e})
+		c.bid([]node.Entry{e}, node.Request{Op: node.Resume, Key: e.Key, Value: e.Value, Other: g.Value})
 		return
 	}
 	c.entries = []node.Entry{{Key: g.Key, Value: g.Value}}

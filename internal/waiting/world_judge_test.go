@@ -98,7 +98,7 @@ const shortestPatience = 2 * nodeTimeout
 func (j *judge) patience(c *caller) time.Duration {
 	switch {
 	case j.lostGrant:
-		return ttl + 2*heartbeat // The key may have gone to a call that has left.
+		return 2*ttl + 2*heartbeat // The key may have gone to a call that has left, and that had twice the TTL.
 	case j.harm >= loses:
 		return 5 * heartbeat
 	case c.Kind == Set && j.w.now.Sub(c.Came) > heartbeat/2:
@@ -162,7 +162,7 @@ func (j *judge) looked(l *locker, req node.Request) {
 	}
 }
 
-func (j *judge) began(c *caller) {
+func (j *judge) began(c *caller, newcomer bool) {
 	j.progress()
 	c.record.tokenFloor = j.highestToken[c.Topics[0]]
 	lead := overtakingBound + 60*time.Millisecond // The bound includes eight round trips, which may be slow.
@@ -170,7 +170,8 @@ func (j *judge) began(c *caller) {
 		lead = 10 * time.Millisecond // That is enough to get into the queues.
 	}
 	for _, other := range j.w.callers {
-		shares := c.Kind == Reader && other.Kind == Reader
+		// A reader that comes new joins the readers that are first in the queue, whoever waits behind them.
+		shares := c.Kind == Reader && (other.Kind == Reader || newcomer)
 		if other.Kind != Set && !shares && c.Came.Sub(other.Came) >= lead && slices.Equal(other.Topics, c.Topics) {
 			c.record.behind = append(c.record.behind, other)
 		}

@@ -150,7 +150,7 @@ func (w *world) noteWakeup(c *caller, wakeup Wakeup) {
 		c.tell("has its turn at slot %d", wakeup.Slot)
 	case wakeup.Reason == Turn:
 		c.tell("has its turn")
-	case g.Fits:
+	case g.Fits && !g.Since.IsZero():
 		c.tell("is handed %s, meant for %s, valid from %v", shortKey(g.Key), w.nameOf(g.Value), g.Since.Sub(epoch))
 	default:
 		c.tell("is handed %s, meant for %s, to be replaced", shortKey(g.Key), w.nameOf(g.Value))
