@@ -211,8 +211,10 @@ func (a *agent) holdsOthersUp(p *place, attempted bool) bool {
 	switch {
 	case c.Kind == Set:
 		return true
-	case !p.entered || p.canLeaveLater:
+	case p.canLeaveLater:
 		return false
+	case !p.entered:
+		return attempted && a.calls > 0 // Its attempt has kept the other calls from their turns.
 	case lapsed && a.calls > 0 && !attempted:
 		return a.anyFree || a.countViews(func(v *view) bool { return v.shared }) > 0
 	}

@@ -207,9 +207,8 @@ func (a *agent) giveOut(g *grant) {
 // recipient returns the place that is to have a grant, or nil. That is the first in line, even if
 // the grant was meant for another: under overload, that one has mostly just given up.
 func (a *agent) recipient(g *grant) *place {
-	slot, _ := a.topic.slotOf(g.Key)
-	if a.attempted[slot] == underWay || a.attempted[wholeTopic] == underWay {
-		return nil // An own round for the key is under way, and a look follows it.
+	if a.isAttempted(g.Key) {
+		return nil // A look follows the round.
 	}
 	for p := range a.writers.all {
 		if p != g.place && a.isNamed(p.waiter) {
@@ -222,6 +221,12 @@ func (a *agent) recipient(g *grant) *place {
 		return p
 	}
 	return nil
+}
+
+// isAttempted reports whether an own round for a key is under way.
+func (a *agent) isAttempted(key string) bool {
+	slot, _ := a.topic.slotOf(key)
+	return a.attempted[slot] == underWay || a.attempted[wholeTopic] == underWay
 }
 
 // overtakingBound is how much later than a waiter of another Locker a call may have come, and still
@@ -275,7 +280,9 @@ func (a *agent) mayHaveReentered(g *grant) bool {
 func (a *agent) giveBack(g *grant) {
 	a.settle(g)
 	g.givenBack = true
-	returned := Return{Topic: a.topic, Grant: &g.Grant, PassOn: g.told() >= a.m.majority()}
+
+	// A key that is passed on during an own round would come back for the next own place, again and again.
+	returned := Return{Topic: a.topic, Grant: &g.Grant, PassOn: g.told() >= a.m.majority() && !a.isAttempted(g.Key)}
 	if returned.PassOn && a.busy() {
 		slot, _ := a.topic.slotOf(g.Key)
 		returned.Next = a.nameOneOf(a.firstOfEachLocker(a.newestView(), slot))
