@@ -24,14 +24,14 @@ type agent struct {
 	departed         []*place // the oldest first; a late hand-over for one of them serves another
 
 	views      []view // by node
-	anyFree    bool   // whether a majority of the views had something free when they were last counted
+	anyFree    bool   // whether a majority of the views had something free that went to no own call
 	leftFree   []int  // the slots that were free after the last look, and went to no own call
 	stall      stall
 	leadingSet *place // the place in line whose prospect is not waits
 
-	// attempted has the slots that own calls have tried to take, each with the number of the last
+	// triedSlots has the slots that own calls have tried to take, each with the number of the last
 	// look that may have missed the outcome. Such a look may call the slot free, wrongly.
-	attempted      map[int]int
+	triedSlots     map[int]int
 	readerAttempts int
 	losses         int // rounds that were lost since a call last departed from an attempt
 
@@ -55,7 +55,7 @@ func (s agentState) String() string { return [...]string{"joining", "standing", 
 const (
 	// wholeTopic is the slot of an attempt that may take any: that of a name, or of a set.
 	wholeTopic = -1
-	// underWay stands in attempted until the attempt has ended.
+	// underWay stands in triedSlots until the attempt has ended.
 	underWay = math.MaxInt
 	// depth is how many places of each line stand in the queues while nothing is free.
 	depth = 32
@@ -63,11 +63,11 @@ const (
 
 func newAgent(m *Machine, topic Topic) *agent {
 	a := &agent{
-		m:         m,
-		topic:     topic,
-		views:     make([]view, m.cfg.Nodes),
-		attempted: make(map[int]int),
-		named:     make(map[string]time.Time),
+		m:          m,
+		topic:      topic,
+		views:      make([]view, m.cfg.Nodes),
+		triedSlots: make(map[int]int),
+		named:      make(map[string]time.Time),
 	}
 	a.lookTimer.fire = a.requestLook
 	return a
@@ -142,7 +142,7 @@ func (a *agent) beginAttempt(p *place, slot int) {
 	if p.call.Kind == Reader {
 		a.readerAttempts++
 	} else {
-		a.attempted[slot] = underWay
+		a.triedSlots[slot] = underWay
 	}
 }
 
@@ -150,7 +150,7 @@ func (a *agent) endAttempt(p *place) {
 	if p.call.Kind == Reader {
 		a.readerAttempts--
 	} else {
-		a.attempted[p.slot] = a.begun
+		a.triedSlots[p.slot] = a.begun
 	}
 }
 
@@ -256,7 +256,8 @@ func (a *agent) forgetDeparted(by time.Time) {
 	}
 }
 
-// grace is how long the agent waits for the other nodes to say what one has said.
+// grace is a few round trips: the time in which what one node has said or been sent should be known
+// everywhere. All short waits of an agent are measured in it.
 func (a *agent) grace() time.Duration {
 	return min(max(4*a.roundTrip, 20*time.Millisecond), a.m.cfg.NodeTimeout)
 }

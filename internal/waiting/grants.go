@@ -23,7 +23,8 @@ type Grant struct {
 	Key, Value string
 	// Nodes has what each node has said.
 	Nodes []NodeGrant
-	// Since is when the validity begins. The keys of a majority live for a TTL from then on.
+	// Since is when the validity begins. The keys of a majority live for a TTL from then on. It is
+	// zero if that is not known, and Fits is then false.
 	Since time.Time
 	// Fits says that the grant can be the call's lock as it is. Otherwise the call must replace
 	// the value in a round, which gives it a TTL, a text and a token of its own.
@@ -186,7 +187,7 @@ func (a *agent) giveOut(g *grant) {
 	if len(since) >= a.m.majority() {
 		slices.SortFunc(since, time.Time.Compare)
 		g.Since = since[len(since)-a.m.majority()]
-		g.Fits = a.fits(g, p)
+		g.Fits = !g.Since.IsZero() && a.fits(g, p)
 	}
 
 	// A hand-over takes the agent's first place out of the queues. If a look has put it back, it draws
@@ -208,7 +209,7 @@ func (a *agent) giveOut(g *grant) {
 // the grant was meant for another: under overload, that one has mostly just given up.
 func (a *agent) recipient(g *grant) *place {
 	if a.isAttempted(g.Key) {
-		return nil // A look follows the round.
+		return nil // A look follows the round: see lost and holdsOthersUp.
 	}
 	for p := range a.writers.all {
 		if p != g.place && a.isNamed(p.waiter) {
@@ -226,7 +227,7 @@ func (a *agent) recipient(g *grant) *place {
 // isAttempted reports whether an own round for a key is under way.
 func (a *agent) isAttempted(key string) bool {
 	slot, _ := a.topic.slotOf(key)
-	return a.attempted[slot] == underWay || a.attempted[wholeTopic] == underWay
+	return a.triedSlots[slot] == underWay || a.triedSlots[wholeTopic] == underWay
 }
 
 // overtakingBound is how much later than a waiter of another Locker a call may have come, and still
@@ -282,7 +283,8 @@ func (a *agent) giveBack(g *grant) {
 	g.givenBack = true
 
 	// A key that is passed on during an own round would come back for the next own place, again and again.
-	returned := Return{Topic: a.topic, Grant: &g.Grant, PassOn: g.told() >= a.m.majority() && !a.isAttempted(g.Key)}
+	passOn := g.told() >= a.m.majority() && !a.isAttempted(g.Key)
+	returned := Return{Topic: a.topic, Grant: &g.Grant, PassOn: passOn}
 	if returned.PassOn && a.busy() {
 		slot, _ := a.topic.slotOf(g.Key)
 		returned.Next = a.nameOneOf(a.firstOfEachLocker(a.newestView(), slot))

@@ -146,7 +146,7 @@ func (a *agent) updateTickets(places []*place) {
 
 func (a *agent) forgetOutdated() {
 	a.forgetDeparted(a.m.now.Add(-a.m.cfg.Heartbeat))
-	maps.DeleteFunc(a.attempted, func(_, lastMissing int) bool { return lastMissing < a.begun-1 })
+	maps.DeleteFunc(a.triedSlots, func(_, lastMissing int) bool { return lastMissing < a.begun-1 })
 	maps.DeleteFunc(a.named, func(waiter string, _ time.Time) bool { return !a.isNamed(waiter) })
 }
 

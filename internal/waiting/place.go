@@ -17,7 +17,7 @@ type place struct {
 	created time.Time
 
 	element     *list.Element // in a line of the agent; nil during an attempt, while withdrawn, and after Depart
-	entered     bool          // whether nodes may have it in their queues
+	entered     bool          // whether a look has put it into the queues, and none is to remove it; a hand-over may have done so
 	enteredWith uint64        // the ticket that the last look gave it there
 	looked      bool          // whether a majority has answered a look that began after it came or lost a round
 
@@ -53,21 +53,17 @@ func (p *place) compare(other *place) int {
 // line is places in the order in which their calls came.
 type line struct{ list list.List }
 
-// insert searches from the nearer end, since places mostly arrive last or return first.
+// insert tries the front and then searches from the back, since places mostly return first or arrive last.
 func (l *line) insert(p *place) {
-	if first := l.first(); first != nil && !first.before(p) && p.before(l.list.Back().Value.(*place)) {
+	if first := l.first(); first == nil || p.before(first) {
 		p.element = l.list.PushFront(p)
 		return
 	}
 	e := l.list.Back()
-	for e != nil && p.before(e.Value.(*place)) {
+	for p.before(e.Value.(*place)) {
 		e = e.Prev()
 	}
-	if e == nil {
-		p.element = l.list.PushFront(p)
-	} else {
-		p.element = l.list.InsertAfter(p, e)
-	}
+	p.element = l.list.InsertAfter(p, e)
 }
 
 func (l *line) remove(p *place) {

@@ -6,8 +6,8 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// Successor returns the waiter that is to get a permit which this Locker releases, or "" to let
-// each node take its first.
+// Successor is the event that this Locker releases a permit. It returns the waiter that is to get it,
+// or "" to let each node take its first.
 //
 // While permits are released one at a time, the nodes take the same waiter, in exact order. But they
 // hear of the releases of different Lockers in different orders. If many are under way, each node

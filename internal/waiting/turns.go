@@ -10,12 +10,11 @@ import (
 
 // serve wakes the calls whose turn it is.
 func (a *agent) serve() {
-	if a.state != standing || a.attempted[wholeTopic] == underWay {
+	if a.state != standing || a.triedSlots[wholeTopic] == underWay {
 		return
 	}
 	free := a.freeSlots()
-	a.anyFree = len(free) > 0
-	a.noteStall()
+	a.noteStall(len(free) > 0)
 	if a.topic.Slots == 0 {
 		a.serveReaders()
 		a.serveWriter()
@@ -143,10 +142,10 @@ type stall struct {
 	since  time.Time
 }
 
-func (a *agent) noteStall() {
+func (a *agent) noteStall(anyFree bool) {
 	var first node.Place
 	for _, v := range a.views {
-		if a.anyFree && len(v.free) > 0 && len(v.others) > 0 && (first.Waiter == "" || v.others[0].Before(first)) {
+		if anyFree && len(v.free) > 0 && len(v.others) > 0 && (first.Waiter == "" || v.others[0].Before(first)) {
 			first = v.others[0]
 		}
 	}

@@ -51,7 +51,7 @@ func (a *agent) updateView(look *Look, i int, reply node.Reply) {
 	if reply.Left >= 0 && !nameIsFree {
 		v.expires = a.m.now.Add(reply.Left + time.Millisecond) // The time left was rounded down.
 	}
-	for slot, lastMissing := range a.attempted {
+	for slot, lastMissing := range a.triedSlots {
 		if look.number <= lastMissing {
 			v.take(slot, false)
 		}
@@ -102,7 +102,7 @@ func (a *agent) offered(i int, p *place, msg node.Message) {
 		}
 		a.lookNow()
 		return
-	case a.attempted[slot] == underWay || a.attempted[wholeTopic] == underWay:
+	case a.triedSlots[slot] == underWay || a.triedSlots[wholeTopic] == underWay:
 		return // A look follows the attempt.
 	}
 	if v.offerClock == 0 {
@@ -140,7 +140,8 @@ func (v *view) offer(slot int, to node.Place) {
 	}
 }
 
-// take notes that an own call is about to take a slot, or to share the name.
+// take notes that an own call is about to take a slot, or to share the name. After a reader the name
+// stays open to other readers.
 func (v *view) take(slot int, reads bool) {
 	v.shared = reads && v.open()
 	if slot == wholeTopic {
