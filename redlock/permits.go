@@ -13,11 +13,17 @@ import (
 
 // roundForPermit is an attempt of a waiter for a permit.
 func (w *waiter) roundForPermit() error {
-	if w.inTurn {
-		return w.roundForSlot(0, w.slot)
+	if !w.inTurn {
+		polls := w.attempted // Then the nodes cannot say when it is its turn.
+		return w.search(w.lc.once() || polls)
 	}
-	polls := w.last != nil // Then the nodes cannot say when it is its turn.
-	return w.search(w.lc.once() || polls)
+	err := w.roundForSlot(0, w.slot)
+	if heldByAnother(err) && !w.attempted && w.left() <= 0 {
+		// There is no time for another turn, and one lost slot does not show that none is free.
+		w.inTurn = false
+		return w.search(false)
+	}
+	return err
 }
 
 // roundForSlot asks for one slot, as the i-th lock of the call.
@@ -32,6 +38,12 @@ func (w *waiter) roundForSlot(i, slot int) error {
 	return err
 }
 
+// othersWait is the reason for a refusal while permits are free.
+const othersWait = "others wait for a permit too"
+
+// searches is how often search tries a slot that looks free, unless the semaphore is large.
+const searches = 4
+
 // search looks for a free slot and takes it. It leaves free slots to those who wait for them,
 // unless push is set.
 func (w *waiter) search(push bool) error {
@@ -40,7 +52,7 @@ func (w *waiter) search(push bool) error {
 	defer endSearch()
 
 	var err error
-	tries := 4
+	tries := searches
 	if push {
 		tries += s.permits / node.MaxFree // Nodes list only so many at once, and a crowd has no queue to go to.
 	}
@@ -52,7 +64,7 @@ func (w *waiter) search(push bool) error {
 		vacancies.saw(s, false)
 		tries--
 	}
-	for range tries {
+	for try := range tries {
 		if err != nil && w.overdue() {
 			break
 		}
@@ -60,8 +72,12 @@ func (w *waiter) search(push bool) error {
 		if failure != nil {
 			return failure
 		}
-		if len(v.free) == 0 || v.crowded && !push {
+		if len(v.free) == 0 {
 			return refuse(v.tally, s.full(v.tally))
+		}
+		pushes := push && try < searches // More would be in vain: nodes keep the slots for a waiter that is overdue.
+		if v.crowded && !pushes {
+			return refuse(v.tally, v.explain(ErrHeld, othersWait))
 		}
 		if w.overdue() {
 			return errWaited

@@ -58,11 +58,13 @@ func withMinHold(locks []*Lock, err error, d time.Duration) ([]*Lock, error) {
 // lockGroups takes all n names of the groups or none.
 func lockGroups(ctx context.Context, groups []*group, n int) ([]*Lock, error) {
 	if len(groups) == 1 {
-		return groups[0].lock(ctx, groups[0].lc, false)
+		w := groups[0].newWaiter(ctx, groups[0].lc)
+		return w.lockNames()
 	}
 	ctx, cancel := untilClosed(ctx, groups)
 	defer cancel()
-	w, locks := waiter{call: groups[0].l.newCall(ctx, groups[0].lc)}, make([]*Lock, n)
+	w := waiter{call: groups[0].l.newCall(ctx, groups[0].lc)}
+	locks := make([]*Lock, n)
 	err := w.end(w.wait(func() error { return w.roundForGroups(groups, locks) }))
 	if err != nil && slices.ContainsFunc(groups, func(g *group) bool { return g.l.ready(context.Background()) != nil }) {
 		return nil, ErrClosed
@@ -102,7 +104,9 @@ func (sets) Acquire(ctx context.Context, s *Semaphore, n int, opts []LockOption,
 }
 
 func (sets) Unlock(ctx context.Context, locks []*Lock) []error {
-	began, begun, errs := time.Now(), make([]bool, len(locks)), make([]error, len(locks))
+	began := time.Now()
+	begun := make([]bool, len(locks))
+	errs := make([]error, len(locks))
 	for i, k := range locks {
 		begun[i], errs[i] = k.release()
 	}
@@ -172,16 +176,19 @@ func (m *member) OnEnd(f func(several.Member, error)) {
 	}
 }
 
-// lock takes all names of a group or none, and holds nothing while it waits. attempted says that
-// the call which it is part of has had its first attempt.
-func (g *group) lock(ctx context.Context, lc lockConfig, attempted bool) ([]*Lock, error) {
+// newWaiter makes a call for all names of a group.
+func (g *group) newWaiter(ctx context.Context, lc lockConfig) waiter {
 	w := waiter{call: g.l.newCall(ctx, lc, g.names...)}
-	w.attempted = attempted
 	for _, each := range w.wants {
 		w.topics = append(w.topics, waiting.Topic{Key: each.key})
 	}
+	return w
+}
+
+// lockNames takes all names of the call or none, and holds nothing while it waits.
+func (w *waiter) lockNames() ([]*Lock, error) {
 	round := w.roundForSet
-	if len(g.names) == 1 && !lc.once() {
+	if len(w.wants) == 1 && !w.lc.once() {
 		round = w.roundForName
 	}
 	err := w.end(w.wait(round))
@@ -191,42 +198,72 @@ func (g *group) lock(ctx context.Context, lc lockConfig, attempted bool) ([]*Loc
 // roundForGroups takes the names of one Locker after the other, into all. It waits for those
 // of the first, since it holds nothing yet. The others must be free at once: their holder may
 // be waiting for a name that is held here.
-func (w *waiter) roundForGroups(groups []*group, all []*Lock) (err error) {
+func (w *waiter) roundForGroups(groups []*group, all []*Lock) error {
 	if w.lane == retrying { // its turn comes first, while it holds nothing
 		if err := w.pass(); err != nil {
 			return err
 		}
 		w.l.gate.quit(admitted) // each group passes for its own round
 	}
-	var held, locks []*Lock
+	var held []*Lock
 	for i, g := range groups {
+		take := w.tryGroup
 		if lc := g.lc; i == 0 && !lc.once() {
-			lc.wait = max(w.left(), 1)
-			locks, err = g.lock(w.ctx, lc, w.attempted)
-			if err != nil && w.ctx.Err() != nil && w.last != nil && !errors.Is(err, ErrHeld) && !errors.Is(err, ErrNoQuorum) {
-				err = w.ctx.Err() // this round has no result, so the last one counts
-			}
-		} else if w.overdue() {
-			err = errWaited
-		} else {
-			if !lc.once() {
-				lc.wait = max(w.left(), 1) // for the gate
-			}
-			c := g.l.newCall(w.ctx, lc, g.names...)
-			c.attempted = w.attempted
-			err = c.roundForSet()
-			locks, _ = c.locks(), c.end(err)
+			take = w.waitForGroup
 		}
+		locks, err := take(g)
 		if err != nil {
 			w.l = g.l // the pauses are those of this Locker
-			break
+			return w.allOrNone(held, err)
 		}
 		for i, k := range locks {
 			all[g.places[i]] = k
 		}
 		held = append(held, locks...)
 	}
-	return w.allOrNone(held, err)
+	return w.allOrNone(held, nil)
+}
+
+// partFor makes the call for one group of a Join. It has what is left of the Wait.
+func (w *waiter) partFor(g *group) waiter {
+	lc := g.lc
+	if !lc.once() {
+		lc.wait = max(w.left(), 1) // With 0 it would be a try.
+	}
+	part := g.newWaiter(w.ctx, lc)
+	part.attempted = w.attempted
+	return part
+}
+
+// waitForGroup takes the names of the first group of a Join.
+func (w *waiter) waitForGroup(g *group) ([]*Lock, error) {
+	part := w.partFor(g)
+	locks, err := part.lockNames()
+	if part.last != nil {
+		// The Join has been refused, so the Wait limits its rounds for the other groups.
+		w.attempted = true
+		w.last = part.last
+		return locks, err
+	}
+	// If the part has ended without a result of its own, the last result of the Join counts.
+	if err == errUnserved {
+		return nil, errWaited
+	}
+	if errors.Is(err, errGaveUp) {
+		return nil, w.ctx.Err()
+	}
+	return locks, err
+}
+
+// tryGroup makes one round for the names of a group of a Join.
+func (w *waiter) tryGroup(g *group) ([]*Lock, error) {
+	if w.overdue() {
+		return nil, errWaited
+	}
+	part := w.partFor(g)
+	err := part.roundForSet()
+	_ = part.end(err) // for its events: the Join needs the refusal itself
+	return part.locks(), err
 }
 
 // allOrNone releases locks that were taken one after the other, if the next one has failed with

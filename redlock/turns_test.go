@@ -217,6 +217,47 @@ func TestLargeSemaphore(t *testing.T) {
 	})
 }
 
+// A crowd goes to the queues at once. If its Wait ends there, it still gets the permits that are free.
+func TestShortWaitOfACrowd(t *testing.T) {
+	scripted(1, unobserved).play(t, func(c *client) {
+		c.distance(3 * ms)
+		c.unlock(c.get(fairly)) // Now it has its subscription.
+		var calls sync.WaitGroup
+		var refused atomic.Int64
+		for range 200 {
+			calls.Go(func() {
+				if k, err := acquiring(1000)(c, background, Wait(20*ms)); err == nil {
+					c.must(k, nil)
+				} else {
+					refused.Add(1)
+				}
+			})
+			time.Sleep(ms / 20)
+		}
+		calls.Wait()
+		c.that(refused.Load() <= 10, "%d calls were refused", refused.Load()) // A few may lose a race too late.
+	})
+}
+
+// A try does not ask again and again for a permit that is kept for a waiter, however large the semaphore.
+func TestTryBehindAReservation(t *testing.T) {
+	scripted(1).play(t, func(c *client) {
+		const permits = 500
+		family, _ := node.SlotsOf("", "x")
+		for slot := range permits - 1 {
+			c.servers[0].put(node.SlotKey(family, slot), stranger, time.Hour)
+		}
+		set := multilock.Permits(c.client().Semaphore("x", permits), 2)
+		ended := begin(func(ctx context.Context) error { return errOf(set.Lock(ctx, Wait(2300*ms))) })
+		time.Sleep(2200 * ms) // This is in its second reservation.
+		err := c.err(tryAcquiring(permits))
+		c.is(err, ErrHeld)
+		c.says(err, "others wait")
+		c.same("rounds", c.count(node.Acquire), 4)
+		c.is(ended(), ErrHeld)
+	})
+}
+
 // The place of a waiter lasts only while it can use a lock, so nobody is held up by it afterwards.
 func TestPlaceLapses(t *testing.T) {
 	type row struct {
@@ -266,6 +307,18 @@ func TestWaitEndsOnTime(t *testing.T) {
 			c.is(err, ErrHeld)
 			c.within(wait, wait+trip+ms)
 		}
+	})
+	// The first name comes free so late that the rounds at the other Lockers do not fit into the Wait.
+	scripted(1).run(t, "Join", func(c *client) {
+		var members []multilock.Member
+		for _, prefix := range []string{"a:", "b:", "c:", "d:", "e:"} {
+			members = append(members, multilock.On(c.plain(WithKeyPrefix(prefix)).Locker, "x"))
+		}
+		c.distance(trip / 2)
+		c.servers[0].put("a:x", stranger, 94*ms)
+		c.start()
+		c.is(errOf(multilock.Join(members...).Lock(background, Wait(100*ms))), ErrHeld)
+		c.within(100*ms, 100*ms+trip)
 	})
 	// The votes of the others are split, so the decision would hang on the silent node.
 	modelled(3).run(t, "a later round", func(c *client) {
