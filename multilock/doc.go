@@ -21,7 +21,7 @@
 //
 // [Join] takes the names of one Locker after those of another. It queues for the names of
 // the first Locker only. If a name of a later one is not free, it releases everything and
-// begins again after a pause.
+// begins again after a pause. So it may never be served while others always wait for such a name.
 //
 // The order of the Lockers comes from the names of their nodes, not from the order of the
 // arguments. It is the same in all processes if they use the same names for the nodes,

@@ -97,7 +97,8 @@ func (g *gate) leave(q *question) {
 	switch {
 	case g.out < int(g.room)/2 || q.t0.Before(g.cut): // a late answer is not the fault of a crowd
 	case failed && took >= g.timeout || took > 2*g.timeout: // a request may wait for the batch before its own
-		g.room, g.cut = max(g.room/2, leastRoom), now
+		g.room = max(g.room/2, leastRoom)
+		g.cut = now
 	case took < g.timeout/2:
 		g.room = min(g.room+1, mostRoom)
 	default:
@@ -112,7 +113,8 @@ func (g *gate) leave(q *question) {
 func (g *gate) note(outage bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.outage = outage; !outage {
+	g.outage = outage
+	if !outage {
 		g.rested = time.Time{}
 		g.admit()
 	}
@@ -122,12 +124,15 @@ func (g *gate) note(outage bool) {
 func (g *gate) admit() {
 	for idle := lane(0); idle < lanes && g.out < int(g.room); idle++ {
 		g.lane = (g.lane + 1) % lanes
-		line, paced := &g.lines[g.lane], g.outage && g.lane == retrying
+		line := &g.lines[g.lane]
+		paced := g.outage && g.lane == retrying
 		if line.Len() == 0 || paced && time.Now().Before(g.rested) {
 			continue
 		}
 		t := line.Remove(line.Front()).(*turn)
-		t.place, g.out, idle = nil, g.out+1, -1
+		t.place = nil
+		g.out++
+		idle = -1 // The loop ends only after it has found all lanes idle in a row.
 		close(t.in)
 		if paced {
 			g.rested = time.Now().Add(t.pause)
@@ -143,8 +148,10 @@ func (g *gate) admit() {
 // pass waits for the turn of a call. The error is errWaited, ErrClosed or that of ctx.
 func (c *call) pass() error {
 	g := &c.l.gate
-	t, err := g.join(c.lane, min(c.rest, c.l.heartbeat())), error(nil)
-	if c.lane = prompt; t != admitted {
+	t := g.join(c.lane, min(c.rest, c.l.heartbeat()))
+	c.lane = prompt
+	var err error
+	if t != admitted {
 		err = c.await(t.in, c.over())
 	}
 	if err == nil {

@@ -279,7 +279,8 @@ func (l *Locker) Close() error {
 	}
 	l.closed = true
 	close(l.closing)
-	held, open := slices.Collect(maps.Keys(l.held)), slices.Collect(maps.Keys(l.open))
+	held := slices.Collect(maps.Keys(l.held))
+	open := slices.Collect(maps.Keys(l.open))
 	l.mu.Unlock()
 
 	for _, h := range held {
