@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/quorum"
 	. "github.com/quorumlock/redlock/redlock"
 )
 
@@ -395,5 +396,51 @@ func TestQuarantineIsNoQuorum(t *testing.T) {
 			f.is(err, ErrNoQuorum)
 			f.that(!errors.Is(err, ErrHeld), "call %d: %v", i, err)
 		}
+	})
+}
+
+// lookless is a node from before there were looks. It does not say that its fault is permanent.
+type lookless struct{ *link }
+
+func (n lookless) Send(req node.Request, done func(node.Reply)) {
+	if req.Op == node.Look {
+		done(node.Reply{Vote: quorum.Unknown, Err: errors.New("unknown operation")})
+		return
+	}
+	n.link.Send(req, done)
+}
+
+// On such nodes a waiter polls.
+func TestNodesWithoutLooks(t *testing.T) {
+	rows(t, scripted(3), map[string]way{"Lock": locking, "Fair": fairly, "permit": acquiring(1)}, func(f *client, take way) {
+		c := f.through(func(_ int, n *link) node.Node { return lookless{n} })
+		unlocked := beginAfter(sec, f.get(take).Unlock)
+		c.start()
+		k := c.get(take, Wait(2*sec))
+		c.within(sec, 1400*ms)
+		c.ok(unlocked())
+		c.done(k)
+	})
+}
+
+// Wait does not count the time for which the machine is suspended, so the place must outlast it.
+func TestPlaceAfterASuspension(t *testing.T) {
+	scripted(3).play(t, func(c *client) {
+		_, held, waits := c.behind(Wait(time.Minute))
+		c.suspend(time.Hour)
+		time.Sleep(4*heartbeat + 300*ms)
+		k := waits.after(held)
+		c.within(0, 50*ms)
+		c.done(k)
+	})
+}
+
+// A set of permits needs more free slots than a single permit, and the node has to list that many.
+func TestManyPermitsOfALargeSemaphore(t *testing.T) {
+	scripted(1, unobserved).play(t, func(c *client) {
+		for _, n := range []int{40, 100} {
+			c.ok(errOf(multilock.Permits(c.Semaphore("x", 1000), n).TryLock(background, Lease(ttl))))
+		}
+		c.ok(c.Close())
 	})
 }

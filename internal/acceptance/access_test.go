@@ -203,7 +203,7 @@ func TestWithoutPermission(t *testing.T) {
 		for i := range 6 {
 			held := t.lock(users[i%3], "lock:a")
 			got := t.asks(users[(i+1)%3], users[(i+2)%3])
-			queued := []int{0, 2, 2}[i%3] // of the one who listens: a place, and a sign of life
+			queued := []int{0, 3, 3}[i%3] // of the one who listens: a place, when it lapses, and its agent
 			t.eventually("who may wait in the queues does", func() bool { return len(t.inQueue()) == queued })
 			time.Sleep(100 * time.Millisecond) // the others have tried
 			t.check(len(t.inQueue()) == queued, "user %d holds, and the queues have %q", i%3, t.inQueue())

@@ -56,7 +56,7 @@ func (s *Server) freeSlots(family string, slots int) (free []int, left int64) {
 	if !due {
 		free = s.readVacancies(v, family, slots)
 	}
-	if due || len(free) < node.MaxFree/2 && last.more {
+	if due || len(free) < node.MaxSlots && last.more {
 		v.sweeps[slots] = s.sweep(v, family, slots)
 		free = s.readVacancies(v, family, slots)
 	}

@@ -90,6 +90,9 @@ const (
 	Handed
 	// Unsupported says that the nodes will never answer a look. The call must Depart, and poll.
 	Unsupported
+	// Unanswered says that no look has succeeded yet, although several were made. The call must Depart,
+	// and make a round before it arrives again: nodes of another make may grant, but know no looks.
+	Unanswered
 )
 
 // Wakeup is a message to a call.

@@ -171,7 +171,11 @@ func (a *agent) timeLeft(p *place) time.Duration {
 	if p.call.Deadline.IsZero() {
 		return a.m.placeLifetime()
 	}
-	return min(a.m.placeLifetime(), p.call.Deadline.Sub(a.m.now))
+	left := p.call.Deadline.Sub(a.m.now)
+	if left < -a.m.cfg.NodeTimeout {
+		return a.m.placeLifetime() // It still waits, so its timer stood still while the machine was suspended.
+	}
+	return min(a.m.placeLifetime(), left)
 }
 
 // keep adds a place to the request, if it can have a ticket yet.
@@ -219,7 +223,7 @@ func (m *Machine) LookAnswered(now time.Time, look *Look, i int, reply node.Repl
 		a.awaitVote(reply)
 	}
 	if look.count(failedForGood) > m.cfg.Nodes-m.majority() {
-		a.dismissAll()
+		a.dismissAll(Unsupported)
 	}
 	if a.calls == 0 {
 		a.windDown(now.Add(a.grace()))
@@ -333,6 +337,9 @@ func (a *agent) lookLost(look *Look) {
 		}
 	}
 	a.informAll(a.unlooked)
+	if a.failures >= 3 && a.failures == a.begun {
+		a.dismissAll(Unanswered)
+	}
 	switch {
 	case len(a.leaving) > 0:
 		a.lookNow()
@@ -356,11 +363,11 @@ func (a *agent) informAll(places []*place) {
 	}
 }
 
-// dismissAll sends the calls away, because a majority of the nodes has a fault that stays.
-func (a *agent) dismissAll() {
+// dismissAll sends the calls away, to make rounds by themselves.
+func (a *agent) dismissAll(why Reason) {
 	for _, l := range []*line{&a.writers, &a.readers} {
 		for p := range l.all {
-			a.m.attempt(Wakeup{Call: p.call, Reason: Unsupported}, wholeTopic)
+			a.m.attempt(Wakeup{Call: p.call, Reason: why}, wholeTopic)
 		}
 	}
 }

@@ -107,7 +107,7 @@ func (c *caller) wake() {
 	case Handed:
 		c.queued = true
 		c.adopt(wakeup.Grant)
-	case Unsupported:
+	case Unsupported, Unanswered:
 		c.depart(done)
 	}
 }

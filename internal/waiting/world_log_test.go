@@ -144,7 +144,7 @@ func (w *world) noteWakeup(c *caller, wakeup Wakeup) {
 		if w.shows("obstacles") {
 			w.noteObstacle(c)
 		}
-	case wakeup.Reason == Unsupported:
+	case wakeup.Reason == Unsupported || wakeup.Reason == Unanswered:
 		c.tell("is sent away to poll")
 	case wakeup.Reason == Turn && c.Kind == Single && c.Topics[0].Slots > 0:
 		c.tell("has its turn at slot %d", wakeup.Slot)

@@ -99,7 +99,8 @@ local function free_slots(queue, family, slots)
   local since_sweep = millis() + (redis.call('ZSCORE', vacancies, 'swept ' .. slots) or 0)
   local due = since_sweep >= sweep_every or since_sweep < 0 -- The clock may have been set back.
   local free = not due and read_vacancies(vacancies, family, slots)
-  if due or #free < most_listed / 2 and has(vacancies, 'more ' .. slots) then
+  -- One call may want as many permits as a small semaphore has.
+  if due or #free < most_read and has(vacancies, 'more ' .. slots) then
     sweep(vacancies, family, slots)
     free = read_vacancies(vacancies, family, slots)
   end
