@@ -22,6 +22,11 @@ type Subject struct {
 	Take func(ctx context.Context, name string, ttl time.Duration) (*Taken, error)
 	// Tokens says that each lock has a fencing token, so that C2 is claimed.
 	Tokens bool
+	// RoundTrip, if set, claims C3 for each call: within the bounds of this library, no caller
+	// waits for a free name, and none is overtaken. It is the longest that a request and its
+	// answer take, the pauses of a busy machine included. Without it C3 is only that somebody
+	// gets a free name.
+	RoundTrip time.Duration
 }
 
 // Taken is a lock that a Subject took.
@@ -43,6 +48,9 @@ func Judge(ctx context.Context, fleet *redlocktest.Fleet, cfg Config, lock Subje
 	if lock.Take == nil {
 		return nil, errors.New("chaos: the Subject has no Take")
 	}
+	if lock.RoundTrip < 0 {
+		return nil, errors.New("chaos: the RoundTrip of the Subject is below 0")
+	}
 	cfg.Work = Exclusive
 	cfg, p, err := cfg.on(fleet, lock.Tokens)
 	if err != nil {
@@ -53,7 +61,9 @@ func Judge(ctx context.Context, fleet *redlocktest.Fleet, cfg Config, lock Subje
 	p.again = "play it again: cfg, err := chaos.Load(%q, cfg), then chaos.Judge with that cfg"
 	p.Play = func(ctx context.Context, _ *testing.T, p fault.Plan) Outcome {
 		o := inProcess(p, target, procs.Admins(fleet), locker, func(int) workload.Locker { return locker }).Play(ctx)
-		if o.Header.Lock = lock.Name; locker.misused.Load() {
+		o.Header.Lock = cmp.Or(lock.Name, "unnamed") // A history without a name would be judged call by call.
+		o.Header.RoundTrip = lock.RoundTrip
+		if locker.misused.Load() {
 			o.Err = errors.Join(errNoUnlock, o.Err)
 		}
 		return Outcome(o)

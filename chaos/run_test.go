@@ -225,6 +225,23 @@ func TestJudgeFinds(t *testing.T) {
 	}
 }
 
+// A lock that lets each caller wait at a free name keeps C3, unless it is claimed for each call.
+func TestJudgeEachCall(t *testing.T) {
+	t.Parallel()
+	slow := func(context.Context, string, time.Duration) (*Taken, error) {
+		time.Sleep(30 * time.Millisecond)
+		return &Taken{Unlock: func(context.Context) error { return nil }}, nil
+	}
+	cfg := Config{Plan: "tier nodes\nnodes 1\nclients 1\nnames 1\nttl 100ms\nduration 100ms\n", Floors: check.Tally{Holds: 1}}
+	for roundTrip, want := range map[time.Duration]report.Verdict{0: report.OK, time.Millisecond: report.Violated} {
+		found, err := Judge(t.Context(), redlocktest.New(t, 1), cfg, Subject{Take: slow, RoundTrip: roundTrip})
+		must(t, err)
+		if got := found.Checks["progress"].Verdict; got != want {
+			t.Errorf("with a round trip of %v progress is %v: %v", roundTrip, got, found.Err())
+		}
+	}
+}
+
 // A plan that goes on for longer than any should is a violation.
 func TestHang(t *testing.T) {
 	defer func(was time.Duration) { patience = was }(patience)

@@ -41,6 +41,7 @@ func simulated(tier Tier, plan func(seed uint64) fault.Plan, what string) {
 				return p
 			}
 			p.TTLs, p.MinQuarantine = nil, 0 // a majority may lose its data now
+			p.Calm = false
 			return fault.Generate(p, cfg.Chosen(kinds), true)
 		},
 		Play: func(_ context.Context, t *testing.T, p fault.Plan) Outcome { return Outcome(sim.Run(t, p).Result) },

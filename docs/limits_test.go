@@ -88,6 +88,7 @@ func TestLimitsOfPlansAndHistories(t *testing.T) {
 		"a line of a plan":          fmt.Sprint(fault.MaxLineSize>>10, " KiB"),
 		"`nodes`, `Config.Size`":    "1 to " + grouped(fault.MaxNodes),
 		"`clients`":                 "1 to " + grouped(fault.MaxClients) + "; " + grouped(fault.MaxProcesses),
+		"`permits`":                 "0 to " + grouped(fault.MaxPermits),
 		"`names`":                   "1 to " + grouped(fault.MaxNames),
 		"`ttl`, `Config.TTL`":       fmt.Sprintf("%d ms to %.0f h", fault.ShortestTTL.Milliseconds(), fault.LongestTTL.Hours()),
 		"`maxttl`, `minquarantine`": grouped(fault.MaxTTLRatio) + " times",

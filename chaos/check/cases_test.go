@@ -16,7 +16,7 @@ const plan = "tier sim\nnodes 5\nclients 6\nnames 1\nttl 1s\nmaxttl 1s\nduration
 
 // parse reads a history in the words of testdata/cases.txt.
 func parse(t *testing.T, text string) (h history.Header, records []history.Record) {
-	h = history.Header{Plan: plan, Leases: true, Tokens: true, Progress: true, Cost: true}
+	h = history.Header{Plan: plan, Lock: "redlock", Leases: true, Tokens: true, Progress: true, Cost: true}
 	claims := map[string]*bool{"leases": &h.Leases, "tokens": &h.Tokens, "progress": &h.Progress, "cost": &h.Cost}
 	for line := range strings.Lines(text) {
 		switch word, rest, _ := strings.Cut(strings.TrimSpace(line), " "); word {
@@ -42,7 +42,7 @@ func record(t *testing.T, client int, line string) (r history.Record) {
 			key, value = []string{"call", "return", "end"}[i], word
 		}
 		switch key {
-		case "call", "return", "end", "until", "freed", "minhold", "acquired":
+		case "call", "return", "end", "until", "freed", "minhold", "acquired", "granted":
 			if !strings.ContainsAny(value, "smh") {
 				value += "ms"
 			}
@@ -53,6 +53,10 @@ func record(t *testing.T, client int, line string) (r history.Record) {
 			}
 		case "name", "how", "mode", "outcome":
 			fields[key] = value
+		case "names":
+			fields[key] = strings.Split(value, ",")
+		case "once":
+			fields[key] = value == "true"
 		case "nodes":
 			fields[key] = json.RawMessage("[" + value + "]")
 		default:
@@ -94,8 +98,13 @@ func counted(t *testing.T, results ...Result) string {
 
 // Each kind of finding is found where it is, and not where it nearly is, in whichever order
 // the records were written down.
-func TestCases(t *testing.T) {
-	text, err := os.ReadFile("testdata/cases.txt")
+func TestCases(t *testing.T) { judgeCases(t, "testdata/cases.txt", 0) }
+
+// The same holds for histories that claim progress for each call.
+func TestCasesOfEachCall(t *testing.T) { judgeCases(t, "testdata/calls.txt", time.Millisecond) }
+
+func judgeCases(t *testing.T, file string, roundTrip time.Duration) {
+	text, err := os.ReadFile(file)
 	must(t, err)
 	var checkers []string
 	for line := range strings.Lines(strings.ReplaceAll(string(text), "\n\t", "\t")) {
@@ -110,6 +119,7 @@ func TestCases(t *testing.T) {
 		t.Run(checkers[0]+"/"+name, func(t *testing.T) {
 			const lastPhase = "\nrecover name=chaos/1 token=1\nrecover name=chaos/1/long token=1\nfinal name=chaos/1"
 			h, records := parse(t, strings.ReplaceAll(body, "\t", "\n")+lastPhase)
+			h.RoundTrip = roundTrip
 			for range 2 {
 				sum := Records(h, records, Tally{})
 				var results []Result
@@ -128,7 +138,7 @@ func TestCases(t *testing.T) {
 	}
 }
 
-// Each claim is made by its own field of the header, and sets leave progress out.
+// Each claim is made by its own field of the header, and sets leave progress out unless it is claimed for each call.
 func TestClaims(t *testing.T) {
 	const all = "overlap C1, tokens C2, store C2, model C1, recovery C3, leftovers C3, progress C3, cost C4, complete , coverage "
 	for text, waived := range map[string]string{

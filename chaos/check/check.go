@@ -47,7 +47,7 @@ type Claim string
 const (
 	C1 Claim = "C1" // intervals in which holders believed never overlap, and a MinHold is kept
 	C2 Claim = "C2" // no stale access is accepted, no update is lost
-	C3 Claim = "C3" // a free name is had in time, and who leaves leaves nothing locked
+	C3 Claim = "C3" // a free name is had in time and in turn, and who leaves leaves nothing locked
 	C4 Claim = "C4" // the scripts on a node are bounded by acquisitions and by time
 )
 
@@ -69,7 +69,8 @@ const (
 	WrongValue    Kind = "wrong value"      // C2: a value that nobody wrote, or that was there no more
 	Stuck         Kind = "stuck"            // C3: a name that could not be had again in time
 	Left          Kind = "leftover"         // C3: a key of ours that nobody holds
-	Idle          Kind = "idle"             // C3: a name that was free, and wanted, and nobody got it
+	Idle          Kind = "idle"             // C3: a name or a permit that stayed free though it was wanted
+	Overtaken     Kind = "overtaken"        // C3: a call that went on waiting while much later ones were served
 	TooMuch       Kind = "too much"         // C4: a node had to run more scripts than its clients' calls and time explain
 	TooLittle     Kind = "too little"       // the run did not try enough
 	Missing       Kind = "missing"          // the history is not whole

@@ -64,6 +64,12 @@ func touches(list []stretch, window stretch) bool {
 	return len(later) > 0 && later[0].from < window.to
 }
 
+// contains says whether one of some stretches in order has all of a window.
+func contains(list []stretch, window stretch) bool {
+	later := endingAfter(list, window.from)
+	return len(later) > 0 && later[0].from <= window.from && later[0].to >= window.to
+}
+
 // endingAfter leaves out the first of some stretches in order, which are over at a time.
 func endingAfter(list []stretch, at time.Duration) []stretch {
 	return list[sort.Search(len(list), func(i int) bool { return list[i].to > at }):]

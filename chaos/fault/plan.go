@@ -36,6 +36,16 @@ type Plan struct {
 	TTLs []time.Duration
 	// MinQuarantine is the least quarantine; 0 for the MaxTTL.
 	MinQuarantine time.Duration
+
+	// Permits is how many each semaphore has; 0 for two.
+	Permits int
+	// Patience is for how long a call waits at most; 0 for two TTLs.
+	Patience time.Duration
+	// Eager clients call again as soon as they have released a lock, and none of them only holds for long.
+	Eager bool
+	// Calm keeps the network of the tier sim from losing, repeating or cutting off anything
+	// but what the faults say. Without it the seed decides.
+	Calm bool
 }
 
 // Inside says whether the plan stays inside the assumptions of C1.
@@ -91,6 +101,7 @@ func (p *Plan) fields() []field {
 		{"drift", &p.Drift, true}, {"duration", &p.Duration, true}, {"persist", &p.Persist, true},
 		{"guard", &p.Guard, true}, {"fencing", &p.Fencing, true}, {"rates", &p.Rates, false}, {"work", &p.Work, false},
 		{"rest", &p.Rest, false}, {"ttls", &p.TTLs, false}, {"minquarantine", &p.MinQuarantine, false},
+		{"permits", &p.Permits, false}, {"patience", &p.Patience, false}, {"eager", &p.Eager, false}, {"calm", &p.Calm, false},
 	}
 }
 

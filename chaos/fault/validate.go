@@ -17,6 +17,7 @@ const (
 	MaxClients   = 1000
 	MaxProcesses = 100 // clients on the tier processes, where each is a process
 	MaxNames     = 1000
+	MaxPermits   = 1000
 	MaxFaults    = 10_000
 	// MaxLoad bounds what a run has to do: its nodes, times its clients, times its duration in TTLs.
 	MaxLoad = 1_000_000
@@ -115,6 +116,7 @@ func (p *Plan) validateCounts(list *problems) {
 	}
 	inRange(list, "clients", p.Clients, 1, mostClients)
 	inRange(list, "share", p.Share, 0, MaxClients)
+	inRange(list, "permits", p.Permits, 0, MaxPermits)
 	if len(p.Rates) > 0 && len(p.Rates) != p.Nodes {
 		list.add("%d rates for %d nodes", len(p.Rates), p.Nodes)
 	}
@@ -125,6 +127,7 @@ func (p *Plan) validateTimes(list *problems) {
 		inRange(list, "rates", rate, minRate, maxRate)
 	}
 	inRange(list, "duration", p.Duration, time.Millisecond, MaxDuration)
+	inRange(list, "patience", p.Patience, 0, MaxDuration)
 	inRange(list, "rest", p.Rest, 0, MaxDuration)
 	inRange(list, "ttl", p.TTL, ShortestTTL, LongestTTL)
 	if p.TTL < ShortestTTL || p.TTL > LongestTTL {

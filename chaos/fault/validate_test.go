@@ -15,6 +15,8 @@ func TestLimits(t *testing.T) {
 		{"tier processes\nclients 100", "tier processes\nclients 101", "clients 101: must be from 1 to 100"},
 		{"names 1000", "names 1001", "names 1001"},
 		{"share 1000", "share 1001", "share 1001"},
+		{"permits 1000", "permits 1001", "permits 1001"},
+		{"patience 0s", "patience -1s", "patience -1s"},
 		{"share 0", "share -1", "share -1"},
 		{"ttl 24h", "ttl 25h", "ttl 25h"},
 		{"ttl 1ms\nduration 1s", "ttl 999us\nduration 1s", "ttl 999µs"},

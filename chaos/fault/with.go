@@ -115,6 +115,7 @@ func (p Plan) Slower(times int) Plan {
 	by := time.Duration(times)
 	p.TTL, p.MaxTTL, p.Duration, p.Rest = by*p.TTL, by*p.MaxTTL, by*p.Duration, by*p.Rest
 	p.MinQuarantine, p.TTLs, p.Faults = by*p.MinQuarantine, slices.Clone(p.TTLs), slices.Clone(p.Faults)
+	p.Patience *= by
 	for i := range p.TTLs {
 		p.TTLs[i] *= by
 	}

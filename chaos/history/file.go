@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"time"
 
 	"github.com/quorumlock/redlock/chaos/fault"
 )
@@ -26,6 +27,10 @@ type Header struct {
 	// these claims do not tell what they need.
 	Progress bool `json:"progress,omitempty"`
 	Cost     bool `json:"cost,omitempty"`
+	// RoundTrip is how long a request and its answer take while nothing is wrong. With it, C3 is
+	// claimed for each call, within bounds that are multiples of it. Without it, a history that
+	// names its Lock claims only that somebody gets a free name, as those of earlier versions do.
+	RoundTrip time.Duration `json:"roundtrip,omitempty"`
 }
 
 // WriteAll writes a whole history.

@@ -110,6 +110,13 @@ type Record struct {
 	Permits int  `json:"permits,omitempty"`
 	Set     int  `json:"set,omitempty"`
 
+	// Of a Hold or a Try. Names are all names of a set. Once says that the call was not to
+	// wait, as TryLock. Granted is when the library granted the lock, if the call went on
+	// after that to move it to another process.
+	Names   []string      `json:"names,omitempty"`
+	Once    bool          `json:"once,omitempty"`
+	Granted time.Duration `json:"granted,omitempty"`
+
 	// Of a Read, Write or Final: the value that was read or written, and for a
 	// Write the value that its client had read before. Order is the store's own
 	// count of accepted accesses to the name.

@@ -165,7 +165,7 @@ func (p *process) employ(n int, locks workload.Locker) {
 	c := &client{Log: w.log, p: p, number: n, holds: make(map[string]history.Record)}
 	p.clients = append(p.clients, c)
 	worker, ttl := stage.Worker(w.plan, n, locks, w.store, c), w.plan.TTLOf(p.number)
-	worker.TTL, worker.Patience, worker.Began, worker.Frees = ttl, 2*ttl, c.has, c.has
+	worker.TTL, worker.Patience, worker.Began, worker.Frees = ttl, cmp.Or(w.plan.Patience, 2*ttl), c.has, c.has
 	worker.Dice = fault.NewDice(w.plan.Seed, uint64(100*w.born+n))
 	ctx, end := context.WithCancel(p.life)
 	context.AfterFunc(w.ctx, func() {

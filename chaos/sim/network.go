@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/nemesis"
+	"github.com/quorumlock/redlock/chaos/stage"
 	"github.com/quorumlock/redlock/node"
 )
 
@@ -32,7 +33,7 @@ type network struct {
 
 func newNetwork(w *world) *network {
 	n := &network{world: w, start: time.Now(), ids: make(map[string]uint64)}
-	n.timeout = max(10*time.Millisecond, min(w.plan.TTL/20, 250*time.Millisecond)) // the default of WithNodeTimeout
+	n.timeout = stage.NodeTimeout(w.plan.TTL)
 	n.timer = time.AfterFunc(math.MaxInt64/4, n.ring)
 	for i := range w.plan.Nodes {
 		n.masters = append(n.masters, newMaster(n, i))
@@ -151,6 +152,18 @@ func (n *network) reached(b *batch, after bool) (sprung bool) {
 		}
 	}
 	return sprung
+}
+
+// roundTrip is the mean of the slowest link. A request may wait as long again for the batch
+// before it, but a call needs neither the slowest link nor that wait for each of its requests.
+func (n *network) roundTrip() time.Duration {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	slowest := 0.0
+	for _, l := range n.links {
+		slowest = max(slowest, l.weather.base)
+	}
+	return time.Duration(2 * slowest)
 }
 
 func (n *network) scripts(context.Context) (list []int64, _ error) {

@@ -24,8 +24,11 @@ type draft struct {
 }
 
 // Plan makes the plan of a seed for the tier sim: mostly five nodes, a TTL of some hundred
-// milliseconds, and a few kinds of faults out of all.
+// milliseconds, and a few kinds of faults out of all. One plan in ten is about waiting instead.
 func Plan(seed uint64) fault.Plan {
+	if seed%10 == 9 {
+		return waitingPlan(seed)
+	}
 	d := newDraft("sim", seed, 2, 200*time.Millisecond, []int{5, 5, 5, 5, 3, 3, 4, 7}, 6, "none", "everysec", "always")
 	if d.Duration = 6 * d.TTL; d.IntN(4) == 0 {
 		d.MaxTTL += d.Upto(d.TTL)

@@ -71,6 +71,7 @@ type fleet interface {
 	connect(l *locker, opts []redlock.Option) (_ *redlock.Locker, closed func(), _ error)
 	left(context.Context) ([]string, error)
 	scripts(context.Context) ([]int64, error)
+	roundTrip() time.Duration
 	close()
 }
 
@@ -122,7 +123,9 @@ func (w *world) run() (h history.Header, err error) {
 		Plan: w.plan, Target: w, Store: w.store, Log: w.log, Work: w.work, Fresh: w.operator,
 		Left: w.left, Visitor: own.visitor, Scripts: w.scripts,
 	}
+	s.Plan.Share = w.share // The history has to say which clients a fault of one of them hits.
 	r := s.Play(ctx)
+	r.Header.RoundTrip = w.roundTrip()
 	if w.plan.Tier == "stack" {
 		r.Header.Server = "miniredis"
 	} else {

@@ -48,6 +48,45 @@ func TestReplay(t *testing.T) {
 	}
 }
 
+// The plans about waiting show something only if they claim progress and their clients do as they are told.
+func TestWaitingPlans(t *testing.T) {
+	play := func(seed uint64) (fault.Plan, []history.Record) {
+		p := Plan(seed)
+		r := Run(t, p)
+		if r.Err != nil || !r.Header.Progress || r.Header.RoundTrip <= 0 {
+			t.Fatalf("seed %d: %v, %+v", seed, r.Err, r.Header)
+		}
+		return p, r.Records
+	}
+	t.Run("eager", func(t *testing.T) {
+		_, records := play(9)
+		freed := make(map[int]time.Duration)
+		atOnce := 0
+		for _, r := range records {
+			if r.Kind == history.Hold && r.Call == freed[r.Client] {
+				atOnce++
+			}
+			freed[r.Client] = r.Freed
+		}
+		if atOnce < 20 {
+			t.Errorf("%d calls came without a pause", atOnce)
+		}
+	})
+	t.Run("long partition", func(t *testing.T) {
+		p, records := play(19)
+		waitsOn := func(r history.Record) bool { return r.Client == 1 && r.Name != "" && r.Return-r.Call > 4*p.TTL }
+		if !slices.ContainsFunc(records, waitsOn) {
+			t.Error("the client that is cut off does not go on waiting")
+		}
+	})
+	t.Run("many permits", func(t *testing.T) {
+		_, records := play(39)
+		if !slices.ContainsFunc(records, func(r history.Record) bool { return r.Kind == history.Hold && r.Permits == 100 }) {
+			t.Error("nobody has held one of 100 permits")
+		}
+	})
+}
+
 // A client that is parted from two of three nodes, or stopped, gets no lock meanwhile, and the others do.
 func TestFaultsOfClients(t *testing.T) {
 	for _, tier := range []string{"sim", "stack"} {

@@ -53,6 +53,8 @@ func (s *stack) distance(number int) time.Duration {
 	return time.Duration(number)*(s.w.plan.TTL/1500) + time.Duration(7*number-6)*time.Microsecond
 }
 
+func (s *stack) roundTrip() time.Duration { return 2 * s.distance(s.w.plan.Nodes) }
+
 func (s *stack) close() { s.Fleet.Close() }
 
 func (s *stack) left(ctx context.Context) ([]string, error) { return procs.Admins(s.Fleet).Left(ctx) }

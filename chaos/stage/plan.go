@@ -14,8 +14,15 @@ import (
 
 // Header is that of a plan for this library.
 func Header(p fault.Plan) history.Header {
-	return history.Header{Version: history.Version, Plan: p.String(), Lock: "redlock", Tokens: p.Fencing, Leases: p.Inside(), Progress: true}
+	return history.Header{
+		Version: history.Version, Plan: p.String(), Lock: "redlock", Tokens: p.Fencing, Leases: p.Inside(),
+		Progress: true, RoundTrip: RoundTrip(p),
+	}
 }
+
+// RoundTrip is how long a request and its answer may take, where the tier does not know better.
+// In real time any few of them may meet a machine that is busy.
+func RoundTrip(p fault.Plan) time.Duration { return min(p.TTL, 500*time.Millisecond)/100 + busy(p)/4 }
 
 // Options are those that a plan gives to the Locker of a process. Process 0 bootstraps the
 // fleet, so it always knows the MaxTTL.
@@ -80,14 +87,24 @@ const Settling = 2 * time.Second
 // crashed holders left expires within a TTL, a MinHold ends, and a majority that may have
 // forgotten is in quarantine for a MaxTTL. (A clock that steps back prolongs one.)
 func Bound(p fault.Plan) time.Duration {
-	bound := p.TTL
-	if p.Work == "any" || len(p.TTLs) > 0 { // clients have TTLs of their own, up to the longest
-		bound = p.Longest()
-	}
+	bound := ClientTTL(p)
 	if slices.ContainsFunc(p.Faults, func(f fault.Fault) bool { return f.Kind.Forgets() || f.Kind == fault.Jump }) {
 		bound += quarantine(p)
 	}
 	return bound + LongestMinHold(p) + Settling + busy(p)
+}
+
+// ClientTTL is the limit of the TTLs that the clients of a plan may have.
+func ClientTTL(p fault.Plan) time.Duration {
+	if p.Work == "any" || len(p.TTLs) > 0 { // Clients have TTLs of their own.
+		return p.Longest()
+	}
+	return p.TTL
+}
+
+// NodeTimeout is the default of redlock.WithNodeTimeout for a TTL.
+func NodeTimeout(ttl time.Duration) time.Duration {
+	return max(10*time.Millisecond, min(ttl/20, 250*time.Millisecond))
 }
 
 // LongestMinHold is for how long at most a name stays taken after its release.

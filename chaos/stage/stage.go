@@ -3,6 +3,7 @@
 package stage
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -40,10 +41,13 @@ type Stage struct {
 // Worker makes client number (from 1) of a plan.
 func Worker(p fault.Plan, number int, locker workload.Locker, store workload.Store, log workload.Sink) *workload.Client {
 	kinds := workload.Mix[p.Work]
+	if p.Eager && p.Work == "" {
+		kinds = []workload.Kind{workload.Contend}
+	}
 	from, to := Rest(p)
 	return &workload.Client{
 		Number: number, Kind: kinds[(number-1)%len(kinds)], Names: Names(p),
-		TTL: p.TTL, Patience: 2 * p.TTL, Locker: locker, Store: store, Log: log,
+		TTL: p.TTL, Patience: cmp.Or(p.Patience, 2*p.TTL), Permits: p.Permits, Eager: p.Eager, Locker: locker, Store: store, Log: log,
 		Dice: fault.NewDice(p.Seed, uint64(100+number)), RestFrom: from, RestTo: to,
 		Punctual: !realTime(p) && !fault.Has(p, fault.StopClient, fault.Sleep),
 	}
@@ -99,7 +103,7 @@ func (s *Stage) lastPhase(ctx context.Context) error {
 	var wg sync.WaitGroup
 	names, stored := Expect(s.Plan)
 	for _, name := range names {
-		wg.Go(func() { Recover(ctx, s.Fresh, name, how(name), Bound(s.Plan), s.Log) })
+		wg.Go(func() { Recover(ctx, s.Fresh, name, s.how(name), Bound(s.Plan), s.Log) })
 		time.Sleep(time.Microsecond) // no two at the same moment
 	}
 	wg.Wait()
@@ -123,9 +127,9 @@ func (s *Stage) lastPhase(ctx context.Context) error {
 }
 
 // how is what of a name must be had in the end: of a semaphore, all permits.
-func how(name string) workload.How {
+func (s *Stage) how(name string) workload.How {
 	if strings.HasSuffix(name, workload.Semaphore("")) {
-		return workload.How{Mode: history.Permit, Permits: workload.Permits}
+		return workload.How{Mode: history.Permit, Permits: cmp.Or(s.Plan.Permits, workload.Permits)}
 	}
 	return workload.How{}
 }
@@ -187,7 +191,7 @@ func (s *Stage) leftovers(ctx context.Context, names []string) ([]string, error)
 			// same, and it has to be rolled back.
 			for _, patience := range []time.Duration{s.Plan.TTL, s.Plan.TTL / 5000 * time.Duration(i+1)} {
 				bound, stop := context.WithTimeout(ctx, patience)
-				if k, err := s.Fresh.Lock(bound, name, how(name)); err == nil {
+				if k, err := s.Fresh.Lock(bound, name, s.how(name)); err == nil {
 					_ = k.Unlock(ctx)
 				}
 				stop()

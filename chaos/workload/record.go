@@ -40,6 +40,8 @@ type How struct {
 	MinHold time.Duration // 0 for none
 	Way     Way
 	Pause   time.Duration // in the middle of that, as programs have it
+
+	granted *time.Time // If it is set, a move notes there when it had the lock.
 }
 
 // Locker takes locks for a client. Refused says whether an error of Lock means
@@ -52,15 +54,20 @@ type Locker interface {
 // Acquire takes a lock and begins its record, for Free. If there is none it
 // records that and returns nil.
 func (c *Client) Acquire(ctx context.Context, name string, how How) (Held, history.Record) {
-	r := history.Record{Client: c.Number, Name: name, Mode: how.Mode, Permits: how.Permits}
+	r := history.Record{Client: c.Number, Name: name, Mode: how.Mode, Permits: how.Permits, Once: how.Try}
 	if len(how.With) > 0 {
-		r.Set = 1 + len(how.With)
+		r.Names = append([]string{name}, how.With...)
+		r.Set = len(r.Names)
 	}
+	how.granted = new(time.Time)
 	patience, stop := context.WithTimeout(ctx, c.Patience)
 	defer stop()
 	r.Call = c.Log.Now()
 	k, err := c.Locker.Lock(patience, name, how)
 	r.Return = c.Log.Now() // before anything else: belief begins here
+	if !how.granted.IsZero() {
+		r.Granted = c.Log.At(*how.granted)
+	}
 	if err != nil {
 		r.Kind, r.Outcome, r.Text = history.Try, history.Unknown, err.Error()
 		if c.Locker.Refused(err) {
@@ -115,6 +122,7 @@ func (c *Client) downgrade(k Held, d Downgrader, r *history.Record) (ok bool) {
 		return false
 	}
 	r.Mode, r.Call, r.Return, r.Token = history.Shared, writer.End, writer.End, k.Token() // no writer comes in between
+	r.Granted = 0
 	tell(c.Began, k, *r)
 	return true
 }

@@ -89,6 +89,9 @@ var ErrDetached = errors.New("detached for nothing")
 
 // move detaches the lock, and has it taken over by its value.
 func (r Redlock) move(ctx context.Context, name string, how How, k *redlock.Lock, opts []redlock.LockOption) (Held, error) {
+	if how.granted != nil {
+		*how.granted = time.Now()
+	}
 	time.Sleep(how.Pause)
 	value, err := k.Detach()
 	if err != nil {

@@ -6,6 +6,7 @@
 package workload
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -38,7 +39,7 @@ var Mix = map[string][]Kind{
 	"permits": {Permit}, "once": {Once}, "any": {Any}, fault.MinHoldWork: {MinHold, Contend, MinHold, Share},
 }
 
-// Permits is how many a semaphore has.
+// Permits is how many a semaphore has, unless the plan says otherwise.
 const Permits = 2
 
 // Semaphore is the one beside a name.
@@ -51,6 +52,8 @@ type Client struct {
 	Names    []string
 	TTL      time.Duration
 	Patience time.Duration // of a Lock
+	Permits  int           // of each semaphore; 0 for the constant Permits
+	Eager    bool          // It does not pause after it has released a lock.
 	Locker   Locker
 	Store    Store
 	Log      Sink
@@ -81,7 +84,9 @@ func (c *Client) Run(ctx context.Context) {
 			Idle(ctx, c.RestTo-now+c.Dice.Between(0, c.TTL/20))
 			continue
 		}
-		c.round(ctx)
+		if held := c.round(ctx); held && c.Eager {
+			continue // A call that fails may take no time, so even an eager client pauses after it.
+		}
 		Idle(ctx, c.Dice.Between(c.TTL/200, c.TTL/20))
 	}
 }
@@ -95,15 +100,15 @@ type want struct {
 	modify bool // the store's number
 }
 
-// round acquires one name, uses it, and releases it.
-func (c *Client) round(ctx context.Context) {
+// round acquires one name, uses it, and releases it. It reports whether it got the name.
+func (c *Client) round(ctx context.Context) (held bool) {
 	w := c.draw()
 	if c.Kind == Any {
 		c.vary(&w)
 	}
 	k, r := c.Acquire(ctx, w.name, w.How)
 	if k == nil {
-		return
+		return false
 	}
 	if w.modify {
 		c.modify(ctx, k, w)
@@ -118,11 +123,12 @@ func (c *Client) round(ctx context.Context) {
 	}
 	if d, ok := unwrap(k).(Downgrader); ok && w.kind == Share && w.Mode == history.Exclusive && !c.oneIn(4) && c.holds(k) {
 		if !c.downgrade(k, d, &r) {
-			return
+			return true
 		}
 		c.use(ctx, k, w.hold)
 	}
 	c.Free(k, r)
+	return true
 }
 
 func (c *Client) draw() want {
@@ -150,7 +156,7 @@ func (c *Client) draw() want {
 	case MinHold:
 		c.drawMinHold(&w)
 	case Permit:
-		w.name, w.Mode, w.Permits, w.Try = Semaphore(w.name), history.Permit, Permits, c.oneIn(4)
+		w.name, w.Mode, w.Permits, w.Try = Semaphore(w.name), history.Permit, cmp.Or(c.Permits, Permits), c.oneIn(4)
 	case Set:
 		names := slices.Clone(c.Names)
 		c.Dice.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
@@ -163,6 +169,9 @@ func (c *Client) draw() want {
 			w.hold = c.Dice.Between(c.TTL, c.TTL*3/2)
 		}
 		w.modify = w.kind == Share && w.Mode == history.Exclusive && c.oneIn(2)
+	}
+	if w.Permits > Permits { // Short holds would never fill a large semaphore.
+		w.hold += c.TTL / 4
 	}
 	return w
 }

@@ -1,0 +1,81 @@
+package check
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/quorumlock/redlock/chaos/stage"
+)
+
+// These are promises of the library. They are repeated here, so that a change of the library
+// does not change what it is judged by.
+const (
+	// newcomerGrace is for how long after a call later ones may still get ahead of it.
+	newcomerGrace = 50 * time.Millisecond
+	// tryGrace is that time for a set, and for later calls that do not wait.
+	tryGrace = 2 * time.Second
+	// permitExpiry is within which time a waiter finds a permit that has expired.
+	permitExpiry = time.Second
+)
+
+// timing is what the bounds of a history are made of. Where clients differ, the slowest counts.
+type timing struct {
+	roundTrip, ttl, heartbeat, nodeTimeout time.Duration
+}
+
+func (r run) timing() timing {
+	ttl := stage.ClientTTL(r.plan)
+	return timing{
+		roundTrip:   cmp.Or(r.RoundTrip, stage.RoundTrip(r.plan)),
+		ttl:         ttl,
+		heartbeat:   heartbeat(ttl),
+		nodeTimeout: stage.NodeTimeout(ttl),
+	}
+}
+
+// heartbeat is the longest time between two looks of a waiter with this TTL.
+func heartbeat(ttl time.Duration) time.Duration { return min(ttl/10, time.Second) }
+
+// bounds are the times that the library may take.
+type bounds struct {
+	round   time.Duration // from a call until the nodes have voted on its first round
+	enqueue time.Duration // from a call until it stands in the queues
+	grant   time.Duration // from when a name or a permit is free until a waiter has it
+	order   time.Duration // by how much a call may be later than one that it gets ahead of
+	split   time.Duration // what a split of the votes costs beyond the bound for a grant
+}
+
+// calm returns the bounds for times at which no fault has any effect.
+func (t timing) calm() bounds {
+	return bounds{
+		round:   2 * t.roundTrip,
+		enqueue: 8 * t.roundTrip,
+		grant:   8 * t.roundTrip,
+		order:   newcomerGrace + 8*t.roundTrip,
+		split:   t.heartbeat + t.nodeTimeout,
+	}
+}
+
+// nearFault returns the bounds for a caller that has a majority while something else is broken.
+// Any step may wait for a silent node then, and a message may be lost or a hand-over split.
+func (t timing) nearFault() bounds {
+	b := t.calm()
+	b.enqueue += 2 * t.nodeTimeout
+	b.grant += t.heartbeat + 2*t.nodeTimeout
+	b.order += t.heartbeat + 2*t.nodeTimeout
+	b.split = 0
+	return b
+}
+
+// budget counts the steps that are left. A history in which all calls and faults have to do with
+// each other would take hours, and is undecided instead.
+type budget int
+
+// maxSteps is the budget of one history.
+var maxSteps budget = 1 << 27
+
+// spend takes some steps, and reports whether there were enough.
+func (b *budget) spend(steps int) bool {
+	*b -= budget(steps)
+	return *b >= 0
+}

@@ -1,0 +1,94 @@
+package check
+
+import (
+	"slices"
+
+	"github.com/quorumlock/redlock/chaos/history"
+)
+
+// line is all calls for one name, prepared so that judging one of them takes no pass over the others.
+// Its maps go by the mode of the call that is judged.
+type line struct {
+	calls []*call // in the order in which they were made
+	sets  []*call // those of them that are waiting sets
+	// spare has the moments at which there was room that nobody took within the bound for a grant.
+	spare map[history.Mode][]stretch
+	// crowded has the times at which a try may fail, since too many others hold or ask.
+	crowded map[history.Mode][]stretch
+	// splits has the times at which the name or a permit may be split among callers.
+	splits []stretch
+	order  order
+}
+
+// newLine prepares the calls for a name.
+//
+// A hold counts as use from the bound for a grant before it was granted. So if 9 of 100 permits are
+// held at some moment, and 8 more are granted within the bound, then 83 were spare at that moment.
+// It would be wrong to ask whether a permit is free all the time: in a busy semaphore one is always
+// on its way to a waiter. A waiter that gives up counts likewise, since it may just have been chosen.
+func newLine(calls []*call, b bounds) *line {
+	l := &line{calls: calls, splits: splits(calls, b), order: newOrder(calls)}
+	permits := 1
+	var used, present, writers []stretch
+	for _, c := range calls {
+		permits = max(permits, c.Permits)
+		if c.Set > 0 && c.waits() {
+			l.sets = append(l.sets, c)
+		}
+		if c.Kind == history.Hold || c.waits() || c.Granted > 0 {
+			used = append(used, stretch{c.served - b.grant, c.gone})
+		}
+		present = append(present, stretch{c.Call, c.gone + b.grant})
+		if c.Mode == history.Exclusive { // Readers stay behind a writer that only waits, too.
+			writers = append(writers, stretch{c.Call - b.grant, c.gone + b.grant})
+		}
+	}
+	unused := outside(slices.Concat(used, l.splits))
+	l.spare = map[history.Mode][]stretch{
+		history.Exclusive: unused,
+		history.Shared:    covered(append(outside(slices.Concat(writers, l.splits)), unused...), 1),
+		history.Permit:    outside(append(covered(used, permits), nearlyFull(used, permits, l.splits)...)),
+	}
+	l.crowded = map[history.Mode][]stretch{ // The try itself is among those present.
+		history.Exclusive: covered(present, 2),
+		history.Shared:    covered(writers, 1),
+		history.Permit:    covered(present, permits+1),
+	}
+	return l
+}
+
+// splits returns for how long a name or a permit may be split among callers. That takes no fault,
+// only requests that reach the nodes in different orders: a release and a waiter that enters or
+// leaves the queues, or two releases or first rounds for permits.
+func splits(calls []*call, b bounds) []stretch {
+	var releases, moves, forPermits []stretch
+	for _, c := range calls {
+		release := stretch{c.End, c.Freed}
+		releases = append(releases, release)
+		if c.waits() {
+			moves = append(moves, stretch{c.Call, min(c.Call+b.enqueue, c.served)})
+		}
+		if c.waits() && c.Kind == history.Try {
+			moves = append(moves, stretch{c.served - b.round, c.served + b.round})
+		}
+		if c.Mode == history.Permit {
+			forPermits = append(forPermits, release, stretch{c.Call, min(c.Call+b.round, c.served)})
+		}
+	}
+	races := covered(append(covered(releases, 1), covered(moves, 1)...), 2)
+	races = append(races, covered(forPermits, 2)...)
+	for i := range races {
+		races[i].to += b.split
+	}
+	return covered(races, 1)
+}
+
+// nearlyFull returns the times at which splits explain all permits that are not used.
+// They explain two, or a tenth of all: the requests for a large semaphore overlap all the time.
+func nearlyFull(used []stretch, permits int, splits []stretch) []stretch {
+	least := permits - max(2, permits/10)
+	if least < 1 {
+		return splits
+	}
+	return covered(append(covered(used, least), splits...), 2)
+}

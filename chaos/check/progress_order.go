@@ -1,0 +1,98 @@
+package check
+
+import (
+	"sort"
+	"time"
+
+	"github.com/quorumlock/redlock/chaos/history"
+)
+
+// order finds the calls for one name that have overtaken a waiter. Its slices go by the index of calls.
+type order struct {
+	calls []*call // in the order in which they were made
+	// first has the call of each class that was granted first from an index on.
+	first map[class][]*call
+	// readersUntil has until when readers before an index were waiting.
+	readersUntil []time.Duration
+	// setsUntil has until when sets before an index were waiting and could be overtaken by tries.
+	setsUntil []time.Duration
+}
+
+// class is what decides whom a call may get ahead of.
+type class struct{ reads, once bool }
+
+var classes = []class{{false, false}, {false, true}, {true, false}, {true, true}}
+
+func newOrder(calls []*call) order {
+	o := order{
+		calls:        calls,
+		first:        make(map[class][]*call),
+		readersUntil: make([]time.Duration, len(calls)+1),
+		setsUntil:    make([]time.Duration, len(calls)+1),
+	}
+	for i, c := range calls {
+		o.readersUntil[i+1] = o.readersUntil[i]
+		o.setsUntil[i+1] = o.setsUntil[i]
+		if c.Mode == history.Shared {
+			o.readersUntil[i+1] = max(o.readersUntil[i], c.served)
+		}
+		if c.Set > 0 && c.waits() {
+			o.setsUntil[i+1] = max(o.setsUntil[i], min(c.served, c.Call+tryGrace))
+		}
+	}
+	for _, k := range classes {
+		o.first[k] = firstGrants(calls, k)
+	}
+	return o
+}
+
+// firstGrants returns for each index of calls the first of a class that was granted from there on.
+func firstGrants(calls []*call, k class) []*call {
+	first := make([]*call, len(calls)+1)
+	for i := len(calls) - 1; i >= 0; i-- {
+		c := calls[i]
+		first[i] = first[i+1]
+		reads := c.Mode == history.Shared
+		downgraded := reads && c.Call == c.Return // It has had the name since it was a writer.
+		if c.Kind == history.Hold && !downgraded && k == (class{reads, c.Once}) {
+			first[i] = servedFirst(c, first[i])
+		}
+	}
+	return first
+}
+
+// servedFirst returns the one of two calls that was served first. Either may be nil.
+func servedFirst(a, b *call) *call {
+	if a == nil || b != nil && b.served < a.served {
+		return b
+	}
+	return a
+}
+
+// after returns the index of the first call that was made after a time.
+func (o order) after(at time.Duration) int {
+	return sort.Search(len(o.calls), func(i int) bool { return o.calls[i].Call > at })
+}
+
+// overtaker returns the first to be granted of the calls that must not get ahead of a waiter, or nil.
+// The waiter has this mode, and has been waiting since that time.
+//
+// Nodes look only at the first waiter when they admit a newcomer. So a reader may join readers that
+// are before a writer, and a try that overtakes a set also overtakes those who wait behind that set.
+func (o order) overtaker(mode history.Mode, since time.Duration, b bounds) (first *call) {
+	earlier := o.after(since + b.order)
+	for _, k := range classes {
+		if k.reads && mode == history.Shared {
+			continue
+		}
+		tooLate := since + b.order
+		if k.reads {
+			tooLate = max(tooLate, o.readersUntil[earlier]+b.grant)
+		}
+		if k.once {
+			tooLate = max(tooLate, o.setsUntil[earlier]+b.grant)
+		}
+		first = servedFirst(first, o.first[k][o.after(tooLate)])
+	}
+	return first
+}

@@ -1,0 +1,46 @@
+package check
+
+import (
+	"testing"
+	"time"
+
+	"github.com/quorumlock/redlock/chaos/history"
+)
+
+// A history that names its lock and has no round trip is of an earlier version, or of a lock
+// that does not promise to serve each call.
+func TestWhichHistoriesAreJudgedCallByCall(t *testing.T) {
+	_, records := parse(t, "hold 0 200 300")
+	for _, c := range []struct {
+		header history.Header
+		want   Verdict
+	}{
+		{history.Header{Lock: "redlock"}, True},
+		{history.Header{Lock: "redlock", RoundTrip: ms}, False},
+		{history.Header{Lock: "redlock", RoundTrip: 20 * ms}, True},
+		{history.Header{}, False},
+	} {
+		c.header.Plan = plan
+		c.header.Progress = true
+		if got := Records(c.header, records, Tally{}).Result("progress"); got.Verdict != c.want || got.Waived {
+			t.Errorf("lock %q, round trip %v: %+v", c.header.Lock, c.header.RoundTrip, got)
+		}
+	}
+}
+
+// Each set has to be compared with all calls before it. That must neither take hours nor pass.
+func TestTooManyWaitingSetsAreUndecided(t *testing.T) {
+	const sets = 2000
+	records := about(longHold(0, history.Exclusive, 0))
+	for i := range sets {
+		records = append(records, history.Record{
+			Kind: history.Try, Client: i + 1, Name: "x", Set: 1, Names: []string{"x"}, Return: time.Minute, Outcome: history.Fail,
+		})
+	}
+	defer func(was budget) { maxSteps = was }(maxSteps)
+	maxSteps = sets * sets / 10
+	header := history.Header{Plan: plan, Progress: true, RoundTrip: ms}
+	if got := counted(t, Records(header, records, Tally{}).Result("progress")); got != "undecided" {
+		t.Errorf("found %q", got)
+	}
+}
