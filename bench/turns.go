@@ -41,6 +41,7 @@ type turnsRow struct {
 var turnsRows = []turnsRow{
 	{"in use: 10 permits, held for 60 ms", wellUsed, inUse(10, 10*roundTrip)},
 	{"in use: 100 permits, held for 60 ms", wellUsed, inUse(100, 10*roundTrip)},
+	{"in use: 100 permits, held for 90 ms", wellUsed, inUse(100, 15*roundTrip)},
 	{"in use: 1,000 permits, held for 600 ms so that two cores can serve the rate", wellUsed, inUse(1000, 100*roundTrip)},
 	{"grants: 100 clients against 10, at 10 permits", keepsRate, grantsToMany},
 	{"longest wait: a set of 2 names, behind 3 clients on each", servedSoon, longestWait(apart, setOfTwo, 6, eitherName)},
@@ -56,8 +57,8 @@ var turnsRows = []turnsRow{
 	{"overrun: a set", endsOnTime, overrun(setOfTwo, writer(), 0)},
 	{"overrun: a set, one node hung", endsOnTime, overrun(setOfTwo, writer(), 1)},
 	{"overload: one name, sixfold, against its best rate", keepsRate, overload},
-	{"server cost: 10,000 permits against 100, a tenth free", keepsCost, costOfMany(90)},
-	{"server cost: 10,000 permits against 100, none free", keepsCost, costOfMany(100)},
+	{"server cost: 10,000 permits against 1,000, a tenth free", keepsCost, costOfMany(90)},
+	{"server cost: 10,000 permits against 1,000, none free", keepsCost, costOfMany(100)},
 }
 
 func turns(r *run) {

@@ -89,7 +89,7 @@ func costOfMany(percentHeld int) func(time.Duration) numbers {
 		if large["refused"] > 0 {
 			return large
 		}
-		small := with(100)
+		small := with(1000)
 		return numbers{
 			"us": large["us"], "base": small["us"], "ratio": large["us"] / max(1, small["us"]),
 			"commands": large["commands"], "base_commands": small["commands"], "failed": large["failed"] + small["failed"],

@@ -75,6 +75,9 @@ var (
 	argSlots = &word{
 		func(_ *Rules, req *Request) any { return req.Slots },
 		func(_ *Command, req *Request, said any) { req.Slots = int(number(said)) }}
+	argFirstSlot = &word{
+		func(_ *Rules, req *Request) any { return req.FirstSlot },
+		func(_ *Command, req *Request, said any) { req.FirstSlot = int(number(said)) }}
 	argPlaces         = &word{of: func(_ *Rules, req *Request) any { return placeWords(req.Places) }} // see readPlaces
 	argCounter        = &word{of: func(_ *Rules, req *Request) any { return req.words.counter }}
 	argFencingCounter = &word{

@@ -125,8 +125,10 @@ type Request struct {
 	Quarantine time.Duration // of a Settle
 	All        []Entry       // of an AcquireAll, instead of Key and Value; no key twice
 	// Slots is the number of slots of a semaphore.
-	Slots    int
-	Standing Standing // of an Acquire or AcquireAll
+	Slots int
+	// FirstSlot is where a Slots or Look begins to list the free ones of more than MaxSlots slots.
+	FirstSlot int
+	Standing  Standing // of an Acquire or AcquireAll
 	// Suffix lets a Pass hand the key to the Locker of Next even if that waiter has just left.
 	// The new value is the Stem of the waiter's value, then Suffix, then the holder's text.
 	Suffix string

@@ -69,11 +69,20 @@ func (a *agents) handle(event func(now time.Time)) {
 	a.mu.Unlock()
 
 	// A node may answer from within Send, so nothing is sent while the mutex is held.
+	// A grant is passed on before a look, which would delay it. It is released after one, which puts
+	// back the place that the hand-over has removed: else a newcomer would find the name unwanted.
 	for _, returned := range effects.Returns {
-		a.release(a.requestFor(returned))
+		if returned.PassOn {
+			a.release(a.requestFor(returned))
+		}
 	}
 	for _, topic := range effects.Looks {
 		a.lookThroughGate(topic)
+	}
+	for _, returned := range effects.Returns {
+		if !returned.PassOn {
+			a.release(a.requestFor(returned))
+		}
 	}
 }
 
@@ -144,6 +153,12 @@ func (a *agents) obstacle(c *waiting.Call) (waiting.Obstacle, []node.Reply) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return c.Obstacle()
+}
+
+func (a *agents) hearsSoon(c *waiting.Call) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return c.HearsSoon()
 }
 
 // hear takes a message of node i, and reports whether an agent had a use for it.

@@ -152,19 +152,40 @@ func (w *waiter) roundForPermits() error {
 // view is what the nodes say about the slots to somebody who is not in the queues.
 type view struct {
 	tally
-	free    []int // slots that are free on a majority
-	crowded bool  // whether waiters need all of them
+	free     []int // slots that are free on a majority
+	crowded  bool  // whether waiters need all of them
+	nextSlot int   // where the next page begins; 0 if there is none
 }
 
-// view asks all nodes which slots are free. It returns as soon as it is certain whether as
-// many as are wanted are free.
+// view asks the nodes which slots are free, a page at a time, until as many as are wanted are found or
+// there are no more.
 func (w *waiter) view(wanted int) (view, error) {
+	v, err := w.viewFrom(0, wanted)
+	for err == nil && len(v.free) < wanted && v.nextSlot > 0 {
+		if w.overdue() {
+			return view{}, errWaited
+		}
+		found := slices.DeleteFunc(v.free, func(slot int) bool { return slot >= v.nextSlot })
+		v, err = w.viewFrom(v.nextSlot, wanted-len(found))
+		v.free = append(found, v.free...)
+	}
+	if err == nil {
+		w.l.vacancies.saw(w.sem, !v.crowded)
+	}
+	return v, err
+}
+
+// viewFrom asks for one page. It returns as soon as it is certain whether that has as many free slots
+// as are wanted.
+func (w *waiter) viewFrom(firstSlot, wanted int) (view, error) {
 	s := w.sem
 	if err := w.pass(); err != nil {
 		return view{}, err
 	}
 	heard := make(chan struct{}, len(s.l.nodes))
-	q := s.l.newPoll(s.request(s.l.cfg.ttl))
+	req := s.request(s.l.cfg.ttl)
+	req.FirstSlot = firstSlot
+	q := s.l.newPoll(req)
 	q.heard = func(int, node.Reply) { heard <- struct{}{} }
 	q.then = s.l.leave
 	q.ask(nil)
@@ -180,15 +201,15 @@ func (w *waiter) view(wanted int) (view, error) {
 			lists[i] = reply.Free
 		}
 		v := view{
-			tally:   t,
-			free:    waiting.FreeSlots(lists, need),
-			crowded: !majority(t.replies, func(r *node.Reply) bool { return r.First }),
+			tally:    t,
+			free:     waiting.FreeSlots(lists, need),
+			nextSlot: waiting.NextSlot(lists, need),
+			crowded:  !majority(t.replies, func(r *node.Reply) bool { return r.First }),
 		}
 		pending := t.count(quorum.Pending)
 		voted := t.count(quorum.Granted) + t.count(quorum.Refused)
 		tooFew := voted >= need && len(waiting.FreeSlots(lists, need-pending)) < wanted
 		if pending == 0 || len(v.free) >= wanted || tooFew {
-			s.l.vacancies.saw(s, !v.crowded)
 			return v, nil
 		}
 	}

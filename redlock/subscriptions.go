@@ -152,6 +152,13 @@ func (s *subscriptions) setUp(up []bool, i int, is bool) {
 	}
 }
 
+// ready reports whether the subscriptions of a majority are up.
+func (s *subscriptions) ready() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.stops != nil && majority(s.up, isUp)
+}
+
 // waitReady waits until the subscriptions of a majority are up, for at most d and a node timeout.
 // If it returns false, waiters have to poll. After a whole node timeout in vain it does not wait
 // again for a while, since the user may lack the permission to subscribe.

@@ -79,6 +79,9 @@ func (w *waiter) queuesFirst() bool {
 	if len(w.topics) != 1 || len(w.wants) != 1 || w.lc.once() {
 		return false
 	}
+	if w.left() < w.l.cfg.nodeTimeout && !w.l.subscriptions.ready() {
+		return false // The Wait could be over before the Locker has subscribed.
+	}
 	if w.sem != nil && w.l.vacancies.searchers(w.sem) >= maxSearchers {
 		return true // One look of the agent does for the whole crowd.
 	}

@@ -20,7 +20,7 @@ const (
 
 // timing is what the bounds of a history are made of. Where clients differ, the slowest counts.
 type timing struct {
-	roundTrip, ttl, heartbeat, nodeTimeout time.Duration
+	roundTrip, ttl, heartbeat, nodeTimeout, clockSkew time.Duration
 }
 
 func (r run) timing() timing {
@@ -28,6 +28,7 @@ func (r run) timing() timing {
 	return timing{
 		roundTrip:   cmp.Or(r.RoundTrip, stage.RoundTrip(r.plan)),
 		ttl:         ttl,
+		clockSkew:   r.ClockSkew,
 		heartbeat:   heartbeat(ttl),
 		nodeTimeout: stage.NodeTimeout(ttl),
 	}
@@ -63,6 +64,7 @@ func (t timing) nearFault() bounds {
 	b.enqueue += 2 * t.nodeTimeout
 	b.grant += t.heartbeat + 2*t.nodeTimeout
 	b.order += t.heartbeat + 2*t.nodeTimeout
+	b.order += t.clockSkew // A Locker that has never reached some node takes another clock as the median.
 	b.split = 0
 	return b
 }

@@ -31,6 +31,8 @@ type Header struct {
 	// claimed for each call, within bounds that are multiples of it. Without it, a history that
 	// names its Lock claims only that somebody gets a free name, as those of earlier versions do.
 	RoundTrip time.Duration `json:"roundtrip,omitempty"`
+	// ClockSkew is how far the clocks of the nodes are apart at most, without a fault.
+	ClockSkew time.Duration `json:"clockskew,omitempty"`
 }
 
 // WriteAll writes a whole history.

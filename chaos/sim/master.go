@@ -37,13 +37,21 @@ func newMaster(n *network, i int) *master {
 	if len(n.plan.Rates) > 0 {
 		m.rate = n.plan.Rates[i]
 	}
-	apart := n.plan.TTL / 2 // wall clocks are never quite alike, and need not be
-	if told(n.plan) {
-		apart = time.Minute
-	}
-	m.offset = int64((fraction(n.plan.Seed, uint64(i), 1) - 0.5) * float64(apart))
+	m.offset = int64((fraction(n.plan.Seed, uint64(i), 1) - 0.5) * float64(clockSkew(n.plan)))
 	m.start(model.NewData(), false)
 	return m
+}
+
+// clockSkew is how far the wall clocks of the nodes may be apart. Exclusion must not depend on that.
+// The order of waiters does, near a fault, so the plans that are about waiting have clocks that agree.
+func clockSkew(p fault.Plan) time.Duration {
+	switch {
+	case p.Calm:
+		return 10 * time.Millisecond
+	case told(p):
+		return time.Minute
+	}
+	return p.TTL / 2
 }
 
 // start begins a new process, whose data is another's than before.

@@ -126,6 +126,7 @@ func (w *world) run() (h history.Header, err error) {
 	s.Plan.Share = w.share // The history has to say which clients a fault of one of them hits.
 	r := s.Play(ctx)
 	r.Header.RoundTrip = w.roundTrip()
+	r.Header.ClockSkew = clockSkew(w.plan)
 	if w.plan.Tier == "stack" {
 		r.Header.Server = "miniredis"
 	} else {

@@ -61,7 +61,7 @@ func (s *Server) leave(req *node.Request) any {
 }
 
 func (s *Server) slots(req *node.Request) any {
-	free, left := s.freeSlots(req.Key, req.Slots)
+	free, left := s.freeSlots(req)
 	var first bool
 	if req.Token == 0 {
 		first = s.queue(queueKey(req)).anySpare(len(free))
@@ -86,7 +86,7 @@ func (q *queue) anySpare(free int) bool {
 func (s *Server) leaveSlots(req *node.Request) any {
 	was := s.unpurged(queueKey(req)).remove(placeOf(req).Waiter)
 	q := s.queue(queueKey(req))
-	if free, _ := s.freeSlots(req.Key, req.Slots); len(free) > 0 {
+	if free, _ := s.freeSlots(req); len(free) > 0 {
 		s.wakeIn(q, node.SlotKey(req.Key, free[0]), free[0], false, nil)
 	}
 	return given(was)

@@ -21,7 +21,7 @@ func (s *Server) look(rules *node.Rules, req *node.Request) any {
 	if rules.Fencing {
 		counter = max(floor, s.Counter(req.Key))
 	}
-	free, left := s.freeSlots(req.Key, req.Slots)
+	free, left := s.freeSlots(req)
 	others := []any{}
 	for _, p := range q.places {
 		if len(others)/2 >= len(free)+32 {

@@ -39,11 +39,15 @@ func (s *Server) vacancies(family string) *vacancies {
 }
 
 // freeSlots returns free slots in rising order, and the time in ms until another may expire.
-func (s *Server) freeSlots(family string, slots int) (free []int, left int64) {
+func (s *Server) freeSlots(req *node.Request) (free []int, left int64) {
+	family, slots := req.Key, req.Slots
 	if slots <= node.MaxSlots {
 		return s.readSlots(family, slots)
 	}
 	const sweepEvery = 400
+	if req.FirstSlot > 0 {
+		return s.readFrom(family, req.FirstSlot, slots), sweepEvery
+	}
 	v := s.vacancies(family)
 	if v == nil {
 		v = &vacancies{sweeps: make(map[int]sweep)}
@@ -74,6 +78,16 @@ func (s *Server) readSlots(family string, slots int) (free []int, soonest int64)
 		}
 	}
 	return free, soonest
+}
+
+// readFrom is read_from of vacancies.lua.
+func (s *Server) readFrom(family string, first, slots int) (free []int) {
+	for slot := first; slot < slots && len(free) < node.MaxFree; slot++ {
+		if _, taken := s.live(node.SlotKey(family, slot)); !taken {
+			free = append(free, slot)
+		}
+	}
+	return free
 }
 
 // readVacancies returns the lowest vacancies that are still free, and removes those that are not.

@@ -152,7 +152,7 @@ func (g waitingRequests) next() node.Request {
 			req.Op = pick(g, node.Slots, node.Slots, node.LeaveSlots)
 		}
 	default:
-		req = node.Request{Op: node.Look, Key: subject, Value: locker, Slots: slots, Wake: g.IntN(2) == 0}
+		req = node.Request{Op: node.Look, Key: subject, Value: locker, Slots: slots, Wake: g.IntN(2) == 0, FirstSlot: pick(g, 0, 0, 0, slots/2)}
 		for range pick(g, 0, 1, 1, 2, 3, 20) {
 			req.Places = append(req.Places, g.place(locker, slots))
 		}

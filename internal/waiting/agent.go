@@ -103,6 +103,7 @@ func (a *agent) add(c *Call, value string) *place {
 func (a *agent) enterLine(p *place) {
 	a.lineOf(p).insert(p)
 	p.looked = false
+	p.looksBefore = a.begun
 	p.prospect = waits
 	a.unlooked = append(a.unlooked, p)
 }

@@ -127,6 +127,13 @@ func (c *Call) Obstacle() (Obstacle, []node.Reply) {
 	return NotKnown, nil
 }
 
+// HearsSoon reports whether a look is under way that will wake the call, if only to say why it waits.
+func (c *Call) HearsSoon() bool {
+	return !c.informed && slices.ContainsFunc(c.places, func(p *place) bool {
+		return p.inLine() && !p.looked && p.agent.lookState == sent && p.agent.begun > p.looksBefore
+	})
+}
+
 func (p *place) obstacle() Obstacle {
 	a := p.agent
 	switch {

@@ -150,7 +150,7 @@ func (a *agent) openGrant(p *place, entry node.Entry) *grant {
 // hand-overs are named and seldom split, and under load it would give back many that are only late.
 func (a *agent) patienceForGrant() time.Duration {
 	if a.busy() {
-		return a.m.cfg.NodeTimeout
+		return min(2*a.grace(), a.m.cfg.NodeTimeout)
 	}
 	return a.grace()
 }

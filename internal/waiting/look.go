@@ -20,6 +20,7 @@ type looks struct {
 	leaving    []string // waiters to remove from the queues
 	unlooked   []*place // places in line whose looked is not set
 	wakeOthers bool     // whether something is free that other Lockers may not know of
+	firstSlot  int      // where nodes are to begin to list free slots
 	extraDepth int      // how many more places to keep in the queues, because that many slots are free
 
 	enrolled   bool          // whether the last look kept any place, without which nodes hand the agent nothing
@@ -93,7 +94,7 @@ func (m *Machine) StartLook(now time.Time, topic Topic) *Look {
 	a.forgetOutdated()
 
 	look := &Look{
-		Request:  node.Request{Op: node.Look, Key: topic.Key, Slots: topic.Slots, Value: m.cfg.Locker},
+		Request:  node.Request{Op: node.Look, Key: topic.Key, Slots: topic.Slots, FirstSlot: a.firstSlot, Value: m.cfg.Locker},
 		agent:    a,
 		number:   a.begun,
 		began:    now,
@@ -274,6 +275,7 @@ func (a *agent) lookWon(look *Look) {
 		}
 	}
 	a.act()
+	a.turnPage(look)
 	a.informAll(look.covers)
 	a.informAll(a.unlooked)
 	if a.calls > 0 {

@@ -19,6 +19,7 @@ type place struct {
 	element     *list.Element // in a line of the agent; nil during an attempt, while withdrawn, and after Depart
 	entered     bool          // whether a look has put it into the queues, and none is to remove it; a hand-over may have done so
 	enteredWith uint64        // the ticket that the last look gave it there
+	looksBefore int           // how many looks had begun when it came into the line
 	looked      bool          // whether a majority has answered a look that began after it came or lost a round
 
 	// tokenFloor is the highest token that a look found after the call had begun. The token of a

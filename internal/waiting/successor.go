@@ -31,7 +31,7 @@ func (m *Machine) Successor(now time.Time, topic Topic, slot int) string {
 	// The next look must not leave before this release, which would have to wait for it.
 	view := a.newestView()
 	viewAge := now.Sub(view.sighting.began)
-	a.lookBy(now.Add(max(2*a.grace()-viewAge, time.Millisecond)))
+	a.lookBy(now.Add(max(3*a.grace()/2-viewAge, time.Millisecond)))
 	if viewAge > 3*a.grace() {
 		return ""
 	}
@@ -39,7 +39,7 @@ func (m *Machine) Successor(now time.Time, topic Topic, slot int) string {
 	candidates := a.firstOfEachLocker(view, slot)
 	for own := range a.foremost(&a.writers, 1) {
 		if !own.looked || !a.enrolled {
-			return ""
+			break // Nodes would hand it nothing, or it could not keep the token.
 		}
 		// The first places of the view have been served since, or will be in a moment.
 		entry := own.entry()
@@ -59,7 +59,7 @@ func (a *agent) busy() bool { return a.m.now.Sub(a.lastRelease) < 2*a.grace() }
 // all would give every permit to the same Locker until it has far too many. A random delay of each
 // ticket spreads them, and still gives the more to a Locker the further it has fallen behind.
 func (a *agent) nameOneOf(candidates []node.Place) string {
-	spread := uint64(min(8*a.roundTrip, overtakingBound).Microseconds()) + 1
+	spread := uint64(min(5*a.roundTrip, overtakingBound).Microseconds()) + 1
 	var earliest, chosen node.Place
 	for _, p := range candidates {
 		if earliest.Waiter == "" || p.Before(earliest) {

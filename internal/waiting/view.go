@@ -197,34 +197,3 @@ func (a *agent) nextExpiry() (at time.Time, known bool) {
 	slices.SortFunc(expiries, time.Time.Compare)
 	return expiries[missing-1], true
 }
-
-// FreeSlots returns, in rising order, the slots that are free on at least so many nodes. It takes
-// the list of each node. A list of node.MaxFree slots may have been cut short. So if the lists have
-// too little in common, such a node is taken to have every slot free that another has listed.
-func FreeSlots(lists [][]int, nodes int) []int {
-	var listed []int
-	for _, list := range lists {
-		listed = append(listed, list...)
-	}
-	slices.Sort(listed)
-	var certain, likely []int
-	for _, slot := range slices.Compact(listed) {
-		listing, cutShort := 0, 0
-		for _, list := range lists {
-			if _, found := slices.BinarySearch(list, slot); found {
-				listing++
-			} else if len(list) >= node.MaxFree {
-				cutShort++
-			}
-		}
-		if listing >= nodes {
-			certain = append(certain, slot)
-		} else if listing+cutShort >= nodes {
-			likely = append(likely, slot)
-		}
-	}
-	if certain == nil {
-		return likely
-	}
-	return certain
-}

@@ -6,7 +6,7 @@
 local family, queue = KEYS[1], KEYS[2]
 local was = remove(queue, ARGV[1])
 purge(queue)
-local slot = free_slots(queue, family, tonumber(ARGV[2]))[1]
+local slot = free_slots(queue, family, tonumber(ARGV[2]), 0)[1]
 if slot then
   wake_in(queue, family .. ':' .. slot, slot)
 end

@@ -7,7 +7,8 @@
 -- ARGV[3]  the guess for guard, or '' without it        ARGV[4]  N
 -- ARGV[5]  eviction, see evictions.lua                  ARGV[6]  the counter, or '' without fencing
 -- ARGV[7]  '1' to tell other waiters what is free for them, else ''
--- ARGV[8…] for each place: "TTL|value", its ticket, and the ms until it lapses, or 0 to remove it
+-- ARGV[8]  the first slot to list, see FirstSlot in node.go
+-- ARGV[9…] for each place: "TTL|value", its ticket, and the ms until it lapses, or 0 to remove it
 -- Reply    the reply of guard, or {now, counter, left, holder, free, others, handed}:
 --          now      the time in µs
 --          counter  of a semaphore: no permit here has had a higher token
@@ -52,7 +53,7 @@ end
 -- before it removes, since a node at its maxmemory refuses only the first write of a script.
 local function update_places()
   local kept, removed, longest = {}, {}, 0
-  for i = 8, #ARGV, 3 do
+  for i = 9, #ARGV, 3 do
     local place, ticket, live = ARGV[i], ARGV[i + 1], tonumber(ARGV[i + 2])
     if live == 0 or no then
       table.insert(removed, place)
@@ -77,11 +78,11 @@ end
 -- decides whose turn it is.
 local function look_at_name(own)
   local others = {}
-  for place, ticket in places(queue) do
+  for place in places(queue) do
     local reads = shared(value_of(place))
     if not own[place] and (#others == 0 or not reads) then
       table.insert(others, place)
-      table.insert(others, string.format('%.0f', ticket))
+      table.insert(others, string.format('%.0f', ticket_of(queue, place)))
       if not reads then
         break
       end
@@ -122,15 +123,15 @@ end
 
 -- look_at_slots lists enough other places for the free slots, and 32 more as successors.
 local function look_at_slots(own)
-  local free, left = free_slots(queue, key, slots)
+  local free, left = free_slots(queue, key, slots, tonumber(ARGV[8]))
   local others = {}
-  for place, ticket in places(queue) do
+  for place in places(queue) do
     if #others / 2 >= #free + 32 then
       break
     end
     if not own[place] and can_use(place, free[1] or 0) then
       table.insert(others, place)
-      table.insert(others, string.format('%.0f', ticket))
+      table.insert(others, string.format('%.0f', ticket_of(queue, place)))
     end
   end
   if ARGV[7] ~= '' then
@@ -164,7 +165,7 @@ if no or failure then
 end
 purge(queue)
 local own = {}
-for i = 8, #ARGV, 3 do
+for i = 9, #ARGV, 3 do
   own[ARGV[i]] = true
 end
 local free, left, others = (slots == 0 and look_at_name or look_at_slots)(own)

@@ -48,12 +48,12 @@ end
 -- its first that can be handed a key, or nil. The second is the ticket of the first waiter of any other
 -- Locker, or 0. The search for its place ends 32 places behind that rival, to bound the cost.
 local function around(named)
-  local locker, slots = locker_of(value_of(named)), slots_of(named)
+  local locker, slots = '|' .. locker_of(value_of(named)), slots_of(named)
   local served, rival, behind_rival = nil, 0, 0
-  for place, ticket in places(queue) do
-    if locker_of(value_of(place)) ~= locker then
+  for place in places(queue) do
+    if string.find(place, locker, 1, true) ~= string.find(place, '|', 1, true) then
       if rival == 0 and can_use(place, slot) then
-        rival = ticket
+        rival = ticket_of(queue, place)
       end
     elseif not served and can_be_handed(place) and slots_of(place) == slots then
       served = place

@@ -6,19 +6,23 @@
 --                 of slots, and 0 for a name. Older clients have no agents
 -- A Locker with waiters listens on a channel of its name.
 
--- places goes through a queue, and returns each place with its ticket. The pages grow, since
--- the first place is mostly enough. A queue that the user may not read seems empty.
+-- places goes through a queue. The pages grow, since the first place is mostly enough. They have no
+-- tickets, which cost more than the places. A queue that the user may not read seems empty.
 local function places(queue)
   local page, skipped, i = {}, 0, 0
   return function()
     if i == #page then
-      skipped = skipped + i / 2
-      page = redis.pcall('ZRANGEBYSCORE', queue, 0, '+inf', 'WITHSCORES', 'LIMIT', skipped, math.max(8, 2 * #page))
+      skipped = skipped + i
+      page = redis.pcall('ZRANGEBYSCORE', queue, 0, '+inf', 'LIMIT', skipped, math.max(8, 4 * #page))
       i = 0
     end
-    i = i + 2
-    return page[i - 1], tonumber(page[i] or 0)
+    i = i + 1
+    return page[i]
   end
+end
+
+local function ticket_of(queue, place)
+  return tonumber(redis.call('ZSCORE', queue, place))
 end
 
 local function value_of(place)
@@ -92,11 +96,11 @@ local function stand(queue, place, ticket, live)
   keep_queue(queue)
 end
 
--- first_for returns the first place that can use a slot, and its ticket.
+-- first_for returns the first place that can use a slot.
 local function first_for(queue, slot)
-  for place, ticket in places(queue) do
+  for place in places(queue) do
     if can_use(place, slot) then
-      return place, ticket
+      return place
     end
   end
 end
@@ -176,8 +180,8 @@ end
 
 -- try_overtakes returns true if a try may still overtake this place. It overtakes a set for 2 s,
 -- since the set may be waiting for another name.
-local function try_overtakes(place, ticket, standing)
-  return standing == 'try' and set_size(place) ~= nil and micros() - ticket <= 2000000
+local function try_overtakes(queue, place, standing)
+  return standing == 'try' and set_size(place) ~= nil and micros() - ticket_of(queue, place) <= 2000000
 end
 
 -- overdue returns true if the first waiter for a slot has waited for more than 50 ms, so that a
@@ -185,11 +189,11 @@ end
 -- it listens.
 local function overdue(queue, key, slot, standing)
   purge(queue)
-  local first, ticket = first_for(queue, slot)
-  if not first or try_overtakes(first, ticket, standing) then
+  local first = first_for(queue, slot)
+  if not first or try_overtakes(queue, first, standing) then
     return false
   end
-  return micros() - ticket > 50000 and tell_free(first, key)
+  return micros() - ticket_of(queue, first) > 50000 and tell_free(first, key)
 end
 
 -- promised returns true if a key is free, but is left to a waiter. (R14)
@@ -212,8 +216,8 @@ local function share(key, value, ttl, standing)
   if open and standing ~= 'turn' then
     local queue = queue_of(key)
     purge(queue)
-    local first, ticket = first_for(queue, 0)
-    open = not first or shared(value_of(first)) or try_overtakes(first, ticket, standing)
+    local first = first_for(queue, 0)
+    open = not first or shared(value_of(first)) or try_overtakes(queue, first, standing)
   end
   if open or others and left_of(key, value, holder) then
     join(key, value, ttl, holder)

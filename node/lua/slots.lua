@@ -3,7 +3,7 @@
 -- KEYS[1]  the family of the slots   KEYS[2]  queue
 -- ARGV[1]  "TTL|value" of the waiter   ARGV[2]  its ticket, or '0' only to look
 -- ARGV[3]  how long the waiter stays in the queue unless it enters again, in ms
--- ARGV[4]  the number of slots
+-- ARGV[4]  the number of slots   ARGV[5]  the first slot to list, see FirstSlot in node.go
 -- Reply    {left, free, now, first}:
 --          left   the ms until a slot may expire, or -1
 --          free   a list of free slots
@@ -12,7 +12,7 @@
 --                 slot, else 0. If it only looks: 1 if nobody waits, or if more is free than
 --                 they need
 local family, queue, place, ticket = KEYS[1], KEYS[2], ARGV[1], ARGV[2]
-local free, left = free_slots(queue, family, tonumber(ARGV[4]))
+local free, left = free_slots(queue, family, tonumber(ARGV[4]), tonumber(ARGV[5]))
 
 local function any_spare()
   local needed = 0

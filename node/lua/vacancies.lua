@@ -85,16 +85,33 @@ local function sweep(vacancies, family, slots)
   redis.call('ZREM', vacancies, 'more ' .. slots)
 end
 
+-- read_from returns the free slots from one on, without the list. Clients ask for that if the lists of
+-- the nodes have too little in common.
+local function read_from(family, first, slots)
+  local free = {}
+  for slot = first, slots - 1 do
+    if #free == most_listed then
+      break
+    elseif redis.call('EXISTS', family .. ':' .. slot) == 0 then
+      table.insert(free, slot)
+    end
+  end
+  return free
+end
+
 -- free_slots returns free slots in rising order, and the time in ms until another may expire
 -- (-1 for never). All clients together cause at most one whole sweep in 400 ms.
 --
 -- A sweep is due after that time even if the list is long. Otherwise nodes that swept at different
 -- moments would keep lists without a common slot, and no slot would be free on a majority.
-local function free_slots(queue, family, slots)
+local function free_slots(queue, family, slots, first)
   if slots <= most_read then
     return read_slots(family, slots)
   end
   local sweep_every = 400
+  if first > 0 then
+    return read_from(family, first, slots), sweep_every
+  end
   local vacancies = vacancies_of(queue)
   local since_sweep = millis() + (redis.call('ZSCORE', vacancies, 'swept ' .. slots) or 0)
   local due = since_sweep >= sweep_every or since_sweep < 0 -- The clock may have been set back.
