@@ -20,7 +20,8 @@ type agents struct {
 	subscribed bool // whether it retains the subscriptions, which it does unless the machine is idle
 	tick       *time.Timer
 	tickAt     time.Time
-	handedOver map[waiting.Topic]time.Time // when this Locker last handed a name to a waiter
+	atGate     map[waiting.Topic]chan struct{} // the looks that wait there; closing the channel lets one go
+	handedOver map[waiting.Topic]time.Time     // when this Locker last handed a name to a waiter
 }
 
 // wakeup is a waiting.Wakeup, with the claim for its Grant if it has one.
@@ -42,7 +43,12 @@ func newAgents(l *Locker) *agents {
 		Drift:       l.cfg.drift,
 		NewSuffix:   newSuffix,
 	}
-	return &agents{l: l, machine: waiting.New(cfg, l.clock.now()), handedOver: make(map[waiting.Topic]time.Time)}
+	return &agents{
+		l:          l,
+		machine:    waiting.New(cfg, l.clock.now()),
+		atGate:     make(map[waiting.Topic]chan struct{}),
+		handedOver: make(map[waiting.Topic]time.Time),
+	}
 }
 
 // newSuffix makes the end of a value that is handed over: see node.Request.Suffix.
@@ -140,7 +146,12 @@ func (a *agents) lost(c *waiting.Call) {
 
 // depart ends a wait. It gives back a grant that the call has not seen.
 func (a *agents) depart(c *waiting.Call) {
-	a.handle(func(now time.Time) { a.machine.Depart(now, c) })
+	a.handle(func(now time.Time) {
+		a.machine.Depart(now, c)
+		for _, topic := range c.Topics {
+			a.hurryLeaving(topic)
+		}
+	})
 	wakeups := c.Owner.(chan wakeup)
 	for len(wakeups) > 0 {
 		if woken := <-wakeups; woken.claim != nil {
@@ -169,28 +180,55 @@ func (a *agents) hear(i int, m node.Message) (used bool) {
 
 func (a *agents) close() { a.handle(a.machine.Close) }
 
-// lookThroughGate makes a look as soon as the nodes have room for it.
+// lookThroughGate makes a look as soon as the nodes have room for it. A look that removes places does
+// not wait, like a release: behind a crowd, those places would hold up other Lockers.
 func (a *agents) lookThroughGate(topic waiting.Topic) {
-	t := a.l.gate.join(patient, 0)
-	if t == admitted {
-		a.look(topic)
+	a.mu.Lock()
+	if a.machine.Leaves(topic) {
+		a.mu.Unlock()
+		a.look(topic, nil)
 		return
 	}
+	t := a.l.gate.join(patient, 0)
+	if t == admitted {
+		a.mu.Unlock()
+		a.look(topic, a.l.leave)
+		return
+	}
+	hurry := make(chan struct{})
+	a.atGate[topic] = hurry
+	a.mu.Unlock()
 	go func() {
-		<-t.in
-		a.look(topic)
+		select {
+		case <-t.in:
+			a.look(topic, a.l.leave)
+		case <-hurry:
+			a.l.gate.quit(t)
+			a.look(topic, nil)
+		}
 	}()
 }
 
-func (a *agents) look(topic waiting.Topic) {
+// hurryLeaving takes a look out of the gate if it has to remove places by now. a.mu is held.
+func (a *agents) hurryLeaving(topic waiting.Topic) {
+	if hurry := a.atGate[topic]; hurry != nil && a.machine.Leaves(topic) {
+		closeOnce(hurry)
+	}
+}
+
+// look sends a look. decided, which may be nil, is called at its decision.
+func (a *agents) look(topic waiting.Topic, decided func(*question)) {
 	l := a.l
 	var look *waiting.Look
-	a.handle(func(now time.Time) { look = a.machine.StartLook(now, topic) })
+	a.handle(func(now time.Time) {
+		delete(a.atGate, topic)
+		look = a.machine.StartLook(now, topic)
+	})
 	req := look.Request
 	req.TTL = l.cfg.ttl // the validity of the question, which only tells the gate when it is decided
 	req.Prepare()
 	q := l.newQuestion(req, l.clock.now(), new(sync.Mutex))
-	q.then = l.leave
+	q.then = decided
 	for i, n := range l.nodes {
 		n.Send(q.req, func(reply node.Reply) {
 			q.hear(i, reply)

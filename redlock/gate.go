@@ -28,9 +28,9 @@ type gate struct {
 type lane int
 
 const (
-	patient  lane = iota // the first round of a call that may wait, a round in its turn, or a look
+	patient  lane = iota // the first round of a call that may wait, or a look
 	prompt               // a call that does not wait, or is in the middle of a round
-	retrying             // a round after a pause
+	retrying             // a later round: after a pause, or in its turn
 	lanes
 )
 
@@ -118,6 +118,17 @@ func (g *gate) note(outage bool) {
 		g.rested = time.Time{}
 		g.admit()
 	}
+}
+
+// laneForTurn is the lane for a waiter whose turn has come. Others wait for its round, so it must not
+// queue behind new calls and looks. But in an outage the lane of later rounds hardly moves.
+func (g *gate) laneForTurn() lane {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.outage {
+		return patient
+	}
+	return retrying
 }
 
 // admit fills the room. g.mu is held.

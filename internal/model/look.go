@@ -1,6 +1,7 @@
 package model
 
 import (
+	"slices"
 	"time"
 
 	"github.com/quorumlock/redlock/node"
@@ -9,13 +10,16 @@ import (
 // look is look.lua.
 func (s *Server) look(rules *node.Rules, req *node.Request) any {
 	no, floor := s.may(rules, &node.Request{})
+	hasRemoved := slices.ContainsFunc(req.Places, func(p node.Place) bool {
+		return p.Live == 0 && s.unpurged(queueKey(req)).has(p.Waiter)
+	})
 	s.updatePlaces(req, no == nil)
 	if no != nil {
 		return no
 	}
 	q, own := s.queue(queueKey(req)), waitersOf(req.Places)
 	if req.Slots == 0 {
-		return s.lookAtName(req, q, own)
+		return s.lookAtName(req, q, own, hasRemoved)
 	}
 	var counter uint64
 	if rules.Fencing {
@@ -62,7 +66,7 @@ func (s *Server) updatePlaces(req *node.Request, votes bool) {
 	s.unpurged(key).removeAll(waitersOf(removed))
 }
 
-func (s *Server) lookAtName(req *node.Request, q *queue, own map[string]bool) any {
+func (s *Server) lookAtName(req *node.Request, q *queue, own map[string]bool, hasRemoved bool) any {
 	others := []any{}
 	for _, p := range q.places {
 		if own[p.waiter] || len(others) > 0 && p.reads() {
@@ -76,7 +80,9 @@ func (s *Server) lookAtName(req *node.Request, q *queue, own map[string]bool) an
 	e, taken := s.live(req.Key)
 	shared := e.value == node.ReadersHold
 	if taken && !shared {
-		s.tell(node.Waits, req.Key, e.value, 0, q.successor(0))
+		if hasRemoved || len(q.places) > 0 && own[q.places[0].waiter] {
+			s.tell(node.Waits, req.Key, e.value, 0, q.successor(0))
+		}
 	} else if req.Wake {
 		s.wakeIn(q, req.Key, 0, shared, own)
 	}

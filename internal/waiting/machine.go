@@ -172,6 +172,12 @@ func (m *Machine) Waits(topic Topic) bool {
 	return a != nil && a.calls > 0
 }
 
+// Leaves reports whether the next look at a topic removes places from the queues.
+func (m *Machine) Leaves(topic Topic) bool {
+	a := m.agents[topic]
+	return a != nil && len(a.leaving) > 0
+}
+
 // Close makes agents leave the queues as soon as their calls have departed.
 func (m *Machine) Close(now time.Time) {
 	m.now = now

@@ -76,9 +76,10 @@ end
 
 -- look_at_name lists the first other place, and the first that is not a reader's: nothing else
 -- decides whose turn it is.
-local function look_at_name(own)
-  local others = {}
+local function look_at_name(own, has_removed)
+  local others, first = {}, nil
   for place in places(queue) do
+    first = first or place
     local reads = shared(value_of(place))
     if not own[place] and (#others == 0 or not reads) then
       table.insert(others, place)
@@ -91,7 +92,9 @@ local function look_at_name(own)
   local left = redis.call('PTTL', key)
   local is_free = left == -2
   if not is_free and holder ~= marker then
-    tell(holder, 'waits', key, holder, '0', successor(queue, 0))
+    if first and own[first] or has_removed then -- Otherwise the holder has heard of the first from that one's agent.
+      tell(holder, 'waits', key, holder, '0', first and can_be_handed(first) and first or '')
+    end
   elseif ARGV[7] ~= '' then
     wake_in(queue, key, 0, holder == marker, own)
   end
@@ -150,7 +153,7 @@ local function handed_to(own)
     stems[stem_of(value_of(place))] = true
   end
   for _, each in ipairs(slots == 0 and {key} or slot_keys(key, 0, slots)) do
-    local value = redis.pcall('GET', each)
+    local value = slots == 0 and holder or redis.pcall('GET', each)
     if type(value) == 'string' and stems[stem_of(value)] then
       table.insert(handed, each)
       table.insert(handed, value)
@@ -159,6 +162,17 @@ local function handed_to(own)
   return handed
 end
 
+-- removes_any returns true if a place that is to be removed is still in the queue.
+local function removes_any()
+  for i = 9, #ARGV, 3 do
+    if ARGV[i + 2] == '0' and has(queue, ARGV[i]) then
+      return true
+    end
+  end
+  return false
+end
+
+local has_removed = slots == 0 and removes_any()
 local failure = update_places()
 if no or failure then
   return no or failure
@@ -168,7 +182,7 @@ local own = {}
 for i = 9, #ARGV, 3 do
   own[ARGV[i]] = true
 end
-local free, left, others = (slots == 0 and look_at_name or look_at_slots)(own)
+local free, left, others = (slots == 0 and look_at_name or look_at_slots)(own, has_removed)
 local counter = 0
 if slots > 0 and ARGV[6] ~= '' then
   counter = math.max(floor, tonumber(redis.call('ZSCORE', KEYS[4], ARGV[6]) or 0))
