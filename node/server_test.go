@@ -156,14 +156,14 @@ func TestCluster(t *testing.T) {
 	}
 	s.do("acquireall {x}0,{x}1,{x}2 us -> granted")
 	s.do("3x release {x}$i {x}$i-us -> granted")
-	s.do("acquire {x}:permit:150 mine standing=new -> granted")
-	s.do("look {x}:permit A slots=200 keep=A-1#200@1 -> granted free=0..149,151..199")
+	s.do("acquire {x}:permit:110 mine standing=new -> granted")
+	s.do("look {x}:permit A slots=120 keep=A-1#120@1 -> granted free=0..109,111..119")
 	s.do("look foo A keep=A-1@1 -> granted free=0")
 	s.do("acquire foo mine standing=try -> granted") // Nobody listens on a Cluster.
 	s.do("pass foo mine suffix=x -> granted")
-	s.do("pass {x}:permit:150 mine slots=200 suffix=x -> granted")
+	s.do("pass {x}:permit:110 mine slots=120 suffix=x -> granted")
 	s.do("look foo A -> granted free=0")
-	s.do("look {x}:permit A slots=200 -> granted free=0..199")
+	s.do("look {x}:permit A slots=120 -> granted free=0..119")
 	client.Del(t.Context(), "redlock:queue:{x}:permit:free")
 	a.do("DBSIZE -> 0")
 	b.do("DBSIZE -> 0")
