@@ -13,7 +13,7 @@ import (
 // for the first. docs/chaos.md lists the bounds.
 func (r run) progress() Result {
 	calls := r.of(history.Hold, history.Try, history.Visit)
-	eachCall := r.RoundTrip > 0 || r.Lock == ""
+	eachCall := r.claimsEachCall()
 	hasSets := slices.ContainsFunc(calls, func(c history.Record) bool { return c.Set > 0 })
 	var found findings
 	if !r.Progress || !r.hasPlan || hasSets && !eachCall {
@@ -30,11 +30,19 @@ func (r run) progress() Result {
 	return found.into(Result{Name: "progress", Claim: C3, Checked: len(calls)})
 }
 
+// claimsEachCall says whether a history promises progress to each call. One without a round trip
+// does so only if it was put together by hand, and so names no lock. That does not hold for the
+// tier nodes, where earlier versions of chaos.Judge named no lock if the Subject had no Name.
+func (r run) claimsEachCall() bool {
+	byHand := r.Lock == "" && r.plan.Tier != "nodes"
+	return r.RoundTrip > 0 || byHand
+}
+
 // hasNoRight says whether a call was refused because its TTL is above the MaxTTL. Until then it may
 // have been in the way of others like any call.
 func (r run) hasNoRight(c history.Record) bool {
 	return c.Kind == history.Try && c.Granted == 0 && stage.TooLong(r.plan, c.Text)
 }
 
-// maxFindings is after how many findings progress stops to look: each may take a pass over the calls of its name.
+// maxFindings is the number of findings at which progress stops, since each may take a pass over the calls of its name.
 const maxFindings = 100

@@ -28,6 +28,18 @@ func TestWhichHistoriesAreJudgedCallByCall(t *testing.T) {
 	}
 }
 
+// Earlier versions of chaos.Judge left the lock of a history empty if the Subject had no Name.
+func TestOldHistoryOfUnnamedRivalMayBeUnfair(t *testing.T) {
+	_, records := parse(t, "hold 0 1 30s\nhold 5 40s 41s\nhold 29s 30s 40s")
+	header := history.Header{
+		Plan:     "tier nodes\nnodes 5\nclients 6\nnames 1\nttl 30s\nmaxttl 30s\nduration 1m\n",
+		Progress: true,
+	}
+	if got := Records(header, records, Tally{}).Result("progress"); got.Verdict != True || got.Waived {
+		t.Errorf("%+v", got)
+	}
+}
+
 // Each set has to be compared with all calls before it. That must neither take hours nor pass.
 func TestTooManyWaitingSetsAreUndecided(t *testing.T) {
 	const sets = 2000
