@@ -57,12 +57,12 @@ func permitsOfTen(n int) request {
 const loopHold = 5 * time.Millisecond
 
 // longestWait has the first Locker make one request after the other, while so many clients of
-// the other three loop without a pause. A call that is not served in a second and a measurement has failed.
+// the other three loop without a pause. A request has failed if it waits for a second longer than the measurement lasts.
 func longestWait(l layout, waiter request, clients int, looper request) func(time.Duration) numbers {
 	return func(each time.Duration) numbers {
 		return l.run(func(b testbed) numbers {
 			ctx, stop := context.WithCancel(context.Background())
-			m := &meter{room: math.MaxInt} // Only its failures are of interest.
+			m := &meter{room: math.MaxInt} // It counts only failures, and no holder too many.
 			var loopers sync.WaitGroup
 			for i := range clients {
 				lock := func(ctx context.Context) (unlocker, error) { return looper(ctx, b.lockers[1+i%3], i) }
@@ -92,7 +92,7 @@ func longestWait(l layout, waiter request, clients int, looper request) func(tim
 
 // overrun measures by how many round trips calls outlast their Wait, while the first Locker holds what the
 // other three want. So many nodes hang from just before the first call, when no Locker knows of it yet.
-// A call has failed if it ends early, or does not say that its time was over.
+// A call has failed if it ends early, or with anything but ErrHeld or ErrNoQuorum.
 func overrun(waiter, holder request, hung int) func(time.Duration) numbers {
 	return func(each time.Duration) numbers {
 		return apart.run(func(b testbed) numbers {
@@ -140,6 +140,7 @@ func overload(each time.Duration) numbers {
 }
 
 // offer makes so many calls for one name per second, however many are served.
+// Most of them have to give up, so no error of Lock counts as a failure.
 func (b testbed) offer(perSecond float64, warmup, window time.Duration) numbers {
 	name := freshName()
 	began := time.Now()

@@ -64,7 +64,7 @@ func (t timing) nearFault() bounds {
 	b.enqueue += 2 * t.nodeTimeout
 	b.grant += t.heartbeat + 2*t.nodeTimeout
 	b.order += t.heartbeat + 2*t.nodeTimeout
-	b.order += t.clockSkew // A Locker that has never reached some node takes another clock as the median.
+	b.order += t.clockSkew // Tickets go by the median clock of the nodes, which differs for a Locker that has never reached one of them.
 	b.split = 0
 	return b
 }

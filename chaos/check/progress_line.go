@@ -11,7 +11,7 @@ import (
 type line struct {
 	calls []*call // in the order in which they were made
 	sets  []*call // those of them that are waiting sets
-	// spare has the moments at which there was room that nobody took within the bound for a grant.
+	// spare has the moments at which there was room, and within the bound for a grant nobody took it or gave up.
 	spare map[history.Mode][]stretch
 	// crowded has the times at which a try may fail, since too many others hold or ask.
 	crowded map[history.Mode][]stretch
@@ -57,7 +57,7 @@ func newLine(calls []*call, b bounds) *line {
 	return l
 }
 
-// splits returns for how long a name or a permit may be split among callers. That takes no fault,
+// splits returns the times at which a name or a permit may be split among callers. That takes no fault,
 // only requests that reach the nodes in different orders: a release and a waiter that enters or
 // leaves the queues, or two releases or first rounds for permits.
 func splits(calls []*call, b bounds) []stretch {

@@ -12,9 +12,9 @@ type order struct {
 	calls []*call // in the order in which they were made
 	// first has the call of each class that was granted first from an index on.
 	first map[class][]*call
-	// readersUntil has until when readers before an index were waiting.
+	// readersUntil has the time at which the last of the readers before an index was served.
 	readersUntil []time.Duration
-	// setsUntil has until when sets before an index were waiting and could be overtaken by tries.
+	// setsUntil has the last time at which a try could overtake one of the waiting sets before an index.
 	setsUntil []time.Duration
 }
 

@@ -28,7 +28,7 @@ func (j *callJudge) namesOf(c *call) []string {
 
 // afterReservations returns until when sets may keep a name reserved that is free at some time.
 // Each may do so once, one after the other. The first reservation of a set lasts half a heartbeat
-// and each further one twice as long, so none is longer than that half and its wait until then.
+// and each further one twice as long, so none is longer than half a heartbeat plus the time that the set has waited.
 func (v *view) afterReservations(l *line, at time.Duration) time.Duration {
 	for _, set := range l.sets {
 		if set.Call > at+v.order || !v.steps.spend(1) {
