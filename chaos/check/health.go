@@ -40,6 +40,16 @@ type health struct {
 	calm     []stretch         // when no fault has any effect
 	others   []stretch         // when a process without faults of its own has a majority
 	affected map[int][]stretch // the same for each process with faults of its own
+	absent   map[int][]stretch // when each process surely has no majority, and all that it has left on the nodes is gone
+}
+
+// whilePresent returns the parts of a time in which the calls of a client may be in the way of others.
+func (h health) whilePresent(client int, s stretch) []stretch {
+	absent := h.absent[h.process(client)]
+	if absent == nil {
+		return []stretch{s}
+	}
+	return within(outside(absent), s)
 }
 
 // majority returns the times at which a client can count on a majority.
@@ -54,7 +64,7 @@ func (h health) process(client int) int { return (client - 1) / h.share }
 
 // health works that out from the faults of the history.
 func (r run) health(t timing, work *budget) health {
-	h := health{share: max(1, r.plan.Share), affected: make(map[int][]stretch)}
+	h := health{share: max(1, r.plan.Share), affected: make(map[int][]stretch), absent: make(map[int][]stretch)}
 	common := make(outages, r.plan.Nodes)
 	ofProcess := make(map[int][]history.Record)
 	var disturbed []stretch
@@ -66,6 +76,11 @@ func (r run) health(t timing, work *budget) health {
 			continue
 		}
 		litter := r.litter(rec, f.Kind, t)
+		losesMajority := rec.Nodes == nil || 2*len(rec.Nodes) >= r.plan.Nodes
+		if f.Kind == fault.Part && losesMajority && litter[0].to < rec.Return {
+			process := h.process(f.Client)
+			h.absent[process] = append(h.absent[process], stretch{litter[0].to, rec.Return})
+		}
 		if f.Kind == fault.KillClient && work.spend(len(r.records)) {
 			litter = append(litter, stretch{r.lastRecorded(h, rec), rec.Call})
 		}

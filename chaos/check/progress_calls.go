@@ -113,7 +113,7 @@ type view struct {
 func (j *callJudge) newView(calls map[string][]*call, b bounds, applies func(client int) []stretch) *view {
 	v := &view{callJudge: j, bounds: b, applies: applies, lines: make(map[string]*line)}
 	for name, list := range calls {
-		v.lines[name] = newLine(list, b)
+		v.lines[name] = newLine(list, b, j.health)
 	}
 	return v
 }

@@ -26,7 +26,7 @@ type line struct {
 // held at some moment, and 8 more are granted within the bound, then 83 were spare at that moment.
 // It would be wrong to ask whether a permit is free all the time: in a busy semaphore one is always
 // on its way to a waiter. A waiter that gives up counts likewise, since it may just have been chosen.
-func newLine(calls []*call, b bounds) *line {
+func newLine(calls []*call, b bounds, h health) *line {
 	l := &line{calls: calls, splits: splits(calls, b), order: newOrder(calls)}
 	permits := 1
 	var used, present, writers []stretch
@@ -38,9 +38,9 @@ func newLine(calls []*call, b bounds) *line {
 		if c.Kind == history.Hold || c.waits() || c.Granted > 0 {
 			used = append(used, stretch{c.served - b.grant, c.gone})
 		}
-		present = append(present, stretch{c.Call, c.gone + b.grant})
+		present = append(present, h.whilePresent(c.Client, stretch{c.Call, c.gone + b.grant})...)
 		if c.Mode == history.Exclusive { // Readers stay behind a writer that only waits, too.
-			writers = append(writers, stretch{c.Call - b.grant, c.gone + b.grant})
+			writers = append(writers, h.whilePresent(c.Client, stretch{c.Call - b.grant, c.gone + b.grant})...)
 		}
 	}
 	unused := outside(slices.Concat(used, l.splits))

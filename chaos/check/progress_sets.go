@@ -60,8 +60,11 @@ func (v *view) starved(c *call, wait stretch) bool {
 			return false
 		}
 		for _, earlier := range l.calls[:i] {
-			if earlier.Client != c.Client || earlier.Call != c.Call {
-				first = max(first, earlier.gone)
+			if earlier.Client == c.Client && earlier.Call == c.Call {
+				continue
+			}
+			for _, present := range v.health.whilePresent(earlier.Client, stretch{earlier.Call, min(earlier.gone, wait.to)}) {
+				first = max(first, present.to)
 			}
 		}
 		later = append(later, l.calls[i:max(i, end)]...)
