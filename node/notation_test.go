@@ -132,7 +132,8 @@ func (s *subject) request(words []string) Request {
 		"token": &req.Token, "ticket": &req.Token, "floor": &req.Token, "next": &req.Next, "had": &req.Next,
 		"old": &req.Other, "pattern": &req.Other, "identity": &req.Other, "surveyed": &req.Other, "known": &req.Other,
 		"clock": &req.Value, "latest": &req.Value, "decided": &decided, "more": &more,
-		"slots": &req.Slots, "standing": (*string)(&req.Standing), "suffix": &req.Suffix, "wake": &req.Wake, "keep": &kept, "remove": &removed,
+		"slots": &req.Slots, "from": &req.FirstSlot,
+		"standing": (*string)(&req.Standing), "suffix": &req.Suffix, "wake": &req.Wake, "keep": &kept, "remove": &removed,
 	})
 	req.Places = append(s.places(kept, req.TTL, req.Live), s.places(removed, req.TTL, 0)...)
 	switch {

@@ -219,6 +219,7 @@ func (m *Machine) LookAnswered(now time.Time, look *Look, i int, reply node.Repl
 		a.lookLost(look)
 	case look == a.decided && a.state == standing && reply.Vote == quorum.Granted:
 		a.act()
+		a.turnPage(look)
 	}
 	if a.calls > 0 {
 		a.awaitVote(reply)

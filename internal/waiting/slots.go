@@ -50,20 +50,39 @@ func NextSlot(lists [][]int, nodes int) int {
 	return possible[nodes-1]
 }
 
-// turnPage decides where the next look begins to list free slots. It stays at a page that has some.
+// turnPage decides where the next look begins to list free slots. It stays at a page that has enough,
+// and returns to the first after the last.
 func (a *agent) turnPage(look *Look) {
+	if look.number < a.begun {
+		return // A later look will decide.
+	}
 	lists := make([][]int, len(look.replies))
 	for i, reply := range look.replies {
 		lists[i] = reply.Free
 	}
-	if free := FreeSlots(lists, a.m.majority()); len(free) > 0 {
-		if a.firstSlot > 0 {
-			a.firstSlot = free[0]
+	free := FreeSlots(lists, a.m.majority())
+	switch {
+	case len(free) < a.slotsWanted():
+		a.firstSlot = NextSlot(lists, a.m.majority())
+		if a.firstSlot > 0 && a.calls > 0 {
+			a.lookNow()
 		}
-		return
+	case look.Request.FirstSlot > 0:
+		a.firstSlot = free[0]
+	default:
+		a.firstSlot = 0
 	}
-	a.firstSlot = NextSlot(lists, a.m.majority())
-	if a.firstSlot > 0 && a.calls > 0 {
-		a.lookNow()
+}
+
+// slotsWanted is how many free slots a page must have for the first call in line, and for each set
+// that has yielded.
+func (a *agent) slotsWanted() int {
+	wanted := 1
+	if p := a.writers.first(); p != nil {
+		wanted = max(wanted, p.call.Size)
 	}
+	for _, p := range a.withdrawn {
+		wanted = max(wanted, p.call.Size)
+	}
+	return wanted
 }

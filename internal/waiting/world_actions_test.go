@@ -87,6 +87,8 @@ func (w *world) actAs(name, verb string, args []string) {
 		}
 	case "why":
 		w.noteObstacle(w.caller(name))
+	case "listens":
+		w.say(name, "hears soon: %t", w.caller(name).HearsSoon())
 	case "closes":
 		w.locker(name).close()
 	case "stalls":
@@ -111,7 +113,9 @@ func (w *world) actAsStranger(name, verb string, args []string) {
 	value := lockerID(name) + w.unique(node.StemLength+node.SuffixLength-node.LockerID)
 	for _, i := range parseNodes(args[2:]) {
 		if verb == "seizes" {
-			w.servers[i].Put(keysOf(topic)[0], value, d)
+			for _, key := range parseSlots(topic, args[2:]) {
+				w.servers[i].Put(key, value, d)
+			}
 		} else {
 			w.answer(i, node.Request{Op: node.Enter, Key: topic.Key, Value: value, TTL: ttl, Token: uint64(w.now.UnixMicro()), Live: d})
 		}
@@ -227,6 +231,15 @@ func parseNodes(words []string) (indexes []int) {
 		indexes = append(indexes, int(digit-'1'))
 	}
 	return indexes
+}
+
+// parseSlots returns the keys for a word such as "0-149" that follows the nodes. Without it, it returns the first key.
+func parseSlots(topic Topic, words []string) []string {
+	if len(words) < 2 {
+		return keysOf(topic)[:1]
+	}
+	from, to, _ := strings.Cut(words[1], "-")
+	return keysOf(topic)[number(from) : number(to)+1]
 }
 
 func duration(word string) time.Duration {

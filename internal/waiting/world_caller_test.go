@@ -156,7 +156,7 @@ func (c *caller) lowestSlots(topic Topic) (keys []string) {
 	var lists [][]int
 	for i, k := range c.locker.links {
 		if !k.cut {
-			lists = append(lists, c.w.peek(i, topic).Free)
+			lists = append(lists, c.w.allFreeSlots(i, topic))
 		}
 	}
 	slots := FreeSlots(lists, majority)

@@ -112,6 +112,9 @@ func (w *world) noteLook(l *locker, req node.Request) {
 		}
 	}
 	text := "looks at " + shortKey(req.Key)
+	if req.FirstSlot > 0 {
+		text += fmt.Sprint(" from slot ", req.FirstSlot)
+	}
 	if kept != nil {
 		text += ", keeps " + abridge(kept)
 	}

@@ -182,6 +182,16 @@ func (w *world) peek(i int, topic Topic) node.Reply {
 	return w.answer(i, node.Request{Op: node.Look, Key: topic.Key, Slots: topic.Slots})
 }
 
+// allFreeSlots returns what all pages of node i would list.
+func (w *world) allFreeSlots(i int, topic Topic) (free []int) {
+	for slot, key := range keysOf(topic) {
+		if value, _ := w.servers[i].Get(key); value == "" {
+			free = append(free, slot)
+		}
+	}
+	return free
+}
+
 // publish sends a message of node i. A client that is no Locker of the world listens, and does nothing.
 func (w *world) publish(i int, channel, text string) bool {
 	for _, l := range w.lockers {
