@@ -444,3 +444,20 @@ func TestManyPermitsOfALargeSemaphore(t *testing.T) {
 		c.ok(c.Close())
 	})
 }
+
+// Two nodes fill their lists with slots that only they have free. A set finds its permits on different pages.
+func TestPermitsBehindFullLists(t *testing.T) {
+	scripted(3, unobserved).play(t, func(c *client) {
+		const last = 2 * (node.MaxFree + 1)
+		family, _ := node.SlotsOf("", "x")
+		for slot := 1; slot < last; slot++ {
+			for i, s := range c.servers {
+				if i != slot%2 {
+					s.put(node.SlotKey(family, slot), stranger, time.Hour)
+				}
+			}
+		}
+		c.ok(errOf(multilock.Permits(c.Semaphore("x", last+1), 2).TryLock(background, Lease(ttl))))
+		c.ok(c.Close())
+	})
+}
