@@ -32,7 +32,10 @@ func (h *holding) successorOfName(c *claim) *successor {
 	if c.notices == nil {
 		return nil
 	}
-	waiter := c.notices.nextWaiter()
+	var waiter string
+	if h.l.subscriptions.ready() { // Otherwise that waiter may have left long ago.
+		waiter = c.notices.nextWaiter()
+	}
 	if waiter == "" && !h.queued {
 		return nil
 	}

@@ -51,7 +51,8 @@ local function around(named)
   local locker, slots = '|' .. locker_of(value_of(named)), slots_of(named)
   local served, rival, behind_rival = nil, 0, 0
   for place in places(queue) do
-    if string.find(place, locker, 1, true) ~= string.find(place, '|', 1, true) then
+    local value_start = string.find(place, '|', 1, true)
+    if string.find(place, locker, 1, true) ~= value_start then
       if rival == 0 and can_use(place, slot) then
         rival = ticket_of(queue, place)
       end
@@ -86,8 +87,8 @@ local function hand_over(place)
     served, rival = around(place)
   end
   remove(queue, served or place)
-  local next = permit and '' or successor(queue, slot) -- It would be outdated when a permit is released.
-  local message = {'granted', key, value, string.format('%.0f', new_token(floor)), next}
+  local following = permit and '' or successor(queue, slot) -- It would be outdated when a permit is released.
+  local message = {'granted', key, value, string.format('%.0f', new_token(floor)), following}
   if to_agent then
     table.insert(message, string.format('%.0f', rival))
   end
