@@ -36,6 +36,7 @@ type agent struct {
 	losses         int // rounds that were lost since a call last departed from an attempt
 
 	named       map[string]time.Time // waiters that a release has named as its successor, and when
+	lastLapse   time.Time            // when a call last departed because its time was up
 	lastRelease time.Time            // of a permit, by this Locker
 	openGrants  []*grant
 
@@ -188,6 +189,9 @@ func (a *agent) remove(p *place, attempted bool) {
 	p.left = a.m.now
 	a.departed = append(a.departed, p)
 
+	if p.call.lapsedBy(a.m.now) {
+		a.lastLapse = a.m.now
+	}
 	urgent := a.holdsOthersUp(p, attempted)
 	a.leaveQueues(p)
 	switch {
@@ -208,7 +212,6 @@ func (a *agent) remove(p *place, attempted bool) {
 // throughput: a connection carries one batch at a time, so the next hand-over would wait for them.
 func (a *agent) holdsOthersUp(p *place, attempted bool) bool {
 	c := p.call
-	lapsed := !c.Deadline.IsZero() && !a.m.now.Before(c.Deadline)
 	switch {
 	case c.Kind == Set:
 		return true
@@ -216,7 +219,7 @@ func (a *agent) holdsOthersUp(p *place, attempted bool) bool {
 		return false
 	case !p.entered:
 		return attempted && a.calls > 0 // Its attempt has kept the other calls from their turns.
-	case lapsed && a.calls > 0 && !attempted:
+	case c.lapsedBy(a.m.now) && a.calls > 0 && !attempted:
 		return a.anyFree || a.countViews(func(v *view) bool { return v.shared }) > 0
 	}
 	return true

@@ -47,6 +47,8 @@ type Call struct {
 	timer       timer         // ends the reservation of a set, or its pause
 }
 
+func (c *Call) lapsedBy(now time.Time) bool { return !c.Deadline.IsZero() && !now.Before(c.Deadline) }
+
 type callState int
 
 const (

@@ -176,7 +176,17 @@ func (a *agent) timeLeft(p *place) time.Duration {
 	if left < -a.m.cfg.NodeTimeout {
 		return a.m.placeLifetime() // It still waits, so its timer stood still while the machine was suspended.
 	}
+	if a.overloaded() {
+		// The first place would always be about to lapse. Its call would be gone when an offer arrives,
+		// and so would that of the next place, while the name stays free.
+		left -= 3 * a.roundTrip
+	}
 	return min(a.m.placeLifetime(), left)
+}
+
+// overloaded reports whether calls run out of time while a crowd waits behind them.
+func (a *agent) overloaded() bool {
+	return a.calls > depth/4 && a.m.now.Sub(a.lastLapse) < a.m.cfg.Heartbeat
 }
 
 // keep adds a place to the request, if it can have a ticket yet.
