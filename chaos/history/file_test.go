@@ -24,7 +24,7 @@ func TestRoundTrip(t *testing.T) {
 		{Kind: Write, Nodes: []int{2, 3}, Token: math.MaxUint64, Value: 1, Saw: -5, Order: 2, Outcome: Fail, Text: "stale"},
 	}
 	h, records, err := ReadAll(strings.NewReader(file))
-	if err != nil || h != (Header{Version, "nodes 5\n", "redlock", true, true, "7.0.15", true, true, 0}) || !reflect.DeepEqual(records, want) {
+	if err != nil || h != (Header{Version, "nodes 5\n", "redlock", true, true, "7.0.15", true, true, 0, 0}) || !reflect.DeepEqual(records, want) {
 		t.Errorf("%+v %+v, %v", h, records, err)
 	}
 	var again strings.Builder

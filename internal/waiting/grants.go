@@ -215,7 +215,7 @@ func (a *agent) recipient(g *grant) *place {
 		if p != g.place && a.isNamed(p.waiter) {
 			continue // Another permit is on its way to it.
 		}
-		if p != g.place && a.timeLeft(p) <= 0 {
+		if a.timeLeft(p) <= 0 {
 			continue // Its place has lapsed, so the nodes have removed that of a later call.
 		}
 		reader := a.readers.first()
