@@ -125,13 +125,15 @@ func TestCostModel(t *testing.T) {
 			f.start()
 			k := f.get(trying)
 			f.within(2*m, 2*m+ms) // the bytes are sent one after the other
+			// A request waits for a check of its node or a look that is under way, so all must happen
+			// between two of them. The clients check once a second from their creation, which the
+			// simulated clock puts at a whole second. An agent looks a second after its last look.
+			time.Sleep(time.Until(time.Now().Truncate(sec).Add(sec + 60*ms)))
 			var waiters []*waiter
 			for _, c := range all[1:] {
 				waiters = append(waiters, c.queue(fairly))
 			}
-			// A request waits for a check of its node that is under way. The clients check once a
-			// second from their creation, which the simulated clock puts at a whole second.
-			time.Sleep(time.Until(time.Now().Truncate(sec).Add(sec + 250*ms)))
+			time.Sleep(110 * ms) // The last one has corrected its ticket.
 			for i, w := range waiters {
 				f.start()
 				unlocked := beginAfter(50*ms, k.Unlock)

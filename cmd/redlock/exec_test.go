@@ -143,14 +143,14 @@ func TestExecInterrupted(t *testing.T) {
 	s.play("hold b web-3", "")
 	rounds := make(chan bool, 1000)
 	s.Node(0).Tap(func(c redlocktest.Command) redlocktest.Action {
-		if op, _, ok := node.Recognise(c.Args()); ok && op == node.AcquireAll && c.Point == redlocktest.BeforeReply {
+		if op, _, ok := node.Recognise(c.Args()); ok && (op == node.AcquireAll || op == node.Look) && c.Point == redlocktest.BeforeReply {
 			rounds <- len(s.Keys("a")) > 0
 		}
 		return redlocktest.Action{}
 	})
 	for _, name := range []string{"TERM", "INT", "HUP"} {
 		s.play("start $exec --name b :: echo ran", "")
-		eventually(t, "it asks for both at once", func() bool { return len(rounds) >= 3 })
+		eventually(t, "it asks for both at once, and then stands in their queues", func() bool { return len(rounds) >= 3 })
 		s.play("kill USR1 $pid", "") // there is no command yet that it could be for
 		time.Sleep(signalSpread)     // or the one with the smaller number comes first
 		s.play("kill "+name+" $pid", "")
