@@ -78,7 +78,7 @@ var (
 	argFirstSlot = &word{
 		func(_ *Rules, req *Request) any { return req.FirstSlot },
 		func(_ *Command, req *Request, said any) { req.FirstSlot = int(number(said)) }}
-	argPlaces         = &word{of: func(_ *Rules, req *Request) any { return placeWords(req.Places) }} // see readPlaces
+	argPlaces         = &word{of: func(_ *Rules, req *Request) any { return placeWords(req.QueueEntries) }} // see readPlaces
 	argCounter        = &word{of: func(_ *Rules, req *Request) any { return req.words.counter }}
 	argFencingCounter = &word{
 		func(rules *Rules, req *Request) any { return given(rules.Fencing, req.words.counter, "") },
@@ -146,7 +146,7 @@ func (s Standing) word() any {
 	return string(s)
 }
 
-func placeWords(places []Place) several {
+func placeWords(places []QueueEntry) several {
 	words := make(several, 0, 3*len(places))
 	for _, p := range places {
 		words = append(words, p.Waiter, p.Ticket, millis(p.Live))
@@ -175,7 +175,7 @@ func (rules *Rules) command(run []*call, bySource bool) []any {
 	if op.infoSection != "" {
 		return []any{"info", op.infoSection}
 	}
-	words := make([]any, 3, 3+len(op.keys)+len(op.args)+len(run)*(1+len(op.each))+3*len(req.Places)+3*len(req.All))
+	words := make([]any, 3, 3+len(op.keys)+len(op.args)+len(run)*(1+len(op.each))+3*len(req.QueueEntries)+3*len(req.All))
 	words[0], words[1] = "evalsha", op.word
 	if bySource {
 		words[0], words[1] = "eval", op.source

@@ -82,7 +82,7 @@ func (r *Redis) note(op Op, reply *Reply) {
 	case reply.Err != nil && !r.quarantine && (errors.Is(reply.Err, ErrQuarantine) || reply.Err == errEvicts):
 		r.quarantine = true
 		r.tell(reply.Err)
-	case r.quarantine && (reply.Vote != quorum.Unknown && (op == Acquire || op == AcquireAll || op == Resume || op == Look) ||
+	case r.quarantine && (reply.Vote != quorum.Unknown && (op == Acquire || op == AcquireAll || op == Resume || op == Poll) ||
 		reply.Vote == quorum.Granted && (op == Mark || op == Settle)):
 		r.quarantine = false // renewals do not prove that: they are granted in quarantine too
 		r.tell(nil)

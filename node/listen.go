@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Listener is a Node that sends messages to the clients that wait for a key. Its Look
+// Listener is a Node that sends messages to the clients that wait for a key. Its Poll
 // and Pass must work. Other Nodes need not support these operations.
 type Listener interface {
 	Node

@@ -88,11 +88,11 @@ const (
 	// Scan finds the keys of locks that match the pattern Other. If State is More, there are
 	// others: ask again with the Key of the reply as Value.
 	Scan
-	// Look keeps or removes the Places of the Locker named Value in a queue, and reads what is
+	// Poll keeps or removes the QueueEntries of the Locker named Value in a queue, and reads what is
 	// free and who else waits. Key is that of a lock, or with Slots the Family of a semaphore.
 	// Granted: the node may vote. A Node without this operation answers Unknown, with a
 	// Permanent fault, and waiters then poll.
-	Look
+	Poll
 
 	// Redis sends the following operations by itself, to learn whether its server may vote.
 	watch         // see watch.lua
@@ -126,16 +126,16 @@ type Request struct {
 	All        []Entry       // of an AcquireAll, instead of Key and Value; no key twice
 	// Slots is the number of slots of a semaphore.
 	Slots int
-	// FirstSlot is where a Slots or Look begins to list the free ones of more than MaxSlots slots.
+	// FirstSlot is where a Slots or Poll begins to list the free ones of more than MaxSlots slots.
 	FirstSlot int
 	Standing  Standing // of an Acquire or AcquireAll
 	// Suffix lets a Pass hand the key to the Locker of Next even if that waiter has just left.
 	// The new value is the Stem of the waiter's value, then Suffix, then the holder's text.
 	Suffix string
-	// Places are those that a Look keeps or removes. With Wake it also tells other waiters what
+	// QueueEntries are those that a Poll keeps or removes. With Wake it also tells other waiters what
 	// is free for them.
-	Places []Place
-	Wake   bool
+	QueueEntries []QueueEntry
+	Wake         bool
 	// Decided, if set, is closed when the other nodes have decided the matter. A Node that has
 	// fallen behind may then answer Unknown without sending the request.
 	Decided <-chan struct{}
@@ -210,21 +210,21 @@ type Reply struct {
 	// Keys are those that a Scan has found.
 	Keys []string
 	// Token is the node's counter for the key. For a grant, it is the token that this
-	// node gives the lock. For a Look at a semaphore, no permit there has had a higher one.
+	// node gives the lock. For a Poll at a semaphore, no permit there has had a higher one.
 	Token uint64
 	// State, Identity and Now answer a Survey. Now is in µs, on the node's clock; Mark,
-	// Enter, Slots and Look set it too. If an Extend is refused by a node that has lost its
+	// Enter, Slots and Poll set it too. If an Extend is refused by a node that has lost its
 	// data, State is Blank.
 	State    State
 	Identity string
 	Now      uint64
-	// Free are the numbers of free slots in rising order, at most MaxFree. To a Look, a free
+	// Free are the numbers of free slots in rising order, at most MaxFree. To a Poll, a free
 	// name is slot 0. Left is then the time until another slot may expire; it is negative if
 	// none will.
 	Free []int
-	// Places are the first places of others that a Look has found, in their order.
-	Places []Place
-	// Handed are the keys that a Look has found handed over to one of its Places.
+	// QueueEntries are the first places of others that a Poll has found, in their order.
+	QueueEntries []QueueEntry
+	// Handed are the keys that a Poll has found handed over to one of its QueueEntries.
 	Handed []Entry
 }
 

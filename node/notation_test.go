@@ -29,7 +29,7 @@ var (
 
 	// opNames are in the order of the Ops.
 	opNames = strings.Fields("acquire extend release resume fence inspect force mark settle survey vouch " +
-		"enter leave pass acquireall slots leaveslots echo setmaxttl expire scan look watch admit")
+		"enter leave pass acquireall slots leaveslots echo setmaxttl expire scan poll watch admit")
 )
 
 // split returns the words of a line. A phrase in quotes is one.
@@ -135,7 +135,7 @@ func (s *subject) request(words []string) Request {
 		"slots": &req.Slots, "from": &req.FirstSlot,
 		"standing": (*string)(&req.Standing), "suffix": &req.Suffix, "wake": &req.Wake, "keep": &kept, "remove": &removed,
 	})
-	req.Places = append(s.places(kept, req.TTL, req.Live), s.places(removed, req.TTL, 0)...)
+	req.QueueEntries = append(s.places(kept, req.TTL, req.Live), s.places(removed, req.TTL, 0)...)
 	switch {
 	case len(rest) > 2:
 		s.t.Fatalf("%swhat is %q?", s.at, rest[2])
@@ -148,7 +148,7 @@ func (s *subject) request(words []string) Request {
 	case len(rest) > 0:
 		req.Key, req.Value = rest[0], strings.Join(rest[1:], "")
 	}
-	if req.Op == Look {
+	if req.Op == Poll {
 		req.Value = strings.Repeat(req.Value, LockerID)
 	}
 	if decided {
@@ -160,10 +160,10 @@ func (s *subject) request(words []string) Request {
 }
 
 // places reads a list such as "A-1@7,A-2@now". A ticket follows the "@".
-func (s *subject) places(list string, ttl, live time.Duration) (places []Place) {
+func (s *subject) places(list string, ttl, live time.Duration) (places []QueueEntry) {
 	for word := range strings.FieldsFuncSeq(list, func(r rune) bool { return r == ',' }) {
 		value, ticket, _ := strings.Cut(word, "@")
-		places = append(places, Place{Waiter(value, ttl), uint64(s.sum(ticket)), live})
+		places = append(places, QueueEntry{Waiter(value, ttl), uint64(s.sum(ticket)), live})
 	}
 	return places
 }
@@ -237,7 +237,7 @@ func describe(op Op, r Reply) outcome {
 	o.add(r.Readers != nil, "readers=", strings.Join(r.Readers, ","))
 	o.add(r.Free != nil, "free=", ranges(r.Free))
 	var others, handed []string
-	for _, p := range r.Places {
+	for _, p := range r.QueueEntries {
 		others = append(others, fmt.Sprint(p.Value(), "@", p.Ticket))
 	}
 	for _, e := range r.Handed {

@@ -42,7 +42,7 @@ var operations = [...]operation{
 		keys: []*word{keyLock, keyQueue}, args: []*word{argWaiter, argToken, argLive, argSlots, argFirstSlot}},
 	LeaveSlots: {name: "leave of permits", script: newScript(queueLua + lua("vacancies", "leaveslots")), read: readDone,
 		keys: []*word{keyLock, keyQueue}, args: []*word{argWaiter, argSlots}},
-	Look: {name: "look", script: newScript(guardLua + queueLua + lua("vacancies", "look")), read: readLook,
+	Poll: {name: "poll", script: newScript(guardLua + queueLua + lua("vacancies", "poll")), read: readPoll,
 		keys: []*word{keyLock, keyQueue, keysGuard}, args: []*word{argValue, argSlots, argGuard, argNodes, argEviction, argFencingCounter, argWake, argFirstSlot, argPlaces}},
 	Echo: {name: "echo", script: newScript(lua("echo")), read: readDone, keys: []*word{keyEpoch}, args: []*word{argOther, argNext}},
 	Mark: {name: "mark", script: newScript(lua("kept", "evictions", "ttls", "mark")), read: readMark, keys: []*word{keyEpoch, keyCounters}},

@@ -27,8 +27,8 @@ func TestParseCommand(t *testing.T) {
 		{Request{Op: Leave, Key: "k", Value: "v", TTL: time.Second, Held: true}, "v"},
 		{Request{Op: Pass, Key: "k", Value: "v", Next: Waiter("w", time.Second), Token: 7}, "v"},
 		{Request{Op: Pass, Key: SlotKey(family, 1), Value: "v", Token: 7, Suffix: "s", Slots: 3}, "v"},
-		{Request{Op: Look, Key: "k", Value: "v"}, "v"},
-		{Request{Op: Look, Key: family, Slots: 3, Value: "v", Wake: true, Places: []Place{{"1|w", 7, time.Second}, {"2|x", 8, 0}}}, "v"},
+		{Request{Op: Poll, Key: "k", Value: "v"}, "v"},
+		{Request{Op: Poll, Key: family, Slots: 3, Value: "v", Wake: true, QueueEntries: []QueueEntry{{"1|w", 7, time.Second}, {"2|x", 8, 0}}}, "v"},
 		{Request{Op: Slots, Key: family, Slots: 3, Value: "v", TTL: time.Second, Token: 7, Live: time.Minute}, "v"},
 		{Request{Op: LeaveSlots, Key: family, Slots: 3, Value: "v", TTL: time.Second}, "v"},
 		{Request{Op: Expire, Key: "k", Value: "v", Next: "w", Live: time.Minute}, "v"},
@@ -91,7 +91,7 @@ func TestReplies(t *testing.T) {
 	const no, one, two, three = int64(0), int64(1), int64(2), int64(3)
 	grants := []Op{Acquire, AcquireAll, Resume}
 	done := slices.Concat(grants, []Op{Release, Fence, Force, Leave, LeaveSlots, Echo, Pass, Expire, Settle, Vouch, SetMaxTTL})
-	every := slices.Concat(done, []Op{watch, Extend, Inspect, Mark, Survey, Enter, Slots, Scan, Look})
+	every := slices.Concat(done, []Op{watch, Extend, Inspect, Mark, Survey, Enter, Slots, Scan, Poll})
 	for _, c := range []struct {
 		said any
 		to   []Op
@@ -103,7 +103,7 @@ func TestReplies(t *testing.T) {
 		{list(one, "x", one), []Op{AcquireAll, Extend}}, {list(one, "x", two), []Op{AcquireAll}}, {list(one, "x", three), nil},
 		{list(one, "x", "8", one), []Op{Enter}}, {list(one, list(), "8", one), []Op{Slots}}, {list(one, list(no, two), "8", one), []Op{Slots}},
 		{list(one, list(three), "8", one), nil}, {list(one, list(-one), "8", one), nil}, {list(one, list("1"), "8", one), nil},
-		{list("8", "7", one, "", list(two), list("1|w", "6"), list("k", "v")), []Op{Look}},
+		{list("8", "7", one, "", list(two), list("1|w", "6"), list("k", "v")), []Op{Poll}},
 		{list("8", "7", one, "", list(three), list(), list()), nil}, {list("8", "7", one, "", list(), list("1|w"), list()), nil},
 		{list("8", "7", one, "", list(), list("1|w", "x"), list()), nil}, {list("8", "7", one, "", list(), list(), list("k")), nil},
 		{list("replica"), every}, {list("new"), every}, {list("double"), every}, {list("behind"), every},

@@ -37,8 +37,8 @@ func ParseCommand(words []any) (c Command, ok bool) {
 		run = (len(args) - len(row.args)) / len(row.each)
 	}
 	fixed := len(row.args)
-	if c.Op == Look {
-		fixed-- // A Look may have no places.
+	if c.Op == Poll {
+		fixed-- // A Poll may have no places.
 	}
 	if run < 1 || run > n || len(args) < fixed {
 		return c, false
@@ -51,15 +51,15 @@ func ParseCommand(words []any) (c Command, ok bool) {
 		c.read(req, row.args, args)
 		c.read(req, row.each, args[fixed+i*len(row.each):])
 	}
-	if c.Op == Look {
-		c.Requests[0].Places = readPlaces(args[fixed:])
+	if c.Op == Poll {
+		c.Requests[0].QueueEntries = readPlaces(args[fixed:])
 	}
 	return c, c.Op != AcquireAll || readAll(&c.Requests[0], keys, args)
 }
 
-func readPlaces(args []any) (places []Place) {
+func readPlaces(args []any) (places []QueueEntry) {
 	for ; len(args) >= 3; args = args[3:] {
-		places = append(places, Place{Waiter: text(args[0]), Ticket: uint64(number(args[1])), Live: duration(args[2])})
+		places = append(places, QueueEntry{Waiter: text(args[0]), Ticket: uint64(number(args[1])), Live: duration(args[2])})
 	}
 	return places
 }

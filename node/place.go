@@ -6,20 +6,20 @@ import (
 	"time"
 )
 
-// Place is the entry of one waiter in the queue of a node.
+// QueueEntry is the entry of one waiter in the queue of a node.
 //
 // Its value is that of a lock, with marks after the random part and before the holder's text:
 // "#" and the number of slots if it waits for a permit, then "*" and the number of slots that it
 // needs if it waits as part of a set. queue.lua reads them too.
-type Place struct {
+type QueueEntry struct {
 	Waiter string // see [Waiter]
 	Ticket uint64
-	// Live is the time until the place lapses. A Look removes a place whose Live is 0.
+	// Live is the time until the place lapses. A Poll removes a place whose Live is 0.
 	Live time.Duration
 }
 
 // Before reports whether p stands before other in a queue.
-func (p Place) Before(other Place) bool {
+func (p QueueEntry) Before(other QueueEntry) bool {
 	if p.Ticket != other.Ticket {
 		return p.Ticket < other.Ticket
 	}
@@ -27,7 +27,7 @@ func (p Place) Before(other Place) bool {
 }
 
 // Value is the value of the waiter.
-func (p Place) Value() string {
+func (p QueueEntry) Value() string {
 	_, value, _ := strings.Cut(p.Waiter, "|")
 	return value
 }

@@ -276,7 +276,7 @@ func (r *Redis) accept(c *call) {
 			r.acquires[value] = c
 		}
 	}
-	if c.creates() || c.req.Op == Look {
+	if c.creates() || c.req.Op == Poll {
 		r.wanted.Store(true)
 	}
 	c.req.prepared() // computed here, since the worker and overdue may read it at the same time

@@ -182,17 +182,17 @@ func readSlots(req *Request, said any) (reply Reply, ok bool) {
 	return reply, ok && req.hasSlots(reply.Free)
 }
 
-func readLook(req *Request, said any) (reply Reply, ok bool) {
+func readPoll(req *Request, said any) (reply Reply, ok bool) {
 	var others, handed []any
 	if !parts(said, &reply.Now, &reply.Token, &reply.Left, &reply.Holder, &reply.Free, &others, &handed) {
 		return reply, false
 	}
 	for pair := range slices.Chunk(others, 2) {
-		var p Place
+		var p QueueEntry
 		if !parts(pair, &p.Waiter, &p.Ticket) {
 			return reply, false
 		}
-		reply.Places = append(reply.Places, p)
+		reply.QueueEntries = append(reply.QueueEntries, p)
 	}
 	for pair := range slices.Chunk(handed, 2) {
 		var e Entry

@@ -61,7 +61,7 @@ func TestWriterInACrowdOfReaders(t *testing.T) {
 	})
 }
 
-// A Look may have more places than Lua can give to one command.
+// A Poll may have more places than Lua can give to one command.
 func TestLookWithManyPlaces(t *testing.T) {
 	t.Parallel()
 	onBoth(t, func(s *subject) {
@@ -69,9 +69,9 @@ func TestLookWithManyPlaces(t *testing.T) {
 		for i := range places {
 			places[i] = fmt.Sprint("B~", i, "@", i+1)
 		}
-		s.do("look k B keep=" + strings.Join(places, ",") + " -> granted free=0")
+		s.do("poll k B keep=" + strings.Join(places, ",") + " -> granted free=0")
 		s.do("ZCARD redlock:queue:{k} -> 8201")
-		s.do("look k B remove=" + strings.Join(places, ",") + " -> granted free=0")
+		s.do("poll k B remove=" + strings.Join(places, ",") + " -> granted free=0")
 		s.do("DBSIZE -> 0")
 	})
 }
@@ -82,7 +82,7 @@ func TestCostOfALook(t *testing.T) {
 	s := process(t)
 	s.do("fill {s}:permit 0 10000")
 	s.do("release {s}:permit:9999 other -> granted")
-	const look = "look {s}:permit A slots=10000 keep=A-1#10000@1 -> granted free=9999"
+	const look = "poll {s}:permit A slots=10000 keep=A-1#10000@1 -> granted free=9999"
 	beforeNextSweep := eventually(func() bool { // A busy machine may need several tries.
 		s.do("DEL redlock:queue:{s}:permit:free")
 		began := time.Now()

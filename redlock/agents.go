@@ -82,7 +82,7 @@ func (a *agents) handle(event func(now time.Time)) {
 			a.release(a.requestFor(returned))
 		}
 	}
-	for _, topic := range effects.Looks {
+	for _, topic := range effects.Polls {
 		a.lookThroughGate(topic)
 	}
 	for _, returned := range effects.Returns {
@@ -219,10 +219,10 @@ func (a *agents) hurryLeaving(topic waiting.Topic) {
 // look sends a look. decided, which may be nil, is called at its decision.
 func (a *agents) look(topic waiting.Topic, decided func(*question)) {
 	l := a.l
-	var look *waiting.Look
+	var look *waiting.Poll
 	a.handle(func(now time.Time) {
 		delete(a.atGate, topic)
-		look = a.machine.StartLook(now, topic)
+		look = a.machine.StartPoll(now, topic)
 	})
 	req := look.Request
 	req.TTL = l.cfg.ttl // the validity of the question, which only tells the gate when it is decided
@@ -236,7 +236,7 @@ func (a *agents) look(topic waiting.Topic, decided func(*question)) {
 			if reply.Behind {
 				l.catchUp(i) // No acquire may reach that node while holders hand the lock on.
 			}
-			a.handle(func(now time.Time) { a.machine.LookAnswered(now, look, i, reply) })
+			a.handle(func(now time.Time) { a.machine.PollAnswered(now, look, i, reply) })
 		})
 	}
 }

@@ -184,9 +184,9 @@ func (n *link) Send(req node.Request, done func(node.Reply)) {
 		n.released[req.Value], pause = req.Other, w.halt
 	}
 	n.mu.Unlock()
-	req.Places = slices.Clone(req.Places)
-	for i := range req.Places {
-		if p := &req.Places[i]; p.Ticket > 0 {
+	req.QueueEntries = slices.Clone(req.QueueEntries)
+	for i := range req.QueueEntries {
+		if p := &req.QueueEntries[i]; p.Ticket > 0 {
 			p.Ticket -= uint64(w.slept.Microseconds()) // in a bubble the clock of the node has stood still too
 		}
 	}
@@ -227,8 +227,8 @@ func (n *link) travel(req node.Request, done func(node.Reply), w weather) {
 	later(trip, func() {
 		n.arrive(req, w, trip > timeout, func(r node.Reply) {
 			r.Now = n.clock(r.Now)
-			for i := range r.Places {
-				r.Places[i].Ticket += uint64(w.slept.Microseconds())
+			for i := range r.QueueEntries {
+				r.QueueEntries[i].Ticket += uint64(w.slept.Microseconds())
 			}
 			if !silent {
 				later(back, func() { done(r) })

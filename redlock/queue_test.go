@@ -81,11 +81,11 @@ func TestTurnOfOneWhoIsGone(t *testing.T) {
 		for _, n := range a.embedded.Nodes() {
 			n.Client().ZAdd(background, node.QueueKey("x"), redis.Z{Score: 1, Member: node.Waiter(held.Value()[:node.LockerID]+"gone", 2*sec)})
 		}
-		before := b.asked(node.Look)
+		before := b.asked(node.Poll)
 		k = waits.after(k)
 		a.within(0, 100*ms)
 		a.done(k)
-		b.same("looks that remove the place", b.asked(node.Look)-before, 1)
+		b.same("looks that remove the place", b.asked(node.Poll)-before, 1)
 	})
 }
 
@@ -98,7 +98,7 @@ func TestLookFromBeforeARound(t *testing.T) {
 		a.set(posts(free.keep))
 		a.set(takes(0, 100*ms))
 		b.unlock(held)
-		for looks := a.asked(node.Look); a.asked(node.Look) == looks; {
+		for looks := a.asked(node.Poll); a.asked(node.Poll) == looks; {
 			time.Sleep(ms)
 		}
 		time.Sleep(10 * ms) // the look has reached the nodes, and its answers are on their way
@@ -150,7 +150,7 @@ func TestStrayMessages(t *testing.T) {
 	})
 	scripted(3).run(t, "nobody waits", func(a *client) {
 		_, held, waits := a.behind()
-		nobody := a.sent(node.Look)[0].Value + "nobody"
+		nobody := a.sent(node.Poll)[0].Value + "nobody"
 		for _, s := range a.servers {
 			s.put("y", nobody, time.Hour)
 		}
@@ -175,7 +175,7 @@ func TestPollsWhereNotAllCanTell(t *testing.T) {
 		k := c.get(fairly)
 		c.within(sec, 1100*ms)
 		c.listens(0)
-		c.same("looks", c.asked(node.Look), 0)
+		c.same("looks", c.asked(node.Poll), 0)
 		c.ok(unlocked())
 		c.done(k)
 	})
@@ -213,11 +213,11 @@ func TestMessagesAboutSlots(t *testing.T) {
 		for range 3 {
 			holder.get(tryAcquiring(3))
 		}
-		waits, looks := c.queue(acquiring(3)), c.sent(node.Look)
+		waits, looks := c.queue(acquiring(3)), c.sent(node.Poll)
 		for slot := range 3 {
 			c.del(node.SlotKey(family, slot))
 		}
-		r.tell(c, looks[len(looks)-1].Places[0].Value())
+		r.tell(c, looks[len(looks)-1].QueueEntries[0].Value())
 		time.Sleep(100 * ms)
 		c.same("it has made a round", c.asked(node.Acquire) > 0, r.served)
 		k := waits.lock()

@@ -235,7 +235,7 @@ func (s *subscriptions) undo(i int, m node.Message) {
 	case node.Granted:
 		req = node.Request{Op: node.Release, Key: m.Key, Value: m.Value, TTL: s.l.MaxTTL()}
 	case node.Free: // The place is removed, and the next waiter is told.
-		req = node.Request{Op: node.Look, Key: m.Key, Slots: node.Room(m.Value), Places: []node.Place{{Waiter: m.Next}}, Wake: true}
+		req = node.Request{Op: node.Poll, Key: m.Key, Slots: node.Room(m.Value), QueueEntries: []node.QueueEntry{{Waiter: m.Next}}, Wake: true}
 		if req.Slots > 0 {
 			req.Key = node.Family(m.Key)
 		}

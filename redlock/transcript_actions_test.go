@@ -100,7 +100,7 @@ func (s *stage) set(n string, a action) {
 }
 
 func keepsPlace(look sent) bool {
-	return slices.ContainsFunc(look.Places, func(p node.Place) bool { return p.Live > 0 })
+	return slices.ContainsFunc(look.QueueEntries, func(p node.QueueEntry) bool { return p.Live > 0 })
 }
 
 // happen is an action of no client.
@@ -200,7 +200,7 @@ func (s *stage) act(c *client, a action) {
 			n.redis.Close()
 		}
 	case a.verb == "repeats":
-		all := c.requests(func(r sent) bool { return a.has(r.Op.String()) && (r.Op != node.Look || keepsPlace(r)) }, 0)
+		all := c.requests(func(r sent) bool { return a.has(r.Op.String()) && (r.Op != node.Poll || keepsPlace(r)) }, 0)
 		for _, n := range pick(c.links, a.nodes) {
 			n.to.Send(*all[len(all)-1].Request, func(node.Reply) {})
 		}

@@ -279,8 +279,8 @@ func (n *scribe) Send(req node.Request, done func(node.Reply)) {
 	n.write(strings.Fields(op)[0], "→ "+op+placesOf(req))
 	n.link.Send(req, func(r node.Reply) {
 		text := fmt.Sprintf("← %s: %v", op, r.Vote)
-		if req.Op == node.Look && r.Vote == quorum.Granted {
-			text = fmt.Sprintf("← look: %d free, %d other waiting", len(r.Free), len(r.Places))
+		if req.Op == node.Poll && r.Vote == quorum.Granted {
+			text = fmt.Sprintf("← poll: %d free, %d other waiting", len(r.Free), len(r.QueueEntries))
 		}
 		n.write("replies", text)
 		done(r)
@@ -289,7 +289,7 @@ func (n *scribe) Send(req node.Request, done func(node.Reply)) {
 
 // placesOf says what a look does to the places of its Locker.
 func placesOf(req node.Request) (text string) {
-	for _, p := range req.Places {
+	for _, p := range req.QueueEntries {
 		if p.Live > 0 {
 			text += ", keep a place"
 		} else {

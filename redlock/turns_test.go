@@ -403,7 +403,7 @@ func TestQuarantineIsNoQuorum(t *testing.T) {
 type lookless struct{ *link }
 
 func (n lookless) Send(req node.Request, done func(node.Reply)) {
-	if req.Op == node.Look {
+	if req.Op == node.Poll {
 		done(node.Reply{Vote: quorum.Unknown, Err: errors.New("unknown operation")})
 		return
 	}

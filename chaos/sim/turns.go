@@ -129,7 +129,7 @@ func (n *network) identify(req node.Request) uint64 {
 	}
 	h := fnv.New64a()
 	_, _ = h.Write([]byte(key))
-	if req.Op == node.Look {
+	if req.Op == node.Poll {
 		return mix(h.Sum64(), uint64(req.Slots)) // Its Value is the Locker's name, which all its looks share.
 	}
 	if value == "" {

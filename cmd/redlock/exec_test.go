@@ -143,7 +143,7 @@ func TestExecInterrupted(t *testing.T) {
 	s.play("hold b web-3", "")
 	rounds := make(chan bool, 1000)
 	s.Node(0).Tap(func(c redlocktest.Command) redlocktest.Action {
-		if op, _, ok := node.Recognise(c.Args()); ok && (op == node.AcquireAll || op == node.Look) && c.Point == redlocktest.BeforeReply {
+		if op, _, ok := node.Recognise(c.Args()); ok && (op == node.AcquireAll || op == node.Poll) && c.Point == redlocktest.BeforeReply {
 			rounds <- len(s.Keys("a")) > 0
 		}
 		return redlocktest.Action{}

@@ -135,22 +135,22 @@ func operations(s *subject) {
 	s.vote(node.AcquireAll, "k", "mine", quorum.Granted)
 }
 
-// The lists within the answer to a Look are read, whether they are empty or not.
+// The lists within the answer to a Poll are read, whether they are empty or not.
 func looks(s *subject) {
 	const family, first, second = "{s}:permit", "AAAAAAAAAAA", "BBBBBBBBBBB"
-	look := func(locker string, place node.Place) node.Reply {
+	look := func(locker string, place node.QueueEntry) node.Reply {
 		place.Live = ttl
-		return receive(s, s.sendRequest(node.Request{Op: node.Look, Key: family, Slots: 3, Value: locker, Places: []node.Place{place}}))
+		return receive(s, s.sendRequest(node.Request{Op: node.Poll, Key: family, Slots: 3, Value: locker, QueueEntries: []node.QueueEntry{place}}))
 	}
-	other := node.Place{Waiter: node.Waiter(first+"waits", ttl), Ticket: 1_800_000_000_000_001}
+	other := node.QueueEntry{Waiter: node.Waiter(first+"waits", ttl), Ticket: 1_800_000_000_000_001}
 	r := look(first, other)
-	s.must(r.Vote == quorum.Granted && slices.Equal(r.Free, []int{0, 1, 2}) && r.Places == nil && r.Handed == nil && r.Left < 0, r)
+	s.must(r.Vote == quorum.Granted && slices.Equal(r.Free, []int{0, 1, 2}) && r.QueueEntries == nil && r.Handed == nil && r.Left < 0, r)
 
 	handed := node.Entry{Key: node.SlotKey(family, 1), Value: second + "waits"}
 	s.vote(node.Acquire, handed.Key, handed.Value, quorum.Granted)
-	r = look(second, node.Place{Waiter: node.Waiter(handed.Value, ttl), Ticket: 1})
+	r = look(second, node.QueueEntry{Waiter: node.Waiter(handed.Value, ttl), Ticket: 1})
 	s.must(r.Vote == quorum.Granted && slices.Equal(r.Free, []int{0, 2}) && r.Token == 7 && r.Left > 0 && r.Now > 0, r)
-	s.must(slices.Equal(r.Places, []node.Place{other}) && slices.Equal(r.Handed, []node.Entry{handed}), r)
+	s.must(slices.Equal(r.QueueEntries, []node.QueueEntry{other}) && slices.Equal(r.Handed, []node.Entry{handed}), r)
 }
 
 // Requests are executed in the order in which they were sent, in batches too.

@@ -3,8 +3,8 @@ package model
 import "github.com/quorumlock/redlock/node"
 
 // placeOf returns the place of a waiter that has no agent.
-func placeOf(req *node.Request) node.Place {
-	return node.Place{Waiter: node.Waiter(req.Value, req.TTL), Ticket: req.Token, Live: req.Live}
+func placeOf(req *node.Request) node.QueueEntry {
+	return node.QueueEntry{Waiter: node.Waiter(req.Value, req.TTL), Ticket: req.Token, Live: req.Live}
 }
 
 func (s *Server) enter(req *node.Request) any {

@@ -37,7 +37,7 @@ func (p place) compare(other place) int {
 	return cmp.Or(cmp.Compare(p.ticket, other.ticket), strings.Compare(p.waiter, other.waiter))
 }
 
-func (p place) value() string { return node.Place{Waiter: p.waiter}.Value() }
+func (p place) value() string { return node.QueueEntry{Waiter: p.waiter}.Value() }
 func (p place) reads() bool   { return node.Reader(p.value()) }
 func (p place) isSet() bool   { return node.SetSize(p.value()) > 0 }
 func (p place) agent() agent  { return agent{lockerOf(p.value()), node.Room(p.value())} }
@@ -90,7 +90,7 @@ func slotOf(key string) (family string, slot int, ok bool) {
 }
 
 // stand puts places into a queue, or keeps them there, and returns the queue.
-func (s *Server) stand(key string, places ...node.Place) *queue {
+func (s *Server) stand(key string, places ...node.QueueEntry) *queue {
 	q := s.queue(key)
 	missing := waitersOf(places)
 	q.removeAll(missing)
@@ -106,7 +106,7 @@ func (s *Server) stand(key string, places ...node.Place) *queue {
 	return q
 }
 
-func waitersOf(places []node.Place) map[string]bool {
+func waitersOf(places []node.QueueEntry) map[string]bool {
 	waiters := make(map[string]bool, len(places))
 	for _, p := range places {
 		waiters[p.Waiter] = true

@@ -136,8 +136,8 @@ func (s *Server) Answer(rules *node.Rules, req *node.Request) any {
 		return s.leave(req)
 	case node.Pass:
 		return s.pass(rules, req)
-	case node.Look:
-		return s.look(rules, req)
+	case node.Poll:
+		return s.poll(rules, req)
 	case node.Slots:
 		return s.slots(req)
 	case node.Echo:

@@ -93,7 +93,7 @@ func (g waitingRequests) value(locker string, mayRead bool) string {
 }
 
 // place returns that of a waiter, which may be a set or have a text that looks like marks.
-func (g waitingRequests) place(locker string, slots int) node.Place {
+func (g waitingRequests) place(locker string, slots int) node.QueueEntry {
 	value := g.value(locker, slots == 0) + pick(g, "", "", "", ":a#1*2|b")
 	if slots > 0 && g.IntN(8) > 0 {
 		value = node.SlotWaiter(value, slots)
@@ -102,7 +102,7 @@ func (g waitingRequests) place(locker string, slots int) node.Place {
 		value = node.SetWaiter(value, 2)
 	}
 	waited := pick(g, -30, 0, 20, 50, 500, 1970, 3000) * int(time.Millisecond)
-	return node.Place{
+	return node.QueueEntry{
 		Waiter: node.Waiter(value, pick[time.Duration](g, 295, 295, 295, 5995)*time.Millisecond),
 		Ticket: uint64(time.Now().Add(-time.Duration(waited)).UnixMicro()),
 		Live:   pick[time.Duration](g, 0, 90, 300, 595) * time.Millisecond,
@@ -110,7 +110,7 @@ func (g waitingRequests) place(locker string, slots int) node.Place {
 }
 
 // known returns a place that is in the queue, or else the other one.
-func (g waitingRequests) known(req *node.Request, other node.Place) node.Place {
+func (g waitingRequests) known(req *node.Request, other node.QueueEntry) node.QueueEntry {
 	if places := g.model.unpurged(queueKey(req)).places; len(places) > 0 && g.IntN(2) == 0 {
 		other.Waiter = pick(g, places...).waiter
 	}
@@ -152,9 +152,9 @@ func (g waitingRequests) next() node.Request {
 			req.Op = pick(g, node.Slots, node.Slots, node.LeaveSlots)
 		}
 	default:
-		req = node.Request{Op: node.Look, Key: subject, Value: locker, Slots: slots, Wake: g.IntN(2) == 0, FirstSlot: pick(g, 0, 0, 0, slots/2)}
+		req = node.Request{Op: node.Poll, Key: subject, Value: locker, Slots: slots, Wake: g.IntN(2) == 0, FirstSlot: pick(g, 0, 0, 0, slots/2)}
 		for range pick(g, 0, 1, 1, 2, 3, 20) {
-			req.Places = append(req.Places, g.place(locker, slots))
+			req.QueueEntries = append(req.QueueEntries, g.place(locker, slots))
 		}
 	}
 	return req

@@ -9,7 +9,7 @@ import (
 )
 
 // agent acts for all places of a Locker at one topic. Only the first of them stand in the queues of
-// the nodes, and one look keeps them all there. So thousands of calls cost the nodes no more than
+// the nodes, and one poll keeps them all there. So thousands of calls cost the nodes no more than
 // a few dozen do. The others keep their tickets, and enter as the first are served.
 type agent struct {
 	m     *Machine
@@ -25,12 +25,12 @@ type agent struct {
 
 	views      []view // by node
 	anyFree    bool   // whether a majority of the views had something free that went to no own call
-	leftFree   []int  // the slots that were free after the last look, and went to no own call
+	leftFree   []int  // the slots that were free after the last poll, and went to no own call
 	stall      stall
 	leadingSet *place // the place in line whose prospect is not waits
 
 	// triedSlots has the slots that own calls have tried to take, each with the number of the last
-	// look that may have missed the outcome. Such a look may call the slot free, wrongly.
+	// poll that may have missed the outcome. Such a poll may call the slot free, wrongly.
 	triedSlots     map[int]int
 	readerAttempts int
 	losses         int // rounds that were lost since a call last departed from an attempt
@@ -40,14 +40,14 @@ type agent struct {
 	lastRelease time.Time            // of a permit, by this Locker
 	openGrants  []*grant
 
-	looks
+	polls
 }
 
 type agentState int
 
 const (
-	joining  agentState = iota // No look has been decided yet.
-	standing                   // A majority answers its looks, and keeps its places.
+	joining  agentState = iota // No poll has been decided yet.
+	standing                   // A majority answers its polls, and keeps its places.
 	cutOff                     // Too few nodes vote. It has withdrawn its places, which would only hold others up.
 )
 
@@ -70,7 +70,7 @@ func newAgent(m *Machine, topic Topic) *agent {
 		triedSlots: make(map[int]int),
 		named:      make(map[string]time.Time),
 	}
-	a.lookTimer.fire = a.requestLook
+	a.pollTimer.fire = a.requestPoll
 	return a
 }
 
@@ -99,12 +99,12 @@ func (a *agent) add(c *Call, value string) *place {
 	return p
 }
 
-// enterLine puts a place in line. It gets no turn before a later look, since the views may be older
+// enterLine puts a place in line. It gets no turn before a later poll, since the views may be older
 // than waiters that came before it.
 func (a *agent) enterLine(p *place) {
 	a.lineOf(p).insert(p)
-	p.looked = false
-	p.looksBefore = a.begun
+	p.polled = false
+	p.pollsBefore = a.begun
 	p.prospect = waits
 	a.unlooked = append(a.unlooked, p)
 }
@@ -116,11 +116,11 @@ func (a *agent) leaveLine(p *place) {
 	}
 }
 
-// topUp looks at once if too few places stand in the queues to outlast the round trips of a look.
+// topUp polls at once if too few places stand in the queues to outlast the round trips of a poll.
 func (a *agent) topUp() {
-	const writers = 4 // A name serves one in a round trip, and a busy semaphore has looks anyway.
+	const writers = 4 // A name serves one in a round trip, and a busy semaphore has polls anyway.
 	if !a.haveEntered(&a.writers, writers) || !a.haveEntered(&a.readers, depth/2) {
-		a.lookNow()
+		a.pollNow()
 	}
 }
 
@@ -157,7 +157,7 @@ func (a *agent) endAttempt(p *place) {
 }
 
 // races is how many rounds in a row may be lost by bad luck. After that the nodes may be calling
-// something free that they do not grant, and the agent pauses before each look.
+// something free that they do not grant, and the agent pauses before each poll.
 const races = 4
 
 // lost puts a place back after a failed attempt.
@@ -166,7 +166,7 @@ func (a *agent) lost(p *place) {
 	a.enterLine(p)
 	p.canLeaveLater = false
 	a.losses++
-	a.lookBy(a.m.now.Add(a.backOff(a.losses - races)))
+	a.pollBy(a.m.now.Add(a.backOff(a.losses - races)))
 }
 
 // backOff is the pause after the n-th failure in a row. It is 0 before the first.
@@ -200,15 +200,15 @@ func (a *agent) remove(p *place, attempted bool) {
 	case a.calls == 0:
 		a.windDown(a.m.now.Add(a.grace()))
 	case urgent && attempted:
-		a.lookSoon()
+		a.pollSoon()
 	case urgent || p.call.Kind == Reader && a.readerAttempts == 0:
-		a.lookNow()
+		a.pollNow()
 	default:
 		a.topUp()
 	}
 }
 
-// holdsOthersUp reports whether the departure of a call takes a look at once. Needless looks cost
+// holdsOthersUp reports whether the departure of a call takes a poll at once. Needless polls cost
 // throughput: a connection carries one batch at a time, so the next hand-over would wait for them.
 func (a *agent) holdsOthersUp(p *place, attempted bool) bool {
 	c := p.call
@@ -225,7 +225,7 @@ func (a *agent) holdsOthersUp(p *place, attempted bool) bool {
 	return true
 }
 
-// leaveQueues lets the next look remove a place from the queues.
+// leaveQueues lets the next poll remove a place from the queues.
 func (a *agent) leaveQueues(p *place) {
 	if p.entered {
 		p.entered = false
@@ -239,14 +239,14 @@ func (a *agent) windDown(by time.Time) {
 		a.giveBack(a.openGrants[0])
 	}
 	if len(a.leaving) > 0 {
-		a.lookBy(by)
-	} else if a.lookState == resting && a.unanswered == 0 && len(a.openGrants) == 0 {
+		a.pollBy(by)
+	} else if a.pollState == resting && a.unanswered == 0 && len(a.openGrants) == 0 {
 		a.end()
 	}
 }
 
 func (a *agent) end() {
-	a.m.timers.stop(&a.lookTimer)
+	a.m.timers.stop(&a.pollTimer)
 	a.forgetDeparted(a.m.now)
 	delete(a.m.agents, a.topic)
 }
@@ -266,8 +266,8 @@ func (a *agent) grace() time.Duration {
 	return min(max(4*a.roundTrip, 20*time.Millisecond), a.m.cfg.NodeTimeout)
 }
 
-// firstIsBlocked reports whether a look has found that the first place in line has to wait.
+// firstIsBlocked reports whether a poll has found that the first place in line has to wait.
 func (a *agent) firstIsBlocked() bool {
 	writer, reader := a.writers.first(), a.readers.first()
-	return writer != nil && writer.looked || reader != nil && reader.looked
+	return writer != nil && writer.polled || reader != nil && reader.polled
 }

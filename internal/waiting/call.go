@@ -90,10 +90,10 @@ const (
 	// Handed gives the call a Grant, which is now its to keep or to release. It then reports Lost
 	// or Depart.
 	Handed
-	// Unsupported says that the nodes will never answer a look. The call must Depart, and poll.
+	// Unsupported says that the nodes will never answer a poll. The call must Depart, and poll.
 	Unsupported
-	// Unanswered says that no look has succeeded yet, although several were made. The call must Depart,
-	// and make a round before it arrives again: nodes of another make may grant, but know no looks.
+	// Unanswered says that no poll has succeeded yet, although several were made. The call must Depart,
+	// and make a round before it arrives again: nodes of another make may grant, but know no polls.
 	Unanswered
 )
 
@@ -109,7 +109,7 @@ type Wakeup struct {
 type Obstacle int
 
 const (
-	// NotKnown means that no look has shown it yet.
+	// NotKnown means that no poll has shown it yet.
 	NotKnown Obstacle = iota
 	// Taken means that others hold what it wants.
 	Taken
@@ -119,7 +119,7 @@ const (
 	NoQuorum
 )
 
-// Obstacle says why a call waits, and gives the replies to the look that shows it, by node.
+// Obstacle says why a call waits, and gives the replies to the poll that shows it, by node.
 func (c *Call) Obstacle() (Obstacle, []node.Reply) {
 	for _, p := range c.places {
 		if obstacle := p.obstacle(); obstacle != NotKnown {
@@ -129,10 +129,10 @@ func (c *Call) Obstacle() (Obstacle, []node.Reply) {
 	return NotKnown, nil
 }
 
-// HearsSoon reports whether a look is under way that will wake the call, if only to say why it waits.
+// HearsSoon reports whether a poll is under way that will wake the call, if only to say why it waits.
 func (c *Call) HearsSoon() bool {
 	return !c.informed && slices.ContainsFunc(c.places, func(p *place) bool {
-		return p.inLine() && !p.looked && p.agent.lookState == sent && p.agent.begun > p.looksBefore
+		return p.inLine() && !p.polled && p.agent.pollState == sent && p.agent.begun > p.pollsBefore
 	})
 }
 
@@ -145,7 +145,7 @@ func (p *place) obstacle() Obstacle {
 		return NotKnown
 	case p.prospect == canTake:
 		return NotKnown // Its set waits for another topic.
-	case !p.looked && !a.firstIsBlocked():
+	case !p.polled && !a.firstIsBlocked():
 		return NotKnown
 	case a.anyFree:
 		return OthersFirst

@@ -43,7 +43,7 @@ func playToEnd(actions string, choose func([]*deviation) *deviation, log *log) e
 // report plays a run that has failed once more, and shows what happened.
 func report(t *testing.T, actions string, choose func([]*deviation) *deviation) {
 	t.Helper()
-	log := newLog("looks", "messages")
+	log := newLog("polls", "messages")
 	err := playToEnd(actions, choose, log)
 	t.Errorf("%v\n> %s\n%s", err, actions, strings.Join(log.lines, "\n"))
 }
@@ -168,26 +168,26 @@ func randomScript(r *rand.Rand) string {
 	return strings.Join(actions, ", ")
 }
 
-// A crowd costs the nodes as many looks as one call while it waits, and few while it is served.
-func TestLooksDoNotGrowWithTheCalls(t *testing.T) {
+// A crowd costs the nodes as many polls as one call while it waits, and few while it is served.
+func TestPollsDoNotGrowWithTheCalls(t *testing.T) {
 	for _, want := range []string{"x", "x shared", "p/1"} {
-		looksOf := func(calls int) (waiting, served int) {
+		pollsOf := func(calls int) (waiting, served int) {
 			w := newWorld()
 			topic, _, _ := strings.Cut(want, " ")
 			if err := w.play(fmt.Sprintf("a holds %s, b1-%d waits %s, 5s", topic, calls, want)); err != nil {
 				t.Fatal(err)
 			}
-			waiting = w.locker("b").looks
+			waiting = w.locker("b").polls
 			if err := attempt(w.finish); err != nil {
 				t.Fatal(err)
 			}
-			return waiting, w.locker("b").looks - waiting
+			return waiting, w.locker("b").polls - waiting
 		}
-		one, _ := looksOf(1)
+		one, _ := pollsOf(1)
 		const crowd = 640
-		waiting, served := looksOf(crowd)
+		waiting, served := pollsOf(crowd)
 		if waiting != one || served > crowd/5 {
-			t.Errorf("%s: one call waits with %d looks; %d wait with %d, and are served with %d", want, one, crowd, waiting, served)
+			t.Errorf("%s: one call waits with %d polls; %d wait with %d, and are served with %d", want, one, crowd, waiting, served)
 		}
 	}
 }

@@ -37,7 +37,7 @@ type NodeGrant struct {
 	Token uint64
 	Next  string // the waiter that comes next, or ""
 
-	found bool // whether a look has found the value there
+	found bool // whether a poll has found the value there
 	since time.Time
 	clock uint64 // the node's time in its message
 	rival uint64 // see node.Message
@@ -93,12 +93,12 @@ func (m *Machine) strayGrant(key string) {
 	}
 	for _, topic := range topics {
 		if m.Waits(topic) {
-			m.agents[topic].lookSoon()
+			m.agents[topic].pollSoon()
 		}
 	}
 }
 
-// foundHanded takes the grants that a look has found on node i. Their messages may be on their way,
+// foundHanded takes the grants that a poll has found on node i. Their messages may be on their way,
 // or lost.
 func (a *agent) foundHanded(i int, handed []node.Entry) {
 	for _, entry := range handed {
@@ -170,7 +170,7 @@ func (g *grant) count(is func(NodeGrant) bool) (n int) {
 // giveOut wakes the call that is to have a grant. If there is none, or too few nodes have the
 // value, it gives the grant back.
 //
-// A node on which only a look has found the value counts here, but never toward Fits. The call then
+// A node on which only a poll has found the value counts here, but never toward Fits. The call then
 // replaces the value in a round, which is safe whatever has become of it.
 func (a *agent) giveOut(g *grant) {
 	p := a.recipient(g)
@@ -190,7 +190,7 @@ func (a *agent) giveOut(g *grant) {
 		g.Fits = !g.Since.IsZero() && a.fits(g, p)
 	}
 
-	// A hand-over takes the agent's first place out of the queues. If a look has put it back, it draws
+	// A hand-over takes the agent's first place out of the queues. If a poll has put it back, it draws
 	// the next hand-over of a name too, which serves the next call or is passed on.
 	p.canLeaveLater = !a.mayHaveReentered(g) || a.topic.Slots == 0 && a.calls > 1
 	a.settle(g)
@@ -201,7 +201,7 @@ func (a *agent) giveOut(g *grant) {
 	}
 	a.m.attempt(Wakeup{Call: p.call, Reason: Handed, Grant: &g.Grant}, slot)
 	if g.place.inLine() && !p.entered {
-		a.lookSoon() // The hand-over has taken another place out of the queues.
+		a.pollSoon() // The hand-over has taken another place out of the queues.
 	}
 }
 
@@ -209,7 +209,7 @@ func (a *agent) giveOut(g *grant) {
 // the grant was meant for another: under overload, that one has mostly just given up.
 func (a *agent) recipient(g *grant) *place {
 	if a.isAttempted(g.Key) {
-		return nil // A look follows the round: see lost and holdsOthersUp.
+		return nil // A poll follows the round: see lost and holdsOthersUp.
 	}
 	for p := range a.writers.all {
 		if p != g.place && a.isNamed(p.waiter) {
@@ -270,14 +270,14 @@ func holderText(value string) string {
 	return text
 }
 
-// mayHaveReentered reports whether a look may have put a place back after a hand-over removed it.
+// mayHaveReentered reports whether a poll may have put a place back after a hand-over removed it.
 func (a *agent) mayHaveReentered(g *grant) bool {
 	for i, n := range g.Nodes {
 		if n.Told && a.views[i].sighting.clock >= n.clock {
 			return true
 		}
 	}
-	return a.lookState == sent
+	return a.pollState == sent
 }
 
 // giveBack has a grant released, or handed to the next waiter.
@@ -294,7 +294,7 @@ func (a *agent) giveBack(g *grant) {
 	}
 	a.m.effects.Returns = append(a.m.effects.Returns, returned)
 	if a.calls > 0 {
-		a.lookSoon() // The hand-over has taken a place out of the queues.
+		a.pollSoon() // The hand-over has taken a place out of the queues.
 	} else {
 		a.windDown(a.m.now.Add(a.grace()))
 	}

@@ -13,7 +13,7 @@ type Config struct {
 	// Locker is the name with which all values of the Locker begin.
 	Locker string
 	Nodes  int
-	// Heartbeat is the longest time between two looks of an agent.
+	// Heartbeat is the longest time between two polls of an agent.
 	Heartbeat   time.Duration
 	NodeTimeout time.Duration
 	// TTL is the Locker's. No reservation of a set lasts longer.
@@ -42,8 +42,8 @@ func (t Topic) slotOf(key string) (int, bool) {
 
 // Effects is what the owner of a Machine has to do after an event.
 type Effects struct {
-	// Looks are the topics for which to call StartLook, as soon as the nodes have room.
-	Looks []Topic
+	// Polls are the topics for which to call StartPoll, as soon as the nodes have room.
+	Polls []Topic
 	// Wakeups go to their calls. A call gets at most one Blocked, and one other until it reports.
 	Wakeups []Wakeup
 	// Returns are grants that no call takes.
@@ -172,7 +172,7 @@ func (m *Machine) Waits(topic Topic) bool {
 	return a != nil && a.calls > 0
 }
 
-// Leaves reports whether the next look at a topic removes places from the queues.
+// Leaves reports whether the next poll at a topic removes places from the queues.
 func (m *Machine) Leaves(topic Topic) bool {
 	a := m.agents[topic]
 	return a != nil && len(a.leaving) > 0
@@ -194,7 +194,7 @@ func (m *Machine) Idle() bool { return len(m.agents) == 0 }
 
 func (m *Machine) majority() int { return quorum.Majority(m.cfg.Nodes) }
 
-// placeLifetime is how long nodes keep a place after a look, so that two looks may be lost.
+// placeLifetime is how long nodes keep a place after a poll, so that two polls may be lost.
 func (m *Machine) placeLifetime() time.Duration { return 3 * m.cfg.Heartbeat }
 
 func (m *Machine) wake(w Wakeup) { m.effects.Wakeups = append(m.effects.Wakeups, w) }

@@ -17,19 +17,19 @@ type place struct {
 	created time.Time
 
 	element     *list.Element // in a line of the agent; nil during an attempt, while withdrawn, and after Depart
-	entered     bool          // whether a look has put it into the queues, and none is to remove it; a hand-over may have done so
-	enteredWith uint64        // the ticket that the last look gave it there
-	looksBefore int           // how many looks had begun when it came into the line
-	looked      bool          // whether a majority has answered a look that began after it came or lost a round
+	entered     bool          // whether a poll has put it into the queues, and none is to remove it; a hand-over may have done so
+	enteredWith uint64        // the ticket that the last poll gave it there
+	pollsBefore int           // how many polls had begun when it came into the line
+	polled      bool          // whether a majority has answered a poll that began after it came or lost a round
 
-	// tokenFloor is the highest token that a look found after the call had begun. The token of a
+	// tokenFloor is the highest token that a poll found after the call had begun. The token of a
 	// permit must be above it. It is valid if hasFloor is set.
 	tokenFloor uint64
 	hasFloor   bool
 
 	slot          int               // of its present attempt, or wholeTopic
 	prospect      prospect          // of a set
-	canLeaveLater bool              // whether its departure with a grant needs no look at once
+	canLeaveLater bool              // whether its departure with a grant needs no poll at once
 	grants        map[string]*grant // by value: the hand-overs that were meant for it
 	left          time.Time         // when its call departed
 }
@@ -43,7 +43,9 @@ func (p *place) setValue(value string) {
 func (p *place) inLine() bool { return p.element != nil }
 
 // entry is the place as nodes order it.
-func (p *place) entry() node.Place { return node.Place{Waiter: p.waiter, Ticket: p.call.ticket} }
+func (p *place) entry() node.QueueEntry {
+	return node.QueueEntry{Waiter: p.waiter, Ticket: p.call.ticket}
+}
 
 func (p *place) before(other *place) bool { return p.compare(other) < 0 }
 

@@ -97,7 +97,7 @@ func (m *Machine) yield(c *Call) {
 			a.leaveQueues(p)
 			a.withdrawn = append(a.withdrawn, p)
 			p.prospect = waits
-			a.lookNow()
+			a.pollNow()
 		}
 	}
 	c.reservation = min(2*c.reservation, m.cfg.TTL)
@@ -117,6 +117,6 @@ func (m *Machine) rejoin(c *Call) {
 		a := p.agent
 		a.withdrawn = slices.DeleteFunc(a.withdrawn, func(w *place) bool { return w == p })
 		a.enterLine(p)
-		a.lookNow()
+		a.pollNow()
 	}
 }

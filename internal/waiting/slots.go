@@ -50,14 +50,14 @@ func NextSlot(lists [][]int, nodes int) int {
 	return possible[nodes-1]
 }
 
-// turnPage decides where the next look begins to list free slots. It stays at a page that has enough,
+// turnPage decides where the next poll begins to list free slots. It stays at a page that has enough,
 // and returns to the first after the last.
-func (a *agent) turnPage(look *Look) {
-	if look.number < a.begun {
-		return // A later look will decide.
+func (a *agent) turnPage(poll *Poll) {
+	if poll.number < a.begun {
+		return // A later poll will decide.
 	}
-	lists := make([][]int, len(look.replies))
-	for i, reply := range look.replies {
+	lists := make([][]int, len(poll.replies))
+	for i, reply := range poll.replies {
 		lists[i] = reply.Free
 	}
 	free := FreeSlots(lists, a.m.majority())
@@ -65,9 +65,9 @@ func (a *agent) turnPage(look *Look) {
 	case len(free) < a.slotsWanted():
 		a.firstSlot = NextSlot(lists, a.m.majority())
 		if a.firstSlot > 0 && a.calls > 0 {
-			a.lookNow()
+			a.pollNow()
 		}
-	case look.Request.FirstSlot > 0:
+	case poll.Request.FirstSlot > 0:
 		a.firstSlot = free[0]
 	default:
 		a.firstSlot = 0

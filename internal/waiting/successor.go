@@ -28,17 +28,17 @@ func (m *Machine) Successor(now time.Time, topic Topic, slot int) string {
 		return ""
 	}
 
-	// The next look must not leave before this release, which would have to wait for it.
+	// The next poll must not leave before this release, which would have to wait for it.
 	view := a.newestView()
 	viewAge := now.Sub(view.sighting.began)
-	a.lookBy(now.Add(max(3*a.grace()/2-viewAge, time.Millisecond)))
+	a.pollBy(now.Add(max(3*a.grace()/2-viewAge, time.Millisecond)))
 	if viewAge > 3*a.grace() {
 		return ""
 	}
 
 	candidates := a.firstOfEachLocker(view, slot)
 	for own := range a.foremost(&a.writers, 1) {
-		if !own.looked || !a.enrolled {
+		if !own.polled || !a.enrolled {
 			break // Nodes would hand it nothing, or it could not keep the token.
 		}
 		// The first places of the view have been served since, or will be in a moment.
@@ -58,9 +58,9 @@ func (a *agent) busy() bool { return a.m.now.Sub(a.lastRelease) < 2*a.grace() }
 // To take the very first would be wrong. All agents act on views that are some round trips old, so
 // all would give every permit to the same Locker until it has far too many. A random delay of each
 // ticket spreads them, and still gives the more to a Locker the further it has fallen behind.
-func (a *agent) nameOneOf(candidates []node.Place) string {
+func (a *agent) nameOneOf(candidates []node.QueueEntry) string {
 	spread := uint64(min(5*a.roundTrip, overtakingBound).Microseconds()) + 1
-	var earliest, chosen node.Place
+	var earliest, chosen node.QueueEntry
 	for _, p := range candidates {
 		if earliest.Waiter == "" || p.Before(earliest) {
 			earliest = p
@@ -95,7 +95,7 @@ func (a *agent) newestView() *view {
 
 // firstOfEachLocker returns the first place of each other Locker that can use a slot, and has not
 // been named.
-func (a *agent) firstOfEachLocker(v *view, slot int) (firsts []node.Place) {
+func (a *agent) firstOfEachLocker(v *view, slot int) (firsts []node.QueueEntry) {
 	seen := make(map[string]bool)
 	for _, other := range v.others {
 		value := other.Value()

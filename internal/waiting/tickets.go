@@ -27,7 +27,7 @@ func newClocks(cfg Config, now time.Time) clocks {
 	return clocks{start: now, maxAge: cfg.Heartbeat, drift: cfg.Drift, readings: make([]reading, cfg.Nodes)}
 }
 
-// read takes the time of node i, in µs, from a look that began then.
+// read takes the time of node i, in µs, from a poll that began then.
 func (c *clocks) read(i int, began time.Time, nodeClock uint64) {
 	ahead := time.Duration(nodeClock)*time.Microsecond - began.Sub(c.start)
 	if old := c.readings[i]; ahead < old.ahead || !c.holdsAt(old, began) {

@@ -50,7 +50,7 @@ func (a *agent) leads(p *place, has func(*view) bool) bool {
 	agreeing := a.countViews(func(v *view) bool {
 		return has(v) && (v.slotsAhead(p) == 0 || a.passesOver(p))
 	})
-	return p.looked && agreeing >= a.m.majority()
+	return p.polled && agreeing >= a.m.majority()
 }
 
 // serveReaders wakes all readers that came before the first writer.
@@ -61,8 +61,8 @@ func (a *agent) serveReaders() {
 			return
 		}
 		if !a.leads(p, (*view).open) {
-			if !p.looked && a.countViews((*view).open) >= a.m.majority() && a.losses <= races {
-				a.lookNow()
+			if !p.polled && a.countViews((*view).open) >= a.m.majority() && a.losses <= races {
+				a.pollNow()
 			}
 			return
 		}
@@ -98,10 +98,10 @@ func (a *agent) servePermits(free []int) {
 	othersWait := a.countViews(func(v *view) bool { return len(v.others) > 0 }) >= a.m.majority()
 	served := 0
 	for p := range a.writers.all {
-		if !p.looked || othersWait && !p.entered {
+		if !p.polled || othersWait && !p.entered {
 			// Its rank is not known yet: others may wait before it, or not know of it.
 			if served < len(free) && a.losses <= races && a.slotsAhead(p)+served < len(free) {
-				a.lookNow()
+				a.pollNow()
 			}
 			return
 		}
@@ -143,7 +143,7 @@ type stall struct {
 }
 
 func (a *agent) noteStall(anyFree bool) {
-	var first node.Place
+	var first node.QueueEntry
 	for _, v := range a.views {
 		if anyFree && len(v.free) > 0 && len(v.others) > 0 && (first.Waiter == "" || v.others[0].Before(first)) {
 			first = v.others[0]

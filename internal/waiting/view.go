@@ -8,57 +8,57 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// view is what an agent knows of one node: the last answer to a look, and the offers since. An
+// view is what an agent knows of one node: the last answer to a poll, and the offers since. An
 // offer is a message that says that a key is free, and that it is the turn of one of the places.
 type view struct {
-	look     int // the number of the look
+	poll     int // the number of the poll
 	sighting sighting
 
-	free    []int        // slots
-	shared  bool         // whether readers have the name
-	others  []node.Place // the first places that are not this agent's
-	expires time.Time    // when a held slot may expire; zero if none will
+	free    []int             // slots
+	shared  bool              // whether readers have the name
+	others  []node.QueueEntry // the first places that are not this agent's
+	expires time.Time         // when a held slot may expire; zero if none will
 
-	offerClock uint64     // the node's time in the last offer; 0 if there was none since the look
-	offerHeard time.Time  // when that offer arrived
-	offerPlace node.Place // the place that it was made to
-	// writersUnknown says that an offer has shown the first other writer to be gone. A look lists no
+	offerClock uint64          // the node's time in the last offer; 0 if there was none since the poll
+	offerHeard time.Time       // when that offer arrived
+	offerPlace node.QueueEntry // the place that it was made to
+	// writersUnknown says that an offer has shown the first other writer to be gone. A poll lists no
 	// more than that one, so another may wait anywhere behind offerPlace.
 	writersUnknown bool
 }
 
-// updateView takes the reply of node i to a look.
-func (a *agent) updateView(look *Look, i int, reply node.Reply) {
+// updateView takes the reply of node i to a poll.
+func (a *agent) updateView(poll *Poll, i int, reply node.Reply) {
 	v := &a.views[i]
-	if look.number < v.look {
+	if poll.number < v.poll {
 		return
 	}
 	if reply.Vote != quorum.Granted {
 		if reply.Err != node.ErrWithdrawn {
-			*v = view{look: look.number, sighting: v.sighting}
+			*v = view{poll: poll.number, sighting: v.sighting}
 		}
 		return
 	}
 	old := *v
 	*v = view{
-		look:     look.number,
-		sighting: a.nextSighting(old.sighting, look, reply),
+		poll:     poll.number,
+		sighting: a.nextSighting(old.sighting, poll, reply),
 		free:     slices.Clone(reply.Free),
 		shared:   reply.Holder == node.ReadersHold,
-		others:   a.othersAmong(reply.Places),
+		others:   a.othersAmong(reply.QueueEntries),
 	}
 	nameIsFree := a.topic.Slots == 0 && len(reply.Free) > 0
 	if reply.Left >= 0 && !nameIsFree {
 		v.expires = a.m.now.Add(reply.Left + time.Millisecond) // The time left was rounded down.
 	}
 	for slot, lastMissing := range a.triedSlots {
-		if look.number <= lastMissing {
+		if poll.number <= lastMissing {
 			v.take(slot, false)
 		}
 	}
 
-	// Offers come over another connection, and may overtake the answer to an earlier look.
-	if old.offerClock >= reply.Now && !old.offerHeard.Before(look.began) {
+	// Offers come over another connection, and may overtake the answer to an earlier poll.
+	if old.offerClock >= reply.Now && !old.offerHeard.Before(poll.began) {
 		for _, slot := range old.free {
 			v.offer(slot, old.offerPlace)
 		}
@@ -67,7 +67,7 @@ func (a *agent) updateView(look *Look, i int, reply node.Reply) {
 
 // othersAmong returns the places that are not the agent's. If one of its own should have left the
 // queue, the node has missed that, and is told again.
-func (a *agent) othersAmong(places []node.Place) (others []node.Place) {
+func (a *agent) othersAmong(places []node.QueueEntry) (others []node.QueueEntry) {
 	for _, entry := range places {
 		p := a.m.places[node.Stem(entry.Value())]
 		switch {
@@ -84,7 +84,7 @@ func (a *agent) leaveAgain(waiter string) {
 	if !slices.Contains(a.leaving, waiter) {
 		a.leaving = append(a.leaving, waiter)
 	}
-	a.lookBy(a.m.now.Add(a.grace()))
+	a.pollBy(a.m.now.Add(a.grace()))
 }
 
 // offered takes the offer of node i to a place.
@@ -93,20 +93,20 @@ func (a *agent) offered(i int, p *place, msg node.Message) {
 	slot, known := a.topic.slotOf(msg.Key)
 	switch {
 	case msg.At < v.sighting.clock:
-		return // The node has answered a look since.
+		return // The node has answered a poll since.
 	case !known || !p.entered:
 		// Older clients do not always name the slot. A place that has left passes the offer on.
 		a.wakeOthers = true
 		if !p.entered {
 			a.leaveAgain(p.waiter)
 		}
-		a.lookNow()
+		a.pollNow()
 		return
 	case a.triedSlots[slot] == underWay || a.triedSlots[wholeTopic] == underWay:
-		return // A look follows the attempt.
+		return // A poll follows the attempt.
 	}
 	if v.offerClock == 0 {
-		v.free = nil // What the look found may have gone to others since.
+		v.free = nil // What the poll found may have gone to others since.
 	}
 	v.offerClock = msg.At
 	v.offerHeard = a.m.now
@@ -116,20 +116,20 @@ func (a *agent) offered(i int, p *place, msg node.Message) {
 	switch {
 	case a.topic.Slots > 0 && slices.ContainsFunc(a.freeSlots(), a.isNewlyFree):
 		// Each release tells only the first waiter, which is not to take them all. Only news is
-		// passed on: the look causes offers too, and agents would answer each other without end.
+		// passed on: the poll causes offers too, and agents would answer each other without end.
 		a.wakeOthers = true
-		a.lookNow()
+		a.pollNow()
 	case v.writersUnknown && !p.inLine() && a.readers.first() != nil:
-		a.lookNow()
+		a.pollNow()
 	case p.inLine() && p.prospect != canTake:
-		a.lookBy(a.m.now.Add(a.grace())) // The offers of the other nodes may be lost.
+		a.pollBy(a.m.now.Add(a.grace())) // The offers of the other nodes may be lost.
 	}
 }
 
 func (a *agent) isNewlyFree(slot int) bool { return !slices.Contains(a.leftFree, slot) }
 
 // offer notes that a slot is free, and that nobody who can use it waits before this place.
-func (v *view) offer(slot int, to node.Place) {
+func (v *view) offer(slot int, to node.QueueEntry) {
 	if at, found := slices.BinarySearch(v.free, slot); !found {
 		v.free = slices.Insert(v.free, at, slot)
 	}

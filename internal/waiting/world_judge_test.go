@@ -20,7 +20,7 @@ type judge struct {
 	// These count from the last progress or disturbance.
 	quietSince time.Time
 	events     int
-	looks      map[*locker]int
+	polls      map[*locker]int
 }
 
 // record is what the judge knows of a call.
@@ -47,14 +47,14 @@ func newJudge(w *world) judge {
 		quietSince:   w.now,
 		fates:        make(map[node.Entry]string),
 		highestToken: make(map[Topic]uint64),
-		looks:        make(map[*locker]int),
+		polls:        make(map[*locker]int),
 	}
 }
 
 func (j *judge) progress() {
 	j.quietSince = j.w.now
 	j.events = 0
-	clear(j.looks)
+	clear(j.polls)
 }
 
 func (j *judge) disturbed(harm harm) {
@@ -91,7 +91,7 @@ func (j *judge) beforeEvent() {
 }
 
 // shortestPatience covers a split hand-over, which an agent keeps for up to a node timeout. It is too
-// short for a call that is only served by a periodic look.
+// short for a call that is only served by a periodic poll.
 const shortestPatience = 2 * nodeTimeout
 
 // patience is how long a call may wait for something that nobody holds.
@@ -144,21 +144,21 @@ func (j *judge) enoughIsFree(c *caller) bool {
 	return true
 }
 
-// looked checks that looks are few and short.
-func (j *judge) looked(l *locker, req node.Request) {
-	j.looks[l]++
+// polled checks that polls are few and short.
+func (j *judge) polled(l *locker, req node.Request) {
+	j.polls[l]++
 	quiet := j.w.now.Sub(j.quietSince)
-	if j.looks[l] > 24+int(12*quiet/heartbeat) {
-		j.w.fail("%s has looked %d times in %v, and nothing has happened", l.name, j.looks[l], quiet)
+	if j.polls[l] > 24+int(12*quiet/heartbeat) {
+		j.w.fail("%s has polled %d times in %v, and nothing has happened", l.name, j.polls[l], quiet)
 	}
 	kept := 0
-	for _, p := range req.Places {
+	for _, p := range req.QueueEntries {
 		if p.Live > 0 {
 			kept++
 		}
 	}
 	if kept > 4*depth {
-		j.w.fail("a look of %s keeps %d places", l.name, kept)
+		j.w.fail("a poll of %s keeps %d places", l.name, kept)
 	}
 }
 
@@ -276,7 +276,7 @@ func (j *judge) atEnd() {
 			}
 		}
 		for topic := range topics {
-			if places := w.peek(i, topic).Places; len(places) > 0 && w.now.After(j.strangerLeaves) {
+			if places := w.peek(i, topic).QueueEntries; len(places) > 0 && w.now.After(j.strangerLeaves) {
 				w.fail("%s is left in the queue of node %d", w.nameOf(places[0].Value()), i+1)
 			}
 		}

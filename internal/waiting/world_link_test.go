@@ -25,7 +25,7 @@ type link struct {
 	deaf      bool          // Messages are lost.
 	cut       bool          // Everything is lost.
 	broken    bool          // The node answers with an error that stays.
-	refuses   bool          // The node refuses every acquire, although its looks say that the key is free.
+	refuses   bool          // The node refuses every acquire, although its polls say that the key is free.
 	votesFrom time.Time     // when the quarantine of the node ends
 	repeats   []node.Request
 }
@@ -48,7 +48,7 @@ func (k *link) send(req node.Request, done func(node.Reply)) {
 			k.repeats = append(k.repeats, req)
 		case k.cut:
 			timeOut()
-		case k.broken && req.Op == node.Look:
+		case k.broken && req.Op == node.Poll:
 			k.reply(k.distance, req, node.Reply{Vote: quorum.Unknown, Permanent: true}, done)
 		case w.now.Before(k.votesFrom) && !releases:
 			k.reply(k.distance, req, node.Reply{Vote: quorum.Unknown, Left: k.votesFrom.Sub(w.now)}, done)

@@ -17,7 +17,7 @@ type locker struct {
 	links    [nodes]*link
 	gate     lane
 	tick     *event
-	looks    int
+	polls    int
 
 	// highestToken makes the proposals. They do not follow the clock as real ones do, since that
 	// would hide a token that is too low.
@@ -62,12 +62,12 @@ func (l *locker) carryOut() {
 	for _, returned := range effects.Returns {
 		l.giveBack(returned)
 	}
-	for _, topic := range effects.Looks {
+	for _, topic := range effects.Polls {
 		w.plan(0, &event{
 			lane: &l.gate,
 			kind: workEvent,
-			do:   func() { l.look(topic) },
-			what: func() string { return "start of a look of " + l.name },
+			do:   func() { l.poll(topic) },
+			what: func() string { return "start of a poll of " + l.name },
 		})
 	}
 	l.planTick()
@@ -124,17 +124,17 @@ func (l *locker) planTick() {
 	})
 }
 
-func (l *locker) look(topic Topic) {
+func (l *locker) poll(topic Topic) {
 	w := l.w
-	look := l.machine.StartLook(w.now, topic)
-	l.looks++
-	w.judge.looked(l, look.Request)
-	w.noteLook(l, look.Request)
+	poll := l.machine.StartPoll(w.now, topic)
+	l.polls++
+	w.judge.polled(l, poll.Request)
+	w.notePoll(l, poll.Request)
 	l.carryOut()
 	for i, k := range l.links {
-		k.send(look.Request, func(reply node.Reply) {
+		k.send(poll.Request, func(reply node.Reply) {
 			l.sees(reply.Token)
-			l.machine.LookAnswered(w.now, look, i, reply)
+			l.machine.PollAnswered(w.now, poll, i, reply)
 			l.carryOut()
 		})
 	}
@@ -151,8 +151,8 @@ func (l *locker) hear(i int, msg node.Message) {
 	switch {
 	case used:
 	case msg.Kind == node.Free:
-		req := node.Request{Op: node.Look, Key: node.Family(msg.Key), Slots: node.Room(msg.Value), Wake: true}
-		req.Places = []node.Place{{Waiter: msg.Next}}
+		req := node.Request{Op: node.Poll, Key: node.Family(msg.Key), Slots: node.Room(msg.Value), Wake: true}
+		req.QueueEntries = []node.QueueEntry{{Waiter: msg.Next}}
 		l.links[i].send(req, nil)
 	case next != nil:
 		next[i] = msg.Next

@@ -71,7 +71,7 @@ func (w *world) nameOfWaiter(waiter string) string {
 	if waiter == "" {
 		return "nobody"
 	}
-	return w.nameOf(node.Place{Waiter: waiter}.Value())
+	return w.nameOf(node.QueueEntry{Waiter: waiter}.Value())
 }
 
 // shortKey is "x" for a name, "p" for a semaphore, and "p:0" for its first slot.
@@ -95,12 +95,12 @@ func abridge(words []string) string {
 	return strings.Join(words, " ")
 }
 
-func (w *world) noteLook(l *locker, req node.Request) {
-	if !w.shows("looks") {
+func (w *world) notePoll(l *locker, req node.Request) {
+	if !w.shows("polls") {
 		return
 	}
 	var kept, removed []string
-	for _, p := range req.Places {
+	for _, p := range req.QueueEntries {
 		name := w.nameOfWaiter(p.Waiter)
 		switch {
 		case p.Live == 0:
@@ -111,7 +111,7 @@ func (w *world) noteLook(l *locker, req node.Request) {
 			kept = append(kept, name)
 		}
 	}
-	text := "looks at " + shortKey(req.Key)
+	text := "polls at " + shortKey(req.Key)
 	if req.FirstSlot > 0 {
 		text += fmt.Sprint(" from slot ", req.FirstSlot)
 	}
@@ -211,7 +211,7 @@ func (w *world) noteNodes(topic Topic) {
 				holders = append(holders, w.nameOf(value))
 			}
 		}
-		first := append(w.peek(i, topic).Places, node.Place{})[0]
+		first := append(w.peek(i, topic).QueueEntries, node.QueueEntry{})[0]
 		w.sayOfNode(shortKey(topic.Key), i, fmt.Sprintf("is held by %s, and %s is first, on", abridge(holders), w.nameOfWaiter(first.Waiter)))
 	}
 }

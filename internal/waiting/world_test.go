@@ -173,13 +173,13 @@ func (w *world) answer(i int, req node.Request) node.Reply {
 	return node.ParseReply(req, node.Result{Value: w.servers[i].Answer(&rules, &req)}, rules)
 }
 
-// peek looks at a topic on node i, and lets no message out.
+// peek polls at a topic on node i, and lets no message out.
 func (w *world) peek(i int, topic Topic) node.Reply {
 	s := w.servers[i]
 	publish := s.Publish
 	defer func() { s.Publish = publish }()
 	s.Publish = func(string, string) bool { return true }
-	return w.answer(i, node.Request{Op: node.Look, Key: topic.Key, Slots: topic.Slots})
+	return w.answer(i, node.Request{Op: node.Poll, Key: topic.Key, Slots: topic.Slots})
 }
 
 // allFreeSlots returns what all pages of node i would list.

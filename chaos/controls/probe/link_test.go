@@ -124,10 +124,10 @@ func (l *link) asSeen(req node.Request) node.Request {
 	if req.Op == node.Acquire {
 		req.Token += uint64(l.ahead.Microseconds())
 	}
-	req.Places = slices.Clone(req.Places) // All nodes get the same list.
-	for i, place := range req.Places {
+	req.QueueEntries = slices.Clone(req.QueueEntries) // All nodes get the same list.
+	for i, place := range req.QueueEntries {
 		if place.Live > 0 {
-			req.Places[i].Ticket -= uint64(l.forward.Microseconds())
+			req.QueueEntries[i].Ticket -= uint64(l.forward.Microseconds())
 		}
 	}
 	if l.fast > 0 {

@@ -50,7 +50,7 @@ var waiting = schedules{
 	"validity from the message": func(w *world) {
 		first, b, c := w.handing()
 		got := b.Waits(lease)
-		b.to(func(l *link) { l.cut, l.late = op(node.Look), ttl/2 })
+		b.to(func(l *link) { l.cut, l.late = op(node.Poll), ttl/2 })
 		first.Unlock()
 		got()
 		b.to(func(l *link) { l.cut, l.late = nil, 0 })

@@ -7,19 +7,19 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// look is look.lua.
-func (s *Server) look(rules *node.Rules, req *node.Request) any {
+// poll is poll.lua.
+func (s *Server) poll(rules *node.Rules, req *node.Request) any {
 	no, floor := s.may(rules, &node.Request{})
-	hasRemoved := slices.ContainsFunc(req.Places, func(p node.Place) bool {
+	hasRemoved := slices.ContainsFunc(req.QueueEntries, func(p node.QueueEntry) bool {
 		return p.Live == 0 && s.unpurged(queueKey(req)).has(p.Waiter)
 	})
 	s.updatePlaces(req, no == nil)
 	if no != nil {
 		return no
 	}
-	q, own := s.queue(queueKey(req)), waitersOf(req.Places)
+	q, own := s.queue(queueKey(req)), waitersOf(req.QueueEntries)
 	if req.Slots == 0 {
-		return s.lookAtName(req, q, own, hasRemoved)
+		return s.pollAtName(req, q, own, hasRemoved)
 	}
 	var counter uint64
 	if rules.Fencing {
@@ -43,9 +43,9 @@ func (s *Server) look(rules *node.Rules, req *node.Request) any {
 
 // updatePlaces keeps and removes the places of an agent. A node that does not vote removes all.
 func (s *Server) updatePlaces(req *node.Request, votes bool) {
-	var kept, removed []node.Place
+	var kept, removed []node.QueueEntry
 	var longest time.Duration
-	for _, p := range req.Places {
+	for _, p := range req.QueueEntries {
 		if p.Live == 0 || !votes {
 			removed = append(removed, p)
 			continue
@@ -66,7 +66,7 @@ func (s *Server) updatePlaces(req *node.Request, votes bool) {
 	s.unpurged(key).removeAll(waitersOf(removed))
 }
 
-func (s *Server) lookAtName(req *node.Request, q *queue, own map[string]bool, hasRemoved bool) any {
+func (s *Server) pollAtName(req *node.Request, q *queue, own map[string]bool, hasRemoved bool) any {
 	others := []any{}
 	for _, p := range q.places {
 		if own[p.waiter] || len(others) > 0 && p.reads() {
@@ -93,7 +93,7 @@ func (s *Server) lookAtName(req *node.Request, q *queue, own map[string]bool, ha
 	return []any{text(s.micros()), "0", left, e.value, numbers(free), others, s.handed(req)}
 }
 
-// offerSlots is offer_slots of look.lua.
+// offerSlots is offer_slots of poll.lua.
 func (s *Server) offerSlots(family string, q *queue, own map[string]bool, free []int) {
 	offers := make(map[string]int)
 	for _, p := range q.places {
@@ -111,14 +111,14 @@ func (s *Server) offerSlots(family string, q *queue, own map[string]bool, free [
 	}
 }
 
-// handed lists the keys that were handed to one of the places of a Look, each with its value.
+// handed lists the keys that were handed to one of the places of a Poll, each with its value.
 func (s *Server) handed(req *node.Request) []any {
 	handed := []any{}
-	if req.Slots > node.MaxSlots || len(req.Places) == 0 {
+	if req.Slots > node.MaxSlots || len(req.QueueEntries) == 0 {
 		return handed
 	}
-	stems := make(map[string]bool, len(req.Places))
-	for _, p := range req.Places {
+	stems := make(map[string]bool, len(req.QueueEntries))
+	for _, p := range req.QueueEntries {
 		stems[node.Stem(p.Value())] = true
 	}
 	for slot := range max(req.Slots, 1) {

@@ -10,91 +10,91 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// looks is the part of an agent that plans its looks. At most one is undecided at a time.
-type looks struct {
-	lookState lookState
-	nextLook  time.Time // zero if none is planned
-	lookTimer timer
+// polls is the part of an agent that plans its polls. At most one is undecided at a time.
+type polls struct {
+	pollState pollState
+	nextPoll  time.Time // zero if none is planned
+	pollTimer timer
 
-	// The next look carries these.
+	// The next poll carries these.
 	leaving    []string // waiters to remove from the queues
-	unlooked   []*place // places in line whose looked is not set
+	unlooked   []*place // places in line whose polled is not set
 	wakeOthers bool     // whether something is free that other Lockers may not know of
 	firstSlot  int      // where nodes are to begin to list free slots
 	extraDepth int      // how many more places to keep in the queues, because that many slots are free
 
-	enrolled   bool          // whether the last look kept any place, without which nodes hand the agent nothing
-	begun      int           // looks so far
-	unanswered int           // replies that are still to come, to any look
-	failures   int           // looks in a row that found no quorum
-	decided    *Look         // the last look that was decided
-	roundTrip  time.Duration // how long a majority took to answer the last look
+	enrolled   bool          // whether the last poll kept any place, without which nodes hand the agent nothing
+	begun      int           // polls so far
+	unanswered int           // replies that are still to come, to any poll
+	failures   int           // polls in a row that found no quorum
+	decided    *Poll         // the last poll that was decided
+	roundTrip  time.Duration // how long a majority took to answer the last poll
 }
 
-type lookState int
+type pollState int
 
 const (
-	resting   lookState = iota // No look is undecided.
-	requested                  // The owner has been asked to call StartLook.
-	sent                       // A look is under way, and not decided yet.
+	resting   pollState = iota // No poll is undecided.
+	requested                  // The owner has been asked to call StartPoll.
+	sent                       // A poll is under way, and not decided yet.
 )
 
-// Look is one request of an agent to all nodes. Its owner sends the Request, and passes each node's
-// reply to LookAnswered.
-type Look struct {
+// Poll is one request of an agent to all nodes. Its owner sends the Request, and passes each node's
+// reply to PollAnswered.
+type Poll struct {
 	Request node.Request
 
 	agent    *agent
 	number   int
 	began    time.Time
-	interval time.Duration // the longest time until the next look
-	covers   []*place      // the places that came before it began, and have seen no look
+	interval time.Duration // the longest time until the next poll
+	covers   []*place      // the places that came before it began, and have seen no poll
 	replies  []node.Reply
 }
 
-func (a *agent) lookNow() { a.lookBy(a.m.now) }
+func (a *agent) pollNow() { a.pollBy(a.m.now) }
 
-// lookSoon is lookNow, except that a busy agent makes one look for the hand-overs of several round trips.
-func (a *agent) lookSoon() {
+// pollSoon is pollNow, except that a busy agent makes one poll for the hand-overs of several round trips.
+func (a *agent) pollSoon() {
 	if a.busy() && !a.anyFree {
-		a.lookBy(a.m.now.Add(a.grace()))
+		a.pollBy(a.m.now.Add(a.grace()))
 	} else {
-		a.lookNow()
+		a.pollNow()
 	}
 }
 
-// lookBy plans a look for that time at the latest.
-func (a *agent) lookBy(at time.Time) {
-	if a.nextLook.IsZero() || at.Before(a.nextLook) {
-		a.nextLook = at
+// pollBy plans a poll for that time at the latest.
+func (a *agent) pollBy(at time.Time) {
+	if a.nextPoll.IsZero() || at.Before(a.nextPoll) {
+		a.nextPoll = at
 	}
 	switch {
-	case a.lookState != resting:
-	case a.nextLook.After(a.m.now):
-		a.m.timers.set(&a.lookTimer, a.nextLook)
+	case a.pollState != resting:
+	case a.nextPoll.After(a.m.now):
+		a.m.timers.set(&a.pollTimer, a.nextPoll)
 	default:
-		a.requestLook()
+		a.requestPoll()
 	}
 }
 
-func (a *agent) requestLook() {
-	a.m.timers.stop(&a.lookTimer)
-	a.lookState = requested
-	a.m.effects.Looks = append(a.m.effects.Looks, a.topic)
+func (a *agent) requestPoll() {
+	a.m.timers.stop(&a.pollTimer)
+	a.pollState = requested
+	a.m.effects.Polls = append(a.m.effects.Polls, a.topic)
 }
 
-// StartLook makes the look that Effects asked for. now must be before the first request leaves.
-func (m *Machine) StartLook(now time.Time, topic Topic) *Look {
+// StartPoll makes the poll that Effects asked for. now must be before the first request leaves.
+func (m *Machine) StartPoll(now time.Time, topic Topic) *Poll {
 	m.now = now
 	a := m.agents[topic]
 	a.begun++
 	a.unanswered += m.cfg.Nodes
-	a.lookState = sent
-	a.nextLook = time.Time{}
+	a.pollState = sent
+	a.nextPoll = time.Time{}
 	a.forgetOutdated()
 
-	look := &Look{
-		Request:  node.Request{Op: node.Look, Key: topic.Key, Slots: topic.Slots, FirstSlot: a.firstSlot, Value: m.cfg.Locker},
+	poll := &Poll{
+		Request:  node.Request{Op: node.Poll, Key: topic.Key, Slots: topic.Slots, FirstSlot: a.firstSlot, Value: m.cfg.Locker},
 		agent:    a,
 		number:   a.begun,
 		began:    now,
@@ -105,18 +105,18 @@ func (m *Machine) StartLook(now time.Time, topic Topic) *Look {
 	a.unlooked = nil
 
 	// A place that leaves may be the only one that was told of a free key.
-	look.Request.Wake = a.wakeOthers || len(a.leaving) > 0
+	poll.Request.Wake = a.wakeOthers || len(a.leaving) > 0
 	a.wakeOthers = false
 	leaving := make(map[string]bool)
 	for _, waiter := range a.leaving {
 		leaving[waiter] = true
-		look.Request.Places = append(look.Request.Places, node.Place{Waiter: waiter})
+		poll.Request.QueueEntries = append(poll.Request.QueueEntries, node.QueueEntry{Waiter: waiter})
 	}
 	a.leaving = nil
 	a.enrolled = false
 
 	if a.state == cutOff {
-		return look
+		return poll
 	}
 	foremost := slices.Collect(a.foremost(&a.writers, depth+a.extraDepth))
 	foremost = slices.AppendSeq(foremost, a.foremost(&a.readers, depth+a.extraDepth))
@@ -124,10 +124,10 @@ func (m *Machine) StartLook(now time.Time, topic Topic) *Look {
 	a.updateTickets(foremost)
 	for _, p := range foremost {
 		if !leaving[p.waiter] {
-			look.keep(p)
+			poll.keep(p)
 		}
 	}
-	return look
+	return poll
 }
 
 // updateTickets makes the tickets of these places rise, so that nodes order them as the agent does.
@@ -152,7 +152,7 @@ func (a *agent) forgetOutdated() {
 }
 
 // foremost yields the first n places of a line that belong into the queues. A place that is being
-// handed a key does not: a look would put it back after the hand-over has removed it.
+// handed a key does not: a poll would put it back after the hand-over has removed it.
 func (a *agent) foremost(l *line, n int) iter.Seq[*place] {
 	return func(yield func(*place) bool) {
 		for p := range l.all {
@@ -190,51 +190,51 @@ func (a *agent) overloaded() bool {
 }
 
 // keep adds a place to the request, if it can have a ticket yet.
-func (look *Look) keep(p *place) {
-	a := look.agent
+func (poll *Poll) keep(p *place) {
+	a := poll.agent
 	if p.call.ticket == 0 {
 		return
 	}
 	entry := p.entry()
 	entry.Live = a.timeLeft(p)
-	look.Request.Places = append(look.Request.Places, entry)
+	poll.Request.QueueEntries = append(poll.Request.QueueEntries, entry)
 	p.entered = true
 	p.enteredWith = entry.Ticket
 	a.enrolled = true
 
-	// The validity of a hand-over counts from the last look, so that must be recent.
-	look.interval = min(look.interval, p.call.TTL/10)
+	// The validity of a hand-over counts from the last poll, so that must be recent.
+	poll.interval = min(poll.interval, p.call.TTL/10)
 }
 
-// LookAnswered takes the reply of node i. Each node must answer each look once.
-func (m *Machine) LookAnswered(now time.Time, look *Look, i int, reply node.Reply) {
+// PollAnswered takes the reply of node i. Each node must answer each poll once.
+func (m *Machine) PollAnswered(now time.Time, poll *Poll, i int, reply node.Reply) {
 	m.now = now
-	a := look.agent
+	a := poll.agent
 	a.unanswered--
 	if reply.Vote != quorum.Granted {
 		reply.Vote = quorum.Unknown
 	}
-	look.replies[i] = reply
-	a.updateView(look, i, reply)
+	poll.replies[i] = reply
+	a.updateView(poll, i, reply)
 	if reply.Vote == quorum.Granted {
-		m.clocks.read(i, look.began, reply.Now)
+		m.clocks.read(i, poll.began, reply.Now)
 		a.foundHanded(i, reply.Handed)
 	}
 
-	undecided := a.lookState == sent && look.number == a.begun
+	undecided := a.pollState == sent && poll.number == a.begun
 	switch {
-	case undecided && look.count(voted) >= m.majority():
-		a.lookWon(look)
-	case undecided && look.count(failed) > m.cfg.Nodes-m.majority():
-		a.lookLost(look)
-	case look == a.decided && a.state == standing && reply.Vote == quorum.Granted:
+	case undecided && poll.count(voted) >= m.majority():
+		a.pollWon(poll)
+	case undecided && poll.count(failed) > m.cfg.Nodes-m.majority():
+		a.pollLost(poll)
+	case poll == a.decided && a.state == standing && reply.Vote == quorum.Granted:
 		a.act()
-		a.turnPage(look)
+		a.turnPage(poll)
 	}
 	if a.calls > 0 {
 		a.awaitVote(reply)
 	}
-	if look.count(failedForGood) > m.cfg.Nodes-m.majority() {
+	if poll.count(failedForGood) > m.cfg.Nodes-m.majority() {
 		a.dismissAll(Unsupported)
 	}
 	if a.calls == 0 {
@@ -242,13 +242,13 @@ func (m *Machine) LookAnswered(now time.Time, look *Look, i int, reply node.Repl
 	}
 }
 
-// awaitVote plans a look for when a node that has lost its data may vote again. Its vote may be the
+// awaitVote plans a poll for when a node that has lost its data may vote again. Its vote may be the
 // one that is missing, and no message tells of it.
 func (a *agent) awaitVote(reply node.Reply) {
 	if reply.Behind {
-		a.lookBy(a.m.now.Add(a.m.cfg.Heartbeat / 10))
+		a.pollBy(a.m.now.Add(a.m.cfg.Heartbeat / 10))
 	} else if failed(reply) && reply.Left > 0 {
-		a.lookBy(a.m.now.Add(reply.Left))
+		a.pollBy(a.m.now.Add(reply.Left))
 	}
 }
 
@@ -256,8 +256,8 @@ func voted(r node.Reply) bool         { return r.Vote == quorum.Granted }
 func failed(r node.Reply) bool        { return r.Vote == quorum.Unknown }
 func failedForGood(r node.Reply) bool { return r.Permanent }
 
-func (look *Look) count(is func(node.Reply) bool) (n int) {
-	for _, reply := range look.replies {
+func (poll *Poll) count(is func(node.Reply) bool) (n int) {
+	for _, reply := range poll.replies {
 		if is(reply) {
 			n++
 		}
@@ -265,37 +265,37 @@ func (look *Look) count(is func(node.Reply) bool) (n int) {
 	return n
 }
 
-// lookWon is called when a majority has answered.
-func (a *agent) lookWon(look *Look) {
+// pollWon is called when a majority has answered.
+func (a *agent) pollWon(poll *Poll) {
 	a.state = standing
 	a.failures = 0
-	a.roundTrip = a.m.now.Sub(look.began)
-	a.decided = look
-	a.lookState = resting
+	a.roundTrip = a.m.now.Sub(poll.began)
+	a.decided = poll
+	a.pollState = resting
 
 	var highestToken uint64
-	for _, reply := range look.replies {
+	for _, reply := range poll.replies {
 		highestToken = max(highestToken, reply.Token)
 	}
-	for _, p := range look.covers {
+	for _, p := range poll.covers {
 		a.m.clocks.updateTicket(p.call, a.m.now)
-		p.looked = p.inLine() && p.call.ticket > 0
+		p.polled = p.inLine() && p.call.ticket > 0
 		if !p.hasFloor {
 			p.tokenFloor = highestToken
 			p.hasFloor = true
 		}
 	}
 	a.act()
-	a.turnPage(look)
-	a.informAll(look.covers)
+	a.turnPage(poll)
+	a.informAll(poll.covers)
 	a.informAll(a.unlooked)
 	if a.calls > 0 {
-		a.lookBy(a.m.now.Add(look.interval))
+		a.pollBy(a.m.now.Add(poll.interval))
 	}
-	look.covers = nil
+	poll.covers = nil
 }
 
-// act serves the places whose turn it is, and plans the look that the others need.
+// act serves the places whose turn it is, and plans the poll that the others need.
 func (a *agent) act() {
 	a.serve()
 	a.leftFree = a.freeSlots()
@@ -304,18 +304,18 @@ func (a *agent) act() {
 	}
 	a.topUp()
 	if a.hasLateTicket() {
-		a.lookNow()
+		a.pollNow()
 	}
 	if expiry, known := a.nextExpiry(); known {
-		a.lookBy(expiry)
+		a.pollBy(expiry)
 	}
 	if a.anyFree {
 		// Nobody tells when the place of a waiter that does not take its turn lapses.
-		a.lookBy(a.m.now.Add(a.m.cfg.Heartbeat / 4))
+		a.pollBy(a.m.now.Add(a.m.cfg.Heartbeat / 4))
 	}
 }
 
-// hasLateTicket reports whether a place stands in the queues with a ticket that is worth a look to
+// hasLateTicket reports whether a place stands in the queues with a ticket that is worth a poll to
 // correct. Without Fair that is only so if the error is a good part of the overtaking bound.
 func (a *agent) hasLateTicket() bool {
 	for _, l := range []*line{&a.writers, &a.readers} {
@@ -332,16 +332,16 @@ func (a *agent) hasLateTicket() bool {
 	return false
 }
 
-// lookLost is called when too few nodes vote. Places on the remaining nodes would keep a free
-// name from waiters that do reach a majority, so the next look removes them. The calls keep their
+// pollLost is called when too few nodes vote. QueueEntries on the remaining nodes would keep a free
+// name from waiters that do reach a majority, so the next poll removes them. The calls keep their
 // tickets.
-func (a *agent) lookLost(look *Look) {
+func (a *agent) pollLost(poll *Poll) {
 	a.state = cutOff
 	a.failures++
-	a.decided = look
-	a.lookState = resting
-	a.unlooked = append(a.stillInLine(look.covers), a.unlooked...)
-	look.covers = nil
+	a.decided = poll
+	a.pollState = resting
+	a.unlooked = append(a.stillInLine(poll.covers), a.unlooked...)
+	poll.covers = nil
 	if a.failures == 1 {
 		for _, l := range []*line{&a.writers, &a.readers} {
 			for p := range l.all {
@@ -355,9 +355,9 @@ func (a *agent) lookLost(look *Look) {
 	}
 	switch {
 	case len(a.leaving) > 0:
-		a.lookNow()
+		a.pollNow()
 	case a.calls > 0:
-		a.lookBy(a.m.now.Add(a.backOff(a.failures)))
+		a.pollBy(a.m.now.Add(a.backOff(a.failures)))
 	}
 }
 

@@ -35,7 +35,7 @@ end
 
 -- keep_places adds the agent and these members, each after its score. It returns an error or nil.
 -- Without members it changes nothing, but fails too if the node is at its maxmemory: such a node
--- grants nothing, and must not look as if it did.
+-- grants nothing, and must not poll as if it did.
 local function keep_places(members, agent, longest)
   if #members == 0 then
     return in_parts('ZADD', {'XX', 0, ''})
@@ -105,7 +105,7 @@ local function look_at_name(own, has_removed)
 end
 
 -- offer_slots tells the first waiters one free slot each. A set takes several, and those behind
--- it get none until it has enough. A Locker gets at most four offers, and then looks by itself.
+-- it get none until it has enough. A Locker gets at most four offers, and then polls by itself.
 local function offer_slots(own, free)
   local next_free, offers = 1, {}
   for place in places(queue) do
