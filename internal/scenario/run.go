@@ -1,0 +1,227 @@
+package scenario
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+)
+
+var update = flag.Bool("update", false, "rewrite the recorded results in scene files")
+
+// Options changes how [Run] plays scenes. The zero value plays them one after another, and compares exactly.
+type Options struct {
+	// Parallel plays all files, scenes and variants as parallel subtests.
+	Parallel bool
+}
+
+// Run calls play for each variant of each scene in the files that match the pattern. The subtests are named
+// file/title/variant. The function play sets up what the scene needs and calls [Script.Play], or skips the test.
+func Run(t *testing.T, pattern string, opts Options, play func(*testing.T, *Script)) {
+	t.Helper()
+	files, err := load(pattern)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := &runner{opts: opts, update: *update, play: play}
+	for _, f := range files {
+		name := strings.TrimSuffix(filepath.Base(f.path), filepath.Ext(f.path))
+		r.subtest(t, name, func(t *testing.T) { r.runFile(t, f) })
+	}
+}
+
+// load parses the files that match the pattern, and refuses a title that occurs twice.
+func load(pattern string) ([]*file, error) {
+	paths, err := filepath.Glob(pattern)
+	if err != nil || len(paths) == 0 {
+		return nil, fmt.Errorf("no scene file matches %q", pattern)
+	}
+	var files []*file
+	positions := map[string]string{}
+	for _, path := range paths {
+		text, err := os.ReadFile(path)
+		if err != nil {
+			return nil, err
+		}
+		f, err := parse(path, string(text))
+		if err != nil {
+			return nil, err
+		}
+		for _, s := range f.scenes {
+			if first, ok := positions[s.title]; ok {
+				return nil, fmt.Errorf("%s: the title %q is already used at %s", s.position, s.title, first)
+			}
+			positions[s.title] = s.position
+		}
+		files = append(files, f)
+	}
+	return files, nil
+}
+
+// runner plays the scenes of one call of Run.
+type runner struct {
+	opts   Options
+	update bool
+	play   func(*testing.T, *Script)
+	// mu guards the results of all lines, since variants may run in parallel.
+	mu sync.Mutex
+}
+
+// subtest runs f as a subtest, in parallel if the options say so.
+func (r *runner) subtest(t *testing.T, name string, f func(*testing.T)) {
+	t.Run(name, func(t *testing.T) {
+		if r.opts.Parallel {
+			t.Parallel()
+		}
+		f(t)
+	})
+}
+
+// runFile plays the scenes of a file. With -update it rewrites the file when all of them have ended.
+func (r *runner) runFile(t *testing.T, f *file) {
+	if r.update {
+		t.Cleanup(func() {
+			if err := os.WriteFile(f.path, []byte(f.format()), 0o644); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	for _, s := range f.scenes {
+		r.subtest(t, s.title, func(t *testing.T) {
+			if !r.update {
+				s.checkLabels(t)
+			}
+			for _, v := range s.variants() {
+				script := &Script{Title: s.title, runner: r, preamble: f.preamble, scene: s, variant: v}
+				if v.label == "" {
+					r.play(t, script)
+				} else {
+					r.subtest(t, v.label, func(t *testing.T) { r.play(t, script) })
+				}
+			}
+		})
+	}
+}
+
+// checkLabels fails the test for results that belong to no variant, since nothing would compare them.
+func (s *scene) checkLabels(t Reporter) {
+	variants := s.variants()
+	for _, l := range s.lines {
+		for label := range l.results {
+			if label != "" && !slices.ContainsFunc(variants, func(v variant) bool { return v.label == label }) {
+				t.Errorf("%s: results are recorded for [%s], which is not a variant", l.position, label)
+			}
+		}
+	}
+}
+
+// Script is one variant of one scene. A test may play a Script several times, for example on several kinds of
+// servers.
+type Script struct {
+	// Title is the title of the scene.
+	Title string
+
+	runner   *runner
+	preamble *scene
+	scene    *scene
+	variant  variant
+	// settingsRead is true once Settings has been called.
+	settingsRead bool
+}
+
+// Test is the part of testing.TB that [Script.Play] needs.
+type Test interface {
+	Reporter
+	Failed() bool
+	Logf(format string, args ...any)
+}
+
+// Settings calls read for each "on" line of the scene, or for those of the file if the scene has none.
+// A test whose scenes have such lines must call Settings before [Script.Play].
+func (s *Script) Settings(t Reporter, read func(*Step)) {
+	t.Helper()
+	s.settingsRead = true
+	for _, l := range s.settings() {
+		step := NewStep(t, l.position, s.variant.fill(l.text))
+		read(step)
+		step.Done()
+	}
+}
+
+// settings returns the "on" lines that apply to the scene.
+func (s *Script) settings() []*line {
+	isOther := func(l *line) bool { return l.kind != settingLine }
+	if own := slices.DeleteFunc(slices.Clone(s.scene.lines), isOther); len(own) > 0 {
+		return own
+	}
+	return slices.DeleteFunc(slices.Clone(s.preamble.lines), isOther)
+}
+
+// Play calls act for each action and want for each want line, in the order of the file. Then Play compares what
+// the actions have recorded with the file. With -update it keeps the new results instead, unless the test has failed.
+func (s *Script) Play(t Test, act, want func(*Step)) {
+	t.Helper()
+	if settings := s.settings(); len(settings) > 0 && !s.settingsRead {
+		t.Fatalf(`%s: this test takes no "on" lines`, settings[0].position)
+	}
+	var transcript strings.Builder
+	defer func() {
+		if t.Failed() {
+			t.Logf("%s: the scene as it was played:\n%s", s.scene.position, transcript.String())
+		}
+	}()
+	var played []playedLine
+	for _, l := range slices.Concat(s.preamble.lines, s.scene.lines) {
+		text := s.variant.fill(l.text)
+		if l.kind == settingLine {
+			continue
+		}
+		step := NewStep(t, l.position, text)
+		if text != "" {
+			fmt.Fprintln(&transcript, l.kind, text)
+			if l.kind == actionLine {
+				act(step)
+			} else {
+				want(step)
+			}
+		}
+		step.Done()
+		if l.results == nil && len(step.results) > 0 {
+			step.Fatalf("only an action below a title can record results, but this line records %q", step.results)
+		}
+		transcript.WriteString(indent(step.results))
+		if l.results != nil {
+			played = append(played, playedLine{line: l, step: step})
+		}
+	}
+	s.compareOrUpdate(t, played)
+}
+
+// playedLine is an action of the file, and the Step that has the new results of the action.
+type playedLine struct {
+	line *line
+	step *Step
+}
+
+// compareOrUpdate reports the first action whose results differ from the file, or with -update replaces the results.
+func (s *Script) compareOrUpdate(t Test, played []playedLine) {
+	t.Helper()
+	s.runner.mu.Lock()
+	defer s.runner.mu.Unlock()
+	for _, p := range played {
+		recorded := p.line.resultsOf(s.variant)
+		switch {
+		case slices.Equal(recorded, p.step.results):
+		case !s.runner.update:
+			p.step.Errorf("the results differ (-update accepts them)\ngot:\n%srecorded:\n%s",
+				indent(p.step.results), indent(recorded))
+			return
+		case !t.Failed():
+			p.line.results[s.variant.label] = p.step.results
+		}
+	}
+}
