@@ -2,272 +2,226 @@ package waiting
 
 import (
 	"math"
-	"slices"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/waiting/nodeview"
 	"github.com/quorumlock/redlock/node"
 )
 
-// agent acts for all places of a Locker at one topic. Only the first of them stand in the queues of
-// the nodes, and one poll keeps them all there. So thousands of calls cost the nodes no more than
-// a few dozen do. The others keep their tickets, and enter as the first are served.
+// agent manages all queue entries of one Locker at one topic. Only the first entries are stored on
+// the nodes, where a single poll refreshes them all, so thousands of calls cost the nodes no more
+// than a few dozen do. The remaining entries keep their tickets and are stored as the first ones leave.
 type agent struct {
-	m     *Machine
-	topic Topic
-	state agentState
-	calls int
+	machine *Machine
+	topic   Topic
+	state   agentState
+	// callCount is the number of calls that have arrived at the topic and have not departed.
+	callCount int
 
-	// Readers have a line of their own. Otherwise a writer behind many readers would be in no
-	// queue, and would not keep later readers out.
-	writers, readers line
-	withdrawn        []*place // of sets that yield
-	departed         []*place // the oldest first; a late hand-over for one of them serves another
+	// writers holds the waiting entries of all calls other than readers.
+	writers localQueue
+	// readers holds the waiting entries of readers. In a single queue, a writer behind many readers
+	// would not be stored on the nodes, and so could not keep later readers out.
+	readers localQueue
+	// yieldedEntries holds the entries that sets have withdrawn in order to let other waiters go first.
+	yieldedEntries []*queueEntry
+	// departedEntries holds the entries of calls that departed recently, the oldest first. They are
+	// remembered so that a late hand-over to one of them can serve another call.
+	departedEntries []*queueEntry
 
-	views      []view // by node
-	anyFree    bool   // whether a majority of the views had something free that went to no own call
-	leftFree   []int  // the slots that were free after the last poll, and went to no own call
-	stall      stall
-	leadingSet *place // the place in line whose prospect is not waits
+	// views holds what the agent knows about each node.
+	views nodeview.Views
+	// hasUnassignedSlot is true if a slot was still free on a majority after the agent last gave out turns.
+	hasUnassignedSlot bool
+	// freeAfterLastPoll lists the slots that the last poll found free and that no local call was given.
+	freeAfterLastPoll []int
+	// stalledWaiter tracks another Locker's waiter that is first for a free slot but does not take the slot.
+	stalledWaiter stalledWaiter
+	// leadingSet is the entry of the set whose availability was evaluated last. No other entry in the
+	// local queues has a slot available.
+	leadingSet *queueEntry
 
-	// triedSlots has the slots that own calls have tried to take, each with the number of the last
-	// poll that may have missed the outcome. Such a poll may call the slot free, wrongly.
-	triedSlots     map[int]int
+	// attemptedSlots maps each slot that a local call recently tried to acquire to the number of the
+	// last poll that started before the attempt ended. Polls up to that number may wrongly report the
+	// slot as free.
+	attemptedSlots map[int]int
+	// readerAttempts is the number of local readers whose attempt is in progress.
 	readerAttempts int
-	losses         int // rounds that were lost since a call last departed from an attempt
+	// consecutiveLosses counts the rounds lost since a call last departed during an attempt, as a winner does.
+	consecutiveLosses int
 
-	named       map[string]time.Time // waiters that a release has named as its successor, and when
-	lastLapse   time.Time            // when a call last departed because its time was up
-	lastRelease time.Time            // of a permit, by this Locker
-	openGrants  []*grant
+	// designatedAt records when the agent chose a waiter as the successor for a released permit, by waiter ID.
+	designatedAt map[string]time.Time
+	// lastCallTimeout is when a call last departed because its deadline had passed.
+	lastCallTimeout time.Time
+	// lastPermitRelease is when this Locker last released a permit of the semaphore.
+	lastPermitRelease time.Time
+	// pendingGrants holds the grants that have been neither given to a call nor returned.
+	pendingGrants []*trackedGrant
 
-	polls
+	pollSchedule
 }
 
+// agentState says whether an agent's polls reach a majority of the nodes.
 type agentState int
 
 const (
-	joining  agentState = iota // No poll has been decided yet.
-	standing                   // A majority answers its polls, and keeps its places.
-	cutOff                     // Too few nodes vote. It has withdrawn its places, which would only hold others up.
+	// agentStarting means that the agent's first poll has not been decided yet.
+	agentStarting agentState = iota
+	// agentHasQuorum means that a majority replied to the last poll and stores the agent's entries.
+	agentHasQuorum
+	// agentLostQuorum means that too few nodes replied to the last poll. The agent removes its entries
+	// from the nodes, where they would only delay other Lockers.
+	agentLostQuorum
 )
 
-func (s agentState) String() string { return [...]string{"joining", "standing", "cut off"}[s] }
-
 const (
-	// wholeTopic is the slot of an attempt that may take any: that of a name, or of a set.
-	wholeTopic = -1
-	// underWay stands in triedSlots until the attempt has ended.
-	underWay = math.MaxInt
-	// depth is how many places of each line stand in the queues while nothing is free.
-	depth = 32
+	// attemptInProgress is the value in agent.attemptedSlots until the attempt ends. It exceeds every
+	// poll number, so no poll can report the slot as free.
+	attemptInProgress = math.MaxInt
+	// storedEntriesPerQueue is how many entries of each local queue are stored on the nodes while no
+	// slot is free.
+	storedEntriesPerQueue = 32
+	// maxLossesWithoutBackOff is how many rounds in a row may be lost to ordinary races. After more
+	// losses the agent pauses before each poll, because the nodes may be reporting a slot as free that
+	// they then refuse.
+	maxLossesWithoutBackOff = 4
 )
 
 func newAgent(m *Machine, topic Topic) *agent {
 	a := &agent{
-		m:          m,
-		topic:      topic,
-		views:      make([]view, m.cfg.Nodes),
-		triedSlots: make(map[int]int),
-		named:      make(map[string]time.Time),
+		machine:        m,
+		topic:          topic,
+		views:          make(nodeview.Views, m.cfg.Nodes),
+		attemptedSlots: make(map[int]int),
+		designatedAt:   make(map[string]time.Time),
 	}
-	a.pollTimer.fire = a.requestPoll
+	a.pollTimer.Fire = a.requestPoll
 	return a
 }
 
-func (a *agent) lineOf(p *place) *line {
-	if p.call.Kind == Reader {
+// now returns the time of the event that the Machine is handling.
+func (a *agent) now() time.Time { return a.machine.now }
+
+// localQueueFor returns the local queue in which an entry waits: the readers' or the writers'.
+func (a *agent) localQueueFor(entry *queueEntry) *localQueue {
+	if entry.isReader() {
 		return &a.readers
 	}
 	return &a.writers
 }
 
-// add gives a call its place.
-func (a *agent) add(c *Call, value string) *place {
-	if a.topic.Slots > 0 {
+// localQueues returns the writers' and the readers' local queue.
+func (a *agent) localQueues() [2]*localQueue { return [2]*localQueue{&a.writers, &a.readers} }
+
+// addCall creates and enqueues the entry for a call that has just arrived.
+func (a *agent) addCall(c *Call, value string) *queueEntry {
+	if !a.topic.isLock() {
 		value = node.SlotWaiter(value, a.topic.Slots)
 	}
 	if c.Kind == Set {
 		value = node.SetWaiter(value, c.Size)
 	}
-	p := &place{call: c, agent: a, created: a.m.now}
-	p.setValue(value)
-	a.m.places[node.Stem(value)] = p
-	a.calls++
-	a.enterLine(p)
-	a.inform(p)
-	a.topUp()
-	return p
+	entry := &queueEntry{call: c, agent: a, createdAt: a.now()}
+	entry.setValue(value)
+	a.machine.entriesByStem[node.Stem(value)] = entry
+	a.callCount++
+	a.enqueueLocally(entry)
+	a.notifyIfBlocked(entry)
+	a.pollIfFewStored()
+	return entry
 }
 
-// enterLine puts a place in line. It gets no turn before a later poll, since the views may be older
-// than waiters that came before it.
-func (a *agent) enterLine(p *place) {
-	a.lineOf(p).insert(p)
-	p.polled = false
-	p.pollsBefore = a.begun
-	p.prospect = waits
-	a.unlooked = append(a.unlooked, p)
+// enqueueLocally inserts an entry into its local queue. The entry gets no turn until a new poll has
+// succeeded, because the current views may predate waiters of other Lockers that arrived earlier.
+func (a *agent) enqueueLocally(entry *queueEntry) {
+	a.localQueueFor(entry).insert(entry)
+	entry.polled = false
+	entry.pollsStartedAtEnqueue = a.pollsStarted
+	entry.availability = noneAvailable
+	a.unpolledEntries = append(a.unpolledEntries, entry)
 }
 
-func (a *agent) leaveLine(p *place) {
-	a.lineOf(p).remove(p)
-	if a.leadingSet == p {
+// dequeueLocally removes an entry from its local queue, but not from the nodes.
+func (a *agent) dequeueLocally(entry *queueEntry) {
+	a.localQueueFor(entry).remove(entry)
+	if a.leadingSet == entry {
 		a.leadingSet = nil
 	}
 }
 
-// topUp polls at once if too few places stand in the queues to outlast the round trips of a poll.
-func (a *agent) topUp() {
-	const writers = 4 // A name serves one in a round trip, and a busy semaphore has polls anyway.
-	if !a.haveEntered(&a.writers, writers) || !a.haveEntered(&a.readers, depth/2) {
+// pollIfFewStored polls at once if so few entries are stored on the nodes that they could all be
+// served during the round trips of one poll.
+func (a *agent) pollIfFewStored() {
+	// Four writers are enough: a lock serves one per round trip, and a busy semaphore polls often anyway.
+	const minWriters = 4
+	const minReaders = storedEntriesPerQueue / 2
+	if !a.firstAreStored(&a.writers, minWriters) || !a.firstAreStored(&a.readers, minReaders) {
 		a.pollNow()
 	}
 }
 
-// haveEntered reports whether the first n places of a line stand in the queues.
-func (a *agent) haveEntered(l *line, n int) bool {
-	for p := range a.foremost(l, n) {
-		if !p.entered {
+// firstAreStored reports whether the first n storable entries of a local queue are stored on the nodes.
+func (a *agent) firstAreStored(queue *localQueue, n int) bool {
+	for entry := range a.storableEntries(queue, n) {
+		if !entry.storedOnNodes {
 			return false
 		}
 	}
 	return true
 }
 
-// beginAttempt takes a place out of its line, and forgets that the slot was free.
-func (a *agent) beginAttempt(p *place, slot int) {
-	a.leaveLine(p)
-	p.slot = slot
+// beginAttempt takes an entry out of its local queue while its call tries to acquire a slot, and
+// marks the slot as taken in all views so that no other local call is given the slot.
+func (a *agent) beginAttempt(entry *queueEntry, slot int) {
+	a.dequeueLocally(entry)
+	entry.attemptedSlot = slot
 	for i := range a.views {
-		a.views[i].take(slot, p.call.Kind == Reader)
+		a.views[i].MarkTaken(slot, entry.isReader())
 	}
-	if p.call.Kind == Reader {
+	if entry.isReader() {
 		a.readerAttempts++
 	} else {
-		a.triedSlots[slot] = underWay
+		a.attemptedSlots[slot] = attemptInProgress
 	}
 }
 
-func (a *agent) endAttempt(p *place) {
-	if p.call.Kind == Reader {
+// endAttempt records that the attempt of an entry's call is over, whether won or lost.
+func (a *agent) endAttempt(entry *queueEntry) {
+	if entry.isReader() {
 		a.readerAttempts--
 	} else {
-		a.triedSlots[p.slot] = a.begun
+		a.attemptedSlots[entry.attemptedSlot] = a.pollsStarted
 	}
 }
 
-// races is how many rounds in a row may be lost by bad luck. After that the nodes may be calling
-// something free that they do not grant, and the agent pauses before each poll.
-const races = 4
-
-// lost puts a place back after a failed attempt.
-func (a *agent) lost(p *place) {
-	a.endAttempt(p)
-	a.enterLine(p)
-	p.canLeaveLater = false
-	a.losses++
-	a.pollBy(a.m.now.Add(a.backOff(a.losses - races)))
+// isAttemptingSlot reports whether a local call other than a reader is trying to acquire the slot.
+func (a *agent) isAttemptingSlot(slot int) bool {
+	return a.attemptedSlots[slot] == attemptInProgress || a.attemptedSlots[nodeview.AllSlots] == attemptInProgress
 }
 
-// backOff is the pause after the n-th failure in a row. It is 0 before the first.
-func (a *agent) backOff(n int) time.Duration {
-	if n < 1 {
+// requeueAfterLoss returns an entry to its local queue after a failed attempt, and schedules a poll.
+func (a *agent) requeueAfterLoss(entry *queueEntry) {
+	a.endAttempt(entry)
+	a.enqueueLocally(entry)
+	entry.removalCanWait = false
+	a.consecutiveLosses++
+	a.pollWithin(a.backOff(a.consecutiveLosses - maxLossesWithoutBackOff))
+}
+
+// isBackingOff reports whether the agent has lost so many rounds in a row that it pauses before polls.
+func (a *agent) isBackingOff() bool { return a.consecutiveLosses > maxLossesWithoutBackOff }
+
+// backOff returns the pause after the given number of consecutive failures, or 0 if there were none.
+func (a *agent) backOff(failures int) time.Duration {
+	if failures < 1 {
 		return 0
 	}
-	return min(2*time.Millisecond<<min(n, 10), a.m.cfg.Heartbeat/4)
+	return min(2*time.Millisecond<<min(failures, 10), a.machine.cfg.Heartbeat/4)
 }
 
-// remove takes the place of a departed call out of the line, and out of the queues.
-func (a *agent) remove(p *place, attempted bool) {
-	if attempted {
-		a.endAttempt(p)
-		a.losses = 0
-	}
-	a.leaveLine(p)
-	a.withdrawn = slices.DeleteFunc(a.withdrawn, func(w *place) bool { return w == p })
-	a.calls--
-	p.left = a.m.now
-	a.departed = append(a.departed, p)
-
-	if p.call.lapsedBy(a.m.now) {
-		a.lastLapse = a.m.now
-	}
-	urgent := a.holdsOthersUp(p, attempted)
-	a.leaveQueues(p)
-	switch {
-	case a.calls == 0 && (urgent || a.m.closed):
-		a.windDown(a.m.now)
-	case a.calls == 0:
-		a.windDown(a.m.now.Add(a.grace()))
-	case urgent && attempted:
-		a.pollSoon()
-	case urgent || p.call.Kind == Reader && a.readerAttempts == 0:
-		a.pollNow()
-	default:
-		a.topUp()
-	}
-}
-
-// holdsOthersUp reports whether the departure of a call takes a poll at once. Needless polls cost
-// throughput: a connection carries one batch at a time, so the next hand-over would wait for them.
-func (a *agent) holdsOthersUp(p *place, attempted bool) bool {
-	c := p.call
-	switch {
-	case c.Kind == Set:
-		return true
-	case p.canLeaveLater:
-		return false
-	case !p.entered:
-		return attempted && a.calls > 0 // Its attempt has kept the other calls from their turns.
-	case c.lapsedBy(a.m.now) && a.calls > 0 && !attempted:
-		return a.anyFree || a.countViews(func(v *view) bool { return v.shared }) > 0
-	}
-	return true
-}
-
-// leaveQueues lets the next poll remove a place from the queues.
-func (a *agent) leaveQueues(p *place) {
-	if p.entered {
-		p.entered = false
-		a.leaving = append(a.leaving, p.waiter)
-	}
-}
-
-// windDown is for an agent without calls. It leaves the queues by that time, and then ends.
-func (a *agent) windDown(by time.Time) {
-	for a.m.closed && len(a.openGrants) > 0 {
-		a.giveBack(a.openGrants[0])
-	}
-	if len(a.leaving) > 0 {
-		a.pollBy(by)
-	} else if a.pollState == resting && a.unanswered == 0 && len(a.openGrants) == 0 {
-		a.end()
-	}
-}
-
-func (a *agent) end() {
-	a.m.timers.stop(&a.pollTimer)
-	a.forgetDeparted(a.m.now)
-	delete(a.m.agents, a.topic)
-}
-
-// forgetDeparted forgets the places whose calls had departed by then.
-func (a *agent) forgetDeparted(by time.Time) {
-	for len(a.departed) > 0 && !a.departed[0].left.After(by) {
-		delete(a.m.places, node.Stem(a.departed[0].value))
-		a.departed[0] = nil
-		a.departed = a.departed[1:]
-	}
-}
-
-// grace is a few round trips: the time in which what one node has said or been sent should be known
-// everywhere. All short waits of an agent are measured in it.
-func (a *agent) grace() time.Duration {
-	return min(max(4*a.roundTrip, 20*time.Millisecond), a.m.cfg.NodeTimeout)
-}
-
-// firstIsBlocked reports whether a poll has found that the first place in line has to wait.
-func (a *agent) firstIsBlocked() bool {
-	writer, reader := a.writers.first(), a.readers.first()
-	return writer != nil && writer.polled || reader != nil && reader.polled
+// gracePeriod returns the length of a few round trips: the time within which a request or message
+// that one node has seen should have reached all nodes. All short delays of an agent derive from it.
+func (a *agent) gracePeriod() time.Duration {
+	return min(max(4*a.roundTrip, 20*time.Millisecond), a.machine.cfg.NodeTimeout)
 }

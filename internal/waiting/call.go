@@ -5,159 +5,202 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/waiting/timerheap"
 	"github.com/quorumlock/redlock/node"
 )
 
-// Kind is what a call wants of its topics.
+// Kind says what a call wants to acquire.
 type Kind int
 
 const (
-	// Single wants one name or one permit for itself. Only this kind is handed keys.
+	// Single is a call for one exclusive lock or one permit. Only such calls receive hand-overs.
 	Single Kind = iota
-	// Reader wants to share a name.
+	// Reader is a call for a shared lock.
 	Reader
-	// Set wants several names, or several permits, all at once.
+	// Set is a call for several locks, or several permits, all at once.
 	Set
 )
 
-// Call is one call that waits. Its owner sets the exported fields before Arrive.
+// Call is one waiting call. The owner sets the exported fields before passing the Call to Arrive.
 type Call struct {
-	Kind   Kind
+	// Kind says whether the call wants an exclusive lock or permit, a shared lock, or a set.
+	Kind Kind
+	// Topics lists the locks or the semaphore that the call waits for.
 	Topics []Topic
-	// Values has a new value of a lock for each topic.
+	// Values holds an unused lock value for each topic.
 	Values []string
-	// Size is how many slots the call needs of each topic.
+	// Size is how many slots the call needs at each topic.
 	Size int
+	// Fair is true if the call must not overtake waiters that arrived earlier (R14).
 	Fair bool
-	TTL  time.Duration
-	// Came is when the call began. Its ticket follows from that.
+	// TTL is the time to live of the lock that the call wants.
+	TTL time.Duration
+	// Came is when the call began. The call's ticket is computed from this time.
 	Came time.Time
-	// Deadline is when the call gives up, or zero if that is not known.
+	// Deadline is when the call gives up, or zero if no deadline is known.
 	Deadline time.Time
-	// Owner is for the owner, to find the receiver of a Wakeup.
+	// Owner is not used by the Machine. The owner can use the field to find the receiver of a Wakeup.
 	Owner any
 
-	state    callState
-	arrival  int    // orders calls that came at the same time
-	ticket   uint64 // 0 until the clocks of the nodes are known
-	places   []*place
-	informed bool // whether it has had its Blocked
+	state callState
+	// arrivalNumber breaks ties between calls that began at the same time.
+	arrivalNumber int
+	// ticket is the call's sort key in the nodes' queues, or 0 until the nodes' clocks are known.
+	ticket uint64
+	// entries holds the call's queue entry at each topic.
+	entries []*queueEntry
+	// notifiedBlocked is true once the call has been sent its Blocked wake-up.
+	notifiedBlocked bool
 
-	reservation time.Duration // how long the next reservation of a set lasts
-	timer       timer         // ends the reservation of a set, or its pause
+	// reservationLength is how long the next reservation of a set will last.
+	reservationLength time.Duration
+	// reservationTimer ends a set's reservation, or the pause between two reservations.
+	reservationTimer timerheap.Timer
 }
 
-func (c *Call) lapsedBy(now time.Time) bool { return !c.Deadline.IsZero() && !now.Before(c.Deadline) }
+func (c *Call) deadlinePassed(now time.Time) bool {
+	return !c.Deadline.IsZero() && !now.Before(c.Deadline)
+}
 
+// callState is the stage that a call has reached between Arrive and Depart.
 type callState int
 
 const (
-	queued     callState = iota // It waits for its turn or for a grant.
-	attempting                  // It was woken, and has not reported yet.
-	reserving                   // It is a set that keeps others from something free.
-	yielding                    // It is a set that has withdrawn the places that kept others waiting.
-	departed                    // It does not wait any more.
+	// callQueued means that the call waits for its turn or for a grant.
+	callQueued callState = iota
+	// callAttempting means that the call was woken and has not yet reported Lost or Depart.
+	callAttempting
+	// callReserving means that the call is a set that keeps later waiters from a free lock or slot.
+	callReserving
+	// callYielding means that the call is a set that has withdrawn the entries that blocked other waiters.
+	callYielding
+	// callDeparted means that the call no longer waits.
+	callDeparted
 )
 
 func (s callState) String() string {
 	return [...]string{"queued", "attempting", "reserving", "yielding", "departed"}[s]
 }
 
-// nextStates says which state may follow which.
-var nextStates = [...][]callState{
-	queued:     {attempting, reserving, departed},
-	attempting: {queued, reserving, departed},
-	reserving:  {attempting, queued, yielding, departed},
-	yielding:   {queued, departed},
-	departed:   {},
+// allowedTransitions lists, for each state of a call, the states that may follow.
+var allowedTransitions = [...][]callState{
+	callQueued:     {callAttempting, callReserving, callDeparted},
+	callAttempting: {callQueued, callReserving, callDeparted},
+	callReserving:  {callAttempting, callQueued, callYielding, callDeparted},
+	callYielding:   {callQueued, callDeparted},
+	callDeparted:   {},
 }
 
-func (c *Call) become(next callState) {
-	if !slices.Contains(nextStates[c.state], next) {
+// setState moves the call to the next state, and panics if allowedTransitions forbids the move.
+func (c *Call) setState(next callState) {
+	if !slices.Contains(allowedTransitions[c.state], next) {
 		panic(fmt.Sprintf("waiting: a call that is %v cannot become %v", c.state, next))
 	}
 	c.state = next
 }
 
-// Reason is why a call is woken.
+// Reason says why a call is woken.
 type Reason int
 
 const (
-	// Blocked only says that the call now has an Obstacle.
+	// Blocked tells the call that [Call.Obstacle] now knows why the call waits. The call keeps waiting.
 	Blocked Reason = iota
-	// Turn tells the call to make a round, and then to report Lost or Depart.
+	// Turn tells the call to start a round, and then to report Lost or Depart.
 	Turn
-	// Handed gives the call a Grant, which is now its to keep or to release. It then reports Lost
+	// Handed gives the call a Grant, which the call must keep or release. The call then reports Lost
 	// or Depart.
 	Handed
-	// Unsupported says that the nodes will never answer a poll. The call must Depart, and poll.
+	// Unsupported tells the call that a majority of the nodes rejects polls permanently. The call must
+	// Depart, and retry with a back-off instead of queueing.
 	Unsupported
-	// Unanswered says that no poll has succeeded yet, although several were made. The call must Depart,
-	// and make a round before it arrives again: nodes of another make may grant, but know no polls.
+	// Unanswered tells the call that the agent's first polls have all failed. The call must Depart, and
+	// try a round before it arrives again, because other implementations of a node may grant locks
+	// without supporting polls.
 	Unanswered
 )
 
-// Wakeup is a message to a call.
+// Wakeup is a notification that the owner of the Machine must deliver to a call.
 type Wakeup struct {
-	Call   *Call
+	// Call is the call to wake.
+	Call *Call
+	// Reason says why the call is woken, and so what the call must do.
 	Reason Reason
-	Slot   int    // the slot to ask for, in the Turn of a Single
-	Grant  *Grant // if the Reason is Handed
+	// Slot is the semaphore slot to request, if Reason is Turn and the call is a Single.
+	Slot int
+	// Grant is the key that was handed over, if Reason is Handed.
+	Grant *Grant
 }
 
-// Obstacle is why a call has to wait.
+// Obstacle is the reason why a call has to wait.
 type Obstacle int
 
 const (
-	// NotKnown means that no poll has shown it yet.
+	// NotKnown means that no poll has shown a reason yet.
 	NotKnown Obstacle = iota
-	// Taken means that others hold what it wants.
+	// Taken means that others hold the lock or the permits that the call wants.
 	Taken
-	// OthersFirst means that something is free, but is left to earlier waiters.
+	// OthersFirst means that the lock or a permit is free, but is left to earlier waiters.
 	OthersFirst
 	// NoQuorum means that too few nodes vote.
 	NoQuorum
 )
 
-// Obstacle says why a call waits, and gives the replies to the poll that shows it, by node.
+// Obstacle returns why the call waits, and each node's reply to the poll that showed the reason.
 func (c *Call) Obstacle() (Obstacle, []node.Reply) {
-	for _, p := range c.places {
-		if obstacle := p.obstacle(); obstacle != NotKnown {
-			return obstacle, slices.Clone(p.agent.decided.replies)
+	for _, entry := range c.entries {
+		if obstacle := entry.obstacle(); obstacle != NotKnown {
+			return obstacle, slices.Clone(entry.agent.lastDecidedPoll.replies)
 		}
 	}
 	return NotKnown, nil
 }
 
-// HearsSoon reports whether a poll is under way that will wake the call, if only to say why it waits.
+// HearsSoon reports whether a poll is in flight whose result will wake the call, if only with Blocked.
 func (c *Call) HearsSoon() bool {
-	return !c.informed && slices.ContainsFunc(c.places, func(p *place) bool {
-		return p.inLine() && !p.polled && p.agent.pollState == sent && p.agent.begun > p.pollsBefore
-	})
+	return !c.notifiedBlocked && slices.ContainsFunc(c.entries, (*queueEntry).firstPollInFlight)
 }
 
-func (p *place) obstacle() Obstacle {
-	a := p.agent
+// firstPollInFlight reports whether the entry awaits the result of a poll that started after the
+// entry joined its local queue.
+func (e *queueEntry) firstPollInFlight() bool {
+	a := e.agent
+	return e.inLocalQueue() && !e.polled && a.pollState == pollInFlight && a.pollsStarted > e.pollsStartedAtEnqueue
+}
+
+// obstacle returns why the entry's call cannot acquire at the entry's topic.
+func (e *queueEntry) obstacle() Obstacle {
+	a := e.agent
 	switch {
-	case a.state == cutOff:
+	case a.state == agentLostQuorum:
 		return NoQuorum
-	case a.state == joining || p.call.state == attempting:
+	case a.state == agentStarting || e.call.state == callAttempting:
 		return NotKnown
-	case p.prospect == canTake:
-		return NotKnown // Its set waits for another topic.
-	case !p.polled && !a.firstIsBlocked():
+	case e.availability == fullyAvailable:
+		return NotKnown // The entry belongs to a set that is blocked at another topic.
+	case !e.polled && !a.firstEntryIsBlocked():
 		return NotKnown
-	case a.anyFree:
+	case a.hasUnassignedSlot:
 		return OthersFirst
 	}
 	return Taken
 }
 
-// inform wakes the call of a place when it first has an obstacle.
-func (a *agent) inform(p *place) {
-	c := p.call
-	if !c.informed && p.inLine() && p.obstacle() != NotKnown {
-		c.informed = true
-		a.m.wake(Wakeup{Call: c, Reason: Blocked})
+// firstEntryIsBlocked reports whether the first local writer or reader still waits after a poll. A
+// new entry behind that one is then known to be blocked without a poll of its own.
+func (a *agent) firstEntryIsBlocked() bool {
+	writer := a.writers.first()
+	reader := a.readers.first()
+	return writer != nil && writer.polled || reader != nil && reader.polled
+}
+
+// notifyIfBlocked sends a Blocked wake-up to the call of each entry whose obstacle is known, unless
+// the call has already had one.
+func (a *agent) notifyIfBlocked(entries ...*queueEntry) {
+	for _, entry := range entries {
+		c := entry.call
+		if !c.notifiedBlocked && entry.inLocalQueue() && entry.obstacle() != NotKnown {
+			c.notifiedBlocked = true
+			a.machine.emitWakeup(Wakeup{Call: c, Reason: Blocked})
+		}
 	}
 }

@@ -1,26 +1,30 @@
-// Package waiting decides which waiting call of a Locker goes next, and what to ask the nodes
-// meanwhile (R13, R14, R15). It does no I/O and reads no clock: events and the time go into a
+// Package waiting decides which waiting call of a Locker goes next, and what to ask the nodes in the
+// meantime (R13, R14, R15). It does no I/O and reads no clock: events and the current time go into a
 // [Machine], and requests and wake-ups come out as [Effects].
 //
 // # Terms
 //
-//   - A topic is what calls wait for: a name, or the permits of a semaphore. A name is treated as
-//     a semaphore with the one slot 0.
-//   - A place is one call in the queue of one topic. QueueEntries are ordered by their tickets.
-//   - An agent acts for all places of the Locker at one topic.
-//   - A poll is one request of an agent to all nodes. It keeps the agent's first places in their
-//     queues, and reads what is free and who else waits.
-//   - A view is what an agent knows of one node, from polls and from messages.
-//   - A turn is the right to make a round. A grant is a key that nodes have handed over.
+//   - A topic is what calls wait for: a lock, or the permits of a semaphore. A lock is treated as a
+//     semaphore whose only slot is 0.
+//   - A queue entry represents one call at one topic. Each node keeps a queue of entries, sorted by
+//     ticket. A ticket is the call's arrival time by the nodes' clocks.
+//   - An agent manages all queue entries of one Locker at one topic. The agent keeps all of them in
+//     local queues, and stores only the first few on the nodes.
+//   - A poll is an agent's periodic request to all nodes. A poll refreshes the agent's entries on the
+//     nodes, and reads which slots are free and who else waits.
+//   - An offer is a node's message that a slot is free and that one of the agent's entries is first.
+//   - A view is what an agent knows about one node from polls and offers.
+//   - A turn is a call's permission to start a round, which is a broadcast that tries to acquire.
+//   - A hand-over is a release that gives the key directly to a waiter, and a grant is that key.
 //
-// # The way of a call
+// # The life of a call
 //
-// [Machine.Arrive] gives the call its places (agent.go). Their agents poll (poll.go) and keep the
-// answers as views (view.go). The call is woken when a majority of the views says that it is its
-// turn (turns.go), or when a majority of the nodes has handed a key over (grants.go). It then makes
-// an attempt, and the machine hears [Machine.Lost] or [Machine.Depart]. A set needs its turn at
-// several topics at once (sets.go).
+// [Machine.Arrive] creates the call's queue entries (agent.go). Their agents poll (poll.go) and keep
+// the replies as views (poll_replies.go, view.go). The call is woken when a majority of the views
+// shows that its turn has come (turns.go), or when a majority of the nodes has handed a key over
+// (grants.go). The call then attempts to acquire, and reports the result with [Machine.Lost] or
+// [Machine.Depart] (departure.go). A set needs its turn at several topics at once (sets.go).
 //
-// A wrong turn costs a lost round and no more, since the nodes vote on it. Only grants.go and
-// validity.go bear on exclusion.
+// A turn that is given wrongly costs only a lost round, because the nodes vote on the round. Mutual
+// exclusion depends only on grants.go, recipient.go and the validity that package nodeclock computes.
 package waiting

@@ -2,94 +2,119 @@ package waiting
 
 import (
 	"slices"
-	"strings"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/waiting/nodeclock"
+	"github.com/quorumlock/redlock/internal/waiting/nodeview"
+	"github.com/quorumlock/redlock/internal/waiting/timerheap"
 	"github.com/quorumlock/redlock/node"
 )
 
-// A holder hands its key over when it unlocks: each node replaces the holder's value by a new one
-// and tells the waiter's Locker. If a majority does so, that Locker has the lock. These grants are
-// as good as those of a round, since they are made under the same guard and with tokens.
+// Grant is a key that a majority of the nodes has handed over to this Locker.
 //
-// Two things keep this safe:
+// A holder hands its key over when it unlocks: each node replaces the holder's value with a new value
+// and sends a message to the waiter's Locker. If a majority does so, that Locker has the lock. A
+// grant is as good as a won round, because the nodes apply the same restart guard and issue tokens.
 //
-//   - A value is given out once. Its stem names the place that it was meant for, and that place
-//     remembers it. A message about a place that is forgotten makes no grant.
-//   - Validity does not count from the arrival of a message, which may be late: see validity.go.
-
-// Grant is a key that a majority of the nodes has handed over.
+// Two rules keep hand-overs safe (R13):
+//
+//   - Each value is given to at most one call. The stem of the value identifies the queue entry that
+//     the grant is addressed to, and that entry remembers the value. A message for an entry that the
+//     Machine has forgotten creates no grant.
+//   - Validity never counts from the arrival of a message, because messages can be delayed. See
+//     [nodeclock.Estimator.ValidFrom].
 type Grant struct {
+	// Key is the key that was handed over, and Value is the value that the nodes stored in the key.
 	Key, Value string
-	// Nodes has what each node has said.
+	// Nodes holds what each node has reported about the hand-over, indexed by node.
 	Nodes []NodeGrant
-	// Since is when the validity begins. The keys of a majority live for a TTL from then on. It is
-	// zero if that is not known, and Fits is then false.
+	// Since is the start of the validity: on a majority of the nodes, the key lives for a TTL from
+	// then. If no such time is known, Since is zero and Fits is false.
 	Since time.Time
-	// Fits says that the grant can be the call's lock as it is. Otherwise the call must replace
-	// the value in a round, which gives it a TTL, a text and a token of its own.
+	// Fits is true if the call can use the grant as its lock unchanged. Otherwise the call must replace
+	// the value in a round, which gives the lock the call's own TTL and holder text, and a new token.
 	Fits bool
 }
 
-// NodeGrant is what one node has said about a Grant.
+// NodeGrant is what one node has reported about a Grant.
 type NodeGrant struct {
-	Told  bool // whether it has sent its message
+	// Told is true if the node's message about the hand-over has arrived.
+	Told bool
+	// Token is the fencing token that the node issued with the hand-over.
 	Token uint64
-	Next  string // the waiter that comes next, or ""
+	// Next is the ID of the next waiter in the node's queue, or "" if the node has named none.
+	Next string
 
-	found bool // whether a poll has found the value there
-	since time.Time
-	clock uint64 // the node's time in its message
-	rival uint64 // see node.Message
+	// foundByPoll is true if a poll has found the granted value on the node.
+	foundByPoll bool
+	// validFrom is a local time from which the key lives for a TTL on the node, or zero if the key may be gone.
+	validFrom time.Time
+	// nodeMicros is the node's time at the hand-over, in µs.
+	nodeMicros uint64
+	// rivalTicket is the ticket of the first waiter of another Locker on the node, or 0 if there is none.
+	rivalTicket uint64
 }
 
-// grant is a Grant from the first word of a node until it is given out or given back.
-type grant struct {
+// trackedGrant is a Grant with the bookkeeping that the agent needs from the first report of a node
+// until the grant is settled.
+type trackedGrant struct {
 	Grant
-	place     *place // that it was meant for
-	settled   bool
-	givenBack bool
-	timer     timer // ends the wait for a majority
+	// addressee is the queue entry that the releasing holder handed the key to.
+	addressee *queueEntry
+	// settled is true once the grant has been given to a call or returned. A grant is settled only once.
+	settled bool
+	// returned is true if the grant was settled by releasing the key or passing the key on.
+	returned bool
+	// majorityTimer ends the wait for messages from a majority of the nodes.
+	majorityTimer timerheap.Timer
 }
 
-// granted takes the message of node i that it has handed a key over. It returns false if the
-// value is settled or of no use. That value is then a lock already, or must be released on this node.
-func (a *agent) granted(i int, named *place, msg node.Message) bool {
-	g := a.openGrant(named, node.Entry{Key: msg.Key, Value: msg.Value})
-	if g == nil {
-		if old := named.grants[msg.Value]; old == nil || old.givenBack {
-			a.m.strayGrant(msg.Key)
+// handleGrantMessage handles the message of node i that the node has handed a key to the addressee.
+// The result is false if the grant is already settled or is for a key outside the topic. The value
+// then either belongs to a held lock or must be released on that node.
+func (a *agent) handleGrantMessage(i int, addressee *queueEntry, msg node.Message) bool {
+	grant := a.pendingGrantFor(addressee, node.Entry{Key: msg.Key, Value: msg.Value})
+	if grant == nil {
+		if known := addressee.grantsByValue[msg.Value]; known == nil || known.returned {
+			a.machine.pollAfterStrayGrant(msg.Key)
 		}
 		return false
 	}
-	if g.Nodes[i].Told {
+	if grant.Nodes[i].Told {
 		return true
 	}
-	g.Nodes[i] = NodeGrant{
-		Told:  true,
-		Token: msg.Token,
-		Next:  msg.Next,
-		since: a.grantedSince(a.views[i].sighting, named, msg),
-		clock: msg.At,
-		rival: msg.Rival,
+	handOver := nodeclock.HandOver{
+		Value:        msg.Value,
+		NodeMicros:   msg.At,
+		IsPermit:     !a.topic.isLock(),
+		EntryCreated: addressee.createdAt,
 	}
-	if g.told() >= a.m.majority() || a.m.closed {
-		a.giveOut(g)
+	grant.Nodes[i] = NodeGrant{
+		Told:        true,
+		Token:       msg.Token,
+		Next:        msg.Next,
+		validFrom:   a.machine.nodeClocks.ValidFrom(a.now(), a.views[i].Clock, handOver),
+		nodeMicros:  msg.At,
+		rivalTicket: msg.Rival,
+	}
+	if grant.messageCount() >= a.machine.majority() || a.machine.closed {
+		a.deliverOrReturnGrant(grant)
 	}
 	return true
 }
 
-// strayGrant is for a hand-over that serves no call. The node has still taken the first place of the
-// agent out of its queue.
-func (m *Machine) strayGrant(key string) {
+// pollAfterStrayGrant schedules polls after a hand-over that serves no call. The node has removed the
+// agent's first entry from its queue all the same, and a poll stores that entry again.
+func (m *Machine) pollAfterStrayGrant(key string) {
 	topics := []Topic{{Key: key}}
 	if family, _, isSlot := node.ParseSlot(key); isSlot {
 		for topic := range m.agents {
-			if topic.Key == family && topic.Slots > 0 {
+			if topic.Key == family && !topic.isLock() {
 				topics = append(topics, topic)
 			}
 		}
-		slices.SortFunc(topics, func(a, b Topic) int { return a.Slots - b.Slots }) // so that a simulation replays
+		// Sorting removes the random order of the map, so that a simulation is reproducible.
+		slices.SortFunc(topics, func(a, b Topic) int { return a.Slots - b.Slots })
 	}
 	for _, topic := range topics {
 		if m.Waits(topic) {
@@ -98,219 +123,170 @@ func (m *Machine) strayGrant(key string) {
 	}
 }
 
-// foundHanded takes the grants that a poll has found on node i. Their messages may be on their way,
-// or lost.
-func (a *agent) foundHanded(i int, handed []node.Entry) {
-	for _, entry := range handed {
-		p := a.m.places[node.Stem(entry.Value)]
-		if p == nil || p.agent != a {
+// recordGrantsFoundByPoll records the keys that a poll found handed over to this agent on node i. The
+// messages about those hand-overs may still be in transit, or may be lost.
+func (a *agent) recordGrantsFoundByPoll(i int, found []node.Entry) {
+	for _, handed := range found {
+		addressee := a.machine.entriesByStem[node.Stem(handed.Value)]
+		if addressee == nil || addressee.agent != a {
 			continue
 		}
-		if g := a.openGrant(p, entry); g != nil {
-			g.Nodes[i].found = true
+		if grant := a.pendingGrantFor(addressee, handed); grant != nil {
+			grant.Nodes[i].foundByPoll = true
 		}
 	}
 }
 
-// noteSuccessor takes a message about who waits for a key that is being handed over.
-func (p *place) noteSuccessor(i int, msg node.Message) bool {
-	g := p.grants[msg.Value]
-	if g == nil || g.settled {
+// handleSuccessorMessage records which waiter is next on node i for a key that is being handed to
+// this entry. The result is false if the message's value is not that of a pending grant.
+func (e *queueEntry) handleSuccessorMessage(i int, msg node.Message) bool {
+	grant := e.grantsByValue[msg.Value]
+	if grant == nil || grant.settled {
 		return false
 	}
-	g.Nodes[i].Next = msg.Next
+	grant.Nodes[i].Next = msg.Next
 	return true
 }
 
-// openGrant returns the grant of a value, which it makes if need be. It returns nil if that is
-// settled, or is about another key: older clients have one queue for a name with braces and the same
-// name without, and may hand over either.
-func (a *agent) openGrant(p *place, entry node.Entry) *grant {
-	if g := p.grants[entry.Value]; g != nil {
-		if g.settled || g.Key != entry.Key {
+// pendingGrantFor returns the grant for a key and value, creating the grant on first use. The result
+// is nil if the grant is already settled or if the key is not the expected one. A wrong key can come
+// from older clients, which use one queue for the names "x" and "{x}" and may hand over either.
+func (a *agent) pendingGrantFor(addressee *queueEntry, handed node.Entry) *trackedGrant {
+	if grant := addressee.grantsByValue[handed.Value]; grant != nil {
+		if grant.settled || grant.Key != handed.Key {
 			return nil
 		}
-		return g
+		return grant
 	}
-	if _, ours := a.topic.slotOf(entry.Key); !ours {
+	if _, inTopic := a.topic.slotOf(handed.Key); !inTopic {
 		return nil
 	}
-	g := &grant{Grant: Grant{Key: entry.Key, Value: entry.Value, Nodes: make([]NodeGrant, a.m.cfg.Nodes)}, place: p}
-	g.timer.fire = func() { a.giveOut(g) }
-	a.m.timers.set(&g.timer, a.m.now.Add(a.patienceForGrant()))
-	if p.grants == nil {
-		p.grants = make(map[string]*grant)
+	grant := &trackedGrant{
+		Grant:     Grant{Key: handed.Key, Value: handed.Value, Nodes: make([]NodeGrant, a.machine.cfg.Nodes)},
+		addressee: addressee,
 	}
-	p.grants[entry.Value] = g
-	a.openGrants = append(a.openGrants, g)
-	return g
+	grant.majorityTimer.Fire = func() { a.deliverOrReturnGrant(grant) }
+	a.machine.timers.Set(&grant.majorityTimer, a.now().Add(a.grantMajorityTimeout()))
+	if addressee.grantsByValue == nil {
+		addressee.grantsByValue = make(map[string]*trackedGrant)
+	}
+	addressee.grantsByValue[handed.Value] = grant
+	a.pendingGrants = append(a.pendingGrants, grant)
+	return grant
 }
 
-// patienceForGrant is how long the grants of a minority are kept. A busy agent waits longer. Its
-// hand-overs are named and seldom split, and under load it would give back many that are only late.
-func (a *agent) patienceForGrant() time.Duration {
-	if a.busy() {
-		return min(2*a.grace(), a.m.cfg.NodeTimeout)
+// grantMajorityTimeout returns how long the agent waits for a majority to confirm a grant. The wait is
+// longer while hand-overs overlap. Such hand-overs name their successor, so the nodes rarely disagree,
+// and a short wait would return many grants whose messages are merely delayed by the load.
+func (a *agent) grantMajorityTimeout() time.Duration {
+	if a.handOversMayOverlap() {
+		return min(2*a.gracePeriod(), a.machine.cfg.NodeTimeout)
 	}
-	return a.grace()
+	return a.gracePeriod()
 }
 
-// told is how many nodes have sent their message.
-func (g *grant) told() int { return g.count(func(n NodeGrant) bool { return n.Told }) }
+// messageCount returns the number of nodes whose message about the grant has arrived.
+func (g *trackedGrant) messageCount() int {
+	return g.countNodes(func(n NodeGrant) bool { return n.Told })
+}
 
-func (g *grant) count(is func(NodeGrant) bool) (n int) {
-	for _, each := range g.Nodes {
-		if is(each) {
-			n++
+// countNodes returns the number of nodes whose report about the grant satisfies the predicate.
+func (g *trackedGrant) countNodes(predicate func(NodeGrant) bool) (count int) {
+	for _, n := range g.Nodes {
+		if predicate(n) {
+			count++
 		}
 	}
-	return n
+	return count
 }
 
-// giveOut wakes the call that is to have a grant. If there is none, or too few nodes have the
-// value, it gives the grant back.
+// deliverOrReturnGrant wakes the call that should receive a grant. If no call should, or if too few
+// nodes have the value, the grant is returned instead.
 //
-// A node on which only a poll has found the value counts here, but never toward Fits. The call then
-// replaces the value in a round, which is safe whatever has become of it.
-func (a *agent) giveOut(g *grant) {
-	p := a.recipient(g)
-	if p == nil || g.count(func(n NodeGrant) bool { return n.Told || n.found }) < a.m.majority() {
-		a.giveBack(g)
+// A node on which only a poll has found the value counts toward the majority for delivery, but never
+// toward Fits. The call then replaces the value in a round, which is safe whatever has happened to
+// the key in the meantime.
+func (a *agent) deliverOrReturnGrant(grant *trackedGrant) {
+	majority := a.machine.majority()
+	recipient := a.chooseRecipient(grant)
+	if recipient == nil || grant.countNodes(func(n NodeGrant) bool { return n.Told || n.foundByPoll }) < majority {
+		a.returnGrant(grant)
 		return
 	}
-	var since []time.Time
-	for _, n := range g.Nodes {
+	var validFrom []time.Time
+	for _, n := range grant.Nodes {
 		if n.Told {
-			since = append(since, n.since)
+			validFrom = append(validFrom, n.validFrom)
 		}
 	}
-	if len(since) >= a.m.majority() {
-		slices.SortFunc(since, time.Time.Compare)
-		g.Since = since[len(since)-a.m.majority()]
-		g.Fits = !g.Since.IsZero() && a.fits(g, p)
+	if len(validFrom) >= majority {
+		slices.SortFunc(validFrom, time.Time.Compare)
+		grant.Since = validFrom[len(validFrom)-majority]
+		grant.Fits = !grant.Since.IsZero() && a.isUsableUnchanged(grant, recipient)
 	}
 
-	// A hand-over takes the agent's first place out of the queues. If a poll has put it back, it draws
-	// the next hand-over of a name too, which serves the next call or is passed on.
-	p.canLeaveLater = !a.mayHaveReentered(g) || a.topic.Slots == 0 && a.calls > 1
-	a.settle(g)
+	// A hand-over removes the agent's first entry from the nodes, but a concurrent poll may have stored
+	// the entry again. For a lock with more local calls, that leftover entry is harmless: it attracts the
+	// next hand-over, which then serves the next call or is passed on.
+	leftoverIsHarmless := a.topic.isLock() && a.callCount > 1
+	recipient.removalCanWait = leftoverIsHarmless || !a.pollMayHaveRestoredEntry(grant)
+	a.settleGrant(grant)
 
-	slot := wholeTopic
-	if a.topic.Slots > 0 {
-		slot, _ = a.topic.slotOf(g.Key)
+	slot := nodeview.AllSlots
+	if !a.topic.isLock() {
+		slot, _ = a.topic.slotOf(grant.Key)
 	}
-	a.m.attempt(Wakeup{Call: p.call, Reason: Handed, Grant: &g.Grant}, slot)
-	if g.place.inLine() && !p.entered {
-		a.pollSoon() // The hand-over has taken another place out of the queues.
+	a.machine.wakeForAttempt(Wakeup{Call: recipient.call, Reason: Handed, Grant: &grant.Grant}, slot)
+	if grant.addressee.inLocalQueue() && !recipient.storedOnNodes {
+		a.pollSoon() // The hand-over removed the entry of a call that still waits, and a poll restores the entry.
 	}
 }
 
-// recipient returns the place that is to have a grant, or nil. That is the first in line, even if
-// the grant was meant for another: under overload, that one has mostly just given up.
-func (a *agent) recipient(g *grant) *place {
-	if a.isAttempted(g.Key) {
-		return nil // A poll follows the round: see lost and holdsOthersUp.
-	}
-	for p := range a.writers.all {
-		if p != g.place && a.isNamed(p.waiter) {
-			continue // Another permit is on its way to it.
-		}
-		if a.timeLeft(p) <= 0 {
-			continue // Its place has lapsed, so the nodes have removed that of a later call.
-		}
-		reader := a.readers.first()
-		if p.call.Kind == Set || reader != nil && reader.before(p) || a.overtakesRival(g, p) {
-			return nil
-		}
-		return p
-	}
-	return nil
-}
-
-// isAttempted reports whether an own round for a key is under way.
-func (a *agent) isAttempted(key string) bool {
-	slot, _ := a.topic.slotOf(key)
-	return a.triedSlots[slot] == underWay || a.triedSlots[wholeTopic] == underWay
-}
-
-// overtakingBound is how much later than a waiter of another Locker a call may have come, and still
-// be handed a key before it. Round trips are added, since a place outlives its hand-over by a few.
-const overtakingBound = 50 * time.Millisecond
-
-// overtakesRival reports whether a waiter of another Locker has a better right to a grant.
-func (a *agent) overtakesRival(g *grant, p *place) bool {
-	bound := overtakingBound + 8*a.roundTrip
-	if p.call.Fair && !g.place.inLine() && !a.busy() {
-		bound = 0
-	}
-	a.m.clocks.updateTicket(p.call, a.m.now)
-	objections := g.count(func(n NodeGrant) bool {
-		return n.rival > 0 && n.rival+uint64(bound.Microseconds()) < p.call.ticket
-	})
-	return objections >= a.m.majority()
-}
-
-// fits reports whether a grant has the TTL, the text and the token that a call needs.
-func (a *agent) fits(g *grant, p *place) bool {
-	if g.place.call.TTL != p.call.TTL || g.place.call.Kind != Single || holderText(g.Value) != holderText(p.value) {
-		return false
-	}
-	if a.topic.Slots == 0 {
-		return true
-	}
-	// The token of a permit may be the proposal of the last holder, whatever the counters were. It
-	// must exceed those of all permits from before the call began. One node is enough, since the lock
-	// gets the largest token of all. (R15)
-	aboveFloor := g.count(func(n NodeGrant) bool { return n.Token > p.tokenFloor })
-	return p.hasFloor && (p.tokenFloor == 0 || aboveFloor > 0)
-}
-
-func holderText(value string) string {
-	_, text, _ := strings.Cut(value, ":")
-	return text
-}
-
-// mayHaveReentered reports whether a poll may have put a place back after a hand-over removed it.
-func (a *agent) mayHaveReentered(g *grant) bool {
-	for i, n := range g.Nodes {
-		if n.Told && a.views[i].sighting.clock >= n.clock {
+// pollMayHaveRestoredEntry reports whether a poll may have stored an entry again after the hand-over
+// of the grant had removed the entry from a node's queue.
+func (a *agent) pollMayHaveRestoredEntry(grant *trackedGrant) bool {
+	for i, n := range grant.Nodes {
+		if n.Told && a.views[i].Clock.NodeMicros >= n.nodeMicros {
 			return true
 		}
 	}
-	return a.pollState == sent
+	return a.pollState == pollInFlight
 }
 
-// giveBack has a grant released, or handed to the next waiter.
-func (a *agent) giveBack(g *grant) {
-	a.settle(g)
-	g.givenBack = true
+// returnGrant asks the owner of the Machine to release a grant or to hand the key to the next waiter.
+func (a *agent) returnGrant(grant *trackedGrant) {
+	a.settleGrant(grant)
+	grant.returned = true
 
-	// A key that is passed on during an own round would come back for the next own place, again and again.
-	passOn := g.told() >= a.m.majority() && !a.isAttempted(g.Key)
-	returned := Return{Topic: a.topic, Grant: &g.Grant, PassOn: passOn}
-	if returned.PassOn && a.busy() {
-		slot, _ := a.topic.slotOf(g.Key)
-		returned.Next = a.nameOneOf(a.firstOfEachLocker(a.newestView(), slot))
+	// A key is not passed on while a local call tries to acquire the key. The key would come back for the
+	// next local entry, and be passed on again, without end.
+	slot, _ := a.topic.slotOf(grant.Key)
+	passOn := grant.messageCount() >= a.machine.majority() && !a.isAttemptingSlot(slot)
+	returned := Return{Topic: a.topic, Grant: &grant.Grant, PassOn: passOn}
+	if passOn && a.handOversMayOverlap() {
+		returned.Next = a.designateSuccessor(a.firstEntryOfEachLocker(a.views.Newest(), slot))
 	}
-	a.m.effects.Returns = append(a.m.effects.Returns, returned)
-	if a.calls > 0 {
-		a.pollSoon() // The hand-over has taken a place out of the queues.
+	a.machine.pendingEffects.Returns = append(a.machine.pendingEffects.Returns, returned)
+	if a.callCount > 0 {
+		a.pollSoon() // The hand-over removed one of the agent's entries, and a poll restores the entry.
 	} else {
-		a.windDown(a.m.now.Add(a.grace()))
+		a.shutDownBy(a.now().Add(a.gracePeriod()))
 	}
 }
 
-func (a *agent) settle(g *grant) {
-	g.settled = true
-	a.m.timers.stop(&g.timer)
-	a.openGrants = slices.DeleteFunc(a.openGrants, func(open *grant) bool { return open == g })
+// settleGrant marks a grant as used, so that no later message can give its value to another call.
+func (a *agent) settleGrant(grant *trackedGrant) {
+	grant.settled = true
+	a.machine.timers.Stop(&grant.majorityTimer)
+	a.pendingGrants = slices.DeleteFunc(a.pendingGrants, func(other *trackedGrant) bool { return other == grant })
 
-	// An older client hands over the very value of the place. That value is used up now.
-	p := g.place
-	delete(a.named, p.waiter)
-	if g.Value == p.value {
-		a.leaveQueues(p)
-		rest := p.value[node.StemLength+node.SuffixLength:]
-		p.setValue(node.Stem(p.value) + a.m.cfg.NewSuffix() + rest)
+	entry := grant.addressee
+	delete(a.designatedAt, entry.waiterID)
+	if grant.Value == entry.value {
+		// Older clients hand over the entry's own value instead of deriving a new one. A value may be used
+		// only once (R1), so the entry continues with a new suffix.
+		a.scheduleRemoval(entry)
+		afterSuffix := entry.value[node.StemLength+node.SuffixLength:]
+		entry.setValue(node.Stem(entry.value) + a.machine.cfg.NewSuffix() + afterSuffix)
 	}
 }

@@ -4,197 +4,229 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/waiting/nodeclock"
+	"github.com/quorumlock/redlock/internal/waiting/timerheap"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// Config is what a Machine knows of its Locker.
+// Config holds the settings that a Machine takes from its Locker.
 type Config struct {
-	// Locker is the name with which all values of the Locker begin.
+	// Locker is the Locker's ID, with which all its lock values begin.
 	Locker string
-	Nodes  int
+	// Nodes is the number of nodes in the fleet.
+	Nodes int
 	// Heartbeat is the longest time between two polls of an agent.
-	Heartbeat   time.Duration
+	Heartbeat time.Duration
+	// NodeTimeout is how long a node may stay silent before a request to the node fails.
 	NodeTimeout time.Duration
-	// TTL is the Locker's. No reservation of a set lasts longer.
+	// TTL is the Locker's default TTL, which also limits how long a set may reserve free names.
 	TTL time.Duration
-	// Drift is the share by which the rates of two clocks may differ.
+	// Drift is the fraction by which the rates of two clocks may differ.
 	Drift float64
 	// NewSuffix returns node.SuffixLength random characters.
 	NewSuffix func() string
 }
 
-// Topic is what calls wait for. Calls with different numbers of permits have different topics, so
-// that none waits behind a call that cannot use its slot.
+// Topic identifies the lock or semaphore that calls wait for. Calls that disagree on a semaphore's
+// number of permits have different topics, so that no call waits behind one that cannot use its slot.
 type Topic struct {
-	Key   string // of a lock, or the family of a semaphore
-	Slots int    // 0 for a lock
+	// Key is the key of a lock, or the common prefix of a semaphore's slot keys (their family).
+	Key string
+	// Slots is the number of permits of a semaphore, or 0 for a lock.
+	Slots int
 }
 
-// slotOf returns the slot that a key is to this topic, and false if it is none.
-func (t Topic) slotOf(key string) (int, bool) {
-	if t.Slots == 0 {
+func (t Topic) isLock() bool { return t.Slots == 0 }
+
+// slotOf returns the slot number of a key. The result ok is false if the key does not belong to the topic.
+func (t Topic) slotOf(key string) (slot int, ok bool) {
+	if t.isLock() {
 		return 0, key == t.Key
 	}
-	family, slot, ok := node.ParseSlot(key)
-	return slot, ok && family == t.Key && 0 <= slot && slot < t.Slots
+	family, slot, isSlot := node.ParseSlot(key)
+	return slot, isSlot && family == t.Key && 0 <= slot && slot < t.Slots
 }
 
-// Effects is what the owner of a Machine has to do after an event.
+// Effects lists the work that the owner of a Machine must carry out after an event.
 type Effects struct {
-	// Polls are the topics for which to call StartPoll, as soon as the nodes have room.
+	// Polls lists the topics for which to call StartPoll as soon as admission control allows.
 	Polls []Topic
-	// Wakeups go to their calls. A call gets at most one Blocked, and one other until it reports.
+	// Wakeups must be delivered to their calls. A call gets at most one Blocked wake-up in its life,
+	// and at most one other wake-up before each Lost or Depart.
 	Wakeups []Wakeup
-	// Returns are grants that no call takes.
+	// Returns lists the grants that no call accepts.
 	Returns []Return
 }
 
-// Return is a grant that must be released on all nodes.
+// Return is a grant that no call accepts, and that must be released on all nodes.
 type Return struct {
+	// Topic is the lock or semaphore that the granted key belongs to.
 	Topic Topic
+	// Grant holds the key and the value to release.
 	Grant *Grant
-	// PassOn says that a majority has the value, so it can be handed to the waiter Next, or
-	// without one to the first in the queue.
+	// PassOn is true if the key should be handed over again, which requires that a majority has the value.
 	PassOn bool
-	Next   string
+	// Next is the waiter to hand the key to if PassOn is true, or "" for the first in each node's queue.
+	Next string
 }
 
-// Machine is the state of all waiting calls of one Locker. It is not safe for concurrent use.
-// After each event, take its Effects and set a timer for its NextTick.
+// Machine is the state of all waiting calls of one Locker. It is not safe for concurrent use. After
+// each event, the owner must carry out the [Machine.Effects] and set a timer for [Machine.NextTick].
 type Machine struct {
-	cfg      Config
-	now      time.Time // of the event that is being handled
-	closed   bool
-	arrivals int
-	agents   map[Topic]*agent
-	places   map[string]*place // by the stem of their value, also for a while after their call has departed
-	clocks   clocks
-	timers   timers
-	random   *rand.Rand // seeded with the time of New, so that a simulation replays
-	effects  Effects
+	cfg Config
+	// now is the time of the event that is being handled.
+	now time.Time
+	// closed is true once Close has been called.
+	closed bool
+	// arrivalCount is the number of calls that have arrived so far.
+	arrivalCount int
+	// agents has an agent for each topic with waiting calls or with cleanup left to do.
+	agents map[Topic]*agent
+	// entriesByStem finds a queue entry by the stem of its value, which is the part that a hand-over
+	// preserves. An entry stays in the map for a while after its call departs, for late messages.
+	entriesByStem map[string]*queueEntry
+	// nodeClocks estimates the clocks of the nodes, for tickets and for the validity of grants.
+	nodeClocks nodeclock.Estimator
+	// timers holds the pending timers of all agents, grants and calls.
+	timers timerheap.Heap
+	// random is seeded with the time passed to New, so that a simulation is reproducible.
+	random *rand.Rand
+	// pendingEffects collects the effects until the owner fetches them.
+	pendingEffects Effects
 }
 
-// New makes a Machine without calls.
+// New returns a Machine with no waiting calls.
 func New(cfg Config, now time.Time) *Machine {
 	return &Machine{
-		cfg:    cfg,
-		agents: make(map[Topic]*agent),
-		places: make(map[string]*place),
-		clocks: newClocks(cfg, now),
-		random: rand.New(rand.NewPCG(uint64(now.UnixNano()), 0)),
+		cfg:           cfg,
+		agents:        make(map[Topic]*agent),
+		entriesByStem: make(map[string]*queueEntry),
+		nodeClocks:    nodeclock.NewEstimator(now, cfg.Nodes, cfg.Heartbeat, cfg.Drift),
+		random:        rand.New(rand.NewPCG(uint64(now.UnixNano()), 0)),
 	}
 }
 
-// Effects returns what has to be done since it was last called.
+// Effects returns the work that has accumulated since the previous call of Effects.
 func (m *Machine) Effects() Effects {
-	effects := m.effects
-	m.effects = Effects{}
+	effects := m.pendingEffects
+	m.pendingEffects = Effects{}
 	return effects
 }
 
-// NextTick is when to call Tick. It is zero if nothing is planned.
-func (m *Machine) NextTick() time.Time { return m.timers.next() }
+// NextTick returns the time at which the owner must call Tick, or zero if no timer is pending.
+func (m *Machine) NextTick() time.Time { return m.timers.Next() }
 
-// Tick does what is due.
+// Tick fires the timers that are due.
 func (m *Machine) Tick(now time.Time) {
 	m.now = now
-	m.timers.fireDue(now)
+	m.timers.FireDue(now)
 }
 
-// Arrive lets a call wait, until Depart.
+// Arrive queues a call at each of its topics. The call waits until the owner calls Depart.
 func (m *Machine) Arrive(now time.Time, c *Call) {
 	m.now = now
-	m.arrivals++
-	c.arrival = m.arrivals
-	c.reservation = m.cfg.Heartbeat / 2
-	c.timer.fire = func() { m.reservationOrPauseOver(c) }
+	m.arrivalCount++
+	c.arrivalNumber = m.arrivalCount
+	c.reservationLength = m.cfg.Heartbeat / 2
+	c.reservationTimer.Fire = func() { m.onReservationTimer(c) }
 	for i, topic := range c.Topics {
 		a := m.agents[topic]
 		if a == nil {
 			a = newAgent(m, topic)
 			m.agents[topic] = a
 		}
-		c.places = append(c.places, a.add(c, c.Values[i]))
+		c.entries = append(c.entries, a.addCall(c, c.Values[i]))
 	}
 }
 
-// Lost says that the attempt of a call has failed. The call waits on in its places.
+// Lost tells the Machine that a call's attempt has failed. The call keeps its position in the queues.
 func (m *Machine) Lost(now time.Time, c *Call) {
 	m.now = now
-	if c.timer.isSet() {
-		c.become(reserving)
+	if c.reservationTimer.IsSet() {
+		c.setState(callReserving)
 	} else {
-		c.become(queued)
+		c.setState(callQueued)
 	}
-	for _, p := range c.places {
-		p.agent.lost(p)
+	for _, entry := range c.entries {
+		entry.agent.requeueAfterLoss(entry)
 	}
 }
 
-// Depart ends the wait of a call, whether it has the lock or not.
+// Depart ends the wait of a call, whether or not the call has acquired its lock.
 func (m *Machine) Depart(now time.Time, c *Call) {
 	m.now = now
-	m.timers.stop(&c.timer)
-	attempted := c.state == attempting
-	c.become(departed)
-	for _, p := range c.places {
-		p.agent.remove(p, attempted)
+	m.timers.Stop(&c.reservationTimer)
+	wasAttempting := c.state == callAttempting
+	c.setState(callDeparted)
+	for _, entry := range c.entries {
+		entry.agent.removeDeparted(entry, wasAttempting)
 	}
 }
 
-// Message takes a message of node i. It returns false if no agent has a use for it. Unless its
-// value is that of a lock, the caller must then undo what the message says.
+// Message handles a message from node i, and reports whether an agent used the message. If no agent
+// did and the message's value is not that of a held lock, the caller must undo what the message
+// announces, for example by releasing a key that was handed over.
 func (m *Machine) Message(now time.Time, i int, msg node.Message) bool {
 	m.now = now
-	p := m.places[node.Stem(msg.Value)]
-	if p == nil {
+	entry := m.entriesByStem[node.Stem(msg.Value)]
+	if entry == nil {
 		if msg.Kind == node.Granted {
-			m.strayGrant(msg.Key)
+			m.pollAfterStrayGrant(msg.Key)
 		}
 		return false
 	}
 	switch msg.Kind {
 	case node.Free:
-		p.agent.offered(i, p, msg)
+		entry.agent.handleOffer(i, entry, msg)
 		return true
 	case node.Granted:
-		return p.agent.granted(i, p, msg)
+		return entry.agent.handleGrantMessage(i, entry, msg)
 	case node.Waits:
-		return p.noteSuccessor(i, msg)
+		return entry.handleSuccessorMessage(i, msg)
 	}
 	return false
 }
 
-// Waits reports whether any call waits for a topic.
+// Waits reports whether any call waits for the topic.
 func (m *Machine) Waits(topic Topic) bool {
 	a := m.agents[topic]
-	return a != nil && a.calls > 0
+	return a != nil && a.callCount > 0
 }
 
-// Leaves reports whether the next poll at a topic removes places from the queues.
+// Leaves reports whether the next poll for the topic will remove entries from the nodes' queues.
 func (m *Machine) Leaves(topic Topic) bool {
 	a := m.agents[topic]
-	return a != nil && len(a.leaving) > 0
+	return a != nil && len(a.pendingRemovals) > 0
 }
 
-// Close makes agents leave the queues as soon as their calls have departed.
+// Close makes each agent remove its entries from the nodes as soon as its last call has departed,
+// without the usual delay.
 func (m *Machine) Close(now time.Time) {
 	m.now = now
 	m.closed = true
 	for _, a := range m.agents {
-		if a.calls == 0 {
-			a.windDown(now)
+		if a.callCount == 0 {
+			a.shutDownBy(now)
 		}
 	}
 }
 
-// Idle reports whether nothing waits, and nothing is left in the queues of the nodes.
+// Idle reports whether no call waits and no entry remains to be removed from the nodes' queues.
 func (m *Machine) Idle() bool { return len(m.agents) == 0 }
 
 func (m *Machine) majority() int { return quorum.Majority(m.cfg.Nodes) }
 
-// placeLifetime is how long nodes keep a place after a poll, so that two polls may be lost.
-func (m *Machine) placeLifetime() time.Duration { return 3 * m.cfg.Heartbeat }
+// maxEntryLifetime returns how long a node keeps a queue entry after a poll. Three heartbeats let an
+// entry survive two lost polls.
+func (m *Machine) maxEntryLifetime() time.Duration { return 3 * m.cfg.Heartbeat }
 
-func (m *Machine) wake(w Wakeup) { m.effects.Wakeups = append(m.effects.Wakeups, w) }
+// emitWakeup adds a wake-up to the pending effects.
+func (m *Machine) emitWakeup(wakeup Wakeup) {
+	m.pendingEffects.Wakeups = append(m.pendingEffects.Wakeups, wakeup)
+}
+
+// updateTicket gives a call its first ticket, or an earlier ticket if the old one has proved late.
+func (m *Machine) updateTicket(c *Call) {
+	c.ticket = m.nodeClocks.CorrectedTicket(m.now, c.ticket, c.Came)
+}

@@ -1,122 +1,143 @@
 package waiting
 
-import "slices"
+import (
+	"slices"
 
-// A set has a place at each of its topics, all with one ticket, so sets stand in the same order
-// everywhere. It takes nothing until it can take all. What is free for it meanwhile stays free:
-// that is its reservation.
-//
-// A reservation must end. A program may hold A and wait for B, while a set that came earlier waits
-// for both: B would be reserved until A is released, which needs B. So when its time is over, the
-// set yields. It withdraws the places that keep others waiting, and returns to them when its turn
-// comes at another topic. If no place is left to tell it that, it returns after a pause. Each
-// reservation lasts twice as long as the one before, so that it outlasts long holds in the end.
-
-// prospect is what a set can expect at one topic.
-type prospect int
-
-const (
-	waits   prospect = iota // Others come first, or nothing is free.
-	blocks                  // It is the first, and keeps others from something that is too little for it.
-	canTake                 // It is the first, and enough is free.
+	"github.com/quorumlock/redlock/internal/waiting/nodeview"
 )
 
-func prospectOf(free, size int) prospect {
+// A set is a call for several locks or permits at once (R14). A set has a queue entry at each of its
+// topics, all with the same ticket, so sets are ordered alike in every queue. A set acquires nothing
+// until it can acquire everything. Meanwhile its entries keep later waiters from whatever is already
+// free, which is called the set's reservation.
+//
+// A reservation must end, or it could cause a deadlock. Suppose a program holds A and waits for B,
+// while an earlier set waits for both: B stays reserved until A is released, which needs B. So when
+// the reservation times out, the set yields by withdrawing the entries that block other waiters. The
+// set restores those entries when its turn comes at another topic, or after a pause if all its entries
+// are withdrawn. Each reservation lasts twice as long as the previous one, so that a reservation
+// eventually outlasts even locks that are held for a long time.
+
+// availability says how much of what a set needs at one topic is free for the set.
+type availability int
+
+const (
+	// noneAvailable means that nothing is free, or that other waiters come first.
+	noneAvailable availability = iota
+	// partlyAvailable means that the set is first, and keeps later waiters from free slots or a shared
+	// lock although the set cannot acquire yet.
+	partlyAvailable
+	// fullyAvailable means that the set is first and that enough is free.
+	fullyAvailable
+)
+
+// availabilityOf compares the number of slots that are free for a set with the number that the set needs.
+func availabilityOf(free, needed int) availability {
 	switch {
-	case free >= size:
-		return canTake
+	case free >= needed:
+		return fullyAvailable
 	case free > 0:
-		return blocks
+		return partlyAvailable
 	}
-	return waits
+	return noneAvailable
 }
 
-// setProspect notes the prospect of the first set in line.
-func (a *agent) setProspect(p *place, prospect prospect) {
-	if a.leadingSet != nil && a.leadingSet != p {
-		a.leadingSet.prospect = waits
+// updateLeadingSet records the availability for the first set in the local queue, and advances that set.
+func (a *agent) updateLeadingSet(entry *queueEntry, available availability) {
+	if a.leadingSet != nil && a.leadingSet != entry {
+		a.leadingSet.availability = noneAvailable
 	}
-	a.leadingSet = p
-	p.prospect = prospect
-	a.m.advanceSet(p.call)
+	a.leadingSet = entry
+	entry.availability = available
+	a.machine.advanceSet(entry.call)
 }
 
-// checkWithdrawn notes for each withdrawn place whether its set could have what nobody else wants.
-func (a *agent) checkWithdrawn() {
-	if len(a.withdrawn) == 0 {
+// updateYieldedSets recomputes the availability for each entry that a set has withdrawn, and advances
+// the set. Free slots count for such an entry only if nobody else waits for them.
+func (a *agent) updateYieldedSets() {
+	if len(a.yieldedEntries) == 0 {
 		return
 	}
-	spare := len(a.freeSlots())
-	othersWait := a.countViews(func(v *view) bool { return len(v.others) > 0 }) >= a.m.majority()
-	if othersWait || a.writers.first() != nil || a.readers.first() != nil {
-		spare = 0
+	unwanted := len(a.views.FreeSlots())
+	if a.views.OthersWait() || a.writers.first() != nil || a.readers.first() != nil {
+		unwanted = 0
 	}
-	for _, p := range slices.Clone(a.withdrawn) {
-		p.prospect = prospectOf(spare, p.call.Size)
-		a.m.advanceSet(p.call)
+	for _, entry := range slices.Clone(a.yieldedEntries) {
+		entry.availability = availabilityOf(unwanted, entry.call.Size)
+		a.machine.advanceSet(entry.call)
 	}
 }
 
-// advanceSet is called when a prospect of a set has changed.
+// advanceSet lets a set rejoin the queues, start its attempt or begin a reservation, depending on what
+// is now available at its topics.
 func (m *Machine) advanceSet(c *Call) {
-	canTakeAll := !slices.ContainsFunc(c.places, func(p *place) bool { return p.prospect != canTake })
-	keepsOthersWaiting := slices.ContainsFunc(c.places, (*place).keepsOthersWaiting)
+	allAvailable := !slices.ContainsFunc(c.entries, func(e *queueEntry) bool { return e.availability != fullyAvailable })
+	blocksOthers := slices.ContainsFunc(c.entries, (*queueEntry).blocksOthers)
 	switch {
-	case c.state == yielding && (canTakeAll || keepsOthersWaiting):
-		m.rejoin(c)
-	case c.state == yielding:
-	case canTakeAll:
-		m.attempt(Wakeup{Call: c, Reason: Turn}, wholeTopic)
-	case c.state == queued && keepsOthersWaiting:
-		c.become(reserving)
-		m.timers.set(&c.timer, m.now.Add(c.reservation))
+	case c.state == callYielding:
+		if allAvailable || blocksOthers {
+			m.rejoinQueues(c)
+		}
+	case allAvailable:
+		m.wakeForAttempt(Wakeup{Call: c, Reason: Turn}, nodeview.AllSlots)
+	case c.state == callQueued && blocksOthers:
+		c.setState(callReserving)
+		m.timers.Set(&c.reservationTimer, m.now.Add(c.reservationLength))
 	}
 }
 
-func (p *place) keepsOthersWaiting() bool { return p.inLine() && p.prospect != waits }
+// blocksOthers reports whether a set's entry keeps later waiters from something that they could acquire.
+func (e *queueEntry) blocksOthers() bool { return e.inLocalQueue() && e.availability != noneAvailable }
 
-func (m *Machine) reservationOrPauseOver(c *Call) {
+// onReservationTimer ends a set's reservation, or the pause after the set has yielded.
+func (m *Machine) onReservationTimer(c *Call) {
 	switch {
-	case c.state == yielding:
-		m.rejoin(c)
-	case c.state == attempting:
-		// If the attempt is lost, a new reservation begins.
-	case slices.ContainsFunc(c.places, (*place).keepsOthersWaiting):
-		m.yield(c)
+	case c.state == callYielding:
+		m.rejoinQueues(c)
+	case c.state == callAttempting:
+		// The attempt continues. If the set loses the round, a new reservation begins.
+	case slices.ContainsFunc(c.entries, (*queueEntry).blocksOthers):
+		m.yieldToOthers(c)
 	default:
-		c.become(queued)
+		c.setState(callQueued)
 	}
 }
 
-func (m *Machine) yield(c *Call) {
-	c.become(yielding)
-	for _, p := range c.places {
-		if p.keepsOthersWaiting() {
-			a := p.agent
-			a.leaveLine(p)
-			a.leaveQueues(p)
-			a.withdrawn = append(a.withdrawn, p)
-			p.prospect = waits
+// yieldToOthers withdraws the entries with which a set blocks other waiters, and doubles the length
+// of the set's next reservation.
+func (m *Machine) yieldToOthers(c *Call) {
+	c.setState(callYielding)
+	for _, entry := range c.entries {
+		if entry.blocksOthers() {
+			a := entry.agent
+			a.dequeueLocally(entry)
+			a.scheduleRemoval(entry)
+			a.yieldedEntries = append(a.yieldedEntries, entry)
+			entry.availability = noneAvailable
 			a.pollNow()
 		}
 	}
-	c.reservation = min(2*c.reservation, m.cfg.TTL)
-	if !slices.ContainsFunc(c.places, (*place).inLine) {
-		m.timers.set(&c.timer, m.now.Add(c.reservation))
+	c.reservationLength = min(2*c.reservationLength, m.cfg.TTL)
+	if !slices.ContainsFunc(c.entries, (*queueEntry).inLocalQueue) {
+		m.timers.Set(&c.reservationTimer, m.now.Add(c.reservationLength))
 	}
 }
 
-// rejoin puts the withdrawn places of a set back, with their old ticket.
-func (m *Machine) rejoin(c *Call) {
-	c.become(queued)
-	m.timers.stop(&c.timer)
-	for _, p := range c.places {
-		if p.inLine() {
+// rejoinQueues restores the entries that a set has withdrawn. The entries keep their original ticket.
+func (m *Machine) rejoinQueues(c *Call) {
+	c.setState(callQueued)
+	m.timers.Stop(&c.reservationTimer)
+	for _, entry := range c.entries {
+		if entry.inLocalQueue() {
 			continue
 		}
-		a := p.agent
-		a.withdrawn = slices.DeleteFunc(a.withdrawn, func(w *place) bool { return w == p })
-		a.enterLine(p)
-		a.pollNow()
+		entry.agent.forgetYielded(entry)
+		entry.agent.enqueueLocally(entry)
+		entry.agent.pollNow()
 	}
+}
+
+// forgetYielded removes an entry from the agent's list of entries that sets have withdrawn.
+func (a *agent) forgetYielded(entry *queueEntry) {
+	a.yieldedEntries = slices.DeleteFunc(a.yieldedEntries, func(other *queueEntry) bool { return other == entry })
 }

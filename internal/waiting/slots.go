@@ -1,88 +1,48 @@
 package waiting
 
-import (
-	"slices"
+import "github.com/quorumlock/redlock/internal/waiting/slotlist"
 
-	"github.com/quorumlock/redlock/node"
-)
+// FreeSlots returns, in ascending order, the slots that at least the given number of nodes list as
+// free. There is one list for each node.
+func FreeSlots(lists [][]int, nodes int) (free []int) { return slotlist.Free(lists, nodes) }
 
-// FreeSlots returns, in rising order, the slots that are free on at least so many nodes. It takes
-// the list of each node.
-func FreeSlots(lists [][]int, nodes int) (free []int) {
-	listed := slices.Concat(lists...)
-	slices.Sort(listed)
-	for i, slot := range listed {
-		isFirst := i == 0 || listed[i-1] != slot
-		if last := i + nodes - 1; isFirst && last < len(listed) && listed[last] == slot {
-			free = append(free, slot)
-		}
-	}
-	return free
-}
+// NextSlot returns the slot at which the nodes should continue their truncated lists of free slots,
+// or 0 if no further slot can be free on the given number of nodes.
+func NextSlot(lists [][]int, nodes int) int { return slotlist.NextPage(lists, nodes) }
 
-// NextSlot returns the slot from which to go on listing, if more may be free on so many nodes than
-// their lists show. Otherwise it returns 0.
-//
-// A node lists at most node.MaxFree slots. A permit that was won on a bare majority leaves its slot free
-// on the other nodes, so after many races each node's list may be full of slots that no majority has.
-func NextSlot(lists [][]int, nodes int) int {
-	complete := -1 // All lists are complete up to this slot.
-	for _, list := range lists {
-		if len(list) >= node.MaxFree && (complete < 0 || list[len(list)-1] < complete) {
-			complete = list[len(list)-1]
-		}
+// chooseNextPage decides at which slot the nodes start to list free slots in the next poll. The agent
+// stays on a page that has enough free slots, and wraps around to the first page after the last.
+func (a *agent) chooseNextPage(poll *Poll) {
+	if poll.number < a.pollsStarted {
+		return // The replies to a later poll will choose the page.
 	}
-	if complete < 0 {
-		return 0
-	}
-	var possible []int // for each node, the next slot that may be free there
-	for _, list := range lists {
-		if at, _ := slices.BinarySearch(list, complete+1); at < len(list) {
-			possible = append(possible, list[at])
-		} else if len(list) >= node.MaxFree {
-			possible = append(possible, complete+1)
-		}
-	}
-	if len(possible) < nodes {
-		return 0
-	}
-	slices.Sort(possible)
-	return possible[nodes-1]
-}
-
-// turnPage decides where the next poll begins to list free slots. It stays at a page that has enough,
-// and returns to the first after the last.
-func (a *agent) turnPage(poll *Poll) {
-	if poll.number < a.begun {
-		return // A later poll will decide.
-	}
-	lists := make([][]int, len(poll.replies))
+	pages := make([][]int, len(poll.replies))
 	for i, reply := range poll.replies {
-		lists[i] = reply.Free
+		pages[i] = reply.Free
 	}
-	free := FreeSlots(lists, a.m.majority())
+	free := slotlist.Free(pages, a.machine.majority())
 	switch {
-	case len(free) < a.slotsWanted():
-		a.firstSlot = NextSlot(lists, a.m.majority())
-		if a.firstSlot > 0 && a.calls > 0 {
+	case len(free) < a.freeSlotsNeeded():
+		a.pageStart = slotlist.NextPage(pages, a.machine.majority())
+		if a.pageStart > 0 && a.callCount > 0 {
 			a.pollNow()
 		}
 	case poll.Request.FirstSlot > 0:
-		a.firstSlot = free[0]
+		a.pageStart = free[0]
 	default:
-		a.firstSlot = 0
+		a.pageStart = 0
 	}
 }
 
-// slotsWanted is how many free slots a page must have for the first call in line, and for each set
-// that has yielded.
-func (a *agent) slotsWanted() int {
-	wanted := 1
-	if p := a.writers.first(); p != nil {
-		wanted = max(wanted, p.call.Size)
+// freeSlotsNeeded returns how many free slots a page must have to satisfy the first local writer, or
+// any one set that has yielded.
+func (a *agent) freeSlotsNeeded() int {
+	needed := 1
+	if first := a.writers.first(); first != nil {
+		needed = max(needed, first.call.Size)
 	}
-	for _, p := range a.withdrawn {
-		wanted = max(wanted, p.call.Size)
+	for _, entry := range a.yieldedEntries {
+		needed = max(needed, entry.call.Size)
 	}
-	return wanted
+	return needed
 }

@@ -3,106 +3,110 @@ package waiting
 import (
 	"time"
 
+	"github.com/quorumlock/redlock/internal/waiting/nodeview"
 	"github.com/quorumlock/redlock/node"
 )
 
-// Successor is the event that this Locker releases a permit. It returns the waiter that is to get it,
-// or "" to let each node take its first.
+// Successor tells the Machine that this Locker is releasing a permit. Successor returns the ID of the
+// waiter that should receive the permit, or "" to let each node pick the first waiter in its queue.
 //
-// While permits are released one at a time, the nodes take the same waiter, in exact order. But they
-// hear of the releases of different Lockers in different orders. If many are under way, each node
-// would give a slot to another Locker, and none would have a majority. So a busy agent names the
-// waiter. It does no harm if two agents name the same: its Locker serves its next call.
+// While permits are released one at a time, all nodes pick the same waiter, in exact queue order. But
+// concurrent releases by different Lockers reach the nodes in different orders. Each node would then
+// give a slot to a different Locker, and no Locker would have a majority. So an agent that releases
+// permits in quick succession designates the successor itself. If two agents designate the same
+// waiter, no harm is done: that waiter's Locker gives the second permit to its next call.
 func (m *Machine) Successor(now time.Time, topic Topic, slot int) string {
 	m.now = now
 	a := m.agents[topic]
-	if a == nil || a.state != standing || a.calls == 0 {
+	if a == nil || a.state != agentHasQuorum || a.callCount == 0 {
 		return ""
 	}
 	if topic.Slots == 1 {
 		return "" // The hand-overs of a single permit cannot overlap.
 	}
-	busy := a.busy()
-	a.lastRelease = now
-	if !busy {
+	mayOverlap := a.handOversMayOverlap()
+	a.lastPermitRelease = now
+	if !mayOverlap {
 		return ""
 	}
 
-	// The next poll must not leave before this release, which would have to wait for it.
-	view := a.newestView()
-	viewAge := now.Sub(view.sighting.began)
-	a.pollBy(now.Add(max(3*a.grace()/2-viewAge, time.Millisecond)))
-	if viewAge > 3*a.grace() {
+	// Choosing successors needs a recent view. The poll is delayed by at least a millisecond, because
+	// this release would have to wait for a poll that was sent first.
+	view := a.views.Newest()
+	viewAge := now.Sub(view.Clock.PollStart)
+	a.pollWithin(max(3*a.gracePeriod()/2-viewAge, time.Millisecond))
+	if viewAge > 3*a.gracePeriod() {
 		return ""
 	}
 
-	candidates := a.firstOfEachLocker(view, slot)
-	for own := range a.foremost(&a.writers, 1) {
-		if !own.polled || !a.enrolled {
-			break // Nodes would hand it nothing, or it could not keep the token.
+	candidates := a.firstEntryOfEachLocker(view, slot)
+	for local := range a.storableEntries(&a.writers, 1) {
+		if !local.polled || !a.lastPollStoredEntries {
+			break // The entry has no token floor to check a grant against, or the nodes would hand it nothing.
 		}
-		// The first places of the view have been served since, or will be in a moment.
-		entry := own.entry()
-		entry.Ticket -= uint64((viewAge + a.roundTrip).Microseconds())
-		candidates = append(candidates, entry)
+		// The other Lockers' entries in the view have been served by now, or soon will be. Moving the local
+		// ticket back by the age of the view makes the comparison with those older tickets fair.
+		candidate := local.asNodeEntry()
+		candidate.Ticket -= uint64((viewAge + a.roundTrip).Microseconds())
+		candidates = append(candidates, candidate)
 	}
-	return a.nameOneOf(candidates)
+	return a.designateSuccessor(candidates)
 }
 
-// busy reports whether the Locker has released a permit so recently that hand-overs may overlap.
-func (a *agent) busy() bool { return a.m.now.Sub(a.lastRelease) < 2*a.grace() }
+// handOversMayOverlap reports whether this Locker released a permit so recently that the hand-over of
+// that permit may still be in progress.
+func (a *agent) handOversMayOverlap() bool {
+	return a.now().Sub(a.lastPermitRelease) < 2*a.gracePeriod()
+}
 
-// nameOneOf returns one of the earliest places, and notes that a permit is on its way to it. It
-// returns "" if there is none, or if the earliest is that of a set, which is handed nothing.
+// designateSuccessor picks one of the earliest candidates, records that a permit is being handed to
+// that waiter, and returns the waiter's ID. The result is "" if there is no candidate, or if the
+// earliest candidate is a set, because sets receive no hand-overs.
 //
-// To take the very first would be wrong. All agents act on views that are some round trips old, so
-// all would give every permit to the same Locker until it has far too many. A random delay of each
-// ticket spreads them, and still gives the more to a Locker the further it has fallen behind.
-func (a *agent) nameOneOf(candidates []node.QueueEntry) string {
-	spread := uint64(min(5*a.roundTrip, overtakingBound).Microseconds()) + 1
+// Always picking the very first candidate would be wrong. All agents act on views that are a few round
+// trips old, so they would all send their permits to the same Locker until that Locker has far too
+// many. Adding a random delay to each ticket spreads the permits, and still favors the Lockers that
+// have waited longest.
+func (a *agent) designateSuccessor(candidates []node.QueueEntry) string {
+	maxJitter := uint64(min(5*a.roundTrip, overtakingBound).Microseconds())
 	var earliest, chosen node.QueueEntry
-	for _, p := range candidates {
-		if earliest.Waiter == "" || p.Before(earliest) {
-			earliest = p
+	for _, candidate := range candidates {
+		if earliest.Waiter == "" || candidate.Before(earliest) {
+			earliest = candidate
 		}
-		p.Ticket += a.m.random.Uint64N(spread)
-		if node.SetSize(p.Value()) == 0 && (chosen.Waiter == "" || p.Before(chosen)) {
-			chosen = p
+		candidate.Ticket += a.machine.random.Uint64N(maxJitter + 1)
+		if !belongsToSet(candidate) && (chosen.Waiter == "" || candidate.Before(chosen)) {
+			chosen = candidate
 		}
 	}
-	if chosen.Waiter == "" || node.SetSize(earliest.Value()) > 0 {
+	if chosen.Waiter == "" || belongsToSet(earliest) {
 		return ""
 	}
-	a.named[chosen.Waiter] = a.m.now
+	a.designatedAt[chosen.Waiter] = a.now()
 	return chosen.Waiter
 }
 
-// isNamed reports whether a hand-over to this waiter may be under way.
-func (a *agent) isNamed(waiter string) bool {
-	at, named := a.named[waiter]
-	return named && a.m.now.Sub(at) < a.grace()
+// belongsToSet reports whether an entry in a node's queue is that of a set.
+func belongsToSet(entry node.QueueEntry) bool { return node.SetSize(entry.Value()) > 0 }
+
+// isDesignated reports whether the agent chose a waiter as a successor so recently that the hand-over
+// may still be in progress.
+func (a *agent) isDesignated(waiterID string) bool {
+	at, ok := a.designatedAt[waiterID]
+	return ok && a.now().Sub(at) < a.gracePeriod()
 }
 
-func (a *agent) newestView() *view {
-	newest := &a.views[0]
-	for i := range a.views {
-		if a.views[i].sighting.began.After(newest.sighting.began) {
-			newest = &a.views[i]
-		}
-	}
-	return newest
-}
-
-// firstOfEachLocker returns the first place of each other Locker that can use a slot, and has not
-// been named.
-func (a *agent) firstOfEachLocker(v *view, slot int) (firsts []node.QueueEntry) {
+// firstEntryOfEachLocker returns, for each other Locker in a view, the first entry that can use the
+// slot and is not already designated as a successor.
+func (a *agent) firstEntryOfEachLocker(view *nodeview.View, slot int) (firsts []node.QueueEntry) {
 	seen := make(map[string]bool)
-	for _, other := range v.others {
+	for _, other := range view.OtherEntries {
 		value := other.Value()
-		locker := value[:min(len(value), node.LockerID)]
-		room := node.Room(value)
-		if !seen[locker] && (room == 0 || slot < room) && !a.isNamed(other.Waiter) {
-			seen[locker] = true
+		lockerID := value[:min(len(value), node.LockerID)]
+		slotCount := node.Room(value)
+		canUseSlot := slotCount == 0 || slot < slotCount
+		if !seen[lockerID] && canUseSlot && !a.isDesignated(other.Waiter) {
+			seen[lockerID] = true
 			firsts = append(firsts, other)
 		}
 	}

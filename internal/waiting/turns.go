@@ -1,168 +1,165 @@
 package waiting
 
 import (
-	"math"
-	"slices"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/waiting/nodeview"
 	"github.com/quorumlock/redlock/node"
 )
 
-// serve wakes the calls whose turn it is.
-func (a *agent) serve() {
-	if a.state != standing || a.triedSlots[wholeTopic] == underWay {
+// giveTurns wakes the calls that, according to the views, can acquire now.
+func (a *agent) giveTurns() {
+	if a.state != agentHasQuorum || a.isAttemptingSlot(nodeview.AllSlots) {
 		return
 	}
-	free := a.freeSlots()
-	a.noteStall(len(free) > 0)
-	if a.topic.Slots == 0 {
-		a.serveReaders()
-		a.serveWriter()
+	free := a.views.FreeSlots()
+	a.trackStalledWaiter(len(free) > 0)
+	if a.topic.isLock() {
+		a.giveTurnsToReaders()
+		a.giveTurnToWriter()
 	} else {
-		a.servePermits(free)
+		a.giveTurnsForPermits(free)
 	}
-	a.anyFree = len(a.freeSlots()) > 0
-	a.checkWithdrawn()
+	a.hasUnassignedSlot = len(a.views.FreeSlots()) > 0
+	a.updateYieldedSets()
 }
 
-func (a *agent) freeSlots() []int {
-	lists := make([][]int, len(a.views))
-	for i, v := range a.views {
-		lists[i] = v.free
+// wakeForAttempt wakes a call so that the call tries to acquire a slot, or nodeview.AllSlots. The
+// call's entries stay out of the local queues until the call reports Lost.
+func (m *Machine) wakeForAttempt(wakeup Wakeup, slot int) {
+	c := wakeup.Call
+	if c.state == callYielding {
+		m.rejoinQueues(c)
 	}
-	return FreeSlots(lists, a.m.majority())
+	c.setState(callAttempting)
+	for _, entry := range c.entries {
+		entry.agent.beginAttempt(entry, slot)
+	}
+	m.emitWakeup(wakeup)
 }
 
-// attempt wakes a call, and takes all its places out of their lines until it reports.
-func (m *Machine) attempt(w Wakeup, slot int) {
-	if w.Call.state == yielding {
-		m.rejoin(w.Call)
-	}
-	w.Call.become(attempting)
-	for _, p := range w.Call.places {
-		p.agent.beginAttempt(p, slot)
-	}
-	m.wake(w)
-}
-
-// leads reports whether a majority of the views has nobody before a place, and is as has says.
-func (a *agent) leads(p *place, has func(*view) bool) bool {
-	agreeing := a.countViews(func(v *view) bool {
-		return has(v) && (v.slotsAhead(p) == 0 || a.passesOver(p))
+// isFirstOnMajority reports whether a majority of the views satisfies the condition and shows no
+// waiter that the entry has to wait for. The result is false for an entry that no poll has covered.
+func (a *agent) isFirstOnMajority(entry *queueEntry, condition func(*nodeview.View) bool) bool {
+	return entry.polled && a.views.OnMajority(func(view *nodeview.View) bool {
+		if !condition(view) {
+			return false
+		}
+		return view.SlotsNeededAhead(entry.asNodeEntry(), entry.isReader()) == 0 || a.maySkipStalledWaiter(entry)
 	})
-	return p.polled && agreeing >= a.m.majority()
 }
 
-// serveReaders wakes all readers that came before the first writer.
-func (a *agent) serveReaders() {
+// giveTurnsToReaders wakes the readers that arrived before the first writer, if the lock admits readers.
+func (a *agent) giveTurnsToReaders() {
 	writer := a.writers.first()
-	for p := range a.readers.all {
-		if writer != nil && writer.before(p) {
+	for reader := range a.readers.all {
+		if writer != nil && writer.arrivedBefore(reader) {
 			return
 		}
-		if !a.leads(p, (*view).open) {
-			if !p.polled && a.countViews((*view).open) >= a.m.majority() && a.losses <= races {
+		if !a.isFirstOnMajority(reader, (*nodeview.View).AdmitsReaders) {
+			if !reader.polled && a.views.OnMajority((*nodeview.View).AdmitsReaders) && !a.isBackingOff() {
 				a.pollNow()
 			}
 			return
 		}
-		a.m.attempt(Wakeup{Call: p.call, Reason: Turn}, wholeTopic)
+		a.machine.wakeForAttempt(Wakeup{Call: reader.call, Reason: Turn}, nodeview.AllSlots)
 	}
 }
 
-// serveWriter wakes the first writer of a name, unless readers came before it.
-func (a *agent) serveWriter() {
-	p, reader := a.writers.first(), a.readers.first()
-	if p == nil {
+// giveTurnToWriter wakes the first local writer if the lock is free and nobody arrived earlier.
+func (a *agent) giveTurnToWriter() {
+	writer := a.writers.first()
+	if writer == nil {
 		return
 	}
-	prospect := waits
-	switch {
-	case a.readerAttempts > 0 || reader != nil && reader.before(p):
-	case a.leads(p, func(v *view) bool { return len(v.free) > 0 }):
-		prospect = canTake
-	case a.leads(p, (*view).open):
-		prospect = blocks
-	}
-	if p.call.Kind == Set {
-		a.setProspect(p, prospect)
-	} else if prospect == canTake {
-		a.m.attempt(Wakeup{Call: p.call, Reason: Turn}, wholeTopic)
+	available := a.lockAvailability(writer)
+	if writer.call.Kind == Set {
+		a.updateLeadingSet(writer, available)
+	} else if available == fullyAvailable {
+		a.machine.wakeForAttempt(Wakeup{Call: writer.call, Reason: Turn}, nodeview.AllSlots)
 	}
 }
 
-// servePermits gives the n-th waiter of the queue the n-th free slot. Other agents count in the same
-// way, so they do not ask for the same slots.
-func (a *agent) servePermits(free []int) {
-	a.extraDepth = min(len(free), depth)
-	othersWait := a.countViews(func(v *view) bool { return len(v.others) > 0 }) >= a.m.majority()
-	served := 0
-	for p := range a.writers.all {
-		if !p.polled || othersWait && !p.entered {
-			// Its rank is not known yet: others may wait before it, or not know of it.
-			if served < len(free) && a.losses <= races && a.slotsAhead(p)+served < len(free) {
+// lockAvailability returns whether the first local writer can acquire the lock. A lock that readers
+// hold counts as partly available, because the writer then keeps later readers out.
+func (a *agent) lockAvailability(writer *queueEntry) availability {
+	reader := a.readers.first()
+	switch {
+	case a.readerAttempts > 0 || reader != nil && reader.arrivedBefore(writer):
+		return noneAvailable
+	case a.isFirstOnMajority(writer, (*nodeview.View).HasFreeSlot):
+		return fullyAvailable
+	case a.isFirstOnMajority(writer, (*nodeview.View).AdmitsReaders):
+		return partlyAvailable
+	}
+	return noneAvailable
+}
+
+// giveTurnsForPermits assigns the n-th free slot to the n-th waiter in the nodes' queues (R15). All
+// agents count in the same way, so they request different slots.
+func (a *agent) giveTurnsForPermits(free []int) {
+	a.extraStoredEntries = min(len(free), storedEntriesPerQueue)
+	othersWait := a.views.OthersWait()
+	woken := 0
+	for entry := range a.writers.all {
+		if !entry.polled || othersWait && !entry.storedOnNodes {
+			// The entry's rank is unknown until a poll: other Lockers' waiters may be ahead of the entry, or
+			// may not be counting the entry.
+			if woken < len(free) && !a.isBackingOff() && a.slotsNeededAhead(entry)+woken < len(free) {
 				a.pollNow()
 			}
 			return
 		}
-		rank := a.slotsAhead(p) + served
-		if p.call.Kind == Set {
-			a.setProspect(p, prospectOf(len(free)-rank, p.call.Size))
+		rank := a.slotsNeededAhead(entry) + woken
+		if entry.call.Kind == Set {
+			a.updateLeadingSet(entry, availabilityOf(len(free)-rank, entry.call.Size))
 			return
 		}
 		if rank >= len(free) {
 			return
 		}
-		a.m.attempt(Wakeup{Call: p.call, Reason: Turn, Slot: free[rank]}, free[rank])
-		served++
+		a.machine.wakeForAttempt(Wakeup{Call: entry.call, Reason: Turn, Slot: free[rank]}, free[rank])
+		woken++
 	}
 }
 
-// slotsAhead is how many slots the others before a place need, at most, by a majority of the views.
-// So a place that is left over on a minority of the nodes holds nobody up.
-func (a *agent) slotsAhead(p *place) int {
-	if a.passesOver(p) {
+// slotsNeededAhead returns how many free slots an entry must leave to earlier waiters of other agents.
+func (a *agent) slotsNeededAhead(entry *queueEntry) int {
+	if a.maySkipStalledWaiter(entry) {
 		return 0
 	}
-	counts := make([]int, len(a.views))
-	for i := range a.views {
-		counts[i] = math.MaxInt32
-		if v := &a.views[i]; len(v.free) > 0 {
-			counts[i] = v.slotsAhead(p)
-		}
-	}
-	slices.Sort(counts)
-	return counts[a.m.majority()-1]
+	return a.views.SlotsNeededAhead(entry.asNodeEntry(), entry.isReader())
 }
 
-// stall is a waiter of another Locker that is the first for something free, and does not take it.
-// Older clients keep their places even if they reach only a minority of the nodes.
-type stall struct {
-	waiter string // "" for none
-	since  time.Time
+// stalledWaiter is another Locker's waiter that is first for a free slot but does not acquire the
+// slot. Older clients cause this: they keep their entries even if they reach only a minority of the nodes.
+type stalledWaiter struct {
+	// waiterID identifies the waiter, and is "" if no waiter is stalled.
+	waiterID string
+	// since is when the agent first saw the waiter in front of a free slot.
+	since time.Time
 }
 
-func (a *agent) noteStall(anyFree bool) {
+// trackStalledWaiter records which waiter of another Locker is first for a free slot, and since when.
+func (a *agent) trackStalledWaiter(anySlotFree bool) {
 	var first node.QueueEntry
-	for _, v := range a.views {
-		if anyFree && len(v.free) > 0 && len(v.others) > 0 && (first.Waiter == "" || v.others[0].Before(first)) {
-			first = v.others[0]
-		}
+	if anySlotFree {
+		first = a.views.FirstOtherWithFreeSlot()
 	}
-	if node.SetSize(first.Value()) > 0 {
-		first.Waiter = "" // A set gives way by itself.
+	if belongsToSet(first) {
+		first.Waiter = "" // A set is never skipped, because it yields by itself when its reservation ends.
 	}
-	if first.Waiter != a.stall.waiter {
-		a.stall = stall{first.Waiter, a.m.now}
+	if first.Waiter != a.stalledWaiter.waiterID {
+		a.stalledWaiter = stalledWaiter{waiterID: first.Waiter, since: a.now()}
 	}
 }
 
-// passesOver reports whether a place has waited long enough behind a stall. With Fair that is longer
-// than the place of a silent waiter lives.
-func (a *agent) passesOver(p *place) bool {
-	patience := a.m.cfg.Heartbeat
-	if p.call.Fair {
-		patience += a.m.placeLifetime()
+// maySkipStalledWaiter reports whether a waiter has been stalled for so long that the entry may go
+// first. A Fair call waits until the entry of a waiter that had stopped polling would have expired.
+func (a *agent) maySkipStalledWaiter(entry *queueEntry) bool {
+	timeout := a.machine.cfg.Heartbeat
+	if entry.call.Fair {
+		timeout += a.machine.maxEntryLifetime()
 	}
-	return a.stall.waiter != "" && a.m.now.Sub(a.stall.since) >= patience
+	return a.stalledWaiter.waiterID != "" && a.now().Sub(a.stalledWaiter.since) >= timeout
 }

@@ -157,7 +157,7 @@ func (j *judge) polled(l *locker, req node.Request) {
 			kept++
 		}
 	}
-	if kept > 4*depth {
+	if kept > 4*storedEntriesPerQueue {
 		j.w.fail("a poll of %s keeps %d places", l.name, kept)
 	}
 }
@@ -253,8 +253,9 @@ func (j *judge) won(c *caller) {
 func (j *judge) atEnd() {
 	w := j.w
 	for _, l := range w.lockers {
-		if m := l.machine; !m.Idle() || !m.NextTick().IsZero() || len(m.places) > 0 {
-			w.fail("%s is left with %d agents, %d timers and %d places", l.name, len(m.agents), len(m.timers), len(m.places))
+		if m := l.machine; !m.Idle() || !m.NextTick().IsZero() || len(m.entriesByStem) > 0 {
+			w.fail("%s is left with %d agents, %d queue entries and a tick at %v",
+				l.name, len(m.agents), len(m.entriesByStem), m.NextTick())
 		}
 	}
 	topics := make(map[Topic]bool)

@@ -187,11 +187,11 @@ func (w *world) noteSets(l *locker) {
 		}
 		w.log.states[c] = c.state
 		switch {
-		case c.state == reserving:
-			c.tell("reserves until %v", c.timer.at.Sub(epoch))
-		case c.state == yielding:
+		case c.state == callReserving:
+			c.tell("reserves until %v", c.reservationTimer.Deadline().Sub(epoch))
+		case c.state == callYielding:
 			c.tell("yields")
-		case c.state == queued && before == yielding:
+		case c.state == callQueued && before == callYielding:
 			c.tell("rejoins")
 		}
 	}

@@ -1,0 +1,101 @@
+package waiting
+
+import (
+	"slices"
+	"time"
+
+	"github.com/quorumlock/redlock/node"
+)
+
+// removeDeparted removes the entry of a departed call from the local queue, and schedules the poll
+// that removes the entry from the nodes.
+func (a *agent) removeDeparted(entry *queueEntry, wasAttempting bool) {
+	if wasAttempting {
+		a.endAttempt(entry)
+		a.consecutiveLosses = 0
+	}
+	a.dequeueLocally(entry)
+	a.forgetYielded(entry)
+	a.callCount--
+	entry.departedAt = a.now()
+	a.departedEntries = append(a.departedEntries, entry)
+
+	if entry.call.deadlinePassed(a.now()) {
+		a.lastCallTimeout = a.now()
+	}
+	urgent := a.departureNeedsPoll(entry, wasAttempting)
+	a.scheduleRemoval(entry)
+	switch {
+	case a.callCount == 0 && (urgent || a.machine.closed):
+		a.shutDownBy(a.now())
+	case a.callCount == 0:
+		a.shutDownBy(a.now().Add(a.gracePeriod()))
+	case urgent && wasAttempting:
+		a.pollSoon()
+	case urgent || entry.isReader() && a.readerAttempts == 0:
+		a.pollNow()
+	default:
+		a.pollIfFewStored()
+	}
+}
+
+// departureNeedsPoll reports whether other waiters would be delayed unless a poll follows a call's
+// departure promptly. Needless polls cost throughput: a connection carries one batch at a time, so
+// the next hand-over would have to wait for the poll.
+func (a *agent) departureNeedsPoll(entry *queueEntry, wasAttempting bool) bool {
+	switch {
+	case entry.call.Kind == Set:
+		return true
+	case entry.removalCanWait:
+		return false
+	case !entry.storedOnNodes:
+		// The nodes have nothing to remove, but the attempt kept the other local calls from their turns.
+		return wasAttempting && a.callCount > 0
+	case entry.call.deadlinePassed(a.now()) && a.callCount > 0 && !wasAttempting:
+		// The entry expires on the nodes by itself. A poll helps only if the next call could acquire now.
+		return a.hasUnassignedSlot || a.views.AnyHeldByReaders()
+	}
+	return true
+}
+
+// scheduleRemoval makes the next poll remove an entry from the nodes, if the entry is stored there.
+func (a *agent) scheduleRemoval(entry *queueEntry) {
+	if entry.storedOnNodes {
+		entry.storedOnNodes = false
+		a.pendingRemovals = append(a.pendingRemovals, entry.waiterID)
+	}
+}
+
+// repeatRemoval schedules a poll that removes a waiter's entry, which a node still has although the
+// entry should be gone.
+func (a *agent) repeatRemoval(waiterID string) {
+	if !slices.Contains(a.pendingRemovals, waiterID) {
+		a.pendingRemovals = append(a.pendingRemovals, waiterID)
+	}
+	a.pollWithin(a.gracePeriod())
+}
+
+// shutDownBy advances the shutdown of an agent that has no calls left. If entries remain on the
+// nodes, a poll to remove them starts by the deadline. Once no reply and no grant is outstanding, the
+// agent is deleted.
+func (a *agent) shutDownBy(deadline time.Time) {
+	for a.machine.closed && len(a.pendingGrants) > 0 {
+		a.returnGrant(a.pendingGrants[0])
+	}
+	if len(a.pendingRemovals) > 0 {
+		a.pollBy(deadline)
+	} else if a.pollState == pollIdle && a.outstandingReplies == 0 && len(a.pendingGrants) == 0 {
+		a.machine.timers.Stop(&a.pollTimer)
+		a.forgetDepartedUpTo(a.now())
+		delete(a.machine.agents, a.topic)
+	}
+}
+
+// forgetDepartedUpTo drops the entries of the calls that departed at or before the cutoff.
+func (a *agent) forgetDepartedUpTo(cutoff time.Time) {
+	for len(a.departedEntries) > 0 && !a.departedEntries[0].departedAt.After(cutoff) {
+		delete(a.machine.entriesByStem, node.Stem(a.departedEntries[0].value))
+		a.departedEntries[0] = nil
+		a.departedEntries = a.departedEntries[1:]
+	}
+}

@@ -1,0 +1,119 @@
+package waiting
+
+import (
+	"cmp"
+	"container/list"
+	"time"
+
+	"github.com/quorumlock/redlock/node"
+)
+
+// queueEntry is the state of one call at one topic.
+type queueEntry struct {
+	call  *Call
+	agent *agent
+	// value is the lock value under which the call waits. A hand-over derives the granted value from it.
+	value string
+	// waiterID identifies the entry in the nodes' queues. It consists of the call's TTL and the value.
+	waiterID string
+	// createdAt is when the call arrived at the Machine.
+	createdAt time.Time
+	// departedAt is when the call departed, or zero while the call waits.
+	departedAt time.Time
+
+	// listElement links the entry into its local queue. It is nil during an attempt, while the entry's
+	// set yields, and after the call has departed.
+	listElement *list.Element
+	// storedOnNodes is true if a poll has stored the entry on the nodes and no removal has been
+	// scheduled. A hand-over may have removed the entry from the nodes all the same.
+	storedOnNodes bool
+	// storedTicket is the ticket with which a poll last stored the entry on the nodes.
+	storedTicket uint64
+	// pollsStartedAtEnqueue is how many polls the agent had started when the entry joined its local queue.
+	pollsStartedAtEnqueue int
+	// polled is true once a majority has replied to a poll that started after the entry last joined
+	// its local queue. Only a polled entry can be given a turn.
+	polled bool
+
+	// tokenFloor is the highest fencing token found by the first successful poll after the call began.
+	// A permit that is handed to the call must have a higher token (R15).
+	tokenFloor uint64
+	// hasTokenFloor is true once a poll has set tokenFloor.
+	hasTokenFloor bool
+
+	// attemptedSlot is the slot that the call's current attempt is for, or nodeview.AllSlots.
+	attemptedSlot int
+	// availability says how much of what a set needs at this topic is free for the set.
+	availability availability
+	// removalCanWait is true if the call was given a grant and its departure needs no immediate poll.
+	removalCanWait bool
+	// grantsByValue holds the grants that were addressed to this entry, including the settled ones.
+	grantsByValue map[string]*trackedGrant
+}
+
+// setValue sets the entry's lock value and the waiter ID that contains the value.
+func (e *queueEntry) setValue(value string) {
+	e.value = value
+	e.waiterID = node.Waiter(value, e.call.TTL)
+}
+
+func (e *queueEntry) isReader() bool { return e.call.Kind == Reader }
+
+// inLocalQueue reports whether the entry is in one of its agent's local queues, waiting for a turn.
+func (e *queueEntry) inLocalQueue() bool { return e.listElement != nil }
+
+// asNodeEntry returns the entry in the form in which the nodes store and sort it.
+func (e *queueEntry) asNodeEntry() node.QueueEntry {
+	return node.QueueEntry{Waiter: e.waiterID, Ticket: e.call.ticket}
+}
+
+func (e *queueEntry) arrivedBefore(other *queueEntry) bool { return e.compareArrival(other) < 0 }
+
+// compareArrival orders two entries by the time at which their calls began.
+func (e *queueEntry) compareArrival(other *queueEntry) int {
+	return cmp.Or(e.call.Came.Compare(other.call.Came), cmp.Compare(e.call.arrivalNumber, other.call.arrivalNumber))
+}
+
+// localQueue is an in-memory list of queue entries, sorted by the time at which their calls began.
+type localQueue struct{ list list.List }
+
+// insert adds an entry at its sorted position. It checks the front and then searches from the back,
+// because most entries either return to the front after an attempt or have just arrived.
+func (q *localQueue) insert(entry *queueEntry) {
+	if first := q.first(); first == nil || entry.arrivedBefore(first) {
+		entry.listElement = q.list.PushFront(entry)
+		return
+	}
+	predecessor := q.list.Back()
+	for entry.arrivedBefore(predecessor.Value.(*queueEntry)) {
+		predecessor = predecessor.Prev()
+	}
+	entry.listElement = q.list.InsertAfter(entry, predecessor)
+}
+
+// remove takes an entry out of the queue, and does nothing if the entry is not queued.
+func (q *localQueue) remove(entry *queueEntry) {
+	if entry.listElement != nil {
+		q.list.Remove(entry.listElement)
+		entry.listElement = nil
+	}
+}
+
+// first returns the earliest entry, or nil if the queue is empty.
+func (q *localQueue) first() *queueEntry {
+	if q.list.Len() == 0 {
+		return nil
+	}
+	return q.list.Front().Value.(*queueEntry)
+}
+
+// all iterates over the entries from first to last. The loop body may remove the current entry.
+func (q *localQueue) all(yield func(*queueEntry) bool) {
+	for element := q.list.Front(); element != nil; {
+		next := element.Next()
+		if !yield(element.Value.(*queueEntry)) {
+			return
+		}
+		element = next
+	}
+}

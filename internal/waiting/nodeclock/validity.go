@@ -1,0 +1,84 @@
+package nodeclock
+
+import (
+	"time"
+
+	"github.com/quorumlock/redlock/node"
+)
+
+// Sample pairs the time in a node's latest reply to a poll with the local time of that poll. The
+// validity of a hand-over is computed from a Sample, because the waiter sent no request of its own
+// from which validity could count. The zero Sample means that the node has not replied yet.
+type Sample struct {
+	// PollStart is the local time before the poll was sent.
+	PollStart time.Time
+	// NodeMicros is the node's time in the reply, in µs, or 0 before the first reply.
+	NodeMicros uint64
+
+	// repliedAt is the local time at which the reply arrived.
+	repliedAt time.Time
+	// holder is the value that the lock's key held when the node replied. It is empty for a semaphore.
+	holder string
+	// lastSetBack is the local time at which a reply last showed that the node's clock had been set back.
+	lastSetBack time.Time
+}
+
+// NextSample returns the Sample for a node's reply to a poll that started at pollStart. Comparing the
+// reply with the node's previous Sample shows whether the node's clock was set back in between.
+func (e *Estimator) NextSample(now time.Time, previous Sample, pollStart time.Time, reply *node.Reply) Sample {
+	next := Sample{
+		PollStart:   pollStart,
+		NodeMicros:  reply.Now,
+		repliedAt:   now,
+		holder:      reply.Holder,
+		lastSetBack: previous.lastSetBack,
+	}
+	elapsed := pollStart.Sub(previous.repliedAt)
+	if previous.NodeMicros > 0 && previous.nodeTimeUntil(reply.Now) < elapsed-e.Tolerance(elapsed.Abs()) {
+		next.lastSetBack = now
+	}
+	return next
+}
+
+// nodeTimeUntil returns the time from the sample to another reading of the same node's clock. The
+// result is negative if that reading is earlier than the sample.
+func (s Sample) nodeTimeUntil(nodeMicros uint64) time.Duration {
+	return time.Duration(int64(nodeMicros-s.NodeMicros)) * time.Microsecond
+}
+
+// HandOver describes one node's message that it has handed a key to a waiter.
+type HandOver struct {
+	// Value is the value that the node stored in the key.
+	Value string
+	// NodeMicros is the node's time at the hand-over, in µs.
+	NodeMicros uint64
+	// IsPermit is true if the key is a slot of a semaphore, for which polls report no holder.
+	IsPermit bool
+	// EntryCreated is the local time at which the waiter's queue entry was created. The hand-over
+	// cannot be older, because until then nobody knew the random stem of the value.
+	EntryCreated time.Time
+}
+
+// ValidFrom returns a local time from which a key that was handed over lives for at least a TTL on
+// the node that the sample belongs to. ValidFrom returns the zero time if the key may be gone already.
+//
+// Counting from the arrival of the message would be wrong: a delayed message would make the lock
+// valid for longer than the node keeps the key. What is certain is that the node's clock showed
+// sample.NodeMicros at some moment after the poll started. A key that was set after that moment
+// lives for a TTL from the start of the poll. A key that was set earlier has already used up the
+// difference. If the node's clock may have been set in the meantime, only the creation time of the
+// queue entry can be relied on.
+func (e *Estimator) ValidFrom(now time.Time, sample Sample, handOver HandOver) time.Time {
+	afterPoll := sample.nodeTimeUntil(handOver.NodeMicros)
+	if !handOver.IsPermit && sample.NodeMicros > 0 && afterPoll < 0 && sample.holder != handOver.Value {
+		return time.Time{} // A poll after the hand-over found another value in the key.
+	}
+	sincePoll := now.Sub(sample.PollStart)
+	wasSetForward := afterPoll > sincePoll+e.Tolerance(sincePoll)
+	wasSetBack := !sample.lastSetBack.Before(handOver.EntryCreated)
+	validFrom := sample.PollStart.Add(min(afterPoll, 0))
+	if sample.NodeMicros == 0 || wasSetForward || wasSetBack || validFrom.Before(handOver.EntryCreated) {
+		return handOver.EntryCreated
+	}
+	return validFrom
+}

@@ -1,0 +1,126 @@
+// Package nodeview keeps what a Locker knows about one lock or semaphore on each node: which slots
+// are free, and which waiters of other Lockers are queued (R13, R14, R15). A lock counts as a
+// semaphore whose only slot is 0. The package does no I/O and reads no clock.
+//
+// A [View] describes one node. It is replaced by each reply to a poll, and amended by the offers that
+// arrive between polls. An offer is a node's message that a slot is free and that a certain queue
+// entry is first in line for the slot. [Views] answers questions about a majority of the nodes.
+//
+// A view can be out of date. Acting on a stale view costs a lost round but cannot break mutual
+// exclusion, because the nodes vote on every round.
+package nodeview
+
+import (
+	"slices"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/waiting/nodeclock"
+	"github.com/quorumlock/redlock/node"
+)
+
+// AllSlots stands in place of a slot number for an attempt that is not limited to one slot of a
+// semaphore, which is an attempt on a lock or by a set.
+const AllSlots = -1
+
+// View is the state of one node according to its latest reply to a poll and its offers since then.
+type View struct {
+	// PollNumber is the sequence number of the poll that the view is based on.
+	PollNumber int
+	// Clock relates the node's clock to the local clock, as of the node's latest successful reply.
+	Clock nodeclock.Sample
+	// FreeSlots lists the free slots in ascending order.
+	FreeSlots []int
+	// HeldByReaders is true if the lock is held in shared mode.
+	HeldByReaders bool
+	// OtherEntries lists the first queue entries that belong to other agents, in queue order.
+	OtherEntries []node.QueueEntry
+	// NextExpiry is the local time at which a held slot may expire, or zero if no slot will.
+	NextExpiry time.Time
+
+	// offerNodeMicros is the node's time, in µs, in the latest offer, or 0 if there was no offer since the poll.
+	offerNodeMicros uint64
+	// offerReceivedAt is the local time at which the latest offer arrived.
+	offerReceivedAt time.Time
+	// offeredTo is the queue entry that the latest offer was addressed to.
+	offeredTo node.QueueEntry
+	// writersUnknown is true once an offer has shown that the first writer of another agent has left
+	// the queue. A poll lists only that one writer, so more may be queued anywhere behind offeredTo.
+	writersUnknown bool
+}
+
+// RecordOffer applies an offer of a slot to a queue entry. The node made the offer at its own time
+// nodeMicros. The first offer after a poll discards the free slots that the poll found, because
+// other waiters may have taken those slots since.
+func (v *View) RecordOffer(now time.Time, nodeMicros uint64, slot int, to node.QueueEntry) {
+	if v.offerNodeMicros == 0 {
+		v.FreeSlots = nil
+	}
+	v.offerNodeMicros = nodeMicros
+	v.offerReceivedAt = now
+	v.markOffered(slot, to)
+}
+
+// KeepNewerOffers copies the offers from the node's previous view if they are newer than the poll
+// that v is based on. Offers arrive on a separate connection, so they can overtake the reply to an
+// earlier poll.
+func (v *View) KeepNewerOffers(previous *View) {
+	if previous.offerNodeMicros < v.Clock.NodeMicros || previous.offerReceivedAt.Before(v.Clock.PollStart) {
+		return
+	}
+	for _, slot := range previous.FreeSlots {
+		v.markOffered(slot, previous.offeredTo)
+	}
+}
+
+// markOffered records that a slot is free and that no waiter who can use the slot is queued ahead of
+// the given entry.
+func (v *View) markOffered(slot int, to node.QueueEntry) {
+	index, listed := slices.BinarySearch(v.FreeSlots, slot)
+	if !listed {
+		v.FreeSlots = slices.Insert(v.FreeSlots, index, slot)
+	}
+	v.offeredTo = to
+	for len(v.OtherEntries) > 0 && v.OtherEntries[0].Before(to) {
+		if !node.Reader(v.OtherEntries[0].Value()) {
+			v.writersUnknown = true
+		}
+		v.OtherEntries = v.OtherEntries[1:]
+	}
+}
+
+// MarkTaken records that a local call is about to acquire a slot, or AllSlots. If the call is a
+// reader, the lock stays open to further readers.
+func (v *View) MarkTaken(slot int, byReader bool) {
+	v.HeldByReaders = byReader && v.AdmitsReaders()
+	if slot == AllSlots {
+		v.FreeSlots = nil
+	} else {
+		v.FreeSlots = slices.DeleteFunc(v.FreeSlots, func(free int) bool { return free == slot })
+	}
+}
+
+// HasFreeSlot reports whether the lock, or at least one slot of the semaphore, is free on the node.
+func (v *View) HasFreeSlot() bool { return len(v.FreeSlots) > 0 }
+
+// AdmitsReaders reports whether the lock is free or is held only by readers.
+func (v *View) AdmitsReaders() bool { return v.HeldByReaders || v.HasFreeSlot() }
+
+// MayHideWriters reports whether writers of other agents may be queued that the view does not list.
+func (v *View) MayHideWriters() bool { return v.writersUnknown }
+
+// SlotsNeededAhead returns how many slots the waiters of other agents need that are queued ahead of
+// entry. If entry is a reader's, other readers do not count, because readers share the lock.
+func (v *View) SlotsNeededAhead(entry node.QueueEntry, isReader bool) (slots int) {
+	if isReader && v.writersUnknown && v.offeredTo.Before(entry) {
+		return 1
+	}
+	for _, other := range v.OtherEntries {
+		if !other.Before(entry) {
+			break
+		}
+		if !isReader || !node.Reader(other.Value()) {
+			slots += max(1, node.SetSize(other.Value()))
+		}
+	}
+	return slots
+}

@@ -1,0 +1,189 @@
+package waiting
+
+import (
+	"time"
+
+	"github.com/quorumlock/redlock/internal/waiting/nodeview"
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/quorum"
+)
+
+// PollAnswered handles the reply of node i to a poll. The owner must call PollAnswered exactly once
+// for each node and poll, even if the request failed.
+func (m *Machine) PollAnswered(now time.Time, poll *Poll, i int, reply node.Reply) {
+	m.now = now
+	a := poll.agent
+	a.outstandingReplies--
+	if !isSuccess(reply) {
+		reply.Vote = quorum.Unknown
+	}
+	poll.replies[i] = reply
+	a.updateView(poll, i, reply)
+	if isSuccess(reply) {
+		m.nodeClocks.Record(i, poll.startedAt, reply.Now)
+		a.recordGrantsFoundByPoll(i, reply.Handed)
+	}
+
+	undecided := a.pollState == pollInFlight && poll.number == a.pollsStarted
+	tolerableFailures := m.cfg.Nodes - m.majority()
+	switch {
+	case undecided && poll.countReplies(isSuccess) >= m.majority():
+		a.onPollSucceeded(poll)
+	case undecided && poll.countReplies(isFailure) > tolerableFailures:
+		a.onPollFailed(poll)
+	case poll == a.lastDecidedPoll && a.state == agentHasQuorum && isSuccess(reply):
+		a.actOnViews()
+		a.chooseNextPage(poll)
+	}
+	if a.callCount > 0 {
+		a.pollWhenNodeRecovers(reply)
+	}
+	if poll.countReplies(isPermanentFailure) > tolerableFailures {
+		a.dismissAllCalls(Unsupported)
+	}
+	if a.callCount == 0 {
+		a.shutDownBy(now.Add(a.gracePeriod()))
+	}
+}
+
+// pollWhenNodeRecovers schedules a poll for the time when a node in quarantine or catch-up may vote
+// again. That node's vote may be the one missing for a majority, and no message announces its return.
+func (a *agent) pollWhenNodeRecovers(reply node.Reply) {
+	if reply.Behind {
+		a.pollWithin(a.machine.cfg.Heartbeat / 10)
+	} else if isFailure(reply) && reply.Left > 0 {
+		a.pollWithin(reply.Left)
+	}
+}
+
+func isSuccess(reply node.Reply) bool          { return reply.Vote == quorum.Granted }
+func isFailure(reply node.Reply) bool          { return reply.Vote == quorum.Unknown }
+func isPermanentFailure(reply node.Reply) bool { return reply.Permanent }
+
+// countReplies returns the number of the poll's replies that satisfy the predicate.
+func (poll *Poll) countReplies(predicate func(node.Reply) bool) (n int) {
+	for _, reply := range poll.replies {
+		if predicate(reply) {
+			n++
+		}
+	}
+	return n
+}
+
+// onPollSucceeded handles a poll to which a majority has replied: the entries that the poll covers
+// become eligible for a turn, and the next poll is scheduled.
+func (a *agent) onPollSucceeded(poll *Poll) {
+	a.state = agentHasQuorum
+	a.consecutiveFailedPolls = 0
+	a.roundTrip = a.now().Sub(poll.startedAt)
+	a.lastDecidedPoll = poll
+	a.pollState = pollIdle
+
+	var highestToken uint64
+	for _, reply := range poll.replies {
+		highestToken = max(highestToken, reply.Token)
+	}
+	for _, entry := range poll.newEntries {
+		a.machine.updateTicket(entry.call)
+		entry.polled = entry.inLocalQueue() && entry.call.ticket > 0
+		if !entry.hasTokenFloor {
+			entry.tokenFloor = highestToken
+			entry.hasTokenFloor = true
+		}
+	}
+	a.actOnViews()
+	a.chooseNextPage(poll)
+	a.notifyIfBlocked(poll.newEntries...)
+	a.notifyIfBlocked(a.unpolledEntries...)
+	if a.callCount > 0 {
+		a.pollWithin(poll.nextPollWithin)
+	}
+	poll.newEntries = nil
+}
+
+// actOnViews wakes the calls whose turn has come, and schedules the poll that the remaining calls need.
+func (a *agent) actOnViews() {
+	a.giveTurns()
+	a.freeAfterLastPoll = a.views.FreeSlots()
+	if a.callCount == 0 {
+		return
+	}
+	a.pollIfFewStored()
+	if a.hasLateTicket() {
+		a.pollNow()
+	}
+	if expiry, ok := a.views.NextExpiry(a.now(), a.topic.isLock()); ok {
+		a.pollBy(expiry)
+	}
+	if a.hasUnassignedSlot {
+		// The free slot is left to another waiter. If that waiter's entry expires, no message says so.
+		a.pollWithin(a.machine.cfg.Heartbeat / 4)
+	}
+}
+
+// hasLateTicket reports whether an entry is stored with a ticket so late that correcting the ticket
+// is worth an extra poll. For a call that is not Fair, the error must be a good part of overtakingBound.
+func (a *agent) hasLateTicket() bool {
+	clocks := &a.machine.nodeClocks
+	for _, queue := range a.localQueues() {
+		for entry := range a.storableEntries(queue, storedEntriesPerQueue) {
+			allowed := 2 * clocks.Tolerance(a.now().Sub(entry.call.Came))
+			if !entry.call.Fair {
+				allowed += overtakingBound / 4
+			}
+			if entry.storedOnNodes && clocks.Lateness(entry.storedTicket, entry.call.Came) > allowed {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// onPollFailed handles a poll that can no longer reach a majority. The agent's entries on the
+// reachable nodes would keep a free lock from waiters that do reach a majority, so the next poll
+// removes the entries. The calls keep their tickets.
+func (a *agent) onPollFailed(poll *Poll) {
+	a.state = agentLostQuorum
+	a.consecutiveFailedPolls++
+	a.lastDecidedPoll = poll
+	a.pollState = pollIdle
+	a.unpolledEntries = append(stillQueued(poll.newEntries), a.unpolledEntries...)
+	poll.newEntries = nil
+	if a.consecutiveFailedPolls == 1 {
+		for _, queue := range a.localQueues() {
+			for entry := range queue.all {
+				a.scheduleRemoval(entry)
+			}
+		}
+	}
+	a.notifyIfBlocked(a.unpolledEntries...)
+	neverSucceeded := a.consecutiveFailedPolls == a.pollsStarted
+	if neverSucceeded && a.consecutiveFailedPolls >= 3 {
+		a.dismissAllCalls(Unanswered)
+	}
+	switch {
+	case len(a.pendingRemovals) > 0:
+		a.pollNow()
+	case a.callCount > 0:
+		a.pollWithin(a.backOff(a.consecutiveFailedPolls))
+	}
+}
+
+// stillQueued returns those of the entries that are in a local queue.
+func stillQueued(entries []*queueEntry) (queued []*queueEntry) {
+	for _, entry := range entries {
+		if entry.inLocalQueue() {
+			queued = append(queued, entry)
+		}
+	}
+	return queued
+}
+
+// dismissAllCalls wakes every queued call and tells the call to stop queueing and run its own rounds.
+func (a *agent) dismissAllCalls(reason Reason) {
+	for _, queue := range a.localQueues() {
+		for entry := range queue.all {
+			a.machine.wakeForAttempt(Wakeup{Call: entry.call, Reason: reason}, nodeview.AllSlots)
+		}
+	}
+}

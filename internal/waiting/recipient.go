@@ -1,0 +1,75 @@
+package waiting
+
+import (
+	"strings"
+	"time"
+)
+
+// overtakingBound limits unfairness between Lockers (R14). A call may accept a hand-over ahead of
+// another Locker's waiter only if the call arrived at most this much later than that waiter.
+const overtakingBound = 50 * time.Millisecond
+
+// chooseRecipient returns the entry whose call should receive a grant, or nil if no call should. The
+// recipient is the first local writer even if the grant is addressed to another entry, because under
+// overload the addressee has usually just given up.
+func (a *agent) chooseRecipient(grant *trackedGrant) *queueEntry {
+	if slot, _ := a.topic.slotOf(grant.Key); a.isAttemptingSlot(slot) {
+		return nil // A poll follows the attempt: see requeueAfterLoss and departureNeedsPoll.
+	}
+	for entry := range a.writers.all {
+		if entry != grant.addressee && a.isDesignated(entry.waiterID) {
+			continue // Another permit is already being handed to this entry.
+		}
+		if a.entryLifetime(entry) <= 0 {
+			continue // This entry has expired on the nodes, so the hand-over removed a later call's entry.
+		}
+		reader := a.readers.first()
+		readerIsFirst := reader != nil && reader.arrivedBefore(entry)
+		if entry.call.Kind == Set || readerIsFirst || a.wouldOvertakeRival(grant, entry) {
+			return nil
+		}
+		return entry
+	}
+	return nil
+}
+
+// wouldOvertakeRival reports whether, on a majority of the nodes, another Locker's waiter arrived so
+// long before the entry that the entry must not receive the grant.
+func (a *agent) wouldOvertakeRival(grant *trackedGrant, entry *queueEntry) bool {
+	// Round trips are added because an entry can stay on the nodes for a few of them after its hand-over.
+	bound := overtakingBound + 8*a.roundTrip
+	if entry.call.Fair && !grant.addressee.inLocalQueue() && !a.handOversMayOverlap() {
+		bound = 0
+	}
+	a.machine.updateTicket(entry.call)
+	nodesWithEarlierRival := grant.countNodes(func(n NodeGrant) bool {
+		return n.rivalTicket > 0 && n.rivalTicket+uint64(bound.Microseconds()) < entry.call.ticket
+	})
+	return nodesWithEarlierRival >= a.machine.majority()
+}
+
+// isUsableUnchanged reports whether a grant has the TTL, the holder text and the token that the
+// recipient's call needs.
+func (a *agent) isUsableUnchanged(grant *trackedGrant, recipient *queueEntry) bool {
+	addressedCall := grant.addressee.call
+	if addressedCall.TTL != recipient.call.TTL || addressedCall.Kind != Single {
+		return false
+	}
+	if holderText(grant.Value) != holderText(recipient.value) {
+		return false
+	}
+	if a.topic.isLock() {
+		return true
+	}
+	// A permit's token must exceed the tokens of all permits that were held before the call began (R15).
+	// A hand-over does not guarantee that, because a node may use the previous holder's proposal whatever
+	// its counter says. One node above the floor is enough, because the lock takes the largest token.
+	aboveFloor := grant.countNodes(func(n NodeGrant) bool { return n.Token > recipient.tokenFloor })
+	return recipient.hasTokenFloor && (recipient.tokenFloor == 0 || aboveFloor > 0)
+}
+
+// holderText returns the description of the holder that follows the colon in a lock value.
+func holderText(value string) string {
+	_, text, _ := strings.Cut(value, ":")
+	return text
+}

@@ -1,0 +1,60 @@
+// Package slotlist combines the lists of free semaphore slots that the nodes report (R15). It does
+// no I/O.
+//
+// Each node lists its free slots in ascending order, at most node.MaxFree of them per reply. Such a
+// list is called a page. A permit that was won on a bare majority leaves its slot free on the other
+// nodes, so after many races a page may be full of slots that are not free on any majority. [Free]
+// finds the usable slots in the nodes' pages, and [NextPage] says where to continue the search.
+package slotlist
+
+import (
+	"slices"
+
+	"github.com/quorumlock/redlock/node"
+)
+
+// Free returns, in ascending order, the slots that occur in at least minNodes of the pages. There is
+// one page for each node.
+func Free(pages [][]int, minNodes int) (free []int) {
+	listed := slices.Concat(pages...)
+	slices.Sort(listed)
+	for i, slot := range listed {
+		isFirstOccurrence := i == 0 || listed[i-1] != slot
+		lastNeeded := i + minNodes - 1
+		if isFirstOccurrence && lastNeeded < len(listed) && listed[lastNeeded] == slot {
+			free = append(free, slot)
+		}
+	}
+	return free
+}
+
+// NextPage returns the slot at which the nodes should start their next pages. NextPage returns 0 if
+// no slot beyond the given pages can be free on minNodes nodes.
+func NextPage(pages [][]int, minNodes int) int {
+	completeUpTo := -1 // Up to this slot, no page has been truncated.
+	for _, page := range pages {
+		if isFull(page) && (completeUpTo < 0 || page[len(page)-1] < completeUpTo) {
+			completeUpTo = page[len(page)-1]
+		}
+	}
+	if completeUpTo < 0 {
+		return 0
+	}
+	var candidates []int // Each node contributes the next slot that may be free on that node.
+	for _, page := range pages {
+		index, _ := slices.BinarySearch(page, completeUpTo+1)
+		if index < len(page) {
+			candidates = append(candidates, page[index])
+		} else if isFull(page) {
+			candidates = append(candidates, completeUpTo+1)
+		}
+	}
+	if len(candidates) < minNodes {
+		return 0
+	}
+	slices.Sort(candidates)
+	return candidates[minNodes-1]
+}
+
+// isFull reports whether a page has the maximum length, so that the node may have more free slots.
+func isFull(page []int) bool { return len(page) >= node.MaxFree }
