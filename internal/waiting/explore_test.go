@@ -56,14 +56,15 @@ type choice struct {
 	deviation *deviation
 }
 
-// follow returns a chooser for the course. That adds to further each choice that could come next.
+// follow returns a chooser that plays the course. The chooser appends to further each choice that
+// could extend the course.
 func (c course) follow(further *[]choice) func([]*deviation) *deviation {
 	event := 0
 	return func(possible []*deviation) *deviation {
 		event++
 		if len(c) == 0 {
 			for _, d := range possible {
-				*further = append(*further, choice{event, d})
+				*further = append(*further, choice{event: event, deviation: d})
 			}
 			return nil
 		}
@@ -76,7 +77,7 @@ func (c course) follow(further *[]choice) func([]*deviation) *deviation {
 	}
 }
 
-// explore plays a course, and all that have up to so many more deviations. It stops at a failure.
+// explore plays a course, and every extension of the course by up to more deviations. It stops at a failure.
 func explore(t *testing.T, actions string, c course, more int) (runs int) {
 	var further []choice
 	if playToEnd(actions, c.follow(&further), nil) != nil {

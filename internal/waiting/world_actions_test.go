@@ -7,16 +7,31 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/scenario"
 	"github.com/quorumlock/redlock/node"
 )
 
-// play carries out actions, which testdata/README.md explains. It returns the first broken promise.
+// play carries out comma-separated actions for a test that is written in Go, and returns the first
+// broken promise. The file testdata/README.md lists the actions.
 func (w *world) play(actions string) error {
 	return attempt(func() {
 		for action := range strings.SplitSeq(actions, ",") {
-			w.act(strings.Fields(action))
+			s := scenario.NewStep(violationReporter{}, "script", action)
+			w.act(s)
+			s.Done()
 		}
 	})
+}
+
+// violationReporter is a scenario.Reporter that panics with a violation, which attempt turns into an error.
+type violationReporter struct{}
+
+func (violationReporter) Helper() {}
+
+func (r violationReporter) Errorf(format string, args ...any) { r.Fatalf(format, args...) }
+
+func (violationReporter) Fatalf(format string, args ...any) {
+	panic(violation(fmt.Sprintf(format, args...)))
 }
 
 // attempt turns a violation or another panic into an error.
@@ -34,47 +49,70 @@ func attempt(do func()) (err error) {
 	return nil
 }
 
-func (w *world) act(words []string) {
-	switch words[0] {
-	case "show", "hide":
-		for _, what := range words[1:] {
-			w.log.shown[what] = words[0] == "show"
+// act carries out one action.
+func (w *world) act(s *scenario.Step) {
+	first := s.Word()
+	switch {
+	case first == "show" || first == "hide":
+		for more := true; more; more = s.More() {
+			w.log.shown[s.OneOf("calls", "obstacles", "polls", "tickets", "messages")] = first == "show"
 		}
-	case "nodes":
-		w.noteNodes(parseTopic(words[1]))
-	case "clock":
-		for _, i := range parseNodes(words[1:2]) {
-			w.skews[i] += duration(words[2])
+	case first == "nodes":
+		w.noteNodes(parseTopic(s, s.Word()))
+	case first == "clock":
+		indexes := readNodes(s)
+		step := s.Duration()
+		for _, i := range indexes {
+			w.skews[i] += step
 		}
+	case !s.More():
+		w.run(s.ParseDuration(first))
 	default:
-		if len(words) == 1 {
-			w.run(duration(words[0]))
-			return
-		}
-		for _, name := range expand(words[0]) {
-			w.actAs(name, words[1], words[2:])
+		rest := s.Rest()
+		for _, name := range expand(s, first) {
+			own := scenario.NewStep(violationReporter{}, name, rest)
+			w.actAs(name, own)
+			own.Done()
 		}
 	}
 }
 
-// expand turns "b1-3" into b1, b2 and b3.
-func expand(name string) (names []string) {
-	from, to, isRange := strings.Cut(name[1:], "-")
-	if !isRange {
-		return []string{name}
+// expand turns "b1-3" into b1, b2 and b3, and returns "b" or "b1" as it is.
+func expand(s *scenario.Step, word string) (names []string) {
+	if word == "" || word[0] < 'a' || word[0] > 'z' {
+		s.Fatalf("%q is not the name of a call", word)
 	}
-	for n := number(from); n <= number(to); n++ {
-		names = append(names, fmt.Sprint(name[:1], n))
+	if len(word) == 1 {
+		return []string{word}
+	}
+	first, last := parseRange(s, word[1:], "-")
+	for n := first; n <= last; n++ {
+		names = append(names, fmt.Sprint(word[:1], n))
 	}
 	return names
 }
 
-func (w *world) actAs(name, verb string, args []string) {
-	switch verb {
+// parseRange parses a number, or two ascending numbers with the separator between them.
+func parseRange(s *scenario.Step, text, separator string) (first, last int) {
+	from, to, isRange := strings.Cut(text, separator)
+	if !isRange {
+		to = from
+	}
+	first = s.ParseInt(from)
+	last = s.ParseInt(to)
+	if first < 0 || first > last {
+		s.Fatalf("%q is not a range", text)
+	}
+	return first, last
+}
+
+// actAs carries out an action of the call, Locker or stranger with the given name.
+func (w *world) actAs(name string, s *scenario.Step) {
+	switch verb := s.Word(); verb {
 	case "holds":
-		w.newCaller(name, args).holdAtOnce()
+		w.newCaller(name, s).holdAtOnce()
 	case "waits", "pushes":
-		w.newCaller(name, args).begin(verb == "pushes")
+		w.newCaller(name, s).begin(verb == "pushes")
 	case "unlocks":
 		w.caller(name).unlock(newSuffix)
 	case "unlocks-as-older-client":
@@ -85,50 +123,50 @@ func (w *world) actAs(name, verb string, args []string) {
 		if c := w.caller(name); c.waits() {
 			c.giveUp()
 		}
-	case "why":
-		w.noteObstacle(w.caller(name))
-	case "listens":
-		w.say(name, "hears soon: %t", w.caller(name).HearsSoon())
 	case "closes":
 		w.locker(name).close()
 	case "stalls":
-		w.caller(name).goroutine.last = w.now.Add(duration(args[0]))
+		w.caller(name).goroutine.last = w.now.Add(s.Duration())
 		w.judge.disturbed(delays)
 	case "busy":
-		w.locker(name).gate.last = w.now.Add(duration(args[0]))
+		w.locker(name).admission.last = w.now.Add(s.Duration())
 		w.judge.disturbed(delays)
-	case "idle":
-		w.say(name, "is idle: %t", w.locker(name).machine.Idle())
 	case "seizes", "stands":
-		w.actAsStranger(name, verb, args)
+		w.actAsStranger(name, verb, s)
 	default:
-		w.changeLinks(w.locker(name), verb, args)
+		w.changeLinks(w.locker(name), verb, s)
 	}
 }
 
-// actAsStranger is for a client that takes a key or a place, and then does nothing more.
-func (w *world) actAsStranger(name, verb string, args []string) {
-	topic, d := parseTopic(args[0]), duration(args[1])
-	w.judge.strangerStays(d)
+// actAsStranger lets a client that is no Locker of the world take a key or a queue entry. The client
+// does nothing further.
+func (w *world) actAsStranger(name, verb string, s *scenario.Step) {
+	topic := parseTopic(s, s.Word())
+	lifetime := s.Duration()
+	indexes := readNodes(s)
+	w.judge.strangerStays(lifetime)
 	value := lockerID(name) + w.unique(node.StemLength+node.SuffixLength-node.LockerID)
-	for _, i := range parseNodes(args[2:]) {
-		if verb == "seizes" {
-			for _, key := range parseSlots(topic, args[2:]) {
-				w.servers[i].Put(key, value, d)
-			}
-		} else {
-			w.answer(i, node.Request{Op: node.Enter, Key: topic.Key, Value: value, TTL: ttl, Token: uint64(w.now.UnixMicro()), Live: d})
+	if verb == "stands" {
+		ticket := uint64(w.now.UnixMicro())
+		for _, i := range indexes {
+			w.answer(i, node.Request{Op: node.Enter, Key: topic.Key, Value: value, TTL: ttl, Token: ticket, Live: lifetime})
+		}
+		return
+	}
+	for _, key := range readSlotKeys(s, topic) {
+		for _, i := range indexes {
+			w.servers[i].Put(key, value, lifetime)
 		}
 	}
 }
 
-func (w *world) changeLinks(l *locker, verb string, args []string) {
+// changeLinks applies a fault to the links between a Locker and some nodes, or ends the faults.
+func (w *world) changeLinks(l *locker, verb string, s *scenario.Step) {
 	var d time.Duration
 	if slices.Contains([]string{"takes", "lags", "jams", "quarantined"}, verb) {
-		d = duration(args[0])
-		args = args[1:]
+		d = s.Duration()
 	}
-	for _, i := range parseNodes(args) {
+	for _, i := range readNodes(s) {
 		switch k := l.links[i]; verb {
 		case "takes":
 			k.distance = d
@@ -154,45 +192,49 @@ func (w *world) changeLinks(l *locker, verb string, args []string) {
 		case "well":
 			k.mend()
 		default:
-			w.fail("%q is no action", verb)
+			s.Fatalf("unknown verb %q", verb)
 		}
 	}
 }
 
+// caller returns the call with the given name, which must exist.
 func (w *world) caller(name string) *caller {
-	return w.callers[slices.IndexFunc(w.callers, func(c *caller) bool { return c.name == name })]
+	i := slices.IndexFunc(w.callers, func(c *caller) bool { return c.name == name })
+	if i < 0 {
+		w.fail("there is no call %q", name)
+	}
+	return w.callers[i]
 }
 
-// newCaller reads topics such as "x", "x+y" or "p/3", and then options.
-func (w *world) newCaller(name string, args []string) *caller {
-	c := &caller{w: w, name: name, locker: w.locker(name[:1]), Call: Call{Size: 1, TTL: ttl, Came: w.now}}
-	for topic := range strings.SplitSeq(args[0], "+") {
-		c.Topics = append(c.Topics, parseTopic(topic))
+// existingLocker returns the Locker with the given name, which must exist.
+func (w *world) existingLocker(name string) *locker {
+	if !slices.ContainsFunc(w.lockers, func(l *locker) bool { return l.name == name }) {
+		w.fail("there is no Locker %q", name)
 	}
-	for _, option := range args[1:] {
-		switch key, value, _ := strings.Cut(option, "="); key {
-		case "Fair":
-			c.Fair = true
-		case "shared":
-			c.Kind = Reader
-		case "size":
-			c.Size = int(number(value))
-		case "TTL":
-			c.TTL = duration(value)
-		case "text":
-			c.text = ":" + value
-		case "hold":
-			c.hold = duration(value)
-		case "wait":
-			c.Deadline = w.now.Add(duration(value))
-		case "ago":
-			c.Came = w.now.Add(-duration(value))
-		default:
-			w.fail("%q is no option", option)
-		}
+	return w.locker(name)
+}
+
+// newCaller creates a call from its topics, such as "x", "x+y" or "p/3", and its options.
+func (w *world) newCaller(name string, s *scenario.Step) *caller {
+	c := &caller{w: w, name: name, locker: w.locker(name[:1])}
+	for topic := range strings.SplitSeq(s.Word(), "+") {
+		c.Topics = append(c.Topics, parseTopic(s, topic))
+	}
+	c.Fair = s.Flag("Fair")
+	c.Size = s.IntOption("size", 1)
+	c.TTL = s.DurationOption("TTL", ttl)
+	c.Came = w.now.Add(-s.DurationOption("ago", 0))
+	c.hold = s.DurationOption("hold", 0)
+	if text, found := s.Option("text"); found {
+		c.text = ":" + text
+	}
+	if wait, found := s.Option("wait"); found {
+		c.Deadline = w.now.Add(s.ParseDuration(wait))
 	}
 	if len(c.Topics) > 1 || c.Size > 1 {
 		c.Kind = Set
+	} else if s.Flag("shared") {
+		c.Kind = Reader
 	}
 	w.callers = append(w.callers, c)
 	return c
@@ -200,7 +242,8 @@ func (w *world) newCaller(name string, args []string) *caller {
 
 // holdAtOnce gives a call its name or the lowest free slot on all nodes, for an hour.
 func (c *caller) holdAtOnce() {
-	w, topic := c.w, c.Topics[0]
+	w := c.w
+	topic := c.Topics[0]
 	key := topic.Key
 	if topic.Slots > 0 {
 		key = c.lowestSlots(topic)[0]
@@ -211,41 +254,47 @@ func (c *caller) holdAtOnce() {
 	}
 	c.entries = []node.Entry{e}
 	c.until = w.now.Add(time.Hour)
-	c.locker.sees(c.token)
+	c.locker.observeToken(c.token)
 	c.locker.claims[e.Value] = new([nodes]string)
 	w.judge.won(c)
 	c.phase = holding
 }
 
-func parseTopic(word string) Topic {
+// parseTopic parses the name of a lock, such as "x", or a semaphore with its size, such as "p/3".
+func parseTopic(s *scenario.Step, word string) Topic {
 	name, slots, isSemaphore := strings.Cut(word, "/")
+	if len(name) != 1 {
+		s.Fatalf("%q is not a topic", word)
+	}
 	if !isSemaphore {
 		return Topic{Key: name}
 	}
-	return Topic{Key: "{" + name + "}:permit", Slots: int(number(slots))}
+	return Topic{Key: "{" + name + "}:permit", Slots: s.ParseInt(slots)}
 }
 
-// parseNodes reads a word such as "13". Without a word it returns all nodes.
-func parseNodes(words []string) (indexes []int) {
-	for _, digit := range slices.Concat(words, []string{"123"})[0] {
+// readNodes reads a list of nodes, such as "13", and returns their indexes. At the end of the step,
+// readNodes returns all nodes.
+func readNodes(s *scenario.Step) (indexes []int) {
+	digits := "123"
+	if s.More() {
+		digits = s.OneOf("1", "2", "3", "12", "13", "23", "123")
+	}
+	for _, digit := range digits {
 		indexes = append(indexes, int(digit-'1'))
 	}
 	return indexes
 }
 
-// parseSlots returns the keys for a word such as "0-149" that follows the nodes. Without it, it returns the first key.
-func parseSlots(topic Topic, words []string) []string {
-	if len(words) < 2 {
-		return keysOf(topic)[:1]
+// readSlotKeys reads a range of slots, such as "0-149", and returns their keys. At the end of the step,
+// readSlotKeys returns the topic's first key.
+func readSlotKeys(s *scenario.Step, topic Topic) []string {
+	keys := keysOf(topic)
+	if !s.More() {
+		return keys[:1]
 	}
-	from, to, _ := strings.Cut(words[1], "-")
-	return keysOf(topic)[number(from) : number(to)+1]
-}
-
-func duration(word string) time.Duration {
-	d, err := time.ParseDuration(word)
-	if err != nil {
-		panic(violation(err.Error()))
+	first, last := parseRange(s, s.Word(), "-")
+	if last >= len(keys) {
+		s.Fatalf("there is no slot %d", last)
 	}
-	return d
+	return keys[first : last+1]
 }

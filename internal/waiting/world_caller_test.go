@@ -7,32 +7,42 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// caller is one call and its lock. It does what redlock/queue.go and redlock/handover.go do.
+// caller simulates one call and the lock that it acquires, as package redlock does around a Machine.
 type caller struct {
 	Call
 	w      *world
 	locker *locker
 	name   string
-	text   string        // that its values end with
-	hold   time.Duration // 0 if it holds until it is told to unlock
+	// text is the holder's text, with which the call's values end.
+	text string
+	// hold is how long the call holds its lock, or 0 if it holds until an action unlocks it.
+	hold time.Duration
 
-	phase     phase
-	queued    bool // whether it has had to wait for others
+	phase phase
+	// queued is true once the call has had to wait for others.
+	queued bool
+	// goroutine keeps the call's wake-ups in order.
 	goroutine lane
-	deadline  *event
-	inbox     []Wakeup
-	entries   []node.Entry // that it holds, or tries to get
-	replaced  *Grant       // that its present round replaces
-	token     uint64
-	until     time.Time // when its lock ends
+	// deadline is the event at which the call gives up, or nil.
+	deadline *event
+	// inbox holds the wake-ups that the call has not handled yet.
+	inbox []Wakeup
+	// entries holds the keys and values that the call holds or is trying to acquire.
+	entries []node.Entry
+	// replaced is the grant whose value the current round replaces, or nil.
+	replaced *Grant
+	token    uint64
+	// until is when the validity of the call's lock ends.
+	until time.Time
 
 	record record
 }
 
+// phase is the stage of a caller's life.
 type phase int
 
 const (
-	pushing phase = iota // It makes a first round, before it waits.
+	pushing phase = iota // The call makes a first round before it waits.
 	waiting
 	holding
 	done
@@ -40,7 +50,8 @@ const (
 
 func (c *caller) waits() bool { return c.phase <= waiting }
 
-// wants ignores the number of permits, since all calls for a semaphore share its slots.
+// wants reports whether the call competes for a topic. The number of permits is ignored, because all
+// calls for a semaphore share its slots.
 func (c *caller) wants(topic Topic) bool {
 	return slices.ContainsFunc(c.Topics, func(own Topic) bool { return own.Key == topic.Key })
 }
@@ -140,7 +151,7 @@ func (c *caller) round(slot int, standing node.Standing) {
 	}
 }
 
-// majorityHasAllFree reports whether one request can get all these slots: see roundForPermits.
+// majorityHasAllFree reports whether one request can get all these slots on a majority of the nodes.
 func (c *caller) majorityHasAllFree(keys []string) bool {
 	agreeing := 0
 	for _, s := range c.w.servers {
@@ -171,7 +182,7 @@ func (c *caller) lowestSlots(topic Topic) (keys []string) {
 	return keys
 }
 
-// bid makes a round that is won if each request has a majority.
+// bid makes a round that is won if a majority grants each of the requests.
 func (c *caller) bid(entries []node.Entry, requests ...node.Request) {
 	c.entries = entries
 	for _, e := range entries {
@@ -183,7 +194,7 @@ func (c *caller) bid(entries []node.Entry, requests ...node.Request) {
 	for _, req := range requests {
 		req.TTL = c.TTL
 		req.Token = c.locker.highestToken + 1
-		c.locker.ask(req, func(tokens []uint64) {
+		c.locker.broadcast(req, func(tokens []uint64) {
 			granted = append(granted, tokens...)
 			undecided--
 			if undecided > 0 {
@@ -197,7 +208,7 @@ func (c *caller) bid(entries []node.Entry, requests ...node.Request) {
 	}
 }
 
-// adopt keeps a grant that is good enough, and else replaces its value.
+// adopt keeps a grant that fits and is recent, and otherwise replaces the grant's value in a round.
 func (c *caller) adopt(g *Grant) {
 	if !g.Fits || c.w.now.Sub(g.Since) > c.TTL/4 {
 		c.replaced = g
@@ -229,18 +240,21 @@ func (c *caller) conclude(tokens []uint64) {
 		return
 	}
 	c.token = slices.Max(tokens)
-	c.locker.sees(c.token)
+	c.locker.observeToken(c.token)
 	if slices.Min(tokens) == c.token {
 		c.win()
 		return
 	}
 	fence := node.Request{Op: node.Fence, Key: c.entries[0].Key, Value: c.entries[0].Value, Token: c.token}
-	c.locker.ask(fence, func(fenced []uint64) { c.conclude(slices.Repeat([]uint64{c.token}, len(fenced))) })
+	c.locker.broadcast(fence, func(fenced []uint64) { c.conclude(slices.Repeat([]uint64{c.token}, len(fenced))) })
 }
 
 func (c *caller) win() {
 	c.releaseReplaced()
-	c.tell("has %s", shortKeys(c.entries))
+	c.note("acquires %s", shortKeys(c.entries))
+	if log := c.w.log; log != nil {
+		log.acquired = append(log.acquired, c.name)
+	}
 	c.w.judge.won(c)
 	c.depart(holding)
 	if c.hold > 0 {
@@ -249,7 +263,7 @@ func (c *caller) win() {
 }
 
 func (c *caller) lose() {
-	c.tell("loses its round")
+	c.note("loses its round")
 	c.rollBack()
 	if c.phase == pushing {
 		c.arrive()
@@ -277,7 +291,7 @@ func (c *caller) releaseReplaced() {
 }
 
 func (c *caller) giveUp() {
-	c.tell("gives up")
+	c.note("gives up")
 	c.rollBack()
 	c.depart(done)
 }
@@ -304,11 +318,11 @@ type passing int
 
 const (
 	newSuffix   passing = iota // The value gets a new suffix, and goes to the agent of the waiter.
-	olderClient                // The key gets the value of the place.
+	olderClient                // The key gets the value of the waiter's queue entry.
 	plainly                    // The key is released, even if somebody waits.
 )
 
-// unlock does nothing unless the call holds.
+// unlock ends the call's lock, and does nothing if the call holds none.
 func (c *caller) unlock(how passing) {
 	if c.phase != holding {
 		return
@@ -323,7 +337,7 @@ func (c *caller) unlock(how passing) {
 		if how == olderClient {
 			req.Suffix = ""
 		}
-		c.tell("%s", c.w.describeRelease(req))
+		c.note("%s", c.w.describeRelease(req))
 		c.locker.end(req)
 	}
 }

@@ -2,18 +2,18 @@ package waiting
 
 import "time"
 
-// deviation is something that happens in place of an event that is due.
+// deviation is something that happens instead of an event that is due.
 type deviation struct {
 	name  string
 	harm  harm
 	apply func(*world, *event)
 }
 
-// eventKind says what may happen in place of an event.
+// eventKind says what may happen instead of an event.
 type eventKind int
 
 const (
-	exactEvent eventKind = iota // It is a timer, or has deviated already.
+	exactEvent eventKind = iota // The event is a timer, or has deviated already.
 	requestEvent
 	releaseEvent
 	replyEvent
@@ -34,31 +34,31 @@ var (
 	overtaken = heldUp("overtaken", reorders, 2500*time.Microsecond)
 	// slow takes longer than an agent waits for the other nodes.
 	slow = heldUp("slow", delays, 30*time.Millisecond)
-	// late takes longer than an agent remembers a place.
+	// late takes longer than an agent remembers a departed call.
 	late = heldUp("late", loses, 5*heartbeat/2)
 
-	lost = &deviation{"lost", loses, func(_ *world, e *event) { e.lose() }}
+	lost = &deviation{name: "lost", harm: loses, apply: func(_ *world, e *event) { e.lose() }}
 
-	repeated = &deviation{"arrives now, and again later", delays, func(w *world, e *event) {
+	repeated = &deviation{name: "arrives now, and again later", harm: delays, apply: func(w *world, e *event) {
 		e.do()
 		w.after(15*time.Millisecond, e.do)
 	}}
 
-	nodeFails = &deviation{"the node fails for a while", loses, func(w *world, e *event) {
+	nodeFails = &deviation{name: "the node fails for a while", harm: loses, apply: func(w *world, e *event) {
 		for _, l := range w.lockers {
 			cutForAWhile(l.links[e.link.node])
 		}
 		e.do()
 	}}
 
-	lockerIsCutOff = &deviation{"the Locker reaches only the next node for a while", cutsOff, func(_ *world, e *event) {
+	lockerIsCutOff = &deviation{name: "the Locker reaches only the next node for a while", harm: cutsOff, apply: func(_ *world, e *event) {
 		links := e.link.locker.links
 		cutForAWhile(links[e.link.node])
 		cutForAWhile(links[(e.link.node+2)%nodes])
 		e.do()
 	}}
 
-	callGivesUp = &deviation{"the first call that waits there gives up", reorders, func(w *world, e *event) {
+	callGivesUp = &deviation{name: "the first call that waits there gives up", harm: reorders, apply: func(w *world, e *event) {
 		for _, c := range w.callers {
 			if c.locker == e.link.locker && c.waits() {
 				c.giveUp()
@@ -70,7 +70,7 @@ var (
 )
 
 func heldUp(name string, harm harm, d time.Duration) *deviation {
-	return &deviation{name, harm, func(w *world, e *event) { w.holdUp(e, d) }}
+	return &deviation{name: name, harm: harm, apply: func(w *world, e *event) { w.holdUp(e, d) }}
 }
 
 func cutForAWhile(k *link) {

@@ -10,24 +10,36 @@ import (
 // judge checks the promises of the Machine in every run. It knows what happens in the world, and
 // reads nothing from within a Machine until the end.
 type judge struct {
-	w              *world
-	harm           harm      // the worst so far
-	lostGrant      bool      // whether a message about a hand-over was lost
-	strangerLeaves time.Time // when the last key or place ends that no Locker owns
-	fates          map[node.Entry]string
-	highestToken   map[Topic]uint64
+	w *world
+	// harm is the worst disturbance so far.
+	harm harm
+	// lostGrant is true if a message about a hand-over was lost.
+	lostGrant bool
+	// strangerLeaves is when the last key or queue entry expires that no Locker of the world owns.
+	strangerLeaves time.Time
+	// fates records whether each granted value was given out or given back.
+	fates map[node.Entry]string
+	// highestToken holds the highest token that any lock has had at each topic.
+	highestToken map[Topic]uint64
 
-	// These count from the last progress or disturbance.
+	// quietSince is the time of the last progress or disturbance.
 	quietSince time.Time
-	events     int
-	polls      map[*locker]int
+	// events counts the events since quietSince.
+	events int
+	// polls counts the polls of each Locker since quietSince.
+	polls map[*locker]int
 }
 
-// record is what the judge knows of a call.
+// record is what the judge knows about a call.
 type record struct {
-	blocked, woken bool
-	tokenFloor     uint64    // the highest token of a lock that was held before it began
-	behind         []*caller // the calls that it must not overtake
+	// blocked is true once the call has had its Blocked wake-up.
+	blocked bool
+	// woken is true from any other wake-up until the call reports Lost.
+	woken bool
+	// tokenFloor is the highest token of a lock that was held before the call began.
+	tokenFloor uint64
+	// behind lists the calls that this call must not overtake.
+	behind []*caller
 }
 
 // harm is how bad a disturbance is. The worse it is, the less is promised.
@@ -35,7 +47,7 @@ type harm int
 
 const (
 	none     harm = iota
-	reorders      // Events change places, or a call gives up.
+	reorders      // Events are reordered, or a call gives up.
 	delays        // Something takes longer than an agent waits for it.
 	loses         // A request, a reply or a message is lost.
 	cutsOff       // A Locker reaches no majority.
@@ -158,7 +170,7 @@ func (j *judge) polled(l *locker, req node.Request) {
 		}
 	}
 	if kept > 4*storedEntriesPerQueue {
-		j.w.fail("a poll of %s keeps %d places", l.name, kept)
+		j.w.fail("a poll of %s keeps %d queue entries", l.name, kept)
 	}
 }
 
@@ -268,7 +280,7 @@ func (j *judge) atEnd() {
 		}
 	}
 	if j.harm >= loses {
-		w.run(3 * heartbeat) // The places whose removal was lost lapse.
+		w.run(3 * heartbeat) // The queue entries whose removal was lost expire.
 	}
 	for i, s := range w.servers {
 		for _, l := range w.lockers {
@@ -277,8 +289,8 @@ func (j *judge) atEnd() {
 			}
 		}
 		for topic := range topics {
-			if places := w.peek(i, topic).QueueEntries; len(places) > 0 && w.now.After(j.strangerLeaves) {
-				w.fail("%s is left in the queue of node %d", w.nameOf(places[0].Value()), i+1)
+			if entries := w.peek(i, topic).QueueEntries; len(entries) > 0 && w.now.After(j.strangerLeaves) {
+				w.fail("%s is left in the queue of node %d", w.nameOf(entries[0].Value()), i+1)
 			}
 		}
 	}

@@ -20,19 +20,27 @@ type link struct {
 
 	requests, replies, messages lane
 
-	distance  time.Duration // each way
-	lag       time.Duration // that messages take in addition
-	deaf      bool          // Messages are lost.
-	cut       bool          // Everything is lost.
-	broken    bool          // The node answers with an error that stays.
-	refuses   bool          // The node refuses every acquire, although its polls say that the key is free.
-	votesFrom time.Time     // when the quarantine of the node ends
-	repeats   []node.Request
+	// distance is the time that a packet takes in each direction.
+	distance time.Duration
+	// lag is the extra time that messages take.
+	lag time.Duration
+	// deaf is true if messages are lost.
+	deaf bool
+	// cut is true if all traffic is lost.
+	cut bool
+	// broken is true if the node answers polls with a permanent error.
+	broken bool
+	// refuses is true if the node refuses every acquire, although it reports the key as free to polls.
+	refuses bool
+	// votesFrom is when the node's quarantine ends.
+	votesFrom time.Time
+	// repeats holds the releases that are sent again when the link is mended.
+	repeats []node.Request
 }
 
 var errTimeout = errors.New("no answer")
 
-// send is node.Node.Send: done is called once, and a release is repeated until it arrives.
+// send simulates node.Node.Send: done is called once, and a release is repeated until it arrives.
 func (k *link) send(req node.Request, done func(node.Reply)) {
 	w := k.w
 	releases := req.Op == node.Release || req.Op == node.Pass
@@ -75,7 +83,7 @@ func (k *link) reply(after time.Duration, req node.Request, reply node.Reply, do
 	})
 }
 
-func (k *link) tell(msg node.Message) {
+func (k *link) publish(msg node.Message) {
 	lose := func() { k.w.judge.lostMessage(msg) }
 	if k.deaf || k.cut {
 		lose()
@@ -85,7 +93,7 @@ func (k *link) tell(msg node.Message) {
 		lane: &k.messages,
 		link: k,
 		kind: messageEvent,
-		do:   func() { k.locker.hear(k.node, msg) },
+		do:   func() { k.locker.handleMessage(k.node, msg) },
 		lose: lose,
 		what: func() string { return fmt.Sprintf("%q of node %d to %s", msg.Kind, k.node+1, k.locker.name) },
 	})

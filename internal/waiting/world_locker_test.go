@@ -9,24 +9,27 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// locker drives a Machine as redlock/agents.go and redlock/subscriptions.go do.
+// locker drives a Machine as a Locker of package redlock does.
 type locker struct {
 	w        *world
 	name, id string
 	machine  *Machine
 	links    [nodes]*link
-	gate     lane
-	tick     *event
-	polls    int
+	// admission delays the start of polls, as admission control does.
+	admission lane
+	// tick is the pending call of Machine.Tick, or nil.
+	tick *event
+	// polls counts the polls that the Locker has started.
+	polls int
 
-	// highestToken makes the proposals. They do not follow the clock as real ones do, since that
-	// would hide a token that is too low.
+	// highestToken is the basis of the proposed tokens. Unlike real proposals they do not follow the
+	// clock, because that would hide a token that is too low.
 	highestToken uint64
-	// claims has the values that messages go to, each with the waiter that each node has named.
+	// claims maps each value in use to the next waiter that each node has reported for the value's key.
 	claims map[string]*[nodes]string
 }
 
-// locker returns the Locker of that name, which it makes if need be.
+// locker returns the Locker with the given name, creating the Locker on first use.
 func (w *world) locker(name string) *locker {
 	for _, l := range w.lockers {
 		if l.name == name {
@@ -52,7 +55,7 @@ func (w *world) locker(name string) *locker {
 
 func lockerID(name string) string { return name + strings.Repeat("_", node.LockerID-len(name)) }
 
-// carryOut does what the last event of the Machine calls for.
+// carryOut carries out the effects of the last event of the Machine.
 func (l *locker) carryOut() {
 	w := l.w
 	effects := l.machine.Effects()
@@ -64,7 +67,7 @@ func (l *locker) carryOut() {
 	}
 	for _, topic := range effects.Polls {
 		w.plan(0, &event{
-			lane: &l.gate,
+			lane: &l.admission,
 			kind: workEvent,
 			do:   func() { l.poll(topic) },
 			what: func() string { return "start of a poll of " + l.name },
@@ -79,10 +82,10 @@ func (l *locker) giveBack(returned Return) {
 	l.w.judge.settled(node.Entry{Key: g.Key, Value: g.Value}, "given back")
 	req := node.Request{Op: node.Release, Key: g.Key, Value: g.Value}
 	if returned.PassOn {
-		l.sees(slices.Max(tokensOf(g)))
+		l.observeToken(slices.Max(tokensOf(g)))
 		req = l.passTo(returned.Next, returned.Topic, req)
 	}
-	l.w.say(l.name, "takes no grant for %s, and %s", l.w.nameOf(g.Value), l.w.describeRelease(req))
+	l.w.note(alwaysShown, l.name, "takes no grant for %s, and %s", l.w.nameOf(g.Value), l.w.describeRelease(req))
 	l.end(req)
 }
 
@@ -133,17 +136,18 @@ func (l *locker) poll(topic Topic) {
 	l.carryOut()
 	for i, k := range l.links {
 		k.send(poll.Request, func(reply node.Reply) {
-			l.sees(reply.Token)
+			l.observeToken(reply.Token)
 			l.machine.PollAnswered(w.now, poll, i, reply)
 			l.carryOut()
 		})
 	}
 }
 
-func (l *locker) sees(token uint64) { l.highestToken = max(l.highestToken, token) }
+func (l *locker) observeToken(token uint64) { l.highestToken = max(l.highestToken, token) }
 
-// hear passes a message of node i to the Machine, else to a claim, and else undoes it.
-func (l *locker) hear(i int, msg node.Message) {
+// handleMessage passes a message of node i to the Machine or to a claim. If neither has a use for the
+// message, handleMessage undoes what the message announces.
+func (l *locker) handleMessage(i int, msg node.Message) {
 	l.w.noteMessage(l, i, msg)
 	used := l.machine.Message(l.w.now, i, msg)
 	l.carryOut()
@@ -157,7 +161,7 @@ func (l *locker) hear(i int, msg node.Message) {
 	case next != nil:
 		next[i] = msg.Next
 	case msg.Kind == node.Granted:
-		l.w.sayOfNode(l.name, i, "releases the stray "+shortKey(msg.Key)+" on")
+		l.w.noteForNode(alwaysShown, l.name, i, "releases the stray "+shortKey(msg.Key)+" on")
 		l.links[i].send(node.Request{Op: node.Release, Key: msg.Key, Value: msg.Value}, nil)
 	}
 }
@@ -174,13 +178,13 @@ func (l *locker) end(req node.Request) {
 	}
 }
 
-// ask sends a request to all nodes. It calls decided once, with the tokens of those that granted it.
-func (l *locker) ask(req node.Request, decided func(tokens []uint64)) {
+// broadcast sends a request to all nodes, and calls decided once with the tokens of the nodes that granted.
+func (l *locker) broadcast(req node.Request, decided func(tokens []uint64)) {
 	var tokens []uint64
 	others := 0
 	for _, k := range l.links {
 		k.send(req, func(reply node.Reply) {
-			l.sees(reply.Token)
+			l.observeToken(reply.Token)
 			if len(tokens) == majority || others == majority {
 				return
 			}

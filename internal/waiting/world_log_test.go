@@ -9,53 +9,85 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// log is what has happened, in words.
+// log records what happens in a world, in words.
 type log struct {
-	lines  []string
-	shown  map[string]bool // see "show" in testdata/README.md
+	// events holds everything that has happened, for the want lines of a scene.
+	events []loggedEvent
+	// lines holds the events that are shown, formatted for a scene's recorded results.
+	lines []string
+	// shown says which categories of events go into lines. See "show" in testdata/README.md.
+	shown map[string]bool
+	// states holds the state in which each call was last seen.
 	states map[*caller]callState
+	// acquired lists the names of the calls that have acquired by a round or a hand-over, in order.
+	acquired []string
+	// tickets holds the ticket that a poll last sent for each call, by the call's name.
+	tickets map[string]time.Time
+	// validFrom holds the start of the validity of each call's last usable grant, by the call's name.
+	validFrom map[string]time.Time
 }
 
+// loggedEvent is one thing that a call or a Locker has done or learned.
+type loggedEvent struct {
+	at   time.Time
+	who  string
+	text string
+}
+
+// alwaysShown is the category of the events that a scene cannot hide.
+const alwaysShown = ""
+
 func newLog(shown ...string) *log {
-	l := &log{shown: map[string]bool{"calls": true}, states: make(map[*caller]callState)}
-	for _, what := range shown {
-		l.shown[what] = true
+	l := &log{
+		shown:     map[string]bool{alwaysShown: true, "calls": true},
+		states:    make(map[*caller]callState),
+		tickets:   make(map[string]time.Time),
+		validFrom: make(map[string]time.Time),
+	}
+	for _, category := range shown {
+		l.shown[category] = true
 	}
 	return l
 }
 
-func (w *world) shows(what string) bool { return w.log != nil && w.log.shown[what] }
-
-func (w *world) line(who, text string) string {
-	return fmt.Sprintf("%10v  %-4s %s", w.now.Sub(epoch), who, text)
+func (w *world) formatLine(who, text string) string {
+	return fmt.Sprintf("%8v  %-4s %s", w.now.Sub(epoch), who, text)
 }
 
-// tell says what a call does.
-func (c *caller) tell(format string, args ...any) {
-	if c.w.shows("calls") {
-		c.w.say(c.name, format, args...)
-	}
-}
+// note logs an event of a call.
+func (c *caller) note(format string, args ...any) { c.w.note("calls", c.name, format, args...) }
 
-func (w *world) say(who, format string, args ...any) {
-	if w.log != nil {
-		w.log.lines = append(w.log.lines, w.line(who, fmt.Sprintf(format, args...)))
-	}
-}
-
-// sayOfNode puts the number of node i after a text. Nodes that do the same at the same time share a line.
-func (w *world) sayOfNode(who string, i int, text string) {
+// note logs an event, if the world has a log.
+func (w *world) note(category, who, format string, args ...any) {
 	if w.log == nil {
 		return
 	}
-	start := w.line(who, text+" ")
+	text := fmt.Sprintf(format, args...)
+	w.log.events = append(w.log.events, loggedEvent{at: w.now, who: who, text: text})
+	if w.log.shown[category] {
+		w.log.lines = append(w.log.lines, w.formatLine(who, text))
+	}
+}
+
+// noteForNode logs an event whose text ends with the number of node i. Events that differ only in
+// their node share one line.
+func (w *world) noteForNode(category, who string, i int, text string) {
+	if w.log == nil {
+		return
+	}
+	number := strconv.Itoa(i + 1)
+	w.log.events = append(w.log.events, loggedEvent{at: w.now, who: who, text: text + " " + number})
+	if !w.log.shown[category] {
+		return
+	}
+	start := w.formatLine(who, text+" ")
 	for n, line := range w.log.lines {
 		if strings.HasPrefix(line, start) {
-			w.log.lines[n] += strconv.Itoa(i + 1)
+			w.log.lines[n] += number
 			return
 		}
 	}
-	w.log.lines = append(w.log.lines, start+strconv.Itoa(i+1))
+	w.log.lines = append(w.log.lines, start+number)
 }
 
 // nameOf returns the name of the call that a value belongs to, or of the stranger.
@@ -74,7 +106,7 @@ func (w *world) nameOfWaiter(waiter string) string {
 	return w.nameOf(node.QueueEntry{Waiter: waiter}.Value())
 }
 
-// shortKey is "x" for a name, "p" for a semaphore, and "p:0" for its first slot.
+// shortKey abbreviates a key: "x" for a lock, "p" for a semaphore, and "p:0" for its first slot.
 func shortKey(key string) string {
 	return strings.Replace(strings.TrimPrefix(key, "{"), "}:permit", "", 1)
 }
@@ -96,22 +128,24 @@ func abridge(words []string) string {
 }
 
 func (w *world) notePoll(l *locker, req node.Request) {
-	if !w.shows("polls") {
+	if w.log == nil {
 		return
 	}
 	var kept, removed []string
-	for _, p := range req.QueueEntries {
-		name := w.nameOfWaiter(p.Waiter)
-		switch {
-		case p.Live == 0:
+	for _, entry := range req.QueueEntries {
+		name := w.nameOfWaiter(entry.Waiter)
+		if entry.Live == 0 {
 			removed = append(removed, name)
-		case w.shows("tickets"):
-			kept = append(kept, fmt.Sprintf("%s@%v", name, time.UnixMicro(int64(p.Ticket)).Sub(epoch)))
-		default:
-			kept = append(kept, name)
+			continue
 		}
+		ticket := time.UnixMicro(int64(entry.Ticket))
+		w.log.tickets[name] = ticket
+		if w.log.shown["tickets"] {
+			name += "@" + ticket.Sub(epoch).String()
+		}
+		kept = append(kept, name)
 	}
-	text := "polls at " + shortKey(req.Key)
+	text := "polls " + shortKey(req.Key)
 	if req.FirstSlot > 0 {
 		text += fmt.Sprint(" from slot ", req.FirstSlot)
 	}
@@ -124,18 +158,18 @@ func (w *world) notePoll(l *locker, req node.Request) {
 	if req.Wake {
 		text += ", wakes others"
 	}
-	w.say(l.name, "%s", text)
+	w.note("polls", l.name, "%s", text)
 }
 
 func (w *world) noteMessage(l *locker, i int, msg node.Message) {
-	if !w.shows("messages") {
+	if w.log == nil {
 		return
 	}
 	text := fmt.Sprintf("%s is %s for %s", shortKey(msg.Key), msg.Kind, w.nameOf(msg.Value))
 	if msg.Kind == node.Waits {
 		text = fmt.Sprintf("%s waits for %s", w.nameOfWaiter(msg.Next), shortKey(msg.Key))
 	}
-	w.sayOfNode(l.name, i, "hears that "+text+", from")
+	w.noteForNode("messages", l.name, i, "learns that "+text+", from")
 }
 
 func (w *world) noteWakeup(c *caller, wakeup Wakeup) {
@@ -144,25 +178,24 @@ func (w *world) noteWakeup(c *caller, wakeup Wakeup) {
 	}
 	switch g := wakeup.Grant; {
 	case wakeup.Reason == Blocked:
-		if w.shows("obstacles") {
-			w.noteObstacle(c)
-		}
+		w.note("obstacles", c.name, "is blocked: %s", describeObstacle(c))
 	case wakeup.Reason == Unsupported || wakeup.Reason == Unanswered:
-		c.tell("is sent away to poll")
+		c.note("is dismissed")
 	case wakeup.Reason == Turn && c.Kind == Single && c.Topics[0].Slots > 0:
-		c.tell("has its turn at slot %d", wakeup.Slot)
+		c.note("has its turn at slot %d", wakeup.Slot)
 	case wakeup.Reason == Turn:
-		c.tell("has its turn")
+		c.note("has its turn")
 	case g.Fits && !g.Since.IsZero():
-		c.tell("is handed %s, meant for %s, valid from %v", shortKey(g.Key), w.nameOf(g.Value), g.Since.Sub(epoch))
+		w.log.validFrom[c.name] = g.Since
+		c.note("is handed %s, meant for %s, valid from %v", shortKey(g.Key), w.nameOf(g.Value), g.Since.Sub(epoch))
 	default:
-		c.tell("is handed %s, meant for %s, to be replaced", shortKey(g.Key), w.nameOf(g.Value))
+		c.note("is handed %s, meant for %s, to be replaced", shortKey(g.Key), w.nameOf(g.Value))
 	}
 }
 
-func (w *world) noteObstacle(c *caller) {
+func describeObstacle(c *caller) string {
 	obstacle, _ := c.Obstacle()
-	c.tell("is blocked: %s", [...]string{"not known why", "taken", "others come first", "no quorum"}[obstacle])
+	return [...]string{"not known why", "taken", "others come first", "no quorum"}[obstacle]
 }
 
 func (w *world) describeRelease(req node.Request) string {
@@ -175,7 +208,7 @@ func (w *world) describeRelease(req node.Request) string {
 	return "passes " + shortKey(req.Key) + " to " + w.nameOfWaiter(req.Next)
 }
 
-// noteSets tells when a set of a Locker reserves, yields and returns.
+// noteSets logs when a set of a Locker starts a reservation, yields, or rejoins the queues.
 func (w *world) noteSets(l *locker) {
 	if w.log == nil {
 		return
@@ -188,16 +221,16 @@ func (w *world) noteSets(l *locker) {
 		w.log.states[c] = c.state
 		switch {
 		case c.state == callReserving:
-			c.tell("reserves until %v", c.reservationTimer.Deadline().Sub(epoch))
+			c.note("reserves until %v", c.reservationTimer.Deadline().Sub(epoch))
 		case c.state == callYielding:
-			c.tell("yields")
+			c.note("yields")
 		case c.state == callQueued && before == callYielding:
-			c.tell("rejoins")
+			c.note("rejoins")
 		}
 	}
 }
 
-// noteNodes tells who has the keys of a topic on each node, and who is the first in its queue.
+// noteNodes logs who holds the keys of a topic on each node, and who is the first in its queue.
 func (w *world) noteNodes(topic Topic) {
 	for i, s := range w.servers {
 		var holders []string
@@ -211,8 +244,8 @@ func (w *world) noteNodes(topic Topic) {
 				holders = append(holders, w.nameOf(value))
 			}
 		}
-		first := append(w.peek(i, topic).QueueEntries, node.QueueEntry{})[0]
-		w.sayOfNode(shortKey(topic.Key), i, fmt.Sprintf("is held by %s, and %s is first, on", abridge(holders), w.nameOfWaiter(first.Waiter)))
+		text := fmt.Sprintf("is held by %s, and %s is first, on", abridge(holders), w.firstInQueue(i, topic))
+		w.noteForNode(alwaysShown, shortKey(topic.Key), i, text)
 	}
 }
 

@@ -24,23 +24,28 @@ var (
 	rules = node.Rules{Fencing: true, MaxTTL: time.Hour, N: nodes}
 )
 
-// world is Lockers, their calls, three nodes and the network between them. It has no goroutine and
-// no real clock: all that will happen is an event in one list. So a script and a choice of
-// deviations always give the same run.
+// world simulates Lockers, their calls, three nodes and the network between them. It has no goroutine
+// and no real clock: everything that will happen is an event in one list. So the same script and the
+// same choice of deviations always give the same run.
 type world struct {
-	now     time.Time
-	events  []*event // the earliest first
+	now time.Time
+	// events holds the future events, the earliest first.
+	events  []*event
 	servers [nodes]*model.Server
-	skews   [nodes]time.Duration // how far the clock of each node is ahead
+	// skews holds how far the clock of each node is ahead of now.
+	skews   [nodes]time.Duration
 	lockers []*locker
 	callers []*caller
-	byStem  map[string]*caller
-	serial  int // makes values unique
+	// byStem finds the call that a lock value belongs to.
+	byStem map[string]*caller
+	// serial is a counter that makes lock values unique.
+	serial int
 
-	// choose is asked before each event that can deviate. It returns nil for the calm course.
+	// choose picks a deviation for each event that can deviate, or returns nil to let the event happen.
 	choose func([]*deviation) *deviation
 	judge  judge
-	log    *log // nil unless somebody reads it
+	// log is nil unless a test reads the log.
+	log *log
 }
 
 // event is something that happens at a certain time.
@@ -49,14 +54,18 @@ type event struct {
 	do        func()
 	cancelled bool
 
-	lane *lane // nil for a timer, which is never late
-	link *link // nil unless it travels to or from a node
+	// lane keeps the event in order with others. It is nil for a timer, which is never late.
+	lane *lane
+	// link is the connection that the event travels on, or nil.
+	link *link
 	kind eventKind
-	lose func() // what happens in its place if it is lost
+	// lose is called instead of do if the event is lost.
+	lose func()
+	// what describes the event for the log.
 	what func() string
 }
 
-// lane is a connection, or a goroutine: its events keep their order.
+// lane is a connection or a goroutine. The events of one lane keep their order.
 type lane struct{ last time.Time }
 
 func newWorld() *world {
@@ -138,7 +147,7 @@ func (w *world) step() {
 	if w.choose != nil && e.kind != exactEvent {
 		if d := w.choose(deviationsOf[e.kind]); d != nil {
 			if w.log != nil {
-				w.say("!", "%s: %s", e.what(), d.name)
+				w.note(alwaysShown, "!", "%s: %s", e.what(), d.name)
 			}
 			e.kind = exactEvent
 			w.judge.disturbed(d.harm)
@@ -173,7 +182,7 @@ func (w *world) answer(i int, req node.Request) node.Reply {
 	return node.ParseReply(req, node.Result{Value: w.servers[i].Answer(&rules, &req)}, rules)
 }
 
-// peek polls at a topic on node i, and lets no message out.
+// peek polls a topic on node i, and suppresses the messages that the poll causes.
 func (w *world) peek(i int, topic Topic) node.Reply {
 	s := w.servers[i]
 	publish := s.Publish
@@ -196,7 +205,7 @@ func (w *world) allFreeSlots(i int, topic Topic) (free []int) {
 func (w *world) publish(i int, channel, text string) bool {
 	for _, l := range w.lockers {
 		if strings.HasSuffix(channel, l.id) {
-			l.links[i].tell(parseMessage(text))
+			l.links[i].publish(parseMessage(text))
 		}
 	}
 	return true
