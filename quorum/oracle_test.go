@@ -15,14 +15,15 @@ const (
 )
 
 var (
-	t0         = time.Unix(1_700_000_000, 0)
-	lastMoment = t0.Add(ttl - drift - time.Nanosecond) // at which a round can be won
+	t0 = time.Unix(1_700_000_000, 0)
+	// lastMoment is the latest time at which a round can be won.
+	lastMoment = t0.Add(ttl - drift - time.Nanosecond)
 
 	answers = []quorum.Vote{quorum.Granted, quorum.Refused, quorum.Unknown}
 )
 
-// Every vote in every order is played against the oracle of the chaos suite, and the rounds
-// come to all that they can. (The suite itself plays five nodes.)
+// TestEveryRound plays every vote in every order against the oracle of the chaos suite, and checks that
+// every outcome occurs. It plays up to four nodes, and the suite itself plays five.
 func TestEveryRound(t *testing.T) {
 	rounds := 0
 	for n, orders := 1, 1; n <= 4; n++ {
@@ -35,7 +36,7 @@ func TestEveryRound(t *testing.T) {
 	}
 }
 
-// So are larger rounds, by lot. The same seed gives the same, another gives another.
+// TestRandomRounds plays larger, random rounds against the oracle, and checks that the seed determines them.
 func TestRandomRounds(t *testing.T) {
 	r := core.Random(1, 50_000)
 	if r.Wrong != nil || slices.Min(r.Outcomes[quorum.Won:]) == 0 || r != core.Random(1, 50_000) || core.Random(2, 100) == core.Random(1, 100) {

@@ -41,14 +41,15 @@ func TestDrift(t *testing.T) {
 // TestWhoIsToBlame shows the difference between Held and NoQuorum. A loss is NoQuorum
 // only if too many votes are unknown: there would be no majority even if nobody had
 // refused. Pending votes count as possible grants. So a loss that one refusal has decided
-// is Held.
+// is Held. In the table, each letter is the vote of one node, in order of arrival, and a dot is pending.
 func TestWhoIsToBlame(t *testing.T) {
-	for want, cases := range map[quorum.Outcome][]string{ // a letter a node, in this order; a dot is pending
+	for want, cases := range map[quorum.Outcome][]string{
 		quorum.Held:     {"r", "r.", "rr.", "ru.", "ur.", "gur", "ggrr", "gguur", "ruu.."},
 		quorum.NoQuorum: {"u", "u.", "uu.", "guu", "uu..", "gguuu", "uuu.."},
 	} {
 		for _, votes := range cases {
-			round, came := quorum.NewRound(len(votes), t0, ttl, drift), strings.TrimRight(votes, ".")
+			round := quorum.NewRound(len(votes), t0, ttl, drift)
+			came := strings.TrimRight(votes, ".")
 			for i, letter := range came {
 				step := round.Reply(i, answers[strings.IndexRune("gru", letter)], lastMoment)
 				if step.Decided != (i == len(came)-1) || step.Decided && round.Outcome() != want {

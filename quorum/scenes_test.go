@@ -1,100 +1,97 @@
 package quorum_test
 
 import (
-	"flag"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
+	"github.com/quorumlock/redlock/internal/scenario"
 	"github.com/quorumlock/redlock/quorum"
 )
 
-var update = flag.Bool("update", false, "write what the transcripts now print back to testdata")
+// TestScenes plays the scenes in testdata. The README there lists their verbs.
+func TestScenes(t *testing.T) {
+	scenario.Run(t, "testdata/*.txt", scenario.Options{}, func(t *testing.T, script *scenario.Script) {
+		var player roundPlayer
+		script.Play(t, player.act, player.want)
+	})
+}
 
-// TestTranscripts replays testdata/*.txt. A line that starts with ">" is a
-// command, the lines below it are what it prints, "#" starts a comment:
-//
-//	> round n=5 ttl=10s drift=102ms
-//	> 3ms 0 granted      time since t0, node, vote
-//	> 5ms abandon
-//
-// A round's line shows one letter per node: granted, refused, unknown, or a
-// dot for pending; then the outcome.
-func TestTranscripts(t *testing.T) {
-	files, err := filepath.Glob("testdata/*.txt")
-	if err != nil || len(files) == 0 {
-		t.Fatalf("no transcripts: %v", err)
+// roundPlayer plays the lines of a scene on a Round.
+type roundPlayer struct {
+	round *quorum.Round
+	// nodes is the number of nodes of the round.
+	nodes int
+	// lastStep is what the latest vote or abandonment has changed.
+	lastStep quorum.Step
+}
+
+// act carries out one action, and records the state of the round afterwards.
+func (p *roundPlayer) act(s *scenario.Step) {
+	verb := s.OneOf("round", "node", "abandon")
+	if (verb == "round") != (p.round == nil) {
+		s.Fatalf(`a scene has one "round" action, which comes first`)
 	}
-	for _, file := range files {
-		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
-			raw, err := os.ReadFile(file)
-			if err != nil {
-				t.Fatal(err)
-			}
-			want := strings.ReplaceAll(string(raw), "\r\n", "\n") // a checkout may convert
-			got := replay(t, want)
-			if got != want && (!*update || os.WriteFile(file, []byte(got), 0o644) != nil) {
-				t.Errorf("it prints this now (to accept: go test ./quorum -run Transcripts -update):\n%s", got)
-			}
-		})
+	switch verb {
+	case "round":
+		p.nodes = s.IntOption("n", 0)
+		p.round = quorum.NewRound(p.nodes, t0, s.DurationOption("ttl", ttl), s.DurationOption("drift", drift))
+		s.Record(fmt.Sprintf("valid until %v, %d of %d win", p.round.Until().Sub(t0), quorum.Majority(p.nodes), p.nodes))
+		return
+	case "node":
+		now := t0.Add(s.DurationOption("at", 0))
+		i := s.Int()
+		if i < 0 || i >= p.nodes {
+			s.Fatalf("there is no node %d", i)
+		}
+		name := s.OneOf("granted", "refused", "unknown")
+		vote := answers[slices.IndexFunc(answers, func(v quorum.Vote) bool { return v.String() == name })]
+		p.lastStep = p.round.Reply(i, vote, now)
+	case "abandon":
+		p.lastStep = p.round.Abandon()
+	}
+	s.Record(p.votes() + " " + p.outcome())
+	if len(p.lastStep.Release) > 0 {
+		s.Record(p.release())
 	}
 }
 
-// replay runs the commands of a transcript, and returns the transcript with their present output.
-func replay(t *testing.T, transcript string) string {
-	duration := func(text string) time.Duration {
-		d, err := time.ParseDuration(text)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return d
+// want checks the outcome of the round, or the releases that the latest action has asked for.
+func (p *roundPlayer) want(s *scenario.Step) {
+	if p.round == nil {
+		s.Fatalf("no round has started")
 	}
-	var out strings.Builder
-	var round *quorum.Round
-	var n int
-	for line := range strings.Lines(transcript) {
-		if !strings.ContainsAny(line[:1], ">#\n") {
-			continue
-		}
-		out.WriteString(line)
-		is := func(format string, args ...any) bool {
-			_, err := fmt.Sscanf(line, format, args...)
-			return err == nil
-		}
-		var ttl, drift, at, vote string
-		var node int
-		switch {
-		case line[0] != '>':
-		case is("> round n=%d ttl=%s drift=%s", &n, &ttl, &drift):
-			round = quorum.NewRound(n, t0, duration(ttl), duration(drift))
-			fmt.Fprintf(&out, "valid until %v, %d of %d win\n", round.Until().Sub(t0), quorum.Majority(n), n)
-		case is("> %s abandon", &at):
-			show(&out, round, n, round.Abandon())
-		case is("> %s %d %s", &at, &node, &vote):
-			v := answers[slices.IndexFunc(answers, func(v quorum.Vote) bool { return v.String() == vote })]
-			show(&out, round, n, round.Reply(node, v, t0.Add(duration(at))))
-		default:
-			t.Fatalf("no such command: %s", line)
-		}
+	got := p.outcome()
+	if s.Peek() == "release" {
+		got = p.release()
 	}
-	return out.String()
+	if s.Rest() != got {
+		s.Errorf("got %q", got)
+	}
 }
 
-// show prints a round, and below it what a step has changed.
-func show(out *strings.Builder, round *quorum.Round, n int, step quorum.Step) {
-	for i := range n {
-		out.WriteByte(".gru"[round.Vote(i)])
+// votes returns a letter for the vote of each node, or a dot if the vote is pending.
+func (p *roundPlayer) votes() string {
+	var letters strings.Builder
+	for i := range p.nodes {
+		letters.WriteByte(".gru"[p.round.Vote(i)])
 	}
-	fmt.Fprint(out, " ", round.Outcome())
-	if step.Decided {
-		out.WriteString(", decided now")
+	return letters.String()
+}
+
+// outcome describes the outcome of the round, and whether the latest action has decided the round.
+func (p *roundPlayer) outcome() string {
+	if p.lastStep.Decided {
+		return p.round.Outcome().String() + ", decided now"
 	}
-	out.WriteByte('\n')
-	if len(step.Release) > 0 {
-		fmt.Fprintln(out, "release", strings.Trim(fmt.Sprint(step.Release), "[]"))
+	return p.round.Outcome().String()
+}
+
+// release describes the nodes on which the latest action has asked for a release.
+func (p *roundPlayer) release() string {
+	if len(p.lastStep.Release) == 0 {
+		return "release nothing"
 	}
+	return "release " + strings.Trim(fmt.Sprint(p.lastStep.Release), "[]")
 }
