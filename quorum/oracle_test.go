@@ -39,7 +39,8 @@ func TestEveryRound(t *testing.T) {
 // TestRandomRounds plays larger, random rounds against the oracle, and checks that the seed determines them.
 func TestRandomRounds(t *testing.T) {
 	r := core.Random(1, 50_000)
-	if r.Wrong != nil || slices.Min(r.Outcomes[quorum.Won:]) == 0 || r != core.Random(1, 50_000) || core.Random(2, 100) == core.Random(1, 100) {
+	if r.Wrong != nil || slices.Min(r.Outcomes[quorum.Won:]) == 0 ||
+		r != core.Random(1, 50_000) || core.Random(2, 100) == core.Random(1, 100) {
 		t.Errorf("%+v", r)
 	}
 }

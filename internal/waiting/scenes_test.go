@@ -45,7 +45,8 @@ func (w *world) want(s *scenario.Step) {
 		}
 	case "order":
 		want := w.callNames(s)
-		got := slices.DeleteFunc(slices.Clone(w.log.acquired), func(name string) bool { return !slices.Contains(want, name) })
+		isUnlisted := func(name string) bool { return !slices.Contains(want, name) }
+		got := slices.DeleteFunc(slices.Clone(w.log.acquired), isUnlisted)
 		if !slices.Equal(got, want) {
 			s.Errorf("the calls have acquired in the order %v", w.log.acquired)
 		}

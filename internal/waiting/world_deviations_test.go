@@ -51,22 +51,30 @@ var (
 		e.do()
 	}}
 
-	lockerIsCutOff = &deviation{name: "the Locker reaches only the next node for a while", harm: cutsOff, apply: func(_ *world, e *event) {
-		links := e.link.locker.links
-		cutForAWhile(links[e.link.node])
-		cutForAWhile(links[(e.link.node+2)%nodes])
-		e.do()
-	}}
+	lockerIsCutOff = &deviation{
+		name: "the Locker reaches only the next node for a while",
+		harm: cutsOff,
+		apply: func(_ *world, e *event) {
+			links := e.link.locker.links
+			cutForAWhile(links[e.link.node])
+			cutForAWhile(links[(e.link.node+2)%nodes])
+			e.do()
+		},
+	}
 
-	callGivesUp = &deviation{name: "the first call that waits there gives up", harm: reorders, apply: func(w *world, e *event) {
-		for _, c := range w.callers {
-			if c.locker == e.link.locker && c.waits() {
-				c.giveUp()
-				break
+	callGivesUp = &deviation{
+		name: "the first call that waits there gives up",
+		harm: reorders,
+		apply: func(w *world, e *event) {
+			for _, c := range w.callers {
+				if c.locker == e.link.locker && c.waits() {
+					c.giveUp()
+					break
+				}
 			}
-		}
-		e.do()
-	}}
+			e.do()
+		},
+	}
 )
 
 func heldUp(name string, harm harm, d time.Duration) *deviation {
