@@ -1,337 +1,256 @@
 package redlock_test
 
 import (
-	"cmp"
-	"context"
 	"errors"
 	"fmt"
-	"maps"
+	"regexp"
 	"slices"
-	"strconv"
 	"strings"
-	"testing/synctest"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/scenario"
 	"github.com/quorumlock/redlock/node"
 	. "github.com/quorumlock/redlock/redlock"
 )
 
-// caller is the key of the call that a context was made for.
-type caller struct{}
+// This file reads the actions of a scene that are not calls of the API. Each read function reads all words of its
+// action, and returns a function that performs the action. So a mistake stops the scene before anything is done.
 
-// action is the words of an action after its verb.
-type action struct {
-	who, verb string
-	nodes     []int // a word of digits; nil for all
-	times     [2]time.Duration
-	words     map[string]string // all others, with what follows their "="
-}
+// callerName matches the name of a caller: the letter of a client, and a digit for its further callers.
+var callerName = regexp.MustCompile(`^[a-z][2-9]?$`)
 
-func parse(who string, words []string) action {
-	a, times := action{who: who, verb: words[0], words: map[string]string{}}, 0
-	for _, word := range words[1:] {
-		if strings.Trim(word, "12345") == "" {
-			for _, digit := range word {
-				a.nodes = append(a.nodes, int(digit-'1'))
-			}
-		} else if d, err := time.ParseDuration(word); err == nil {
-			a.times[times], times = d, times+1
-		} else {
-			name, value, _ := strings.Cut(word, "=")
-			a.words[name] = value
-		}
+// readAction reads any action.
+func (s *stage) readAction(step *scenario.Step) func() {
+	verb := step.Word()
+	if callerName.MatchString(verb) {
+		return s.readClientAction(step, verb)
 	}
-	return a
-}
-
-func (a action) time(word string) time.Duration {
-	d, _ := time.ParseDuration(a.words[word])
-	return d
-}
-
-func (a action) has(word string) bool {
-	_, has := a.words[word]
-	return has
-}
-
-// chosen returns the options that an action names.
-func chosen[T any](a action, all map[string]T) (opts []T) {
-	for word, opt := range all {
-		if a.has(word) {
-			opts = append(opts, opt)
-		}
-	}
-	return opts
-}
-
-// do does an action.
-func (s *stage) do(words []string) {
-	d, err := time.ParseDuration(words[0])
-	switch {
-	case words[0] == "-":
-	case err == nil:
-		time.Sleep(d)
-	case s.fleet == nil:
-		s.set(words[0], parse("", words[1:]))
-	case words[0] == "in":
-		d, _ = time.ParseDuration(words[1])
-		time.AfterFunc(d, func() { s.do(words[2:]) })
-	case len(words[0]) == 1 || words[0][1] <= '9':
-		s.act(s.locker(words[0]), parse(words[0], words[1:]))
-	default:
-		s.happen(parse("", words))
-	}
-}
-
-// set makes the nodes of a scene: "5 models" or "3 servers", and the options of its Lockers.
-func (s *stage) set(n string, a action) {
-	retry := every(cmp.Or(a.time("WithRetry"), 10*ms))
-	if a.words["WithRetry"] == "growing" {
-		retry = WithRetry(func(attempt int) time.Duration { return time.Duration(attempt) * 100 * ms })
-	}
-	drift, _ := strconv.ParseFloat(a.words["WithDrift"], 64)
-	s.opts = append(chosen(a, map[string]Option{
-		"WithTTL": WithTTL(a.time("WithTTL")), "WithMaxTTL": WithMaxTTL(a.time("WithMaxTTL")), "WithDrift": WithDrift(drift),
-		"WithNodeTimeout": WithNodeTimeout(a.time("WithNodeTimeout")), "WithEarlyUnlock": WithEarlyUnlock(),
-		"WithRevocation": WithRevocation(), "WithoutFencing": WithoutFencing(), "WithoutRestartGuard": WithoutRestartGuard(),
-	}), retry)
-	s.fleet, s.tokens = setup{n: int(n[0] - '0'), scripts: a.verb == "servers"}.build(s.t).fleet, map[string]uint64{}
-	s.ctx, s.cancel = context.WithCancel(background)
-}
-
-func keepsPlace(look sent) bool {
-	return slices.ContainsFunc(look.QueueEntries, func(p node.QueueEntry) bool { return p.Live > 0 })
-}
-
-// happen is an action of no client.
-func (s *stage) happen(a action) {
-	switch a.verb {
-	case "at":
-		s.at(a.times[0])
-	case "start":
-		s.start()
+	switch verb {
+	case "sleep":
+		return s.readSleep(step)
+	case "after":
+		delay := step.Duration()
+		run := s.readAction(step)
+		return func() { time.AfterFunc(delay, run) }
+	case "reset-stopwatch":
+		return s.resetStopwatch
 	case "show":
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.shown = slices.Collect(maps.Keys(a.words))
-	case "keys":
-		s.note("4", "", "keys: "+s.keys(a))
-	case "clean":
-		s.clean()
-	case "seize":
-		for _, server := range pick(s.servers, a.nodes) {
-			server.put("x", cmp.Or(a.words["by"], stranger), a.times[0])
+		topics := []string{readTopic(step)}
+		for step.More() {
+			topics = append(topics, readTopic(step))
 		}
+		return func() { s.show(topics) }
+	case "hide":
+		return s.hide
+	case "list-keys":
+		detail := step.OneOf("expiry", "tokens")
+		if detail == "tokens" && s.masters == nil {
+			step.Fatalf("only models show their tokens")
+		}
+		return func() { s.log(logEntry{rank: rankResult, text: "keys: " + s.describeKeys(detail)}) }
+	case "check-nothing-left":
+		return s.clean
+	}
+	nodes := s.readNodes(step)
+	change := s.readNodeChange(step, verb)
+	return func() {
+		for _, i := range nodes {
+			change(i)
+		}
+	}
+}
+
+// readSleep reads "sleep 1s" or "sleep until 1s".
+func (s *stage) readSleep(step *scenario.Step) func() {
+	until := step.Flag("until")
+	d := step.Duration()
+	if until {
+		d -= s.elapsed()
+	}
+	if d < 0 {
+		step.Fatalf("that time has passed: the stopwatch shows %v", s.elapsed())
+	}
+	return func() { time.Sleep(d) }
+}
+
+// readNodes reads "nodes=1,3", and returns the indexes of these nodes. A line without that word means all nodes.
+func (s *stage) readNodes(step *scenario.Step) []int {
+	if list, ok := step.Option("nodes"); ok {
+		return s.parseNodes(step, list)
+	}
+	var all []int
+	for i := range s.servers {
+		all = append(all, i)
+	}
+	return all
+}
+
+// parseNodes converts a list of node numbers, which count from 1, to indexes.
+func (s *stage) parseNodes(step *scenario.Step, list string) []int {
+	var indexes []int
+	for word := range strings.SplitSeq(list, ",") {
+		number := step.ParseInt(word)
+		if number < 1 || number > len(s.servers) {
+			step.Fatalf("there is no node %d", number)
+		}
+		indexes = append(indexes, number-1)
+	}
+	return indexes
+}
+
+// readNodeChange reads an action on nodes, and returns what the action does to the node with a given index.
+func (s *stage) readNodeChange(step *scenario.Step, verb string) func(int) {
+	switch verb {
+	case "occupy":
+		value := step.StringOption("value", stranger)
+		lifetime := step.DurationOption("ttl", 0)
+		return func(i int) { s.servers[i].put("x", value, lifetime) }
 	case "delete":
-		s.del(cmp.Or(a.words["key"], "x"), a.nodes...)
-	default:
-		s.strike(a)
+		key := step.StringOption("key", "x")
+		return func(i int) { s.servers[i].del(key) }
 	}
+	if s.embedded == nil {
+		return s.readModelChange(step, verb)
+	}
+	switch verb {
+	case "set-latency":
+		d := step.Duration()
+		return func(i int) { s.embedded.Node(i).Delay(d) }
+	case "cut":
+		return func(i int) { s.embedded.Node(i).Cut() }
+	case "mend":
+		return func(i int) { s.embedded.Node(i).Mend() }
+	case "kill":
+		return func(i int) { s.embedded.Node(i).Kill() }
+	case "restart":
+		return func(i int) { s.ok(s.embedded.Node(i).Restart()) }
+	}
+	step.Fatalf("%q is not an action on servers", verb)
+	return nil
 }
 
-// strike changes nodes.
-func (s *stage) strike(a action) {
-	for _, i := range pick([]int{0, 1, 2, 3, 4}[:len(s.servers)], a.nodes) {
-		switch a.verb {
-		case "outrun":
-			s.masters[i].outrun(a.times[0])
-		case "wipe":
-			s.masters[i].wipe(a.times[0], true)
-		case "distance":
-			s.embedded.Node(i).Delay(a.times[0])
-		default:
-			n := s.embedded.Node(i)
-			map[string]func(){"cut": n.Cut, "mend": n.Mend, "kill": n.Kill, "restart": func() { s.ok(n.Restart()) }}[a.verb]()
+// readModelChange reads an action that only modelled nodes have.
+func (s *stage) readModelChange(step *scenario.Step, verb string) func(int) {
+	switch verb {
+	case "raise-counter":
+		ahead := step.Duration()
+		return func(i int) { s.masters[i].outrun(ahead) }
+	case "wipe":
+		quarantine := step.ParseDuration(step.StringOption("quarantine", ""))
+		return func(i int) { s.masters[i].wipe(quarantine, true) }
+	}
+	step.Fatalf("%q is not an action on models", verb)
+	return nil
+}
+
+// readClientAction reads an action that begins with the name of a caller.
+func (s *stage) readClientAction(step *scenario.Step, caller string) func() {
+	c := s.lockerOf(caller)
+	verb := step.Word()
+	if change := readLinkChange(step, verb); change != nil {
+		nodes := s.readNodes(step)
+		return func() { c.set(change, nodes...) }
+	}
+	switch verb {
+	case "opens":
+		return func() {} // lockerOf has created the Locker.
+	case "proposes-tokens-ahead":
+		ahead := step.Duration()
+		return func() { c.Saw(uint64(time.Now().Add(ahead).UnixMicro())) }
+	case "stops-timers":
+		k := s.handleOf(step, caller)
+		return func() { StopTimer(k) }
+	case "exits":
+		if s.embedded == nil {
+			step.Fatalf("only servers have connections")
+		}
+		return func() {
+			c.set(hung)
+			for _, n := range c.links {
+				n.redis.Close()
+			}
+		}
+	case "resends-last-poll":
+		return s.readResend(step, c)
+	case "holds":
+		return s.readHolds(step, caller)
+	}
+	return s.readCall(step, caller, verb)
+}
+
+// linkFaults has the changes of a client's links that take no argument.
+var linkFaults = map[string]strike{
+	"recovers":               well,
+	"cannot-connect":         dead,
+	"loses-requests":         hung,
+	"loses-replies":          mute,
+	"loses-fence-requests":   loses(node.Fence, lostRequest),
+	"loses-messages":         deaf,
+	"loses-grant-messages":   ignores(node.Granted),
+	"loses-free-messages":    ignores(node.Free),
+	"loses-waiter-messages":  ignores(node.Waits),
+	"gets-LOADING":           faulty(errors.New("LOADING")),
+	"gets-WRONGPASS":         broken(errors.New("WRONGPASS")),
+	"delivers-after-timeout": overdue,
+	"delivers-release-first": overtaken,
+}
+
+// timedLinkFaults has the changes of a client's links that take one duration.
+var timedLinkFaults = map[string]func(*weather, time.Duration){
+	"times-out-after":         func(w *weather, d time.Duration) { w.timeout = d },
+	"blocks-in-send":          func(w *weather, d time.Duration) { w.stall = d },
+	"blocks-in-release":       func(w *weather, d time.Duration) { w.halt = d },
+	"withdraws-acquires":      func(w *weather, d time.Duration) { w.unsent = d },
+	"delays-subscription-end": func(w *weather, d time.Duration) { w.lag = d },
+	"is-suspended":            func(w *weather, d time.Duration) { w.slept += d },
+	"sees-clocks-shifted":     func(w *weather, d time.Duration) { w.ahead = d },
+	"delays-messages": func(w *weather, d time.Duration) {
+		w.post = func(_ node.Message, deliver func()) { time.AfterFunc(d, deliver) }
+	},
+}
+
+// readLinkChange reads a change of a client's links. It returns nil if the verb is not such a change.
+func readLinkChange(step *scenario.Step, verb string) strike {
+	if verb == "has-latency" {
+		there := step.Duration()
+		back := step.Duration()
+		return takes(there, back)
+	}
+	if change := timedLinkFaults[verb]; change != nil {
+		d := step.Duration()
+		return func(w *weather) { change(w, d) }
+	}
+	return linkFaults[verb]
+}
+
+// readResend reads the action that delivers a client's last poll that kept a queue entry once more.
+func (s *stage) readResend(step *scenario.Step, c *client) func() {
+	nodes := s.readNodes(step)
+	polls := c.requests(func(r sent) bool {
+		return r.Op == node.Poll && slices.ContainsFunc(r.QueueEntries, func(e node.QueueEntry) bool { return e.Live > 0 })
+	}, 0)
+	if len(polls) == 0 {
+		step.Fatalf("no poll has kept a queue entry")
+	}
+	return func() {
+		for _, n := range pick(c.links, nodes) {
+			n.to.Send(*polls[len(polls)-1].Request, func(node.Reply) {})
 		}
 	}
 }
 
-// keys says who has x on each node, and if that is wanted, until when, or the counter and the floor.
-func (s *stage) keys(a action) string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	owners, all := map[string]string{"": "-", stranger: "stranger", node.ReadersHold: "readers"}, []string{}
-	for who, k := range s.handles {
-		owners[k.Value()] = min(cmp.Or(owners[k.Value()], who), who)
-	}
-	for i, server := range s.servers {
-		value, _ := server.get("x")
-		text := cmp.Or(owners[value], "other")
-		if a.has("expiry") && value != "" {
-			text += fmt.Sprint(" until ", s.expiry(i))
+// readHolds reads "a holds", which takes the name, gives the slower nodes time to grant too, and resets the
+// stopwatch. The recorded line says when the lock was acquired, since its TTL and MinHold count from before 0.
+func (s *stage) readHolds(step *scenario.Step, caller string) func() {
+	const settleTime = 20 * ms
+	acquire := s.readAcquisition(step, caller, "TryLock")
+	return func() {
+		if r := acquire(s.ctx); r.err != nil {
+			step.Fatalf("%v", r.err)
 		}
-		if a.has("tokens") {
-			counter, floor := s.masters[i].tokens()
-			text += fmt.Sprintf(" (counter %s, floor %s)", s.token(counter), s.token(floor))
-		}
-		all = append(all, text)
+		time.Sleep(settleTime)
+		s.resetStopwatch()
+		text := fmt.Sprintf("holds since -%v, until %v", settleTime, s.stopwatchAt(s.handleOf(step, caller).Until()))
+		s.log(logEntry{rank: rankResult, who: caller, text: text})
 	}
-	return strings.Join(all, ", ")
-}
-
-// act is a change of the links of a client, or a call.
-func (s *stage) act(c *client, a action) {
-	d := a.times[0]
-	change := map[string]strike{
-		"well": well, "dead": dead, "hung": hung, "deaf": deaf, "mute": mute, "overdue": overdue, "overtaken": overtaken,
-		"faulty": faulty(errors.New("LOADING")), "broken": broken(errors.New("WRONGPASS")), "takes": takes(d, a.times[1]),
-		"stalls": stalls(d), "unfenced": loses(node.Fence, lostRequest),
-		"ungranted": ignores(node.Granted), "unfreed": ignores(node.Free), "unwanted": ignores(node.Waits),
-		"told":   posts(func(_ node.Message, deliver func()) { time.AfterFunc(d, deliver) }),
-		"halts":  func(w *weather) { w.halt = d },
-		"unsent": func(w *weather) { w.unsent = d },
-		"lags":   func(w *weather) { w.lag = d },
-		"waits":  func(w *weather) { w.timeout = d },
-		"sleeps": func(w *weather) { w.slept += d },
-		"reads":  func(w *weather) { w.ahead = d },
-	}[a.verb]
-	switch {
-	case change != nil:
-		c.set(change, a.nodes...)
-	case a.verb == "hurries":
-		c.Saw(uint64(time.Now().Add(d).UnixMicro()))
-	case a.verb == "timerless":
-		StopTimer(s.handle(a.who))
-	case a.verb == "outlived":
-		s.outlived(s.handle(a.who))
-	case a.verb == "exits":
-		c.set(hung)
-		for _, n := range c.links {
-			n.redis.Close()
-		}
-	case a.verb == "repeats":
-		all := c.requests(func(r sent) bool { return a.has(r.Op.String()) && (r.Op != node.Poll || keepsPlace(r)) }, 0)
-		for _, n := range pick(c.links, a.nodes) {
-			n.to.Send(*all[len(all)-1].Request, func(node.Reply) {})
-		}
-	case a.verb == "holds":
-		a.verb = "TryLock"
-		s.ok(errOf(s.call(c, s.ctx, a)))
-		time.Sleep(20 * ms)
-		s.start()
-	case a.has("&"):
-		go s.report(c, a, "3"+a.who+a.verb)
-		synctest.Wait()
-	default:
-		s.report(c, a, "4")
-	}
-}
-
-// report makes a call, and notes its result.
-func (s *stage) report(c *client, a action, order string) {
-	ctx := s.ctx
-	if a.has("within") {
-		ctx = s.handle(a.words["within"]).Context()
-	} else if a.has("deadline") {
-		ctx = s.ending(a.time("deadline"))
-	} else if a.has("cancel") {
-		ctx = cancelled(a.time("cancel"))
-	}
-	text, err := s.call(c, context.WithValue(ctx, caller{}, a.verb), a)
-	if err != nil || text == "" {
-		text = strings.TrimSuffix(result(err)+"; "+text, "; ")
-	}
-	s.note(order, a.who, a.verb+": "+text)
-}
-
-func (s *stage) handle(who string) *Lock {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.handles[who]
-}
-
-// call makes a call of the API, and returns what it has given beside its error.
-func (s *stage) call(c *client, ctx context.Context, a action) (string, error) {
-	k, name := s.handle(a.who), cmp.Or(a.words["name"], "x")
-	permits, _ := strconv.Atoi(cmp.Or(a.words["of"], "1"))
-	if take := map[string]way{
-		"Lock": on(name, (*Locker).Lock), "TryLock": on(name, (*Locker).TryLock), "Acquire": acquiring(permits),
-		"RLock": on(name, (*Locker).RLock), "TryRLock": on(name, (*Locker).TryRLock), "TryAcquire": tryAcquiring(permits),
-		"Resume": resuming(cmp.Or(s.handle(a.words["from"]).Value(), "wrong")),
-	}[a.verb]; take != nil {
-		k, err := take(c, ctx, chosen(a, map[string]LockOption{
-			"Lease": Lease(a.time("Lease")), "TTL": TTL(a.time("TTL")), "MaxHold": MaxHold(a.time("MaxHold")), "Wait": Wait(a.time("Wait")),
-			"MinHold": MinHold(a.time("MinHold")), "Fair": Fair(), "Reentrant": Reentrant(), "Meta": Meta(a.words["Meta"]),
-		})...)
-		if err == nil {
-			s.keep(a, k)
-		}
-		return s.held(k), err
-	}
-	var err error
-	switch a.verb {
-	case "Extend":
-		err = k.Extend(ctx)
-	case "ExtendFor":
-		err = k.ExtendFor(ctx, a.times[0])
-	case "Downgrade":
-		err = k.Downgrade(ctx)
-	case "Unlock":
-		err = k.Unlock(ctx)
-	case "SetMinHold":
-		k.SetMinHold(a.times[0])
-	case "Detach":
-		_, err = k.Detach()
-	case "Reason":
-		err = k.Reason()
-		s.that(errors.Is(err, context.Cause(k.Context())), "Reason is %v, the Context says %v", err, context.Cause(k.Context()))
-	case "Until":
-		return round(k.Until().Sub(s.began)).String(), nil
-	case "Released":
-		free, err := k.Released(ctx)
-		return fmt.Sprint(free), err
-	case "Inspect":
-		state, err := c.Inspect(ctx, name)
-		return s.state(state), err
-	case "ForceUnlock":
-		return "", c.ForceUnlock(ctx, name)
-	case "Close":
-		return "", c.Close()
-	default:
-		s.Fatalf("what is %q?", a.verb)
-	}
-	return s.held(k), err
-}
-
-// keep notes a new lock, and when it is lost. Its token must be above that of the last writer.
-func (s *stage) keep(a action, k *Lock) {
-	s.must(k, nil)
-	context.AfterFunc(k.Context(), func() {
-		if s.ended(k, context.Cause(k.Context())); k.Err() == ErrLost {
-			s.note("3"+a.who, a.who, "lost: "+result(k.Reason()))
-		}
-	})
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.handles[a.who] = k; !a.has("Reentrant") && k.Token() > 0 && !strings.HasSuffix(a.verb, "Acquire") {
-		s.that(k.Token() > s.tokens[k.Name()], "%s has the token %d after %d", a.who, k.Token(), s.tokens[k.Name()])
-		if !node.Reader(k.Value()) {
-			s.tokens[k.Name()] = k.Token()
-		}
-	}
-}
-
-// held describes a lock while it is held.
-func (s *stage) held(k *Lock) string {
-	if k.Err() != nil {
-		return ""
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	text := map[bool]string{false: "held until ", true: "shared until "}[node.Reader(k.Value())] + round(k.Until().Sub(s.began)).String()
-	if slices.Contains(s.shown, "tokens") {
-		text += ", token " + s.token(k.Token())
-	}
-	return text
-}
-
-// state is the text of a State. A value is named by the client that has it.
-func (s *stage) state(state State) string {
-	text := fmt.Sprintf("%+v", state)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for who, k := range s.handles {
-		text = strings.ReplaceAll(text, k.Value(), who)
-	}
-	return strings.NewReplacer(" Err:<nil>", "", "Node:", "", " Value: ", " ").Replace(text)
 }

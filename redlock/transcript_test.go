@@ -1,313 +1,186 @@
 package redlock_test
 
 import (
-	"cmp"
 	"context"
-	"flag"
 	"fmt"
-	"os"
-	"path/filepath"
-	"regexp"
-	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/scenario"
 	"github.com/quorumlock/redlock/node"
-	"github.com/quorumlock/redlock/quorum"
 	. "github.com/quorumlock/redlock/redlock"
 )
 
-var update = flag.Bool("update", false, "write the transcripts anew")
-
-// A transcript says what clients do and what happens to nodes, and has all that follows from it, with the
-// exact time. testdata/README.md explains how to read one. -update writes the results again: check the
-// differences.
-func TestTranscripts(t *testing.T)        { transcripts(t, "testdata/*.txt") }
-func TestWaitingTranscripts(t *testing.T) { transcripts(t, "testdata/waiting/*.txt") }
-
-func transcripts(t *testing.T, pattern string) {
-	files, err := filepath.Glob(pattern)
-	if err != nil || len(files) == 0 {
-		t.Fatal("no transcripts: ", err)
-	}
-	for _, file := range files {
-		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
-			f := &fleet{T: t}
-			text, err := os.ReadFile(file)
-			f.ok(err)
-			scenes := strings.Split(string(text), "\n== ")
-			for i, want := range scenes[1:] {
-				title, _, _ := strings.Cut(want, "\n")
-				t.Run(title, func(t *testing.T) {
-					if got := playScene(t, want); !alike(got, want) && *update {
-						scenes[i+1] = got
-					} else if !alike(got, want) {
-						t.Errorf("the transcript has\n== %s\nand this has happened:\n== %s", want, got)
-					}
-				})
-			}
-			if *update {
-				f.ok(os.WriteFile(file, []byte(strings.Join(scenes, "\n== ")), 0o644))
-			}
-		})
-	}
+// TestTranscripts plays the scenes in testdata, whose README lists the verbs.
+func TestTranscripts(t *testing.T) {
+	scenario.Run(t, "testdata/*.txt", scenario.Options{}, playScene)
 }
 
-var duration = regexp.MustCompile(` *\b[0-9][0-9.hm]*(s|µs)\b`)
-
-// alike compares two plays of a scene. With servers a time may be a round trip off, unless all messages are
-// shown: whether two requests of one moment share a batch is up to the scheduler.
-func alike(a, b string) bool {
-	if !strings.Contains(a, " servers") || strings.Contains(a, "show all") {
-		return a == b
-	}
-	timeless := func(a, b string) int {
-		return cmp.Compare(duration.ReplaceAllString(a, ""), duration.ReplaceAllString(b, ""))
-	}
-	near := func(a, b string) bool {
-		x, _ := time.ParseDuration(strings.TrimSpace(a))
-		y, _ := time.ParseDuration(strings.TrimSpace(b))
-		return (x - y).Abs() <= 20*ms
-	}
-	return slices.EqualFunc(slices.SortedStableFunc(strings.Lines(a), timeless), slices.SortedStableFunc(strings.Lines(b), timeless),
-		func(a, b string) bool {
-			return timeless(a, b) == 0 && slices.EqualFunc(duration.FindAllString(a, -1), duration.FindAllString(b, -1), near)
-		})
+// TestWaitingTranscripts plays the scenes about waiters in the queues of the nodes.
+func TestWaitingTranscripts(t *testing.T) {
+	scenario.Run(t, "testdata/waiting/*.txt", scenario.Options{}, playScene)
 }
 
-// playScene plays a scene in each of its variants, and returns it with the results.
-func playScene(t *testing.T, text string) string {
-	lines := slices.DeleteFunc(strings.Split(text, "\n"), func(l string) bool { return strings.HasPrefix(l, " ") })
-	variants, results := []string{""}, make([][]string, len(lines))
-	for _, l := range lines {
-		if list, ok := strings.CutPrefix(l, "$ = "); ok {
-			variants = strings.Split(list, " | ")
+// playScene plays one variant of a scene in simulated time.
+func playScene(t *testing.T, script *scenario.Script) {
+	var nodes setup
+	var opts []Option
+	var racy bool
+	script.Settings(t, func(step *scenario.Step) {
+		if nodes.n > 0 {
+			step.Fatalf("the scene has its nodes already")
 		}
+		racy = step.Flag("racy")
+		nodes, opts = readSetting(step)
+	})
+	if nodes.n == 0 {
+		t.Fatal(`the scene needs a line such as "on 3 models"`)
 	}
-	for _, variant := range variants {
-		synctest.Test(t, func(t *testing.T) {
-			s := &stage{t: t, lockers: map[string]*client{}, handles: map[string]*Lock{}}
-			for i, l := range lines {
-				if actions, ok := strings.CutPrefix(l, "> "); ok {
-					for action := range strings.SplitSeq(strings.ReplaceAll(actions, "$", variant), ", ") {
-						s.do(strings.Fields(action))
-					}
-					results[i] = append(results[i], s.said())
-				}
-			}
-			s.end()
-		})
-	}
-	for i, said := range results {
-		varies := len(slices.Compact(slices.Clone(said))) > 1
-		if strings.Contains(text, " servers") { // times that happen to agree must not change the form
-			varies = strings.Join(said, "") != "" && strings.Count(strings.Join(lines[:i+1], ""), "$") > 1
-		}
-		for v, text := range said {
-			if varies {
-				lines[i] += "\n  " + variants[v] + ":" + text
-			} else if v == 0 {
-				lines[i] += text
-			}
-		}
-	}
-	return strings.Join(lines, "\n")
+	nodes.play(t, func(c *client) {
+		s := newStage(c.fleet, opts)
+		s.racy = racy
+		defer s.cancel()
+		script.Play(s.T, s.act, s.want)
+		s.finish()
+	})
 }
 
-// stage is where a scene is played.
+// readSetting reads a line such as "on 5 models WithTTL=1s", and returns the nodes and the options of all Lockers.
+func readSetting(step *scenario.Step) (setup, []Option) {
+	nodes := setup{n: step.Int()}
+	if nodes.n < 1 {
+		step.Fatalf("a scene needs a node")
+	}
+	nodes.scripts = step.OneOf("models", "servers") == "servers"
+	opts := readOptions(step,
+		map[string]func() Option{
+			"WithEarlyUnlock": WithEarlyUnlock, "WithRevocation": WithRevocation,
+			"WithoutFencing": WithoutFencing, "WithoutRestartGuard": WithoutRestartGuard,
+		},
+		map[string]func(time.Duration) Option{
+			"WithTTL": WithTTL, "WithMaxTTL": WithMaxTTL, "WithNodeTimeout": WithNodeTimeout,
+		})
+	if drift, ok := step.Option("WithDrift"); ok {
+		opts = append(opts, WithDrift(step.ParseFloat(drift)))
+	}
+	pause := step.StringOption("WithRetry", "10ms")
+	if pause == "growing" {
+		growing := func(attempt int) time.Duration { return time.Duration(attempt) * 100 * ms }
+		return nodes, append(opts, WithRetry(growing))
+	}
+	return nodes, append(opts, every(step.ParseDuration(pause)))
+}
+
+// readOptions reads the options of the library that a line names: those without an argument, and those that take
+// a duration.
+func readOptions[T any](step *scenario.Step, flags map[string]func() T, timed map[string]func(time.Duration) T) []T {
+	var opts []T
+	for name, option := range flags {
+		if step.Flag(name) {
+			opts = append(opts, option())
+		}
+	}
+	for name, option := range timed {
+		if value, ok := step.Option(name); ok {
+			opts = append(opts, option(step.ParseDuration(value)))
+		}
+	}
+	return opts
+}
+
+// stage is the state of one scene while the scene is played.
 type stage struct {
 	*fleet
-	t       *testing.T
-	opts    []Option        // of all Lockers
-	ctx     context.Context // of calls that have no other
-	cancel  context.CancelFunc
+	// opts are the options of every Locker in the scene.
+	opts []Option
+	// racy is true if the scheduler or a random choice decides some times in the scene. The scene then records
+	// nothing, and relies on its want lines.
+	racy bool
+	// ctx is the context of calls that name no other. It is cancelled at the end of the scene.
+	ctx    context.Context
+	cancel context.CancelFunc
+	// lockers has the Locker of each client, by the client's letter.
 	lockers map[string]*client
 
-	mu      sync.Mutex
-	shown   []string
+	// mu guards the fields below, and the start of the stopwatch, which observers read from other goroutines.
+	mu sync.Mutex
+	// handles has the last lock that each caller, such as "a2", has acquired. The value is nil if the caller has
+	// only tried to acquire one.
 	handles map[string]*Lock
-	tokens  map[string]uint64 // the last one of each name
-	lines   []line
+	// results has the result of the last call that each caller has begun, by caller and method: "a2 Lock".
+	results map[string]*callResult
+	// writerTokens has the token of the last exclusive lock on each name.
+	writerTokens map[string]uint64
+	// firstEventID is the first ID that an Event has had, so that the IDs in a scene can count from 1.
+	firstEventID uint64
+	// shownTopics are the topics of the last "show" action.
+	shownTopics []string
+	// unrecorded has the entries that no action has recorded yet.
+	unrecorded []*logEntry
+	// sinceShow has the entries of all topics since the last "show" action, for want lines.
+	sinceShow []*logEntry
 }
 
-// line is what has happened at one moment.
-type line struct {
-	when      time.Time
-	at        time.Duration // on the stopwatch
-	order     string        // within the moment
-	who, what string
-	nodes     []string
-}
-
-// note adds a line. What several nodes send or receive at one moment is one line.
-func (s *stage) note(order, who, what string, nodes ...string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for i, l := range s.lines {
-		if nodes != nil && l.when.Equal(time.Now()) && l.who == who && l.what == what && !slices.Contains(l.nodes, nodes[0]) {
-			s.lines[i].nodes = append(l.nodes, nodes...)
-			return
-		}
+// newStage returns a stage without Lockers on the given nodes.
+func newStage(f *fleet, opts []Option) *stage {
+	ctx, cancel := context.WithCancel(background)
+	return &stage{
+		fleet:        f,
+		opts:         opts,
+		ctx:          ctx,
+		cancel:       cancel,
+		lockers:      map[string]*client{},
+		handles:      map[string]*Lock{},
+		results:      map[string]*callResult{},
+		writerTokens: map[string]uint64{},
 	}
-	s.lines = append(s.lines, line{time.Now(), s.elapsed(), order, who, what, nodes})
 }
 
-// said returns the lines since the last call.
-func (s *stage) said() (text string) {
+// act plays one action, waits for all that follows at the same moment, and records what has happened.
+func (s *stage) act(step *scenario.Step) {
+	run := s.readAction(step)
+	step.Done()
+	run()
 	synctest.Wait()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	slices.SortStableFunc(s.lines, func(a, b line) int { return cmp.Or(a.when.Compare(b.when), cmp.Compare(a.order, b.order)) })
-	for _, l := range s.lines {
-		slices.Sort(l.nodes)
-		text += strings.TrimRight(fmt.Sprintf("\n %11v  %-2s %-5s %s", round(l.at), l.who, strings.Join(l.nodes, ""), l.what), " ")
+	lines := s.takeUnrecorded()
+	if s.racy {
+		s.Log(step.Text, lines)
+		return
 	}
-	s.lines = nil
-	return strings.NewReplacer("redlock: ", "", ":6379", "", "node node", "node ").Replace(text)
+	step.Record(lines...)
 }
 
-// round drops the nanoseconds by which a link keeps requests apart.
-func round(d time.Duration) time.Duration { return d.Round(time.Microsecond) }
-
-// show is note, if the scene has asked for this topic.
-func (s *stage) show(topic, order, who, what string, nodes ...string) {
-	s.mu.Lock()
-	shown := slices.Contains(s.shown, topic) || nodes != nil && slices.Contains(s.shown, "all")
-	s.mu.Unlock()
-	if shown {
-		s.note(order, who, what, nodes...)
-	}
-}
-
-// end unlocks what is held. Nothing may be left then.
-func (s *stage) end() {
+// finish ends all faults and calls, unlocks what is held, and checks that nothing is left.
+func (s *stage) finish() {
 	for _, c := range s.lockers {
 		c.set(well)
 	}
 	s.cancel()
 	synctest.Wait()
 	for _, k := range s.kept {
-		_ = k.Unlock(background) // it may be over
+		_ = k.Unlock(background) // The lock may have ended already.
 	}
 	s.clean()
 }
 
-// start starts the stopwatch, which observers read from goroutines of timers.
-func (s *stage) start() {
+// resetStopwatch sets the time of the scene to 0.
+func (s *stage) resetStopwatch() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.fleet.start()
+	s.start()
 }
 
-// locker returns the Locker of a client, which is named by its first letter.
-func (s *stage) locker(who string) *client {
-	if who = who[:1]; s.lockers[who] == nil {
-		observer := WithObserver(func(ctx context.Context, e Event) { s.show("events", "2"+who, who, s.event(ctx, e)) })
-		s.lockers[who] = s.client().through(func(i int, n *link) node.Node {
+// lockerOf returns the Locker of a caller, and creates the Locker on first use. The callers "a" and "a2" share one.
+func (s *stage) lockerOf(caller string) *client {
+	letter := caller[:1]
+	if s.lockers[letter] == nil {
+		observer := WithObserver(func(ctx context.Context, e Event) { s.logEvent(ctx, letter, e) })
+		s.lockers[letter] = s.client().through(func(i int, n *link) node.Node {
 			n.name = fmt.Sprint("node", i+1)
-			return &scribe{n, s, who, fmt.Sprint(i + 1)}
+			return &loggingLink{link: n, stage: s, client: letter, index: i}
 		}, append(s.opts, observer)...)
 	}
-	return s.lockers[who]
-}
-
-// result is the text of an error with the kinds that it matches, or "ok".
-func result(err error) string {
-	if err == nil {
-		return "ok"
-	}
-	var names []string
-	for _, kind := range kindsOf(err) {
-		names = append(names, kindNames[kind])
-	}
-	if slices.Contains(kindsOf(err), err) {
-		return names[0]
-	}
-	return fmt.Sprintf("%s (%s)", strings.Join(names, ", "), strings.ReplaceAll(err.Error(), "\n", "; "))
-}
-
-// token is a token as a time on the stopwatch: tokens follow the clock.
-func (s *stage) token(n uint64) string {
-	if n == 0 {
-		return "none"
-	}
-	return time.UnixMicro(int64(n)).Sub(s.began).String()
-}
-
-// event is the text of an Event, with each field that is set. Its ID counts from the first of the scene.
-func (s *stage) event(ctx context.Context, e Event) string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.tokens[""] == 0 {
-		s.tokens[""] = e.ID
-	}
-	text := "event: " + string(e.Kind)
-	add := func(set bool, format string, value any) {
-		if set {
-			text += fmt.Sprintf(format, value)
-		}
-	}
-	add(e.ID != 0, " #%d", e.ID-s.tokens[""]+1)
-	add(e.Name+e.Node != "", " %s", e.Name+e.Node)
-	add(ctx.Value(caller{}) != nil, ", ctx of %v", ctx.Value(caller{}))
-	add(e.Token != 0, ", token %s", s.token(e.Token))
-	add(e.Rounds != 0, ", rounds %d", e.Rounds)
-	add(e.Handed, ", handed %t", e.Handed)
-	add(e.Duration != 0, ", took %v", round(e.Duration))
-	add(e.Held != 0, ", held %v", round(e.Held))
-	add(e.Err != nil, ", %s", result(e.Err))
-	return text
-}
-
-// scribe writes down what passes over a link.
-type scribe struct {
-	*link
-	s           *stage
-	who, number string
-}
-
-func (n *scribe) write(topic, what string) { n.s.show(topic, "1"+n.who+what, n.who, what, n.number) }
-
-func (n *scribe) Send(req node.Request, done func(node.Reply)) {
-	op := req.Op.String()
-	if req.Repair {
-		op = "repair"
-	}
-	n.write(strings.Fields(op)[0], "→ "+op+placesOf(req))
-	n.link.Send(req, func(r node.Reply) {
-		text := fmt.Sprintf("← %s: %v", op, r.Vote)
-		if req.Op == node.Poll && r.Vote == quorum.Granted {
-			text = fmt.Sprintf("← poll: %d free, %d other waiting", len(r.Free), len(r.QueueEntries))
-		}
-		n.write("replies", text)
-		done(r)
-	})
-}
-
-// placesOf says what a look does to the places of its Locker.
-func placesOf(req node.Request) (text string) {
-	for _, p := range req.QueueEntries {
-		if p.Live > 0 {
-			text += ", keep a place"
-		} else {
-			text += ", remove a place"
-		}
-	}
-	return text
-}
-
-func (n *scribe) Listen(id string, hear func(node.Message), up func(bool)) (func(), bool) {
-	return n.link.Listen(id, func(m node.Message) {
-		state := map[node.MessageKind]string{
-			node.Free: "free", node.Granted: "yours now", node.Waits: "wanted by another", node.Forced: "taken by force",
-		}[m.Kind]
-		if m.Kind == node.Waits && m.Next == "" {
-			state = "wanted by nobody"
-		}
-		n.write("messages", fmt.Sprintf("⇐ %s is %s", m.Key, state))
-		hear(m)
-	}, up)
+	return s.lockers[letter]
 }

@@ -1,0 +1,287 @@
+package redlock_test
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/scenario"
+	"github.com/quorumlock/redlock/node"
+	. "github.com/quorumlock/redlock/redlock"
+)
+
+// This file reads and makes the calls of the API in a scene.
+
+// methodKey is the key under which the context of a call has the name of the method, so that events can show
+// which context they got.
+type methodKey struct{}
+
+// callResult is what a call has returned, or why a lock was lost.
+type callResult struct {
+	// returned is false while the call is under way.
+	returned bool
+	// at is the time on the stopwatch at which the call returned.
+	at  time.Duration
+	err error
+	// text describes what the call returned beside its error.
+	text string
+	// numbers has the values that want lines can bound: "until", "token" and "left".
+	numbers map[string]time.Duration
+}
+
+// String returns the result as a scene records it.
+func (r callResult) String() string {
+	if r.err == nil {
+		return cmp.Or(r.text, "ok")
+	}
+	return strings.TrimSuffix(describeError(r.err)+"; "+r.text, "; ")
+}
+
+// apiCall makes a call whose arguments have been read.
+type apiCall func(context.Context) callResult
+
+// readCall reads a call such as "a Lock Fair deadline=1s &".
+func (s *stage) readCall(step *scenario.Step, caller, method string) func() {
+	inBackground := step.Flag("&")
+	newContext := s.readContext(step)
+	call := s.readAcquisition(step, caller, method)
+	if call == nil {
+		call = s.readLockerCall(step, caller, method)
+	}
+	if call == nil {
+		call = s.readHandleCall(step, caller, method)
+	}
+	rank := rankResult
+	if inBackground {
+		rank = rankBackground
+	}
+	run := func() {
+		result := s.beginResult(caller, method)
+		s.endResult(result, call(context.WithValue(newContext(), methodKey{}, method)))
+		s.log(logEntry{rank: rank, who: caller, text: method + ": " + result.String()})
+	}
+	if inBackground {
+		return func() { go run() }
+	}
+	return run
+}
+
+// beginResult notes that a call is under way, and returns the place for its result.
+func (s *stage) beginResult(caller, method string) *callResult {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	result := &callResult{}
+	s.results[caller+" "+method] = result
+	return result
+}
+
+// endResult notes that a call has returned now.
+func (s *stage) endResult(result *callResult, got callResult) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	*result = got
+	result.returned = true
+	result.at = s.stopwatchAt(time.Now())
+}
+
+// readContext reads the word that says which context a call gets.
+func (s *stage) readContext(step *scenario.Step) func() context.Context {
+	if outer, ok := step.Option("within"); ok {
+		return s.handleOf(step, outer).Context
+	}
+	if value, ok := step.Option("deadline"); ok {
+		d := step.ParseDuration(value)
+		return func() context.Context { return s.ending(d) }
+	}
+	if value, ok := step.Option("cancel"); ok {
+		d := step.ParseDuration(value)
+		return func() context.Context { return cancelled(d) }
+	}
+	return func() context.Context { return s.ctx }
+}
+
+// handleOf returns the last lock of a caller, which is nil if the caller has only tried to acquire one.
+func (s *stage) handleOf(step *scenario.Step, caller string) *Lock {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	k, ok := s.handles[caller]
+	if !ok {
+		step.Fatalf("%q has never asked for a lock", caller)
+	}
+	return k
+}
+
+// readAcquisition reads a call that returns a lock. It returns nil for any other method.
+func (s *stage) readAcquisition(step *scenario.Step, caller, method string) apiCall {
+	acquire := s.readAcquireMethod(step, method)
+	if acquire == nil {
+		return nil
+	}
+	reentrant := step.Flag("Reentrant")
+	opts := readOptions(step, map[string]func() LockOption{"Fair": Fair}, map[string]func(time.Duration) LockOption{
+		"Lease": Lease, "TTL": TTL, "MaxHold": MaxHold, "MinHold": MinHold, "Wait": Wait,
+	})
+	if reentrant {
+		opts = append(opts, Reentrant())
+	}
+	if meta, ok := step.Option("Meta"); ok {
+		opts = append(opts, Meta(meta))
+	}
+	c := s.lockerOf(caller)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if _, ok := s.handles[caller]; !ok {
+		s.handles[caller] = nil
+	}
+	return func(ctx context.Context) callResult {
+		k, err := acquire(c, ctx, opts...)
+		if err == nil {
+			s.track(caller, k)
+			if !reentrant && !strings.HasSuffix(method, "Acquire") {
+				s.checkTokenRises(caller, k)
+			}
+		}
+		return s.lockResult(k, err)
+	}
+}
+
+// readAcquireMethod reads the arguments of a method that returns a lock. It returns nil for any other method.
+func (s *stage) readAcquireMethod(step *scenario.Step, method string) way {
+	switch method {
+	case "Lock":
+		return on(step.StringOption("name", "x"), (*Locker).Lock)
+	case "TryLock":
+		return on(step.StringOption("name", "x"), (*Locker).TryLock)
+	case "RLock":
+		return on(step.StringOption("name", "x"), (*Locker).RLock)
+	case "TryRLock":
+		return on(step.StringOption("name", "x"), (*Locker).TryRLock)
+	case "Acquire":
+		return acquiring(step.IntOption("permits", 1))
+	case "TryAcquire":
+		return tryAcquiring(step.IntOption("permits", 1))
+	case "Resume":
+		if owner, ok := step.Option("from"); ok {
+			return resuming(s.handleOf(step, owner).Value())
+		}
+		step.OneOf("wrong-value")
+		return resuming("wrong")
+	}
+	return nil
+}
+
+// readLockerCall reads a call of a Locker that returns no lock. It returns nil for any other method.
+func (s *stage) readLockerCall(step *scenario.Step, caller, method string) apiCall {
+	c := s.lockerOf(caller)
+	switch method {
+	case "Close":
+		return func(context.Context) callResult { return callResult{err: c.Close()} }
+	case "ForceUnlock":
+		name := step.StringOption("name", "x")
+		return func(ctx context.Context) callResult { return callResult{err: c.ForceUnlock(ctx, name)} }
+	case "Inspect":
+		name := step.StringOption("name", "x")
+		return func(ctx context.Context) callResult {
+			state, err := c.Inspect(ctx, name)
+			return callResult{err: err, text: s.describeState(state), numbers: map[string]time.Duration{"left": state.Left}}
+		}
+	}
+	return nil
+}
+
+// readHandleCall reads a call of a method of the caller's last lock.
+func (s *stage) readHandleCall(step *scenario.Step, caller, method string) apiCall {
+	k := s.handleOf(step, caller)
+	switch method {
+	case "Unlock":
+		return func(ctx context.Context) callResult { return s.lockResult(k, k.Unlock(ctx)) }
+	case "Extend":
+		return func(ctx context.Context) callResult { return s.lockResult(k, k.Extend(ctx)) }
+	case "Downgrade":
+		return func(ctx context.Context) callResult { return s.lockResult(k, k.Downgrade(ctx)) }
+	case "Detach":
+		return func(context.Context) callResult { return s.lockResult(k, errOf(k.Detach())) }
+	case "ExtendFor":
+		d := step.Duration()
+		return func(ctx context.Context) callResult { return s.lockResult(k, k.ExtendFor(ctx, d)) }
+	case "SetMinHold":
+		d := step.Duration()
+		return func(context.Context) callResult {
+			k.SetMinHold(d)
+			return s.lockResult(k, nil)
+		}
+	case "Reason":
+		return func(context.Context) callResult {
+			reason := k.Reason()
+			cause := context.Cause(k.Context())
+			s.that(errors.Is(reason, cause), "Reason is %v, but the Context says %v", reason, cause)
+			return s.lockResult(k, reason)
+		}
+	case "Until":
+		return func(context.Context) callResult {
+			until := s.stopwatchAt(k.Until())
+			return callResult{text: until.String(), numbers: map[string]time.Duration{"until": until}}
+		}
+	case "Released":
+		return func(ctx context.Context) callResult {
+			released, err := k.Released(ctx)
+			return callResult{err: err, text: fmt.Sprint(released)}
+		}
+	}
+	step.Fatalf("%q is neither a fault nor a method", method)
+	return nil
+}
+
+// track makes a new lock the caller's handle, and arranges for its loss to be logged.
+func (s *stage) track(caller string, k *Lock) {
+	s.must(k, nil)
+	loss := s.beginResult(caller, "lost")
+	context.AfterFunc(k.Context(), func() {
+		s.ended(k, context.Cause(k.Context()))
+		if k.Err() == ErrLost {
+			s.endResult(loss, callResult{err: k.Reason()})
+			s.log(logEntry{rank: rankBackground, who: caller, text: "lost: " + describeError(k.Reason())})
+		}
+	})
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.handles[caller] = k
+}
+
+// checkTokenRises fails the scene unless the token of a new lock exceeds that of the last writer (R10, R15).
+func (s *stage) checkTokenRises(caller string, k *Lock) {
+	if k.Token() == 0 {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	last := s.writerTokens[k.Name()]
+	s.that(k.Token() > last, "%s has the token %d after %d", caller, k.Token(), last)
+	if !node.Reader(k.Value()) {
+		s.writerTokens[k.Name()] = k.Token()
+	}
+}
+
+// lockResult returns the result of a call, with the validity and the token of the lock if the lock is held.
+func (s *stage) lockResult(k *Lock, err error) callResult {
+	if k.Err() != nil {
+		return callResult{err: err}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	until := s.stopwatchAt(k.Until())
+	result := callResult{err: err, text: fmt.Sprint("held until ", until), numbers: map[string]time.Duration{"until": until}}
+	if node.Reader(k.Value()) {
+		result.text = fmt.Sprint("shared until ", until)
+	}
+	if k.Token() != 0 {
+		result.numbers["token"] = s.tokenTime(k.Token())
+	}
+	if s.isShown("tokens") {
+		result.text += ", token " + s.describeToken(k.Token())
+	}
+	return result
+}
