@@ -6,13 +6,13 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"hash/fnv"
 	"net"
-	"os"
 	"slices"
 	"strconv"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/wire"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -47,15 +47,13 @@ func textbook(fleet *redlocktest.Fleet) subject {
 	})
 }
 
-// sameScripts are those of this library, with guard and tokens, as node/scripts.go joins and calls them.
-// They are read where they are kept: the command runs in the directory of this module.
+// sameScripts runs the scripts of this library, with guard and tokens, over bare sockets.
 func sameScripts(fleet *redlocktest.Fleet) subject {
 	ours()(fleet).close() // the nodes have to be admitted
-	lua := func(name string) string { return string(must(os.ReadFile("../node/lua/" + name + ".lua"))) }
-	rare := lua("queuekey") + "local made\nlocal function rare()\nif made then return made end\n" + lua("readers") + lua("queue") +
-		"made = {share = share, part = part, wake = wake, promised = promised}\nreturn made\nend\n"
-	acquire := loadScript(fleet, lua("kept")+lua("evictions")+lua("guard")+rare+lua("yields")+lua("acquire"))
-	release := loadScript(fleet, rare+lua("release"))
+	acquireSource, _ := wire.ScriptOf(node.Acquire)
+	releaseSource, _ := wire.ScriptOf(node.Release)
+	acquire := loadScript(fleet, acquireSource)
+	release := loadScript(fleet, releaseSource)
 	return sockets(fleet, func(buf []byte, batch []call) []byte {
 		var keys, args []string
 		n := 0
@@ -72,12 +70,10 @@ func sameScripts(fleet *redlocktest.Fleet) subject {
 		if n == len(batch) {
 			return buf
 		}
-		keys, args = keys[:0], append(args[:0], node.EpochKey, node.CountersKey, "10000", "1", "10000", strconv.Itoa(fleet.Len()), "", string(node.Newcomer))
+		keys, args = keys[:0], append(args[:0], keyspace.Epoch, keyspace.Counters, "10000", "1", "10000", strconv.Itoa(fleet.Len()), "", string(node.Newcomer))
 		now := strconv.FormatInt(time.Now().UnixMicro(), 10)
 		for _, c := range batch[n:] {
-			counter := fnv.New32a()
-			_, _ = counter.Write([]byte(c.key))
-			keys, args = append(keys, c.key), append(args, c.value, strconv.Itoa(int(counter.Sum32()%4096)), now)
+			keys, args = append(keys, c.key), append(args, c.value, keyspace.CounterMember(c.key), now)
 		}
 		return resp(buf, slices.Concat([]string{"EVALSHA", acquire, strconv.Itoa(len(keys) + 2)}, keys, args)...)
 	})

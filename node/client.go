@@ -4,96 +4,105 @@ import (
 	"context"
 	"net"
 	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/internal/driver"
+	"github.com/quorumlock/redlock/internal/goredis"
+	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/wire"
 )
 
-// Client is what a Node needs of a client library: it sends batches, reads their replies,
-// and subscribes. New makes a Client from a go-redis client; NewClient accepts any other.
-// All methods may be called at the same time.
+// Client is what a [Redis] needs of a client library: it sends batches, reads their replies, and
+// subscribes. [New] makes a Client from a go-redis client, and [NewClient] accepts any other. All
+// methods may be called at the same time.
 type Client interface {
+	// Target returns what the client knows about its server.
 	Target() Target
-	// Connect returns a connection that nobody else uses. The connection may be opened at
-	// its first use.
+	// Connect returns a connection that nobody else uses. The connection may be opened at its first use.
 	Connect() Conn
-	// Subscribe listens to a channel until ctx ends or the connection breaks. It calls up
-	// when the server has confirmed the subscription, and hear for each message. If the
-	// server sends nothing for the duration silent, Subscribe must check that it still answers.
-	Subscribe(ctx context.Context, channel string, silent time.Duration, up func(), hear func(message string)) error
-	// Closed reports whether the program has closed the client, so that it cannot be used
-	// any more.
+	// Subscribe listens to a channel until ctx ends or the connection breaks. It calls onSubscribed when
+	// the server has confirmed the subscription, and onMessage for each message. If the server sends
+	// nothing for maxSilence, Subscribe must check that the server still answers.
+	Subscribe(
+		ctx context.Context, channel string, maxSilence time.Duration, onSubscribed func(), onMessage func(string),
+	) error
+	// Closed reports whether the program has closed the client, so that it cannot be used any more.
 	Closed() bool
 	// Close frees what the Client has made itself. It leaves the program's client open.
 	Close()
 }
 
-// Teller is a Client that reports each write to its connections. A program may exit after
-// Unlock, so Unlock waits until the release is written. With any other Client it waits for
-// the answer.
+// Teller is a Client that reports each write to its connections. A program may exit after Unlock, so
+// Unlock waits until the release is written. With any other Client it waits for the reply.
 type Teller interface {
 	Client
-	// Tell is called once, before Connect. The connections of Connect must call wrote after
-	// each write (see Telling), but not for what they write after their Close.
-	Tell(wrote func())
+	// Tell is called once, before Connect. The connections of Connect must call onWrite after each write
+	// (see [Telling]), but not for what they write after their Close.
+	Tell(onWrite func())
 }
 
-// Conn is an ordered connection to a server: commands are executed in the order in which
-// they were sent, and none is sent twice.
+// Telling wraps conn so that it calls onWrite after each write, as a [Teller] needs. The wrapper still
+// exposes the socket, which go-redis inspects before it reuses an idle connection.
+func Telling(conn net.Conn, onWrite func()) net.Conn { return driver.ReportWrites(conn, onWrite) }
+
+// Conn is the interface of an ordered connection to a server: commands are executed in the order in
+// which they were sent, and none is sent twice. It has two methods:
 //
-// It leads to one server for its whole life, since the node checks the server only once.
-// After the connection is broken, Do returns an error and does not connect again: the
-// address may lead elsewhere now. Only the Conn of a Pooled client may do that.
-type Conn interface {
-	// Do sends the commands as one pipeline, and stores the answer to each at the same
-	// index of results. Errors of the server match ServerError. A command without an
-	// answer gets an empty Result or another error; it may or may not have been executed.
-	// Do must return by the deadline of ctx. It has to read that from ctx.Deadline, since
-	// ctx.Done may not be closed then.
-	Do(ctx context.Context, commands [][]any, results []Result) error
-	// Close ends the connection. If fit is true, the connection may be kept for the next
-	// Connect.
-	Close(fit bool)
-}
+//	Do(ctx context.Context, commands [][]any, results []Result) error
+//	Close(reusable bool)
+//
+// Do sends the commands as one pipeline, and stores the answer to each at the same index of results.
+// Errors of the server match [ServerError]. A command without an answer gets an empty Result or
+// another error, and may or may not have been executed. Do must return by the deadline of ctx. It has
+// to read that from ctx.Deadline, since ctx.Done may not be closed then.
+//
+// Close ends the connection. If reusable is true, the Client may keep it for the next Connect.
+//
+// A Conn leads to one server for its whole life, since the node checks the server only once. After the
+// connection has broken, Do returns an error and does not connect again, because the address may lead
+// elsewhere now. Only the Conn of a client whose [Target] is Pooled may connect again.
+type Conn = driver.Conn
 
-// Result is the answer to a command. Value is an int64, a string, or a []any of these and
-// of errors.
-type Result struct {
-	Value any
-	Err   error
-}
+// Result is the answer to one command.
+//
+//	Value any   an int64, a string, or a []any of such values and of errors
+//	Err   error the error of the server, or the reason why the command got no answer
+type Result = wire.Result
 
-// ServerError is an error that the server returned.
-type ServerError interface {
-	error
-	RedisError()
-}
+// ServerError is the interface of an error that the server returned. Besides Error it has the marker
+// method RedisError(), as the errors of go-redis do.
+type ServerError = nodeerror.ServerError
 
 // Target is what is known about a server before it has answered.
-type Target struct {
-	Name string // for errors: its address, without a password
-	// DB is the number of the database. The same key in two databases is two locks.
-	DB  int
-	TLS bool
-	// Failover says that the client follows the master that Sentinel names.
-	Failover bool
-	// Deaf says that the client cannot subscribe.
-	Deaf bool
-	// Cluster says that the client talks to many servers, and any of them may answer.
-	Cluster bool
-	// Pooled says that a Conn may send each batch over another connection. The node then
-	// asks in every batch which server answers.
-	Pooled bool
-}
+//
+//	Name     string the server's name in errors: its address, without a password
+//	DB       int    the number of the database; the same key in two databases is two locks
+//	TLS      bool   the connections are encrypted
+//	Failover bool   the client follows the master that Sentinel names
+//	Deaf     bool   the client cannot subscribe
+//	Cluster  bool   the client talks to many servers, any of which may answer
+//	Pooled   bool   a Conn may send each batch over another connection, so the node asks in every
+//	                batch which server answers
+type Target = driver.Target
 
-// NoConn stands for a connection that could not be made. Every use of it returns Err. A
-// dialer should return it instead of an error. After an error, go-redis writes to its
-// log, which is one for the whole process, and does not use the node for another second
-// after it is back.
-type NoConn struct{ Err error }
+// NoConn is a net.Conn that stands for a failed dial. Its one field, Err, is the error that every Read
+// and Write returns.
+//
+// A dialer should return a NoConn instead of an error. After an error, go-redis writes to its log,
+// which the whole process shares, and does not use the node for another second after it is back.
+type NoConn = driver.NoConn
 
-func (c NoConn) Read([]byte) (int, error)       { return 0, c.Err }
-func (c NoConn) Write([]byte) (int, error)      { return 0, c.Err }
-func (NoConn) Close() error                     { return nil }
-func (NoConn) LocalAddr() net.Addr              { return &net.TCPAddr{} }
-func (NoConn) RemoteAddr() net.Addr             { return &net.TCPAddr{} }
-func (NoConn) SetDeadline(time.Time) error      { return nil }
-func (NoConn) SetReadDeadline(time.Time) error  { return nil }
-func (NoConn) SetWriteDeadline(time.Time) error { return nil }
+// ParseURL is [redis.ParseURL] with three more parameters for rediss://. Each is the path
+// of a PEM file, percent-encoded. They correspond to the options of redis-cli:
+//
+//	cacert  the authorities that may have signed the server's certificate,
+//	        instead of those of the system
+//	cert    the client certificate, and the certificates of its authorities
+//	key     the private key of the client certificate
+//
+// ParseURL reads the files at once, so a mistake is found at once. It reads cert and key
+// again for each connection, since they may be renewed. If a file cannot be used, the
+// error matches [ErrCertificate]. Other errors may contain parts of the URL, and so a
+// password.
+func ParseURL(raw string) (*redis.Options, error) { return goredis.ParseURL(raw) }

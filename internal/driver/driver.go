@@ -1,0 +1,77 @@
+// Package driver defines what the transport needs from a Redis client library.
+//
+// An adapter for a library implements [Client] and [Conn]. Package goredis is the adapter for
+// go-redis. Other adapters live outside this module, and see these types through package node,
+// which documents the full contract.
+package driver
+
+import (
+	"context"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/wire"
+)
+
+// Client opens connections and subscriptions to one node. It has the methods of node.Client.
+type Client interface {
+	Target() Target
+	Connect() Conn
+	Subscribe(
+		ctx context.Context, channel string, maxSilence time.Duration, onSubscribed func(), onMessage func(string),
+	) error
+	Closed() bool
+	Close()
+}
+
+// WriteReporter is a Client that reports each write to its connections. It has the method of node.Teller.
+type WriteReporter interface {
+	Tell(onWrite func())
+}
+
+// UnpooledConnector is a Client whose Connect may return a connection that was open before.
+type UnpooledConnector interface {
+	// ConnectUnpooled returns a connection that is certainly new, and so shows where the node's
+	// address leads now.
+	ConnectUnpooled() Conn
+}
+
+// Conn is an ordered connection to one server. Package node documents the contract.
+type Conn interface {
+	// Do sends the commands as one pipeline, and stores the result of each at the same index of
+	// results. Do must return by ctx.Deadline, although ctx.Done may not be closed then.
+	Do(ctx context.Context, commands [][]any, results []wire.Result) error
+	// Close ends the use of the connection. If reusable is true, a later Connect may return it again.
+	Close(reusable bool)
+}
+
+// Target is what is known about a server before it has replied.
+type Target struct {
+	// Name is the server's name in errors: its address, without a password.
+	Name string
+	// DB is the number of the database. The same key in two databases is two locks.
+	DB int
+	// TLS says that the client's connections are encrypted.
+	TLS bool
+	// Failover says that the client follows the master that Sentinel names.
+	Failover bool
+	// Deaf says that the client cannot subscribe.
+	Deaf bool
+	// Cluster says that the client talks to many servers, any of which may reply.
+	Cluster bool
+	// Pooled says that a Conn may send each batch over another connection. The transport then asks
+	// in every batch which server replies.
+	Pooled bool
+}
+
+// WithPassiveDeadline returns a context that reports a deadline, but has no timer that would close
+// Done at that time. A Conn sets the deadline on its socket, so a timer per batch would be wasted.
+func WithPassiveDeadline(parent context.Context, deadline time.Time) context.Context {
+	return passiveDeadlineContext{Context: parent, deadline: deadline}
+}
+
+type passiveDeadlineContext struct {
+	context.Context
+	deadline time.Time
+}
+
+func (c passiveDeadlineContext) Deadline() (time.Time, bool) { return c.deadline, true }

@@ -1,0 +1,48 @@
+package driver
+
+import (
+	"net"
+	"syscall"
+	"time"
+)
+
+// NoConn is a net.Conn that stands for a failed dial. Package node explains why a dialer returns it.
+type NoConn struct {
+	// Err is the error of the dial, which every Read and Write returns.
+	Err error
+}
+
+func (c NoConn) Read([]byte) (int, error)       { return 0, c.Err }
+func (c NoConn) Write([]byte) (int, error)      { return 0, c.Err }
+func (NoConn) Close() error                     { return nil }
+func (NoConn) LocalAddr() net.Addr              { return &net.TCPAddr{} }
+func (NoConn) RemoteAddr() net.Addr             { return &net.TCPAddr{} }
+func (NoConn) SetDeadline(time.Time) error      { return nil }
+func (NoConn) SetReadDeadline(time.Time) error  { return nil }
+func (NoConn) SetWriteDeadline(time.Time) error { return nil }
+
+// ReportWrites wraps conn so that it calls onWrite after each write. The wrapper still exposes the
+// socket, because go-redis inspects the socket of an idle connection before it reuses it.
+func ReportWrites(conn net.Conn, onWrite func()) net.Conn {
+	reporting := writeReportingConn{Conn: conn, onWrite: onWrite}
+	if socket, ok := conn.(syscall.Conn); ok {
+		return writeReportingSocket{writeReportingConn: reporting, Conn: socket}
+	}
+	return reporting
+}
+
+type writeReportingConn struct {
+	net.Conn
+	onWrite func()
+}
+
+func (c writeReportingConn) Write(p []byte) (int, error) {
+	n, err := c.Conn.Write(p)
+	c.onWrite()
+	return n, err
+}
+
+type writeReportingSocket struct {
+	writeReportingConn
+	syscall.Conn
+}

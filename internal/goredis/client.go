@@ -1,0 +1,225 @@
+// Package goredis adapts the clients of go-redis to the interfaces of package driver.
+//
+// The program's connection pool may be small, or full of blocking commands. So for a *redis.Client
+// the adapter copies the options and makes dedicated connections, over which the program's hooks
+// still run. Other clients, such as a ClusterClient or a wrapper around a client, do not show their
+// options and hooks. The adapter borrows those clients and sends through their pools.
+//
+// The package also parses the URLs of nodes; see [ParseURL].
+package goredis
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/maintnotifications"
+
+	"github.com/quorumlock/redlock/internal/driver"
+)
+
+// failoverClientAddr is the address that go-redis reports for a client that follows a Sentinel.
+const failoverClientAddr = "FailoverClient"
+
+// poolSize limits the dedicated connections to a node. Only one is in regular use. The others
+// replace it while calls hang, and serve checks and subscriptions.
+const poolSize = 12
+
+// New adapts a go-redis client. timeout is the node timeout. nodeNumber, if not 0, tells nodes apart
+// in errors if the client knows no address.
+func New(client redis.UniversalClient, timeout time.Duration, nodeNumber int) driver.Client {
+	program, ok := client.(*redis.Client)
+	if !ok {
+		return &borrowedClient{client: client, nodeNumber: nodeNumber}
+	}
+	c := &dedicatedClient{
+		program:     program,
+		target:      targetOf(program.Options(), nodeNumber),
+		credentials: newCredentials(program.Options()),
+		closedProbe: newClosedProbe(program, timeout),
+	}
+	c.options = c.dedicatedOptions(*program.Options(), timeout)
+	c.dedicated = redis.NewClient(c.options)
+	c.dedicated.AddHook(connectionRefusalHook{})
+	return c
+}
+
+func targetOf(options *redis.Options, nodeNumber int) driver.Target {
+	target := driver.Target{
+		Name:     options.Addr,
+		DB:       options.DB,
+		TLS:      options.TLSConfig != nil,
+		Failover: options.Addr == failoverClientAddr,
+	}
+	if target.Failover {
+		target.Name = withNodeNumber("sentinel", nodeNumber) // go-redis does not reveal the Sentinel's address.
+	}
+	return target
+}
+
+func withNodeNumber(name string, nodeNumber int) string {
+	if nodeNumber == 0 {
+		return name
+	}
+	return fmt.Sprintf("%s#%d", name, nodeNumber)
+}
+
+// dedicatedClient makes its own connections, with the options of the program's *redis.Client.
+type dedicatedClient struct {
+	// program is the client that the program has passed in. Its connections are never used.
+	program *redis.Client
+	// dedicated is the client that owns the connections to the node.
+	dedicated *redis.Client
+	// options are the options with which dedicated was made.
+	options *redis.Options
+	target  driver.Target
+	// credentials is nil if the user name and password never change.
+	credentials *credentials
+	closedProbe *closedProbe
+	// onWrite is called after each write to a connection, except to that of a subscription.
+	onWrite func()
+}
+
+// dedicatedOptions returns the program's options without the features that the transport provides
+// itself, such as time-outs and retries.
+func (c *dedicatedClient) dedicatedOptions(o redis.Options, timeout time.Duration) *redis.Options {
+	o.Dialer = c.wrapDialer(o.Dialer)
+
+	// Without this option, go-redis ignores the deadline of a context and waits for its ReadTimeout.
+	o.ContextTimeoutEnabled = true
+	// A dial with TLS takes three round trips, and a node timeout allows for two.
+	o.DialTimeout = 2 * timeout
+	o.ReadTimeout = timeout
+	o.WriteTimeout = timeout
+	// A retry would use another connection, where a repeated acquire could overtake its release.
+	o.MaxRetries = -1
+
+	o.PoolSize = poolSize
+	o.MinIdleConns = 0
+	o.MaxIdleConns = 2
+	o.MaxActiveConns = 0
+	o.PipelinePoolSize = -1
+	o.MaxConcurrentDials = 0
+
+	// Push notifications are meant for the program's client, and looking for them costs two system
+	// calls per batch. go-redis also complains, or panics, if their handlers are registered twice.
+	o.Protocol = 2
+	o.PushNotificationProcessor = nil
+	o.MaintNotificationsConfig = &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}
+	o.ClientSideCache = nil
+	o.ClientSideCacheConfig = nil
+	o.ClientSideCacheInvalidationBatchWindow = 0
+
+	// CLIENT SETINFO needs a permission that few users have, and the server logs each refusal.
+	o.DisableIdentity = true
+	if c.credentials != nil {
+		o.StreamingCredentialsProvider = nil
+		o.CredentialsProvider = nil
+		o.CredentialsProviderContext = c.credentials.fetch
+	}
+	return &o
+}
+
+type dialFunc = func(ctx context.Context, network, addr string) (net.Conn, error)
+
+// wrapDialer returns a dialer that never fails (see node.NoConn), and whose connections report their writes.
+func (c *dedicatedClient) wrapDialer(dial dialFunc) dialFunc {
+	return func(ctx context.Context, network, addr string) (net.Conn, error) {
+		conn, err := dial(ctx, network, addr)
+		if err != nil {
+			conn = driver.NoConn{Err: err}
+		}
+		if ctx.Value(subscriptionContextKey{}) != nil {
+			// Only closing the connection interrupts a read that waits for a message.
+			context.AfterFunc(ctx, func() { _ = conn.Close() })
+			return conn, nil
+		}
+		return driver.ReportWrites(conn, c.onWrite), nil
+	}
+}
+
+func (c *dedicatedClient) Target() driver.Target { return c.target }
+
+// Tell implements driver.WriteReporter.
+func (c *dedicatedClient) Tell(onWrite func()) { c.onWrite = onWrite }
+
+func (c *dedicatedClient) Closed() bool { return c.closedProbe.isClosed() }
+
+func (c *dedicatedClient) Close() {
+	_ = c.dedicated.Close()
+	if c.credentials != nil {
+		c.credentials.close()
+	}
+}
+
+// closedProbe finds out without I/O whether the program has closed its client, for which go-redis
+// has no method. It sends a PING with a cancelled context. The pool never gives that PING a
+// connection, but a closed pool reports being closed before it looks at the context.
+type closedProbe struct {
+	// client shares the pool of the program's client.
+	client    *redis.Client
+	cancelled context.Context
+
+	// mu guards ping, which every probe reuses.
+	mu   sync.Mutex
+	ping *redis.StatusCmd
+}
+
+func newClosedProbe(program *redis.Client, timeout time.Duration) *closedProbe {
+	client := program.WithTimeout(timeout) // The copy has its own options, which may be changed.
+	client.Options().Limiter = nil
+	client.Options().MaxRetries = 0
+	cancelled, cancel := context.WithCancel(context.Background())
+	cancel()
+	return &closedProbe{client: client, cancelled: cancelled, ping: redis.NewStatusCmd(cancelled, "ping")}
+}
+
+func (p *closedProbe) isClosed() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return errors.Is(p.client.Process(p.cancelled, p.ping), redis.ErrClosed)
+}
+
+// subscriptionContextKey marks the context of a subscription, whose end must close its connection.
+type subscriptionContextKey struct{}
+
+func (c *dedicatedClient) Subscribe(
+	ctx context.Context, channel string, maxSilence time.Duration, onSubscribed func(), onMessage func(string),
+) error {
+	ctx, cancel := context.WithCancel(context.WithValue(ctx, subscriptionContextKey{}, true))
+	defer cancel()
+	subscription := c.dedicated.Subscribe(ctx)
+	defer func() { _ = subscription.Close() }()
+	if err := subscription.Subscribe(ctx, channel); err != nil {
+		return err
+	}
+	var confirmed, awaitingHeartbeat bool
+	for {
+		received, err := subscription.ReceiveTimeout(ctx, maxSilence)
+		var netErr net.Error
+		switch {
+		case errors.As(err, &netErr) && netErr.Timeout() && !awaitingHeartbeat && ctx.Err() == nil:
+			// Subscribing again serves as a heartbeat. Unlike PING it needs no further permission.
+			awaitingHeartbeat = true
+			err = subscription.Subscribe(ctx, channel)
+		case err == nil:
+			awaitingHeartbeat = false
+		}
+		if err != nil {
+			return err
+		}
+		switch received := received.(type) {
+		case *redis.Subscription:
+			if !confirmed { // Later confirmations are replies to heartbeats.
+				confirmed = true
+				onSubscribed()
+			}
+		case *redis.Message:
+			onMessage(received.Payload)
+		}
+	}
+}

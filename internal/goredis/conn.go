@@ -1,0 +1,134 @@
+package goredis
+
+import (
+	"context"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/internal/driver"
+	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/wire"
+)
+
+// Connect returns a dedicated connection on which the program's hooks run, such as those for
+// tracing and metrics. Pipelines start on a redis.Conn of the program's client, which never dials:
+// its innermost hook forwards them to a redis.Conn of the dedicated client.
+func (c *dedicatedClient) Connect() driver.Conn {
+	conn := &dedicatedConn{hooked: c.program.Conn(), dedicated: c.dedicated.Conn(), credentials: c.credentials}
+	if c.credentials != nil {
+		conn.credentialsVersion = c.credentials.version.Load()
+	}
+	conn.hooked.AddHook(forwardingHook{to: conn.dedicated.Pipeline()})
+	conn.pipeline = conn.hooked.Pipeline()
+	return conn
+}
+
+// ConnectUnpooled implements driver.UnpooledConnector.
+func (c *dedicatedClient) ConnectUnpooled() driver.Conn {
+	return temporaryClientConn{borrowedConn: borrowedConn{client: redis.NewClient(c.options)}}
+}
+
+// temporaryClientConn is the connection of a client that was made for this one use.
+type temporaryClientConn struct{ borrowedConn }
+
+func (c temporaryClientConn) Close(bool) { _ = c.client.Close() }
+
+// dedicatedConn is one connection of a dedicatedClient.
+type dedicatedConn struct {
+	// hooked belongs to the program's client, and only runs the program's hooks.
+	hooked *redis.Conn
+	// dedicated owns the socket.
+	dedicated *redis.Conn
+	// pipeline is the pipeline of hooked, which every batch reuses.
+	pipeline redis.Pipeliner
+	// commandBuffer is reused by every batch, to save allocations.
+	commandBuffer []*redis.Cmd
+	// credentials is nil if the user name and password never change.
+	credentials *credentials
+	// credentialsVersion is the version of the credentials with which the connection has logged in.
+	credentialsVersion uint64
+	// socketOpen says that the last batch was answered, so that go-redis has kept the socket.
+	socketOpen bool
+}
+
+func (c *dedicatedConn) Do(ctx context.Context, commands [][]any, results []wire.Result) error {
+	if err := c.reauthenticate(ctx); err != nil {
+		return err
+	}
+	c.commandBuffer = c.commandBuffer[:0]
+	err := runPipeline(ctx, c.pipeline, commands, results, &c.commandBuffer)
+	c.socketOpen = nodeerror.ServerReplied(err)
+	return err
+}
+
+// reauthenticate logs in again if the user name or the password has changed.
+func (c *dedicatedConn) reauthenticate(ctx context.Context) error {
+	if c.credentials == nil {
+		return nil
+	}
+	version := c.credentials.latestVersion()
+	if version == c.credentialsVersion {
+		return nil
+	}
+	var err error
+	if user, password := c.credentials.current(); user != "" {
+		err = c.dedicated.AuthACL(ctx, user, password).Err()
+	} else {
+		err = c.dedicated.Auth(ctx, password).Err()
+	}
+	if err == nil {
+		c.credentialsVersion = version
+	}
+	return stripReplayedServerError(err)
+}
+
+func (c *dedicatedConn) Close(reusable bool) {
+	if !reusable && c.socketOpen {
+		// go-redis has no method that closes a socket instead of returning it to the pool, but it
+		// closes a socket after a time-out. This PING times out before anything is written.
+		expired := driver.WithPassiveDeadline(context.Background(), time.Unix(1, 0))
+		_ = c.dedicated.Ping(expired).Err()
+	}
+	_ = c.hooked.Close()
+	_ = c.dedicated.Close()
+}
+
+// forwardingHook is the innermost hook of a redis.Conn. It sends that Conn's pipelines over
+// another connection.
+type forwardingHook struct{ to redis.Pipeliner }
+
+func (forwardingHook) DialHook(next redis.DialHook) redis.DialHook          { return next }
+func (forwardingHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook { return next }
+
+func (h forwardingHook) ProcessPipelineHook(redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(ctx context.Context, cmds []redis.Cmder) error {
+		_ = h.to.BatchProcess(ctx, cmds...) // BatchProcess only queues the commands, so it cannot fail.
+		_, err := h.to.Exec(ctx)
+		for _, cmd := range cmds {
+			cmd.SetErr(stripReplayedServerError(cmd.Err()))
+		}
+		return stripReplayedServerError(err)
+	}
+}
+
+// runPipeline sends the commands as one pipeline, and stores their results. It keeps the commands
+// of go-redis in buffer meanwhile, so that a caller can reuse that memory.
+func runPipeline(
+	ctx context.Context, pipeline redis.Pipeliner, commands [][]any, results []wire.Result, buffer *[]*redis.Cmd,
+) error {
+	for _, words := range commands {
+		cmd := redis.NewCmd(ctx, words...)
+		_ = pipeline.Process(ctx, cmd) // Process only queues the command, so it cannot fail.
+		*buffer = append(*buffer, cmd)
+	}
+	_, err := pipeline.Exec(ctx)
+	for i, cmd := range *buffer {
+		results[i].Value, results[i].Err = cmd.Result()
+		if err != nil {
+			results[i].Err = translateError(results[i].Err)
+		}
+	}
+	clear(*buffer)
+	return translateError(err)
+}

@@ -1,0 +1,48 @@
+package goredis
+
+import (
+	"testing"
+
+	"github.com/redis/go-redis/v9"
+)
+
+type unexportedWrapper struct{ redis.UniversalClient }
+
+// A master behind Sentinel gets a longer quarantine, so no wrapper may hide the Sentinel.
+func TestUnwrap(t *testing.T) {
+	t.Parallel()
+	sentinel := redis.NewFailoverClient(&redis.FailoverOptions{MasterName: "m", SentinelAddrs: []string{"127.0.0.1:1"}})
+	defer sentinel.Close()
+	other := redis.NewClient(&redis.Options{Addr: "127.0.0.1:1"})
+	defer other.Close()
+	pipeliner, err := sentinel.AutoPipeline()
+	if err != nil {
+		t.Fatal(err)
+	}
+	// A nil embedded interface stands for methods that a decorator has written out.
+	type decorator struct {
+		redis.UniversalClient
+		next, spare redis.UniversalClient
+	}
+	for name, wrapper := range map[string]redis.UniversalClient{
+		"an AutoPipeliner":          pipeliner,
+		"an embedded AutoPipeliner": struct{ *redis.AutoPipeliner }{pipeliner},
+		"an unexported struct":      struct{ unexportedWrapper }{unexportedWrapper{sentinel}},
+		"an unexported pointer":     &struct{ *unexportedWrapper }{&unexportedWrapper{sentinel}},
+		"a named field":             &decorator{next: sentinel},
+		"a second client":           decorator{UniversalClient: sentinel, spare: other},
+	} {
+		target := newGoRedis(wrapper, 0, 1).Target()
+		if Unwrap(wrapper) != redis.UniversalClient(sentinel) || !target.Failover {
+			t.Errorf("%s: got a %T, and the target %+v", name, Unwrap(wrapper), target)
+		}
+	}
+
+	circular := new(decorator)
+	circular.next = circular
+	for _, opaque := range []redis.UniversalClient{circular, &decorator{next: sentinel, spare: other}, sentinel.WithTimeout(1), nil} {
+		if Unwrap(opaque) != opaque {
+			t.Errorf("a %T was taken for a wrapper of a %T", opaque, Unwrap(opaque))
+		}
+	}
+}

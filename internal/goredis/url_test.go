@@ -1,0 +1,68 @@
+package goredis
+
+import (
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+)
+
+// selfSigned writes "a b.crt", a certificate that is its own authority, and its key "a b.key".
+func selfSigned(t *testing.T, dir string) (cert []byte) {
+	public, private, _ := ed25519.GenerateKey(nil)
+	cert, err := x509.CreateCertificate(rand.Reader, &x509.Certificate{}, &x509.Certificate{}, public, private)
+	want(t, "certificate", err, nil)
+	key, _ := x509.MarshalPKCS8PrivateKey(private)
+	for file, block := range map[string]*pem.Block{"crt": {Type: "CERTIFICATE", Bytes: cert}, "key": {Type: "PRIVATE KEY", Bytes: key}} {
+		want(t, file, os.WriteFile(dir+"/a b."+file, pem.EncodeToMemory(block), 0o600), nil)
+	}
+	return cert
+}
+
+// The files of a URL are used for TLS. After a certificate was renewed, the new one is sent.
+func TestParseURL(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	files := strings.NewReplacer("CRT", dir+"/a%20b.crt", "KEY", dir+"/a%20b.key")
+	authority, _ := x509.ParseCertificate(selfSigned(t, dir))
+	o, err := ParseURL(files.Replace("rediss://me:secret@host:7000/3?cacert=CRT&cert=CRT&key=KEY&client_name=x"))
+	want(t, "error", err, nil)
+	want(t, "options", fmt.Sprint([]any{o.Addr, o.Username, o.Password, o.DB, o.ClientName, o.TLSConfig.ServerName}),
+		"[host:7000 me secret 3 x host]")
+	pool := x509.NewCertPool()
+	pool.AddCert(authority)
+	want(t, "authorities", pool.Equal(o.TLSConfig.RootCAs), true)
+	renewed := selfSigned(t, dir)
+	pair, err := o.TLSConfig.GetClientCertificate(nil)
+	want(t, "the renewed one is shown", err == nil && string(pair.Certificate[0]) == string(renewed), true)
+
+	o, err = ParseURL("rediss://host:7000")
+	want(t, "without files", err == nil && o.TLSConfig.RootCAs == nil && o.TLSConfig.GetClientCertificate == nil, true)
+	for query, says := range map[string]string{
+		"cacert=/nowhere/ca.pem":         "certificates: open /nowhere/ca.pem: no such file or directory",
+		"cacert=KEY":                     "a b.key has no certificate in PEM",
+		"cacert=":                        "cacert names no file",
+		"cert=CRT":                       "cert and key go together",
+		"key=KEY":                        "cert and key go together",
+		"cert=/nowhere/a&key=/nowhere/b": "certificates: open /nowhere/a",
+		"cert=CRT&key=CRT":               "certificates: tls: ",
+	} {
+		_, err := ParseURL("rediss://me:secret@host:7000?" + files.Replace(query))
+		if !errors.Is(err, ErrCertificate) || !strings.Contains(err.Error(), says) || strings.Contains(err.Error(), "secret") {
+			t.Errorf("%s: %v, want %q", query, err, says)
+		}
+	}
+	for _, raw := range []string{
+		"redis://host:7000?cacert=CRT", // without TLS the parameter would have no effect
+		"rediss://host:7000?cacert=CRT&colour=red", "rediss://host:7000?cacert=%zz",
+	} {
+		if _, err := ParseURL(files.Replace(raw)); err == nil || errors.Is(err, ErrCertificate) {
+			t.Errorf("%s: %v", raw, err)
+		}
+	}
+}

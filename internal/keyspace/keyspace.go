@@ -1,0 +1,135 @@
+// Package keyspace builds the name of every key and channel that the library uses on a node.
+//
+// The key of a lock is the user's key prefix followed by the lock's name; see [Space]. All other
+// keys begin with "redlock:". Some exist once on each node, such as [Epoch]. The others belong to
+// one lock or semaphore, such as its [Queue], and are named so that a Redis Cluster puts them
+// into the hash slot of that lock. docs/rules.md lists what each key holds.
+//
+// The Lua scripts derive some keys themselves. They spell no name, but take each from
+// [ScriptConstants].
+//
+// All names are shared with other clients of the fleet, which may run another version of the
+// library. A changed name therefore breaks mutual exclusion or waiting during an upgrade.
+package keyspace
+
+import (
+	"hash/fnv"
+	"strconv"
+	"strings"
+)
+
+// libraryPrefix begins every key and channel that the library names itself.
+const libraryPrefix = "redlock:"
+
+// These keys exist once on each node.
+const (
+	// Epoch is the key that records since when a node's data may vote (R9); see guard.lua.
+	Epoch = libraryPrefix + "epoch"
+	// Identity is the key that records which server process had the node's data; see identify.lua.
+	Identity = libraryPrefix + "identity"
+	// TTLs is the key that lists earlier, longer MaxTTLs whose locks may still live; see ttls.lua.
+	TTLs = libraryPrefix + "ttls"
+	// Counters is the key of the sorted set that holds the token counters (R10).
+	Counters = libraryPrefix + "tokens"
+	// Evictions is the key that records how many evictions the epoch covers; see evictions.lua.
+	Evictions = libraryPrefix + "evictions"
+)
+
+const (
+	// QueuePrefix begins the key of every queue of waiters.
+	QueuePrefix = libraryPrefix + "queue:"
+	// ReadersPrefix begins the key of every set of readers; see readers.lua.
+	ReadersPrefix = libraryPrefix + "readers:"
+	// LibraryPattern is the glob pattern that matches all of the library's own keys and channels.
+	LibraryPattern = libraryPrefix + "*"
+	// QuarantineStartMember is the member of [Counters] that is no counter. Its score is the
+	// negated time in ms, by a client's clock, at which the node's quarantine began.
+	QuarantineStartMember = "began"
+)
+
+// IsLibraryKey reports whether a key begins like the keys that the library names itself.
+func IsLibraryKey(key string) bool { return strings.HasPrefix(key, libraryPrefix) }
+
+// IsReserved reports whether the library keeps its own data in a key, so that no lock may use it.
+func IsReserved(key string) bool {
+	switch key {
+	case Epoch, Identity, TTLs, Counters, Evictions:
+		return true
+	}
+	return strings.HasPrefix(key, QueuePrefix) || strings.HasPrefix(key, ReadersPrefix)
+}
+
+// Queue returns the key of the queue in which waiters for a lock stand. queue_key in
+// keynames.lua computes the same key.
+func Queue(lockKey string) string {
+	if !hasHashTag(lockKey) {
+		return QueuePrefix + "{" + lockKey + "}"
+	}
+	// Without the second colon, the locks "{x}" and "x" would share one queue.
+	return QueuePrefix + ":" + lockKey
+}
+
+// Readers returns the key of the set that lists the readers of a lock. readers_key in
+// readers.lua computes the same key.
+func Readers(lockKey string) string {
+	if !hasAnyBracedText(lockKey) {
+		return ReadersPrefix + "{" + lockKey + "}"
+	}
+	return ReadersPrefix + ":" + lockKey
+}
+
+// Channel returns the channel on which nodes publish messages to the Locker with this ID.
+func Channel(lockerID string) string { return libraryPrefix + lockerID }
+
+// DoctorKey returns a key with which a diagnostic tests the user's right to the library's keys.
+func DoctorKey(random string) string { return libraryPrefix + "doctor-" + random }
+
+// counterCount is the number of token counters on a node. Locks share counters by hash, so a name
+// that is used only once leaves nothing behind. All clients of a fleet must agree on this number
+// and on the hash.
+const counterCount = 4096
+
+// CounterIndex returns the number of the counter from which a lock takes its tokens. All slots of
+// a semaphore use one counter, so that tokens rise across its permits.
+func CounterIndex(lockKey string) int {
+	hash := fnv.New32a()
+	_, _ = hash.Write([]byte(Family(lockKey)))
+	return int(hash.Sum32() % counterCount)
+}
+
+// CounterMember returns the member of [Counters] from which a lock takes its tokens.
+func CounterMember(lockKey string) string { return strconv.Itoa(CounterIndex(lockKey)) }
+
+// ScriptConstants returns the text that replaces each placeholder "${name}" in the Lua scripts.
+// The replacement happens once, when a script is assembled, so it costs nothing on a node.
+func ScriptConstants() map[string]string {
+	return map[string]string{
+		"identity_key":     Identity,
+		"ttls_key":         TTLs,
+		"evictions_key":    Evictions,
+		"queue_prefix":     QueuePrefix,
+		"readers_prefix":   ReadersPrefix,
+		"channel_prefix":   Channel(""),
+		"family_suffix":    familySuffix,
+		"vacancies_suffix": vacanciesSuffix,
+		"quarantine_start": QuarantineStartMember,
+	}
+}
+
+// hasHashTag reports whether a key has a {tag} that determines its hash slot in a Redis Cluster.
+// Redis looks at the first opening brace only.
+func hasHashTag(key string) bool {
+	_, afterBrace, found := strings.Cut(key, "{")
+	return found && strings.IndexByte(afterBrace, '}') > 0
+}
+
+// hasAnyBracedText reports whether any pair of braces in a key encloses some text. The result
+// differs from that of hasHashTag for a key such as "{}{x}".
+func hasAnyBracedText(key string) bool {
+	for i := range len(key) {
+		if key[i] == '{' && hasHashTag(key[i:]) {
+			return true
+		}
+	}
+	return false
+}

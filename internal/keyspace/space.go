@@ -1,0 +1,33 @@
+package keyspace
+
+import "strings"
+
+// Space maps the names of one Locker's locks and semaphores to their keys.
+type Space struct {
+	// Prefix is the user's key prefix, which comes before every name. It may be empty.
+	Prefix string
+}
+
+// Key returns the key of the lock with this name.
+func (s Space) Key(name string) string { return s.Prefix + name }
+
+// Name returns the name of the lock with this key. It is the reverse of Key.
+func (s Space) Name(key string) string { return strings.TrimPrefix(key, s.Prefix) }
+
+// IsReserved reports whether a lock with this name would overwrite the library's own data.
+func (s Space) IsReserved(name string) bool { return IsReserved(s.Key(name)) }
+
+// Pattern returns the glob pattern for the keys of all locks whose names begin with namePrefix.
+func (s Space) Pattern(namePrefix string) string { return globEscaper.Replace(s.Key(namePrefix)) + "*" }
+
+// globEscaper quotes the characters that have a meaning in the patterns of SCAN.
+var globEscaper = strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`, `]`, `\]`)
+
+// probePrefix begins the names of the short-lived locks with which a Locker tests its nodes.
+const probePrefix = libraryPrefix + "ready:"
+
+// ProbeName returns the name of a lock that is taken only to test whether the nodes grant locks.
+func ProbeName(random string) string { return probePrefix + random }
+
+// IsProbeName reports whether a name was made by [ProbeName].
+func IsProbeName(name string) bool { return strings.HasPrefix(name, probePrefix) }

@@ -1,0 +1,152 @@
+// Package listener keeps a Locker subscribed to the messages of one node (R13).
+//
+// A [Listener] subscribes again after every break. It passes messages on only while its
+// subscription is known to lead to the server that gets the node's requests.
+package listener
+
+import (
+	"context"
+	"crypto/rand"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/driver"
+	"github.com/quorumlock/redlock/internal/peers"
+	"github.com/quorumlock/redlock/internal/protocol"
+)
+
+const (
+	// minRetryDelay is the pause before the first new try of a subscription or an Echo.
+	minRetryDelay = 250 * time.Millisecond
+	// maxRetryDelay is the longest pause between two subscriptions. The pause doubles up to it.
+	maxRetryDelay = 2 * time.Second
+)
+
+// Listener keeps one channel of a node subscribed. Fill in all fields, then call Run.
+type Listener struct {
+	Client  driver.Client
+	Channel string
+	// Member stands for the node in Group. Its Timeout is the node timeout.
+	Member *peers.Member
+	// Group binds the subscription's server to the node. If it is nil, any server is trusted.
+	Group *peers.Group
+	// Send sends a request to the node.
+	Send func(protocol.Request, func(protocol.Reply))
+	// CurrentServer returns the run_id of the server that gets the node's requests, and a context that
+	// ends when they go to another server.
+	CurrentServer func() (runID string, sameServer context.Context)
+	// OnMessage is called for each message.
+	OnMessage func(protocol.Message)
+	// OnStateChange is called whenever the subscription starts or stops working.
+	OnStateChange func(working bool)
+}
+
+// Run subscribes again and again, with growing pauses after failures, until ctx ends.
+func (l *Listener) Run(ctx context.Context) {
+	for delay := minRetryDelay; ctx.Err() == nil; delay = min(2*delay, maxRetryDelay) {
+		if worked := l.subscribe(ctx); worked {
+			delay = minRetryDelay
+		}
+		pause := time.NewTimer(delay)
+		select {
+		case <-pause.C:
+		case <-ctx.Done():
+			pause.Stop()
+		}
+	}
+}
+
+// subscribe runs one subscription until its connection breaks, and reports whether it ever worked.
+func (l *Listener) subscribe(ctx context.Context) (worked bool) {
+	s := &subscription{Listener: l, echoText: "echo " + rand.Text(), echoArrived: make(chan struct{})}
+	s.ctx, s.cancel = context.WithCancel(ctx)
+	defer s.cancel()
+	_, s.sameServer = l.CurrentServer()
+	stopWatchingServer := context.AfterFunc(s.sameServer, s.cancel)
+	defer stopWatchingServer()
+
+	// Whatever error ends the subscription, Run starts another.
+	_ = l.Client.Subscribe(s.ctx, l.Channel, max(l.Member.Timeout, minRetryDelay), s.handleSubscribed, s.handleText)
+	if s.verified {
+		l.OnStateChange(false)
+		l.Group.Unbind(s.runID, l.Member, false)
+	}
+	return s.verified
+}
+
+// subscription is one connection of a Listener.
+//
+// A message can be a vote (R13), and this connection may lead to another server than the connection
+// for requests does. So messages are ignored until an Echo, sent as a request, has arrived here (R8).
+type subscription struct {
+	*Listener
+	// ctx ends when the subscription is to end.
+	ctx    context.Context
+	cancel context.CancelFunc
+	// sameServer ends when the node's requests go to another server than when the subscription began.
+	sameServer context.Context
+	// echoText is the random text that the Echo publishes.
+	echoText string
+	// echoArrived is closed when echoText has arrived.
+	echoArrived chan struct{}
+	// verified says that the subscription is known to lead to the node's server.
+	verified bool
+	// runID identifies the server that the subscription has bound.
+	runID string
+}
+
+// handleSubscribed is called when the server has confirmed the subscription.
+func (s *subscription) handleSubscribed() {
+	if s.Group != nil {
+		go s.sendEchoes()
+		return
+	}
+	// Without a Group nobody checks which server votes.
+	s.verified = true
+	s.OnStateChange(true)
+}
+
+// handleText is called for everything that is published on the channel.
+func (s *subscription) handleText(text string) {
+	if s.verified {
+		if message, ok := protocol.ParseMessage(text); ok {
+			s.OnMessage(message)
+		}
+	} else if text == s.echoText {
+		s.handleEcho()
+	}
+}
+
+// handleEcho binds the subscription's server to the node, or ends the subscription if it cannot.
+func (s *subscription) handleEcho() {
+	s.runID, _ = s.CurrentServer()
+	if s.sameServer.Err() != nil {
+		s.cancel()
+		return
+	}
+	if _, err := s.Group.Bind(s.runID, s.Member); err != nil {
+		s.cancel()
+		return
+	}
+	s.verified = true
+	close(s.echoArrived)
+	s.OnStateChange(true)
+}
+
+// sendEchoes sends the Echo until it arrives, since a request can get lost. If it does not arrive in
+// time, the subscription leads to another server, and is ended.
+func (s *subscription) sendEchoes() {
+	ticker := time.NewTicker(minRetryDelay)
+	defer ticker.Stop()
+	deadline := time.Now().Add(max(2*s.Member.Timeout, 3*minRetryDelay))
+	for time.Now().Before(deadline) {
+		s.Send(protocol.Echo{Channel: s.Channel, Text: s.echoText}.Request(), func(protocol.Reply) {})
+		select {
+		case <-ticker.C:
+		case <-s.echoArrived:
+			return
+		case <-s.ctx.Done():
+			return
+		}
+	}
+	s.cancel()
+}

@@ -1,0 +1,123 @@
+// Package nodeerror defines the errors of a node, and explains those of Redis and of the network.
+//
+// An error is permanent if somebody has to correct a setting before the node can vote, as with a
+// wrong password. [Explain] recognises such errors and adds advice to their text. All other errors
+// are expected to end by themselves, so callers retry after them.
+package nodeerror
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/keyspace"
+)
+
+// Package node exports these errors, and documents them for users.
+var (
+	// ErrTimeout means that the node was silent for the node timeout.
+	ErrTimeout = errors.New("no answer within the node timeout")
+	// ErrDuplicate means that two configured nodes are one server, whose vote would count twice.
+	ErrDuplicate = errors.New("redlock: two of the nodes are the same server")
+	// ErrReplica means that the node is a replica, whose vote would only repeat its master's.
+	ErrReplica = errors.New("is a replica: list its master instead")
+	// ErrConfig means that clients disagree on their settings, or that the server's are unsafe.
+	ErrConfig = errors.New("redlock: configuration")
+	// ErrClientConfig is the ErrConfig for a mistake in this client's own settings or list of nodes.
+	ErrClientConfig = fmt.Errorf("%w", ErrConfig)
+	// ErrQuarantine means that the node has no vote, because it may have forgotten locks.
+	ErrQuarantine = errors.New("in quarantine")
+	// ErrWithdrawn means that a request was dropped from the queue, because its release came first.
+	ErrWithdrawn = errors.New("withdrawn before it was sent")
+	// ErrClosed means that the node was closed.
+	ErrClosed = errors.New("closed")
+)
+
+// These errors say why a node does not vote.
+var (
+	// ErrClientClosed means that the program has closed its Redis client while the node still uses it.
+	ErrClientClosed = fmt.Errorf("%w: the client was closed: close it after the Locker, and make a new one",
+		ErrClientConfig)
+	// ErrDataLost is the ErrQuarantine of a node that is new, has restarted or was flushed.
+	ErrDataLost = fmt.Errorf("%w: %s", ErrQuarantine, causeDataLoss)
+	// ErrEvicted is the ErrQuarantine of a node that has evicted keys since its epoch was written.
+	ErrEvicted = fmt.Errorf("%w: %s", ErrQuarantine, causeEviction)
+	// ErrNoValidEpoch is the ErrQuarantine of a node whose quarantine a client has yet to start.
+	ErrNoValidEpoch = fmt.Errorf("has just been admitted, and is %w", ErrQuarantine)
+	// ErrCatchingUp means that the node's quarantine is over, but the node has no token floor yet.
+	ErrCatchingUp = errors.New("is out of quarantine and catching up with the tokens of the others")
+	// ErrResumeInProgress means that another Resume has replaced the value and may still restore it.
+	ErrResumeInProgress = errors.New("another Resume has the lock there, and may still fail: try again")
+	// ErrRecentlyPromoted means that Sentinel promoted the node while its old master may still grant locks.
+	ErrRecentlyPromoted = errors.New("was promoted a moment ago, and the old master may still grant locks; " +
+		"or it has evicted keys, which counts the same behind Sentinel")
+	// ErrReplicaMissing is the ErrQuarantine of a master whose replica may have been promoted.
+	ErrReplicaMissing = fmt.Errorf("%w: it has lost sight of a replica, which Sentinel may have made a master, "+
+		"and votes when all its replicas keep up again "+
+		"(if one is gone for good, delete the key %s on this node)", ErrQuarantine, keyspace.Identity)
+	// ErrEvictsUnguarded means that the node has evicted keys, and the client has no restart guard
+	// whose quarantine would let the node vote again.
+	ErrEvictsUnguarded = fmt.Errorf("%w: the node evicts keys, and may have forgotten locks: "+
+		"set maxmemory-policy noeviction; "+
+		"or give it more memory, and run CONFIG RESETSTAT when the locks that were held have ended", ErrConfig)
+	// ErrNoReply means that the client library returned neither a reply nor an error.
+	ErrNoReply = errors.New("the client returned no reply")
+)
+
+// These texts name the causes of a quarantine in errors.
+const (
+	causeDataLoss = "it is new, or restarted, or lost its data, and may have forgotten locks"
+	causeEviction = "it evicts keys, or has been set to, and may have forgotten locks: " +
+		"give it more memory, or set maxmemory-policy noeviction"
+)
+
+// QuarantineAfterDataLoss returns the ErrQuarantine of a node that lost its data, with the time left.
+func QuarantineAfterDataLoss(left time.Duration) error {
+	return quarantineError{left: left, cause: causeDataLoss}
+}
+
+// QuarantineAfterEviction returns the ErrQuarantine of a node that evicted keys, with the time left.
+func QuarantineAfterEviction(left time.Duration) error {
+	return quarantineError{left: left, cause: causeEviction}
+}
+
+// quarantineError is an ErrQuarantine whose end is known.
+type quarantineError struct {
+	left  time.Duration
+	cause string
+}
+
+// Left returns how much of the quarantine remained when the node replied.
+func (q quarantineError) Left() time.Duration { return q.left }
+
+func (q quarantineError) Unwrap() error { return ErrQuarantine }
+
+func (q quarantineError) Error() string {
+	return fmt.Sprintf("%v for another %v: %s", ErrQuarantine, q.left, q.cause)
+}
+
+// TTLTooLong returns the error for a TTL above the MaxTTL of the fleet.
+func TTLTooLong(ttl, maxTTL time.Duration) error {
+	return fmt.Errorf("%w: a TTL or Lease of %v is above the MaxTTL of %v that the nodes have: "+
+		"take a shorter one, or run redlock init --max-ttl %v", ErrClientConfig, ttl, maxTTL, ttl)
+}
+
+// FleetSizeMismatch returns the error for a client that lists another number of nodes than the
+// node's epoch records.
+func FleetSizeMismatch(recorded uint64, listed int) error {
+	return fmt.Errorf("%w: other clients of this node list %d nodes, this one lists %d: give all the same list; "+
+		"to change the number, stop all clients and delete the key %s on every node",
+		ErrClientConfig, recorded, listed, keyspace.Epoch)
+}
+
+// ServerError is an error that the server returned, as opposed to one of the network or the client.
+type ServerError interface {
+	error
+	RedisError()
+}
+
+// ServerReplied reports whether a command that ended with err was answered by the server. If it
+// was not, the command may or may not have been executed.
+func ServerReplied(err error) bool {
+	return err == nil || errors.As(err, new(ServerError))
+}

@@ -1,0 +1,178 @@
+package nodeerror
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"regexp"
+	"strings"
+	"syscall"
+
+	"github.com/quorumlock/redlock/internal/keyspace"
+)
+
+const (
+	permissionsAdvice = "the user needs +info +eval +evalsha, the commands that scripts call " +
+		"(+set +get +del +pttl +pexpire +time +zadd +zscore +zrevrange +zrangebyscore +zrem +exists +scan +publish), " +
+		"to be woken +subscribe and the channels &" + keyspace.LibraryPattern +
+		", and the key patterns of the lock names and of " + keyspace.LibraryPattern
+	unknownCommandAdvice = "the node does not know this command (renamed, or a Sentinel, or not a Redis)"
+	credentialsAdvice    = "check the user name and password of this node"
+	databaseAdvice       = "this node has no such database: check the number in the URL"
+	useClusterClient     = "the node is part of a Redis Cluster: " +
+		"pass a redis.ClusterClient for the whole cluster as one node"
+
+	// ClusterMemberAdvice tells the user what to do about a node that is one master of a Redis Cluster.
+	ClusterMemberAdvice = useClusterClient + ", or use masters that are not clustered"
+)
+
+// permanentServerErrors lists the errors of Redis that do not end by themselves, by the start of
+// their text. Errors such as OOM, LOADING, BUSY, MASTERDOWN, CLUSTERDOWN and MISCONF do end.
+var permanentServerErrors = []struct{ prefix, advice string }{
+	{prefix: "NOAUTH", advice: "give the client a password"},
+	{prefix: "WRONGPASS", advice: credentialsAdvice},
+	{prefix: "ERR AUTH", advice: credentialsAdvice},
+	{prefix: "ERR Client sent AUTH", advice: "this node has no password set: leave it out"},
+	{prefix: "ERR invalid password", advice: "check the password of this node"},
+	{prefix: "ERR DB index is out of range", advice: databaseAdvice},
+	{prefix: "ERR invalid DB index", advice: databaseAdvice},
+	{prefix: "NOPERM", advice: permissionsAdvice},
+	// Redis up to 7.0 reports a missing permission inside a script with this text.
+	{prefix: "The user executing the script can't", advice: permissionsAdvice},
+	// Redis 7.2 and later report a missing permission inside a script with this text.
+	{prefix: "ACL failure in script", advice: permissionsAdvice},
+	{prefix: "READONLY", advice: "the node is a replica or read-only: list its master instead"},
+	{prefix: "WRONGTYPE", advice: "a key of this name exists with another type and was left alone: " +
+		"choose another name or key prefix"},
+	{prefix: "MOVED", advice: ClusterMemberAdvice},
+	{prefix: "CROSSSLOT", advice: useClusterClient + ", and give names that are locked as one set a common {tag}"},
+	{prefix: "ERR unknown command", advice: unknownCommandAdvice},
+	// Redis reports an unknown command inside a script with this text.
+	{prefix: "Unknown Redis command", advice: unknownCommandAdvice},
+	// Valkey reports an unknown command inside a script with this text.
+	{prefix: "Unknown command", advice: unknownCommandAdvice},
+	{prefix: "DENIED", advice: "the node is in protected mode: set a password or bind address there"},
+	{prefix: "section (", advice: "this is a plain miniredis, which lacks what locks need: " +
+		"start the nodes of tests with package redlocktest"},
+}
+
+// optionPermissionAdvice has the advice for a denied command that only some client options need.
+var optionPermissionAdvice = map[string]string{
+	"select": "for a database other than 0, as in …/1, the user needs +select",
+	"client": "for a client_name the user needs +client|setname",
+}
+
+// scriptErrorPrefix matches what Redis before 7.0 puts before the error of a command in a script:
+// "ERR Error running script (call to f_…): @user_script:6: @user_script: 6: -READONLY …".
+// miniredis has a similar text.
+var scriptErrorPrefix = regexp.MustCompile(`^ERR Error \w+ script.*?:\d+: (@user_script: \d+: )?-?`)
+
+// Explain adds advice to an error that somebody has to correct, and reports whether the error is
+// permanent. The result never matches a context error, because callers would take that for the end
+// of their own context.
+func Explain(err error) (explained error, permanent bool) {
+	if err == ErrTimeout { // This frequent case skips the costly checks below.
+		return err, false
+	}
+	var serverErr ServerError
+	if errors.As(err, &serverErr) {
+		advice := adviceForServerError(serverErr)
+		if advice == "" {
+			return err, false
+		}
+		return WithAdvice(err, advice), true
+	}
+	var dnsErr *net.DNSError
+	switch {
+	case errors.Is(err, ErrDuplicate), errors.Is(err, ErrReplica), errors.Is(err, ErrConfig):
+		return err, true
+	case errors.As(err, new(tls.RecordHeaderError)):
+		return WithAdvice(err, "this port does not speak TLS: use redis:// or the TLS port"), true
+	case isUntrustedServerCertificate(err):
+		return WithAdvice(err, "the certificate is not trusted or names another host: "+
+			"if its authority is your own, add ?cacert=ca.pem to the URL, or RootCAs to the TLSConfig"), true
+	case isRejectedClientCertificate(err):
+		return WithAdvice(err, "the node does not accept the client's certificate: "+
+			"give one that its authority has signed"), true
+	case errors.As(err, &dnsErr) && dnsErr.IsNotFound:
+		return WithAdvice(err, "check the host name of this node"), false
+	case err == context.DeadlineExceeded, err == context.Canceled:
+		return ErrTimeout, false
+	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled), isSocketTimeout(err):
+		return fmt.Errorf("%w: %v", ErrTimeout, err), false
+	}
+	return err, false
+}
+
+// ExplainFirstContact is [Explain] for a node that has never replied. It adds a guess about TLS,
+// because a mismatch there has no error of its own: a Redis without TLS reads the TLS greeting as
+// an unfinished line and stays silent, and a Redis with TLS just closes the connection.
+func ExplainFirstContact(err error, usesTLS bool) (explained error, permanent bool) {
+	explained, permanent = Explain(err)
+	switch {
+	case !usesTLS && IsClosedByServer(err):
+		explained = WithAdvice(explained, "it has not answered yet: does this port want TLS? if so use rediss://")
+	case usesTLS && errors.Is(explained, ErrTimeout):
+		explained = WithAdvice(explained, "it has not answered yet: does this port speak TLS? if not use redis://")
+	case usesTLS && IsClosedByServer(err):
+		explained = WithAdvice(explained, "it has not answered yet: does it want a client's certificate?")
+	}
+	return explained, permanent
+}
+
+// WithAdvice wraps err, and appends the advice to its text in parentheses.
+func WithAdvice(err error, advice string) error { return fmt.Errorf("%w (%s)", err, advice) }
+
+// adviceForServerError returns the advice for a permanent error of Redis, and "" for any other.
+func adviceForServerError(err ServerError) string {
+	text := scriptErrorPrefix.ReplaceAllString(err.Error(), "")
+	for command, advice := range optionPermissionAdvice {
+		if strings.HasPrefix(text, "NOPERM") && strings.Contains(text, "'"+command) {
+			return advice
+		}
+	}
+	for _, known := range permanentServerErrors {
+		if strings.HasPrefix(text, known.prefix) || strings.HasPrefix(text, "ERR "+known.prefix) {
+			return known.advice
+		}
+	}
+	return ""
+}
+
+// isUntrustedServerCertificate reports whether the client rejected the server's certificate. It
+// checks for the x509 errors too, because go-redis may strip the wrapper that crypto/tls adds.
+func isUntrustedServerCertificate(err error) bool {
+	return errors.As(err, new(*tls.CertificateVerificationError)) ||
+		errors.As(err, new(x509.UnknownAuthorityError)) ||
+		errors.As(err, new(x509.HostnameError)) ||
+		errors.As(err, new(x509.CertificateInvalidError))
+}
+
+// isRejectedClientCertificate reports whether the server demands a client certificate that it did
+// not get. With TLS 1.3 the server says so only in reply to the first request. That reply may be
+// lost when the connection is reset, and then this function cannot tell.
+func isRejectedClientCertificate(err error) bool {
+	var netErr *net.OpError
+	if !errors.As(err, &netErr) || netErr.Op != "remote error" {
+		return false
+	}
+	text := netErr.Err.Error()
+	// Decryption fails if the certificate was signed by another authority with the same name.
+	return strings.Contains(text, "certificate") || strings.Contains(text, "error decrypting message")
+}
+
+// IsClosedByServer reports whether the server closed the connection without giving a reason.
+func IsClosedByServer(err error) bool {
+	return errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) || errors.Is(err, io.EOF)
+}
+
+// isSocketTimeout reports whether a socket timed out. The deadline of a socket passes together
+// with the node timeout, and either may be noticed first.
+func isSocketTimeout(err error) bool {
+	var netErr net.Error
+	return errors.As(err, &netErr) && netErr.Timeout()
+}

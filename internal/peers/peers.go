@@ -1,0 +1,107 @@
+// Package peers holds what the nodes of one client share with each other.
+//
+// A [Group] makes sure that no server votes as two nodes (R8). A server may be listed twice, or a
+// host name may come to lead to another node's server. Therefore every connection that carries votes
+// must first bind its server to its node. An [EpochView] collects what the nodes report about their
+// epochs, from which an empty node gets its MaxTTL (R9).
+package peers
+
+import (
+	"fmt"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/nodeerror"
+)
+
+// Member stands for one node. Members are compared by their addresses in memory.
+type Member struct {
+	// Name is the name of the node in errors.
+	Name string
+	// Timeout is the node timeout.
+	Timeout time.Duration
+	// MaxProbeDelay is the longest pause between two tries of the node to reach a server that it rejected.
+	MaxProbeDelay time.Duration
+	// OnContested is called in a new goroutine when another node reaches the server that this one has bound.
+	OnContested func(runID string)
+}
+
+// Group is the set of nodes of one client.
+type Group struct {
+	// Epochs is what the nodes have reported about their epochs.
+	Epochs *EpochView
+
+	// mu guards bindings.
+	mu sync.Mutex
+	// bindings holds the binding of each server by its run_id.
+	bindings map[string]*binding
+}
+
+// binding is the exclusive right of one node to the votes of a server. It lasts while the node has
+// a connection to that server, and a little longer.
+type binding struct {
+	owner *Member
+	// boundAt is when the owner got the server.
+	boundAt time.Time
+	// connections counts the owner's open connections and subscriptions to the server.
+	connections int
+	// serverRejected says that the last connection was closed because its handshake failed with a
+	// permanent error. The owner's address still leads to the server then.
+	serverRejected bool
+	// expiresAt is when another node may bind the server, if there are no connections.
+	expiresAt time.Time
+}
+
+// NewGroup returns a Group in which no server is bound yet.
+func NewGroup() *Group {
+	return &Group{Epochs: NewEpochView(), bindings: make(map[string]*binding)}
+}
+
+// Bind counts one more connection from a node to the server with this run_id. It returns since when
+// the node has that server, or an error if another node has it. On a nil Group, or if a proxy hides
+// the run_id, Bind does nothing.
+func (g *Group) Bind(runID string, member *Member) (boundAt time.Time, err error) {
+	if g == nil || runID == "" {
+		return time.Time{}, nil
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	now := time.Now()
+	maps.DeleteFunc(g.bindings, func(_ string, b *binding) bool { return b.connections == 0 && !now.Before(b.expiresAt) })
+	b := g.bindings[runID]
+	if b == nil {
+		b = &binding{owner: member, boundAt: now}
+		g.bindings[runID] = b
+	}
+	if b.owner == member {
+		b.connections++
+		return b.boundAt, nil
+	}
+	if b.connections > 0 || b.serverRejected {
+		go b.owner.OnContested(runID)
+		return time.Time{}, fmt.Errorf("%w: %s and %s (run_id %s): list every master once",
+			nodeerror.ErrDuplicate, b.owner.Name, member.Name, runID)
+	}
+	return time.Time{}, fmt.Errorf("leads to the server that was %s a moment ago, and may have its vote soon",
+		b.owner.Name)
+}
+
+// Unbind undoes one call of Bind. The server must not vote for another node in a round in which it
+// has voted for this one. So the binding lasts two more node timeouts, and the next owner discards
+// votes on older requests.
+// serverRejected says that the server failed the handshake with a permanent error.
+func (g *Group) Unbind(runID string, member *Member, serverRejected bool) {
+	if g == nil || runID == "" {
+		return
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	b := g.bindings[runID]
+	b.connections--
+	b.serverRejected = serverRejected
+	b.expiresAt = time.Now().Add(2 * member.Timeout)
+	if serverRejected {
+		b.expiresAt = b.expiresAt.Add(2 * member.MaxProbeDelay) // By then the owner's next probe renews the binding.
+	}
+}

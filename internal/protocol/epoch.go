@@ -1,0 +1,63 @@
+package protocol
+
+import (
+	"math"
+	"regexp"
+	"strconv"
+	"time"
+)
+
+// EpochRecord is what a node stores in its epoch key about its part in a fleet. Only the scripts
+// decide whether a node votes (see guard.lua), so this type serves for reports to operators.
+type EpochRecord struct {
+	// Identity is the master_replid of the data that may vote.
+	Identity string
+	// MaxTTL is the longest TTL that the node grants.
+	MaxTTL time.Duration
+	// N is the number of nodes in the fleet.
+	N int
+	// Admitted is the start of the quarantine, on the node's clock.
+	Admitted time.Time
+	// Quarantine is the length of the quarantine.
+	Quarantine time.Duration
+	// CaughtUp says that the node has a token floor. Without one the node does not vote, even
+	// after its quarantine.
+	CaughtUp bool
+}
+
+var epochPattern = regexp.MustCompile(
+	`^(?P<identity>[0-9a-f]+)\|(?P<maxTTL>\d+)\|(?P<n>\d+)\|(?P<admitted>\d+)\|(?P<quarantine>\d+)\|(?P<floor>\d*)$`)
+
+// ParseEpoch reads the value of a node's epoch key. ok is false if the text is no such value.
+func ParseEpoch(text string) (record EpochRecord, ok bool) {
+	match := epochPattern.FindStringSubmatch(text)
+	if match == nil {
+		return EpochRecord{}, false
+	}
+	field := func(name string) string { return match[epochPattern.SubexpIndex(name)] }
+	inRange := true
+	number := func(name string) int64 {
+		n, err := strconv.ParseInt(field(name), 10, 64)
+		if err != nil || n > math.MaxInt64/int64(time.Millisecond) {
+			inRange = false
+		}
+		return n
+	}
+	record = EpochRecord{
+		Identity:   field("identity"),
+		MaxTTL:     time.Duration(number("maxTTL")) * time.Millisecond,
+		N:          int(number("n")),
+		Admitted:   time.UnixMilli(number("admitted")),
+		Quarantine: time.Duration(number("quarantine")) * time.Millisecond,
+		CaughtUp:   field("floor") != "",
+	}
+	if !inRange {
+		return EpochRecord{}, false
+	}
+	return record, true
+}
+
+// Left returns how much of the quarantine remains at the time now, on the node's clock.
+func (e EpochRecord) Left(now time.Time) time.Duration {
+	return max(0, e.Admitted.Add(e.Quarantine).Sub(now))
+}

@@ -1,0 +1,83 @@
+package protocol
+
+// Op identifies the operation that a Request asks for.
+type Op uint8
+
+// Each operation is documented at its typed request: OpAcquire at [Acquire], and so on. The numbers
+// up to OpPoll are public API.
+const (
+	OpAcquire Op = iota
+	OpExtend
+	OpRelease
+	OpResume
+	OpFence
+	OpInspect
+	OpForce
+	OpMark
+	OpSettle
+	OpSurvey
+	OpVouch
+	OpEnter
+	OpLeave
+	OpPass
+	OpAcquireAll
+	OpSlots
+	OpLeaveSlots
+	OpEcho
+	OpSetMaxTTL
+	OpExpire
+	OpScan
+	OpPoll
+
+	// The transport sends the remaining operations by itself, to learn whether its server may vote.
+
+	OpWatch
+	OpAdmit
+	OpReadEvictionPolicy
+	OpReadEvictionCount
+
+	// OpCount is the number of operations.
+	OpCount = int(iota)
+)
+
+// opNames has the name of each operation in errors.
+var opNames = [OpCount]string{
+	OpAcquire:            "acquire",
+	OpAcquireAll:         "acquire of all",
+	OpExtend:             "extend",
+	OpRelease:            "release",
+	OpResume:             "resume",
+	OpFence:              "fence",
+	OpExpire:             "expire",
+	OpInspect:            "inspect",
+	OpForce:              "force",
+	OpScan:               "scan",
+	OpPoll:               "poll",
+	OpPass:               "pass",
+	OpEnter:              "enter",
+	OpLeave:              "leave",
+	OpSlots:              "look at permits",
+	OpLeaveSlots:         "leave of permits",
+	OpEcho:               "echo",
+	OpMark:               "mark",
+	OpSettle:             "settle",
+	OpSurvey:             "survey",
+	OpVouch:              "vouch",
+	OpSetMaxTTL:          "change of MaxTTL",
+	OpWatch:              "watch",
+	OpAdmit:              "admit",
+	OpReadEvictionPolicy: "read of the eviction policy",
+	OpReadEvictionCount:  "read of the eviction counter",
+}
+
+// String returns the name of the operation in errors.
+func (o Op) String() string { return opNames[o] }
+
+// IsRelease reports whether an operation removes the holder's value from the key. Such a request
+// must be repeated until the value is certainly gone (R5).
+func IsRelease(op Op) bool { return op == OpRelease || op == OpPass || op == OpExpire }
+
+// MaySetKey reports whether a request may put its value into a key, so that it needs a release.
+func MaySetKey(req *Request) bool {
+	return req.Op == OpAcquire || req.Op == OpAcquireAll || req.Op == OpResume || req.Repair
+}

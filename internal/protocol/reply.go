@@ -1,0 +1,248 @@
+package protocol
+
+import (
+	"time"
+
+	"github.com/quorumlock/redlock/quorum"
+)
+
+// Reply is the envelope of a node's reply to any Request. Where an operation gives its fields a
+// special meaning, read them through the typed reply of that operation.
+type Reply struct {
+	// Vote says whether the node granted or refused the request, or that this is unknown.
+	Vote quorum.Vote
+	// Sent is false if the request certainly did not leave for the node, so that it needs no release.
+	Sent bool
+	// Permanent says that a retry will fail too, as with a wrong password, a missing permission,
+	// a replica, or a key of another type.
+	Permanent bool
+	// Repaired says that an Extend set a missing value again. The vote is Unknown, because a repair
+	// does not count in its own round (R12).
+	Repaired bool
+	// Behind says that the node's quarantine is over, but that the node grants nothing until a
+	// Settle gives it a token floor. The vote is Unknown.
+	Behind bool
+	// First says that the waiter of an Enter or Slots is first in the queue. For a Slots without a
+	// ticket it says that nobody waits, or that more slots are free than the waiters need.
+	First bool
+	// Err says why the vote is Unknown.
+	Err error
+	// Holder is the value that the key holds, if an Acquire or Extend was refused or an Inspect
+	// found the key.
+	Holder string
+	// Left is the remaining life of the Holder's key, or negative if the key never expires.
+	Left time.Duration
+	// MaxTTL is the node's MaxTTL in reply to Mark, Survey and SetMaxTTL. In other replies it is set
+	// only if the request's TTL exceeded it.
+	MaxTTL time.Duration
+	// Readers are the values of at most 100 readers, if an Inspect finds that readers share the key.
+	Readers []string
+	// Key is the key that another client holds, if an AcquireAll was refused. For Survey and Scan
+	// it is the cursor of the next page.
+	Key string
+	// Keys are the keys that a Scan has found.
+	Keys []string
+	// Token is the node's counter for the key. In a grant it is the token that this node gives the lock.
+	Token uint64
+	// State is the finding of a Survey. It is also StateMore if a Scan has more pages, and
+	// StateBlank if an Extend was refused by a node that has lost its data.
+	State State
+	// Identity identifies the node's data in reply to a Survey.
+	Identity string
+	// Now is the node's time in µs, in reply to Survey, Mark, Enter, Slots and Poll.
+	Now uint64
+	// Free lists at most MaxFreeSlotsListed free slots in rising order, in reply to Slots and Poll.
+	Free []int
+	// QueueEntries are the first queue entries of other Lockers that a Poll has found, in order.
+	QueueEntries []QueueEntry
+	// Handed are the keys that a Poll has found handed over to one of its own queue entries.
+	Handed []Entry
+}
+
+// State is what a Survey finds on a node.
+type State string
+
+const (
+	// StateBlank means that the node has no epoch and no keys that may be locks.
+	StateBlank State = "blank"
+	// StateValid means that the node may vote.
+	StateValid State = "valid"
+	// StateEpoch means that the node has an epoch that is not valid for this client.
+	StateEpoch State = "epoch"
+	// StateKeys means that the node has no epoch, but keys that may be locks.
+	StateKeys State = "keys"
+	// StateReplica means that the node is not a master.
+	StateReplica State = "replica"
+	// StateMore means that more keys remain to be read with the cursor of the reply.
+	StateMore State = "more"
+)
+
+// MarkReply is what a node reports to let another node catch up (R9, R10).
+type MarkReply struct {
+	// CaughtUp says that the node has its own token floor, so that its counters can be trusted.
+	CaughtUp bool
+	// HighestCounter is the highest of the node's counters and its token floor.
+	HighestCounter uint64
+	// Now is the node's time in µs.
+	Now uint64
+	// MaxTTL is the node's MaxTTL, or 0 if the node has no epoch.
+	MaxTTL time.Duration
+	// LongestTTL is the longest TTL that a lock on the node may have. It exceeds MaxTTL for a while
+	// after MaxTTL was lowered.
+	LongestTTL time.Duration
+}
+
+// MarkReplyOf reads the reply to a Mark.
+func MarkReplyOf(reply *Reply) MarkReply {
+	return MarkReply{
+		CaughtUp:       reply.Vote == quorum.Granted,
+		HighestCounter: reply.Token,
+		Now:            reply.Now,
+		MaxTTL:         reply.MaxTTL,
+		LongestTTL:     reply.Left,
+	}
+}
+
+// Reply returns the MarkReply in its envelope.
+func (m MarkReply) Reply() Reply {
+	return Reply{Vote: GrantedIf(m.CaughtUp), Token: m.HighestCounter, Now: m.Now, MaxTTL: m.MaxTTL, Left: m.LongestTTL}
+}
+
+// EpochStatus is what a node reports about its epoch in reply to a Watch or an Admit. The reply to
+// a Mark can be read as an EpochStatus too.
+type EpochStatus struct {
+	// Votes says that the node has caught up, and so grants locks.
+	Votes bool
+	// MaxTTL is the node's MaxTTL, or 0 if the node has no epoch.
+	MaxTTL time.Duration
+	// LongestTTL is the longest TTL that a lock on the node may have.
+	LongestTTL time.Duration
+}
+
+// EpochStatusOf reads the reply to a Watch, an Admit or a Mark.
+func EpochStatusOf(reply *Reply) EpochStatus {
+	return EpochStatus{Votes: reply.Vote == quorum.Granted, MaxTTL: reply.MaxTTL, LongestTTL: reply.Left}
+}
+
+// Reply returns the EpochStatus in its envelope.
+func (e EpochStatus) Reply() Reply {
+	return Reply{Vote: GrantedIf(e.Votes), MaxTTL: e.MaxTTL, Left: e.LongestTTL}
+}
+
+// SurveyReply is what a Survey has found on a node.
+type SurveyReply struct {
+	// State says whether the node is empty, in use, or not yet fully read.
+	State State
+	// Identity identifies the node's data. It changes when the node restarts.
+	Identity string
+	// Now is the node's time in µs.
+	Now uint64
+	// MaxTTL is the node's MaxTTL, or 0 if the node has no epoch.
+	MaxTTL time.Duration
+	// Cursor is where the next Survey continues, if State is StateMore.
+	Cursor string
+}
+
+// SurveyReplyOf reads the reply to a Survey.
+func SurveyReplyOf(reply *Reply) SurveyReply {
+	return SurveyReply{
+		State:    reply.State,
+		Identity: reply.Identity,
+		Now:      reply.Now,
+		MaxTTL:   reply.MaxTTL,
+		Cursor:   reply.Key,
+	}
+}
+
+// Reply returns the SurveyReply in its envelope.
+func (s SurveyReply) Reply() Reply {
+	return Reply{Vote: quorum.Granted, State: s.State, Identity: s.Identity, Now: s.Now, MaxTTL: s.MaxTTL, Key: s.Cursor}
+}
+
+// ScanReply is one page of the keys that a Scan has found.
+type ScanReply struct {
+	// Keys are the keys on this page that hold locks.
+	Keys []string
+	// More says that another page follows.
+	More bool
+	// Cursor is where the next Scan continues, if More is set.
+	Cursor string
+}
+
+// ScanReplyOf reads the reply to a Scan.
+func ScanReplyOf(reply *Reply) ScanReply {
+	return ScanReply{Keys: reply.Keys, More: reply.State == StateMore, Cursor: reply.Key}
+}
+
+// Reply returns the ScanReply in its envelope.
+func (s ScanReply) Reply() Reply {
+	reply := Reply{Vote: quorum.Granted, Keys: s.Keys, Key: s.Cursor}
+	if s.More {
+		reply.State = StateMore
+	}
+	return reply
+}
+
+// NextPage returns the request that continues a Survey or a Scan after a reply. more is false if
+// the reply was the last page.
+func NextPage(req Request, reply *Reply) (next Request, more bool) {
+	req.Value = reply.Key
+	return req, reply.State == StateMore
+}
+
+// PollReply is what a node that may vote reports about a queue.
+type PollReply struct {
+	// Now is the node's time in µs.
+	Now uint64
+	// HighestToken is at least the token of every permit that the node has granted. It is 0 for a lock.
+	HighestToken uint64
+	// NextExpiry is the time until the key or another slot may expire, or negative if none will.
+	NextExpiry time.Duration
+	// Holder is the value in the key of a lock. It is empty for a free lock and for a semaphore.
+	Holder string
+	// FreeSlots lists the free slots in rising order. A free lock is slot 0.
+	FreeSlots []int
+	// OtherEntries are the first queue entries that the Poll itself did not list, in order.
+	OtherEntries []QueueEntry
+	// Grants are the keys that were handed over to an entry of the Poll, with their new values.
+	Grants []Entry
+}
+
+// PollReplyOf reads the reply to a Poll that was granted.
+func PollReplyOf(reply *Reply) PollReply {
+	return PollReply{
+		Now:          reply.Now,
+		HighestToken: reply.Token,
+		NextExpiry:   reply.Left,
+		Holder:       reply.Holder,
+		FreeSlots:    reply.Free,
+		OtherEntries: reply.QueueEntries,
+		Grants:       reply.Handed,
+	}
+}
+
+// Reply returns the PollReply in its envelope.
+func (p PollReply) Reply() Reply {
+	return Reply{
+		Vote:         quorum.Granted,
+		Now:          p.Now,
+		Token:        p.HighestToken,
+		Left:         p.NextExpiry,
+		Holder:       p.Holder,
+		Free:         p.FreeSlots,
+		QueueEntries: p.OtherEntries,
+		Handed:       p.Grants,
+	}
+}
+
+// ExtendFoundDataLost reports whether an Extend was refused by a node that has lost its data, as
+// opposed to one on which the key has expired or was deleted.
+func ExtendFoundDataLost(reply *Reply) bool { return reply.State == StateBlank }
+
+// GrantedIf returns the vote Granted if the condition holds, and otherwise Refused.
+func GrantedIf(condition bool) quorum.Vote {
+	if condition {
+		return quorum.Granted
+	}
+	return quorum.Refused
+}

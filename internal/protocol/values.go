@@ -1,0 +1,118 @@
+package protocol
+
+import (
+	"strconv"
+	"strings"
+	"time"
+)
+
+// A value is the text that a holder stores in the key of its lock. It has these parts:
+//
+//	the ID of the Locker     so that a node knows whom to send a message about the value
+//	"~"                      only for a reader
+//	random text
+//	"#" and a number         only while waiting for a permit: the slots of the semaphore
+//	"*" and a number         only while waiting as part of a set: the slots that the set needs
+//	":" and metadata         only if the user gave any
+//
+// queue.lua and readers.lua read the same parts.
+const (
+	// LockerIDLength is the length of the Locker's ID, with which every value begins.
+	LockerIDLength = 11
+	// ReaderMark follows the Locker's ID in the value of a reader. A request with such a value is
+	// about the reader's share of the key: an Acquire joins the other readers, a Release leaves them.
+	ReaderMark = "~"
+	// ReadersMarker is what the key of a lock holds while readers share it; see readers.lua.
+	ReadersMarker = "redlock:shared"
+	// StemLength is the length of a [Stem].
+	StemLength = 30
+	// SuffixLength is the length of the random text that a Pass appends to a [Stem].
+	SuffixLength = 8
+
+	slotCountMark = "#"
+	setSizeMark   = "*"
+	metadataMark  = ":"
+)
+
+const (
+	// MaxSlotsReadDirectly is the largest number of slots that a script reads one by one. For a
+	// larger semaphore the node keeps a list of free slots; see vacancies.lua.
+	MaxSlotsReadDirectly = 100
+	// MaxFreeSlotsListed is the largest number of free slots in one Reply.
+	MaxFreeSlotsListed = 128
+)
+
+// IsReader reports whether a value is that of a reader.
+func IsReader(value string) bool {
+	return len(value) > LockerIDLength && value[LockerIDLength:LockerIDLength+1] == ReaderMark
+}
+
+// Stem returns the start of a value, which a Pass keeps: the ID of the Locker, and enough random
+// text to tell which waiter was meant.
+func Stem(value string) string { return value[:min(len(value), StemLength)] }
+
+// WithSlotCount marks the value of a waiter for a permit with the number of slots of its semaphore,
+// so that nodes do not offer the waiter a slot that it cannot use.
+func WithSlotCount(value string, slots int) string { return addMark(value, slotCountMark, slots) }
+
+// SlotCount returns the number that [WithSlotCount] has put into a value, or 0 if there is none.
+func SlotCount(value string) int { return readMark(value, slotCountMark) }
+
+// WithSetSize marks the value of a waiter that needs size slots and other names too. Nodes hand
+// nothing over to such a waiter.
+func WithSetSize(value string, size int) string { return addMark(value, setSizeMark, size) }
+
+// SetSize returns the number that [WithSetSize] has put into a value, or 0 if there is none.
+func SetSize(value string) int { return readMark(value, setSizeMark) }
+
+// addMark inserts a mark and a number into a value, before its metadata.
+func addMark(value, mark string, number int) string {
+	head, _, _ := strings.Cut(value, metadataMark)
+	return head + mark + strconv.Itoa(number) + value[len(head):]
+}
+
+// readMark returns the number after a mark in a value, or 0 if the value lacks the mark.
+func readMark(value, mark string) int {
+	head, _, _ := strings.Cut(value, metadataMark)
+	_, afterMark, _ := strings.Cut(head, mark)
+	digits, _, _ := strings.Cut(afterMark, setSizeMark)
+	number, _ := strconv.Atoi(digits)
+	return number
+}
+
+// QueueEntry is the entry of one waiter in a queue on a node.
+type QueueEntry struct {
+	// Waiter names the waiter: the TTL that it wants in milliseconds, "|", and its value.
+	Waiter string
+	// Ticket is the sort key of the entry. Lower tickets come first (R14).
+	Ticket uint64
+	// Live is the time until the entry lapses. A Poll removes an entry whose Live is 0.
+	Live time.Duration
+}
+
+// Before reports whether e stands before other in a queue.
+func (e QueueEntry) Before(other QueueEntry) bool {
+	if e.Ticket != other.Ticket {
+		return e.Ticket < other.Ticket
+	}
+	return e.Waiter < other.Waiter
+}
+
+// Value returns the value of the waiter.
+func (e QueueEntry) Value() string {
+	_, value, _ := strings.Cut(e.Waiter, "|")
+	return value
+}
+
+// WaiterName returns the name under which a waiter stands in a queue. The name includes the TTL,
+// so that a node can hand the key over without asking the waiter.
+func WaiterName(value string, ttl time.Duration) string {
+	return strconv.FormatInt(CeilMillis(ttl), 10) + "|" + value
+}
+
+// ParseWaiterName is the reverse of [WaiterName]. ok is false if the text is no such name.
+func ParseWaiterName(name string) (value string, ttl time.Duration, ok bool) {
+	digits, value, found := strings.Cut(name, "|")
+	millis, err := strconv.ParseInt(digits, 10, 64)
+	return value, time.Duration(millis) * time.Millisecond, found && err == nil
+}

@@ -1,0 +1,161 @@
+// Package servercheck finds out whether a Redis server is fit to hold locks.
+//
+// [Describe] asks a new connection about its server in one round trip. The methods of the resulting
+// [Description] judge the answers, and return errors that tell the operator what to change. The
+// package keeps no state, and changes nothing on a server.
+package servercheck
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/quorumlock/redlock/internal/driver"
+	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/wire"
+)
+
+// Description is what a server says about itself when a connection is made.
+type Description struct {
+	// RunID identifies the server process. It is empty if a proxy hides it.
+	RunID string
+	// IsMaster is false for a replica.
+	IsMaster bool
+	// InCluster says that the server is a member of a Redis Cluster.
+	InCluster bool
+	// EvictionPolicy is the server's maxmemory-policy, or empty if the server never evicts keys.
+	EvictionPolicy string
+	// EvictedKeys is the number of keys that the server has evicted, or empty if it hides that.
+	EvictedKeys string
+
+	// replicationInfo is the text of INFO replication.
+	replicationInfo string
+	// missingCommands lists the commands that scripts need and cannot call on the server.
+	missingCommands []any
+}
+
+var errSentinel = fmt.Errorf("%w: this is a Sentinel, which keeps no locks: "+
+	"list the masters, or give redlock.New a redis.NewFailoverClient for each group", nodeerror.ErrConfig)
+
+// Describe asks the server of a connection about itself. withGuard says that the client uses the
+// restart guard, whose scripts need more commands.
+func Describe(ctx context.Context, conn driver.Conn, withGuard bool) (Description, error) {
+	const requiredCount = 3 // Some proxies know no other sections of INFO.
+	values, err := queryOptional(ctx, conn, requiredCount,
+		[]any{"info", "server"},
+		[]any{"info", "replication"},
+		wire.MissingCommandsProbe(commandsOfScripts(withGuard)...),
+		[]any{"info", "memory"},
+		[]any{"info", "stats"})
+	serverInfo := fmt.Sprint(values[0])
+	replicationInfo := fmt.Sprint(values[1])
+	if strings.Contains(serverInfo, "_mode:sentinel") {
+		return Description{}, errSentinel
+	}
+	onlyScriptFailed := values[1] != nil && values[2] == nil
+	if onlyScriptFailed && isScriptingDisabled(err) {
+		return Description{}, fmt.Errorf("%w: the server runs no Lua scripts, which locks need: "+
+			"switch them on, or use Redis or Valkey (%v)", nodeerror.ErrConfig, err)
+	}
+	if err != nil {
+		return Description{}, err
+	}
+	missingCommands, _ := values[2].([]any)
+	return Description{
+		RunID:           InfoField(serverInfo, "run_id"),
+		IsMaster:        InfoField(replicationInfo, "role") == "master",
+		InCluster:       strings.Contains(serverInfo, "_mode:cluster"),
+		EvictionPolicy:  EvictionPolicy(fmt.Sprint(values[3])),
+		EvictedKeys:     InfoField(fmt.Sprint(values[4]), "evicted_keys"),
+		replicationInfo: replicationInfo,
+		missingCommands: missingCommands,
+	}, nil
+}
+
+// commandsOfScripts returns the commands that the scripts cannot do without. PUBLISH and EXISTS are
+// not among them, because waiters then retry instead of being woken. Nor is SCAN, because Bootstrap
+// reports by itself that it is missing.
+func commandsOfScripts(withGuard bool) []any {
+	names := []any{"GET", "SET", "DEL", "PTTL", "PEXPIRE", "TIME", "ZADD", "ZSCORE", "ZREM", "ZRANGEBYSCORE", "ZREVRANGE"}
+	if withGuard {
+		names = append(names, "INFO")
+	}
+	return names
+}
+
+// isScriptingDisabled reports whether a server refused a script because it runs no scripts at all.
+func isScriptingDisabled(err error) bool {
+	if err == nil || !nodeerror.ServerReplied(err) {
+		return false
+	}
+	// Servers write both "unknown" and "Unknown".
+	return strings.Contains(err.Error(), "nknown command") || strings.Contains(err.Error(), "disabled")
+}
+
+// withoutGuardAdvice ends the errors about a server on which the restart guard cannot work.
+const withoutGuardAdvice = "or accept that a restart can give a lock to two clients (WithoutRestartGuard)"
+
+// CheckCommands returns an error if scripts cannot call a command that they need.
+func (d Description) CheckCommands() error {
+	missing := d.missingCommands
+	if len(missing) == 0 {
+		return nil
+	}
+	if missing[len(missing)-1] == "INFO" {
+		return fmt.Errorf("%w: scripts may not call INFO on this server "+
+			"(so it is on Redis Enterprise and services built on it), "+
+			"without which a restart that forgets locks goes unnoticed: use masters that allow it, %s",
+			nodeerror.ErrConfig, withoutGuardAdvice)
+	}
+	return fmt.Errorf("%w: scripts cannot call %s on this server (renamed, or not a Redis): locks need it",
+		nodeerror.ErrConfig, strings.Trim(fmt.Sprint(missing), "[]"))
+}
+
+// CheckDataIdentity returns an error if the server has no master_replid, by which the restart guard
+// recognises its data (R9).
+func (d Description) CheckDataIdentity() error {
+	if strings.Trim(InfoField(d.replicationInfo, "master_replid"), "0") != "" {
+		return nil
+	}
+	return fmt.Errorf("%w: the server has no master_replid, "+
+		"without which a restart that forgets locks goes unnoticed: use Redis or Valkey, %s",
+		nodeerror.ErrConfig, withoutGuardAdvice)
+}
+
+// CheckEvictionsDetectable returns an error if the server may evict keys in a way that the restart
+// guard cannot make up for (R9).
+func (d Description) CheckEvictionsDetectable() error {
+	switch {
+	case d.EvictionPolicy == "":
+		return nil
+	case !strings.HasPrefix(d.EvictionPolicy, "volatile-"):
+		return fmt.Errorf("%w: the node evicts keys of any kind when its memory is full (maxmemory-policy %s), "+
+			"also those that the restart guard needs: set noeviction", nodeerror.ErrConfig, d.EvictionPolicy)
+	case d.EvictedKeys == "":
+		return fmt.Errorf("%w: the node evicts keys when its memory is full (maxmemory-policy %s), "+
+			"and does not say when it has (no evicted_keys in INFO): set noeviction",
+			nodeerror.ErrConfig, d.EvictionPolicy)
+	}
+	return nil
+}
+
+// DescribeForGuard is a shorter [Describe], whose result serves only for CheckCommands and
+// CheckDataIdentity, and covers only what the restart guard needs.
+func DescribeForGuard(ctx context.Context, conn driver.Conn) (Description, error) {
+	values, err := Query(ctx, conn, []any{"info", "replication"}, wire.MissingCommandsProbe("INFO"))
+	if err != nil {
+		return Description{}, err
+	}
+	missingCommands, _ := values[1].([]any)
+	return Description{replicationInfo: fmt.Sprint(values[0]), missingCommands: missingCommands}, nil
+}
+
+// EvictionPolicy returns the policy in the text of INFO memory, or "" if the server never evicts
+// keys. A server that names a policy but hides its memory limit is assumed to have a limit.
+func EvictionPolicy(memoryInfo string) string {
+	policy := InfoField(memoryInfo, "maxmemory_policy")
+	if policy == "noeviction" || InfoField(memoryInfo, "maxmemory") == "0" {
+		return ""
+	}
+	return policy
+}

@@ -1,0 +1,124 @@
+package transport
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/driver"
+	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/servercheck"
+)
+
+// addressState tracks the server to which the node's address leads.
+//
+// The address of a load balancer leads to several masters. Clients that list it would get different
+// masters, and all be granted the same lock (R8). Only connections that are open at the same time
+// reveal that, so the first handshake with a server opens a second connection and compares the two.
+type addressState struct {
+	// runID identifies the server of the last handshake. It is empty if no server is known.
+	runID string
+	// connMisrouted says that the address leads to another server now than the open connection does.
+	connMisrouted bool
+	// agreementsNeeded is set when two connections have reached different servers. That many
+	// comparisons in a row must agree before the address is trusted again.
+	agreementsNeeded int
+	// sameServer is a context that ends when a handshake finds another server than runID. It ends the
+	// subscriptions to the old server.
+	sameServer       context.Context
+	cancelSameServer context.CancelFunc
+}
+
+// agreementsToTrustAddress is the starting value of agreementsNeeded. One agreement is not enough,
+// because a load balancer may pick the same master twice.
+const agreementsToTrustAddress = 20
+
+var errSeveralMasters = fmt.Errorf("%w: the address leads to several masters, as that of a load balancer does, "+
+	"so that one lock can have several holders: "+
+	"list each master by an address of its own (in Kubernetes with a Service for each)", nodeerror.ErrClientConfig)
+
+// startSecondConnection starts to find out which server a second connection reaches, after the first
+// has reached runID. It returns nil if no comparison is needed or possible.
+func (n *Node) startSecondConnection(ctx context.Context, runID string) <-chan string {
+	n.mu.Lock()
+	knownRunID := n.address.runID
+	n.mu.Unlock()
+	switch {
+	case runID == knownRunID, runID == "":
+		return nil
+	case n.target.Failover: // Sentinel may name another master between the two connections.
+		return nil
+	case knownRunID != "" && n.target.Pooled: // The pool may still have connections to the previous server.
+		return nil
+	}
+	secondRunID := make(chan string, 1)
+	go n.fetchRunID(ctx, secondRunID)
+	return secondRunID
+}
+
+// fetchRunID makes a new connection, and sends the run_id of its server to result, or "" on failure.
+func (n *Node) fetchRunID(ctx context.Context, result chan<- string) {
+	connect := n.client.Connect
+	if client, ok := n.client.(driver.UnpooledConnector); ok {
+		connect = client.ConnectUnpooled
+	}
+	conn := connect()
+	defer conn.Close(false)
+	runID, _ := servercheck.RunID(ctx, conn)
+	result <- runID
+}
+
+// recheckAddress is called when another node's address leads to this node's server. This node's
+// connection may date from before a host name changed. If so, it is marked for replacement.
+func (n *Node) recheckAddress(boundRunID string) {
+	ctx, cancel := n.withConnectTimeout(n.ctx)
+	defer cancel()
+	result := make(chan string, 1)
+	go n.fetchRunID(ctx, result)
+	if runID := <-result; runID != "" && runID != boundRunID {
+		n.mu.Lock()
+		n.address.connMisrouted = true
+		n.mu.Unlock()
+	}
+}
+
+// confirmSingleServer ends a handshake by recording its server as the node's. It returns an error if
+// the address leads to several servers. secondRunID is the result of startSecondConnection.
+func (n *Node) confirmSingleServer(ctx context.Context, conn *boundConn, secondRunID <-chan string) error {
+	otherRunID := ""
+	if secondRunID != nil {
+		timeout := time.NewTimer(n.options.Timeout)
+		defer timeout.Stop()
+		select {
+		case otherRunID = <-secondRunID:
+		case <-timeout.C:
+		}
+	}
+	disagree := otherRunID != "" && otherRunID != conn.runID
+	if disagree {
+		// One server that restarted between the two connections has broken the first of them.
+		if _, err := servercheck.RunID(ctx, conn); err != nil {
+			return err
+		}
+	}
+
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	address := &n.address
+	switch {
+	case disagree:
+		address.runID = ""
+		address.agreementsNeeded = agreementsToTrustAddress
+	case address.agreementsNeeded > 0 && otherRunID != "":
+		address.agreementsNeeded--
+	}
+	if address.agreementsNeeded > 0 {
+		return errSeveralMasters
+	}
+	if address.runID != "" && address.runID != conn.runID {
+		address.cancelSameServer()
+		address.sameServer, address.cancelSameServer = context.WithCancel(n.ctx)
+	}
+	address.runID = conn.runID
+	return nil
+}

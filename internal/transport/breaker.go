@@ -1,0 +1,196 @@
+package transport
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/driver"
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/servercheck"
+	"github.com/quorumlock/redlock/quorum"
+)
+
+const (
+	// failedBatchesToOpen is the number of unanswered batches in a row that opens the circuit.
+	failedBatchesToOpen = 3
+	// minProbeDelay is the pause before the first probe. It doubles after each probe that fails.
+	minProbeDelay = 50 * time.Millisecond
+	// maxProbeDelay is the longest pause between two probes.
+	maxProbeDelay = time.Second
+)
+
+// circuitBreaker keeps requests away from a node that does not reply. While the circuit is open,
+// requests get the vote Unknown at once, so they cost no time and need no release. A probe in the
+// background closes the circuit when the node is back. Load alone never opens it (R7).
+type circuitBreaker struct {
+	// failedBatches counts the batches in a row that got no reply.
+	failedBatches int
+	open          bool
+	openedAt      time.Time
+	// cause is the explained error that keeps the circuit open.
+	cause error
+	// permanent says that cause does not end by itself.
+	permanent bool
+	// rejection is the error for requests while the circuit is open. It is made once, because there
+	// may be thousands of them.
+	rejection error
+	// reportedCauses has a line for each cause that OnStatusChange was told since the circuit opened.
+	reportedCauses string
+	// probeDelay is the pause before the next probe.
+	probeDelay time.Duration
+	probeTimer *time.Timer
+}
+
+// setCause records why the circuit is open.
+func (b *circuitBreaker) setCause(cause error, permanent bool) {
+	b.cause = cause
+	b.permanent = permanent
+	b.rejection = fmt.Errorf("left out since %s: %w", b.openedAt.Format("15:04:05.000"), cause)
+}
+
+// recordFailedBatchLocked counts a batch without a reply. It opens the circuit after a few of them,
+// and at once if the error is permanent.
+func (n *Node) recordFailedBatchLocked(err error) {
+	b := &n.breaker
+	b.failedBatches++
+	cause, permanent := n.explain(err)
+	if b.open || (b.failedBatches < failedBatchesToOpen && !permanent) {
+		return
+	}
+	b.open = true
+	b.openedAt = time.Now()
+	b.setCause(cause, permanent)
+	b.probeDelay = minProbeDelay
+	n.abstaining = false // If the node is still in quarantine when it is back, that is reported again.
+	n.scheduleProbeLocked()
+	n.failAllLocked(b.rejection, permanent)
+	n.reportCauseLocked()
+}
+
+// reportCauseLocked reports why the circuit is open. After the first cause it reports only permanent
+// ones, as when a node that was down comes back as a replica, and each of them once. Causes are
+// compared up to their first digit, because the error of an expired certificate includes the time.
+func (n *Node) reportCauseLocked() {
+	b := &n.breaker
+	text := b.cause.Error()
+	if firstDigit := strings.IndexAny(text, "0123456789"); firstDigit >= 0 {
+		text = text[:firstDigit]
+	}
+	if b.reportedCauses == "" || (b.permanent && !strings.Contains(b.reportedCauses, text)) {
+		b.reportedCauses += text + "\n"
+		n.emitStatusLocked(b.cause)
+	}
+}
+
+// emitStatusLocked schedules a call of OnStatusChange.
+func (n *Node) emitStatusLocked(err error) {
+	if n.options.OnStatusChange != nil {
+		n.afterUnlockLocked(func() { n.options.OnStatusChange(n.Addr(), err) })
+	}
+}
+
+// reportAbstentionLocked reports when a node first replies that it is in quarantine or evicts keys,
+// and when it votes again.
+func (n *Node) reportAbstentionLocked(op protocol.Op, reply *protocol.Reply) {
+	switch {
+	case n.abstaining:
+		if provesVoting(op, reply.Vote) {
+			n.abstaining = false
+			n.emitStatusLocked(nil)
+		}
+	case reply.Err == nodeerror.ErrNoValidEpoch:
+		n.abstaining = true
+		n.emitStatusLocked(nodeerror.ErrDataLost)
+	case errors.Is(reply.Err, nodeerror.ErrQuarantine), reply.Err == nodeerror.ErrEvictsUnguarded:
+		n.abstaining = true
+		n.emitStatusLocked(reply.Err)
+	}
+}
+
+// provesVoting reports whether a vote shows that the node is out of quarantine. A vote on a renewal
+// does not, because nodes in quarantine grant renewals too.
+func provesVoting(op protocol.Op, vote quorum.Vote) bool {
+	switch op {
+	case protocol.OpAcquire, protocol.OpAcquireAll, protocol.OpResume, protocol.OpPoll:
+		return vote != quorum.Unknown
+	case protocol.OpMark, protocol.OpSettle:
+		return vote == quorum.Granted
+	}
+	return false
+}
+
+func (n *Node) scheduleProbeLocked() {
+	if n.closed {
+		return
+	}
+	b := &n.breaker
+	if b.probeTimer == nil {
+		b.probeTimer = time.AfterFunc(b.probeDelay, n.probe)
+	} else {
+		b.probeTimer.Reset(b.probeDelay)
+	}
+}
+
+// probe tries a new connection while the circuit is open, and closes the circuit if that succeeds.
+func (n *Node) probe() {
+	n.mu.Lock()
+	if n.closed {
+		n.mu.Unlock()
+		return
+	}
+	n.goroutines.Add(1)
+	n.mu.Unlock()
+	defer n.goroutines.Done()
+
+	ctx, cancel := n.withConnectTimeout(n.ctx)
+	defer cancel()
+	conn, err := n.connect(ctx, nil)
+	if err == nil && n.target.Cluster {
+		_, err = servercheck.Query(ctx, conn, []any{"ping"}) // A Cluster has no handshake that would fail.
+	}
+	quarantined := err == nil && n.options.Guard && isInQuarantine(ctx, conn)
+
+	n.mu.Lock()
+	defer n.unlockAndDeliver()
+	if err == nil && !n.closed {
+		n.closeCircuitLocked(conn, quarantined)
+		return
+	}
+	if conn != nil {
+		conn.Close(false) // The address may belong to another server by now.
+	}
+	b := &n.breaker
+	// A server that rejects a client certificate may just hang up, and then the known cause says more.
+	keepCause := b.permanent && n.target.TLS && nodeerror.IsClosedByServer(err)
+	if err != nil && !keepCause {
+		b.setCause(n.explain(err))
+		n.reportCauseLocked()
+	}
+	b.probeDelay = min(2*b.probeDelay, maxProbeDelay)
+	n.scheduleProbeLocked()
+}
+
+// isInQuarantine reports whether a server has an epoch, but no token floor yet.
+func isInQuarantine(ctx context.Context, conn driver.Conn) bool {
+	values, _ := servercheck.Query(ctx, conn, []any{"get", keyspace.Epoch})
+	epoch, ok := protocol.ParseEpoch(fmt.Sprint(values[0]))
+	return ok && !epoch.CaughtUp
+}
+
+// closeCircuitLocked lets requests through again, over the connection that the probe has made.
+func (n *Node) closeCircuitLocked(conn *boundConn, quarantined bool) {
+	n.keepIdleConnLocked(conn)
+	n.breaker = circuitBreaker{probeTimer: n.breaker.probeTimer}
+	n.resumeReleasesLocked()
+	n.abstaining = quarantined
+	if quarantined {
+		n.emitStatusLocked(nodeerror.ErrDataLost)
+	} else {
+		n.emitStatusLocked(nil)
+	}
+}

@@ -1,0 +1,160 @@
+package transport
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/protocol"
+)
+
+// call is a request on its way through a Node.
+type call struct {
+	req protocol.Request
+	// onReply receives the reply. It is nil once the call was answered, or if nobody wants the reply.
+	onReply  func(protocol.Reply)
+	queuedAt time.Time
+	// sent says that a worker has taken the call, so that the request may reach the server.
+	sent bool
+	// withdrawn says that the call was answered without being sent. It stays in its queue until a
+	// worker gets there, because removing it from a long queue would be slow.
+	withdrawn bool
+	// unansweredAt is when a call that may set its key was sent and given up without a result.
+	unansweredAt time.Time
+	// duplicated says that another request may set the same value. Finding and deleting the value
+	// then does not prove that both requests have been executed.
+	duplicated bool
+}
+
+// callPool recycles calls. A lock on five nodes needs ten, which would be much of a busy client's
+// garbage. A call that has timed out is not recycled, because a worker may still refer to it.
+var callPool = sync.Pool{New: func() any { return new(call) }}
+
+func newCall(req protocol.Request, onReply func(protocol.Reply)) *call {
+	c := callPool.Get().(*call)
+	c.req = req
+	c.onReply = onReply
+	return c
+}
+
+// recycle returns an answered call to the pool. Nothing in the Node may refer to the call any more.
+func (c *call) recycle() {
+	*c = call{}
+	callPool.Put(c)
+}
+
+// maySetKey reports whether the request may put its value into a key.
+func (c *call) maySetKey() bool { return protocol.MaySetKey(&c.req) }
+
+// valuesToSet yields the values that the request may put into keys. Each is released by itself.
+func (c *call) valuesToSet(yield func(value string) bool) {
+	switch {
+	case c.req.Op == protocol.OpAcquireAll:
+		for _, entry := range c.req.All {
+			if !yield(entry.Value) {
+				return
+			}
+		}
+	case c.maySetKey():
+		yield(c.req.Value)
+	}
+}
+
+// decidedByOthers reports whether the other nodes have decided the outcome, so that nobody needs
+// the reply to this call.
+func (c *call) decidedByOthers() bool {
+	select {
+	case <-c.req.Decided:
+		return true
+	default:
+		return false
+	}
+}
+
+// callQueue holds calls that wait to be sent, the oldest first. A queue may be very long, so none of
+// its methods visits all calls for the sake of one.
+type callQueue []*call
+
+// removeFirst removes the oldest count calls.
+func (q *callQueue) removeFirst(count int) {
+	if len(*q)-count <= maxBatchSize {
+		*q = slices.Delete(*q, 0, count) // Moving the few remaining calls keeps the memory for reuse.
+		return
+	}
+	clear((*q)[:count])
+	*q = (*q)[count:]
+}
+
+// removeOld visits the calls that were queued by the cutoff time. It removes those that are
+// withdrawn, and those for which shouldRemove returns true.
+func (q *callQueue) removeOld(cutoff time.Time, shouldRemove func(*call) bool) {
+	oldCount := 0
+	for oldCount < len(*q) && !(*q)[oldCount].queuedAt.After(cutoff) {
+		oldCount++
+	}
+	kept := slices.DeleteFunc((*q)[:oldCount], func(c *call) bool { return c.withdrawn || shouldRemove(c) })
+	removedCount := oldCount - len(kept)
+	copy((*q)[removedCount:], kept)
+	q.removeFirst(removedCount)
+}
+
+// nextBatchContains reports whether a call that matches is among those for the next batch.
+func (q callQueue) nextBatchContains(matches func(*call) bool) bool {
+	batchSize := 0
+	for _, c := range q {
+		if batchSize == maxBatchSize {
+			break
+		}
+		if c.withdrawn {
+			continue
+		}
+		if matches(c) {
+			return true
+		}
+		batchSize++
+	}
+	return false
+}
+
+// delivery is a callback with its argument, which waits until Node.mu is released.
+type delivery struct {
+	onReply func(protocol.Reply)
+	reply   protocol.Reply
+}
+
+// replyLocked schedules the reply to a call. A call gets one reply, and further ones are ignored.
+func (n *Node) replyLocked(c *call, reply protocol.Reply) {
+	if c.onReply != nil {
+		n.deliveries = append(n.deliveries, delivery{onReply: c.onReply, reply: reply})
+		c.onReply = nil
+	}
+}
+
+// afterUnlockLocked schedules a callback that is no reply, in order with the replies.
+func (n *Node) afterUnlockLocked(callback func()) {
+	n.deliveries = append(n.deliveries, delivery{onReply: func(protocol.Reply) { callback() }})
+}
+
+// unlockAndDeliver releases n.mu, and then runs the scheduled callbacks.
+func (n *Node) unlockAndDeliver() {
+	// A few deliveries are copied to the stack, so that n.deliveries keeps its memory. A request that
+	// is answered at once then causes no allocation.
+	var onStack [2]delivery
+	deliveries := onStack[:0]
+	if len(n.deliveries) > len(onStack) {
+		deliveries = n.deliveries
+		n.deliveries = nil
+	} else {
+		deliveries = append(deliveries, n.deliveries...)
+		clear(n.deliveries)
+		n.deliveries = n.deliveries[:0]
+	}
+	n.mu.Unlock()
+	deliver(deliveries)
+}
+
+func deliver(deliveries []delivery) {
+	for _, d := range deliveries {
+		d.onReply(d.reply)
+	}
+}

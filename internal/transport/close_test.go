@@ -1,0 +1,106 @@
+package transport
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+)
+
+// Close works in every state of a node.
+func TestClose(t *testing.T) {
+	const connect, closed = "acquire k mine -> granted", " -> unknown closed unsent? after=0..100ms"
+	owing := []string{connect, "cut", "acquire k2 lost -> unknown timeout", "mend", "release k2 lost -> refused"}
+	for name, lines := range map[string][]string{
+		"new":        nil,
+		"idle":       {connect},
+		"in flight":  {connect, "delay 1s", "& acquire k mine" + closed},
+		"connecting": {"pause", "& acquire k mine" + closed},
+		"queued":     {"pause", "896x & $op k $new" + closed},
+		"left out":   {"kill", "3x acquire k mine"},
+		"probing":    {"cut", "3x acquire k mine", "sleep 51ms"},
+		"owing":      owing,
+		"paying":     append(owing, "delay 1s", "sleep 251ms"),
+	} {
+		simulated(t, func(s *subject) {
+			s.at = name + ": "
+			for _, line := range lines {
+				s.do(line)
+			}
+			s.do("close -> after=0..100ms")
+			s.do("await")
+			s.do("7x $op k $new -> unknown closed unsent after=0")
+			for _, fired := range []func(){s.overdue, s.probe, s.repeatReleases, s.watch} { // a moment before
+				fired()
+			}
+			for _, timer := range []*time.Timer{s.clock, s.repeat, s.health.probe} {
+				want(s.t, name+": a timer is set", timer != nil && timer.Stop(), false)
+			}
+			for _, line := range []string{"delay 0", "continue", "mend", "restart", "sleep 5s"} {
+				s.do(line)
+			}
+			want(s.t, name+": goroutines", goroutines(), 0)
+			want(s.t, name+": the program's client", s.program.Ping(s.t.Context()).Err(), nil)
+			s.Close() // a second time
+		})
+	}
+}
+
+// A client that hangs delays Close by one timeout.
+func TestCloseWhileTheClientHangs(t *testing.T) {
+	simulated(t, func(s *subject) {
+		end := s.hang("")
+		s.do("& acquire k mine -> unknown closed after=0")
+		s.do("close -> after=100ms")
+		s.do("7x $op k $new -> unknown closed unsent after=0")
+		end()
+		s.do("await")
+		want(s.t, "goroutines", goroutines(), 0)
+		want(s.t, "the program's client", s.program.Ping(s.t.Context()).Err(), nil)
+	})
+}
+
+// Close does not wait for a provider of credentials that does not answer.
+func TestCloseWhileTheProviderHangs(t *testing.T) {
+	t.Parallel()
+	s := process(t).another("timeout=100ms", func(o *redis.Options) { o.StreamingCredentialsProvider = new(provider) })
+	asking := &s.client.(*goRedis).login.subscribe
+	asking.Lock()
+	answers := time.AfterFunc(patience, asking.Unlock)
+	s.Close()
+	want(t, "Close has returned first", answers.Stop(), true)
+	asking.Unlock()
+}
+
+// Close while requests are under way, over TCP.
+func TestCloseUnderLoad(t *testing.T) {
+	s := process(t)
+	for range 10 {
+		wait := s.of(s.program, "").users(1<<30, func(int) string { return newValue() }, func(Reply, Reply) {})
+		time.Sleep(10 * time.Millisecond)
+		s.Close()
+		wait()
+	}
+	want(t, "the program's client", s.program.Ping(t.Context()).Err(), nil)
+	_ = s.program.Close()
+	want(t, "no goroutine is left", eventually(func() bool { return goroutines() == 0 }), true)
+}
+
+// After a batch that failed without a write, the set-up of a connection does not pass for a release.
+func TestWrittenAfterAnUnwrittenBatch(t *testing.T) {
+	t.Parallel()
+	simulated(t, func(s *subject) {
+		s.program.AddHook(hook(func(cmds []redis.Cmder) error {
+			if cmds[0].Args()[1] == operations[Extend].hash {
+				return errors.New("refused by a hook")
+			}
+			return nil
+		}))
+		s.do("acquire k mine -> granted")
+		s.do(`extend k mine -> unknown error "refused by a hook"`)
+		s.do("writes 1ms")
+		s.do("unlock k mine -> after=1ms..100ms")
+		s.do("GET k -> nil")
+	})
+}

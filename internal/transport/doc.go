@@ -1,0 +1,29 @@
+// Package transport carries requests to one Redis master, and guarantees each a timely reply.
+//
+// # The way of a request
+//
+// [Node.Send] wraps a request in a call and queues it (send.go). One worker goroutine takes a batch
+// of calls from the queue, sends it as one pipeline on one connection, and waits for the results
+// (worker.go, pipeline.go). Calls that arrive meanwhile form the next batch. So requests stay in
+// order without a lock per key, and a slow node gets larger batches instead of more connections.
+// The results become replies, from which the Node also learns about its server (finish.go).
+//
+// # Failures
+//
+// A timer, not the worker, fails the calls whose node timeout has passed, so a client library that
+// hangs blocks no caller (timeout.go, R7). After a few unanswered batches the circuit breaker opens:
+// requests fail at once until a probe reaches the server again (breaker.go). A release whose effect
+// is uncertain is repeated in the background (release.go, R5).
+//
+// # Which server votes
+//
+// Every new connection begins with a handshake. It checks that the server is fit for locks, and
+// starts the quarantine of a server that has lost its data (handshake.go, R9). The handshake also
+// binds the server to this Node, so that no server votes twice (conn.go, address.go, R8). A monitor
+// repeats the checks that can change on an open connection (monitor.go).
+//
+// # Locking
+//
+// One mutex guards the state of a Node, and the names of methods that need it end in Locked.
+// Callbacks never run under that mutex. They are collected, and run by unlockAndDeliver.
+package transport

@@ -1,0 +1,161 @@
+package transport
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/wire"
+	"github.com/quorumlock/redlock/quorum"
+)
+
+var errServerChanged = errors.New("the server has changed while the request waited")
+
+// finishBatchLocked answers the calls in flight. results is nil if the batch was not sent, and
+// connErr is the error of the connection.
+func (n *Node) finishBatchLocked(results []wire.Result, connErr error) {
+	now := time.Now()
+	batch := n.inFlight
+	n.inFlight = nil
+	n.markWrittenLocked()
+	n.unwritten.pending = true // The worker turns to the queued calls next.
+	for i, c := range batch {
+		switch {
+		case results == nil || !wire.HasResult(results[i]):
+			c.sent = results != nil
+			err, permanent := n.explain(connErr)
+			n.failCallLocked(c, err, permanent, now)
+		case wire.IsInfo(c.req.Op):
+			n.handleEvictionInfoLocked(c.req.Op, results[i])
+			c.recycle()
+		default:
+			n.handleResultLocked(c, results[i], now)
+		}
+	}
+	if connErr != nil {
+		n.recordFailedBatchLocked(connErr)
+		// The socket may time out before the timer fires, and overdue calls must not be sent.
+		n.failOverdueLocked(now)
+		return
+	}
+	n.breaker.failedBatches = 0
+	n.timeouts.forgivenStalls = 0
+	n.timeouts.silentSince = now
+}
+
+// handleResultLocked answers a call for which the server has returned a result.
+func (n *Node) handleResultLocked(c *call, result wire.Result, now time.Time) {
+	reply := wire.ParseReply(&c.req, result, &n.options.Rules)
+	if reply.Vote != quorum.Unknown && n.activeWorker.serverBoundAt.Sub(c.queuedAt) > n.options.Timeout {
+		// This node got its server long after the request was queued. The same server may have voted in
+		// this round under another address already, so the vote is discarded (R8).
+		reply = protocol.Reply{Vote: quorum.Unknown, Sent: true, Err: errServerChanged}
+	}
+	n.startQuarantineIfNeededLocked(&c.req, reply.Err)
+	n.reconnectIfDeposedLocked(reply.Err, result.Err, now)
+	n.untrackAcquireLocked(c)
+	n.reportAbstentionLocked(c.req.Op, &reply)
+	if protocol.IsRelease(c.req.Op) {
+		reply = n.handleReleaseReplyLocked(c.req, reply, now)
+	}
+	n.learnFromReplyLocked(&c.req, &reply)
+	n.replyLocked(c, reply)
+	c.recycle()
+}
+
+// startQuarantineIfNeededLocked acts on a reply which says that the server has lost data (R9).
+func (n *Node) startQuarantineIfNeededLocked(req *protocol.Request, replyErr error) {
+	switch {
+	case replyErr == nodeerror.ErrNoValidEpoch:
+		n.activeWorker.mustReconnect = true // The handshake starts the quarantine.
+		if req.Op == protocol.OpWatch {
+			n.submitInternalLocked(*req) // An idle node connects only if it has a request to send.
+		}
+	case replyErr == nodeerror.ErrEvicted && req.Op == protocol.OpWatch:
+		// Only the monitor starts this quarantine, and it keeps the connection. A server that evicts
+		// all the time would otherwise get a new connection for every batch.
+		n.submitInternalLocked(n.admitRequest())
+	}
+}
+
+// reconnectIfDeposedLocked drops the connection if a reply suggests that its server is not the
+// master any more. The node's address may lead to the new master by now.
+func (n *Node) reconnectIfDeposedLocked(replyErr, serverErr error, now time.Time) {
+	w := n.activeWorker
+	deposed := replyErr == nodeerror.ErrReplica || n.refusesWrites(serverErr)
+	// A replica may be missing for long, so that reason causes at most one new connection a second.
+	maybeDeposed := replyErr == nodeerror.ErrReplicaMissing && now.Sub(w.connectedAt) > time.Second
+	if (deposed || maybeDeposed) && !w.mustReconnect && w.conn != nil {
+		w.mustReconnect = true
+		w.connMisrouted = true
+	}
+}
+
+// refusesWrites reports whether a server's error says that another server is the master. The server
+// has become a replica, or its replicas follow a master that Sentinel may have named long ago.
+func (n *Node) refusesWrites(serverErr error) bool {
+	if serverErr == nil {
+		return false
+	}
+	text := serverErr.Error()
+	return strings.Contains(text, "READONLY") || (n.target.Failover && strings.Contains(text, "NOREPLICAS"))
+}
+
+// learnFromReplyLocked records what a reply reveals about the node's epoch and the fleet's MaxTTL.
+func (n *Node) learnFromReplyLocked(req *protocol.Request, reply *protocol.Reply) {
+	granted := reply.Vote == quorum.Granted
+	switch req.Op {
+	case protocol.OpVouch:
+		if granted {
+			n.inUse.Store(true)
+		}
+	case protocol.OpWatch, protocol.OpAdmit, protocol.OpMark:
+		if reply.Err == nil {
+			n.epochs.RecordStatus(n.member, protocol.EpochStatusOf(reply))
+		}
+	case protocol.OpAcquire, protocol.OpAcquireAll:
+		if granted && n.options.Guard && req.TTL > n.MaxTTL() {
+			n.epochs.RecordMaxTTL(n.member, req.TTL, true) // The grant proves that an operator has raised MaxTTL.
+		}
+	}
+	if req.Op == protocol.OpWatch && n.options.OnNeedsCatchUp != nil {
+		quarantinedWithOtherMaxTTL := reply.Vote == quorum.Refused && reply.MaxTTL != 0 && reply.MaxTTL != n.MaxTTL()
+		if reply.Behind || quarantinedWithOtherMaxTTL {
+			n.afterUnlockLocked(n.options.OnNeedsCatchUp)
+		}
+	}
+}
+
+// failCallLocked answers a call that got no result with an error. If the call was sent, the server
+// may still execute it. So a release is retried, and an acquire stays tracked.
+func (n *Node) failCallLocked(c *call, err error, permanent bool, now time.Time) {
+	switch {
+	case protocol.IsRelease(c.req.Op):
+		n.retryReleaseLocked(c.req, c.sent)
+	case c.maySetKey() && c.sent:
+		c.unansweredAt = now
+		n.armReleaseTimerLocked(now.Add(c.req.TTL))
+		for value := range c.valuesToSet {
+			n.unconfirmedAcquires[value] = c
+		}
+	default:
+		n.untrackAcquireLocked(c)
+	}
+	n.replyLocked(c, protocol.Reply{Vote: quorum.Unknown, Sent: c.sent, Err: err, Permanent: permanent})
+}
+
+// failAllLocked answers every call that is queued or in flight with an error.
+func (n *Node) failAllLocked(err error, permanent bool) {
+	now := time.Now()
+	inFlight := n.abandonWorkerLocked()
+	for _, c := range slices.Concat(inFlight, n.priorityQueue, n.queue) {
+		if !c.withdrawn {
+			n.failCallLocked(c, err, permanent, now)
+		}
+	}
+	n.priorityQueue = nil
+	n.queue = nil
+}

@@ -1,0 +1,207 @@
+package transport
+
+import (
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/auth"
+
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+// What a node may do with the program's client, and what not.
+
+// The program's hooks (tracing, metrics) see each batch once, even if its reply is lost,
+// and do not change the result. If they see it twice, go-redis now gives hooks to a clone
+// made by WithTimeout.
+func TestHooks(t *testing.T) {
+	t.Parallel()
+	simulated(t, func(s *subject) {
+		var early, late record[string]
+		into := func(seen *record[string]) hook {
+			return func(cmds []redis.Cmder) error {
+				for _, cmd := range cmds {
+					seen.add(cmd.Name())
+				}
+				seen.add("|")
+				return nil
+			}
+		}
+		s.program.AddHook(into(&early))
+		s.of(s.program, "")
+		s.program.AddHook(into(&late)) // in time for the first connection
+		s.do("acquire k mine -> granted")
+		s.do("+ extend k mine")
+		s.do("+ release k mine -> granted") // it brings its script at once
+		s.do("inspect x -> refused")
+		s.do("cut")
+		s.do("acquire k mine -> unknown timeout")
+		for _, seen := range []*record[string]{&early, &late} {
+			want(s.t, "batches", strings.Join(seen.drain(), " "),
+				"info info eval info info | evalsha | eval | evalsha eval evalsha | eval eval eval | evalsha |")
+		}
+	})
+}
+
+// The node uses one connection, however many requests there are. The program's options stay
+// as they are, and so does its pool: the node votes while all connections of that are taken.
+func TestClientIsLeftAlone(t *testing.T) {
+	t.Parallel()
+	onBoth(t, func(s *subject) {
+		s = s.another("", func(o *redis.Options) {
+			o.ReadTimeout, o.WriteTimeout, o.MaxRetries, o.PoolSize = time.Minute, time.Hour, 5, 1
+		})
+		s.Close()
+		before := fmt.Sprintf("%+v", *s.program.Options())
+		s.of(s.program, "").do("acquire k mine -> granted")
+		s.do("1000x & acquire k $new -> refused holder=mine")
+		s.do("await")
+		want(s.t, "connections", s.client.(*goRedis).own.PoolStats().TotalConns, 1)
+		s.do("3x check -> none")
+		want(s.t, "one more for all checks", s.client.(*goRedis).own.PoolStats().TotalConns <= 2, true)
+		want(s.t, "connections of the program", s.program.PoolStats().TotalConns, 0)
+		taken := s.program.Conn()
+		defer taken.Close()
+		want(s.t, "ping", taken.Ping(s.t.Context()).Err(), nil)
+		s.do("extend k mine -> granted")
+		s.Close()
+		s.of(s.program, "").do("acquire k2 mine -> granted")
+		want(s.t, "stored", taken.Get(s.t.Context(), "k").Val(), "mine")
+		want(s.t, "options", fmt.Sprintf("%+v", *s.program.Options()), before)
+		want(s.t, "sends no CLIENT SETINFO, which few users may", s.client.(*goRedis).own.Options().DisableIdentity, true)
+	})
+}
+
+// A program closes its clients before the Locker. The next lock reports that, and held
+// locks can still be released.
+func TestClosedClient(t *testing.T) {
+	t.Parallel()
+	onBoth(t, func(s *subject) {
+		const refused = ` -> unknown config permanent unsent "the client was closed"`
+		s.do("acquire k mine -> granted")
+		_ = s.program.Close()
+		for _, request := range []string{"acquire k2 mine2", "resume k new old=mine", "acquireall a,b us", "extend k mine"} {
+			s.do(request + refused)
+		}
+		s.do("release k mine -> granted")
+		s.do("state -> up")
+		s.of(s.program, "").do(`check -> config "the client was closed"`)
+		s.of(struct{ *redis.Client }{s.program}, "").do("acquire k mine" + refused)
+	})
+}
+
+// Servers and firewalls close idle connections. If the next acquire noticed that, this
+// vote would be lost on all nodes at the same time.
+func TestIdleConnectionWasClosed(t *testing.T) {
+	t.Parallel()
+	s := process(t)
+	for _, end := range []func(){
+		func() { s.do("CLIENT KILL TYPE normal SKIPME yes") },
+		func() { s.do("restart") },
+		func() {
+			s.do("CONFIG SET timeout 1")
+			want(t, "the server closes it", eventually(func() bool { return s.info("clients", "connected_clients") == "1" }), true)
+		},
+	} {
+		s.do("acquire $new mine -> granted")
+		idle := false
+		for !idle {
+			s.locked(func() { idle = s.spare != nil })
+			s.do("sleep 1ms")
+		}
+		end()
+		s.locked(func() { s.idleSince = s.idleSince.Add(-maxIdle) })
+		s.do("acquire $new mine -> granted")
+	}
+}
+
+// The name of a node is its address. If its client has none, it has a number.
+func TestName(t *testing.T) {
+	t.Parallel()
+	single := redis.NewClient(&redis.Options{Addr: "a:1"})
+	sentinel := redis.NewFailoverClient(&redis.FailoverOptions{MasterName: "m", SentinelAddrs: []string{"s:1"}})
+	cluster := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{"c:1", "c:2"}})
+	for _, c := range []struct {
+		client redis.UniversalClient
+		opts   Options
+		name   string
+	}{
+		{single, Options{Number: 2}, "a:1"},
+		{single, Options{Number: 2, Name: "eu-west"}, "eu-west"},
+		{sentinel, Options{}, "sentinel"},
+		{sentinel, Options{Number: 2}, "sentinel#2"},
+		{sentinel, Options{Number: 2, Name: "eu-west"}, "eu-west"},
+		{cluster, Options{Number: 2}, "cluster c:1,c:2"},
+		{struct{ *redis.Client }{single}, Options{Number: 2}, "struct { *redis.Client }#2"},
+		{struct{ redis.UniversalClient }{sentinel}, Options{}, "struct { redis.UniversalClient }"},
+		{&struct{ *redis.Client }{sentinel}, Options{}, "*struct { *redis.Client }"},
+	} {
+		defer c.client.Close()
+		r := New(c.client, c.opts)
+		want(t, "name", r.Addr(), c.name)
+		want(t, "is checked as one behind Sentinel", r.Target().Failover, Unwrap(c.client) == redis.UniversalClient(sentinel))
+		r.Close()
+	}
+}
+
+// provider gives the credentials of the user app, as a stream (as for Entra ID) or when asked.
+type provider struct {
+	mu        sync.Mutex
+	password  string
+	listeners sync.Map
+}
+
+func (p *provider) ask() (user, password string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return "app", p.password
+}
+
+func (p *provider) Subscribe(l auth.CredentialsListener) (auth.Credentials, auth.UnsubscribeFunc, error) {
+	p.listeners.Store(l, true)
+	return auth.NewBasicCredentials(p.ask()), func() error { p.listeners.Delete(l); return nil }, nil
+}
+
+func (p *provider) change(password string) {
+	p.mu.Lock()
+	p.password = password
+	p.mu.Unlock()
+	for l := range p.listeners.Range {
+		l.(auth.CredentialsListener).OnNext(auth.NewBasicCredentials(p.ask()))
+	}
+}
+
+// After a change of the password, the node must also log in again on the connection that
+// it keeps. Servers end connections whose login has expired.
+func TestNewPasswordReachesTheConnection(t *testing.T) {
+	t.Parallel()
+	p := new(provider)
+	for _, use := range []func(*redis.Options){
+		func(o *redis.Options) { o.StreamingCredentialsProvider = p },
+		func(o *redis.Options) { o.CredentialsProvider = p.ask },
+	} {
+		p.change("one")
+		s := process(t, redlocktest.Args("--requirepass", "secret")).another("", use) // so that it must log in
+		s.do("ACL SETUSER app on >one >two ~* &* +@all")
+		s.do("2x acquire k mine -> granted")
+		s.do("CONFIG RESETSTAT")
+		s.do("ACL SETUSER app <one")
+		p.change("two")
+		l := s.client.(*goRedis).login
+		l.mu.Lock()
+		l.asked = l.asked.Add(-askAgain)
+		l.mu.Unlock()
+		want(t, "it logs in with the new one", eventually(func() bool {
+			s.do("extend k mine -> granted")
+			return s.matches(s.try("calls auth -> n=1"))
+		}), true)
+		s.Close()
+		for range p.listeners.Range {
+			t.Error("a subscription is left")
+		}
+	}
+}

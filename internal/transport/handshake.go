@@ -1,0 +1,172 @@
+package transport
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/driver"
+	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/servercheck"
+	"github.com/quorumlock/redlock/internal/wire"
+)
+
+// Check connects, and returns what is wrong with the node. nil means that the node is reachable, is
+// a master that is fit for locks, and is listed only once.
+func (n *Node) Check(ctx context.Context) error {
+	ctx, cancel := n.withConnectTimeout(ctx)
+	defer cancel()
+	// The goroutine lets Check return in time even if the client library ignores ctx.
+	result := make(chan error, 1)
+	go func() { result <- n.connectAndKeep(ctx) }()
+	select {
+	case err := <-result:
+		return err
+	case <-ctx.Done():
+		err, _ := n.explain(nodeerror.ErrTimeout)
+		return err
+	}
+}
+
+// connectAndKeep makes a connection, and keeps it for the next request.
+func (n *Node) connectAndKeep(ctx context.Context) error {
+	if n.client.Closed() {
+		return nodeerror.ErrClientClosed
+	}
+	conn, err := n.connect(ctx, nil)
+	if err != nil {
+		err, _ = n.explain(err)
+		return err
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.keepIdleConnLocked(conn)
+	return nil
+}
+
+// CanGuard returns an error if the server lacks something that the restart guard needs. It changes
+// nothing on the server.
+func (n *Node) CanGuard(ctx context.Context) error {
+	conn := n.client.Connect()
+	server, err := servercheck.DescribeForGuard(ctx, conn)
+	conn.Close(err == nil)
+	if err != nil {
+		return err
+	}
+	return cmp.Or(server.CheckCommands(), server.CheckDataIdentity())
+}
+
+// withConnectTimeout limits the time for making a connection. That takes several round trips, each
+// of which may take a node timeout if the node is far away.
+func (n *Node) withConnectTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(ctx, 8*n.options.Timeout)
+}
+
+// connect makes a connection and performs the handshake. waitingWorker is the worker whose batch
+// waits for the connection, or nil.
+func (n *Node) connect(ctx context.Context, waitingWorker *worker) (*boundConn, error) {
+	conn := &boundConn{Conn: n.client.Connect(), node: n}
+	if n.target.Cluster {
+		return conn, nil // Any of many servers may reply, so a handshake with one would prove nothing.
+	}
+	conn.waitingWorker = waitingWorker
+	err := n.handshake(ctx, conn)
+	conn.waitingWorker = nil
+	if err != nil {
+		_, conn.serverRejected = nodeerror.Explain(err)
+		conn.Close(false)
+		return nil, err
+	}
+	return conn, nil
+}
+
+// handshake binds the server of a new connection to the node, checks that the server is fit for
+// locks, and starts its quarantine if it needs one.
+func (n *Node) handshake(ctx context.Context, conn *boundConn) error {
+	server, err := servercheck.Describe(ctx, conn, n.options.Guard)
+	if err != nil {
+		return err
+	}
+	n.everReplied.Store(true)
+	if !server.IsMaster {
+		return nodeerror.ErrReplica
+	}
+	runID := server.RunID
+	if n.target.Pooled && server.InCluster {
+		runID = "" // Any server of the cluster may reply.
+	}
+	conn.boundAt, err = n.options.Peers.Bind(runID, n.member)
+	if err != nil {
+		return err
+	}
+	conn.runID = runID
+	secondRunID := n.startSecondConnection(ctx, runID) // It connects while the checks below run.
+
+	if err := server.CheckCommands(); err != nil {
+		return err
+	}
+	if n.options.Guard {
+		if err := server.CheckEvictionsDetectable(); err != nil {
+			return err
+		}
+	}
+	n.recordEvictionPolicy(server.EvictionPolicy, server.EvictedKeys)
+	if n.options.Guard {
+		if err := n.admit(ctx, conn, server); err != nil {
+			return err
+		}
+	}
+	return n.confirmSingleServer(ctx, conn, secondRunID)
+}
+
+// admit checks that the restart guard works on a server. It starts the quarantine of a server whose
+// data is not the data for which its epoch was written (R9).
+func (n *Node) admit(ctx context.Context, conn driver.Conn, server servercheck.Description) error {
+	if server.InCluster && !n.target.Pooled { // The epoch and the counters are in different hash slots.
+		return fmt.Errorf("%w: %s", nodeerror.ErrConfig, nodeerror.ClusterMemberAdvice)
+	}
+	if err := server.CheckDataIdentity(); err != nil {
+		return err
+	}
+	if n.target.Failover {
+		lag, err := servercheck.FailoverLag(ctx, conn)
+		if err != nil {
+			return err
+		}
+		n.failoverLag.Store(int64(lag))
+	}
+	var encoder wire.Encoder
+	n.configureEncoder(&encoder)
+	req := n.admitRequest()
+	values, err := servercheck.Query(ctx, conn, encoder.Encode([]*protocol.Request{&req}, true))
+	if err != nil {
+		return err
+	}
+	if abstention, abstains := wire.ParseAbstention(values[0], &n.options.Rules, 0); abstains {
+		return abstention.Err
+	}
+	reply := wire.ParseReply(&req, wire.Result{Value: values[0]}, &n.options.Rules)
+	status := protocol.EpochStatusOf(&reply)
+	n.epochs.RecordStatus(n.member, status)
+	if status.MaxTTL != 0 {
+		n.inUse.Store(true) // The server has an epoch. If that is ever missing, its data was deleted.
+	}
+	return nil
+}
+
+// admitRequest returns the request that starts the server's quarantine if it needs one.
+func (n *Node) admitRequest() protocol.Request {
+	return protocol.Admit{
+		ExpectEpoch:      n.expectsEpoch(),
+		MinQuarantine:    n.options.MinQuarantine,
+		LongestTTL:       n.epochs.LongestTTL(),
+		ClientUnixMillis: uint64(time.Now().UnixMilli()),
+	}.Request()
+}
+
+// expectsEpoch reports whether a server without an epoch is to get one, and so to start its quarantine.
+func (n *Node) expectsEpoch() bool {
+	return n.inUse.Load() && (n.options.Peers == nil || n.epochs.CanChooseMaxTTL(n.options.N))
+}

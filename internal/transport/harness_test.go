@@ -1,0 +1,263 @@
+package transport
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"net"
+	"os"
+	"runtime"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/redlocktest"
+
+	_ "github.com/quorumlock/redlock/internal/racecrash" // bubbles, and -race
+)
+
+const (
+	// exact is the node timeout in bubbles, where time stands still while anything runs.
+	exact = 100 * time.Millisecond
+	// ample is the node timeout on real servers, for a busy machine.
+	ample = 20 * time.Second
+	// patience ends a test that hangs. It measures nothing.
+	patience = time.Minute
+)
+
+// logged has what go-redis logs: these tests break hundreds of connections.
+var logged logbook
+
+type logbook struct{ record[string] }
+
+func (l *logbook) Printf(_ context.Context, format string, v ...any) {
+	l.add(fmt.Sprintf(format, v...))
+}
+
+func TestMain(m *testing.M) {
+	redis.SetLogger(&logged)
+	debug.SetGCPercent(400)
+	flag.Parse()
+	if err := flag.Set("test.parallel", "8"); err != nil { // they wait for servers more than they compute
+		panic(err)
+	}
+	os.Exit(m.Run())
+}
+
+// stage is what the nodes of one test share.
+type stage struct {
+	t         *testing.T
+	simulated bool // in a bubble, on embedded servers; otherwise on processes
+	options   []redlocktest.Option
+	began     time.Time
+	list      *Peers
+	named     map[string]*subject // the nodes of a transcript
+	nodes     int                 // how many were made
+	at        string              // the place in a transcript
+	i         int                 // counts the repetitions of a line
+	token     uint64              // the last one that a node has answered
+	cursor    string              // of the last survey
+	batch     []*call             // requests that wait for the rest of their batch
+	open      []func()            // each waits for a reply, and checks it
+}
+
+// subject is a node that is tested, with all around it. Tests speak to it in the notation
+// of testdata/README.md.
+type subject struct {
+	*stage
+	*Redis
+	server   *redlocktest.Node
+	program  *redis.Client // the node was made of it
+	wire     wire
+	told     record[error]   // by Notify
+	warned   record[error]   // by MayEvict
+	ups      record[bool]    // of its subscription
+	messages record[Message] // that it has heard there
+	unlisten func()
+}
+
+// simulated runs f in a bubble, which panics if a goroutine is left over.
+func simulated(t *testing.T, f func(s *subject), opts ...redlocktest.Option) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(600 * time.Millisecond) // a bubble begins at a full second, which would hide faults in reading TIME
+		f(start(t, true, append(opts, redlocktest.Piped())))
+	})
+}
+
+// process returns a node on a real server.
+func process(t *testing.T, opts ...redlocktest.Option) *subject {
+	t.Helper()
+	redlocktest.RequireServer(t)
+	return start(t, false, append(opts, redlocktest.Processes()))
+}
+
+func onBoth(t *testing.T, f func(s *subject)) {
+	t.Run("simulated", func(t *testing.T) { simulated(t, f) })
+	t.Run("real", func(t *testing.T) { f(process(t)) })
+}
+
+func start(t *testing.T, simulated bool, opts []redlocktest.Option) *subject {
+	first := subject{stage: &stage{t: t, simulated: simulated, options: opts, began: time.Now(), list: NewPeers()}}
+	return first.beside("")
+}
+
+// beside makes a node on a new server.
+func (s *subject) beside(settings string) *subject {
+	next := subject{stage: s.stage, server: redlocktest.New(s.t, 1, s.options...).Node(0)}
+	return next.another(settings)
+}
+
+// another makes a node on the same server, of a client with the defaults of go-redis.
+func (s *subject) another(settings string, changes ...func(*redis.Options)) *subject {
+	n := &subject{stage: s.stage, server: s.server}
+	n.lead(s)
+	o := &redis.Options{Addr: s.server.Addr(), Dialer: n.wire.dial}
+	var wrap string
+	rest := s.set(split(settings), map[string]any{
+		"user": &o.Username, "password": &o.Password, "db": &o.DB, "name": &o.ClientName, "wrap": &wrap,
+	})
+	for _, change := range changes {
+		change(o)
+	}
+	n.program = redis.NewClient(o)
+	s.t.Cleanup(func() { _ = n.program.Close() })
+	return n.of(map[string]redis.UniversalClient{
+		"":          n.program,
+		"client":    struct{ *redis.Client }{n.program},
+		"interface": struct{ redis.UniversalClient }{n.program},
+		"twice":     &struct{ redis.UniversalClient }{struct{ *redis.Client }{n.program}},
+	}[wrap], strings.Join(rest, " "))
+}
+
+// of replaces the node by one of this client.
+func (s *subject) of(client redis.UniversalClient, settings string) *subject {
+	s.nodes++
+	o := Options{Timeout: ample, Name: fmt.Sprint("node", s.nodes), Rules: Rules{MaxTTL: time.Minute, N: 3}}
+	o.Notify = func(_ string, err error) { s.told.add(err) }
+	o.MayEvict = func(_ string, err error) { s.warned.add(err) }
+	if s.simulated {
+		o.Timeout = exact
+	}
+	var peer, watching bool
+	unknown := s.set(split(settings), map[string]any{
+		"timeout": &o.Timeout, "guard": &o.Guard, "fencing": &o.Fencing, "maxttl": &o.MaxTTL, "least": &o.MinQuarantine,
+		"n": &o.N, "lag": &o.Lag, "peer": &peer, "watching": &watching,
+	})
+	want(s.t, s.at+"unknown settings", strings.Join(unknown, " "), "")
+	if peer {
+		o.Peers = s.list
+	}
+	if watching {
+		o.Behind = func() { s.told.add(errBehind) }
+	}
+	s.Redis = New(client, o)
+	s.t.Cleanup(s.Redis.Close)
+	if s.watcher != nil && !watching { // so that nothing happens between two lines
+		s.locked(func() { s.watcher.Stop() })
+	}
+	return s
+}
+
+func (s *subject) locked(f func()) {
+	s.mu.Lock()
+	defer s.deliver()
+	f()
+}
+
+// command is executed for an administrator.
+func (s *subject) command(words ...any) any {
+	s.t.Helper()
+	v, err := s.server.Client().Do(s.t.Context(), words...).Result()
+	if err != nil && !errors.Is(err, redis.Nil) {
+		s.t.Fatalf("%s%v: %v", s.at, words, err)
+	}
+	return v
+}
+
+func (s *subject) info(section, field string) string {
+	return infoField(fmt.Sprint(s.command("INFO", section)), field)
+}
+
+// follow makes the server a replica of that of master.
+func (s *subject) follow(master *subject) {
+	s.do("REPLICAOF " + strings.Replace(master.server.Addr(), ":", " ", 1))
+}
+
+// demote makes the server a replica of a port that never answers, so it keeps its data.
+func (s *subject) demote() {
+	master, err := net.Listen("tcp", "127.0.0.1:0")
+	want(s.t, "listen", err, nil)
+	s.t.Cleanup(func() { _ = master.Close() })
+	s.command("REPLICAOF", "127.0.0.1", master.Addr().(*net.TCPAddr).Port)
+}
+
+func want[T comparable](t *testing.T, what string, got, wanted T) {
+	t.Helper()
+	if got != wanted {
+		t.Fatalf("%s: got %v, want %v", what, got, wanted)
+	}
+}
+
+// eventually reports whether ok holds before patience ends.
+func eventually(ok func() bool) bool {
+	for end := time.Now().Add(patience); !ok(); time.Sleep(5 * time.Millisecond) {
+		if time.Now().After(end) {
+			return false
+		}
+	}
+	return true
+}
+
+// record collects what other goroutines report.
+type record[T any] struct {
+	mu  sync.Mutex
+	all []T
+}
+
+func (r *record[T]) add(v T) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.all = append(r.all, v)
+}
+
+// take removes the oldest, at most n.
+func (r *record[T]) take(n int) (taken []T) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	n = min(n, len(r.all))
+	taken, r.all = r.all[:n:n], r.all[n:]
+	return taken
+}
+
+// next waits for the oldest. It returns the zero value if none comes.
+func (r *record[T]) next() (v T) {
+	var taken []T
+	if eventually(func() bool { taken = r.take(1); return len(taken) > 0 }) {
+		v = taken[0]
+	}
+	return v
+}
+
+func (r *record[T]) drain() []T { return r.take(1 << 30) }
+
+// goroutines counts the goroutines of this package, and those that go-redis runs for it. Those
+// of tests and servers do not count. A test that uses it cannot run in parallel.
+func goroutines() (count int) {
+	buf := make([]byte, 4<<20)
+	for stack := range strings.SplitSeq(string(buf[:runtime.Stack(buf, true)]), "\n\n") {
+		has := func(part string) bool { return strings.Contains(stack, part) }
+		ours := has("redlock/node.(*") || has("redis/go-redis/")
+		if ours && !slices.ContainsFunc([]string{"node.Test", "redlocktest.", "maintnotifications."}, has) {
+			count++
+		}
+	}
+	return count
+}

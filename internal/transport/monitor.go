@@ -1,0 +1,119 @@
+package transport
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/servercheck"
+	"github.com/quorumlock/redlock/internal/wire"
+	"github.com/quorumlock/redlock/quorum"
+)
+
+// monitor checks the server at least once a second, whether the node is idle or busy. So a server
+// that restarted, was flushed or has evicted keys starts its quarantine before anybody needs its
+// vote, and a new MaxTTL or eviction policy becomes known. finishBatchLocked acts on the replies.
+func (n *Node) monitor() {
+	n.mu.Lock()
+	defer n.unlockAndDeliver()
+	if n.closed {
+		return
+	}
+	n.monitorTimer.Reset(n.monitorInterval())
+	if n.breaker.open {
+		return // The handshake of each probe makes the same checks.
+	}
+	n.submitInternalLocked(protocol.Request{Op: protocol.OpReadEvictionPolicy})
+	switch {
+	case n.options.Guard:
+		n.submitInternalLocked(n.watchRequest())
+	case n.evictionPolicy != "":
+		n.submitInternalLocked(protocol.Request{Op: protocol.OpReadEvictionCount})
+	}
+}
+
+// monitorInterval returns the time between two runs of monitor. It is shorter with a short MaxTTL,
+// so that noticing a restart adds little to the quarantine.
+func (n *Node) monitorInterval() time.Duration {
+	if !n.options.Guard {
+		return time.Second
+	}
+	return max(20*time.Millisecond, min(time.Second, n.options.MaxTTL/8))
+}
+
+func (n *Node) watchRequest() protocol.Request {
+	return protocol.Watch{ExpectEpoch: n.expectsEpoch()}.Request()
+}
+
+// Rejoin does at once what monitor would do for a server that does not vote. It starts the quarantine
+// of an empty server. If a quarantine is over, it calls OnNeedsCatchUp and returns true.
+func (n *Node) Rejoin(ctx context.Context) (needsCatchUp bool) {
+	if !n.epochs.NeedsRejoin(n.member, n.options.N) {
+		return false
+	}
+	n.inUse.Store(true)
+	reply := n.watchAndWait(ctx)
+	if reply.Err == nodeerror.ErrNoValidEpoch {
+		// The next request makes a new connection, whose handshake starts the quarantine.
+		reply = n.watchAndWait(ctx)
+	}
+	return reply.Behind
+}
+
+// watchAndWait sends a Watch, and waits for the reply until ctx ends.
+func (n *Node) watchAndWait(ctx context.Context) protocol.Reply {
+	replies := make(chan protocol.Reply, 1)
+	n.Send(n.watchRequest(), func(reply protocol.Reply) { replies <- reply })
+	select {
+	case reply := <-replies:
+		return reply
+	case <-ctx.Done():
+		return protocol.Reply{Vote: quorum.Unknown, Err: nodeerror.ErrTimeout}
+	}
+}
+
+// recordEvictionPolicy records the eviction policy and the count of evictions that a handshake has
+// read. It warns the user of a policy that is new.
+func (n *Node) recordEvictionPolicy(policy, evictedKeys string) {
+	n.mu.Lock()
+	defer n.unlockAndDeliver()
+	if policy != "" && policy != n.evictionPolicy && n.options.OnEvictionPolicy != nil {
+		warning := fmt.Errorf("the node evicts keys when its memory is full (maxmemory-policy %s), "+
+			"and loses its vote then: set noeviction, or see that it never fills up", policy)
+		n.afterUnlockLocked(func() { n.options.OnEvictionPolicy(n.Addr(), warning) })
+	}
+	n.evictionPolicy = policy
+	n.updateEvictionStateLocked(evictedKeys)
+}
+
+// updateEvictionStateLocked derives the eviction state from the known policy and the server's count
+// of evictions, which is empty if the server hides it.
+func (n *Node) updateEvictionStateLocked(evictedKeys string) {
+	switch {
+	case n.evictionPolicy == "":
+		n.evictionState.Store(wire.NoEviction)
+	case n.options.Guard || evictedKeys == "" || evictedKeys == "0":
+		n.evictionState.Store(wire.MayEvict)
+	default:
+		n.evictionState.Store(wire.HasEvicted)
+	}
+}
+
+// handleEvictionInfoLocked acts on the result of OpReadEvictionPolicy or OpReadEvictionCount.
+func (n *Node) handleEvictionInfoLocked(op protocol.Op, result wire.Result) {
+	info, ok := result.Value.(string)
+	switch {
+	case !ok:
+		// The server has refused, as it does while it is busy. What is known about it stays.
+	case op == protocol.OpReadEvictionCount:
+		n.updateEvictionStateLocked(servercheck.InfoField(info, "evicted_keys"))
+	case servercheck.EvictionPolicy(info) != n.evictionPolicy:
+		// A new handshake makes all checks that depend on the policy, before any further request is
+		// sent. An idle node connects only if it has a request. That request must not read the policy
+		// again: behind a proxy the two readings might keep differing, and cause an endless loop.
+		n.activeWorker.mustReconnect = true
+		n.submitInternalLocked(protocol.Request{Op: protocol.OpReadEvictionCount})
+	}
+}

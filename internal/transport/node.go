@@ -1,0 +1,214 @@
+package transport
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/driver"
+	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/peers"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/wire"
+)
+
+// Options configure a Node. node.Options documents them for users.
+type Options struct {
+	// Timeout is how long the node may be silent while a request waits.
+	Timeout time.Duration
+	// Rules decide when the node votes.
+	protocol.Rules
+	// Peers, if set, is shared by the nodes of one fleet.
+	Peers *peers.Group
+	// OnStatusChange, if set, is called with the reason when the node stops voting, and with nil
+	// when it votes again.
+	OnStatusChange func(addr string, err error)
+	// OnNeedsCatchUp, if set, is called when the node needs a Settle.
+	OnNeedsCatchUp func()
+	// OnEvictionPolicy, if set, is called when the server is found to have an eviction policy.
+	OnEvictionPolicy func(addr string, err error)
+	// Name is the name of the node in errors. The default is the name of the client's Target.
+	Name string
+}
+
+// Node is one Redis master behind a client library.
+type Node struct {
+	// options never change. Their Name is filled in.
+	options Options
+	client  driver.Client
+	target  driver.Target
+	// member stands for this node among its Peers.
+	member *peers.Member
+	// epochs is what all nodes of the fleet have reported. Without Peers it covers this node alone.
+	epochs *peers.EpochView
+	// ctx ends when the Node is closed.
+	ctx    context.Context
+	cancel context.CancelFunc
+	// goroutines counts the workers, probes and subscriptions, for which Close waits.
+	goroutines sync.WaitGroup
+
+	// everReplied says that a server has completed the first step of a handshake.
+	everReplied atomic.Bool
+	// inUse says that a lock was requested here, or that the server was seen with an epoch. Only
+	// then may an empty server's quarantine be started, because that rules out Bootstrap.
+	inUse atomic.Bool
+	// failoverLag is the time.Duration that replaces Rules.Lag, once it was read from the server.
+	failoverLag atomic.Int64
+	// evictionState holds the wire.EvictionState that the scripts are told.
+	evictionState atomic.Value
+
+	// mu guards the fields below.
+	mu     sync.Mutex
+	closed bool
+	// deliveries are the callbacks to run after mu is released.
+	deliveries []delivery
+
+	// queue holds the calls that wait to be sent.
+	queue callQueue
+	// priorityQueue holds renewals that go before the calls in queue; see enqueueLocked.
+	priorityQueue callQueue
+	// inFlight is the batch that the active worker is sending.
+	inFlight []*call
+	// newestInFlight is when the newest call of inFlight was queued.
+	newestInFlight time.Time
+	// unconfirmedAcquires holds, by value, the calls that may set that value and are queued, in
+	// flight, or were sent and never answered.
+	unconfirmedAcquires map[string]*call
+
+	// activeWorker is the worker that sends batches. It is nil while there is nothing to send.
+	activeWorker *worker
+	// idleWorker is a worker that waits for work, or nil.
+	idleWorker *worker
+	// abandonedWorkers counts the workers that were replaced and are still inside the client library.
+	abandonedWorkers int
+	// idleConn is the connection that the next active worker takes, or nil.
+	idleConn *boundConn
+	// idleConnSince is when idleConn was last used.
+	idleConnSince time.Time
+
+	unwritten unwrittenState
+	timeouts  timeoutState
+	breaker   circuitBreaker
+	releases  releaseRetries
+	address   addressState
+
+	// abstaining says that OnStatusChange was told that the node replies but does not vote.
+	abstaining bool
+	// monitorTimer runs the periodic check of the server. It is nil if there is nothing to check.
+	monitorTimer *time.Timer
+	// evictionPolicy is the server's eviction policy as last read, or empty if it has none.
+	evictionPolicy string
+}
+
+// New returns a Node that sends its requests through client. It does not connect yet.
+func New(client driver.Client, options Options) *Node {
+	target := client.Target()
+	options.Name = cmp.Or(options.Name, target.Name)
+	n := &Node{
+		options:             options,
+		client:              client,
+		target:              target,
+		epochs:              peers.NewEpochView(),
+		unconfirmedAcquires: make(map[string]*call),
+		releases:            releaseRetries{pending: make(map[string]*pendingRelease)},
+	}
+	n.member = &peers.Member{
+		Name:          options.Name,
+		Timeout:       options.Timeout,
+		MaxProbeDelay: maxProbeDelay,
+		OnContested:   n.recheckAddress,
+	}
+	if options.Peers != nil {
+		n.epochs = options.Peers.Epochs
+	}
+	n.failoverLag.Store(int64(options.Lag))
+	n.evictionState.Store(wire.NoEviction)
+	if target.Cluster {
+		n.evictionState.Store(wire.MayEvict) // Each master has a policy of its own, so the scripts always check.
+	}
+	if reporter, ok := client.(driver.WriteReporter); ok {
+		reporter.Tell(n.handleWrite)
+	}
+	n.ctx, n.cancel = context.WithCancel(context.Background())
+	n.address.sameServer, n.address.cancelSameServer = context.WithCancel(n.ctx)
+	if options.Guard || !target.Cluster {
+		n.mu.Lock()
+		n.monitorTimer = time.AfterFunc(n.monitorInterval(), n.monitor)
+		n.mu.Unlock()
+	}
+	return n
+}
+
+// Addr returns the name of the node in errors.
+func (n *Node) Addr() string { return n.options.Name }
+
+// Target returns what the client knows about the server.
+func (n *Node) Target() driver.Target { return n.target }
+
+// Server identifies the server process and database behind the node. It returns "" before the first
+// handshake, and without Peers.
+func (n *Node) Server() string {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.options.Peers == nil || n.address.runID == "" {
+		return ""
+	}
+	return fmt.Sprintf("%s/%d", n.address.runID, n.target.DB)
+}
+
+// MaxTTL returns the MaxTTL that the nodes of the fleet have last reported, and before that the one
+// of the Rules. An empty node uses this MaxTTL until it has caught up.
+func (n *Node) MaxTTL() time.Duration {
+	return cmp.Or(n.epochs.MaxTTL(), n.options.MaxTTL)
+}
+
+// explain is nodeerror.Explain, with further advice while the node has never replied.
+func (n *Node) explain(err error) (explained error, permanent bool) {
+	if n.everReplied.Load() {
+		return nodeerror.Explain(err)
+	}
+	return nodeerror.ExplainFirstContact(err, n.target.TLS)
+}
+
+// Close stops the goroutines and timers of the node, and closes its client. Unanswered requests get
+// the vote Unknown, and pending releases are dropped. Close waits for at most one node timeout,
+// even if the client library hangs.
+func (n *Node) Close() {
+	n.mu.Lock()
+	n.closed = true
+	n.cancel()
+	n.failAllLocked(nodeerror.ErrClosed, false) // This may start a timer, so the timers are stopped afterwards.
+	for _, timer := range []*time.Timer{n.timeouts.timer, n.releases.timer, n.breaker.probeTimer, n.monitorTimer} {
+		if timer != nil {
+			timer.Stop()
+		}
+	}
+	idleConn := n.idleConn
+	n.idleConn = nil
+	n.stopIdleWorkerLocked()
+	n.unlockAndDeliver()
+	if idleConn != nil {
+		idleConn.Close(true)
+	}
+
+	ctx, cancel := context.WithTimeout(context.Background(), n.options.Timeout)
+	defer cancel()
+	runUntil(ctx, n.goroutines.Wait)
+	runUntil(ctx, n.client.Close)
+}
+
+// runUntil runs f in a goroutine, and waits until f returns or ctx ends.
+func runUntil(ctx context.Context, f func()) {
+	returned := make(chan struct{})
+	go func() {
+		f()
+		close(returned)
+	}()
+	select {
+	case <-returned:
+	case <-ctx.Done():
+	}
+}

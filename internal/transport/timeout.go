@@ -1,0 +1,151 @@
+package transport
+
+import (
+	"runtime"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/quorum"
+)
+
+// maxForgivenStalls is how often in a row the node timeout starts anew because this process stalled.
+const maxForgivenStalls = 2
+
+// timeoutState tracks the node timeout (R7). The timeout of a call runs from when it was queued or
+// from the server's last reply, whichever is later. So a node that keeps replying never counts as
+// silent, however long its queue is.
+type timeoutState struct {
+	// silentSince is the time from which the node's silence is counted, usually that of its last reply.
+	silentSince time.Time
+	// forgivenStalls counts how often a stall of this process has reset silentSince since the last reply.
+	forgivenStalls int
+	// timer fires when the oldest call may be overdue.
+	timer *time.Timer
+	// armed says that timer is running.
+	armed bool
+}
+
+// deadlineLocked returns when a call that was queued at the given time is overdue.
+func (n *Node) deadlineLocked(queuedAt time.Time) time.Time {
+	start := queuedAt
+	if n.timeouts.silentSince.After(start) {
+		start = n.timeouts.silentSince
+	}
+	return start.Add(n.options.Timeout)
+}
+
+// isOverdueLocked reports whether a call that was queued at the given time has timed out.
+func (n *Node) isOverdueLocked(queuedAt, now time.Time) bool {
+	return !now.Before(n.deadlineLocked(queuedAt))
+}
+
+// recordProgress restarts the node timeout after a reply that does not finish the worker's batch,
+// such as a step of a handshake. It does nothing and returns false if the worker was abandoned.
+func (n *Node) recordProgress(w *worker) (active bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.activeWorker != w {
+		return false
+	}
+	n.timeouts.silentSince = time.Now()
+	return true
+}
+
+// armTimeoutLocked starts the timer for a deadline. A running timer is left alone, because it was
+// started for an older call.
+func (n *Node) armTimeoutLocked(deadline time.Time) {
+	if n.timeouts.armed {
+		return
+	}
+	n.timeouts.armed = true
+	if n.timeouts.timer == nil {
+		n.timeouts.timer = time.AfterFunc(time.Until(deadline), n.handleTimeout)
+	} else {
+		n.timeouts.timer.Reset(time.Until(deadline))
+	}
+}
+
+// handleTimeout fails the overdue calls, even if the client library has not returned.
+func (n *Node) handleTimeout() {
+	// The results may have arrived, while their worker waits for a processor behind many goroutines.
+	for range 3 {
+		runtime.Gosched()
+	}
+	n.mu.Lock()
+	n.timeouts.armed = false
+	if n.closed {
+		n.mu.Unlock()
+		return
+	}
+	n.failOverdueLocked(time.Now())
+	n.startWorkerLocked()
+	if deadline, ok := n.nextDeadlineLocked(); ok {
+		n.armTimeoutLocked(deadline)
+	}
+	n.unlockAndDeliver()
+}
+
+// failOverdueLocked fails every call whose deadline has passed, and abandons the worker if its whole
+// batch is overdue.
+func (n *Node) failOverdueLocked(now time.Time) {
+	if n.timeouts.forgivenStalls < maxForgivenStalls && n.processStalledLocked(now) {
+		n.timeouts.forgivenStalls++
+		n.timeouts.silentSince = now
+	}
+	timeoutErr, _ := n.explain(nodeerror.ErrTimeout)
+	if n.activeWorker != nil && len(n.inFlight) > 0 && n.isOverdueLocked(n.newestInFlight, now) {
+		batch := n.abandonWorkerLocked()
+		for _, c := range batch {
+			n.failCallLocked(c, timeoutErr, false, now)
+		}
+		n.recordFailedBatchLocked(nodeerror.ErrTimeout)
+	}
+	for _, c := range n.inFlight {
+		if n.isOverdueLocked(c.queuedAt, now) {
+			n.replyLocked(c, protocol.Reply{Vote: quorum.Unknown, Sent: true, Err: timeoutErr})
+		}
+	}
+	// Replies do not extend the time of a call that the other nodes have decided. Otherwise a node that
+	// is slower than the others would fall behind without limit.
+	failIfLate := func(c *call) bool {
+		late := c.decidedByOthers() || n.isOverdueLocked(c.queuedAt, now)
+		if late {
+			n.failCallLocked(c, timeoutErr, false, now)
+		}
+		return late
+	}
+	cutoff := now.Add(-n.options.Timeout)
+	n.priorityQueue.removeOld(cutoff, failIfLate)
+	n.queue.removeOld(cutoff, failIfLate)
+}
+
+// processStalledLocked reports whether a deadline has passed through no fault of the node: the timer
+// fired much too late, or the worker got no processor between two batches.
+func (n *Node) processStalledLocked(now time.Time) bool {
+	deadline, ok := n.nextDeadlineLocked()
+	if !ok || now.Before(deadline) {
+		return false
+	}
+	betweenBatches := n.activeWorker != nil && len(n.inFlight) == 0 && n.breaker.failedBatches == 0
+	return betweenBatches || now.Sub(deadline) > n.options.Timeout/4
+}
+
+// nextDeadlineLocked returns the earliest deadline of an unanswered call, or of the batch in flight
+// as a whole. ok is false if there is neither.
+func (n *Node) nextDeadlineLocked() (deadline time.Time, ok bool) {
+	oldest := n.newestInFlight
+	ok = len(n.inFlight) > 0
+	headOfQueue := n.queue[:min(len(n.queue), 1)]
+	headOfPriorityQueue := n.priorityQueue[:min(len(n.priorityQueue), 1)]
+	for _, calls := range []callQueue{n.inFlight, headOfQueue, headOfPriorityQueue} {
+		for _, c := range calls {
+			needsTimeout := c.onReply != nil || !c.sent
+			if needsTimeout && (!ok || c.queuedAt.Before(oldest)) {
+				oldest = c.queuedAt
+				ok = true
+			}
+		}
+	}
+	return n.deadlineLocked(oldest), ok
+}

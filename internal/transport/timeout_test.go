@@ -1,0 +1,103 @@
+package transport
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+)
+
+// R7: time-outs, and nodes that are left out. See also testdata/timeouts.txt and health.txt.
+
+func TestPausesBetweenProbes(t *testing.T) {
+	t.Parallel()
+	simulated(t, func(s *subject) {
+		s.do("cut")
+		s.do("3x acquire k mine -> unknown timeout unsent?")
+		s.wire.dials.drain()
+		end := time.Now()
+		s.do("sleep 6s")
+		var pauses []time.Duration
+		for _, at := range s.wire.dials.drain() {
+			pauses = append(pauses, at.Sub(end))
+			end = at.Add(exact) // the time for which the probe waits for an answer
+		}
+		want(s.t, "pauses", fmt.Sprint(pauses), "[50ms 100ms 200ms 400ms 800ms 1s 1s 1s]")
+	})
+}
+
+// A host that is off does not even take a connection. redlock.New waits for Check.
+func TestCheckOfASilentHost(t *testing.T) {
+	t.Parallel()
+	simulated(t, func(s *subject) {
+		s.another("", func(o *redis.Options) {
+			o.Dialer = func(ctx context.Context, _, _ string) (net.Conn, error) {
+				<-ctx.Done()
+				return nil, ctx.Err()
+			}
+		}).do("check -> timeout after=200ms")
+	})
+}
+
+// While nothing is asked the node is not silent. But a worker that hangs does not hang its callers.
+func TestStallOfTheWorker(t *testing.T) {
+	t.Parallel()
+	for stall, reply := range map[string]string{"90ms": "refused", "200ms": "refused", "1s": "unknown timeout unsent"} {
+		simulated(t, func(s *subject) {
+			stall := s.span(stall)
+			s.do("acquire first first -> granted")
+			s.do("delay 20ms")
+			for range 3 {
+				s.Send(s.request(split("release k stalls")), func(Reply) { time.Sleep(stall) })
+				s.do("383x & release k $new")
+				s.do("release k last -> " + reply)
+				s.do("sleep 11s")
+			}
+		})
+	}
+}
+
+// If a hook, or a client of another kind, never returns, that costs the caller no more
+// than a silent node does. It costs the node a limited number of goroutines.
+func TestClientThatHangs(t *testing.T) {
+	for _, command := range []string{"", "evalsha"} { // with the second, each probe is answered and the next batches are not
+		simulated(t, func(s *subject) {
+			end := s.hang(command)
+			for range 200 {
+				got, _ := s.try("acquire k $new")
+				s.expect("acquire", got, "unknown timeout unsent?")
+				want(s.t, "at once or at the timeout", slices.Contains([]int64{0, exact.Microseconds()}, got.numbers["after"]), true)
+				s.do("sleep 10ms")
+			}
+			s.do(fmt.Sprint("state -> up? down? owing? stuck=1..", maxStuck+1))
+			want(s.t, "few goroutines", goroutines() <= maxStuck+5, true)
+			end()
+			s.do("sleep 5s")
+			s.do("acquire k2 mine -> granted")
+			s.do("state -> up owing? stuck=0")
+		})
+	}
+}
+
+// Memory and goroutines stay limited while a node is silent under load.
+func TestSilentNodeUnderLoad(t *testing.T) {
+	simulated(t, func(s *subject) {
+		s.do("acquire k mine -> granted")
+		s.do("pause")
+		for i := range 200 { // 2 s
+			s.do(fmt.Sprintf("10x & acquire k2 %d.$i ttl=1s", i))
+			s.do(fmt.Sprintf("10x & release k2 %d.$i ttl=1s", i))
+			want(s.t, "few goroutines", i%10 != 0 || goroutines() <= 10, true)
+			s.do("sleep 10ms")
+		}
+		s.do("state -> down owing queued=0")
+		s.do("continue")
+		s.do("sleep 30s")
+		s.do("GET k2 -> nil")
+		s.do("state -> up")
+	})
+}

@@ -1,0 +1,309 @@
+package transport
+
+import (
+	"context"
+	"runtime"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/wire"
+)
+
+const (
+	// maxBatchSize is the largest number of requests in one pipeline. More would delay the replies.
+	maxBatchSize = 128
+	// minShareOfQueue is how many requests of a batch are left to the ordinary queue, so that
+	// renewals cannot starve it.
+	minShareOfQueue = maxBatchSize / 4
+	// maxAbandonedWorkers is how many workers may hang in the client library before no further one is started.
+	maxAbandonedWorkers = 3
+	// maxIdleTime is how long a connection may be idle before the client's pool has to check it.
+	// Servers and firewalls close idle connections. If the next request were the first to notice,
+	// that could cost the votes of all nodes at once.
+	maxIdleTime = 5 * time.Second
+)
+
+// worker is a goroutine that sends batches, one after the other, until the queues are empty. It then
+// waits for more work, because a new goroutine for every burst would have to grow its stack again.
+//
+// Only one worker of a Node is active, which keeps requests in order. If a whole batch times out,
+// its worker is abandoned: another takes over on a new connection, and late results are ignored.
+type worker struct {
+	node *Node
+	// wake receives a signal when the worker becomes active, and is closed to end an idle worker.
+	wake chan struct{}
+	// ctx ends when the worker is abandoned or the Node is closed.
+	ctx    context.Context
+	cancel context.CancelFunc
+
+	// conn is the worker's connection, or nil if it has to connect first.
+	conn *boundConn
+	// connectedAt is when this worker last made a connection.
+	connectedAt time.Time
+	// serverBoundAt is when the server that got the last batch was bound to the Node.
+	serverBoundAt time.Time
+	// mustReconnect says that conn needs a new handshake, because it was idle for long or its
+	// server has changed.
+	mustReconnect bool
+	// connMisrouted says that conn leads to the wrong server, so that the client must not reuse it.
+	connMisrouted bool
+	// scriptLoaded says for each operation whether the server has run its script on conn.
+	scriptLoaded [protocol.OpCount]bool
+
+	// The remaining fields are reused by every batch, to save allocations.
+
+	encoder wire.Encoder
+	batch   []*call
+	// batchAcquires and batchAcquireValues are the working memory of moveReleasesFirst.
+	batchAcquires      []*call
+	batchAcquireValues map[string]struct{}
+	// commandRequests holds the requests of the command that is being encoded.
+	commandRequests []*protocol.Request
+	commands        [][]any
+	// commandSizes has the number of requests in each of the commands.
+	commandSizes []int
+	// commandResults has one result for each of the commands.
+	commandResults []wire.Result
+	// callResults has one result for each call of the batch.
+	callResults []wire.Result
+	// spareDeliveries is an empty slice that replaces Node.deliveries after a batch.
+	spareDeliveries []delivery
+}
+
+// hasQueuedCallsLocked reports whether any call waits to be sent.
+func (n *Node) hasQueuedCallsLocked() bool { return len(n.queue)+len(n.priorityQueue) > 0 }
+
+// startWorkerLocked makes a worker active if calls are queued and no worker is active.
+func (n *Node) startWorkerLocked() {
+	if n.activeWorker != nil || !n.hasQueuedCallsLocked() || n.abandonedWorkers > maxAbandonedWorkers {
+		return
+	}
+	w := n.idleWorker
+	n.idleWorker = nil
+	if w == nil {
+		w = &worker{node: n, wake: make(chan struct{}, 1), batchAcquireValues: make(map[string]struct{})}
+		w.ctx, w.cancel = context.WithCancel(n.ctx)
+		n.goroutines.Add(1)
+		go w.run()
+	}
+	w.conn = n.idleConn
+	n.idleConn = nil
+	w.connMisrouted = n.address.connMisrouted
+	n.address.connMisrouted = false
+	w.mustReconnect = w.connMisrouted || time.Since(n.idleConnSince) > maxIdleTime
+	n.activeWorker = w
+	n.unwritten.pending = true
+	w.wake <- struct{}{} // The channel is empty while a worker is idle, so this never blocks.
+}
+
+// stopIdleWorkerLocked ends the goroutine of the idle worker, if there is one.
+func (n *Node) stopIdleWorkerLocked() {
+	if n.idleWorker != nil {
+		close(n.idleWorker.wake)
+		n.idleWorker = nil
+	}
+}
+
+// abandonWorkerLocked gives up the active worker, and returns the batch that it was sending. The
+// worker's goroutine ends when the client library returns.
+func (n *Node) abandonWorkerLocked() callQueue {
+	if n.activeWorker != nil {
+		n.activeWorker.cancel()
+		n.activeWorker = nil
+		n.abandonedWorkers++
+	}
+	n.markWrittenLocked()
+	batch := n.inFlight
+	n.inFlight = nil
+	return batch
+}
+
+func (w *worker) run() {
+	defer w.node.goroutines.Done()
+	for range w.wake {
+		if abandoned := w.drainQueues(); abandoned {
+			w.closeConn()
+			return
+		}
+	}
+}
+
+// drainQueues sends batches until the queues are empty, or until the worker is abandoned.
+func (w *worker) drainQueues() (abandoned bool) {
+	n := w.node
+	for {
+		if !w.lockIfActive() {
+			return true
+		}
+		// A caller that was answered just now often sends its next request, the unlock, at once. If it
+		// runs first, that request joins this batch and need not wake a worker. With eight clients that
+		// lock and unlock, yielding makes a sixth more locks per second.
+		n.mu.Unlock()
+		runtime.Gosched()
+		if !w.lockIfActive() {
+			return true
+		}
+		if !n.hasQueuedCallsLocked() {
+			w.becomeIdleLocked()
+			n.mu.Unlock()
+			return false
+		}
+		batch := w.takeBatchLocked()
+		n.mu.Unlock()
+		w.process(batch)
+	}
+}
+
+// lockIfActive locks Node.mu and returns true if w is the active worker. Otherwise it records that
+// an abandoned worker has ended, and leaves the mutex unlocked.
+func (w *worker) lockIfActive() bool {
+	n := w.node
+	n.mu.Lock()
+	if n.activeWorker == w {
+		return true
+	}
+	n.abandonedWorkers--
+	n.startWorkerLocked()
+	n.mu.Unlock()
+	return false
+}
+
+func (w *worker) becomeIdleLocked() {
+	n := w.node
+	if w.mustReconnect {
+		w.closeConn()
+	}
+	n.keepIdleConnLocked(w.conn)
+	w.conn = nil
+	n.activeWorker = nil
+	n.idleWorker = w
+	n.markWrittenLocked()
+}
+
+// process sends a batch, which may be empty, and delivers all replies that are ready afterwards.
+func (w *worker) process(batch []*call) {
+	n := w.node
+	var results []wire.Result
+	var err error
+	if len(batch) > 0 {
+		results, err = w.roundTrip(batch)
+	}
+	if err != nil {
+		w.closeConn()
+	}
+
+	n.mu.Lock()
+	if n.activeWorker == w && len(batch) > 0 {
+		n.finishBatchLocked(results, err)
+	}
+	deliveries := n.deliveries
+	n.deliveries = w.spareDeliveries[:0]
+	n.mu.Unlock()
+	deliver(deliveries)
+	clear(deliveries)
+	w.spareDeliveries = deliveries
+}
+
+// takeBatchLocked moves the next batch from the queues into flight, and returns it.
+func (w *worker) takeBatchLocked() []*call {
+	n := w.node
+	w.batch = w.batch[:0]
+	n.newestInFlight = time.Time{}
+	w.fillBatchLocked(&n.priorityQueue, maxBatchSize-min(len(n.queue), minShareOfQueue))
+	w.fillBatchLocked(&n.queue, maxBatchSize)
+	n.inFlight = w.batch
+	if len(w.batch) == 0 {
+		return w.batch
+	}
+	if n.breaker.failedBatches == 0 {
+		// Nothing was sent since the last reply, so the time since then was no silence of the node.
+		n.timeouts.silentSince = time.Now()
+	}
+	n.unwritten.pending = true
+	n.unwritten.nextWriteIsBatch.Store(false) // The previous batch may have failed before its write.
+	w.moveReleasesFirst()
+	return w.batch
+}
+
+// fillBatchLocked moves calls from a queue into the batch until the batch has the given size. If the
+// program has closed its client, requests that take or extend a lock are rejected. Releases are
+// still sent, over the connection that is open.
+func (w *worker) fillBatchLocked(queue *callQueue, size int) {
+	n := w.node
+	takesOrExtends := func(c *call) bool { return c.maySetKey() || c.req.Op == protocol.OpExtend }
+	clientClosed := queue.nextBatchContains(takesOrExtends) && n.client.Closed()
+	taken := 0
+	for ; taken < len(*queue) && len(w.batch) < size; taken++ {
+		c := (*queue)[taken]
+		switch {
+		case c.withdrawn:
+			c.recycle()
+		case c.req.Op == protocol.OpForce && c.decidedByOthers():
+			// A late Force could delete the lock of the next holder.
+			n.failCallLocked(c, nodeerror.ErrWithdrawn, false, time.Now())
+		case clientClosed && takesOrExtends(c):
+			n.untrackAcquireLocked(c)
+			n.rejectLocked(c, nodeerror.ErrClientClosed, true)
+		default:
+			c.sent = true
+			w.batch = append(w.batch, c)
+			if c.queuedAt.After(n.newestInFlight) {
+				n.newestInFlight = c.queuedAt
+			}
+		}
+	}
+	queue.removeFirst(taken)
+}
+
+// moveReleasesFirst puts the releases of a batch before its acquires, so that each kind needs only
+// one command. Requests for different values may be executed in any order, and an acquire has better
+// chances after the release of its key. The order stays if a release would overtake the acquire of
+// its own value, or if the batch has other operations too.
+func (w *worker) moveReleasesFirst() {
+	clear(w.batchAcquireValues)
+	for _, c := range w.batch {
+		switch c.req.Op {
+		case protocol.OpAcquire:
+			w.batchAcquireValues[c.req.Value] = struct{}{}
+		case protocol.OpRelease:
+			if _, followsOwnAcquire := w.batchAcquireValues[c.req.Value]; followsOwnAcquire {
+				return
+			}
+		default:
+			return
+		}
+	}
+	releases := w.batch[:0]
+	acquires := w.batchAcquires[:0]
+	for _, c := range w.batch {
+		if c.req.Op == protocol.OpRelease {
+			releases = append(releases, c)
+		} else {
+			acquires = append(acquires, c)
+		}
+	}
+	copy(w.batch[len(releases):], acquires)
+	w.batchAcquires = acquires
+}
+
+// keepIdleConnLocked stores a connection, which may be nil, for the next active worker. It closes
+// the connection if the Node has one already or is closed.
+func (n *Node) keepIdleConnLocked(conn *boundConn) {
+	if n.idleConn == nil && !n.closed {
+		n.idleConn = conn
+		n.idleConnSince = time.Now()
+	} else if conn != nil {
+		conn.Close(true)
+	}
+}
+
+func (w *worker) closeConn() {
+	if w.conn == nil {
+		return
+	}
+	w.conn.Close(!w.connMisrouted)
+	w.conn = nil
+	w.connMisrouted = false
+	clear(w.scriptLoaded[:])
+}

@@ -1,0 +1,65 @@
+package transport
+
+import (
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/protocol"
+)
+
+// unwrittenState tracks whether the worker is about to write requests to its socket. A program may
+// exit right after an Unlock, and a release that was not written by then never reaches the server.
+type unwrittenState struct {
+	// nextWriteIsBatch says that the next write to a socket carries the batch, and no handshake. It is
+	// used without Node.mu.
+	nextWriteIsBatch atomic.Bool
+	// pending says that the worker has calls that it will write without waiting for the server.
+	pending bool
+	// written is closed when pending becomes false. It is nil while nobody waits for that.
+	written chan struct{}
+}
+
+// AwaitReleaseWritten waits until the release of a value has been written to the socket. If the client
+// does not report its writes, it waits for the reply instead. It does not wait for a release that is
+// queued behind unanswered requests, and never longer than a node timeout.
+func (n *Node) AwaitReleaseWritten(value string) {
+	n.mu.Lock()
+	if !n.unwritten.pending || !n.isReleaseImminentLocked(value) {
+		n.mu.Unlock()
+		return
+	}
+	if n.unwritten.written == nil {
+		n.unwritten.written = make(chan struct{})
+	}
+	written := n.unwritten.written
+	n.mu.Unlock()
+	select {
+	case <-written:
+	case <-time.After(n.options.Timeout): // Making a new connection may take longer.
+	}
+}
+
+// isReleaseImminentLocked reports whether the release of a value is in this batch or the next.
+func (n *Node) isReleaseImminentLocked(value string) bool {
+	isRelease := func(c *call) bool { return c.req.Value == value && protocol.IsRelease(c.req.Op) }
+	return slices.ContainsFunc(n.inFlight, isRelease) || n.queue.nextBatchContains(isRelease)
+}
+
+// markWrittenLocked wakes the callers of AwaitReleaseWritten.
+func (n *Node) markWrittenLocked() {
+	n.unwritten.pending = false
+	if n.unwritten.written != nil {
+		close(n.unwritten.written)
+		n.unwritten.written = nil
+	}
+}
+
+// handleWrite is called by the client after each write to one of the node's sockets.
+func (n *Node) handleWrite() {
+	if wasBatch := n.unwritten.nextWriteIsBatch.Swap(false); wasBatch {
+		n.mu.Lock()
+		n.markWrittenLocked()
+		n.mu.Unlock()
+	}
+}

@@ -1,0 +1,255 @@
+package wire
+
+import (
+	"strconv"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/protocol"
+)
+
+// codec writes or reads the arguments of a script, one after the other.
+//
+// Each operation has one argument function, which calls a method of the codec for every argument
+// in the order of ARGV. When encoding, the method appends the value that its pointer refers to.
+// When decoding, the method stores the next argument there. So the two directions cannot disagree.
+// An argument that does not apply is the empty string.
+type codec struct {
+	// decoding is true if the codec reads arguments, and false if it writes them.
+	decoding bool
+	// words is the command so far when encoding, and the unread arguments when decoding.
+	words []any
+	// truncated is set when decoding needs more arguments than the command has.
+	truncated bool
+
+	// rules are the client's rules. Decoding fills in those that the arguments reveal.
+	rules protocol.Rules
+	// evictionState is what the client knows about the node's evictions.
+	evictionState EvictionState
+	// fleetMaxTTLMillis is the fleet's MaxTTL as an int64, converted once to save allocations.
+	fleetMaxTTLMillis any
+	// prepared holds the prepared arguments of the request that is being encoded.
+	prepared *protocol.PreparedArguments
+}
+
+func (c *codec) write(word any) { c.words = append(c.words, word) }
+
+// writeIf writes word if the condition holds, and otherwise the empty string.
+func (c *codec) writeIf(condition bool, word any) {
+	if !condition {
+		word = ""
+	}
+	c.write(word)
+}
+
+func (c *codec) read() any {
+	if len(c.words) == 0 {
+		c.truncated = true
+		return ""
+	}
+	word := c.words[0]
+	c.words = c.words[1:]
+	return word
+}
+
+func (c *codec) text(field *string) {
+	if c.decoding {
+		*field = wordToText(c.read())
+		return
+	}
+	c.write(*field)
+}
+
+func (c *codec) flag(field *bool) {
+	if c.decoding {
+		*field = c.read() != ""
+		return
+	}
+	c.writeIf(*field, "1")
+}
+
+func (c *codec) integer(field *int) {
+	if c.decoding {
+		*field = int(wordToNumber(c.read()))
+		return
+	}
+	c.write(*field)
+}
+
+func (c *codec) unsigned(field *uint64) {
+	if c.decoding {
+		*field = uint64(wordToNumber(c.read()))
+		return
+	}
+	c.write(*field)
+}
+
+func (c *codec) millis(field *time.Duration) {
+	if c.decoding {
+		*field = wordToDuration(c.read())
+		return
+	}
+	c.write(protocol.CeilMillis(*field))
+}
+
+// optionalUnsigned handles a number that is sent as the empty string if it is zero.
+func (c *codec) optionalUnsigned(field *uint64) {
+	if !c.decoding && *field == 0 {
+		c.write("")
+		return
+	}
+	c.unsigned(field)
+}
+
+// optionalMillis handles a duration that is sent as the empty string if it is zero.
+func (c *codec) optionalMillis(field *time.Duration) {
+	if !c.decoding && *field == 0 {
+		c.write("")
+		return
+	}
+	c.millis(field)
+}
+
+// preparedValue handles the field that travels in Request.Value, without allocating.
+func (c *codec) preparedValue(field *string) {
+	if c.decoding {
+		c.text(field)
+		return
+	}
+	c.write(c.prepared.Value)
+}
+
+// preparedTTL handles the field that travels in Request.TTL, without allocating.
+func (c *codec) preparedTTL(field *time.Duration) {
+	if c.decoding {
+		c.millis(field)
+		return
+	}
+	c.write(c.prepared.TTLMillis)
+}
+
+// preparedToken handles the field that travels in Request.Token. It allocates only if the token
+// has changed since the request was prepared.
+func (c *codec) preparedToken(field *uint64) {
+	if c.decoding || c.prepared.Token != *field {
+		c.unsigned(field)
+		return
+	}
+	c.write(c.prepared.Token)
+}
+
+// waiterName handles the value and the TTL of a waiter, which travel as one [protocol.WaiterName].
+func (c *codec) waiterName(value *string, ttl *time.Duration) {
+	if c.decoding {
+		*value, *ttl, _ = protocol.ParseWaiterName(wordToText(c.read()))
+		return
+	}
+	c.write(protocol.WaiterName(*value, *ttl))
+}
+
+// standing handles a Standing. It writes the frequent ones as constants, which need no allocation.
+func (c *codec) standing(field *protocol.Standing) {
+	switch {
+	case !c.decoding && *field == protocol.Newcomer:
+		c.write(string(protocol.Newcomer))
+	case !c.decoding && *field == protocol.Trying:
+		c.write(string(protocol.Trying))
+	default:
+		c.text((*string)(field))
+	}
+}
+
+// counter handles the number of the lock's token counter. Decoding skips it, since it follows from the key.
+func (c *codec) counter() {
+	if c.decoding {
+		c.read()
+		return
+	}
+	c.write(c.prepared.Counter)
+}
+
+// counterIfFencing handles the number of the lock's token counter, which is empty without fencing.
+func (c *codec) counterIfFencing() {
+	if c.decoding {
+		c.fencing()
+		return
+	}
+	c.writeIf(c.rules.Fencing, c.prepared.Counter)
+}
+
+// fencing handles the flag that says whether locks get tokens.
+func (c *codec) fencing() { c.flag(&c.rules.Fencing) }
+
+// fleetSize handles the number of nodes that the client lists.
+func (c *codec) fleetSize() { c.integer(&c.rules.N) }
+
+// guard handles the two arguments of the restart guard: the fleet's MaxTTL as the client knows it,
+// which is empty without the guard, and the number of nodes.
+func (c *codec) guard() {
+	if c.decoding {
+		maxTTL := c.read()
+		c.rules.Guard = maxTTL != ""
+		c.rules.MaxTTL = wordToDuration(maxTTL)
+	} else {
+		c.writeIf(c.rules.Guard, c.fleetMaxTTLMillis)
+	}
+	c.fleetSize()
+}
+
+// failoverLag handles Rules.Lag, which is empty without the guard and for a node without replicas.
+func (c *codec) failoverLag() {
+	if !c.decoding && !c.rules.Guard {
+		c.write("")
+		return
+	}
+	c.optionalMillis(&c.rules.Lag)
+}
+
+// eviction handles the EvictionState. It writes constants, which need no allocation.
+func (c *codec) eviction() {
+	switch {
+	case c.decoding:
+		c.evictionState = EvictionState(wordToText(c.read()))
+	case c.evictionState == MayEvict:
+		c.write(string(MayEvict))
+	case c.evictionState == HasEvicted:
+		c.write(string(HasEvicted))
+	default:
+		c.write(string(NoEviction))
+	}
+}
+
+// wordToText returns a word of a command, which may be a string or a number, as a string.
+func wordToText(word any) string {
+	if text, ok := word.(string); ok {
+		return text
+	}
+	return strconv.FormatInt(wordToNumber(word), 10)
+}
+
+// wordToNumber returns a word of a command as a number, or 0 if the word is no number.
+func wordToNumber(word any) int64 {
+	switch word := word.(type) {
+	case int:
+		return int64(word)
+	case int64:
+		return word
+	case uint64:
+		return int64(word)
+	case string:
+		return textToNumber(word)
+	}
+	return 0
+}
+
+// textToNumber returns the value of a decimal number, or 0 if the text is none.
+func textToNumber(text string) int64 {
+	if text == "" {
+		return 0 // ParseInt would allocate an error.
+	}
+	number, _ := strconv.ParseInt(text, 10, 64)
+	return number
+}
+
+func wordToDuration(word any) time.Duration {
+	return time.Duration(wordToNumber(word)) * time.Millisecond
+}

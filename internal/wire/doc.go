@@ -1,0 +1,13 @@
+// Package wire translates between the requests of package protocol and Redis commands. It does no I/O.
+//
+// Each operation is one Lua script in the folder lua, whose header lists its keys, its arguments and
+// its result. The other files there define functions that several scripts share. A row of the table
+// in operations.go ties an operation to its script:
+//
+//   - An [Encoder] writes the EVALSHA command for a request, and [ParseCommand] reads such a command.
+//     Both run the operation's argument function in arguments.go, so they cannot disagree.
+//   - [ParseReply] turns the script's result into a reply.
+//
+// To add an operation, write its typed request in package protocol, and here its script, its
+// argument function and its row. Package model must then answer it as the script does.
+package wire

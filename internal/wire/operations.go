@@ -1,0 +1,222 @@
+package wire
+
+import "github.com/quorumlock/redlock/internal/protocol"
+
+// operation describes how the command of one Op is written, and how its result is read.
+type operation struct {
+	// script is the Lua script that performs the operation.
+	script script
+	// infoSection is set instead of script if the operation is a plain INFO command, which some
+	// servers do not allow in scripts.
+	infoSection string
+	// keys lists the KEYS of the script.
+	keys []keyKind
+	// arguments writes or reads the ARGV of the script; see codec. It is nil if there are none.
+	arguments func(*codec, *protocol.Request)
+	// argumentsPerLock is set if the script takes several locks at once and returns a list of results.
+	// It writes or reads the arguments of one lock, which follow the shared arguments.
+	argumentsPerLock func(*codec, *protocol.Request)
+	// parseResult reads the script's result, unless the node abstained. ok is false for a result
+	// that the script never returns.
+	parseResult func(req *protocol.Request, result any) (reply protocol.Reply, ok bool)
+	// unrepeatableResult is the result that only the first execution of a request can return,
+	// because it reports a change that a repetition finds already made. It is 0 if there is none.
+	unrepeatableResult int64
+}
+
+// operations has a row for each Op.
+var operations = [protocol.OpCount]operation{
+	protocol.OpAcquire: {
+		script:           newScript(guardLua, lazyQueueLua, lua("yields", "acquire")),
+		keys:             []keyKind{lockKeys, guardKeys},
+		arguments:        acquireArguments,
+		argumentsPerLock: acquireArgumentsPerLock,
+		parseResult:      parseGrant,
+	},
+	protocol.OpAcquireAll: {
+		script:      newScript(guardLua, lazyQueueLua, lua("yields", "acquireall")),
+		keys:        []keyKind{entryKeys, guardKeys},
+		arguments:   acquireAllArguments,
+		parseResult: parseAcquireAll,
+	},
+	protocol.OpExtend: {
+		script:             newScript(guardLua, lua("ttls", "promotion", "readers", "extend")),
+		keys:               []keyKind{lockKeys, guardKeys},
+		arguments:          extendArguments,
+		argumentsPerLock:   extendArgumentsPerLock,
+		parseResult:        parseExtend,
+		unrepeatableResult: resultRepaired,
+	},
+	protocol.OpRelease: {
+		script:             newScript(lazyQueueLua, lua("release")),
+		keys:               []keyKind{lockKeys},
+		argumentsPerLock:   releaseArgumentsPerLock,
+		parseResult:        parseYesOrNo,
+		unrepeatableResult: resultYes,
+	},
+	protocol.OpResume: {
+		script:      newScript(guardLua, queueLua, lua("ttls", "resume")),
+		keys:        []keyKind{lockKeys, guardKeys},
+		arguments:   resumeArguments,
+		parseResult: parseGrant,
+	},
+	protocol.OpFence: {
+		script:      newScript(lua("replicas", "promotion", "readers", "fence")),
+		keys:        []keyKind{lockKeys, countersKey, epochKey},
+		arguments:   fenceArguments,
+		parseResult: parseYesOrNo,
+	},
+	protocol.OpExpire: {
+		script:             newScript(queueLua, lua("expire")),
+		keys:               []keyKind{lockKeys},
+		arguments:          expireArguments,
+		parseResult:        parseYesOrNo,
+		unrepeatableResult: resultYes,
+	},
+	protocol.OpInspect: {
+		script:      newScript(lua("readers", "inspect")),
+		keys:        []keyKind{lockKeys},
+		parseResult: parseInspect,
+	},
+	protocol.OpForce: {
+		script:             newScript(queueLua, lua("force")),
+		keys:               []keyKind{lockKeys},
+		parseResult:        parseYesOrNo,
+		unrepeatableResult: resultYes,
+	},
+	protocol.OpScan: {
+		script:      newScript(lua("readers", "scan")),
+		keys:        []keyKind{epochKey},
+		arguments:   scanArguments,
+		parseResult: parseScan,
+	},
+
+	protocol.OpPoll: {
+		script:      newScript(guardLua, queueLua, lua("vacancies", "poll")),
+		keys:        []keyKind{lockKeys, queueKey, guardKeys},
+		arguments:   pollArguments,
+		parseResult: parsePoll,
+	},
+	protocol.OpPass: {
+		script:             newScript(guardLua, queueLua, lua("pass")),
+		keys:               []keyKind{lockKeys, queueKey, guardKeys},
+		arguments:          passArguments,
+		parseResult:        parseYesOrNo,
+		unrepeatableResult: resultYes,
+	},
+	protocol.OpEnter: {
+		script:      newScript(queueLua, lua("enter")),
+		keys:        []keyKind{lockKeys, queueKey},
+		arguments:   enterArguments,
+		parseResult: parseEnter,
+	},
+	protocol.OpLeave: {
+		script:      newScript(queueLua, lua("leave")),
+		keys:        []keyKind{lockKeys, queueKey},
+		arguments:   leaveArguments,
+		parseResult: parseYesOrNo,
+	},
+	protocol.OpSlots: {
+		script:      newScript(queueLua, lua("vacancies", "slots")),
+		keys:        []keyKind{lockKeys, queueKey},
+		arguments:   slotsArguments,
+		parseResult: parseSlots,
+	},
+	protocol.OpLeaveSlots: {
+		script:      newScript(queueLua, lua("vacancies", "leaveslots")),
+		keys:        []keyKind{lockKeys, queueKey},
+		arguments:   leaveSlotsArguments,
+		parseResult: parseYesOrNo,
+	},
+	protocol.OpEcho: {
+		script:      newScript(lua("echo")),
+		keys:        []keyKind{epochKey},
+		arguments:   echoArguments,
+		parseResult: parseYesOrNo,
+	},
+
+	protocol.OpMark: {
+		script:      newScript(lua("replicas", "evictions", "ttls", "mark")),
+		keys:        []keyKind{epochKey, countersKey},
+		parseResult: parseMark,
+	},
+	protocol.OpSettle: {
+		script:      newScript(lua("ttls", "settle")),
+		keys:        []keyKind{epochKey, countersKey},
+		arguments:   settleArguments,
+		parseResult: parseYesOrNo,
+	},
+	protocol.OpSurvey: {
+		script:      newScript(lua("survey")),
+		keys:        []keyKind{epochKey, countersKey},
+		arguments:   surveyArguments,
+		parseResult: parseSurvey,
+	},
+	protocol.OpVouch: {
+		script:             newScript(lua("replicas", "evictions", "recordevictions", "identify", "vouch")),
+		keys:               []keyKind{epochKey, identityKey},
+		arguments:          vouchArguments,
+		parseResult:        parseYesOrNo,
+		unrepeatableResult: resultYes,
+	},
+	protocol.OpSetMaxTTL: {
+		script:      newScript(lua("ttls", "setmaxttl")),
+		keys:        []keyKind{epochKey, countersKey},
+		arguments:   setMaxTTLArguments,
+		parseResult: parseSetMaxTTL,
+	},
+	protocol.OpWatch: {
+		script:      newScript(lua("evictions", "ttls", "watch")),
+		keys:        []keyKind{epochKey},
+		arguments:   watchArguments,
+		parseResult: parseEpochStatus,
+	},
+	protocol.OpAdmit: {
+		script:      newScript(guardLua, lua("recordevictions", "ttls", "identify", "admit")),
+		keys:        []keyKind{epochKey, identityKey, countersKey},
+		arguments:   admitArguments,
+		parseResult: parseEpochStatus,
+	},
+	protocol.OpReadEvictionPolicy: {infoSection: "memory"},
+	protocol.OpReadEvictionCount:  {infoSection: "stats"},
+}
+
+// ScriptOf returns the source and the SHA-1 hash of the script that performs an operation.
+func ScriptOf(op protocol.Op) (source, hash string) {
+	script := &operations[op].script
+	return script.source, script.hash
+}
+
+// operationOfScript returns the operation whose script has this hash or this source.
+func operationOfScript(hashOrSource string) (op protocol.Op, found bool) {
+	for i := range operations {
+		row := &operations[i]
+		if row.infoSection == "" && (row.script.hash == hashOrSource || row.script.source == hashOrSource) {
+			return protocol.Op(i), true
+		}
+	}
+	return 0, false
+}
+
+// IsInfo reports whether an operation is a plain INFO command, whose result is text and no vote.
+func IsInfo(op protocol.Op) bool { return operations[op].infoSection != "" }
+
+// TakesSeveralLocks reports whether the script of an operation takes a list of locks, and returns
+// a list with one result for each.
+func TakesSeveralLocks(op protocol.Op) bool { return operations[op].argumentsPerLock != nil }
+
+// CanShareCommand reports whether two requests may travel in one command. They must agree in the
+// arguments that the script gets only once.
+func CanShareCommand(a, b *protocol.Request) bool {
+	if a.Op != b.Op || !TakesSeveralLocks(a.Op) {
+		return false
+	}
+	return a.Op == protocol.OpRelease || (a.TTL == b.TTL && a.Standing == b.Standing)
+}
+
+// IsUnrepeatable reports whether a result says that the request made a change, which a repetition
+// of the request would find already made and so report differently.
+func IsUnrepeatable(op protocol.Op, result Result) bool {
+	unrepeatable := operations[op].unrepeatableResult
+	return unrepeatable != 0 && result.Err == nil && result.Value == unrepeatable
+}

@@ -1,0 +1,305 @@
+package wire
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/quorum"
+)
+
+// Result is what a server returned for one command.
+type Result struct {
+	// Value is an int64, a string, or a []any of such values and of errors.
+	Value any
+	// Err is the error of the server, or the reason why the command got no result.
+	Err error
+}
+
+// HasResult reports whether the server has answered a command, if only with an error. Otherwise the
+// command may or may not have been executed.
+func HasResult(result Result) bool {
+	return nodeerror.ServerReplied(result.Err) && (result.Err != nil || result.Value != nil)
+}
+
+// Scripts return these numbers.
+const (
+	resultNo  int64 = 0
+	resultYes int64 = 1
+	// resultRepaired is returned by an Extend that has set a missing value again.
+	resultRepaired int64 = 2
+	// pttlNoKey is what PTTL returns for a key that does not exist.
+	pttlNoKey int64 = -2
+)
+
+// ParseReply turns the server's result for one request into a Reply.
+func ParseReply(req *protocol.Request, result Result, rules *protocol.Rules) protocol.Reply {
+	if result.Err != nil {
+		err, permanent := nodeerror.Explain(result.Err)
+		return protocol.Reply{Vote: quorum.Unknown, Sent: true, Err: err, Permanent: permanent}
+	}
+	reply, ok := ParseAbstention(result.Value, rules, req.TTL)
+	if !ok {
+		reply, ok = operations[req.Op].parseResult(req, result.Value)
+	}
+	if !ok {
+		err := fmt.Errorf("%s: unexpected reply %v: is there a proxy that rewrites replies?", req.Op, result.Value)
+		reply = protocol.Reply{Vote: quorum.Unknown, Err: err}
+	}
+	reply.Sent = true
+	return reply
+}
+
+// ParseAbstention reads a result that says why the node does not vote. All scripts return such
+// results in the same form; see guard.lua and promotion.lua. ok is false for any other result. ttl
+// is the TTL of the request.
+func ParseAbstention(result any, rules *protocol.Rules, ttl time.Duration) (reply protocol.Reply, ok bool) {
+	if _, isList := result.([]any); !isList {
+		return protocol.Reply{}, false // Most results are numbers, and should cost little.
+	}
+	var reason, cause string
+	var millis, fleetSize uint64
+	reply.Vote = quorum.Unknown
+	switch {
+	case scanList(result, &reason, &millis, &fleetSize) && reason == "config":
+		reply.Permanent = true
+		reply.Err = nodeerror.FleetSizeMismatch(fleetSize, rules.N)
+	case scanList(result, &reason, &millis) && reason == "long":
+		reply.Permanent = true
+		reply.MaxTTL = time.Duration(millis) * time.Millisecond
+		reply.Err = nodeerror.TTLTooLong(ttl, reply.MaxTTL)
+	case scanList(result, &reason, &millis) && reason == "quarantine":
+		reply.Left = time.Duration(millis) * time.Millisecond
+		reply.Err = nodeerror.QuarantineAfterDataLoss(reply.Left)
+	case scanList(result, &reason, &millis, &cause) && reason == "quarantine" && cause == "evicted":
+		reply.Left = time.Duration(millis) * time.Millisecond
+		reply.Err = nodeerror.QuarantineAfterEviction(reply.Left)
+	case scanList(result, &reason):
+		reply, ok = abstentionsByReason[reason]
+		return reply, ok
+	default:
+		return protocol.Reply{}, false
+	}
+	return reply, true
+}
+
+// abstentionsByReason has the Reply for each abstention that consists of its reason alone.
+var abstentionsByReason = map[string]protocol.Reply{
+	"resuming": {Vote: quorum.Unknown, Err: nodeerror.ErrResumeInProgress},
+	"replica":  {Vote: quorum.Unknown, Err: nodeerror.ErrReplica, Permanent: true},
+	"new":      {Vote: quorum.Unknown, Err: nodeerror.ErrNoValidEpoch},
+	"evicted":  {Vote: quorum.Unknown, Err: nodeerror.ErrEvicted},
+	"evicts":   {Vote: quorum.Unknown, Err: nodeerror.ErrEvictsUnguarded, Permanent: true},
+	"double":   {Vote: quorum.Unknown, Err: nodeerror.ErrRecentlyPromoted},
+	"alone":    {Vote: quorum.Unknown, Err: nodeerror.ErrReplicaMissing},
+	"behind":   {Vote: quorum.Unknown, Err: nodeerror.ErrCatchingUp, Behind: true},
+}
+
+// scanList stores the elements of a list in the targets, in order. It reports whether the result
+// is a list with exactly one element of the right type for each target.
+func scanList(result any, targets ...any) bool {
+	list, _ := result.([]any)
+	if len(list) != len(targets) {
+		return false
+	}
+	for i, element := range list {
+		if !scanElement(element, targets[i]) {
+			return false
+		}
+	}
+	return true
+}
+
+// scanElement stores one element of a list in target, and reports whether it has the right type.
+func scanElement(element, target any) bool {
+	number, ok := element.(int64)
+	switch target := target.(type) {
+	case *bool:
+		*target = number == resultYes
+		ok = ok && (number == resultNo || number == resultYes)
+	case *int64:
+		*target = number
+	case *time.Duration:
+		if number == pttlNoKey {
+			number = 0
+		}
+		*target = time.Duration(number) * time.Millisecond
+	case *[]any:
+		*target, ok = element.([]any)
+	case *[]int:
+		*target, ok = parseIntegers(element)
+	case *string:
+		*target, ok = element.(string)
+	case *uint64: // Scripts return tokens and times as text, since they may exceed Lua's precision.
+		digits, _ := element.(string)
+		var err error
+		*target, err = strconv.ParseUint(digits, 10, 64)
+		ok = err == nil
+	}
+	return ok
+}
+
+func parseIntegers(result any) (integers []int, ok bool) {
+	list, ok := result.([]any)
+	for _, element := range list {
+		number, isNumber := element.(int64)
+		ok = ok && isNumber
+		integers = append(integers, int(number))
+	}
+	return integers, ok
+}
+
+// parseStrings reads a list of strings. It returns nil for an empty list.
+func parseStrings(list []any) (texts []string, ok bool) {
+	for _, element := range list {
+		text, isText := element.(string)
+		if !isText {
+			return nil, false
+		}
+		texts = append(texts, text)
+	}
+	return texts, true
+}
+
+// The functions below are the parseResult of the operations. The header of each script describes
+// the result that they read.
+
+func parseYesOrNo(_ *protocol.Request, result any) (reply protocol.Reply, ok bool) {
+	return protocol.Reply{Vote: protocol.GrantedIf(result == resultYes)}, result == resultYes || result == resultNo
+}
+
+func parseGrant(_ *protocol.Request, result any) (reply protocol.Reply, ok bool) {
+	if token, isToken := result.(int64); isToken {
+		return protocol.Reply{Vote: quorum.Granted, Token: uint64(token)}, true
+	}
+	ok = scanList(result, &reply.Left, &reply.Holder)
+	reply.Vote = quorum.Refused
+	return reply, ok
+}
+
+func parseAcquireAll(req *protocol.Request, result any) (reply protocol.Reply, ok bool) {
+	if _, isToken := result.(int64); isToken {
+		return parseGrant(req, result)
+	}
+	var takenKeyNumber int64 // Lua counts from 1.
+	ok = scanList(result, &reply.Left, &reply.Holder, &takenKeyNumber)
+	if !ok || takenKeyNumber < 1 || int(takenKeyNumber) > len(req.All) {
+		return protocol.Reply{}, false
+	}
+	reply.Vote = quorum.Refused
+	reply.Key = req.All[takenKeyNumber-1].Key
+	return reply, true
+}
+
+func parseExtend(_ *protocol.Request, result any) (reply protocol.Reply, ok bool) {
+	switch result {
+	case resultYes:
+		return protocol.Reply{Vote: quorum.Granted}, true
+	case resultRepaired:
+		return protocol.Reply{Vote: quorum.Unknown, Repaired: true}, true
+	}
+	var dataLost bool
+	ok = scanList(result, &reply.Left, &reply.Holder) || scanList(result, &reply.Left, &reply.Holder, &dataLost)
+	reply.Vote = quorum.Refused
+	if dataLost {
+		reply.State = protocol.StateBlank
+	}
+	return reply, ok
+}
+
+func parseInspect(_ *protocol.Request, result any) (reply protocol.Reply, ok bool) {
+	list, _ := result.([]any)
+	if len(list) < 2 || !scanList(list[:2], &reply.Left, &reply.Holder) {
+		return protocol.Reply{}, false
+	}
+	reply.Vote = protocol.GrantedIf(list[0] != pttlNoKey)
+	reply.Readers, ok = parseStrings(list[2:])
+	return reply, ok
+}
+
+func parseEnter(req *protocol.Request, result any) (reply protocol.Reply, ok bool) {
+	ok = scanList(result, &reply.Left, &reply.Holder, &reply.Now, &reply.First)
+	reply.Vote = protocol.GrantedIf(reply.Holder == req.Value)
+	return reply, ok
+}
+
+func parseSlots(req *protocol.Request, result any) (reply protocol.Reply, ok bool) {
+	ok = scanList(result, &reply.Left, &reply.Free, &reply.Now, &reply.First)
+	reply.Vote = protocol.GrantedIf(len(reply.Free) > 0)
+	return reply, ok && slotsInRange(reply.Free, req.Slots)
+}
+
+func parsePoll(req *protocol.Request, result any) (reply protocol.Reply, ok bool) {
+	var poll protocol.PollReply
+	var others, grants []any
+	ok = scanList(result, &poll.Now, &poll.HighestToken, &poll.NextExpiry, &poll.Holder, &poll.FreeSlots, &others, &grants)
+	if !ok {
+		return protocol.Reply{}, false
+	}
+	for pair := range slices.Chunk(others, 2) {
+		var entry protocol.QueueEntry
+		if !scanList(pair, &entry.Waiter, &entry.Ticket) {
+			return protocol.Reply{}, false
+		}
+		poll.OtherEntries = append(poll.OtherEntries, entry)
+	}
+	for pair := range slices.Chunk(grants, 2) {
+		var grant protocol.Entry
+		if !scanList(pair, &grant.Key, &grant.Value) {
+			return protocol.Reply{}, false
+		}
+		poll.Grants = append(poll.Grants, grant)
+	}
+	return poll.Reply(), slotsInRange(poll.FreeSlots, req.Slots)
+}
+
+// slotsInRange reports whether a semaphore with slotCount slots has all these slots. A lock has a
+// slotCount of 0, and counts as the single slot 0.
+func slotsInRange(slots []int, slotCount int) bool {
+	return !slices.ContainsFunc(slots, func(slot int) bool { return slot < 0 || slot >= max(slotCount, 1) })
+}
+
+func parseMark(_ *protocol.Request, result any) (reply protocol.Reply, ok bool) {
+	var mark protocol.MarkReply
+	ok = scanList(result, &mark.CaughtUp, &mark.HighestCounter, &mark.Now, &mark.MaxTTL, &mark.LongestTTL) ||
+		scanList(result, &mark.CaughtUp, &mark.HighestCounter, &mark.Now)
+	return mark.Reply(), ok
+}
+
+func parseEpochStatus(_ *protocol.Request, result any) (reply protocol.Reply, ok bool) {
+	var status protocol.EpochStatus
+	ok = scanList(result, &status.MaxTTL, &status.Votes, &status.LongestTTL)
+	return status.Reply(), ok
+}
+
+func parseSetMaxTTL(_ *protocol.Request, result any) (reply protocol.Reply, ok bool) {
+	oldMillis, ok := result.(int64)
+	return protocol.Reply{Vote: protocol.GrantedIf(oldMillis > 0), MaxTTL: time.Duration(oldMillis) * time.Millisecond}, ok
+}
+
+func parseSurvey(_ *protocol.Request, result any) (reply protocol.Reply, ok bool) {
+	var survey protocol.SurveyReply
+	state := (*string)(&survey.State)
+	ok = scanList(result, &survey.Identity, state, &survey.Now) ||
+		scanList(result, &survey.Identity, state, &survey.Now, &survey.Cursor) ||
+		scanList(result, &survey.Identity, state, &survey.Now, &survey.MaxTTL)
+	return survey.Reply(), ok
+}
+
+func parseScan(_ *protocol.Request, result any) (reply protocol.Reply, ok bool) {
+	list, _ := result.([]any)
+	var cursor uint64
+	if len(list) == 0 || !scanElement(list[0], &cursor) {
+		return protocol.Reply{}, false
+	}
+	var scan protocol.ScanReply
+	scan.Keys, ok = parseStrings(list[1:])
+	if cursor != 0 {
+		scan.More = true
+		scan.Cursor = wordToText(list[0])
+	}
+	return scan.Reply(), ok
+}

@@ -1,0 +1,94 @@
+package node
+
+import (
+	"strconv"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/protocol"
+)
+
+// The names in this file expose details of how the library stores locks. They keep working, but no
+// Node or Client needs them.
+
+// These are the keys, and the prefixes of keys, that the library keeps on every node.
+const (
+	EpochKey      = keyspace.Epoch
+	IdentityKey   = keyspace.Identity
+	TTLsKey       = keyspace.TTLs
+	CountersKey   = keyspace.Counters
+	QueuePrefix   = keyspace.QueuePrefix
+	ReadersPrefix = keyspace.ReadersPrefix
+)
+
+// QueueKey returns the key of the queue for a lock's key.
+func QueueKey(key string) string { return keyspace.Queue(key) }
+
+// Counter returns the member of the sorted set at CountersKey from which a lock takes its tokens.
+func Counter(key string) string { return keyspace.CounterMember(key) }
+
+// SlotsOf returns the part that the keys of a semaphore's slots share. ok is false for a name that
+// allows no common hash slot, because it contains "{}" or begins with "}".
+func SlotsOf(prefix, name string) (family string, ok bool) {
+	return keyspace.Space{Prefix: prefix}.SemaphoreFamily(name)
+}
+
+// SlotKey returns the key of one slot of a semaphore.
+func SlotKey(family string, slot int) string { return keyspace.Slot(family, slot) }
+
+// ParseSlot is the reverse of SlotKey. ok is false if the key is not that of a slot.
+func ParseSlot(key string) (family string, slot int, ok bool) { return keyspace.ParseSlot(key) }
+
+// Family returns the part that the key of a slot shares with the other slots of its semaphore. Any
+// other key is returned unchanged.
+func Family(key string) string { return keyspace.Family(key) }
+
+// MaxSlots is the largest number of slots that a script reads one by one.
+const MaxSlots = protocol.MaxSlotsReadDirectly
+
+// LockerID is the length of the Locker's ID, with which every value begins.
+const LockerID = protocol.LockerIDLength
+
+// ReadersHold is what a key holds while readers share it.
+const ReadersHold = protocol.ReadersMarker
+
+// ReaderMark follows the Locker's ID in the value of a reader.
+const ReaderMark = protocol.ReaderMark
+
+// Reader reports whether a value is that of a reader.
+func Reader(value string) bool { return protocol.IsReader(value) }
+
+// SlotWaiter marks the value of a waiter for a permit with the number of slots of its semaphore.
+func SlotWaiter(value string, slots int) string { return protocol.WithSlotCount(value, slots) }
+
+// Room returns the number that SlotWaiter has put into a value, or 0 if there is none.
+func Room(value string) int { return protocol.SlotCount(value) }
+
+// Waiter returns the name under which a waiter stands in a queue.
+func Waiter(value string, ttl time.Duration) string { return protocol.WaiterName(value, ttl) }
+
+// ParseWaiter is the reverse of Waiter.
+func ParseWaiter(s string) (value string, ttl time.Duration, ok bool) {
+	return protocol.ParseWaiterName(s)
+}
+
+// SurveyFor returns a Survey for lock keys that match a pattern.
+func SurveyFor(pattern string) Request { return protocol.Survey{Pattern: pattern}.Request() }
+
+// SettleAbove returns a Settle. surveyed is the time (Now) of the node's Survey, which was made before
+// the other nodes were read.
+func SettleAbove(floor, surveyed uint64) Request {
+	now := uint64(time.Now().UnixMilli())
+	return protocol.Settle{Floor: floor, SurveyedAt: surveyed, ClientUnixMillis: now}.Request()
+}
+
+// VouchFor returns a Vouch for a node with this identity, to be executed by the time latest.
+func VouchFor(identity string, floor, latest uint64) Request {
+	req := protocol.Vouch{Identity: identity, Floor: floor}.Request()
+	req.Value = strconv.FormatUint(latest, 10) // Even a latest of 0 is a deadline.
+	return req
+}
+
+// TooLong returns the error for a TTL above the MaxTTL of the fleet.
+func TooLong(ttl, maxTTL time.Duration) error { return nodeerror.TTLTooLong(ttl, maxTTL) }
