@@ -4,8 +4,8 @@ import (
 	"math"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/waiting/nodeview"
-	"github.com/quorumlock/redlock/node"
 )
 
 // agent manages all queue entries of one Locker at one topic. Only the first entries are stored on
@@ -117,14 +117,14 @@ func (a *agent) localQueues() [2]*localQueue { return [2]*localQueue{&a.writers,
 // addCall creates and enqueues the entry for a call that has just arrived.
 func (a *agent) addCall(c *Call, value string) *queueEntry {
 	if !a.topic.isLock() {
-		value = node.SlotWaiter(value, a.topic.Slots)
+		value = protocol.WithSlotCount(value, a.topic.Slots)
 	}
 	if c.Kind == Set {
-		value = node.SetWaiter(value, c.Size)
+		value = protocol.WithSetSize(value, c.Size)
 	}
 	entry := &queueEntry{call: c, agent: a, createdAt: a.now()}
 	entry.setValue(value)
-	a.machine.entriesByStem[node.Stem(value)] = entry
+	a.machine.entriesByStem[protocol.Stem(value)] = entry
 	a.callCount++
 	a.enqueueLocally(entry)
 	a.notifyIfBlocked(entry)

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/protocol"
 )
 
 // removeDeparted removes the entry of a departed call from the local queue, and schedules the poll
@@ -94,7 +94,7 @@ func (a *agent) shutDownBy(deadline time.Time) {
 // forgetDepartedUpTo drops the entries of the calls that departed at or before the cutoff.
 func (a *agent) forgetDepartedUpTo(cutoff time.Time) {
 	for len(a.departedEntries) > 0 && !a.departedEntries[0].departedAt.After(cutoff) {
-		delete(a.machine.entriesByStem, node.Stem(a.departedEntries[0].value))
+		delete(a.machine.entriesByStem, protocol.Stem(a.departedEntries[0].value))
 		a.departedEntries[0] = nil
 		a.departedEntries = a.departedEntries[1:]
 	}

@@ -5,6 +5,7 @@ import (
 	"container/list"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
 )
 
@@ -54,7 +55,7 @@ type queueEntry struct {
 // setValue sets the entry's lock value and the waiter ID that contains the value.
 func (e *queueEntry) setValue(value string) {
 	e.value = value
-	e.waiterID = node.Waiter(value, e.call.TTL)
+	e.waiterID = protocol.WaiterName(value, e.call.TTL)
 }
 
 func (e *queueEntry) isReader() bool { return e.call.Kind == Reader }

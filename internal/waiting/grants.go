@@ -4,6 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/waiting/nodeclock"
 	"github.com/quorumlock/redlock/internal/waiting/nodeview"
 	"github.com/quorumlock/redlock/internal/waiting/timerheap"
@@ -107,7 +109,7 @@ func (a *agent) handleGrantMessage(i int, addressee *queueEntry, msg node.Messag
 // agent's first entry from its queue all the same, and a poll stores that entry again.
 func (m *Machine) pollAfterStrayGrant(key string) {
 	topics := []Topic{{Key: key}}
-	if family, _, isSlot := node.ParseSlot(key); isSlot {
+	if family, _, isSlot := keyspace.ParseSlot(key); isSlot {
 		for topic := range m.agents {
 			if topic.Key == family && !topic.isLock() {
 				topics = append(topics, topic)
@@ -127,7 +129,7 @@ func (m *Machine) pollAfterStrayGrant(key string) {
 // messages about those hand-overs may still be in transit, or may be lost.
 func (a *agent) recordGrantsFoundByPoll(i int, found []node.Entry) {
 	for _, handed := range found {
-		addressee := a.machine.entriesByStem[node.Stem(handed.Value)]
+		addressee := a.machine.entriesByStem[protocol.Stem(handed.Value)]
 		if addressee == nil || addressee.agent != a {
 			continue
 		}
@@ -286,7 +288,7 @@ func (a *agent) settleGrant(grant *trackedGrant) {
 		// Older clients hand over the entry's own value instead of deriving a new one. A value may be used
 		// only once (R1), so the entry continues with a new suffix.
 		a.scheduleRemoval(entry)
-		afterSuffix := entry.value[node.StemLength+node.SuffixLength:]
-		entry.setValue(node.Stem(entry.value) + a.machine.cfg.NewSuffix() + afterSuffix)
+		afterSuffix := entry.value[protocol.StemLength+protocol.SuffixLength:]
+		entry.setValue(protocol.Stem(entry.value) + a.machine.cfg.NewSuffix() + afterSuffix)
 	}
 }

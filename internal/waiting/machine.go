@@ -4,6 +4,8 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/waiting/nodeclock"
 	"github.com/quorumlock/redlock/internal/waiting/timerheap"
 	"github.com/quorumlock/redlock/node"
@@ -24,7 +26,7 @@ type Config struct {
 	TTL time.Duration
 	// Drift is the fraction by which the rates of two clocks may differ.
 	Drift float64
-	// NewSuffix returns node.SuffixLength random characters.
+	// NewSuffix returns protocol.SuffixLength random characters.
 	NewSuffix func() string
 }
 
@@ -44,7 +46,7 @@ func (t Topic) slotOf(key string) (slot int, ok bool) {
 	if t.isLock() {
 		return 0, key == t.Key
 	}
-	family, slot, isSlot := node.ParseSlot(key)
+	family, slot, isSlot := keyspace.ParseSlot(key)
 	return slot, isSlot && family == t.Key && 0 <= slot && slot < t.Slots
 }
 
@@ -169,7 +171,7 @@ func (m *Machine) Depart(now time.Time, c *Call) {
 // announces, for example by releasing a key that was handed over.
 func (m *Machine) Message(now time.Time, i int, msg node.Message) bool {
 	m.now = now
-	entry := m.entriesByStem[node.Stem(msg.Value)]
+	entry := m.entriesByStem[protocol.Stem(msg.Value)]
 	if entry == nil {
 		if msg.Kind == node.Granted {
 			m.pollAfterStrayGrant(msg.Key)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/waiting/timerheap"
 	"github.com/quorumlock/redlock/node"
 )
@@ -134,16 +135,15 @@ func (m *Machine) StartPoll(now time.Time, topic Topic) *Poll {
 		newEntries:     a.unpolledEntries,
 		replies:        make([]node.Reply, m.cfg.Nodes),
 	}
-	poll.Request = node.Request{
-		Op:        node.Poll,
+	poll.Request = protocol.Poll{
 		Key:       topic.Key,
-		Slots:     topic.Slots,
+		SlotCount: topic.Slots,
 		FirstSlot: a.pageStart,
-		Value:     m.cfg.Locker,
+		LockerID:  m.cfg.Locker,
+		Entries:   a.entriesToSend(poll),
 		// An entry that is being removed may be the only one that was offered a free key.
-		Wake:         a.wakeOthers || len(a.pendingRemovals) > 0,
-		QueueEntries: a.entriesToSend(poll),
-	}
+		WakeOthers: a.wakeOthers || len(a.pendingRemovals) > 0,
+	}.Request()
 	a.unpolledEntries = nil
 	a.wakeOthers = false
 	a.pendingRemovals = nil

@@ -4,11 +4,11 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/protocol"
 )
 
 func TestFreeSlotsAndNextSlot(t *testing.T) {
-	cutShort := make([]int, node.MaxFree)
+	cutShort := make([]int, protocol.MaxFreeSlotsListed)
 	for i := range cutShort {
 		cutShort[i] = i
 	}
@@ -21,7 +21,7 @@ func TestFreeSlotsAndNextSlot(t *testing.T) {
 		{"a majority must list a slot", [][]int{{0, 2, 5}, {2, 3}, {3, 7}}, []int{2, 3}, 0},
 		{"complete lists have nothing in common", [][]int{{0}, {1}, nil}, nil, 0},
 		{"a list that was cut short may go on to the slot", [][]int{cutShort, {900}, nil}, nil, 900},
-		{"two such lists go on where they end", [][]int{cutShort, cutShort, nil}, cutShort, node.MaxFree},
+		{"two such lists go on where they end", [][]int{cutShort, cutShort, nil}, cutShort, protocol.MaxFreeSlotsListed},
 		{"one such list alone leads nowhere", [][]int{cutShort, nil, nil}, nil, 0},
 		{"a page may have some, and be followed by more", [][]int{cutShort, {7, 900}, nil}, []int{7}, 900},
 	} {

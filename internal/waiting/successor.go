@@ -3,6 +3,7 @@ package waiting
 import (
 	"time"
 
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/waiting/nodeview"
 	"github.com/quorumlock/redlock/node"
 )
@@ -87,7 +88,7 @@ func (a *agent) designateSuccessor(candidates []node.QueueEntry) string {
 }
 
 // belongsToSet reports whether an entry in a node's queue is that of a set.
-func belongsToSet(entry node.QueueEntry) bool { return node.SetSize(entry.Value()) > 0 }
+func belongsToSet(entry node.QueueEntry) bool { return protocol.SetSize(entry.Value()) > 0 }
 
 // isDesignated reports whether the agent chose a waiter as a successor so recently that the hand-over
 // may still be in progress.
@@ -102,8 +103,8 @@ func (a *agent) firstEntryOfEachLocker(view *nodeview.View, slot int) (firsts []
 	seen := make(map[string]bool)
 	for _, other := range view.OtherEntries {
 		value := other.Value()
-		lockerID := value[:min(len(value), node.LockerID)]
-		slotCount := node.Room(value)
+		lockerID := value[:min(len(value), protocol.LockerIDLength)]
+		slotCount := protocol.SlotCount(value)
 		canUseSlot := slotCount == 0 || slot < slotCount
 		if !seen[lockerID] && canUseSlot && !a.isDesignated(other.Waiter) {
 			seen[lockerID] = true

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/waiting/nodeview"
 	"github.com/quorumlock/redlock/node"
 )
@@ -27,7 +28,7 @@ func (a *agent) updateView(poll *Poll, i int, reply node.Reply) {
 		PollNumber:    poll.number,
 		Clock:         a.machine.nodeClocks.NextSample(a.now(), previous.Clock, poll.startedAt, &reply),
 		FreeSlots:     slices.Clone(reply.Free),
-		HeldByReaders: reply.Holder == node.ReadersHold,
+		HeldByReaders: reply.Holder == protocol.ReadersMarker,
 		OtherEntries:  a.separateOtherEntries(reply.QueueEntries),
 	}
 	lockIsFree := a.topic.isLock() && len(reply.Free) > 0
@@ -48,7 +49,7 @@ func (a *agent) updateView(poll *Poll, i int, reply node.Reply) {
 // the removal is repeated.
 func (a *agent) separateOtherEntries(listed []node.QueueEntry) (others []node.QueueEntry) {
 	for _, nodeEntry := range listed {
-		entry := a.machine.entriesByStem[node.Stem(nodeEntry.Value())]
+		entry := a.machine.entriesByStem[protocol.Stem(nodeEntry.Value())]
 		switch {
 		case entry == nil || entry.agent != a:
 			others = append(others, nodeEntry)

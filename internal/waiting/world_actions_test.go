@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/scenario"
 	"github.com/quorumlock/redlock/node"
 )
@@ -145,7 +147,7 @@ func (w *world) actAsStranger(name, verb string, s *scenario.Step) {
 	lifetime := s.Duration()
 	indexes := readNodes(s)
 	w.judge.strangerStays(lifetime)
-	value := lockerID(name) + w.unique(node.StemLength+node.SuffixLength-node.LockerID)
+	value := lockerID(name) + w.unique(protocol.StemLength+protocol.SuffixLength-protocol.LockerIDLength)
 	if verb == "stands" {
 		ticket := uint64(w.now.UnixMicro())
 		for _, i := range indexes {
@@ -269,7 +271,8 @@ func parseTopic(s *scenario.Step, word string) Topic {
 	if !isSemaphore {
 		return Topic{Key: name}
 	}
-	return Topic{Key: "{" + name + "}:permit", Slots: s.ParseInt(slots)}
+	family, _ := keyspace.Space{}.SemaphoreFamily(name)
+	return Topic{Key: family, Slots: s.ParseInt(slots)}
 }
 
 // readNodes reads a list of nodes, such as "13", and returns their indexes. At the end of the step,

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
 )
 
@@ -59,10 +61,10 @@ func (c *caller) wants(topic Topic) bool {
 func (c *caller) newValue() string {
 	start := c.locker.id
 	if c.Kind == Reader {
-		start += node.ReaderMark
+		start += protocol.ReaderMark
 	}
-	value := start + c.w.unique(node.StemLength-len(start)) + "--------" + c.text
-	c.w.byStem[node.Stem(value)] = c
+	value := start + c.w.unique(protocol.StemLength-len(start)) + "--------" + c.text
+	c.w.byStem[protocol.Stem(value)] = c
 	return value
 }
 
@@ -133,7 +135,7 @@ func (c *caller) round(slot int, standing node.Standing) {
 			keys = append(keys, topic.Key)
 		}
 	case c.Kind == Single:
-		keys = []string{node.SlotKey(topic.Key, slot)}
+		keys = []string{keyspace.Slot(topic.Key, slot)}
 	default:
 		keys = c.lowestSlots(topic)
 	}
@@ -177,7 +179,7 @@ func (c *caller) lowestSlots(topic Topic) (keys []string) {
 		}
 	}
 	for _, slot := range slots[:c.Size] {
-		keys = append(keys, node.SlotKey(topic.Key, slot))
+		keys = append(keys, keyspace.Slot(topic.Key, slot))
 	}
 	return keys
 }
@@ -344,7 +346,7 @@ func (c *caller) unlock(how passing) {
 
 // successor returns the waiter that is to get a key, and whether to hand it over at all.
 func (c *caller) successor(e node.Entry) (waiter string, passes bool) {
-	if _, slot, isPermit := node.ParseSlot(e.Key); isPermit {
+	if _, slot, isPermit := keyspace.ParseSlot(e.Key); isPermit {
 		waiter = c.locker.machine.Successor(c.w.now, c.Topics[0], slot)
 		c.locker.carryOut()
 		return waiter, true

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
 )
 
@@ -230,7 +231,7 @@ func (j *judge) checkFit(c *caller, g *Grant) {
 	if living < majority && until.After(w.now) {
 		w.fail("only %d keys of the grant for %s live until %v", living, c.name, until.Sub(epoch))
 	}
-	if g.Value[node.StemLength+node.SuffixLength:] != c.text {
+	if g.Value[protocol.StemLength+protocol.SuffixLength:] != c.text {
 		w.fail("the grant for %s has the text of another call", c.name)
 	}
 	if token := slices.Max(tokensOf(g)); token <= c.record.tokenFloor {

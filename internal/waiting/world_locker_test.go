@@ -5,6 +5,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
@@ -44,7 +46,7 @@ func (w *world) locker(name string) *locker {
 		NodeTimeout: nodeTimeout,
 		TTL:         ttl,
 		Drift:       0.01,
-		NewSuffix:   func() string { return w.unique(node.SuffixLength) },
+		NewSuffix:   func() string { return w.unique(protocol.SuffixLength) },
 	}, w.now)
 	for i := range l.links {
 		l.links[i] = &link{w: w, locker: l, node: i, distance: time.Millisecond}
@@ -53,7 +55,9 @@ func (w *world) locker(name string) *locker {
 	return l
 }
 
-func lockerID(name string) string { return name + strings.Repeat("_", node.LockerID-len(name)) }
+func lockerID(name string) string {
+	return name + strings.Repeat("_", protocol.LockerIDLength-len(name))
+}
 
 // carryOut carries out the effects of the last event of the Machine.
 func (l *locker) carryOut() {
@@ -94,7 +98,7 @@ func (l *locker) passTo(waiter string, topic Topic, release node.Request) node.R
 	release.Op = node.Pass
 	release.Next = waiter
 	release.Slots = topic.Slots
-	release.Suffix = l.w.unique(node.SuffixLength)
+	release.Suffix = l.w.unique(protocol.SuffixLength)
 	release.Token = l.highestToken + 1
 	return release
 }
@@ -155,7 +159,7 @@ func (l *locker) handleMessage(i int, msg node.Message) {
 	switch {
 	case used:
 	case msg.Kind == node.Free:
-		req := node.Request{Op: node.Poll, Key: node.Family(msg.Key), Slots: node.Room(msg.Value), Wake: true}
+		req := node.Request{Op: node.Poll, Key: keyspace.Family(msg.Key), Slots: protocol.SlotCount(msg.Value), Wake: true}
 		req.QueueEntries = []node.QueueEntry{{Waiter: msg.Next}}
 		l.links[i].send(req, nil)
 	case next != nil:

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
 )
 
@@ -92,7 +94,7 @@ func (w *world) noteForNode(category, who string, i int, text string) {
 
 // nameOf returns the name of the call that a value belongs to, or of the stranger.
 func (w *world) nameOf(value string) string {
-	if c := w.byStem[node.Stem(value)]; c != nil {
+	if c := w.byStem[protocol.Stem(value)]; c != nil {
 		return c.name
 	}
 	name, _, _ := strings.Cut(value, "_")
@@ -108,7 +110,9 @@ func (w *world) nameOfWaiter(waiter string) string {
 
 // shortKey abbreviates a key: "x" for a lock, "p" for a semaphore, and "p:0" for its first slot.
 func shortKey(key string) string {
-	return strings.Replace(strings.TrimPrefix(key, "{"), "}:permit", "", 1)
+	name, _, _ := strings.Cut(key, ":")
+	_, slot, _ := strings.Cut(key, ":permit")
+	return name + slot
 }
 
 func shortKeys(entries []node.Entry) string {
@@ -238,7 +242,7 @@ func (w *world) noteNodes(topic Topic) {
 			switch value, _ := s.Get(key); value {
 			case "":
 				holders = append(holders, "nobody")
-			case node.ReadersHold:
+			case protocol.ReadersMarker:
 				holders = append(holders, "readers")
 			default:
 				holders = append(holders, w.nameOf(value))
@@ -254,7 +258,7 @@ func keysOf(topic Topic) (keys []string) {
 		return []string{topic.Key}
 	}
 	for slot := range topic.Slots {
-		keys = append(keys, node.SlotKey(topic.Key, slot))
+		keys = append(keys, keyspace.Slot(topic.Key, slot))
 	}
 	return keys
 }

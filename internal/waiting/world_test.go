@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/model"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/wire"
 	"github.com/quorumlock/redlock/node"
 )
 
@@ -21,7 +23,7 @@ const (
 
 var (
 	epoch = time.Unix(1_800_000_000, 0)
-	rules = node.Rules{Fencing: true, MaxTTL: time.Hour, N: nodes}
+	rules = protocol.Rules{Fencing: true, MaxTTL: time.Hour, N: nodes}
 )
 
 // world simulates Lockers, their calls, three nodes and the network between them. It has no goroutine
@@ -179,7 +181,7 @@ func (w *world) finish() {
 
 // answer lets node i execute a request.
 func (w *world) answer(i int, req node.Request) node.Reply {
-	return node.ParseReply(req, node.Result{Value: w.servers[i].Answer(&rules, &req)}, rules)
+	return wire.ParseReply(&req, wire.Result{Value: w.servers[i].Answer(&rules, &req)}, &rules)
 }
 
 // peek polls a topic on node i, and suppresses the messages that the poll causes.

@@ -14,6 +14,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/waiting/nodeclock"
 	"github.com/quorumlock/redlock/node"
 )
@@ -81,7 +82,7 @@ func (v *View) markOffered(slot int, to node.QueueEntry) {
 	}
 	v.offeredTo = to
 	for len(v.OtherEntries) > 0 && v.OtherEntries[0].Before(to) {
-		if !node.Reader(v.OtherEntries[0].Value()) {
+		if !protocol.IsReader(v.OtherEntries[0].Value()) {
 			v.writersUnknown = true
 		}
 		v.OtherEntries = v.OtherEntries[1:]
@@ -118,8 +119,8 @@ func (v *View) SlotsNeededAhead(entry node.QueueEntry, isReader bool) (slots int
 		if !other.Before(entry) {
 			break
 		}
-		if !isReader || !node.Reader(other.Value()) {
-			slots += max(1, node.SetSize(other.Value()))
+		if !isReader || !protocol.IsReader(other.Value()) {
+			slots += max(1, protocol.SetSize(other.Value()))
 		}
 	}
 	return slots

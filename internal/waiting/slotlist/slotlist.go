@@ -1,7 +1,7 @@
 // Package slotlist combines the lists of free semaphore slots that the nodes report (R15). It does
 // no I/O.
 //
-// Each node lists its free slots in ascending order, at most node.MaxFree of them per reply. Such a
+// Each node lists its free slots in ascending order, at most protocol.MaxFreeSlotsListed of them per reply. Such a
 // list is called a page. A permit that was won on a bare majority leaves its slot free on the other
 // nodes, so after many races a page may be full of slots that are not free on any majority. [Free]
 // finds the usable slots in the nodes' pages, and [NextPage] says where to continue the search.
@@ -10,7 +10,7 @@ package slotlist
 import (
 	"slices"
 
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/protocol"
 )
 
 // Free returns, in ascending order, the slots that occur in at least minNodes of the pages. There is
@@ -57,4 +57,4 @@ func NextPage(pages [][]int, minNodes int) int {
 }
 
 // isFull reports whether a page has the maximum length, so that the node may have more free slots.
-func isFull(page []int) bool { return len(page) >= node.MaxFree }
+func isFull(page []int) bool { return len(page) >= protocol.MaxFreeSlotsListed }
