@@ -8,6 +8,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/execcmd"
 )
 
 // The path of a socket need not be UTF-8, neither in --nodes nor in its variable.
@@ -17,7 +21,7 @@ func TestNodesKeepTheirBytes(t *testing.T) {
 	s.play("nodes 1", "")
 	path := t.TempDir() + "/caf\xe9"
 	listener, err := net.Listen("unix", path)
-	must(t, err)
+	clitest.Must(t, err)
 	defer listener.Close()
 	go relay(listener, s.Node(0).Addr())
 
@@ -27,7 +31,7 @@ func TestNodesKeepTheirBytes(t *testing.T) {
 		{env: []string{"REDLOCK_NODES=unix://" + path}},
 	} {
 		status, stdout, stderr := s.redlock(c.env, slices.Concat([]string{"exec"}, c.flags, job))
-		if status != exitOK || stdout != "ran\n" {
+		if status != cli.ExitOK || stdout != "ran\n" {
 			t.Errorf("%q: status %d, output %q, errors %q", c, status, stdout, stderr)
 		}
 	}
@@ -60,22 +64,22 @@ func TestNamesFitIntoTheirVariable(t *testing.T) {
 	s := newScript(t, nil)
 	s.play("nodes 1", "")
 	const count = 64
-	length := maxNameBytes() / count
+	length := execcmd.MaxNameBytes() / count
 	args := []string{"exec"}
 	for i := range count - 1 {
 		args = append(args, fmt.Sprintf("--name=%0*d", length-1, i)) // A line break follows each.
 	}
-	last := strings.Repeat("x", maxNameBytes()-(count-1)*length)
+	last := strings.Repeat("x", execcmd.MaxNameBytes()-(count-1)*length)
 
-	status, _, stderr := inside(slices.Concat(args, []string{"--name", last + "x", "--", "true"})...)
-	if status != exitExecUsage || !strings.Contains(stderr, "fit into $REDLOCK_NAME") {
+	status, _, stderr := runInProcess(slices.Concat(args, []string{"--name", last + "x", "--", "true"})...)
+	if status != execcmd.ExitUsage || !strings.Contains(stderr, "fit into $REDLOCK_NAME") {
 		t.Errorf("status %d, errors %.200q", status, stderr)
 	}
 	if os.Getpagesize() > 4096 {
 		return // So many bytes may not fit into a command line either.
 	}
 	status, stdout, stderr := s.redlock(nil, slices.Concat(args, []string{"--name", last, "--", "printenv", "REDLOCK_NAME"}))
-	if status != exitOK || len(stdout) != maxNameBytes()+1 {
+	if status != cli.ExitOK || len(stdout) != execcmd.MaxNameBytes()+1 {
 		t.Errorf("status %d, %d bytes of output, errors %.200q", status, len(stdout), stderr)
 	}
 }

@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
@@ -20,7 +22,7 @@ func sessionMembers(leader int) map[int]int {
 	files, _ := filepath.Glob("/proc/[0-9]*/stat") // The pattern is well-formed.
 	for _, file := range files {
 		pid, _ := strconv.Atoi(filepath.Base(filepath.Dir(file)))
-		_, afterName, _ := strings.Cut(read(file), ") ")
+		_, afterName, _ := strings.Cut(clitest.ReadFile(file), ") ")
 		fields := strings.Fields(afterName)
 		const state, session, userTime, systemTime = 0, 3, 11, 12
 		if len(fields) <= systemTime || fields[state] == "Z" || fields[session] != strconv.Itoa(leader) || pid == leader {
@@ -37,7 +39,7 @@ func sessionMembers(leader int) map[int]int {
 // takes. It returns 0 if there is none.
 func childAtWork(leader int) int {
 	for pid, ticks := range sessionMembers(leader) {
-		if ticks >= 6 && strings.Contains(read(fmt.Sprintf("/proc/%d/environ", pid)), "REDLOCK_CHAOS_PART=") {
+		if ticks >= 6 && strings.Contains(clitest.ReadFile(fmt.Sprintf("/proc/%d/environ", pid)), "REDLOCK_CHAOS_PART=") {
 			return pid
 		}
 	}
@@ -48,11 +50,11 @@ func childAtWork(leader int) int {
 func longProcessesPlan(t *testing.T) string {
 	plan := filepath.Join(t.TempDir(), "processes.plan")
 	const text = "tier processes\nnodes 3\nclients 2\nnames 1\nttl 600ms\nmaxttl 600ms\nduration 10m\nguard on\nfencing on\n"
-	must(t, os.WriteFile(plan, []byte(text), 0o644))
+	clitest.Must(t, os.WriteFile(plan, []byte(text), 0o644))
 	return plan
 }
 
-// A signal to all processes of a run is no finding, and none of them stays.
+// A signal to all processes of a run is not reported as a failure, and leaves no process behind.
 func TestChaosEndsOnSignals(t *testing.T) {
 	plan := longProcessesPlan(t)
 	simulation := []string{"--tier", "sim", "--duration", "10m"}
@@ -71,12 +73,12 @@ func TestChaosEndsOnSignals(t *testing.T) {
 			}
 			cmd := exec.Command(binary, append(append([]string{"chaos"}, c.args...), "--report", t.TempDir())...)
 			cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-			k := start(t, cmd, "GOMAXPROCS=1")
-			eventually(t, "a child is at work", func() bool { return childAtWork(cmd.Process.Pid) != 0 })
-			must(t, syscall.Kill(-cmd.Process.Pid, c.signal))
+			process := start(t, cmd, "GOMAXPROCS=1")
+			clitest.Eventually(t, "a child is at work", func() bool { return childAtWork(cmd.Process.Pid) != 0 })
+			clitest.Must(t, syscall.Kill(-cmd.Process.Pid, c.signal))
 			_ = cmd.Wait() // The status is looked at below.
 			status := cmd.ProcessState.ExitCode()
-			if status != exitOK && status != exitNothing || strings.Contains(k.text(), "could not be") {
+			if status != cli.ExitOK && status != cli.ExitNoResult || strings.Contains(process.text(), "could not be") {
 				t.Errorf("it ended with %v", cmd.ProcessState)
 			}
 			if left := sessionMembers(cmd.Process.Pid); len(left) > 0 {
@@ -91,16 +93,16 @@ func TestChaosReportsACrashBeforeTheSignal(t *testing.T) {
 	redlocktest.RequireServer(t)
 	cmd := exec.Command(binary, "chaos", "replay", longProcessesPlan(t), "--report", t.TempDir())
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-	k := start(t, cmd)
+	process := start(t, cmd)
 	var client int
-	eventually(t, "a client is at work", func() bool {
+	clitest.Eventually(t, "a client is at work", func() bool {
 		client = childAtWork(cmd.Process.Pid)
 		return client != 0
 	})
-	must(t, syscall.Kill(client, syscall.SIGKILL))
-	must(t, cmd.Process.Signal(syscall.SIGTERM))
+	clitest.Must(t, syscall.Kill(client, syscall.SIGKILL))
+	clitest.Must(t, cmd.Process.Signal(syscall.SIGTERM))
 	_ = cmd.Wait() // The status is looked at below.
-	if cmd.ProcessState.ExitCode() != exitNothing || !strings.Contains(k.text(), "ended: signal: killed") {
+	if cmd.ProcessState.ExitCode() != cli.ExitNoResult || !strings.Contains(process.text(), "ended: signal: killed") {
 		t.Errorf("it ended with %v", cmd.ProcessState)
 	}
 }
@@ -108,16 +110,16 @@ func TestChaosReportsACrashBeforeTheSignal(t *testing.T) {
 // In "redlock chaos | tee log", Ctrl-C ends tee too.
 func TestChaosWritesItsReportWithoutAReader(t *testing.T) {
 	reader, writer, err := os.Pipe()
-	must(t, err)
+	clitest.Must(t, err)
 	defer writer.Close()
 	dir := t.TempDir()
 	cmd := exec.Command(binary, "chaos", "--tier", "sim", "--duration", "10m", "--report", dir)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	cmd.Stdout = writer
 	start(t, cmd, "GOMAXPROCS=1")
-	eventually(t, "a child is at work", func() bool { return childAtWork(cmd.Process.Pid) != 0 })
-	must(t, syscall.Kill(-cmd.Process.Pid, syscall.SIGINT))
-	must(t, reader.Close())
+	clitest.Eventually(t, "a child is at work", func() bool { return childAtWork(cmd.Process.Pid) != 0 })
+	clitest.Must(t, syscall.Kill(-cmd.Process.Pid, syscall.SIGINT))
+	clitest.Must(t, reader.Close())
 	_ = cmd.Wait() // Too little may have been tried.
 	if _, err := os.Stat(filepath.Join(dir, "summary.json")); err != nil {
 		t.Errorf("it ended with %v: %v", cmd.ProcessState, err)

@@ -7,18 +7,20 @@ import (
 	"strings"
 	"testing"
 	"unicode"
+
+	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
 )
 
-// What a plan or a history says, or is called, cannot steer the terminal.
+// Neither the content nor the file name of a plan or a history can send control characters to the terminal.
 func TestChaosPrintsNoControlCharacters(t *testing.T) {
 	const raw, escaped = "\x1b[2J\u009b", `\u001b[2J\u009b\r`
 	dir := t.TempDir()
 	write := func(name, text string) string {
 		path := filepath.Join(dir, name+"\u009b") // Every system allows this one in a name.
-		must(t, os.WriteFile(path, []byte(text), 0o644))
+		clitest.Must(t, os.WriteFile(path, []byte(text), 0o644))
 		return path
 	}
-	plan := read(filepath.Join("testdata", "sim.plan"))
+	plan := clitest.ReadFile(filepath.Join("testdata", "sim.plan"))
 	history := strings.ReplaceAll(`{"version":1,"plan":"work X","lock":"X"}`+"\n"+`{"kind":"X","name":"X"}`+"\n", "X", escaped)
 	report := filepath.Join(dir, "report\u009b")
 	for _, args := range [][]string{
@@ -28,9 +30,9 @@ func TestChaosPrintsNoControlCharacters(t *testing.T) {
 		{"replay", write("tier", plan+"tier "+raw), "--report", report},
 		{"replay", write("fault", plan+"fault 1s node 1 flush "+raw), "--report", report},
 	} {
-		k := start(t, exec.Command(binary, append([]string{"chaos"}, args...)...))
-		_ = k.Wait() // Only the output matters.
-		printed := read(k.out) + read(k.errs)
+		process := start(t, exec.Command(binary, append([]string{"chaos"}, args...)...))
+		_ = process.Wait() // Only the output matters.
+		printed := clitest.ReadFile(process.stdoutFile) + clitest.ReadFile(process.stderrFile)
 		if printed == "" || strings.ContainsFunc(printed, func(r rune) bool { return r != '\n' && unicode.IsControl(r) }) {
 			t.Errorf("%q prints %q", args, printed)
 		}

@@ -5,7 +5,6 @@ package main
 import (
 	"cmp"
 	"fmt"
-	"io"
 	"os/exec"
 	"strconv"
 	"strings"
@@ -13,8 +12,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/signals"
 	"github.com/quorumlock/redlock/node"
-	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
@@ -24,44 +24,44 @@ var signalNames = map[string]syscall.Signal{"TERM": syscall.SIGTERM, "INT": sysc
 	"QUIT": syscall.SIGQUIT, "USR1": syscall.SIGUSR1, "USR2": syscall.SIGUSR2, "WINCH": syscall.SIGWINCH, "KILL": syscall.SIGKILL,
 	"STOP": syscall.SIGSTOP, "TSTP": syscall.SIGTSTP, "CONT": syscall.SIGCONT}
 
-// unix does the commands of a script that are about processes.
+// unix runs the commands of the script language that start and signal processes.
 func (s *script) unix(words []string) (status int, stdout, stderr string) {
 	switch verb, args := words[0], words[1:]; verb {
-	case "start": // in a session of its own: no terminal that the tests may have counts
+	case "start": // The child gets a new session, so that it has no terminal even if the tests have one.
 		cmd := exec.Command(args[0], args[1:]...)
 		cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-		s.begun(start(s.t, cmd))
-	case "hear":
+		s.addChild(start(s.t, cmd))
+	case "readline":
 		for _, name := range args {
-			s.vars[name] = s.hear()
-			s.doom(s.number(s.vars[name]))
+			s.vars[name] = s.nextLine()
+			s.killOnFailure(s.number(s.vars[name]))
 		}
 		if len(args) == 0 {
-			stdout = s.hear()
+			stdout = s.nextLine()
 		}
 	case "screen":
-		stdout, stderr = s.last().news()
-		stdout = when(len(args) == 0, stdout, strings.ReplaceAll(read(s.last().out), "\x1b", "^["))
-	case "end":
-		k := s.last()
-		_ = k.Wait()
-		k.copied.Wait()
-		stdout, stderr = k.news()
-		status = k.ProcessState.ExitCode()
-		if ended := k.ProcessState.Sys().(syscall.WaitStatus); ended.Signaled() {
-			status = signalStatus(ended.Signal())
+		stdout, stderr = s.last().unreadOutput()
+		if len(args) > 0 {
+			stdout = strings.ReplaceAll(clitest.ReadFile(s.last().stdoutFile), "\x1b", "^[")
 		}
-		s.kids = s.kids[:len(s.kids)-1]
+	case "end":
+		process := s.last()
+		_ = process.Wait()
+		process.screenCopied.Wait()
+		stdout, stderr = process.unreadOutput()
+		status = process.ProcessState.ExitCode()
+		if ended := process.ProcessState.Sys().(syscall.WaitStatus); ended.Signaled() {
+			status = signals.ExitStatus(ended.Signal())
+		}
+		s.children = s.children[:len(s.children)-1]
 	case "kill":
 		for _, pid := range args[1:] {
 			_ = syscall.Kill(s.number(pid), signalNames[args[0]])
 		}
 	case "ps":
-		stdout = state(s.number(args[0]))
+		stdout = processState(s.number(args[0]))
 	case "sleep":
-		d, err := time.ParseDuration(args[0])
-		must(s.t, err)
-		time.Sleep(d)
+		time.Sleep(s.duration(args[0]))
 	case "proxies":
 		s.proxies(args[0] == "open")
 	default:
@@ -70,19 +70,23 @@ func (s *script) unix(words []string) (status int, stdout, stderr string) {
 	return status, stdout, stderr
 }
 
-func (s *script) begun(k *child) {
-	s.kids, s.vars["pid"] = append(s.kids, k), fmt.Sprint(k.Process.Pid)
+// addChild makes a new background process the one that commands refer to.
+func (s *script) addChild(process *child) {
+	s.children = append(s.children, process)
+	s.vars["pid"] = fmt.Sprint(process.Process.Pid)
 }
-func (s *script) last() *child { return s.kids[len(s.kids)-1] }
+
+func (s *script) last() *child { return s.children[len(s.children)-1] }
 
 func (s *script) number(word string) int {
 	n, err := strconv.Atoi(word)
-	must(s.t, err)
+	clitest.Must(s.t, err)
 	return n
 }
 
-// doom has a process of a job killed should the script fail. Else it has ended, and its number may be another's.
-func (s *script) doom(pid int) {
+// killOnFailure kills a process of a job if the test fails. After a success the process has ended, and its
+// ID may have been reused.
+func (s *script) killOnFailure(pid int) {
 	s.t.Cleanup(func() {
 		if s.t.Failed() {
 			_ = syscall.Kill(pid, syscall.SIGKILL)
@@ -90,25 +94,28 @@ func (s *script) doom(pid int) {
 	})
 }
 
-// hear waits for the next line.
-func (s *script) hear() string {
-	k := s.last()
-	k.heard++
-	eventually(s.t, "another line", func() bool { return strings.Count(k.text(), "\n") >= k.heard })
-	return strings.Split(k.text(), "\n")[k.heard-1]
+// nextLine waits for the next line of output of the current background process, and returns it.
+func (s *script) nextLine() string {
+	process := s.last()
+	process.linesConsumed++
+	clitest.Eventually(s.t, "another line", func() bool { return strings.Count(process.text(), "\n") >= process.linesConsumed })
+	return strings.Split(process.text(), "\n")[process.linesConsumed-1]
 }
 
-// news are the lines that were not heard yet, and the errors of redlock: shells differ in what they say of signals.
-func (k *child) news() (stdout, stderr string) {
-	for line := range strings.Lines(read(k.errs)) {
-		stderr += when(strings.Contains(line, "redlock"), line, "")
+// unreadOutput returns the output that nextLine has not returned. Of standard error it returns only the lines
+// of redlock, because shells differ in what they print about signals.
+func (process *child) unreadOutput() (stdout, stderr string) {
+	for line := range strings.Lines(clitest.ReadFile(process.stderrFile)) {
+		if strings.Contains(line, "redlock") {
+			stderr += line
+		}
 	}
-	return strings.SplitN(k.text(), "\n", k.heard+1)[k.heard], stderr
+	return strings.SplitN(process.text(), "\n", process.linesConsumed+1)[process.linesConsumed], stderr
 }
 
-// state is that of a process. A zombie has ended: its parent may be gone, and init slow.
-func state(pid int) string {
-	stat := read(fmt.Sprintf("/proc/%d/stat", pid))
+// processState describes whether a process runs. A zombie counts as ended, because init may be slow to reap it.
+func processState(pid int) string {
+	stat := clitest.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if stat == "" {
 		out, _ := exec.Command("ps", "-o", "stat=", "-p", strconv.Itoa(pid)).Output()
 		stat = string(out)
@@ -116,26 +123,25 @@ func state(pid int) string {
 	if syscall.Kill(pid, 0) != nil {
 		return "ended"
 	}
-	letter := fmt.Sprintf("%.1s", strings.TrimSpace(stat[strings.LastIndex(stat, ")")+1:])) // its name may hold anything
+	letter := fmt.Sprintf("%.1s", strings.TrimSpace(stat[strings.LastIndex(stat, ")")+1:])) // The name may contain ")".
 	return cmp.Or(map[string]string{"Z": "ended, a zombie", "T": "stopped"}[letter], "runs")
 }
 
-// proxies opens some before the nodes, or shuts them.
+// proxies starts proxies in front of the nodes, or kills those proxies.
 func (s *script) proxies(open bool) {
 	if !open {
-		for _, n := range s.before.Nodes() {
+		for _, n := range s.proxyFleet.Nodes() {
 			n.Kill()
 		}
 		return
 	}
 	before, err := redlocktest.Before(s.URLs())
-	must(s.t, err)
+	clitest.Must(s.t, err)
 	s.t.Cleanup(before.Close)
-	s.before, s.vars["proxies"] = before, strings.Join(before.URLs(), ",")
+	s.proxyFleet, s.vars["proxies"] = before, strings.Join(before.URLs(), ",")
 }
 
-// TestExecInterrupted: a signal ends the wait for locks. Who waits for several
-// names holds none of them.
+// A terminating signal ends the wait for locks. While exec waits for several names, it holds none of them.
 func TestExecInterrupted(t *testing.T) {
 	t.Parallel()
 	s := newScript(t, (*script).unix)
@@ -150,9 +156,10 @@ func TestExecInterrupted(t *testing.T) {
 	})
 	for _, name := range []string{"TERM", "INT", "HUP"} {
 		s.play("start $exec --name b :: echo ran", "")
-		eventually(t, "it asks for both at once, and then stands in their queues", func() bool { return len(rounds) >= 3 })
-		s.play("kill USR1 $pid", "") // there is no command yet that it could be for
-		time.Sleep(signalSpread)     // or the one with the smaller number comes first
+		clitest.Eventually(t, "it asks for both at once, and then stands in their queues", func() bool { return len(rounds) >= 3 })
+		s.play("kill USR1 $pid", "") // SIGUSR1 is dropped, because no command runs yet.
+		// Without a pause, the signal with the smaller number could be delivered first.
+		time.Sleep(100 * time.Millisecond)
 		s.play("kill "+name+" $pid", "")
 		s.play("end", fmt.Sprint("exit ", 128+int(signalNames[name])))
 		for len(rounds) > 0 {
@@ -160,26 +167,5 @@ func TestExecInterrupted(t *testing.T) {
 				t.Errorf("%v: it has a without b", name)
 			}
 		}
-	}
-}
-
-// TestTake: several names are lost when one is, and last as long as the one that was renewed longest ago.
-func TestTake(t *testing.T) {
-	t.Parallel()
-	for _, shared := range []bool{false, true} {
-		s, c := newScript(t, nil), execCmd{Name: []string{"a", "b", "c"}, Shared: shared}
-		s.play("nodes 3", "")
-		held, err := c.take(t.Context(), s.library())
-		must(t, err)
-		wantAll(t, held.environment()[0], `=a\nb\nc\z`)
-		must(t, cmp.Or(held.each[0].Extend(t.Context()), held.each[2].Extend(t.Context()), held.lost()))
-		wantAll(t, held.next().Name(), `^b$`)
-		must(t, held.each[1].Unlock(t.Context()))
-		if held.lost() == nil {
-			t.Error("one of three is over, and the three are not")
-		}
-	}
-	if got := (app{stderr: io.Discard}).notHeld(&execCmd{Name: []string{"a"}}, nil, redlock.ErrLost); got != exitNoQuorum {
-		t.Errorf("lost before the command ran: exit status %d", got)
 	}
 }

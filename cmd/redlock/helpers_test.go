@@ -8,244 +8,123 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
-	"regexp"
 	"runtime"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/redis/go-redis/v9/logging"
 
-	"github.com/quorumlock/redlock/node"
-	"github.com/quorumlock/redlock/redlock"
-	"github.com/quorumlock/redlock/redlocktest"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
 )
 
 var (
-	// binary is this test, which is the command for whoever starts it again: another
-	// program would have to be linked first, which takes longer than most tests.
-	binary   string
-	separate bool // has it linked all the same
+	// binary is the path of the program under test. Normally it is the test binary itself, which acts as
+	// the command when it is started again. Linking a separate program would take longer than most tests.
+	binary string
+	// buildSeparateBinary makes TestMain build a separate program nevertheless.
+	buildSeparateBinary bool
 )
 
-const (
-	asCommand = "REDLOCK_TEST_COMMAND"
-
-	// Locks are not lost on a busy machine, and nodes have plenty of time to answer.
-	slowTTL     = 30 * time.Second
-	slowTimeout = 3 * time.Second
-)
+// actAsCommand is the environment variable that makes the test binary run main instead of the tests.
+const actAsCommand = "REDLOCK_TEST_COMMAND"
 
 func TestMain(m *testing.M) {
-	if os.Getenv(asCommand) != "" {
+	if os.Getenv(actAsCommand) != "" {
 		main()
 	}
 	var err error
-	if binary, err = os.Executable(); err == nil && separate {
+	binary, err = os.Executable()
+	if err == nil && buildSeparateBinary {
 		binary = filepath.Join(os.TempDir(), fmt.Sprintf("redlock-%d.exe", os.Getpid()))
 		defer os.Remove(binary)
 		err = exec.Command("go", "build", "-o", binary, ".").Run()
 	}
 	if err == nil {
-		os.Stdin, err = os.Open(os.DevNull) // nobody is there to be asked
+		os.Stdin, err = os.Open(os.DevNull) // The command must not find a terminal in which to ask for confirmation.
 	}
 	if err != nil {
 		panic(err)
 	}
-	_ = os.Setenv(asCommand, "1")
+	_ = os.Setenv(actAsCommand, "1")
 	_ = os.Unsetenv("REDLOCK_NODES")
-	// A command inherits what is ignored here (by nohup, or in the background of
-	// a script). What is caught is back to normal in it.
-	for _, s := range []os.Signal{syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT} {
-		if signal.Ignored(s) {
-			signal.Notify(make(chan os.Signal, 1), s)
+	// A child inherits the signals that this process ignores, as under nohup or in the background of a
+	// script. A signal that this process catches has its default action in the child.
+	for _, sig := range []os.Signal{syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT} {
+		if signal.Ignored(sig) {
+			signal.Notify(make(chan os.Signal, 1), sig)
 		}
 	}
 	logging.Disable()
 	flag.Parse()
-	if side := flag.Lookup("test.parallel"); side.Value.String() == side.DefValue { // most tests wait
-		_ = side.Value.Set(strconv.Itoa(3 * runtime.GOMAXPROCS(0)))
+	// Most tests spend their time waiting, so more of them can run at once than there are CPUs.
+	if parallel := flag.Lookup("test.parallel"); parallel.Value.String() == parallel.DefValue {
+		_ = parallel.Value.Set(strconv.Itoa(3 * runtime.GOMAXPROCS(0)))
 	}
 	m.Run()
 }
 
-func must(t *testing.T, err error) {
+// skipUnlessRequired skips a test that lacks a feature, or fails it if REDLOCK_TEST_REQUIRE names the feature.
+func skipUnlessRequired(t *testing.T, feature, reason string) {
 	t.Helper()
-	if err != nil {
-		t.Fatal(err)
+	if strings.Contains(os.Getenv("REDLOCK_TEST_REQUIRE"), feature) {
+		t.Fatal(reason + "; REDLOCK_TEST_REQUIRE asks for it")
 	}
+	t.Skip(reason)
 }
 
-// missing skips a test for want of something that REDLOCK_TEST_REQUIRE may ask for.
-func missing(t *testing.T, name, why string) {
-	t.Helper()
-	if strings.Contains(os.Getenv("REDLOCK_TEST_REQUIRE"), name) {
-		t.Fatal(why + "; REDLOCK_TEST_REQUIRE asks for it")
-	}
-	t.Skip(why)
-}
-
-func wantAll(t *testing.T, text string, patterns ...string) {
-	t.Helper()
-	for _, p := range patterns {
-		if !regexp.MustCompile(`(?m)` + p).MatchString(text) {
-			t.Errorf("nothing matches %q in:\n%s", p, text)
-		}
-	}
-}
-
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for end := time.Now().Add(time.Minute); !ok(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("not within a minute: %s", what)
-		}
-	}
-}
-
-// inside runs the command in this process, where no signal, terminal or variable
-// matters: that takes a tenth of the time.
-func inside(args ...string) (status int, stdout, stderr string) {
+// runInProcess runs the command inside the test process, which takes a tenth of the time of starting it.
+// It suits tests in which no signal, terminal or environment variable matters.
+func runInProcess(args ...string) (status int, stdout, stderr string) {
 	var out, errs bytes.Buffer
-	status = app{stdout: &out, stderr: &errs}.main(args)
+	status = run(cli.Streams{Stdout: &out, Stderr: &errs}, args)
 	return status, out.String(), errs.String()
 }
 
-// list is the value of --nodes.
-func (s *script) list() string { return strings.Join(s.URLs(), ",") }
-
-// library is a Locker beside the command.
-func (s *script) library(opts ...redlock.Option) *redlock.Locker {
-	l, err := redlock.Open(s.URLs(), append([]redlock.Option{redlock.WithTTL(slowTTL), redlock.WithNodeTimeout(slowTimeout)}, opts...)...)
-	must(s.t, err)
-	s.t.Cleanup(func() { _ = l.Close() })
-	return l
-}
-
-// nodes starts those of the script.
-func (s *script) nodes(n string, kinds []string) {
-	var opts []redlocktest.Option
-	for _, kind := range kinds {
-		switch kind {
-		case "processes":
-			redlocktest.RequireServer(s.t)
-			opts = append(opts, redlocktest.Processes())
-		case "password":
-			opts = append(opts, redlocktest.Args("--requirepass", "hunter2", "--masterauth", "hunter2"))
-		case "faketime":
-			redlocktest.RequireFaketime(s.t)
-			opts = append(opts, redlocktest.Faketime())
-		case "tapped":
-			opts = append(opts, redlocktest.Tapped())
-		case "durable":
-			opts = append(opts, redlocktest.Persist(redlocktest.Always))
-		}
-	}
-	s.Fleet = redlocktest.New(s.t, int(n[0]-'0'), opts...)
-	s.vars["nodes"], s.vars["maxttl"], s.vars["left"] = s.list(), slowTTL.String(), "`([12]\\d\\.\\d\\d|30\\.00)s`"
-	s.vars["exec"] = fmt.Sprintf("'%s' exec --nodes %s --ttl %s --node-timeout %s --name a", binary, s.list(), slowTTL, slowTimeout)
-	s.vars["tidy"] = fmt.Sprintf("sh testdata/unix/tidy.sh '%s' %s", binary, s.list())
-	for i, n := range s.Nodes() {
-		s.vars[fmt.Sprint("node", i+1)] = n.Addr()
-		_, s.vars[fmt.Sprint("port", i+1)], _ = strings.Cut(n.Addr(), ":")
-	}
-	if !slices.Contains(kinds, "new") {
-		l := s.library()
-		must(s.t, l.Bootstrap(s.t.Context()))
-		must(s.t, l.Close()) // no client is left who would notice a restart
-	}
-}
-
-// took waits until a lock is on the nodes beyond the majority too, and notes what a script may want to know of it.
-func (s *script) took(k *redlock.Lock, err error) {
-	must(s.t, err)
-	for _, n := range s.Nodes() {
-		eventually(s.t, n.Addr()+" has "+k.Name(), func() bool {
-			return !n.Running() || len(n.Client().Keys(s.t.Context(), k.Name()+"*").Val()) == len(s.Keys(k.Name()+"*"))
-		})
-	}
-	name, _, _ := strings.Cut(k.Name(), ":") // of its semaphore, if it is a permit
-	s.locks[name] = k
-	random, _, _ := strings.Cut(k.Value(), ":")
-	s.values = append(s.values, random[:12], random[len(random)-12:])
-	s.vars["value"], s.vars["end"] = k.Value(), random[len(random)-8:]
-	s.vars["token"], s.vars["counter"] = fmt.Sprint(k.Token()), node.Counter(k.Name())
-}
-
-// touch does something to a node.
-func (s *script) touch(n *redlocktest.Node, what string, args []string) error {
-	d, _ := time.ParseDuration(strings.Join(args, ""))
-	switch what {
-	case "killed":
-		n.Kill()
-	case "paused":
-		n.Pause()
-	case "delayed":
-		n.Delay(d)
-	case "restarted":
-		return n.Restart()
-	case "emptied":
-		return n.RestartEmpty()
-	case "ahead":
-		return n.SetClock(d)
-	default:
-		command := []any{what}
-		for _, arg := range args {
-			command = append(command, arg)
-		}
-		return n.Client().Do(s.t.Context(), command...).Err()
-	}
-	return nil
-}
-
-// child is a process that a test talks to. It writes to files, so that its end is not
-// that of a pipe which it has handed on.
+// child is a process that a test has started. It writes to files rather than pipes, because waiting for
+// the child would otherwise also wait for every descendant that has inherited the pipe.
 type child struct {
 	*exec.Cmd
-	out, errs string         // the files
-	heard     int            // lines of out
-	keys      *os.File       // of its terminal, if it has one: what is written here is typed
-	copied    sync.WaitGroup // the screen of that, to out
+	stdoutFile string
+	stderrFile string
+	// linesConsumed is the number of lines of standard output that the command "readline" has returned.
+	linesConsumed int
+	// keyboard is the master side of the child's terminal, if it has one. What is written to it counts as typed.
+	keyboard *os.File
+	// screenCopied is done when all output of the child's terminal has been copied to stdoutFile.
+	screenCopied sync.WaitGroup
 }
 
-// start starts it, with some variables beside those of the test.
+// start starts a child with additional environment variables. The child is killed when the test ends.
 func start(t *testing.T, cmd *exec.Cmd, env ...string) *child {
 	t.Helper()
-	create := func() *os.File {
-		f, err := os.CreateTemp(t.TempDir(), "")
-		must(t, err)
-		t.Cleanup(func() { _ = f.Close() })
-		return f
+	createFile := func() *os.File {
+		file, err := os.CreateTemp(t.TempDir(), "")
+		clitest.Must(t, err)
+		t.Cleanup(func() { _ = file.Close() })
+		return file
 	}
-	out, errs := create(), create()
+	stdout, stderr := createFile(), createFile()
 	if cmd.Stdout == nil {
-		cmd.Stdout, cmd.Stderr = out, errs
+		cmd.Stdout = stdout
+		cmd.Stderr = stderr
 	}
 	cmd.Env = append(os.Environ(), env...)
-	must(t, cmd.Start())
-	k := &child{Cmd: cmd, out: out.Name(), errs: errs.Name()}
+	clitest.Must(t, cmd.Start())
 	t.Cleanup(func() {
 		if cmd.ProcessState == nil {
 			_ = cmd.Process.Kill()
 			_ = cmd.Wait()
 		}
 		if t.Failed() {
-			t.Logf("%q wrote:\n%s%s", cmd.Args, read(k.out), read(k.errs))
+			t.Logf("%q wrote:\n%s%s", cmd.Args, clitest.ReadFile(stdout.Name()), clitest.ReadFile(stderr.Name()))
 		}
 	})
-	return k
+	return &child{Cmd: cmd, stdoutFile: stdout.Name(), stderrFile: stderr.Name()}
 }
 
-var escapes = regexp.MustCompile("\x1b\\[[0-9;?]*[a-zA-Z]|\r")
-
-func read(file string) string {
-	text, _ := os.ReadFile(file)
-	return string(text)
-}
-
-// text is what it has written so far, without what steers a terminal.
-func (k *child) text() string { return escapes.ReplaceAllString(read(k.out), "") }
+// text returns what the child has written to standard output so far, without escape sequences.
+func (c *child) text() string { return clitest.StripEscapes(clitest.ReadFile(c.stdoutFile)) }

@@ -1,75 +1,77 @@
 // Command redlock shows and operates locks on a majority of Redis masters.
 //
 //	go run github.com/quorumlock/redlock/cmd/redlock demo
+//
+// This package only parses the command line and calls the selected subcommand. Each subcommand is a
+// package in the folder internal whose name ends in "cmd". The other packages in that folder hold
+// what subcommands share, and the process handling of "redlock exec".
 package main
 
 import (
-	"cmp"
-	"context"
 	"embed"
-	"errors"
 	"fmt"
-	"io"
-	"math/rand/v2"
 	"os"
-	"os/signal"
 	"reflect"
 	"regexp"
-	"runtime"
-	"runtime/debug"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/alecthomas/kong"
 	"github.com/redis/go-redis/v9/logging"
 
 	"github.com/quorumlock/redlock/chaos"
-	"github.com/quorumlock/redlock/chaos/fault"
-)
-
-// Exit statuses, as the help tells them.
-const (
-	exitOK      = 0
-	exitBroken  = 1 // an overlap, or tokens that do not rise
-	exitUsage   = 2
-	exitNothing = 3 // could not run, or nothing was acquired
+	"github.com/quorumlock/redlock/cmd/redlock/internal/benchcmd"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/chaoscmd"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/completioncmd"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/democmd"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/doctorcmd"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/execcmd"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/initcmd"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/inspectcmd"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/job"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/listcmd"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/unlockcmd"
 )
 
 func main() {
-	runIfHelper()
+	// "redlock exec" and "redlock chaos" start this program again as their child processes.
+	// In such a child, one of the next two calls does the child's work and exits.
+	job.RunIfHelper()
 	chaos.Main()
-	logging.Disable() // what go-redis says of nodes that are down would spoil the terminal
-	os.Exit(app{stdout: os.Stdout, stderr: os.Stderr}.main(os.Args[1:]))
+
+	logging.Disable() // The log lines of go-redis about unreachable nodes would garble the terminal.
+	os.Exit(run(cli.Streams{Stdout: os.Stdout, Stderr: os.Stderr}, os.Args[1:]))
 }
 
-// app is the command with what it touches.
-type app struct {
-	stdout, stderr io.Writer
-	commands       *kong.Node
+// subcommand is implemented by every command of commandLine that a user can select.
+type subcommand interface {
+	// Run executes the subcommand and returns the exit status of the program.
+	Run(cli.Streams) int
 }
 
-// command is one of cli. run returns the exit status.
-type command interface{ run(app) int }
+// commandLine is the grammar of the command line. The parser, kong, reads it from the struct tags.
+type commandLine struct {
+	Exec    execcmd.Command    `cmd:"" help:"Hold a lock while a command runs."`
+	Doctor  doctorcmd.Command  `cmd:"" help:"Say of each node whether it is fit to vote on locks, and whether a majority is."`
+	List    listcmd.Command    `cmd:"" help:"Show what is held, by whom, and for how long."`
+	Inspect inspectcmd.Command `cmd:"" help:"Show who holds a lock, as each node sees it."`
+	Unlock  unlockcmd.Command  `cmd:"" help:"Delete a lock, whoever holds it."`
+	Init    initcmd.Command    `cmd:"" help:"Let the nodes of a new fleet vote at once, or change the MaxTTL of one in use."`
+	Bench   benchcmd.Command   `cmd:"" help:"Measure locks on your masters: how many a second, how long those wait who want the same one."`
+	Demo    democmd.Command    `cmd:"" help:"Watch locks under attack: five nodes are killed and emptied, paused and cut off while workers contend."`
+	Chaos   chaoscmd.Command   `cmd:"" help:"Prove that locks keep their promises while everything breaks, and that the proof can fail."`
+	Version versionCommand     `cmd:"" help:"Print the version."`
 
-type cli struct {
-	Exec    execCmd    `cmd:"" help:"Hold a lock while a command runs."`
-	Doctor  doctorCmd  `cmd:"" help:"Say of each node whether it is fit to vote on locks, and whether a majority is."`
-	List    listCmd    `cmd:"" help:"Show what is held, by whom, and for how long."`
-	Inspect inspectCmd `cmd:"" help:"Show who holds a lock, as each node sees it."`
-	Unlock  unlockCmd  `cmd:"" help:"Delete a lock, whoever holds it."`
-	Init    initCmd    `cmd:"" help:"Let the nodes of a new fleet vote at once, or change the MaxTTL of one in use."`
-	Bench   benchCmd   `cmd:"" help:"Measure locks on your masters: how many a second, how long those wait who want the same one."`
-	Demo    demoCmd    `cmd:"" help:"Watch locks under attack: five nodes are killed and emptied, paused and cut off while workers contend."`
-	Chaos   chaosCmd   `cmd:"" help:"Prove that locks keep their promises while everything breaks, and that the proof can fail."`
-	Version versionCmd `cmd:"" help:"Print the version."`
-
-	Completion completionCmd `cmd:"" help:"Print a script for the shell that completes commands and flags."`
+	Completion completioncmd.Command `cmd:"" help:"Print a script for the shell that completes commands and flags."`
 
 	ShowVersion kong.VersionFlag `name:"version" help:"Print the version."`
 }
 
-const intro = `Locks on a majority of independent Redis or Valkey masters.
+// description is the opening text of "redlock --help".
+const description = `Locks on a majority of independent Redis or Valkey masters.
 
 Begin with:
 
@@ -81,93 +83,72 @@ or, with REDLOCK_NODES set to the URLs of masters of yours:
     redlock exec --name deploy -- ./job.sh
 `
 
-// manual has what --help says of a command below its summary, in a file of its name.
+// helpFiles holds the long help text of each subcommand, in a file named after the subcommand.
 //
 //go:embed help
-var manual embed.FS
+var helpFiles embed.FS
 
-func explain(path []string, n *kong.Node) {
-	if text, err := manual.ReadFile("help/" + strings.Join(path, "-") + ".txt"); err == nil {
-		n.Detail = "\n" + string(text)
-	}
-}
-
-// main returns the exit status.
-func (a app) main(args []string) int {
+// run parses the arguments, runs the selected subcommand and returns the exit status.
+func run(streams cli.Streams, args []string) int {
 	if len(args) == 0 {
 		args = []string{"--help"}
 	}
-	helped := false
-	var line cli
-	parser := kong.Must(&line,
+	var line commandLine
+	printedHelpOrVersion := false
+	parser := newParser(&line, streams, func() { printedHelpOrVersion = true })
+
+	head, tail := execcmd.SplitArgs(args)
+	parsed, err := parser.Parse(head)
+	if printedHelpOrVersion {
+		return cli.ExitOK
+	}
+	if err == nil {
+		err = connect.ValidateNodeList(parsed)
+	}
+	if err != nil {
+		message := display.Printable(redactPasswords(err.Error(), head))
+		fmt.Fprintf(streams.Stderr, "redlock: %s\nTry: redlock --help\n", message)
+		if args[0] == "exec" {
+			return execcmd.ExitUsage
+		}
+		return cli.ExitUsage
+	}
+	line.Exec.Command = append(line.Exec.Command, tail...)
+	line.Completion.Grammar = parser.Model.Node
+	return parsed.Selected().Target.Addr().Interface().(subcommand).Run(streams)
+}
+
+// newParser returns a parser that fills in line. After printing the help or the version, the parser
+// calls onExit instead of exiting the process.
+func newParser(line *commandLine, streams cli.Streams, onExit func()) *kong.Kong {
+	parser := kong.Must(line,
 		kong.Name("redlock"),
-		kong.Description(intro),
-		kong.Writers(a.stdout, a.stderr),
-		kong.Exit(func(int) { helped = true }), // after the help was printed, or the version
-		kong.Vars{"faults": joined(fault.Kinds(), ", "), "version": version()},
-		kong.KindMapper(reflect.String, kong.MapperFunc(decodeString)),
-		kong.TypeMapper(reflect.TypeFor[time.Duration](), kong.MapperFunc(duration)),
+		kong.Description(description),
+		kong.Writers(streams.Stdout, streams.Stderr),
+		kong.Exit(func(int) { onExit() }),
+		kong.Vars{"faults": chaoscmd.FaultKinds(), "version": cli.Version()},
+		kong.KindMapper(reflect.String, kong.MapperFunc(cli.DecodeString)),
+		kong.TypeMapper(reflect.TypeFor[time.Duration](), kong.MapperFunc(cli.DecodeDuration)),
 		kong.ConfigureHelp(kong.HelpOptions{WrapUpperBound: 100}),
 	)
-	walk(parser.Model.Node, explain)
-	head, tail := splitCommand(args)
-	parsed, err := parser.Parse(head)
-	line.Exec.Command = append(line.Exec.Command, tail...)
-	if err == nil && !helped {
-		err = checkNodes(parsed)
-	}
-	switch {
-	case helped:
-		return exitOK
-	case err != nil:
-		fmt.Fprintf(a.stderr, "redlock: %s\nTry: redlock --help\n", printable(hide(err.Error(), head)))
-		return when(args[0] == "exec", exitExecUsage, exitUsage)
-	}
-	a.commands = parser.Model.Node
-	return parsed.Selected().Target.Addr().Interface().(command).run(a)
+	cli.WalkCommands(parser.Model.Node, attachHelpFile)
+	return parser
 }
 
-// clauses are the parts of a sentence, such as all that is wrong with a command line: kong
-// takes the error of a command's Validate for bad usage.
-type clauses []string
-
-func (c *clauses) addIf(wrong bool, format string, args ...any) {
-	if wrong {
-		*c = append(*c, fmt.Sprintf(format, args...))
+// attachHelpFile makes --help print the command's help file, if there is one, below its summary.
+func attachHelpFile(path []string, command *kong.Node) {
+	text, err := helpFiles.ReadFile("help/" + strings.Join(path, "-") + ".txt")
+	if err == nil {
+		command.Detail = "\n" + string(text)
 	}
 }
 
-func (c clauses) err() error { return when(len(c) == 0, nil, errors.New(strings.Join(c, "; "))) }
+// urlLikeWord matches a word that looks like a URL or a part of one.
+var urlLikeWord = regexp.MustCompile(`\S*(://|@)\S*`)
 
-// interruptible is a context that Ctrl-C and kill end, until stop is called.
-func interruptible() (ctx context.Context, stop func()) {
-	return signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-}
-
-// seed is the value of --seed, or a random one that is short enough to be typed again.
-func seed(given *uint64) uint64 { return *cmp.Or(given, new(rand.Uint64N(1_000_000))) }
-
-// duration reads the value of a flag. A number alone is seconds, as sleep and
-// timeout take it.
-func duration(ctx *kong.DecodeContext, target reflect.Value) error {
-	text, err := popText(ctx, "duration")
-	if err != nil {
-		return err
-	}
-	d, err := time.ParseDuration(text)
-	if err != nil && strings.Trim(text, "+-.0123456789") == "" {
-		d, err = time.ParseDuration(text + "s")
-	}
-	if err != nil {
-		return fmt.Errorf("expected a duration as 5s, 1m30s or 250ms but got %q", text)
-	}
-	target.SetInt(int64(d))
-	return nil
-}
-
-// hide removes from a message what may hold a password: arguments with an @,
-// and whatever else looks like a part of a URL.
-func hide(message string, args []string) string {
+// redactPasswords removes everything that may contain a password from an error message: every
+// argument with an @ in it, and any other word that looks like a part of a URL.
+func redactPasswords(message string, args []string) string {
 	for _, arg := range args {
 		for _, part := range append(strings.Split(arg, "="), arg) {
 			if strings.Contains(part, "@") {
@@ -175,29 +156,14 @@ func hide(message string, args []string) string {
 			}
 		}
 	}
-	return urlish.ReplaceAllString(message, "[hidden]")
+	return urlLikeWord.ReplaceAllString(message, "[hidden]")
 }
 
-var urlish = regexp.MustCompile(`\S*(://|@)\S*`)
+// versionCommand is the subcommand "redlock version".
+type versionCommand struct{}
 
-type versionCmd struct{}
-
-func (versionCmd) run(a app) int {
-	fmt.Fprintln(a.stdout, version())
-	return exitOK
-}
-
-// version is what the build knows of itself.
-func version() string {
-	info, ok := debug.ReadBuildInfo()
-	if !ok {
-		return "redlock (unknown)"
-	}
-	revision := ""
-	for _, s := range info.Settings {
-		if s.Key == "vcs.revision" {
-			revision = " " + s.Value[:min(12, len(s.Value))]
-		}
-	}
-	return fmt.Sprintf("redlock %s%s %s %s/%s", info.Main.Version, revision, info.GoVersion, runtime.GOOS, runtime.GOARCH)
+// Run prints the version of the program.
+func (versionCommand) Run(streams cli.Streams) int {
+	fmt.Fprintln(streams.Stdout, cli.Version())
+	return cli.ExitOK
 }

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -25,22 +26,22 @@ func TestMoveToAnotherDataCentre(t *testing.T) {
 	list := fleet.URLs()[:3:3]
 	open := func() *redlock.Locker {
 		l, err := redlock.Open(list, redlock.WithTTL(ttl), redlock.WithMinQuarantine(ttl), redlock.WithNodeTimeout(time.Second))
-		must(t, err)
+		clitest.Must(t, err)
 		t.Cleanup(func() { _ = l.Close() })
 		return l
 	}
 	keeper := open()
-	must(t, keeper.Bootstrap(t.Context()))
+	clitest.Must(t, keeper.Bootstrap(t.Context()))
 	held := make([]*redlock.Lock, 20)
 	for i := range held {
 		var err error
 		held[i], err = keeper.Lock(t.Context(), fmt.Sprint("held/", i))
-		must(t, err)
+		clitest.Must(t, err)
 	}
 
 	var holders, turns atomic.Int64
 	var token atomic.Uint64
-	start := func() (stop func()) { // a program with the list of now
+	start := func() (stop func()) { // start simulates a program that uses the current list of nodes.
 		l := open()
 		ctx, cancel := context.WithCancel(t.Context())
 		var wg sync.WaitGroup
@@ -57,7 +58,7 @@ func TestMoveToAnotherDataCentre(t *testing.T) {
 						return nil
 					})
 					if err != nil && ctx.Err() == nil {
-						t.Log(err) // a lock of a bare majority may end with the server that is switched off
+						t.Log(err) // A lock on a bare majority may be lost when a server is switched off.
 					}
 				}
 			})
@@ -69,19 +70,19 @@ func TestMoveToAnotherDataCentre(t *testing.T) {
 	served := func(when string) {
 		t.Helper()
 		before := turns.Load()
-		eventually(t, "locks are taken "+when, func() bool { return turns.Load() > before+20 })
+		clitest.Eventually(t, "locks are taken "+when, func() bool { return turns.Load() > before+20 })
 	}
 	nextMayGo := func() bool {
-		_, out, _ := inside("doctor", "--json", "--node-timeout", "5s", "--nodes", strings.Join(list, ","))
+		_, out, _ := runInProcess("doctor", "--json", "--node-timeout", "5s", "--nodes", strings.Join(list, ","))
 		time.Sleep(100 * time.Millisecond)
 		return strings.Contains(out, `"next_may_go": true`)
 	}
 
 	onAllNodes := func() bool { return len(fleet.Node(2).Client().Keys(t.Context(), "held/*").Val()) == len(held) }
-	eventually(t, "the third node has all locks", onAllNodes)
+	clitest.Eventually(t, "the third node has all locks", onAllNodes)
 	programs := []func(){start(), start()}
 	for old := range 3 {
-		eventually(t, "doctor lets the next node go", nextMayGo)
+		clitest.Eventually(t, "doctor lets the next node go", nextMayGo)
 		if keys := fleet.Node(2+old).Client().Keys(t.Context(), "held/*").Val(); len(keys) != len(held) {
 			t.Errorf("step %d may come, but the newest node has only %d of the locks", old+1, len(keys))
 		}
@@ -97,14 +98,14 @@ func TestMoveToAnotherDataCentre(t *testing.T) {
 		heir := open()
 		for i, k := range held {
 			value, err := k.Detach()
-			must(t, err)
+			clitest.Must(t, err)
 			held[i], err = heir.Resume(t.Context(), k.Name(), value)
-			must(t, err)
+			clitest.Must(t, err)
 		}
 		_ = keeper.Close()
 		keeper = heir
 	}
-	eventually(t, "the move is over", nextMayGo)
+	clitest.Eventually(t, "the move is over", nextMayGo)
 	served("on the new servers")
 	for _, k := range held {
 		if _, err := open().TryLock(t.Context(), k.Name()); !errors.Is(err, redlock.ErrHeld) || k.Unlock(t.Context()) != nil {

@@ -2,5 +2,5 @@
 
 package main
 
-// The race detector makes a demo ten times slower: too slow to show anything.
-func init() { separate = true }
+// The program under test is built without the race detector, which would make a demo too slow to show anything.
+func init() { buildSeparateBinary = true }

@@ -2,10 +2,9 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
-	"maps"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"runtime"
@@ -15,169 +14,180 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
 func TestScripts(t *testing.T) { playAll(t, "testdata", nil) }
 
-// playAll plays the sessions in a folder, side by side. The README of testdata says how they read.
-func playAll(t *testing.T, dir string, more verbs) {
+// playAll plays all sessions of the scripts in a folder in parallel. The README of testdata describes the format.
+func playAll(t *testing.T, dir string, systemCommands commandFunc) {
 	t.Parallel()
 	files, _ := filepath.Glob(dir + "/*.txt")
 	if len(files) == 0 {
 		t.Fatal("no scripts")
 	}
 	for _, file := range files {
-		for _, text := range sessions(read(file)) {
-			title, steps, _ := strings.Cut(text, "\n$ ")
-			t.Run(strings.TrimSuffix(filepath.Base(file), ".txt")+strings.TrimRight(title, "\n"), func(t *testing.T) {
-				if runtime.GOOS == "windows" && strings.Contains(steps, " exec ") {
+		sessions, err := clitest.ParseScript(clitest.ReadFile(file))
+		if err != nil {
+			t.Errorf("%s: %v", file, err)
+		}
+		for _, session := range sessions {
+			name := strings.TrimSuffix(filepath.Base(file), ".txt") + " " + session.Title
+			t.Run(strings.TrimSpace(name), func(t *testing.T) {
+				if runtime.GOOS == "windows" && slices.ContainsFunc(session.Steps, mentionsExec) {
 					t.Skip("its jobs are those of Unix")
 				}
 				t.Parallel()
-				s := newScript(t, more)
-				for step := range strings.SplitSeq(steps, "\n$ ") {
-					command, want, _ := strings.Cut(step, "\n")
-					for _, command := range variants(command) {
-						s.play(command, want)
-					}
+				s := newScript(t, systemCommands)
+				for _, step := range session.Steps {
+					s.play(step.Command, step.Want)
 				}
 			})
 		}
 	}
 }
 
-// sessions are those of a file, each with its title, if it has one, and without comments.
-func sessions(file string) (all []string) {
-	for text := range strings.SplitSeq("\n"+strings.ReplaceAll(file, "\n> ", " "), "\n##") {
-		head, rest, _ := strings.Cut(comments.ReplaceAllString(text, ""), "\n\n$ ")
-		switch {
-		case !strings.Contains(head, "\n$ "):
-		case rest == "":
-			all = append(all, head)
-		default:
-			for _, head := range variants(head) {
-				all = append(all, head+"\n\n$ "+rest)
-			}
-		}
-	}
-	return all
-}
+func mentionsExec(step clitest.Step) bool { return strings.Contains(step.Command+step.Want, " exec ") }
 
-var (
-	comments = regexp.MustCompile(`(?m)^#.*\n`)
-	either   = regexp.MustCompile(`\{[^{}]*\|[^{}]*\}`)
-	variable = regexp.MustCompile(`\$[a-z]+\d?`)
-	aWord    = regexp.MustCompile(`'[^']*'|"(\\.|[^"])*"|\S+`)
-	wildcard = regexp.MustCompile("(?m)^\\.\\.\\.\n|\\*|`[^`]*`")
-)
-
-// variants are the texts that one with {this|that} in it stands for.
-func variants(text string) (all []string) {
-	at := either.FindStringIndex(text)
-	if at == nil {
-		return []string{text}
-	}
-	for one := range strings.SplitSeq(text[at[0]+1:at[1]-1], "|") {
-		all = append(all, variants(text[:at[0]]+one+text[at[1]:])...)
-	}
-	return all
-}
-
-// matches says whether an output is the one that a script has.
-func matches(want, got string) bool {
-	want, got = strings.TrimRight(want, "\n")+"\n", strings.TrimRight(got, "\n")+"\n"
-	pattern, wild := "^", wildcard.FindAllString(want, -1)
-	for i, literal := range wildcard.Split(want, -1) {
-		pattern += regexp.QuoteMeta(literal)
-		if i < len(wild) {
-			special := map[string]string{"...\n": `(.*\n)*`, "*": `.*`}[wild[i]]
-			pattern += "(" + when(special == "", strings.Trim(wild[i], "`"), special) + ")"
-		}
-	}
-	return regexp.MustCompile(pattern + "$").MatchString(got)
-}
-
-// script is one that is being played.
+// script is the state of a session that is being played.
 type script struct {
+	// Fleet holds the nodes of the session. It is nil until the command "nodes" has run.
 	*redlocktest.Fleet
-	t      *testing.T
-	more   verbs
-	vars   map[string]string
-	values []string                 // ends and beginnings of those of locks: with them anybody could take these over
-	locks  map[string]*redlock.Lock // the last of each name
-	before *redlocktest.Fleet       // proxies
-	kids   []*child                 // that run in the background; commands are about the last
+	t *testing.T
+	// systemCommands runs the commands that only some operating systems have. It may be nil.
+	systemCommands commandFunc
+	// vars holds the values of the script's $variables.
+	vars map[string]string
+	// secretValues are parts of lock values. They must not be printed, since they would let anybody take over a lock.
+	secretValues []string
+	// locks holds the lock that another client acquired last for each name.
+	locks map[string]*redlock.Lock
+	// proxyFleet holds the proxies that the command "proxies open" has put in front of the nodes.
+	proxyFleet *redlocktest.Fleet
+	// children are the processes that run in the background. Commands refer to the last one.
+	children []*child
 }
 
-// verbs does commands that only some systems have.
-type verbs func(s *script, words []string) (status int, stdout, stderr string)
+// commandFunc runs one command of a script, and returns the command's exit status and output.
+type commandFunc func(s *script, words []string) (status int, stdout, stderr string)
 
-func newScript(t *testing.T, more verbs) *script {
-	test, err := os.Executable()
-	must(t, err)
-	return &script{t: t, more: more, locks: map[string]*redlock.Lock{}, vars: map[string]string{
-		"dir":      t.TempDir(),
-		"redlock":  binary,
-		"test":     test,
-		"briskly":  "--ttl 8s --node-timeout 1s",
-		"forever":  "while :; do sleep 0.05; done",
-		"obedient": "sleep 1000 & trap 'kill $!; exit 5' USR1; echo ready; wait",
-	}}
+func newScript(t *testing.T, systemCommands commandFunc) *script {
+	testBinary, err := os.Executable()
+	clitest.Must(t, err)
+	return &script{
+		t:              t,
+		systemCommands: systemCommands,
+		locks:          map[string]*redlock.Lock{},
+		vars: map[string]string{
+			"dir":      t.TempDir(),
+			"redlock":  binary,
+			"test":     testBinary,
+			"briskly":  "--ttl 8s --node-timeout 1s",
+			"forever":  "while :; do sleep 0.05; done",
+			"obedient": "sleep 1000 & trap 'kill $!; exit 5' USR1; echo ready; wait",
+		},
+	}
 }
 
+// scriptVariable matches a reference to a variable of the script.
+var scriptVariable = regexp.MustCompile(`\$[a-z]+\d?`)
+
+// expand replaces the script's variables in a text. Unknown variables stay, because they may belong to a shell.
 func (s *script) expand(text string) string {
-	return variable.ReplaceAllStringFunc(text, func(name string) string { return when(s.vars[name[1:]] == "", name, s.vars[name[1:]]) })
+	return scriptVariable.ReplaceAllStringFunc(text, func(reference string) string {
+		if value := s.vars[reference[1:]]; value != "" {
+			return value
+		}
+		return reference
+	})
 }
 
-// play does one command, and compares its output.
-func (s *script) play(command, want string) {
-	line, patient := strings.CutPrefix(s.expand(command), "until ")
-	line, fields, picks := strings.Cut(line, " | json ")
-	line, job, shell := strings.Cut(line, " :: ")
-	words := aWord.FindAllString(line, -1)
-	for i, word := range words {
-		if words[i] = strings.Trim(word, "'"); word[0] == '"' {
-			words[i], _ = strconv.Unquote(word)
-		}
+// command is a parsed command line of a script.
+type command struct {
+	words []string
+	// retry is true for a line that begins with "until", which is repeated until its output is right.
+	retry bool
+	// jsonFields are the fields after "| json", which are printed in place of the whole output.
+	jsonFields []string
+}
+
+// parseCommand parses a command line whose variables are expanded, and checks its syntax.
+func parseCommand(line string) (command, error) {
+	line, retry := strings.CutPrefix(line, "until ")
+	line, fields, hasFields := strings.Cut(line, " | json ")
+	line, shellJob, hasShellJob := strings.Cut(line, " :: ")
+	words, err := clitest.SplitWords(line)
+	if err != nil {
+		return command{}, err
 	}
-	if shell {
-		words = append(words, "--", "sh", "-c", job)
+	if hasShellJob {
+		words = append(words, "--", "sh", "-c", shellJob)
 	}
-	secrets := []string{"hun", "ter2", "wrong4711", "OVERLAP", "TOKEN: w"}
-	if !slices.Contains(words, "--values") {
-		secrets = append(secrets, s.values...)
+	parsed := command{words: words, retry: retry, jsonFields: strings.Fields(fields)}
+	if hasFields && len(parsed.jsonFields) == 0 {
+		return command{}, errors.New("no fields after | json")
+	}
+	return parsed, checkSyntax(words)
+}
+
+// play runs one command line, and ends the test unless the output matches want.
+func (s *script) play(line, want string) {
+	cmd, err := parseCommand(s.expand(line))
+	if err != nil {
+		s.t.Fatalf("$ %s\n%v", line, err)
+	}
+	forbidden := []string{"hun", "ter2", "wrong4711", "OVERLAP", "TOKEN: w"}
+	if !slices.Contains(cmd.words, "--values") {
+		forbidden = append(forbidden, s.secretValues...)
+	}
+	retryLimit := time.Minute
+	if strings.TrimSpace(want) == "" {
+		// A command that waits for keys to vanish must not pass merely because they expire.
+		retryLimit = clitest.SlowTTL / 2
 	}
 	for began := time.Now(); ; time.Sleep(20 * time.Millisecond) {
-		status, out, errs := s.do(words)
-		if slices.ContainsFunc(secrets, func(secret string) bool { return strings.Contains(out+errs, secret) }) {
-			s.t.Errorf("$ %s\ntells a password, a value, or of a broken promise:\n%s%s", command, out, errs)
+		status, stdout, stderr := s.do(cmd.words)
+		if slices.ContainsFunc(forbidden, func(text string) bool { return strings.Contains(stdout+stderr, text) }) {
+			s.t.Errorf("$ %s\ntells a password, a value, or of a broken promise:\n%s%s", line, stdout, stderr)
 		}
-		if picks {
-			out = pick(out, strings.Fields(fields))
-		}
-		for line := range strings.Lines(errs) {
-			out += "2> " + line
-		}
-		out += when(status == 0, "", fmt.Sprintln("exit", status))
-		if matches(s.expand(want), out) && !strings.Contains(out, "\x1b") && (status == 0 || strings.Contains(want, "exit ")) {
+		got := cmd.transcript(status, stdout, stderr)
+		statusExpected := status == 0 || strings.Contains(want, "exit ")
+		if clitest.Matches(s.expand(want), got) && !strings.Contains(got, "\x1b") && statusExpected {
 			return
 		}
-		if !patient || time.Since(began) > when(strings.TrimSpace(want) == "", slowTTL/2, time.Minute) { // not until keys expire
-			s.t.Fatalf("$ %s\n%s\nwant:\n%s", command, out, s.expand(want))
+		if !cmd.retry || time.Since(began) > retryLimit {
+			s.t.Fatalf("$ %s\n%s\nwant:\n%s", line, got, s.expand(want))
 		}
 	}
 }
 
-// pick is a line for each of some fields of a JSON text, such as nodes.0.state.
-func pick(text string, fields []string) (lines string) {
+// transcript formats the result of a command in the way that scripts write it.
+func (c command) transcript(status int, stdout, stderr string) string {
+	text := stdout
+	if len(c.jsonFields) > 0 {
+		text = selectJSONFields(stdout, c.jsonFields)
+	}
+	for line := range strings.Lines(stderr) {
+		text += "2> " + line
+	}
+	if status != 0 {
+		text += fmt.Sprintln("exit", status)
+	}
+	return text
+}
+
+// selectJSONFields returns one line for each of the given fields of a JSON text, such as nodes.0.state.
+func selectJSONFields(text string, fields []string) (lines string) {
 	for _, field := range fields {
 		value := json.RawMessage(text)
 		for key := range strings.SplitSeq(field, ".") {
+			// The value is either an object or a list, so one of the two decodings fails.
 			var object map[string]json.RawMessage
 			var list []json.RawMessage
-			_, _ = json.Unmarshal(value, &object), json.Unmarshal(value, &list) // it is one of them
+			_ = json.Unmarshal(value, &object)
+			_ = json.Unmarshal(value, &list)
 			if i, err := strconv.Atoi(key); err == nil && i < len(list) {
 				value = list[i]
 			} else {
@@ -187,77 +197,4 @@ func pick(text string, fields []string) (lines string) {
 		lines += strings.Join(strings.Fields(field+": "+string(value)), " ") + "\n"
 	}
 	return lines
-}
-
-// redlock runs the command on the nodes of the script, if it names no others.
-func (s *script) redlock(env, args []string) (status int, stdout, stderr string) {
-	if s.Fleet != nil && !slices.Contains([]string{"chaos", "version"}, args[0]) {
-		usual := when(args[0] == "demo", nil, []string{"--node-timeout", slowTimeout.String()})
-		if args[0] == "exec" || args[0] == "bench" {
-			usual = append(usual, "--ttl", s.vars["maxttl"])
-		}
-		if !slices.Contains(args, "--nodes") && len(env) == 0 {
-			usual = append(usual, "--nodes", s.vars["nodes"])
-		}
-		args = slices.Insert(args, 1, usual...)
-	}
-	// A job has the streams of the process, and the chaos suite starts its program again.
-	if len(env) == 0 && (s.Fleet == nil || !slices.Contains([]string{"exec", "demo", "chaos"}, args[0])) {
-		return inside(args...)
-	}
-	k := start(s.t, exec.Command(binary, args...), env...)
-	_ = k.Wait()
-	return k.ProcessState.ExitCode(), read(k.out), read(k.errs)
-}
-
-// do does what the words of a line say.
-func (s *script) do(words []string) (status int, stdout, stderr string) {
-	if i := slices.Index(words, "redlock"); i >= 0 {
-		return s.redlock(words[:i], slices.Clone(words[i+1:]))
-	}
-	ctx, meta := s.t.Context(), redlock.Meta(words[len(words)-1])
-	switch verb, arg := words[0], append(words, "")[1]; verb {
-	case "nodes":
-		s.nodes(arg, words[2:])
-	case "judge":
-		stdout = judged(s.t, int(arg[0]-'0'), words[2:])
-	case "set":
-		s.vars[arg] = strings.Join(words[2:], ",")
-	case "let":
-		for _, word := range words[1:] {
-			name, value, _ := strings.Cut(word, "=")
-			s.vars[name] = value
-		}
-	case "hold":
-		s.took(s.library().Lock(ctx, arg, meta, redlock.Wait(slowTTL)))
-	case "share":
-		s.took(s.library().RLock(ctx, arg, when(len(words) > 2, []redlock.LockOption{meta}, nil)...))
-	case "permit":
-		s.took(s.library().Semaphore(arg, int(words[2][0]-'0')).Acquire(ctx, meta))
-	case "release":
-		must(s.t, s.locks[arg].Unlock(ctx))
-	case "force":
-		must(s.t, s.library().ForceUnlock(ctx, arg))
-	case "want":
-		go s.library().Lock(ctx, arg)
-	case "leftovers":
-		figure, where := lookLeft(s.library(), arg, 0)
-		stdout = figure.text + " " + where
-	case "keys":
-		keys := s.Keys(arg)
-		for _, key := range slices.Sorted(maps.Keys(keys)) {
-			stdout += fmt.Sprintf("%s on %d\n", key, len(keys[key]))
-		}
-	case "cat":
-		stdout = read(arg)
-	case "write":
-		must(s.t, os.WriteFile(arg, []byte(words[2]), 0o700))
-	case "node":
-		for _, i := range arg {
-			must(s.t, s.touch(s.Node(int(i-'1')), words[2], words[3:]))
-		}
-	default:
-		return s.more(s, words)
-	}
-	return 0, stdout, ""
 }

@@ -1,0 +1,211 @@
+package benchcmd
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"slices"
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
+	"github.com/quorumlock/redlock/internal/load"
+	"github.com/quorumlock/redlock/redlock"
+)
+
+// lockerCount is the number of Lockers over which contending callers are spread, as if they were
+// separate programs.
+const lockerCount = 8
+
+// runner makes the measurements of one run.
+type runner struct {
+	flags  *Command
+	report report
+	// progress takes the name of the scenario that is being measured.
+	progress io.Writer
+	lockers  [lockerCount]*redlock.Locker
+	// namePrefix begins every lock name of this run. It is random, so that concurrent runs do not contend.
+	namePrefix string
+	// unconfirmedReleases counts the releases that too few nodes confirmed in time.
+	unconfirmedReleases atomic.Int64
+}
+
+// scenario is one workload, which gives one row of the report.
+type scenario struct {
+	title   string
+	measure func() (load.Sample, error)
+}
+
+// run connects to the nodes and fills in r.report, stopping at the first error. If it has to wait for
+// a quarantine, it says so on stderr.
+func (r *runner) run(ctx context.Context, stderr io.Writer) error {
+	for i := range r.lockers {
+		locker, err := r.flags.Open(r.flags.TTLOptions()...)
+		if err != nil {
+			return err
+		}
+		defer locker.Close()
+		r.lockers[i] = locker
+	}
+	r.namePrefix = "redlock-bench:" + rand.Text() + ":"
+	if err := r.awaitFirstLock(ctx, stderr); err != nil {
+		return err
+	}
+	var clients []*redis.Client
+	for i := range r.flags.Nodes {
+		client, err := r.flags.NewClient(i, connect.LockTimeout)
+		if err != nil {
+			return err
+		}
+		defer client.Close()
+		clients = append(clients, client)
+		r.report.Nodes = append(r.report.Nodes, measureRoundTrip(ctx, client))
+	}
+	return r.measureAll(ctx, r.scenarios(ctx, clients[0]))
+}
+
+// awaitFirstLock gets the nodes to vote, and proves it by taking one lock that is not measured.
+func (r *runner) awaitFirstLock(ctx context.Context, stderr io.Writer) error {
+	var err error
+	if r.report.embedded {
+		err = r.lockers[0].Bootstrap(ctx)
+	} else {
+		err = connect.AwaitQuarantine(ctx, r.lockers[0], len(r.flags.Nodes), r.namePrefix, stderr)
+	}
+	if err != nil {
+		return err
+	}
+	_, err = r.timeLock(ctx, r.lockers[0], "first", 0, redlock.Wait(5*time.Second))
+	return err
+}
+
+// scenarios returns all scenarios in the order of the report. The baseline uses the client firstNode.
+func (r *runner) scenarios(ctx context.Context, firstNode *redis.Client) []scenario {
+	var all []scenario
+	addConcurrent := func(titleFormat string, callers int, lockOnce func(caller int) (time.Duration, error)) {
+		all = append(all, scenario{
+			title:   fmt.Sprintf(titleFormat, callers),
+			measure: func() (load.Sample, error) { return load.Run(callers, r.flags.RowDuration, lockOnce) },
+		})
+	}
+	addConcurrent("the first node alone, %d at once", 1, func(int) (time.Duration, error) {
+		return r.timeSingleNodeLock(ctx, firstNode, r.flags.Prefix+r.namePrefix+"alone")
+	})
+	for _, callers := range []int{1, 8, 64} {
+		addConcurrent("a name each, %d at once", callers, func(caller int) (time.Duration, error) {
+			return r.timeLock(ctx, r.lockers[0], strconv.Itoa(caller), 0)
+		})
+	}
+	for _, callers := range []int{2, 8, 32} {
+		addConcurrent("one name, %d want it, held for 1 ms", callers, func(caller int) (time.Duration, error) {
+			return r.timeLock(ctx, r.lockers[caller%lockerCount], "one", time.Millisecond)
+		})
+	}
+	return append(all, scenario{
+		title:   "from one holder to the next",
+		measure: func() (load.Sample, error) { return r.measureHandOver(ctx) },
+	})
+}
+
+// measureAll plays the scenarios one after the other, and adds a row to the report for each.
+func (r *runner) measureAll(ctx context.Context, scenarios []scenario) error {
+	for i, s := range scenarios {
+		fmt.Fprintf(r.progress, eraseLine+"%d of %d: %s …", i+1, len(scenarios), s.title)
+		sample, err := s.measure()
+		if err := cmp.Or(err, ctx.Err()); err != nil {
+			return err
+		}
+		r.report.Rows = append(r.report.Rows, measurement{
+			Scenario:  s.title,
+			PerSecond: math.Round(sample.PerSecond()),
+			P50:       display.Millis(sample.Quantile(0.5)),
+			P99:       display.Millis(sample.Quantile(0.99)),
+			Max:       display.Millis(sample.Quantile(1)),
+		})
+		r.report.UnconfirmedReleases = int(r.unconfirmedReleases.Load())
+	}
+	return nil
+}
+
+// measureHandOver has two Lockers pass one lock back and forth.
+func (r *runner) measureHandOver(ctx context.Context) (load.Sample, error) {
+	var holders [2]load.Lock
+	for i := range holders {
+		holders[i] = func(ctx context.Context) (func(context.Context) error, error) {
+			lock, err := r.lockers[i].Lock(ctx, r.namePrefix+"two")
+			return func(ctx context.Context) error { return r.release(ctx, lock) }, err
+		}
+	}
+	// Each holder keeps the lock long enough for the other one to join the queue.
+	holdTime := func() time.Duration { return 2 * time.Millisecond }
+	return load.HandOver(ctx, holders, r.flags.RowDuration, holdTime)
+}
+
+// timeLock acquires a lock, holds it for holdTime, and releases it. It returns how long the acquisition took.
+func (r *runner) timeLock(
+	ctx context.Context, locker *redlock.Locker, nameSuffix string, holdTime time.Duration, opts ...redlock.LockOption,
+) (time.Duration, error) {
+	name := r.namePrefix + nameSuffix
+	began := time.Now()
+	lock, err := locker.Lock(ctx, name, opts...)
+	took := time.Since(began)
+	if err != nil {
+		return took, err
+	}
+	time.Sleep(holdTime)
+	return took, r.release(ctx, lock)
+}
+
+// release unlocks a lock. A release that no majority confirms in time is counted instead of failing
+// the scenario, because the library keeps retrying it.
+func (r *runner) release(ctx context.Context, lock *redlock.Lock) error {
+	err := lock.Unlock(ctx)
+	if errors.Is(err, redlock.ErrNoQuorum) && ctx.Err() == nil {
+		r.unconfirmedReleases.Add(1)
+		return nil
+	}
+	return err
+}
+
+// singleNodeRelease is the usual script that releases a lock on one node: delete the key if it has our value.
+var singleNodeRelease = redis.NewScript(
+	`if redis.call('GET', KEYS[1]) == ARGV[1] then return redis.call('DEL', KEYS[1]) end return 0`)
+
+// timeSingleNodeLock acquires and releases a plain SET NX lock on one node, the kind of lock that many
+// projects begin with. It returns how long the acquisition took.
+func (r *runner) timeSingleNodeLock(ctx context.Context, client *redis.Client, key string) (time.Duration, error) {
+	began := time.Now()
+	value := rand.Text()
+	err := client.SetArgs(ctx, key, value, redis.SetArgs{Mode: "NX", TTL: r.flags.TTL}).Err()
+	took := time.Since(began)
+	if err != nil {
+		return took, err
+	}
+	return took, singleNodeRelease.Run(ctx, client, []string{key}, value).Err()
+}
+
+// measureRoundTrip measures the median round-trip time to one node.
+func measureRoundTrip(ctx context.Context, client *redis.Client) roundTrip {
+	trip := roundTrip{Node: client.Options().Addr, RTT: -1}
+	var sample load.Sample
+	for range 21 {
+		began := time.Now()
+		trip.lastErr = client.Time(ctx).Err() // TIME is used because the user may lack the right to PING.
+		if trip.lastErr == nil {
+			sample.Took = append(sample.Took, time.Since(began))
+		}
+	}
+	if len(sample.Took) > 0 {
+		slices.Sort(sample.Took)
+		trip.RTT = display.Millis(sample.Quantile(0.5))
+	}
+	return trip
+}

@@ -1,0 +1,113 @@
+// Package chaoscmd implements "redlock chaos", the command line of the chaos suite in package chaos.
+//
+// It has three subcommands. "run" plays random plans of faults on each tier, or on the user's nodes.
+// "replay" plays one saved plan again. "recheck" runs the checkers on a saved history. The first two
+// work through a session, which prints the progress, collects all results, and writes the report.
+package chaoscmd
+
+import (
+	"fmt"
+	"path/filepath"
+	"strings"
+
+	"github.com/quorumlock/redlock/chaos"
+	"github.com/quorumlock/redlock/chaos/check"
+	"github.com/quorumlock/redlock/chaos/fault"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
+)
+
+// Command holds the subcommands of "redlock chaos".
+type Command struct {
+	Run     runCommand     `cmd:"" default:"withargs" help:"Break nodes, networks, clocks and clients while locks are taken, and judge what happened."`
+	Replay  replayCommand  `cmd:"" help:"Play a plan again that a run has left."`
+	Recheck recheckCommand `cmd:"" help:"Judge a history again that a run has left."`
+}
+
+// FaultKinds returns the names of all kinds of fault, separated by commas, for help texts and errors.
+func FaultKinds() string { return joinKinds(fault.Kinds(), ", ") }
+
+func joinKinds(kinds []fault.Kind, separator string) string {
+	names := make([]string, len(kinds))
+	for i, kind := range kinds {
+		names[i] = string(kind)
+	}
+	return strings.Join(names, separator)
+}
+
+// replayCommand holds the argument and the flags of "redlock chaos replay".
+type replayCommand struct {
+	Plan  string           `arg:"" help:"File."`
+	Times int              `default:"1" help:"How often (default: ${default})."`
+	Nodes connect.NodeList `placeholder:"URL" env:"REDLOCK_CHAOS_NODES" help:"The masters, for a plan of a run with --nodes."`
+	// Report has another default than in a run, so that a replay does not overwrite the report of that run.
+	Report string `placeholder:"DIR" default:"chaos-replay" help:"Folder for report.html, summary.json, and plans and histories of runs that failed (default: ${default})."`
+}
+
+// maxReplays is the highest value of --times.
+const maxReplays = 1_000_000
+
+// Validate is called by kong, which reports the error as bad usage.
+func (c *replayCommand) Validate() error {
+	var mistakes cli.Clauses
+	mistakes.AddIf(c.Times < 1 || c.Times > maxReplays, "--times %d: from 1 to %s", c.Times, display.Number(maxReplays))
+	mistakes.AddIf(len(c.Nodes) > fault.MaxNodes, "--nodes: %d nodes, at most %d", len(c.Nodes), fault.MaxNodes)
+	return mistakes.Err()
+}
+
+// Run plays the saved plan, writes a report, and returns the exit status.
+func (c *replayCommand) Run(streams cli.Streams) int {
+	repeatCommand := "redlock chaos replay " + c.Plan
+	if len(c.Nodes) > 0 {
+		repeatCommand += " --nodes URL,…"
+	}
+	return runSession(streams, c.Report, repeatCommand, c.replay)
+}
+
+// replay plays the saved plan on the tier that the plan names, or on the user's nodes.
+func (c *replayCommand) replay(s *session) {
+	config := chaos.Config{Runs: c.Times, Dir: c.Report}
+	if len(c.Nodes) == 0 {
+		result, err := chaos.Replay(s.ctx, c.Plan, s.withProgress(config, nil))
+		s.addResult("replay", result, err)
+		return
+	}
+	config, err := chaos.Load(c.Plan, config)
+	if err != nil {
+		s.addResult("replay", nil, err)
+		return
+	}
+	s.playOnUserNodes(c.Nodes, config)
+}
+
+// recheckCommand holds the argument of "redlock chaos recheck".
+type recheckCommand struct {
+	History string `arg:"" help:"File."`
+}
+
+// Run prints the verdict of each checker on the saved history, and returns the exit status.
+func (c *recheckCommand) Run(streams cli.Streams) int {
+	header, summary, err := chaos.Recheck(c.History)
+	if err != nil {
+		return streams.Failf(cli.ExitNoResult, "%v", err)
+	}
+	fmt.Fprintf(streams.Stdout, "%s of %s\n", display.Printable(filepath.Base(c.History)), display.Printable(header.Lock))
+	for _, result := range summary.Results {
+		waived := ""
+		if result.Waived {
+			waived = ", not claimed"
+		}
+		fmt.Fprintf(streams.Stdout, "  %-10s %s%s\n", result.Name, result.Verdict, waived)
+		for _, finding := range result.Findings {
+			fmt.Fprintf(streams.Stdout, "             %s\n", display.Printable(finding.Text))
+		}
+	}
+	switch summary.Verdict {
+	case check.False:
+		return cli.ExitFailure
+	case check.Unknown:
+		return cli.ExitNoResult
+	}
+	return cli.ExitOK
+}

@@ -1,0 +1,74 @@
+package chaoscmd
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/quorumlock/redlock/chaos/controls"
+	"github.com/quorumlock/redlock/chaos/ladder"
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+// playControls runs the locks with known flaws, which the suite must detect. The ladder is a series of
+// simpler lock algorithms. Each negative control is this library with one line changed.
+func (s *session) playControls() {
+	if !redlocktest.HasServer() {
+		s.addFailed("ladder and controls", errors.New("no redis-server on PATH"))
+		return
+	}
+	s.playLadder()
+	if err := s.playNegativeControls(); err != nil {
+		s.addFailed("negative controls", err)
+	}
+}
+
+func (s *session) playLadder() {
+	rungs, err := ladder.Run(s.ctx)
+	if err != nil {
+		s.addFailed("ladder", err)
+	}
+	s.report.Ladder = rungs
+	for _, rung := range rungs {
+		fmt.Fprintf(s.stdout, "rung       %-44s flaw found %v\n", rung.Name, rung.Found)
+	}
+}
+
+func (s *session) playNegativeControls() error {
+	root, err := findModuleRoot()
+	if err != nil {
+		return err
+	}
+	results, err := controls.Run(s.ctx, root)
+	if err != nil {
+		return err
+	}
+	s.report.Controls = results
+	for _, control := range results {
+		fmt.Fprintf(s.stdout, "control    %-28s caught %v, in %v\n",
+			control.Name, control.Caught, control.Directed.Took.Round(time.Millisecond))
+	}
+	return nil
+}
+
+// findModuleRoot returns the folder with this module's source, searching from the working directory upwards.
+func findModuleRoot() (string, error) {
+	errNotFound := errors.New("not in the source of this module: run it there, with: go run ./cmd/redlock chaos --controls")
+	dir, err := os.Getwd()
+	if err != nil {
+		return "", errNotFound
+	}
+	for {
+		goMod, err := os.ReadFile(filepath.Join(dir, "go.mod"))
+		if err == nil && strings.HasPrefix(string(goMod), "module github.com/quorumlock/redlock\n") {
+			return dir, nil
+		}
+		if dir == filepath.Dir(dir) {
+			return "", errNotFound
+		}
+		dir = filepath.Dir(dir)
+	}
+}

@@ -1,0 +1,171 @@
+package chaoscmd
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorumlock/redlock/chaos"
+	"github.com/quorumlock/redlock/chaos/check"
+	_ "github.com/quorumlock/redlock/chaos/docker" // This import registers the tier "docker".
+	"github.com/quorumlock/redlock/chaos/fault"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+// runCommand holds the flags of "redlock chaos run", which is also what "redlock chaos" alone does.
+type runCommand struct {
+	Tiers    []string         `name:"tier" placeholder:"TIER" help:"Tiers to play on: core, sim, stack, processes, docker (default: all but docker that this machine can)."`
+	Duration time.Duration    `default:"15s" help:"How long each tier takes (default: ${default}). Hours are fine: memory does not grow, and tiers take turns."`
+	Seed     *uint64          `placeholder:"N" help:"First seed; plans take it and those that follow (default: random)."`
+	Faults   []fault.Kind     `placeholder:"KIND" help:"Only these faults, on tiers that can do them: ${faults} (default: all)."`
+	Work     string           `enum:",exclusive,shared,permits,sets,once,any,minhold" default:"" placeholder:"WHAT" help:"What clients take: exclusive, shared, permits or sets; once, by clients that live for one try; any, in many ways; or minhold, locks with a MinHold (default: the seed decides, but never for minhold)."`
+	Nodes    connect.NodeList `placeholder:"URL" env:"REDLOCK_CHAOS_NODES" help:"Play on these masters instead of tiers. Only the network before them is broken."`
+	TTL      time.Duration    `name:"ttl" default:"600ms" help:"TTL of the locks on --nodes (default: ${default})."`
+	Controls bool             `help:"Also run the ladder and the negative controls: locks with known flaws, which must be found. Needs the source of this module and the go tool."`
+	Report   string           `placeholder:"DIR" default:"chaos-report" help:"Folder for report.html, summary.json, and plans and histories of runs that failed (default: ${default})."`
+
+	// firstSeed is the value of --seed, or a random seed if that flag was not given.
+	firstSeed uint64
+}
+
+// allTiers lists the tiers in the order in which they are played and reported.
+var allTiers = []string{"core", "sim", "stack", "processes", "docker"}
+
+// turnLength is how long one tier plays before the next one gets its turn. Because the tiers take turns,
+// a long run that is interrupted has results from all of them.
+const turnLength = time.Minute
+
+// Validate is called by kong, which reports the error as bad usage.
+func (c *runCommand) Validate() error {
+	var mistakes cli.Clauses
+	for _, tier := range c.Tiers {
+		mistakes.AddIf(tier != "core" && !chaos.Known(chaos.Tier(tier)),
+			"--tier %s: core, sim, stack, processes or docker", tier)
+	}
+	for _, kind := range c.Faults {
+		mistakes.AddIf(!fault.Known(kind), "--faults %s: any of %s", kind, FaultKinds())
+	}
+	for _, tier := range c.Tiers {
+		err := c.checkPossible(tier)
+		mistakes.AddIf(len(mistakes) == 0 && err != nil, "%v", err)
+	}
+	mistakes.AddIf(c.Duration < time.Second || c.Duration > 30*24*time.Hour, "--duration %s: from 1s to 30 days", c.Duration)
+	mistakes.AddIf(c.TTL < 200*time.Millisecond || c.TTL > time.Minute, "--ttl %s: from 200ms to 1m", c.TTL)
+	mistakes.AddIf(len(c.Nodes) > 0 && len(c.Tiers) > 0, "--nodes and --tier exclude each other")
+	mistakes.AddIf(len(c.Nodes) > fault.MaxNodes, "--nodes: %d nodes, at most %d", len(c.Nodes), fault.MaxNodes)
+	return mistakes.Err()
+}
+
+// checkPossible returns an error if a tier cannot play the requested faults or workload. The tier "core"
+// is always possible, because it ignores both.
+func (c *runCommand) checkPossible(tier string) error {
+	if tier == "core" {
+		return nil
+	}
+	return c.tierConfig(tier).Possible()
+}
+
+// tierConfig returns the configuration of the chaos suite for one tier. Its floors are the minimum
+// activity without which the run counts as undecided.
+func (c *runCommand) tierConfig(tier string) chaos.Config {
+	config := chaos.Config{
+		Tier:     chaos.Tier(tier),
+		Seed:     c.firstSeed,
+		Duration: c.Duration,
+		Dir:      c.Report,
+		TTL:      c.TTL,
+		Work:     c.Work,
+		Faults:   c.Faults,
+		Floors:   check.Tally{Holds: 20, Injected: 1},
+	}
+	if c.Work == chaos.Exclusive {
+		// Only exclusive locks are sure to contend. Clients of other workloads may share a lock instead.
+		config.Floors.Contended = 5
+	}
+	if c.Work == fault.MinHoldWork {
+		// A MinHold is checked only if Unlock has confirmed it, so some must have been confirmed.
+		config.Floors.MinHolds = 5
+	}
+	return config
+}
+
+// Run plays the tiers or the user's nodes, and the controls if requested. It writes a report and
+// returns the exit status.
+func (c *runCommand) Run(streams cli.Streams) int {
+	c.firstSeed = cli.SeedOrRandom(c.Seed)
+	return runSession(streams, c.Report, c.repeatCommand(), func(s *session) {
+		s.report.Seed = c.firstSeed
+		if len(c.Nodes) > 0 {
+			s.playOnUserNodes(c.Nodes, c.tierConfig("nodes"))
+			s.addSkipped("all tiers", "only without --nodes")
+		} else {
+			c.playTiers(s)
+		}
+		if c.Controls {
+			s.playControls()
+		} else {
+			s.addSkipped("ladder and controls", "locks with known flaws, which must be found; only with --controls")
+		}
+	})
+}
+
+// repeatCommand returns the command line that repeats this run. It leaves out the URLs of the nodes,
+// because they may contain passwords.
+func (c *runCommand) repeatCommand() string {
+	parts := cli.Clauses{fmt.Sprintf("redlock chaos --seed %d --duration %s", c.firstSeed, c.Duration)}
+	parts.AddIf(len(c.Tiers) > 0, "--tier %s", strings.Join(c.Tiers, ","))
+	parts.AddIf(len(c.Faults) > 0, "--faults %s", joinKinds(c.Faults, ","))
+	parts.AddIf(c.Work != "", "--work %s", c.Work)
+	parts.AddIf(len(c.Nodes) > 0, "--ttl %s --nodes URL,…", c.TTL)
+	parts.AddIf(c.Controls, "--controls")
+	return strings.Join(parts, " ")
+}
+
+// skipReason returns why a tier is not played, or "" if it is. Without --tier, every tier is played that
+// needs no Docker daemon, that this machine can run, and that supports the requested faults and workload.
+func (c *runCommand) skipReason(tier string) string {
+	switch {
+	case slices.Contains(c.Tiers, tier):
+		return ""
+	case len(c.Tiers) > 0:
+		return "not asked for"
+	case tier == "docker":
+		return "only with --tier docker"
+	case tier == "processes" && !redlocktest.HasServer():
+		return "no redis-server on PATH"
+	}
+	if err := c.checkPossible(tier); err != nil {
+		return err.Error()
+	}
+	return ""
+}
+
+// playTiers plays the selected tiers in turns, until each has had the whole duration or has failed.
+func (c *runCommand) playTiers(s *session) {
+	var active []string
+	for _, tier := range allTiers {
+		if reason := c.skipReason(tier); reason != "" {
+			s.addSkipped("tier "+tier, reason)
+		} else {
+			active = append(active, tier)
+		}
+	}
+	totals := map[chaos.Tier]*chaos.Found{}
+	for left := c.Duration; left > 0 && len(active) > 0; left -= turnLength {
+		var stillActive []string
+		for _, tier := range active {
+			config := c.tierConfig(tier)
+			config.Duration = min(left, turnLength)
+			if s.playTurn(config, totals) {
+				stillActive = append(stillActive, tier)
+			}
+		}
+		active = stillActive
+	}
+	for _, tier := range allTiers {
+		s.addResult(tier, totals[chaos.Tier(tier)], nil)
+	}
+}

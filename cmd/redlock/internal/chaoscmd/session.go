@@ -1,0 +1,231 @@
+package chaoscmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os/signal"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"syscall"
+	"time"
+
+	"github.com/quorumlock/redlock/chaos"
+	"github.com/quorumlock/redlock/chaos/report"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+// interruptedReason is the reason that the report gives for everything that a signal kept from running.
+const interruptedReason = "the run was ended early"
+
+// progressInterval is how often a long run prints its totals so far.
+const progressInterval = 5 * time.Second
+
+// session collects the results of one invocation of "redlock chaos" in a report, and prints its progress.
+type session struct {
+	// ctx is cancelled when a signal asks the run to end.
+	ctx    context.Context
+	stdout io.Writer
+	report *report.Report
+	// failures joins the errors of all parts that should have run and could not.
+	failures error
+	// lastTotalsLine is the line that printTotals printed last.
+	lastTotalsLine string
+}
+
+// runSession calls play with a new session. Then it prints the verdict, writes the report into reportDir,
+// and returns the exit status. The report quotes repeatCommand as the way to repeat the run.
+func runSession(streams cli.Streams, reportDir, repeatCommand string, play func(*session)) int {
+	ctx, stop := cli.InterruptContext()
+	defer stop()
+	if !signal.Ignored(syscall.SIGHUP) { // Under nohup, which ignores SIGHUP, the run is meant to go on.
+		ctx, stop = signal.NotifyContext(ctx, syscall.SIGHUP)
+		defer stop()
+	}
+	s := &session{
+		ctx:    ctx,
+		stdout: interruptSafeWriter{ctx: ctx, out: streams.Stdout},
+		report: &report.Report{Began: time.Now(), Command: repeatCommand},
+	}
+	play(s)
+	s.report.Took = time.Since(s.report.Began)
+	s.report.Versions = report.Versions{
+		Library:  cli.Version(),
+		Go:       runtime.Version(),
+		Platform: runtime.GOOS + "/" + runtime.GOARCH,
+		Server:   s.describeServers(),
+	}
+	switch {
+	case len(s.report.Tiers) == 0 && s.failures != nil:
+		return streams.Failf(cli.ExitNoResult, "nothing was played: %v", s.failures)
+	case len(s.report.Tiers) == 0:
+		return streams.Failf(cli.ExitNoResult, "nothing was played")
+	}
+	status := s.printVerdict()
+	if err := report.Write(reportDir, s.report); err != nil {
+		return streams.Failf(cli.ExitNoResult, "%v", err)
+	}
+	fmt.Fprintf(s.stdout, "report: %s\nagain: %s\n",
+		display.Printable(filepath.Join(reportDir, report.HTML)), display.Printable(repeatCommand))
+	return status
+}
+
+// printVerdict prints the totals, the verdict on each claim and the overall verdict. It returns the exit status.
+func (s *session) printVerdict() int {
+	verdict, reasons := s.report.Judge()
+	fmt.Fprintf(s.stdout, "\n%s\n", s.report.Totals())
+	for _, claim := range s.report.Claims() {
+		fmt.Fprintf(s.stdout, "%s: %s\n", claim.Name, claim.Verdict)
+	}
+	fmt.Fprintf(s.stdout, "verdict: %s\n", verdict)
+	for _, reason := range reasons {
+		fmt.Fprintf(s.stdout, "  %s\n", display.Printable(reason))
+	}
+	switch verdict {
+	case report.OK:
+		return cli.ExitOK
+	case report.Violated:
+		return cli.ExitFailure
+	}
+	return cli.ExitNoResult
+}
+
+// interruptSafeWriter ignores SIGPIPE once the run has been interrupted. In "redlock chaos | tee log",
+// Ctrl-C also ends the reader of the output, and the run must still write its report. Before an
+// interruption, a broken pipe ends the process as usual.
+type interruptSafeWriter struct {
+	ctx context.Context
+	out io.Writer
+}
+
+func (w interruptSafeWriter) Write(text []byte) (int, error) {
+	if w.ctx.Err() != nil {
+		signal.Ignore(syscall.SIGPIPE)
+	}
+	return w.out.Write(text)
+}
+
+// withProgress returns config with a callback that prints the totals every progressInterval. The totals
+// include earlierTurns, which may be nil.
+func (s *session) withProgress(config chaos.Config, earlierTurns *chaos.Found) chaos.Config {
+	lastPrinted := time.Now()
+	config.Progress = func(current *chaos.Found) {
+		if time.Since(lastPrinted) >= progressInterval {
+			lastPrinted = time.Now()
+			s.printTotals(current, earlierTurns)
+		}
+	}
+	return config
+}
+
+// printTotals prints one line with the sum of current and earlier, which may be nil. It does not repeat
+// the previous line, because a tier's final totals may equal its last progress line.
+func (s *session) printTotals(current, earlier *chaos.Found) {
+	earlier = cmp.Or(earlier, &chaos.Found{})
+	line := fmt.Sprintf("%-10s %6d %s, %7d acquisitions, %6d faults, %d double grants, %d stale writes, %v\n",
+		current.Config.Tier,
+		current.Runs+earlier.Runs,
+		current.Unit,
+		current.Stats.Holds+earlier.Stats.Holds,
+		current.Stats.Injected+earlier.Stats.Injected,
+		current.Grants+earlier.Grants,
+		current.Stale+earlier.Stale,
+		(current.Took + earlier.Took).Round(time.Second))
+	if line != s.lastTotalsLine {
+		fmt.Fprint(s.stdout, line)
+	}
+	s.lastTotalsLine = line
+}
+
+// playTurn plays one turn of a tier, and adds the result to the tier's entry in totals. It reports
+// whether the tier should get another turn. The tier "core" needs only one, because it checks votes
+// against an oracle and does not depend on time.
+func (s *session) playTurn(config chaos.Config, totals map[chaos.Tier]*chaos.Found) (again bool) {
+	tier := config.Tier
+	if s.ctx.Err() != nil {
+		s.addSkipped("the rest of tier "+string(tier), interruptedReason)
+		return false
+	}
+	if tier == chaos.Core {
+		core := chaos.RunCore(s.ctx, config)
+		fmt.Fprintf(s.stdout, "%-10s %6d %s against an oracle: %s, %v\n",
+			tier, core.Runs, core.Unit, core.Checks[0].Verdict, core.Took.Round(time.Millisecond))
+		s.report.Tiers = append(s.report.Tiers, core)
+		return false
+	}
+	earlierTurns := totals[tier]
+	if earlierTurns != nil {
+		config = earlierTurns.Next(config)
+	}
+	result, err := chaos.Run(s.ctx, s.withProgress(config, earlierTurns))
+	switch {
+	case result == nil:
+	case earlierTurns == nil:
+		totals[tier] = result
+	default:
+		earlierTurns.Add(result)
+	}
+	s.addResult("tier "+string(tier), nil, err)
+	return err == nil
+}
+
+// playOnUserNodes plays on the user's masters. Faults are injected only by proxies in front of them.
+func (s *session) playOnUserNodes(urls []string, config chaos.Config) {
+	proxies, err := redlocktest.Before(urls)
+	if err != nil {
+		s.addResult("nodes", nil, err)
+		return
+	}
+	defer proxies.Close()
+	config.Notify = func(text string) { fmt.Fprintln(s.stdout, text) }
+	result, err := chaos.Attack(s.ctx, proxies, s.withProgress(config, nil))
+	s.addResult("nodes", result, err)
+}
+
+// addResult enters the result and the error of one part of the run into the report. Either may be nil.
+func (s *session) addResult(part string, result *chaos.Found, err error) {
+	if result != nil && result.Runs > 0 {
+		s.printTotals(result, nil)
+		result.Report(s.report)
+	}
+	switch {
+	case err == nil:
+	case s.ctx.Err() != nil:
+		s.addSkipped("the rest of "+part, interruptedReason)
+	default:
+		s.addFailed(part, err)
+	}
+}
+
+// addSkipped notes in the report that a part was left out on purpose.
+func (s *session) addSkipped(part, reason string) {
+	s.report.Skipped = append(s.report.Skipped, report.Skip{What: part, Why: reason})
+}
+
+// addFailed notes in the report that a part should have run and could not. This makes the verdict undecided.
+func (s *session) addFailed(part string, err error) {
+	if errors.Is(err, context.Canceled) {
+		err = errors.New(interruptedReason)
+	}
+	s.failures = errors.Join(s.failures, err)
+	s.report.Skipped = append(s.report.Skipped, report.Skip{What: part, Why: display.Printable(err.Error()), Failed: true})
+}
+
+// describeServers names the real servers on which the run took locks, or returns "" if all were simulated.
+func (s *session) describeServers() string {
+	played := func(name string) bool {
+		return slices.ContainsFunc(s.report.Tiers, func(tier report.Tier) bool { return tier.Name == name })
+	}
+	switch {
+	case played("nodes"):
+		return "those of --nodes"
+	case played("processes"), played("docker"), len(s.report.Ladder) > 0:
+		return redlocktest.ServerVersion()
+	}
+	return ""
+}

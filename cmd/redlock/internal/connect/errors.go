@@ -1,0 +1,33 @@
+package connect
+
+import (
+	"errors"
+
+	"github.com/quorumlock/redlock/redlock"
+)
+
+// WithoutAddress returns the cause inside a NodeError, for output that names the node elsewhere.
+// Any other error is returned unchanged.
+func WithoutAddress(err error) error {
+	if nodeErr, ok := errors.AsType[*redlock.NodeError](err); ok {
+		return nodeErr.Err
+	}
+	return err
+}
+
+// allNodeErrors returns every NodeError that err wraps, whereas errors.As finds only the first.
+func allNodeErrors(err error) []*redlock.NodeError {
+	switch err := err.(type) {
+	case *redlock.NodeError:
+		return []*redlock.NodeError{err}
+	case interface{ Unwrap() error }:
+		return allNodeErrors(err.Unwrap())
+	case interface{ Unwrap() []error }:
+		var all []*redlock.NodeError
+		for _, cause := range err.Unwrap() {
+			all = append(all, allNodeErrors(cause)...)
+		}
+		return all
+	}
+	return nil
+}

@@ -1,0 +1,89 @@
+package connect
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/quorum"
+	"github.com/quorumlock/redlock/redlock"
+)
+
+// VerifyRead returns an error if a subcommand must not report what it has read through the Locker of
+// [Flags.OpenUnguarded]. The parameter readErr is the error of that read. A readErr of ErrNoQuorum is
+// accepted, because the subcommand then shows the replies that did arrive and fails afterwards.
+//
+// VerifyRead checks that the list of nodes is complete, since a majority of a part of the fleet says
+// nothing about a lock. A Locker with the restart guard would notice an incomplete list, but would
+// also begin the quarantine of a restarted node. So VerifyRead reads the size of the fleet from the
+// epoch of each node. As in redlock.New, one node that has recorded another size is enough to fail,
+// because the other nodes may have lost their data.
+func (f *Flags) VerifyRead(readErr error) error {
+	if readErr != nil && !errors.Is(readErr, redlock.ErrNoQuorum) {
+		return readErr
+	}
+	// The library gives a node two node timeouts to connect, since TLS takes several round trips.
+	relaxed := *f
+	relaxed.NodeTimeout *= 2
+	replies, err := AskAll(&relaxed, DiagnosticTimeout, readFleetSize)
+	if err != nil {
+		return err
+	}
+	answered := 0
+	var lastFailure error
+	for _, reply := range replies {
+		switch {
+		case reply.err != nil:
+			lastFailure = fmt.Errorf("node %s: %w", reply.addr, reply.err)
+		case reply.size == 0, reply.size == len(f.Nodes):
+			answered++
+		default:
+			return fmt.Errorf("%w: node %s: its other clients list %s, this command lists %d: "+
+				"give --nodes or REDLOCK_NODES the same list, with the nodes that are down; "+
+				"to change the number, stop all clients and delete the key %s on every node",
+				redlock.ErrConfig, reply.addr, display.Plural(reply.size, "node"), len(f.Nodes), node.EpochKey)
+		}
+	}
+	if readErr == nil && answered < quorum.Majority(len(f.Nodes)) {
+		return fmt.Errorf("%w: too few nodes answered to tell whether the list of nodes is complete; %v",
+			redlock.ErrNoQuorum, lastFailure)
+	}
+	return nil
+}
+
+// fleetSizeReply is the size of the fleet according to one node.
+type fleetSizeReply struct {
+	addr string
+	// size is the number of nodes in the node's epoch. It is 0 if the node has no epoch, because the
+	// node is new, has lost its data, or is used without the restart guard.
+	size int
+	// err is set if the node did not answer.
+	err error
+}
+
+// epochUnreadablePrefixes begin the errors of a node that will never show its epoch to this user:
+// the user has no right to the key, the key is on another server of a Redis Cluster, or the key holds
+// other data. The restart guard cannot work on such a node, so these errors count as "no epoch".
+var epochUnreadablePrefixes = []string{"NOPERM", "MOVED", "ASK", "WRONGTYPE"}
+
+// readFleetSize reads the size of the fleet from the epoch of one node.
+func readFleetSize(client *redis.Client) fleetSizeReply {
+	reply := fleetSizeReply{addr: client.Options().Addr}
+	text, err := client.Get(context.Background(), node.EpochKey).Result()
+	for _, prefix := range epochUnreadablePrefixes {
+		if redis.HasErrorPrefix(err, prefix) {
+			return reply
+		}
+	}
+	if err != nil && !errors.Is(err, redis.Nil) {
+		reply.err = err
+		return reply
+	}
+	epoch, _ := node.ParseEpoch(text)
+	reply.size = epoch.N
+	return reply
+}

@@ -1,0 +1,87 @@
+package connect
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/quorumlock/redlock/quorum"
+	"github.com/quorumlock/redlock/redlock"
+)
+
+// AwaitQuarantine stops waiting after several attempts in a row have failed for a reason other than
+// a quarantine. Each attempt takes at most a second.
+const (
+	// attemptsBeforeQuarantine is the limit until a node has reported a quarantine. One attempt is
+	// not enough, because the first reply of a new node does not say how long its quarantine lasts.
+	attemptsBeforeQuarantine = 2
+	// attemptsAfterQuarantine is the limit once a node has reported a quarantine. It is higher because
+	// nodes must catch up with each other after the quarantine before they vote.
+	attemptsAfterQuarantine = 10
+)
+
+// quarantineSlack is how long AwaitQuarantine keeps waiting beyond the end that the nodes have announced.
+const quarantineSlack = 10 * time.Second
+
+// quarantineNotice explains the wait to the user. It does not advise running init now, because init
+// refuses nodes whose quarantine has begun.
+const quarantineNotice = `redlock: waiting about %v for nodes in quarantine. They are new, or have lost keys,
+so they may have forgotten locks that are still held. They vote by themselves afterwards.
+To skip this wait on another new fleet, run redlock init before anything else locks there.
+`
+
+// AwaitQuarantine waits while a quarantine keeps a majority of the nodes from voting, and explains
+// the wait on out. To find out, it takes and releases a lock whose name begins with namePrefix. It
+// returns an error if the quarantine does not end when it should, as on nodes that keep evicting keys
+// or restarting. Other faults of the nodes are left to the caller, whose next lock meets them too.
+//
+// Calling Bootstrap would be quicker, but a node that has lost its data looks like a new one, and only
+// an operator can know that nobody holds a lock there (R9).
+func AwaitQuarantine(ctx context.Context, locker *redlock.Locker, fleetSize int, namePrefix string, out io.Writer) error {
+	name := namePrefix + "quarantine-" + rand.Text()
+	began := time.Now()
+	var longestAnnounced time.Duration
+	for attemptsLeft := attemptsBeforeQuarantine; attemptsLeft > 0 && ctx.Err() == nil; {
+		lock, err := locker.Lock(ctx, name, redlock.Wait(time.Second))
+		if err == nil {
+			_ = lock.Unlock(ctx)
+			return nil
+		}
+		left := quarantineLeft(err, fleetSize)
+		if left == 0 {
+			attemptsLeft--
+			continue
+		}
+		attemptsLeft = attemptsAfterQuarantine
+		if longestAnnounced == 0 {
+			fmt.Fprintf(out, quarantineNotice, max(time.Second, left.Round(time.Second)))
+		}
+		longestAnnounced = max(longestAnnounced, left)
+		if time.Since(began) > longestAnnounced+quarantineSlack {
+			return fmt.Errorf("redlock: gave up waiting, since the quarantine has begun again: %w", err)
+		}
+	}
+	return nil
+}
+
+// quarantineLeft returns the longest remaining quarantine that the error of a failed lock reports.
+// It returns 0 if so many nodes failed for other reasons that no majority could vote after the quarantine.
+func quarantineLeft(err error, fleetSize int) time.Duration {
+	var longest time.Duration
+	usable := fleetSize
+	for _, failure := range allNodeErrors(err) {
+		var quarantine interface{ Left() time.Duration }
+		if errors.As(failure, &quarantine) {
+			longest = max(longest, quarantine.Left())
+		} else {
+			usable--
+		}
+	}
+	if usable < quorum.Majority(fleetSize) {
+		return 0
+	}
+	return longest
+}

@@ -1,0 +1,69 @@
+package connect
+
+import (
+	"errors"
+	"io"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
+	"github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+func TestAwaitQuarantineWaitsOnlyWhereThatHelps(t *testing.T) {
+	const maxTTL = time.Minute
+	for name, c := range map[string]struct {
+		paused int
+		votes  bool
+	}{
+		"a minority is down": {paused: 2, votes: true},
+		"a majority is down": {paused: 3, votes: false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				fleet := redlocktest.New(t, 5, redlocktest.Piped())
+				l, err := redlock.New(fleet.Clients(), redlock.WithMaxTTL(maxTTL))
+				clitest.Must(t, err)
+				defer l.Close()
+				_ = l.Ready(t.Context()) // The quarantine begins.
+				time.Sleep(time.Second)
+				for i, n := range fleet.Nodes() {
+					if i < c.paused {
+						n.Pause()
+					}
+				}
+
+				began := time.Now()
+				clitest.Must(t, AwaitQuarantine(t.Context(), l, 5, "", io.Discard))
+				waited := time.Since(began)
+				err = l.Ready(t.Context())
+				if c.votes && err != nil {
+					t.Errorf("after %v: %v", waited, err)
+				}
+				if !c.votes && waited > maxTTL/2 {
+					t.Errorf("waited %v in vain", waited)
+				}
+			})
+		})
+	}
+}
+
+// inQuarantineFor is the error of a node that knows the end of its quarantine.
+type inQuarantineFor time.Duration
+
+func (q inQuarantineFor) Error() string       { return "in quarantine" }
+func (q inQuarantineFor) Left() time.Duration { return time.Duration(q) }
+
+func TestQuarantineLeftCountsTheNodesThatAreDown(t *testing.T) {
+	down := &redlock.NodeError{Err: errors.New("refused")}
+	soon := &redlock.NodeError{Err: inQuarantineFor(time.Second)}
+	late := &redlock.NodeError{Err: inQuarantineFor(time.Minute)}
+	if left := quarantineLeft(errors.Join(soon, down, late, down), 5); left != time.Minute {
+		t.Errorf("with two of five nodes down: %v, want a minute", left)
+	}
+	if left := quarantineLeft(errors.Join(soon, down, down, down), 5); left != 0 {
+		t.Errorf("with three of five nodes down: %v, want 0", left)
+	}
+}

@@ -1,0 +1,106 @@
+// Package democmd implements "redlock demo", which shows locks at work while nodes fail.
+//
+// A demo starts five embedded nodes, or uses the user's nodes. Workers then take locks of every kind
+// (worker.go), while a seeded plan of faults kills, pauses and cuts off the embedded nodes (plan.go,
+// nodes.go). The user's nodes get no faults. Workers and faults record what happens in one [demo]
+// struct, where the checkers of the chaos suite look for two holders of one lock and for tokens that do
+// not rise (record.go). The screen is redrawn from that struct (screen.go, frame.go), and a summary with
+// the verdict ends the run (summary.go).
+package democmd
+
+import (
+	"context"
+	"crypto/rand"
+	"time"
+
+	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
+	"github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+// Command holds the flags of "redlock demo".
+type Command struct {
+	Duration time.Duration    `default:"15s" help:"How long the attack lasts."`
+	Seed     *uint64          `placeholder:"N" help:"Repeat the faults of the run that printed this seed, with the same --duration and --ttl (default: random)."`
+	Nodes    connect.NodeList `placeholder:"URL" env:"REDLOCK_NODES" help:"Use these masters instead of embedded ones, and inject no faults. URLs as redis://user:password@host:6379/0, passwords percent-encoded."`
+	Workers  int              `default:"8" help:"How many workers contend."`
+	TTL      time.Duration    `name:"ttl" default:"2s" help:"How long a lock lives on the nodes. A node has a twentieth of it to answer, and one that restarted empty sits out that long."`
+	MaxTTL   time.Duration    `name:"max-ttl" default:"10s" help:"With --nodes that are all new: the MaxTTL that they keep (default: ${default})."`
+}
+
+const (
+	// embeddedNodes is the size of the fleet that is started if the user gives no nodes.
+	embeddedNodes = 5
+	// lockerCount is the number of Lockers over which the workers are spread.
+	lockerCount = 2
+	// keyPrefix begins the key of every lock of the demo.
+	keyPrefix = "redlock-demo:"
+)
+
+// Validate is called by kong, which reports the error as bad usage. The library checks the TTL further.
+func (c *Command) Validate() error {
+	var mistakes cli.Clauses
+	mistakes.AddIf(c.Duration < time.Second || c.Duration > 24*time.Hour, "--duration %s: from 1s to 24h", c.Duration)
+	mistakes.AddIf(c.Workers < 1 || c.Workers > 100, "--workers %d: from 1 to 100", c.Workers)
+	mistakes.AddIf(c.TTL < 100*time.Millisecond || c.TTL > time.Minute, "--ttl %s: from 100ms to 1m", c.TTL)
+	return mistakes.Err()
+}
+
+// Run plays the demo and returns the exit status.
+func (c *Command) Run(streams cli.Streams) int {
+	ctx, stopCatchingSignals := cli.InterruptContext()
+	defer stopCatchingSignals()
+	d := newDemo(*c)
+	if d.embedded {
+		fleet, err := redlocktest.Start(embeddedNodes)
+		if err != nil {
+			return streams.Fail(err)
+		}
+		defer fleet.Close()
+		d.fleet = fleet
+		d.Nodes = fleet.URLs()
+	}
+	d.dial = func(opts ...redlock.Option) (*redlock.Locker, error) { return redlock.Open(d.Nodes, opts...) }
+	// Once the workers are done, Ctrl-C ends the process at once.
+	return d.play(ctx, streams, stopCatchingSignals)
+}
+
+// play runs the demo from start to end, and returns the exit status. It calls onWorkersDone when only
+// the summary remains.
+func (d *demo) play(ctx context.Context, streams cli.Streams, onWorkersDone func()) int {
+	err := d.prepareNodes(ctx, streams.Stderr)
+	if ctx.Err() != nil {
+		return streams.Failf(cli.ExitNoResult, "redlock: interrupted")
+	}
+	if err != nil {
+		return streams.Fail(err)
+	}
+	var lockers [lockerCount]*redlock.Locker
+	for i := range lockers {
+		lockers[i], err = d.openLocker(d.nodeTimeout, redlock.WithObserver(d.onLockerEvent))
+		if err != nil {
+			return streams.Fail(err)
+		}
+		defer lockers[i].Close()
+	}
+	// Inspect is called only for the addresses of the nodes. A node's error shows up later in its line.
+	state, _ := lockers[0].Inspect(ctx, exclusiveNames[0])
+	forceUnlock := lockers[0].ForceUnlock
+	driveNodes := d.injectFaults
+	if !d.embedded {
+		if err := d.checkPermanentFault(ctx, lockers[0]); err != nil {
+			return streams.Fail(err)
+		}
+		forceUnlock = nil
+		driveNodes = func(ctx context.Context) { d.monitorUserNodes(ctx, lockers[0]) }
+	}
+	// The tag marks the values of this run, so that the locks of another demo do not count as leftovers.
+	runTag := "demo-" + rand.Text()
+	d.begin(state.Nodes)
+	page, stopScreen := d.startScreen(streams.Stdout)
+	d.runWorkers(ctx, d.acquireThrough(lockers, runTag), forceUnlock, driveNodes)
+	stopScreen()
+	onWorkersDone()
+	return d.printSummary(page, awaitNoLeftovers(lockers[0], runTag, d.TTL))
+}

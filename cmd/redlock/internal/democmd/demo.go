@@ -1,0 +1,136 @@
+package democmd
+
+import (
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/quorumlock/redlock/chaos/check"
+	"github.com/quorumlock/redlock/chaos/history"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
+	"github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+// demo is the state of one run. Workers and faults write to it, and the screen reads it. All points in
+// time are durations since the start of the run.
+type demo struct {
+	Command
+	// seed determines the faults and the choices of the workers.
+	seed uint64
+	// embedded is true if the demo has started its own nodes. Only such nodes get faults.
+	embedded bool
+	// fleet holds the embedded nodes. It is nil if the user has given nodes.
+	fleet *redlocktest.Fleet
+	// dial opens a Locker for the nodes. Tests replace it to run in simulated time.
+	dial func(...redlock.Option) (*redlock.Locker, error)
+	// nodeTimeout is how long a node has to answer a request.
+	nodeTimeout time.Duration
+	// waitLimit is how long a worker waits for a lock before it gives up.
+	waitLimit time.Duration
+	// restFactor multiplies the pauses of the workers between locks. It is above 1 on a busy machine.
+	restFactor time.Duration
+
+	// mu guards all fields below. Methods whose names end in Locked must be called with mu held.
+	mu    sync.Mutex
+	start time.Time
+	// elapsed is the length of the run. It is set when the run ends.
+	elapsed time.Duration
+	nodes   []nodeStatus
+	// names holds the status of each name in displayedNames.
+	names map[string]*nameStatus
+	// events are the most recent lines of the event log.
+	events []event
+	// quorumLost is true while fewer than a majority of the nodes vote.
+	quorumLost bool
+	// outageLogged is true from a worker's failure for lack of a quorum until the next acquisition.
+	outageLogged bool
+	// overlapChecker finds holds of one name that overlap although they must exclude each other.
+	overlapChecker *check.Overlap
+	// tokenChecker finds fencing tokens that do not rise.
+	tokenChecker *check.Tokens
+	// loggedOnce holds the texts of the findings and quarantines that are in the event log already.
+	loggedOnce map[string]bool
+	stats
+}
+
+// nameStatus is what the screen shows for one lock name.
+type nameStatus struct {
+	// believedUntil maps a worker's number to the time until which that worker believes that it holds the name.
+	believedUntil map[int]time.Duration
+	// lastWorker is the number of the worker that acquired the name last, or 0 if none has.
+	lastWorker   int
+	acquisitions int
+	lastToken    uint64
+}
+
+// event is one line of the event log.
+type event struct {
+	at      time.Duration
+	message display.Span
+}
+
+// maxEvents limits the event log in memory. A screen that is redrawn ten times a second misses no event.
+const maxEvents = 500
+
+func newDemo(command Command) *demo {
+	// The header tells the checkers that the lock promises both rising tokens and mutual exclusion.
+	promises := history.Header{Tokens: true, Leases: true}
+	d := &demo{
+		Command:        command,
+		seed:           cli.SeedOrRandom(command.Seed),
+		embedded:       len(command.Nodes) == 0,
+		waitLimit:      500 * time.Millisecond,
+		restFactor:     1,
+		names:          map[string]*nameStatus{},
+		overlapChecker: check.NewOverlap(promises),
+		tokenChecker:   check.NewTokens(promises),
+		loggedOnce:     map[string]bool{},
+	}
+	for _, name := range displayedNames {
+		d.names[name] = &nameStatus{believedUntil: map[int]time.Duration{}}
+	}
+	return d
+}
+
+// begin starts the clock of the run, with all the given nodes shown as up.
+func (d *demo) begin(nodes []redlock.NodeState) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.start = time.Now()
+	for _, n := range nodes {
+		d.nodes = append(d.nodes, nodeStatus{addr: n.Node, condition: conditionUp})
+	}
+}
+
+// now returns the time since the start of the run, or 0 before the run has started.
+func (d *demo) now() time.Duration {
+	if d.start.IsZero() {
+		return 0
+	}
+	return time.Since(d.start)
+}
+
+// logf adds a line to the event log.
+func (d *demo) logf(style display.Style, format string, args ...any) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.logfLocked(style, format, args...)
+}
+
+// logfLocked adds a line to the event log, and drops the oldest lines beyond maxEvents.
+func (d *demo) logfLocked(style display.Style, format string, args ...any) {
+	kept := d.events[max(0, len(d.events)-maxEvents):]
+	d.events = append(kept, event{at: d.now(), message: style.Sprintf(format, args...)})
+}
+
+// errorText returns the message of a library error. For embedded nodes it leaves out the errors of the
+// single nodes, because the demo has caused those faults and shows them anyway.
+func (d *demo) errorText(err error) string {
+	if !d.embedded {
+		return err.Error()
+	}
+	summary, _, _ := strings.Cut(err.Error(), ";")
+	return summary
+}

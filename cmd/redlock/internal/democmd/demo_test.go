@@ -1,0 +1,204 @@
+package democmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/quorumlock/redlock/chaos/fault"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/quorum"
+	"github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+// simulate plays a demo in simulated time, so that the load of the machine does not matter. The demo is
+// interrupted when meanwhile returns. The result is the output of the demo, followed by its exit status.
+func simulate(t *testing.T, d Command, meanwhile func(*redlocktest.Fleet)) (text string) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		sim := newDemo(d)
+		sim.fleet = redlocktest.New(t, embeddedNodes, redlocktest.Piped())
+		sim.dial = func(opts ...redlock.Option) (*redlock.Locker, error) {
+			return redlock.New(sim.fleet.Clients(), opts...)
+		}
+		for _, n := range sim.fleet.Nodes() {
+			n.Delay(15 * time.Millisecond) // Without a delay no simulated time would pass. Workers also rest longer.
+		}
+		ctx, interrupt := context.WithCancel(t.Context())
+		go func() {
+			meanwhile(sim.fleet)
+			interrupt()
+		}()
+		var out strings.Builder
+		status := sim.play(ctx, cli.Streams{Stdout: &out, Stderr: &out}, func() {})
+		text = fmt.Sprint(&out, "exit ", status)
+		<-ctx.Done()
+	})
+	return text
+}
+
+// A demo shows a node that restarts empty, the end of a quarantine, an outage, a renewed lock, and a lock
+// that an operator deletes.
+func TestDemoShowsAll(t *testing.T) {
+	d := Command{Duration: 15 * time.Second, Seed: new(uint64(1)), Workers: 2, TTL: 2 * time.Second}
+	clitest.WantAll(t, simulate(t, d, func(*redlocktest.Fleet) { time.Sleep(13 * time.Second) }),
+		`node \d: restart empty$`, `node \d: votes again, \S+s after the restart`,
+		`quorum lost: 2 of 5 nodes vote, 3 needed$`, `quorum back: [34] of 5 nodes vote$`, `  renewed [1-9]\d*  lost [1-9]`,
+		`operator: ForceUnlock of "backup", which w\d+ holds$`, `lock lost: w\d+, "backup", token \d+, told \S+ after ForceUnlock$`,
+		`^verdict  no lock had`, `Lockers, 12\S+s of 15s$`, `^  tokens        rising `, `^  renewed holds [1-9]`,
+		`^  losses        [1-9] +[1-9]\d* told`, `^  quarantines   [1-9] .*; [1-9] voted again$`, `keys left     0 +on all 5`, `^exit 0$`)
+}
+
+// userNodes makes a simulated demo treat its nodes as the user's nodes.
+var userNodes = make(connect.NodeList, embeddedNodes)
+
+// New nodes of the user grant no lock before their quarantine is over,
+// however long that is, and the run has its whole duration afterwards.
+func TestDemoWaitsOutTheQuarantine(t *testing.T) {
+	d := Command{Duration: time.Second, Nodes: userNodes, Workers: 2, TTL: 2 * time.Second, MaxTTL: 30 * time.Second}
+	text := simulate(t, d, func(fleet *redlocktest.Fleet) {
+		time.Sleep(d.MaxTTL - time.Second)
+		l, err := redlock.New(fleet.Clients())
+		if err != nil {
+			t.Error(err)
+			return
+		}
+		defer l.Close()
+		if _, err := l.TryLock(context.Background(), "pay"); !errors.Is(err, node.ErrQuarantine) {
+			t.Errorf("a lock shortly before the end of the quarantine: %v", err)
+		}
+		time.Sleep(10 * time.Second)
+	})
+	clitest.WantAll(t, text, `\Aredlock: waiting about (29|30)s for nodes in quarantine`, `^verdict  no lock had`, `^exit 0$`)
+	if n := strings.Count(text, "in quarantine"); n != 1 {
+		t.Errorf("the quarantine is told %d times:\n%s", n, text)
+	}
+}
+
+// Ctrl-C ends the wait for a quarantine, and there is no verdict on a run that never began.
+func TestDemoIsInterruptedInTheQuarantine(t *testing.T) {
+	d := Command{Duration: time.Second, Nodes: userNodes, Workers: 2, TTL: 2 * time.Second}
+	clitest.WantAll(t, simulate(t, d, func(*redlocktest.Fleet) { time.Sleep(3 * time.Second) }), `locks there\.\nredlock: interrupted\nexit 3\z`)
+}
+
+// Each eviction restarts the quarantine, so waiting does not help.
+func TestDemoGivesUpOnNodesThatKeepEvicting(t *testing.T) {
+	d := Command{Duration: time.Second, Nodes: userNodes, Workers: 2, TTL: 2 * time.Second}
+	text := simulate(t, d, func(fleet *redlocktest.Fleet) {
+		ctx := context.Background()
+		for range 20 {
+			for _, n := range fleet.Nodes() {
+				n.Client().ConfigSet(ctx, "maxmemory-policy", "volatile-lru")
+				n.Client().Set(ctx, "cached", "page", time.Hour)
+				n.Client().ConfigSet(ctx, "maxmemory", "1")
+			}
+			time.Sleep(2 * time.Second)
+		}
+	})
+	clitest.WantAll(t, text, `^redlock: gave up waiting, since the quarantine has begun again: .*evicts keys.*noeviction`, `^exit 3$`)
+}
+
+// On nodes that forget locks, the demo ends with status 1.
+func TestDemoFails(t *testing.T) {
+	d := Command{Duration: time.Minute, Nodes: userNodes, Workers: 2, TTL: 2 * time.Second}
+	clitest.WantAll(t, simulate(t, d, func(fleet *redlocktest.Fleet) {
+		time.Sleep(connect.DefaultMaxTTL + time.Second) // The nodes are new.
+		for range 10 {
+			time.Sleep(200 * time.Millisecond)
+			for _, n := range fleet.Nodes() {
+				n.Client().Del(context.Background(), keyPrefix+longHoldName)
+			}
+		}
+	}), `OVERLAP: w\d+ and w\d+ held "backup" at once`, `^exit 1$`)
+}
+
+// TestPlanKeepsItsRules checks the plans of many seeds against these rules:
+//
+//   - Each seed gives its own plan, and always the same one.
+//   - A majority votes, except during outages, in which exactly a majority does not.
+//   - No node has two faults at a time, or a fault during its quarantine.
+//   - At most one node at a time is without its data.
+//   - Every fault ends before the run does.
+//   - A run that is long enough has an outage and a complete quarantine.
+func TestPlanKeepsItsRules(t *testing.T) {
+	for _, d := range []time.Duration{time.Second, 2 * time.Second, 5 * time.Second, 8 * time.Second, 15 * time.Second, time.Minute} {
+		for _, ttl := range []time.Duration{100 * time.Millisecond, 2 * time.Second, 30 * time.Second} {
+			used := map[fault.Kind]int{}
+			for seed := range uint64(100) {
+				faults := planFaults(seed, d, ttl)
+				if !reflect.DeepEqual(faults, planFaults(seed, d, ttl)) || reflect.DeepEqual(faults, planFaults(seed+1, d, ttl)) {
+					t.Fatalf("seed %d gives two plans, or that of the next: %v", seed, faults)
+				}
+				for _, f := range faults {
+					used[f.Kind]++
+				}
+				if why := brokenRule(faults, d, ttl); why != "" {
+					t.Fatalf("seed %d, %s, TTL %s: %s in\n%v", seed, d, ttl, why, faults)
+				}
+			}
+			for _, s := range faultDescriptions {
+				if used[s.kind] == 0 {
+					t.Errorf("%s, TTL %s: no seed of 100 has a %s", d, ttl, s.kind)
+				}
+			}
+		}
+	}
+}
+
+// brokenRule describes the first rule that a plan breaks, or returns "" if it breaks none.
+func brokenRule(faults []fault.Fault, d, ttl time.Duration) string {
+	// end returns when a fault is over, including any quarantine after it.
+	end := func(f fault.Fault) time.Duration {
+		if f.Kind == fault.KillEmpty {
+			return f.At + f.For + ttl
+		}
+		return f.At + f.For
+	}
+	outages, over, whole := 0, time.Duration(0), false
+	slices.SortFunc(faults, func(f, g fault.Fault) int { return cmp.Compare(f.At, g.At) })
+	for _, f := range faults {
+		// At the start of f, these count the faults of its node, the nodes that do not vote, and the nodes without data.
+		var same, mute, empty int
+		for _, g := range faults {
+			if g.At > f.At || f.At >= end(g) {
+				continue
+			}
+			if g.Nodes[0] == f.Nodes[0] {
+				same++
+			}
+			if g.Kind != fault.Slow {
+				mute++
+			}
+			if g.Kind == fault.KillEmpty {
+				empty++
+			}
+		}
+		switch {
+		case f.For <= 0 || f.At < min(d, 10*time.Second)/20 || f.At+f.For > d:
+			return "a fault out of time"
+		case same > 1 || empty > 1 || mute > quorum.Majority(embeddedNodes):
+			return fmt.Sprintf("at %v: %d faults of one node, %d nodes empty, %d down", f.At, same, empty, mute)
+		case mute == quorum.Majority(embeddedNodes) && f.Kind != fault.Slow && f.At >= over:
+			outages, over = outages+1, f.At+min(d, 10*time.Second)/4
+		}
+		whole = whole || f.Kind == fault.KillEmpty && end(f) <= d
+	}
+	switch {
+	case outages != max(1, int((d+2*time.Second)/(10*time.Second))):
+		return fmt.Sprint(outages, " outages")
+	case d >= 8*time.Second && ttl <= 2*time.Second && !whole:
+		return "no whole quarantine"
+	}
+	return ""
+}

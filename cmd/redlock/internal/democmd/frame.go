@@ -1,0 +1,193 @@
+package democmd
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
+	"github.com/quorumlock/redlock/quorum"
+)
+
+// frameLocked returns the lines of the full-screen view for a terminal of the given size: a header, a line
+// for each node and each name, the totals, and as many of the latest events as fit.
+func (d *demo) frameLocked(width, height int) []display.Line {
+	now := d.now()
+	var blank display.Line
+	lines := []display.Line{d.headerLine(now), blank}
+	lines = append(lines, d.nodeLinesLocked(now)...)
+	lines = append(lines, d.quorumLineLocked(), blank)
+	lines = append(lines, d.nameLinesLocked(now)...)
+	lines = append(lines, blank, d.availabilityLineLocked(now, width), blank)
+	lines = append(lines, d.totalsLinesLocked()...)
+	lines = append(lines, blank)
+	freeLines := max(0, height-len(lines))
+	for _, e := range d.events[max(0, len(d.events)-freeLines):] {
+		lines = append(lines, e.line())
+	}
+	return lines[:min(len(lines), height)]
+}
+
+// headerLine shows the progress and the settings of the run.
+func (d *demo) headerLine(now time.Duration) display.Line {
+	faults := display.Normal.Sprintf("your nodes, no faults injected")
+	if d.embedded {
+		faults = display.Bold.Sprintf("seed %d", d.seed)
+	}
+	return display.Line{
+		display.Bold.Sprintf("redlock demo"),
+		display.Normal.Sprintf("  %.1fs of %s  ", min(now, d.Duration).Seconds(), d.Duration),
+		faults,
+		display.Dim.Sprintf("  %d workers, %d Lockers, TTL %s", d.Workers, lockerCount, d.TTL),
+	}
+}
+
+// nodeLinesLocked shows the address and the condition of each node.
+func (d *demo) nodeLinesLocked(now time.Duration) []display.Line {
+	conditionColumn := 0
+	for _, n := range d.nodes {
+		conditionColumn = max(conditionColumn, len("  1  ")+len(n.addr)+3)
+	}
+	detailTab := display.Tab(conditionColumn + 13)
+	var lines []display.Line
+	for i, n := range d.nodes {
+		line := display.Line{
+			display.Dim.Sprintf("  %d  ", i+1),
+			display.Normal.Sprintf("%s", n.addr),
+			display.Tab(conditionColumn),
+			n.condition.style.Sprintf("%s", n.condition.label),
+		}
+		switch {
+		case n.condition == conditionQuarantined && n.quarantineEnd > now:
+			line = append(line, detailTab, display.Dim.Sprintf("another %.1fs", (n.quarantineEnd-now).Seconds()))
+		case n.condition == conditionQuarantined:
+			line = append(line, detailTab, display.Dim.Sprintf("over, catching up"))
+		case n.condition != conditionUp:
+			line = append(line, detailTab, display.Dim.Sprintf("for %.1fs", (now-n.since).Seconds()))
+		}
+		lines = append(lines, line)
+	}
+	return lines
+}
+
+// quorumLineLocked shows whether a majority of the nodes votes.
+func (d *demo) quorumLineLocked() display.Line {
+	voting := d.votingNodesLocked()
+	majority := quorum.Majority(len(d.nodes))
+	answer := display.Green.Sprintf("yes")
+	if voting < majority {
+		answer = display.Red.Sprintf("LOST")
+	}
+	return display.Line{
+		display.Dim.Sprintf("  quorum  "),
+		answer,
+		display.Normal.Sprintf("  %d of %d vote, %d needed", voting, len(d.nodes), majority),
+	}
+}
+
+// These are the columns of the table of names.
+const (
+	holderColumn       = 15
+	validityColumn     = 27
+	acquisitionsColumn = 50
+	tokenColumn        = 61
+)
+
+// nameLinesLocked shows a table with the holder, the number of acquisitions and the last token of each name.
+func (d *demo) nameLinesLocked(now time.Duration) []display.Line {
+	lines := []display.Line{{
+		display.Dim.Sprintf("  lock"),
+		display.Tab(holderColumn), display.Dim.Sprintf("held by"),
+		display.Tab(validityColumn), display.Dim.Sprintf("believed for"),
+		display.Tab(acquisitionsColumn), display.Dim.Sprintf("acquired"),
+		display.Tab(tokenColumn), display.Dim.Sprintf("last token"),
+	}}
+	for _, name := range displayedNames {
+		status := d.names[name]
+		line := display.Line{display.Normal.Sprintf("  %s", name), display.Tab(holderColumn)}
+		line = append(line, status.holderCells(now, d.TTL)...)
+		line = append(line, display.Tab(acquisitionsColumn), display.Normal.Sprintf("%8s", display.Number(status.acquisitions)))
+		switch {
+		case status.lastToken >= 1e9:
+			// The last nine digits are enough to see the token rise.
+			line = append(line, display.Tab(tokenColumn), display.Normal.Sprintf("…%09d", status.lastToken%1e9))
+		case status.lastToken > 0:
+			line = append(line, display.Tab(tokenColumn), display.Normal.Sprintf("%d", status.lastToken))
+		}
+		lines = append(lines, line)
+	}
+	return lines
+}
+
+// holderCells shows which workers believe that they hold the name, and for a single holder how much longer.
+func (s *nameStatus) holderCells(now, ttl time.Duration) display.Line {
+	var holders []string
+	var validityLeft time.Duration
+	for _, workerNumber := range slices.Sorted(maps.Keys(s.believedUntil)) {
+		if until := s.believedUntil[workerNumber]; until > now {
+			holders = append(holders, fmt.Sprintf("w%d", workerNumber))
+			validityLeft = until - now
+		}
+	}
+	switch {
+	case len(holders) > 1:
+		return display.Line{display.Red.Sprintf("%s AT ONCE", strings.Join(holders, " and "))}
+	case len(holders) == 1:
+		return display.Line{
+			display.Bold.Sprintf("%s", holders[0]),
+			display.Tab(validityColumn),
+			display.Normal.Sprintf("%-6s %s", display.Duration(validityLeft), progressBar(validityLeft, ttl, 12)),
+		}
+	case s.lastWorker > 0:
+		return display.Line{display.Dim.Sprintf("free, was w%d", s.lastWorker)}
+	}
+	return display.Line{display.Dim.Sprintf("free")}
+}
+
+// progressBar draws the ratio of part to whole as a bar that is the given number of columns wide.
+func progressBar(part, whole time.Duration, columns int) string {
+	filled := max(0, min(int((part*time.Duration(columns)+whole/2)/whole), columns))
+	return strings.Repeat("█", filled) + strings.Repeat("░", columns-filled)
+}
+
+// availabilityLineLocked shows the availability so far, and a sparkline with one column for each of the
+// latest buckets. A bucket without any acquisition is marked with a cross.
+func (d *demo) availabilityLineLocked(now time.Duration, width int) display.Line {
+	_, _, percent := d.availability(min(now, d.Duration))
+	label := display.Dim.Sprintf("  available %.1f %%  ", percent)
+	freeColumns := max(0, width-len(label.Text)-2)
+	buckets := d.completeBuckets(now)
+	buckets = buckets[max(0, len(buckets)-freeColumns):]
+	levels := []rune("▁▂▃▄▅▆▇█")
+	line := display.Line{label}
+	for _, acquisitions := range buckets {
+		if acquisitions == 0 {
+			line = append(line, display.Red.Sprintf("×"))
+			continue
+		}
+		level := (acquisitions*int32(len(levels)) - 1) / slices.Max(buckets)
+		line = append(line, display.Green.Sprintf("%c", levels[level]))
+	}
+	return line
+}
+
+// totalsLinesLocked shows the counters of the run.
+func (d *demo) totalsLinesLocked() []display.Line {
+	overlaps := display.Green.Sprintf("overlaps 0")
+	if d.overlaps > 0 {
+		overlaps = display.Red.Sprintf("OVERLAPS %s", display.Number(d.overlaps))
+	}
+	safety := display.Line{
+		display.Normal.Sprintf("  acquired %s   ", display.Number(d.acquisitionsByRole[rolePlain])),
+		overlaps,
+		display.Normal.Sprintf("   tokens "),
+		d.tokenVerdict(),
+		display.Normal.Sprintf("   renewed %d   lost %d", d.renewedHolds, d.lostLocks),
+	}
+	waits := display.Normal.Sprintf("  waiting %d   gave up %s   waits p50 %s  p99 %s  max %s   shared %s",
+		d.waiting, display.Number(d.failedAttempts()), d.waitQuantile(.5), d.waitQuantile(.99),
+		display.Duration(d.waitTimes.Max), display.Number(d.sharedAcquisitions()))
+	return []display.Line{safety, {waits}}
+}

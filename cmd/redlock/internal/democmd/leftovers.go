@@ -1,0 +1,101 @@
+package democmd
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/redlock"
+)
+
+// leftoverReport is the row of the summary that says how many keys of the run remain on the nodes.
+type leftoverReport struct {
+	figure      display.Span
+	explanation string
+}
+
+// leftoverCount is the result of one search for keys of the run.
+type leftoverCount struct {
+	// keys is the number of keys found. A lock that remains on three nodes counts three times.
+	keys int
+	// silentNodes is the number of nodes that did not answer.
+	silentNodes int
+	// fleetSize is the number of nodes that were asked.
+	fleetSize int
+}
+
+// awaitNoLeftovers searches the nodes repeatedly until all have answered and none has a key of the run
+// with the given tag. It gives up after the timeout, and then reports what remains.
+func awaitNoLeftovers(locker *redlock.Locker, runTag string, timeout time.Duration) leftoverReport {
+	began := time.Now()
+	for {
+		found := countLeftovers(locker, runTag)
+		elapsed := time.Since(began)
+		if found.keys == 0 && found.silentNodes == 0 || elapsed >= timeout {
+			return found.report(elapsed)
+		}
+		time.Sleep(20 * time.Millisecond)
+	}
+}
+
+// report words the result of a search that ended the given time after the last unlock.
+func (c leftoverCount) report(elapsed time.Duration) leftoverReport {
+	when := display.Duration(elapsed) + " after the last unlock"
+	switch {
+	case c.silentNodes == 0 && c.keys == 0:
+		return leftoverReport{figure: violationCount(0), explanation: fmt.Sprintf("on all %d nodes, %s", c.fleetSize, when)}
+	case c.silentNodes == 0:
+		return leftoverReport{
+			figure:      violationCount(c.keys),
+			explanation: fmt.Sprintf("on %d nodes, still %s", c.fleetSize, when),
+		}
+	}
+	figure := display.Red.Sprintf("unknown")
+	if c.keys > 0 {
+		figure = display.Red.Sprintf("%s or more", display.Number(c.keys))
+	}
+	return leftoverReport{
+		figure:      figure,
+		explanation: fmt.Sprintf("%d of %d nodes not seen, %s", c.silentNodes, c.fleetSize, when),
+	}
+}
+
+// countLeftovers inspects all names of the demo on all nodes, and counts the keys that carry runTag.
+func countLeftovers(locker *redlock.Locker, runTag string) leftoverCount {
+	var found leftoverCount
+	silent := map[int]bool{}
+	isOfOtherRun := func(value string) bool { return !strings.HasSuffix(value, runTag) }
+	for _, state := range inspectAllNames(locker) {
+		found.fleetSize = len(state.Nodes)
+		// A node's reply does not say whose readers it has. They count unless another run has readers too.
+		readersAreOurs := !slices.ContainsFunc(state.Readers, isOfOtherRun)
+		for i, reply := range state.Nodes {
+			if reply.Err != nil {
+				silent[i] = true
+			} else if !isOfOtherRun(reply.Value) || reply.Value == node.ReadersHold && readersAreOurs {
+				found.keys++
+			}
+		}
+	}
+	found.silentNodes = len(silent)
+	return found
+}
+
+// inspectAllNames inspects all locks and all permits of the demo concurrently.
+func inspectAllNames(locker *redlock.Locker) []redlock.State {
+	names := append(slices.Clip(displayedNames), sharedName)
+	states := make([]redlock.State, len(names))
+	var wg sync.WaitGroup
+	for i, name := range names {
+		wg.Go(func() { states[i], _ = locker.Inspect(context.Background(), name) })
+	}
+	var slots []redlock.State
+	wg.Go(func() { slots, _ = locker.Semaphore(semaphoreName, semaphorePermits).Inspect(context.Background()) })
+	wg.Wait()
+	return append(states, slots...)
+}

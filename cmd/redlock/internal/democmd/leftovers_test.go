@@ -1,0 +1,56 @@
+package democmd
+
+import (
+	"testing"
+
+	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
+	"github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+// The demo finds the keys of its own run, and does not count those of another run.
+func TestLeftovers(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	fleet := redlocktest.New(t, 3)
+	locker, err := redlock.Open(fleet.URLs(), redlock.WithTTL(clitest.SlowTTL), redlock.WithNodeTimeout(clitest.SlowTimeout))
+	clitest.Must(t, err)
+	defer locker.Close()
+	clitest.Must(t, locker.Bootstrap(ctx))
+	// copies counts the keys that match a pattern, on all nodes together.
+	copies := func(pattern string) (count int) {
+		for _, nodes := range fleet.Keys(pattern) {
+			count += len(nodes)
+		}
+		return count
+	}
+	want := func(runTag, pattern string) {
+		t.Helper()
+		report := awaitNoLeftovers(locker, runTag, 0)
+		clitest.WantAll(t, report.figure.Text+" "+report.explanation, pattern)
+	}
+
+	reader, err := locker.RLock(ctx, sharedName, redlock.Meta("demo-reads"))
+	clitest.Must(t, err)
+	_, err = locker.Semaphore(semaphoreName, semaphorePermits).Acquire(ctx, redlock.Meta("demo-permit"))
+	clitest.Must(t, err)
+	clitest.Eventually(t, "all nodes have both locks", func() bool {
+		return copies(sharedName) == 3 && copies(semaphoreName+":*") == 3
+	})
+	want("demo-reads", `^3 on 3 nodes, still`)
+	want("demo-permit", `^3 on 3 nodes, still`)
+	want("demo-x", `^0 on all 3 nodes`)
+
+	clitest.Must(t, reader.Unlock(ctx))
+	clitest.Eventually(t, "no node has readers", func() bool { return copies(sharedName) == 0 })
+	clitest.Must(t, fleet.Node(0).Client().Set(ctx, "accounts", "v:demo-x", 0).Err())
+	clitest.Must(t, fleet.Node(1).Client().Set(ctx, "accounts", "v:demo-x", 0).Err())
+	clitest.Must(t, fleet.Node(1).Client().Set(ctx, "invoices", "v:demo-other", 0).Err())
+	want("demo-x", `^2 on 3 nodes, still`)
+
+	// A node that does not answer must not count as an empty one.
+	fleet.Node(1).Kill()
+	want("demo-x", `^1 or more 1 of 3 nodes not seen`)
+	fleet.Node(0).Kill()
+	want("demo-x", `^unknown 2 of 3 nodes not seen`)
+}

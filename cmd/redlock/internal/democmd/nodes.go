@@ -1,0 +1,224 @@
+package democmd
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/quorumlock/redlock/chaos/fault"
+	"github.com/quorumlock/redlock/chaos/history"
+	"github.com/quorumlock/redlock/chaos/nemesis"
+	"github.com/quorumlock/redlock/chaos/procs"
+	"github.com/quorumlock/redlock/chaos/workload"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
+	"github.com/quorumlock/redlock/quorum"
+	"github.com/quorumlock/redlock/redlock"
+)
+
+// nodeCondition is the state in which the screen shows a node.
+type nodeCondition struct {
+	label string
+	style display.Style
+	// votes is true if a node in this condition can vote.
+	votes bool
+}
+
+var (
+	conditionUp          = nodeCondition{label: "up", style: display.Green, votes: true}
+	conditionQuarantined = nodeCondition{label: "quarantined", style: display.Yellow}
+	// conditionFailing is the condition of one of the user's nodes that returns errors.
+	conditionFailing = nodeCondition{label: "failing", style: display.Red}
+)
+
+// faultDescription holds the words with which the screen shows one kind of fault.
+type faultDescription struct {
+	kind fault.Kind
+	// beginVerb names the action that starts the fault, and endVerb the action that ends it.
+	beginVerb string
+	endVerb   string
+	// condition is the condition of the node while the fault lasts.
+	condition nodeCondition
+}
+
+// faultDescriptions has an entry for each kind of fault that the demo injects.
+var faultDescriptions = [...]faultDescription{
+	{
+		kind: fault.KillEmpty, beginVerb: "kill", endVerb: "restart empty",
+		condition: nodeCondition{label: "killed", style: display.Red},
+	},
+	{
+		kind: fault.Pause, beginVerb: "pause", endVerb: "resume",
+		condition: nodeCondition{label: "paused", style: display.Red},
+	},
+	{
+		kind: fault.Slow, beginVerb: "slow down", endVerb: "speed up",
+		condition: nodeCondition{label: "slow +50ms", style: display.Yellow, votes: true},
+	},
+	{
+		kind: fault.Cut, beginVerb: "cut off", endVerb: "reconnect",
+		condition: nodeCondition{label: "cut off", style: display.Red},
+	},
+}
+
+// nodeStatus is what the screen shows for one node.
+type nodeStatus struct {
+	addr      string
+	condition nodeCondition
+	// since is when the node entered its condition.
+	since time.Duration
+	// quarantineEnd is when the quarantine of a quarantined node ends.
+	quarantineEnd time.Duration
+	// quarantineBegan is true once a Locker has reached the restarted node, which begins its quarantine.
+	// Until then quarantineEnd is an estimate.
+	quarantineBegan bool
+}
+
+// votingNodesLocked returns the number of nodes that can vote, as far as the demo knows.
+func (d *demo) votingNodesLocked() int {
+	voting := 0
+	for _, n := range d.nodes {
+		if n.condition.votes {
+			voting++
+		}
+	}
+	return voting
+}
+
+// setConditionLocked changes the condition of the node with index i, and logs the cause. It also logs
+// when the change loses or restores the majority.
+func (d *demo) setConditionLocked(i int, condition nodeCondition, cause display.Span) {
+	d.nodes[i] = nodeStatus{addr: d.nodes[i].addr, condition: condition, since: d.now(), quarantineEnd: d.now() + d.TTL}
+	d.logfLocked(cause.Style, "node %d: %s", i+1, cause.Text)
+	voting := d.votingNodesLocked()
+	majority := quorum.Majority(len(d.nodes))
+	switch {
+	case voting < majority && !d.quorumLost:
+		d.logfLocked(display.Red, "quorum lost: %d of %d nodes vote, %d needed", voting, len(d.nodes), majority)
+	case voting >= majority && d.quorumLost:
+		d.logfLocked(display.Green, "quorum back: %d of %d nodes vote", voting, len(d.nodes))
+	}
+	d.quorumLost = voting < majority
+}
+
+// injectFaults has the chaos suite apply the planned faults to the embedded nodes. When ctx ends, the
+// suite ends all faults that are still active.
+func (d *demo) injectFaults(ctx context.Context) {
+	discardingLog := history.NewLogAt(d.start, func(history.Record) {})
+	target := recordingTarget{Target: &procs.Nodes{Fleet: d.fleet}, demo: d}
+	nemesis.Run(ctx, target, planFaults(d.seed, d.Duration, d.TTL), discardingLog)
+}
+
+// recordingTarget applies faults to nodes, and records each one in the demo. Its methods take node
+// numbers that begin at 1.
+type recordingTarget struct {
+	nemesis.Target
+	demo *demo
+}
+
+func (t recordingTarget) Begin(ctx context.Context, f fault.Fault, nodeNumber int) error {
+	err := t.Target.Begin(ctx, f, nodeNumber)
+	t.demo.recordFaultBegan(nodeNumber-1, f.Kind, err)
+	return err
+}
+
+func (t recordingTarget) End(ctx context.Context, f fault.Fault, nodeNumber int) error {
+	err := t.Target.End(ctx, f, nodeNumber)
+	t.demo.recordFaultEnded(nodeNumber-1, f.Kind, err)
+	return err
+}
+
+// faultIndex returns the index of a kind of fault in faultDescriptions.
+func faultIndex(kind fault.Kind) int {
+	return slices.IndexFunc(faultDescriptions[:], func(f faultDescription) bool { return f.kind == kind })
+}
+
+// recordFaultBegan records the start of a fault on the node with index i, or the error that prevented it.
+func (d *demo) recordFaultBegan(i int, kind fault.Kind, err error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	description := faultDescriptions[faultIndex(kind)]
+	if err != nil {
+		d.logfLocked(display.Red, "node %d: cannot %s: %v", i+1, description.beginVerb, err)
+		return
+	}
+	d.faultsByKind[faultIndex(kind)]++
+	d.setConditionLocked(i, description.condition, description.condition.style.Sprintf("%s", description.beginVerb))
+}
+
+// recordFaultEnded records the end of a fault on the node with index i, or the error that prevented it.
+func (d *demo) recordFaultEnded(i int, kind fault.Kind, err error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	endVerb := faultDescriptions[faultIndex(kind)].endVerb
+	switch {
+	case err != nil:
+		d.logfLocked(display.Red, "node %d: cannot %s: %v", i+1, endVerb, err)
+	case kind == fault.KillEmpty:
+		d.emptyRestarts++
+		d.setConditionLocked(i, conditionQuarantined, display.Yellow.Sprintf("%s", endVerb))
+	default:
+		d.setConditionLocked(i, conditionUp, display.Green.Sprintf("%s", endVerb))
+	}
+}
+
+// onLockerEvent is the observer function of all Lockers. It follows the quarantines of the nodes. Each
+// Locker reports the same change, and only the first report has an effect.
+func (d *demo) onLockerEvent(_ context.Context, e redlock.Event) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if !d.embedded {
+		d.logUserNodeQuarantineLocked(e)
+		return
+	}
+	i := slices.IndexFunc(d.nodes, func(n nodeStatus) bool {
+		return n.addr == e.Node && n.condition == conditionQuarantined
+	})
+	if i < 0 {
+		return
+	}
+	n := &d.nodes[i]
+	switch {
+	case e.Kind == redlock.NodeUp && !n.quarantineBegan:
+		// The first Locker that reaches the restarted node begins its quarantine.
+		n.quarantineBegan = true
+		n.quarantineEnd = d.now() + d.TTL
+	case e.Kind == redlock.NodeSettled:
+		d.quarantinesEnded++
+		cause := display.Green.Sprintf("votes again, %s after the restart", display.Duration(d.now()-n.since))
+		if e.Err != nil {
+			cause = display.Yellow.Sprintf("%s: %v", cause.Text, e.Err)
+		}
+		d.setConditionLocked(i, conditionUp, cause)
+	}
+}
+
+// logUserNodeQuarantineLocked logs that one of the user's nodes is in quarantine, once for each node.
+func (d *demo) logUserNodeQuarantineLocked(e redlock.Event) {
+	if e.Kind != redlock.NodeQuarantined {
+		return
+	}
+	text := e.Node + " is in quarantine: it may have forgotten locks, and votes by itself afterwards"
+	if !d.loggedOnce[text] {
+		d.loggedOnce[text] = true
+		d.logfLocked(display.Yellow, "%s", text)
+	}
+}
+
+// monitorUserNodes checks once a second whether each of the user's nodes answers, until ctx ends.
+func (d *demo) monitorUserNodes(ctx context.Context, locker *redlock.Locker) {
+	for ctx.Err() == nil {
+		state, _ := locker.Inspect(ctx, exclusiveNames[0])
+		d.mu.Lock()
+		for i, reply := range state.Nodes {
+			switch {
+			case reply.Err == nil && d.nodes[i].condition != conditionUp:
+				d.setConditionLocked(i, conditionUp, display.Green.Sprintf("up"))
+			case reply.Err != nil && d.nodes[i].condition != conditionFailing:
+				d.setConditionLocked(i, conditionFailing, display.Red.Sprintf("failing: %v", connect.WithoutAddress(reply.Err)))
+			}
+		}
+		d.mu.Unlock()
+		workload.Idle(ctx, time.Second)
+	}
+}

@@ -1,0 +1,102 @@
+package democmd
+
+import (
+	"time"
+
+	"github.com/quorumlock/redlock/chaos/fault"
+)
+
+// faultTemplate describes one fault of a cycle. The seed moves its start later, and makes it shorter, each
+// by up to a fiftieth of the cycle.
+type faultTemplate struct {
+	// start is when the fault begins, as a fraction of the cycle's length.
+	start float64
+	// length is how long the fault lasts, as a fraction of the cycle's length.
+	length float64
+	// victim selects the node, as an index into a random order of the nodes.
+	victim int
+	// kinds are the kinds of fault from which the seed picks one.
+	kinds []fault.Kind
+}
+
+var (
+	// killKinds restart a node without its data.
+	killKinds = []fault.Kind{fault.KillEmpty}
+	// silencingKinds keep a node from answering, without loss of data.
+	silencingKinds = []fault.Kind{fault.Pause, fault.Cut}
+	// mildKinds lose no data, and half of them only slow the node down.
+	mildKinds = []fault.Kind{fault.Pause, fault.Slow, fault.Cut, fault.Slow}
+)
+
+const (
+	// maxCycleLength is how long one cycle of faults lasts, unless the whole run is shorter.
+	maxCycleLength = 10 * time.Second
+	// outageStart is when a majority of the nodes goes down, as a fraction of the cycle's length.
+	outageStart = .6
+	// reconnectDelay is how long the Lockers need to notice that a node is back.
+	reconnectDelay = 1200 * time.Millisecond
+)
+
+// cycle lists the faults that are repeated throughout the run. First one node loses its data. During its
+// quarantine other nodes fail one at a time, so that a majority still votes. Then a majority is down at
+// once. Only victim 0 ever loses its data, because after a majority did, nobody could lock for a whole TTL.
+//
+// The random plans of the chaos suite would prove more, but might show neither a quarantine nor an
+// outage within the 15 seconds of a demo.
+var cycle = []faultTemplate{
+	{start: .07, length: .09, victim: 0, kinds: killKinds},
+	{start: .20, length: .09, victim: 1, kinds: mildKinds},
+	{start: .34, length: .08, victim: 1, kinds: mildKinds},
+	{start: .50, length: .08, victim: 2, kinds: mildKinds},
+	{start: outageStart, length: .12, victim: 0, kinds: killKinds},
+	{start: outageStart, length: .12, victim: 3, kinds: silencingKinds},
+	{start: outageStart, length: .12, victim: 4, kinds: silencingKinds},
+	{start: .85, length: .07, victim: 1, kinds: mildKinds},
+}
+
+// planFaults returns the faults of a run. The same arguments always give the same plan. Every fault ends
+// before the run does, although a node may still be in quarantine then.
+func planFaults(seed uint64, duration, ttl time.Duration) []fault.Fault {
+	random := fault.NewDice(seed, 0)
+	cycleLength := min(duration, maxCycleLength)
+	scale := func(fraction float64) time.Duration {
+		return time.Duration(fraction * float64(cycleLength)).Truncate(time.Millisecond)
+	}
+	var faults []fault.Fault
+	var victims []int
+	// quarantineEnd is when the node that last lost its data votes again.
+	var quarantineEnd time.Duration
+	for cycleStart := time.Duration(0); cycleStart < duration; cycleStart += cycleLength {
+		if quarantineEnd <= cycleStart+scale(cycle[0].start) {
+			victims = random.Perm(embeddedNodes)
+		}
+		for _, template := range cycle {
+			f := fault.Fault{
+				At:    cycleStart + scale(template.start+random.Float64()/50),
+				For:   scale(template.length - random.Float64()/50),
+				Kind:  template.kinds[random.IntN(len(template.kinds))],
+				Nodes: []int{victims[template.victim] + 1},
+			}
+			tooLate := f.At+f.For > duration-cycleLength/10
+			victimInQuarantine := template.victim == 0 && f.At < quarantineEnd
+			if tooLate || victimInQuarantine {
+				continue
+			}
+			if f.Kind == fault.KillEmpty {
+				votesAgainAt := f.At + f.For + ttl + reconnectDelay
+				outageAt := cycleStart + scale(outageStart)
+				if f.At < outageAt && votesAgainAt > outageAt {
+					// The node would still be in quarantine when it is needed as a victim of the outage.
+					f.Kind = fault.Pause
+				} else {
+					quarantineEnd = votesAgainAt
+				}
+			}
+			if f.Kind == fault.Slow {
+				f.By = 25 * time.Millisecond // The delay applies in each direction.
+			}
+			faults = append(faults, f)
+		}
+	}
+	return faults
+}

@@ -1,0 +1,116 @@
+package democmd
+
+import (
+	"context"
+	"errors"
+	"io"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
+	"github.com/quorumlock/redlock/internal/load"
+	"github.com/quorumlock/redlock/redlock"
+)
+
+const (
+	// calibrationTime is how long the speed of the nodes is measured before the run.
+	calibrationTime = 300 * time.Millisecond
+	// idleLockLatency is the most that an acquisition takes on embedded nodes if the machine is not busy.
+	idleLockLatency = 25 * time.Millisecond
+	// timeoutSafetyFactor multiplies the measured latency to give the node timeout, because the machine
+	// may get busier during the run.
+	timeoutSafetyFactor = 8
+)
+
+// openLocker returns a Locker for the nodes of the demo, with the given node timeout.
+func (d *demo) openLocker(nodeTimeout time.Duration, opts ...redlock.Option) (*redlock.Locker, error) {
+	maxTTL := max(d.MaxTTL, d.TTL)
+	minQuarantine := connect.DefaultMaxTTL
+	if d.embedded {
+		// Embedded nodes have no other clients, so the quarantine can be short enough for a viewer to see it end.
+		maxTTL = d.TTL
+		minQuarantine = d.TTL
+	}
+	opts = append(opts, redlock.WithTTL(d.TTL), redlock.WithMaxTTL(maxTTL), redlock.WithMinQuarantine(minQuarantine),
+		redlock.WithKeyPrefix(keyPrefix), redlock.WithNodeTimeout(nodeTimeout))
+	return d.dial(opts...)
+}
+
+// maxNodeTimeout returns the longest node timeout that the demo uses. The TTL must exceed two node timeouts.
+func (d *demo) maxNodeTimeout() time.Duration { return d.TTL * 2 / 5 }
+
+// prepareNodes gets the nodes to vote, and measures how fast they are. If it has to wait for a
+// quarantine, it says so on stderr.
+func (d *demo) prepareNodes(ctx context.Context, stderr io.Writer) error {
+	locker, err := d.openLocker(d.maxNodeTimeout())
+	if err != nil {
+		return err
+	}
+	defer locker.Close()
+	if d.embedded {
+		d.bootstrap(ctx, locker)
+	} else if err := connect.AwaitQuarantine(ctx, locker, len(d.Nodes), "", stderr); err != nil {
+		return err
+	}
+	d.calibrate(ctx, locker)
+	return nil
+}
+
+// bootstrap lets the embedded nodes vote at once. This is safe because the demo has just started them,
+// so nobody holds a lock there.
+func (d *demo) bootstrap(ctx context.Context, locker *redlock.Locker) {
+	err := locker.Bootstrap(ctx)
+	// On a busy machine the nodes may need longer than a node timeout to start answering.
+	for retries := 0; retries < 2 && errors.Is(err, redlock.ErrNoQuorum); retries++ {
+		err = locker.Bootstrap(ctx)
+	}
+	if err != nil {
+		d.logf(display.Yellow, "no Bootstrap, so nodes that are new vote after a quarantine: %s", d.errorText(err))
+	}
+}
+
+// calibrate measures the slowest acquisition with as many concurrent callers as there will be workers.
+// From that it sets the node timeout, how long workers wait, and how long they rest. The run then shows
+// the injected faults rather than the effects of a busy machine.
+func (d *demo) calibrate(ctx context.Context, locker *redlock.Locker) {
+	slowestByCaller := make([]time.Duration, d.Workers+len(specialRoles))
+	// Errors are ignored here. They come from nodes that do not vote yet, or checkPermanentFault reports them.
+	_, _ = load.Run(len(slowestByCaller), calibrationTime, func(caller int) (time.Duration, error) {
+		began := time.Now()
+		lock, err := locker.TryLock(ctx, "fit-"+strconv.Itoa(caller))
+		slowestByCaller[caller] = max(slowestByCaller[caller], time.Since(began))
+		if err == nil {
+			_ = lock.Unlock(ctx)
+		}
+		return 0, err
+	})
+	slowest := slices.Max(slowestByCaller)
+	libraryDefault := max(10*time.Millisecond, min(d.TTL/20, connect.LockTimeout))
+	d.nodeTimeout = max(libraryDefault, min(timeoutSafetyFactor*slowest, d.maxNodeTimeout()))
+	d.waitLimit = max(d.waitLimit, 3*d.nodeTimeout)
+	if d.embedded {
+		// Embedded nodes are slow only if this machine is busy, so the workers should put less load on it.
+		d.restFactor = min(1+slowest/idleLockLatency, 20)
+	}
+	if slowest > libraryDefault/3 {
+		d.logf(display.Yellow, "slow nodes, or a busy machine: a lock took %s, so that a node has %s to answer",
+			display.Duration(slowest), display.Duration(d.nodeTimeout))
+	}
+}
+
+// checkPermanentFault returns an error if a majority of the nodes has a fault that waiting cannot cure.
+// Lock fails at once in that case, whereas it waits through all other faults.
+func (d *demo) checkPermanentFault(ctx context.Context, locker *redlock.Locker) error {
+	ctx, cancel := context.WithTimeout(ctx, d.waitLimit)
+	defer cancel()
+	lock, err := locker.Lock(ctx, longHoldName)
+	switch {
+	case err == nil:
+		_ = lock.Unlock(ctx)
+	case ctx.Err() == nil:
+		return err
+	}
+	return nil
+}

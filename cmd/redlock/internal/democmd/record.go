@@ -1,0 +1,175 @@
+package democmd
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/quorumlock/redlock/chaos/check"
+	"github.com/quorumlock/redlock/chaos/history"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
+	"github.com/quorumlock/redlock/redlock"
+)
+
+// This file has the methods with which workers record each step of a hold.
+
+// recordWaitStarted records that a worker is about to call Lock.
+func (d *demo) recordWaitStarted() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.waiting++
+}
+
+// recordAcquired records a successful acquisition. For a displayed name, it returns how often the name
+// has been acquired. Only plain workers count towards wait times and availability, because the other
+// roles wait longer by their nature.
+func (d *demo) recordAcquired(h hold) (timesAcquired int) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.waiting--
+	d.acquisitionsByRole[h.role]++
+	for _, name := range h.names {
+		if status := d.names[name]; status != nil {
+			status.acquisitions++
+			status.lastWorker = h.Client
+			status.lastToken = h.Token
+			status.believedUntil[h.Client] = h.Until
+			timesAcquired = status.acquisitions
+		}
+	}
+	if h.role == rolePlain {
+		if d.outageLogged {
+			d.logfLocked(display.Green, "recovered: w%d got %q, %s after the last acquisition",
+				h.Client, h, display.Duration(h.Return-d.lastAcquisition))
+		}
+		d.outageLogged = false
+		d.addAcquisition(h.Return, h.Return-h.Call)
+	}
+	return timesAcquired
+}
+
+// recordGaveUp records that Lock has failed. A nil error means that the end of the run interrupted the call.
+func (d *demo) recordGaveUp(h hold, err error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.waiting--
+	switch {
+	case errors.Is(err, redlock.ErrHeld):
+		d.gaveUpHeld++
+	case errors.Is(err, redlock.ErrNoQuorum):
+		d.gaveUpNoQuorum++
+		// One line in the log stands for all such failures until a worker gets a lock again.
+		if !d.outageLogged {
+			d.outageLogged = true
+			d.logfLocked(display.Red, "w%d gave up on %q after %s: %s",
+				h.Client, h, display.Duration(h.Return-h.Call), d.errorText(err))
+		}
+	case err != nil:
+		d.gaveUpOther++
+		if d.gaveUpOther == 1 {
+			d.logfLocked(display.Red, "w%d, %q: %s", h.Client, h, d.errorText(err))
+		}
+	}
+}
+
+// recordValidity records until when a worker believes that it holds its lock. A time of 0 means "no longer".
+func (d *demo) recordValidity(h hold, until time.Duration) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, name := range h.names {
+		if status := d.names[name]; status != nil {
+			status.believedUntil[h.Client] = until
+		}
+	}
+}
+
+// recordHoldEnded records a complete hold just before the worker calls Unlock, and has the checkers of
+// the chaos suite compare it with all earlier holds.
+func (d *demo) recordHoldEnded(h hold) {
+	d.recordValidity(h, 0)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if h.Return >= h.End {
+		return // The lock had expired when Lock returned, so the worker never relied on it.
+	}
+	if h.role == roleLongHolder && h.End-h.Return > d.TTL {
+		d.renewedHolds++
+	}
+	for _, name := range h.names {
+		record := h.Record
+		record.Name = name
+		d.overlapChecker.Add(record)
+		d.tokenChecker.Add(record)
+	}
+	overlaps := d.logFindingsLocked(d.overlapChecker.Result())
+	d.overlapsByRole[h.role] += overlaps - d.overlaps
+	d.overlaps = overlaps
+	tokens := d.tokenChecker.Result()
+	d.tokensCompared = tokens.Checked
+	d.tokenViolations = d.logFindingsLocked(tokens)
+}
+
+// logFindingsLocked logs the findings of a checker that are not in the event log yet, and returns the
+// checker's total of violations. A checker keeps the details of only its first findings, but counts all.
+func (d *demo) logFindingsLocked(result check.Result) (violations int) {
+	for _, count := range result.Counts {
+		violations += count
+	}
+	for _, finding := range result.Findings {
+		if !d.loggedOnce[finding.Text] {
+			d.loggedOnce[finding.Text] = true
+			d.logfLocked(display.Red, "%s", describeFinding(finding))
+		}
+	}
+	return violations
+}
+
+// describeFinding returns a checker's finding as one short line for the event log.
+func describeFinding(finding check.Finding) string {
+	first := finding.Records[0]
+	if finding.Kind != check.DoubleGrant && finding.Kind != check.TooMany {
+		last := finding.Records[len(finding.Records)-1]
+		return fmt.Sprintf("TOKEN: w%d got %q with %d, after w%d with %d",
+			last.Client, finding.Name, last.Token, first.Client, first.Token)
+	}
+	var holders []string
+	overlapStart, overlapEnd := first.Believed()
+	for _, record := range finding.Records {
+		start, end := record.Believed()
+		overlapStart = max(overlapStart, start)
+		overlapEnd = min(overlapEnd, end)
+		holder := fmt.Sprintf("w%d", record.Client)
+		if record.Mode == history.Shared {
+			holder = "reader " + holder
+		}
+		holders = append(holders, holder)
+	}
+	return fmt.Sprintf("OVERLAP: %s held %q at once for %s, until %s",
+		strings.Join(holders, " and "), finding.Name, display.Duration(overlapEnd-overlapStart), timestamp(overlapEnd))
+}
+
+// recordUnlocked records the result of Unlock. The parameter forcedAt is when the simulated operator
+// deleted the lock, or 0 if that did not happen.
+func (d *demo) recordUnlocked(h hold, forcedAt time.Duration, err error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	switch {
+	case errors.Is(err, redlock.ErrLost):
+		d.lostLocks++
+		cause := "not renewed in time"
+		if forcedAt > 0 {
+			d.lostToForceUnlock++
+			cause = "told " + display.Duration(d.now()-forcedAt) + " after ForceUnlock"
+		}
+		d.logfLocked(display.Yellow, "lock lost: w%d, %q, token %d, %s", h.Client, h, h.Token, cause)
+	case errors.Is(err, redlock.ErrNoQuorum):
+		d.unconfirmedReleases++
+	case err != nil:
+		d.logfLocked(display.Red, "unlock: w%d, %q: %v", h.Client, h, err)
+	case forcedAt > 0:
+		// Either a renewal restored the lock from nodes that ForceUnlock did not reach, or the run ended
+		// before the next renewal.
+		d.logfLocked(display.Yellow, "w%d was not told that %q was deleted before it unlocked", h.Client, h)
+	}
+}

@@ -1,0 +1,330 @@
+package democmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/quorumlock/redlock/chaos/fault"
+	"github.com/quorumlock/redlock/chaos/history"
+	"github.com/quorumlock/redlock/chaos/workload"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
+	"github.com/quorumlock/redlock/redlock"
+)
+
+// withSimulatedDemo calls play with a started demo of 15 s on five made-up nodes, in simulated time.
+func withSimulatedDemo(t *testing.T, play func(*testing.T, *demo)) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newDemo(Command{Duration: 15 * time.Second, Seed: new(uint64(42)), Workers: 8, TTL: 2 * time.Second})
+		d.onLockerEvent(t.Context(), redlock.Event{Kind: redlock.NodeUp, Node: "n2"}) // An event before the start must be harmless.
+		d.begin([]redlock.NodeState{{Node: "n1"}, {Node: "n2"}, {Node: "n3"}, {Node: "n4"}, {Node: "n5"}})
+		play(t, d)
+	})
+}
+
+// A restarted node does not count as voting until a Locker reports that it votes again. Both Lockers may report that.
+func TestQuarantine(t *testing.T) {
+	withSimulatedDemo(t, func(t *testing.T, d *demo) {
+		emit := func(kind redlock.EventKind, addr, want string) {
+			t.Helper()
+			time.Sleep(100 * time.Millisecond)
+			d.onLockerEvent(t.Context(), redlock.Event{Kind: kind, Node: addr, Err: errors.New("rests on clocks")})
+			clitest.WantAll(t, d.nodeLinesLocked(d.now())[1].Render(0, false)+fmt.Sprint("; ", d.votingNodesLocked()), want+"$")
+		}
+		emit(redlock.NodeSettled, "n2", "up; 5")
+		d.recordFaultBegan(1, fault.KillEmpty, nil)
+		emit(redlock.NodeSettled, "n2", "killed +for 0.1s; 4")
+		d.recordFaultEnded(1, fault.KillEmpty, nil)
+		emit(redlock.NodeSettled, "n3", "quarantined  another 1.9s; 4")
+		emit(redlock.NodeUp, "n2", "another 2.0s; 4") // The quarantine begins now.
+		emit(redlock.NodeUp, "n2", "another 1.9s; 4") // The report of the second Locker changes nothing.
+		d.recordFaultBegan(0, fault.Pause, nil)
+		d.recordFaultBegan(2, fault.Cut, nil)
+		emit(redlock.NodeSettled, "elsewhere", "another 1.8s; 2")
+		emit(redlock.NodeSettled, "n2", "up; 3")
+		emit(redlock.NodeSettled, "n2", "up; 3")
+		clitest.WantAll(t, d.newPlainLog()()+fmt.Sprint(d.quarantinesEnded), `cut off\n.*quorum lost: 2 of 5 nodes vote, 3 needed\n`+
+			`.*node 2: votes again, 500ms after the restart: rests on clocks\n.*quorum back: 3 of 5 nodes vote\n1\z`)
+	})
+}
+
+// Every failure is counted, and an outage is logged only once.
+func TestFailuresAreCounted(t *testing.T) {
+	withSimulatedDemo(t, func(t *testing.T, d *demo) {
+		c := hold{Record: history.Record{Client: 1, Return: time.Second}, role: rolePlain, names: exclusiveNames[:1]}
+		silent := fmt.Errorf("%w; node n1: refused", redlock.ErrNoQuorum)
+		for _, err := range []error{nil, redlock.ErrHeld, silent, silent, io.EOF, io.EOF} {
+			d.recordGaveUp(c, err)
+		}
+		d.recordAcquired(c)
+		d.recordUnlocked(c, 0, silent)
+		d.recordUnlocked(c, 0, redlock.ErrLost)
+		var out strings.Builder
+		d.printSummary(&display.Page{Out: &out}, leftoverReport{})
+		clitest.WantAll(t, d.newPlainLog()()+out.String(),
+			`\A.*\n.* w1 gave up on "accounts" after 1.00s: redlock: no quorum\n.* w1, "accounts": EOF\n`+
+				`.* recovered: w1 got "accounts", 1.00s after the last acquisition\n.* lock lost: w1, .*, not renewed in time\n\n`,
+			`^  gave up       5 .*: 2 no quorum, 1 held by another, 2 other errors\n  late releases 1 `, `^  losses        1 .*, 1 not renewed`)
+	})
+}
+
+// fakeLock is a held lock that a fakeLocker has handed out.
+type fakeLock struct {
+	ctx    context.Context
+	until  time.Time
+	token  uint64
+	unlock func()
+}
+
+func (p fakeLock) Context() context.Context { return p.ctx }
+func (p fakeLock) Until() time.Time         { return p.until }
+func (p fakeLock) Token() uint64            { return p.token }
+
+func (p fakeLock) Err() error {
+	if p.ctx.Err() != nil {
+		return redlock.ErrLost
+	}
+	return nil
+}
+
+func (p fakeLock) Unlock(context.Context) error {
+	defer p.unlock()
+	return p.Err()
+}
+
+// fakeLocker hands out locks without any nodes, and can be configured to break their promises.
+type fakeLocker struct {
+	// capacity is how many holders of each role a name admits, regardless of holders with other roles.
+	capacity map[role]int
+	// token returns the token of the nth lock. If it is nil, the token is n.
+	token func(n uint64) uint64
+	// expired makes each lock expire before it is returned.
+	expired bool
+	// operator enables the simulated operator, who deletes some locks of long holders.
+	operator bool
+}
+
+// play runs the workers of a demo on fake locks, and returns the demo's exit status and output.
+func (p fakeLocker) play(t *testing.T, d *demo) (status int, text string) {
+	var mu sync.Mutex
+	var n uint64
+	var deleteLongHold func()
+	semaphores := map[string]chan bool{}
+	take := func(ctx context.Context, c hold) (workload.Held, error) {
+		key := fmt.Sprint(c.role, c.names)
+		mu.Lock()
+		semaphore := cmp.Or(semaphores[key], make(chan bool, p.capacity[c.role]))
+		semaphores[key] = semaphore
+		mu.Unlock()
+		select {
+		case semaphore <- true:
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+		time.Sleep(time.Duration(c.Client)) // No two workers acquire at the same instant.
+		mu.Lock()
+		defer mu.Unlock()
+		n++
+		held, lose := context.WithCancel(t.Context())
+		t.Cleanup(lose)
+		k := fakeLock{ctx: held, until: time.Now().Add(time.Minute), token: n, unlock: sync.OnceFunc(func() { <-semaphore })}
+		if p.expired {
+			k.until = time.Now().Add(-1)
+		}
+		if p.token != nil {
+			k.token = p.token(n)
+		}
+		if c.role == roleLongHolder {
+			deleteLongHold = func() { // Another worker gets the lock before its holder learns of the loss.
+				k.unlock()
+				time.AfterFunc(330*time.Millisecond, lose)
+			}
+		}
+		return k, nil
+	}
+	force := func(context.Context, string) error {
+		mu.Lock()
+		defer mu.Unlock()
+		deleteLongHold()
+		return redlock.ErrNoQuorum // The replies are late, so a retry would delete the next holder's lock.
+	}
+	if !p.operator {
+		force = nil
+	}
+	d.Duration = time.Second
+	if p.capacity[roleLongHolder] > 0 {
+		d.Duration = 8 * time.Second
+		d.Workers = 1
+	}
+	d.runWorkers(t.Context(), take, force, func(context.Context) {})
+	var out strings.Builder
+	return d.printSummary(&display.Page{Out: &out}, leftoverReport{}), d.newPlainLog()() + out.String()
+}
+
+// The demo fails for each kind of lock that admits too many holders or whose tokens do not rise, and only then.
+func TestDemoDetectsBrokenLocks(t *testing.T) {
+	const fine = `^verdict  no lock had a holder too many, tokens rose$`
+	const crowded = `^verdict  A LOCK HAD A HOLDER TOO MANY$`
+	const fallen = `^verdict  TOKENS DID NOT RISE$`
+	const none, several = `^  overlaps      0 `, `^  overlaps      [1-9]`
+	const two = `OVERLAP: w\d+ and w\d+ held "\w+" at once for \S+, until \d\.\d+s$`
+	alone := map[role]int{rolePlain: 1}
+	oneTokenTooLow := func(n uint64) uint64 {
+		if n == 20 {
+			return 1
+		}
+		return n
+	}
+	for what, c := range map[string]struct {
+		locker fakeLocker
+		// want holds patterns that the output must match. The first one is the verdict.
+		want []string
+	}{
+		"one at a time": {
+			locker: fakeLocker{capacity: alone},
+			want:   []string{fine, none, `^  tokens        rising     [1-9]`},
+		},
+		"everybody": {
+			locker: fakeLocker{capacity: map[role]int{rolePlain: 8}},
+			want:   []string{crowded, several, two},
+		},
+		"over before they were returned": {
+			locker: fakeLocker{capacity: map[role]int{rolePlain: 8}, expired: true},
+			want:   []string{fine, none, `rising     0,`},
+		},
+		"the same token": {
+			locker: fakeLocker{capacity: alone, token: func(uint64) uint64 { return 7 }},
+			want: []string{fallen, none, `TOKEN: w\d+ got "\w+" with 7, after w\d+ with 7$`,
+				`^  tokens        \d+ violations `},
+		},
+		"one too low": {
+			locker: fakeLocker{capacity: alone, token: oneTokenTooLow},
+			want:   []string{fallen, `TOKEN: w\d+ got "\w+" with 1, after`, `^  tokens        1 violation `},
+		},
+		"readers": {
+			locker: fakeLocker{capacity: map[role]int{roleReader: 3}},
+			want:   []string{fine, none, `^  readers       0 +beside a writer; [1-9]`},
+		},
+		"a writer beside readers": {
+			locker: fakeLocker{capacity: map[role]int{roleReader: 3, roleWriter: 1}},
+			want: []string{crowded, several, `^  readers       [1-9]`,
+				`OVERLAP: (reader w\d+ and w\d+|w\d+ and reader w\d+) held "catalog" at once for `},
+		},
+		"two permits": {
+			locker: fakeLocker{capacity: map[role]int{rolePermit: 2}},
+			want:   []string{fine, none, `^  permits       0 +beyond the 2 of "uploads"; [1-9]`},
+		},
+		"three permits": {
+			locker: fakeLocker{capacity: map[role]int{rolePermit: 3}},
+			want: []string{crowded, several, `^  permits       [1-9]`,
+				`OVERLAP: w\d+ and w\d+ and w\d+ held "uploads" at once for `},
+		},
+		"a pair beside others": {
+			locker: fakeLocker{capacity: map[role]int{rolePlain: 1, rolePair: 1}},
+			want:   []string{crowded, two, `^  pairs         [1-9]`},
+		},
+		"long holders": {
+			locker: fakeLocker{capacity: map[role]int{rolePlain: 1, roleLongHolder: 1}},
+			want:   []string{fine, `^  renewed holds [23] `, `^  losses        0 `},
+		},
+		"two long holders at once": {
+			locker: fakeLocker{capacity: map[role]int{roleLongHolder: 2}},
+			want:   []string{crowded, `held "backup" at once`},
+		},
+		"what an operator deleted": {
+			locker: fakeLocker{capacity: map[role]int{rolePlain: 1, roleLongHolder: 1}, operator: true},
+			want:   []string{fine, none, `told 330ms after ForceUnlock$`, `^  losses        1 +1 told after ForceUnlock, 0 not`},
+		},
+	} {
+		t.Run(what, func(t *testing.T) {
+			withSimulatedDemo(t, func(t *testing.T, d *demo) {
+				status, text := c.locker.play(t, d)
+				wantExit := "exit 1"
+				if c.want[0] == fine {
+					wantExit = "exit 0"
+				}
+				clitest.WantAll(t, text+fmt.Sprint("exit ", status), append(c.want, wantExit)...)
+			})
+		})
+	}
+}
+
+// A run with very few acquisitions has no result, unless it has found an overlap.
+func TestTooFewAcquisitions(t *testing.T) {
+	for tried, want := range map[int]int{0: cli.ExitNoResult, 8: cli.ExitNoResult, 74: cli.ExitNoResult, 75: cli.ExitOK} {
+		d := demo{elapsed: 15 * time.Second, stats: stats{acquisitionsByRole: [roleCount]int{rolePlain: tried / 2, roleReader: tried - tried/2}}}
+		headline, status := d.verdictLocked()
+		d.overlaps = 1
+		_, overlapped := d.verdictLocked()
+		if status != want || overlapped != cli.ExitFailure || (headline.Style == display.Green) != (want == cli.ExitOK) || len(headline.Text) > 70 {
+			t.Errorf("%d acquisitions: status %d, %q; with an overlap %d", tried, status, headline.Text, overlapped)
+		}
+	}
+}
+
+// TestFrame draws a moment during an outage, with an overlap. Nothing may be conveyed by colour alone, all but
+// the events must fit into 80 columns, and a server's error message must not control the terminal.
+func TestFrame(t *testing.T) {
+	withSimulatedDemo(t, func(t *testing.T, d *demo) {
+		const ms = time.Millisecond
+		for i := range 60 {
+			d.addAcquisition(time.Duration(i*i)*ms, 2*ms)
+			d.logfLocked(display.Red, "%s", strings.Repeat("long ", 40))
+		}
+		time.Sleep(4 * time.Second)
+		d.recordFaultBegan(1, fault.KillEmpty, nil)
+		d.recordFaultEnded(2, fault.KillEmpty, nil)
+		d.recordFaultBegan(3, fault.Slow, nil)
+		d.recordFaultBegan(4, fault.Cut, nil)
+		d.logfLocked(display.Red, "ERR \x1b[2Jgone\r\nnext\u009b31m%s", strings.Repeat(" long", 40))
+		time.Sleep(500 * ms)
+		*d.names["accounts"] = nameStatus{
+			believedUntil: map[int]time.Duration{3: 5500 * ms}, lastWorker: 3, acquisitions: 1234, lastToken: 1795349074204255,
+		}
+		*d.names["invoices"] = nameStatus{believedUntil: map[int]time.Duration{5: d.now()}, lastWorker: 5, acquisitions: 7}
+		*d.names["orders"] = nameStatus{believedUntil: map[int]time.Duration{1: 5000 * ms, 8: 5000 * ms}, lastWorker: 8, lastToken: 12}
+		d.waiting = 5
+		d.acquisitionsByRole[rolePlain] = 60
+		d.overlaps = 1
+		d.tokenViolations = 2
+		d.renewedHolds = 4
+		d.lostLocks = 3
+
+		plain, coloured := d.renderFullScreen(&display.Page{Width: 80}, 24), d.renderFullScreen(&display.Page{Width: 80, Colour: true}, 24)
+		if got := clitest.StripEscapes(coloured) + "\n"; got != clitest.ReadFile("testdata/demo.frame") {
+			t.Errorf("not as testdata/demo.frame:\n%s", got)
+		}
+		if !strings.Contains(coloured, "\x1b[32m") || plain != regexp.MustCompile("\x1b\\[[0-9;]*m").ReplaceAllString(coloured, "") {
+			t.Errorf("with colours:\n%q\nwithout:\n%q", coloured, plain)
+		}
+		for _, size := range [][2]int{{120, 32}, {80, 200}, {40, 10}, {300, 50}, {1, 1}} {
+			text := clitest.StripEscapes(d.renderFullScreen(&display.Page{Width: size[0]}, size[1]))
+			if strings.Count(text, "\n") >= size[1] || regexp.MustCompile(fmt.Sprintf(".{%d}", size[0]+1)).MatchString(text) {
+				t.Errorf("does not fit into %v:\n%s", size, text)
+			}
+		}
+	})
+}
+
+// A bucket that has not ended yet does not count towards the availability.
+func TestAvailability(t *testing.T) {
+	var s stats
+	for _, at := range []time.Duration{10, 20, 130, 450, 460, 700} {
+		s.addAcquisition(at*time.Millisecond, time.Millisecond)
+	}
+	for at, want := range map[time.Duration]string{0: "0 0 0", 700: "3 7 42.8", 799: "3 7 42.8", 800: "4 8 50", 1000: "4 10 40"} {
+		if got := fmt.Sprint(s.availability(at * time.Millisecond)); got != want || s.longestGap != 320*time.Millisecond {
+			t.Errorf("after %d ms: %s, want %s; the longest gap is %v", at, got, want, s.longestGap)
+		}
+	}
+}

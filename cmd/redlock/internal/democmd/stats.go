@@ -1,0 +1,105 @@
+package democmd
+
+import (
+	"time"
+
+	"github.com/quorumlock/redlock/chaos/check"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
+)
+
+// bucketLength is the resolution at which availability is measured. The run is divided into buckets of
+// this length, and a bucket without any acquisition counts as unavailable.
+const bucketLength = 100 * time.Millisecond
+
+// stats holds the totals of a demo. Its methods read no clock.
+type stats struct {
+	// waiting is the number of workers that are waiting for a lock now.
+	waiting int
+	// gaveUpNoQuorum counts the attempts that failed because too few nodes answered.
+	gaveUpNoQuorum int
+	// gaveUpHeld counts the attempts that failed because another worker held the lock.
+	gaveUpHeld int
+	// gaveUpOther counts the attempts that failed with any other error.
+	gaveUpOther int
+	// lostLocks counts the locks that were lost while a worker held them.
+	lostLocks int
+	// lostToForceUnlock counts those lost locks that the simulated operator had deleted.
+	lostToForceUnlock int
+	// unconfirmedReleases counts the releases that no majority had confirmed when Unlock returned.
+	unconfirmedReleases int
+	// renewedHolds counts the locks that were held for longer than the TTL.
+	renewedHolds int
+
+	// overlaps counts the cases in which a lock had more holders than it allows.
+	overlaps int
+	// overlapsByRole divides overlaps by the role of the worker whose release revealed the overlap.
+	overlapsByRole [roleCount]int
+	// tokensCompared counts the tokens that were compared with the previous token of their name.
+	tokensCompared int
+	// tokenViolations counts the tokens that were not above the previous token of their name.
+	tokenViolations int
+	// acquisitionsByRole counts the successful acquisitions of each role.
+	acquisitionsByRole [roleCount]int
+
+	// faultsByKind counts the injected faults, in the order of faultDescriptions.
+	faultsByKind [len(faultDescriptions)]int
+	// emptyRestarts counts the restarts of nodes without their data.
+	emptyRestarts int
+	// quarantinesEnded counts the nodes that voted again after such a restart.
+	quarantinesEnded int
+
+	// waitTimes is the distribution of the times that plain workers waited for a lock.
+	waitTimes check.Spread
+	// buckets holds the number of acquisitions by plain workers in each bucket. It grows by 3 MB a day.
+	buckets []int32
+	// lastAcquisition is when a plain worker last acquired a lock.
+	lastAcquisition time.Duration
+	// longestGap is the longest time between two acquisitions by plain workers.
+	longestGap time.Duration
+}
+
+// addAcquisition records that a plain worker acquired a lock at the given time, after the given wait.
+func (s *stats) addAcquisition(at, wait time.Duration) {
+	s.waitTimes.Take(wait)
+	s.completeBuckets(at + bucketLength)[at/bucketLength]++
+	s.longestGap = max(s.longestGap, at-s.lastAcquisition)
+	s.lastAcquisition = max(s.lastAcquisition, at)
+}
+
+// completeBuckets returns the buckets that have ended by the given time, adding empty ones as needed.
+func (s *stats) completeBuckets(at time.Duration) []int32 {
+	count := int(at / bucketLength)
+	s.buckets = append(s.buckets, make([]int32, max(0, count-len(s.buckets)))...)
+	return s.buckets[:count]
+}
+
+// availability returns how many complete buckets have an acquisition, how many complete buckets there
+// are, and the ratio in per cent. The ratio is rounded down, so that 100 means all.
+func (s *stats) availability(at time.Duration) (available, total int, percent float64) {
+	for _, acquisitions := range s.completeBuckets(at) {
+		if acquisitions > 0 {
+			available++
+		}
+		total++
+	}
+	return available, total, float64(available*1000/max(1, total)) / 10
+}
+
+// failedAttempts returns the number of attempts that ended without the lock.
+func (s *stats) failedAttempts() int { return s.gaveUpNoQuorum + s.gaveUpHeld + s.gaveUpOther }
+
+// sharedAcquisitions returns the number of acquisitions that allow other holders at the same time.
+func (s *stats) sharedAcquisitions() int {
+	return s.acquisitionsByRole[roleReader] + s.acquisitionsByRole[rolePermit]
+}
+
+// tokenVerdict returns "rising", or the number of tokens that did not rise.
+func (s *stats) tokenVerdict() display.Span {
+	if s.tokenViolations == 0 {
+		return display.Green.Sprintf("rising")
+	}
+	return display.Red.Sprintf("%s", display.Plural(s.tokenViolations, "violation"))
+}
+
+// waitQuantile formats a quantile of the wait times.
+func (s *stats) waitQuantile(q float64) string { return display.Duration(s.waitTimes.Quantile(q)) }

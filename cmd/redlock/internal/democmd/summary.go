@@ -1,0 +1,134 @@
+package democmd
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
+)
+
+// summaryTable prints the rows of the summary that ends a demo.
+type summaryTable struct{ page *display.Page }
+
+// row prints a label, a figure, and an explanation of the figure.
+func (t summaryTable) row(label string, figure display.Span, format string, args ...any) {
+	t.page.Line(display.Normal.Sprintf("  %-14s", label), figure, display.Tab(27), display.Dim.Sprintf(format, args...))
+}
+
+// neutralCount formats a count that is neither good nor bad.
+func neutralCount(n int) display.Span { return display.Normal.Sprintf("%s", display.Number(n)) }
+
+// violationCount formats a count that must be zero, in green if it is and in red otherwise.
+func violationCount(n int) display.Span {
+	if n == 0 {
+		return display.Green.Sprintf("0")
+	}
+	return display.Red.Sprintf("%s", display.Number(n))
+}
+
+// printSummary prints the verdict and the figures of the run, and returns the exit status.
+func (d *demo) printSummary(page *display.Page, leftovers leftoverReport) int {
+	d.mu.Lock() // The Lockers are still open, and may emit events.
+	defer d.mu.Unlock()
+	verdict, status := d.verdictLocked()
+	page.Line()
+	page.Line(display.Bold.Sprintf("verdict  "), verdict)
+	table := summaryTable{page: page}
+	d.printSafetyRowsLocked(table)
+	d.printLivenessRowsLocked(table)
+	d.printFaultRowsLocked(table)
+	table.row("keys left", leftovers.figure, "%s", leftovers.explanation)
+	if d.embedded {
+		page.Line(display.Dim.Sprintf("  the same faults again: redlock demo --duration %s --ttl %s --seed %d",
+			d.Duration, d.TTL, d.seed))
+	}
+	return status
+}
+
+// minAcquisitionsPerSecond is the rate below which a run proves too little. A healthy machine reaches
+// dozens of acquisitions per second.
+const minAcquisitionsPerSecond = 5
+
+// verdictLocked returns the sentence that sums up the run, and the exit status.
+func (d *demo) verdictLocked() (verdict display.Span, status int) {
+	acquired := 0
+	for _, count := range d.acquisitionsByRole {
+		acquired += count
+	}
+	enough := max(1, int(minAcquisitionsPerSecond*d.elapsed.Seconds()))
+	switch {
+	case d.overlaps > 0:
+		return display.Red.Sprintf("A LOCK HAD A HOLDER TOO MANY"), cli.ExitFailure
+	case d.tokenViolations > 0:
+		return display.Red.Sprintf("TOKENS DID NOT RISE"), cli.ExitFailure
+	case acquired == 0:
+		return display.Yellow.Sprintf("nothing was shown: no lock was acquired"), cli.ExitNoResult
+	case acquired < enough:
+		return display.Yellow.Sprintf("too little was tried: %d acquisitions, %d would do. Try a longer --ttl",
+			acquired, enough), cli.ExitNoResult
+	}
+	return display.Green.Sprintf("no lock had a holder too many, tokens rose"), cli.ExitOK
+}
+
+// printSafetyRowsLocked prints how many locks of each kind were taken, and whether any promise was broken.
+func (d *demo) printSafetyRowsLocked(table summaryTable) {
+	length := display.Duration(d.elapsed)
+	if d.elapsed < d.Duration {
+		length += " of " + d.Duration.String()
+	}
+	acquired := d.acquisitionsByRole
+	table.row("acquisitions", neutralCount(acquired[rolePlain]),
+		"%d workers, %d names, %d Lockers, %s", d.Workers, len(exclusiveNames), lockerCount, length)
+	table.row("overlaps", violationCount(d.overlaps), "of [Lock returned, Unlock called or Until] per name")
+	table.row("tokens", d.tokenVerdict(),
+		"%s, each compared with the one before on its name", display.Number(d.tokensCompared))
+	table.row("readers", violationCount(d.overlapsByRole[roleReader]+d.overlapsByRole[roleWriter]),
+		"beside a writer; %d reads, %d writes of %q", acquired[roleReader], acquired[roleWriter], sharedName)
+	table.row("permits", violationCount(d.overlapsByRole[rolePermit]),
+		"beyond the %d of %q; %d taken", semaphorePermits, semaphoreName, acquired[rolePermit])
+	table.row("pairs", neutralCount(acquired[rolePair]), "two of the %d names at once, by multilock", len(exclusiveNames))
+}
+
+// printLivenessRowsLocked prints how available the locks were, and how often waits or holds failed.
+func (d *demo) printLivenessRowsLocked(table summaryTable) {
+	available, total, percent := d.availability(d.elapsed)
+	table.row("availability", display.Normal.Sprintf("%.1f %%", percent),
+		"%d of %d slots of 100ms with an acquisition", available, total)
+	longestGap := max(d.longestGap, d.elapsed-d.lastAcquisition)
+	table.row("longest gap", display.Normal.Sprintf("%s", display.Duration(longestGap)), "without an acquisition")
+	table.row("waits", display.Normal.Sprintf("p50 %s", d.waitQuantile(.5)),
+		"p99 %s, max %s; Lock calls that succeeded", d.waitQuantile(.99), display.Duration(d.waitTimes.Max))
+	otherErrors := ""
+	if d.gaveUpOther > 0 {
+		otherErrors = fmt.Sprintf(", %d other errors", d.gaveUpOther)
+	}
+	table.row("gave up", neutralCount(d.failedAttempts()), "after %s: %d no quorum, %d held by another%s",
+		display.Duration(d.waitLimit), d.gaveUpNoQuorum, d.gaveUpHeld, otherErrors)
+	table.row("late releases", neutralCount(d.unconfirmedReleases), "confirmed only after Unlock had returned")
+	table.row("renewed holds", neutralCount(d.renewedHolds),
+		"longer than the TTL, by %d more workers on %q", longHolderCount, longHoldName)
+	losses := neutralCount(d.lostLocks)
+	expired := d.lostLocks - d.lostToForceUnlock
+	if expired > 0 {
+		losses.Style = display.Yellow
+	}
+	table.row("losses", losses, "%d told after ForceUnlock, %d not renewed in time", d.lostToForceUnlock, expired)
+}
+
+// printFaultRowsLocked prints the faults that were injected, and the quarantines that followed them.
+func (d *demo) printFaultRowsLocked(table summaryTable) {
+	if !d.embedded {
+		table.row("faults", neutralCount(0), "injected: the nodes are yours")
+		return
+	}
+	total := 0
+	var kinds []string
+	for i, count := range d.faultsByKind {
+		total += count
+		kinds = append(kinds, fmt.Sprintf("%s %d", faultDescriptions[i].beginVerb, count))
+	}
+	table.row("faults", neutralCount(total), "%s", strings.Join(kinds, ", "))
+	table.row("quarantines", neutralCount(d.emptyRestarts),
+		"restarted empty, no vote for %s; %d voted again", d.TTL, d.quarantinesEnded)
+}

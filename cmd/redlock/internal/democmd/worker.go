@@ -1,0 +1,241 @@
+package democmd
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/quorumlock/redlock/chaos/fault"
+	"github.com/quorumlock/redlock/chaos/history"
+	"github.com/quorumlock/redlock/chaos/workload"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
+	"github.com/quorumlock/redlock/redlock"
+)
+
+// role is the kind of lock that a worker takes.
+type role uint8
+
+const (
+	// rolePlain takes an exclusive lock on one name, briefly.
+	rolePlain role = iota
+	// roleLongHolder takes an exclusive lock for longer than the TTL, so that the lock must be renewed.
+	roleLongHolder
+	// rolePair takes exclusive locks on two names together.
+	rolePair
+	// roleReader takes a shared lock.
+	roleReader
+	// roleWriter takes an exclusive lock on the readers' name. A reader occasionally plays this role.
+	roleWriter
+	// rolePermit takes one permit of a semaphore.
+	rolePermit
+	// roleCount is the number of roles.
+	roleCount
+)
+
+const (
+	// longHoldName is the lock that the long holders contend for.
+	longHoldName = "backup"
+	// sharedName is the lock that readers and writers contend for.
+	sharedName = "catalog"
+	// semaphoreName is the semaphore whose permits are taken.
+	semaphoreName = "uploads"
+	// semaphorePermits is the size of that semaphore.
+	semaphorePermits = 2
+	// longHolderCount is the number of long holders in specialRoles.
+	longHolderCount = 2
+
+	// holdsPerWrite says that on average one in this many holds of a reader is a write.
+	holdsPerWrite = 8
+	// holdsPerForceUnlock says that the simulated operator deletes one in this many long holds,
+	// beginning with the second.
+	holdsPerForceUnlock = 3
+)
+
+var (
+	// exclusiveNames are the locks that the plain workers and the pair contend for.
+	exclusiveNames = []string{"accounts", "invoices", "orders"}
+	// displayedNames are the locks that have a line on the screen. Names with several holders have none.
+	displayedNames = append(slices.Clip(exclusiveNames), longHoldName)
+
+	// specialRoles are the roles of the workers that run in addition to the plain ones. One more worker
+	// wants a permit than the semaphore has, so that there is contention.
+	specialRoles = []role{
+		roleLongHolder, roleLongHolder,
+		roleReader, roleReader, roleReader,
+		rolePermit, rolePermit, rolePermit,
+		rolePair,
+	}
+)
+
+// hold is one attempt of a worker to take a lock, with its record for the checkers. The record covers
+// the time in which the worker could rely on the lock. That time begins when Lock returns. It ends when
+// the worker calls Unlock, the lock expires, or the simulated operator deletes it, whichever comes first.
+type hold struct {
+	history.Record
+	role  role
+	names []string
+}
+
+// String returns the names of the hold, for the event log.
+func (h hold) String() string { return strings.Join(h.names, " and ") }
+
+// acquireFunc acquires the lock that a hold describes. Tests substitute one that breaks mutual exclusion.
+type acquireFunc func(context.Context, hold) (workload.Held, error)
+
+// forceUnlockFunc deletes a lock in the way that an operator would.
+type forceUnlockFunc func(ctx context.Context, name string) error
+
+// acquireThrough returns an acquireFunc that spreads the workers over the Lockers, and puts runTag into
+// each lock as its meta text. It calls the library through the same adapter as the chaos suite.
+func (d *demo) acquireThrough(lockers [lockerCount]*redlock.Locker, runTag string) acquireFunc {
+	return func(ctx context.Context, h hold) (workload.Held, error) {
+		adapter := workload.Redlock{
+			Locker:  lockers[h.Client%lockerCount],
+			Options: []redlock.LockOption{redlock.Meta(runTag)},
+		}
+		if h.role != roleLongHolder {
+			adapter.Options = append(adapter.Options, redlock.Wait(d.waitLimit))
+		}
+		return adapter.Lock(ctx, h.names[0], workload.How{Mode: h.Mode, Permits: h.Permits, With: h.names[1:]})
+	}
+}
+
+// worker is one goroutine that takes locks again and again.
+type worker struct {
+	*demo
+	// number identifies the worker in the output. Numbers begin at 1.
+	number  int
+	role    role
+	acquire acquireFunc
+	// forceUnlock is nil if no operator is simulated, as on the user's nodes.
+	forceUnlock forceUnlockFunc
+	// random is the worker's own seeded source of random choices.
+	random fault.Dice
+}
+
+// runWorkers runs all workers, and beside them driveNodes, for the duration of the demo or until ctx ends.
+// It returns when all workers have unlocked and driveNodes has returned.
+func (d *demo) runWorkers(
+	ctx context.Context, acquire acquireFunc, forceUnlock forceUnlockFunc, driveNodes func(context.Context),
+) {
+	ctx, cancel := context.WithDeadline(ctx, d.start.Add(d.Duration))
+	defer cancel()
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	wg.Go(func() { driveNodes(ctx) })
+	for i, workerRole := range append(slices.Repeat([]role{rolePlain}, d.Workers), specialRoles...) {
+		w := worker{
+			demo:        d,
+			number:      i + 1,
+			role:        workerRole,
+			acquire:     acquire,
+			forceUnlock: forceUnlock,
+			random:      fault.NewDice(d.seed, uint64(i+1)),
+		}
+		wg.Go(func() {
+			for ctx.Err() == nil {
+				w.holdOnce(ctx)
+				workload.Idle(ctx, d.restFactor*w.random.Between(10*time.Millisecond, 50*time.Millisecond))
+			}
+		})
+	}
+	<-ctx.Done()
+	d.elapsed = min(d.now(), d.Duration)
+}
+
+// nextHold chooses the lock that the worker takes next.
+func (w worker) nextHold() hold {
+	i := w.random.IntN(len(exclusiveNames))
+	h := hold{
+		Record: history.Record{Kind: history.Hold, How: history.Released, Client: w.number},
+		role:   w.role,
+	}
+	switch w.role {
+	case rolePlain:
+		h.names = []string{exclusiveNames[i]}
+	case roleLongHolder:
+		h.names = []string{longHoldName}
+	case rolePair:
+		h.names = []string{exclusiveNames[i], exclusiveNames[(i+1)%len(exclusiveNames)]}
+	case rolePermit:
+		h.names = []string{semaphoreName}
+		h.Mode = history.Permit
+		h.Permits = semaphorePermits
+	case roleReader:
+		h.names = []string{sharedName}
+		if w.random.IntN(holdsPerWrite) == 0 {
+			h.role = roleWriter
+		} else {
+			h.Mode = history.Shared
+		}
+	}
+	return h
+}
+
+// holdOnce acquires a lock, sleeps in place of the work that the lock would protect, and releases the lock.
+func (w worker) holdOnce(ctx context.Context) {
+	h := w.nextHold()
+	w.recordWaitStarted()
+	h.Call = w.now()
+	lock, err := w.acquire(ctx, h)
+	h.Return = w.now() // The clock is read first of all, because the worker relies on the lock from here on.
+	if err != nil {
+		if ctx.Err() != nil {
+			err = nil // The end of the run is not a failure.
+		}
+		w.recordGaveUp(h, err)
+		return
+	}
+	h.Token = lock.Token()
+	h.Until = lock.Until().Sub(w.start)
+	lockOrRunEnded, cancel := context.WithCancel(lock.Context())
+	defer cancel()
+	stopWatchingRun := context.AfterFunc(ctx, cancel)
+	defer stopWatchingRun()
+
+	timesAcquired := w.recordAcquired(h)
+	var forcedAt time.Duration
+	switch h.role {
+	case roleLongHolder:
+		toBeDeleted := w.forceUnlock != nil && timesAcquired%holdsPerForceUnlock == 2
+		forcedAt = w.holdBeyondTTL(lockOrRunEnded, lock, h, toBeDeleted)
+	case rolePlain, rolePair:
+		// These holds are short, so that a machine with two CPUs stays half idle. The end of the run
+		// does not cut them off.
+		workload.Idle(lock.Context(), w.random.Between(2*time.Millisecond, 10*time.Millisecond))
+	default:
+		// Readers, writers and permits are held for longer, so that their holders meet.
+		workload.Idle(lockOrRunEnded, w.random.Between(30*time.Millisecond, 100*time.Millisecond))
+	}
+	h.End = min(cmp.Or(forcedAt, w.now()), lock.Until().Sub(w.start))
+	w.recordHoldEnded(h)
+	w.recordUnlocked(h, forcedAt, lock.Unlock(context.Background()))
+}
+
+// holdBeyondTTL keeps a lock for longer than the TTL, or until ctx ends. If toBeDeleted is true, a
+// simulated operator deletes the lock partway through, and holdBeyondTTL returns when that happened.
+//
+// The holder learns of the deletion at its next renewal. ForceUnlock is documented to suspend mutual
+// exclusion until then, so the recorded hold ends when the operator acts.
+func (w worker) holdBeyondTTL(ctx context.Context, lock workload.Held, h hold, toBeDeleted bool) (forcedAt time.Duration) {
+	deleteAt := h.Return + w.random.Between(w.TTL*3/10, w.TTL*6/10)
+	releaseAt := h.Return + w.random.Between(w.TTL*12/10, w.TTL*16/10)
+	for w.now() < releaseAt && ctx.Err() == nil {
+		if toBeDeleted && forcedAt == 0 && w.now() > deleteAt {
+			w.logf(display.Yellow, "operator: ForceUnlock of %q, which w%d holds", h, h.Client)
+			forcedAt = w.now()
+			w.recordValidity(h, 0)
+			// A failure is not retried. If the replies were only late, a second call would delete the
+			// lock of the next holder.
+			_ = w.forceUnlock(ctx, longHoldName)
+		}
+		if forcedAt == 0 {
+			w.recordValidity(h, lock.Until().Sub(w.start))
+		}
+		workload.Idle(ctx, min(redrawInterval, w.TTL/20))
+	}
+	return forcedAt
+}

@@ -1,0 +1,23 @@
+package display
+
+import (
+	"os"
+
+	"golang.org/x/term"
+)
+
+// IsTerminal reports whether a stream is a terminal, where a person is likely to read or type.
+func IsTerminal(stream any) bool {
+	file, isFile := stream.(*os.File)
+	return isFile && term.IsTerminal(int(file.Fd()))
+}
+
+// TerminalSize returns the size of a terminal in characters. Both results are 0 if the stream is
+// not a terminal or the size is unknown.
+func TerminalSize(stream any) (width, height int) {
+	if !IsTerminal(stream) {
+		return 0, 0
+	}
+	width, height, _ = term.GetSize(int(stream.(*os.File).Fd()))
+	return max(0, width), max(0, height)
+}

@@ -1,0 +1,91 @@
+package doctorcmd
+
+import (
+	"net"
+	"slices"
+	"time"
+
+	"github.com/quorumlock/redlock/quorum"
+)
+
+// A wrong clock is harmless while it runs steadily. But when it is corrected in one step, locks expire
+// early or late by the size of the step. These are the offsets from which a clock is reported.
+const (
+	clockWarningOffset = time.Second
+	clockProblemOffset = 30 * time.Second
+)
+
+// checkClocks reports nodes whose clock differs from the reference. The reference is this machine's clock,
+// unless most nodes differ from this machine in the same way. Then it is the median of the nodes' clocks.
+func (r *fleetReport) checkClocks() {
+	var offsets []time.Duration
+	for _, n := range r.Nodes {
+		if n.clockMeasured {
+			offsets = append(offsets, time.Duration(n.ClockOffset))
+		}
+	}
+	slices.Sort(offsets)
+	var reference time.Duration
+	// Fewer than three clocks cannot outvote this machine's clock.
+	if len(offsets) >= 3 && offsets[len(offsets)/2].Abs() >= clockWarningOffset {
+		reference = offsets[len(offsets)/2]
+		r.addFleetFinding(warning, "the clock of this machine differs from that of most nodes: they are %s",
+			aheadOrBehind(reference))
+	}
+	for _, n := range r.Nodes {
+		offset := time.Duration(n.ClockOffset) - reference
+		if !n.clockMeasured || offset.Abs()-time.Duration(n.ClockError) < clockWarningOffset {
+			continue
+		}
+		level := warning
+		if offset.Abs() >= clockProblemOffset {
+			level = problem
+		}
+		r.addFinding(level, n, "its clock is %s: if it is set right by a step while locks are held, "+
+			"they expire at a wrong time. Stop using the node for a MaxTTL, set the clock, and keep it with NTP",
+			aheadOrBehind(offset))
+	}
+}
+
+// aheadOrBehind formats a clock offset as a phrase such as "1.5s ahead".
+func aheadOrBehind(offset time.Duration) string {
+	size := offset.Abs().Round(100 * time.Millisecond).String()
+	if offset > 0 {
+		return size + " ahead"
+	}
+	return size + " behind"
+}
+
+// checkFleetSize reports a number of nodes that tolerates no failure, or no more failures than a smaller fleet.
+func (r *fleetReport) checkFleetSize() {
+	size := len(r.Nodes)
+	switch {
+	case size < 3:
+		r.addFleetFinding(warning, "%d of %d nodes must vote: none may fail. Use three or five", quorum.Majority(size), size)
+	case size%2 == 0:
+		r.addFleetFinding(warning, "%d nodes bear the loss of %d, as %d nodes do: use %d or %d",
+			size, size-quorum.Majority(size), size-1, size-1, size+1)
+	}
+}
+
+// checkSharedHosts reports nodes that run on the same remote host, and would therefore fail together.
+func (r *fleetReport) checkSharedHosts() {
+	nodesByHost := map[string]int{}
+	for _, n := range r.Nodes {
+		if host, _, err := net.SplitHostPort(n.Addr); err == nil && !isLocal(n.Addr) {
+			nodesByHost[host]++
+		}
+	}
+	for _, n := range r.Nodes {
+		if host, _, _ := net.SplitHostPort(n.Addr); nodesByHost[host] > 1 {
+			r.addFinding(warning, n,
+				"several nodes are on the host %s, and fail together with it: use a machine for each", host)
+		}
+	}
+}
+
+// isLocal reports whether an address is on this machine: a loopback address, or the path of a Unix socket.
+func isLocal(addr string) bool {
+	host, _, err := net.SplitHostPort(addr)
+	return err != nil || host == "localhost" || net.ParseIP(host).IsLoopback()
+}

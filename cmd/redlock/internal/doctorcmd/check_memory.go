@@ -1,0 +1,64 @@
+package doctorcmd
+
+import (
+	"strconv"
+	"strings"
+)
+
+// This file checks memory limits and evictions. It follows the same rules as the library's script
+// evictions.lua, but changes nothing on a node.
+
+// mayEvict reports whether the node deletes keys when its memory is full.
+func (n *nodeReport) mayEvict() bool {
+	return n.hasEvictionPolicy() && (n.MaxMemory > 0 || n.maxMemoryHidden)
+}
+
+func (n *nodeReport) hasEvictionPolicy() bool {
+	return n.EvictionPolicy != "" && n.EvictionPolicy != "noeviction"
+}
+
+// evictionCount returns the node's count of evicted keys, or 0 if the node hides that counter.
+func (n *nodeReport) evictionCount() int64 {
+	if n.EvictedKeys == nil {
+		return 0
+	}
+	return *n.EvictedKeys
+}
+
+// mayHaveEvictedSince reports whether the node may have evicted keys since its epoch was written. The
+// parameter record is the restart guard's record of the eviction counter, or "" if the node has no such record.
+func (n *nodeReport) mayHaveEvictedSince(record string) bool {
+	if record == "" {
+		return n.mayEvict() || n.evictionCount() != 0
+	}
+	recordedCount, _, _ := strings.Cut(record, "|")
+	return recordedCount != strconv.FormatInt(n.evictionCount(), 10)
+}
+
+// checkMemory reports a node that evicts keys, or that may soon do so.
+func (r *fleetReport) checkMemory(n *nodeReport) {
+	const evicts = "evicts keys when its memory is full (maxmemory-policy %s)"
+	switch {
+	case !n.hasEvictionPolicy():
+	case !n.mayEvict():
+		r.addFinding(warning, n, "would evict keys (maxmemory-policy %s) as soon as maxmemory is set: set noeviction",
+			n.EvictionPolicy)
+	case !strings.HasPrefix(n.EvictionPolicy, "volatile-"):
+		r.markUnusable(n, evicts+", also those that the restart guard needs: CONFIG SET maxmemory-policy noeviction",
+			n.EvictionPolicy)
+		return
+	case n.EvictedKeys == nil:
+		r.markUnusable(n, evicts+", and does not say when it has: CONFIG SET maxmemory-policy noeviction",
+			n.EvictionPolicy)
+		return
+	case n.evictionCount() > 0:
+		r.addFinding(warning, n, evicts+", and has done so: each time it sits out a quarantine. "+
+			"Give it more memory, or set noeviction", n.EvictionPolicy)
+	default:
+		r.addFinding(warning, n, evicts+", and then sits out a quarantine: set noeviction, or see that it never fills up",
+			n.EvictionPolicy)
+	}
+	if n.MaxMemory > 0 && n.UsedMemory > n.MaxMemory/10*9 {
+		r.addFinding(warning, n, "uses more than nine tenths of its maxmemory: when it is full it refuses locks")
+	}
+}

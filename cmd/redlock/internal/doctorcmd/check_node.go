@@ -1,0 +1,203 @@
+package doctorcmd
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
+	"github.com/quorumlock/redlock/node"
+)
+
+// checkNode adds the findings about the node with index i, and sets the node's state.
+func (r *fleetReport) checkNode(i int) {
+	n := r.Nodes[i]
+	if !n.Reachable {
+		r.checkConnectError(n)
+		return
+	}
+	r.checkReplication(n)
+	r.checkDuplicate(n, r.Nodes[:i])
+	r.checkVersion(n)
+	r.checkMemory(n)
+	r.checkPermissions(n)
+	r.checkNetwork(n)
+	r.checkPersistence(n)
+	r.checkExpectedMaxTTL(n)
+	state := r.checkEpoch(n)
+	if n.State != stateUnusable {
+		n.State = state
+	}
+}
+
+// markUnusable adds a problem that keeps the node from voting.
+func (r *fleetReport) markUnusable(n *nodeReport, format string, args ...any) {
+	n.State = stateUnusable
+	r.addFinding(problem, n, format, args...)
+}
+
+// checkConnectError reports a node with which the handshake failed.
+func (r *fleetReport) checkConnectError(n *nodeReport) {
+	n.blocksStartup = errors.Is(n.connectErr, node.ErrClientConfig)
+	n.State = stateUnreachable
+	if errors.Is(n.connectErr, node.ErrConfig) || errors.As(n.connectErr, new(node.ServerError)) {
+		n.State = stateUnusable // The server did answer, but with an error.
+	}
+	r.addFinding(problem, n, "%v", n.connectErr)
+}
+
+// checkReplication reports a node that is not a stand-alone master.
+func (r *fleetReport) checkReplication(n *nodeReport) {
+	switch {
+	case n.Role != "" && n.Role != "master":
+		r.markUnusable(n, "is a replica: list its master instead")
+	case n.Mode == "cluster":
+		r.markUnusable(n, "is part of a Redis Cluster: use masters that are not clustered, "+
+			"or, in a program, one ClusterClient for the whole cluster as one node")
+	case n.Replicas > 0:
+		r.addFinding(warning, n, "has a replica: if it is promoted under this address, "+
+			"the new master may not know the last locks. "+
+			"Only a Sentinel client (redis.NewFailoverClient) takes that into account")
+	}
+}
+
+// checkDuplicate reports a node that is the same server as one of the nodes listed before it.
+func (r *fleetReport) checkDuplicate(n *nodeReport, earlier []*nodeReport) {
+	for _, other := range earlier {
+		if n.RunID != "" && other.RunID == n.RunID {
+			n.blocksStartup = true
+			r.markUnusable(n, "is the same server as %s (run_id %s): list every master once, or its vote counts twice",
+				other.Addr, n.RunID)
+			return
+		}
+	}
+}
+
+// checkVersion reports an old Redis. The library's scripts need ZADD GT of Redis 6.2, and are tested with Redis 7.
+func (r *fleetReport) checkVersion(n *nodeReport) {
+	var major, minor int
+	_, err := fmt.Sscanf(n.Version, "%d.%d", &major, &minor)
+	if err != nil || n.Server != "Redis" {
+		return
+	}
+	switch {
+	case major < 6 || major == 6 && minor < 2:
+		r.markUnusable(n, "Redis %s is too old for the scripts of this library: use 7 or newer, or Valkey", n.Version)
+	case major < 7:
+		r.addFinding(warning, n,
+			"Redis %s is older than what this library is tested with: use 7 or newer, or Valkey", n.Version)
+	}
+}
+
+// checkPermissions reports missing permissions, and the other errors of the commands that were probed.
+func (r *fleetReport) checkPermissions(n *nodeReport) {
+	if n.keysDenied {
+		r.markUnusable(n, "the user %s may not use the keys of locks, or redlock:*: "+
+			"grant ~redlock:* and the names (and give what these begin with as --prefix)", n.User)
+	}
+	required, forWakeUps := n.splitMissingPermissions()
+	if len(required) > 0 {
+		r.markUnusable(n, "the user %s has no permission for commands that locks need: ACL SETUSER … %s",
+			n.User, strings.Join(required, " "))
+	}
+	if len(forWakeUps) > 0 {
+		r.addFinding(warning, n, "waiters poll: the user %s may not be told when a lock is free: ACL SETUSER … %s",
+			n.User, strings.Join(forWakeUps, " "))
+	}
+	for _, err := range n.commandErrs {
+		r.markUnusable(n, "%v", err)
+	}
+	if n.guardErr != nil {
+		r.markUnusable(n, "%v", n.guardErr)
+	}
+}
+
+// checkNetwork reports a slow connection, and a password that is sent without encryption.
+func (r *fleetReport) checkNetwork(n *nodeReport) {
+	if n.clockMeasured && time.Duration(n.RTT) > r.nodeTimeout/2 {
+		r.addFinding(warning, n, "takes more than half of the node timeout of %v to answer: "+
+			"raise the timeout (or the TTL) on all clients", r.nodeTimeout)
+	}
+	if n.hasPassword && !n.TLS && n.network == "tcp" && !isLocal(n.Addr) {
+		r.addFinding(warning, n, "the password crosses the network in the clear: use rediss://")
+	}
+}
+
+// checkPersistence adds a note on what the node's persistence means for locks. No kind of persistence
+// spares a node its quarantine after a restart.
+func (r *fleetReport) checkPersistence(n *nodeReport) {
+	const quarantine = "after a restart the node is in quarantine, whatever it has kept"
+	persistence := n.Persistence.summary()
+	switch {
+	case persistence == "none":
+		r.addFinding(note, n, "keeps nothing on disk: %s. That is enough", quarantine)
+	case persistence == "snapshots":
+		r.addFinding(note, n, "keeps snapshots (save %s): they are older than the last locks, "+
+			"and cost memory while they are written; %s", n.Persistence.Save, quarantine)
+	case persistence == "aof always":
+		r.addFinding(note, n, "keeps every write before it answers (appendfsync always): safe and slow; %s", quarantine)
+	case strings.HasPrefix(persistence, "aof"):
+		r.addFinding(note, n, "keeps a log (%s): a crash may lose the last locks; %s", persistence, quarantine)
+	}
+}
+
+// checkExpectedMaxTTL reports a node whose MaxTTL differs from the flag --max-ttl.
+func (r *fleetReport) checkExpectedMaxTTL(n *nodeReport) {
+	if n.Epoch == nil || r.expectedMaxTTL == 0 {
+		return
+	}
+	maxTTL := time.Duration(n.Epoch.MaxTTL)
+	if maxTTL != r.expectedMaxTTL {
+		r.addFinding(problem, n, "is used with a MaxTTL of %v, not of %v: to change it run redlock init --max-ttl %[2]v",
+			maxTTL, r.expectedMaxTTL)
+	}
+	if maxTTL < r.expectedMaxTTL {
+		n.blocksStartup = true
+	}
+}
+
+// checkEpoch reports why the node's epoch keeps it from voting, if it does. It returns the state that the
+// node has if nothing else is wrong with it.
+func (r *fleetReport) checkEpoch(n *nodeReport) nodeState {
+	epoch := n.Epoch
+	if epoch == nil {
+		if slices.ContainsFunc(r.Nodes, func(other *nodeReport) bool { return other.Epoch != nil }) {
+			r.addFinding(warning, n, "is empty, and the others are in use: it is new, or lost its data. "+
+				"Its quarantine begins with the next lock")
+		}
+		return stateNew
+	}
+	nextQuarantine := time.Duration(r.RestartQuarantine)
+	left := display.Duration(time.Duration(epoch.QuarantineLeft))
+	switch {
+	case epoch.FleetSize != len(r.Nodes):
+		n.blocksStartup = true
+		r.addFinding(problem, n, "other clients use it as one of %d nodes, and %d are given: all must list the same ones",
+			epoch.FleetSize, len(r.Nodes))
+		return stateUnusable
+	case !epoch.Current:
+		r.addFinding(warning, n, "has restarted, or lost its data, since it was last used: "+
+			"its quarantine of %v begins with the next lock", nextQuarantine)
+		return stateRestarted
+	case epoch.evictedSince:
+		r.addFinding(warning, n, "has evicted keys, or got an eviction policy, since it was last used: "+
+			"its quarantine of %v begins with the next lock", nextQuarantine)
+		return stateRestarted
+	case epoch.QuarantineLeft > 0 && epoch.causedByEviction:
+		r.addFinding(warning, n, "in quarantine, and votes in %s unless it evicts again: "+
+			"it has evicted keys, or got an eviction policy, and may have forgotten locks", left)
+		return stateQuarantined
+	case epoch.QuarantineLeft > 0:
+		r.addFinding(warning, n, "in quarantine, and votes in %s: "+
+			"it is new, or restarted, or lost its data, and may have forgotten locks", left)
+		return stateQuarantined
+	case !epoch.CaughtUp:
+		r.addFinding(warning, n, "out of quarantine, and not yet above the tokens of the others: "+
+			"do not restart another node before it is. "+
+			"A running client sees to that within seconds; without one, take any lock")
+		return stateCatchingUp
+	}
+	return stateVoting
+}

@@ -1,0 +1,139 @@
+package doctorcmd
+
+import (
+	"strings"
+	"time"
+
+	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
+)
+
+// nodeReport holds the facts about one node. A field stays empty if the user lacks the right to read
+// it, or if the server does not support the command.
+type nodeReport struct {
+	Addr      string    `json:"node"`
+	State     nodeState `json:"state"`
+	Reachable bool      `json:"reachable"`
+	// Server is "Redis" or "Valkey".
+	Server   string `json:"server,omitempty"`
+	Version  string `json:"version,omitempty"`
+	Mode     string `json:"mode,omitempty"`
+	TLS      bool   `json:"tls"`
+	User     string `json:"user,omitempty"`
+	Role     string `json:"role,omitempty"`
+	Replicas int    `json:"replicas"`
+	RunID    string `json:"run_id,omitempty"`
+	// Identity is the server's master_replid, which identifies the history of its data.
+	Identity string `json:"identity,omitempty"`
+
+	// RTT is the shortest round-trip time that was measured.
+	RTT display.Millis `json:"rtt_ms"`
+	// ClockOffset is how far the node's clock is ahead of this machine's clock.
+	ClockOffset display.Millis `json:"clock_offset_ms"`
+	// ClockError is the uncertainty of ClockOffset, in either direction.
+	ClockError display.Millis `json:"clock_error_ms"`
+
+	// Epoch is nil if the node has no epoch, because it is new or has lost its data.
+	Epoch       *epochReport      `json:"epoch,omitempty"`
+	Persistence persistenceReport `json:"persistence"`
+
+	MaxMemory      int64  `json:"maxmemory"`
+	UsedMemory     int64  `json:"used_memory"`
+	EvictionPolicy string `json:"maxmemory_policy,omitempty"`
+	// EvictedKeys is the server's count of evicted keys. It is nil if the server hides that counter.
+	EvictedKeys *int64 `json:"evicted_keys,omitempty"`
+
+	// MissingPermissions are the ACL rules that the user lacks, such as "+zadd".
+	MissingPermissions []string `json:"missing_permissions,omitempty"`
+
+	// network is "tcp" or "unix".
+	network string
+	// hasPassword is true if the node's URL contains a password.
+	hasPassword bool
+	// connectErr is the reason why the node is not reachable.
+	connectErr error
+	// keysDenied is true if the user may not use the keys of locks, or the library's own keys.
+	keysDenied bool
+	// commandErrs are the errors of commands that locks need, other than missing permissions.
+	commandErrs []error
+	// guardErr is the reason why the restart guard could not detect a restart of this node.
+	guardErr error
+	// clockMeasured is true if RTT, ClockOffset and ClockError are known.
+	clockMeasured bool
+	// maxMemoryHidden is true if the reply to INFO has no field maxmemory.
+	maxMemoryHidden bool
+	// blocksStartup is true if redlock.New and redlock.Open fail with this node in their list,
+	// however healthy the other nodes are.
+	blocksStartup bool
+}
+
+// nodeState says whether a node votes, and if not, why.
+type nodeState string
+
+const (
+	// stateVoting means that the node votes.
+	stateVoting nodeState = "votes"
+	// stateCatchingUp means that the node's quarantine is over, and the next lock makes the node catch up.
+	stateCatchingUp nodeState = "catching up"
+	// stateQuarantined means that the node's quarantine is running.
+	stateQuarantined nodeState = "quarantine"
+	// stateNew means that the node has no epoch.
+	stateNew nodeState = "new"
+	// stateRestarted means that the node may have lost keys, and its quarantine has not begun yet.
+	stateRestarted nodeState = "restarted"
+	// stateUnusable means that the node answers, but has a problem that keeps it from voting.
+	stateUnusable nodeState = "unusable"
+	// stateUnreachable means that the node does not answer.
+	stateUnreachable nodeState = "unreachable"
+)
+
+// epochReport describes a node's epoch, which is the record that the restart guard keeps on the node.
+type epochReport struct {
+	MaxTTL display.Millis `json:"max_ttl_ms"`
+	// FleetSize is the number of nodes that the node's clients list.
+	FleetSize int `json:"nodes"`
+	// Current is true if the epoch was written for the data that the node has now, and so not before a restart.
+	Current        bool           `json:"current"`
+	QuarantineLeft display.Millis `json:"quarantine_left_ms"`
+	// CaughtUp is true if the node has completed the catch-up that follows its quarantine.
+	CaughtUp bool `json:"caught_up"`
+
+	// longestOldTTL is the longest TTL of any lock that may remain from before MaxTTL was lowered.
+	longestOldTTL time.Duration
+	// failoverLag is the time by which a quarantine is longer for a node behind Sentinel.
+	failoverLag time.Duration
+	// quarantineLength is the length of the node's last quarantine, as far as the node knows it.
+	quarantineLength time.Duration
+	// sinceQuarantine is the time since the node's last quarantine ended. It is negative during the quarantine.
+	sinceQuarantine time.Duration
+	// evictedSince is true if the node may have evicted keys since the epoch was written, so that
+	// another quarantine is due.
+	evictedSince bool
+	// causedByEviction is true if an eviction was the cause of the node's last quarantine.
+	causedByEviction bool
+}
+
+// persistenceReport describes how a node stores its data on disk.
+type persistenceReport struct {
+	// AOF says whether the append-only file is enabled. It is nil if that is unknown.
+	AOF   *bool  `json:"aof,omitempty"`
+	Fsync string `json:"appendfsync,omitempty"`
+	// Save is the server's schedule for snapshots, which is empty if snapshots are off.
+	Save string `json:"save,omitempty"`
+	// saveKnown is true if the setting "save" could be read.
+	saveKnown bool
+}
+
+// summary returns "none", "snapshots", or "aof" with the fsync policy. It returns "" if the setting is unknown.
+func (p persistenceReport) summary() string {
+	switch {
+	case p.AOF == nil:
+		return ""
+	case *p.AOF:
+		return strings.TrimSpace("aof " + p.Fsync)
+	case !p.saveKnown:
+		return ""
+	case p.Save != "":
+		return "snapshots"
+	}
+	return "none"
+}

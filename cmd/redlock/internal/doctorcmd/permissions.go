@@ -1,0 +1,115 @@
+package doctorcmd
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/node"
+)
+
+// channelPermission is the ACL rule that allows the library's Pub/Sub channels.
+const channelPermission = "&redlock:*"
+
+// wakeUpPermissions are the ACL rules that are needed only to wake waiters. Without them locks still
+// work, but waiters have to poll.
+var wakeUpPermissions = []string{channelPermission, "+publish", "+subscribe"}
+
+// probePermissions finds out whether the user may run every command that the library needs. Each command
+// is tried on a key that does not exist, and in a form that would write nothing even if the key existed.
+func (n *nodeReport) probePermissions(ctx context.Context, client *redis.Client, conn *node.Redis, keyPrefix string) {
+	lockKey := keyPrefix + "redlock-doctor-" + rand.Text()
+	libraryKey := "redlock:doctor-" + rand.Text()
+	pipe := client.Pipeline()
+	for _, command := range [][]any{
+		{"info", "replication"},
+		{"eval", "return 1", 0},
+		{"evalsha", strings.Repeat("0", 40), 0},
+		{"set", lockKey, "", "XX"},
+		{"get", lockKey},
+		{"del", lockKey},
+		{"pttl", lockKey},
+		{"pexpire", lockKey, 1},
+		{"time"},
+		{"zadd", libraryKey, "XX", "GT", 1, "0"},
+		{"zscore", libraryKey, "0"},
+		{"zrevrange", libraryKey, 0, 0},
+		{"zrangebyscore", libraryKey, 0, 0},
+		{"zrem", libraryKey, "0"},
+		{"exists", libraryKey},
+		{"scan", 0, "MATCH", lockKey, "COUNT", 1},
+		{"publish", libraryKey, ""},
+	} {
+		pipe.Do(ctx, command...)
+	}
+	results, _ := pipe.Exec(ctx)
+	for _, result := range results {
+		n.recordCommandError(result.Name(), result.Err())
+	}
+	subscription := client.Subscribe(ctx)
+	_ = subscription.Subscribe(ctx, libraryKey)
+	_, err := subscription.Receive(ctx)
+	n.recordCommandError("subscribe", err)
+	_ = subscription.Close()
+
+	required, _ := n.splitMissingPermissions()
+	if len(required) > 0 || n.keysDenied || n.Role != "master" {
+		return // The reason why this node cannot grant locks is known, and further errors would only repeat it.
+	}
+	n.probeScripts(ctx, conn, lockKey)
+}
+
+// probeScripts runs a read-only script of the library in the same way as a Locker does, and checks that
+// the restart guard can work on the node.
+func (n *nodeReport) probeScripts(ctx context.Context, conn *node.Redis, lockKey string) {
+	replies := make(chan node.Reply, 1)
+	conn.Send(node.Request{Op: node.Inspect, Key: lockKey}, func(reply node.Reply) { replies <- reply })
+	if reply := <-replies; reply.Err != nil {
+		n.commandErrs = append(n.commandErrs, reply.Err)
+	}
+	if err := conn.CanGuard(ctx); errors.Is(err, node.ErrConfig) {
+		n.guardErr = err
+	}
+}
+
+// splitMissingPermissions separates the missing permissions that locks require from those that only wake waiters.
+func (n *nodeReport) splitMissingPermissions() (required, forWakeUps []string) {
+	for _, permission := range n.MissingPermissions {
+		if slices.Contains(wakeUpPermissions, permission) {
+			forWakeUps = append(forWakeUps, permission)
+		} else {
+			required = append(required, permission)
+		}
+	}
+	return required, forWakeUps
+}
+
+// recordCommandError classifies the error of a probing command, and records it as a missing permission
+// or as another error. Errors that the probe provokes on purpose are ignored.
+func (n *nodeReport) recordCommandError(command string, err error) {
+	if err == nil || errors.Is(err, redis.Nil) {
+		return
+	}
+	message := err.Error()
+	switch {
+	case strings.HasPrefix(message, "NOSCRIPT"):
+		// The probe calls EVALSHA with a hash that no script has.
+	case strings.HasPrefix(message, "READONLY") && n.Role != "master":
+		// A replica refuses all writes, and gets a finding for its role.
+	case !strings.HasPrefix(message, "NOPERM"):
+		if !slices.ContainsFunc(n.commandErrs, func(known error) bool { return known.Error() == message }) {
+			n.commandErrs = append(n.commandErrs, err)
+		}
+	case strings.Contains(message, " key"):
+		n.keysDenied = true
+	case !strings.Contains(message, " channel"):
+		n.MissingPermissions = append(n.MissingPermissions, "+"+command)
+	case !slices.Contains(n.MissingPermissions, channelPermission):
+		// Both PUBLISH and SUBSCRIBE fail for lack of this one rule, which is listed once.
+		n.MissingPermissions = append(n.MissingPermissions, channelPermission)
+	}
+}

@@ -1,0 +1,181 @@
+package doctorcmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
+	"github.com/quorumlock/redlock/node"
+)
+
+// probeNode reads all facts about one node, without changing anything on it.
+func probeNode(client *redis.Client, keyPrefix string) *nodeReport {
+	opts := client.Options()
+	ctx, cancel := context.WithTimeout(context.Background(), 10*opts.ReadTimeout)
+	defer cancel()
+	n := &nodeReport{
+		TLS:         opts.TLSConfig != nil,
+		User:        cmp.Or(opts.Username, "default"),
+		network:     opts.Network,
+		hasPassword: opts.Password != "",
+	}
+	// The handshake detects a load balancer in front of several masters. It is repeated because the
+	// balancer may send all connections of one handshake to the same master by chance.
+	var conn *node.Redis
+	for range 3 {
+		// The connection has no restart guard, because the guard would begin the node's quarantine.
+		conn = node.New(client, node.Options{Timeout: opts.ReadTimeout})
+		defer conn.Close()
+		n.Addr = conn.Addr()
+		// A replica counts as reachable, and is reported by its role later.
+		if err := conn.Check(ctx); err != nil && !errors.Is(err, node.ErrReplica) {
+			n.connectErr = err
+			return n
+		}
+	}
+	n.Reachable = true
+	n.readSettings(ctx, client)
+	n.measureClock(ctx, client)
+	n.probePermissions(ctx, client, conn, keyPrefix)
+	return n
+}
+
+// guardReplies are the replies from which a node's epochReport is made.
+type guardReplies struct {
+	// epoch, identity, evictions and oldTTLs are the contents of the restart guard's four keys.
+	epoch     *redis.StringCmd
+	identity  *redis.StringCmd
+	evictions *redis.StringCmd
+	oldTTLs   *redis.ZSliceCmd
+	// now is the time on the node's clock.
+	now *redis.TimeCmd
+}
+
+// readSettings reads the node's INFO, its configuration and the restart guard's keys in one pipeline.
+func (n *nodeReport) readSettings(ctx context.Context, client *redis.Client) {
+	pipe := client.Pipeline()
+	info := pipe.Info(ctx)
+	guard := guardReplies{
+		epoch:     pipe.Get(ctx, node.EpochKey),
+		identity:  pipe.Get(ctx, node.IdentityKey),
+		evictions: pipe.Get(ctx, node.EvictionsKey),
+		oldTTLs:   pipe.ZRevRangeWithScores(ctx, node.TTLsKey, 0, -1),
+	}
+	whoami := pipe.Do(ctx, "acl", "whoami")
+	fsync := pipe.ConfigGet(ctx, "appendfsync")
+	save := pipe.ConfigGet(ctx, "save")
+	guard.now = pipe.Time(ctx)
+	_, _ = pipe.Exec(ctx) // Each command keeps its own error, and a failed command leaves its fields empty.
+
+	infoFields := n.applyInfo(info.Val())
+	if user, ok := whoami.Val().(string); ok {
+		n.User = user
+	}
+	n.Persistence.Fsync = fsync.Val()["appendfsync"]
+	n.Persistence.Save, n.Persistence.saveKnown = save.Val()["save"]
+	epoch, isEpoch := node.ParseEpoch(guard.epoch.Val())
+	switch {
+	case isEpoch:
+		n.Epoch = n.newEpochReport(epoch, guard, infoFields)
+	case guard.epoch.Err() == nil:
+		n.commandErrs = append(n.commandErrs,
+			fmt.Errorf("the key %s holds something that is no epoch of this library", node.EpochKey))
+	default:
+		n.recordCommandError("get", guard.epoch.Err())
+	}
+}
+
+// newEpochReport interprets the restart guard's keys in the same way as the library's scripts do.
+func (n *nodeReport) newEpochReport(epoch node.EpochRecord, guard guardReplies, infoFields map[string]string) *epochReport {
+	now := guard.now.Val()
+	// A backup or a first replica changes the server's identity although no data is lost. That case is
+	// recognised as in guard.lua: the process is the same, and it has never been a replica.
+	onlyIdentityChanged := guard.identity.Val() == n.RunID+"|"+epoch.Identity &&
+		strings.Trim(infoFields["master_replid2"], "0") == "" &&
+		infoFields["total_net_repl_input_bytes"] == "0"
+	report := &epochReport{
+		MaxTTL:           display.Millis(epoch.MaxTTL),
+		FleetSize:        epoch.N,
+		Current:          onlyIdentityChanged || epoch.Identity == n.Identity,
+		CaughtUp:         epoch.CaughtUp,
+		quarantineLength: epoch.Quarantine,
+		sinceQuarantine:  now.Sub(epoch.Admitted.Add(epoch.Quarantine)),
+		evictedSince:     n.mayHaveEvictedSince(guard.evictions.Val()),
+		causedByEviction: strings.HasSuffix(guard.evictions.Val(), "|evicted"),
+	}
+	if !epoch.CaughtUp && guard.now.Err() == nil {
+		report.QuarantineLeft = display.Millis(epoch.Left(now))
+	}
+	// Each member is a TTL in milliseconds, and its score is when the last lock with that TTL ends (see ttls.lua).
+	for _, entry := range guard.oldTTLs.Val() {
+		if int64(entry.Score) >= now.UnixMilli() {
+			ttl, _ := time.ParseDuration(fmt.Sprint(entry.Member, "ms"))
+			report.longestOldTTL = max(report.longestOldTTL, ttl)
+		}
+	}
+	// Behind Sentinel, the identity record has the failover lag in milliseconds as a third field (see kept.lua).
+	if fields := strings.Split(guard.identity.Val(), "|"); len(fields) == 3 {
+		report.failoverLag, _ = time.ParseDuration(fields[2] + "ms")
+	}
+	return report
+}
+
+// applyInfo copies the relevant fields of an INFO reply into the report, and returns all fields of the reply.
+func (n *nodeReport) applyInfo(info string) map[string]string {
+	fields := map[string]string{}
+	for line := range strings.Lines(info) {
+		if key, value, ok := strings.Cut(strings.TrimSpace(line), ":"); ok {
+			fields[key] = value
+		}
+	}
+	n.Server = "Redis"
+	n.Version = fields["redis_version"]
+	if version := fields["valkey_version"]; version != "" {
+		n.Server = "Valkey"
+		n.Version = version
+	}
+	n.Mode = cmp.Or(fields["redis_mode"], fields["server_mode"])
+	n.Role = fields["role"]
+	n.RunID = fields["run_id"]
+	n.Identity = fields["master_replid"]
+	n.Replicas, _ = strconv.Atoi(fields["connected_slaves"])
+	n.MaxMemory, _ = strconv.ParseInt(fields["maxmemory"], 10, 64)
+	n.UsedMemory, _ = strconv.ParseInt(fields["used_memory"], 10, 64)
+	n.EvictionPolicy = fields["maxmemory_policy"]
+	n.maxMemoryHidden = fields["maxmemory"] == ""
+	if count, err := strconv.ParseInt(fields["evicted_keys"], 10, 64); err == nil {
+		n.EvictedKeys = &count
+	}
+	if enabled, ok := fields["aof_enabled"]; ok {
+		n.Persistence.AOF = new(enabled == "1")
+	}
+	return fields
+}
+
+// measureClock compares the node's clock with this machine's. The node reads its clock at some moment
+// between our request and its reply, so the fastest of several round trips gives the most exact offset.
+func (n *nodeReport) measureClock(ctx context.Context, client *redis.Client) {
+	for range 5 {
+		sent := time.Now()
+		nodeTime, err := client.Time(ctx).Result()
+		rtt := time.Since(sent)
+		if err != nil {
+			return
+		}
+		if n.clockMeasured && display.Millis(rtt) >= n.RTT {
+			continue
+		}
+		midpoint := sent.Add(rtt / 2).Round(0) // Round(0) drops the monotonic reading and leaves the wall clock.
+		n.clockMeasured = true
+		n.RTT = display.Millis(rtt)
+		n.ClockOffset = display.Millis(nodeTime.Sub(midpoint))
+		n.ClockError = display.Millis(rtt/2 + time.Millisecond)
+	}
+}

@@ -1,0 +1,171 @@
+package execcmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorumlock/redlock/chaos/workload"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/signals"
+	"github.com/quorumlock/redlock/multilock"
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/redlock"
+)
+
+// retryInterval is the pause before this package repeats a failed acquisition or extension.
+const retryInterval = 250 * time.Millisecond
+
+// acquireUnlessSignalled acquires the locks. If a terminating signal arrives first, it releases any
+// locks that were acquired by then, and returns that signal.
+func (c *Command) acquireUnlessSignalled(
+	locker *redlock.Locker, received <-chan os.Signal, progress *progressMonitor,
+) (held heldLocks, interruptedBy os.Signal, err error) {
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		held, err = c.acquireAfterQuarantine(ctx, locker, progress)
+	}()
+	for {
+		select {
+		case sig := <-received:
+			if !signals.IsTerminating(sig) {
+				continue
+			}
+			cancel()
+			<-done
+			if err == nil {
+				_ = held.release()
+			}
+			return heldLocks{}, sig, nil
+		case <-done:
+			return held, nil, err
+		}
+	}
+}
+
+// acquireAfterQuarantine calls acquire. With --try, it repeats the call while a quarantine prevents a majority.
+//
+// If nodes have restarted while no client was running, this very attempt begins their quarantine. If
+// every host gave up at once, as --try otherwise does, the job would run on no host.
+func (c *Command) acquireAfterQuarantine(
+	ctx context.Context, locker *redlock.Locker, progress *progressMonitor,
+) (heldLocks, error) {
+	began := time.Now()
+	sawQuarantine := false
+	var longestQuarantine time.Duration
+	for {
+		held, err := c.acquire(ctx, locker)
+		sawQuarantine = sawQuarantine || errors.Is(err, node.ErrQuarantine)
+		var quarantine interface{ Left() time.Duration }
+		if errors.As(err, &quarantine) {
+			longestQuarantine = max(longestQuarantine, quarantine.Left())
+		}
+		waitedTooLong := time.Since(began) > longestQuarantine+2*connect.DefaultMaxTTL
+		if !c.Try || !sawQuarantine || !errors.Is(err, redlock.ErrNoQuorum) || waitedTooLong {
+			return held, err
+		}
+		progress.setWaitReason(cmp.Or(errors.Unwrap(err), err))
+		workload.Idle(ctx, retryInterval)
+	}
+}
+
+// acquire acquires all names or none. It holds no name while it waits for another, so two commands
+// can never deadlock.
+func (c *Command) acquire(ctx context.Context, locker *redlock.Locker) (heldLocks, error) {
+	switch {
+	case len(c.Names) == 1:
+		lock, err := c.acquireOne(ctx, locker, c.Names[0], c.lockOptions(time.Now()))
+		return heldLocks{locks: []*redlock.Lock{lock}}, withNames(err, c.Names...)
+	case c.Shared:
+		return c.acquireSeveralShared(ctx, locker)
+	}
+	names := multilock.New(locker, c.Names...)
+	lockAll := names.Lock
+	if c.Try {
+		lockAll = names.TryLock
+	}
+	set, err := lockAll(ctx, c.lockOptions(time.Now())...)
+	if err != nil {
+		return heldLocks{}, err // The error of a set already names the lock that is in the way.
+	}
+	return heldLocks{locks: set.Locks(), set: set}, nil
+}
+
+// acquireOne acquires a single name as a permit, a shared lock or an exclusive lock, as the flags ask.
+func (c *Command) acquireOne(
+	ctx context.Context, locker *redlock.Locker, name string, opts []redlock.LockOption,
+) (*redlock.Lock, error) {
+	switch {
+	case c.Permits != nil && c.Try:
+		return locker.Semaphore(name, *c.Permits).TryAcquire(ctx, opts...)
+	case c.Permits != nil:
+		return locker.Semaphore(name, *c.Permits).Acquire(ctx, opts...)
+	case c.Shared && c.Try:
+		return locker.TryRLock(ctx, name, opts...)
+	case c.Shared:
+		return locker.RLock(ctx, name, opts...)
+	case c.Try:
+		return locker.TryLock(ctx, name, opts...)
+	}
+	return locker.Lock(ctx, name, opts...)
+}
+
+// acquireSeveralShared acquires shared locks on several names. It waits for one name, and then tries
+// the others without waiting. If one of those is not free, it releases everything and waits for that name.
+func (c *Command) acquireSeveralShared(ctx context.Context, locker *redlock.Locker) (heldLocks, error) {
+	began := time.Now()
+	awaitedName := c.Names[0]
+	for {
+		lock, err := c.acquireOne(ctx, locker, awaitedName, c.lockOptions(began))
+		if err != nil {
+			return heldLocks{}, withNames(err, awaitedName)
+		}
+		held := heldLocks{locks: []*redlock.Lock{lock}}
+		for _, name := range c.Names {
+			if name == awaitedName {
+				continue
+			}
+			lock, err = locker.TryRLock(ctx, name, redlock.Meta(c.metaText()))
+			if err != nil {
+				awaitedName = name
+				err = withNames(err, name)
+				break
+			}
+			held.locks = append(held.locks, lock)
+		}
+		// An early lock may have been lost while the later ones were acquired.
+		err = cmp.Or(err, held.LossError())
+		if err == nil {
+			slices.SortFunc(held.locks, func(a, b *redlock.Lock) int { return strings.Compare(a.Name(), b.Name()) })
+			return held, nil
+		}
+		_ = held.release() // The Locker keeps retrying unconfirmed releases until it is closed.
+		if c.Try || c.Wait != nil && time.Since(began) >= *c.Wait {
+			return heldLocks{}, err
+		}
+	}
+}
+
+// lockOptions returns the library options for an acquisition. With --wait, only the time that remains
+// since waitBegan is allowed.
+func (c *Command) lockOptions(waitBegan time.Time) []redlock.LockOption {
+	opts := []redlock.LockOption{redlock.Meta(c.metaText())}
+	if c.Wait != nil {
+		opts = append(opts, redlock.Wait(max(0, *c.Wait-time.Since(waitBegan))))
+	}
+	return opts
+}
+
+// metaText returns the text that identifies this holder to others: --meta, or the host and process ID.
+func (c *Command) metaText() string {
+	host, _ := os.Hostname()
+	return cmp.Or(c.Meta, fmt.Sprintf("%s pid %d", cmp.Or(host, "unknown host"), os.Getpid()))
+}

@@ -1,0 +1,192 @@
+// Package execcmd implements "redlock exec", which holds one or more locks while a command runs.
+//
+// The function runLocked has the whole sequence: acquire the locks, run the command as a job, keep the
+// names taken for the rest of --min-hold, release the locks, and report what went wrong. Package job runs
+// the command, and package supervisor ends it before the locks expire.
+//
+// Standard error may block, as on a full pipe. So while locks are held, all messages go through a
+// noticePrinter in the background, and errors are printed only after the release.
+package execcmd
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"os/signal"
+	"syscall"
+	"time"
+
+	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/job"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/signals"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/supervisor"
+	"github.com/quorumlock/redlock/redlock"
+)
+
+// These are the exit statuses of "redlock exec" other than those of the job and --conflict-exit-code.
+// They follow sysexits.h where it has a matching status, because commands seldom use those numbers.
+const (
+	// ExitUsage means that the command line or the list of nodes is invalid.
+	ExitUsage = 64
+	// exitNoQuorum means that the locks could not be acquired, although no other holder was in the way.
+	exitNoQuorum = 69
+	// exitLost means that a lock was lost before the job had ended.
+	exitLost = 79
+)
+
+// Run runs the command under its locks, and returns the exit status.
+//
+// If SIGINT has ended the command or the wait, Run ends this process with SIGINT too, so that a calling
+// shell aborts its script. Exit status 130 would not do: a shell takes any regular exit as a sign that
+// the program has handled Ctrl-C, and continues.
+func (c *Command) Run(streams cli.Streams) int {
+	received := make(chan os.Signal, 16)
+	signals.NotifyForwarded(received)
+	interrupts := make(chan os.Signal, 1)
+	signals.NotifyUnlessIgnored(interrupts, os.Interrupt)
+	status := c.runLocked(streams, received)
+	signal.Stop(received)
+	signal.Stop(interrupts)
+	if status == signals.ExitStatus(syscall.SIGINT) && len(interrupts) > 0 {
+		signals.DieOfInterrupt()
+	}
+	return status
+}
+
+// runLocked acquires the locks, runs the command, releases the locks, and returns the exit status.
+// The channel received carries the signals that this process gets.
+func (c *Command) runLocked(streams cli.Streams, received chan os.Signal) int {
+	cmd := exec.Command(c.Command[0], c.Command[1:]...)
+	if cmd.Err != nil {
+		// A command that cannot be found is reported before anybody waits for a lock.
+		return c.reportStartFailure(streams, supervisor.StartFailure(cmd.Err))
+	}
+	progress := newProgressMonitor()
+	locker, err := c.Open(append(c.TTLOptions(), redlock.WithObserver(progress.onEvent))...)
+	if err != nil {
+		return c.reportNotAcquired(streams, nil, err)
+	}
+	defer locker.Close()
+
+	printer := newNoticePrinter(streams.Stderr)
+	if c.Verbose || display.IsTerminal(streams.Stderr) && !c.Quiet {
+		progress.notices = printer.lines
+	}
+	stopExplaining := progress.explainWait(c.Names, func() string { return c.describeBlocker(locker) })
+	held, interruptedBy, err := c.acquireUnlessSignalled(locker, received, progress)
+	stopExplaining()
+	minHoldEnd := time.Now().Add(c.MinHold)
+	if interruptedBy != nil {
+		// After a signal the program exits at once, without waiting for notices, whose printing may block.
+		return signals.ExitStatus(interruptedBy.(syscall.Signal))
+	}
+	if err != nil {
+		printer.flushAndClose()
+		return c.reportNotAcquired(streams, locker, err)
+	}
+
+	lockedJob := &job.Job{
+		Spec:    c.jobSpec(cmd, held),
+		Locks:   held,
+		Signals: received,
+		Renewed: progress.renewed,
+		Notices: printer.lines,
+	}
+	outcome := lockedJob.Run()
+	lossErr := lossDuringJob(held, outcome, progress.lastRenewalError())
+	if outcome.Started && lossErr == nil && !outcome.StopRequested && time.Now().Before(minHoldEnd) {
+		if err := c.completeMinHold(locker, held, minHoldEnd, received, progress); err != nil {
+			printer.flushAndClose()
+			return streams.Failf(outcome.ExitStatus, "%v; the command had ended with status %d, "+
+				"and others may run before the time of --min-hold is over", err, outcome.ExitStatus)
+		}
+	}
+	releaseErr := held.release() // The release comes before any output, because standard error may block.
+	printer.flushAndClose()
+	return c.reportOutcome(streams, outcome, lossErr, releaseErr)
+}
+
+// jobSpec describes the job for its supervisor.
+func (c *Command) jobSpec(cmd *exec.Cmd, held heldLocks) supervisor.Spec {
+	grace := c.TTL / 5
+	if c.Grace != nil {
+		grace = *c.Grace
+	}
+	return supervisor.Spec{
+		Path:      cmd.Path,
+		Args:      cmd.Args,
+		Env:       append(os.Environ(), held.environment()...),
+		HolderPID: os.Getpid(),
+		Grace:     grace,
+		// Killing a job takes time, so there is a margin even with --grace 0.
+		KillMargin: max(grace/10, c.TTL/50),
+	}
+}
+
+var (
+	// errRenewalFailed means that the supervisor ended the job after a renewal had failed.
+	errRenewalFailed = errors.New("redlock: lock lost: too few nodes have renewed it, and its time is almost up")
+	// errRenewalLate means that the supervisor ended the job although no renewal had failed.
+	errRenewalLate = errors.New(
+		"redlock: lock lost: it was not renewed in time, as when redlock is stopped or the nodes are slow")
+)
+
+// lossDuringJob returns why a finished job could not rely on its locks, or nil if the locks were held
+// throughout. The parameter renewalErr is the error of the last renewal.
+func lossDuringJob(held heldLocks, outcome supervisor.Outcome, renewalErr error) error {
+	if err := held.LossError(); err != nil || !outcome.Expired {
+		return err
+	}
+	if renewalErr == nil {
+		return withNames(errRenewalLate, held.names()...)
+	}
+	return fmt.Errorf("%w: %s", withNames(errRenewalFailed, held.firstToExpire().Name()), withoutPrefix(renewalErr))
+}
+
+// reportNotAcquired prints why the locks were not acquired and who holds them, and returns the exit status.
+func (c *Command) reportNotAcquired(streams cli.Streams, locker *redlock.Locker, err error) int {
+	if cli.IsUsageError(err) {
+		return streams.Failf(ExitUsage, "%v", err)
+	}
+	if !errors.Is(err, redlock.ErrHeld) {
+		return streams.Failf(exitNoQuorum, "%v", err)
+	}
+	status := int(c.ConflictExitCode)
+	// With "-E 0" a conflict is expected. Outside a terminal it stays silent, because cron mails all output.
+	expectedAndUnwatched := status == cli.ExitOK && !c.Verbose && !display.IsTerminal(streams.Stderr)
+	if c.Quiet || expectedAndUnwatched {
+		return status
+	}
+	if holders := c.listHolders(locker); holders != "" {
+		return streams.Failf(status, "%v: %s", err, holders)
+	}
+	return streams.Failf(status, "%v", err)
+}
+
+// reportOutcome prints what went wrong with the job or with the release of its locks, if anything,
+// and returns the exit status.
+func (c *Command) reportOutcome(streams cli.Streams, outcome supervisor.Outcome, lossErr, releaseErr error) int {
+	switch {
+	case outcome.StartError != "":
+		return c.reportStartFailure(streams, outcome)
+	case !outcome.Started && lossErr == nil:
+		return outcome.ExitStatus // A terminating signal arrived before the command started.
+	case !outcome.Started:
+		return streams.Failf(exitLost, "%v; the command was not started", lossErr)
+	case lossErr != nil:
+		return streams.Failf(exitLost, "%v; the command ended with status %d", lossErr, outcome.ExitStatus)
+	case errors.Is(releaseErr, redlock.ErrLost):
+		return streams.Failf(exitLost, "%v; the command had ended with status %d before this was noticed",
+			releaseErr, outcome.ExitStatus)
+	case releaseErr != nil:
+		return streams.Failf(outcome.ExitStatus, "%v; it is released when its time is up", releaseErr)
+	}
+	return outcome.ExitStatus
+}
+
+// reportStartFailure prints why the command could not be started, and returns the exit status.
+func (c *Command) reportStartFailure(streams cli.Streams, outcome supervisor.Outcome) int {
+	return streams.Failf(outcome.ExitStatus, "redlock: %s: %s", c.Command[0], outcome.StartError)
+}

@@ -1,0 +1,145 @@
+package execcmd
+
+import (
+	"fmt"
+	"math"
+	"os"
+	"runtime"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/alecthomas/kong"
+
+	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
+)
+
+// Command holds the flags and arguments of "redlock exec".
+type Command struct {
+	Names            nameList       `name:"name" required:"" sep:"none" placeholder:"NAME" help:"What to lock. Several times for several names: all are held, or none. At most 100, or 5000 with --shared."`
+	Wait             *time.Duration `placeholder:"DUR" xor:"wait" help:"How long to wait for the lock (default: for ever). A number alone is seconds, for every flag that is a time."`
+	Try              bool           `xor:"wait" help:"Do not wait for somebody who holds it."`
+	Shared           bool           `xor:"kind" help:"Share the lock with others who do, while nobody has it alone."`
+	Permits          *int           `xor:"kind" placeholder:"N" help:"Let N in at a time: the name is that of a semaphore with so many permits, and one of them is held."`
+	ConflictExitCode uint8          `short:"E" default:"75" placeholder:"N" help:"Exit status if somebody else holds the lock (default: ${default})."`
+	Grace            *time.Duration `placeholder:"DUR" help:"How long the command has between SIGTERM and SIGKILL when the lock is lost, and what it had started when a signal has ended it (default: a fifth of the TTL)."`
+	MinHold          time.Duration  `placeholder:"DUR" help:"Keep the name taken for at least this long, even if the command ends earlier. Choose more than the clocks of your hosts differ."`
+	Verbose          bool           `short:"v" xor:"voice" help:"Say what it waits for also where standard error is no terminal, as in a log."`
+	Quiet            bool           `short:"q" xor:"voice" help:"Do not say who holds the lock, neither while it waits in a terminal nor when it gives up."`
+	Meta             string         `placeholder:"TEXT" help:"The text that list and inspect show as the holder (default: host and process number)."`
+	connect.Flags
+	connect.TTLFlags
+	Command []string `arg:"" passthrough:"partial" help:"The command and its arguments, best after a --."`
+}
+
+const (
+	// MaxNames is how many names can be locked exclusively together. They go to each node in one
+	// script call, which the library keeps short.
+	MaxNames = 100
+	// MaxSharedNames is how many names can be locked with --shared. They are acquired one by one, but
+	// all their tokens go into one environment variable, for which Linux allows 128 KiB.
+	MaxSharedNames = 5000
+)
+
+// MaxNameBytes returns how long all names may be together, counting a line break between each two.
+// Linux starts no program with an environment variable of more than 32 pages, which is 128 KiB on most machines.
+func MaxNameBytes() int {
+	if runtime.GOOS != "linux" {
+		return math.MaxInt
+	}
+	return 32*os.Getpagesize() - len("REDLOCK_NAME=\x00")
+}
+
+// Validate is called by kong, which reports the error as bad usage. Validate also sorts the names and
+// removes duplicates.
+func (c *Command) Validate() error {
+	if len(c.Command) > 0 && c.Command[0] == "--" {
+		c.Command = c.Command[1:]
+	}
+	c.Names = slices.Compact(slices.Sorted(slices.Values(c.Names)))
+	if err := c.checkNameLimits(); err != nil {
+		return err
+	}
+	var mistakes cli.Clauses
+	mistakes.AddIf(len(c.Command) == 0, "no command: give one after --")
+	for _, name := range c.Names {
+		mistakes.AddIf(name == "" || strings.ContainsAny(name, "\x00\n"),
+			"--name %q: a name is not empty, and is one line", name)
+	}
+	mistakes.AddIf(c.Permits != nil && len(c.Names) > 1, "--permits: takes one --name")
+	mistakes.AddIf(c.MinHold < 0, "--min-hold %s: must not be below 0", c.MinHold)
+	mistakes.AddIf(c.Wait != nil && *c.Wait < 0, "--wait %s: must not be below 0", c.Wait)
+	mistakes.AddIf(c.Grace != nil && (*c.Grace < 0 || *c.Grace > c.TTL/2),
+		"--grace %s: from 0s to half of the TTL of %s", c.Grace, c.TTL)
+	return mistakes.Err()
+}
+
+// checkNameLimits returns an error if there are too many names, or if they are too long together.
+func (c *Command) checkNameLimits() error {
+	const tooMany = "--name: %d names, and at most %d can be %s together: use one name that stands for a group of them"
+	switch {
+	case c.Shared && len(c.Names) > MaxSharedNames:
+		return fmt.Errorf(tooMany, len(c.Names), MaxSharedNames, "shared")
+	case !c.Shared && len(c.Names) > MaxNames:
+		return fmt.Errorf(tooMany, len(c.Names), MaxNames, "locked")
+	}
+	if size := len(strings.Join(c.Names, "\n")); size > MaxNameBytes() {
+		return fmt.Errorf("--name: the names have %d bytes together, and at most %d fit into $REDLOCK_NAME: "+
+			"use fewer or shorter ones", size, MaxNameBytes())
+	}
+	return nil
+}
+
+// The parser kong copies the rest of the command line for each flag, and for each word of the job's
+// command. That takes quadratic time and memory. So the two lists that may be long bypass kong:
+// nameList reads the names, and SplitArgs separates the job's command.
+
+// nameList holds the values of all --name flags.
+type nameList []string
+
+// Decode is called by kong for one --name flag. It also consumes all --name flags that follow directly.
+func (l *nameList) Decode(ctx *kong.DecodeContext) error {
+	for {
+		name, err := cli.PopText(ctx, "string")
+		if err != nil {
+			return err
+		}
+		*l = append(*l, name)
+		l.popNamesWithEquals(ctx.Scan)
+		if ctx.Scan.Peek().String() != "--name" {
+			return nil
+		}
+		ctx.Scan.Pop()
+	}
+}
+
+// popNamesWithEquals consumes the arguments that follow directly in the form --name=NAME.
+func (l *nameList) popNamesWithEquals(scan *kong.Scanner) {
+	for {
+		name, found := strings.CutPrefix(scan.Peek().String(), "--name=")
+		if !found {
+			return
+		}
+		*l = append(*l, name)
+		scan.Pop()
+	}
+}
+
+// SplitArgs splits the arguments of the program into a head for kong to parse, and a tail that the
+// caller appends to Command.Command. For any subcommand other than exec, the tail is empty.
+//
+// The head ends with the first word that must belong to the job's command. That is the word after "--",
+// or the second of two consecutive words without a leading hyphen, since no flag takes two values.
+func SplitArgs(args []string) (head, tail []string) {
+	if args[0] != "exec" {
+		return args, nil
+	}
+	for i := 1; i < len(args); i++ {
+		previous := args[i-1]
+		if previous == "--" || !strings.HasPrefix(previous, "-") && !strings.HasPrefix(args[i], "-") {
+			return args[:i+1], args[i+1:]
+		}
+	}
+	return args, nil
+}

@@ -1,0 +1,134 @@
+package execcmd
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/quorumlock/redlock/multilock"
+	"github.com/quorumlock/redlock/redlock"
+)
+
+// heldLocks are the locks that protect one command. The loss of any one counts as the loss of all.
+type heldLocks struct {
+	// locks are the single locks, sorted by name.
+	locks []*redlock.Lock
+	// set is the multilock through which the locks were acquired, or nil if they were acquired one by one.
+	set *multilock.Lock
+}
+
+func (h heldLocks) names() []string {
+	var names []string
+	for _, lock := range h.locks {
+		names = append(names, lock.Name())
+	}
+	return names
+}
+
+// release unlocks all locks, and returns the errors with the names that they concern.
+func (h heldLocks) release() error {
+	if h.set != nil {
+		return withNames(h.releaseSet(), h.names()...)
+	}
+	var errs []error
+	for _, lock := range h.locks {
+		errs = append(errs, withNames(lock.Unlock(context.Background()), lock.Name()))
+	}
+	return errors.Join(errs...)
+}
+
+// releaseSet unlocks h.set, and reduces the errors of its locks to one error that stands for all.
+func (h heldLocks) releaseSet() error {
+	err := h.set.Unlock(context.Background())
+	if errors.Is(err, redlock.ErrLost) {
+		return redlock.ErrLost
+	}
+	if joined, ok := err.(interface{ Unwrap() []error }); ok {
+		// All names are on the same nodes, so all have failed for the same reason as the first.
+		return errors.Unwrap(joined.Unwrap()[0])
+	}
+	return err
+}
+
+// LossError returns nil while all locks are held, and otherwise the reason why one has ended. In a set,
+// one lost lock ends the others, which do not know the cause. So an error that names a node is preferred.
+func (h heldLocks) LossError() error {
+	if h.set != nil && h.set.Err() == nil {
+		return nil
+	}
+	var err error
+	for _, lock := range h.locks {
+		reason := lock.Reason()
+		if reason == nil || err != nil && !errors.As(reason, new(*redlock.NodeError)) {
+			continue
+		}
+		if h.set != nil {
+			err = withNames(reason, h.names()...)
+		} else {
+			err = withNames(reason, lock.Name())
+		}
+	}
+	return err
+}
+
+// firstToExpire returns the lock whose validity ends first if no lock is renewed.
+func (h heldLocks) firstToExpire() *redlock.Lock {
+	return slices.MinFunc(h.locks, func(a, b *redlock.Lock) int { return a.Until().Compare(b.Until()) })
+}
+
+// ValidUntil returns when the first of the locks expires unless it is renewed.
+func (h heldLocks) ValidUntil() time.Time { return h.firstToExpire().Until() }
+
+// WatchLoss returns a channel that is closed when any lock ends, and a function that stops watching.
+func (h heldLocks) WatchLoss() (lost <-chan struct{}, stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	for _, lock := range h.locks {
+		context.AfterFunc(lock.Context(), cancel)
+	}
+	return ctx.Done(), cancel
+}
+
+// environment returns the variables that give the job the names and tokens of its locks. Each variable
+// has one line for each lock, in the order of the names.
+func (h heldLocks) environment() []string {
+	var tokens []string
+	for _, lock := range h.locks {
+		tokens = append(tokens, strconv.FormatUint(lock.Token(), 10))
+	}
+	return []string{"REDLOCK_NAME=" + strings.Join(h.names(), "\n"), "REDLOCK_TOKEN=" + strings.Join(tokens, "\n")}
+}
+
+// namedError is an error of the library together with the names of the locks that it concerns.
+type namedError struct {
+	names []string
+	err   error
+}
+
+func (e *namedError) Error() string {
+	return "redlock: " + quoteNames(e.names) + ": " + withoutPrefix(e.err)
+}
+
+func (e *namedError) Unwrap() error { return e.err }
+
+// withNames adds lock names to the message of an error. It returns nil if err is nil.
+func withNames(err error, names ...string) error {
+	if err == nil {
+		return nil
+	}
+	return &namedError{names: names, err: err}
+}
+
+// withoutPrefix returns the message of a library error without the leading "redlock: ", for use in mid-sentence.
+func withoutPrefix(err error) string { return strings.TrimPrefix(err.Error(), "redlock: ") }
+
+// quoteNames returns the names in quotes, separated by commas.
+func quoteNames(names []string) string {
+	quoted := make([]string, len(names))
+	for i, name := range names {
+		quoted[i] = strconv.Quote(name)
+	}
+	return strings.Join(quoted, ", ")
+}

@@ -1,0 +1,79 @@
+package execcmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/signals"
+	"github.com/quorumlock/redlock/redlock"
+)
+
+// completeMinHold keeps the names taken until minHoldEnd after the command has ended, because a host
+// whose clock is behind may not have asked for the locks yet. It returns an error if the locks are lost
+// meanwhile, and returns nil early on a terminating signal.
+//
+// A process that only waits would hold up a script, and the mail of cron. So completeMinHold waits only
+// until the remaining time fits into the MaxTTL. Then it sets a MinHold on the locks, so that their
+// release leaves placeholders on the nodes for the rest of the time.
+func (c *Command) completeMinHold(
+	locker *redlock.Locker, held heldLocks, minHoldEnd time.Time, received <-chan os.Signal, progress *progressMonitor,
+) error {
+	lost, stopWatching := held.WatchLoss()
+	defer stopWatching()
+	for firstAttempt := true; time.Now().Before(minHoldEnd); firstAttempt = false {
+		// The release is not retried after the process exits, so a majority must be reachable now. Also,
+		// only nodes that have a lock can keep its name, and an extension restores the lock on the others.
+		err := c.extendAll(held)
+		longestPlaceholder := min(locker.MaxTTL(), cmp.Or(c.MaxTTL, locker.MaxTTL()))
+		pause := time.Until(minHoldEnd) - longestPlaceholder
+		switch {
+		case firstAttempt && errors.Is(err, redlock.ErrLost):
+			return nil // The lock was lost while the command ran, which the release will report.
+		case err == nil && pause <= 0:
+			for _, lock := range held.locks {
+				lock.SetMinHold(c.MinHold)
+			}
+			return nil
+		case pause > firstNoticeDelay:
+			progress.notify("keeping %s for another %s, as --min-hold asks: Ctrl-C lets go",
+				quoteNames(c.Names), roughDuration(time.Until(minHoldEnd)))
+		}
+		select {
+		case <-time.After(max(pause, retryInterval)):
+		case <-lost:
+			return held.LossError()
+		case sig := <-received:
+			if signals.IsTerminating(sig) {
+				return nil
+			}
+		}
+	}
+	return nil
+}
+
+// extendAll extends each lock, allowing one node timeout for each, and joins the errors.
+func (c *Command) extendAll(held heldLocks) error {
+	var err error
+	for _, lock := range held.locks {
+		ctx, cancel := context.WithTimeout(context.Background(), cmp.Or(c.NodeTimeout, connect.LockTimeout))
+		err = errors.Join(err, lock.Extend(ctx))
+		cancel()
+	}
+	return err
+}
+
+// roughDuration formats a duration in whole seconds, minutes or hours.
+func roughDuration(d time.Duration) string {
+	switch {
+	case d < 2*time.Minute:
+		return fmt.Sprintf("%d s", max(0, int(d.Seconds())))
+	case d < 2*time.Hour:
+		return fmt.Sprintf("%d min", int(d.Minutes()))
+	}
+	return fmt.Sprintf("%d h", int(d.Hours()))
+}

@@ -1,0 +1,35 @@
+package execcmd
+
+import (
+	"fmt"
+	"io"
+
+	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/supervisor"
+)
+
+// noticePrinter writes lines for the user in the background. A standard error that blocks, such as a
+// full pipe or a terminal after Ctrl-S, must delay neither the job nor the release of a lock.
+type noticePrinter struct {
+	// lines takes the notices. Senders use chans.TrySend, which drops a notice if too many are waiting.
+	lines chan string
+	// done is closed when lines is closed and all notices are written.
+	done chan struct{}
+}
+
+func newNoticePrinter(stderr io.Writer) *noticePrinter {
+	p := &noticePrinter{lines: make(chan string, supervisor.MaxPendingNotices), done: make(chan struct{})}
+	go func() {
+		defer close(p.done)
+		for line := range p.lines {
+			fmt.Fprintln(stderr, "redlock: "+display.Printable(line))
+		}
+	}()
+	return p
+}
+
+// flushAndClose waits until all notices are written. No notice may be sent afterwards.
+func (p *noticePrinter) flushAndClose() {
+	close(p.lines)
+	<-p.done
+}

@@ -1,0 +1,147 @@
+package execcmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/quorumlock/redlock/chaos/workload"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/chans"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/lockview"
+	"github.com/quorumlock/redlock/redlock"
+)
+
+const (
+	// firstNoticeDelay is how long a wait must last before it is explained to the user.
+	firstNoticeDelay = time.Second
+	// holderCheckInterval is how often a long wait checks whether the lock has a new holder.
+	holderCheckInterval = 10 * time.Second
+)
+
+// progressMonitor observes the events of the Locker, and explains a long wait to the user.
+type progressMonitor struct {
+	// notices takes lines for the user. It is nil if the user does not want progress messages.
+	notices chan<- string
+	// renewed is ready after each attempt to renew a lock.
+	renewed chan struct{}
+
+	// mu guards the fields below, and keeps explainWait from sending a notice after it was stopped.
+	mu sync.Mutex
+	// waitReason is the error of the round that made the acquisition wait.
+	waitReason error
+	// renewalErr is the error of the last renewal, or nil if that renewal succeeded.
+	renewalErr error
+}
+
+func newProgressMonitor() *progressMonitor {
+	return &progressMonitor{renewed: make(chan struct{}, 1)}
+}
+
+// onEvent is the observer function of the Locker.
+func (m *progressMonitor) onEvent(_ context.Context, event redlock.Event) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	switch event.Kind {
+	case redlock.WaitStarted:
+		m.waitReason = event.Err
+	case redlock.RenewEnded:
+		m.renewalErr = event.Err
+		chans.TrySend(m.renewed, struct{}{})
+	}
+}
+
+// setWaitReason records the reason for a wait that happens outside the library, which emits no event for it.
+func (m *progressMonitor) setWaitReason(err error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.waitReason = err
+}
+
+// lastRenewalError returns why the last renewal failed, or nil if it succeeded.
+func (m *progressMonitor) lastRenewalError() error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.renewalErr
+}
+
+// explainWait periodically checks in the background why the names cannot be acquired, and sends a notice
+// whenever the reason changes. The function describeBlocker returns who is in the way, or "" if that
+// is unknown. No notice is sent after stop has returned.
+func (m *progressMonitor) explainWait(names []string, describeBlocker func() string) (stop func()) {
+	if m.notices == nil {
+		return func() {}
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	go func() {
+		lastReason := ""
+		workload.Idle(ctx, firstNoticeDelay)
+		for ctx.Err() == nil {
+			reason := describeBlocker()
+			m.mu.Lock()
+			if reason == "" && m.waitReason != nil {
+				reason = withoutPrefix(m.waitReason)
+			}
+			if ctx.Err() == nil && reason != lastReason {
+				m.notify("waiting for %s: %s", quoteNames(names), reason)
+				lastReason = reason
+			}
+			m.mu.Unlock()
+			workload.Idle(ctx, holderCheckInterval)
+		}
+	}()
+	return func() {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		cancel()
+	}
+}
+
+// notify queues a progress message, unless the user wants none or too many messages are waiting.
+func (m *progressMonitor) notify(format string, args ...any) {
+	chans.TrySend(m.notices, fmt.Sprintf(format, args...))
+}
+
+// describeBlocker returns a phrase such as "held by web-3", or "" if no holder is known.
+func (c *Command) describeBlocker(locker *redlock.Locker) string {
+	if len(c.Names) > 1 || c.Permits != nil {
+		if holders := c.listHolders(locker); holders != "" {
+			return "held by " + holders
+		}
+		return ""
+	}
+	lock, _ := lockview.Inspector{Locker: locker, Flags: &c.Flags}.InspectLock(c.Names[0])
+	switch {
+	case len(lock.Readers) > 0:
+		return "shared by " + lockview.DescribeReaders(lock.State.Readers)
+	case !lock.Held:
+		return ""
+	}
+	return "held by " + cmp.Or(lock.Holder, "another")
+}
+
+// listHolders asks the nodes who holds the wanted names or permits, and returns the holders' meta texts
+// separated by commas.
+func (c *Command) listHolders(locker *redlock.Locker) string {
+	var states []redlock.State
+	if c.Permits != nil {
+		states, _ = locker.Semaphore(c.Names[0], *c.Permits).Inspect(context.Background())
+	} else {
+		for _, name := range c.Names {
+			state, _ := locker.Inspect(context.Background(), name)
+			states = append(states, state)
+		}
+	}
+	var holders []string
+	for _, state := range states {
+		switch {
+		case state.Held && state.Meta != "":
+			holders = append(holders, state.Meta)
+		case len(state.Readers) > 0:
+			holders = append(holders, lockview.DescribeReaders(state.Readers))
+		}
+	}
+	return strings.Join(holders, ", ")
+}

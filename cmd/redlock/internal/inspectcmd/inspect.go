@@ -1,0 +1,38 @@
+// Package inspectcmd implements "redlock inspect", which shows who holds a lock or the permits of a
+// semaphore according to each node. Package lockview does the reading and the formatting.
+package inspectcmd
+
+import (
+	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/lockview"
+)
+
+// Command holds the argument and the flags of "redlock inspect".
+type Command struct {
+	Name    string `arg:"" help:"Name of the lock, or of the semaphore."`
+	Permits *int   `placeholder:"N" help:"Show the slots of the semaphore with so many permits."`
+	Values  bool   `help:"Print values whole. Whoever has the value of a lock can take it over."`
+	connect.Flags
+	cli.FormatFlags
+}
+
+// Run prints the state of the lock and returns the exit status. If too few nodes answer, it prints
+// what the other nodes have reported, and fails.
+func (c *Command) Run(streams cli.Streams) int {
+	locker, err := c.OpenUnguarded()
+	if err != nil {
+		return streams.Fail(err)
+	}
+	defer locker.Close()
+	inspector := lockview.Inspector{Locker: locker, Flags: &c.Flags, ShowValues: c.Values}
+	report, readErr := inspector.Inspect(c.Name, c.Permits)
+	if err := c.VerifyRead(readErr); err != nil {
+		return streams.Fail(err)
+	}
+	c.WriteReport(streams.Stdout, report)
+	if readErr != nil {
+		return cli.ExitNoResult
+	}
+	return cli.ExitOK
+}

@@ -1,0 +1,133 @@
+// Package job runs the command of "redlock exec" under a supervisor, from within the redlock process
+// that holds the locks. The job is the command together with all processes that the command starts.
+//
+// [Job.Run] starts a supervisor (see package supervisor), and keeps it informed of each renewal, of a
+// lost lock, and of the signals that redlock receives. On Linux, redlock starts its own program again
+// as up to two helper processes: the supervisor, and in a terminal a witness that detects signals sent
+// to the whole process group. On other systems, or if that fails, the supervisor is a goroutine.
+package job
+
+import (
+	"os"
+	"syscall"
+	"time"
+
+	"github.com/quorumlock/redlock/cmd/redlock/internal/signals"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/supervisor"
+)
+
+// Locks are the held locks that protect a job.
+type Locks interface {
+	// ValidUntil returns when the first of the locks expires unless it is renewed.
+	ValidUntil() time.Time
+	// LossError returns nil while all locks are held, and otherwise the reason why one was lost.
+	LossError() error
+	// WatchLoss returns a channel that is closed when any lock ends, and a function that stops watching.
+	WatchLoss() (lost <-chan struct{}, stop func())
+}
+
+// Job is a command to run while locks are held.
+type Job struct {
+	// Spec describes the command. Run fills in the fields OwnGroup and ValidUntil.
+	Spec  supervisor.Spec
+	Locks Locks
+	// Signals carries the signals that redlock receives.
+	Signals chan os.Signal
+	// Renewed is ready after each attempt to renew a lock.
+	Renewed <-chan struct{}
+	// Notices takes lines for the user.
+	Notices chan<- string
+}
+
+// supervisorLink is redlock's connection to a running supervisor.
+type supervisorLink struct {
+	// send delivers an update. Once send has returned, the update takes effect even if redlock is stopped.
+	send func(supervisor.Update)
+	// outcome receives one value when the job is over.
+	outcome <-chan supervisor.Outcome
+	// groupSignals carries the signals that were sent to redlock's whole process group. The channel is
+	// nil if there is no witness to detect such signals.
+	groupSignals <-chan syscall.Signal
+}
+
+// Run has a supervisor run the job, and returns when the job is over.
+func (j *Job) Run() supervisor.Outcome {
+	// In the foreground of a terminal, the job stays in redlock's process group. In a group of its own
+	// the job could not read the terminal, and Ctrl-C and Ctrl-Z must also reach the rest of a pipeline or script.
+	j.Spec.OwnGroup = !inTerminalForeground()
+	if j.Spec.OwnGroup {
+		signals.NotifyJobControl(j.Signals)
+	}
+	link, interruptedBy := j.startSupervisor()
+	if interruptedBy != 0 {
+		return supervisor.Outcome{ExitStatus: signals.ExitStatus(interruptedBy), StopRequested: true}
+	}
+	lost, stopWatching := j.Locks.WatchLoss()
+	defer stopWatching()
+	stopRequested := false
+	for {
+		select {
+		case outcome := <-link.outcome:
+			outcome.StopRequested = outcome.StopRequested || stopRequested
+			return outcome
+		case <-j.Renewed:
+			link.send(supervisor.Update{ValidUntil: j.validUntil()})
+		case <-lost:
+			lost = nil
+			link.send(supervisor.Update{LockLost: true})
+		case sig := <-link.groupSignals:
+			link.send(supervisor.Update{GroupSignal: sig})
+		case sig := <-j.Signals:
+			stopRequested = stopRequested || signals.RequestsStop(sig)
+			j.forwardSignal(sig.(syscall.Signal), link)
+		}
+	}
+}
+
+// forwardSignal reports a signal that redlock has received to the supervisor.
+func (j *Job) forwardSignal(sig syscall.Signal, link supervisorLink) {
+	if sig == signals.Continue && j.Locks.LossError() != nil {
+		return // A job that lost its lock while it was stopped must be ended, not resumed.
+	}
+	update := supervisor.Update{Signal: sig}
+	fromKeyboard := sig == syscall.SIGINT || sig == syscall.SIGQUIT
+	if link.groupSignals == nil && !j.Spec.OwnGroup && fromKeyboard {
+		// Without a witness, assume that the user typed the signal, so that the whole group has got it.
+		update.GroupSignal = sig
+	}
+	link.send(update)
+	signals.SuspendIfRequested(sig)
+}
+
+// validUntil returns the expiry of the locks as a reading of the supervisor's clock. For a lost lock
+// the result is in the past. The supervisor keeps the latest expiry that it was sent, so a job whose
+// lock is lost early still gets its grace period.
+func (j *Job) validUntil() time.Duration {
+	// The supervisor's clock is read first, so that a pause between the two readings makes the result
+	// too early rather than too late.
+	now := supervisor.Now()
+	return now + time.Until(j.Locks.ValidUntil())
+}
+
+// startSupervisorGoroutine starts the job under a supervisor that runs inside this process.
+func (j *Job) startSupervisorGoroutine() supervisorLink {
+	j.Spec.ValidUntil = j.validUntil()
+	updates := make(chan supervisor.Update)
+	outcome := make(chan supervisor.Outcome, 1)
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		outcome <- supervisor.RunInProcess(j.Spec, updates, j.Notices)
+	}()
+	send := func(update supervisor.Update) {
+		// An empty update follows each real one. The supervisor takes the empty update only after it
+		// has acted on the real one.
+		for _, next := range []supervisor.Update{update, {}} {
+			select {
+			case updates <- next:
+			case <-done:
+			}
+		}
+	}
+	return supervisorLink{send: send, outcome: outcome}
+}

@@ -1,0 +1,225 @@
+package job
+
+import (
+	"cmp"
+	"encoding/gob"
+	"errors"
+	"fmt"
+	"os"
+	"strconv"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/quorumlock/redlock/cmd/redlock/internal/chans"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/proctree"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/signals"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/supervisor"
+)
+
+// supervisorProcess is redlock's handle on a supervisor that runs as a separate process.
+type supervisorProcess struct {
+	job *Job
+	// socket is redlock's end of the connection to the supervisor.
+	socket *os.File
+	// reports decodes the messages that the supervisor writes to the socket.
+	reports *gob.Decoder
+	// ready is set once the supervisor has sent its first report.
+	ready atomic.Bool
+	// exited receives the supervisor's wait status when the process has ended.
+	exited chan syscall.WaitStatus
+	// witness detects signals to redlock's process group. It is nil if the job has a group of its own.
+	witness *witness
+	// orphanFinder finds the processes of the job if the supervisor is killed.
+	orphanFinder proctree.Procfs
+}
+
+// startSupervisor starts a supervisor and has it start the job. If a terminating signal arrives first,
+// startSupervisor starts no job and returns that signal.
+func (j *Job) startSupervisor() (link supervisorLink, interruptedBy syscall.Signal) {
+	proctree.AdoptOrphans()
+	if !proctree.HasProcfs() {
+		return j.startSupervisorGoroutine(), 0
+	}
+	p := &supervisorProcess{job: j, exited: make(chan syscall.WaitStatus, 1)}
+	if !j.Spec.OwnGroup {
+		p.witness = startWitness()
+	}
+	// redlock may already have children that do not belong to the job, as after "helper & exec redlock …".
+	unrelated := map[int]bool{}
+	for _, process := range p.orphanFinder.Descendants() {
+		unrelated[process.PID] = true
+	}
+	p.orphanFinder.Excluded = unrelated
+
+	supervisorEndedBy, err := p.startAndAwaitReady()
+	p.witness.discardSignals()
+	interruptedBy = cmp.Or(j.takeTerminatingSignal(), supervisorEndedBy)
+	if interruptedBy != 0 {
+		p.witness.stop()
+		if err == nil {
+			_ = p.socket.Close() // The supervisor exits when its socket is closed.
+			<-p.exited
+		}
+		return supervisorLink{}, interruptedBy
+	}
+	if err != nil {
+		p.witness.stop()
+		chans.TrySend(j.Notices, fmt.Sprintf("cannot start the %s process (%v): "+
+			"the job can outlive its lock if redlock is stopped or killed", supervisorName, err))
+		return j.startSupervisorGoroutine(), 0
+	}
+	return p.startJob(), 0
+}
+
+// takeTerminatingSignal removes and returns a terminating signal that waits in j.Signals, or returns 0
+// if there is none. Other signals stay in the channel, to be forwarded to the job.
+func (j *Job) takeTerminatingSignal() syscall.Signal {
+	for range len(j.Signals) {
+		sig := <-j.Signals
+		if signals.IsTerminating(sig) {
+			return sig.(syscall.Signal)
+		}
+		chans.TrySend(j.Signals, sig)
+	}
+	return 0
+}
+
+// startAndAwaitReady starts the supervisor process, and returns when the supervisor is ready or has
+// failed. Until it is ready, a signal such as Ctrl-C ends the supervisor like any other program.
+// Such a terminating signal is returned together with the error.
+func (p *supervisorProcess) startAndAwaitReady() (endedBy syscall.Signal, err error) {
+	if err := p.spawn(); err != nil {
+		_ = p.socket.Close()
+		return 0, err
+	}
+	if err := p.reports.Decode(new(supervisor.Report)); err == nil {
+		p.ready.Store(true)
+		return 0, nil
+	}
+	_ = p.socket.Close()
+	status := <-p.exited
+	if !status.Signaled() {
+		return 0, fmt.Errorf("it has ended with status %d", status.ExitStatus())
+	}
+	if signals.IsTerminating(status.Signal()) {
+		endedBy = status.Signal()
+	}
+	return endedBy, errors.New(status.Signal().String())
+}
+
+// spawn creates the socket and starts the supervisor process with the other end of it.
+func (p *supervisorProcess) spawn() error {
+	fds, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return err
+	}
+	p.socket = os.NewFile(uintptr(fds[0]), "supervisor")
+	p.reports = gob.NewDecoder(p.socket)
+	defer syscall.Close(fds[1])
+	// A duplicated descriptor stays open across exec, under a number that was free. ExtraFiles would
+	// use number 3, which the caller of redlock may have opened for the job.
+	inheritedFD, err := syscall.Dup(fds[1])
+	if err != nil {
+		return err
+	}
+	defer syscall.Close(inheritedFD)
+
+	cmd := helperCommand(supervisorName, strconv.Itoa(inheritedFD))
+	cmd.Stdin = os.Stdin
+	cmd.Stdout = os.Stdout
+	cmd.Stderr = os.Stderr
+	// If the job is to share redlock's group, the supervisor leaves that group only after starting the job.
+	cmd.SysProcAttr.Setpgid = p.job.Spec.OwnGroup
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	go p.reapChildren(cmd.Process.Pid)
+	return nil
+}
+
+// startJob sends the job's description to a supervisor that is ready, and returns the link to it.
+func (p *supervisorProcess) startJob() supervisorLink {
+	// Sending fails only if the supervisor has ended, which awaitOutcome handles.
+	encoder := gob.NewEncoder(p.socket)
+	p.job.Spec.ValidUntil = p.job.validUntil()
+	_ = encoder.Encode(p.job.Spec)
+
+	outcome := make(chan supervisor.Outcome, 1)
+	go func() { outcome <- p.awaitOutcome() }()
+	link := supervisorLink{
+		send:    func(update supervisor.Update) { _ = encoder.Encode(update) },
+		outcome: outcome,
+	}
+	if p.witness != nil {
+		link.groupSignals = p.witness.groupSignals
+	}
+	return link
+}
+
+// reapChildren collects all children of redlock that end, including adopted orphans. It also resumes
+// the supervisor whenever somebody stops it.
+func (p *supervisorProcess) reapChildren(supervisorPID int) {
+	for {
+		var status syscall.WaitStatus
+		pid, err := syscall.Wait4(-1, &status, syscall.WUNTRACED, nil)
+		switch {
+		case err == syscall.EINTR:
+		case err != nil:
+			return
+		case pid != supervisorPID:
+		case status.Stopped():
+			_ = syscall.Kill(supervisorPID, syscall.SIGCONT)
+		case !p.ready.Load():
+			p.exited <- status
+			return // A supervisor goroutine may take over, and must be the one to reap the command.
+		default:
+			p.exited <- status
+			supervisorPID = 0
+		}
+	}
+}
+
+// awaitOutcome passes on the supervisor's notices until the job is over, and returns the job's outcome.
+func (p *supervisorProcess) awaitOutcome() supervisor.Outcome {
+	defer p.socket.Close()
+	defer p.witness.stop()
+	for {
+		var report supervisor.Report
+		if err := p.reports.Decode(&report); err != nil {
+			return p.killOrphanedJob()
+		}
+		if report.Outcome != nil {
+			// If redlock exited first, the supervisor could stay a zombie under an init that reaps nothing.
+			<-p.exited
+			return *report.Outcome
+		}
+		chans.TrySend(p.job.Notices, report.Notice)
+	}
+}
+
+// killOrphanedJob kills the job of a supervisor that has died, because nothing would end that job if
+// redlock were stopped. The kernel has killed the command already, and has made the command's
+// descendants children of redlock.
+func (p *supervisorProcess) killOrphanedJob() supervisor.Outcome {
+	<-p.exited
+	chans.TrySend(p.job.Notices, "the "+supervisorName+" process has died, and the job is killed")
+	began := time.Now()
+	for p.killVisibleOrphans() {
+		time.Sleep(proctree.KillInterval(time.Since(began)))
+	}
+	return supervisor.Outcome{Started: true, ExitStatus: signals.ExitStatus(syscall.SIGKILL), StopRequested: true}
+}
+
+// killVisibleOrphans kills the processes of the job that it can find now, and reports whether it found any.
+func (p *supervisorProcess) killVisibleOrphans() (found bool) {
+	for _, pid := range p.orphanFinder.Children() {
+		found = true
+		_ = syscall.Kill(pid, syscall.SIGKILL)
+	}
+	for _, process := range p.orphanFinder.Descendants() {
+		found = true
+		_ = syscall.Kill(process.PID, syscall.SIGKILL)
+	}
+	return found
+}

@@ -1,0 +1,90 @@
+package job
+
+import (
+	"io"
+	"os"
+	"runtime"
+	"syscall"
+
+	"github.com/quorumlock/redlock/cmd/redlock/internal/chans"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/proctree"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/signals"
+)
+
+// witness is a helper process that only reports the signals it receives. It runs in the process group
+// that redlock shares with a job in the foreground of a terminal.
+//
+// A process cannot tell whether a signal was sent to it alone or to its whole group. But redlock must
+// forward "kill -INT pid", and must not forward Ctrl-C, which the job has received already. A signal
+// that also reaches the witness was sent to the group. The supervisor cannot play this role, because it
+// has to stay outside the group.
+//
+// The methods discardSignals and stop do nothing on a nil witness.
+type witness struct {
+	process *os.Process
+	// groupSignals carries the signals that the witness has received.
+	groupSignals chan syscall.Signal
+}
+
+// startWitness starts a witness and waits until it is ready. It returns nil on failure, because the
+// job is protected by its locks just as well without a witness.
+func startWitness() *witness {
+	runtime.LockOSThread() // The kernel kills the witness when the thread that started it ends.
+	cmd := helperCommand(witnessName)
+	proctree.DieWithParent(cmd.SysProcAttr)
+	output, err := cmd.StdoutPipe()
+	if err != nil {
+		return nil
+	}
+	if err := cmd.Start(); err != nil {
+		return nil
+	}
+	var readyByte [1]byte
+	if _, err := output.Read(readyByte[:]); err != nil {
+		return nil
+	}
+	w := &witness{process: cmd.Process, groupSignals: make(chan syscall.Signal, 16)}
+	go w.relaySignals(output)
+	return w
+}
+
+// relaySignals copies signal numbers from the output of the witness to w.groupSignals until the witness ends.
+func (w *witness) relaySignals(output io.ReadCloser) {
+	defer output.Close()
+	var number [1]byte
+	for {
+		if _, err := output.Read(number[:]); err != nil {
+			return
+		}
+		chans.TrySend(w.groupSignals, syscall.Signal(number[0]))
+	}
+}
+
+// discardSignals drops the signals reported so far. They cannot have reached a job that has not started yet.
+func (w *witness) discardSignals() {
+	if w != nil {
+		chans.Drain(w.groupSignals)
+	}
+}
+
+// stop kills the witness process and waits for its end.
+func (w *witness) stop() {
+	if w != nil {
+		_ = w.process.Kill()
+		_, _ = w.process.Wait() // Wait fails harmlessly if reapChildren has collected the witness first.
+	}
+}
+
+// witnessMain is the main function of a witness process. It writes a zero byte when it is ready, and
+// then the number of each signal that it receives, as one byte.
+func witnessMain() {
+	received := make(chan os.Signal, 16)
+	signals.NotifyForwarded(received)
+	var number syscall.Signal
+	for {
+		if _, err := os.Stdout.Write([]byte{byte(number)}); err != nil {
+			return
+		}
+		number = (<-received).(syscall.Signal)
+	}
+}

@@ -1,0 +1,123 @@
+// Package listcmd implements "redlock list", which prints the result of Locker.List: the held locks,
+// each with its holder and its remaining lifetime.
+package listcmd
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strconv"
+
+	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/lockview"
+)
+
+// Command holds the argument and the flags of "redlock list".
+type Command struct {
+	NamePrefix string `arg:"" optional:"" name:"prefix" help:"Only names that begin with this."`
+	connect.Flags
+	cli.FormatFlags
+}
+
+// report is the output of "redlock list".
+type report struct {
+	// MajorityAnswered is true if enough nodes answered for the list to be complete.
+	MajorityAnswered bool         `json:"known"`
+	Locks            []listedLock `json:"locks"`
+}
+
+// listedLock is one lock in the output.
+type listedLock struct {
+	Name string `json:"name"`
+	// Held is false if the lock may or may not be held, depending on nodes that did not answer.
+	Held bool `json:"held"`
+	// Holder is the meta text of the holder.
+	Holder string `json:"holder,omitempty"`
+	// Readers are the shortened values of the holders of a shared lock.
+	Readers []string       `json:"readers,omitempty"`
+	Left    display.Millis `json:"left_ms"`
+
+	// holderText describes the holder or the readers in the table.
+	holderText string
+}
+
+// Run prints the held locks and returns the exit status. If too few nodes answer, it prints what the
+// other nodes have reported, and fails.
+func (c *Command) Run(streams cli.Streams) int {
+	locker, err := c.OpenUnguarded()
+	if err != nil {
+		return streams.Fail(err)
+	}
+	defer locker.Close()
+	states, readErr := locker.List(context.Background(), c.NamePrefix)
+	if err := c.VerifyRead(readErr); err != nil {
+		return streams.Fail(err)
+	}
+	inspector := lockview.Inspector{Locker: locker, Flags: &c.Flags}
+	result := &report{MajorityAnswered: readErr == nil, Locks: []listedLock{}}
+	for _, state := range states {
+		result.Locks = append(result.Locks, newListedLock(inspector.Summarize(state)))
+	}
+	c.WriteReport(streams.Stdout, result)
+	if readErr != nil {
+		return streams.Fail(readErr)
+	}
+	return cli.ExitOK
+}
+
+func newListedLock(lock *lockview.Lock) listedLock {
+	holderText := cmp.Or(lock.Holder, "somebody who gave no name")
+	if lock.Readers != nil {
+		holderText = "shared by " + lockview.DescribeReaders(lock.State.Readers)
+	}
+	return listedLock{
+		Name:       lock.Name,
+		Held:       lock.Held,
+		Holder:     lock.Holder,
+		Readers:    lock.Readers,
+		Left:       lock.Left,
+		holderText: holderText,
+	}
+}
+
+// Print prints a table of the locks.
+func (r *report) Print(page *display.Page) {
+	var rows [][]any
+	for _, lock := range r.Locks {
+		rows = append(rows, lock.tableRows(max(20, page.WrapWidth()))...)
+	}
+	if rows != nil {
+		page.Table([]string{"NAME", "LEFT", "HOLDER"}, rows)
+	} else if r.MajorityAnswered {
+		page.Paragraph(display.Span{}, "nothing is held", 2)
+	}
+}
+
+// tableRows returns the rows for one lock on a page of the given width. A long name gets rows of its
+// own, because a wide first column would push all holders off the screen.
+func (l listedLock) tableRows(width int) [][]any {
+	var rows [][]any
+	name := quoteIfNeeded(l.Name)
+	if runes := []rune(name); len(runes) > width/2 {
+		for part := range slices.Chunk(runes, width-2) {
+			rows = append(rows, []any{string(part)})
+		}
+		name = ""
+	}
+	if !l.Held {
+		doubt := display.Yellow.Sprintf("may be held: nodes that did not answer make the difference")
+		return append(rows, []any{name, "", doubt})
+	}
+	return append(rows, []any{name, lockview.TimeLeft(l.Left), l.holderText})
+}
+
+// quoteIfNeeded returns the name as a Go string literal if any of its characters needs an escape.
+func quoteIfNeeded(name string) string {
+	quoted := strconv.Quote(name)
+	if quoted == `"`+name+`"` {
+		return name
+	}
+	return quoted
+}

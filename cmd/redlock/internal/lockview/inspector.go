@@ -1,0 +1,145 @@
+// Package lockview reads from the nodes who holds a lock or the permits of a semaphore, and presents
+// the result. The subcommands inspect, list, unlock and exec share it.
+//
+// An [Inspector] combines what Locker.Inspect returns with the token counter and the queue length that
+// it reads from each node directly. The result is a [Lock] or a [Semaphore], whose exported fields are
+// the JSON output of "redlock inspect". The package writes nothing to the nodes.
+package lockview
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/redlock"
+)
+
+// Inspector reads the state of locks and semaphores.
+type Inspector struct {
+	Locker *redlock.Locker
+	// Flags name the same nodes that Locker uses.
+	Flags *connect.Flags
+	// ShowValues puts whole lock values into the results. Whoever knows a value can take over its lock.
+	ShowValues bool
+}
+
+// Inspect returns a *Semaphore if permits is not nil, and a *Lock otherwise. If too few nodes answer,
+// it returns an error together with what the other nodes have reported.
+func (in Inspector) Inspect(name string, permits *int) (cli.Report, error) {
+	if permits != nil {
+		return in.inspectSemaphore(name, *permits)
+	}
+	lock, err := in.InspectLock(name)
+	if lock.DistinctValues == 0 {
+		// No node has a lock of this name, so the name may be that of a semaphore of unknown size.
+		slots, _ := in.inspectSlots(name, redlock.MaxPermits)
+		for _, slot := range slots {
+			if slot.Held {
+				lock.PermitsHeld++
+			}
+		}
+	}
+	return lock, err
+}
+
+// nodeCounts are the numbers that one node keeps for a name, apart from the lock itself.
+// A number that cannot be read is 0.
+type nodeCounts struct {
+	// tokenCounter is the counter from which the name's fencing tokens are taken.
+	tokenCounter uint64
+	// waiters is the number of live entries in the name's queue.
+	waiters int
+}
+
+// readCounts reads the token counter and the number of waiters of a name from each node.
+func (in Inspector) readCounts(name string) []nodeCounts {
+	ctx := context.Background()
+	key := in.Flags.Prefix + name
+	queueKeys := []string{node.QueueKey(key)}
+	if family := node.Family(key); family != key {
+		// The name is a slot of a semaphore, and waiters for a permit are in the semaphore's queue.
+		queueKeys = append(queueKeys, node.QueuePrefix+family)
+	}
+	all, _ := connect.AskAll(in.Flags, connect.LockTimeout, func(client *redis.Client) nodeCounts {
+		counts := nodeCounts{tokenCounter: uint64(client.ZScore(ctx, node.CountersKey, node.Counter(key)).Val())}
+		for _, queueKey := range queueKeys {
+			counts.waiters += countLiveEntries(ctx, client, queueKey)
+		}
+		return counts
+	})
+	return all
+}
+
+// countLiveEntries counts the entries of a queue that have not expired. Expired entries stay in the
+// queue until a script reads it; the script queue.lua describes the layout.
+func countLiveEntries(ctx context.Context, client *redis.Client, queueKey string) int {
+	now, err := client.Time(ctx).Result()
+	if err != nil {
+		return 0
+	}
+	members, _ := client.Do(ctx, "ZRANGEBYSCORE", queueKey, "-inf", fmt.Sprint("(", -now.UnixMilli())).StringSlice()
+	live := 0
+	for _, member := range members {
+		// A member that begins with "!" holds the expiry of a queue entry. Other members stand for agents.
+		if strings.HasPrefix(member, "!") {
+			live++
+		}
+	}
+	return live
+}
+
+// redact shortens a lock value, unless ShowValues is set. The result is long enough to tell the value
+// from others and too short to take over the lock, and includes the holder's meta text.
+func (in Inspector) redact(value string) string {
+	if in.ShowValues || value == "" || value == node.ReadersHold {
+		return value
+	}
+	random, meta, _ := strings.Cut(value, ":")
+	// The end is shown because all values of one Locker begin alike. It is cut between characters
+	// because a value written by another library may be any text.
+	runes := []rune(random)
+	suffix := "…" + string(runes[len(runes)-min(8, len(runes)/2):])
+	if meta == "" {
+		return suffix
+	}
+	return suffix + " " + meta
+}
+
+// maxNamedReaders is how many meta texts DescribeReaders lists at most.
+const maxNamedReaders = 5
+
+// DescribeReaders returns a phrase such as "2 readers (web-1, web-2)" for the values of a shared lock.
+func DescribeReaders(values []string) string {
+	var names []string
+	for _, value := range values {
+		if _, meta, ok := strings.Cut(value, ":"); ok && len(names) < maxNamedReaders {
+			names = append(names, meta)
+		}
+	}
+	text := fmt.Sprintf("%d readers", len(values))
+	if len(values) == 1 {
+		text = "a reader"
+	}
+	if len(names) == 0 {
+		return text
+	}
+	if len(names) < len(values) {
+		names = append(names, "…")
+	}
+	return text + " (" + strings.Join(names, ", ") + ")"
+}
+
+// TimeLeft formats the remaining lifetime of a key. A negative lifetime means that the key never expires.
+func TimeLeft(left display.Millis) string {
+	if left < 0 {
+		return "for ever"
+	}
+	return display.Duration(time.Duration(left))
+}

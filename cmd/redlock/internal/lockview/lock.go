@@ -1,0 +1,209 @@
+package lockview
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/quorum"
+	"github.com/quorumlock/redlock/redlock"
+)
+
+// Lock reports who holds a lock.
+//
+// The nodes store neither the token of a lock nor the time at which it was taken. They store a counter
+// that many names share, and the latest lock on any of those names sets the counter to about the current
+// time. So Token is only an upper bound. Since is never set, because a time derived from the counter
+// would make a lock that has been stuck for hours look new.
+type Lock struct {
+	Name string `json:"name"`
+	Held bool   `json:"held"`
+	// MayBeHeld is true if the nodes that did not answer could complete a majority for some value.
+	MayBeHeld bool `json:"may_be_held"`
+	// Holder is the meta text of the holder.
+	Holder string `json:"holder,omitempty"`
+	// Value is the holder's value, shortened unless Inspector.ShowValues is set.
+	Value string `json:"value,omitempty"`
+	// Readers are the values of the holders of a shared lock, shortened like Value.
+	Readers []string `json:"readers,omitempty"`
+	// Token is the highest token counter among the nodes that have the holder's value.
+	Token uint64     `json:"token,omitempty"`
+	Since *time.Time `json:"since,omitempty"`
+	// Left is the remaining lifetime of the lock. It is negative for a key that never expires.
+	Left display.Millis `json:"left_ms"`
+	// Waiting is the number of waiters in the longest queue of any node.
+	Waiting int `json:"waiting"`
+	// PermitsHeld counts the held permits of a semaphore with this name, if no node has such a lock.
+	PermitsHeld int `json:"permits_held,omitempty"`
+	// AgreeingNodes is the number of nodes that have the holder's value.
+	AgreeingNodes int `json:"agree"`
+	Majority      int `json:"majority"`
+	// MajorityAnswered is true if enough nodes answered to tell who holds the lock.
+	MajorityAnswered bool         `json:"known"`
+	Nodes            []LockOnNode `json:"nodes"`
+
+	// State is the library's result, with whole values. It must never be printed.
+	State redlock.State `json:"-"`
+	// SilentNodes is the number of nodes that did not answer.
+	SilentNodes int `json:"-"`
+	// DistinctValues is the number of different values that the nodes have for the name.
+	DistinctValues int `json:"-"`
+}
+
+// LockOnNode is what one node stores for a lock.
+type LockOnNode struct {
+	Node  string         `json:"node"`
+	Value string         `json:"value,omitempty"`
+	Left  display.Millis `json:"left_ms"`
+	// Token is the node's token counter for the name.
+	Token uint64 `json:"token,omitempty"`
+	// Waiting is the number of waiters in the node's queue for the name.
+	Waiting int    `json:"waiting,omitempty"`
+	Error   string `json:"error,omitempty"`
+}
+
+// InspectLock reads the state of one lock. If too few nodes answer, it returns an error together with
+// what the other nodes have reported.
+func (in Inspector) InspectLock(name string) (*Lock, error) {
+	counts := in.readCounts(name)
+	state, err := in.Locker.Inspect(context.Background(), name)
+	lock := in.newLock(state, counts)
+	lock.MajorityAnswered = err == nil
+	return lock, err
+}
+
+// Summarize converts a state that the caller has already read. The result has no tokens and no waiters.
+func (in Inspector) Summarize(state redlock.State) *Lock {
+	return in.newLock(state, make([]nodeCounts, len(in.Flags.Nodes)))
+}
+
+// newLock combines the library's state of a lock with the counts of each node.
+func (in Inspector) newLock(state redlock.State, counts []nodeCounts) *Lock {
+	lock := &Lock{
+		Name:     state.Name,
+		Held:     state.Held,
+		Holder:   state.Meta,
+		Value:    in.redact(state.Value),
+		Left:     display.Millis(state.Left),
+		Majority: quorum.Majority(len(in.Flags.Nodes)),
+		Nodes:    []LockOnNode{},
+		State:    state,
+	}
+	for _, value := range state.Readers {
+		lock.Readers = append(lock.Readers, in.redact(value))
+	}
+	nodesByValue := map[string]int{}
+	mostNodes := 0
+	for i, reply := range state.Nodes {
+		onNode := LockOnNode{Node: reply.Node, Value: in.redact(reply.Value), Left: display.Millis(reply.Left)}
+		if reply.Err != nil {
+			onNode.Error = connect.WithoutAddress(reply.Err).Error()
+			lock.SilentNodes++
+		} else {
+			onNode.Token = counts[i].tokenCounter
+			onNode.Waiting = counts[i].waiters
+		}
+		if reply.Err == nil && reply.Value != "" {
+			nodesByValue[reply.Value]++
+			mostNodes = max(mostNodes, nodesByValue[reply.Value])
+		}
+		if lock.isHeldOn(reply) {
+			lock.AgreeingNodes++
+			lock.Token = max(lock.Token, onNode.Token)
+		}
+		lock.Waiting = max(lock.Waiting, onNode.Waiting)
+		lock.Nodes = append(lock.Nodes, onNode)
+	}
+	lock.DistinctValues = len(nodesByValue)
+	lock.MayBeHeld = !lock.Held && lock.SilentNodes+mostNodes >= lock.Majority
+	return lock
+}
+
+// isHeldOn reports whether the lock is held, and the given node has the holder's value.
+func (l *Lock) isHeldOn(reply redlock.NodeState) bool {
+	if len(l.Readers) > 0 {
+		return l.Held && reply.Value == node.ReadersHold
+	}
+	return l.Held && reply.Value == l.State.Value
+}
+
+// Print prints a headline, a table with a row for each node, and how far the nodes agree.
+func (l *Lock) Print(page *display.Page) {
+	page.Paragraph(display.Bold.Sprintf("%s", l.Name), l.headline(), 2)
+	page.Line()
+	var rows [][]any
+	for i := range l.Nodes {
+		rows = append(rows, l.nodeRow(i))
+	}
+	page.Table([]string{"", "NODE", "HOLDS", "LEFT", "COUNTER"}, rows)
+	page.Note(l.describeAgreement())
+}
+
+// nodeRow returns the table row of the node with index i.
+func (l *Lock) nodeRow(i int) []any {
+	onNode := l.Nodes[i]
+	row := []any{display.Dim.Sprintf("%d", i+1), onNode.Node}
+	style := display.Normal
+	if l.Held && !l.isHeldOn(l.State.Nodes[i]) {
+		style = display.Yellow
+	}
+	token := ""
+	if onNode.Token > 0 {
+		token = fmt.Sprint(onNode.Token)
+	}
+	switch {
+	case onNode.Error != "":
+		return append(row, display.Red.Sprintf("%s", onNode.Error))
+	case onNode.Value == "":
+		return append(row, style.Sprintf("nothing"), "", display.Dim.Sprintf("%s", token))
+	case onNode.Value == node.ReadersHold:
+		return append(row, style.Sprintf("for readers"), TimeLeft(onNode.Left), token)
+	}
+	return append(row, style.Sprintf("%s", onNode.Value), TimeLeft(onNode.Left), token)
+}
+
+// headline returns the sentence that follows the lock's name, and says who holds the lock.
+func (l *Lock) headline() string {
+	howLong := ", for another " + TimeLeft(l.Left) + " unless it is renewed"
+	if l.Left < 0 {
+		howLong = ", for ever: such a key is not this library's"
+	}
+	switch {
+	case len(l.Readers) > 0:
+		return "is shared by " + DescribeReaders(l.State.Readers) + howLong
+	case l.Held && l.Holder != "":
+		return "is held by " + l.Holder + howLong
+	case l.Held:
+		return "is held, by somebody who gave no name" + howLong
+	case !l.MajorityAnswered:
+		return "too few nodes answered to say who holds it"
+	case l.MayBeHeld:
+		return "may be held: the nodes that did not answer make the difference"
+	case l.PermitsHeld > 0:
+		return "is a semaphore, with " + display.Plural(l.PermitsHeld, "permit") +
+			" held: look again with --permits N; as a lock it is free"
+	}
+	return "is free: no value is on a majority of the nodes"
+}
+
+// describeAgreement returns a sentence on how far the nodes agree about the holder.
+func (l *Lock) describeAgreement() string {
+	agreement := "hold this value"
+	if len(l.Readers) > 0 {
+		agreement = "have readers"
+	}
+	var clauses cli.Clauses
+	clauses.AddIf(l.Held, "%d of %d nodes %s, %d are needed", l.AgreeingNodes, len(l.Nodes), agreement, l.Majority)
+	clauses.AddIf(l.DistinctValues > 1,
+		"the nodes hold %d different values: some are left over, or on their way", l.DistinctValues)
+	clauses.AddIf(l.DistinctValues == 1 && !l.Held && !l.MayBeHeld,
+		"what is on a minority is left over from a holder or an attempt, and expires by itself")
+	clauses.AddIf(l.Waiting > 0, "waiting for it: %d", l.Waiting)
+	clauses.AddIf(l.SilentNodes > 0, "%d did not answer", l.SilentNodes)
+	return cmp.Or(clauses.String(), "no node holds anything")
+}

@@ -1,0 +1,141 @@
+package lockview
+
+import (
+	"fmt"
+
+	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
+)
+
+// Semaphore reports who holds the permits of a semaphore. Each permit is stored as a lock, called a slot.
+type Semaphore struct {
+	Name    string `json:"name"`
+	Permits int    `json:"permits"`
+	// Held is the number of permits that are held.
+	Held int `json:"held"`
+	// Waiting is the number of waiters in the longest queue of any node.
+	Waiting int `json:"waiting"`
+	// MajorityAnswered is true if enough nodes answered to tell who holds the permits.
+	MajorityAnswered bool   `json:"known"`
+	Slots            []Slot `json:"slots"`
+	// Errors has an entry for each node that did not answer.
+	Errors []NodeFailure `json:"errors,omitempty"`
+}
+
+// Slot reports who holds one permit. Its fields have the same meaning as in [Lock].
+type Slot struct {
+	// Name is the lock name of the slot, which the subcommands inspect and unlock accept too.
+	Name          string         `json:"name"`
+	Held          bool           `json:"held"`
+	MayBeHeld     bool           `json:"may_be_held"`
+	Holder        string         `json:"holder,omitempty"`
+	Value         string         `json:"value,omitempty"`
+	Left          display.Millis `json:"left_ms"`
+	AgreeingNodes int            `json:"agree"`
+
+	// WholeValue is the holder's value, never shortened. It must never be printed.
+	WholeValue string `json:"-"`
+}
+
+// NodeFailure is the error of a node that did not answer.
+type NodeFailure struct {
+	Node  string `json:"node"`
+	Error string `json:"error"`
+}
+
+// inspectSemaphore reads the state of all slots of a semaphore.
+func (in Inspector) inspectSemaphore(name string, permits int) (*Semaphore, error) {
+	states, err := in.inspectSlots(name, permits)
+	semaphore := &Semaphore{Name: name, Permits: permits, MajorityAnswered: err == nil}
+	if len(states) == 0 {
+		return semaphore, err
+	}
+	for _, state := range states {
+		// All slots share one token counter, which says nothing about a single slot and is left out.
+		lock := in.Summarize(state)
+		semaphore.Slots = append(semaphore.Slots, Slot{
+			Name:          state.Name,
+			Held:          lock.Held,
+			MayBeHeld:     lock.MayBeHeld,
+			Holder:        lock.Holder,
+			Value:         lock.Value,
+			Left:          lock.Left,
+			AgreeingNodes: lock.AgreeingNodes,
+			WholeValue:    state.Value,
+		})
+		if lock.Held {
+			semaphore.Held++
+		}
+	}
+	// All slots share one queue and the same nodes, so the first slot stands for all of them.
+	for _, counts := range in.readCounts(states[0].Name) {
+		semaphore.Waiting = max(semaphore.Waiting, counts.waiters)
+	}
+	for _, onNode := range in.Summarize(states[0]).Nodes {
+		if onNode.Error != "" {
+			semaphore.Errors = append(semaphore.Errors, NodeFailure{Node: onNode.Node, Error: onNode.Error})
+		}
+	}
+	return semaphore, err
+}
+
+// maxFullTablePermits is the largest semaphore for which the table lists the free slots too.
+const maxFullTablePermits = 100
+
+// Print prints a headline, a table of the slots, and the errors of nodes that did not answer.
+func (s *Semaphore) Print(page *display.Page) {
+	page.Paragraph(display.Bold.Sprintf("%s", s.Name), s.headline(), 2)
+	page.Line()
+	onlyHeld := s.Permits > maxFullTablePermits
+	var rows [][]any
+	for i, slot := range s.Slots {
+		row := []any{display.Dim.Sprintf("%d", i+1), slot.Name}
+		switch {
+		case slot.Held:
+			row = append(row, slot.Value, TimeLeft(slot.Left), slot.AgreeingNodes)
+		case onlyHeld:
+			continue
+		case slot.MayBeHeld:
+			row = append(row, display.Yellow.Sprintf("not known"))
+		default:
+			row = append(row, display.Dim.Sprintf("free"))
+		}
+		rows = append(rows, row)
+	}
+	page.Table([]string{"", "SLOT", "HOLDS", "LEFT", "NODES"}, rows)
+	if onlyHeld {
+		page.Note(s.describeUnlistedSlots())
+	}
+	if len(s.Errors) > 0 {
+		page.Line()
+	}
+	for _, failure := range s.Errors {
+		page.Paragraph(display.Span{}, failure.Node+": "+failure.Error, 2)
+	}
+}
+
+// headline returns the sentence that follows the semaphore's name, and says how many permits are held.
+func (s *Semaphore) headline() string {
+	text := "too few nodes answered to say who holds the permits"
+	if s.MajorityAnswered {
+		text = fmt.Sprintf("%d of %d permits are held", s.Held, s.Permits)
+	}
+	if s.Waiting > 0 {
+		text += fmt.Sprint("; waiting for one: ", s.Waiting)
+	}
+	return text
+}
+
+// describeUnlistedSlots returns the note below a table that lists only the held slots.
+func (s *Semaphore) describeUnlistedSlots() string {
+	unknown := 0
+	for _, slot := range s.Slots {
+		if slot.MayBeHeld {
+			unknown++
+		}
+	}
+	text := "only slots that are held are listed"
+	if unknown > 0 {
+		text += fmt.Sprintf("; of %d others it is not known", unknown)
+	}
+	return text
+}

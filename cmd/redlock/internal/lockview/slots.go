@@ -1,0 +1,95 @@
+package lockview
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/redlock"
+)
+
+// slotsPerGroup is how many slots of a semaphore are inspected at a time.
+const slotsPerGroup = node.MaxSlots
+
+// inspectSlots returns the same states as Semaphore.Inspect, which sends one request for each slot.
+// Most slots of a large semaphore are usually free. So after the first group of slots, inspectSlots
+// checks with one command per group whether any of its keys exists, and skips the empty groups.
+func (in Inspector) inspectSlots(name string, permits int) ([]redlock.State, error) {
+	// Too many permits are passed on to the library too, so that the user gets the library's error.
+	if permits <= slotsPerGroup || permits > redlock.MaxPermits {
+		return in.Locker.Semaphore(name, permits).Inspect(context.Background())
+	}
+	states, err := in.Locker.Semaphore(name, slotsPerGroup).Inspect(context.Background())
+	if len(states) == 0 {
+		return nil, err
+	}
+	family, _ := node.SlotsOf(in.Flags.Prefix, name)
+	var keys []string
+	for slot := slotsPerGroup; slot < permits; slot++ {
+		keys = append(keys, node.SlotKey(family, slot))
+	}
+	groups := slices.Collect(slices.Chunk(keys, slotsPerGroup))
+	freeReplies := asFreeSlot(states[0].Nodes)
+	for i, inUse := range in.findGroupsInUse(groups, freeReplies) {
+		groupStates := make([]redlock.State, len(groups[i]))
+		for j, key := range groups[i] {
+			groupStates[j] = redlock.State{Name: strings.TrimPrefix(key, in.Flags.Prefix), Nodes: freeReplies}
+		}
+		if inUse {
+			err = cmp.Or(err, in.refreshStates(groupStates))
+		}
+		states = append(states, groupStates...)
+	}
+	return states, err
+}
+
+// asFreeSlot returns the replies that the same nodes would give for a free slot: no value, and the same errors.
+func asFreeSlot(replies []redlock.NodeState) []redlock.NodeState {
+	var free []redlock.NodeState
+	for _, reply := range replies {
+		free = append(free, redlock.NodeState{Node: reply.Node, Err: reply.Err})
+	}
+	return free
+}
+
+// findGroupsInUse reports for each group of keys whether any node may have one of the keys. Nodes that
+// have an error in earlierReplies are ignored.
+func (in Inspector) findGroupsInUse(groups [][]string, earlierReplies []redlock.NodeState) []bool {
+	ctx := context.Background()
+	countsByNode, _ := connect.AskAll(in.Flags, connect.LockTimeout, func(client *redis.Client) []*redis.IntCmd {
+		var counts []*redis.IntCmd
+		pipe := client.Pipeline()
+		for _, keys := range groups {
+			counts = append(counts, pipe.Exists(ctx, keys...))
+		}
+		_, _ = pipe.Exec(ctx) // Each command keeps its own error, which is checked below.
+		return counts
+	})
+	inUse := make([]bool, len(groups))
+	for i, counts := range countsByNode {
+		if earlierReplies[i].Err != nil {
+			continue
+		}
+		for group, count := range counts {
+			inUse[group] = inUse[group] || count.Val() > 0 || count.Err() != nil
+		}
+	}
+	return inUse
+}
+
+// refreshStates replaces each state by what the nodes now report for its name, and returns the first error.
+func (in Inspector) refreshStates(states []redlock.State) error {
+	errs := make([]error, len(states))
+	var wg sync.WaitGroup
+	for i := range states {
+		wg.Go(func() { states[i], errs[i] = in.Locker.Inspect(context.Background(), states[i].Name) })
+	}
+	wg.Wait()
+	return cmp.Or(errs...)
+}

@@ -1,0 +1,214 @@
+//go:build unix
+
+package proctree
+
+import (
+	"os"
+	"os/signal"
+	"syscall"
+
+	"github.com/quorumlock/redlock/cmd/redlock/internal/signals"
+)
+
+// unixTree is the Tree on Unix. With a Finder it contains all descendants of this process. Without
+// one it contains the command, and the command's process group if the command has its own.
+//
+// Only Poll reaps children, and Poll runs in the same goroutine that sends signals. So no signal is
+// sent to the command's process ID after the system may have reused that ID.
+type unixTree struct {
+	config Config
+	// commandPID is the process ID of the command.
+	commandPID int
+	// groupID is the process group in which the command was started.
+	groupID int
+	// groupEnded is set once the command's own group was found empty. Its ID may be reused after that.
+	groupEnded bool
+	state      State
+	// childSignals receives SIGCHLD.
+	childSignals chan os.Signal
+	// reportedPIDs holds the processes of other users about which the user has had a notice.
+	reportedPIDs map[int]bool
+}
+
+// Start starts the command with the standard streams and the inherited descriptors of this process.
+func Start(config Config) (Tree, error) {
+	t := &unixTree{
+		config:       config,
+		groupID:      syscall.Getpgrp(),
+		childSignals: make(chan os.Signal, 1),
+		reportedPIDs: map[int]bool{},
+	}
+	signal.Notify(t.childSignals, syscall.SIGCHLD)
+	cmd := config.command()
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: config.OwnGroup}
+	DieWithParent(cmd.SysProcAttr)
+	if err := cmd.Start(); err != nil {
+		return nil, err
+	}
+	t.commandPID = cmd.Process.Pid
+	if config.OwnGroup {
+		t.groupID = t.commandPID
+	}
+	return t, nil
+}
+
+// Recipients returns the part of a job to which a non-terminating signal is forwarded.
+// The parameter ownGroup says whether the job has a process group of its own.
+func Recipients(sig syscall.Signal, ownGroup bool) Part {
+	switch {
+	case sig == syscall.SIGUSR1 || sig == syscall.SIGUSR2:
+		// These two signals would end any descendant that does not expect them.
+		return CommandOnly
+	case !ownGroup:
+		// The job shares the foreground group, so the terminal has sent it the signal already.
+		return 0
+	case sig == syscall.SIGWINCH:
+		return GroupAndCommand
+	}
+	return WholeJob
+}
+
+func (t *unixTree) Changed() <-chan os.Signal { return t.childSignals }
+
+func (t *unixTree) Poll() State {
+	hasChildren := t.reapChildren()
+	if t.state.CommandEnded && t.hasLiveOwnGroup() {
+		t.groupEnded = syscall.Kill(-t.groupID, 0) != nil
+	}
+	if t.config.Finder != nil {
+		// Orphans become children of this process, so a job without children is over. Unlike a
+		// search of all processes, this test cannot miss a process that forks and exits.
+		t.state.Running = hasChildren
+	} else {
+		t.state.Running = !t.state.CommandEnded || t.hasLiveOwnGroup()
+	}
+	return t.state
+}
+
+// hasLiveOwnGroup reports whether the job has a process group of its own that was not yet found
+// empty. Only then is it safe to signal the group as a whole.
+func (t *unixTree) hasLiveOwnGroup() bool { return t.config.OwnGroup && !t.groupEnded }
+
+// reapChildren collects the children that have ended, and reports whether any children are left.
+func (t *unixTree) reapChildren() (hasChildren bool) {
+	for {
+		var status syscall.WaitStatus
+		pid, err := syscall.Wait4(-1, &status, syscall.WNOHANG|syscall.WUNTRACED, nil)
+		switch {
+		case err == syscall.EINTR:
+		case err != nil:
+			return false
+		case pid == 0:
+			return true
+		case t.isCommand(pid):
+			t.handleCommandStatus(status)
+		}
+	}
+}
+
+// handleCommandStatus records that the command has ended, or warns that the terminal has stopped it.
+func (t *unixTree) handleCommandStatus(status syscall.WaitStatus) {
+	switch {
+	case status.Exited():
+		t.state = State{CommandEnded: true, ExitStatus: status.ExitStatus()}
+	case status.Signaled():
+		t.state = State{CommandEnded: true, ExitStatus: signals.ExitStatus(status.Signal()), EndedBy: status.Signal()}
+	case status.StopSignal() == syscall.SIGTTIN || status.StopSignal() == syscall.SIGTTOU:
+		// The terminal stops a whole process group. If redlock is in that group, no notice is
+		// needed: the shell reports the stop, and the lock is not renewed.
+		groupID, _ := syscall.Getpgid(t.commandPID)
+		if t.config.OwnGroup || groupID != t.groupID {
+			t.config.Notify("the command is stopped, since it asks for the terminal in the background; "+
+				"it keeps the lock until kill %d ends it", t.config.HolderPID)
+		}
+	}
+}
+
+func (t *unixTree) Signal(sig syscall.Signal, parts Part) {
+	if parts == CommandOnly {
+		if !t.state.CommandEnded {
+			_ = syscall.Kill(t.commandPID, sig)
+		}
+		return
+	}
+	// The processes are listed before any is signalled. A process may react to the signal by
+	// starting a child that cleans up, and that child must not get the signal.
+	processes := t.listProcesses()
+	if t.hasLiveOwnGroup() && parts&OriginalGroup != 0 {
+		_ = syscall.Kill(-t.groupID, sig) // A signal to the group also reaches processes that are just being started.
+	}
+	for _, process := range processes {
+		part := t.partOf(process)
+		if parts&part == 0 {
+			continue
+		}
+		signalledWithGroup := part == OriginalGroup && t.hasLiveOwnGroup()
+		if !signalledWithGroup {
+			_ = syscall.Kill(process.PID, sig)
+		}
+		if sig != syscall.SIGCONT {
+			t.reportIfOtherUser(process)
+		}
+	}
+}
+
+func (t *unixTree) Kill() {
+	if t.hasLiveOwnGroup() {
+		_ = syscall.Kill(-t.groupID, syscall.SIGKILL)
+	}
+	// The search for all descendants takes a while, and would miss a process that keeps forking and
+	// exiting. Such a process is an orphan and so a direct child, which the quick search finds.
+	if t.config.Finder != nil {
+		for _, pid := range t.config.Finder.Children() {
+			_ = syscall.Kill(pid, syscall.SIGKILL)
+		}
+	}
+	t.Signal(syscall.SIGKILL, WholeJob)
+}
+
+// listProcesses returns those processes of the job whose IDs can be found.
+func (t *unixTree) listProcesses() []Process {
+	var processes []Process
+	if !t.state.CommandEnded {
+		// The command is listed even if the Finder cannot see it.
+		groupID, _ := syscall.Getpgid(t.commandPID)
+		processes = append(processes, Process{PID: t.commandPID, ParentPID: os.Getpid(), GroupID: groupID})
+	}
+	if t.config.Finder == nil {
+		return processes
+	}
+	for _, descendant := range t.config.Finder.Descendants() {
+		if !t.isCommand(descendant.PID) {
+			processes = append(processes, descendant)
+		}
+	}
+	return processes
+}
+
+// isCommand reports whether pid is the ID of the command, and the command has not ended.
+func (t *unixTree) isCommand(pid int) bool { return pid == t.commandPID && !t.state.CommandEnded }
+
+// partOf returns the part of the job to which a process belongs.
+func (t *unixTree) partOf(process Process) Part {
+	switch {
+	case process.GroupID == t.groupID:
+		return OriginalGroup
+	case t.isCommand(process.PID):
+		return DetachedCommand
+	}
+	return DetachedOthers
+}
+
+// reportIfOtherUser gives the user one notice about a process that redlock may not signal. The children
+// of such a process get no notice, because whoever ends the parent ends them too.
+func (t *unixTree) reportIfOtherUser(process Process) {
+	if t.reportedPIDs[process.PID] || !belongsToOtherUser(process.PID) || belongsToOtherUser(process.ParentPID) {
+		return
+	}
+	t.reportedPIDs[process.PID] = true
+	t.config.Notify("process %d is another user's and cannot be ended from here: "+
+		"it goes on until \"sudo kill %d\". Start redlock with sudo, not the job", process.PID, process.PID)
+}
+
+// belongsToOtherUser reports whether this process lacks the permission to signal the given process.
+func belongsToOtherUser(pid int) bool { return syscall.Kill(pid, 0) == syscall.EPERM }

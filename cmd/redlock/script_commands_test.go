@@ -1,0 +1,197 @@
+package main
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+// This file has the commands of the script language that work on every operating system.
+
+// do runs one command whose syntax has been checked.
+func (s *script) do(words []string) (status int, stdout, stderr string) {
+	if env, rest := cutEnvironment(words); rest[0] == "redlock" {
+		return s.redlock(env, slices.Clone(rest[1:]))
+	}
+	ctx := s.t.Context()
+	switch verb, args := words[0], words[1:]; verb {
+	case "nodes":
+		s.startNodes(int(args[0][0]-'0'), args[1:])
+	case "node":
+		for _, digit := range args[0] {
+			clitest.Must(s.t, s.actOnNode(s.Node(int(digit-'1')), args[1], args[2:]))
+		}
+	case "set":
+		s.vars[args[0]] = strings.Join(args[1:], ",")
+	case "let":
+		for _, assignment := range args {
+			name, value, _ := strings.Cut(assignment, "=")
+			s.vars[name] = value
+		}
+	case "hold":
+		s.noteAcquired(s.openLocker().Lock(ctx, args[0], redlock.Meta(args[1]), redlock.Wait(clitest.SlowTTL)))
+	case "share":
+		var opts []redlock.LockOption
+		if len(args) > 1 {
+			opts = append(opts, redlock.Meta(args[1]))
+		}
+		s.noteAcquired(s.openLocker().RLock(ctx, args[0], opts...))
+	case "permit":
+		s.noteAcquired(s.openLocker().Semaphore(args[0], int(args[1][0]-'0')).Acquire(ctx, redlock.Meta(args[2])))
+	case "release":
+		clitest.Must(s.t, s.locks[args[0]].Unlock(ctx))
+	case "force":
+		clitest.Must(s.t, s.openLocker().ForceUnlock(ctx, args[0]))
+	case "contend":
+		go s.openLocker().Lock(ctx, args[0])
+	case "keys":
+		nodesByKey := s.Keys(args[0])
+		for _, key := range slices.Sorted(maps.Keys(nodesByKey)) {
+			stdout += fmt.Sprintf("%s on %d\n", key, len(nodesByKey[key]))
+		}
+	case "cat":
+		stdout = clitest.ReadFile(args[0])
+	case "write":
+		clitest.Must(s.t, os.WriteFile(args[0], []byte(args[1]), 0o700))
+	default:
+		if s.systemCommands == nil {
+			s.t.Fatalf("the command %q is only for scripts in unix/ or linux/", verb)
+		}
+		return s.systemCommands(s, words)
+	}
+	return 0, stdout, ""
+}
+
+// redlock runs the program with additional environment variables, on the session's nodes unless it names others.
+func (s *script) redlock(env, args []string) (status int, stdout, stderr string) {
+	if s.Fleet != nil && !slices.Contains([]string{"chaos", "version"}, args[0]) {
+		var defaults []string
+		if args[0] != "demo" {
+			defaults = append(defaults, "--node-timeout", clitest.SlowTimeout.String())
+		}
+		if args[0] == "exec" || args[0] == "bench" {
+			defaults = append(defaults, "--ttl", s.vars["maxttl"])
+		}
+		if !slices.Contains(args, "--nodes") && len(env) == 0 {
+			defaults = append(defaults, "--nodes", s.vars["nodes"])
+		}
+		args = slices.Insert(args, 1, defaults...)
+	}
+	// Some subcommands need a process of their own: a job inherits the standard streams of the process,
+	// and the chaos suite starts its own program again.
+	if len(env) == 0 && (s.Fleet == nil || !slices.Contains([]string{"exec", "demo", "chaos"}, args[0])) {
+		return runInProcess(args...)
+	}
+	process := start(s.t, exec.Command(binary, args...), env...)
+	_ = process.Wait()
+	return process.ProcessState.ExitCode(), clitest.ReadFile(process.stdoutFile), clitest.ReadFile(process.stderrFile)
+}
+
+// nodesFlag returns the value of --nodes for the session's nodes.
+func (s *script) nodesFlag() string { return strings.Join(s.URLs(), ",") }
+
+// openLocker returns a Locker for the session's nodes, which plays another client beside the command.
+func (s *script) openLocker() *redlock.Locker {
+	locker, err := redlock.Open(s.URLs(), redlock.WithTTL(clitest.SlowTTL), redlock.WithNodeTimeout(clitest.SlowTimeout))
+	clitest.Must(s.t, err)
+	s.t.Cleanup(func() { _ = locker.Close() })
+	return locker
+}
+
+// startNodes starts the session's nodes, and sets the variables that describe them.
+func (s *script) startNodes(count int, kinds []string) {
+	var opts []redlocktest.Option
+	for _, kind := range kinds {
+		switch kind {
+		case "processes":
+			redlocktest.RequireServer(s.t)
+			opts = append(opts, redlocktest.Processes())
+		case "password":
+			opts = append(opts, redlocktest.Args("--requirepass", "hunter2", "--masterauth", "hunter2"))
+		case "faketime":
+			redlocktest.RequireFaketime(s.t)
+			opts = append(opts, redlocktest.Faketime())
+		case "tapped":
+			opts = append(opts, redlocktest.Tapped())
+		case "durable":
+			opts = append(opts, redlocktest.Persist(redlocktest.Always))
+		}
+	}
+	s.Fleet = redlocktest.New(s.t, count, opts...)
+	s.vars["nodes"] = s.nodesFlag()
+	s.vars["maxttl"] = clitest.SlowTTL.String()
+	s.vars["left"] = "`([12]\\d\\.\\d\\d|30\\.00)s`"
+	s.vars["exec"] = fmt.Sprintf("'%s' exec --nodes %s --ttl %s --node-timeout %s --name a",
+		binary, s.nodesFlag(), clitest.SlowTTL, clitest.SlowTimeout)
+	s.vars["tidy"] = fmt.Sprintf("sh testdata/unix/tidy.sh '%s' %s", binary, s.nodesFlag())
+	for i, n := range s.Nodes() {
+		s.vars[fmt.Sprint("node", i+1)] = n.Addr()
+		_, s.vars[fmt.Sprint("port", i+1)], _ = strings.Cut(n.Addr(), ":")
+	}
+	if !slices.Contains(kinds, "new") {
+		locker := s.openLocker()
+		clitest.Must(s.t, locker.Bootstrap(s.t.Context()))
+		clitest.Must(s.t, locker.Close()) // No client may remain, because it would notice a later restart.
+	}
+}
+
+// noteAcquired waits until a new lock is on all running nodes, not just a majority, and sets the
+// variables that describe the lock.
+func (s *script) noteAcquired(lock *redlock.Lock, err error) {
+	clitest.Must(s.t, err)
+	pattern := lock.Name() + "*"
+	for _, n := range s.Nodes() {
+		clitest.Eventually(s.t, n.Addr()+" has "+lock.Name(), func() bool {
+			return !n.Running() || len(n.Client().Keys(s.t.Context(), pattern).Val()) == len(s.Keys(pattern))
+		})
+	}
+	name, _, _ := strings.Cut(lock.Name(), ":") // A permit is filed under the name of its semaphore.
+	s.locks[name] = lock
+	random, _, _ := strings.Cut(lock.Value(), ":")
+	s.secretValues = append(s.secretValues, random[:12], random[len(random)-12:])
+	s.vars["value"] = lock.Value()
+	s.vars["end"] = random[len(random)-8:]
+	s.vars["token"] = fmt.Sprint(lock.Token())
+	s.vars["counter"] = node.Counter(lock.Name())
+}
+
+// actOnNode applies a fault to a node, or sends it a Redis command.
+func (s *script) actOnNode(n *redlocktest.Node, action string, args []string) error {
+	switch action {
+	case "killed":
+		n.Kill()
+	case "paused":
+		n.Pause()
+	case "delayed":
+		n.Delay(s.duration(args[0]))
+	case "restarted":
+		return n.Restart()
+	case "emptied":
+		return n.RestartEmpty()
+	case "ahead":
+		return n.SetClock(s.duration(args[0]))
+	default:
+		redisCommand := []any{action}
+		for _, arg := range args {
+			redisCommand = append(redisCommand, arg)
+		}
+		return n.Client().Do(s.t.Context(), redisCommand...).Err()
+	}
+	return nil
+}
+
+// duration parses a duration, and ends the test if that fails.
+func (s *script) duration(word string) time.Duration {
+	d, err := time.ParseDuration(word)
+	clitest.Must(s.t, err)
+	return d
+}
