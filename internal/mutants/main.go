@@ -1,12 +1,16 @@
-// Mutants measures what the quick tests catch. It makes a seeded sample of
-// one-line faults in the library, and names for each the cheapest test that
-// turns red. From the root of the module:
+// Mutants measures what the quick tests catch. It draws a seeded sample of one-line faults in the
+// library, and names for each fault the cheapest test that fails. From the root of the module:
 //
 //	go run ./internal/mutants > before.txt
 //	go run ./internal/mutants -again before.txt   # after tests were changed
 //
-// All faults are built into the tests at once, and the environment says which
-// is on. Only tests that reach its line are run.
+// The library is the packages redlock, multilock and leader, and every package of this module that
+// they import. All possible faults are compiled into the test binaries at once, each behind a switch,
+// and an environment variable turns one switch on. A first run without a fault records which switches
+// each test reaches, so a fault is tried only with the tests that can notice it.
+//
+// Each line of the output has a verdict (caught, missed or undecided), the position of the fault, its
+// kind, the code that it changes and, for a caught fault, the test that failed.
 package main
 
 import (
@@ -22,13 +26,20 @@ import (
 )
 
 var (
-	seed     = flag.Uint64("seed", 1, "of the sample")
-	size     = flag.Int("n", 200, "size of the sample")
-	only     = flag.String("only", "", "draw from the faults that match this regular expression, such as redlock/gate.go")
-	again    = flag.String("again", "", "in place of a sample: the faults that this earlier output has as caught")
-	skip     = flag.String("skip", "TestTable", "a test that is left out; this one takes as long as all others")
-	packages = flag.String("tests", "quorum node redlock multilock leader internal/acceptance internal/model .", "packages whose tests are run")
+	seed       = flag.Uint64("seed", 1, "the seed of the sample")
+	sampleSize = flag.Int("n", 200, "the size of the sample")
+	only       = flag.String("only", "", "draw only from faults that match this regular expression, such as ^quorum/")
+	again      = flag.String("again", "", "instead of a sample, try the faults that this earlier output lists as caught")
+	// The default of skippedTest takes as long as all other tests together.
+	skippedTest = flag.String("skip", "TestTable", "the name of a test that is not run")
+	extraTests  = flag.String("tests", "internal/acceptance internal/model .",
+		"the packages whose tests are run besides those of the library")
+	timePerFault = flag.Duration("limit", 0,
+		"start no further test for a fault after this time, and report it as undecided (0 for no limit)")
 )
+
+// publicPackages are the packages from whose imports the list of the library's packages is derived.
+var publicPackages = []string{"redlock", "multilock", "leader"}
 
 func main() {
 	flag.Parse()
@@ -37,49 +48,77 @@ func main() {
 	}
 }
 
+// measure plants the faults, tries the selected ones, and prints a verdict for each.
 func measure() error {
-	dir, err := os.MkdirTemp("", "redlock-mutants-")
+	workDir, err := os.MkdirTemp("", "redlock-mutants-")
 	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(dir)
-	faults, overlay, err := plant(dir, "quorum", "node", "redlock")
+	defer os.RemoveAll(workDir)
+
+	library, err := listWithImports(publicPackages)
 	if err != nil {
 		return err
 	}
-	if faults, err = sample(faults); err != nil {
-		return err
-	}
-	tests, err := survey(dir, overlay, strings.Fields(*packages))
+	others, err := listPackages(strings.Fields(*extraTests))
 	if err != nil {
 		return err
 	}
-	var caught atomic.Int32
-	each(faults, func(f fault) {
-		by := catch(f, tests)
-		if by == "" {
-			fmt.Printf("missed\t%s\n", f)
-			return
-		}
-		caught.Add(1)
-		fmt.Printf("caught\t%s\t%s\n", f, by)
-	})
-	fmt.Printf("%d of %d caught\n", caught.Load(), len(faults))
+	faults, overlay, err := plant(workDir, library)
+	if err != nil {
+		return err
+	}
+	faults, err = selectFaults(faults)
+	if err != nil {
+		return err
+	}
+	tests, err := buildTests(workDir, overlay, slices.Concat(library, others))
+	if err != nil {
+		return err
+	}
+	profileTests(tests)
+	report(faults, tests)
 	return nil
 }
 
-func sample(faults []fault) ([]fault, error) {
+// selectFaults returns the faults that the flags ask for.
+func selectFaults(faults []fault) ([]fault, error) {
 	wanted, err := regexp.Compile(*only)
 	if err != nil {
 		return nil, err
 	}
 	faults = slices.DeleteFunc(faults, func(f fault) bool { return !wanted.MatchString(f.String()) })
 	if *again != "" {
-		earlier, err := os.ReadFile(*again)
-		return slices.DeleteFunc(faults, func(f fault) bool {
-			return !strings.Contains(string(earlier), "caught\t"+f.String()+"\t")
-		}), err
+		return caughtEarlier(faults, *again)
 	}
-	rand.New(rand.NewPCG(*seed, 0)).Shuffle(len(faults), func(i, j int) { faults[i], faults[j] = faults[j], faults[i] })
-	return faults[:min(*size, len(faults))], nil
+	random := rand.New(rand.NewPCG(*seed, 0))
+	random.Shuffle(len(faults), func(i, j int) { faults[i], faults[j] = faults[j], faults[i] })
+	return faults[:min(*sampleSize, len(faults))], nil
+}
+
+// caughtEarlier returns the faults that the output of an earlier run lists as caught.
+func caughtEarlier(faults []fault, outputFile string) ([]fault, error) {
+	output, err := os.ReadFile(outputFile)
+	if err != nil {
+		return nil, err
+	}
+	earlier := string(output)
+	return slices.DeleteFunc(faults, func(f fault) bool {
+		return !strings.Contains(earlier, fmt.Sprintf("%s\t%s\t", caught, f))
+	}), nil
+}
+
+// report tries each fault and prints its verdict, and then prints how many faults were caught.
+func report(faults []fault, tests []*test) {
+	var caughtCount atomic.Int32
+	inParallel(faults, func(f fault) {
+		result, failedTest := tryFault(f, tests, *timePerFault)
+		if result != caught {
+			fmt.Printf("%s\t%s\n", result, f)
+			return
+		}
+		caughtCount.Add(1)
+		fmt.Printf("%s\t%s\t%s\n", result, f, failedTest)
+	})
+	fmt.Printf("%d of %d caught\n", caughtCount.Load(), len(faults))
 }

@@ -1,0 +1,74 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"testing"
+	"testing/fstest"
+	"time"
+)
+
+// sampleModule has a public package whose test covers a generic function of an internal package, but
+// never calls that function with equal arguments. The internal package has no tests of its own.
+var sampleModule = fstest.MapFS{
+	"go.mod": {Data: []byte("module sample\n\ngo 1.26\n")},
+	"internal/order/order.go": {Data: []byte(`package order
+
+func Below[T ~int | ~uint](a, b T) bool { return a < b }
+func Next[T ~int | ~uint](a T) T        { return a + 1 }
+`)},
+	"public/public.go": {Data: []byte(`package public
+
+import "sample/internal/order"
+
+func Grows(n uint) bool { return order.Below(n, order.Next(n)) }
+`)},
+	"public/public_test.go": {Data: []byte(`package public
+
+import "testing"
+
+func TestGrows(t *testing.T) {
+	if !Grows(1) {
+		t.Fail()
+	}
+}
+`)},
+}
+
+// Faults are planted in the packages that a public package imports, and each gets the right verdict.
+func TestVerdictsInAnImportedPackage(t *testing.T) {
+	t.Chdir(t.TempDir())
+	if err := os.CopyFS(".", sampleModule); err != nil {
+		t.Fatal(err)
+	}
+	packages, err := listWithImports([]string{"public"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	workDir := t.TempDir()
+	faults, overlay, err := plant(workDir, packages)
+	if err != nil {
+		t.Fatal(err)
+	}
+	tests, err := buildTests(workDir, overlay, packages)
+	if err != nil {
+		t.Fatal(err)
+	}
+	profileTests(tests)
+
+	var got []string
+	for _, f := range faults {
+		result, _ := tryFault(f, tests, 0)
+		got = append(got, fmt.Sprintf("%s: %s, %s", result, f.code, f.kind))
+	}
+	want := []string{"missed: a < b, at equality", "caught: a, one less"}
+	if !slices.Equal(got, want) {
+		t.Fatalf("verdicts %q, want %q", got, want)
+	}
+
+	// The first test passes with the fault and uses up the time, so the second one is not started.
+	if result, _ := tryFault(faults[0], slices.Repeat(tests, 2), time.Microsecond); result != undecided {
+		t.Errorf("verdict %s after the time limit, want %s", result, undecided)
+	}
+}
