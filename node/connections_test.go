@@ -1,0 +1,264 @@
+package node_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/quorum"
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+// stubTimeout is the node timeout of the tests in this file, which run on the fake clock of synctest.
+const stubTimeout = 100 * time.Millisecond
+
+// stubServer is the state of the server behind a stubClient.
+type stubServer struct {
+	// runIDs are the identities that INFO reports in turn. Several of them stand for several servers.
+	runIDs []string
+	// mode and role are the values of redis_mode and role in INFO.
+	mode, role string
+	// latency is the time that every batch takes.
+	latency time.Duration
+	// failure, if set, is the connection error with which every batch ends.
+	failure error
+}
+
+// stubClient is a node.Client whose server completes the handshake and grants every acquire.
+type stubClient struct {
+	target node.Target
+	// openConns counts the connections that the node has made and not closed.
+	openConns atomic.Int32
+
+	mu     sync.Mutex
+	server stubServer
+	// identified counts the replies to INFO server, which selects the next of the runIDs.
+	identified int
+	// echoText is the text that the node first published to test its subscription.
+	echoText string
+}
+
+func newStubClient(target node.Target) *stubClient {
+	server := stubServer{runIDs: []string{"first"}, mode: "standalone", role: "master"}
+	return &stubClient{target: target, server: server}
+}
+
+// newNode returns a node that uses the client and is closed at the end of the test.
+func (c *stubClient) newNode(t *testing.T) *node.Redis {
+	n := node.NewClient(c, node.Options{Name: "stub", Timeout: stubTimeout, Peers: node.NewPeers()})
+	t.Cleanup(n.Close)
+	return n
+}
+
+func (c *stubClient) changeServer(change func(*stubServer)) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	change(&c.server)
+}
+
+func (c *stubClient) Target() node.Target { return c.target }
+func (c *stubClient) Closed() bool        { return false }
+func (c *stubClient) Close()              {}
+
+func (c *stubClient) Connect() node.Conn {
+	c.openConns.Add(1)
+	return stubConn{client: c}
+}
+
+// Subscribe holds the echo text back until the subscription ends, like a client library that had
+// already read the message at that moment.
+func (c *stubClient) Subscribe(ctx context.Context, _ string, _ time.Duration, up func(), deliver func(string)) error {
+	up()
+	<-ctx.Done()
+	c.mu.Lock()
+	text := c.echoText
+	c.mu.Unlock()
+	deliver(text)
+	return ctx.Err()
+}
+
+// reply returns the server's reply to one command. The caller holds c.mu.
+func (c *stubClient) reply(words []any) any {
+	if words[0] == "info" && words[1] == "server" {
+		c.identified++
+		runID := c.server.runIDs[c.identified%len(c.server.runIDs)]
+		return fmt.Sprintf("redis_mode:%s\nrun_id:%s\n", c.server.mode, runID)
+	}
+	if words[0] == "info" {
+		return "role:" + c.server.role
+	}
+	command, ok := node.ParseCommand(words)
+	if !ok {
+		return []any{} // The handshake asks which commands are missing.
+	}
+	if command.Op == node.Echo {
+		if c.echoText == "" {
+			c.echoText = command.Requests[0].Next
+		}
+		return int64(1)
+	}
+	return slices.Repeat([]any{int64(0)}, len(command.Requests))
+}
+
+// stubConn is a connection of a stubClient.
+type stubConn struct{ client *stubClient }
+
+func (c stubConn) Close(bool) { c.client.openConns.Add(-1) }
+
+func (c stubConn) Do(_ context.Context, commands [][]any, results []node.Result) error {
+	c.client.mu.Lock()
+	server := c.client.server
+	if server.failure == nil {
+		for i, words := range commands {
+			results[i].Value = c.client.reply(words)
+		}
+	}
+	c.client.mu.Unlock()
+	time.Sleep(server.latency)
+	return server.failure
+}
+
+// sendAcquire sends an acquire to the node and waits for the reply.
+func sendAcquire(n node.Node) node.Reply {
+	replies := make(chan node.Reply, 1)
+	request := node.Request{Op: node.Acquire, Key: "key", Value: "value", TTL: time.Second}
+	n.Send(request, func(reply node.Reply) { replies <- reply })
+	return <-replies
+}
+
+// A wrapper can hide that its client talks to a Redis Cluster. The node learns that from INFO, and
+// then accepts that a different server answers each time.
+func TestPooledClientOfAClusterAcceptsEveryServer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		client := newStubClient(node.Target{Pooled: true})
+		client.changeServer(func(s *stubServer) {
+			s.mode = "cluster"
+			s.runIDs = []string{"first", "second", "third"}
+		})
+		n := client.newNode(t)
+		for range 3 {
+			if reply := sendAcquire(n); reply.Vote != quorum.Granted {
+				t.Fatalf("vote %v with error %v, want a grant", reply.Vote, reply.Err)
+			}
+		}
+	})
+}
+
+// While a Redis Cluster is down, every probe closes the connection that it has made.
+func TestFailedProbesLeaveNoConnectionOpen(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		client := newStubClient(node.Target{Cluster: true})
+		client.changeServer(func(s *stubServer) { s.failure = io.EOF })
+		n := client.newNode(t)
+		for range 3 { // Three failures open the circuit.
+			sendAcquire(n)
+		}
+		time.Sleep(5 * time.Second)
+		synctest.Wait()
+		if open := client.openConns.Load(); open != 0 {
+			t.Errorf("%d connections are open, want none", open)
+		}
+	})
+}
+
+// A handshake that ends after Close does not keep its connection, since nothing would close it later.
+func TestCloseDuringCheckLeavesNoConnectionOpen(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		client := newStubClient(node.Target{})
+		client.changeServer(func(s *stubServer) { s.latency = 10 * time.Millisecond })
+		n := client.newNode(t)
+		time.AfterFunc(time.Millisecond, n.Close)
+		_ = n.Check(t.Context()) // Either result is right for a node that is being closed.
+		time.Sleep(stubTimeout)
+		if open := client.openConns.Load(); open != 0 {
+			t.Errorf("%d connections are open, want none", open)
+		}
+	})
+}
+
+// The error of an open circuit names the latest fault. With TLS, a server that rejects a certificate
+// sometimes only closes the connection, so a closed connection does not replace a permanent fault.
+func TestClosedConnectionReplacesAPermanentFaultUnlessTLS(t *testing.T) {
+	for usesTLS, want := range map[bool]error{false: io.EOF, true: node.ErrReplica} {
+		synctest.Test(t, func(t *testing.T) {
+			client := newStubClient(node.Target{TLS: usesTLS})
+			client.changeServer(func(s *stubServer) { s.role = "slave" })
+			n := client.newNode(t)
+			if reply := sendAcquire(n); !errors.Is(reply.Err, node.ErrReplica) {
+				t.Fatalf("TLS %t: error %v, want ErrReplica", usesTLS, reply.Err)
+			}
+			client.changeServer(func(s *stubServer) { s.failure = io.EOF })
+			time.Sleep(time.Second)
+			if reply := sendAcquire(n); !errors.Is(reply.Err, want) || reply.Permanent != usesTLS {
+				t.Errorf("TLS %t: error %v, permanent %t, want %v", usesTLS, reply.Err, reply.Permanent, want)
+			}
+		})
+	}
+}
+
+// A subscription to a server that the node has left is never reported as working, even if its echo
+// still arrives. Waiters would otherwise rely on messages that do not come.
+func TestSubscriptionToAReplacedServerIsNotReportedUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		client := newStubClient(node.Target{})
+		n := client.newNode(t)
+		var reports atomic.Int32
+		stop, _ := n.Listen("locker", func(node.Message) {}, func(bool) { reports.Add(1) })
+		defer stop()
+		synctest.Wait()
+
+		client.changeServer(func(s *stubServer) { s.runIDs = []string{"second"} })
+		if err := n.Check(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait()
+		if got := reports.Load(); got != 0 {
+			t.Errorf("%d reports about the subscription, want none", got)
+		}
+	})
+}
+
+// A slow provider of credentials gets one call at a time, and requests do not wait for that call.
+func TestSlowCredentialsProviderIsNotCalledAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var slow atomic.Bool
+		var slowCalls atomic.Int32
+		testEnded := make(chan struct{})
+		defer close(testEnded)
+		options := redlocktest.New(t, 1, redlocktest.Piped()).Node(0).Options()
+		options.CredentialsProvider = func() (user, password string) {
+			if slow.Load() {
+				slowCalls.Add(1)
+				<-testEnded
+			}
+			return "", ""
+		}
+		client := redis.NewClient(options)
+		defer client.Close()
+		n := node.New(client, node.Options{Timeout: stubTimeout})
+		defer n.Close()
+
+		sendAcquire(n)
+		slow.Store(true)
+		time.Sleep(61 * time.Second) // The provider is asked for changes once a minute.
+		for range 3 {
+			if reply := sendAcquire(n); reply.Vote != quorum.Granted {
+				t.Fatalf("vote %v with error %v, want a grant", reply.Vote, reply.Err)
+			}
+		}
+		synctest.Wait()
+		if got := slowCalls.Load(); got != 1 {
+			t.Errorf("the provider has %d calls under way, want 1", got)
+		}
+	})
+}

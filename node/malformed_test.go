@@ -1,0 +1,38 @@
+package node_test
+
+import (
+	"testing"
+
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/quorum"
+)
+
+// The refusal of an AcquireAll gives the position of the held key, counted from 1. A reply with a
+// position outside the request is no vote.
+func TestRefusalOfASetMustNameOneOfItsKeys(t *testing.T) {
+	request := node.Request{Op: node.AcquireAll, All: []node.Entry{{Key: "a"}, {Key: "b"}}}
+	for position, wantKey := range map[int64]string{-1: "", 0: "", 1: "a", 2: "b", 3: ""} {
+		wantVote := quorum.Refused
+		if wantKey == "" {
+			wantVote = quorum.Unknown
+		}
+		result := node.Result{Value: []any{int64(1000), "holder", position}}
+		reply := node.ParseReply(request, result, node.Rules{})
+		if reply.Vote != wantVote || reply.Key != wantKey {
+			t.Errorf("position %d: vote %v for key %q, want %v for %q", position, reply.Vote, reply.Key, wantVote, wantKey)
+		}
+	}
+}
+
+// A key that only resembles the key of a slot is an ordinary lock, with a queue and a token counter
+// of its own.
+func TestKeysThatOnlyResembleASlot(t *testing.T) {
+	for _, key := range []string{"{x}:permit:", "{x}:permit", "{x}:permit:1a", "{x}:1", "x:permit:1"} {
+		if _, _, isSlot := node.ParseSlot(key); isSlot {
+			t.Errorf("ParseSlot takes %q for a slot", key)
+		}
+		if family := node.Family(key); family != key {
+			t.Errorf("Family(%q) = %q, want the key itself", key, family)
+		}
+	}
+}
