@@ -19,7 +19,7 @@ func TestRefusalOfASetMustNameOneOfItsKeys(t *testing.T) {
 		result := node.Result{Value: []any{int64(1000), "holder", position}}
 		reply := node.ParseReply(request, result, node.Rules{})
 		if reply.Vote != wantVote || reply.Key != wantKey {
-			t.Errorf("position %d: vote %v for key %q, want %v for %q", position, reply.Vote, reply.Key, wantVote, wantKey)
+			t.Errorf("position %d: %v for %q, want %v for %q", position, reply.Vote, reply.Key, wantVote, wantKey)
 		}
 	}
 }

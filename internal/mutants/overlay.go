@@ -44,7 +44,9 @@ func mutantCompare[T cmp.Ordered](n int, a, b T, less, orEqual bool) bool {
 }
 
 type mutantNumeric interface {
-	~int | ~int8 | ~int16 | ~int32 | ~int64 | ~uint | ~uint8 | ~uint16 | ~uint32 | ~uint64 | ~uintptr | ~float32 | ~float64
+	~int | ~int8 | ~int16 | ~int32 | ~int64 |
+		~uint | ~uint8 | ~uint16 | ~uint32 | ~uint64 | ~uintptr |
+		~float32 | ~float64
 }
 
 // mutantLower returns a, or one less if fault n is on.
