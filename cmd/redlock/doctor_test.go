@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
@@ -61,7 +61,7 @@ func TestDoctorReads(t *testing.T) {
 	})
 	writes := func() (all string) {
 		for _, n := range b.Nodes() {
-			all += info(n, changes) + n.Client().Get(ctx, node.EpochKey).String() + n.Client().DBSize(ctx).String()
+			all += info(n, changes) + n.Client().Get(ctx, keyspace.Epoch).String() + n.Client().DBSize(ctx).String()
 		}
 		return all
 	}

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -161,7 +161,7 @@ func (s *script) noteAcquired(lock *redlock.Lock, err error) {
 	s.vars["value"] = lock.Value()
 	s.vars["end"] = random[len(random)-8:]
 	s.vars["token"] = fmt.Sprint(lock.Token())
-	s.vars["counter"] = node.Counter(lock.Name())
+	s.vars["counter"] = keyspace.CounterMember(lock.Name())
 }
 
 // actOnNode applies a fault to a node, or sends it a Redis command.

@@ -97,7 +97,7 @@ func (r *runner) scenarios(ctx context.Context, firstNode *redis.Client) []scena
 		})
 	}
 	addConcurrent("the first node alone, %d at once", 1, func(int) (time.Duration, error) {
-		return r.timeSingleNodeLock(ctx, firstNode, r.flags.Prefix+r.namePrefix+"alone")
+		return r.timeSingleNodeLock(ctx, firstNode, r.flags.Keys().Key(r.namePrefix+"alone"))
 	})
 	for _, callers := range []int{1, 8, 64} {
 		addConcurrent("a name each, %d at once", callers, func(caller int) (time.Duration, error) {

@@ -14,6 +14,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/maintnotifications"
 
+	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 )
@@ -48,6 +49,9 @@ func (f *TTLFlags) TTLOptions() []redlock.Option {
 	}
 	return opts
 }
+
+// Keys returns the mapping between lock names and keys that the flag --prefix selects.
+func (f *Flags) Keys() keyspace.Space { return keyspace.Space{Prefix: f.Prefix} }
 
 // Open returns a Locker for the nodes, configured by opts and the flags.
 func (f *Flags) Open(opts ...redlock.Option) (*redlock.Locker, error) {

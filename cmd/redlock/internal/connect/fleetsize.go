@@ -8,7 +8,8 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/quorum"
 	"github.com/quorumlock/redlock/redlock"
 )
@@ -45,7 +46,7 @@ func (f *Flags) VerifyRead(readErr error) error {
 			return fmt.Errorf("%w: node %s: its other clients list %s, this command lists %d: "+
 				"give --nodes or REDLOCK_NODES the same list, with the nodes that are down; "+
 				"to change the number, stop all clients and delete the key %s on every node",
-				redlock.ErrConfig, reply.addr, display.Plural(reply.size, "node"), len(f.Nodes), node.EpochKey)
+				redlock.ErrConfig, reply.addr, display.Plural(reply.size, "node"), len(f.Nodes), keyspace.Epoch)
 		}
 	}
 	if readErr == nil && answered < quorum.Majority(len(f.Nodes)) {
@@ -73,7 +74,7 @@ var epochUnreadablePrefixes = []string{"NOPERM", "MOVED", "ASK", "WRONGTYPE"}
 // readFleetSize reads the size of the fleet from the epoch of one node.
 func readFleetSize(client *redis.Client) fleetSizeReply {
 	reply := fleetSizeReply{addr: client.Options().Addr}
-	text, err := client.Get(context.Background(), node.EpochKey).Result()
+	text, err := client.Get(context.Background(), keyspace.Epoch).Result()
 	for _, prefix := range epochUnreadablePrefixes {
 		if redis.HasErrorPrefix(err, prefix) {
 			return reply
@@ -83,7 +84,7 @@ func readFleetSize(client *redis.Client) fleetSizeReply {
 		reply.err = err
 		return reply
 	}
-	epoch, _ := node.ParseEpoch(text)
+	epoch, _ := protocol.ParseEpoch(text)
 	reply.size = epoch.N
 	return reply
 }

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -77,7 +77,7 @@ func countLeftovers(locker *redlock.Locker, runTag string) leftoverCount {
 		for i, reply := range state.Nodes {
 			if reply.Err != nil {
 				silent[i] = true
-			} else if !isOfOtherRun(reply.Value) || reply.Value == node.ReadersHold && readersAreOurs {
+			} else if !isOfOtherRun(reply.Value) || reply.Value == protocol.ReadersMarker && readersAreOurs {
 				found.keys++
 			}
 		}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
+	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/node"
 )
 
@@ -94,8 +95,8 @@ func (r *fleetReport) checkVersion(n *nodeReport) {
 // checkPermissions reports missing permissions, and the other errors of the commands that were probed.
 func (r *fleetReport) checkPermissions(n *nodeReport) {
 	if n.keysDenied {
-		r.markUnusable(n, "the user %s may not use the keys of locks, or redlock:*: "+
-			"grant ~redlock:* and the names (and give what these begin with as --prefix)", n.User)
+		r.markUnusable(n, "the user %s may not use the keys of locks, or %s: "+
+			"grant ~%[2]s and the names (and give what these begin with as --prefix)", n.User, keyspace.LibraryPattern)
 	}
 	required, forWakeUps := n.splitMissingPermissions()
 	if len(required) > 0 {

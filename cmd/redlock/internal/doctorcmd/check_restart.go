@@ -6,7 +6,7 @@ import (
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/keyspace"
 )
 
 // catchUpDelay is how long a running client may need to let a node vote again after its quarantine has ended.
@@ -46,7 +46,7 @@ func (r *fleetReport) noteRestartQuarantine() {
 	case r.longestTTL > max(maxTTL, connect.DefaultMaxTTL):
 		r.addFleetFinding(note, length+": locks from before MaxTTL was lowered may be that long. "+
 			"This ends when they must be over. If you are sure that there are none, run redis-cli del %s on every node",
-			maxTTL, quarantine, node.TTLsKey)
+			maxTTL, quarantine, keyspace.TTLs)
 	case maxTTL > connect.DefaultMaxTTL:
 		r.addFleetFinding(note, length+". If that is too long, give all clients shorter TTLs and run, for instance, "+
 			"redlock init --max-ttl %v", maxTTL, quarantine, connect.DefaultMaxTTL)

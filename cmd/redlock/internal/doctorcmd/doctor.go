@@ -34,7 +34,7 @@ func (c *Command) Run(streams cli.Streams) int {
 		return streams.Failf(cli.ExitUsage, "%v", err)
 	}
 	nodes, err := connect.AskAll(&c.Flags, connect.DiagnosticTimeout, func(client *redis.Client) *nodeReport {
-		return probeNode(client, c.Prefix)
+		return probeNode(client, c.Keys())
 	})
 	if err != nil {
 		return streams.Failf(cli.ExitUsage, "%v", err)

@@ -9,11 +9,13 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
 )
 
 // channelPermission is the ACL rule that allows the library's Pub/Sub channels.
-const channelPermission = "&redlock:*"
+const channelPermission = "&" + keyspace.LibraryPattern
 
 // wakeUpPermissions are the ACL rules that are needed only to wake waiters. Without them locks still
 // work, but waiters have to poll.
@@ -21,9 +23,11 @@ var wakeUpPermissions = []string{channelPermission, "+publish", "+subscribe"}
 
 // probePermissions finds out whether the user may run every command that the library needs. Each command
 // is tried on a key that does not exist, and in a form that would write nothing even if the key existed.
-func (n *nodeReport) probePermissions(ctx context.Context, client *redis.Client, conn *node.Redis, keyPrefix string) {
-	lockKey := keyPrefix + "redlock-doctor-" + rand.Text()
-	libraryKey := "redlock:doctor-" + rand.Text()
+func (n *nodeReport) probePermissions(
+	ctx context.Context, client *redis.Client, conn *node.Redis, keys keyspace.Space,
+) {
+	lockKey := keys.Key("redlock-doctor-" + rand.Text())
+	libraryKey := keyspace.DoctorKey(rand.Text())
 	pipe := client.Pipeline()
 	for _, command := range [][]any{
 		{"info", "replication"},
@@ -67,7 +71,7 @@ func (n *nodeReport) probePermissions(ctx context.Context, client *redis.Client,
 // the restart guard can work on the node.
 func (n *nodeReport) probeScripts(ctx context.Context, conn *node.Redis, lockKey string) {
 	replies := make(chan node.Reply, 1)
-	conn.Send(node.Request{Op: node.Inspect, Key: lockKey}, func(reply node.Reply) { replies <- reply })
+	conn.Send(protocol.Inspect{Key: lockKey}.Request(), func(reply node.Reply) { replies <- reply })
 	if reply := <-replies; reply.Err != nil {
 		n.commandErrs = append(n.commandErrs, reply.Err)
 	}

@@ -12,11 +12,13 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
 )
 
 // probeNode reads all facts about one node, without changing anything on it.
-func probeNode(client *redis.Client, keyPrefix string) *nodeReport {
+func probeNode(client *redis.Client, keys keyspace.Space) *nodeReport {
 	opts := client.Options()
 	ctx, cancel := context.WithTimeout(context.Background(), 10*opts.ReadTimeout)
 	defer cancel()
@@ -43,7 +45,7 @@ func probeNode(client *redis.Client, keyPrefix string) *nodeReport {
 	n.Reachable = true
 	n.readSettings(ctx, client)
 	n.measureClock(ctx, client)
-	n.probePermissions(ctx, client, conn, keyPrefix)
+	n.probePermissions(ctx, client, conn, keys)
 	return n
 }
 
@@ -63,10 +65,10 @@ func (n *nodeReport) readSettings(ctx context.Context, client *redis.Client) {
 	pipe := client.Pipeline()
 	info := pipe.Info(ctx)
 	guard := guardReplies{
-		epoch:     pipe.Get(ctx, node.EpochKey),
-		identity:  pipe.Get(ctx, node.IdentityKey),
-		evictions: pipe.Get(ctx, node.EvictionsKey),
-		oldTTLs:   pipe.ZRevRangeWithScores(ctx, node.TTLsKey, 0, -1),
+		epoch:     pipe.Get(ctx, keyspace.Epoch),
+		identity:  pipe.Get(ctx, keyspace.Identity),
+		evictions: pipe.Get(ctx, keyspace.Evictions),
+		oldTTLs:   pipe.ZRevRangeWithScores(ctx, keyspace.TTLs, 0, -1),
 	}
 	whoami := pipe.Do(ctx, "acl", "whoami")
 	fsync := pipe.ConfigGet(ctx, "appendfsync")
@@ -80,20 +82,20 @@ func (n *nodeReport) readSettings(ctx context.Context, client *redis.Client) {
 	}
 	n.Persistence.Fsync = fsync.Val()["appendfsync"]
 	n.Persistence.Save, n.Persistence.saveKnown = save.Val()["save"]
-	epoch, isEpoch := node.ParseEpoch(guard.epoch.Val())
+	epoch, isEpoch := protocol.ParseEpoch(guard.epoch.Val())
 	switch {
 	case isEpoch:
 		n.Epoch = n.newEpochReport(epoch, guard, infoFields)
 	case guard.epoch.Err() == nil:
 		n.commandErrs = append(n.commandErrs,
-			fmt.Errorf("the key %s holds something that is no epoch of this library", node.EpochKey))
+			fmt.Errorf("the key %s holds something that is no epoch of this library", keyspace.Epoch))
 	default:
 		n.recordCommandError("get", guard.epoch.Err())
 	}
 }
 
 // newEpochReport interprets the restart guard's keys in the same way as the library's scripts do.
-func (n *nodeReport) newEpochReport(epoch node.EpochRecord, guard guardReplies, infoFields map[string]string) *epochReport {
+func (n *nodeReport) newEpochReport(epoch protocol.EpochRecord, guard guardReplies, infoFields map[string]string) *epochReport {
 	now := guard.now.Val()
 	// A backup or a first replica changes the server's identity although no data is lost. That case is
 	// recognised as in guard.lua: the process is the same, and it has never been a replica.
@@ -120,7 +122,7 @@ func (n *nodeReport) newEpochReport(epoch node.EpochRecord, guard guardReplies, 
 			report.longestOldTTL = max(report.longestOldTTL, ttl)
 		}
 	}
-	// Behind Sentinel, the identity record has the failover lag in milliseconds as a third field (see kept.lua).
+	// Behind Sentinel, the identity record has the failover lag in milliseconds as a third field (see replicas.lua).
 	if fields := strings.Split(guard.identity.Val(), "|"); len(fields) == 3 {
 		report.failoverLag, _ = time.ParseDuration(fields[2] + "ms")
 	}

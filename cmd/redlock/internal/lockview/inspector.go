@@ -17,7 +17,8 @@ import (
 	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -61,14 +62,14 @@ type nodeCounts struct {
 // readCounts reads the token counter and the number of waiters of a name from each node.
 func (in Inspector) readCounts(name string) []nodeCounts {
 	ctx := context.Background()
-	key := in.Flags.Prefix + name
-	queueKeys := []string{node.QueueKey(key)}
-	if family := node.Family(key); family != key {
+	key := in.Flags.Keys().Key(name)
+	queueKeys := []string{keyspace.Queue(key)}
+	if family := keyspace.Family(key); family != key {
 		// The name is a slot of a semaphore, and waiters for a permit are in the semaphore's queue.
-		queueKeys = append(queueKeys, node.QueuePrefix+family)
+		queueKeys = append(queueKeys, keyspace.SemaphoreQueue(family))
 	}
 	all, _ := connect.AskAll(in.Flags, connect.LockTimeout, func(client *redis.Client) nodeCounts {
-		counts := nodeCounts{tokenCounter: uint64(client.ZScore(ctx, node.CountersKey, node.Counter(key)).Val())}
+		counts := nodeCounts{tokenCounter: uint64(client.ZScore(ctx, keyspace.Counters, keyspace.CounterMember(key)).Val())}
 		for _, queueKey := range queueKeys {
 			counts.waiters += countLiveEntries(ctx, client, queueKey)
 		}
@@ -98,7 +99,7 @@ func countLiveEntries(ctx context.Context, client *redis.Client, queueKey string
 // redact shortens a lock value, unless ShowValues is set. The result is long enough to tell the value
 // from others and too short to take over the lock, and includes the holder's meta text.
 func (in Inspector) redact(value string) string {
-	if in.ShowValues || value == "" || value == node.ReadersHold {
+	if in.ShowValues || value == "" || value == protocol.ReadersMarker {
 		return value
 	}
 	random, meta, _ := strings.Cut(value, ":")

@@ -9,7 +9,7 @@ import (
 	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/quorum"
 	"github.com/quorumlock/redlock/redlock"
 )
@@ -127,7 +127,7 @@ func (in Inspector) newLock(state redlock.State, counts []nodeCounts) *Lock {
 // isHeldOn reports whether the lock is held, and the given node has the holder's value.
 func (l *Lock) isHeldOn(reply redlock.NodeState) bool {
 	if len(l.Readers) > 0 {
-		return l.Held && reply.Value == node.ReadersHold
+		return l.Held && reply.Value == protocol.ReadersMarker
 	}
 	return l.Held && reply.Value == l.State.Value
 }
@@ -161,7 +161,7 @@ func (l *Lock) nodeRow(i int) []any {
 		return append(row, display.Red.Sprintf("%s", onNode.Error))
 	case onNode.Value == "":
 		return append(row, style.Sprintf("nothing"), "", display.Dim.Sprintf("%s", token))
-	case onNode.Value == node.ReadersHold:
+	case onNode.Value == protocol.ReadersMarker:
 		return append(row, style.Sprintf("for readers"), TimeLeft(onNode.Left), token)
 	}
 	return append(row, style.Sprintf("%s", onNode.Value), TimeLeft(onNode.Left), token)

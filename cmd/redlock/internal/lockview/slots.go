@@ -4,18 +4,18 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/redlock"
 )
 
 // slotsPerGroup is how many slots of a semaphore are inspected at a time.
-const slotsPerGroup = node.MaxSlots
+const slotsPerGroup = protocol.MaxSlotsReadDirectly
 
 // inspectSlots returns the same states as Semaphore.Inspect, which sends one request for each slot.
 // Most slots of a large semaphore are usually free. So after the first group of slots, inspectSlots
@@ -29,17 +29,17 @@ func (in Inspector) inspectSlots(name string, permits int) ([]redlock.State, err
 	if len(states) == 0 {
 		return nil, err
 	}
-	family, _ := node.SlotsOf(in.Flags.Prefix, name)
+	family, _ := in.Flags.Keys().SemaphoreFamily(name)
 	var keys []string
 	for slot := slotsPerGroup; slot < permits; slot++ {
-		keys = append(keys, node.SlotKey(family, slot))
+		keys = append(keys, keyspace.Slot(family, slot))
 	}
 	groups := slices.Collect(slices.Chunk(keys, slotsPerGroup))
 	freeReplies := asFreeSlot(states[0].Nodes)
 	for i, inUse := range in.findGroupsInUse(groups, freeReplies) {
 		groupStates := make([]redlock.State, len(groups[i]))
 		for j, key := range groups[i] {
-			groupStates[j] = redlock.State{Name: strings.TrimPrefix(key, in.Flags.Prefix), Nodes: freeReplies}
+			groupStates[j] = redlock.State{Name: in.Flags.Keys().Name(key), Nodes: freeReplies}
 		}
 		if inUse {
 			err = cmp.Or(err, in.refreshStates(groupStates))
