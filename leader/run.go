@@ -6,16 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorumlock/redlock/internal/several"
-	"github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/internal/held"
 )
-
-// core is what redlock does for this package beyond its public API.
-var core = several.Core.(interface {
-	// WorkContext is the context that Do would give to its function: a child of ctx that also ends
-	// with the lock. k must have been taken with ctx.
-	WorkContext(ctx context.Context, k *redlock.Lock) (work context.Context, stop func())
-})
 
 // Callbacks are the functions that Run calls. Each may be nil.
 type Callbacks struct {
@@ -96,7 +88,8 @@ func hint(turn chan<- struct{}) {
 // OnStartedLeading is still running when ctx has ended and the term is over, lead returns
 // ErrStillWorking.
 func (t *Term) lead(ctx context.Context, c Callbacks) error {
-	work, stop := core.WorkContext(ctx, t.lock)
+	// The callback gets the context that Do would give it: a child of ctx that also ends with the lock.
+	work, stop := held.NewWorkContext(ctx, t.lock.Context(), (*held.Handle)(t.lock))
 	defer stop()
 	done := make(chan struct{})
 	go func() {

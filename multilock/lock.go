@@ -5,20 +5,21 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/errs"
+	"github.com/quorumlock/redlock/internal/held"
 	"github.com/quorumlock/redlock/redlock"
 )
 
 // Lock is a Set that is held. It is safe for concurrent use. If a program drops a Lock
 // without Unlock, its names are not renewed any more, as with a [redlock.Lock]. A Context
 // that is still in use prevents that.
-type Lock struct{ *held }
+type Lock struct{ *heldSet }
 
-func (k *Lock) none() bool { return k == nil || k.held == nil }
+func (k *Lock) isZero() bool { return k == nil || k.heldSet == nil }
 
 // Err returns nil while all names are held. After that it returns ErrLost or ErrReleased;
 // if the Close of a Locker released the set, ErrClosed is joined to ErrReleased. Err
@@ -27,12 +28,12 @@ func (k *Lock) none() bool { return k == nil || k.held == nil }
 // If one name is unlocked through its own Lock, the set ends with ErrReleased. The other
 // names stay locked until Unlock, which then returns ErrReleased for that one.
 func (k *Lock) Err() error {
-	if k.none() {
+	if k.isZero() {
 		return redlock.ErrNotHeld
 	}
-	err := k.over()
+	err := k.expireIfDue()
 	if err == redlock.ErrClosed {
-		return core.Detail(redlock.ErrReleased, err)
+		return errs.Detail(redlock.ErrReleased, err)
 	}
 	return err
 }
@@ -43,7 +44,8 @@ func (k *Lock) Reason() error {
 	if err := k.Err(); err != redlock.ErrLost {
 		return err
 	}
-	return core.Detail(redlock.ErrLost, fmt.Errorf("%q", k.fate.first.Name()), k.fate.first.Reason())
+	lost := k.lifetime.endedBy
+	return errs.Detail(redlock.ErrLost, fmt.Errorf("%q", lost.Name()), lost.LossError())
 }
 
 // Context has the values of the ctx that was given to Lock, but not its cancellation or
@@ -53,20 +55,20 @@ func (k *Lock) Reason() error {
 // If you pass a ctx that descends from it to [redlock.Locker.Lock], with
 // [redlock.Reentrant], you get a nested lock on a name of the set.
 func (k *Lock) Context() context.Context {
-	if k.none() {
+	if k.isZero() {
 		return (*redlock.Lock)(nil).Context()
 	}
-	return setContext{k.fate.ctx, k.held}
+	return setContext{Context: k.lifetime.ctx, set: k.heldSet}
 }
 
 // Until is the time at which the set is lost unless it is renewed: the earliest Until of
 // its names.
 func (k *Lock) Until() time.Time {
-	if k.none() {
+	if k.isZero() {
 		return time.Time{}
 	}
-	until := k.locks[0].Until()
-	for _, lock := range k.locks[1:] {
+	until := k.handles[0].Until()
+	for _, lock := range k.handles[1:] {
 		if other := lock.Until(); other.Before(until) {
 			until = other
 		}
@@ -77,10 +79,14 @@ func (k *Lock) Until() time.Time {
 // Locks returns the lock on each name, in the order of New or Join, or the permits. Use
 // it to read their tokens. To unlock one of them ends the set, see Err.
 func (k *Lock) Locks() []*redlock.Lock {
-	if k.none() {
+	if k.isZero() {
 		return nil
 	}
-	return slices.Clone(k.locks)
+	locks := make([]*redlock.Lock, len(k.handles))
+	for i, h := range k.handles {
+		locks[i] = (*redlock.Lock)(h)
+	}
+	return locks
 }
 
 // Name returns the names, in the order of Locks, separated by commas.
@@ -112,36 +118,36 @@ func (k *Lock) SetMinHold(d time.Duration) {
 
 // Extend calls [redlock.Lock.Extend] for each name.
 func (k *Lock) Extend(ctx context.Context) error {
-	return k.each(func(lock *redlock.Lock) error { return lock.Extend(ctx) })
+	return k.forEachLock(func(lock *held.Handle) error { return lock.Extend(ctx) })
 }
 
 // ExtendFor calls [redlock.Lock.ExtendFor] for each name.
 func (k *Lock) ExtendFor(ctx context.Context, d time.Duration) error {
-	return k.each(func(lock *redlock.Lock) error { return lock.ExtendFor(ctx, d) })
+	return k.forEachLock(func(lock *held.Handle) error { return lock.ExtendFor(ctx, d) })
 }
 
-// each calls f for all locks at once. If the set is over, the reason for that is the error.
-func (k *Lock) each(f func(*redlock.Lock) error) error {
-	if k.none() {
+// forEachLock calls f for all locks concurrently. If the set has ended afterwards, the error is its Err.
+func (k *Lock) forEachLock(f func(*held.Handle) error) error {
+	if k.isZero() {
 		return redlock.ErrNotHeld
 	}
-	errs := make([]error, len(k.locks))
+	results := make([]error, len(k.handles))
 	var all sync.WaitGroup
-	for i, lock := range k.locks {
-		all.Go(func() { errs[i] = f(lock) })
+	for i, lock := range k.handles {
+		all.Go(func() { results[i] = f(lock) })
 	}
 	all.Wait()
-	return cmp.Or(k.Err(), k.join(errs))
+	return cmp.Or(k.Err(), k.joinErrors(results))
 }
 
-// join makes one error from that of each lock.
-func (k *Lock) join(errs []error) error {
-	for i, err := range errs {
+// joinErrors makes one error from the result of each lock, and names the lock in each.
+func (k *Lock) joinErrors(results []error) error {
+	for i, err := range results {
 		if err != nil {
-			errs[i] = fmt.Errorf("%q: %w", k.locks[i].Name(), err)
+			results[i] = fmt.Errorf("%q: %w", k.handles[i].Name(), err)
 		}
 	}
-	return errors.Join(errs...)
+	return errors.Join(results...)
 }
 
 // Unlock releases all names. It starts every release, even if ctx has ended or another
@@ -151,18 +157,19 @@ func (k *Lock) join(errs []error) error {
 // ErrReleased: the set was released before. ErrNotHeld: k is nil or zero. Any other error joins
 // the errors of the names that could not be released, see [redlock.Lock.Unlock].
 func (k *Lock) Unlock(ctx context.Context) error {
-	if k.none() {
+	if k.isZero() {
 		return redlock.ErrNotHeld
 	}
-	why := k.over()
-	if why != redlock.ErrLost && k.unlocked.Swap(true) {
+	cause := k.expireIfDue()
+	if cause != redlock.ErrLost && k.unlocked.Swap(true) {
 		return redlock.ErrReleased
 	}
-	k.fate.end(nil, redlock.ErrReleased)
-	k.fate.loseAll() // who has noticed a loss may not have come to that yet
-	errs := core.Unlock(ctx, k.locks)
-	if why == redlock.ErrLost {
-		return why
+	k.lifetime.end(nil, redlock.ErrReleased)
+	// The goroutine that has noticed a loss may not have spread it to all locks yet.
+	k.lifetime.spreadLoss()
+	results := held.UnlockAll(ctx, k.handles)
+	if cause == redlock.ErrLost {
+		return cause
 	}
-	return k.join(errs)
+	return k.joinErrors(results)
 }

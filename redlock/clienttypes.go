@@ -7,14 +7,15 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/goredis"
+	"github.com/quorumlock/redlock/internal/settings"
 )
 
-// checkClient returns an error if a go-redis client cannot be one node. All programs must
+// checkClientType returns an error if a go-redis client cannot be one node. All programs must
 // reach the same master through it. A client that picks among independent servers by itself
 // breaks that: two programs pick differently, and both are granted the same lock.
-func (c *config) checkClient(client redis.UniversalClient) error {
-	inner := node.Unwrap(client)
+func checkClientType(s *settings.Locker, client redis.UniversalClient) error {
+	inner := goredis.Unwrap(client)
 	if isNil(inner) {
 		return errors.New("the client is nil")
 	}
@@ -22,7 +23,7 @@ func (c *config) checkClient(client redis.UniversalClient) error {
 	case *redis.Client:
 		return nil // If it leads to a replica, as with ReplicaOnly, the node finds that out.
 	case *redis.ClusterClient:
-		if c.guard || c.fencing {
+		if s.RestartGuard || s.Fencing {
 			return errors.New("a Cluster client needs WithoutRestartGuard and WithoutFencing: names, epoch and counters are not on one server there " +
 				"(for a master behind Sentinel, use redis.NewFailoverClient, without RouteByLatency and RouteRandomly)")
 		}

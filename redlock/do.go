@@ -2,9 +2,8 @@ package redlock
 
 import (
 	"context"
-	"errors"
 
-	"github.com/quorumlock/redlock/internal/several"
+	"github.com/quorumlock/redlock/internal/held"
 )
 
 // Do holds the lock on name while fn runs. It waits for the lock as Lock does. The ctx of
@@ -64,52 +63,10 @@ func (s *Semaphore) TryDo(ctx context.Context, fn func(ctx context.Context, k *L
 	return do(ctx, k, err, fn)
 }
 
-// do runs fn under k, unless the call for k has failed with err.
-func do(ctx context.Context, k *Lock, err error, fn func(ctx context.Context, k *Lock) error) error {
-	if err != nil {
-		return err
+// do runs fn under the lock k, unless the call for k has failed with acquireErr.
+func do(ctx context.Context, k *Lock, acquireErr error, fn func(ctx context.Context, k *Lock) error) error {
+	if acquireErr != nil {
+		return acquireErr
 	}
-	return run(ctx, k, []*Lock{k}, func(ctx context.Context) error { return fn(ctx, k) })
+	return held.Run(ctx, k, []*held.Handle{k.handle()}, func(ctx context.Context) error { return fn(ctx, k) })
 }
-
-// run runs fn under a lock or a set, and then releases that. locks are the members of k.
-func run(ctx context.Context, k several.Held, locks []*Lock, fn func(context.Context) error) (err error) {
-	work, stop := newWorkContext(ctx, k.Context(), locks)
-	defer func() {
-		stop()
-		// The release does not depend on ctx: node timeouts limit it. A release
-		// that was not confirmed is repeated in the background.
-		switch unlock := k.Unlock(context.WithoutCancel(ctx)); {
-		case unlock == ErrLost:
-			err = withLoss(work, err, k.Reason())
-		case errors.Is(unlock, ErrLost):
-			err = withLoss(work, err, unlock)
-		case errors.Is(unlock, ErrClosed):
-			err = errors.Join(err, unlock)
-		case unlock != nil && !errors.Is(unlock, ErrReleased): // fn may have unlocked it
-			locks[0].h.l.cfg.log.WarnContext(ctx, "redlock: release not confirmed", "name", k.Name(), "error", unlock)
-		}
-	}()
-	return fn(work)
-}
-
-// withLoss is the error of a Do whose lock was lost, if its function has returned err. work is the
-// ctx of that function.
-func withLoss(work context.Context, err, reason error) error {
-	switch {
-	case err == nil, err == work.Err(), err == context.Canceled, err == ErrLost: // nothing but the end of its ctx
-		return reason
-	case errors.Is(err, context.Canceled): // as a driver returns it, with words of its own
-		err = uncancelled{err}
-	}
-	return errors.Join(err, reason)
-}
-
-// uncancelled matches all that its error does, except context.Canceled.
-type uncancelled struct{ error }
-
-func (u uncancelled) Is(target error) bool {
-	return target != context.Canceled && errors.Is(u.error, target)
-}
-
-func (u uncancelled) As(target any) bool { return errors.As(u.error, target) }

@@ -7,6 +7,50 @@
 //		return ship(ctx, k.Token()) // ctx ends when the lock is lost
 //	})
 //
+// # Which constructor to use
+//
+// A program needs one [Locker] for each set of nodes, and closes it when it is done.
+//
+//   - [Open] takes URLs and makes the clients itself. Start with this one.
+//   - [New] takes go-redis clients that you have configured: for Sentinel, a tls.Config, or hooks.
+//   - [NewClients] takes clients of another library. The modules rueidis and valkey of this
+//     repository make them.
+//   - [NewNodes] takes your own implementations of [node.Node], such as simulated ones.
+//
+// # Kinds of locks
+//
+// Every kind is held as a [Lock], and has a Do method that holds it while a function runs.
+//
+//   - An exclusive lock has one holder. [Locker.Lock] waits for it, and [Locker.TryLock] does not.
+//   - A shared lock has any number of readers and no writer: [Locker.RLock]. [Lock.Downgrade] turns
+//     an exclusive lock into a shared one.
+//   - A [Semaphore] has a limited number of permits.
+//   - Package [github.com/quorumlock/redlock/multilock] takes several names or permits at once.
+//   - Package [github.com/quorumlock/redlock/leader] elects a leader.
+//
+// Options change one lock. A [Lease] has a fixed length and is not renewed. [Reentrant] lets a holder
+// lock the same name again. [MinHold] keeps a name taken after a short job, and [MaxHold] ends the
+// renewal of a long one. [Lock.Detach] and [Locker.Resume] pass a lock on to another process.
+//
+// # Waiting
+//
+// A call that has to wait joins a queue on the nodes, and is woken or handed the lock when its turn
+// comes. Its ctx and the option [Wait] limit the time. A newcomer may overtake the queue until the
+// first waiter has waited for 50 ms. With [Fair], waiters are served in the order of their arrival.
+//
+// # Errors
+//
+// Match errors with errors.Is, since most are joined with their reasons.
+//
+//   - [ErrHeld]: another client has the lock. Try again later.
+//   - [ErrNoQuorum]: too few nodes answered. A [NodeError] for each failed node says why.
+//   - [ErrLost]: a held lock is not valid any more, and another client may have it. Stop the work.
+//   - [ErrReleased] and [ErrNotHeld]: the lock was released before, or is nil.
+//   - [ErrConfig] and [ErrDuplicateNode]: an option, a name or the list of nodes must be corrected.
+//   - [ErrClosed]: the Locker was closed.
+//
+// A call that gives up because its ctx has ended returns an error that matches ctx.Err().
+//
 // # What a lock means
 //
 // A lock is valid until [Lock.Until]. It renews itself every third of its TTL, unless it

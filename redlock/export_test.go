@@ -2,21 +2,20 @@ package redlock
 
 import "time"
 
-// StopTimer stops the timer that ends k at Until, as if the scheduler were late.
-func StopTimer(k *Lock) { k.h.l.renewals.stop(); k.h.l.ends.stop() }
+// StopTimer stops the timers that renew and expire the locks of k's Locker, as if the scheduler were late.
+func StopTimer(k *Lock) { k.handle().Lock().Table().StopTimers() }
 
-// NodeTimeout is the node timeout that results from the options.
-func (l *Locker) NodeTimeout() time.Duration { return l.cfg.nodeTimeout }
+// NodeTimeout returns the node timeout that results from the options.
+func (l *Locker) NodeTimeout() time.Duration { return l.group().Settings.NodeTimeout }
 
-// Held is how many locks the Locker keeps, and Open how many claims may have keys on
-// the nodes.
-func (l *Locker) Held() int { l.mu.Lock(); defer l.mu.Unlock(); return len(l.held) }
-func (l *Locker) Open() int { l.mu.Lock(); defer l.mu.Unlock(); return len(l.open) }
+// Held returns the number of locks whose keys the Locker has not released yet.
+func (l *Locker) Held() int { return len(l.acquirer().Held.Locks()) }
 
-// Planned is how many renewals and ends are planned.
-func (l *Locker) Planned() int { return l.renewals.planned() + l.ends.planned() }
+// Open returns the number of claims that may still have keys on the nodes.
+func (l *Locker) Open() int { return len(l.acquirer().Claims.Tracked()) }
 
-func (s *schedule) planned() int { s.mu.Lock(); defer s.mu.Unlock(); return len(s.queue) }
+// Planned returns the number of renewals and expiries that are scheduled.
+func (l *Locker) Planned() int { return l.acquirer().Held.Scheduled() }
 
 // Saw makes the Locker propose tokens above n, as if its clock were ahead.
-func (l *Locker) Saw(n uint64) { l.sees(n) }
+func (l *Locker) Saw(n uint64) { l.acquirer().Tokens.Observe(n) }

@@ -1,13 +1,16 @@
 package redlock
 
 import (
+	"cmp"
 	"context"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/broadcast"
+	"github.com/quorumlock/redlock/internal/claim"
+	"github.com/quorumlock/redlock/internal/errs"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -32,48 +35,22 @@ type State struct {
 
 // NodeState is what one node says about a name.
 type NodeState struct {
-	Node  string        // its address, or its name (WithNodeNames)
-	Value string        // empty if the name is free there, node.ReadersHold if readers share it
-	Left  time.Duration // how long the value will live; negative: for ever
-	Err   error         // a *NodeError if the node did not answer
+	// Node is the address of the node, or its name from WithNodeNames.
+	Node string
+	// Value is what the key holds there. It is empty if the name is free, and "redlock:shared" if readers
+	// share it.
+	Value string
+	// Left is how long the value will live. It is negative if the value never expires.
+	Left time.Duration
+	// Err is a *NodeError if the node did not answer.
+	Err error
 }
 
 // Inspect asks all nodes who holds name, and changes nothing. It waits for every node that is
 // not silent. ErrNoQuorum: too few nodes answered; State has the answers that
 // came.
 func (l *Locker) Inspect(ctx context.Context, name string) (State, error) {
-	t, err := l.pollName(ctx, name, node.Inspect)
-	if err != nil {
-		return State{Name: name}, err
-	}
-	s := State{Name: name}
-	on := make(map[string][]time.Duration)
-	for i, reply := range t.replies {
-		ns := NodeState{Node: l.nodes[i].Addr(), Value: reply.Holder, Left: reply.Left}
-		if reply.Err != nil {
-			ns.Err = &NodeError{ns.Node, reply.Err}
-		}
-		s.Nodes = append(s.Nodes, ns)
-		if reply.Vote == quorum.Granted {
-			on[reply.Holder] = append(on[reply.Holder], reply.Left)
-		}
-	}
-	need := quorum.Majority(len(l.nodes))
-	for value, left := range on {
-		if len(left) >= need {
-			s.Held, s.Value, s.Left = true, value, majorityLeft(left, need)
-			_, s.Meta, _ = strings.Cut(value, metaMark)
-		}
-	}
-	if s.Value == node.ReadersHold {
-		s.Value, s.Meta = "", ""
-		s.Readers = t.readers(need)
-		s.Held = len(s.Readers) > 0
-	}
-	if t.silent() {
-		return s, t.noQuorum()
-	}
-	return s, nil
+	return inspect(ctx, l.group(), name)
 }
 
 // ForceUnlock deletes the lock on name on all nodes, whoever holds it. It is for
@@ -86,62 +63,7 @@ func (l *Locker) Inspect(ctx context.Context, name string) (State, error) {
 // name. ErrNoQuorum: no majority confirmed the deletion. A key that is not a lock, of
 // another type, is left alone.
 func (l *Locker) ForceUnlock(ctx context.Context, name string) error {
-	t, err := l.pollName(ctx, name, node.Force)
-	if err != nil {
-		return err
-	}
-	if t.silent() {
-		return t.noQuorum()
-	}
-	return nil
-}
-
-func (l *Locker) pollName(ctx context.Context, name string, op node.Op) (tally, error) {
-	if err := l.cfg.checkName(name); err != nil {
-		return tally{}, detail(ErrConfig, err)
-	}
-	return l.poll(ctx, node.Request{Op: op, Key: l.key(name), TTL: l.cfg.ttl})
-}
-
-// poll asks every node and waits for all answers.
-func (l *Locker) poll(ctx context.Context, req node.Request) (tally, error) {
-	q, err := l.newPoll(req), l.ready(ctx)
-	if err == nil {
-		q.req.Decided = ctx.Done() // it wants all answers, but a ForceUnlock must not go out long after it has given up
-		q.ask(nil)
-		err = await(ctx, l, q.complete)
-	}
-	return q.tally(), orGaveUp(ctx, err, nil)
-}
-
-// readers returns the values that at least need nodes list as readers of the key.
-func (t tally) readers(need int) []string {
-	on := make(map[string]int)
-	var readers []string
-	for _, reply := range t.replies {
-		for _, value := range reply.Readers {
-			if on[value]++; on[value] == need {
-				readers = append(readers, value)
-			}
-		}
-	}
-	slices.Sort(readers)
-	return readers
-}
-
-// majorityLeft is how long a majority of the nodes will keep these keys.
-func majorityLeft(left []time.Duration, need int) time.Duration {
-	finite := make([]time.Duration, 0, len(left))
-	for _, d := range left {
-		if d >= 0 {
-			finite = append(finite, d)
-		}
-	}
-	if len(left)-len(finite) >= need {
-		return -1
-	}
-	slices.Sort(finite)
-	return finite[len(left)-need]
+	return forceUnlock(ctx, l.group(), name)
 }
 
 // Inspect asks all nodes who holds the permits, and changes nothing. It returns a [State]
@@ -150,59 +72,140 @@ func majorityLeft(left []time.Duration, need int) time.Duration {
 // permits, the additional ones are not shown. The errors are those of [Locker.Inspect];
 // with ErrNoQuorum, the States have the answers that came.
 func (s *Semaphore) Inspect(ctx context.Context) ([]State, error) {
-	names, err := s.slots()
+	names, err := s.semaphore().SlotNames()
 	if err != nil {
 		return nil, err
 	}
-	states := make([]State, len(names))
-	err = each(names, func(i int, name string) (err error) {
-		states[i], err = s.l.Inspect(ctx, name)
-		return err
-	})
-	return states, err
+	return inspectAll(ctx, s.semaphore().Group(), names)
 }
 
 // ForceUnlock deletes all permits on all nodes, whoever holds them. See
 // [Locker.ForceUnlock] for what that means for a holder. If others use this semaphore
 // with more permits, the additional ones stay.
 func (s *Semaphore) ForceUnlock(ctx context.Context) error {
-	names, err := s.slots()
+	names, err := s.semaphore().SlotNames()
 	if err != nil {
 		return err
 	}
-	return each(names, func(_ int, name string) error { return s.l.ForceUnlock(ctx, name) })
+	group := s.semaphore().Group()
+	return forEachName(names, func(_ int, name string) error { return forceUnlock(ctx, group, name) })
 }
 
-// slots returns the names of the slots. Each slot is an ordinary lock.
-func (s *Semaphore) slots() ([]string, error) {
-	if _, err := s.lockConfig(nil); err != nil {
-		return nil, err
+func inspect(ctx context.Context, group *broadcast.Group, name string) (State, error) {
+	state := State{Name: name}
+	if err := group.Settings.CheckName(name); err != nil {
+		return state, errs.Detail(ErrConfig, err)
 	}
-	names := make([]string, s.permits)
-	for i := range names {
-		names[i] = strings.TrimPrefix(node.SlotKey(s.family, i), s.l.cfg.prefix)
+	t, err := group.Gather(ctx, protocol.Inspect{Key: group.Settings.Keys.Key(name)}.Request())
+	if err != nil {
+		return state, err
 	}
-	return names, nil
+	for i, reply := range t.Replies {
+		nodeState := NodeState{Node: group.Nodes[i].Addr(), Value: reply.Holder, Left: reply.Left}
+		if reply.Err != nil {
+			nodeState.Err = group.NodeError(i, reply.Err)
+		}
+		state.Nodes = append(state.Nodes, nodeState)
+	}
+	state.setHolder(t, group.Majority())
+	if t.TooFewVoted() {
+		return state, t.NoQuorumError()
+	}
+	return state, nil
 }
 
-// each calls f for a hundred names at a time, so that the requests to a node go out in few
-// batches, and do not crowd out those of locks. It returns the first error, since all errors are about the same nodes.
-func each(names []string, f func(i int, name string) error) error {
-	errs := make([]error, len(names))
-	running := make(chan struct{}, node.MaxSlots)
-	var all sync.WaitGroup
+// setHolder fills in who holds the name, if a majority of the replies agrees on that.
+func (s *State) setHolder(t broadcast.Tally, majority int) {
+	lifetimesByValue := make(map[string][]time.Duration)
+	for _, reply := range t.Replies {
+		if reply.Vote == quorum.Granted {
+			lifetimesByValue[reply.Holder] = append(lifetimesByValue[reply.Holder], reply.Left)
+		}
+	}
+	for value, lifetimes := range lifetimesByValue {
+		if len(lifetimes) < majority {
+			continue
+		}
+		s.Left = majorityLifetime(lifetimes, majority)
+		if value == protocol.ReadersMarker {
+			s.Readers = readersOnMajority(t, majority)
+			s.Held = len(s.Readers) > 0
+		} else {
+			s.Held = true
+			s.Value = value
+			s.Meta = claim.MetaOf(value)
+		}
+	}
+}
+
+// readersOnMajority returns the values that a majority of the nodes lists as readers, in sorted order.
+func readersOnMajority(t broadcast.Tally, majority int) []string {
+	nodesByReader := make(map[string]int)
+	var readers []string
+	for _, reply := range t.Replies {
+		for _, reader := range reply.Readers {
+			nodesByReader[reader]++
+			if nodesByReader[reader] == majority {
+				readers = append(readers, reader)
+			}
+		}
+	}
+	slices.Sort(readers)
+	return readers
+}
+
+// majorityLifetime returns how long a majority of the nodes will keep a key, given its lifetime on each node
+// that has it. A negative lifetime means that the key never expires.
+func majorityLifetime(lifetimes []time.Duration, majority int) time.Duration {
+	finite := slices.DeleteFunc(slices.Clone(lifetimes), func(d time.Duration) bool { return d < 0 })
+	if len(lifetimes)-len(finite) >= majority {
+		return -1
+	}
+	slices.Sort(finite)
+	return finite[len(lifetimes)-majority]
+}
+
+// inspectAll inspects many names. After an error, the states still have the replies that have arrived.
+func inspectAll(ctx context.Context, group *broadcast.Group, names []string) ([]State, error) {
+	states := make([]State, len(names))
+	err := forEachName(names, func(i int, name string) (err error) {
+		states[i], err = inspect(ctx, group, name)
+		return err
+	})
+	return states, err
+}
+
+func forceUnlock(ctx context.Context, group *broadcast.Group, name string) error {
+	if err := group.Settings.CheckName(name); err != nil {
+		return errs.Detail(ErrConfig, err)
+	}
+	t, err := group.Gather(ctx, protocol.Force{Key: group.Settings.Keys.Key(name)}.Request())
+	if err != nil {
+		return err
+	}
+	if t.TooFewVoted() {
+		return t.NoQuorumError()
+	}
+	return nil
+}
+
+// maxConcurrentNames is how many names forEachName works on at once. That is enough for the requests to
+// share batches, and few enough not to crowd out the requests of locks.
+const maxConcurrentNames = 100
+
+// forEachName calls f for each name concurrently. It returns only the first error, because all errors are
+// about the same nodes.
+func forEachName(names []string, f func(i int, name string) error) error {
+	results := make([]error, len(names))
+	running := make(chan struct{}, maxConcurrentNames)
+	var calls sync.WaitGroup
 	for i, name := range names {
 		running <- struct{}{}
-		all.Go(func() {
-			errs[i] = f(i, name)
+		calls.Go(func() {
+			results[i] = f(i, name)
 			<-running
 		})
 	}
-	all.Wait()
-	for _, err := range errs {
-		if err != nil {
-			return err
-		}
-	}
-	return nil
+	calls.Wait()
+	return cmp.Or(results...)
 }

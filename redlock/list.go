@@ -5,11 +5,17 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 
+	"github.com/quorumlock/redlock/internal/broadcast"
+	"github.com/quorumlock/redlock/internal/errs"
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
+
+// listPageSize is how many names List inspects before it goes on, so that locks do not wait behind all of them.
+const listPageSize = 256
 
 // List returns the locks whose names begin with prefix, sorted by name, as Inspect shows them.
 // A permit has the name of its slot. Held is false where nodes that did not answer make the
@@ -19,57 +25,65 @@ import (
 // data, and with it the locks of other libraries. It does not work on a Redis Cluster. If other data
 // has large values, let the user call STRLEN: or else they are read, which stalls the server.
 func (l *Locker) List(ctx context.Context, prefix string) ([]State, error) {
-	names, incomplete := l.names(ctx, prefix)
-	if incomplete != nil && !errors.Is(incomplete, ErrNoQuorum) {
-		return nil, incomplete
+	group := l.group()
+	names, noQuorum := scanNames(ctx, group, prefix)
+	if noQuorum != nil && !errors.Is(noQuorum, ErrNoQuorum) {
+		return nil, noQuorum
 	}
 	var list []State
-	for page := range slices.Chunk(names, 256) { // locks are not kept waiting behind all of them
-		states := make([]State, len(page))
-		err := each(page, func(i int, name string) (err error) {
-			states[i], err = l.Inspect(ctx, name)
-			return err
-		})
+	for page := range slices.Chunk(names, listPageSize) {
+		states, err := inspectAll(ctx, group, page)
 		if err != nil && !errors.Is(err, ErrNoQuorum) {
 			return nil, err
 		}
-		incomplete = cmp.Or(incomplete, err)
-		list = append(list, slices.DeleteFunc(states, State.free)...)
+		noQuorum = cmp.Or(noQuorum, err)
+		list = append(list, slices.DeleteFunc(states, State.certainlyFree)...)
 	}
-	return list, incomplete
+	return list, noQuorum
 }
 
-// free reports whether the name is not held, and nodes that did not answer cannot change that.
-func (s State) free() bool {
-	silent := slices.ContainsFunc(s.Nodes, func(n NodeState) bool { return n.Err != nil })
-	return !s.Held && !slices.ContainsFunc(s.Nodes, func(one NodeState) bool {
-		return silent && one.Value != "" && majority(s.Nodes, func(n *NodeState) bool { return n.Value == one.Value || n.Err != nil })
-	})
-}
-
-// names returns the names with this prefix that any node has a lock on.
-func (l *Locker) names(ctx context.Context, prefix string) (names []string, err error) {
-	q := l.newPoll(node.Request{Op: node.Scan, Other: globEscape(l.key(prefix)) + "*", TTL: l.cfg.ttl})
-	if err = l.ready(ctx); err == nil {
-		for i, n := range l.nodes {
-			survey(ctx, n, q.req, nil, func(reply node.Reply) { q.hear(i, reply) })
+// certainlyFree reports whether the name is not held, whatever the nodes that did not answer may have.
+func (s State) certainlyFree() bool {
+	if s.Held {
+		return false
+	}
+	anyNodeFailed := slices.ContainsFunc(s.Nodes, func(n NodeState) bool { return n.Err != nil })
+	if !anyNodeFailed {
+		return true
+	}
+	for _, candidate := range s.Nodes {
+		mayHaveValue := func(n *NodeState) bool { return n.Value == candidate.Value || n.Err != nil }
+		if candidate.Value != "" && broadcast.IsMajority(s.Nodes, mayHaveValue) {
+			return false
 		}
-		err = cmp.Or(await(ctx, l, q.complete), l.ready(ctx))
 	}
+	return true
+}
+
+// scanNames returns the sorted names with this prefix on which any node has a lock. With ErrNoQuorum it still
+// returns the names from the nodes that have answered.
+func scanNames(ctx context.Context, group *broadcast.Group, prefix string) ([]string, error) {
+	keys := group.Settings.Keys
+	scan := protocol.Scan{Pattern: keys.Pattern(prefix)}.Request()
+	t, err := group.GatherPages(ctx, func(int) node.Request { return scan })
+	// If Close or the end of ctx has made the requests fail, no node is to blame.
+	err = cmp.Or(err, group.CheckOpen(ctx))
 	if err != nil {
-		return nil, orGaveUp(ctx, err, nil)
+		return nil, errs.OrGaveUp(ctx, err, nil)
 	}
-	t := q.tally()
-	for _, reply := range t.replies {
+	var names []string
+	for _, reply := range t.Replies {
 		for _, key := range reply.Keys {
-			if name := strings.TrimPrefix(key, l.cfg.prefix); l.cfg.checkName(name) == nil && !strings.HasPrefix(name, probePrefix) {
+			name := keys.Name(key)
+			if group.Settings.CheckName(name) == nil && !keyspace.IsProbeName(name) {
 				names = append(names, name)
 			}
 		}
 	}
-	if t.count(quorum.Granted) < quorum.Majority(len(l.nodes)) {
-		err = t.noQuorum()
-	}
 	slices.Sort(names)
-	return slices.Compact(names), err
+	names = slices.Compact(names)
+	if t.Count(quorum.Granted) < group.Majority() {
+		return names, t.NoQuorumError()
+	}
+	return names, nil
 }

@@ -2,11 +2,9 @@ package redlock
 
 import (
 	"context"
-	"runtime"
-	"slices"
-	"sync"
-	"sync/atomic"
 	"time"
+
+	"github.com/quorumlock/redlock/internal/held"
 )
 
 // Lock is a lock that was acquired. It is safe for concurrent use.
@@ -15,56 +13,13 @@ import (
 //
 // A nil or zero Lock, as a mock may return, holds nothing: its methods return ErrNotHeld or zero
 // values, and its Context has ended. For real locks in tests, see package redlocktest.
-type Lock struct {
-	h      *holding
-	made   sync.Once // makes ctx and cancel at the first use: many callers need no context
-	ctx    context.Context
-	cancel context.CancelCauseFunc // ends the Context of this handle only
-	outer  *Lock                   // of a nested Lock: keeps the outer handle from being collected
+type Lock held.Handle
 
-	dropped  runtime.Cleanup
-	kept     atomic.Bool // see keep
-	unlocked atomic.Bool // Unlock was called
-	outlived atomic.Bool // Unlock was called while other handles were open
-}
+// handle returns the same lock as the type that implements its methods.
+func (k *Lock) handle() *held.Handle { return (*held.Handle)(k) }
 
-func (k *Lock) none() bool { return k == nil || k.h == nil }
-
-// newLock makes the handle of a holding. If the handle is garbage-collected without
-// Unlock, renewal ends, so that the name does not stay locked for ever. A Context in use
-// refers to the handle, and so prevents that.
-func newLock(h *holding) *Lock {
-	k := &Lock{h: h}
-	h.dropped = runtime.AddCleanup(k, (*holding).forgotten, h)
-	k.dropped = h.dropped
-	return k
-}
-
-// nest makes another handle of the lock, for a ctx that descends from its Context. It
-// returns nil if the lock is over, or if it is shared and the caller wants to write.
-func (k *Lock) nest(ctx context.Context, shared bool) *Lock {
-	if !k.h.addHandle(shared) {
-		return nil
-	}
-	inner := &Lock{h: k.h, outer: k}
-	end, cancel := context.WithCancelCause(k.h.ctx)
-	inner.ctx, inner.cancel = nestedContext{end, context.WithoutCancel(ctx)}, cancel
-	inner.dropped = runtime.AddCleanup(inner, (*holding).innerForgotten, k.h)
-	return inner
-}
-
-// nestedContext ends with one context and has the values of another.
-type nestedContext struct {
-	context.Context
-	values context.Context
-}
-
-func (c nestedContext) Value(key any) any {
-	if v := c.values.Value(key); v != nil {
-		return v
-	}
-	return c.Context.Value(key)
-}
+// asLock converts the results of an acquisition for the user.
+func asLock(h *held.Handle, err error) (*Lock, error) { return (*Lock)(h), err }
 
 // Context has the values of the ctx that was given to Lock, but not its cancellation or
 // deadline. It ends when the lock is released, lost or closed, and at Until at the
@@ -73,129 +28,32 @@ func (c nestedContext) Value(key any) any {
 // A suspended machine delays timers. After it wakes, Err of this Context and of the Lock
 // are right at the first call. A context derived from this one may end a little later.
 func (k *Lock) Context() context.Context {
-	if k.none() {
-		return notHeld
-	}
-	return holdingContext{k.own(), k}
-}
-
-// notHeld is the Context of a nil or zero Lock.
-var notHeld = func() context.Context {
-	ctx, cancel := context.WithCancelCause(context.Background())
-	cancel(ErrNotHeld)
-	return ctx
-}()
-
-// own is the context of this handle, without its link to the Lock.
-func (k *Lock) own() context.Context {
-	k.made.Do(func() {
-		if k.ctx == nil { // a nested handle already has one
-			k.ctx, k.cancel = context.WithCancelCause(k.h.ctx)
-		}
-	})
-	return k.ctx
-}
-
-// holdingContext checks the clock in Err, so it is right even if the timer that ends the
-// lock is late. It also carries its Lock, see holds.
-type holdingContext struct {
-	context.Context
-	k *Lock
-}
-
-func (c holdingContext) Err() error {
-	if c.Context.Err() == nil {
-		_ = c.k.h.over()
-	}
-	return c.Context.Err()
-}
-
-func (c holdingContext) Done() <-chan struct{} {
-	c.k.keep()
-	return c.Context.Done()
-}
-
-// keep makes the lock outlive its handle. A caller may keep only the Done channel, to hear
-// that the lock is lost. The handle is then garbage-collected, which must not end the lock.
-func (k *Lock) keep() {
-	if k.kept.Swap(true) {
-		return
-	}
-	for at := k; at != nil; at = at.outer {
-		at.dropped.Stop()
-	}
-	runtime.KeepAlive(k) // until then, or Stop would come too late
-}
-
-func (c holdingContext) Value(key any) any { return value(c.Context, key, c.k) }
-
-// holdingKey is the key under which a Context carries its locks on a name, or its permits.
-type holdingKey struct {
-	l      *Locker
-	name   string
-	permit bool
-}
-
-// value is the Value of a Context that carries locks.
-func value(ctx context.Context, key any, locks ...*Lock) any {
-	if _, ok := key.(holdingKey); ok {
-		found := slices.DeleteFunc(slices.Clone(locks), func(k *Lock) bool { return key != holdingKey{k.h.l, k.h.name, k.h.permits > 0} })
-		if len(found) > 0 {
-			return found
-		}
-	}
-	return ctx.Value(key)
-}
-
-// holds returns the locks on a name, or the permits, that ctx descends from, the innermost
-// first. Those that were let go do not count. A call that waits for one of them waits for
-// itself: ctx ends with the lock.
-func (l *Locker) holds(ctx context.Context, name string, permit bool) (held []*Lock) {
-	if ctx.Err() != nil {
-		return nil // the caller goes on, and finds that ctx has ended
-	}
-	for {
-		found, _ := ctx.Value(holdingKey{l, name, permit}).([]*Lock)
-		if found == nil {
-			return held
-		}
-		ctx = found[0].own()
-		held = append(held, slices.DeleteFunc(found, func(k *Lock) bool { return k.Err() != nil })...)
-	}
+	return k.handle().Context()
 }
 
 // Err returns nil while the lock is held. After that it returns ErrLost or ErrReleased;
 // if Close released the lock, ErrClosed is joined to ErrReleased. Err reads the clock and
 // does no I/O. Call it before each step that must not happen without the lock.
 func (k *Lock) Err() error {
-	if k.none() {
-		return ErrNotHeld
-	}
-	if k.outlived.Load() {
-		return ErrReleased
-	}
-	err := k.h.over()
-	if err == ErrClosed {
-		return detail(ErrReleased, ErrClosed)
-	}
-	return err
+	return k.handle().Err()
+}
+
+// Reason returns Err with the cause, if the cause is known. For a lost lock the error
+// matches ErrLost, and has a NodeError for each node that failed in the last renewal, or
+// did not have the lock then.
+func (k *Lock) Reason() error {
+	return k.handle().Reason()
 }
 
 // Name is the name that was locked.
 func (k *Lock) Name() string {
-	if k.none() {
-		return ""
-	}
-	return k.h.name
+	return k.handle().Name()
 }
 
 // Value is the random value that identifies this holder on the nodes. If the lock has a
 // Meta text, the value ends with it.
 func (k *Lock) Value() string {
-	if k.none() {
-		return ""
-	}
-	return k.h.current().req.Value
+	return k.handle().Value()
 }
 
 // Token is the lock's fencing token. It is greater than the token of every earlier lock
@@ -206,24 +64,95 @@ func (k *Lock) Value() string {
 // With WithoutFencing it is 0. With WithoutRestartGuard, a later token may be smaller
 // after a node has forgotten its counters.
 func (k *Lock) Token() uint64 {
-	if k.none() {
-		return 0
-	}
-	return k.h.current().token
+	return k.handle().Token()
 }
 
 // Until is the time at which the lock is lost unless it is renewed or extended. For a
 // lost lock it is the time at which it was lost. It is on the monotonic clock of this
 // machine: compare it with time.Now, and never with a time from another machine.
 func (k *Lock) Until() time.Time {
-	if k.none() {
-		return time.Time{}
-	}
-	_ = k.h.over()
-	k.h.mu.Lock()
-	defer k.h.mu.Unlock()
-	if k.h.state == lost {
-		return k.h.lostAt
-	}
-	return k.h.l.clock.local(k.h.until)
+	return k.handle().Until()
+}
+
+// Extend renews the lock now: it asks the nodes for the full TTL. If a majority still has
+// the lock, Until moves. Only a Lease needs this; other locks renew themselves. If too
+// few nodes answer, Extend asks again until ctx ends or the lock is lost.
+//
+// ErrLost: the lock is lost, because its time ran out or too few nodes still have it.
+// This is final. ErrReleased: the lock was released before. After any other error the
+// lock is held as before, with the old Until.
+func (k *Lock) Extend(ctx context.Context) error {
+	return k.handle().Extend(ctx)
+}
+
+// ExtendFor is Extend for a time d from now on, in place of the lock's TTL. It applies
+// once. d must not exceed the MaxTTL. ExtendFor never shortens the time that the lock has
+// left.
+func (k *Lock) ExtendFor(ctx context.Context, d time.Duration) error {
+	return k.handle().ExtendFor(ctx, d)
+}
+
+// SetMinHold changes the MinHold of a lock that is held; d still counts from the acquisition. With 0,
+// Unlock frees the name at once: for work that has failed, say, and that another host should try.
+// The handles of a Reentrant lock have one MinHold together.
+func (k *Lock) SetMinHold(d time.Duration) {
+	k.handle().SetMinHold(d)
+}
+
+// Downgrade turns an exclusive lock into a shared one. No other writer can get the lock
+// in between, and readers that wait get it too. The lock gets a new Value, a new Token
+// and a full TTL, or the time that it has left if that is more. The caller must stop writing
+// before the call. On a lock that is shared already, Downgrade does nothing.
+//
+// ErrLost: no majority agreed in time, or before ctx ended. Others may read already, so
+// the lock is not held any more. ErrConfig: the lock has nested handles, is a permit, or
+// is being downgraded; it stays as it was. If ctx had ended before the call, the error
+// matches ctx.Err(), and the lock stays as it was too.
+//
+// While Downgrade is under way, Unlock and Close release the lock, and Downgrade returns
+// what Err does then. Extend waits for its end. Detach returns ErrConfig.
+func (k *Lock) Downgrade(ctx context.Context) error {
+	return k.handle().Downgrade(ctx)
+}
+
+// Detach gives the lock up without releasing it: the keys stay on the nodes, and are not
+// renewed. Another process can take the lock over by calling Resume with the returned
+// value, until the Until of the lock. In this process the lock counts as released.
+// ErrLost and ErrReleased: the lock was over before, and there is no value to resume.
+// ErrConfig: the lock has nested handles, is a permit, or is being downgraded; it stays as
+// it was.
+func (k *Lock) Detach() (value string, err error) {
+	return k.handle().Detach()
+}
+
+// Unlock releases the lock, and waits until a majority of the nodes confirms that. It
+// does so even if ctx has ended: it then waits until every node has answered, or has been
+// silent for a node timeout. So you can call Unlock with a ctx that a signal has ended, and then
+// exit. If the lock has several handles (Reentrant), only the last Unlock releases it.
+//
+// When Unlock returns, the release has left for the other nodes too. Only a node that has
+// yet to answer an earlier request of this Locker gets it later, which Close waits for.
+//
+// ErrLost: the lock was lost before, and another client may have held it. Unlock releases what
+// is left of it, and waits for that in the same way. ErrReleased: the lock was released before.
+// ErrNotHeld: k is nil or zero. ErrNoQuorum: no majority confirmed the release, so the lock may
+// have been lost before. The Locker repeats the release in the background; on a node that stays
+// out of reach, the key expires with its TTL.
+//
+// While a MinHold lasts, nil means that a majority keeps the name for the rest of that time.
+// If fewer nodes have confirmed that, the error is ErrNoQuorum. If the lock was lost, no node keeps it.
+//
+// If the lock was won without some nodes or is being downgraded, and no majority confirms the
+// release, Unlock waits for all nodes. It then asks those that lost the key whether they were
+// emptied, which may take another node timeout each. A loss that only a silent or emptied node
+// could show goes unnoticed.
+func (k *Lock) Unlock(ctx context.Context) error {
+	return k.handle().Unlock(ctx)
+}
+
+// Released asks the nodes whether other clients can take the lock now, but for a MinHold. Use it
+// after an Unlock that was not confirmed, for instance. Released returns false while the lock is
+// held. ErrNoQuorum: too few nodes answered to know.
+func (k *Lock) Released(ctx context.Context) (bool, error) {
+	return k.handle().Released(ctx)
 }

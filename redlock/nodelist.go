@@ -6,9 +6,9 @@ import (
 	"unicode"
 )
 
-// aScheme begins the next URL. A comma elsewhere may be part of a password: Go's
-// url.UserPassword leaves it as it is.
-var aScheme = regexp.MustCompile(`(^|[\s,;])["'\s\x{feff}]*[a-zA-Z][a-zA-Z0-9+.-]*://`)
+// urlStart matches a separator followed by a scheme, which is where the next URL begins. A comma alone does not
+// do, because it may be part of a password: url.UserPassword does not escape commas.
+var urlStart = regexp.MustCompile(`(^|[\s,;])["'\s\x{feff}]*[a-zA-Z][a-zA-Z0-9+.-]*://`)
 
 // SplitNodes returns the URLs in a text, for Open. The command reads REDLOCK_NODES with it:
 //
@@ -20,28 +20,28 @@ var aScheme = regexp.MustCompile(`(^|[\s,;])["'\s\x{feff}]*[a-zA-Z][a-zA-Z0-9+.-
 func SplitNodes(text string) []string {
 	var urls []string
 	begin := 0
-	for _, at := range append(aScheme.FindAllStringIndex(text, -1), []int{len(text)}) {
+	for _, at := range append(urlStart.FindAllStringIndex(text, -1), []int{len(text)}) {
 		urls = append(urls, splitHosts(text[begin:at[0]])...)
 		begin = at[0]
 	}
 	return urls
 }
 
-// splitHosts splits what has no other scheme in it at the commas behind the password.
+// splitHosts splits a text that has at most one scheme. Only commas after the password separate hosts.
 func splitHosts(text string) (urls []string) {
 	at := strings.LastIndex(text, "@") + 1
 	for i, node := range strings.Split(text[at:], ",") {
 		if i == 0 {
 			node = text[:at] + node
 		}
-		if node = strings.TrimFunc(node, wrapping); node != "" {
+		if node = strings.TrimFunc(node, isPadding); node != "" {
 			urls = append(urls, strings.ReplaceAll(node, `\,`, ","))
 		}
 	}
 	return urls
 }
 
-// wrapping is what stands around a URL and is no part of it.
-func wrapping(r rune) bool {
+// isPadding reports whether a character may stand around a URL without being part of it.
+func isPadding(r rune) bool {
 	return unicode.IsSpace(r) || strings.ContainsRune(",;\"'“”‘’\ufeff\u200b", r)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/maintnotifications"
 
+	"github.com/quorumlock/redlock/internal/errs"
 	"github.com/quorumlock/redlock/node"
 )
 
@@ -30,11 +31,11 @@ import (
 // If you have a [crypto/tls.Config], make go-redis clients with it, and give them to New.
 // New says which errors to expect.
 func Open(urls []string, opts ...Option) (*Locker, error) {
-	cfg, faults := newConfig(opts)
+	s, faults := resolveOptions(opts)
 	if len(urls) == 0 {
 		faults = append(faults, errors.New("no nodes: give at least one URL, such as redis://127.0.0.1:6379 (if they come from an environment variable, it is unset or empty)"))
 	}
-	faults = append(faults, cfg.checkNames(len(urls))...)
+	faults = append(faults, s.CheckNodeNames(len(urls))...)
 	var options []*redis.Options
 	for i, u := range urls {
 		o, err := parseURL(u)
@@ -44,12 +45,12 @@ func Open(urls []string, opts ...Option) (*Locker, error) {
 		}
 		options = append(options, o)
 	}
-	if err := configError(faults); err != nil {
+	if err := errs.Config(faults); err != nil {
 		return nil, err
 	}
 	var clients []redis.UniversalClient
 	for _, o := range options {
-		clients = append(clients, redis.NewClient(tune(o, cfg.nodeTimeout)))
+		clients = append(clients, redis.NewClient(tuneForLocks(o, s.NodeTimeout)))
 	}
 	l, err := New(clients, opts...)
 	if err != nil {
@@ -59,7 +60,7 @@ func Open(urls []string, opts ...Option) (*Locker, error) {
 		return nil, err
 	}
 	for _, c := range clients {
-		l.clients = append(l.clients, c)
+		l.engine().OwnClient(c)
 	}
 	return l, nil
 }
@@ -74,12 +75,13 @@ func parseURL(raw string) (*redis.Options, error) {
 		return nil, badURL("several URLs in one element of the list (SplitNodes separates them)")
 	}
 	u, err := url.Parse(raw)
-	if err != nil || misplaced(raw) {
+	if err != nil || hasMisplacedAtSign(raw) {
 		return nil, badURL("not a URL")
 	}
 	o, err := node.ParseURL(raw)
 	where := "this URL"
-	if u.Host != "" && !strings.ContainsAny(u.Host, ",;=&") { // as in host:6379,password=…
+	// A host such as "host:6379,password=…" is not shown, because it contains the password.
+	if u.Host != "" && !strings.ContainsAny(u.Host, ",;=&") {
 		where = u.Scheme + "://" + u.Host
 	}
 	switch {
@@ -88,7 +90,8 @@ func parseURL(raw string) (*redis.Options, error) {
 	case errors.Is(err, node.ErrCertificate):
 		return nil, fmt.Errorf("%s: %w", where, err)
 	case u.Scheme != "redis" && u.Scheme != "rediss" && u.Scheme != "unix":
-		return nil, badURL("unknown scheme") // it may be a piece of a password, which SplitNodes took for a URL
+		// The scheme is not shown, because it may be a piece of a password that SplitNodes took for a URL.
+		return nil, badURL("unknown scheme")
 	case u.RawQuery != "":
 		return nil, badURL(where + ": the path, or an option after the ?, is unknown to redis.ParseURL or has a wrong value")
 	case u.Scheme == "unix":
@@ -101,10 +104,10 @@ func badURL(why string) error {
 	return errors.New(why + ": write redis://user:password@host:6379/0, rediss:// for TLS, or unix:///path, with the password percent-encoded")
 }
 
-// misplaced reports whether there is an "@" where a URL cannot have one. A "/", "?" or
+// hasMisplacedAtSign reports whether there is an "@" where a URL cannot have one. A "/", "?" or
 // "#" in a password that is not percent-encoded ends the host part, so the rest of the
 // password would be read as path, query or fragment.
-func misplaced(raw string) bool {
+func hasMisplacedAtSign(raw string) bool {
 	_, rest, _ := strings.Cut(raw, ":")
 	rest, found := strings.CutPrefix(rest, "//")
 	if !found {
@@ -114,17 +117,21 @@ func misplaced(raw string) bool {
 	return end >= 0 && strings.Contains(rest[end:], "@")
 }
 
-// tune changes the client options to what a lock needs.
-func tune(o *redis.Options, timeout time.Duration) *redis.Options {
-	o.MaxRetries = -1 // the node repeats requests itself, in order
+// tuneForLocks changes the options of a go-redis client to what a lock needs.
+func tuneForLocks(o *redis.Options, timeout time.Duration) *redis.Options {
+	// go-redis must not retry, because the node repeats requests itself and keeps their order.
+	o.MaxRetries = -1
 	o.DialTimeout = timeout
 	o.ReadTimeout = timeout
 	o.WriteTimeout = timeout
 	o.ContextTimeoutEnabled = true
-	if o.Protocol == 0 { // not set in the URL
-		o.Protocol = 2 // with protocol 3, go-redis looks for pushed messages before each batch, which costs two system calls
+	// RESP2 is the default unless the URL says otherwise. With RESP3, go-redis checks for pushed messages before
+	// each batch, which costs two system calls.
+	if o.Protocol == 0 {
+		o.Protocol = 2
 	}
-	o.PoolSize = 4 // one connection is used; the others replace it while a call hangs
+	// Only one connection is in use at a time. The others can replace it while a call hangs.
+	o.PoolSize = 4
 	o.MaintNotificationsConfig = &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}
 	dial := redis.NewDialer(o)
 	o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {

@@ -2,13 +2,9 @@ package redlock
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"slices"
-	"time"
 
-	"github.com/quorumlock/redlock/internal/waiting"
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/acquire"
+	"github.com/quorumlock/redlock/internal/settings"
 )
 
 // Semaphore lets a limited number of holders in at a time (R15). It is safe for
@@ -29,23 +25,19 @@ import (
 // The number of permits may be changed at any time, even while others use the old number.
 // There are never more holders than the largest number in use. After a reduction, permits
 // above the new number stay held until they are released.
-type Semaphore struct {
-	l       *Locker
-	name    string
-	permits int
-	family  string // the common start of the slots' keys
-	fits    bool   // all keys are in one hash slot
-}
+type Semaphore acquire.Semaphore
 
-// MaxPermits is the largest number of permits of a Semaphore.
-const MaxPermits = 10_000
+// semaphore returns the same semaphore as the type that implements its methods.
+func (s *Semaphore) semaphore() *acquire.Semaphore { return (*acquire.Semaphore)(s) }
+
+// MaxPermits is the largest number of permits of a Semaphore: 10,000.
+const MaxPermits = acquire.MaxPermits
 
 // Semaphore makes a Semaphore on name, with 1 to [MaxPermits] permits. It is independent of a lock
 // on the same name: they do not exclude each other. A wrong name or number is reported by
 // Acquire and TryAcquire, with ErrConfig.
 func (l *Locker) Semaphore(name string, permits int) *Semaphore {
-	family, fits := node.SlotsOf(l.cfg.prefix, name)
-	return &Semaphore{l, name, permits, family, fits}
+	return (*Semaphore)(l.acquirer().Semaphore(name, permits))
 }
 
 // Acquire takes a permit, and waits for one if necessary. It takes the options of
@@ -53,15 +45,7 @@ func (l *Locker) Semaphore(name string, permits int) *Semaphore {
 // descends from the Contexts of all permits. Waiters are served in the order in which they
 // came. Without [Fair], a call may overtake one that came a moment earlier: see R14 in docs/rules.md.
 func (s *Semaphore) Acquire(ctx context.Context, opts ...LockOption) (*Lock, error) {
-	lc, err := s.lockConfig(opts)
-	if err == nil {
-		err = s.notItself(ctx, 1)
-	}
-	if err != nil {
-		return nil, err
-	}
-	w := s.newWaiter(ctx, lc, 1)
-	return w.result(w.wait(w.roundForPermit))
+	return asLock(s.semaphore().Acquire(ctx, settings.ApplyLockOptions(opts)))
 }
 
 // TryAcquire takes a permit if one is free. It needs one round trip to find a free slot,
@@ -70,63 +54,5 @@ func (s *Semaphore) Acquire(ctx context.Context, opts ...LockOption) (*Lock, err
 // answered. The option Wait does not apply. With more than 100 permits, one that has expired
 // may go unnoticed for up to a second.
 func (s *Semaphore) TryAcquire(ctx context.Context, opts ...LockOption) (*Lock, error) {
-	lc, err := s.lockConfig(opts)
-	if err != nil {
-		return nil, err
-	}
-	lc.wait, lc.waits = 0, true
-	w := s.newWaiter(ctx, lc, 1)
-	return w.result(w.search(true))
-}
-
-// newWaiter makes a call for n permits.
-func (s *Semaphore) newWaiter(ctx context.Context, lc lockConfig, n int) waiter {
-	w := waiter{call: s.l.newCall(ctx, lc, slices.Repeat([]string{s.name}, n)...)}
-	w.sem = s
-	w.topics = []waiting.Topic{{Key: s.family, Slots: s.permits}}
-	return w
-}
-
-func (s *Semaphore) lockConfig(opts []LockOption) (lockConfig, error) {
-	lc, faults := s.l.cfg.lockOptions(opts)
-	if lc.reentrant {
-		faults = append(faults, errors.New("Reentrant does not apply to permits: each one is held by itself"))
-	}
-	if s.permits < 1 || s.permits > MaxPermits {
-		faults = append(faults, fmt.Errorf("%d permits: must be from 1 to %d", s.permits, MaxPermits))
-	}
-	if err := s.l.cfg.checkName(s.name); err != nil {
-		faults = append(faults, err)
-	} else if !s.fits {
-		faults = append(faults, fmt.Errorf("the name %q of a semaphore: with the key prefix it makes keys without a {tag}: choose one that has no {} in it and does not begin with }", s.name))
-	}
-	return lc, configError(faults)
-}
-
-// notItself returns an error if ctx holds so many permits that a call for n more would wait for
-// itself.
-func (s *Semaphore) notItself(ctx context.Context, n int) error {
-	own := 0
-	for _, k := range s.l.holds(ctx, s.name, true) {
-		if _, slot, _ := node.ParseSlot(k.h.current().req.Key); slot < s.permits {
-			own++
-		}
-	}
-	if own+n > s.permits {
-		return detail(ErrHeld, fmt.Errorf("this call would wait for itself, since ctx comes from %d of %d permits: unlock them first, or use another ctx", own, s.permits))
-	}
-	return nil
-}
-
-// full is the error if no slot is free.
-func (s *Semaphore) full(t tally) error {
-	if t.silent() {
-		return t.noQuorum()
-	}
-	return t.explain(ErrHeld, "none of %d permits is free", s.permits)
-}
-
-// request asks which slots are free.
-func (s *Semaphore) request(ttl time.Duration) node.Request {
-	return node.Request{Op: node.Slots, Key: s.family, TTL: ttl, Slots: s.permits}
+	return asLock(s.semaphore().TryAcquire(ctx, settings.ApplyLockOptions(opts)))
 }

@@ -35,8 +35,8 @@ type Call struct {
 	Fair bool
 	// TTL is the time to live of the lock that the call wants.
 	TTL time.Duration
-	// Came is when the call began. The call's ticket is computed from this time.
-	Came time.Time
+	// StartedAt is when the call began. The call's ticket is computed from this time.
+	StartedAt time.Time
 	// Deadline is when the call gives up, or zero if no deadline is known.
 	Deadline time.Time
 	// Owner is not used by the Machine. The owner can use the field to find the receiver of a Wakeup.
@@ -68,7 +68,7 @@ type callState int
 const (
 	// callQueued means that the call waits for its turn or for a grant.
 	callQueued callState = iota
-	// callAttempting means that the call was woken and has not yet reported Lost or Depart.
+	// callAttempting means that the call was woken and has not yet reported AttemptFailed or Depart.
 	callAttempting
 	// callReserving means that the call is a set that keeps later waiters from a free lock or slot.
 	callReserving
@@ -105,18 +105,18 @@ type Reason int
 const (
 	// Blocked tells the call that [Call.Obstacle] now knows why the call waits. The call keeps waiting.
 	Blocked Reason = iota
-	// Turn tells the call to start a round, and then to report Lost or Depart.
+	// Turn tells the call to start a round, and then to report AttemptFailed or Depart.
 	Turn
-	// Handed gives the call a Grant, which the call must keep or release. The call then reports Lost
+	// Handed gives the call a Grant, which the call must keep or release. The call then reports AttemptFailed
 	// or Depart.
 	Handed
-	// Unsupported tells the call that a majority of the nodes rejects polls permanently. The call must
+	// PollsUnsupported tells the call that a majority of the nodes rejects polls permanently. The call must
 	// Depart, and retry with a back-off instead of queueing.
-	Unsupported
-	// Unanswered tells the call that the agent's first polls have all failed. The call must Depart, and
+	PollsUnsupported
+	// PollsUnanswered tells the call that the agent's first polls have all failed. The call must Depart, and
 	// try a round before it arrives again, because other implementations of a node may grant locks
 	// without supporting polls.
-	Unanswered
+	PollsUnanswered
 )
 
 // Wakeup is a notification that the owner of the Machine must deliver to a call.
@@ -135,8 +135,8 @@ type Wakeup struct {
 type Obstacle int
 
 const (
-	// NotKnown means that no poll has shown a reason yet.
-	NotKnown Obstacle = iota
+	// NoKnownObstacle means that no poll has shown a reason yet.
+	NoKnownObstacle Obstacle = iota
 	// Taken means that others hold the lock or the permits that the call wants.
 	Taken
 	// OthersFirst means that the lock or a permit is free, but is left to earlier waiters.
@@ -148,15 +148,15 @@ const (
 // Obstacle returns why the call waits, and each node's reply to the poll that showed the reason.
 func (c *Call) Obstacle() (Obstacle, []node.Reply) {
 	for _, entry := range c.entries {
-		if obstacle := entry.obstacle(); obstacle != NotKnown {
+		if obstacle := entry.obstacle(); obstacle != NoKnownObstacle {
 			return obstacle, slices.Clone(entry.agent.lastDecidedPoll.replies)
 		}
 	}
-	return NotKnown, nil
+	return NoKnownObstacle, nil
 }
 
-// HearsSoon reports whether a poll is in flight whose result will wake the call, if only with Blocked.
-func (c *Call) HearsSoon() bool {
+// FirstPollInFlight reports whether a poll is in flight whose result will wake the call, if only with Blocked.
+func (c *Call) FirstPollInFlight() bool {
 	return !c.notifiedBlocked && slices.ContainsFunc(c.entries, (*queueEntry).firstPollInFlight)
 }
 
@@ -174,11 +174,11 @@ func (e *queueEntry) obstacle() Obstacle {
 	case a.state == agentLostQuorum:
 		return NoQuorum
 	case a.state == agentStarting || e.call.state == callAttempting:
-		return NotKnown
+		return NoKnownObstacle
 	case e.availability == fullyAvailable:
-		return NotKnown // The entry belongs to a set that is blocked at another topic.
+		return NoKnownObstacle // The entry belongs to a set that is blocked at another topic.
 	case !e.polled && !a.firstEntryIsBlocked():
-		return NotKnown
+		return NoKnownObstacle
 	case a.hasUnassignedSlot:
 		return OthersFirst
 	}
@@ -198,7 +198,7 @@ func (a *agent) firstEntryIsBlocked() bool {
 func (a *agent) notifyIfBlocked(entries ...*queueEntry) {
 	for _, entry := range entries {
 		c := entry.call
-		if !c.notifiedBlocked && entry.inLocalQueue() && entry.obstacle() != NotKnown {
+		if !c.notifiedBlocked && entry.inLocalQueue() && entry.obstacle() != NoKnownObstacle {
 			c.notifiedBlocked = true
 			a.machine.emitWakeup(Wakeup{Call: c, Reason: Blocked})
 		}

@@ -22,7 +22,7 @@
 // [Machine.Arrive] creates the call's queue entries (agent.go). Their agents poll (poll.go) and keep
 // the replies as views (poll_replies.go, view.go). The call is woken when a majority of the views
 // shows that its turn has come (turns.go), or when a majority of the nodes has handed a key over
-// (grants.go). The call then attempts to acquire, and reports the result with [Machine.Lost] or
+// (grants.go). The call then attempts to acquire, and reports the result with [Machine.AttemptFailed] or
 // [Machine.Depart] (departure.go). A set needs its turn at several topics at once (sets.go).
 //
 // A turn that is given wrongly costs only a lost round, because the nodes vote on the round. Mutual

@@ -72,7 +72,7 @@ func (e *queueEntry) arrivedBefore(other *queueEntry) bool { return e.compareArr
 
 // compareArrival orders two entries by the time at which their calls began.
 func (e *queueEntry) compareArrival(other *queueEntry) int {
-	return cmp.Or(e.call.Came.Compare(other.call.Came), cmp.Compare(e.call.arrivalNumber, other.call.arrivalNumber))
+	return cmp.Or(e.call.StartedAt.Compare(other.call.StartedAt), cmp.Compare(e.call.arrivalNumber, other.call.arrivalNumber))
 }
 
 // localQueue is an in-memory list of queue entries, sorted by the time at which their calls began.

@@ -30,18 +30,18 @@ type Grant struct {
 	Key, Value string
 	// Nodes holds what each node has reported about the hand-over, indexed by node.
 	Nodes []NodeGrant
-	// Since is the start of the validity: on a majority of the nodes, the key lives for a TTL from
-	// then. If no such time is known, Since is zero and Fits is false.
-	Since time.Time
-	// Fits is true if the call can use the grant as its lock unchanged. Otherwise the call must replace
+	// ValidFrom is the start of the validity: on a majority of the nodes, the key lives for a TTL from
+	// then. If no such time is known, ValidFrom is zero and UsableUnchanged is false.
+	ValidFrom time.Time
+	// UsableUnchanged is true if the call can use the grant as its lock unchanged. Otherwise the call must replace
 	// the value in a round, which gives the lock the call's own TTL and holder text, and a new token.
-	Fits bool
+	UsableUnchanged bool
 }
 
 // NodeGrant is what one node has reported about a Grant.
 type NodeGrant struct {
-	// Told is true if the node's message about the hand-over has arrived.
-	Told bool
+	// MessageReceived is true if the node's message about the hand-over has arrived.
+	MessageReceived bool
 	// Token is the fencing token that the node issued with the hand-over.
 	Token uint64
 	// Next is the ID of the next waiter in the node's queue, or "" if the node has named none.
@@ -82,7 +82,7 @@ func (a *agent) handleGrantMessage(i int, addressee *queueEntry, msg node.Messag
 		}
 		return false
 	}
-	if grant.Nodes[i].Told {
+	if grant.Nodes[i].MessageReceived {
 		return true
 	}
 	handOver := nodeclock.HandOver{
@@ -92,12 +92,12 @@ func (a *agent) handleGrantMessage(i int, addressee *queueEntry, msg node.Messag
 		EntryCreated: addressee.createdAt,
 	}
 	grant.Nodes[i] = NodeGrant{
-		Told:        true,
-		Token:       msg.Token,
-		Next:        msg.Next,
-		validFrom:   a.machine.nodeClocks.ValidFrom(a.now(), a.views[i].Clock, handOver),
-		nodeMicros:  msg.At,
-		rivalTicket: msg.Rival,
+		MessageReceived: true,
+		Token:           msg.Token,
+		Next:            msg.Next,
+		validFrom:       a.machine.nodeClocks.ValidFrom(a.now(), a.views[i].Clock, handOver),
+		nodeMicros:      msg.At,
+		rivalTicket:     msg.Rival,
 	}
 	if grant.messageCount() >= a.machine.majority() || a.machine.closed {
 		a.deliverOrReturnGrant(grant)
@@ -119,7 +119,7 @@ func (m *Machine) pollAfterStrayGrant(key string) {
 		slices.SortFunc(topics, func(a, b Topic) int { return a.Slots - b.Slots })
 	}
 	for _, topic := range topics {
-		if m.Waits(topic) {
+		if m.HasWaiters(topic) {
 			m.agents[topic].pollSoon()
 		}
 	}
@@ -189,7 +189,7 @@ func (a *agent) grantMajorityTimeout() time.Duration {
 
 // messageCount returns the number of nodes whose message about the grant has arrived.
 func (g *trackedGrant) messageCount() int {
-	return g.countNodes(func(n NodeGrant) bool { return n.Told })
+	return g.countNodes(func(n NodeGrant) bool { return n.MessageReceived })
 }
 
 // countNodes returns the number of nodes whose report about the grant satisfies the predicate.
@@ -206,25 +206,25 @@ func (g *trackedGrant) countNodes(predicate func(NodeGrant) bool) (count int) {
 // nodes have the value, the grant is returned instead.
 //
 // A node on which only a poll has found the value counts toward the majority for delivery, but never
-// toward Fits. The call then replaces the value in a round, which is safe whatever has happened to
+// toward UsableUnchanged. The call then replaces the value in a round, which is safe whatever has happened to
 // the key in the meantime.
 func (a *agent) deliverOrReturnGrant(grant *trackedGrant) {
 	majority := a.machine.majority()
 	recipient := a.chooseRecipient(grant)
-	if recipient == nil || grant.countNodes(func(n NodeGrant) bool { return n.Told || n.foundByPoll }) < majority {
+	if recipient == nil || grant.countNodes(func(n NodeGrant) bool { return n.MessageReceived || n.foundByPoll }) < majority {
 		a.returnGrant(grant)
 		return
 	}
 	var validFrom []time.Time
 	for _, n := range grant.Nodes {
-		if n.Told {
+		if n.MessageReceived {
 			validFrom = append(validFrom, n.validFrom)
 		}
 	}
 	if len(validFrom) >= majority {
 		slices.SortFunc(validFrom, time.Time.Compare)
-		grant.Since = validFrom[len(validFrom)-majority]
-		grant.Fits = !grant.Since.IsZero() && a.isUsableUnchanged(grant, recipient)
+		grant.ValidFrom = validFrom[len(validFrom)-majority]
+		grant.UsableUnchanged = !grant.ValidFrom.IsZero() && a.isUsableUnchanged(grant, recipient)
 	}
 
 	// A hand-over removes the agent's first entry from the nodes, but a concurrent poll may have stored
@@ -248,7 +248,7 @@ func (a *agent) deliverOrReturnGrant(grant *trackedGrant) {
 // of the grant had removed the entry from a node's queue.
 func (a *agent) pollMayHaveRestoredEntry(grant *trackedGrant) bool {
 	for i, n := range grant.Nodes {
-		if n.Told && a.views[i].Clock.NodeMicros >= n.nodeMicros {
+		if n.MessageReceived && a.views[i].Clock.NodeMicros >= n.nodeMicros {
 			return true
 		}
 	}

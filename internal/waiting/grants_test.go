@@ -14,11 +14,11 @@ func TestGrantOfAnotherKeyServesNobody(t *testing.T) {
 	}
 	m := w.locker("b").machine
 	for i := range nodes {
-		if m.Message(w.now, i, node.Message{Kind: node.Granted, Key: "{x}", Value: w.caller("b").Values[0]}) {
+		if m.HandleMessage(w.now, i, node.Message{Kind: node.Granted, Key: "{x}", Value: w.caller("b").Values[0]}) {
 			t.Errorf("the message of node %d is not left to be undone", i+1)
 		}
 	}
-	if wakeups := m.Effects().Wakeups; len(wakeups) > 0 {
+	if wakeups := m.TakeEffects().Wakeups; len(wakeups) > 0 {
 		t.Errorf("the call is woken: %+v", wakeups)
 	}
 }

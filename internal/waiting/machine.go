@@ -55,7 +55,7 @@ type Effects struct {
 	// Polls lists the topics for which to call StartPoll as soon as admission control allows.
 	Polls []Topic
 	// Wakeups must be delivered to their calls. A call gets at most one Blocked wake-up in its life,
-	// and at most one other wake-up before each Lost or Depart.
+	// and at most one other wake-up before each AttemptFailed or Depart.
 	Wakeups []Wakeup
 	// Returns lists the grants that no call accepts.
 	Returns []Return
@@ -109,8 +109,8 @@ func New(cfg Config, now time.Time) *Machine {
 	}
 }
 
-// Effects returns the work that has accumulated since the previous call of Effects.
-func (m *Machine) Effects() Effects {
+// TakeEffects returns the work that has accumulated since the previous call of TakeEffects.
+func (m *Machine) TakeEffects() Effects {
 	effects := m.pendingEffects
 	m.pendingEffects = Effects{}
 	return effects
@@ -142,8 +142,8 @@ func (m *Machine) Arrive(now time.Time, c *Call) {
 	}
 }
 
-// Lost tells the Machine that a call's attempt has failed. The call keeps its position in the queues.
-func (m *Machine) Lost(now time.Time, c *Call) {
+// AttemptFailed tells the Machine that a call's attempt has failed. The call keeps its position in the queues.
+func (m *Machine) AttemptFailed(now time.Time, c *Call) {
 	m.now = now
 	if c.reservationTimer.IsSet() {
 		c.setState(callReserving)
@@ -166,10 +166,10 @@ func (m *Machine) Depart(now time.Time, c *Call) {
 	}
 }
 
-// Message handles a message from node i, and reports whether an agent used the message. If no agent
+// HandleMessage handles a message from node i, and reports whether an agent used the message. If no agent
 // did and the message's value is not that of a held lock, the caller must undo what the message
 // announces, for example by releasing a key that was handed over.
-func (m *Machine) Message(now time.Time, i int, msg node.Message) bool {
+func (m *Machine) HandleMessage(now time.Time, i int, msg node.Message) bool {
 	m.now = now
 	entry := m.entriesByStem[protocol.Stem(msg.Value)]
 	if entry == nil {
@@ -190,14 +190,14 @@ func (m *Machine) Message(now time.Time, i int, msg node.Message) bool {
 	return false
 }
 
-// Waits reports whether any call waits for the topic.
-func (m *Machine) Waits(topic Topic) bool {
+// HasWaiters reports whether any call waits for the topic.
+func (m *Machine) HasWaiters(topic Topic) bool {
 	a := m.agents[topic]
 	return a != nil && a.callCount > 0
 }
 
-// Leaves reports whether the next poll for the topic will remove entries from the nodes' queues.
-func (m *Machine) Leaves(topic Topic) bool {
+// HasPendingRemovals reports whether the next poll for the topic will remove entries from the nodes' queues.
+func (m *Machine) HasPendingRemovals(topic Topic) bool {
 	a := m.agents[topic]
 	return a != nil && len(a.pendingRemovals) > 0
 }
@@ -230,5 +230,5 @@ func (m *Machine) emitWakeup(wakeup Wakeup) {
 
 // updateTicket gives a call its first ticket, or an earlier ticket if the old one has proved late.
 func (m *Machine) updateTicket(c *Call) {
-	c.ticket = m.nodeClocks.CorrectedTicket(m.now, c.ticket, c.Came)
+	c.ticket = m.nodeClocks.CorrectedTicket(m.now, c.ticket, c.StartedAt)
 }

@@ -60,7 +60,7 @@ const (
 )
 
 // Poll is one request of an agent to all nodes. The owner of the Machine sends the Request, and passes
-// each node's reply to PollAnswered.
+// each node's reply to HandlePollReply.
 type Poll struct {
 	// Request is the request to send to every node.
 	Request node.Request

@@ -8,9 +8,9 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// PollAnswered handles the reply of node i to a poll. The owner must call PollAnswered exactly once
+// HandlePollReply handles the reply of node i to a poll. The owner must call HandlePollReply exactly once
 // for each node and poll, even if the request failed.
-func (m *Machine) PollAnswered(now time.Time, poll *Poll, i int, reply node.Reply) {
+func (m *Machine) HandlePollReply(now time.Time, poll *Poll, i int, reply node.Reply) {
 	m.now = now
 	a := poll.agent
 	a.outstandingReplies--
@@ -39,7 +39,7 @@ func (m *Machine) PollAnswered(now time.Time, poll *Poll, i int, reply node.Repl
 		a.pollWhenNodeRecovers(reply)
 	}
 	if poll.countReplies(isPermanentFailure) > tolerableFailures {
-		a.dismissAllCalls(Unsupported)
+		a.dismissAllCalls(PollsUnsupported)
 	}
 	if a.callCount == 0 {
 		a.shutDownBy(now.Add(a.gracePeriod()))
@@ -127,11 +127,11 @@ func (a *agent) hasLateTicket() bool {
 	clocks := &a.machine.nodeClocks
 	for _, queue := range a.localQueues() {
 		for entry := range a.storableEntries(queue, storedEntriesPerQueue) {
-			allowed := 2 * clocks.Tolerance(a.now().Sub(entry.call.Came))
+			allowed := 2 * clocks.Tolerance(a.now().Sub(entry.call.StartedAt))
 			if !entry.call.Fair {
 				allowed += overtakingBound / 4
 			}
-			if entry.storedOnNodes && clocks.Lateness(entry.storedTicket, entry.call.Came) > allowed {
+			if entry.storedOnNodes && clocks.Lateness(entry.storedTicket, entry.call.StartedAt) > allowed {
 				return true
 			}
 		}
@@ -159,7 +159,7 @@ func (a *agent) onPollFailed(poll *Poll) {
 	a.notifyIfBlocked(a.unpolledEntries...)
 	neverSucceeded := a.consecutiveFailedPolls == a.pollsStarted
 	if neverSucceeded && a.consecutiveFailedPolls >= 3 {
-		a.dismissAllCalls(Unanswered)
+		a.dismissAllCalls(PollsUnanswered)
 	}
 	switch {
 	case len(a.pendingRemovals) > 0:

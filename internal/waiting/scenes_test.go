@@ -95,8 +95,8 @@ func (w *world) wantOf(name string, s *scenario.Step) {
 	switch {
 	case s.Flag("obstacle"):
 		got = describeObstacle(w.caller(name))
-	case s.Flag("HearsSoon"):
-		got = yesOrNo(w.caller(name).HearsSoon())
+	case s.Flag("FirstPollInFlight"):
+		got = yesOrNo(w.caller(name).FirstPollInFlight())
 	case s.Flag("Idle"):
 		got = yesOrNo(w.existingLocker(name).machine.Idle())
 	case s.Flag("ticket"):

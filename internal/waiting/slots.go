@@ -2,14 +2,6 @@ package waiting
 
 import "github.com/quorumlock/redlock/internal/waiting/slotlist"
 
-// FreeSlots returns, in ascending order, the slots that at least the given number of nodes list as
-// free. There is one list for each node.
-func FreeSlots(lists [][]int, nodes int) (free []int) { return slotlist.Free(lists, nodes) }
-
-// NextSlot returns the slot at which the nodes should continue their truncated lists of free slots,
-// or 0 if no further slot can be free on the given number of nodes.
-func NextSlot(lists [][]int, nodes int) int { return slotlist.NextPage(lists, nodes) }
-
 // chooseNextPage decides at which slot the nodes start to list free slots in the next poll. The agent
 // stays on a page that has enough free slots, and wraps around to the first page after the last.
 func (a *agent) chooseNextPage(poll *Poll) {

@@ -8,7 +8,7 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// Successor tells the Machine that this Locker is releasing a permit. Successor returns the ID of the
+// ChooseSuccessor tells the Machine that this Locker is releasing a permit. It returns the ID of the
 // waiter that should receive the permit, or "" to let each node pick the first waiter in its queue.
 //
 // While permits are released one at a time, all nodes pick the same waiter, in exact queue order. But
@@ -16,7 +16,7 @@ import (
 // give a slot to a different Locker, and no Locker would have a majority. So an agent that releases
 // permits in quick succession designates the successor itself. If two agents designate the same
 // waiter, no harm is done: that waiter's Locker gives the second permit to its next call.
-func (m *Machine) Successor(now time.Time, topic Topic, slot int) string {
+func (m *Machine) ChooseSuccessor(now time.Time, topic Topic, slot int) string {
 	m.now = now
 	a := m.agents[topic]
 	if a == nil || a.state != agentHasQuorum || a.callCount == 0 {

@@ -25,7 +25,7 @@ func (a *agent) giveTurns() {
 }
 
 // wakeForAttempt wakes a call so that the call tries to acquire a slot, or nodeview.AllSlots. The
-// call's entries stay out of the local queues until the call reports Lost.
+// call's entries stay out of the local queues until the call reports AttemptFailed.
 func (m *Machine) wakeForAttempt(wakeup Wakeup, slot int) {
 	c := wakeup.Call
 	if c.state == callYielding {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/waiting/slotlist"
 	"github.com/quorumlock/redlock/node"
 )
 
@@ -120,7 +121,7 @@ func (c *caller) wake() {
 	case Handed:
 		c.queued = true
 		c.adopt(wakeup.Grant)
-	case Unsupported, Unanswered:
+	case PollsUnsupported, PollsUnanswered:
 		c.depart(done)
 	}
 }
@@ -172,7 +173,7 @@ func (c *caller) lowestSlots(topic Topic) (keys []string) {
 			lists = append(lists, c.w.allFreeSlots(i, topic))
 		}
 	}
-	slots := FreeSlots(lists, majority)
+	slots := slotlist.Free(lists, majority)
 	for slot := 0; len(slots) < c.Size; slot++ {
 		if !slices.Contains(slots, slot) {
 			slots = append(slots, slot)
@@ -212,20 +213,20 @@ func (c *caller) bid(entries []node.Entry, requests ...node.Request) {
 
 // adopt keeps a grant that fits and is recent, and otherwise replaces the grant's value in a round.
 func (c *caller) adopt(g *Grant) {
-	if !g.Fits || c.w.now.Sub(g.Since) > c.TTL/4 {
+	if !g.UsableUnchanged || c.w.now.Sub(g.ValidFrom) > c.TTL/4 {
 		c.replaced = g
 		e := node.Entry{Key: g.Key, Value: c.newValue()}
 		c.bid([]node.Entry{e}, node.Request{Op: node.Resume, Key: e.Key, Value: e.Value, Other: g.Value})
 		return
 	}
 	c.entries = []node.Entry{{Key: g.Key, Value: g.Value}}
-	c.until = g.Since.Add(c.TTL)
+	c.until = g.ValidFrom.Add(c.TTL)
 	c.conclude(tokensOf(g))
 }
 
 func tokensOf(g *Grant) (tokens []uint64) {
 	for _, n := range g.Nodes {
-		if n.Told {
+		if n.MessageReceived {
 			tokens = append(tokens, n.Token)
 		}
 	}
@@ -272,7 +273,7 @@ func (c *caller) lose() {
 		return
 	}
 	c.record.woken = false
-	c.locker.machine.Lost(c.w.now, &c.Call)
+	c.locker.machine.AttemptFailed(c.w.now, &c.Call)
 	c.locker.carryOut()
 }
 
@@ -347,7 +348,7 @@ func (c *caller) unlock(how passing) {
 // successor returns the waiter that is to get a key, and whether to hand it over at all.
 func (c *caller) successor(e node.Entry) (waiter string, passes bool) {
 	if _, slot, isPermit := keyspace.ParseSlot(e.Key); isPermit {
-		waiter = c.locker.machine.Successor(c.w.now, c.Topics[0], slot)
+		waiter = c.locker.machine.ChooseSuccessor(c.w.now, c.Topics[0], slot)
 		c.locker.carryOut()
 		return waiter, true
 	}

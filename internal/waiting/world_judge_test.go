@@ -35,7 +35,7 @@ type judge struct {
 type record struct {
 	// blocked is true once the call has had its Blocked wake-up.
 	blocked bool
-	// woken is true from any other wake-up until the call reports Lost.
+	// woken is true from any other wake-up until the call reports AttemptFailed.
 	woken bool
 	// tokenFloor is the highest token of a lock that was held before the call began.
 	tokenFloor uint64
@@ -114,7 +114,7 @@ func (j *judge) patience(c *caller) time.Duration {
 		return 2*ttl + 2*heartbeat // The key may have gone to a call that has left, and that had twice the TTL.
 	case j.harm >= loses:
 		return 5 * heartbeat
-	case c.Kind == Set && j.w.now.Sub(c.Came) > heartbeat/2:
+	case c.Kind == Set && j.w.now.Sub(c.StartedAt) > heartbeat/2:
 		return heartbeat + nodeTimeout // It may have yielded, and then gets no message.
 	}
 	return shortestPatience
@@ -135,7 +135,7 @@ func (j *judge) couldBeServed(c *caller) bool {
 		if other == c || !other.waits() || !slices.ContainsFunc(c.Topics, other.wants) {
 			continue
 		}
-		if earlier || other.Came.Sub(c.Came) < overtakingBound && !j.enoughIsFree(other) {
+		if earlier || other.StartedAt.Sub(c.StartedAt) < overtakingBound && !j.enoughIsFree(other) {
 			return false
 		}
 	}
@@ -185,7 +185,7 @@ func (j *judge) began(c *caller, newcomer bool) {
 	for _, other := range j.w.callers {
 		// A reader that comes new joins the readers that are first in the queue, whoever waits behind them.
 		shares := c.Kind == Reader && (other.Kind == Reader || newcomer)
-		if other.Kind != Set && !shares && c.Came.Sub(other.Came) >= lead && slices.Equal(other.Topics, c.Topics) {
+		if other.Kind != Set && !shares && c.StartedAt.Sub(other.StartedAt) >= lead && slices.Equal(other.Topics, c.Topics) {
 			c.record.behind = append(c.record.behind, other)
 		}
 	}
@@ -203,7 +203,7 @@ func (j *judge) woken(c *caller, wakeup Wakeup) {
 	*had = true
 	if g := wakeup.Grant; g != nil {
 		j.settled(node.Entry{Key: g.Key, Value: g.Value}, "given out")
-		if g.Fits {
+		if g.UsableUnchanged {
 			j.checkFit(c, g)
 		}
 	}
@@ -220,7 +220,7 @@ func (j *judge) settled(grant node.Entry, fate string) {
 // checkFit checks a grant that a call may keep as its lock.
 func (j *judge) checkFit(c *caller, g *Grant) {
 	w := j.w
-	until := g.Since.Add(c.TTL)
+	until := g.ValidFrom.Add(c.TTL)
 	living := 0
 	for _, s := range w.servers {
 		value, left := s.Get(g.Key)
@@ -254,7 +254,7 @@ func (j *judge) won(c *caller) {
 	}
 	for _, earlier := range c.record.behind {
 		if earlier.waits() && !earlier.record.woken && j.harm <= reorders {
-			w.fail("%s is served before %s, which came %v earlier", c.name, earlier.name, c.Came.Sub(earlier.Came))
+			w.fail("%s is served before %s, which came %v earlier", c.name, earlier.name, c.StartedAt.Sub(earlier.StartedAt))
 		}
 	}
 	for _, topic := range c.Topics {

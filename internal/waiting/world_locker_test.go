@@ -62,7 +62,7 @@ func lockerID(name string) string {
 // carryOut carries out the effects of the last event of the Machine.
 func (l *locker) carryOut() {
 	w := l.w
-	effects := l.machine.Effects()
+	effects := l.machine.TakeEffects()
 	for _, wakeup := range effects.Wakeups {
 		wakeup.Call.Owner.(*caller).deliver(wakeup)
 	}
@@ -141,7 +141,7 @@ func (l *locker) poll(topic Topic) {
 	for i, k := range l.links {
 		k.send(poll.Request, func(reply node.Reply) {
 			l.observeToken(reply.Token)
-			l.machine.PollAnswered(w.now, poll, i, reply)
+			l.machine.HandlePollReply(w.now, poll, i, reply)
 			l.carryOut()
 		})
 	}
@@ -153,7 +153,7 @@ func (l *locker) observeToken(token uint64) { l.highestToken = max(l.highestToke
 // message, handleMessage undoes what the message announces.
 func (l *locker) handleMessage(i int, msg node.Message) {
 	l.w.noteMessage(l, i, msg)
-	used := l.machine.Message(l.w.now, i, msg)
+	used := l.machine.HandleMessage(l.w.now, i, msg)
 	l.carryOut()
 	next := l.claims[msg.Value]
 	switch {

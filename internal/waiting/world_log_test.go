@@ -183,15 +183,15 @@ func (w *world) noteWakeup(c *caller, wakeup Wakeup) {
 	switch g := wakeup.Grant; {
 	case wakeup.Reason == Blocked:
 		w.note("obstacles", c.name, "is blocked: %s", describeObstacle(c))
-	case wakeup.Reason == Unsupported || wakeup.Reason == Unanswered:
+	case wakeup.Reason == PollsUnsupported || wakeup.Reason == PollsUnanswered:
 		c.note("is dismissed")
 	case wakeup.Reason == Turn && c.Kind == Single && c.Topics[0].Slots > 0:
 		c.note("has its turn at slot %d", wakeup.Slot)
 	case wakeup.Reason == Turn:
 		c.note("has its turn")
-	case g.Fits && !g.Since.IsZero():
-		w.log.validFrom[c.name] = g.Since
-		c.note("is handed %s, meant for %s, valid from %v", shortKey(g.Key), w.nameOf(g.Value), g.Since.Sub(epoch))
+	case g.UsableUnchanged && !g.ValidFrom.IsZero():
+		w.log.validFrom[c.name] = g.ValidFrom
+		c.note("is handed %s, meant for %s, valid from %v", shortKey(g.Key), w.nameOf(g.Value), g.ValidFrom.Sub(epoch))
 	default:
 		c.note("is handed %s, meant for %s, to be replaced", shortKey(g.Key), w.nameOf(g.Value))
 	}

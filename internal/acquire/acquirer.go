@@ -1,0 +1,118 @@
+// Package acquire runs the calls that take locks: a name, a permit, or a set of either.
+//
+// Every call goes through the same steps:
+//
+//  1. An entry point checks the options and makes a call: [Acquirer.Lock], [Acquirer.Resume],
+//     [Semaphore.Acquire], [LockSet] or [Semaphore.AcquireSet].
+//  2. The call makes attempts until one wins (wait.go). Between attempts it waits in the queues of the
+//     nodes (queue.go). Where there are no queues, it backs off and retries.
+//  3. An attempt for names is one round (round.go): admission, a claim for each name, a bid, and after a
+//     win a held lock for each claim. An attempt for a permit first has to find a free slot (permits.go).
+//  4. A waiter may also get the key without a round, by a hand-over (grant.go).
+//
+// A failed attempt returns a *claim.Refusal if the nodes have decided against it. Any other error ends the
+// call. deadline.go has the rules of the option Wait.
+package acquire
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/quorumlock/redlock/internal/broadcast"
+	"github.com/quorumlock/redlock/internal/claim"
+	"github.com/quorumlock/redlock/internal/errs"
+	"github.com/quorumlock/redlock/internal/fleet"
+	"github.com/quorumlock/redlock/internal/freeslots"
+	"github.com/quorumlock/redlock/internal/held"
+	"github.com/quorumlock/redlock/internal/settings"
+	"github.com/quorumlock/redlock/internal/subscriptions"
+	"github.com/quorumlock/redlock/internal/tokens"
+	"github.com/quorumlock/redlock/internal/waiting"
+	"github.com/quorumlock/redlock/internal/waitqueue"
+)
+
+// Acquirer has the parts of one Locker that its calls use. It has no state of its own.
+type Acquirer struct {
+	Group         *broadcast.Group
+	Tokens        *tokens.Proposer
+	Fleet         *fleet.Admin
+	Subscriptions *subscriptions.Manager
+	Claims        *claim.Registry
+	Waiters       *waitqueue.Driver
+	FreeSlots     *freeslots.Cache
+	Held          *held.Table
+}
+
+// Mode says which of Lock, TryLock, RLock and TryRLock has been called.
+type Mode struct {
+	Shared bool
+	Try    bool
+}
+
+// Lock takes the lock on one name, or returns a nested handle if the option Reentrant allows that.
+func (a *Acquirer) Lock(ctx context.Context, name string, options settings.Lock, mode Mode) (*held.Handle, error) {
+	if err := a.Group.Settings.ResolveNamedLock(name, &options); err != nil {
+		return nil, err
+	}
+	options.Shared = mode.Shared
+	nested, err := a.reenter(ctx, name, options)
+	if nested != nil || err != nil {
+		return nested, err
+	}
+
+	c := a.newCall(ctx, options, name)
+	switch {
+	case mode.Try:
+		c.options.DisableWaiting()
+		err = c.try()
+	case mode.Shared && len(a.Held.HandlesIn(ctx, name, false)) > 0:
+		err = c.wait(c.attemptSecondReader)
+	default:
+		c.topics = []waiting.Topic{{Key: c.targets[0].key}}
+		err = c.wait(c.attemptName)
+	}
+	return c.targets[0].handle, c.end(err)
+}
+
+// reenter handles a call whose ctx descends from a lock on the same name. With Reentrant it returns a nested
+// handle. It returns ErrHeld if the call would wait for the caller's own lock. If both results are nil,
+// the call must acquire the lock as usual.
+func (a *Acquirer) reenter(ctx context.Context, name string, options settings.Lock) (*held.Handle, error) {
+	outerHandles := a.Held.HandlesIn(ctx, name, false)
+	if len(outerHandles) == 0 {
+		return nil, nil
+	}
+	outer := outerHandles[0]
+	if options.Reentrant {
+		if options.LeaseGiven || options.TTLGiven || options.MaxHold > 0 || options.MinHold > 0 {
+			return nil, errs.Because(errs.ErrConfig,
+				"TTL, Lease, MinHold and MaxHold do not apply to a nested lock: it lives as long as the outer one")
+		}
+		if nested := outer.Nest(ctx, options.Shared); nested != nil {
+			return nested, nil
+		}
+	}
+	switch {
+	case !outer.Lock().Claim().Shared():
+		return nil, errs.Detail(errs.ErrHeld, fmt.Errorf(
+			"this call would wait for itself, since ctx comes from the lock on %q: use Reentrant, or another ctx", name))
+	case !options.Shared:
+		return nil, errs.Detail(errs.ErrHeld, fmt.Errorf(
+			"this call would wait for itself, since ctx comes from a shared lock on %q: unlock that first, or take the name with Lock and then Downgrade",
+			name))
+	}
+	// A reader may take a second shared lock, with attemptSecondReader.
+	return nil, nil
+}
+
+// attemptSecondReader is the attempt of an RLock whose ctx comes from a reader of the same name. Such a call
+// waits for failed nodes, but not for other clients: whoever keeps it out is waiting for the first reader.
+func (c *call) attemptSecondReader() error {
+	err := c.attemptName()
+	if refusal := claim.AsRefusal(err); refusal != nil && refusal.HeldByAnother() {
+		refusal.Permanent = true
+		refusal.Err = errs.Detail(errs.ErrHeld, fmt.Errorf(
+			"this call would wait for itself: a writer waits for the shared lock on %q that ctx comes from", c.targets[0].name))
+	}
+	return err
+}

@@ -1,0 +1,96 @@
+package acquire
+
+import (
+	"slices"
+
+	"github.com/quorumlock/redlock/internal/broadcast"
+	"github.com/quorumlock/redlock/internal/errs"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/waiting/slotlist"
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/quorum"
+)
+
+// slotListing is what the nodes report about the slots of a semaphore to a call that is not in their queues.
+type slotListing struct {
+	tally broadcast.Tally
+
+	// free lists the slots that are free on a majority of the nodes.
+	free []int
+
+	// neededByWaiters is true if the waiters in the queues need all free slots.
+	neededByWaiters bool
+
+	// nextPage is the slot at which the next page of the listing begins, or 0 if this page is the last.
+	nextPage int
+}
+
+// listFreeSlots asks the nodes for free slots, page by page, until it has the wanted number or there are no more.
+func (c *call) listFreeSlots(wanted int) (slotListing, error) {
+	listing, err := c.listPage(0, wanted)
+	if err != nil {
+		return slotListing{}, err
+	}
+	for len(listing.free) < wanted && listing.nextPage > 0 {
+		if c.attemptIsOverdue() {
+			return slotListing{}, errs.ErrWaitOver
+		}
+		firstSlot := listing.nextPage
+		// The next page lists the slots from firstSlot on again.
+		earlierPages := slices.DeleteFunc(listing.free, func(slot int) bool { return slot >= firstSlot })
+		listing, err = c.listPage(firstSlot, wanted-len(earlierPages))
+		if err != nil {
+			return slotListing{}, err
+		}
+		listing.free = append(earlierPages, listing.free...)
+	}
+	c.FreeSlots.SetContended(c.semaphore.slots, listing.neededByWaiters)
+	return listing, nil
+}
+
+// listPage asks the nodes for the free slots from firstSlot on. It returns as soon as it is certain whether
+// the page has the wanted number of them.
+func (c *call) listPage(firstSlot, wanted int) (slotListing, error) {
+	if err := c.awaitAdmission(); err != nil {
+		return slotListing{}, err
+	}
+	slots := c.semaphore.slots
+	b := c.Group.NewGather(protocol.Slots{Family: slots.Family, SlotCount: slots.Permits, FirstSlot: firstSlot}.Request())
+	b.HoldAdmission()
+	replied := make(chan struct{}, c.Group.Size())
+	handleReply := func(i int, reply node.Reply) {
+		b.Record(i, reply)
+		replied <- struct{}{}
+	}
+	b.SendWith(broadcast.Delivery{Handler: broadcast.ReplyHandlerFunc(handleReply)})
+
+	timeout := c.attemptTimeout()
+	for {
+		if err := c.Group.AwaitUntil(c.ctx, replied, timeout); err != nil {
+			return slotListing{}, err
+		}
+		if listing, certain := readListing(b.Tally(), wanted); certain {
+			return listing, nil
+		}
+	}
+}
+
+// readListing makes a listing from the replies so far. certain is false if the pending replies could still
+// decide whether the wanted number of slots is free.
+func readListing(t broadcast.Tally, wanted int) (listing slotListing, certain bool) {
+	majority := quorum.Majority(len(t.Replies))
+	freeByNode := make([][]int, len(t.Replies))
+	for i := range t.Replies {
+		freeByNode[i] = t.Replies[i].Free
+	}
+	listing = slotListing{
+		tally:           t,
+		free:            slotlist.Free(freeByNode, majority),
+		nextPage:        slotlist.NextPage(freeByNode, majority),
+		neededByWaiters: !broadcast.IsMajority(t.Replies, func(r *node.Reply) bool { return r.First }),
+	}
+	pending := t.Count(quorum.Pending)
+	majorityVoted := t.Count(quorum.Granted)+t.Count(quorum.Refused) >= majority
+	tooFewAtBest := majorityVoted && len(slotlist.Free(freeByNode, majority-pending)) < wanted
+	return listing, pending == 0 || len(listing.free) >= wanted || tooFewAtBest
+}

@@ -1,0 +1,160 @@
+package acquire
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/quorumlock/redlock/internal/broadcast"
+	"github.com/quorumlock/redlock/internal/errs"
+	"github.com/quorumlock/redlock/internal/settings"
+	"github.com/quorumlock/redlock/node"
+)
+
+// maxSetSize is how many locks one request may take. A longer script would block the node for other clients.
+const maxSetSize = 100
+
+// setPart is those names of a set that belong to one Locker.
+type setPart struct {
+	acquirer *Acquirer
+	options  settings.Lock
+	names    []string
+
+	// positions has the index of each name in the whole set.
+	positions []int
+}
+
+// splitSet splits a set into one part per Locker, checks the parts, and sorts them. All clients must take the
+// parts in the same order, or they could wait for each other for ever. acquirers has the Locker of each name.
+func splitSet(acquirers []*Acquirer, names []string, options settings.Lock) ([]*setPart, error) {
+	var faults []error
+	if len(names) == 0 {
+		faults = append(faults, errors.New("no names: give at least one"))
+	}
+	var parts []*setPart
+	for position, a := range acquirers {
+		if a == nil {
+			faults = append(faults, fmt.Errorf("the Locker of the name %q is nil", names[position]))
+			continue
+		}
+		index := slices.IndexFunc(parts, func(p *setPart) bool { return p.acquirer == a })
+		if index < 0 {
+			index = len(parts)
+			parts = append(parts, &setPart{acquirer: a, options: options})
+		}
+		part := parts[index]
+		part.names = append(part.names, names[position])
+		part.positions = append(part.positions, position)
+	}
+	for _, part := range parts {
+		faults = append(faults, part.resolve()...)
+	}
+	if len(faults) == 0 {
+		faults = findLocksInTwoParts(parts)
+	}
+	if len(faults) > 0 {
+		return nil, errs.Config(distinctFaults(faults))
+	}
+	slices.SortStableFunc(parts, func(a, b *setPart) int {
+		byFleet := cmp.Compare(fleetSortKey(a.acquirer.Group), fleetSortKey(b.acquirer.Group))
+		return cmp.Or(byFleet, cmp.Compare(slices.Min(a.names), slices.Min(b.names)))
+	})
+	return parts, nil
+}
+
+// distinctFaults removes repeated faults, since every part reports a wrong option.
+func distinctFaults(faults []error) []error {
+	var distinct []error
+	for _, fault := range faults {
+		if !slices.ContainsFunc(distinct, func(e error) bool { return e.Error() == fault.Error() }) {
+			distinct = append(distinct, fault)
+		}
+	}
+	return distinct
+}
+
+// resolve completes the options of the part, and returns the faults of its options and names.
+func (p *setPart) resolve() []error {
+	lockerSettings := p.acquirer.Group.Settings
+	faults := lockerSettings.ResolveLock(&p.options)
+	if p.options.Reentrant {
+		faults = append(faults, errors.New("Reentrant does not apply to several names: lock those that ctx does not hold"))
+	}
+	if p.options.Fair {
+		faults = append(faults, errors.New(
+			"Fair does not apply to several names: a set gives way to later calls while one of its names is held"))
+	}
+	if len(p.names) > maxSetSize {
+		faults = append(faults, fmt.Errorf("%d names: one Locker takes at most %d at once", len(p.names), maxSetSize))
+	}
+	occurrences := make(map[string]int)
+	for _, name := range p.names {
+		occurrences[name]++
+		err := lockerSettings.CheckName(name)
+		if err != nil && occurrences[name] == 1 {
+			faults = append(faults, err)
+		}
+		if err == nil && occurrences[name] == 2 {
+			faults = append(faults, fmt.Errorf("the name %q is listed twice", name))
+		}
+	}
+	return faults
+}
+
+// findLocksInTwoParts returns a fault for each lock that is listed with two Lockers on the same nodes. Such a
+// set would wait for itself.
+func findLocksInTwoParts(parts []*setPart) []error {
+	type listedName struct {
+		group *broadcast.Group
+		name  string
+	}
+	var faults []error
+	listedByKey := make(map[string][]listedName)
+	for _, part := range parts {
+		group := part.acquirer.Group
+		for _, name := range part.names {
+			key := group.Settings.Keys.Key(name)
+			for _, other := range listedByKey[key] {
+				if other.group != group && majoritiesOverlap(other.group, group) {
+					faults = append(faults, fmt.Errorf("%q and %q are one lock: their Lockers have the same nodes", other.name, name))
+					break
+				}
+			}
+			listedByKey[key] = append(listedByKey[key], listedName{group: group, name: name})
+		}
+	}
+	return faults
+}
+
+// fleetSortKey returns the text by which Lockers are sorted. It lists their nodes, databases and key prefix.
+func fleetSortKey(group *broadcast.Group) string {
+	var addrs []string
+	for _, n := range group.Nodes {
+		addr := n.Addr()
+		if redisNode, ok := n.(*node.Redis); ok && redisNode.DB() != 0 {
+			addr += fmt.Sprintf("/%d", redisNode.DB())
+		}
+		addrs = append(addrs, addr)
+	}
+	slices.Sort(addrs)
+	return strings.Join(append(addrs, group.Settings.Keys.Prefix), "\n")
+}
+
+// majoritiesOverlap reports whether two Lockers share so many nodes that neither has a majority among its
+// other nodes. They cannot hold the same key at once then. Nodes are compared by the identity that their
+// servers report, because different servers may have the same address.
+func majoritiesOverlap(a, b *broadcast.Group) bool {
+	serversOfB := make(map[string]bool)
+	for _, n := range b.OwnedNodes {
+		serversOfB[n.Server()] = true
+	}
+	shared := 0
+	for _, n := range a.OwnedNodes {
+		if server := n.Server(); server != "" && serversOfB[server] {
+			shared++
+		}
+	}
+	return a.Size()-shared < a.Majority() && b.Size()-shared < b.Majority()
+}

@@ -1,0 +1,56 @@
+package acquire
+
+import (
+	"context"
+	"crypto/rand"
+	"sync"
+
+	"github.com/quorumlock/redlock/internal/broadcast"
+	"github.com/quorumlock/redlock/internal/claim"
+	"github.com/quorumlock/redlock/internal/errs"
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/quorum"
+)
+
+// Ready implements redlock.Locker.Ready.
+func (a *Acquirer) Ready(ctx context.Context) error {
+	var lastResult error
+	// Each round may reveal one more node that has to catch up.
+	for range a.Group.Size() + 1 {
+		t, err := a.probe(ctx)
+		if err != nil {
+			return errs.OrGaveUp(ctx, err, lastResult)
+		}
+		if t.Outcome == quorum.Won {
+			return nil
+		}
+		lastResult = t.RoundError()
+		if caughtUp := a.Fleet.AwaitCatchUp(ctx, t, nil); !caughtUp {
+			break
+		}
+	}
+	return lastResult
+}
+
+// probe makes one round for a random name that nobody else wants, and rolls it back.
+func (a *Acquirer) probe(ctx context.Context) (broadcast.Tally, error) {
+	if err := a.Group.CheckOpen(ctx); err != nil {
+		return broadcast.Tally{}, err
+	}
+	probe := protocol.Acquire{
+		Key:           a.Group.Settings.Keys.Key(keyspace.ProbeName(rand.Text())),
+		Value:         a.Claims.NewValue(false, ""),
+		TTL:           a.Group.Settings.TTL,
+		ProposedToken: a.Tokens.Propose(),
+	}
+	c := a.Claims.New(probe.Request(), new(sync.Mutex))
+	if !a.Claims.Track(c) {
+		return broadcast.Tally{}, errs.ErrClosed
+	}
+	defer c.Release(nil)
+	bid := a.Claims.NewBid(c.FirstRequest(), a.Group.Clock.Now(), []*claim.Claim{c})
+	bid.Send()
+	err := a.Group.Await(ctx, bid.Decided())
+	return bid.Tally(), err
+}

@@ -1,0 +1,54 @@
+package acquire
+
+import (
+	"context"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/claim"
+	"github.com/quorumlock/redlock/internal/errs"
+	"github.com/quorumlock/redlock/internal/held"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/settings"
+)
+
+// Resume implements redlock.Locker.Resume.
+func (a *Acquirer) Resume(ctx context.Context, name, value string, options settings.Lock) (*held.Handle, error) {
+	if err := a.Group.Settings.ResolveNamedLock(name, &options); err != nil {
+		return nil, err
+	}
+	if value == "" || value == protocol.ReadersMarker {
+		return nil, errs.Because(errs.ErrConfig, "Resume: this is not the value of a lock")
+	}
+	options.Shared = protocol.IsReader(value)
+	c := a.newCall(ctx, options, name)
+	oldValueRetired, err := c.resume(value)
+	if err := c.end(err); err != nil {
+		return nil, err
+	}
+
+	// Until the nodes know that this Resume has won, they tell a competing one to try again. The lock has
+	// been won whatever ends this wait.
+	handle := c.targets[0].handle
+	waitCtx, cancel := context.WithTimeout(ctx, time.Until(handle.Until())/2)
+	defer cancel()
+	_ = a.Group.Await(waitCtx, oldValueRetired)
+	return handle, nil
+}
+
+// resume replaces oldValue by a new value in one round, and after a win releases oldValue. The channel is
+// closed when so many nodes know of the win that another Resume of oldValue must lose, or when too many
+// nodes have failed for that.
+func (c *call) resume(oldValue string) (oldValueRetired <-chan struct{}, err error) {
+	c.resumedValue = oldValue
+	err = c.attemptName()
+	c.resumedValue = ""
+	if refusal := claim.AsRefusal(err); refusal != nil && refusal.HeldByAnother() {
+		return nil, refusal.Tally.Explain(errs.ErrLost, "it does not have this value any more")
+	}
+	if err != nil {
+		return nil, err
+	}
+	release := c.Group.NewGather(protocol.Release{Key: c.targets[0].key, Value: oldValue, RepeatFor: c.options.TTL}.Request())
+	release.Send()
+	return release.Decided(), nil
+}

@@ -1,0 +1,177 @@
+package acquire
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/quorumlock/redlock/internal/broadcast"
+	"github.com/quorumlock/redlock/internal/errs"
+	"github.com/quorumlock/redlock/internal/freeslots"
+	"github.com/quorumlock/redlock/internal/held"
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/settings"
+	"github.com/quorumlock/redlock/internal/waiting"
+)
+
+// MaxPermits is the largest number of permits of a semaphore.
+const MaxPermits = 10_000
+
+// Semaphore is a name with a number of permits. Each permit is an ordinary lock on one slot (R15).
+// redlock.Semaphore is defined as this struct, so it must have no exported field.
+type Semaphore struct {
+	acquirer *Acquirer
+	name     string
+	slots    freeslots.Semaphore
+
+	// oneHashSlot is true if the name allows all keys of the semaphore to be in one Redis Cluster hash slot.
+	oneHashSlot bool
+}
+
+// Semaphore makes a Semaphore. Its name and size are checked when it is used.
+func (a *Acquirer) Semaphore(name string, permits int) *Semaphore {
+	family, oneHashSlot := a.Group.Settings.Keys.SemaphoreFamily(name)
+	return &Semaphore{
+		acquirer:    a,
+		name:        name,
+		slots:       freeslots.Semaphore{Family: family, Permits: permits},
+		oneHashSlot: oneHashSlot,
+	}
+}
+
+// Group returns the nodes of the semaphore's Locker.
+func (s *Semaphore) Group() *broadcast.Group { return s.acquirer.Group }
+
+// Acquire implements redlock.Semaphore.Acquire.
+func (s *Semaphore) Acquire(ctx context.Context, options settings.Lock) (*held.Handle, error) {
+	if err := s.resolve(&options); err != nil {
+		return nil, err
+	}
+	if err := s.checkNoSelfWait(ctx, 1); err != nil {
+		return nil, err
+	}
+	c := s.newCall(ctx, options, 1)
+	err := c.wait(c.attemptPermit)
+	return c.targets[0].handle, c.end(err)
+}
+
+// TryAcquire implements redlock.Semaphore.TryAcquire.
+func (s *Semaphore) TryAcquire(ctx context.Context, options settings.Lock) (*held.Handle, error) {
+	if err := s.resolve(&options); err != nil {
+		return nil, err
+	}
+	options.DisableWaiting()
+	c := s.newCall(ctx, options, 1)
+	err := c.searchPermit(true)
+	return c.targets[0].handle, c.end(err)
+}
+
+// AcquireSet takes count permits at once, or none. With try it does not wait.
+func (s *Semaphore) AcquireSet(ctx context.Context, count int, options settings.Lock, try bool) ([]*held.Handle, error) {
+	if s == nil {
+		return nil, errs.Because(errs.ErrConfig, "the Semaphore is nil")
+	}
+	if err := s.resolve(&options); err != nil {
+		return nil, err
+	}
+	switch {
+	case count < 1 || count > s.slots.Permits:
+		return nil, errs.Detail(errs.ErrConfig,
+			fmt.Errorf("%d permits of %d: take at least one, and not more than there are", count, s.slots.Permits))
+	case count > maxSetSize:
+		return nil, errs.Detail(errs.ErrConfig, fmt.Errorf("%d permits: one call takes at most %d at once", count, maxSetSize))
+	case options.Fair:
+		return nil, errs.Because(errs.ErrConfig,
+			"Fair does not apply to several permits: a set gives way to later calls while too few are free")
+	}
+	if try {
+		options.DisableWaiting()
+	}
+	if err := s.checkNoSelfWait(ctx, count); err != nil {
+		return nil, err
+	}
+	minHold := takeMinHold(&options)
+	c := s.newCall(ctx, options, count)
+	attempt := c.attemptPermitSet
+	if count == 1 {
+		attempt = c.attemptPermit
+	}
+	if err := c.end(c.wait(attempt)); err != nil {
+		return nil, err
+	}
+	return withMinHold(c.handles(), minHold), nil
+}
+
+// SlotNames returns the names of the semaphore's slots, each of which is an ordinary lock.
+func (s *Semaphore) SlotNames() ([]string, error) {
+	if err := s.resolve(&settings.Lock{}); err != nil {
+		return nil, err
+	}
+	names := make([]string, s.slots.Permits)
+	for slot := range names {
+		names[slot] = s.Group().Settings.Keys.Name(s.slotKey(slot))
+	}
+	return names, nil
+}
+
+func (s *Semaphore) slotKey(slot int) string { return keyspace.Slot(s.slots.Family, slot) }
+
+// newCall makes a call for count permits.
+func (s *Semaphore) newCall(ctx context.Context, options settings.Lock, count int) call {
+	c := s.acquirer.newCall(ctx, options, slices.Repeat([]string{s.name}, count)...)
+	c.semaphore = s
+	c.topics = []waiting.Topic{{Key: s.slots.Family, Slots: s.slots.Permits}}
+	return c
+}
+
+// resolve completes the options of a call, and returns ErrConfig if they or the semaphore are faulty.
+func (s *Semaphore) resolve(options *settings.Lock) error {
+	lockerSettings := s.Group().Settings
+	faults := lockerSettings.ResolveLock(options)
+	if options.Reentrant {
+		faults = append(faults, errors.New("Reentrant does not apply to permits: each one is held by itself"))
+	}
+	if s.slots.Permits < 1 || s.slots.Permits > MaxPermits {
+		faults = append(faults, fmt.Errorf("%d permits: must be from 1 to %d", s.slots.Permits, MaxPermits))
+	}
+	if err := lockerSettings.CheckName(s.name); err != nil {
+		faults = append(faults, err)
+	} else if !s.oneHashSlot {
+		faults = append(faults, fmt.Errorf(
+			"the name %q of a semaphore: with the key prefix it makes keys without a {tag}: choose one that has no {} in it and does not begin with }",
+			s.name))
+	}
+	return errs.Config(faults)
+}
+
+// checkNoSelfWait returns ErrHeld if ctx descends from so many permits that a call for count more would wait
+// for itself.
+func (s *Semaphore) checkNoSelfWait(ctx context.Context, count int) error {
+	heldByCaller := 0
+	for _, handle := range s.acquirer.Held.HandlesIn(ctx, s.name, true) {
+		// A permit that was taken with a larger number of permits may be on a slot that this call cannot use.
+		if _, slot, _ := keyspace.ParseSlot(handle.Lock().Claim().Key()); slot < s.slots.Permits {
+			heldByCaller++
+		}
+	}
+	if heldByCaller+count > s.slots.Permits {
+		return errs.Detail(errs.ErrHeld, fmt.Errorf(
+			"this call would wait for itself, since ctx comes from %d of %d permits: unlock them first, or use another ctx",
+			heldByCaller, s.slots.Permits))
+	}
+	return nil
+}
+
+// exhaustedError returns the error for replies that show no free slot.
+func (s *Semaphore) exhaustedError(t broadcast.Tally) error {
+	if t.TooFewVoted() {
+		return t.NoQuorumError()
+	}
+	return t.Explain(errs.ErrHeld, "none of %d permits is free", s.slots.Permits)
+}
+
+// othersWaitError returns the error for replies that show free slots, all of which earlier waiters need.
+func othersWaitError(t broadcast.Tally) error {
+	return t.Explain(errs.ErrHeld, "others wait for a permit too")
+}

@@ -1,0 +1,112 @@
+package acquire
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/claim"
+	"github.com/quorumlock/redlock/internal/errs"
+	"github.com/quorumlock/redlock/internal/held"
+	"github.com/quorumlock/redlock/internal/settings"
+	"github.com/quorumlock/redlock/internal/waiting"
+)
+
+// LockSet takes all names or none, and returns their handles in the same order. acquirers has the Locker of
+// each name. With try it does not wait.
+func LockSet(ctx context.Context, acquirers []*Acquirer, names []string, options settings.Lock, try bool) ([]*held.Handle, error) {
+	parts, err := splitSet(acquirers, names, options)
+	if err != nil {
+		return nil, err
+	}
+	var minHold time.Duration
+	for _, part := range parts {
+		minHold = takeMinHold(&part.options)
+		if try {
+			part.options.DisableWaiting()
+		}
+		for _, name := range part.names {
+			if _, err := part.acquirer.reenter(ctx, name, part.options); err != nil {
+				return nil, err
+			}
+		}
+	}
+
+	var handles []*held.Handle
+	if len(parts) == 1 {
+		c := parts[0].newCall(ctx, parts[0].options)
+		handles, err = c.lockNames()
+	} else {
+		handles, err = lockAcrossLockers(ctx, parts, len(names))
+	}
+	if err != nil {
+		return nil, err
+	}
+	return withMinHold(handles, minHold), nil
+}
+
+// takeMinHold removes the MinHold from the options of a set, and returns it for withMinHold.
+//
+// The locks of a set get their MinHold only when the whole set is held. Otherwise a set that failed half
+// way, as when Close ends one of its Lockers, would keep other hosts from a job that has never run.
+func takeMinHold(options *settings.Lock) time.Duration {
+	minHold := options.MinHold
+	options.MinHold = 0
+	return minHold
+}
+
+// withMinHold gives the locks of a set their MinHold, and returns the same handles.
+func withMinHold(handles []*held.Handle, minHold time.Duration) []*held.Handle {
+	if minHold > 0 {
+		for _, h := range handles {
+			h.SetMinHold(minHold)
+		}
+	}
+	return handles
+}
+
+// newCall makes a call for all names of the part.
+func (p *setPart) newCall(ctx context.Context, options settings.Lock) call {
+	c := p.acquirer.newCall(ctx, options, p.names...)
+	for i := range c.targets {
+		c.topics = append(c.topics, waiting.Topic{Key: c.targets[i].key})
+	}
+	return c
+}
+
+// lockNames takes all names of the call or none, and ends the call. It holds nothing while it waits.
+func (c *call) lockNames() ([]*held.Handle, error) {
+	attempt := c.attemptSet
+	if len(c.targets) == 1 && !c.options.IsTry() {
+		attempt = c.attemptName
+	}
+	err := c.end(c.wait(attempt))
+	return c.handles(), err
+}
+
+// confirmAllHeld is called for locks that were taken one after the other. If one of them has ended in the
+// meantime, it releases all of them and returns a refusal.
+func (c *call) confirmAllHeld(handles []*held.Handle) error {
+	if held.FirstEnded(handles) < 0 {
+		return nil
+	}
+	err := errs.Because(errs.ErrNoQuorum, "the first locks ran out before the last ones were acquired")
+	return c.abandon(handles, &claim.Refusal{Err: err, FreeIn: settings.Forever})
+}
+
+// abandon releases the locks that an attempt has taken before it failed with err, and returns err. If err is a
+// refusal, the next attempt will wait for these releases too.
+func (c *call) abandon(handles []*held.Handle, err error) error {
+	refusal := claim.AsRefusal(err)
+	for _, h := range handles {
+		if releasing, _ := h.BeginUnlock(); !releasing {
+			continue
+		}
+		// Nobody needs the result, but AwaitUnlock emits the lock's last event.
+		go h.AwaitUnlock(context.WithoutCancel(c.ctx), time.Now())
+		if refusal != nil {
+			refusal.RolledBack = append(slices.Clip(refusal.RolledBack), h.Lock().Claim())
+		}
+	}
+	return err
+}

@@ -1,0 +1,220 @@
+// Package admission limits how many broadcasts a Locker has in flight, so that the nodes can answer them
+// in time (R7).
+//
+// Rounds that acquire a lock, and the polls of waiters, ask a [Limiter] for admission first. Those above
+// the limit wait inside the process, where they cost the nodes nothing and use up no validity. Releases,
+// renewals and Resume bypass the Limiter, since they cannot wait.
+//
+// The limit adapts as the congestion window of TCP does. It doubles per round trip while replies are
+// quick, then grows by one per round trip, and is halved when replies are late.
+//
+// Callers wait in three lanes, which are served in rotation, so a crowd in one lane does not hold up the
+// others. During an outage the lane of retries is also paced, because thousands of retrying waiters would
+// overload the nodes that are left.
+package admission
+
+import (
+	"container/list"
+	"sync"
+	"time"
+)
+
+// Lane is a first-in, first-out queue of callers that wait for admission.
+type Lane int
+
+const (
+	// LaneWaiters is for polls, and for the first round of a call that may wait.
+	LaneWaiters Lane = iota
+	// LanePrompt is for calls that must not wait, and for the later broadcasts of one attempt.
+	LanePrompt
+	// LaneRetries is for the later attempts of a waiter, after a back-off or when its turn has come.
+	LaneRetries
+
+	laneCount
+)
+
+// These are the bounds of the admission limit. More than a few batches in flight make nothing faster.
+const (
+	minLimit     = 16
+	initialLimit = 256
+	maxLimit     = 512
+)
+
+// Limiter is the admission control of one Locker. It is safe for concurrent use.
+type Limiter struct {
+	nodeTimeout time.Duration
+
+	mu             sync.Mutex
+	lanes          [laneCount]list.List
+	lastServedLane Lane
+
+	// inFlight counts the broadcasts that have been admitted and are not decided yet.
+	inFlight int
+
+	// limit is the largest allowed inFlight. It is fractional so that it can grow by less than one.
+	limit float64
+
+	// lastHalved is when the limit was last halved. A broadcast that started before then says nothing
+	// about the present limit.
+	lastHalved time.Time
+
+	// outage is true if the latest attempt of any waiter failed because too few nodes answered.
+	outage bool
+
+	// nextRetryAt is the earliest time at which another retry is admitted during an outage.
+	nextRetryAt time.Time
+}
+
+// New makes a Limiter, which judges the latency of broadcasts against nodeTimeout.
+func New(nodeTimeout time.Duration) *Limiter {
+	return &Limiter{nodeTimeout: nodeTimeout, limit: initialLimit}
+}
+
+// Admission is the right to send one broadcast. It may still be pending.
+type Admission struct {
+	ready chan struct{}
+	lane  *list.List
+
+	// element is the position of a pending admission in its lane. It is nil once the caller is admitted.
+	element *list.Element
+
+	// backoff is how long the next retry must wait after this one is admitted during an outage.
+	backoff time.Duration
+}
+
+// immediate is shared by all callers that are admitted without waiting, which saves an allocation.
+var immediate = func() *Admission {
+	a := &Admission{ready: make(chan struct{})}
+	close(a.ready)
+	return a
+}()
+
+// Immediate reports whether the caller was admitted without having to wait.
+func (a *Admission) Immediate() bool { return a == immediate }
+
+// Ready returns a channel that is closed when the caller is admitted.
+func (a *Admission) Ready() <-chan struct{} { return a.ready }
+
+// Enqueue asks for admission. The caller must end it exactly once: with Finish when its broadcast is
+// decided, or else with Cancel or FinishUnused. backoff matters only for a retry during an outage.
+func (l *Limiter) Enqueue(lane Lane, backoff time.Duration) *Admission {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.inFlight == 0 && !l.outage {
+		// The overload that lowered the limit is over.
+		l.limit = max(l.limit, initialLimit)
+	}
+	if l.belowLimitLocked() && !l.pacedLocked(lane) {
+		// Nobody is overtaken here: below the limit, only paced retries can be waiting.
+		l.inFlight++
+		return immediate
+	}
+	a := &Admission{ready: make(chan struct{}), lane: &l.lanes[lane], backoff: backoff}
+	a.element = a.lane.PushBack(a)
+	l.admitLocked()
+	return a
+}
+
+// Cancel gives up an admission that was not used, whether or not it is still pending.
+func (l *Limiter) Cancel(a *Admission) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if a.element != nil {
+		a.lane.Remove(a.element)
+		return
+	}
+	l.inFlight--
+	l.admitLocked()
+}
+
+// FinishUnused ends an admission whose caller was admitted but has sent nothing.
+func (l *Limiter) FinishUnused() { l.Cancel(immediate) }
+
+// Finish ends the admission of a broadcast that began at start and was decided at now, and adapts the
+// limit to its latency. noQuorum says that too few nodes answered.
+func (l *Limiter) Finish(start, now time.Time, noQuorum bool) {
+	latency := now.Sub(start)
+	// A request may have to wait for the batch before its own, so one node timeout alone is not late.
+	late := noQuorum && latency >= l.nodeTimeout || latency > 2*l.nodeTimeout
+
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	switch {
+	case l.inFlight < int(l.limit)/2 || start.Before(l.lastHalved):
+		// The latency of this broadcast was not caused by the present limit.
+	case late:
+		l.limit = max(l.limit/2, minLimit)
+		l.lastHalved = now
+	case latency < l.nodeTimeout/2:
+		l.limit = min(l.limit+1, maxLimit)
+	default:
+		l.limit = min(l.limit+1/l.limit, maxLimit)
+	}
+	l.inFlight--
+	l.admitLocked()
+}
+
+// SetOutage records whether the latest attempt of a waiter failed because too few nodes answered.
+// During an outage, retries are admitted one at a time, with a back-off between them.
+func (l *Limiter) SetOutage(outage bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.outage = outage
+	if !outage {
+		l.nextRetryAt = time.Time{}
+		l.admitLocked()
+	}
+}
+
+// LaneForTurn returns the lane for a waiter whose turn has come. Other waiters depend on its round, so it
+// must not queue behind new calls and polls. During an outage, however, the lane of retries hardly moves.
+func (l *Limiter) LaneForTurn() Lane {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.outage {
+		return LaneWaiters
+	}
+	return LaneRetries
+}
+
+func (l *Limiter) belowLimitLocked() bool { return l.inFlight < int(l.limit) }
+
+func (l *Limiter) pacedLocked(lane Lane) bool { return l.outage && lane == LaneRetries }
+
+// admitLocked admits one caller from each lane in rotation, until the limit is reached or no lane has a
+// caller that may go.
+func (l *Limiter) admitLocked() {
+	idleLanes := Lane(0)
+	for idleLanes < laneCount && l.belowLimitLocked() {
+		l.lastServedLane = (l.lastServedLane + 1) % laneCount
+		if l.admitFirstLocked(l.lastServedLane) {
+			idleLanes = 0
+		} else {
+			idleLanes++
+		}
+	}
+}
+
+// admitFirstLocked admits the first caller of a lane. It returns false if the lane is empty or must pause.
+func (l *Limiter) admitFirstLocked(lane Lane) bool {
+	queue := &l.lanes[lane]
+	paced := l.pacedLocked(lane)
+	if queue.Len() == 0 || paced && time.Now().Before(l.nextRetryAt) {
+		return false
+	}
+	a := queue.Remove(queue.Front()).(*Admission)
+	a.element = nil
+	l.inFlight++
+	close(a.ready)
+	if paced {
+		l.nextRetryAt = time.Now().Add(a.backoff)
+		time.AfterFunc(a.backoff, l.admitAfterBackoff)
+	}
+	return true
+}
+
+func (l *Limiter) admitAfterBackoff() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.admitLocked()
+}

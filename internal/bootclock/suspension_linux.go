@@ -1,0 +1,93 @@
+package bootclock
+
+import (
+	"math"
+	"sync/atomic"
+	"syscall"
+	"time"
+	"unsafe"
+)
+
+// These are the numbers of two clocks in clock_gettime(2). Only CLOCK_BOOTTIME runs during a suspension.
+const (
+	clockMonotonic = 1
+	clockBoottime  = 7
+)
+
+var (
+	processStart = time.Now()
+	systemCache  suspensionCache
+)
+
+// System returns the total time that this machine has been suspended since it booted.
+func System(now time.Time) time.Duration {
+	wallElapsed := time.Duration(now.UnixNano() - processStart.UnixNano())
+	monotonicElapsed := now.Sub(processStart)
+	return systemCache.get(wallElapsed-monotonicElapsed, measureSuspension)
+}
+
+func measureSuspension() time.Duration {
+	boottime := func() time.Duration { return readClock(clockBoottime) }
+	monotonic := func() time.Duration { return readClock(clockMonotonic) }
+	return clockOffset(boottime, monotonic)
+}
+
+// suspensionCache avoids most system calls. After a suspension Linux sets the wall clock forward, but not
+// the monotonic clock. So the last measurement is still right while the offset between those two
+// clocks, which Go reads cheaply, has not changed.
+type suspensionCache struct {
+	last atomic.Pointer[measurement]
+}
+
+// measurement is the suspended time that was measured when the wall clock was wallOffset ahead of the
+// monotonic clock.
+type measurement struct {
+	wallOffset time.Duration
+	suspended  time.Duration
+}
+
+// get returns the suspended time. It calls measure only if wallOffset has changed since the last call.
+// The caller has read wallOffset before the measurement, so a suspension between the two is noticed
+// by the next call.
+func (c *suspensionCache) get(wallOffset time.Duration, measure func() time.Duration) time.Duration {
+	last := c.last.Load()
+	if last != nil && (wallOffset-last.wallOffset).Abs() < minSuspension/5 {
+		return last.suspended
+	}
+	latest := &measurement{wallOffset: wallOffset, suspended: measure()}
+	c.last.Store(latest)
+	return latest.suspended
+}
+
+// clockOffset returns how far clock is ahead of reference.
+//
+// On a busy machine, or in a container that has used up its CPU quota, the thread may be descheduled
+// between the two readings. Such a delay must not look like a suspension, which would end a lock. So
+// clockOffset measures up to five times and uses the quickest measurement.
+func clockOffset(clock, reference func() time.Duration) time.Duration {
+	var offset time.Duration
+	quickest := time.Duration(math.MaxInt64)
+	for range 5 {
+		before := reference()
+		reading := clock()
+		took := reference() - before
+		if took < quickest {
+			quickest = took
+			offset = reading - before
+		}
+		if quickest < time.Millisecond {
+			break
+		}
+	}
+	return offset
+}
+
+// readClock returns the time of a system clock, or 0 if the system call fails.
+func readClock(id uintptr) time.Duration {
+	var ts syscall.Timespec
+	_, _, errno := syscall.RawSyscall(syscall.SYS_CLOCK_GETTIME, id, uintptr(unsafe.Pointer(&ts)), 0)
+	if errno != 0 {
+		return 0
+	}
+	return time.Duration(ts.Nano())
+}

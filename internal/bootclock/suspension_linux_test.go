@@ -1,0 +1,70 @@
+package bootclock
+
+import (
+	"slices"
+	"testing"
+	"time"
+)
+
+// If a thread waits for a processor between two readings of the clocks, that does not
+// count as a suspension.
+func TestWaitingIsNoSuspension(t *testing.T) {
+	const slept = 3 * time.Hour
+	for name, waits := range map[string][]time.Duration{
+		"not at all":             {0, 0, 0},
+		"before the second":      {0, time.Second, 0, 0, 0, 0},
+		"before the third":       {0, 0, time.Second, 0, 0, 0},
+		"before each but one":    {time.Second, time.Second, time.Second, time.Second, time.Second, time.Second, time.Second, 0, 0},
+		"a little, now and then": {0, 100 * time.Microsecond, 100 * time.Microsecond},
+	} {
+		now, read := time.Duration(0), 0
+		monotonic := func() time.Duration {
+			if read < len(waits) {
+				now += waits[read]
+			}
+			read++
+			return now
+		}
+		boottime := func() time.Duration { return monotonic() + slept }
+		if by := clockOffset(boottime, monotonic); by < slept || by > slept+minSuspension/10 {
+			t.Errorf("%s: suspended for %v, not %v", name, by, slept)
+		}
+	}
+	// If every reading is interrupted, the one with the shortest wait counts.
+	now := time.Duration(0)
+	waits := func() time.Duration { now += 10 * time.Millisecond; return now }
+	if by := clockOffset(waits, waits); by > minSuspension {
+		t.Errorf("suspended for %v", by)
+	}
+}
+
+// Repeated readings of the real clocks give the same result.
+func TestSuspendedIsSteady(t *testing.T) {
+	first := System(time.Now())
+	for range 1000 {
+		if d := System(time.Now()) - first; d < -minSuspension || d > minSuspension {
+			t.Fatalf("%v apart", d)
+		}
+	}
+}
+
+// The system calls are made only when the wall clock has moved against Go's clock.
+func TestSuspensionCache(t *testing.T) {
+	var s suspensionCache
+	var read []time.Duration
+	check := func(wall, asleep, want time.Duration) {
+		t.Helper()
+		got := s.get(wall, func() time.Duration { read = append(read, wall); return asleep })
+		if got != want {
+			t.Errorf("wall clock %v ahead: suspended for %v, not %v", wall, got, want)
+		}
+	}
+	check(0, time.Hour, time.Hour)
+	check(time.Millisecond, 0, time.Hour) // corrected by a little: not looked at
+	check(time.Minute, 61*time.Minute, 61*time.Minute)
+	check(time.Minute, 0, 61*time.Minute)
+	check(0, 62*time.Minute, 62*time.Minute) // set back
+	if want := []time.Duration{0, time.Minute, 0}; !slices.Equal(read, want) {
+		t.Errorf("read at %v, not at %v", read, want)
+	}
+}

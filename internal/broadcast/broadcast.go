@@ -1,0 +1,237 @@
+package broadcast
+
+import (
+	"cmp"
+	"sync"
+	"time"
+
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/quorum"
+)
+
+// Broadcast is one request to all nodes, together with their replies.
+//
+// The methods whose names begin with Track, and HoldAdmission and DropPlainGrants, configure the
+// broadcast. They must be called before it is sent.
+type Broadcast struct {
+	Request node.Request
+
+	// Start is a time before the first request was sent, on the Locker's clock. Validity counts from Start.
+	Start time.Time
+
+	// SuspendedAtStart is the total time that the machine had been suspended when the broadcast was made.
+	SuspendedAtStart time.Duration
+
+	group           *Group
+	decided         chan struct{}
+	majorityVoted   chan struct{}
+	complete        chan struct{}
+	holdsAdmission  bool
+	dropPlainGrants bool
+
+	// mu guards the fields below. A broadcast about a claim uses the mutex of the claim.
+	mu    *sync.Mutex
+	round quorum.Round
+
+	// majorityVotedClosed is true once the channel majorityVoted has been closed.
+	majorityVotedClosed bool
+
+	// replies has the reply of each node. It is nil until the first reply that has to be kept.
+	replies []node.Reply
+
+	// pending counts the nodes that have not replied yet.
+	pending int
+}
+
+// Init prepares a Broadcast that is embedded in another struct, which saves an allocation.
+func (b *Broadcast) Init(g *Group, req node.Request, start time.Time, mu *sync.Mutex) {
+	// A request that sets no key has no TTL, but its broadcast needs a validity within which it is decided.
+	req.TTL = cmp.Or(req.TTL, g.Settings.TTL)
+	b.Request = req
+	b.Start = start
+	b.SuspendedAtStart = g.Clock.Suspended()
+	b.group = g
+	b.decided = make(chan struct{})
+	b.Request.Decided = b.decided
+	b.mu = mu
+	b.pending = g.Size()
+	b.round = *quorum.NewRound(g.Size(), start, req.TTL, g.Settings.Drift(req.TTL))
+	switch req.Op {
+	case node.Extend, node.Release, node.Pass, node.Expire, node.Resume:
+		// The sender has held the lock, and must learn for certain whether it is lost.
+		b.round.Certain = true
+	}
+}
+
+// New makes a broadcast whose validity counts from start, and whose state is guarded by mu.
+func (g *Group) New(req node.Request, start time.Time, mu *sync.Mutex) *Broadcast {
+	b := new(Broadcast)
+	b.Init(g, req, start, mu)
+	return b
+}
+
+// NewGather makes a broadcast for a caller that wants the replies of all nodes, and so waits for Complete.
+func (g *Group) NewGather(req node.Request) *Broadcast {
+	b := g.New(req, g.Clock.Now(), new(sync.Mutex))
+	b.TrackCompletion(make(chan struct{}))
+	return b
+}
+
+// TrackCompletion makes the broadcast close the given channel when every node has replied.
+func (b *Broadcast) TrackCompletion(complete chan struct{}) { b.complete = complete }
+
+// TrackMajorityVoted makes the channel of MajorityVoted available.
+func (b *Broadcast) TrackMajorityVoted() { b.majorityVoted = make(chan struct{}) }
+
+// HoldAdmission tells the broadcast that its sender was admitted by the group's Limiter. The broadcast
+// ends that admission when it is decided.
+func (b *Broadcast) HoldAdmission() { b.holdsAdmission = true }
+
+// DropPlainGrants lets the broadcast keep only the votes for as long as every node grants. That saves an
+// allocation in the common case, for a sender that takes what it needs from each reply as it arrives.
+func (b *Broadcast) DropPlainGrants() { b.dropPlainGrants = true }
+
+// Decided returns a channel that is closed when the outcome is known.
+func (b *Broadcast) Decided() <-chan struct{} { return b.decided }
+
+// MajorityVoted returns a channel that is closed when a majority of the nodes has granted or refused, or
+// when the outcome is known. It needs TrackMajorityVoted.
+func (b *Broadcast) MajorityVoted() <-chan struct{} { return b.majorityVoted }
+
+// Complete returns a channel that is closed when every node has replied. It needs TrackCompletion.
+func (b *Broadcast) Complete() <-chan struct{} { return b.complete }
+
+// ReplyHandler receives the replies to a broadcast. It must record each of them in the broadcast.
+type ReplyHandler interface {
+	HandleReply(i int, reply node.Reply)
+}
+
+// ReplyHandlerFunc lets a function be a ReplyHandler.
+type ReplyHandlerFunc func(i int, reply node.Reply)
+
+// HandleReply calls f.
+func (f ReplyHandlerFunc) HandleReply(i int, reply node.Reply) { f(i, reply) }
+
+// Send sends the request to every node, and records the replies.
+func (b *Broadcast) Send() { b.SendWith(Delivery{}) }
+
+// Delivery changes how a broadcast is sent. The zero Delivery changes nothing.
+type Delivery struct {
+	// Handler, if set, receives the replies in place of the broadcast.
+	Handler ReplyHandler
+
+	// KnownVotes, if set, has a vote for each node. A node whose vote is not Pending is not asked, and
+	// is treated as if it had replied with that vote.
+	KnownVotes []quorum.Vote
+
+	// Repairs says which nodes are to set the value again if they do not have it.
+	Repairs quorum.Bid
+}
+
+// SendWith is like Send, with the changes that d describes.
+func (b *Broadcast) SendWith(d Delivery) {
+	handler := cmp.Or[ReplyHandler](d.Handler, b)
+	for i, n := range b.group.Nodes {
+		if d.KnownVotes != nil && d.KnownVotes[i] != quorum.Pending {
+			handler.HandleReply(i, node.Reply{Vote: d.KnownVotes[i], Sent: true})
+			continue
+		}
+		req := b.Request
+		req.Repair = d.Repairs.Repairs(i)
+		n.Send(req, func(reply node.Reply) { handler.HandleReply(i, reply) })
+	}
+}
+
+// Progress says what one reply has brought about.
+type Progress struct {
+	// Decided is true for the reply that has decided the outcome.
+	Decided bool
+
+	// Complete is true for the last reply.
+	Complete bool
+}
+
+// HandleReply records the reply of node i, which makes a Broadcast its own default ReplyHandler.
+func (b *Broadcast) HandleReply(i int, reply node.Reply) { b.Record(i, reply) }
+
+// Record records the reply of node i. Each node must reply exactly once.
+func (b *Broadcast) Record(i int, reply node.Reply) Progress {
+	now := b.group.Clock.Now()
+	b.mu.Lock()
+	progress := b.RecordLocked(i, reply, now)
+	b.mu.Unlock()
+	if progress.Decided {
+		b.FinishAdmission()
+	}
+	return progress
+}
+
+// RecordLocked is Record for a ReplyHandler that updates its own state under the same hold of the mutex.
+// If the reply has decided the outcome, the handler must call FinishAdmission after it has unlocked.
+func (b *Broadcast) RecordLocked(i int, reply node.Reply, now time.Time) Progress {
+	if b.replies == nil && (reply.Vote != quorum.Granted || !b.dropPlainGrants) {
+		b.replies = make([]node.Reply, b.group.Size())
+	}
+	if b.replies != nil {
+		b.replies[i] = reply
+	}
+	b.pending--
+	progress := Progress{
+		Decided:  b.round.Reply(i, reply.Vote, now).Decided,
+		Complete: b.pending == 0,
+	}
+	if progress.Complete && b.complete != nil {
+		close(b.complete)
+	}
+	if progress.Decided {
+		close(b.decided)
+	}
+	awaitsMajority := b.majorityVoted != nil && !b.majorityVotedClosed
+	if awaitsMajority && (progress.Decided || b.hasMajorityVotedLocked()) {
+		b.majorityVotedClosed = true
+		close(b.majorityVoted)
+	}
+	return progress
+}
+
+// FinishAdmission ends the admission of a decided broadcast, if it holds one.
+func (b *Broadcast) FinishAdmission() {
+	if b.holdsAdmission {
+		noQuorum := b.Outcome() == quorum.NoQuorum
+		b.group.Admission.Finish(b.Start, b.group.Clock.Now(), noQuorum)
+	}
+}
+
+func (b *Broadcast) hasMajorityVotedLocked() bool {
+	voted := 0
+	for i := range b.group.Size() {
+		if vote := b.round.Vote(i); vote == quorum.Granted || vote == quorum.Refused {
+			voted++
+		}
+	}
+	return voted >= b.group.Majority()
+}
+
+// Outcome returns the outcome so far.
+func (b *Broadcast) Outcome() quorum.Outcome {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.round.Outcome()
+}
+
+// OutcomeLocked is Outcome for a caller that holds the mutex.
+func (b *Broadcast) OutcomeLocked() quorum.Outcome { return b.round.Outcome() }
+
+// VoteLocked returns the vote of node i so far, to a caller that holds the mutex.
+func (b *Broadcast) VoteLocked(i int) quorum.Vote { return b.round.Vote(i) }
+
+// ValidUntil returns when the validity of a win ends, on the Locker's clock.
+func (b *Broadcast) ValidUntil() time.Time { return b.round.Until() }
+
+// WithinQuarantine reports whether less than the shortest quarantine has passed between Start and now.
+// A slower round must not count as won: a node may have granted it, restarted, and caught up with the
+// other nodes before those received a MaxTTL that was being raised (R9).
+func (b *Broadcast) WithinQuarantine(now time.Time) bool {
+	s := b.group.Settings
+	return !s.RestartGuard || now.Sub(b.Start) < s.MinQuarantine-s.Drift(s.MinQuarantine)
+}

@@ -1,0 +1,59 @@
+package broadcast
+
+import (
+	"context"
+
+	"github.com/quorumlock/redlock/internal/errs"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/quorum"
+)
+
+// Gather sends a request to every node and waits for all replies. Its error is ErrClosed, or says that
+// ctx has ended.
+func (g *Group) Gather(ctx context.Context, req node.Request) (Tally, error) {
+	b := g.NewGather(req)
+	err := g.CheckOpen(ctx)
+	if err == nil {
+		// A node may drop a queued request once this channel is closed. Every reply is wanted here, so
+		// the decision must not close it. But a ForceUnlock must not go out long after its caller gave up.
+		b.Request.Decided = ctx.Done()
+		b.Send()
+		err = g.Await(ctx, b.Complete())
+	}
+	return b.Tally(), errs.OrGaveUp(ctx, err, nil)
+}
+
+// GatherPages sends each node its own request and waits for all replies. A node that answers a Survey or
+// a Scan in pages is asked again until the last page, and its reply then has the keys of all pages. The
+// error is ErrClosed or ctx.Err().
+func (g *Group) GatherPages(ctx context.Context, requestFor func(i int) node.Request) (Tally, error) {
+	if err := g.CheckOpen(ctx); err != nil {
+		return Tally{}, err
+	}
+	b := g.NewGather(node.Request{})
+	for i, n := range g.Nodes {
+		sendPaged(ctx, n, requestFor(i), nil, func(reply node.Reply) { b.Record(i, reply) })
+	}
+	if err := g.Await(ctx, b.Complete()); err != nil {
+		return Tally{}, err
+	}
+	return b.Tally(), nil
+}
+
+// sendPaged requests one page after the other, and calls done after the last. earlierKeys are the keys
+// of the pages before req.
+func sendPaged(ctx context.Context, n node.Node, req node.Request, earlierKeys []string, done func(node.Reply)) {
+	n.Send(req, func(reply node.Reply) {
+		reply.Keys = append(earlierKeys, reply.Keys...)
+		next, more := protocol.NextPage(req, &reply)
+		switch {
+		case !more:
+			done(reply)
+		case ctx.Err() != nil:
+			done(node.Reply{Vote: quorum.Unknown, Err: ctx.Err()})
+		default:
+			sendPaged(ctx, n, next, reply.Keys, done)
+		}
+	})
+}

@@ -1,0 +1,114 @@
+// Package broadcast sends one request to all nodes, and counts their votes.
+//
+// A [Group] is the set of nodes of one Locker. A [Broadcast] gives its request to every node and records
+// each reply in a [quorum.Round], which decides as soon as the votes allow. Replies that arrive after
+// the decision are still recorded. A caller waits for the decision, or for all replies, and then reads a
+// [Tally]: a snapshot that also turns the replies into the error that a user sees.
+//
+// A broadcast has no goroutine. Its code runs in the goroutines that deliver the replies, and a node
+// may deliver a reply before its Send returns. So no mutex may be held while a broadcast is sent.
+package broadcast
+
+import (
+	"context"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/admission"
+	"github.com/quorumlock/redlock/internal/bootclock"
+	"github.com/quorumlock/redlock/internal/errs"
+	"github.com/quorumlock/redlock/internal/settings"
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/quorum"
+)
+
+// Group is the nodes of one Locker, with what every broadcast to them needs. Its fields do not change.
+type Group struct {
+	Nodes     []node.Node
+	Settings  *settings.Locker
+	Clock     *bootclock.Clock
+	Admission *admission.Limiter
+
+	// OwnedNodes are the nodes that the Locker has made itself, in the order of Nodes. It is empty if the
+	// user has supplied the nodes, as with NewNodes.
+	OwnedNodes []*node.Redis
+
+	// Closing is closed when the Locker's Close begins.
+	Closing <-chan struct{}
+
+	// NewNodeError makes a *redlock.NodeError. That type is declared in the public package for the sake of
+	// its documentation, so internal packages cannot name it.
+	NewNodeError func(addr string, err error) error
+}
+
+// Size returns the number of nodes.
+func (g *Group) Size() int { return len(g.Nodes) }
+
+// Majority returns the number of nodes that make a majority.
+func (g *Group) Majority() int { return quorum.Majority(len(g.Nodes)) }
+
+// NodeError returns err with the name of node i.
+func (g *Group) NodeError(i int, err error) error { return g.NewNodeError(g.Nodes[i].Addr(), err) }
+
+// MaxTTL returns the MaxTTL of the fleet as the nodes last reported it, or the Locker's own if they cannot.
+func (g *Group) MaxTTL() time.Duration {
+	if len(g.OwnedNodes) == 0 {
+		return g.Settings.MaxTTL
+	}
+	return g.OwnedNodes[0].MaxTTL()
+}
+
+// Closed reports whether the Locker's Close has begun.
+func (g *Group) Closed() bool {
+	select {
+	case <-g.Closing:
+		return true
+	default:
+		return false
+	}
+}
+
+// CheckOpen returns ErrClosed if the Locker is closed, and otherwise ctx.Err(). After an error from
+// CheckOpen, a call must send nothing new.
+func (g *Group) CheckOpen(ctx context.Context) error {
+	if g.Closed() {
+		return errs.ErrClosed
+	}
+	return ctx.Err()
+}
+
+// Await waits until it receives from signal. It returns an error if ctx ends or the Locker is closed first.
+func (g *Group) Await(ctx context.Context, signal <-chan struct{}) error {
+	return g.AwaitUntil(ctx, signal, nil)
+}
+
+// AwaitUntil is like Await, but returns ErrWaitOver if timeout fires first. A nil timeout never fires.
+func (g *Group) AwaitUntil(ctx context.Context, signal <-chan struct{}, timeout <-chan time.Time) error {
+	if timeout != nil {
+		// A select picks at random among ready channels. The signal must win over a timeout that has
+		// already fired, so that even the shortest Wait gets one round.
+		select {
+		case <-signal:
+			return nil
+		default:
+		}
+	}
+	select {
+	case <-signal:
+		return nil
+	case <-timeout:
+		return errs.ErrWaitOver
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-g.Closing:
+		return errs.ErrClosed
+	}
+}
+
+// Sleep pauses for d. It returns an error if ctx ends or the Locker is closed first.
+func (g *Group) Sleep(ctx context.Context, d time.Duration) error {
+	err := g.AwaitUntil(ctx, nil, time.After(d))
+	if err == errs.ErrWaitOver {
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,196 @@
+package broadcast
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/errs"
+	"github.com/quorumlock/redlock/internal/settings"
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/quorum"
+)
+
+// Tally is a snapshot of the votes and replies that a broadcast has received.
+type Tally struct {
+	Outcome quorum.Outcome
+
+	// Votes has the vote of each node.
+	Votes []quorum.Vote
+
+	// Replies has the reply of each node. A reply is zero if it has not arrived, or if it was a grant
+	// that the broadcast dropped (DropPlainGrants).
+	Replies []node.Reply
+
+	group *Group
+
+	// ttlError is set if the broadcast has failed because its TTL is above the MaxTTL of the fleet.
+	ttlError error
+}
+
+// Tally returns a snapshot of the broadcast.
+func (b *Broadcast) Tally() Tally {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	t := Tally{
+		Outcome:  b.round.Outcome(),
+		Votes:    make([]quorum.Vote, b.group.Size()),
+		Replies:  make([]node.Reply, b.group.Size()),
+		group:    b.group,
+		ttlError: b.TTLErrorLocked(),
+	}
+	copy(t.Replies, b.replies)
+	for i := range t.Votes {
+		t.Votes[i] = b.round.Vote(i)
+	}
+	return t
+}
+
+// TallyOf makes a Tally, without an outcome, from one reply of each node.
+func (g *Group) TallyOf(replies []node.Reply) Tally {
+	t := Tally{Votes: make([]quorum.Vote, g.Size()), Replies: replies, group: g}
+	for i, reply := range replies {
+		t.Votes[i] = reply.Vote
+	}
+	return t
+}
+
+// TTLErrorLocked returns ErrConfig if the broadcast has failed because its TTL is above the MaxTTL of the
+// fleet. A round may be lost before all nodes have replied, so the word of one node is enough if it
+// agrees with the MaxTTL that the Locker knows.
+func (b *Broadcast) TTLErrorLocked() error {
+	if b.round.Outcome() != quorum.NoQuorum {
+		return nil
+	}
+	acceptsTTL := func(r *node.Reply) bool { return !r.Permanent || r.MaxTTL == 0 }
+	for i := range b.replies {
+		reply := &b.replies[i]
+		if acceptsTTL(reply) {
+			continue
+		}
+		if b.Request.TTL > b.group.MaxTTL() || !IsMajority(b.replies, acceptsTTL) {
+			return errs.Detail(errs.ErrConfig, b.group.NodeError(i, reply.Err))
+		}
+	}
+	return nil
+}
+
+// Count returns the number of nodes that have given this vote.
+func (t Tally) Count(vote quorum.Vote) int {
+	return Count(t.Votes, func(v *quorum.Vote) bool { return *v == vote })
+}
+
+// MajorityUnsent reports whether the request was not even sent to a majority, because the circuit breakers
+// of too many nodes are open.
+func (t Tally) MajorityUnsent() bool {
+	return !IsMajority(t.Replies, func(r *node.Reply) bool { return r.Err == nil || r.Sent })
+}
+
+// FailedPermanently reports whether a retry cannot succeed: the TTL is too long, or so many nodes have a
+// permanent fault that no majority is left.
+func (t Tally) FailedPermanently() bool {
+	return t.ttlError != nil || !IsMajority(t.Replies, func(r *node.Reply) bool { return !r.Permanent })
+}
+
+// TooFewVoted reports whether so many nodes have failed to vote that the others are no majority.
+func (t Tally) TooFewVoted() bool {
+	return len(t.Votes)-t.Count(quorum.Unknown) < quorum.Majority(len(t.Votes))
+}
+
+// NodeErrors returns an error for each node that could not vote. A request that was withdrawn after the
+// decision is not an error.
+func (t Tally) NodeErrors() []error {
+	var nodeErrors []error
+	for i, reply := range t.Replies {
+		if reply.Err != nil && reply.Err != node.ErrWithdrawn {
+			nodeErrors = append(nodeErrors, t.group.NodeError(i, reply.Err))
+		}
+	}
+	return nodeErrors
+}
+
+// Explain joins a formatted reason and the NodeErrors to a sentinel error.
+func (t Tally) Explain(sentinel error, format string, args ...any) error {
+	reasons := []error{fmt.Errorf(format, args...)}
+	return errs.Detail(sentinel, append(reasons, t.NodeErrors()...)...)
+}
+
+// NoQuorumError returns the error for a broadcast on which too few nodes have voted.
+func (t Tally) NoQuorumError() error {
+	if t.ttlError != nil {
+		return t.ttlError
+	}
+	nodeCount := len(t.Votes)
+	return t.Explain(errs.ErrNoQuorum, "%d of %d nodes did not vote, %d must",
+		len(t.NodeErrors()), nodeCount, quorum.Majority(nodeCount))
+}
+
+// RoundError returns the error for a round that has not yielded a lock. If the outcome is Won, the
+// validity has ended before the win could be used.
+func (t Tally) RoundError() error {
+	switch t.Outcome {
+	case quorum.Held:
+		return errs.Detail(errs.ErrHeld, t.NodeErrors()...)
+	case quorum.Late, quorum.Won:
+		tooLate := errors.New("a majority did not come within the lock's validity")
+		return errs.Detail(errs.ErrNoQuorum, append(t.NodeErrors(), tooLate)...)
+	}
+	return t.NoQuorumError()
+}
+
+// TimeUntilFree returns the time after which so many keys of other holders will have expired that a
+// majority can grant. It returns settings.Forever if the replies do not tell.
+func (t Tally) TimeUntilFree() time.Duration {
+	var expiries []time.Duration
+	for i, vote := range t.Votes {
+		reply := &t.Replies[i]
+		// A reply about the slots of a semaphore names no holder, but it has the node's time.
+		reportsExpiry := (reply.Holder != "" || reply.Now > 0) && reply.Left >= 0
+		if vote == quorum.Refused && reportsExpiry {
+			expiries = append(expiries, reply.Left)
+		}
+	}
+	missingVotes := quorum.Majority(len(t.Votes)) - t.Count(quorum.Granted)
+	if missingVotes < 1 || missingVotes > len(expiries) {
+		return settings.Forever
+	}
+	slices.Sort(expiries)
+	// The nodes round the remaining time down to milliseconds.
+	return expiries[missingVotes-1] + time.Millisecond
+}
+
+// TimeUntilQuarantinesEnd returns how long so many nodes stay in quarantine that the others are no majority.
+func (t Tally) TimeUntilQuarantinesEnd() time.Duration {
+	var quarantines []time.Duration
+	for i, vote := range t.Votes {
+		reply := &t.Replies[i]
+		if vote == quorum.Unknown && errors.Is(reply.Err, node.ErrQuarantine) {
+			quarantines = append(quarantines, reply.Left)
+		}
+	}
+	notQuarantined := len(t.Votes) - len(quarantines)
+	missingVotes := quorum.Majority(len(t.Votes)) - notQuarantined
+	if missingVotes < 1 || quarantines == nil {
+		return 0
+	}
+	slices.Sort(quarantines)
+	return quarantines[missingVotes-1]
+}
+
+// Count returns for how many elements a condition holds.
+func Count[T any](elements []T, condition func(*T) bool) int {
+	count := 0
+	for i := range elements {
+		if condition(&elements[i]) {
+			count++
+		}
+	}
+	return count
+}
+
+// IsMajority reports whether a condition holds for a majority of the nodes. perNode has one element for
+// each node.
+func IsMajority[T any](perNode []T, condition func(*T) bool) bool {
+	return Count(perNode, condition) >= quorum.Majority(len(perNode))
+}

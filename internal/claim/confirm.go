@@ -1,0 +1,94 @@
+package claim
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/broadcast"
+	"github.com/quorumlock/redlock/internal/errs"
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/quorum"
+)
+
+// Refusal is the error of an attempt that has not yielded a lock, with what a waiter can learn from the
+// attempt. Users get only Err.
+type Refusal struct {
+	Err   error
+	Tally broadcast.Tally
+
+	// Permanent is true if a retry cannot succeed.
+	Permanent bool
+
+	// FreeIn is the time until enough keys of other holders have expired, or settings.Forever.
+	FreeIn time.Duration
+
+	// Bid is the round that was lost. It is nil if the attempt ended without a round.
+	Bid *Bid
+
+	// RolledBack are the claims of the attempt. Until they are gone, their keys would block the next attempt.
+	RolledBack []*Claim
+}
+
+// Refuse makes the Refusal for a broadcast with this tally.
+func Refuse(t broadcast.Tally, err error) *Refusal {
+	return &Refusal{Err: err, Tally: t, Permanent: t.FailedPermanently(), FreeIn: t.TimeUntilFree()}
+}
+
+// AsRefusal returns err as a Refusal, or nil if it is none. Refusals are never wrapped.
+func AsRefusal(err error) *Refusal {
+	refusal, _ := err.(*Refusal)
+	return refusal
+}
+
+func (r *Refusal) Error() string { return r.Err.Error() }
+
+// HeldByAnother reports whether the round was lost because another client has the key.
+func (r *Refusal) HeldByAnother() bool { return r.Tally.Outcome == quorum.Held }
+
+// Outage reports whether the attempt has failed because too few nodes work. A node that rejects only this
+// request, for example because of a missing right to its key, counts as working.
+func (r *Refusal) Outage() bool {
+	works := func(reply *node.Reply) bool { return reply.Err == nil || reply.Permanent && reply.Sent }
+	return r.Tally.Replies != nil && !broadcast.IsMajority(r.Tally.Replies, works)
+}
+
+// Confirm returns nil if the claims of a bid may become locks: the bid is won, a majority has its fencing
+// token, and validity is left. Otherwise it returns a *Refusal, or the error of an interrupted wait.
+//
+// If the nodes disagree about the token, Confirm calls onWriteBack with the index of each claim and waits
+// for a second round trip. timeout, which may be nil, ends that wait.
+func (b *Bid) Confirm(ctx context.Context, timeout <-chan time.Time, onWriteBack func(claim int, token uint64)) error {
+	group := b.Claims[0].registry.group
+	won := b.Outcome() == quorum.Won
+	if won && group.Settings.Fencing {
+		if err := b.agreeOnToken(ctx, timeout, onWriteBack); err != nil {
+			return err
+		}
+	}
+	// The clock is read again, because the process may have been suspended since the win.
+	now := group.Clock.Now()
+	if won && now.Before(b.ValidUntil()) && b.WithinQuarantine(now) {
+		return nil
+	}
+	t := b.Tally()
+	if names := namesHeldByOthers(group, t); names != nil {
+		return Refuse(t, t.Explain(errs.ErrHeld, "%q", names))
+	}
+	return Refuse(t, t.RoundError())
+}
+
+// namesHeldByOthers returns the names of a set for which the nodes have refused the set.
+func namesHeldByOthers(group *broadcast.Group, t broadcast.Tally) []string {
+	if t.Outcome != quorum.Held {
+		return nil
+	}
+	var names []string
+	for _, reply := range t.Replies {
+		if reply.Vote == quorum.Refused && reply.Key != "" {
+			names = append(names, group.Settings.Keys.Name(reply.Key))
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}

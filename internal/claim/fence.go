@@ -1,0 +1,79 @@
+package claim
+
+import (
+	"context"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/broadcast"
+	"github.com/quorumlock/redlock/internal/errs"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/quorum"
+)
+
+// agreeOnToken gives the claims of a won bid the largest token that any node has granted. It returns nil
+// when a majority has that token, which takes a write-back if the nodes have granted different ones (R10).
+func (b *Bid) agreeOnToken(ctx context.Context, timeout <-chan time.Time, onWriteBack func(claim int, token uint64)) error {
+	// All claims of a bid have received the same replies, so the first speaks for all.
+	first := b.Claims[0]
+	first.mu.Lock()
+	token, majorityAgrees := first.presence.Token()
+	for _, c := range b.Claims {
+		c.token = token
+	}
+	first.mu.Unlock()
+	first.registry.tokens.Observe(token)
+	if majorityAgrees {
+		return nil
+	}
+
+	var writeBacks []*broadcast.Broadcast
+	for i, c := range b.Claims {
+		onWriteBack(i, token)
+		writeBacks = append(writeBacks, c.writeBackToken(b.Start))
+	}
+	for _, writeBack := range writeBacks {
+		if err := first.registry.group.AwaitUntil(ctx, writeBack.Decided(), timeout); err != nil {
+			return err
+		}
+		if written := writeBack.Tally(); written.Outcome != quorum.Won {
+			return b.refuseAfterWriteBack(written)
+		}
+	}
+	return nil
+}
+
+// refuseAfterWriteBack returns the Refusal of a bid whose write-back has failed, with the node errors of both.
+func (b *Bid) refuseAfterWriteBack(written broadcast.Tally) *Refusal {
+	t := b.Tally()
+	for i, reply := range written.Replies {
+		if reply.Err != nil {
+			t.Replies[i] = reply
+		}
+	}
+	return Refuse(t, t.Explain(errs.ErrNoQuorum, "the nodes differ about the fencing token, and no majority took the largest in time"))
+}
+
+// writeBackToken raises the counter to the claim's token on the nodes that have granted a smaller token. It
+// also goes to nodes that have not answered yet, where it arrives after the acquire. Validity still counts
+// from acquireStart.
+func (c *Claim) writeBackToken(acquireStart time.Time) *broadcast.Broadcast {
+	group := c.registry.group
+	known := make([]quorum.Vote, group.Size())
+	// An older grant is not reused as a vote: its server may have become that of another node since (R8).
+	grantsAreRecent := group.Clock.Now().Sub(acquireStart) <= group.Settings.NodeTimeout
+	c.mu.Lock()
+	for i := range known {
+		if grantsAreRecent && c.presence.TokenOf(i) == c.token {
+			known[i] = quorum.Granted
+		} else if !c.presence.May(i) {
+			known[i] = quorum.Refused
+		}
+	}
+	req := protocol.Fence{Key: c.Key(), Value: c.Value(), Token: c.token}.Request()
+	// The nodes ignore this TTL. It gives the write-back the same validity as the acquire.
+	req.TTL = c.ttl()
+	writeBack := group.New(c.prepared(req), acquireStart, c.mu)
+	c.mu.Unlock()
+	writeBack.SendWith(broadcast.Delivery{KnownVotes: known})
+	return writeBack
+}

@@ -1,0 +1,157 @@
+package claim
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"github.com/quorumlock/redlock/internal/errs"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/quorum"
+)
+
+// AwaitRelease waits until a majority has released the value, and returns the error for Unlock.
+func (c *Claim) AwaitRelease(ctx context.Context) error {
+	if decided := c.AwaitReleaseDecision(ctx); !decided {
+		return nil
+	}
+	if c.minHold != nil {
+		return c.minHold.await(ctx)
+	}
+	return c.releaseError(ctx, c.releaseOutcome())
+}
+
+// AwaitReleaseDecision waits until the release is decided, and has left for all nodes. It returns false if
+// it has not waited for the decision, because of WithEarlyUnlock.
+func (c *Claim) AwaitReleaseDecision(ctx context.Context) (decided bool) {
+	c.releaseDispatch.Wait()
+	if c.registry.group.Settings.EarlyUnlock && ctx.Err() == nil && c.minHold == nil {
+		c.awaitReleaseWritten()
+		return false
+	}
+	select {
+	case <-c.release.Decided():
+		c.awaitReleaseWritten()
+	case <-ctx.Done():
+	}
+	// A program whose ctx has ended may exit next, so all nodes must have answered. This wait stands
+	// outside the select, which picks at random if ctx has ended and the release is decided too.
+	if ctx.Err() != nil {
+		<-c.gone
+	}
+	return true
+}
+
+// awaitReleaseWritten waits until the release has been written to the connection of every node that has
+// not answered it yet.
+func (c *Claim) awaitReleaseWritten() {
+	for i, n := range c.registry.group.OwnedNodes {
+		if c.releaseVote(i) == quorum.Pending {
+			n.Written(c.Value())
+		}
+	}
+}
+
+// releaseVote returns the vote of node i on the release.
+func (c *Claim) releaseVote(i int) quorum.Vote {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.release.VoteLocked(i)
+}
+
+// hadValue reports whether node i is known to have had the value.
+func (c *Claim) hadValue(i int) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.presence.Had(i)
+}
+
+// releaseOutcome returns the outcome of a release that is decided.
+//
+// A release that is not won normally means that the lock was lost. That conclusion is unsafe if some node
+// never had the lock, or if a Downgrade was under way and a node may have had either value. In those
+// cases releaseOutcome waits for all nodes and judges their votes together.
+func (c *Claim) releaseOutcome() quorum.Outcome {
+	c.mu.Lock()
+	outcome := c.release.OutcomeLocked()
+	someNodeNeverHadIt := c.becameLock && c.presence.Count() < c.registry.group.Size()
+	writer := c.downgradeOf
+	c.mu.Unlock()
+	if outcome == quorum.Won || !someNodeNeverHadIt && writer == nil {
+		return outcome
+	}
+	return c.judgeAllReleaseVotes(cmp.Or(writer, c), outcome)
+}
+
+// judgeAllReleaseVotes waits for all votes on the releases of c and of original, and applies
+// quorum.Claim.Released to them. original is the claim that c was about to replace, or c itself.
+func (c *Claim) judgeAllReleaseVotes(original *Claim, outcome quorum.Outcome) quorum.Outcome {
+	<-c.release.Complete()
+	<-original.release.Complete()
+	r := c.registry
+	start := c.release.Start
+	combined := quorum.NewRound(r.group.Size(), start, c.ttl(), 0)
+	emptiedNodes := 0
+	for i := range r.group.Size() {
+		vote := c.releaseVote(i)
+		originalVote := original.releaseVote(i)
+		if originalVote == quorum.Granted || vote == quorum.Refused {
+			vote = originalVote
+		}
+		combined.Reply(i, vote, start)
+		lostTheValue := vote == quorum.Refused && original.hadValue(i)
+		if outcome == quorum.Held && lostTheValue && r.fleet.KnownNotToVote(i, start) {
+			emptiedNodes++
+		}
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return original.presence.Released(combined, emptiedNodes)
+}
+
+// releaseError returns the error of Unlock for the outcome of a release.
+func (c *Claim) releaseError(ctx context.Context, outcome quorum.Outcome) error {
+	switch outcome {
+	case quorum.Won:
+		return nil
+	case quorum.Held:
+		return errs.Because(errs.ErrLost, "a majority of the nodes did not have it any more")
+	}
+	return c.unconfirmedError(ctx, errors.New("release not confirmed"))
+}
+
+// unconfirmedError returns the error for a release that too few nodes have confirmed.
+func (c *Claim) unconfirmedError(ctx context.Context, reason error) error {
+	reasons := append([]error{reason}, c.release.Tally().NodeErrors()...)
+	if ctx.Err() != nil {
+		reasons = append(reasons, ctx.Err())
+	}
+	return errs.Detail(errs.ErrNoQuorum, reasons...)
+}
+
+// CheckReleased asks the nodes whether a majority is without the value. It returns ErrNoQuorum if too few
+// nodes answer to tell.
+func (c *Claim) CheckReleased(ctx context.Context) (bool, error) {
+	group := c.registry.group
+	// An Enter without a ticket changes nothing, and is granted if the key holds the value.
+	req := protocol.Enter{Key: c.Key(), Value: c.Value(), TTL: c.ttl()}.Request()
+	t, err := group.Gather(ctx, req)
+	if err != nil {
+		return false, err
+	}
+	// A node that a Resume or a Downgrade has not reached still holds the lock, under the old value.
+	oldValue := c.replacedValue()
+	withOldValue := 0
+	for i, reply := range t.Replies {
+		if t.Votes[i] == quorum.Refused && oldValue != "" && reply.Holder == oldValue {
+			withOldValue++
+		}
+	}
+	switch {
+	case t.Count(quorum.Refused)-withOldValue >= group.Majority():
+		return true, nil
+	case t.Count(quorum.Granted)+withOldValue > group.Size()-group.Majority():
+		return false, nil
+	}
+	return false, t.NoQuorumError()
+}

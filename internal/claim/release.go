@@ -1,0 +1,162 @@
+package claim
+
+import (
+	"github.com/quorumlock/redlock/internal/broadcast"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/quorum"
+)
+
+// Successor says to whom a release hands the key over.
+type Successor struct {
+	// Waiter is the waiter's name in the queues. If it is empty, each node takes the first in its queue.
+	Waiter string
+
+	// Permits is the size of the semaphore if the key is a permit, and otherwise 0.
+	Permits int
+}
+
+// HandOverRequest makes the request that hands a key over to a successor, in place of a plain release.
+func (r *Registry) HandOverRequest(release protocol.Release, to Successor) node.Request {
+	pass := protocol.Pass{
+		Key:           release.Key,
+		Value:         release.Value,
+		RepeatFor:     release.RepeatFor,
+		Successor:     to.Waiter,
+		SlotCount:     to.Permits,
+		Suffix:        NewSuffix(),
+		ProposedToken: r.tokens.Propose(),
+	}
+	return pass.Request()
+}
+
+// PlainRelease returns a release of the claim's value, for a claim that has never sent a bid.
+func (c *Claim) PlainRelease() node.Request {
+	return c.prepared(protocol.Release{Key: c.Key(), Value: c.Value(), RepeatFor: c.ttl()}.Request())
+}
+
+// Release gives the value up, and deletes it on every node that may have it. If successor is not nil, the
+// nodes hand the key over instead. Release does not wait for replies. Only the first call has any effect.
+func (c *Claim) Release(successor *Successor) {
+	c.mu.Lock()
+	if c.release != nil {
+		c.mu.Unlock()
+		return
+	}
+	c.prepareReleaseLocked(successor)
+	c.releaseDispatch.Add(1)
+	// The inbox must be unregistered before the release is sent. Otherwise the inbox could absorb the
+	// message about a late hand-over, and nobody would release that key.
+	c.delayReleaseLocked()
+	hasInbox := c.inbox != nil
+	c.mu.Unlock()
+	if hasInbox {
+		c.registry.subscriptions.Unregister(c.Value())
+	}
+	c.endReleaseDelay()
+}
+
+// releaseRequestLocked returns the request that gives the value up. successor may be nil.
+func (c *Claim) releaseRequestLocked(successor *Successor) node.Request {
+	release := protocol.Release{Key: c.Key(), Value: c.Value(), RepeatFor: max(c.ttl(), c.longestExtension)}
+	if c.minHold != nil {
+		expire := protocol.Expire{
+			Key:            release.Key,
+			Value:          release.Value,
+			RepeatFor:      release.RepeatFor,
+			Placeholder:    c.newPlaceholder(),
+			PlaceholderTTL: c.minHold.remaining,
+		}
+		return expire.Request()
+	}
+	if successor != nil {
+		return c.registry.HandOverRequest(release, *successor)
+	}
+	// A Resume that has failed puts the old value back. A Downgrade does not, and is recognised by its new
+	// value being a reader's while its old value is not.
+	if !c.becameLock && c.Shared() == protocol.IsReader(c.replacedValue()) {
+		release.RestoreValue = c.replacedValue()
+	}
+	return release.Request()
+}
+
+// prepareReleaseLocked makes the broadcast of the release.
+func (c *Claim) prepareReleaseLocked(successor *Successor) {
+	req := c.prepared(c.releaseRequestLocked(successor))
+	group := c.registry.group
+	c.release = group.New(req, group.Clock.Now(), c.mu)
+	if c.minHold == nil {
+		c.release.DropPlainGrants()
+		c.release.TrackCompletion(c.gone)
+	} else {
+		// MinHold.Settle closes c.gone, after it has withdrawn the placeholder if necessary.
+		c.release.TrackCompletion(make(chan struct{}))
+	}
+}
+
+// delayReleaseLocked keeps the release from being sent until the matching endReleaseDelay. A caller uses it
+// while it gives the nodes a request that the release must not overtake.
+func (c *Claim) delayReleaseLocked() { c.releaseDelays++ }
+
+// endReleaseDelay ends one delay. After the last one it sends the release, if Release has been called.
+func (c *Claim) endReleaseDelay() {
+	c.mu.Lock()
+	c.releaseDelays--
+	due := c.releaseDelays == 0 && c.release != nil
+	if !due {
+		c.mu.Unlock()
+		return
+	}
+	c.presence.End()
+	known := make([]quorum.Vote, c.registry.group.Size())
+	for i := range known {
+		if !c.presence.May(i) {
+			known[i] = quorum.Refused
+		}
+	}
+	c.mu.Unlock()
+	c.release.SendWith(broadcast.Delivery{Handler: releaseHandler{c}, KnownVotes: known})
+
+	c.mu.Lock()
+	c.releaseSent = true
+	repeatOn := c.repeatReleaseOn
+	c.mu.Unlock()
+	for _, i := range repeatOn {
+		c.repeatRelease(i)
+	}
+	c.releaseDispatch.Done()
+}
+
+// releaseHandler receives the replies to the release of a claim, and untracks the claim after the last.
+type releaseHandler struct {
+	claim *Claim
+}
+
+func (h releaseHandler) HandleReply(i int, reply node.Reply) {
+	c := h.claim
+	progress := c.release.Record(i, reply)
+	if progress.Complete && c.minHold == nil {
+		c.registry.untrack(c)
+	}
+}
+
+// repeatRelease sends the release again to node i, which may have set the value after the first release.
+// It does nothing if the claim is not being released. The repetition never goes out before the first
+// release, because the reply to the first tells whether the node still had the lock.
+func (c *Claim) repeatRelease(i int) {
+	c.mu.Lock()
+	sent := c.releaseSent
+	if c.release != nil && !sent {
+		c.repeatReleaseOn = append(c.repeatReleaseOn, i)
+	}
+	placeholderWithdrawn := c.minHold != nil && c.minHold.withdrawn
+	c.mu.Unlock()
+	if !sent {
+		return
+	}
+	req := c.release.Request
+	if placeholderWithdrawn {
+		req = protocol.Release{Key: c.Key(), Value: c.Value(), RepeatFor: protocol.ExpireOf(&req).RepeatFor}.Request()
+	}
+	c.registry.group.Nodes[i].Send(req, func(node.Reply) {})
+}

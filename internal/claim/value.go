@@ -1,0 +1,41 @@
+package claim
+
+import (
+	"crypto/rand"
+	"encoding/base64"
+	"strings"
+
+	"github.com/quorumlock/redlock/internal/protocol"
+)
+
+// metaSeparator stands between the random part of a value and the text of the option Meta.
+const metaSeparator = ":"
+
+// NewValue makes a value that no other claim has. It consists of the Locker's ID, a mark if the value is
+// for a reader, 160 random bits (R1), and the Meta text if there is one.
+func (r *Registry) NewValue(shared bool, meta string) string {
+	var random [20]byte
+	_, _ = rand.Read(random[:]) // crypto/rand.Read never fails.
+	value := append(make([]byte, 0, 64), r.subscriptions.LockerID()...)
+	if shared {
+		value = append(value, protocol.ReaderMark...)
+	}
+	value = base64.RawURLEncoding.AppendEncode(value, random[:])
+	if meta == "" {
+		return string(value)
+	}
+	return string(value) + metaSeparator + meta
+}
+
+// MetaOf returns the Meta text of a value, or "" if it has none.
+func MetaOf(value string) string {
+	_, meta, _ := strings.Cut(value, metaSeparator)
+	return meta
+}
+
+// NewSuffix makes the random part that a hand-over adds to the value of a waiter.
+func NewSuffix() string {
+	var random [protocol.SuffixLength * 3 / 4]byte
+	_, _ = rand.Read(random[:]) // crypto/rand.Read never fails.
+	return base64.RawURLEncoding.EncodeToString(random[:])
+}

@@ -1,0 +1,249 @@
+// Package engine puts the parts of a Locker together, and shuts them down in the right order.
+//
+// The parts form layers. Each part is given those that it uses, and none refers back to the Engine:
+//
+//	acquire        runs the calls that take locks
+//	held           renews, expires and releases the locks that are held
+//	waitqueue      lets calls wait in the queues of the nodes
+//	claim          follows each value on the nodes until its release
+//	subscriptions  receives the messages of the nodes
+//	fleet          brings nodes back after a quarantine, and keeps the MaxTTL
+//	broadcast      sends one request to all nodes and counts the votes
+//
+// Only two paths lead upwards, and both are callbacks that are set in this package: the subscriptions
+// deliver messages to the layers above, and the nodes report changes of their state.
+package engine
+
+import (
+	"context"
+	"errors"
+	"io"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/acquire"
+	"github.com/quorumlock/redlock/internal/admission"
+	"github.com/quorumlock/redlock/internal/bootclock"
+	"github.com/quorumlock/redlock/internal/broadcast"
+	"github.com/quorumlock/redlock/internal/claim"
+	"github.com/quorumlock/redlock/internal/event"
+	"github.com/quorumlock/redlock/internal/fleet"
+	"github.com/quorumlock/redlock/internal/freeslots"
+	"github.com/quorumlock/redlock/internal/held"
+	"github.com/quorumlock/redlock/internal/machine"
+	"github.com/quorumlock/redlock/internal/settings"
+	"github.com/quorumlock/redlock/internal/subscriptions"
+	"github.com/quorumlock/redlock/internal/tokens"
+	"github.com/quorumlock/redlock/internal/waitqueue"
+	"github.com/quorumlock/redlock/node"
+)
+
+// Engine is one Locker. redlock.Locker is defined as this struct, so it must have no exported field.
+type Engine struct {
+	settings settings.Locker
+	group    broadcast.Group
+	parts    acquire.Acquirer
+
+	// closing is closed by the first call of Close, which also sets closed.
+	closing chan struct{}
+	closed  atomic.Bool
+
+	// ownedClients are the clients that Open has made. They are stored as io.Closer, because naming go-redis
+	// here would compile much of it into every package that has a Locker.
+	ownedClients []io.Closer
+}
+
+// Config is what every Engine needs besides its nodes.
+type Config struct {
+	Settings settings.Locker
+
+	// NewNodeError makes a *redlock.NodeError.
+	NewNodeError func(addr string, err error) error
+}
+
+// NodeFactory makes the node with index i. The Engine checks and closes the owned node, and sends its
+// requests to the used one. The two differ only if a simulation puts something in front of the node.
+type NodeFactory func(i int, options node.Options) (owned *node.Redis, used node.Node)
+
+// New makes an Engine that owns its nodes. It checks their identities, and brings back those that are due
+// to vote again.
+func New(config Config, nodeCount int, newNode NodeFactory) (*Engine, error) {
+	e := newEngine(config)
+	peers := node.NewPeers()
+	for i := range nodeCount {
+		owned, used := newNode(i, e.nodeOptions(i, nodeCount, peers))
+		e.group.OwnedNodes = append(e.group.OwnedNodes, owned)
+		e.group.Nodes = append(e.group.Nodes, used)
+	}
+	e.assemble(e.settings.NodeTimeout)
+	if err := e.parts.Fleet.CheckNodes(); err != nil {
+		_ = e.Close()
+		return nil, err
+	}
+	e.parts.Fleet.Rejoin()
+	return e, nil
+}
+
+// NewWithNodes makes an Engine on nodes that stay the user's.
+func NewWithNodes(config Config, nodes []node.Node) *Engine {
+	e := newEngine(config)
+	s := &e.settings
+	// Such nodes may grant any TTL, so the Locker has to enforce the limit itself.
+	s.TTLLimit = s.MaxTTL
+	e.group.Nodes = append([]node.Node(nil), nodes...)
+	// Their own timeout is not known, so admission control assumes a generous one.
+	assumedTimeout := max(s.NodeTimeout, min(s.TTL/4, settings.MaxDefaultNodeTimeout))
+	e.assemble(assumedTimeout)
+	return e
+}
+
+func newEngine(config Config) *Engine {
+	e := &Engine{settings: config.Settings, closing: make(chan struct{})}
+	e.group = broadcast.Group{Settings: &e.settings, Closing: e.closing, NewNodeError: config.NewNodeError}
+	return e
+}
+
+func (e *Engine) nodeOptions(i, nodeCount int, peers *node.Peers) node.Options {
+	s := &e.settings
+	return node.Options{
+		Name:    s.NodeName(i),
+		Number:  i + 1,
+		Timeout: s.NodeTimeout,
+		Rules: node.Rules{
+			Guard:         s.RestartGuard,
+			MaxTTL:        s.MaxTTL,
+			MinQuarantine: s.MinQuarantine,
+			N:             nodeCount,
+			Fencing:       s.Fencing,
+		},
+		Peers:    peers,
+		Notify:   e.onNodeStateChange,
+		Behind:   func() { e.parts.Fleet.CatchUp(i) },
+		MayEvict: func(addr string, err error) { e.emitNodeEvent(event.NodeMayEvict, addr, err) },
+	}
+}
+
+// assemble makes all parts, from the bottom up, once the group has its nodes. Admission control judges
+// latencies against admissionTimeout.
+func (e *Engine) assemble(admissionTimeout time.Duration) {
+	group := &e.group
+	group.Clock = bootclock.New(suspensionSource(group.Nodes[0]))
+	group.Admission = admission.New(admissionTimeout)
+
+	proposer := tokens.NewProposer(e.settings.Fencing)
+	admin := fleet.NewAdmin(group, proposer)
+	subs := subscriptions.NewManager(group)
+	claims := claim.NewRegistry(group, proposer, admin, subs)
+	waiters := waitqueue.NewDriver(waitqueue.Dependencies{
+		Group:         group,
+		Tokens:        proposer,
+		Fleet:         admin,
+		Subscriptions: subs,
+		Claims:        claims,
+	})
+	freeSlots := freeslots.NewCache(e.settings.NodeTimeout)
+	heldLocks := held.NewTable(group, subs, waiters, freeSlots)
+	subs.SetListeners(waiters, heldLocks.CheckForMissedRevocations)
+	e.parts = acquire.Acquirer{
+		Group:         group,
+		Tokens:        proposer,
+		Fleet:         admin,
+		Subscriptions: subs,
+		Claims:        claims,
+		Waiters:       waiters,
+		FreeSlots:     freeSlots,
+		Held:          heldLocks,
+	}
+	e.emitForEachNode(event.NodeAdded)
+}
+
+// suspensionSource returns who reports the suspensions of this machine: a simulated node, or the system.
+func suspensionSource(n node.Node) bootclock.Source {
+	simulated, ok := n.(machine.Sleeper)
+	if !ok {
+		return bootclock.System
+	}
+	return func(time.Time) time.Duration { return time.Duration(simulated.Suspended()) }
+}
+
+// Acquirer returns the part that takes locks, through which the other parts can be reached too. It returns
+// nil for a nil Engine.
+func (e *Engine) Acquirer() *acquire.Acquirer {
+	if e == nil {
+		return nil
+	}
+	return &e.parts
+}
+
+// OwnClient makes Close close a client. It must be called before the Engine is given to the user.
+func (e *Engine) OwnClient(client io.Closer) { e.ownedClients = append(e.ownedClients, client) }
+
+func (e *Engine) onNodeStateChange(addr string, err error) {
+	switch {
+	case err == nil:
+		e.emitNodeEvent(event.NodeUp, addr, nil)
+	case errors.Is(err, node.ErrQuarantine):
+		e.emitNodeEvent(event.NodeQuarantined, addr, err)
+	default:
+		e.emitNodeEvent(event.NodeDown, addr, err)
+	}
+}
+
+func (e *Engine) emitForEachNode(kind event.Kind) {
+	for _, n := range e.group.Nodes {
+		e.emitNodeEvent(kind, n.Addr(), nil)
+	}
+}
+
+func (e *Engine) emitNodeEvent(kind event.Kind, addr string, err error) {
+	e.settings.Events.Emit(context.Background(), event.Event{Kind: kind, Node: addr, Err: err})
+}
+
+// Close implements redlock.Locker.Close.
+func (e *Engine) Close() error {
+	if e.closed.Swap(true) {
+		return nil
+	}
+	// From here on no claim is tracked, no lock is added and no catch-up starts. Every call that waits wakes
+	// up, and rolls back its own round.
+	close(e.closing)
+	unreleased := e.parts.Claims.Tracked()
+	e.parts.Held.Close()
+	e.parts.Waiters.Close()
+	e.awaitReleases(unreleased)
+
+	var closings sync.WaitGroup
+	for _, n := range e.group.OwnedNodes {
+		closings.Go(n.Close)
+	}
+	closings.Wait()
+	e.parts.Fleet.Wait()
+	e.emitForEachNode(event.NodeRemoved)
+
+	var closeErrors []error
+	for _, client := range e.ownedClients {
+		closeErrors = append(closeErrors, client.Close())
+	}
+	return errors.Join(closeErrors...)
+}
+
+// awaitReleases waits for at most one node timeout until the claims are released and the waiters have left
+// the queues. It then ends the subscriptions.
+func (e *Engine) awaitReleases(claims []*claim.Claim) {
+	ctx, cancel := context.WithTimeout(context.Background(), e.settings.NodeTimeout)
+	defer cancel()
+	// Releases that have failed earlier are repeated now, since there will be no other chance.
+	var flushes sync.WaitGroup
+	for _, n := range e.group.OwnedNodes {
+		flushes.Go(func() { n.Flush(ctx) })
+	}
+	for _, c := range claims {
+		select {
+		case <-c.Gone():
+		case <-ctx.Done():
+		}
+	}
+	e.parts.Subscriptions.Close(ctx)
+	flushes.Wait()
+}

@@ -1,0 +1,101 @@
+// Package errs has the errors of the library, and joins them with their reasons.
+//
+// Package redlock exports the sentinel errors under the same names, and documents what each means to a
+// user. An error with reasons is made by [Detail]. Its text is one line, and errors.Is matches both its
+// sentinel and each of its reasons.
+package errs
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"github.com/quorumlock/redlock/node"
+)
+
+// These are the sentinel errors that package redlock exports.
+var (
+	ErrHeld          = errors.New("redlock: held by another")
+	ErrNoQuorum      = errors.New("redlock: no quorum")
+	ErrLost          = errors.New("redlock: lock lost")
+	ErrReleased      = errors.New("redlock: lock released")
+	ErrNotHeld       = errors.New("redlock: lock not held")
+	ErrClosed        = errors.New("redlock: locker closed")
+	ErrDuplicateNode = node.ErrDuplicate
+	ErrConfig        = node.ErrConfig
+)
+
+// ErrGaveUp is the sentinel of a call that ended because its context did. Users match the context's error.
+var ErrGaveUp = errors.New("redlock: gave up")
+
+// ErrWaitOver means that the time allowed by the option Wait has passed. It never reaches users: the call
+// returns the result of its last attempt instead.
+var ErrWaitOver = errors.New("redlock: waited")
+
+// Detail joins reasons to a sentinel error.
+func Detail(sentinel error, reasons ...error) error {
+	return &detailedError{sentinel: sentinel, reasons: reasons}
+}
+
+// Because joins one reason, given as text, to a sentinel error.
+func Because(sentinel error, reason string) error {
+	return Detail(sentinel, errors.New(reason))
+}
+
+// Config joins faults to ErrConfig. It returns nil if there are no faults.
+func Config(faults []error) error {
+	if len(faults) == 0 {
+		return nil
+	}
+	return Detail(ErrConfig, faults...)
+}
+
+// GaveUp returns the error of a call whose ctx has ended. lastResult is the error of the call's last
+// attempt, or nil.
+func GaveUp(ctx context.Context, lastResult error) error {
+	reasons := []error{ctx.Err()}
+	if cause := context.Cause(ctx); cause != ctx.Err() {
+		reasons = append(reasons, cause)
+	}
+	if lastResult != nil {
+		reasons = append(reasons, lastResult)
+	}
+	return Detail(ErrGaveUp, reasons...)
+}
+
+// OrGaveUp returns the result of GaveUp if err is the error of ctx. It returns any other err unchanged.
+func OrGaveUp(ctx context.Context, err, lastResult error) error {
+	if err != nil && err == ctx.Err() {
+		return GaveUp(ctx, lastResult)
+	}
+	return err
+}
+
+// TextWithoutPrefix returns the text of err without a leading "redlock: ", for use inside another
+// error's text that has this prefix already.
+func TextWithoutPrefix(err error) string {
+	return strings.TrimPrefix(err.Error(), "redlock: ")
+}
+
+// detailedError is a sentinel error together with its reasons.
+type detailedError struct {
+	sentinel error
+	reasons  []error
+}
+
+func (e *detailedError) Error() string {
+	text := e.sentinel.Error()
+	// The error of a node may name the same sentinel again, which would only make the text longer.
+	repeatedSentinel := ": " + TextWithoutPrefix(e.sentinel) + ":"
+	separator := ": "
+	for _, reason := range e.reasons {
+		text += separator + strings.Replace(TextWithoutPrefix(reason), repeatedSentinel, ":", 1)
+		separator = "; "
+	}
+	return text
+}
+
+// Unwrap makes the error match its sentinel and each of its reasons.
+func (e *detailedError) Unwrap() []error {
+	return append([]error{e.sentinel}, e.reasons...)
+}

@@ -1,0 +1,70 @@
+package fleet
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/errs"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/quorum"
+)
+
+// CheckNodes asks every node of a new Locker for its identity, and returns the faults that will not go
+// away by themselves.
+//
+// A wrong list of nodes is always an error. A server that cannot vote is an error only if the others are
+// no majority. Otherwise the Locker goes on without that server, as it would if the fault had appeared later.
+func (a *Admin) CheckNodes() error {
+	results := make([]error, len(a.group.OwnedNodes))
+	var checks sync.WaitGroup
+	for i, n := range a.group.OwnedNodes {
+		checks.Go(func() { results[i] = n.Check(context.Background()) })
+	}
+	checks.Wait()
+
+	var faults []error
+	sentinel := errs.ErrConfig
+	listIsWrong := false
+	for i, err := range results {
+		duplicate := errors.Is(err, node.ErrDuplicate)
+		if duplicate {
+			sentinel = errs.ErrDuplicateNode
+		}
+		if duplicate || errors.Is(err, node.ErrClientConfig) {
+			listIsWrong = true
+		}
+		if duplicate || errors.Is(err, node.ErrReplica) || errors.Is(err, node.ErrConfig) {
+			faults = append(faults, a.group.NewNodeError(a.group.OwnedNodes[i].Addr(), err))
+		}
+	}
+	if listIsWrong || !a.majorityLeft(len(faults)) {
+		return errs.Detail(sentinel, faults...)
+	}
+	return a.CheckTTL(context.Background(), a.group.Settings.TTL)
+}
+
+// votingCheck is one result of KnownNotToVote, with the time at which the node was asked.
+type votingCheck struct {
+	askedAt     time.Time
+	doesNotVote bool
+}
+
+// KnownNotToVote reports whether node i has said that it does not vote, as it does from the loss of its
+// data until it has caught up. An answer from later than since is reused, so that one request serves all
+// locks of a set.
+func (a *Admin) KnownNotToVote(i int, since time.Time) bool {
+	if stored, ok := a.votingChecks.Load(i); ok {
+		if last := stored.(votingCheck); last.askedAt.After(since) {
+			return last.doesNotVote
+		}
+	}
+	check := votingCheck{askedAt: a.group.Clock.Now()}
+	if a.group.Settings.RestartGuard {
+		check.doesNotVote = a.askNode(i, protocol.Mark{}.Request()).Vote == quorum.Refused
+	}
+	a.votingChecks.Store(i, check)
+	return check.doesNotVote
+}

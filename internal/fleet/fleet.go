@@ -1,0 +1,94 @@
+// Package fleet administers the nodes of a Locker as a whole: which of them may vote, and with which
+// MaxTTL and token floor (R8, R9, R10).
+//
+// The nodes enforce the quarantine themselves, but they do not talk to each other. Whatever one node must
+// learn from the others is carried by a client, through an [Admin]:
+//
+//   - check.go checks the list of nodes when a Locker is made.
+//   - catchup.go and settle.go let a node vote again after its quarantine, with a token floor and the MaxTTL.
+//   - bootstrap.go lets the empty nodes of a new fleet vote without a quarantine.
+//   - maxttl.go changes the MaxTTL while the fleet is in use.
+//
+// Nothing in this package is on the path of a lock while all nodes vote.
+package fleet
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/quorumlock/redlock/internal/broadcast"
+	"github.com/quorumlock/redlock/internal/errs"
+	"github.com/quorumlock/redlock/internal/tokens"
+	"github.com/quorumlock/redlock/node"
+)
+
+// Admin administers the fleet of one Locker. It is safe for concurrent use.
+type Admin struct {
+	group  *broadcast.Group
+	tokens *tokens.Proposer
+
+	// catchUpMu guards catchUps.
+	catchUpMu sync.Mutex
+
+	// catchUps has a channel for each node that is catching up. The channel is closed when the job ends.
+	catchUps map[int]chan struct{}
+
+	// bootstrapMu lets one Bootstrap run at a time, and guards unfinishedBootstrap.
+	bootstrapMu sync.Mutex
+
+	// unfinishedBootstrap is set while a Bootstrap has found all nodes empty but has not reached all of them.
+	unfinishedBootstrap *emptyFleet
+
+	// votingChecks maps the index of a node to the latest votingCheck of KnownNotToVote.
+	votingChecks sync.Map
+}
+
+// NewAdmin makes an Admin. It reports the token floors that it sets to proposer.
+func NewAdmin(group *broadcast.Group, proposer *tokens.Proposer) *Admin {
+	return &Admin{group: group, tokens: proposer, catchUps: make(map[int]chan struct{})}
+}
+
+// Wait returns when all catch-up jobs have ended. Call it after the group has been closed.
+func (a *Admin) Wait() {
+	a.catchUpMu.Lock()
+	running := slices.Collect(maps.Values(a.catchUps))
+	a.catchUpMu.Unlock()
+	for _, done := range running {
+		<-done
+	}
+}
+
+// askNode sends a request to node i and waits for the reply.
+func (a *Admin) askNode(i int, req node.Request) node.Reply {
+	replies := make(chan node.Reply, 1)
+	a.group.Nodes[i].Send(req, func(reply node.Reply) { replies <- reply })
+	return <-replies
+}
+
+// askAll sends the same request to every node. It returns ErrNoQuorum unless every node answers.
+func (a *Admin) askAll(ctx context.Context, req node.Request) (broadcast.Tally, error) {
+	return a.askEach(ctx, func(int) node.Request { return req })
+}
+
+// askEach is like askAll, with a request of its own for each node.
+func (a *Admin) askEach(ctx context.Context, requestFor func(i int) node.Request) (broadcast.Tally, error) {
+	t, err := a.group.GatherPages(ctx, requestFor)
+	if err != nil {
+		return broadcast.Tally{}, errs.OrGaveUp(ctx, err, nil)
+	}
+	if t.NodeErrors() == nil {
+		return t, nil
+	}
+	// If Close or the end of ctx has made the requests fail, no node is to blame.
+	if err := a.group.CheckOpen(ctx); err != nil {
+		return t, errs.OrGaveUp(ctx, err, nil)
+	}
+	return t, t.Explain(errs.ErrNoQuorum, "all nodes must answer")
+}
+
+// majorityLeft reports whether the nodes are still a majority without this many of them.
+func (a *Admin) majorityLeft(without int) bool {
+	return a.group.Size()-without >= a.group.Majority()
+}

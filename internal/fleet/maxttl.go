@@ -1,0 +1,70 @@
+package fleet
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/errs"
+	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/node"
+)
+
+// SetMaxTTL implements redlock.Locker.SetMaxTTL.
+func (a *Admin) SetMaxTTL(ctx context.Context, maxTTL time.Duration) (changed bool, err error) {
+	if faults := a.group.Settings.CheckUsable("MaxTTL", maxTTL); faults != nil {
+		return false, errs.Config(faults)
+	}
+	// The nodes store whole milliseconds, rounded up.
+	maxTTL = (maxTTL + time.Millisecond - 1).Truncate(time.Millisecond)
+	hasMaxTTL := func(r node.Reply) bool { return r.MaxTTL != 0 }
+	differs := func(r node.Reply) bool { return hasMaxTTL(r) && r.MaxTTL != maxTTL }
+	wasChanged := func(r node.Reply) bool { return r.Err == nil && differs(r) }
+
+	// The loop reads before it writes, so that nothing changes while a node is down. It reads again after
+	// the write, because a node that was catching up may have learnt the old value in the meantime.
+	for {
+		read, err := a.askAll(ctx, protocol.Mark{}.Request())
+		switch {
+		case err != nil:
+			return changed, err
+		case !slices.ContainsFunc(read.Replies, hasMaxTTL):
+			return changed, errs.Because(errs.ErrConfig, "the nodes are new, and have no MaxTTL yet: call Bootstrap")
+		case !slices.ContainsFunc(read.Replies, differs):
+			return changed, nil
+		}
+
+		written, err := a.askAll(ctx, protocol.SetMaxTTL{MaxTTL: maxTTL}.Request())
+		if slices.ContainsFunc(written.Replies, wasChanged) {
+			changed = true
+		}
+		if errors.Is(err, node.ErrClientConfig) {
+			return changed, errs.Config(written.NodeErrors())
+		}
+		if err != nil {
+			return changed, err
+		}
+	}
+}
+
+// CheckTTL returns ErrConfig if so many nodes have a MaxTTL below ttl that the others are no majority.
+func (a *Admin) CheckTTL(ctx context.Context, ttl time.Duration) error {
+	if ttl <= a.group.MaxTTL() {
+		return nil
+	}
+	// The error is ignored, because the nodes that do answer are enough for this check.
+	t, _ := a.askAll(ctx, protocol.Mark{}.Request())
+	var faults []error
+	for i, reply := range t.Replies {
+		if reply.MaxTTL != 0 && reply.MaxTTL < ttl {
+			faults = append(faults, a.group.NodeError(i, nodeerror.TTLTooLong(ttl, reply.MaxTTL)))
+		}
+	}
+	if a.majorityLeft(len(faults)) {
+		return nil
+	}
+	// Only the first fault is reported, since the other nodes say the same.
+	return errs.Detail(errs.ErrConfig, faults[0])
+}

@@ -1,0 +1,158 @@
+// Package freeslots remembers which slots of a Locker's semaphores were free a moment ago (R15).
+//
+// Taking a permit normally costs two round trips: one to find a free slot, and one to acquire it. A slot
+// from the [Cache] saves the first. The Cache also keeps the calls of one Locker from asking for the same
+// slot at once. Everything in it is a hint: a wrong entry costs one lost round and no more.
+package freeslots
+
+import (
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/protocol"
+)
+
+// maxSemaphores is the number of semaphores at which the Cache forgets everything, to bound its memory.
+const maxSemaphores = 1024
+
+// Semaphore identifies a semaphore.
+type Semaphore struct {
+	// Family is the common start of the keys of its slots.
+	Family  string
+	Permits int
+}
+
+// Cache has the hints of one Locker. It is safe for concurrent use.
+type Cache struct {
+	// maxAge is how long the Cache trusts the observation that a semaphore had no waiters.
+	maxAge time.Duration
+
+	mu       sync.Mutex
+	families map[string]*hints
+}
+
+// hints is what is known about the slots of one semaphore.
+type hints struct {
+	// free lists the slots that may still be free. The last is the most likely.
+	free []int
+
+	// requested has the slots that a round of this Locker is asking for.
+	requested map[int]bool
+
+	// searchers counts the calls that are searching for a slot by themselves, outside the queues.
+	searchers int
+
+	// uncontendedAt is when the nodes last reported that no waiter needed the free slots.
+	uncontendedAt time.Time
+}
+
+// NewCache makes an empty Cache, which trusts for maxAge that a semaphore has no waiters.
+func NewCache(maxAge time.Duration) *Cache { return &Cache{maxAge: maxAge} }
+
+// hintsLocked returns the hints for a family of slots, and creates them if there are none.
+func (c *Cache) hintsLocked(family string) *hints {
+	if h := c.families[family]; h != nil {
+		return h
+	}
+	if c.families == nil || len(c.families) >= maxSemaphores {
+		c.families = make(map[string]*hints)
+	}
+	h := &hints{requested: make(map[int]bool)}
+	c.families[family] = h
+	return h
+}
+
+// Searchers returns the number of searches that have begun and not ended.
+func (c *Cache) Searchers(s Semaphore) int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.hintsLocked(s.Family).searchers
+}
+
+// BeginSearch counts one search until the returned function is called.
+func (c *Cache) BeginSearch(s Semaphore) (endSearch func()) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	h := c.hintsLocked(s.Family)
+	h.searchers++
+	return func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		h.searchers--
+	}
+}
+
+// AddReleased records that this Locker has released a slot.
+func (c *Cache) AddReleased(family string, slot int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	h := c.hintsLocked(family)
+	if len(h.free) < protocol.MaxFreeSlotsListed && !slices.Contains(h.free, slot) {
+		h.free = append(h.free, slot)
+	}
+}
+
+// Guess returns a slot that may still be free, and marks it as requested until EndRequest. The nodes have
+// offered that slot to any waiters too. So Guess returns none unless the caller may overtake waiters, or
+// there were no waiters a moment ago.
+func (c *Cache) Guess(s Semaphore, mayOvertake bool) (slot int, ok bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	h := c.hintsLocked(s.Family)
+	if !mayOvertake && time.Since(h.uncontendedAt) >= c.maxAge {
+		return 0, false
+	}
+	for len(h.free) > 0 {
+		last := len(h.free) - 1
+		slot = h.free[last]
+		h.free = h.free[:last]
+		// A negative slot comes from a plain lock whose name only looks like that of a permit.
+		if 0 <= slot && slot < s.Permits && !h.requested[slot] {
+			h.requested[slot] = true
+			return slot, true
+		}
+	}
+	return 0, false
+}
+
+// Pick returns one of the slots that the nodes have just listed as free, and marks it as requested until
+// EndRequest. It picks at random, because other Lockers may have the same list. For a large semaphore it
+// keeps the other slots for Guess. Pick takes ownership of free.
+func (c *Cache) Pick(s Semaphore, free []int) (slot int, ok bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	h := c.hintsLocked(s.Family)
+	free = slices.DeleteFunc(free, func(slot int) bool { return h.requested[slot] })
+	if len(free) == 0 {
+		return 0, false
+	}
+	rand.Shuffle(len(free), func(i, j int) { free[i], free[j] = free[j], free[i] })
+	if s.Permits > protocol.MaxSlotsReadDirectly {
+		h.free = free[1:]
+	}
+	h.requested[free[0]] = true
+	return free[0], true
+}
+
+// EndRequest records that the round for a slot from Guess or Pick is over.
+func (c *Cache) EndRequest(s Semaphore, slot int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.hintsLocked(s.Family).requested, slot)
+}
+
+// SetContended records whether other clients compete for the free slots. If they do, the remembered slots
+// are out of date.
+func (c *Cache) SetContended(s Semaphore, contended bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	h := c.hintsLocked(s.Family)
+	if contended {
+		h.uncontendedAt = time.Time{}
+		h.free = nil
+	} else {
+		h.uncontendedAt = time.Now()
+	}
+}

@@ -1,0 +1,77 @@
+package held
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/claim"
+	"github.com/quorumlock/redlock/internal/errs"
+	"github.com/quorumlock/redlock/internal/event"
+	"github.com/quorumlock/redlock/quorum"
+)
+
+// emit emits an event of the lock. Before the lock has been announced, the event is deferred: a lock may
+// be lost or closed while its call is still acquiring the other locks of a set.
+func (l *Lock) emit(ctx context.Context, e event.Event) {
+	events := &l.settings().Events
+	observed := l.eventID != 0
+	l.mu.Lock()
+	e.ID = l.eventID
+	e.Name = l.name
+	e.Token = l.claim.Token()
+	if observed && e.Kind != event.LockForgotten {
+		e.Held = time.Since(l.acquiredAtGoTime)
+	}
+	deferred := observed && !l.announced
+	if deferred {
+		l.deferEventLocked(ctx, e)
+	}
+	l.mu.Unlock()
+	if !deferred {
+		events.Emit(ctx, e)
+	}
+}
+
+// deferEventLocked is a function of its own, so that only deferred events are copied to the heap.
+func (l *Lock) deferEventLocked(ctx context.Context, e event.Event) {
+	l.deferredEvents = append(l.deferredEvents, func() { l.settings().Events.Emit(ctx, e) })
+}
+
+// Announce is called after the lock's AcquireEnded has been emitted. It emits the events that had to wait.
+func (l *Lock) Announce() {
+	l.mu.Lock()
+	deferred := l.deferredEvents
+	l.deferredEvents = nil
+	l.announced = true
+	l.mu.Unlock()
+	for _, emit := range deferred {
+		emit()
+	}
+}
+
+// emitRenewal emits the result of an extension. The result is not logged if the extension before it has
+// failed too, so that an outage does not flood the log.
+func (l *Lock) emitRenewal(ctx context.Context, bid *claim.Bid, previousFailed bool) {
+	events := &l.settings().Events
+	if events.Observer == nil && !events.Logger.Enabled(ctx, slog.LevelDebug) {
+		return
+	}
+	e := event.Event{
+		Kind:     event.RenewEnded,
+		ID:       l.eventID,
+		Name:     l.name,
+		Token:    bid.Request.Token,
+		Duration: l.now().Sub(bid.Start),
+	}
+	t := bid.Tally()
+	if t.Outcome == quorum.Held {
+		e.Err = errs.ErrLost
+	} else if t.Outcome != quorum.Won {
+		e.Err = t.RoundError()
+	}
+	events.Observe(ctx, e)
+	if !previousFailed {
+		events.Log(ctx, e)
+	}
+}

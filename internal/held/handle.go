@@ -1,0 +1,190 @@
+package held
+
+import (
+	"context"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/errs"
+	"github.com/quorumlock/redlock/internal/event"
+	"github.com/quorumlock/redlock/internal/settings"
+)
+
+// Handle is a user's reference to a held lock. redlock.Lock is defined as this struct, and documents the
+// methods that have the same names there. Those methods accept a nil or zero Handle. The struct must have
+// no exported field, since that would become part of the public API.
+type Handle struct {
+	lock *Lock
+
+	// ctx and cancel belong to this handle alone. ctxOnce makes them at their first use, because many
+	// callers need no context.
+	ctx     context.Context
+	cancel  context.CancelCauseFunc
+	ctxOnce sync.Once
+
+	// outer is the handle in which this one is nested. The reference keeps outer from being collected.
+	outer *Handle
+
+	// cleanup tells the lock if this handle is garbage-collected without Unlock.
+	cleanup runtime.Cleanup
+
+	// pinned is true once Pin has been called.
+	pinned atomic.Bool
+
+	// unlocked is true once Unlock has been called.
+	unlocked atomic.Bool
+
+	// unlockedEarly is true if Unlock was called while other handles kept the lock held.
+	unlockedEarly atomic.Bool
+}
+
+// newHandle makes the first handle of a lock. If the handle is garbage-collected without Unlock, renewal
+// stops, so that the name does not stay locked for ever. A Context in use refers to the handle, and so
+// keeps it alive.
+func newHandle(l *Lock) *Handle {
+	h := &Handle{lock: l}
+	l.cleanup = runtime.AddCleanup(h, (*Lock).onHandleDropped, l)
+	h.cleanup = l.cleanup
+	return h
+}
+
+// Nest makes another handle of the same lock, whose context has the values of ctx. It returns nil if the
+// lock has ended, or if the lock is shared and the caller wants an exclusive one.
+func (h *Handle) Nest(ctx context.Context, shared bool) *Handle {
+	l := h.lock
+	if !l.addHandle(shared) {
+		return nil
+	}
+	lifetime, cancel := context.WithCancelCause(l.ctx)
+	inner := &Handle{
+		lock:   l,
+		outer:  h,
+		ctx:    nestedContext{Context: lifetime, values: context.WithoutCancel(ctx)},
+		cancel: cancel,
+	}
+	inner.cleanup = runtime.AddCleanup(inner, (*Lock).onNestedHandleDropped, l)
+	return inner
+}
+
+// Pin lets the lock go on being renewed after its handle is garbage-collected. A caller may keep nothing
+// but the Done channel of the lock's context, and that must not end the lock.
+func (h *Handle) Pin() {
+	if h.pinned.Swap(true) {
+		return
+	}
+	for handle := h; handle != nil; handle = handle.outer {
+		handle.cleanup.Stop()
+	}
+	// If h were collected before the loop ends, Stop would come too late.
+	runtime.KeepAlive(h)
+}
+
+func (h *Handle) isZero() bool { return h == nil || h.lock == nil }
+
+// Lock returns the lock of the handle.
+func (h *Handle) Lock() *Lock { return h.lock }
+
+// Err implements redlock.Lock.Err.
+func (h *Handle) Err() error {
+	if h.isZero() {
+		return errs.ErrNotHeld
+	}
+	if h.unlockedEarly.Load() {
+		return errs.ErrReleased
+	}
+	err := h.lock.expireIfDue()
+	if err == errs.ErrClosed {
+		return errs.Detail(errs.ErrReleased, errs.ErrClosed)
+	}
+	return err
+}
+
+// Name implements redlock.Lock.Name.
+func (h *Handle) Name() string {
+	if h.isZero() {
+		return ""
+	}
+	return h.lock.name
+}
+
+// Value implements redlock.Lock.Value.
+func (h *Handle) Value() string {
+	if h.isZero() {
+		return ""
+	}
+	return h.lock.Claim().Value()
+}
+
+// Token implements redlock.Lock.Token.
+func (h *Handle) Token() uint64 {
+	if h.isZero() {
+		return 0
+	}
+	return h.lock.Claim().Token()
+}
+
+// Until implements redlock.Lock.Until.
+func (h *Handle) Until() time.Time {
+	if h.isZero() {
+		return time.Time{}
+	}
+	l := h.lock
+	_ = l.expireIfDue()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.state == stateLost {
+		return l.lostAt
+	}
+	return l.table.group.Clock.ToGoTime(l.validUntil)
+}
+
+// SetMinHold implements redlock.Lock.SetMinHold.
+func (h *Handle) SetMinHold(d time.Duration) {
+	if h.Err() != nil {
+		return
+	}
+	h.lock.mu.Lock()
+	defer h.lock.mu.Unlock()
+	h.lock.minHold = min(d, settings.MaxDuration)
+}
+
+// addHandle counts one more open handle. It returns false if the lock has ended, if its last handle has
+// been unlocked, or if the lock is shared and the caller wants an exclusive one.
+func (l *Lock) addHandle(shared bool) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.state.ended() || l.openHandles == 0 || !shared && l.sharedLocked() {
+		return false
+	}
+	l.openHandles++
+	return true
+}
+
+// removeHandle counts one open handle less, and reports whether that was the last.
+func (l *Lock) removeHandle() (last bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.openHandles--
+	return l.openHandles == 0
+}
+
+// onHandleDropped is called when the garbage collector has removed the lock's handle. Renewal stops, but
+// the lock stays valid until its Until, since the program may have read that time.
+func (l *Lock) onHandleDropped() {
+	l.mu.Lock()
+	l.autoRenew = false
+	ended := l.state.ended()
+	l.mu.Unlock()
+	if !ended {
+		l.emit(l.ctx, event.Event{Kind: event.LockForgotten})
+	}
+}
+
+// onNestedHandleDropped is called when the garbage collector has removed a handle that Nest has made.
+func (l *Lock) onNestedHandleDropped() {
+	if last := l.removeHandle(); last {
+		l.onHandleDropped()
+	}
+}

@@ -1,0 +1,222 @@
+package held
+
+import (
+	"context"
+	"runtime"
+	"sync"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/claim"
+	"github.com/quorumlock/redlock/internal/errs"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/settings"
+	"github.com/quorumlock/redlock/internal/timers"
+)
+
+// Lock is the state of one held lock. Its times are on the Locker's clock, unless their comment says
+// otherwise.
+type Lock struct {
+	table *Table
+	name  string
+	ttl   time.Duration
+
+	// eventID is the ID of the lock's events. It is 0 if the Locker has no observer.
+	eventID uint64
+
+	// permits is the size of the lock's semaphore, or 0 if the lock is not a permit.
+	permits int
+
+	// queued is true if the call had to wait in the queues, which suggests that other waiters follow.
+	queued bool
+
+	// isLease is true for a Lease, which is never renewed.
+	isLease bool
+
+	acquiredAt time.Time
+
+	// acquiredAtGoTime is acquiredAt on Go's clock, which does not count suspensions.
+	acquiredAtGoTime time.Time
+
+	// renewUntil is when renewal stops because of MaxHold. It is zero without that option.
+	renewUntil time.Time
+
+	// ctx ends with the lock. The context of each handle derives from it.
+	ctx    context.Context
+	cancel context.CancelCauseFunc
+
+	// cleanup calls onHandleDropped if the first handle is garbage-collected.
+	cleanup runtime.Cleanup
+
+	// lossError is the Reason of a lost lock. lossErrorOnce sets it.
+	lossError     error
+	lossErrorOnce sync.Once
+
+	renewalEntry timers.Entry[*Lock]
+	expiryEntry  timers.Entry[*Lock]
+
+	// mu is the mutex of the claim, and guards the fields below.
+	mu    *sync.Mutex
+	state state
+	claim *claim.Claim
+
+	// downgradeClaim is the reader's claim of a Downgrade, until it has won and replaces claim.
+	downgradeClaim *claim.Claim
+
+	// autoRenew is false for a Lease, and once the lock's handle has been dropped.
+	autoRenew bool
+
+	// keysReleased is true once the release of the keys has begun.
+	keysReleased bool
+
+	// lossEmitted is true once LockLost has been emitted.
+	lossEmitted bool
+
+	// announced is true once AcquireEnded has been emitted. Until then the lock's events wait in deferredEvents.
+	announced      bool
+	deferredEvents []func()
+
+	// openHandles counts the handles that have not been unlocked.
+	openHandles int
+
+	// minHold is how long after acquiredAt the name stays taken.
+	minHold time.Duration
+
+	// validUntil is when the lock is lost, unless it is renewed.
+	validUntil time.Time
+
+	// extendedBy is the TTL of the extension that has set validUntil, or 0 if there was none.
+	extendedBy time.Duration
+
+	// suspendedAtGrant is the machine's total suspended time at the start of the round that set validUntil.
+	// If the total has grown when the lock is lost, the Reason blames the suspension.
+	suspendedAtGrant time.Duration
+
+	// suspendedAtSchedule is the machine's total suspended time when the next renewal was scheduled.
+	// If the total has grown when the renewal is due, the renewals of all locks are staggered.
+	suspendedAtSchedule time.Duration
+
+	// lostAt is when the lock was lost, on Go's clock.
+	lostAt time.Time
+
+	// lossCause is why the lock was lost, if the replies to its renewals do not show that.
+	lossCause error
+
+	// renewal is the renewal that is in flight, or nil.
+	renewal *claim.Bid
+
+	// failedBid is the latest extension or Downgrade, unless that has been won.
+	failedBid *claim.Bid
+
+	// renewalBackoff is the pause before the latest repetition of a failed renewal. It is 0 after a success.
+	renewalBackoff time.Duration
+
+	// onEnd, if set, tells the lock's set that the lock has ended.
+	onEnd func(l *Lock, cause error)
+
+	// workCancels has the cancel function of each work context, by handle. The map refers to a handle only
+	// while a function runs under it, when the handle is in use anyway.
+	workCancels map[*Handle]context.CancelCauseFunc
+}
+
+// Acquisition describes a claim that has won its round, and is to become a held lock.
+type Acquisition struct {
+	Name    string
+	EventID uint64
+	Options settings.Lock
+	Claim   *claim.Claim
+	Bid     *claim.Bid
+
+	// Permits is the size of the semaphore, or 0 if the lock is not a permit.
+	Permits int
+
+	// Queued is true if the call had to wait in the queues.
+	Queued bool
+}
+
+// Hold makes a held lock, schedules its renewal and expiry, and returns its handle. The lock's context
+// has the values of ctx. The only error is ErrClosed.
+func (t *Table) Hold(ctx context.Context, a Acquisition) (*Handle, error) {
+	l := t.newLock(ctx, a)
+
+	// The mutex is taken before the lock is added, so that Close cannot find it half set up.
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !t.add(l) {
+		return nil, errs.ErrClosed
+	}
+	l.claim.BecomeLockLocked()
+	// A reader never hands its key over, so it needs messages only to learn of a ForceUnlock.
+	if !a.Options.Shared || t.group.Settings.Revocation {
+		l.claim.ListenLocked(l)
+	}
+	l.scheduleLocked(a.Bid.Start)
+	if l.needsEarlyRepairLocked() {
+		delay := min(maxEarlyRepairDelay, l.ttl/20)
+		t.renewals.Set(&l.renewalEntry, t.group.Clock.Now().Add(delay))
+	}
+	return newHandle(l), nil
+}
+
+func (t *Table) newLock(ctx context.Context, a Acquisition) *Lock {
+	now := t.group.Clock.Now()
+	l := &Lock{
+		table:            t,
+		name:             a.Name,
+		ttl:              a.Options.TTL,
+		eventID:          a.EventID,
+		permits:          a.Permits,
+		queued:           a.Queued,
+		isLease:          a.Options.LeaseGiven,
+		acquiredAt:       now,
+		acquiredAtGoTime: t.group.Clock.ToGoTime(now),
+		mu:               a.Claim.Mutex(),
+		claim:            a.Claim,
+		autoRenew:        !a.Options.LeaseGiven,
+		openHandles:      1,
+		minHold:          a.Options.MinHold,
+		validUntil:       a.Bid.ValidUntil(),
+		suspendedAtGrant: a.Bid.SuspendedAtStart,
+	}
+	l.renewalEntry = timers.NewEntry(l)
+	l.expiryEntry = timers.NewEntry(l)
+	if a.Options.MaxHold > 0 {
+		l.renewUntil = a.Bid.Start.Add(a.Options.MaxHold)
+	}
+	l.ctx, l.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
+	return l
+}
+
+// maxEarlyRepairDelay is the longest delay before an early repair. There is a delay at all because a lock
+// that is released soon needs no repair.
+const maxEarlyRepairDelay = 100 * time.Millisecond
+
+// needsEarlyRepairLocked reports whether the first renewal should come early, to set the value on the nodes
+// that lack it.
+//
+// After a hand-over, the value is missing wherever the previous holder's was. A permit of a large
+// semaphore needs the repair after a round too: on a node where its slot stays free, that slot displaces
+// really free ones from the node's limited list.
+func (l *Lock) needsEarlyRepairLocked() bool {
+	mayHaveGaps := l.claim.HandedOver() || l.permits > protocol.MaxSlotsReadDirectly
+	return mayHaveGaps && l.autoRenew && l.settings().RestartGuard
+}
+
+// Name returns the name that was locked.
+func (l *Lock) Name() string { return l.name }
+
+// Table returns the table of the lock's Locker.
+func (l *Lock) Table() *Table { return l.table }
+
+// Claim returns the claim by which the lock is held. A Downgrade replaces it.
+func (l *Lock) Claim() *claim.Claim {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.claim
+}
+
+// sharedLocked reports whether readers may share the lock, or soon may because a Downgrade is under way.
+func (l *Lock) sharedLocked() bool { return l.state == stateDowngrading || l.claim.Shared() }
+
+func (l *Lock) settings() *settings.Locker { return l.table.group.Settings }
+
+func (l *Lock) now() time.Time { return l.table.group.Clock.Now() }

@@ -1,0 +1,152 @@
+package held
+
+import (
+	"time"
+
+	"github.com/quorumlock/redlock/internal/claim"
+)
+
+// scheduleLocked schedules the lock's expiry and its next renewal, after a round that began at roundStart.
+//
+// The renewal is due a third of the TTL later. With a large drift it is due after half of the validity.
+// It is due earlier still if the round has given the lock less than its full validity, as ExtendFor may.
+func (l *Lock) scheduleLocked(roundStart time.Time) {
+	t := l.table
+	l.renewalBackoff = 0
+	l.suspendedAtSchedule = t.group.Clock.Suspended()
+
+	fullValidity := l.ttl - l.settings().Drift(l.ttl)
+	interval := min(l.ttl/3, fullValidity/2)
+	base := earlier(roundStart, l.validUntil.Add(-fullValidity))
+	next := base.Add(interval)
+	if interval >= 2*gridStep(l.ttl) {
+		next = t.alignRenewal(next, l.ttl)
+	}
+
+	t.expiries.SetNoLaterThan(&l.expiryEntry, l.validUntil)
+	// If next has passed, the renewal would start now, when the MaxHold may be over. With WithRevocation it
+	// would then only check the lock, leave the validity as it is, and be due again at once. So both times
+	// are tested.
+	if l.mayRenewAtLocked(next) && l.mayRenewAtLocked(l.now()) {
+		t.renewals.Set(&l.renewalEntry, next)
+	} else {
+		t.renewals.Remove(&l.renewalEntry)
+	}
+}
+
+// mayRenewAtLocked reports whether an automatic renewal may start at the given time.
+func (l *Lock) mayRenewAtLocked(at time.Time) bool {
+	return l.autoRenew && (l.renewUntil.IsZero() || at.Before(l.renewUntil))
+}
+
+// gridStep returns the distance between the times at which locks with this TTL are renewed. It is a 200th
+// of the TTL, but at least 10 ms and at most 100 ms.
+func gridStep(ttl time.Duration) time.Duration {
+	const (
+		finest   = 10 * time.Millisecond
+		coarsest = 100 * time.Millisecond
+	)
+	return min(max(finest, (ttl/200).Truncate(finest)), coarsest)
+}
+
+// alignRenewal rounds a time down to the grid for a TTL, so that many renewals go out in one batch.
+func (t *Table) alignRenewal(at time.Time, ttl time.Duration) time.Time {
+	sinceOrigin := at.Sub(t.gridOrigin)
+	return t.gridOrigin.Add(sinceOrigin - sinceOrigin%gridStep(ttl))
+}
+
+// staggerDelay spreads many renewals that are due at once, at a rate of 100 every 10 ms. Thousands at once
+// would take the nodes too long, both now and at every later renewal.
+func staggerDelay(position int) time.Duration {
+	return time.Duration(position/100) * 10 * time.Millisecond
+}
+
+// onRenewalDue is called by the renewal schedule, with the lock's position among those that are due at once.
+func (l *Lock) onRenewalDue(position int) {
+	if err := l.expireIfDue(); err != nil {
+		return
+	}
+	l.mu.Lock()
+	bid := l.newRenewalLocked(position)
+	l.mu.Unlock()
+	if bid != nil {
+		bid.SendExtension()
+	}
+}
+
+// newRenewalLocked makes the bid of a renewal that is due, or returns nil if none is to be sent now.
+//
+// With WithRevocation, a lock that is not renewed any more is still checked: its bid asks the nodes for no
+// more than the validity that is left.
+func (l *Lock) newRenewalLocked(position int) *claim.Bid {
+	ttl := ownTTL
+	if now := l.now(); !l.mayRenewAtLocked(now) {
+		if !l.settings().Revocation {
+			return nil
+		}
+		// The TTL is at least one nanosecond, because 0 would stand for ownTTL.
+		ttl = max(l.validUntil.Sub(now), time.Nanosecond)
+	}
+	if l.renewal != nil || l.state != stateHeld {
+		return nil
+	}
+	if postponed := l.staggerAfterSuspensionLocked(position); postponed {
+		return nil
+	}
+	l.renewal = l.newExtensionLocked(ttl)
+	l.renewal.OnDecided = l.onRenewalDecided
+	return l.renewal
+}
+
+// staggerAfterSuspensionLocked postpones a renewal that became due while the machine was suspended, by at
+// most half of the lock's remaining validity. It returns false if the renewal is to be sent now.
+func (l *Lock) staggerAfterSuspensionLocked(position int) (postponed bool) {
+	clock := l.table.group.Clock
+	if l.suspendedAtSchedule == clock.Suspended() {
+		return false
+	}
+	now := clock.Now()
+	l.suspendedAtSchedule = clock.Suspended()
+	maxDelay := max(l.validUntil.Sub(now)/2, time.Nanosecond)
+	delay := staggerDelay(position) % maxDelay
+	if delay == 0 {
+		return false
+	}
+	l.table.renewals.Set(&l.renewalEntry, now.Add(delay))
+	return true
+}
+
+// onRenewalDecided applies the outcome of a renewal. A renewal without a quorum is repeated soon, until the
+// lock is lost.
+func (l *Lock) onRenewalDecided(bid *claim.Bid) {
+	if conclusive := l.applyExtension(l.ctx, bid); conclusive {
+		return
+	}
+	majorityUnsent := bid.Tally().MajorityUnsent()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.renewalBackoff = l.nextRenewalBackoffLocked(majorityUnsent)
+	next := l.now().Add(l.renewalBackoff)
+	if !l.state.ended() && next.Before(l.validUntil) {
+		l.table.renewals.Set(&l.renewalEntry, next)
+	}
+}
+
+// nextRenewalBackoffLocked returns the pause before a failed renewal is repeated. The pause is short at first.
+// While no majority can even be asked, it grows to a tenth of the TTL, because thousands of locks may be
+// retrying. It shrinks again towards the end of the validity, to find a majority that is back just in time.
+func (l *Lock) nextRenewalBackoffLocked(majorityUnsent bool) time.Duration {
+	shortest := max(5*time.Millisecond, min(l.ttl/50, 100*time.Millisecond))
+	if !majorityUnsent || l.renewalBackoff == 0 {
+		return shortest
+	}
+	remainingValidity := l.validUntil.Sub(l.now())
+	return max(shortest, min(2*l.renewalBackoff, l.ttl/10, remainingValidity/2))
+}
+
+func earlier(a, b time.Time) time.Time {
+	if b.Before(a) {
+		return b
+	}
+	return a
+}

@@ -1,0 +1,65 @@
+package held
+
+import (
+	"context"
+	"errors"
+
+	"github.com/quorumlock/redlock/internal/errs"
+)
+
+// Unlocker is what Run holds while its function runs: one lock, or a set of locks.
+type Unlocker interface {
+	Name() string
+	Context() context.Context
+	Reason() error
+	Unlock(context.Context) error
+}
+
+// Run implements every Do. It runs fn under a work context, and then unlocks, even if fn panics. handles
+// are the locks of the unlocker.
+func Run(ctx context.Context, unlocker Unlocker, handles []*Handle, fn func(context.Context) error) (err error) {
+	work, stop := NewWorkContext(ctx, unlocker.Context(), handles...)
+	defer func() {
+		stop()
+		// The release does not depend on ctx. The node timeout limits it.
+		unlockErr := unlocker.Unlock(context.WithoutCancel(ctx))
+		switch {
+		case unlockErr == errs.ErrLost:
+			err = joinLoss(work, err, unlocker.Reason())
+		case errors.Is(unlockErr, errs.ErrLost):
+			err = joinLoss(work, err, unlockErr)
+		case errors.Is(unlockErr, errs.ErrClosed):
+			err = errors.Join(err, unlockErr)
+		case unlockErr == nil, errors.Is(unlockErr, errs.ErrReleased):
+			// ErrReleased is no fault here, because fn may have unlocked the lock itself.
+		default:
+			// An unconfirmed release is repeated in the background, so it is only logged.
+			logger := handles[0].lock.settings().Events.Logger
+			logger.WarnContext(ctx, "redlock: release not confirmed", "name", unlocker.Name(), "error", unlockErr)
+		}
+	}()
+	return fn(work)
+}
+
+// joinLoss returns the error of a Do whose lock was lost, and whose function has returned fnErr under the
+// context work. The result never matches context.Canceled, so a loss cannot pass for a cancelled request.
+func joinLoss(work context.Context, fnErr, lossErr error) error {
+	switch {
+	case fnErr == nil, fnErr == work.Err(), fnErr == context.Canceled, fnErr == errs.ErrLost:
+		// The function reports nothing but the end of its context.
+		return lossErr
+	case errors.Is(fnErr, context.Canceled):
+		// A database driver, for example, wraps context.Canceled in an error of its own.
+		fnErr = uncanceledError{fnErr}
+	}
+	return errors.Join(fnErr, lossErr)
+}
+
+// uncanceledError matches everything that its error matches, except context.Canceled.
+type uncanceledError struct{ error }
+
+func (e uncanceledError) Is(target error) bool {
+	return target != context.Canceled && errors.Is(e.error, target)
+}
+
+func (e uncanceledError) As(target any) bool { return errors.As(e.error, target) }

@@ -1,0 +1,176 @@
+package held
+
+import (
+	"slices"
+
+	"github.com/quorumlock/redlock/internal/errs"
+	"github.com/quorumlock/redlock/internal/event"
+)
+
+// state is the state of a lock that has been acquired.
+type state uint8
+
+const (
+	stateHeld state = iota
+	// stateDowngrading is a held lock that is being made a shared one. It is not renewed meanwhile.
+	stateDowngrading
+	// stateLost means that the validity has run out, or that the nodes do not have the value any more.
+	stateLost
+	// stateReleased means that Unlock has ended the lock.
+	stateReleased
+	// stateClosed means that the Locker's Close has ended the lock.
+	stateClosed
+	// stateDetached means that Detach has ended the lock and left its keys for another process.
+	stateDetached
+)
+
+// transitions lists, for each state, the states that may follow it. No state follows an ended one.
+var transitions = [...][]state{
+	stateHeld:        {stateDowngrading, stateLost, stateReleased, stateClosed, stateDetached},
+	stateDowngrading: {stateHeld, stateLost, stateReleased, stateClosed},
+	stateLost:        nil,
+	stateReleased:    nil,
+	stateClosed:      nil,
+	stateDetached:    nil,
+}
+
+func (s state) ended() bool { return s > stateDowngrading }
+
+// err returns why a lock in this state has ended, or nil if it is held.
+func (s state) err() error {
+	switch s {
+	case stateLost:
+		return errs.ErrLost
+	case stateReleased, stateDetached:
+		return errs.ErrReleased
+	case stateClosed:
+		return errs.ErrClosed
+	}
+	return nil
+}
+
+// transitionLocked changes the state, and returns false if next may not follow the present state.
+func (l *Lock) transitionLocked(next state) bool {
+	if !slices.Contains(transitions[l.state], next) {
+		return false
+	}
+	l.state = next
+	return true
+}
+
+// expiredLocked reports whether the lock's validity has run out.
+func (l *Lock) expiredLocked() bool { return !l.now().Before(l.validUntil) }
+
+// expireIfDue ends the lock as lost if its validity has run out, without waiting for the timer. It returns
+// why the lock has ended, or nil if it is held.
+func (l *Lock) expireIfDue() error {
+	l.mu.Lock()
+	current := l.state
+	expired := l.expiredLocked()
+	l.mu.Unlock()
+	if current.ended() || !expired {
+		return current.err()
+	}
+	// Another goroutine may end the lock first, for another reason. So the state is read again.
+	l.finish(stateLost)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.state.err()
+}
+
+// finish ends the lock and releases its keys. The keys of a lost lock stay until its validity is over.
+// finish returns false if the lock had ended before.
+func (l *Lock) finish(final state) bool {
+	if !l.end(final, nil) {
+		return false
+	}
+	if final == stateLost {
+		l.processLoss()
+	} else {
+		l.releaseKeys()
+	}
+	return true
+}
+
+// end moves the lock to an ended state and cancels its contexts, but does not release its keys. It returns
+// false if that state may not follow the present one. lossCause may say why the lock is lost.
+func (l *Lock) end(final state, lossCause error) bool {
+	l.mu.Lock()
+	if !l.transitionLocked(final) {
+		l.mu.Unlock()
+		return false
+	}
+	if final == stateLost {
+		l.recordLossLocked(lossCause)
+	}
+	// The contexts are cancelled under the mutex, so whoever sees the new state also finds them ended.
+	l.cancel(final.err())
+	for _, cancel := range l.workCancels {
+		cancel(final.err())
+	}
+	onEnd := l.onEnd
+	l.mu.Unlock()
+
+	l.cleanup.Stop()
+	l.table.renewals.Remove(&l.renewalEntry)
+	if onEnd != nil {
+		onEnd(l, final.err())
+	}
+	return true
+}
+
+// OnEnd registers the one function that is called when the lock ends, with ErrLost, ErrReleased or
+// ErrClosed. If the lock has ended already, the function is called at once.
+func (l *Lock) OnEnd(f func(l *Lock, cause error)) {
+	l.mu.Lock()
+	l.onEnd = f
+	cause := l.state.err()
+	l.mu.Unlock()
+	if cause != nil {
+		f(l, cause)
+	}
+}
+
+// onExpiryDue is called by the expiry schedule. It ends the lock, unless a renewal has moved its validity.
+func (l *Lock) onExpiryDue() {
+	l.mu.Lock()
+	expired := l.expiredLocked()
+	if !expired && !l.keysReleased && l.state != stateDetached {
+		l.table.expiries.Set(&l.expiryEntry, l.validUntil)
+	}
+	l.mu.Unlock()
+	if expired {
+		l.Lose(nil)
+	}
+}
+
+// Lose ends the lock as lost, unless it has ended already. cause may be nil. Another goroutine emits the
+// event and releases the keys, because more locks may be due whose contexts must end first.
+func (l *Lock) Lose(cause error) {
+	l.end(stateLost, cause)
+	l.table.queueLoss(l)
+}
+
+// processLoss emits LockLost for a lost lock, and releases its keys if its validity is over. Until then the
+// keys stay: the program may have read Until and rely on it, and the keys may be all that keeps other
+// clients out. The expiry schedule brings the lock here again at that time.
+func (l *Lock) processLoss() {
+	l.mu.Lock()
+	lost := l.state == stateLost
+	expired := l.expiredLocked()
+	emittedBefore := l.lossEmitted
+	l.lossEmitted = true
+	if lost && !expired && !l.keysReleased {
+		l.table.expiries.Set(&l.expiryEntry, l.validUntil)
+	}
+	l.mu.Unlock()
+	if !lost {
+		return
+	}
+	if !emittedBefore {
+		l.emit(l.ctx, event.Event{Kind: event.LockLost, Err: l.LossError()})
+	}
+	if expired {
+		l.releaseKeys()
+	}
+}

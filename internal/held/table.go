@@ -1,0 +1,170 @@
+// Package held keeps the locks that a Locker holds, from the end of their acquisition until their release.
+//
+// A [Lock] is the state of one held lock (lock.go). Users never see it. They get a [Handle], which is what
+// a *redlock.Lock really is (handle.go). A lock has several handles if it was taken again with Reentrant.
+// The Lock does not refer to its handles, so that the garbage collector can report one that was dropped.
+//
+// A lock is valid until a time that each confirmed renewal moves forward (renew.go). It ends exactly once:
+// it is released, lost, closed or detached (state.go). Ending a lock cancels its contexts at once
+// (context.go, workcontext.go). Releasing its keys is a separate step (unlock.go), because the keys of a
+// lost lock must stay on the nodes until its validity is over.
+//
+// The [Table] has all locks of one Locker, and the two schedules that renew and expire them.
+//
+// # Locking
+//
+// A Lock is guarded by the mutex of its claim. The mutexes of the Table, of its schedules, of the claim
+// registry and of the subscriptions may be taken while that mutex is held, and never the other way round.
+package held
+
+import (
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/broadcast"
+	"github.com/quorumlock/redlock/internal/freeslots"
+	"github.com/quorumlock/redlock/internal/subscriptions"
+	"github.com/quorumlock/redlock/internal/timers"
+	"github.com/quorumlock/redlock/internal/waitqueue"
+)
+
+// Table has the held locks of one Locker. It is safe for concurrent use.
+type Table struct {
+	group         *broadcast.Group
+	subscriptions *subscriptions.Manager
+	waiters       *waitqueue.Driver
+	freeSlots     *freeslots.Cache
+
+	// renewals starts the renewal of each lock, and expiries ends each lock when its validity is over.
+	// Expiries have a schedule of their own, because they must not wait for renewals: without a quorum
+	// all renewals are repeated, while the keys expire just after the validity.
+	renewals *timers.Schedule[*Lock]
+	expiries *timers.Schedule[*Lock]
+
+	// gridOrigin is the time from which the grid of renewal times is counted. See alignRenewal.
+	gridOrigin time.Time
+
+	mu sync.Mutex
+
+	// locks has every lock whose keys have not been released yet.
+	locks map[*Lock]struct{}
+
+	// losses is the work list of processLosses. It is empty while that goroutine is not running.
+	losses []*Lock
+}
+
+// NewTable makes an empty Table.
+func NewTable(group *broadcast.Group, subs *subscriptions.Manager, waiters *waitqueue.Driver, freeSlots *freeslots.Cache) *Table {
+	heartbeat := group.Settings.Heartbeat()
+	expire := func(l *Lock, _ int) { l.onExpiryDue() }
+	return &Table{
+		group:         group,
+		subscriptions: subs,
+		waiters:       waiters,
+		freeSlots:     freeSlots,
+		renewals:      timers.New(group.Clock, heartbeat, (*Lock).onRenewalDue),
+		expiries:      timers.New(group.Clock, heartbeat, expire),
+		gridOrigin:    group.Clock.Now(),
+		locks:         make(map[*Lock]struct{}),
+	}
+}
+
+// add enters a new lock. It returns false if the Locker is closed.
+func (t *Table) add(l *Lock) bool {
+	t.mu.Lock()
+	if t.group.Closed() {
+		t.mu.Unlock()
+		return false
+	}
+	t.locks[l] = struct{}{}
+	t.mu.Unlock()
+	if t.group.Settings.Revocation {
+		t.subscriptions.Retain()
+	}
+	return true
+}
+
+// remove forgets a lock that has ended.
+func (t *Table) remove(l *Lock) {
+	t.expiries.Remove(&l.expiryEntry)
+	t.mu.Lock()
+	delete(t.locks, l)
+	t.mu.Unlock()
+	if t.group.Settings.Revocation {
+		t.subscriptions.Release()
+	}
+}
+
+// Locks returns the locks whose keys have not been released yet.
+func (t *Table) Locks() []*Lock {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.Collect(maps.Keys(t.locks))
+}
+
+// Scheduled returns the number of renewals and expiries that are scheduled.
+func (t *Table) Scheduled() int { return t.renewals.Len() + t.expiries.Len() }
+
+// Close ends all locks and starts to release their keys. The group must be closed, so that no lock is added.
+func (t *Table) Close() {
+	for _, l := range t.Locks() {
+		if ended := l.finish(stateClosed); !ended {
+			// The lock was lost earlier, and its keys would otherwise stay until the end of its validity.
+			l.releaseKeys()
+		}
+	}
+	t.StopTimers()
+}
+
+// StopTimers stops the renewal and the expiry of all locks.
+func (t *Table) StopTimers() {
+	t.renewals.Stop()
+	t.expiries.Stop()
+}
+
+// CheckForMissedRevocations renews all locks soon if the Locker has WithRevocation. It is called when the
+// subscriptions have begun to work, since no node could announce a ForceUnlock before.
+func (t *Table) CheckForMissedRevocations() {
+	if !t.group.Settings.Revocation {
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	now := t.group.Clock.Now()
+	position := 0
+	for l := range t.locks {
+		t.renewals.SetNoLaterThan(&l.renewalEntry, now.Add(staggerDelay(position)))
+		position++
+	}
+}
+
+// queueLoss has a background goroutine call processLoss for a lock.
+func (t *Table) queueLoss(l *Lock) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if len(t.losses) == 0 {
+		go t.processLosses()
+	}
+	t.losses = append(t.losses, l)
+}
+
+// processLosses works through t.losses, and empties the list when it has reached the end.
+func (t *Table) processLosses() {
+	processed := 0
+	for {
+		t.mu.Lock()
+		batch := t.losses[processed:]
+		if len(batch) == 0 {
+			t.losses = nil
+			t.mu.Unlock()
+			return
+		}
+		t.mu.Unlock()
+		for _, l := range batch {
+			l.processLoss()
+		}
+		processed += len(batch)
+	}
+}

@@ -1,0 +1,219 @@
+package held
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/claim"
+	"github.com/quorumlock/redlock/internal/errs"
+	"github.com/quorumlock/redlock/internal/event"
+	"github.com/quorumlock/redlock/internal/keyspace"
+)
+
+// Unlock implements redlock.Lock.Unlock.
+func (h *Handle) Unlock(ctx context.Context) error {
+	if err := h.Err(); err != nil {
+		if err == errs.ErrLost {
+			h.unlockLost(ctx)
+		}
+		return err
+	}
+	began := time.Now()
+	releasing, err := h.BeginUnlock()
+	if !releasing {
+		return err
+	}
+	return h.AwaitUnlock(ctx, began)
+}
+
+// unlockLost is Unlock for a lock that is lost. Its keys have stayed on the nodes, because the program may
+// rely on its Until. After the last Unlock that reason is gone, and they are released at once.
+func (h *Handle) unlockLost(ctx context.Context) {
+	// Without this, the garbage collector would count a nested handle a second time.
+	h.cleanup.Stop()
+	if h.unlocked.Swap(true) {
+		return
+	}
+	if last := h.lock.removeHandle(); last {
+		h.lock.releaseKeys()
+		h.lock.awaitReleaseOfLostLock(ctx)
+	}
+}
+
+// BeginUnlock is the first half of Unlock, which starts the release. If releasing is true, the caller must
+// call AwaitUnlock for the result. Otherwise err is the result.
+func (h *Handle) BeginUnlock() (releasing bool, err error) {
+	l := h.lock
+	if h.unlocked.Swap(true) {
+		return false, errs.ErrReleased
+	}
+	h.cleanup.Stop()
+	if last := l.removeHandle(); !last {
+		h.endWhileLockIsHeld()
+		return false, nil
+	}
+	if ended := l.finish(stateReleased); ended {
+		return true, nil
+	}
+	l.releaseKeys()
+	if err := h.Err(); err != errs.ErrLost {
+		return false, err
+	}
+	return true, nil
+}
+
+// endWhileLockIsHeld ends the contexts of a handle whose lock stays held by other handles.
+func (h *Handle) endWhileLockIsHeld() {
+	h.unlockedEarly.Store(true)
+	// plainContext creates h.cancel, if nobody has asked for the context yet.
+	h.plainContext()
+	h.cancel(errs.ErrReleased)
+	h.lock.cancelWork(h, errs.ErrReleased)
+}
+
+// AwaitUnlock is the second half of an Unlock that began at the given time. It waits for the release and
+// emits ReleaseEnded. A lost lock gets no such event, since LockLost was its last.
+func (h *Handle) AwaitUnlock(ctx context.Context, began time.Time) error {
+	l := h.lock
+	if h.Err() == errs.ErrLost {
+		l.awaitReleaseOfLostLock(ctx)
+		return errs.ErrLost
+	}
+	err := l.newestClaim().AwaitRelease(ctx)
+	l.emit(ctx, event.Event{Kind: event.ReleaseEnded, Duration: time.Since(began), Err: err})
+	return err
+}
+
+// newestClaim returns the claim whose release frees the name. That is the claim of a Downgrade, if one was
+// under way when the lock ended.
+func (l *Lock) newestClaim() *claim.Claim {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return cmp.Or(l.downgradeClaim, l.claim)
+}
+
+// awaitReleaseOfLostLock waits for the release of a lost lock, so that the program may exit afterwards. If a
+// Downgrade was under way, each node may have either value.
+func (l *Lock) awaitReleaseOfLostLock(ctx context.Context) {
+	current := l.Claim()
+	newest := l.newestClaim()
+	current.AwaitReleaseDecision(ctx)
+	if newest != current {
+		newest.AwaitReleaseDecision(ctx)
+	}
+}
+
+// releaseKeys starts to release the keys of a lock that has ended. It may be called more than once.
+func (l *Lock) releaseKeys() {
+	l.mu.Lock()
+	firstCall := !l.keysReleased
+	l.keysReleased = true
+	if firstCall {
+		l.prepareMinHoldLocked()
+	}
+	final := l.state
+	current := l.claim
+	downgrade := l.downgradeClaim
+	minHold := current.MinHold()
+	freesName := final == stateReleased && minHold == nil
+	mayHandOver := freesName && firstCall && downgrade == nil && !l.sharedLocked()
+	l.mu.Unlock()
+	if final == stateDetached {
+		return
+	}
+
+	var successor *claim.Successor
+	if mayHandOver {
+		successor = l.chooseSuccessor(current)
+	}
+	// Later calls release too, even though the first is about to: their callers wait for the release next.
+	current.Release(successor)
+	if downgrade != nil {
+		// The nodes may have either value. The new one is released last, because Unlock waits for that one.
+		downgrade.Release(nil)
+	}
+	if !firstCall {
+		return
+	}
+
+	if minHold != nil {
+		go minHold.Settle()
+	}
+	l.table.remove(l)
+	if family, slot, isPermit := keyspace.ParseSlot(current.Key()); isPermit && freesName && successor == nil {
+		l.table.freeSlots.AddReleased(family, slot)
+	}
+	if final == stateClosed {
+		l.emit(l.ctx, event.Event{Kind: event.ReleaseEnded, Err: errs.ErrClosed})
+	}
+}
+
+// chooseSuccessor returns to whom the key of claim c is handed over, or nil for a plain release.
+func (l *Lock) chooseSuccessor(c *claim.Claim) *claim.Successor {
+	if l.permits > 0 {
+		return l.table.waiters.SuccessorOfPermit(c, l.permits, l.queued)
+	}
+	return l.table.waiters.SuccessorOfName(c, l.queued)
+}
+
+// prepareMinHoldLocked makes the coming release leave placeholders, if the lock's MinHold is not over and the
+// lock was held to its end.
+func (l *Lock) prepareMinHoldLocked() {
+	if l.minHold <= 0 || l.state == stateLost || l.state == stateDetached {
+		return
+	}
+	// Close does not read the clock before it ends a lock, so the lock may have expired long ago. Unlock
+	// needs no such test: it has just found the lock held, and the nodes decide its result.
+	if l.state == stateClosed && l.expiredLocked() {
+		return
+	}
+	remaining := l.minHold - l.now().Sub(l.acquiredAt)
+	if remaining <= 0 {
+		return
+	}
+	claims := []*claim.Claim{l.claim}
+	if l.downgradeClaim != nil {
+		claims = append(claims, l.downgradeClaim)
+	}
+	claim.NewMinHoldLocked(remaining, claims...)
+}
+
+// Released implements redlock.Lock.Released.
+func (h *Handle) Released(ctx context.Context) (bool, error) {
+	if h.isZero() {
+		return false, errs.ErrNotHeld
+	}
+	if err := h.lock.expireIfDue(); err == nil {
+		return false, nil
+	}
+	return h.lock.newestClaim().CheckReleased(ctx)
+}
+
+// Detach implements redlock.Lock.Detach.
+func (h *Handle) Detach() (value string, err error) {
+	if err := h.Err(); err != nil {
+		return "", err
+	}
+	l := h.lock
+	l.mu.Lock()
+	nested := l.openHandles > 1
+	l.mu.Unlock()
+	if l.permits > 0 {
+		return "", errs.Because(errs.ErrConfig, "Detach: this is a permit, which cannot be resumed")
+	}
+	if nested {
+		return "", errs.Because(errs.ErrConfig, "Detach: the lock is nested: unlock its other handles first")
+	}
+	if ended := l.end(stateDetached, nil); !ended {
+		if err := h.Err(); err != nil {
+			return "", err
+		}
+		return "", errs.Because(errs.ErrConfig, "Detach: a Downgrade is under way")
+	}
+	c := l.Claim()
+	l.table.remove(l)
+	c.Detach()
+	l.emit(l.ctx, event.Event{Kind: event.LockDetached})
+	return c.Value(), nil
+}

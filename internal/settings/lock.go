@@ -1,0 +1,118 @@
+package settings
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/errs"
+)
+
+const (
+	maxMetaBytes = 1024
+
+	// maxNameBytes limits names, because a very long name would delay all other requests to the node.
+	maxNameBytes = 64 << 10
+)
+
+// Lock has the options of one call that acquires locks. The fields that end in Given tell an option
+// with the value 0 from an option that was left out.
+type Lock struct {
+	// TTL is the time to live on the nodes. ResolveLock sets it for every lock, from the Lease if there is one.
+	TTL      time.Duration
+	TTLGiven bool
+
+	Lease      time.Duration
+	LeaseGiven bool
+
+	MaxHold      time.Duration
+	MaxHoldGiven bool
+
+	Wait      time.Duration
+	WaitGiven bool
+
+	MinHold   time.Duration
+	Meta      string
+	Reentrant bool
+	Fair      bool
+
+	// Shared is true for a reader. No option sets it: RLock and TryRLock do.
+	Shared bool
+}
+
+// ApplyLockOptions returns the result of a list of redlock.LockOption. It is generic because those options
+// take a private type of package redlock, which embeds Lock and which no other package can name.
+func ApplyLockOptions[Config ~struct{ Lock }, Option ~func(*Config)](options []Option) Lock {
+	var config Config
+	for _, option := range options {
+		if option != nil {
+			option(&config)
+		}
+	}
+	return struct{ Lock }(config).Lock
+}
+
+// DisableWaiting makes the call a try, whatever the option Wait says.
+func (o *Lock) DisableWaiting() {
+	o.Wait = 0
+	o.WaitGiven = true
+}
+
+// IsTry reports whether the call makes one attempt and does not wait.
+func (o *Lock) IsTry() bool { return o.WaitGiven && o.Wait <= 0 }
+
+// ResolveLock sets the TTL of a lock, and returns the faults of its options.
+func (s *Locker) ResolveLock(o *Lock) []error {
+	var faults []error
+	if o.TTLGiven {
+		faults = append(faults, s.CheckLockTTL("TTL", o.TTL)...)
+	} else {
+		o.TTL = s.TTL
+	}
+	if o.LeaseGiven {
+		o.TTL = o.Lease
+		faults = append(faults, s.CheckLockTTL("Lease", o.Lease)...)
+	}
+	if o.TTLGiven && o.LeaseGiven {
+		faults = append(faults, errors.New("TTL and Lease exclude each other: a Lease is the TTL of a lock that is not renewed"))
+	}
+	if o.MaxHoldGiven && o.MaxHold <= 0 {
+		faults = append(faults, fmt.Errorf("MaxHold %v: must be above 0", o.MaxHold))
+	}
+	if o.MaxHoldGiven && o.LeaseGiven {
+		faults = append(faults, errors.New("MaxHold and Lease exclude each other: a Lease is not renewed"))
+	}
+	if o.MinHold < 0 || o.MinHold > MaxDuration {
+		faults = append(faults, fmt.Errorf("MinHold %v: must be from 0 to 100 years", o.MinHold))
+	}
+	if o.Wait < 0 {
+		faults = append(faults, fmt.Errorf("Wait %v: must not be below 0", o.Wait))
+	}
+	if len(o.Meta) > maxMetaBytes {
+		faults = append(faults, fmt.Errorf("Meta of %d bytes: at most %d", len(o.Meta), maxMetaBytes))
+	}
+	return faults
+}
+
+// ResolveNamedLock is ResolveLock for the lock on one name. It returns ErrConfig with the faults of the
+// name and of the options, or nil.
+func (s *Locker) ResolveNamedLock(name string, o *Lock) error {
+	faults := s.ResolveLock(o)
+	if err := s.CheckName(name); err != nil {
+		faults = append([]error{err}, faults...)
+	}
+	return errs.Config(faults)
+}
+
+// CheckName returns a fault if a name cannot be locked.
+func (s *Locker) CheckName(name string) error {
+	switch {
+	case s.Keys.IsReserved(name):
+		return fmt.Errorf("the name %q is a key that this library keeps for itself", name)
+	case name == "":
+		return errors.New("the name is empty")
+	case len(name) > maxNameBytes:
+		return fmt.Errorf("a name of %d bytes: at most %d", len(name), maxNameBytes)
+	}
+	return nil
+}

@@ -1,0 +1,201 @@
+// Package settings holds the options of a Locker and of a single lock, with their defaults and checks.
+//
+// The option functions of package redlock set fields of [Locker] and [Lock], and document their meaning.
+// [Locker.Resolve] and [Locker.ResolveLock] then derive what was not set. The checks return every fault
+// that they find, so that a user can correct all of them at once.
+package settings
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/event"
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/quorum"
+)
+
+const (
+	// Forever stands for a duration that is unlimited or unknown.
+	Forever = time.Duration(math.MaxInt64)
+
+	// MaxDuration is the longest duration that an option accepts. Sums of longer durations could overflow.
+	MaxDuration = 100 * 365 * 24 * time.Hour
+
+	// MaxDefaultNodeTimeout is the upper bound of the node timeout that is derived from the TTL.
+	MaxDefaultNodeTimeout = 250 * time.Millisecond
+
+	minDefaultNodeTimeout = 10 * time.Millisecond
+	defaultTTL            = 10 * time.Second
+	defaultMinQuarantine  = defaultTTL
+	defaultDriftFactor    = 0.01
+)
+
+// Locker has the options of a Locker. They do not change once the Locker is made.
+type Locker struct {
+	TTL           time.Duration
+	MinQuarantine time.Duration
+	DriftFactor   float64
+	NodeTimeout   time.Duration
+	Keys          keyspace.Space
+	RestartGuard  bool
+	Fencing       bool
+	Revocation    bool
+	EarlyUnlock   bool
+	Events        event.Emitter
+
+	// MaxTTL is the MaxTTL that this Locker gives to a fleet that has none yet.
+	MaxTTL time.Duration
+
+	// TTLLimit is the longest TTL that a lock may ask for. It is Forever if only the nodes limit the TTL.
+	TTLLimit time.Duration
+
+	// Backoff returns the pause after a failed attempt. Attempts are counted from 1.
+	Backoff func(attempt int) time.Duration
+
+	// NodeNames are the names of the nodes in errors and events. If it is nil, their addresses are used.
+	NodeNames []string
+}
+
+// Defaults returns the settings of a Locker before any option is applied.
+func Defaults() Locker {
+	return Locker{
+		TTL:           defaultTTL,
+		MinQuarantine: defaultMinQuarantine,
+		DriftFactor:   defaultDriftFactor,
+		RestartGuard:  true,
+		Fencing:       true,
+		Backoff:       defaultBackoff,
+		Events:        event.Emitter{Logger: slog.New(slog.DiscardHandler)},
+	}
+}
+
+// defaultBackoff doubles with each attempt up to 100 ms, and varies at random by half up or down.
+func defaultBackoff(attempt int) time.Duration {
+	const (
+		shortest = 2 * time.Millisecond
+		longest  = 100 * time.Millisecond
+	)
+	pause := longest
+	if attempt < 6 {
+		pause = min(shortest<<attempt, longest)
+	}
+	return pause/2 + rand.N(pause)
+}
+
+// Resolve derives the settings that no option has set, and returns the faults of the options.
+func (s *Locker) Resolve() []error {
+	if s.NodeTimeout == 0 {
+		s.NodeTimeout = max(minDefaultNodeTimeout, min(s.TTL/20, MaxDefaultNodeTimeout))
+	}
+	maxTTLGiven := s.MaxTTL != 0
+	s.MaxTTL = cmp.Or(s.MaxTTL, s.TTL)
+	s.TTLLimit = s.MaxTTL
+	if s.RestartGuard && !maxTTLGiven {
+		s.TTLLimit = Forever
+	}
+
+	faults := s.checkRanges()
+	if len(faults) == 0 {
+		faults = s.CheckUsable("TTL", s.TTL)
+	}
+	if len(faults) == 0 {
+		faults = s.CheckUsable("MaxTTL", s.MaxTTL)
+	}
+	if len(faults) == 0 && s.MinQuarantine != defaultMinQuarantine {
+		faults = s.CheckUsable("MinQuarantine", s.MinQuarantine)
+	}
+	return faults
+}
+
+// checkRanges returns a fault for each option whose value is out of range.
+func (s *Locker) checkRanges() []error {
+	var faults []error
+	if s.TTL <= 0 {
+		faults = append(faults, fmt.Errorf("TTL %v: must be above 0", s.TTL))
+	}
+	if s.DriftFactor < 0 || s.DriftFactor >= 1 || math.IsNaN(s.DriftFactor) {
+		faults = append(faults, fmt.Errorf("drift factor %v: must be at least 0 and below 1 (0.01 is 1 %%)", s.DriftFactor))
+	}
+	if s.NodeTimeout < 0 {
+		faults = append(faults, fmt.Errorf("node timeout %v: must be above 0", s.NodeTimeout))
+	}
+	if s.MaxTTL < s.TTL {
+		faults = append(faults, fmt.Errorf("TTL %v: is above the MaxTTL of %v", s.TTL, s.MaxTTL))
+	}
+	if s.Backoff == nil {
+		faults = append(faults, errors.New("retry function is nil"))
+	}
+	if s.Events.Logger == nil {
+		faults = append(faults, errors.New("logger is nil"))
+	}
+	return faults
+}
+
+// CheckUsable returns a fault if a lock with this TTL could not be used: acquiring it may take one node
+// timeout, and renewing or releasing it may take another. option names the TTL in the fault.
+func (s *Locker) CheckUsable(option string, ttl time.Duration) []error {
+	if ttl > MaxDuration {
+		return []error{fmt.Errorf("%s %v: must not be above 100 years", option, ttl)}
+	}
+	validity := ttl - s.Drift(ttl)
+	if validity <= 2*s.NodeTimeout {
+		return []error{fmt.Errorf(
+			"%s %v: what is left of it after drift (%v) must exceed two node timeouts of %v: raise the %s or lower the node timeout",
+			option, ttl, validity, s.NodeTimeout, option)}
+	}
+	return nil
+}
+
+// CheckLockTTL returns a fault if a lock of this Locker may not have this TTL. option names the TTL in
+// the fault.
+func (s *Locker) CheckLockTTL(option string, ttl time.Duration) []error {
+	if ttl <= 0 {
+		return []error{fmt.Errorf("%s %v: must be above 0", option, ttl)}
+	}
+	if ttl > s.TTLLimit {
+		return []error{fmt.Errorf(
+			"%s %v: is above the MaxTTL of %v: raise WithMaxTTL, and that of the nodes with redlock init --max-ttl %v",
+			option, ttl, s.TTLLimit, ttl)}
+	}
+	return s.CheckUsable(option, ttl)
+}
+
+// CheckNodeNames returns the faults of WithNodeNames for a Locker with this many nodes.
+func (s *Locker) CheckNodeNames(nodeCount int) []error {
+	if s.NodeNames == nil {
+		return nil
+	}
+	var faults []error
+	if len(s.NodeNames) != nodeCount {
+		faults = append(faults, fmt.Errorf("%d node names for %d nodes", len(s.NodeNames), nodeCount))
+	}
+	for i, name := range s.NodeNames {
+		if name == "" {
+			faults = append(faults, fmt.Errorf("node %d: its name is empty", i+1))
+		} else if slices.Contains(s.NodeNames[:i], name) {
+			faults = append(faults, fmt.Errorf("node %d: another is named %q too", i+1, name))
+		}
+	}
+	return faults
+}
+
+// NodeName returns the name that WithNodeNames has given to node i, or "" without that option.
+func (s *Locker) NodeName(i int) string {
+	if s.NodeNames == nil {
+		return ""
+	}
+	return s.NodeNames[i]
+}
+
+// Drift returns the part of a TTL that does not count as validity, since clocks may run at different rates.
+func (s *Locker) Drift(ttl time.Duration) time.Duration { return quorum.Drift(ttl, s.DriftFactor) }
+
+// Heartbeat returns the longest time between two polls for a waiter. A lost message delays a waiter by
+// no more than this time.
+func (s *Locker) Heartbeat() time.Duration { return min(s.TTL/10, time.Second) }

@@ -1,0 +1,66 @@
+package subscriptions
+
+import (
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/node"
+)
+
+// Receiver takes messages from the nodes.
+type Receiver interface {
+	// HandleMessage gets a message from node i, and reports whether it had a use for the message.
+	HandleMessage(i int, message node.Message) (used bool)
+}
+
+// Register routes the messages about a value to a receiver, until Unregister.
+func (m *Manager) Register(value string, receiver Receiver) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.receivers[value] = receiver
+}
+
+// Unregister ends the routing of messages about a value. A later hand-over of that value is undone.
+func (m *Manager) Unregister(value string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	delete(m.receivers, value)
+}
+
+// dispatch delivers a message from node i. The waiters get it first: a value passes from a waiter to a
+// registered receiver and never back, so in this order a message cannot miss both.
+func (m *Manager) dispatch(i int, message node.Message) {
+	if m.waiters.HandleMessage(i, message) {
+		return
+	}
+	m.mu.Lock()
+	receiver := m.receivers[message.Value]
+	m.mu.Unlock()
+	if receiver != nil && receiver.HandleMessage(i, message) {
+		return
+	}
+	m.undo(i, message)
+}
+
+// undo answers a message from node i that nobody wants, because it came too late or is about another key.
+func (m *Manager) undo(i int, message node.Message) {
+	var req node.Request
+	switch message.Kind {
+	case node.Granted:
+		req = protocol.Release{Key: message.Key, Value: message.Value, RepeatFor: m.group.MaxTTL()}.Request()
+	case node.Free:
+		// This poll removes the queue entry of the waiter that has gone, and wakes the next waiter.
+		poll := protocol.Poll{
+			Key:        message.Key,
+			SlotCount:  protocol.SlotCount(message.Value),
+			Entries:    []protocol.QueueEntry{{Waiter: message.Next}},
+			WakeOthers: true,
+		}
+		if poll.SlotCount > 0 {
+			poll.Key = keyspace.Family(message.Key)
+		}
+		req = poll.Request()
+	default:
+		return
+	}
+	m.group.Nodes[i].Send(req, func(node.Reply) {})
+}

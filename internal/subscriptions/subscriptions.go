@@ -1,0 +1,259 @@
+// Package subscriptions receives the messages that nodes publish to a Locker, and routes them (R13).
+//
+// Each Locker has a random ID, which names its channel on every node and begins all its values. The
+// Locker subscribes only while somebody needs messages: from the first [Manager.Retain] until a few
+// seconds after the last [Manager.Release].
+//
+// A message is offered to the waiters of the Locker first, and then to the [Receiver] that is registered
+// for its value. If nobody wants it, the Manager undoes what it announces, so that no key or queue entry
+// is left behind for a call that has gone (routing.go).
+package subscriptions
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/base64"
+	"sync"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/broadcast"
+	"github.com/quorumlock/redlock/internal/errs"
+	"github.com/quorumlock/redlock/node"
+)
+
+const (
+	// idleTimeout is how long the subscriptions stay open after the last Release.
+	idleTimeout = 3 * time.Second
+
+	// failureMemory is how long AwaitReady fails at once after it has waited in vain.
+	failureMemory = 3 * time.Second
+)
+
+// Manager owns the subscriptions of one Locker. It is safe for concurrent use.
+type Manager struct {
+	group    *broadcast.Group
+	lockerID string
+
+	// waiters is offered every message first.
+	waiters Receiver
+
+	// onMajorityUp is called whenever the number of working subscriptions rises to a majority.
+	onMajorityUp func()
+
+	mu        sync.Mutex
+	closed    bool
+	idleTimer *time.Timer
+
+	// unsupported is true once a node has turned out to be unable to send messages.
+	unsupported bool
+
+	// stopFuncs ends the subscriptions, with one function per node. It is nil while there are none.
+	stopFuncs []func()
+
+	// up says for each node whether its subscription works.
+	up []bool
+
+	// cameUp is closed and replaced whenever a subscription starts to work.
+	cameUp chan struct{}
+
+	// lastFailedWait is when AwaitReady last waited a whole node timeout in vain.
+	lastFailedWait time.Time
+
+	// receivers maps a value to the Receiver of the messages about it.
+	receivers map[string]Receiver
+
+	// retained counts the calls of Retain that have had no Release yet.
+	retained int
+
+	// drained is set while Close waits for the last Release, which closes the channel.
+	drained chan struct{}
+}
+
+// NewManager makes a Manager with a new Locker ID. Call SetListeners before any other method.
+func NewManager(group *broadcast.Group) *Manager {
+	var random [8]byte
+	_, _ = rand.Read(random[:]) // crypto/rand.Read never fails.
+	return &Manager{
+		group:     group,
+		lockerID:  base64.RawURLEncoding.EncodeToString(random[:]),
+		cameUp:    make(chan struct{}),
+		receivers: make(map[string]Receiver),
+	}
+}
+
+// SetListeners sets the receiver that is offered every message first, and the function that is called
+// whenever the working subscriptions become a majority. They are not arguments of NewManager, because
+// their owners need the Manager themselves.
+func (m *Manager) SetListeners(waiters Receiver, onMajorityUp func()) {
+	m.waiters = waiters
+	m.onMajorityUp = onMajorityUp
+}
+
+// LockerID returns the random ID of the Locker.
+func (m *Manager) LockerID() string { return m.lockerID }
+
+// Retain subscribes if necessary, and keeps the subscriptions open until the matching Release.
+func (m *Manager) Retain() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.retained++
+	if m.idleTimer != nil {
+		m.idleTimer.Stop()
+	}
+	if m.stopFuncs == nil && !m.closed && !m.unsupported {
+		m.subscribeLocked()
+	}
+}
+
+// Release ends one Retain.
+func (m *Manager) Release() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.retained--
+	if m.retained > 0 {
+		return
+	}
+	if m.drained != nil {
+		close(m.drained)
+		m.drained = nil
+	}
+	if m.closed || m.stopFuncs == nil {
+		return
+	}
+	if m.idleTimer == nil {
+		m.idleTimer = time.AfterFunc(idleTimeout, m.unsubscribeIfIdle)
+	} else {
+		m.idleTimer.Reset(idleTimeout)
+	}
+}
+
+// Close ends the subscriptions for good. It first waits for the last Release or for the end of ctx:
+// until then a node may still hand a key over, and its message is needed to give the key back.
+func (m *Manager) Close(ctx context.Context) {
+	m.mu.Lock()
+	m.closed = true
+	if m.idleTimer != nil {
+		m.idleTimer.Stop()
+	}
+	drained := make(chan struct{})
+	if m.retained > 0 {
+		m.drained = drained
+	} else {
+		close(drained)
+	}
+	m.mu.Unlock()
+
+	select {
+	case <-drained:
+	case <-ctx.Done():
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.unsubscribeLocked()
+}
+
+// subscribeLocked subscribes on every node, or on none if any node cannot send messages.
+func (m *Manager) subscribeLocked() {
+	// Each set of subscriptions gets a new slice, because the end of an old one may be reported late.
+	up := make([]bool, m.group.Size())
+	m.up = up
+	for i, n := range m.group.Nodes {
+		listener, ok := n.(node.Listener)
+		if !ok {
+			continue
+		}
+		onMessage := func(message node.Message) { m.dispatch(i, message) }
+		onStateChange := func(isUp bool) { m.recordState(up, i, isUp) }
+		stop, ok := listener.Listen(m.lockerID, onMessage, onStateChange)
+		if ok {
+			m.stopFuncs = append(m.stopFuncs, stop)
+		}
+	}
+	m.unsupported = len(m.stopFuncs) < m.group.Size()
+	if m.unsupported {
+		m.unsubscribeLocked()
+	}
+}
+
+func (m *Manager) unsubscribeLocked() {
+	for _, stop := range m.stopFuncs {
+		stop()
+	}
+	m.stopFuncs = nil
+}
+
+func (m *Manager) unsubscribeIfIdle() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.retained == 0 {
+		m.unsubscribeLocked()
+	}
+}
+
+// recordState stores in up whether the subscription on node i works.
+func (m *Manager) recordState(up []bool, i int, isUp bool) {
+	m.mu.Lock()
+	up[i] = isUp
+	if isUp {
+		close(m.cameUp)
+		m.cameUp = make(chan struct{})
+	}
+	becameMajority := isUp && broadcast.Count(up, isTrue) == m.group.Majority()
+	m.mu.Unlock()
+	if becameMajority {
+		m.onMajorityUp()
+	}
+}
+
+func isTrue(b *bool) bool { return *b }
+
+// Subscribed reports whether the Locker has subscribed, even if no subscription works yet.
+func (m *Manager) Subscribed() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.stopFuncs != nil
+}
+
+// Ready reports whether the subscriptions on a majority of the nodes work.
+func (m *Manager) Ready() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.stopFuncs != nil && broadcast.IsMajority(m.up, isTrue)
+}
+
+// AwaitReady waits until Ready is true, for at most maxWait and at most a node timeout. If it returns
+// false, a waiter must retry instead of queueing. After a whole node timeout in vain it stops waiting for
+// a while, since the Redis user may lack the right to subscribe.
+func (m *Manager) AwaitReady(ctx context.Context, maxWait time.Duration) bool {
+	nodeTimeout := m.group.Settings.NodeTimeout
+	var timeout <-chan time.Time
+	for {
+		m.mu.Lock()
+		failedRecently := !m.lastFailedWait.IsZero() && time.Since(m.lastFailedWait) < failureMemory
+		subscribed := m.stopFuncs != nil
+		majorityUp := broadcast.IsMajority(m.up, isTrue)
+		cameUp := m.cameUp
+		m.mu.Unlock()
+
+		switch {
+		case !subscribed:
+			return false
+		case majorityUp:
+			return true
+		case failedRecently:
+			return false
+		}
+		if timeout == nil {
+			timeout = time.After(min(maxWait, nodeTimeout))
+		}
+		err := m.group.AwaitUntil(ctx, cameUp, timeout)
+		if err == errs.ErrWaitOver && maxWait >= nodeTimeout {
+			m.mu.Lock()
+			m.lastFailedWait = time.Now()
+			m.mu.Unlock()
+		}
+		if err != nil {
+			return false
+		}
+	}
+}

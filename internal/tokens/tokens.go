@@ -1,0 +1,48 @@
+// Package tokens proposes fencing tokens (R10).
+//
+// A client proposes a token with each acquire, and a node grants the proposal if it is above the node's
+// counter. When a majority grants the same proposal, the lock has its token after one round trip. So a
+// proposal is the current time in microseconds, or more if the Locker has seen a larger token.
+//
+// Proposals affect only speed. That tokens rise is ensured by the counters of the nodes.
+package tokens
+
+import (
+	"sync/atomic"
+	"time"
+)
+
+// Proposer makes the proposals of one Locker. It is safe for concurrent use.
+type Proposer struct {
+	fencing bool
+
+	// largest is the largest token that has been proposed or observed.
+	largest atomic.Uint64
+}
+
+// NewProposer makes a Proposer. Without fencing, all its proposals are 0.
+func NewProposer(fencing bool) *Proposer { return &Proposer{fencing: fencing} }
+
+// Propose returns a token above every token that has been proposed or observed.
+func (p *Proposer) Propose() uint64 {
+	if !p.fencing {
+		return 0
+	}
+	for {
+		largest := p.largest.Load()
+		proposal := max(uint64(time.Now().UnixMicro()), largest+1)
+		if p.largest.CompareAndSwap(largest, proposal) {
+			return proposal
+		}
+	}
+}
+
+// Observe records a token that a node has reported, so that later proposals are larger.
+func (p *Proposer) Observe(token uint64) {
+	for {
+		largest := p.largest.Load()
+		if token <= largest || p.largest.CompareAndSwap(largest, token) {
+			return
+		}
+	}
+}

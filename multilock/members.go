@@ -1,0 +1,107 @@
+package multilock
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+
+	"github.com/quorumlock/redlock/internal/held"
+	"github.com/quorumlock/redlock/redlock"
+)
+
+// heldSet is the handles of locks that are held as one.
+type heldSet struct {
+	handles  []*held.Handle
+	lifetime *lifetime
+	unlocked atomic.Bool
+}
+
+// lifetime ends a set when any of its locks ends. Each lock refers to the lifetime, so the lifetime must not
+// refer to the handles. Otherwise a dropped handle would never be garbage-collected.
+type lifetime struct {
+	// ctx ends with the set, and its cause says why.
+	ctx     context.Context
+	cancel  context.CancelCauseFunc
+	locks   []*held.Lock
+	endOnce sync.Once
+
+	// endedBy is the lock that has ended the set. It is set before ctx ends.
+	endedBy *held.Lock
+}
+
+// newHeldSet ties locks together. The context of the set has the values of ctx.
+func newHeldSet(ctx context.Context, handles []*held.Handle) *heldSet {
+	t := &lifetime{locks: make([]*held.Lock, len(handles))}
+	t.ctx, t.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
+	for i, h := range handles {
+		t.locks[i] = h.Lock()
+	}
+	onEnd := t.end
+	for _, l := range t.locks {
+		l.OnEnd(onEnd)
+	}
+	return &heldSet{handles: handles, lifetime: t}
+}
+
+// end ends the set because the given lock has ended. Only the first cause counts. If that cause is a loss, all
+// locks of the set are lost. Otherwise the other locks stay held until Unlock.
+func (t *lifetime) end(endedBy *held.Lock, cause error) {
+	first := false
+	t.endOnce.Do(func() {
+		first = true
+		t.endedBy = endedBy
+		t.cancel(cause)
+	})
+	if first {
+		t.spreadLoss()
+	}
+}
+
+// spreadLoss ends all locks as lost if the set is lost.
+func (t *lifetime) spreadLoss() {
+	if context.Cause(t.ctx) != redlock.ErrLost {
+		return
+	}
+	for _, l := range t.locks {
+		l.Lose(fmt.Errorf("%q was lost, which was locked together with it", t.endedBy.Name()))
+	}
+}
+
+// expireIfDue ends the set if one of its locks has expired, without waiting for the lock's timer. It returns why
+// the set has ended, or nil while all locks are held.
+func (s *heldSet) expireIfDue() error {
+	if cause := context.Cause(s.lifetime.ctx); cause != nil {
+		return cause
+	}
+	if i := held.FirstEnded(s.handles); i >= 0 {
+		cause := s.handles[i].Err()
+		if errors.Is(cause, redlock.ErrClosed) {
+			cause = redlock.ErrClosed
+		}
+		s.lifetime.end(s.lifetime.locks[i], cause)
+	}
+	return context.Cause(s.lifetime.ctx)
+}
+
+// setContext is the context of a held set. Like the context of a single lock, it reads the clock in Err, keeps
+// the locks renewed once Done has been called, and carries their handles.
+type setContext struct {
+	context.Context
+	set *heldSet
+}
+
+func (c setContext) Err() error {
+	_ = c.set.expireIfDue()
+	return c.Context.Err()
+}
+
+func (c setContext) Done() <-chan struct{} {
+	for _, h := range c.set.handles {
+		h.Pin()
+	}
+	return c.Context.Done()
+}
+
+func (c setContext) Value(key any) any { return held.ContextValue(c.Context, key, c.set.handles...) }

@@ -1,0 +1,98 @@
+package redlock
+
+import (
+	"time"
+
+	"github.com/quorumlock/redlock/internal/settings"
+)
+
+// LockOption is an option of one lock.
+type LockOption func(*lockConfig)
+
+// lockConfig is what a LockOption changes. settings.ApplyLockOptions depends on its shape.
+type lockConfig struct{ settings.Lock }
+
+// Lease gives the lock a fixed length d, in place of the TTL. The lock does not renew
+// itself. d must not exceed the MaxTTL.
+func Lease(d time.Duration) LockOption {
+	return func(c *lockConfig) {
+		c.Lease = d
+		c.LeaseGiven = true
+	}
+}
+
+// TTL sets the TTL of this lock, in place of the one from WithTTL. The lock is renewed
+// every third of d. d must not exceed the MaxTTL.
+func TTL(d time.Duration) LockOption {
+	return func(c *lockConfig) {
+		c.TTL = d
+		c.TTLGiven = true
+	}
+}
+
+// MaxHold stops the renewal of a lock when d has passed since it was acquired. The lock
+// is lost at the Until that it has then, at most a TTL later. On Linux, d includes the time
+// for which the machine was suspended.
+func MaxHold(d time.Duration) LockOption {
+	return func(c *lockConfig) {
+		c.MaxHold = d
+		c.MaxHoldGiven = true
+	}
+}
+
+// MinHold keeps the name taken until d after the lock was acquired, even if Unlock or Close comes
+// earlier. So a short job that several hosts try at about the same time runs on only one of them.
+//
+// Unlock does not wait until then: it ends the lock as usual, and the nodes that have the lock keep the name
+// for the rest of the time, also after the program has exited. ForceUnlock frees it at once. d may exceed the MaxTTL.
+// But nobody renews the name, so it is free earlier once a majority is without it: if the lock was won
+// by a bare majority, one node that loses its data is enough, after its quarantine.
+//
+// The release starts the hold, and Unlock returns nil only if a majority has confirmed that. There is no
+// hold if the holder dies, if the lock is lost, as at the end of a Lease or MaxHold, or if the call for
+// a set fails. But Close judges each name of a set by itself: if only its release shows that one was
+// lost, the others are kept. Detach does not pass the hold on to Resume. On Linux, d includes the time
+// for which the machine was suspended.
+func MinHold(d time.Duration) LockOption {
+	return func(c *lockConfig) { c.MinHold = d }
+}
+
+// Reentrant lets a holder lock the same name again. If ctx descends from the Context of a
+// lock that this Locker holds on the name, Lock returns another handle of that lock at
+// once. Unlock each handle once; the last one releases the lock. Goroutines that share
+// the Context of a held lock all get a handle, and do not exclude each other.
+//
+// RLock inside an exclusive lock gives a handle of that lock, so nobody else can read
+// until all handles are unlocked. Lock inside a shared lock returns ErrHeld.
+func Reentrant() LockOption {
+	return func(c *lockConfig) { c.Reentrant = true }
+}
+
+// Fair serves all waiters that use Fair in the order in which they came, by the clocks of
+// the nodes. Without Fair, a newcomer may take the lock in the moment between two
+// holders, until the first waiter has waited 50 ms. Fair costs one more round trip when nobody
+// waits. Permits that are released in quick succession keep the order only roughly: see
+// docs/operations.md.
+//
+// A waiter whose process died or was cut off loses its place after three tenths of the
+// TTL, at most 3 s. There is no order if the nodes cannot send messages (docs/rules.md,
+// R13).
+func Fair() LockOption {
+	return func(c *lockConfig) { c.Fair = true }
+}
+
+// Wait limits how long Lock waits, in addition to its ctx. With 0, Lock makes one round,
+// as TryLock does. While a majority of the nodes answers, the call ends at most a round trip
+// after d. Only its first attempt runs to its decision, however long that takes.
+func Wait(d time.Duration) LockOption {
+	return func(c *lockConfig) {
+		c.Wait = d
+		c.WaitGiven = true
+	}
+}
+
+// Meta attaches a text that Inspect shows, such as a host name or a job number. The text
+// is part of the lock's value on the nodes, so keep it short: at most 1024 bytes.
+func Meta(s string) LockOption {
+	return func(c *lockConfig) { c.Meta = s }
+}
