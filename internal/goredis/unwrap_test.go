@@ -32,7 +32,7 @@ func TestUnwrap(t *testing.T) {
 		"a named field":             &decorator{next: sentinel},
 		"a second client":           decorator{UniversalClient: sentinel, spare: other},
 	} {
-		target := newGoRedis(wrapper, 0, 1).Target()
+		target := New(wrapper, 0, 1).Target()
 		if Unwrap(wrapper) != redis.UniversalClient(sentinel) || !target.Failover {
 			t.Errorf("%s: got a %T, and the target %+v", name, Unwrap(wrapper), target)
 		}

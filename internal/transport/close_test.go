@@ -1,11 +1,14 @@
 package transport
 
 import (
+	"context"
 	"errors"
 	"testing"
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/internal/protocol"
 )
 
 // Close works in every state of a node.
@@ -13,15 +16,15 @@ func TestClose(t *testing.T) {
 	const connect, closed = "acquire k mine -> granted", " -> unknown closed unsent? after=0..100ms"
 	owing := []string{connect, "cut", "acquire k2 lost -> unknown timeout", "mend", "release k2 lost -> refused"}
 	for name, lines := range map[string][]string{
-		"new":        nil,
-		"idle":       {connect},
-		"in flight":  {connect, "delay 1s", "& acquire k mine" + closed},
-		"connecting": {"pause", "& acquire k mine" + closed},
-		"queued":     {"pause", "896x & $op k $new" + closed},
-		"left out":   {"kill", "3x acquire k mine"},
-		"probing":    {"cut", "3x acquire k mine", "sleep 51ms"},
-		"owing":      owing,
-		"paying":     append(owing, "delay 1s", "sleep 251ms"),
+		"new":          nil,
+		"idle":         {connect},
+		"in flight":    {connect, "delay 1s", "& acquire k mine" + closed},
+		"connecting":   {"pause", "& acquire k mine" + closed},
+		"queued":       {"pause", "896x & $op k $new" + closed},
+		"circuit open": {"kill", "3x acquire k mine"},
+		"probing":      {"cut", "3x acquire k mine", "sleep 51ms"},
+		"owing":        owing,
+		"paying":       append(owing, "delay 1s", "sleep 251ms"),
 	} {
 		simulated(t, func(s *subject) {
 			s.at = name + ": "
@@ -31,10 +34,10 @@ func TestClose(t *testing.T) {
 			s.do("close -> after=0..100ms")
 			s.do("await")
 			s.do("7x $op k $new -> unknown closed unsent after=0")
-			for _, fired := range []func(){s.overdue, s.probe, s.repeatReleases, s.watch} { // a moment before
+			for _, fired := range []func(){s.handleTimeout, s.probe, s.handleReleaseTimer, s.monitor} { // a moment before
 				fired()
 			}
-			for _, timer := range []*time.Timer{s.clock, s.repeat, s.health.probe} {
+			for _, timer := range []*time.Timer{s.timeouts.timer, s.releases.timer, s.breaker.probeTimer} {
 				want(s.t, name+": a timer is set", timer != nil && timer.Stop(), false)
 			}
 			for _, line := range []string{"delay 0", "continue", "mend", "restart", "sleep 5s"} {
@@ -61,23 +64,11 @@ func TestCloseWhileTheClientHangs(t *testing.T) {
 	})
 }
 
-// Close does not wait for a provider of credentials that does not answer.
-func TestCloseWhileTheProviderHangs(t *testing.T) {
-	t.Parallel()
-	s := process(t).another("timeout=100ms", func(o *redis.Options) { o.StreamingCredentialsProvider = new(provider) })
-	asking := &s.client.(*goRedis).login.subscribe
-	asking.Lock()
-	answers := time.AfterFunc(patience, asking.Unlock)
-	s.Close()
-	want(t, "Close has returned first", answers.Stop(), true)
-	asking.Unlock()
-}
-
 // Close while requests are under way, over TCP.
 func TestCloseUnderLoad(t *testing.T) {
 	s := process(t)
 	for range 10 {
-		wait := s.of(s.program, "").users(1<<30, func(int) string { return newValue() }, func(Reply, Reply) {})
+		wait := s.of(s.program, "").users(1<<30, func(int) string { return newValue() }, func(protocol.Reply, protocol.Reply) {})
 		time.Sleep(10 * time.Millisecond)
 		s.Close()
 		wait()
@@ -92,7 +83,7 @@ func TestWrittenAfterAnUnwrittenBatch(t *testing.T) {
 	t.Parallel()
 	simulated(t, func(s *subject) {
 		s.program.AddHook(hook(func(cmds []redis.Cmder) error {
-			if cmds[0].Args()[1] == operations[Extend].hash {
+			if cmds[0].Args()[1] == scriptOf("extend").hash {
 				return errors.New("refused by a hook")
 			}
 			return nil
@@ -103,4 +94,17 @@ func TestWrittenAfterAnUnwrittenBatch(t *testing.T) {
 		s.do("unlock k mine -> after=1ms..100ms")
 		s.do("GET k -> nil")
 	})
+}
+
+// Close does not wait for a provider of credentials that does not answer.
+func TestCloseWhileTheProviderHangs(t *testing.T) {
+	t.Parallel()
+	hang, endHang := context.WithTimeout(t.Context(), patience)
+	defer endHang()
+	stream := &provider{password: "secret", onUnsubscribe: func() { <-hang.Done() }}
+	s := process(t).another("timeout=100ms", func(o *redis.Options) { o.StreamingCredentialsProvider = stream })
+	s.do("ACL SETUSER app on >secret ~* &* +@all")
+	s.do("until check -> none")
+	s.Close()
+	want(t, "Close has returned first", hang.Err(), nil)
 }

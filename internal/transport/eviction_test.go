@@ -14,19 +14,6 @@ import (
 
 // These tests cover servers that hide something, which testdata/eviction.txt cannot express.
 
-func TestEvictionPolicy(t *testing.T) {
-	t.Parallel()
-	for memory, policy := range map[string]string{
-		"maxmemory:9\r\nmaxmemory_policy:volatile-lru\r\n": "volatile-lru",
-		"maxmemory_policy:allkeys-lru\r\n":                 "allkeys-lru",
-		"maxmemory:0\r\nmaxmemory_policy:allkeys-lru\r\n":  "",
-		"maxmemory:9\r\nmaxmemory_policy:noeviction\r\n":   "",
-		"maxmemory:9\r\n": "",
-	} {
-		want(t, memory, evictionPolicy(memory), policy)
-	}
-}
-
 // rewrite replaces a text in the arguments of all commands that the node sends.
 func (s *subject) rewrite(old, new string) {
 	s.program.AddHook(hook(func(cmds []redis.Cmder) error {

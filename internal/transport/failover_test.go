@@ -7,6 +7,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/driver"
+	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/servercheck"
+	"github.com/quorumlock/redlock/internal/wire"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
@@ -19,8 +23,8 @@ func TestFailoverLag(t *testing.T) {
 	lag := func(s *subject, expected string) {
 		c := s.client.Connect()
 		defer c.Close(true)
-		lag, err := failoverLag(t.Context(), c)
-		err, permanent := explain(err)
+		lag, err := servercheck.FailoverLag(t.Context(), c)
+		err, permanent := nodeerror.Explain(err)
 		got := listed(lag)
 		got.fail(err)
 		got.add(permanent, "permanent")
@@ -69,8 +73,8 @@ func TestReplicaForAMoment(t *testing.T) {
 	c := s.another("").client.Connect()
 	defer c.Close(false)
 	set := func() (answers bool) {
-		results := make([]Result, 1)
-		return answered(c.Do(deadline{t.Context(), time.Now().Add(ample)}, [][]any{{"SET", "k2", "x"}}, results)) || results[0].replied()
+		results := make([]wire.Result, 1)
+		return nodeerror.ServerReplied(c.Do(driver.WithPassiveDeadline(t.Context(), time.Now().Add(ample)), [][]any{{"SET", "k2", "x"}}, results)) || wire.HasResult(results[0])
 	}
 	want(t, "the server sets", set(), true)
 	s.do("demote")

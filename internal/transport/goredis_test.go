@@ -3,14 +3,13 @@ package transport
 import (
 	"fmt"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/auth"
 
-	"github.com/quorumlock/redlock/redlocktest"
+	"github.com/quorumlock/redlock/internal/goredis"
 )
 
 // What a node may do with the program's client, and what not.
@@ -60,10 +59,13 @@ func TestClientIsLeftAlone(t *testing.T) {
 		s.of(s.program, "").do("acquire k mine -> granted")
 		s.do("1000x & acquire k $new -> refused holder=mine")
 		s.do("await")
-		want(s.t, "connections", s.client.(*goRedis).own.PoolStats().TotalConns, 1)
+		want(s.t, "one connection", eventually(func() bool { return s.wire.open.Load() == 1 }), true)
 		s.do("3x check -> none")
-		want(s.t, "one more for all checks", s.client.(*goRedis).own.PoolStats().TotalConns <= 2, true)
+		want(s.t, "one more for all checks", s.wire.open.Load() <= 2, true)
 		want(s.t, "connections of the program", s.program.PoolStats().TotalConns, 0)
+		for _, write := range s.wire.writes.drain() {
+			want(s.t, "sends CLIENT SETINFO, which few users may", strings.Contains(strings.ToLower(write.data), "setinfo"), false)
+		}
 		taken := s.program.Conn()
 		defer taken.Close()
 		want(s.t, "ping", taken.Ping(s.t.Context()).Err(), nil)
@@ -72,7 +74,6 @@ func TestClientIsLeftAlone(t *testing.T) {
 		s.of(s.program, "").do("acquire k2 mine -> granted")
 		want(s.t, "stored", taken.Get(s.t.Context(), "k").Val(), "mine")
 		want(s.t, "options", fmt.Sprintf("%+v", *s.program.Options()), before)
-		want(s.t, "sends no CLIENT SETINFO, which few users may", s.client.(*goRedis).own.Options().DisableIdentity, true)
 	})
 }
 
@@ -110,11 +111,11 @@ func TestIdleConnectionWasClosed(t *testing.T) {
 		s.do("acquire $new mine -> granted")
 		idle := false
 		for !idle {
-			s.locked(func() { idle = s.spare != nil })
+			s.locked(func() { idle = s.idleConn != nil })
 			s.do("sleep 1ms")
 		}
 		end()
-		s.locked(func() { s.idleSince = s.idleSince.Add(-maxIdle) })
+		s.locked(func() { s.idleConnSince = s.idleConnSince.Add(-maxIdleTime) })
 		s.do("acquire $new mine -> granted")
 	}
 }
@@ -127,81 +128,41 @@ func TestName(t *testing.T) {
 	cluster := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{"c:1", "c:2"}})
 	for _, c := range []struct {
 		client redis.UniversalClient
-		opts   Options
+		number int
+		option string
 		name   string
 	}{
-		{single, Options{Number: 2}, "a:1"},
-		{single, Options{Number: 2, Name: "eu-west"}, "eu-west"},
-		{sentinel, Options{}, "sentinel"},
-		{sentinel, Options{Number: 2}, "sentinel#2"},
-		{sentinel, Options{Number: 2, Name: "eu-west"}, "eu-west"},
-		{cluster, Options{Number: 2}, "cluster c:1,c:2"},
-		{struct{ *redis.Client }{single}, Options{Number: 2}, "struct { *redis.Client }#2"},
-		{struct{ redis.UniversalClient }{sentinel}, Options{}, "struct { redis.UniversalClient }"},
-		{&struct{ *redis.Client }{sentinel}, Options{}, "*struct { *redis.Client }"},
+		{single, 2, "", "a:1"},
+		{single, 2, "eu-west", "eu-west"},
+		{sentinel, 0, "", "sentinel"},
+		{sentinel, 2, "", "sentinel#2"},
+		{sentinel, 2, "eu-west", "eu-west"},
+		{cluster, 2, "", "cluster c:1,c:2"},
+		{struct{ *redis.Client }{single}, 2, "", "struct { *redis.Client }#2"},
+		{struct{ redis.UniversalClient }{sentinel}, 0, "", "struct { redis.UniversalClient }"},
+		{&struct{ *redis.Client }{sentinel}, 0, "", "*struct { *redis.Client }"},
 	} {
 		defer c.client.Close()
-		r := New(c.client, c.opts)
+		r := New(goredis.New(c.client, 0, c.number), Options{Name: c.option})
 		want(t, "name", r.Addr(), c.name)
-		want(t, "is checked as one behind Sentinel", r.Target().Failover, Unwrap(c.client) == redis.UniversalClient(sentinel))
+		want(t, "is checked as one behind Sentinel", r.Target().Failover, goredis.Unwrap(c.client) == redis.UniversalClient(sentinel))
 		r.Close()
 	}
 }
 
-// provider gives the credentials of the user app, as a stream (as for Entra ID) or when asked.
+// provider is a stream of credentials for the user app, which never change.
 type provider struct {
-	mu        sync.Mutex
-	password  string
-	listeners sync.Map
+	password string
+	// onUnsubscribe, if set, is called when the subscription ends.
+	onUnsubscribe func()
 }
 
-func (p *provider) ask() (user, password string) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return "app", p.password
-}
-
-func (p *provider) Subscribe(l auth.CredentialsListener) (auth.Credentials, auth.UnsubscribeFunc, error) {
-	p.listeners.Store(l, true)
-	return auth.NewBasicCredentials(p.ask()), func() error { p.listeners.Delete(l); return nil }, nil
-}
-
-func (p *provider) change(password string) {
-	p.mu.Lock()
-	p.password = password
-	p.mu.Unlock()
-	for l := range p.listeners.Range {
-		l.(auth.CredentialsListener).OnNext(auth.NewBasicCredentials(p.ask()))
-	}
-}
-
-// After a change of the password, the node must also log in again on the connection that
-// it keeps. Servers end connections whose login has expired.
-func TestNewPasswordReachesTheConnection(t *testing.T) {
-	t.Parallel()
-	p := new(provider)
-	for _, use := range []func(*redis.Options){
-		func(o *redis.Options) { o.StreamingCredentialsProvider = p },
-		func(o *redis.Options) { o.CredentialsProvider = p.ask },
-	} {
-		p.change("one")
-		s := process(t, redlocktest.Args("--requirepass", "secret")).another("", use) // so that it must log in
-		s.do("ACL SETUSER app on >one >two ~* &* +@all")
-		s.do("2x acquire k mine -> granted")
-		s.do("CONFIG RESETSTAT")
-		s.do("ACL SETUSER app <one")
-		p.change("two")
-		l := s.client.(*goRedis).login
-		l.mu.Lock()
-		l.asked = l.asked.Add(-askAgain)
-		l.mu.Unlock()
-		want(t, "it logs in with the new one", eventually(func() bool {
-			s.do("extend k mine -> granted")
-			return s.matches(s.try("calls auth -> n=1"))
-		}), true)
-		s.Close()
-		for range p.listeners.Range {
-			t.Error("a subscription is left")
+func (p *provider) Subscribe(auth.CredentialsListener) (auth.Credentials, auth.UnsubscribeFunc, error) {
+	unsubscribe := func() error {
+		if p.onUnsubscribe != nil {
+			p.onUnsubscribe()
 		}
+		return nil
 	}
+	return auth.NewBasicCredentials("app", p.password), unsubscribe, nil
 }

@@ -18,6 +18,11 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/goredis"
+	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/peers"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/servercheck"
 	"github.com/quorumlock/redlock/redlocktest"
 
 	_ "github.com/quorumlock/redlock/internal/racecrash" // bubbles, and -race
@@ -53,33 +58,33 @@ func TestMain(m *testing.M) {
 
 // stage is what the nodes of one test share.
 type stage struct {
-	t         *testing.T
-	simulated bool // in a bubble, on embedded servers; otherwise on processes
-	options   []redlocktest.Option
-	began     time.Time
-	list      *Peers
-	named     map[string]*subject // the nodes of a transcript
-	nodes     int                 // how many were made
-	at        string              // the place in a transcript
-	i         int                 // counts the repetitions of a line
-	token     uint64              // the last one that a node has answered
-	cursor    string              // of the last survey
-	batch     []*call             // requests that wait for the rest of their batch
-	open      []func()            // each waits for a reply, and checks it
+	t             *testing.T
+	simulated     bool // in a bubble, on embedded servers; otherwise on processes
+	serverOptions []redlocktest.Option
+	began         time.Time
+	list          *peers.Group
+	named         map[string]*subject // the nodes of a transcript
+	nodes         int                 // how many were made
+	at            string              // the place in a transcript
+	i             int                 // counts the repetitions of a line
+	token         uint64              // the last one that a node has answered
+	cursor        string              // of the last survey
+	batch         []*call             // requests that wait for the rest of their batch
+	open          []func()            // each waits for a reply, and checks it
 }
 
 // subject is a node that is tested, with all around it. Tests speak to it in the notation
 // of testdata/README.md.
 type subject struct {
 	*stage
-	*Redis
+	*Node
 	server   *redlocktest.Node
 	program  *redis.Client // the node was made of it
-	wire     wire
-	told     record[error]   // by Notify
-	warned   record[error]   // by MayEvict
-	ups      record[bool]    // of its subscription
-	messages record[Message] // that it has heard there
+	wire     network
+	told     record[error]            // by OnStatusChange
+	warned   record[error]            // by OnEvictionPolicy
+	ups      record[bool]             // of its subscription
+	messages record[protocol.Message] // that it has heard there
 	unlisten func()
 }
 
@@ -105,13 +110,13 @@ func onBoth(t *testing.T, f func(s *subject)) {
 }
 
 func start(t *testing.T, simulated bool, opts []redlocktest.Option) *subject {
-	first := subject{stage: &stage{t: t, simulated: simulated, options: opts, began: time.Now(), list: NewPeers()}}
+	first := subject{stage: &stage{t: t, simulated: simulated, serverOptions: opts, began: time.Now(), list: peers.NewGroup()}}
 	return first.beside("")
 }
 
 // beside makes a node on a new server.
 func (s *subject) beside(settings string) *subject {
-	next := subject{stage: s.stage, server: redlocktest.New(s.t, 1, s.options...).Node(0)}
+	next := subject{stage: s.stage, server: redlocktest.New(s.t, 1, s.serverOptions...).Node(0)}
 	return next.another(settings)
 }
 
@@ -129,20 +134,22 @@ func (s *subject) another(settings string, changes ...func(*redis.Options)) *sub
 	}
 	n.program = redis.NewClient(o)
 	s.t.Cleanup(func() { _ = n.program.Close() })
-	return n.of(map[string]redis.UniversalClient{
+	client, known := map[string]redis.UniversalClient{
 		"":          n.program,
 		"client":    struct{ *redis.Client }{n.program},
 		"interface": struct{ redis.UniversalClient }{n.program},
 		"twice":     &struct{ redis.UniversalClient }{struct{ *redis.Client }{n.program}},
-	}[wrap], strings.Join(rest, " "))
+	}[wrap]
+	want(s.t, s.at+"the wrapper "+wrap+" is known", known, true)
+	return n.of(client, strings.Join(rest, " "))
 }
 
 // of replaces the node by one of this client.
 func (s *subject) of(client redis.UniversalClient, settings string) *subject {
 	s.nodes++
-	o := Options{Timeout: ample, Name: fmt.Sprint("node", s.nodes), Rules: Rules{MaxTTL: time.Minute, N: 3}}
-	o.Notify = func(_ string, err error) { s.told.add(err) }
-	o.MayEvict = func(_ string, err error) { s.warned.add(err) }
+	o := Options{Timeout: ample, Name: fmt.Sprint("node", s.nodes), Rules: protocol.Rules{MaxTTL: time.Minute, N: 3}}
+	o.OnStatusChange = func(_ string, err error) { s.told.add(err) }
+	o.OnEvictionPolicy = func(_ string, err error) { s.warned.add(err) }
 	if s.simulated {
 		o.Timeout = exact
 	}
@@ -156,19 +163,19 @@ func (s *subject) of(client redis.UniversalClient, settings string) *subject {
 		o.Peers = s.list
 	}
 	if watching {
-		o.Behind = func() { s.told.add(errBehind) }
+		o.OnNeedsCatchUp = func() { s.told.add(nodeerror.ErrCatchingUp) }
 	}
-	s.Redis = New(client, o)
-	s.t.Cleanup(s.Redis.Close)
-	if s.watcher != nil && !watching { // so that nothing happens between two lines
-		s.locked(func() { s.watcher.Stop() })
+	s.Node = New(goredis.New(client, o.Timeout, 0), o)
+	s.t.Cleanup(s.Node.Close)
+	if s.monitorTimer != nil && !watching { // so that nothing happens between two lines
+		s.locked(func() { s.monitorTimer.Stop() })
 	}
 	return s
 }
 
 func (s *subject) locked(f func()) {
 	s.mu.Lock()
-	defer s.deliver()
+	defer s.unlockAndDeliver()
 	f()
 }
 
@@ -183,7 +190,7 @@ func (s *subject) command(words ...any) any {
 }
 
 func (s *subject) info(section, field string) string {
-	return infoField(fmt.Sprint(s.command("INFO", section)), field)
+	return servercheck.InfoField(fmt.Sprint(s.command("INFO", section)), field)
 }
 
 // follow makes the server a replica of that of master.
@@ -254,8 +261,8 @@ func goroutines() (count int) {
 	buf := make([]byte, 4<<20)
 	for stack := range strings.SplitSeq(string(buf[:runtime.Stack(buf, true)]), "\n\n") {
 		has := func(part string) bool { return strings.Contains(stack, part) }
-		ours := has("redlock/node.(*") || has("redis/go-redis/")
-		if ours && !slices.ContainsFunc([]string{"node.Test", "redlocktest.", "maintnotifications."}, has) {
+		ours := has("internal/transport.(*") || has("internal/listener.") || has("internal/goredis.") || has("redis/go-redis/")
+		if ours && !slices.ContainsFunc([]string{"transport.Test", "redlocktest.", "maintnotifications."}, has) {
 			count++
 		}
 	}

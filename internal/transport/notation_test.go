@@ -13,6 +13,9 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/protocol"
 )
 
 // How requests and replies are written: see testdata/README.md.
@@ -20,7 +23,7 @@ import (
 const lockerA, lockerB = "AAAAAAAAAAA", "BBBBBBBBBBB"
 
 // padding fills a value such as A-1 up to the length of a Stem.
-var padding = strings.Repeat("_", StemLength-len(lockerA+"-1"))
+var padding = strings.Repeat("_", protocol.StemLength-len(lockerA+"-1"))
 
 var (
 	summand   = regexp.MustCompile(`-?[^+-]+`)
@@ -55,7 +58,7 @@ func (s *subject) expand(line string) string {
 		case name == "name":
 			return s.Addr()
 		case name == "op":
-			return opNames[s.i%int(Force+1)]
+			return opNames[s.i%int(protocol.OpForce+1)]
 		case inMillis:
 			return fmt.Sprint(s.sum(sum) / 1000)
 		}
@@ -113,17 +116,18 @@ func (s *subject) set(words []string, fields map[string]any) (rest []string) {
 	return rest
 }
 
-func (s *subject) request(words []string) Request {
-	req := Request{Op: Op(slices.Index(opNames, words[0])), TTL: time.Minute, Live: time.Minute}
+func (s *subject) request(words []string) protocol.Request {
+	req := protocol.Request{Op: protocol.Op(slices.Index(opNames, words[0])), TTL: time.Minute, Live: time.Minute}
 	switch req.Op {
-	case Slots, LeaveSlots:
+	case protocol.OpSlots, protocol.OpLeaveSlots:
 		req.Slots = 3
-	case Survey:
-		req = SurveyFor("*")
-	case Vouch:
-		req = VouchFor(s.expand("$id"), 1, uint64(s.sum("now+1m")))
-	case Settle:
-		req = SettleAbove(1, uint64(s.sum("now")))
+	case protocol.OpSurvey:
+		req = protocol.Survey{Pattern: "*"}.Request()
+	case protocol.OpVouch:
+		req = protocol.Vouch{Identity: s.expand("$id"), Floor: 1, Deadline: uint64(s.sum("now+1m"))}.Request()
+	case protocol.OpSettle:
+		now := uint64(s.sum("now"))
+		req = protocol.Settle{Floor: 1, SurveyedAt: now, ClientUnixMillis: now / 1000}.Request()
 	}
 	var decided, more bool
 	var kept, removed string
@@ -137,19 +141,25 @@ func (s *subject) request(words []string) Request {
 	})
 	req.QueueEntries = append(s.places(kept, req.TTL, req.Live), s.places(removed, req.TTL, 0)...)
 	switch {
+	case int(req.Op) >= len(opNames):
+		s.t.Fatalf("%sunknown operation %q", s.at, words[0])
+	case !slices.Contains([]protocol.Standing{"", protocol.Newcomer, protocol.Trying, protocol.InTurn}, req.Standing):
+		s.t.Fatalf("%sunknown standing %q", s.at, req.Standing)
+	case slices.ContainsFunc(rest, func(word string) bool { return strings.Contains(word, "=") }):
+		s.t.Fatalf("%sunknown option among %q", s.at, rest)
 	case len(rest) > 2:
 		s.t.Fatalf("%swhat is %q?", s.at, rest[2])
-	case req.Op == AcquireAll:
+	case req.Op == protocol.OpAcquireAll:
 		for key := range strings.SplitSeq(rest[0], ",") {
-			req.All = append(req.All, Entry{key, key + "-" + rest[1]})
+			req.All = append(req.All, protocol.Entry{Key: key, Value: key + "-" + rest[1]})
 		}
 	case more:
 		req.Value = s.cursor
 	case len(rest) > 0:
 		req.Key, req.Value = rest[0], strings.Join(rest[1:], "")
 	}
-	if req.Op == Poll {
-		req.Value = strings.Repeat(req.Value, LockerID)
+	if req.Op == protocol.OpPoll {
+		req.Value = strings.Repeat(req.Value, protocol.LockerIDLength)
 	}
 	if decided {
 		closed := make(chan struct{})
@@ -160,10 +170,10 @@ func (s *subject) request(words []string) Request {
 }
 
 // places reads a list such as "A-1@7,A-2@now". A ticket follows the "@".
-func (s *subject) places(list string, ttl, live time.Duration) (places []QueueEntry) {
+func (s *subject) places(list string, ttl, live time.Duration) (places []protocol.QueueEntry) {
 	for word := range strings.FieldsFuncSeq(list, func(r rune) bool { return r == ',' }) {
 		value, ticket, _ := strings.Cut(word, "@")
-		places = append(places, QueueEntry{Waiter(value, ttl), uint64(s.sum(ticket)), live})
+		places = append(places, protocol.QueueEntry{Waiter: protocol.WaiterName(value, ttl), Ticket: uint64(s.sum(ticket)), Live: live})
 	}
 	return places
 }
@@ -210,8 +220,8 @@ func (o *outcome) fail(err error) {
 		is   error
 	}{
 		{"context", context.Canceled}, {"context", context.DeadlineExceeded}, // never right: a caller would take it for its own
-		{"timeout", ErrTimeout}, {"withdrawn", ErrWithdrawn}, {"closed", ErrClosed}, {"config", ErrConfig}, {"replica", ErrReplica},
-		{"duplicate", ErrDuplicate}, {"new", errNew}, {"quarantine", ErrQuarantine}, {"behind", errBehind}, {"error", err},
+		{"timeout", nodeerror.ErrTimeout}, {"withdrawn", nodeerror.ErrWithdrawn}, {"closed", nodeerror.ErrClosed}, {"config", nodeerror.ErrConfig}, {"replica", nodeerror.ErrReplica},
+		{"duplicate", nodeerror.ErrDuplicate}, {"new", nodeerror.ErrNoValidEpoch}, {"quarantine", nodeerror.ErrQuarantine}, {"behind", nodeerror.ErrCatchingUp}, {"error", err},
 	} {
 		if err != nil && errors.Is(err, kind.is) {
 			o.add(true, kind.word)
@@ -220,12 +230,12 @@ func (o *outcome) fail(err error) {
 	}
 }
 
-func describe(op Op, r Reply) outcome {
+func describe(op protocol.Op, r protocol.Reply) outcome {
 	o := outcome{words: []string{r.Vote.String()}, numbers: numbers{
 		"left": r.Left.Microseconds(), "maxttl": r.MaxTTL.Microseconds(), "token": int64(r.Token), "now": int64(r.Now),
 	}}
 	o.fail(r.Err)
-	o.add(r.Behind != (r.Err == errBehind), "Behind=", r.Behind)
+	o.add(r.Behind != (r.Err == nodeerror.ErrCatchingUp), "Behind=", r.Behind)
 	o.add(r.Permanent, "permanent")
 	o.add(!r.Sent, "unsent")
 	o.add(r.Repaired, "repaired")
@@ -233,7 +243,7 @@ func describe(op Op, r Reply) outcome {
 	o.add(r.State != "", r.State)
 	o.add(r.Identity != "", r.Identity)
 	o.add(r.Holder != "", "holder=", r.Holder)
-	o.add(r.Key != "" && op != Survey, "key=", r.Key)
+	o.add(r.Key != "" && op != protocol.OpSurvey, "key=", r.Key)
 	o.add(r.Readers != nil, "readers=", strings.Join(r.Readers, ","))
 	o.add(r.Free != nil, "free=", ranges(r.Free))
 	var others, handed []string

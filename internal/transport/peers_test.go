@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"net"
+	"reflect"
 	"syscall"
 	"testing"
 	"time"
@@ -57,7 +58,8 @@ func TestRestartIsNoDuplicate(t *testing.T) {
 			n.do("restart")
 			n.do("sleep 6s")
 		}
-		want(a.t, "few servers are known", len(a.list.bindings) <= 3, true) // the last one that was left may be among them
+		bindings := reflect.ValueOf(a.list).Elem().FieldByName("bindings")
+		want(a.t, "few servers are known", bindings.Len() <= 3, true) // The last server that was left may be among them.
 	})
 }
 
@@ -88,8 +90,8 @@ func TestSubscriptionMoves(t *testing.T) {
 		a.do("listen")
 		a.lead(b)
 		a.locked(func() {
-			a.spare.Close(false) // that of the subscription stays
-			a.spare = nil
+			a.idleConn.Close(false) // that of the subscription stays
+			a.idleConn = nil
 		})
 		a.do("acquire k mine -> granted")
 		a.do("sleep 1s")

@@ -10,6 +10,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
@@ -88,7 +89,7 @@ func TestWordsOfTheServer(t *testing.T) {
 		s.do(fmt.Sprintf("ACL SETUSER user%d on >secret ~* &* +@all %s", i, c.rules))
 		client := s.another(fmt.Sprintf("user=user%d password=secret", i)).program
 		for _, line := range []string{c.command, "EVAL return(redis.call(unpack(ARGV))) 0 " + c.command} {
-			err, permanent := explain(client.Do(t.Context(), arguments(split(line))...).Err())
+			err, permanent := nodeerror.Explain(client.Do(t.Context(), arguments(split(line))...).Err())
 			want(t, fmt.Sprint(line, ": ", err), permanent && strings.Contains(err.Error(), c.hint), true)
 		}
 	}

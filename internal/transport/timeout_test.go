@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/internal/protocol"
 )
 
 // R7: time-outs, and nodes that are left out. See also testdata/timeouts.txt and health.txt.
@@ -52,7 +54,7 @@ func TestStallOfTheWorker(t *testing.T) {
 			s.do("acquire first first -> granted")
 			s.do("delay 20ms")
 			for range 3 {
-				s.Send(s.request(split("release k stalls")), func(Reply) { time.Sleep(stall) })
+				s.Send(s.request(split("release k stalls")), func(protocol.Reply) { time.Sleep(stall) })
 				s.do("383x & release k $new")
 				s.do("release k last -> " + reply)
 				s.do("sleep 11s")
@@ -73,8 +75,8 @@ func TestClientThatHangs(t *testing.T) {
 				want(s.t, "at once or at the timeout", slices.Contains([]int64{0, exact.Microseconds()}, got.numbers["after"]), true)
 				s.do("sleep 10ms")
 			}
-			s.do(fmt.Sprint("state -> up? down? owing? stuck=1..", maxStuck+1))
-			want(s.t, "few goroutines", goroutines() <= maxStuck+5, true)
+			s.do(fmt.Sprint("state -> up? down? owing? stuck=1..", maxAbandonedWorkers+1))
+			want(s.t, "few goroutines", goroutines() <= maxAbandonedWorkers+5, true)
 			end()
 			s.do("sleep 5s")
 			s.do("acquire k2 mine -> granted")

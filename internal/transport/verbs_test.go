@@ -9,6 +9,10 @@ import (
 	"sync/atomic"
 	"testing/synctest"
 	"time"
+
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/wire"
 )
 
 // What a line does: see testdata/README.md.
@@ -59,6 +63,8 @@ func (s *subject) try(line string) (outcome, string) {
 		return reply(), expected
 	case verb == strings.ToUpper(verb):
 		return listed(s.command(arguments(words)...)), expected
+	case len(words)-1 != argumentCounts[verb] && !slices.Contains(anyCount, verb):
+		s.t.Fatalf("%s%q is unknown, or does not take the arguments %q", s.at, verb, words[1:])
 	case !s.act(verb, words[1:]):
 		got = s.look(verb, words[1:])
 	}
@@ -69,12 +75,12 @@ func (s *subject) try(line string) (outcome, string) {
 }
 
 // prepare adds a request to the next batch. reply waits for its reply.
-func (s *subject) prepare(req Request) (reply func() outcome) {
-	var got Reply
+func (s *subject) prepare(req protocol.Request) (reply func() outcome) {
+	var got protocol.Reply
 	var after time.Duration
 	var once atomic.Bool
 	began, done := time.Now(), make(chan struct{})
-	s.batch = append(s.batch, &call{req: req, done: func(r Reply) {
+	s.batch = append(s.batch, &call{req: req, onReply: func(r protocol.Reply) {
 		if once.Swap(true) {
 			s.t.Errorf("%s %s: answered twice", req.Op, req.Value)
 			return
@@ -101,19 +107,19 @@ func (s *subject) sendBatch() {
 	batch := s.batch
 	s.batch = nil
 	if len(batch) == 1 {
-		s.Send(batch[0].req, batch[0].done)
+		s.Send(batch[0].req, batch[0].onReply)
 		return
 	}
 	s.locked(func() {
 		for _, c := range batch {
-			if c.req.Op == Release {
-				c.req.prepared()
-				s.enqueue(c)
+			if c.req.Op == protocol.OpRelease {
+				protocol.EnsurePrepared(&c.req)
+				s.enqueueLocked(c)
 			} else {
-				s.accept(c)
+				s.submitLocked(c)
 			}
 		}
-		s.work()
+		s.startWorkerLocked()
 	})
 }
 
@@ -136,15 +142,15 @@ func (s *subject) act(verb string, args []string) bool {
 		"writes":   func() { s.wire.takes.Store(int64(s.span(arg))) },
 		"sleep":    func() { time.Sleep(s.span(arg)) },
 		"flush":    func() { s.Flush(s.t.Context()) },
-		"written":  func() { s.Written(arg) },
+		"written":  func() { s.AwaitReleaseWritten(arg) },
 		"follow":   func() { s.follow(s.named[arg]) },
-		"stuck":    func() { s.locked(func() { s.stuck = int(s.sum(arg)) }) },
-		"tear":     func() { s.wire.tear.Store(new(fmt.Sprint("eval\r\n$", len(operationOf(arg).source)))) },
+		"stuck":    func() { s.locked(func() { s.abandonedWorkers = int(s.sum(arg)) }) },
+		"tear":     func() { s.wire.tear.Store(new(fmt.Sprint("eval\r\n$", len(scriptOf(arg).source)))) },
 		"unlisten": func() { s.unlisten() },
 		"clock":    func() { s.setClock(s.span(arg)) },
 		"age": func() {
 			s.setClock(s.span(arg))
-			s.command("ZINCRBY", CountersKey, s.span(arg).Milliseconds(), "began")
+			s.command("ZINCRBY", keyspace.Counters, s.span(arg).Milliseconds(), "began")
 		},
 		"evict": func() {
 			s.command("SET", "cached", "1", "PX", time.Hour.Milliseconds())
@@ -154,9 +160,9 @@ func (s *subject) act(verb string, args []string) bool {
 		"fill": func() {
 			s.command("EVAL", "for i = tonumber(ARGV[2]), ARGV[3] - 1 do redis.call('SET', ARGV[1] .. ':' .. i, 'other') end", 0, args[0], args[1], args[2])
 		},
-		"unlock": func() { // Written is asked before the worker has had its turn
+		"unlock": func() { // AwaitReleaseWritten is asked before the worker has had its turn
 			s.try("& release " + arg)
-			s.Written(args[1])
+			s.AwaitReleaseWritten(args[1])
 		},
 		"lead": func() {
 			var to []*subject
@@ -167,7 +173,7 @@ func (s *subject) act(verb string, args []string) bool {
 		},
 		"load": func() {
 			for _, name := range args {
-				s.command("SCRIPT", "LOAD", operationOf(name).source)
+				s.command("SCRIPT", "LOAD", scriptOf(name).source)
 			}
 		},
 	}[verb]
@@ -177,7 +183,28 @@ func (s *subject) act(verb string, args []string) bool {
 	return f != nil
 }
 
-func operationOf(name string) operation { return operations[slices.Index(opNames, name)] }
+// script is the Lua script of an operation.
+type script struct{ source, hash string }
+
+func scriptOf(opName string) script {
+	source, hash := wire.ScriptOf(protocol.Op(slices.Index(opNames, opName)))
+	return script{source: source, hash: hash}
+}
+
+// number returns the value of an integer that the server has returned, or 0 for anything else.
+func number(result any) int64 {
+	n, _ := strconv.ParseInt(fmt.Sprint(result), 10, 64)
+	return n
+}
+
+// argumentCounts has the number of arguments of each verb. Other verbs take none, except those in anyCount.
+var argumentCounts = map[string]int{
+	"delay": 1, "writes": 1, "sleep": 1, "written": 1, "follow": 1, "stuck": 1, "tear": 1, "clock": 1, "age": 1,
+	"key": 1, "life": 1, "counter": 1, "queue": 1, "replication": 1, "speaks": 1, "wire": 1, "unlock": 2, "fill": 3,
+}
+
+// anyCount lists the verbs that take any number of arguments.
+var anyCount = []string{"lead", "load", "calls"}
 
 // pause returns when the server has stopped, since a signal takes some time.
 func (s *subject) pause() {
@@ -189,9 +216,9 @@ func (s *subject) pause() {
 
 // setClock changes the epoch so that it looks as if the server's clock was set forward.
 func (s *subject) setClock(by time.Duration) {
-	epoch := strings.Split(fmt.Sprint(s.command("GET", EpochKey)), "|")
+	epoch := strings.Split(fmt.Sprint(s.command("GET", keyspace.Epoch)), "|")
 	epoch[3] = fmt.Sprint(number(epoch[3]) - by.Milliseconds())
-	s.command("SET", EpochKey, strings.Join(epoch, "|"))
+	s.command("SET", keyspace.Epoch, strings.Join(epoch, "|"))
 }
 
 // look asks the server or the node.
@@ -204,14 +231,14 @@ func (s *subject) look(verb string, args []string) (o outcome) {
 	case "life":
 		o.numbers = numbers{"left": 1000 * number(s.command("PTTL", arg))}
 	case "counter":
-		o.numbers = numbers{"token": int64(s.server.Client().ZScore(s.t.Context(), CountersKey, Counter(arg)).Val())}
+		o.numbers = numbers{"token": int64(s.server.Client().ZScore(s.t.Context(), keyspace.Counters, keyspace.CounterMember(arg)).Val())}
 	case "queue":
-		o = listed(s.command("ZRANGEBYSCORE", QueuePrefix+arg, 0, "+inf"))
+		o = listed(s.command("ZRANGEBYSCORE", keyspace.QueuePrefix+arg, 0, "+inf"))
 		for i, waiter := range o.words {
 			o.words[i] = strings.TrimPrefix(waiter, "60000|")
 		}
 	case "epoch":
-		e, ok := ParseEpoch(fmt.Sprint(s.command("GET", EpochKey)))
+		e, ok := protocol.ParseEpoch(fmt.Sprint(s.command("GET", keyspace.Epoch)))
 		o.add(!ok, "nil")
 		o.add(ok, e.Identity)
 		o.add(e.CaughtUp, "caught-up")
@@ -239,11 +266,11 @@ func (s *subject) lookAtNode(verb, arg string) (o outcome) {
 		o.fail(s.CanGuard(s.t.Context()))
 	case "state":
 		s.locked(func() {
-			o.add(!s.health.down, "up")
-			o.add(s.health.down, "down")
-			o.add(len(s.pending)+len(s.acquires) > 0, "owing")
-			o.numbers = numbers{"releases": int64(len(s.pending)), "acquires": int64(len(s.acquires)), "queued": int64(len(s.queue)),
-				"stuck": int64(s.stuck), "maxttl": s.MaxTTL().Microseconds()}
+			o.add(!s.breaker.open, "up")
+			o.add(s.breaker.open, "down")
+			o.add(len(s.releases.pending)+len(s.unconfirmedAcquires) > 0, "owing")
+			o.numbers = numbers{"releases": int64(len(s.releases.pending)), "acquires": int64(len(s.unconfirmedAcquires)), "queued": int64(len(s.queue)),
+				"stuck": int64(s.abandonedWorkers), "maxttl": s.MaxTTL().Microseconds()}
 		})
 	case "speaks":
 		o.add(s.Server() == s.named[arg].info("server", "run_id")+"/0", "yes")
@@ -257,7 +284,7 @@ func (s *subject) lookAtNode(verb, arg string) (o outcome) {
 			o.fail(err)
 		}
 	case "wire":
-		op := operationOf(arg)
+		op := scriptOf(arg)
 		var times []time.Time
 		for _, w := range s.wire.writes.drain() {
 			for range strings.Count(w.data, op.hash) + strings.Count(w.data, op.source) {

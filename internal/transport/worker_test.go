@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -19,7 +21,7 @@ import (
 func TestManyBatchesInOrder(t *testing.T) {
 	t.Parallel()
 	s := process(t)
-	for i := range 3*maxBatch + 1 {
+	for i := range 3*maxBatchSize + 1 {
 		s.do(fmt.Sprint("+ acquire k v", i, " -> granted"))
 		s.do(fmt.Sprint("+ inspect k -> granted holder=v", i))
 		s.do("+ force k -> granted")
@@ -29,21 +31,21 @@ func TestManyBatchesInOrder(t *testing.T) {
 
 // users has eight goroutines take and release a key, again and again, until a release ends
 // with the node. Half of them release without waiting for the vote.
-func (s *subject) users(rounds int, key func(user int) string, check func(acquired, released Reply)) (wait func()) {
+func (s *subject) users(rounds int, key func(user int) string, check func(acquired, released protocol.Reply)) (wait func()) {
 	var users sync.WaitGroup
 	for u := range 8 {
 		users.Go(func() {
 			for range rounds {
-				req := Request{Op: Acquire, Key: key(u), Value: newValue(), TTL: time.Minute}
-				acquired, released := make(chan Reply, 1), make(chan Reply, 1)
-				s.Send(req, func(r Reply) { acquired <- r })
+				req := protocol.Request{Op: protocol.OpAcquire, Key: key(u), Value: newValue(), TTL: time.Minute}
+				acquired, released := make(chan protocol.Reply, 1), make(chan protocol.Reply, 1)
+				s.Send(req, func(r protocol.Reply) { acquired <- r })
 				if u%2 == 0 {
 					acquired <- <-acquired
 				}
-				req.Op = Release
-				s.Send(req, func(r Reply) { released <- r })
+				req.Op = protocol.OpRelease
+				s.Send(req, func(r protocol.Reply) { released <- r })
 				last := <-released
-				if check(<-acquired, last); errors.Is(last.Err, ErrClosed) {
+				if check(<-acquired, last); errors.Is(last.Err, nodeerror.ErrClosed) {
 					return
 				}
 			}
@@ -56,8 +58,8 @@ func (s *subject) users(rounds int, key func(user int) string, check func(acquir
 func TestReleaseFollowsItsAcquire(t *testing.T) {
 	t.Parallel()
 	s := process(t)
-	s.users(150, func(u int) string { return fmt.Sprint("k", u%3) }, func(acquired, released Reply) {
-		withdrawn := acquired.Err == ErrWithdrawn && !acquired.Sent
+	s.users(150, func(u int) string { return fmt.Sprint("k", u%3) }, func(acquired, released protocol.Reply) {
+		withdrawn := acquired.Err == nodeerror.ErrWithdrawn && !acquired.Sent
 		if released.Vote == quorum.Unknown || acquired.Vote == quorum.Unknown && !withdrawn {
 			t.Errorf("%+v, %+v", acquired, released)
 		}
@@ -69,8 +71,8 @@ func TestReleaseFollowsItsAcquire(t *testing.T) {
 func TestScriptFlushUnderLoad(t *testing.T) {
 	t.Parallel()
 	s := process(t)
-	s.users(50, func(u int) string { return fmt.Sprint("k", u) }, func(acquired, released Reply) {
-		if released.Vote != quorum.Granted || acquired.Vote != quorum.Granted && acquired.Err != ErrWithdrawn {
+	s.users(50, func(u int) string { return fmt.Sprint("k", u) }, func(acquired, released protocol.Reply) {
+		if released.Vote != quorum.Granted || acquired.Vote != quorum.Granted && acquired.Err != nodeerror.ErrWithdrawn {
 			t.Errorf("%+v, %+v", acquired, released)
 		}
 		if err := s.server.Client().ScriptFlush(t.Context()).Err(); err != nil {

@@ -11,8 +11,9 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// wire makes the connections of a client, and sees what is written to them.
-type wire struct {
+// network makes the connections of a client, and sees what is written to them.
+type network struct {
+	open   atomic.Int64               // counts the connections that are not closed
 	to     atomic.Pointer[[]*subject] // new connections lead to their servers, in turn
 	turn   atomic.Int64
 	takes  atomic.Int64           // how long each write does, as on a busy machine
@@ -32,7 +33,7 @@ func (s *subject) lead(to ...*subject) {
 	s.wire.turn.Store(-1)
 }
 
-func (w *wire) dial(ctx context.Context, network, _ string) (net.Conn, error) {
+func (w *network) dial(ctx context.Context, network, _ string) (net.Conn, error) {
 	w.dials.add(time.Now())
 	to := *w.to.Load()
 	o := to[int(w.turn.Add(1))%len(to)].server.Options()
@@ -40,6 +41,9 @@ func (w *wire) dial(ctx context.Context, network, _ string) (net.Conn, error) {
 		o.Dialer = new(net.Dialer).DialContext
 	}
 	conn, err := o.Dialer(ctx, network, o.Addr)
+	if err == nil {
+		w.open.Add(1)
+	}
 	if socket, ok := conn.(syscall.Conn); ok { // go-redis looks at it
 		return struct {
 			tapped
@@ -51,7 +55,12 @@ func (w *wire) dial(ctx context.Context, network, _ string) (net.Conn, error) {
 
 type tapped struct {
 	net.Conn
-	wire *wire
+	wire *network
+}
+
+func (c tapped) Close() error {
+	c.wire.open.Add(-1)
+	return c.Conn.Close()
 }
 
 func (c tapped) Write(p []byte) (int, error) {

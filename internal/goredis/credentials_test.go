@@ -1,0 +1,86 @@
+package goredis
+
+import (
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/auth"
+
+	"github.com/quorumlock/redlock/internal/wire"
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+// provider gives the credentials of the user app, as a stream (as for Entra ID) or when asked.
+type provider struct {
+	mu        sync.Mutex
+	password  string
+	listeners sync.Map
+}
+
+func (p *provider) ask() (user, password string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return "app", p.password
+}
+
+func (p *provider) Subscribe(l auth.CredentialsListener) (auth.Credentials, auth.UnsubscribeFunc, error) {
+	p.listeners.Store(l, true)
+	return auth.NewBasicCredentials(p.ask()), func() error { p.listeners.Delete(l); return nil }, nil
+}
+
+func (p *provider) change(password string) {
+	p.mu.Lock()
+	p.password = password
+	p.mu.Unlock()
+	for l := range p.listeners.Range {
+		l.(auth.CredentialsListener).OnNext(auth.NewBasicCredentials(p.ask()))
+	}
+}
+
+// After a change of the password, a connection that is kept must log in again. Servers end
+// connections whose login has expired.
+func TestNewPasswordReachesTheConnection(t *testing.T) {
+	t.Parallel()
+	redlocktest.RequireServer(t)
+	p := new(provider)
+	for _, options := range []*redis.Options{{StreamingCredentialsProvider: p}, {CredentialsProvider: p.ask}} {
+		p.change("one")
+		server := redlocktest.New(t, 1, redlocktest.Processes(), redlocktest.Args("--requirepass", "secret")).Node(0)
+		admin := func(words ...any) any {
+			result, err := server.Client().Do(t.Context(), words...).Result()
+			want(t, fmt.Sprint(words...), err, nil)
+			return result
+		}
+		admin("ACL", "SETUSER", "app", "on", ">one", ">two", "~*", "&*", "+@all")
+		options.Addr = server.Addr()
+		program := redis.NewClient(options)
+		defer program.Close()
+		client := New(program, time.Minute, 0).(*dedicatedClient)
+		client.Tell(func() {})
+		conn := client.Connect()
+		ping := func() { want(t, "ping", conn.Do(t.Context(), [][]any{{"ping"}}, make([]wire.Result, 1)), nil) }
+		ping()
+		ping()
+
+		admin("CONFIG", "RESETSTAT")
+		admin("ACL", "SETUSER", "app", "<one")
+		p.change("two")
+		client.credentials.mu.Lock()
+		client.credentials.fetchedAt = client.credentials.fetchedAt.Add(-credentialsRefreshInterval)
+		client.credentials.mu.Unlock()
+		deadline := time.Now().Add(time.Minute)
+		for !strings.Contains(fmt.Sprint(admin("INFO", "commandstats")), "cmdstat_auth:calls=1,") {
+			want(t, "it logs in with the new password in time", time.Now().Before(deadline), true)
+			ping()
+		}
+		conn.Close(true)
+		client.Close()
+		for range p.listeners.Range {
+			t.Error("a subscription is left")
+		}
+	}
+}

@@ -1,0 +1,58 @@
+package keyspace
+
+import (
+	"fmt"
+	"testing"
+)
+
+func TestKeysOfSlots(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ prefix, name, family string }{
+		{"", "s", "s:{s}:permit"},
+		{"", "{s}", "{s}:permit"},
+		{"lock:", "s", "lock:s:{s}:permit"},
+		{"", "a{b}c", "a{b}c:permit"},
+		{"", "a{c", "a{c:{a{c}:permit"},
+		{"{p}", "s", "{p}s:{s}:permit"},
+		{"", "s:permit:3", "s:permit:3:{s:permit:3}:permit"},
+		{"", "}s", ""}, {"", "a{}c", ""}, {"{}", "s", ""},
+	} {
+		if got, ok := (Space{Prefix: c.prefix}).SemaphoreFamily(c.name); ok != (c.family != "") || ok && got != c.family {
+			t.Errorf("%q, %q: %q, %v", c.prefix, c.name, got, ok)
+		}
+	}
+	for key, slot := range map[string]int{"{s}:permit:1": 1, "{s}:permit:007": 7, "{s}:permit:12345678901234567890": -1} {
+		want(t, key, fmt.Sprint(ParseSlot(key)), fmt.Sprint("{s}:permit", slot, true))
+	}
+}
+
+// Other versions of the library use the same names, so none of them may change.
+func TestNamesAreStable(t *testing.T) {
+	t.Parallel()
+	space := Space{Prefix: "a*[b]:"}
+	for got, wanted := range map[string]string{
+		space.Key("n"):                "a*[b]:n",
+		space.Name("a*[b]:n"):         "n",
+		space.Pattern(`?\`):           `a\*\[b\]:\?\\*`,
+		ProbeName("x"):                "redlock:ready:x",
+		Channel("id"):                 "redlock:id",
+		Queue("k"):                    "redlock:queue:{k}",
+		Queue("{k}"):                  "redlock:queue::{k}",
+		Readers("k"):                  "redlock:readers:{k}",
+		Vacancies("{s}:permit"):       "redlock:queue:{s}:permit:free",
+		CounterMember("{s}:permit:7"): CounterMember("{s}:permit"),
+	} {
+		want(t, "name", got, wanted)
+	}
+	for _, name := range []string{"epoch", "identity", "ttls", "tokens", "evictions", "queue:x", "readers:x"} {
+		want(t, name+" is reserved", Space{Prefix: "redlock:"}.IsReserved(name), true)
+		want(t, name+" is reserved after a prefix", space.IsReserved("redlock:"+name), false)
+	}
+}
+
+func want[T comparable](t *testing.T, what string, got, wanted T) {
+	t.Helper()
+	if got != wanted {
+		t.Fatalf("%s: got %v, want %v", what, got, wanted)
+	}
+}

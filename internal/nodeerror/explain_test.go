@@ -1,0 +1,82 @@
+package nodeerror
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// said is an error as a server sends it.
+type said string
+
+func (said) RedisError()     {}
+func (s said) Error() string { return string(s) }
+
+const inScript6 = "ERR Error running script (call to f_0123456789abcdef0123456789abcdef01234567): @user_script:6: " // Redis before 7.0
+
+func TestPermanentServerErrors(t *testing.T) {
+	t.Parallel()
+	const readOnly = "READONLY You can't write against a read only replica."
+	const wrongType = "WRONGTYPE Operation against a key holding the wrong kind of value"
+	const mayNot = "The user executing the script can't run this command or subcommand "
+	for advice, texts := range map[string][]string{
+		"password": {
+			"NOAUTH Authentication required.", "NOAUTH HELLO must be called with the client already authenticated",
+			"WRONGPASS invalid username-password pair or user is disabled.", "ERR Client sent AUTH, but no password is set",
+			"ERR AUTH <password> called without any password configured for the default user.", "ERR invalid password",
+		},
+		"+evalsha": {
+			"NOPERM this user has no permissions to run the 'evalsha' command", "ERR " + mayNot + "script: 01, on …",
+			"ERR ACL failure in script: User u has no permissions to run the 'set' command script: …",
+			inScript6 + "@user_script: 6: " + mayNot,
+		},
+		"master": {
+			readOnly, inScript6 + "@user_script: 6: -" + readOnly,
+			"ERR Error running script (call to 0123): @user_script:2: -" + readOnly, // Dragonfly
+		},
+		"another type": {
+			wrongType, wrongType + " script: 01, on …", inScript6 + wrongType,
+			"ERR Error compiling script (new function): :9: " + wrongType, // miniredis
+		},
+		"database":    {"ERR DB index is out of range", "ERR invalid DB index"},
+		"key pattern": {"NOPERM No permissions to access a key"},
+		"Cluster":     {"MOVED 3999 127.0.0.1:6381", "CROSSSLOT Keys in request don't hash to the same slot"},
+		"command":     {"ERR unknown command 'evalsha', with args beginning with: "},
+		"protected":   {"DENIED Redis is running in protected mode because protected mode is enabled"},
+		"redlocktest": {"section (server) is not supported"}, // a plain miniredis
+	} {
+		for _, text := range texts {
+			for _, err := range []error{said(text), fmt.Errorf("failed to authenticate: %w", said(text))} {
+				explained, permanent := Explain(err)
+				_, added, _ := strings.Cut(explained.Error(), text)
+				if !permanent || !strings.Contains(added, advice) || !errors.Is(explained, said(text)) {
+					t.Errorf("%v, permanent %v; want it wrapped, with %q", explained, permanent, advice)
+				}
+			}
+		}
+	}
+}
+
+func TestPassingServerErrors(t *testing.T) {
+	t.Parallel()
+	const full = "OOM command not allowed when used memory > 'maxmemory'."
+	for _, text := range []said{
+		full, inScript6 + "@user_script: 6: -" + full, "LOADING Redis is loading the dataset in memory",
+		"BUSY Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN NOSAVE.",
+		"MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.",
+		"CLUSTERDOWN Hash slot not served", "TRYAGAIN Multiple keys request during rehashing of slot", "ASK 3999 127.0.0.1:6381",
+		"MISCONF Redis is configured to save RDB snapshots, but it's currently unable to persist to disk.",
+		"NOREPLICAS Not enough good replicas to write.", "ERR max number of clients reached",
+		"EXECABORT Transaction discarded because of previous errors.", "ERR something of the value WRONGTYPE",
+	} {
+		want(t, "explained", fmt.Sprint(Explain(text)), fmt.Sprint(text.Error(), false))
+	}
+}
+
+func want[T comparable](t *testing.T, what string, got, wanted T) {
+	t.Helper()
+	if got != wanted {
+		t.Fatalf("%s: got %v, want %v", what, got, wanted)
+	}
+}

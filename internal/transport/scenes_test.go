@@ -1,0 +1,115 @@
+package transport
+
+import (
+	"cmp"
+	"strings"
+	"testing"
+
+	"github.com/quorumlock/redlock/internal/scenario"
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+// TestScenes plays the scenes in testdata, each on a new server.
+func TestScenes(t *testing.T) {
+	t.Parallel()
+	scenario.Run(t, "testdata/*.txt", scenario.Options{Parallel: true}, func(t *testing.T, script *scenario.Script) {
+		settings := sceneSettings{servers: "both", times: 1}
+		script.Settings(t, settings.read)
+		play := func(s *subject) { playScene(s, script, settings.times) }
+		if settings.servers != "real" {
+			t.Run("simulated", func(t *testing.T) { simulated(t, play, settings.options...) })
+		}
+		if settings.servers != "simulated" {
+			options := append(settings.options, redlocktest.Args(settings.serverArgs...))
+			t.Run("real", func(t *testing.T) { play(process(t, options...)) })
+		}
+	})
+}
+
+// sceneSettings are what the "on" line of a scene asks for.
+type sceneSettings struct {
+	// servers is "simulated", "real" or "both".
+	servers string
+	// times is how often the lines of the scene are played on one server.
+	times   int
+	options []redlocktest.Option
+	// serverArgs are the arguments of a real redis-server.
+	serverArgs []string
+}
+
+func (s *sceneSettings) read(step *scenario.Step) {
+	s.servers = step.OneOf("simulated", "real", "both")
+	s.times = step.IntOption("times", 1)
+	if step.Flag("proxied") {
+		s.options = append(s.options, redlocktest.Proxied())
+	}
+	if step.Flag("persistent") {
+		s.options = append(s.options, redlocktest.Persist(redlocktest.Always))
+	}
+	if strings.HasPrefix(step.Peek(), "--") {
+		s.serverArgs = step.Words()
+	}
+}
+
+// scenePlayer plays the lines of one scene. It holds each action back until it has seen the next
+// line, because an action that is repeated or runs in the background needs its want line beforehand.
+type scenePlayer struct {
+	// first is the node with which the scene began.
+	first *subject
+	// heldAction is the action that has not been played yet, or empty.
+	heldAction string
+	// lastAction is the action that was played last.
+	lastAction string
+}
+
+func playScene(s *subject, script *scenario.Script, times int) {
+	s.named = map[string]*subject{"": s}
+	player := &scenePlayer{first: s}
+	for range times {
+		script.Play(s.t, player.handleAction, player.handleWant)
+		player.playHeldAction("")
+	}
+	s.await()
+	if player.lastAction != "state" {
+		s.named[""].do("state -> up")
+	}
+}
+
+func (p *scenePlayer) handleAction(step *scenario.Step) {
+	p.playHeldAction("")
+	p.first.at = step.Position + ": "
+	p.heldAction = step.Rest()
+}
+
+func (p *scenePlayer) handleWant(step *scenario.Step) {
+	if p.heldAction == "" {
+		step.Fatalf("a want line must follow an action")
+	}
+	p.playHeldAction(" -> " + step.Rest())
+}
+
+// playHeldAction plays the held action, if any. expectation is empty, or an arrow and what must result.
+func (p *scenePlayer) playHeldAction(expectation string) {
+	if p.heldAction == "" {
+		return
+	}
+	s := p.first
+	p.lastAction = p.heldAction
+	p.heldAction = ""
+	firstWord, line, _ := strings.Cut(p.lastAction, " ")
+	name, isNamed := strings.CutSuffix(firstWord, ":")
+	if !isNamed {
+		name = ""
+		line = p.lastAction
+	}
+	switch verb, settings, _ := strings.Cut(line+expectation, " "); {
+	case verb == "node":
+		s.named[name] = cmp.Or(s.named[name], s).another(settings)
+	case verb == "server":
+		s.named[name] = s.beside(settings)
+	case s.named[name] == nil:
+		s.t.Fatalf("%sthere is no node %q", s.at, name)
+	default:
+		s.named[name].do(line + expectation)
+	}
+}

@@ -1,0 +1,164 @@
+package wire
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/protocol"
+)
+
+// A server reads from a command what the client has asked, and with which rules. ValuesInCommand
+// knows the commands that are about values, and no others.
+func TestParseCommand(t *testing.T) {
+	t.Parallel()
+	const family = "{s}:permit"
+	for _, c := range []struct {
+		req    protocol.Request
+		values string
+	}{
+		{protocol.Request{Op: protocol.OpAcquire, Key: "k", Value: "v", TTL: time.Second, Token: 7, Standing: protocol.Newcomer}, "v v2"},
+		{protocol.Request{Op: protocol.OpAcquireAll, All: []protocol.Entry{{Key: "a", Value: "v"}, {Key: "b", Value: "w"}}, TTL: time.Second, Token: 7, Standing: protocol.Trying}, "v w"},
+		{protocol.Request{Op: protocol.OpExtend, Key: "k", Value: "v", TTL: time.Second, Token: 7, Repair: true}, "v v2"},
+		{protocol.Request{Op: protocol.OpRelease, Key: "k", Value: "v", Other: "o"}, "v v2"},
+		{protocol.Request{Op: protocol.OpResume, Key: "k", Value: "v", TTL: time.Second, Token: 7, Other: "o"}, "v"},
+		{protocol.Request{Op: protocol.OpFence, Key: "k", Value: "v", Token: 7}, "v"},
+		{protocol.Request{Op: protocol.OpEnter, Key: "k", Value: "v", TTL: time.Second, Token: 7, Live: time.Minute}, "v"},
+		{protocol.Request{Op: protocol.OpLeave, Key: "k", Value: "v", TTL: time.Second, Held: true}, "v"},
+		{protocol.Request{Op: protocol.OpPass, Key: "k", Value: "v", Next: protocol.WaiterName("w", time.Second), Token: 7}, "v"},
+		{protocol.Request{Op: protocol.OpPass, Key: keyspace.Slot(family, 1), Value: "v", Token: 7, Suffix: "s", Slots: 3}, "v"},
+		{protocol.Request{Op: protocol.OpPoll, Key: "k", Value: "v"}, "v"},
+		{protocol.Request{Op: protocol.OpPoll, Key: family, Slots: 3, Value: "v", Wake: true, QueueEntries: []protocol.QueueEntry{
+			{Waiter: "1|w", Ticket: 7, Live: time.Second}, {Waiter: "2|x", Ticket: 8},
+		}}, "v"},
+		{protocol.Request{Op: protocol.OpSlots, Key: family, Slots: 3, Value: "v", TTL: time.Second, Token: 7, Live: time.Minute}, "v"},
+		{protocol.Request{Op: protocol.OpLeaveSlots, Key: family, Slots: 3, Value: "v", TTL: time.Second}, "v"},
+		{protocol.Request{Op: protocol.OpExpire, Key: "k", Value: "v", Next: "w", Live: time.Minute}, "v"},
+		{protocol.Request{Op: protocol.OpScan, Other: "*", Value: "7"}, ""},
+		{protocol.Request{Op: protocol.OpInspect, Key: "k"}, ""},
+		{protocol.Request{Op: protocol.OpForce, Key: "k"}, ""},
+		{protocol.Request{Op: protocol.OpEcho, Other: "redlock:x", Next: "text"}, ""},
+		{protocol.Request{Op: protocol.OpMark}, ""},
+		{protocol.Request{Op: protocol.OpSettle, Token: 7, Other: "9", Value: "8", Live: time.Second, Quarantine: time.Minute}, ""},
+		{protocol.Request{Op: protocol.OpSurvey, Other: "*", Value: "id 7"}, ""},
+		{protocol.Request{Op: protocol.OpVouch, Other: "id", Token: 7, Value: "9"}, ""},
+		{protocol.Request{Op: protocol.OpSetMaxTTL, TTL: time.Second}, ""},
+		{protocol.Request{Op: protocol.OpWatch, Other: "1"}, ""},
+	} {
+		requests := []protocol.Request{c.req}
+		if TakesSeveralLocks(c.req.Op) {
+			c.req.Key, c.req.Value = "k2", "v2"
+			requests = append(requests, c.req)
+		}
+		for _, rules := range []protocol.Rules{{N: 5}, {Fencing: true, N: 5}, {Guard: true, Fencing: true, MaxTTL: time.Hour, N: 5}} {
+			roundTrip(t, rules, requests, true, c.values)
+			roundTrip(t, rules, requests, false, c.values)
+		}
+	}
+	c, _ := ParseCommand([]any{"evalsha", operations[protocol.OpInspect].script.hash, 1, 7})
+	want(t, "a key that is a number", c.Requests[0].Key, "7")
+	want(t, "a TTL is rounded up, even by a ns", protocol.CeilMillis(time.Minute+1), 60_001)
+	acquire := "evalsha " + operations[protocol.OpAcquire].script.hash
+	for _, line := range []string{"get k", "evalsha 0 1 k v", acquire + " x k v", acquire + " 9223372036854775807 k v"} {
+		_, _, ok := ValuesInCommand(strings.Fields(line))
+		want(t, line+" is recognised", ok, false)
+	}
+}
+
+func roundTrip(t *testing.T, rules protocol.Rules, requests []protocol.Request, bySource bool, values string) {
+	op := requests[0].Op
+	command := encode(rules, requests, bySource)
+	c, ok := ParseCommand(command)
+	want(t, op.String(), fmt.Sprint(ok, c.Op, c.Requests), fmt.Sprint(true, op, requests))
+	if slices.Contains([]protocol.Op{protocol.OpAcquire, protocol.OpAcquireAll, protocol.OpExtend, protocol.OpResume, protocol.OpPass, protocol.OpPoll}, op) {
+		want(t, op.String()+": rules", c.Rules, rules)
+	}
+	var words []string
+	for _, word := range command {
+		_, _, _ = ValuesInCommand(words) // a part of it must not panic
+		words = append(words, fmt.Sprint(word))
+	}
+	got, found, ok := ValuesInCommand(words)
+	want(t, "recognised", fmt.Sprint(got, ok, strings.Join(found, " ")), fmt.Sprint(op, values != "", values))
+}
+
+// Each operation reads the answers of its own script, and those of a node that does not
+// vote. All others are errors.
+func TestReplies(t *testing.T) {
+	t.Parallel()
+	list := func(parts ...any) any { return parts }
+	const no, one, two, three = int64(0), int64(1), int64(2), int64(3)
+	grants := []protocol.Op{protocol.OpAcquire, protocol.OpAcquireAll, protocol.OpResume}
+	done := slices.Concat(grants, []protocol.Op{protocol.OpRelease, protocol.OpFence, protocol.OpForce, protocol.OpLeave, protocol.OpLeaveSlots, protocol.OpEcho, protocol.OpPass, protocol.OpExpire, protocol.OpSettle, protocol.OpVouch, protocol.OpSetMaxTTL})
+	every := slices.Concat(done, []protocol.Op{protocol.OpWatch, protocol.OpExtend, protocol.OpInspect, protocol.OpMark, protocol.OpSurvey, protocol.OpEnter, protocol.OpSlots, protocol.OpScan, protocol.OpPoll})
+	for _, c := range []struct {
+		said any
+		to   []protocol.Op
+	}{
+		{no, done}, {one, slices.Concat(done, []protocol.Op{protocol.OpExtend})}, {two, slices.Concat(grants, []protocol.Op{protocol.OpExtend, protocol.OpSetMaxTTL})},
+		{list(two, one, three), []protocol.Op{protocol.OpWatch}}, {list("id", "blank", "8"), []protocol.Op{protocol.OpSurvey}}, {list("7", "key"), []protocol.Op{protocol.OpScan}},
+		{list(one, "7", "8", two, three), []protocol.Op{protocol.OpMark}}, {list(one, "7", "8"), []protocol.Op{protocol.OpMark, protocol.OpInspect}},
+		{list(one, "x"), []protocol.Op{protocol.OpAcquire, protocol.OpResume, protocol.OpExtend, protocol.OpInspect}}, {list(one, "x", "reader"), []protocol.Op{protocol.OpInspect}},
+		{list(one, "x", one), []protocol.Op{protocol.OpAcquireAll, protocol.OpExtend}}, {list(one, "x", two), []protocol.Op{protocol.OpAcquireAll}}, {list(one, "x", three), nil},
+		{list(one, "x", "8", one), []protocol.Op{protocol.OpEnter}}, {list(one, list(), "8", one), []protocol.Op{protocol.OpSlots}}, {list(one, list(no, two), "8", one), []protocol.Op{protocol.OpSlots}},
+		{list(one, list(three), "8", one), nil}, {list(one, list(-one), "8", one), nil}, {list(one, list("1"), "8", one), nil},
+		{list("8", "7", one, "", list(two), list("1|w", "6"), list("k", "v")), []protocol.Op{protocol.OpPoll}},
+		{list("8", "7", one, "", list(three), list(), list()), nil}, {list("8", "7", one, "", list(), list("1|w"), list()), nil},
+		{list("8", "7", one, "", list(), list("1|w", "x"), list()), nil}, {list("8", "7", one, "", list(), list(), list("k")), nil},
+		{list("replica"), every}, {list("new"), every}, {list("double"), every}, {list("behind"), every},
+		{list("long", "9"), every}, {list("quarantine", "9"), every}, {list("config", "9", "3"), every},
+		{list("quarantine"), nil}, {list("config", "9"), nil}, {list("other"), nil}, {list(), nil}, {"OK", nil},
+	} {
+		for _, op := range every {
+			reply := ParseReply(&protocol.Request{Op: op, Slots: 3, All: make([]protocol.Entry, 2)}, Result{Value: c.said}, &protocol.Rules{})
+			read := reply.Err == nil || !strings.Contains(reply.Err.Error(), "unexpected reply")
+			if read != slices.Contains(c.to, op) || !reply.Sent {
+				t.Errorf("%s: %v is read as %+v", op, c.said, reply)
+			}
+		}
+	}
+}
+
+// If a copy of a request was changed, it does not send what Prepare has computed for the original.
+func TestPrepared(t *testing.T) {
+	t.Parallel()
+	command := func(req protocol.Request) string {
+		return fmt.Sprint(encode(protocol.Rules{Fencing: true}, []protocol.Request{req}, false))
+	}
+	for name, change := range map[string]func(*protocol.Request){
+		"nothing": func(*protocol.Request) {},
+		"key":     func(r *protocol.Request) { r.Key = "k2" },
+		"value":   func(r *protocol.Request) { r.Value = "v2" },
+		"token":   func(r *protocol.Request) { r.Token = 8 },
+		"TTL":     func(r *protocol.Request) { r.TTL = time.Hour },
+		"slots":   func(r *protocol.Request) { r.Op, r.Slots = protocol.OpSlots, 2 },
+	} {
+		plain := protocol.Request{Op: protocol.OpAcquire, Key: "k", Value: "v", TTL: time.Second, Token: 7}
+		prepared := plain
+		prepared.Prepare()
+		change(&plain)
+		change(&prepared)
+		want(t, name, command(prepared), command(plain))
+	}
+}
+
+// encode returns the command for copies of the requests.
+func encode(rules protocol.Rules, requests []protocol.Request, withSource bool) []any {
+	var copies []*protocol.Request
+	for _, req := range requests {
+		copies = append(copies, &req)
+	}
+	var encoder Encoder
+	encoder.Configure(rules, rules.MaxTTL, NoEviction)
+	return encoder.Encode(copies, withSource)
+}
+
+func want[T comparable](t *testing.T, what string, got, wanted T) {
+	t.Helper()
+	if got != wanted {
+		t.Fatalf("%s: got %v, want %v", what, got, wanted)
+	}
+}
