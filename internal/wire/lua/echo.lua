@@ -1,5 +1,9 @@
--- Send a text to a channel, to find out which subscriptions lead to this server. (R8)
--- KEYS[1]  epoch, which is not used
--- ARGV[1]  channel   ARGV[2]  text
--- Reply    1 if somebody listens there, else 0
+-- This script publishes a text, so that a client finds out which of its subscriptions lead to this
+-- server (R8).
+--
+-- KEYS[1]     the epoch, which is not read
+-- ARGV[1]     the channel
+-- ARGV[2]     the text
+-- Result      1 if anybody is subscribed to the channel, else 0
+
 return redis.call('PUBLISH', ARGV[1], ARGV[2]) > 0 and 1 or 0

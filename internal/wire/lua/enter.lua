@@ -1,40 +1,48 @@
--- Enter the queue of a key, or stay in it, and return the state of the key. (R13, R14)
--- KEYS[1]  the lock's key   KEYS[2]  queue
--- ARGV[1]  "TTL|value" of the waiter   ARGV[2]  its ticket, or '0' only to look
--- ARGV[3]  how long the waiter stays in the queue unless it enters again, in ms
--- Reply    {PTTL, value, now, first}: the holder's PTTL and value, as for a refused
---          acquire; the time in µs; and 1 if the waiter is the first in the queue, else 0.
---          A reader is the first if no writer has the key or waits before it. The key is
---          then reported as free, even if other readers share it
-local key, queue, me, ticket = KEYS[1], KEYS[2], ARGV[1], ARGV[2]
-local value = value_of(me)
-local reads = shared(value)
+-- This script adds a waiter to the queue of a lock, or refreshes its entry, and returns the state of
+-- the lock (R13, R14).
+--
+-- KEYS[1]     the key of the lock
+-- KEYS[2]     the queue
+-- ARGV[1]     the queue entry of the waiter, "TTL|value"
+-- ARGV[2]     the waiter's ticket, or '0' only to read
+-- ARGV[3]     the lifetime of the entry in ms
+-- Result      {PTTL, value, now, first}: the holder's PTTL and value; the time in µs; and 1 if the
+--               waiter is first in the queue, else 0. A reader counts as first if no writer has the
+--               key or waits before it. The key is then reported as free, even if other readers share
+--               it
+
+local key = KEYS[1]
+local queue = KEYS[2]
+local own_entry = ARGV[1]
+local ticket = ARGV[2]
+local value = value_of(own_entry)
+local for_reader = is_reader(value)
 local holder = redis.call('GET', key)
 local left = holder and redis.call('PTTL', key) or -2
 
--- leads returns true if nobody waits before this waiter. A reader does not count other readers.
-local function leads()
-  for place in places(queue) do
-    if place == me then
+-- is_first returns true if nobody waits before this waiter. A reader does not count other readers.
+local function is_first()
+  for entry in entries(queue) do
+    if entry == own_entry then
       return true
-    elseif not reads or not shared(value_of(place)) then
+    elseif not for_reader or not is_reader(value_of(entry)) then
       return false
     end
   end
 end
 
 local first = false
-if holder == value or reads and left_of(key, value, holder) then
+if holder == value or for_reader and reader_time_left(key, value, holder) then
   holder = value
 elseif ticket ~= '0' then
-  purge(queue)
-  stand(queue, me, ticket, ARGV[3])
-  local writer_holds = holder and holder ~= marker
-  first = not (reads and writer_holds) and leads()
-  if first and reads then
+  purge_lapsed(queue)
+  put_entry(queue, own_entry, ticket, ARGV[3])
+  local writer_holds = holder and holder ~= readers_marker
+  first = not (for_reader and writer_holds) and is_first()
+  if first and for_reader then
     left, holder = -2, false
   elseif first and writer_holds then
-    tell(holder, 'waits', key, holder, '0', me)
+    publish(holder, 'waits', key, holder, '0', own_entry)
   end
 end
-return {left, holder or '', string.format('%.0f', micros()), first and 1 or 0}
+return {left, holder or '', string.format('%.0f', now_micros()), first and 1 or 0}

@@ -1,19 +1,21 @@
--- Delete the key, whatever value it holds. A key of another type makes GET fail, and
--- stays. The holders are told (at most a thousand readers), and so is the first waiter.
--- KEYS[1]  the lock's key
--- Reply    1 if there was a key, else 0
+-- This script deletes the key of a lock, whatever value it holds. A key of another type makes GET
+-- fail, and stays. The holder, or up to 1000 readers, and the first waiter each get a message.
+--
+-- KEYS[1]     the key of the lock
+-- Result      1 if there was a key, else 0
+
 local key = KEYS[1]
 local holder = redis.call('GET', key)
 if not holder then
   return 0
 end
 local holders = {holder}
-if holder == marker then
-  holders = redis.call('ZRANGEBYSCORE', readers_of(key), string.format('(%.0f', millis()), '+inf', 'LIMIT', 0, 1000)
+if holder == readers_marker then
+  holders = redis.call('ZRANGEBYSCORE', readers_key(key), string.format('(%.0f', now_millis()), '+inf', 'LIMIT', 0, 1000)
 end
-redis.call('DEL', key, readers_of(key))
+redis.call('DEL', key, readers_key(key))
 for _, value in ipairs(holders) do
-  tell(value, 'forced', key, value, '0', '')
+  publish(value, 'forced', key, value, '0', '')
 end
-wake(key)
+wake_waiters(key)
 return 1

@@ -1,107 +1,106 @@
--- Included in the scripts that grant a lock: may this node vote? (R9)
--- A node that restarted, was flushed or failed over may have forgotten grants. It is
--- recognised by the identity of its data, master_replid. This is read here, in the same
--- step as the grant, since a client library reconnects without telling anybody.
+-- Scripts that grant a lock include this file, which decides whether the node may vote (R9). A node
+-- that restarted, was flushed or failed over may have forgotten grants. Such a node is recognised by
+-- the identity of its data, master_replid. The identity is read in the same step as each grant,
+-- because a client library may reconnect without telling anybody.
 --
--- epoch, a string key: identity|MaxTTL|N|admitted|quarantine|floor. Times are in ms, the
--- floor in µs. The floor is empty until the node has caught up (R10).
+-- The epoch is a string key: identity|MaxTTL|N|admitted|quarantine|floor. Times are in ms, and the
+-- floor is in µs. The floor is empty until the node has caught up (R10).
 --
--- redlock:identity, a string key: run_id|master_replid, from when the epoch was last
--- valid. A master gets a new master_replid with its first replica, with a backup by
--- redis-cli --rdb, and some time after its last replica has gone. It has forgotten
--- nothing then, if it is still the same process and was never a replica. In this case
--- the epoch stays valid under the new identity. (CONFIG RESETSTAT can hide that a
--- replica has read from a master. Its master's identity, master_replid2, still shows it
--- for repl-backlog-ttl.)
---
--- guess is the MaxTTL of the fleet as the client has heard it, or else the client's own. It
--- is '' for a client without the guard. eviction is explained in evictions.lua.
---
--- Returns nil and the floor if the node may vote. Otherwise it returns the reply to give:
+-- The identity record is a string key: run_id|master_replid, from when the epoch was last valid. A
+-- master gets a new master_replid with its first replica, with a backup by redis-cli --rdb, and some
+-- time after its last replica has gone. It has forgotten nothing then, if it is still the same process
+-- and was never a replica. In that case the epoch stays valid under the new identity. CONFIG RESETSTAT
+-- can hide that a server was a replica, but master_replid2 still shows it for repl-backlog-ttl.
+
+-- guard returns nil and the token floor if the node may vote. client_max_ttl is the fleet's MaxTTL as
+-- the client knows it, or else the client's own, and '' for a client without the guard. If the node
+-- may not vote, guard returns one of these abstentions:
 --   {'replica'}            the node is not a master
 --   {'config', MaxTTL, N}  other clients list another number of nodes, or did before a restart
---   {'long', MaxTTL}       the TTL is above that
---   {'new'}                no epoch, or data of another identity, or a clock that was set
---                          back: start a quarantine
+--   {'long', MaxTTL}       the TTL is above the MaxTTL
+--   {'new'}                there is no epoch for this data, or the clock was set back: start a quarantine
 --   {'evicted'}            keys were evicted since the epoch was written: start a quarantine
---   {'evicts'}             without the guard: keys were evicted at any time
---   {'alone'}              see kept
---   {'quarantine', left}   ms until the quarantine is over; 'evicted' follows if that was
---                          its cause
---   {'behind'}             the quarantine is over, but the node has not asked the others
-local function guard(key, guess, n, ttl, eviction)
-  if guess == '' then
+--   {'evicts'}             the client has no guard, and keys were evicted at some time
+--   {'alone'}              a replica is missing; see replicas_keep_up
+--   {'quarantine', left}   the quarantine lasts for left ms more; 'evicted' follows if that was its cause
+--   {'behind'}             the quarantine is over, but the node has not caught up
+local function guard(key, client_max_ttl, n, ttl, eviction)
+  if client_max_ttl == '' then
     return evicted_ever(eviction) and {'evicts'} or nil, 0
   end
   local info = redis.call('INFO', 'replication')
   local epoch = redis.call('GET', key) or ''
-  local was, max_ttl, e_n, admitted, wait, floor = string.match(epoch, '^(%x+)|(%d+)|(%d+)|(%d+)|(%d+)|(%d*)$')
-  local long = tonumber(ttl) > tonumber(max_ttl or guess) and {'long', max_ttl or guess}
+  local epoch_identity, max_ttl, epoch_n, admitted, quarantine, floor = string.match(epoch, '^(%x+)|(%d+)|(%d+)|(%d+)|(%d+)|(%d*)$')
+  local too_long = tonumber(ttl) > tonumber(max_ttl or client_max_ttl) and {'long', max_ttl or client_max_ttl}
   if not string.find(info, 'role:master', 1, true) then
     return {'replica'}
-  elseif was and e_n ~= n then
-    return {'config', max_ttl, e_n} -- before the identity: a restart is no reason to change N
-  elseif not was then
-    return long or {'new'}
-  elseif not string.find(info, 'master_replid:' .. was, 1, true) then
-    local id = string.match(info, 'master_replid:(%x+)')
-    local run, known = string.match(redis.call('GET', '${identity_key}') or '', '^(%x+)|(%x+)$')
-    if id and known == was and string.find(info, 'master_replid2:' .. string.rep('0', 40), 1, true)
-      and string.find(redis.call('INFO', 'server'), 'run_id:' .. run, 1, true)
+  elseif epoch_identity and epoch_n ~= n then
+    -- N is compared before the identity, because a restart is no reason to change N.
+    return {'config', max_ttl, epoch_n}
+  elseif not epoch_identity then
+    return too_long or {'new'}
+  elseif not string.find(info, 'master_replid:' .. epoch_identity, 1, true) then
+    local identity = string.match(info, 'master_replid:(%x+)')
+    local run_id, known_identity = string.match(redis.call('GET', '${identity_key}') or '', '^(%x+)|(%x+)$')
+    if identity and known_identity == epoch_identity and string.find(info, 'master_replid2:' .. string.rep('0', 40), 1, true)
+      and string.find(redis.call('INFO', 'server'), 'run_id:' .. run_id, 1, true)
       and string.find(redis.call('INFO', 'stats'), 'total_net_repl_input_bytes:0%s') then
-      redis.call('SET', key, id .. string.sub(epoch, #was + 1))
-      redis.call('SET', '${identity_key}', run .. '|' .. id)
-      return guard(key, guess, n, ttl, eviction)
+      redis.call('SET', key, identity .. string.sub(epoch, #epoch_identity + 1))
+      redis.call('SET', '${identity_key}', run_id .. '|' .. identity)
+      return guard(key, client_max_ttl, n, ttl, eviction)
     end
     return {'new'}
   end
   if eviction ~= '' and evicted_since_epoch(eviction) then
     return {'evicted'}
   end
-  local good = kept(info)
-  if good and floor ~= '' then -- the usual case: a floor is only there after the quarantine
-    return long or nil, tonumber(floor)
+  local replicas_ok = replicas_keep_up(info)
+  if replicas_ok and floor ~= '' then
+    -- This is the usual case. A node has a floor only after its quarantine.
+    return too_long or nil, tonumber(floor)
   end
   local time = redis.call('TIME')
-  local left = admitted + wait - (time[1] * 1000 + time[2] / 1000)
-  if left > tonumber(wait) and floor == '' then
+  local left = admitted + quarantine - (time[1] * 1000 + time[2] / 1000)
+  if left > tonumber(quarantine) and floor == '' then
     return {'new'}
-  elseif not good then
+  elseif not replicas_ok then
     return {'alone'}
   elseif left <= 0 then
     return {'behind'}
-  elseif long and tonumber(ttl) > tonumber(guess) then -- Its MaxTTL may be old, so the client must have heard the same.
-    return long
+  elseif too_long and tonumber(ttl) > tonumber(client_max_ttl) then
+    -- The MaxTTL of a node in quarantine may be outdated, so it counts only if the client's agrees.
+    return too_long
   end
   local cause = string.match(redis.call('GET', '${evictions_key}') or '', '|(evicted)$')
   return {'quarantine', string.format('%.0f', math.ceil(left)), cause}
 end
 
--- cap is the highest proposal that the node accepts, a minute ahead of its clock. A higher
--- one is reduced to that, so that a client with a wrong clock cannot use up the numbers.
-local function cap()
+-- token_cap returns the highest proposed token that the node accepts, which is a minute ahead of its
+-- clock. Higher proposals are reduced to it, so that a client with a wrong clock cannot use up the
+-- numbers.
+local function token_cap()
   local time = redis.call('TIME')
   return time[1] * 1000000 + time[2] + 60000000
 end
 
--- raise sets a name's counter above everything that it ever was, and returns it. Redis
--- gets the number as digits, since Lua would write 1.8e+15. (R10)
-local function raise(counters, member, proposal, floor, cap)
-  local p = tonumber(proposal)
-  if p > cap then
-    p, proposal = cap, string.format('%.0f', cap)
+-- raise_counter sets a counter above every value that it ever had, and returns the new value (R10).
+-- Redis gets the number as digits, because Lua would write it as 1.8e+15.
+local function raise_counter(counters, member, proposal, floor, max_token)
+  local token = tonumber(proposal)
+  if token > max_token then
+    token, proposal = max_token, string.format('%.0f', max_token)
   end
-  if p > floor and redis.call('ZADD', counters, 'GT', 'CH', proposal, member) == 1 then
-    return p
+  if token > floor and redis.call('ZADD', counters, 'GT', 'CH', proposal, member) == 1 then
+    return token
   end
-  p = math.max(p, floor + 1, (redis.call('ZSCORE', counters, member) or 0) + 1)
-  redis.call('ZADD', counters, 'GT', string.format('%.0f', p), member)
-  return p
+  token = math.max(token, floor + 1, (redis.call('ZSCORE', counters, member) or 0) + 1)
+  redis.call('ZADD', counters, 'GT', string.format('%.0f', token), member)
+  return token
 end
 
--- keep returns the counter unchanged, for a reader that joins others: the first reader has
--- raised it, and no writer has had the key since. (R15)
-local function keep(counters, member, proposal, floor, cap)
-  local p = tonumber(redis.call('ZSCORE', counters, member) or 0)
-  return p > floor and p or raise(counters, member, proposal, floor, cap)
+-- share_counter returns a counter unchanged, as the token of a reader that joins others. The first
+-- reader has raised the counter, and no writer has had the key since (R15).
+local function share_counter(counters, member, proposal, floor, max_token)
+  local token = tonumber(redis.call('ZSCORE', counters, member) or 0)
+  return token > floor and token or raise_counter(counters, member, proposal, floor, max_token)
 end

@@ -1,21 +1,22 @@
--- Included in the scripts that know that the epoch is valid.
--- identify records which process has the data, for guard. Behind Sentinel another process
--- may have had the data in between. There it records how many replicas the master has had,
--- for kept. lag is '' for a client that knows of no Sentinel: others may, as when redlock
--- doctor looks at their nodes.
-local function identify(key, id, lag)
-  local known, now = redis.call('GET', key), nil
-  local had, known_lag = string.match(known or '', '^' .. id .. '|(%d+)|(%d+)$')
-  if had or lag ~= '' then
-    local has = replicas(redis.call('INFO', 'replication'), '[%w_]+', math.huge)
-    now = table.concat({id, math.max(had or 0, has), lag ~= '' and lag or known_lag}, '|')
+-- Scripts that have just written or confirmed the epoch include this file.
+
+-- identify records which process has the data, so that guard can tell a harmless change of
+-- master_replid. Behind Sentinel another process may have had the data in between. There the record
+-- holds the most replicas that the master has had, for replicas_keep_up. lag is '' for a client that
+-- knows of no Sentinel. Such a client, like redlock doctor, must keep the record of clients that do.
+local function identify(key, identity, lag)
+  local old_record, new_record = redis.call('GET', key), nil
+  local most_replicas, recorded_lag = string.match(old_record or '', '^' .. identity .. '|(%d+)|(%d+)$')
+  if most_replicas or lag ~= '' then
+    local replica_count = count_replicas(redis.call('INFO', 'replication'), '[%w_]+', math.huge)
+    new_record = table.concat({identity, math.max(most_replicas or 0, replica_count), lag ~= '' and lag or recorded_lag}, '|')
   else
-    local run = string.match(redis.call('INFO', 'server'), 'run_id:(%x+)')
-    now = run and run .. '|' .. id
+    local run_id = string.match(redis.call('INFO', 'server'), 'run_id:(%x+)')
+    new_record = run_id and run_id .. '|' .. identity
   end
-  if not now then
+  if not new_record then
     redis.call('DEL', key)
-  elseif known ~= now then
-    redis.call('SET', key, now)
+  elseif old_record ~= new_record then
+    redis.call('SET', key, new_record)
   end
 end

@@ -1,27 +1,30 @@
--- queue_of returns the key of the queue for a lock's key. QueueKey in listen.go does the same.
--- The key may also be a slot of a semaphore: then it returns that queue and the slot too.
-local function queue_of(key)
+-- This file derives the keys that belong to a lock. Their fixed parts come from package keyspace.
+
+-- queue_key returns the key of the queue for a lock's key, as Queue in package keyspace does. If the
+-- key is that of a slot, it also returns the queue of the semaphore and the number of the slot.
+local function queue_key(key)
   local tag = string.find(key, '{', 1, true) and string.match(key, '{(.-)}')
   if not tag or tag == '' then
     return '${queue_prefix}{' .. key .. '}'
   end
-  local own = '${queue_prefix}:' .. key -- with "::", or "{x}" would use the queue of "x"
+  -- Without the second colon, the locks "{x}" and "x" would share one queue.
+  local lock_queue = '${queue_prefix}:' .. key
   local family, slot = string.match(key, '^(.*${family_suffix}):(%d%d?%d?%d?)$')
   if not family or string.find(slot, '^0%d') then
-    return own
+    return lock_queue
   end
-  return own, '${queue_prefix}' .. family, tonumber(slot)
+  return lock_queue, '${queue_prefix}' .. family, tonumber(slot)
 end
 
--- vacancies_of returns the key that lists the free slots of a large semaphore, from the key
--- of its queue. See vacancies.lua.
-local function vacancies_of(queue)
+-- vacancies_key returns the key that lists the free slots of a large semaphore, given the key of its
+-- queue; see vacancies.lua.
+local function vacancies_key(queue)
   return queue .. '${vacancies_suffix}'
 end
 
--- heir_of returns the key that names the value which a Resume has put in the place of this
--- one. While it is there, the Resume may fail and put the old value back. Whoever releases
--- the old value deletes it.
-local function heir_of(key, value)
-  return queue_of(key) .. ':' .. value
+-- replacement_key returns the key that records by which value a Resume has replaced this one. While
+-- that record exists, a failed Resume may restore the old value. A release of the old value deletes
+-- the record.
+local function replacement_key(key, value)
+  return queue_key(key) .. ':' .. value
 end

@@ -1,27 +1,36 @@
--- Leave the queue of a key, and release the key if it was handed over to this waiter. The
--- holder of a lock keeps it: this request may come late, when the node has extended it.
--- If the key is held, its holder is told who waits next. If it is free, a writer at
--- the front is told, since the one that leaves may be the only one that knew. Readers are
--- told when a writer leaves, and not by each of their own crowd.
--- KEYS[1]  the lock's key   KEYS[2]  queue
--- ARGV[1]  "TTL|value" of the waiter   ARGV[2]  '1' if it holds the lock, else ''
--- Reply    1 if it was in the queue, else 0
-local key, queue, me = KEYS[1], KEYS[2], ARGV[1]
-local value = value_of(me)
-local was = remove(queue, me)
+-- This script removes a waiter from the queue of a lock, and releases the key if it was handed over to
+-- that waiter. A waiter that has taken the lock keeps it, because this request may arrive late, after
+-- an extension.
+--
+-- If the key is held, its holder is told who waits next. If the key is free, a writer at the front of
+-- the queue is woken, because the leaving waiter may be the only one that knew. Readers are woken only
+-- when a writer leaves, or each of many readers would wake all the others.
+--
+-- KEYS[1]     the key of the lock
+-- KEYS[2]     the queue
+-- ARGV[1]     the queue entry of the waiter, "TTL|value"
+-- ARGV[2]     '1' if the waiter has taken the lock, else ''
+-- Result      1 if the waiter was in the queue, else 0
+
+local key = KEYS[1]
+local queue = KEYS[2]
+local own_entry = ARGV[1]
+local value = value_of(own_entry)
+local was_queued = remove_entry(queue, own_entry)
 local holder = redis.pcall('GET', key)
-if type(holder) == 'table' then -- a key of another type
-  return was and 1 or 0
+if type(holder) == 'table' then
+  -- A table is an error, which means that the key has another type.
+  return was_queued and 1 or 0
 end
 if holder == value and ARGV[2] ~= '1' then
   redis.call('DEL', key)
   holder = false
 end
-purge(queue)
-local next = successor(queue, 0)
-if not holder and next ~= '' or (not holder or holder == marker) and next == '' and not shared(value) then
-  wake(key)
-elseif holder and holder ~= marker and next ~= '' then
-  tell(holder, 'waits', key, holder, '0', next)
+purge_lapsed(queue)
+local next_entry = successor(queue, 0)
+if not holder and next_entry ~= '' or (not holder or holder == readers_marker) and next_entry == '' and not is_reader(value) then
+  wake_waiters(key)
+elseif holder and holder ~= readers_marker and next_entry ~= '' then
+  publish(holder, 'waits', key, holder, '0', next_entry)
 end
-return was and 1 or 0
+return was_queued and 1 or 0

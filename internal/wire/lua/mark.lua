@@ -1,22 +1,26 @@
--- What another node has to know about this one to catch up. (R9, R10)
--- KEYS[1]  epoch   KEYS[2]  counters
--- Reply    {1 if this node has caught up itself, highest counter, now in µs, MaxTTL,
---          the longest TTL of a lock here}
--- A replica counts as not caught up, although it has the epoch and the counters of its
--- master. A master whose replicas may follow another one does not answer, see kept: its
--- counters may be old. A node that has evicted keys counts as not caught up: it may have had
--- a policy that evicts counters too.
+-- This script returns what another node needs from this one to catch up (R9, R10).
+--
+-- A replica counts as not caught up, although it has the epoch and the counters of its master. So does
+-- a node that has evicted keys, because it may have had a policy that evicts counters too. A master
+-- whose replicas may follow another master abstains, because its counters may be outdated.
+--
+-- KEYS[1]     the epoch
+-- KEYS[2]     the counters
+-- Result      {1 if this node has caught up, its highest counter, the time in µs, MaxTTL, the longest
+--               TTL of a lock here}
+
 local info = redis.call('INFO', 'replication')
-local id = string.match(info, 'master_replid:(%x+)')
-local was, max_ttl, floor = string.match(redis.call('GET', KEYS[1]) or '', '^(%x+)|(%d+)|.*|(%d*)$')
-local top = redis.call('ZREVRANGE', KEYS[2], 0, 0, 'WITHSCORES')
+local identity = string.match(info, 'master_replid:(%x+)')
+local epoch_identity, max_ttl, floor = string.match(redis.call('GET', KEYS[1]) or '', '^(%x+)|(%d+)|.*|(%d*)$')
+local top_counter = redis.call('ZREVRANGE', KEYS[2], 0, 0, 'WITHSCORES')
 local time = redis.call('TIME')
-local ready = string.find(info, 'role:master', 1, true) and was == id and floor ~= '' and not evicted_since_epoch('')
-if ready and not kept(info) then
+local caught_up = string.find(info, 'role:master', 1, true) and epoch_identity == identity and floor ~= '' and not evicted_since_epoch('')
+if caught_up and not replicas_keep_up(info) then
   return {'alone'}
-elseif ready then
-  redis.call('ZREM', KEYS[2], '') -- there is no such member: this fails if the node takes no writes
+elseif caught_up then
+  -- No such member exists. The command only serves to fail if the node takes no writes.
+  redis.call('ZREM', KEYS[2], '')
 end
-local mark = math.max(tonumber(top[2] or 0), ready and tonumber(floor) or 0)
-return {ready and 1 or 0, string.format('%.0f', mark), string.format('%.0f', time[1] * 1000000 + time[2]),
-  tonumber(max_ttl or 0), longest(max_ttl or 0)}
+local highest = math.max(tonumber(top_counter[2] or 0), caught_up and tonumber(floor) or 0)
+return {caught_up and 1 or 0, string.format('%.0f', highest), string.format('%.0f', time[1] * 1000000 + time[2]),
+  tonumber(max_ttl or 0), longest_ttl(max_ttl or 0)}

@@ -1,63 +1,77 @@
--- Release a key, and hand it over to a waiter. That happens only if this node may vote, and if
--- the waiter's Locker still has a place in the queue and listens. (R9, R10, R13) If the key is
--- free, because the holder did not have this node, the waiter gets it too.
--- KEYS[1]  the lock's key   KEYS[2]  queue
--- KEYS[3]  epoch            KEYS[4]  counters
--- ARGV[1]  the holder's value   ARGV[2]  the waiter's place, or '' for the first in the queue
--- ARGV[3]  the guess for guard, or '' without it      ARGV[4]  N
--- ARGV[5]  the name's counter, or '' without fencing  ARGV[6]  proposal in µs
--- ARGV[7]  eviction, see evictions.lua
--- ARGV[8]  the suffix of the new value, or '' for the value of the place
--- ARGV[9]  the number of slots if the key is a permit, else 0
--- Reply    1 if the key held the holder's value, else 0
-local key, queue, suffix, permit = KEYS[1], KEYS[2], ARGV[8], ARGV[9] ~= '0'
-local slot = permit and tonumber(string.match(key, '%d+$')) or 0
+-- This script releases a key and hands it over to a waiter (R9, R10, R13). The hand-over happens only
+-- if this node may vote, and if the waiter's Locker is still in the queue and subscribed. The waiter
+-- also gets a key that is free because the holder never had this node.
+--
+-- KEYS[1]     the key of the lock
+-- KEYS[2]     the queue
+-- KEYS[3…]    the epoch and the counters, with guard or fencing
+-- ARGV[1]     the holder's value
+-- ARGV[2]     the queue entry of the waiter, or '' for the first in the queue
+-- ARGV[3]     the fleet's MaxTTL as the client knows it, or '' without the guard
+-- ARGV[4]     the number of nodes
+-- ARGV[5]     the number of the key's counter, or '' without fencing
+-- ARGV[6]     the proposed token
+-- ARGV[7]     the eviction state; see evictions.lua
+-- ARGV[8]     the suffix of the new value, or '' to use the value of the queue entry
+-- ARGV[9]     the number of slots if the key is a permit, else 0
+-- Result      1 if the key held the holder's value, else 0
+
+local key = KEYS[1]
+local queue = KEYS[2]
+local suffix = ARGV[8]
+local is_permit = ARGV[9] ~= '0'
+local slot = is_permit and tonumber(string.match(key, '%d+$')) or 0
 local holder = redis.call('GET', key)
-local mine = holder == ARGV[1]
-if holder and not mine then
-  redis.pcall('DEL', heir_of(key, ARGV[1]))
+local holder_matches = holder == ARGV[1]
+if holder and not holder_matches then
+  redis.pcall('DEL', replacement_key(key, ARGV[1]))
   return 0
 end
 
--- new_value returns the value that the key gets, or nil if the waiter is gone. An agent takes the
--- key for any of its waiters. An older client takes only the value of its place, and no permit.
-local function new_value(place)
-  local value = value_of(place)
-  if suffix ~= '' and has(queue, agent_of(place)) then
+-- new_value returns the value that the key gets, or nil if the waiter is gone, and whether an agent
+-- receives it. An agent takes the key for any of its waiters. An older client takes only the value of
+-- its own entry, and no permit.
+local function new_value(entry)
+  local value = value_of(entry)
+  if suffix ~= '' and in_queue(queue, agent_member(entry)) then
     return stem_of(value) .. suffix .. (string.match(value, ':.*$') or ''), true
   end
-  return not permit and has(queue, place) and value or nil, false
+  return not is_permit and in_queue(queue, entry) and value or nil, false
 end
 
--- new_token keeps the proposal for a permit that comes straight from its holder. Hand-overs of
--- other slots raise the same counter in another order on each node, so with raise the nodes would
--- seldom agree. The proposal is above the holder's token, and the agent checks the rest. (R15)
+-- new_token returns the token of the hand-over. A permit that comes straight from its holder gets the
+-- proposed token. Hand-overs of other slots raise the same counter in a different order on each node,
+-- so with raise_counter the nodes would seldom agree. The proposal is above the holder's token, and
+-- the agent checks that it exceeds the other tokens (R15).
 local function new_token(floor)
   if ARGV[5] == '' then
     return 0
   end
-  local proposal, highest = tonumber(ARGV[6]), micros() + 60000000
-  if permit and mine and floor < proposal and proposal <= highest then
+  local proposal, max_token = tonumber(ARGV[6]), now_micros() + 60000000
+  if is_permit and holder_matches and floor < proposal and proposal <= max_token then
     redis.call('ZADD', KEYS[4], 'GT', ARGV[6], ARGV[5])
     return proposal
   end
-  return raise(KEYS[4], ARGV[5], ARGV[6], floor, highest)
+  return raise_counter(KEYS[4], ARGV[5], ARGV[6], floor, max_token)
 end
 
--- around finds two things for the agent of a place. The first is the place that the agent will serve:
--- its first that can be handed a key, or nil. The second is the ticket of the first waiter of any other
--- Locker, or 0. The search for its place ends 32 places behind that rival, to bound the cost.
-local function around(named)
-  local locker, slots = '|' .. locker_of(value_of(named)), slots_of(named)
-  local served, rival, behind_rival = nil, 0, 0
-  for place in places(queue) do
-    local value_start = string.find(place, '|', 1, true)
-    if string.find(place, locker, 1, true) ~= value_start then
-      if rival == 0 and can_use(place, slot) then
-        rival = ticket_of(queue, place)
+-- find_served_and_rival returns two things for the agent that owns named_entry. The first is the entry
+-- that the agent will serve: its first that accepts a hand-over, or nil. The second is the ticket of
+-- the rival, which is the first waiter of any other Locker, or 0. To bound the cost, the search ends
+-- 32 entries behind the rival.
+local function find_served_and_rival(named_entry)
+  local locker, slots = '|' .. locker_of(value_of(named_entry)), slot_count_of(named_entry)
+  local served = nil
+  local rival = 0
+  local behind_rival = 0
+  for entry in entries(queue) do
+    local value_start = string.find(entry, '|', 1, true)
+    if string.find(entry, locker, 1, true) ~= value_start then
+      if rival == 0 and can_use(entry, slot) then
+        rival = ticket_of(queue, entry)
       end
-    elseif not served and can_be_handed(place) and slots_of(place) == slots then
-      served = place
+    elseif not served and accepts_handover(entry) and slot_count_of(entry) == slots then
+      served = entry
     end
     if rival > 0 then
       behind_rival = behind_rival + 1
@@ -69,40 +83,42 @@ local function around(named)
   return served, rival
 end
 
-local function hand_over(place)
-  local ttl = string.match(place, '^(%d+)|')
-  if not ttl or not can_be_handed(place) or not can_use(place, slot) then
+-- hand_over gives the key to the waiter with this entry, and returns true if that succeeded.
+local function hand_over(entry)
+  local ttl = string.match(entry, '^(%d+)|')
+  if not ttl or not accepts_handover(entry) or not can_use(entry, slot) then
     return false
   end
-  local value, to_agent = new_value(place)
+  local value, to_agent = new_value(entry)
   if not value then
     return false
   end
-  local no, floor = guard(KEYS[3], ARGV[3], ARGV[4], ttl, ARGV[7])
-  if no then
+  local abstention, floor = guard(KEYS[3], ARGV[3], ARGV[4], ttl, ARGV[7])
+  if abstention then
     return false
   end
   local served, rival
   if to_agent then
-    served, rival = around(place)
+    served, rival = find_served_and_rival(entry)
   end
-  remove(queue, served or place)
-  local following = permit and '' or successor(queue, slot) -- It would be outdated when a permit is released.
+  remove_entry(queue, served or entry)
+  -- The message about a permit names no successor, who would be outdated when that permit is released.
+  local following = is_permit and '' or successor(queue, slot)
   local message = {'granted', key, value, string.format('%.0f', new_token(floor)), following}
   if to_agent then
     table.insert(message, string.format('%.0f', rival))
   end
-  if not tell(value, unpack(message)) then
+  if not publish(value, unpack(message)) then
     return false
   end
   redis.call('SET', key, value, 'PX', ttl)
   return true
 end
 
-purge(queue)
+purge_lapsed(queue)
 local handed = hand_over(ARGV[2] ~= '' and ARGV[2] or successor(queue, slot))
-if mine and not handed then
+if holder_matches and not handed then
   redis.call('DEL', key)
-  wake(key)
+  wake_waiters(key)
 end
-return mine and 1 or 0
+return holder_matches and 1 or 0

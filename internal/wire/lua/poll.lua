@@ -1,30 +1,39 @@
--- Keep the places of an agent in a queue, and return what is free and who else waits. A node
--- that may not vote only removes places. (R13, R14)
--- KEYS[1]  the lock's key, or the family of the slots   KEYS[2]  queue
--- KEYS[3]  epoch                                        KEYS[4]  counters
--- ARGV[1]  the name of the Locker, or '' only to remove places
--- ARGV[2]  the number of slots, or 0 for a name
--- ARGV[3]  the guess for guard, or '' without it        ARGV[4]  N
--- ARGV[5]  eviction, see evictions.lua                  ARGV[6]  the counter, or '' without fencing
--- ARGV[7]  '1' to tell other waiters what is free for them, else ''
--- ARGV[8]  the first slot to list, see FirstSlot in node.go
--- ARGV[9…] for each place: "TTL|value", its ticket, and the ms until it lapses, or 0 to remove it
--- Reply    the reply of guard, or {now, counter, left, holder, free, others, handed}:
---          now      the time in µs
---          counter  of a semaphore: no permit here has had a higher token
---          left     the ms until the key or a slot may expire; negative if none will
---          holder   of a name: the value of its key, or ''
---          free     a list of free slots; a name is slot 0
---          others   a list with the first places of others, each followed by its ticket
---          handed   a list of keys, each followed by its value, that were handed to one of
---                   the places. It is empty for more than 100 slots
-local key, queue, locker, slots = KEYS[1], KEYS[2], ARGV[1], tonumber(ARGV[2])
-local no, floor = guard(KEYS[3], ARGV[3], ARGV[4], 0, ARGV[5])
+-- This script refreshes the queue entries of one Locker, and returns what is free and who else waits.
+-- A node that may not vote only removes entries (R13, R14).
+--
+-- KEYS[1]     the key of the lock, or the family of the slots
+-- KEYS[2]     the queue
+-- KEYS[3…]    the epoch and the counters, with guard or fencing
+-- ARGV[1]     the ID of the Locker, or '' only to remove entries
+-- ARGV[2]     the number of slots, or 0 for a lock
+-- ARGV[3]     the fleet's MaxTTL as the client knows it, or '' without the guard
+-- ARGV[4]     the number of nodes
+-- ARGV[5]     the eviction state; see evictions.lua
+-- ARGV[6]     the number of the key's counter, or '' without fencing
+-- ARGV[7]     '1' to tell other waiters what is free for them, else ''
+-- ARGV[8]     the first slot to list; see read_from in vacancies.lua
+-- ARGV[9…]    for each entry: "TTL|value", its ticket, and its lifetime in ms, or 0 to remove it
+-- Result      the abstention that guard returns, or {now, counter, left, holder, free, others,
+--               handed}:
+--             now: the time in µs
+--             counter: for a semaphore, a number that no token of a permit here exceeds
+--             left: the ms until the key or a slot may expire; negative if none will
+--             holder: for a lock, the value in its key, or ''
+--             free: the list of free slots; a free lock is slot 0
+--             others: the first entries of other waiters, each followed by its ticket
+--             handed: the keys that were handed over to one of the entries, each followed by its
+--               value; empty for more than 100 slots
+
+local key = KEYS[1]
+local queue = KEYS[2]
+local locker = ARGV[1]
+local slots = tonumber(ARGV[2])
+local abstention, floor = guard(KEYS[3], ARGV[3], ARGV[4], 0, ARGV[5])
 local holder = slots == 0 and redis.call('GET', key) or ''
 
--- in_parts runs a command on the queue with a list of any length: unpack takes only some
--- thousand. It returns the first error.
-local function in_parts(command, list)
+-- run_in_chunks runs a command on the queue with a list of any length, although unpack takes only a
+-- few thousand values. It returns the first error, or nil.
+local function run_in_chunks(command, list)
   for from = 1, #list, 1000 do
     local reply = redis.pcall(command, queue, unpack(list, from, math.min(from + 999, #list)))
     if type(reply) == 'table' then
@@ -33,70 +42,77 @@ local function in_parts(command, list)
   end
 end
 
--- keep_places adds the agent and these members, each after its score. It returns an error or nil.
--- Without members it changes nothing, but fails too if the node is at its maxmemory: such a node
--- grants nothing, and must not poll as if it did.
-local function keep_places(members, agent, longest)
+-- refresh_entries stores the members, each after its score, and the agent. It returns an error or nil.
+-- Without members it changes nothing, but still fails if the node is at its maxmemory. Such a node
+-- grants nothing, so its reply must not count as a vote.
+local function refresh_entries(members, agent, longest_lifetime)
   if #members == 0 then
-    return in_parts('ZADD', {'XX', 0, ''})
+    return run_in_chunks('ZADD', {'XX', 0, ''})
   end
-  table.insert(members, lapse_in(longest))
+  table.insert(members, lapse_score(longest_lifetime))
   table.insert(members, agent)
-  local failure = in_parts('ZADD', members)
+  local failure = run_in_chunks('ZADD', members)
   if not failure then
-    keep_queue(queue)
+    prolong_queue(queue)
   end
   return failure
 end
 
--- update_places keeps and removes the agent's places, and returns an error or nil. It keeps
--- before it removes, since a node at its maxmemory refuses only the first write of a script.
-local function update_places()
-  local kept, removed, longest = {}, {}, 0
+-- update_entries refreshes and removes the entries of the request, and returns an error or nil. It
+-- refreshes first, because a node at its maxmemory refuses only the first write of a script.
+local function update_entries()
+  local refreshed = {}
+  local removed = {}
+  local longest_lifetime = 0
   for i = 9, #ARGV, 3 do
-    local place, ticket, live = ARGV[i], ARGV[i + 1], tonumber(ARGV[i + 2])
-    if live == 0 or no then
-      table.insert(removed, place)
-      table.insert(removed, '!' .. place)
+    local entry = ARGV[i]
+    local ticket = ARGV[i + 1]
+    local lifetime = tonumber(ARGV[i + 2])
+    if lifetime == 0 or abstention then
+      table.insert(removed, entry)
+      table.insert(removed, '!' .. entry)
     else
-      table.insert(kept, ticket)
-      table.insert(kept, place)
-      table.insert(kept, lapse_in(live))
-      table.insert(kept, '!' .. place)
-      longest = math.max(longest, live)
+      table.insert(refreshed, ticket)
+      table.insert(refreshed, entry)
+      table.insert(refreshed, lapse_score(lifetime))
+      table.insert(refreshed, '!' .. entry)
+      longest_lifetime = math.max(longest_lifetime, lifetime)
     end
   end
   local agent = '@' .. locker .. '#' .. slots
-  if #kept == 0 then
+  if #refreshed == 0 then
     table.insert(removed, agent)
   end
-  local failure = keep_places(kept, agent, longest)
-  return in_parts('ZREM', removed) or failure
+  local failure = refresh_entries(refreshed, agent, longest_lifetime)
+  return run_in_chunks('ZREM', removed) or failure
 end
 
--- look_at_name lists the first other place, and the first that is not a reader's: nothing else
--- decides whose turn it is.
-local function look_at_name(own, has_removed)
+-- poll_lock returns the free slots of a lock, the time until its key expires, and the entries of other
+-- waiters. It lists only the first other entry and the first other writer, because no further entry
+-- affects whose turn it is.
+local function poll_lock(own_entries, has_removed)
   local others, first = {}, nil
-  for place in places(queue) do
-    first = first or place
-    local reads = shared(value_of(place))
-    if not own[place] and (#others == 0 or not reads) then
-      table.insert(others, place)
-      table.insert(others, string.format('%.0f', ticket_of(queue, place)))
-      if not reads then
+  for entry in entries(queue) do
+    first = first or entry
+    local for_reader = is_reader(value_of(entry))
+    if not own_entries[entry] and (#others == 0 or not for_reader) then
+      table.insert(others, entry)
+      table.insert(others, string.format('%.0f', ticket_of(queue, entry)))
+      if not for_reader then
         break
       end
     end
   end
   local left = redis.call('PTTL', key)
   local is_free = left == -2
-  if not is_free and holder ~= marker then
-    if first and own[first] or has_removed then -- Otherwise the holder has heard of the first from that one's agent.
-      tell(holder, 'waits', key, holder, '0', first and can_be_handed(first) and first or '')
+  if not is_free and holder ~= readers_marker then
+    if first and own_entries[first] or has_removed then
+      -- If the first entry is another Locker's and nothing was removed, that Locker's poll has told the
+      -- holder.
+      publish(holder, 'waits', key, holder, '0', first and accepts_handover(first) and first or '')
     end
   elseif ARGV[7] ~= '' then
-    wake_in(queue, key, 0, holder == marker, own)
+    wake_first(queue, key, 0, holder == readers_marker, own_entries)
   end
   if is_free then
     return {0}, -1, others
@@ -104,68 +120,71 @@ local function look_at_name(own, has_removed)
   return {}, left, others
 end
 
--- offer_slots tells the first waiters one free slot each. A set takes several, and those behind
--- it get none until it has enough. A Locker gets at most four offers, and then polls by itself.
-local function offer_slots(own, free)
+-- offer_slots sends each of the first waiters a message about one free slot. A set takes several
+-- slots, and the waiters behind it get none until it has enough. One Locker gets at most four
+-- messages, and then polls by itself.
+local function offer_slots(own_entries, free)
   local next_free, offers = 1, {}
-  for place in places(queue) do
+  for entry in entries(queue) do
     local slot = free[next_free]
     if not slot then
       return
     end
-    if can_use(place, slot) then
-      next_free = next_free + (set_size(place) or 1)
-      local locker = locker_of(value_of(place))
-      if not own[place] and offers[locker] ~= 4 then
+    if can_use(entry, slot) then
+      next_free = next_free + (set_size(entry) or 1)
+      local locker = locker_of(value_of(entry))
+      if not own_entries[entry] and offers[locker] ~= 4 then
         offers[locker] = (offers[locker] or 0) + 1
-        tell_free(place, key .. ':' .. slot)
+        publish_free(entry, key .. ':' .. slot)
       end
     end
   end
 end
 
--- look_at_slots lists enough other places for the free slots, and 32 more as successors.
-local function look_at_slots(own)
+-- poll_semaphore returns the free slots, the time until another may expire, and the entries of other
+-- waiters: enough for the free slots, and 32 more as successors.
+local function poll_semaphore(own_entries)
   local free, left = free_slots(queue, key, slots, tonumber(ARGV[8]))
   local others = {}
-  for place in places(queue) do
+  for entry in entries(queue) do
     if #others / 2 >= #free + 32 then
       break
     end
-    if not own[place] and can_use(place, free[1] or 0) then
-      table.insert(others, place)
-      table.insert(others, string.format('%.0f', ticket_of(queue, place)))
+    if not own_entries[entry] and can_use(entry, free[1] or 0) then
+      table.insert(others, entry)
+      table.insert(others, string.format('%.0f', ticket_of(queue, entry)))
     end
   end
   if ARGV[7] ~= '' then
-    offer_slots(own, free)
+    offer_slots(own_entries, free)
   end
   return free, left, others
 end
 
--- handed_to finds the hand-overs whose messages may have been lost.
-local function handed_to(own)
+-- find_handovers returns the keys that were handed over to these entries, each followed by its value,
+-- because the message about a hand-over may have been lost.
+local function find_handovers(own_entries)
   local handed, stems = {}, {}
-  if slots > most_read or next(own) == nil then
+  if slots > max_slots_read or next(own_entries) == nil then
     return handed
   end
-  for place in pairs(own) do
-    stems[stem_of(value_of(place))] = true
+  for entry in pairs(own_entries) do
+    stems[stem_of(value_of(entry))] = true
   end
-  for _, each in ipairs(slots == 0 and {key} or slot_keys(key, 0, slots)) do
-    local value = slots == 0 and holder or redis.pcall('GET', each)
+  for _, lock_key in ipairs(slots == 0 and {key} or slot_keys(key, 0, slots)) do
+    local value = slots == 0 and holder or redis.pcall('GET', lock_key)
     if type(value) == 'string' and stems[stem_of(value)] then
-      table.insert(handed, each)
+      table.insert(handed, lock_key)
       table.insert(handed, value)
     end
   end
   return handed
 end
 
--- removes_any returns true if a place that is to be removed is still in the queue.
+-- removes_any returns true if the request removes an entry that is still in the queue.
 local function removes_any()
   for i = 9, #ARGV, 3 do
-    if ARGV[i + 2] == '0' and has(queue, ARGV[i]) then
+    if ARGV[i + 2] == '0' and in_queue(queue, ARGV[i]) then
       return true
     end
   end
@@ -173,18 +192,18 @@ local function removes_any()
 end
 
 local has_removed = slots == 0 and removes_any()
-local failure = update_places()
-if no or failure then
-  return no or failure
+local failure = update_entries()
+if abstention or failure then
+  return abstention or failure
 end
-purge(queue)
-local own = {}
+purge_lapsed(queue)
+local own_entries = {}
 for i = 9, #ARGV, 3 do
-  own[ARGV[i]] = true
+  own_entries[ARGV[i]] = true
 end
-local free, left, others = (slots == 0 and look_at_name or look_at_slots)(own, has_removed)
+local free, left, others = (slots == 0 and poll_lock or poll_semaphore)(own_entries, has_removed)
 local counter = 0
 if slots > 0 and ARGV[6] ~= '' then
   counter = math.max(floor, tonumber(redis.call('ZSCORE', KEYS[4], ARGV[6]) or 0))
 end
-return {string.format('%.0f', micros()), string.format('%.0f', counter), left, holder, free, others, handed_to(own)}
+return {string.format('%.0f', now_micros()), string.format('%.0f', counter), left, holder, free, others, find_handovers(own_entries)}

@@ -1,21 +1,23 @@
--- Included in the scripts that extend what a key already holds. (R9)
--- doubled returns the reply to give if another server may grant the key. That can be the
--- old master: when it is cut off and a replica is promoted, it goes on taking writes for a
--- while. If the key lives longer than this while, the old master has it too, and grants
--- it to nobody else. lag is the length of the while in ms, or '' for a node without
--- replicas. Or this is the old master itself, see kept.
-local function doubled(epoch, lag, left)
+-- Scripts that extend what a key already holds include this file (R9).
+
+-- check_old_master returns an abstention if another server may grant the key, and otherwise nil. A
+-- master that is cut off goes on taking writes for the failover lag after its replica was promoted. A
+-- key that outlives that time is safe: the old master has it too, and grants it to nobody else. This
+-- server may also be the old master itself; see replicas_keep_up. lag is in ms, or '' for a node
+-- without replicas. left is the remaining life of the key in ms.
+local function check_old_master(epoch, lag, left)
   if lag == '' then
     return nil
   end
   local info = redis.call('INFO', 'replication')
-  local was, admitted = string.match(redis.call('GET', epoch) or '', '^(%x+)|%d+|%d+|(%d+)|')
-  if not was or not string.find(info, 'master_replid:' .. was, 1, true) then
-    return {'double'} -- promoted, and its quarantine has not started yet
+  local epoch_identity, admitted = string.match(redis.call('GET', epoch) or '', '^(%x+)|%d+|%d+|(%d+)|')
+  if not epoch_identity or not string.find(info, 'master_replid:' .. epoch_identity, 1, true) then
+    -- The server was promoted, and its quarantine has not started yet.
+    return {'double'}
   end
   local time = redis.call('TIME')
   if time[1] * 1000 + time[2] / 1000 + left < admitted + lag then
     return {'double'}
   end
-  return not kept(info) and {'alone'} or nil
+  return not replicas_keep_up(info) and {'alone'} or nil
 end

@@ -1,15 +1,20 @@
--- Included in the scripts that use the queue of a key or of a semaphore. (R13, R14)
--- A queue is a sorted set with these members:
---   "TTL|value"   a place, with its ticket as the score. See Place in place.go
---   "!TTL|value"  when that place lapses, in ms and with a minus sign
---   "@Locker#k"   when the last place of an agent lapses, in the same form. k is the number
---                 of slots, and 0 for a name. Older clients have no agents
--- A Locker with waiters listens on a channel of its name.
+-- Scripts that use the queue of a lock or semaphore include this file (R13, R14). A queue is a sorted
+-- set with three kinds of members:
+--   "TTL|value"   the entry of a waiter, with its ticket as the score; see QueueEntry in package protocol
+--   "!TTL|value"  the negated time in ms at which that entry lapses, as the score
+--   "@Locker#k"   the negated time in ms at which the last entry of an agent lapses, as the score
+--
+-- An agent stands for all waiters of one Locker in a queue. k is the number of slots, and 0 for a
+-- lock. Older clients have no agents. A Locker with waiters subscribes to a channel that is named
+-- after its ID.
 
--- places goes through a queue. The pages grow, since the first place is mostly enough. They have no
--- tickets, which cost more than the places. A queue that the user may not read seems empty.
-local function places(queue)
-  local page, skipped, i = {}, 0, 0
+-- entries iterates over the entries of a queue in order. It reads growing pages, because the first
+-- entry is usually enough, and omits the tickets, which cost more than the entries. A queue that the
+-- user may not read appears empty.
+local function entries(queue)
+  local page = {}
+  local skipped = 0
+  local i = 0
   return function()
     if i == #page then
       skipped = skipped + i
@@ -21,235 +26,244 @@ local function places(queue)
   end
 end
 
-local function ticket_of(queue, place)
-  return tonumber(redis.call('ZSCORE', queue, place))
+local function ticket_of(queue, entry)
+  return tonumber(redis.call('ZSCORE', queue, entry))
 end
 
-local function value_of(place)
-  return string.match(place, '|(.*)$') or ''
+local function value_of(entry)
+  return string.match(entry, '|(.*)$') or ''
 end
 
 local function locker_of(value)
   return string.sub(value, 1, 11)
 end
 
--- stem_of returns the part of a value that a hand-over keeps. See Stem in place.go.
+-- stem_of returns the part of a value that a hand-over keeps; see Stem in package protocol.
 local function stem_of(value)
   return string.sub(value, 1, 30)
 end
 
--- slots_of returns the number of slots of the semaphore that a place waits for, or nil.
-local function slots_of(place)
-  return tonumber(string.match(place, '^[^:#]*#(%d+)') or '')
+-- slot_count_of returns the number of slots of the semaphore for which an entry waits, or nil.
+local function slot_count_of(entry)
+  return tonumber(string.match(entry, '^[^:#]*#(%d+)') or '')
 end
 
--- can_use returns true if the waiter can use this slot. Older clients do not always say how many
--- slots they have, but it is never more than 100. A name is slot 0.
-local function can_use(place, slot)
-  return (slots_of(place) or 100) > slot
+-- can_use returns true if the waiter with this entry can use a slot. Older clients do not always state
+-- their number of slots, but it is never above 100. A lock counts as slot 0.
+local function can_use(entry, slot)
+  return (slot_count_of(entry) or 100) > slot
 end
 
--- set_size returns how many slots a set needs here, or nil if the place is not that of a set.
-local function set_size(place)
-  return tonumber(string.match(place, '^[^:*]*%*(%d+)') or '')
+-- set_size returns how many slots a waiting set needs here, or nil if the entry is not that of a set.
+local function set_size(entry)
+  return tonumber(string.match(entry, '^[^:*]*%*(%d+)') or '')
 end
 
-local function agent_of(place)
-  return '@' .. locker_of(value_of(place)) .. '#' .. (slots_of(place) or 0)
+-- agent_member returns the member of a queue that stands for the agent of an entry.
+local function agent_member(entry)
+  return '@' .. locker_of(value_of(entry)) .. '#' .. (slot_count_of(entry) or 0)
 end
 
--- lapse_in returns the score of a member that lapses after so many ms.
-local function lapse_in(live)
-  return string.format('%.0f', -millis() - live)
+-- lapse_score returns the score of a member that lapses after lifetime ms.
+local function lapse_score(lifetime)
+  return string.format('%.0f', -now_millis() - lifetime)
 end
 
--- has returns true if a place or an agent is in a queue.
-local function has(queue, member)
+-- in_queue returns true if an entry or an agent is in a queue.
+local function in_queue(queue, member)
   return type(redis.pcall('ZSCORE', queue, member)) == 'string'
 end
 
-local function remove(queue, place)
-  return redis.call('ZREM', queue, place, '!' .. place) > 0
+local function remove_entry(queue, entry)
+  return redis.call('ZREM', queue, entry, '!' .. entry) > 0
 end
 
--- purge removes what has lapsed. Every script does that before it reads a queue.
-local function purge(queue)
+-- purge_lapsed removes the entries and agents that have lapsed. Every script calls it before it reads
+-- a queue.
+local function purge_lapsed(queue)
   if not redis.pcall('ZRANGEBYSCORE', queue, '-inf', '+inf', 'LIMIT', 0, 1)[1] then
-    return -- A user who only takes plain locks may read neither queues nor the time.
+    -- A user who only takes plain locks may read neither queues nor the time.
+    return
   end
   repeat
-    local lapsed = redis.call('ZRANGEBYSCORE', queue, lapse_in(0), '(0', 'LIMIT', 0, 256)
+    local lapsed = redis.call('ZRANGEBYSCORE', queue, lapse_score(0), '(0', 'LIMIT', 0, 256)
     for _, member in ipairs(lapsed) do
       redis.call('ZREM', queue, member, string.sub(member, 2))
     end
   until #lapsed < 256
 end
 
--- keep_queue lets a queue live longer than any place in it.
-local function keep_queue(queue)
+-- prolong_queue lets a queue live longer than any entry in it.
+local function prolong_queue(queue)
   redis.call('PEXPIRE', queue, 5000)
 end
 
--- stand puts a place into the queue, or keeps it there.
-local function stand(queue, place, ticket, live)
-  redis.call('ZADD', queue, ticket, place, lapse_in(live), '!' .. place)
-  keep_queue(queue)
+-- put_entry adds an entry to a queue, or refreshes it.
+local function put_entry(queue, entry, ticket, lifetime)
+  redis.call('ZADD', queue, ticket, entry, lapse_score(lifetime), '!' .. entry)
+  prolong_queue(queue)
 end
 
--- first_for returns the first place that can use a slot.
-local function first_for(queue, slot)
-  for place in places(queue) do
-    if can_use(place, slot) then
-      return place
+-- first_entry_for returns the first entry whose waiter can use a slot, or nil.
+local function first_entry_for(queue, slot)
+  for entry in entries(queue) do
+    if can_use(entry, slot) then
+      return entry
     end
   end
 end
 
--- can_be_handed returns false for readers and sets. They are told that a key is free, and take it
--- themselves.
-local function can_be_handed(place)
-  return not shared(value_of(place)) and not set_size(place)
+-- accepts_handover returns false for the entries of readers and sets. Those waiters get a message that
+-- the key is free, and acquire it themselves.
+local function accepts_handover(entry)
+  return not is_reader(value_of(entry)) and not set_size(entry)
 end
 
--- successor returns the first place for a slot if it can be handed the key, else ''.
+-- successor returns the first entry for a slot if that entry accepts a hand-over, and otherwise ''.
 local function successor(queue, slot)
-  local first = first_for(queue, slot)
-  return first and can_be_handed(first) and first or ''
+  local first = first_entry_for(queue, slot)
+  return first and accepts_handover(first) and first or ''
 end
 
--- tell sends a message to the Locker of a value. It returns false if nobody listens there.
--- See Message in listen.go for the parts. Each part has its length before it.
-local function tell(value, ...)
-  local parts = {string.format('%.0f', micros()), ...}
-  for i, part in ipairs(parts) do
-    parts[i] = #part .. ':' .. part
+-- publish sends a message to the Locker that owns a value. It returns false if nobody is subscribed.
+-- ParseMessage in package protocol describes the format.
+local function publish(value, ...)
+  local parts = {string.format('%.0f', now_micros()), ...}
+  for i, release_readers in ipairs(parts) do
+    parts[i] = #release_readers .. ':' .. release_readers
   end
-  local heard = redis.pcall('PUBLISH', '${channel_prefix}' .. locker_of(value), table.concat(parts))
-  return type(heard) == 'number' and heard > 0
+  local receivers = redis.pcall('PUBLISH', '${channel_prefix}' .. locker_of(value), table.concat(parts))
+  return type(receivers) == 'number' and receivers > 0
 end
 
-local function tell_free(place, key)
-  local value = value_of(place)
-  return tell(value, 'free', key, value, '0', place)
+-- publish_free tells the waiter with this entry that a key is free. It returns false if nobody is
+-- subscribed.
+local function publish_free(entry, key)
+  local value = value_of(entry)
+  return publish(value, 'free', key, value, '0', entry)
 end
 
--- wake_in tells the first waiter that the key is free: the first writer or set, or all readers
--- before it. An agent is told once for all its readers. Places whose Locker does not listen are
--- removed. only_readers is for a key that readers have. informed, if given, is a set of places
--- that need no message.
-local function wake_in(queue, key, slot, only_readers, informed)
-  local agents_told, deaf = {}, {}
-  for place in places(queue) do
-    local reads = shared(value_of(place))
-    if only_readers and not reads then
+-- wake_first tells the first waiter that the key is free: the first writer or set, or else all readers
+-- before it. An agent gets one message for all its readers. Entries whose Locker is not subscribed are
+-- removed. only_readers is for a key that readers share. informed, if given, is a set of entries that
+-- need no message.
+local function wake_first(queue, key, slot, only_readers, informed)
+  local agents_notified, unreachable = {}, {}
+  for entry in entries(queue) do
+    local for_reader = is_reader(value_of(entry))
+    if only_readers and not for_reader then
       break
     end
-    local agent = agent_of(place)
-    if can_use(place, slot) and not agents_told[agent] then
-      local knows = informed and informed[place] or tell_free(place, key)
-      if not knows then
-        deaf[#deaf + 1] = place
-      elseif not reads then
+    local agent = agent_member(entry)
+    if can_use(entry, slot) and not agents_notified[agent] then
+      local is_notified = informed and informed[entry] or publish_free(entry, key)
+      if not is_notified then
+        unreachable[#unreachable + 1] = entry
+      elseif not for_reader then
         break
       else
         only_readers = true
-        agents_told[agent] = has(queue, agent)
+        agents_notified[agent] = in_queue(queue, agent)
       end
     end
   end
-  for _, place in ipairs(deaf) do
-    remove(queue, place)
+  for _, entry in ipairs(unreachable) do
+    remove_entry(queue, entry)
   end
 end
 
--- wake tells those who wait for a key that it has come free.
-local function wake(key)
-  local queue, slots_queue, slot = queue_of(key)
-  purge(queue)
-  wake_in(queue, key, 0)
+-- wake_waiters tells the first waiters for a key, and for its semaphore if it is a slot, that the key
+-- has come free.
+local function wake_waiters(key)
+  local queue, slots_queue, slot = queue_key(key)
+  purge_lapsed(queue)
+  wake_first(queue, key, 0)
   if not slots_queue then
     return
   end
-  local vacancies = vacancies_of(slots_queue)
+  local vacancies = vacancies_key(slots_queue)
   if redis.pcall('EXISTS', vacancies) == 1 then
     redis.pcall('ZADD', vacancies, slot, slot)
   end
-  purge(slots_queue)
-  wake_in(slots_queue, key, slot)
+  purge_lapsed(slots_queue)
+  wake_first(slots_queue, key, slot)
 end
 
--- try_overtakes returns true if a try may still overtake this place. It overtakes a set for 2 s,
--- since the set may be waiting for another name.
-local function try_overtakes(queue, place, standing)
-  return standing == 'try' and set_size(place) ~= nil and micros() - ticket_of(queue, place) <= 2000000
+-- try_overtakes returns true if an acquire with the standing 'try' may still overtake this entry. It
+-- may overtake a set for 2 s, because the set may be waiting for another name.
+local function try_overtakes(queue, entry, standing)
+  return standing == 'try' and set_size(entry) ~= nil and now_micros() - ticket_of(queue, entry) <= 2000000
 end
 
--- overdue returns true if the first waiter for a slot has waited for more than 50 ms, so that a
--- newcomer must not overtake it. That waiter is told that the key is free, which also shows that
--- it listens.
-local function overdue(queue, key, slot, standing)
-  purge(queue)
-  local first = first_for(queue, slot)
+-- first_is_overdue returns true if the first waiter for a slot has waited for more than 50 ms, so that
+-- a newcomer must not overtake it. That waiter is told that the key is free, which also proves that
+-- its Locker is still subscribed.
+local function first_is_overdue(queue, key, slot, standing)
+  purge_lapsed(queue)
+  local first = first_entry_for(queue, slot)
   if not first or try_overtakes(queue, first, standing) then
     return false
   end
-  return micros() - ticket_of(queue, first) > 50000 and tell_free(first, key)
+  return now_micros() - ticket_of(queue, first) > 50000 and publish_free(first, key)
 end
 
--- promised returns true if a key is free, but is left to a waiter. (R14)
-local function promised(key, standing)
+-- is_left_to_waiter returns true if a key is free, but must be kept for a waiter (R14).
+local function is_left_to_waiter(key, standing)
   if redis.call('EXISTS', key) == 1 then
     return false
   end
-  local queue, slots_queue, slot = queue_of(key)
-  return overdue(queue, key, 0, standing) or slots_queue and overdue(slots_queue, key, slot, standing)
+  local queue, slots_queue, slot = queue_key(key)
+  return first_is_overdue(queue, key, 0, standing) or slots_queue and first_is_overdue(slots_queue, key, slot, standing)
 end
 
--- share lets a reader join the readers of a key, unless a writer has the key. A writer that
--- is first in the queue keeps it out too, unless it is the reader's turn. share returns the
--- value that is in the way, or nil; whether there were other readers; and whether any reader
--- with this standing may join now.
-local function share(key, value, ttl, standing)
+-- acquire_shared adds a reader to a key, unless a writer has the key. A writer that is first in the
+-- queue keeps the reader out too, unless it is the reader's turn. The function returns three things:
+-- nil if the reader was added, and otherwise the value in the key; whether the key had readers before;
+-- and whether any reader with this standing may join now.
+local function acquire_shared(key, value, ttl, standing)
   local holder = redis.pcall('GET', key)
-  local others = holder == marker
-  local open = not holder or others
-  if open and standing ~= 'turn' then
-    local queue = queue_of(key)
-    purge(queue)
-    local first = first_for(queue, 0)
-    open = not first or shared(value_of(first)) or try_overtakes(queue, first, standing)
+  local had_readers = holder == readers_marker
+  local admits_readers = not holder or had_readers
+  if admits_readers and standing ~= 'turn' then
+    local queue = queue_key(key)
+    purge_lapsed(queue)
+    local first = first_entry_for(queue, 0)
+    admits_readers = not first or is_reader(value_of(first)) or try_overtakes(queue, first, standing)
   end
-  if open or others and left_of(key, value, holder) then
-    join(key, value, ttl, holder)
+  if admits_readers or had_readers and reader_time_left(key, value, holder) then
+    add_reader(key, value, ttl, holder)
     holder = nil
   end
-  return holder, others, open
+  return holder, had_readers, admits_readers
 end
 
--- part removes readers. When the last one goes, the key is free. It returns for each value
--- 1 if it had a share, else 0.
-local function part(key, values, holder)
-  local replies, readers, any = {}, readers_of(key), false
-  -- Usually no reader has expired. Who is still in the set then has a share.
-  local dead = holder == marker and redis.call('ZRANGEBYSCORE', readers, 0, string.format('%.0f', millis()), 'LIMIT', 0, 1)[1]
+-- release_readers removes readers from a key, and frees the key when the last one has gone. It returns
+-- a list with 1 for each value that had a share, and 0 for each other.
+local function release_readers(key, values, holder)
+  local replies = {}
+  local readers = readers_key(key)
+  local any_released = false
+  -- Usually no reader has expired, and then every member of the set has a share.
+  local has_expired = holder == readers_marker and redis.call('ZRANGEBYSCORE', readers, 0, string.format('%.0f', now_millis()), 'LIMIT', 0, 1)[1]
   for i, value in ipairs(values) do
-    local lives = holder == marker and (not dead or left_of(key, value, holder))
-    replies[i] = lives and redis.call('ZREM', readers, value) > 0 and 1 or 0
-    any = any or replies[i] == 1
+    local has_share = holder == readers_marker and (not has_expired or reader_time_left(key, value, holder))
+    replies[i] = has_share and redis.call('ZREM', readers, value) > 0 and 1 or 0
+    any_released = any_released or replies[i] == 1
   end
-  if any and not mark(key) then
-    wake(key)
+  if any_released and not expire_with_last_reader(key) then
+    wake_waiters(key)
   end
   return replies
 end
 
--- swap replaces a reader by another, for ttl ms. It returns nil if there is none.
-local function swap(key, value, other, ttl)
-  local left = left_of(key, value)
+-- replace_reader replaces one reader by another, which lives for ttl ms. It returns nil if the old
+-- value has no share of the key.
+local function replace_reader(key, value, new_value, ttl)
+  local left = reader_time_left(key, value)
   if left then
-    join(key, other, ttl, marker)
-    redis.call('ZREM', readers_of(key), value)
-    mark(key)
+    add_reader(key, new_value, ttl, readers_marker)
+    redis.call('ZREM', readers_key(key), value)
+    expire_with_last_reader(key)
   end
   return left
 end

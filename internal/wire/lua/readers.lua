@@ -1,66 +1,72 @@
--- Included in the scripts that deal with shared locks. (R15)
--- readers  a sorted set of the readers that share a key: the value of each, with the time
---          at which it expires, in ms. The value of a reader has a "~" after the name of
---          its Locker.
--- While there are readers, the key itself holds a marker. So clients that know nothing of
--- readers find it taken. The marker lives as long as the last reader. If it has expired
--- and is set again, readers from before do not count any more.
-local marker = '${readers_marker}'
+-- Scripts that deal with shared locks include this file (R15).
+--
+-- The readers of a key are in a sorted set, which has the value of each with its expiry in ms as the
+-- score. The value of a reader has a "~" after the ID of its Locker.
+--
+-- While there are readers, the key itself holds a marker, so that clients that know nothing of readers
+-- find it taken. The marker lives as long as the last reader. If the marker has expired and is set
+-- again, earlier readers no longer count.
 
-local function shared(value)
+local readers_marker = '${readers_marker}'
+
+local function is_reader(value)
   return string.sub(value, 12, 12) == '~'
 end
 
-local function readers_of(key)
+-- readers_key returns the key of the set of a lock's readers, as Readers in package keyspace does.
+local function readers_key(key)
   if string.find(key, '{[^}]+}') then
-    return '${readers_prefix}:' .. key -- the queue of its own hash slot, not that of another key
+    -- The key's own tag chooses the hash slot. The second colon keeps "{x}" apart from "x".
+    return '${readers_prefix}:' .. key
   end
   return '${readers_prefix}{' .. key .. '}'
 end
 
--- though_full lets the next writes succeed on a node that is at its maxmemory. It is for
--- locks that are held; such a node grants no new ones. Redis refuses a command that may need
--- memory only as the first write of a script. This one needs none, and there is no such key.
--- pcall: some users have no right to keys of ours.
-local function though_full(key)
-  redis.pcall('DEL', '${readers_prefix}!' .. readers_of(key))
+-- allow_writes_when_full lets the script's next writes succeed on a node that is at its maxmemory. It
+-- is for locks that are held already, since such a node grants no new ones. Redis refuses a command
+-- that may need memory only as the first write of a script. This DEL of a key that never exists needs
+-- none. It uses pcall, because some users have no right to the library's keys.
+local function allow_writes_when_full(key)
+  redis.pcall('DEL', '${readers_prefix}!' .. readers_key(key))
 end
 
--- micros returns the time in µs. All calls in one script return the same.
-local began
-local function micros()
-  if not began then
+-- now_micros returns the time in µs. It reads the clock once per script, and keeps that time in
+-- cached_micros.
+local cached_micros
+local function now_micros()
+  if not cached_micros then
     local time = redis.call('TIME')
-    began = time[1] * 1000000 + time[2]
+    cached_micros = time[1] * 1000000 + time[2]
   end
-  return began
+  return cached_micros
 end
 
-local function millis()
-  return math.floor(micros() / 1000)
+-- now_millis returns the time of now_micros in ms.
+local function now_millis()
+  return math.floor(now_micros() / 1000)
 end
 
--- holder_of returns the value of the key. Callers that know it already give it.
-local function holder_of(key, known)
+-- current_holder returns the value in a key. A caller that has read it already passes it as known.
+local function current_holder(key, known)
   if known == nil then
     return redis.call('GET', key)
   end
   return known
 end
 
--- left_of returns how long a reader still has, in ms, or nil if the value is no reader.
-local function left_of(key, value, holder)
-  local ends = holder_of(key, holder) == marker and redis.call('ZSCORE', readers_of(key), value)
-  local left = ends and ends - millis() or 0
+-- reader_time_left returns how many ms a reader has left, or nil if the value has no share of the key.
+local function reader_time_left(key, value, holder)
+  local expires_at = current_holder(key, holder) == readers_marker and redis.call('ZSCORE', readers_key(key), value)
+  local left = expires_at and expires_at - now_millis() or 0
   return left > 0 and left or nil
 end
 
--- mark makes the key live as long as its last reader, after one has left. It returns false
--- if there is none.
-local function mark(key)
-  local readers = readers_of(key)
+-- expire_with_last_reader makes the key expire with its last reader, after a reader has left. It
+-- returns false if no reader remains.
+local function expire_with_last_reader(key)
+  local readers = readers_key(key)
   local last = redis.call('ZREVRANGE', readers, 0, 0, 'WITHSCORES')[2]
-  local left = last and last - millis() or 0
+  local left = last and last - now_millis() or 0
   if left <= 0 then
     redis.call('DEL', key, readers)
     return false
@@ -72,38 +78,39 @@ local function mark(key)
   return true
 end
 
--- join adds a reader, or makes it live for at least ttl from now on. The key must be free
--- or shared by readers.
-local function join(key, value, ttl, holder)
-  local readers, last = readers_of(key), holder_of(key, holder) == marker and redis.call('PTTL', key)
+-- add_reader adds a reader, or makes it live for at least ttl ms from now on. The key must be free or
+-- shared by readers.
+local function add_reader(key, value, ttl, holder)
+  local readers, last = readers_key(key), current_holder(key, holder) == readers_marker and redis.call('PTTL', key)
   if not last then
     redis.call('DEL', readers)
-    redis.call('SET', key, marker, 'PX', ttl)
-  elseif micros() % 8 == 0 then -- one call in eight removes up to 16 expired readers
-    for _, dead in ipairs(redis.call('ZRANGEBYSCORE', readers, 0, string.format('%.0f', millis()), 'LIMIT', 0, 16)) do
-      redis.call('ZREM', readers, dead)
+    redis.call('SET', key, readers_marker, 'PX', ttl)
+  elseif now_micros() % 8 == 0 then
+    -- One call in eight removes up to 16 expired readers.
+    for _, expired in ipairs(redis.call('ZRANGEBYSCORE', readers, 0, string.format('%.0f', now_millis()), 'LIMIT', 0, 16)) do
+      redis.call('ZREM', readers, expired)
     end
   end
-  redis.call('ZADD', readers, 'GT', string.format('%.0f', millis() + ttl), value)
+  redis.call('ZADD', readers, 'GT', string.format('%.0f', now_millis() + ttl), value)
   if not last or last < tonumber(ttl) then
     redis.call('PEXPIRE', key, ttl)
     redis.call('PEXPIRE', readers, ttl)
   end
 end
 
--- follow adds readers after one that has just joined with the same ttl.
-local function follow(key, values, ttl)
-  local ends, pairs = string.format('%.0f', millis() + ttl), {}
+-- add_more_readers adds readers after add_reader has just added another with the same ttl.
+local function add_more_readers(key, values, ttl)
+  local expires_at, members = string.format('%.0f', now_millis() + ttl), {}
   for i, value in ipairs(values) do
-    pairs[2 * i - 1], pairs[2 * i] = ends, value
+    members[2 * i - 1], members[2 * i] = expires_at, value
   end
-  redis.call('ZADD', readers_of(key), 'GT', unpack(pairs))
+  redis.call('ZADD', readers_key(key), 'GT', unpack(members))
 end
 
--- holds returns true if the value has the key, alone or with other readers.
-local function holds(key, value)
-  if shared(value) then
-    return left_of(key, value) ~= nil
+-- holds_key returns true if the value has the key, alone or together with other readers.
+local function holds_key(key, value)
+  if is_reader(value) then
+    return reader_time_left(key, value) ~= nil
   end
   return redis.call('GET', key) == value
 end

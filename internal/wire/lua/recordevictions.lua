@@ -1,6 +1,7 @@
--- Included in the scripts that write a new epoch, after evictions.lua. (R9)
--- record_evictions stores the counter from which evictions are counted. is_reason says that
--- an eviction is why the epoch is written, so that errors can name the cause.
+-- Scripts that write a new epoch include this file, after evictions.lua (R9).
+
+-- record_evictions stores the count of evictions against which later ones are detected. is_reason says
+-- that an eviction is why the epoch is written, so that errors can name that cause.
 local function record_evictions(eviction, is_reason)
   local count = evicted_keys()
   if is_reason then
@@ -11,4 +12,3 @@ local function record_evictions(eviction, is_reason)
     redis.call('DEL', '${evictions_key}')
   end
 end
-

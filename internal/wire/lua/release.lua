@@ -1,85 +1,98 @@
--- Delete each key if it holds our value, and tell the first waiter. Comparing and deleting
--- are one step.
--- KEYS[1…n]  the locks' keys
--- ARGV       for each lock: the holder's value; and the value that a Resume replaced by it,
---            or ''. That one is put back for the time it had left, unless it was released
---            meanwhile
--- Reply      for each lock: 1 if the key was deleted or got the other value, 0 if it did
---            not hold our value, or an error of Redis
-local replies, mine, queues, gone = {}, {}, {}, {}
-local parting = {} -- by key: its readers that leave, which of the locks they are, and what it holds
+-- This script deletes each key that holds its value, and wakes the first waiter. Comparing and
+-- deleting are one step.
+--
+-- KEYS[1…n]   the keys of the locks
+-- ARGV[1…]    for each lock: the holder's value; and '' or the old value that a failed Resume has
+--               replaced. The old value is restored for the time that it had left, unless it was
+--               released meanwhile
+-- Result      a list with one of these for each lock: 1 if the key was deleted or restored; 0 if it
+--               did not hold the value; or an error of Redis
 
--- missing notes that a lock was not there, so that a Resume that has replaced it does not
--- put it back.
-local function missing(key, value)
-  local heir = heir_of(key, value)
-  if type(redis.pcall('GET', heir)) == 'string' then
-    redis.call('DEL', heir)
+local replies = {}
+local released_keys = {}
+local queues = {}
+local is_released = {}
+-- leaving_readers has, by key, the values of the readers to release, their positions in the batch, and
+-- the value in the key.
+local leaving_readers = {}
+
+-- report_missing returns 0 for a value that was not in its key. If a Resume has replaced the value,
+-- that Resume can no longer restore it.
+local function report_missing(key, value)
+  local replacement = replacement_key(key, value)
+  if type(redis.pcall('GET', replacement)) == 'string' then
+    redis.call('DEL', replacement)
   end
   return 0
 end
 
-local function leave_together(key)
-  local group = parting[key]
-  parting[key] = nil
-  for j, reply in ipairs(group and queue_functions().part(key, group.values, group.holder) or {}) do
-    replies[group.locks[j]] = reply == 0 and missing(key, group.values[j]) or reply
+-- release_reader_group releases the readers of a key that were collected so far.
+local function release_reader_group(key)
+  local group = leaving_readers[key]
+  leaving_readers[key] = nil
+  for j, reply in ipairs(group and queue_functions().release_readers(key, group.values, group.holder) or {}) do
+    replies[group.locks[j]] = reply == 0 and report_missing(key, group.values[j]) or reply
   end
 end
 
 for i, key in ipairs(KEYS) do
-  local value, other = ARGV[2 * i - 1], ARGV[2 * i]
-  local reads = string.sub(value, 12, 12) == '~'
-  if parting[key] and (other ~= '' or not reads) then
-    leave_together(key) -- those that came first
+  local value, restore_value = ARGV[2 * i - 1], ARGV[2 * i]
+  local for_reader = string.sub(value, 12, 12) == '~'
+  if leaving_readers[key] and (restore_value ~= '' or not for_reader) then
+    -- Readers that came earlier in the batch must leave first.
+    release_reader_group(key)
   end
-  local note = key -- whose time the old value gets
-  if other ~= '' then
-    queue_functions().though_full(key)
-    local heir = redis.pcall('GET', heir_of(key, other))
-    if heir == value then
-      note = heir_of(key, other)
+  -- ttl_source is the key whose remaining life the restored value gets.
+  local ttl_source = key
+  if restore_value ~= '' then
+    queue_functions().allow_writes_when_full(key)
+    local replacement = redis.pcall('GET', replacement_key(key, restore_value))
+    if replacement == value then
+      ttl_source = replacement_key(key, restore_value)
     end
-    if heir ~= value and type(heir) ~= 'table' then -- an error: the user may not read it
-      other = ''
+    if replacement ~= value and type(replacement) ~= 'table' then
+      -- A table is an error: the user may not read the record, and then the value is restored anyway.
+      restore_value = ''
     end
   end
-  local with = reads and other == '' and parting[key]
-  local holder = not with and not gone[key] and redis.pcall('GET', key)
-  if with then
-    table.insert(with.values, value)
-    table.insert(with.locks, i)
-  elseif type(holder) == 'table' then -- a key of another type must not prevent the release of the others
+  local group_to_join = for_reader and restore_value == '' and leaving_readers[key]
+  local holder = not group_to_join and not is_released[key] and redis.pcall('GET', key)
+  if group_to_join then
+    table.insert(group_to_join.values, value)
+    table.insert(group_to_join.locks, i)
+  elseif type(holder) == 'table' then
+    -- The key has another type, which must not prevent the release of the other locks.
     replies[i] = holder
-  elseif reads and other ~= '' then
-    replies[i] = queue_functions().swap(key, value, other, redis.call('PTTL', note)) and 1 or missing(key, value)
-  elseif reads then
-    parting[key] = {values = {value}, locks = {i}, holder = holder}
+  elseif for_reader and restore_value ~= '' then
+    replies[i] = queue_functions().replace_reader(key, value, restore_value, redis.call('PTTL', ttl_source)) and 1 or report_missing(key, value)
+  elseif for_reader then
+    leaving_readers[key] = {values = {value}, locks = {i}, holder = holder}
   elseif holder ~= value then
-    replies[i] = missing(key, value)
-  elseif other ~= '' then
-    redis.call('SET', key, other, 'PX', math.max(1, redis.call('PTTL', note))) -- 0 in its last ms, which SET refuses
+    replies[i] = report_missing(key, value)
+  elseif restore_value ~= '' then
+    -- PTTL is 0 in a key's last ms, and SET refuses 0.
+    redis.call('SET', key, restore_value, 'PX', math.max(1, redis.call('PTTL', ttl_source)))
     replies[i] = 1
   else
-    replies[i], gone[key] = 1, true
-    mine[#mine + 1] = key
-    local queue, slots_queue = queue_of(key)
+    replies[i], is_released[key] = 1, true
+    released_keys[#released_keys + 1] = key
+    local queue, slots_queue = queue_key(key)
     table.insert(queues, queue)
     if slots_queue then
       table.insert(queues, slots_queue)
-      table.insert(queues, vacancies_of(slots_queue))
+      table.insert(queues, vacancies_key(slots_queue))
     end
   end
 end
-for key in pairs(parting) do
-  leave_together(key)
+for key in pairs(leaving_readers) do
+  release_reader_group(key)
 end
-if #mine > 0 then
-  redis.call('DEL', unpack(mine))
-  -- Usually nobody waits, so there is no queue. An error means that the user may not read it.
+if #released_keys > 0 then
+  redis.call('DEL', unpack(released_keys))
+  -- Usually nobody waits, so no queue exists. An error means that the user may not read queues.
   if redis.pcall('EXISTS', unpack(queues)) ~= 0 then
-    for _, key in ipairs(mine) do
-      queue_functions().wake(key)
+    for _, key in ipairs(released_keys) do
+      queue_functions().wake_waiters(key)
     end
   end
 end

@@ -1,34 +1,38 @@
--- Included in the scripts that grant or extend a lock. (R9)
--- replicas counts those that Sentinel may promote, by address: one that came back is listed
--- twice until its old connection times out. A backup (redis-cli --rdb) has no port.
-local function replicas(info, state, lag)
+-- Scripts that grant or extend a lock include this file (R9).
+
+-- count_replicas counts the replicas that Sentinel may promote, are in this state, and lag by less
+-- than lag ms. It counts addresses, because a replica that came back is listed twice until its old
+-- connection times out. It skips backups by redis-cli --rdb, which have no port.
+local function count_replicas(info, state, lag)
   local seen, n = {}, 0
-  for at, late in string.gmatch(info, 'ip=([^,]+,port=[1-9]%d*),state=' .. state .. ',offset=%d+,lag=(%d+)') do
-    if not seen[at] and late * 1000 < lag then
-      seen[at], n = true, n + 1
+  for address, lag_seconds in string.gmatch(info, 'ip=([^,]+,port=[1-9]%d*),state=' .. state .. ',offset=%d+,lag=(%d+)') do
+    if not seen[address] and lag_seconds * 1000 < lag then
+      seen[address], n = true, n + 1
     end
   end
   return n
 end
 
--- kept returns false if this master is behind Sentinel, and a replica that it had does not
--- keep up. Sentinel may have promoted that one, and another client may get the lock there.
--- Redis itself (min-replicas-to-write) stops too late for that: it counts the others, and
--- counts once a second.
--- redlock:identity has the replicas here: identity|replicas|lag, see identify. lag is how
--- long in ms one of them may have been promoted before its quarantine must cover it.
-local function kept(info)
-  if not string.find(info, 'min_slaves_good_slaves', 1, true) then -- usually: not set
+-- replicas_keep_up returns false if this master is behind Sentinel, and one of the replicas that it
+-- has had is missing or lags. Sentinel may have promoted that replica, and another client may get the
+-- lock there. min-replicas-to-write stops writes too late for that: any replicas satisfy it, and it
+-- counts only once a second.
+--
+-- Behind Sentinel the identity record is identity|replicas|lag; see identify.lua. lag is the time in
+-- ms for which the quarantine of a promoted replica covers the grants of this master.
+local function replicas_keep_up(info)
+  if not string.find(info, 'min_slaves_good_slaves', 1, true) then
+    -- Most servers do not set min-replicas-to-write, and so lack this field.
     return true
   end
-  local id, had, lag = string.match(redis.call('GET', '${identity_key}') or '', '^(%x+)|(%d+)|(%d+)$')
-  if not id or not string.find(info, 'master_replid:' .. id, 1, true) then
-    return true -- not behind Sentinel, or not admitted yet
+  local identity, most_replicas, lag = string.match(redis.call('GET', '${identity_key}') or '', '^(%x+)|(%d+)|(%d+)$')
+  if not identity or not string.find(info, 'master_replid:' .. identity, 1, true) then
+    -- The server is not behind Sentinel, or has not been admitted yet.
+    return true
   end
-  local good = replicas(info, 'online', tonumber(lag))
-  if good > tonumber(had) then
-    redis.pcall('SET', '${identity_key}', table.concat({id, good, lag}, '|'))
+  local timely_replicas = count_replicas(info, 'online', tonumber(lag))
+  if timely_replicas > tonumber(most_replicas) then
+    redis.pcall('SET', '${identity_key}', table.concat({identity, timely_replicas, lag}, '|'))
   end
-  return good >= tonumber(had)
+  return timely_replicas >= tonumber(most_replicas)
 end
-

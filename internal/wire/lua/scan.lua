@@ -1,25 +1,32 @@
--- Find the keys of locks, a page at a time. They are told from other data by their values:
--- see newValue in package redlock.
--- KEYS[1]  epoch, which is not read
--- ARGV[1]  pattern of the keys   ARGV[2]  where to go on, or '' to begin
--- Reply    {where to go on or '0' at the end, key, key, …}
-local char = '[%w_-]'
-local ours = '^' .. char:rep(11) .. '~?' .. char:rep(27)
+-- This script lists one page of the keys that hold locks. It tells them from other data by the form of
+-- their values; see values.go in package protocol.
+--
+-- KEYS[1]     the epoch, which is not read
+-- ARGV[1]     the pattern of the keys
+-- ARGV[2]     the cursor, or '' for the first page
+-- Result      {the next cursor or '0' at the end, key, key, …}
 
--- short is false for a value that is too long for a lock: to read a page of large values
--- would stall the server. STRLEN is not among the least rights, so it may be missing.
-local may = redis.acl_check_cmd or function() return true end -- Redis 7, and logs no denial
-local function short(key)
-  local size = may('STRLEN', key) and redis.pcall('STRLEN', key)
-  return type(size) ~= 'number' or size < 2000 -- see maxMeta
+local char = '[%w_-]'
+local lock_value_pattern = '^' .. char:rep(11) .. '~?' .. char:rep(27)
+
+-- Redis 7 can check a permission without logging a denial.
+local is_allowed = redis.acl_check_cmd or function() return true end
+
+-- is_short returns false for a value that is too long for a lock, because reading a page of large
+-- values would stall the server. STRLEN is not among the required permissions, so it may be denied.
+local function is_short(key)
+  local size = is_allowed('STRLEN', key) and redis.pcall('STRLEN', key)
+  -- The metadata in a value is at most 1024 bytes long.
+  return type(size) ~= 'number' or size < 2000
 end
 
 local page = redis.call('SCAN', ARGV[2] == '' and '0' or ARGV[2], 'MATCH', ARGV[1], 'COUNT', 1000)
 local reply = {page[1]}
 for _, key in ipairs(page[2]) do
-  local left = redis.pcall('PTTL', key) -- pcall: the user may have no right to the key
-  local value = type(left) == 'number' and left >= 0 and short(key) and redis.pcall('GET', key)
-  if type(value) == 'string' and (value == marker or value:find(ours .. '$') or value:find(ours .. ':')) then
+  -- The user may have no right to this key.
+  local left = redis.pcall('PTTL', key)
+  local value = type(left) == 'number' and left >= 0 and is_short(key) and redis.pcall('GET', key)
+  if type(value) == 'string' and (value == readers_marker or value:find(lock_value_pattern .. '$') or value:find(lock_value_pattern .. ':')) then
     reply[#reply + 1] = key
   end
 end

@@ -1,27 +1,29 @@
--- Included in the scripts that must know how long the locks on this node may be. (R9)
--- redlock:ttls, a sorted set: TTLs in ms that the epoch may not cover, since MaxTTL was
--- lowered. The score is until when there may be a lock of that TTL, in ms.
-local function now_ms()
+-- Scripts that must know the longest TTL of any lock on this node include this file (R9).
+--
+-- The TTL record is a sorted set. Its members are TTLs in ms that may exceed the epoch's MaxTTL,
+-- because MaxTTL was lowered. Each score is the time in ms until which a lock with that TTL may exist.
+
+local function read_clock_ms()
   local time = redis.call('TIME')
   return time[1] * 1000 + math.floor(time[2] / 1000)
 end
 
--- longest returns the longest TTL that a lock here may have.
-local function longest(max_ttl)
+-- longest_ttl returns the longest TTL that a lock on this node may have.
+local function longest_ttl(max_ttl)
   max_ttl = tonumber(max_ttl)
-  if redis.call('PTTL', '${ttls_key}') == -2 then -- as usual
+  if redis.call('PTTL', '${ttls_key}') == -2 then
+    -- Usually MaxTTL has not been lowered, and the record does not exist.
     return max_ttl
   end
-  for _, ttl in ipairs(redis.call('ZRANGEBYSCORE', '${ttls_key}', string.format('%.0f', now_ms()), '+inf')) do
+  for _, ttl in ipairs(redis.call('ZRANGEBYSCORE', '${ttls_key}', string.format('%.0f', read_clock_ms()), '+inf')) do
     max_ttl = math.max(max_ttl, ttl + 0)
   end
   return max_ttl
 end
 
--- set_ttls_expiry lets the key expire with its last member. Older clients rely on that: they give
--- a key without an expiry the TTL of their own lock, which may be shorter. Under an eviction
--- policy, which older clients refuse, the key gets no expiry, so that it cannot be evicted.
--- eviction is explained in evictions.lua.
+-- set_ttls_expiry lets the TTL record expire with its last member. Older clients rely on that: they
+-- give a record without an expiry the TTL of their own lock, which may be shorter. Under an eviction
+-- policy, which older clients refuse, the record gets no expiry, so that it cannot be evicted.
 local function set_ttls_expiry(eviction)
   local left = redis.call('PTTL', '${ttls_key}')
   if left == -2 then
@@ -29,23 +31,24 @@ local function set_ttls_expiry(eviction)
   end
   local members = redis.call('ZRANGEBYSCORE', '${ttls_key}', '-inf', '+inf', 'WITHSCORES')
   if eviction == '' then
-    local last_left = math.max(0, members[#members] - now_ms())
-    redis.call('PEXPIRE', '${ttls_key}', string.format('%.0f', last_left + 1)) -- A member counts in its last ms too.
+    local last_left = math.max(0, members[#members] - read_clock_ms())
+    -- A member counts in its last ms too.
+    redis.call('PEXPIRE', '${ttls_key}', string.format('%.0f', last_left + 1))
   elseif left >= 0 then
-    redis.call('DEL', '${ttls_key}') -- PERSIST would need another right.
+    -- The record is written again without an expiry, because PERSIST would need another permission.
+    redis.call('DEL', '${ttls_key}')
     for i = 1, #members, 2 do
       redis.call('ZADD', '${ttls_key}', members[i + 1], members[i])
     end
   end
 end
 
--- in_use records that a lock of this TTL may begin now.
-local function in_use(ttl, eviction)
-  local now = now_ms()
-  for _, over in ipairs(redis.call('ZRANGEBYSCORE', '${ttls_key}', '-inf', string.format('%.0f', now - 1))) do
-    redis.call('ZREM', '${ttls_key}', over)
+-- record_ttl_in_use records that a lock with this TTL may begin now.
+local function record_ttl_in_use(ttl, eviction)
+  local now = read_clock_ms()
+  for _, ended in ipairs(redis.call('ZRANGEBYSCORE', '${ttls_key}', '-inf', string.format('%.0f', now - 1))) do
+    redis.call('ZREM', '${ttls_key}', ended)
   end
   redis.call('ZADD', '${ttls_key}', 'GT', string.format('%.0f', now + ttl), ttl)
   set_ttls_expiry(eviction)
 end
-

@@ -1,11 +1,15 @@
--- Included in the scripts that look for the free slots of a semaphore. (R15)
--- Up to 100 slots are read one by one. A larger semaphore has a sorted set of vacancies:
---   "7"        a slot that was free, with its number as the score. Releases add these
---   "swept k"  when the last sweep of k slots was, in ms and with a minus sign
---   "more k"   that sweep had found enough before the last slot. The score is -1
--- The set is only a hint: each slot in it is checked before it is reported.
-local most_read = 100 -- MaxSlots in slots.go
-local most_listed = 128 -- MaxFree in slots.go
+-- Scripts that look for the free slots of a semaphore include this file (R15). Up to 100 slots are
+-- read one by one. A larger semaphore has a sorted set of vacancies, with three kinds of members:
+--   "7"        a slot that was free, with its number as the score; releases add these
+--   "swept k"  the negated time in ms of the last sweep over k slots, as the score
+--   "more k"   present, with the score -1, if that sweep stopped before the last slot
+--
+-- The set is only a hint: each slot in it is checked before it is reported as free.
+
+-- max_slots_read equals MaxSlotsReadDirectly in package protocol.
+local max_slots_read = 100
+-- max_slots_listed equals MaxFreeSlotsListed in package protocol.
+local max_slots_listed = 128
 
 local function slot_keys(family, from, to)
   local keys = {}
@@ -15,25 +19,25 @@ local function slot_keys(family, from, to)
   return keys
 end
 
--- read_slots returns the free slots of a small semaphore, and the least PTTL of the others.
+-- read_slots returns the free slots of a small semaphore, and the lowest PTTL of the other slots.
 local function read_slots(family, slots)
-  local free, soonest = {}, -1
+  local free, next_expiry = {}, -1
   for i, key in ipairs(slot_keys(family, 0, slots)) do
     local left = redis.call('PTTL', key)
     if left == -2 then
       free[#free + 1] = i - 1
-    elseif left >= 0 and (soonest < 0 or left < soonest) then
-      soonest = left
+    elseif left >= 0 and (next_expiry < 0 or left < next_expiry) then
+      next_expiry = left
     end
   end
-  return free, soonest
+  return free, next_expiry
 end
 
--- read_vacancies returns the lowest vacancies that are still free, and removes those that are not.
+-- read_vacancies returns the lowest vacancies that are still free, and removes those that are taken.
 local function read_vacancies(vacancies, family, slots)
   local free, from = {}, 0
-  while #free < most_listed do
-    local page = redis.call('ZRANGEBYSCORE', vacancies, from, slots - 1, 'LIMIT', 0, most_listed - #free)
+  while #free < max_slots_listed do
+    local page = redis.call('ZRANGEBYSCORE', vacancies, from, slots - 1, 'LIMIT', 0, max_slots_listed - #free)
     if #page == 0 then
       break
     end
@@ -49,8 +53,8 @@ local function read_vacancies(vacancies, family, slots)
   return free
 end
 
--- add_vacancies reads some slots, and returns how many of them are free. Mostly all or none are,
--- and one call shows that.
+-- add_vacancies adds the free slots in a range to the vacancies, and returns their number. Usually all
+-- or none are free, and one command shows that.
 local function add_vacancies(vacancies, family, from, to)
   local keys = slot_keys(family, from, to)
   local held = redis.call('EXISTS', unpack(keys))
@@ -61,7 +65,8 @@ local function add_vacancies(vacancies, family, from, to)
   for i, key in ipairs(keys) do
     if held == 0 or redis.call('EXISTS', key) == 0 then
       local slot = from + i - 1
-      table.insert(members, slot) -- the score
+      -- The number of the slot is both the score and the member.
+      table.insert(members, slot)
       table.insert(members, slot)
     end
   end
@@ -69,14 +74,14 @@ local function add_vacancies(vacancies, family, from, to)
   return #keys - held
 end
 
--- sweep finds the slots that have expired or that older clients have released. It starts at the
--- lowest, so that all nodes list the same. The more held slots it has passed, the more free ones
--- it collects, so that the cost for each free one does not grow with the number of slots.
+-- sweep finds the slots that have expired, or that older clients have released. It starts at slot 0,
+-- so that all nodes list the same slots. The more held slots it has passed, the more free ones it
+-- collects, so that the cost per free slot does not grow with the size of the semaphore.
 local function sweep(vacancies, family, slots)
-  redis.call('ZADD', vacancies, string.format('%.0f', -millis()), 'swept ' .. slots)
+  redis.call('ZADD', vacancies, string.format('%.0f', -now_millis()), 'swept ' .. slots)
   local found = 0
   for from = 0, slots - 1, 100 do
-    if found >= math.max(most_listed, from / 4) then
+    if found >= math.max(max_slots_listed, from / 4) then
       redis.call('ZADD', vacancies, -1, 'more ' .. slots)
       return
     end
@@ -85,12 +90,12 @@ local function sweep(vacancies, family, slots)
   redis.call('ZREM', vacancies, 'more ' .. slots)
 end
 
--- read_from returns the free slots from one on, without the list. Clients ask for that if the lists of
--- the nodes have too little in common.
+-- read_from returns the free slots from the slot first on, without using the vacancies. Clients ask
+-- for that if the vacancies of the nodes have too few slots in common.
 local function read_from(family, first, slots)
   local free = {}
   for slot = first, slots - 1 do
-    if #free == most_listed then
+    if #free == max_slots_listed then
       break
     elseif redis.call('EXISTS', family .. ':' .. slot) == 0 then
       table.insert(free, slot)
@@ -99,25 +104,27 @@ local function read_from(family, first, slots)
   return free
 end
 
--- free_slots returns free slots in rising order, and the time in ms until another may expire
--- (-1 for never). All clients together cause at most one whole sweep in 400 ms.
+-- free_slots returns free slots in rising order, and the time in ms until another may expire, or -1
+-- for never. All clients together cause at most one whole sweep in 400 ms.
 --
--- A sweep is due after that time even if the list is long. Otherwise nodes that swept at different
--- moments would keep lists without a common slot, and no slot would be free on a majority.
+-- A sweep is due after that time even if many vacancies are known. Otherwise nodes that swept at
+-- different moments could keep lists without a common slot, and no slot would be free on a majority.
 local function free_slots(queue, family, slots, first)
-  if slots <= most_read then
+  if slots <= max_slots_read then
     return read_slots(family, slots)
   end
   local sweep_every = 400
   if first > 0 then
     return read_from(family, first, slots), sweep_every
   end
-  local vacancies = vacancies_of(queue)
-  local since_sweep = millis() + (redis.call('ZSCORE', vacancies, 'swept ' .. slots) or 0)
-  local due = since_sweep >= sweep_every or since_sweep < 0 -- The clock may have been set back.
+  local vacancies = vacancies_key(queue)
+  local since_sweep = now_millis() + (redis.call('ZSCORE', vacancies, 'swept ' .. slots) or 0)
+  -- The clock may have been set back.
+  local due = since_sweep >= sweep_every or since_sweep < 0
   local free = not due and read_vacancies(vacancies, family, slots)
-  -- One call may want as many permits as a small semaphore has.
-  if due or #free < most_read and has(vacancies, 'more ' .. slots) then
+  -- One caller may want as many permits as a small semaphore has, so fewer vacancies than that cause
+  -- another sweep.
+  if due or #free < max_slots_read and in_queue(vacancies, 'more ' .. slots) then
     sweep(vacancies, family, slots)
     free = read_vacancies(vacancies, family, slots)
   end

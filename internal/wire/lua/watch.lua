@@ -1,10 +1,14 @@
--- Does the node still have the data that its epoch was made for? (R9)
--- KEYS[1]  epoch
--- ARGV[1]  '1' if the node has been part of the fleet   ARGV[2]  eviction, see evictions.lua
--- Reply    as that of admit.lua, or {'new'}, {'evicted'} or {'behind'} as guard
-local id = string.match(redis.call('INFO', 'replication'), 'master_replid:(%x+)')
-local was, max_ttl, admitted, wait, floor = string.match(redis.call('GET', KEYS[1]) or '', '^(%x+)|(%d+)|%d+|(%d+)|(%d+)|(%d*)$')
-if was == id then
+-- This script checks that a node still has the data for which its epoch was written (R9).
+--
+-- KEYS[1]     the epoch
+-- ARGV[1]     '1' if a missing epoch means that the node has lost its data
+-- ARGV[2]     the eviction state; see evictions.lua
+-- Result      what admit.lua returns, or the abstention 'new', 'evicted' or 'behind' as guard returns
+--               it
+
+local identity = string.match(redis.call('INFO', 'replication'), 'master_replid:(%x+)')
+local epoch_identity, max_ttl, admitted, quarantine, floor = string.match(redis.call('GET', KEYS[1]) or '', '^(%x+)|(%d+)|%d+|(%d+)|(%d+)|(%d*)$')
+if epoch_identity == identity then
   local time = redis.call('TIME')
   local now = time[1] * 1000 + time[2] / 1000
   if floor == '' and now < tonumber(admitted) then
@@ -12,9 +16,9 @@ if was == id then
   elseif evicted_since_epoch(ARGV[2]) then
     return {'evicted'}
   end
-  return floor == '' and now >= admitted + wait and {'behind'} or {tonumber(max_ttl), floor == '' and 0 or 1, longest(max_ttl)}
+  return floor == '' and now >= admitted + quarantine and {'behind'} or {tonumber(max_ttl), floor == '' and 0 or 1, longest_ttl(max_ttl)}
 end
-if was or ARGV[1] == '1' then
+if epoch_identity or ARGV[1] == '1' then
   return {'new'}
 end
 return {0, 0, 0}
