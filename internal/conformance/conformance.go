@@ -12,23 +12,29 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
 const (
-	ttl     = time.Minute
-	ample   = 5 * time.Second // for an answer on a busy machine
+	ttl = time.Minute
+	// ample is long enough for any reply on a busy machine.
+	ample   = 5 * time.Second
 	timeout = 500 * time.Millisecond
 )
 
-// subject is a node with the client that is tested.
+// subject is a node whose client is under test.
 type subject struct {
 	*testing.T
 	*node.Redis
-	server       *redlocktest.Node
-	slow, exited atomic.Bool // the program that has the client, see exit
+	server *redlocktest.Node
+	// slow delays every write of the client, as on a busy machine.
+	slow atomic.Bool
+	// exited drops every write of the client, as if its program had exited.
+	exited atomic.Bool
 }
 
 // Dial makes the connections of the client to be tested.
@@ -38,7 +44,7 @@ type Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 // to be tested.
 func Test(t *testing.T, plug func(n *redlocktest.Node, o node.Options, dial Dial) *node.Redis) {
 	tests := map[string]func(*subject){
-		"operations": operations, "looks": looks, "order": order, "silence": silence, "restarts": restarts, "messages": messages, "exit": exit,
+		"operations": testOperations, "looks": testPolls, "order": testOrder, "silence": testSilentServer, "restarts": testRestarts, "messages": testMessages, "exit": testProgramExit,
 	}
 	for kind, opts := range map[string][]redlocktest.Option{"embedded": nil, "processes": {redlocktest.Processes()}} {
 		for what, test := range tests {
@@ -54,7 +60,7 @@ func Test(t *testing.T, plug func(n *redlocktest.Node, o node.Options, dial Dial
 				case "silence", "restarts":
 					o.Timeout = timeout
 				case "exit":
-					dial = s.dialMortal
+					dial = s.dialUntilExit
 				}
 				s.Redis = plug(s.server, o, dial)
 				t.Cleanup(s.Close)
@@ -110,15 +116,15 @@ func (s *subject) eventually(ok func() bool) {
 	}
 }
 
-// grants waits until the node does so for the key k.
-func (s *subject) grants(op node.Op) {
+// awaitGrant repeats a request for the key k until the node grants it.
+func (s *subject) awaitGrant(op node.Op) {
 	s.Helper()
 	s.eventually(func() bool { return receive(s, s.send(op, "k", "mine")).Vote == quorum.Granted })
 }
 
-// Answers of all shapes are read. An error of the server reaches the user, and does not
-// affect other requests.
-func operations(s *subject) {
+// testOperations checks that replies of all shapes are read. An error of the server must reach the
+// user, and must not affect other requests.
+func testOperations(s *subject) {
 	s.server.Client().RPush(s.Context(), "list", "x")
 	r := s.vote(node.Acquire, "list", "mine", quorum.Unknown)
 	s.must(r.Permanent && strings.Contains(r.Err.Error(), "WRONGTYPE"), r)
@@ -135,26 +141,26 @@ func operations(s *subject) {
 	s.vote(node.AcquireAll, "k", "mine", quorum.Granted)
 }
 
-// The lists within the answer to a Poll are read, whether they are empty or not.
-func looks(s *subject) {
+// testPolls checks that the lists within the reply to a Poll are read, even if they are empty.
+func testPolls(s *subject) {
 	const family, first, second = "{s}:permit", "AAAAAAAAAAA", "BBBBBBBBBBB"
 	look := func(locker string, place node.QueueEntry) node.Reply {
 		place.Live = ttl
 		return receive(s, s.sendRequest(node.Request{Op: node.Poll, Key: family, Slots: 3, Value: locker, QueueEntries: []node.QueueEntry{place}}))
 	}
-	other := node.QueueEntry{Waiter: node.Waiter(first+"waits", ttl), Ticket: 1_800_000_000_000_001}
+	other := node.QueueEntry{Waiter: protocol.WaiterName(first+"waits", ttl), Ticket: 1_800_000_000_000_001}
 	r := look(first, other)
 	s.must(r.Vote == quorum.Granted && slices.Equal(r.Free, []int{0, 1, 2}) && r.QueueEntries == nil && r.Handed == nil && r.Left < 0, r)
 
-	handed := node.Entry{Key: node.SlotKey(family, 1), Value: second + "waits"}
+	handed := node.Entry{Key: keyspace.Slot(family, 1), Value: second + "waits"}
 	s.vote(node.Acquire, handed.Key, handed.Value, quorum.Granted)
-	r = look(second, node.QueueEntry{Waiter: node.Waiter(handed.Value, ttl), Ticket: 1})
+	r = look(second, node.QueueEntry{Waiter: protocol.WaiterName(handed.Value, ttl), Ticket: 1})
 	s.must(r.Vote == quorum.Granted && slices.Equal(r.Free, []int{0, 2}) && r.Token == 7 && r.Left > 0 && r.Now > 0, r)
 	s.must(slices.Equal(r.QueueEntries, []node.QueueEntry{other}) && slices.Equal(r.Handed, []node.Entry{handed}), r)
 }
 
-// Requests are executed in the order in which they were sent, in batches too.
-func order(s *subject) {
+// testOrder checks that requests are executed in the order in which they were sent, in batches too.
+func testOrder(s *subject) {
 	var all []<-chan node.Reply
 	for i := range 500 {
 		all = append(all, s.send(node.Acquire, "k", fmt.Sprint("v", i)), s.send(node.Release, "k", fmt.Sprint("v", i)))
@@ -165,36 +171,37 @@ func order(s *subject) {
 	}
 }
 
-// A request to a server that hangs ends with the node timeout. The node votes again when
-// the server is back.
-func silence(s *subject) {
-	s.grants(node.Acquire)
+// testSilentServer checks that a request to a server that hangs ends with the node timeout, and that
+// the node votes again when the server is back.
+func testSilentServer(s *subject) {
+	s.awaitGrant(node.Acquire)
 	s.server.Cut()
 	began := time.Now()
 	r := s.vote(node.Extend, "k", "mine", quorum.Unknown)
 	s.must(time.Since(began) <= ample && errors.Is(r.Err, node.ErrTimeout), time.Since(began), r)
 	s.server.Mend()
-	s.grants(node.Extend)
+	s.awaitGrant(node.Extend)
 }
 
-// After a restart, the server knows no scripts, and the old connection is broken. One that breaks
-// while nobody uses it is not made again unseen: the node must learn which server it speaks to.
-func restarts(s *subject) {
-	s.grants(node.Acquire)
+// testRestarts checks that the node works after a restart, which deletes the scripts and breaks the
+// connection. The client must not replace an idle connection unnoticed, because the node has to
+// learn which server it talks to.
+func testRestarts(s *subject) {
+	s.awaitGrant(node.Acquire)
 	s.server.Kill()
 	s.must(s.vote(node.Acquire, "k2", "mine", quorum.Unknown).Err != nil, "no reason")
-	for _, idle := range []time.Duration{0, 4 * timeout} { // some libraries look at their connections now and then
+	for _, idle := range []time.Duration{0, 4 * timeout} { // Some libraries check idle connections periodically.
 		err := s.server.RestartEmpty()
 		s.must(err == nil, err)
 		time.Sleep(idle)
-		s.grants(node.Acquire)
+		s.awaitGrant(node.Acquire)
 		id, _, _ := strings.Cut(s.Server(), "/")
 		s.must(id != "" && strings.Contains(s.server.Client().Info(s.Context(), "server").Val(), "run_id:"+id), "another server:", id)
 	}
 }
 
-// A waiter gets a message when the key is free.
-func messages(s *subject) {
+// testMessages checks that a waiter gets a message when the key is free.
+func testMessages(s *subject) {
 	const locker = "AAAAAAAAAAA"
 	heard, up := make(chan node.Message, 9), make(chan bool, 9)
 	stop, ok := s.Listen(locker, func(m node.Message) { heard <- m }, func(is bool) { up <- is })
@@ -207,8 +214,8 @@ func messages(s *subject) {
 	s.must(m.Kind == node.Free && m.Key == "k" && m.Value == locker+"waits", m)
 }
 
-// A program may exit when Written has returned: the release has left by then.
-func exit(s *subject) {
+// testProgramExit checks that a release has left when Written returns, so that a program may exit then.
+func testProgramExit(s *subject) {
 	s.vote(node.Acquire, "k", "mine", quorum.Granted)
 	s.slow.Store(true)
 	s.send(node.Release, "k", "mine")
@@ -217,10 +224,10 @@ func exit(s *subject) {
 	s.eventually(func() bool { return s.server.Client().Exists(s.Context(), "k").Val() == 0 })
 }
 
-// dialMortal makes the connections of a program. What that has not written when it exits never leaves.
-func (s *subject) dialMortal(ctx context.Context, network, addr string) (net.Conn, error) {
+// dialUntilExit makes connections that drop all writes once the simulated program has exited.
+func (s *subject) dialUntilExit(ctx context.Context, network, addr string) (net.Conn, error) {
 	conn, err := new(net.Dialer).DialContext(ctx, network, addr)
-	return hooked{conn, func() {}, func(p []byte) (int, error) {
+	return hookedConn{conn, func() {}, func(p []byte) (int, error) {
 		if s.slow.Load() {
 			time.Sleep(50 * time.Millisecond)
 		}
@@ -231,16 +238,16 @@ func (s *subject) dialMortal(ctx context.Context, network, addr string) (net.Con
 	}}, err
 }
 
-// hooked is a connection that says when it is closed, and writes as a test likes.
-type hooked struct {
+// hookedConn is a connection that reports its Close, and lets a test replace its Write.
+type hookedConn struct {
 	net.Conn
 	closed func()
 	write  func([]byte) (int, error)
 }
 
-func (c hooked) Write(p []byte) (int, error) { return c.write(p) }
+func (c hookedConn) Write(p []byte) (int, error) { return c.write(p) }
 
-func (c hooked) Close() error {
+func (c hookedConn) Close() error {
 	defer c.closed()
 	return c.Conn.Close()
 }

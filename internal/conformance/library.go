@@ -12,15 +12,16 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// Library is a module that plugs in a client library whose options are an O.
+// Library describes the adapter for a client library whose options have the type O.
 type Library[O any] struct {
-	Option func(dial Dial, addrs ...string) O // without dial, the library's own way
+	// Option returns the options for these addresses. If dial is nil, the library dials by itself.
+	Option func(dial Dial, addrs ...string) O
 	Client func(O) node.Client
 }
 
 // Test runs all tests of this package.
 func (l Library[O]) Test(t *testing.T) {
-	for name, test := range map[string]func(*subject){"hurry": l.hurry, "late writes": l.lateWrites} {
+	for name, test := range map[string]func(*subject){"hurry": l.testShortFirstDeadline, "late writes": l.testLateWrites} {
 		t.Run(name, func(t *testing.T) { test(&subject{T: t, server: redlocktest.New(t, 1).Node(0)}) })
 	}
 	Test(t, func(n *redlocktest.Node, o node.Options, dial Dial) *node.Redis {
@@ -34,11 +35,11 @@ func ask(c node.Conn, within time.Duration) error {
 	return c.Do(ctx, [][]any{{"EXISTS", "k"}}, make([]node.Result, 1))
 }
 
-// A connection that was made in a hurry does not hurry for ever.
-func (l Library[O]) hurry(s *subject) {
+// testShortFirstDeadline checks that a connection does not keep the short deadline of its first request.
+func (l Library[O]) testShortFirstDeadline(s *subject) {
 	const hurry = 200 * time.Millisecond
 	var c node.Conn
-	s.eventually(func() bool { // the machine may be busy
+	s.eventually(func() bool { // A busy machine may need several tries.
 		c = l.Client(l.Option(nil, s.server.Addr())).Connect()
 		return ask(c, hurry) == nil
 	})
@@ -48,14 +49,15 @@ func (l Library[O]) hurry(s *subject) {
 	s.must(err == nil, err)
 }
 
-// No write is told after its answer, or after Close: Unlock would take it for the next release.
-func (l Library[O]) lateWrites(s *subject) {
+// testLateWrites checks that no write is reported after its reply or after Close. Unlock would take
+// such a report for the write of its release.
+func (l Library[O]) testLateWrites(s *subject) {
 	var told, writes atomic.Int64
 	closed := make(chan struct{})
 	client := l.Client(l.Option(func(ctx context.Context, network, addr string) (net.Conn, error) {
 		conn, err := new(net.Dialer).DialContext(ctx, network, addr)
-		return hooked{conn, sync.OnceFunc(func() { close(closed) }), func(p []byte) (int, error) {
-			writes.Add(1) // under way, and it returns late
+		return hookedConn{conn, sync.OnceFunc(func() { close(closed) }), func(p []byte) (int, error) {
+			writes.Add(1) // The write is under way, and returns late.
 			defer writes.Add(-1)
 			defer time.Sleep(20 * time.Millisecond)
 			return conn.Write(p)

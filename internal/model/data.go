@@ -6,37 +6,55 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/protocol"
 )
 
-// Data is what a master keeps.
+// Data is everything that a master stores.
 type Data struct {
-	keys      map[string]entry
-	readers   map[string]map[string]int64 // by key, when they end: ms
-	counters  map[string]uint64           // by family
-	queues    map[string]*queue           // by the key of the queue
-	vacancies map[string]*vacancies       // by family
-	ttls      map[int64]int64             // see ttls.lua
-	epoch     epoch
-	known     known
-	began     int64 // when its quarantine did, in ms by a client's clock
+	// keys holds the string keys: locks, and the records of Resumes.
+	keys map[string]storedKey
+	// readers holds, by the key of a lock, the expiry in ms of each reader's value.
+	readers map[string]map[string]int64
+	// counters holds the token counters by family. Unlike on a real node, names do not share counters.
+	counters map[string]uint64
+	// queues holds the queues of waiters by their keys.
+	queues map[string]*queue
+	// vacancies holds the vacancies of large semaphores by family.
+	vacancies map[string]*vacancies
+	// ttls maps each TTL that may exceed MaxTTL to the time until which it may be in use, both in ms.
+	ttls           map[int64]int64
+	epoch          epoch
+	identityRecord identityRecord
+	// quarantineStart is when the quarantine began, in ms by a client's clock.
+	quarantineStart int64
 }
 
-type entry struct {
-	value   string
-	expires int64 // in ms on the clock of the server; 0: never
+// storedKey is a string key with its expiry.
+type storedKey struct {
+	value string
+	// expires is the key's expiry in ms on the server's clock, or 0 if it never expires.
+	expires int64
 }
 
-// NewData is that of an empty server.
+// NewData returns the data of an empty server.
 func NewData() Data {
-	return Data{keys: make(map[string]entry), readers: make(map[string]map[string]int64), counters: make(map[string]uint64),
-		queues: make(map[string]*queue), vacancies: make(map[string]*vacancies), ttls: make(map[int64]int64)}
+	return Data{
+		keys:      make(map[string]storedKey),
+		readers:   make(map[string]map[string]int64),
+		counters:  make(map[string]uint64),
+		queues:    make(map[string]*queue),
+		vacancies: make(map[string]*vacancies),
+		ttls:      make(map[int64]int64),
+	}
 }
 
-// Clone copies it, as a replica does or a file.
+// Clone returns a deep copy of the data, as a replica or a snapshot has one.
 func (d Data) Clone() Data {
 	c := d
-	c.keys, c.counters, c.ttls = maps.Clone(d.keys), maps.Clone(d.counters), maps.Clone(d.ttls)
+	c.keys = maps.Clone(d.keys)
+	c.counters = maps.Clone(d.counters)
+	c.ttls = maps.Clone(d.ttls)
 	c.queues = make(map[string]*queue, len(d.queues))
 	for key, q := range d.queues {
 		c.queues[key] = q.clone()
@@ -52,33 +70,34 @@ func (d Data) Clone() Data {
 	return c
 }
 
-func (s *Server) micros() int64 { return s.Clock() / 1e3 }
-func (s *Server) millis() int64 { return s.Clock() / 1e6 }
+func (s *Server) nowMicros() int64 { return s.Clock() / 1e3 }
+func (s *Server) nowMillis() int64 { return s.Clock() / 1e6 }
 
-// px is a TTL as it is sent: in ms, rounded up.
-func px(d time.Duration) int64 { return int64((d + time.Millisecond - 1) / time.Millisecond) }
+// toMillis returns a duration as it is sent to a script: in ms, rounded up.
+func toMillis(d time.Duration) int64 { return protocol.CeilMillis(d) }
 
-// live looks a key up, and forgets it if its time is over.
-func (s *Server) live(key string) (entry, bool) {
+// lookup returns a key that exists. It deletes a key that has expired.
+func (s *Server) lookup(key string) (storedKey, bool) {
 	e, found := s.Data.keys[key]
-	if found && e.expires != 0 && s.millis() > e.expires {
+	if found && e.expires != 0 && s.nowMillis() > e.expires {
 		delete(s.Data.keys, key)
-		return entry{}, false
+		return storedKey{}, false
 	}
 	return e, found
 }
 
-// Held lists the keys of locks. With a name of a Locker, it lists only those that this
-// Locker has, and its shares.
+// Held lists the keys of all locks. Given the ID of a Locker, it lists only that Locker's locks, and
+// its shares as a reader.
 func (s *Server) Held(locker string) (keys []string) {
 	for key := range s.Data.keys {
-		if e, found := s.live(key); found && strings.HasPrefix(e.value, locker) && !strings.HasPrefix(key, node.QueuePrefix) {
+		e, found := s.lookup(key)
+		if found && strings.HasPrefix(e.value, locker) && !strings.HasPrefix(key, keyspace.QueuePrefix) {
 			keys = append(keys, key)
 		}
 	}
 	for key, readers := range s.Data.readers {
 		for value := range readers {
-			if locker != "" && strings.HasPrefix(value, locker) && s.left(key, value) > 0 {
+			if locker != "" && strings.HasPrefix(value, locker) && s.readerTimeLeft(key, value) > 0 {
 				keys = append(keys, "a share of "+key)
 			}
 		}
@@ -87,54 +106,56 @@ func (s *Server) Held(locker string) (keys []string) {
 	return keys
 }
 
-// pttl is PTTL.
+// pttl returns what the command PTTL returns for a key.
 func (s *Server) pttl(key string) int64 {
-	switch e, found := s.live(key); {
+	switch e, found := s.lookup(key); {
 	case !found:
-		return -2
+		return pttlNoKey
 	case e.expires == 0:
-		return -1
+		return pttlNoExpiry
 	default:
-		return max(0, e.expires-s.millis())
+		return max(0, e.expires-s.nowMillis())
 	}
 }
 
-// set is SET with PX.
+// set stores a value with a TTL, as the command SET with PX does.
 func (s *Server) set(key, value string, ttl time.Duration) {
-	s.Data.keys[key] = entry{value, s.millis() + px(ttl)}
+	s.Data.keys[key] = storedKey{value: value, expires: s.nowMillis() + toMillis(ttl)}
 }
 
-// holder is {PTTL, value} of whoever has the key.
-func (s *Server) holder(key string) []any {
-	e, _ := s.live(key)
+// holderResult returns the PTTL and the value of a key, which a script returns with a refusal.
+func (s *Server) holderResult(key string) []any {
+	e, _ := s.lookup(key)
 	return []any{s.pttl(key), e.value}
 }
 
-// atLeast is ZADD with GT, of a counter.
-func (s *Server) atLeast(key string, token uint64) { s.SetCounter(key, max(s.Counter(key), token)) }
+// raiseCounterTo raises the counter of a key to token, unless it is higher already.
+func (s *Server) raiseCounterTo(key string, token uint64) {
+	s.SetCounter(key, max(s.Counter(key), token))
+}
 
-// Put sets a key for a client of another kind, for ever if the TTL is 0.
+// Put sets a key as a client of another library would. With a TTL of 0 the key never expires.
 func (s *Server) Put(key, value string, ttl time.Duration) {
 	s.set(key, value, ttl)
 	if ttl == 0 {
-		s.Data.keys[key] = entry{value: value}
+		s.Data.keys[key] = storedKey{value: value}
 	}
 }
 
 // Del deletes a key.
 func (s *Server) Del(key string) { delete(s.Data.keys, key) }
 
-// Get reads a key, and how long it still has.
+// Get returns the value of a key, and its PTTL as a duration.
 func (s *Server) Get(key string) (value string, left time.Duration) {
-	e, _ := s.live(key)
+	e, _ := s.lookup(key)
 	return e.value, time.Duration(s.pttl(key)) * time.Millisecond
 }
 
-// Counter is that of a key's name, and SetCounter sets it.
-func (s *Server) Counter(key string) uint64 { return s.Data.counters[node.Family(key)] }
+// Counter returns the token counter of a key.
+func (s *Server) Counter(key string) uint64 { return s.Data.counters[keyspace.Family(key)] }
 
-// SetCounter sets the counter of a key's name.
-func (s *Server) SetCounter(key string, n uint64) { s.Data.counters[node.Family(key)] = n }
+// SetCounter sets the token counter of a key.
+func (s *Server) SetCounter(key string, n uint64) { s.Data.counters[keyspace.Family(key)] = n }
 
-// KeepCounters takes over the counters of other data.
+// KeepCounters replaces the server's token counters by those of other data.
 func (s *Server) KeepCounters(of Data) { s.Data.counters = of.counters }

@@ -1,93 +1,95 @@
 package model
 
-import "github.com/quorumlock/redlock/node"
+import (
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/node"
+)
 
-// placeOf returns the place of a waiter that has no agent.
-func placeOf(req *node.Request) node.QueueEntry {
-	return node.QueueEntry{Waiter: node.Waiter(req.Value, req.TTL), Ticket: req.Token, Live: req.Live}
-}
-
-func (s *Server) enter(req *node.Request) any {
-	e, _ := s.live(req.Key)
-	left, holder, first := s.pttl(req.Key), e.value, false
+func (s *Server) enter(req protocol.Enter) any {
+	e, _ := s.lookup(req.Key)
+	left := s.pttl(req.Key)
+	holder := e.value
+	first := false
 	if s.holds(req.Key, req.Value) {
 		holder = req.Value
-	} else if req.Token != 0 {
-		me := placeOf(req)
-		first = s.stand(queueKey(req), me).leads(me.Waiter)
+	} else if req.Ticket != 0 {
+		self := node.QueueEntry{Waiter: protocol.WaiterName(req.Value, req.TTL), Ticket: req.Ticket, Live: req.EntryLifetime}
+		first = s.putEntries(keyspace.Queue(req.Key), self).isFirst(self.Waiter)
 		switch {
-		case node.Reader(req.Value):
-			first = first && (holder == "" || holder == node.ReadersHold)
-			if first && holder == node.ReadersHold {
-				left, holder = -2, ""
+		case protocol.IsReader(req.Value):
+			first = first && (holder == "" || holder == protocol.ReadersMarker)
+			if first && holder == protocol.ReadersMarker {
+				left = pttlNoKey
+				holder = ""
 			}
-		case first && holder != "" && holder != node.ReadersHold:
-			s.tell(node.Waits, req.Key, holder, 0, me.Waiter)
+		case first && holder != "" && holder != protocol.ReadersMarker:
+			s.publish(node.Waits, req.Key, holder, 0, self.Waiter)
 		}
 	}
-	return []any{left, holder, text(s.micros()), given(first)}
+	return []any{left, holder, decimal(s.nowMicros()), boolResult(first)}
 }
 
-// leads reports whether nobody waits before a waiter. A reader does not count other readers.
-func (q *queue) leads(waiter string) bool {
-	reads := place{waiter: waiter}.reads()
-	for _, p := range q.places {
+// isFirst reports whether nobody waits before a waiter. A reader does not count other readers.
+func (q *queue) isFirst(waiter string) bool {
+	forReader := queueEntry{waiter: waiter}.isReader()
+	for _, p := range q.entries {
 		if p.waiter == waiter {
 			return true
 		}
-		if !reads || !p.reads() {
+		if !forReader || !p.isReader() {
 			return false
 		}
 	}
 	return false
 }
 
-func (s *Server) leave(req *node.Request) any {
-	was := s.unpurged(queueKey(req)).remove(placeOf(req).Waiter)
-	e, found := s.live(req.Key)
-	if found && e.value == req.Value && !req.Held {
+func (s *Server) leave(req protocol.Leave) any {
+	wasQueued := s.queueWithLapsed(keyspace.Queue(req.Key)).remove(protocol.WaiterName(req.Value, req.TTL))
+	e, found := s.lookup(req.Key)
+	if found && e.value == req.Value && !req.KeepLock {
 		delete(s.Data.keys, req.Key)
 		found = false
 	}
-	next := s.queueOfName(req.Key).successor(0)
-	shared := e.value == node.ReadersHold
+	next := s.queueOfLock(req.Key).successor(0)
+	shared := e.value == protocol.ReadersMarker
 	switch {
-	case !found && next != "", (!found || shared) && next == "" && !node.Reader(req.Value):
-		s.wake(req.Key)
+	case !found && next != "", (!found || shared) && next == "" && !protocol.IsReader(req.Value):
+		s.wakeWaiters(req.Key)
 	case !shared && next != "":
-		s.tell(node.Waits, req.Key, e.value, 0, next)
+		s.publish(node.Waits, req.Key, e.value, 0, next)
 	}
-	return given(was)
+	return boolResult(wasQueued)
 }
 
-func (s *Server) slots(req *node.Request) any {
-	free, left := s.freeSlots(req)
+func (s *Server) slots(req protocol.Slots) any {
+	free, left := s.freeSlots(req.Family, req.SlotCount, req.FirstSlot)
 	var first bool
-	if req.Token == 0 {
-		first = s.queue(queueKey(req)).anySpare(len(free))
+	if req.Ticket == 0 {
+		first = s.queue(queueKey(req.Family, req.SlotCount)).hasSpareSlots(len(free))
 	} else {
-		me := placeOf(req)
-		q := s.stand(queueKey(req), me)
-		p, _ := q.firstFor(lowest(free))
-		first = q.places[0].waiter == me.Waiter || p.waiter == me.Waiter
+		self := node.QueueEntry{Waiter: protocol.WaiterName(req.Value, req.TTL), Ticket: req.Ticket, Live: req.EntryLifetime}
+		q := s.putEntries(queueKey(req.Family, req.SlotCount), self)
+		p, _ := q.firstFor(firstOrZero(free))
+		first = q.entries[0].waiter == self.Waiter || p.waiter == self.Waiter
 	}
-	return []any{left, numbers(free), text(s.micros()), given(first)}
+	return []any{left, integerList(free), decimal(s.nowMicros()), boolResult(first)}
 }
 
-// anySpare reports whether nobody waits, or more slots are free than the waiters need.
-func (q *queue) anySpare(free int) bool {
+// hasSpareSlots reports whether nobody waits, or more slots are free than the waiters need.
+func (q *queue) hasSpareSlots(free int) bool {
 	needed := 0
-	for _, p := range q.places {
-		needed += p.needs()
+	for _, p := range q.entries {
+		needed += p.slotsNeeded()
 	}
 	return needed == 0 || needed < free
 }
 
-func (s *Server) leaveSlots(req *node.Request) any {
-	was := s.unpurged(queueKey(req)).remove(placeOf(req).Waiter)
-	q := s.queue(queueKey(req))
-	if free, _ := s.freeSlots(req); len(free) > 0 {
-		s.wakeIn(q, node.SlotKey(req.Key, free[0]), free[0], false, nil)
+func (s *Server) leaveSlots(req protocol.LeaveSlots) any {
+	wasQueued := s.queueWithLapsed(queueKey(req.Family, req.SlotCount)).remove(protocol.WaiterName(req.Value, req.TTL))
+	q := s.queue(queueKey(req.Family, req.SlotCount))
+	if free, _ := s.freeSlots(req.Family, req.SlotCount, 0); len(free) > 0 {
+		s.wakeFirst(q, keyspace.Slot(req.Family, free[0]), free[0], false, nil)
 	}
-	return given(was)
+	return boolResult(wasQueued)
 }

@@ -5,148 +5,167 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
 )
 
-// epoch is what a node stores about its part in a fleet: see guard.lua.
+// epoch is what a node stores about its part in a fleet; see guard.lua.
 type epoch struct {
-	identity       string // empty: there is none
-	maxTTL         int64  // ms
-	n              int
-	admitted, wait int64 // ms
-	floor          uint64
-	settled        bool // floor is there
+	// identity is the master_replid of the data that may vote, or empty if the server has no epoch.
+	identity string
+	// maxTTL is the longest TTL that the server grants, in ms.
+	maxTTL int64
+	// n is the number of nodes in the fleet.
+	n int
+	// admitted is when the quarantine began, in ms.
+	admitted int64
+	// quarantine is the length of the quarantine in ms.
+	quarantine int64
+	// floor is the number that the server's tokens stay above.
+	floor uint64
+	// caughtUp says that the server has a floor, and so may vote.
+	caughtUp bool
 }
 
-// known is the process that had the data when the epoch was last valid.
-type known struct{ run, identity string }
+// identityRecord names the process that had the data when the epoch was last valid.
+type identityRecord struct{ run, identity string }
 
-func text(n int64) string { return strconv.FormatInt(n, 10) }
+func decimal(n int64) string { return strconv.FormatInt(n, 10) }
 
-// guard is that of guard.lua. A server here is always a master.
-func (s *Server) guard(guess int64, n int, ttl int64) (no []any, floor uint64) {
+// guard mirrors the function guard in guard.lua. It returns the abstention of a server that may not
+// vote, and otherwise nil and the token floor. A simulated server is always a master.
+func (s *Server) guard(clientMaxTTL int64, n int, ttl int64) (abstention []any, floor uint64) {
 	ep := &s.Data.epoch
-	long := ttl > cmp.Or(ep.maxTTL, guess)
+	tooLong := ttl > cmp.Or(ep.maxTTL, clientMaxTTL)
 	switch {
-	case ep.identity == "" && long:
-		return []any{"long", text(guess)}, 0
+	case ep.identity == "" && tooLong:
+		return []any{"long", decimal(clientMaxTTL)}, 0
 	case ep.identity == "":
 		return []any{"new"}, 0
 	case ep.n != n:
-		return []any{"config", text(ep.maxTTL), strconv.Itoa(ep.n)}, 0
+		return []any{"config", decimal(ep.maxTTL), strconv.Itoa(ep.n)}, 0
 	case ep.identity != s.Identity:
-		if s.Data.known != (known{s.Run, ep.identity}) || s.Promoted {
+		if s.Data.identityRecord != (identityRecord{run: s.Run, identity: ep.identity}) || s.Promoted {
 			return []any{"new"}, 0
 		}
-		ep.identity, s.Data.known.identity = s.Identity, s.Identity
+		ep.identity = s.Identity
+		s.Data.identityRecord.identity = s.Identity
 	}
-	switch left := s.begun(ep.wait) - s.micros(); {
-	case ep.settled && long:
-		return []any{"long", text(ep.maxTTL)}, 0
-	case ep.settled:
+	switch left := s.microsAfterAdmission(ep.quarantine) - s.nowMicros(); {
+	case ep.caughtUp && tooLong:
+		return []any{"long", decimal(ep.maxTTL)}, 0
+	case ep.caughtUp:
 		return nil, ep.floor
-	case left > ep.wait*1000:
+	case left > ep.quarantine*1000:
 		return []any{"new"}, 0
-	case left > 0 && long && ttl > guess:
-		return []any{"long", text(ep.maxTTL)}, 0
+	case left > 0 && tooLong && ttl > clientMaxTTL:
+		return []any{"long", decimal(ep.maxTTL)}, 0
 	case left > 0:
 		s.Seen.Quarantine++
-		return []any{"quarantine", text((left + 999) / 1000)}, 0
+		return []any{"quarantine", decimal((left + 999) / 1000)}, 0
 	}
 	return []any{"behind"}, 0
 }
 
-// longest and inUse are those of ttls.lua.
-func (s *Server) longest(most int64) int64 {
+// longestTTL returns the longest TTL in ms that a lock here may have, given the MaxTTL.
+func (s *Server) longestTTL(most int64) int64 {
 	for ttl, ends := range s.Data.ttls {
-		if ends >= s.millis() {
+		if ends >= s.nowMillis() {
 			most = max(most, ttl)
 		}
 	}
 	return most
 }
 
-func (s *Server) inUse(ttl int64) { s.Data.ttls[ttl] = max(s.Data.ttls[ttl], s.millis()+ttl) }
+// recordTTLInUse records that a lock with this TTL in ms may begin now.
+func (s *Server) recordTTLInUse(ttl int64) {
+	s.Data.ttls[ttl] = max(s.Data.ttls[ttl], s.nowMillis()+ttl)
+}
 
-func (s *Server) setMaxTTL(rules *node.Rules, req *node.Request) any {
+func (s *Server) setMaxTTL(rules *node.Rules, req protocol.SetMaxTTL) any {
 	ep := &s.Data.epoch
 	old := ep.maxTTL
 	switch {
 	case ep.identity == "":
-		return no
+		return resultNo
 	case ep.n != rules.N:
-		return []any{"config", text(old), strconv.Itoa(ep.n)}
-	case old > px(req.TTL):
-		s.inUse(old)
+		return []any{"config", decimal(old), strconv.Itoa(ep.n)}
+	case old > toMillis(req.MaxTTL):
+		s.recordTTLInUse(old)
 	}
-	ep.maxTTL = px(req.TTL)
+	ep.maxTTL = toMillis(req.MaxTTL)
 	return old
 }
 
-// may is guard as the scripts call it that grant.
-func (s *Server) may(rules *node.Rules, req *node.Request) (no []any, floor uint64) {
+// checkGuard calls guard for a lock with this TTL, if the client uses the restart guard.
+func (s *Server) checkGuard(rules *node.Rules, ttl time.Duration) (abstention []any, floor uint64) {
 	if !rules.Guard {
 		return nil, 0
 	}
-	return s.guard(px(rules.MaxTTL), rules.N, px(req.TTL))
+	return s.guard(toMillis(rules.MaxTTL), rules.N, toMillis(ttl))
 }
 
-func (s *Server) begun(wait int64) int64 { return (s.Data.epoch.admitted + wait) * 1000 }
+// microsAfterAdmission returns the time in µs that lies the given ms after the start of the
+// quarantine.
+func (s *Server) microsAfterAdmission(quarantine int64) int64 {
+	return (s.Data.epoch.admitted + quarantine) * 1000
+}
 
-// Quarantine begins one of this length, as a client does that finds new data.
+// Quarantine starts a quarantine of length d, as a client does that finds new data.
 func (s *Server) Quarantine(rules node.Rules, d time.Duration) {
 	rules.Lag = 0
-	s.admit(&rules, &node.Request{Quarantine: d, Other: "1", Value: text(time.Now().UnixMilli())})
-	s.Data.epoch.wait = px(d)
+	s.admit(&rules, protocol.Admit{MinQuarantine: d, ExpectEpoch: true, ClientUnixMillis: uint64(time.Now().UnixMilli())})
+	s.Data.epoch.quarantine = toMillis(d)
 }
 
-// Floor is what the tokens of the server stay above; 0 if it has not caught up.
+// Floor returns the number that the server's tokens stay above, or 0 if the server has not caught up.
 func (s *Server) Floor() uint64 { return s.Data.epoch.floor }
 
-// LowerFloor lowers what the tokens of the server stay above, as if it had been set that much earlier.
+// LowerFloor lowers the token floor, as if it had been set that much earlier.
 func (s *Server) LowerFloor(by time.Duration) { s.Data.epoch.floor -= uint64(by.Microseconds()) }
 
-// admit is admit.lua.
-func (s *Server) admit(rules *node.Rules, req *node.Request) any {
-	maxTTL := cmp.Or(s.Data.epoch.maxTTL, px(rules.MaxTTL))
-	no, _ := s.guard(maxTTL, rules.N, 0)
-	if no != nil && no[0] == "config" {
-		return no
+// admit starts the quarantine of a server with new data, as admit.lua does.
+func (s *Server) admit(rules *node.Rules, req protocol.Admit) any {
+	maxTTL := cmp.Or(s.Data.epoch.maxTTL, toMillis(rules.MaxTTL))
+	abstention, _ := s.guard(maxTTL, rules.N, 0)
+	if abstention != nil && abstention[0] == "config" {
+		return abstention
 	}
-	if no != nil && no[0] == "new" {
-		if req.Other != "1" && s.Data.epoch.identity == "" {
+	if abstention != nil && abstention[0] == "new" {
+		if !req.ExpectEpoch && s.Data.epoch.identity == "" {
 			return []any{int64(0), int64(0), int64(0)}
 		}
-		if px(req.TTL) > s.longest(maxTTL) {
-			s.inUse(px(req.TTL))
+		if toMillis(req.LongestTTL) > s.longestTTL(maxTTL) {
+			s.recordTTLInUse(toMillis(req.LongestTTL))
 		}
-		wait := max(s.longest(maxTTL), px(req.Quarantine)) + px(rules.Lag)
-		s.Data.epoch = epoch{identity: s.Identity, maxTTL: maxTTL, n: rules.N, admitted: s.millis(), wait: wait}
-		s.Data.began, _ = strconv.ParseInt(req.Value, 10, 64)
+		quarantine := max(s.longestTTL(maxTTL), toMillis(req.MinQuarantine)) + toMillis(rules.Lag)
+		s.Data.epoch = epoch{identity: s.Identity, maxTTL: maxTTL, n: rules.N, admitted: s.nowMillis(), quarantine: quarantine}
+		s.Data.quarantineStart = int64(req.ClientUnixMillis)
 		s.Seen.Admissions++
 	}
 	s.identify(rules.Lag != 0)
-	return []any{maxTTL, given(no == nil), s.longest(maxTTL)}
+	return []any{maxTTL, boolResult(abstention == nil), s.longestTTL(maxTTL)}
 }
 
-// identify is that of identify.lua.
-func (s *Server) identify(lags bool) {
+// identify records which process has the data, as identify.lua does.
+func (s *Server) identify(behindSentinel bool) {
 	run := s.Run
-	if lags || s.Data.known == (known{"", s.Identity}) { // behind Sentinel
+	if behindSentinel || s.Data.identityRecord == (identityRecord{identity: s.Identity}) { // Behind Sentinel the record names no process.
 		run = ""
 	}
-	s.Data.known = known{run, s.Identity}
+	s.Data.identityRecord = identityRecord{run: run, identity: s.Identity}
 }
 
-// valid says whether there is an epoch, for the data that is here.
-func (s *Server) valid() bool {
+// hasValidEpoch reports whether the server has an epoch that was written for its present data.
+func (s *Server) hasValidEpoch() bool {
 	return s.Data.epoch.identity != "" && s.Data.epoch.identity == s.Identity
 }
 
-// doubled is that of double.lua, for a key that lives for another left ms.
-func (s *Server) doubled(rules *node.Rules, left int64) bool {
-	lag := px(rules.Lag)
-	return lag != 0 && (!s.valid() || s.micros()+left*1000 < s.begun(lag))
+// oldMasterMayGrant reports whether the master that this server has replaced may grant a key that
+// lives here for another left ms; see promotion.lua.
+func (s *Server) oldMasterMayGrant(rules *node.Rules, left int64) bool {
+	lag := toMillis(rules.Lag)
+	return lag != 0 && (!s.hasValidEpoch() || s.nowMicros()+left*1000 < s.microsAfterAdmission(lag))
 }
 
 func (s *Server) mark() any {
@@ -154,50 +173,54 @@ func (s *Server) mark() any {
 	for _, n := range s.Data.counters {
 		top = max(top, n)
 	}
-	ready := s.valid() && s.Data.epoch.settled
+	ready := s.hasValidEpoch() && s.Data.epoch.caughtUp
 	if ready {
 		top = max(top, s.Data.epoch.floor)
 	}
-	return []any{given(ready), text(int64(top)), text(s.micros()), s.Data.epoch.maxTTL, s.longest(s.Data.epoch.maxTTL)}
+	maxTTL := s.Data.epoch.maxTTL
+	return []any{boolResult(ready), decimal(int64(top)), decimal(s.nowMicros()), maxTTL, s.longestTTL(maxTTL)}
 }
 
-func (s *Server) settle(rules *node.Rules, req *node.Request) any {
+func (s *Server) settle(rules *node.Rules, req protocol.Settle) any {
 	ep := &s.Data.epoch
-	surveyed, _ := strconv.ParseInt(req.Other, 10, 64)
-	clock, err := strconv.ParseInt(req.Value, 10, 64)
-	if err != nil {
-		clock = s.millis()
-	}
-	passed := max(0, clock-s.Data.began)
+	surveyed := int64(req.SurveyedAt)
+	clock := cmp.Or(int64(req.ClientUnixMillis), s.nowMillis())
+	elapsed := max(0, clock-s.Data.quarantineStart)
 	switch {
-	case !s.valid(), !ep.settled && surveyed < s.begun(0):
-		return no
-	case ep.settled:
-		return yes
-	case req.Next != "" && req.Next != text(ep.maxTTL):
-		return no
-	case req.TTL != 0:
-		if less := ep.maxTTL - px(req.TTL); less > 0 {
-			s.inUse(ep.maxTTL)
-			ep.wait -= less * given(req.Live == 0)
+	case !s.hasValidEpoch(), !ep.caughtUp && surveyed < s.microsAfterAdmission(0):
+		return resultNo
+	case ep.caughtUp:
+		return resultYes
+	case req.SurveyedMaxTTL != 0 && toMillis(req.SurveyedMaxTTL) != ep.maxTTL:
+		return resultNo
+	case req.MaxTTL != 0:
+		if loweredBy := ep.maxTTL - toMillis(req.MaxTTL); loweredBy > 0 {
+			s.recordTTLInUse(ep.maxTTL)
+			if req.Grace == 0 {
+				ep.quarantine -= loweredBy
+			}
 		}
-		ep.maxTTL, ep.wait = px(req.TTL), max(ep.wait, px(req.Quarantine)+px(rules.Lag))
+		ep.maxTTL = toMillis(req.MaxTTL)
+		ep.quarantine = max(ep.quarantine, toMillis(req.MinQuarantine)+toMillis(rules.Lag))
 	}
 	switch {
-	case min(s.micros(), surveyed) < s.begun(ep.wait+px(req.Live)):
-		return no
-	case passed < ep.wait-500:
-		ep.admitted, s.Data.began = s.millis()-passed, clock-passed
-		return no
+	case min(s.nowMicros(), surveyed) < s.microsAfterAdmission(ep.quarantine+toMillis(req.Grace)):
+		return resultNo
+	case elapsed < ep.quarantine-500:
+		ep.admitted = s.nowMillis() - elapsed
+		s.Data.quarantineStart = clock - elapsed
+		return resultNo
 	}
-	ep.floor, ep.settled = max(req.Token, uint64(s.micros())), true
-	return yes
+	ep.floor = max(req.Floor, uint64(s.nowMicros()))
+	ep.caughtUp = true
+	return resultYes
 }
 
 func (s *Server) survey(rules *node.Rules) any {
-	ep, state := &s.Data.epoch, node.Blank
+	ep := &s.Data.epoch
+	state := node.Blank
 	switch {
-	case s.valid() && ep.n == rules.N && (ep.settled || s.micros() >= s.begun(ep.wait)):
+	case s.hasValidEpoch() && ep.n == rules.N && (ep.caughtUp || s.nowMicros() >= s.microsAfterAdmission(ep.quarantine)):
 		state = node.Valid
 	case ep.identity != "":
 		state = node.Epoch
@@ -205,32 +228,32 @@ func (s *Server) survey(rules *node.Rules) any {
 		state = node.Keys
 	}
 	if ep.identity != "" {
-		return []any{s.Identity, string(state), text(s.micros()), ep.maxTTL}
+		return []any{s.Identity, string(state), decimal(s.nowMicros()), ep.maxTTL}
 	}
-	return []any{s.Identity, string(state), text(s.micros())}
+	return []any{s.Identity, string(state), decimal(s.nowMicros())}
 }
 
-func (s *Server) vouch(rules *node.Rules, req *node.Request) any {
-	latest, err := strconv.ParseInt(req.Value, 10, 64)
-	if req.Other != s.Identity || s.Data.epoch.identity != "" || err == nil && s.micros() > latest {
-		return no
+func (s *Server) vouch(rules *node.Rules, req protocol.Vouch) any {
+	late := req.Deadline != 0 && s.nowMicros() > int64(req.Deadline)
+	if req.Identity != s.Identity || s.Data.epoch.identity != "" || late {
+		return resultNo
 	}
-	s.Data.epoch = epoch{s.Identity, px(rules.MaxTTL), rules.N, 0, 0, req.Token, true}
+	s.Data.epoch = epoch{identity: s.Identity, maxTTL: toMillis(rules.MaxTTL), n: rules.N, floor: req.Floor, caughtUp: true}
 	s.identify(rules.Lag != 0)
-	return yes
+	return resultYes
 }
 
-func (s *Server) watch(req *node.Request) any {
+func (s *Server) watch(req protocol.Watch) any {
 	ep := &s.Data.epoch
 	switch {
-	case s.valid() && !ep.settled && s.micros() < s.begun(0):
+	case s.hasValidEpoch() && !ep.caughtUp && s.nowMicros() < s.microsAfterAdmission(0):
 		return []any{"new"}
-	case s.valid() && !ep.settled && s.micros() >= s.begun(ep.wait):
+	case s.hasValidEpoch() && !ep.caughtUp && s.nowMicros() >= s.microsAfterAdmission(ep.quarantine):
 		return []any{"behind"}
-	case s.valid():
-		return []any{ep.maxTTL, given(ep.settled), s.longest(ep.maxTTL)}
-	case ep.identity != "" || req.Other == "1":
+	case s.hasValidEpoch():
+		return []any{ep.maxTTL, boolResult(ep.caughtUp), s.longestTTL(ep.maxTTL)}
+	case ep.identity != "" || req.ExpectEpoch:
 		return []any{"new"}
 	}
-	return []any{no, no, no}
+	return []any{resultNo, resultNo, resultNo}
 }

@@ -2,215 +2,228 @@ package model
 
 import (
 	"cmp"
+	"time"
 
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
 )
 
-// token is that of a grant, as raise of guard.lua makes it: 0 without fencing.
-func (s *Server) token(rules *node.Rules, req *node.Request, floor uint64) int64 {
+// nextToken raises the counter of a key and returns it as the token of a grant. Without fencing it
+// returns 0.
+func (s *Server) nextToken(rules *node.Rules, key string, proposal, floor uint64) int64 {
 	if !rules.Fencing {
-		return no
+		return resultNo
 	}
-	p := max(min(req.Token, uint64(s.micros())+60e6), floor+1, s.Counter(req.Key)+1)
-	s.SetCounter(req.Key, p)
-	return int64(p)
+	next := max(min(proposal, s.tokenCap()), floor+1, s.Counter(key)+1)
+	s.SetCounter(key, next)
+	return int64(next)
 }
 
-func (s *Server) acquire(rules *node.Rules, req *node.Request) any {
-	no, floor := s.may(rules, req)
-	e, found := s.live(req.Key)
+// tokenCap returns the highest proposed token that the server accepts: a minute ahead of its clock.
+func (s *Server) tokenCap() uint64 {
+	return uint64(s.nowMicros() + time.Minute.Microseconds())
+}
+
+func (s *Server) acquire(rules *node.Rules, req protocol.Acquire) any {
+	abstention, floor := s.checkGuard(rules, req.TTL)
+	e, found := s.lookup(req.Key)
 	switch {
-	case no != nil:
-		return no
-	case node.Reader(req.Value):
-		return s.share(rules, req, floor)
-	case s.promised(req.Key, req.Standing):
-		return s.holder(req.Key)
+	case abstention != nil:
+		return abstention
+	case protocol.IsReader(req.Value):
+		return s.acquireShared(rules, req, floor)
+	case s.isLeftToWaiter(req.Key, req.Standing):
+		return s.holderResult(req.Key)
 	case !found:
 		s.set(req.Key, req.Value, req.TTL)
 	case e.value != req.Value:
-		return s.holder(req.Key)
+		return s.holderResult(req.Key)
 	}
-	return s.token(rules, req, floor)
+	return s.nextToken(rules, req.Key, req.ProposedToken, floor)
 }
 
-func (s *Server) acquireAll(rules *node.Rules, req *node.Request) any {
-	no, floor := s.may(rules, req)
-	if no != nil {
-		return no
+func (s *Server) acquireAll(rules *node.Rules, req protocol.AcquireAll) any {
+	abstention, floor := s.checkGuard(rules, req.TTL)
+	if abstention != nil {
+		return abstention
 	}
 	repeated := false
-	for i, want := range req.All {
-		e, found := s.live(want.Key)
-		if found && e.value != want.Value {
-			return append(s.holder(want.Key), int64(i+1))
+	for i, wanted := range req.Entries {
+		e, found := s.lookup(wanted.Key)
+		if found && e.value != wanted.Value {
+			return append(s.holderResult(wanted.Key), int64(i+1))
 		}
 		repeated = repeated || found
 	}
-	for i, want := range req.All {
-		if !repeated && s.promised(want.Key, req.Standing) {
-			return append(s.holder(want.Key), int64(i+1))
+	for i, wanted := range req.Entries {
+		if !repeated && s.isLeftToWaiter(wanted.Key, req.Standing) {
+			return append(s.holderResult(wanted.Key), int64(i+1))
 		}
 	}
-	for _, want := range req.All {
-		if _, found := s.live(want.Key); !found {
-			s.set(want.Key, want.Value, req.TTL)
+	for _, wanted := range req.Entries {
+		if _, found := s.lookup(wanted.Key); !found {
+			s.set(wanted.Key, wanted.Value, req.TTL)
 		}
-		floor = max(floor, s.Counter(want.Key))
+		floor = max(floor, s.Counter(wanted.Key))
 	}
-	token := s.token(rules, &node.Request{Key: req.All[0].Key, Token: req.Token}, floor)
-	for _, want := range req.All {
+	token := s.nextToken(rules, req.Entries[0].Key, req.ProposedToken, floor)
+	for _, wanted := range req.Entries {
 		if token != 0 {
-			s.atLeast(want.Key, uint64(token))
+			s.raiseCounterTo(wanted.Key, uint64(token))
 		}
 	}
 	return token
 }
 
-func (s *Server) extend(rules *node.Rules, req *node.Request) any {
-	e, found := s.live(req.Key)
-	mine, reads := s.holds(req.Key, req.Value), node.Reader(req.Value)
-	maxTTL, behind := cmp.Or(s.Data.epoch.maxTTL, px(rules.MaxTTL)), rules.Guard && !s.Data.epoch.settled
-	if mine && rules.Guard && px(req.TTL) > s.longest(maxTTL) {
-		return []any{"long", text(maxTTL)}
+func (s *Server) extend(rules *node.Rules, req protocol.Extend) any {
+	e, found := s.lookup(req.Key)
+	holderMatches := s.holds(req.Key, req.Value)
+	forReader := protocol.IsReader(req.Value)
+	maxTTL := cmp.Or(s.Data.epoch.maxTTL, toMillis(rules.MaxTTL))
+	lacksFloor := rules.Guard && !s.Data.epoch.caughtUp
+	if holderMatches && rules.Guard && toMillis(req.TTL) > s.longestTTL(maxTTL) {
+		return []any{"long", decimal(maxTTL)}
 	}
-	if mine && s.doubled(rules, s.lives(req.Key, req.Value)) {
+	if holderMatches && s.oldMasterMayGrant(rules, s.holderTimeLeft(req.Key, req.Value)) {
 		return []any{"double"}
 	}
-	if !mine {
-		if found && !(reads && e.value == node.ReadersHold) {
-			return s.holder(req.Key)
+	if !holderMatches {
+		if found && !(forReader && e.value == protocol.ReadersMarker) {
+			return s.holderResult(req.Key)
 		}
 		if !req.Repair {
-			return []any{int64(-2), "", given(behind)}
+			return []any{pttlNoKey, "", boolResult(lacksFloor)}
 		}
-		if no, _ := s.guard(px(rules.MaxTTL), rules.N, px(req.TTL)); no != nil {
-			return no
+		if abstention, _ := s.guard(toMillis(rules.MaxTTL), rules.N, toMillis(req.TTL)); abstention != nil {
+			return abstention
 		}
 	}
-	if rules.Guard && (s.Data.epoch.identity == "" || px(req.TTL) > maxTTL) {
-		s.inUse(px(req.TTL))
+	if rules.Guard && (s.Data.epoch.identity == "" || toMillis(req.TTL) > maxTTL) {
+		s.recordTTLInUse(toMillis(req.TTL))
 	}
 	switch {
-	case reads:
-		s.join(req.Key, req.Value, px(req.TTL))
-	case !mine || s.pttl(req.Key) < px(req.TTL):
+	case forReader:
+		s.addReader(req.Key, req.Value, toMillis(req.TTL))
+	case !holderMatches || s.pttl(req.Key) < toMillis(req.TTL):
 		s.set(req.Key, req.Value, req.TTL)
 	}
 	if rules.Fencing {
-		if reads && !found { // writers may have come since it got its token
-			s.atLeast(req.Key, s.Counter(req.Key)+1)
+		if forReader && !found { // Writers may have come since this reader got its token.
+			s.raiseCounterTo(req.Key, s.Counter(req.Key)+1)
 		}
-		s.atLeast(req.Key, req.Token)
+		s.raiseCounterTo(req.Key, req.Token)
 	}
-	if mine {
-		return yes
+	if holderMatches {
+		return resultYes
 	}
 	s.Seen.Repaired++
-	return int64(2)
+	return resultRepaired
 }
 
-// heirOf is heir_of of queuekey.lua.
-func heirOf(key, value string) string { return node.QueueKey(key) + ":" + value }
+// replacementKey returns the key that records by which value a Resume has replaced this one.
+func replacementKey(key, value string) string { return keyspace.Queue(key) + ":" + value }
 
-func (s *Server) release(req *node.Request) any {
-	other := req.Other
-	heir, _ := s.live(heirOf(req.Key, other))
-	if heir.value != req.Value {
+func (s *Server) release(req protocol.Release) any {
+	other := req.RestoreValue
+	replacement, _ := s.lookup(replacementKey(req.Key, other))
+	if replacement.value != req.Value {
 		other = ""
 	}
 	switch {
 	case !s.holds(req.Key, req.Value):
-		delete(s.Data.keys, heirOf(req.Key, req.Value))
-		return no
-	case node.Reader(req.Value):
-		return s.part(req, other, heir.expires)
+		delete(s.Data.keys, replacementKey(req.Key, req.Value))
+		return resultNo
+	case protocol.IsReader(req.Value):
+		return s.releaseReader(req.Key, req.Value, other, replacement.expires)
 	case other != "":
-		s.Data.keys[req.Key] = entry{other, max(heir.expires, s.millis()+1)}
+		s.Data.keys[req.Key] = storedKey{value: other, expires: max(replacement.expires, s.nowMillis()+1)}
 	default:
 		delete(s.Data.keys, req.Key)
-		s.wake(req.Key)
+		s.wakeWaiters(req.Key)
 	}
-	return yes
+	return resultYes
 }
 
-func (s *Server) expire(req *node.Request) any {
+func (s *Server) expire(req protocol.Expire) any {
 	switch {
 	case !s.holds(req.Key, req.Value):
-		return s.release(req)
-	case node.Reader(req.Value):
-		s.part(req, req.Next, s.millis()+px(req.Live))
+		delete(s.Data.keys, replacementKey(req.Key, req.Value))
+		return resultNo
+	case protocol.IsReader(req.Value):
+		s.releaseReader(req.Key, req.Value, req.Placeholder, s.nowMillis()+toMillis(req.PlaceholderTTL))
 	default:
-		s.set(req.Key, req.Next, req.Live)
+		s.set(req.Key, req.Placeholder, req.PlaceholderTTL)
 	}
-	s.wake(req.Key)
-	return yes
+	s.wakeWaiters(req.Key)
+	return resultYes
 }
 
-func (s *Server) resume(rules *node.Rules, req *node.Request) any {
-	no, floor := s.may(rules, req)
-	uncovered := no != nil && no[0] == "long" && px(req.TTL) <= s.longest(cmp.Or(s.Data.epoch.maxTTL, px(rules.MaxTTL)))
-	if uncovered {
-		no, floor = s.may(rules, &node.Request{})
+func (s *Server) resume(rules *node.Rules, req protocol.Resume) any {
+	abstention, floor := s.checkGuard(rules, req.TTL)
+	maxTTL := cmp.Or(s.Data.epoch.maxTTL, toMillis(rules.MaxTTL))
+	exceedsMaxTTL := abstention != nil && abstention[0] == "long" && toMillis(req.TTL) <= s.longestTTL(maxTTL)
+	if exceedsMaxTTL {
+		abstention, floor = s.checkGuard(rules, 0)
 	}
-	had := req.Other != node.ReadersHold && s.holds(req.Key, req.Other)
-	heir, _ := s.live(heirOf(req.Key, req.Other))
+	holdsOld := req.OldValue != protocol.ReadersMarker && s.holds(req.Key, req.OldValue)
+	replacement, _ := s.lookup(replacementKey(req.Key, req.OldValue))
 	switch {
-	case no != nil:
-		return no
-	case !had && !s.holds(req.Key, req.Value) && heir.value != "" && s.holds(req.Key, heir.value):
+	case abstention != nil:
+		return abstention
+	case !holdsOld && !s.holds(req.Key, req.Value) && replacement.value != "" && s.holds(req.Key, replacement.value):
 		return []any{"resuming"}
-	case !had && !s.holds(req.Key, req.Value):
-		return s.holder(req.Key)
-	case had:
-		left := s.lives(req.Key, req.Other)
+	case !holdsOld && !s.holds(req.Key, req.Value):
+		return s.holderResult(req.Key)
+	case holdsOld:
+		left := s.holderTimeLeft(req.Key, req.OldValue)
 		if left < 0 {
-			left = px(req.TTL)
+			left = toMillis(req.TTL)
 		}
-		s.Data.keys[heirOf(req.Key, req.Other)] = entry{req.Value, s.millis() + max(1, left)}
+		s.Data.keys[replacementKey(req.Key, req.OldValue)] = storedKey{value: req.Value, expires: s.nowMillis() + max(1, left)}
 	}
-	if uncovered {
-		s.inUse(px(req.TTL))
+	if exceedsMaxTTL {
+		s.recordTTLInUse(toMillis(req.TTL))
 	}
 	switch {
-	case !node.Reader(req.Value):
+	case !protocol.IsReader(req.Value):
 		s.set(req.Key, req.Value, req.TTL)
-	case node.Reader(req.Other):
-		s.join(req.Key, req.Value, px(req.TTL))
-		delete(s.Data.readers[req.Key], req.Other)
-		s.shared(req.Key)
+	case protocol.IsReader(req.OldValue):
+		s.addReader(req.Key, req.Value, toMillis(req.TTL))
+		delete(s.Data.readers[req.Key], req.OldValue)
+		s.expireWithLastReader(req.Key)
 	default:
-		s.join(req.Key, req.Value, px(req.TTL))
-		s.wakeIn(s.queueOfName(req.Key), req.Key, 0, true, nil)
+		s.addReader(req.Key, req.Value, toMillis(req.TTL))
+		s.wakeFirst(s.queueOfLock(req.Key), req.Key, 0, true, nil)
 	}
-	return s.token(rules, req, floor)
+	return s.nextToken(rules, req.Key, req.ProposedToken, floor)
 }
 
-func (s *Server) fence(rules *node.Rules, req *node.Request) any {
+func (s *Server) fence(rules *node.Rules, req protocol.Fence) any {
 	switch {
 	case !s.holds(req.Key, req.Value):
-		return no
-	case s.doubled(rules, s.lives(req.Key, req.Value)):
+		return resultNo
+	case s.oldMasterMayGrant(rules, s.holderTimeLeft(req.Key, req.Value)):
 		return []any{"double"}
 	}
-	s.atLeast(req.Key, req.Token)
-	return yes
+	s.raiseCounterTo(req.Key, req.Token)
+	return resultYes
 }
 
 func (s *Server) force(key string) any {
-	e, found := s.live(key)
+	e, found := s.lookup(key)
 	if !found {
-		return no
+		return resultNo
 	}
 	holders := []any{e.value}
-	if e.value == node.ReadersHold {
+	if e.value == protocol.ReadersMarker {
 		holders = s.readersOf(key)
 	}
 	delete(s.Data.keys, key)
 	delete(s.Data.readers, key)
 	for _, value := range holders {
-		s.tell(node.Forced, key, value.(string), 0, "")
+		s.publish(node.Forced, key, value.(string), 0, "")
 	}
-	s.wake(key)
-	return yes
+	s.wakeWaiters(key)
+	return resultYes
 }

@@ -12,6 +12,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlocktest"
 
@@ -26,7 +28,7 @@ const step = 30 * time.Millisecond
 var lockers = []string{"AAAAAAAAAAA", "BBBBBBBBBBB", "CCCCCCCCCCC"}
 
 // permits is what the slots of a semaphore have in common.
-var permits, _ = node.SlotsOf("", "k{s}")
+var permits, _ = (keyspace.Space{}).SemaphoreFamily("k{s}")
 
 // twins is a hook of a client. The scripts that it sends to a server with the real ones go to a
 // model too, and it compares what the two say.
@@ -63,7 +65,9 @@ func newTwins(t *testing.T, rules node.Rules, asked map[node.Op]int, options ...
 // bootstrap lets a node vote without a quarantine.
 func bootstrap(real *node.Redis) {
 	now := uint64(time.Now().UnixMicro())
-	real.Send(node.SurveyFor("*"), func(r node.Reply) { real.Send(node.VouchFor(r.Identity, now, now+1e6), func(node.Reply) {}) })
+	real.Send(protocol.Survey{Pattern: "*"}.Request(), func(r node.Reply) {
+		real.Send(protocol.Vouch{Identity: r.Identity, Floor: now, Deadline: now + 1e6}.Request(), func(node.Reply) {})
+	})
 	synctest.Wait()
 }
 
@@ -209,7 +213,7 @@ func ask(t *testing.T, seed uint64, asked map[node.Op]int) {
 		for range few {
 			req := random(r, rules.Guard)
 			if req.Op == node.Acquire && few > 1 { // writers of one batch that share a counter may get their tokens in another order
-				req.Key, req.Value = "k1", lockers[0]+node.ReaderMark+fmt.Sprint(r.IntN(5))
+				req.Key, req.Value = "k1", lockers[0]+protocol.ReaderMark+fmt.Sprint(r.IntN(5))
 			}
 			real.Send(req, func(node.Reply) {})
 		}
@@ -220,7 +224,7 @@ func ask(t *testing.T, seed uint64, asked map[node.Op]int) {
 
 // resumes makes two Resumes of one value, which may be released or resumed meanwhile.
 func resumes(r *rand.Rand, real *node.Redis) {
-	who := lockers[0] + []string{"v", node.ReaderMark}[r.IntN(2)]
+	who := lockers[0] + []string{"v", protocol.ReaderMark}[r.IntN(2)]
 	old, first, second, third := who+"old", who+"first", who+"second", who+"third"
 	for _, req := range []node.Request{
 		{Op: node.Force}, {Op: node.Acquire, Value: old}, {Op: node.Resume, Value: first, Other: old},
@@ -244,7 +248,7 @@ func random(r *rand.Rand, guard bool) node.Request {
 		Token: now + uint64(r.IntN(4)-2)*70_000_000,
 	}
 	if r.IntN(2) == 0 {
-		req.Key = node.SlotKey(permits, r.IntN(3))
+		req.Key = keyspace.Slot(permits, r.IntN(3))
 		if n := r.IntN(10); n < 5 {
 			req.Op, req.Key, req.Slots, req.Live = node.Slots, permits, 3, time.Duration(1+r.IntN(4))*95*time.Millisecond
 			switch n {
@@ -270,7 +274,7 @@ func random(r *rand.Rand, guard bool) node.Request {
 		}
 	case 9:
 		req.Op, req.Other = node.Resume, value(r)
-		if !node.Reader(req.Value) {
+		if !protocol.IsReader(req.Value) {
 			req.Other = alike(req.Value, r)
 		}
 	case 10:
@@ -282,13 +286,17 @@ func random(r *rand.Rand, guard bool) node.Request {
 	case 13:
 		req = node.Request{Op: node.Mark}
 	case 14:
-		req = node.SettleAbove(req.Token, now-uint64(r.IntN(2))*5_000_000)
+		req = protocol.Settle{
+			Floor:            req.Token,
+			SurveyedAt:       now - uint64(r.IntN(2))*5_000_000,
+			ClientUnixMillis: uint64(time.Now().UnixMilli()),
+		}.Request()
 		if r.IntN(2) == 0 {
 			req.TTL, req.Quarantine, req.Live = ttl, time.Duration(r.IntN(6))*995*time.Millisecond, time.Duration(r.IntN(2))*495*time.Millisecond
 			req.Next = []string{"", "4995"}[r.IntN(2)]
 		}
 	case 15:
-		req = node.SurveyFor("k*")
+		req = protocol.Survey{Pattern: "k*"}.Request()
 		if r.IntN(3) == 0 {
 			req = node.Request{Op: node.SetMaxTTL, TTL: max(ttl, 1995*time.Millisecond)}
 		}
@@ -300,22 +308,22 @@ func random(r *rand.Rand, guard bool) node.Request {
 	case 20:
 		req.Op, req.Held = node.Leave, r.IntN(2) == 0
 	case 21, 22:
-		req.Op, req.All = node.AcquireAll, []node.Entry{{Key: "k0", Value: sole(r)}, {Key: node.SlotKey(permits, r.IntN(3)), Value: sole(r)}}
+		req.Op, req.All = node.AcquireAll, []node.Entry{{Key: "k0", Value: sole(r)}, {Key: keyspace.Slot(permits, r.IntN(3)), Value: sole(r)}}
 	default:
-		req.Op, req.Value, req.Next = node.Pass, sole(r), node.Waiter(sole(r), req.TTL)
+		req.Op, req.Value, req.Next = node.Pass, sole(r), protocol.WaiterName(sole(r), req.TTL)
 	}
 	return req
 }
 
 // value is, half of the time, that of a reader.
 func value(r *rand.Rand) string {
-	return lockers[r.IntN(6)/5] + []string{"v", node.ReaderMark}[r.IntN(2)] + fmt.Sprint(r.IntN(3))
+	return lockers[r.IntN(6)/5] + []string{"v", protocol.ReaderMark}[r.IntN(2)] + fmt.Sprint(r.IntN(3))
 }
 
 // alike is another value, which is a reader's if the other one is.
 func alike(other string, r *rand.Rand) string {
 	for {
-		if v := value(r); v != other && node.Reader(v) == node.Reader(other) {
+		if v := value(r); v != other && protocol.IsReader(v) == protocol.IsReader(other) {
 			return v
 		}
 	}

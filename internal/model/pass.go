@@ -4,34 +4,38 @@ import (
 	"cmp"
 	"strings"
 
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
 )
 
-// pass is pass.lua.
-func (s *Server) pass(rules *node.Rules, req *node.Request) any {
-	e, found := s.live(req.Key)
-	mine := found && e.value == req.Value
-	if found && !mine {
-		delete(s.Data.keys, heirOf(req.Key, req.Value))
-		return no
+// pass releases a key and hands it over to a waiter, as pass.lua does.
+func (s *Server) pass(rules *node.Rules, req protocol.Pass) any {
+	e, found := s.lookup(req.Key)
+	holderMatches := found && e.value == req.Value
+	if found && !holderMatches {
+		delete(s.Data.keys, replacementKey(req.Key, req.Value))
+		return resultNo
 	}
-	handed := s.handOver(rules, req, mine)
-	if mine && !handed {
+	handed := s.handOver(rules, req, holderMatches)
+	if holderMatches && !handed {
 		delete(s.Data.keys, req.Key)
-		s.wake(req.Key)
+		s.wakeWaiters(req.Key)
 	}
-	return given(mine)
+	return boolResult(holderMatches)
 }
 
-func (s *Server) handOver(rules *node.Rules, req *node.Request, mine bool) bool {
-	q := s.queue(queueKey(req))
-	permit, slot := req.Slots > 0, 0
+// handOver gives the key to the successor, and reports whether that succeeded.
+func (s *Server) handOver(rules *node.Rules, req protocol.Pass, holderMatches bool) bool {
+	q := s.queue(queueKey(req.Key, req.SlotCount))
+	permit := req.SlotCount > 0
+	slot := 0
 	if permit {
-		_, slot, _ = node.ParseSlot(req.Key)
+		_, slot, _ = keyspace.ParseSlot(req.Key)
 	}
-	next := place{waiter: cmp.Or(req.Next, q.successor(slot))}
-	value, ttl, ok := node.ParseWaiter(next.waiter)
-	if !ok || !next.canBeHanded() || !next.canUse(slot) {
+	next := queueEntry{waiter: cmp.Or(req.Successor, q.successor(slot))}
+	value, ttl, ok := protocol.ParseWaiterName(next.waiter)
+	if !ok || !next.acceptsHandover() || !next.canUse(slot) {
 		return false
 	}
 	toAgent := req.Suffix != "" && q.hasAgent(next.agent())
@@ -40,15 +44,15 @@ func (s *Server) handOver(rules *node.Rules, req *node.Request, mine bool) bool 
 	} else if permit || !q.has(next.waiter) {
 		return false
 	}
-	no, floor := s.may(rules, &node.Request{TTL: ttl})
-	if no != nil {
+	abstention, floor := s.checkGuard(rules, ttl)
+	if abstention != nil {
 		return false
 	}
 	var more []string
 	if toAgent {
-		served, rival := q.around(next, slot)
+		served, rival := q.findServedAndRival(next, slot)
 		q.remove(cmp.Or(served, next.waiter))
-		more = append(more, text(int64(rival)))
+		more = append(more, decimal(int64(rival)))
 	} else {
 		q.remove(next.waiter)
 	}
@@ -56,8 +60,8 @@ func (s *Server) handOver(rules *node.Rules, req *node.Request, mine bool) bool 
 	if !permit {
 		successor = q.successor(slot)
 	}
-	token := s.handOverToken(rules, req, floor, permit && mine)
-	if !s.tell(node.Granted, req.Key, value, token, successor, more...) {
+	token := s.handOverToken(rules, req, floor, permit && holderMatches)
+	if !s.publish(node.Granted, req.Key, value, token, successor, more...) {
 		return false
 	}
 	s.set(req.Key, value, ttl)
@@ -65,32 +69,35 @@ func (s *Server) handOver(rules *node.Rules, req *node.Request, mine bool) bool 
 	return true
 }
 
-// withSuffix returns the value that an agent gets for the waiter with this value.
+// withSuffix returns the value that the key gets when it is handed to the agent of the waiter with
+// this value.
 func withSuffix(value, suffix string) string {
 	if i := strings.IndexByte(value, ':'); i >= 0 {
 		suffix += value[i:]
 	}
-	return node.Stem(value) + suffix
+	return protocol.Stem(value) + suffix
 }
 
-// handOverToken is new_token of pass.lua.
-func (s *Server) handOverToken(rules *node.Rules, req *node.Request, floor uint64, permitFromHolder bool) int64 {
-	if rules.Fencing && permitFromHolder && floor < req.Token && req.Token <= uint64(s.micros())+60e6 {
-		s.atLeast(req.Key, req.Token)
-		return int64(req.Token)
+// handOverToken returns the token of a hand-over. new_token in pass.lua explains why a permit keeps
+// the proposed one.
+func (s *Server) handOverToken(rules *node.Rules, req protocol.Pass, floor uint64, permitFromHolder bool) int64 {
+	if rules.Fencing && permitFromHolder && floor < req.ProposedToken && req.ProposedToken <= s.tokenCap() {
+		s.raiseCounterTo(req.Key, req.ProposedToken)
+		return int64(req.ProposedToken)
 	}
-	return s.token(rules, req, floor)
+	return s.nextToken(rules, req.Key, req.ProposedToken, floor)
 }
 
-// around is the function of that name in pass.lua.
-func (q *queue) around(named place, slot int) (served string, rival uint64) {
+// findServedAndRival returns the waiter that the agent of an entry will serve, and the ticket of the
+// first waiter of another Locker; see pass.lua.
+func (q *queue) findServedAndRival(named queueEntry, slot int) (served string, rival uint64) {
 	behindRival := 0
-	for _, p := range q.places {
+	for _, p := range q.entries {
 		if lockerOf(p.value()) != lockerOf(named.value()) {
 			if rival == 0 && p.canUse(slot) {
 				rival = p.ticket
 			}
-		} else if served == "" && p.canBeHanded() && p.agent() == named.agent() {
+		} else if served == "" && p.acceptsHandover() && p.agent() == named.agent() {
 			served = p.waiter
 		}
 		if rival > 0 {

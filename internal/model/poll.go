@@ -4,48 +4,52 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
 )
 
-// poll is poll.lua.
-func (s *Server) poll(rules *node.Rules, req *node.Request) any {
-	no, floor := s.may(rules, &node.Request{})
-	hasRemoved := slices.ContainsFunc(req.QueueEntries, func(p node.QueueEntry) bool {
-		return p.Live == 0 && s.unpurged(queueKey(req)).has(p.Waiter)
+// poll refreshes the entries of one Locker and returns what is free, as poll.lua does.
+func (s *Server) poll(rules *node.Rules, req protocol.Poll) any {
+	abstention, floor := s.checkGuard(rules, 0)
+	hasRemoved := slices.ContainsFunc(req.Entries, func(p node.QueueEntry) bool {
+		return p.Live == 0 && s.queueWithLapsed(queueKey(req.Key, req.SlotCount)).has(p.Waiter)
 	})
-	s.updatePlaces(req, no == nil)
-	if no != nil {
-		return no
+	s.updateEntries(req, abstention == nil)
+	if abstention != nil {
+		return abstention
 	}
-	q, own := s.queue(queueKey(req)), waitersOf(req.QueueEntries)
-	if req.Slots == 0 {
-		return s.pollAtName(req, q, own, hasRemoved)
+	q := s.queue(queueKey(req.Key, req.SlotCount))
+	ownEntries := waitersOf(req.Entries)
+	if req.SlotCount == 0 {
+		return s.pollLock(req, q, ownEntries, hasRemoved)
 	}
 	var counter uint64
 	if rules.Fencing {
 		counter = max(floor, s.Counter(req.Key))
 	}
-	free, left := s.freeSlots(req)
+	free, left := s.freeSlots(req.Key, req.SlotCount, req.FirstSlot)
 	others := []any{}
-	for _, p := range q.places {
+	for _, p := range q.entries {
 		if len(others)/2 >= len(free)+32 {
 			break
 		}
-		if !own[p.waiter] && p.canUse(lowest(free)) {
-			others = append(others, p.waiter, text(int64(p.ticket)))
+		if !ownEntries[p.waiter] && p.canUse(firstOrZero(free)) {
+			others = append(others, p.waiter, decimal(int64(p.ticket)))
 		}
 	}
-	if req.Wake {
-		s.offerSlots(req.Key, q, own, free)
+	if req.WakeOthers {
+		s.offerSlots(req.Key, q, ownEntries, free)
 	}
-	return []any{text(s.micros()), text(int64(counter)), left, "", numbers(free), others, s.handed(req)}
+	return []any{decimal(s.nowMicros()), decimal(int64(counter)), left, "", integerList(free), others, s.findHandovers(req)}
 }
 
-// updatePlaces keeps and removes the places of an agent. A node that does not vote removes all.
-func (s *Server) updatePlaces(req *node.Request, votes bool) {
+// updateEntries refreshes and removes the entries of a Poll. A node that does not vote removes them
+// all.
+func (s *Server) updateEntries(req protocol.Poll, votes bool) {
 	var kept, removed []node.QueueEntry
 	var longest time.Duration
-	for _, p := range req.QueueEntries {
+	for _, p := range req.Entries {
 		if p.Live == 0 || !votes {
 			removed = append(removed, p)
 			continue
@@ -53,80 +57,85 @@ func (s *Server) updatePlaces(req *node.Request, votes bool) {
 		kept = append(kept, p)
 		longest = max(longest, p.Live)
 	}
-	key, me := queueKey(req), agent{req.Value, req.Slots}
+	key := queueKey(req.Key, req.SlotCount)
+	self := agent{locker: req.LockerID, slots: req.SlotCount}
 	if len(kept) == 0 {
-		delete(s.unpurged(key).agents, me)
+		delete(s.queueWithLapsed(key).agents, self)
 	} else {
-		q := s.stand(key, kept...)
+		q := s.putEntries(key, kept...)
 		if q.agents == nil {
 			q.agents = make(map[agent]int64)
 		}
-		q.agents[me] = s.millis() + px(longest)
+		q.agents[self] = s.nowMillis() + toMillis(longest)
 	}
-	s.unpurged(key).removeAll(waitersOf(removed))
+	s.queueWithLapsed(key).removeAll(waitersOf(removed))
 }
 
-func (s *Server) pollAtName(req *node.Request, q *queue, own map[string]bool, hasRemoved bool) any {
+// pollLock is the part of poll for a lock, as opposed to a semaphore.
+func (s *Server) pollLock(req protocol.Poll, q *queue, ownEntries map[string]bool, hasRemoved bool) any {
 	others := []any{}
-	for _, p := range q.places {
-		if own[p.waiter] || len(others) > 0 && p.reads() {
+	for _, p := range q.entries {
+		if ownEntries[p.waiter] || len(others) > 0 && p.isReader() {
 			continue
 		}
-		others = append(others, p.waiter, text(int64(p.ticket)))
-		if !p.reads() {
+		others = append(others, p.waiter, decimal(int64(p.ticket)))
+		if !p.isReader() {
 			break
 		}
 	}
-	e, taken := s.live(req.Key)
-	shared := e.value == node.ReadersHold
+	e, taken := s.lookup(req.Key)
+	shared := e.value == protocol.ReadersMarker
 	if taken && !shared {
-		if hasRemoved || len(q.places) > 0 && own[q.places[0].waiter] {
-			s.tell(node.Waits, req.Key, e.value, 0, q.successor(0))
+		if hasRemoved || len(q.entries) > 0 && ownEntries[q.entries[0].waiter] {
+			s.publish(node.Waits, req.Key, e.value, 0, q.successor(0))
 		}
-	} else if req.Wake {
-		s.wakeIn(q, req.Key, 0, shared, own)
+	} else if req.WakeOthers {
+		s.wakeFirst(q, req.Key, 0, shared, ownEntries)
 	}
-	free, left := []int{0}, int64(-1)
+	free := []int{0}
+	left := pttlNoExpiry
 	if taken {
-		free, left = nil, s.pttl(req.Key)
+		free = nil
+		left = s.pttl(req.Key)
 	}
-	return []any{text(s.micros()), "0", left, e.value, numbers(free), others, s.handed(req)}
+	return []any{decimal(s.nowMicros()), "0", left, e.value, integerList(free), others, s.findHandovers(req)}
 }
 
-// offerSlots is offer_slots of poll.lua.
-func (s *Server) offerSlots(family string, q *queue, own map[string]bool, free []int) {
+// offerSlots sends each of the first waiters a message about one free slot, at most four per Locker.
+func (s *Server) offerSlots(family string, q *queue, ownEntries map[string]bool, free []int) {
 	offers := make(map[string]int)
-	for _, p := range q.places {
+	for _, p := range q.entries {
 		if len(free) == 0 {
 			return
 		}
 		if !p.canUse(free[0]) {
 			continue
 		}
-		if locker := lockerOf(p.value()); !own[p.waiter] && offers[locker] < 4 {
+		if locker := lockerOf(p.value()); !ownEntries[p.waiter] && offers[locker] < 4 {
 			offers[locker]++
-			s.tellFree(p, node.SlotKey(family, free[0]))
+			s.publishFree(p, keyspace.Slot(family, free[0]))
 		}
-		free = free[min(p.needs(), len(free)):]
+		free = free[min(p.slotsNeeded(), len(free)):]
 	}
 }
 
-// handed lists the keys that were handed to one of the places of a Poll, each with its value.
-func (s *Server) handed(req *node.Request) []any {
+// findHandovers lists the keys that were handed over to one of the entries of a Poll, each followed by
+// its value.
+func (s *Server) findHandovers(req protocol.Poll) []any {
 	handed := []any{}
-	if req.Slots > node.MaxSlots || len(req.QueueEntries) == 0 {
+	if req.SlotCount > protocol.MaxSlotsReadDirectly || len(req.Entries) == 0 {
 		return handed
 	}
-	stems := make(map[string]bool, len(req.QueueEntries))
-	for _, p := range req.QueueEntries {
-		stems[node.Stem(p.Value())] = true
+	stems := make(map[string]bool, len(req.Entries))
+	for _, p := range req.Entries {
+		stems[protocol.Stem(p.Value())] = true
 	}
-	for slot := range max(req.Slots, 1) {
+	for slot := range max(req.SlotCount, 1) {
 		key := req.Key
-		if req.Slots > 0 {
-			key = node.SlotKey(req.Key, slot)
+		if req.SlotCount > 0 {
+			key = keyspace.Slot(req.Key, slot)
 		}
-		if e, found := s.live(key); found && stems[node.Stem(e.value)] {
+		if e, found := s.lookup(key); found && stems[protocol.Stem(e.value)] {
 			handed = append(handed, key, e.value)
 		}
 	}

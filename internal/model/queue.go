@@ -8,114 +8,132 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
 )
 
-// queue has the waiters of one name or semaphore: see queue.lua. Times are in ms.
+// queue holds the waiters for one lock or semaphore; see queue.lua.
 type queue struct {
-	places  []place         // in the order of the tickets
-	agents  map[agent]int64 // when the last place of each lapses
+	// entries are ordered by their tickets.
+	entries []queueEntry
+	// agents has the time in ms at which the last entry of each agent lapses.
+	agents map[agent]int64
+	// expires is the time in ms at which the whole queue expires.
 	expires int64
 }
 
-type place struct {
-	waiter string // as node.Waiter makes it
+// queueEntry is the entry of one waiter in a queue.
+type queueEntry struct {
+	// waiter is the name that protocol.WaiterName makes.
+	waiter string
 	ticket uint64
+	// lapses is the time in ms at which the entry lapses.
 	lapses int64
 }
 
-// agent is a Locker, and the number of slots that it waits for.
+// agent stands for all waiters of one Locker that wait for a semaphore of one size, or with 0 slots
+// for a lock.
 type agent struct {
 	locker string
 	slots  int
 }
 
-// keptFor is how long a queue and a list of vacancies outlive their last use, in ms.
-const keptFor = 5000
+// idleLifetimeMillis is how long a queue or a list of vacancies outlives its last use.
+const idleLifetimeMillis = 5000
 
-func (p place) compare(other place) int {
+func (p queueEntry) compare(other queueEntry) int {
 	return cmp.Or(cmp.Compare(p.ticket, other.ticket), strings.Compare(p.waiter, other.waiter))
 }
 
-func (p place) value() string { return node.QueueEntry{Waiter: p.waiter}.Value() }
-func (p place) reads() bool   { return node.Reader(p.value()) }
-func (p place) isSet() bool   { return node.SetSize(p.value()) > 0 }
-func (p place) agent() agent  { return agent{lockerOf(p.value()), node.Room(p.value())} }
+func (p queueEntry) value() string  { return node.QueueEntry{Waiter: p.waiter}.Value() }
+func (p queueEntry) isReader() bool { return protocol.IsReader(p.value()) }
+func (p queueEntry) isSet() bool    { return protocol.SetSize(p.value()) > 0 }
 
-// needs returns the number of slots that the waiter needs.
-func (p place) needs() int { return max(1, node.SetSize(p.value())) }
-
-func (p place) canUse(slot int) bool { return cmp.Or(node.Room(p.value()), node.MaxSlots) > slot }
-func (p place) canBeHanded() bool    { return !p.reads() && !p.isSet() }
-
-func lockerOf(value string) string { return value[:min(len(value), node.LockerID)] }
-
-func (q *queue) clone() *queue {
-	return &queue{slices.Clone(q.places), maps.Clone(q.agents), q.expires}
+// agent stands for all waiters of one Locker that wait for a semaphore of one size, or with 0 slots
+// for a lock.
+func (p queueEntry) agent() agent {
+	return agent{locker: lockerOf(p.value()), slots: protocol.SlotCount(p.value())}
 }
 
-// queue returns the queue with this key, without what has lapsed.
+// slotsNeeded returns the number of slots that the waiter needs.
+func (p queueEntry) slotsNeeded() int { return max(1, protocol.SetSize(p.value())) }
+
+func (p queueEntry) canUse(slot int) bool {
+	return cmp.Or(protocol.SlotCount(p.value()), protocol.MaxSlotsReadDirectly) > slot
+}
+func (p queueEntry) acceptsHandover() bool { return !p.isReader() && !p.isSet() }
+
+func lockerOf(value string) string { return value[:min(len(value), protocol.LockerIDLength)] }
+
+func (q *queue) clone() *queue {
+	return &queue{entries: slices.Clone(q.entries), agents: maps.Clone(q.agents), expires: q.expires}
+}
+
+// queue returns the queue with this key, after removing the entries and agents that have lapsed.
 func (s *Server) queue(key string) *queue {
-	q := s.unpurged(key)
-	now := s.millis()
-	q.places = slices.DeleteFunc(q.places, func(p place) bool { return p.lapses <= now })
+	q := s.queueWithLapsed(key)
+	now := s.nowMillis()
+	q.entries = slices.DeleteFunc(q.entries, func(p queueEntry) bool { return p.lapses <= now })
 	maps.DeleteFunc(q.agents, func(_ agent, lapses int64) bool { return lapses <= now })
 	return q
 }
 
-// unpurged returns the queue with this key. A new one is stored only when a place is added.
-func (s *Server) unpurged(key string) *queue {
+// queueWithLapsed returns the queue with this key, including entries that have lapsed. If there is
+// none, it returns an empty queue that is not stored.
+func (s *Server) queueWithLapsed(key string) *queue {
 	q := s.Data.queues[key]
-	if q == nil || s.millis() > q.expires {
+	if q == nil || s.nowMillis() > q.expires {
 		delete(s.Data.queues, key)
 		return &queue{}
 	}
 	return q
 }
 
-func (s *Server) queueOfName(key string) *queue { return s.queue(node.QueueKey(key)) }
+func (s *Server) queueOfLock(key string) *queue { return s.queue(keyspace.Queue(key)) }
 
-// queueKey returns the key of the queue that a request is about.
-func queueKey(req *node.Request) string {
-	if req.Slots > 0 {
-		return node.QueuePrefix + node.Family(req.Key)
+// queueKey returns the key of the queue for a lock, or with a slotCount for a semaphore.
+func queueKey(key string, slotCount int) string {
+	if slotCount > 0 {
+		return keyspace.SemaphoreQueue(keyspace.Family(key))
 	}
-	return node.QueueKey(req.Key)
+	return keyspace.Queue(key)
 }
 
-// slotOf is the part of queue_of in queuekey.lua that recognises the key of a slot.
+// slotOf returns the family and the number of a slot, if the scripts recognise the key as that of a
+// slot.
 func slotOf(key string) (family string, slot int, ok bool) {
-	family, slot, ok = node.ParseSlot(key)
-	return family, slot, ok && slot >= 0 && slot <= 9999 && key == node.SlotKey(family, slot)
+	family, slot, ok = keyspace.ParseSlot(key)
+	return family, slot, ok && slot >= 0 && slot <= 9999 && key == keyspace.Slot(family, slot)
 }
 
-// stand puts places into a queue, or keeps them there, and returns the queue.
-func (s *Server) stand(key string, places ...node.QueueEntry) *queue {
+// putEntries adds entries to a queue or refreshes them, and returns the queue.
+func (s *Server) putEntries(key string, entries ...node.QueueEntry) *queue {
 	q := s.queue(key)
-	missing := waitersOf(places)
+	missing := waitersOf(entries)
 	q.removeAll(missing)
-	for _, p := range slices.Backward(places) { // Of a waiter that is listed twice, the last entry counts.
+	for _, p := range slices.Backward(entries) { // Of a waiter that is listed twice, the last entry counts.
 		if missing[p.Waiter] {
-			q.places = append(q.places, place{p.Waiter, p.Ticket, s.millis() + px(p.Live)})
+			q.entries = append(q.entries, queueEntry{waiter: p.Waiter, ticket: p.Ticket, lapses: s.nowMillis() + toMillis(p.Live)})
 			delete(missing, p.Waiter)
 		}
 	}
-	slices.SortFunc(q.places, place.compare)
-	q.expires = s.millis() + keptFor
+	slices.SortFunc(q.entries, queueEntry.compare)
+	q.expires = s.nowMillis() + idleLifetimeMillis
 	s.Data.queues[key] = q
 	return q
 }
 
-func waitersOf(places []node.QueueEntry) map[string]bool {
-	waiters := make(map[string]bool, len(places))
-	for _, p := range places {
+func waitersOf(entries []node.QueueEntry) map[string]bool {
+	waiters := make(map[string]bool, len(entries))
+	for _, p := range entries {
 		waiters[p.Waiter] = true
 	}
 	return waiters
 }
 
 func (q *queue) has(waiter string) bool {
-	return slices.ContainsFunc(q.places, func(p place) bool { return p.waiter == waiter })
+	return slices.ContainsFunc(q.entries, func(p queueEntry) bool { return p.waiter == waiter })
 }
 
 func (q *queue) hasAgent(a agent) bool {
@@ -123,55 +141,56 @@ func (q *queue) hasAgent(a agent) bool {
 	return found
 }
 
-// remove reports whether the waiter had a place.
+// remove removes the entry of a waiter, and reports whether there was one.
 func (q *queue) remove(waiter string) bool {
-	before := len(q.places)
-	q.places = slices.DeleteFunc(q.places, func(p place) bool { return p.waiter == waiter })
-	return len(q.places) < before
+	before := len(q.entries)
+	q.entries = slices.DeleteFunc(q.entries, func(p queueEntry) bool { return p.waiter == waiter })
+	return len(q.entries) < before
 }
 
 func (q *queue) removeAll(waiters map[string]bool) {
-	q.places = slices.DeleteFunc(q.places, func(p place) bool { return waiters[p.waiter] })
+	q.entries = slices.DeleteFunc(q.entries, func(p queueEntry) bool { return waiters[p.waiter] })
 }
 
-// firstFor returns the first place that can use a slot.
-func (q *queue) firstFor(slot int) (first place, found bool) {
-	for _, p := range q.places {
+// firstFor returns the first entry whose waiter can use a slot.
+func (q *queue) firstFor(slot int) (first queueEntry, found bool) {
+	for _, p := range q.entries {
 		if p.canUse(slot) {
 			return p, true
 		}
 	}
-	return place{}, false
+	return queueEntry{}, false
 }
 
-// successor returns the first waiter for a slot if it can be handed the key, else "".
+// successor returns the first waiter for a slot if that waiter accepts a hand-over, and otherwise "".
 func (q *queue) successor(slot int) string {
 	first, found := q.firstFor(slot)
-	if !found || !first.canBeHanded() {
+	if !found || !first.acceptsHandover() {
 		return ""
 	}
 	return first.waiter
 }
 
-// tell sends a message to the Locker of a value, and reports whether it listens. more are the
-// parts that only some messages have.
-func (s *Server) tell(kind node.MessageKind, key, value string, token int64, next string, more ...string) bool {
+// publish sends a message to the Locker that owns a value, and reports whether that Locker is
+// subscribed. more are the fields that only some messages have.
+func (s *Server) publish(kind node.MessageKind, key, value string, token int64, next string, more ...string) bool {
 	var b strings.Builder
-	for _, part := range append([]string{text(s.micros()), string(kind), key, value, text(token), next}, more...) {
+	for _, part := range append([]string{decimal(s.nowMicros()), string(kind), key, value, decimal(token), next}, more...) {
 		b.WriteString(strconv.Itoa(len(part)))
 		b.WriteByte(':')
 		b.WriteString(part)
 	}
-	return s.Publish("redlock:"+lockerOf(value), b.String())
+	return s.Publish(keyspace.Channel(lockerOf(value)), b.String())
 }
 
-func (s *Server) tellFree(p place, key string) bool {
-	return s.tell(node.Free, key, p.value(), 0, p.waiter)
+func (s *Server) publishFree(p queueEntry, key string) bool {
+	return s.publish(node.Free, key, p.value(), 0, p.waiter)
 }
 
-// wake tells those who wait for a key that it has come free.
-func (s *Server) wake(key string) {
-	s.wakeIn(s.queueOfName(key), key, 0, false, nil)
+// wakeWaiters tells the first waiters for a key, and for its semaphore if it is a slot, that the key
+// has come free.
+func (s *Server) wakeWaiters(key string) {
+	s.wakeFirst(s.queueOfLock(key), key, 0, false, nil)
 	family, slot, ok := slotOf(key)
 	if !ok {
 		return
@@ -179,69 +198,71 @@ func (s *Server) wake(key string) {
 	if v := s.vacancies(family); v != nil {
 		v.add(slot)
 	}
-	s.wakeIn(s.queue(node.QueuePrefix+family), key, slot, false, nil)
+	s.wakeFirst(s.queue(keyspace.SemaphoreQueue(family)), key, slot, false, nil)
 }
 
-// wakeIn is wake_in of queue.lua.
-func (s *Server) wakeIn(q *queue, key string, slot int, onlyReaders bool, informed map[string]bool) {
-	agentsTold := make(map[agent]bool)
-	deaf := make(map[string]bool)
-	for _, p := range q.places {
-		if onlyReaders && !p.reads() {
+// wakeFirst tells the first writer or set in a queue, or else all readers before it, that a key is
+// free; see wake_first in queue.lua.
+func (s *Server) wakeFirst(q *queue, key string, slot int, onlyReaders bool, informed map[string]bool) {
+	agentsNotified := make(map[agent]bool)
+	unreachable := make(map[string]bool)
+	for _, p := range q.entries {
+		if onlyReaders && !p.isReader() {
 			break
 		}
-		if !p.canUse(slot) || agentsTold[p.agent()] {
+		if !p.canUse(slot) || agentsNotified[p.agent()] {
 			continue
 		}
-		if !informed[p.waiter] && !s.tellFree(p, key) {
-			deaf[p.waiter] = true
+		if !informed[p.waiter] && !s.publishFree(p, key) {
+			unreachable[p.waiter] = true
 			continue
 		}
-		if !p.reads() {
+		if !p.isReader() {
 			break
 		}
 		onlyReaders = true
-		agentsTold[p.agent()] = q.hasAgent(p.agent())
+		agentsNotified[p.agent()] = q.hasAgent(p.agent())
 	}
-	q.removeAll(deaf)
+	q.removeAll(unreachable)
 }
 
-// waited returns the time since the ticket of a place.
-func (s *Server) waited(p place) time.Duration {
-	return time.Duration(s.micros()-int64(p.ticket)) * time.Microsecond
+// waited returns how long the waiter of an entry has waited, according to its ticket.
+func (s *Server) waited(p queueEntry) time.Duration {
+	return time.Duration(s.nowMicros()-int64(p.ticket)) * time.Microsecond
 }
 
-func (s *Server) tryOvertakes(p place, standing node.Standing) bool {
+func (s *Server) tryOvertakes(p queueEntry, standing node.Standing) bool {
 	return standing == node.Trying && p.isSet() && s.waited(p) <= 2*time.Second
 }
 
-// overdue is that of queue.lua.
-func (s *Server) overdue(q *queue, key string, slot int, standing node.Standing) bool {
+// firstIsOverdue reports whether the first waiter for a slot has waited so long that a newcomer must
+// not overtake it. It tells that waiter that the key is free.
+func (s *Server) firstIsOverdue(q *queue, key string, slot int, standing node.Standing) bool {
 	first, found := q.firstFor(slot)
 	if !found || s.tryOvertakes(first, standing) {
 		return false
 	}
-	return s.waited(first) > 50*time.Millisecond && s.tellFree(first, key)
+	return s.waited(first) > 50*time.Millisecond && s.publishFree(first, key)
 }
 
-// promised reports whether a key is free, but is left to a waiter.
-func (s *Server) promised(key string, standing node.Standing) bool {
-	_, taken := s.live(key)
+// isLeftToWaiter reports whether a key is free, but must be kept for a waiter.
+func (s *Server) isLeftToWaiter(key string, standing node.Standing) bool {
+	_, taken := s.lookup(key)
 	if taken || standing != node.Newcomer && standing != node.Trying {
 		return false
 	}
-	if s.overdue(s.queueOfName(key), key, 0, standing) {
+	if s.firstIsOverdue(s.queueOfLock(key), key, 0, standing) {
 		return true
 	}
 	family, slot, ok := slotOf(key)
-	return ok && s.overdue(s.queue(node.QueuePrefix+family), key, slot, standing)
+	return ok && s.firstIsOverdue(s.queue(keyspace.SemaphoreQueue(family)), key, slot, standing)
 }
 
-// barred reports whether the queue keeps a new reader out.
-func (s *Server) barred(key string, standing node.Standing) bool {
+// queueBarsReader reports whether a waiting writer keeps a new reader out.
+func (s *Server) queueBarsReader(key string, standing node.Standing) bool {
 	if standing == node.InTurn {
 		return false
 	}
-	first, found := s.queueOfName(key).firstFor(0)
-	return found && !first.reads() && !s.tryOvertakes(first, standing)
+	first, found := s.queueOfLock(key).firstFor(0)
+	return found && !first.isReader() && !s.tryOvertakes(first, standing)
 }

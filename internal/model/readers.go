@@ -5,87 +5,92 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
 )
 
-// left is how long a reader still has, in ms: 0 for none.
-func (s *Server) left(key, value string) int64 {
-	if e, _ := s.live(key); e.value != node.ReadersHold {
+// readerTimeLeft returns how many ms a reader has left, or 0 if the value has no share of the key.
+func (s *Server) readerTimeLeft(key, value string) int64 {
+	if e, _ := s.lookup(key); e.value != protocol.ReadersMarker {
 		return 0
 	}
-	return max(0, s.Data.readers[key][value]-s.millis())
+	return max(0, s.Data.readers[key][value]-s.nowMillis())
 }
 
-// lives is how long a holder still has.
-func (s *Server) lives(key, value string) int64 {
-	if node.Reader(value) {
-		return s.left(key, value)
+// holderTimeLeft returns how many ms the holder of a value has left, whether it is a reader or a
+// writer.
+func (s *Server) holderTimeLeft(key, value string) int64 {
+	if protocol.IsReader(value) {
+		return s.readerTimeLeft(key, value)
 	}
 	return s.pttl(key)
 }
 
 func (s *Server) holds(key, value string) bool {
-	if node.Reader(value) {
-		return s.left(key, value) > 0
+	if protocol.IsReader(value) {
+		return s.readerTimeLeft(key, value) > 0
 	}
-	e, found := s.live(key)
+	e, found := s.lookup(key)
 	return found && e.value == value
 }
 
-func (s *Server) join(key, value string, ttl int64) {
-	ends := s.millis() + max(ttl, s.left(key, value))
-	if e, _ := s.live(key); e.value != node.ReadersHold || s.Data.readers[key] == nil {
+func (s *Server) addReader(key, value string, ttl int64) {
+	ends := s.nowMillis() + max(ttl, s.readerTimeLeft(key, value))
+	if e, _ := s.lookup(key); e.value != protocol.ReadersMarker || s.Data.readers[key] == nil {
 		s.Data.readers[key] = make(map[string]int64)
 	}
 	s.Data.readers[key][value] = ends
-	s.shared(key)
+	s.expireWithLastReader(key)
 }
 
-// shared is mark of readers.lua: it makes the key live as long as its last reader, and says
-// whether there is one.
-func (s *Server) shared(key string) bool {
+// expireWithLastReader makes a key expire with its last reader, and reports whether any reader
+// remains.
+func (s *Server) expireWithLastReader(key string) bool {
 	last := int64(0)
 	for _, ends := range s.Data.readers[key] {
 		last = max(last, ends)
 	}
-	if last <= s.millis() {
+	if last <= s.nowMillis() {
 		delete(s.Data.keys, key)
 		delete(s.Data.readers, key)
 		return false
 	}
-	s.Data.keys[key] = entry{node.ReadersHold, last}
+	s.Data.keys[key] = storedKey{value: protocol.ReadersMarker, expires: last}
 	return true
 }
 
-func (s *Server) share(rules *node.Rules, req *node.Request, floor uint64) any {
-	e, found := s.live(req.Key)
-	if found && e.value != node.ReadersHold || s.left(req.Key, req.Value) == 0 && s.barred(req.Key, req.Standing) {
-		return s.holder(req.Key)
+func (s *Server) acquireShared(rules *node.Rules, req protocol.Acquire, floor uint64) any {
+	e, found := s.lookup(req.Key)
+	writerHolds := found && e.value != protocol.ReadersMarker
+	if writerHolds || (s.readerTimeLeft(req.Key, req.Value) == 0 && s.queueBarsReader(req.Key, req.Standing)) {
+		return s.holderResult(req.Key)
 	}
-	s.join(req.Key, req.Value, px(req.TTL))
+	s.addReader(req.Key, req.Value, toMillis(req.TTL))
 	if counter := s.Counter(req.Key); found && rules.Fencing && counter > floor {
 		return int64(counter)
 	}
-	return s.token(rules, req, floor)
+	return s.nextToken(rules, req.Key, req.ProposedToken, floor)
 }
 
-func (s *Server) part(req *node.Request, other string, until int64) any {
-	if other != "" {
-		s.join(req.Key, other, until-s.millis())
+// releaseReader removes a reader. If replacement is set, that value becomes a reader until the given
+// time in ms.
+func (s *Server) releaseReader(key, value, replacement string, until int64) any {
+	if replacement != "" {
+		s.addReader(key, replacement, until-s.nowMillis())
 	}
-	delete(s.Data.readers[req.Key], req.Value)
-	if !s.shared(req.Key) {
-		s.wake(req.Key)
+	delete(s.Data.readers[key], value)
+	if !s.expireWithLastReader(key) {
+		s.wakeWaiters(key)
 	}
-	return yes
+	return resultYes
 }
 
-// readersOf are the readers of a key, by when their time ends.
+// readersOf returns the values of a key's readers, in the order in which they expire.
 func (s *Server) readersOf(key string) (values []any) {
 	for _, value := range slices.SortedFunc(maps.Keys(s.Data.readers[key]), func(a, b string) int {
-		return cmp.Or(cmp.Compare(s.left(key, a), s.left(key, b)), cmp.Compare(a, b))
+		return cmp.Or(cmp.Compare(s.readerTimeLeft(key, a), s.readerTimeLeft(key, b)), cmp.Compare(a, b))
 	}) {
-		if s.left(key, value) > 0 {
+		if s.readerTimeLeft(key, value) > 0 {
 			values = append(values, value)
 		}
 	}

@@ -1,49 +1,64 @@
-// Package model is one Redis master in Go, as far as locks need one. It answers the
-// commands of package node as the Lua scripts do, and much faster. A test asks both the
-// same. Simulations use it. It has no eviction policy.
+// Package model simulates one Redis master, as far as locks need one.
+//
+// A [Server] parses each command with package wire, and computes in Go the result that the Lua script
+// would return. That is much faster than running the script, which simulations need. Most methods
+// mirror one script or one Lua function, and a test sends the same requests to the model and to the
+// scripts. The model has no eviction policy and no replicas.
 package model
 
 import (
 	"fmt"
 
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/wire"
 	"github.com/quorumlock/redlock/node"
 )
 
-// Server is a master. Its caller guards it.
+// Server is one simulated master. It is not safe for concurrent use.
 type Server struct {
-	// Clock is the wall clock, in ns.
+	// Clock returns the server's wall-clock time in ns.
 	Clock func() int64
-	// Publish sends a message to a channel, and reports whether anybody listens there.
+	// Publish sends a message to a channel, and reports whether anybody is subscribed.
 	Publish func(channel, message string) bool
-	// Run is the run_id, and Identity the master_replid. Promoted says that the server was
-	// a replica before.
-	Run, Identity string
-	Promoted      bool
-	Data          Data
-	Seen          Seen
-
-	scripts map[string]bool // that it has been sent, by hash
+	// Run is the run_id, which identifies the server process.
+	Run string
+	// Identity is the master_replid, which identifies the server's data.
+	Identity string
+	// Promoted says that the server was a replica before.
+	Promoted bool
+	Data     Data
+	Seen     Seen
+	// scripts has the names of the operations whose scripts the server has been sent.
+	scripts map[string]bool
 }
 
-// Seen counts what a server has been through.
+// Seen counts the events on a server, so that a test can check what it has exercised.
 type Seen struct {
-	Scripts    int // that it has run
-	Admissions int // quarantines that began
-	Quarantine int // votes withheld because of one
-	Repaired   int // values that were set again (R12)
-	Passed     int // keys that went to who waited for them (R13)
-	Unknown    int // scripts that it did not know any more
+	// Scripts counts the calls of scripts.
+	Scripts int
+	// Admissions counts the quarantines that began.
+	Admissions int
+	// Quarantine counts the votes that were withheld because of a quarantine.
+	Quarantine int
+	// Repaired counts the missing values that an Extend set again (R12).
+	Repaired int
+	// Passed counts the keys that were handed over to a waiter (R13).
+	Passed int
+	// Unknown counts the calls of scripts that the server did not have.
+	Unknown int
 }
 
-// Start begins a new process with the data that is there.
+// Start simulates the start of a new process with this run_id. The data stays, and the scripts are
+// forgotten.
 func (s *Server) Start(run string) {
-	s.Run, s.scripts = run, make(map[string]bool)
+	s.Run = run
+	s.scripts = make(map[string]bool)
 }
 
-// FlushScripts forgets the scripts, but no data.
+// FlushScripts makes the server forget its scripts, but no data.
 func (s *Server) FlushScripts() { clear(s.scripts) }
 
-// serverError is an answer of a server.
+// serverError is an error that the simulated server returns.
 type serverError string
 
 func (e serverError) Error() string { return string(e) }
@@ -78,7 +93,7 @@ func (s *Server) eval(words []any) node.Result {
 	s.Seen.Scripts++
 	c, ok := node.ParseCommand(words)
 	switch {
-	case !ok: // The only script that is no operation asks which commands are missing.
+	case !ok: // The only script that belongs to no operation asks which commands are missing.
 		return node.Result{Value: []any{}}
 	case words[0] == "eval":
 		s.scripts[c.Op.String()] = true
@@ -90,73 +105,80 @@ func (s *Server) eval(words []any) node.Result {
 	for i := range c.Requests {
 		answers[i] = s.Answer(&c.Rules, &c.Requests[i])
 	}
-	switch c.Op {
-	case node.Acquire, node.Extend, node.Release: // those that take a batch
+	if wire.TakesSeveralLocks(c.Op) {
 		return node.Result{Value: answers}
 	}
 	return node.Result{Value: answers[0]}
 }
 
+// Scripts and commands return these numbers.
 const (
-	yes = int64(1)
-	no  = int64(0)
+	resultYes = int64(1)
+	resultNo  = int64(0)
+	// resultRepaired is the result of an Extend that has set a missing value again.
+	resultRepaired = int64(2)
+	// pttlNoKey is what PTTL returns for a key that does not exist.
+	pttlNoKey = int64(-2)
+	// pttlNoExpiry is what PTTL returns for a key that never expires.
+	pttlNoExpiry = int64(-1)
 )
 
-func given(is bool) int64 {
-	if is {
-		return yes
+// boolResult returns a condition in the form in which scripts do.
+func boolResult(condition bool) int64 {
+	if condition {
+		return resultYes
 	}
-	return no
+	return resultNo
 }
 
-// Answer does what the script of an operation does, and says the same.
+// Answer executes one request, and returns what its script would return.
 func (s *Server) Answer(rules *node.Rules, req *node.Request) any {
 	switch req.Op {
 	case node.Acquire:
-		return s.acquire(rules, req)
+		return s.acquire(rules, protocol.AcquireOf(req))
 	case node.AcquireAll:
-		return s.acquireAll(rules, req)
+		return s.acquireAll(rules, protocol.AcquireAllOf(req))
 	case node.Extend:
-		return s.extend(rules, req)
+		return s.extend(rules, protocol.ExtendOf(req))
 	case node.Release:
-		return s.release(req)
+		return s.release(protocol.ReleaseOf(req))
 	case node.Expire:
-		return s.expire(req)
+		return s.expire(protocol.ExpireOf(req))
 	case node.Resume:
-		return s.resume(rules, req)
+		return s.resume(rules, protocol.ResumeOf(req))
 	case node.Fence:
-		return s.fence(rules, req)
+		return s.fence(rules, protocol.FenceOf(req))
 	case node.Inspect:
-		return append(s.holder(req.Key), s.readersOf(req.Key)...)
+		return append(s.holderResult(req.Key), s.readersOf(req.Key)...)
 	case node.Force:
 		return s.force(req.Key)
 	case node.Enter:
-		return s.enter(req)
+		return s.enter(protocol.EnterOf(req))
 	case node.Leave:
-		return s.leave(req)
+		return s.leave(protocol.LeaveOf(req))
 	case node.Pass:
-		return s.pass(rules, req)
+		return s.pass(rules, protocol.PassOf(req))
 	case node.Poll:
-		return s.poll(rules, req)
+		return s.poll(rules, protocol.PollOf(req))
 	case node.Slots:
-		return s.slots(req)
+		return s.slots(protocol.SlotsOf(req))
 	case node.Echo:
-		return given(s.Publish(req.Other, req.Next))
+		echo := protocol.EchoOf(req)
+		return boolResult(s.Publish(echo.Channel, echo.Text))
 	case node.LeaveSlots:
-		return s.leaveSlots(req)
+		return s.leaveSlots(protocol.LeaveSlotsOf(req))
 	case node.Mark:
 		return s.mark()
 	case node.Settle:
-		return s.settle(rules, req)
+		return s.settle(rules, protocol.SettleOf(req))
 	case node.Survey:
 		return s.survey(rules)
 	case node.SetMaxTTL:
-		return s.setMaxTTL(rules, req)
+		return s.setMaxTTL(rules, protocol.SetMaxTTLOf(req))
 	case node.Vouch:
-		return s.vouch(rules, req)
+		return s.vouch(rules, protocol.VouchOf(req))
+	case protocol.OpAdmit:
+		return s.admit(rules, protocol.AdmitOf(req))
 	}
-	if req.Op.String() == "admit" { // The operations that a node sends by itself are not exported.
-		return s.admit(rules, req)
-	}
-	return s.watch(req)
+	return s.watch(protocol.WatchOf(req))
 }

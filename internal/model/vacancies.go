@@ -4,23 +4,29 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/protocol"
 )
 
-// vacancies are the slots of a large semaphore that were free: see vacancies.lua.
+// vacancies are the slots of a large semaphore that were free; see vacancies.lua.
 type vacancies struct {
-	slots   []int         // in rising order
-	sweeps  map[int]sweep // the last one, by the number of slots
-	expires int64         // in ms
+	// slots are the slots that were free, in rising order.
+	slots []int
+	// sweeps has the last sweep for each size that clients gave the semaphore.
+	sweeps map[int]sweep
+	// expires is the time in ms at which the list expires.
+	expires int64
 }
 
 type sweep struct {
-	at   int64 // in ms
-	more bool  // It ended before the last slot.
+	// at is the time of the sweep in ms.
+	at int64
+	// more says that the sweep stopped before the last slot.
+	more bool
 }
 
 func (v *vacancies) clone() *vacancies {
-	return &vacancies{slices.Clone(v.slots), maps.Clone(v.sweeps), v.expires}
+	return &vacancies{slots: slices.Clone(v.slots), sweeps: maps.Clone(v.sweeps), expires: v.expires}
 }
 
 func (v *vacancies) add(slot int) {
@@ -29,38 +35,37 @@ func (v *vacancies) add(slot int) {
 	}
 }
 
-// vacancies returns nil if the semaphore has no list.
+// vacancies returns the vacancies of a semaphore, or nil if it has none.
 func (s *Server) vacancies(family string) *vacancies {
 	v := s.Data.vacancies[family]
-	if v == nil || s.millis() > v.expires {
+	if v == nil || s.nowMillis() > v.expires {
 		return nil
 	}
 	return v
 }
 
 // freeSlots returns free slots in rising order, and the time in ms until another may expire.
-func (s *Server) freeSlots(req *node.Request) (free []int, left int64) {
-	family, slots := req.Key, req.Slots
-	if slots <= node.MaxSlots {
+func (s *Server) freeSlots(family string, slots, firstSlot int) (free []int, left int64) {
+	if slots <= protocol.MaxSlotsReadDirectly {
 		return s.readSlots(family, slots)
 	}
 	const sweepEvery = 400
-	if req.FirstSlot > 0 {
-		return s.readFrom(family, req.FirstSlot, slots), sweepEvery
+	if firstSlot > 0 {
+		return s.readFrom(family, firstSlot, slots), sweepEvery
 	}
 	v := s.vacancies(family)
 	if v == nil {
 		v = &vacancies{sweeps: make(map[int]sweep)}
 		s.Data.vacancies[family] = v
 	}
-	v.expires = s.millis() + keptFor
+	v.expires = s.nowMillis() + idleLifetimeMillis
 	last := v.sweeps[slots]
-	since := s.millis() - last.at
+	since := s.nowMillis() - last.at
 	due := since >= sweepEvery || since < 0
 	if !due {
 		free = s.readVacancies(v, family, slots)
 	}
-	if due || len(free) < node.MaxSlots && last.more {
+	if due || len(free) < protocol.MaxSlotsReadDirectly && last.more {
 		v.sweeps[slots] = s.sweep(v, family, slots)
 		free = s.readVacancies(v, family, slots)
 	}
@@ -70,8 +75,8 @@ func (s *Server) freeSlots(req *node.Request) (free []int, left int64) {
 func (s *Server) readSlots(family string, slots int) (free []int, soonest int64) {
 	soonest = -1
 	for slot := range slots {
-		left := s.pttl(node.SlotKey(family, slot))
-		if left == -2 {
+		left := s.pttl(keyspace.Slot(family, slot))
+		if left == pttlNoKey {
 			free = append(free, slot)
 		} else if left >= 0 && (soonest < 0 || left < soonest) {
 			soonest = left
@@ -80,10 +85,10 @@ func (s *Server) readSlots(family string, slots int) (free []int, soonest int64)
 	return free, soonest
 }
 
-// readFrom is read_from of vacancies.lua.
+// readFrom returns the free slots from the slot first on, without using the vacancies.
 func (s *Server) readFrom(family string, first, slots int) (free []int) {
-	for slot := first; slot < slots && len(free) < node.MaxFree; slot++ {
-		if _, taken := s.live(node.SlotKey(family, slot)); !taken {
+	for slot := first; slot < slots && len(free) < protocol.MaxFreeSlotsListed; slot++ {
+		if _, taken := s.lookup(keyspace.Slot(family, slot)); !taken {
 			free = append(free, slot)
 		}
 	}
@@ -93,10 +98,10 @@ func (s *Server) readFrom(family string, first, slots int) (free []int) {
 // readVacancies returns the lowest vacancies that are still free, and removes those that are not.
 func (s *Server) readVacancies(v *vacancies, family string, slots int) (free []int) {
 	v.slots = slices.DeleteFunc(v.slots, func(slot int) bool {
-		if slot >= slots || len(free) == node.MaxFree {
+		if slot >= slots || len(free) == protocol.MaxFreeSlotsListed {
 			return false
 		}
-		_, taken := s.live(node.SlotKey(family, slot))
+		_, taken := s.lookup(keyspace.Slot(family, slot))
 		if !taken {
 			free = append(free, slot)
 		}
@@ -108,27 +113,27 @@ func (s *Server) readVacancies(v *vacancies, family string, slots int) (free []i
 func (s *Server) sweep(v *vacancies, family string, slots int) sweep {
 	found := 0
 	for slot := range slots {
-		if slot%100 == 0 && found >= max(node.MaxFree, slot/4) {
-			return sweep{at: s.millis(), more: true}
+		if slot%100 == 0 && found >= max(protocol.MaxFreeSlotsListed, slot/4) {
+			return sweep{at: s.nowMillis(), more: true}
 		}
-		if _, taken := s.live(node.SlotKey(family, slot)); !taken {
+		if _, taken := s.lookup(keyspace.Slot(family, slot)); !taken {
 			v.add(slot)
 			found++
 		}
 	}
-	return sweep{at: s.millis()}
+	return sweep{at: s.nowMillis()}
 }
 
-// lowest returns the first of these slots, or 0.
-func lowest(slots []int) int {
+// firstOrZero returns the first of these slots, or 0 if there is none.
+func firstOrZero(slots []int) int {
 	if len(slots) == 0 {
 		return 0
 	}
 	return slots[0]
 }
 
-// numbers returns slots as a server sends them.
-func numbers(slots []int) []any {
+// integerList returns slots in the form in which a server sends them.
+func integerList(slots []int) []any {
 	list := make([]any, len(slots))
 	for i, slot := range slots {
 		list[i] = int64(slot)

@@ -8,6 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
 )
 
@@ -29,7 +31,7 @@ func askAboutWaiting(t *testing.T, seed uint64, sizes []int) {
 	bootstrap(real)
 	g := waitingRequests{Rand: rand.New(rand.NewPCG(seed, 1)), sizes: sizes, model: tw.model}
 	requests := 700
-	if sizes[0] >= node.MaxSlots {
+	if sizes[0] >= protocol.MaxSlotsReadDirectly {
 		requests = 250 // Each takes longer.
 	}
 	for i := range requests {
@@ -67,7 +69,7 @@ func (g waitingRequests) fill(tw *twins) {
 	tw.both(func() {
 		pipe := tw.server.Client().Pipeline()
 		for slot := from; slot < to; slot++ {
-			key := node.SlotKey(permits, slot)
+			key := keyspace.Slot(permits, slot)
 			if ttl == 0 {
 				pipe.Del(tw.t.Context(), key)
 				tw.model.Del(key)
@@ -86,24 +88,24 @@ func (g waitingRequests) fill(tw *twins) {
 func (g waitingRequests) value(locker string, mayRead bool) string {
 	kind := "v"
 	if mayRead && g.IntN(3) == 0 {
-		kind = node.ReaderMark
+		kind = protocol.ReaderMark
 	}
 	start := fmt.Sprint(locker, kind, g.IntN(3))
-	return start + strings.Repeat("-", node.StemLength+node.SuffixLength-len(start))
+	return start + strings.Repeat("-", protocol.StemLength+protocol.SuffixLength-len(start))
 }
 
 // place returns that of a waiter, which may be a set or have a text that looks like marks.
 func (g waitingRequests) place(locker string, slots int) node.QueueEntry {
 	value := g.value(locker, slots == 0) + pick(g, "", "", "", ":a#1*2|b")
 	if slots > 0 && g.IntN(8) > 0 {
-		value = node.SlotWaiter(value, slots)
+		value = protocol.WithSlotCount(value, slots)
 	}
 	if g.IntN(5) == 0 {
-		value = node.SetWaiter(value, 2)
+		value = protocol.WithSetSize(value, 2)
 	}
 	waited := pick(g, -30, 0, 20, 50, 500, 1970, 3000) * int(time.Millisecond)
 	return node.QueueEntry{
-		Waiter: node.Waiter(value, pick[time.Duration](g, 295, 295, 295, 5995)*time.Millisecond),
+		Waiter: protocol.WaiterName(value, pick[time.Duration](g, 295, 295, 295, 5995)*time.Millisecond),
 		Ticket: uint64(time.Now().Add(-time.Duration(waited)).UnixMicro()),
 		Live:   pick[time.Duration](g, 0, 90, 300, 595) * time.Millisecond,
 	}
@@ -111,7 +113,7 @@ func (g waitingRequests) place(locker string, slots int) node.QueueEntry {
 
 // known returns a place that is in the queue, or else the other one.
 func (g waitingRequests) known(req *node.Request, other node.QueueEntry) node.QueueEntry {
-	if places := g.model.unpurged(queueKey(req)).places; len(places) > 0 && g.IntN(2) == 0 {
+	if places := g.model.queueWithLapsed(queueKey(req.Key, req.Slots)).entries; len(places) > 0 && g.IntN(2) == 0 {
 		other.Waiter = pick(g, places...).waiter
 	}
 	return other
@@ -121,7 +123,7 @@ func (g waitingRequests) next() node.Request {
 	locker, slots := pick(g, lockers...), pick(g, g.sizes...)
 	subject, key := "k", "k"
 	if slots > 0 {
-		subject, key = permits, node.SlotKey(permits, pick(g, 0, 1, slots-1, g.IntN(slots)))
+		subject, key = permits, keyspace.Slot(permits, pick(g, 0, 1, slots-1, g.IntN(slots)))
 	}
 	req := node.Request{
 		Key: key, Value: g.value(locker, slots == 0), TTL: 295 * time.Millisecond,
@@ -129,7 +131,7 @@ func (g waitingRequests) next() node.Request {
 		Standing: pick(g, "", node.Newcomer, node.Trying, node.Trying, node.InTurn),
 	}
 	holder, _ := g.model.Get(key)
-	if holder == "" || holder == node.ReadersHold || g.IntN(8) == 0 {
+	if holder == "" || holder == protocol.ReadersMarker || g.IntN(8) == 0 {
 		holder = req.Value
 	}
 	switch g.IntN(16) {
@@ -145,7 +147,7 @@ func (g waitingRequests) next() node.Request {
 	case 9, 10: // These come from a waiter without an agent.
 		req.Key, req.Slots = subject, slots
 		p := g.known(&req, g.place(locker, slots))
-		req.Value, req.TTL, _ = node.ParseWaiter(p.Waiter)
+		req.Value, req.TTL, _ = protocol.ParseWaiterName(p.Waiter)
 		req.Token, req.Live = pick(g, p.Ticket, p.Ticket, 0), max(p.Live, step)
 		req.Op = pick(g, node.Enter, node.Enter, node.Leave)
 		if slots > 0 {
