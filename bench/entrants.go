@@ -18,7 +18,7 @@ import (
 	"github.com/redis/rueidis/rueidislock"
 
 	"github.com/quorumlock/redlock/chaos"
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -90,19 +90,19 @@ func ours(opts ...redlock.Option) opener {
 // before that.
 func bootstrapAMinuteAgo(fleet *redlocktest.Fleet, opts []redlock.Option) {
 	ctx := context.Background()
-	if fleet.Node(0).Client().Exists(ctx, node.EpochKey).Val() == 1 {
+	if fleet.Node(0).Client().Exists(ctx, keyspace.Epoch).Val() == 1 {
 		return
 	}
 	using(must(redlock.Open(fleet.URLs(), opts...))).close()
 	for _, client := range fleet.Clients() {
-		epoch, err := client.Get(ctx, node.EpochKey).Result()
+		epoch, err := client.Get(ctx, keyspace.Epoch).Result()
 		if errors.Is(err, redis.Nil) {
 			return // The options switch the restart guard off.
 		}
 		check(err)
 		floorAt := strings.LastIndex(epoch, "|") + 1
 		floor := must(strconv.ParseInt(epoch[floorAt:], 10, 64)) - time.Minute.Microseconds()
-		check(client.Set(ctx, node.EpochKey, epoch[:floorAt]+strconv.FormatInt(floor, 10), 0).Err())
+		check(client.Set(ctx, keyspace.Epoch, epoch[:floorAt]+strconv.FormatInt(floor, 10), 0).Err())
 	}
 }
 

@@ -3,6 +3,7 @@ package node_test
 import (
 	"testing"
 
+	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
@@ -28,10 +29,10 @@ func TestRefusalOfASetMustNameOneOfItsKeys(t *testing.T) {
 // of its own.
 func TestKeysThatOnlyResembleASlot(t *testing.T) {
 	for _, key := range []string{"{x}:permit:", "{x}:permit", "{x}:permit:1a", "{x}:1", "x:permit:1"} {
-		if _, _, isSlot := node.ParseSlot(key); isSlot {
+		if _, _, isSlot := keyspace.ParseSlot(key); isSlot {
 			t.Errorf("ParseSlot takes %q for a slot", key)
 		}
-		if family := node.Family(key); family != key {
+		if family := keyspace.Family(key); family != key {
 			t.Errorf("Family(%q) = %q, want the key itself", key, family)
 		}
 	}

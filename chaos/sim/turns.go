@@ -9,6 +9,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/stage"
 	"github.com/quorumlock/redlock/chaos/workload"
 	"github.com/quorumlock/redlock/internal/machine"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 )
@@ -97,8 +98,8 @@ func (t *turns) Send(req node.Request, done func(node.Reply)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	now, op := n.now(), req.Op
-	if len(req.Value) > node.LockerID {
-		t.l.locker = req.Value[:node.LockerID]
+	if len(req.Value) > protocol.LockerIDLength {
+		t.l.locker = req.Value[:protocol.LockerIDLength]
 	}
 	// A proposal is that of a wall clock that is off, and set forward after a suspension, unless
 	// it comes from a token that the client has seen.

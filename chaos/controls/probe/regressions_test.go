@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/chaos/workload"
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -88,7 +88,7 @@ var regressions = schedules{
 		_, err := got().Held.(*redlock.Lock).Detach()
 		w.Check(err)
 		time.Sleep(timeout / 10)
-		if n := w.db(1).ZCount(w.Ctx, node.QueueKey(name), "0", "+inf").Val(); n > 0 {
+		if n := w.db(1).ZCount(w.Ctx, keyspace.Queue(name), "0", "+inf").Val(); n > 0 {
 			w.t.Errorf("%d wait on node 1, and nobody does", n)
 		}
 	},

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/chaos/workload"
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
@@ -42,7 +42,7 @@ var onProcesses = schedules{
 		w.Check(heir.Do(w.Ctx, "REPLICAOF", "NO", "ONE").Err())
 		_, id, _ := strings.Cut(heir.Info(w.Ctx, "replication").Val(), "master_replid:")
 		epoch := fmt.Sprintf("%.40s|%d|%d|0|0|%d", id, w.TTL.Milliseconds(), nodes, time.Now().UnixMicro())
-		w.Check(heir.Set(w.Ctx, node.EpochKey, epoch, 0).Err())
+		w.Check(heir.Set(w.Ctx, keyspace.Epoch, epoch, 0).Err())
 		b.to(func(l *link) { l.Node = w.node(group.Clients()[0]) }, 3)
 		b.cut(1, 2)
 		b.Gets(plain)
@@ -66,7 +66,7 @@ func besideDouble(w *world) {
 	replica := redlocktest.New(w.t, 1, redlocktest.Piped())
 	from, into := w.db(3), replica.Node(0).Client()
 	for _, key := range from.Keys(w.Ctx, "*").Val() {
-		if key == node.CountersKey {
+		if key == keyspace.Counters {
 			w.Check(into.ZAdd(w.Ctx, key, from.ZRangeWithScores(w.Ctx, key, 0, -1).Val()...).Err())
 		} else {
 			w.Check(into.Set(w.Ctx, key, from.Get(w.Ctx, key).Val(), max(0, from.PTTL(w.Ctx, key).Val())).Err())

@@ -6,6 +6,7 @@ import (
 
 	"github.com/quorumlock/redlock/chaos/internal/scene"
 	"github.com/quorumlock/redlock/chaos/workload"
+	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/node"
 )
 
@@ -63,7 +64,7 @@ var waiting = schedules{
 		first, b, c := w.handing()
 		b.Waits(plain)
 		for _, n := range []int{3, 4, 5} {
-			w.Check(w.db(n).Del(w.Ctx, node.QueueKey(name)).Err())
+			w.Check(w.db(n).Del(w.Ctx, keyspace.Queue(name)).Err())
 		}
 		b.cut(3, 4, 5)
 		first.Unlock()

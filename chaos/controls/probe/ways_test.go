@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorumlock/redlock/chaos/history"
 	"github.com/quorumlock/redlock/chaos/workload"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
@@ -67,7 +68,7 @@ var ways = schedules{
 		a, b := w.two()
 		first := a.Gets(plain)
 		first.Record.Mode = history.Shared
-		a.to(func(l *link) { l.stop = func(r node.Request) bool { return node.Reader(r.Value) } })
+		a.to(func(l *link) { l.stop = func(r node.Request) bool { return protocol.IsReader(r.Value) } })
 		w.Beside.Go(func() { w.Check(first.Held.(*redlock.Lock).Downgrade(w.Ctx)) })
 		time.Sleep(timeout / 10)
 		b.Try(workload.How{Try: true}).Unlock()

@@ -16,6 +16,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 	"github.com/quorumlock/redlock/chaos/internal/scene"
 	"github.com/quorumlock/redlock/chaos/workload"
+	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
@@ -164,12 +165,12 @@ const identity, admitted, floor = 0, 3, 5
 // epoch adds to a field of the epoch of those nodes that have one. An identity is another after that.
 func (w *world) epoch(field int, more int64, list ...int) {
 	for _, n := range list {
-		if fields := strings.Split(w.db(n).Get(w.Ctx, node.EpochKey).Val(), "|"); len(fields) > 1 {
+		if fields := strings.Split(w.db(n).Get(w.Ctx, keyspace.Epoch).Val(), "|"); len(fields) > 1 {
 			old, _ := strconv.ParseInt(fields[field], 10, 64)
 			if fields[field] = fmt.Sprint(old + more); field == identity {
 				fields[field] = strings.Repeat("a", 40)
 			}
-			w.Check(w.db(n).Set(w.Ctx, node.EpochKey, strings.Join(fields, "|"), 0).Err())
+			w.Check(w.db(n).Set(w.Ctx, keyspace.Epoch, strings.Join(fields, "|"), 0).Err())
 		}
 	}
 }
