@@ -30,7 +30,7 @@ func (c Control) changed(module string) (map[string]string, error) {
 			return nil, fmt.Errorf(`control %q: %s has the following %d times instead of once:
 %s
 The control breaks this rule: %s.
-Find the line that keeps it now, quote that in chaos/controls/table.go, and see that it is caught:
+Find the line that keeps it now, quote that in chaos/controls/table_*.go, and see that it is caught:
 go test ./chaos/controls -run 'TestEveryControlIsCaught/%[1]s'`, c.Name, e.File, n, e.Old, c.Breaks)
 		}
 		texts[e.File] = strings.Replace(text, e.Old, e.New, 1)
@@ -64,16 +64,16 @@ func overlay(module, dir string, controls []Control) (string, error) {
 		}
 		texts[path.Dir(file)+"/0_controls.go"] = fmt.Sprintf(added, path.Base(path.Dir(file)), Env)
 	}
-	reads, err := os.ReadFile(filepath.Join(module, "node", "scripts.go"))
+	reads, err := os.ReadFile(filepath.Join(module, "internal", "wire", "scripts.go"))
 	if err != nil {
 		return "", err
 	}
 	const read = "sources.ReadFile("
 	if strings.Count(string(reads), read) != 1 {
-		return "", fmt.Errorf("node/scripts.go does not read its scripts with one %q", read)
+		return "", fmt.Errorf("internal/wire/scripts.go does not read its scripts with one %q", read)
 	}
-	texts["node/scripts.go"] = strings.Replace(string(reads), read, "controlled(", 1)
-	texts["node/0_controls.go"] = fmt.Sprintf(added, "node", Env) +
+	texts["internal/wire/scripts.go"] = strings.Replace(string(reads), read, "controlled(", 1)
+	texts["internal/wire/0_controls.go"] = fmt.Sprintf(added, "wire", Env) +
 		"\nfunc controlled(file string) ([]byte, error) {\n" + scripts.String() + "\treturn sources.ReadFile(file)\n}\n"
 
 	replace := map[string]string{}

@@ -1,0 +1,209 @@
+package controls
+
+import "github.com/quorumlock/redlock/chaos/check"
+
+// heldLockControls break the rules about held locks: their handles, their kinds and their release.
+var heldLockControls = []Control{
+	{
+		Name:   "DEL without compare",
+		Breaks: "a release deletes a key only if the key has the value of the claim",
+		By:     check.DoubleGrant,
+		Search: stack,
+		Edits: []Edit{
+			replace("internal/wire/lua/release.lua", "elseif holder ~= value then", "elseif not holder then"),
+		},
+	},
+	{
+		Name:   "no roll-back",
+		Breaks: "a round that fails is released on every node that may have granted it",
+		By:     check.Left,
+		Search: sim,
+		Edits: []Edit{
+			replace("internal/claim/release.go",
+				"if !c.presence.May(i) {",
+				"if !c.presence.May(i) || !c.becameLock {"),
+			replace("internal/claim/bid.go", "if mustReleaseAgain {", "if mustReleaseAgain && c.becameLock {"),
+		},
+	},
+	{
+		Name:   "a minority is left",
+		Breaks: "Unlock releases the lock on all nodes, not only on a majority",
+		By:     check.Left,
+		Search: sim,
+		Edits: []Edit{
+			replace("internal/claim/release.go",
+				"if !c.presence.May(i) {",
+				"if c.becameLock && i >= quorum.Majority(len(known)) {\n"+
+					"known[i] = quorum.Granted\n"+
+					"} else if !c.presence.May(i) {"),
+		},
+	},
+	{
+		Name:   "keys go with the loss",
+		Breaks: "the keys of a lost lock stay on the nodes until the Until that its holder has seen",
+		By:     check.DoubleGrant,
+		Edits: []Edit{
+			replace("internal/held/state.go",
+				"if expired {\n\t\tl.releaseKeys()",
+				"if expired || true {\nl.releaseKeys()"),
+		},
+	},
+	{
+		Name:   "lost and left",
+		Breaks: "Unlock of a lost lock returns only after the release has been sent",
+		By:     check.Left,
+		Edits: []Edit{
+			replace("internal/held/unlock.go", "h.lock.awaitReleaseOfLostLock(ctx)", ""),
+		},
+	},
+	{
+		Name:   "Do goes on",
+		Breaks: "the context of Do ends when the lock is lost",
+		By:     check.DoubleGrant,
+		Edits: []Edit{
+			replace("internal/held/state.go", "\tcancel(final.err())", "_ = cancel"),
+		},
+	},
+	{
+		Name:   "MaxHold unheeded",
+		Breaks: "a lock is not renewed after its MaxHold",
+		By:     check.Stuck,
+		Edits: []Edit{
+			replace("internal/held/lock.go", "if a.Options.MaxHold > 0 {", "if false {"),
+		},
+	},
+	{
+		Name:   "detached and forgotten",
+		Breaks: "a late message from a node does not release a lock that was detached",
+		By:     check.DoubleGrant,
+		Search: sim,
+		Edits: []Edit{
+			replace("internal/claim/claim.go",
+				"time.AfterFunc(",
+				"r.subscriptions.Unregister(c.Value())\ntime.AfterFunc("),
+		},
+	},
+	{
+		Name:   "inner handle forgotten",
+		Breaks: "a reentrant lock is released only when its last handle is unlocked",
+		By:     check.DoubleGrant,
+		Search: sim,
+		Edits: []Edit{
+			replace("internal/held/unlock.go", "h.endWhileLockIsHeld()", "l.releaseKeys()\nh.endWhileLockIsHeld()"),
+		},
+	},
+	{
+		Name:   "outer handle forgotten",
+		Breaks: "unlocking an inner handle leaves the lock held for the outer handle",
+		By:     check.DoubleGrant,
+		Edits: []Edit{
+			replace("internal/held/unlock.go",
+				"l.removeHandle(); !last {",
+				"l.removeHandle(); !last && h.outer == nil {"),
+		},
+	},
+	{
+		Name:   "MinHold unheeded",
+		Breaks: "a release keeps the name taken until the MinHold is over",
+		By:     check.EarlyGrant,
+		Search: stack,
+		Edits: []Edit{
+			replace("internal/wire/lua/expire.lua",
+				"redis.call('SET', key, ARGV[2], 'PX', ARGV[3])",
+				"redis.call('DEL', key)"),
+		},
+	},
+	{
+		Name:   "MinHold without end",
+		Breaks: "a name is free when its MinHold is over",
+		By:     check.Stuck,
+		Search: stack,
+		Edits: []Edit{
+			replace("internal/wire/lua/expire.lua",
+				"redis.call('SET', key, ARGV[2], 'PX', ARGV[3])",
+				"redis.call('SET', key, ARGV[2])"),
+		},
+	},
+	{
+		Name:   "MinHold on a minority",
+		Breaks: "Unlock confirms a MinHold only if a majority of the nodes has the placeholder",
+		By:     check.DoubleGrant,
+		Edits: []Edit{
+			replace("internal/claim/minhold.go", "if placed < group.Majority() {", "if placed < 0 {"),
+		},
+	},
+	{
+		Name:   "MinHold of a lost lock",
+		Breaks: "a release that finds the lock lost leaves no placeholder",
+		By:     check.Left,
+		Edits: []Edit{
+			replace("internal/claim/minhold.go", "if m.outcome == quorum.Held {", "if false {"),
+		},
+	},
+	{
+		Name:   "readers without expiry",
+		Breaks: "a reader that has died blocks writers for no longer than its TTL",
+		By:     check.Stuck,
+		Search: stack,
+		Edits: []Edit{
+			replace("internal/wire/lua/readers.lua",
+				"  local readers, last = readers_key(key),",
+				"  ttl = 1e9\n  local readers, last = readers_key(key),"),
+		},
+	},
+	{
+		Name:   "Downgrade in two steps",
+		Breaks: "no other writer can get the lock during a Downgrade",
+		By:     check.DoubleGrant,
+		Edits: []Edit{
+			replace("internal/claim/bid.go",
+				"b.Send()\n\twriter.endReleaseDelay()",
+				"writer.endReleaseDelay()\nwriter.Release(nil)\nb.Request.Op = protocol.OpAcquire\nb.Send()"),
+		},
+	},
+	{
+		Name:   "half a Downgrade left",
+		Breaks: "Unlock also releases the keys that an unfinished Downgrade has set",
+		By:     check.Left,
+		Edits: []Edit{
+			replace("internal/held/unlock.go", "downgrade.Release(nil)", ""),
+			replace("internal/held/unlock.go", "cmp.Or(l.downgradeClaim, l.claim)", "cmp.Or(l.claim)"),
+		},
+	},
+	{
+		Name:   "counter semaphore",
+		Breaks: "a permit is the same slot on all nodes, not whichever slot each node has free",
+		By:     check.TooMany,
+		Search: stack,
+		Edits: []Edit{
+			replace("internal/wire/lua/acquire.lua",
+				"local admits_readers = false",
+				"local admits_readers = false\n"+
+					"  for slot = 0, 1 do\n"+
+					"    local any = string.gsub(key, ':permit:%d$', ':permit:' .. slot)\n"+
+					"    if redis.call('EXISTS', any) == 0 then\n"+
+					"      key = any\n"+
+					"      break\n"+
+					"    end\n"+
+					"  end"),
+		},
+	},
+	{
+		Name:   "one permit too many",
+		Breaks: "TryAcquire grants no more permits than the semaphore has",
+		By:     check.TooMany,
+		Edits: []Edit{
+			replace("internal/acquire/semaphore.go",
+				"err := c.searchPermit(true)",
+				"c.semaphore = s.acquirer.Semaphore(s.name, s.slots.Permits+1)\nerr := c.searchPermit(true)"),
+		},
+	},
+	{
+		Name:   "permits for a lock",
+		Breaks: "a permit does not count as a lock on the name of its semaphore, even with Reentrant",
+		By:     check.DoubleGrant,
+		Edits: []Edit{
+			replace("internal/held/context.go", "permit: l.permits > 0", "permit: false"),
+		},
+	},
+}

@@ -1,0 +1,153 @@
+package controls
+
+import "github.com/quorumlock/redlock/chaos/check"
+
+// majorityControls break the rules about which votes make a lock, and until when the lock is valid.
+var majorityControls = []Control{
+	{
+		Name:   "half is enough",
+		Breaks: "a majority is N/2 + 1 nodes",
+		By:     check.DoubleGrant,
+		Search: sim,
+		Edits: []Edit{
+			replace("quorum/quorum.go", "return n/2 + 1", "return n / 2"),
+		},
+	},
+	{
+		Name:   "one value",
+		Breaks: "no two claims share a value",
+		By:     check.DoubleGrant,
+		Search: sim,
+		Edits: []Edit{
+			replace("internal/acquire/round.go",
+				"c.Claims.NewValue(c.options.Shared, c.options.Meta)",
+				`c.Subscriptions.LockerID() + "the one value of this Locker"`),
+		},
+	},
+	{
+		Name:   "minority renewal",
+		Breaks: "a renewal needs a majority of nodes that still have the value",
+		By:     check.DoubleGrant,
+		Search: sim,
+		Edits: []Edit{
+			replace("internal/held/extend.go",
+				"if outcome != quorum.Won {",
+				"for i := range l.table.group.Size() {\n"+
+					"if bid.VoteLocked(i) == quorum.Granted {\n"+
+					"outcome = quorum.Won\n"+
+					"}\n"+
+					"}\n"+
+					"if outcome != quorum.Won {"),
+		},
+	},
+	{
+		Name:   "full TTL from reply",
+		Breaks: "validity counts from before the first request, less the allowance for clock drift",
+		By:     check.DoubleGrant,
+		Search: sim,
+		Edits: []Edit{
+			replace("internal/broadcast/broadcast.go",
+				"return b.round.Until()",
+				"return b.group.Clock.Now().Add(b.Request.TTL)"),
+		},
+	},
+	{
+		Name:   "fast nodes",
+		Breaks: "clocks differ by no more than the drift (a plan's rates)",
+		By:     check.DoubleGrant,
+		Search: sim,
+	},
+	{
+		Name:   "wall clock",
+		Breaks: "the validity of a lock is measured on the monotonic clock",
+		By:     check.DoubleGrant,
+		// A program's real wall clock can only be set for the whole machine. So these edits add wallStep,
+		// which the schedule sets through an environment variable, to the clock and to the timers.
+		Edits: []Edit{
+			replace("internal/bootclock/clock.go", "now := time.Now()", "now := time.Now().Add(wallStep())"),
+			replace("internal/timers/schedule.go", "earliest.Sub(now)", "earliest.Sub(now)-wallStep()"),
+		},
+	},
+	{
+		Name:   "sleep unnoticed",
+		Breaks: "the validity of a lock also runs out while the holder's machine is suspended",
+		By:     check.DoubleGrant,
+		Edits: []Edit{
+			replace("internal/bootclock/clock.go", "<= minSuspension", "<= 1000*time.Hour"),
+		},
+	},
+	{
+		Name:   "TTL for Lease",
+		Breaks: "a lease is valid for its own duration, not for the TTL of its Locker",
+		By:     check.DoubleGrant,
+		Search: sim,
+		Edits: []Edit{
+			replace("internal/held/lock.go",
+				"if a.Options.MaxHold > 0 {",
+				"if l.isLease {\n"+
+					"l.validUntil = l.validUntil.Add(max(0, l.settings().TTL-l.ttl))\n"+
+					"}\n"+
+					"if a.Options.MaxHold > 0 {"),
+		},
+	},
+	{
+		Name:   "TTL for ExtendFor",
+		Breaks: "ExtendFor asks the nodes for the whole duration that it adds to the validity",
+		By:     check.DoubleGrant,
+		Edits: []Edit{
+			replace("internal/held/extend.go",
+				"bid := l.newExtensionLocked(ttl)",
+				"bid := l.newExtensionLocked(ttl)\nbid.Request.TTL = l.ttl"),
+		},
+	},
+	{
+		Name:   "renewal beside a double",
+		Breaks: "a promoted replica does not renew a lock that the previous master may grant to another client",
+		By:     check.DoubleGrant,
+		Search: sim,
+		Edits: []Edit{
+			replace("internal/wire/lua/promotion.lua",
+				"if time[1] * 1000 + time[2] / 1000 + left < admitted + lag then",
+				"if false then"),
+			replace("internal/model/guard.go", "return lag != 0 &&", "return false && lag != 0 &&"),
+		},
+	},
+	{
+		Name:   "replica out of sight",
+		Breaks: "behind Sentinel, a master that has lost contact with one of its replicas does not vote",
+		By:     check.DoubleGrant,
+		Edits: []Edit{
+			replace("internal/wire/lua/replicas.lua",
+				"return timely_replicas >= tonumber(most_replicas)",
+				"return true"),
+		},
+	},
+	{
+		Name:   "server with two votes",
+		Breaks: "a server votes for only one node of a client, however many addresses lead to the server",
+		By:     check.DoubleGrant,
+		Edits: []Edit{
+			replace("internal/peers/peers.go", "if b.owner == member {", "if true {"),
+		},
+	},
+	{
+		Name:   "strangers believed",
+		Breaks: "a vote counts for the server that cast it, even if a connection pool reconnects by itself",
+		By:     check.DoubleGrant,
+		Edits: []Edit{
+			replace("internal/transport/conn.go",
+				`InfoField(info, "run_id") != c.runID {`,
+				`InfoField(info, "run_id") == "" {`),
+		},
+	},
+	{
+		Name:   "claims for ever",
+		Breaks: "a server may vote for another node once no connection of its previous node leads to it",
+		By:     check.Stuck,
+		Edits: []Edit{
+			replace("internal/peers/peers.go",
+				"return b.connections == 0 && !now.Before(b.expiresAt)",
+				"return now.IsZero()"),
+		},
+	},
+}

@@ -1,0 +1,213 @@
+package controls
+
+import "github.com/quorumlock/redlock/chaos/check"
+
+// quarantineControls break the rules that keep a node from voting after it has lost data.
+var quarantineControls = []Control{
+	{
+		Name:   "no restart guard",
+		Breaks: "a node that forgot sits out a MaxTTL (option WithoutRestartGuard)",
+		By:     check.DoubleGrant,
+		Search: sim,
+	},
+	{
+		Name:   "guard by uptime",
+		Breaks: "a quarantine counts from when a client found the node empty, not from uptime_in_seconds",
+		By:     check.DoubleGrant,
+		Edits: []Edit{
+			replace("internal/wire/lua/guard.lua",
+				"local left = admitted + quarantine - (time[1] * 1000 + time[2] / 1000)",
+				"local left = quarantine - 1000 * string.match(redis.call('INFO', 'server'), 'uptime_in_seconds:(%d+)')"),
+			replace("internal/wire/lua/guard.lua", "return {'behind'}", "return nil, 0"),
+		},
+	},
+	{
+		Name:   "restart unseen",
+		Breaks: "the quarantine of a node begins when the node is back, even if no lock uses the node",
+		By:     check.Idle,
+		Search: stack,
+		Edits: []Edit{
+			replace("internal/transport/monitor.go",
+				"if n.breaker.open {",
+				"if n.breaker.open || n.activeWorker == nil {"),
+		},
+	},
+	{
+		Name:   "backup for a restart",
+		Breaks: "a node that has a new master_replid but has lost no data keeps its vote",
+		By:     check.Idle,
+		Search: stack,
+		Edits: []Edit{
+			replace("internal/wire/lua/guard.lua",
+				"if identity and known_identity == epoch_identity and",
+				"if false and"),
+		},
+	},
+	{
+		Name:   "unguarded repair",
+		Breaks: "a renewal does not restore the key on a node in quarantine",
+		By:     check.DoubleGrant,
+		Search: sim,
+		Edits: []Edit{
+			replace("internal/wire/lua/extend.lua",
+				"    abstention = guard(epoch, ARGV[3], ARGV[4], ttl, ARGV[6])",
+				"    abstention = nil"),
+			replace("internal/model/locks.go",
+				"rules.N, toMillis(req.TTL)); abstention != nil {",
+				"rules.N, toMillis(req.TTL)); abstention != nil && false {"),
+		},
+	},
+	{
+		Name:   "naive Bootstrap",
+		Breaks: "Bootstrap does not change nodes that are in use, or have been",
+		By:     check.DoubleGrant,
+		Edits: []Edit{
+			replace("internal/fleet/bootstrap.go", "if len(faults) == 0 {", "if true {"),
+			replace("internal/wire/lua/vouch.lua",
+				"if identity ~= ARGV[3] or redis.call('EXISTS', KEYS[1]) == 1 then",
+				"if identity ~= ARGV[3] then"),
+		},
+	},
+	{
+		Name:   "quarantine without end",
+		Breaks: "a quarantine ends even if every client exits after one attempt to lock",
+		By:     check.Stuck,
+		Search: sim,
+		Edits: []Edit{
+			replace("internal/fleet/catchup.go", "if !anyBehind ||", "if true || !anyBehind ||"),
+			replace("internal/engine/engine.go", "e.parts.Fleet.Rejoin()", ""),
+			replace("internal/fleet/settle.go", " && !plan.allAnswered", ""),
+		},
+	},
+	{
+		Name:   "clock set forward",
+		Breaks: "a quarantine does not end early when the node's clock is set forward",
+		By:     check.DoubleGrant,
+		Edits: []Edit{
+			replace("internal/wire/lua/settle.lua", "if elapsed < quarantine - 500 then", "if false then"),
+		},
+	},
+	{
+		Name:   "clock set back",
+		Breaks: "a quarantine ends on time when the node's clock is set back",
+		By:     check.Stuck,
+		Edits: []Edit{
+			replace("internal/wire/lua/guard.lua", "if left > tonumber(quarantine) and", "if false and"),
+			replace("internal/wire/lua/watch.lua",
+				"if floor == '' and now < tonumber(admitted) then",
+				"if false then"),
+		},
+	},
+	{
+		Name:   "eviction unseen",
+		Breaks: "a node grants nothing from the moment at which it has evicted keys",
+		By:     check.DoubleGrant,
+		Edits: []Edit{
+			replace("internal/wire/lua/guard.lua",
+				"if eviction ~= '' and evicted_since_epoch(eviction) then",
+				"if false then"),
+		},
+	},
+	{
+		Name:   "eviction without a quarantine",
+		Breaks: "a node that has evicted keys is in quarantine for a MaxTTL",
+		By:     check.DoubleGrant,
+		Edits: []Edit{
+			replace("internal/wire/lua/admit.lua",
+				"if reason == 'new' or evicted then",
+				"record_evictions(ARGV[7], false)\nif reason == 'new' then"),
+		},
+	},
+	{
+		Name:   "eviction unseen without the guard",
+		Breaks: "without the restart guard, a node that has evicted keys does not vote",
+		By:     check.DoubleGrant,
+		Edits: []Edit{
+			replace("internal/wire/lua/guard.lua", "return evicted_ever(eviction) and", "return false and"),
+		},
+	},
+	{
+		Name:   "policy read once",
+		Breaks: "clients notice an eviction policy that is switched on while they run",
+		By:     check.DoubleGrant,
+		Edits: []Edit{
+			replace("internal/transport/monitor.go",
+				"case servercheck.EvictionPolicy(info) != n.evictionPolicy:",
+				"case false:"),
+		},
+	},
+	{
+		Name:   "TTL beyond MaxTTL",
+		Breaks: "no lock has a longer TTL than the MaxTTL of the fleet",
+		By:     check.DoubleGrant,
+		Edits: []Edit{
+			replace("internal/wire/lua/guard.lua", "local too_long = ", "local too_long = false and "),
+		},
+	},
+	{
+		Name:   "MaxTTL not learnt",
+		Breaks: "a node that has lost its data learns the length of its quarantine from the other nodes",
+		By:     check.DoubleGrant,
+		Edits: []Edit{
+			replace("internal/wire/lua/settle.lua", "if ARGV[5] ~= '0' then", "if false then"),
+		},
+	},
+	{
+		Name:   "settings forgotten",
+		Breaks: "the settings of a fleet survive a restart of its nodes",
+		By:     check.DoubleGrant,
+		Edits: []Edit{
+			replace("internal/wire/lua/admit.lua",
+				"local max_ttl = ",
+				"local max_ttl = reason == 'new' and ARGV[1] or "),
+		},
+	},
+	{
+		Name:   "least quarantine only",
+		Breaks: "a quarantine lasts for the MaxTTL of the fleet, whichever client finds the node empty",
+		By:     check.DoubleGrant,
+		Search: sim,
+		Edits: []Edit{
+			replace("internal/wire/lua/admit.lua", "math.max(longest_ttl(max_ttl), ARGV[3] + 0)", "ARGV[3]"),
+			replace("internal/model/guard.go",
+				"max(s.longestTTL(maxTTL), toMillis(req.MinQuarantine))",
+				"toMillis(req.MinQuarantine)"),
+			replace("internal/fleet/settle.go",
+				"max(req.MinQuarantine, a.group.Settings.MinQuarantine)",
+				"a.group.Settings.MinQuarantine"),
+		},
+	},
+	{
+		Name:   "no least quarantine",
+		Breaks: "a quarantine has a minimum length, whatever MaxTTL a client gives to empty nodes",
+		By:     check.DoubleGrant,
+		Edits: []Edit{
+			replace("internal/wire/lua/admit.lua",
+				"math.max(longest_ttl(max_ttl), ARGV[3] + 0)",
+				"longest_ttl(max_ttl)"),
+			replace("internal/fleet/settle.go",
+				"max(req.MinQuarantine, a.group.Settings.MinQuarantine)",
+				"max(req.MinQuarantine, 0)"),
+		},
+	},
+	{
+		Name:   "longer locks forgotten",
+		Breaks: "after MaxTTL is lowered, a quarantine still outlasts the locks with the earlier MaxTTL",
+		By:     check.DoubleGrant,
+		Edits: []Edit{
+			replace("internal/wire/lua/setmaxttl.lua",
+				"if tonumber(old_max_ttl) > tonumber(ARGV[1]) then",
+				"if false then"),
+		},
+	},
+	{
+		Name:   "longer locks forgotten by clients",
+		Breaks: "after all nodes lose their data, clients remember the locks from before MaxTTL was lowered",
+		By:     check.DoubleGrant,
+		Edits: []Edit{
+			replace("internal/wire/lua/admit.lua",
+				"if reason == 'new' and tonumber(ARGV[8]) > longest_ttl(max_ttl) then",
+				"if false then"),
+		},
+	},
+}

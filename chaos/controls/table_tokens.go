@@ -1,0 +1,95 @@
+package controls
+
+import "github.com/quorumlock/redlock/chaos/check"
+
+// tokenControls break the rules that make fencing tokens rise and take effect.
+var tokenControls = []Control{
+	{
+		Name:   "unfenced store",
+		Breaks: "the store checks tokens (a store that does not)",
+		By:     check.LostUpdate,
+		Search: sim,
+	},
+	{
+		Name:   "no write-back",
+		Breaks: "a majority of the nodes stores the token before the lock is returned",
+		By:     check.TokenBack,
+		Search: sim,
+		Edits: []Edit{
+			replace("internal/claim/fence.go", "if majorityAgrees {", "if majorityAgrees || true {"),
+		},
+	},
+	{
+		Name:   "early floor",
+		Breaks: "a token floor is read after the quarantine is over",
+		By:     check.TokenBack,
+		Search: sim,
+		Edits: []Edit{
+			replace("internal/wire/lua/settle.lua",
+				"if math.min(now, tonumber(ARGV[2])) / 1000 < admitted + quarantine + ARGV[3] then",
+				"if now / 1000 < admitted + quarantine + ARGV[3] then"),
+			replace("internal/wire/lua/settle.lua",
+				" or floor == '' and ARGV[2] / 1000 < tonumber(admitted) then",
+				" then"),
+			replace("internal/wire/lua/settle.lua", "if elapsed < quarantine - 500 then", "if false then"),
+			replace("internal/model/guard.go", ", !ep.caughtUp && surveyed < s.microsAfterAdmission(0):", ":"),
+			replace("internal/model/guard.go",
+				"case min(s.nowMicros(), surveyed) <",
+				"case max(s.nowMicros(), surveyed) <"),
+		},
+	},
+	{
+		Name:   "floor of its own",
+		Breaks: "a node that catches up gets a token floor above the tokens of the other nodes",
+		By:     check.TokenBack,
+		Search: sim,
+		Edits: []Edit{
+			replace("internal/fleet/settle.go", "max(others.highestCounter, latestClock)", "survey.Now"),
+		},
+	},
+	{
+		Name:   "floor without a lead",
+		Breaks: "if too few nodes can report their tokens, the token floor is above every possible token",
+		By:     check.TokenBack,
+		Search: sim,
+		Edits: []Edit{
+			replace("internal/fleet/settle.go",
+				"floorFromClocks(latestClock, max(others.highestCounter, own.HighestCounter))",
+				"latestClock"),
+		},
+	},
+	{
+		Name:   "Bootstrap without a lead",
+		Breaks: "Bootstrap sets a token floor above the tokens that emptied nodes may have issued",
+		By:     check.TokenBack,
+		Edits: []Edit{
+			replace("internal/fleet/bootstrap.go",
+				"floorFromClocks(latestClock+uint64(bootstrapMargin.Microseconds()), 0)",
+				"latestClock"),
+		},
+	},
+	{
+		Name:   "settled alone",
+		Breaks: "a client completes the catch-up of a node only if it reaches a majority of the nodes",
+		By:     check.TokenRepeated,
+		Edits: []Edit{
+			replace("internal/fleet/settle.go", "if others.reachable+1 < a.group.Majority() {", "if false {"),
+		},
+	},
+	{
+		Name:   "permit below its floor",
+		Breaks: "a permit that is handed over has a higher token than all permits from before the call",
+		By:     check.TokenBack,
+		Edits: []Edit{
+			replace("internal/waiting/recipient.go", "n.Token > recipient.tokenFloor", "true"),
+		},
+	},
+	{
+		Name:   "hand-over without a token",
+		Breaks: "a lock that is handed over has a token, even if the previous holder had none",
+		By:     check.TokenMissing,
+		Edits: []Edit{
+			replace("internal/acquire/grant.go", "fromNode.Token == 0", "false"),
+		},
+	},
+}

@@ -1,0 +1,137 @@
+package controls
+
+import "github.com/quorumlock/redlock/chaos/check"
+
+// waitingControls break the rules about queues, hand-overs and the load that waiters cause.
+var waitingControls = []Control{
+	{
+		Name:   "validity from the message",
+		Breaks: "the validity of a grant counts from an earlier poll, not from the arrival of the message",
+		By:     check.DoubleGrant,
+		Edits: []Edit{
+			replace("internal/waiting/nodeclock/validity.go", "afterPoll := ", "return now\nafterPoll := "),
+		},
+	},
+	{
+		Name:   "late message",
+		Breaks: "a grant from before the last poll is not valid for a TTL from that poll",
+		By:     check.DoubleGrant,
+		Edits: []Edit{
+			replace("internal/waiting/nodeclock/validity.go", "sample.holder != handOver.Value", "false"),
+			replace("internal/waiting/nodeclock/validity.go", "min(afterPoll, 0)", "0"),
+		},
+	},
+	{
+		Name:   "hand-over across a clock step",
+		Breaks: "the time that a node reports for a hand-over is ignored if its clock has been set since",
+		By:     check.DoubleGrant,
+		Edits: []Edit{
+			replace("internal/waiting/nodeclock/validity.go", "wasSetForward := ", "wasSetForward := false && "),
+			replace("internal/waiting/nodeclock/validity.go", "wasSetBack := ", "wasSetBack := false && "),
+		},
+	},
+	{
+		Name:   "hand-over by a minority",
+		Breaks: "a grant becomes a lock only after messages from a majority of the nodes",
+		By:     check.DoubleGrant,
+		Search: sim,
+		Edits: []Edit{
+			replace("internal/waiting/grants.go",
+				"\tif grant.messageCount() >= a.machine.majority()",
+				"for j := range grant.Nodes {\n"+
+					"grant.Nodes[j] = grant.Nodes[i]\n"+
+					"}\n"+
+					"if grant.messageCount() >= a.machine.majority()"),
+		},
+	},
+	{
+		Name:   "value given out twice",
+		Breaks: "a grant becomes the lock of only one call",
+		By:     check.DoubleGrant,
+		Search: sim,
+		Edits: []Edit{
+			replace("internal/waiting/grants.go", "grant.settled = true", ""),
+		},
+	},
+	{
+		Name:   "deaf waiter",
+		Breaks: "a waiter is woken by a message, or else soon polls",
+		By:     check.Idle,
+		Search: sim,
+		Edits: []Edit{
+			replace("internal/subscriptions/subscriptions.go", "m.dispatch(i, message)", ""),
+			replace("internal/settings/locker.go", "return min(s.TTL/10, time.Second)", "return s.TTL"),
+			replace("internal/waiting/poll.go", "entry.call.TTL/10", "entry.call.TTL"),
+		},
+	},
+	{
+		Name:   "Fair unheeded",
+		Breaks: "with Fair, a new call does not get the lock before a waiter",
+		By:     check.Stuck,
+		Edits: []Edit{
+			replace("redlock/lockoptions.go", "c.Fair = true", ""),
+		},
+	},
+	{
+		Name:   "old clocks",
+		Breaks: "a ticket is computed from recent readings of the nodes' clocks",
+		By:     check.Stuck,
+		Edits: []Edit{
+			replace("internal/waiting/nodeclock/tickets.go", "maxAge: maxAge", "maxAge: 1000 * time.Hour"),
+		},
+	},
+	{
+		Name:   "one queue for two names",
+		Breaks: "each name has its own queue, whatever braces the name contains",
+		By:     check.Idle,
+		Search: sim,
+		Edits: []Edit{
+			replace("internal/keyspace/keyspace.go",
+				`return QueuePrefix + ":" + lockKey`,
+				"return QueuePrefix + lockKey"),
+			replace("internal/wire/lua/keynames.lua", "'${queue_prefix}:' .. key", "'${queue_prefix}' .. key"),
+		},
+	},
+	{
+		Name:   "sets without order",
+		Breaks: "all sets take their names in the same order, and wait only while they hold none",
+		By:     check.Stuck,
+		Edits: []Edit{
+			replace("internal/acquire/parts.go", "SortStableFunc(parts, ", "SortStableFunc(parts[:0], "),
+			replace("internal/acquire/join.go",
+				"i == 0 && !part.options.IsTry()",
+				"i >= 0 && !part.options.IsTry()"),
+		},
+	},
+	{
+		Name:   "wait without a pause",
+		Breaks: "a call that finds no quorum backs off before each retry",
+		By:     check.TooMuch,
+		Search: sim,
+		Edits: []Edit{
+			replace("internal/acquire/wait.go", "c.settings().Backoff(attempts)", "0"),
+			replace("internal/acquire/wait.go", "pause -= time.Since(refusedAt)", "pause = 0"),
+		},
+	},
+	{
+		Name:   "no gate",
+		Breaks: "admission control keeps a crowd of calls inside the Locker, where it costs the nodes nothing",
+		By:     check.TooMuch,
+		Edits: []Edit{
+			replace("internal/admission/limiter.go",
+				"if l.belowLimitLocked() && !l.pacedLocked(lane) {",
+				"if true {"),
+		},
+	},
+	{
+		Name:   "fast looks",
+		Breaks: "a waiter polls about ten times per TTL",
+		By:     check.TooMuch,
+		Search: sim,
+		Edits: []Edit{
+			replace("internal/settings/locker.go",
+				"return min(s.TTL/10, time.Second)",
+				"return 2 * time.Millisecond"),
+		},
+	},
+}
