@@ -14,23 +14,24 @@ import (
 
 const module = "../.."
 
-// Every control is caught, by what it breaks. For one of them:
+// Every control must be caught with the kind of finding that its table names. This command tests one control:
 //
 //	go test -v ./chaos/controls -run 'TestEveryControlIsCaught/half is enough'
 //
-// With REDLOCK_TEST_LONG seeds are searched too, which decides nothing.
+// With REDLOCK_TEST_LONG, random plans are searched too. Their results are only logged.
 func TestEveryControlIsCaught(t *testing.T) {
-	p := probe{module, t.TempDir()}
+	p := probe{module: module, dir: t.TempDir()}
 	if err := p.build(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	var some []string // TestClean of package probe plays all schedules on the library itself
+	// A sample of the schedules is enough here, because TestClean in package probe plays all of them.
+	var sample []string
 	for i, c := range All() {
 		if i%10 == 0 {
-			some = append(some, regexp.QuoteMeta(strings.ReplaceAll(c.Name, " ", "_")))
+			sample = append(sample, regexp.QuoteMeta(strings.ReplaceAll(c.Name, " ", "_")))
 		}
 		t.Run(c.Name, func(t *testing.T) {
-			if c.Name == "guard by uptime" || c.Name == "replica out of sight" { // on real nodes
+			if c.Name == "guard by uptime" || c.Name == "replica out of sight" { // These schedules need real servers.
 				redlocktest.RequireFaketime(t)
 			}
 			t.Parallel()
@@ -42,8 +43,8 @@ func TestEveryControlIsCaught(t *testing.T) {
 		})
 	}
 	t.Run("without a control nothing is caught", func(t *testing.T) {
-		out, err := p.run(t.Context(), "", "TestClean$/^("+strings.Join(some, "|")+")", "-test.v")
-		if err != nil || strings.Count(out, "=== RUN   TestClean/") != len(some) {
+		out, err := p.run(t.Context(), "", "TestClean$/^("+strings.Join(sample, "|")+")", "-test.v")
+		if err != nil || strings.Count(out, "=== RUN   TestClean/") != len(sample) {
 			t.Errorf("%v\n%s", err, out)
 		}
 	})
@@ -54,7 +55,7 @@ func TestEveryControlIsCaught(t *testing.T) {
 	})
 }
 
-// docs/chaos.md counts the controls and the flawed rungs.
+// The page docs/chaos.md must state the current number of controls and of flawed locks in the ladder.
 func TestDocumented(t *testing.T) {
 	text, err := os.ReadFile(module + "/docs/chaos.md")
 	if want := fmt.Sprintf("All %d controls and the %d flawed locks", len(All()), len(ladder.Rungs())-1); !strings.Contains(string(text), want) {
@@ -62,20 +63,21 @@ func TestDocumented(t *testing.T) {
 	}
 }
 
-// Every control finds its lines in the library as it is: a test that takes no time,
-// for those who change them.
+// The text that each control quotes must be in the library's source. This test builds nothing, so it is the
+// quick check after a change to the library.
 func TestEditsApply(t *testing.T) {
 	for _, c := range All() {
-		if _, err := c.changed(module); err != nil {
+		if _, err := c.editedFiles(module); err != nil {
 			t.Error(err)
 		}
 	}
 }
 
-// A control whose line is not there any more, or twice, says so, and is in nobody's way.
+// A control whose quoted text is missing or ambiguous must report that, and must not keep the overlay from
+// being built.
 func TestEditsFindTheirLine(t *testing.T) {
 	for old, times := range map[string]string{"no such line": "0 times", "return": "times instead of once"} {
-		c := Control{Name: "test", Edits: []Edit{{"quorum/quorum.go", old, "x"}}}
+		c := Control{Name: "test", Edits: []Edit{replace("quorum/quorum.go", old, "x")}}
 		r := probe{module: module}.play(t.Context(), c, false)
 		if r.Caught || !strings.Contains(r.Evidence, times) || !strings.Contains(r.Evidence, "quorum/quorum.go") {
 			t.Errorf("%q: %+v", old, r)

@@ -1,14 +1,17 @@
-// Package controls proves that the chaos suite can fail: it breaks this library
-// in one place at a time and has the suite find it.
+// Package controls proves that the chaos suite can fail. It breaks this library in one place at a time,
+// and checks that the suite finds each flaw.
 //
-// A control is the library itself with a line changed, never a look-alike; or an
-// option that gives up a rule, where there is one. The go tool builds the library
-// once, with an overlay that has all controls beside the lines that they change;
-// the environment says which is on. A line that is not there any more is an error,
-// so that controls do not rot. Each has
+// A control is the real library with a line changed, or with an option that gives up a rule. The files
+// table_*.go list the controls by area, and quote the lines that they change. A quoted line that is no
+// longer in the source is an error, so that no control silently stops working.
 //
-//   - a directed schedule, in package probe, that gates: it must be caught, and
-//     the same schedule must be clean with the library as it is;
-//   - a random search, with seeds from 1 on, of which it is reported how many it
-//     took and how long. It decides nothing.
+// The go tool builds the library only once, with an overlay in which each changed function or Lua script
+// exists in all of its versions. The environment variable [Env] selects the version at run time.
+//
+// Each control is tested in two ways:
+//
+//   - A directed schedule in package probe must catch the control, and must find nothing in the unchanged
+//     library. Otherwise the tests fail.
+//   - A random search tries seeds from 1 upward. The number of seeds and the time that the search took are
+//     only reported.
 package controls

@@ -14,8 +14,8 @@ import (
 	"strings"
 )
 
-// changed has the files that the control changes, as it would have them.
-func (c Control) changed(module string) (map[string]string, error) {
+// editedFiles returns the text of each file that the control changes, with the edits applied, by path.
+func (c Control) editedFiles(module string) (map[string]string, error) {
 	texts := map[string]string{}
 	for _, e := range c.Edits {
 		text, ok := texts[e.File]
@@ -38,53 +38,75 @@ go test ./chaos/controls -run 'TestEveryControlIsCaught/%[1]s'`, c.Name, e.File,
 	return texts, nil
 }
 
-// overlay writes the files that controls change into dir, with all controls in
-// them, each off until Env names it. It returns the file for go test
-// -overlay. A control whose line is gone is left out: its result says so.
+// overlay writes into dir a copy of each file that a control changes. The copies contain all controls, each
+// inactive until Env names it. overlay returns the file to pass to "go test -overlay". A control whose quoted
+// text is missing from the source is skipped here, and probe.play reports the error.
 func overlay(module, dir string, controls []Control) (string, error) {
-	versions := map[string][]version{} // by file
+	versionsByFile := map[string][]version{}
 	for _, c := range controls {
-		texts, _ := c.changed(module)
+		texts, _ := c.editedFiles(module)
 		for file, text := range texts {
-			versions[file] = append(versions[file], version{c.Name, text})
+			versionsByFile[file] = append(versionsByFile[file], version{control: c.Name, text: text})
 		}
 	}
 	texts := map[string]string{}
-	var scripts strings.Builder // what each control has in the place of a script
-	for _, file := range slices.Sorted(maps.Keys(versions)) {
+	// scripts collects Go statements that return the edited text of a Lua script if its control is active.
+	var scripts strings.Builder
+	for _, file := range slices.Sorted(maps.Keys(versionsByFile)) {
 		if path.Ext(file) == ".lua" {
-			for _, v := range versions[file] {
-				fmt.Fprintf(&scripts, "\tif broken(%q) && file == %q {\n\t\treturn []byte(%q), nil\n\t}\n", v.control, "lua/"+path.Base(file), v.text)
+			for _, v := range versionsByFile[file] {
+				fmt.Fprintf(&scripts, "\tif broken(%q) && file == %q {\n\t\treturn []byte(%q), nil\n\t}\n",
+					v.control, "lua/"+path.Base(file), v.text)
 			}
 			continue
 		}
-		var err error
-		if texts[file], err = beside(filepath.Join(module, file), versions[file]); err != nil {
+		merged, err := mergeVersions(filepath.Join(module, file), versionsByFile[file])
+		if err != nil {
 			return "", err
 		}
-		texts[path.Dir(file)+"/0_controls.go"] = fmt.Sprintf(added, path.Base(path.Dir(file)), Env)
+		texts[file] = merged
+		texts[path.Dir(file)+"/0_controls.go"] = fmt.Sprintf(helperFile, path.Base(path.Dir(file)), Env)
 	}
-	reads, err := os.ReadFile(filepath.Join(module, "internal", "wire", "scripts.go"))
-	if err != nil {
+	if err := interceptScripts(module, scripts.String(), texts); err != nil {
 		return "", err
 	}
-	const read = "sources.ReadFile("
-	if strings.Count(string(reads), read) != 1 {
-		return "", fmt.Errorf("internal/wire/scripts.go does not read its scripts with one %q", read)
-	}
-	texts["internal/wire/scripts.go"] = strings.Replace(string(reads), read, "controlled(", 1)
-	texts["internal/wire/0_controls.go"] = fmt.Sprintf(added, "wire", Env) +
-		"\nfunc controlled(file string) ([]byte, error) {\n" + scripts.String() + "\treturn sources.ReadFile(file)\n}\n"
+	return writeOverlay(module, dir, texts)
+}
 
-	replace := map[string]string{}
+// scriptLoader is the Go file that reads the embedded Lua scripts. An overlay cannot hold several versions
+// of an embedded file, so the edited scripts are substituted where they are read.
+const scriptLoader = "internal/wire/scripts.go"
+
+// interceptScripts adds to texts a version of scriptLoader that runs the Go statements in substitutions
+// before it reads a script.
+func interceptScripts(module, substitutions string, texts map[string]string) error {
+	loader, err := os.ReadFile(filepath.Join(module, scriptLoader))
+	if err != nil {
+		return err
+	}
+	const read = "sources.ReadFile("
+	if strings.Count(string(loader), read) != 1 {
+		return fmt.Errorf("%s does not read its scripts with one %q", scriptLoader, read)
+	}
+	texts[scriptLoader] = strings.Replace(string(loader), read, "controlled(", 1)
+	dir := path.Dir(scriptLoader)
+	texts[dir+"/0_controls.go"] = fmt.Sprintf(helperFile, path.Base(dir), Env) +
+		"\nfunc controlled(file string) ([]byte, error) {\n" + substitutions + "\treturn sources.ReadFile(file)\n}\n"
+	return nil
+}
+
+// writeOverlay writes texts, which are keyed by their path in the module, into dir. It returns the path of
+// the JSON file that maps each original file to its replacement.
+func writeOverlay(module, dir string, texts map[string]string) (string, error) {
+	replacements := map[string]string{}
 	for file, text := range texts {
 		at := filepath.Join(dir, strings.ReplaceAll(file, "/", "_"))
 		if err := os.WriteFile(at, []byte(text), 0o600); err != nil {
 			return "", err
 		}
-		replace[filepath.Join(module, file)] = at
+		replacements[filepath.Join(module, file)] = at
 	}
-	list, err := json.Marshal(map[string]any{"Replace": replace})
+	list, err := json.Marshal(map[string]any{"Replace": replacements})
 	if err != nil {
 		return "", err
 	}
@@ -92,49 +114,51 @@ func overlay(module, dir string, controls []Control) (string, error) {
 	return at, os.WriteFile(at, list, 0o600)
 }
 
-// version is a file as a control would have it.
+// version is the text of a file with the edits of one control applied.
 type version struct{ control, text string }
 
-// beside puts all versions of a Go file beside its own text. A function that
-// differs has all of its bodies, and asks which control is on:
+// mergeVersions combines a Go file with its edited versions. A function that differs between versions gets all
+// of its bodies, and chooses one at run time:
 //
 //	func Majority(n int) int {if broken("half is enough") { return n / 2 } else { return n/2 + 1 }}
-func beside(file string, versions []version) (string, error) {
+func mergeVersions(file string, versions []version) (string, error) {
 	text, err := os.ReadFile(file)
 	if err != nil {
 		return "", err
 	}
-	own, err := split(file, string(text))
+	original, err := splitAtBodies(file, string(text))
 	if err != nil {
 		return "", err
 	}
-	parts, others := slices.Clone(own), map[int]string{} // by part
+	parts := slices.Clone(original)
+	// editedBodies has the if-else chain of the edited bodies of each function, by index in parts.
+	editedBodies := map[int]string{}
 	for _, v := range versions {
-		its, err := split(file, v.text)
+		edited, err := splitAtBodies(file, v.text)
 		if err != nil {
 			return "", fmt.Errorf("control %q: %w", v.control, err)
 		}
-		for i, part := range its {
+		for i, part := range edited {
 			switch {
-			case len(its) == len(own) && part == own[i]:
-			case i == 0 && parts[0] == own[0]: // one control may add imports
+			case len(edited) == len(original) && part == original[i]:
+			case i == 0 && parts[0] == original[0]: // Only one control may add imports to a file.
 				parts[0] = part
-			case len(its) != len(own) || i%2 == 0:
+			case len(edited) != len(original) || i%2 == 0:
 				return "", fmt.Errorf("control %q changes more of %s than the bodies of functions", v.control, file)
 			default:
-				others[i] += fmt.Sprintf("if broken(%q) /*line control %[1]q:1:1*/%s else ", v.control, part)
+				editedBodies[i] += fmt.Sprintf("if broken(%q) /*line control %[1]q:1:1*/%s else ", v.control, part)
 			}
 		}
 	}
-	for i, bodies := range others {
-		line := 1 + strings.Count(strings.Join(own[:i], ""), "\n")
-		parts[i] = fmt.Sprintf("{%s/*line %s:%d:1*/%s}", bodies, file, line, own[i])
+	for i, bodies := range editedBodies {
+		line := 1 + strings.Count(strings.Join(original[:i], ""), "\n")
+		parts[i] = fmt.Sprintf("{%s/*line %s:%d:1*/%s}", bodies, file, line, original[i])
 	}
 	return strings.Join(parts, ""), nil
 }
 
-// split cuts Go source into parts. Those at odd places are the bodies of its functions.
-func split(file, text string) (parts []string, err error) {
+// splitAtBodies cuts Go source into parts. The parts at odd indexes are the bodies of the functions.
+func splitAtBodies(file, text string) (parts []string, err error) {
 	tree, err := parser.ParseFile(token.NewFileSet(), file, text, parser.SkipObjectResolution)
 	if err != nil {
 		return nil, err
@@ -143,14 +167,16 @@ func split(file, text string) (parts []string, err error) {
 	for _, d := range tree.Decls {
 		if fn, ok := d.(*ast.FuncDecl); ok {
 			from, to := fn.Body.Pos()-tree.FileStart, fn.Body.End()-tree.FileStart
-			parts, done = append(parts, text[done:from], text[from:to]), to
+			parts = append(parts, text[done:from], text[from:to])
+			done = to
 		}
 	}
 	return append(parts, text[done:]), nil
 }
 
-// added is a file for each package that is changed.
-const added = `package %s
+// helperFile is the source of a file that is added to each changed package, for the edited code to call. The
+// placeholders are the package name and Env.
+const helperFile = `package %s
 
 import (
 	"os"

@@ -17,49 +17,50 @@ import (
 )
 
 const (
-	// Env tells the library and the probe which control is on.
+	// Env is the environment variable that names the active control to the library and to package probe.
 	Env = "REDLOCK_CONTROL"
-	// Mark is before the line with which the probe reports: a report.Control, as JSON.
+	// Mark precedes the result in the output of package probe. The result is a report.Control as JSON.
 	Mark = "control: "
 )
 
-// ErrNotHere says that controls cannot be run: the source of this module or the
-// go tool is not there.
+// ErrNotHere means that the controls cannot be run, because the source of this module or the go tool is
+// missing.
 var ErrNotHere = errors.New("controls: not run")
 
-// Run breaks the library whose source is in the directory module, in every way there is, and
-// searches seeds for each. A control that was not caught is no error: its Evidence says why.
+// Run tests every control, with its schedule and a random search, on the library whose source is in the
+// directory module. A control that was not caught is no error: the Evidence of its result says why.
 func Run(ctx context.Context, module string) ([]report.Control, error) {
 	dir, err := os.MkdirTemp("", "redlock-controls-")
 	if err != nil {
 		return nil, err
 	}
 	defer os.RemoveAll(dir)
-	p := probe{module, dir}
+	p := probe{module: module, dir: dir}
 	if err := p.build(ctx); err != nil {
 		return nil, err
 	}
 	results := make([]report.Control, len(All()))
-	free := make(chan struct{}, runtime.NumCPU())
+	running := make(chan struct{}, runtime.NumCPU())
 	var all sync.WaitGroup
 	for i, c := range All() {
 		all.Go(func() {
-			free <- struct{}{}
+			running <- struct{}{}
 			results[i] = p.play(ctx, c, true)
-			<-free
+			<-running
 		})
 	}
 	all.Wait()
 	return results, ctx.Err()
 }
 
-// probe is package probe as a test binary in dir, on the library with all controls in it.
+// probe builds and runs the test binary of package probe, against the library with all controls compiled in.
+// The library's source is in the directory module, and the build products go to dir.
 type probe struct{ module, dir string }
 
 func (p probe) binary() string { return filepath.Join(p.dir, "probe.test") }
 
-// command is killed with its children when ctx ends. They cannot remove their temporary
-// files then, so these are in dir.
+// command returns a command that is killed together with its child processes when ctx ends. Killed processes
+// cannot remove their temporary files, so TMPDIR points to p.dir, which the caller removes.
 func (p probe) command(ctx context.Context, program string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Env = append(os.Environ(), "TMPDIR="+p.dir)
@@ -68,7 +69,7 @@ func (p probe) command(ctx context.Context, program string, args ...string) *exe
 }
 
 func (p probe) build(ctx context.Context) error {
-	module, err := filepath.Abs(p.module) // the overlay's files have to be
+	module, err := filepath.Abs(p.module) // The paths in an overlay must be absolute.
 	if _, missing := os.Stat(filepath.Join(module, "chaos", "controls", "probe")); err != nil || missing != nil {
 		return fmt.Errorf("%w: the source is not in %s", ErrNotHere, p.module)
 	}
@@ -79,8 +80,9 @@ func (p probe) build(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	// Optimizations are off, because the build takes longer than the schedules do.
 	cmd := p.command(ctx, "go", "test", "-C", module, "-c", "-overlay", file, "-o", p.binary(),
-		"-vet=off", "-ldflags=-s -w", "-gcflags=github.com/quorumlock/redlock/...=-N -l", // to build takes longer than to run
+		"-vet=off", "-ldflags=-s -w", "-gcflags=github.com/quorumlock/redlock/...=-N -l",
 		"./chaos/controls/probe")
 	out, err := cmd.CombinedOutput()
 	if ctx.Err() != nil {
@@ -92,10 +94,11 @@ func (p probe) build(ctx context.Context) error {
 	return nil
 }
 
-// play has the control on for its schedule, and for a search if that is wanted.
+// play runs the schedule of a control with that control active. If search is true, play also tries random
+// plans.
 func (p probe) play(ctx context.Context, c Control, search bool) report.Control {
 	r := report.Control{Name: c.Name, Changed: c.Change(), Directed: &report.Detection{Seeds: 1}}
-	if _, err := c.changed(p.module); err != nil {
+	if _, err := c.editedFiles(p.module); err != nil {
 		r.Evidence = err.Error()
 		return r
 	}
@@ -109,7 +112,8 @@ func (p probe) play(ctx context.Context, c Control, search bool) report.Control 
 	return r
 }
 
-// run has tests of package probe run with a control on, or with none.
+// run runs the matching tests of package probe with the named control active, or with none if control is
+// empty.
 func (p probe) run(ctx context.Context, control, tests, flag string) (out string, err error) {
 	cmd := p.command(ctx, p.binary(), flag, "-test.run=^"+tests+"$", "-test.timeout=2m")
 	cmd.Dir = p.dir

@@ -2,8 +2,8 @@ package probe
 
 import "time"
 
-// evictions is about nodes that forget a lock because their memory is full. In each schedule
-// a holds the lock on nodes 1 to 3, node 3 evicts it, and b can reach nodes 3 to 5.
+// evictions are the schedules in which a node loses a lock because its memory is full. In each, a holds the
+// lock on nodes 1 to 3, node 3 evicts the key, and b tries to get the lock from nodes 3 to 5.
 var evictions = schedules{
 	"eviction unseen": evictHeldLock,
 	"eviction unseen without the guard": func(w *world) {
@@ -15,13 +15,13 @@ var evictions = schedules{
 		a, b := w.twoAfterQuarantine()
 		a.onThree(lease)
 		w.evict(3)
-		time.Sleep(ttl / 4) // The clients have looked at the node since.
+		time.Sleep(ttl / 4) // During this time the clients notice the eviction.
 		b.Try(plain)
 	},
 	"policy read once": func(w *world) {
 		w.Guard = false
 		a, b := w.two()
-		b.On("other").Gets(plain).Unlock() // It has its connections before the policy changes.
+		b.On("other").Gets(plain).Unlock() // Client b connects before the policy changes.
 		w.setPolicy("volatile-lru", 3)
 		time.Sleep(2 * time.Second)
 		a.onThree(lease)
@@ -38,8 +38,8 @@ func evictHeldLock(w *world) {
 	b.Try(plain)
 }
 
-// twoAfterQuarantine returns two connected clients, when all nodes vote. A node sits out a
-// quarantine when it gets an eviction policy.
+// twoAfterQuarantine returns two connected clients once all nodes vote. The wait is needed because a node is
+// put in quarantine when it gets an eviction policy.
 func (w *world) twoAfterQuarantine() (a, b client) {
 	a, b = w.two()
 	for range 3 {

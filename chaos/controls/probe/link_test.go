@@ -12,46 +12,60 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-var errSilence = errors.New("no answer in time")
+var errNoReply = errors.New("no answer in time")
 
-// link is one client's way to one node. Requests keep their order on it, and
-// each is answered once, within the time-out.
+// link is the connection from one client to one node, with the faults that a schedule has set. Requests stay
+// in order, and each gets exactly one reply within the timeout.
 type link struct {
 	node.Node
 	timeout time.Duration
-	slept   *atomic.Int64 // see Suspended
+	// suspended is how long the client's machine has been suspended, in nanoseconds.
+	suspended *atomic.Int64
+	// sent counts the requests that the client has sent.
+	sent atomic.Int64
+	// arrivalMu makes requests arrive at the node one at a time.
+	arrivalMu sync.Mutex
 
-	mu      sync.Mutex
-	cut     match         // requests that vanish
-	stop    match         // the first of these stops the way: what follows waits
-	stopped bool          //
-	there   time.Duration // to the node
-	back    time.Duration // and back
-	ahead   time.Duration // of the client's wall clock, from which proposals come
-	forward time.Duration // the node's clock was set, as the client sees it
-	fast    float64       // the rate of the node's clock; 0 for 1
-	waiting []func()      // in order
-	under   []func()      // on their way to the node, in order
-	arrives time.Time     // when the last of them does
-	arrival sync.Mutex    // one after the other
-	late    time.Duration // by how much what the node tells comes later
-	mute    bool          // it waits
-	sent    atomic.Int64  // requests
+	// mu guards the fields below.
+	mu sync.Mutex
+	// drops selects the requests that are lost.
+	drops match
+	// blockAt selects the request at which the link blocks. That request and all later ones are held back.
+	blockAt match
+	// blocked is true once a request has matched blockAt.
+	blocked bool
+	// muted is true while the node's messages are held back.
+	muted bool
+	// requestDelay, replyDelay and messageDelay are the latencies of the link.
+	requestDelay, replyDelay, messageDelay time.Duration
+	// clientClockLead is how far the client's wall clock is ahead, which raises the tokens that it proposes.
+	clientClockLead time.Duration
+	// nodeClockStep is by how much the node's clock appears to this client to have been set forward.
+	nodeClockStep time.Duration
+	// nodeClockRate is the speed of the node's clock. Zero means normal speed.
+	nodeClockRate float64
+	// heldBack has a function for each request and message that is held back, in order, which delivers it.
+	heldBack []func()
+	// inTransit has a function for each request that is on its way to the node, in order, which delivers it.
+	inTransit []func()
+	// lastArrival is when the newest request in transit reaches the node.
+	lastArrival time.Time
 }
 
-// match picks requests.
+// match selects the requests to which a fault applies.
 type match func(node.Request) bool
 
 func op(wanted node.Op) match {
 	return func(r node.Request) bool { return r.Op == wanted }
 }
 
-// links are those of one client. Their methods take nodes from 1, and none for all.
+// links are the links of one client. Their methods take node numbers from 1, and apply to all nodes if given
+// none.
 type links []*link
 
-var every = []int{1, 2, 3, 4, 5}
+var allNodes = []int{1, 2, 3, 4, 5}
 
-func (ls links) to(change func(*link), list ...int) {
+func (ls links) configure(change func(*link), list ...int) {
 	for i, l := range ls {
 		if list == nil || slices.Contains(list, i+1) {
 			l.mu.Lock()
@@ -61,17 +75,20 @@ func (ls links) to(change func(*link), list ...int) {
 	}
 }
 
-func (ls links) drop(m match, list ...int) { ls.to(func(l *link) { l.cut = m }, list...) }
+func (ls links) drop(m match, list ...int) { ls.configure(func(l *link) { l.drops = m }, list...) }
 func (ls links) cut(list ...int)           { ls.drop(func(node.Request) bool { return true }, list...) }
 func (ls links) mend(list ...int)          { ls.drop(nil, list...) }
-func (ls links) mute(list ...int)          { ls.to(func(l *link) { l.mute = true }, list...) }
+func (ls links) mute(list ...int)          { ls.configure(func(l *link) { l.muted = true }, list...) }
 
-// let delivers the requests and messages that were kept back, and opens the way.
-func (ls links) let() {
+// deliverHeldBack delivers the requests and messages that were held back, and stops holding back new ones.
+func (ls links) deliverHeldBack() {
 	var waiting []func()
-	ls.to(func(l *link) {
-		waiting = append(waiting, l.waiting...)
-		l.waiting, l.stop, l.stopped, l.mute = nil, nil, false, false
+	ls.configure(func(l *link) {
+		waiting = append(waiting, l.heldBack...)
+		l.heldBack = nil
+		l.blockAt = nil
+		l.blocked = false
+		l.muted = false
 	})
 	for _, deliver := range waiting {
 		deliver()
@@ -82,76 +99,77 @@ func (l *link) Send(req node.Request, done func(node.Reply)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.sent.Add(1)
-	req = l.asSeen(req)
+	req = l.applyClocks(req)
 	var once sync.Once
 	give := func(reply node.Reply) { once.Do(func() { done(reply) }) }
-	time.AfterFunc(l.timeout, func() { give(node.Reply{Vote: quorum.Unknown, Sent: true, Err: errSilence}) })
-	if l.cut != nil && l.cut(req) {
+	time.AfterFunc(l.timeout, func() { give(node.Reply{Vote: quorum.Unknown, Sent: true, Err: errNoReply}) })
+	if l.drops != nil && l.drops(req) {
 		return
 	}
-	back, forward := l.back, l.forward
+	back, forward := l.replyDelay, l.nodeClockStep
 	deliver := func() {
 		l.Node.Send(req, func(reply node.Reply) {
 			reply.Now += uint64(forward.Microseconds())
 			time.AfterFunc(back, func() { give(reply) })
 		})
 	}
-	l.stopped = l.stopped || l.stop != nil && l.stop(req)
-	if l.stopped {
-		l.waiting = append(l.waiting, deliver)
+	l.blocked = l.blocked || l.blockAt != nil && l.blockAt(req)
+	if l.blocked {
+		l.heldBack = append(l.heldBack, deliver)
 		return
 	}
-	l.under = append(l.under, deliver)
-	if at := time.Now().Add(l.there); at.After(l.arrives) {
-		l.arrives = at
+	l.inTransit = append(l.inTransit, deliver)
+	if at := time.Now().Add(l.requestDelay); at.After(l.lastArrival) {
+		l.lastArrival = at
 	}
-	time.AfterFunc(time.Until(l.arrives), l.arrive)
+	time.AfterFunc(time.Until(l.lastArrival), l.arrive)
 }
 
-// arrive is the next request at the node. Timers of one moment run in any order.
+// arrive passes the oldest request in transit to the node. Taking the oldest keeps the order, although timers
+// for the same instant fire in any order.
 func (l *link) arrive() {
-	l.arrival.Lock()
-	defer l.arrival.Unlock()
+	l.arrivalMu.Lock()
+	defer l.arrivalMu.Unlock()
 	l.mu.Lock()
-	deliver := l.under[0]
-	l.under = l.under[1:]
+	deliver := l.inTransit[0]
+	l.inTransit = l.inTransit[1:]
 	l.mu.Unlock()
 	deliver()
 }
 
-// asSeen is a request as the clocks of client and node make it.
-func (l *link) asSeen(req node.Request) node.Request {
+// applyClocks changes a request to simulate the wrong clocks of the client and of the node.
+func (l *link) applyClocks(req node.Request) node.Request {
 	if req.Op == node.Acquire {
-		req.Token += uint64(l.ahead.Microseconds())
+		req.Token += uint64(l.clientClockLead.Microseconds())
 	}
 	req.QueueEntries = slices.Clone(req.QueueEntries) // All nodes get the same list.
-	for i, place := range req.QueueEntries {
-		if place.Live > 0 {
-			req.QueueEntries[i].Ticket -= uint64(l.forward.Microseconds())
+	for i, entry := range req.QueueEntries {
+		if entry.Live > 0 {
+			req.QueueEntries[i].Ticket -= uint64(l.nodeClockStep.Microseconds())
 		}
 	}
-	if l.fast > 0 {
-		req.TTL = time.Duration(float64(req.TTL) / l.fast)
+	if l.nodeClockRate > 0 {
+		req.TTL = time.Duration(float64(req.TTL) / l.nodeClockRate)
 	}
 	return req
 }
 
-// Suspended tells the Locker for how long its machine was: see world.sleep.
-func (l *link) Suspended() machine.Asleep { return machine.Asleep(l.slept.Load()) }
+// Suspended reports to the Locker how long its machine has been suspended. See world.suspend.
+func (l *link) Suspended() machine.Asleep { return machine.Asleep(l.suspended.Load()) }
 
-// telling is a link on which the node can tell who waits.
-type telling struct{ *link }
+// subscribingLink is a link that also carries the messages that the node publishes.
+type subscribingLink struct{ *link }
 
-// Listen has what is told come late, or wait, as the link says.
-func (l telling) Listen(id string, hear func(node.Message), up func(bool)) (stop func(), ok bool) {
+// Listen subscribes to the node's messages, and delays them or holds them back as the link is configured.
+func (l subscribingLink) Listen(id string, onMessage func(node.Message), up func(bool)) (stop func(), ok bool) {
 	return l.Node.(node.Listener).Listen(id, func(m node.Message) {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		m.At += uint64(l.forward.Microseconds())
-		if l.mute {
-			l.waiting = append(l.waiting, func() { hear(m) })
+		m.At += uint64(l.nodeClockStep.Microseconds())
+		if l.muted {
+			l.heldBack = append(l.heldBack, func() { onMessage(m) })
 		} else {
-			time.AfterFunc(l.late, func() { hear(m) })
+			time.AfterFunc(l.messageDelay, func() { onMessage(m) })
 		}
 	}, up)
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// majority is about what makes a lock: who has voted, and for how long that counts.
+// majority are the schedules about which votes make a lock, and for how long the lock is valid.
 var majority = schedules{
 	"half is enough": func(w *world) {
 		a, b := w.two()
@@ -23,32 +23,33 @@ var majority = schedules{
 		a.Try(plain)
 		b.Gets(plain)
 	},
-	// The clocks of three nodes are as fast as the drift allows, or twice as fast.
+	// The clocks of three nodes run as fast as the drift allows. With the control active they run twice as
+	// fast.
 	"fast nodes": func(w *world) {
 		a, b := w.two()
-		a.to(func(l *link) { l.fast = map[bool]float64{false: 1 / (1 - 0.01), true: 2}[w.on] }, 1, 2, 3)
+		a.configure(func(l *link) { l.nodeClockRate = map[bool]float64{false: 1 / (1 - 0.01), true: 2}[w.controlActive] }, 1, 2, 3)
 		a.Gets(lease)
 		b.Within(2 * ttl).Gets(plain)
 	},
 	"full TTL from reply": func(w *world) {
 		a, b := w.two()
-		a.to(func(l *link) { l.back = timeout / 2 })
+		a.configure(func(l *link) { l.replyDelay = timeout / 2 })
 		a.Gets(lease)
 		b.Within(2 * ttl).Gets(plain)
 	},
-	// Nobody can step the wall clock of one Go program, so the control reads the step from the environment.
+	// The wall clock of a single Go program cannot be set, so the control reads a step from the environment.
 	"wall clock": func(w *world) {
 		a, b := w.two()
 		a.Gets(lease)
 		w.t.Setenv("REDLOCK_CONTROL_WALL_STEP", "-1h")
 		b.Within(2 * ttl).Gets(lease)
 	},
-	"sleep unnoticed": sleeps(plain, plain),
-	// b gives up while its requests are on their way, and rolls back.
+	"sleep unnoticed": suspendedHolder(plain, plain),
+	// Client b gives up while its requests are in transit, and rolls back on keys that belong to a.
 	"DEL without compare": func(w *world) {
 		a, b, c := w.three()
 		a.Gets(plain)
-		b.to(func(l *link) { l.there = timeout / 5 })
+		b.configure(func(l *link) { l.requestDelay = timeout / 5 })
 		b.Within(timeout / 20).Fails(plain)
 		time.Sleep(timeout / 2)
 		c.Try(plain)
@@ -56,12 +57,12 @@ var majority = schedules{
 	"one value": func(w *world) {
 		a := w.client()
 		a.Gets(plain)
-		w.Actor(a.Locker).Try(plain) // another goroutine of the process
+		w.Actor(a.Locker).Try(plain) // The second caller uses the same Locker.
 	},
 	"minority renewal": func(w *world) {
 		a, b := w.two()
 		a.Gets(plain)
-		a.to(func(l *link) { l.back = timeout / 10 }, 1, 2, 3) // who refuses answers last
+		a.configure(func(l *link) { l.replyDelay = timeout / 10 }, 1, 2, 3) // The nodes that will refuse reply last.
 		w.restart(1, 2, 3)
 		b.Within(5 * ttl).Gets(plain)
 	},
@@ -70,23 +71,24 @@ var majority = schedules{
 		a.cut(3, 4, 5)
 		a.Fails(plain)
 		time.Sleep(2 * timeout)
-		w.leftovers()
+		w.recordLeftovers()
 	},
 	"a minority is left": func(w *world) {
 		a := w.client()
 		a.Gets(plain).Unlock()
 		w.Check(a.locker.Close())
-		w.leftovers()
+		w.recordLeftovers()
 	},
-	// b gets nodes 4 and 5, and is slow to give them back. Node 3 forgets, so that a is outvoted.
+	// Client b gets nodes 4 and 5, and its release there is delayed. Node 3 loses its data, so that a majority
+	// refuses the next extension of a.
 	"keys go with the loss": func(w *world) {
 		a, b := w.two()
 		first := a.onThree(lease)
-		b.to(func(l *link) { l.stop = op(node.Release) }, 4, 5)
+		b.configure(func(l *link) { l.blockAt = op(node.Release) }, 4, 5)
 		b.Fails(plain)
 		w.flush(3)
-		w.Given(errors.Is(relies(first).Extend(w.Ctx), redlock.ErrLost), "Extend finds the lock lost")
-		b.let()
+		w.Given(errors.Is(freezeUntil(first).Extend(w.Ctx), redlock.ErrLost), "Extend finds the lock lost")
+		b.deliverHeldBack()
 		time.Sleep(timeout / 10)
 		b.Within(2 * ttl).Gets(plain).Unlock()
 		time.Sleep(time.Until(first.Held.Until()))
@@ -94,57 +96,62 @@ var majority = schedules{
 	"server with two votes": twoVotes(false),
 	"strangers believed":    twoVotes(true),
 	"claims for ever": func(w *world) {
-		w.claims.Progress = true
-		w.travels(false, 2, 1, 4, 3, 5).Needs(plain, w.Bound())
+		w.promises.Progress = true
+		w.redirectedClient(false, 2, 1, 4, 3, 5).Needs(plain, w.Bound())
 	},
 }
 
-// glance is a lock whose holder has looked at Until once.
-type glance struct {
+// frozenUntil is a lock whose holder has read Until once, and relies on that time.
+type frozenUntil struct {
 	workload.Held
 	until time.Time
 }
 
-func (g glance) Until() time.Time { return g.until }
+func (g frozenUntil) Until() time.Time { return g.until }
 
-// relies has the holder not look again, whatever becomes of the lock that it returns.
-func relies(h *scene.Hold) *redlock.Lock {
+// freezeUntil makes the holder rely on the current Until, whatever happens to the lock later. It returns the
+// lock.
+func freezeUntil(h *scene.Hold) *redlock.Lock {
 	k := h.Held.(*redlock.Lock)
-	h.Held = glance{k, k.Until()}
+	h.Held = frozenUntil{Held: k, until: k.Until()}
 	return k
 }
 
-// sleep has the machine of all clients be suspended for d. The clock of a bubble cannot stand still
-// while that of the nodes goes on, so the keys on the nodes end earlier, and Suspended tells why.
-func (w *world) sleep(d time.Duration) {
-	for _, n := range every {
+// suspend simulates that the machine of all clients is suspended for d. The clock of a bubble cannot stop for
+// the clients alone. So suspend shortens the TTLs of the keys on the nodes, and link.Suspended reports the
+// gap.
+func (w *world) suspend(d time.Duration) {
+	for _, n := range allNodes {
 		for _, key := range w.db(n).Keys(w.Ctx, "*").Val() {
 			if left := w.db(n).PTTL(w.Ctx, key).Val(); left > 0 {
 				w.Check(w.db(n).PExpire(w.Ctx, key, left-d).Err())
 			}
 		}
 	}
-	w.slept.Add(int64(d))
+	w.suspended.Add(int64(d))
 }
 
-// sleeps has the holder look at its lock as it wakes, and go on if that is held.
-func sleeps(how, then workload.How) func(*world) {
+// suspendedHolder returns a schedule in which a holder is suspended beyond its TTL. After waking, the holder
+// goes on unless the lock reports an error.
+func suspendedHolder(how, then workload.How) func(*world) {
 	return func(w *world) {
 		a, b := w.two()
 		first := a.Gets(how)
 		time.Sleep(timeout)
-		if w.sleep(2 * ttl); first.Held.Err() != nil {
+		w.suspend(2 * ttl)
+		if first.Held.Err() != nil {
 			first.Unlock()
 		}
 		b.Gets(then)
 	}
 }
 
-// travels makes a client that locks and unlocks, and whose addresses then lead to the nodes listed (R8).
-// If its go-redis clients are in wrappers, their pools connect by themselves.
-func (w *world) travels(wrapped bool, to ...int) client {
+// redirectedClient returns a client that has locked and unlocked once, and whose addresses now lead to the
+// listed nodes (R8). If wrapped is true, the go-redis clients are hidden in wrappers, so their pools reconnect
+// by themselves.
+func (w *world) redirectedClient(wrapped bool, to ...int) client {
 	var leads atomic.Pointer[[]int]
-	leads.Store(&every)
+	leads.Store(&allNodes)
 	w.peers = node.NewPeers()
 	w.dial = func(i int) redis.UniversalClient {
 		o := w.fleet.Node(i).Options()
@@ -152,7 +159,8 @@ func (w *world) travels(wrapped bool, to ...int) client {
 			return w.fleet.Node((*leads.Load())[i]-1).Options().Dialer(ctx, network, addr)
 		}
 		c := redis.NewClient(o)
-		if w.Defer(func() { _ = c.Close() }); wrapped {
+		w.Defer(func() { _ = c.Close() })
+		if wrapped {
 			return struct{ redis.UniversalClient }{c}
 		}
 		return c
@@ -166,10 +174,11 @@ func (w *world) travels(wrapped bool, to ...int) client {
 	return c
 }
 
-// twoVotes has b reach the two nodes that a has not, and one of them by another address too.
+// twoVotes returns a schedule in which a holds the lock on nodes 1 to 3, and b reaches node 4 by two
+// addresses.
 func twoVotes(wrapped bool) func(*world) {
 	return func(w *world) {
-		a, b := w.client(), w.travels(wrapped, 4, 2, 3, 4, 5)
+		a, b := w.client(), w.redirectedClient(wrapped, 4, 2, 3, 4, 5)
 		a.onThree(plain)
 		b.Within(ttl).Try(plain)
 	}

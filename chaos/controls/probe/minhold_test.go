@@ -8,7 +8,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/workload"
 )
 
-// minHolds is about a name that stays taken after Unlock.
+// minHolds are the schedules in which a name stays taken after Unlock.
 var minHolds = schedules{
 	"MinHold unheeded": func(w *world) {
 		a, b := w.two()
@@ -26,6 +26,6 @@ var minHolds = schedules{
 func init() {
 	maps.Copy(all, minHolds)
 	for name := range minHolds {
-		changes[name] = func(p *fault.Plan) { *p = p.WithWork(fault.MinHoldWork) }
+		planChanges[name] = func(p *fault.Plan) { *p = p.WithWork(fault.MinHoldWork) }
 	}
 }

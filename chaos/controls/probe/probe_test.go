@@ -20,11 +20,12 @@ import (
 	"github.com/quorumlock/redlock/chaos/report"
 	"github.com/quorumlock/redlock/redlocktest"
 
-	_ "github.com/quorumlock/redlock/internal/racecrash" // bubbles, and -race
+	// This import is needed by tests that use synctest under the race detector.
+	_ "github.com/quorumlock/redlock/internal/racecrash"
 )
 
-// schedules have the names of the controls whose flaws they show. Their clients a, b and c have
-// the numbers 1, 2 and 3, and what they hold in the end is unlocked, the latest first.
+// schedules maps the name of a control to the schedule that reveals its flaw. In a schedule, the clients a, b
+// and c have the numbers 1, 2 and 3. Locks that are still held at the end are unlocked, the latest first.
 type schedules map[string]func(w *world)
 
 var all = schedules{}
@@ -36,28 +37,29 @@ func init() {
 	}
 }
 
-// Nothing is found in the library, whatever the schedule.
+// No schedule may find a violation in the unchanged library.
 func TestClean(t *testing.T) {
 	for name := range all {
 		t.Run(name, func(t *testing.T) {
-			if found := perform(t, name, false); len(found) > 0 {
+			if found := playSchedule(t, name, false); len(found) > 0 {
 				t.Error(found)
 			}
 		})
 	}
 }
 
-// perform plays a schedule, in a bubble if it can, and returns all that breaks a rule.
-func perform(t *testing.T, name string, on bool) (found []check.Finding) {
+// playSchedule plays the named schedule and returns the violations that it found. The schedule runs in a
+// synctest bubble unless it needs real servers.
+func playSchedule(t *testing.T, name string, controlActive bool) (found []check.Finding) {
 	if onProcesses[name] != nil {
 		redlocktest.RequireFaketime(t)
-		return newWorld(t, 5*ttl, redlocktest.Processes(), redlocktest.Proxied(), redlocktest.Faketime()).play(all[name], on)
+		return newWorld(t, 5*ttl, redlocktest.Processes(), redlocktest.Proxied(), redlocktest.Faketime()).play(all[name], controlActive)
 	}
-	synctest.Test(t, func(t *testing.T) { found = newWorld(t, ttl, redlocktest.Piped()).play(all[name], on) })
+	synctest.Test(t, func(t *testing.T) { found = newWorld(t, ttl, redlocktest.Piped()).play(all[name], controlActive) })
 	return found
 }
 
-// TestControl plays the schedule of the control that is on, and reports what was found.
+// TestControl plays the schedule of the active control, and prints the result for package controls to read.
 func TestControl(t *testing.T) {
 	name := os.Getenv(controls.Env)
 	if name == "" {
@@ -67,7 +69,7 @@ func TestControl(t *testing.T) {
 	}
 	c := controls.All()[slices.IndexFunc(controls.All(), func(c controls.Control) bool { return c.Name == name })]
 	began := time.Now()
-	found := perform(t, name, true)
+	found := playSchedule(t, name, true)
 	r := report.Control{Name: name, Changed: c.Change(), Evidence: fmt.Sprint("not caught; found: ", check.Kinds(found))}
 	if i := slices.IndexFunc(found, func(f check.Finding) bool { return f.Kind == c.By }); i >= 0 {
 		r.Caught, r.Evidence = true, found[i].Text

@@ -10,11 +10,11 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// onProcesses is what takes real servers, in real time: a wrong clock, or replication.
+// onProcesses are the schedules that need real servers and real time, for a wrong clock or for replication.
 var onProcesses = schedules{
-	// Before anybody can see that node 3 has restarted, its wall clock steps ahead by an hour.
+	// Node 3 restarts, and its wall clock is set forward by an hour before any client can notice the restart.
 	"guard by uptime": func(w *world) {
-		w.Fencing, w.Patience = false, w.TTL/4 // a busy machine may keep real nodes from answering
+		w.Fencing, w.Patience = false, w.TTL/4 // Real nodes may reply slowly on a busy machine.
 		a, b := w.two()
 		a.onThree(workload.How{Lease: w.TTL})
 		w.fleet.Node(2).Cut()
@@ -24,8 +24,9 @@ var onProcesses = schedules{
 		w.fleet.Node(2).Mend()
 		b.Try(plain)
 	},
-	// Node 3 is behind Sentinel and has two replicas, one of which is promoted. The other keeps the old master
-	// taking writes. When all quarantines are over b locks on the new master, and a has not heard of it.
+	// Node 3 is behind Sentinel and has two replicas. One replica is promoted, and the other lets the old
+	// master go on accepting writes. After all quarantines b locks on the new master, while a still uses the
+	// old one.
 	"replica out of sight": func(w *world) {
 		group := redlocktest.New(w.t, 2, redlocktest.Processes(), redlocktest.Args("--repl-diskless-sync-delay", "0"))
 		old, heir := w.db(3), group.Node(0).Client()
@@ -38,12 +39,12 @@ var onProcesses = schedules{
 		w.Lag, w.Patience = 12*time.Second, w.TTL/4
 		a, b := w.two()
 		a.onThree(plain).Unlock()
-		until(func() bool { return heir.Exists(w.Ctx, name).Val() == 0 }) // it has heard of the release
+		until(func() bool { return heir.Exists(w.Ctx, name).Val() == 0 }) // The release has been replicated.
 		w.Check(heir.Do(w.Ctx, "REPLICAOF", "NO", "ONE").Err())
 		_, id, _ := strings.Cut(heir.Info(w.Ctx, "replication").Val(), "master_replid:")
 		epoch := fmt.Sprintf("%.40s|%d|%d|0|0|%d", id, w.TTL.Milliseconds(), nodes, time.Now().UnixMicro())
 		w.Check(heir.Set(w.Ctx, keyspace.Epoch, epoch, 0).Err())
-		b.to(func(l *link) { l.Node = w.node(group.Clients()[0]) }, 3)
+		b.configure(func(l *link) { l.Node = w.node(group.Clients()[0]) }, 3)
 		b.cut(1, 2)
 		b.Gets(plain)
 		a.cut(4, 5)
@@ -57,9 +58,9 @@ func until(done func() bool) {
 	}
 }
 
-// besideDouble has the replica of node 3 promoted, and a follow. b has not heard of it, and the
-// old master takes writes for two TTLs yet.
-func besideDouble(w *world) {
+// twoMasters promotes the replica of node 3, and has client a switch to it. Client b still uses the old
+// master, which accepts writes for two more TTLs.
+func twoMasters(w *world) {
 	a, b := w.two()
 	a.cut(4, 5)
 	a.Gets(plain)
@@ -73,6 +74,6 @@ func besideDouble(w *world) {
 		}
 	}
 	w.Lag = 2 * ttl
-	a.to(func(l *link) { l.Node = w.node(replica.Clients()[0]) }, 3)
+	a.configure(func(l *link) { l.Node = w.node(replica.Clients()[0]) }, 3)
 	b.Within(2 * ttl).Gets(plain)
 }

@@ -12,16 +12,17 @@ import (
 	"github.com/quorumlock/redlock/chaos/sim"
 )
 
-// found is what a seed finds on the tier of a control. Its plan is without what may break C1 with any
-// library, and its clients take exclusive locks unless the control is about others.
-func found(t *testing.T, c controls.Control, seed uint64) []check.Kind {
+// playSeed plays the random plan of a seed in the tier that c.Search names, and returns the kinds of
+// violations found. Faults that could break mutual exclusion (C1) even in a correct library are removed from
+// the plan. Clients take exclusive locks, unless planChanges has another workload for the control.
+func playSeed(t *testing.T, c controls.Control, seed uint64) []check.Kind {
 	p := sim.Plan(seed)
 	if c.Search == "stack" {
 		p = sim.StackPlan(seed)
 	}
 	p.Work = ""
 	p.Faults = slices.DeleteFunc(p.Faults, func(f fault.Fault) bool { return !f.Kind.Inside() })
-	if change := changes[c.Name]; change != nil {
+	if change := planChanges[c.Name]; change != nil {
 		change(&p)
 	}
 	r := sim.Run(t, p)
@@ -33,8 +34,9 @@ func found(t *testing.T, c controls.Control, seed uint64) []check.Kind {
 
 func anyWork(p *fault.Plan) { *p = p.WithWork("any") }
 
-// changes put on the controls that are options, and have that locked which it takes to find others.
-var changes = map[string]func(*fault.Plan){
+// planChanges adapts the random plans for some controls. A change either switches on a control that is an
+// option, or selects the workload that can reveal the flaw.
+var planChanges = map[string]func(*fault.Plan){
 	"no restart guard":        func(p *fault.Plan) { p.Guard = false },
 	"unfenced store":          func(p *fault.Plan) { p.Fencing = false },
 	"fast nodes":              func(p *fault.Plan) { p.Rates = slices.Repeat([]float64{2}, p.Nodes) },
@@ -47,24 +49,24 @@ var changes = map[string]func(*fault.Plan){
 	"one queue for two names": anyWork,
 }
 
-// search tries seeds until one finds what has to be found: 250 at most, for 10 s.
+// search tries seeds until one catches the control. It gives up after 250 seeds or 10 s.
 func search(t *testing.T, c controls.Control) *report.Detection {
 	var d report.Detection
 	for began := time.Now(); !d.Found && d.Seeds < 250 && d.Took < 10*time.Second; d.Took = time.Since(began) {
 		d.Seeds++
-		by := found(t, c, uint64(d.Seeds))
-		d.Found = slices.Contains(by, c.By) || c.By == check.Stuck && slices.Contains(by, check.Idle) // while the run goes on
+		kinds := playSeed(t, c, uint64(d.Seeds))
+		// A lock that is stuck only for a part of the run is reported as Idle.
+		d.Found = slices.Contains(kinds, c.By) || c.By == check.Stuck && slices.Contains(kinds, check.Idle)
 	}
 	return &d
 }
 
-// What the search takes for a finding is none in the library as it is. (More
-// seeds are tried in the tests of the tiers.)
+// The random search must find nothing in the unchanged library. The tests of each tier try more seeds.
 func TestSearchIsClean(t *testing.T) {
 	for _, tier := range []string{"sim", "stack"} {
 		for seed := range uint64(5) {
-			if by := found(t, controls.Control{Search: tier}, seed+1); len(by) > 0 {
-				t.Errorf("%s, seed %d: %v", tier, seed+1, by)
+			if kinds := playSeed(t, controls.Control{Search: tier}, seed+1); len(kinds) > 0 {
+				t.Errorf("%s, seed %d: %v", tier, seed+1, kinds)
 			}
 		}
 	}

@@ -10,12 +10,12 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// handing has client 1 hold the lock and listen to the nodes, as one does who had to wait. So it hands
-// the lock over to b, if that waits. c only asks.
-func (w *world) handing() (first *scene.Hold, b, c client) {
-	w.tells = true
+// prepareHandOver has client 1 hold the lock after waiting for it. That client is therefore subscribed to
+// messages, and hands the lock over if b waits. Client c does not subscribe, and only retries.
+func (w *world) prepareHandOver() (first *scene.Hold, b, c client) {
+	w.subscribes = true
 	a, b := w.two()
-	w.tells = false
+	w.subscribes = false
 	before := b.Gets(plain)
 	got := a.Waits(plain)
 	before.Unlock()
@@ -25,43 +25,44 @@ func (w *world) handing() (first *scene.Hold, b, c client) {
 	return first, b, w.client()
 }
 
-// hearsLate has b cut off until the keys that it was handed have run out, and c has them. Then the clocks
-// of the nodes are set back. What b was told arrives after an answer to what it asks then.
-func hearsLate(setBack time.Duration) func(*world) {
+// lateMessage returns a schedule in which b is cut off until the keys that were handed over to it have
+// expired, and c has the lock. Then the clocks of the nodes are set back by setBack. The messages about the
+// hand-over reach b after the replies to its next poll.
+func lateMessage(setBack time.Duration) func(*world) {
 	return func(w *world) {
-		first, b, c := w.handing()
+		first, b, c := w.prepareHandOver()
 		b.Waits(brief)
 		b.cut()
 		b.mute()
 		first.Unlock()
 		time.Sleep(ttl / 2)
 		c.Gets(plain)
-		b.to(func(l *link) { l.forward = -setBack })
+		b.configure(func(l *link) { l.nodeClockStep = -setBack })
 		b.mend()
 		time.Sleep(ttl / 5)
-		b.drop(op(node.Extend)) // which would show it
-		b.let()
+		b.drop(op(node.Extend)) // An extension would reveal that the keys are gone.
+		b.deliverHeldBack()
 		time.Sleep(timeout)
 	}
 }
 
-// waiting is about locks that are handed over (R13), and about progress (C3) and cost (C4) of who waits.
+// waiting are the schedules about hand-overs (R13), and about the progress (C3) and the cost (C4) of waiters.
 var waiting = schedules{
-	// b hears of its lock half a TTL later, and gets no answer to what it asks meanwhile.
+	// The messages about the grant reach b half a TTL late, and the polls of b get no reply meanwhile.
 	"validity from the message": func(w *world) {
-		first, b, c := w.handing()
+		first, b, c := w.prepareHandOver()
 		got := b.Waits(lease)
-		b.to(func(l *link) { l.cut, l.late = op(node.Poll), ttl/2 })
+		b.configure(func(l *link) { l.drops, l.messageDelay = op(node.Poll), ttl/2 })
 		first.Unlock()
 		got()
-		b.to(func(l *link) { l.cut, l.late = nil, 0 })
+		b.configure(func(l *link) { l.drops, l.messageDelay = nil, 0 })
 		c.Within(2 * ttl).Gets(plain)
 	},
-	"late message":                  hearsLate(0),
-	"hand-over across a clock step": hearsLate(time.Hour),
-	// b stands in the queues of nodes 1 and 2 alone: the others have lost its place.
+	"late message":                  lateMessage(0),
+	"hand-over across a clock step": lateMessage(time.Hour),
+	// Only nodes 1 and 2 have a queue entry for b. The other nodes have lost theirs.
 	"hand-over by a minority": func(w *world) {
-		first, b, c := w.handing()
+		first, b, c := w.prepareHandOver()
 		b.Waits(plain)
 		for _, n := range []int{3, 4, 5} {
 			w.Check(w.db(n).Del(w.Ctx, keyspace.Queue(name)).Err())
@@ -73,74 +74,76 @@ var waiting = schedules{
 		third.Unlock()
 		b.mend()
 	},
-	// Two calls of b's Locker wait. Nodes 4 and 5 tell of the hand-over when the first call has the lock.
+	// Two calls wait in the Locker of b. The messages from nodes 4 and 5 about the hand-over arrive when the
+	// first call already has the lock.
 	"value given out twice": func(w *world) {
-		first, b, _ := w.handing()
-		time.Sleep(ttl / 2) // for a renewal, so that there are keys on all nodes to hand over
+		first, b, _ := w.prepareHandOver()
+		time.Sleep(ttl / 2) // A renewal sets the key on all nodes, so that all of them take part in the hand-over.
 		got := b.Waits(plain)
 		w.Actor(b.Locker).Within(ttl).Waits(plain)
-		b.to(func(l *link) { l.late = timeout / 10 }, 4, 5)
+		b.configure(func(l *link) { l.messageDelay = timeout / 10 }, 4, 5)
 		first.Unlock()
 		second := got()
 		time.Sleep(timeout)
 		second.Unlock()
 	},
-	// a has waited for its permit, so it hands that over to c. It proposes a token by its own clock, and
-	// has not seen that of b, whose clock is ahead.
+	// Client a has waited for its permit, so it hands the permit over to c. Client a proposes a token from its
+	// own clock, and has not seen the token of b, whose clock is ahead.
 	"permit below its floor": func(w *world) {
-		w.tells = true
+		w.subscribes = true
 		a, b, c := w.three()
 		one, other := b.Gets(permit(2)), b.Gets(permit(2))
 		got := a.Waits(permit(2))
 		one.Unlock()
 		first := got()
 		other.Unlock()
-		time.Sleep(timeout) // for the last look of a
-		b.to(func(l *link) { l.ahead = 30 * time.Second })
+		time.Sleep(timeout) // Client a sends its last poll during this time.
+		b.configure(func(l *link) { l.clientClockLead = 30 * time.Second })
 		b.Gets(permit(2))
 		time.Sleep(timeout)
 		got = c.Within(ttl).Waits(permit(2))
 		first.Unlock()
 		w.Given(got() != nil, "client 3 gets a permit")
 	},
-	// b hears of its lock late from nodes 4 and 5, and loses sight of node 1. When the key has run out there,
-	// it detaches the lock, for another process that knows its Until; and then it hears.
+	// The messages from nodes 4 and 5 about the grant to b are held back, and b is cut off from node 1. After
+	// the key has expired on node 1, b detaches the lock for another process, which relies on its Until. Then
+	// the messages arrive.
 	"detached and forgotten": func(w *world) {
-		first, b, c := w.handing()
-		time.Sleep(ttl / 2) // for a renewal, so that there are keys on all nodes to hand over
+		first, b, c := w.prepareHandOver()
+		time.Sleep(ttl / 2) // A renewal sets the key on all nodes, so that all of them take part in the hand-over.
 		got := b.Waits(plain)
 		b.mute(4, 5)
 		first.Unlock()
 		second := got()
 		b.cut(1)
 		time.Sleep(ttl)
-		_, err := relies(second).Detach()
+		_, err := freezeUntil(second).Detach()
 		w.Check(err)
-		b.let()
+		b.deliverHeldBack()
 		time.Sleep(timeout / 10)
 		c.Within(2 * ttl).Gets(plain).Unlock()
 		time.Sleep(time.Until(second.Held.Until()))
 	},
-	// a does not know who is next as it lets go, and c comes before b has heard of that. b has waited so
-	// briefly that the nodes let a newcomer overtake it.
+	// Client a releases the lock without knowing the next waiter, and c asks before b gets the message. Client
+	// b has waited so briefly that the nodes would let a call without Fair overtake it.
 	"Fair unheeded": func(w *world) {
-		w.tells = true
+		w.subscribes = true
 		a, b, c := w.three()
 		first := a.Gets(plain)
 		w.Beside.Go(func() { b.Needs(fair, w.Bound()) })
 		time.Sleep(timeout / 10)
-		b.to(func(l *link) { l.late = timeout / 10 })
+		b.configure(func(l *link) { l.messageDelay = timeout / 10 })
 		first.Unlock()
 		c.Gets(fair)
-		time.Sleep(w.Bound()) // longer than b may have to wait
+		time.Sleep(w.Bound()) // Client c holds the lock for longer than b may have to wait.
 	},
-	// c has read the clocks of the nodes, which are then set forward. It comes after b.
+	// Client c has read the clocks of the nodes, which are then set forward. Client c begins to wait after b.
 	"old clocks": func(w *world) {
-		w.tells, w.claims.Progress = true, true
+		w.subscribes, w.promises.Progress = true, true
 		a, b, c := w.three()
 		c.On("other").Gets(fair).Unlock()
 		time.Sleep(ttl / 4)
-		c.to(func(l *link) { l.forward = time.Hour })
+		c.configure(func(l *link) { l.nodeClockStep = time.Hour })
 		first := a.Gets(plain)
 		w.Go(func() { b.Needs(fair, w.Bound()) })
 		got := c.Within(2 * w.Bound()).Waits(fair)
@@ -148,9 +151,9 @@ var waiting = schedules{
 		got()
 		time.Sleep(w.Bound())
 	},
-	// c only tries, since a call that waits would pass over the place of b after a while.
+	// Client c only tries, because a waiting call would skip the queue entry of b after a while.
 	"one queue for two names": func(w *world) {
-		w.tells, w.claims.Progress = true, true
+		w.subscribes, w.promises.Progress = true, true
 		a, b, c := w.three()
 		a.Gets(plain)
 		b.Within(4 * ttl).Waits(plain)
@@ -160,27 +163,27 @@ var waiting = schedules{
 		}
 	},
 	"deaf waiter": func(w *world) {
-		w.tells, w.claims.Progress = true, true
+		w.subscribes, w.promises.Progress = true, true
 		a, b := w.two()
 		a.Gets(plain)
 		b.Within(2*ttl + timeout).Waits(plain)
 	},
 	"fast looks": func(w *world) {
-		w.tells = true
+		w.subscribes = true
 		a, b := w.two()
 		a.Gets(plain)
 		b.Within(4 * ttl).Waits(plain)
 		time.Sleep(ttl / 2)
-		w.loads()
+		w.recordLoad()
 	},
 	"wait without a pause": func(w *world) {
 		a := w.client()
-		a.to(func(l *link) { l.there = time.Millisecond }) // or no time would pass
-		w.flush(every...)
+		a.configure(func(l *link) { l.requestDelay = time.Millisecond }) // Without a delay, no time would pass in the bubble.
+		w.flush(allNodes...)
 		a.Within(3 * ttl).Gets(plain)
-		w.loads()
+		w.recordLoad()
 	},
-	// 50 clients of one Locker sit out an outage.
+	// Fifty calls on one Locker wait through an outage.
 	"no gate": func(w *world) {
 		a := w.client()
 		a.cut(1, 2, 3)
@@ -189,6 +192,6 @@ var waiting = schedules{
 			one := w.Actor(a.Locker).On(fmt.Sprint(name, i)).Within(5 * ttl)
 			w.Beside.Go(func() { one.Gets(plain).Unlock() })
 		}
-		w.loads()
+		w.recordLoad()
 	},
 }

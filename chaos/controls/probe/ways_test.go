@@ -13,10 +13,11 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// ways is about other ways to hold a lock than Lock and Unlock.
+// ways are the schedules about ways to hold a lock other than plain Lock and Unlock.
 var ways = schedules{
 	"inner handle forgotten": func(w *world) {
-		w.client().Gets(workload.How{Way: workload.Nested}) // has a second handle, and lets go of the first
+		// This workload takes a second handle, and unlocks the first.
+		w.client().Gets(workload.How{Way: workload.Nested})
 		w.client().Try(plain)
 	},
 	"outer handle forgotten": func(w *world) {
@@ -39,7 +40,7 @@ var ways = schedules{
 		time.Sleep(ttl)
 		w.client().Needs(plain, w.Bound())
 	},
-	// The function of a works for two TTLs, and looks at its context only.
+	// The function that a passes to Do works for two TTLs, and only watches its context.
 	"Do goes on": func(w *world) {
 		a, b := w.two()
 		r := history.Record{Kind: history.Hold, Client: 1, Name: name, Call: w.Log.Now(), Outcome: history.OK}
@@ -48,9 +49,9 @@ var ways = schedules{
 				r.Return, r.Token = w.Log.Now(), k.Token()
 				a.cut()
 				workload.Idle(ctx, 2*ttl)
-				a.Free(function{k, ctx}, r)
+				a.Free(contextOnlyLock{Held: k, ctx: ctx}, r)
 				return nil
-			}) // lost
+			}) // Do reports that the lock was lost.
 		})
 		b.Within(2 * ttl).Gets(plain)
 	},
@@ -62,30 +63,32 @@ var ways = schedules{
 		reader.Unlock()
 		b.Needs(plain, w.Bound())
 	},
-	// The request for the share takes a while. Nobody may write from the Lock of a to its Unlock, so that is
-	// recorded as one share.
+	// The request for the shared lock is held back. No other writer may get in between the Lock and the Unlock
+	// of a, so the whole time is recorded as one shared hold.
 	"Downgrade in two steps": func(w *world) {
 		a, b := w.two()
 		first := a.Gets(plain)
 		first.Record.Mode = history.Shared
-		a.to(func(l *link) { l.stop = func(r node.Request) bool { return protocol.IsReader(r.Value) } })
+		a.configure(func(l *link) { l.blockAt = func(r node.Request) bool { return protocol.IsReader(r.Value) } })
 		w.Beside.Go(func() { w.Check(first.Held.(*redlock.Lock).Downgrade(w.Ctx)) })
 		time.Sleep(timeout / 10)
 		b.Try(workload.How{Try: true}).Unlock()
-		a.let()
+		a.deliverHeldBack()
 		w.Beside.Wait()
 	},
 	"half a Downgrade left": func(w *world) {
 		a := w.client()
 		first := a.Gets(plain)
-		a.to(func(l *link) { l.back = timeout / 5 })
-		w.Beside.Go(func() { _ = first.Held.(*redlock.Lock).Downgrade(w.Ctx) }) // released
+		a.configure(func(l *link) { l.replyDelay = timeout / 5 })
+		// The lock is released during this call.
+		w.Beside.Go(func() { _ = first.Held.(*redlock.Lock).Downgrade(w.Ctx) })
 		time.Sleep(timeout / 20)
 		w.Finish()
 		time.Sleep(timeout)
-		w.leftovers()
+		w.recordLeftovers()
 	},
-	// The release misses one node of a bare majority. If Unlock confirms the MinHold all the same, that is recorded as a hold.
+	// The release misses one node of a bare majority. If Unlock still confirms the MinHold, the MinHold is
+	// recorded as a hold.
 	"MinHold on a minority": func(w *world) {
 		a, b := w.two()
 		r := history.Record{Kind: history.Hold, Client: 1, Name: name, Call: w.Log.Now(), Outcome: history.OK}
@@ -111,9 +114,9 @@ var ways = schedules{
 		w.flush(1, 2, 3)
 		w.Given(errors.Is(k.Unlock(w.Ctx), redlock.ErrLost), "Unlock finds the lock lost")
 		time.Sleep(ttl)
-		w.leftovers()
+		w.recordLeftovers()
 	},
-	// What is on the nodes when Unlock returns would stay there if the program exited.
+	// The keys that are on the nodes when Unlock returns would stay there if the program exited.
 	"lost and left": func(w *world) {
 		a := w.client()
 		k, err := a.locker.TryLock(w.Ctx, name)
@@ -121,14 +124,14 @@ var ways = schedules{
 		time.Sleep(timeout)
 		w.flush(1, 2, 3)
 		w.Given(errors.Is(k.Extend(w.Ctx), redlock.ErrLost), "Extend finds the lock lost")
-		a.to(func(l *link) { l.there = timeout / 5 })
+		a.configure(func(l *link) { l.requestDelay = timeout / 5 })
 		signalled, stop := context.WithCancel(w.Ctx)
 		stop()
-		_ = k.Unlock(signalled) // lost
-		w.leftovers()
+		_ = k.Unlock(signalled) // Unlock reports that the lock was lost.
+		w.recordLeftovers()
 	},
-	// Each node but the third has given one permit of two, and c asks these. (Tokens would have to be agreed on,
-	// about a key that such a node may not have taken.)
+	// Every node except node 3 has granted one of two permits, and c asks those four nodes. Fencing is off,
+	// because the nodes would otherwise have to agree on a token for a key that some of them have not set.
 	"counter semaphore": func(w *world) {
 		w.Fencing = false
 		a, b, c := w.three()
@@ -144,23 +147,25 @@ var ways = schedules{
 		w.client().Gets(how)
 		w.client().Try(how)
 	},
-	// b has the permits of a semaphore on the name, and wants its lock with their context.
+	// Client b holds the permits of a semaphore, and asks with their context for the lock of the same name.
 	"permits for a lock": func(w *world) {
 		a, b := w.two()
 		a.Gets(plain)
 		permits, err := multilock.Permits(b.locker.Semaphore(name, 2), 2).Lock(w.Ctx)
 		w.Check(err)
-		b.Locker = taker(func(context.Context) (*redlock.Lock, error) {
+		b.Locker = lockFunc(func(context.Context) (*redlock.Lock, error) {
 			return b.locker.TryLock(permits.Context(), name, redlock.Reentrant())
 		})
 		b.Try(plain).Unlock()
 		w.Check(permits.Unlock(w.Ctx))
 	},
-	// Two want x and y in opposite orders, with a Locker for each name, so that one is taken after the other.
+	// Two sets list x and y in opposite orders. Each name has its own Locker, so the names are taken one after
+	// the other.
 	"sets without order": func(w *world) {
 		on := func(name string) multilock.Member {
 			c := w.client()
-			c.to(func(l *link) { l.there = timeout / 10 }) // both have their first name before anybody has his second
+			// The delay lets both sets take their first name before either asks for its second.
+			c.configure(func(l *link) { l.requestDelay = timeout / 10 })
 			return multilock.On(c.locker, name)
 		}
 		ctx, stop := context.WithCancel(w.Ctx)
@@ -178,10 +183,10 @@ var ways = schedules{
 	},
 }
 
-// function is the lock of a function that Do runs.
-type function struct {
+// contextOnlyLock is a lock as the function passed to Do sees it: its end shows only in the context.
+type contextOnlyLock struct {
 	workload.Held
 	ctx context.Context
 }
 
-func (f function) Err() error { return f.ctx.Err() }
+func (l contextOnlyLock) Err() error { return l.ctx.Err() }

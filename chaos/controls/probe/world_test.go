@@ -24,8 +24,8 @@ import (
 
 const (
 	nodes   = 5
-	ttl     = 2 * time.Second // and MaxTTL, in a bubble
-	timeout = ttl / 20        // of a node
+	ttl     = 2 * time.Second // ttl is both the TTL and the MaxTTL of the schedules that run in a bubble.
+	timeout = ttl / 20        // timeout is the node timeout.
 	name    = "lock"
 )
 
@@ -37,22 +37,32 @@ var (
 
 func permit(of int) workload.How { return workload.How{Mode: history.Permit, Permits: of} }
 
-// world is a fleet with clients whose links to its nodes a schedule has in its hand. All but
-// these links is the real thing: go-redis, the scripts, and what executes them. Nodes count from 1.
+// world is a fleet and its clients. A schedule controls the link between each client and each node. Everything
+// else is real: go-redis, the Lua scripts and the server that runs them. Nodes are numbered from 1.
 type world struct {
 	scene.Scene
-	t      *testing.T
-	fleet  *redlocktest.Fleet
-	on     bool           // the control is: where it is an option, and no changed line, the schedule sees to that
-	claims history.Header // Progress, if nothing is in the way of who wants a free name; Cost
-	links  []*link        // of all clients
-	slept  atomic.Int64   // see Suspended
+	t     *testing.T
+	fleet *redlocktest.Fleet
+	// controlActive is true if the schedule's control is active. A schedule reads controlActive if its
+	// control is an option and not an edit.
+	controlActive bool
+	// promises selects what the checker verifies. A schedule sets Progress if nothing should delay a call
+	// that wants a free name, and Cost to limit the number of requests.
+	promises history.Header
+	// links are the links of all clients, in the order of their creation.
+	links []*link
+	// suspended is how long the machine of all clients has been suspended, in nanoseconds.
+	suspended atomic.Int64
 
-	// Of the clients that are made from now on:
+	// The fields below configure the clients that are created after the field is set.
+
 	node.Rules
-	tells bool                                 // the nodes tell them when they wait; else they poll
-	peers *node.Peers                          // who knows which address leads to which server
-	dial  func(node int) redis.UniversalClient // from 0
+	// subscribes is true if waiters receive messages from the nodes. Otherwise waiters only retry.
+	subscribes bool
+	// peers records which address leads to which server.
+	peers *node.Peers
+	// dial, if set, returns the Redis client for a node. Its argument counts from 0.
+	dial func(node int) redis.UniversalClient
 }
 
 func newWorld(t *testing.T, ttl time.Duration, opts ...redlocktest.Option) *world {
@@ -61,15 +71,15 @@ func newWorld(t *testing.T, ttl time.Duration, opts ...redlocktest.Option) *worl
 	return w
 }
 
-// play has the nodes vote at once, plays a schedule and judges it.
-func (w *world) play(schedule func(*world), on bool) []check.Finding {
-	w.on = on
+// play bootstraps the fleet, plays a schedule, and returns the violations in the recorded history.
+func (w *world) play(schedule func(*world), controlActive bool) []check.Finding {
+	w.controlActive = controlActive
 	records, err := w.Play(w.t.Context(), func() {
 		operator, _ := w.locker()
 		w.Bootstrap(operator)
-		// Bootstrap starts tokens a minute ahead. The schedules play on a fleet that is older
-		// than that, where the clocks of clients decide them.
-		w.epoch(floor, -time.Minute.Microseconds(), every...)
+		// Bootstrap sets the token floor a minute ahead of the clocks. Lowering the floor simulates an older
+		// fleet, in which the clocks of the clients determine the tokens.
+		w.shiftEpoch(floor, -time.Minute.Microseconds(), allNodes...)
 		schedule(w)
 	})
 	if err != nil {
@@ -77,11 +87,13 @@ func (w *world) play(schedule func(*world), on bool) []check.Finding {
 	}
 	plan := fault.Plan{Tier: "controls", Nodes: nodes, Clients: 4, Names: 1, TTL: w.TTL, MaxTTL: w.TTL, Drift: 0.01,
 		Duration: time.Minute, Guard: true, Fencing: w.Fencing}
-	w.claims.Plan, w.claims.Leases, w.claims.Tokens = plan.String(), true, w.Fencing
-	return check.Records(w.claims, records, check.Tally{}).Violations()
+	w.promises.Plan = plan.String()
+	w.promises.Leases = true
+	w.promises.Tokens = w.Fencing
+	return check.Records(w.promises, records, check.Tally{}).Violations()
 }
 
-// client is one process.
+// client stands for one process, with its own Locker and its own link to each node.
 type client struct {
 	scene.Actor
 	links
@@ -90,7 +102,7 @@ type client struct {
 
 func (w *world) client() client {
 	l, links := w.locker()
-	return client{w.Actor(workload.Redlock{Locker: l}), links, l}
+	return client{Actor: w.Actor(workload.Redlock{Locker: l}), links: links, locker: l}
 }
 
 func (w *world) two() (a, b client)      { return w.client(), w.client() }
@@ -102,9 +114,11 @@ func (w *world) locker() (*redlock.Locker, links) {
 		if w.dial != nil {
 			rc = w.dial(i)
 		}
-		l := &link{Node: w.node(rc), timeout: w.TTL / 20, slept: &w.slept}
-		if w.links, list = append(w.links, l), append(list, l); w.tells {
-			list[i] = telling{l}
+		l := &link{Node: w.node(rc), timeout: w.TTL / 20, suspended: &w.suspended}
+		w.links = append(w.links, l)
+		list = append(list, l)
+		if w.subscribes {
+			list[i] = subscribingLink{link: l}
 		}
 	}
 	opts := []redlock.Option{redlock.WithTTL(w.MaxTTL), redlock.WithMinQuarantine(w.MinQuarantine),
@@ -121,32 +135,32 @@ func (w *world) locker() (*redlock.Locker, links) {
 	return l, w.links[len(w.links)-nodes:]
 }
 
-// node is how a client speaks to one of them.
+// node returns a new connection to the node behind rc, with the world's current rules.
 func (w *world) node(rc redis.UniversalClient) node.Node {
 	n := node.New(rc, node.Options{Timeout: w.TTL / 20, Rules: w.Rules, Peers: w.peers})
 	w.Defer(n.Close)
 	return n
 }
 
-// onThree gets the lock on nodes 1 to 3.
+// onThree acquires the lock on nodes 1 to 3 only.
 func (c client) onThree(how workload.How) *scene.Hold {
 	c.cut(4, 5)
 	defer c.mend(4, 5)
 	return c.Gets(how)
 }
 
-// taker is a workload.Locker that takes the lock in a way of its own.
-type taker func(context.Context) (*redlock.Lock, error)
+// lockFunc is a workload.Locker that acquires the lock by calling the function.
+type lockFunc func(context.Context) (*redlock.Lock, error)
 
-func (take taker) Lock(ctx context.Context, _ string, _ workload.How) (workload.Held, error) {
+func (take lockFunc) Lock(ctx context.Context, _ string, _ workload.How) (workload.Held, error) {
 	return take(ctx)
 }
-func (taker) Refused(error) bool { return false }
+func (lockFunc) Refused(error) bool { return false }
 
-// db looks into node n.
+// db returns a Redis client with direct access to node n.
 func (w *world) db(n int) redis.UniversalClient { return w.fleet.Node(n - 1).Client() }
 
-// flush has nodes forget everything, as restart does, but their connections stay.
+// flush deletes all data of the listed nodes. Unlike restart, flush keeps their connections open.
 func (w *world) flush(list ...int) {
 	for _, n := range list {
 		w.Check(w.db(n).FlushAll(w.Ctx).Err())
@@ -159,15 +173,17 @@ func (w *world) restart(list ...int) {
 	}
 }
 
-// The fields of an epoch.
+// These constants are the positions of fields in a stored epoch.
 const identity, admitted, floor = 0, 3, 5
 
-// epoch adds to a field of the epoch of those nodes that have one. An identity is another after that.
-func (w *world) epoch(field int, more int64, list ...int) {
+// shiftEpoch adds delta to a field of the epoch on each listed node that has an epoch. The identity is not a
+// number, so that field is replaced by a different identity.
+func (w *world) shiftEpoch(field int, delta int64, list ...int) {
 	for _, n := range list {
 		if fields := strings.Split(w.db(n).Get(w.Ctx, keyspace.Epoch).Val(), "|"); len(fields) > 1 {
 			old, _ := strconv.ParseInt(fields[field], 10, 64)
-			if fields[field] = fmt.Sprint(old + more); field == identity {
+			fields[field] = fmt.Sprint(old + delta)
+			if field == identity {
 				fields[field] = strings.Repeat("a", 40)
 			}
 			w.Check(w.db(n).Set(w.Ctx, keyspace.Epoch, strings.Join(fields, "|"), 0).Err())
@@ -175,17 +191,18 @@ func (w *world) epoch(field int, more int64, list ...int) {
 	}
 }
 
-// leftovers records what is on the nodes for the name.
-func (w *world) leftovers() {
+// recordLeftovers records the keys that the nodes still have for the lock's name.
+func (w *world) recordLeftovers() {
 	for key, on := range w.fleet.Keys(name) {
 		w.Log.Add(history.Record{Kind: history.Leftover, Name: fmt.Sprintf("%s on %v", key, on), Call: w.Log.Now()})
 	}
 }
 
-// loads ends all holds, records what the nodes had to do, and claims that it is not too much.
-func (w *world) loads() {
+// recordLoad unlocks all locks, records how many requests each node received, and has the checker judge that
+// load.
+func (w *world) recordLoad() {
 	w.Finish()
-	w.claims.Cost = true
+	w.promises.Cost = true
 	for n := range nodes {
 		r := history.Record{Kind: history.Load, Nodes: []int{n + 1}, Return: w.Log.Now()}
 		for i := n; i < len(w.links); i += nodes {
