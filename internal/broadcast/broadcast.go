@@ -130,14 +130,21 @@ type Delivery struct {
 
 // SendWith is like Send, with the changes that d describes.
 func (b *Broadcast) SendWith(d Delivery) {
-	handler := cmp.Or[ReplyHandler](d.Handler, b)
+	b.Dispatch(cmp.Or[ReplyHandler](d.Handler, b), d.KnownVotes, d.Repairs)
+}
+
+// Dispatch is SendWith with the fields of a Delivery as separate arguments. handler must not be nil.
+//
+// Dispatch saves an allocation, because knownVotes can stay on the caller's stack. In a Delivery the slice
+// would escape to the heap together with the handler.
+func (b *Broadcast) Dispatch(handler ReplyHandler, knownVotes []quorum.Vote, repairs quorum.Bid) {
 	for i, n := range b.group.Nodes {
-		if d.KnownVotes != nil && d.KnownVotes[i] != quorum.Pending {
-			handler.HandleReply(i, node.Reply{Vote: d.KnownVotes[i], Sent: true})
+		if knownVotes != nil && knownVotes[i] != quorum.Pending {
+			handler.HandleReply(i, node.Reply{Vote: knownVotes[i], Sent: true})
 			continue
 		}
 		req := b.Request
-		req.Repair = d.Repairs.Repairs(i)
+		req.Repair = repairs.Repairs(i)
 		n.Send(req, func(reply node.Reply) { handler.HandleReply(i, reply) })
 	}
 }

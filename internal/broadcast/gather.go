@@ -33,7 +33,13 @@ func (g *Group) GatherPages(ctx context.Context, requestFor func(i int) node.Req
 	}
 	b := g.NewGather(node.Request{})
 	for i, n := range g.Nodes {
-		sendPaged(ctx, n, requestFor(i), nil, func(reply node.Reply) { b.Record(i, reply) })
+		req := requestFor(i)
+		if req.Op == protocol.OpScan {
+			// A listing needs only a majority. Once a majority has sent its last page, a node that has
+			// fallen behind may drop the Scan, so that it does not delay the caller.
+			req.Decided = b.decided
+		}
+		sendPaged(ctx, n, req, nil, func(reply node.Reply) { b.Record(i, reply) })
 	}
 	if err := g.Await(ctx, b.Complete()); err != nil {
 		return Tally{}, err

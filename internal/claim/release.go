@@ -1,7 +1,6 @@
 package claim
 
 import (
-	"github.com/quorumlock/redlock/internal/broadcast"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
@@ -115,7 +114,7 @@ func (c *Claim) endReleaseDelay() {
 		}
 	}
 	c.mu.Unlock()
-	c.release.SendWith(broadcast.Delivery{Handler: releaseHandler{c}, KnownVotes: known})
+	c.release.Dispatch(releaseHandler{claim: c}, known, quorum.Bid{})
 
 	c.mu.Lock()
 	c.releaseSent = true

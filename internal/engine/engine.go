@@ -19,7 +19,6 @@ import (
 	"errors"
 	"io"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/acquire"
@@ -45,9 +44,9 @@ type Engine struct {
 	group    broadcast.Group
 	parts    acquire.Acquirer
 
-	// closing is closed by the first call of Close, which also sets closed.
-	closing chan struct{}
-	closed  atomic.Bool
+	// closing is closed when the first call of Close begins. closingOnce guards that step.
+	closing     chan struct{}
+	closingOnce sync.Once
 
 	// ownedClients are the clients that Open has made. They are stored as io.Closer, because naming go-redis
 	// here would compile much of it into every package that has a Locker.
@@ -202,12 +201,11 @@ func (e *Engine) emitNodeEvent(kind event.Kind, addr string, err error) {
 
 // Close implements redlock.Locker.Close.
 func (e *Engine) Close() error {
-	if e.closed.Swap(true) {
+	if first := e.beginClosing(); !first {
 		return nil
 	}
 	// From here on no claim is tracked, no lock is added and no catch-up starts. Every call that waits wakes
 	// up, and rolls back its own round.
-	close(e.closing)
 	unreleased := e.parts.Claims.Tracked()
 	e.parts.Held.Close()
 	e.parts.Waiters.Close()
@@ -226,6 +224,16 @@ func (e *Engine) Close() error {
 		closeErrors = append(closeErrors, client.Close())
 	}
 	return errors.Join(closeErrors...)
+}
+
+// beginClosing marks the Locker as closed, and reports whether this call was the first to do so. No call
+// returns before the mark is set, so that a lock cannot be acquired after a concurrent Close has returned.
+func (e *Engine) beginClosing() (first bool) {
+	e.closingOnce.Do(func() {
+		first = true
+		close(e.closing)
+	})
+	return first
 }
 
 // awaitReleases waits for at most one node timeout until the claims are released and the waiters have left
