@@ -26,8 +26,8 @@ type Callbacks struct {
 	OnNewLeader func(identity string)
 }
 
-// ErrStillWorking: ctx has ended and the term is over, but OnStartedLeading has not
-// returned.
+// ErrStillWorking is returned by Run if ctx has ended and the term is over, but
+// OnStartedLeading has not returned.
 var ErrStillWorking = errors.New("leader: its term is over, and OnStartedLeading has not returned")
 
 // Run stands for election again and again until ctx ends, and calls the Callbacks. It
@@ -48,12 +48,12 @@ func (e *Election) Run(ctx context.Context, c Callbacks) error {
 	defer observer.Wait()
 	observed, stop := context.WithCancel(ctx)
 	defer stop()
-	turn := make(chan struct{}, 1)
+	refresh := make(chan struct{}, 1)
 	if c.OnNewLeader != nil {
 		observer.Go(func() {
-			for who := range e.observe(observed, turn) {
-				if who != "" {
-					c.OnNewLeader(who)
+			for identity := range e.observe(observed, refresh) {
+				if identity != "" {
+					c.OnNewLeader(identity)
 				}
 			}
 		})
@@ -66,9 +66,9 @@ func (e *Election) Run(ctx context.Context, c Callbacks) error {
 		case err != nil:
 			return err
 		}
-		hint(turn)
+		requestRefresh(refresh)
 		err = term.lead(ctx, c)
-		hint(turn)
+		requestRefresh(refresh)
 		if err != nil {
 			return err
 		}
@@ -76,17 +76,17 @@ func (e *Election) Run(ctx context.Context, c Callbacks) error {
 	return nil
 }
 
-// hint makes the observer look at once, unless it is about to.
-func hint(turn chan<- struct{}) {
+// requestRefresh makes the goroutine that calls OnNewLeader ask for the leader at once, instead of at its next
+// tick. It does nothing if such a request is already pending.
+func requestRefresh(refresh chan<- struct{}) {
 	select {
-	case turn <- struct{}{}:
+	case refresh <- struct{}{}:
 	default:
 	}
 }
 
-// lead returns when the term is over and OnStartedLeading has returned. If
-// OnStartedLeading is still running when ctx has ended and the term is over, lead returns
-// ErrStillWorking.
+// lead runs the callbacks of one term, and returns when the term is over and OnStartedLeading has returned.
+// Once ctx has ended too, it waits only for gracePeriod, and then returns ErrStillWorking.
 func (t *Term) lead(ctx context.Context, c Callbacks) error {
 	// The callback gets the context that Do would give it: a child of ctx that also ends with the lock.
 	work, stop := held.NewWorkContext(ctx, t.lock.Context(), (*held.Handle)(t.lock))
@@ -100,8 +100,9 @@ func (t *Term) lead(ctx context.Context, c Callbacks) error {
 	}()
 
 	<-work.Done()
-	if t.lock.Err() == nil { // ctx has ended, not the lock
-		t.retire(ctx, done)
+	if t.lock.Err() == nil {
+		// The lock is still held, so the work was stopped by the end of ctx.
+		t.resignAfterWork(ctx, done)
 	}
 	if c.OnStoppedLeading != nil {
 		c.OnStoppedLeading()
@@ -111,31 +112,34 @@ func (t *Term) lead(ctx context.Context, c Callbacks) error {
 		return nil
 	case <-ctx.Done():
 	}
-	late := time.NewTimer(grace)
-	defer late.Stop()
+	graceTimer := time.NewTimer(gracePeriod)
+	defer graceTimer.Stop()
 	select {
 	case <-done:
 		return nil
-	case <-late.C:
+	case <-graceTimer.C:
 		return ErrStillWorking
 	}
 }
 
-// grace is for work that is just returning when ctx ends and the term is over.
-const grace = time.Second
+// gracePeriod is how long Run still waits for OnStartedLeading after ctx has ended and the term is over, since
+// the callback may be just about to return.
+const gracePeriod = time.Second
 
-// retire resigns when the work is done, or at the Until that the lock has at the call.
-// The lock goes on renewing itself meanwhile.
-func (t *Term) retire(ctx context.Context, done <-chan struct{}) {
-	patience := time.NewTimer(time.Until(t.lock.Until()))
-	defer patience.Stop()
+// resignAfterWork resigns when done is closed, but no later than the Until that the lock has now. The lock goes
+// on renewing itself meanwhile.
+func (t *Term) resignAfterWork(ctx context.Context, done <-chan struct{}) {
+	workTimer := time.NewTimer(time.Until(t.lock.Until()))
+	defer workTimer.Stop()
 	select {
 	case <-done:
-	case <-patience.C:
-	case <-t.Context().Done(): // the lock was lost meanwhile
+	case <-workTimer.C:
+	case <-t.Context().Done():
+		// The lock has ended in the meantime, so there is nothing to resign from.
 		return
 	}
-	bound, cancel := context.WithDeadline(context.WithoutCancel(ctx), t.lock.Until())
+	resignCtx, cancel := context.WithDeadline(context.WithoutCancel(ctx), t.lock.Until())
 	defer cancel()
-	_ = t.Resign(bound) // a key whose release was not confirmed expires with its TTL
+	// The error is ignored, because a key whose release was not confirmed expires with its TTL.
+	_ = t.Resign(resignCtx)
 }

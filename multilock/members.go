@@ -11,10 +11,12 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// heldSet is the handles of locks that are held as one.
+// heldSet is the state of a set that is held: a handle for each of its locks, and their common lifetime.
 type heldSet struct {
 	handles  []*held.Handle
 	lifetime *lifetime
+
+	// unlocked is true once Unlock has been called on a set that was not lost.
 	unlocked atomic.Bool
 }
 
@@ -27,7 +29,7 @@ type lifetime struct {
 	locks   []*held.Lock
 	endOnce sync.Once
 
-	// endedBy is the lock that has ended the set. It is set before ctx ends.
+	// endedBy is the lock that has ended the set, or nil if the set's own Unlock has. It is set before ctx ends.
 	endedBy *held.Lock
 }
 
@@ -45,8 +47,9 @@ func newHeldSet(ctx context.Context, handles []*held.Handle) *heldSet {
 	return &heldSet{handles: handles, lifetime: t}
 }
 
-// end ends the set because the given lock has ended. Only the first cause counts. If that cause is a loss, all
-// locks of the set are lost. Otherwise the other locks stay held until Unlock.
+// end ends the set, because the lock endedBy has ended or, if endedBy is nil, because the set is being unlocked.
+// Only the first cause counts. If that cause is a loss, all locks of the set are lost. Otherwise the
+// other locks stay held until Unlock.
 func (t *lifetime) end(endedBy *held.Lock, cause error) {
 	first := false
 	t.endOnce.Do(func() {

@@ -33,7 +33,8 @@ const (
 	laneCount
 )
 
-// These are the bounds of the admission limit. More than a few batches in flight make nothing faster.
+// These are the bounds and the initial value of the admission limit. maxLimit is enough for a few batches,
+// and more than that in flight would make nothing faster.
 const (
 	minLimit     = 16
 	initialLimit = 256
@@ -82,7 +83,7 @@ type Admission struct {
 	backoff time.Duration
 }
 
-// immediate is shared by all callers that are admitted without waiting, which saves an allocation.
+// immediate is the Admission of all callers that are admitted without waiting, which saves an allocation.
 var immediate = func() *Admission {
 	a := &Admission{ready: make(chan struct{})}
 	close(a.ready)
@@ -141,7 +142,8 @@ func (l *Limiter) Finish(start, now time.Time, noQuorum bool) {
 	defer l.mu.Unlock()
 	switch {
 	case l.inFlight < int(l.limit)/2 || start.Before(l.lastHalved):
-		// The latency of this broadcast was not caused by the present limit.
+		// The limit is less than half used, or was halved after this broadcast began. Either way the latency
+		// says nothing about the present limit.
 	case late:
 		l.limit = max(l.limit/2, minLimit)
 		l.lastHalved = now

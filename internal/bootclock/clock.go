@@ -24,14 +24,15 @@ type Source func(now time.Time) time.Duration
 type Clock struct {
 	source Source
 
-	// suspended is the last result of source that differed from the one before by more than minSuspension.
+	// suspended is the suspended time that the Clock counts, in nanoseconds. It is raised to the result of
+	// source only when that result exceeds it by more than minSuspension.
 	suspended atomic.Int64
 }
 
 // New makes a Clock. The source is [System], except in simulations.
 func New(source Source) *Clock {
 	c := &Clock{source: source}
-	// The starting value is not always zero or more: in a Linux time namespace it can be negative.
+	// The count cannot simply start at 0, because in a Linux time namespace the source may be negative.
 	c.suspended.Store(int64(source(time.Now())))
 	return c
 }

@@ -15,8 +15,11 @@ const (
 )
 
 var (
+	// processStart is the origin from which System compares the wall clock with the monotonic clock.
 	processStart = time.Now()
-	systemCache  suspensionCache
+
+	// systemCache is shared by all Clocks of the process.
+	systemCache suspensionCache
 )
 
 // System returns the total time that this machine has been suspended since it booted.
@@ -63,7 +66,8 @@ func (c *suspensionCache) get(wallOffset time.Duration, measure func() time.Dura
 //
 // On a busy machine, or in a container that has used up its CPU quota, the thread may be descheduled
 // between the two readings. Such a delay must not look like a suspension, which would end a lock. So
-// clockOffset measures up to five times and uses the quickest measurement.
+// clockOffset measures up to five times and uses the quickest measurement. It stops early after a
+// measurement that took less than a millisecond.
 func clockOffset(clock, reference func() time.Duration) time.Duration {
 	var offset time.Duration
 	quickest := time.Duration(math.MaxInt64)

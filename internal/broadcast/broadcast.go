@@ -11,9 +11,10 @@ import (
 
 // Broadcast is one request to all nodes, together with their replies.
 //
-// The methods whose names begin with Track, and HoldAdmission and DropPlainGrants, configure the
+// The methods TrackCompletion, TrackMajorityVoted, HoldAdmission and DropPlainGrants configure the
 // broadcast. They must be called before it is sent.
 type Broadcast struct {
+	// Request is what each node gets.
 	Request node.Request
 
 	// Start is a time before the first request was sent, on the Locker's clock. Validity counts from Start.
@@ -22,10 +23,14 @@ type Broadcast struct {
 	// SuspendedAtStart is the total time that the machine had been suspended when the broadcast was made.
 	SuspendedAtStart time.Duration
 
-	group           *Group
-	decided         chan struct{}
-	majorityVoted   chan struct{}
-	complete        chan struct{}
+	group *Group
+
+	// decided, majorityVoted and complete are the channels that the methods of the same names return.
+	decided       chan struct{}
+	majorityVoted chan struct{}
+	complete      chan struct{}
+
+	// holdsAdmission and dropPlainGrants are set by the methods HoldAdmission and DropPlainGrants.
 	holdsAdmission  bool
 	dropPlainGrants bool
 
@@ -45,7 +50,7 @@ type Broadcast struct {
 
 // Init prepares a Broadcast that is embedded in another struct, which saves an allocation.
 func (b *Broadcast) Init(g *Group, req node.Request, start time.Time, mu *sync.Mutex) {
-	// A request that sets no key has no TTL, but its broadcast needs a validity within which it is decided.
+	// A request that sets no key has no TTL. It gets the Locker's, because the round needs a validity.
 	req.TTL = cmp.Or(req.TTL, g.Settings.TTL)
 	b.Request = req
 	b.Start = start
@@ -58,7 +63,7 @@ func (b *Broadcast) Init(g *Group, req node.Request, start time.Time, mu *sync.M
 	b.round = *quorum.NewRound(g.Size(), start, req.TTL, g.Settings.Drift(req.TTL))
 	switch req.Op {
 	case node.Extend, node.Release, node.Pass, node.Expire, node.Resume:
-		// The sender has held the lock, and must learn for certain whether it is lost.
+		// These requests are about an existing lock, so the round must find out for certain whether it is lost.
 		b.round.Certain = true
 	}
 }
@@ -87,8 +92,9 @@ func (b *Broadcast) TrackMajorityVoted() { b.majorityVoted = make(chan struct{})
 // ends that admission when it is decided.
 func (b *Broadcast) HoldAdmission() { b.holdsAdmission = true }
 
-// DropPlainGrants lets the broadcast keep only the votes for as long as every node grants. That saves an
-// allocation in the common case, for a sender that takes what it needs from each reply as it arrives.
+// DropPlainGrants makes the broadcast store no replies, only their votes, until the first reply that is not
+// a grant. That saves an allocation in the common case. The sender must take what it needs from each grant
+// as it arrives.
 func (b *Broadcast) DropPlainGrants() { b.dropPlainGrants = true }
 
 // Decided returns a channel that is closed when the outcome is known.
@@ -149,7 +155,7 @@ func (b *Broadcast) Dispatch(handler ReplyHandler, knownVotes []quorum.Vote, rep
 	}
 }
 
-// Progress says what one reply has brought about.
+// Progress says how one reply has advanced its broadcast.
 type Progress struct {
 	// Decided is true for the reply that has decided the outcome.
 	Decided bool
@@ -173,7 +179,7 @@ func (b *Broadcast) Record(i int, reply node.Reply) Progress {
 	return progress
 }
 
-// RecordLocked is Record for a ReplyHandler that updates its own state under the same hold of the mutex.
+// RecordLocked is Record for a ReplyHandler that holds the mutex, in order to update its own state atomically.
 // If the reply has decided the outcome, the handler must call FinishAdmission after it has unlocked.
 func (b *Broadcast) RecordLocked(i int, reply node.Reply, now time.Time) Progress {
 	if b.replies == nil && (reply.Vote != quorum.Granted || !b.dropPlainGrants) {

@@ -15,8 +15,9 @@ func (g *Group) Gather(ctx context.Context, req node.Request) (Tally, error) {
 	b := g.NewGather(req)
 	err := g.CheckOpen(ctx)
 	if err == nil {
-		// A node may drop a queued request once this channel is closed. Every reply is wanted here, so
-		// the decision must not close it. But a ForceUnlock must not go out long after its caller gave up.
+		// A node may drop a queued request once Request.Decided is closed. Gather wants every reply, so the
+		// decision must not close that channel. The end of ctx does, because a ForceUnlock must not go out
+		// long after its caller has given up.
 		b.Request.Decided = ctx.Done()
 		b.Send()
 		err = g.Await(ctx, b.Complete())

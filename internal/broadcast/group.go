@@ -21,7 +21,8 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// Group is the nodes of one Locker, with what every broadcast to them needs. Its fields do not change.
+// Group holds the nodes of one Locker, and everything else that a broadcast to them needs. Its fields do not
+// change after the Locker has been made.
 type Group struct {
 	Nodes     []node.Node
 	Settings  *settings.Locker
@@ -49,7 +50,8 @@ func (g *Group) Majority() int { return quorum.Majority(len(g.Nodes)) }
 // NodeError returns err with the name of node i.
 func (g *Group) NodeError(i int, err error) error { return g.NewNodeError(g.Nodes[i].Addr(), err) }
 
-// MaxTTL returns the MaxTTL of the fleet as the nodes last reported it, or the Locker's own if they cannot.
+// MaxTTL returns the MaxTTL of the fleet as the nodes last reported it. If the user has supplied the nodes, it
+// returns the Locker's own setting.
 func (g *Group) MaxTTL() time.Duration {
 	if len(g.OwnedNodes) == 0 {
 		return g.Settings.MaxTTL

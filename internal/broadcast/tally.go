@@ -57,8 +57,8 @@ func (g *Group) TallyOf(replies []node.Reply) Tally {
 }
 
 // TTLErrorLocked returns ErrConfig if the broadcast has failed because its TTL is above the MaxTTL of the
-// fleet. A round may be lost before all nodes have replied, so the word of one node is enough if it
-// agrees with the MaxTTL that the Locker knows.
+// fleet. A round may be lost before all nodes have replied. So one node that rejects the TTL is enough, if the
+// TTL is also above the MaxTTL that the Locker knows.
 func (b *Broadcast) TTLErrorLocked() error {
 	if b.round.Outcome() != quorum.NoQuorum {
 		return nil
@@ -81,8 +81,8 @@ func (t Tally) Count(vote quorum.Vote) int {
 	return Count(t.Votes, func(v *quorum.Vote) bool { return *v == vote })
 }
 
-// MajorityUnsent reports whether the request was not even sent to a majority, because the circuit breakers
-// of too many nodes are open.
+// MajorityUnsent reports whether the request could not even be sent to a majority, as happens when the circuit
+// breakers of too many nodes are open.
 func (t Tally) MajorityUnsent() bool {
 	return !IsMajority(t.Replies, func(r *node.Reply) bool { return r.Err == nil || r.Sent })
 }
@@ -139,8 +139,8 @@ func (t Tally) RoundError() error {
 	return t.NoQuorumError()
 }
 
-// TimeUntilFree returns the time after which so many keys of other holders will have expired that a
-// majority can grant. It returns settings.Forever if the replies do not tell.
+// TimeUntilFree returns the time until enough keys of other holders have expired for a majority to grant.
+// It returns settings.Forever if the replies do not tell, so that only the back-off limits a waiter's pause.
 func (t Tally) TimeUntilFree() time.Duration {
 	var expiries []time.Duration
 	for i, vote := range t.Votes {
@@ -160,7 +160,8 @@ func (t Tally) TimeUntilFree() time.Duration {
 	return expiries[missingVotes-1] + time.Millisecond
 }
 
-// TimeUntilQuarantinesEnd returns how long so many nodes stay in quarantine that the others are no majority.
+// TimeUntilQuarantinesEnd returns the time until a majority of the nodes is out of quarantine, or 0 if a
+// majority is out already.
 func (t Tally) TimeUntilQuarantinesEnd() time.Duration {
 	var quarantines []time.Duration
 	for i, vote := range t.Votes {

@@ -21,7 +21,7 @@ type Bid struct {
 	// OnDecided, if set, is called after the decision, by the goroutine that delivered the deciding reply.
 	OnDecided func(*Bid)
 
-	// plan identifies this bid among those of its claims, and says which nodes it repairs.
+	// plan numbers this bid among the bids of its claims, and says which nodes are to set a missing value again.
 	plan quorum.Bid
 }
 
@@ -65,7 +65,8 @@ func (b *Bid) HandleReply(i int, reply node.Reply) {
 	}
 }
 
-// recordInClaimsLocked returns the claims whose value node i may have set after their release.
+// recordInClaimsLocked records the reply of node i in each claim. It returns the claims whose value the node
+// may have set after their release.
 func (b *Bid) recordInClaimsLocked(i int, reply node.Reply) (setAfterRelease []*Claim) {
 	answer := quorum.Answer{
 		Vote:     reply.Vote,
@@ -97,9 +98,9 @@ func (c *Claim) NewExtensionLocked(lockTTL, requested time.Duration, repair bool
 	return b
 }
 
-// SendExtension sends a bid of NewExtensionLocked. If the claim has been released in the meantime, the
-// release is repeated behind each repair. The reply to a repair would cause that too, but Close does not
-// wait for such replies.
+// SendExtension sends a bid of NewExtensionLocked. If the claim has been released in the meantime, a repair
+// could set the value again after its release. So each repaired node gets the release once more. HandleReply
+// would repeat the release too, but only after the node's reply, for which Close does not wait.
 func (b *Bid) SendExtension() {
 	c := b.Claims[0]
 	b.Send()
@@ -136,7 +137,8 @@ func (c *Claim) NewDowngradeLocked(ttl time.Duration, start time.Time) *Bid {
 	return r.NewBid(reader.firstRequest, start, []*Claim{reader})
 }
 
-// SendDowngrade sends a bid of NewDowngradeLocked. Until then neither of the two claims is released.
+// SendDowngrade sends a bid of NewDowngradeLocked. The releases of the writer's and the reader's claim are held
+// back until this call, so that they cannot overtake the bid.
 func (b *Bid) SendDowngrade() {
 	reader := b.Claims[0]
 	writer := reader.downgradeOf

@@ -17,19 +17,21 @@ type Claim struct {
 	// firstRequest is the Acquire or Resume that sets the value.
 	firstRequest node.Request
 
-	// gone is closed when every node has answered the release, and any placeholder is settled.
+	// gone is closed when every node has answered the release. During a MinHold it is closed only after the
+	// placeholder has been kept or withdrawn.
 	gone chan struct{}
 
-	// releaseDispatch counts from the call of Release until the release has been given to every node.
+	// releaseDispatch makes its Wait block from the call of Release until the release has been given to every node.
 	releaseDispatch sync.WaitGroup
 
-	// mu guards the fields below.
+	// mu guards the fields below. The fields token, handedOver, inbox, release and minHold are set only once,
+	// and may be read without the mutex afterwards.
 	mu *sync.Mutex
 
 	// presence knows which nodes have the value, or may have it.
 	presence quorum.Claim
 
-	// token is the fencing token. It is set before the claim becomes a lock, and does not change then.
+	// token is the fencing token. It is set before the claim becomes a lock.
 	token uint64
 
 	// becameLock is true once the claim has been a held lock.
@@ -38,7 +40,8 @@ type Claim struct {
 	// handedOver is true if a majority has handed the key over, without a round of this Locker.
 	handedOver bool
 
-	// longestExtension is the longest time that ExtendFor has asked for. A release is repeated for that long.
+	// longestExtension is the longest TTL that ExtendFor has asked for. The key may live that long, so an
+	// unconfirmed release must be repeated for that long.
 	longestExtension time.Duration
 
 	// inbox is nil if no messages about the value are expected.
@@ -118,6 +121,7 @@ func (c *Claim) EverGrantedLocked() []bool {
 // Detach gives the claim up without releasing it, so that another process can resume it.
 func (c *Claim) Detach() {
 	r := c.registry
+	// Close must not wait for a release that this process will never send.
 	r.untrack(c)
 	if c.inbox == nil {
 		return
@@ -134,7 +138,8 @@ func (c *Claim) ttl() time.Duration { return c.firstRequest.TTL }
 // replacedValue returns the value that the claim's Resume or Downgrade replaces, or "" for an Acquire.
 func (c *Claim) replacedValue() string { return protocol.ResumeOf(&c.firstRequest).OldValue }
 
-// prepared lets a later request about the claim reuse the arguments of the first, which saves allocations.
+// prepared returns req with the converted arguments of the claim's first request attached. Reusing them
+// saves allocations.
 func (c *Claim) prepared(req node.Request) node.Request {
 	protocol.ReusePrepared(&req, &c.firstRequest)
 	return req

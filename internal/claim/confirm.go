@@ -12,7 +12,7 @@ import (
 )
 
 // Refusal is the error of an attempt that has not yielded a lock, with what a waiter can learn from the
-// attempt. Users get only Err.
+// attempt. Users get only the field Err.
 type Refusal struct {
 	Err   error
 	Tally broadcast.Tally
@@ -26,7 +26,8 @@ type Refusal struct {
 	// Bid is the round that was lost. It is nil if the attempt ended without a round.
 	Bid *Bid
 
-	// RolledBack are the claims of the attempt. Until they are gone, their keys would block the next attempt.
+	// RolledBack are the claims of the attempt, which are being released. Until the nodes have answered those
+	// releases, the keys would block the next attempt.
 	RolledBack []*Claim
 }
 
@@ -78,7 +79,8 @@ func (b *Bid) Confirm(ctx context.Context, timeout <-chan time.Time, onWriteBack
 	return Refuse(t, t.RoundError())
 }
 
-// namesHeldByOthers returns the names of a set for which the nodes have refused the set.
+// namesHeldByOthers returns the sorted names that the nodes have reported as taken when they refused a set.
+// It returns nil for a single lock, whose refusals name no key.
 func namesHeldByOthers(group *broadcast.Group, t broadcast.Tally) []string {
 	if t.Outcome != quorum.Held {
 		return nil

@@ -42,7 +42,8 @@ func (b *Bid) agreeOnToken(ctx context.Context, timeout <-chan time.Time, onWrit
 	return nil
 }
 
-// refuseAfterWriteBack returns the Refusal of a bid whose write-back has failed, with the node errors of both.
+// refuseAfterWriteBack returns the Refusal of a bid whose write-back has failed. The Refusal has the node errors
+// of the bid and of the write-back.
 func (b *Bid) refuseAfterWriteBack(written broadcast.Tally) *Refusal {
 	t := b.Tally()
 	for i, reply := range written.Replies {
@@ -59,7 +60,8 @@ func (b *Bid) refuseAfterWriteBack(written broadcast.Tally) *Refusal {
 func (c *Claim) writeBackToken(acquireStart time.Time) *broadcast.Broadcast {
 	group := c.registry.group
 	known := make([]quorum.Vote, group.Size())
-	// An older grant is not reused as a vote: its server may have become that of another node since (R8).
+	// A grant counts as a vote on the write-back only for one node timeout. After that, the server that gave it
+	// may stand behind the address of another node, and would be counted twice (R8).
 	grantsAreRecent := group.Clock.Now().Sub(acquireStart) <= group.Settings.NodeTimeout
 	c.mu.Lock()
 	for i := range known {

@@ -21,7 +21,7 @@ type Holder interface {
 type inbox struct {
 	claim *Claim
 
-	// reports has the latest news from each node.
+	// reports has what each node has published, indexed by node.
 	reports []nodeReport
 
 	// holder is nil until the claim has become a lock.
@@ -58,7 +58,7 @@ func (r *Registry) FromGrant(grant *waiting.Grant, ttl time.Duration) *Claim {
 }
 
 // ListenLocked makes a claim that has become a lock receive messages, so that it learns of waiters and
-// can tell its holder of a ForceUnlock. It does nothing if the Locker has not subscribed.
+// can tell its holder of a ForceUnlock. A claim without an inbox gets one only if the Locker has subscribed.
 func (c *Claim) ListenLocked(holder Holder) {
 	if c.inbox == nil && c.registry.subscriptions.Subscribed() {
 		c.inbox = newInbox(c)
@@ -72,8 +72,8 @@ func (c *Claim) ListenLocked(holder Holder) {
 // Listens reports whether the claim receives messages.
 func (c *Claim) Listens() bool { return c.inbox != nil }
 
-// NextWaiter returns the waiter that most nodes have named as the next, or "" if none is known. The claim
-// must listen.
+// NextWaiter returns the waiter that most nodes have named as the next, or "" if none is known. Listens
+// must be true for the claim.
 func (c *Claim) NextWaiter() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -90,8 +90,9 @@ func (c *Claim) NextWaiter() string {
 	return best
 }
 
-// HandleMessage records a message from node i. It has no use for a hand-over of another key. Such a message
-// can come from older clients, which keep one queue for a name with braces and the same name without.
+// HandleMessage records a message from node i. It returns false for a Free message, which is meant for a
+// waiter, and for the hand-over of another key. Older clients can cause such a hand-over, because they keep
+// one queue for a name with braces and the same name without.
 func (in *inbox) HandleMessage(i int, message node.Message) (used bool) {
 	c := in.claim
 	if message.Kind == node.Free || message.Kind == node.Granted && message.Key != c.Key() {

@@ -17,11 +17,13 @@ import (
 // holds and which expires when the time is over (R11).
 //
 // Only a node that has the value takes the placeholder, and only the replies show whether the lock was
-// still held. If it was lost, the placeholders are withdrawn. On a minority they would keep nobody out,
-// but the name could no longer tolerate a failed node, for a time that no TTL limits.
+// still held. If it was lost, the placeholders are withdrawn. Placeholders on a minority would keep nobody out,
+// but they would block those nodes for longer than any TTL, and the name could not tolerate a failed node.
 //
-// The claims count as gone only after that decision and any withdrawal, so that Close waits for both.
+// The channel Gone of each claim is closed only after that decision and any withdrawal, so that Close waits
+// for both.
 type MinHold struct {
+	// remaining is the lifetime of the placeholders.
 	remaining time.Duration
 
 	// claims has the claim of the lock, followed by that of a Downgrade if one was under way.
@@ -37,8 +39,8 @@ type MinHold struct {
 	outcome quorum.Outcome
 }
 
-// NewMinHoldLocked makes the coming release of the claims leave placeholders that last for remaining. After
-// it has called Release on the claims, the caller must run Settle.
+// NewMinHoldLocked attaches a MinHold to the claims, so that their release leaves placeholders with the
+// lifetime remaining. The caller must call Release on the claims, and then run Settle.
 func NewMinHoldLocked(remaining time.Duration, claims ...*Claim) *MinHold {
 	m := &MinHold{remaining: remaining, claims: claims, settled: make(chan struct{})}
 	for _, c := range claims {

@@ -21,7 +21,7 @@ func (c *Claim) AwaitRelease(ctx context.Context) error {
 	return c.releaseError(ctx, c.releaseOutcome())
 }
 
-// AwaitReleaseDecision waits until the release is decided, and has left for all nodes. It returns false if
+// AwaitReleaseDecision waits until the release is decided and has been sent to all nodes. It returns false if
 // it has not waited for the decision, because of WithEarlyUnlock.
 func (c *Claim) AwaitReleaseDecision(ctx context.Context) (decided bool) {
 	c.releaseDispatch.Wait()
@@ -83,8 +83,9 @@ func (c *Claim) releaseOutcome() quorum.Outcome {
 	return c.judgeAllReleaseVotes(cmp.Or(writer, c), outcome)
 }
 
-// judgeAllReleaseVotes waits for all votes on the releases of c and of original, and applies
-// quorum.Claim.Released to them. original is the claim that c was about to replace, or c itself.
+// judgeAllReleaseVotes waits for all votes on the releases of c and of original, and returns their joint
+// outcome according to quorum.Claim.Released. original is the claim that a Downgrade was replacing by c, or
+// else c itself. outcome is the outcome of the release of c alone.
 func (c *Claim) judgeAllReleaseVotes(original *Claim, outcome quorum.Outcome) quorum.Outcome {
 	<-c.release.Complete()
 	<-original.release.Complete()

@@ -71,8 +71,8 @@ func (c *Claim) releaseRequestLocked(successor *Successor) node.Request {
 	if successor != nil {
 		return c.registry.HandOverRequest(release, *successor)
 	}
-	// A Resume that has failed puts the old value back. A Downgrade does not, and is recognised by its new
-	// value being a reader's while its old value is not.
+	// The release of a failed Resume puts the old value back, but that of a failed Downgrade must not. Only a
+	// Downgrade replaces a writer's value by a reader's, so comparing the two values tells the cases apart.
 	if !c.becameLock && c.Shared() == protocol.IsReader(c.replacedValue()) {
 		release.RestoreValue = c.replacedValue()
 	}

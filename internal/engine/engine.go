@@ -10,8 +10,9 @@
 //	fleet          brings nodes back after a quarantine, and keeps the MaxTTL
 //	broadcast      sends one request to all nodes and counts the votes
 //
-// Only two paths lead upwards, and both are callbacks that are set in this package: the subscriptions
-// deliver messages to the layers above, and the nodes report changes of their state.
+// A lower layer reaches a higher one only through a callback. This package connects the callbacks that last
+// as long as the Locker: the subscriptions deliver messages to the layers above, and the nodes report
+// changes of their state.
 package engine
 
 import (
@@ -42,7 +43,9 @@ import (
 type Engine struct {
 	settings settings.Locker
 	group    broadcast.Group
-	parts    acquire.Acquirer
+
+	// parts holds every part of the Locker, since the Acquirer uses them all.
+	parts acquire.Acquirer
 
 	// closing is closed when the first call of Close begins. closingOnce guards that step.
 	closing     chan struct{}
@@ -61,12 +64,12 @@ type Config struct {
 	NewNodeError func(addr string, err error) error
 }
 
-// NodeFactory makes the node with index i. The Engine checks and closes the owned node, and sends its
-// requests to the used one. The two differ only if a simulation puts something in front of the node.
+// NodeFactory makes the node with index i. The Engine checks and closes the result owned, and sends its
+// requests to the result used. The two differ only if a simulation wraps the node.
 type NodeFactory func(i int, options node.Options) (owned *node.Redis, used node.Node)
 
-// New makes an Engine that owns its nodes. It checks their identities, and brings back those that are due
-// to vote again.
+// New makes an Engine that owns its nodes. It checks their identities, and runs the catch-up of every node
+// whose quarantine is over.
 func New(config Config, nodeCount int, newNode NodeFactory) (*Engine, error) {
 	e := newEngine(config)
 	peers := node.NewPeers()
@@ -84,14 +87,14 @@ func New(config Config, nodeCount int, newNode NodeFactory) (*Engine, error) {
 	return e, nil
 }
 
-// NewWithNodes makes an Engine on nodes that stay the user's.
+// NewWithNodes makes an Engine on nodes that the user has supplied. The Engine neither checks nor closes them.
 func NewWithNodes(config Config, nodes []node.Node) *Engine {
 	e := newEngine(config)
 	s := &e.settings
-	// Such nodes may grant any TTL, so the Locker has to enforce the limit itself.
+	// A user's nodes may grant any TTL, so the Locker has to enforce the limit itself.
 	s.TTLLimit = s.MaxTTL
 	e.group.Nodes = append([]node.Node(nil), nodes...)
-	// Their own timeout is not known, so admission control assumes a generous one.
+	// The timeout of a user's nodes is not known, so admission control assumes a generous one.
 	assumedTimeout := max(s.NodeTimeout, min(s.TTL/4, settings.MaxDefaultNodeTimeout))
 	e.assemble(assumedTimeout)
 	return e
@@ -157,7 +160,7 @@ func (e *Engine) assemble(admissionTimeout time.Duration) {
 	e.emitForEachNode(event.NodeAdded)
 }
 
-// suspensionSource returns who reports the suspensions of this machine: a simulated node, or the system.
+// suspensionSource returns the source of the machine's suspended time: n if it is simulated, or else the system.
 func suspensionSource(n node.Node) bootclock.Source {
 	simulated, ok := n.(machine.Sleeper)
 	if !ok {
@@ -175,7 +178,7 @@ func (e *Engine) Acquirer() *acquire.Acquirer {
 	return &e.parts
 }
 
-// OwnClient makes Close close a client. It must be called before the Engine is given to the user.
+// OwnClient registers a client that Close must close. OwnClient must be called before the Engine is given to the user.
 func (e *Engine) OwnClient(client io.Closer) { e.ownedClients = append(e.ownedClients, client) }
 
 func (e *Engine) onNodeStateChange(addr string, err error) {

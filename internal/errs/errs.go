@@ -28,8 +28,8 @@ var (
 // ErrGaveUp is the sentinel of a call that ended because its context did. Users match the context's error.
 var ErrGaveUp = errors.New("redlock: gave up")
 
-// ErrWaitOver means that the time allowed by the option Wait has passed. It never reaches users: the call
-// returns the result of its last attempt instead.
+// ErrWaitOver means that the time limit of a wait has passed, usually that of the option Wait. It never
+// reaches users: the call returns the result of its last attempt instead.
 var ErrWaitOver = errors.New("redlock: waited")
 
 // Detail joins reasons to a sentinel error.

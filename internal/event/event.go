@@ -12,7 +12,8 @@ import (
 	"time"
 )
 
-// Kind says what has happened. It is an alias, so that the constants below stay untyped for redlock.
+// Kind says what has happened. It is an alias for string, and its constants are untyped, so that package redlock
+// can give them its own type EventKind.
 type Kind = string
 
 // These are the kinds of events. Their texts are part of the public API.

@@ -22,7 +22,8 @@ func (h *Handle) Context() context.Context {
 	return handleContext{Context: h.plainContext(), handle: h}
 }
 
-// plainContext returns the context of this handle without the wrapper that refers to the handle.
+// plainContext returns the context of this handle, and creates it at the first call. Unlike a handleContext,
+// the result does not refer to the handle.
 func (h *Handle) plainContext() context.Context {
 	h.ctxOnce.Do(func() {
 		// A nested handle has had its context from the start.
@@ -47,6 +48,7 @@ func (c handleContext) Err() error {
 	return c.Context.Err()
 }
 
+// Done pins the handle, because the caller may keep only the channel and drop the context.
 func (c handleContext) Done() <-chan struct{} {
 	c.handle.Pin()
 	return c.Context.Done()
@@ -54,9 +56,13 @@ func (c handleContext) Done() <-chan struct{} {
 
 func (c handleContext) Value(key any) any { return ContextValue(c.Context, key, c.handle) }
 
-// nestedContext ends with its embedded context, and has the values of another context too.
+// nestedContext is the context of a nested handle. It ends with its embedded context, and also has the values
+// of the call that has made the handle.
 type nestedContext struct {
 	context.Context
+
+	// values is asked first. It must come from context.WithoutCancel, because package context uses Value to
+	// find the context that cancels this one, and has to find the embedded context.
 	values context.Context
 }
 
@@ -93,12 +99,12 @@ func ContextValue(ctx context.Context, key any, handles ...*Handle) any {
 	return found
 }
 
-// HandlesIn returns the held locks on a name whose contexts are ancestors of ctx, the innermost first. With
-// permit, it returns the permits of the semaphore of that name instead. A call that waited for one of
-// these locks would wait for itself, since its ctx ends with the lock.
+// HandlesIn returns the held locks on a name whose contexts are ancestors of ctx, the innermost first. If
+// permit is true, it returns the permits of the semaphore of that name instead. Handles that have ended are
+// left out. A call that waited for one of these locks would wait for itself, since its ctx ends with the lock.
 func (t *Table) HandlesIn(ctx context.Context, name string, permit bool) []*Handle {
 	if ctx.Err() != nil {
-		// The call goes on, and reports that ctx has ended.
+		// The caller will find that ctx has ended, and report that rather than a deadlock.
 		return nil
 	}
 	var handles []*Handle

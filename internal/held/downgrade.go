@@ -69,7 +69,8 @@ func (l *Lock) beginDowngrade() (*claim.Bid, error) {
 	now := l.now()
 	ttl := l.ttl
 	if l.isLease {
-		// The MaxTTL may have been lowered since the acquisition, and no renewal has kept the old one in use.
+		// The MaxTTL may have been lowered since the acquisition. Nodes go on accepting the old TTL only while
+		// it is being renewed, and a Lease is not renewed.
 		ttl = min(ttl, l.table.group.MaxTTL())
 	}
 	// The validity must not shrink, because the holder may rely on the Until of an ExtendFor.
@@ -115,13 +116,13 @@ func (h *Handle) failDowngrade(ctx context.Context, bid *claim.Bid, confirmErr e
 	case refusal == nil || ctx.Err() != nil:
 		return errs.Detail(errs.ErrLost, errors.New("Downgrade"), errs.GaveUp(ctx, nil))
 	case refusal.Tally.Outcome == quorum.Held:
-		// The refusal says ErrHeld, which would mislead: the nodes lack this lock, but nobody else need have it.
+		// The refusal says ErrHeld, which would mislead: the nodes lack this lock, but the name may well be free.
 		return h.Reason()
 	}
 	return errs.Detail(errs.ErrLost, errors.New("Downgrade"), refusal.Err)
 }
 
-// downgradeLossCause returns why a Downgrade has cost the lock, or nil if the replies to its bid show that.
+// downgradeLossCause returns why a failed Downgrade has lost the lock, or nil if its replies explain the loss.
 // The cause does not match the error of ctx, because a loss must not pass for a cancelled request.
 func downgradeLossCause(ctx context.Context, bid *claim.Bid) error {
 	outcome := bid.Outcome()

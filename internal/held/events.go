@@ -11,8 +11,9 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// emit emits an event of the lock. Before the lock has been announced, the event is deferred: a lock may
-// be lost or closed while its call is still acquiring the other locks of a set.
+// emit fills in the lock's fields of an event, and emits it. Until Announce is called, the event is deferred,
+// so that it cannot precede the lock's AcquireEnded. A lock may end that early, for example while its call is
+// still acquiring the other locks of a set.
 func (l *Lock) emit(ctx context.Context, e event.Event) {
 	events := &l.settings().Events
 	observed := l.eventID != 0
@@ -33,7 +34,8 @@ func (l *Lock) emit(ctx context.Context, e event.Event) {
 	}
 }
 
-// deferEventLocked is a function of its own, so that only deferred events are copied to the heap.
+// deferEventLocked keeps an event until Announce. It is a separate function so that only deferred events are
+// copied to the heap.
 func (l *Lock) deferEventLocked(ctx context.Context, e event.Event) {
 	l.deferredEvents = append(l.deferredEvents, func() { l.settings().Events.Emit(ctx, e) })
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// ownTTL asks an extension for the lock's own TTL.
+// ownTTL is the TTL argument that extends a lock by the TTL with which it was acquired.
 const ownTTL time.Duration = 0
 
 // Extend implements redlock.Lock.Extend.
@@ -52,7 +52,7 @@ func (h *Handle) extend(ctx context.Context, ttl time.Duration) error {
 		if t.FailedPermanently() {
 			return t.NoQuorumError()
 		}
-		// Any other outcome means that a Downgrade has made the round void, which is no fault to report.
+		// Only these two outcomes are failures. Any other means that the round was ignored because of a Downgrade.
 		if t.Outcome == quorum.NoQuorum || t.Outcome == quorum.Late {
 			lastResult = t.RoundError()
 		}
@@ -66,8 +66,9 @@ func (h *Handle) extend(ctx context.Context, ttl time.Duration) error {
 	return errs.GaveUp(ctx, lastResult)
 }
 
-// newExtensionLocked makes the bid that extends the lock by ttl from now. The bid repairs missing values
-// only while the lock is valid and the restart guard is on. Any other repair could make two holders.
+// newExtensionLocked makes the bid that extends the lock by ttl from now. The bid sets the value again on nodes
+// that lack it, but only while the lock is valid and the restart guard is on. Otherwise such a repair could
+// give the lock two holders.
 func (l *Lock) newExtensionLocked(ttl time.Duration) *claim.Bid {
 	repair := l.settings().RestartGuard && !l.state.ended() && !l.expiredLocked()
 	return l.claim.NewExtensionLocked(l.ttl, ttl, repair)

@@ -18,8 +18,8 @@ import (
 type Handle struct {
 	lock *Lock
 
-	// ctx and cancel belong to this handle alone. ctxOnce makes them at their first use, because many
-	// callers need no context.
+	// ctx is the context of this handle alone, and cancel ends it. ctxOnce creates both at their first use,
+	// because many callers need no context.
 	ctx     context.Context
 	cancel  context.CancelCauseFunc
 	ctxOnce sync.Once
@@ -36,7 +36,8 @@ type Handle struct {
 	// unlocked is true once Unlock has been called.
 	unlocked atomic.Bool
 
-	// unlockedEarly is true if Unlock was called while other handles kept the lock held.
+	// unlockedEarly is true if this handle was unlocked while other handles kept the lock held. It has
+	// nothing to do with the option WithEarlyUnlock.
 	unlockedEarly atomic.Bool
 }
 
@@ -77,7 +78,7 @@ func (h *Handle) Pin() {
 	for handle := h; handle != nil; handle = handle.outer {
 		handle.cleanup.Stop()
 	}
-	// If h were collected before the loop ends, Stop would come too late.
+	// Cleanup.Stop is reliable only while its handle is reachable, and h keeps the outer handles reachable.
 	runtime.KeepAlive(h)
 }
 
@@ -150,8 +151,8 @@ func (h *Handle) SetMinHold(d time.Duration) {
 	h.lock.minHold = min(d, settings.MaxDuration)
 }
 
-// addHandle counts one more open handle. It returns false if the lock has ended, if its last handle has
-// been unlocked, or if the lock is shared and the caller wants an exclusive one.
+// addHandle increments the number of open handles. It returns false if the lock has ended, if its last handle
+// has been unlocked, or if the lock is shared and the caller wants an exclusive one.
 func (l *Lock) addHandle(shared bool) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -162,7 +163,7 @@ func (l *Lock) addHandle(shared bool) bool {
 	return true
 }
 
-// removeHandle counts one open handle less, and reports whether that was the last.
+// removeHandle decrements the number of open handles, and reports whether none is left.
 func (l *Lock) removeHandle() (last bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

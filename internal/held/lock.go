@@ -32,6 +32,7 @@ type Lock struct {
 	// isLease is true for a Lease, which is never renewed.
 	isLease bool
 
+	// acquiredAt is when the claim became a held lock.
 	acquiredAt time.Time
 
 	// acquiredAtGoTime is acquiredAt on Go's clock, which does not count suspensions.
@@ -51,6 +52,7 @@ type Lock struct {
 	lossError     error
 	lossErrorOnce sync.Once
 
+	// renewalEntry and expiryEntry are the lock's entries in the two schedules of its Table.
 	renewalEntry timers.Entry[*Lock]
 	expiryEntry  timers.Entry[*Lock]
 
@@ -59,7 +61,8 @@ type Lock struct {
 	state state
 	claim *claim.Claim
 
-	// downgradeClaim is the reader's claim of a Downgrade, until it has won and replaces claim.
+	// downgradeClaim is the shared claim that a Downgrade is trying to set. It replaces the field claim if the
+	// Downgrade wins, and stays here if the lock ends first. Without a Downgrade it is nil.
 	downgradeClaim *claim.Claim
 
 	// autoRenew is false for a Lease, and once the lock's handle has been dropped.
@@ -68,7 +71,7 @@ type Lock struct {
 	// keysReleased is true once the release of the keys has begun.
 	keysReleased bool
 
-	// lossEmitted is true once LockLost has been emitted.
+	// lossEmitted is true once processLoss has run, so that LockLost is emitted only once.
 	lossEmitted bool
 
 	// announced is true once AcquireEnded has been emitted. Until then the lock's events wait in deferredEvents.
@@ -104,7 +107,8 @@ type Lock struct {
 	// renewal is the renewal that is in flight, or nil.
 	renewal *claim.Bid
 
-	// failedBid is the latest extension or Downgrade, unless that has been won.
+	// failedBid is the latest extension that has failed, or a Downgrade that has not won yet. A win resets it
+	// to nil. If the lock is lost, its Reason is built from the replies to this bid.
 	failedBid *claim.Bid
 
 	// renewalBackoff is the pause before the latest repetition of a failed renewal. It is 0 after a success.
@@ -113,8 +117,8 @@ type Lock struct {
 	// onEnd, if set, tells the lock's set that the lock has ended.
 	onEnd func(l *Lock, cause error)
 
-	// workCancels has the cancel function of each work context, by handle. The map refers to a handle only
-	// while a function runs under it, when the handle is in use anyway.
+	// workCancels has the cancel function of each workContext, by handle. The map cannot hide a dropped
+	// handle from the garbage collector, because an entry exists only while a function uses that handle.
 	workCancels map[*Handle]context.CancelCauseFunc
 }
 
@@ -145,7 +149,8 @@ func (t *Table) Hold(ctx context.Context, a Acquisition) (*Handle, error) {
 		return nil, errs.ErrClosed
 	}
 	l.claim.BecomeLockLocked()
-	// A reader never hands its key over, so it needs messages only to learn of a ForceUnlock.
+	// A reader neither gets its key by a hand-over nor hands it over, so it needs messages only to learn of
+	// a ForceUnlock.
 	if !a.Options.Shared || t.group.Settings.Revocation {
 		l.claim.ListenLocked(l)
 	}
@@ -193,9 +198,9 @@ const maxEarlyRepairDelay = 100 * time.Millisecond
 // needsEarlyRepairLocked reports whether the first renewal should come early, to set the value on the nodes
 // that lack it.
 //
-// After a hand-over, the value is missing wherever the previous holder's was. A permit of a large
-// semaphore needs the repair after a round too: on a node where its slot stays free, that slot displaces
-// really free ones from the node's limited list.
+// After a hand-over, the value may be missing on the nodes that the previous holder did not have. A permit of
+// a large semaphore needs the repair even after an ordinary round. A node lists only a limited number of free
+// slots, and a node that lacks the permit would list its slot in place of one that can be acquired.
 func (l *Lock) needsEarlyRepairLocked() bool {
 	mayHaveGaps := l.claim.HandedOver() || l.permits > protocol.MaxSlotsReadDirectly
 	return mayHaveGaps && l.autoRenew && l.settings().RestartGuard

@@ -39,8 +39,8 @@ func (l *Lock) recordLossLocked(cause error) {
 	}
 }
 
-// LossError returns ErrLost with the causes, for a lock that is lost. The error is computed only once.
-// Replies that arrive after the loss would mislead: they show keys that have since expired or been
+// LossError returns ErrLost with the causes, for a lock that is lost. The error is computed only once, because
+// replies that arrive after the loss would mislead: they show keys that have since expired or been
 // released, or a Locker that has been closed.
 func (l *Lock) LossError() error {
 	l.lossErrorOnce.Do(func() { l.lossError = errs.Detail(errs.ErrLost, l.lossCauses()...) })
@@ -126,6 +126,6 @@ func explainMissingGrant(reply node.Reply, everGranted bool) error {
 	case !everGranted:
 		return errNeverGranted
 	}
-	// This case includes a repair: the request has set the value again, but it was missing.
+	// This case includes a repair: the value was missing, even though this request has set it again.
 	return errKeyDeleted
 }

@@ -8,7 +8,7 @@ import (
 
 // scheduleLocked schedules the lock's expiry and its next renewal, after a round that began at roundStart.
 //
-// The renewal is due a third of the TTL later. With a large drift it is due after half of the validity.
+// The renewal is due a third of the TTL later, or half of the validity later if a large drift makes that less.
 // It is due earlier still if the round has given the lock less than its full validity, as ExtendFor may.
 func (l *Lock) scheduleLocked(roundStart time.Time) {
 	t := l.table
@@ -24,9 +24,9 @@ func (l *Lock) scheduleLocked(roundStart time.Time) {
 	}
 
 	t.expiries.SetNoLaterThan(&l.expiryEntry, l.validUntil)
-	// If next has passed, the renewal would start now, when the MaxHold may be over. With WithRevocation it
-	// would then only check the lock, leave the validity as it is, and be due again at once. So both times
-	// are tested.
+	// Renewal must be allowed both at next and now. If next has already passed, the renewal starts now, when the
+	// MaxHold may be over. With WithRevocation, such a renewal would only check the lock and leave the validity
+	// as it is. It would then be due again at once, in an endless loop.
 	if l.mayRenewAtLocked(next) && l.mayRenewAtLocked(l.now()) {
 		t.renewals.Set(&l.renewalEntry, next)
 	} else {
@@ -55,8 +55,8 @@ func (t *Table) alignRenewal(at time.Time, ttl time.Duration) time.Time {
 	return t.gridOrigin.Add(sinceOrigin - sinceOrigin%gridStep(ttl))
 }
 
-// staggerDelay spreads many renewals that are due at once, at a rate of 100 every 10 ms. Thousands at once
-// would take the nodes too long, both now and at every later renewal.
+// staggerDelay returns the delay for the renewal at this position among many that are due at once, so that 100
+// go out every 10 ms. Thousands at once would take the nodes too long, both now and at every later renewal.
 func staggerDelay(position int) time.Duration {
 	return time.Duration(position/100) * 10 * time.Millisecond
 }

@@ -15,8 +15,8 @@ type Unlocker interface {
 	Unlock(context.Context) error
 }
 
-// Run implements every Do. It runs fn under a work context, and then unlocks, even if fn panics. handles
-// are the locks of the unlocker.
+// Run implements every Do. It runs fn under a workContext, and then unlocks, even if fn panics. handles
+// are the locks of the unlocker. The Locker of the first handle logs a release that is not confirmed.
 func Run(ctx context.Context, unlocker Unlocker, handles []*Handle, fn func(context.Context) error) (err error) {
 	work, stop := NewWorkContext(ctx, unlocker.Context(), handles...)
 	defer func() {
@@ -55,7 +55,8 @@ func joinLoss(work context.Context, fnErr, lossErr error) error {
 	return errors.Join(fnErr, lossErr)
 }
 
-// uncanceledError matches everything that its error matches, except context.Canceled.
+// uncanceledError wraps an error. For errors.Is and errors.As it matches everything that the wrapped error
+// matches, except context.Canceled.
 type uncanceledError struct{ error }
 
 func (e uncanceledError) Is(target error) bool {

@@ -46,8 +46,8 @@ func UnlockAll(ctx context.Context, handles []*Handle) []error {
 		return results
 	}
 
-	// A set is lost as a whole, so none of its names may keep a placeholder. A lock that was lost has
-	// withdrawn its own.
+	// A set is lost as a whole, so none of its names may keep a placeholder. A lock that was itself lost
+	// has no placeholder left, so only the other locks need a withdrawal.
 	var withdrawals sync.WaitGroup
 	for i, h := range handles {
 		if !releasing[i] || errors.Is(results[i], errs.ErrLost) {

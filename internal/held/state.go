@@ -153,7 +153,7 @@ func (l *Lock) Lose(cause error) {
 
 // processLoss emits LockLost for a lost lock, and releases its keys if its validity is over. Until then the
 // keys stay: the program may have read Until and rely on it, and the keys may be all that keeps other
-// clients out. The expiry schedule brings the lock here again at that time.
+// clients out. The expiry schedule causes another call of processLoss when the validity ends.
 func (l *Lock) processLoss() {
 	l.mu.Lock()
 	lost := l.state == stateLost

@@ -2,7 +2,8 @@
 //
 // A [Lock] is the state of one held lock (lock.go). Users never see it. They get a [Handle], which is what
 // a *redlock.Lock really is (handle.go). A lock has several handles if it was taken again with Reentrant.
-// The Lock does not refer to its handles, so that the garbage collector can report one that was dropped.
+// The Lock does not refer to its handles, except while a Do runs, so that the garbage collector can report
+// a handle that the program has dropped without Unlock.
 //
 // A lock is valid until a time that each confirmed renewal moves forward (renew.go). It ends exactly once:
 // it is released, lost, closed or detached (state.go). Ending a lock cancels its contexts at once
@@ -38,14 +39,16 @@ type Table struct {
 	freeSlots     *freeslots.Cache
 
 	// renewals starts the renewal of each lock, and expiries ends each lock when its validity is over.
-	// Expiries have a schedule of their own, because they must not wait for renewals: without a quorum
-	// all renewals are repeated, while the keys expire just after the validity.
+	// Expiries have a schedule of their own, because they must never wait behind renewals. Without a
+	// quorum every renewal is repeated, which keeps that schedule busy. But a lock must end on time, since
+	// its keys expire just after its validity.
 	renewals *timers.Schedule[*Lock]
 	expiries *timers.Schedule[*Lock]
 
 	// gridOrigin is the time from which the grid of renewal times is counted. See alignRenewal.
 	gridOrigin time.Time
 
+	// mu guards the fields below.
 	mu sync.Mutex
 
 	// locks has every lock whose keys have not been released yet.
@@ -71,7 +74,8 @@ func NewTable(group *broadcast.Group, subs *subscriptions.Manager, waiters *wait
 	}
 }
 
-// add enters a new lock. It returns false if the Locker is closed.
+// add puts a new lock into the table, and returns false if the Locker is closed. With WithRevocation, the
+// subscriptions stay open until the lock is removed.
 func (t *Table) add(l *Lock) bool {
 	t.mu.Lock()
 	if t.group.Closed() {
@@ -86,7 +90,7 @@ func (t *Table) add(l *Lock) bool {
 	return true
 }
 
-// remove forgets a lock that has ended.
+// remove takes a lock out of the table, after it was detached or the release of its keys has begun.
 func (t *Table) remove(l *Lock) {
 	t.expiries.Remove(&l.expiryEntry)
 	t.mu.Lock()
@@ -125,7 +129,8 @@ func (t *Table) StopTimers() {
 }
 
 // CheckForMissedRevocations renews all locks soon if the Locker has WithRevocation. It is called when the
-// subscriptions have begun to work, since no node could announce a ForceUnlock before.
+// subscriptions have begun to work. Until then the message about a ForceUnlock could not arrive, and only a
+// renewal shows that a key is gone.
 func (t *Table) CheckForMissedRevocations() {
 	if !t.group.Settings.Revocation {
 		return
@@ -140,7 +145,7 @@ func (t *Table) CheckForMissedRevocations() {
 	}
 }
 
-// queueLoss has a background goroutine call processLoss for a lock.
+// queueLoss adds a lock to t.losses, and starts the goroutine processLosses unless it is running.
 func (t *Table) queueLoss(l *Lock) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -150,7 +155,8 @@ func (t *Table) queueLoss(l *Lock) {
 	t.losses = append(t.losses, l)
 }
 
-// processLosses works through t.losses, and empties the list when it has reached the end.
+// processLosses calls processLoss for each lock in t.losses, and then empties the list. At most one such
+// goroutine runs at a time.
 func (t *Table) processLosses() {
 	processed := 0
 	for {

@@ -30,7 +30,7 @@ func (h *Handle) Unlock(ctx context.Context) error {
 // unlockLost is Unlock for a lock that is lost. Its keys have stayed on the nodes, because the program may
 // rely on its Until. After the last Unlock that reason is gone, and they are released at once.
 func (h *Handle) unlockLost(ctx context.Context) {
-	// Without this, the garbage collector would count a nested handle a second time.
+	// The cleanup must be stopped, or onNestedHandleDropped would call removeHandle again for a nested handle.
 	h.cleanup.Stop()
 	if h.unlocked.Swap(true) {
 		return
@@ -127,7 +127,8 @@ func (l *Lock) releaseKeys() {
 	if mayHandOver {
 		successor = l.chooseSuccessor(current)
 	}
-	// Later calls release too, even though the first is about to: their callers wait for the release next.
+	// Every call of releaseKeys calls Release, not only the first. A later call may overtake the first, and its
+	// caller needs the release to exist in order to wait for it.
 	current.Release(successor)
 	if downgrade != nil {
 		// The nodes may have either value. The new one is released last, because Unlock waits for that one.
@@ -142,6 +143,7 @@ func (l *Lock) releaseKeys() {
 	}
 	l.table.remove(l)
 	if family, slot, isPermit := keyspace.ParseSlot(current.Key()); isPermit && freesName && successor == nil {
+		// The next acquisition by this Locker can try the slot without asking which slots are free.
 		l.table.freeSlots.AddReleased(family, slot)
 	}
 	if final == stateClosed {
@@ -164,7 +166,8 @@ func (l *Lock) prepareMinHoldLocked() {
 		return
 	}
 	// Close does not read the clock before it ends a lock, so the lock may have expired long ago. Unlock
-	// needs no such test: it has just found the lock held, and the nodes decide its result.
+	// must not make this test: it has just found the lock held, and its result has to say whether the
+	// MinHold is in place, which the nodes decide.
 	if l.state == stateClosed && l.expiredLocked() {
 		return
 	}

@@ -57,7 +57,8 @@ func (c workContext) Value(key any) any {
 	return c.Context.Value(key)
 }
 
-// addWork registers cancel, to be called when the lock ends or its handle h is unlocked.
+// addWork registers the cancel function of a workContext, to be called when the lock ends or its handle h is
+// unlocked. If the lock has ended already, addWork calls the function at once.
 func (l *Lock) addWork(h *Handle, cancel context.CancelCauseFunc) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

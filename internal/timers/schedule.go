@@ -51,6 +51,7 @@ type Entry[T any] struct {
 	index int
 }
 
+// notScheduled is the index of an entry that is not in the heap.
 const notScheduled = -1
 
 // NewEntry makes an entry that is not scheduled yet.
@@ -74,8 +75,8 @@ func (s *Schedule[T]) Set(e *Entry[T], at time.Time) {
 	s.setTimerLocked()
 }
 
-// SetNoLaterThan is like Set, but leaves an entry alone if it is due earlier. The owner is then called
-// early and schedules the entry again. For thousands of locks that renew themselves, this costs less
+// SetNoLaterThan is like Set, but leaves an entry alone if it is due earlier. onDue is then called
+// early, and must schedule the entry again. For thousands of locks that renew themselves, this costs less
 // than moving every entry at every renewal.
 func (s *Schedule[T]) SetNoLaterThan(e *Entry[T], at time.Time) {
 	s.mu.Lock()
