@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -51,10 +52,23 @@ type Rules = protocol.Rules
 
 // Peers links the nodes of one fleet, so that no server votes as two of them (R8). A server may be
 // listed twice, or a host name may come to lead to another node's server.
-type Peers struct{ group *peers.Group }
+type Peers struct {
+	once  sync.Once
+	group *peers.Group
+}
 
 // NewPeers returns the Peers for the nodes of one fleet.
-func NewPeers() *Peers { return &Peers{group: peers.NewGroup()} }
+func NewPeers() *Peers { return &Peers{} }
+
+// sharedGroup returns the group that the nodes share, or nil for nil Peers. The group is made at its
+// first use, so that Peers that did not come from NewPeers still find a server that is listed twice.
+func (p *Peers) sharedGroup() *peers.Group {
+	if p == nil {
+		return nil
+	}
+	p.once.Do(func() { p.group = peers.NewGroup() })
+	return p.group
+}
 
 // Redis is the [Node] and [Listener] for one master behind a [Client].
 //
@@ -71,14 +85,10 @@ func New(client redis.UniversalClient, opts Options) *Redis {
 
 // NewClient makes a node from a Client of any library. Close closes the Client.
 func NewClient(client Client, opts Options) *Redis {
-	var group *peers.Group
-	if opts.Peers != nil {
-		group = opts.Peers.group
-	}
 	return &Redis{transport: transport.New(client, transport.Options{
 		Timeout:          opts.Timeout,
 		Rules:            opts.Rules,
-		Peers:            group,
+		Peers:            opts.Peers.sharedGroup(),
 		OnStatusChange:   opts.Notify,
 		OnNeedsCatchUp:   opts.Behind,
 		OnEvictionPolicy: opts.MayEvict,
