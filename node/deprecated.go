@@ -9,8 +9,8 @@ import (
 	"github.com/quorumlock/redlock/internal/protocol"
 )
 
-// The names in this file expose details of how the library stores locks. They keep working, but no
-// Node or Client needs them.
+// The names in this file expose details of how the library stores locks. They keep working. No Client
+// needs them, and a Node can rely on the comments of Request and of the operations instead.
 
 // These are the keys, and the prefixes of keys, that the library keeps on every node.
 //

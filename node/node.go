@@ -55,6 +55,11 @@ type Node interface {
 //	Decided      <-chan struct{} if set, is closed when the other nodes have decided the outcome; a node
 //	                             that has fallen behind may then reply Unknown without sending the request
 //
+// A holder's Value begins with the 11 bytes of its Locker's ID. If "~" follows the ID, the value is that
+// of a reader, and the request is about that reader's share of the key: an Acquire joins the other
+// readers, a Release leaves them, and a Resume can turn an exclusive lock into a shared one. The key of a
+// semaphore's slot is the part that its slots share, ":", and the number of the slot.
+//
 // The method Prepare() of a *Request converts its arguments once, so that copies of the request for
 // several nodes need not allocate. Calling it is optional.
 type Request = protocol.Request

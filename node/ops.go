@@ -83,11 +83,14 @@ const (
 	// Mark is granted if the node has caught up. The reply has Now, the node's highest counter as Token,
 	// its MaxTTL, and as Left the longest TTL that a lock on the node may have.
 	Mark Op = protocol.OpMark
-	// Settle lets a node that is Behind grant again, with tokens above Token. Other is the time (Now) of a
-	// Survey of this node that was made before the other nodes were read. Next, if set, is the MaxTTL of
-	// that Survey in ms, which the node must still have. Value, if set, is the client's Unix time in ms.
-	// A TTL becomes the node's MaxTTL first, and its quarantine then lasts for at least Quarantine. Live
-	// is how long the quarantine must have been over. It is set if too few other nodes vote.
+	// Settle lets a node that is Behind grant again, with tokens above Token. The request also has:
+	//
+	//	Other      the time (Now) of a Survey of this node that was made before the other nodes were read
+	//	Next       if set, the MaxTTL of that Survey in ms, which the node must still have
+	//	Value      if set, the client's Unix time in ms
+	//	TTL        if set, the MaxTTL that the node adopts first
+	//	Quarantine together with a TTL, the shortest length of the node's quarantine
+	//	Live       how long the quarantine must have been over; 0 unless too few other nodes vote
 	Settle Op = protocol.OpSettle
 	// Survey examines a node before Bootstrap. Other is the pattern of lock keys. The reply has State,
 	// Identity, Now and MaxTTL.

@@ -26,7 +26,7 @@ import (
 const failoverClientAddr = "FailoverClient"
 
 // poolSize limits the dedicated connections to a node. Only one is in regular use. The others
-// replace it while calls hang, and serve checks and subscriptions.
+// replace it while calls hang, and serve checks and probes. Subscriptions have a pool of their own.
 const poolSize = 12
 
 // New adapts a go-redis client. timeout is the node timeout. nodeNumber, if not 0, tells nodes apart
@@ -158,7 +158,8 @@ func (c *dedicatedClient) Close() {
 
 // closedProbe finds out without I/O whether the program has closed its client, for which go-redis
 // has no method. It sends a PING with a cancelled context. The pool never gives that PING a
-// connection, but a closed pool reports being closed before it looks at the context.
+// connection, but a closed pool reports being closed before it looks at the context. The
+// program's hooks see each such PING and its error.
 type closedProbe struct {
 	// client shares the pool of the program's client.
 	client    *redis.Client

@@ -85,8 +85,8 @@ func (c *dedicatedConn) reauthenticate(ctx context.Context) error {
 
 func (c *dedicatedConn) Close(reusable bool) {
 	if !reusable && c.socketOpen {
-		// go-redis has no method that closes a socket instead of returning it to the pool, but it
-		// closes a socket after a time-out. This PING times out before anything is written.
+		// This redis.Conn has no method that closes its socket instead of returning it to the pool, but
+		// go-redis closes a socket after a time-out. This PING times out before anything is written.
 		expired := driver.WithPassiveDeadline(context.Background(), time.Unix(1, 0))
 		_ = c.dedicated.Ping(expired).Err()
 	}

@@ -50,8 +50,7 @@ func (p queueEntry) value() string  { return node.QueueEntry{Waiter: p.waiter}.V
 func (p queueEntry) isReader() bool { return protocol.IsReader(p.value()) }
 func (p queueEntry) isSet() bool    { return protocol.SetSize(p.value()) > 0 }
 
-// agent stands for all waiters of one Locker that wait for a semaphore of one size, or with 0 slots
-// for a lock.
+// agent returns the agent that stands for the entry's waiter.
 func (p queueEntry) agent() agent {
 	return agent{locker: lockerOf(p.value()), slots: protocol.SlotCount(p.value())}
 }

@@ -26,8 +26,10 @@ type Server struct {
 	Identity string
 	// Promoted says that the server was a replica before.
 	Promoted bool
-	Data     Data
-	Seen     Seen
+	// Data is what the server stores.
+	Data Data
+	// Seen counts the events on the server.
+	Seen Seen
 	// scripts has the names of the operations whose scripts the server has been sent.
 	scripts map[string]bool
 }

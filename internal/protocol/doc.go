@@ -6,7 +6,7 @@
 //     and reads requests in this form.
 //   - [Request] is the flat envelope in which any request travels to a node. It is public API, and
 //     operations share its fields. The method Request of a typed request fills the envelope, and a
-//     function such as [SettleOf] reads it. Only these pairs know which field carries what.
+//     function such as [SettleOf] reads it. These pairs define which field carries what.
 //
 // [Reply] is the flat envelope of all replies. Where an operation gives its fields a special
 // meaning, a typed reply such as [MarkReply] names them. A [Message] is what a node publishes.

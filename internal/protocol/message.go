@@ -48,7 +48,7 @@ func ParseMessage(text string) (message Message, ok bool) {
 	message.Value = parser.field()
 	message.Token = parser.number()
 	message.Next = parser.field()
-	// Nodes omit the last field in messages to older clients, which would reject it.
+	// Only a grant by a Pass with a Suffix has the last field, because older clients would reject it.
 	if parser.rest != "" {
 		message.Rival = parser.number()
 	}

@@ -73,8 +73,8 @@ func Describe(ctx context.Context, conn driver.Conn, withGuard bool) (Descriptio
 }
 
 // commandsOfScripts returns the commands that the scripts cannot do without. PUBLISH and EXISTS are
-// not among them, because waiters then retry instead of being woken. Nor is SCAN, because Bootstrap
-// reports by itself that it is missing.
+// not among them, because without them waiters retry instead of being woken. Nor is SCAN, because
+// Bootstrap reports by itself that SCAN is missing.
 func commandsOfScripts(withGuard bool) []any {
 	names := []any{"GET", "SET", "DEL", "PTTL", "PEXPIRE", "TIME", "ZADD", "ZSCORE", "ZREM", "ZRANGEBYSCORE", "ZREVRANGE"}
 	if withGuard {

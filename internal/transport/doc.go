@@ -25,5 +25,5 @@
 // # Locking
 //
 // One mutex guards the state of a Node, and the names of methods that need it end in Locked.
-// Callbacks never run under that mutex. They are collected, and run by unlockAndDeliver.
+// Callbacks never run under that mutex. They are collected, and run after it is released.
 package transport

@@ -52,8 +52,8 @@ type Node struct {
 
 	// everReplied says that a server has completed the first step of a handshake.
 	everReplied atomic.Bool
-	// inUse says that a lock was requested here, or that the server was seen with an epoch. Only
-	// then may an empty server's quarantine be started, because that rules out Bootstrap.
+	// inUse says that a lock was requested here, or that the server was seen with an epoch. Until
+	// then no quarantine is started on an empty server, because a quarantine rules out Bootstrap.
 	inUse atomic.Bool
 	// failoverLag is the time.Duration that replaces Rules.Lag, once it was read from the server.
 	failoverLag atomic.Int64

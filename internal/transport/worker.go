@@ -16,7 +16,8 @@ const (
 	// minShareOfQueue is how many requests of a batch are left to the ordinary queue, so that
 	// renewals cannot starve it.
 	minShareOfQueue = maxBatchSize / 4
-	// maxAbandonedWorkers is how many workers may hang in the client library before no further one is started.
+	// maxAbandonedWorkers limits the workers that hang in the client library. While more of them hang,
+	// no new worker is started.
 	maxAbandonedWorkers = 3
 	// maxIdleTime is how long a connection may be idle before the client's pool has to check it.
 	// Servers and firewalls close idle connections. If the next request were the first to notice,

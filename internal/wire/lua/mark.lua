@@ -7,7 +7,7 @@
 -- KEYS[1]     the epoch
 -- KEYS[2]     the counters
 -- Result      {1 if this node has caught up, its highest counter, the time in µs, MaxTTL, the longest
---               TTL of a lock here}
+--               TTL of a lock here}, or the abstention {'alone'}
 
 local info = redis.call('INFO', 'replication')
 local identity = string.match(info, 'master_replid:(%x+)')

@@ -129,8 +129,8 @@ end
 -- ParseMessage in package protocol describes the format.
 local function publish(value, ...)
   local parts = {string.format('%.0f', now_micros()), ...}
-  for i, release_readers in ipairs(parts) do
-    parts[i] = #release_readers .. ':' .. release_readers
+  for i, part in ipairs(parts) do
+    parts[i] = #part .. ':' .. part
   end
   local receivers = redis.pcall('PUBLISH', '${channel_prefix}' .. locker_of(value), table.concat(parts))
   return type(receivers) == 'number' and receivers > 0
