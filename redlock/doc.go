@@ -19,7 +19,8 @@
 //
 // # Kinds of locks
 //
-// Every kind is held as a [Lock], and has a Do method that holds it while a function runs.
+// An exclusive lock, a shared lock and a permit are each held as a [Lock]. [Locker.Do], [Locker.RDo]
+// and [Semaphore.Do] hold one while a function runs.
 //
 //   - An exclusive lock has one holder. [Locker.Lock] waits for it, and [Locker.TryLock] does not.
 //   - A shared lock has any number of readers and no writer: [Locker.RLock]. [Lock.Downgrade] turns
@@ -28,15 +29,15 @@
 //   - Package [github.com/quorumlock/redlock/multilock] takes several names or permits at once.
 //   - Package [github.com/quorumlock/redlock/leader] elects a leader.
 //
-// Options change one lock. A [Lease] has a fixed length and is not renewed. [Reentrant] lets a holder
-// lock the same name again. [MinHold] keeps a name taken after a short job, and [MaxHold] ends the
-// renewal of a long one. [Lock.Detach] and [Locker.Resume] pass a lock on to another process.
+// A [LockOption] applies to one lock. A [Lease] has a fixed length and is not renewed. [Reentrant] lets
+// a holder lock the same name again. [MinHold] keeps a name taken after a short job, and [MaxHold] ends
+// the renewal during a long job. [Lock.Detach] and [Locker.Resume] pass a lock on to another process.
 //
 // # Waiting
 //
 // A call that has to wait joins a queue on the nodes, and is woken or handed the lock when its turn
 // comes. Its ctx and the option [Wait] limit the time. A newcomer may overtake the queue until the
-// first waiter has waited for 50 ms. With [Fair], waiters are served in the order of their arrival.
+// first waiter has waited for 50 ms. Calls with [Fair] are served in the order of their arrival.
 //
 // # Errors
 //
@@ -45,7 +46,8 @@
 //   - [ErrHeld]: another client has the lock. Try again later.
 //   - [ErrNoQuorum]: too few nodes answered. A [NodeError] for each failed node says why.
 //   - [ErrLost]: a held lock is not valid any more, and another client may have it. Stop the work.
-//   - [ErrReleased] and [ErrNotHeld]: the lock was released before, or is nil.
+//   - [ErrReleased]: the lock has been released already.
+//   - [ErrNotHeld]: the *Lock is nil or zero.
 //   - [ErrConfig] and [ErrDuplicateNode]: an option, a name or the list of nodes must be corrected.
 //   - [ErrClosed]: the Locker was closed.
 //
@@ -71,9 +73,9 @@
 //
 // A node may forget locks when it restarts, is flushed, or is replaced by its replica.
 // Such a node has no vote until every lock that it forgot has expired. This quarantine
-// lasts as long as the longest TTL that the fleet grants ([Locker.MaxTTL]), and at least
-// 10 s. The nodes enforce it for every client. The nodes of a new fleet sit it out too,
-// unless an operator calls [Locker.Bootstrap].
+// lasts as long as the longest TTL that the nodes grant ([Locker.MaxTTL]), and at least
+// 10 s. The nodes enforce it for every client. A new set of nodes, or fleet, begins in
+// quarantine too, unless an operator calls [Locker.Bootstrap].
 //
 // # Tokens
 //

@@ -2,13 +2,14 @@ package redlock
 
 import "github.com/quorumlock/redlock/internal/errs"
 
+// These are the errors of this package. Match them with errors.Is.
 var (
 	// ErrHeld means that another client has the lock, or is acquiring it at this moment. Enough
 	// nodes answered to know that.
 	ErrHeld = errs.ErrHeld
-	// ErrNoQuorum means that too few nodes answered, or they answered too late. Who holds the lock
-	// is not known. A NodeError for each node that failed is joined to it. There is none
-	// if the Wait ended behind a crowd of other calls.
+	// ErrNoQuorum means that too few nodes answered, or that they answered too late. Who holds the
+	// lock is not known. A [NodeError] for each node that failed is joined to the error. There is
+	// no NodeError if the [Wait] ended while the call was still behind a crowd of other calls.
 	ErrNoQuorum = errs.ErrNoQuorum
 	// ErrLost means that the lock was held and is not valid any more, because its time ran out or
 	// too few nodes still have its value. Another client may hold it.
@@ -21,8 +22,8 @@ var (
 	ErrClosed = errs.ErrClosed
 	// ErrDuplicateNode means that one server is listed twice. Its vote would count twice.
 	ErrDuplicateNode = errs.ErrDuplicateNode
-	// ErrConfig means that an option, a name or a node cannot work. Every fault that was found is
-	// joined to it.
+	// ErrConfig means that an option, a name or a node is not usable. Every fault that was found is
+	// joined to the error.
 	ErrConfig = errs.ErrConfig
 )
 
@@ -35,6 +36,7 @@ type NodeError struct {
 	Err error
 }
 
+// Error returns the name of the node, followed by the text of Err.
 func (e *NodeError) Error() string {
 	return "redlock: node " + e.Node + ": " + errs.TextWithoutPrefix(e.Err)
 }

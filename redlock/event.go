@@ -7,87 +7,91 @@ import (
 	"github.com/quorumlock/redlock/internal/event"
 )
 
-// EventKind says what happened.
+// EventKind says what an [Event] reports. Its value is a short text, such as "acquire started".
 type EventKind string
 
-// Events of a call that takes a lock. They have the ctx of the call. Every AcquireStarted
+// These events are about a call that takes a lock. They have the ctx of the call. Every AcquireStarted
 // is followed by an AcquireEnded, and every WaitStarted by a WaitEnded.
 const (
-	// AcquireStarted: a call that takes a lock has begun, such as Lock, TryLock, Do or
-	// Resume. ID and Name are set. There is no event for a call that nests, or that is
-	// refused before it asks the nodes: because of its name or options, or because ctx
+	// AcquireStarted reports that a call that takes a lock has begun, such as Lock, TryLock, Do or
+	// Resume. ID and Name are set. There is no event for a call that returns a nested handle, or
+	// that is refused before it asks the nodes: because of its name or options, or because ctx
 	// descends from a lock on the same name.
 	AcquireStarted EventKind = event.AcquireStarted
-	// AcquireEnded: the call returns. If the lock is held, Err is nil and Token is set.
-	// Rounds and Duration cover the whole call. Handed says that the last holder handed
-	// the lock over.
+	// AcquireEnded reports that a call that takes a lock is returning. If it has the lock, Err is
+	// nil and Token is set. Rounds and Duration cover the whole call. Handed says whether the
+	// previous holder handed the lock over.
 	AcquireEnded EventKind = event.AcquireEnded
-	// WaitStarted: the call has found that it cannot have the lock now, and waits. Err
-	// says why.
+	// WaitStarted reports that a call cannot have its lock now, and waits. Err says why.
 	WaitStarted EventKind = event.WaitStarted
-	// WaitEnded: the call has stopped waiting. This event comes just before AcquireEnded,
+	// WaitEnded reports that a call has stopped waiting. This event comes just before AcquireEnded,
 	// with the same Err and Rounds. Duration is the time spent waiting.
 	WaitEnded EventKind = event.WaitEnded
-	// TokenWrittenBack: the nodes had different tokens for a lock, and a second round
-	// trip was needed.
+	// TokenWrittenBack reports that the nodes had different tokens for a lock, so that a second
+	// round trip was needed.
 	TokenWrittenBack EventKind = event.TokenWrittenBack
 )
 
-// Events of a lock that is held. ID is that of the acquisition; Name and Token are set.
-// Each lock ends with exactly one LockLost, LockDetached or ReleaseEnded, and Held there
-// says how long it was held. The events of Extend and Unlock have the ctx of that call.
-// The others have a ctx with the values of the one given to Lock.
+// These events are about a lock that is held. They have the ID of its acquisition, its Name and its
+// Token. Each lock ends with exactly one LockLost, LockDetached or ReleaseEnded, whose field Held says
+// how long the lock was held. The events of Extend and Unlock have the ctx of that call. The other
+// events have a ctx with the values of the ctx that was given to Lock.
 const (
-	// RenewEnded: the nodes have answered a renewal or an Extend, after Duration. With an
-	// Err the lock was not extended: after ErrNoQuorum the nodes are asked again, ErrLost
-	// is final.
+	// RenewEnded reports that the nodes have answered a renewal or an Extend, which took Duration.
+	// If Err is set, the lock was not extended. After ErrNoQuorum the nodes are asked again,
+	// whereas ErrLost is final.
 	RenewEnded EventKind = event.RenewEnded
-	// LockLost: the lock's time ran out, or its value was gone from the nodes. Err is the
-	// Reason.
+	// LockLost reports that a lock's time has run out, or that its value is gone from the nodes.
+	// Err is the result of [Lock.Reason].
 	LockLost EventKind = event.LockLost
-	// LockForgotten: the program dropped a Lock without Unlock. It is not renewed any
-	// more, and is lost at its Until.
+	// LockForgotten reports that the program has dropped a Lock without calling Unlock. The lock is
+	// not renewed any more, and is lost at its Until.
 	LockForgotten EventKind = event.LockForgotten
-	// LockDetached: Detach gave the lock up and kept its keys.
+	// LockDetached reports that [Lock.Detach] has given a lock up and left its keys on the nodes.
 	LockDetached EventKind = event.LockDetached
-	// ReleaseEnded: Unlock returns Err, after Duration. If Close released the lock, Err
-	// is ErrClosed and Duration is 0; the nodes may not have confirmed the release yet.
-	// A set of several Lockers (multilock.Join) also releases what it took in vain.
+	// ReleaseEnded reports that Unlock is returning Err, and has taken Duration. If Close released
+	// the lock, Err is ErrClosed and Duration is 0, and the nodes may not have confirmed the
+	// release yet. The event also comes when a set of several Lockers (multilock.Join) releases the
+	// locks of a failed attempt.
 	ReleaseEnded EventKind = event.ReleaseEnded
 )
 
-// Events of a node, which is in Node. Their ctx is context.Background. For nodes given to
-// NewNodes there are only NodeAdded, NodeSettled and NodeRemoved.
+// These events are about the node that the field Node names. Their ctx is context.Background. For nodes
+// given to [NewNodes] there are only NodeAdded, NodeSettled and NodeRemoved.
 const (
-	// NodeAdded: a Locker was made with this node. The node counts as up until another
+	// NodeAdded reports that a Locker was made with this node. The node counts as up until another
 	// event says otherwise.
 	NodeAdded EventKind = event.NodeAdded
-	// NodeRemoved: the Locker was closed.
+	// NodeRemoved reports that the Locker of this node was closed.
 	NodeRemoved EventKind = event.NodeRemoved
-	// NodeDown: the node does not answer, or cannot vote, and is left out. Err says why. The
-	// event comes again if the node is found to have another fault that somebody must mend.
+	// NodeDown reports that the node does not answer or cannot vote, so that the Locker goes on
+	// without it. Err says why. The event comes again if the node turns out to have another fault
+	// that an operator must correct.
 	NodeDown EventKind = event.NodeDown
-	// NodeQuarantined: the node answers but does not vote, since it may have forgotten
-	// locks, or since Sentinel may have promoted a replica that it has lost sight of. Err
-	// says why and, if known, for how long. The event comes with the first request that
-	// the node refuses for this reason, or when a node that was down is back.
+	// NodeQuarantined reports that the node answers but does not vote. Either it may have forgotten
+	// locks, or Sentinel may have promoted a replica that the node has lost sight of. Err says why
+	// and, if known, for how long. The event comes with the first request that the node refuses for
+	// this reason, or when a node that was down is back.
 	NodeQuarantined EventKind = event.NodeQuarantined
-	// NodeMayEvict: the node has an eviction policy, so it loses its vote when its memory
-	// is full. Err names the policy and says what to do. The event comes when the Locker
+	// NodeMayEvict reports that the node has an eviction policy, and so loses its vote when its
+	// memory is full. Err names the policy and says what to do. The event comes when the Locker
 	// first connects, and when the policy changes to one that evicts.
 	NodeMayEvict EventKind = event.NodeMayEvict
-	// NodeUp: the node answers again and is not in quarantine, or its quarantine is over.
+	// NodeUp reports that the node answers again and is not in quarantine, or that its quarantine
+	// is over.
 	NodeUp EventKind = event.NodeUp
-	// NodeSettled: the quarantine of a node is over, and this Locker has told it above
-	// which token it must stay. That number is in Token. An Err says that too few other
-	// nodes could be asked for their tokens. Whether tokens still rise then depends on
-	// the clocks of the nodes.
+	// NodeSettled reports that the quarantine of the node is over, and that this Locker has given
+	// it a token floor: a number that its tokens must stay above. Token is that floor. Err is set
+	// if too few other nodes could be asked for their tokens. Whether tokens still rise then
+	// depends on the clocks of the nodes.
 	NodeSettled EventKind = event.NodeSettled
 )
 
-// Event is something that happened. Fields that its kind does not mention are zero. An
-// Event holds no secret: no password, and no lock value.
+// Event is what a Locker reports to the function of [WithObserver]. Fields that the documentation
+// of its Kind does not mention are zero. An Event contains no secret: no password, and no lock
+// value.
 type Event struct {
+	// Kind says what has happened.
 	Kind EventKind
 	// ID is the number of the acquisition, unique in this process. All events of one lock
 	// have the same ID.
@@ -106,7 +110,8 @@ type Event struct {
 	Duration time.Duration
 	// Held is how long the lock was held, counted from the return of Lock.
 	Held time.Duration
-	Err  error
+	// Err is the error of the operation, or the reason for the event.
+	Err error
 }
 
 // adaptObserver converts a user's observer to one that takes the internal events.

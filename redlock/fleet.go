@@ -16,9 +16,9 @@ import (
 //
 // Bootstrap needs an answer from every node. It returns
 //
-//   - [ErrNoQuorum] if a node did not answer, or cannot vote because it is a replica. Some nodes may
-//     vote already. To finish, call it again on the same Locker within half a MaxTTL. Each call
-//     confirms anew that nobody holds a lock.
+//   - [ErrNoQuorum] if a node did not answer, or cannot vote, for example because it is a replica. Some
+//     nodes may vote already. To finish, call Bootstrap again on the same Locker within half a MaxTTL.
+//     Each call confirms anew that nobody holds a lock.
 //   - [ErrConfig] if a node has been in use, or has a key that may be a lock. Wait for the quarantine
 //     instead, which counts from the first attempt to lock. The nodes then vote by themselves.
 //   - [ErrClosed] after Close.
@@ -26,8 +26,9 @@ func (l *Locker) Bootstrap(ctx context.Context) error {
 	return l.acquirer().Fleet.Bootstrap(ctx)
 }
 
-// MaxTTL is the longest TTL or Lease that the nodes grant, as they last reported it. A
-// change is known within two seconds. If no node has one yet, it is the Locker's own (WithMaxTTL).
+// MaxTTL returns the longest TTL or Lease that the nodes grant, as they last reported it. The
+// Locker learns of a change within two seconds. If no node has a MaxTTL yet, the result is the
+// Locker's own: see [WithMaxTTL].
 func (l *Locker) MaxTTL() time.Duration {
 	return l.group().MaxTTL()
 }
@@ -51,15 +52,15 @@ func (l *Locker) SetMaxTTL(ctx context.Context, d time.Duration) (changed bool, 
 	return l.acquirer().Fleet.SetMaxTTL(ctx, d)
 }
 
-// Ready returns nil if a majority of the nodes grants locks now. It is for a readiness check such
-// as /readyz. Otherwise the error is that of a TryLock: ErrNoQuorum, with a NodeError for each node
-// that failed, ErrConfig, ErrClosed, or one that matches ctx.Err().
+// Ready returns nil if a majority of the nodes grants locks now. It is meant for a readiness check
+// such as /readyz. Its errors are those of [Locker.TryLock]: [ErrNoQuorum] with a [NodeError] for
+// each node that failed, [ErrConfig], [ErrClosed], or an error that matches ctx.Err().
 //
-// Ready takes a lock on a random name that begins with "redlock:ready:", after the key prefix, and
-// releases it; the user needs the right to those keys. So it finds what keeps a lock from being
-// granted: missing rights, a full node, a quarantine. Like any first lock it starts the quarantine
-// of new nodes, so call Bootstrap before. It does not wait behind other calls, and is not counted
-// in the events of locks.
+// Ready takes and releases a lock on a random name that begins with "redlock:ready:", after the key
+// prefix. The Redis user needs access to those keys. In this way Ready finds whatever keeps a lock
+// from being granted, such as a missing permission, a full node or a quarantine. Like any first
+// lock, it starts the quarantine of new nodes, so call [Locker.Bootstrap] first. Ready does not
+// wait behind other calls, and emits none of the events of a lock.
 func (l *Locker) Ready(ctx context.Context) error {
 	return l.acquirer().Ready(ctx)
 }

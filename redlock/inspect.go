@@ -17,11 +17,12 @@ import (
 // State is what the nodes say about a name at one moment. It may be out of date when it
 // arrives. Use it for display, never to decide who may act.
 type State struct {
+	// Name is the name that was inspected.
 	Name string
 	// Held says that a majority of the nodes has the same value.
 	Held bool
-	// Value is that value, and Meta is the text that the holder gave. Both are empty if
-	// nobody holds the lock, or if readers do.
+	// Value is the value that a majority of the nodes has, and Meta is the text that its holder
+	// gave to the option [Meta]. Both are empty if nobody holds the lock, or if readers do.
 	Value, Meta string
 	// Readers are the values of the readers that share the name, each on a majority of
 	// the nodes. Each node reports its first hundred. With readers, Held is true.
@@ -46,22 +47,24 @@ type NodeState struct {
 	Err error
 }
 
-// Inspect asks all nodes who holds name, and changes nothing. It waits for every node that is
-// not silent. ErrNoQuorum: too few nodes answered; State has the answers that
-// came.
+// Inspect asks all nodes who holds name, and changes nothing. It waits until every node has
+// answered or has timed out. If too few nodes answered, it returns [ErrNoQuorum], together with a
+// State that has the answers that did arrive.
 func (l *Locker) Inspect(ctx context.Context, name string) (State, error) {
 	return inspect(ctx, l.group(), name)
 }
 
-// ForceUnlock deletes the lock on name on all nodes, whoever holds it. It is for
-// operators. The old holder does not know yet that it has lost the lock, so for a while
-// two clients may hold it. The old holder learns it from its next renewal, at its Until
-// at the latest; WithRevocation tells it at once.
+// ForceUnlock deletes the lock on name on all nodes, whoever holds it. It is meant for operators.
+// The old holder does not know yet that it has lost the lock, so for a while two clients may hold
+// it. The old holder learns of the loss from its next renewal, and at its Until at the latest. With
+// [WithRevocation] it learns at once.
 //
-// If nodes that have the lock cannot be reached, and nobody else takes the lock, the old
-// holder may keep it. Look with Inspect, and repeat. It is no error if nobody holds the
-// name. ErrNoQuorum: no majority confirmed the deletion. A key that is not a lock, of
-// another type, is left alone.
+// If some nodes that have the lock cannot be reached, and nobody else takes the lock, the old
+// holder may keep it. Check with [Locker.Inspect], and repeat the call if necessary. A key of
+// another Redis type is not a lock, and is left alone.
+//
+// ForceUnlock returns [ErrNoQuorum] if no majority confirmed the deletion. It is not an error if
+// nobody holds the name.
 func (l *Locker) ForceUnlock(ctx context.Context, name string) error {
 	return forceUnlock(ctx, l.group(), name)
 }

@@ -14,16 +14,19 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// listPageSize is how many names List inspects before it goes on, so that locks do not wait behind all of them.
+// listPageSize is how many names List inspects in one step, so that the requests of locks do not
+// wait behind a long list.
 const listPageSize = 256
 
-// List returns the locks whose names begin with prefix, sorted by name, as Inspect shows them.
-// A permit has the name of its slot. Held is false where nodes that did not answer make the
-// difference. ErrNoQuorum: too few nodes answered, and the list may lack some.
+// List returns the locks whose names begin with prefix, sorted by name, as [Locker.Inspect] shows
+// them. A permit is listed under the name of its slot. A lock is listed with Held set to false if
+// it is held or not depending on nodes that did not answer. If too few nodes answered, List returns
+// [ErrNoQuorum], together with a list that may be incomplete.
 //
-// List scans the keys of each node, so its time grows with the database. It leaves out other
-// data, and with it the locks of other libraries. It does not work on a Redis Cluster. If other data
-// has large values, let the user call STRLEN: or else they are read, which stalls the server.
+// List scans the keys of each node, so it takes longer on a larger database. It leaves out all
+// other data, including the locks of other libraries. It does not work on a Redis Cluster. If the
+// other data has large values, allow the Redis user to call STRLEN. Otherwise List reads those
+// values, which stalls the server.
 func (l *Locker) List(ctx context.Context, prefix string) ([]State, error) {
 	group := l.group()
 	names, noQuorum := scanNames(ctx, group, prefix)

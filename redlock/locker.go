@@ -30,28 +30,33 @@ func (l *Locker) group() *broadcast.Group { return l.acquirer().Group }
 // errNoClients is the fault of an empty list of clients.
 var errNoClients = errors.New("no nodes: give at least one client (five are usual, or three)")
 
-// New makes a Locker from clients, each connected to one independent master. It accepts a
-// redis.Client (with Sentinel, TLS, hooks …), and a ClusterClient if WithoutRestartGuard and
-// WithoutFencing are given. It refuses a Ring and a MultiDBClient (ErrConfig), which move
-// names to another server by themselves. An AutoPipeliner, or a struct of yours around a
+// New makes a Locker from go-redis clients, each connected to one independent master. It accepts a
+// redis.Client, which may use Sentinel, TLS or hooks. It accepts a ClusterClient only together with
+// [WithoutRestartGuard] and [WithoutFencing]. An AutoPipeliner, or a struct of yours around a
 // client, counts as the client in it: see [node.Unwrap].
 //
-// The clients stay the caller's: the Locker does not change them, and Close leaves them
-// open. The Locker does not use their pools. It makes its own connection to each node,
-// with the client's options, and a second one to listen on while a Lock waits. Close the
+// The caller keeps ownership of the clients: the Locker does not change them, and [Locker.Close]
+// leaves them open. The Locker does not use their pools. It makes its own connection to each node
+// with the client's options, and a second connection for messages while a call waits. Close the
 // Locker before its clients.
 //
-// New asks every node for its identity. It fails if a node is listed twice
-// (ErrDuplicateNode), if other clients of a node list another number of nodes, or if the
-// TTL is above the MaxTTL of the fleet (ErrConfig). A node that does not answer is no error:
-// it counts in N, and takes part when it is back. The same goes for a node that cannot vote,
-// such as a replica or one with an allkeys-* eviction policy: the event NodeDown says why. Only
-// if no majority is left without such nodes, New fails (ErrConfig). A silent node delays New by
-// at most two node timeouts, a slow one that answers each step in time by at most eight.
+// New asks every node for its identity. It returns
 //
-// If a node is due to vote again after a quarantine, New lets it catch up before it returns,
-// which takes a few round trips and at most eight node timeouts more. So programs that live for
-// one lock bring a restarted node back too.
+//   - [ErrDuplicateNode] if a node is listed twice.
+//   - [ErrConfig] for a Ring or a MultiDBClient, which move names to another server by themselves.
+//   - [ErrConfig] if other clients of a node list another number of nodes, or if the TTL is above
+//     the MaxTTL of the fleet.
+//   - [ErrConfig] if so many nodes cannot vote that the others are no majority. A replica cannot
+//     vote, for example, nor can a node with an allkeys-* eviction policy.
+//
+// A node that does not answer is not an error. It counts towards the number of nodes, and takes
+// part when it is back. A minority of nodes that cannot vote is treated in the same way, and the
+// event [NodeDown] says what is wrong with each. A silent node delays New by at most two node
+// timeouts. A slow node that answers each step in time delays New by at most eight.
+//
+// If a node is due to vote again after a quarantine, New lets it catch up before it returns, which
+// takes a few round trips and at most eight more node timeouts. So even a program that exits after
+// one lock brings a restarted node back.
 func New(clients []redis.UniversalClient, opts ...Option) (*Locker, error) {
 	s, faults := resolveOptions(opts)
 	if len(clients) == 0 {
@@ -72,8 +77,8 @@ func New(clients []redis.UniversalClient, opts ...Option) (*Locker, error) {
 	})
 }
 
-// NewClients is New for a client library other than go-redis: see [node.Client]. Close
-// also closes these Clients.
+// NewClients is like [New], for a client library other than go-redis: see [node.Client]. Unlike the
+// clients of New, these clients are closed by [Locker.Close].
 func NewClients(clients []node.Client, opts ...Option) (*Locker, error) {
 	s, faults := resolveOptions(opts)
 	if len(clients) == 0 {
@@ -109,8 +114,8 @@ func newLocker(s settings.Locker, nodeCount int, newNode engine.NodeFactory) (*L
 	return (*Locker)(e), err
 }
 
-// NewNodes makes a Locker from nodes that do not use go-redis, or from simulated ones.
-// They stay the caller's. They must limit the time of their requests themselves.
+// NewNodes makes a Locker from your own implementations of [node.Node], such as simulated nodes.
+// The caller keeps ownership of the nodes. Each node must put a time limit on its requests itself.
 func NewNodes(nodes []node.Node, opts ...Option) (*Locker, error) {
 	s, faults := resolveOptions(opts)
 	if len(nodes) == 0 {
@@ -142,10 +147,10 @@ func isNil(v any) bool {
 	return !value.IsValid() || (value.Kind() == reflect.Pointer && value.IsNil())
 }
 
-// Close ends every Lock that still waits (ErrClosed), releases all held locks, and stops
-// the Locker's goroutines. It waits for that for at most two node timeouts. Keys that
-// could not be released by then expire with their TTL. Close also closes the clients of
-// Open and NewClients; those of New stay open. A second call does nothing.
+// Close makes every call that still waits return [ErrClosed], releases all held locks, and stops
+// the Locker's goroutines. It takes at most two node timeouts. Keys that could not be released in
+// that time expire with their TTL. Close also closes the clients of [Open] and [NewClients], but
+// not those of [New]. A second call does nothing.
 func (l *Locker) Close() error {
 	return l.engine().Close()
 }

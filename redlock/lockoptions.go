@@ -30,9 +30,9 @@ func TTL(d time.Duration) LockOption {
 	}
 }
 
-// MaxHold stops the renewal of a lock when d has passed since it was acquired. The lock
-// is lost at the Until that it has then, at most a TTL later. On Linux, d includes the time
-// for which the machine was suspended.
+// MaxHold stops the renewal of a lock when d has passed since it was acquired. The lock is then
+// lost at its [Lock.Until], at most a TTL later. On Linux, d includes the time for which the
+// machine was suspended.
 func MaxHold(d time.Duration) LockOption {
 	return func(c *lockConfig) {
 		c.MaxHold = d
@@ -41,18 +41,21 @@ func MaxHold(d time.Duration) LockOption {
 }
 
 // MinHold keeps the name taken until d after the lock was acquired, even if Unlock or Close comes
-// earlier. So a short job that several hosts try at about the same time runs on only one of them.
+// earlier. So a short job that several hosts try at about the same time runs on only one of them. d
+// may exceed the MaxTTL. On Linux, d includes the time for which the machine was suspended.
 //
-// Unlock does not wait until then: it ends the lock as usual, and the nodes that have the lock keep the name
-// for the rest of the time, also after the program has exited. ForceUnlock frees it at once. d may exceed the MaxTTL.
-// But nobody renews the name, so it is free earlier once a majority is without it: if the lock was won
-// by a bare majority, one node that loses its data is enough, after its quarantine.
+// Unlock does not wait for d to pass. It ends the lock as usual, and the nodes that have the lock
+// keep the name taken for the rest of the time, even after the program has exited. Unlock returns
+// nil only if a majority has confirmed that. [Locker.ForceUnlock] frees the name at once.
 //
-// The release starts the hold, and Unlock returns nil only if a majority has confirmed that. There is no
-// hold if the holder dies, if the lock is lost, as at the end of a Lease or MaxHold, or if the call for
-// a set fails. But Close judges each name of a set by itself: if only its release shows that one was
-// lost, the others are kept. Detach does not pass the hold on to Resume. On Linux, d includes the time
-// for which the machine was suspended.
+// Nobody renews the name during that time, so it becomes free early if a majority of the nodes no
+// longer has it. If the lock was won by a bare majority, it is enough that one node loses its data
+// and finishes its quarantine.
+//
+// It is the release that starts the hold. So there is no hold if the holder dies, if the lock is
+// lost, as at the end of a [Lease] or [MaxHold], or if the call for a set of locks fails. Close,
+// however, judges each name of a set by itself: if it takes the release to show that one name was
+// lost, the other names stay taken. [Lock.Detach] does not pass the MinHold on to [Locker.Resume].
 func MinHold(d time.Duration) LockOption {
 	return func(c *lockConfig) { c.MinHold = d }
 }
@@ -68,22 +71,22 @@ func Reentrant() LockOption {
 	return func(c *lockConfig) { c.Reentrant = true }
 }
 
-// Fair serves all waiters that use Fair in the order in which they came, by the clocks of
-// the nodes. Without Fair, a newcomer may take the lock in the moment between two
-// holders, until the first waiter has waited 50 ms. Fair costs one more round trip when nobody
-// waits. Permits that are released in quick succession keep the order only roughly: see
-// docs/operations.md.
+// Fair serves all waiters that use Fair in the order of their arrival, by the clocks of the nodes.
+// Without Fair, a newcomer may take the lock in the moment between two holders, until the first
+// waiter has waited for 50 ms. Fair costs one more round trip when nobody waits. Permits that are
+// released in quick succession keep the order only roughly: see docs/operations.md.
 //
-// A waiter whose process died or was cut off loses its place after three tenths of the
-// TTL, at most 3 s. There is no order if the nodes cannot send messages (docs/rules.md,
-// R13).
+// A waiter whose process has died or is cut off loses its queue entry after three tenths of the
+// TTL, and after 3 s at the latest. There is no order if the nodes cannot send messages (R13 in
+// docs/rules.md).
 func Fair() LockOption {
 	return func(c *lockConfig) { c.Fair = true }
 }
 
-// Wait limits how long Lock waits, in addition to its ctx. With 0, Lock makes one round,
-// as TryLock does. While a majority of the nodes answers, the call ends at most a round trip
-// after d. Only its first attempt runs to its decision, however long that takes.
+// Wait limits how long a call waits for its lock, in addition to its ctx. With 0, [Locker.Lock]
+// makes one round, as [Locker.TryLock] does. While a majority of the nodes answers, the call ends
+// at most one round trip after d. The exception is the call's first attempt, which always runs to
+// its decision, however long that takes.
 func Wait(d time.Duration) LockOption {
 	return func(c *lockConfig) {
 		c.Wait = d
@@ -91,8 +94,8 @@ func Wait(d time.Duration) LockOption {
 	}
 }
 
-// Meta attaches a text that Inspect shows, such as a host name or a job number. The text
-// is part of the lock's value on the nodes, so keep it short: at most 1024 bytes.
+// Meta attaches a text that [Locker.Inspect] shows, such as a host name or a job number. The text
+// is part of the lock's value on the nodes, so keep it short. The limit is 1024 bytes.
 func Meta(s string) LockOption {
 	return func(c *lockConfig) { c.Meta = s }
 }

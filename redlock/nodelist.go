@@ -6,11 +6,12 @@ import (
 	"unicode"
 )
 
-// urlStart matches a separator followed by a scheme, which is where the next URL begins. A comma alone does not
-// do, because it may be part of a password: url.UserPassword does not escape commas.
+// urlStart matches a separator followed by a scheme, which is where the next URL begins. A comma
+// alone is not enough, because it may be part of a password: url.UserPassword does not escape
+// commas.
 var urlStart = regexp.MustCompile(`(^|[\s,;])["'\s\x{feff}]*[a-zA-Z][a-zA-Z0-9+.-]*://`)
 
-// SplitNodes returns the URLs in a text, for Open. The command reads REDLOCK_NODES with it:
+// SplitNodes returns the URLs in a text, for [Open]. The redlock command reads REDLOCK_NODES with it:
 //
 //	locker, err := redlock.Open(redlock.SplitNodes(os.Getenv("REDLOCK_NODES")))
 //

@@ -28,8 +28,8 @@ import (
 //
 //	rediss://host:6379?cacert=/etc/redis/ca.pem&cert=/etc/redis/client.pem&key=/etc/redis/client.key
 //
-// If you have a [crypto/tls.Config], make go-redis clients with it, and give them to New.
-// New says which errors to expect.
+// If you have a [crypto/tls.Config], make go-redis clients with it, and give them to [New].
+// Open returns the same errors as New, and [ErrConfig] for a URL that is not valid.
 func Open(urls []string, opts ...Option) (*Locker, error) {
 	s, faults := resolveOptions(opts)
 	if len(urls) == 0 {

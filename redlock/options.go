@@ -32,19 +32,25 @@ func WithTTL(d time.Duration) Option {
 	return func(c *config) { c.TTL = d }
 }
 
-// WithMaxTTL sets the longest TTL or Lease that this Locker asks for. Without it, the limit is
-// the MaxTTL of the fleet, which no Locker exceeds: see [Locker.SetMaxTTL]. Nodes of which none
-// has a MaxTTL yet get that of their first client: d, or without this option its TTL.
+// WithMaxTTL sets the longest TTL or Lease that this Locker asks for. Without this option, the
+// limit is the MaxTTL of the fleet, which no Locker can exceed: see [Locker.SetMaxTTL].
 //
-// Where the fleet cannot be asked (WithoutRestartGuard, NewNodes), the default limit is the TTL.
+// If no node has a MaxTTL yet, the first Locker that uses the nodes sets it: to d, or without this
+// option to its TTL.
+//
+// With [WithoutRestartGuard] or [NewNodes], the Locker cannot ask the fleet for its MaxTTL, and the
+// default limit is the Locker's TTL.
 func WithMaxTTL(d time.Duration) Option {
 	return func(c *config) { c.MaxTTL = d }
 }
 
-// WithMinQuarantine sets the shortest time that a node which may have forgotten locks sits
-// out, for when the MaxTTL of the fleet is shorter. The default is 10 s: locks up to that length are
-// safe even if all nodes lose everything (R9). A round that takes longer is not counted. Less
-// is for tests that restart nodes in real time; all clients of the nodes must then agree.
+// WithMinQuarantine sets the shortest quarantine, which is the time for which a node that may have
+// forgotten locks has no vote. It matters if the MaxTTL of the fleet is shorter than d. The default
+// is 10 s. Locks of up to that length are safe even if all nodes lose all their data (R9 in
+// docs/rules.md). A round that takes longer than d does not count as won.
+//
+// A lower value is meant for tests that restart nodes in real time. All clients of the nodes must
+// then use the same value.
 func WithMinQuarantine(d time.Duration) Option {
 	return func(c *config) { c.MinQuarantine = d }
 }
@@ -61,7 +67,7 @@ func WithoutRestartGuard() Option {
 	return func(c *config) { c.RestartGuard = false }
 }
 
-// WithoutFencing switches fencing tokens off: Token is 0.
+// WithoutFencing switches fencing tokens off, so that [Lock.Token] returns 0.
 func WithoutFencing() Option {
 	return func(c *config) { c.Fencing = false }
 }
@@ -74,25 +80,29 @@ func WithObserver(f func(context.Context, Event)) Option {
 	return func(c *config) { c.Events.Observer = adaptObserver(f) }
 }
 
-// WithRevocation tells a holder at once when ForceUnlock, or the command `redlock
-// unlock`, takes its lock away. The lock is lost then. Without this option the holder
-// learns it from its next renewal, up to a third of the TTL later. The option costs a
+// WithRevocation makes a holder learn at once that [Locker.ForceUnlock], or the command `redlock
+// unlock`, has taken its lock away. The lock then counts as lost. Without this option the holder
+// learns of the loss from its next renewal, up to a third of the TTL later. The option costs a
 // subscription on every node for as long as a lock is held.
 func WithRevocation() Option {
 	return func(c *config) { c.Revocation = true }
 }
 
-// WithDrift sets by how much the clocks of nodes and holder may differ in rate. The
-// default is 0.01, which is 1 %. A lock is valid for its TTL less this part and 2 ms. Above
-// a third, locks are renewed more often, after half of that time.
+// WithDrift sets by how much the clocks of nodes and holder may differ in rate. The default is
+// 0.01, which is 1 %. A lock is valid for its TTL, minus this fraction of the TTL, minus 2 ms. With
+// a factor above a third, a lock is renewed after half of that validity, which is sooner than after
+// a third of its TTL.
 func WithDrift(factor float64) Option {
 	return func(c *config) { c.DriftFactor = factor }
 }
 
-// WithNodeTimeout sets how long a node may be silent while a request waits, whatever time-outs
-// the client has. It must be more than a round trip. The default is a twentieth of the TTL, but
-// at least 10 ms and at most 250 ms. Nodes given to NewNodes limit their requests themselves:
-// give their limit here if it is longer, or the Locker takes their answers for a sign of overload.
+// WithNodeTimeout sets how long a node may be silent while a request waits, whatever time-outs its
+// client has. d must be longer than a round trip. The default is a twentieth of the TTL, but at
+// least 10 ms and at most 250 ms.
+//
+// Nodes given to [NewNodes] put a time limit on their requests themselves. If their limit is longer
+// than the default, pass it as d. Otherwise the Locker takes their slow answers for a sign of
+// overload.
 func WithNodeTimeout(d time.Duration) Option {
 	return func(c *config) { c.NodeTimeout = d }
 }
@@ -115,30 +125,31 @@ func WithRetry(backoff func(attempt int) time.Duration) Option {
 	return func(c *config) { c.Backoff = backoff }
 }
 
-// WithEarlyUnlock lets Unlock return once the release has left for the nodes, without
-// their answers. That saves a round trip, which counts if the nodes are far away. Unlock
-// then does not tell whether the release was confirmed, or the lock lost at the last
-// moment. With a ctx that has ended, and while a MinHold lasts, Unlock waits for the nodes
-// as usual. A program that exits at once should close its Locker before, see Unlock.
+// WithEarlyUnlock lets [Lock.Unlock] return as soon as the release has been sent, without the
+// answers of the nodes. That saves a round trip, which matters if the nodes are far away. Unlock
+// then does not report whether the release was confirmed, or whether the lock was lost at the last
+// moment. With a ctx that has ended, and while a [MinHold] lasts, Unlock waits for the nodes as
+// usual. A program that exits right after Unlock should close its Locker first.
 func WithEarlyUnlock() Option {
 	return func(c *config) { c.EarlyUnlock = true }
 }
 
-// WithNodeNames sets the names of the nodes of New or Open in errors, events and logs, in
-// the order of the nodes. The default is the address of the client. go-redis does not
-// tell the address of a Sentinel client; such a node is called "sentinel#3" if it is the
-// third.
+// WithNodeNames sets the names that errors, events and logs use for the nodes of [New],
+// [NewClients] or [Open], in the order of the nodes. The default is the address of the client.
+// go-redis does not reveal the address of a Sentinel client, so such a node is called "sentinel#3"
+// if it is the third in the list.
 func WithNodeNames(names ...string) Option {
 	return func(c *config) { c.NodeNames = append([]string{}, names...) }
 }
 
-// WithLogger logs what the caller cannot learn from a return value. By default nothing is
-// logged.
+// WithLogger sets a logger for what the caller cannot learn from a return value. By default nothing
+// is logged. The levels are:
 //
-//   - Warning: a lock was lost or forgotten; a node is left out, is in quarantine, or
-//     has settled without enough of the other nodes; the release of a Do was not confirmed.
-//   - Info: a node is back.
-//   - Debug: a token was written back; a renewal failed and is tried again.
+//   - Warn: a lock was lost or forgotten; a node is down, is in quarantine, may evict keys, or has
+//     caught up without enough of the other nodes; the release at the end of a Do was not
+//     confirmed.
+//   - Info: a node is back, or has caught up after its quarantine.
+//   - Debug: a token was written back; a renewal has failed and is tried again.
 func WithLogger(l *slog.Logger) Option {
 	return func(c *config) { c.Events.Logger = l }
 }

@@ -7,9 +7,9 @@ import (
 	"github.com/quorumlock/redlock/internal/settings"
 )
 
-// Semaphore lets a limited number of holders in at a time (R15). It is safe for
-// concurrent use. It has no state of its own and needs no Close: make one where you use
-// it.
+// Semaphore lets a limited number of holders in at a time (R15 in docs/rules.md). It is safe
+// for concurrent use. It has no state of its own and needs no Close: make one with
+// [Locker.Semaphore] where you use it.
 //
 // Each permit is a lock of its own, on one of k slots, and needs a majority of the nodes.
 // So k permits never have more than k holders, whatever the nodes do. (If each node
@@ -40,19 +40,25 @@ func (l *Locker) Semaphore(name string, permits int) *Semaphore {
 	return (*Semaphore)(l.acquirer().Semaphore(name, permits))
 }
 
-// Acquire takes a permit, and waits for one if necessary. It takes the options of
-// [Locker.Lock] except Reentrant, and returns the same errors: ErrHeld at once, if ctx
-// descends from the Contexts of all permits. Waiters are served in the order in which they
-// came. Without [Fair], a call may overtake one that came a moment earlier: see R14 in docs/rules.md.
+// Acquire takes a permit, and waits for one if necessary. It accepts the options of [Locker.Lock]
+// except [Reentrant], and returns the same errors. It returns [ErrHeld] at once if ctx descends
+// from the Contexts of all permits, because the call would wait for itself.
+//
+// Waiters are served in the order of their arrival. Without [Fair], a call may overtake one that
+// arrived a moment earlier: see R14 in docs/rules.md.
 func (s *Semaphore) Acquire(ctx context.Context, opts ...LockOption) (*Lock, error) {
 	return asLock(s.semaphore().Acquire(ctx, settings.ApplyLockOptions(opts)))
 }
 
-// TryAcquire takes a permit if one is free. It needs one round trip to find a free slot,
-// and another to take it. It skips the first if this Locker has just released a permit.
-// ErrHeld: no permit is free, or others were quicker. ErrNoQuorum: too few nodes
-// answered. The option Wait does not apply. With more than 100 permits, one that has expired
-// may go unnoticed for up to a second.
+// TryAcquire takes a permit if one is free. The option [Wait] does not apply. If TryAcquire gets no
+// permit, it returns
+//
+//   - [ErrHeld] if no permit is free, or if other calls were quicker.
+//   - [ErrNoQuorum] if too few nodes answered.
+//
+// TryAcquire needs one round trip to find a free slot, and another to take it. It skips the first
+// if this Locker has just released a permit. In a semaphore with more than 100 permits, an expired
+// permit may go unnoticed for up to a second.
 func (s *Semaphore) TryAcquire(ctx context.Context, opts ...LockOption) (*Lock, error) {
 	return asLock(s.semaphore().TryAcquire(ctx, settings.ApplyLockOptions(opts)))
 }

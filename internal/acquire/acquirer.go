@@ -11,7 +11,8 @@
 //  4. A waiter may also get the key without a round, by a hand-over (grant.go).
 //
 // A failed attempt returns a *claim.Refusal if the nodes have decided against it. Any other error ends the
-// call. deadline.go has the rules of the option Wait.
+// call. deadline.go has the rules of the option Wait. TryLock does not wait, but breaks ties (try.go).
+// A set is split into one part per Locker (parts.go), and several parts are taken in turn (join.go).
 package acquire
 
 import (
@@ -31,7 +32,7 @@ import (
 	"github.com/quorumlock/redlock/internal/waitqueue"
 )
 
-// Acquirer has the parts of one Locker that its calls use. It has no state of its own.
+// Acquirer bundles those parts of one Locker that the calls for locks use. It has no state of its own.
 type Acquirer struct {
 	Group         *broadcast.Group
 	Tokens        *tokens.Proposer
@@ -106,7 +107,8 @@ func (a *Acquirer) reenter(ctx context.Context, name string, options settings.Lo
 }
 
 // attemptSecondReader is the attempt of an RLock whose ctx comes from a reader of the same name. Such a call
-// waits for failed nodes, but not for other clients: whoever keeps it out is waiting for the first reader.
+// waits for failed nodes, but not for other clients: only a waiting writer can keep a second reader out, and
+// that writer is waiting for the first reader.
 func (c *call) attemptSecondReader() error {
 	err := c.attemptName()
 	if refusal := claim.AsRefusal(err); refusal != nil && refusal.HeldByAnother() {

@@ -32,7 +32,7 @@ type call struct {
 	// began is when the call began, on Go's clock. The Wait and the durations of events count from it.
 	began time.Time
 
-	// arrival is when the call began, on the Locker's clock. The call's ticket is derived from it.
+	// arrival is when the call began, on the Locker's clock. The call's ticket in the queues is derived from it.
 	arrival time.Time
 
 	// waitBegan is when WaitStarted was emitted. It is zero until then.
@@ -44,7 +44,7 @@ type call struct {
 	// lane is the lane in which the call's next broadcast waits for admission.
 	lane admission.Lane
 
-	// backoff is the latest pause that the function of WithRetry has returned for this call.
+	// backoff is the pause that the function of WithRetry last returned for this call.
 	backoff time.Duration
 
 	// attempted is true once the first attempt is over.
@@ -53,7 +53,8 @@ type call struct {
 	// queued is true if the call has had to wait in the queues.
 	queued bool
 
-	// inTurn is true during an attempt for something that no earlier waiter needs.
+	// inTurn is true while the call asks for a key that no earlier waiter needs, so that the nodes do not
+	// make it give way to their queues.
 	inTurn bool
 
 	// turnSlot is the slot to ask for when it is the call's turn for a permit.

@@ -11,7 +11,8 @@ import (
 )
 
 // acceptGrant makes the call's lock from a key that was handed over. If that fails, the key is given back.
-// The results are those of runAttempt.
+// acceptGrant returns a refusal if the call should continue to wait. Otherwise the refusal is nil, and the
+// error is the result of the call.
 func (c *call) acceptGrant(wakeup waitqueue.Wakeup) (*claim.Refusal, error) {
 	c.targets[0].key = wakeup.Grant.Key
 	c.queued = true
@@ -33,8 +34,8 @@ func (c *call) acceptGrant(wakeup waitqueue.Wakeup) (*claim.Refusal, error) {
 	return nil, err
 }
 
-// canKeepGrant reports whether a grant can be the lock as it is: it fits the call, it has a fencing token,
-// and most of its validity is left.
+// canKeepGrant reports whether a grant can become the lock without another round. The grant must have been
+// made for this call's options, must have a fencing token, and must have most of its validity left.
 func (c *call) canKeepGrant(grant *waiting.Grant) bool {
 	for _, fromNode := range grant.Nodes {
 		if fromNode.MessageReceived && fromNode.Token == 0 && c.settings().Fencing {
@@ -52,7 +53,7 @@ func (c *call) canKeepGrant(grant *waiting.Grant) bool {
 }
 
 // keepGrant makes a grant the lock. It treats the nodes' messages as the votes of a round that began at
-// grant.ValidFrom, and sends nothing.
+// grant.ValidFrom, so it sends no request unless the token has to be written back.
 func (c *call) keepGrant(grant *waiting.Grant, handedOver *claim.Claim) error {
 	if !c.Claims.Track(handedOver) {
 		c.Waiters.GiveBack(handedOver)

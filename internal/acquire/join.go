@@ -49,8 +49,8 @@ func cancelOnAnyClose(ctx context.Context, parts []*setPart) (context.Context, c
 
 // attemptParts takes one part after the other, and stores each handle at its position in result.
 //
-// It waits only for the names of the first part, while it holds nothing. The other parts must be free at
-// once, because their holder may be waiting for a name that this call holds by then.
+// The call waits only for the names of the first part, while it holds nothing. The other parts must be free
+// at once. Waiting for them could deadlock, because their holder may be waiting for a name of the first part.
 func (c *call) attemptParts(parts []*setPart, result []*held.Handle) error {
 	if c.lane == admission.LaneRetries {
 		// A retry waits for admission now, while it holds nothing. Each part is then admitted by itself.
@@ -101,7 +101,8 @@ func (c *call) waitForPart(part *setPart) ([]*held.Handle, error) {
 		c.lastResult = inner.lastResult
 		return handles, err
 	}
-	// The inner call has no result of its own. These errors make the outer call report its last result.
+	// The inner call was never refused. If it has run out of time, ErrWaitOver or the bare error of ctx makes
+	// the outer call report the refusal of an earlier attempt.
 	if err == errNeverAttempted {
 		return nil, errs.ErrWaitOver
 	}

@@ -36,7 +36,7 @@ func (c *call) listFreeSlots(wanted int) (slotListing, error) {
 			return slotListing{}, errs.ErrWaitOver
 		}
 		firstSlot := listing.nextPage
-		// The next page lists the slots from firstSlot on again.
+		// Slots from firstSlot on are dropped here, because the next page lists them again.
 		earlierPages := slices.DeleteFunc(listing.free, func(slot int) bool { return slot >= firstSlot })
 		listing, err = c.listPage(firstSlot, wanted-len(earlierPages))
 		if err != nil {

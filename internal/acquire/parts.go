@@ -16,7 +16,7 @@ import (
 // maxSetSize is how many locks one request may take. A longer script would block the node for other clients.
 const maxSetSize = 100
 
-// setPart is those names of a set that belong to one Locker.
+// setPart has those names of a set that belong to one Locker.
 type setPart struct {
 	acquirer *Acquirer
 	options  settings.Lock
@@ -64,7 +64,7 @@ func splitSet(acquirers []*Acquirer, names []string, options settings.Lock) ([]*
 	return parts, nil
 }
 
-// distinctFaults removes repeated faults, since every part reports a wrong option.
+// distinctFaults removes repeated faults. A wrong option would otherwise be reported once for each part.
 func distinctFaults(faults []error) []error {
 	var distinct []error
 	for _, fault := range faults {
@@ -143,8 +143,8 @@ func fleetSortKey(group *broadcast.Group) string {
 }
 
 // majoritiesOverlap reports whether two Lockers share so many nodes that neither has a majority among its
-// other nodes. They cannot hold the same key at once then. Nodes are compared by the identity that their
-// servers report, because different servers may have the same address.
+// other nodes. Two such Lockers cannot hold the same key at once. Nodes are compared by the identity that
+// their servers report, because different servers may have the same address.
 func majoritiesOverlap(a, b *broadcast.Group) bool {
 	serversOfB := make(map[string]bool)
 	for _, n := range b.OwnedNodes {

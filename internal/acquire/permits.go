@@ -13,13 +13,14 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// baseSearchTries is how many slots that look free a search tries, unless the semaphore is large.
+// baseSearchTries is how many apparently free slots one search tries to take. A search that may overtake
+// waiters gets more tries in a large semaphore.
 const baseSearchTries = 4
 
 // attemptPermit is the attempt of a call for one permit.
 func (c *call) attemptPermit() error {
 	if !c.inTurn {
-		// A call that retries outside the queues never gets a turn, so it may overtake waiters, as a try may.
+		// A call that retries outside the queues never gets a turn, so it may overtake waiters, like TryAcquire.
 		isRetry := c.attempted
 		return c.searchPermit(c.options.IsTry() || isRetry)
 	}
@@ -53,7 +54,7 @@ func (c *call) searchPermit(mayOvertake bool) error {
 
 	tries := baseSearchTries
 	if mayOvertake {
-		// A node lists a limited number of slots at once, and such a call has no queue to fall back on.
+		// Many calls may compete for the few slots that a node lists at once, and this call has no queue to join.
 		tries += slots.Permits / protocol.MaxFreeSlotsListed
 	}
 	var lastRefusal error

@@ -15,7 +15,7 @@ import (
 // waitInQueues waits in the queues of the nodes, and makes an attempt whenever it is the call's turn.
 //
 // If done is true, err is the result of the call. Otherwise the caller must make the next attempt itself,
-// because the nodes have no queues, or because the Wait has ended before the call had any result.
+// because the queues cannot be used, or because the Wait has ended before the call had any result.
 func (c *call) waitInQueues(attempt func() error) (done bool, err error) {
 	if !c.retainsSubscriptions {
 		c.retainsSubscriptions = true
@@ -29,6 +29,7 @@ func (c *call) waitInQueues(attempt func() error) (done bool, err error) {
 	wakeups := c.Waiters.Arrive(waiter)
 	defer c.Waiters.Depart(waiter)
 	timeout := c.waitTimeout()
+	// inOvertime is true once the Wait is over and the call waits only for the result of its first poll.
 	inOvertime := false
 	for {
 		select {
@@ -86,8 +87,8 @@ func (c *call) newWaiter() *waiting.Call {
 	return waiter
 }
 
-// leaveUnusableQueues prepares the call for retries, because the nodes do not answer its polls. If the nodes
-// are broken, the next round will say how.
+// leaveUnusableQueues prepares the call for retries, because the nodes reject its polls or do not answer
+// them. If the nodes have a fault, the next round will report it.
 func (c *call) leaveUnusableQueues(reason waiting.Reason) {
 	c.queued = false
 	if reason == waiting.PollsUnsupported {
@@ -114,7 +115,8 @@ func (c *call) actOnWakeup(waiter *waiting.Call, wakeup waitqueue.Wakeup, attemp
 	return false, nil
 }
 
-// attemptInTurn is runAttempt for a call whose turn has come. For a permit, slot is the slot to ask for.
+// attemptInTurn makes the attempt of a call whose turn has come, and has the results of runAttempt. For a
+// permit, slot is the slot to ask for.
 func (c *call) attemptInTurn(slot int, attempt func() error) (*claim.Refusal, error) {
 	c.inTurn = true
 	c.turnSlot = slot

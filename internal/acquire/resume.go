@@ -26,8 +26,8 @@ func (a *Acquirer) Resume(ctx context.Context, name, value string, options setti
 		return nil, err
 	}
 
-	// Until the nodes know that this Resume has won, they tell a competing one to try again. The lock has
-	// been won whatever ends this wait.
+	// Until the nodes know that this Resume has won, they tell a competing Resume to try again. An error of
+	// this wait is ignored, because the lock has been won already.
 	handle := c.targets[0].handle
 	waitCtx, cancel := context.WithTimeout(ctx, time.Until(handle.Until())/2)
 	defer cancel()
@@ -48,6 +48,7 @@ func (c *call) resume(oldValue string) (oldValueRetired <-chan struct{}, err err
 	if err != nil {
 		return nil, err
 	}
+	// The release also deletes the old value on the nodes where the round has not replaced it.
 	release := c.Group.NewGather(protocol.Release{Key: c.targets[0].key, Value: oldValue, RepeatFor: c.options.TTL}.Request())
 	release.Send()
 	return release.Decided(), nil

@@ -71,7 +71,7 @@ func (c *call) round(targets []target) error {
 // ErrClosed, or the error of ctx.
 func (c *call) awaitAdmission() error {
 	pending := c.Group.Admission.Enqueue(c.lane, min(c.backoff, c.settings().Heartbeat()))
-	// Further broadcasts of the same attempt do not queue behind other waiters again.
+	// An attempt waits behind other waiters only once, so its further broadcasts take the prompt lane.
 	c.lane = admission.LanePrompt
 	var err error
 	if !pending.Immediate() {
@@ -161,6 +161,7 @@ func (c *call) conclude(targets []target, bid *claim.Bid) error {
 	return err
 }
 
+// holdIfWon waits for the decision of a bid, and after a win stores a handle in each target.
 func (c *call) holdIfWon(targets []target, bid *claim.Bid) error {
 	if err := c.awaitDecision(bid); err != nil {
 		return err

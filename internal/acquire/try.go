@@ -34,7 +34,7 @@ func (c *call) try() error {
 // waits for the roll-back, by which time all nodes have voted, and updates the refusal with their votes.
 func (c *call) confirmTie(refusal *claim.Refusal, rounds int) bool {
 	nodeTimeout := c.settings().NodeTimeout
-	// Beside a silent node a single tie lasts two node timeouts, so the limit applies only from the third round.
+	// With a silent node one tie can take two node timeouts, so this time limit applies only from the third round.
 	tookTooLong := rounds > 2 && time.Since(c.began) >= 2*nodeTimeout
 	if tookTooLong || !refusal.HeldByAnother() {
 		return false
@@ -90,7 +90,7 @@ func (c *call) pauseAfterTie(refusal *claim.Refusal, previous broadcast.Tally, r
 		}
 		return c.Group.Sleep(c.ctx, pause) == nil
 	}
-	// A client that merely tries has a new value in each round, so a value that stays is that of a holder.
+	// A competing TryLock uses a new value in each round, so an unchanged value belongs to a holder.
 	if rounds > 1 && t.Replies[tieBreaker].Holder == previous.Replies[tieBreaker].Holder {
 		return false
 	}

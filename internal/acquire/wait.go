@@ -44,7 +44,7 @@ func (c *call) wait(attempt func() error) error {
 		c.emitWaitStarted()
 		refusedAt := time.Now()
 
-		// Without a quorum the queues cannot serve anybody. Only a Fair call needs its ticket meanwhile.
+		// Without a quorum the queues cannot serve anybody. A Fair call joins them anyway, to keep its order.
 		if c.topics != nil && (c.options.Fair || !errors.Is(c.lastResult, errs.ErrNoQuorum)) {
 			if done, err := c.waitInQueues(attempt); done {
 				return err
@@ -97,7 +97,7 @@ func (c *call) runAttempt(attempt func() error) (*claim.Refusal, error) {
 }
 
 // backOff returns when it is time to retry, after the given number of attempts. It also waits for the
-// roll-back of the refused attempt, whose keys would block the next.
+// roll-back of the refused attempt, whose keys would block the next attempt.
 func (c *call) backOff(attempts int, refusal *claim.Refusal, refusedAt time.Time) error {
 	if c.waitIsOver() {
 		return errs.ErrWaitOver

@@ -65,8 +65,9 @@ func (a *Admin) surveyRequest() node.Request {
 	return protocol.Survey{Pattern: a.group.Settings.Keys.Pattern("")}.Request()
 }
 
-// checkFleetIsNew returns ErrConfig unless the survey shows that no lock can be held. voting is the number
-// of nodes that vote already. That is allowed only if an unfinished Bootstrap of this Locker made them vote.
+// checkFleetIsNew returns ErrConfig unless the survey shows that no lock can be held. voting is the number of
+// nodes that vote already. Such nodes are allowed only if an unfinished Bootstrap of this Locker made them
+// vote.
 func (a *Admin) checkFleetIsNew(survey broadcast.Tally, voting int) error {
 	var faults []error
 	for i, reply := range survey.Replies {
@@ -87,7 +88,8 @@ func (a *Admin) checkFleetIsNew(survey broadcast.Tally, voting int) error {
 	return errs.Config(append(faults, advice))
 }
 
-// vouchForAll lets every surveyed node vote. began is a time before the survey was sent.
+// vouchForAll sends each surveyed node a Vouch, which lets it vote without a quarantine. began is a time
+// before the survey was sent.
 func (a *Admin) vouchForAll(ctx context.Context, survey broadcast.Tally, began time.Time) error {
 	var latestClock uint64
 	for _, reply := range survey.Replies {

@@ -52,9 +52,9 @@ type votingCheck struct {
 	doesNotVote bool
 }
 
-// KnownNotToVote reports whether node i has said that it does not vote, as it does from the loss of its
-// data until it has caught up. An answer from later than since is reused, so that one request serves all
-// locks of a set.
+// KnownNotToVote reports whether node i has said that it does not vote. A node says so from the loss of its
+// data until it has caught up. If the node was asked after the time since, that answer is reused, so that one
+// request serves all locks of a set.
 func (a *Admin) KnownNotToVote(i int, since time.Time) bool {
 	if stored, ok := a.votingChecks.Load(i); ok {
 		if last := stored.(votingCheck); last.askedAt.After(since) {

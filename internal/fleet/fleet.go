@@ -9,7 +9,7 @@
 //   - bootstrap.go lets the empty nodes of a new fleet vote without a quarantine.
 //   - maxttl.go changes the MaxTTL while the fleet is in use.
 //
-// Nothing in this package is on the path of a lock while all nodes vote.
+// While all nodes vote, this package sends no request for a lock whose TTL is within the MaxTTL.
 package fleet
 
 import (
@@ -88,7 +88,7 @@ func (a *Admin) askEach(ctx context.Context, requestFor func(i int) node.Request
 	return t, t.Explain(errs.ErrNoQuorum, "all nodes must answer")
 }
 
-// majorityLeft reports whether the nodes are still a majority without this many of them.
+// majorityLeft reports whether a majority remains if the given number of nodes is taken away.
 func (a *Admin) majorityLeft(without int) bool {
 	return a.group.Size()-without >= a.group.Majority()
 }

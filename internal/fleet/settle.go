@@ -13,8 +13,9 @@ import (
 )
 
 const (
-	// settleGrace is how long a quarantine must have been over before a node may vote without having heard
-	// from enough other nodes. The node measures this time itself, since a client may not live that long.
+	// settleGrace is how long a quarantine must have been over before a node may vote although too few other
+	// nodes have reported their counters. The node measures this time itself, since a client may not live
+	// that long.
 	settleGrace = 500 * time.Millisecond
 
 	// maxTokenLead is how far a token may be ahead of its node's clock. A node lowers a higher proposal to
@@ -23,16 +24,17 @@ const (
 )
 
 // settle is the catch-up job of node i. It gives the node a token floor, above which its tokens must stay,
-// and tells it the MaxTTL and how long its quarantine must last. If the quarantine turns out not to be
-// over yet, a later job completes the catch-up.
+// and tells it the MaxTTL and how long its quarantine must last. If the quarantine turns out not to be over
+// yet, a later job completes the catch-up.
 //
-// Normally the floor is above the highest counter of the other nodes. Their counters are read after the
-// quarantine has ended, or else a token could repeat. They must be read from so many voting nodes that
-// every majority without node i includes one of them. The other nodes get four node timeouts to answer.
+// Normally the floor is at least the highest counter of the other nodes. Their counters are read after the
+// quarantine has ended, or else a token could repeat. They must be read from so many voting nodes that every
+// majority without node i includes one of them. The MaxTTL and the length of the quarantine come from the
+// same voting nodes. The other nodes get four node timeouts to answer.
 //
 // If too few nodes vote, as after a majority has lost its data or in a fleet of one node, the floor is
-// computed from the clocks of the nodes instead. A client that reaches fewer nodes than a lock needs
-// leaves that step to other clients, which may reach more.
+// computed from the clocks of the nodes instead. A client that reaches fewer nodes than a lock needs leaves
+// that step to other clients, which may reach more.
 func (a *Admin) settle(i int) {
 	answerDeadline := time.Now().Add(4 * a.group.Settings.NodeTimeout)
 	for {
@@ -64,14 +66,15 @@ func (a *Admin) settle(i int) {
 	}
 }
 
-// settlePlan is a Settle request, and how well the other nodes back it.
+// settlePlan is a Settle request, together with how many other nodes have contributed to it.
 type settlePlan struct {
 	request protocol.Settle
 
 	// voters is the number of other nodes that vote and have reported their counters.
 	voters int
 
-	// tooFewVoters is true if the voters do not intersect every majority, so the floor comes from clocks.
+	// tooFewVoters is true if some majority includes none of the voters, so that the floor comes from clocks.
+	// It is false in a fleet of one node, which has no other nodes to wait for.
 	tooFewVoters bool
 
 	// allAnswered is true if every other node has answered, so that waiting would bring no more voters.
@@ -135,6 +138,7 @@ func (a *Admin) readNode(i int) protocol.MarkReply {
 // requiredVoters returns how many other nodes it takes to intersect every majority.
 func (a *Admin) requiredVoters() int { return a.group.Size() - a.group.Majority() + 1 }
 
+// reportSettled raises this Locker's token proposals above the floor of node i, and emits NodeSettled.
 func (a *Admin) reportSettled(i int, plan settlePlan) {
 	floor := plan.request.Floor
 	a.tokens.Observe(floor)

@@ -94,9 +94,9 @@ func (c *Cache) AddReleased(family string, slot int) {
 	}
 }
 
-// Guess returns a slot that may still be free, and marks it as requested until EndRequest. The nodes have
-// offered that slot to any waiters too. So Guess returns none unless the caller may overtake waiters, or
-// there were no waiters a moment ago.
+// Guess returns a slot that may still be free, and marks it as requested until EndRequest. If there are
+// waiters, the nodes have offered that slot to them. So Guess returns a slot only if the caller may overtake
+// waiters, or if there were no waiters a moment ago.
 func (c *Cache) Guess(s Semaphore, mayOvertake bool) (slot int, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -52,7 +52,7 @@ func ApplyLockOptions[Config ~struct{ Lock }, Option ~func(*Config)](options []O
 	return struct{ Lock }(config).Lock
 }
 
-// DisableWaiting makes the call a try, whatever the option Wait says.
+// DisableWaiting limits the call to one attempt, whatever the option Wait says.
 func (o *Lock) DisableWaiting() {
 	o.Wait = 0
 	o.WaitGiven = true

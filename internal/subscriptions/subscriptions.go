@@ -25,7 +25,7 @@ const (
 	// idleTimeout is how long the subscriptions stay open after the last Release.
 	idleTimeout = 3 * time.Second
 
-	// failureMemory is how long AwaitReady fails at once after it has waited in vain.
+	// failureMemory is for how long AwaitReady does not wait again after it has timed out.
 	failureMemory = 3 * time.Second
 )
 

@@ -187,6 +187,7 @@ func (d *Driver) wakeLocked(fromMachine waiting.Wakeup) {
 	wakeup.Call.Owner.(chan Wakeup) <- wakeup
 }
 
+// scheduleTickLocked sets the timer to the time at which the machine next wants its Tick.
 func (d *Driver) scheduleTickLocked(now time.Time) {
 	at := d.machine.NextTick()
 	if at.Equal(d.tickAt) {

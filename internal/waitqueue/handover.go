@@ -14,9 +14,9 @@ import (
 // maxRememberedHandOvers is the number of names at which a Driver forgets its hand-overs, to bound its memory.
 const maxRememberedHandOvers = 1024
 
-// SuccessorOfName returns to whom the release of a name should hand it over. holderQueued says whether the
-// holder itself had to wait in the queues. The result is nil if nothing suggests that anybody waits: a
-// plain release costs the nodes less, and still wakes a waiter.
+// SuccessorOfName returns the waiter to whom the release of a name should hand the key over. holderQueued
+// says whether the holder itself had to wait in the queues. The result is nil if nothing suggests that
+// anybody waits: a plain release costs the nodes less, and still wakes a waiter.
 func (d *Driver) SuccessorOfName(c *claim.Claim, holderQueued bool) *claim.Successor {
 	if !c.Listens() {
 		return nil
