@@ -160,7 +160,12 @@ func readersOnMajority(t broadcast.Tally, majority int) []string {
 // majorityLifetime returns how long a majority of the nodes will keep a key, given its lifetime on each node
 // that has it. A negative lifetime means that the key never expires.
 func majorityLifetime(lifetimes []time.Duration, majority int) time.Duration {
-	finite := slices.DeleteFunc(slices.Clone(lifetimes), func(d time.Duration) bool { return d < 0 })
+	finite := make([]time.Duration, 0, len(lifetimes))
+	for _, lifetime := range lifetimes {
+		if lifetime >= 0 {
+			finite = append(finite, lifetime)
+		}
+	}
 	if len(lifetimes)-len(finite) >= majority {
 		return -1
 	}
