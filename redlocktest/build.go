@@ -9,102 +9,155 @@ import (
 	"syscall"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/redlocktest/internal/embedded"
+	"github.com/quorumlock/redlock/redlocktest/internal/process"
 )
 
-// startNode starts the node that build makes, with other ports if somebody was faster.
-func startNode(build func(*Node) error) (*Node, error) {
+// maxStartAttempts is how often startNode tries to start a node whose port turns out to be taken.
+const maxStartAttempts = 5
+
+// startNode creates a node, lets configure give it a server, and starts it. If another program takes one of the
+// node's ports first, startNode tries again with new ports.
+func startNode(configure func(*Node) error) (*Node, error) {
 	for attempt := 1; ; attempt++ {
-		n := &Node{owned: &owned{}, life: make(chan struct{}, 1)}
-		err := build(n)
+		n := newNode()
+		err := configure(n)
 		if err == nil {
-			if err = n.start(false); err == nil {
-				return n, nil
-			}
+			err = n.start(false)
+		}
+		if err == nil {
+			return n, nil
 		}
 		n.close()
-		clash := errors.Is(err, errPortTaken) || errors.Is(err, syscall.EADDRINUSE)
-		if !clash || attempt == 5 {
+		portTaken := errors.Is(err, process.ErrPortTaken) || errors.Is(err, syscall.EADDRINUSE)
+		if !portTaken || attempt == maxStartAttempts {
 			return nil, err
 		}
 	}
 }
 
-// buildEmbedded gives node i its server and both its wires.
-func (n *Node) buildEmbedded(cfg *config, i int) (err error) {
+// configureEmbedded gives the node with the given index an embedded server and two proxies: one for clients, and one
+// without faults for the administrative client.
+func (n *Node) configureEmbedded(cfg *config, index int) (err error) {
 	n.piped = cfg.piped
 	if n.piped {
-		n.addr = loopback(i + 1)
-	} else if n.addr, err = n.reservePort(); err != nil {
-		return err
-	}
-	n.wire = n.newWire(cfg.tapped)
-	n.server = &embedded{addr: n.addr, persist: cfg.persist, wire: n.wire}
-	n.admin = redis.NewClient(&redis.Options{Addr: n.addr, Dialer: n.dialer(n.newWire(false)), ContextTimeoutEnabled: true})
-	return nil
-}
-
-// buildProcess gives node i its server, and a wire before it if one is asked for.
-func (n *Node) buildProcess(cfg *config, i int) (err error) {
-	p := &process{persist: cfg.persist, args: cfg.args, password: cfg.password()}
-	if p.addr, err = n.reservePort(); err != nil {
-		return err
-	}
-	n.addr = p.addr
-	if cfg.abilities().Network {
-		n.wire = n.newWire(cfg.tapped)
-		if n.addr, err = n.reservePort(); err != nil {
+		n.addr = loopbackAddr(index + 1)
+	} else {
+		n.addr, err = n.reserveFreePort()
+		if err != nil {
 			return err
 		}
 	}
-	if p.dir, err = os.MkdirTemp("", "redlocktest-"); err != nil {
+	n.clientProxy = n.addProxy(cfg.tapped)
+	n.server = &embeddedServer{Server: embedded.New(n.addr, cfg.persistence != None), clientProxy: n.clientProxy}
+	adminProxy := n.addProxy(false)
+	n.adminClient = redis.NewClient(&redis.Options{
+		Addr:                  n.addr,
+		Dialer:                n.pipeDialer(adminProxy),
+		ContextTimeoutEnabled: true,
+	})
+	return nil
+}
+
+// embeddedServer adapts an embedded.Server to the interface nodeServer. Goroutines cannot be stopped as a process
+// can, so a pause is imitated by the proxy in front of the server.
+type embeddedServer struct {
+	*embedded.Server
+	clientProxy *proxy
+}
+
+func (s *embeddedServer) Pause()  { s.clientProxy.pause() }
+func (s *embeddedServer) Resume() { s.clientProxy.resume() }
+
+// Kill stops the server and ends any pause, so that the server is not paused after its next start.
+func (s *embeddedServer) Kill() {
+	s.Server.Kill()
+	s.clientProxy.resume()
+}
+
+// processPersistence translates a Persistence into the setting of a redis-server process.
+var processPersistence = map[Persistence]process.Persistence{
+	None:     process.NoAOF,
+	Everysec: process.FsyncEverySecond,
+	Always:   process.FsyncAlways,
+}
+
+// configureProcess gives the node with the given index a redis-server process, and a proxy if the options ask for one.
+func (n *Node) configureProcess(cfg *config, index int) error {
+	serverAddr, err := n.reserveFreePort()
+	if err != nil {
+		return err
+	}
+	n.addr = serverAddr
+	if cfg.abilities().Network {
+		n.clientProxy = n.addProxy(cfg.tapped)
+		n.addr, err = n.reserveFreePort()
+		if err != nil {
+			return err
+		}
+	}
+	dir, err := os.MkdirTemp("", "redlocktest-")
+	if err != nil {
 		return fmt.Errorf("redlocktest: %w", err)
 	}
-	n.release = append(n.release, func() error { return os.RemoveAll(p.dir) })
+	n.onClose(func() error { return os.RemoveAll(dir) })
+	server := &process.Server{
+		Addr:        serverAddr,
+		Dir:         dir,
+		Persistence: processPersistence[cfg.persistence],
+		ExtraArgs:   cfg.serverArgs,
+		Password:    cfg.password(),
+	}
 	if cfg.faketime {
-		if p.clock, err = newClock(p.dir, cfg.rates[i]); err != nil {
+		server.Clock, err = process.NewFakeClock(dir, cfg.clockRates[index])
+		if err != nil {
 			return err
 		}
 	}
-	n.server = p
-	n.admin = redis.NewClient(&redis.Options{Addr: p.addr, Password: p.password, ContextTimeoutEnabled: true})
+	n.server = server
+	n.adminClient = redis.NewClient(&redis.Options{
+		Addr:                  serverAddr,
+		Password:              server.Password,
+		ContextTimeoutEnabled: true,
+	})
 	return nil
 }
 
-// Ports come from below the range that systems hand out to outgoing
-// connections: such a connection could otherwise sit on the port of a killed
-// node when it restarts.
+// minPort and maxPort bound the ports of nodes. The range lies below the ports that operating systems assign to
+// outgoing connections, so that no such connection can occupy the port of a killed node before the node restarts.
 const (
-	minPort  = 20000
-	maxPort  = 32000
-	maxNodes = 1000
+	minPort = 20000
+	maxPort = 32000
 )
 
-// reservePort finds an address that nobody listens on, and keeps it until the node is closed.
-func (n *Node) reservePort() (addr string, err error) {
+// reserveFreePort finds a loopback address on which nothing listens, and reserves it until the node is closed.
+func (n *Node) reserveFreePort() (addr string, err error) {
 	for range 200 {
-		addr = loopback(minPort + rand.IntN(maxPort-minPort))
-		if err = n.claim(addr); err == nil {
+		addr = loopbackAddr(minPort + rand.IntN(maxPort-minPort))
+		err = n.reservePort(addr)
+		if err == nil {
 			return addr, nil
 		}
 	}
 	return "", fmt.Errorf("redlocktest: no free port between %d and %d: %w", minPort, maxPort, err)
 }
 
-// claim marks a TCP port as ours by a UDP socket with the same number. That keeps fleets
-// apart, also those of different programs, while a node is down and its port looks free.
-func (n *Node) claim(addr string) error {
-	mark, err := net.ListenPacket("udp", addr)
+// reservePort checks that a TCP port is free, and reserves it by binding the UDP port with the same number. The TCP
+// port of a killed node looks free, but the UDP socket keeps other fleets from choosing it, even in other programs.
+func (n *Node) reservePort(addr string) error {
+	udpSocket, err := net.ListenPacket("udp", addr)
 	if err != nil {
 		return err
 	}
-	l, err := net.Listen("tcp", addr)
+	listener, err := net.Listen("tcp", addr)
 	if err != nil {
-		_ = mark.Close()
+		_ = udpSocket.Close()
 		return err
 	}
-	n.release = append(n.release, mark.Close)
-	stopListening(l)
+	n.onClose(udpSocket.Close)
+	stopListening(listener)
 	return nil
 }
 
-func loopback(port int) string { return fmt.Sprintf("127.0.0.1:%d", port) }
+func loopbackAddr(port int) string { return fmt.Sprintf("127.0.0.1:%d", port) }

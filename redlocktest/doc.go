@@ -18,35 +18,38 @@
 //	New(t, 5, Processes())             real redis-server processes
 //	New(t, 5, Processes(), Proxied())  the same, with Delay and Cut
 //
-// Every kind can be killed, restarted with or without its data, and paused. All
-// but bare processes have a network that can be slow (Delay), cut in both
-// directions or in one (Cut, CutIn, CutOut), and lose its connections
-// (ResetConnections). A process can lose power (PowerLoss), which takes what
-// Redis had not fsynced, and with Faketime or ClockRate its clock can be wrong
-// (SetClock).
+// Every kind of node can be killed, restarted with or without its data, and
+// paused. Except for processes without Proxied, each node sits behind a proxy
+// that can delay its traffic (Delay), discard it in both directions or in one
+// (Cut, CutIn, CutOut), and break its connections (ResetConnections). A process
+// can lose power (PowerLoss), which discards what Redis had not fsynced. With
+// Faketime or ClockRate, the clock of a process can be wrong (SetClock).
 //
-// With Tapped beside any of them, Node.Tap puts a function of the test between
-// clients and node, command by command: it can delay, swallow or tear a command
-// or its reply, or kill the node after the execution and before the reply.
+// With the option Tapped, Node.Tap lets a function of the test see each command
+// between the clients and the node. The function can delay, swallow or tear the
+// command or its reply, or kill the node between the execution and the reply.
 //
 // # How faithful it is
 //
-// An embedded node is miniredis with time-to-lives that follow the clock, INFO
-// answered as Redis 7.0 does for the fields that identify a node, and a network
-// link before it. It executes commands and Lua scripts with the same outcome as
-// Redis for what a lock needs; it does not replicate (SYNC only gives it a new
-// master_replid), limit memory or know ACLs, and inside MULTI it answers INFO at
-// once instead of queueing it. Of CONFIG it knows SET for maxmemory, in bytes, and
-// for maxmemory-policy: a limit of 1 makes it evict, once, every key that the policy
-// allows. Its Lua writes 1.7e15 as
-// 1700000000000000 where Redis writes 1.7e+15, and accepts some scripts that
-// Redis refuses. What passes on embedded nodes should run on real ones too before
-// it is believed.
+// An embedded node is a miniredis whose TTLs follow the clock, and which answers
+// INFO as Redis 7.0 does for the fields that identify a node. For what a lock
+// needs, commands and Lua scripts have the same outcome as on Redis. These are
+// the differences:
 //
-// The faults work on connections, not on packets: opening a connection is never
-// slowed down, lost bytes are not sent again, and a killed node resets its
-// connections even across a Cut. Each method says where it differs from the
-// real thing.
+//   - An embedded node does not replicate, limit memory or know ACLs. SYNC only
+//     gives it a new master_replid.
+//   - Inside MULTI, INFO is answered at once instead of being queued.
+//   - CONFIG supports only SET, for maxmemory (in bytes) and maxmemory-policy. A
+//     limit of 1 makes the node evict, once, every key that the policy allows.
+//   - Lua formats 1.7e15 as 1700000000000000 where Redis writes 1.7e+15, and
+//     accepts some scripts that Redis refuses.
+//
+// So confirm on real nodes what passes on embedded ones.
+//
+// The network faults apply to connections, not to packets. Opening a connection
+// is never slowed down, lost bytes are not retransmitted, and a killed node
+// resets its connections even during a Cut. The documentation of each method
+// says how it differs from the real fault.
 //
 // # In a synctest bubble
 //

@@ -4,10 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"os"
-	"os/exec"
 	"runtime"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -19,10 +16,12 @@ import (
 // redis-server processes. Both kinds are used and broken through the same
 // methods.
 type Fleet struct {
-	nodes []*Node
-	able  Abilities
+	nodes     []*Node
+	abilities Abilities
 
-	mu      sync.Mutex
+	// mu guards clients and closed.
+	mu sync.Mutex
+	// clients holds the clients that Clients has returned, so that Close can close them.
 	clients []*redis.Client
 	closed  bool
 }
@@ -40,24 +39,24 @@ func New(t testing.TB, n int, opts ...Option) *Fleet {
 	return f
 }
 
-// Start is New without a test: the caller closes the fleet. The error names
-// every fault of the arguments at once, or carries the end of the log of the
-// process that did not start; nothing is left running then.
+// Start is like New, for use without a test: the caller must close the fleet. The error lists all invalid
+// arguments at once, or quotes the end of the log of the process that did not start. After an error nothing is
+// left running.
 func Start(n int, opts ...Option) (*Fleet, error) {
-	cfg := &config{n: n, rates: map[int]float64{}}
-	for _, o := range opts {
-		o(cfg)
+	cfg := &config{nodeCount: n, clockRates: map[int]float64{}}
+	for _, option := range opts {
+		option(cfg)
 	}
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	f := &Fleet{able: cfg.abilities()}
-	build := (*Node).buildEmbedded
+	f := &Fleet{abilities: cfg.abilities()}
+	configure := (*Node).configureEmbedded
 	if cfg.processes {
-		build = (*Node).buildProcess
+		configure = (*Node).configureProcess
 	}
 	for i := range n {
-		node, err := startNode(func(node *Node) error { return build(node, cfg, i) })
+		node, err := startNode(func(node *Node) error { return configure(node, cfg, i) })
 		if err != nil {
 			f.Close()
 			return nil, err
@@ -68,7 +67,7 @@ func Start(n int, opts ...Option) (*Fleet, error) {
 }
 
 // Abilities returns what the options of this fleet make possible.
-func (f *Fleet) Abilities() Abilities { return f.able }
+func (f *Fleet) Abilities() Abilities { return f.abilities }
 
 // Len returns the number of nodes, dead ones included.
 func (f *Fleet) Len() int { return len(f.nodes) }
@@ -76,11 +75,10 @@ func (f *Fleet) Len() int { return len(f.nodes) }
 // Node returns node i, counted from 0.
 func (f *Fleet) Node(i int) *Node { return f.nodes[i] }
 
-// Nodes returns all nodes in order, in a slice of the caller's own.
+// Nodes returns all nodes in order, in a new slice that the caller may change.
 func (f *Fleet) Nodes() []*Node { return append([]*Node(nil), f.nodes...) }
 
-// URLs returns the URL of every node, in order. They lead nowhere when the
-// fleet is Piped.
+// URLs returns the URL of every node, in order. The URLs of a Piped fleet cannot be dialed.
 func (f *Fleet) URLs() []string {
 	urls := make([]string, len(f.nodes))
 	for i, n := range f.nodes {
@@ -89,14 +87,13 @@ func (f *Fleet) URLs() []string {
 	return urls
 }
 
-// Clients returns one new go-redis client per node, in order, with go-redis's
-// default options (apart from the address, and the dialer of a piped fleet):
-// what a user's program would have. They pass through Delay and Cut and are
-// closed with the fleet; closing them earlier does no harm.
+// Clients returns one new go-redis client per node, in order. Like the clients of a typical program, they have
+// go-redis's default options, apart from the address and the dialer of a piped fleet. They are subject to
+// Delay and Cut. They are closed with the fleet, and closing them earlier does no harm.
 //
-// Those defaults do not let a context's deadline end a call that waits for a
-// reply (redis.Options.ContextTimeoutEnabled), and try four times: against a
-// paused or cut node a call takes seconds. Node.Options helps to build others.
+// With the default options, a context's deadline does not end a call that waits for a reply
+// (redis.Options.ContextTimeoutEnabled), and each call is tried four times. So a call to a paused or cut node
+// takes seconds. Use [Node.Options] to build clients with other options.
 func (f *Fleet) Clients() []redis.UniversalClient {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -113,29 +110,27 @@ func (f *Fleet) Clients() []redis.UniversalClient {
 	return clients
 }
 
-// Keys returns the keys of database 0 that match the glob pattern, each with
-// the indices of the nodes that hold it, so that "nothing of ours is left" is
-// len(f.Keys("lock:*")) == 0. Nodes that are down are left out. A running node
-// that does not answer within two seconds (a stopped process, say) appears as
-// a key that begins with "!" and tells the error, so that it is never mistaken
-// for an empty one.
+// Keys returns the keys of database 0 that match the glob pattern, each with the indices of the nodes that
+// hold the key. For example, len(f.Keys("lock:*")) == 0 checks that no lock is left. Nodes that are down are
+// skipped. A running node that does not answer within two seconds, such as a paused process, appears as a key
+// that consists of "!" and the error, so that the node is never mistaken for an empty one.
 func (f *Fleet) Keys(pattern string) map[string][]int {
-	found := map[string][]int{}
+	nodesByKey := map[string][]int{}
 	for i, n := range f.nodes {
 		if !n.Running() {
 			continue
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
-		keys, err := n.admin.Keys(ctx, pattern).Result()
+		keys, err := n.adminClient.Keys(ctx, pattern).Result()
 		cancel()
 		if err != nil {
 			keys = []string{fmt.Sprintf("!%s: %v", n.addr, err)}
 		}
 		for _, k := range keys {
-			found[k] = append(found[k], i)
+			nodesByKey[k] = append(nodesByKey[k], i)
 		}
 	}
-	return found
+	return nodesByKey
 }
 
 // Close closes the clients, ends every node, and removes temporary files. No
@@ -144,10 +139,11 @@ func (f *Fleet) Keys(pattern string) map[string][]int {
 func (f *Fleet) Close() {
 	f.mu.Lock()
 	clients := f.clients
-	done := f.closed
-	f.closed, f.clients = true, nil
+	alreadyClosed := f.closed
+	f.closed = true
+	f.clients = nil
 	f.mu.Unlock()
-	if done {
+	if alreadyClosed {
 		return
 	}
 	for _, c := range clients {
@@ -156,71 +152,18 @@ func (f *Fleet) Close() {
 	for _, n := range f.nodes {
 		n.close()
 	}
-	// After many refused dials a closed go-redis client still has a goroutine that sleeps
-	// for up to a second, and a bubble panics over it. Sleeping there costs nothing.
+	// After many refused dials, a closed go-redis client still has a goroutine that sleeps for up to a second, and
+	// a bubble panics if it ends before that goroutine. Sleeping in a bubble takes no real time.
 	if inBubble() {
 		time.Sleep(2 * time.Second)
 	}
 }
 
-// inBubble reports whether this goroutine runs in a synctest bubble. Only its
-// stack header tells ("goroutine 7 [running, synctest bubble 1]:"); should that
-// text change, a test fails and users lose a clear error, no more.
+// inBubble reports whether the calling goroutine runs in a synctest bubble. The only evidence is the header of
+// its stack trace, such as "goroutine 7 [running, synctest bubble 1]:". If a Go release changes that text, a
+// test of this package fails, and users merely lose a clear error message.
 func inBubble() bool {
 	var buf [128]byte
 	header, _, _ := bytes.Cut(buf[:runtime.Stack(buf[:], false)], []byte("\n"))
 	return bytes.Contains(header, []byte("synctest"))
-}
-
-// HasServer reports whether Processes can work here: redis-server is on PATH
-// and the system is a Unix.
-func HasServer() bool {
-	_, err := exec.LookPath(serverBinary)
-	return err == nil && processesWork
-}
-
-// ServerVersion returns the first line of redis-server --version, "" without one.
-func ServerVersion() string {
-	out, err := exec.Command(serverBinary, "--version").Output()
-	if err != nil {
-		return ""
-	}
-	line, _, _ := strings.Cut(string(out), "\n")
-	return strings.TrimSpace(line)
-}
-
-// HasFaketime reports whether Faketime and ClockRate can work here.
-func HasFaketime() bool {
-	_, err := preload()
-	return err == nil && HasServer()
-}
-
-// RequireServer skips the test when there is no redis-server, saying what is
-// left out. With REDLOCK_TEST_REQUIRE containing "redis" in the environment,
-// as in CI, it fails the test instead: a run that skipped is not a run that
-// passed.
-func RequireServer(t testing.TB) {
-	t.Helper()
-	if !HasServer() {
-		missing(t, "redis", "no redis-server on PATH: the part on real processes is left out"+
-			" (install it with: apt install redis-server, brew install redis, ...)")
-	}
-}
-
-// RequireFaketime is RequireServer for fleets with Faketime or ClockRate: it
-// also wants libfaketime, and REDLOCK_TEST_REQUIRE calls it "faketime".
-func RequireFaketime(t testing.TB) {
-	t.Helper()
-	RequireServer(t)
-	if _, err := preload(); err != nil {
-		missing(t, "faketime", err.Error()+"; the part on wrong clocks is left out")
-	}
-}
-
-func missing(t testing.TB, name, msg string) {
-	t.Helper()
-	if strings.Contains(os.Getenv("REDLOCK_TEST_REQUIRE"), name) {
-		t.Fatal(msg + "; REDLOCK_TEST_REQUIRE asks for it")
-	}
-	t.Skip(msg)
 }

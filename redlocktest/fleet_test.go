@@ -15,6 +15,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/quorumlock/redlock/redlocktest/internal/process"
 )
 
 func TestBadUse(t *testing.T) {
@@ -41,7 +43,7 @@ func TestBadUse(t *testing.T) {
 	synctest.Test(t, func(*testing.T) { refuses("only Piped")(Start(1)) })
 
 	RequireServer(t)
-	leavesNothing(t)
+	requireNoLeaks(t)
 	refuses("its log ends…no-such-setting")(Start(2, Processes(), Args("--no-such-setting", "1")))
 }
 
@@ -52,8 +54,8 @@ func TestNames(t *testing.T) {
 	}
 }
 
-// leavesNothing wants the test to leave no goroutine and no temporary file.
-func leavesNothing(t *testing.T) {
+// requireNoLeaks fails the test if it leaves a goroutine or a temporary file behind.
+func requireNoLeaks(t *testing.T) {
 	dir, goroutines := t.TempDir(), runtime.NumGoroutine()
 	t.Setenv("TMPDIR", dir)
 	t.Cleanup(func() {
@@ -66,7 +68,7 @@ func leavesNothing(t *testing.T) {
 
 // Close leaves nothing, whatever state the nodes are in and whatever goes on.
 func TestClose(t *testing.T) {
-	leavesNothing(t)
+	requireNoLeaks(t)
 	on(t, "all Always 5", func(s *stage) {
 		ctx, f, clients := context.Background(), s.fleet, s.fleet.Clients()
 		var busy sync.WaitGroup
@@ -156,7 +158,7 @@ func TestPortOfAKilledNode(t *testing.T) {
 	f.Node(0).Kill()
 	addr, err := net.ResolveUDPAddr("udp", f.Node(0).Addr())
 	must(t, err)
-	if _, err := net.ListenUDP("udp", addr); err == nil || (&Node{owned: &owned{}}).claim(addr.String()) == nil {
+	if _, err := net.ListenUDP("udp", addr); err == nil || newNode().reservePort(addr.String()) == nil {
 		t.Error("the port is free")
 	}
 	f.Close()
@@ -165,20 +167,20 @@ func TestPortOfAKilledNode(t *testing.T) {
 	_ = c.Close()
 }
 
-const asChild = "REDLOCKTEST_CHILD"
+const childProcessEnv = "REDLOCKTEST_CHILD"
 
-// again is this test in another process.
-func again(t *testing.T, env ...string) *exec.Cmd {
+// rerunInChildProcess returns a command that runs the current test in a new process, with childProcessEnv set.
+func rerunInChildProcess(t *testing.T, env ...string) *exec.Cmd {
 	cmd := exec.Command(os.Args[0], "-test.v", "-test.run=^"+t.Name()+"$")
-	cmd.Env = slices.Concat(os.Environ(), env, []string{asChild + "=1"})
+	cmd.Env = slices.Concat(os.Environ(), env, []string{childProcessEnv + "=1"})
 	return cmd
 }
 
 // Without a server or the library a test skips or fails, and says what to install.
 func TestRequire(t *testing.T) {
-	if os.Getenv(asChild) != "" {
-		faketimeLibs = "/nowhere/*.so"
-		if _, err := Start(1, Processes(), Faketime()); !errors.Is(err, errNoFaketime) {
+	if os.Getenv(childProcessEnv) != "" {
+		process.FaketimeGlob = "/nowhere/*.so"
+		if _, err := Start(1, Processes(), Faketime()); !errors.Is(err, process.ErrNoFaketime) {
 			t.Fatalf("Start: %v", err)
 		}
 		RequireFaketime(t)
@@ -191,7 +193,7 @@ func TestRequire(t *testing.T) {
 		"REDLOCK_TEST_REQUIRE=redis":              "…apt install faketime…--- SKIP…",
 		"REDLOCK_TEST_REQUIRE=redis,faketime":     "…apt install faketime…--- FAIL…",
 	} {
-		if out, _ := again(t, strings.Fields(env)...).CombinedOutput(); !matches(string(out), want) {
+		if out, _ := rerunInChildProcess(t, strings.Fields(env)...).CombinedOutput(); !matches(string(out), want) {
 			t.Errorf("%s: %s", env, out)
 		}
 	}
@@ -203,7 +205,7 @@ func TestProcessesDieWithTheirParent(t *testing.T) {
 		t.Skip("only Linux kills children with their parent")
 	}
 	RequireServer(t)
-	if os.Getenv(asChild) != "" {
+	if os.Getenv(childProcessEnv) != "" {
 		f := New(t, 2, Processes())
 		fmt.Println("servers", field(t, f.Node(0), "process_id"), field(t, f.Node(1), "process_id"))
 		f.Node(1).Pause()
@@ -211,7 +213,7 @@ func TestProcessesDieWithTheirParent(t *testing.T) {
 		must(t, self.Kill())
 		time.Sleep(hang)
 	}
-	out, _ := again(t, "TMPDIR="+t.TempDir()).Output()
+	out, _ := rerunInChildProcess(t, "TMPDIR="+t.TempDir()).Output()
 	_, pids, _ := strings.Cut(string(out), "servers ")
 	if len(strings.Fields(pids)) != 2 {
 		t.Fatalf("the child said %q", out)

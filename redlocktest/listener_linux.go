@@ -5,8 +5,8 @@ import (
 	"syscall"
 )
 
-// stopListening makes a TCP port refuse connections at once. Close alone does not: while any
-// goroutine starts a program, the child holds a copy of the socket until its exec.
+// stopListening makes a TCP port refuse connections at once. Close alone is not enough: whenever any goroutine
+// starts a program, the child process holds a copy of the socket until it calls exec.
 func stopListening(listener net.Listener) {
 	if socket, err := listener.(*net.TCPListener).SyscallConn(); err == nil {
 		_ = socket.Control(func(fd uintptr) {

@@ -7,10 +7,11 @@ import (
 	"testing"
 )
 
-// The copy stands for that of a child process between its fork and its exec.
+// TestKilledNodeRefusesWhileItsSocketHasACopy copies the listening socket, as a child process does between
+// fork and exec.
 func TestKilledNodeRefusesWhileItsSocketHasACopy(t *testing.T) {
 	n := New(t, 1).Nodes()[0]
-	copied, err := n.front.(*net.TCPListener).File()
+	copied, err := n.listener.(*net.TCPListener).File()
 	must(t, err)
 	defer copied.Close()
 

@@ -4,7 +4,8 @@ package redlocktest
 
 import "net"
 
-// stopListening closes a TCP port. Only Linux can also end the copies that child processes hold.
+// stopListening closes a TCP listener. Only on Linux can it also shut down the copies of the socket that child
+// processes hold.
 func stopListening(listener net.Listener) {
 	_ = listener.Close()
 }

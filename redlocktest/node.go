@@ -2,288 +2,162 @@ package redlocktest
 
 import (
 	"cmp"
-	"context"
-	"errors"
-	"fmt"
 	"net"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 )
 
-var errClosed = errors.New("redlocktest: the fleet is closed")
-
-// backend is the server of one node, without any network faults.
-type backend interface {
-	start(empty bool) error
-	kill()
-	dial() (net.Conn, error)
-	alive() bool
-	pause()
-	resume()
-}
-
-// Node is one independent master of a Fleet. Its methods may be called from
-// several goroutines.
+// Node is one independent master of a Fleet. Its methods may be called from several goroutines.
 //
-// Two kinds of faults are kept apart. Kill, PowerLoss and Pause hit the server:
-// a restart ends them. Delay, Cut, CutIn, CutOut and Tap hit the network before
-// it, and SetClock its machine: they outlast a restart, until Delay(0), Mend,
-// Tap(nil) and SetClock(0).
+// There are two kinds of faults. Kill, PowerLoss and Pause affect the server, and a restart ends them. Delay,
+// Cut, CutIn, CutOut and Tap affect the network in front of the server, and SetClock affects its machine.
+// These faults outlast a restart, and end with Delay(0), Mend, Tap(nil) and SetClock(0).
 type Node struct {
-	addr    string
-	url     string // "" for redis:// and addr
-	server  backend
-	wire    *wire          // what clients pass; nil for a process without Proxied
-	piped   bool           // the wire is not reached through a port
-	front   net.Listener   // of the wire, from a start to the kill: the port of a killed node refuses
-	serving sync.WaitGroup // the goroutines of front
-	admin   *redis.Client
-	*owned
+	// addr is the host:port that clients connect to.
+	addr string
+	// externalURL is the URL that clients use for a node made by Before, and "" for any other node.
+	externalURL string
+	server      nodeServer
+	// clientProxy applies the network faults to the connections of clients. It is nil for a process without Proxied.
+	clientProxy *proxy
+	// piped is true if clients reach clientProxy through in-memory connections instead of a TCP port.
+	piped bool
+	// adminClient is the client that the method Client returns. It bypasses clientProxy.
+	adminClient *redis.Client
+	resources   *nodeResources
 
-	life   chan struct{} // see lock
+	// lifecycleLock is held by every method that starts, stops or pauses the server, and guards listener and closed.
+	// It is a channel with a buffer of one, because waiting for a sync.Mutex would stop the clock of a synctest bubble.
+	lifecycleLock chan struct{}
+	// listener accepts TCP connections for clientProxy. It is nil while the node is down, so that the port refuses them.
+	listener net.Listener
+	// acceptGoroutines tracks the goroutines that accept connections from listener and dial the server for them.
+	acceptGoroutines sync.WaitGroup
+	// closed is true once the fleet has closed the node.
 	closed bool
 }
 
-// owned is behind a pointer, so that a Node stays comparable.
-type owned struct {
-	wires   []*wire        // that of clients, and the one of the administrative client of an embedded node, free of faults
-	release []func() error // ports and files, when the node is closed
-}
-
-// lock is taken by everything that starts or stops. It is a channel of one place, so that
-// waiting for it is durably blocking in a synctest bubble.
-func (n *Node) lock() (unlock func()) {
-	n.life <- struct{}{}
-	return func() { <-n.life }
-}
-
-// Addr returns host:port as clients see it. It never changes, restarts
-// included. A piped node i answers to 127.0.0.1:<i+1> through its own dialer
-// only.
+// Addr returns the host:port that clients connect to. The address never changes, not even with a restart.
+// Piped node i has the address 127.0.0.1:<i+1>, but can be reached only through its own dialer.
 func (n *Node) Addr() string { return n.addr }
 
-// URL returns redis://host:port, for clients that are configured by URLs. It
-// carries no password, but for a node that is not ours (Before), and leads
-// nowhere when the fleet is Piped.
-func (n *Node) URL() string { return cmp.Or(n.url, "redis://"+n.addr) }
+// URL returns redis://host:port, for clients that are configured by URLs. The URL contains a password only for
+// a node made by [Before]. The URL of a Piped node cannot be dialed.
+func (n *Node) URL() string { return cmp.Or(n.externalURL, "redis://"+n.addr) }
 
-// Client returns an administrative client for looking into the node: one per
-// node, closed with the fleet. It bypasses Delay and Cut and, unlike a go-redis
-// client with default options, obeys a context's deadline. While the node is
-// paused it still gets answers on an embedded node, since only the network to
-// it stands still there; a stopped process answers nobody.
-func (n *Node) Client() redis.UniversalClient { return n.admin }
+// Client returns an administrative client for inspecting the node. There is one such client per node, and it
+// is closed with the fleet. It bypasses Delay and Cut and, unlike a go-redis client with default options,
+// obeys a context's deadline. A paused embedded node still answers this client, because its pause only holds
+// up the network. A paused process answers no client.
+func (n *Node) Client() redis.UniversalClient { return n.adminClient }
 
-// Running reports whether the node has been started and not killed. A paused
-// node runs; a process that ended by itself does not.
-func (n *Node) Running() bool { return n.server.alive() }
+// Running reports whether the node has been started and not killed. A paused node counts as running, and a
+// process that has exited by itself does not.
+func (n *Node) Running() bool { return n.server.Running() }
 
-// Kill ends the node at once, paused or not: connections break and new ones
-// are refused. A process gets SIGKILL and is gone when Kill returns; an
-// embedded node finishes the commands it has read and answers none of them.
-// It does nothing to a node that is down.
+// Kill stops the node at once, even if it is paused: connections break, and new ones are refused. A process
+// gets SIGKILL and has exited when Kill returns. An embedded node finishes the commands that it has read, and
+// answers none of them. Kill does nothing to a node that is down.
 //
-// Behind a Cut a client learns of the kill all the same, which a real
-// partition would keep from it.
+// Clients notice the kill even during a Cut, although a real partition would hide it from them.
 func (n *Node) Kill() {
-	defer n.lock()()
-	n.kill()
+	n.lockLifecycle()
+	defer n.unlockLifecycle()
+	n.killLocked()
 }
 
-func (n *Node) kill() { n.end(n.server.kill) }
-
-// end lets stop end the server.
-func (n *Node) end(stop func()) {
-	if n.front != nil {
-		stopListening(n.front)
-		n.front = nil
-		defer n.serving.Wait() // when the server is gone, else a dial may still hang
-	}
-	// Cut off first: nothing sent before the kill may be executed after it.
-	for _, w := range n.wires {
-		w.hangUp()
-	}
-	stop()
-}
-
-// Restart starts the node again on the same address, with the data that
-// Persist says; keys whose time has come meanwhile are gone. If the node runs,
-// it is killed first. run_id and master_replid are new and the script cache is
-// empty, on embedded and on real nodes.
+// Restart starts the node again on the same address, and kills it first if it is running. The option [Persist]
+// decides which data survive; keys that have expired in the meantime are gone. On embedded and on real nodes,
+// run_id and master_replid are new and the script cache is empty.
 func (n *Node) Restart() error { return n.restart(false) }
 
-// RestartEmpty is Restart with everything forgotten, whatever Persist says:
-// the disk was replaced.
+// RestartEmpty is like Restart, but the node loses all data whatever [Persist] says, as if its disk had been
+// replaced.
 func (n *Node) RestartEmpty() error { return n.restart(true) }
 
-func (n *Node) restart(empty bool) error {
-	defer n.lock()()
-	if n.closed {
-		return errClosed
-	}
-	n.kill()
-	err := n.start(empty)
-	// Another server may have taken the port meanwhile. Most give it back soon.
-	for end := time.Now().Add(5 * time.Second); errors.Is(err, syscall.EADDRINUSE) && time.Now().Before(end); err = n.start(empty) {
-		time.Sleep(50 * time.Millisecond)
-	}
-	return err
-}
-
-// start brings up the server first and its port last, so that whoever gets
-// through is answered.
-func (n *Node) start(empty bool) error {
-	if err := n.server.start(empty); err != nil {
-		return err
-	}
-	for _, w := range n.wires {
-		w.up()
-	}
-	if n.wire == nil || n.piped {
-		return nil
-	}
-	front, err := net.Listen("tcp", n.addr)
-	if err != nil {
-		n.kill()
-		return fmt.Errorf("redlocktest: node %s: %w", n.addr, err)
-	}
-	n.front = front
-	n.serving.Go(func() { n.serve(front) })
-	return nil
-}
-
-// serve runs the connections to a port over the wire, until the port is closed.
-func (n *Node) serve(front net.Listener) {
-	for {
-		switch client, err := front.Accept(); {
-		case errors.Is(err, net.ErrClosed), errors.Is(err, syscall.EINVAL): // EINVAL follows the shutdown in stopListening.
-			return
-		case err != nil: // no file descriptor left, or the like: it may pass
-			time.Sleep(5 * time.Millisecond)
-		default: // a stopped process with a full backlog may delay its dial: the next client must not wait for that
-			n.serving.Go(func() { _ = n.wire.connect(client, n.server.dial) })
-		}
-	}
-}
-
-// Pause stops the node as SIGSTOP does (and, for a process, with it):
-// connections stay open and are accepted, bytes are taken in, nothing is
-// answered. What was sent is executed after Resume, with the time-to-live
-// counted from then. It does nothing to a node that is down. An embedded node
-// finishes what it is executing and keeps the reply back.
+// Pause stops the node as SIGSTOP does, and sends that signal to a process. Connections stay open, new ones
+// are accepted and data are received, but nothing is answered. The commands are executed after Resume, and
+// their TTLs count from then. An embedded node finishes the command that it is executing, and holds back the
+// reply. Pause does nothing to a node that is down.
 func (n *Node) Pause() {
-	defer n.lock()()
-	if n.server.alive() {
-		n.server.pause()
+	n.lockLifecycle()
+	defer n.unlockLifecycle()
+	if n.server.Running() {
+		n.server.Pause()
 	}
 }
 
-// Resume ends Pause; the node then works off what it was sent meanwhile.
+// Resume ends a Pause. The node then executes the commands that it was sent during the pause.
 func (n *Node) Resume() {
-	defer n.lock()()
-	n.server.resume()
+	n.lockLifecycle()
+	defer n.unlockLifecycle()
+	n.server.Resume()
 }
 
-// Delay makes everything sent from now on take d longer in each direction, so
-// that a round trip grows by twice d. It is a delay line: order is kept,
-// throughput is not limited and opening a connection takes no longer. Zero
-// ends it. In a synctest bubble it is exact; elsewhere it is a lower bound.
+// Delay makes all data that are sent from now on take d longer in each direction, so that a round trip grows
+// by twice d. Order is kept, throughput is not limited, and opening a connection takes no longer. Delay(0)
+// ends the delay. In a synctest bubble d is exact; elsewhere d is a lower bound.
 //
-// On a process it needs Proxied and panics without.
+// On a process, Delay panics without the option Proxied.
 func (n *Node) Delay(d time.Duration) {
-	if d > 0 || n.wire != nil {
-		n.network("Delay").setDelay(d)
+	if d > 0 || n.clientProxy != nil {
+		n.requireProxy("Delay").setDelay(d)
 	}
 }
 
-// Cut makes the network before the node a black hole: bytes of both
-// directions vanish, those under way too. Connections stay open; new ones are
-// accepted and get nothing. Real TCP sends again what was lost once a
-// partition heals soon; here it is lost for good, see Mend.
+// Cut makes the network in front of the node discard all data in both directions, including data in transit.
+// Connections stay open, and new ones are accepted but receive nothing. Real TCP retransmits lost data if a
+// partition heals soon; here the data are lost for good (see [Node.Mend]).
 //
-// On a process it needs Proxied and panics without, as CutIn, CutOut and
-// ResetConnections do.
-func (n *Node) Cut() { n.network("Cut").cut(true, true) }
+// On a process, Cut, CutIn, CutOut and ResetConnections panic without the option Proxied.
+func (n *Node) Cut() { n.requireProxy("Cut").cut(true, true) }
 
-// CutIn is Cut for what clients send only: commands vanish, and what the node
-// has to say still arrives.
-func (n *Node) CutIn() { n.network("CutIn").cut(true, false) }
+// CutIn is like Cut, but discards only what clients send: commands are lost, and what the node sends still
+// arrives.
+func (n *Node) CutIn() { n.requireProxy("CutIn").cut(true, false) }
 
-// CutOut is Cut for what the node sends only: commands are executed, and no
-// reply arrives.
-func (n *Node) CutOut() { n.network("CutOut").cut(false, true) }
+// CutOut is like Cut, but discards only what the node sends: commands are executed, and no reply arrives.
+func (n *Node) CutOut() { n.requireProxy("CutOut").cut(false, true) }
 
-// Mend ends Cut, CutIn and CutOut. Connections that lost bytes are closed, idle
-// ones go on, new ones work.
+// Mend ends Cut, CutIn and CutOut. Connections that have lost data are closed. Idle connections and new ones
+// work.
 func (n *Node) Mend() {
-	if n.wire != nil {
-		n.wire.mend()
+	if n.clientProxy != nil {
+		n.clientProxy.mend()
 	}
 }
 
-// ResetConnections breaks every connection that clients have to the node at
-// the moment, as an RST does; new ones work at once. What was under way is
-// lost, so a command may have been executed without an answer. Node.Client
-// keeps its connections.
+// ResetConnections breaks every open connection of a client to the node, as a TCP reset does. New connections
+// work at once. Data in transit are lost, so a command may have been executed without a reply. The connections
+// of [Node.Client] are not affected.
 func (n *Node) ResetConnections() {
-	for _, l := range n.network("ResetConnections").present() {
-		l.reset()
+	for _, conn := range n.requireProxy("ResetConnections").openConns() {
+		conn.reset()
 	}
 }
 
-// network is the wire, for a fault that cannot do without.
-func (n *Node) network(fault string) *wire {
-	if n.wire == nil {
-		panic("redlocktest: Node." + fault + " on a process needs the option Proxied")
+// requireProxy returns the client proxy. If the node has none, requireProxy panics with a message that names
+// the calling method.
+func (n *Node) requireProxy(method string) *proxy {
+	if n.clientProxy == nil {
+		panic("redlocktest: Node." + method + " on a process needs the option Proxied")
 	}
-	return n.wire
+	return n.clientProxy
 }
 
-// dialer connects a client over w without a socket.
-func (n *Node) dialer(w *wire) func(context.Context, string, string) (net.Conn, error) {
-	return func(ctx context.Context, _, _ string) (net.Conn, error) {
-		if err := ctx.Err(); err != nil {
-			return nil, err
-		}
-		client, far := newPipe()
-		if err := w.connect(far, n.server.dial); err != nil {
-			return nil, err
-		}
-		return client, nil
-	}
-}
-
-// Options returns new options for a client of one's own: the address, the
-// dialer of a piped node, and go-redis's defaults for the rest. (Copying the
-// options of a client that exists already makes go-redis complain.)
+// Options returns new options from which the caller can build a client: the node's address, the dialer of a
+// piped node, and go-redis's defaults for the rest. Use Options instead of copying the options of an existing
+// client, which makes go-redis complain.
 func (n *Node) Options() *redis.Options {
-	if n.url != "" {
-		o, _ := redis.ParseURL(n.url) // we made it
-		return o
+	if n.externalURL != "" {
+		opts, _ := redis.ParseURL(n.externalURL) // Before has checked the URL.
+		return opts
 	}
-	o := &redis.Options{Addr: n.addr}
+	opts := &redis.Options{Addr: n.addr}
 	if n.piped {
-		o.Dialer = n.dialer(n.wire)
+		opts.Dialer = n.pipeDialer(n.clientProxy)
 	}
-	return o
-}
-
-// close also takes a node whose building has failed.
-func (n *Node) close() {
-	unlock := n.lock()
-	n.closed = true
-	if n.server != nil {
-		_ = n.admin.Close()
-		n.kill()
-	}
-	for _, release := range n.release {
-		_ = release()
-	}
-	unlock()
-	if n.wire != nil {
-		n.wire.tapping.Wait() // a tap may be waiting for its turn to kill the node
-	}
+	return opts
 }

@@ -5,35 +5,36 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/quorumlock/redlock/redlocktest/internal/process"
 )
 
-// Persistence says what a node still knows after Kill and Restart.
+// Persistence says which data a node still has after Kill and Restart.
 type Persistence int
 
 const (
-	// None: a restarted node is empty (appendonly no, save ""). The default,
-	// and what a lock service must survive at the very least.
+	// None means that a restarted node is empty (appendonly no, save ""). It is the default, and the least that a
+	// lock service must survive.
 	None Persistence = iota
-	// Everysec: appendonly yes, appendfsync everysec. A killed process may lose
-	// its last writes, of up to two seconds: while an fsync is under way Redis
-	// keeps back what it has not written yet (INFO's aof_buffer_length). What it
-	// had written the kernel keeps; only power loss, which Kill does not
-	// imitate, takes more. An embedded node loses nothing.
+	// Everysec means appendonly yes and appendfsync everysec. A killed process may lose the writes of its last two
+	// seconds, because Redis postpones writing to the file while an fsync is in progress (see aof_buffer_length in
+	// INFO). The kernel keeps what Redis has written, so only PowerLoss loses more. An embedded node loses
+	// nothing.
 	Everysec
-	// Always: appendonly yes, appendfsync always. Nothing that was answered is
-	// lost.
+	// Always means appendonly yes and appendfsync always. No acknowledged write is lost.
 	Always
 )
 
 // String returns the name of the constant.
 func (p Persistence) String() string {
-	return constant("Persistence", int(p), "None", "Everysec", "Always")
+	return constantName("Persistence", int(p), "None", "Everysec", "Always")
 }
 
-// constant is the name of value i of a type, whose constants count from 0.
-func constant(kind string, i int, names ...string) string {
+// constantName returns names[i], the name of a constant of a type whose constants count from 0. For an unknown
+// value, it returns a text such as Fate(7).
+func constantName(typeName string, i int, names ...string) string {
 	if i < 0 || i >= len(names) {
-		return fmt.Sprintf("%s(%d)", kind, i)
+		return fmt.Sprintf("%s(%d)", typeName, i)
 	}
 	return names[i]
 }
@@ -41,16 +42,19 @@ func constant(kind string, i int, names ...string) string {
 // Option changes what New and Start build.
 type Option func(*config)
 
+// config holds the arguments of Start. Each boolean field is set by the option of the same name.
 type config struct {
-	n         int
+	nodeCount int
 	processes bool
 	piped     bool
 	proxied   bool
 	tapped    bool
 	faketime  bool
-	rates     map[int]float64
-	persist   Persistence
-	args      []string
+	// clockRates holds the factors that were given to ClockRate, by the index of the node.
+	clockRates  map[int]float64
+	persistence Persistence
+	// serverArgs holds the command-line arguments that were given to Args.
+	serverArgs []string
 }
 
 // Processes starts real redis-server processes on free ports instead of
@@ -60,38 +64,34 @@ type config struct {
 // (redlocktest-*) in the directory for temporary files.
 func Processes() Option { return func(c *config) { c.processes = true } }
 
-// Piped makes embedded nodes that use no socket at all: the clients of
-// Fleet.Clients and Node.Client dial over net.Pipe, so the fleet works inside a
-// testing/synctest bubble, where it must be created. URLs leads nowhere then.
+// Piped makes embedded nodes that use no socket at all. The clients of Fleet.Clients and Node.Client connect
+// through net.Pipe, so the fleet works in a testing/synctest bubble, provided that it is created inside the
+// bubble. The URLs of a piped fleet cannot be dialed.
 func Piped() Option { return func(c *config) { c.piped = true } }
 
-// Persist sets what a Restart brings back; None without it.
-func Persist(p Persistence) Option { return func(c *config) { c.persist = p } }
+// Persist sets which data survive a Restart. The default is None.
+func Persist(p Persistence) Option { return func(c *config) { c.persistence = p } }
 
-// Args adds arguments to the command line of every redis-server process, after
-// our own, for example Args("--requirepass", "secret"). Embedded nodes have no
-// command line: Start returns an error there.
+// Args appends arguments to the command line of every redis-server process, for example Args("--requirepass",
+// "secret"). Embedded nodes have no command line, so Start returns an error without Processes.
 //
-// With --requirepass, Node.Client knows the password; Fleet.Clients and
-// Fleet.URLs do not, so that a test can show what happens without one.
+// With --requirepass, Node.Client knows the password. Fleet.Clients and Fleet.URLs do not, so that a test can
+// show what happens without the password.
 func Args(args ...string) Option {
-	return func(c *config) { c.args = append(c.args, args...) }
+	return func(c *config) { c.serverArgs = append(c.serverArgs, args...) }
 }
 
-// Proxied puts a TCP proxy before each process, so that Node.Delay, Node.Cut
-// and the other faults of the network work there too. Embedded nodes always
-// have that link: for them the option changes nothing.
+// Proxied puts a TCP proxy in front of each process, so that Node.Delay, Node.Cut and the other network faults
+// work on processes too. Embedded nodes always have a proxy, so the option does not affect them.
 func Proxied() Option { return func(c *config) { c.proxied = true } }
 
-// Tapped makes Node.Tap work: every connection is cut into commands and
-// replies from its beginning, which costs a little even without a tap. For
-// processes it includes Proxied.
+// Tapped makes Node.Tap work. Every connection is then split into commands and replies from its start, which
+// costs a little time even while no tap is set. For processes, Tapped implies Proxied.
 func Tapped() Option { return func(c *config) { c.tapped = true } }
 
-// Faketime starts each process under libfaketime, so that Node.SetClock works.
-// It needs Processes and the library (see RequireFaketime), as Debian's and
-// Ubuntu's package faketime installs it; without, Start returns an error. A
-// program that is killed leaves files of the library in /dev/shm.
+// Faketime starts each process under libfaketime, so that Node.SetClock works. Start returns an error without
+// the option Processes, or if the library is not where the package faketime of Debian and Ubuntu installs it
+// (see RequireFaketime). A program that is killed leaves files of the library in /dev/shm.
 func Faketime() Option { return func(c *config) { c.faketime = true } }
 
 // ClockRate makes the wall clock of node i run factor times as fast as the real
@@ -99,18 +99,25 @@ func Faketime() Option { return func(c *config) { c.faketime = true } }
 // at half speed. Timers and network delays keep their pace. It includes
 // Faketime.
 func ClockRate(i int, factor float64) Option {
-	return func(c *config) { c.faketime, c.rates[i] = true, factor }
+	return func(c *config) {
+		c.faketime = true
+		c.clockRates[i] = factor
+	}
 }
 
-// Abilities says which faults the nodes of a fleet can suffer, beside Kill,
-// Restart and Pause, which all can. The methods for the others panic, or return
-// an error if they return one.
+// Abilities says which faults the nodes of a fleet support, besides Kill, Restart and Pause, which all nodes
+// support. The method for an unsupported fault panics or returns an error.
 type Abilities struct {
-	Empty   bool // RestartEmpty
-	Network bool // Delay, Cut and their kin
-	Tap     bool
-	Clock   bool // SetClock
-	Power   bool // PowerLoss
+	// Empty is true if RestartEmpty works.
+	Empty bool
+	// Network is true if Delay, Cut, CutIn, CutOut and ResetConnections work.
+	Network bool
+	// Tap is true if Node.Tap works.
+	Tap bool
+	// Clock is true if SetClock works.
+	Clock bool
+	// Power is true if PowerLoss works.
+	Power bool
 }
 
 func (c *config) abilities() Abilities {
@@ -118,70 +125,77 @@ func (c *config) abilities() Abilities {
 	return Abilities{Empty: true, Network: network, Tap: c.tapped, Clock: c.faketime, Power: c.processes}
 }
 
-// fixed are the arguments that the fleet itself depends on.
-var fixed = []string{"--port", "--dir", "--daemonize", "--logfile", "--bind"}
+// reservedFlags lists the flags of redis-server that Args must not set, because the fleet depends on their
+// values.
+var reservedFlags = []string{"--port", "--dir", "--daemonize", "--logfile", "--bind"}
 
-// validate names every fault at once.
+// validate returns one error that lists every invalid argument and every combination of options that cannot
+// work.
 func (c *config) validate() error {
-	var faults []error
-	fault := func(format string, args ...any) {
-		faults = append(faults, fmt.Errorf("redlocktest: "+format, args...))
+	var errs []error
+	reject := func(format string, args ...any) {
+		errs = append(errs, fmt.Errorf("redlocktest: "+format, args...))
 	}
-	if c.n < 1 {
-		fault("a fleet needs at least one node, not %d", c.n)
+	if c.nodeCount < 1 {
+		reject("a fleet needs at least one node, not %d", c.nodeCount)
 	}
-	if c.n > maxNodes {
-		fault("a fleet has at most %d nodes, not %d", maxNodes, c.n)
+	if c.nodeCount > maxNodes {
+		reject("a fleet has at most %d nodes, not %d", maxNodes, c.nodeCount)
 	}
-	if c.persist < None || c.persist > Always {
-		fault("unknown %v", c.persist)
+	if c.persistence < None || c.persistence > Always {
+		reject("unknown %v", c.persistence)
 	}
 	if c.piped && c.processes {
-		fault("Piped and Processes exclude each other: a process is reached over sockets only")
+		reject("Piped and Processes exclude each other: a process is reached over sockets only")
 	}
 	if !c.piped && inBubble() {
-		fault("inside a synctest bubble only Piped works: a real socket would hang it")
+		reject("inside a synctest bubble only Piped works: a real socket would hang it")
 	}
-	if c.processes && !processesWork {
-		faults = append(faults, errUnsupported)
+	if c.processes && !process.Supported {
+		errs = append(errs, process.ErrUnsupported)
 	}
-	if len(c.args) > 0 && !c.processes {
-		fault("Args needs Processes: an embedded node has no command line")
+	if len(c.serverArgs) > 0 && !c.processes {
+		reject("Args needs Processes: an embedded node has no command line")
 	}
 	if c.faketime && !c.processes {
-		fault("Faketime and ClockRate need Processes: an embedded node has this program's clock")
+		reject("Faketime and ClockRate need Processes: an embedded node has this program's clock")
 	}
 	if c.faketime {
-		if _, err := preload(); err != nil {
-			faults = append(faults, err)
+		if err := process.CheckFaketime(); err != nil {
+			errs = append(errs, err)
 		}
 	}
-	for i, r := range c.rates {
-		if i < 0 || i >= c.n {
-			fault("ClockRate for node %d of %d", i, c.n)
+	for i, rate := range c.clockRates {
+		if i < 0 || i >= c.nodeCount {
+			reject("ClockRate for node %d of %d", i, c.nodeCount)
 		}
-		if !(r > 0 && r <= maxRate) {
-			fault("ClockRate of %v: want more than 0 and at most %v", r, maxRate)
-		}
-	}
-	for _, a := range c.args {
-		if a = strings.ToLower(a); slices.Contains(fixed, a) {
-			fault("Args must not set %s: the fleet sets it itself", a)
+		if !(rate > 0 && rate <= maxClockRate) {
+			reject("ClockRate of %v: want more than 0 and at most %v", rate, maxClockRate)
 		}
 	}
-	return errors.Join(faults...)
+	for _, arg := range c.serverArgs {
+		flag := strings.ToLower(arg)
+		if slices.Contains(reservedFlags, flag) {
+			reject("Args must not set %s: the fleet sets it itself", flag)
+		}
+	}
+	return errors.Join(errs...)
 }
 
-// maxRate keeps a node's clock within what Redis can count.
-const maxRate = 1000
+const (
+	// maxNodes is the size of the largest fleet that Start accepts.
+	maxNodes = 1000
+	// maxClockRate is the largest factor for ClockRate. The limit keeps a node's time within what Redis can represent.
+	maxClockRate = 1000
+)
 
-// password is what --requirepass was given, or "".
+// password returns the value of --requirepass among the arguments of Args, or "" if there is none.
 func (c *config) password() string {
-	pass := ""
-	for i, a := range c.args {
-		if strings.EqualFold(a, "--requirepass") && i+1 < len(c.args) {
-			pass = c.args[i+1] // as in redis-server, the last one holds
+	password := ""
+	for i, arg := range c.serverArgs {
+		if strings.EqualFold(arg, "--requirepass") && i+1 < len(c.serverArgs) {
+			password = c.serverArgs[i+1] // As in redis-server, the last occurrence wins.
 		}
 	}
-	return pass
+	return password
 }

@@ -258,8 +258,12 @@ func must(t testing.TB, err error) {
 
 func eventually(t *testing.T, what string, ok func() bool) {
 	t.Helper()
-	if !poll(hang, 5*time.Millisecond, ok) {
-		t.Fatalf("never happened: %s", what)
+	deadline := time.Now().Add(hang)
+	for !ok() {
+		if time.Now().After(deadline) {
+			t.Fatalf("never happened: %s", what)
+		}
+		time.Sleep(5 * time.Millisecond)
 	}
 }
 

@@ -1,0 +1,22 @@
+//go:build !linux
+
+package process
+
+import (
+	"errors"
+	"syscall"
+)
+
+// fsyncWatcher is a stub on this system, because watching fsyncs needs the /proc of Linux.
+type fsyncWatcher struct{ aofPath string }
+
+func startFsyncWatcher(int, string) (*fsyncWatcher, error) {
+	return nil, errors.New("redlocktest: PowerLoss with Everysec works on Linux only")
+}
+
+func (*fsyncWatcher) close()                              {}
+func (*fsyncWatcher) lengthAfterPowerLoss() (int64, bool) { return 0, false }
+
+// dieWithParent returns nil, because this system cannot kill a child together with its parent. A killed test binary
+// leaves its servers behind.
+func dieWithParent() *syscall.SysProcAttr { return nil }

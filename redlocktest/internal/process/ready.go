@@ -1,0 +1,90 @@
+package process
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"time"
+)
+
+const (
+	// startTimeout limits how long a server may take to start and to load its data.
+	startTimeout = 15 * time.Second
+	// logTailBytes is the most of a server's log that an error quotes.
+	logTailBytes = 2000
+)
+
+// awaitReady waits until the child answers on the server's port. It fails if the child exits, if another server
+// answers, or if startTimeout passes.
+func (s *Server) awaitReady(child *childProcess) error {
+	var probeErr error
+	inTime := waitUntil(startTimeout, 2*time.Millisecond, func() bool {
+		probeErr = s.probe(child.Pid)
+		return probeErr == nil || errors.Is(probeErr, ErrPortTaken) || child.hasExited()
+	})
+	switch {
+	case !inTime:
+		return fmt.Errorf("does not answer within %v: %w", startTimeout, probeErr)
+	case !child.hasExited():
+		return probeErr
+	case strings.Contains(s.logTail(), "Address already in use"):
+		return ErrPortTaken
+	}
+	return errors.New("ended at once")
+}
+
+// probe returns nil if the process with the given ID answers on the server's port and has loaded its data. An error
+// reply other than LOADING counts as an answer, because the user's arguments may forbid INFO.
+func (s *Server) probe(pid int) error {
+	conn, err := s.Dial()
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	_ = conn.SetDeadline(time.Now().Add(time.Second))
+	request := "INFO\r\nQUIT\r\n" // Unlike PING, INFO is answered while the server loads its data, and reports that.
+	if s.Password != "" {
+		request = fmt.Sprintf("*2\r\n$4\r\nAUTH\r\n$%d\r\n%s\r\n%s", len(s.Password), s.Password, request)
+	}
+	_, _ = io.WriteString(conn, request)
+	reply, err := io.ReadAll(conn)
+	replyContains := func(text string) bool { return bytes.Contains(reply, []byte(text)) }
+	switch {
+	case len(reply) == 0:
+		return cmp.Or(err, io.EOF)
+	case replyContains("-LOADING") || replyContains("loading:1"):
+		return errors.New("loading")
+	case replyContains("# Server") && !replyContains(fmt.Sprintf("process_id:%d\r\n", pid)):
+		return ErrPortTaken
+	}
+	return nil
+}
+
+// logTail returns the end of the server's log, formatted for appending to an error message.
+func (s *Server) logTail() string {
+	text, _ := os.ReadFile(s.logPath())
+	text = bytes.TrimSpace(text)
+	if len(text) > logTailBytes {
+		text = append([]byte("..."), text[len(text)-logTailBytes:]...)
+	}
+	if len(text) == 0 {
+		return "; its log is empty"
+	}
+	return fmt.Sprintf("; its log ends:\n%s", text)
+}
+
+// waitUntil checks a condition at each interval, and reports whether the condition became true before the timeout.
+func waitUntil(timeout, interval time.Duration, condition func() bool) bool {
+	deadline := time.Now().Add(timeout)
+	for !condition() {
+		if time.Now().After(deadline) {
+			return false
+		}
+		time.Sleep(interval)
+	}
+	return true
+}
