@@ -16,7 +16,7 @@ type Election struct {
 // New makes an Election for an office, which is the name of a lock. identity tells others
 // who leads, such as a host or pod name. It is stored in the lock as its [redlock.Meta].
 func New(locker *redlock.Locker, office, identity string) *Election {
-	return &Election{locker, office, identity}
+	return &Election{locker: locker, office: office, identity: identity}
 }
 
 // Campaign waits until this candidate leads. Candidates are served in the order in which
@@ -24,12 +24,12 @@ func New(locker *redlock.Locker, office, identity string) *Election {
 // matches ctx.Err(); there are others if waiting cannot help.
 func (e *Election) Campaign(ctx context.Context) (*Term, error) {
 	// Without Fair, a leader that has just resigned could take the office again before
-	// the next candidate is told.
-	k, err := e.locker.Lock(ctx, e.office, redlock.Meta(e.identity), redlock.Fair())
+	// the next candidate learns that the office is free.
+	lock, err := e.locker.Lock(ctx, e.office, redlock.Meta(e.identity), redlock.Fair())
 	if err != nil {
 		return nil, err
 	}
-	return &Term{k}, nil
+	return &Term{lock: lock}, nil
 }
 
 // Term is the time for which a candidate leads. It has no fixed end: the lock renews

@@ -2,5 +2,5 @@ package leader
 
 import "time"
 
-// Until is the Until of the lock: nobody else leads before it.
+// Until returns the end of the validity of the term's lock. No other candidate leads before that time.
 func (t *Term) Until() time.Time { return t.lock.Until() }

@@ -9,11 +9,11 @@ import (
 	"strconv"
 )
 
-// ErrDeposed: the store has seen the token of a later term. Nothing was written.
+// ErrDeposed is returned by the fences if the store has seen the token of a later term. Nothing was written.
 var ErrDeposed = errors.New("leader: there has been a later leader")
 
-// errNoToken: a token of 0 would refuse nobody.
-var errNoToken = errors.New("leader: the token is 0: that of no lock, or of a Locker made WithoutFencing")
+// errZeroToken rejects a token of 0, because a fence with that token would keep no earlier leader out.
+var errZeroToken = errors.New("leader: the token is 0: that of no lock, or of a Locker made WithoutFencing")
 
 // FenceSQL lets a transaction continue only if no later leader has written. Call it first
 // in each transaction, with the token of the term. After any error, roll back; after
@@ -31,20 +31,23 @@ var errNoToken = errors.New("leader: the token is 0: that of no lock, or of a Lo
 // leader. Above READ COMMITTED, PostgreSQL fails the one that had to wait with a
 // serialization error: run it again. With pgx, use [FencePgx].
 func FenceSQL(ctx context.Context, tx *sql.Tx, table string, token uint64) error {
-	return fenceTable(table, token, func(update string) (int64, error) {
-		res, err := tx.ExecContext(ctx, update)
+	exec := func(statement string) (int64, error) {
+		result, err := tx.ExecContext(ctx, statement)
 		if err != nil {
 			return 0, err
 		}
-		return res.RowsAffected()
-	}, func(query string, n *int) error { return tx.QueryRowContext(ctx, query).Scan(n) })
+		return result.RowsAffected()
+	}
+	queryInt := func(query string, result *int) error { return tx.QueryRowContext(ctx, query).Scan(result) }
+	return fenceTable(table, token, exec, queryInt)
 }
 
 // PgxTx is what FencePgx needs of a pgx.Tx, written so that this package does not import pgx.
 type PgxTx[Tag, Row any] interface {
 	Exec(ctx context.Context, sql string, args ...any) (Tag, error)
 	QueryRow(ctx context.Context, sql string, args ...any) Row
-	// Commit is not called. It keeps out a pool or a connection, which would fence nothing.
+	// Commit is never called. It is required so that a pool or a connection cannot be passed by mistake: outside a
+	// transaction, the fence would protect nothing.
 	Commit(ctx context.Context) error
 }
 
@@ -54,60 +57,65 @@ type PgxTx[Tag, Row any] interface {
 func FencePgx[Tag interface{ RowsAffected() int64 }, Row interface{ Scan(...any) error }](
 	ctx context.Context, tx PgxTx[Tag, Row], table string, token uint64,
 ) error {
-	return fenceTable(table, token, func(update string) (int64, error) {
-		tag, err := tx.Exec(ctx, update)
+	exec := func(statement string) (int64, error) {
+		tag, err := tx.Exec(ctx, statement)
 		if err != nil {
 			return 0, err
 		}
 		return tag.RowsAffected(), nil
-	}, func(query string, n *int) error { return tx.QueryRow(ctx, query).Scan(n) })
+	}
+	queryInt := func(query string, result *int) error { return tx.QueryRow(ctx, query).Scan(result) }
+	return fenceTable(table, token, exec, queryInt)
 }
 
-// fenceTable is the fence for any driver. exec returns how many rows it has changed.
-func fenceTable(table string, token uint64, exec func(string) (int64, error), scan func(string, *int) error) error {
+// fenceTable implements FenceSQL and FencePgx for any driver. exec executes a statement and returns the number
+// of rows that the statement changed. queryInt runs a query whose result is one integer.
+func fenceTable(table string, token uint64, exec func(string) (int64, error), queryInt func(string, *int) error) error {
 	if token == 0 {
-		return errNoToken
+		return errZeroToken
 	}
-	if !identifier.MatchString(table) {
+	if !tableNamePattern.MatchString(table) {
 		return fmt.Errorf("leader: %q is not the name of a table", table)
 	}
-	failed := func(err error) error { return fmt.Errorf("leader: fence %s: %w", table, err) }
+	wrapError := func(err error) error { return fmt.Errorf("leader: fence %s: %w", table, err) }
 
 	// The token is in the text of the statements, since each database has its own syntax
 	// for arguments. The column writes makes every update change the row: MySQL does not
 	// count a row that stays the same.
-	number := strconv.FormatUint(token, 10)
-	update := "UPDATE " + table + " SET writes = coalesce(writes, 0) + 1"
+	tokenText := strconv.FormatUint(token, 10)
+	updatePrefix := "UPDATE " + table + " SET writes = coalesce(writes, 0) + 1"
 
-	claimed, err := exec(update + ", token = " + number + " WHERE token <= " + number + " OR token IS NULL")
+	updatedRows, err := exec(updatePrefix + ", token = " + tokenText +
+		" WHERE token <= " + tokenText + " OR token IS NULL")
 	if err != nil {
-		return failed(err)
+		return wrapError(err)
 	}
-	if claimed == 0 {
-		var rows int
-		err := scan("SELECT count(*) FROM "+table, &rows)
+	if updatedRows == 0 {
+		var totalRows int
+		err := queryInt("SELECT count(*) FROM "+table, &totalRows)
 		if err != nil {
-			return failed(err)
+			return wrapError(err)
 		}
-		if rows == 0 {
-			return failed(fmt.Errorf("the table has no row: add one with INSERT INTO %s (token, writes) VALUES (0, 0)", table))
+		if totalRows == 0 {
+			return wrapError(fmt.Errorf(
+				"the table has no row: add one with INSERT INTO %s (token, writes) VALUES (0, 0)", table))
 		}
 		return ErrDeposed
 	}
 
-	// A claimed row does not prove that there is no later leader: the row may have been
-	// inserted after that leader wrote its token to the others. MySQL allows no subquery
-	// on the table of an UPDATE, so a second statement looks for such a token. It is an
-	// UPDATE too, because in MySQL a SELECT may read an old snapshot, and SQLite has no
-	// SELECT FOR UPDATE.
-	later, err := exec(update + " WHERE token > " + number)
+	// An updated row does not prove that there is no later leader: the row may have been inserted after that
+	// leader wrote its token to the other rows. MySQL allows no subquery on the table of an UPDATE, so a second
+	// statement searches for a larger token. That statement is an UPDATE too, because in MySQL a SELECT may read
+	// an old snapshot, and SQLite has no SELECT FOR UPDATE.
+	laterTokenRows, err := exec(updatePrefix + " WHERE token > " + tokenText)
 	if err != nil {
-		return failed(err)
+		return wrapError(err)
 	}
-	if later > 0 {
+	if laterTokenRows > 0 {
 		return ErrDeposed
 	}
 	return nil
 }
 
-var identifier = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_.]*$`)
+// tableNamePattern matches the table names that are safe to put into the text of an SQL statement.
+var tableNamePattern = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_.]*$`)

@@ -1,14 +1,15 @@
 -- Execute one command for a leader, unless a later leader has used the same KEYS[1].
 -- KEYS[1]  the largest token so far; absent before the first
 -- ARGV[1]  the token of this leader      ARGV[2…]  the command
--- Reply    the reply of the command; the error DEPOSED if it was not executed; the error
---          INEXACT if it was, but an integer of its reply is lost
+-- Reply    the reply of the command; the error DEPOSED if the command was not executed; the error
+--          INEXACT if the command was executed, but an integer of its reply was rounded
 --
 -- Lua rounds integers from 2^53 on, and does so before the script sees a reply. So tokens
 -- are compared as text, and the large integers of counters and bit fields are read again
 -- and returned as text.
 
--- mayBeRounded reports whether a reply has a large integer at any depth.
+-- mayBeRounded reports whether a reply contains, at any depth, an integer so large that Lua may have rounded
+-- it.
 local function mayBeRounded(reply)
   if type(reply) == 'table' then
     for _, element in ipairs(reply) do
@@ -20,9 +21,9 @@ local function mayBeRounded(reply)
   return type(reply) == 'number' and math.abs(reply) >= 2^53
 end
 
--- counter executes a command that replies with the number that it has stored. The other
--- arguments are the command that reads this number as text.
-local function counter(command, ...)
+-- executeCounter executes a command, such as INCR, that replies with the number that it has stored. The
+-- remaining arguments are a command that reads the number as text, which is used if the reply may be rounded.
+local function executeCounter(command, ...)
   local reply = redis.pcall(unpack(command))
   if mayBeRounded(reply) then
     local text = redis.pcall(...)
@@ -33,117 +34,121 @@ local function counter(command, ...)
   return reply
 end
 
--- decimal returns high * 2^32 + low as text, for a sum of at least a million in magnitude.
--- It splits 2^32 into 4294 * 10^6 + 967296, so that no product reaches 2^53.
-local function decimal(high, low)
+-- halvesToDecimal returns high * 2^32 + low as text, for a sum of at least a million in magnitude. It splits
+-- 2^32 into 4294 * 10^6 + 967296, so that no product reaches 2^53.
+local function halvesToDecimal(high, low)
   if high < 0 then
-    return '-' .. decimal(-high, -low)
+    return '-' .. halvesToDecimal(-high, -low)
   end
   local units = high * 967296 + low
   local millions = high * 4294 + math.floor(units / 1e6)
   return string.format('%.0f%06.0f', millions, units % 1e6)
 end
 
-local function append(list, words)
+local function appendAll(list, words)
   for _, word in ipairs(words) do
     list[#list + 1] = word
   end
 end
 
--- readHalves returns two GET operations for a field that is too wide for Lua: one for its
--- high bits and one for its low 32. It returns nil for any other field, also a malformed one.
-local function readHalves(encoding, offset)
+-- halfReadsFor returns two BITFIELD GET operations for a field that is too wide for a Lua number: one for the
+-- high bits and one for the low 32 bits. It returns nil for a narrower or malformed field.
+local function halfReadsFor(encoding, offset)
   local sign, digits = string.match(encoding or '', '^([iuIU])(%d+)$')
-  local multiplied, position = string.match(offset or '', '^(#?)(%d+)$')
+  local hashPrefix, position = string.match(offset or '', '^(#?)(%d+)$')
   local width = tonumber(digits or '0')
   if width <= 53 or not position then
     return nil
   end
-  local first = tonumber(position)
-  if multiplied == '#' then
-    first = first * width
+  local firstBit = tonumber(position)
+  if hashPrefix == '#' then
+    firstBit = firstBit * width
   end
   return {
-    'GET', sign .. (width - 32), string.format('%.0f', first),
-    'GET', 'u32', string.format('%.0f', first + width - 32),
+    'GET', sign .. (width - 32), string.format('%.0f', firstBit),
+    'GET', 'u32', string.format('%.0f', firstBit + width - 32),
   }
 end
 
--- withHalves returns a BITFIELD command in which each operation on a wide field is joined
--- by reads of its halves. The fields cannot be read afterwards, since later operations may
--- overwrite them. The second result has an entry for each reply of the original command:
--- the index of that reply in the new one, and the index of its halves if it has any.
-local function withHalves(command)
-  local wordsOf = {OVERFLOW = 2, GET = 3, SET = 4, INCRBY = 4}
-  local extended, places, replies = {command[1], command[2]}, {}, 0
-  local at = 3
-  while at <= #command do
-    local name = string.upper(command[at])
-    local last = math.min(at + (wordsOf[name] or 1) - 1, #command)
-    local operation = {unpack(command, at, last)}
-    local halves = readHalves(operation[2], operation[3])
+-- addHalfReads returns a copy of a BITFIELD command in which each operation on a wide field is accompanied by
+-- reads of the two halves of that field. The halves cannot be read after the command, since later operations
+-- may overwrite them. The second result has an entry for each reply of the original command: the index of that
+-- reply among the replies of the copy and, for a wide field, the index of the high half.
+local function addHalfReads(command)
+  local wordCounts = {OVERFLOW = 2, GET = 3, SET = 4, INCRBY = 4}
+  local extended = {command[1], command[2]}
+  local replyIndexes = {}
+  local replyCount = 0
+  local start = 3
+  while start <= #command do
+    local name = string.upper(command[start])
+    local last = math.min(start + (wordCounts[name] or 1) - 1, #command)
+    local operation = {unpack(command, start, last)}
+    local halves = halfReadsFor(operation[2], operation[3])
     if name == 'OVERFLOW' then
-      append(extended, operation)
+      appendAll(extended, operation)
     elseif not halves then
-      append(extended, operation)
-      places[#places + 1] = {reply = replies + 1}
-      replies = replies + 1
-    elseif name == 'INCRBY' and #operation == 4 then -- It replies with the new value.
-      append(extended, operation)
-      append(extended, halves)
-      places[#places + 1] = {reply = replies + 1, halves = replies + 2}
-      replies = replies + 3
+      appendAll(extended, operation)
+      replyIndexes[#replyIndexes + 1] = {reply = replyCount + 1}
+      replyCount = replyCount + 1
+    elseif name == 'INCRBY' and #operation == 4 then -- INCRBY replies with the new value.
+      appendAll(extended, operation)
+      appendAll(extended, halves)
+      replyIndexes[#replyIndexes + 1] = {reply = replyCount + 1, halves = replyCount + 2}
+      replyCount = replyCount + 3
     else -- GET and SET reply with the old value.
-      append(extended, halves)
-      append(extended, operation)
-      places[#places + 1] = {reply = replies + 3, halves = replies + 1}
-      replies = replies + 3
+      appendAll(extended, halves)
+      appendAll(extended, operation)
+      replyIndexes[#replyIndexes + 1] = {reply = replyCount + 3, halves = replyCount + 1}
+      replyCount = replyCount + 3
     end
-    at = last + 1
+    start = last + 1
   end
-  return extended, places
+  return extended, replyIndexes
 end
 
--- bitfield executes BITFIELD or BITFIELD_RO. It stays one command, so that the server checks
--- all operations before the first write.
-local function bitfield(command)
-  local extended, places = withHalves(command)
+-- executeBitfield executes BITFIELD or BITFIELD_RO, and returns large integers as text. All operations are
+-- sent as one command, so that the server checks them all before the first write.
+local function executeBitfield(command)
+  local extended, replyIndexes = addHalfReads(command)
   if #extended > 7900 then -- A script cannot pass on 8,000 words.
     return redis.pcall(unpack(command))
   end
-  local all = redis.pcall(unpack(extended))
-  if all.err then
-    return all
+  local extendedReply = redis.pcall(unpack(extended))
+  if extendedReply.err then
+    return extendedReply
   end
   local reply = {}
-  for i, place in ipairs(places) do
-    reply[i] = all[place.reply]
-    if place.halves and mayBeRounded(reply[i]) then
-      reply[i] = decimal(all[place.halves], all[place.halves + 1])
+  for i, indexes in ipairs(replyIndexes) do
+    reply[i] = extendedReply[indexes.reply]
+    if indexes.halves and mayBeRounded(reply[i]) then
+      reply[i] = halvesToDecimal(extendedReply[indexes.halves], extendedReply[indexes.halves + 1])
     end
   end
   return reply
 end
 
+-- execute executes any command, and returns the large integers of counters and bit fields as text.
 local function execute(command)
   local name = string.upper(command[1] or '')
   if name == 'INCR' or name == 'INCRBY' or name == 'DECR' or name == 'DECRBY' then
-    return counter(command, 'GET', command[2])
+    return executeCounter(command, 'GET', command[2])
   elseif name == 'HINCRBY' then
-    return counter(command, 'HGET', command[2], command[3])
+    return executeCounter(command, 'HGET', command[2], command[3])
   elseif name == 'BITFIELD' or name == 'BITFIELD_RO' then
-    return bitfield(command)
+    return executeBitfield(command)
   end
   return redis.pcall(unpack(command))
 end
 
 local token = ARGV[1]
-local seen = redis.call('GET', KEYS[1]) or ''
-if #seen > #token or (#seen == #token and seen > token) then
-  return redis.error_reply('DEPOSED token ' .. token .. ' is below ' .. seen)
+local largestToken = redis.call('GET', KEYS[1]) or ''
+if #largestToken > #token or (#largestToken == #token and largestToken > token) then
+  return redis.error_reply('DEPOSED token ' .. token .. ' is below ' .. largestToken)
 end
-local command = {unpack(ARGV, 2)} -- It fails for too many words, so it comes before the first write.
-if seen ~= token then
+-- unpack fails if the command has too many words, so it must run before the first write.
+local command = {unpack(ARGV, 2)}
+if largestToken ~= token then
   redis.call('SET', KEYS[1], token)
 end
 local reply = execute(command)

@@ -14,12 +14,14 @@ import (
 
 // ErrInexactReply is returned by [FenceRedis] if the command was executed, but its reply
 // has an integer that a script cannot pass on exactly.
-var ErrInexactReply = errors.New("leader: the command was executed, but its reply has an integer of 2^53 or more, which a script would round: read the value without FenceRedis")
+var ErrInexactReply = errors.New("leader: the command was executed, but its reply has an integer of 2^53 or more," +
+	" which a script would round: read the value without FenceRedis")
 
 //go:embed fence.lua
-var fenceLua string
+var fenceScriptSource string
 
-var fence = redis.NewScript(fenceLua)
+// fenceScript compares the token and executes the command of FenceRedis in one atomic step.
+var fenceScript = redis.NewScript(fenceScriptSource)
 
 // FenceRedis executes a command, unless a later leader has executed one with the same
 // key. The key stores the largest token. Comparison and command are one step. In a
@@ -27,48 +29,51 @@ var fence = redis.NewScript(fenceLua)
 //
 //	err := leader.FenceRedis(ctx, client, "indexer:term", term.Token(), "SET", "indexer:at", 42).Err()
 //
-// ErrDeposed: a later leader has used the key, and the command was not executed. The
-// command must have fewer than 8,000 words, which is the limit of a script.
+// If a later leader has used the key, the command is not executed, and the error is
+// [ErrDeposed]. The command must have fewer than 8,000 words, the limit of a script.
 //
 // The result is the reply of the command, and no integer in it is rounded. INCR, INCRBY,
 // DECR, DECRBY, HINCRBY, BITFIELD and BITFIELD_RO return any int64. If another command
 // replies with an integer of 2^53 or more in magnitude, as PEXPIRETIME or the command of a
-// module may, the error is [ErrInexactReply]. So it is for a BITFIELD with such a reply and
-// more than about 700 operations.
+// module may, the error is [ErrInexactReply]. A BITFIELD command with such a reply also
+// fails with that error if it has more than about 700 operations.
 func FenceRedis(ctx context.Context, client redis.Scripter, key string, token uint64, command ...any) *redis.Cmd {
 	if token == 0 {
 		refused := redis.NewCmd(ctx)
-		refused.SetErr(errNoToken)
+		refused.SetErr(errZeroToken)
 		return refused
 	}
 	// The token is sent as text, since the client may format a number in a way that the
 	// script does not read.
 	args := append([]any{strconv.FormatUint(token, 10)}, command...)
-	done := fence.Run(ctx, client, []string{key}, args...)
-	switch err := done.Err(); {
+	result := fenceScript.Run(ctx, client, []string{key}, args...)
+	err := result.Err()
+	switch {
 	case err == nil:
 		if repliesWithIntegers(command) {
-			done.SetVal(parseIntegers(done.Val()))
+			result.SetVal(parseIntegers(result.Val()))
 		}
 	case redis.HasErrorPrefix(err, "DEPOSED"):
-		done.SetErr(ErrDeposed)
+		result.SetErr(ErrDeposed)
 	case redis.HasErrorPrefix(err, "INEXACT"):
-		done.SetErr(ErrInexactReply)
+		result.SetErr(ErrInexactReply)
 	case strings.Contains(err.Error(), "too many results to unpack"):
-		done.SetErr(fmt.Errorf("leader: the command has %d words, and was not executed: a script can pass on fewer than 8,000", len(command)))
+		result.SetErr(fmt.Errorf("leader: the command has %d words, and was not executed:"+
+			" a script can pass on fewer than 8,000", len(command)))
 	}
-	return done
+	return result
 }
 
-// integerCommands are the commands whose large integers fence.lua returns as text. None of
-// them replies with any other text.
+// integerCommands lists the commands whose large integers fence.lua returns as text. These commands never
+// reply with other text, so any text in their replies can be parsed as an integer.
 var integerCommands = []string{"INCR", "INCRBY", "DECR", "DECRBY", "HINCRBY", "BITFIELD", "BITFIELD_RO"}
 
+// repliesWithIntegers reports whether command is one of the integerCommands.
 func repliesWithIntegers(command []any) bool {
 	if len(command) == 0 {
 		return false
 	}
-	name := fmt.Sprintf("%s", command[0]) // It may be a string or a []byte.
+	name := fmt.Sprintf("%s", command[0]) // The name may be a string or a []byte.
 	return slices.Contains(integerCommands, strings.ToUpper(name))
 }
 

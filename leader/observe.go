@@ -9,15 +9,15 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// pace is how often an observer asks the nodes. Nodes send messages only to clients that
-// wait for a lock, and a follower need not know sooner.
-const pace = time.Second
+// observeInterval is how often Observe asks the nodes who leads. Observe has to ask, because nodes send
+// messages only to clients that wait for a lock. A follower does not need to learn of a change sooner.
+const observeInterval = time.Second
 
 // Leader asks the nodes who leads. It returns the identity of the leader, or "" if nobody
 // leads. The answer may be out of date when it arrives.
 func (e *Election) Leader(ctx context.Context) (string, error) {
-	s, err := e.locker.Inspect(ctx, e.office)
-	return s.Meta, err
+	state, err := e.locker.Inspect(ctx, e.office)
+	return state.Meta, err
 }
 
 // Observe yields the present leader, and then each change, until ctx ends or the Locker
@@ -30,25 +30,29 @@ func (e *Election) Leader(ctx context.Context) (string, error) {
 // too few nodes answer.
 func (e *Election) Observe(ctx context.Context) iter.Seq[string] { return e.observe(ctx, nil) }
 
-// observe also looks at once when hint is signalled.
-func (e *Election) observe(ctx context.Context, hint <-chan struct{}) iter.Seq[string] {
+// observe implements Observe. A value on checkNow makes it ask the nodes at once, without waiting for
+// observeInterval.
+func (e *Election) observe(ctx context.Context, checkNow <-chan struct{}) iter.Seq[string] {
 	return func(yield func(string) bool) {
-		tick := time.NewTicker(pace)
-		defer tick.Stop()
-		for last, first := "", true; ; {
+		ticker := time.NewTicker(observeInterval)
+		defer ticker.Stop()
+		var lastYielded string
+		hasYielded := false
+		for {
 			who, err := e.Leader(ctx)
 			if ctx.Err() != nil || err != nil && !errors.Is(err, redlock.ErrNoQuorum) {
 				return
 			}
-			if err == nil && (first || who != last) {
+			if err == nil && (!hasYielded || who != lastYielded) {
 				if !yield(who) {
 					return
 				}
-				last, first = who, false
+				lastYielded = who
+				hasYielded = true
 			}
 			select {
-			case <-tick.C:
-			case <-hint:
+			case <-ticker.C:
+			case <-checkNow:
 			case <-ctx.Done():
 				return
 			}
