@@ -1,125 +1,176 @@
-// Package arrows_test keeps the one direction of data in this repository: who may
-// import whom. It has no code of its own, only these tests.
+// Package arrows_test keeps the structure of this repository: who may import whom, how large a package may
+// be, and where key names are spelled. The rules are in map_test.go. The package has no code besides these tests.
 package arrows_test
 
 import (
+	"bytes"
 	"fmt"
+	"go/ast"
 	"go/parser"
 	"go/token"
 	"io/fs"
 	"os"
 	"os/exec"
+	"path"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 	"testing/fstest"
+
+	"github.com/quorumlock/redlock/internal/protocol"
 )
 
 const (
 	module  = "github.com/quorumlock/redlock"
 	goRedis = "github.com/redis/go-redis/v9"
 	root    = "../.."
+
+	// maxPackageLines is the most source, without tests, that a package of the product may have.
+	maxPackageLines = 2500
 )
 
-// mayImport has a row for each folder at the root, nested modules too: the other
-// folders that its source may import, and whether go-redis. Tests are free.
-var mayImport = map[string]string{
-	"quorum":      "",
-	"node":        "quorum go-redis",
-	"redlock":     "node quorum internal go-redis", // New takes clients
-	"multilock":   "redlock internal",
-	"leader":      "redlock internal go-redis", // the store that FenceRedis writes to
-	"gocron":      "redlock",
-	"otel":        "redlock",
-	"prometheus":  "redlock",
-	"rueidis":     "redlock node",
-	"valkey":      "redlock node",
-	"redlocktest": "go-redis",
-	"internal":    "node quorum redlocktest",
-	"chaos":       "redlock multilock node quorum redlocktest internal go-redis",
-	"docker":      "chaos", // the image that chaos builds
-	"cmd":         "chaos redlock multilock node quorum redlocktest internal go-redis",
-	"bench":       "chaos redlock multilock node redlocktest internal go-redis",
-	"examples":    "redlock multilock leader gocron prometheus redlocktest go-redis",
-}
-
-// impure is what the decision core does without.
-var impure = []string{"context", "crypto/rand", "math/rand", "net", "os", "sync"}
-
-func allowed(folder, path string) bool {
-	under := func(p string) bool { return path == p || strings.HasPrefix(path, p+"/") }
-	may := strings.Fields(mayImport[folder])
-	switch {
-	case under(module):
-		target, _, _ := strings.Cut(strings.TrimPrefix(path, module+"/"), "/")
-		return target == folder || slices.Contains(may, target)
-	case under(goRedis):
-		return slices.Contains(may, "go-redis")
-	}
-	return folder != "quorum" || !slices.ContainsFunc(impure, under)
-}
-
-// bringsIO reports whether a file of the waiting machine imports what it must do without. Its
-// random numbers are seeded, so math/rand is fine.
-func bringsIO(file, path string) bool {
-	return strings.HasPrefix(file, "internal/waiting/") && path != "math/rand" && slices.Contains(impure, path)
-}
-
-// forbidden lists the imports in a tree that break a rule.
-func forbidden(t *testing.T, tree fs.FS) (faults []string) {
+// structureFaults returns every violation of the rules in a tree of files.
+func structureFaults(t *testing.T, tree fs.FS) []string {
 	t.Helper()
+	var faults []string
+	linesByPackage := make(map[string]int)
 	err := fs.WalkDir(tree, ".", func(name string, _ fs.DirEntry, err error) error {
 		if err != nil || !strings.HasSuffix(name, ".go") || strings.HasSuffix(name, "_test.go") {
 			return err
 		}
-		text, err := fs.ReadFile(tree, name)
+		source, err := fs.ReadFile(tree, name)
 		if err != nil {
 			return err
 		}
-		file, err := parser.ParseFile(token.NewFileSet(), name, text, parser.ImportsOnly)
-		folder, _, _ := strings.Cut(name, "/")
-		for _, spec := range file.Imports {
-			if path := strings.Trim(spec.Path.Value, "\"`"); !allowed(folder, path) || bringsIO(name, path) {
-				faults = append(faults, name+" must not import "+path)
-			}
+		file, err := parser.ParseFile(token.NewFileSet(), name, source, parser.SkipObjectResolution)
+		if err != nil {
+			return err
 		}
-		return err
+		linesByPackage[path.Dir(name)] += bytes.Count(source, []byte("\n"))
+		faults = append(faults, importFaults(name, file)...)
+		faults = append(faults, keyNameFaults(name, file)...)
+		return nil
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
+	for pkg, lines := range linesByPackage {
+		if isProduct(pkg) && lines > maxPackageLines {
+			faults = append(faults, fmt.Sprintf("%s has %d lines, at most %d: move one of its jobs out", pkg, lines, maxPackageLines))
+		}
+		if isUnder(pkg, "internal") && layerOf(pkg) < 0 && !slices.Contains(tools, pkg) {
+			faults = append(faults, pkg+" is not on the map: add it to layers or to tools")
+		}
+	}
 	return faults
 }
 
-func TestArrows(t *testing.T) {
-	if _, err := os.Stat(root + "/quorum"); err != nil {
-		t.Fatal(err)
+func importFaults(name string, file *ast.File) []string {
+	var faults []string
+	for _, spec := range file.Imports {
+		imported := strings.Trim(spec.Path.Value, "\"`")
+		if rule := importFault(path.Dir(name), imported); rule != "" {
+			faults = append(faults, fmt.Sprintf("%s must not import %s: %s", name, imported, rule))
+		}
 	}
-	for _, fault := range forbidden(t, os.DirFS(root)) {
+	return faults
+}
+
+// keyNameLiteral matches a string literal that spells a key or channel of the library. Error texts differ by
+// a blank after the colon.
+var keyNameLiteral = regexp.MustCompile("^[\"`](redlock:[^ ]+|.*:permit(:.*)?)[\"`]$")
+
+// keyNameFaults finds key and channel names that are spelled outside internal/keyspace.
+func keyNameFaults(name string, file *ast.File) []string {
+	pkg := path.Dir(name)
+	if !isProduct(pkg) || pkg == "internal/keyspace" {
+		return nil
+	}
+	var faults []string
+	ast.Inspect(file, func(n ast.Node) bool {
+		literal, ok := n.(*ast.BasicLit)
+		// The readers' marker looks like a key, but is a value.
+		if ok && keyNameLiteral.MatchString(literal.Value) && !strings.Contains(literal.Value, protocol.ReadersMarker) {
+			faults = append(faults, fmt.Sprintf("%s spells the name %s: take it from internal/keyspace", name, literal.Value))
+		}
+		return true
+	})
+	return faults
+}
+
+func TestStructure(t *testing.T) {
+	for _, layer := range layers {
+		for _, pkg := range layer {
+			if _, err := os.Stat(path.Join(root, pkg)); err != nil {
+				t.Errorf("the map names a package that does not exist: %v", err)
+			}
+		}
+	}
+	for _, fault := range structureFaults(t, os.DirFS(root)) {
 		t.Error(fault)
 	}
 }
 
-// The check can fail.
-func TestPlanted(t *testing.T) {
+// Each rule can fail, and allows what it should.
+func TestPlantedFaults(t *testing.T) {
+	imports := func(path string) string { return fmt.Sprintf("import _ %q", path) }
+	ours := func(pkg string) string { return imports(module + "/" + pkg) }
 	for _, c := range []struct {
-		file, path string
-		fine       bool
+		file, source string
+		fine         bool
 	}{
-		{"quorum/a.go", "osmosis.example/x", true},
-		{"quorum/a.go", "math/rand/v2", false},
-		{"quorum/a_test.go", "net", true},
-		{"internal/waiting/a.go", "sync", false},
-		{"node/a.go", goRedis, true},
-		{"node/sub/a.go", module + "/redlock", false},
-		{"multilock/a.go", goRedis, false},
-		{"redlocktest/a.go", module + "/node", false},
-		{"gocron/a.go", module + "/node", false},
-		{"new/a.go", module + "/redlock", false},
+		{"quorum/a.go", imports("osmosis.example/x"), true},
+		{"quorum/a.go", imports("math/rand/v2"), false},
+		{"quorum/a_test.go", imports("net"), true},
+		{"internal/waiting/nodeview/a.go", imports("sync"), false},
+		{"node/a.go", imports(goRedis), true},
+		{"node/sub/a.go", ours("redlock"), false},
+		{"multilock/a.go", imports(goRedis), false},
+		{"redlocktest/a.go", ours("node"), false},
+		{"gocron/a.go", ours("node"), false},
+		{"new/a.go", ours("redlock"), false},
+		{"internal/held/a.go", ours("internal/claim"), true},
+		{"internal/claim/a.go", ours("internal/held"), false},
+		{"internal/fleet/a.go", ours("internal/subscriptions"), false},
+		{"internal/held/a.go", ours("internal/model"), false},
+		{"internal/held/a.go", ours("internal/wire"), false},
+		{"internal/transport/a.go", imports(goRedis), false},
+		{"internal/claim/a.go", ours("internal/goredis"), false},
+		{"internal/unlisted/a.go", "", false},
+		{"cmd/redlock/internal/execcmd/a.go", ours("cmd/redlock/internal/cli"), true},
+		{"cmd/redlock/internal/execcmd/a.go", ours("cmd/redlock/internal/listcmd"), false},
+		{"redlock/a.go", strings.Repeat("\n", maxPackageLines), false},
+		{"redlock/a.go", `const a = "redlock: an error"`, true},
+		{"redlock/a.go", `const a = "redlock:queue:"`, false},
+		{"internal/keyspace/a.go", `const a = "redlock:queue:"`, true},
 	} {
-		tree := fstest.MapFS{c.file: {Data: fmt.Appendf(nil, "package a\nimport _ %q", c.path)}, "gocron/go.mod": {}}
-		if faults := forbidden(t, tree); (len(faults) == 0) != c.fine {
-			t.Errorf("%s with import %s: %q", c.file, c.path, faults)
+		tree := fstest.MapFS{c.file: {Data: []byte("package a\n" + c.source)}}
+		if faults := structureFaults(t, tree); (len(faults) == 0) != c.fine {
+			t.Errorf("%s with %.60q: %q", c.file, c.source, faults)
+		}
+	}
+}
+
+// CONTRIBUTING.md describes every package of the library, and every path that it names exists.
+func TestContributingShowsTheMap(t *testing.T) {
+	text, err := os.ReadFile(path.Join(root, "CONTRIBUTING.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, pkg := range slices.Concat(layers...) {
+		if !bytes.Contains(text, []byte("`"+pkg+"/`")) && !strings.HasPrefix(pkg, "internal/waiting/") {
+			t.Errorf("CONTRIBUTING.md does not describe `%s/`", pkg)
+		}
+	}
+	quotedPath := regexp.MustCompile("`([a-z.]+/[a-z_./]*)`")
+	for _, match := range quotedPath.FindAllSubmatch(text, -1) {
+		named := string(match[1])
+		if _, isRootFolder := mayImport[rootFolder(named)]; !isRootFolder {
+			continue
+		}
+		if _, err := os.Stat(path.Join(root, named)); err != nil {
+			t.Errorf("CONTRIBUTING.md names %s, which does not exist", named)
 		}
 	}
 }
