@@ -13,7 +13,7 @@ import (
 	"github.com/jonboulle/clockwork"
 
 	redlockgocron "github.com/quorumlock/redlock/gocron"
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 
@@ -195,7 +195,7 @@ func TestElector(t *testing.T) {
 		one, two, odd, ctx := w.locks(), w.locks(), w.fleet.Node(0).Client(), w.Context()
 		_, err := redlockgocron.NewElector(one, "")
 		w.is(err, redlock.ErrConfig)
-		odd.Set(ctx, node.EpochKey, strings.Replace(odd.Get(ctx, node.EpochKey).Val(), "|10000|", "|20000|", 1), 0)
+		odd.Set(ctx, keyspace.Epoch, strings.Replace(odd.Get(ctx, keyspace.Epoch).Val(), "|10000|", "|20000|", 1), 0)
 		_, err = one.Lock(ctx, "scheduler/prepare")
 		w.is(err, nil)
 		w.elector(two)

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/leader"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -135,7 +135,7 @@ func TestObserve(t *testing.T) {
 		}()
 		same(t, "at first", <-heard, "")
 		odd := fleet.Node(2)
-		odd.Client().Set(ctx, node.EpochKey, strings.Replace(odd.Client().Get(ctx, node.EpochKey).Val(), "|10000|3|", "|10000|4|", 1), 0)
+		odd.Client().Set(ctx, keyspace.Epoch, strings.Replace(odd.Client().Get(ctx, keyspace.Epoch).Val(), "|10000|3|", "|10000|4|", 1), 0)
 		odd.ResetConnections()
 		fleet.Node(0).Cut()
 		time.Sleep(ttl)

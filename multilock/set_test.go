@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
@@ -22,14 +23,14 @@ func TestAllOrNothing(t *testing.T) {
 		theirs, list := t.locker(a), []string{"lock:b", "lock:a", "lock:c"}
 		ahead := uint64(time.Now().Add(20 * time.Second).UnixMicro())
 		for i, n := range a.Nodes() {
-			t.is(n.Client().Do(t.Context(), "ZADD", node.CountersKey, ahead+uint64(i), node.Counter("lock:a")).Err())
+			t.is(n.Client().Do(t.Context(), "ZADD", keyspace.Counters, ahead+uint64(i), keyspace.CounterMember("lock:a")).Err())
 		}
 		set := multilock.New(a.l, list...)
 		k, seen := t.lock(set, redlock.Meta("m")), map[string]bool{}
 		for i, lock := range k.Locks() {
 			t.check(lock.Name() == list[i] && lock.Token() == k.Token() && k.Token() > ahead, "%s has token %d", lock.Name(), lock.Token())
 			without := slices.DeleteFunc(a.Nodes(), func(n *redlocktest.Node) bool {
-				return uint64(n.Client().ZScore(t.Context(), node.CountersKey, node.Counter(list[i])).Val()) >= k.Token()
+				return uint64(n.Client().ZScore(t.Context(), keyspace.Counters, keyspace.CounterMember(list[i])).Val()) >= k.Token()
 			})
 			t.check(len(without) <= 1, "no majority has the token of %s", list[i])
 			state, err := theirs.Inspect(t.Context(), list[i])

@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/model"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlocktest"
@@ -42,7 +43,7 @@ func (e embedded) keys() []string {
 		return nil
 	}
 	return slices.DeleteFunc(e.Client().Keys(background, "*").Val(), func(key string) bool {
-		return key == node.EpochKey || key == node.CountersKey || key == node.IdentityKey
+		return key == keyspace.Epoch || key == keyspace.Counters || key == keyspace.Identity
 	})
 }
 

@@ -13,6 +13,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
 	. "github.com/quorumlock/redlock/redlock"
 )
@@ -111,8 +113,8 @@ func TestLockOptions(t *testing.T) {
 			c.refused(c.TryDo(background, "x", nil, opts...), strings.Split(says, "|")...)
 		}
 		for name, says := range map[string]string{
-			"": "name is empty", node.EpochKey: "for itself", node.CountersKey: "for itself", node.QueueKey("x"): "for itself",
-			node.ReadersPrefix + "{x}": "for itself",
+			"": "name is empty", keyspace.Epoch: "for itself", keyspace.Counters: "for itself", keyspace.Queue("x"): "for itself",
+			keyspace.ReadersPrefix + "{x}": "for itself",
 		} {
 			c.refused(errOf(c.TryLock(background, name)), says)
 			c.refused(errOf(c.Inspect(background, name)), says)
@@ -129,7 +131,7 @@ func TestLockOptions(t *testing.T) {
 		}
 		c.refused(errOf(c.Semaphore("}x", 1).Acquire(background)), "{tag}")
 		c.refused(errOf(c.Resume(background, "x", "")))
-		c.refused(errOf(c.Resume(background, "x", node.ReadersHold))) // the marker on a shared key is nobody's value
+		c.refused(errOf(c.Resume(background, "x", protocol.ReadersMarker))) // the marker on a shared key is nobody's value
 		c.same("requests", c.total(), 0)
 
 		c.unlock(c.get(trying, nil, Lease(time.Minute), Wait(0), Meta(strings.Repeat("m", 1024))))

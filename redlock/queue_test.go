@@ -8,6 +8,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
 	. "github.com/quorumlock/redlock/redlock"
 )
@@ -24,7 +26,7 @@ func (f *fleet) distance(d time.Duration) {
 // queued counts the places in the queues of x, on all nodes.
 func (f *fleet) queued() (places int64) {
 	for _, n := range f.embedded.Nodes() {
-		places += n.Client().ZCount(background, node.QueueKey("x"), "0", "+inf").Val()
+		places += n.Client().ZCount(background, keyspace.Queue("x"), "0", "+inf").Val()
 	}
 	return places
 }
@@ -79,7 +81,7 @@ func TestTurnOfOneWhoIsGone(t *testing.T) {
 		k := a.client().get(locking) // by one who hears nothing
 		waits = a.queue(locking)
 		for _, n := range a.embedded.Nodes() {
-			n.Client().ZAdd(background, node.QueueKey("x"), redis.Z{Score: 1, Member: node.Waiter(held.Value()[:node.LockerID]+"gone", 2*sec)})
+			n.Client().ZAdd(background, keyspace.Queue("x"), redis.Z{Score: 1, Member: protocol.WaiterName(held.Value()[:protocol.LockerIDLength]+"gone", 2*sec)})
 		}
 		before := b.asked(node.Poll)
 		k = waits.after(k)
@@ -114,7 +116,7 @@ func TestLookFromBeforeARound(t *testing.T) {
 // publish sends a text to the Locker of a value, from these nodes.
 func (f *fleet) publish(to, text string, from ...int) {
 	for _, n := range pick(f.embedded.Nodes(), from) {
-		n.Client().Publish(background, "redlock:"+to[:node.LockerID], text)
+		n.Client().Publish(background, "redlock:"+to[:protocol.LockerIDLength], text)
 	}
 }
 
@@ -197,7 +199,7 @@ func TestMessagesAboutSlots(t *testing.T) {
 		}, true},
 		"each node names another slot": {func(c *client, value string) {
 			for i := range 3 {
-				c.publish(value, message(fmt.Sprint(time.Now().UnixMicro()), "free", node.SlotKey(family, i), value, "0", ""), i)
+				c.publish(value, message(fmt.Sprint(time.Now().UnixMicro()), "free", keyspace.Slot(family, i), value, "0", ""), i)
 			}
 		}, true},
 		"a hand-over, as by a lock on the name of a slot, is released": {func(c *client, value string) {
@@ -215,7 +217,7 @@ func TestMessagesAboutSlots(t *testing.T) {
 		}
 		waits, looks := c.queue(acquiring(3)), c.sent(node.Poll)
 		for slot := range 3 {
-			c.del(node.SlotKey(family, slot))
+			c.del(keyspace.Slot(family, slot))
 		}
 		r.tell(c, looks[len(looks)-1].QueueEntries[0].Value())
 		time.Sleep(100 * ms)

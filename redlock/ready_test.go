@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
 	. "github.com/quorumlock/redlock/redlock"
 )
@@ -46,7 +47,7 @@ func TestList(t *testing.T) {
 			s.put("a[:redlock:ready:1", strings.Repeat("v", 38), time.Hour)
 			s.put("a[:", strings.Repeat("v", 38), time.Hour) // no name
 			s.put("a[:large", strings.Repeat("v", 38)+strings.Repeat(":", 2000), time.Hour)
-			s.put("a[:without readers", node.ReadersHold, time.Hour)
+			s.put("a[:without readers", protocol.ReadersMarker, time.Hour)
 		}
 		c.get(locking, Meta("me"))
 		c.get(on("r*", (*Locker).RLock))

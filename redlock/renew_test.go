@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/node"
 	. "github.com/quorumlock/redlock/redlock"
 )
@@ -220,11 +221,11 @@ func TestReaderIsRepaired(t *testing.T) {
 	scripted(5).play(t, func(c *client) {
 		r, other := c.get(tryReading), c.client().get(tryReading)
 		for _, n := range c.embedded.Nodes()[:2] {
-			n.Client().ZRem(background, node.ReadersPrefix+"{x}", r.Value())
+			n.Client().ZRem(background, keyspace.ReadersPrefix+"{x}", r.Value())
 		}
 		time.Sleep(ttl)
 		for _, n := range c.embedded.Nodes() {
-			c.ok(n.Client().ZScore(background, node.ReadersPrefix+"{x}", r.Value()).Err())
+			c.ok(n.Client().ZScore(background, keyspace.ReadersPrefix+"{x}", r.Value()).Err())
 		}
 		c.done(other, r)
 	})

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
 	. "github.com/quorumlock/redlock/redlock"
 )
@@ -150,7 +151,7 @@ func TestEachAttemptHasItsOwnValue(t *testing.T) {
 		c.get(locking)
 		values := map[string]bool{}
 		for _, s := range c.sent(node.Acquire, 0) {
-			c.that(!values[s.Value] && len(s.Value) >= node.LockerID+27, "value %q is used again, or has less than 160 bits", s.Value)
+			c.that(!values[s.Value] && len(s.Value) >= protocol.LockerIDLength+27, "value %q is used again, or has less than 160 bits", s.Value)
 			values[s.Value] = true
 		}
 		c.that(len(values) >= 5, "only %d attempts", len(values))

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/multilock"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -72,7 +72,7 @@ func (w *world) judge(a *answer) {
 		w.never(!r.fits(w, a), "%s: untrue: %v", a.name, a.err)
 	}
 	w.never(!known, "%s: an error of no kind: %v", a.name, a.err)
-	w.never(a.begun&downs == 0 && strings.HasPrefix(a.name, "Lock") && a.got != nil && node.Reader(a.got[0].Value()), "%s: gives a reader", a.name)
+	w.never(a.begun&downs == 0 && strings.HasPrefix(a.name, "Lock") && a.got != nil && protocol.IsReader(a.got[0].Value()), "%s: gives a reader", a.name)
 	w.never(a.err == nil && a.held && a.is&downs != 0 && (w.is&permit != 0 || w.is&(nests|reader) == nests && w.others[0].held()), "%s: a permit or nested, and no ErrConfig", a.name)
 	w.never(a.is&inside != 0 && a.held && !a.rivals && a.took > time.Second && !w.bad, "%s: waits for itself", a.name)
 	limit := 600 * ms
@@ -171,7 +171,7 @@ func (w *world) got(k holder, err error) error {
 				if k.permit && other.permit {
 					values[old.Value()] = true
 				} else if !k.permit && !other.permit && !same && old.Name() == new.Name() {
-					w.never(!node.Reader(new.Value()) || !node.Reader(old.Value()) && !reads, "two holders")
+					w.never(!protocol.IsReader(new.Value()) || !protocol.IsReader(old.Value()) && !reads, "two holders")
 				}
 			}
 		}

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/scenario"
-	"github.com/quorumlock/redlock/node"
 	. "github.com/quorumlock/redlock/redlock"
 )
 
@@ -260,7 +260,7 @@ func (s *stage) checkTokenRises(caller string, k *Lock) {
 	defer s.mu.Unlock()
 	last := s.writerTokens[k.Name()]
 	s.that(k.Token() > last, "%s has the token %d after %d", caller, k.Token(), last)
-	if !node.Reader(k.Value()) {
+	if !protocol.IsReader(k.Value()) {
 		s.writerTokens[k.Name()] = k.Token()
 	}
 }
@@ -274,7 +274,7 @@ func (s *stage) lockResult(k *Lock, err error) callResult {
 	defer s.mu.Unlock()
 	until := s.stopwatchAt(k.Until())
 	result := callResult{err: err, text: fmt.Sprint("held until ", until), numbers: map[string]time.Duration{"until": until}}
-	if node.Reader(k.Value()) {
+	if protocol.IsReader(k.Value()) {
 		result.text = fmt.Sprint("shared until ", until)
 	}
 	if k.Token() != 0 {

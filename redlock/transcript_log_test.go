@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/scenario"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
@@ -193,7 +194,7 @@ func (s *stage) logEvent(ctx context.Context, client string, e Event) {
 // keyOwners says for each node who has the key x: a caller, "stranger", "readers", "other" for a value that no
 // handle has, or "-" for nobody.
 func (s *stage) keyOwners() []string {
-	ownerOf := map[string]string{"": "-", stranger: "stranger", node.ReadersHold: "readers"}
+	ownerOf := map[string]string{"": "-", stranger: "stranger", protocol.ReadersMarker: "readers"}
 	s.mu.Lock()
 	for caller, k := range s.handles {
 		// Nested handles share a value, which then goes by the first of their names.

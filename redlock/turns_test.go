@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
@@ -177,14 +179,14 @@ func TestPermitsStayInUse(t *testing.T) {
 func TestFreePermitsGoAtOnce(t *testing.T) {
 	each(t, scripted(3), []int{12, 300}, func(f *client, permits int) {
 		const free = 12
-		family, _ := node.SlotsOf("", "x")
+		family, _ := (keyspace.Space{}).SemaphoreFamily("x")
 		for slot := range permits {
 			lasts := time.Hour
 			if slot >= permits-free {
 				lasts = 1500 * ms
 			}
 			for _, s := range f.servers {
-				s.put(node.SlotKey(family, slot), stranger, lasts)
+				s.put(keyspace.Slot(family, slot), stranger, lasts)
 			}
 		}
 		f.start()
@@ -244,9 +246,9 @@ func TestShortWaitOfACrowd(t *testing.T) {
 func TestTryBehindAReservation(t *testing.T) {
 	scripted(1).play(t, func(c *client) {
 		const permits = 500
-		family, _ := node.SlotsOf("", "x")
+		family, _ := (keyspace.Space{}).SemaphoreFamily("x")
 		for slot := range permits - 1 {
-			c.servers[0].put(node.SlotKey(family, slot), stranger, time.Hour)
+			c.servers[0].put(keyspace.Slot(family, slot), stranger, time.Hour)
 		}
 		set := multilock.Permits(c.client().Semaphore("x", permits), 2)
 		ended := begin(func(ctx context.Context) error { return errOf(set.Lock(ctx, Wait(2300*ms))) })
@@ -448,12 +450,12 @@ func TestManyPermitsOfALargeSemaphore(t *testing.T) {
 // Two nodes fill their lists with slots that only they have free. A set finds its permits on different pages.
 func TestPermitsBehindFullLists(t *testing.T) {
 	scripted(3, unobserved).play(t, func(c *client) {
-		const last = 2 * (node.MaxFree + 1)
-		family, _ := node.SlotsOf("", "x")
+		const last = 2 * (protocol.MaxFreeSlotsListed + 1)
+		family, _ := (keyspace.Space{}).SemaphoreFamily("x")
 		for slot := 1; slot < last; slot++ {
 			for i, s := range c.servers {
 				if i != slot%2 {
-					s.put(node.SlotKey(family, slot), stranger, time.Hour)
+					s.put(keyspace.Slot(family, slot), stranger, time.Hour)
 				}
 			}
 		}

@@ -78,7 +78,7 @@ jobs:
       - uses: actions/setup-go@v6
         with:
           go-version-file: go.mod
-      - run: go test -timeout 20m . ./node/... ./redlock/... ./multilock/... ./redlocktest/... ./cmd/redlock/... ./internal/acceptance
+      - run: go test -timeout 20m . ./node/... ./internal/transport ./internal/wire ./internal/goredis ./redlock/... ./multilock/... ./redlocktest/... ./cmd/redlock/... ./internal/acceptance
 
   fuzz:
     runs-on: ubuntu-latest

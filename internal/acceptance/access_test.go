@@ -14,7 +14,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -226,7 +226,7 @@ func TestWithoutPermission(t *testing.T) {
 func (t *bed) inQueue() (all []string) {
 	on := map[string]int{}
 	for _, n := range t.Nodes() {
-		for _, who := range n.Client().ZRange(t.Context(), node.QueueKey("lock:a"), 0, -1).Val() {
+		for _, who := range n.Client().ZRange(t.Context(), keyspace.Queue("lock:a"), 0, -1).Val() {
 			if on[who]++; on[who] == t.Len()/2+1 {
 				all = append(all, who)
 			}

@@ -14,8 +14,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/multilock"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -184,7 +184,7 @@ func TestSentinelFailsOver(t *testing.T) {
 
 		t.Node(1).Mend()
 		t.check(!t.takesToo(open(nil), forgotten), "two holders")
-		epoch := t.get(heir, node.EpochKey)
+		epoch := t.get(heir, keyspace.Epoch)
 		t.check(strings.Contains(epoch, "|63000|"), "epoch %q: its quarantine is not MaxTTL, the lag and 2 s", epoch)
 		t.lock(open(redlock.WithoutRestartGuard()), "lock:a")
 		t.ok(forgotten.Err())

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -114,14 +114,14 @@ func TestBootstrap(t *testing.T) {
 			t.fails(err, redlock.ErrConfig, "keys", "wait 1m0s")
 			t.blames(err, t.Node(3).Addr())
 		}
-		t.check(len(t.on(node.EpochKey)) == 0, "epochs on %v", t.on(node.EpochKey))
+		t.check(len(t.on(keyspace.Epoch)) == 0, "epochs on %v", t.on(keyspace.Epoch))
 		t.bootstrap(fresh(redlock.WithKeyPrefix("ap?"))) // keys of another application are none of ours; a prefix is no pattern
 
 		l := fresh()
 		t.held(l, "lock:a")
-		epoch := t.get(t.Node(0), node.EpochKey)
+		epoch := t.get(t.Node(0), keyspace.Epoch)
 		t.bootstrap(l)
-		t.all(t.Nodes()[:1], node.EpochKey, epoch)
+		t.all(t.Nodes()[:1], keyspace.Epoch, epoch)
 	})
 }
 
@@ -138,7 +138,7 @@ func TestBootstrapAfterALoss(t *testing.T) {
 				}
 				t.hasNoVote(l, i)
 			}
-			t.eventually("quarantine", func() bool { return t.get(t.Node(i), node.EpochKey) != "" })
+			t.eventually("quarantine", func() bool { return t.get(t.Node(i), keyspace.Epoch) != "" })
 			t.fails(t.locker(long).Bootstrap(t.ctx()), redlock.ErrConfig, t.Node(i).Addr(), "has an epoch that is not valid")
 		}
 	})
@@ -175,7 +175,7 @@ func TestClientsDisagree(t *testing.T) {
 		t.fails(err, redlock.ErrConfig, told, t.Node(0).Addr(), t.Node(1).Addr(), t.Node(2).Addr())
 		t.unlock(t.try(l, "lock:a"))
 		t.unlock(t.try(t.locker(time.Second, redlock.WithMaxTTL(long)), "lock:a"))
-		t.doAll(t.Nodes()[1:], "DEL", node.EpochKey) // all but one have forgotten
+		t.doAll(t.Nodes()[1:], "DEL", keyspace.Epoch) // all but one have forgotten
 		t.fails(errOf(redlock.New(t.Clients()[:3])), redlock.ErrConfig)
 	})
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
@@ -77,14 +78,14 @@ func (t *bed) leased(d time.Duration) time.Time {
 }
 
 // snapshot is the epoch of a node, as restore takes it.
-func (t *bed) snapshot(i int) string { return t.get(t.Node(i), node.EpochKey) }
+func (t *bed) snapshot(i int) string { return t.get(t.Node(i), keyspace.Epoch) }
 
 // restore has nodes come back without the lock, and with this epoch or none.
 func (t *bed) restore(epoch string, nodes ...int) {
 	for _, i := range nodes {
 		t.restartEmpty(t.Node(i))
 		if epoch != "" {
-			t.do(t.Node(i), "SET", node.EpochKey, epoch)
+			t.do(t.Node(i), "SET", keyspace.Epoch, epoch)
 		}
 	}
 }
@@ -136,7 +137,7 @@ func TestRestartsWithMixedTTLs(t *testing.T) {
 	onThree(t, "one comes back from before a lowering", time.Hour, func(t *bed) {
 		snapshot := t.snapshot(1)
 		t.setMaxTTL(least)
-		t.doAll(t.Nodes()[:3], "DEL", node.TTLsKey) // an hour later
+		t.doAll(t.Nodes()[:3], "DEL", keyspace.TTLs) // an hour later
 		until := t.leased(least)
 		t.restore(snapshot, 1)
 		t.excluded(t.client(time.Second), until, least)
@@ -219,7 +220,7 @@ func TestRestartsWithMixedTTLs(t *testing.T) {
 		until := t.leased(lengthy)
 		old := t.snapshot(2)
 		t.restore(old, 0, 1)
-		t.do(t.Node(2), "SET", node.EpochKey, strings.Replace(old, "|10000|", "|2000|", 1)) // the command has not come there
+		t.do(t.Node(2), "SET", keyspace.Epoch, strings.Replace(old, "|10000|", "|2000|", 1)) // the command has not come there
 		l := t.client(time.Second)
 		t.eventually("node 0 takes the MaxTTL of the one that votes", func() bool { return t.epoch(0).MaxTTL == least })
 		t.restore(t.snapshot(2), 1) // now only node 0 can tell of the lock

@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
@@ -43,7 +44,7 @@ func (t *bed) skewedLocker(ttl, by time.Duration, opts ...redlock.Option) *redlo
 
 // ahead brings all counters of a node above any proposal and floor.
 func (t *bed) ahead(n *server) {
-	words, score := []any{"ZADD", node.CountersKey}, time.Now().Add(2*time.Minute).UnixMicro()
+	words, score := []any{"ZADD", keyspace.Counters}, time.Now().Add(2*time.Minute).UnixMicro()
 	for i := range 4096 {
 		words = append(words, score, i)
 	}

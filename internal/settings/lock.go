@@ -1,5 +1,7 @@
 package settings
 
+//lint:file-ignore ST1005 Some error texts begin with the name of a public option, which is capitalized.
+
 import (
 	"errors"
 	"fmt"
