@@ -13,9 +13,9 @@ import (
 	"github.com/quorumlock/redlock/internal/wire"
 )
 
-// borrowedClient sends requests through the connection pool of the program's client. The transport
-// still ends them in time for their callers. The pool does not keep requests in order, so the
-// transport repeats a release that its acquire may have overtaken.
+// borrowedClient sends requests through the connection pool of the program's own client. The transport still
+// enforces the node timeout. The pool may reorder requests, so an acquire may arrive after its release. The
+// transport then repeats the release.
 type borrowedClient struct {
 	client redis.UniversalClient
 	// nodeNumber, if not 0, is a part of the node's name in errors.
@@ -53,7 +53,8 @@ func (b *borrowedClient) Subscribe(context.Context, string, time.Duration, func(
 type borrowedConn struct{ client redis.UniversalClient }
 
 func (c borrowedConn) Do(ctx context.Context, commands [][]any, results []wire.Result) error {
-	// The deadline of ctx may be passive, but a wait for the pool ends only when Done is closed.
+	// ctx may have a deadline that never closes its Done channel (see driver.WithPassiveDeadline). Waiting for a
+	// pooled connection ends only on Done, so a real deadline is needed.
 	if deadline, ok := ctx.Deadline(); ok {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithDeadline(ctx, deadline)

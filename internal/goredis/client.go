@@ -29,18 +29,18 @@ const failoverClientAddr = "FailoverClient"
 // replace it while calls hang, and serve checks and probes. Subscriptions have a pool of their own.
 const poolSize = 12
 
-// New adapts a go-redis client. timeout is the node timeout. nodeNumber, if not 0, tells nodes apart
-// in errors if the client knows no address.
+// New adapts a go-redis client. timeout is the node timeout. nodeNumber, if not 0, is added to the node's name in
+// errors when the client has no address to show.
 func New(client redis.UniversalClient, timeout time.Duration, nodeNumber int) driver.Client {
 	program, ok := client.(*redis.Client)
 	if !ok {
 		return &borrowedClient{client: client, nodeNumber: nodeNumber}
 	}
-	c := &dedicatedClient{
-		program:     program,
-		target:      targetOf(program.Options(), nodeNumber),
-		credentials: newCredentials(program.Options()),
-		closedProbe: newClosedProbe(program, timeout),
+	c := &ownConnectionsClient{
+		program:       program,
+		target:        targetOf(program.Options(), nodeNumber),
+		credentials:   newCredentials(program.Options()),
+		closeDetector: newCloseDetector(program, timeout),
 	}
 	c.options = c.dedicatedOptions(*program.Options(), timeout)
 	c.dedicated = redis.NewClient(c.options)
@@ -68,8 +68,8 @@ func withNodeNumber(name string, nodeNumber int) string {
 	return fmt.Sprintf("%s#%d", name, nodeNumber)
 }
 
-// dedicatedClient makes its own connections, with the options of the program's *redis.Client.
-type dedicatedClient struct {
+// ownConnectionsClient makes its own connections, with the options of the program's *redis.Client.
+type ownConnectionsClient struct {
 	// program is the client that the program has passed in. Its connections are never used.
 	program *redis.Client
 	// dedicated is the client that owns the connections to the node.
@@ -78,15 +78,15 @@ type dedicatedClient struct {
 	options *redis.Options
 	target  driver.Target
 	// credentials is nil if the user name and password never change.
-	credentials *credentials
-	closedProbe *closedProbe
-	// onWrite is called after each write to a connection, except to that of a subscription.
+	credentials   *credentials
+	closeDetector *closeDetector
+	// onWrite is called after each write to a connection. Connections of subscriptions do not call it.
 	onWrite func()
 }
 
 // dedicatedOptions returns the program's options without the features that the transport provides
 // itself, such as time-outs and retries.
-func (c *dedicatedClient) dedicatedOptions(o redis.Options, timeout time.Duration) *redis.Options {
+func (c *ownConnectionsClient) dedicatedOptions(o redis.Options, timeout time.Duration) *redis.Options {
 	o.Dialer = c.wrapDialer(o.Dialer)
 
 	// Without this option, go-redis ignores the deadline of a context and waits for its ReadTimeout.
@@ -126,8 +126,9 @@ func (c *dedicatedClient) dedicatedOptions(o redis.Options, timeout time.Duratio
 
 type dialFunc = func(ctx context.Context, network, addr string) (net.Conn, error)
 
-// wrapDialer returns a dialer that never fails (see node.NoConn), and whose connections report their writes.
-func (c *dedicatedClient) wrapDialer(dial dialFunc) dialFunc {
+// wrapDialer returns a dialer whose connections call onWrite after each write. The dialer never fails: after an
+// error it returns a connection that reports the error when used (see node.NoConn).
+func (c *ownConnectionsClient) wrapDialer(dial dialFunc) dialFunc {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		conn, err := dial(ctx, network, addr)
 		if err != nil {
@@ -142,53 +143,53 @@ func (c *dedicatedClient) wrapDialer(dial dialFunc) dialFunc {
 	}
 }
 
-func (c *dedicatedClient) Target() driver.Target { return c.target }
+func (c *ownConnectionsClient) Target() driver.Target { return c.target }
 
 // Tell implements driver.WriteReporter.
-func (c *dedicatedClient) Tell(onWrite func()) { c.onWrite = onWrite }
+func (c *ownConnectionsClient) Tell(onWrite func()) { c.onWrite = onWrite }
 
-func (c *dedicatedClient) Closed() bool { return c.closedProbe.isClosed() }
+func (c *ownConnectionsClient) Closed() bool { return c.closeDetector.isClosed() }
 
-func (c *dedicatedClient) Close() {
+func (c *ownConnectionsClient) Close() {
 	_ = c.dedicated.Close()
 	if c.credentials != nil {
 		c.credentials.close()
 	}
 }
 
-// closedProbe finds out without I/O whether the program has closed its client, for which go-redis
-// has no method. It sends a PING with a cancelled context. The pool never gives that PING a
-// connection, but a closed pool reports being closed before it looks at the context. The
-// program's hooks see each such PING and its error.
-type closedProbe struct {
+// closeDetector detects without I/O whether the program has closed its client; go-redis has no method for that. It
+// issues a PING with a cancelled context, which is never sent. A closed pool answers ErrClosed, and an open pool
+// answers with the context's error. The program's hooks see each such PING and its error.
+type closeDetector struct {
 	// client shares the pool of the program's client.
 	client    *redis.Client
 	cancelled context.Context
 
-	// mu guards ping, which every probe reuses.
+	// mu guards ping, which every check reuses.
 	mu   sync.Mutex
 	ping *redis.StatusCmd
 }
 
-func newClosedProbe(program *redis.Client, timeout time.Duration) *closedProbe {
+func newCloseDetector(program *redis.Client, timeout time.Duration) *closeDetector {
 	client := program.WithTimeout(timeout) // The copy has its own options, which may be changed.
 	client.Options().Limiter = nil
 	client.Options().MaxRetries = 0
 	cancelled, cancel := context.WithCancel(context.Background())
 	cancel()
-	return &closedProbe{client: client, cancelled: cancelled, ping: redis.NewStatusCmd(cancelled, "ping")}
+	return &closeDetector{client: client, cancelled: cancelled, ping: redis.NewStatusCmd(cancelled, "ping")}
 }
 
-func (p *closedProbe) isClosed() bool {
+func (p *closeDetector) isClosed() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return errors.Is(p.client.Process(p.cancelled, p.ping), redis.ErrClosed)
 }
 
-// subscriptionContextKey marks the context of a subscription, whose end must close its connection.
+// subscriptionContextKey marks the context of a subscription. The dialer closes the subscription's connection
+// when that context ends.
 type subscriptionContextKey struct{}
 
-func (c *dedicatedClient) Subscribe(
+func (c *ownConnectionsClient) Subscribe(
 	ctx context.Context, channel string, maxSilence time.Duration, onSubscribed func(), onMessage func(string),
 ) error {
 	ctx, cancel := context.WithCancel(context.WithValue(ctx, subscriptionContextKey{}, true))

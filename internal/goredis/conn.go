@@ -11,10 +11,10 @@ import (
 	"github.com/quorumlock/redlock/internal/wire"
 )
 
-// Connect returns a dedicated connection on which the program's hooks run, such as those for
-// tracing and metrics. Pipelines start on a redis.Conn of the program's client, which never dials:
-// its innermost hook forwards them to a redis.Conn of the dedicated client.
-func (c *dedicatedClient) Connect() driver.Conn {
+// Connect returns a connection of the adapter's own client, on which the program's hooks (tracing, metrics) still
+// run. Each pipeline starts on a redis.Conn of the program's client, which never dials. The innermost hook of
+// that Conn forwards the pipeline to the real connection.
+func (c *ownConnectionsClient) Connect() driver.Conn {
 	conn := &dedicatedConn{hooked: c.program.Conn(), dedicated: c.dedicated.Conn(), credentials: c.credentials}
 	if c.credentials != nil {
 		conn.credentialsVersion = c.credentials.version.Load()
@@ -25,7 +25,7 @@ func (c *dedicatedClient) Connect() driver.Conn {
 }
 
 // ConnectUnpooled implements driver.UnpooledConnector.
-func (c *dedicatedClient) ConnectUnpooled() driver.Conn {
+func (c *ownConnectionsClient) ConnectUnpooled() driver.Conn {
 	return temporaryClientConn{borrowedConn: borrowedConn{client: redis.NewClient(c.options)}}
 }
 
@@ -34,9 +34,9 @@ type temporaryClientConn struct{ borrowedConn }
 
 func (c temporaryClientConn) Close(bool) { _ = c.client.Close() }
 
-// dedicatedConn is one connection of a dedicatedClient.
+// dedicatedConn is one connection of a ownConnectionsClient.
 type dedicatedConn struct {
-	// hooked belongs to the program's client, and only runs the program's hooks.
+	// hooked is a Conn of the program's client. It has no socket, and serves only to run the program's hooks.
 	hooked *redis.Conn
 	// dedicated owns the socket.
 	dedicated *redis.Conn
@@ -85,8 +85,8 @@ func (c *dedicatedConn) reauthenticate(ctx context.Context) error {
 
 func (c *dedicatedConn) Close(reusable bool) {
 	if !reusable && c.socketOpen {
-		// This redis.Conn has no method that closes its socket instead of returning it to the pool, but
-		// go-redis closes a socket after a time-out. This PING times out before anything is written.
+		// The socket must be closed, but redis.Conn.Close would return it to the pool. go-redis does close a
+		// socket after a time-out. So this PING is made to time out, before anything is written.
 		expired := driver.WithPassiveDeadline(context.Background(), time.Unix(1, 0))
 		_ = c.dedicated.Ping(expired).Err()
 	}
@@ -112,8 +112,8 @@ func (h forwardingHook) ProcessPipelineHook(redis.ProcessPipelineHook) redis.Pro
 	}
 }
 
-// runPipeline sends the commands as one pipeline, and stores their results. It keeps the commands
-// of go-redis in buffer meanwhile, so that a caller can reuse that memory.
+// runPipeline sends the commands as one pipeline, and stores their results. buffer is scratch space that the
+// caller can reuse.
 func runPipeline(
 	ctx context.Context, pipeline redis.Pipeliner, commands [][]any, results []wire.Result, buffer *[]*redis.Cmd,
 ) error {

@@ -10,13 +10,12 @@ import (
 	"github.com/redis/go-redis/v9/auth"
 )
 
-// credentialsRefreshInterval is how often a credentials provider that does not announce changes is
-// asked for them.
+// credentialsRefreshInterval is how often a credentials provider is polled, if it does not announce changes.
 const credentialsRefreshInterval = time.Minute
 
-// credentials tracks the user name and password from the program's credentials provider, which may
-// change them at any time. go-redis logs in again only on connections that return to its pool, and a
-// dedicated connection does not. So a dedicatedConn compares versions before each batch.
+// credentials tracks the user name and password from the program's credentials provider, which may change them at
+// any time. go-redis logs in again only when a connection returns to its pool, and a dedicatedConn stays out of
+// the pool. So a dedicatedConn checks for new credentials before each batch.
 type credentials struct {
 	// provider returns the present credentials. It is nil if stream is set.
 	provider func(context.Context) (user, password string, err error)

@@ -13,7 +13,7 @@ import (
 // translateError turns the errors of go-redis into those that package nodeerror recognises.
 func translateError(err error) error {
 	if err == nil {
-		return nil // The variable below is allocated on the heap.
+		return nil // Returning early avoids the heap allocation of refusal.
 	}
 	var refusal connectionRefusal
 	switch {
@@ -25,9 +25,9 @@ func translateError(err error) error {
 	return err
 }
 
-// stripReplayedServerError keeps an old error of the server from passing for the result of a new
-// command. After READONLY, for example, go-redis sends nothing more on that connection, and fails
-// each command with a wrapper around the old error. Such a wrapper is reduced to its text.
+// stripReplayedServerError keeps an old server error from being mistaken for the reply to a new command. After an
+// error such as READONLY, go-redis sends nothing more on the connection. It fails each later command with a
+// wrapper around the old error. This function turns such a wrapper into a plain error with the same text.
 func stripReplayedServerError(err error) error {
 	_, isUnwrapped := err.(nodeerror.ServerError)
 	if err == nil || isUnwrapped || !nodeerror.ServerReplied(err) {
@@ -36,9 +36,9 @@ func stripReplayedServerError(err error) error {
 	return errors.New(err.Error())
 }
 
-// connectionRefusalHook preserves the error of a server that refuses a connection because it has
-// too many clients or is in protected mode. go-redis would take that error for the reply of an old
-// server to HELLO, carry on, and report only a broken pipe.
+// connectionRefusalHook preserves the error with which a server refuses a connection (too many clients, or
+// protected mode). Without the hook, go-redis would assume an old server that lacks HELLO, carry on, and report
+// only a broken pipe.
 type connectionRefusalHook struct{}
 
 func (connectionRefusalHook) DialHook(next redis.DialHook) redis.DialHook { return next }
@@ -67,7 +67,7 @@ type connectionRefusal string
 
 func (r connectionRefusal) Error() string { return string(r) }
 
-// serverRefusal makes a connectionRefusal a ServerError again, after it has left go-redis.
+// serverRefusal wraps a connectionRefusal that go-redis has returned, so that it counts as a ServerError again.
 type serverRefusal struct{ connectionRefusal }
 
 func (serverRefusal) RedisError() {}

@@ -9,10 +9,9 @@ import (
 // maxWrappers limits the depth to which Unwrap looks, because wrappers may refer to each other.
 const maxWrappers = 32
 
-// Unwrap returns the go-redis client that carries the commands of client. It looks through a
-// redis.AutoPipeliner and through the program's own structs, at any depth. Of a struct it
-// takes the embedded client, or else the only field that holds one. A client that it cannot
-// look into is returned itself.
+// Unwrap returns the innermost go-redis client inside client. It looks through a redis.AutoPipeliner and through
+// the program's own wrapper structs, at any depth. In a struct it follows the embedded client, or else the only
+// field that holds a client. If there is nothing to follow, it returns client itself.
 func Unwrap(client redis.UniversalClient) redis.UniversalClient {
 	for range maxWrappers {
 		inner := wrappedBy(client)
@@ -30,7 +29,8 @@ func wrappedBy(wrapper redis.UniversalClient) redis.UniversalClient {
 	if value.Kind() != reflect.Struct {
 		return nil
 	}
-	// The other types of go-redis choose their servers themselves, whatever clients they hold.
+	// Apart from AutoPipeliner, a type of go-redis is not a wrapper: it chooses its servers itself, even if it
+	// holds other clients.
 	pipeliner := reflect.TypeFor[redis.AutoPipeliner]()
 	if value.Type().PkgPath() == pipeliner.PkgPath() && value.Type() != pipeliner {
 		return nil
@@ -60,8 +60,8 @@ func wrappedBy(wrapper redis.UniversalClient) redis.UniversalClient {
 // clientIn returns the client that an addressable field holds, or nil. It reads only fields
 // whose type has the commands of a client: other goroutines may be writing to the rest.
 func clientIn(field reflect.Value) redis.UniversalClient {
-	// The field may be unexported, as that of an AutoPipeliner is. Only a new pointer to it
-	// may be turned into an interface.
+	// The field may be unexported, as in an AutoPipeliner. reflect refuses Interface on such a field, but allows
+	// it on a new pointer to the field.
 	pointer := reflect.NewAt(field.Type(), field.Addr().UnsafePointer())
 	client, ok := pointer.Interface().(redis.UniversalClient)
 	if ok {

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// minRetryDelay is the pause before the first new try of a subscription or an Echo.
+	// minRetryDelay is the first pause before subscribing again. It is also the pause between two test messages.
 	minRetryDelay = 250 * time.Millisecond
 	// maxRetryDelay is the longest pause between two subscriptions. The pause doubles up to it.
 	maxRetryDelay = 2 * time.Second
@@ -25,9 +25,9 @@ const (
 type Listener struct {
 	Client  driver.Client
 	Channel string
-	// Member stands for the node in Group. Its Timeout is the node timeout.
+	// Member identifies the node in Group. Its Timeout is the node timeout.
 	Member *peers.Member
-	// Group binds the subscription's server to the node. If it is nil, any server is trusted.
+	// Group ensures that no other node uses the subscription's server. If Group is nil, any server is trusted.
 	Group *peers.Group
 	// Send sends a request to the node.
 	Send func(protocol.Request, func(protocol.Reply))
@@ -75,22 +75,23 @@ func (l *Listener) subscribe(ctx context.Context) (worked bool) {
 
 // subscription is one connection of a Listener.
 //
-// A message can be a vote (R13), and this connection may lead to another server than the connection
-// for requests does. So messages are ignored until an Echo, sent as a request, has arrived here (R8).
+// A message can count as a vote (R13), so it must come from the server that gets the node's requests (R8). To
+// prove that, the Listener publishes a test message, the Echo, over the connection for requests. Other messages
+// are ignored until the Echo has arrived here.
 type subscription struct {
 	*Listener
 	// ctx ends when the subscription is to end.
 	ctx    context.Context
 	cancel context.CancelFunc
-	// sameServer ends when the node's requests go to another server than when the subscription began.
+	// sameServer is cancelled when the node's requests start going to a different server.
 	sameServer context.Context
-	// echoText is the random text that the Echo publishes.
+	// echoText is the random text of the test message that verifies this subscription.
 	echoText string
 	// echoArrived is closed when echoText has arrived.
 	echoArrived chan struct{}
 	// verified says that the subscription is known to lead to the node's server.
 	verified bool
-	// runID identifies the server that the subscription has bound.
+	// runID identifies the server for which the subscription has called Group.Bind.
 	runID string
 }
 
@@ -116,7 +117,8 @@ func (s *subscription) handleText(text string) {
 	}
 }
 
-// handleEcho binds the subscription's server to the node, or ends the subscription if it cannot.
+// handleEcho is called when the test message has arrived. It marks the subscription as verified. It ends the
+// subscription instead if the node's server has changed, or belongs to another node.
 func (s *subscription) handleEcho() {
 	s.runID, _ = s.CurrentServer()
 	if s.sameServer.Err() != nil {
@@ -132,8 +134,8 @@ func (s *subscription) handleEcho() {
 	s.OnStateChange(true)
 }
 
-// sendEchoes sends the Echo until it arrives, since a request can get lost. If it does not arrive in
-// time, the subscription leads to another server, and is ended.
+// sendEchoes publishes the test message until it arrives, since a request can get lost. If it does not arrive in
+// time, the subscription is assumed to lead to the wrong server, and is ended.
 func (s *subscription) sendEchoes() {
 	ticker := time.NewTicker(minRetryDelay)
 	defer ticker.Stop()

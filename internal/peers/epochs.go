@@ -9,8 +9,8 @@ import (
 	"github.com/quorumlock/redlock/internal/protocol"
 )
 
-// EpochView is what the nodes of one client have reported about their epochs and the MaxTTL. No vote
-// rests on it, because each node enforces its own MaxTTL.
+// EpochView collects what the nodes of one client have reported about their MaxTTL and their epochs (the record
+// on each node by which data loss is detected). No vote depends on it: each node enforces its own MaxTTL.
 type EpochView struct {
 	// maxTTL is the fleet's MaxTTL as a time.Duration, or 0 if no node has reported one.
 	maxTTL atomic.Int64
@@ -19,14 +19,14 @@ type EpochView struct {
 	mu sync.Mutex
 	// maxTTLFromVoter says that maxTTL was reported by a node that votes.
 	maxTTLFromVoter bool
-	// foundEmpty has the nodes that were ever found without an epoch.
+	// foundEmpty is the set of nodes that were ever found empty, that is, without an epoch key.
 	foundEmpty map[*Member]bool
 	// reports has the latest report of each node that had an epoch.
 	reports map[*Member]epochReport
 }
 
-// epochReport is what a node with an epoch has said about itself. A report outlives the node's data:
-// if all nodes lose theirs, only clients know that locks from before a lowering of MaxTTL may be held.
+// epochReport is the status that a node last reported about its epoch. It is kept even after the node loses its
+// data. If all nodes lose theirs, only clients still know that locks with an earlier, longer MaxTTL may be held.
 type epochReport struct {
 	protocol.EpochStatus
 	receivedAt time.Time
@@ -48,14 +48,14 @@ func (v *EpochView) RecordStatus(member *Member, status protocol.EpochStatus) {
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	// The report of a node that is gone must not prolong quarantines for ever. It is dropped only when
-	// another node reports, because that node would know of a long lock that is still being renewed.
+	// Drop old reports, so that a node that is gone does not prolong quarantines for ever. That is safe only when
+	// a new report arrives: its node would know of any long lock that is still being renewed.
 	maps.DeleteFunc(v.reports, func(_ *Member, old epochReport) bool { return time.Since(old.receivedAt) > old.LongestTTL })
 	v.reports[member] = epochReport{EpochStatus: status, receivedAt: time.Now()}
 }
 
-// RecordMaxTTL records a node's MaxTTL, which is 0 if the node has no epoch. The MaxTTL of a node
-// that does not vote may be outdated. So until a voter has reported, the longest one counts.
+// RecordMaxTTL records a node's MaxTTL, which is 0 for an empty node. The value of a voting node always wins.
+// That of a non-voting node may be outdated, so until a voting node has reported, the longest value is used.
 func (v *EpochView) RecordMaxTTL(member *Member, maxTTL time.Duration, votes bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -78,17 +78,17 @@ func (v *EpochView) LongestTTL() (longest time.Duration) {
 	return longest
 }
 
-// CanChooseMaxTTL reports whether the client knows which MaxTTL to give an empty node: the fleet's,
-// or its own if most nodes are empty. A client that has reached too few nodes could shut others out
-// with its guess, and could not lock anyway.
+// CanChooseMaxTTL reports whether the client knows which MaxTTL to store on an empty node. That is the value that
+// a node has reported or, if most nodes are empty, the client's own. With fewer replies the client must not
+// guess, because a wrong value could shut other clients out. It could not lock anyway.
 func (v *EpochView) CanChooseMaxTTL(fleetSize int) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.maxTTL.Load() != 0 || 2*len(v.foundEmpty) > fleetSize
 }
 
-// NeedsRejoin reports whether a node has replied and does not vote. An empty node counts only if a
-// majority votes. Otherwise the fleet may be new, and must stay fit for Bootstrap.
+// NeedsRejoin reports whether a node has replied but does not vote. For an empty node it is true only if a
+// majority of the nodes votes. Otherwise the fleet may be new, and a quarantine would make Bootstrap refuse it.
 func (v *EpochView) NeedsRejoin(member *Member, fleetSize int) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()

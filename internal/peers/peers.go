@@ -21,9 +21,10 @@ type Member struct {
 	Name string
 	// Timeout is the node timeout.
 	Timeout time.Duration
-	// MaxProbeDelay is the longest pause between two tries of the node to reach a server that it rejected.
+	// MaxProbeDelay is the node's longest pause between two tries to reconnect after a failed handshake.
 	MaxProbeDelay time.Duration
-	// OnContested is called in a new goroutine when another node reaches the server that this one has bound.
+	// OnContested is called in a new goroutine when another node connects to the server that belongs to this
+	// node.
 	OnContested func(runID string)
 }
 
@@ -38,18 +39,18 @@ type Group struct {
 	bindings map[string]*binding
 }
 
-// binding is the exclusive right of one node to the votes of a server. It lasts while the node has
-// a connection to that server, and a little longer.
+// binding records which node owns a server. Only the owner may count that server's votes. The binding lasts while
+// the owner has a connection to the server, and a little longer.
 type binding struct {
 	owner *Member
 	// boundAt is when the owner got the server.
 	boundAt time.Time
 	// connections counts the owner's open connections and subscriptions to the server.
 	connections int
-	// serverRejected says that the last connection was closed because its handshake failed with a
-	// permanent error. The owner's address still leads to the server then.
+	// serverRejected is true if the owner's last connection was closed because its handshake failed with a
+	// permanent error. The owner's address then still leads to this server.
 	serverRejected bool
-	// expiresAt is when another node may bind the server, if there are no connections.
+	// expiresAt is when another node may take over the server, provided that connections is 0.
 	expiresAt time.Time
 }
 
@@ -58,9 +59,9 @@ func NewGroup() *Group {
 	return &Group{Epochs: NewEpochView(), bindings: make(map[string]*binding)}
 }
 
-// Bind counts one more connection from a node to the server with this run_id. It returns since when
-// the node has that server, or an error if another node has it. On a nil Group, or if a proxy hides
-// the run_id, Bind does nothing.
+// Bind registers a connection from a node to the server with this run_id, and makes the node that server's owner.
+// It returns when the node became the owner, or an error if another node owns the server. On a nil Group, or if a
+// proxy hides the run_id, Bind does nothing.
 func (g *Group) Bind(runID string, member *Member) (boundAt time.Time, err error) {
 	if g == nil || runID == "" {
 		return time.Time{}, nil
@@ -87,10 +88,9 @@ func (g *Group) Bind(runID string, member *Member) (boundAt time.Time, err error
 		b.owner.Name)
 }
 
-// Unbind undoes one call of Bind. The server must not vote for another node in a round in which it
-// has voted for this one. So the binding lasts two more node timeouts, and the next owner discards
-// votes on older requests.
-// serverRejected says that the server failed the handshake with a permanent error.
+// Unbind undoes one call of Bind. The node still owns the server for two more node timeouts, and the next owner
+// discards votes on older requests. Together that keeps a server from voting for two nodes in one round.
+// serverRejected is true if the handshake failed with a permanent error.
 func (g *Group) Unbind(runID string, member *Member, serverRejected bool) {
 	if g == nil || runID == "" {
 		return

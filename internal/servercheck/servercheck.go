@@ -72,9 +72,8 @@ func Describe(ctx context.Context, conn driver.Conn, withGuard bool) (Descriptio
 	}, nil
 }
 
-// commandsOfScripts returns the commands that the scripts cannot do without. PUBLISH and EXISTS are
-// not among them, because without them waiters retry instead of being woken. Nor is SCAN, because
-// Bootstrap reports by itself that SCAN is missing.
+// commandsOfScripts returns the Redis commands that the Lua scripts require. PUBLISH and EXISTS are optional:
+// without them, waiters retry instead of being woken. SCAN is left out because Bootstrap reports its absence.
 func commandsOfScripts(withGuard bool) []any {
 	names := []any{"GET", "SET", "DEL", "PTTL", "PEXPIRE", "TIME", "ZADD", "ZSCORE", "ZREM", "ZRANGEBYSCORE", "ZREVRANGE"}
 	if withGuard {
@@ -111,8 +110,8 @@ func (d Description) CheckCommands() error {
 		nodeerror.ErrConfig, strings.Trim(fmt.Sprint(missing), "[]"))
 }
 
-// CheckDataIdentity returns an error if the server has no master_replid, by which the restart guard
-// recognises its data (R9).
+// CheckDataIdentity returns an error if the server has no master_replid. The restart guard needs that ID to
+// notice that the server has lost its data (R9).
 func (d Description) CheckDataIdentity() error {
 	if strings.Trim(InfoField(d.replicationInfo, "master_replid"), "0") != "" {
 		return nil
@@ -122,8 +121,8 @@ func (d Description) CheckDataIdentity() error {
 		nodeerror.ErrConfig, withoutGuardAdvice)
 }
 
-// CheckEvictionsDetectable returns an error if the server may evict keys in a way that the restart
-// guard cannot make up for (R9).
+// CheckEvictionsDetectable returns an error if the server may evict the restart guard's own keys, or may evict
+// keys without counting them. The guard could not handle such evictions (R9).
 func (d Description) CheckEvictionsDetectable() error {
 	switch {
 	case d.EvictionPolicy == "":
@@ -139,8 +138,8 @@ func (d Description) CheckEvictionsDetectable() error {
 	return nil
 }
 
-// DescribeForGuard is a shorter [Describe], whose result serves only for CheckCommands and
-// CheckDataIdentity, and covers only what the restart guard needs.
+// DescribeForGuard is a shorter [Describe] that asks only for what the restart guard needs. Only CheckCommands
+// and CheckDataIdentity may be called on the result.
 func DescribeForGuard(ctx context.Context, conn driver.Conn) (Description, error) {
 	values, err := Query(ctx, conn, []any{"info", "replication"}, wire.MissingCommandsProbe("INFO"))
 	if err != nil {

@@ -18,27 +18,28 @@ import (
 type addressState struct {
 	// runID identifies the server of the last handshake. It is empty if no server is known.
 	runID string
-	// connMisrouted says that the address leads to another server now than the open connection does.
+	// connMisrouted is true if the address now leads to a different server than the open connection does.
 	connMisrouted bool
-	// agreementsNeeded is set when two connections have reached different servers. That many
-	// comparisons in a row must agree before the address is trusted again.
-	agreementsNeeded int
-	// sameServer is a context that ends when a handshake finds another server than runID. It ends the
-	// subscriptions to the old server.
+	// sameServerChecksNeeded is set when two connections have reached different servers. It counts down the handshakes
+	// in a row whose two connections must reach one server before the address is trusted again.
+	sameServerChecksNeeded int
+	// sameServer is cancelled when a handshake reaches a server other than runID. That ends the subscriptions to
+	// the old server.
 	sameServer       context.Context
 	cancelSameServer context.CancelFunc
 }
 
-// agreementsToTrustAddress is the starting value of agreementsNeeded. One agreement is not enough,
-// because a load balancer may pick the same master twice.
-const agreementsToTrustAddress = 20
+// sameServerChecksToTrustAddress is how many times in a row two connections must reach one server before a suspect
+// address is trusted again. Once is not enough: a load balancer may pick the same master twice.
+const sameServerChecksToTrustAddress = 20
 
 var errSeveralMasters = fmt.Errorf("%w: the address leads to several masters, as that of a load balancer does, "+
 	"so that one lock can have several holders: "+
 	"list each master by an address of its own (in Kubernetes with a Service for each)", nodeerror.ErrClientConfig)
 
-// startSecondConnection starts to find out which server a second connection reaches, after the first
-// has reached runID. It returns nil if no comparison is needed or possible.
+// startSecondConnection opens a second connection in the background, to detect a load balancer. runID is the
+// server of the first connection, and the channel delivers that of the second. The channel is nil if no
+// comparison is needed or possible.
 func (n *Node) startSecondConnection(ctx context.Context, runID string) <-chan string {
 	n.mu.Lock()
 	knownRunID := n.address.runID
@@ -68,8 +69,8 @@ func (n *Node) fetchRunID(ctx context.Context, result chan<- string) {
 	result <- runID
 }
 
-// recheckAddress is called when another node's address leads to this node's server. This node's
-// connection may date from before a host name changed. If so, it is marked for replacement.
+// recheckAddress is called when another node reaches this node's server. The cause may be that this node's host
+// name now points elsewhere. If a new connection confirms that, the old one is marked for replacement.
 func (n *Node) recheckAddress(boundRunID string) {
 	ctx, cancel := n.withConnectTimeout(n.ctx)
 	defer cancel()
@@ -96,7 +97,8 @@ func (n *Node) confirmSingleServer(ctx context.Context, conn *boundConn, secondR
 	}
 	disagree := otherRunID != "" && otherRunID != conn.runID
 	if disagree {
-		// One server that restarted between the two connections has broken the first of them.
+		// The run IDs also differ if a single server restarted between the two connections. In that case the
+		// first connection is broken, and this query fails.
 		if _, err := servercheck.RunID(ctx, conn); err != nil {
 			return err
 		}
@@ -108,11 +110,11 @@ func (n *Node) confirmSingleServer(ctx context.Context, conn *boundConn, secondR
 	switch {
 	case disagree:
 		address.runID = ""
-		address.agreementsNeeded = agreementsToTrustAddress
-	case address.agreementsNeeded > 0 && otherRunID != "":
-		address.agreementsNeeded--
+		address.sameServerChecksNeeded = sameServerChecksToTrustAddress
+	case address.sameServerChecksNeeded > 0 && otherRunID != "":
+		address.sameServerChecksNeeded--
 	}
-	if address.agreementsNeeded > 0 {
+	if address.sameServerChecksNeeded > 0 {
 		return errSeveralMasters
 	}
 	if address.runID != "" && address.runID != conn.runID {

@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// failedBatchesToOpen is the number of unanswered batches in a row that opens the circuit.
-	failedBatchesToOpen = 3
+	// failedBatchesToOpenCircuit is the number of unanswered batches in a row that opens the circuit.
+	failedBatchesToOpenCircuit = 3
 	// minProbeDelay is the pause before the first probe. It doubles after each probe that fails.
 	minProbeDelay = 50 * time.Millisecond
 	// maxProbeDelay is the longest pause between two probes.
@@ -32,14 +32,14 @@ type circuitBreaker struct {
 	failedBatches int
 	open          bool
 	openedAt      time.Time
-	// cause is the explained error that keeps the circuit open.
+	// cause is the error that keeps the circuit open, as worded for the user.
 	cause error
-	// permanent says that cause does not end by itself.
+	// permanent is true if cause will not go away by itself, as with a wrong password.
 	permanent bool
 	// rejection is the error for requests while the circuit is open. It is made once, because there
 	// may be thousands of them.
 	rejection error
-	// reportedCauses has a line for each cause that OnStatusChange was told since the circuit opened.
+	// reportedCauses has one line for each cause that was passed to OnStatusChange since the circuit opened.
 	reportedCauses string
 	// probeDelay is the pause before the next probe.
 	probeDelay time.Duration
@@ -59,7 +59,7 @@ func (n *Node) recordFailedBatchLocked(err error) {
 	b := &n.breaker
 	b.failedBatches++
 	cause, permanent := n.explain(err)
-	if b.open || (b.failedBatches < failedBatchesToOpen && !permanent) {
+	if b.open || (b.failedBatches < failedBatchesToOpenCircuit && !permanent) {
 		return
 	}
 	b.open = true
@@ -72,8 +72,8 @@ func (n *Node) recordFailedBatchLocked(err error) {
 	n.reportCauseLocked()
 }
 
-// reportCauseLocked reports why the circuit is open. After the first cause it reports only permanent
-// ones, as when a node that was down comes back as a replica, and each of them once. Causes are
+// reportCauseLocked passes the reason for the open circuit to OnStatusChange. The first cause is always reported.
+// A later one is reported once, and only if it is permanent, as when a node comes back as a replica. Causes are
 // compared up to their first digit, because the error of an expired certificate includes the time.
 func (n *Node) reportCauseLocked() {
 	b := &n.breaker
@@ -94,8 +94,8 @@ func (n *Node) emitStatusLocked(err error) {
 	}
 }
 
-// reportAbstentionLocked reports when a node first replies that it is in quarantine or evicts keys,
-// and when it votes again.
+// reportAbstentionLocked schedules OnStatusChange when a node first declines to vote, because it is in quarantine
+// or evicts keys. It does so again when the node resumes voting.
 func (n *Node) reportAbstentionLocked(op protocol.Op, reply *protocol.Reply) {
 	switch {
 	case n.abstaining:
@@ -175,7 +175,7 @@ func (n *Node) probe() {
 	n.scheduleProbeLocked()
 }
 
-// isInQuarantine reports whether a server has an epoch, but no token floor yet.
+// isInQuarantine reports whether a server's epoch key shows that it has not yet caught up with the other nodes.
 func isInQuarantine(ctx context.Context, conn driver.Conn) bool {
 	values, _ := servercheck.Query(ctx, conn, []any{"get", keyspace.Epoch})
 	epoch, ok := protocol.ParseEpoch(fmt.Sprint(values[0]))

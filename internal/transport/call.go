@@ -8,7 +8,7 @@ import (
 	"github.com/quorumlock/redlock/internal/protocol"
 )
 
-// call is a request on its way through a Node.
+// call is one request that a Node has queued or sent, with its state and its reply callback.
 type call struct {
 	req protocol.Request
 	// onReply receives the reply. It is nil once the call was answered, or if nobody wants the reply.
@@ -16,18 +16,19 @@ type call struct {
 	queuedAt time.Time
 	// sent says that a worker has taken the call, so that the request may reach the server.
 	sent bool
-	// withdrawn says that the call was answered without being sent. It stays in its queue until a
-	// worker gets there, because removing it from a long queue would be slow.
+	// withdrawn is true if the call was cancelled and answered before it was sent. It stays in its queue until a
+	// worker reaches it, because removing it from a long queue would be slow.
 	withdrawn bool
-	// unansweredAt is when a call that may set its key was sent and given up without a result.
+	// unansweredAt is when the Node stopped waiting for the result of this sent call. It is set only for calls
+	// that may set a key.
 	unansweredAt time.Time
-	// duplicated says that another request may set the same value. Finding and deleting the value
-	// then does not prove that both requests have been executed.
+	// duplicated is true if another request may set the same lock value. A successful release is then not final,
+	// because the other request may still set the value afterwards.
 	duplicated bool
 }
 
-// callPool recycles calls. A lock on five nodes needs ten, which would be much of a busy client's
-// garbage. A call that has timed out is not recycled, because a worker may still refer to it.
+// callPool recycles calls to reduce garbage: one lock on five nodes needs ten of them. A call that has timed out
+// is not recycled, because a worker may still refer to it.
 var callPool = sync.Pool{New: func() any { return new(call) }}
 
 func newCall(req protocol.Request, onReply func(protocol.Reply)) *call {
@@ -46,7 +47,7 @@ func (c *call) recycle() {
 // maySetKey reports whether the request may put its value into a key.
 func (c *call) maySetKey() bool { return protocol.MaySetKey(&c.req) }
 
-// valuesToSet yields the values that the request may put into keys. Each is released by itself.
+// valuesToSet yields the lock values that the request may store in keys. Each value gets its own release.
 func (c *call) valuesToSet(yield func(value string) bool) {
 	switch {
 	case c.req.Op == protocol.OpAcquireAll:
@@ -71,8 +72,8 @@ func (c *call) decidedByOthers() bool {
 	}
 }
 
-// callQueue holds calls that wait to be sent, the oldest first. A queue may be very long, so none of
-// its methods visits all calls for the sake of one.
+// callQueue holds calls that wait to be sent, the oldest first. A queue may be very long, so no method scans all
+// of it to find one call.
 type callQueue []*call
 
 // removeFirst removes the oldest count calls.
@@ -98,7 +99,7 @@ func (q *callQueue) removeOld(cutoff time.Time, shouldRemove func(*call) bool) {
 	q.removeFirst(removedCount)
 }
 
-// nextBatchContains reports whether a call that matches is among those for the next batch.
+// nextBatchContains reports whether matches is true for any of the calls that would form the next batch.
 func (q callQueue) nextBatchContains(matches func(*call) bool) bool {
 	batchSize := 0
 	for _, c := range q {
@@ -130,7 +131,7 @@ func (n *Node) replyLocked(c *call, reply protocol.Reply) {
 	}
 }
 
-// afterUnlockLocked schedules a callback that is no reply, in order with the replies.
+// afterUnlockLocked schedules a callback to run after n.mu is released. It runs in order with the replies.
 func (n *Node) afterUnlockLocked(callback func()) {
 	n.deliveries = append(n.deliveries, delivery{onReply: func(protocol.Reply) { callback() }})
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/quorumlock/redlock/internal/wire"
 )
 
-// boundConn is a connection whose server is bound to a node.
+// boundConn is a connection whose server is bound to one node: no other node may count that server's votes.
 type boundConn struct {
 	driver.Conn
 	node *Node
@@ -19,17 +19,17 @@ type boundConn struct {
 	runID string
 	// boundAt is when the server was bound to the node.
 	boundAt time.Time
-	// serverRejected says that the server failed the handshake with a permanent error.
+	// serverRejected is true if the handshake with the server failed with a permanent error.
 	serverRejected bool
-	// waitingWorker is set during a handshake for which a worker's batch waits. Each reply then
-	// restarts the node timeout of that batch.
+	// waitingWorker is the worker that waits for this connection's handshake to finish, or nil. Each reply during
+	// the handshake restarts the timeout of that worker's batch.
 	waitingWorker *worker
 }
 
 var errOtherServerReplied = errors.New(
 	"another server answers than before: the address leads elsewhere now, or to several masters")
 
-// Do sends a pipeline, and makes sure that the results come from the bound server.
+// Do sends a pipeline, and makes sure that the results come from the server that the handshake identified.
 func (c *boundConn) Do(ctx context.Context, commands [][]any, results []wire.Result) error {
 	var err error
 	if c.node.target.Pooled && c.runID != "" {
@@ -43,8 +43,8 @@ func (c *boundConn) Do(ctx context.Context, commands [][]any, results []wire.Res
 	return err
 }
 
-// doAndVerifyServer is Do for a client that may send each pipeline over another connection. It asks
-// in the same pipeline which server replies, and discards the results of any other than the bound one.
+// doAndVerifyServer is Do for a pooled client, which may use a different connection each time. It adds INFO to
+// the pipeline, and discards the results if they come from a server other than c.runID.
 func (c *boundConn) doAndVerifyServer(ctx context.Context, commands [][]any, results []wire.Result) error {
 	allCommands := append([][]any{{"info", "server"}}, commands...)
 	allResults := make([]wire.Result, len(allCommands))
@@ -56,7 +56,7 @@ func (c *boundConn) doAndVerifyServer(ctx context.Context, commands [][]any, res
 	return err
 }
 
-// Close closes the connection, and gives up its share in the binding.
+// Close closes the connection, and tells the peer group that this node has one connection less to the server.
 func (c *boundConn) Close(reusable bool) {
 	c.Conn.Close(reusable)
 	c.node.options.Peers.Unbind(c.runID, c.node.member, c.serverRejected)

@@ -50,12 +50,12 @@ func (n *Node) finishBatchLocked(results []wire.Result, connErr error) {
 func (n *Node) handleResultLocked(c *call, result wire.Result, now time.Time) {
 	reply := wire.ParseReply(&c.req, result, &n.options.Rules)
 	if reply.Vote != quorum.Unknown && n.activeWorker.serverBoundAt.Sub(c.queuedAt) > n.options.Timeout {
-		// This node got its server long after the request was queued. The same server may have voted in
-		// this round under another address already, so the vote is discarded (R8).
+		// This node took over its server long after the request was queued. That server may already have voted in
+		// this round under another node's address, so the vote is discarded (R8).
 		reply = protocol.Reply{Vote: quorum.Unknown, Sent: true, Err: errServerChanged}
 	}
 	n.startQuarantineIfNeededLocked(&c.req, reply.Err)
-	n.reconnectIfDeposedLocked(reply.Err, result.Err, now)
+	n.reconnectIfNotMasterLocked(reply.Err, result.Err, now)
 	n.untrackAcquireLocked(c)
 	n.reportAbstentionLocked(c.req.Op, &reply)
 	if protocol.IsRelease(c.req.Op) {
@@ -75,18 +75,18 @@ func (n *Node) startQuarantineIfNeededLocked(req *protocol.Request, replyErr err
 			n.submitInternalLocked(*req) // An idle node connects only if it has a request to send.
 		}
 	case replyErr == nodeerror.ErrEvicted && req.Op == protocol.OpWatch:
-		// Only the monitor starts this quarantine, and it keeps the connection. A server that evicts
-		// all the time would otherwise get a new connection for every batch.
+		// After an eviction, only the periodic check starts the quarantine, and it keeps the connection.
+		// Otherwise a server that evicts all the time would get a new connection for every batch.
 		n.submitInternalLocked(n.admitRequest())
 	}
 }
 
-// reconnectIfDeposedLocked drops the connection if a reply suggests that its server is not the
+// reconnectIfNotMasterLocked drops the connection if a reply suggests that its server is not the
 // master any more. The node's address may lead to the new master by now.
-func (n *Node) reconnectIfDeposedLocked(replyErr, serverErr error, now time.Time) {
+func (n *Node) reconnectIfNotMasterLocked(replyErr, serverErr error, now time.Time) {
 	w := n.activeWorker
 	deposed := replyErr == nodeerror.ErrReplica || n.refusesWrites(serverErr)
-	// A replica may be missing for long, so that reason causes at most one new connection a second.
+	// A master may lack its replica for a long time, so this error causes at most one reconnect per second.
 	maybeDeposed := replyErr == nodeerror.ErrReplicaMissing && now.Sub(w.connectedAt) > time.Second
 	if (deposed || maybeDeposed) && !w.mustReconnect && w.conn != nil {
 		w.mustReconnect = true
@@ -94,8 +94,9 @@ func (n *Node) reconnectIfDeposedLocked(replyErr, serverErr error, now time.Time
 	}
 }
 
-// refusesWrites reports whether a server's error says that another server is the master. The server
-// has become a replica, or its replicas follow a master that Sentinel may have named long ago.
+// refusesWrites reports whether a server's error suggests that another server is now the master. READONLY means
+// that the server has become a replica. Behind Sentinel, NOREPLICAS may mean that its replicas follow a new
+// master.
 func (n *Node) refusesWrites(serverErr error) bool {
 	if serverErr == nil {
 		return false
@@ -118,7 +119,7 @@ func (n *Node) learnFromReplyLocked(req *protocol.Request, reply *protocol.Reply
 		}
 	case protocol.OpAcquire, protocol.OpAcquireAll:
 		if granted && n.options.Guard && req.TTL > n.MaxTTL() {
-			n.epochs.RecordMaxTTL(n.member, req.TTL, true) // The grant proves that an operator has raised MaxTTL.
+			n.epochs.RecordMaxTTL(n.member, req.TTL, true) // The node accepted this TTL, so MaxTTL was raised.
 		}
 	}
 	if req.Op == protocol.OpWatch && n.options.OnNeedsCatchUp != nil {
@@ -129,8 +130,8 @@ func (n *Node) learnFromReplyLocked(req *protocol.Request, reply *protocol.Reply
 	}
 }
 
-// failCallLocked answers a call that got no result with an error. If the call was sent, the server
-// may still execute it. So a release is retried, and an acquire stays tracked.
+// failCallLocked answers a call that got no result with an error. A release is scheduled for a retry. An acquire
+// that was sent stays in unconfirmedAcquires, because the server may still execute it.
 func (n *Node) failCallLocked(c *call, err error, permanent bool, now time.Time) {
 	switch {
 	case protocol.IsRelease(c.req.Op):

@@ -82,8 +82,8 @@ func (n *Node) connect(ctx context.Context, waitingWorker *worker) (*boundConn, 
 	return conn, nil
 }
 
-// handshake binds the server of a new connection to the node, checks that the server is fit for
-// locks, and starts its quarantine if it needs one.
+// handshake prepares a new connection. It makes sure that no other node uses the same server, checks that the
+// server is fit for locks, and starts the server's quarantine if it needs one.
 func (n *Node) handshake(ctx context.Context, conn *boundConn) error {
 	server, err := servercheck.Describe(ctx, conn, n.options.Guard)
 	if err != nil {
@@ -121,8 +121,8 @@ func (n *Node) handshake(ctx context.Context, conn *boundConn) error {
 	return n.confirmSingleServer(ctx, conn, secondRunID)
 }
 
-// admit checks that the restart guard works on a server. It starts the quarantine of a server whose
-// data is not the data for which its epoch was written (R9).
+// admit checks that the restart guard works on a server. If the server may have lost data since its epoch key was
+// written, admit starts its quarantine (R9).
 func (n *Node) admit(ctx context.Context, conn driver.Conn, server servercheck.Description) error {
 	if server.InCluster && !n.target.Pooled { // The epoch and the counters are in different hash slots.
 		return fmt.Errorf("%w: %s", nodeerror.ErrConfig, nodeerror.ClusterMemberAdvice)
@@ -151,7 +151,7 @@ func (n *Node) admit(ctx context.Context, conn driver.Conn, server servercheck.D
 	status := protocol.EpochStatusOf(&reply)
 	n.epochs.RecordStatus(n.member, status)
 	if status.MaxTTL != 0 {
-		n.inUse.Store(true) // The server has an epoch. If that is ever missing, its data was deleted.
+		n.inUse.Store(true) // The server has an epoch key. If that key ever vanishes, data was lost.
 	}
 	return nil
 }
@@ -166,7 +166,8 @@ func (n *Node) admitRequest() protocol.Request {
 	}.Request()
 }
 
-// expectsEpoch reports whether a server without an epoch is to get one, and so to start its quarantine.
+// expectsEpoch reports whether a server that lacks the epoch key should be treated as having lost its data. Such
+// a server is given an epoch, which starts its quarantine.
 func (n *Node) expectsEpoch() bool {
 	return n.inUse.Load() && (n.options.Peers == nil || n.epochs.CanChooseMaxTTL(n.options.N))
 }

@@ -12,9 +12,9 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// monitor checks the server at least once a second, whether the node is idle or busy. So a server
-// that restarted, was flushed or has evicted keys starts its quarantine before anybody needs its
-// vote, and a new MaxTTL or eviction policy becomes known. finishBatchLocked acts on the replies.
+// monitor checks the server at least once a second, whether the node is idle or busy. If the server has lost data
+// by a restart, flush or eviction, its quarantine thus starts before anybody needs its vote. The check also
+// notices a new MaxTTL or eviction policy. finishBatchLocked acts on the replies.
 func (n *Node) monitor() {
 	n.mu.Lock()
 	defer n.unlockAndDeliver()
@@ -47,8 +47,8 @@ func (n *Node) watchRequest() protocol.Request {
 	return protocol.Watch{ExpectEpoch: n.expectsEpoch()}.Request()
 }
 
-// Rejoin does at once what monitor would do for a server that does not vote. It starts the quarantine
-// of an empty server. If a quarantine is over, it calls OnNeedsCatchUp and returns true.
+// Rejoin checks a non-voting server now, without waiting for the periodic monitor. If the server is empty, Rejoin
+// starts its quarantine. If its quarantine is over, Rejoin calls OnNeedsCatchUp and returns true.
 func (n *Node) Rejoin(ctx context.Context) (needsCatchUp bool) {
 	if !n.epochs.NeedsRejoin(n.member, n.options.N) {
 		return false
@@ -62,7 +62,7 @@ func (n *Node) Rejoin(ctx context.Context) (needsCatchUp bool) {
 	return reply.Behind
 }
 
-// watchAndWait sends a Watch, and waits for the reply until ctx ends.
+// watchAndWait asks the server whether it still has its data, and waits for the reply until ctx ends.
 func (n *Node) watchAndWait(ctx context.Context) protocol.Reply {
 	replies := make(chan protocol.Reply, 1)
 	n.Send(n.watchRequest(), func(reply protocol.Reply) { replies <- reply })
@@ -106,13 +106,13 @@ func (n *Node) handleEvictionInfoLocked(op protocol.Op, result wire.Result) {
 	info, ok := result.Value.(string)
 	switch {
 	case !ok:
-		// The server has refused, as it does while it is busy. What is known about it stays.
+		// The server refused INFO, as it does while it is busy. The last known state is kept.
 	case op == protocol.OpReadEvictionCount:
 		n.updateEvictionStateLocked(servercheck.InfoField(info, "evicted_keys"))
 	case servercheck.EvictionPolicy(info) != n.evictionPolicy:
-		// A new handshake makes all checks that depend on the policy, before any further request is
-		// sent. An idle node connects only if it has a request. That request must not read the policy
-		// again: behind a proxy the two readings might keep differing, and cause an endless loop.
+		// The policy has changed. Reconnect, so that the handshake checks it before any further request is sent.
+		// An idle node connects only for a request, so one is queued. That request must not read the policy:
+		// behind a proxy the readings might keep differing, and cause an endless loop.
 		n.activeWorker.mustReconnect = true
 		n.submitInternalLocked(protocol.Request{Op: protocol.OpReadEvictionCount})
 	}

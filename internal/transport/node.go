@@ -26,7 +26,7 @@ type Options struct {
 	// OnStatusChange, if set, is called with the reason when the node stops voting, and with nil
 	// when it votes again.
 	OnStatusChange func(addr string, err error)
-	// OnNeedsCatchUp, if set, is called when the node needs a Settle.
+	// OnNeedsCatchUp, if set, is called when a node in quarantine must catch up with the other nodes.
 	OnNeedsCatchUp func()
 	// OnEvictionPolicy, if set, is called when the server is found to have an eviction policy.
 	OnEvictionPolicy func(addr string, err error)
@@ -40,9 +40,10 @@ type Node struct {
 	options Options
 	client  driver.Client
 	target  driver.Target
-	// member stands for this node among its Peers.
+	// member identifies this node in the peer group, Options.Peers.
 	member *peers.Member
-	// epochs is what all nodes of the fleet have reported. Without Peers it covers this node alone.
+	// epochs holds what the nodes have reported about their quarantine and MaxTTL. Without Options.Peers it
+	// covers this node alone.
 	epochs *peers.EpochView
 	// ctx ends when the Node is closed.
 	ctx    context.Context
@@ -52,12 +53,13 @@ type Node struct {
 
 	// everReplied says that a server has completed the first step of a handshake.
 	everReplied atomic.Bool
-	// inUse says that a lock was requested here, or that the server was seen with an epoch. Until
-	// then no quarantine is started on an empty server, because a quarantine rules out Bootstrap.
+	// inUse is true once a lock was requested on this node, or its server was seen with an epoch key. Until then
+	// an empty server is not put in quarantine, because Bootstrap would then refuse it.
 	inUse atomic.Bool
-	// failoverLag is the time.Duration that replaces Rules.Lag, once it was read from the server.
+	// failoverLag is how long an old master may still take writes after a failover, as a time.Duration. It starts
+	// as Rules.Lag. Behind Sentinel it is computed from the server's settings.
 	failoverLag atomic.Int64
-	// evictionState holds the wire.EvictionState that the scripts are told.
+	// evictionState holds a wire.EvictionState, which tells the Lua scripts whether the server evicts keys.
 	evictionState atomic.Value
 
 	// mu guards the fields below.
@@ -72,17 +74,17 @@ type Node struct {
 	priorityQueue callQueue
 	// inFlight is the batch that the active worker is sending.
 	inFlight []*call
-	// newestInFlight is when the newest call of inFlight was queued.
-	newestInFlight time.Time
-	// unconfirmedAcquires holds, by value, the calls that may set that value and are queued, in
-	// flight, or were sent and never answered.
+	// newestInFlightQueuedAt is when the newest call of inFlight was queued.
+	newestInFlightQueuedAt time.Time
+	// unconfirmedAcquires maps a lock value to the call that may still set it on the server. That call is queued,
+	// in flight, or was sent and never answered.
 	unconfirmedAcquires map[string]*call
 
 	// activeWorker is the worker that sends batches. It is nil while there is nothing to send.
 	activeWorker *worker
 	// idleWorker is a worker that waits for work, or nil.
 	idleWorker *worker
-	// abandonedWorkers counts the workers that were replaced and are still inside the client library.
+	// abandonedWorkers counts the workers that were given up and are still blocked in the client library.
 	abandonedWorkers int
 	// idleConn is the connection that the next active worker takes, or nil.
 	idleConn *boundConn
@@ -95,7 +97,7 @@ type Node struct {
 	releases  releaseRetries
 	address   addressState
 
-	// abstaining says that OnStatusChange was told that the node replies but does not vote.
+	// abstaining is true after OnStatusChange has reported that the node is reachable but does not vote.
 	abstaining bool
 	// monitorTimer runs the periodic check of the server. It is nil if there is nothing to check.
 	monitorTimer *time.Timer
@@ -159,13 +161,13 @@ func (n *Node) Server() string {
 	return fmt.Sprintf("%s/%d", n.address.runID, n.target.DB)
 }
 
-// MaxTTL returns the MaxTTL that the nodes of the fleet have last reported, and before that the one
-// of the Rules. An empty node uses this MaxTTL until it has caught up.
+// MaxTTL returns the MaxTTL that the nodes last reported, or the configured one if none has reported yet. An
+// empty node uses this value until it has caught up with the others.
 func (n *Node) MaxTTL() time.Duration {
 	return cmp.Or(n.epochs.MaxTTL(), n.options.MaxTTL)
 }
 
-// explain is nodeerror.Explain, with further advice while the node has never replied.
+// explain words an error for the user, as nodeerror.Explain does. It adds advice if the node has never replied.
 func (n *Node) explain(err error) (explained error, permanent bool) {
 	if n.everReplied.Load() {
 		return nodeerror.Explain(err)

@@ -55,9 +55,9 @@ func isUnknownScript(result wire.Result) bool {
 	return result.Err != nil && strings.HasPrefix(result.Err.Error(), "NOSCRIPT")
 }
 
-// resendWithSources sends calls again with the sources of their scripts, and updates their results.
-// It gets all calls after the first unknown script, even those that succeeded. Otherwise a release
-// that was executed would come before its acquire that was not.
+// resendWithSources sends calls again with the full text of their scripts, and updates their results. Every call
+// from the first NOSCRIPT error on is resent, even if it succeeded. That keeps the order: otherwise a resent
+// acquire could run after its own release.
 func (w *worker) resendWithSources(calls []*call, results []wire.Result) error {
 	secondResults := make([]wire.Result, len(calls))
 	err := w.sendPipeline(calls, secondResults, true)
@@ -122,10 +122,10 @@ func (w *worker) encodeCommands(calls []*call, withSources bool) {
 	}
 }
 
-// needsSource reports whether a command must carry its script, instead of risking a second try if
-// the server lacks it. A program may exit before the second try of a release. The second try of a
-// Resume would come after the release of its old value, and find nothing. The script of an Echo is
-// as short as its hash.
+// needsSource reports whether a command must carry its full script rather than the script's hash. A hash needs a
+// second try if the server lacks the script. For a release, the program may exit before that try. For a Resume,
+// that try would come after the release of the old value, and find nothing. The script of an Echo is as short as
+// its hash.
 func (w *worker) needsSource(op protocol.Op) bool {
 	if op == protocol.OpEcho {
 		return true
@@ -148,7 +148,8 @@ func splitResult(op protocol.Op, whole wire.Result, parts []wire.Result) {
 		case whole.Err != nil, whole.Value == nil, !wire.TakesSeveralLocks(op):
 			parts[i] = whole
 		case !isList || len(list) != len(parts):
-			// No script returns a plain string, so this becomes an error that shows the result.
+			// The result has the wrong shape. No script returns a plain string, so parsing this string yields an
+			// error that quotes the result.
 			parts[i] = wire.Result{Value: fmt.Sprint(whole.Value)}
 		default:
 			parts[i].Value = list[i]

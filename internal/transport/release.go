@@ -29,7 +29,7 @@ type releaseRetries struct {
 	pending map[string]*pendingRelease
 	// lastSerial is the serial number of the newest pendingRelease.
 	lastSerial int
-	// timer fires when the next release is due, or when the tracking of an acquire ends.
+	// timer fires when the next retry is due, or when an entry of Node.unconfirmedAcquires expires.
 	timer *time.Timer
 	// timerAt is when timer fires. It is zero if timer is not running.
 	timerAt time.Time
@@ -43,10 +43,11 @@ type releaseRetries struct {
 // So the release is retried until a TTL has passed since the node last failed to reply.
 type pendingRelease struct {
 	req protocol.Request
-	// placeholderEnd is when the placeholder of an Expire is to expire.
+	// placeholderEnd is set for an Expire, which keeps the name taken for the rest of a MinHold. It is the time
+	// at which the name becomes free.
 	placeholderEnd time.Time
-	// mayHaveSucceeded says that a try was sent and not answered. If the next try finds no value, the
-	// unanswered one has deleted it.
+	// mayHaveSucceeded is true if an earlier try was sent but not answered. If the next try finds the value gone,
+	// the earlier try is taken to have deleted it.
 	mayHaveSucceeded bool
 	// lastUnansweredAt is when the node last failed to reply to a request about this value.
 	lastUnansweredAt time.Time
@@ -60,8 +61,8 @@ type pendingRelease struct {
 
 func (p *pendingRelease) isUnderWay() bool { return p.dueAt.IsZero() }
 
-// startTry marks the release as under way, and returns the request to send. An Expire asks only for
-// the time that its placeholder has left.
+// startTry marks the release as under way, and returns the request to send. An Expire keeps the name taken for a
+// while, so its duration is cut to the time that remains.
 func (p *pendingRelease) startTry() protocol.Request {
 	p.dueAt = time.Time{}
 	if p.req.Op != protocol.OpExpire {
@@ -74,7 +75,7 @@ func (p *pendingRelease) startTry() protocol.Request {
 	return req
 }
 
-// supersede takes note of a later release of the same value. A Release replaces a pending Expire,
+// supersede updates a pending release when the same value is released again. A Release replaces a pending Expire,
 // because the caller no longer wants the name to stay taken.
 func (p *pendingRelease) supersede(later protocol.Op) {
 	if p.req.Op == protocol.OpExpire && later == protocol.OpRelease {
@@ -89,7 +90,7 @@ func (r *releaseRetries) add(req protocol.Request) *pendingRelease {
 	}
 	req.Decided = nil
 	if req.Op == protocol.OpPass {
-		req.Op = protocol.OpRelease // The successor has had its message from other nodes, or polls.
+		req.Op = protocol.OpRelease // No hand-over now: the next waiter is notified by other nodes, or polls.
 	}
 	r.lastSerial++
 	p := &pendingRelease{req: req, retryDelay: minRetryDelay, serial: r.lastSerial}
@@ -113,7 +114,7 @@ func (n *Node) retryReleaseLocked(req protocol.Request, wasSent bool) {
 		p = n.releases.add(req)
 	}
 	if p == nil {
-		delete(n.unconfirmedAcquires, req.Value) // No release will come that ends the tracking.
+		delete(n.unconfirmedAcquires, req.Value) // The release is dropped, so nothing else would remove this entry.
 		return
 	}
 	p.supersede(req.Op)
@@ -200,11 +201,11 @@ func (n *Node) armReleaseTimerLocked(at time.Time) {
 	r.timerAt = at
 }
 
-// handleReleaseTimer retries the releases that are due. While the circuit is open they wait for
-// resumeReleasesLocked.
+// handleReleaseTimer retries the releases that are due. It does nothing while the circuit is open;
+// resumeReleasesLocked restarts the timer when the circuit closes.
 func (n *Node) handleReleaseTimer() {
 	n.mu.Lock()
-	// Nobody waits for a retry, but a retry may withdraw a queued acquire, whose caller needs its reply.
+	// Retrying a release may cancel a queued acquire. The caller of that acquire must get its reply.
 	defer n.unlockAndDeliver()
 	n.releases.timerAt = time.Time{}
 	if n.closed || n.breaker.open {
@@ -218,8 +219,8 @@ func (n *Node) handleReleaseTimer() {
 	}
 }
 
-// untrackExpiredAcquiresLocked forgets unanswered acquires whose TTL has passed without a release,
-// as happens to a detached lock. It returns when the next one expires, or the zero time.
+// untrackExpiredAcquiresLocked forgets unanswered acquires whose TTL has passed and that have no pending release,
+// as after a Detach. It returns when the next such acquire expires, or the zero time.
 func (n *Node) untrackExpiredAcquiresLocked(now time.Time) (next time.Time) {
 	for value, c := range n.unconfirmedAcquires {
 		if c.unansweredAt.IsZero() || n.releases.pending[value] != nil {
@@ -259,7 +260,7 @@ func (n *Node) retryDueReleasesLocked(now time.Time) (next time.Time) {
 	return next
 }
 
-// earliest returns the earlier of two times, of which a zero time stands for never.
+// earliest returns the earlier of two times. A zero time means never.
 func earliest(a, b time.Time) time.Time {
 	if a.IsZero() || (!b.IsZero() && b.Before(a)) {
 		return b
@@ -267,8 +268,8 @@ func earliest(a, b time.Time) time.Time {
 	return a
 }
 
-// resumeReleasesLocked makes all pending releases due at once, because the circuit has closed. The
-// node was silent until now, so an unanswered acquire may take effect only now.
+// resumeReleasesLocked makes all pending releases due at once, after the circuit has closed. The server may
+// execute an old, unanswered acquire only now, so the TTLs of those acquires are counted from now.
 func (n *Node) resumeReleasesLocked() {
 	if len(n.releases.pending)+len(n.unconfirmedAcquires) == 0 {
 		return

@@ -9,9 +9,9 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// maxQueueForRepairs is the length of the queue above which a renewal gives up its repair. A repair
-// would have to wait in the queue, while a plain renewal goes first. The next renewal can repair.
-const maxQueueForRepairs = 8 * maxBatchSize
+// maxQueueLengthForRepairs is the queue length above which a renewal no longer restores a missing key. Such a repair
+// would have to wait in the queue, whereas a plain renewal skips it. A later renewal can restore the key.
+const maxQueueLengthForRepairs = 8 * maxBatchSize
 
 var errScanOfCluster = errors.New("the keys of a Redis Cluster cannot be listed: they are on several servers")
 
@@ -31,8 +31,8 @@ func (n *Node) submitLocked(c *call) {
 		n.rejectLocked(c, nodeerror.ErrClosed, false)
 		return
 	case protocol.IsRelease(op) && op != protocol.OpExpire && n.isAcquireUnsentLocked(c.req.Value):
-		// The release and its unsent acquire cancel each other. An Expire must be sent all the same,
-		// because its grant says that the node keeps the name taken.
+		// The acquire has not been sent yet, so neither it nor its release needs to be. An Expire is sent anyway,
+		// because its success must mean that the node keeps the name taken.
 		n.withdrawAcquireLocked(c.req.Value)
 		n.replyLocked(c, protocol.Reply{Vote: quorum.Granted})
 		c.recycle()
@@ -44,27 +44,28 @@ func (n *Node) submitLocked(c *call) {
 		n.rejectLocked(c, n.breaker.rejection, n.breaker.permanent)
 		return
 	}
-	if len(n.queue) > maxQueueForRepairs {
+	if len(n.queue) > maxQueueLengthForRepairs {
 		c.req.Repair = false
 	}
 	n.trackAcquireLocked(c)
 	if c.maySetKey() || op == protocol.OpPoll {
 		n.inUse.Store(true)
 	}
-	// Preparing writes to the request, which the worker and the timeout timer later read concurrently.
+	// EnsurePrepared modifies the request. It must run now, before the worker and the timeout timer read the
+	// request concurrently.
 	protocol.EnsurePrepared(&c.req)
 	n.enqueueLocked(c)
 	n.armTimeoutLocked(c.queuedAt.Add(n.options.Timeout))
 	n.startWorkerLocked()
 }
 
-// submitInternalLocked queues a request of the Node itself. Nobody waits for its reply, on which
-// finishBatchLocked acts.
+// submitInternalLocked queues a request that the Node makes for itself. It has no reply callback;
+// finishBatchLocked acts on the result.
 func (n *Node) submitInternalLocked(req protocol.Request) { n.submitLocked(&call{req: req}) }
 
-// enqueueLocked appends a call to one of the two queues. A renewal must not wait behind a long
-// queue, or its lock would be lost. But it must not overtake the request that sets its value either,
-// and a repair must stay ahead of its release.
+// enqueueLocked appends a call to the ordinary queue or the priority queue. A renewal skips a long queue, or its
+// lock would be lost. There are two exceptions. A renewal must not overtake the acquire of its own lock. And a
+// renewal that may restore a missing key must keep its order with the lock's release.
 func (n *Node) enqueueLocked(c *call) {
 	c.queuedAt = time.Now()
 	acquire := n.unconfirmedAcquires[c.req.Value]
@@ -88,7 +89,7 @@ func (n *Node) rejectLocked(c *call, err error, permanent bool) {
 // trackAcquireLocked records the values that a call may set, so that their releases can tell
 // whether the call may still take effect.
 func (n *Node) trackAcquireLocked(c *call) {
-	c.duplicated = c.req.Op == protocol.OpExtend // The key may hold the value of a repair already.
+	c.duplicated = c.req.Op == protocol.OpExtend // A renewal's value may be in the key already.
 	for value := range c.valuesToSet {
 		if earlier := n.unconfirmedAcquires[value]; earlier != nil {
 			earlier.duplicated = true
@@ -99,8 +100,8 @@ func (n *Node) trackAcquireLocked(c *call) {
 	}
 }
 
-// untrackAcquireLocked forgets a call that can no longer set its values. Another call with one of
-// these values stays tracked.
+// untrackAcquireLocked removes a call from unconfirmedAcquires, because it can no longer set a key. An entry that
+// belongs to another call with the same value stays.
 func (n *Node) untrackAcquireLocked(c *call) {
 	for value := range c.valuesToSet {
 		if n.unconfirmedAcquires[value] == c {
@@ -109,15 +110,15 @@ func (n *Node) untrackAcquireLocked(c *call) {
 	}
 }
 
-// isAcquireUnsentLocked reports whether the acquire of a value is still in the queue. A repair does
-// not count, because the key may hold its value already. Nor does a Resume, because the release of
-// the old value may be in the queue too, and has to be waited for.
+// isAcquireUnsentLocked reports whether the acquire of a value is still in the queue. A renewal that restores a
+// key does not count, because the key may hold the value already. A Resume does not count either: the release of
+// its old value may be queued too, and must be waited for.
 func (n *Node) isAcquireUnsentLocked(value string) bool {
 	acquire := n.unconfirmedAcquires[value]
 	return acquire != nil && acquire.req.Op != protocol.OpExtend && acquire.req.Op != protocol.OpResume && !acquire.sent
 }
 
-// withdrawAcquireLocked answers the queued acquire of a value and its duplicates, so that they are not sent.
+// withdrawAcquireLocked cancels every queued call that would set this value. Each gets ErrWithdrawn as its reply.
 func (n *Node) withdrawAcquireLocked(value string) {
 	candidates := []*call{n.unconfirmedAcquires[value]}
 	if candidates[0].duplicated {

@@ -9,7 +9,8 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// maxForgivenStalls is how often in a row the node timeout starts anew because this process stalled.
+// maxForgivenStalls limits how often in a row the node timeout is restarted because this process, not the node,
+// was stalled.
 const maxForgivenStalls = 2
 
 // timeoutState tracks the node timeout (R7). The timeout of a call runs from when it was queued or
@@ -18,7 +19,8 @@ const maxForgivenStalls = 2
 type timeoutState struct {
 	// silentSince is the time from which the node's silence is counted, usually that of its last reply.
 	silentSince time.Time
-	// forgivenStalls counts how often a stall of this process has reset silentSince since the last reply.
+	// forgivenStalls counts how often, since the last reply, the timeout was restarted because this process
+	// stalled.
 	forgivenStalls int
 	// timer fires when the oldest call may be overdue.
 	timer *time.Timer
@@ -40,8 +42,8 @@ func (n *Node) isOverdueLocked(queuedAt, now time.Time) bool {
 	return !now.Before(n.deadlineLocked(queuedAt))
 }
 
-// recordProgress restarts the node timeout after a reply that does not finish the worker's batch,
-// such as a step of a handshake. It does nothing and returns false if the worker was abandoned.
+// recordProgress restarts the node timeout after an intermediate reply, such as a step of a handshake. It does
+// nothing and returns false if w is no longer the active worker.
 func (n *Node) recordProgress(w *worker) (active bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -68,7 +70,7 @@ func (n *Node) armTimeoutLocked(deadline time.Time) {
 
 // handleTimeout fails the overdue calls, even if the client library has not returned.
 func (n *Node) handleTimeout() {
-	// The results may have arrived, while their worker waits for a processor behind many goroutines.
+	// Yield first: the results may have arrived, while their worker goroutine still waits for a CPU.
 	for range 3 {
 		runtime.Gosched()
 	}
@@ -94,7 +96,7 @@ func (n *Node) failOverdueLocked(now time.Time) {
 		n.timeouts.silentSince = now
 	}
 	timeoutErr, _ := n.explain(nodeerror.ErrTimeout)
-	if n.activeWorker != nil && len(n.inFlight) > 0 && n.isOverdueLocked(n.newestInFlight, now) {
+	if n.activeWorker != nil && len(n.inFlight) > 0 && n.isOverdueLocked(n.newestInFlightQueuedAt, now) {
 		batch := n.abandonWorkerLocked()
 		for _, c := range batch {
 			n.failCallLocked(c, timeoutErr, false, now)
@@ -106,8 +108,8 @@ func (n *Node) failOverdueLocked(now time.Time) {
 			n.replyLocked(c, protocol.Reply{Vote: quorum.Unknown, Sent: true, Err: timeoutErr})
 		}
 	}
-	// Replies do not extend the time of a call that the other nodes have decided. Otherwise a node that
-	// is slower than the others would fall behind without limit.
+	// A queued call normally gets more time whenever the node replies. A call whose outcome the other nodes have
+	// decided does not. Otherwise a slow node's queue would grow without limit.
 	failIfLate := func(c *call) bool {
 		late := c.decidedByOthers() || n.isOverdueLocked(c.queuedAt, now)
 		if late {
@@ -120,8 +122,8 @@ func (n *Node) failOverdueLocked(now time.Time) {
 	n.queue.removeOld(cutoff, failIfLate)
 }
 
-// processStalledLocked reports whether a deadline has passed through no fault of the node: the timer
-// fired much too late, or the worker got no processor between two batches.
+// processStalledLocked reports whether a deadline was missed because this process was slow, not the node. Either
+// the timer fired much too late, or the worker got no CPU between two batches.
 func (n *Node) processStalledLocked(now time.Time) bool {
 	deadline, ok := n.nextDeadlineLocked()
 	if !ok || now.Before(deadline) {
@@ -134,7 +136,7 @@ func (n *Node) processStalledLocked(now time.Time) bool {
 // nextDeadlineLocked returns the earliest deadline of an unanswered call, or of the batch in flight
 // as a whole. ok is false if there is neither.
 func (n *Node) nextDeadlineLocked() (deadline time.Time, ok bool) {
-	oldest := n.newestInFlight
+	oldest := n.newestInFlightQueuedAt
 	ok = len(n.inFlight) > 0
 	headOfQueue := n.queue[:min(len(n.queue), 1)]
 	headOfPriorityQueue := n.priorityQueue[:min(len(n.priorityQueue), 1)]

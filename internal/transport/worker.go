@@ -13,9 +13,9 @@ import (
 const (
 	// maxBatchSize is the largest number of requests in one pipeline. More would delay the replies.
 	maxBatchSize = 128
-	// minShareOfQueue is how many requests of a batch are left to the ordinary queue, so that
-	// renewals cannot starve it.
-	minShareOfQueue = maxBatchSize / 4
+	// minOrdinaryCallsPerBatch is how many places in a batch are kept for the ordinary queue, so that the priority queue
+	// cannot starve it.
+	minOrdinaryCallsPerBatch = maxBatchSize / 4
 	// maxAbandonedWorkers limits the workers that hang in the client library. While more of them hang,
 	// no new worker is started.
 	maxAbandonedWorkers = 3
@@ -42,21 +42,21 @@ type worker struct {
 	conn *boundConn
 	// connectedAt is when this worker last made a connection.
 	connectedAt time.Time
-	// serverBoundAt is when the server that got the last batch was bound to the Node.
+	// serverBoundAt is when the Node took over the server to which the last batch went.
 	serverBoundAt time.Time
 	// mustReconnect says that conn needs a new handshake, because it was idle for long or its
 	// server has changed.
 	mustReconnect bool
 	// connMisrouted says that conn leads to the wrong server, so that the client must not reuse it.
 	connMisrouted bool
-	// scriptLoaded says for each operation whether the server has run its script on conn.
+	// scriptLoaded says for each operation whether its script has run on conn, so that the server has it cached.
 	scriptLoaded [protocol.OpCount]bool
 
 	// The remaining fields are reused by every batch, to save allocations.
 
 	encoder wire.Encoder
 	batch   []*call
-	// batchAcquires and batchAcquireValues are the working memory of moveReleasesFirst.
+	// batchAcquires and batchAcquireValues are scratch space for moveReleasesFirst.
 	batchAcquires      []*call
 	batchAcquireValues map[string]struct{}
 	// commandRequests holds the requests of the command that is being encoded.
@@ -137,9 +137,9 @@ func (w *worker) drainQueues() (abandoned bool) {
 		if !w.lockIfActive() {
 			return true
 		}
-		// A caller that was answered just now often sends its next request, the unlock, at once. If it
-		// runs first, that request joins this batch and need not wake a worker. With eight clients that
-		// lock and unlock, yielding makes a sixth more locks per second.
+		// Yield, so that a caller that just got its reply can queue its next request, often the unlock. That
+		// request then joins this batch and need not wake a worker. With eight clients that lock and unlock, this
+		// gives a sixth more locks per second.
 		n.mu.Unlock()
 		runtime.Gosched()
 		if !w.lockIfActive() {
@@ -210,15 +210,15 @@ func (w *worker) process(batch []*call) {
 func (w *worker) takeBatchLocked() []*call {
 	n := w.node
 	w.batch = w.batch[:0]
-	n.newestInFlight = time.Time{}
-	w.fillBatchLocked(&n.priorityQueue, maxBatchSize-min(len(n.queue), minShareOfQueue))
+	n.newestInFlightQueuedAt = time.Time{}
+	w.fillBatchLocked(&n.priorityQueue, maxBatchSize-min(len(n.queue), minOrdinaryCallsPerBatch))
 	w.fillBatchLocked(&n.queue, maxBatchSize)
 	n.inFlight = w.batch
 	if len(w.batch) == 0 {
 		return w.batch
 	}
 	if n.breaker.failedBatches == 0 {
-		// Nothing was sent since the last reply, so the time since then was no silence of the node.
+		// The node had nothing to answer since its last reply, so its timeout starts now.
 		n.timeouts.silentSince = time.Now()
 	}
 	n.unwritten.pending = true
@@ -241,7 +241,7 @@ func (w *worker) fillBatchLocked(queue *callQueue, size int) {
 		case c.withdrawn:
 			c.recycle()
 		case c.req.Op == protocol.OpForce && c.decidedByOthers():
-			// A late Force could delete the lock of the next holder.
+			// The other nodes have decided this forced unlock. Sent late, it could delete the next holder's lock.
 			n.failCallLocked(c, nodeerror.ErrWithdrawn, false, time.Now())
 		case clientClosed && takesOrExtends(c):
 			n.untrackAcquireLocked(c)
@@ -249,18 +249,17 @@ func (w *worker) fillBatchLocked(queue *callQueue, size int) {
 		default:
 			c.sent = true
 			w.batch = append(w.batch, c)
-			if c.queuedAt.After(n.newestInFlight) {
-				n.newestInFlight = c.queuedAt
+			if c.queuedAt.After(n.newestInFlightQueuedAt) {
+				n.newestInFlightQueuedAt = c.queuedAt
 			}
 		}
 	}
 	queue.removeFirst(taken)
 }
 
-// moveReleasesFirst puts the releases of a batch before its acquires, so that each kind needs only
-// one command. Requests for different values may be executed in any order, and an acquire has better
-// chances after the release of its key. The order stays if a release would overtake the acquire of
-// its own value, or if the batch has other operations too.
+// moveReleasesFirst puts the releases of a batch before its acquires. Each kind then needs only one command, and
+// an acquire may find its key just released. Requests for different values may safely run in any order. The batch
+// is left as it is if it has other operations, or if a release would overtake its own acquire.
 func (w *worker) moveReleasesFirst() {
 	clear(w.batchAcquireValues)
 	for _, c := range w.batch {

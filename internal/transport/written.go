@@ -11,10 +11,10 @@ import (
 // unwrittenState tracks whether the worker is about to write requests to its socket. A program may
 // exit right after an Unlock, and a release that was not written by then never reaches the server.
 type unwrittenState struct {
-	// nextWriteIsBatch says that the next write to a socket carries the batch, and no handshake. It is
-	// used without Node.mu.
+	// nextWriteIsBatch is true if the next socket write carries a batch of requests rather than a handshake. It
+	// is used without Node.mu.
 	nextWriteIsBatch atomic.Bool
-	// pending says that the worker has calls that it will write without waiting for the server.
+	// pending is true while the worker is about to write calls, and need not wait for an earlier reply first.
 	pending bool
 	// written is closed when pending becomes false. It is nil while nobody waits for that.
 	written chan struct{}
@@ -46,7 +46,7 @@ func (n *Node) isReleaseImminentLocked(value string) bool {
 	return slices.ContainsFunc(n.inFlight, isRelease) || n.queue.nextBatchContains(isRelease)
 }
 
-// markWrittenLocked wakes the callers of AwaitReleaseWritten.
+// markWrittenLocked records that no write is pending any more, and wakes the callers of AwaitReleaseWritten.
 func (n *Node) markWrittenLocked() {
 	n.unwritten.pending = false
 	if n.unwritten.written != nil {
