@@ -23,25 +23,25 @@ import (
 type Lane int
 
 const (
-	// LaneWaiters is for polls, and for the first round of a call that may wait.
+	// LaneWaiters is for the first attempt of a call that may wait, and for the periodic polls of waiting calls.
 	LaneWaiters Lane = iota
-	// LanePrompt is for calls that must not wait, and for the later broadcasts of one attempt.
+	// LanePrompt is for calls that must not wait, and for the follow-up requests of an attempt that has begun.
 	LanePrompt
-	// LaneRetries is for the later attempts of a waiter, after a back-off or when its turn has come.
+	// LaneRetries is for the later attempts of a waiting call: after a back-off, or when it is next in line.
 	LaneRetries
 
 	laneCount
 )
 
-// These are the bounds and the initial value of the admission limit. maxLimit is enough for a few batches,
-// and more than that in flight would make nothing faster.
+// These are the bounds and the initial value of the limit on broadcasts in flight. maxLimit fills a few batches of
+// requests. Allowing more would make nothing faster.
 const (
 	minLimit     = 16
 	initialLimit = 256
 	maxLimit     = 512
 )
 
-// Limiter is the admission control of one Locker. It is safe for concurrent use.
+// Limiter limits how many broadcasts one Locker has in flight. It is safe for concurrent use.
 type Limiter struct {
 	nodeTimeout time.Duration
 
@@ -79,7 +79,7 @@ type Admission struct {
 	// element is the position of a pending admission in its lane. It is nil once the caller is admitted.
 	element *list.Element
 
-	// backoff is how long the next retry must wait after this one is admitted during an outage.
+	// backoff is the pause between admitting this retry and admitting the next. It applies only during an outage.
 	backoff time.Duration
 }
 
@@ -96,8 +96,9 @@ func (a *Admission) Immediate() bool { return a == immediate }
 // Ready returns a channel that is closed when the caller is admitted.
 func (a *Admission) Ready() <-chan struct{} { return a.ready }
 
-// Enqueue asks for admission. The caller must end it exactly once: with Finish when its broadcast is
-// decided, or else with Cancel or FinishUnused. backoff matters only for a retry during an outage.
+// Enqueue asks for permission to send one broadcast. The caller must end the Admission exactly once: with Finish
+// when the broadcast is decided, or else with Cancel or FinishUnused. backoff matters only for a retry during an
+// outage.
 func (l *Limiter) Enqueue(lane Lane, backoff time.Duration) *Admission {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -106,7 +107,8 @@ func (l *Limiter) Enqueue(lane Lane, backoff time.Duration) *Admission {
 		l.limit = max(l.limit, initialLimit)
 	}
 	if l.belowLimitLocked() && !l.pacedLocked(lane) {
-		// Nobody is overtaken here: below the limit, only paced retries can be waiting.
+		// This does not jump the queue. Below the limit, the only waiting callers are retries that an outage holds
+		// back.
 		l.inFlight++
 		return immediate
 	}
@@ -135,7 +137,8 @@ func (l *Limiter) FinishUnused() { l.Cancel(immediate) }
 // limit to its latency. noQuorum says that too few nodes answered.
 func (l *Limiter) Finish(start, now time.Time, noQuorum bool) {
 	latency := now.Sub(start)
-	// A request may have to wait for the batch before its own, so one node timeout alone is not late.
+	// A request may have to wait for the previous batch, so a latency of one node timeout is late only if too few
+	// nodes answered.
 	late := noQuorum && latency >= l.nodeTimeout || latency > 2*l.nodeTimeout
 
 	l.mu.Lock()
@@ -168,8 +171,9 @@ func (l *Limiter) SetOutage(outage bool) {
 	}
 }
 
-// LaneForTurn returns the lane for a waiter whose turn has come. Other waiters depend on its round, so it
-// must not queue behind new calls and polls. During an outage, however, the lane of retries hardly moves.
+// LaneForTurn returns the lane for a waiting call that is next in line for its lock. Other waiters depend on that
+// call, so it normally uses LaneRetries, where it is not behind new calls and polls. During an outage that lane
+// hardly moves, so it uses LaneWaiters.
 func (l *Limiter) LaneForTurn() Lane {
 	l.mu.Lock()
 	defer l.mu.Unlock()

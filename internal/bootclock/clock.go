@@ -24,8 +24,8 @@ type Source func(now time.Time) time.Duration
 type Clock struct {
 	source Source
 
-	// suspended is the suspended time that the Clock counts, in nanoseconds. It is raised to the result of
-	// source only when that result exceeds it by more than minSuspension.
+	// suspended is the machine's total suspended time, in nanoseconds. It is updated only when source reports more
+	// than minSuspension above it, so that measurement noise is ignored.
 	suspended atomic.Int64
 }
 

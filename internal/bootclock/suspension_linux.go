@@ -35,15 +35,15 @@ func measureSuspension() time.Duration {
 	return clockOffset(boottime, monotonic)
 }
 
-// suspensionCache avoids most system calls. After a suspension Linux sets the wall clock forward, but not
-// the monotonic clock. So the last measurement is still right while the offset between those two
-// clocks, which Go reads cheaply, has not changed.
+// suspensionCache remembers the measured suspended time, to avoid most system calls. After a suspension, Linux
+// sets the wall clock forward but not the monotonic clock. Go reads both cheaply. As long as their offset is
+// unchanged, the last measurement is still right.
 type suspensionCache struct {
 	last atomic.Pointer[measurement]
 }
 
-// measurement is the suspended time that was measured when the wall clock was wallOffset ahead of the
-// monotonic clock.
+// measurement is one reading of the suspended time. wallOffset is how far the wall clock was ahead of the
+// monotonic clock at that moment.
 type measurement struct {
 	wallOffset time.Duration
 	suspended  time.Duration

@@ -30,11 +30,12 @@ type Broadcast struct {
 	majorityVoted chan struct{}
 	complete      chan struct{}
 
-	// holdsAdmission and dropPlainGrants are set by the methods HoldAdmission and DropPlainGrants.
+	// holdsAdmission is true if the broadcast counts against the limit on broadcasts in flight until it is
+	// decided. dropPlainGrants is true if replies are not stored as long as all are grants.
 	holdsAdmission  bool
 	dropPlainGrants bool
 
-	// mu guards the fields below. A broadcast about a claim uses the mutex of the claim.
+	// mu guards the fields below. A broadcast about a lock shares the mutex of that lock's claim.Claim.
 	mu    *sync.Mutex
 	round quorum.Round
 
@@ -50,7 +51,7 @@ type Broadcast struct {
 
 // Init prepares a Broadcast that is embedded in another struct, which saves an allocation.
 func (b *Broadcast) Init(g *Group, req node.Request, start time.Time, mu *sync.Mutex) {
-	// A request that sets no key has no TTL. It gets the Locker's, because the round needs a validity.
+	// Votes are always judged against a validity. So a request without a TTL of its own gets the Locker's.
 	req.TTL = cmp.Or(req.TTL, g.Settings.TTL)
 	b.Request = req
 	b.Start = start
@@ -63,7 +64,8 @@ func (b *Broadcast) Init(g *Group, req node.Request, start time.Time, mu *sync.M
 	b.round = *quorum.NewRound(g.Size(), start, req.TTL, g.Settings.Drift(req.TTL))
 	switch req.Op {
 	case node.Extend, node.Release, node.Pass, node.Expire, node.Resume:
-		// These requests are about an existing lock, so the round must find out for certain whether it is lost.
+		// These requests are about an existing lock. Their votes are counted until it is certain whether the lock
+		// is lost.
 		b.round.Certain = true
 	}
 }
@@ -85,16 +87,15 @@ func (g *Group) NewGather(req node.Request) *Broadcast {
 // TrackCompletion makes the broadcast close the given channel when every node has replied.
 func (b *Broadcast) TrackCompletion(complete chan struct{}) { b.complete = complete }
 
-// TrackMajorityVoted makes the channel of MajorityVoted available.
+// TrackMajorityVoted creates the channel that MajorityVoted returns.
 func (b *Broadcast) TrackMajorityVoted() { b.majorityVoted = make(chan struct{}) }
 
-// HoldAdmission tells the broadcast that its sender was admitted by the group's Limiter. The broadcast
-// ends that admission when it is decided.
+// HoldAdmission records that the broadcast counts against the limit on broadcasts in flight. The broadcast frees
+// its share of that limit when it is decided.
 func (b *Broadcast) HoldAdmission() { b.holdsAdmission = true }
 
-// DropPlainGrants makes the broadcast store no replies, only their votes, until the first reply that is not
-// a grant. That saves an allocation in the common case. The sender must take what it needs from each grant
-// as it arrives.
+// DropPlainGrants makes the broadcast store only votes, not whole replies, as long as every reply is a grant. That
+// saves an allocation in the common case. The sender must read what it needs from each grant as it arrives.
 func (b *Broadcast) DropPlainGrants() { b.dropPlainGrants = true }
 
 // Decided returns a channel that is closed when the outcome is known.
@@ -179,8 +180,8 @@ func (b *Broadcast) Record(i int, reply node.Reply) Progress {
 	return progress
 }
 
-// RecordLocked is Record for a ReplyHandler that holds the mutex, in order to update its own state atomically.
-// If the reply has decided the outcome, the handler must call FinishAdmission after it has unlocked.
+// RecordLocked is Record for a ReplyHandler that already holds the mutex, because it updates its own state in the
+// same step. If the reply decides the outcome, the handler must call FinishAdmission after unlocking.
 func (b *Broadcast) RecordLocked(i int, reply node.Reply, now time.Time) Progress {
 	if b.replies == nil && (reply.Vote != quorum.Granted || !b.dropPlainGrants) {
 		b.replies = make([]node.Reply, b.group.Size())
@@ -207,7 +208,8 @@ func (b *Broadcast) RecordLocked(i int, reply node.Reply, now time.Time) Progres
 	return progress
 }
 
-// FinishAdmission ends the admission of a decided broadcast, if it holds one.
+// FinishAdmission tells the Limiter that this decided broadcast is no longer in flight. It does nothing unless
+// HoldAdmission was called.
 func (b *Broadcast) FinishAdmission() {
 	if b.holdsAdmission {
 		noQuorum := b.Outcome() == quorum.NoQuorum
@@ -238,12 +240,12 @@ func (b *Broadcast) OutcomeLocked() quorum.Outcome { return b.round.Outcome() }
 // VoteLocked returns the vote of node i so far, to a caller that holds the mutex.
 func (b *Broadcast) VoteLocked(i int) quorum.Vote { return b.round.Vote(i) }
 
-// ValidUntil returns when the validity of a win ends, on the Locker's clock.
+// ValidUntil returns until when the lock is valid if a majority grants the request, on the Locker's clock.
 func (b *Broadcast) ValidUntil() time.Time { return b.round.Until() }
 
-// WithinQuarantine reports whether less than the shortest quarantine has passed between Start and now.
-// A slower round must not count as won: a node may have granted it, restarted, and caught up with the
-// other nodes before those received a MaxTTL that was being raised (R9).
+// WithinQuarantine reports whether the time from Start to now is less than the shortest quarantine, during which a
+// restarted node does not vote. A slower round must not count as won. A node may have granted it, restarted, and
+// rejoined before the other nodes learned that the MaxTTL was being raised (R9).
 func (b *Broadcast) WithinQuarantine(now time.Time) bool {
 	s := b.group.Settings
 	return !s.RestartGuard || now.Sub(b.Start) < s.MinQuarantine-s.Drift(s.MinQuarantine)

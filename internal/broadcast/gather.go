@@ -15,9 +15,9 @@ func (g *Group) Gather(ctx context.Context, req node.Request) (Tally, error) {
 	b := g.NewGather(req)
 	err := g.CheckOpen(ctx)
 	if err == nil {
-		// A node may drop a queued request once Request.Decided is closed. Gather wants every reply, so the
-		// decision must not close that channel. The end of ctx does, because a ForceUnlock must not go out
-		// long after its caller has given up.
+		// A node may drop a queued request once Request.Decided is closed. Gather wants every reply, so it allows
+		// that only when ctx ends. It must allow it then, or a ForceUnlock could go out long after its caller has
+		// given up.
 		b.Request.Decided = ctx.Done()
 		b.Send()
 		err = g.Await(ctx, b.Complete())

@@ -36,8 +36,8 @@ type Group struct {
 	// Closing is closed when the Locker's Close begins.
 	Closing <-chan struct{}
 
-	// NewNodeError makes a *redlock.NodeError. That type is declared in the public package for the sake of
-	// its documentation, so internal packages cannot name it.
+	// NewNodeError makes a *redlock.NodeError. Internal packages cannot import that type, which is declared in the
+	// public package so that it is documented there.
 	NewNodeError func(addr string, err error) error
 }
 
@@ -86,8 +86,8 @@ func (g *Group) Await(ctx context.Context, signal <-chan struct{}) error {
 // AwaitUntil is like Await, but returns ErrWaitOver if timeout fires first. A nil timeout never fires.
 func (g *Group) AwaitUntil(ctx context.Context, signal <-chan struct{}, timeout <-chan time.Time) error {
 	if timeout != nil {
-		// A select picks at random among ready channels. The signal must win over a timeout that has
-		// already fired, so that even the shortest Wait gets one round.
+		// Check the signal first, because a select picks at random among ready channels. The signal must win over
+		// a timeout that has already fired, so that even the shortest Wait gets one attempt.
 		select {
 		case <-signal:
 			return nil

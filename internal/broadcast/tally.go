@@ -56,9 +56,9 @@ func (g *Group) TallyOf(replies []node.Reply) Tally {
 	return t
 }
 
-// TTLErrorLocked returns ErrConfig if the broadcast has failed because its TTL is above the MaxTTL of the
-// fleet. A round may be lost before all nodes have replied. So one node that rejects the TTL is enough, if the
-// TTL is also above the MaxTTL that the Locker knows.
+// TTLErrorLocked returns ErrConfig if the broadcast has failed because its TTL is above the MaxTTL of the fleet.
+// Some replies may still be missing. So a single node's rejection is enough, provided that the TTL is also above
+// the MaxTTL that the Locker knows.
 func (b *Broadcast) TTLErrorLocked() error {
 	if b.round.Outcome() != quorum.NoQuorum {
 		return nil
@@ -98,8 +98,8 @@ func (t Tally) TooFewVoted() bool {
 	return len(t.Votes)-t.Count(quorum.Unknown) < quorum.Majority(len(t.Votes))
 }
 
-// NodeErrors returns an error for each node that could not vote. A request that was withdrawn after the
-// decision is not an error.
+// NodeErrors returns an error for each node that could not vote. It leaves out nodes whose request was dropped
+// because the outcome was already known.
 func (t Tally) NodeErrors() []error {
 	var nodeErrors []error
 	for i, reply := range t.Replies {
@@ -110,7 +110,7 @@ func (t Tally) NodeErrors() []error {
 	return nodeErrors
 }
 
-// Explain joins a formatted reason and the NodeErrors to a sentinel error.
+// Explain returns an error that combines sentinel, a formatted reason, and the errors of the nodes.
 func (t Tally) Explain(sentinel error, format string, args ...any) error {
 	reasons := []error{fmt.Errorf(format, args...)}
 	return errs.Detail(sentinel, append(reasons, t.NodeErrors()...)...)
@@ -126,8 +126,8 @@ func (t Tally) NoQuorumError() error {
 		len(t.NodeErrors()), nodeCount, quorum.Majority(nodeCount))
 }
 
-// RoundError returns the error for a round that has not yielded a lock. If the outcome is Won, the
-// validity has ended before the win could be used.
+// RoundError returns the error for a failed attempt to acquire or extend a lock. The outcome Won means here that a
+// majority granted the lock, but that it expired before it could be used.
 func (t Tally) RoundError() error {
 	switch t.Outcome {
 	case quorum.Held:
@@ -139,13 +139,14 @@ func (t Tally) RoundError() error {
 	return t.NoQuorumError()
 }
 
-// TimeUntilFree returns the time until enough keys of other holders have expired for a majority to grant.
-// It returns settings.Forever if the replies do not tell, so that only the back-off limits a waiter's pause.
+// TimeUntilFree returns the time until enough keys of other holders have expired for a majority to grant. It
+// returns settings.Forever if the replies do not tell. A waiter then pauses for its usual back-off.
 func (t Tally) TimeUntilFree() time.Duration {
 	var expiries []time.Duration
 	for i, vote := range t.Votes {
 		reply := &t.Replies[i]
-		// A reply about the slots of a semaphore names no holder, but it has the node's time.
+		// A reply reports an expiry if it names a holder. A semaphore's reply names none, and is recognized by
+		// containing the node's time.
 		reportsExpiry := (reply.Holder != "" || reply.Now > 0) && reply.Left >= 0
 		if vote == quorum.Refused && reportsExpiry {
 			expiries = append(expiries, reply.Left)

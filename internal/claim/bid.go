@@ -10,22 +10,25 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// Bid is a broadcast that sets or extends the values of claims. It records each reply in the claims too,
-// so that they know where their values may be.
+// Bid is a request to all nodes to set or extend the value of a lock, or the values of a set of locks. It also
+// records each reply in the Claim of each value, which tracks the nodes that may have the value.
 type Bid struct {
 	broadcast.Broadcast
 
-	// Claims has one claim, or all claims of a set. They share a mutex.
+	// Claims tracks the values that the request sets or extends: one for a lock, several for a set. The claims
+	// share a mutex.
 	Claims []*Claim
 
-	// OnDecided, if set, is called after the decision, by the goroutine that delivered the deciding reply.
+	// OnDecided, if set, is called when the outcome is known. It runs in the goroutine that delivered the deciding
+	// reply.
 	OnDecided func(*Bid)
 
-	// plan numbers this bid among the bids of its claims, and says which nodes are to set a missing value again.
+	// plan has the sequence number of this request among those for the same values. It also says which nodes are
+	// to set the value again if it is missing.
 	plan quorum.Bid
 }
 
-// NewBid makes a bid whose validity counts from start.
+// NewBid prepares req for sending to all nodes. If a majority grants it, the validity counts from start.
 func (r *Registry) NewBid(req node.Request, start time.Time, claims []*Claim) *Bid {
 	b := &Bid{Claims: claims}
 	b.Init(r.group, req, start, claims[0].mu)
@@ -33,11 +36,11 @@ func (r *Registry) NewBid(req node.Request, start time.Time, claims []*Claim) *B
 	return b
 }
 
-// Send sends the bid to every node.
+// Send sends the request to every node.
 func (b *Bid) Send() { b.SendWithKnownVotes(nil) }
 
-// SendWithKnownVotes sends the bid only to the nodes whose vote in known is Pending. The other votes are
-// recorded as they are.
+// SendWithKnownVotes sends the request only to the nodes whose entry in known is Pending. The other entries are
+// recorded as the votes of their nodes.
 func (b *Bid) SendWithKnownVotes(known []quorum.Vote) {
 	b.SendWith(broadcast.Delivery{Handler: b, KnownVotes: known, Repairs: b.plan})
 }
@@ -65,8 +68,8 @@ func (b *Bid) HandleReply(i int, reply node.Reply) {
 	}
 }
 
-// recordInClaimsLocked records the reply of node i in each claim. It returns the claims whose value the node
-// may have set after their release.
+// recordInClaimsLocked records the reply of node i for each value of the request. It returns the claims of the
+// values that were already released, but that the node may have set again.
 func (b *Bid) recordInClaimsLocked(i int, reply node.Reply) (setAfterRelease []*Claim) {
 	answer := quorum.Answer{
 		Vote:     reply.Vote,
@@ -88,8 +91,8 @@ func (b *Bid) recordInClaimsLocked(i int, reply node.Reply) (setAfterRelease []*
 	return setAfterRelease
 }
 
-// NewExtensionLocked makes a bid that extends the value by lockTTL, or by requested if that is not 0.
-// With repair, the bid also sets the value again on nodes that have lost it. Send it with SendExtension.
+// NewExtensionLocked prepares a request that extends the value by requested, or by lockTTL if requested is 0. If
+// repair is true, the request also sets the value again on nodes that have lost it. Send it with SendExtension.
 func (c *Claim) NewExtensionLocked(lockTTL, requested time.Duration, repair bool) *Bid {
 	extend := protocol.Extend{Key: c.Key(), Value: c.Value(), TTL: cmp.Or(requested, lockTTL), Token: c.token}
 	c.longestExtension = max(c.longestExtension, requested)
@@ -98,9 +101,9 @@ func (c *Claim) NewExtensionLocked(lockTTL, requested time.Duration, repair bool
 	return b
 }
 
-// SendExtension sends a bid of NewExtensionLocked. If the claim has been released in the meantime, a repair
-// could set the value again after its release. So each repaired node gets the release once more. HandleReply
-// would repeat the release too, but only after the node's reply, for which Close does not wait.
+// SendExtension sends a request that NewExtensionLocked has prepared. The request may set a missing value again
+// just after the lock was released. In that case SendExtension repeats the release on the nodes concerned.
+// HandleReply would do so too, but only after the node's reply, and Close does not wait for that reply.
 func (b *Bid) SendExtension() {
 	c := b.Claims[0]
 	b.Send()
@@ -111,8 +114,8 @@ func (b *Bid) SendExtension() {
 	}
 }
 
-// NewDowngradeLocked makes a reader's claim that replaces this exclusive one, and the bid for it. Send the
-// bid with SendDowngrade. The result is nil if the Locker is closed.
+// NewDowngradeLocked prepares the request that replaces this writer's value by a new reader's value. Send it with
+// SendDowngrade. The result is nil if the Locker is closed.
 func (c *Claim) NewDowngradeLocked(ttl time.Duration, start time.Time) *Bid {
 	r := c.registry
 	resume := protocol.Resume{
@@ -127,7 +130,7 @@ func (c *Claim) NewDowngradeLocked(ttl time.Duration, start time.Time) *Bid {
 		return nil
 	}
 	reader.downgradeOf = c
-	// A ForceUnlock may find either value, so the messages about both go to the same inbox.
+	// A ForceUnlock may delete either value, so the nodes' messages about both are collected in one place.
 	reader.inbox = c.inbox
 	if reader.inbox != nil {
 		r.subscriptions.Register(reader.Value(), reader.inbox)
@@ -137,8 +140,8 @@ func (c *Claim) NewDowngradeLocked(ttl time.Duration, start time.Time) *Bid {
 	return r.NewBid(reader.firstRequest, start, []*Claim{reader})
 }
 
-// SendDowngrade sends a bid of NewDowngradeLocked. The releases of the writer's and the reader's claim are held
-// back until this call, so that they cannot overtake the bid.
+// SendDowngrade sends a request that NewDowngradeLocked has prepared. A release of the old or the new value is
+// held back until this call, so that it cannot reach a node before the request does.
 func (b *Bid) SendDowngrade() {
 	reader := b.Claims[0]
 	writer := reader.downgradeOf

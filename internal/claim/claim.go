@@ -10,18 +10,19 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// Claim is one value for one key, from its first request to its release.
+// Claim tracks one random lock value under one key, from the first request that may set it until its release.
 type Claim struct {
 	registry *Registry
 
 	// firstRequest is the Acquire or Resume that sets the value.
 	firstRequest node.Request
 
-	// gone is closed when every node has answered the release. During a MinHold it is closed only after the
-	// placeholder has been kept or withdrawn.
+	// gone is closed when every node has answered the release. With a MinHold, it also waits until the placeholder
+	// keys that keep the name taken have been confirmed or deleted.
 	gone chan struct{}
 
-	// releaseDispatch makes its Wait block from the call of Release until the release has been given to every node.
+	// releaseDispatch lets callers wait until the release has been sent to every node. It blocks them only once
+	// Release has been called.
 	releaseDispatch sync.WaitGroup
 
 	// mu guards the fields below. The fields token, handedOver, inbox, release and minHold are set only once,
@@ -31,29 +32,30 @@ type Claim struct {
 	// presence knows which nodes have the value, or may have it.
 	presence quorum.Claim
 
-	// token is the fencing token. It is set before the claim becomes a lock.
+	// token is the fencing token. It is set before the lock counts as held.
 	token uint64
 
-	// becameLock is true once the claim has been a held lock.
+	// becameLock is true if the acquisition has succeeded. It stays true after the lock has ended.
 	becameLock bool
 
-	// handedOver is true if a majority has handed the key over, without a round of this Locker.
+	// handedOver is true if the previous holder's release has passed the key to this Locker on a majority of the
+	// nodes, so that no acquire request was needed.
 	handedOver bool
 
 	// longestExtension is the longest TTL that ExtendFor has asked for. The key may live that long, so an
 	// unconfirmed release must be repeated for that long.
 	longestExtension time.Duration
 
-	// inbox is nil if no messages about the value are expected.
+	// inbox collects the messages that the nodes publish about the value. It is nil if none are expected.
 	inbox *inbox
 
-	// downgradeOf is the exclusive claim that this claim replaces, while their Downgrade is under way.
+	// downgradeOf tracks the writer's value that this reader's value replaces. It is set only during a Downgrade.
 	downgradeOf *Claim
 
 	// releaseDelays counts the reasons for which the release must not be sent yet. See delayReleaseLocked.
 	releaseDelays int
 
-	// release is the broadcast that gives the value up. It is nil until Release is called.
+	// release is the request to all nodes that gives the value up. It is nil until Release is called.
 	release *broadcast.Broadcast
 
 	// releaseSent is true once the release has been given to every node.
@@ -62,11 +64,11 @@ type Claim struct {
 	// repeatReleaseOn lists the nodes that get the release a second time, as soon as releaseSent is true.
 	repeatReleaseOn []int
 
-	// minHold is set before Release if the release is to leave a placeholder.
+	// minHold is not nil if the release is to keep the name taken for a while. It is set before Release is called.
 	minHold *MinHold
 }
 
-// New makes the claim for the key and value of a request that has not been sent yet. mu guards the claim.
+// New starts a Claim for the key and value in firstRequest, which has not been sent yet. mu will guard the Claim.
 func (r *Registry) New(firstRequest node.Request, mu *sync.Mutex) *Claim {
 	c := &Claim{
 		registry:     r,
@@ -91,7 +93,7 @@ func (c *Claim) Value() string { return c.firstRequest.Value }
 // Shared reports whether the claim is that of a reader.
 func (c *Claim) Shared() bool { return protocol.IsReader(c.Value()) }
 
-// Token returns the fencing token of a claim whose bid has been confirmed. It is 0 without fencing.
+// Token returns the fencing token. It is valid once the acquisition is confirmed, and is 0 without fencing.
 func (c *Claim) Token() uint64 { return c.token }
 
 // HandedOver reports whether the previous holder has handed the key over.
@@ -103,7 +105,8 @@ func (c *Claim) Mutex() *sync.Mutex { return c.mu }
 // Gone returns a channel that is closed when every node has answered the release or has failed to.
 func (c *Claim) Gone() <-chan struct{} { return c.gone }
 
-// BecomeLockLocked records that the claim is now a held lock, and no longer replaces another claim.
+// BecomeLockLocked records that the value now belongs to a held lock. If a Downgrade has set the value, that
+// Downgrade is complete.
 func (c *Claim) BecomeLockLocked() {
 	c.becameLock = true
 	c.downgradeOf = nil
@@ -118,7 +121,7 @@ func (c *Claim) EverGrantedLocked() []bool {
 	return granted
 }
 
-// Detach gives the claim up without releasing it, so that another process can resume it.
+// Detach stops tracking the value and leaves it on the nodes, so that another process can resume the lock.
 func (c *Claim) Detach() {
 	r := c.registry
 	// Close must not wait for a release that this process will never send.
@@ -126,7 +129,7 @@ func (c *Claim) Detach() {
 	if c.inbox == nil {
 		return
 	}
-	// Without a receiver, a late message about the value would cause its release. So the inbox stays
+	// A message about a value that has no receiver makes the Locker release that value. So the receiver stays
 	// registered for as long as the key can live.
 	keyLifetime := max(c.ttl(), r.group.MaxTTL())
 	time.AfterFunc(keyLifetime, func() { r.subscriptions.Unregister(c.Value()) })
@@ -138,8 +141,8 @@ func (c *Claim) ttl() time.Duration { return c.firstRequest.TTL }
 // replacedValue returns the value that the claim's Resume or Downgrade replaces, or "" for an Acquire.
 func (c *Claim) replacedValue() string { return protocol.ResumeOf(&c.firstRequest).OldValue }
 
-// prepared returns req with the converted arguments of the claim's first request attached. Reusing them
-// saves allocations.
+// prepared returns req with the arguments that were already encoded for the first request. Reusing them saves
+// allocations.
 func (c *Claim) prepared(req node.Request) node.Request {
 	protocol.ReusePrepared(&req, &c.firstRequest)
 	return req

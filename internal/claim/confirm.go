@@ -11,7 +11,7 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// Refusal is the error of an attempt that has not yielded a lock, with what a waiter can learn from the
+// Refusal is the error of a failed attempt to acquire a lock. Its details help a waiting call to plan the next
 // attempt. Users get only the field Err.
 type Refusal struct {
 	Err   error
@@ -23,15 +23,15 @@ type Refusal struct {
 	// FreeIn is the time until enough keys of other holders have expired, or settings.Forever.
 	FreeIn time.Duration
 
-	// Bid is the round that was lost. It is nil if the attempt ended without a round.
+	// Bid is the acquire request that has failed. It is nil if the attempt ended without one.
 	Bid *Bid
 
-	// RolledBack are the claims of the attempt, which are being released. Until the nodes have answered those
+	// RolledBack tracks the attempt's values, which are being released. Until the nodes have answered those
 	// releases, the keys would block the next attempt.
 	RolledBack []*Claim
 }
 
-// Refuse makes the Refusal for a broadcast with this tally.
+// Refuse makes a Refusal from the replies of the nodes and the error for the user.
 func Refuse(t broadcast.Tally, err error) *Refusal {
 	return &Refusal{Err: err, Tally: t, Permanent: t.FailedPermanently(), FreeIn: t.TimeUntilFree()}
 }
@@ -47,15 +47,15 @@ func (r *Refusal) Error() string { return r.Err.Error() }
 // HeldByAnother reports whether the round was lost because another client has the key.
 func (r *Refusal) HeldByAnother() bool { return r.Tally.Outcome == quorum.Held }
 
-// Outage reports whether the attempt has failed because too few nodes work. A node that rejects only this
-// request, for example because of a missing right to its key, counts as working.
+// Outage reports whether the attempt has failed because too few nodes work. A node counts as working if it rejects
+// only this request, for example for lack of permission on the key.
 func (r *Refusal) Outage() bool {
 	works := func(reply *node.Reply) bool { return reply.Err == nil || reply.Permanent && reply.Sent }
 	return r.Tally.Replies != nil && !broadcast.IsMajority(r.Tally.Replies, works)
 }
 
-// Confirm returns nil if the claims of a bid may become locks: the bid is won, a majority has its fencing
-// token, and validity is left. Otherwise it returns a *Refusal, or the error of an interrupted wait.
+// Confirm returns nil if the requested locks may be used: a majority has granted them, a majority has their
+// fencing token, and validity is left. Otherwise it returns a *Refusal, or the error of an interrupted wait.
 //
 // If the nodes disagree about the token, Confirm calls onWriteBack with the index of each claim and waits
 // for a second round trip. timeout, which may be nil, ends that wait.

@@ -10,10 +10,11 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// agreeOnToken gives the claims of a won bid the largest token that any node has granted. It returns nil
-// when a majority has that token, which takes a write-back if the nodes have granted different ones (R10).
+// agreeOnToken makes the largest token that any node has granted the fencing token of the new locks. It returns
+// nil once a majority has that token. If the nodes have granted different tokens, it first writes the largest back
+// to them (R10).
 func (b *Bid) agreeOnToken(ctx context.Context, timeout <-chan time.Time, onWriteBack func(claim int, token uint64)) error {
-	// All claims of a bid have received the same replies, so the first speaks for all.
+	// All locks of one request have received the same replies, so it is enough to look at the first.
 	first := b.Claims[0]
 	first.mu.Lock()
 	token, majorityAgrees := first.presence.Token()
@@ -42,8 +43,8 @@ func (b *Bid) agreeOnToken(ctx context.Context, timeout <-chan time.Time, onWrit
 	return nil
 }
 
-// refuseAfterWriteBack returns the Refusal of a bid whose write-back has failed. The Refusal has the node errors
-// of the bid and of the write-back.
+// refuseAfterWriteBack returns the error for an acquisition whose token could not be written to a majority. It
+// includes the node errors of both the acquire and that write.
 func (b *Bid) refuseAfterWriteBack(written broadcast.Tally) *Refusal {
 	t := b.Tally()
 	for i, reply := range written.Replies {
@@ -54,14 +55,14 @@ func (b *Bid) refuseAfterWriteBack(written broadcast.Tally) *Refusal {
 	return Refuse(t, t.Explain(errs.ErrNoQuorum, "the nodes differ about the fencing token, and no majority took the largest in time"))
 }
 
-// writeBackToken raises the counter to the claim's token on the nodes that have granted a smaller token. It
-// also goes to nodes that have not answered yet, where it arrives after the acquire. Validity still counts
+// writeBackToken raises the token counter to the lock's token on the nodes that have granted a smaller one. The
+// request also goes to nodes that have not answered yet, where it arrives after the acquire. Validity still counts
 // from acquireStart.
 func (c *Claim) writeBackToken(acquireStart time.Time) *broadcast.Broadcast {
 	group := c.registry.group
 	known := make([]quorum.Vote, group.Size())
-	// A grant counts as a vote on the write-back only for one node timeout. After that, the server that gave it
-	// may stand behind the address of another node, and would be counted twice (R8).
+	// A node that has already granted this token need not be asked again, but only within one node timeout. Later,
+	// the same server may answer at another node's address, and would be counted twice (R8).
 	grantsAreRecent := group.Clock.Now().Sub(acquireStart) <= group.Settings.NodeTimeout
 	c.mu.Lock()
 	for i := range known {

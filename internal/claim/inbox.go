@@ -11,20 +11,20 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// Holder is the held lock that a claim has become.
+// Holder is the held lock that owns a value. It is notified if a ForceUnlock deletes the value.
 type Holder interface {
 	// Lose ends the lock as lost, for the given reason.
 	Lose(reason error)
 }
 
-// inbox keeps what the nodes have published about the value of a claim. The claim's mutex guards it.
+// inbox keeps the messages that the nodes have published about one lock value. The mutex of its Claim guards it.
 type inbox struct {
 	claim *Claim
 
 	// reports has what each node has published, indexed by node.
 	reports []nodeReport
 
-	// holder is nil until the claim has become a lock.
+	// holder is the lock to notify of a ForceUnlock. It is nil until the lock is held.
 	holder Holder
 }
 
@@ -41,8 +41,8 @@ func newInbox(c *Claim) *inbox {
 	return &inbox{claim: c, reports: make([]nodeReport, c.registry.group.Size())}
 }
 
-// FromGrant makes the claim for a value that the nodes have handed over, with an inbox for their later
-// messages. The claim is not tracked yet.
+// FromGrant makes the Claim for a key that its previous holder has handed over to this Locker. The Claim receives
+// the nodes' later messages about the key. It has not been passed to Track yet.
 func (r *Registry) FromGrant(grant *waiting.Grant, ttl time.Duration) *Claim {
 	c := r.New(protocol.Acquire{Key: grant.Key, Value: grant.Value, TTL: ttl}.Request(), new(sync.Mutex))
 	c.handedOver = true
@@ -57,8 +57,8 @@ func (r *Registry) FromGrant(grant *waiting.Grant, ttl time.Duration) *Claim {
 	return c
 }
 
-// ListenLocked makes a claim that has become a lock receive messages, so that it learns of waiters and
-// can tell its holder of a ForceUnlock. A claim without an inbox gets one only if the Locker has subscribed.
+// ListenLocked lets a held lock receive the nodes' messages, which announce waiters and a ForceUnlock. holder is
+// notified of the latter. A lock that is not receiving messages yet starts only if the Locker is subscribed.
 func (c *Claim) ListenLocked(holder Holder) {
 	if c.inbox == nil && c.registry.subscriptions.Subscribed() {
 		c.inbox = newInbox(c)
@@ -90,9 +90,9 @@ func (c *Claim) NextWaiter() string {
 	return best
 }
 
-// HandleMessage records a message from node i. It returns false for a Free message, which is meant for a
-// waiter, and for the hand-over of another key. Older clients can cause such a hand-over, because they keep
-// one queue for a name with braces and the same name without.
+// HandleMessage records a message from node i. It returns false for a Free message, which is meant for a waiter.
+// It also returns false for the hand-over of another key. Older clients can cause that, because they use one queue
+// for both "{name}" and "name".
 func (in *inbox) HandleMessage(i int, message node.Message) (used bool) {
 	c := in.claim
 	if message.Kind == node.Free || message.Kind == node.Granted && message.Key != c.Key() {
@@ -101,7 +101,7 @@ func (in *inbox) HandleMessage(i int, message node.Message) (used bool) {
 	c.mu.Lock()
 	switch message.Kind {
 	case node.Granted:
-		// This node has handed the key over later than the majority that made the lock.
+		// The lock is already held through a majority. This node's hand-over has merely come later.
 		in.reports[i].nextWaiter = message.Next
 		c.presence.Handed(i, message.Token)
 	case node.Waits:

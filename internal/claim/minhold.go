@@ -16,31 +16,32 @@ import (
 // asks for. The release does not delete the value. It replaces the value by a placeholder, which nobody
 // holds and which expires when the time is over (R11).
 //
-// Only a node that has the value takes the placeholder, and only the replies show whether the lock was
-// still held. If it was lost, the placeholders are withdrawn. Placeholders on a minority would keep nobody out,
-// but they would block those nodes for longer than any TTL, and the name could not tolerate a failed node.
+// A node sets the placeholder only if it still has the value. If the replies show that the lock was lost, the
+// placeholders are deleted again. On a minority they would keep nobody out. But they would block those nodes for
+// longer than any TTL, and the name could not tolerate a failed node meanwhile.
 //
-// The channel Gone of each claim is closed only after that decision and any withdrawal, so that Close waits
-// for both.
+// The channel Gone of each claim is closed only after the placeholders have been kept or deleted, so that Close
+// waits for that.
 type MinHold struct {
 	// remaining is the lifetime of the placeholders.
 	remaining time.Duration
 
-	// claims has the claim of the lock, followed by that of a Downgrade if one was under way.
+	// claims tracks the lock's value, followed by the new value of a Downgrade if one was under way.
 	claims []*Claim
 
-	// withdrawn is true once Withdraw has begun. The mutex of the claims guards it.
-	withdrawn bool
+	// withdrawalBegun is true once Withdraw has begun to delete the placeholders. The mutex of the claims guards
+	// it.
+	withdrawalBegun bool
 
-	// settled is closed when outcome is set, and the placeholders of a lost lock have been withdrawn.
+	// settled is closed once outcome is set and, if the lock was lost, its placeholders have been deleted.
 	settled chan struct{}
 
 	// outcome is the outcome of the release.
 	outcome quorum.Outcome
 }
 
-// NewMinHoldLocked attaches a MinHold to the claims, so that their release leaves placeholders with the
-// lifetime remaining. The caller must call Release on the claims, and then run Settle.
+// NewMinHoldLocked makes the release of the claims leave placeholder keys, which keep the name taken for the time
+// remaining. The caller must call Release on the claims, and then Settle on the result.
 func NewMinHoldLocked(remaining time.Duration, claims ...*Claim) *MinHold {
 	m := &MinHold{remaining: remaining, claims: claims, settled: make(chan struct{})}
 	for _, c := range claims {
@@ -52,8 +53,8 @@ func NewMinHoldLocked(remaining time.Duration, claims ...*Claim) *MinHold {
 // MinHold returns the MinHold of a claim that is being released, or nil if it leaves no placeholder.
 func (c *Claim) MinHold() *MinHold { return c.minHold }
 
-// newPlaceholder makes the value that replaces the claim's value. It keeps the Meta text, so that an
-// operator can see who has left it.
+// newPlaceholder makes the value that keeps the name taken after the release. It includes the lock's Meta text, so
+// that an operator can see who has left it.
 func (c *Claim) newPlaceholder() string {
 	text := strings.TrimPrefix(MetaOf(c.Value())+", ended", ", ")
 	return c.registry.NewValue(c.Shared(), text)
@@ -62,8 +63,8 @@ func (c *Claim) newPlaceholder() string {
 // newestClaim returns the claim whose release was sent last.
 func (m *MinHold) newestClaim() *Claim { return m.claims[len(m.claims)-1] }
 
-// Settle waits for the releases of the claims, and withdraws the placeholders if the lock turns out to
-// have been lost. It returns when all nodes have answered.
+// Settle waits for the replies to the release. If they show that the lock was lost, it deletes the placeholders
+// that were to keep the name taken. It returns when all nodes have answered.
 func (m *MinHold) Settle() {
 	for _, c := range m.claims {
 		c.releaseDispatch.Wait()
@@ -82,13 +83,13 @@ func (m *MinHold) Settle() {
 	}
 }
 
-// Withdraw deletes the placeholders, and waits until all nodes have answered or failed. It releases the
-// lock's own value first, so that a node which gets the original release late finds nothing to replace.
+// Withdraw deletes the placeholders that keep the name taken, and waits until all nodes have answered or failed.
+// It deletes the lock's own value first, so that a delayed release cannot turn it into a new placeholder.
 func (m *MinHold) Withdraw() {
 	var releases []*broadcast.Broadcast
 	for _, c := range m.claims {
 		c.mu.Lock()
-		m.withdrawn = true
+		m.withdrawalBegun = true
 		c.mu.Unlock()
 		group := c.registry.group
 		original := protocol.ExpireOf(&c.release.Request)
@@ -104,8 +105,9 @@ func (m *MinHold) Withdraw() {
 	}
 }
 
-// await returns the error for Unlock. A plain release may count as confirmed by nodes that never had the
-// lock. Such nodes keep nobody out, so here a majority must have taken a placeholder.
+// await waits for the release and returns the error for Unlock. A majority must have set a placeholder. That is
+// stricter than for an ordinary release, where nodes that never had the lock may count. Such nodes keep nobody
+// out.
 func (m *MinHold) await(ctx context.Context) error {
 	<-m.settled
 	c := m.newestClaim()

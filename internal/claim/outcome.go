@@ -34,8 +34,8 @@ func (c *Claim) AwaitReleaseDecision(ctx context.Context) (decided bool) {
 		c.awaitReleaseWritten()
 	case <-ctx.Done():
 	}
-	// A program whose ctx has ended may exit next, so all nodes must have answered. This wait stands
-	// outside the select, which picks at random if ctx has ended and the release is decided too.
+	// If ctx has ended, the program may be about to exit, so wait until all nodes have answered. The check is
+	// outside the select, because that picks at random when both of its cases are ready.
 	if ctx.Err() != nil {
 		<-c.gone
 	}
@@ -68,9 +68,9 @@ func (c *Claim) hadValue(i int) bool {
 
 // releaseOutcome returns the outcome of a release that is decided.
 //
-// A release that is not won normally means that the lock was lost. That conclusion is unsafe if some node
-// never had the lock, or if a Downgrade was under way and a node may have had either value. In those
-// cases releaseOutcome waits for all nodes and judges their votes together.
+// A release that no majority confirms normally means that the lock was lost. That may be wrong if some node never
+// had the lock, or if a Downgrade left the nodes with two different values. In those cases releaseOutcome waits
+// for all nodes and judges their votes together.
 func (c *Claim) releaseOutcome() quorum.Outcome {
 	c.mu.Lock()
 	outcome := c.release.OutcomeLocked()
@@ -83,9 +83,9 @@ func (c *Claim) releaseOutcome() quorum.Outcome {
 	return c.judgeAllReleaseVotes(cmp.Or(writer, c), outcome)
 }
 
-// judgeAllReleaseVotes waits for all votes on the releases of c and of original, and returns their joint
-// outcome according to quorum.Claim.Released. original is the claim that a Downgrade was replacing by c, or
-// else c itself. outcome is the outcome of the release of c alone.
+// judgeAllReleaseVotes waits until all nodes have answered the releases of c and of original, and returns the
+// combined outcome (see quorum.Claim.Released). During a Downgrade, original is the writer's claim, and otherwise
+// it is c. outcome is the outcome for c alone.
 func (c *Claim) judgeAllReleaseVotes(original *Claim, outcome quorum.Outcome) quorum.Outcome {
 	<-c.release.Complete()
 	<-original.release.Complete()
@@ -134,7 +134,8 @@ func (c *Claim) unconfirmedError(ctx context.Context, reason error) error {
 // nodes answer to tell.
 func (c *Claim) CheckReleased(ctx context.Context) (bool, error) {
 	group := c.registry.group
-	// An Enter without a ticket changes nothing, and is granted if the key holds the value.
+	// An Enter request normally joins a queue. Without a ticket it changes nothing, and the node grants it if the
+	// key holds the value.
 	req := protocol.Enter{Key: c.Key(), Value: c.Value(), TTL: c.ttl()}.Request()
 	t, err := group.Gather(ctx, req)
 	if err != nil {

@@ -32,7 +32,8 @@ import (
 	"github.com/quorumlock/redlock/internal/tokens"
 )
 
-// Registry makes the claims of one Locker, and knows those that may still have keys on the nodes.
+// Registry makes the Claims of one Locker, each of which tracks one lock value. It remembers those whose values
+// may still be on the nodes.
 type Registry struct {
 	group         *broadcast.Group
 	tokens        *tokens.Proposer

@@ -6,7 +6,7 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// Successor says to whom a release hands the key over.
+// Successor is the waiter to which a release passes the key.
 type Successor struct {
 	// Waiter is the waiter's name in the queues. If it is empty, each node takes the first in its queue.
 	Waiter string
@@ -29,7 +29,8 @@ func (r *Registry) HandOverRequest(release protocol.Release, to Successor) node.
 	return pass.Request()
 }
 
-// PlainRelease returns a release of the claim's value, for a claim that has never sent a bid.
+// PlainRelease returns a request that deletes the value. It is for a value that this Locker has never asked the
+// nodes to set.
 func (c *Claim) PlainRelease() node.Request {
 	return c.prepared(protocol.Release{Key: c.Key(), Value: c.Value(), RepeatFor: c.ttl()}.Request())
 }
@@ -44,8 +45,8 @@ func (c *Claim) Release(successor *Successor) {
 	}
 	c.prepareReleaseLocked(successor)
 	c.releaseDispatch.Add(1)
-	// The inbox must be unregistered before the release is sent. Otherwise the inbox could absorb the
-	// message about a late hand-over, and nobody would release that key.
+	// Stop receiving messages before the release is sent. Otherwise the message about a late hand-over could be
+	// consumed here, and nobody would release that key.
 	c.delayReleaseLocked()
 	hasInbox := c.inbox != nil
 	c.mu.Unlock()
@@ -71,8 +72,8 @@ func (c *Claim) releaseRequestLocked(successor *Successor) node.Request {
 	if successor != nil {
 		return c.registry.HandOverRequest(release, *successor)
 	}
-	// The release of a failed Resume puts the old value back, but that of a failed Downgrade must not. Only a
-	// Downgrade replaces a writer's value by a reader's, so comparing the two values tells the cases apart.
+	// After a failed Resume, the release puts the old value back. After a failed Downgrade it must not. A
+	// Downgrade is recognized by its values: the old one is a writer's and the new one a reader's.
 	if !c.becameLock && c.Shared() == protocol.IsReader(c.replacedValue()) {
 		release.RestoreValue = c.replacedValue()
 	}
@@ -88,13 +89,13 @@ func (c *Claim) prepareReleaseLocked(successor *Successor) {
 		c.release.DropPlainGrants()
 		c.release.TrackCompletion(c.gone)
 	} else {
-		// MinHold.Settle closes c.gone, after it has withdrawn the placeholder if necessary.
+		// With a MinHold, c.gone is closed later: MinHold.Settle may first have to delete the placeholder keys.
 		c.release.TrackCompletion(make(chan struct{}))
 	}
 }
 
-// delayReleaseLocked keeps the release from being sent until the matching endReleaseDelay. A caller uses it
-// while it gives the nodes a request that the release must not overtake.
+// delayReleaseLocked holds the release back until the matching endReleaseDelay. In between, the caller can send a
+// request that must reach the nodes before the release.
 func (c *Claim) delayReleaseLocked() { c.releaseDelays++ }
 
 // endReleaseDelay ends one delay. After the last one it sends the release, if Release has been called.
@@ -126,7 +127,7 @@ func (c *Claim) endReleaseDelay() {
 	c.releaseDispatch.Done()
 }
 
-// releaseHandler receives the replies to the release of a claim, and untracks the claim after the last.
+// releaseHandler receives the replies to a release. After the last reply, it removes the claim from the Registry.
 type releaseHandler struct {
 	claim *Claim
 }
@@ -139,16 +140,16 @@ func (h releaseHandler) HandleReply(i int, reply node.Reply) {
 	}
 }
 
-// repeatRelease sends the release again to node i, which may have set the value after the first release.
-// It does nothing if the claim is not being released. The repetition never goes out before the first
-// release, because the reply to the first tells whether the node still had the lock.
+// repeatRelease sends the release again to node i, which may have set the value after the first release. It does
+// nothing if Release has not been called. The repetition always goes out after the first release, whose reply must
+// show whether the node still had the lock.
 func (c *Claim) repeatRelease(i int) {
 	c.mu.Lock()
 	sent := c.releaseSent
 	if c.release != nil && !sent {
 		c.repeatReleaseOn = append(c.repeatReleaseOn, i)
 	}
-	placeholderWithdrawn := c.minHold != nil && c.minHold.withdrawn
+	placeholderWithdrawn := c.minHold != nil && c.minHold.withdrawalBegun
 	c.mu.Unlock()
 	if !sent {
 		return

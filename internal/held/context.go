@@ -22,11 +22,11 @@ func (h *Handle) Context() context.Context {
 	return handleContext{Context: h.plainContext(), handle: h}
 }
 
-// plainContext returns the context of this handle, and creates it at the first call. Unlike a handleContext,
-// the result does not refer to the handle.
+// plainContext returns the context of this handle, and creates it at the first call. The result is not wrapped in
+// a handleContext, so it does not refer to the handle.
 func (h *Handle) plainContext() context.Context {
 	h.ctxOnce.Do(func() {
-		// A nested handle has had its context from the start.
+		// Nest has already set the context of a nested handle.
 		if h.ctx == nil {
 			h.ctx, h.cancel = context.WithCancelCause(h.lock.ctx)
 		}
@@ -34,8 +34,9 @@ func (h *Handle) plainContext() context.Context {
 	return h.ctx
 }
 
-// handleContext is the context that users get from a handle. Its Err reads the clock, and so is right even
-// if the timer that ends the lock is late. It also carries the handle, for HandlesIn.
+// handleContext is the context that users get from a handle. Its Err method reads the clock, so it reports an
+// expired lock even if the expiry timer is late. The context also carries the handle, so that HandlesIn can find
+// it.
 type handleContext struct {
 	context.Context
 	handle *Handle
@@ -48,7 +49,8 @@ func (c handleContext) Err() error {
 	return c.Context.Err()
 }
 
-// Done pins the handle, because the caller may keep only the channel and drop the context.
+// Done returns the channel of the context. The caller may keep only that channel, so Done makes sure that the lock
+// is still renewed after the handle has been garbage-collected.
 func (c handleContext) Done() <-chan struct{} {
 	c.handle.Pin()
 	return c.Context.Done()
@@ -56,13 +58,14 @@ func (c handleContext) Done() <-chan struct{} {
 
 func (c handleContext) Value(key any) any { return ContextValue(c.Context, key, c.handle) }
 
-// nestedContext is the context of a nested handle. It ends with its embedded context, and also has the values
-// of the call that has made the handle.
+// nestedContext is the context of a handle that a Reentrant call has added to a held lock. It ends when the
+// embedded context ends. It also has the context values of the Reentrant call.
 type nestedContext struct {
 	context.Context
 
-	// values is asked first. It must come from context.WithoutCancel, because package context uses Value to
-	// find the context that cancels this one, and has to find the embedded context.
+	// values is searched before the embedded context. It must come from context.WithoutCancel. Otherwise package
+	// context would take it for the parent that cancels this context, because it looks that parent up through
+	// Value.
 	values context.Context
 }
 
@@ -73,7 +76,8 @@ func (c nestedContext) Value(key any) any {
 	return c.Context.Value(key)
 }
 
-// handlesKey is the context key for the handles that one Locker has on a name, or on its permits.
+// handlesKey is the context key for the handles that one Locker holds on one name. The permits of a semaphore have
+// a different key than a lock of the same name.
 type handlesKey struct {
 	table  *Table
 	name   string
@@ -99,9 +103,9 @@ func ContextValue(ctx context.Context, key any, handles ...*Handle) any {
 	return found
 }
 
-// HandlesIn returns the held locks on a name whose contexts are ancestors of ctx, the innermost first. If
-// permit is true, it returns the permits of the semaphore of that name instead. Handles that have ended are
-// left out. A call that waited for one of these locks would wait for itself, since its ctx ends with the lock.
+// HandlesIn returns the handles of this name from whose contexts ctx is derived, the innermost first. If permit is
+// true, it returns the permits of the semaphore of that name instead. Handles that have ended are left out. A call
+// with ctx must not wait for one of these locks: it could never succeed, since ctx ends with the lock.
 func (t *Table) HandlesIn(ctx context.Context, name string, permit bool) []*Handle {
 	if ctx.Err() != nil {
 		// The caller will find that ctx has ended, and report that rather than a deadlock.

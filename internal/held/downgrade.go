@@ -42,13 +42,14 @@ func (h *Handle) Downgrade(ctx context.Context) error {
 		return h.failDowngrade(ctx, bid, err)
 	}
 	if writer := l.completeDowngrade(bid); writer != nil {
-		// The nodes that have not replaced the writer's value still have it.
+		// The writer's value is still on the nodes that the Downgrade has not changed.
 		writer.Release(nil)
 	}
 	return h.Err()
 }
 
-// beginDowngrade makes the bid of a Downgrade. The bid is nil if a Downgrade is not needed or not possible.
+// beginDowngrade prepares the request that makes the lock a shared one. It returns no request if a Downgrade is
+// not needed or not possible.
 func (l *Lock) beginDowngrade() (*claim.Bid, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -69,11 +70,12 @@ func (l *Lock) beginDowngrade() (*claim.Bid, error) {
 	now := l.now()
 	ttl := l.ttl
 	if l.isLease {
-		// The MaxTTL may have been lowered since the acquisition. Nodes go on accepting the old TTL only while
-		// it is being renewed, and a Lease is not renewed.
+		// The fleet's MaxTTL may have been lowered since the lock was acquired. Nodes accept the old, longer TTL
+		// only for a lock that keeps being renewed, and a Lease is never renewed.
 		ttl = min(ttl, l.table.group.MaxTTL())
 	}
-	// The validity must not shrink, because the holder may rely on the Until of an ExtendFor.
+	// A Downgrade must not shorten the validity: the holder may rely on the deadline that an earlier ExtendFor
+	// gave it.
 	ttl = max(ttl, l.validUntil.Sub(now)+l.settings().Drift(l.extendedBy))
 	bid := l.claim.NewDowngradeLocked(ttl, now)
 	if bid == nil {
@@ -84,8 +86,8 @@ func (l *Lock) beginDowngrade() (*claim.Bid, error) {
 	return bid, nil
 }
 
-// completeDowngrade makes the lock a shared one after its bid has won, and returns the writer's claim that
-// it had before. It returns nil if the lock has ended in the meantime.
+// completeDowngrade makes the lock a shared one, after a majority has agreed. It returns the lock's previous,
+// exclusive claim, which the caller must release. It returns nil if the lock has ended in the meantime.
 func (l *Lock) completeDowngrade(bid *claim.Bid) (writer *claim.Claim) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -103,8 +105,9 @@ func (l *Lock) completeDowngrade(bid *claim.Bid) (writer *claim.Claim) {
 	return writer
 }
 
-// failDowngrade ends the lock as lost after its bid has failed with confirmErr, and returns the error for the
-// user. Nothing is rolled back: both values stay until the validity is over, as the keys of any lost lock do.
+// failDowngrade ends the lock as lost after a Downgrade has failed with confirmErr. It returns the error for the
+// user. Nothing is rolled back. As with any lost lock, the old and the new value stay on the nodes until the
+// validity is over.
 func (h *Handle) failDowngrade(ctx context.Context, bid *claim.Bid, confirmErr error) error {
 	l := h.lock
 	if ended := l.end(stateLost, downgradeLossCause(ctx, bid)); !ended {
@@ -116,14 +119,16 @@ func (h *Handle) failDowngrade(ctx context.Context, bid *claim.Bid, confirmErr e
 	case refusal == nil || ctx.Err() != nil:
 		return errs.Detail(errs.ErrLost, errors.New("Downgrade"), errs.GaveUp(ctx, nil))
 	case refusal.Tally.Outcome == quorum.Held:
-		// The refusal says ErrHeld, which would mislead: the nodes lack this lock, but the name may well be free.
+		// The refusal's own error is ErrHeld, which would mislead. The nodes no longer have this lock, but that
+		// does not mean that somebody else holds the name.
 		return h.Reason()
 	}
 	return errs.Detail(errs.ErrLost, errors.New("Downgrade"), refusal.Err)
 }
 
-// downgradeLossCause returns why a failed Downgrade has lost the lock, or nil if its replies explain the loss.
-// The cause does not match the error of ctx, because a loss must not pass for a cancelled request.
+// downgradeLossCause returns why a failed Downgrade has lost the lock. It returns nil if the replies of the nodes
+// explain the loss. The result never wraps the error of ctx, so that a loss is not mistaken for a cancelled
+// request.
 func downgradeLossCause(ctx context.Context, bid *claim.Bid) error {
 	outcome := bid.Outcome()
 	switch {

@@ -11,9 +11,9 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// emit fills in the lock's fields of an event, and emits it. Until Announce is called, the event is deferred,
-// so that it cannot precede the lock's AcquireEnded. A lock may end that early, for example while its call is
-// still acquiring the other locks of a set.
+// emit fills in the lock's fields of an event, and emits it. Until Announce is called, emit only stores the event,
+// so that AcquireEnded is always the lock's first. A lock can end that early, for example while the other locks of
+// its set are still being acquired.
 func (l *Lock) emit(ctx context.Context, e event.Event) {
 	events := &l.settings().Events
 	observed := l.eventID != 0
@@ -34,13 +34,14 @@ func (l *Lock) emit(ctx context.Context, e event.Event) {
 	}
 }
 
-// deferEventLocked keeps an event until Announce. It is a separate function so that only deferred events are
-// copied to the heap.
+// deferEventLocked stores an event for Announce to emit later. It is a separate function so that only these events
+// are copied to the heap.
 func (l *Lock) deferEventLocked(ctx context.Context, e event.Event) {
 	l.deferredEvents = append(l.deferredEvents, func() { l.settings().Events.Emit(ctx, e) })
 }
 
-// Announce is called after the lock's AcquireEnded has been emitted. It emits the events that had to wait.
+// Announce emits the events that were held back until the lock's AcquireEnded event. The caller has just emitted
+// that event.
 func (l *Lock) Announce() {
 	l.mu.Lock()
 	deferred := l.deferredEvents

@@ -26,7 +26,8 @@ func (h *Handle) ExtendFor(ctx context.Context, d time.Duration) error {
 	return h.extend(ctx, d)
 }
 
-// extend repeats an extension by ttl until it is won, the lock ends, ctx ends, or the nodes fail permanently.
+// extend extends the lock by ttl. It tries again until a majority confirms, the lock ends, ctx ends, or the nodes
+// fail permanently.
 func (h *Handle) extend(ctx context.Context, ttl time.Duration) error {
 	if err := h.Err(); err != nil {
 		return err
@@ -52,7 +53,8 @@ func (h *Handle) extend(ctx context.Context, ttl time.Duration) error {
 		if t.FailedPermanently() {
 			return t.NoQuorumError()
 		}
-		// Only these two outcomes are failures. Any other means that the round was ignored because of a Downgrade.
+		// Only these two outcomes are failures. With any other, a concurrent Downgrade has made the result
+		// obsolete.
 		if t.Outcome == quorum.NoQuorum || t.Outcome == quorum.Late {
 			lastResult = t.RoundError()
 		}
@@ -66,16 +68,16 @@ func (h *Handle) extend(ctx context.Context, ttl time.Duration) error {
 	return errs.GaveUp(ctx, lastResult)
 }
 
-// newExtensionLocked makes the bid that extends the lock by ttl from now. The bid sets the value again on nodes
-// that lack it, but only while the lock is valid and the restart guard is on. Otherwise such a repair could
-// give the lock two holders.
+// newExtensionLocked prepares the request that extends the lock by ttl from now. The request may also repair the
+// lock, which means setting its value again on nodes that lack it. A repair is allowed only while the lock is
+// valid and the restart guard is on. Otherwise it could give the lock two holders.
 func (l *Lock) newExtensionLocked(ttl time.Duration) *claim.Bid {
 	repair := l.settings().RestartGuard && !l.state.ended() && !l.expiredLocked()
 	return l.claim.NewExtensionLocked(l.ttl, ttl, repair)
 }
 
-// applyExtension applies the outcome of a decided extension or renewal. It returns true if the bid has
-// extended the lock or shown that it is lost, and false if the nodes should be asked again.
+// applyExtension updates the lock with the outcome of an extension or renewal. It returns true if the lock is
+// extended or is known to be lost. It returns false if the nodes should be asked again.
 func (l *Lock) applyExtension(ctx context.Context, bid *claim.Bid) (conclusive bool) {
 	l.mu.Lock()
 	isRenewal := l.renewal == bid
@@ -83,7 +85,8 @@ func (l *Lock) applyExtension(ctx context.Context, bid *claim.Bid) (conclusive b
 		l.renewal = nil
 	}
 	if l.downgradeClaim != nil || l.claim != bid.Claims[0] {
-		// A Downgrade has begun since the bid was made, so the next bid must ask for the new value.
+		// A Downgrade has begun since this request was made. The next request must extend the Downgrade's new
+		// value.
 		l.mu.Unlock()
 		return false
 	}
@@ -97,8 +100,8 @@ func (l *Lock) applyExtension(ctx context.Context, bid *claim.Bid) (conclusive b
 	}
 	switch {
 	case outcome == quorum.Held && isRenewal:
-		// This goroutine delivers the replies of a node, so it must not emit LockLost itself. An observer
-		// that called Unlock would wait for those replies for ever.
+		// Lose leaves the LockLost event to another goroutine. This goroutine delivers a node's replies, so an
+		// observer that called Unlock from here would wait for those replies for ever.
 		l.Lose(nil)
 	case outcome == quorum.Held:
 		l.finish(stateLost)
@@ -106,8 +109,8 @@ func (l *Lock) applyExtension(ctx context.Context, bid *claim.Bid) (conclusive b
 	return outcome == quorum.Won || outcome == quorum.Held
 }
 
-// recordExtensionLocked moves the lock's validity if the bid has won in time, and returns its outcome. A lock
-// that has expired stays lost, even if a round that began in time finds it on the nodes.
+// recordExtensionLocked returns the outcome of an extension, and prolongs the lock's validity if a majority has
+// confirmed in time. A lock that has expired stays lost, even if the nodes still had it.
 func (l *Lock) recordExtensionLocked(bid *claim.Bid) quorum.Outcome {
 	outcome := bid.OutcomeLocked()
 	if outcome == quorum.Won && !bid.WithinQuarantine(l.now()) {

@@ -24,21 +24,21 @@ type Handle struct {
 	cancel  context.CancelCauseFunc
 	ctxOnce sync.Once
 
-	// outer is the handle in which this one is nested. The reference keeps outer from being collected.
+	// outer is the handle inside which a Reentrant call has made this one. The reference keeps outer from being
+	// garbage-collected.
 	outer *Handle
 
 	// cleanup tells the lock if this handle is garbage-collected without Unlock.
 	cleanup runtime.Cleanup
 
-	// pinned is true once Pin has been called.
+	// pinned is true if the lock is still renewed after this handle is garbage-collected. Pin sets it.
 	pinned atomic.Bool
 
 	// unlocked is true once Unlock has been called.
 	unlocked atomic.Bool
 
-	// unlockedEarly is true if this handle was unlocked while other handles kept the lock held. It has
-	// nothing to do with the option WithEarlyUnlock.
-	unlockedEarly atomic.Bool
+	// unlockedWhileHeld is true if this handle was unlocked while other handles kept the lock held.
+	unlockedWhileHeld atomic.Bool
 }
 
 // newHandle makes the first handle of a lock. If the handle is garbage-collected without Unlock, renewal
@@ -51,8 +51,8 @@ func newHandle(l *Lock) *Handle {
 	return h
 }
 
-// Nest makes another handle of the same lock, whose context has the values of ctx. It returns nil if the
-// lock has ended, or if the lock is shared and the caller wants an exclusive one.
+// Nest makes another handle of the same lock, for a Reentrant call. The new handle's context has the values of
+// ctx. Nest returns nil if the lock has ended, or if the lock is shared and the caller wants an exclusive one.
 func (h *Handle) Nest(ctx context.Context, shared bool) *Handle {
 	l := h.lock
 	if !l.addHandle(shared) {
@@ -92,7 +92,7 @@ func (h *Handle) Err() error {
 	if h.isZero() {
 		return errs.ErrNotHeld
 	}
-	if h.unlockedEarly.Load() {
+	if h.unlockedWhileHeld.Load() {
 		return errs.ErrReleased
 	}
 	err := h.lock.expireIfDue()
@@ -171,8 +171,8 @@ func (l *Lock) removeHandle() (last bool) {
 	return l.openHandles == 0
 }
 
-// onHandleDropped is called when the garbage collector has removed the lock's handle. Renewal stops, but
-// the lock stays valid until its Until, since the program may have read that time.
+// onHandleDropped is called when the lock's handle has been garbage-collected without Unlock. Renewal stops. The
+// lock stays valid until it expires, because the program may rely on the time that Until has returned.
 func (l *Lock) onHandleDropped() {
 	l.mu.Lock()
 	l.autoRenew = false

@@ -26,13 +26,13 @@ type Lock struct {
 	// permits is the size of the lock's semaphore, or 0 if the lock is not a permit.
 	permits int
 
-	// queued is true if the call had to wait in the queues, which suggests that other waiters follow.
+	// queued is true if the acquiring call had to wait in the nodes' queues. More waiters are then likely.
 	queued bool
 
 	// isLease is true for a Lease, which is never renewed.
 	isLease bool
 
-	// acquiredAt is when the claim became a held lock.
+	// acquiredAt is when the lock was acquired.
 	acquiredAt time.Time
 
 	// acquiredAtGoTime is acquiredAt on Go's clock, which does not count suspensions.
@@ -48,7 +48,7 @@ type Lock struct {
 	// cleanup calls onHandleDropped if the first handle is garbage-collected.
 	cleanup runtime.Cleanup
 
-	// lossError is the Reason of a lost lock. lossErrorOnce sets it.
+	// lossError is the error that Reason returns for a lost lock. lossErrorOnce sets it.
 	lossError     error
 	lossErrorOnce sync.Once
 
@@ -56,16 +56,17 @@ type Lock struct {
 	renewalEntry timers.Entry[*Lock]
 	expiryEntry  timers.Entry[*Lock]
 
-	// mu is the mutex of the claim, and guards the fields below.
+	// mu guards the fields below. The lock shares this mutex with its claim, which tracks its value on the nodes.
 	mu    *sync.Mutex
 	state state
 	claim *claim.Claim
 
-	// downgradeClaim is the shared claim that a Downgrade is trying to set. It replaces the field claim if the
-	// Downgrade wins, and stays here if the lock ends first. Without a Downgrade it is nil.
+	// downgradeClaim tracks the reader's value that a Downgrade is trying to set. It is nil without a Downgrade.
+	// If the Downgrade succeeds, it moves to the field claim. If the lock ends first, it stays here.
 	downgradeClaim *claim.Claim
 
-	// autoRenew is false for a Lease, and once the lock's handle has been dropped.
+	// autoRenew is true if the lock is renewed automatically. It is false for a Lease, and after the lock's handle
+	// has been garbage-collected.
 	autoRenew bool
 
 	// keysReleased is true once the release of the keys has begun.
@@ -74,14 +75,15 @@ type Lock struct {
 	// lossEmitted is true once processLoss has run, so that LockLost is emitted only once.
 	lossEmitted bool
 
-	// announced is true once AcquireEnded has been emitted. Until then the lock's events wait in deferredEvents.
+	// announced is true once the event AcquireEnded has been emitted. Until then, the lock's other events wait in
+	// deferredEvents.
 	announced      bool
 	deferredEvents []func()
 
 	// openHandles counts the handles that have not been unlocked.
 	openHandles int
 
-	// minHold is how long after acquiredAt the name stays taken.
+	// minHold is how long after acquiredAt the name stays taken, even if the lock is unlocked sooner.
 	minHold time.Duration
 
 	// validUntil is when the lock is lost, unless it is renewed.
@@ -90,12 +92,12 @@ type Lock struct {
 	// extendedBy is the TTL of the extension that has set validUntil, or 0 if there was none.
 	extendedBy time.Duration
 
-	// suspendedAtGrant is the machine's total suspended time at the start of the round that set validUntil.
-	// If the total has grown when the lock is lost, the Reason blames the suspension.
+	// suspendedAtGrant is the machine's total suspended time when the request that set validUntil began. If the
+	// total has grown by the time the lock expires, Reason names the suspension as the cause.
 	suspendedAtGrant time.Duration
 
-	// suspendedAtSchedule is the machine's total suspended time when the next renewal was scheduled.
-	// If the total has grown when the renewal is due, the renewals of all locks are staggered.
+	// suspendedAtSchedule is the machine's total suspended time when the next renewal was scheduled. If the total
+	// has grown since, many renewals may be due at once, so they are spread out in time.
 	suspendedAtSchedule time.Duration
 
 	// lostAt is when the lock was lost, on Go's clock.
@@ -107,22 +109,22 @@ type Lock struct {
 	// renewal is the renewal that is in flight, or nil.
 	renewal *claim.Bid
 
-	// failedBid is the latest extension that has failed, or a Downgrade that has not won yet. A win resets it
-	// to nil. If the lock is lost, its Reason is built from the replies to this bid.
+	// failedBid is the latest extension that has failed, or a Downgrade that has not succeeded yet. A success
+	// resets it to nil. If the lock is lost, the replies to this request explain why.
 	failedBid *claim.Bid
 
 	// renewalBackoff is the pause before the latest repetition of a failed renewal. It is 0 after a success.
 	renewalBackoff time.Duration
 
-	// onEnd, if set, tells the lock's set that the lock has ended.
+	// onEnd, if not nil, is called when the lock ends. A set of locks uses it to watch its members.
 	onEnd func(l *Lock, cause error)
 
-	// workCancels has the cancel function of each workContext, by handle. The map cannot hide a dropped
-	// handle from the garbage collector, because an entry exists only while a function uses that handle.
+	// workCancels maps a handle to the function that cancels the work running under it, as in Do. An entry exists
+	// only while that work runs, so the map never keeps a forgotten handle from being garbage-collected.
 	workCancels map[*Handle]context.CancelCauseFunc
 }
 
-// Acquisition describes a claim that has won its round, and is to become a held lock.
+// Acquisition describes a lock that a majority has just granted. Hold makes a held lock from it.
 type Acquisition struct {
 	Name    string
 	EventID uint64
@@ -149,8 +151,8 @@ func (t *Table) Hold(ctx context.Context, a Acquisition) (*Handle, error) {
 		return nil, errs.ErrClosed
 	}
 	l.claim.BecomeLockLocked()
-	// A reader neither gets its key by a hand-over nor hands it over, so it needs messages only to learn of
-	// a ForceUnlock.
+	// A reader takes no part in hand-overs between holders. It needs the nodes' messages only to learn of a
+	// ForceUnlock.
 	if !a.Options.Shared || t.group.Settings.Revocation {
 		l.claim.ListenLocked(l)
 	}
@@ -191,16 +193,16 @@ func (t *Table) newLock(ctx context.Context, a Acquisition) *Lock {
 	return l
 }
 
-// maxEarlyRepairDelay is the longest delay before an early repair. There is a delay at all because a lock
-// that is released soon needs no repair.
+// maxEarlyRepairDelay is the longest delay before a new lock is renewed early, to set its value on the nodes that
+// lack it. The delay spares that work for a lock that is released soon.
 const maxEarlyRepairDelay = 100 * time.Millisecond
 
 // needsEarlyRepairLocked reports whether the first renewal should come early, to set the value on the nodes
 // that lack it.
 //
-// After a hand-over, the value may be missing on the nodes that the previous holder did not have. A permit of
-// a large semaphore needs the repair even after an ordinary round. A node lists only a limited number of free
-// slots, and a node that lacks the permit would list its slot in place of one that can be acquired.
+// A lock that was handed over may be missing on the nodes where the previous holder had no key. A permit of a
+// large semaphore needs the early renewal even without a hand-over. A node lists only a few free slots, and if it
+// lacks the permit, it lists that taken slot in place of a free one.
 func (l *Lock) needsEarlyRepairLocked() bool {
 	mayHaveGaps := l.claim.HandedOver() || l.permits > protocol.MaxSlotsReadDirectly
 	return mayHaveGaps && l.autoRenew && l.settings().RestartGuard
@@ -212,7 +214,7 @@ func (l *Lock) Name() string { return l.name }
 // Table returns the table of the lock's Locker.
 func (l *Lock) Table() *Table { return l.table }
 
-// Claim returns the claim by which the lock is held. A Downgrade replaces it.
+// Claim returns the claim that tracks the lock's value on the nodes. A Downgrade replaces it.
 func (l *Lock) Claim() *claim.Claim {
 	l.mu.Lock()
 	defer l.mu.Unlock()

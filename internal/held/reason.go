@@ -32,16 +32,16 @@ func (l *Lock) recordLossLocked(cause error) {
 	suspension := clock.Suspended() - l.suspendedAtGrant
 	if suspension > 0 && l.expiredLocked() {
 		l.lossCause = fmt.Errorf("this machine was suspended for %v", suspension.Round(time.Millisecond))
-		// Go's clock has no times inside a suspension, so lostAt is the last time at which the lock was
-		// known to be held.
+		// Go's clock stands still during a suspension, so it cannot express when the lock expired. lostAt becomes
+		// the last time at which the lock was known to be held.
 		candidates := []time.Time{l.lostAt, l.acquiredAtGoTime, l.table.expiries.LastFired()}
 		l.lostAt = slices.MaxFunc(candidates, time.Time.Compare)
 	}
 }
 
 // LossError returns ErrLost with the causes, for a lock that is lost. The error is computed only once, because
-// replies that arrive after the loss would mislead: they show keys that have since expired or been
-// released, or a Locker that has been closed.
+// later replies would mislead. They may show keys that expired or were released after the loss, or a closed
+// Locker.
 func (l *Lock) LossError() error {
 	l.lossErrorOnce.Do(func() { l.lossError = errs.Detail(errs.ErrLost, l.lossCauses()...) })
 	return l.lossError
@@ -83,8 +83,8 @@ func (l *Lock) lossCauses() []error {
 // explainFailedBid returns why a renewal or a Downgrade was not confirmed, with a NodeError for each node that
 // has failed or refused. everGranted says for each node whether it has ever granted the lock.
 //
-// A node whose reply is still to come gets no NodeError. It has not failed, or its request would have
-// timed out. This process may simply have been too late to ask, or to read the reply.
+// A node that has not replied yet gets no NodeError, because its request has not timed out. This process may
+// simply have been too late to ask, or to read the reply.
 func explainFailedBid(group *broadcast.Group, t broadcast.Tally, everGranted []bool) []error {
 	var causes []error
 	var pendingNodes []string
@@ -126,6 +126,6 @@ func explainMissingGrant(reply node.Reply, everGranted bool) error {
 	case !everGranted:
 		return errNeverGranted
 	}
-	// This case includes a repair: the value was missing, even though this request has set it again.
+	// The key was missing. That counts as deleted even if this request has set the key again.
 	return errKeyDeleted
 }

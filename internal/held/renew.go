@@ -8,8 +8,9 @@ import (
 
 // scheduleLocked schedules the lock's expiry and its next renewal, after a round that began at roundStart.
 //
-// The renewal is due a third of the TTL later, or half of the validity later if a large drift makes that less.
-// It is due earlier still if the round has given the lock less than its full validity, as ExtendFor may.
+// The renewal is due after a third of the TTL. If a large allowance for clock drift makes half of the validity
+// shorter than that, it is due then. It is due earlier still if the lock has less than its full validity, as after
+// a short ExtendFor.
 func (l *Lock) scheduleLocked(roundStart time.Time) {
 	t := l.table
 	l.renewalBackoff = 0
@@ -24,9 +25,9 @@ func (l *Lock) scheduleLocked(roundStart time.Time) {
 	}
 
 	t.expiries.SetNoLaterThan(&l.expiryEntry, l.validUntil)
-	// Renewal must be allowed both at next and now. If next has already passed, the renewal starts now, when the
-	// MaxHold may be over. With WithRevocation, such a renewal would only check the lock and leave the validity
-	// as it is. It would then be due again at once, in an endless loop.
+	// Renewal must be allowed both at next and now. If next has passed, the renewal starts now, and the MaxHold
+	// may be over by now. With WithRevocation, that renewal would check the lock without extending it. It would
+	// then be due again at once, in an endless loop.
 	if l.mayRenewAtLocked(next) && l.mayRenewAtLocked(l.now()) {
 		t.renewals.Set(&l.renewalEntry, next)
 	} else {
@@ -39,8 +40,8 @@ func (l *Lock) mayRenewAtLocked(at time.Time) bool {
 	return l.autoRenew && (l.renewUntil.IsZero() || at.Before(l.renewUntil))
 }
 
-// gridStep returns the distance between the times at which locks with this TTL are renewed. It is a 200th
-// of the TTL, but at least 10 ms and at most 100 ms.
+// gridStep returns the interval to which the renewal times of locks with this TTL are rounded. It is a 200th of
+// the TTL, but at least 10 ms and at most 100 ms.
 func gridStep(ttl time.Duration) time.Duration {
 	const (
 		finest   = 10 * time.Millisecond
@@ -49,19 +50,21 @@ func gridStep(ttl time.Duration) time.Duration {
 	return min(max(finest, (ttl/200).Truncate(finest)), coarsest)
 }
 
-// alignRenewal rounds a time down to the grid for a TTL, so that many renewals go out in one batch.
+// alignRenewal rounds a renewal time down to a multiple of gridStep, so that many renewals go out in one batch.
 func (t *Table) alignRenewal(at time.Time, ttl time.Duration) time.Time {
 	sinceOrigin := at.Sub(t.gridOrigin)
 	return t.gridOrigin.Add(sinceOrigin - sinceOrigin%gridStep(ttl))
 }
 
-// staggerDelay returns the delay for the renewal at this position among many that are due at once, so that 100
-// go out every 10 ms. Thousands at once would take the nodes too long, both now and at every later renewal.
+// staggerDelay returns how long to delay one of many renewals that are due at once. position is its index among
+// them. The delays let 100 renewals go out every 10 ms. Thousands at once would take the nodes too long, and would
+// coincide again at every later renewal.
 func staggerDelay(position int) time.Duration {
 	return time.Duration(position/100) * 10 * time.Millisecond
 }
 
-// onRenewalDue is called by the renewal schedule, with the lock's position among those that are due at once.
+// onRenewalDue starts the lock's renewal when its timer fires. position is the lock's index among those that are
+// due at once.
 func (l *Lock) onRenewalDue(position int) {
 	if err := l.expireIfDue(); err != nil {
 		return
@@ -74,17 +77,17 @@ func (l *Lock) onRenewalDue(position int) {
 	}
 }
 
-// newRenewalLocked makes the bid of a renewal that is due, or returns nil if none is to be sent now.
+// newRenewalLocked prepares the request for a renewal that is due. It returns nil if none is to be sent now.
 //
-// With WithRevocation, a lock that is not renewed any more is still checked: its bid asks the nodes for no
-// more than the validity that is left.
+// With WithRevocation, a lock that is no longer renewed is still checked on the nodes. That request asks only for
+// the validity that is left.
 func (l *Lock) newRenewalLocked(position int) *claim.Bid {
 	ttl := ownTTL
 	if now := l.now(); !l.mayRenewAtLocked(now) {
 		if !l.settings().Revocation {
 			return nil
 		}
-		// The TTL is at least one nanosecond, because 0 would stand for ownTTL.
+		// The TTL is at least one nanosecond, because 0 would mean the lock's full TTL.
 		ttl = max(l.validUntil.Sub(now), time.Nanosecond)
 	}
 	if l.renewal != nil || l.state != stateHeld {
@@ -132,9 +135,9 @@ func (l *Lock) onRenewalDecided(bid *claim.Bid) {
 	}
 }
 
-// nextRenewalBackoffLocked returns the pause before a failed renewal is repeated. The pause is short at first.
-// While no majority can even be asked, it grows to a tenth of the TTL, because thousands of locks may be
-// retrying. It shrinks again towards the end of the validity, to find a majority that is back just in time.
+// nextRenewalBackoffLocked returns the pause before a failed renewal is repeated. The pause is short at first. It
+// grows to a tenth of the TTL while the request cannot even be sent to a majority, because thousands of locks may
+// be retrying. Near the end of the validity it shrinks again, in case the nodes come back just in time.
 func (l *Lock) nextRenewalBackoffLocked(majorityUnsent bool) time.Duration {
 	shortest := max(5*time.Millisecond, min(l.ttl/50, 100*time.Millisecond))
 	if !majorityUnsent || l.renewalBackoff == 0 {

@@ -15,8 +15,8 @@ type Unlocker interface {
 	Unlock(context.Context) error
 }
 
-// Run implements every Do. It runs fn under a workContext, and then unlocks, even if fn panics. handles
-// are the locks of the unlocker. The Locker of the first handle logs a release that is not confirmed.
+// Run implements every Do. It calls fn with a context that ends when a lock ends, and then unlocks, even if fn
+// panics. handles are the locks of the unlocker. An unconfirmed release is logged by the first handle's Locker.
 func Run(ctx context.Context, unlocker Unlocker, handles []*Handle, fn func(context.Context) error) (err error) {
 	work, stop := NewWorkContext(ctx, unlocker.Context(), handles...)
 	defer func() {
@@ -41,8 +41,9 @@ func Run(ctx context.Context, unlocker Unlocker, handles []*Handle, fn func(cont
 	return fn(work)
 }
 
-// joinLoss returns the error of a Do whose lock was lost, and whose function has returned fnErr under the
-// context work. The result never matches context.Canceled, so a loss cannot pass for a cancelled request.
+// joinLoss returns the error of a Do whose lock was lost. fnErr is the result of Do's function, and work is the
+// context that it ran with. The result never matches context.Canceled, so that a loss is not mistaken for a
+// cancelled request.
 func joinLoss(work context.Context, fnErr, lossErr error) error {
 	switch {
 	case fnErr == nil, fnErr == work.Err(), fnErr == context.Canceled, fnErr == errs.ErrLost:

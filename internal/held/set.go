@@ -21,7 +21,7 @@ func FirstEnded(handles []*Handle) int {
 		l.mu.Lock()
 		valid := !l.state.ended() && now.Before(l.validUntil)
 		l.mu.Unlock()
-		if (!valid || h.unlockedEarly.Load()) && h.Err() != nil {
+		if (!valid || h.unlockedWhileHeld.Load()) && h.Err() != nil {
 			return i
 		}
 	}
@@ -46,8 +46,8 @@ func UnlockAll(ctx context.Context, handles []*Handle) []error {
 		return results
 	}
 
-	// A set is lost as a whole, so none of its names may keep a placeholder. A lock that was itself lost
-	// has no placeholder left, so only the other locks need a withdrawal.
+	// A set is lost as a whole, so no MinHold may keep any of its names taken. The placeholder keys of the lost
+	// locks are gone already. Those of the other locks are deleted here.
 	var withdrawals sync.WaitGroup
 	for i, h := range handles {
 		if !releasing[i] || errors.Is(results[i], errs.ErrLost) {

@@ -131,7 +131,7 @@ func (l *Lock) OnEnd(f func(l *Lock, cause error)) {
 	}
 }
 
-// onExpiryDue is called by the expiry schedule. It ends the lock, unless a renewal has moved its validity.
+// onExpiryDue is called when the lock's expiry timer fires. It ends the lock, unless a renewal has extended it.
 func (l *Lock) onExpiryDue() {
 	l.mu.Lock()
 	expired := l.expiredLocked()
@@ -144,16 +144,16 @@ func (l *Lock) onExpiryDue() {
 	}
 }
 
-// Lose ends the lock as lost, unless it has ended already. cause may be nil. Another goroutine emits the
-// event and releases the keys, because more locks may be due whose contexts must end first.
+// Lose ends the lock as lost, unless it has ended already. cause may be nil. Another goroutine emits the event and
+// releases the keys, so that the caller is not delayed in ending other expired locks.
 func (l *Lock) Lose(cause error) {
 	l.end(stateLost, cause)
 	l.table.queueLoss(l)
 }
 
-// processLoss emits LockLost for a lost lock, and releases its keys if its validity is over. Until then the
-// keys stay: the program may have read Until and rely on it, and the keys may be all that keeps other
-// clients out. The expiry schedule causes another call of processLoss when the validity ends.
+// processLoss emits LockLost for a lost lock, and releases its keys if its validity is over. Until then the keys
+// must stay. The program may rely on the time that Until has returned, and only the keys may keep other clients
+// out. The expiry timer causes another call when the validity ends.
 func (l *Lock) processLoss() {
 	l.mu.Lock()
 	lost := l.state == stateLost

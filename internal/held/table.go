@@ -38,14 +38,13 @@ type Table struct {
 	waiters       *waitqueue.Driver
 	freeSlots     *freeslots.Cache
 
-	// renewals starts the renewal of each lock, and expiries ends each lock when its validity is over.
-	// Expiries have a schedule of their own, because they must never wait behind renewals. Without a
-	// quorum every renewal is repeated, which keeps that schedule busy. But a lock must end on time, since
-	// its keys expire just after its validity.
+	// renewals starts the renewal of each lock, and expiries ends each lock when its validity is over. The two are
+	// separate because failing renewals are repeated often, and must not delay an expiry. A lock has to end on
+	// time, since its keys expire just after its validity.
 	renewals *timers.Schedule[*Lock]
 	expiries *timers.Schedule[*Lock]
 
-	// gridOrigin is the time from which the grid of renewal times is counted. See alignRenewal.
+	// gridOrigin is the reference time for rounding renewal times to regular steps. See alignRenewal.
 	gridOrigin time.Time
 
 	// mu guards the fields below.
@@ -54,7 +53,8 @@ type Table struct {
 	// locks has every lock whose keys have not been released yet.
 	locks map[*Lock]struct{}
 
-	// losses is the work list of processLosses. It is empty while that goroutine is not running.
+	// losses has the lost locks that the goroutine processLosses is working through. It is empty while that
+	// goroutine is not running.
 	losses []*Lock
 }
 
@@ -74,8 +74,8 @@ func NewTable(group *broadcast.Group, subs *subscriptions.Manager, waiters *wait
 	}
 }
 
-// add puts a new lock into the table, and returns false if the Locker is closed. With WithRevocation, the
-// subscriptions stay open until the lock is removed.
+// add puts a new lock into the table, and returns false if the Locker is closed. With WithRevocation, the Locker
+// stays subscribed to the nodes' messages until the lock is removed.
 func (t *Table) add(l *Lock) bool {
 	t.mu.Lock()
 	if t.group.Closed() {
@@ -111,7 +111,8 @@ func (t *Table) Locks() []*Lock {
 // Scheduled returns the number of renewals and expiries that are scheduled.
 func (t *Table) Scheduled() int { return t.renewals.Len() + t.expiries.Len() }
 
-// Close ends all locks and starts to release their keys. The group must be closed, so that no lock is added.
+// Close ends all locks and starts to release their keys. The Locker must already be marked as closed, so that no
+// lock is added meanwhile.
 func (t *Table) Close() {
 	for _, l := range t.Locks() {
 		if ended := l.finish(stateClosed); !ended {
@@ -128,9 +129,9 @@ func (t *Table) StopTimers() {
 	t.expiries.Stop()
 }
 
-// CheckForMissedRevocations renews all locks soon if the Locker has WithRevocation. It is called when the
-// subscriptions have begun to work. Until then the message about a ForceUnlock could not arrive, and only a
-// renewal shows that a key is gone.
+// CheckForMissedRevocations renews all locks soon if the Locker has WithRevocation. It is called when the Locker's
+// subscriptions to the nodes begin to work. The message about an earlier ForceUnlock was missed, so only a renewal
+// can show that a key is gone.
 func (t *Table) CheckForMissedRevocations() {
 	if !t.group.Settings.Revocation {
 		return

@@ -27,10 +27,10 @@ func (h *Handle) Unlock(ctx context.Context) error {
 	return h.AwaitUnlock(ctx, began)
 }
 
-// unlockLost is Unlock for a lock that is lost. Its keys have stayed on the nodes, because the program may
-// rely on its Until. After the last Unlock that reason is gone, and they are released at once.
+// unlockLost is Unlock for a lock that is lost. Its keys have stayed on the nodes in case the program still relied
+// on them. Unlocking the last handle shows that it does not, so the keys are then released at once.
 func (h *Handle) unlockLost(ctx context.Context) {
-	// The cleanup must be stopped, or onNestedHandleDropped would call removeHandle again for a nested handle.
+	// The garbage collector's callback is stopped, or it would count a nested handle as closed a second time.
 	h.cleanup.Stop()
 	if h.unlocked.Swap(true) {
 		return
@@ -65,15 +65,15 @@ func (h *Handle) BeginUnlock() (releasing bool, err error) {
 
 // endWhileLockIsHeld ends the contexts of a handle whose lock stays held by other handles.
 func (h *Handle) endWhileLockIsHeld() {
-	h.unlockedEarly.Store(true)
+	h.unlockedWhileHeld.Store(true)
 	// plainContext creates h.cancel, if nobody has asked for the context yet.
 	h.plainContext()
 	h.cancel(errs.ErrReleased)
 	h.lock.cancelWork(h, errs.ErrReleased)
 }
 
-// AwaitUnlock is the second half of an Unlock that began at the given time. It waits for the release and
-// emits ReleaseEnded. A lost lock gets no such event, since LockLost was its last.
+// AwaitUnlock is the second half of an Unlock that began at the given time. It waits for the release and emits
+// ReleaseEnded. It emits nothing for a lost lock, whose last event is LockLost.
 func (h *Handle) AwaitUnlock(ctx context.Context, began time.Time) error {
 	l := h.lock
 	if h.Err() == errs.ErrLost {
@@ -85,8 +85,8 @@ func (h *Handle) AwaitUnlock(ctx context.Context, began time.Time) error {
 	return err
 }
 
-// newestClaim returns the claim whose release frees the name. That is the claim of a Downgrade, if one was
-// under way when the lock ended.
+// newestClaim returns the claim (the lock's value on the nodes) that must be released to free the name. If a
+// Downgrade was under way when the lock ended, that is the Downgrade's new claim.
 func (l *Lock) newestClaim() *claim.Claim {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -127,8 +127,8 @@ func (l *Lock) releaseKeys() {
 	if mayHandOver {
 		successor = l.chooseSuccessor(current)
 	}
-	// Every call of releaseKeys calls Release, not only the first. A later call may overtake the first, and its
-	// caller needs the release to exist in order to wait for it.
+	// Every call of releaseKeys calls Release, not only the first. A concurrent later call may get here first, and
+	// its caller can wait for the release only once that has been started.
 	current.Release(successor)
 	if downgrade != nil {
 		// The nodes may have either value. The new one is released last, because Unlock waits for that one.
@@ -151,7 +151,7 @@ func (l *Lock) releaseKeys() {
 	}
 }
 
-// chooseSuccessor returns to whom the key of claim c is handed over, or nil for a plain release.
+// chooseSuccessor returns the waiter that is to get the released key, or nil if the key is simply deleted.
 func (l *Lock) chooseSuccessor(c *claim.Claim) *claim.Successor {
 	if l.permits > 0 {
 		return l.table.waiters.SuccessorOfPermit(c, l.permits, l.queued)
@@ -159,15 +159,14 @@ func (l *Lock) chooseSuccessor(c *claim.Claim) *claim.Successor {
 	return l.table.waiters.SuccessorOfName(c, l.queued)
 }
 
-// prepareMinHoldLocked makes the coming release leave placeholders, if the lock's MinHold is not over and the
-// lock was held to its end.
+// prepareMinHoldLocked arranges for the release to leave placeholder keys, which keep the name taken for the rest
+// of its MinHold. It does nothing if the MinHold is over, or if the lock was lost or detached.
 func (l *Lock) prepareMinHoldLocked() {
 	if l.minHold <= 0 || l.state == stateLost || l.state == stateDetached {
 		return
 	}
-	// Close does not read the clock before it ends a lock, so the lock may have expired long ago. Unlock
-	// must not make this test: it has just found the lock held, and its result has to say whether the
-	// MinHold is in place, which the nodes decide.
+	// Close ends a lock without reading the clock, so the lock may have expired long ago. Unlock must skip this
+	// check. It has just found the lock held, and it has to report whether the nodes have accepted the MinHold.
 	if l.state == stateClosed && l.expiredLocked() {
 		return
 	}

@@ -6,9 +6,8 @@ import "context"
 // ordinary child of the caller's context, whose deadline, error and cause it shares. It also ends when
 // any of its locks ends.
 //
-// Package context allows only one parent, so each lock cancels the workContext directly. context.AfterFunc
-// would do that in a goroutine, and until that goroutine ran, derived contexts would let the work go on
-// under a lock that is known to be lost.
+// Package context allows only one parent, so each lock cancels the workContext directly. context.AfterFunc would
+// cancel it later, in a goroutine. Until then the work could go on under a lock that is known to be lost.
 type workContext struct {
 	// Context is the cancellable child of callerCtx.
 	context.Context
@@ -37,16 +36,16 @@ func NewWorkContext(ctx, lockCtx context.Context, handles ...*Handle) (work cont
 	return workContext{Context: child, callerCtx: ctx, lockCtx: lockCtx}, stop
 }
 
-// Err asks both parents first. The context of a lock then reads the clock, so the answer is right even if
-// the timer that ends the lock is late.
+// Err calls Err on both parents first. That makes a lock's context read the clock, so an expired lock is noticed
+// even if its timer is late.
 func (c workContext) Err() error {
 	_ = c.callerCtx.Err()
 	_ = c.lockCtx.Err()
 	return c.Context.Err()
 }
 
-// Value looks for handles in lockCtx, and for everything else in the child, because package context uses
-// Value to find the context that cancels this one.
+// Value looks up lock handles in lockCtx, and all other keys in the embedded context. Package context relies on
+// the latter, because it uses Value to find the parent that cancels this context.
 //
 // Both contexts have the caller's values. Asking one after the other for a missing value would double the
 // cost with each nested Do.

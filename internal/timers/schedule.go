@@ -30,7 +30,8 @@ type Schedule[T any] struct {
 	// firesAt is when the timer fires, on Go's clock. It is zero while the timer is not set.
 	firesAt time.Time
 
-	// lastFired is when the last completed run of fire began, on Go's clock.
+	// lastFired is when the timer last fired and had all its due entries handled. It is the start of that run, on
+	// Go's clock.
 	lastFired time.Time
 }
 
@@ -75,9 +76,8 @@ func (s *Schedule[T]) Set(e *Entry[T], at time.Time) {
 	s.setTimerLocked()
 }
 
-// SetNoLaterThan is like Set, but leaves an entry alone if it is due earlier. onDue is then called
-// early, and must schedule the entry again. For thousands of locks that renew themselves, this costs less
-// than moving every entry at every renewal.
+// SetNoLaterThan is like Set, but does not move an entry that is due earlier. onDue is then called early, and must
+// schedule the entry again. With thousands of locks, that is cheaper than moving each entry at every renewal.
 func (s *Schedule[T]) SetNoLaterThan(e *Entry[T], at time.Time) {
 	s.mu.Lock()
 	dueEarlier := e.index != notScheduled && !at.Before(e.dueAt)

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// Proposer makes the proposals of one Locker. It is safe for concurrent use.
+// Proposer chooses the fencing tokens that one Locker proposes to the nodes. It is safe for concurrent use.
 type Proposer struct {
 	fencing bool
 
