@@ -53,8 +53,8 @@ func (s Streams) Fail(err error) int {
 }
 
 // IsUsageError reports whether err means that the command line or the nodes cannot be used as given.
-// The error of a failed round is not a usage error, even if it wraps the configuration error of a
-// single node, because the other nodes can make up for that node.
+// ErrNoQuorum and ErrHeld are never usage errors, even if they wrap the configuration error of a single node.
+// The other nodes can make up for that node.
 func IsUsageError(err error) bool {
 	misconfigured := errors.Is(err, redlock.ErrConfig) || errors.Is(err, redlock.ErrDuplicateNode)
 	roundFailed := errors.Is(err, redlock.ErrNoQuorum) || errors.Is(err, redlock.ErrHeld)

@@ -16,7 +16,7 @@ type FormatFlags struct {
 	Table bool `xor:"format" help:"Print a table, as in a terminal."`
 }
 
-// Report is the result of a subcommand. Its exported fields are the JSON output.
+// Report is the result of a subcommand. Its JSON output is what encoding/json makes of it.
 type Report interface {
 	// Print prints the report for a person to read.
 	Print(*display.Page)

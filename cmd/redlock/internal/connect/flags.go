@@ -24,7 +24,8 @@ const (
 	LockTimeout = 250 * time.Millisecond
 	// DiagnosticTimeout is the default node timeout for checks that should also reach a slow node.
 	DiagnosticTimeout = time.Second
-	// DefaultMaxTTL is the library's default MaxTTL, which is also its shortest quarantine by default.
+	// DefaultMaxTTL is the MaxTTL that new nodes get from a Locker with the library's default TTL. The MaxTTL
+	// is the longest TTL that the nodes grant, and a quarantine lasts at least that long.
 	DefaultMaxTTL = 10 * time.Second
 )
 
@@ -65,9 +66,10 @@ func (f *Flags) Open(opts ...redlock.Option) (*redlock.Locker, error) {
 	return redlock.Open(f.Nodes, opts...)
 }
 
-// OpenUnguarded returns a Locker without the restart guard, for reading and deleting locks only.
-// That Locker leaves the guard's records on the nodes alone, so its TTL does not matter. It also does
-// not notice an incomplete list of nodes, so the caller must call [Flags.VerifyRead].
+// OpenUnguarded returns a Locker for reading and deleting locks only. That Locker has no restart guard, the
+// mechanism that keeps a restarted node from voting too early. It leaves the guard's records on the nodes
+// alone, so its TTL does not matter. It also does not notice an incomplete list of nodes, so the caller must
+// call [Flags.VerifyRead].
 func (f *Flags) OpenUnguarded() (*redlock.Locker, error) {
 	ttl := max(10*time.Second, 4*f.NodeTimeout)
 	return f.Open(redlock.WithTTL(ttl), redlock.WithoutRestartGuard(), redlock.WithoutFencing())

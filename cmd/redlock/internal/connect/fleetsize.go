@@ -14,15 +14,16 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// VerifyRead returns an error if a subcommand must not report what it has read through the Locker of
-// [Flags.OpenUnguarded]. The parameter readErr is the error of that read. A readErr of ErrNoQuorum is
-// accepted, because the subcommand then shows the replies that did arrive and fails afterwards.
+// VerifyRead checks whether a subcommand may show what it has read through the Locker of
+// [Flags.OpenUnguarded], and returns an error if not. The parameter readErr is the error of that read.
+// ErrNoQuorum is accepted, because the subcommand then shows the replies that did arrive and fails
+// afterwards.
 //
-// VerifyRead checks that the list of nodes is complete, since a majority of a part of the fleet says
-// nothing about a lock. A Locker with the restart guard would notice an incomplete list, but would
-// also begin the quarantine of a restarted node. So VerifyRead reads the size of the fleet from the
-// epoch of each node. As in redlock.New, one node that has recorded another size is enough to fail,
-// because the other nodes may have lost their data.
+// The main check is that --nodes lists all nodes, since a majority of only some nodes says nothing about a
+// lock. A Locker with the restart guard would notice an incomplete list, but would also begin the quarantine
+// of a restarted node. So VerifyRead itself reads each node's epoch, a record that includes the number of
+// nodes. As in redlock.New, the check fails if even one node has recorded another number, because the other
+// nodes may have lost their data.
 func (f *Flags) VerifyRead(readErr error) error {
 	if readErr != nil && !errors.Is(readErr, redlock.ErrNoQuorum) {
 		return readErr
@@ -59,19 +60,19 @@ func (f *Flags) VerifyRead(readErr error) error {
 // fleetSizeReply is the size of the fleet according to one node.
 type fleetSizeReply struct {
 	addr string
-	// size is the number of nodes in the node's epoch. It is 0 if the node has no epoch, because the
-	// node is new, has lost its data, or is used without the restart guard.
+	// size is the number of nodes that this node has recorded in its epoch key. It is 0 if the key is
+	// missing, because the node is new, has lost its data, or is used without the restart guard.
 	size int
 	// err is set if the node did not answer.
 	err error
 }
 
-// epochUnreadablePrefixes begin the errors of a node that will never show its epoch to this user:
-// the user has no right to the key, the key is on another server of a Redis Cluster, or the key holds
-// other data. The restart guard cannot work on such a node, so these errors count as "no epoch".
+// epochUnreadablePrefixes are the prefixes of the Redis errors which mean that the epoch key can never be
+// read: the user has no right to the key, the key is on another server of a Redis Cluster, or the key holds
+// other data. The restart guard cannot work on such a node, so these errors are treated like a missing key.
 var epochUnreadablePrefixes = []string{"NOPERM", "MOVED", "ASK", "WRONGTYPE"}
 
-// readFleetSize reads the size of the fleet from the epoch of one node.
+// readFleetSize reads the number of nodes that one node has recorded in its epoch key.
 func readFleetSize(client *redis.Client) fleetSizeReply {
 	reply := fleetSizeReply{addr: client.Options().Addr}
 	text, err := client.Get(context.Background(), keyspace.Epoch).Result()

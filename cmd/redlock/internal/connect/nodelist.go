@@ -36,9 +36,9 @@ func ValidateNodeList(selected *kong.Context) error {
 	return nil
 }
 
-// checkCharacters returns an error that names the first character that would make a URL parse
-// differently than the user intended. The library finds all other mistakes in a URL. It cannot name
-// such a character, because its errors may be logged and must reveal nothing of a password.
+// checkCharacters looks for a character that would make a URL parse differently than the user intended, and
+// returns an error that names it. The library cannot name such a character, because its errors may be logged
+// and must reveal nothing of a password. All other mistakes in a URL are left to the library.
 func (l NodeList) checkCharacters() error {
 	for i, nodeURL := range l {
 		_, afterScheme, _ := strings.Cut(nodeURL, "://")

@@ -15,15 +15,17 @@ import (
 // AwaitQuarantine stops waiting after several attempts in a row have failed for a reason other than
 // a quarantine. Each attempt takes at most a second.
 const (
-	// attemptsBeforeQuarantine is the limit until a node has reported a quarantine. One attempt is
-	// not enough, because the first reply of a new node does not say how long its quarantine lasts.
-	attemptsBeforeQuarantine = 2
-	// attemptsAfterQuarantine is the limit once a node has reported a quarantine. It is higher because
-	// nodes must catch up with each other after the quarantine before they vote.
-	attemptsAfterQuarantine = 10
+	// maxFailuresBeforeQuarantineSeen is how many attempts may fail while no node has reported a quarantine
+	// yet. One is not enough, because the first reply of a new node does not say how long its quarantine
+	// lasts.
+	maxFailuresBeforeQuarantineSeen = 2
+	// maxFailuresAfterQuarantineSeen is how many attempts in a row may fail once a node has reported a
+	// quarantine. It is higher because nodes must catch up with each other after the quarantine before they
+	// vote.
+	maxFailuresAfterQuarantineSeen = 10
 )
 
-// quarantineSlack is how long AwaitQuarantine keeps waiting beyond the end that the nodes have announced.
+// quarantineSlack is how long AwaitQuarantine keeps waiting after the quarantine should have ended.
 const quarantineSlack = 10 * time.Second
 
 // quarantineNotice explains the wait to the user. It does not advise running init now, because init
@@ -33,18 +35,19 @@ so they may have forgotten locks that are still held. They vote by themselves af
 To skip this wait on another new fleet, run redlock init before anything else locks there.
 `
 
-// AwaitQuarantine waits while a quarantine keeps a majority of the nodes from voting, and explains
-// the wait on out. To find out, it takes and releases a lock whose name begins with namePrefix. It
-// returns an error if the quarantine does not end when it should, as on nodes that keep evicting keys
-// or restarting. Other faults of the nodes are left to the caller, whose next lock meets them too.
+// AwaitQuarantine waits while too few nodes vote because some are in quarantine, the period in which a new or
+// restarted node grants no locks. It explains the wait on out. It tests the nodes by taking and releasing a
+// lock whose name begins with namePrefix. It returns an error if the quarantine does not end when it should,
+// as on nodes that keep evicting keys or restarting. It ignores other faults of the nodes, which the caller
+// will see at its next lock.
 //
-// Calling Bootstrap would be quicker, but a node that has lost its data looks like a new one, and only
-// an operator can know that nobody holds a lock there (R9).
+// Calling Bootstrap would skip the wait, but is not safe here. A node that has lost its data looks like a new
+// one, and only an operator can know that nobody holds a lock there (R9).
 func AwaitQuarantine(ctx context.Context, locker *redlock.Locker, fleetSize int, namePrefix string, out io.Writer) error {
 	name := namePrefix + "quarantine-" + rand.Text()
 	began := time.Now()
 	var longestAnnounced time.Duration
-	for attemptsLeft := attemptsBeforeQuarantine; attemptsLeft > 0 && ctx.Err() == nil; {
+	for attemptsLeft := maxFailuresBeforeQuarantineSeen; attemptsLeft > 0 && ctx.Err() == nil; {
 		lock, err := locker.Lock(ctx, name, redlock.Wait(time.Second))
 		if err == nil {
 			_ = lock.Unlock(ctx)
@@ -55,7 +58,7 @@ func AwaitQuarantine(ctx context.Context, locker *redlock.Locker, fleetSize int,
 			attemptsLeft--
 			continue
 		}
-		attemptsLeft = attemptsAfterQuarantine
+		attemptsLeft = maxFailuresAfterQuarantineSeen
 		if longestAnnounced == 0 {
 			fmt.Fprintf(out, quarantineNotice, max(time.Second, left.Round(time.Second)))
 		}

@@ -31,7 +31,7 @@ func (c *Command) acquireUnlessSignalled(
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		held, err = c.acquireAfterQuarantine(ctx, locker, progress)
+		held, err = c.acquireRetryingDuringQuarantine(ctx, locker, progress)
 	}()
 	for {
 		select {
@@ -51,11 +51,12 @@ func (c *Command) acquireUnlessSignalled(
 	}
 }
 
-// acquireAfterQuarantine calls acquire. With --try, it repeats the call while a quarantine prevents a majority.
+// acquireRetryingDuringQuarantine calls acquire. With --try, it repeats the call while too few nodes vote
+// because some are in quarantine, the period in which a new or restarted node grants no locks.
 //
-// If nodes have restarted while no client was running, this very attempt begins their quarantine. If
-// every host gave up at once, as --try otherwise does, the job would run on no host.
-func (c *Command) acquireAfterQuarantine(
+// Even --try must wait in that case. If nodes have restarted while no client was running, their quarantine
+// begins only with this attempt. If every host then gave up at once, the job would run on no host.
+func (c *Command) acquireRetryingDuringQuarantine(
 	ctx context.Context, locker *redlock.Locker, progress *progressMonitor,
 ) (heldLocks, error) {
 	began := time.Now()
@@ -99,7 +100,7 @@ func (c *Command) acquire(ctx context.Context, locker *redlock.Locker) (heldLock
 	return heldLocks{locks: set.Locks(), set: set}, nil
 }
 
-// acquireOne acquires a single name as a permit, a shared lock or an exclusive lock, as the flags ask.
+// acquireOne acquires a single name. The flags select a semaphore permit, a shared lock or an exclusive lock.
 func (c *Command) acquireOne(
 	ctx context.Context, locker *redlock.Locker, name string, opts []redlock.LockOption,
 ) (*redlock.Lock, error) {
@@ -154,8 +155,8 @@ func (c *Command) acquireSeveralShared(ctx context.Context, locker *redlock.Lock
 	}
 }
 
-// lockOptions returns the library options for an acquisition. With --wait, only the time that remains
-// since waitBegan is allowed.
+// lockOptions returns the library options for an acquisition. With --wait, the time that has passed since
+// waitBegan is subtracted from the allowed wait.
 func (c *Command) lockOptions(waitBegan time.Time) []redlock.LockOption {
 	opts := []redlock.LockOption{redlock.Meta(c.metaText())}
 	if c.Wait != nil {

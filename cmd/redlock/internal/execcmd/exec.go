@@ -5,7 +5,8 @@
 // the command, and package supervisor ends it before the locks expire.
 //
 // Standard error may block, as on a full pipe. So while locks are held, all messages go through a
-// noticePrinter in the background, and errors are printed only after the release.
+// noticePrinter in the background, and errors are printed after the release. The exception is a lock that is
+// lost during --min-hold: that error is printed first, and closing the Locker then releases what is left.
 package execcmd
 
 import (
@@ -30,7 +31,8 @@ import (
 const (
 	// ExitUsage means that the command line or the list of nodes is invalid.
 	ExitUsage = 64
-	// exitNoQuorum means that the locks could not be acquired, although no other holder was in the way.
+	// exitNoQuorum means that the locks were not acquired because too few nodes voted, or for any other
+	// reason except a known holder or bad usage.
 	exitNoQuorum = 69
 	// exitLost means that a lock was lost before the job had ended.
 	exitLost = 79
@@ -38,9 +40,9 @@ const (
 
 // Run runs the command under its locks, and returns the exit status.
 //
-// If SIGINT has ended the command or the wait, Run ends this process with SIGINT too, so that a calling
-// shell aborts its script. Exit status 130 would not do: a shell takes any regular exit as a sign that
-// the program has handled Ctrl-C, and continues.
+// If SIGINT has ended the command or the wait, Run ends this process with SIGINT too, so that a calling shell
+// aborts its script. Exiting with status 130 is not enough: after any regular exit, a shell assumes that the
+// program has handled Ctrl-C, and continues.
 func (c *Command) Run(streams cli.Streams) int {
 	received := make(chan os.Signal, 16)
 	signals.NotifyForwarded(received)
@@ -79,7 +81,8 @@ func (c *Command) runLocked(streams cli.Streams, received chan os.Signal) int {
 	stopExplaining()
 	minHoldEnd := time.Now().Add(c.MinHold)
 	if interruptedBy != nil {
-		// After a signal the program exits at once, without waiting for notices, whose printing may block.
+		// After a signal the program exits at once. It does not wait for queued messages, because printing
+		// may block.
 		return signals.ExitStatus(interruptedBy.(syscall.Signal))
 	}
 	if err != nil {
@@ -133,8 +136,8 @@ var (
 		"redlock: lock lost: it was not renewed in time, as when redlock is stopped or the nodes are slow")
 )
 
-// lossDuringJob returns why a finished job could not rely on its locks, or nil if the locks were held
-// throughout. The parameter renewalErr is the error of the last renewal.
+// lossDuringJob returns nil if the locks were held for the whole job. Otherwise it returns why they were lost
+// or about to expire. The parameter renewalErr is the error of the last renewal.
 func lossDuringJob(held heldLocks, outcome supervisor.Outcome, renewalErr error) error {
 	if err := held.LossError(); err != nil || !outcome.Expired {
 		return err
@@ -154,9 +157,10 @@ func (c *Command) reportNotAcquired(streams cli.Streams, locker *redlock.Locker,
 		return streams.Failf(exitNoQuorum, "%v", err)
 	}
 	status := int(c.ConflictExitCode)
-	// With "-E 0" a conflict is expected. Outside a terminal it stays silent, because cron mails all output.
-	expectedAndUnwatched := status == cli.ExitOK && !c.Verbose && !display.IsTerminal(streams.Stderr)
-	if c.Quiet || expectedAndUnwatched {
+	// With "-E 0" the user expects that somebody else may hold the lock. Outside a terminal nothing is
+	// printed then, because cron mails all output.
+	silentConflict := status == cli.ExitOK && !c.Verbose && !display.IsTerminal(streams.Stderr)
+	if c.Quiet || silentConflict {
 		return status
 	}
 	if holders := c.listHolders(locker); holders != "" {

@@ -42,8 +42,8 @@ const (
 	MaxSharedNames = 5000
 )
 
-// MaxNameBytes returns how long all names may be together, counting a line break between each two.
-// Linux starts no program with an environment variable of more than 32 pages, which is 128 KiB on most machines.
+// MaxNameBytes returns the maximum total size of all names, joined by line breaks as in $REDLOCK_NAME. Linux
+// limits an environment variable to 32 pages, which is 128 KiB on most machines.
 func MaxNameBytes() int {
 	if runtime.GOOS != "linux" {
 		return math.MaxInt
@@ -51,8 +51,8 @@ func MaxNameBytes() int {
 	return 32*os.Getpagesize() - len("REDLOCK_NAME=\x00")
 }
 
-// Validate is called by kong, which reports the error as bad usage. Validate also sorts the names and
-// removes duplicates.
+// Validate checks the flags, sorts the names and removes duplicate names. The command-line parser, kong,
+// calls Validate and reports its error as bad usage.
 func (c *Command) Validate() error {
 	if len(c.Command) > 0 && c.Command[0] == "--" {
 		c.Command = c.Command[1:]
@@ -91,9 +91,9 @@ func (c *Command) checkNameLimits() error {
 	return nil
 }
 
-// The parser kong copies the rest of the command line for each flag, and for each word of the job's
-// command. That takes quadratic time and memory. So the two lists that may be long bypass kong:
-// nameList reads the names, and SplitArgs separates the job's command.
+// The command line is parsed by the library kong, which needs quadratic time and memory: it copies all
+// remaining arguments for each flag and for each word of the job's command. So the two lists that may be long
+// bypass kong. The type nameList reads the names, and SplitArgs splits off the job's command.
 
 // nameList holds the values of all --name flags.
 type nameList []string
@@ -129,8 +129,9 @@ func (l *nameList) popNamesWithEquals(scan *kong.Scanner) {
 // SplitArgs splits the arguments of the program into a head for kong to parse, and a tail that the
 // caller appends to Command.Command. For any subcommand other than exec, the tail is empty.
 //
-// The head ends with the first word that must belong to the job's command. That is the word after "--",
-// or the second of two consecutive words without a leading hyphen, since no flag takes two values.
+// The head ends with the first word that certainly belongs to the job's command. That is either the word
+// after "--", or the second of two words in a row that do not begin with a hyphen. The second word cannot
+// belong to a flag, since no flag takes two values.
 func SplitArgs(args []string) (head, tail []string) {
 	if args[0] != "exec" {
 		return args, nil

@@ -14,7 +14,7 @@ import (
 
 // heldLocks are the locks that protect one command. The loss of any one counts as the loss of all.
 type heldLocks struct {
-	// locks are the single locks, sorted by name.
+	// locks has one lock for each name, sorted by name.
 	locks []*redlock.Lock
 	// set is the multilock through which the locks were acquired, or nil if they were acquired one by one.
 	set *multilock.Lock
@@ -40,7 +40,7 @@ func (h heldLocks) release() error {
 	return errors.Join(errs...)
 }
 
-// releaseSet unlocks h.set, and reduces the errors of its locks to one error that stands for all.
+// releaseSet unlocks the multilock h.set. If several of its locks fail, it returns only one of the errors.
 func (h heldLocks) releaseSet() error {
 	err := h.set.Unlock(context.Background())
 	if errors.Is(err, redlock.ErrLost) {
@@ -53,8 +53,9 @@ func (h heldLocks) releaseSet() error {
 	return err
 }
 
-// LossError returns nil while all locks are held, and otherwise the reason why one has ended. In a set,
-// one lost lock ends the others, which do not know the cause. So an error that names a node is preferred.
+// LossError returns nil while all locks are held, and otherwise the reason why one has ended. If one lock of
+// a multilock is lost, the others end too, but their errors lack the cause. So LossError prefers an error
+// that names a node.
 func (h heldLocks) LossError() error {
 	if h.set != nil && h.set.Err() == nil {
 		return nil

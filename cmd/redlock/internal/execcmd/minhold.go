@@ -13,21 +13,22 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// completeMinHold keeps the names taken until minHoldEnd after the command has ended, because a host
-// whose clock is behind may not have asked for the locks yet. It returns an error if the locks are lost
-// meanwhile, and returns nil early on a terminating signal.
+// completeMinHold implements --min-hold: after the command has ended, it keeps the names taken until
+// minHoldEnd. Otherwise a host whose clock is behind could run the same job again. It returns an error if the
+// locks are lost meanwhile, and returns nil early on a terminating signal.
 //
-// A process that only waits would hold up a script, and the mail of cron. So completeMinHold waits only
-// until the remaining time fits into the MaxTTL. Then it sets a MinHold on the locks, so that their
-// release leaves placeholders on the nodes for the rest of the time.
+// Waiting for the whole time would delay a calling script, or the mail that cron sends. So completeMinHold
+// waits only until the remaining time is at most the MaxTTL. Then it sets a MinHold on the locks. Their
+// release then leaves placeholder keys on the nodes, which keep the names taken for the rest of the time.
 func (c *Command) completeMinHold(
 	locker *redlock.Locker, held heldLocks, minHoldEnd time.Time, received <-chan os.Signal, progress *progressMonitor,
 ) error {
 	lost, stopWatching := held.WatchLoss()
 	defer stopWatching()
 	for firstAttempt := true; time.Now().Before(minHoldEnd); firstAttempt = false {
-		// The release is not retried after the process exits, so a majority must be reachable now. Also,
-		// only nodes that have a lock can keep its name, and an extension restores the lock on the others.
+		// The locks are extended first, for two reasons. The extension shows that a majority is reachable
+		// now, which matters because nobody retries the release after the process exits. It also restores the
+		// lock on nodes that lack it, and only a node that has the lock can keep the name taken.
 		err := c.extendAll(held)
 		longestPlaceholder := min(locker.MaxTTL(), cmp.Or(c.MaxTTL, locker.MaxTTL()))
 		pause := time.Until(minHoldEnd) - longestPlaceholder
@@ -56,7 +57,8 @@ func (c *Command) completeMinHold(
 	return nil
 }
 
-// extendAll extends each lock, allowing one node timeout for each, and joins the errors.
+// extendAll extends the locks one by one, and joins the errors. Each extension may take as long as
+// --node-timeout, or 250 ms without that flag.
 func (c *Command) extendAll(held heldLocks) error {
 	var err error
 	for _, lock := range held.locks {

@@ -11,7 +11,8 @@ import (
 // noticePrinter writes lines for the user in the background. A standard error that blocks, such as a
 // full pipe or a terminal after Ctrl-S, must delay neither the job nor the release of a lock.
 type noticePrinter struct {
-	// lines takes the notices. Senders use chans.TrySend, which drops a notice if too many are waiting.
+	// lines is the queue of messages to print. Senders use chans.TrySend, which drops a message if the queue
+	// is full.
 	lines chan string
 	// done is closed when lines is closed and all notices are written.
 	done chan struct{}

@@ -23,14 +23,14 @@ const (
 
 // progressMonitor observes the events of the Locker, and explains a long wait to the user.
 type progressMonitor struct {
-	// notices takes lines for the user. It is nil if the user does not want progress messages.
+	// notices is the queue of messages to print. It is nil if the user does not want progress messages.
 	notices chan<- string
-	// renewed is ready after each attempt to renew a lock.
+	// renewed receives a value after each attempt to renew a lock, whether or not the attempt succeeded.
 	renewed chan struct{}
 
 	// mu guards the fields below, and keeps explainWait from sending a notice after it was stopped.
 	mu sync.Mutex
-	// waitReason is the error of the round that made the acquisition wait.
+	// waitReason is the error of the failed attempt after which the wait for the locks began.
 	waitReason error
 	// renewalErr is the error of the last renewal, or nil if that renewal succeeded.
 	renewalErr error
@@ -53,7 +53,8 @@ func (m *progressMonitor) onEvent(_ context.Context, event redlock.Event) {
 	}
 }
 
-// setWaitReason records the reason for a wait that happens outside the library, which emits no event for it.
+// setWaitReason records why this package is waiting between two attempts. The library emits events only for
+// its own waits.
 func (m *progressMonitor) setWaitReason(err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -67,9 +68,9 @@ func (m *progressMonitor) lastRenewalError() error {
 	return m.renewalErr
 }
 
-// explainWait periodically checks in the background why the names cannot be acquired, and sends a notice
-// whenever the reason changes. The function describeBlocker returns who is in the way, or "" if that
-// is unknown. No notice is sent after stop has returned.
+// explainWait starts a goroutine that periodically checks why the names cannot be acquired, and tells the
+// user whenever the reason changes. The function describeBlocker returns who holds the names, or "" if that
+// is unknown. No message is sent after stop has returned.
 func (m *progressMonitor) explainWait(names []string, describeBlocker func() string) (stop func()) {
 	if m.notices == nil {
 		return func() {}
@@ -122,8 +123,8 @@ func (c *Command) describeBlocker(locker *redlock.Locker) string {
 	return "held by " + cmp.Or(lock.Holder, "another")
 }
 
-// listHolders asks the nodes who holds the wanted names or permits, and returns the holders' meta texts
-// separated by commas.
+// listHolders asks the nodes who holds the wanted names or permits. It returns the texts with which the
+// holders describe themselves (see --meta), separated by commas.
 func (c *Command) listHolders(locker *redlock.Locker) string {
 	var states []redlock.State
 	if c.Permits != nil {

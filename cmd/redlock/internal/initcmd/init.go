@@ -23,27 +23,27 @@ type Command struct {
 	MaxTTL time.Duration `name:"max-ttl" placeholder:"DUR" help:"The longest TTL that the nodes grant (default: 10s on new nodes; those in use keep theirs)."`
 }
 
-// commandLineError marks an error that the command line caused, and no node.
+// commandLineError wraps an error that was caused by the command line rather than by a node.
 type commandLineError struct{ error }
 
 // Run bootstraps the nodes or changes their MaxTTL, and returns the exit status.
 func (c *Command) Run(streams cli.Streams) int {
 	err := c.initialize(streams.Stdout)
-	mayPassByItself := errors.Is(err, redlock.ErrNoQuorum) &&
+	isTransient := errors.Is(err, redlock.ErrNoQuorum) &&
 		!errors.Is(err, redlock.ErrConfig) && !errors.Is(err, node.ErrReplica)
 	switch {
 	case err == nil:
 		return cli.ExitOK
 	case errors.As(err, new(commandLineError)):
 		return streams.Failf(cli.ExitUsage, "%v", err)
-	case mayPassByItself:
+	case isTransient:
 		return streams.Failf(cli.ExitNoResult, "%v", err)
 	}
 	return streams.Failf(cli.ExitFailure, "%v", err)
 }
 
-// initialize changes the MaxTTL if that was requested, and bootstraps the nodes if there was nothing
-// to change. It reports success on out.
+// initialize changes the MaxTTL of nodes that are in use, if --max-ttl asks for another value. Otherwise it
+// bootstraps the nodes, so that new nodes vote at once. It reports success on out.
 func (c *Command) initialize(out io.Writer) error {
 	if c.MaxTTL == 0 {
 		return c.bootstrap(out)
@@ -51,7 +51,8 @@ func (c *Command) initialize(out io.Writer) error {
 	changed, err := c.setMaxTTL()
 	switch {
 	case !changed && cli.IsUsageError(err):
-		// Either the nodes are new, or bootstrap fails with the same error.
+		// This error may mean that the nodes are new and need bootstrap. If not, bootstrap fails with the
+		// same error.
 		return c.bootstrap(out)
 	case err != nil:
 		return err

@@ -1,10 +1,11 @@
 // Package job runs the command of "redlock exec" under a supervisor, from within the redlock process
 // that holds the locks. The job is the command together with all processes that the command starts.
 //
-// [Job.Run] starts a supervisor (see package supervisor), and keeps it informed of each renewal, of a
-// lost lock, and of the signals that redlock receives. On Linux, redlock starts its own program again
-// as up to two helper processes: the supervisor, and in a terminal a witness that detects signals sent
-// to the whole process group. On other systems, or if that fails, the supervisor is a goroutine.
+// [Job.Run] starts a supervisor (see package supervisor), and keeps it informed of each renewal, of a lost
+// lock, and of the signals that redlock receives. On Linux, redlock starts its own program again as up to two
+// helper processes. One is the supervisor. The other, the witness, runs only in a terminal, and detects
+// signals sent to the whole process group. On other systems, or if the supervisor process cannot be started,
+// the supervisor is a goroutine.
 package job
 
 import (
@@ -33,27 +34,29 @@ type Job struct {
 	Locks Locks
 	// Signals carries the signals that redlock receives.
 	Signals chan os.Signal
-	// Renewed is ready after each attempt to renew a lock.
+	// Renewed receives a value after each attempt to renew a lock, whether or not the attempt succeeded.
 	Renewed <-chan struct{}
-	// Notices takes lines for the user.
+	// Notices is the queue of messages that redlock prints for the user.
 	Notices chan<- string
 }
 
 // supervisorLink is redlock's connection to a running supervisor.
 type supervisorLink struct {
-	// send delivers an update. Once send has returned, the update takes effect even if redlock is stopped.
+	// send delivers an update to the supervisor. Once send has returned, the update takes effect even if the
+	// redlock process is then suspended.
 	send func(supervisor.Update)
 	// outcome receives one value when the job is over.
 	outcome <-chan supervisor.Outcome
-	// groupSignals carries the signals that were sent to redlock's whole process group. The channel is
-	// nil if there is no witness to detect such signals.
+	// groupSignals carries the signals that were sent to redlock's whole process group. The channel is nil if
+	// the helper process that detects such signals (see witness) is not running.
 	groupSignals <-chan syscall.Signal
 }
 
 // Run has a supervisor run the job, and returns when the job is over.
 func (j *Job) Run() supervisor.Outcome {
-	// In the foreground of a terminal, the job stays in redlock's process group. In a group of its own
-	// the job could not read the terminal, and Ctrl-C and Ctrl-Z must also reach the rest of a pipeline or script.
+	// In the foreground of a terminal, the job stays in redlock's process group. In a group of its own, the
+	// job could not read the terminal. Making that group the foreground group is no solution, because Ctrl-C
+	// and Ctrl-Z must also reach the rest of a pipeline or script.
 	j.Spec.OwnGroup = !inTerminalForeground()
 	if j.Spec.OwnGroup {
 		signals.NotifyJobControl(j.Signals)
@@ -92,16 +95,17 @@ func (j *Job) forwardSignal(sig syscall.Signal, link supervisorLink) {
 	update := supervisor.Update{Signal: sig}
 	fromKeyboard := sig == syscall.SIGINT || sig == syscall.SIGQUIT
 	if link.groupSignals == nil && !j.Spec.OwnGroup && fromKeyboard {
-		// Without a witness, assume that the user typed the signal, so that the whole group has got it.
+		// No helper process reports the signals sent to the whole process group. So assume that the user
+		// typed Ctrl-C or Ctrl-\, which the terminal sends to the whole group.
 		update.GroupSignal = sig
 	}
 	link.send(update)
 	signals.SuspendIfRequested(sig)
 }
 
-// validUntil returns the expiry of the locks as a reading of the supervisor's clock. For a lost lock
-// the result is in the past. The supervisor keeps the latest expiry that it was sent, so a job whose
-// lock is lost early still gets its grace period.
+// validUntil returns the expiry of the locks on the supervisor's clock. For a lost lock the result is in the
+// past. The supervisor ignores an expiry that is earlier than one it already has, so the job still gets its
+// grace period in that case.
 func (j *Job) validUntil() time.Duration {
 	// The supervisor's clock is read first, so that a pause between the two readings makes the result
 	// too early rather than too late.
@@ -120,8 +124,8 @@ func (j *Job) startSupervisorGoroutine() supervisorLink {
 		outcome <- supervisor.RunInProcess(j.Spec, updates, j.Notices)
 	}()
 	send := func(update supervisor.Update) {
-		// An empty update follows each real one. The supervisor takes the empty update only after it
-		// has acted on the real one.
+		// To wait until the supervisor has acted on the update, an empty update is sent after it. The channel
+		// is unbuffered, so that second send completes only when the supervisor is done with the first.
 		for _, next := range []supervisor.Update{update, {}} {
 			select {
 			case updates <- next:

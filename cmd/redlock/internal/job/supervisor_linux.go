@@ -28,7 +28,8 @@ type supervisorProcess struct {
 	ready atomic.Bool
 	// exited receives the supervisor's wait status when the process has ended.
 	exited chan syscall.WaitStatus
-	// witness detects signals to redlock's process group. It is nil if the job has a group of its own.
+	// witness is the helper process that detects signals sent to redlock's whole process group. It is nil if
+	// the job has a group of its own, or if the helper could not be started.
 	witness *witness
 	// orphanFinder finds the processes of the job if the supervisor is killed.
 	orphanFinder proctree.Procfs
@@ -85,9 +86,9 @@ func (j *Job) takeTerminatingSignal() syscall.Signal {
 	return 0
 }
 
-// startAndAwaitReady starts the supervisor process, and returns when the supervisor is ready or has
-// failed. Until it is ready, a signal such as Ctrl-C ends the supervisor like any other program.
-// Such a terminating signal is returned together with the error.
+// startAndAwaitReady starts the supervisor process, and returns when the supervisor is ready or has failed. A
+// supervisor that is not yet ready catches no signals, so Ctrl-C may end it. If a terminating signal has
+// ended it, that signal is returned together with the error.
 func (p *supervisorProcess) startAndAwaitReady() (endedBy syscall.Signal, err error) {
 	if err := p.spawn(); err != nil {
 		_ = p.socket.Close()
@@ -117,8 +118,9 @@ func (p *supervisorProcess) spawn() error {
 	p.socket = os.NewFile(uintptr(fds[0]), "supervisor")
 	p.reports = gob.NewDecoder(p.socket)
 	defer syscall.Close(fds[1])
-	// A duplicated descriptor stays open across exec, under a number that was free. ExtraFiles would
-	// use number 3, which the caller of redlock may have opened for the job.
+	// The supervisor inherits the socket as a duplicated descriptor, which stays open across exec and gets an
+	// unused number. ExtraFiles would use descriptor 3, which the caller of redlock may have opened for the
+	// job.
 	inheritedFD, err := syscall.Dup(fds[1])
 	if err != nil {
 		return err
@@ -129,7 +131,8 @@ func (p *supervisorProcess) spawn() error {
 	cmd.Stdin = os.Stdin
 	cmd.Stdout = os.Stdout
 	cmd.Stderr = os.Stderr
-	// If the job is to share redlock's group, the supervisor leaves that group only after starting the job.
+	// A job inherits the supervisor's process group. So if the job must share redlock's group, the supervisor
+	// starts in that group, and leaves it after starting the job.
 	cmd.SysProcAttr.Setpgid = p.job.Spec.OwnGroup
 	if err := cmd.Start(); err != nil {
 		return err
@@ -190,7 +193,8 @@ func (p *supervisorProcess) awaitOutcome() supervisor.Outcome {
 			return p.killOrphanedJob()
 		}
 		if report.Outcome != nil {
-			// If redlock exited first, the supervisor could stay a zombie under an init that reaps nothing.
+			// Wait until the supervisor has been reaped. If redlock exited first, the supervisor could remain
+			// a zombie, because the init process of a container may never reap it.
 			<-p.exited
 			return *report.Outcome
 		}
@@ -198,9 +202,9 @@ func (p *supervisorProcess) awaitOutcome() supervisor.Outcome {
 	}
 }
 
-// killOrphanedJob kills the job of a supervisor that has died, because nothing would end that job if
-// redlock were stopped. The kernel has killed the command already, and has made the command's
-// descendants children of redlock.
+// killOrphanedJob kills the job after its supervisor has died. Without a supervisor, nothing would end the
+// job while redlock is suspended. The kernel has already killed the command itself, and has made redlock the
+// parent of those processes of the job that lost their parent.
 func (p *supervisorProcess) killOrphanedJob() supervisor.Outcome {
 	<-p.exited
 	chans.TrySend(p.job.Notices, "the "+supervisorName+" process has died, and the job is killed")

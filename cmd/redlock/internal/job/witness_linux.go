@@ -14,10 +14,10 @@ import (
 // witness is a helper process that only reports the signals it receives. It runs in the process group
 // that redlock shares with a job in the foreground of a terminal.
 //
-// A process cannot tell whether a signal was sent to it alone or to its whole group. But redlock must
-// forward "kill -INT pid", and must not forward Ctrl-C, which the job has received already. A signal
-// that also reaches the witness was sent to the group. The supervisor cannot play this role, because it
-// has to stay outside the group.
+// A process cannot tell whether a signal was sent to it alone or to its whole group. But redlock needs to
+// know: it must forward "kill -INT pid", and must not forward Ctrl-C, which the job has received already. If
+// the witness receives the signal too, the signal was sent to the group. The supervisor cannot play this
+// role, because it has to stay outside the group.
 //
 // The methods discardSignals and stop do nothing on a nil witness.
 type witness struct {
@@ -26,8 +26,9 @@ type witness struct {
 	groupSignals chan syscall.Signal
 }
 
-// startWitness starts a witness and waits until it is ready. It returns nil on failure, because the
-// job is protected by its locks just as well without a witness.
+// startWitness starts the helper process that reports signals sent to the process group, and waits until it
+// is ready. It returns nil on failure. That is not an error, because the locks protect the job without this
+// helper too.
 func startWitness() *witness {
 	runtime.LockOSThread() // The kernel kills the witness when the thread that started it ends.
 	cmd := helperCommand(witnessName)
@@ -48,7 +49,8 @@ func startWitness() *witness {
 	return w
 }
 
-// relaySignals copies signal numbers from the output of the witness to w.groupSignals until the witness ends.
+// relaySignals reads signal numbers from the output of the witness process and sends them on w.groupSignals,
+// until that process ends.
 func (w *witness) relaySignals(output io.ReadCloser) {
 	defer output.Close()
 	var number [1]byte

@@ -33,7 +33,7 @@ type listedLock struct {
 	Name string `json:"name"`
 	// Held is false if the lock may or may not be held, depending on nodes that did not answer.
 	Held bool `json:"held"`
-	// Holder is the meta text of the holder.
+	// Holder is the text with which the holder describes itself (see redlock.Meta).
 	Holder string `json:"holder,omitempty"`
 	// Readers are the shortened values of the holders of a shared lock.
 	Readers []string       `json:"readers,omitempty"`

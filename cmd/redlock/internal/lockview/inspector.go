@@ -1,9 +1,9 @@
 // Package lockview reads from the nodes who holds a lock or the permits of a semaphore, and presents
 // the result. The subcommands inspect, list, unlock and exec share it.
 //
-// An [Inspector] combines what Locker.Inspect returns with the token counter and the queue length that
-// it reads from each node directly. The result is a [Lock] or a [Semaphore], whose exported fields are
-// the JSON output of "redlock inspect". The package writes nothing to the nodes.
+// An [Inspector] combines what Locker.Inspect returns with the token counter and the queue length that it
+// reads from each node directly. The result is a [Lock] or a [Semaphore], whose JSON encoding is the output
+// of "redlock inspect". The package writes nothing to the nodes.
 package lockview
 
 import (
@@ -55,7 +55,7 @@ func (in Inspector) Inspect(name string, permits *int) (cli.Report, error) {
 type nodeCounts struct {
 	// tokenCounter is the counter from which the name's fencing tokens are taken.
 	tokenCounter uint64
-	// waiters is the number of live entries in the name's queue.
+	// waiters is the number of unexpired entries in the queue of those who wait for the name.
 	waiters int
 }
 
@@ -65,7 +65,8 @@ func (in Inspector) readCounts(name string) []nodeCounts {
 	key := in.Flags.Keys().Key(name)
 	queueKeys := []string{keyspace.Queue(key)}
 	if family := keyspace.Family(key); family != key {
-		// The name is a slot of a semaphore, and waiters for a permit are in the semaphore's queue.
+		// The name is that of one permit of a semaphore. Those who wait for a permit are in the semaphore's
+		// queue.
 		queueKeys = append(queueKeys, keyspace.SemaphoreQueue(family))
 	}
 	all, _ := connect.AskAll(in.Flags, connect.LockTimeout, func(client *redis.Client) nodeCounts {
@@ -88,7 +89,8 @@ func countLiveEntries(ctx context.Context, client *redis.Client, queueKey string
 	members, _ := client.Do(ctx, "ZRANGEBYSCORE", queueKey, "-inf", fmt.Sprint("(", -now.UnixMilli())).StringSlice()
 	live := 0
 	for _, member := range members {
-		// A member that begins with "!" holds the expiry of a queue entry. Other members stand for agents.
+		// Each queue entry has one member that begins with "!" and holds its expiry. The other members in
+		// this range stand for waiting clients, not for entries, and are not counted.
 		if strings.HasPrefix(member, "!") {
 			live++
 		}
@@ -103,8 +105,8 @@ func (in Inspector) redact(value string) string {
 		return value
 	}
 	random, meta, _ := strings.Cut(value, ":")
-	// The end is shown because all values of one Locker begin alike. It is cut between characters
-	// because a value written by another library may be any text.
+	// The end of the value is shown, because all values of one Locker begin alike. The value is cut by runes
+	// rather than bytes, because a value written by another library may be any text.
 	runes := []rune(random)
 	suffix := "…" + string(runes[len(runes)-min(8, len(runes)/2):])
 	if meta == "" {
@@ -113,7 +115,7 @@ func (in Inspector) redact(value string) string {
 	return suffix + " " + meta
 }
 
-// maxNamedReaders is how many meta texts DescribeReaders lists at most.
+// maxNamedReaders is how many holders of a shared lock DescribeReaders names at most.
 const maxNamedReaders = 5
 
 // DescribeReaders returns a phrase such as "2 readers (web-1, web-2)" for the values of a shared lock.

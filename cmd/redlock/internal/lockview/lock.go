@@ -16,16 +16,17 @@ import (
 
 // Lock reports who holds a lock.
 //
-// The nodes store neither the token of a lock nor the time at which it was taken. They store a counter
-// that many names share, and the latest lock on any of those names sets the counter to about the current
-// time. So Token is only an upper bound. Since is never set, because a time derived from the counter
-// would make a lock that has been stuck for hours look new.
+// The nodes store neither the token of a lock nor the time at which it was taken. They store only a counter
+// that many names share. Each new lock on any of those names sets the counter to about the current time. So
+// Token is only an upper bound. The field Since is never set, because a time derived from the counter would
+// make a lock that has been stuck for hours look new.
 type Lock struct {
 	Name string `json:"name"`
 	Held bool   `json:"held"`
-	// MayBeHeld is true if the nodes that did not answer could complete a majority for some value.
+	// MayBeHeld is true if no holder was found on a majority, but there could be one if the nodes that did
+	// not answer were counted.
 	MayBeHeld bool `json:"may_be_held"`
-	// Holder is the meta text of the holder.
+	// Holder is the text with which the holder describes itself (see redlock.Meta).
 	Holder string `json:"holder,omitempty"`
 	// Value is the holder's value, shortened unless Inspector.ShowValues is set.
 	Value string `json:"value,omitempty"`
@@ -38,7 +39,8 @@ type Lock struct {
 	Left display.Millis `json:"left_ms"`
 	// Waiting is the number of waiters in the longest queue of any node.
 	Waiting int `json:"waiting"`
-	// PermitsHeld counts the held permits of a semaphore with this name, if no node has such a lock.
+	// PermitsHeld is the number of held permits if the name belongs to a semaphore. It is only set if no node
+	// has an ordinary lock of this name.
 	PermitsHeld int `json:"permits_held,omitempty"`
 	// AgreeingNodes is the number of nodes that have the holder's value.
 	AgreeingNodes int `json:"agree"`
@@ -77,12 +79,13 @@ func (in Inspector) InspectLock(name string) (*Lock, error) {
 	return lock, err
 }
 
-// Summarize converts a state that the caller has already read. The result has no tokens and no waiters.
+// Summarize builds a Lock from a state that the caller has already read. It asks no node, so the result has
+// no tokens and no number of waiters.
 func (in Inspector) Summarize(state redlock.State) *Lock {
 	return in.newLock(state, make([]nodeCounts, len(in.Flags.Nodes)))
 }
 
-// newLock combines the library's state of a lock with the counts of each node.
+// newLock builds a Lock from the library's state and from each node's token counter and number of waiters.
 func (in Inspector) newLock(state redlock.State, counts []nodeCounts) *Lock {
 	lock := &Lock{
 		Name:     state.Name,

@@ -50,7 +50,8 @@ func (in Inspector) inspectSemaphore(name string, permits int) (*Semaphore, erro
 		return semaphore, err
 	}
 	for _, state := range states {
-		// All slots share one token counter, which says nothing about a single slot and is left out.
+		// Summarize leaves out the token counter. All permits share that counter, so it says nothing about
+		// one of them.
 		lock := in.Summarize(state)
 		semaphore.Slots = append(semaphore.Slots, Slot{
 			Name:          state.Name,

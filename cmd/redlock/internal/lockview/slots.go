@@ -14,14 +14,14 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// slotsPerGroup is how many slots of a semaphore are inspected at a time.
+// slotsPerGroup is how many slots of a semaphore are inspected at a time. A slot is the key of one permit.
 const slotsPerGroup = protocol.MaxSlotsReadDirectly
 
 // inspectSlots returns the same states as Semaphore.Inspect, which sends one request for each slot.
 // Most slots of a large semaphore are usually free. So after the first group of slots, inspectSlots
 // checks with one command per group whether any of its keys exists, and skips the empty groups.
 func (in Inspector) inspectSlots(name string, permits int) ([]redlock.State, error) {
-	// Too many permits are passed on to the library too, so that the user gets the library's error.
+	// An invalid number above MaxPermits goes to the library too, so that the user gets the library's error.
 	if permits <= slotsPerGroup || permits > redlock.MaxPermits {
 		return in.Locker.Semaphore(name, permits).Inspect(context.Background())
 	}
@@ -49,7 +49,8 @@ func (in Inspector) inspectSlots(name string, permits int) ([]redlock.State, err
 	return states, err
 }
 
-// asFreeSlot returns the replies that the same nodes would give for a free slot: no value, and the same errors.
+// asFreeSlot returns a copy of the replies that keeps only each node's address and error. The copy is what
+// those nodes would reply for a permit that nobody holds.
 func asFreeSlot(replies []redlock.NodeState) []redlock.NodeState {
 	var free []redlock.NodeState
 	for _, reply := range replies {

@@ -4,5 +4,5 @@ package proctree
 
 import "syscall"
 
-// DieWithParent does nothing. Only on Linux does a new process get a signal when its parent ends.
+// DieWithParent does nothing. Only on Linux does redlock have the kernel kill a process when its parent ends.
 func DieWithParent(*syscall.SysProcAttr) {}

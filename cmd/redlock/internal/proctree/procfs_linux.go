@@ -32,7 +32,8 @@ func (p Procfs) Descendants() []Process {
 		}
 	}
 	found := childrenOf[os.Getpid()]
-	// The files are read one after another, so they may show a cycle. Removing the root breaks it.
+	// Processes come and go while /proc is read, so the parent links may form a cycle through this process.
+	// Removing the entry of this process keeps the loop below from running forever.
 	delete(childrenOf, os.Getpid())
 	for i := 0; i < len(found); i++ {
 		found = append(found, childrenOf[found[i].PID]...)

@@ -5,7 +5,8 @@
 // and searches /proc, so it finds every descendant. On other Unix systems the tree is the command and
 // its process group. Elsewhere the tree is only the command.
 //
-// The package decides nothing about timing: package supervisor says when to signal or kill.
+// Package supervisor decides when to signal or kill. This package only suggests the pause between repeated
+// attempts to kill, in [KillInterval].
 package proctree
 
 import (
@@ -68,11 +69,12 @@ type Config struct {
 
 	// OwnGroup gives the command a new process group. Otherwise it joins the group of the calling process.
 	OwnGroup bool
-	// HolderPID is the process ID of the redlock process that holds the locks. Notices name it.
+	// HolderPID is the process ID of the redlock process that holds the locks. It appears in messages to the
+	// user.
 	HolderPID int
 	// Finder finds the descendants of the calling process. It is nil on systems that cannot do so.
 	Finder Finder
-	// Notify passes a notice on to the user.
+	// Notify queues a message that redlock prints for the user.
 	Notify func(format string, args ...any)
 }
 

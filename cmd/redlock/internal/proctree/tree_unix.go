@@ -26,7 +26,7 @@ type unixTree struct {
 	state      State
 	// childSignals receives SIGCHLD.
 	childSignals chan os.Signal
-	// reportedPIDs holds the processes of other users about which the user has had a notice.
+	// reportedPIDs holds the IDs of the processes that redlock may not signal and has already warned about.
 	reportedPIDs map[int]bool
 }
 
@@ -76,8 +76,8 @@ func (t *unixTree) Poll() State {
 		t.groupEnded = syscall.Kill(-t.groupID, 0) != nil
 	}
 	if t.config.Finder != nil {
-		// Orphans become children of this process, so a job without children is over. Unlike a
-		// search of all processes, this test cannot miss a process that forks and exits.
+		// This process adopts the orphans of the job, so the job is over when this process has no children
+		// left. A search of all processes could miss one that forks and exits, but this test cannot.
 		t.state.Running = hasChildren
 	} else {
 		t.state.Running = !t.state.CommandEnded || t.hasLiveOwnGroup()
@@ -114,8 +114,8 @@ func (t *unixTree) handleCommandStatus(status syscall.WaitStatus) {
 	case status.Signaled():
 		t.state = State{CommandEnded: true, ExitStatus: signals.ExitStatus(status.Signal()), EndedBy: status.Signal()}
 	case status.StopSignal() == syscall.SIGTTIN || status.StopSignal() == syscall.SIGTTOU:
-		// The terminal stops a whole process group. If redlock is in that group, no notice is
-		// needed: the shell reports the stop, and the lock is not renewed.
+		// The terminal stops a whole process group. If redlock is in that group, no warning is needed: the
+		// shell reports the stop, and the stopped redlock no longer renews the lock.
 		groupID, _ := syscall.Getpgid(t.commandPID)
 		if t.config.OwnGroup || groupID != t.groupID {
 			t.config.Notify("the command is stopped, since it asks for the terminal in the background; "+
@@ -156,8 +156,9 @@ func (t *unixTree) Kill() {
 	if t.hasLiveOwnGroup() {
 		_ = syscall.Kill(-t.groupID, syscall.SIGKILL)
 	}
-	// The search for all descendants takes a while, and would miss a process that keeps forking and
-	// exiting. Such a process is an orphan and so a direct child, which the quick search finds.
+	// Direct children are killed first, because they can be listed quickly. The slower search for all
+	// descendants would miss a process that keeps forking and exiting. Such a process is an orphan, and so
+	// has become a direct child.
 	if t.config.Finder != nil {
 		for _, pid := range t.config.Finder.Children() {
 			_ = syscall.Kill(pid, syscall.SIGKILL)
@@ -199,8 +200,8 @@ func (t *unixTree) partOf(process Process) Part {
 	return DetachedOthers
 }
 
-// reportIfOtherUser gives the user one notice about a process that redlock may not signal. The children
-// of such a process get no notice, because whoever ends the parent ends them too.
+// reportIfOtherUser warns once about a process that redlock may not signal because it belongs to another
+// user. There is no warning for its children, because whoever ends the parent ends them too.
 func (t *unixTree) reportIfOtherUser(process Process) {
 	if t.reportedPIDs[process.PID] || !belongsToOtherUser(process.PID) || belongsToOtherUser(process.ParentPID) {
 		return

@@ -11,8 +11,9 @@ import (
 	"syscall"
 )
 
-// NotifyUnlessIgnored calls signal.Notify for those signals that were not ignored when this program
-// started. A signal that nohup or a shell's background job ignores stays ignored, also for the job.
+// NotifyUnlessIgnored calls signal.Notify for those of the wanted signals that are not ignored. So SIGHUP
+// under nohup, and SIGINT in a shell's background job, stay ignored, also for the job. Go preserves an
+// inherited "ignore" only for these two signals.
 func NotifyUnlessIgnored(channel chan<- os.Signal, wanted ...os.Signal) {
 	for _, sig := range wanted {
 		if !signal.Ignored(sig) {

@@ -21,14 +21,15 @@ func NotifyForwarded(channel chan<- os.Signal) {
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
 }
 
-// NotifyJobControl relays to channel the signals that suspend and resume a process. A job in another
-// process group would miss them, but must stop with redlock, which renews no lock while it is stopped.
+// NotifyJobControl relays to channel the signals that suspend and resume a process. They must be forwarded to
+// a job in another process group. That job has to be suspended together with redlock, because a suspended
+// redlock does not renew its locks.
 func NotifyJobControl(channel chan<- os.Signal) {
 	NotifyUnlessIgnored(channel, syscall.SIGTSTP, syscall.SIGCONT)
 }
 
-// SuspendIfRequested stops this process if the signal is SIGTSTP. Catching SIGTSTP in order to forward
-// it has disabled that default action.
+// SuspendIfRequested suspends this process if the signal is SIGTSTP. That does not happen by itself, because
+// redlock catches SIGTSTP in order to forward it.
 func SuspendIfRequested(sig syscall.Signal) {
 	if sig == syscall.SIGTSTP {
 		_ = syscall.Kill(os.Getpid(), syscall.SIGSTOP)

@@ -12,44 +12,50 @@ import (
 // redlock alone, to redlock's process group, or to every process of a service.
 
 const (
-	// signalSpread is how long a sender who signals many processes may need to reach them all.
-	signalSpread = 100 * time.Millisecond
-	// spreadTicks is the number of ticks in signalSpread. The supervisor counts ticks instead of
-	// setting one timer, so that the wait gets longer on a busy machine, where the sender is slow too.
-	spreadTicks = 10
+	// signalForwardDelay is how long a terminating signal waits before it is forwarded. A sender that signals
+	// many processes, such as systemd, may need this long to reach them all.
+	signalForwardDelay = 100 * time.Millisecond
+	// forwardDelayTicks is the number of ticks into which signalForwardDelay is divided. The supervisor
+	// counts ticks instead of setting one timer. On a busy machine ticks are missed, so the wait gets longer,
+	// which gives a slow sender more time.
+	forwardDelayTicks = 10
 	// tickInterval is the time between two ticks of a countdown.
-	tickInterval = signalSpread / spreadTicks
+	tickInterval = signalForwardDelay / forwardDelayTicks
 
-	// sameSignalWindow is how far apart two processes may receive a signal for both deliveries to
-	// count as the same signal.
+	// sameSignalWindow is the time within which two processes must receive a signal for the supervisor to
+	// assume that it was sent to both together.
 	sameSignalWindow = time.Second
 )
 
 // signalHistory records which processes have received which signals.
 type signalHistory struct {
-	// ticksUntilForward holds the signals that wait to be forwarded to the job, each with its countdown.
+	// ticksUntilForward maps each signal that waits to be forwarded to the job to the number of ticks left to
+	// wait.
 	ticksUntilForward map[syscall.Signal]int
-	// directDeliveries holds the signals that reached the job directly from their sender.
+	// directDeliveries records, for each signal, when and where the job last received it directly from a
+	// sender other than the supervisor.
 	directDeliveries map[syscall.Signal]delivery
 	// redlockReceivedAt holds the time at which redlock last reported each terminating signal.
 	redlockReceivedAt map[syscall.Signal]time.Duration
-	// supervisorOnlyAt holds the arrival times of signals that the supervisor has received and
-	// redlock has not reported.
-	supervisorOnlyAt map[syscall.Signal]time.Duration
+	// onlySupervisorReceivedAt holds the arrival time of each signal that has reached the supervisor process
+	// but, so far, not the redlock process.
+	onlySupervisorReceivedAt map[syscall.Signal]time.Duration
 	// lastForwarded is the terminating signal that was forwarded most recently.
 	lastForwarded syscall.Signal
-	// lastForwardReached is the part of the job that has received lastForwarded, from any sender.
-	lastForwardReached proctree.Part
-	// gotSIGTERM is the part of the job that has received SIGTERM, from any sender.
-	gotSIGTERM proctree.Part
+	// lastForwardRecipients selects the processes of the job that have received the signal lastForwarded,
+	// either from the supervisor or directly.
+	lastForwardRecipients proctree.Part
+	// sigtermRecipients selects the processes of the job that have received SIGTERM, either from the
+	// supervisor or directly.
+	sigtermRecipients proctree.Part
 }
 
 func newSignalHistory() signalHistory {
 	return signalHistory{
-		ticksUntilForward: map[syscall.Signal]int{},
-		directDeliveries:  map[syscall.Signal]delivery{},
-		redlockReceivedAt: map[syscall.Signal]time.Duration{},
-		supervisorOnlyAt:  map[syscall.Signal]time.Duration{},
+		ticksUntilForward:        map[syscall.Signal]int{},
+		directDeliveries:         map[syscall.Signal]delivery{},
+		redlockReceivedAt:        map[syscall.Signal]time.Duration{},
+		onlySupervisorReceivedAt: map[syscall.Signal]time.Duration{},
 	}
 }
 
@@ -62,48 +68,50 @@ type delivery struct {
 // terminateOnce sends SIGTERM to those of the given processes that have not had SIGTERM yet.
 // Many programs abandon their clean-up at a second SIGTERM.
 func (s *supervisor) terminateOnce(parts proctree.Part) {
-	s.gotSIGTERM |= s.reachedDirectly(syscall.SIGTERM)
-	parts &^= s.gotSIGTERM
+	s.sigtermRecipients |= s.reachedDirectly(syscall.SIGTERM)
+	parts &^= s.sigtermRecipients
 	if parts == 0 {
 		return
 	}
-	s.gotSIGTERM |= parts
+	s.sigtermRecipients |= parts
 	s.processes.Signal(syscall.SIGTERM, parts)
 	s.processes.Signal(signals.Continue, parts) // A stopped process would not act on SIGTERM.
 }
 
-// handleRedlockSignal handles a signal that redlock has received. A terminating signal is forwarded
-// only after signalSpread, when the supervisor knows whether the sender has signalled the job too.
+// handleRedlockSignal handles a signal that the redlock process has received. A terminating signal is
+// forwarded only after signalForwardDelay. By then the supervisor knows whether the sender has signalled the
+// job too.
 func (s *supervisor) handleRedlockSignal(sig syscall.Signal) {
 	if !signals.IsTerminating(sig) {
 		s.processes.Signal(sig, proctree.Recipients(sig, s.spec.OwnGroup))
 		return
 	}
 	s.redlockReceivedAt[sig] = s.now()
-	delete(s.supervisorOnlyAt, sig)
+	delete(s.onlySupervisorReceivedAt, sig)
 	if signals.RequestsStop(sig) {
 		s.outcome.StopRequested = true
 	}
 	_, alreadyPending := s.ticksUntilForward[sig] // For example, timeout(1) sends each signal twice.
 	if !alreadyPending && s.phase < phaseStopping {
-		s.ticksUntilForward[sig] = spreadTicks
+		s.ticksUntilForward[sig] = forwardDelayTicks
 	}
 }
 
-// handleOwnSignal handles a signal that the supervisor process has received. If redlock receives the
-// same signal, the sender has signalled every process of a service, including the job. If redlock does
-// not, as after "kill $PPID" in the job, handleTick later treats the signal as one sent to redlock.
+// handleOwnSignal handles a signal that the supervisor process has received. If redlock receives that signal
+// too, the sender is taken to have signalled every process of a service, including the job. If only the
+// supervisor receives it, as after "kill $PPID" in the job, handleTick later treats it as sent to redlock.
 func (s *supervisor) handleOwnSignal(sig syscall.Signal) {
 	s.recordDirectDelivery(sig, proctree.WholeJob)
 	receivedAt, received := s.redlockReceivedAt[sig]
 	redlockGotItToo := received && s.now()-receivedAt < sameSignalWindow
 	if signals.IsTerminating(sig) && !redlockGotItToo {
-		s.supervisorOnlyAt[sig] = s.now()
+		s.onlySupervisorReceivedAt[sig] = s.now()
 	}
 }
 
-// handleTick advances all countdowns, forwards the signals that are due, and accepts signals that
-// only the supervisor has received within sameSignalWindow.
+// handleTick advances all countdowns and forwards the signals that are due. It also checks the signals that
+// only the supervisor has received. If redlock has still not reported one after sameSignalWindow, that signal
+// is handled as if redlock had received it.
 func (s *supervisor) handleTick() {
 	s.settleTicksLeft = max(s.settleTicksLeft-1, 0)
 	for sig := range s.ticksUntilForward {
@@ -113,7 +121,7 @@ func (s *supervisor) handleTick() {
 			s.forward(sig)
 		}
 	}
-	for sig, receivedAt := range s.supervisorOnlyAt {
+	for sig, receivedAt := range s.onlySupervisorReceivedAt {
 		if s.now()-receivedAt >= sameSignalWindow {
 			s.handleRedlockSignal(sig)
 		}
@@ -122,9 +130,9 @@ func (s *supervisor) handleTick() {
 
 // forward sends a terminating signal to those processes of the job that have not received it directly.
 //
-// Processes outside the job's process group get neither SIGHUP nor a signal that was sent to the group,
-// such as Ctrl-C. A program may keep running after those signals, and may have moved its children out
-// of the group to shield them.
+// SIGHUP, and a signal that was sent to the process group such as Ctrl-C, go only to the job's process group
+// and to the command itself. Other processes that have left the group do not get them. A program may keep
+// running after those signals, and may have moved its children out of the group to shield them.
 func (s *supervisor) forward(sig syscall.Signal) {
 	alreadyReached := s.reachedDirectly(sig)
 	targets := proctree.WholeJob
@@ -134,9 +142,9 @@ func (s *supervisor) forward(sig syscall.Signal) {
 	s.processes.Signal(sig, targets&^alreadyReached)
 	s.processes.Signal(signals.Continue, targets|alreadyReached)
 	s.lastForwarded = sig
-	s.lastForwardReached = targets | alreadyReached
+	s.lastForwardRecipients = targets | alreadyReached
 	if sig == syscall.SIGTERM {
-		s.gotSIGTERM |= s.lastForwardReached
+		s.sigtermRecipients |= s.lastForwardRecipients
 	}
 }
 
@@ -145,8 +153,8 @@ func (s *supervisor) recordDirectDelivery(sig syscall.Signal, parts proctree.Par
 	s.directDeliveries[sig] = delivery{at: s.now(), parts: parts | s.reachedDirectly(sig)}
 }
 
-// reachedDirectly returns the part of the job that has received the signal from another sender within
-// the last sameSignalWindow.
+// reachedDirectly returns which processes of the job have recently received sig from a sender other than the
+// supervisor. Deliveries older than sameSignalWindow do not count.
 func (s *supervisor) reachedDirectly(sig syscall.Signal) proctree.Part {
 	last := s.directDeliveries[sig]
 	if s.now()-last.at >= sameSignalWindow {

@@ -12,7 +12,7 @@ import (
 // encoding/gob, which preserves strings that are not UTF-8. Every point in time is a reading of Now,
 // a clock that both processes share.
 
-// MaxPendingNotices is how many notices may wait for a blocked reader before further ones are dropped.
+// MaxPendingNotices is how many messages for the user may wait to be printed. Further ones are dropped.
 const MaxPendingNotices = 64
 
 // These exit statuses mean that the command could not be started. Shells use the same numbers.
@@ -36,13 +36,14 @@ type Spec struct {
 	ValidUntil time.Duration
 	// Grace is the time that the job gets between SIGTERM and SIGKILL.
 	Grace time.Duration
-	// KillMargin is how long before ValidUntil the job is killed at the latest.
+	// KillMargin is a safety margin: the job gets SIGKILL at least this long before ValidUntil.
 	KillMargin time.Duration
 }
 
 // Update is any message to a supervisor after the Spec. Fields with the zero value are ignored.
 type Update struct {
-	// ValidUntil is the new expiry of the locks after a renewal. The supervisor keeps the latest value.
+	// ValidUntil is the new expiry of the locks after a renewal. The supervisor ignores it if it is earlier
+	// than the expiry that the supervisor already has.
 	ValidUntil time.Duration
 	// LockLost reports that a lock was lost before it expired.
 	LockLost bool
@@ -71,7 +72,8 @@ type Outcome struct {
 	Started bool
 	// StartError is the reason why the command could not be started.
 	StartError string
-	// Expired is true if the supervisor ended the job because the locks were not renewed in time.
+	// Expired is true if the locks were not renewed in time, so that the supervisor ended the job or did not
+	// start it.
 	Expired bool
 	// StopRequested is true if a signal asked the job to end.
 	StopRequested bool

@@ -59,12 +59,14 @@ func Main() {
 	_ = toRedlock.Encode(Report{Outcome: &s.outcome})
 }
 
-// leaveJobControl keeps the supervisor running when redlock's process group is stopped or killed. It
-// must be called after the command has started, since the command inherits the group and ignored signals.
+// leaveJobControl makes sure that the supervisor keeps running when redlock's process group is stopped or
+// killed. It must be called after the command has started, because the command would otherwise inherit the
+// new process group and the ignored signals.
 //
-// If the job shares redlock's group, the supervisor needs a new session, not just a new group. With a
-// parent in the same session, the job's group would never count as orphaned. Ctrl-Z would then stop
-// the job even where no shell can resume it, as under "ssh -t host redlock exec …".
+// If the job shares redlock's group, the supervisor needs a new session, not just a new group. The kernel
+// ignores Ctrl-Z for an orphaned process group, which no shell could resume, as under "ssh -t host redlock
+// exec …". With a supervisor in another group of the same session, the job's group would never count as
+// orphaned.
 func leaveJobControl(spec Spec) {
 	if !spec.OwnGroup {
 		_, _ = syscall.Setsid() // Setsid fails only for the leader of a group, which this process is not.

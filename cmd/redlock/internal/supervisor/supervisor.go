@@ -47,19 +47,20 @@ type supervisor struct {
 	processes proctree.Tree
 	// now reads the clock on which all times of the supervisor are measured. Tests replace it.
 	now func() time.Duration
-	// notices takes lines for the user.
+	// notices is the queue of messages that redlock prints for the user.
 	notices chan<- string
 
 	phase phase
 	// phaseBegan is when the job entered its current phase.
 	phaseBegan time.Duration
-	// validUntil is the latest expiry of the locks that redlock has sent.
+	// validUntil is when the locks expire: the maximum of all expiry times that redlock has sent.
 	validUntil time.Duration
 	// lockLost is set once the job is being ended because its locks are lost or about to expire.
 	lockLost bool
 	// outcome is filled in as the job proceeds, and is complete when run returns.
 	outcome Outcome
-	// settleTicksLeft counts down the ticks that remain of the phase settling.
+	// settleTicksLeft counts down the short wait after the command has ended (phaseSettling), during which a
+	// signal that ended the command may still reach redlock.
 	settleTicksLeft int
 
 	signalHistory
@@ -151,10 +152,11 @@ func (s *supervisor) run(updates <-chan Update, ownSignals <-chan os.Signal, dea
 	}
 }
 
-// needsTicks reports whether a countdown is active. The phase stopping needs ticks as well, to poll
-// for the end of processes that are not direct children, which no SIGCHLD announces.
+// needsTicks reports whether the supervisor needs its ticker, which is the case while a countdown is active.
+// It is also the case in phaseStopping: the supervisor must then poll, because SIGCHLD announces only the end
+// of direct children.
 func (s *supervisor) needsTicks() bool {
-	return len(s.ticksUntilForward) > 0 || len(s.supervisorOnlyAt) > 0 ||
+	return len(s.ticksUntilForward) > 0 || len(s.onlySupervisorReceivedAt) > 0 ||
 		s.phase == phaseSettling || s.phase == phaseStopping
 }
 
@@ -167,7 +169,7 @@ func (s *supervisor) advance(state proctree.State) (done bool) {
 	}
 	if s.phase == phaseRunning && state.CommandEnded {
 		s.enterPhase(phaseSettling)
-		s.settleTicksLeft = spreadTicks
+		s.settleTicksLeft = forwardDelayTicks
 	}
 	if s.phase == phaseSettling && s.settleTicksLeft == 0 && len(s.ticksUntilForward) == 0 {
 		if s.reachedDirectly(syscall.SIGTERM) != 0 || s.reachedDirectly(syscall.SIGINT) != 0 {
@@ -207,7 +209,8 @@ func (s *supervisor) terminateAt() time.Duration {
 	return s.validUntil - max(s.spec.Grace, s.spec.KillMargin)
 }
 
-// killAt returns when a job in the phase stopping gets SIGKILL.
+// killAt returns when a job that was asked to end gets SIGKILL: after the grace period, or shortly before the
+// locks expire if that is earlier.
 func (s *supervisor) killAt() time.Duration {
 	return min(s.phaseBegan+s.spec.Grace, s.validUntil-s.spec.KillMargin)
 }
@@ -252,14 +255,17 @@ func (s *supervisor) handleLockLost() {
 	}
 }
 
-// stopLeftovers begins to end the processes that remain after a command that did not end by itself.
-// The parameter endedBy is the signal that ended the command, or 0 if the command exited on request.
+// stopLeftovers begins to end the processes that the command has left behind, after a signal has ended the
+// command or asked it to stop. The parameter endedBy is the signal that ended the command, or 0 if the
+// command exited normally.
 func (s *supervisor) stopLeftovers(endedBy syscall.Signal) {
 	s.enterPhase(phaseStopping)
-	// Processes that have just had a signal are cleaning up. They get half of the grace period before SIGTERM.
-	cleaningUp := s.lastForwardReached
+	// Processes that have just received a signal are presumably cleaning up. They get SIGTERM only after half
+	// of the grace period.
+	cleaningUp := s.lastForwardRecipients
 	if endedBy != 0 && endedBy != s.lastForwarded {
-		// The last forwarded signal did not end the command, so that signal is not why the job ends.
+		// The command died of another signal than the one forwarded last. So the processes that got the
+		// forwarded signal cannot be assumed to be cleaning up.
 		cleaningUp = 0
 	}
 	cleaningUp |= s.reachedDirectly(endedBy) | s.reachedDirectly(syscall.SIGINT)

@@ -12,8 +12,8 @@ import (
 // inspectAgainAdvice ends a message about nodes that did not answer.
 const inspectAgainAdvice = ". Look again with redlock inspect"
 
-// describeIfFree reports whether an inspection shows that there is nothing to delete, and returns
-// the words for that case.
+// describeIfFree reports whether the lock or semaphore is free, so that there is nothing to delete. It also
+// returns the message to print in that case.
 func describeIfFree(state cli.Report) (text string, free bool) {
 	if lock, isLock := state.(*lockview.Lock); isLock {
 		return "nobody holds it", lock.DistinctValues == 0 && lock.SilentNodes == 0

@@ -58,7 +58,8 @@ func (c *Command) Run(streams cli.Streams) int {
 	}
 	err = c.forceUnlock(locker)
 	if err == nil && readErr != nil {
-		// Nodes that were silent before have answered now, and may know of a larger fleet.
+		// Nodes that did not answer before have answered now. They may show that --nodes is incomplete, so
+		// the list is checked again.
 		err = c.VerifyRead(nil)
 	}
 	if err != nil {
