@@ -11,9 +11,9 @@ import (
 	"github.com/quorumlock/redlock/internal/settings"
 )
 
-// checkClientType returns an error if a go-redis client cannot be one node. All programs must
-// reach the same master through it. A client that picks among independent servers by itself
-// breaks that: two programs pick differently, and both are granted the same lock.
+// checkClientType returns an error if a go-redis client cannot serve as one node. A node must be the same
+// master for all programs. If a client chooses among independent servers by itself, two programs may choose
+// differently, and both be granted the same lock.
 func checkClientType(s *settings.Locker, client redis.UniversalClient) error {
 	inner := goredis.Unwrap(client)
 	if isNil(inner) {

@@ -70,7 +70,7 @@ func (s *Semaphore) TryDo(ctx context.Context, fn func(ctx context.Context, k *L
 	return do(ctx, k, err, fn)
 }
 
-// do runs fn under the lock k, unless the call for k has failed with acquireErr.
+// do runs fn while holding the lock k, and then releases k. If acquireErr is set, do only returns that error.
 func do(ctx context.Context, k *Lock, acquireErr error, fn func(ctx context.Context, k *Lock) error) error {
 	if acquireErr != nil {
 		return acquireErr

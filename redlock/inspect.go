@@ -197,12 +197,12 @@ func forceUnlock(ctx context.Context, group *broadcast.Group, name string) error
 	return nil
 }
 
-// maxConcurrentNames is how many names forEachName works on at once. That is enough for the requests to
-// share batches, and few enough not to crowd out the requests of locks.
+// maxConcurrentNames is how many names forEachName works on at once. It is high enough for requests to be sent
+// in batches, and low enough not to delay the requests that take and renew locks.
 const maxConcurrentNames = 100
 
-// forEachName calls f for each name concurrently. It returns only the first error, because all errors are
-// about the same nodes.
+// forEachName calls f for each name concurrently. It returns only the first error, since the others would
+// report the same failed nodes.
 func forEachName(names []string, f func(i int, name string) error) error {
 	results := make([]error, len(names))
 	running := make(chan struct{}, maxConcurrentNames)

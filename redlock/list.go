@@ -14,8 +14,8 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// listPageSize is how many names List inspects in one step, so that the requests of locks do not
-// wait behind a long list.
+// listPageSize is how many names List inspects in one step. The limit keeps a long list from delaying the
+// requests that take and renew locks.
 const listPageSize = 256
 
 // List returns the locks whose names begin with prefix, sorted by name, as [Locker.Inspect] shows
@@ -45,7 +45,7 @@ func (l *Locker) List(ctx context.Context, prefix string) ([]State, error) {
 	return list, noQuorum
 }
 
-// certainlyFree reports whether the name is not held, whatever the nodes that did not answer may have.
+// certainlyFree reports whether the name is free for certain, even if the nodes that did not answer have a lock.
 func (s State) certainlyFree() bool {
 	if s.Held {
 		return false

@@ -15,10 +15,10 @@ import (
 // [github.com/quorumlock/redlock/redlocktest].
 type Lock held.Handle
 
-// handle returns the same lock as the type that implements its methods.
+// handle converts k to the internal type that implements its methods.
 func (k *Lock) handle() *held.Handle { return (*held.Handle)(k) }
 
-// asLock converts the results of an acquisition for the user.
+// asLock converts an internal handle to the public type Lock, and passes err through.
 func asLock(h *held.Handle, err error) (*Lock, error) { return (*Lock)(h), err }
 
 // Context returns a context that ends when the lock is released or lost, when the Locker is closed,

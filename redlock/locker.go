@@ -20,14 +20,14 @@ import (
 // needs one Locker per set of nodes.
 type Locker engine.Engine
 
-// engine returns the same Locker as the type that implements its methods.
+// engine converts l to the internal type that implements its methods.
 func (l *Locker) engine() *engine.Engine { return (*engine.Engine)(l) }
 
 func (l *Locker) acquirer() *acquire.Acquirer { return l.engine().Acquirer() }
 
 func (l *Locker) group() *broadcast.Group { return l.acquirer().Group }
 
-// errNoClients is the fault of an empty list of clients.
+// errNoClients is the error for an empty list of clients.
 var errNoClients = errors.New("no nodes: give at least one client (five are usual, or three)")
 
 // New makes a Locker from go-redis clients, each connected to one independent master. It accepts a
@@ -102,13 +102,13 @@ func NewClients(clients []node.Client, opts ...Option) (*Locker, error) {
 	})
 }
 
-// nodeMaker is a Client that makes its own node, and may put a wrapper in front of that node. The simulation
-// of the chaos suite does so, to order the events that happen at the same moment.
+// nodeMaker is a Client that makes its own node, and may wrap that node. The simulation in the chaos tests uses
+// such a wrapper to put simultaneous events in order.
 type nodeMaker interface {
 	NewNode(node.Options) (owned *node.Redis, used node.Node)
 }
 
-// newLocker makes a Locker that owns its nodes.
+// newLocker makes a Locker that creates its nodes with newNode, and closes them when it is closed.
 func newLocker(s settings.Locker, nodeCount int, newNode engine.NodeFactory) (*Locker, error) {
 	e, err := engine.New(engine.Config{Settings: s, NewNodeError: newNodeError}, nodeCount, newNode)
 	return (*Locker)(e), err

@@ -9,7 +9,7 @@ import (
 // LockOption is an option of one lock.
 type LockOption func(*lockConfig)
 
-// lockConfig is what a LockOption changes. settings.ApplyLockOptions depends on its shape.
+// lockConfig is the struct that a LockOption modifies. settings.ApplyLockOptions requires it to have only this field.
 type lockConfig struct{ settings.Lock }
 
 // Lease gives the lock a fixed length d, in place of the TTL. The lock does not renew

@@ -6,10 +6,10 @@ import (
 	"unicode"
 )
 
-// urlStart matches a separator followed by a scheme, which is where the next URL begins. A comma
+// urlStartPattern matches a separator followed by a scheme, which is where the next URL begins. A comma
 // alone is not enough, because it may be part of a password: url.UserPassword does not escape
 // commas.
-var urlStart = regexp.MustCompile(`(^|[\s,;])["'\s\x{feff}]*[a-zA-Z][a-zA-Z0-9+.-]*://`)
+var urlStartPattern = regexp.MustCompile(`(^|[\s,;])["'\s\x{feff}]*[a-zA-Z][a-zA-Z0-9+.-]*://`)
 
 // SplitNodes returns the URLs in a text, for [Open]. The redlock command reads REDLOCK_NODES with it:
 //
@@ -21,15 +21,16 @@ var urlStart = regexp.MustCompile(`(^|[\s,;])["'\s\x{feff}]*[a-zA-Z][a-zA-Z0-9+.
 func SplitNodes(text string) []string {
 	var urls []string
 	begin := 0
-	for _, at := range append(urlStart.FindAllStringIndex(text, -1), []int{len(text)}) {
-		urls = append(urls, splitHosts(text[begin:at[0]])...)
+	for _, at := range append(urlStartPattern.FindAllStringIndex(text, -1), []int{len(text)}) {
+		urls = append(urls, splitAtCommas(text[begin:at[0]])...)
 		begin = at[0]
 	}
 	return urls
 }
 
-// splitHosts splits a text that has at most one scheme. Only commas after the password separate hosts.
-func splitHosts(text string) (urls []string) {
+// splitAtCommas splits text, which has at most one "scheme://", at its commas. Commas before the last "@" may
+// belong to a password, and do not split.
+func splitAtCommas(text string) (urls []string) {
 	at := strings.LastIndex(text, "@") + 1
 	for i, node := range strings.Split(text[at:], ",") {
 		if i == 0 {

@@ -65,18 +65,18 @@ func Open(urls []string, opts ...Option) (*Locker, error) {
 	return l, nil
 }
 
-// parseURL reads the URL of a node. Its errors show no more of the URL than the host: if
-// the URL is wrong, the password may stand anywhere else in it.
+// parseURL parses the URL of a node. Its errors show only the scheme and host, because in a malformed URL the
+// password could be anywhere else.
 func parseURL(raw string) (*redis.Options, error) {
 	switch {
 	case strings.TrimSpace(raw) == "":
-		return nil, badURL("is empty")
+		return nil, badURLError("is empty")
 	case strings.Count(raw, "redis://")+strings.Count(raw, "rediss://")+strings.Count(raw, "unix://") > 1:
-		return nil, badURL("several URLs in one element of the list (SplitNodes separates them)")
+		return nil, badURLError("several URLs in one element of the list (SplitNodes separates them)")
 	}
 	u, err := url.Parse(raw)
 	if err != nil || hasMisplacedAtSign(raw) {
-		return nil, badURL("not a URL")
+		return nil, badURLError("not a URL")
 	}
 	o, err := node.ParseURL(raw)
 	where := "this URL"
@@ -91,16 +91,16 @@ func parseURL(raw string) (*redis.Options, error) {
 		return nil, fmt.Errorf("%s: %w", where, err)
 	case u.Scheme != "redis" && u.Scheme != "rediss" && u.Scheme != "unix":
 		// The scheme is not shown, because it may be a piece of a password that SplitNodes took for a URL.
-		return nil, badURL("unknown scheme")
+		return nil, badURLError("unknown scheme")
 	case u.RawQuery != "":
-		return nil, badURL(where + ": the path, or an option after the ?, is unknown to redis.ParseURL or has a wrong value")
+		return nil, badURLError(where + ": the path, or an option after the ?, is unknown to redis.ParseURL or has a wrong value")
 	case u.Scheme == "unix":
-		return nil, badURL(where + ": no path of a socket")
+		return nil, badURLError(where + ": no path of a socket")
 	}
-	return nil, badURL(where + ": the path is not the number of a database")
+	return nil, badURLError(where + ": the path is not the number of a database")
 }
 
-func badURL(why string) error {
+func badURLError(why string) error {
 	return errors.New(why + ": write redis://user:password@host:6379/0, rediss:// for TLS, or unix:///path, with the password percent-encoded")
 }
 
@@ -119,7 +119,7 @@ func hasMisplacedAtSign(raw string) bool {
 
 // tuneForLocks changes the options of a go-redis client to what a lock needs.
 func tuneForLocks(o *redis.Options, timeout time.Duration) *redis.Options {
-	// go-redis must not retry, because the node repeats requests itself and keeps their order.
+	// go-redis must not retry, because this library repeats requests itself and keeps them in order.
 	o.MaxRetries = -1
 	o.DialTimeout = timeout
 	o.ReadTimeout = timeout

@@ -11,10 +11,10 @@ import (
 // Option is an option of a Locker.
 type Option func(*config)
 
-// config is what an Option changes.
+// config is the struct that an Option modifies.
 type config struct{ settings.Locker }
 
-// resolveOptions applies options to the defaults, and returns the result together with its faults.
+// resolveOptions applies opts to the default settings. It returns the result, and an error for each invalid option.
 func resolveOptions(opts []Option) (settings.Locker, []error) {
 	c := config{settings.Defaults()}
 	for _, opt := range opts {

@@ -27,7 +27,7 @@ import (
 // above the new number stay held until they are released.
 type Semaphore acquire.Semaphore
 
-// semaphore returns the same semaphore as the type that implements its methods.
+// semaphore converts s to the internal type that implements its methods.
 func (s *Semaphore) semaphore() *acquire.Semaphore { return (*acquire.Semaphore)(s) }
 
 // MaxPermits is the largest number of permits of a Semaphore: 10,000.

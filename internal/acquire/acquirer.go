@@ -32,7 +32,7 @@ import (
 	"github.com/quorumlock/redlock/internal/waitqueue"
 )
 
-// Acquirer bundles those parts of one Locker that the calls for locks use. It has no state of its own.
+// Acquirer takes locks for one Locker. It refers to the Locker's other components, and has no state of its own.
 type Acquirer struct {
 	Group         *broadcast.Group
 	Tokens        *tokens.Proposer
@@ -75,9 +75,9 @@ func (a *Acquirer) Lock(ctx context.Context, name string, options settings.Lock,
 	return c.targets[0].handle, c.end(err)
 }
 
-// reenter handles a call whose ctx descends from a lock on the same name. With Reentrant it returns a nested
-// handle. It returns ErrHeld if the call would wait for the caller's own lock. If both results are nil,
-// the call must acquire the lock as usual.
+// reenter handles a call whose ctx descends from a held lock on the same name. With the option Reentrant, it
+// returns another handle of that lock. It returns ErrHeld if the call would wait for the caller's own lock. If
+// both results are nil, the call must acquire the lock as usual.
 func (a *Acquirer) reenter(ctx context.Context, name string, options settings.Lock) (*held.Handle, error) {
 	outerHandles := a.Held.HandlesIn(ctx, name, false)
 	if len(outerHandles) == 0 {
@@ -102,13 +102,13 @@ func (a *Acquirer) reenter(ctx context.Context, name string, options settings.Lo
 			"this call would wait for itself, since ctx comes from a shared lock on %q: unlock that first, or take the name with Lock and then Downgrade",
 			name))
 	}
-	// A reader may take a second shared lock, with attemptSecondReader.
+	// The caller holds a shared lock and asks for a second one. That is allowed: see attemptSecondReader.
 	return nil, nil
 }
 
-// attemptSecondReader is the attempt of an RLock whose ctx comes from a reader of the same name. Such a call
-// waits for failed nodes, but not for other clients: only a waiting writer can keep a second reader out, and
-// that writer is waiting for the first reader.
+// attemptSecondReader makes one attempt for an RLock whose caller already holds a shared lock on the name. If
+// another client is in the way, the call fails at once. That client can only be a writer that waits for the
+// caller's first lock, so waiting would deadlock. The call does still wait for failed nodes.
 func (c *call) attemptSecondReader() error {
 	err := c.attemptName()
 	if refusal := claim.AsRefusal(err); refusal != nil && refusal.HeldByAnother() {

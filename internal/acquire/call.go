@@ -13,7 +13,7 @@ import (
 	"github.com/quorumlock/redlock/internal/waiting"
 )
 
-// errNeverAttempted is the result of a call whose Wait ended before any attempt or poll had a result.
+// errNeverAttempted is returned if the time of the option Wait runs out before the nodes have given any result.
 var errNeverAttempted = errs.Because(errs.ErrNoQuorum, "the nodes did not answer while it waited, or had too many other calls to serve")
 
 // call is the state of one call that takes locks. Only the caller's goroutine uses it.
@@ -23,28 +23,29 @@ type call struct {
 	options settings.Lock
 	targets []target
 
-	// semaphore is nil if the call takes names.
+	// semaphore is the semaphore whose permits the call takes. It is nil if the call locks names.
 	semaphore *Semaphore
 
-	// topics are the queues in which the call may wait. Without topics it can only back off and retry.
+	// topics identifies the queues on the nodes in which the call may wait: one per name or semaphore. If
+	// topics is nil, the call waits by sleeping and retrying.
 	topics []waiting.Topic
 
-	// began is when the call began, on Go's clock. The Wait and the durations of events count from it.
+	// began is when the call began, as time.Now counts. The option Wait and the durations in events count from it.
 	began time.Time
 
-	// arrival is when the call began, on the Locker's clock. The call's ticket in the queues is derived from it.
+	// arrival is when the call began, on the Locker's own clock. It determines the call's position in the queues.
 	arrival time.Time
 
 	// waitBegan is when WaitStarted was emitted. It is zero until then.
 	waitBegan time.Time
 
-	// lastResult is the error that the latest attempt or poll has found.
+	// lastResult says why the call has not got its lock so far. It comes from the latest attempt or queue poll.
 	lastResult error
 
-	// lane is the lane in which the call's next broadcast waits for admission.
+	// lane selects the line in which the call's next request waits while the Locker has too many in flight.
 	lane admission.Lane
 
-	// backoff is the pause that the function of WithRetry last returned for this call.
+	// backoff is the call's latest pause between retries, as chosen by the function given to WithRetry.
 	backoff time.Duration
 
 	// attempted is true once the first attempt is over.
@@ -53,17 +54,19 @@ type call struct {
 	// queued is true if the call has had to wait in the queues.
 	queued bool
 
-	// inTurn is true while the call asks for a key that no earlier waiter needs, so that the nodes do not
-	// make it give way to their queues.
+	// inTurn is true while the call asks for a key that no earlier waiter needs. The nodes then grant the key
+	// even if other calls are queued for it.
 	inTurn bool
 
-	// turnSlot is the slot to ask for when it is the call's turn for a permit.
-	turnSlot int
+	// slotAssignedByQueue is the semaphore slot to ask for when the call's turn in the queue has come.
+	slotAssignedByQueue int
 
-	// retainsSubscriptions is true from the call's first time in the queues until its wait ends.
+	// retainsSubscriptions is true if the call keeps the Locker subscribed to the nodes' messages. The call
+	// does so from when it first joins a queue until it stops waiting.
 	retainsSubscriptions bool
 
-	// resumedValue is the value that the next round replaces. It is empty unless that round is a Resume.
+	// resumedValue is the old value of the lock that the call is taking over with a Resume request. It is empty
+	// at all other times.
 	resumedValue string
 }
 
@@ -75,14 +78,14 @@ type target struct {
 	// eventID is the ID of the lock's events. It is 0 if the Locker has no observer.
 	eventID uint64
 
-	// rounds counts the rounds that have asked for this lock.
+	// rounds counts how often the call has asked the nodes for this lock.
 	rounds int
 
 	// handle is set when the lock has been acquired.
 	handle *held.Handle
 }
 
-// newCall makes a call for the given names, and emits its AcquireStarted.
+// newCall makes a call for the given names, and emits an AcquireStarted event for each.
 func (a *Acquirer) newCall(ctx context.Context, options settings.Lock, names ...string) call {
 	now := a.Group.Clock.Now()
 	c := call{
@@ -101,7 +104,7 @@ func (a *Acquirer) newCall(ctx context.Context, options settings.Lock, names ...
 	return c
 }
 
-// end turns the internal result of the call into the error for the user, and emits its AcquireEnded.
+// end converts the internal result of the call into the error for the user, and emits the AcquireEnded events.
 func (c *call) end(err error) error {
 	if refusal := claim.AsRefusal(err); refusal != nil {
 		err = refusal.Err

@@ -8,11 +8,11 @@ import (
 	"github.com/quorumlock/redlock/internal/settings"
 )
 
-// This file has the rules of the option Wait. While a majority of the nodes answers, a call ends at most
-// one round trip after its Wait. Only the first attempt always runs to its decision, so that even the
-// shortest Wait gets a lock that is free.
+// This file enforces the option Wait, which limits how long a call waits. While a majority of the nodes
+// answers, a call overruns that limit by at most one round trip. The first attempt is never cut short, so that
+// even the shortest Wait gets a lock that is free.
 
-// waitLeft returns how much of the Wait remains, or settings.Forever if the call has no Wait.
+// waitLeft returns how much longer the option Wait lets the call wait, or settings.Forever without that option.
 func (c *call) waitLeft() time.Duration {
 	if !c.options.WaitGiven {
 		return settings.Forever
@@ -20,11 +20,11 @@ func (c *call) waitLeft() time.Duration {
 	return c.options.Wait - time.Since(c.began)
 }
 
-// waitIsOver reports whether the call's Wait has run out.
+// waitIsOver reports whether the time limit set by the option Wait has passed.
 func (c *call) waitIsOver() bool { return c.waitLeft() <= 0 }
 
-// waitTimeout returns a channel that fires when the Wait is over. It is nil for a call without a Wait, and
-// for a try, whose only attempt runs to its end.
+// waitTimeout returns a channel that fires when the time of the option Wait is over. The channel is nil without
+// that option. It is also nil for a call such as TryLock, whose only attempt is never cut short.
 func (c *call) waitTimeout() <-chan time.Time {
 	if !c.options.WaitGiven || c.options.IsTry() {
 		return nil
@@ -32,24 +32,25 @@ func (c *call) waitTimeout() <-chan time.Time {
 	return time.After(c.waitLeft())
 }
 
-// attemptIsLimited reports whether the Wait may cut the present attempt short.
-func (c *call) attemptIsLimited() bool {
+// attemptHasTimeLimit reports whether the option Wait may cut the current attempt short. It never cuts the first.
+func (c *call) attemptHasTimeLimit() bool {
 	return c.attempted && c.options.WaitGiven && !c.options.IsTry()
 }
 
-// attemptIsOverdue reports whether the present attempt must not begin another round trip.
-func (c *call) attemptIsOverdue() bool { return c.attemptIsLimited() && c.waitIsOver() }
+// attemptIsOverdue reports whether the current attempt is out of time, and so must send no further request.
+func (c *call) attemptIsOverdue() bool { return c.attemptHasTimeLimit() && c.waitIsOver() }
 
-// attemptTimeout returns a channel that fires when the present attempt is overdue, or nil if it never is.
+// attemptTimeout returns a channel that fires when the current attempt is out of time, or nil if it has no limit.
 func (c *call) attemptTimeout() <-chan time.Time {
-	if !c.attemptIsLimited() {
+	if !c.attemptHasTimeLimit() {
 		return nil
 	}
 	return c.waitTimeout()
 }
 
-// awaitDecision waits until a bid is decided. After the Wait it waits only until a majority has voted,
-// because the decision of a split vote may depend on a silent node.
+// awaitDecision waits until the nodes' votes show whether bid, a request for locks, has won or lost. Once the
+// option Wait has run out, it waits only until a majority has voted. Otherwise a split vote could keep the call
+// waiting for a silent node.
 func (c *call) awaitDecision(bid *claim.Bid) error {
 	err := c.Group.AwaitUntil(c.ctx, bid.Decided(), c.attemptTimeout())
 	if err != errs.ErrWaitOver {

@@ -6,14 +6,14 @@ import (
 	"github.com/quorumlock/redlock/internal/event"
 )
 
-// emit emits an event about one target of the call.
+// emit emits an event about t, one of the locks that the call takes.
 func (c *call) emit(t *target, e event.Event) {
 	e.ID = t.eventID
 	e.Name = t.name
 	c.settings().Events.Emit(c.ctx, e)
 }
 
-// emitStart gives each target its event ID, and emits AcquireStarted.
+// emitStart assigns an event ID to each lock that the call takes, and emits AcquireStarted for it.
 func (c *call) emitStart() {
 	if c.settings().Events.Observer == nil {
 		return
@@ -25,7 +25,7 @@ func (c *call) emitStart() {
 	}
 }
 
-// emitWaitStarted is called whenever the call has to wait. Only the first call emits events.
+// emitWaitStarted emits WaitStarted for each lock of the call, unless it has done so before.
 func (c *call) emitWaitStarted() {
 	if !c.waitBegan.IsZero() {
 		return
@@ -36,7 +36,7 @@ func (c *call) emitWaitStarted() {
 	}
 }
 
-// emitEnd emits the result of the call for each target.
+// emitEnd emits AcquireEnded for each lock of the call, preceded by WaitEnded if the call has waited.
 func (c *call) emitEnd(err error) {
 	if c.settings().Events.Observer == nil {
 		return

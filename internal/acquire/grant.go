@@ -10,13 +10,13 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// acceptGrant makes the call's lock from a key that was handed over. If that fails, the key is given back.
-// acceptGrant returns a refusal if the call should continue to wait. Otherwise the refusal is nil, and the
-// error is the result of the call.
+// acceptGrant turns a grant, a key that the previous holder handed over, into the call's lock. If that fails,
+// the key is given back. A non-nil refusal means that the call should keep waiting. Otherwise the error is the
+// final result of the call.
 func (c *call) acceptGrant(wakeup waitqueue.Wakeup) (*claim.Refusal, error) {
 	c.targets[0].key = wakeup.Grant.Key
 	c.queued = true
-	// A hand-over does not count as a first attempt, so the Wait limits the rounds that it may need.
+	// Only a first attempt may overrun the option Wait. Requests that follow a hand-over get no such exemption.
 	c.attempted = true
 	var err error
 	if c.canKeepGrant(wakeup.Grant) {
@@ -25,7 +25,7 @@ func (c *call) acceptGrant(wakeup waitqueue.Wakeup) (*claim.Refusal, error) {
 		err = c.replaceGrant(wakeup.Claim)
 	}
 	if errors.Is(err, errs.ErrLost) {
-		// The key of the grant has expired or was deleted, so the call continues to wait.
+		// The key that was handed over has expired or was deleted, so the call keeps waiting.
 		return &claim.Refusal{Err: err}, nil
 	}
 	if refusal := claim.AsRefusal(err); refusal != nil {
@@ -34,26 +34,27 @@ func (c *call) acceptGrant(wakeup waitqueue.Wakeup) (*claim.Refusal, error) {
 	return nil, err
 }
 
-// canKeepGrant reports whether a grant can become the lock without another round. The grant must have been
-// made for this call's options, must have a fencing token, and must have most of its validity left.
+// canKeepGrant reports whether a key that was handed over can serve as the lock without asking the nodes again.
+// The key must match this call's options, have a fencing token, and have most of its validity left.
 func (c *call) canKeepGrant(grant *waiting.Grant) bool {
 	for _, fromNode := range grant.Nodes {
 		if fromNode.MessageReceived && fromNode.Token == 0 && c.settings().Fencing {
-			// The previous holder used WithoutFencing, so its hand-over has raised no counter.
+			// The previous holder used WithoutFencing, so its hand-over did not produce a fencing token.
 			return false
 		}
 	}
 	maxAge := c.options.TTL / 4
 	if c.options.LeaseGiven {
-		// No renewal makes up for the time that a Lease has lost.
+		// A Lease is never renewed, so it cannot regain the time that has passed. Its limit is stricter.
 		maxAge = c.options.TTL / 10
 	}
 	age := c.Group.Clock.Now().Sub(grant.ValidFrom)
 	return grant.UsableUnchanged && age <= min(maxAge, c.settings().MinQuarantine/2)
 }
 
-// keepGrant makes a grant the lock. It treats the nodes' messages as the votes of a round that began at
-// grant.ValidFrom, so it sends no request unless the token has to be written back.
+// keepGrant makes a key that was handed over the call's lock. Each node that reported the hand-over counts as a
+// yes vote, and validity counts from grant.ValidFrom. No request is sent, unless the fencing token has to be
+// written back to the nodes.
 func (c *call) keepGrant(grant *waiting.Grant, handedOver *claim.Claim) error {
 	if !c.Claims.Track(handedOver) {
 		c.Waiters.GiveBack(handedOver)
@@ -70,14 +71,14 @@ func (c *call) keepGrant(grant *waiting.Grant, handedOver *claim.Claim) error {
 	}
 	bid := c.newBid(handedOver.FirstRequest(), grant.ValidFrom, []*claim.Claim{handedOver})
 	bid.SendWithKnownVotes(votes)
-	return c.conclude(c.targets, bid)
+	return c.holdOrRollBack(c.targets, bid)
 }
 
-// replaceGrant replaces the value of a grant by a new one, as Resume does. That gives the lock a token and
-// its full TTL, and leaves no gap in which a later waiter could take the key.
+// replaceGrant writes a new value into a key that was handed over, as Resume does. The lock thereby gets a
+// token and its full TTL. The key is never free in between, so no later waiter can take it.
 func (c *call) replaceGrant(handedOver *claim.Claim) error {
 	_, err := c.resume(handedOver.Value())
-	// The old value is released even after a win, because a slow node may have set it only now.
+	// The old value is released even if the replacement succeeded, because a slow node may have set it only now.
 	c.Waiters.GiveBack(handedOver)
 	return err
 }

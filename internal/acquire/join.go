@@ -11,11 +11,11 @@ import (
 	"github.com/quorumlock/redlock/internal/held"
 )
 
-// lockAcrossLockers takes a set whose names belong to several Lockers, as multilock.Join makes it. size is the
-// number of names in all parts.
+// lockAcrossLockers locks a set of names that belong to several Lockers (see multilock.Join). Each part has the
+// names of one Locker. size is the total number of names.
 //
-// One outer call without targets does the waiting and retrying. Each of its attempts makes an inner call
-// for each part.
+// An outer call, which locks nothing itself, does the waiting and retrying. Each of its attempts makes one
+// inner call per part.
 func lockAcrossLockers(ctx context.Context, parts []*setPart, size int) ([]*held.Handle, error) {
 	ctx, cancel := cancelOnAnyClose(ctx, parts)
 	defer cancel()
@@ -31,8 +31,8 @@ func lockAcrossLockers(ctx context.Context, parts []*setPart, size int) ([]*held
 	return handles, err
 }
 
-// cancelOnAnyClose returns a context that also ends when the Locker of any part is closed. The call may be
-// waiting for a name of another Locker at that moment.
+// cancelOnAnyClose returns a child of ctx that ends when any of the parts' Lockers is closed. Without it, a
+// call that waits on one Locker would not notice that another has been closed.
 func cancelOnAnyClose(ctx context.Context, parts []*setPart) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	for _, part := range parts {
@@ -47,13 +47,15 @@ func cancelOnAnyClose(ctx context.Context, parts []*setPart) (context.Context, c
 	return ctx, func() { cancel(nil) }
 }
 
-// attemptParts takes one part after the other, and stores each handle at its position in result.
+// attemptParts locks the names of one Locker after the other. It stores each handle in result, at the index
+// that its name has in the set.
 //
 // The call waits only for the names of the first part, while it holds nothing. The other parts must be free
 // at once. Waiting for them could deadlock, because their holder may be waiting for a name of the first part.
 func (c *call) attemptParts(parts []*setPart, result []*held.Handle) error {
 	if c.lane == admission.LaneRetries {
-		// A retry waits for admission now, while it holds nothing. Each part is then admitted by itself.
+		// A retry waits for admission control here, while it holds no lock. It passes the admission on unused,
+		// because each part asks for its own.
 		if err := c.awaitAdmission(); err != nil {
 			return err
 		}
@@ -67,9 +69,9 @@ func (c *call) attemptParts(parts []*setPart, result []*held.Handle) error {
 		}
 		handles, err := take(part)
 		if err != nil {
-			// The back-off before the next attempt follows the settings of the Locker that has refused.
+			// Switch to the Locker that refused, so that its settings decide the pause before the next attempt.
 			c.Acquirer = part.acquirer
-			return c.abandon(taken, err)
+			return c.releaseAfterFailure(taken, err)
 		}
 		for j, h := range handles {
 			result[part.positions[j]] = h
@@ -79,11 +81,11 @@ func (c *call) attemptParts(parts []*setPart, result []*held.Handle) error {
 	return c.confirmAllHeld(taken)
 }
 
-// newInnerCall makes the call for one part, with what is left of the outer call's Wait.
+// newInnerCall makes the call that locks one Locker's share of the set. It may wait only for as long as c still may.
 func (c *call) newInnerCall(part *setPart) call {
 	options := part.options
 	if !options.IsTry() {
-		// A Wait of 0 would turn the inner call into a try.
+		// The minimum is 1 ns, because a Wait of 0 would make the inner call behave like TryLock.
 		options.Wait = max(c.waitLeft(), time.Nanosecond)
 	}
 	inner := part.newCall(c.ctx, options)
@@ -91,18 +93,18 @@ func (c *call) newInnerCall(part *setPart) call {
 	return inner
 }
 
-// waitForPart takes the names of the first part, and waits for them if necessary.
+// waitForPart locks the names of the set's first Locker, and waits for them if necessary.
 func (c *call) waitForPart(part *setPart) ([]*held.Handle, error) {
 	inner := c.newInnerCall(part)
 	handles, err := inner.lockNames()
 	if inner.lastResult != nil {
-		// The set has now been refused once, so the Wait limits the rounds for its other parts.
+		// A refusal counts as the set's first attempt. From here on, the option Wait may cut attempts short.
 		c.attempted = true
 		c.lastResult = inner.lastResult
 		return handles, err
 	}
-	// The inner call was never refused. If it has run out of time, ErrWaitOver or the bare error of ctx makes
-	// the outer call report the refusal of an earlier attempt.
+	// The inner call was never refused, so a timeout of it has no reason to show. Returning plain ErrWaitOver
+	// or ctx.Err() makes the outer call report why its previous attempt failed.
 	if err == errNeverAttempted {
 		return nil, errs.ErrWaitOver
 	}
@@ -112,14 +114,14 @@ func (c *call) waitForPart(part *setPart) ([]*held.Handle, error) {
 	return handles, err
 }
 
-// tryPart makes one round for the names of a part.
+// tryPart asks the nodes once for the names that belong to one Locker, without waiting for a holder.
 func (c *call) tryPart(part *setPart) ([]*held.Handle, error) {
 	if c.attemptIsOverdue() {
 		return nil, errs.ErrWaitOver
 	}
 	inner := c.newInnerCall(part)
 	err := inner.attemptSet()
-	// end emits the events. Its result is not used, because the outer call needs the refusal itself.
+	// end is called only for its events. The outer call needs the original err, which end would unwrap.
 	_ = inner.end(err)
 	return inner.handles(), err
 }

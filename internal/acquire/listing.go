@@ -11,7 +11,8 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// slotListing is what the nodes report about the slots of a semaphore to a call that is not in their queues.
+// slotListing is the nodes' answer to the question which slots of a semaphore are free. It is used by calls
+// that search for a permit themselves instead of waiting in a queue.
 type slotListing struct {
 	tally broadcast.Tally
 
@@ -25,7 +26,8 @@ type slotListing struct {
 	nextPage int
 }
 
-// listFreeSlots asks the nodes for free slots, page by page, until it has the wanted number or there are no more.
+// listFreeSlots asks the nodes for free semaphore slots, page by page. It stops when it has found the wanted
+// number, or after the last page.
 func (c *call) listFreeSlots(wanted int) (slotListing, error) {
 	listing, err := c.listPage(0, wanted)
 	if err != nil {
@@ -48,8 +50,8 @@ func (c *call) listFreeSlots(wanted int) (slotListing, error) {
 	return listing, nil
 }
 
-// listPage asks the nodes for the free slots from firstSlot on. It returns as soon as it is certain whether
-// the page has the wanted number of them.
+// listPage asks the nodes for one page of free slots, starting at firstSlot. It returns as soon as the replies
+// show whether the page has the wanted number of free slots.
 func (c *call) listPage(firstSlot, wanted int) (slotListing, error) {
 	if err := c.awaitAdmission(); err != nil {
 		return slotListing{}, err

@@ -24,12 +24,12 @@ type setPart struct {
 	options  settings.Lock
 	names    []string
 
-	// positions has the index of each name in the whole set.
+	// positions has, for each element of names, its index in the caller's list of all names.
 	positions []int
 }
 
-// splitSet splits a set into one part per Locker, checks the parts, and sorts them. All clients must take the
-// parts in the same order, or they could wait for each other for ever. acquirers has the Locker of each name.
+// splitSet groups the names of a set into one part per Locker, and validates and sorts the parts. acquirers[i]
+// is the Locker of names[i]. Sorting makes all clients take the parts in the same order, which avoids deadlock.
 func splitSet(acquirers []*Acquirer, names []string, options settings.Lock) ([]*setPart, error) {
 	var faults []error
 	if len(names) == 0 {
@@ -77,7 +77,7 @@ func distinctFaults(faults []error) []error {
 	return distinct
 }
 
-// resolve completes the options of the part, and returns the faults of its options and names.
+// resolve fills in the defaults of the part's options. It returns an error for each invalid option or name.
 func (p *setPart) resolve() []error {
 	lockerSettings := p.acquirer.Group.Settings
 	faults := lockerSettings.ResolveLock(&p.options)
@@ -105,8 +105,8 @@ func (p *setPart) resolve() []error {
 	return faults
 }
 
-// findLocksInTwoParts returns a fault for each lock that is listed with two Lockers on the same nodes. Such a
-// set would wait for itself.
+// findLocksInTwoParts returns an error for each lock that a set lists twice, through two Lockers that use the
+// same nodes. Such a set would wait for itself.
 func findLocksInTwoParts(parts []*setPart) []error {
 	type listedName struct {
 		group *broadcast.Group
@@ -144,9 +144,9 @@ func fleetSortKey(group *broadcast.Group) string {
 	return strings.Join(append(addrs, group.Settings.Keys.Prefix), "\n")
 }
 
-// majoritiesOverlap reports whether two Lockers share so many nodes that neither has a majority among its
-// other nodes. Two such Lockers cannot hold the same key at once. Nodes are compared by the identity that
-// their servers report, because different servers may have the same address.
+// majoritiesOverlap reports whether two Lockers both need some of their shared nodes to reach a majority. Two
+// such Lockers cannot hold the same key at once. Nodes are compared by the identity that their servers report,
+// because different servers may have the same address.
 func majoritiesOverlap(a, b *broadcast.Group) bool {
 	serversOfB := make(map[string]bool)
 	for _, n := range b.OwnedNodes {

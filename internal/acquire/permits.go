@@ -13,48 +13,50 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// baseSearchTries is how many apparently free slots one search tries to take. A search that may overtake
-// waiters gets more tries in a large semaphore.
-const baseSearchTries = 4
+// baseTriesPerPermitSearch is how many seemingly free slots a call tries to lock in one search for a permit. In
+// a large semaphore, a call that may overtake queued waiters gets extra tries.
+const baseTriesPerPermitSearch = 4
 
-// attemptPermit is the attempt of a call for one permit.
+// attemptPermit makes one attempt to take one permit of a semaphore.
 func (c *call) attemptPermit() error {
 	if !c.inTurn {
-		// A call that retries outside the queues never gets a turn, so it may overtake waiters, like TryAcquire.
+		// A call that is retrying is in no queue, so its turn would never come. Like TryAcquire, it may
+		// therefore overtake the queued waiters.
 		isRetry := c.attempted
 		return c.searchPermit(c.options.IsTry() || isRetry)
 	}
-	err := c.roundForSlot(0, c.turnSlot)
+	err := c.roundForSlot(0, c.slotAssignedByQueue)
 	if lostToAnotherClient(err) && !c.attempted && c.waitIsOver() {
-		// There is no time for another turn, and one lost slot does not show that none is free.
+		// Another client took the slot, and there is no time left to queue again. Other slots may be free, so search.
 		c.inTurn = false
 		return c.searchPermit(false)
 	}
 	return err
 }
 
-// roundForSlot asks for one slot, as the lock of the target with the given index.
+// roundForSlot asks the nodes to lock one semaphore slot. The lock is stored in c.targets[targetIndex].
 func (c *call) roundForSlot(targetIndex, slot int) error {
 	c.targets[targetIndex].key = c.semaphore.slotKey(slot)
 	err := c.roundWithCatchUp(c.targets[targetIndex : targetIndex+1])
 	if refusal := claim.AsRefusal(err); refusal != nil {
-		// The next attempt may take another slot, so it need not wait for this one to expire or be rolled back.
+		// The next attempt may pick another slot. So it need not wait until this slot expires or is released.
 		refusal.FreeIn = settings.Forever
 		refusal.RolledBack = nil
 	}
 	return err
 }
 
-// searchPermit finds a free slot and takes it. Unless mayOvertake is set, it leaves free slots to the waiters
-// that need them.
+// searchPermit finds a free semaphore slot and locks it. Unless mayOvertake is set, it does not take a slot
+// that a queued waiter needs.
 func (c *call) searchPermit(mayOvertake bool) error {
 	slots := c.semaphore.slots
 	endSearch := c.FreeSlots.BeginSearch(slots)
 	defer endSearch()
 
-	tries := baseSearchTries
+	tries := baseTriesPerPermitSearch
 	if mayOvertake {
-		// Many calls may compete for the few slots that a node lists at once, and this call has no queue to join.
+		// This call gets extra tries because it cannot fall back on a queue. A node lists only a few free slots
+		// at a time, and many calls may compete for them.
 		tries += slots.Permits / protocol.MaxFreeSlotsListed
 	}
 	var lastRefusal error
@@ -71,8 +73,8 @@ func (c *call) searchPermit(mayOvertake bool) error {
 		if lastRefusal != nil && c.attemptIsOverdue() {
 			break
 		}
-		// Overtaking more often would be in vain, because the nodes keep slots for a waiter that is overdue.
-		overtakes := mayOvertake && try < baseSearchTries
+		// Only the first tries overtake waiters. More would fail, since nodes keep slots for a long-waiting call.
+		overtakes := mayOvertake && try < baseTriesPerPermitSearch
 		tryAnother, err := c.listAndTakeSlot(overtakes)
 		if !tryAnother {
 			return err
@@ -82,8 +84,8 @@ func (c *call) searchPermit(mayOvertake bool) error {
 	return lastRefusal
 }
 
-// listAndTakeSlot asks the nodes which slots are free, and makes a round for one of them. tryAnother is true
-// if it has failed only because another call was quicker.
+// listAndTakeSlot asks the nodes which slots are free, and tries to lock one of them. tryAnother is true if
+// that failed only because another call was quicker.
 func (c *call) listAndTakeSlot(overtakes bool) (tryAnother bool, err error) {
 	listing, err := c.listFreeSlots(1)
 	switch {
@@ -104,7 +106,7 @@ func (c *call) listAndTakeSlot(overtakes bool) (tryAnother bool, err error) {
 	return lostToAnotherClient(err), err
 }
 
-// roundForFreeSlot asks for a slot from the cache of free slots. spare says that no waiter needs the slot.
+// roundForFreeSlot tries to lock a slot that c.FreeSlots has suggested. spare is true if no waiter needs the slot.
 func (c *call) roundForFreeSlot(slot int, spare bool) error {
 	c.inTurn = spare
 	err := c.roundForSlot(0, slot)
@@ -113,14 +115,13 @@ func (c *call) roundForFreeSlot(slot int, spare bool) error {
 	return err
 }
 
-// lostToAnotherClient reports whether a round has failed only because another client has its key.
+// lostToAnotherClient reports whether err means that an attempt failed only because another client has the key.
 func lostToAnotherClient(err error) bool {
 	refusal := claim.AsRefusal(err)
 	return refusal != nil && !refusal.Permanent && refusal.HeldByAnother()
 }
 
-// attemptPermitSet is the attempt of a call for several permits. It takes their slots as it would take
-// several names: all or none.
+// attemptPermitSet makes one attempt to take several permits of a semaphore. It takes all of them or none.
 func (c *call) attemptPermitSet() error {
 	wanted := len(c.targets)
 	listing, err := c.listFreeSlots(wanted)
@@ -136,7 +137,8 @@ func (c *call) attemptPermitSet() error {
 		return errs.ErrWaitOver
 	}
 	free := listing.free
-	// In its turn a set takes the lowest slots, because the waiters behind it ask for the next higher ones.
+	// A call whose turn in the queue has come takes the lowest slots, because the waiters behind it ask for the
+	// next higher ones. Any other call picks at random.
 	if !c.inTurn {
 		rand.Shuffle(len(free), func(i, j int) { free[i], free[j] = free[j], free[i] })
 	}
@@ -153,8 +155,9 @@ func (c *call) attemptPermitSet() error {
 	return c.attemptSet()
 }
 
-// takeSlotsOneByOne takes slots that are each free on a majority, but not all on the same majority. One
-// request for all of them would fail, because a node grants all slots of a request or none.
+// takeSlotsOneByOne locks each slot with a request of its own. It is needed if every slot is free on a majority
+// of the nodes, but no majority has all of them free. A single request would then fail, because a node grants
+// all slots of a request or none.
 func (c *call) takeSlotsOneByOne(slots []int) error {
 	for i, slot := range slots {
 		err := errs.ErrWaitOver
@@ -162,7 +165,7 @@ func (c *call) takeSlotsOneByOne(slots []int) error {
 			err = c.roundForSlot(i, slot)
 		}
 		if err != nil {
-			return c.abandon(c.handles()[:i], err)
+			return c.releaseAfterFailure(c.handles()[:i], err)
 		}
 	}
 	return c.confirmAllHeld(c.handles())

@@ -14,8 +14,8 @@ import (
 
 // waitInQueues waits in the queues of the nodes, and makes an attempt whenever it is the call's turn.
 //
-// If done is true, err is the result of the call. Otherwise the caller must make the next attempt itself,
-// because the queues cannot be used, or because the Wait has ended before the call had any result.
+// If done is true, err is the final result of the call. Otherwise the caller must make the next attempt itself.
+// That happens if the queues cannot be used, or if the option Wait ran out before the call had any result.
 func (c *call) waitInQueues(attempt func() error) (done bool, err error) {
 	if !c.retainsSubscriptions {
 		c.retainsSubscriptions = true
@@ -29,7 +29,7 @@ func (c *call) waitInQueues(attempt func() error) (done bool, err error) {
 	wakeups := c.Waiters.Arrive(waiter)
 	defer c.Waiters.Depart(waiter)
 	timeout := c.waitTimeout()
-	// inOvertime is true once the Wait is over and the call waits only for the result of its first poll.
+	// inOvertime is true if the option Wait has run out, but the call still awaits its first poll of the queues.
 	inOvertime := false
 	for {
 		select {
@@ -38,9 +38,9 @@ func (c *call) waitInQueues(attempt func() error) (done bool, err error) {
 			case waiting.Blocked:
 				c.queued = true
 				if inOvertime {
-					return c.leaveAfterWait(waiter)
+					return c.leaveQueuesOnTimeout(waiter)
 				}
-				c.recordObstacle(waiter)
+				c.recordWhyBlocked(waiter)
 			case waiting.PollsUnsupported, waiting.PollsUnanswered:
 				c.leaveUnusableQueues(wakeup.Reason)
 				return false, nil
@@ -51,14 +51,14 @@ func (c *call) waitInQueues(attempt func() error) (done bool, err error) {
 			}
 		case <-timeout:
 			if inOvertime || c.lastResult != nil || !c.Waiters.FirstPollInFlight(waiter) {
-				return c.leaveAfterWait(waiter)
+				return c.leaveQueuesOnTimeout(waiter)
 			}
-			// The poll in flight counts as the call's first attempt, which the Wait never cuts short. A round
-			// would have to wait behind that poll anyway.
+			// The first poll of the queues is still unanswered. It counts as the call's first attempt, which is
+			// never cut short, so allow one more node timeout. A new request would only wait behind that poll.
 			inOvertime = true
 			timeout = time.After(c.settings().NodeTimeout)
 		case <-c.ctx.Done():
-			c.recordObstacle(waiter)
+			c.recordWhyBlocked(waiter)
 			return true, c.ctx.Err()
 		case <-c.Group.Closing:
 			return true, errs.ErrClosed
@@ -66,7 +66,7 @@ func (c *call) waitInQueues(attempt func() error) (done bool, err error) {
 	}
 }
 
-// newWaiter describes the call to the waiting machine.
+// newWaiter returns the description of this call that package waiting needs to queue it.
 func (c *call) newWaiter() *waiting.Call {
 	waiter := &waiting.Call{
 		Topics:    c.topics,
@@ -87,8 +87,8 @@ func (c *call) newWaiter() *waiting.Call {
 	return waiter
 }
 
-// leaveUnusableQueues prepares the call for retries, because the nodes reject its polls or do not answer
-// them. If the nodes have a fault, the next round will report it.
+// leaveUnusableQueues switches the call from queueing to retrying, because the nodes reject or do not answer
+// its queue requests. If a node is faulty, the next attempt will report that.
 func (c *call) leaveUnusableQueues(reason waiting.Reason) {
 	c.queued = false
 	if reason == waiting.PollsUnsupported {
@@ -96,8 +96,8 @@ func (c *call) leaveUnusableQueues(reason waiting.Reason) {
 	}
 }
 
-// actOnWakeup takes a key that was handed over, or makes an attempt in the call's turn. If done is false, the
-// call has not got its lock and continues to wait.
+// actOnWakeup runs when a queued call is woken. It accepts the key if that was handed over, and otherwise makes
+// an attempt. If done is false, the call has not got its lock and keeps waiting.
 func (c *call) actOnWakeup(waiter *waiting.Call, wakeup waitqueue.Wakeup, attempt func() error) (done bool, err error) {
 	var refusal *claim.Refusal
 	if wakeup.Reason == waiting.Handed {
@@ -115,11 +115,11 @@ func (c *call) actOnWakeup(waiter *waiting.Call, wakeup waitqueue.Wakeup, attemp
 	return false, nil
 }
 
-// attemptInTurn makes the attempt of a call whose turn has come, and has the results of runAttempt. For a
-// permit, slot is the slot to ask for.
+// attemptInTurn makes an attempt for a queued call whose turn has come. The results mean the same as those of
+// runAttempt. If the call wants a permit, slot is the semaphore slot to ask for.
 func (c *call) attemptInTurn(slot int, attempt func() error) (*claim.Refusal, error) {
 	c.inTurn = true
-	c.turnSlot = slot
+	c.slotAssignedByQueue = slot
 	c.lane = c.Group.Admission.LaneForTurn()
 	refusal, err := c.runAttempt(attempt)
 	c.inTurn = false
@@ -129,21 +129,21 @@ func (c *call) attemptInTurn(slot int, attempt func() error) (*claim.Refusal, er
 	return refusal, err
 }
 
-// leaveAfterWait returns the results of waitInQueues for a call whose Wait is over. A call that has not
-// been refused yet still gets its first attempt.
-func (c *call) leaveAfterWait(waiter *waiting.Call) (done bool, err error) {
+// leaveQueuesOnTimeout decides how a queued call ends when the option Wait has run out. If the call has not
+// been refused yet, done is false, so that it still gets its first attempt.
+func (c *call) leaveQueuesOnTimeout(waiter *waiting.Call) (done bool, err error) {
 	if !c.attempted && c.pollListedFreeSlots(waiter) {
 		return false, nil
 	}
-	c.recordObstacle(waiter)
+	c.recordWhyBlocked(waiter)
 	if c.lastResult == nil {
 		return false, nil
 	}
 	return true, errs.ErrWaitOver
 }
 
-// pollListedFreeSlots reports whether the latest poll for a permit has listed free slots. Even if they have
-// all gone to earlier calls, more may be free, because a node lists only a limited number at once.
+// pollListedFreeSlots reports whether a majority of the nodes listed free semaphore slots when last polled. If
+// so, an attempt may succeed even if earlier calls took those slots, since a node lists only some at a time.
 func (c *call) pollListedFreeSlots(waiter *waiting.Call) bool {
 	if c.semaphore == nil {
 		return false
@@ -152,8 +152,8 @@ func (c *call) pollListedFreeSlots(waiter *waiting.Call) bool {
 	return broadcast.IsMajority(replies, func(r *node.Reply) bool { return len(r.Free) > 0 })
 }
 
-// recordObstacle stores what the polls have found as the call's lastResult.
-func (c *call) recordObstacle(waiter *waiting.Call) {
+// recordWhyBlocked sets c.lastResult to the reason why the queued call cannot have its lock, if a poll has found one.
+func (c *call) recordWhyBlocked(waiter *waiting.Call) {
 	obstacle, replies := c.Waiters.Obstacle(waiter)
 	t := c.Group.TallyOf(replies)
 	switch {
@@ -162,7 +162,7 @@ func (c *call) recordObstacle(waiter *waiting.Call) {
 	case obstacle == waiting.NoQuorum:
 		c.lastResult = t.NoQuorumError()
 	case waiter.Kind == waiting.Set && errors.Is(c.lastResult, errs.ErrHeld):
-		// The error of the set's last round is kept, because it says which names or permits were missing.
+		// Keep the error of the last attempt, because it says which names or permits were missing.
 	case c.semaphore == nil:
 		c.lastResult = errs.Detail(errs.ErrHeld, t.NodeErrors()...)
 	case obstacle == waiting.OthersFirst:

@@ -16,7 +16,7 @@ import (
 // Ready implements redlock.Locker.Ready.
 func (a *Acquirer) Ready(ctx context.Context) error {
 	var lastResult error
-	// Each round may reveal one more node that has to catch up.
+	// Each probe may reveal one more node that must catch up after its quarantine, so allow one repeat per node.
 	for range a.Group.Size() + 1 {
 		t, err := a.probe(ctx)
 		if err != nil {
@@ -33,7 +33,7 @@ func (a *Acquirer) Ready(ctx context.Context) error {
 	return lastResult
 }
 
-// probe makes one round for a random name that nobody else wants, and rolls it back.
+// probe asks the nodes once to lock a random, unused name, and releases it again. It returns their replies.
 func (a *Acquirer) probe(ctx context.Context) (broadcast.Tally, error) {
 	if err := a.Group.CheckOpen(ctx); err != nil {
 		return broadcast.Tally{}, err

@@ -26,8 +26,8 @@ func (a *Acquirer) Resume(ctx context.Context, name, value string, options setti
 		return nil, err
 	}
 
-	// Until the nodes know that this Resume has won, they tell a competing Resume to try again. An error of
-	// this wait is ignored, because the lock has been won already.
+	// Wait until the nodes know that this Resume has won. Before that, they tell a competing Resume to try
+	// again. An error is ignored, because the lock is held already.
 	handle := c.targets[0].handle
 	waitCtx, cancel := context.WithTimeout(ctx, time.Until(handle.Until())/2)
 	defer cancel()
@@ -35,9 +35,9 @@ func (a *Acquirer) Resume(ctx context.Context, name, value string, options setti
 	return handle, nil
 }
 
-// resume replaces oldValue by a new value in one round, and after a win releases oldValue. The channel is
-// closed when so many nodes know of the win that another Resume of oldValue must lose, or when too many
-// nodes have failed for that.
+// resume takes over a lock by replacing its oldValue with a new value. On success it starts to release
+// oldValue. The returned channel is closed once enough nodes have confirmed the release to defeat any other
+// Resume of oldValue. It is also closed if too many nodes fail.
 func (c *call) resume(oldValue string) (oldValueRetired <-chan struct{}, err error) {
 	c.resumedValue = oldValue
 	err = c.attemptName()
@@ -48,7 +48,7 @@ func (c *call) resume(oldValue string) (oldValueRetired <-chan struct{}, err err
 	if err != nil {
 		return nil, err
 	}
-	// The release also deletes the old value on the nodes where the round has not replaced it.
+	// The release also deletes the old value on any node that has not replaced it.
 	release := c.Group.NewGather(protocol.Release{Key: c.targets[0].key, Value: oldValue, RepeatFor: c.options.TTL}.Request())
 	release.Send()
 	return release.Decided(), nil

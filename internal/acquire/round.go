@@ -13,16 +13,17 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// attemptName is the attempt of a call for one name.
+// attemptName makes one attempt to lock a single name.
 func (c *call) attemptName() error { return c.roundWithCatchUp(c.targets) }
 
-// attemptSet is the attempt for all targets of a set at once. It does not wait for nodes to catch up,
-// because the set may hold the names of another Locker meanwhile.
+// attemptSet makes one attempt to take all locks of the call at once. It does not wait for nodes that are
+// catching up after a quarantine, because the caller may be holding locks of another Locker.
 func (c *call) attemptSet() error { return c.round(c.targets) }
 
-// roundWithCatchUp makes a round, and repeats it if it was lost only because nodes had to catch up.
+// roundWithCatchUp asks the nodes for the locks. If that fails only because some nodes must first catch up
+// after a quarantine, it waits for them and asks again.
 func (c *call) roundWithCatchUp(targets []target) (err error) {
-	// Each round may reveal one more node that has to catch up.
+	// Each try may reveal one more node that must catch up after its quarantine, so allow one repeat per node.
 	for range c.Group.Size() + 1 {
 		err = c.round(targets)
 		refusal := claim.AsRefusal(err)
@@ -40,15 +41,15 @@ func (c *call) roundWithCatchUp(targets []target) (err error) {
 	return err
 }
 
-// round asks all nodes once, and takes all targets or none. Each target gets a claim of its own and becomes
-// an ordinary lock. A node gets one request for all of them, so they have the same outcome.
+// round asks all nodes once for the locks in targets, and takes all of them or none. Each node gets a single
+// request for all the locks, so they succeed or fail together. Afterwards each is an ordinary, separate lock.
 //
 // The error is a *claim.Refusal, ErrWaitOver, ErrClosed, or the error of ctx.
 func (c *call) round(targets []target) error {
 	if err := c.Group.CheckOpen(c.ctx); err != nil {
 		return err
 	}
-	// A Resume bypasses admission control, because the value that it replaces is expiring.
+	// A Resume skips the limit on requests in flight, because the lock that it takes over would expire meanwhile.
 	needsAdmission := c.resumedValue == ""
 	if needsAdmission {
 		if err := c.awaitAdmission(); err != nil {
@@ -64,14 +65,14 @@ func (c *call) round(targets []target) error {
 		bid.HoldAdmission()
 	}
 	bid.Send()
-	return c.conclude(targets, bid)
+	return c.holdOrRollBack(targets, bid)
 }
 
-// awaitAdmission waits until admission control lets the call send one broadcast. The error is ErrWaitOver,
-// ErrClosed, or the error of ctx.
+// awaitAdmission waits until the Locker's limit on requests in flight lets the call send one request to all
+// nodes. The error is ErrWaitOver, ErrClosed, or the error of ctx.
 func (c *call) awaitAdmission() error {
 	pending := c.Group.Admission.Enqueue(c.lane, min(c.backoff, c.settings().Heartbeat()))
-	// An attempt waits behind other waiters only once, so its further broadcasts take the prompt lane.
+	// Only the first request of an attempt queues behind other waiting calls. Its later requests use LanePrompt.
 	c.lane = admission.LanePrompt
 	var err error
 	if !pending.Immediate() {
@@ -86,7 +87,8 @@ func (c *call) awaitAdmission() error {
 	return err
 }
 
-// newClaims makes a claim with a new value for each target, and counts the round. The claims share a mutex.
+// newClaims makes one claim per target: a new random value, with a record of which nodes have it. The claims
+// share a mutex. newClaims also adds one to each target's count of rounds.
 func (c *call) newClaims(targets []target) []*claim.Claim {
 	token := c.Tokens.Propose()
 	mu := new(sync.Mutex)
@@ -98,7 +100,7 @@ func (c *call) newClaims(targets []target) []*claim.Claim {
 	return claims
 }
 
-// newRequest makes the Acquire or Resume that sets a key to a new value.
+// newRequest makes the request that sets key to a new random value: a Resume to take a lock over, else an Acquire.
 func (c *call) newRequest(key string, token uint64) node.Request {
 	value := c.Claims.NewValue(c.options.Shared, c.options.Meta)
 	ttl := c.options.TTL
@@ -108,7 +110,7 @@ func (c *call) newRequest(key string, token uint64) node.Request {
 	return protocol.Acquire{Key: key, Value: value, TTL: ttl, ProposedToken: token, Standing: c.standing()}.Request()
 }
 
-// standing returns how the nodes should treat the call's next round if other calls wait for the key.
+// standing returns the call's priority over queued waiters, which the next request tells the nodes.
 func (c *call) standing() protocol.Standing {
 	switch {
 	case c.inTurn:
@@ -119,7 +121,7 @@ func (c *call) standing() protocol.Standing {
 	return protocol.Newcomer
 }
 
-// requestFor returns the one request that sets the values of all claims.
+// requestFor returns a single request that sets the key of every claim to that claim's value.
 func requestFor(claims []*claim.Claim) node.Request {
 	first := claims[0].FirstRequest()
 	if len(claims) == 1 {
@@ -135,18 +137,19 @@ func requestFor(claims []*claim.Claim) node.Request {
 	return req
 }
 
-// newBid makes the bid by which the claims become locks.
+// newBid prepares a bid: the sending of req to all nodes, whose votes decide whether the claims become held locks.
 func (c *call) newBid(req node.Request, start time.Time, claims []*claim.Claim) *claim.Bid {
 	bid := c.Claims.NewBid(req, start, claims)
-	if c.attemptIsLimited() {
+	if c.attemptHasTimeLimit() {
 		bid.TrackMajorityVoted()
 	}
 	return bid
 }
 
-// conclude waits for the decision of a bid. After a win it makes a held lock of each claim. Otherwise it
-// rolls the claims back, without waiting for that.
-func (c *call) conclude(targets []target, bid *claim.Bid) error {
+// holdOrRollBack waits for the nodes' votes on bid, a request for locks. If a majority grants it, each target
+// gets its held lock. Otherwise holdOrRollBack starts to release the values that were set, and does not wait
+// for that.
+func (c *call) holdOrRollBack(targets []target, bid *claim.Bid) error {
 	err := c.holdIfWon(targets, bid)
 	if err == nil {
 		return nil
@@ -161,7 +164,7 @@ func (c *call) conclude(targets []target, bid *claim.Bid) error {
 	return err
 }
 
-// holdIfWon waits for the decision of a bid, and after a win stores a handle in each target.
+// holdIfWon waits for the nodes' votes on bid. If a majority grants the locks, it stores a handle in each target.
 func (c *call) holdIfWon(targets []target, bid *claim.Bid) error {
 	if err := c.awaitDecision(bid); err != nil {
 		return err
@@ -193,7 +196,7 @@ func (c *call) holdIfWon(targets []target, bid *claim.Bid) error {
 	return nil
 }
 
-// awaitRollBack waits until all nodes have answered the release of a refused attempt. timeout may be nil.
+// awaitRollBack waits until all nodes have answered the releases that undo a refused attempt. timeout may be nil.
 func (c *call) awaitRollBack(refusal *claim.Refusal, timeout <-chan time.Time) error {
 	for _, lost := range refusal.RolledBack {
 		if err := c.Group.AwaitUntil(c.ctx, lost.Gone(), timeout); err != nil {

@@ -20,25 +20,26 @@ import (
 // MaxPermits is the largest number of permits of a semaphore.
 const MaxPermits = 10_000
 
-// Semaphore is a name with a number of permits. Each permit is an ordinary lock on one slot (R15).
-// redlock.Semaphore is defined as this struct, so it must have no exported field.
+// Semaphore is a name with a number of permits. It has one key, called a slot, per permit, and holding a permit
+// is holding an ordinary lock on a slot (R15). The public type redlock.Semaphore is defined as this struct, so
+// the struct must have no exported field.
 type Semaphore struct {
 	acquirer *Acquirer
 	name     string
 	slots    freeslots.Semaphore
 
-	// oneHashSlot is true if the name allows all keys of the semaphore to be in one Redis Cluster hash slot.
-	oneHashSlot bool
+	// keysShareHashSlot is true if the name allows all keys of the semaphore to be in one Redis Cluster hash slot.
+	keysShareHashSlot bool
 }
 
 // Semaphore makes a Semaphore. Its name and size are checked when it is used.
 func (a *Acquirer) Semaphore(name string, permits int) *Semaphore {
-	family, oneHashSlot := a.Group.Settings.Keys.SemaphoreFamily(name)
+	family, keysShareHashSlot := a.Group.Settings.Keys.SemaphoreFamily(name)
 	return &Semaphore{
-		acquirer:    a,
-		name:        name,
-		slots:       freeslots.Semaphore{Family: family, Permits: permits},
-		oneHashSlot: oneHashSlot,
+		acquirer:          a,
+		name:              name,
+		slots:             freeslots.Semaphore{Family: family, Permits: permits},
+		keysShareHashSlot: keysShareHashSlot,
 	}
 }
 
@@ -93,7 +94,7 @@ func (s *Semaphore) AcquireSet(ctx context.Context, count int, options settings.
 	if err := s.checkNoSelfWait(ctx, count); err != nil {
 		return nil, err
 	}
-	minHold := takeMinHold(&options)
+	minHold := removeMinHold(&options)
 	c := s.newCall(ctx, options, count)
 	attempt := c.attemptPermitSet
 	if count == 1 {
@@ -102,7 +103,7 @@ func (s *Semaphore) AcquireSet(ctx context.Context, count int, options settings.
 	if err := c.end(c.wait(attempt)); err != nil {
 		return nil, err
 	}
-	return withMinHold(c.handles(), minHold), nil
+	return applyMinHold(c.handles(), minHold), nil
 }
 
 // SlotNames returns the names of the semaphore's slots, each of which is an ordinary lock.
@@ -127,7 +128,7 @@ func (s *Semaphore) newCall(ctx context.Context, options settings.Lock, count in
 	return c
 }
 
-// resolve completes the options of a call, and returns ErrConfig if they or the semaphore are faulty.
+// resolve fills in the defaults of a call's options. It returns ErrConfig if they or the semaphore are invalid.
 func (s *Semaphore) resolve(options *settings.Lock) error {
 	lockerSettings := s.Group().Settings
 	faults := lockerSettings.ResolveLock(options)
@@ -139,7 +140,7 @@ func (s *Semaphore) resolve(options *settings.Lock) error {
 	}
 	if err := lockerSettings.CheckName(s.name); err != nil {
 		faults = append(faults, err)
-	} else if !s.oneHashSlot {
+	} else if !s.keysShareHashSlot {
 		faults = append(faults, fmt.Errorf(
 			"the name %q of a semaphore: with the key prefix it makes keys without a {tag}: choose one that has no {} in it and does not begin with }",
 			s.name))
@@ -147,12 +148,12 @@ func (s *Semaphore) resolve(options *settings.Lock) error {
 	return errs.Config(faults)
 }
 
-// checkNoSelfWait returns ErrHeld if ctx descends from so many permits that a call for count more would wait
-// for itself.
+// checkNoSelfWait returns ErrHeld if the caller holds so many permits that count more can never be free. The
+// caller's permits are those from whose contexts ctx descends.
 func (s *Semaphore) checkNoSelfWait(ctx context.Context, count int) error {
 	heldByCaller := 0
 	for _, handle := range s.acquirer.Held.HandlesIn(ctx, s.name, true) {
-		// A permit that was taken with a larger number of permits may be on a slot that this call cannot use.
+		// Count only slots within this semaphore's size. The permit may have been taken with a larger size.
 		if _, slot, _ := keyspace.ParseSlot(handle.Lock().Claim().Key()); slot < s.slots.Permits {
 			heldByCaller++
 		}
@@ -173,7 +174,7 @@ func (s *Semaphore) exhaustedError(t broadcast.Tally) error {
 	return t.Explain(errs.ErrHeld, "none of %d permits is free", s.slots.Permits)
 }
 
-// othersWaitError returns the error for replies that show free slots, all of which earlier waiters need.
+// othersWaitError returns the error for a call that finds free slots, but must leave them all to earlier waiters.
 func othersWaitError(t broadcast.Tally) error {
 	return t.Explain(errs.ErrHeld, "others wait for a permit too")
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/quorumlock/redlock/internal/waiting"
 )
 
-// LockSet takes all names or none, and returns their handles in the same order. acquirers has the Locker of
-// each name. With try it does not wait.
+// LockSet locks all names or none, and returns their handles in the order of names. acquirers[i] is the Locker
+// of names[i]. If try is true, LockSet does not wait.
 func LockSet(ctx context.Context, acquirers []*Acquirer, names []string, options settings.Lock, try bool) ([]*held.Handle, error) {
 	parts, err := splitSet(acquirers, names, options)
 	if err != nil {
@@ -21,7 +21,7 @@ func LockSet(ctx context.Context, acquirers []*Acquirer, names []string, options
 	}
 	var minHold time.Duration
 	for _, part := range parts {
-		minHold = takeMinHold(&part.options)
+		minHold = removeMinHold(&part.options)
 		if try {
 			part.options.DisableWaiting()
 		}
@@ -42,21 +42,22 @@ func LockSet(ctx context.Context, acquirers []*Acquirer, names []string, options
 	if err != nil {
 		return nil, err
 	}
-	return withMinHold(handles, minHold), nil
+	return applyMinHold(handles, minHold), nil
 }
 
-// takeMinHold removes the MinHold from the options of a set, and returns it for withMinHold.
+// removeMinHold clears the option MinHold and returns its value, for applyMinHold to apply later.
 //
-// The locks of a set get their MinHold only when the whole set is held. Otherwise a set that failed half
-// way, as when Close ends one of its Lockers, would keep other hosts from a job that has never run.
-func takeMinHold(options *settings.Lock) time.Duration {
+// MinHold keeps a name taken after its release, so it must apply only once the whole set is held. A set can
+// fail half way, for example when one of its Lockers is closed. Its names would then stay taken, and keep other
+// hosts from a job that never ran.
+func removeMinHold(options *settings.Lock) time.Duration {
 	minHold := options.MinHold
 	options.MinHold = 0
 	return minHold
 }
 
-// withMinHold gives the locks of a set their MinHold, and returns the same handles.
-func withMinHold(handles []*held.Handle, minHold time.Duration) []*held.Handle {
+// applyMinHold sets the option MinHold on each of the held locks, and returns handles.
+func applyMinHold(handles []*held.Handle, minHold time.Duration) []*held.Handle {
 	if minHold > 0 {
 		for _, h := range handles {
 			h.SetMinHold(minHold)
@@ -65,7 +66,7 @@ func withMinHold(handles []*held.Handle, minHold time.Duration) []*held.Handle {
 	return handles
 }
 
-// newCall makes a call for all names of the part.
+// newCall makes a call that locks all names in p, which belong to one Locker.
 func (p *setPart) newCall(ctx context.Context, options settings.Lock) call {
 	c := p.acquirer.newCall(ctx, options, p.names...)
 	for i := range c.targets {
@@ -84,19 +85,19 @@ func (c *call) lockNames() ([]*held.Handle, error) {
 	return c.handles(), err
 }
 
-// confirmAllHeld is called for locks that were taken one after the other. If one of them has ended in the
-// meantime, it releases all of them and returns a refusal.
+// confirmAllHeld checks that locks which were taken one after the other are all still held. If one has ended,
+// it releases all of them and returns a refusal.
 func (c *call) confirmAllHeld(handles []*held.Handle) error {
 	if held.FirstEnded(handles) < 0 {
 		return nil
 	}
 	err := errs.Because(errs.ErrNoQuorum, "the first locks ran out before the last ones were acquired")
-	return c.abandon(handles, &claim.Refusal{Err: err, FreeIn: settings.Forever})
+	return c.releaseAfterFailure(handles, &claim.Refusal{Err: err, FreeIn: settings.Forever})
 }
 
-// abandon releases the locks that an attempt has taken before it failed with err, and returns err. If err is a
+// releaseAfterFailure releases the locks that an attempt has taken before it failed with err, and returns err. If err is a
 // refusal, the next attempt will wait for these releases too.
-func (c *call) abandon(handles []*held.Handle, err error) error {
+func (c *call) releaseAfterFailure(handles []*held.Handle, err error) error {
 	refusal := claim.AsRefusal(err)
 	for _, h := range handles {
 		if releasing, _ := h.BeginUnlock(); !releasing {

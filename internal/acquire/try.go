@@ -10,8 +10,8 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// try implements TryLock. It makes one round, and further rounds only to break a tie between clients that
-// have tried at the same moment and split the votes.
+// try implements TryLock. It asks the nodes once. It asks again only after a tie, in which simultaneous clients
+// have split the votes so that none has a majority.
 func (c *call) try() error {
 	var previous broadcast.Tally
 	for rounds := 1; ; rounds++ {
@@ -30,11 +30,12 @@ func (c *call) try() error {
 	}
 }
 
-// confirmTie reports whether a refused round was a tie that this call should try to break. To find out, it
-// waits for the roll-back, by which time all nodes have voted, and updates the refusal with their votes.
+// confirmTie reports whether an attempt failed because simultaneous clients split the votes, and is worth
+// repeating. To see every vote, it waits until the nodes have undone the attempt. It then updates refusal with
+// those votes.
 func (c *call) confirmTie(refusal *claim.Refusal, rounds int) bool {
 	nodeTimeout := c.settings().NodeTimeout
-	// With a silent node one tie can take two node timeouts, so this time limit applies only from the third round.
+	// The first two rounds are exempt from the time limit: with a silent node, one tie can take two node timeouts.
 	tookTooLong := rounds > 2 && time.Since(c.began) >= 2*nodeTimeout
 	if tookTooLong || !refusal.HeldByAnother() {
 		return false
@@ -54,8 +55,8 @@ func (c *call) confirmTie(refusal *claim.Refusal, rounds int) bool {
 }
 
 // hasEstablishedHolder reports whether another client holds the lock, and is not merely acquiring it. That is
-// so if a majority names the same holder, or if the remaining TTL of a key is outside the given range for
-// a key that was set a moment ago.
+// the case if a majority of the nodes names the same holder, or if some key was not set just now. A key counts
+// as set just now if its remaining TTL is between minFreshTTL and maxFreshTTL.
 func hasEstablishedHolder(t broadcast.Tally, minFreshTTL, maxFreshTTL time.Duration) bool {
 	nodesByHolder := make(map[string]int)
 	for i, vote := range t.Votes {
@@ -72,17 +73,17 @@ func hasEstablishedHolder(t broadcast.Tally, minFreshTTL, maxFreshTTL time.Durat
 	return false
 }
 
-// pauseAfterTie waits until this client should try again after a tie, and returns false if it should give up.
-// previous is the tally of the round before.
+// pauseAfterTie waits until this client should try again after clients have split the votes. It returns false
+// if the client should give up. previous has the replies to the attempt before this one.
 //
-// The client that has the vote of the tie-breaking node goes first. The other clients wait until that one
-// should have the lock, and then try again too: if they know the nodes by other addresses, or use another
-// TTL, it is possible that nobody has gone first.
+// One node breaks the tie: the client that got its vote retries first. The other clients wait until that client
+// should have the lock, and then retry too. They must, because clients that use different node addresses or
+// TTLs may all have let another go first.
 func (c *call) pauseAfterTie(refusal *claim.Refusal, previous broadcast.Tally, rounds int) (retry bool) {
 	t := refusal.Tally
 	nodeTimeout := c.settings().NodeTimeout
 	tieBreaker := tieBreakingNode(c.Group.Nodes, t.Votes, refusal.Bid.Request.Key)
-	// The function of WithRetry may be meant for calls that wait, and return long pauses.
+	// The pause is capped, because the function given to WithRetry may return long pauses meant for Lock.
 	pause := min(c.settings().Backoff(rounds), nodeTimeout)
 	if t.Votes[tieBreaker] == quorum.Granted {
 		if rounds == 1 {
@@ -90,7 +91,7 @@ func (c *call) pauseAfterTie(refusal *claim.Refusal, previous broadcast.Tally, r
 		}
 		return c.Group.Sleep(c.ctx, pause) == nil
 	}
-	// A competing TryLock uses a new value in each round, so an unchanged value belongs to a holder.
+	// A competing TryLock uses a new value each time. An unchanged value therefore means that the lock is held.
 	if rounds > 1 && t.Replies[tieBreaker].Holder == previous.Replies[tieBreaker].Holder {
 		return false
 	}
@@ -98,9 +99,9 @@ func (c *call) pauseAfterTie(refusal *claim.Refusal, previous broadcast.Tally, r
 	return c.Group.Sleep(c.ctx, roundDuration+pause) == nil
 }
 
-// tieBreakingNode returns the node whose vote decides a tie for a key. Among the nodes that have voted, it is
-// the one with the smallest hash of key and address, so that all clients pick the same. The random values
-// play no part, so that a simulation can be replayed.
+// tieBreakingNode returns the index of the node whose vote decides a tie for key. All clients must pick the
+// same node, so it is the one with the smallest hash of key and address among those that voted. The locks'
+// random values are not hashed, so that a simulation can be replayed.
 func tieBreakingNode(nodes []node.Node, votes []quorum.Vote, key string) int {
 	best := -1
 	var bestHash uint64

@@ -9,9 +9,10 @@ import (
 	"github.com/quorumlock/redlock/internal/errs"
 )
 
-// maxSearchers is how many waiting calls of one Locker search for a permit by themselves at the same time.
-// Further calls join the queue at once, where a single poll serves all of them.
-const maxSearchers = 8
+// maxConcurrentPermitSearches limits how many calls of one Locker ask the nodes for a semaphore's free slots at
+// the same time. Further calls that may wait join the queue at once, where one periodic request serves them
+// all.
+const maxConcurrentPermitSearches = 8
 
 // wait makes attempts until one wins, or until a holder hands the lock over. Otherwise it returns
 //
@@ -20,7 +21,7 @@ const maxSearchers = 8
 //   - ErrClosed, if the Locker is closed;
 //   - the Refusal of the last attempt, if a retry cannot succeed.
 func (c *call) wait(attempt func() error) error {
-	// A call that waits in the queues would never learn that its TTL is too long, so that is checked first.
+	// Check the TTL first: a queued call would never be told that the nodes reject its TTL as too long.
 	if err := c.Fleet.CheckTTL(c.ctx, c.options.TTL); err != nil {
 		return err
 	}
@@ -44,7 +45,7 @@ func (c *call) wait(attempt func() error) error {
 		c.emitWaitStarted()
 		refusedAt := time.Now()
 
-		// Without a quorum the queues cannot serve anybody. A Fair call joins them anyway, to keep its order.
+		// The queues are useless while too few nodes answer. A Fair call joins them anyway, to keep its position.
 		if c.topics != nil && (c.options.Fair || !errors.Is(c.lastResult, errs.ErrNoQuorum)) {
 			if done, err := c.waitInQueues(attempt); done {
 				return err
@@ -62,24 +63,24 @@ func (c *call) releaseSubscriptions() {
 	}
 }
 
-// shouldQueueFirst reports whether the call should join the queue without a first attempt, because that
-// attempt would overtake other waiters or would be in vain.
+// shouldQueueFirst reports whether the call should join the queue without trying for the lock first. It should
+// if that attempt would overtake other waiters or would be in vain.
 func (c *call) shouldQueueFirst() bool {
 	if len(c.topics) != 1 || len(c.targets) != 1 || c.options.IsTry() {
 		return false
 	}
 	if c.waitLeft() < c.settings().NodeTimeout && !c.Subscriptions.Ready() {
-		// The Wait could be over before the Locker has subscribed.
+		// Queueing needs a subscription to the nodes' messages, and the option Wait could run out before it is ready.
 		return false
 	}
-	if c.semaphore != nil && c.FreeSlots.Searchers(c.semaphore.slots) >= maxSearchers {
+	if c.semaphore != nil && c.FreeSlots.Searchers(c.semaphore.slots) >= maxConcurrentPermitSearches {
 		return true
 	}
 	return c.options.Fair || !c.options.Shared && c.Waiters.Contended(c.topics[0])
 }
 
-// runAttempt makes one attempt. It returns the refusal if a later attempt may succeed. Otherwise the
-// refusal is nil, and the error is the result of the call.
+// runAttempt makes one attempt. A non-nil refusal means that it failed but a later attempt may succeed.
+// Otherwise the error, which is nil on success, is the final result of the call.
 func (c *call) runAttempt(attempt func() error) (*claim.Refusal, error) {
 	err := attempt()
 	c.attempted = true
@@ -96,8 +97,8 @@ func (c *call) runAttempt(attempt func() error) (*claim.Refusal, error) {
 	return refusal, nil
 }
 
-// backOff returns when it is time to retry, after the given number of attempts. It also waits for the
-// roll-back of the refused attempt, whose keys would block the next attempt.
+// backOff sleeps until it is time to retry; attempts is the number made so far. It first waits until the nodes
+// have released the keys of the refused attempt, which would block the next one.
 func (c *call) backOff(attempts int, refusal *claim.Refusal, refusedAt time.Time) error {
 	if c.waitIsOver() {
 		return errs.ErrWaitOver
@@ -108,7 +109,7 @@ func (c *call) backOff(attempts int, refusal *claim.Refusal, refusedAt time.Time
 	c.lane = admission.LaneRetries
 	c.backoff = c.settings().Backoff(attempts)
 
-	// A quarantine is waited out one heartbeat at a time, because Bootstrap may end it early.
+	// If nodes are in quarantine, sleep until it ends. Recheck at every heartbeat, as Bootstrap may end it early.
 	quarantine := min(refusal.Tally.TimeUntilQuarantinesEnd(), c.settings().Heartbeat())
 	pause := max(c.backoff, quarantine)
 	if !errors.Is(c.lastResult, errs.ErrNoQuorum) {

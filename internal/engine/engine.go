@@ -39,20 +39,22 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// Engine is one Locker. redlock.Locker is defined as this struct, so it must have no exported field.
+// Engine is the implementation of one Locker. The public type redlock.Locker is defined as this struct, so the
+// struct must have no exported field.
 type Engine struct {
 	settings settings.Locker
 	group    broadcast.Group
 
-	// parts holds every part of the Locker, since the Acquirer uses them all.
+	// parts holds all components of the Locker. Its type is Acquirer, because taking locks needs every one of them.
 	parts acquire.Acquirer
 
 	// closing is closed when the first call of Close begins. closingOnce guards that step.
 	closing     chan struct{}
 	closingOnce sync.Once
 
-	// ownedClients are the clients that Open has made. They are stored as io.Closer, because naming go-redis
-	// here would compile much of it into every package that has a Locker.
+	// ownedClients are the go-redis clients that redlock.Open has made, and that Close must close. Their type
+	// is io.Closer, because the go-redis type would compile much of that library into every package that has a
+	// Locker.
 	ownedClients []io.Closer
 }
 
@@ -64,12 +66,12 @@ type Config struct {
 	NewNodeError func(addr string, err error) error
 }
 
-// NodeFactory makes the node with index i. The Engine checks and closes the result owned, and sends its
-// requests to the result used. The two differ only if a simulation wraps the node.
+// NodeFactory makes the node with index i, and returns it twice. The Engine checks and closes owned, and sends
+// its requests to used. The two differ only if a simulation wraps the node.
 type NodeFactory func(i int, options node.Options) (owned *node.Redis, used node.Node)
 
-// New makes an Engine that owns its nodes. It checks their identities, and runs the catch-up of every node
-// whose quarantine is over.
+// New makes an Engine that creates its nodes and later closes them. It checks their identities, and lets every
+// node whose quarantine is over vote again.
 func New(config Config, nodeCount int, newNode NodeFactory) (*Engine, error) {
 	e := newEngine(config)
 	peers := node.NewPeers()
@@ -94,7 +96,7 @@ func NewWithNodes(config Config, nodes []node.Node) *Engine {
 	// A user's nodes may grant any TTL, so the Locker has to enforce the limit itself.
 	s.TTLLimit = s.MaxTTL
 	e.group.Nodes = append([]node.Node(nil), nodes...)
-	// The timeout of a user's nodes is not known, so admission control assumes a generous one.
+	// The timeout of a user's nodes is unknown. Assume a generous one for judging whether they are overloaded.
 	assumedTimeout := max(s.NodeTimeout, min(s.TTL/4, settings.MaxDefaultNodeTimeout))
 	e.assemble(assumedTimeout)
 	return e
@@ -126,8 +128,8 @@ func (e *Engine) nodeOptions(i, nodeCount int, peers *node.Peers) node.Options {
 	}
 }
 
-// assemble makes all parts, from the bottom up, once the group has its nodes. Admission control judges
-// latencies against admissionTimeout.
+// assemble makes all components of the Locker, lowest layer first. e.group must have its nodes already.
+// Admission control compares latencies with admissionTimeout to detect overload.
 func (e *Engine) assemble(admissionTimeout time.Duration) {
 	group := &e.group
 	group.Clock = bootclock.New(suspensionSource(group.Nodes[0]))
@@ -160,7 +162,8 @@ func (e *Engine) assemble(admissionTimeout time.Duration) {
 	e.emitForEachNode(event.NodeAdded)
 }
 
-// suspensionSource returns the source of the machine's suspended time: n if it is simulated, or else the system.
+// suspensionSource returns the function that tells how long this machine has been suspended. The answer comes
+// from n if n is a simulated node, and otherwise from the operating system.
 func suspensionSource(n node.Node) bootclock.Source {
 	simulated, ok := n.(machine.Sleeper)
 	if !ok {
@@ -169,8 +172,8 @@ func suspensionSource(n node.Node) bootclock.Source {
 	return func(time.Time) time.Duration { return time.Duration(simulated.Suspended()) }
 }
 
-// Acquirer returns the part that takes locks, through which the other parts can be reached too. It returns
-// nil for a nil Engine.
+// Acquirer returns the component that takes locks. Its fields give access to the other components. The result
+// is nil for a nil Engine.
 func (e *Engine) Acquirer() *acquire.Acquirer {
 	if e == nil {
 		return nil
@@ -207,8 +210,8 @@ func (e *Engine) Close() error {
 	if first := e.beginClosing(); !first {
 		return nil
 	}
-	// From here on no claim is tracked, no lock is added and no catch-up starts. Every call that waits wakes
-	// up, and rolls back its own round.
+	// The Locker is now marked closed, so no new attempt, held lock or catch-up job can begin. Every waiting
+	// call wakes up and undoes its own attempt.
 	unreleased := e.parts.Claims.Tracked()
 	e.parts.Held.Close()
 	e.parts.Waiters.Close()
@@ -229,8 +232,8 @@ func (e *Engine) Close() error {
 	return errors.Join(closeErrors...)
 }
 
-// beginClosing marks the Locker as closed, and reports whether this call was the first to do so. No call
-// returns before the mark is set, so that a lock cannot be acquired after a concurrent Close has returned.
+// beginClosing marks the Locker as closed, and reports whether this call was the first to do so. A concurrent
+// call blocks until the mark is set, so that no lock can be acquired after any Close has returned.
 func (e *Engine) beginClosing() (first bool) {
 	e.closingOnce.Do(func() {
 		first = true
@@ -239,8 +242,8 @@ func (e *Engine) beginClosing() (first bool) {
 	return first
 }
 
-// awaitReleases waits for at most one node timeout until the claims are released and the waiters have left
-// the queues. It then ends the subscriptions.
+// awaitReleases waits until the nodes have released the given lock values and the waiters have left the queues,
+// but for at most one node timeout. It then ends the subscriptions.
 func (e *Engine) awaitReleases(claims []*claim.Claim) {
 	ctx, cancel := context.WithTimeout(context.Background(), e.settings.NodeTimeout)
 	defer cancel()

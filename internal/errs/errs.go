@@ -25,7 +25,7 @@ var (
 	ErrConfig        = node.ErrConfig
 )
 
-// ErrGaveUp is the sentinel of a call that ended because its context did. Users match the context's error.
+// ErrGaveUp marks the error of a call that ended because its context did. Users test for the context's error.
 var ErrGaveUp = errors.New("redlock: gave up")
 
 // ErrWaitOver means that the time limit of a wait has passed, usually that of the option Wait. It never
@@ -42,7 +42,7 @@ func Because(sentinel error, reason string) error {
 	return Detail(sentinel, errors.New(reason))
 }
 
-// Config joins faults to ErrConfig. It returns nil if there are no faults.
+// Config returns an ErrConfig that has faults as its reasons. It returns nil if there are no faults.
 func Config(faults []error) error {
 	if len(faults) == 0 {
 		return nil
@@ -63,7 +63,7 @@ func GaveUp(ctx context.Context, lastResult error) error {
 	return Detail(ErrGaveUp, reasons...)
 }
 
-// OrGaveUp returns the result of GaveUp if err is the error of ctx. It returns any other err unchanged.
+// OrGaveUp returns GaveUp(ctx, lastResult) if err is ctx.Err(). It returns any other err unchanged.
 func OrGaveUp(ctx context.Context, err, lastResult error) error {
 	if err != nil && err == ctx.Err() {
 		return GaveUp(ctx, lastResult)
@@ -85,7 +85,7 @@ type detailedError struct {
 
 func (e *detailedError) Error() string {
 	text := e.sentinel.Error()
-	// The error of a node may name the same sentinel again, which would only make the text longer.
+	// A reason may repeat the text of the sentinel error. That repetition is cut out to keep the message short.
 	repeatedSentinel := ": " + TextWithoutPrefix(e.sentinel) + ":"
 	separator := ": "
 	for _, reason := range e.reasons {

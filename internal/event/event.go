@@ -53,13 +53,13 @@ type Event struct {
 	Err      error
 }
 
-// lastID is shared by all Lockers of the process, because several Lockers may have the same observer.
+// lastID is the latest event ID issued. All Lockers of the process share it, because they may share an observer.
 var lastID atomic.Uint64
 
 // NewID returns the ID for the events of one acquisition. It is never 0.
 func NewID() uint64 { return lastID.Add(1) }
 
-// Emitter has the two destinations of a Locker's events.
+// Emitter sends a Locker's events to the user's observer function and to the log.
 type Emitter struct {
 	// Observer is the function given to WithObserver, or nil.
 	Observer func(context.Context, Event)
@@ -119,7 +119,7 @@ func logLevel(e *Event) (level slog.Level, logged bool) {
 	case TokenWrittenBack:
 		return slog.LevelDebug, true
 	case RenewEnded:
-		// A failed renewal is no warning by itself. If it costs the lock, LockLost is logged too.
+		// A failed renewal is logged only at debug level. If the lock is lost as a result, LockLost gives the warning.
 		return slog.LevelDebug, e.Err != nil
 	}
 	return 0, false

@@ -14,20 +14,21 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// bootstrapMargin is added to the token floor of a Bootstrap. It covers tokens that were counted up from
-// an earlier floor while the clocks of the nodes stood still, as coarse and simulated clocks do. A
-// catch-up needs no margin, because the clocks move on during the quarantine.
+// bootstrapMargin is added to the token floor that Bootstrap sets, the number that all later tokens must
+// exceed. The floor comes from the nodes' clocks. A coarse or simulated clock can stand still while tokens
+// count up, and the margin covers those tokens. After a quarantine no margin is needed, because the clocks have
+// moved on.
 const bootstrapMargin = 10 * time.Millisecond
 
-// bootstrapObstacles has, for each state in which a node cannot be bootstrapped, the reason for the user.
-var bootstrapObstacles = map[node.State]string{
+// bootstrapObstacleByState maps each node state that prevents a Bootstrap to the explanation for the user.
+var bootstrapObstacleByState = map[node.State]string{
 	node.Epoch:   "has an epoch that is not valid: it restarted, is in quarantine, or is used with another number of nodes",
 	node.Keys:    "has keys that may be locks",
 	node.Replica: "is a replica",
 }
 
-// Bootstrap implements redlock.Locker.Bootstrap. It surveys all nodes, and if all are new and empty, it
-// vouches for each of them.
+// Bootstrap implements redlock.Locker.Bootstrap. It checks that all nodes are new and empty, and then tells
+// each of them that it may vote without a quarantine.
 func (a *Admin) Bootstrap(ctx context.Context) error {
 	if !a.group.Settings.RestartGuard {
 		// Without the restart guard there is no quarantine to skip. Only ErrClosed is left to report.
@@ -51,7 +52,7 @@ func (a *Admin) Bootstrap(ctx context.Context) error {
 		return err
 	}
 	if voting == 0 {
-		a.unfinishedBootstrap = newEmptyFleet(survey)
+		a.unfinishedBootstrap = newEmptyFleetRecord(survey)
 	}
 	if err := a.vouchForAll(ctx, survey, began); err != nil {
 		return err
@@ -60,18 +61,18 @@ func (a *Admin) Bootstrap(ctx context.Context) error {
 	return nil
 }
 
-// surveyRequest asks a node whether it is new, and free of keys that may be locks of this Locker.
+// surveyRequest makes the request that asks a node whether it is new and has no keys that may be locks.
 func (a *Admin) surveyRequest() node.Request {
 	return protocol.Survey{Pattern: a.group.Settings.Keys.Pattern("")}.Request()
 }
 
-// checkFleetIsNew returns ErrConfig unless the survey shows that no lock can be held. voting is the number of
-// nodes that vote already. Such nodes are allowed only if an unfinished Bootstrap of this Locker made them
-// vote.
+// checkFleetIsNew returns ErrConfig unless the replies in survey show that no lock can be held. voting is the
+// number of nodes that vote already. It may exceed 0 only if this call continues an unfinished Bootstrap of
+// this Locker.
 func (a *Admin) checkFleetIsNew(survey broadcast.Tally, voting int) error {
 	var faults []error
 	for i, reply := range survey.Replies {
-		if obstacle := bootstrapObstacles[reply.State]; obstacle != "" {
+		if obstacle := bootstrapObstacleByState[reply.State]; obstacle != "" {
 			faults = append(faults, a.group.NodeError(i, errors.New(obstacle)))
 		}
 	}
@@ -88,23 +89,23 @@ func (a *Admin) checkFleetIsNew(survey broadcast.Tally, voting int) error {
 	return errs.Config(append(faults, advice))
 }
 
-// vouchForAll sends each surveyed node a Vouch, which lets it vote without a quarantine. began is a time
-// before the survey was sent.
+// vouchForAll sends each node a Vouch request, which lets it vote without a quarantine. survey has the replies
+// that showed the nodes to be empty, and began is a time before they were asked.
 func (a *Admin) vouchForAll(ctx context.Context, survey broadcast.Tally, began time.Time) error {
 	var latestClock uint64
 	for _, reply := range survey.Replies {
 		latestClock = max(latestClock, reply.Now)
 	}
-	// Even empty nodes need a floor: they may have given tokens before they lost their data.
+	// Even empty nodes need a lower bound for their tokens: they may have issued some before they lost their data.
 	floor := floorFromClocks(latestClock+uint64(bootstrapMargin.Microseconds()), 0)
 
 	vouched, err := a.askEach(ctx, func(i int) node.Request {
 		surveyed := protocol.SurveyReplyOf(&survey.Replies[i])
 		if surveyed.State == node.Valid {
-			// An earlier call has vouched for this node, which now only has to confirm that it still votes.
+			// An earlier Bootstrap has let this node vote. Only check that it still does.
 			return a.surveyRequest()
 		}
-		// The deadline allows for the whole survey, since other nodes may have had more keys to scan.
+		// The deadline includes the time that the slowest node took to scan its keys, not just this node.
 		allowance := time.Since(began) + 2*a.group.Settings.NodeTimeout
 		deadline := surveyed.Now + uint64(allowance.Microseconds())
 		return protocol.Vouch{Identity: surveyed.Identity, Floor: floor, Deadline: deadline}.Request()
@@ -124,27 +125,27 @@ func (a *Admin) quarantine() time.Duration {
 	return max(a.group.MaxTTL(), a.group.Settings.MinQuarantine)
 }
 
-// emptyFleet records that a survey has found all nodes new and empty.
+// emptyFleetRecord records that Bootstrap has found all nodes new and empty.
 //
-// If Bootstrap then reaches only some nodes, a later call may continue with the others for as long as none
-// of them can have voted. To vote without Bootstrap, a node would first have to sit out a quarantine of
-// at least one MaxTTL.
-type emptyFleet struct {
+// If that Bootstrap fails half way, the record lets a later call finish the remaining nodes. This is safe as
+// long as none of those can have voted. Without Bootstrap, a node votes only after a quarantine of at least one
+// MaxTTL.
+type emptyFleetRecord struct {
 	surveyedAt time.Time
 	identities []string
 }
 
-func newEmptyFleet(survey broadcast.Tally) *emptyFleet {
-	f := &emptyFleet{surveyedAt: time.Now()}
+func newEmptyFleetRecord(survey broadcast.Tally) *emptyFleetRecord {
+	f := &emptyFleetRecord{surveyedAt: time.Now()}
 	for _, reply := range survey.Replies {
 		f.identities = append(f.identities, reply.Identity)
 	}
 	return f
 }
 
-// matches reports whether the record is younger than maxAge, and a new survey shows that no node has lost
-// its data since. A nil record matches nothing.
-func (f *emptyFleet) matches(survey broadcast.Tally, maxAge time.Duration) bool {
+// matches reports whether f is younger than maxAge and still describes the nodes: their new replies in survey
+// must show that none has lost its data since. A nil f matches nothing.
+func (f *emptyFleetRecord) matches(survey broadcast.Tally, maxAge time.Duration) bool {
 	if f == nil || time.Since(f.surveyedAt) >= maxAge {
 		return false
 	}

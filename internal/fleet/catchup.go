@@ -16,31 +16,31 @@ import (
 func (a *Admin) CatchUp(i int) <-chan struct{} {
 	a.catchUpMu.Lock()
 	defer a.catchUpMu.Unlock()
-	if running := a.catchUps[i]; running != nil || a.group.Closed() {
+	if running := a.catchUpDoneByNode[i]; running != nil || a.group.Closed() {
 		return running
 	}
 	done := make(chan struct{})
-	a.catchUps[i] = done
+	a.catchUpDoneByNode[i] = done
 	go func() {
 		a.settle(i)
 		a.catchUpMu.Lock()
-		delete(a.catchUps, i)
+		delete(a.catchUpDoneByNode, i)
 		a.catchUpMu.Unlock()
 		close(done)
 	}()
 	return done
 }
 
-// Rejoin starts the quarantine of nodes that have lost their data, and waits for the catch-up of those
-// whose quarantine is over. A new Locker calls it once. Rounds bring about both steps too, but only in
-// the background, so a program that exits after one lock would never complete them.
+// Rejoin brings restarted nodes back. It starts the quarantine of nodes that have lost their data, and waits
+// until those whose quarantine is over vote again. A new Locker calls it once. Taking locks triggers both steps
+// too, but only in the background, where a program that exits after one lock would never finish them.
 func (a *Admin) Rejoin() {
 	ctx, cancel := context.WithTimeout(context.Background(), 8*a.group.Settings.NodeTimeout)
 	defer cancel()
 	var rejoins sync.WaitGroup
 	for i, n := range a.group.OwnedNodes {
 		rejoins.Go(func() {
-			// A node that needs to catch up has called CatchUp, through node.Options.Behind.
+			// If n needs to catch up, it has started the job already: its callback node.Options.Behind calls CatchUp.
 			if needsCatchUp := n.Rejoin(ctx); needsCatchUp {
 				a.awaitRunningCatchUp(ctx, i)
 			}
@@ -53,16 +53,16 @@ func (a *Admin) Rejoin() {
 // continues in the background.
 func (a *Admin) awaitRunningCatchUp(ctx context.Context, i int) {
 	a.catchUpMu.Lock()
-	done := a.catchUps[i]
+	done := a.catchUpDoneByNode[i]
 	a.catchUpMu.Unlock()
 	if done != nil {
 		_ = a.group.Await(ctx, done)
 	}
 }
 
-// AwaitCatchUp is called with the tally of a lost round. If the round was lost only because nodes need to
-// catch up, it waits for them and returns true, since another round may now win. That is how a call that
-// makes a single attempt gets a lock after a quarantine. timeout, which may be nil, ends the wait.
+// AwaitCatchUp takes the replies t to a failed attempt to lock. If the attempt failed only because nodes must
+// catch up after their quarantine, it waits for them and returns true: another attempt may now succeed. This
+// lets even TryLock get a lock right after a quarantine. timeout, which may be nil, ends the wait.
 func (a *Admin) AwaitCatchUp(ctx context.Context, t broadcast.Tally, timeout <-chan time.Time) bool {
 	anyBehind := false
 	cannotGrant := t.Count(quorum.Refused) + t.Count(quorum.Unknown)
@@ -70,12 +70,13 @@ func (a *Admin) AwaitCatchUp(ctx context.Context, t broadcast.Tally, timeout <-c
 		if reply.Behind {
 			anyBehind = true
 		}
-		// A request is withdrawn if the round was lost before it was sent, so that node may still grant.
+		// Two kinds of node may grant the next attempt: one that only has to catch up, and one that was never
+		// asked, because the attempt had failed before its request was sent.
 		if reply.Behind || reply.Err == node.ErrWithdrawn {
 			cannotGrant--
 		}
 	}
-	if !anyBehind || !a.majorityLeft(cannotGrant) {
+	if !anyBehind || !a.hasMajorityWithout(cannotGrant) {
 		return false
 	}
 	for i, reply := range t.Replies {

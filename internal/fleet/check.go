@@ -15,8 +15,8 @@ import (
 // CheckNodes asks every node of a new Locker for its identity, and returns the faults that will not go
 // away by themselves.
 //
-// A wrong list of nodes is always an error. A server that cannot vote is an error only if the others are
-// no majority. Otherwise the Locker goes on without that server, as it would if the fault had appeared later.
+// A wrong list of nodes is always an error. Servers that cannot vote are an error only if the rest do not form
+// a majority. Otherwise the Locker works without them, as it would if they had failed later.
 func (a *Admin) CheckNodes() error {
 	results := make([]error, len(a.group.OwnedNodes))
 	var checks sync.WaitGroup
@@ -40,7 +40,7 @@ func (a *Admin) CheckNodes() error {
 			faults = append(faults, a.group.NewNodeError(a.group.OwnedNodes[i].Addr(), err))
 		}
 	}
-	if listIsWrong || !a.majorityLeft(len(faults)) {
+	if listIsWrong || !a.hasMajorityWithout(len(faults)) {
 		return errs.Detail(sentinel, faults...)
 	}
 	return a.CheckTTL(context.Background(), a.group.Settings.TTL)
@@ -52,11 +52,11 @@ type votingCheck struct {
 	doesNotVote bool
 }
 
-// KnownNotToVote reports whether node i has said that it does not vote. A node says so from the loss of its
-// data until it has caught up. If the node was asked after the time since, that answer is reused, so that one
-// request serves all locks of a set.
+// KnownNotToVote reports whether node i says that it does not vote. A node says so after losing its data, until
+// it has caught up with the others. An answer to a request made later than since is reused, so that one request
+// serves all locks of a set.
 func (a *Admin) KnownNotToVote(i int, since time.Time) bool {
-	if stored, ok := a.votingChecks.Load(i); ok {
+	if stored, ok := a.votingCheckByNode.Load(i); ok {
 		if last := stored.(votingCheck); last.askedAt.After(since) {
 			return last.doesNotVote
 		}
@@ -65,6 +65,6 @@ func (a *Admin) KnownNotToVote(i int, since time.Time) bool {
 	if a.group.Settings.RestartGuard {
 		check.doesNotVote = a.askNode(i, protocol.Mark{}.Request()).Vote == quorum.Refused
 	}
-	a.votingChecks.Store(i, check)
+	a.votingCheckByNode.Store(i, check)
 	return check.doesNotVote
 }

@@ -29,31 +29,31 @@ type Admin struct {
 	group  *broadcast.Group
 	tokens *tokens.Proposer
 
-	// catchUpMu guards catchUps.
+	// catchUpMu guards catchUpDoneByNode.
 	catchUpMu sync.Mutex
 
-	// catchUps has a channel for each node that is catching up. The channel is closed when the job ends.
-	catchUps map[int]chan struct{}
+	// catchUpDoneByNode maps the index of each node that is catching up to a channel that is closed when that job ends.
+	catchUpDoneByNode map[int]chan struct{}
 
 	// bootstrapMu lets one Bootstrap run at a time, and guards unfinishedBootstrap.
 	bootstrapMu sync.Mutex
 
-	// unfinishedBootstrap is set while a Bootstrap has found all nodes empty but has not reached all of them.
-	unfinishedBootstrap *emptyFleet
+	// unfinishedBootstrap is set from when Bootstrap finds all nodes empty until it has let all of them vote.
+	unfinishedBootstrap *emptyFleetRecord
 
-	// votingChecks maps the index of a node to the latest votingCheck of KnownNotToVote.
-	votingChecks sync.Map
+	// votingCheckByNode maps the index of a node to the latest votingCheck of KnownNotToVote.
+	votingCheckByNode sync.Map
 }
 
-// NewAdmin makes an Admin. It reports the token floors that it sets to proposer.
+// NewAdmin makes an Admin. Whenever the Admin raises the lower bound of a node's tokens, it informs proposer.
 func NewAdmin(group *broadcast.Group, proposer *tokens.Proposer) *Admin {
-	return &Admin{group: group, tokens: proposer, catchUps: make(map[int]chan struct{})}
+	return &Admin{group: group, tokens: proposer, catchUpDoneByNode: make(map[int]chan struct{})}
 }
 
 // Wait returns when all catch-up jobs have ended. Call it after the group has been closed.
 func (a *Admin) Wait() {
 	a.catchUpMu.Lock()
-	running := slices.Collect(maps.Values(a.catchUps))
+	running := slices.Collect(maps.Values(a.catchUpDoneByNode))
 	a.catchUpMu.Unlock()
 	for _, done := range running {
 		<-done
@@ -88,7 +88,7 @@ func (a *Admin) askEach(ctx context.Context, requestFor func(i int) node.Request
 	return t, t.Explain(errs.ErrNoQuorum, "all nodes must answer")
 }
 
-// majorityLeft reports whether a majority remains if the given number of nodes is taken away.
-func (a *Admin) majorityLeft(without int) bool {
+// hasMajorityWithout reports whether a majority remains if the given number of nodes is taken away.
+func (a *Admin) hasMajorityWithout(without int) bool {
 	return a.group.Size()-without >= a.group.Majority()
 }

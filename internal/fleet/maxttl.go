@@ -23,8 +23,8 @@ func (a *Admin) SetMaxTTL(ctx context.Context, maxTTL time.Duration) (changed bo
 	differs := func(r node.Reply) bool { return hasMaxTTL(r) && r.MaxTTL != maxTTL }
 	wasChanged := func(r node.Reply) bool { return r.Err == nil && differs(r) }
 
-	// The loop reads before it writes, so that nothing changes while a node is down. It reads again after
-	// the write, because a node that was catching up may have learnt the old value in the meantime.
+	// Each pass first reads every node's MaxTTL, so that nothing is written while a node is down. After a write
+	// the loop reads again, because a node that was catching up may have copied the old value meanwhile.
 	for {
 		read, err := a.askAll(ctx, protocol.Mark{}.Request())
 		switch {
@@ -49,7 +49,7 @@ func (a *Admin) SetMaxTTL(ctx context.Context, maxTTL time.Duration) (changed bo
 	}
 }
 
-// CheckTTL returns ErrConfig if so many nodes have a MaxTTL below ttl that the others are no majority.
+// CheckTTL returns ErrConfig if no majority can grant ttl, because too many nodes have a lower MaxTTL.
 func (a *Admin) CheckTTL(ctx context.Context, ttl time.Duration) error {
 	if ttl <= a.group.MaxTTL() {
 		return nil
@@ -62,7 +62,7 @@ func (a *Admin) CheckTTL(ctx context.Context, ttl time.Duration) error {
 			faults = append(faults, a.group.NodeError(i, nodeerror.TTLTooLong(ttl, reply.MaxTTL)))
 		}
 	}
-	if a.majorityLeft(len(faults)) {
+	if a.hasMajorityWithout(len(faults)) {
 		return nil
 	}
 	// Only the first fault is reported, since the other nodes say the same.

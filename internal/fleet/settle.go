@@ -13,19 +13,19 @@ import (
 )
 
 const (
-	// settleGrace is how long a quarantine must have been over before a node may vote although too few other
-	// nodes have reported their counters. The node measures this time itself, since a client may not live
-	// that long.
+	// settleGrace is an extra wait after a node's quarantine. It applies if too few other nodes have reported
+	// their token counters; afterwards the node may vote regardless. The node measures this time itself, since
+	// a client may exit sooner.
 	settleGrace = 500 * time.Millisecond
 
-	// maxTokenLead is how far a token may be ahead of its node's clock. A node lowers a higher proposal to
-	// this bound (guard.lua).
-	maxTokenLead = time.Minute
+	// maxTokenLeadOverClock is how far a fencing token, read as a time in microseconds, may be ahead of its
+	// node's clock. If a client proposes a higher token, the node lowers it to this bound (guard.lua).
+	maxTokenLeadOverClock = time.Minute
 )
 
-// settle is the catch-up job of node i. It gives the node a token floor, above which its tokens must stay,
-// and tells it the MaxTTL and how long its quarantine must last. If the quarantine turns out not to be over
-// yet, a later job completes the catch-up.
+// settle lets node i catch up after its quarantine, so that it votes again. It sends the node three things: a
+// floor that its tokens must exceed, the MaxTTL, and the length of its quarantine. If the quarantine turns out
+// not to be over yet, a later job finishes the work.
 //
 // Normally the floor is at least the highest counter of the other nodes. Their counters are read after the
 // quarantine has ended, or else a token could repeat. They must be read from so many voting nodes that every
@@ -66,27 +66,29 @@ func (a *Admin) settle(i int) {
 	}
 }
 
-// settlePlan is a Settle request, together with how many other nodes have contributed to it.
+// settlePlan is the Settle request that lets a node vote again, with facts about the other nodes' replies that
+// it was computed from.
 type settlePlan struct {
 	request protocol.Settle
 
 	// voters is the number of other nodes that vote and have reported their counters.
 	voters int
 
-	// tooFewVoters is true if some majority includes none of the voters, so that the floor comes from clocks.
-	// It is false in a fleet of one node, which has no other nodes to wait for.
+	// tooFewVoters is true if too few other nodes have reported their counters to know the highest token. The
+	// token floor then comes from the clocks. It is false in a fleet of one node, which has no others to wait
+	// for.
 	tooFewVoters bool
 
 	// allAnswered is true if every other node has answered, so that waiting would bring no more voters.
 	allAnswered bool
 }
 
-// planSettle reads node i and the other nodes, and makes the Settle request for node i. It returns false
-// if this client should leave the node alone.
+// planSettle queries all nodes, and computes the Settle request that lets node i vote again. It returns false
+// if this client should not send one.
 func (a *Admin) planSettle(i int) (settlePlan, bool) {
 	surveyReply := a.askNode(i, protocol.Survey{Pattern: "*"}.Request())
 	if surveyReply.Vote == quorum.Unknown {
-		// The next round, or the node's own periodic check, starts another job when the node is back.
+		// Node i cannot be reached. When it is back, the next lock request or periodic check starts another job.
 		return settlePlan{}, false
 	}
 	survey := protocol.SurveyReplyOf(&surveyReply)
@@ -104,17 +106,17 @@ func (a *Admin) planSettle(i int) (settlePlan, bool) {
 		SurveyedMaxTTL:   survey.MaxTTL,
 		ClientUnixMillis: uint64(time.Now().UnixMilli()),
 	}
-	req.MaxTTL, req.MinQuarantine = longestTTLs(others.marks, isVoter)
+	req.MaxTTL, req.MinQuarantine = longestTTLs(others.markReplies, isVoter)
 	if plan.tooFewVoters || nodeCount == 1 {
 		own := a.readNode(i)
 		if own.CaughtUp {
-			// Another client has settled the node first, and may have reached more of the others.
+			// Another client has already let the node vote again, and may have reached more of the other nodes.
 			return settlePlan{}, false
 		}
-		others.marks[i] = own
+		others.markReplies[i] = own
 		req.Floor = floorFromClocks(latestClock, max(others.highestCounter, own.HighestCounter))
-		// Without enough voters, the quarantine is the longest that any node knows of.
-		maxTTL, longestLock := longestTTLs(others.marks, isAnyNode)
+		// Too few nodes vote to rely on them alone, so use the longest TTL known to any node as the quarantine.
+		maxTTL, longestLock := longestTTLs(others.markReplies, isAnyNode)
 		req.MaxTTL = cmp.Or(req.MaxTTL, maxTTL)
 		req.MinQuarantine = longestLock
 	}
@@ -129,16 +131,17 @@ func (a *Admin) planSettle(i int) (settlePlan, bool) {
 	return plan, true
 }
 
-// readNode sends a Mark request to node i, and waits for the reply.
+// readNode asks node i for its highest token counter, its clock and its MaxTTL, and waits for the reply.
 func (a *Admin) readNode(i int) protocol.MarkReply {
 	reply := a.askNode(i, protocol.Mark{}.Request())
 	return protocol.MarkReplyOf(&reply)
 }
 
-// requiredVoters returns how many other nodes it takes to intersect every majority.
+// requiredVoters returns the smallest number of nodes that is sure to share a node with every majority.
 func (a *Admin) requiredVoters() int { return a.group.Size() - a.group.Majority() + 1 }
 
-// reportSettled raises this Locker's token proposals above the floor of node i, and emits NodeSettled.
+// reportSettled runs when node i votes again. It makes this Locker propose only tokens above the node's new
+// lower bound, and emits NodeSettled.
 func (a *Admin) reportSettled(i int, plan settlePlan) {
 	floor := plan.request.Floor
 	a.tokens.Observe(floor)
@@ -151,9 +154,9 @@ func (a *Admin) reportSettled(i int, plan settlePlan) {
 	a.group.Settings.Events.Emit(context.Background(), e)
 }
 
-// otherNodes sums up what all nodes but one have answered to a Mark request.
+// otherNodes summarizes the token counters, clocks and states of all nodes except the one that is catching up.
 type otherNodes struct {
-	marks          []protocol.MarkReply
+	markReplies    []protocol.MarkReply
 	highestCounter uint64
 
 	// latestClock is the latest time that any of the nodes has reported, in microseconds.
@@ -169,7 +172,7 @@ type otherNodes struct {
 	reachable int
 }
 
-// readOtherNodes sends a Mark request to every node except node i, and waits for all replies.
+// readOtherNodes asks every node except node i for its token counter, clock and MaxTTL, and waits for all replies.
 func (a *Admin) readOtherNodes(i int) otherNodes {
 	skip := make([]quorum.Vote, a.group.Size())
 	skip[i] = quorum.Unknown
@@ -185,7 +188,7 @@ func (a *Admin) readOtherNodes(i int) otherNodes {
 	others.reachable = others.answered
 	for _, reply := range t.Replies {
 		mark := protocol.MarkReplyOf(&reply)
-		others.marks = append(others.marks, mark)
+		others.markReplies = append(others.markReplies, mark)
 		others.highestCounter = max(others.highestCounter, mark.HighestCounter)
 		others.latestClock = max(others.latestClock, mark.Now)
 		if reply.Permanent && reply.Sent {
@@ -199,10 +202,10 @@ func isVoter(mark protocol.MarkReply) bool { return mark.CaughtUp }
 
 func isAnyNode(protocol.MarkReply) bool { return true }
 
-// longestTTLs returns the largest MaxTTL in the included replies to a Mark request, and the longest TTL
-// that a lock on those nodes may have. The two differ for a while after the MaxTTL has been lowered.
-func longestTTLs(marks []protocol.MarkReply, include func(protocol.MarkReply) bool) (maxTTL, longestLock time.Duration) {
-	for _, mark := range marks {
+// longestTTLs returns two maxima over the replies that include accepts: the MaxTTL, and the longest TTL that an
+// existing lock may have. The two differ for a while after the MaxTTL has been lowered.
+func longestTTLs(markReplies []protocol.MarkReply, include func(protocol.MarkReply) bool) (maxTTL, longestLock time.Duration) {
+	for _, mark := range markReplies {
 		if include(mark) {
 			maxTTL = max(maxTTL, mark.MaxTTL)
 			longestLock = max(longestLock, mark.LongestTTL)
@@ -211,17 +214,18 @@ func longestTTLs(marks []protocol.MarkReply, include func(protocol.MarkReply) bo
 	return maxTTL, longestLock
 }
 
-// floorFromClocks returns a token floor for nodes whose earlier tokens nobody can report. Both arguments
-// are in microseconds. If the clocks agree, the floor is above every token given so far, because no token
-// is more than maxTokenLead ahead of its node's clock (R10).
+// floorFromClocks returns a lower bound for new fencing tokens, for use when no node can report the earlier
+// ones. Both arguments are in microseconds. No token is more than maxTokenLeadOverClock ahead of its node's
+// clock (R10). So if the clocks agree, the result is above every token issued so far.
 func floorFromClocks(latestClock, highestCounter uint64) uint64 {
-	lead := uint64(maxTokenLead.Microseconds())
+	lead := uint64(maxTokenLeadOverClock.Microseconds())
 	if highestCounter <= latestClock+lead {
 		return latestClock + lead
 	}
-	// Some clock has been ahead, so the lost tokens may be above highestCounter too. The allowance for them
-	// grows with the excess. Adding a whole lead for an excess of one millisecond would put the tokens two
-	// minutes ahead of the clocks, above any floor that could follow a later loss of all data.
+	// A counter this high means that some clock has been ahead, so lost tokens may exceed highestCounter too.
+	// Add a margin as large as the excess, up to lead. Always adding the whole lead would be unsafe: a tiny
+	// excess would put tokens two minutes ahead of the clocks, above the floor computed after a later loss of
+	// all data.
 	excess := highestCounter - (latestClock + lead)
 	return highestCounter + min(excess, lead)
 }

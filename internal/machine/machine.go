@@ -1,12 +1,13 @@
-// Package machine lets simulated nodes say for how long the machine of their clients was
-// suspended.
+// Package machine lets a simulation pretend that the client's machine was suspended. A simulated node reports
+// the suspended time to the Locker.
 package machine
 
 import "time"
 
-// Asleep is a time spent suspended, in total. It has a type of its own so that no node of
-// a user has the method of Sleeper by chance.
+// Asleep is the total time for which a machine has been suspended. It is a distinct type so that a user's node
+// cannot implement Sleeper by accident.
 type Asleep time.Duration
 
-// Sleeper is a node whose Locker asks it, and not the clocks of this machine.
+// Sleeper is a simulated node that reports how long the client's machine has been suspended. A Locker whose
+// first node is a Sleeper asks that node instead of the operating system.
 type Sleeper interface{ Suspended() Asleep }

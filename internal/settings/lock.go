@@ -17,10 +17,10 @@ const (
 	maxNameBytes = 64 << 10
 )
 
-// Lock has the options of one call that acquires locks. The fields that end in Given tell an option
-// with the value 0 from an option that was left out.
+// Lock has the options of one call that acquires locks. A field such as TTLGiven is true if that option was
+// passed, which distinguishes a value of 0 from a missing option.
 type Lock struct {
-	// TTL is the time to live on the nodes. ResolveLock sets it for every lock, from the Lease if there is one.
+	// TTL is the lock's time to live on the nodes. ResolveLock fills in the default, or the Lease if one is given.
 	TTL      time.Duration
 	TTLGiven bool
 
@@ -38,12 +38,13 @@ type Lock struct {
 	Reentrant bool
 	Fair      bool
 
-	// Shared is true for a reader. No option sets it: RLock and TryRLock do.
+	// Shared is true for a shared (read) lock. It is set by RLock and TryRLock, not by an option.
 	Shared bool
 }
 
-// ApplyLockOptions returns the result of a list of redlock.LockOption. It is generic because those options
-// take a private type of package redlock, which embeds Lock and which no other package can name.
+// ApplyLockOptions applies a list of redlock.LockOption to an empty Lock, and returns that. It is generic
+// because the options take a private type of package redlock, which this package cannot name. That type embeds
+// Lock.
 func ApplyLockOptions[Config ~struct{ Lock }, Option ~func(*Config)](options []Option) Lock {
 	var config Config
 	for _, option := range options {
@@ -63,7 +64,7 @@ func (o *Lock) DisableWaiting() {
 // IsTry reports whether the call makes one attempt and does not wait.
 func (o *Lock) IsTry() bool { return o.WaitGiven && o.Wait <= 0 }
 
-// ResolveLock sets the TTL of a lock, and returns the faults of its options.
+// ResolveLock fills in o.TTL, and returns an error for each invalid option in o.
 func (s *Locker) ResolveLock(o *Lock) []error {
 	var faults []error
 	if o.TTLGiven {
@@ -96,8 +97,8 @@ func (s *Locker) ResolveLock(o *Lock) []error {
 	return faults
 }
 
-// ResolveNamedLock is ResolveLock for the lock on one name. It returns ErrConfig with the faults of the
-// name and of the options, or nil.
+// ResolveNamedLock is like ResolveLock, but also checks the lock's name. It joins all errors into one
+// ErrConfig, or returns nil.
 func (s *Locker) ResolveNamedLock(name string, o *Lock) error {
 	faults := s.ResolveLock(o)
 	if err := s.CheckName(name); err != nil {
@@ -106,7 +107,7 @@ func (s *Locker) ResolveNamedLock(name string, o *Lock) error {
 	return errs.Config(faults)
 }
 
-// CheckName returns a fault if a name cannot be locked.
+// CheckName returns an error if name is reserved, empty or too long to be locked.
 func (s *Locker) CheckName(name string) error {
 	switch {
 	case s.Keys.IsReserved(name):

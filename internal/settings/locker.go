@@ -49,7 +49,7 @@ type Locker struct {
 	EarlyUnlock   bool
 	Events        event.Emitter
 
-	// MaxTTL is the MaxTTL that this Locker gives to a fleet that has none yet.
+	// MaxTTL is the limit on lock TTLs that this Locker stores on the nodes if they have none yet.
 	MaxTTL time.Duration
 
 	// TTLLimit is the longest TTL that a lock may ask for. It is Forever if only the nodes limit the TTL.
@@ -88,7 +88,7 @@ func defaultBackoff(attempt int) time.Duration {
 	return pause/2 + rand.N(pause)
 }
 
-// Resolve derives the settings that no option has set, and returns the faults of the options.
+// Resolve fills in the settings that no option has set, and returns an error for each invalid option.
 func (s *Locker) Resolve() []error {
 	if s.NodeTimeout == 0 {
 		s.NodeTimeout = max(minDefaultNodeTimeout, min(s.TTL/20, MaxDefaultNodeTimeout))
@@ -137,8 +137,9 @@ func (s *Locker) checkRanges() []error {
 	return faults
 }
 
-// CheckUsable returns a fault if a lock with this TTL could not be used: acquiring it may take one node
-// timeout, and renewing or releasing it may take another. option names the TTL in the fault.
+// CheckUsable returns an error if ttl is above MaxDuration or too short to be useful. A lock must outlast two
+// node timeouts: one to acquire it, and one to renew or release it. option is the name to use in the error
+// text.
 func (s *Locker) CheckUsable(option string, ttl time.Duration) []error {
 	if ttl > MaxDuration {
 		return []error{fmt.Errorf("%s %v: must not be above 100 years", option, ttl)}
@@ -152,8 +153,8 @@ func (s *Locker) CheckUsable(option string, ttl time.Duration) []error {
 	return nil
 }
 
-// CheckLockTTL returns a fault if a lock of this Locker may not have this TTL. option names the TTL in
-// the fault.
+// CheckLockTTL returns an error if a lock of this Locker may not have this TTL. option is the name to use in
+// the error text.
 func (s *Locker) CheckLockTTL(option string, ttl time.Duration) []error {
 	if ttl <= 0 {
 		return []error{fmt.Errorf("%s %v: must be above 0", option, ttl)}
@@ -166,7 +167,7 @@ func (s *Locker) CheckLockTTL(option string, ttl time.Duration) []error {
 	return s.CheckUsable(option, ttl)
 }
 
-// CheckNodeNames returns the faults of WithNodeNames for a Locker with this many nodes.
+// CheckNodeNames checks that WithNodeNames, if used, has given each of nodeCount nodes a distinct, non-empty name.
 func (s *Locker) CheckNodeNames(nodeCount int) []error {
 	if s.NodeNames == nil {
 		return nil
@@ -196,6 +197,6 @@ func (s *Locker) NodeName(i int) string {
 // Drift returns the part of a TTL that does not count as validity, since clocks may run at different rates.
 func (s *Locker) Drift(ttl time.Duration) time.Duration { return quorum.Drift(ttl, s.DriftFactor) }
 
-// Heartbeat returns the longest time between two polls for a waiter. A lost message delays a waiter by
-// no more than this time.
+// Heartbeat returns the longest time that a waiting call goes without polling the nodes. If a node's wake-up
+// message is lost, the call is delayed by at most this time.
 func (s *Locker) Heartbeat() time.Duration { return min(s.TTL/10, time.Second) }
