@@ -33,12 +33,13 @@ type Client interface {
 	Close()
 }
 
-// Teller is a Client that reports each write to its connections. A program may exit after Unlock, so
-// Unlock waits until the release is written. With any other Client it waits for the reply.
+// Teller is a Client that reports each write to its connections. Unlock uses this to wait until its
+// release has been written, because the program may exit right afterwards. With any other Client, Unlock
+// must wait for the reply.
 type Teller interface {
 	Client
-	// Tell is called once, before Connect. The connections of Connect must call onWrite after each write
-	// (see [Telling]), but not for what they write after their Close.
+	// Tell registers onWrite, and is called once, before Connect. Each connection from Connect must call
+	// onWrite after every write (see [Telling]), except for writes after its Close.
 	Tell(onWrite func())
 }
 

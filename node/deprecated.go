@@ -110,8 +110,8 @@ func ParseWaiter(s string) (value string, ttl time.Duration, ok bool) {
 // Deprecated: Use Locker.Bootstrap of package redlock, or fill a [Request] as [Survey] describes.
 func SurveyFor(pattern string) Request { return protocol.Survey{Pattern: pattern}.Request() }
 
-// SettleAbove returns a Settle. surveyed is the time (Now) of the node's Survey, which was made before
-// the other nodes were read.
+// SettleAbove returns a [Settle] request that keeps the node's tokens above floor. surveyed is the node's
+// time (Now) in a Survey that was made before the other nodes were read.
 //
 // Deprecated: A Locker lets nodes catch up by itself. [Settle] describes the request.
 func SettleAbove(floor, surveyed uint64) Request {

@@ -106,16 +106,19 @@ type Entry = protocol.Entry
 // another entry.
 type QueueEntry = protocol.QueueEntry
 
-// Standing is a string that says whether an acquire leaves a free key to the waiters in its queue.
-// With the zero Standing only a reader gives way, and only to a writer that is first in the queue.
+// Standing is a string that says whether an acquire must give way to queued waiters, even if the key is
+// free. With the zero Standing, a writer never gives way, and a reader only to a writer that is first in
+// the queue.
 type Standing = protocol.Standing
 
 const (
-	// Newcomer is refused once the first waiter has waited for 50 ms.
+	// Newcomer is the Standing of a caller whose turn has not come. It is refused once the first waiter
+	// has waited for 50 ms.
 	Newcomer Standing = protocol.Newcomer
-	// Trying is like Newcomer, but overtakes a waiting set until the set has waited for 2 s.
+	// Trying is like Newcomer, with one exception: it may overtake a waiter that needs several locks at
+	// once, until that waiter has waited for 2 s.
 	Trying Standing = protocol.Trying
-	// InTurn is the Standing of a waiter whose turn has come. The queue never keeps it out.
+	// InTurn is the Standing of a waiter whose turn has come. It never gives way to other waiters.
 	InTurn Standing = protocol.InTurn
 )
 
@@ -141,10 +144,10 @@ const (
 // must work. Other Nodes need not support these operations.
 type Listener interface {
 	Node
-	// Listen receives the messages for the Locker with this ID, with which all values of that Locker
-	// begin. It calls onMessage for each, and onStateChange whenever the subscription starts or stops
-	// working. Neither function may block. stop ends the subscription, and does not wait. ok is false
-	// if this node cannot send messages.
+	// Listen subscribes to the messages for the Locker with this ID. All values of that Locker begin with
+	// the ID. Listen calls onMessage for each message, and onStateChange whenever the subscription starts
+	// or stops working. Neither function may block. stop ends the subscription, and does not wait. ok is
+	// false if this node cannot send messages.
 	Listen(id string, onMessage func(Message), onStateChange func(working bool)) (stop func(), ok bool)
 }
 
@@ -165,9 +168,11 @@ type MessageKind = protocol.MessageKind
 const (
 	// Granted reports that the key was handed over and now holds Value.
 	Granted MessageKind = protocol.MessageGranted
-	// Free reports that the key was released. Value is the first waiter's value, and Next its Waiter.
+	// Free reports to the first waiter that the key was released. Value is that waiter's value, and Next
+	// is its name in the queue ([QueueEntry].Waiter).
 	Free MessageKind = protocol.MessageFree
-	// Waits reports that the key holds Value, and that Next waits for it.
+	// Waits reports to a lock's holder that somebody waits for the key. Value is the holder's value, and
+	// Next names the waiter.
 	Waits MessageKind = protocol.MessageWaits
 	// Forced reports that a Force has deleted the key, which held Value.
 	Forced MessageKind = protocol.MessageForced

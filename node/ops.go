@@ -19,25 +19,26 @@ const (
 	// another client holds. Afterwards each key is extended and released by itself.
 	AcquireAll Op = protocol.OpAcquireAll
 	// Extend makes Key live for at least the TTL from now on, if it holds Value. It never shortens that
-	// time. Token is the lock's token. With Repair a missing value is set again: the reply is then
-	// Repaired, and its vote is Unknown, since a repair does not count in its own round. A refusal has
+	// time. Token is the lock's token. With Repair, a missing key is set again. The reply then has
+	// Repaired set and the vote Unknown: the node counts only from the next renewal on. A refusal has
 	// Holder and Left, and the State Blank if the node has lost its data.
 	Extend Op = protocol.OpExtend
-	// Release deletes Key if it holds Value, and is refused otherwise. If Other is set, the key gets
-	// that value back instead, unless it was released since the Resume that replaced it.
+	// Release deletes Key if it holds Value, and is refused otherwise. Other is set only to undo a failed
+	// Resume, and is the value that the Resume replaced. The key then gets that value back, unless the
+	// value was released meanwhile.
 	Release Op = protocol.OpRelease
-	// Expire is a Release that leaves Key taken: it gets the placeholder Next, which nobody holds, and
-	// expires after Live. Only MinHold needs it.
+	// Expire is a Release that keeps others from taking Key for the time Live. Meanwhile the key holds the
+	// placeholder value Next, which belongs to nobody. Only MinHold needs this operation.
 	Expire Op = protocol.OpExpire
 	// Resume replaces the value Other in Key by Value, with the TTL. It replies as Acquire does.
 	Resume Op = protocol.OpResume
-	// Fence raises the counter of Key to Token, if the key holds Value.
+	// Fence raises the fencing token counter of Key to Token, if the key holds Value.
 	Fence Op = protocol.OpFence
 	// Inspect reads Key, and is granted if the key exists. The reply has Holder and Left. If readers
 	// share the key, Readers has the values of at most 100 of them.
 	Inspect Op = protocol.OpInspect
-	// Force deletes Key, whatever value it holds, and is granted if there was a key. A key of another
-	// type than a lock stays.
+	// Force deletes Key, whatever value it holds, and is granted if there was a key. A key whose Redis
+	// type is not that of a lock is left alone.
 	Force Op = protocol.OpForce
 	// Scan finds the Keys of locks that match the pattern Other. If the reply's State is More, repeat
 	// the request with the reply's Key as Value.
@@ -46,23 +47,30 @@ const (
 
 // These operations serve waiters.
 const (
-	// Poll refreshes or removes the QueueEntries of the Locker whose ID is Value. Key is that of a lock,
-	// or with Slots the part that the keys of a semaphore's slots share. With Wake the node also sends
-	// other waiters a message about what is free for them.
+	// Poll refreshes or removes the QueueEntries of the Locker whose ID is Value. Key is the key of a
+	// lock. If Slots is set, Key is the prefix that the keys of a semaphore's slots share. With Wake, the
+	// node also notifies other waiters of the keys that they can now take.
 	//
-	// Poll is granted if the node may vote. The reply has Now, the Holder of a lock, the Free slots (a
-	// free lock is slot 0), as Left the time until another may expire, the first QueueEntries of others,
-	// and as Handed the keys that were handed over to one of the request's entries. For a semaphore, no
-	// permit on the node has had a token above Token. If a Node lacks Poll, waiters retry after pauses.
+	// Poll is granted if the node may vote. If a Node lacks Poll, waiters retry after pauses. The reply
+	// has:
+	//
+	//	Now          the node's time
+	//	Holder       the value in the key of a lock
+	//	Free         the free slots; a free lock is slot 0
+	//	Left         the time until the next taken key may expire
+	//	QueueEntries the first queue entries of other Lockers
+	//	Handed       the keys that were handed over to one of the request's entries
+	//	Token        for a semaphore, an upper bound for the tokens of its permits on this node
 	Poll Op = protocol.OpPoll
-	// Pass is a Release that hands Key over to the waiter Next, or without one to the first in the
-	// queue. Token is the proposed token. With Slots the key is that of a permit. With a Suffix the
-	// Locker of Next gets the key even if that waiter has just left: the new value is the first 30 bytes
-	// of the waiter's value, then Suffix, then the waiter's metadata.
+	// Pass is a Release that hands Key over to the waiter Next. If Next is empty, the first waiter in the
+	// queue gets the key. Token is the proposed token. If Slots is set, Key is a slot of a semaphore.
+	//
+	// If Suffix is set, the Locker of Next gets the key even if that waiter has just left the queue. The
+	// new value is then the first 30 bytes of the waiter's value, Suffix, and the waiter's metadata.
 	Pass Op = protocol.OpPass
-	// Enter puts Value into the queue of Key for the time Live, with the ticket Token. With a Token of 0
-	// it only reads. It is granted if the key holds Value. The reply has Holder, Left and Now, and First
-	// says that the waiter is first in the queue.
+	// Enter puts Value into the queue of Key for the time Live. Token is the ticket, by which the queue is
+	// sorted. With a Token of 0, Enter only reads. It is granted if the key holds Value. The reply has
+	// Holder, Left and Now, and First says that the waiter is first in the queue.
 	Enter Op = protocol.OpEnter
 	// Leave takes Value out of the queue of Key. Unless Held is set, it also releases the key if that
 	// holds Value.
@@ -80,10 +88,13 @@ const (
 
 // These operations decide whether a node may vote.
 const (
-	// Mark is granted if the node has caught up. The reply has Now, the node's highest counter as Token,
-	// its MaxTTL, and as Left the longest TTL that a lock on the node may have.
+	// Mark reads what is needed from this node to let another node vote again after its quarantine. It is
+	// granted if this node has caught up, that is, has a lower bound for its own tokens. The reply has Now
+	// and MaxTTL. Its Token is the node's highest counter, and its Left is the longest TTL that a lock on
+	// the node may have.
 	Mark Op = protocol.OpMark
-	// Settle lets a node that is Behind grant again, with tokens above Token. The request also has:
+	// Settle lets a node vote again after its quarantine, which the node asks for by setting Behind in its
+	// replies. From then on the node's tokens are above Token. The request also has:
 	//
 	//	Other      the time (Now) of a Survey of this node that was made before the other nodes were read
 	//	Next       if set, the MaxTTL of that Survey in ms, which the node must still have
@@ -95,9 +106,9 @@ const (
 	// Survey examines a node before Bootstrap. Other is the pattern of lock keys. The reply has State,
 	// Identity, Now and MaxTTL.
 	Survey Op = protocol.OpSurvey
-	// Vouch lets a node vote without quarantine, with tokens above Token. It is refused if the node's
-	// Identity is not Other any more, or if the node has an epoch. Value, if set, is its deadline in µs
-	// on the node's clock.
+	// Vouch lets a new node vote without quarantine, with tokens above Token. Other is the Identity that a
+	// Survey has reported. The node refuses if its Identity has changed, or if it already has an epoch
+	// (see [EpochRecord]). Value, if set, is the deadline of the request in µs on the node's clock.
 	Vouch Op = protocol.OpVouch
 	// SetMaxTTL makes TTL the MaxTTL of the node, and replies with the old MaxTTL. It is refused if the
 	// node has no epoch.

@@ -21,12 +21,12 @@ func ParseReply(req Request, answer Result, rules Rules) Reply {
 	return wire.ParseReply(&req, answer, &rules)
 }
 
-// Recognise returns the operation of a command on the wire, and the values that the command is about.
-// ok is false if the command is about no value.
+// Recognise returns the operation of a command on the wire, and the lock values that it contains. ok is
+// false if the command contains none.
 func Recognise(words []string) (op Op, values []string, ok bool) { return wire.ValuesInCommand(words) }
 
-// EpochRecord is what a node stores in the key redlock:epoch about its part in a fleet. It serves for
-// reports to operators. Only the scripts on the node decide whether the node votes.
+// EpochRecord is a node's epoch: the record of its membership in a fleet, stored in the key redlock:epoch.
+// This type serves only for reports to operators. The scripts on the node decide whether the node votes.
 //
 //	Identity   string        the master_replid of the data that may vote
 //	MaxTTL     time.Duration the longest TTL that the node grants

@@ -21,20 +21,21 @@ type Options struct {
 	Rules
 	// Peers, if set, is shared by the nodes of a fleet, to find a server that is listed twice.
 	Peers *Peers
-	// Notify, if set, is called when the node stops or starts voting. err says why requests are no longer
-	// sent to the node, or matches ErrQuarantine if the node says that it is in quarantine. err is nil
-	// if the node votes again. Notify must not block.
+	// Notify, if set, is called when the node stops or starts voting. err is nil if the node votes again.
+	// Otherwise err says why requests are no longer sent to the node, or matches ErrQuarantine if the node
+	// reports a quarantine. Notify must not block.
 	Notify func(addr string, err error)
-	// Behind, if set, is called when the node needs a Settle: its quarantine is over, or it is in
-	// quarantine and its MaxTTL differs from that of the other nodes. Behind must not block.
+	// Behind, if set, is called when the node must catch up with the other nodes through a [Settle]
+	// request. That happens when its quarantine has ended, and during the quarantine if its MaxTTL differs
+	// from theirs. Behind must not block.
 	Behind func()
 	// MayEvict, if set, is called when the server is found to have an eviction policy. err names the
 	// policy and says what to do. MayEvict must not block.
 	MayEvict func(addr string, err error)
 	// Name is the name of the node in errors. The default is the address that the client has.
 	Name string
-	// Number, if set, is part of the default name if the client knows no address. That is so for a
-	// client that follows a Sentinel, and for a wrapper around a client.
+	// Number, if set, tells nodes apart in the default name if the client knows no address. A client that
+	// follows a Sentinel knows none, and neither does a wrapper around a client.
 	Number int
 }
 
@@ -60,8 +61,8 @@ type Peers struct {
 // NewPeers returns the Peers for the nodes of one fleet.
 func NewPeers() *Peers { return &Peers{} }
 
-// sharedGroup returns the group that the nodes share, or nil for nil Peers. The group is made at its
-// first use, so that Peers that did not come from NewPeers still find a server that is listed twice.
+// sharedGroup returns the group that the nodes share, or nil if p is nil. It creates the group at the
+// first call, so that a zero Peers works too.
 func (p *Peers) sharedGroup() *peers.Group {
 	if p == nil {
 		return nil
@@ -118,8 +119,8 @@ func (r *Redis) DB() int { return r.transport.Target().DB }
 // they are not known: before the first answer, and without Peers.
 func (r *Redis) Server() string { return r.transport.Server() }
 
-// MaxTTL returns the MaxTTL that the nodes among the Peers have last reported, and before that the one
-// of the Rules. An empty node uses this MaxTTL until it has caught up.
+// MaxTTL returns the fleet's MaxTTL, as the nodes that share the Peers last reported it. Before any report
+// it returns Rules.MaxTTL. An empty node uses this value until it has caught up with the others.
 func (r *Redis) MaxTTL() time.Duration { return r.transport.MaxTTL() }
 
 // Check connects, and returns what is wrong with the node. nil means that the node can be reached, is
@@ -130,15 +131,15 @@ func (r *Redis) Check(ctx context.Context) error { return r.transport.Check(ctx)
 // nothing on the server. Check finds the same faults if the Rules have a Guard.
 func (r *Redis) CanGuard(ctx context.Context) error { return r.transport.CanGuard(ctx) }
 
-// Rejoin does at once what the node otherwise does in the background for a server that does not vote.
-// It starts the quarantine of an empty server. If a quarantine is over, it calls Options.Behind and
-// returns true. Call it after Check has run on all Peers. It sends nothing if Check found the server
-// voting, or did not reach it.
+// Rejoin takes the next step to let a server vote again, which otherwise happens in the background. For an
+// empty server, it starts the quarantine. If a quarantine is over, it calls Options.Behind and returns
+// true. Call Rejoin after Check has run on all nodes of the fleet. It sends nothing if Check found the
+// server voting, or did not reach it.
 func (r *Redis) Rejoin(ctx context.Context) (behind bool) { return r.transport.Rejoin(ctx) }
 
-// Written waits until the release of a value has been written to the connection, or has been answered
-// if the Client is not a [Teller]. It does not wait for a release that is queued behind unanswered
-// requests. It takes at most a node timeout.
+// Written waits until the release of a value has been written to the connection, for at most one node
+// timeout. If the Client is not a [Teller], it waits for the reply instead. It does not wait for a release
+// that is queued behind unanswered requests.
 func (r *Redis) Written(value string) { r.transport.AwaitReleaseWritten(value) }
 
 // Flush repeats all pending releases now, and waits until each was answered or has failed again, or

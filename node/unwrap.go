@@ -6,8 +6,7 @@ import (
 	"github.com/quorumlock/redlock/internal/goredis"
 )
 
-// Unwrap returns the go-redis client that carries the commands of client. It looks through a
-// redis.AutoPipeliner and through the program's own structs, at any depth. Of a struct it
-// takes the embedded client, or else the only field that holds one. A client that it cannot
-// look into is returned itself.
+// Unwrap returns the go-redis client inside a wrapper. A wrapper is a redis.AutoPipeliner or one of the
+// program's own structs, nested to any depth. From a struct, Unwrap takes the embedded client, or else the
+// only field that holds a client. If it cannot look into client, it returns client itself.
 func Unwrap(client redis.UniversalClient) redis.UniversalClient { return goredis.Unwrap(client) }

@@ -28,17 +28,18 @@ type WriteReporter interface {
 	Tell(onWrite func())
 }
 
-// UnpooledConnector is a Client whose Connect may return a connection that was open before.
+// UnpooledConnector is a Client that can open a new connection on demand. Its ordinary Connect may reuse
+// an old one.
 type UnpooledConnector interface {
-	// ConnectUnpooled returns a connection that is certainly new, and so shows where the node's
-	// address leads now.
+	// ConnectUnpooled returns a connection that is certainly new. Such a connection shows which server is
+	// at the node's address now.
 	ConnectUnpooled() Conn
 }
 
 // Conn is an ordered connection to one server. Package node documents the contract.
 type Conn interface {
-	// Do sends the commands as one pipeline, and stores the result of each at the same index of
-	// results. Do must return by ctx.Deadline, although ctx.Done may not be closed then.
+	// Do sends the commands as one pipeline, and stores the result of commands[i] in results[i]. Do must
+	// return by the time that ctx.Deadline reports. It cannot wait on ctx.Done, which may stay open.
 	Do(ctx context.Context, commands [][]any, results []wire.Result) error
 	// Close ends the use of the connection. If reusable is true, a later Connect may return it again.
 	Close(reusable bool)
@@ -58,13 +59,13 @@ type Target struct {
 	Deaf bool
 	// Cluster says that the client talks to many servers, any of which may reply.
 	Cluster bool
-	// Pooled says that a Conn may send each batch over another connection. The transport then asks
-	// in every batch which server replies.
+	// Pooled says that a Conn may use a different connection for each batch of commands. Each batch then
+	// includes a command that asks which server is replying.
 	Pooled bool
 }
 
-// WithPassiveDeadline returns a context that reports a deadline, but has no timer that would close
-// Done at that time. A Conn sets the deadline on its socket, so a timer per batch would be wasted.
+// WithPassiveDeadline returns a context that reports a deadline, but does not close Done at that time.
+// This saves a timer per batch. A Conn needs none, because it sets the deadline on its socket.
 func WithPassiveDeadline(parent context.Context, deadline time.Time) context.Context {
 	return passiveDeadlineContext{Context: parent, deadline: deadline}
 }

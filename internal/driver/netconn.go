@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// NoConn is a net.Conn that stands for a failed dial. Package node explains why a dialer returns it.
+// NoConn is a net.Conn that stands for a failed dial. A dialer returns it instead of an error, because a
+// dial error makes go-redis log and pause; see node.NoConn.
 type NoConn struct {
 	// Err is the error of the dial, which every Read and Write returns.
 	Err error

@@ -5,8 +5,8 @@
 // one lock or semaphore, such as its [Queue], and are named so that a Redis Cluster puts them
 // into the hash slot of that lock. docs/rules.md lists what each key holds.
 //
-// The Lua scripts derive some keys themselves. They spell no name, but take each from
-// [ScriptConstants].
+// The Lua scripts build some keys themselves. They take the fixed parts of those keys from
+// [ScriptConstants], so that each name is defined only here.
 //
 // All names are shared with other clients of the fleet, which may run another version of the
 // library. A changed name therefore breaks mutual exclusion or waiting during an upgrade.
@@ -23,15 +23,18 @@ const libraryPrefix = "redlock:"
 
 // These keys exist once on each node.
 const (
-	// Epoch is the key that records since when a node's data may vote (R9); see guard.lua.
+	// Epoch is the key of a node's membership record, which says from when on the node may vote (R9); see
+	// guard.lua.
 	Epoch = libraryPrefix + "epoch"
 	// Identity is the key that records which server process had the node's data; see identify.lua.
 	Identity = libraryPrefix + "identity"
-	// TTLs is the key that lists earlier, longer MaxTTLs whose locks may still live; see ttls.lua.
+	// TTLs is the key that remembers earlier, longer values of MaxTTL, for as long as locks with such a
+	// TTL may still exist; see ttls.lua.
 	TTLs = libraryPrefix + "ttls"
 	// Counters is the key of the sorted set that holds the token counters (R10).
 	Counters = libraryPrefix + "tokens"
-	// Evictions is the key that records how many evictions the epoch covers; see evictions.lua.
+	// Evictions is the key that stores the server's count of evicted keys at the time when [Epoch] was
+	// written. A different count reveals new evictions; see evictions.lua.
 	Evictions = libraryPrefix + "evictions"
 )
 
@@ -42,8 +45,8 @@ const (
 	ReadersPrefix = libraryPrefix + "readers:"
 	// LibraryPattern is the glob pattern that matches all of the library's own keys and channels.
 	LibraryPattern = libraryPrefix + "*"
-	// QuarantineStartMember is the member of [Counters] that is no counter. Its score is the
-	// negated time in ms, by a client's clock, at which the node's quarantine began.
+	// QuarantineStartMember is a special member of the sorted set [Counters]. Its score is not a counter,
+	// but the time at which the node's quarantine began: a client's time in ms, negated.
 	QuarantineStartMember = "began"
 )
 
@@ -59,8 +62,8 @@ func IsReserved(key string) bool {
 	return strings.HasPrefix(key, QueuePrefix) || strings.HasPrefix(key, ReadersPrefix)
 }
 
-// Queue returns the key of the queue in which waiters for a lock stand. queue_key in
-// keynames.lua computes the same key.
+// Queue returns the key of a lock's queue of waiters. The Lua function queue_key in keynames.lua computes
+// the same key.
 func Queue(lockKey string) string {
 	if !hasHashTag(lockKey) {
 		return QueuePrefix + "{" + lockKey + "}"
@@ -81,11 +84,12 @@ func Readers(lockKey string) string {
 // Channel returns the channel on which nodes publish messages to the Locker with this ID.
 func Channel(lockerID string) string { return libraryPrefix + lockerID }
 
-// DoctorKey returns a key with which a diagnostic tests the user's right to the library's keys.
+// DoctorKey returns a test key for "redlock doctor", which checks with it that the Redis user may access
+// the library's keys.
 func DoctorKey(random string) string { return libraryPrefix + "doctor-" + random }
 
-// counterCount is the number of token counters on a node. Locks share counters by hash, so a name
-// that is used only once leaves nothing behind. All clients of a fleet must agree on this number
+// counterCount is the number of fencing token counters on a node. A hash of the lock's key selects the
+// counter, so unused lock names leave no counters behind. All clients of a fleet must agree on this number
 // and on the hash.
 const counterCount = 4096
 

@@ -6,9 +6,11 @@ import (
 )
 
 const (
-	// familySuffix ends the family of a semaphore: the part that the keys of its slots share.
+	// familySuffix ends the key prefix that all slots of a semaphore share. That prefix is called the
+	// semaphore's family.
 	familySuffix = ":permit"
-	// vacanciesSuffix follows the key of a semaphore's queue to name its list of free slots.
+	// vacanciesSuffix is appended to the key of a semaphore's queue. The result is the key of the
+	// semaphore's list of free slots.
 	vacanciesSuffix = ":free"
 )
 
@@ -43,14 +45,14 @@ func ParseSlot(key string) (family string, slot int, ok bool) {
 	return strings.TrimSuffix(beforeDigits, ":"), slot, true
 }
 
-// Family returns the family of the semaphore that has a slot with this key. Any other key is
-// returned unchanged, as a family of its own.
+// Family returns the key of a semaphore's slot without the slot number: the prefix that all slots of that
+// semaphore share. Any other key is returned unchanged.
 func Family(key string) string {
 	family, _, _ := ParseSlot(key)
 	return family
 }
 
-// SemaphoreQueue returns the key of the queue in which waiters for any slot of a semaphore stand.
+// SemaphoreQueue returns the key of a semaphore's queue of waiters. All slots share that queue.
 func SemaphoreQueue(family string) string { return QueuePrefix + family }
 
 // Vacancies returns the key that lists the free slots of a large semaphore; see vacancies.lua.

@@ -27,7 +27,8 @@ var (
 	ErrClientConfig = fmt.Errorf("%w", ErrConfig)
 	// ErrQuarantine means that the node has no vote, because it may have forgotten locks.
 	ErrQuarantine = errors.New("in quarantine")
-	// ErrWithdrawn means that a request was dropped from the queue, because its release came first.
+	// ErrWithdrawn means that a request was never sent, because its lock was released while the request
+	// still waited in the send queue.
 	ErrWithdrawn = errors.New("withdrawn before it was sent")
 	// ErrClosed means that the node was closed.
 	ErrClosed = errors.New("closed")
@@ -40,13 +41,17 @@ var (
 		ErrClientConfig)
 	// ErrDataLost is the ErrQuarantine of a node that is new, has restarted or was flushed.
 	ErrDataLost = fmt.Errorf("%w: %s", ErrQuarantine, causeDataLoss)
-	// ErrEvicted is the ErrQuarantine of a node that has evicted keys since its epoch was written.
+	// ErrEvicted is the ErrQuarantine of a node that has evicted keys to free memory, and so may have
+	// forgotten locks. Only evictions since its epoch (its membership record) was written count.
 	ErrEvicted = fmt.Errorf("%w: %s", ErrQuarantine, causeEviction)
-	// ErrNoValidEpoch is the ErrQuarantine of a node whose quarantine a client has yet to start.
+	// ErrNoValidEpoch is the ErrQuarantine of a node without a valid epoch (its membership record). A
+	// client has yet to write one, which starts the quarantine.
 	ErrNoValidEpoch = fmt.Errorf("has just been admitted, and is %w", ErrQuarantine)
-	// ErrCatchingUp means that the node's quarantine is over, but the node has no token floor yet.
+	// ErrCatchingUp means that the node's quarantine is over, but the node does not vote yet. It must
+	// first learn from the other nodes how high the fencing tokens are.
 	ErrCatchingUp = errors.New("is out of quarantine and catching up with the tokens of the others")
-	// ErrResumeInProgress means that another Resume has replaced the value and may still restore it.
+	// ErrResumeInProgress means that another Resume is taking over the lock. If that Resume fails, it puts
+	// the old value back.
 	ErrResumeInProgress = errors.New("another Resume has the lock there, and may still fail: try again")
 	// ErrRecentlyPromoted means that Sentinel promoted the node while its old master may still grant locks.
 	ErrRecentlyPromoted = errors.New("was promoted a moment ago, and the old master may still grant locks; " +
@@ -55,8 +60,8 @@ var (
 	ErrReplicaMissing = fmt.Errorf("%w: it has lost sight of a replica, which Sentinel may have made a master, "+
 		"and votes when all its replicas keep up again "+
 		"(if one is gone for good, delete the key %s on this node)", ErrQuarantine, keyspace.Identity)
-	// ErrEvictsUnguarded means that the node has evicted keys, and the client has no restart guard
-	// whose quarantine would let the node vote again.
+	// ErrEvictsUnguarded means that the node has evicted keys while the client's restart guard is off.
+	// Without the guard there is no quarantine after which the node could vote again.
 	ErrEvictsUnguarded = fmt.Errorf("%w: the node evicts keys, and may have forgotten locks: "+
 		"set maxmemory-policy noeviction; "+
 		"or give it more memory, and run CONFIG RESETSTAT when the locks that were held have ended", ErrConfig)
@@ -102,8 +107,8 @@ func TTLTooLong(ttl, maxTTL time.Duration) error {
 		"take a shorter one, or run redlock init --max-ttl %v", ErrClientConfig, ttl, maxTTL, ttl)
 }
 
-// FleetSizeMismatch returns the error for a client that lists another number of nodes than the
-// node's epoch records.
+// FleetSizeMismatch returns the error for a client whose number of nodes (listed) differs from the number
+// that is stored on the node (recorded).
 func FleetSizeMismatch(recorded uint64, listed int) error {
 	return fmt.Errorf("%w: other clients of this node list %d nodes, this one lists %d: give all the same list; "+
 		"to change the number, stop all clients and delete the key %s on every node",

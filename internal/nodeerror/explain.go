@@ -23,15 +23,16 @@ const (
 	unknownCommandAdvice = "the node does not know this command (renamed, or a Sentinel, or not a Redis)"
 	credentialsAdvice    = "check the user name and password of this node"
 	databaseAdvice       = "this node has no such database: check the number in the URL"
-	useClusterClient     = "the node is part of a Redis Cluster: " +
+	clusterClientAdvice  = "the node is part of a Redis Cluster: " +
 		"pass a redis.ClusterClient for the whole cluster as one node"
 
 	// ClusterMemberAdvice tells the user what to do about a node that is one master of a Redis Cluster.
-	ClusterMemberAdvice = useClusterClient + ", or use masters that are not clustered"
+	ClusterMemberAdvice = clusterClientAdvice + ", or use masters that are not clustered"
 )
 
-// permanentServerErrors lists the errors of Redis that do not end by themselves, by the start of
-// their text. Errors such as OOM, LOADING, BUSY, MASTERDOWN, CLUSTERDOWN and MISCONF do end.
+// permanentServerErrors lists the Redis errors that last until somebody corrects a setting. Each is
+// identified by the start of its text. Temporary errors such as OOM, LOADING, BUSY, MASTERDOWN,
+// CLUSTERDOWN and MISCONF are not listed.
 var permanentServerErrors = []struct{ prefix, advice string }{
 	{prefix: "NOAUTH", advice: "give the client a password"},
 	{prefix: "WRONGPASS", advice: credentialsAdvice},
@@ -49,7 +50,7 @@ var permanentServerErrors = []struct{ prefix, advice string }{
 	{prefix: "WRONGTYPE", advice: "a key of this name exists with another type and was left alone: " +
 		"choose another name or key prefix"},
 	{prefix: "MOVED", advice: ClusterMemberAdvice},
-	{prefix: "CROSSSLOT", advice: useClusterClient + ", and give names that are locked as one set a common {tag}"},
+	{prefix: "CROSSSLOT", advice: clusterClientAdvice + ", and give names that are locked as one set a common {tag}"},
 	{prefix: "ERR unknown command", advice: unknownCommandAdvice},
 	// Redis reports an unknown command inside a script with this text.
 	{prefix: "Unknown Redis command", advice: unknownCommandAdvice},
@@ -60,8 +61,9 @@ var permanentServerErrors = []struct{ prefix, advice string }{
 		"start the nodes of tests with package redlocktest"},
 }
 
-// optionPermissionAdvice has the advice for a denied command that only some client options need.
-var optionPermissionAdvice = map[string]string{
+// adviceByDeniedCommand maps a Redis command to the advice to give if the user may not run it. These
+// commands are needed only with certain client options.
+var adviceByDeniedCommand = map[string]string{
 	"select": "for a database other than 0, as in …/1, the user needs +select",
 	"client": "for a client_name the user needs +client|setname",
 }
@@ -72,8 +74,8 @@ var optionPermissionAdvice = map[string]string{
 var scriptErrorPrefix = regexp.MustCompile(`^ERR Error \w+ script.*?:\d+: (@user_script: \d+: )?-?`)
 
 // Explain adds advice to an error that somebody has to correct, and reports whether the error is
-// permanent. The result never matches a context error, because callers would take that for the end
-// of their own context.
+// permanent. It turns context errors into ErrTimeout, so that callers do not think that their own context
+// has ended.
 func Explain(err error) (explained error, permanent bool) {
 	if err == ErrTimeout { // This frequent case skips the costly checks below.
 		return err, false
@@ -108,9 +110,9 @@ func Explain(err error) (explained error, permanent bool) {
 	return err, false
 }
 
-// ExplainFirstContact is [Explain] for a node that has never replied. It adds a guess about TLS,
-// because a mismatch there has no error of its own: a Redis without TLS reads the TLS greeting as
-// an unfinished line and stays silent, and a Redis with TLS just closes the connection.
+// ExplainFirstContact is [Explain] for a node that has never replied. It adds a hint that client and
+// server may disagree about TLS. Such a mismatch causes no clear error: a Redis without TLS stays silent
+// after the TLS greeting, and a Redis with TLS just closes a plain connection.
 func ExplainFirstContact(err error, usesTLS bool) (explained error, permanent bool) {
 	explained, permanent = Explain(err)
 	switch {
@@ -130,7 +132,7 @@ func WithAdvice(err error, advice string) error { return fmt.Errorf("%w (%s)", e
 // adviceForServerError returns the advice for a permanent error of Redis, and "" for any other.
 func adviceForServerError(err ServerError) string {
 	text := scriptErrorPrefix.ReplaceAllString(err.Error(), "")
-	for command, advice := range optionPermissionAdvice {
+	for command, advice := range adviceByDeniedCommand {
 		if strings.HasPrefix(text, "NOPERM") && strings.Contains(text, "'"+command) {
 			return advice
 		}

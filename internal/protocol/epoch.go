@@ -7,10 +7,11 @@ import (
 	"time"
 )
 
-// EpochRecord is what a node stores in its epoch key about its part in a fleet. Only the scripts
-// decide whether a node votes (see guard.lua), so this type serves for reports to operators.
+// EpochRecord is a node's epoch: the record of its membership in a fleet, stored on the node. This type
+// serves only for reports to operators. Whether the node votes is decided by guard.lua.
 type EpochRecord struct {
-	// Identity is the master_replid of the data that may vote.
+	// Identity is the node's master_replid when the epoch was written. The epoch is invalid if the node
+	// has a different one now.
 	Identity string
 	// MaxTTL is the longest TTL that the node grants.
 	MaxTTL time.Duration
@@ -20,8 +21,8 @@ type EpochRecord struct {
 	Admitted time.Time
 	// Quarantine is the length of the quarantine.
 	Quarantine time.Duration
-	// CaughtUp says that the node has a token floor. Without one the node does not vote, even
-	// after its quarantine.
+	// CaughtUp says that the node has been given a lower bound for its fencing tokens (the token floor).
+	// Without one the node does not vote, even after its quarantine.
 	CaughtUp bool
 }
 

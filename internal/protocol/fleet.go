@@ -7,26 +7,28 @@ import (
 
 // This file has the operations that decide whether a node may vote (R9, R10).
 
-// Mark reads what another node needs from this one to catch up; see [MarkReply].
+// Mark is a request that reads a node's highest token counter, its clock and its MaxTTL. They are needed
+// to let another node vote again after its quarantine; see [MarkReply].
 type Mark struct{}
 
-// Request returns the Mark in its envelope.
+// Request converts the Mark to the generic Request that is sent to a node.
 func (Mark) Request() Request {
 	return Request{Op: OpMark}
 }
 
-// Settle gives a node its token floor after its quarantine, so that the node votes again. It is
-// refused if the quarantine is not over.
+// Settle is a request that lets a node vote again after its quarantine. It gives the node a lower bound
+// for its fencing tokens (the token floor). The node refuses if its quarantine is not over.
 type Settle struct {
 	// Floor is the number that the node's tokens must stay above.
 	Floor uint64
-	// SurveyedAt is the node's time in µs at a Survey that was made before the other nodes were read.
-	// The quarantine must have been over by then.
+	// SurveyedAt is this node's time in µs just before the client read the other nodes to compute Floor.
+	// It comes from a Survey. The node refuses if its quarantine was not over by then.
 	SurveyedAt uint64
-	// SurveyedMaxTTL is the node's MaxTTL at that Survey. The Settle is refused if an operator has
-	// changed it since. With 0 it is not compared.
+	// SurveyedMaxTTL is the MaxTTL that the node had at the time SurveyedAt. The node refuses if an
+	// operator has changed its MaxTTL since. Zero skips this check.
 	SurveyedMaxTTL time.Duration
-	// Grace is how long the quarantine must have been over. It is 0 unless too few other nodes vote.
+	// Grace is extra time that must have passed since the end of the quarantine. It is 0 if enough other
+	// nodes vote.
 	Grace time.Duration
 	// MaxTTL becomes the node's MaxTTL, unless it is 0.
 	MaxTTL time.Duration
@@ -38,7 +40,7 @@ type Settle struct {
 	ClientUnixMillis uint64
 }
 
-// Request returns the Settle in its envelope.
+// Request converts the Settle to the generic Request that is sent to a node.
 func (s Settle) Request() Request {
 	return Request{
 		Op:         OpSettle,
@@ -52,7 +54,7 @@ func (s Settle) Request() Request {
 	}
 }
 
-// SettleOf returns the Settle that an envelope carries.
+// SettleOf reads the parameters of the Settle operation from a generic Request.
 func SettleOf(req *Request) Settle {
 	return Settle{
 		Floor:            req.Token,
@@ -65,28 +67,30 @@ func SettleOf(req *Request) Settle {
 	}
 }
 
-// Survey finds out whether a node is new and empty; see [SurveyReply].
+// Survey is a request that finds out whether a node is new and empty; see [SurveyReply].
 type Survey struct {
 	// Pattern is the glob pattern of the keys that may be locks.
 	Pattern string
-	// Cursor is empty at first, and then the Cursor of a reply with StateMore.
+	// Cursor is empty in the first request. To continue an unfinished Survey, set it to the Cursor of the
+	// last reply.
 	Cursor string
 }
 
-// Request returns the Survey in its envelope.
+// Request converts the Survey to the generic Request that is sent to a node.
 func (s Survey) Request() Request {
 	return Request{Op: OpSurvey, Other: s.Pattern, Value: s.Cursor}
 }
 
-// SurveyOf returns the Survey that an envelope carries.
+// SurveyOf reads the parameters of the Survey operation from a generic Request.
 func SurveyOf(req *Request) Survey {
 	return Survey{Pattern: req.Other, Cursor: req.Value}
 }
 
-// Vouch lets a new node vote without a quarantine. It is refused if the node has an epoch already.
+// Vouch is a request that lets a new node vote at once, without a quarantine. A node refuses if it already
+// has an epoch (a membership record).
 type Vouch struct {
-	// Identity identifies the node's data at the Survey. The Vouch is refused if the node has other
-	// data now.
+	// Identity is the ID of the node's data, as an earlier Survey reported it. The node refuses if the ID
+	// has changed, as it does in a restart.
 	Identity string
 	// Floor is the number that the node's tokens must stay above.
 	Floor uint64
@@ -94,66 +98,67 @@ type Vouch struct {
 	Deadline uint64
 }
 
-// Request returns the Vouch in its envelope.
+// Request converts the Vouch to the generic Request that is sent to a node.
 func (v Vouch) Request() Request {
 	return Request{Op: OpVouch, Other: v.Identity, Token: v.Floor, Value: formatOptional(v.Deadline)}
 }
 
-// VouchOf returns the Vouch that an envelope carries.
+// VouchOf reads the parameters of the Vouch operation from a generic Request.
 func VouchOf(req *Request) Vouch {
 	return Vouch{Identity: req.Other, Floor: req.Token, Deadline: parseDeadline(req.Value)}
 }
 
-// SetMaxTTL changes a node's MaxTTL. The MaxTTL of the reply is the old one. The request is refused if
-// the node has no epoch.
+// SetMaxTTL is a request that changes a node's MaxTTL. The reply has the old MaxTTL. A node without an
+// epoch (a membership record) refuses.
 type SetMaxTTL struct {
 	// MaxTTL is the new MaxTTL.
 	MaxTTL time.Duration
 }
 
-// Request returns the SetMaxTTL in its envelope.
+// Request converts the SetMaxTTL to the generic Request that is sent to a node.
 func (s SetMaxTTL) Request() Request {
 	return Request{Op: OpSetMaxTTL, TTL: s.MaxTTL}
 }
 
-// SetMaxTTLOf returns the SetMaxTTL that an envelope carries.
+// SetMaxTTLOf reads the parameters of the SetMaxTTL operation from a generic Request.
 func SetMaxTTLOf(req *Request) SetMaxTTL {
 	return SetMaxTTL{MaxTTL: req.TTL}
 }
 
-// Watch checks that a node still has the data for which its epoch was written; see [EpochStatus].
+// Watch is a request that checks that a node has lost no data since its epoch (its membership record) was
+// written; see [EpochStatus].
 type Watch struct {
-	// ExpectEpoch makes a missing epoch count as lost data. Otherwise the node may belong to a new
-	// fleet, which must stay fit for Bootstrap.
+	// ExpectEpoch makes a missing epoch record count as lost data. If it is false, such a node is taken
+	// for a new one that may still be bootstrapped.
 	ExpectEpoch bool
 }
 
-// Request returns the Watch in its envelope.
+// Request converts the Watch to the generic Request that is sent to a node.
 func (w Watch) Request() Request {
 	return Request{Op: OpWatch, Other: formatFlag(w.ExpectEpoch)}
 }
 
-// WatchOf returns the Watch that an envelope carries.
+// WatchOf reads the parameters of the Watch operation from a generic Request.
 func WatchOf(req *Request) Watch {
 	return Watch{ExpectEpoch: req.Other != ""}
 }
 
-// Admit starts the quarantine of a node that has lost its data or evicted keys; see [EpochStatus].
+// Admit is a request that starts the quarantine of a node that has lost its data or evicted keys; see
+// [EpochStatus].
 type Admit struct {
-	// ExpectEpoch starts the quarantine of a node without an epoch too. Otherwise such a node stays
-	// fit for Bootstrap.
+	// ExpectEpoch starts a quarantine even on a node that has no epoch record. If it is false, such a node
+	// is left untouched, so that it can still be bootstrapped.
 	ExpectEpoch bool
 	// MinQuarantine is the shortest length of the quarantine.
 	MinQuarantine time.Duration
-	// LongestTTL is the longest TTL that any lock in the fleet may have, as far as the client knows,
-	// or 0.
+	// LongestTTL is the longest TTL that any lock in the fleet may have, or 0 if the client does not know.
 	LongestTTL time.Duration
 	// ClientUnixMillis is the time on the client's clock. It keeps a quarantine from ending early when
 	// the node's clock is set forward.
 	ClientUnixMillis uint64
 }
 
-// Request returns the Admit in its envelope.
+// Request converts the Admit to the generic Request that is sent to a node.
 func (a Admit) Request() Request {
 	return Request{
 		Op:         OpAdmit,
@@ -164,7 +169,7 @@ func (a Admit) Request() Request {
 	}
 }
 
-// AdmitOf returns the Admit that an envelope carries.
+// AdmitOf reads the parameters of the Admit operation from a generic Request.
 func AdmitOf(req *Request) Admit {
 	return Admit{
 		ExpectEpoch:      req.Other != "",
@@ -174,7 +179,7 @@ func AdmitOf(req *Request) Admit {
 	}
 }
 
-// formatOptional returns a number as text for the envelope, or the empty string for 0.
+// formatOptional returns a number as text for a field of Request, or the empty string for 0.
 func formatOptional(number uint64) string {
 	if number == 0 {
 		return ""
@@ -182,7 +187,7 @@ func formatOptional(number uint64) string {
 	return strconv.FormatUint(number, 10)
 }
 
-// formatFlag returns a flag as text for the envelope.
+// formatFlag returns a flag as text for a field of Request.
 func formatFlag(set bool) string {
 	if set {
 		return "1"
@@ -199,8 +204,8 @@ func parseUnsigned(text string) uint64 {
 	return number
 }
 
-// parseDeadline reads the deadline of a Vouch from the envelope. Only the empty string means that
-// there is none, so the deadline "0" becomes 1, which has passed as well.
+// parseDeadline reads the deadline of a Vouch. The empty string means no deadline, and gives 0. The text
+// "0" is a deadline in the past, and gives 1 so that the two cases differ.
 func parseDeadline(text string) uint64 {
 	if text == "" {
 		return 0

@@ -4,8 +4,8 @@ import "time"
 
 // This file has the operations that take, extend, release and read locks.
 
-// Acquire sets a free key to a value. It is also granted if the key holds that value already, so a
-// client can repeat it after a lost reply (R6).
+// Acquire is a request that sets a free key to a value. The node also grants it if the key holds that
+// value already, so a client can repeat it after a lost reply (R6).
 type Acquire struct {
 	// Key is the key of the lock.
 	Key string
@@ -16,11 +16,11 @@ type Acquire struct {
 	// ProposedToken is the token that the client suggests. The node answers with a higher one if its
 	// counter is ahead (R10).
 	ProposedToken uint64
-	// Standing says whether a free key is left to the waiters in its queue.
+	// Standing says whether the request must give way to queued waiters, even if a key is free.
 	Standing Standing
 }
 
-// Request returns the Acquire in its envelope.
+// Request converts the Acquire to the generic Request that is sent to a node.
 func (a Acquire) Request() Request {
 	return Request{
 		Op:       OpAcquire,
@@ -32,7 +32,7 @@ func (a Acquire) Request() Request {
 	}
 }
 
-// AcquireOf returns the Acquire that an envelope carries.
+// AcquireOf reads the parameters of the Acquire operation from a generic Request.
 func AcquireOf(req *Request) Acquire {
 	return Acquire{
 		Key:           req.Key,
@@ -43,8 +43,8 @@ func AcquireOf(req *Request) Acquire {
 	}
 }
 
-// AcquireAll acquires several keys with one common token, or changes nothing if another client has any
-// of them. Afterwards each key is extended and released by itself.
+// AcquireAll is a request that acquires several keys with one common token. It changes nothing if another
+// client holds any of them. Afterwards each key is extended and released separately.
 type AcquireAll struct {
 	// Entries lists the keys, each with its value. No key may appear twice.
 	Entries []Entry
@@ -53,21 +53,21 @@ type AcquireAll struct {
 	// ProposedToken is the token that the client suggests. The node answers with a higher one if its
 	// counter is ahead (R10).
 	ProposedToken uint64
-	// Standing says whether a free key is left to the waiters in its queue.
+	// Standing says whether the request must give way to queued waiters, even if a key is free.
 	Standing Standing
 }
 
-// Request returns the AcquireAll in its envelope.
+// Request converts the AcquireAll to the generic Request that is sent to a node.
 func (a AcquireAll) Request() Request {
 	return Request{Op: OpAcquireAll, All: a.Entries, TTL: a.TTL, Token: a.ProposedToken, Standing: a.Standing}
 }
 
-// AcquireAllOf returns the AcquireAll that an envelope carries.
+// AcquireAllOf reads the parameters of the AcquireAll operation from a generic Request.
 func AcquireAllOf(req *Request) AcquireAll {
 	return AcquireAll{Entries: req.All, TTL: req.TTL, ProposedToken: req.Token, Standing: req.Standing}
 }
 
-// Extend prolongs the life of a key that holds a value. It never shortens that life.
+// Extend is a request that prolongs the life of Key, if the key holds Value. It never shortens that life.
 type Extend struct {
 	// Key is the key of the lock.
 	Key string
@@ -77,46 +77,47 @@ type Extend struct {
 	TTL time.Duration
 	// Token is the lock's token, to which the node raises its counter.
 	Token uint64
-	// Repair lets a node that may vote set a missing value again. The reply is then Repaired instead
-	// of Granted (R12).
+	// Repair asks the node to set the key again if it is missing. Only a node that may vote does so. Its
+	// reply then has Repaired set, and does not count as a grant (R12).
 	Repair bool
 }
 
-// Request returns the Extend in its envelope.
+// Request converts the Extend to the generic Request that is sent to a node.
 func (e Extend) Request() Request {
 	return Request{Op: OpExtend, Key: e.Key, Value: e.Value, TTL: e.TTL, Token: e.Token, Repair: e.Repair}
 }
 
-// ExtendOf returns the Extend that an envelope carries.
+// ExtendOf reads the parameters of the Extend operation from a generic Request.
 func ExtendOf(req *Request) Extend {
 	return Extend{Key: req.Key, Value: req.Value, TTL: req.TTL, Token: req.Token, Repair: req.Repair}
 }
 
-// Release deletes a key if it holds a value. It is refused if the key does not hold the value.
+// Release is a request that deletes Key if the key holds Value. Otherwise the node refuses.
 type Release struct {
 	// Key is the key of the lock.
 	Key string
 	// Value is the holder's random value.
 	Value string
-	// RestoreValue is set to undo a failed Resume. The key then gets this old value back, unless that
-	// was released since.
+	// RestoreValue is set only to undo a failed Resume, and is the value that the Resume replaced. The key
+	// gets this value back instead of being deleted, unless the value was released meanwhile.
 	RestoreValue string
 	// RepeatFor is the longest time that the key may still live. An unconfirmed release is repeated
 	// for that long (R5).
 	RepeatFor time.Duration
 }
 
-// Request returns the Release in its envelope.
+// Request converts the Release to the generic Request that is sent to a node.
 func (r Release) Request() Request {
 	return Request{Op: OpRelease, Key: r.Key, Value: r.Value, Other: r.RestoreValue, TTL: r.RepeatFor}
 }
 
-// ReleaseOf returns the Release that an envelope carries.
+// ReleaseOf reads the parameters of the Release operation from a generic Request.
 func ReleaseOf(req *Request) Release {
 	return Release{Key: req.Key, Value: req.Value, RestoreValue: req.Other, RepeatFor: req.TTL}
 }
 
-// Resume replaces the value in a key by a new value, with a full TTL.
+// Resume is a request that takes over a lock. It replaces OldValue in the key by Value, and restarts the
+// TTL.
 type Resume struct {
 	// Key is the key of the lock.
 	Key string
@@ -131,7 +132,7 @@ type Resume struct {
 	ProposedToken uint64
 }
 
-// Request returns the Resume in its envelope.
+// Request converts the Resume to the generic Request that is sent to a node.
 func (r Resume) Request() Request {
 	return Request{
 		Op:    OpResume,
@@ -143,12 +144,13 @@ func (r Resume) Request() Request {
 	}
 }
 
-// ResumeOf returns the Resume that an envelope carries.
+// ResumeOf reads the parameters of the Resume operation from a generic Request.
 func ResumeOf(req *Request) Resume {
 	return Resume{Key: req.Key, Value: req.Value, OldValue: req.Other, TTL: req.TTL, ProposedToken: req.Token}
 }
 
-// Fence raises the counter of a key to the lock's token, if the key holds the value (R10).
+// Fence is a request that stores a lock's fencing token on a node. If Key holds Value, the node raises the
+// key's token counter to Token (R10).
 type Fence struct {
 	// Key is the key of the lock.
 	Key string
@@ -158,17 +160,18 @@ type Fence struct {
 	Token uint64
 }
 
-// Request returns the Fence in its envelope.
+// Request converts the Fence to the generic Request that is sent to a node.
 func (f Fence) Request() Request {
 	return Request{Op: OpFence, Key: f.Key, Value: f.Value, Token: f.Token}
 }
 
-// FenceOf returns the Fence that an envelope carries.
+// FenceOf reads the parameters of the Fence operation from a generic Request.
 func FenceOf(req *Request) Fence {
 	return Fence{Key: req.Key, Value: req.Value, Token: req.Token}
 }
 
-// Expire is a release that keeps the name taken for the rest of a MinHold (R11).
+// Expire is a request that releases a lock, but keeps others from taking it until its MinHold time is
+// over. The key holds a placeholder value meanwhile (R11).
 type Expire struct {
 	// Key is the key of the lock.
 	Key string
@@ -183,7 +186,7 @@ type Expire struct {
 	RepeatFor time.Duration
 }
 
-// Request returns the Expire in its envelope.
+// Request converts the Expire to the generic Request that is sent to a node.
 func (e Expire) Request() Request {
 	return Request{
 		Op:    OpExpire,
@@ -195,7 +198,7 @@ func (e Expire) Request() Request {
 	}
 }
 
-// ExpireOf returns the Expire that an envelope carries.
+// ExpireOf reads the parameters of the Expire operation from a generic Request.
 func ExpireOf(req *Request) Expire {
 	return Expire{
 		Key:            req.Key,
@@ -206,30 +209,30 @@ func ExpireOf(req *Request) Expire {
 	}
 }
 
-// Inspect reads who holds a key. It is granted if the key exists.
+// Inspect is a request that reads who holds a key. The vote is Granted if the key exists.
 type Inspect struct {
 	// Key is the key of the lock.
 	Key string
 }
 
-// Request returns the Inspect in its envelope.
+// Request converts the Inspect to the generic Request that is sent to a node.
 func (i Inspect) Request() Request {
 	return Request{Op: OpInspect, Key: i.Key}
 }
 
-// Force deletes a key, whatever value it holds. It is granted if there was a key. A key of another
-// type than a lock stays.
+// Force is a request that deletes a lock's key, whoever holds it. The vote is Granted if there was a key.
+// A key whose Redis type is not that of a lock is left alone.
 type Force struct {
 	// Key is the key of the lock.
 	Key string
 }
 
-// Request returns the Force in its envelope.
+// Request converts the Force to the generic Request that is sent to a node.
 func (f Force) Request() Request {
 	return Request{Op: OpForce, Key: f.Key}
 }
 
-// Scan lists one page of the keys that hold locks; see [ScanReply].
+// Scan is a request that lists one page of the keys that hold locks; see [ScanReply].
 type Scan struct {
 	// Pattern is the glob pattern that the keys must match.
 	Pattern string
@@ -237,12 +240,12 @@ type Scan struct {
 	Cursor string
 }
 
-// Request returns the Scan in its envelope.
+// Request converts the Scan to the generic Request that is sent to a node.
 func (s Scan) Request() Request {
 	return Request{Op: OpScan, Other: s.Pattern, Value: s.Cursor}
 }
 
-// ScanOf returns the Scan that an envelope carries.
+// ScanOf reads the parameters of the Scan operation from a generic Request.
 func ScanOf(req *Request) Scan {
 	return Scan{Pattern: req.Other, Cursor: req.Value}
 }

@@ -14,7 +14,8 @@ const (
 	// MessageFree reports to the first waiter that the key was released. Value is that waiter's
 	// value, and Next is its name in the queue.
 	MessageFree MessageKind = "free"
-	// MessageWaits reports to the holder of Value that the waiter Next waits for the key.
+	// MessageWaits reports to a lock's holder that somebody waits for the key. Value is the holder's
+	// value, and Next names the waiter.
 	MessageWaits MessageKind = "waits"
 	// MessageForced reports that a Force has deleted the key, which held Value.
 	MessageForced MessageKind = "forced"
@@ -28,18 +29,18 @@ type Message struct {
 	Kind MessageKind
 	// Key is the key of the lock or slot, and Value is the value that the message is about.
 	Key, Value string
-	// Token is the token that the node gives a grant, and 0 in other messages.
+	// Token is the fencing token that comes with a MessageGranted. It is 0 in other messages.
 	Token uint64
-	// Next is the name of the first waiter in the queue. It is empty if there is none, and in the
-	// grant of a permit.
+	// Next is the name of the first waiter in the queue. It is empty if nobody waits, and in a
+	// MessageGranted for a semaphore's slot.
 	Next string
-	// Rival is the ticket of the first waiter of another Locker, in a grant by a Pass with a Suffix.
-	// It is 0 if there is none.
+	// Rival is the ticket (the sort key in the queue) of the first waiter that belongs to another Locker,
+	// or 0 if there is none. It is set only when a Pass with a Suffix hands the key over.
 	Rival uint64
 }
 
-// ParseMessage reads a text that publish in queue.lua has written: the fields of a Message in their
-// order, each preceded by its length and a colon. ok is false for any other text.
+// ParseMessage parses a message as the Lua function publish in queue.lua writes it. The text has the
+// fields of Message in order, each preceded by its length and a colon. ok is false for any other text.
 func ParseMessage(text string) (message Message, ok bool) {
 	parser := messageParser{rest: text}
 	message.At = parser.number()
@@ -48,7 +49,8 @@ func ParseMessage(text string) (message Message, ok bool) {
 	message.Value = parser.field()
 	message.Token = parser.number()
 	message.Next = parser.field()
-	// Only a grant by a Pass with a Suffix has the last field, because older clients would reject it.
+	// The last field is optional, because older clients would reject it. It is sent only when a Pass with
+	// a Suffix hands the key over.
 	if parser.rest != "" {
 		message.Rival = parser.number()
 	}

@@ -40,7 +40,7 @@ const (
 	OpCount = int(iota)
 )
 
-// opNames has the name of each operation in errors.
+// opNames maps each operation to its name in error messages.
 var opNames = [OpCount]string{
 	OpAcquire:            "acquire",
 	OpAcquireAll:         "acquire of all",

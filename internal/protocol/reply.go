@@ -6,8 +6,8 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// Reply is the envelope of a node's reply to any Request. Where an operation gives its fields a
-// special meaning, read them through the typed reply of that operation.
+// Reply is the one struct (the envelope) that carries a node's reply to any Request. Some operations give
+// its fields a special meaning. Read their replies through a typed reply such as [MarkReply].
 type Reply struct {
 	// Vote says whether the node granted or refused the request, or that this is unknown.
 	Vote quorum.Vote
@@ -16,14 +16,15 @@ type Reply struct {
 	// Permanent says that a retry will fail too, as with a wrong password, a missing permission,
 	// a replica, or a key of another type.
 	Permanent bool
-	// Repaired says that an Extend set a missing value again. The vote is Unknown, because a repair
-	// does not count in its own round (R12).
+	// Repaired is true if an Extend found the key missing and set it again. The vote is Unknown: the node
+	// counts toward a majority only from the next renewal on (R12).
 	Repaired bool
-	// Behind says that the node's quarantine is over, but that the node grants nothing until a
-	// Settle gives it a token floor. The vote is Unknown.
+	// Behind says that the node's quarantine is over, but the node still grants nothing. It needs a Settle
+	// request first, which gives it a lower bound for its tokens. The vote is Unknown.
 	Behind bool
-	// First says that the waiter of an Enter or Slots is first in the queue. For a Slots without a
-	// ticket it says that nobody waits, or that more slots are free than the waiters need.
+	// First says that the waiter in an Enter or Slots request is first in the queue. A Slots request
+	// without a ticket adds no waiter. First then says that nobody waits, or that more slots are free than
+	// the waiters need.
 	First bool
 	// Err says why the vote is Unknown.
 	Err error
@@ -55,7 +56,7 @@ type Reply struct {
 	Free []int
 	// QueueEntries are the first queue entries of other Lockers that a Poll has found, in order.
 	QueueEntries []QueueEntry
-	// Handed are the keys that a Poll has found handed over to one of its own queue entries.
+	// Handed lists the keys that the node has already handed over to the waiters named in a Poll.
 	Handed []Entry
 }
 
@@ -77,15 +78,18 @@ const (
 	StateMore State = "more"
 )
 
-// MarkReply is what a node reports to let another node catch up (R9, R10).
+// MarkReply is the reply to a Mark request. It has what is needed from this node to let another node vote
+// again after its quarantine (R9, R10).
 type MarkReply struct {
-	// CaughtUp says that the node has its own token floor, so that its counters can be trusted.
+	// CaughtUp says that the node has a lower bound for its tokens (the token floor). Only then can its
+	// counters be trusted.
 	CaughtUp bool
-	// HighestCounter is the highest of the node's counters and its token floor.
+	// HighestCounter is the node's highest token counter, or the lower bound for its tokens if that is
+	// higher.
 	HighestCounter uint64
 	// Now is the node's time in µs.
 	Now uint64
-	// MaxTTL is the node's MaxTTL, or 0 if the node has no epoch.
+	// MaxTTL is the longest TTL that the node grants, or 0 if the node has no epoch (membership record).
 	MaxTTL time.Duration
 	// LongestTTL is the longest TTL that a lock on the node may have. It exceeds MaxTTL for a while
 	// after MaxTTL was lowered.
@@ -103,17 +107,18 @@ func MarkReplyOf(reply *Reply) MarkReply {
 	}
 }
 
-// Reply returns the MarkReply in its envelope.
+// Reply converts the MarkReply to the generic Reply that a node returns.
 func (m MarkReply) Reply() Reply {
 	return Reply{Vote: GrantedIf(m.CaughtUp), Token: m.HighestCounter, Now: m.Now, MaxTTL: m.MaxTTL, Left: m.LongestTTL}
 }
 
-// EpochStatus is what a node reports about its epoch in reply to a Watch or an Admit. The reply to
-// a Mark can be read as an EpochStatus too.
+// EpochStatus says whether a node votes, and which TTLs it allows. It is the reply to a Watch or an Admit
+// request. The reply to a Mark request can be read as an EpochStatus too.
 type EpochStatus struct {
-	// Votes says that the node has caught up, and so grants locks.
+	// Votes is true if the node grants locks: its quarantine is over, and it has a lower bound for its
+	// tokens.
 	Votes bool
-	// MaxTTL is the node's MaxTTL, or 0 if the node has no epoch.
+	// MaxTTL is the longest TTL that the node grants, or 0 if the node has no epoch (membership record).
 	MaxTTL time.Duration
 	// LongestTTL is the longest TTL that a lock on the node may have.
 	LongestTTL time.Duration
@@ -124,7 +129,7 @@ func EpochStatusOf(reply *Reply) EpochStatus {
 	return EpochStatus{Votes: reply.Vote == quorum.Granted, MaxTTL: reply.MaxTTL, LongestTTL: reply.Left}
 }
 
-// Reply returns the EpochStatus in its envelope.
+// Reply converts the EpochStatus to the generic Reply that a node returns.
 func (e EpochStatus) Reply() Reply {
 	return Reply{Vote: GrantedIf(e.Votes), MaxTTL: e.MaxTTL, Left: e.LongestTTL}
 }
@@ -137,7 +142,7 @@ type SurveyReply struct {
 	Identity string
 	// Now is the node's time in µs.
 	Now uint64
-	// MaxTTL is the node's MaxTTL, or 0 if the node has no epoch.
+	// MaxTTL is the longest TTL that the node grants, or 0 if the node has no epoch (membership record).
 	MaxTTL time.Duration
 	// Cursor is where the next Survey continues, if State is StateMore.
 	Cursor string
@@ -154,7 +159,7 @@ func SurveyReplyOf(reply *Reply) SurveyReply {
 	}
 }
 
-// Reply returns the SurveyReply in its envelope.
+// Reply converts the SurveyReply to the generic Reply that a node returns.
 func (s SurveyReply) Reply() Reply {
 	return Reply{Vote: quorum.Granted, State: s.State, Identity: s.Identity, Now: s.Now, MaxTTL: s.MaxTTL, Key: s.Cursor}
 }
@@ -174,7 +179,7 @@ func ScanReplyOf(reply *Reply) ScanReply {
 	return ScanReply{Keys: reply.Keys, More: reply.State == StateMore, Cursor: reply.Key}
 }
 
-// Reply returns the ScanReply in its envelope.
+// Reply converts the ScanReply to the generic Reply that a node returns.
 func (s ScanReply) Reply() Reply {
 	reply := Reply{Vote: quorum.Granted, Keys: s.Keys, Key: s.Cursor}
 	if s.More {
@@ -190,21 +195,25 @@ func NextPage(req Request, reply *Reply) (next Request, more bool) {
 	return req, reply.State == StateMore
 }
 
-// PollReply is what a node that may vote reports about a queue.
+// PollReply is the reply to a Poll: what is free, and who else waits. Only a node that may vote sends one.
 type PollReply struct {
 	// Now is the node's time in µs.
 	Now uint64
-	// HighestToken is at least the token of every permit that the node has granted. It is 0 for a lock.
+	// HighestToken is an upper bound for the tokens of all permits that the node has granted for the
+	// semaphore. It is 0 for a lock.
 	HighestToken uint64
-	// NextExpiry is the time until the key or another slot may expire, or negative if none will.
+	// NextExpiry is the time until the lock's key, or the next of the taken slots, may expire. It is
+	// negative if none will.
 	NextExpiry time.Duration
 	// Holder is the value in the key of a lock. It is empty for a free lock and for a semaphore.
 	Holder string
 	// FreeSlots lists the free slots in rising order. A free lock is slot 0.
 	FreeSlots []int
-	// OtherEntries are the first queue entries that the Poll itself did not list, in order.
+	// OtherEntries are the first entries of the queue, in order, without those that the Poll request
+	// named.
 	OtherEntries []QueueEntry
-	// Grants are the keys that were handed over to an entry of the Poll, with their new values.
+	// Grants lists the keys that the node has already handed over to the waiters named in the Poll, with
+	// their new values.
 	Grants []Entry
 }
 
@@ -221,7 +230,7 @@ func PollReplyOf(reply *Reply) PollReply {
 	}
 }
 
-// Reply returns the PollReply in its envelope.
+// Reply converts the PollReply to the generic Reply that a node returns.
 func (p PollReply) Reply() Reply {
 	return Reply{
 		Vote:         quorum.Granted,

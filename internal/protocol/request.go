@@ -7,8 +7,9 @@ import (
 	"github.com/quorumlock/redlock/internal/keyspace"
 )
 
-// Request is the envelope of one request to one node. Operations share its fields, so build and
-// read it through the typed requests. Package node documents which operation uses which field.
+// Request is the one struct (the envelope) that carries any request to a node. Its fields mean different
+// things in different operations, so build and read it through typed requests such as [Acquire]. Package
+// node documents which operation uses which field.
 type Request struct {
 	// Op is the operation that the node is to perform.
 	Op Op
@@ -19,19 +20,24 @@ type Request struct {
 	Value string
 	// TTL is the time to live that the key gets. It is rounded up to milliseconds.
 	TTL time.Duration
-	// Token is a proposed token, the token of a held lock, a token floor or a ticket.
+	// Token is a fencing token: a proposed one, that of a held lock, or a lower bound for tokens.
+	// Operations on a queue put the waiter's ticket (its sort key) here.
 	Token uint64
-	// Repair lets an Extend set a missing value again.
+	// Repair asks an Extend to set the key again if it is missing.
 	Repair bool
-	// Held tells a Leave that the waiter holds the lock, so that the key must stay.
+	// Held is set in a Leave request if the waiter has taken the lock. The node then does not release the
+	// key.
 	Held bool
-	// Other is the value that a Resume replaces. Operations without a holder put their main text here.
+	// Other is the old value that a Resume replaces. Other operations put a text of their own here, such
+	// as the pattern of a Scan.
 	Other string
-	// Next is the waiter or placeholder that gets the key. Echo and Settle put a text here.
+	// Next is the waiter that gets the key in a Pass, or the placeholder value in an Expire. Echo and
+	// Settle put a text of their own here.
 	Next string
-	// Live is how long a queue entry or a placeholder lasts, or the grace period of a Settle.
+	// Live is how long a queue entry or a placeholder value lasts. In a Settle request it carries
+	// [Settle.Grace].
 	Live time.Duration
-	// Quarantine is the shortest quarantine that a Settle accepts.
+	// Quarantine is the minimum length of the node's quarantine, in a Settle or Admit request.
 	Quarantine time.Duration
 	// All lists the keys and values of an AcquireAll. No key may appear twice.
 	All []Entry
@@ -39,16 +45,17 @@ type Request struct {
 	Slots int
 	// FirstSlot is the slot from which a Slots or Poll lists the free slots of a large semaphore.
 	FirstSlot int
-	// Standing says whether an Acquire or AcquireAll leaves a free key to waiters.
+	// Standing says whether an Acquire or AcquireAll must give way to queued waiters, even if a key is
+	// free.
 	Standing Standing
-	// Suffix is the random text from which a Pass makes the new value.
+	// Suffix is random text that becomes part of the new value when a Pass hands the key to a waiter.
 	Suffix string
 	// QueueEntries are the entries that a Poll refreshes or removes.
 	QueueEntries []QueueEntry
-	// Wake makes a Poll send other waiters a message about what is free for them.
+	// Wake makes a Poll also notify other waiters of the keys that they can now take.
 	Wake bool
-	// Decided, if set, is closed when the other nodes have decided the outcome. A node that has
-	// fallen behind may then reply Unknown without sending the request.
+	// Decided, if set, is closed once the replies of the other nodes have decided the outcome. A slow node
+	// may then skip the request and reply Unknown.
 	Decided <-chan struct{}
 
 	// prepared caches the arguments that Prepare has converted. It is nil before that.
@@ -58,21 +65,23 @@ type Request struct {
 // Entry is a key together with the value for it.
 type Entry struct{ Key, Value string }
 
-// Standing says whether an acquire leaves a free key to the waiters in its queue (R14). With the
-// zero Standing only a reader gives way, and only to a writer that is first in the queue.
+// Standing says whether an acquire must give way to queued waiters, even if the key is free (R14). With
+// the zero Standing, a writer never gives way, and a reader only to a writer that is first in the queue.
 type Standing string
 
 const (
-	// Newcomer is refused once the first waiter has waited for 50 ms.
+	// Newcomer is the Standing of a caller whose turn has not come. It is refused once the first waiter
+	// has waited for 50 ms.
 	Newcomer Standing = "new"
-	// Trying is like Newcomer, but overtakes a waiting set until the set has waited for 2 s.
+	// Trying is like Newcomer, with one exception: it may overtake a waiter that needs several locks at
+	// once, until that waiter has waited for 2 s.
 	Trying Standing = "try"
-	// InTurn is the Standing of a waiter whose turn has come. The queue never keeps it out.
+	// InTurn is the Standing of a waiter whose turn has come. It never gives way to other waiters.
 	InTurn Standing = "turn"
 )
 
-// PreparedArguments holds fields of a Request as interface values, the form that a client library
-// takes. Each such conversion allocates, so the copies of a request for all nodes share the result.
+// PreparedArguments holds fields of a Request converted to the type any, as client libraries take them.
+// Each conversion allocates, so it is done once and shared by the requests to all nodes.
 type PreparedArguments struct {
 	// Key, Value and Token equal the fields of these names when the request was prepared.
 	Key, Value, Token any
@@ -119,8 +128,8 @@ func prepareEntries(entries []Entry) *PreparedEntries {
 	return all
 }
 
-// EnsurePrepared returns the prepared arguments of a request. It calls Prepare unless the request
-// is prepared and has not changed since, so a second call only reads the request.
+// EnsurePrepared returns the prepared arguments of a request. It calls Prepare first if they are missing
+// or out of date. Otherwise it does not modify the request.
 func EnsurePrepared(req *Request) *PreparedArguments {
 	prepared := req.prepared
 	upToDate := prepared != nil &&
@@ -134,9 +143,9 @@ func EnsurePrepared(req *Request) *PreparedArguments {
 	return req.prepared
 }
 
-// ReusePrepared lets req use the arguments that were prepared for an earlier request with the same
-// key, value and TTL, as a release does those of its acquire. If any of the three differs, req is
-// prepared again when it is sent. req must not be an AcquireAll.
+// ReusePrepared lets req share the prepared arguments of an earlier request, to save allocations. For
+// example, a release reuses those of its acquire. If key, value or TTL differ, req is prepared again when
+// it is sent. req must not be an AcquireAll.
 func ReusePrepared(req, earlier *Request) { req.prepared = earlier.prepared }
 
 // CeilMillis returns a duration in milliseconds. It rounds up, so that no key expires earlier than

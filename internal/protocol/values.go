@@ -19,14 +19,16 @@ import (
 const (
 	// LockerIDLength is the length of the Locker's ID, with which every value begins.
 	LockerIDLength = 11
-	// ReaderMark follows the Locker's ID in the value of a reader. A request with such a value is
-	// about the reader's share of the key: an Acquire joins the other readers, a Release leaves them.
+	// ReaderMark follows the Locker's ID in the value of a reader. A request with such a value affects
+	// only that reader: an Acquire adds it to the lock's readers, and a Release removes it.
 	ReaderMark = "~"
 	// ReadersMarker is what the key of a lock holds while readers share it; see readers.lua.
 	ReadersMarker = "redlock:shared"
-	// StemLength is the length of a [Stem].
+	// StemLength is the number of bytes at the start of a waiter's value that are kept when a key is
+	// handed over to that waiter; see [Stem].
 	StemLength = 30
-	// SuffixLength is the length of the random text that a Pass appends to a [Stem].
+	// SuffixLength is the length of the random text in the new value of a key that is handed over; see
+	// [Pass.Suffix].
 	SuffixLength = 8
 
 	slotCountMark = "#"
@@ -47,31 +49,31 @@ func IsReader(value string) bool {
 	return len(value) > LockerIDLength && value[LockerIDLength:LockerIDLength+1] == ReaderMark
 }
 
-// Stem returns the start of a value, which a Pass keeps: the ID of the Locker, and enough random
-// text to tell which waiter was meant.
+// Stem returns the start of a value: the Locker's ID, and enough random text to identify the waiter. When
+// a key is handed over to a waiter, its new value begins with the stem of the waiter's value.
 func Stem(value string) string { return value[:min(len(value), StemLength)] }
 
-// WithSlotCount marks the value of a waiter for a permit with the number of slots of its semaphore,
-// so that nodes do not offer the waiter a slot that it cannot use.
+// WithSlotCount adds the semaphore's number of slots to the value of a waiter for a permit. Nodes then do
+// not offer the waiter a slot beyond that number.
 func WithSlotCount(value string, slots int) string { return addMark(value, slotCountMark, slots) }
 
 // SlotCount returns the number that [WithSlotCount] has put into a value, or 0 if there is none.
 func SlotCount(value string) int { return readMark(value, slotCountMark) }
 
-// WithSetSize marks the value of a waiter that needs size slots and other names too. Nodes hand
-// nothing over to such a waiter.
+// WithSetSize adds size to the value of a waiter that needs several locks at once. size is the number of
+// slots that it needs of this name. Nodes never hand a key over to such a waiter.
 func WithSetSize(value string, size int) string { return addMark(value, setSizeMark, size) }
 
 // SetSize returns the number that [WithSetSize] has put into a value, or 0 if there is none.
 func SetSize(value string) int { return readMark(value, setSizeMark) }
 
-// addMark inserts a mark and a number into a value, before its metadata.
+// addMark inserts a marker character and a number into a value, before its metadata.
 func addMark(value, mark string, number int) string {
 	head, _, _ := strings.Cut(value, metadataMark)
 	return head + mark + strconv.Itoa(number) + value[len(head):]
 }
 
-// readMark returns the number after a mark in a value, or 0 if the value lacks the mark.
+// readMark returns the number after a marker character in a value, or 0 if the value lacks the marker.
 func readMark(value, mark string) int {
 	head, _, _ := strings.Cut(value, metadataMark)
 	_, afterMark, _ := strings.Cut(head, mark)
@@ -86,7 +88,7 @@ type QueueEntry struct {
 	Waiter string
 	// Ticket is the sort key of the entry. Lower tickets come first (R14).
 	Ticket uint64
-	// Live is the time until the entry lapses. A Poll removes an entry whose Live is 0.
+	// Live is the time until the entry expires. A Poll request removes an entry whose Live is 0.
 	Live time.Duration
 }
 

@@ -4,26 +4,26 @@ import "time"
 
 // This file has the operations on the queues of waiters (R13, R14).
 
-// Poll refreshes or removes the queue entries of one Locker, and reads what is free and who else
-// waits; see [PollReply]. It is granted if the node may vote.
+// Poll is a request that refreshes or removes the queue entries of one Locker. It also reads what is free
+// and who else waits; see [PollReply]. Any node that may vote grants it.
 type Poll struct {
-	// Key is the key of a lock, or the family of a semaphore.
+	// Key is the key of a lock, or the key prefix that all slots of a semaphore share.
 	Key string
 	// SlotCount is the number of slots of the semaphore, and 0 for a lock.
 	SlotCount int
-	// FirstSlot is the slot from which free slots are listed, if there are more than
-	// MaxSlotsReadDirectly.
+	// FirstSlot is the slot at which the node starts to list free slots. It applies only to a semaphore
+	// with more than MaxSlotsReadDirectly slots.
 	FirstSlot int
 	// LockerID identifies the Locker that owns the entries. It may be empty if all entries are
 	// removed.
 	LockerID string
 	// Entries are the queue entries to refresh, or to remove if their Live is 0.
 	Entries []QueueEntry
-	// WakeOthers makes the node send other waiters a message about what is free for them.
+	// WakeOthers makes the node also notify other waiters of the keys that they can now take.
 	WakeOthers bool
 }
 
-// Request returns the Poll in its envelope.
+// Request converts the Poll to the generic Request that is sent to a node.
 func (p Poll) Request() Request {
 	return Request{
 		Op:           OpPoll,
@@ -36,7 +36,7 @@ func (p Poll) Request() Request {
 	}
 }
 
-// PollOf returns the Poll that an envelope carries.
+// PollOf reads the parameters of the Poll operation from a generic Request.
 func PollOf(req *Request) Poll {
 	return Poll{
 		Key:        req.Key,
@@ -48,8 +48,8 @@ func PollOf(req *Request) Poll {
 	}
 }
 
-// Pass is a release that hands the key over to a waiter. It is granted if the key held the holder's
-// value, whether or not a waiter got the key.
+// Pass is a request that releases a lock and hands its key over to a waiter. The vote is Granted if the
+// key held the holder's value, whether or not a waiter got the key.
 type Pass struct {
 	// Key is the key of the lock, or of the semaphore's slot.
 	Key string
@@ -58,8 +58,9 @@ type Pass struct {
 	// Successor is the [WaiterName] of the waiter that gets the key. If it is empty, the first waiter
 	// in the queue gets the key.
 	Successor string
-	// Suffix lets the node hand the key to the successor's Locker even if that waiter has just left.
-	// The new value is the [Stem] of the waiter's value, then Suffix, then the waiter's metadata.
+	// Suffix is random text for the key's new value. If it is set, the successor's Locker gets the key
+	// even if that waiter has just left the queue. The new value is the [Stem] of the waiter's value, then
+	// Suffix, then the waiter's metadata.
 	Suffix string
 	// SlotCount is the number of slots of the semaphore, and 0 for a lock.
 	SlotCount int
@@ -71,7 +72,7 @@ type Pass struct {
 	RepeatFor time.Duration
 }
 
-// Request returns the Pass in its envelope.
+// Request converts the Pass to the generic Request that is sent to a node.
 func (p Pass) Request() Request {
 	return Request{
 		Op:     OpPass,
@@ -85,7 +86,7 @@ func (p Pass) Request() Request {
 	}
 }
 
-// PassOf returns the Pass that an envelope carries.
+// PassOf reads the parameters of the Pass operation from a generic Request.
 func PassOf(req *Request) Pass {
 	return Pass{
 		Key:           req.Key,
@@ -98,8 +99,8 @@ func PassOf(req *Request) Pass {
 	}
 }
 
-// Enter adds one waiter to the queue of a lock, or refreshes its entry. It is granted if the key holds
-// the value of the waiter.
+// Enter is a request that adds one waiter to the queue of a lock, or refreshes its entry. The vote is
+// Granted if the key already holds the waiter's value.
 type Enter struct {
 	// Key is the key of the lock.
 	Key string
@@ -114,18 +115,18 @@ type Enter struct {
 	EntryLifetime time.Duration
 }
 
-// Request returns the Enter in its envelope.
+// Request converts the Enter to the generic Request that is sent to a node.
 func (e Enter) Request() Request {
 	return Request{Op: OpEnter, Key: e.Key, Value: e.Value, TTL: e.TTL, Token: e.Ticket, Live: e.EntryLifetime}
 }
 
-// EnterOf returns the Enter that an envelope carries.
+// EnterOf reads the parameters of the Enter operation from a generic Request.
 func EnterOf(req *Request) Enter {
 	return Enter{Key: req.Key, Value: req.Value, TTL: req.TTL, Ticket: req.Token, EntryLifetime: req.Live}
 }
 
-// Leave removes one waiter from the queue of a lock, and releases the key if it was handed over to
-// that waiter. It is granted if the waiter was in the queue.
+// Leave is a request that removes one waiter from the queue of a lock. It also releases the key if that
+// was handed over to the waiter. The vote is Granted if the waiter was in the queue.
 type Leave struct {
 	// Key is the key of the lock.
 	Key string
@@ -138,25 +139,25 @@ type Leave struct {
 	KeepLock bool
 }
 
-// Request returns the Leave in its envelope.
+// Request converts the Leave to the generic Request that is sent to a node.
 func (l Leave) Request() Request {
 	return Request{Op: OpLeave, Key: l.Key, Value: l.Value, TTL: l.TTL, Held: l.KeepLock}
 }
 
-// LeaveOf returns the Leave that an envelope carries.
+// LeaveOf reads the parameters of the Leave operation from a generic Request.
 func LeaveOf(req *Request) Leave {
 	return Leave{Key: req.Key, Value: req.Value, TTL: req.TTL, KeepLock: req.Held}
 }
 
-// Slots lists the free slots of a semaphore, and can add one waiter to its queue. It is granted if a
-// slot is free.
+// Slots is a request that lists the free slots of a semaphore, and can add one waiter to its queue. The
+// vote is Granted if a slot is free.
 type Slots struct {
 	// Family is the part that the keys of the semaphore's slots share.
 	Family string
 	// SlotCount is the number of slots of the semaphore.
 	SlotCount int
-	// FirstSlot is the slot from which free slots are listed, if there are more than
-	// MaxSlotsReadDirectly.
+	// FirstSlot is the slot at which the node starts to list free slots. It applies only to a semaphore
+	// with more than MaxSlotsReadDirectly slots.
 	FirstSlot int
 	// Value is the waiter's random value.
 	Value string
@@ -169,7 +170,7 @@ type Slots struct {
 	EntryLifetime time.Duration
 }
 
-// Request returns the Slots in its envelope.
+// Request converts the Slots to the generic Request that is sent to a node.
 func (s Slots) Request() Request {
 	return Request{
 		Op:        OpSlots,
@@ -183,7 +184,7 @@ func (s Slots) Request() Request {
 	}
 }
 
-// SlotsOf returns the Slots that an envelope carries.
+// SlotsOf reads the parameters of the Slots operation from a generic Request.
 func SlotsOf(req *Request) Slots {
 	return Slots{
 		Family:        req.Key,
@@ -196,8 +197,8 @@ func SlotsOf(req *Request) Slots {
 	}
 }
 
-// LeaveSlots removes one waiter from the queue of a semaphore. It is granted if the waiter was in the
-// queue.
+// LeaveSlots is a request that removes one waiter from the queue of a semaphore. The vote is Granted if
+// the waiter was in the queue.
 type LeaveSlots struct {
 	// Family is the part that the keys of the semaphore's slots share.
 	Family string
@@ -210,18 +211,18 @@ type LeaveSlots struct {
 	TTL time.Duration
 }
 
-// Request returns the LeaveSlots in its envelope.
+// Request converts the LeaveSlots to the generic Request that is sent to a node.
 func (l LeaveSlots) Request() Request {
 	return Request{Op: OpLeaveSlots, Key: l.Family, Slots: l.SlotCount, Value: l.Value, TTL: l.TTL}
 }
 
-// LeaveSlotsOf returns the LeaveSlots that an envelope carries.
+// LeaveSlotsOf reads the parameters of the LeaveSlots operation from a generic Request.
 func LeaveSlotsOf(req *Request) LeaveSlots {
 	return LeaveSlots{Family: req.Key, SlotCount: req.Slots, Value: req.Value, TTL: req.TTL}
 }
 
-// Echo publishes a text. Its arrival proves that a subscription leads to the server that gets the
-// requests (R8).
+// Echo is a request that makes a node publish a text. If a subscription receives the text, then the
+// subscription and the requests reach the same server (R8).
 type Echo struct {
 	// Channel is the channel on which the node publishes.
 	Channel string
@@ -229,12 +230,12 @@ type Echo struct {
 	Text string
 }
 
-// Request returns the Echo in its envelope.
+// Request converts the Echo to the generic Request that is sent to a node.
 func (e Echo) Request() Request {
 	return Request{Op: OpEcho, Other: e.Channel, Next: e.Text}
 }
 
-// EchoOf returns the Echo that an envelope carries.
+// EchoOf reads the parameters of the Echo operation from a generic Request.
 func EchoOf(req *Request) Echo {
 	return Echo{Channel: req.Other, Text: req.Next}
 }

@@ -41,8 +41,8 @@ func acquireAllArguments(c *codec, req *protocol.Request) {
 	}
 }
 
-// entryValuesAndCounters handles the value for each key of an AcquireAll, followed by the numbers
-// of their counters if locks get tokens. Decoding skips the counters, since they follow from the keys.
+// entryValuesAndCounters writes or reads the value for each key of an AcquireAll. With fencing, the
+// numbers of the keys' token counters follow. Decoding skips those, since they follow from the keys.
 func (c *codec) entryValuesAndCounters(entries []protocol.Entry) {
 	if c.decoding {
 		for i := range entries {
@@ -147,7 +147,8 @@ func pollArguments(c *codec, req *protocol.Request) {
 	}
 }
 
-// queueEntries handles the last arguments of a Poll: three for each of any number of entries.
+// queueEntries writes or reads the queue entries at the end of a Poll's arguments. Each entry takes three
+// arguments.
 func (c *codec) queueEntries(entries *[]protocol.QueueEntry) {
 	const wordsPerEntry = 3
 	if c.decoding {

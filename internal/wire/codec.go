@@ -25,7 +25,8 @@ type codec struct {
 	rules protocol.Rules
 	// evictionState is what the client knows about the node's evictions.
 	evictionState EvictionState
-	// fleetMaxTTLMillis is the fleet's MaxTTL as an int64, converted once to save allocations.
+	// fleetMaxTTLMillis is the fleet's MaxTTL in milliseconds, an int64. It is stored as an interface
+	// value, so that writing it does not allocate.
 	fleetMaxTTLMillis any
 	// prepared holds the prepared arguments of the request that is being encoded.
 	prepared *protocol.PreparedArguments
@@ -91,7 +92,7 @@ func (c *codec) millis(field *time.Duration) {
 	c.write(protocol.CeilMillis(*field))
 }
 
-// optionalUnsigned handles a number that is sent as the empty string if it is zero.
+// optionalUnsigned writes or reads a number that is sent as the empty string if it is zero.
 func (c *codec) optionalUnsigned(field *uint64) {
 	if !c.decoding && *field == 0 {
 		c.write("")
@@ -100,7 +101,7 @@ func (c *codec) optionalUnsigned(field *uint64) {
 	c.unsigned(field)
 }
 
-// optionalMillis handles a duration that is sent as the empty string if it is zero.
+// optionalMillis writes or reads a duration that is sent as the empty string if it is zero.
 func (c *codec) optionalMillis(field *time.Duration) {
 	if !c.decoding && *field == 0 {
 		c.write("")
@@ -109,7 +110,8 @@ func (c *codec) optionalMillis(field *time.Duration) {
 	c.millis(field)
 }
 
-// preparedValue handles the field that travels in Request.Value, without allocating.
+// preparedValue writes or reads the argument that is kept in Request.Value. It writes the copy that
+// Request.Prepare has cached, to avoid an allocation.
 func (c *codec) preparedValue(field *string) {
 	if c.decoding {
 		c.text(field)
@@ -118,7 +120,8 @@ func (c *codec) preparedValue(field *string) {
 	c.write(c.prepared.Value)
 }
 
-// preparedTTL handles the field that travels in Request.TTL, without allocating.
+// preparedTTL writes or reads the argument that is kept in Request.TTL. It writes the copy that
+// Request.Prepare has cached, to avoid an allocation.
 func (c *codec) preparedTTL(field *time.Duration) {
 	if c.decoding {
 		c.millis(field)
@@ -127,8 +130,8 @@ func (c *codec) preparedTTL(field *time.Duration) {
 	c.write(c.prepared.TTLMillis)
 }
 
-// preparedToken handles the field that travels in Request.Token. It allocates only if the token
-// has changed since the request was prepared.
+// preparedToken writes or reads the argument that is kept in Request.Token. To avoid an allocation, it
+// writes the copy that Request.Prepare has cached, unless the token has changed since.
 func (c *codec) preparedToken(field *uint64) {
 	if c.decoding || c.prepared.Token != *field {
 		c.unsigned(field)
@@ -137,7 +140,8 @@ func (c *codec) preparedToken(field *uint64) {
 	c.write(c.prepared.Token)
 }
 
-// waiterName handles the value and the TTL of a waiter, which travel as one [protocol.WaiterName].
+// waiterName writes or reads a waiter's value and TTL, which are sent as one argument; see
+// [protocol.WaiterName].
 func (c *codec) waiterName(value *string, ttl *time.Duration) {
 	if c.decoding {
 		*value, *ttl, _ = protocol.ParseWaiterName(wordToText(c.read()))
@@ -146,7 +150,8 @@ func (c *codec) waiterName(value *string, ttl *time.Duration) {
 	c.write(protocol.WaiterName(*value, *ttl))
 }
 
-// standing handles a Standing. It writes the frequent ones as constants, which need no allocation.
+// standing writes or reads whether an acquire gives way to waiters. It writes the frequent values as
+// constants, to avoid an allocation.
 func (c *codec) standing(field *protocol.Standing) {
 	switch {
 	case !c.decoding && *field == protocol.Newcomer:
@@ -158,7 +163,8 @@ func (c *codec) standing(field *protocol.Standing) {
 	}
 }
 
-// counter handles the number of the lock's token counter. Decoding skips it, since it follows from the key.
+// counter writes which token counter the lock uses. Decoding skips the argument, since it follows from the
+// key.
 func (c *codec) counter() {
 	if c.decoding {
 		c.read()
@@ -167,7 +173,8 @@ func (c *codec) counter() {
 	c.write(c.prepared.Counter)
 }
 
-// counterIfFencing handles the number of the lock's token counter, which is empty without fencing.
+// counterIfFencing writes which token counter the lock uses, or the empty string if fencing is off.
+// Decoding learns from the argument only whether fencing is on.
 func (c *codec) counterIfFencing() {
 	if c.decoding {
 		c.fencing()
@@ -176,14 +183,14 @@ func (c *codec) counterIfFencing() {
 	c.writeIf(c.rules.Fencing, c.prepared.Counter)
 }
 
-// fencing handles the flag that says whether locks get tokens.
+// fencing writes or reads the flag that says whether locks get fencing tokens.
 func (c *codec) fencing() { c.flag(&c.rules.Fencing) }
 
-// fleetSize handles the number of nodes that the client lists.
+// fleetSize writes or reads the number of nodes that the client lists.
 func (c *codec) fleetSize() { c.integer(&c.rules.N) }
 
-// guard handles the two arguments of the restart guard: the fleet's MaxTTL as the client knows it,
-// which is empty without the guard, and the number of nodes.
+// guard writes or reads the two arguments of the restart guard. The first is the fleet's MaxTTL as the
+// client knows it, or empty if the guard is off. The second is the number of nodes.
 func (c *codec) guard() {
 	if c.decoding {
 		maxTTL := c.read()
@@ -195,7 +202,8 @@ func (c *codec) guard() {
 	c.fleetSize()
 }
 
-// failoverLag handles Rules.Lag, which is empty without the guard and for a node without replicas.
+// failoverLag writes or reads Rules.Lag. The argument is empty if the restart guard is off, or if the node
+// has no replicas.
 func (c *codec) failoverLag() {
 	if !c.decoding && !c.rules.Guard {
 		c.write("")
@@ -204,7 +212,7 @@ func (c *codec) failoverLag() {
 	c.optionalMillis(&c.rules.Lag)
 }
 
-// eviction handles the EvictionState. It writes constants, which need no allocation.
+// eviction writes or reads the EvictionState. It writes constants, to avoid an allocation.
 func (c *codec) eviction() {
 	switch {
 	case c.decoding:

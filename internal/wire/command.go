@@ -22,8 +22,9 @@ const (
 	NoEviction EvictionState = ""
 	// MayEvict is the state of a server that has an eviction policy.
 	MayEvict EvictionState = "may"
-	// HasEvicted replaces MayEvict once the client itself has read a count above zero. Only a client
-	// without the guard reads the count, because only its scripts may lack the right to call INFO.
+	// HasEvicted is the state of a server on which the client has seen an eviction count above zero. It
+	// occurs only with the restart guard off. The client then reads the count itself, because its scripts
+	// may not be allowed to call INFO.
 	HasEvicted EvictionState = "has"
 )
 
@@ -31,17 +32,19 @@ const (
 // memory, and is not safe for concurrent use.
 type Encoder struct{ codec codec }
 
-// Configure sets what the following commands tell the scripts about the client and the fleet.
+// Configure sets the client's and the fleet's settings, which later commands pass to the scripts.
 func (e *Encoder) Configure(rules protocol.Rules, fleetMaxTTL time.Duration, eviction EvictionState) {
 	e.codec.rules = rules
 	e.codec.evictionState = eviction
-	if millis := protocol.CeilMillis(fleetMaxTTL); e.codec.fleetMaxTTLMillis != millis { // Storing the number allocates.
+	// The field is assigned only when it changes, because storing a number in an interface allocates.
+	if millis := protocol.CeilMillis(fleetMaxTTL); e.codec.fleetMaxTTLMillis != millis {
 		e.codec.fleetMaxTTLMillis = millis
 	}
 }
 
-// Encode returns the words of one command. There may be several requests only if [CanShareCommand]
-// allows it. With withSource the command carries its script, and otherwise only the script's hash.
+// Encode returns the words of one Redis command for the requests. Pass several requests only if
+// [CanShareCommand] allows it. If withSource is true, the command contains the script's source (EVAL).
+// Otherwise it contains only the script's hash (EVALSHA).
 func (e *Encoder) Encode(requests []*protocol.Request, withSource bool) []any {
 	first := requests[0]
 	op := &operations[first.Op]
@@ -58,7 +61,7 @@ func (e *Encoder) Encode(requests []*protocol.Request, withSource bool) []any {
 	for _, kind := range op.keys {
 		c.writeKeys(kind, requests)
 	}
-	c.words[headerWords-1] = len(c.words) - headerWords
+	c.words[headerWordCount-1] = len(c.words) - headerWordCount
 	if op.arguments != nil {
 		c.prepared = protocol.EnsurePrepared(first)
 		op.arguments(c, first)
@@ -75,8 +78,8 @@ func (e *Encoder) Encode(requests []*protocol.Request, withSource bool) []any {
 	return command
 }
 
-// headerWords is the number of words before the keys: EVALSHA, the hash, and the number of keys.
-const headerWords = 3
+// headerWordCount is the number of words before the keys: EVALSHA, the hash, and the number of keys.
+const headerWordCount = 3
 
 // keyKind stands for one or more of the KEYS of a script.
 type keyKind uint8
@@ -88,8 +91,8 @@ const (
 	entryKeys
 	// queueKey stands for the queue of the lock or semaphore.
 	queueKey
-	// guardKeys stands for the epoch and the counters. They are omitted if the client has neither
-	// guard nor fencing, so that a Redis Cluster can run the script.
+	// guardKeys stands for the two keys keyspace.Epoch and keyspace.Counters. They are omitted if both the
+	// restart guard and fencing are off, so that a Redis Cluster can run the script.
 	guardKeys
 	epochKey
 	countersKey
@@ -178,7 +181,7 @@ func ParseCommand(words []any) (command Command, ok bool) {
 
 // splitCommand identifies the script that a command calls, and separates its keys from its arguments.
 func splitCommand(words []any) (op protocol.Op, keys, args []any, ok bool) {
-	if len(words) < headerWords {
+	if len(words) < headerWordCount {
 		return 0, nil, nil, false
 	}
 	name := wordToText(words[0])
@@ -187,7 +190,7 @@ func splitCommand(words []any) (op protocol.Op, keys, args []any, ok bool) {
 	}
 	op, found := operationOfScript(wordToText(words[1]))
 	keyCount := int(wordToNumber(words[2]))
-	rest := words[headerWords:]
+	rest := words[headerWordCount:]
 	if !found || keyCount < 1 || keyCount > len(rest) {
 		return 0, nil, nil, false
 	}
@@ -199,7 +202,7 @@ func entriesWithKeys(keys []any) []protocol.Entry {
 	var entries []protocol.Entry
 	for _, key := range keys {
 		if key == keyspace.Epoch {
-			break // The guard keys follow the lock keys.
+			break // The library's own keys come after the lock keys.
 		}
 		entries = append(entries, protocol.Entry{Key: wordToText(key)})
 	}

@@ -16,15 +16,16 @@ type operation struct {
 	// argumentsPerLock is set if the script takes several locks at once and returns a list of results.
 	// It writes or reads the arguments of one lock, which follow the shared arguments.
 	argumentsPerLock func(*codec, *protocol.Request)
-	// parseResult reads the script's result, unless the node abstained. ok is false for a result
-	// that the script never returns.
+	// parseResult turns the script's result into a reply. It is not called if the result says that the
+	// node does not vote. ok is false for a result that the script never returns.
 	parseResult func(req *protocol.Request, result any) (reply protocol.Reply, ok bool)
-	// unrepeatableResult is the result that only the first execution of a request can return,
-	// because it reports a change that a repetition finds already made. It is 0 if there is none.
+	// unrepeatableResult is the result with which the script reports that it has made its change, such as
+	// deleting a key. Running the request again would give a different result. The field is 0 if the
+	// script has no such result.
 	unrepeatableResult int64
 }
 
-// operations has a row for each Op.
+// operations describes the command and the result of each operation. It is indexed by Op.
 var operations = [protocol.OpCount]operation{
 	protocol.OpAcquire: {
 		script:           newScript(guardLua, lazyQueueLua, lua("yields", "acquire")),
@@ -205,8 +206,8 @@ func IsInfo(op protocol.Op) bool { return operations[op].infoSection != "" }
 // a list with one result for each.
 func TakesSeveralLocks(op protocol.Op) bool { return operations[op].argumentsPerLock != nil }
 
-// CanShareCommand reports whether two requests may travel in one command. They must agree in the
-// arguments that the script gets only once.
+// CanShareCommand reports whether two requests may be sent in one command. A command has some arguments
+// only once for all its locks, such as the TTL, so the requests must agree in those.
 func CanShareCommand(a, b *protocol.Request) bool {
 	if a.Op != b.Op || !TakesSeveralLocks(a.Op) {
 		return false
@@ -214,8 +215,8 @@ func CanShareCommand(a, b *protocol.Request) bool {
 	return a.Op == protocol.OpRelease || (a.TTL == b.TTL && a.Standing == b.Standing)
 }
 
-// IsUnrepeatable reports whether a result says that the request made a change, which a repetition
-// of the request would find already made and so report differently.
+// IsUnrepeatable reports whether running the request again would give a different result. That is so if
+// the result reports a change such as a deleted key, which a second run would find already made.
 func IsUnrepeatable(op protocol.Op, result Result) bool {
 	unrepeatable := operations[op].unrepeatableResult
 	return unrepeatable != 0 && result.Err == nil && result.Value == unrepeatable

@@ -29,7 +29,7 @@ func HasResult(result Result) bool {
 const (
 	resultNo  int64 = 0
 	resultYes int64 = 1
-	// resultRepaired is returned by an Extend that has set a missing value again.
+	// resultRepaired is returned by an Extend that found the key missing and set it again.
 	resultRepaired int64 = 2
 	// pttlNoKey is what PTTL returns for a key that does not exist.
 	pttlNoKey int64 = -2
@@ -53,8 +53,8 @@ func ParseReply(req *protocol.Request, result Result, rules *protocol.Rules) pro
 	return reply
 }
 
-// ParseAbstention reads a result that says why the node does not vote. All scripts return such
-// results in the same form; see guard.lua and promotion.lua. ok is false for any other result. ttl
+// ParseAbstention parses an abstention: a script's result that says why the node does not vote. All
+// scripts use the same form for it; see guard.lua and promotion.lua. ok is false for any other result. ttl
 // is the TTL of the request.
 func ParseAbstention(result any, rules *protocol.Rules, ttl time.Duration) (reply protocol.Reply, ok bool) {
 	if _, isList := result.([]any); !isList {
@@ -86,7 +86,8 @@ func ParseAbstention(result any, rules *protocol.Rules, ttl time.Duration) (repl
 	return reply, true
 }
 
-// abstentionsByReason has the Reply for each abstention that consists of its reason alone.
+// abstentionsByReason maps a script's reason for not voting to the Reply. It has only the reasons that
+// come without further details.
 var abstentionsByReason = map[string]protocol.Reply{
 	"resuming": {Vote: quorum.Unknown, Err: nodeerror.ErrResumeInProgress},
 	"replica":  {Vote: quorum.Unknown, Err: nodeerror.ErrReplica, Permanent: true},
@@ -164,8 +165,8 @@ func parseStrings(list []any) (texts []string, ok bool) {
 	return texts, true
 }
 
-// The functions below are the parseResult of the operations. The header of each script describes
-// the result that they read.
+// Each function below parses the result of a script, and serves as an operation.parseResult. The comment
+// at the top of each script describes its result.
 
 func parseYesOrNo(_ *protocol.Request, result any) (reply protocol.Reply, ok bool) {
 	return protocol.Reply{Vote: protocol.GrantedIf(result == resultYes)}, result == resultYes || result == resultNo
@@ -256,8 +257,8 @@ func parsePoll(req *protocol.Request, result any) (reply protocol.Reply, ok bool
 	return poll.Reply(), slotsInRange(poll.FreeSlots, req.Slots)
 }
 
-// slotsInRange reports whether a semaphore with slotCount slots has all these slots. A lock has a
-// slotCount of 0, and counts as the single slot 0.
+// slotsInRange reports whether all these slot numbers exist in a semaphore with slotCount slots. A lock
+// has a slotCount of 0, and counts as the single slot 0.
 func slotsInRange(slots []int, slotCount int) bool {
 	return !slices.ContainsFunc(slots, func(slot int) bool { return slot < 0 || slot >= max(slotCount, 1) })
 }

@@ -29,9 +29,9 @@ func newScript(pieces ...string) script {
 	return script{source: source, hash: hash, hashWord: hash}
 }
 
-// lua returns the code of these files of the folder lua. It replaces each placeholder "${name}" by
-// its constant, and drops comments and indentation, so that explanations add nothing to the wire.
-// Two hyphens in a row therefore must not appear in a string literal.
+// lua returns the joined code of the named files in the folder lua, with each "${name}" replaced by its
+// constant. It strips comments and indentation to keep the script small. It takes every "--" for the start
+// of a comment, so no Lua string literal may contain one.
 func lua(fileNames ...string) string {
 	var code strings.Builder
 	for _, name := range fileNames {
@@ -69,9 +69,9 @@ var (
 	// queueLua defines the Lua functions for queues and for readers.
 	queueLua = lua("readers", "keynames", "queue")
 
-	// lazyQueueLua defines the Lua function queue_functions, which returns the functions of queueLua
-	// that an acquire or release needs only for readers or if somebody waits. They are defined at the
-	// first call, because defining them takes longer than the rest of such a script.
+	// lazyQueueLua is a variant of queueLua that defines the queue functions only when the script calls
+	// queue_functions(). Defining them takes longer than the rest of an acquire or release, which needs
+	// them only if there are readers or waiters.
 	lazyQueueLua = lua("keynames") +
 		"local exported\nlocal function queue_functions()\nif exported then return exported end\n" +
 		lua("readers", "queue", "queueexports") +
@@ -80,8 +80,8 @@ var (
 	missingCommandsLua = lua("commands")
 )
 
-// MissingCommandsProbe returns a command whose result lists those of the named Redis commands that
-// scripts cannot call on a server.
+// MissingCommandsProbe returns a command that checks whether scripts on a server can call the named Redis
+// commands. Its result lists those that they cannot call.
 func MissingCommandsProbe(names ...any) []any {
 	return append([]any{"eval", missingCommandsLua, 0}, names...)
 }
