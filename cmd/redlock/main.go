@@ -46,7 +46,7 @@ func main() {
 	os.Exit(run(cli.Streams{Stdout: os.Stdout, Stderr: os.Stderr}, os.Args[1:]))
 }
 
-// subcommand is implemented by every command of commandLine that a user can select.
+// subcommand is the interface of every subcommand, such as "redlock doctor".
 type subcommand interface {
 	// Run executes the subcommand and returns the exit status of the program.
 	Run(cli.Streams) int

@@ -1,9 +1,9 @@
 // Package benchcmd implements "redlock bench", which measures locks on the user's nodes, or on embedded
 // nodes if none are given.
 //
-// A runner measures the round trip to each node, and then plays a fixed list of scenarios, one after
-// the other: a plain lock on one node as a baseline, locks without contention, locks with contention,
-// and the hand-over between two holders. Each scenario gives one row of the report.
+// A runner measures the round trip to each node, and then plays a fixed list of scenarios. These are a simple SET
+// NX lock on one node as a baseline, locks without contention, locks with contention, and a lock that two holders
+// pass back and forth. Each scenario gives one row of the report.
 package benchcmd
 
 import (
@@ -25,7 +25,7 @@ type Command struct {
 	RowDuration time.Duration `name:"each" default:"2s" help:"How long each row is measured (default: ${default})."`
 }
 
-// embeddedNodes is the size of the fleet that is started if the user gives no nodes.
+// embeddedNodes is the number of nodes that are started in this process if the user gives none.
 const embeddedNodes = 5
 
 // eraseLine is the escape sequence that clears the current line of a terminal, so that one progress
@@ -53,7 +53,7 @@ func (c *Command) Run(streams cli.Streams) int {
 	}
 	err := r.run(ctx, streams.Stderr)
 	fmt.Fprint(r.progress, eraseLine)
-	// After a failure, a person still gets the rows measured so far, but a program gets no partial JSON.
+	// After a failure, the rows measured so far are still printed as text. Incomplete JSON is never printed.
 	if err == nil || len(r.report.Rows) > 0 && !c.WantsJSON(streams.Stdout) {
 		c.WriteReport(streams.Stdout, &r.report)
 	}

@@ -25,12 +25,13 @@ type roundTrip struct {
 	Node string `json:"node"`
 	// RTT is the median duration of a command that does nothing. It is negative if the node never answered.
 	RTT display.Millis `json:"rtt_ms"`
-	// lastErr is the error of the last such command.
+	// lastErr is the error of the last command that was sent to measure RTT.
 	lastErr error
 }
 
-// measurement is the result of one scenario: the rate of acquisitions, and the quantiles of their latency.
-// The latency counts from the call of Lock, or for a hand-over from the previous holder's call of Unlock.
+// measurement is the result of one scenario: the rate of acquisitions, and the quantiles of their latency. The
+// latency counts from the call of Lock. In the scenario that passes a lock between two holders, it counts from the
+// previous holder's call of Unlock.
 type measurement struct {
 	Scenario  string         `json:"what"`
 	PerSecond float64        `json:"per_second"`

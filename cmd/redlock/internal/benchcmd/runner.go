@@ -29,10 +29,11 @@ const lockerCount = 8
 type runner struct {
 	flags  *Command
 	report report
-	// progress takes the name of the scenario that is being measured.
+	// progress is where the title of the current scenario is printed.
 	progress io.Writer
 	lockers  [lockerCount]*redlock.Locker
-	// namePrefix begins every lock name of this run. It is random, so that concurrent runs do not contend.
+	// namePrefix is the prefix of every lock name of this run. It is random, so that concurrent runs do not
+	// contend.
 	namePrefix string
 	// unconfirmedReleases counts the releases that too few nodes confirmed in time.
 	unconfirmedReleases atomic.Int64
@@ -44,8 +45,8 @@ type scenario struct {
 	measure func() (load.Sample, error)
 }
 
-// run connects to the nodes and fills in r.report, stopping at the first error. If it has to wait for
-// a quarantine, it says so on stderr.
+// run connects to the nodes and fills in r.report, stopping at the first error. If it has to wait until new or
+// restarted nodes may vote, it says so on stderr.
 func (r *runner) run(ctx context.Context, stderr io.Writer) error {
 	for i := range r.lockers {
 		locker, err := r.flags.Open(r.flags.TTLOptions()...)
@@ -72,7 +73,8 @@ func (r *runner) run(ctx context.Context, stderr io.Writer) error {
 	return r.measureAll(ctx, r.scenarios(ctx, clients[0]))
 }
 
-// awaitFirstLock gets the nodes to vote, and proves it by taking one lock that is not measured.
+// awaitFirstLock makes sure that the nodes are ready to grant locks. It then takes one lock as a test, which is
+// not measured.
 func (r *runner) awaitFirstLock(ctx context.Context, stderr io.Writer) error {
 	var err error
 	if r.report.embedded {
@@ -87,7 +89,7 @@ func (r *runner) awaitFirstLock(ctx context.Context, stderr io.Writer) error {
 	return err
 }
 
-// scenarios returns all scenarios in the order of the report. The baseline uses the client firstNode.
+// scenarios returns all scenarios in the order of the report. The single-node scenario uses the client firstNode.
 func (r *runner) scenarios(ctx context.Context, firstNode *redis.Client) []scenario {
 	var all []scenario
 	addConcurrent := func(titleFormat string, callers int, lockOnce func(caller int) (time.Duration, error)) {
@@ -164,8 +166,8 @@ func (r *runner) timeLock(
 	return took, r.release(ctx, lock)
 }
 
-// release unlocks a lock. A release that no majority confirms in time is counted instead of failing
-// the scenario, because the library keeps retrying it.
+// release unlocks a lock. If no majority confirms the release in time, that is only counted and is not an error,
+// because the library keeps retrying the release.
 func (r *runner) release(ctx context.Context, lock *redlock.Lock) error {
 	err := lock.Unlock(ctx)
 	if errors.Is(err, redlock.ErrNoQuorum) && ctx.Err() == nil {

@@ -1,8 +1,9 @@
 // Package chaoscmd implements "redlock chaos", the command line of the chaos suite in package chaos.
 //
-// It has three subcommands. "run" plays random plans of faults on each tier, or on the user's nodes.
-// "replay" plays one saved plan again. "recheck" runs the checkers on a saved history. The first two
-// work through a session, which prints the progress, collects all results, and writes the report.
+// It has three subcommands. "run" plays random plans of faults on the user's nodes, or on each tier. A tier is a
+// test environment, such as a simulation or real Redis processes. "replay" plays one saved plan again. "recheck"
+// runs the checkers on a saved history. The first two work through a session, which prints the progress, collects
+// all results, and writes the report.
 package chaoscmd
 
 import (
@@ -41,14 +42,15 @@ type replayCommand struct {
 	Plan  string           `arg:"" help:"File."`
 	Times int              `default:"1" help:"How often (default: ${default})."`
 	Nodes connect.NodeList `placeholder:"URL" env:"REDLOCK_CHAOS_NODES" help:"The masters, for a plan of a run with --nodes."`
-	// Report has another default than in a run, so that a replay does not overwrite the report of that run.
+	// Report is the output folder. Its default differs from that of "redlock chaos run", so that a replay does not
+	// overwrite the report of the original run.
 	Report string `placeholder:"DIR" default:"chaos-replay" help:"Folder for report.html, summary.json, and plans and histories of runs that failed (default: ${default})."`
 }
 
 // maxReplays is the highest value of --times.
 const maxReplays = 1_000_000
 
-// Validate is called by kong, which reports the error as bad usage.
+// Validate checks the flags. The parser, kong, calls it and reports its error as bad usage.
 func (c *replayCommand) Validate() error {
 	var mistakes cli.Clauses
 	mistakes.AddIf(c.Times < 1 || c.Times > maxReplays, "--times %d: from 1 to %s", c.Times, display.Number(maxReplays))
@@ -58,14 +60,15 @@ func (c *replayCommand) Validate() error {
 
 // Run plays the saved plan, writes a report, and returns the exit status.
 func (c *replayCommand) Run(streams cli.Streams) int {
-	repeatCommand := "redlock chaos replay " + c.Plan
+	reproCommandLine := "redlock chaos replay " + c.Plan
 	if len(c.Nodes) > 0 {
-		repeatCommand += " --nodes URL,…"
+		reproCommandLine += " --nodes URL,…"
 	}
-	return runSession(streams, c.Report, repeatCommand, c.replay)
+	return runSession(streams, c.Report, reproCommandLine, c.replay)
 }
 
-// replay plays the saved plan on the tier that the plan names, or on the user's nodes.
+// replay plays the saved plan of faults on the user's nodes, if any are given. Otherwise it uses the test
+// environment (tier) that the plan names.
 func (c *replayCommand) replay(s *session) {
 	config := chaos.Config{Runs: c.Times, Dir: c.Report}
 	if len(c.Nodes) == 0 {

@@ -13,8 +13,8 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// playControls runs the locks with known flaws, which the suite must detect. The ladder is a series of
-// simpler lock algorithms. Each negative control is this library with one line changed.
+// playControls runs the suite on locks with known flaws, to prove that it detects them. There are two groups. The
+// "ladder" is a series of simpler lock algorithms. A "negative control" is this library with one line changed.
 func (s *session) playControls() {
 	if !redlocktest.HasServer() {
 		s.addFailed("ladder and controls", errors.New("no redis-server on PATH"))

@@ -31,14 +31,14 @@ type runCommand struct {
 	firstSeed uint64
 }
 
-// allTiers lists the tiers in the order in which they are played and reported.
+// allTiers lists the test environments (tiers) in the order in which they are played and reported.
 var allTiers = []string{"core", "sim", "stack", "processes", "docker"}
 
-// turnLength is how long one tier plays before the next one gets its turn. Because the tiers take turns,
-// a long run that is interrupted has results from all of them.
+// turnLength is how long one test environment (tier) runs before the next one does. The tiers alternate so that a
+// long run has results from all of them even if it is interrupted.
 const turnLength = time.Minute
 
-// Validate is called by kong, which reports the error as bad usage.
+// Validate checks the flags. The parser, kong, calls it and reports its error as bad usage.
 func (c *runCommand) Validate() error {
 	var mistakes cli.Clauses
 	for _, tier := range c.Tiers {
@@ -59,8 +59,8 @@ func (c *runCommand) Validate() error {
 	return mistakes.Err()
 }
 
-// checkPossible returns an error if a tier cannot play the requested faults or workload. The tier "core"
-// is always possible, because it ignores both.
+// checkPossible returns an error if a test environment (tier) does not support the requested faults or workload.
+// The tier "core" never gives an error, because it ignores both.
 func (c *runCommand) checkPossible(tier string) error {
 	if tier == "core" {
 		return nil
@@ -68,8 +68,8 @@ func (c *runCommand) checkPossible(tier string) error {
 	return c.tierConfig(tier).Possible()
 }
 
-// tierConfig returns the configuration of the chaos suite for one tier. Its floors are the minimum
-// activity without which the run counts as undecided.
+// tierConfig returns the configuration of the chaos suite for one test environment (tier). The field Floors sets
+// the minimum activity. A run with less activity proves nothing, and counts as undecided.
 func (c *runCommand) tierConfig(tier string) chaos.Config {
 	config := chaos.Config{
 		Tier:     chaos.Tier(tier),
@@ -82,21 +82,23 @@ func (c *runCommand) tierConfig(tier string) chaos.Config {
 		Floors:   check.Tally{Holds: 20, Injected: 1},
 	}
 	if c.Work == chaos.Exclusive {
-		// Only exclusive locks are sure to contend. Clients of other workloads may share a lock instead.
+		// Contention is required only for exclusive locks. In other workloads, clients may share a lock without
+		// having to wait.
 		config.Floors.Contended = 5
 	}
 	if c.Work == fault.MinHoldWork {
-		// A MinHold is checked only if Unlock has confirmed it, so some must have been confirmed.
+		// The suite can check a lock's minimum hold time only if Unlock has confirmed it. So the run must have
+		// some confirmed ones.
 		config.Floors.MinHolds = 5
 	}
 	return config
 }
 
-// Run plays the tiers or the user's nodes, and the controls if requested. It writes a report and
-// returns the exit status.
+// Run runs the suite in the selected test environments (tiers), or on the user's nodes. With --controls it also
+// runs locks with known flaws. It writes a report and returns the exit status.
 func (c *runCommand) Run(streams cli.Streams) int {
 	c.firstSeed = cli.SeedOrRandom(c.Seed)
-	return runSession(streams, c.Report, c.repeatCommand(), func(s *session) {
+	return runSession(streams, c.Report, c.reproCommandLine(), func(s *session) {
 		s.report.Seed = c.firstSeed
 		if len(c.Nodes) > 0 {
 			s.playOnUserNodes(c.Nodes, c.tierConfig("nodes"))
@@ -112,9 +114,9 @@ func (c *runCommand) Run(streams cli.Streams) int {
 	})
 }
 
-// repeatCommand returns the command line that repeats this run. It leaves out the URLs of the nodes,
+// reproCommandLine returns the command line that repeats this run. It leaves out the URLs of the nodes,
 // because they may contain passwords.
-func (c *runCommand) repeatCommand() string {
+func (c *runCommand) reproCommandLine() string {
 	parts := cli.Clauses{fmt.Sprintf("redlock chaos --seed %d --duration %s", c.firstSeed, c.Duration)}
 	parts.AddIf(len(c.Tiers) > 0, "--tier %s", strings.Join(c.Tiers, ","))
 	parts.AddIf(len(c.Faults) > 0, "--faults %s", joinKinds(c.Faults, ","))
@@ -124,8 +126,9 @@ func (c *runCommand) repeatCommand() string {
 	return strings.Join(parts, " ")
 }
 
-// skipReason returns why a tier is not played, or "" if it is. Without --tier, every tier is played that
-// needs no Docker daemon, that this machine can run, and that supports the requested faults and workload.
+// skipReason returns why a test environment (tier) is left out, or "" if it is to be played. Without --tier, a
+// tier is left out if it needs Docker, cannot run on this machine, or does not support the requested faults and
+// workload.
 func (c *runCommand) skipReason(tier string) string {
 	switch {
 	case slices.Contains(c.Tiers, tier):
@@ -143,7 +146,8 @@ func (c *runCommand) skipReason(tier string) string {
 	return ""
 }
 
-// playTiers plays the selected tiers in turns, until each has had the whole duration or has failed.
+// playTiers alternates between the selected test environments (tiers), until each has run for the whole duration
+// or has failed.
 func (c *runCommand) playTiers(s *session) {
 	var active []string
 	for _, tier := range allTiers {

@@ -20,7 +20,7 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// interruptedReason is the reason that the report gives for everything that a signal kept from running.
+// interruptedReason is the reason that the report gives for parts that did not run because of a signal.
 const interruptedReason = "the run was ended early"
 
 // progressInterval is how often a long run prints its totals so far.
@@ -32,15 +32,15 @@ type session struct {
 	ctx    context.Context
 	stdout io.Writer
 	report *report.Report
-	// failures joins the errors of all parts that should have run and could not.
+	// failures joins the errors of all parts of the suite that were requested but could not run.
 	failures error
 	// lastTotalsLine is the line that printTotals printed last.
 	lastTotalsLine string
 }
 
 // runSession calls play with a new session. Then it prints the verdict, writes the report into reportDir,
-// and returns the exit status. The report quotes repeatCommand as the way to repeat the run.
-func runSession(streams cli.Streams, reportDir, repeatCommand string, play func(*session)) int {
+// and returns the exit status. The report quotes reproCommandLine as the way to repeat the run.
+func runSession(streams cli.Streams, reportDir, reproCommandLine string, play func(*session)) int {
 	ctx, stop := cli.InterruptContext()
 	defer stop()
 	if !signal.Ignored(syscall.SIGHUP) { // Under nohup, which ignores SIGHUP, the run is meant to go on.
@@ -50,7 +50,7 @@ func runSession(streams cli.Streams, reportDir, repeatCommand string, play func(
 	s := &session{
 		ctx:    ctx,
 		stdout: interruptSafeWriter{ctx: ctx, out: streams.Stdout},
-		report: &report.Report{Began: time.Now(), Command: repeatCommand},
+		report: &report.Report{Began: time.Now(), Command: reproCommandLine},
 	}
 	play(s)
 	s.report.Took = time.Since(s.report.Began)
@@ -71,11 +71,12 @@ func runSession(streams cli.Streams, reportDir, repeatCommand string, play func(
 		return streams.Failf(cli.ExitNoResult, "%v", err)
 	}
 	fmt.Fprintf(s.stdout, "report: %s\nagain: %s\n",
-		display.Printable(filepath.Join(reportDir, report.HTML)), display.Printable(repeatCommand))
+		display.Printable(filepath.Join(reportDir, report.HTML)), display.Printable(reproCommandLine))
 	return status
 }
 
-// printVerdict prints the totals, the verdict on each claim and the overall verdict. It returns the exit status.
+// printVerdict prints the totals, the verdict on each property that the lock promises, and the overall verdict. It
+// returns the exit status.
 func (s *session) printVerdict() int {
 	verdict, reasons := s.report.Judge()
 	fmt.Fprintf(s.stdout, "\n%s\n", s.report.Totals())
@@ -110,8 +111,8 @@ func (w interruptSafeWriter) Write(text []byte) (int, error) {
 	return w.out.Write(text)
 }
 
-// withProgress returns config with a callback that prints the totals every progressInterval. The totals
-// include earlierTurns, which may be nil.
+// withProgress returns config with a callback that prints the totals every progressInterval. The results in
+// earlierTurns, which may be nil, are added to the printed totals.
 func (s *session) withProgress(config chaos.Config, earlierTurns *chaos.Found) chaos.Config {
 	lastPrinted := time.Now()
 	config.Progress = func(current *chaos.Found) {
@@ -123,8 +124,8 @@ func (s *session) withProgress(config chaos.Config, earlierTurns *chaos.Found) c
 	return config
 }
 
-// printTotals prints one line with the sum of current and earlier, which may be nil. It does not repeat
-// the previous line, because a tier's final totals may equal its last progress line.
+// printTotals prints one line with the sum of the results current and earlier. The latter may be nil. A line that
+// equals the previous one is not printed, as when the final totals equal the last progress line.
 func (s *session) printTotals(current, earlier *chaos.Found) {
 	earlier = cmp.Or(earlier, &chaos.Found{})
 	line := fmt.Sprintf("%-10s %6d %s, %7d acquisitions, %6d faults, %d double grants, %d stale writes, %v\n",
@@ -142,9 +143,9 @@ func (s *session) printTotals(current, earlier *chaos.Found) {
 	s.lastTotalsLine = line
 }
 
-// playTurn plays one turn of a tier, and adds the result to the tier's entry in totals. It reports
-// whether the tier should get another turn. The tier "core" needs only one, because it checks votes
-// against an oracle and does not depend on time.
+// playTurn runs one test environment (tier) for config.Duration, and adds the result to totals. It reports whether
+// the tier should run again. The tier "core" runs only once: it checks the counting of votes against a reference
+// implementation, which does not depend on time.
 func (s *session) playTurn(config chaos.Config, totals map[chaos.Tier]*chaos.Found) (again bool) {
 	tier := config.Tier
 	if s.ctx.Err() != nil {

@@ -39,8 +39,9 @@ func (c *Command) Run(streams cli.Streams) int {
 	return cli.ExitOK
 }
 
-// bashTemplate is the completion script for bash. The first %s takes the cases that find the current
-// subcommand from the words typed so far. The second takes the cases that list what may follow it.
+// bashTemplate is the completion script for bash. The first %s is replaced by case branches that find the current
+// subcommand from the words typed so far. The second %s is replaced by case branches that list the words that may
+// follow each subcommand.
 const bashTemplate = `_redlock() {
 	local cur=${COMP_WORDS[COMP_CWORD]} at= words= i
 	COMPREPLY=()

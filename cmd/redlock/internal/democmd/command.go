@@ -1,11 +1,12 @@
 // Package democmd implements "redlock demo", which shows locks at work while nodes fail.
 //
-// A demo starts five embedded nodes, or uses the user's nodes. Workers then take locks of every kind
-// (worker.go), while a seeded plan of faults kills, pauses and cuts off the embedded nodes (plan.go,
-// nodes.go). The user's nodes get no faults. Workers and faults record what happens in one [demo]
-// struct, where the checkers of the chaos suite look for two holders of one lock and for tokens that do
-// not rise (record.go). The screen is redrawn from that struct (screen.go, frame.go), and a summary with
-// the verdict ends the run (summary.go).
+// A demo starts five embedded nodes (servers inside this process), or uses the user's nodes. Workers then take
+// locks of every kind (worker.go). Meanwhile a plan of faults, derived from a seed, kills, pauses and cuts off the
+// embedded nodes (plan.go, nodes.go). The user's nodes get no faults.
+//
+// Workers and faults record what happens in one [demo] struct. The checkers of the chaos suite search those
+// records for two holders of one lock, and for fencing tokens that do not rise (record.go). The screen is redrawn
+// from the struct (screen.go, frame.go). A summary with the verdict ends the run (summary.go).
 package democmd
 
 import (
@@ -30,15 +31,16 @@ type Command struct {
 }
 
 const (
-	// embeddedNodes is the size of the fleet that is started if the user gives no nodes.
+	// embeddedNodes is the number of nodes that the demo starts in this process if the user gives none.
 	embeddedNodes = 5
 	// lockerCount is the number of Lockers over which the workers are spread.
 	lockerCount = 2
-	// keyPrefix begins the key of every lock of the demo.
+	// keyPrefix is the prefix of the Redis keys of all the demo's locks.
 	keyPrefix = "redlock-demo:"
 )
 
-// Validate is called by kong, which reports the error as bad usage. The library checks the TTL further.
+// Validate checks the ranges of the flags. The parser, kong, calls it and reports its error as bad usage. The
+// library makes further checks of the TTL.
 func (c *Command) Validate() error {
 	var mistakes cli.Clauses
 	mistakes.AddIf(c.Duration < time.Second || c.Duration > 24*time.Hour, "--duration %s: from 1s to 24h", c.Duration)
@@ -62,7 +64,7 @@ func (c *Command) Run(streams cli.Streams) int {
 		d.Nodes = fleet.URLs()
 	}
 	d.dial = func(opts ...redlock.Option) (*redlock.Locker, error) { return redlock.Open(d.Nodes, opts...) }
-	// Once the workers are done, Ctrl-C ends the process at once.
+	// play stops catching signals when the workers are done, so that Ctrl-C then ends the process at once.
 	return d.play(ctx, streams, stopCatchingSignals)
 }
 
@@ -84,7 +86,8 @@ func (d *demo) play(ctx context.Context, streams cli.Streams, onWorkersDone func
 		}
 		defer lockers[i].Close()
 	}
-	// Inspect is called only for the addresses of the nodes. A node's error shows up later in its line.
+	// Inspect is called only to learn the addresses of the nodes. Its error is ignored, because the screen shows
+	// failing nodes later.
 	state, _ := lockers[0].Inspect(ctx, exclusiveNames[0])
 	forceUnlock := lockers[0].ForceUnlock
 	driveNodes := d.injectFaults
@@ -95,7 +98,8 @@ func (d *demo) play(ctx context.Context, streams cli.Streams, onWorkersDone func
 		forceUnlock = nil
 		driveNodes = func(ctx context.Context) { d.monitorUserNodes(ctx, lockers[0]) }
 	}
-	// The tag marks the values of this run, so that the locks of another demo do not count as leftovers.
+	// Every lock value of this run ends in runTag. The final search for leftover keys uses the tag to ignore the
+	// locks of other demos.
 	runTag := "demo-" + rand.Text()
 	d.begin(state.Nodes)
 	page, stopScreen := d.startScreen(streams.Stdout)

@@ -17,11 +17,11 @@ import (
 // time are durations since the start of the run.
 type demo struct {
 	Command
-	// seed determines the faults and the choices of the workers.
+	// seed is the random seed from which the faults and the choices of the workers are derived.
 	seed uint64
 	// embedded is true if the demo has started its own nodes. Only such nodes get faults.
 	embedded bool
-	// fleet holds the embedded nodes. It is nil if the user has given nodes.
+	// fleet holds the nodes that the demo has started in this process. It is nil if the user has given nodes.
 	fleet *redlocktest.Fleet
 	// dial opens a Locker for the nodes. Tests replace it to run in simulated time.
 	dial func(...redlock.Option) (*redlock.Locker, error)
@@ -38,26 +38,28 @@ type demo struct {
 	// elapsed is the length of the run. It is set when the run ends.
 	elapsed time.Duration
 	nodes   []nodeStatus
-	// names holds the status of each name in displayedNames.
-	names map[string]*nameStatus
+	// statusByName holds what the screen shows for each lock name in displayedNames.
+	statusByName map[string]*nameStatus
 	// events are the most recent lines of the event log.
 	events []event
 	// quorumLost is true while fewer than a majority of the nodes vote.
 	quorumLost bool
-	// outageLogged is true from a worker's failure for lack of a quorum until the next acquisition.
+	// outageLogged is true if the event log already reports the current outage. An outage begins when a worker
+	// fails for lack of a quorum, and ends when an ordinary worker (rolePlain) gets a lock.
 	outageLogged bool
 	// overlapChecker finds holds of one name that overlap although they must exclude each other.
 	overlapChecker *check.Overlap
 	// tokenChecker finds fencing tokens that do not rise.
 	tokenChecker *check.Tokens
-	// loggedOnce holds the texts of the findings and quarantines that are in the event log already.
-	loggedOnce map[string]bool
+	// loggedTexts is the set of messages about violations and quarantines that were already logged. It keeps each
+	// of them from being logged twice.
+	loggedTexts map[string]bool
 	stats
 }
 
 // nameStatus is what the screen shows for one lock name.
 type nameStatus struct {
-	// believedUntil maps a worker's number to the time until which that worker believes that it holds the name.
+	// believedUntil maps a worker's number to the time at which that worker expects its lock to expire.
 	believedUntil map[int]time.Duration
 	// lastWorker is the number of the worker that acquired the name last, or 0 if none has.
 	lastWorker   int
@@ -71,11 +73,12 @@ type event struct {
 	message display.Span
 }
 
-// maxEvents limits the event log in memory. A screen that is redrawn ten times a second misses no event.
+// maxEvents limits the number of log lines kept in memory. The limit is high enough that no line is dropped
+// between two redraws of the screen.
 const maxEvents = 500
 
 func newDemo(command Command) *demo {
-	// The header tells the checkers that the lock promises both rising tokens and mutual exclusion.
+	// The header tells the checkers what to verify: rising fencing tokens, and mutual exclusion.
 	promises := history.Header{Tokens: true, Leases: true}
 	d := &demo{
 		Command:        command,
@@ -83,13 +86,13 @@ func newDemo(command Command) *demo {
 		embedded:       len(command.Nodes) == 0,
 		waitLimit:      500 * time.Millisecond,
 		restFactor:     1,
-		names:          map[string]*nameStatus{},
+		statusByName:   map[string]*nameStatus{},
 		overlapChecker: check.NewOverlap(promises),
 		tokenChecker:   check.NewTokens(promises),
-		loggedOnce:     map[string]bool{},
+		loggedTexts:    map[string]bool{},
 	}
 	for _, name := range displayedNames {
-		d.names[name] = &nameStatus{believedUntil: map[int]time.Duration{}}
+		d.statusByName[name] = &nameStatus{believedUntil: map[int]time.Duration{}}
 	}
 	return d
 }
@@ -125,8 +128,8 @@ func (d *demo) logfLocked(style display.Style, format string, args ...any) {
 	d.events = append(kept, event{at: d.now(), message: style.Sprintf(format, args...)})
 }
 
-// errorText returns the message of a library error. For embedded nodes it leaves out the errors of the
-// single nodes, because the demo has caused those faults and shows them anyway.
+// errorText returns the message of a library error. For embedded nodes it cuts off the list of per-node errors.
+// The demo has caused those faults itself, and shows them anyway.
 func (d *demo) errorText(err error) string {
 	if !d.embedded {
 		return err.Error()

@@ -87,7 +87,7 @@ func (d *demo) quorumLineLocked() display.Line {
 	}
 }
 
-// These are the columns of the table of names.
+// These are the screen positions at which the columns of the table of locks begin.
 const (
 	holderColumn       = 15
 	validityColumn     = 27
@@ -105,7 +105,7 @@ func (d *demo) nameLinesLocked(now time.Duration) []display.Line {
 		display.Tab(tokenColumn), display.Dim.Sprintf("last token"),
 	}}
 	for _, name := range displayedNames {
-		status := d.names[name]
+		status := d.statusByName[name]
 		line := display.Line{display.Normal.Sprintf("  %s", name), display.Tab(holderColumn)}
 		line = append(line, status.holderCells(now, d.TTL)...)
 		line = append(line, display.Tab(acquisitionsColumn), display.Normal.Sprintf("%8s", display.Number(status.acquisitions)))
@@ -121,7 +121,8 @@ func (d *demo) nameLinesLocked(now time.Duration) []display.Line {
 	return lines
 }
 
-// holderCells shows which workers believe that they hold the name, and for a single holder how much longer.
+// holderCells shows which workers believe that they hold the lock. If there is only one, it also shows how long
+// the lock remains valid.
 func (s *nameStatus) holderCells(now, ttl time.Duration) display.Line {
 	var holders []string
 	var validityLeft time.Duration
@@ -152,8 +153,8 @@ func progressBar(part, whole time.Duration, columns int) string {
 	return strings.Repeat("█", filled) + strings.Repeat("░", columns-filled)
 }
 
-// availabilityLineLocked shows the availability so far, and a sparkline with one column for each of the
-// latest buckets. A bucket without any acquisition is marked with a cross.
+// availabilityLineLocked shows the availability so far, and a small bar chart of the latest acquisitions. Each bar
+// covers 100 ms (bucketLength). An interval without any acquisition is shown as a cross.
 func (d *demo) availabilityLineLocked(now time.Duration, width int) display.Line {
 	_, _, percent := d.availability(min(now, d.Duration))
 	label := display.Dim.Sprintf("  available %.1f %%  ", percent)

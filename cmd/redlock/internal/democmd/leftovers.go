@@ -29,8 +29,8 @@ type leftoverCount struct {
 	fleetSize int
 }
 
-// awaitNoLeftovers searches the nodes repeatedly until all have answered and none has a key of the run
-// with the given tag. It gives up after the timeout, and then reports what remains.
+// awaitNoLeftovers waits until all nodes report that they have no lock key whose value ends in runTag. It gives up
+// after the timeout, and then reports what remains.
 func awaitNoLeftovers(locker *redlock.Locker, runTag string, timeout time.Duration) leftoverReport {
 	began := time.Now()
 	for {
@@ -43,7 +43,7 @@ func awaitNoLeftovers(locker *redlock.Locker, runTag string, timeout time.Durati
 	}
 }
 
-// report words the result of a search that ended the given time after the last unlock.
+// report formats the count as a row of the summary. The parameter elapsed is the time since the last unlock.
 func (c leftoverCount) report(elapsed time.Duration) leftoverReport {
 	when := display.Duration(elapsed) + " after the last unlock"
 	switch {
@@ -72,7 +72,8 @@ func countLeftovers(locker *redlock.Locker, runTag string) leftoverCount {
 	isOfOtherRun := func(value string) bool { return !strings.HasSuffix(value, runTag) }
 	for _, state := range inspectAllNames(locker) {
 		found.fleetSize = len(state.Nodes)
-		// A node's reply does not say whose readers it has. They count unless another run has readers too.
+		// A node's reply says only that the key has readers, not which run they belong to. Such a key is counted
+		// only if no reader of another run was found.
 		readersAreOurs := !slices.ContainsFunc(state.Readers, isOfOtherRun)
 		for i, reply := range state.Nodes {
 			if reply.Err != nil {

@@ -69,8 +69,8 @@ type nodeStatus struct {
 	since time.Duration
 	// quarantineEnd is when the quarantine of a quarantined node ends.
 	quarantineEnd time.Duration
-	// quarantineBegan is true once a Locker has reached the restarted node, which begins its quarantine.
-	// Until then quarantineEnd is an estimate.
+	// quarantineBegan is true once a Locker has connected to the restarted node. That first contact starts the
+	// node's quarantine. Until then, quarantineEnd is an estimate.
 	quarantineBegan bool
 }
 
@@ -162,8 +162,8 @@ func (d *demo) recordFaultEnded(i int, kind fault.Kind, err error) {
 	}
 }
 
-// onLockerEvent is the observer function of all Lockers. It follows the quarantines of the nodes. Each
-// Locker reports the same change, and only the first report has an effect.
+// onLockerEvent receives the events of all Lockers, and records when a node's quarantine begins or ends. Every
+// Locker reports the same change, so only the first report has an effect.
 func (d *demo) onLockerEvent(_ context.Context, e redlock.Event) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -180,7 +180,7 @@ func (d *demo) onLockerEvent(_ context.Context, e redlock.Event) {
 	n := &d.nodes[i]
 	switch {
 	case e.Kind == redlock.NodeUp && !n.quarantineBegan:
-		// The first Locker that reaches the restarted node begins its quarantine.
+		// The quarantine of a restarted node starts when the first Locker connects to it.
 		n.quarantineBegan = true
 		n.quarantineEnd = d.now() + d.TTL
 	case e.Kind == redlock.NodeSettled:
@@ -199,8 +199,8 @@ func (d *demo) logUserNodeQuarantineLocked(e redlock.Event) {
 		return
 	}
 	text := e.Node + " is in quarantine: it may have forgotten locks, and votes by itself afterwards"
-	if !d.loggedOnce[text] {
-		d.loggedOnce[text] = true
+	if !d.loggedTexts[text] {
+		d.loggedTexts[text] = true
 		d.logfLocked(display.Yellow, "%s", text)
 	}
 }

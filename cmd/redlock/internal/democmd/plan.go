@@ -6,25 +6,25 @@ import (
 	"github.com/quorumlock/redlock/chaos/fault"
 )
 
-// faultTemplate describes one fault of a cycle. The seed moves its start later, and makes it shorter, each
-// by up to a fiftieth of the cycle.
+// faultTemplate describes one fault in the cycle, the sequence of faults that a run repeats. The actual fault
+// starts a little later and is a little shorter, each by a random amount of up to 2 % of the cycle.
 type faultTemplate struct {
 	// start is when the fault begins, as a fraction of the cycle's length.
 	start float64
 	// length is how long the fault lasts, as a fraction of the cycle's length.
 	length float64
-	// victim selects the node, as an index into a random order of the nodes.
+	// victim selects the node that suffers the fault. It is an index into a shuffled list of the nodes.
 	victim int
-	// kinds are the kinds of fault from which the seed picks one.
+	// kinds lists the possible kinds of the fault. One of them is picked at random.
 	kinds []fault.Kind
 }
 
 var (
-	// killKinds restart a node without its data.
+	// killKinds are the faults that restart a node without its data.
 	killKinds = []fault.Kind{fault.KillEmpty}
-	// silencingKinds keep a node from answering, without loss of data.
+	// silencingKinds are the faults that keep a node from answering, without loss of data.
 	silencingKinds = []fault.Kind{fault.Pause, fault.Cut}
-	// mildKinds lose no data, and half of them only slow the node down.
+	// mildKinds are faults that lose no data. Slow is listed twice, so that it is picked half of the time.
 	mildKinds = []fault.Kind{fault.Pause, fault.Slow, fault.Cut, fault.Slow}
 )
 
@@ -37,9 +37,11 @@ const (
 	reconnectDelay = 1200 * time.Millisecond
 )
 
-// cycle lists the faults that are repeated throughout the run. First one node loses its data. During its
-// quarantine other nodes fail one at a time, so that a majority still votes. Then a majority is down at
-// once. Only victim 0 ever loses its data, because after a majority did, nobody could lock for a whole TTL.
+// cycle lists the faults that are repeated throughout the run. First one node loses its data, and is barred from
+// voting for a while (quarantine). Meanwhile other nodes fail one at a time, so that a majority still votes. Then
+// a majority is down at once.
+//
+// Only victim 0 ever loses its data. If a majority lost its data, nobody could lock for a whole TTL.
 //
 // The random plans of the chaos suite would prove more, but might show neither a quarantine nor an
 // outage within the 15 seconds of a demo.
@@ -86,7 +88,8 @@ func planFaults(seed uint64, duration, ttl time.Duration) []fault.Fault {
 				votesAgainAt := f.At + f.For + ttl + reconnectDelay
 				outageAt := cycleStart + scale(outageStart)
 				if f.At < outageAt && votesAgainAt > outageAt {
-					// The node would still be in quarantine when it is needed as a victim of the outage.
+					// A killed node would still be in quarantine when the planned outage has to take it down
+					// again. So the node is only paused.
 					f.Kind = fault.Pause
 				} else {
 					quarantineEnd = votesAgainAt

@@ -17,10 +17,10 @@ import (
 const (
 	// calibrationTime is how long the speed of the nodes is measured before the run.
 	calibrationTime = 300 * time.Millisecond
-	// idleLockLatency is the most that an acquisition takes on embedded nodes if the machine is not busy.
-	idleLockLatency = 25 * time.Millisecond
-	// timeoutSafetyFactor multiplies the measured latency to give the node timeout, because the machine
-	// may get busier during the run.
+	// maxLatencyWhenIdle is the longest that an acquisition takes on embedded nodes if the machine is not busy.
+	maxLatencyWhenIdle = 25 * time.Millisecond
+	// timeoutSafetyFactor is the ratio of the node timeout to the slowest measured acquisition. The margin is
+	// needed because the machine may get busier during the run.
 	timeoutSafetyFactor = 8
 )
 
@@ -29,7 +29,8 @@ func (d *demo) openLocker(nodeTimeout time.Duration, opts ...redlock.Option) (*r
 	maxTTL := max(d.MaxTTL, d.TTL)
 	minQuarantine := connect.DefaultMaxTTL
 	if d.embedded {
-		// Embedded nodes have no other clients, so the quarantine can be short enough for a viewer to see it end.
+		// No other client holds longer locks on embedded nodes. So a restarted node needs only a short quarantine,
+		// and the viewer can see it end.
 		maxTTL = d.TTL
 		minQuarantine = d.TTL
 	}
@@ -41,8 +42,8 @@ func (d *demo) openLocker(nodeTimeout time.Duration, opts ...redlock.Option) (*r
 // maxNodeTimeout returns the longest node timeout that the demo uses. The TTL must exceed two node timeouts.
 func (d *demo) maxNodeTimeout() time.Duration { return d.TTL * 2 / 5 }
 
-// prepareNodes gets the nodes to vote, and measures how fast they are. If it has to wait for a
-// quarantine, it says so on stderr.
+// prepareNodes makes sure that the nodes are ready to grant locks, and measures how fast they are. If it has to
+// wait for their quarantine to end, it says so on stderr.
 func (d *demo) prepareNodes(ctx context.Context, stderr io.Writer) error {
 	locker, err := d.openLocker(d.maxNodeTimeout())
 	if err != nil {
@@ -58,8 +59,8 @@ func (d *demo) prepareNodes(ctx context.Context, stderr io.Writer) error {
 	return nil
 }
 
-// bootstrap lets the embedded nodes vote at once. This is safe because the demo has just started them,
-// so nobody holds a lock there.
+// bootstrap lets the embedded nodes grant locks at once, without the quarantine of a new node. This is safe
+// because the demo has just started them, so nobody holds a lock there.
 func (d *demo) bootstrap(ctx context.Context, locker *redlock.Locker) {
 	err := locker.Bootstrap(ctx)
 	// On a busy machine the nodes may need longer than a node timeout to start answering.
@@ -71,12 +72,13 @@ func (d *demo) bootstrap(ctx context.Context, locker *redlock.Locker) {
 	}
 }
 
-// calibrate measures the slowest acquisition with as many concurrent callers as there will be workers.
-// From that it sets the node timeout, how long workers wait, and how long they rest. The run then shows
-// the injected faults rather than the effects of a busy machine.
+// calibrate adapts the demo to the speed of the machine, so that a busy machine does not look like a fault. It
+// measures the slowest acquisition under as many callers as there will be workers. From that it sets the node
+// timeout, how long workers wait, and how long they rest.
 func (d *demo) calibrate(ctx context.Context, locker *redlock.Locker) {
 	slowestByCaller := make([]time.Duration, d.Workers+len(specialRoles))
-	// Errors are ignored here. They come from nodes that do not vote yet, or checkPermanentFault reports them.
+	// Errors are ignored here. A node that does not vote yet will do so later, and checkPermanentFault reports
+	// faults that last.
 	_, _ = load.Run(len(slowestByCaller), calibrationTime, func(caller int) (time.Duration, error) {
 		began := time.Now()
 		lock, err := locker.TryLock(ctx, "fit-"+strconv.Itoa(caller))
@@ -92,7 +94,7 @@ func (d *demo) calibrate(ctx context.Context, locker *redlock.Locker) {
 	d.waitLimit = max(d.waitLimit, 3*d.nodeTimeout)
 	if d.embedded {
 		// Embedded nodes are slow only if this machine is busy, so the workers should put less load on it.
-		d.restFactor = min(1+slowest/idleLockLatency, 20)
+		d.restFactor = min(1+slowest/maxLatencyWhenIdle, 20)
 	}
 	if slowest > libraryDefault/3 {
 		d.logf(display.Yellow, "slow nodes, or a busy machine: a lock took %s, so that a node has %s to answer",

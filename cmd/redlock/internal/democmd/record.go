@@ -12,7 +12,7 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// This file has the methods with which workers record each step of a hold.
+// This file has the methods with which workers record each step of acquiring and releasing a lock.
 
 // recordWaitStarted records that a worker is about to call Lock.
 func (d *demo) recordWaitStarted() {
@@ -21,16 +21,16 @@ func (d *demo) recordWaitStarted() {
 	d.waiting++
 }
 
-// recordAcquired records a successful acquisition. For a displayed name, it returns how often the name
-// has been acquired. Only plain workers count towards wait times and availability, because the other
-// roles wait longer by their nature.
+// recordAcquired records a successful acquisition. It returns how often the name has been acquired, or 0 if the
+// name is not on the screen. Only ordinary workers (rolePlain) count towards wait times and availability, because
+// the other roles are expected to wait longer.
 func (d *demo) recordAcquired(h hold) (timesAcquired int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.waiting--
 	d.acquisitionsByRole[h.role]++
 	for _, name := range h.names {
-		if status := d.names[name]; status != nil {
+		if status := d.statusByName[name]; status != nil {
 			status.acquisitions++
 			status.lastWorker = h.Client
 			status.lastToken = h.Token
@@ -59,7 +59,7 @@ func (d *demo) recordGaveUp(h hold, err error) {
 		d.gaveUpHeld++
 	case errors.Is(err, redlock.ErrNoQuorum):
 		d.gaveUpNoQuorum++
-		// One line in the log stands for all such failures until a worker gets a lock again.
+		// Only the first failure of an outage is logged. The outage lasts until a worker gets a lock again.
 		if !d.outageLogged {
 			d.outageLogged = true
 			d.logfLocked(display.Red, "w%d gave up on %q after %s: %s",
@@ -78,14 +78,14 @@ func (d *demo) recordValidity(h hold, until time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, name := range h.names {
-		if status := d.names[name]; status != nil {
+		if status := d.statusByName[name]; status != nil {
 			status.believedUntil[h.Client] = until
 		}
 	}
 }
 
-// recordHoldEnded records a complete hold just before the worker calls Unlock, and has the checkers of
-// the chaos suite compare it with all earlier holds.
+// recordHoldEnded records the period in which a worker held a lock. The worker calls it just before Unlock. The
+// checkers of the chaos suite then compare that period with all earlier ones.
 func (d *demo) recordHoldEnded(h hold) {
 	d.recordValidity(h, 0)
 	d.mu.Lock()
@@ -110,15 +110,16 @@ func (d *demo) recordHoldEnded(h hold) {
 	d.tokenViolations = d.logFindingsLocked(tokens)
 }
 
-// logFindingsLocked logs the findings of a checker that are not in the event log yet, and returns the
-// checker's total of violations. A checker keeps the details of only its first findings, but counts all.
+// logFindingsLocked logs the violations that a checker has found since the last call. It returns the total number
+// of violations. The total comes from result.Counts, because a checker keeps the details of only its first
+// findings.
 func (d *demo) logFindingsLocked(result check.Result) (violations int) {
 	for _, count := range result.Counts {
 		violations += count
 	}
 	for _, finding := range result.Findings {
-		if !d.loggedOnce[finding.Text] {
-			d.loggedOnce[finding.Text] = true
+		if !d.loggedTexts[finding.Text] {
+			d.loggedTexts[finding.Text] = true
 			d.logfLocked(display.Red, "%s", describeFinding(finding))
 		}
 	}
@@ -168,8 +169,8 @@ func (d *demo) recordUnlocked(h hold, forcedAt time.Duration, err error) {
 	case err != nil:
 		d.logfLocked(display.Red, "unlock: w%d, %q: %v", h.Client, h, err)
 	case forcedAt > 0:
-		// Either a renewal restored the lock from nodes that ForceUnlock did not reach, or the run ended
-		// before the next renewal.
+		// The lock was force-unlocked, but its holder did not notice. Either a renewal restored the lock from
+		// nodes that ForceUnlock did not reach, or the run ended before the next renewal.
 		d.logfLocked(display.Yellow, "w%d was not told that %q was deleted before it unlocked", h.Client, h)
 	}
 }

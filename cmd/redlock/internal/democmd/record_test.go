@@ -288,11 +288,11 @@ func TestFrame(t *testing.T) {
 		d.recordFaultBegan(4, fault.Cut, nil)
 		d.logfLocked(display.Red, "ERR \x1b[2Jgone\r\nnext\u009b31m%s", strings.Repeat(" long", 40))
 		time.Sleep(500 * ms)
-		*d.names["accounts"] = nameStatus{
+		*d.statusByName["accounts"] = nameStatus{
 			believedUntil: map[int]time.Duration{3: 5500 * ms}, lastWorker: 3, acquisitions: 1234, lastToken: 1795349074204255,
 		}
-		*d.names["invoices"] = nameStatus{believedUntil: map[int]time.Duration{5: d.now()}, lastWorker: 5, acquisitions: 7}
-		*d.names["orders"] = nameStatus{believedUntil: map[int]time.Duration{1: 5000 * ms, 8: 5000 * ms}, lastWorker: 8, lastToken: 12}
+		*d.statusByName["invoices"] = nameStatus{believedUntil: map[int]time.Duration{5: d.now()}, lastWorker: 5, acquisitions: 7}
+		*d.statusByName["orders"] = nameStatus{believedUntil: map[int]time.Duration{1: 5000 * ms, 8: 5000 * ms}, lastWorker: 8, lastToken: 12}
 		d.waiting = 5
 		d.acquisitionsByRole[rolePlain] = 60
 		d.overlaps = 1

@@ -26,8 +26,8 @@ const (
 	eraseBelow      = "\x1b[J"
 )
 
-// supportsFullScreen reports whether the demo may redraw the whole screen on out. A CI job may have a
-// terminal that nobody watches. On Windows, escape sequences would have to be switched on first.
+// supportsFullScreen reports whether the demo may redraw the whole screen on out. CI jobs are excluded, because
+// nobody watches their terminal. Windows is excluded, because escape sequences would have to be switched on first.
 func supportsFullScreen(out io.Writer) bool {
 	terminalType := os.Getenv("TERM")
 	return display.IsTerminal(out) && runtime.GOOS != "windows" &&
@@ -51,7 +51,7 @@ func (d *demo) startScreen(out io.Writer) (page *display.Page, stop func()) {
 		}
 	}
 	fmt.Fprint(out, prologue, render())
-	// The channel is unbuffered, so stop proceeds only when the goroutine is not writing.
+	// The channel is unbuffered, so that stop waits for a redraw in progress before it writes the last frame.
 	stopRedrawing := make(chan struct{})
 	go func() {
 		ticks := time.Tick(redrawInterval)

@@ -32,7 +32,8 @@ type stats struct {
 
 	// overlaps counts the cases in which a lock had more holders than it allows.
 	overlaps int
-	// overlapsByRole divides overlaps by the role of the worker whose release revealed the overlap.
+	// overlapsByRole counts the overlaps per role. An overlap is found when a worker releases its lock, and is
+	// counted for the role of that worker.
 	overlapsByRole [roleCount]int
 	// tokensCompared counts the tokens that were compared with the previous token of their name.
 	tokensCompared int
@@ -45,20 +46,22 @@ type stats struct {
 	faultsByKind [len(faultDescriptions)]int
 	// emptyRestarts counts the restarts of nodes without their data.
 	emptyRestarts int
-	// quarantinesEnded counts the nodes that voted again after such a restart.
+	// quarantinesEnded counts how often a node voted again after a restart without its data.
 	quarantinesEnded int
 
-	// waitTimes is the distribution of the times that plain workers waited for a lock.
+	// waitTimes is the distribution of the times that ordinary workers (rolePlain) waited for a lock.
 	waitTimes check.Spread
-	// buckets holds the number of acquisitions by plain workers in each bucket. It grows by 3 MB a day.
+	// buckets counts the acquisitions of ordinary workers (rolePlain) in each 100 ms interval of the run. It grows
+	// by 3 MB a day.
 	buckets []int32
-	// lastAcquisition is when a plain worker last acquired a lock.
+	// lastAcquisition is when an ordinary worker (rolePlain) last acquired a lock.
 	lastAcquisition time.Duration
-	// longestGap is the longest time between two acquisitions by plain workers.
+	// longestGap is the longest time between two acquisitions by ordinary workers (rolePlain).
 	longestGap time.Duration
 }
 
-// addAcquisition records that a plain worker acquired a lock at the given time, after the given wait.
+// addAcquisition records the time of an acquisition, and how long the worker waited for it. It is called only for
+// ordinary workers (rolePlain), which lock one name briefly.
 func (s *stats) addAcquisition(at, wait time.Duration) {
 	s.waitTimes.Take(wait)
 	s.completeBuckets(at + bucketLength)[at/bucketLength]++
@@ -66,15 +69,16 @@ func (s *stats) addAcquisition(at, wait time.Duration) {
 	s.lastAcquisition = max(s.lastAcquisition, at)
 }
 
-// completeBuckets returns the buckets that have ended by the given time, adding empty ones as needed.
+// completeBuckets returns the number of acquisitions in each 100 ms interval that has ended by the given time. It
+// extends s.buckets with zeros as needed.
 func (s *stats) completeBuckets(at time.Duration) []int32 {
 	count := int(at / bucketLength)
 	s.buckets = append(s.buckets, make([]int32, max(0, count-len(s.buckets)))...)
 	return s.buckets[:count]
 }
 
-// availability returns how many complete buckets have an acquisition, how many complete buckets there
-// are, and the ratio in per cent. The ratio is rounded down, so that 100 means all.
+// availability looks at the 100 ms intervals that have ended by the given time. It returns how many had an
+// acquisition, how many there are, and the percentage. The percentage is rounded down, so 100 means all.
 func (s *stats) availability(at time.Duration) (available, total int, percent float64) {
 	for _, acquisitions := range s.completeBuckets(at) {
 		if acquisitions > 0 {

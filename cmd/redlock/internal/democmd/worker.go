@@ -19,7 +19,7 @@ import (
 type role uint8
 
 const (
-	// rolePlain takes an exclusive lock on one name, briefly.
+	// rolePlain is the role of an ordinary worker, which briefly takes an exclusive lock on one name.
 	rolePlain role = iota
 	// roleLongHolder takes an exclusive lock for longer than the TTL, so that the lock must be renewed.
 	roleLongHolder
@@ -27,7 +27,8 @@ const (
 	rolePair
 	// roleReader takes a shared lock.
 	roleReader
-	// roleWriter takes an exclusive lock on the readers' name. A reader occasionally plays this role.
+	// roleWriter takes an exclusive lock on the name that the readers share. No worker has this role permanently:
+	// a reader occasionally plays it.
 	roleWriter
 	// rolePermit takes one permit of a semaphore.
 	rolePermit
@@ -36,32 +37,34 @@ const (
 )
 
 const (
-	// longHoldName is the lock that the long holders contend for.
+	// longHoldName is the name of the lock that workers hold for longer than the TTL.
 	longHoldName = "backup"
 	// sharedName is the lock that readers and writers contend for.
 	sharedName = "catalog"
 	// semaphoreName is the semaphore whose permits are taken.
 	semaphoreName = "uploads"
-	// semaphorePermits is the size of that semaphore.
+	// semaphorePermits is the number of permits of the demo's semaphore.
 	semaphorePermits = 2
-	// longHolderCount is the number of long holders in specialRoles.
+	// longHolderCount is the number of workers that hold a lock for longer than the TTL. It must match
+	// specialRoles.
 	longHolderCount = 2
 
-	// holdsPerWrite says that on average one in this many holds of a reader is a write.
+	// holdsPerWrite says how rarely a reader takes a write lock: on average once in this many acquisitions.
 	holdsPerWrite = 8
-	// holdsPerForceUnlock says that the simulated operator deletes one in this many long holds,
-	// beginning with the second.
+	// holdsPerForceUnlock says how rarely a simulated operator force-unlocks the long-held lock: once in this many
+	// acquisitions, beginning with the second.
 	holdsPerForceUnlock = 3
 )
 
 var (
-	// exclusiveNames are the locks that the plain workers and the pair contend for.
+	// exclusiveNames are the lock names that workers with rolePlain or rolePair contend for.
 	exclusiveNames = []string{"accounts", "invoices", "orders"}
-	// displayedNames are the locks that have a line on the screen. Names with several holders have none.
+	// displayedNames are the locks that have a line on the screen. The shared lock and the semaphore have no line,
+	// because they can have several holders.
 	displayedNames = append(slices.Clip(exclusiveNames), longHoldName)
 
-	// specialRoles are the roles of the workers that run in addition to the plain ones. One more worker
-	// wants a permit than the semaphore has, so that there is contention.
+	// specialRoles has one entry for each worker that runs in addition to the ordinary ones of --workers. Three
+	// workers want the semaphore's two permits, so that there is contention.
 	specialRoles = []role{
 		roleLongHolder, roleLongHolder,
 		roleReader, roleReader, roleReader,
@@ -82,14 +85,16 @@ type hold struct {
 // String returns the names of the hold, for the event log.
 func (h hold) String() string { return strings.Join(h.names, " and ") }
 
-// acquireFunc acquires the lock that a hold describes. Tests substitute one that breaks mutual exclusion.
+// acquireFunc acquires the lock that its second argument describes. Tests substitute a function that breaks mutual
+// exclusion.
 type acquireFunc func(context.Context, hold) (workload.Held, error)
 
 // forceUnlockFunc deletes a lock in the way that an operator would.
 type forceUnlockFunc func(ctx context.Context, name string) error
 
-// acquireThrough returns an acquireFunc that spreads the workers over the Lockers, and puts runTag into
-// each lock as its meta text. It calls the library through the same adapter as the chaos suite.
+// acquireThrough returns the function with which workers take locks. That function spreads the workers over the
+// Lockers, and attaches runTag to each lock with redlock.Meta. It calls the library through the same adapter as
+// the chaos suite.
 func (d *demo) acquireThrough(lockers [lockerCount]*redlock.Locker, runTag string) acquireFunc {
 	return func(ctx context.Context, h hold) (workload.Held, error) {
 		adapter := workload.Redlock{
@@ -110,14 +115,15 @@ type worker struct {
 	number  int
 	role    role
 	acquire acquireFunc
-	// forceUnlock is nil if no operator is simulated, as on the user's nodes.
+	// forceUnlock deletes a lock as an operator would. It is nil if the demo runs on the user's nodes.
 	forceUnlock forceUnlockFunc
 	// random is the worker's own seeded source of random choices.
 	random fault.Dice
 }
 
-// runWorkers runs all workers, and beside them driveNodes, for the duration of the demo or until ctx ends.
-// It returns when all workers have unlocked and driveNodes has returned.
+// runWorkers runs all workers for the duration of the demo, or until ctx ends. It concurrently runs driveNodes,
+// which injects faults or monitors the nodes. It returns when all workers have unlocked and driveNodes has
+// returned.
 func (d *demo) runWorkers(
 	ctx context.Context, acquire acquireFunc, forceUnlock forceUnlockFunc, driveNodes func(context.Context),
 ) {
@@ -203,11 +209,11 @@ func (w worker) holdOnce(ctx context.Context) {
 		toBeDeleted := w.forceUnlock != nil && timesAcquired%holdsPerForceUnlock == 2
 		forcedAt = w.holdBeyondTTL(lockOrRunEnded, lock, h, toBeDeleted)
 	case rolePlain, rolePair:
-		// These holds are short, so that a machine with two CPUs stays half idle. The end of the run
-		// does not cut them off.
+		// These locks are held only briefly, so that a machine with two CPUs stays half idle. The end of the run
+		// does not interrupt the pause.
 		workload.Idle(lock.Context(), w.random.Between(2*time.Millisecond, 10*time.Millisecond))
 	default:
-		// Readers, writers and permits are held for longer, so that their holders meet.
+		// Shared locks, write locks and permits are held for longer, so that several workers want them at once.
 		workload.Idle(lockOrRunEnded, w.random.Between(30*time.Millisecond, 100*time.Millisecond))
 	}
 	h.End = min(cmp.Or(forcedAt, w.now()), lock.Until().Sub(w.start))
@@ -218,8 +224,8 @@ func (w worker) holdOnce(ctx context.Context) {
 // holdBeyondTTL keeps a lock for longer than the TTL, or until ctx ends. If toBeDeleted is true, a
 // simulated operator deletes the lock partway through, and holdBeyondTTL returns when that happened.
 //
-// The holder learns of the deletion at its next renewal. ForceUnlock is documented to suspend mutual
-// exclusion until then, so the recorded hold ends when the operator acts.
+// The holder learns of the deletion only at its next renewal. ForceUnlock is documented to suspend mutual
+// exclusion until then. So the checkers are told that the worker held the lock only until the deletion.
 func (w worker) holdBeyondTTL(ctx context.Context, lock workload.Held, h hold, toBeDeleted bool) (forcedAt time.Duration) {
 	deleteAt := h.Return + w.random.Between(w.TTL*3/10, w.TTL*6/10)
 	releaseAt := h.Return + w.random.Between(w.TTL*12/10, w.TTL*16/10)

@@ -3,9 +3,9 @@
 // A [Span] is a piece of text in one [Style], a [Line] is a sequence of spans, and a [Page] prints
 // lines, paragraphs and tables within the width of the terminal.
 //
-// Lock names, values, meta texts, arguments and the replies of servers are written by other people,
-// and must not be able to control the terminal that shows them. [Style.Sprintf] therefore passes all
-// text through [Printable]. Code that prints such text without a Page must call Printable itself.
+// Lock names, values, meta texts, arguments and the replies of servers are untrusted text. Such text must not be
+// able to control the terminal that shows it. [Style.Sprintf] therefore passes all text through [Printable]. Code
+// that prints such text without a Page must call Printable itself.
 package display
 
 import (
@@ -43,7 +43,7 @@ type Span struct {
 // minGap is the smallest number of spaces that a tab stop inserts.
 const minGap = 2
 
-// Tab returns a span that pads the line with spaces up to the given column, and by at least two.
+// Tab returns a span that pads the line with spaces up to the given column. It always inserts at least two spaces.
 func Tab(column int) Span { return Span{tabColumn: max(minGap, column)} }
 
 // Line is one line of output, made of spans.

@@ -61,9 +61,9 @@ func (p *Page) Note(text string) {
 	p.Paragraph(Span{}, text, 2)
 }
 
-// Table prints a header and rows in aligned columns. A cell is either a [Span], or any other value,
-// which is printed with %v. The last cell of a row does not widen its column, so a row may end early
-// with a long text.
+// Table prints a header and rows in aligned columns. A cell is either a [Span], or any other value, which is
+// printed with %v. The last cell of a row does not widen its column. So a row with fewer cells can end in a long
+// text without disturbing the layout.
 func (p *Page) Table(header []string, rows [][]any) {
 	cellsByRow := make([][]Span, 1+len(rows))
 	for _, title := range header {

@@ -25,9 +25,9 @@ func Printable(text string) string {
 
 // PrintableJSON makes the output of encoding/json safe to print without changing what it decodes to.
 //
-// The encoder escapes all characters below the space inside strings, so any that remain are its own
-// line breaks and are kept. The encoder does not escape DEL, the C1 controls or the bidirectional
-// controls. Those can only occur inside strings, so PrintableJSON can replace them by \u escapes.
+// The encoder already escapes the characters below U+0020 inside strings. Any that remain are the encoder's own
+// line breaks, and are kept. The encoder does not escape DEL, the C1 controls or the bidirectional controls. Those
+// can only occur inside strings, so PrintableJSON can replace them by \u escapes.
 func PrintableJSON(encoded string) string {
 	var escaped strings.Builder
 	for _, r := range encoded {

@@ -8,15 +8,15 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// A wrong clock is harmless while it runs steadily. But when it is corrected in one step, locks expire
-// early or late by the size of the step. These are the offsets from which a clock is reported.
+// These are the clock offsets from which the doctor reports a warning or a problem. A wrong clock is harmless
+// while it runs steadily. But if it is corrected in one step, locks expire early or late by that step.
 const (
 	clockWarningOffset = time.Second
 	clockProblemOffset = 30 * time.Second
 )
 
-// checkClocks reports nodes whose clock differs from the reference. The reference is this machine's clock,
-// unless most nodes differ from this machine in the same way. Then it is the median of the nodes' clocks.
+// checkClocks reports nodes whose clock is wrong. It normally compares them with this machine's clock. If most
+// nodes differ from this machine in the same direction, it compares them with their own median instead.
 func (r *fleetReport) checkClocks() {
 	var offsets []time.Duration
 	for _, n := range r.Nodes {
@@ -56,7 +56,8 @@ func aheadOrBehind(offset time.Duration) string {
 	return size + " behind"
 }
 
-// checkFleetSize reports a number of nodes that tolerates no failure, or no more failures than a smaller fleet.
+// checkFleetSize warns about fewer than three nodes, which tolerate no failure. It also warns about an even number
+// of nodes, which tolerates no more failures than one node fewer.
 func (r *fleetReport) checkFleetSize() {
 	size := len(r.Nodes)
 	switch {

@@ -25,8 +25,8 @@ func (n *nodeReport) evictionCount() int64 {
 	return *n.EvictedKeys
 }
 
-// mayHaveEvictedSince reports whether the node may have evicted keys since its epoch was written. The
-// parameter record is the restart guard's record of the eviction counter, or "" if the node has no such record.
+// mayHaveEvictedSince reports whether the node may have evicted keys since the library last recorded its eviction
+// counter. The parameter record is that stored record, or "" if the node has none.
 func (n *nodeReport) mayHaveEvictedSince(record string) bool {
 	if record == "" {
 		return n.mayEvict() || n.evictionCount() != 0

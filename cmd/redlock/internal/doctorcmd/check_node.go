@@ -126,8 +126,8 @@ func (r *fleetReport) checkNetwork(n *nodeReport) {
 	}
 }
 
-// checkPersistence adds a note on what the node's persistence means for locks. No kind of persistence
-// spares a node its quarantine after a restart.
+// checkPersistence adds a note on what the node's persistence settings mean for locks. Whatever they are, a
+// restarted node may not vote for a while (quarantine).
 func (r *fleetReport) checkPersistence(n *nodeReport) {
 	const quarantine = "after a restart the node is in quarantine, whatever it has kept"
 	persistence := n.Persistence.summary()
@@ -159,8 +159,8 @@ func (r *fleetReport) checkExpectedMaxTTL(n *nodeReport) {
 	}
 }
 
-// checkEpoch reports why the node's epoch keeps it from voting, if it does. It returns the state that the
-// node has if nothing else is wrong with it.
+// checkEpoch examines the node's epoch, the record with which the library detects restarts. It adds a finding if
+// that record keeps the node from voting. It returns the node's state, assuming nothing else is wrong.
 func (r *fleetReport) checkEpoch(n *nodeReport) nodeState {
 	epoch := n.Epoch
 	if epoch == nil {
@@ -182,7 +182,7 @@ func (r *fleetReport) checkEpoch(n *nodeReport) nodeState {
 		r.addFinding(warning, n, "has restarted, or lost its data, since it was last used: "+
 			"its quarantine of %v begins with the next lock", nextQuarantine)
 		return stateRestarted
-	case epoch.evictedSince:
+	case epoch.evictedSinceWritten:
 		r.addFinding(warning, n, "has evicted keys, or got an eviction policy, since it was last used: "+
 			"its quarantine of %v begins with the next lock", nextQuarantine)
 		return stateRestarted

@@ -9,11 +9,13 @@ import (
 	"github.com/quorumlock/redlock/internal/keyspace"
 )
 
-// catchUpDelay is how long a running client may need to let a node vote again after its quarantine has ended.
+// catchUpDelay is how long a running client may need to notice that a node's quarantine has ended, and to let the
+// node vote again.
 const catchUpDelay = 2 * time.Second
 
-// computeRestartQuarantine derives the fleet's MaxTTL and the length of a quarantine in the same way as
-// a catch-up does. The values of the voting nodes count, or those of all nodes if none votes.
+// computeRestartQuarantine computes the fleet's MaxTTL, and how long a restarted node would be barred from voting
+// (its quarantine). Like the library, it uses the values stored on the voting nodes, or on all nodes if none
+// votes.
 func (r *fleetReport) computeRestartQuarantine() {
 	isVoting := func(n *nodeReport) bool { return n.Epoch != nil && n.Epoch.Current && n.Epoch.CaughtUp }
 	anyVoting := slices.ContainsFunc(r.Nodes, isVoting)
@@ -27,7 +29,7 @@ func (r *fleetReport) computeRestartQuarantine() {
 		failoverLag = max(failoverLag, n.Epoch.failoverLag)
 		r.RestartQuarantine = display.Millis(max(r.longestTTL, connect.DefaultMaxTTL) + failoverLag)
 	}
-	// A node in quarantine may not know yet that the fleet requires a longer quarantine than its own epoch says.
+	// A node's own record may state a shorter quarantine than the other nodes require. The longer one applies.
 	for _, n := range r.Nodes {
 		epoch := n.Epoch
 		if epoch != nil && !epoch.CaughtUp && epoch.quarantineLength > 0 {
@@ -63,12 +65,13 @@ func (r *fleetReport) checkSafeToRestart() {
 	maxTTL := time.Duration(r.MaxTTL)
 	voters := slices.DeleteFunc(slices.Clone(r.Nodes), func(n *nodeReport) bool { return n.State != stateVoting })
 	safe := len(voters) == len(r.Nodes)
-	// A holder restores its lock on a returned node with its next renewal. Until then, the lock would be
-	// lost if one more node failed.
+	// A node that has restarted lacks the locks that are currently held. Each holder writes its lock there again
+	// with its next renewal. Until then, the lock would be lost if one more node failed.
 	restoreTime := r.longestTTL/3 + catchUpDelay
 	for _, n := range voters {
 		epoch := n.Epoch
-		// If all nodes returned together, no lock was granted meanwhile, and none of them has missed a lock.
+		// A node can have missed locks only if other nodes were voting before it. If all nodes came back together,
+		// no lock was granted in the meantime.
 		returnedAfterOthers := slices.ContainsFunc(voters, func(other *nodeReport) bool {
 			return other.Epoch.sinceQuarantine > epoch.sinceQuarantine+catchUpDelay
 		})

@@ -76,8 +76,8 @@ func (r *fleetReport) decideVerdict() (verdict, string) {
 	return verdictWaiting, "no lock can be taken until a quarantine after the next attempt: " + votes
 }
 
-// timeUntilMajority returns how long it takes until enough running quarantines have ended for a majority
-// to vote. It returns false if a majority also needs nodes whose quarantine has not begun.
+// timeUntilMajority returns how long it takes until enough nodes have left quarantine to form a majority. It
+// returns false if the time is unknown, because a majority needs nodes whose quarantine has not begun.
 func (r *fleetReport) timeUntilMajority() (wait time.Duration, known bool) {
 	var quarantinesLeft []time.Duration
 	for _, n := range r.Nodes {

@@ -25,7 +25,8 @@ type Command struct {
 
 // Run examines the nodes, prints the report, and returns the exit status.
 func (c *Command) Run(streams cli.Streams) int {
-	// The Locker is opened only to validate the URLs, because its errors never reveal a password.
+	// The Locker is opened only to validate the URLs. A Locker is used for that because its errors never reveal a
+	// password.
 	locker, err := c.OpenUnguarded()
 	if locker != nil {
 		_ = locker.Close()

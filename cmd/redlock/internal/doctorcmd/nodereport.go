@@ -22,7 +22,7 @@ type nodeReport struct {
 	Role     string `json:"role,omitempty"`
 	Replicas int    `json:"replicas"`
 	RunID    string `json:"run_id,omitempty"`
-	// Identity is the server's master_replid, which identifies the history of its data.
+	// Identity is the server's master_replid from INFO. The library compares it to detect a restart.
 	Identity string `json:"identity,omitempty"`
 
 	// RTT is the shortest round-trip time that was measured.
@@ -32,7 +32,8 @@ type nodeReport struct {
 	// ClockError is the uncertainty of ClockOffset, in either direction.
 	ClockError display.Millis `json:"clock_error_ms"`
 
-	// Epoch is nil if the node has no epoch, because it is new or has lost its data.
+	// Epoch describes the record that the library keeps on the node to detect restarts. It is nil if the node has
+	// no such record, because it is new or has lost its data.
 	Epoch       *epochReport      `json:"epoch,omitempty"`
 	Persistence persistenceReport `json:"persistence"`
 
@@ -55,7 +56,8 @@ type nodeReport struct {
 	keysDenied bool
 	// commandErrs are the errors of commands that locks need, other than missing permissions.
 	commandErrs []error
-	// guardErr is the reason why the restart guard could not detect a restart of this node.
+	// guardErr says why the library would be unable to detect a restart of this node. It is nil if no such
+	// obstacle was found.
 	guardErr error
 	// clockMeasured is true if RTT, ClockOffset and ClockError are known.
 	clockMeasured bool
@@ -72,11 +74,12 @@ type nodeState string
 const (
 	// stateVoting means that the node votes.
 	stateVoting nodeState = "votes"
-	// stateCatchingUp means that the node's quarantine is over, and the next lock makes the node catch up.
+	// stateCatchingUp means that the node's quarantine is over, but it has yet to learn from the other nodes how
+	// high fencing tokens have risen. The next lock triggers that step.
 	stateCatchingUp nodeState = "catching up"
-	// stateQuarantined means that the node's quarantine is running.
+	// stateQuarantined means that the node may not vote for a while, because it may have forgotten locks.
 	stateQuarantined nodeState = "quarantine"
-	// stateNew means that the node has no epoch.
+	// stateNew means that the library has no record (epoch) on the node: it is new, or has lost its data.
 	stateNew nodeState = "new"
 	// stateRestarted means that the node may have lost keys, and its quarantine has not begun yet.
 	stateRestarted nodeState = "restarted"
@@ -86,15 +89,16 @@ const (
 	stateUnreachable nodeState = "unreachable"
 )
 
-// epochReport describes a node's epoch, which is the record that the restart guard keeps on the node.
+// epochReport describes a node's epoch, the record that the library keeps on the node to detect restarts.
 type epochReport struct {
 	MaxTTL display.Millis `json:"max_ttl_ms"`
-	// FleetSize is the number of nodes that the node's clients list.
+	// FleetSize is the number of nodes with which the clients of this node are configured.
 	FleetSize int `json:"nodes"`
-	// Current is true if the epoch was written for the data that the node has now, and so not before a restart.
+	// Current is true if the node has not restarted or lost its data since this record was written.
 	Current        bool           `json:"current"`
 	QuarantineLeft display.Millis `json:"quarantine_left_ms"`
-	// CaughtUp is true if the node has completed the catch-up that follows its quarantine.
+	// CaughtUp is true if the node has finished its quarantine, and has learned from the other nodes how high
+	// fencing tokens have risen.
 	CaughtUp bool `json:"caught_up"`
 
 	// longestOldTTL is the longest TTL of any lock that may remain from before MaxTTL was lowered.
@@ -105,9 +109,9 @@ type epochReport struct {
 	quarantineLength time.Duration
 	// sinceQuarantine is the time since the node's last quarantine ended. It is negative during the quarantine.
 	sinceQuarantine time.Duration
-	// evictedSince is true if the node may have evicted keys since the epoch was written, so that
-	// another quarantine is due.
-	evictedSince bool
+	// evictedSinceWritten is true if the node may have evicted keys since this record was written. The node then
+	// needs another quarantine.
+	evictedSinceWritten bool
 	// causedByEviction is true if an eviction was the cause of the node's last quarantine.
 	causedByEviction bool
 }

@@ -67,8 +67,8 @@ func (n *nodeReport) probePermissions(
 	n.probeScripts(ctx, conn, lockKey)
 }
 
-// probeScripts runs a read-only script of the library in the same way as a Locker does, and checks that
-// the restart guard can work on the node.
+// probeScripts runs a read-only script of the library in the same way as a Locker does. It also checks that the
+// library would be able to detect a restart of the node.
 func (n *nodeReport) probeScripts(ctx context.Context, conn *node.Redis, lockKey string) {
 	replies := make(chan node.Reply, 1)
 	conn.Send(protocol.Inspect{Key: lockKey}.Request(), func(reply node.Reply) { replies <- reply })
@@ -80,7 +80,8 @@ func (n *nodeReport) probeScripts(ctx context.Context, conn *node.Redis, lockKey
 	}
 }
 
-// splitMissingPermissions separates the missing permissions that locks require from those that only wake waiters.
+// splitMissingPermissions divides the missing permissions into those without which locks fail, and those that are
+// needed only to wake waiters.
 func (n *nodeReport) splitMissingPermissions() (required, forWakeUps []string) {
 	for _, permission := range n.MissingPermissions {
 		if slices.Contains(wakeUpPermissions, permission) {

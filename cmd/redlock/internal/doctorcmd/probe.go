@@ -28,11 +28,12 @@ func probeNode(client *redis.Client, keys keyspace.Space) *nodeReport {
 		network:     opts.Network,
 		hasPassword: opts.Password != "",
 	}
-	// The handshake detects a load balancer in front of several masters. It is repeated because the
-	// balancer may send all connections of one handshake to the same master by chance.
+	// conn.Check detects a load balancer in front of several masters by comparing several connections. The check
+	// is repeated because the balancer may send them all to the same master by chance.
 	var conn *node.Redis
 	for range 3 {
-		// The connection has no restart guard, because the guard would begin the node's quarantine.
+		// The connection is opened without restart detection. That feature would write to the node and begin its
+		// quarantine, and the doctor must change nothing.
 		conn = node.New(client, node.Options{Timeout: opts.ReadTimeout})
 		defer conn.Close()
 		n.Addr = conn.Addr()
@@ -49,26 +50,28 @@ func probeNode(client *redis.Client, keys keyspace.Space) *nodeReport {
 	return n
 }
 
-// guardReplies are the replies from which a node's epochReport is made.
+// guardReplies holds the replies to reading the keys with which the library detects a restart of a node.
 type guardReplies struct {
-	// epoch, identity, evictions and oldTTLs are the contents of the restart guard's four keys.
-	epoch     *redis.StringCmd
-	identity  *redis.StringCmd
-	evictions *redis.StringCmd
-	oldTTLs   *redis.ZSliceCmd
+	// These four fields are the replies for the keys keyspace.Epoch, keyspace.Identity, keyspace.Evictions and
+	// keyspace.TTLs.
+	epochKey     *redis.StringCmd
+	identityKey  *redis.StringCmd
+	evictionsKey *redis.StringCmd
+	oldTTLsKey   *redis.ZSliceCmd
 	// now is the time on the node's clock.
 	now *redis.TimeCmd
 }
 
-// readSettings reads the node's INFO, its configuration and the restart guard's keys in one pipeline.
+// readSettings reads the node's INFO, its configuration, and the keys with which the library detects restarts. It
+// sends all commands in one pipeline.
 func (n *nodeReport) readSettings(ctx context.Context, client *redis.Client) {
 	pipe := client.Pipeline()
 	info := pipe.Info(ctx)
 	guard := guardReplies{
-		epoch:     pipe.Get(ctx, keyspace.Epoch),
-		identity:  pipe.Get(ctx, keyspace.Identity),
-		evictions: pipe.Get(ctx, keyspace.Evictions),
-		oldTTLs:   pipe.ZRevRangeWithScores(ctx, keyspace.TTLs, 0, -1),
+		epochKey:     pipe.Get(ctx, keyspace.Epoch),
+		identityKey:  pipe.Get(ctx, keyspace.Identity),
+		evictionsKey: pipe.Get(ctx, keyspace.Evictions),
+		oldTTLsKey:   pipe.ZRevRangeWithScores(ctx, keyspace.TTLs, 0, -1),
 	}
 	whoami := pipe.Do(ctx, "acl", "whoami")
 	fsync := pipe.ConfigGet(ctx, "appendfsync")
@@ -82,48 +85,52 @@ func (n *nodeReport) readSettings(ctx context.Context, client *redis.Client) {
 	}
 	n.Persistence.Fsync = fsync.Val()["appendfsync"]
 	n.Persistence.Save, n.Persistence.saveKnown = save.Val()["save"]
-	epoch, isEpoch := protocol.ParseEpoch(guard.epoch.Val())
+	epoch, isEpoch := protocol.ParseEpoch(guard.epochKey.Val())
 	switch {
 	case isEpoch:
 		n.Epoch = n.newEpochReport(epoch, guard, infoFields)
-	case guard.epoch.Err() == nil:
+	case guard.epochKey.Err() == nil:
 		n.commandErrs = append(n.commandErrs,
 			fmt.Errorf("the key %s holds something that is no epoch of this library", keyspace.Epoch))
 	default:
-		n.recordCommandError("get", guard.epoch.Err())
+		n.recordCommandError("get", guard.epochKey.Err())
 	}
 }
 
-// newEpochReport interprets the restart guard's keys in the same way as the library's scripts do.
+// newEpochReport interprets the keys with which the library detects restarts. It follows the same rules as the
+// library's Lua scripts.
 func (n *nodeReport) newEpochReport(epoch protocol.EpochRecord, guard guardReplies, infoFields map[string]string) *epochReport {
 	now := guard.now.Val()
-	// A backup or a first replica changes the server's identity although no data is lost. That case is
-	// recognised as in guard.lua: the process is the same, and it has never been a replica.
-	onlyIdentityChanged := guard.identity.Val() == n.RunID+"|"+epoch.Identity &&
+	// A server's replication ID also changes when a backup is taken or a first replica connects. No data is lost
+	// then. As in guard.lua, this case is recognised by two signs: the process is the same, and it has never been
+	// a replica.
+	onlyIdentityChanged := guard.identityKey.Val() == n.RunID+"|"+epoch.Identity &&
 		strings.Trim(infoFields["master_replid2"], "0") == "" &&
 		infoFields["total_net_repl_input_bytes"] == "0"
 	report := &epochReport{
-		MaxTTL:           display.Millis(epoch.MaxTTL),
-		FleetSize:        epoch.N,
-		Current:          onlyIdentityChanged || epoch.Identity == n.Identity,
-		CaughtUp:         epoch.CaughtUp,
-		quarantineLength: epoch.Quarantine,
-		sinceQuarantine:  now.Sub(epoch.Admitted.Add(epoch.Quarantine)),
-		evictedSince:     n.mayHaveEvictedSince(guard.evictions.Val()),
-		causedByEviction: strings.HasSuffix(guard.evictions.Val(), "|evicted"),
+		MaxTTL:              display.Millis(epoch.MaxTTL),
+		FleetSize:           epoch.N,
+		Current:             onlyIdentityChanged || epoch.Identity == n.Identity,
+		CaughtUp:            epoch.CaughtUp,
+		quarantineLength:    epoch.Quarantine,
+		sinceQuarantine:     now.Sub(epoch.Admitted.Add(epoch.Quarantine)),
+		evictedSinceWritten: n.mayHaveEvictedSince(guard.evictionsKey.Val()),
+		causedByEviction:    strings.HasSuffix(guard.evictionsKey.Val(), "|evicted"),
 	}
 	if !epoch.CaughtUp && guard.now.Err() == nil {
 		report.QuarantineLeft = display.Millis(epoch.Left(now))
 	}
-	// Each member is a TTL in milliseconds, and its score is when the last lock with that TTL ends (see ttls.lua).
-	for _, entry := range guard.oldTTLs.Val() {
+	// Each member of this sorted set is a TTL in milliseconds. Its score is the time at which the last lock with
+	// that TTL expires (see ttls.lua).
+	for _, entry := range guard.oldTTLsKey.Val() {
 		if int64(entry.Score) >= now.UnixMilli() {
 			ttl, _ := time.ParseDuration(fmt.Sprint(entry.Member, "ms"))
 			report.longestOldTTL = max(report.longestOldTTL, ttl)
 		}
 	}
-	// Behind Sentinel, the identity record has the failover lag in milliseconds as a third field (see replicas.lua).
-	if fields := strings.Split(guard.identity.Val(), "|"); len(fields) == 3 {
+	// For a node behind Sentinel, the identity key has a third field (see replicas.lua). It is the extra
+	// quarantine after a failover, in milliseconds.
+	if fields := strings.Split(guard.identityKey.Val(), "|"); len(fields) == 3 {
 		report.failoverLag, _ = time.ParseDuration(fields[2] + "ms")
 	}
 	return report
@@ -161,8 +168,8 @@ func (n *nodeReport) applyInfo(info string) map[string]string {
 	return fields
 }
 
-// measureClock compares the node's clock with this machine's. The node reads its clock at some moment
-// between our request and its reply, so the fastest of several round trips gives the most exact offset.
+// measureClock compares the node's clock with this machine's. The node reads its clock at an unknown moment during
+// the round trip. So the fastest of several round trips gives the most exact offset.
 func (n *nodeReport) measureClock(ctx context.Context, client *redis.Client) {
 	for range 5 {
 		sent := time.Now()

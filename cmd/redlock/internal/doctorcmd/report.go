@@ -19,7 +19,7 @@ type fleetReport struct {
 	// Voting is the number of nodes that can vote now.
 	Voting   int `json:"voting"`
 	Majority int `json:"majority"`
-	// MaxTTL is the MaxTTL of the fleet, or 0 if the fleet is new.
+	// MaxTTL is the longest TTL that the nodes allow a lock to have, or 0 if the nodes are new.
 	MaxTTL display.Millis `json:"max_ttl_ms"`
 	// RestartQuarantine is how long a node would be in quarantine if it restarted now.
 	RestartQuarantine display.Millis `json:"restart_ms"`
