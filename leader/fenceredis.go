@@ -64,17 +64,17 @@ func FenceRedis(ctx context.Context, client redis.Scripter, key string, token ui
 	return result
 }
 
-// integerCommands lists the commands whose large integers fence.lua returns as text. These commands never
+// commandsWithIntegersAsText lists the commands whose large integers fence.lua returns as text. These commands never
 // reply with other text, so any text in their replies can be parsed as an integer.
-var integerCommands = []string{"INCR", "INCRBY", "DECR", "DECRBY", "HINCRBY", "BITFIELD", "BITFIELD_RO"}
+var commandsWithIntegersAsText = []string{"INCR", "INCRBY", "DECR", "DECRBY", "HINCRBY", "BITFIELD", "BITFIELD_RO"}
 
-// repliesWithIntegers reports whether command is one of the integerCommands.
+// repliesWithIntegers reports whether command is one of the commandsWithIntegersAsText.
 func repliesWithIntegers(command []any) bool {
 	if len(command) == 0 {
 		return false
 	}
 	name := fmt.Sprintf("%s", command[0]) // The name may be a string or a []byte.
-	return slices.Contains(integerCommands, strings.ToUpper(name))
+	return slices.Contains(commandsWithIntegersAsText, strings.ToUpper(name))
 }
 
 // parseIntegers replaces each decimal text in a reply with its int64.

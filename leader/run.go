@@ -88,7 +88,7 @@ func requestRefresh(refresh chan<- struct{}) {
 // lead runs the callbacks of one term, and returns when the term is over and OnStartedLeading has returned.
 // Once ctx has ended too, it waits only for gracePeriod, and then returns ErrStillWorking.
 func (t *Term) lead(ctx context.Context, c Callbacks) error {
-	// The callback gets the context that Do would give it: a child of ctx that also ends with the lock.
+	// The callback's context is a child of ctx that also ends with the lock, as in Locker.Do.
 	work, stop := held.NewWorkContext(ctx, t.lock.Context(), (*held.Handle)(t.lock))
 	defer stop()
 	done := make(chan struct{})
@@ -126,8 +126,8 @@ func (t *Term) lead(ctx context.Context, c Callbacks) error {
 // the callback may be just about to return.
 const gracePeriod = time.Second
 
-// resignAfterWork resigns when done is closed, but no later than the Until that the lock has now. The lock goes
-// on renewing itself meanwhile.
+// resignAfterWork resigns when done is closed, or at the latest when the lock's present validity (Until) ends. The
+// lock goes on renewing itself meanwhile.
 func (t *Term) resignAfterWork(ctx context.Context, done <-chan struct{}) {
 	workTimer := time.NewTimer(time.Until(t.lock.Until()))
 	defer workTimer.Stop()

@@ -165,7 +165,7 @@ func (k *Lock) Unlock(ctx context.Context) error {
 		return redlock.ErrReleased
 	}
 	k.lifetime.end(nil, redlock.ErrReleased)
-	// The goroutine that has noticed a loss may not have spread it to all locks yet.
+	// If one lock was lost, another goroutine may still be marking the others as lost. Finish that first.
 	k.lifetime.spreadLoss()
 	results := held.UnlockAll(ctx, k.handles)
 	if cause == redlock.ErrLost {

@@ -47,9 +47,9 @@ func newHeldSet(ctx context.Context, handles []*held.Handle) *heldSet {
 	return &heldSet{handles: handles, lifetime: t}
 }
 
-// end ends the set, because the lock endedBy has ended or, if endedBy is nil, because the set is being unlocked.
-// Only the first cause counts. If that cause is a loss, all locks of the set are lost. Otherwise the
-// other locks stay held until Unlock.
+// end ends the set. endedBy is the lock whose end caused this, or nil if the set is being unlocked. Only the first
+// call counts. If its cause is a loss, all locks of the set are lost. Otherwise the other locks stay held until
+// Unlock.
 func (t *lifetime) end(endedBy *held.Lock, cause error) {
 	first := false
 	t.endOnce.Do(func() {
@@ -88,8 +88,8 @@ func (s *heldSet) expireIfDue() error {
 	return context.Cause(s.lifetime.ctx)
 }
 
-// setContext is the context of a held set. Like the context of a single lock, it reads the clock in Err, keeps
-// the locks renewed once Done has been called, and carries their handles.
+// setContext is the context of a held set, and behaves like that of a single lock. Err checks the clock for
+// expiry. Done keeps the locks from being garbage-collected, so that they stay renewed. Value finds their handles.
 type setContext struct {
 	context.Context
 	set *heldSet

@@ -25,8 +25,8 @@ func On(locker *redlock.Locker, name string) Member { return Member{locker: lock
 type Set struct {
 	names []string
 
-	// acquirers has the Locker of each name.
-	acquirers []*acquire.Acquirer
+	// acquirerOfName[i] is the part of a Locker that acquires names[i].
+	acquirerOfName []*acquire.Acquirer
 
 	// semaphore and permits are set for a set of permits, which has no names.
 	semaphore *redlock.Semaphore
@@ -36,8 +36,8 @@ type Set struct {
 // New makes a Set from names of one Locker. Lock and TryLock return ErrConfig if the
 // names are wrong: none at all, an empty one, one that is listed twice, or more than 100.
 func New(locker *redlock.Locker, names ...string) *Set {
-	acquirers := slices.Repeat([]*acquire.Acquirer{acquirerOf(locker)}, len(names))
-	return &Set{names: slices.Clone(names), acquirers: acquirers}
+	acquirerOfName := slices.Repeat([]*acquire.Acquirer{acquirerOf(locker)}, len(names))
+	return &Set{names: slices.Clone(names), acquirerOfName: acquirerOfName}
 }
 
 // Join makes a Set from names of several Lockers. The same name may be listed with
@@ -49,7 +49,7 @@ func Join(members ...Member) *Set {
 	s := &Set{}
 	for _, m := range members {
 		s.names = append(s.names, m.name)
-		s.acquirers = append(s.acquirers, acquirerOf(m.locker))
+		s.acquirerOfName = append(s.acquirerOfName, acquirerOf(m.locker))
 	}
 	return s
 }
@@ -105,7 +105,7 @@ func (s *Set) acquire(ctx context.Context, opts []redlock.LockOption, try bool) 
 	if s.permits != 0 || s.semaphore != nil {
 		handles, err = (*acquire.Semaphore)(s.semaphore).AcquireSet(ctx, s.permits, options, try)
 	} else {
-		handles, err = acquire.LockSet(ctx, s.acquirers, s.names, options, try)
+		handles, err = acquire.LockSet(ctx, s.acquirerOfName, s.names, options, try)
 	}
 	if err != nil {
 		return nil, err

@@ -19,7 +19,7 @@ const maxSemaphores = 1024
 
 // Semaphore identifies a semaphore.
 type Semaphore struct {
-	// Family is the common start of the keys of its slots.
+	// Family is the common prefix of the keys of the semaphore's slots.
 	Family  string
 	Permits int
 }
@@ -29,8 +29,8 @@ type Cache struct {
 	// maxAge is how long the Cache trusts the observation that a semaphore had no waiters.
 	maxAge time.Duration
 
-	mu       sync.Mutex
-	families map[string]*hints
+	mu               sync.Mutex
+	hintsByKeyPrefix map[string]*hints
 }
 
 // hints is what is known about the slots of one semaphore.
@@ -38,10 +38,10 @@ type hints struct {
 	// free lists the slots that may still be free. The last is the most likely.
 	free []int
 
-	// requested has the slots that a round of this Locker is asking for.
+	// requested is the set of slots that this Locker is trying to acquire right now.
 	requested map[int]bool
 
-	// searchers counts the calls that are searching for a slot by themselves, outside the queues.
+	// searchers counts the calls that are looking for a free slot without waiting in the nodes' queues.
 	searchers int
 
 	// uncontendedAt is when the nodes last reported that no waiter needed the free slots.
@@ -51,27 +51,27 @@ type hints struct {
 // NewCache makes an empty Cache, which trusts for maxAge that a semaphore has no waiters.
 func NewCache(maxAge time.Duration) *Cache { return &Cache{maxAge: maxAge} }
 
-// hintsLocked returns the hints for a family of slots, and creates them if there are none.
+// hintsLocked returns the hints for the semaphore whose keys begin with family, and creates them if needed.
 func (c *Cache) hintsLocked(family string) *hints {
-	if h := c.families[family]; h != nil {
+	if h := c.hintsByKeyPrefix[family]; h != nil {
 		return h
 	}
-	if c.families == nil || len(c.families) >= maxSemaphores {
-		c.families = make(map[string]*hints)
+	if c.hintsByKeyPrefix == nil || len(c.hintsByKeyPrefix) >= maxSemaphores {
+		c.hintsByKeyPrefix = make(map[string]*hints)
 	}
 	h := &hints{requested: make(map[int]bool)}
-	c.families[family] = h
+	c.hintsByKeyPrefix[family] = h
 	return h
 }
 
-// Searchers returns the number of searches that have begun and not ended.
+// Searchers returns the number of calls that are searching for a free slot; see BeginSearch.
 func (c *Cache) Searchers(s Semaphore) int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.hintsLocked(s.Family).searchers
 }
 
-// BeginSearch counts one search until the returned function is called.
+// BeginSearch counts the caller as searching for a free slot, until the caller calls endSearch.
 func (c *Cache) BeginSearch(s Semaphore) (endSearch func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -136,7 +136,7 @@ func (c *Cache) Pick(s Semaphore, free []int) (slot int, ok bool) {
 	return free[0], true
 }
 
-// EndRequest records that the round for a slot from Guess or Pick is over.
+// EndRequest records that the attempt to acquire a slot from Guess or Pick is over.
 func (c *Cache) EndRequest(s Semaphore, slot int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

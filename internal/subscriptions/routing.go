@@ -19,15 +19,16 @@ func (m *Manager) Register(value string, receiver Receiver) {
 	m.receivers[value] = receiver
 }
 
-// Unregister ends the routing of messages about a value. A later hand-over of that value is undone.
+// Unregister stops routing the messages about a lock value. If a node later hands a key over under that value, the
+// Manager releases the key.
 func (m *Manager) Unregister(value string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	delete(m.receivers, value)
 }
 
-// dispatch delivers a message from node i. The waiters get it first: a value passes from a waiter to a
-// registered receiver and never back, so in this order a message cannot miss both.
+// dispatch delivers a message from node i, to the waiting calls first and to a registered receiver second. A lock
+// value moves only from a waiting call to a receiver, so in this order a message cannot miss both.
 func (m *Manager) dispatch(i int, message node.Message) {
 	if m.waiters.HandleMessage(i, message) {
 		return
@@ -41,7 +42,8 @@ func (m *Manager) dispatch(i int, message node.Message) {
 	m.undo(i, message)
 }
 
-// undo answers a message from node i that nobody wants, because it came too late or is about another key.
+// undo cleans up after a message from node i that nobody wants, because it came too late or is about another key.
+// It releases a key that was handed over, or removes the queue entry of a waiter that has left.
 func (m *Manager) undo(i int, message node.Message) {
 	var req node.Request
 	switch message.Kind {

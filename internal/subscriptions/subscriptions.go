@@ -25,8 +25,8 @@ const (
 	// idleTimeout is how long the subscriptions stay open after the last Release.
 	idleTimeout = 3 * time.Second
 
-	// failureMemory is for how long AwaitReady does not wait again after it has timed out.
-	failureMemory = 3 * time.Second
+	// pauseAfterTimeout is how long AwaitReady returns without waiting after one of its waits has timed out.
+	pauseAfterTimeout = 3 * time.Second
 )
 
 // Manager owns the subscriptions of one Locker. It is safe for concurrent use.
@@ -34,7 +34,7 @@ type Manager struct {
 	group    *broadcast.Group
 	lockerID string
 
-	// waiters is offered every message first.
+	// waiters stands for the Locker's waiting calls. It sees each message first, and may consume the message.
 	waiters Receiver
 
 	// onMajorityUp is called whenever the number of working subscriptions rises to a majority.
@@ -65,7 +65,7 @@ type Manager struct {
 	// retained counts the calls of Retain that have had no Release yet.
 	retained int
 
-	// drained is set while Close waits for the last Release, which closes the channel.
+	// drained is closed by the last Release. It is non-nil only while Close waits for that Release.
 	drained chan struct{}
 }
 
@@ -221,15 +221,15 @@ func (m *Manager) Ready() bool {
 	return m.stopFuncs != nil && broadcast.IsMajority(m.up, isTrue)
 }
 
-// AwaitReady waits until Ready is true, for at most maxWait and at most a node timeout. If it returns
-// false, a waiter must retry instead of queueing. After a whole node timeout in vain it stops waiting for
-// a while, since the Redis user may lack the right to subscribe.
+// AwaitReady waits until Ready is true, for at most maxWait and at most a node timeout. If the result is false,
+// the caller must retry with a back-off instead of queueing. Once a wait has lasted a whole node timeout, later
+// calls do not wait for a while, because the Redis user may lack the right to subscribe.
 func (m *Manager) AwaitReady(ctx context.Context, maxWait time.Duration) bool {
 	nodeTimeout := m.group.Settings.NodeTimeout
 	var timeout <-chan time.Time
 	for {
 		m.mu.Lock()
-		failedRecently := !m.lastFailedWait.IsZero() && time.Since(m.lastFailedWait) < failureMemory
+		failedRecently := !m.lastFailedWait.IsZero() && time.Since(m.lastFailedWait) < pauseAfterTimeout
 		subscribed := m.stopFuncs != nil
 		majorityUp := broadcast.IsMajority(m.up, isTrue)
 		cameUp := m.cameUp

@@ -8,14 +8,15 @@ import (
 	"github.com/quorumlock/redlock/internal/waiting/nodeview"
 )
 
-// agent manages all queue entries of one Locker at one topic. Only the first entries are stored on
-// the nodes, where a single poll refreshes them all, so thousands of calls cost the nodes no more
-// than a few dozen do. The remaining entries keep their tickets and are stored as the first ones leave.
+// agent manages the waiting calls of one Locker for one lock or semaphore (its topic). Each call has a queue
+// entry. Only the first entries are stored on the nodes, and one poll refreshes them all. So thousands of calls
+// cost the nodes no more than a few dozen do. The other entries keep their position in line, and are stored as the
+// first ones leave.
 type agent struct {
 	machine *Machine
 	topic   Topic
 	state   agentState
-	// callCount is the number of calls that have arrived at the topic and have not departed.
+	// callCount is the number of calls that are waiting for this lock or semaphore, or trying to acquire it.
 	callCount int
 
 	// writers holds the waiting entries of all calls other than readers.
@@ -23,40 +24,44 @@ type agent struct {
 	// readers holds the waiting entries of readers. In a single queue, a writer behind many readers
 	// would not be stored on the nodes, and so could not keep later readers out.
 	readers localQueue
-	// yieldedEntries holds the entries that sets have withdrawn in order to let other waiters go first.
+	// yieldedEntries holds the entries that sets (calls for several locks or permits) have taken out of the queue
+	// for a while, to let other waiters go first.
 	yieldedEntries []*queueEntry
-	// departedEntries holds the entries of calls that departed recently, the oldest first. They are
-	// remembered so that a late hand-over to one of them can serve another call.
+	// departedEntries holds the entries of calls that stopped waiting recently, the oldest first. If a key is
+	// still handed over to one of them, another call can use the key.
 	departedEntries []*queueEntry
 
-	// views holds what the agent knows about each node.
+	// views holds the free slots and the other waiters that each node last reported, indexed by node.
 	views nodeview.Views
-	// hasUnassignedSlot is true if a slot was still free on a majority after the agent last gave out turns.
+	// hasUnassignedSlot is true if a slot was still free on a majority of the nodes after the agent last woke the
+	// calls that could acquire.
 	hasUnassignedSlot bool
 	// freeAfterLastPoll lists the slots that the last poll found free and that no local call was given.
 	freeAfterLastPoll []int
 	// stalledWaiter tracks another Locker's waiter that is first for a free slot but does not take the slot.
 	stalledWaiter stalledWaiter
-	// leadingSet is the entry of the set whose availability was evaluated last. No other entry in the
-	// local queues has a slot available.
+	// leadingSet is the entry of the set (a call for several locks or permits) that was last found first in line.
+	// No other entry in the local queues is marked as having slots available.
 	leadingSet *queueEntry
 
-	// attemptedSlots maps each slot that a local call recently tried to acquire to the number of the
-	// last poll that started before the attempt ended. Polls up to that number may wrongly report the
-	// slot as free.
+	// attemptedSlots has the slots that local calls recently tried to acquire. Each value is the number of the
+	// last poll that started before the attempt ended. Polls up to that number may wrongly report the slot as
+	// free.
 	attemptedSlots map[int]int
 	// readerAttempts is the number of local readers whose attempt is in progress.
 	readerAttempts int
-	// consecutiveLosses counts the rounds lost since a call last departed during an attempt, as a winner does.
+	// consecutiveLosses counts the failed attempts to acquire in a row. It is reset when a call leaves during its
+	// attempt, which usually means that the call got the lock.
 	consecutiveLosses int
 
-	// designatedAt records when the agent chose a waiter as the successor for a released permit, by waiter ID.
+	// designatedAt maps a waiter's ID to the time at which this Locker chose that waiter to receive a permit.
 	designatedAt map[string]time.Time
-	// lastCallTimeout is when a call last departed because its deadline had passed.
+	// lastCallTimeout is when a call last gave up because its deadline had passed.
 	lastCallTimeout time.Time
 	// lastPermitRelease is when this Locker last released a permit of the semaphore.
 	lastPermitRelease time.Time
-	// pendingGrants holds the grants that have been neither given to a call nor returned.
+	// pendingGrants holds the keys that were handed over to this Locker and are not yet given to a call or
+	// released.
 	pendingGrants []*trackedGrant
 
 	pollSchedule
@@ -66,7 +71,7 @@ type agent struct {
 type agentState int
 
 const (
-	// agentStarting means that the agent's first poll has not been decided yet.
+	// agentStarting means that the first poll has neither succeeded nor failed yet.
 	agentStarting agentState = iota
 	// agentHasQuorum means that a majority replied to the last poll and stores the agent's entries.
 	agentHasQuorum
@@ -76,12 +81,12 @@ const (
 )
 
 const (
-	// attemptInProgress is the value in agent.attemptedSlots until the attempt ends. It exceeds every
-	// poll number, so no poll can report the slot as free.
+	// attemptInProgress marks a slot in agent.attemptedSlots that a call is still trying to acquire. It is larger
+	// than every poll number, so the slot counts as taken whatever a poll reports.
 	attemptInProgress = math.MaxInt
-	// storedEntriesPerQueue is how many entries of each local queue are stored on the nodes while no
-	// slot is free.
-	storedEntriesPerQueue = 32
+	// maxEntriesOnNodesPerQueue is how many waiting writers, and how many waiting readers, an agent stores on the
+	// nodes while no slot is free.
+	maxEntriesOnNodesPerQueue = 32
 	// maxLossesWithoutBackOff is how many rounds in a row may be lost to ordinary races. After more
 	// losses the agent pauses before each poll, because the nodes may be reporting a slot as free that
 	// they then refuse.
@@ -114,7 +119,7 @@ func (a *agent) localQueueFor(entry *queueEntry) *localQueue {
 // localQueues returns the writers' and the readers' local queue.
 func (a *agent) localQueues() [2]*localQueue { return [2]*localQueue{&a.writers, &a.readers} }
 
-// addCall creates and enqueues the entry for a call that has just arrived.
+// addCall creates the queue entry for a call that starts to wait, and adds the entry to a local queue.
 func (a *agent) addCall(c *Call, value string) *queueEntry {
 	if !a.topic.isLock() {
 		value = protocol.WithSlotCount(value, a.topic.Slots)
@@ -132,8 +137,8 @@ func (a *agent) addCall(c *Call, value string) *queueEntry {
 	return entry
 }
 
-// enqueueLocally inserts an entry into its local queue. The entry gets no turn until a new poll has
-// succeeded, because the current views may predate waiters of other Lockers that arrived earlier.
+// enqueueLocally inserts an entry into its in-memory queue. Its call is not told to try for the lock until a new
+// poll has succeeded. Older polls may have missed waiters of other Lockers that arrived earlier.
 func (a *agent) enqueueLocally(entry *queueEntry) {
 	a.localQueueFor(entry).insert(entry)
 	entry.polled = false
@@ -150,18 +155,19 @@ func (a *agent) dequeueLocally(entry *queueEntry) {
 	}
 }
 
-// pollIfFewStored polls at once if so few entries are stored on the nodes that they could all be
-// served during the round trips of one poll.
+// pollIfFewStored polls at once if the nodes store too few of the waiting entries. The poll stores more. Otherwise
+// the stored entries could all be served before the next poll completes.
 func (a *agent) pollIfFewStored() {
 	// Four writers are enough: a lock serves one per round trip, and a busy semaphore polls often anyway.
 	const minWriters = 4
-	const minReaders = storedEntriesPerQueue / 2
+	const minReaders = maxEntriesOnNodesPerQueue / 2
 	if !a.firstAreStored(&a.writers, minWriters) || !a.firstAreStored(&a.readers, minReaders) {
 		a.pollNow()
 	}
 }
 
-// firstAreStored reports whether the first n storable entries of a local queue are stored on the nodes.
+// firstAreStored reports whether the nodes store the first n entries of a local queue. Entries that
+// storableEntries skips do not count.
 func (a *agent) firstAreStored(queue *localQueue, n int) bool {
 	for entry := range a.storableEntries(queue, n) {
 		if !entry.storedOnNodes {
@@ -171,8 +177,8 @@ func (a *agent) firstAreStored(queue *localQueue, n int) bool {
 	return true
 }
 
-// beginAttempt takes an entry out of its local queue while its call tries to acquire a slot, and
-// marks the slot as taken in all views so that no other local call is given the slot.
+// beginAttempt takes an entry out of its local queue while its call tries to acquire a slot. It also notes the
+// slot as taken on every node, so that no other local call is given the slot.
 func (a *agent) beginAttempt(entry *queueEntry, slot int) {
 	a.dequeueLocally(entry)
 	entry.attemptedSlot = slot

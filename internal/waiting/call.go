@@ -13,7 +13,8 @@ import (
 type Kind int
 
 const (
-	// Single is a call for one exclusive lock or one permit. Only such calls receive hand-overs.
+	// Single is a call for one exclusive lock or one permit. Only such a call can be handed a key directly by the
+	// previous holder.
 	Single Kind = iota
 	// Reader is a call for a shared lock.
 	Reader
@@ -27,15 +28,15 @@ type Call struct {
 	Kind Kind
 	// Topics lists the locks or the semaphore that the call waits for.
 	Topics []Topic
-	// Values holds an unused lock value for each topic.
+	// Values holds an unused lock value for each element of Topics.
 	Values []string
-	// Size is how many slots the call needs at each topic.
+	// Size is how many slots the call needs of each lock or semaphore. A lock has one slot.
 	Size int
 	// Fair is true if the call must not overtake waiters that arrived earlier (R14).
 	Fair bool
 	// TTL is the time to live of the lock that the call wants.
 	TTL time.Duration
-	// StartedAt is when the call began. The call's ticket is computed from this time.
+	// StartedAt is when the call began, which determines the call's position in the queues.
 	StartedAt time.Time
 	// Deadline is when the call gives up, or zero if no deadline is known.
 	Deadline time.Time
@@ -47,14 +48,16 @@ type Call struct {
 	arrivalNumber int
 	// ticket is the call's sort key in the nodes' queues, or 0 until the nodes' clocks are known.
 	ticket uint64
-	// entries holds the call's queue entry at each topic.
+	// entries holds the call's queue entry for each element of Topics.
 	entries []*queueEntry
-	// notifiedBlocked is true once the call has been sent its Blocked wake-up.
+	// notifiedBlocked is true once the call has been told that it has to wait (the wake-up Blocked).
 	notifiedBlocked bool
 
-	// reservationLength is how long the next reservation of a set will last.
+	// reservationLength is how long a call for several locks or permits may next keep other waiters from those
+	// that are free, while it waits for the rest.
 	reservationLength time.Duration
-	// reservationTimer ends a set's reservation, or the pause between two reservations.
+	// reservationTimer fires when a call for several locks or permits must stop keeping others from the free ones.
+	// It also ends the pause after which the call queues again.
 	reservationTimer timerheap.Timer
 }
 
@@ -66,13 +69,15 @@ func (c *Call) deadlinePassed(now time.Time) bool {
 type callState int
 
 const (
-	// callQueued means that the call waits for its turn or for a grant.
+	// callQueued means that the call waits until it may try to acquire, or until a key is handed over to it.
 	callQueued callState = iota
-	// callAttempting means that the call was woken and has not yet reported AttemptFailed or Depart.
+	// callAttempting means that the call was woken to acquire, and has not yet reported the result.
 	callAttempting
-	// callReserving means that the call is a set that keeps later waiters from a free lock or slot.
+	// callReserving means that the call wants several locks or permits, and keeps later waiters from those that
+	// are already free.
 	callReserving
-	// callYielding means that the call is a set that has withdrawn the entries that blocked other waiters.
+	// callYielding means that the call wants several locks or permits, and has left the queues in which it blocked
+	// other waiters.
 	callYielding
 	// callDeparted means that the call no longer waits.
 	callDeparted
@@ -103,19 +108,19 @@ func (c *Call) setState(next callState) {
 type Reason int
 
 const (
-	// Blocked tells the call that [Call.Obstacle] now knows why the call waits. The call keeps waiting.
+	// Blocked tells the call that it has to wait on. [Call.Obstacle] returns the reason.
 	Blocked Reason = iota
-	// Turn tells the call to start a round, and then to report AttemptFailed or Depart.
+	// Turn tells the call to try to acquire now. The call then reports AttemptFailed or Depart.
 	Turn
-	// Handed gives the call a Grant, which the call must keep or release. The call then reports AttemptFailed
-	// or Depart.
+	// Handed tells the call that a key was handed over to it. The call must keep or release the key, and then
+	// report AttemptFailed or Depart.
 	Handed
 	// PollsUnsupported tells the call that a majority of the nodes rejects polls permanently. The call must
 	// Depart, and retry with a back-off instead of queueing.
 	PollsUnsupported
-	// PollsUnanswered tells the call that the agent's first polls have all failed. The call must Depart, and
-	// try a round before it arrives again, because other implementations of a node may grant locks
-	// without supporting polls.
+	// PollsUnanswered tells the call that the first few polls have all failed. The call must Depart, and try to
+	// acquire directly before it queues again. Other implementations of a node may grant locks without supporting
+	// polls.
 	PollsUnanswered
 )
 
@@ -155,7 +160,8 @@ func (c *Call) Obstacle() (Obstacle, []node.Reply) {
 	return NoKnownObstacle, nil
 }
 
-// FirstPollInFlight reports whether a poll is in flight whose result will wake the call, if only with Blocked.
+// FirstPollInFlight reports whether the call awaits the result of its first poll. That result will wake the call,
+// either to acquire or to learn why it has to wait.
 func (c *Call) FirstPollInFlight() bool {
 	return !c.notifiedBlocked && slices.ContainsFunc(c.entries, (*queueEntry).firstPollInFlight)
 }
@@ -167,7 +173,7 @@ func (e *queueEntry) firstPollInFlight() bool {
 	return e.inLocalQueue() && !e.polled && a.pollState == pollInFlight && a.pollsStarted > e.pollsStartedAtEnqueue
 }
 
-// obstacle returns why the entry's call cannot acquire at the entry's topic.
+// obstacle returns why the entry's call cannot acquire the lock or permits that the entry waits for.
 func (e *queueEntry) obstacle() Obstacle {
 	a := e.agent
 	switch {
@@ -193,8 +199,8 @@ func (a *agent) firstEntryIsBlocked() bool {
 	return writer != nil && writer.polled || reader != nil && reader.polled
 }
 
-// notifyIfBlocked sends a Blocked wake-up to the call of each entry whose obstacle is known, unless
-// the call has already had one.
+// notifyIfBlocked tells the call of each entry that it has to wait, if the reason is known. Each call is told only
+// once.
 func (a *agent) notifyIfBlocked(entries ...*queueEntry) {
 	for _, entry := range entries {
 		c := entry.call

@@ -39,9 +39,9 @@ func (a *agent) removeDeparted(entry *queueEntry, wasAttempting bool) {
 	}
 }
 
-// departureNeedsPoll reports whether other waiters would be delayed unless a poll follows a call's
-// departure promptly. Needless polls cost throughput: a connection carries one batch at a time, so
-// the next hand-over would have to wait for the poll.
+// departureNeedsPoll reports whether a poll must follow promptly when a call leaves, so that other waiters are not
+// delayed. Needless polls cost throughput: a connection carries one batch at a time, so the next hand-over would
+// have to wait for the poll.
 func (a *agent) departureNeedsPoll(entry *queueEntry, wasAttempting bool) bool {
 	switch {
 	case entry.call.Kind == Set:
@@ -49,7 +49,8 @@ func (a *agent) departureNeedsPoll(entry *queueEntry, wasAttempting bool) bool {
 	case entry.removalCanWait:
 		return false
 	case !entry.storedOnNodes:
-		// The nodes have nothing to remove, but the attempt kept the other local calls from their turns.
+		// The nodes have nothing to remove. But other local calls were held back during the attempt, and need a
+		// poll.
 		return wasAttempting && a.callCount > 0
 	case entry.call.deadlinePassed(a.now()) && a.callCount > 0 && !wasAttempting:
 		// The entry expires on the nodes by itself. A poll helps only if the next call could acquire now.
@@ -66,8 +67,7 @@ func (a *agent) scheduleRemoval(entry *queueEntry) {
 	}
 }
 
-// repeatRemoval schedules a poll that removes a waiter's entry, which a node still has although the
-// entry should be gone.
+// repeatRemoval schedules a poll that removes a waiter's entry again, because a node still has the entry.
 func (a *agent) repeatRemoval(waiterID string) {
 	if !slices.Contains(a.pendingRemovals, waiterID) {
 		a.pendingRemovals = append(a.pendingRemovals, waiterID)
@@ -75,9 +75,9 @@ func (a *agent) repeatRemoval(waiterID string) {
 	a.pollWithin(a.gracePeriod())
 }
 
-// shutDownBy advances the shutdown of an agent that has no calls left. If entries remain on the
-// nodes, a poll to remove them starts by the deadline. Once no reply and no grant is outstanding, the
-// agent is deleted.
+// shutDownBy cleans up an agent that has no waiting calls left. If the nodes still store its entries, a poll to
+// remove them starts by the deadline. The agent is deleted once it awaits no reply and has no handed-over key left
+// to deal with.
 func (a *agent) shutDownBy(deadline time.Time) {
 	for a.machine.closed && len(a.pendingGrants) > 0 {
 		a.returnGrant(a.pendingGrants[0])

@@ -9,11 +9,12 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// queueEntry is the state of one call at one topic.
+// queueEntry represents one waiting call in the queue of one lock or semaphore.
 type queueEntry struct {
 	call  *Call
 	agent *agent
-	// value is the lock value under which the call waits. A hand-over derives the granted value from it.
+	// value is the lock value under which the call waits. A key that is handed to the call gets a value derived
+	// from this one.
 	value string
 	// waiterID identifies the entry in the nodes' queues. It consists of the call's TTL and the value.
 	waiterID string
@@ -22,8 +23,8 @@ type queueEntry struct {
 	// departedAt is when the call departed, or zero while the call waits.
 	departedAt time.Time
 
-	// listElement links the entry into its local queue. It is nil during an attempt, while the entry's
-	// set yields, and after the call has departed.
+	// listElement links the entry into its local queue. It is nil while the call tries to acquire, while the call
+	// lets other waiters go first, and after the call has left.
 	listElement *list.Element
 	// storedOnNodes is true if a poll has stored the entry on the nodes and no removal has been
 	// scheduled. A hand-over may have removed the entry from the nodes all the same.
@@ -32,8 +33,8 @@ type queueEntry struct {
 	storedTicket uint64
 	// pollsStartedAtEnqueue is how many polls the agent had started when the entry joined its local queue.
 	pollsStartedAtEnqueue int
-	// polled is true once a majority has replied to a poll that started after the entry last joined
-	// its local queue. Only a polled entry can be given a turn.
+	// polled is true once a majority has replied to a poll that started after the entry last joined its local
+	// queue. Until then the entry's call is not told to try for the lock.
 	polled bool
 
 	// tokenFloor is the highest fencing token found by the first successful poll after the call began.
@@ -44,11 +45,14 @@ type queueEntry struct {
 
 	// attemptedSlot is the slot that the call's current attempt is for, or nodeview.AllSlots.
 	attemptedSlot int
-	// availability says how much of what a set needs at this topic is free for the set.
+	// availability is used by a call for several locks or permits. It says whether none, some or all of what the
+	// call needs from this queue is free for the call.
 	availability availability
-	// removalCanWait is true if the call was given a grant and its departure needs no immediate poll.
+	// removalCanWait is true if a key was handed over to the call, and no immediate poll is needed to remove the
+	// entry from the nodes.
 	removalCanWait bool
-	// grantsByValue holds the grants that were addressed to this entry, including the settled ones.
+	// grantsByValue holds every key that was handed over to this entry, by lock value. Keys that were already used
+	// or released stay in the map.
 	grantsByValue map[string]*trackedGrant
 }
 

@@ -33,8 +33,9 @@ type Grant struct {
 	// ValidFrom is the start of the validity: on a majority of the nodes, the key lives for a TTL from
 	// then. If no such time is known, ValidFrom is zero and UsableUnchanged is false.
 	ValidFrom time.Time
-	// UsableUnchanged is true if the call can use the grant as its lock unchanged. Otherwise the call must replace
-	// the value in a round, which gives the lock the call's own TTL and holder text, and a new token.
+	// UsableUnchanged is true if the call can use the handed-over key as its lock right away. Otherwise the call
+	// must first ask the nodes to replace the key's value. That gives the lock the call's own TTL and holder text,
+	// and a new token.
 	UsableUnchanged bool
 }
 
@@ -49,31 +50,33 @@ type NodeGrant struct {
 
 	// foundByPoll is true if a poll has found the granted value on the node.
 	foundByPoll bool
-	// validFrom is a local time from which the key lives for a TTL on the node, or zero if the key may be gone.
+	// validFrom is a local time such that the node keeps the key for at least a TTL after it. It is zero if the
+	// key may be gone.
 	validFrom time.Time
 	// nodeMicros is the node's time at the hand-over, in µs.
 	nodeMicros uint64
-	// rivalTicket is the ticket of the first waiter of another Locker on the node, or 0 if there is none.
+	// rivalTicket is the ticket (arrival time) of the node's first waiter from another Locker, or 0 if there is
+	// none.
 	rivalTicket uint64
 }
 
-// trackedGrant is a Grant with the bookkeeping that the agent needs from the first report of a node
-// until the grant is settled.
+// trackedGrant tracks a key that was handed over to this Locker, from the first report of a node until the key is
+// given to a call or released.
 type trackedGrant struct {
 	Grant
 	// addressee is the queue entry that the releasing holder handed the key to.
 	addressee *queueEntry
-	// settled is true once the grant has been given to a call or returned. A grant is settled only once.
+	// settled is true once the key has been given to a call, released or passed on. That happens only once.
 	settled bool
-	// returned is true if the grant was settled by releasing the key or passing the key on.
+	// returned is true if no call took the key, so that the key was released or passed on to another waiter.
 	returned bool
 	// majorityTimer ends the wait for messages from a majority of the nodes.
 	majorityTimer timerheap.Timer
 }
 
-// handleGrantMessage handles the message of node i that the node has handed a key to the addressee.
-// The result is false if the grant is already settled or is for a key outside the topic. The value
-// then either belongs to a held lock or must be released on that node.
+// handleGrantMessage handles the message that node i has handed a key to the addressee. The result is false if
+// that key was already used or released, or belongs to another lock or semaphore. The value then either belongs to
+// a held lock or must be released on that node.
 func (a *agent) handleGrantMessage(i int, addressee *queueEntry, msg node.Message) bool {
 	grant := a.pendingGrantFor(addressee, node.Entry{Key: msg.Key, Value: msg.Value})
 	if grant == nil {
@@ -105,8 +108,8 @@ func (a *agent) handleGrantMessage(i int, addressee *queueEntry, msg node.Messag
 	return true
 }
 
-// pollAfterStrayGrant schedules polls after a hand-over that serves no call. The node has removed the
-// agent's first entry from its queue all the same, and a poll stores that entry again.
+// pollAfterStrayGrant schedules polls after a node has handed over a key that no call can use. The hand-over still
+// removed this Locker's first entry from the node's queue, and a poll stores the entry again.
 func (m *Machine) pollAfterStrayGrant(key string) {
 	topics := []Topic{{Key: key}}
 	if family, _, isSlot := keyspace.ParseSlot(key); isSlot {
@@ -139,8 +142,8 @@ func (a *agent) recordGrantsFoundByPoll(i int, found []node.Entry) {
 	}
 }
 
-// handleSuccessorMessage records which waiter is next on node i for a key that is being handed to
-// this entry. The result is false if the message's value is not that of a pending grant.
+// handleSuccessorMessage records which waiter is next on node i for a key that is being handed to this entry. The
+// result is false if no hand-over with the message's value is in progress.
 func (e *queueEntry) handleSuccessorMessage(i int, msg node.Message) bool {
 	grant := e.grantsByValue[msg.Value]
 	if grant == nil || grant.settled {
@@ -150,9 +153,9 @@ func (e *queueEntry) handleSuccessorMessage(i int, msg node.Message) bool {
 	return true
 }
 
-// pendingGrantFor returns the grant for a key and value, creating the grant on first use. The result
-// is nil if the grant is already settled or if the key is not the expected one. A wrong key can come
-// from older clients, which use one queue for the names "x" and "{x}" and may hand over either.
+// pendingGrantFor returns the record of a handed-over key and value, and creates the record on first use. The
+// result is nil if the key was already used or released, or is not the expected key. A wrong key can come from
+// older clients, which use one queue for the names "x" and "{x}" and may hand over either.
 func (a *agent) pendingGrantFor(addressee *queueEntry, handed node.Entry) *trackedGrant {
 	if grant := addressee.grantsByValue[handed.Value]; grant != nil {
 		if grant.settled || grant.Key != handed.Key {
@@ -177,9 +180,9 @@ func (a *agent) pendingGrantFor(addressee *queueEntry, handed node.Entry) *track
 	return grant
 }
 
-// grantMajorityTimeout returns how long the agent waits for a majority to confirm a grant. The wait is
-// longer while hand-overs overlap. Such hand-overs name their successor, so the nodes rarely disagree,
-// and a short wait would return many grants whose messages are merely delayed by the load.
+// grantMajorityTimeout returns how long to wait for a majority of the nodes to confirm a hand-over. The wait is
+// longer while permits are handed over in quick succession. The releasing holder then names the recipient, so the
+// nodes rarely disagree. A short wait would give back many keys whose messages are merely delayed by the load.
 func (a *agent) grantMajorityTimeout() time.Duration {
 	if a.handOversMayOverlap() {
 		return min(2*a.gracePeriod(), a.machine.cfg.NodeTimeout)
@@ -202,12 +205,12 @@ func (g *trackedGrant) countNodes(predicate func(NodeGrant) bool) (count int) {
 	return count
 }
 
-// deliverOrReturnGrant wakes the call that should receive a grant. If no call should, or if too few
-// nodes have the value, the grant is returned instead.
+// deliverOrReturnGrant gives a handed-over key to a waiting call. If no call should get the key, or too few nodes
+// have it, the key is released or passed on instead.
 //
-// A node on which only a poll has found the value counts toward the majority for delivery, but never
-// toward UsableUnchanged. The call then replaces the value in a round, which is safe whatever has happened to
-// the key in the meantime.
+// A node whose message is missing still counts toward the majority if a poll has found the value there. Such a
+// node never counts toward UsableUnchanged. The call then asks the nodes to replace the value, which is safe
+// whatever has happened to the key in the meantime.
 func (a *agent) deliverOrReturnGrant(grant *trackedGrant) {
 	majority := a.machine.majority()
 	recipient := a.chooseRecipient(grant)
@@ -227,9 +230,9 @@ func (a *agent) deliverOrReturnGrant(grant *trackedGrant) {
 		grant.UsableUnchanged = !grant.ValidFrom.IsZero() && a.isUsableUnchanged(grant, recipient)
 	}
 
-	// A hand-over removes the agent's first entry from the nodes, but a concurrent poll may have stored
-	// the entry again. For a lock with more local calls, that leftover entry is harmless: it attracts the
-	// next hand-over, which then serves the next call or is passed on.
+	// A hand-over removes this Locker's first entry from the nodes, but a concurrent poll may have stored the
+	// entry again. That leftover entry is harmless if more local calls wait for the lock. The next hand-over goes
+	// to the entry, and the key is then given to the next call or passed on.
 	leftoverIsHarmless := a.topic.isLock() && a.callCount > 1
 	recipient.removalCanWait = leftoverIsHarmless || !a.pollMayHaveRestoredEntry(grant)
 	a.settleGrant(grant)
@@ -244,8 +247,7 @@ func (a *agent) deliverOrReturnGrant(grant *trackedGrant) {
 	}
 }
 
-// pollMayHaveRestoredEntry reports whether a poll may have stored an entry again after the hand-over
-// of the grant had removed the entry from a node's queue.
+// pollMayHaveRestoredEntry reports whether a poll may have put back the queue entry that the hand-over removed.
 func (a *agent) pollMayHaveRestoredEntry(grant *trackedGrant) bool {
 	for i, n := range grant.Nodes {
 		if n.MessageReceived && a.views[i].Clock.NodeMicros >= n.nodeMicros {
@@ -276,7 +278,7 @@ func (a *agent) returnGrant(grant *trackedGrant) {
 	}
 }
 
-// settleGrant marks a grant as used, so that no later message can give its value to another call.
+// settleGrant marks a handed-over key as used, so that no later message can give the key to another call.
 func (a *agent) settleGrant(grant *trackedGrant) {
 	grant.settled = true
 	a.machine.timers.Stop(&grant.majorityTimer)

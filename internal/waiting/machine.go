@@ -18,11 +18,12 @@ type Config struct {
 	Locker string
 	// Nodes is the number of nodes in the fleet.
 	Nodes int
-	// Heartbeat is the longest time between two polls of an agent.
+	// Heartbeat is the longest time between two polls for one lock or semaphore.
 	Heartbeat time.Duration
 	// NodeTimeout is how long a node may stay silent before a request to the node fails.
 	NodeTimeout time.Duration
-	// TTL is the Locker's default TTL, which also limits how long a set may reserve free names.
+	// TTL is the Locker's default TTL. It also limits how long a call for several locks may keep other waiters
+	// from those that are free.
 	TTL time.Duration
 	// Drift is the fraction by which the rates of two clocks may differ.
 	Drift float64
@@ -52,22 +53,24 @@ func (t Topic) slotOf(key string) (slot int, ok bool) {
 
 // Effects lists the work that the owner of a Machine must carry out after an event.
 type Effects struct {
-	// Polls lists the topics for which to call StartPoll as soon as admission control allows.
+	// Polls lists the locks and semaphores to poll. The owner calls StartPoll for each, as soon as the limit on
+	// concurrent requests allows.
 	Polls []Topic
-	// Wakeups must be delivered to their calls. A call gets at most one Blocked wake-up in its life,
-	// and at most one other wake-up before each AttemptFailed or Depart.
+	// Wakeups must be delivered to their calls. A call gets at most one Blocked wake-up in its life. After any
+	// other wake-up, it gets no more until it has reported AttemptFailed.
 	Wakeups []Wakeup
-	// Returns lists the grants that no call accepts.
+	// Returns lists the keys that were handed over to this Locker but that no call accepts.
 	Returns []Return
 }
 
-// Return is a grant that no call accepts, and that must be released on all nodes.
+// Return is a key that was handed over to this Locker but that no call accepts. It must be released on all nodes.
 type Return struct {
 	// Topic is the lock or semaphore that the granted key belongs to.
 	Topic Topic
 	// Grant holds the key and the value to release.
 	Grant *Grant
-	// PassOn is true if the key should be handed over again, which requires that a majority has the value.
+	// PassOn is true if the key should go to another waiter instead of being deleted. That requires a majority of
+	// the nodes to have the value.
 	PassOn bool
 	// Next is the waiter to hand the key to if PassOn is true, or "" for the first in each node's queue.
 	Next string
@@ -83,12 +86,13 @@ type Machine struct {
 	closed bool
 	// arrivalCount is the number of calls that have arrived so far.
 	arrivalCount int
-	// agents has an agent for each topic with waiting calls or with cleanup left to do.
+	// agents holds the queue state of each lock or semaphore that has waiting calls, or cleanup left to do.
 	agents map[Topic]*agent
-	// entriesByStem finds a queue entry by the stem of its value, which is the part that a hand-over
-	// preserves. An entry stays in the map for a while after its call departs, for late messages.
+	// entriesByStem finds a queue entry by its stem: the start of its lock value, which a hand-over leaves
+	// unchanged. An entry stays in the map for a while after its call has left, because messages may arrive late.
 	entriesByStem map[string]*queueEntry
-	// nodeClocks estimates the clocks of the nodes, for tickets and for the validity of grants.
+	// nodeClocks estimates the clocks of the nodes. The estimates order the waiters, and tell how long a
+	// handed-over key is valid.
 	nodeClocks nodeclock.Estimator
 	// timers holds the pending timers of all agents, grants and calls.
 	timers timerheap.Heap
@@ -125,7 +129,7 @@ func (m *Machine) Tick(now time.Time) {
 	m.timers.FireDue(now)
 }
 
-// Arrive queues a call at each of its topics. The call waits until the owner calls Depart.
+// Arrive queues a call for each lock or semaphore that it wants. The call waits until the owner calls Depart.
 func (m *Machine) Arrive(now time.Time, c *Call) {
 	m.now = now
 	m.arrivalCount++
@@ -166,9 +170,8 @@ func (m *Machine) Depart(now time.Time, c *Call) {
 	}
 }
 
-// HandleMessage handles a message from node i, and reports whether an agent used the message. If no agent
-// did and the message's value is not that of a held lock, the caller must undo what the message
-// announces, for example by releasing a key that was handed over.
+// HandleMessage handles a message from node i, and reports whether the Machine used it. An unused message may be
+// about a held lock. If it is not, the caller must clean up, for example by releasing a key that was handed over.
 func (m *Machine) HandleMessage(now time.Time, i int, msg node.Message) bool {
 	m.now = now
 	entry := m.entriesByStem[protocol.Stem(msg.Value)]
@@ -202,8 +205,8 @@ func (m *Machine) HasPendingRemovals(topic Topic) bool {
 	return a != nil && len(a.pendingRemovals) > 0
 }
 
-// Close makes each agent remove its entries from the nodes as soon as its last call has departed,
-// without the usual delay.
+// Close makes the Machine remove a lock's queue entries from the nodes as soon as the last call for that lock has
+// left, without the usual delay.
 func (m *Machine) Close(now time.Time) {
 	m.now = now
 	m.closed = true
@@ -228,7 +231,8 @@ func (m *Machine) emitWakeup(wakeup Wakeup) {
 	m.pendingEffects.Wakeups = append(m.pendingEffects.Wakeups, wakeup)
 }
 
-// updateTicket gives a call its first ticket, or an earlier ticket if the old one has proved late.
+// updateTicket sets a call's ticket, which is its arrival time by the nodes' clocks. An existing ticket is
+// replaced only if newer clock readings show that it is too late.
 func (m *Machine) updateTicket(c *Call) {
 	c.ticket = m.nodeClocks.CorrectedTicket(m.now, c.ticket, c.StartedAt)
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// pollSchedule is the part of an agent that plans and tracks polls. A poll is decided once a majority
-// has replied or can no longer reply. An agent has at most one undecided poll at a time.
+// pollSchedule plans and tracks the polls for one lock or semaphore. A poll is decided once a majority has replied
+// or can no longer reply. The next poll starts only after that.
 type pollSchedule struct {
 	pollState pollState
 	// nextPollAt is the latest time at which the next poll should start, or zero if none is planned.
@@ -28,12 +28,12 @@ type pollSchedule struct {
 	wakeOthers bool
 	// pageStart is the slot at which the nodes start to list free slots in the next poll.
 	pageStart int
-	// extraStoredEntries is how many entries the next poll stores beyond storedEntriesPerQueue. Each
-	// free slot adds one, because that many calls are about to be served.
+	// extraStoredEntries is how many entries the next poll stores on the nodes beyond the usual limit. Each free
+	// slot adds one, because that many calls are about to be served.
 	extraStoredEntries int
 
-	// lastPollStoredEntries is true if the last poll stored at least one entry. The nodes hand nothing
-	// to an agent that has no stored entry.
+	// lastPollStoredEntries is true if the last poll stored at least one queue entry on the nodes. Without a
+	// stored entry, the nodes hand no key to this Locker.
 	lastPollStoredEntries bool
 	// pollsStarted counts the agent's polls, and so is the sequence number of the latest poll.
 	pollsStarted int
@@ -51,16 +51,16 @@ type pollSchedule struct {
 type pollState int
 
 const (
-	// pollIdle means that no poll is requested or undecided.
+	// pollIdle means that no poll is about to start or is waiting for a majority of replies.
 	pollIdle pollState = iota
 	// pollRequested means that the owner of the Machine has been asked to call StartPoll.
 	pollRequested
-	// pollInFlight means that a poll has started and is not decided yet.
+	// pollInFlight means that a poll has started and has neither succeeded nor failed yet.
 	pollInFlight
 )
 
-// Poll is one request of an agent to all nodes. The owner of the Machine sends the Request, and passes
-// each node's reply to HandlePollReply.
+// Poll is one request to all nodes that refreshes a Locker's queue entries and reads what is free. The owner of
+// the Machine sends the Request, and passes each node's reply to HandlePollReply.
 type Poll struct {
 	// Request is the request to send to every node.
 	Request node.Request
@@ -141,7 +141,7 @@ func (m *Machine) StartPoll(now time.Time, topic Topic) *Poll {
 		FirstSlot: a.pageStart,
 		LockerID:  m.cfg.Locker,
 		Entries:   a.entriesToSend(poll),
-		// An entry that is being removed may be the only one that was offered a free key.
+		// A node may have offered a free key only to an entry that is now removed. The next waiter must be told.
 		WakeOthers: a.wakeOthers || len(a.pendingRemovals) > 0,
 	}.Request()
 	a.unpolledEntries = nil
@@ -163,7 +163,7 @@ func (a *agent) entriesToSend(poll *Poll) (entries []node.QueueEntry) {
 		return entries
 	}
 
-	limit := storedEntriesPerQueue + a.extraStoredEntries
+	limit := maxEntriesOnNodesPerQueue + a.extraStoredEntries
 	storable := slices.Collect(a.storableEntries(&a.writers, limit))
 	storable = slices.AppendSeq(storable, a.storableEntries(&a.readers, limit))
 	slices.SortFunc(storable, (*queueEntry).compareArrival)
@@ -185,10 +185,9 @@ func (a *agent) entriesToSend(poll *Poll) (entries []node.QueueEntry) {
 	return entries
 }
 
-// assignIncreasingTickets makes the tickets of the entries strictly increasing, so that the nodes
-// order the entries as the agent does. If two entries were swapped on the nodes, another Locker's
-// waiter could be queued between them and cause a deadlock: the agent's first entry would wait for
-// that waiter, and that waiter for the agent's second entry.
+// assignIncreasingTickets makes the entries' tickets (sort keys) strictly increasing, so that the nodes keep the
+// local order. Otherwise two entries could be swapped on the nodes, with another Locker's waiter between them.
+// That is a deadlock: the first local entry waits for that waiter, which waits for the second.
 func (a *agent) assignIncreasingTickets(entries []*queueEntry) {
 	var previous uint64
 	for _, entry := range entries {
@@ -233,12 +232,14 @@ func (a *agent) entryLifetime(entry *queueEntry) time.Duration {
 	}
 	remaining := entry.call.Deadline.Sub(a.now())
 	if remaining < -a.machine.cfg.NodeTimeout {
-		// The call still waits long after its deadline, so its timer was stopped while the host was suspended.
+		// The call still waits long after its deadline. Its timer must have stood still while the host was
+		// suspended.
 		return longest
 	}
 	if a.isOverloaded() {
-		// Under overload the first entry is always about to expire. Its call would be gone by the time an
-		// offer arrives, and so would the next call, while the lock stays free. So entries expire early.
+		// Under overload the first call in line is always about to time out. It would be gone before it learns
+		// that the lock is free, and so would the next call. Entries expire early so that the lock does not stay
+		// unused.
 		remaining -= 3 * a.roundTrip
 	}
 	return min(longest, remaining)
@@ -246,5 +247,5 @@ func (a *agent) entryLifetime(entry *queueEntry) time.Duration {
 
 // isOverloaded reports whether calls are timing out while many more calls wait behind them.
 func (a *agent) isOverloaded() bool {
-	return a.callCount > storedEntriesPerQueue/4 && a.now().Sub(a.lastCallTimeout) < a.machine.cfg.Heartbeat
+	return a.callCount > maxEntriesOnNodesPerQueue/4 && a.now().Sub(a.lastCallTimeout) < a.machine.cfg.Heartbeat
 }

@@ -46,8 +46,8 @@ func (m *Machine) HandlePollReply(now time.Time, poll *Poll, i int, reply node.R
 	}
 }
 
-// pollWhenNodeRecovers schedules a poll for the time when a node in quarantine or catch-up may vote
-// again. That node's vote may be the one missing for a majority, and no message announces its return.
+// pollWhenNodeRecovers schedules a poll for the time when a node that is in quarantine or catching up may vote
+// again. A majority may need that node, and no message announces its return.
 func (a *agent) pollWhenNodeRecovers(reply node.Reply) {
 	if reply.Behind {
 		a.pollWithin(a.machine.cfg.Heartbeat / 10)
@@ -70,8 +70,8 @@ func (poll *Poll) countReplies(predicate func(node.Reply) bool) (n int) {
 	return n
 }
 
-// onPollSucceeded handles a poll to which a majority has replied: the entries that the poll covers
-// become eligible for a turn, and the next poll is scheduled.
+// onPollSucceeded handles a poll to which a majority has replied. It wakes the calls that can acquire now, and
+// schedules the next poll.
 func (a *agent) onPollSucceeded(poll *Poll) {
 	a.state = agentHasQuorum
 	a.consecutiveFailedPolls = 0
@@ -101,9 +101,10 @@ func (a *agent) onPollSucceeded(poll *Poll) {
 	poll.newEntries = nil
 }
 
-// actOnViews wakes the calls whose turn has come, and schedules the poll that the remaining calls need.
+// actOnViews wakes the calls that can acquire according to the nodes' latest replies. It then schedules the poll
+// that the remaining calls need.
 func (a *agent) actOnViews() {
-	a.giveTurns()
+	a.wakeCallsThatCanAcquire()
 	a.freeAfterLastPoll = a.views.FreeSlots()
 	if a.callCount == 0 {
 		return
@@ -121,15 +122,15 @@ func (a *agent) actOnViews() {
 	}
 }
 
-// hasLateTicket reports whether an entry is stored with a ticket so late that correcting the ticket
-// is worth an extra poll. For a call that is not Fair, the error must be a good part of overtakingBound.
+// hasLateTicket reports whether the nodes store an entry with an arrival time (ticket) so much too late that a
+// correction is worth an extra poll. A call that is not Fair tolerates a larger error.
 func (a *agent) hasLateTicket() bool {
 	clocks := &a.machine.nodeClocks
 	for _, queue := range a.localQueues() {
-		for entry := range a.storableEntries(queue, storedEntriesPerQueue) {
+		for entry := range a.storableEntries(queue, maxEntriesOnNodesPerQueue) {
 			allowed := 2 * clocks.Tolerance(a.now().Sub(entry.call.StartedAt))
 			if !entry.call.Fair {
-				allowed += overtakingBound / 4
+				allowed += maxOvertakingTime / 4
 			}
 			if entry.storedOnNodes && clocks.Lateness(entry.storedTicket, entry.call.StartedAt) > allowed {
 				return true
@@ -139,9 +140,9 @@ func (a *agent) hasLateTicket() bool {
 	return false
 }
 
-// onPollFailed handles a poll that can no longer reach a majority. The agent's entries on the
-// reachable nodes would keep a free lock from waiters that do reach a majority, so the next poll
-// removes the entries. The calls keep their tickets.
+// onPollFailed handles a poll that can no longer reach a majority. The next poll removes this Locker's entries
+// from the reachable nodes. They would keep a free lock from other waiters that do reach a majority. The calls
+// keep their position in line for later.
 func (a *agent) onPollFailed(poll *Poll) {
 	a.state = agentLostQuorum
 	a.consecutiveFailedPolls++
@@ -179,7 +180,7 @@ func stillQueued(entries []*queueEntry) (queued []*queueEntry) {
 	return queued
 }
 
-// dismissAllCalls wakes every queued call and tells the call to stop queueing and run its own rounds.
+// dismissAllCalls wakes every queued call, and tells it to leave the queue and try to acquire by itself.
 func (a *agent) dismissAllCalls(reason Reason) {
 	for _, queue := range a.localQueues() {
 		for entry := range queue.all {

@@ -5,13 +5,13 @@ import (
 	"time"
 )
 
-// overtakingBound limits unfairness between Lockers (R14). A call may accept a hand-over ahead of
+// maxOvertakingTime limits unfairness between Lockers (R14). A call may accept a hand-over ahead of
 // another Locker's waiter only if the call arrived at most this much later than that waiter.
-const overtakingBound = 50 * time.Millisecond
+const maxOvertakingTime = 50 * time.Millisecond
 
-// chooseRecipient returns the entry whose call should receive a grant, or nil if no call should. The
-// recipient is the first local writer even if the grant is addressed to another entry, because under
-// overload the addressee has usually just given up.
+// chooseRecipient returns the entry whose call should get a handed-over key, or nil if no call should. It picks
+// the first local writer even if the key was handed to another entry. Under overload, the call of that other entry
+// has usually just given up.
 func (a *agent) chooseRecipient(grant *trackedGrant) *queueEntry {
 	if slot, _ := a.topic.slotOf(grant.Key); a.isAttemptingSlot(slot) {
 		return nil // A poll follows the attempt: see requeueAfterLoss and departureNeedsPoll.
@@ -33,11 +33,11 @@ func (a *agent) chooseRecipient(grant *trackedGrant) *queueEntry {
 	return nil
 }
 
-// wouldOvertakeRival reports whether, on a majority of the nodes, another Locker's waiter arrived so
-// long before the entry that the entry must not receive the grant.
+// wouldOvertakeRival reports whether giving the key to the entry would be unfair. That is so if a majority of the
+// nodes has a waiter of another Locker that arrived too long before the entry.
 func (a *agent) wouldOvertakeRival(grant *trackedGrant, entry *queueEntry) bool {
 	// Round trips are added because an entry can stay on the nodes for a few of them after its hand-over.
-	bound := overtakingBound + 8*a.roundTrip
+	bound := maxOvertakingTime + 8*a.roundTrip
 	if entry.call.Fair && !grant.addressee.inLocalQueue() && !a.handOversMayOverlap() {
 		bound = 0
 	}
@@ -48,8 +48,8 @@ func (a *agent) wouldOvertakeRival(grant *trackedGrant, entry *queueEntry) bool 
 	return nodesWithEarlierRival >= a.machine.majority()
 }
 
-// isUsableUnchanged reports whether a grant has the TTL, the holder text and the token that the
-// recipient's call needs.
+// isUsableUnchanged reports whether a handed-over key already has the TTL, the holder text and the fencing token
+// that the recipient's call needs.
 func (a *agent) isUsableUnchanged(grant *trackedGrant, recipient *queueEntry) bool {
 	addressedCall := grant.addressee.call
 	if addressedCall.TTL != recipient.call.TTL || addressedCall.Kind != Single {
@@ -62,8 +62,9 @@ func (a *agent) isUsableUnchanged(grant *trackedGrant, recipient *queueEntry) bo
 		return true
 	}
 	// A permit's token must exceed the tokens of all permits that were held before the call began (R15).
-	// A hand-over does not guarantee that, because a node may use the previous holder's proposal whatever
-	// its counter says. One node above the floor is enough, because the lock takes the largest token.
+	// tokenFloor stands for those tokens. A hand-over does not guarantee a higher token, because a node may use
+	// the token that the previous holder proposed, whatever its own counter says. A higher token on one node is
+	// enough, because the lock takes the largest token.
 	aboveFloor := grant.countNodes(func(n NodeGrant) bool { return n.Token > recipient.tokenFloor })
 	return recipient.hasTokenFloor && (recipient.tokenFloor == 0 || aboveFloor > 0)
 }

@@ -18,16 +18,17 @@ import (
 // are withdrawn. Each reservation lasts twice as long as the previous one, so that a reservation
 // eventually outlasts even locks that are held for a long time.
 
-// availability says how much of what a set needs at one topic is free for the set.
+// availability says how much of one lock or semaphore is free for a set, which is a call for several locks or
+// permits at once.
 type availability int
 
 const (
 	// noneAvailable means that nothing is free, or that other waiters come first.
 	noneAvailable availability = iota
-	// partlyAvailable means that the set is first, and keeps later waiters from free slots or a shared
-	// lock although the set cannot acquire yet.
+	// partlyAvailable means that the call is first in line but cannot acquire yet: too few slots are free, or
+	// readers hold the lock. The call keeps later waiters out meanwhile.
 	partlyAvailable
-	// fullyAvailable means that the set is first and that enough is free.
+	// fullyAvailable means that the call is first in line and that enough is free.
 	fullyAvailable
 )
 
@@ -42,7 +43,8 @@ func availabilityOf(free, needed int) availability {
 	return noneAvailable
 }
 
-// updateLeadingSet records the availability for the first set in the local queue, and advances that set.
+// updateLeadingSet records how much is free for the set (a call for several locks or permits) that is first in the
+// local queue. It then lets the set take its next step.
 func (a *agent) updateLeadingSet(entry *queueEntry, available availability) {
 	if a.leadingSet != nil && a.leadingSet != entry {
 		a.leadingSet.availability = noneAvailable
@@ -52,8 +54,8 @@ func (a *agent) updateLeadingSet(entry *queueEntry, available availability) {
 	a.machine.advanceSet(entry.call)
 }
 
-// updateYieldedSets recomputes the availability for each entry that a set has withdrawn, and advances
-// the set. Free slots count for such an entry only if nobody else waits for them.
+// updateYieldedSets recomputes how much is free for each set that has left this queue to let others go first. It
+// then lets the set take its next step. Free slots count for such a set only if nobody else waits for them.
 func (a *agent) updateYieldedSets() {
 	if len(a.yieldedEntries) == 0 {
 		return
@@ -68,8 +70,8 @@ func (a *agent) updateYieldedSets() {
 	}
 }
 
-// advanceSet lets a set rejoin the queues, start its attempt or begin a reservation, depending on what
-// is now available at its topics.
+// advanceSet takes the next step for a call that wants several locks or permits. Depending on what is free, the
+// call rejoins the queues that it left, tries to acquire, or starts to reserve the free part.
 func (m *Machine) advanceSet(c *Call) {
 	allAvailable := !slices.ContainsFunc(c.entries, func(e *queueEntry) bool { return e.availability != fullyAvailable })
 	blocksOthers := slices.ContainsFunc(c.entries, (*queueEntry).blocksOthers)
@@ -89,7 +91,8 @@ func (m *Machine) advanceSet(c *Call) {
 // blocksOthers reports whether a set's entry keeps later waiters from something that they could acquire.
 func (e *queueEntry) blocksOthers() bool { return e.inLocalQueue() && e.availability != noneAvailable }
 
-// onReservationTimer ends a set's reservation, or the pause after the set has yielded.
+// onReservationTimer ends the time for which a set may keep other waiters from free locks or permits. If the set
+// has already made way for them, the timer ends its pause instead.
 func (m *Machine) onReservationTimer(c *Call) {
 	switch {
 	case c.state == callYielding:
@@ -103,8 +106,8 @@ func (m *Machine) onReservationTimer(c *Call) {
 	}
 }
 
-// yieldToOthers withdraws the entries with which a set blocks other waiters, and doubles the length
-// of the set's next reservation.
+// yieldToOthers takes a call for several locks or permits out of the queues in which it blocks other waiters. Next
+// time, the call may block them for twice as long.
 func (m *Machine) yieldToOthers(c *Call) {
 	c.setState(callYielding)
 	for _, entry := range c.entries {
@@ -123,7 +126,7 @@ func (m *Machine) yieldToOthers(c *Call) {
 	}
 }
 
-// rejoinQueues restores the entries that a set has withdrawn. The entries keep their original ticket.
+// rejoinQueues puts a call back into the queues that it left in yieldToOthers, at its original position.
 func (m *Machine) rejoinQueues(c *Call) {
 	c.setState(callQueued)
 	m.timers.Stop(&c.reservationTimer)

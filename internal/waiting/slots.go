@@ -2,8 +2,8 @@ package waiting
 
 import "github.com/quorumlock/redlock/internal/waiting/slotlist"
 
-// chooseNextPage decides at which slot the nodes start to list free slots in the next poll. The agent
-// stays on a page that has enough free slots, and wraps around to the first page after the last.
+// chooseNextPage decides at which slot the nodes start to list free slots in the next poll. A reply has room for
+// only one page of slots. Polls stay on a page that has enough free slots, and wrap around after the last page.
 func (a *agent) chooseNextPage(poll *Poll) {
 	if poll.number < a.pollsStarted {
 		return // The replies to a later poll will choose the page.
@@ -26,8 +26,8 @@ func (a *agent) chooseNextPage(poll *Poll) {
 	}
 }
 
-// freeSlotsNeeded returns how many free slots a page must have to satisfy the first local writer, or
-// any one set that has yielded.
+// freeSlotsNeeded returns how many free slots a poll should find. That is the most permits wanted by the first
+// local writer, or by any call that has left the queue to let others go first.
 func (a *agent) freeSlotsNeeded() int {
 	needed := 1
 	if first := a.writers.first(); first != nil {

@@ -31,8 +31,8 @@ func (m *Machine) ChooseSuccessor(now time.Time, topic Topic, slot int) string {
 		return ""
 	}
 
-	// Choosing successors needs a recent view. The poll is delayed by at least a millisecond, because
-	// this release would have to wait for a poll that was sent first.
+	// Choosing who gets a permit needs a recent copy of the nodes' queues, so a poll is scheduled. It starts a
+	// millisecond later at the earliest, because this release would have to wait for a poll that was sent first.
 	view := a.views.Newest()
 	viewAge := now.Sub(view.Clock.PollStart)
 	a.pollWithin(max(3*a.gracePeriod()/2-viewAge, time.Millisecond))
@@ -45,8 +45,8 @@ func (m *Machine) ChooseSuccessor(now time.Time, topic Topic, slot int) string {
 		if !local.polled || !a.lastPollStoredEntries {
 			break // The entry has no token floor to check a grant against, or the nodes would hand it nothing.
 		}
-		// The other Lockers' entries in the view have been served by now, or soon will be. Moving the local
-		// ticket back by the age of the view makes the comparison with those older tickets fair.
+		// The other Lockers' entries come from an earlier poll. They have been served by now, or soon will be. To
+		// compare fairly with them, the local entry's arrival time is moved back by the age of that poll.
 		candidate := local.asNodeEntry()
 		candidate.Ticket -= uint64((viewAge + a.roundTrip).Microseconds())
 		candidates = append(candidates, candidate)
@@ -69,7 +69,7 @@ func (a *agent) handOversMayOverlap() bool {
 // many. Adding a random delay to each ticket spreads the permits, and still favors the Lockers that
 // have waited longest.
 func (a *agent) designateSuccessor(candidates []node.QueueEntry) string {
-	maxJitter := uint64(min(5*a.roundTrip, overtakingBound).Microseconds())
+	maxJitter := uint64(min(5*a.roundTrip, maxOvertakingTime).Microseconds())
 	var earliest, chosen node.QueueEntry
 	for _, candidate := range candidates {
 		if earliest.Waiter == "" || candidate.Before(earliest) {
@@ -90,15 +90,15 @@ func (a *agent) designateSuccessor(candidates []node.QueueEntry) string {
 // belongsToSet reports whether an entry in a node's queue is that of a set.
 func belongsToSet(entry node.QueueEntry) bool { return protocol.SetSize(entry.Value()) > 0 }
 
-// isDesignated reports whether the agent chose a waiter as a successor so recently that the hand-over
-// may still be in progress.
+// isDesignated reports whether this Locker chose the waiter to receive a permit so recently that the hand-over may
+// still be in progress.
 func (a *agent) isDesignated(waiterID string) bool {
 	at, ok := a.designatedAt[waiterID]
 	return ok && a.now().Sub(at) < a.gracePeriod()
 }
 
-// firstEntryOfEachLocker returns, for each other Locker in a view, the first entry that can use the
-// slot and is not already designated as a successor.
+// firstEntryOfEachLocker returns the first entry of each other Locker in one node's queue. It skips entries that
+// cannot use the slot, or that were already chosen to receive a permit.
 func (a *agent) firstEntryOfEachLocker(view *nodeview.View, slot int) (firsts []node.QueueEntry) {
 	seen := make(map[string]bool)
 	for _, other := range view.OtherEntries {

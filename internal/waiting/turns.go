@@ -7,8 +7,8 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// giveTurns wakes the calls that, according to the views, can acquire now.
-func (a *agent) giveTurns() {
+// wakeCallsThatCanAcquire wakes the calls that can acquire now, according to what the nodes last reported.
+func (a *agent) wakeCallsThatCanAcquire() {
 	if a.state != agentHasQuorum || a.isAttemptingSlot(nodeview.AllSlots) {
 		return
 	}
@@ -38,8 +38,8 @@ func (m *Machine) wakeForAttempt(wakeup Wakeup, slot int) {
 	m.emitWakeup(wakeup)
 }
 
-// isFirstOnMajority reports whether a majority of the views satisfies the condition and shows no
-// waiter that the entry has to wait for. The result is false for an entry that no poll has covered.
+// isFirstOnMajority reports whether, on a majority of the nodes, the condition holds and the entry need not wait
+// for another waiter. The result is false until a poll has covered the entry.
 func (a *agent) isFirstOnMajority(entry *queueEntry, condition func(*nodeview.View) bool) bool {
 	return entry.polled && a.views.OnMajority(func(view *nodeview.View) bool {
 		if !condition(view) {
@@ -98,13 +98,13 @@ func (a *agent) lockAvailability(writer *queueEntry) availability {
 // giveTurnsForPermits assigns the n-th free slot to the n-th waiter in the nodes' queues (R15). All
 // agents count in the same way, so they request different slots.
 func (a *agent) giveTurnsForPermits(free []int) {
-	a.extraStoredEntries = min(len(free), storedEntriesPerQueue)
+	a.extraStoredEntries = min(len(free), maxEntriesOnNodesPerQueue)
 	othersWait := a.views.OthersWait()
 	woken := 0
 	for entry := range a.writers.all {
 		if !entry.polled || othersWait && !entry.storedOnNodes {
-			// The entry's rank is unknown until a poll: other Lockers' waiters may be ahead of the entry, or
-			// may not be counting the entry.
+			// The entry's position in line is unknown until a poll. Waiters of other Lockers may be ahead of the
+			// entry, or may not know about it.
 			if woken < len(free) && !a.isBackingOff() && a.slotsNeededAhead(entry)+woken < len(free) {
 				a.pollNow()
 			}
@@ -123,7 +123,7 @@ func (a *agent) giveTurnsForPermits(free []int) {
 	}
 }
 
-// slotsNeededAhead returns how many free slots an entry must leave to earlier waiters of other agents.
+// slotsNeededAhead returns how many free slots an entry must leave to earlier waiters outside the local queues.
 func (a *agent) slotsNeededAhead(entry *queueEntry) int {
 	if a.maySkipStalledWaiter(entry) {
 		return 0
@@ -154,8 +154,8 @@ func (a *agent) trackStalledWaiter(anySlotFree bool) {
 	}
 }
 
-// maySkipStalledWaiter reports whether a waiter has been stalled for so long that the entry may go
-// first. A Fair call waits until the entry of a waiter that had stopped polling would have expired.
+// maySkipStalledWaiter reports whether the entry may overtake another Locker's waiter that has left a free slot
+// unused for too long. A Fair call waits longer: until that waiter's entry would have expired without polls.
 func (a *agent) maySkipStalledWaiter(entry *queueEntry) bool {
 	timeout := a.machine.cfg.Heartbeat
 	if entry.call.Fair {

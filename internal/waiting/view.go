@@ -9,8 +9,7 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// updateView replaces the view of node i with the node's reply to a poll, unless the view is based on
-// a later poll.
+// updateView stores what node i replied to a poll, unless the node's reply to a later poll is already stored.
 func (a *agent) updateView(poll *Poll, i int, reply node.Reply) {
 	view := &a.views[i]
 	if poll.number < view.PollNumber {
@@ -44,9 +43,8 @@ func (a *agent) updateView(poll *Poll, i int, reply node.Reply) {
 	view.KeepNewerOffers(&previous)
 }
 
-// separateOtherEntries returns those entries in a node's reply that belong to other agents. If the
-// reply lists one of this agent's entries that should be gone, the node has missed the removal, and
-// the removal is repeated.
+// separateOtherEntries returns the queue entries in a node's reply that are not this agent's own. If the node
+// still lists an own entry that should be gone, the removal of that entry is repeated.
 func (a *agent) separateOtherEntries(listed []node.QueueEntry) (others []node.QueueEntry) {
 	for _, nodeEntry := range listed {
 		entry := a.machine.entriesByStem[protocol.Stem(nodeEntry.Value())]
@@ -80,13 +78,13 @@ func (a *agent) handleOffer(i int, entry *queueEntry, msg node.Message) {
 		return // The poll that follows the attempt will show whether the slot is still free.
 	}
 	view.RecordOffer(a.now(), msg.At, slot, entry.asNodeEntry())
-	a.giveTurns()
+	a.wakeCallsThatCanAcquire()
 
 	switch {
 	case !a.topic.isLock() && slices.ContainsFunc(a.views.FreeSlots(), a.isNewlyFree):
-		// Every release notifies only the first waiter, so this agent must tell the other Lockers about the
-		// slots that it does not need. It does so only for newly freed slots: the poll causes further
-		// offers, and the agents would otherwise wake each other forever.
+		// A release notifies only the first waiter, so this Locker must have the others told about the slots that
+		// it does not need. It does so only for newly freed slots. The poll causes further messages, so the
+		// Lockers would otherwise wake each other forever.
 		a.wakeOthers = true
 		a.pollNow()
 	case view.MayHideWriters() && !entry.inLocalQueue() && a.readers.first() != nil:

@@ -135,7 +135,7 @@ func (j *judge) couldBeServed(c *caller) bool {
 		if other == c || !other.waits() || !slices.ContainsFunc(c.Topics, other.wants) {
 			continue
 		}
-		if earlier || other.StartedAt.Sub(c.StartedAt) < overtakingBound && !j.enoughIsFree(other) {
+		if earlier || other.StartedAt.Sub(c.StartedAt) < maxOvertakingTime && !j.enoughIsFree(other) {
 			return false
 		}
 	}
@@ -170,7 +170,7 @@ func (j *judge) polled(l *locker, req node.Request) {
 			kept++
 		}
 	}
-	if kept > 4*storedEntriesPerQueue {
+	if kept > 4*maxEntriesOnNodesPerQueue {
 		j.w.fail("a poll of %s keeps %d queue entries", l.name, kept)
 	}
 }
@@ -178,7 +178,7 @@ func (j *judge) polled(l *locker, req node.Request) {
 func (j *judge) began(c *caller, newcomer bool) {
 	j.progress()
 	c.record.tokenFloor = j.highestToken[c.Topics[0]]
-	lead := overtakingBound + 60*time.Millisecond // The bound includes eight round trips, which may be slow.
+	lead := maxOvertakingTime + 60*time.Millisecond // The bound includes eight round trips, which may be slow.
 	if c.Fair && c.Topics[0].Slots <= 1 {
 		lead = 10 * time.Millisecond // That is enough to get into the queues.
 	}

@@ -50,9 +50,9 @@ type Driver struct {
 	tickTimer *time.Timer
 	tickAt    time.Time
 
-	// pendingPolls has a channel for each poll that waits for admission. Closing the channel sends the poll
-	// without admission.
-	pendingPolls map[waiting.Topic]chan struct{}
+	// expeditePollByTopic has a channel for each poll that the limit on concurrent requests holds back. Closing the
+	// channel sends the poll at once.
+	expeditePollByTopic map[waiting.Topic]chan struct{}
 
 	// lastHandOver has, for each name, the time at which this Locker last handed it over to a waiter.
 	lastHandOver map[waiting.Topic]time.Time
@@ -62,7 +62,8 @@ type Driver struct {
 type Wakeup struct {
 	waiting.Wakeup
 
-	// Claim is the claim for the Grant, if there is one. The call must make it a lock or give it back.
+	// Claim tracks the key that was handed over to the call, and is nil if there is none. The call must turn the
+	// Claim into a held lock or pass it to GiveBack.
 	Claim *claim.Claim
 }
 
@@ -79,10 +80,10 @@ func NewDriver(deps Dependencies) *Driver {
 		NewSuffix:   claim.NewSuffix,
 	}
 	return &Driver{
-		deps:         deps,
-		machine:      waiting.New(config, deps.Group.Clock.Now()),
-		pendingPolls: make(map[waiting.Topic]chan struct{}),
-		lastHandOver: make(map[waiting.Topic]time.Time),
+		deps:                deps,
+		machine:             waiting.New(config, deps.Group.Clock.Now()),
+		expeditePollByTopic: make(map[waiting.Topic]chan struct{}),
+		lastHandOver:        make(map[waiting.Topic]time.Time),
 	}
 }
 
@@ -100,7 +101,7 @@ func (d *Driver) AttemptFailed(call *waiting.Call) {
 	d.apply(func(now time.Time) { d.machine.AttemptFailed(now, call) })
 }
 
-// Depart ends the wait of a call, and gives back any grant that the call has not received.
+// Depart ends the wait of a call. It releases any key that was handed over to the call but not picked up.
 func (d *Driver) Depart(call *waiting.Call) {
 	d.apply(func(now time.Time) {
 		d.machine.Depart(now, call)
@@ -159,9 +160,9 @@ func (d *Driver) apply(event func(now time.Time)) {
 
 	// A node may reply before its Send returns, so nothing is sent while the mutex is held.
 	//
-	// An unwanted grant that can be handed on goes first, because a poll would delay it. One that is only
-	// released goes last: the poll must first restore the queue entry that the hand-over removed, or a
-	// newcomer would find that nobody waits for the name.
+	// The order matters for handed-over keys that no call wants. A key that goes on to another waiter is sent
+	// first, because a poll would delay it. A key that is only released is sent last. The poll must first restore
+	// the queue entry that the hand-over removed, or a newcomer would find that nobody waits for the name.
 	for _, unwanted := range effects.Returns {
 		if unwanted.PassOn {
 			d.sendReturn(d.returnRequest(unwanted))
@@ -177,8 +178,8 @@ func (d *Driver) apply(event func(now time.Time)) {
 	}
 }
 
-// wakeLocked wakes a call. The claim for a grant must be made under the mutex. Otherwise a later message
-// about its value could find no receiver, and would cause the release of the key.
+// wakeLocked wakes a call. If a key was handed over, the Claim that receives further messages about the key is
+// made here, under the mutex. Otherwise such a message could find no receiver, and the key would be released.
 func (d *Driver) wakeLocked(fromMachine waiting.Wakeup) {
 	wakeup := Wakeup{Wakeup: fromMachine}
 	if wakeup.Grant != nil {

@@ -14,9 +14,9 @@ import (
 // maxRememberedHandOvers is the number of names at which a Driver forgets its hand-overs, to bound its memory.
 const maxRememberedHandOvers = 1024
 
-// SuccessorOfName returns the waiter to whom the release of a name should hand the key over. holderQueued
-// says whether the holder itself had to wait in the queues. The result is nil if nothing suggests that
-// anybody waits: a plain release costs the nodes less, and still wakes a waiter.
+// SuccessorOfName returns the waiter that should get a lock when its holder releases it. holderQueued says whether
+// the holder itself had to wait in the queues. The result is nil if nobody seems to wait. An ordinary release then
+// costs the nodes less, and still wakes a waiter if there is one.
 func (d *Driver) SuccessorOfName(c *claim.Claim, holderQueued bool) *claim.Successor {
 	if !c.Listens() {
 		return nil
@@ -58,8 +58,8 @@ func (d *Driver) recordHandOver(topic waiting.Topic) {
 	d.lastHandOver[topic] = time.Now()
 }
 
-// Contended reports whether a first round for a topic would be in vain, because other calls of this Locker
-// wait for it, or because this Locker has handed it over a moment ago.
+// Contended reports whether trying to acquire before queueing would be in vain. That is so if other calls of this
+// Locker wait for the lock or semaphore, or if this Locker has just handed the lock to a waiter.
 func (d *Driver) Contended(topic waiting.Topic) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -70,29 +70,30 @@ func (d *Driver) Contended(topic waiting.Topic) bool {
 	return ok && time.Since(handedOverAt) < d.deps.Group.Settings.NodeTimeout
 }
 
-// GiveBack releases the claim of a Wakeup that does not become a lock.
+// GiveBack releases a key that was handed over to a call, if the call does not keep the key as its lock.
 func (d *Driver) GiveBack(c *claim.Claim) {
 	d.deps.Subscriptions.Unregister(c.Value())
 	d.deps.Subscriptions.Retain()
 	d.sendReturn(c.PlainRelease())
 }
 
-// returnRequest makes the request that releases an unwanted grant, or hands it on to the next waiter.
+// returnRequest makes the request for a handed-over key that no call wants. The request releases the key, or hands
+// it on to the next waiter.
 func (d *Driver) returnRequest(unwanted waiting.Return) node.Request {
 	grant := unwanted.Grant
 	release := protocol.Release{Key: grant.Key, Value: grant.Value, RepeatFor: d.deps.Group.MaxTTL()}
 	if !unwanted.PassOn {
 		return release.Request()
 	}
-	// The token that is proposed for the next holder must be above that of the grant.
+	// The next holder's fencing token must exceed the tokens that the nodes issued with this hand-over.
 	for _, fromNode := range grant.Nodes {
 		d.deps.Tokens.Observe(fromNode.Token)
 	}
 	return d.deps.Claims.HandOverRequest(release, claim.Successor{Waiter: unwanted.Next, Permits: unwanted.Topic.Slots})
 }
 
-// sendReturn sends the request that returns a grant to all nodes. The caller has retained the subscriptions,
-// and sendReturn releases them when all nodes have answered.
+// sendReturn sends all nodes the request that gives up a handed-over key. The caller must have called
+// Subscriptions.Retain. sendReturn calls Release when all nodes have answered.
 func (d *Driver) sendReturn(req node.Request) {
 	b := d.deps.Group.NewGather(req)
 	handleReply := func(i int, reply node.Reply) {

@@ -10,9 +10,9 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// pollWhenAdmitted sends the next poll for a topic as soon as admission control allows. A poll that removes
-// queue entries bypasses admission control, as a release does: while it waited behind a crowd, its entries
-// would hold up the waiters of other Lockers.
+// pollWhenAdmitted sends the next poll for a lock or semaphore as soon as the limit on concurrent requests allows.
+// A poll that removes queue entries ignores the limit, as a release does. Those entries hold up the waiters of
+// other Lockers until they are gone.
 func (d *Driver) pollWhenAdmitted(topic waiting.Topic) {
 	limiter := d.deps.Group.Admission
 	d.mu.Lock()
@@ -28,7 +28,7 @@ func (d *Driver) pollWhenAdmitted(topic waiting.Topic) {
 		return
 	}
 	expedite := make(chan struct{})
-	d.pendingPolls[topic] = expedite
+	d.expeditePollByTopic[topic] = expedite
 	d.mu.Unlock()
 	go func() {
 		select {
@@ -41,21 +41,23 @@ func (d *Driver) pollWhenAdmitted(topic waiting.Topic) {
 	}()
 }
 
-// expediteRemovalLocked ends a poll's wait for admission if the poll now has queue entries to remove.
+// expediteRemovalLocked sends a poll that the limit on concurrent requests holds back, if the poll now has queue
+// entries to remove.
 func (d *Driver) expediteRemovalLocked(topic waiting.Topic) {
-	expedite := d.pendingPolls[topic]
+	expedite := d.expeditePollByTopic[topic]
 	if expedite != nil && d.machine.HasPendingRemovals(topic) {
 		close(expedite)
-		delete(d.pendingPolls, topic)
+		delete(d.expeditePollByTopic, topic)
 	}
 }
 
-// poll sends the next poll for a topic. admitted says whether the poll holds an admission.
+// poll sends the next poll for a lock or semaphore. admitted is true if the poll counts toward the limit on
+// concurrent requests.
 func (d *Driver) poll(topic waiting.Topic, admitted bool) {
 	group := d.deps.Group
 	var poll *waiting.Poll
 	d.apply(func(now time.Time) {
-		delete(d.pendingPolls, topic)
+		delete(d.expeditePollByTopic, topic)
 		poll = d.machine.StartPoll(now, topic)
 	})
 	b := group.New(poll.Request, group.Clock.Now(), new(sync.Mutex))
@@ -67,7 +69,8 @@ func (d *Driver) poll(topic waiting.Topic, admitted bool) {
 		b.Record(i, reply)
 		d.deps.Tokens.Observe(reply.Token)
 		if reply.Behind {
-			// While holders hand the lock on from one to the next, no round would start this catch-up.
+			// The node must catch up with the others before it votes again. A request to acquire would start that,
+			// but none is sent while each holder hands the lock directly to the next.
 			d.deps.Fleet.CatchUp(i)
 		}
 		d.apply(func(now time.Time) { d.machine.HandlePollReply(now, poll, i, reply) })

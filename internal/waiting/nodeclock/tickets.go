@@ -85,9 +85,9 @@ func (e *Estimator) Ticket(arrival time.Time) uint64 {
 	return uint64((ahead[majority-1] + arrival.Sub(e.origin)).Microseconds())
 }
 
-// Lateness returns how much later a ticket is than the current estimate for the same arrival time.
-// A ticket can be late because the first measurement included the time to connect, or because the
-// nodes' clocks were set back.
+// Lateness returns by how much a ticket (a waiter's estimated arrival time) is later than the current estimate. A
+// ticket can be late because the first measurement included the time to connect, or because the nodes' clocks were
+// set back.
 func (e *Estimator) Lateness(ticket uint64, arrival time.Time) time.Duration {
 	current := e.Ticket(arrival)
 	if current == 0 || current > ticket {
@@ -96,9 +96,8 @@ func (e *Estimator) Lateness(ticket uint64, arrival time.Time) time.Duration {
 	return time.Duration(ticket-current) * time.Microsecond
 }
 
-// CorrectedTicket returns the ticket that a waiter should use from now on. The result is a new
-// estimate if the given ticket is 0 or is later than clock drift can explain, and otherwise the
-// given ticket.
+// CorrectedTicket returns the ticket (queue sort key) that a waiter should use from now on. It estimates a new
+// ticket if the given one is 0, or is later than clock drift can explain. Otherwise the ticket stays the same.
 func (e *Estimator) CorrectedTicket(now time.Time, ticket uint64, arrival time.Time) uint64 {
 	if ticket == 0 || e.Lateness(ticket, arrival) > e.Tolerance(now.Sub(arrival)) {
 		return e.Ticket(arrival)

@@ -6,9 +6,9 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// Sample pairs the time in a node's latest reply to a poll with the local time of that poll. The
-// validity of a hand-over is computed from a Sample, because the waiter sent no request of its own
-// from which validity could count. The zero Sample means that the node has not replied yet.
+// Sample pairs the time in a node's latest reply to a poll with the local time of that poll. A lock's validity
+// normally counts from the request that acquired it. A key that is handed over has no such request, so its
+// validity is computed from a Sample. The zero Sample means that the node has not replied yet.
 type Sample struct {
 	// PollStart is the local time before the poll was sent.
 	PollStart time.Time
@@ -54,8 +54,8 @@ type HandOver struct {
 	NodeMicros uint64
 	// IsPermit is true if the key is a slot of a semaphore, for which polls report no holder.
 	IsPermit bool
-	// EntryCreated is the local time at which the waiter's queue entry was created. The hand-over
-	// cannot be older, because until then nobody knew the random stem of the value.
+	// EntryCreated is the local time at which the waiter's queue entry was created. The hand-over cannot be older,
+	// because until then nobody knew the waiter's random value.
 	EntryCreated time.Time
 }
 

@@ -19,11 +19,12 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// AllSlots stands in place of a slot number for an attempt that is not limited to one slot of a
-// semaphore, which is an attempt on a lock or by a set.
+// AllSlots replaces a slot number when a call is not after one particular slot of a semaphore. That is the case
+// for a lock, and for several permits at once.
 const AllSlots = -1
 
-// View is the state of one node according to its latest reply to a poll and its offers since then.
+// View is what is known about a lock or semaphore on one node. It comes from the node's latest reply to a poll,
+// and from the node's later messages about free slots (offers).
 type View struct {
 	// PollNumber is the sequence number of the poll that the view is based on.
 	PollNumber int
@@ -33,25 +34,26 @@ type View struct {
 	FreeSlots []int
 	// HeldByReaders is true if the lock is held in shared mode.
 	HeldByReaders bool
-	// OtherEntries lists the first queue entries that belong to other agents, in queue order.
+	// OtherEntries lists the node's first queue entries, in order, without those of the Locker's own local queues.
 	OtherEntries []node.QueueEntry
 	// NextExpiry is the local time at which a held slot may expire, or zero if no slot will.
 	NextExpiry time.Time
 
-	// offerNodeMicros is the node's time, in µs, in the latest offer, or 0 if there was no offer since the poll.
+	// offerNodeMicros is the node's time, in µs, in its latest message about a free slot. It is 0 if no such
+	// message has arrived since the poll.
 	offerNodeMicros uint64
-	// offerReceivedAt is the local time at which the latest offer arrived.
+	// offerReceivedAt is the local time at which the node's latest message about a free slot arrived.
 	offerReceivedAt time.Time
-	// offeredTo is the queue entry that the latest offer was addressed to.
+	// offeredTo is the queue entry to which the node last offered a free slot.
 	offeredTo node.QueueEntry
-	// writersUnknown is true once an offer has shown that the first writer of another agent has left
-	// the queue. A poll lists only that one writer, so more may be queued anywhere behind offeredTo.
+	// writersUnknown is true if other Lockers may have writers queued behind offeredTo that OtherEntries lacks. A
+	// poll lists only their first writer, and a later message has shown that this writer has left.
 	writersUnknown bool
 }
 
-// RecordOffer applies an offer of a slot to a queue entry. The node made the offer at its own time
-// nodeMicros. The first offer after a poll discards the free slots that the poll found, because
-// other waiters may have taken those slots since.
+// RecordOffer records a node's message (an offer) that a slot is free and that the entry to is first in line.
+// nodeMicros is the node's time in the message. The first offer after a poll discards the free slots that the poll
+// found, because other waiters may have taken those slots since.
 func (v *View) RecordOffer(now time.Time, nodeMicros uint64, slot int, to node.QueueEntry) {
 	if v.offerNodeMicros == 0 {
 		v.FreeSlots = nil
@@ -61,8 +63,8 @@ func (v *View) RecordOffer(now time.Time, nodeMicros uint64, slot int, to node.Q
 	v.markOffered(slot, to)
 }
 
-// KeepNewerOffers copies the offers from the node's previous view if they are newer than the poll
-// that v is based on. Offers arrive on a separate connection, so they can overtake the reply to an
+// KeepNewerOffers copies the slots that the node has announced as free from the previous view, if those messages
+// are newer than the poll of v. Messages arrive on a separate connection, so they can overtake the reply to an
 // earlier poll.
 func (v *View) KeepNewerOffers(previous *View) {
 	if previous.offerNodeMicros < v.Clock.NodeMicros || previous.offerReceivedAt.Before(v.Clock.PollStart) {
@@ -106,11 +108,11 @@ func (v *View) HasFreeSlot() bool { return len(v.FreeSlots) > 0 }
 // AdmitsReaders reports whether the lock is free or is held only by readers.
 func (v *View) AdmitsReaders() bool { return v.HeldByReaders || v.HasFreeSlot() }
 
-// MayHideWriters reports whether writers of other agents may be queued that the view does not list.
+// MayHideWriters reports whether other Lockers may have waiting writers that OtherEntries does not list.
 func (v *View) MayHideWriters() bool { return v.writersUnknown }
 
-// SlotsNeededAhead returns how many slots the waiters of other agents need that are queued ahead of
-// entry. If entry is a reader's, other readers do not count, because readers share the lock.
+// SlotsNeededAhead returns how many slots are needed by the waiters in OtherEntries that are ahead of entry. For a
+// reader's entry, other readers do not count, because readers share the lock.
 func (v *View) SlotsNeededAhead(entry node.QueueEntry, isReader bool) (slots int) {
 	if isReader && v.writersUnknown && v.offeredTo.Before(entry) {
 		return 1

@@ -30,7 +30,7 @@ func (views Views) OnMajority(predicate func(*View) bool) bool {
 	return views.Count(predicate) >= views.majority()
 }
 
-// OthersWait reports whether a majority of the nodes has queue entries of other agents.
+// OthersWait reports whether a majority of the nodes lists waiters from outside the local queues.
 func (views Views) OthersWait() bool {
 	return views.OnMajority(func(v *View) bool { return len(v.OtherEntries) > 0 })
 }
@@ -49,9 +49,9 @@ func (views Views) FreeSlots() []int {
 	return slotlist.Free(pages, views.majority())
 }
 
-// SlotsNeededAhead returns the smallest number n such that, on a majority of the nodes, a slot is
-// free and the waiters ahead of entry need at most n slots. A stale entry that remains on a minority
-// of the nodes therefore delays nobody. If no majority has a free slot, the result is very large.
+// SlotsNeededAhead returns how many free slots entry must leave to earlier waiters. It asks each node that has a
+// free slot, and returns the smallest number that is enough for a majority of the nodes. So a stale entry on a
+// minority delays nobody. If no majority has a free slot, the result is very large.
 func (views Views) SlotsNeededAhead(entry node.QueueEntry, isReader bool) int {
 	needed := make([]int, len(views))
 	for i := range views {
@@ -64,8 +64,8 @@ func (views Views) SlotsNeededAhead(entry node.QueueEntry, isReader bool) int {
 	return needed[views.majority()-1]
 }
 
-// FirstOtherWithFreeSlot returns the earliest queue entry of another agent on the nodes that have a
-// free slot. The result is the zero entry if those nodes list no such entry.
+// FirstOtherWithFreeSlot returns the earliest of the OtherEntries of the nodes that have a free slot. The result
+// is the zero entry if there is none.
 func (views Views) FirstOtherWithFreeSlot() (first node.QueueEntry) {
 	for i := range views {
 		v := &views[i]

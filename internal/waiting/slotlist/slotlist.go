@@ -13,8 +13,8 @@ import (
 	"github.com/quorumlock/redlock/internal/protocol"
 )
 
-// Free returns, in ascending order, the slots that occur in at least minNodes of the pages. There is
-// one page for each node.
+// Free returns, in ascending order, the slots that at least minNodes nodes list as free. Each element of pages is
+// the list of one node.
 func Free(pages [][]int, minNodes int) (free []int) {
 	listed := slices.Concat(pages...)
 	slices.Sort(listed)
@@ -28,8 +28,8 @@ func Free(pages [][]int, minNodes int) (free []int) {
 	return free
 }
 
-// NextPage returns the slot at which the nodes should start their next pages. NextPage returns 0 if
-// no slot beyond the given pages can be free on minNodes nodes.
+// NextPage returns the slot at which the nodes should continue to list their free slots. Each element of pages is
+// one node's last list. The result is 0 if no later slot can be free on minNodes nodes.
 func NextPage(pages [][]int, minNodes int) int {
 	completeUpTo := -1 // Up to this slot, no page has been truncated.
 	for _, page := range pages {
