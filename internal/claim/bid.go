@@ -49,9 +49,11 @@ func (b *Bid) SendWithKnownVotes(known []quorum.Vote) {
 func (b *Bid) HandleReply(i int, reply node.Reply) {
 	first := b.Claims[0]
 	now := first.registry.group.Clock.Now()
+	// A grant often arrives after its release, and this buffer saves an allocation then.
+	var stackBuffer [4]*Claim
 	first.mu.Lock()
 	progress := b.RecordLocked(i, reply, now)
-	setAfterRelease := b.recordInClaimsLocked(i, reply)
+	setAfterRelease := b.recordInClaimsLocked(i, reply, stackBuffer[:0])
 	first.mu.Unlock()
 
 	for _, c := range setAfterRelease {
@@ -70,7 +72,8 @@ func (b *Bid) HandleReply(i int, reply node.Reply) {
 
 // recordInClaimsLocked records the reply of node i for each value of the request. It returns the claims of the
 // values that were already released, but that the node may have set again.
-func (b *Bid) recordInClaimsLocked(i int, reply node.Reply) (setAfterRelease []*Claim) {
+func (b *Bid) recordInClaimsLocked(i int, reply node.Reply, buffer []*Claim) []*Claim {
+	setAfterRelease := buffer
 	answer := quorum.Answer{
 		Vote:     reply.Vote,
 		Token:    reply.Token,
