@@ -78,7 +78,7 @@ func (c *call) attemptParts(parts []*setPart, result []*held.Handle) error {
 		}
 		taken = append(taken, handles...)
 	}
-	return c.confirmAllHeld(taken)
+	return c.confirmAllHeldOrRelease(taken)
 }
 
 // newInnerCall makes the call that locks one Locker's share of the set. It may wait only for as long as c still may.
@@ -96,7 +96,7 @@ func (c *call) newInnerCall(part *setPart) call {
 // waitForPart locks the names of the set's first Locker, and waits for them if necessary.
 func (c *call) waitForPart(part *setPart) ([]*held.Handle, error) {
 	inner := c.newInnerCall(part)
-	handles, err := inner.lockNames()
+	handles, err := inner.acquireAllNames()
 	if inner.lastResult != nil {
 		// A refusal counts as the set's first attempt. From here on, the option Wait may cut attempts short.
 		c.attempted = true

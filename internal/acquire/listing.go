@@ -19,8 +19,8 @@ type slotListing struct {
 	// free lists the slots that are free on a majority of the nodes.
 	free []int
 
-	// neededByWaiters is true if the waiters in the queues need all free slots.
-	neededByWaiters bool
+	// waitersNeedAllFreeSlots is true if the waiters in the queues need all free slots.
+	waitersNeedAllFreeSlots bool
 
 	// nextPage is the slot at which the next page of the listing begins, or 0 if this page is the last.
 	nextPage int
@@ -46,7 +46,7 @@ func (c *call) listFreeSlots(wanted int) (slotListing, error) {
 		}
 		listing.free = append(earlierPages, listing.free...)
 	}
-	c.FreeSlots.SetContended(c.semaphore.slots, listing.neededByWaiters)
+	c.FreeSlots.SetContended(c.semaphore.slots, listing.waitersNeedAllFreeSlots)
 	return listing, nil
 }
 
@@ -86,10 +86,10 @@ func readListing(t broadcast.Tally, wanted int) (listing slotListing, certain bo
 		freeByNode[i] = t.Replies[i].Free
 	}
 	listing = slotListing{
-		tally:           t,
-		free:            slotlist.Free(freeByNode, majority),
-		nextPage:        slotlist.NextPage(freeByNode, majority),
-		neededByWaiters: !broadcast.IsMajority(t.Replies, func(r *node.Reply) bool { return r.First }),
+		tally:                   t,
+		free:                    slotlist.Free(freeByNode, majority),
+		nextPage:                slotlist.NextPage(freeByNode, majority),
+		waitersNeedAllFreeSlots: !broadcast.IsMajority(t.Replies, func(r *node.Reply) bool { return r.First }),
 	}
 	pending := t.Count(quorum.Pending)
 	majorityVoted := t.Count(quorum.Granted)+t.Count(quorum.Refused) >= majority

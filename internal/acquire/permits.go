@@ -93,7 +93,7 @@ func (c *call) listAndTakeSlot(overtakes bool) (tryAnother bool, err error) {
 		return false, err
 	case len(listing.free) == 0:
 		return false, claim.Refuse(listing.tally, c.semaphore.exhaustedError(listing.tally))
-	case listing.neededByWaiters && !overtakes:
+	case listing.waitersNeedAllFreeSlots && !overtakes:
 		return false, claim.Refuse(listing.tally, othersWaitError(listing.tally))
 	case c.attemptIsOverdue():
 		return false, errs.ErrWaitOver
@@ -102,7 +102,7 @@ func (c *call) listAndTakeSlot(overtakes bool) (tryAnother bool, err error) {
 	if !ok {
 		return true, claim.Refuse(listing.tally, errs.Because(errs.ErrHeld, "other calls are taking the free permits"))
 	}
-	err = c.roundForFreeSlot(slot, !listing.neededByWaiters)
+	err = c.roundForFreeSlot(slot, !listing.waitersNeedAllFreeSlots)
 	return lostToAnotherClient(err), err
 }
 
@@ -168,5 +168,5 @@ func (c *call) takeSlotsOneByOne(slots []int) error {
 			return c.releaseAfterFailure(c.handles()[:i], err)
 		}
 	}
-	return c.confirmAllHeld(c.handles())
+	return c.confirmAllHeldOrRelease(c.handles())
 }

@@ -35,7 +35,7 @@ func LockSet(ctx context.Context, acquirers []*Acquirer, names []string, options
 	var handles []*held.Handle
 	if len(parts) == 1 {
 		c := parts[0].newCall(ctx, parts[0].options)
-		handles, err = c.lockNames()
+		handles, err = c.acquireAllNames()
 	} else {
 		handles, err = lockAcrossLockers(ctx, parts, len(names))
 	}
@@ -75,8 +75,8 @@ func (p *setPart) newCall(ctx context.Context, options settings.Lock) call {
 	return c
 }
 
-// lockNames takes all names of the call or none, and ends the call. It holds nothing while it waits.
-func (c *call) lockNames() ([]*held.Handle, error) {
+// acquireAllNames takes all names of the call or none, and ends the call. It holds nothing while it waits.
+func (c *call) acquireAllNames() ([]*held.Handle, error) {
 	attempt := c.attemptSet
 	if len(c.targets) == 1 && !c.options.IsTry() {
 		attempt = c.attemptName
@@ -85,9 +85,9 @@ func (c *call) lockNames() ([]*held.Handle, error) {
 	return c.handles(), err
 }
 
-// confirmAllHeld checks that locks which were taken one after the other are all still held. If one has ended,
+// confirmAllHeldOrRelease checks that locks which were taken one after the other are all still held. If one has ended,
 // it releases all of them and returns a refusal.
-func (c *call) confirmAllHeld(handles []*held.Handle) error {
+func (c *call) confirmAllHeldOrRelease(handles []*held.Handle) error {
 	if held.FirstEnded(handles) < 0 {
 		return nil
 	}

@@ -52,8 +52,8 @@ type Claim struct {
 	// downgradeOf tracks the writer's value that this reader's value replaces. It is set only during a Downgrade.
 	downgradeOf *Claim
 
-	// releaseDelays counts the reasons for which the release must not be sent yet. See delayReleaseLocked.
-	releaseDelays int
+	// releaseBlockers counts the reasons for which the release must not be sent yet. See delayReleaseLocked.
+	releaseBlockers int
 
 	// release is the request to all nodes that gives the value up. It is nil until Release is called.
 	release *broadcast.Broadcast

@@ -96,13 +96,13 @@ func (c *Claim) prepareReleaseLocked(successor *Successor) {
 
 // delayReleaseLocked holds the release back until the matching endReleaseDelay. In between, the caller can send a
 // request that must reach the nodes before the release.
-func (c *Claim) delayReleaseLocked() { c.releaseDelays++ }
+func (c *Claim) delayReleaseLocked() { c.releaseBlockers++ }
 
 // endReleaseDelay ends one delay. After the last one it sends the release, if Release has been called.
 func (c *Claim) endReleaseDelay() {
 	c.mu.Lock()
-	c.releaseDelays--
-	due := c.releaseDelays == 0 && c.release != nil
+	c.releaseBlockers--
+	due := c.releaseBlockers == 0 && c.release != nil
 	if !due {
 		c.mu.Unlock()
 		return

@@ -17,8 +17,8 @@ type boundConn struct {
 	node *Node
 	// runID identifies the server. It is empty if the server hides it, or if there are many servers.
 	runID string
-	// boundAt is when the server was bound to the node.
-	boundAt time.Time
+	// serverIdentifiedAt is when the server was bound to the node.
+	serverIdentifiedAt time.Time
 	// serverRejected is true if the handshake with the server failed with a permanent error.
 	serverRejected bool
 	// waitingWorker is the worker that waits for this connection's handshake to finish, or nil. Each reply during

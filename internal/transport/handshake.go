@@ -97,7 +97,7 @@ func (n *Node) handshake(ctx context.Context, conn *boundConn) error {
 	if n.target.Pooled && server.InCluster {
 		runID = "" // Any server of the cluster may reply.
 	}
-	conn.boundAt, err = n.options.Peers.Bind(runID, n.member)
+	conn.serverIdentifiedAt, err = n.options.Peers.Bind(runID, n.member)
 	if err != nil {
 		return err
 	}

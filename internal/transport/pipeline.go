@@ -35,7 +35,7 @@ func (w *worker) roundTrip(batch []*call) ([]wire.Result, error) {
 		w.connectedAt = time.Now()
 	}
 
-	w.serverBoundAt = w.conn.boundAt
+	w.serverBoundAt = w.conn.serverIdentifiedAt
 	w.callResults = append(w.callResults[:0], make([]wire.Result, len(batch))...)
 	if err := w.sendPipeline(batch, w.callResults, false); err != nil {
 		return w.callResults, err

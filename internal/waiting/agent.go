@@ -40,9 +40,9 @@ type agent struct {
 	freeAfterLastPoll []int
 	// stalledWaiter tracks another Locker's waiter that is first for a free slot but does not take the slot.
 	stalledWaiter stalledWaiter
-	// leadingSet is the entry of the set (a call for several locks or permits) that was last found first in line.
+	// firstInLineSetEntry is the entry of the set (a call for several locks or permits) that was last found first in line.
 	// No other entry in the local queues is marked as having slots available.
-	leadingSet *queueEntry
+	firstInLineSetEntry *queueEntry
 
 	// attemptedSlots has the slots that local calls recently tried to acquire. Each value is the number of the
 	// last poll that started before the attempt ended. Polls up to that number may wrongly report the slot as
@@ -150,8 +150,8 @@ func (a *agent) enqueueLocally(entry *queueEntry) {
 // dequeueLocally removes an entry from its local queue, but not from the nodes.
 func (a *agent) dequeueLocally(entry *queueEntry) {
 	a.localQueueFor(entry).remove(entry)
-	if a.leadingSet == entry {
-		a.leadingSet = nil
+	if a.firstInLineSetEntry == entry {
+		a.firstInLineSetEntry = nil
 	}
 }
 

@@ -46,10 +46,10 @@ func availabilityOf(free, needed int) availability {
 // updateLeadingSet records how much is free for the set (a call for several locks or permits) that is first in the
 // local queue. It then lets the set take its next step.
 func (a *agent) updateLeadingSet(entry *queueEntry, available availability) {
-	if a.leadingSet != nil && a.leadingSet != entry {
-		a.leadingSet.availability = noneAvailable
+	if a.firstInLineSetEntry != nil && a.firstInLineSetEntry != entry {
+		a.firstInLineSetEntry.availability = noneAvailable
 	}
-	a.leadingSet = entry
+	a.firstInLineSetEntry = entry
 	entry.availability = available
 	a.machine.advanceSet(entry.call)
 }

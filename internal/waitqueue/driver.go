@@ -155,7 +155,7 @@ func (d *Driver) apply(event func(now time.Time)) {
 		d.deps.Subscriptions.Retain()
 	}
 	d.scheduleTickLocked(now)
-	d.retainSubscriptionsLocked(!d.machine.Idle())
+	d.setSubscriptionsRetainedLocked(!d.machine.Idle())
 	d.mu.Unlock()
 
 	// A node may reply before its Send returns, so nothing is sent while the mutex is held.
@@ -212,7 +212,7 @@ func (d *Driver) tick() {
 	})
 }
 
-func (d *Driver) retainSubscriptionsLocked(needed bool) {
+func (d *Driver) setSubscriptionsRetainedLocked(needed bool) {
 	if needed == d.retainsSubscriptions {
 		return
 	}
