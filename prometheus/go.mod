@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/prometheus/client_golang v1.25.0
-	github.com/quorumlock/redlock v0.0.0-20261226200018-44f960bce912
+	github.com/quorumlock/redlock v0.0.0-20261226231729-20ac89086fd4
 )
 
 require (
