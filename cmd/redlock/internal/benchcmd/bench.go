@@ -25,8 +25,8 @@ type Command struct {
 	RowDuration time.Duration `name:"each" default:"2s" help:"How long each row is measured (default: ${default})."`
 }
 
-// embeddedNodes is the number of nodes that are started in this process if the user gives none.
-const embeddedNodes = 5
+// embeddedNodeCount is the number of nodes that are started in this process if the user gives none.
+const embeddedNodeCount = 5
 
 // eraseLine is the escape sequence that clears the current line of a terminal, so that one progress
 // message replaces the previous one.
@@ -39,12 +39,12 @@ func (c *Command) Run(streams cli.Streams) int {
 	if c.RowDuration <= 0 {
 		return streams.Failf(cli.ExitUsage, "redlock: --each must be above 0")
 	}
-	r := &runner{flags: c, report: report{embedded: len(c.Nodes) == 0}, progress: io.Discard}
+	r := &runner{flags: c, report: report{nodesRunInProcess: len(c.Nodes) == 0}, progress: io.Discard}
 	if display.IsTerminal(streams.Stderr) {
 		r.progress = streams.Stderr
 	}
-	if r.report.embedded {
-		fleet, err := redlocktest.Start(embeddedNodes)
+	if r.report.nodesRunInProcess {
+		fleet, err := redlocktest.Start(embeddedNodeCount)
 		if err != nil {
 			return streams.Fail(err)
 		}

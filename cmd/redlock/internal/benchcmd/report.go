@@ -11,17 +11,17 @@ import (
 
 // report is the output of "redlock bench".
 type report struct {
-	Nodes []roundTrip   `json:"nodes"`
+	Nodes []nodeLatency `json:"nodes"`
 	Rows  []measurement `json:"rows"`
 	// UnconfirmedReleases counts the releases that too few nodes confirmed in time.
 	UnconfirmedReleases int `json:"unconfirmed_releases,omitempty"`
 
-	// embedded is true if the nodes run inside this process.
-	embedded bool
+	// nodesRunInProcess is true if the nodes run inside this process.
+	nodesRunInProcess bool
 }
 
-// roundTrip is the network latency to one node.
-type roundTrip struct {
+// nodeLatency is the network latency to one node.
+type nodeLatency struct {
 	Node string `json:"node"`
 	// RTT is the median duration of a command that does nothing. It is negative if the node never answered.
 	RTT display.Millis `json:"rtt_ms"`
@@ -57,13 +57,13 @@ func (r *report) Print(page *display.Page) {
 		page.Note(display.Plural(r.UnconfirmedReleases, "release") + " not confirmed in time by a majority of the nodes: " +
 			"these or this machine have more to do than they can.")
 	}
-	if r.embedded {
+	if r.nodesRunInProcess {
 		page.Note("These are embedded nodes in this process: give --nodes to measure masters of yours.")
 	}
 }
 
 // describe returns the round-trip time, or the reason why there is none, such as a wrong password.
-func (t roundTrip) describe() string {
+func (t nodeLatency) describe() string {
 	switch {
 	case t.RTT >= 0:
 		return formatMillis(t.RTT)

@@ -12,10 +12,10 @@ import (
 func TestReportTable(t *testing.T) {
 	const ms = display.Millis(time.Millisecond)
 	r := report{
-		Nodes:               []roundTrip{{Node: "a:1", RTT: ms * 123 / 1000}, {Node: "b:2", RTT: -1}},
+		Nodes:               []nodeLatency{{Node: "a:1", RTT: ms * 123 / 1000}, {Node: "b:2", RTT: -1}},
 		Rows:                []measurement{{Scenario: "one name", PerSecond: 1234, P50: ms, P99: 2 * ms, Max: 1500 * ms}},
 		UnconfirmedReleases: 1,
-		embedded:            true,
+		nodesRunInProcess:   true,
 	}
 	var out strings.Builder
 	r.Print(&display.Page{Out: &out})

@@ -57,7 +57,7 @@ func (r *runner) run(ctx context.Context, stderr io.Writer) error {
 		r.lockers[i] = locker
 	}
 	r.namePrefix = "redlock-bench:" + rand.Text() + ":"
-	if err := r.awaitFirstLock(ctx, stderr); err != nil {
+	if err := r.awaitNodesAndTryTestLock(ctx, stderr); err != nil {
 		return err
 	}
 	var clients []*redis.Client
@@ -68,16 +68,16 @@ func (r *runner) run(ctx context.Context, stderr io.Writer) error {
 		}
 		defer client.Close()
 		clients = append(clients, client)
-		r.report.Nodes = append(r.report.Nodes, measureRoundTrip(ctx, client))
+		r.report.Nodes = append(r.report.Nodes, measureNodeLatency(ctx, client))
 	}
 	return r.measureAll(ctx, r.scenarios(ctx, clients[0]))
 }
 
-// awaitFirstLock makes sure that the nodes are ready to grant locks. It then takes one lock as a test, which is
-// not measured.
-func (r *runner) awaitFirstLock(ctx context.Context, stderr io.Writer) error {
+// awaitNodesAndTryTestLock makes sure that the nodes are ready to grant locks. It then takes one lock as a test, which
+// is not measured.
+func (r *runner) awaitNodesAndTryTestLock(ctx context.Context, stderr io.Writer) error {
 	var err error
-	if r.report.embedded {
+	if r.report.nodesRunInProcess {
 		err = r.lockers[0].Bootstrap(ctx)
 	} else {
 		err = connect.AwaitQuarantine(ctx, r.lockers[0], len(r.flags.Nodes), r.namePrefix, stderr)
@@ -85,7 +85,7 @@ func (r *runner) awaitFirstLock(ctx context.Context, stderr io.Writer) error {
 	if err != nil {
 		return err
 	}
-	_, err = r.timeLock(ctx, r.lockers[0], "first", 0, redlock.Wait(5*time.Second))
+	_, err = r.timeAcquisitionThenRelease(ctx, r.lockers[0], "first", 0, redlock.Wait(5*time.Second))
 	return err
 }
 
@@ -103,12 +103,12 @@ func (r *runner) scenarios(ctx context.Context, firstNode *redis.Client) []scena
 	})
 	for _, callers := range []int{1, 8, 64} {
 		addConcurrent("a name each, %d at once", callers, func(caller int) (time.Duration, error) {
-			return r.timeLock(ctx, r.lockers[0], strconv.Itoa(caller), 0)
+			return r.timeAcquisitionThenRelease(ctx, r.lockers[0], strconv.Itoa(caller), 0)
 		})
 	}
 	for _, callers := range []int{2, 8, 32} {
 		addConcurrent("one name, %d want it, held for 1 ms", callers, func(caller int) (time.Duration, error) {
-			return r.timeLock(ctx, r.lockers[caller%lockerCount], "one", time.Millisecond)
+			return r.timeAcquisitionThenRelease(ctx, r.lockers[caller%lockerCount], "one", time.Millisecond)
 		})
 	}
 	return append(all, scenario{
@@ -151,8 +151,9 @@ func (r *runner) measureHandOver(ctx context.Context) (load.Sample, error) {
 	return load.HandOver(ctx, holders, r.flags.RowDuration, holdTime)
 }
 
-// timeLock acquires a lock, holds it for holdTime, and releases it. It returns how long the acquisition took.
-func (r *runner) timeLock(
+// timeAcquisitionThenRelease acquires a lock, holds it for holdTime, and releases it. It returns how long the
+// acquisition took.
+func (r *runner) timeAcquisitionThenRelease(
 	ctx context.Context, locker *redlock.Locker, nameSuffix string, holdTime time.Duration, opts ...redlock.LockOption,
 ) (time.Duration, error) {
 	name := r.namePrefix + nameSuffix
@@ -177,8 +178,8 @@ func (r *runner) release(ctx context.Context, lock *redlock.Lock) error {
 	return err
 }
 
-// singleNodeRelease is the usual script that releases a lock on one node: delete the key if it has our value.
-var singleNodeRelease = redis.NewScript(
+// singleNodeReleaseScript is the usual script that releases a lock on one node: delete the key if it has our value.
+var singleNodeReleaseScript = redis.NewScript(
 	`if redis.call('GET', KEYS[1]) == ARGV[1] then return redis.call('DEL', KEYS[1]) end return 0`)
 
 // timeSingleNodeLock acquires and releases a plain SET NX lock on one node, the kind of lock that many
@@ -191,12 +192,12 @@ func (r *runner) timeSingleNodeLock(ctx context.Context, client *redis.Client, k
 	if err != nil {
 		return took, err
 	}
-	return took, singleNodeRelease.Run(ctx, client, []string{key}, value).Err()
+	return took, singleNodeReleaseScript.Run(ctx, client, []string{key}, value).Err()
 }
 
-// measureRoundTrip measures the median round-trip time to one node.
-func measureRoundTrip(ctx context.Context, client *redis.Client) roundTrip {
-	trip := roundTrip{Node: client.Options().Addr, RTT: -1}
+// measureNodeLatency measures the median round-trip time to one node.
+func measureNodeLatency(ctx context.Context, client *redis.Client) nodeLatency {
+	trip := nodeLatency{Node: client.Options().Addr, RTT: -1}
 	var sample load.Sample
 	for range 21 {
 		began := time.Now()

@@ -72,7 +72,7 @@ func (c *replayCommand) Run(streams cli.Streams) int {
 func (c *replayCommand) replay(s *session) {
 	config := chaos.Config{Runs: c.Times, Dir: c.Report}
 	if len(c.Nodes) == 0 {
-		result, err := chaos.Replay(s.ctx, c.Plan, s.withProgress(config, nil))
+		result, err := chaos.Replay(s.ctx, c.Plan, s.withProgressPrinting(config, nil))
 		s.addResult("replay", result, err)
 		return
 	}
@@ -81,7 +81,7 @@ func (c *replayCommand) replay(s *session) {
 		s.addResult("replay", nil, err)
 		return
 	}
-	s.playOnUserNodes(c.Nodes, config)
+	s.runOnUserNodes(c.Nodes, config)
 }
 
 // recheckCommand holds the argument of "redlock chaos recheck".

@@ -13,23 +13,23 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// playControls runs the suite on locks with known flaws, to prove that it detects them. There are two groups. The
-// "ladder" is a series of simpler lock algorithms. A "negative control" is this library with one line changed.
-func (s *session) playControls() {
+// runOnKnownFlawedLocks runs the suite on locks with known flaws, to prove that it detects them. There are two groups.
+// The "ladder" is a series of simpler lock algorithms. A "negative control" is this library with one line changed.
+func (s *session) runOnKnownFlawedLocks() {
 	if !redlocktest.HasServer() {
-		s.addFailed("ladder and controls", errors.New("no redis-server on PATH"))
+		s.addCouldNotRun("ladder and controls", errors.New("no redis-server on PATH"))
 		return
 	}
-	s.playLadder()
-	if err := s.playNegativeControls(); err != nil {
-		s.addFailed("negative controls", err)
+	s.runOnSimplerAlgorithms()
+	if err := s.runOnMutatedLibrary(); err != nil {
+		s.addCouldNotRun("negative controls", err)
 	}
 }
 
-func (s *session) playLadder() {
+func (s *session) runOnSimplerAlgorithms() {
 	rungs, err := ladder.Run(s.ctx)
 	if err != nil {
-		s.addFailed("ladder", err)
+		s.addCouldNotRun("ladder", err)
 	}
 	s.report.Ladder = rungs
 	for _, rung := range rungs {
@@ -37,7 +37,7 @@ func (s *session) playLadder() {
 	}
 }
 
-func (s *session) playNegativeControls() error {
+func (s *session) runOnMutatedLibrary() error {
 	root, err := findModuleRoot()
 	if err != nil {
 		return err

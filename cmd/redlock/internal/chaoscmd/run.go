@@ -34,9 +34,9 @@ type runCommand struct {
 // allTiers lists the test environments (tiers) in the order in which they are played and reported.
 var allTiers = []string{"core", "sim", "stack", "processes", "docker"}
 
-// turnLength is how long one test environment (tier) runs before the next one does. The tiers alternate so that a
-// long run has results from all of them even if it is interrupted.
-const turnLength = time.Minute
+// timePerTierInRotation is how long one test environment (tier) runs before the next one does. The tiers alternate so
+// that a long run has results from all of them even if it is interrupted.
+const timePerTierInRotation = time.Minute
 
 // Validate checks the flags. The parser, kong, calls it and reports its error as bad usage.
 func (c *runCommand) Validate() error {
@@ -49,7 +49,7 @@ func (c *runCommand) Validate() error {
 		mistakes.AddIf(!fault.Known(kind), "--faults %s: any of %s", kind, FaultKinds())
 	}
 	for _, tier := range c.Tiers {
-		err := c.checkPossible(tier)
+		err := c.checkTierSupportsFlags(tier)
 		mistakes.AddIf(len(mistakes) == 0 && err != nil, "%v", err)
 	}
 	mistakes.AddIf(c.Duration < time.Second || c.Duration > 30*24*time.Hour, "--duration %s: from 1s to 30 days", c.Duration)
@@ -59,9 +59,9 @@ func (c *runCommand) Validate() error {
 	return mistakes.Err()
 }
 
-// checkPossible returns an error if a test environment (tier) does not support the requested faults or workload.
-// The tier "core" never gives an error, because it ignores both.
-func (c *runCommand) checkPossible(tier string) error {
+// checkTierSupportsFlags returns an error if a test environment (tier) does not support the requested faults or
+// workload. The tier "core" never gives an error, because it ignores both.
+func (c *runCommand) checkTierSupportsFlags(tier string) error {
 	if tier == "core" {
 		return nil
 	}
@@ -101,13 +101,13 @@ func (c *runCommand) Run(streams cli.Streams) int {
 	return runSession(streams, c.Report, c.reproCommandLine(), func(s *session) {
 		s.report.Seed = c.firstSeed
 		if len(c.Nodes) > 0 {
-			s.playOnUserNodes(c.Nodes, c.tierConfig("nodes"))
+			s.runOnUserNodes(c.Nodes, c.tierConfig("nodes"))
 			s.addSkipped("all tiers", "only without --nodes")
 		} else {
-			c.playTiers(s)
+			c.runTiersInRotation(s)
 		}
 		if c.Controls {
-			s.playControls()
+			s.runOnKnownFlawedLocks()
 		} else {
 			s.addSkipped("ladder and controls", "locks with known flaws, which must be found; only with --controls")
 		}
@@ -140,15 +140,15 @@ func (c *runCommand) skipReason(tier string) string {
 	case tier == "processes" && !redlocktest.HasServer():
 		return "no redis-server on PATH"
 	}
-	if err := c.checkPossible(tier); err != nil {
+	if err := c.checkTierSupportsFlags(tier); err != nil {
 		return err.Error()
 	}
 	return ""
 }
 
-// playTiers alternates between the selected test environments (tiers), until each has run for the whole duration
-// or has failed.
-func (c *runCommand) playTiers(s *session) {
+// runTiersInRotation alternates between the selected test environments (tiers), until each has run for the whole
+// duration or has failed.
+func (c *runCommand) runTiersInRotation(s *session) {
 	var active []string
 	for _, tier := range allTiers {
 		if reason := c.skipReason(tier); reason != "" {
@@ -158,12 +158,12 @@ func (c *runCommand) playTiers(s *session) {
 		}
 	}
 	totals := map[chaos.Tier]*chaos.Found{}
-	for left := c.Duration; left > 0 && len(active) > 0; left -= turnLength {
+	for left := c.Duration; left > 0 && len(active) > 0; left -= timePerTierInRotation {
 		var stillActive []string
 		for _, tier := range active {
 			config := c.tierConfig(tier)
-			config.Duration = min(left, turnLength)
-			if s.playTurn(config, totals) {
+			config.Duration = min(left, timePerTierInRotation)
+			if s.runTierOnce(config, totals) {
 				stillActive = append(stillActive, tier)
 			}
 		}

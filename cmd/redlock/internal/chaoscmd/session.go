@@ -32,8 +32,8 @@ type session struct {
 	ctx    context.Context
 	stdout io.Writer
 	report *report.Report
-	// failures joins the errors of all parts of the suite that were requested but could not run.
-	failures error
+	// couldNotRunErr joins the errors of all parts of the suite that were requested but could not run.
+	couldNotRunErr error
 	// lastTotalsLine is the line that printTotals printed last.
 	lastTotalsLine string
 }
@@ -49,7 +49,7 @@ func runSession(streams cli.Streams, reportDir, reproCommandLine string, play fu
 	}
 	s := &session{
 		ctx:    ctx,
-		stdout: interruptSafeWriter{ctx: ctx, out: streams.Stdout},
+		stdout: sigpipeIgnoringWriter{ctx: ctx, out: streams.Stdout},
 		report: &report.Report{Began: time.Now(), Command: reproCommandLine},
 	}
 	play(s)
@@ -61,8 +61,8 @@ func runSession(streams cli.Streams, reportDir, reproCommandLine string, play fu
 		Server:   s.describeServers(),
 	}
 	switch {
-	case len(s.report.Tiers) == 0 && s.failures != nil:
-		return streams.Failf(cli.ExitNoResult, "nothing was played: %v", s.failures)
+	case len(s.report.Tiers) == 0 && s.couldNotRunErr != nil:
+		return streams.Failf(cli.ExitNoResult, "nothing was played: %v", s.couldNotRunErr)
 	case len(s.report.Tiers) == 0:
 		return streams.Failf(cli.ExitNoResult, "nothing was played")
 	}
@@ -96,24 +96,24 @@ func (s *session) printVerdict() int {
 	return cli.ExitNoResult
 }
 
-// interruptSafeWriter ignores SIGPIPE once the run has been interrupted. In "redlock chaos | tee log",
+// sigpipeIgnoringWriter ignores SIGPIPE once the run has been interrupted. In "redlock chaos | tee log",
 // Ctrl-C also ends the reader of the output, and the run must still write its report. Before an
 // interruption, a broken pipe ends the process as usual.
-type interruptSafeWriter struct {
+type sigpipeIgnoringWriter struct {
 	ctx context.Context
 	out io.Writer
 }
 
-func (w interruptSafeWriter) Write(text []byte) (int, error) {
+func (w sigpipeIgnoringWriter) Write(text []byte) (int, error) {
 	if w.ctx.Err() != nil {
 		signal.Ignore(syscall.SIGPIPE)
 	}
 	return w.out.Write(text)
 }
 
-// withProgress returns config with a callback that prints the totals every progressInterval. The results in
+// withProgressPrinting returns config with a callback that prints the totals every progressInterval. The results in
 // earlierTurns, which may be nil, are added to the printed totals.
-func (s *session) withProgress(config chaos.Config, earlierTurns *chaos.Found) chaos.Config {
+func (s *session) withProgressPrinting(config chaos.Config, earlierTurns *chaos.Found) chaos.Config {
 	lastPrinted := time.Now()
 	config.Progress = func(current *chaos.Found) {
 		if time.Since(lastPrinted) >= progressInterval {
@@ -143,10 +143,10 @@ func (s *session) printTotals(current, earlier *chaos.Found) {
 	s.lastTotalsLine = line
 }
 
-// playTurn runs one test environment (tier) for config.Duration, and adds the result to totals. It reports whether
+// runTierOnce runs one test environment (tier) for config.Duration, and adds the result to totals. It reports whether
 // the tier should run again. The tier "core" runs only once: it checks the counting of votes against a reference
 // implementation, which does not depend on time.
-func (s *session) playTurn(config chaos.Config, totals map[chaos.Tier]*chaos.Found) (again bool) {
+func (s *session) runTierOnce(config chaos.Config, totals map[chaos.Tier]*chaos.Found) (again bool) {
 	tier := config.Tier
 	if s.ctx.Err() != nil {
 		s.addSkipped("the rest of tier "+string(tier), interruptedReason)
@@ -163,7 +163,7 @@ func (s *session) playTurn(config chaos.Config, totals map[chaos.Tier]*chaos.Fou
 	if earlierTurns != nil {
 		config = earlierTurns.Next(config)
 	}
-	result, err := chaos.Run(s.ctx, s.withProgress(config, earlierTurns))
+	result, err := chaos.Run(s.ctx, s.withProgressPrinting(config, earlierTurns))
 	switch {
 	case result == nil:
 	case earlierTurns == nil:
@@ -175,8 +175,8 @@ func (s *session) playTurn(config chaos.Config, totals map[chaos.Tier]*chaos.Fou
 	return err == nil
 }
 
-// playOnUserNodes plays on the user's masters. Faults are injected only by proxies in front of them.
-func (s *session) playOnUserNodes(urls []string, config chaos.Config) {
+// runOnUserNodes plays on the user's masters. Faults are injected only by proxies in front of them.
+func (s *session) runOnUserNodes(urls []string, config chaos.Config) {
 	proxies, err := redlocktest.Before(urls)
 	if err != nil {
 		s.addResult("nodes", nil, err)
@@ -184,7 +184,7 @@ func (s *session) playOnUserNodes(urls []string, config chaos.Config) {
 	}
 	defer proxies.Close()
 	config.Notify = func(text string) { fmt.Fprintln(s.stdout, text) }
-	result, err := chaos.Attack(s.ctx, proxies, s.withProgress(config, nil))
+	result, err := chaos.Attack(s.ctx, proxies, s.withProgressPrinting(config, nil))
 	s.addResult("nodes", result, err)
 }
 
@@ -199,7 +199,7 @@ func (s *session) addResult(part string, result *chaos.Found, err error) {
 	case s.ctx.Err() != nil:
 		s.addSkipped("the rest of "+part, interruptedReason)
 	default:
-		s.addFailed(part, err)
+		s.addCouldNotRun(part, err)
 	}
 }
 
@@ -208,12 +208,12 @@ func (s *session) addSkipped(part, reason string) {
 	s.report.Skipped = append(s.report.Skipped, report.Skip{What: part, Why: reason})
 }
 
-// addFailed notes in the report that a part should have run and could not. This makes the verdict undecided.
-func (s *session) addFailed(part string, err error) {
+// addCouldNotRun notes in the report that a part should have run and could not. This makes the verdict undecided.
+func (s *session) addCouldNotRun(part string, err error) {
 	if errors.Is(err, context.Canceled) {
 		err = errors.New(interruptedReason)
 	}
-	s.failures = errors.Join(s.failures, err)
+	s.couldNotRunErr = errors.Join(s.couldNotRunErr, err)
 	s.report.Skipped = append(s.report.Skipped, report.Skip{What: part, Why: display.Printable(err.Error()), Failed: true})
 }
 

@@ -23,14 +23,15 @@ type Step struct {
 }
 
 var (
-	// commentLine matches a whole line that is a comment.
-	commentLine = regexp.MustCompile(`(?m)^#.*\n`)
-	// alternatives matches a choice such as {this|that}.
-	alternatives = regexp.MustCompile(`\{[^{}]*\|[^{}]*\}`)
-	// commandWord matches one word of a command: a text in single or double quotes, or a run of other characters.
-	commandWord = regexp.MustCompile(`'[^']*'|"(\\.|[^"])*"|\S+`)
-	// wildcard matches the parts of an expected output that are not literal text.
-	wildcard = regexp.MustCompile("(?m)^\\.\\.\\.\n|\\*|`[^`]*`")
+	// commentLinePattern matches a whole line that is a comment.
+	commentLinePattern = regexp.MustCompile(`(?m)^#.*\n`)
+	// choicePattern matches a choice such as {this|that}.
+	choicePattern = regexp.MustCompile(`\{[^{}]*\|[^{}]*\}`)
+	// commandWordPattern matches one word of a command: a text in single or double quotes, or a run of other
+	// characters.
+	commandWordPattern = regexp.MustCompile(`'[^']*'|"(\\.|[^"])*"|\S+`)
+	// wildcardPattern matches the parts of an expected output that are not literal text.
+	wildcardPattern = regexp.MustCompile("(?m)^\\.\\.\\.\n|\\*|`[^`]*`")
 )
 
 // ParseScript returns the sessions of a script file, with all {this|that} choices expanded. It returns an
@@ -41,7 +42,7 @@ func ParseScript(file string) ([]Session, error) {
 	for section := range strings.SplitSeq("\n"+joined, "\n##") {
 		title, body, _ := strings.Cut(section+"\n", "\n")
 		title = strings.TrimSpace(title)
-		body = strings.TrimLeft(commentLine.ReplaceAllString(body, ""), "\n")
+		body = strings.TrimLeft(commentLinePattern.ReplaceAllString(body, ""), "\n")
 		switch {
 		case body == "" && title == "":
 			continue
@@ -51,7 +52,7 @@ func ParseScript(file string) ([]Session, error) {
 			line, _, _ := strings.Cut(body, "\n")
 			return nil, fmt.Errorf("the line %q is neither a command nor the output of one", line)
 		}
-		for _, variant := range expandFirstParagraph(body) {
+		for _, variant := range expandChoicesOfFirstParagraph(body) {
 			sessions = append(sessions, Session{Title: title, Steps: parseSteps(variant)})
 		}
 	}
@@ -61,9 +62,9 @@ func ParseScript(file string) ([]Session, error) {
 	return sessions, nil
 }
 
-// expandFirstParagraph returns one copy of a session's text for each choice in the first of its paragraphs.
+// expandChoicesOfFirstParagraph returns one copy of a session's text for each choice in the first of its paragraphs.
 // A session with only one paragraph is returned unchanged, so that its choices repeat single commands.
-func expandFirstParagraph(body string) []string {
+func expandChoicesOfFirstParagraph(body string) []string {
 	first, rest, hasMore := strings.Cut(body, "\n\n$ ")
 	if !hasMore {
 		return []string{body}
@@ -89,7 +90,7 @@ func parseSteps(body string) []Step {
 
 // expandChoices returns every text that results from picking one alternative of each {this|that}.
 func expandChoices(text string) []string {
-	at := alternatives.FindStringIndex(text)
+	at := choicePattern.FindStringIndex(text)
 	if at == nil {
 		return []string{text}
 	}
@@ -103,7 +104,7 @@ func expandChoices(text string) []string {
 // SplitWords splits a command into words. Single quotes keep their content as it is, and double quotes
 // follow the rules of a Go string literal. It returns an error for an empty command or bad quotes.
 func SplitWords(command string) ([]string, error) {
-	words := commandWord.FindAllString(command, -1)
+	words := commandWordPattern.FindAllString(command, -1)
 	if len(words) == 0 {
 		return nil, errors.New("the command is empty")
 	}
@@ -129,9 +130,9 @@ func SplitWords(command string) ([]string, error) {
 func Matches(want, got string) bool {
 	want = strings.TrimRight(want, "\n") + "\n"
 	got = strings.TrimRight(got, "\n") + "\n"
-	wildcards := wildcard.FindAllString(want, -1)
+	wildcards := wildcardPattern.FindAllString(want, -1)
 	pattern := "^"
-	for i, literal := range wildcard.Split(want, -1) {
+	for i, literal := range wildcardPattern.Split(want, -1) {
 		pattern += regexp.QuoteMeta(literal)
 		switch {
 		case i == len(wildcards):

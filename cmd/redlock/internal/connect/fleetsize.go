@@ -67,16 +67,16 @@ type fleetSizeReply struct {
 	err error
 }
 
-// epochUnreadablePrefixes are the prefixes of the Redis errors which mean that the epoch key can never be
+// epochUnreadableErrorPrefixes are the prefixes of the Redis errors which mean that the epoch key can never be
 // read: the user has no right to the key, the key is on another server of a Redis Cluster, or the key holds
 // other data. The restart guard cannot work on such a node, so these errors are treated like a missing key.
-var epochUnreadablePrefixes = []string{"NOPERM", "MOVED", "ASK", "WRONGTYPE"}
+var epochUnreadableErrorPrefixes = []string{"NOPERM", "MOVED", "ASK", "WRONGTYPE"}
 
 // readFleetSize reads the number of nodes that one node has recorded in its epoch key.
 func readFleetSize(client *redis.Client) fleetSizeReply {
 	reply := fleetSizeReply{addr: client.Options().Addr}
 	text, err := client.Get(context.Background(), keyspace.Epoch).Result()
-	for _, prefix := range epochUnreadablePrefixes {
+	for _, prefix := range epochUnreadableErrorPrefixes {
 		if redis.HasErrorPrefix(err, prefix) {
 			return reply
 		}

@@ -25,8 +25,8 @@ const (
 	maxFailuresAfterQuarantineSeen = 10
 )
 
-// quarantineSlack is how long AwaitQuarantine keeps waiting after the quarantine should have ended.
-const quarantineSlack = 10 * time.Second
+// extraWaitAfterQuarantine is how long AwaitQuarantine keeps waiting after the quarantine should have ended.
+const extraWaitAfterQuarantine = 10 * time.Second
 
 // quarantineNotice explains the wait to the user. It does not advise running init now, because init
 // refuses nodes whose quarantine has begun.
@@ -63,7 +63,7 @@ func AwaitQuarantine(ctx context.Context, locker *redlock.Locker, fleetSize int,
 			fmt.Fprintf(out, quarantineNotice, max(time.Second, left.Round(time.Second)))
 		}
 		longestAnnounced = max(longestAnnounced, left)
-		if time.Since(began) > longestAnnounced+quarantineSlack {
+		if time.Since(began) > longestAnnounced+extraWaitAfterQuarantine {
 			return fmt.Errorf("redlock: gave up waiting, since the quarantine has begun again: %w", err)
 		}
 	}

@@ -31,8 +31,8 @@ type Command struct {
 }
 
 const (
-	// embeddedNodes is the number of nodes that the demo starts in this process if the user gives none.
-	embeddedNodes = 5
+	// embeddedNodeCount is the number of nodes that the demo starts in this process if the user gives none.
+	embeddedNodeCount = 5
 	// lockerCount is the number of Lockers over which the workers are spread.
 	lockerCount = 2
 	// keyPrefix is the prefix of the Redis keys of all the demo's locks.
@@ -54,8 +54,8 @@ func (c *Command) Run(streams cli.Streams) int {
 	ctx, stopCatchingSignals := cli.InterruptContext()
 	defer stopCatchingSignals()
 	d := newDemo(*c)
-	if d.embedded {
-		fleet, err := redlocktest.Start(embeddedNodes)
+	if d.nodesRunInProcess {
+		fleet, err := redlocktest.Start(embeddedNodeCount)
 		if err != nil {
 			return streams.Fail(err)
 		}
@@ -64,13 +64,14 @@ func (c *Command) Run(streams cli.Streams) int {
 		d.Nodes = fleet.URLs()
 	}
 	d.dial = func(opts ...redlock.Option) (*redlock.Locker, error) { return redlock.Open(d.Nodes, opts...) }
-	// play stops catching signals when the workers are done, so that Ctrl-C then ends the process at once.
-	return d.play(ctx, streams, stopCatchingSignals)
+	// runAndPrintSummary stops catching signals when the workers are done, so that Ctrl-C then ends the process
+	// at once.
+	return d.runAndPrintSummary(ctx, streams, stopCatchingSignals)
 }
 
-// play runs the demo from start to end, and returns the exit status. It calls onWorkersDone when only
+// runAndPrintSummary runs the demo from start to end, and returns the exit status. It calls onWorkersDone when only
 // the summary remains.
-func (d *demo) play(ctx context.Context, streams cli.Streams, onWorkersDone func()) int {
+func (d *demo) runAndPrintSummary(ctx context.Context, streams cli.Streams, onWorkersDone func()) int {
 	err := d.prepareNodes(ctx, streams.Stderr)
 	if ctx.Err() != nil {
 		return streams.Failf(cli.ExitNoResult, "redlock: interrupted")
@@ -91,8 +92,8 @@ func (d *demo) play(ctx context.Context, streams cli.Streams, onWorkersDone func
 	state, _ := lockers[0].Inspect(ctx, exclusiveNames[0])
 	forceUnlock := lockers[0].ForceUnlock
 	driveNodes := d.injectFaults
-	if !d.embedded {
-		if err := d.checkPermanentFault(ctx, lockers[0]); err != nil {
+	if !d.nodesRunInProcess {
+		if err := d.checkMajorityHasNoPermanentFault(ctx, lockers[0]); err != nil {
 			return streams.Fail(err)
 		}
 		forceUnlock = nil
@@ -101,9 +102,9 @@ func (d *demo) play(ctx context.Context, streams cli.Streams, onWorkersDone func
 	// Every lock value of this run ends in runTag. The final search for leftover keys uses the tag to ignore the
 	// locks of other demos.
 	runTag := "demo-" + rand.Text()
-	d.begin(state.Nodes)
+	d.startClockWithNodesUp(state.Nodes)
 	page, stopScreen := d.startScreen(streams.Stdout)
-	d.runWorkers(ctx, d.acquireThrough(lockers, runTag), forceUnlock, driveNodes)
+	d.runWorkers(ctx, d.newAcquireFunc(lockers, runTag), forceUnlock, driveNodes)
 	stopScreen()
 	onWorkersDone()
 	return d.printSummary(page, awaitNoLeftovers(lockers[0], runTag, d.TTL))

@@ -19,18 +19,18 @@ type demo struct {
 	Command
 	// seed is the random seed from which the faults and the choices of the workers are derived.
 	seed uint64
-	// embedded is true if the demo has started its own nodes. Only such nodes get faults.
-	embedded bool
+	// nodesRunInProcess is true if the demo has started its own nodes. Only such nodes get faults.
+	nodesRunInProcess bool
 	// fleet holds the nodes that the demo has started in this process. It is nil if the user has given nodes.
 	fleet *redlocktest.Fleet
 	// dial opens a Locker for the nodes. Tests replace it to run in simulated time.
 	dial func(...redlock.Option) (*redlock.Locker, error)
 	// nodeTimeout is how long a node has to answer a request.
 	nodeTimeout time.Duration
-	// waitLimit is how long a worker waits for a lock before it gives up.
-	waitLimit time.Duration
-	// restFactor multiplies the pauses of the workers between locks. It is above 1 on a busy machine.
-	restFactor time.Duration
+	// lockWaitTimeout is how long a worker waits for a lock before it gives up.
+	lockWaitTimeout time.Duration
+	// workerPauseMultiplier multiplies the pauses of the workers between locks. It is above 1 on a busy machine.
+	workerPauseMultiplier time.Duration
 
 	// mu guards all fields below. Methods whose names end in Locked must be called with mu held.
 	mu    sync.Mutex
@@ -51,16 +51,16 @@ type demo struct {
 	overlapChecker *check.Overlap
 	// tokenChecker finds fencing tokens that do not rise.
 	tokenChecker *check.Tokens
-	// loggedTexts is the set of messages about violations and quarantines that were already logged. It keeps each
-	// of them from being logged twice.
-	loggedTexts map[string]bool
+	// alreadyLoggedMessages is the set of messages about violations and quarantines that were already logged. It keeps
+	// each of them from being logged twice.
+	alreadyLoggedMessages map[string]bool
 	stats
 }
 
 // nameStatus is what the screen shows for one lock name.
 type nameStatus struct {
-	// believedUntil maps a worker's number to the time at which that worker expects its lock to expire.
-	believedUntil map[int]time.Duration
+	// expectedExpiryByWorker maps a worker's number to the time at which that worker expects its lock to expire.
+	expectedExpiryByWorker map[int]time.Duration
 	// lastWorker is the number of the worker that acquired the name last, or 0 if none has.
 	lastWorker   int
 	acquisitions int
@@ -81,24 +81,24 @@ func newDemo(command Command) *demo {
 	// The header tells the checkers what to verify: rising fencing tokens, and mutual exclusion.
 	promises := history.Header{Tokens: true, Leases: true}
 	d := &demo{
-		Command:        command,
-		seed:           cli.SeedOrRandom(command.Seed),
-		embedded:       len(command.Nodes) == 0,
-		waitLimit:      500 * time.Millisecond,
-		restFactor:     1,
-		statusByName:   map[string]*nameStatus{},
-		overlapChecker: check.NewOverlap(promises),
-		tokenChecker:   check.NewTokens(promises),
-		loggedTexts:    map[string]bool{},
+		Command:               command,
+		seed:                  cli.SeedOrRandom(command.Seed),
+		nodesRunInProcess:     len(command.Nodes) == 0,
+		lockWaitTimeout:       500 * time.Millisecond,
+		workerPauseMultiplier: 1,
+		statusByName:          map[string]*nameStatus{},
+		overlapChecker:        check.NewOverlap(promises),
+		tokenChecker:          check.NewTokens(promises),
+		alreadyLoggedMessages: map[string]bool{},
 	}
 	for _, name := range displayedNames {
-		d.statusByName[name] = &nameStatus{believedUntil: map[int]time.Duration{}}
+		d.statusByName[name] = &nameStatus{expectedExpiryByWorker: map[int]time.Duration{}}
 	}
 	return d
 }
 
-// begin starts the clock of the run, with all the given nodes shown as up.
-func (d *demo) begin(nodes []redlock.NodeState) {
+// startClockWithNodesUp starts the clock of the run, with all the given nodes shown as up.
+func (d *demo) startClockWithNodesUp(nodes []redlock.NodeState) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.start = time.Now()
@@ -131,7 +131,7 @@ func (d *demo) logfLocked(style display.Style, format string, args ...any) {
 // errorText returns the message of a library error. For embedded nodes it cuts off the list of per-node errors.
 // The demo has caused those faults itself, and shows them anyway.
 func (d *demo) errorText(err error) string {
-	if !d.embedded {
+	if !d.nodesRunInProcess {
 		return err.Error()
 	}
 	summary, _, _ := strings.Cut(err.Error(), ";")

@@ -28,7 +28,7 @@ func simulate(t *testing.T, d Command, meanwhile func(*redlocktest.Fleet)) (text
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		sim := newDemo(d)
-		sim.fleet = redlocktest.New(t, embeddedNodes, redlocktest.Piped())
+		sim.fleet = redlocktest.New(t, embeddedNodeCount, redlocktest.Piped())
 		sim.dial = func(opts ...redlock.Option) (*redlock.Locker, error) {
 			return redlock.New(sim.fleet.Clients(), opts...)
 		}
@@ -41,7 +41,7 @@ func simulate(t *testing.T, d Command, meanwhile func(*redlocktest.Fleet)) (text
 			interrupt()
 		}()
 		var out strings.Builder
-		status := sim.play(ctx, cli.Streams{Stdout: &out, Stderr: &out}, func() {})
+		status := sim.runAndPrintSummary(ctx, cli.Streams{Stdout: &out, Stderr: &out}, func() {})
 		text = fmt.Sprint(&out, "exit ", status)
 		<-ctx.Done()
 	})
@@ -61,7 +61,7 @@ func TestDemoShowsAll(t *testing.T) {
 }
 
 // userNodes makes a simulated demo treat its nodes as the user's nodes.
-var userNodes = make(connect.NodeList, embeddedNodes)
+var userNodes = make(connect.NodeList, embeddedNodeCount)
 
 // New nodes of the user grant no lock before their quarantine is over,
 // however long that is, and the run has its whole duration afterwards.
@@ -187,9 +187,9 @@ func brokenRule(faults []fault.Fault, d, ttl time.Duration) string {
 		switch {
 		case f.For <= 0 || f.At < min(d, 10*time.Second)/20 || f.At+f.For > d:
 			return "a fault out of time"
-		case same > 1 || empty > 1 || mute > quorum.Majority(embeddedNodes):
+		case same > 1 || empty > 1 || mute > quorum.Majority(embeddedNodeCount):
 			return fmt.Sprintf("at %v: %d faults of one node, %d nodes empty, %d down", f.At, same, empty, mute)
-		case mute == quorum.Majority(embeddedNodes) && f.Kind != fault.Slow && f.At >= over:
+		case mute == quorum.Majority(embeddedNodeCount) && f.Kind != fault.Slow && f.At >= over:
 			outages, over = outages+1, f.At+min(d, 10*time.Second)/4
 		}
 		whole = whole || f.Kind == fault.KillEmpty && end(f) <= d

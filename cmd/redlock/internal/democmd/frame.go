@@ -33,7 +33,7 @@ func (d *demo) frameLocked(width, height int) []display.Line {
 // headerLine shows the progress and the settings of the run.
 func (d *demo) headerLine(now time.Duration) display.Line {
 	faults := display.Normal.Sprintf("your nodes, no faults injected")
-	if d.embedded {
+	if d.nodesRunInProcess {
 		faults = display.Bold.Sprintf("seed %d", d.seed)
 	}
 	return display.Line{
@@ -65,7 +65,7 @@ func (d *demo) nodeLinesLocked(now time.Duration) []display.Line {
 		case n.condition == conditionQuarantined:
 			line = append(line, detailTab, display.Dim.Sprintf("over, catching up"))
 		case n.condition != conditionUp:
-			line = append(line, detailTab, display.Dim.Sprintf("for %.1fs", (now-n.since).Seconds()))
+			line = append(line, detailTab, display.Dim.Sprintf("for %.1fs", (now-n.conditionBeganAt).Seconds()))
 		}
 		lines = append(lines, line)
 	}
@@ -126,8 +126,8 @@ func (d *demo) nameLinesLocked(now time.Duration) []display.Line {
 func (s *nameStatus) holderCells(now, ttl time.Duration) display.Line {
 	var holders []string
 	var validityLeft time.Duration
-	for _, workerNumber := range slices.Sorted(maps.Keys(s.believedUntil)) {
-		if until := s.believedUntil[workerNumber]; until > now {
+	for _, workerNumber := range slices.Sorted(maps.Keys(s.expectedExpiryByWorker)) {
+		if until := s.expectedExpiryByWorker[workerNumber]; until > now {
 			holders = append(holders, fmt.Sprintf("w%d", workerNumber))
 			validityLeft = until - now
 		}
@@ -154,12 +154,12 @@ func progressBar(part, whole time.Duration, columns int) string {
 }
 
 // availabilityLineLocked shows the availability so far, and a small bar chart of the latest acquisitions. Each bar
-// covers 100 ms (bucketLength). An interval without any acquisition is shown as a cross.
+// covers 100 ms (availabilityInterval). An interval without any acquisition is shown as a cross.
 func (d *demo) availabilityLineLocked(now time.Duration, width int) display.Line {
 	_, _, percent := d.availability(min(now, d.Duration))
 	label := display.Dim.Sprintf("  available %.1f %%  ", percent)
 	freeColumns := max(0, width-len(label.Text)-2)
-	buckets := d.completeBuckets(now)
+	buckets := d.acquisitionsPerEndedInterval(now)
 	buckets = buckets[max(0, len(buckets)-freeColumns):]
 	levels := []rune("▁▂▃▄▅▆▇█")
 	line := display.Line{label}

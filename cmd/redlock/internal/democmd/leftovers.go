@@ -15,16 +15,16 @@ import (
 
 // leftoverReport is the row of the summary that says how many keys of the run remain on the nodes.
 type leftoverReport struct {
-	figure      display.Span
-	explanation string
+	styledKeyCount display.Span
+	explanation    string
 }
 
 // leftoverCount is the result of one search for keys of the run.
 type leftoverCount struct {
 	// keys is the number of keys found. A lock that remains on three nodes counts three times.
 	keys int
-	// silentNodes is the number of nodes that did not answer.
-	silentNodes int
+	// unansweringNodeCount is the number of nodes that did not answer.
+	unansweringNodeCount int
 	// fleetSize is the number of nodes that were asked.
 	fleetSize int
 }
@@ -36,7 +36,7 @@ func awaitNoLeftovers(locker *redlock.Locker, runTag string, timeout time.Durati
 	for {
 		found := countLeftovers(locker, runTag)
 		elapsed := time.Since(began)
-		if found.keys == 0 && found.silentNodes == 0 || elapsed >= timeout {
+		if found.keys == 0 && found.unansweringNodeCount == 0 || elapsed >= timeout {
 			return found.report(elapsed)
 		}
 		time.Sleep(20 * time.Millisecond)
@@ -47,12 +47,14 @@ func awaitNoLeftovers(locker *redlock.Locker, runTag string, timeout time.Durati
 func (c leftoverCount) report(elapsed time.Duration) leftoverReport {
 	when := display.Duration(elapsed) + " after the last unlock"
 	switch {
-	case c.silentNodes == 0 && c.keys == 0:
-		return leftoverReport{figure: violationCount(0), explanation: fmt.Sprintf("on all %d nodes, %s", c.fleetSize, when)}
-	case c.silentNodes == 0:
+	case c.unansweringNodeCount == 0 && c.keys == 0:
 		return leftoverReport{
-			figure:      violationCount(c.keys),
-			explanation: fmt.Sprintf("on %d nodes, still %s", c.fleetSize, when),
+			styledKeyCount: formatViolationCount(0), explanation: fmt.Sprintf("on all %d nodes, %s", c.fleetSize, when),
+		}
+	case c.unansweringNodeCount == 0:
+		return leftoverReport{
+			styledKeyCount: formatViolationCount(c.keys),
+			explanation:    fmt.Sprintf("on %d nodes, still %s", c.fleetSize, when),
 		}
 	}
 	figure := display.Red.Sprintf("unknown")
@@ -60,8 +62,8 @@ func (c leftoverCount) report(elapsed time.Duration) leftoverReport {
 		figure = display.Red.Sprintf("%s or more", display.Number(c.keys))
 	}
 	return leftoverReport{
-		figure:      figure,
-		explanation: fmt.Sprintf("%d of %d nodes not seen, %s", c.silentNodes, c.fleetSize, when),
+		styledKeyCount: figure,
+		explanation:    fmt.Sprintf("%d of %d nodes not seen, %s", c.unansweringNodeCount, c.fleetSize, when),
 	}
 }
 
@@ -83,7 +85,7 @@ func countLeftovers(locker *redlock.Locker, runTag string) leftoverCount {
 			}
 		}
 	}
-	found.silentNodes = len(silent)
+	found.unansweringNodeCount = len(silent)
 	return found
 }
 

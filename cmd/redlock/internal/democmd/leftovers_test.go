@@ -27,7 +27,7 @@ func TestLeftovers(t *testing.T) {
 	want := func(runTag, pattern string) {
 		t.Helper()
 		report := awaitNoLeftovers(locker, runTag, 0)
-		clitest.WantAll(t, report.figure.Text+" "+report.explanation, pattern)
+		clitest.WantAll(t, report.styledKeyCount.Text+" "+report.explanation, pattern)
 	}
 
 	reader, err := locker.RLock(ctx, sharedName, redlock.Meta("demo-reads"))

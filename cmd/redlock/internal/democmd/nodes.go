@@ -65,8 +65,8 @@ var faultDescriptions = [...]faultDescription{
 type nodeStatus struct {
 	addr      string
 	condition nodeCondition
-	// since is when the node entered its condition.
-	since time.Duration
+	// conditionBeganAt is when the node entered its condition.
+	conditionBeganAt time.Duration
 	// quarantineEnd is when the quarantine of a quarantined node ends.
 	quarantineEnd time.Duration
 	// quarantineBegan is true once a Locker has connected to the restarted node. That first contact starts the
@@ -88,7 +88,9 @@ func (d *demo) votingNodesLocked() int {
 // setConditionLocked changes the condition of the node with index i, and logs the cause. It also logs
 // when the change loses or restores the majority.
 func (d *demo) setConditionLocked(i int, condition nodeCondition, cause display.Span) {
-	d.nodes[i] = nodeStatus{addr: d.nodes[i].addr, condition: condition, since: d.now(), quarantineEnd: d.now() + d.TTL}
+	d.nodes[i] = nodeStatus{
+		addr: d.nodes[i].addr, condition: condition, conditionBeganAt: d.now(), quarantineEnd: d.now() + d.TTL,
+	}
 	d.logfLocked(cause.Style, "node %d: %s", i+1, cause.Text)
 	voting := d.votingNodesLocked()
 	majority := quorum.Majority(len(d.nodes))
@@ -105,31 +107,31 @@ func (d *demo) setConditionLocked(i int, condition nodeCondition, cause display.
 // suite ends all faults that are still active.
 func (d *demo) injectFaults(ctx context.Context) {
 	discardingLog := history.NewLogAt(d.start, func(history.Record) {})
-	target := recordingTarget{Target: &procs.Nodes{Fleet: d.fleet}, demo: d}
+	target := recordingFaultInjector{Target: &procs.Nodes{Fleet: d.fleet}, demo: d}
 	nemesis.Run(ctx, target, planFaults(d.seed, d.Duration, d.TTL), discardingLog)
 }
 
-// recordingTarget applies faults to nodes, and records each one in the demo. Its methods take node
+// recordingFaultInjector applies faults to nodes, and records each one in the demo. Its methods take node
 // numbers that begin at 1.
-type recordingTarget struct {
+type recordingFaultInjector struct {
 	nemesis.Target
 	demo *demo
 }
 
-func (t recordingTarget) Begin(ctx context.Context, f fault.Fault, nodeNumber int) error {
+func (t recordingFaultInjector) Begin(ctx context.Context, f fault.Fault, nodeNumber int) error {
 	err := t.Target.Begin(ctx, f, nodeNumber)
 	t.demo.recordFaultBegan(nodeNumber-1, f.Kind, err)
 	return err
 }
 
-func (t recordingTarget) End(ctx context.Context, f fault.Fault, nodeNumber int) error {
+func (t recordingFaultInjector) End(ctx context.Context, f fault.Fault, nodeNumber int) error {
 	err := t.Target.End(ctx, f, nodeNumber)
 	t.demo.recordFaultEnded(nodeNumber-1, f.Kind, err)
 	return err
 }
 
-// faultIndex returns the index of a kind of fault in faultDescriptions.
-func faultIndex(kind fault.Kind) int {
+// indexInFaultDescriptions returns the index of a kind of fault in faultDescriptions.
+func indexInFaultDescriptions(kind fault.Kind) int {
 	return slices.IndexFunc(faultDescriptions[:], func(f faultDescription) bool { return f.kind == kind })
 }
 
@@ -137,12 +139,12 @@ func faultIndex(kind fault.Kind) int {
 func (d *demo) recordFaultBegan(i int, kind fault.Kind, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	description := faultDescriptions[faultIndex(kind)]
+	description := faultDescriptions[indexInFaultDescriptions(kind)]
 	if err != nil {
 		d.logfLocked(display.Red, "node %d: cannot %s: %v", i+1, description.beginVerb, err)
 		return
 	}
-	d.faultsByKind[faultIndex(kind)]++
+	d.faultsByKind[indexInFaultDescriptions(kind)]++
 	d.setConditionLocked(i, description.condition, description.condition.style.Sprintf("%s", description.beginVerb))
 }
 
@@ -150,12 +152,12 @@ func (d *demo) recordFaultBegan(i int, kind fault.Kind, err error) {
 func (d *demo) recordFaultEnded(i int, kind fault.Kind, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	endVerb := faultDescriptions[faultIndex(kind)].endVerb
+	endVerb := faultDescriptions[indexInFaultDescriptions(kind)].endVerb
 	switch {
 	case err != nil:
 		d.logfLocked(display.Red, "node %d: cannot %s: %v", i+1, endVerb, err)
 	case kind == fault.KillEmpty:
-		d.emptyRestarts++
+		d.restartsWithoutData++
 		d.setConditionLocked(i, conditionQuarantined, display.Yellow.Sprintf("%s", endVerb))
 	default:
 		d.setConditionLocked(i, conditionUp, display.Green.Sprintf("%s", endVerb))
@@ -167,7 +169,7 @@ func (d *demo) recordFaultEnded(i int, kind fault.Kind, err error) {
 func (d *demo) onLockerEvent(_ context.Context, e redlock.Event) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if !d.embedded {
+	if !d.nodesRunInProcess {
 		d.logUserNodeQuarantineLocked(e)
 		return
 	}
@@ -185,7 +187,7 @@ func (d *demo) onLockerEvent(_ context.Context, e redlock.Event) {
 		n.quarantineEnd = d.now() + d.TTL
 	case e.Kind == redlock.NodeSettled:
 		d.quarantinesEnded++
-		cause := display.Green.Sprintf("votes again, %s after the restart", display.Duration(d.now()-n.since))
+		cause := display.Green.Sprintf("votes again, %s after the restart", display.Duration(d.now()-n.conditionBeganAt))
 		if e.Err != nil {
 			cause = display.Yellow.Sprintf("%s: %v", cause.Text, e.Err)
 		}
@@ -199,8 +201,8 @@ func (d *demo) logUserNodeQuarantineLocked(e redlock.Event) {
 		return
 	}
 	text := e.Node + " is in quarantine: it may have forgotten locks, and votes by itself afterwards"
-	if !d.loggedTexts[text] {
-		d.loggedTexts[text] = true
+	if !d.alreadyLoggedMessages[text] {
+		d.alreadyLoggedMessages[text] = true
 		d.logfLocked(display.Yellow, "%s", text)
 	}
 }

@@ -28,7 +28,7 @@ const (
 func (d *demo) openLocker(nodeTimeout time.Duration, opts ...redlock.Option) (*redlock.Locker, error) {
 	maxTTL := max(d.MaxTTL, d.TTL)
 	minQuarantine := connect.DefaultMaxTTL
-	if d.embedded {
+	if d.nodesRunInProcess {
 		// No other client holds longer locks on embedded nodes. So a restarted node needs only a short quarantine,
 		// and the viewer can see it end.
 		maxTTL = d.TTL
@@ -50,12 +50,12 @@ func (d *demo) prepareNodes(ctx context.Context, stderr io.Writer) error {
 		return err
 	}
 	defer locker.Close()
-	if d.embedded {
+	if d.nodesRunInProcess {
 		d.bootstrap(ctx, locker)
 	} else if err := connect.AwaitQuarantine(ctx, locker, len(d.Nodes), "", stderr); err != nil {
 		return err
 	}
-	d.calibrate(ctx, locker)
+	d.adaptTimeoutsToMachineSpeed(ctx, locker)
 	return nil
 }
 
@@ -72,13 +72,13 @@ func (d *demo) bootstrap(ctx context.Context, locker *redlock.Locker) {
 	}
 }
 
-// calibrate adapts the demo to the speed of the machine, so that a busy machine does not look like a fault. It
-// measures the slowest acquisition under as many callers as there will be workers. From that it sets the node
+// adaptTimeoutsToMachineSpeed adapts the demo to the speed of the machine, so that a busy machine does not look like a
+// fault. It measures the slowest acquisition under as many callers as there will be workers. From that it sets the node
 // timeout, how long workers wait, and how long they rest.
-func (d *demo) calibrate(ctx context.Context, locker *redlock.Locker) {
-	slowestByCaller := make([]time.Duration, d.Workers+len(specialRoles))
-	// Errors are ignored here. A node that does not vote yet will do so later, and checkPermanentFault reports
-	// faults that last.
+func (d *demo) adaptTimeoutsToMachineSpeed(ctx context.Context, locker *redlock.Locker) {
+	slowestByCaller := make([]time.Duration, d.Workers+len(extraWorkerRoles))
+	// Errors are ignored here. A node that does not vote yet will do so later, and checkMajorityHasNoPermanentFault
+	// reports faults that last.
 	_, _ = load.Run(len(slowestByCaller), calibrationTime, func(caller int) (time.Duration, error) {
 		began := time.Now()
 		lock, err := locker.TryLock(ctx, "fit-"+strconv.Itoa(caller))
@@ -91,10 +91,10 @@ func (d *demo) calibrate(ctx context.Context, locker *redlock.Locker) {
 	slowest := slices.Max(slowestByCaller)
 	libraryDefault := max(10*time.Millisecond, min(d.TTL/20, connect.LockTimeout))
 	d.nodeTimeout = max(libraryDefault, min(timeoutSafetyFactor*slowest, d.maxNodeTimeout()))
-	d.waitLimit = max(d.waitLimit, 3*d.nodeTimeout)
-	if d.embedded {
+	d.lockWaitTimeout = max(d.lockWaitTimeout, 3*d.nodeTimeout)
+	if d.nodesRunInProcess {
 		// Embedded nodes are slow only if this machine is busy, so the workers should put less load on it.
-		d.restFactor = min(1+slowest/maxLatencyWhenIdle, 20)
+		d.workerPauseMultiplier = min(1+slowest/maxLatencyWhenIdle, 20)
 	}
 	if slowest > libraryDefault/3 {
 		d.logf(display.Yellow, "slow nodes, or a busy machine: a lock took %s, so that a node has %s to answer",
@@ -102,10 +102,10 @@ func (d *demo) calibrate(ctx context.Context, locker *redlock.Locker) {
 	}
 }
 
-// checkPermanentFault returns an error if a majority of the nodes has a fault that waiting cannot cure.
+// checkMajorityHasNoPermanentFault returns an error if a majority of the nodes has a fault that waiting cannot cure.
 // Lock fails at once in that case, whereas it waits through all other faults.
-func (d *demo) checkPermanentFault(ctx context.Context, locker *redlock.Locker) error {
-	ctx, cancel := context.WithTimeout(ctx, d.waitLimit)
+func (d *demo) checkMajorityHasNoPermanentFault(ctx context.Context, locker *redlock.Locker) error {
+	ctx, cancel := context.WithTimeout(ctx, d.lockWaitTimeout)
 	defer cancel()
 	lock, err := locker.Lock(ctx, longHoldName)
 	switch {

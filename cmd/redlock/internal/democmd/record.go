@@ -24,7 +24,7 @@ func (d *demo) recordWaitStarted() {
 // recordAcquired records a successful acquisition. It returns how often the name has been acquired, or 0 if the
 // name is not on the screen. Only ordinary workers (rolePlain) count towards wait times and availability, because
 // the other roles are expected to wait longer.
-func (d *demo) recordAcquired(h hold) (timesAcquired int) {
+func (d *demo) recordAcquired(h lockAttempt) (timesAcquired int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.waiting--
@@ -34,14 +34,14 @@ func (d *demo) recordAcquired(h hold) (timesAcquired int) {
 			status.acquisitions++
 			status.lastWorker = h.Client
 			status.lastToken = h.Token
-			status.believedUntil[h.Client] = h.Until
+			status.expectedExpiryByWorker[h.Client] = h.Until
 			timesAcquired = status.acquisitions
 		}
 	}
 	if h.role == rolePlain {
 		if d.outageLogged {
 			d.logfLocked(display.Green, "recovered: w%d got %q, %s after the last acquisition",
-				h.Client, h, display.Duration(h.Return-d.lastAcquisition))
+				h.Client, h, display.Duration(h.Return-d.lastAcquisitionAt))
 		}
 		d.outageLogged = false
 		d.addAcquisition(h.Return, h.Return-h.Call)
@@ -50,13 +50,13 @@ func (d *demo) recordAcquired(h hold) (timesAcquired int) {
 }
 
 // recordGaveUp records that Lock has failed. A nil error means that the end of the run interrupted the call.
-func (d *demo) recordGaveUp(h hold, err error) {
+func (d *demo) recordGaveUp(h lockAttempt, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.waiting--
 	switch {
 	case errors.Is(err, redlock.ErrHeld):
-		d.gaveUpHeld++
+		d.gaveUpHeldByOther++
 	case errors.Is(err, redlock.ErrNoQuorum):
 		d.gaveUpNoQuorum++
 		// Only the first failure of an outage is logged. The outage lasts until a worker gets a lock again.
@@ -74,19 +74,19 @@ func (d *demo) recordGaveUp(h hold, err error) {
 }
 
 // recordValidity records until when a worker believes that it holds its lock. A time of 0 means "no longer".
-func (d *demo) recordValidity(h hold, until time.Duration) {
+func (d *demo) recordValidity(h lockAttempt, until time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, name := range h.names {
 		if status := d.statusByName[name]; status != nil {
-			status.believedUntil[h.Client] = until
+			status.expectedExpiryByWorker[h.Client] = until
 		}
 	}
 }
 
 // recordHoldEnded records the period in which a worker held a lock. The worker calls it just before Unlock. The
 // checkers of the chaos suite then compare that period with all earlier ones.
-func (d *demo) recordHoldEnded(h hold) {
+func (d *demo) recordHoldEnded(h lockAttempt) {
 	d.recordValidity(h, 0)
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -118,8 +118,8 @@ func (d *demo) logFindingsLocked(result check.Result) (violations int) {
 		violations += count
 	}
 	for _, finding := range result.Findings {
-		if !d.loggedTexts[finding.Text] {
-			d.loggedTexts[finding.Text] = true
+		if !d.alreadyLoggedMessages[finding.Text] {
+			d.alreadyLoggedMessages[finding.Text] = true
 			d.logfLocked(display.Red, "%s", describeFinding(finding))
 		}
 	}
@@ -152,7 +152,7 @@ func describeFinding(finding check.Finding) string {
 
 // recordUnlocked records the result of Unlock. The parameter forcedAt is when the simulated operator
 // deleted the lock, or 0 if that did not happen.
-func (d *demo) recordUnlocked(h hold, forcedAt time.Duration, err error) {
+func (d *demo) recordUnlocked(h lockAttempt, forcedAt time.Duration, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	switch {

@@ -27,7 +27,7 @@ func withSimulatedDemo(t *testing.T, play func(*testing.T, *demo)) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDemo(Command{Duration: 15 * time.Second, Seed: new(uint64(42)), Workers: 8, TTL: 2 * time.Second})
 		d.onLockerEvent(t.Context(), redlock.Event{Kind: redlock.NodeUp, Node: "n2"}) // An event before the start must be harmless.
-		d.begin([]redlock.NodeState{{Node: "n1"}, {Node: "n2"}, {Node: "n3"}, {Node: "n4"}, {Node: "n5"}})
+		d.startClockWithNodesUp([]redlock.NodeState{{Node: "n1"}, {Node: "n2"}, {Node: "n3"}, {Node: "n4"}, {Node: "n5"}})
 		play(t, d)
 	})
 }
@@ -53,7 +53,7 @@ func TestQuarantine(t *testing.T) {
 		emit(redlock.NodeSettled, "elsewhere", "another 1.8s; 2")
 		emit(redlock.NodeSettled, "n2", "up; 3")
 		emit(redlock.NodeSettled, "n2", "up; 3")
-		clitest.WantAll(t, d.newPlainLog()()+fmt.Sprint(d.quarantinesEnded), `cut off\n.*quorum lost: 2 of 5 nodes vote, 3 needed\n`+
+		clitest.WantAll(t, d.newPlainLogRenderer()()+fmt.Sprint(d.quarantinesEnded), `cut off\n.*quorum lost: 2 of 5 nodes vote, 3 needed\n`+
 			`.*node 2: votes again, 500ms after the restart: rests on clocks\n.*quorum back: 3 of 5 nodes vote\n1\z`)
 	})
 }
@@ -61,7 +61,7 @@ func TestQuarantine(t *testing.T) {
 // Every failure is counted, and an outage is logged only once.
 func TestFailuresAreCounted(t *testing.T) {
 	withSimulatedDemo(t, func(t *testing.T, d *demo) {
-		c := hold{Record: history.Record{Client: 1, Return: time.Second}, role: rolePlain, names: exclusiveNames[:1]}
+		c := lockAttempt{Record: history.Record{Client: 1, Return: time.Second}, role: rolePlain, names: exclusiveNames[:1]}
 		silent := fmt.Errorf("%w; node n1: refused", redlock.ErrNoQuorum)
 		for _, err := range []error{nil, redlock.ErrHeld, silent, silent, io.EOF, io.EOF} {
 			d.recordGaveUp(c, err)
@@ -71,7 +71,7 @@ func TestFailuresAreCounted(t *testing.T) {
 		d.recordUnlocked(c, 0, redlock.ErrLost)
 		var out strings.Builder
 		d.printSummary(&display.Page{Out: &out}, leftoverReport{})
-		clitest.WantAll(t, d.newPlainLog()()+out.String(),
+		clitest.WantAll(t, d.newPlainLogRenderer()()+out.String(),
 			`\A.*\n.* w1 gave up on "accounts" after 1.00s: redlock: no quorum\n.* w1, "accounts": EOF\n`+
 				`.* recovered: w1 got "accounts", 1.00s after the last acquisition\n.* lock lost: w1, .*, not renewed in time\n\n`,
 			`^  gave up       5 .*: 2 no quorum, 1 held by another, 2 other errors\n  late releases 1 `, `^  losses        1 .*, 1 not renewed`)
@@ -120,7 +120,7 @@ func (p fakeLocker) play(t *testing.T, d *demo) (status int, text string) {
 	var n uint64
 	var deleteLongHold func()
 	semaphores := map[string]chan bool{}
-	take := func(ctx context.Context, c hold) (workload.Held, error) {
+	take := func(ctx context.Context, c lockAttempt) (workload.Held, error) {
 		key := fmt.Sprint(c.role, c.names)
 		mu.Lock()
 		semaphore := cmp.Or(semaphores[key], make(chan bool, p.capacity[c.role]))
@@ -168,7 +168,7 @@ func (p fakeLocker) play(t *testing.T, d *demo) (status int, text string) {
 	}
 	d.runWorkers(t.Context(), take, force, func(context.Context) {})
 	var out strings.Builder
-	return d.printSummary(&display.Page{Out: &out}, leftoverReport{}), d.newPlainLog()() + out.String()
+	return d.printSummary(&display.Page{Out: &out}, leftoverReport{}), d.newPlainLogRenderer()() + out.String()
 }
 
 // The demo fails for each kind of lock that admits too many holders or whose tokens do not rise, and only then.
@@ -230,7 +230,7 @@ func TestDemoDetectsBrokenLocks(t *testing.T) {
 				`OVERLAP: w\d+ and w\d+ and w\d+ held "uploads" at once for `},
 		},
 		"a pair beside others": {
-			locker: fakeLocker{capacity: map[role]int{rolePlain: 1, rolePair: 1}},
+			locker: fakeLocker{capacity: map[role]int{rolePlain: 1, roleTwoNames: 1}},
 			want:   []string{crowded, two, `^  pairs         [1-9]`},
 		},
 		"long holders": {
@@ -289,10 +289,10 @@ func TestFrame(t *testing.T) {
 		d.logfLocked(display.Red, "ERR \x1b[2Jgone\r\nnext\u009b31m%s", strings.Repeat(" long", 40))
 		time.Sleep(500 * ms)
 		*d.statusByName["accounts"] = nameStatus{
-			believedUntil: map[int]time.Duration{3: 5500 * ms}, lastWorker: 3, acquisitions: 1234, lastToken: 1795349074204255,
+			expectedExpiryByWorker: map[int]time.Duration{3: 5500 * ms}, lastWorker: 3, acquisitions: 1234, lastToken: 1795349074204255,
 		}
-		*d.statusByName["invoices"] = nameStatus{believedUntil: map[int]time.Duration{5: d.now()}, lastWorker: 5, acquisitions: 7}
-		*d.statusByName["orders"] = nameStatus{believedUntil: map[int]time.Duration{1: 5000 * ms, 8: 5000 * ms}, lastWorker: 8, lastToken: 12}
+		*d.statusByName["invoices"] = nameStatus{expectedExpiryByWorker: map[int]time.Duration{5: d.now()}, lastWorker: 5, acquisitions: 7}
+		*d.statusByName["orders"] = nameStatus{expectedExpiryByWorker: map[int]time.Duration{1: 5000 * ms, 8: 5000 * ms}, lastWorker: 8, lastToken: 12}
 		d.waiting = 5
 		d.acquisitionsByRole[rolePlain] = 60
 		d.overlaps = 1
@@ -323,8 +323,8 @@ func TestAvailability(t *testing.T) {
 		s.addAcquisition(at*time.Millisecond, time.Millisecond)
 	}
 	for at, want := range map[time.Duration]string{0: "0 0 0", 700: "3 7 42.8", 799: "3 7 42.8", 800: "4 8 50", 1000: "4 10 40"} {
-		if got := fmt.Sprint(s.availability(at * time.Millisecond)); got != want || s.longestGap != 320*time.Millisecond {
-			t.Errorf("after %d ms: %s, want %s; the longest gap is %v", at, got, want, s.longestGap)
+		if got := fmt.Sprint(s.availability(at * time.Millisecond)); got != want || s.longestAcquisitionGap != 320*time.Millisecond {
+			t.Errorf("after %d ms: %s, want %s; the longest gap is %v", at, got, want, s.longestAcquisitionGap)
 		}
 	}
 }

@@ -38,7 +38,7 @@ func supportsFullScreen(out io.Writer) bool {
 // A terminal gets a full-screen view that is redrawn in place. Any other output gets a plain log.
 func (d *demo) startScreen(out io.Writer) (page *display.Page, stop func()) {
 	page = &display.Page{Out: out}
-	render := d.newPlainLog()
+	render := d.newPlainLogRenderer()
 	var prologue, epilogue string
 	if supportsFullScreen(out) {
 		page = display.NewPage(out)
@@ -81,9 +81,9 @@ func (d *demo) renderFullScreen(page *display.Page, height int) string {
 	return cursorHome + strings.Join(rows, "\r\n") + eraseBelow
 }
 
-// newPlainLog returns a function that renders the demo for a pipe or a log file. Each call returns the
+// newPlainLogRenderer returns a function that renders the demo for a pipe or a log file. Each call returns the
 // lines that are new since the previous call: one for each event, and one with the totals every second.
-func (d *demo) newPlainLog() func() string {
+func (d *demo) newPlainLogRenderer() func() string {
 	introduction := []event{{message: d.describeSetup()}}
 	var lastTotalsSecond time.Duration
 	acquiredBefore := 0
@@ -113,8 +113,8 @@ func (d *demo) newPlainLog() func() string {
 func (d *demo) describeSetup() display.Span {
 	workers := fmt.Sprintf("%d workers on %d names and %d on %q through %d Lockers, TTL %s, for %s",
 		d.Workers, len(exclusiveNames), longHolderCount, longHoldName, lockerCount, d.TTL, d.Duration)
-	if d.embedded {
-		return display.Normal.Sprintf("%d embedded nodes, %s; seed %d", embeddedNodes, workers, d.seed)
+	if d.nodesRunInProcess {
+		return display.Normal.Sprintf("%d embedded nodes, %s; seed %d", embeddedNodeCount, workers, d.seed)
 	}
 	return display.Normal.Sprintf("nodes of yours: %d, %s; no faults injected, keys %s*", len(d.Nodes), workers, keyPrefix)
 }

@@ -7,9 +7,9 @@ import (
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
 )
 
-// bucketLength is the resolution at which availability is measured. The run is divided into buckets of
-// this length, and a bucket without any acquisition counts as unavailable.
-const bucketLength = 100 * time.Millisecond
+// availabilityInterval is the resolution at which availability is measured. The run is divided into intervals of
+// this length, and an interval without any acquisition counts as unavailable.
+const availabilityInterval = 100 * time.Millisecond
 
 // stats holds the totals of a demo. Its methods read no clock.
 type stats struct {
@@ -17,8 +17,8 @@ type stats struct {
 	waiting int
 	// gaveUpNoQuorum counts the attempts that failed because too few nodes answered.
 	gaveUpNoQuorum int
-	// gaveUpHeld counts the attempts that failed because another worker held the lock.
-	gaveUpHeld int
+	// gaveUpHeldByOther counts the attempts that failed because another worker held the lock.
+	gaveUpHeldByOther int
 	// gaveUpOther counts the attempts that failed with any other error.
 	gaveUpOther int
 	// lostLocks counts the locks that were lost while a worker held them.
@@ -44,43 +44,45 @@ type stats struct {
 
 	// faultsByKind counts the injected faults, in the order of faultDescriptions.
 	faultsByKind [len(faultDescriptions)]int
-	// emptyRestarts counts the restarts of nodes without their data.
-	emptyRestarts int
+	// restartsWithoutData counts the restarts of nodes without their data.
+	restartsWithoutData int
 	// quarantinesEnded counts how often a node voted again after a restart without its data.
 	quarantinesEnded int
 
 	// waitTimes is the distribution of the times that ordinary workers (rolePlain) waited for a lock.
 	waitTimes check.Spread
-	// buckets counts the acquisitions of ordinary workers (rolePlain) in each 100 ms interval of the run. It grows
-	// by 3 MB a day.
-	buckets []int32
-	// lastAcquisition is when an ordinary worker (rolePlain) last acquired a lock.
-	lastAcquisition time.Duration
-	// longestGap is the longest time between two acquisitions by ordinary workers (rolePlain).
-	longestGap time.Duration
+	// acquisitionsPerInterval counts the acquisitions of ordinary workers (rolePlain) in each 100 ms interval of the
+	// run. It grows by 3 MB a day.
+	acquisitionsPerInterval []int32
+	// lastAcquisitionAt is when an ordinary worker (rolePlain) last acquired a lock.
+	lastAcquisitionAt time.Duration
+	// longestAcquisitionGap is the longest time between two acquisitions by ordinary workers (rolePlain).
+	longestAcquisitionGap time.Duration
 }
 
 // addAcquisition records the time of an acquisition, and how long the worker waited for it. It is called only for
 // ordinary workers (rolePlain), which lock one name briefly.
 func (s *stats) addAcquisition(at, wait time.Duration) {
 	s.waitTimes.Take(wait)
-	s.completeBuckets(at + bucketLength)[at/bucketLength]++
-	s.longestGap = max(s.longestGap, at-s.lastAcquisition)
-	s.lastAcquisition = max(s.lastAcquisition, at)
+	s.acquisitionsPerEndedInterval(at + availabilityInterval)[at/availabilityInterval]++
+	s.longestAcquisitionGap = max(s.longestAcquisitionGap, at-s.lastAcquisitionAt)
+	s.lastAcquisitionAt = max(s.lastAcquisitionAt, at)
 }
 
-// completeBuckets returns the number of acquisitions in each 100 ms interval that has ended by the given time. It
-// extends s.buckets with zeros as needed.
-func (s *stats) completeBuckets(at time.Duration) []int32 {
-	count := int(at / bucketLength)
-	s.buckets = append(s.buckets, make([]int32, max(0, count-len(s.buckets)))...)
-	return s.buckets[:count]
+// acquisitionsPerEndedInterval returns the number of acquisitions in each 100 ms interval that has ended by the given
+// time. It extends s.acquisitionsPerInterval with zeros as needed.
+func (s *stats) acquisitionsPerEndedInterval(at time.Duration) []int32 {
+	count := int(at / availabilityInterval)
+	s.acquisitionsPerInterval = append(
+		s.acquisitionsPerInterval, make([]int32, max(0, count-len(s.acquisitionsPerInterval)))...,
+	)
+	return s.acquisitionsPerInterval[:count]
 }
 
 // availability looks at the 100 ms intervals that have ended by the given time. It returns how many had an
 // acquisition, how many there are, and the percentage. The percentage is rounded down, so 100 means all.
 func (s *stats) availability(at time.Duration) (available, total int, percent float64) {
-	for _, acquisitions := range s.completeBuckets(at) {
+	for _, acquisitions := range s.acquisitionsPerEndedInterval(at) {
 		if acquisitions > 0 {
 			available++
 		}
@@ -90,7 +92,7 @@ func (s *stats) availability(at time.Duration) (available, total int, percent fl
 }
 
 // failedAttempts returns the number of attempts that ended without the lock.
-func (s *stats) failedAttempts() int { return s.gaveUpNoQuorum + s.gaveUpHeld + s.gaveUpOther }
+func (s *stats) failedAttempts() int { return s.gaveUpNoQuorum + s.gaveUpHeldByOther + s.gaveUpOther }
 
 // sharedAcquisitions returns the number of acquisitions that allow other holders at the same time.
 func (s *stats) sharedAcquisitions() int {

@@ -16,11 +16,11 @@ func (t summaryTable) row(label string, figure display.Span, format string, args
 	t.page.Line(display.Normal.Sprintf("  %-14s", label), figure, display.Tab(27), display.Dim.Sprintf(format, args...))
 }
 
-// neutralCount formats a count that is neither good nor bad.
-func neutralCount(n int) display.Span { return display.Normal.Sprintf("%s", display.Number(n)) }
+// formatNeutralCount formats a count that is neither good nor bad.
+func formatNeutralCount(n int) display.Span { return display.Normal.Sprintf("%s", display.Number(n)) }
 
-// violationCount formats a count that must be zero, in green if it is and in red otherwise.
-func violationCount(n int) display.Span {
+// formatViolationCount formats a count that must be zero, in green if it is and in red otherwise.
+func formatViolationCount(n int) display.Span {
 	if n == 0 {
 		return display.Green.Sprintf("0")
 	}
@@ -38,8 +38,8 @@ func (d *demo) printSummary(page *display.Page, leftovers leftoverReport) int {
 	d.printSafetyRowsLocked(table)
 	d.printLivenessRowsLocked(table)
 	d.printFaultRowsLocked(table)
-	table.row("keys left", leftovers.figure, "%s", leftovers.explanation)
-	if d.embedded {
+	table.row("keys left", leftovers.styledKeyCount, "%s", leftovers.explanation)
+	if d.nodesRunInProcess {
 		page.Line(display.Dim.Sprintf("  the same faults again: redlock demo --duration %s --ttl %s --seed %d",
 			d.Duration, d.TTL, d.seed))
 	}
@@ -78,16 +78,18 @@ func (d *demo) printSafetyRowsLocked(table summaryTable) {
 		length += " of " + d.Duration.String()
 	}
 	acquired := d.acquisitionsByRole
-	table.row("acquisitions", neutralCount(acquired[rolePlain]),
+	table.row("acquisitions", formatNeutralCount(acquired[rolePlain]),
 		"%d workers, %d names, %d Lockers, %s", d.Workers, len(exclusiveNames), lockerCount, length)
-	table.row("overlaps", violationCount(d.overlaps), "of [Lock returned, Unlock called or Until] per name")
+	table.row("overlaps", formatViolationCount(d.overlaps), "of [Lock returned, Unlock called or Until] per name")
 	table.row("tokens", d.tokenVerdict(),
 		"%s, each compared with the one before on its name", display.Number(d.tokensCompared))
-	table.row("readers", violationCount(d.overlapsByRole[roleReader]+d.overlapsByRole[roleWriter]),
+	table.row("readers", formatViolationCount(d.overlapsByRole[roleReader]+d.overlapsByRole[roleWriter]),
 		"beside a writer; %d reads, %d writes of %q", acquired[roleReader], acquired[roleWriter], sharedName)
-	table.row("permits", violationCount(d.overlapsByRole[rolePermit]),
+	table.row("permits", formatViolationCount(d.overlapsByRole[rolePermit]),
 		"beyond the %d of %q; %d taken", semaphorePermits, semaphoreName, acquired[rolePermit])
-	table.row("pairs", neutralCount(acquired[rolePair]), "two of the %d names at once, by multilock", len(exclusiveNames))
+	table.row(
+		"pairs", formatNeutralCount(acquired[roleTwoNames]), "two of the %d names at once, by multilock", len(exclusiveNames),
+	)
 }
 
 // printLivenessRowsLocked prints how available the locks were, and how often waits or holds failed.
@@ -95,7 +97,7 @@ func (d *demo) printLivenessRowsLocked(table summaryTable) {
 	available, total, percent := d.availability(d.elapsed)
 	table.row("availability", display.Normal.Sprintf("%.1f %%", percent),
 		"%d of %d slots of 100ms with an acquisition", available, total)
-	longestGap := max(d.longestGap, d.elapsed-d.lastAcquisition)
+	longestGap := max(d.longestAcquisitionGap, d.elapsed-d.lastAcquisitionAt)
 	table.row("longest gap", display.Normal.Sprintf("%s", display.Duration(longestGap)), "without an acquisition")
 	table.row("waits", display.Normal.Sprintf("p50 %s", d.waitQuantile(.5)),
 		"p99 %s, max %s; Lock calls that succeeded", d.waitQuantile(.99), display.Duration(d.waitTimes.Max))
@@ -103,12 +105,12 @@ func (d *demo) printLivenessRowsLocked(table summaryTable) {
 	if d.gaveUpOther > 0 {
 		otherErrors = fmt.Sprintf(", %d other errors", d.gaveUpOther)
 	}
-	table.row("gave up", neutralCount(d.failedAttempts()), "after %s: %d no quorum, %d held by another%s",
-		display.Duration(d.waitLimit), d.gaveUpNoQuorum, d.gaveUpHeld, otherErrors)
-	table.row("late releases", neutralCount(d.unconfirmedReleases), "confirmed only after Unlock had returned")
-	table.row("renewed holds", neutralCount(d.renewedHolds),
+	table.row("gave up", formatNeutralCount(d.failedAttempts()), "after %s: %d no quorum, %d held by another%s",
+		display.Duration(d.lockWaitTimeout), d.gaveUpNoQuorum, d.gaveUpHeldByOther, otherErrors)
+	table.row("late releases", formatNeutralCount(d.unconfirmedReleases), "confirmed only after Unlock had returned")
+	table.row("renewed holds", formatNeutralCount(d.renewedHolds),
 		"longer than the TTL, by %d more workers on %q", longHolderCount, longHoldName)
-	losses := neutralCount(d.lostLocks)
+	losses := formatNeutralCount(d.lostLocks)
 	expired := d.lostLocks - d.lostToForceUnlock
 	if expired > 0 {
 		losses.Style = display.Yellow
@@ -118,8 +120,8 @@ func (d *demo) printLivenessRowsLocked(table summaryTable) {
 
 // printFaultRowsLocked prints the faults that were injected, and the quarantines that followed them.
 func (d *demo) printFaultRowsLocked(table summaryTable) {
-	if !d.embedded {
-		table.row("faults", neutralCount(0), "injected: the nodes are yours")
+	if !d.nodesRunInProcess {
+		table.row("faults", formatNeutralCount(0), "injected: the nodes are yours")
 		return
 	}
 	total := 0
@@ -128,7 +130,7 @@ func (d *demo) printFaultRowsLocked(table summaryTable) {
 		total += count
 		kinds = append(kinds, fmt.Sprintf("%s %d", faultDescriptions[i].beginVerb, count))
 	}
-	table.row("faults", neutralCount(total), "%s", strings.Join(kinds, ", "))
-	table.row("quarantines", neutralCount(d.emptyRestarts),
+	table.row("faults", formatNeutralCount(total), "%s", strings.Join(kinds, ", "))
+	table.row("quarantines", formatNeutralCount(d.restartsWithoutData),
 		"restarted empty, no vote for %s; %d voted again", d.TTL, d.quarantinesEnded)
 }

@@ -23,8 +23,8 @@ const (
 	rolePlain role = iota
 	// roleLongHolder takes an exclusive lock for longer than the TTL, so that the lock must be renewed.
 	roleLongHolder
-	// rolePair takes exclusive locks on two names together.
-	rolePair
+	// roleTwoNames takes exclusive locks on two names together.
+	roleTwoNames
 	// roleReader takes a shared lock.
 	roleReader
 	// roleWriter takes an exclusive lock on the name that the readers share. No worker has this role permanently:
@@ -46,63 +46,64 @@ const (
 	// semaphorePermits is the number of permits of the demo's semaphore.
 	semaphorePermits = 2
 	// longHolderCount is the number of workers that hold a lock for longer than the TTL. It must match
-	// specialRoles.
+	// extraWorkerRoles.
 	longHolderCount = 2
 
-	// holdsPerWrite says how rarely a reader takes a write lock: on average once in this many acquisitions.
-	holdsPerWrite = 8
+	// readerAcquisitionsPerWriteLock says how rarely a reader takes a write lock: on average once in this many
+	// acquisitions.
+	readerAcquisitionsPerWriteLock = 8
 	// holdsPerForceUnlock says how rarely a simulated operator force-unlocks the long-held lock: once in this many
 	// acquisitions, beginning with the second.
 	holdsPerForceUnlock = 3
 )
 
 var (
-	// exclusiveNames are the lock names that workers with rolePlain or rolePair contend for.
+	// exclusiveNames are the lock names that workers with rolePlain or roleTwoNames contend for.
 	exclusiveNames = []string{"accounts", "invoices", "orders"}
 	// displayedNames are the locks that have a line on the screen. The shared lock and the semaphore have no line,
 	// because they can have several holders.
 	displayedNames = append(slices.Clip(exclusiveNames), longHoldName)
 
-	// specialRoles has one entry for each worker that runs in addition to the ordinary ones of --workers. Three
+	// extraWorkerRoles has one entry for each worker that runs in addition to the ordinary ones of --workers. Three
 	// workers want the semaphore's two permits, so that there is contention.
-	specialRoles = []role{
+	extraWorkerRoles = []role{
 		roleLongHolder, roleLongHolder,
 		roleReader, roleReader, roleReader,
 		rolePermit, rolePermit, rolePermit,
-		rolePair,
+		roleTwoNames,
 	}
 )
 
-// hold is one attempt of a worker to take a lock, with its record for the checkers. The record covers
+// lockAttempt is one attempt of a worker to take a lock, with its record for the checkers. The record covers
 // the time in which the worker could rely on the lock. That time begins when Lock returns. It ends when
 // the worker calls Unlock, the lock expires, or the simulated operator deletes it, whichever comes first.
-type hold struct {
+type lockAttempt struct {
 	history.Record
 	role  role
 	names []string
 }
 
 // String returns the names of the hold, for the event log.
-func (h hold) String() string { return strings.Join(h.names, " and ") }
+func (h lockAttempt) String() string { return strings.Join(h.names, " and ") }
 
 // acquireFunc acquires the lock that its second argument describes. Tests substitute a function that breaks mutual
 // exclusion.
-type acquireFunc func(context.Context, hold) (workload.Held, error)
+type acquireFunc func(context.Context, lockAttempt) (workload.Held, error)
 
 // forceUnlockFunc deletes a lock in the way that an operator would.
 type forceUnlockFunc func(ctx context.Context, name string) error
 
-// acquireThrough returns the function with which workers take locks. That function spreads the workers over the
+// newAcquireFunc returns the function with which workers take locks. That function spreads the workers over the
 // Lockers, and attaches runTag to each lock with redlock.Meta. It calls the library through the same adapter as
 // the chaos suite.
-func (d *demo) acquireThrough(lockers [lockerCount]*redlock.Locker, runTag string) acquireFunc {
-	return func(ctx context.Context, h hold) (workload.Held, error) {
+func (d *demo) newAcquireFunc(lockers [lockerCount]*redlock.Locker, runTag string) acquireFunc {
+	return func(ctx context.Context, h lockAttempt) (workload.Held, error) {
 		adapter := workload.Redlock{
 			Locker:  lockers[h.Client%lockerCount],
 			Options: []redlock.LockOption{redlock.Meta(runTag)},
 		}
 		if h.role != roleLongHolder {
-			adapter.Options = append(adapter.Options, redlock.Wait(d.waitLimit))
+			adapter.Options = append(adapter.Options, redlock.Wait(d.lockWaitTimeout))
 		}
 		return adapter.Lock(ctx, h.names[0], workload.How{Mode: h.Mode, Permits: h.Permits, With: h.names[1:]})
 	}
@@ -132,7 +133,7 @@ func (d *demo) runWorkers(
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() { driveNodes(ctx) })
-	for i, workerRole := range append(slices.Repeat([]role{rolePlain}, d.Workers), specialRoles...) {
+	for i, workerRole := range append(slices.Repeat([]role{rolePlain}, d.Workers), extraWorkerRoles...) {
 		w := worker{
 			demo:        d,
 			number:      i + 1,
@@ -144,7 +145,7 @@ func (d *demo) runWorkers(
 		wg.Go(func() {
 			for ctx.Err() == nil {
 				w.holdOnce(ctx)
-				workload.Idle(ctx, d.restFactor*w.random.Between(10*time.Millisecond, 50*time.Millisecond))
+				workload.Idle(ctx, d.workerPauseMultiplier*w.random.Between(10*time.Millisecond, 50*time.Millisecond))
 			}
 		})
 	}
@@ -152,10 +153,10 @@ func (d *demo) runWorkers(
 	d.elapsed = min(d.now(), d.Duration)
 }
 
-// nextHold chooses the lock that the worker takes next.
-func (w worker) nextHold() hold {
+// nextLockAttempt chooses the lock that the worker takes next.
+func (w worker) nextLockAttempt() lockAttempt {
 	i := w.random.IntN(len(exclusiveNames))
-	h := hold{
+	h := lockAttempt{
 		Record: history.Record{Kind: history.Hold, How: history.Released, Client: w.number},
 		role:   w.role,
 	}
@@ -164,7 +165,7 @@ func (w worker) nextHold() hold {
 		h.names = []string{exclusiveNames[i]}
 	case roleLongHolder:
 		h.names = []string{longHoldName}
-	case rolePair:
+	case roleTwoNames:
 		h.names = []string{exclusiveNames[i], exclusiveNames[(i+1)%len(exclusiveNames)]}
 	case rolePermit:
 		h.names = []string{semaphoreName}
@@ -172,7 +173,7 @@ func (w worker) nextHold() hold {
 		h.Permits = semaphorePermits
 	case roleReader:
 		h.names = []string{sharedName}
-		if w.random.IntN(holdsPerWrite) == 0 {
+		if w.random.IntN(readerAcquisitionsPerWriteLock) == 0 {
 			h.role = roleWriter
 		} else {
 			h.Mode = history.Shared
@@ -183,7 +184,7 @@ func (w worker) nextHold() hold {
 
 // holdOnce acquires a lock, sleeps in place of the work that the lock would protect, and releases the lock.
 func (w worker) holdOnce(ctx context.Context) {
-	h := w.nextHold()
+	h := w.nextLockAttempt()
 	w.recordWaitStarted()
 	h.Call = w.now()
 	lock, err := w.acquire(ctx, h)
@@ -208,7 +209,7 @@ func (w worker) holdOnce(ctx context.Context) {
 	case roleLongHolder:
 		toBeDeleted := w.forceUnlock != nil && timesAcquired%holdsPerForceUnlock == 2
 		forcedAt = w.holdBeyondTTL(lockOrRunEnded, lock, h, toBeDeleted)
-	case rolePlain, rolePair:
+	case rolePlain, roleTwoNames:
 		// These locks are held only briefly, so that a machine with two CPUs stays half idle. The end of the run
 		// does not interrupt the pause.
 		workload.Idle(lock.Context(), w.random.Between(2*time.Millisecond, 10*time.Millisecond))
@@ -226,7 +227,9 @@ func (w worker) holdOnce(ctx context.Context) {
 //
 // The holder learns of the deletion only at its next renewal. ForceUnlock is documented to suspend mutual
 // exclusion until then. So the checkers are told that the worker held the lock only until the deletion.
-func (w worker) holdBeyondTTL(ctx context.Context, lock workload.Held, h hold, toBeDeleted bool) (forcedAt time.Duration) {
+func (w worker) holdBeyondTTL(
+	ctx context.Context, lock workload.Held, h lockAttempt, toBeDeleted bool,
+) (forcedAt time.Duration) {
 	deleteAt := h.Return + w.random.Between(w.TTL*3/10, w.TTL*6/10)
 	releaseAt := h.Return + w.random.Between(w.TTL*12/10, w.TTL*16/10)
 	for w.now() < releaseAt && ctx.Err() == nil {

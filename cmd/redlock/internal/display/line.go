@@ -36,15 +36,15 @@ func (s Style) Sprintf(format string, args ...any) Span {
 type Span struct {
 	Text  string
 	Style Style
-	// tabColumn is the column up to which a tab stop pads the line. It is 0 in a span of text.
-	tabColumn int
+	// padToColumn is the column up to which a tab stop pads the line. It is 0 in a span of text.
+	padToColumn int
 }
 
-// minGap is the smallest number of spaces that a tab stop inserts.
-const minGap = 2
+// minSpacesAtTabStop is the smallest number of spaces that a tab stop inserts.
+const minSpacesAtTabStop = 2
 
 // Tab returns a span that pads the line with spaces up to the given column. It always inserts at least two spaces.
-func Tab(column int) Span { return Span{tabColumn: max(minGap, column)} }
+func Tab(column int) Span { return Span{padToColumn: max(minSpacesAtTabStop, column)} }
 
 // Line is one line of output, made of spans.
 type Line []Span
@@ -56,8 +56,8 @@ func (l Line) Render(width int, colour bool) string {
 	column := 0
 	for _, span := range l {
 		text := []rune(span.Text)
-		if span.tabColumn > 0 {
-			text = []rune(strings.Repeat(" ", max(minGap, span.tabColumn-column)))
+		if span.padToColumn > 0 {
+			text = []rune(strings.Repeat(" ", max(minSpacesAtTabStop, span.padToColumn-column)))
 		}
 		if width > 0 {
 			text = text[:min(len(text), width-column)]

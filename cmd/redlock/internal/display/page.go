@@ -82,10 +82,10 @@ func (p *Page) Table(header []string, rows [][]any) {
 	}
 	for _, cells := range cellsByRow {
 		var line Line
-		column := minGap
+		column := minSpacesAtTabStop
 		for i, cell := range cells {
 			line = append(line, Tab(column), cell)
-			column += widths[i] + minGap
+			column += widths[i] + minSpacesAtTabStop
 		}
 		p.Line(line...)
 	}

@@ -6,9 +6,9 @@ import (
 	"unicode"
 )
 
-// controlsTerminal reports whether a character moves the cursor, begins an escape sequence, breaks
+// isTerminalControlRune reports whether a character moves the cursor, begins an escape sequence, breaks
 // the line, or changes the order in which the surrounding text is shown.
-func controlsTerminal(r rune) bool {
+func isTerminalControlRune(r rune) bool {
 	return unicode.In(r, unicode.Cc, unicode.Bidi_Control, unicode.Zl, unicode.Zp)
 }
 
@@ -16,7 +16,7 @@ func controlsTerminal(r rune) bool {
 // terminal becomes a space, and each byte that is not UTF-8 becomes U+FFFD.
 func Printable(text string) string {
 	return strings.Map(func(r rune) rune {
-		if controlsTerminal(r) {
+		if isTerminalControlRune(r) {
 			return ' '
 		}
 		return r
@@ -31,7 +31,7 @@ func Printable(text string) string {
 func PrintableJSON(encoded string) string {
 	var escaped strings.Builder
 	for _, r := range encoded {
-		if r >= ' ' && controlsTerminal(r) {
+		if r >= ' ' && isTerminalControlRune(r) {
 			fmt.Fprintf(&escaped, `\u%04x`, r)
 		} else {
 			escaped.WriteRune(r)

@@ -10,7 +10,7 @@ import (
 
 // mayEvict reports whether the node deletes keys when its memory is full.
 func (n *nodeReport) mayEvict() bool {
-	return n.hasEvictionPolicy() && (n.MaxMemory > 0 || n.maxMemoryHidden)
+	return n.hasEvictionPolicy() && (n.MaxMemory > 0 || n.infoLacksMaxMemory)
 }
 
 func (n *nodeReport) hasEvictionPolicy() bool {

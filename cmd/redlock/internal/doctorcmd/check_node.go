@@ -41,7 +41,7 @@ func (r *fleetReport) markUnusable(n *nodeReport, format string, args ...any) {
 
 // checkConnectError reports a node with which the handshake failed.
 func (r *fleetReport) checkConnectError(n *nodeReport) {
-	n.blocksStartup = errors.Is(n.connectErr, node.ErrClientConfig)
+	n.makesNewLockerFail = errors.Is(n.connectErr, node.ErrClientConfig)
 	n.State = stateUnreachable
 	if errors.Is(n.connectErr, node.ErrConfig) || errors.As(n.connectErr, new(node.ServerError)) {
 		n.State = stateUnusable // The server did answer, but with an error.
@@ -68,7 +68,7 @@ func (r *fleetReport) checkReplication(n *nodeReport) {
 func (r *fleetReport) checkDuplicate(n *nodeReport, earlier []*nodeReport) {
 	for _, other := range earlier {
 		if n.RunID != "" && other.RunID == n.RunID {
-			n.blocksStartup = true
+			n.makesNewLockerFail = true
 			r.markUnusable(n, "is the same server as %s (run_id %s): list every master once, or its vote counts twice",
 				other.Addr, n.RunID)
 			return
@@ -94,7 +94,7 @@ func (r *fleetReport) checkVersion(n *nodeReport) {
 
 // checkPermissions reports missing permissions, and the other errors of the commands that were probed.
 func (r *fleetReport) checkPermissions(n *nodeReport) {
-	if n.keysDenied {
+	if n.keyAccessDenied {
 		r.markUnusable(n, "the user %s may not use the keys of locks, or %s: "+
 			"grant ~%[2]s and the names (and give what these begin with as --prefix)", n.User, keyspace.LibraryPattern)
 	}
@@ -110,8 +110,8 @@ func (r *fleetReport) checkPermissions(n *nodeReport) {
 	for _, err := range n.commandErrs {
 		r.markUnusable(n, "%v", err)
 	}
-	if n.guardErr != nil {
-		r.markUnusable(n, "%v", n.guardErr)
+	if n.restartDetectionErr != nil {
+		r.markUnusable(n, "%v", n.restartDetectionErr)
 	}
 }
 
@@ -155,7 +155,7 @@ func (r *fleetReport) checkExpectedMaxTTL(n *nodeReport) {
 			maxTTL, r.expectedMaxTTL)
 	}
 	if maxTTL < r.expectedMaxTTL {
-		n.blocksStartup = true
+		n.makesNewLockerFail = true
 	}
 }
 
@@ -174,7 +174,7 @@ func (r *fleetReport) checkEpoch(n *nodeReport) nodeState {
 	left := display.Duration(time.Duration(epoch.QuarantineLeft))
 	switch {
 	case epoch.FleetSize != len(r.Nodes):
-		n.blocksStartup = true
+		n.makesNewLockerFail = true
 		r.addFinding(problem, n, "other clients use it as one of %d nodes, and %d are given: all must list the same ones",
 			epoch.FleetSize, len(r.Nodes))
 		return stateUnusable
@@ -182,11 +182,11 @@ func (r *fleetReport) checkEpoch(n *nodeReport) nodeState {
 		r.addFinding(warning, n, "has restarted, or lost its data, since it was last used: "+
 			"its quarantine of %v begins with the next lock", nextQuarantine)
 		return stateRestarted
-	case epoch.evictedSinceWritten:
+	case epoch.mayHaveEvictedSinceEpoch:
 		r.addFinding(warning, n, "has evicted keys, or got an eviction policy, since it was last used: "+
 			"its quarantine of %v begins with the next lock", nextQuarantine)
 		return stateRestarted
-	case epoch.QuarantineLeft > 0 && epoch.causedByEviction:
+	case epoch.QuarantineLeft > 0 && epoch.quarantinedForEviction:
 		r.addFinding(warning, n, "in quarantine, and votes in %s unless it evicts again: "+
 			"it has evicted keys, or got an eviction policy, and may have forgotten locks", left)
 		return stateQuarantined

@@ -9,9 +9,9 @@ import (
 	"github.com/quorumlock/redlock/internal/keyspace"
 )
 
-// catchUpDelay is how long a running client may need to notice that a node's quarantine has ended, and to let the
-// node vote again.
-const catchUpDelay = 2 * time.Second
+// maxDelayToVoteAfterQuarantine is how long a running client may need to notice that a node's quarantine has ended, and
+// to let the node vote again.
+const maxDelayToVoteAfterQuarantine = 2 * time.Second
 
 // computeRestartQuarantine computes the fleet's MaxTTL, and how long a restarted node would be barred from voting
 // (its quarantine). Like the library, it uses the values stored on the voting nodes, or on all nodes if none
@@ -19,28 +19,28 @@ const catchUpDelay = 2 * time.Second
 func (r *fleetReport) computeRestartQuarantine() {
 	isVoting := func(n *nodeReport) bool { return n.Epoch != nil && n.Epoch.Current && n.Epoch.CaughtUp }
 	anyVoting := slices.ContainsFunc(r.Nodes, isVoting)
-	var failoverLag time.Duration
+	var extraSentinelQuarantine time.Duration
 	for _, n := range r.Nodes {
 		if n.Epoch == nil || anyVoting && !isVoting(n) {
 			continue
 		}
 		r.MaxTTL = max(r.MaxTTL, n.Epoch.MaxTTL)
-		r.longestTTL = max(r.longestTTL, time.Duration(n.Epoch.MaxTTL), n.Epoch.longestOldTTL)
-		failoverLag = max(failoverLag, n.Epoch.failoverLag)
-		r.RestartQuarantine = display.Millis(max(r.longestTTL, connect.DefaultMaxTTL) + failoverLag)
+		r.longestTTL = max(r.longestTTL, time.Duration(n.Epoch.MaxTTL), n.Epoch.longestTTLFromBeforeLowering)
+		extraSentinelQuarantine = max(extraSentinelQuarantine, n.Epoch.extraSentinelQuarantine)
+		r.RestartQuarantine = display.Millis(max(r.longestTTL, connect.DefaultMaxTTL) + extraSentinelQuarantine)
 	}
 	// A node's own record may state a shorter quarantine than the other nodes require. The longer one applies.
 	for _, n := range r.Nodes {
 		epoch := n.Epoch
 		if epoch != nil && !epoch.CaughtUp && epoch.quarantineLength > 0 {
-			sinceStart := display.Millis(epoch.quarantineLength + epoch.sinceQuarantine)
+			sinceStart := display.Millis(epoch.quarantineLength + epoch.timeSinceQuarantineEnded)
 			epoch.QuarantineLeft = max(epoch.QuarantineLeft, r.RestartQuarantine-sinceStart)
 		}
 	}
 }
 
-// noteRestartQuarantine adds a note on how long a node would be in quarantine if it restarted now.
-func (r *fleetReport) noteRestartQuarantine() {
+// addNoteOnRestartQuarantine adds a note on how long a node would be in quarantine if it restarted now.
+func (r *fleetReport) addNoteOnRestartQuarantine() {
 	maxTTL := time.Duration(r.MaxTTL)
 	quarantine := time.Duration(r.RestartQuarantine)
 	const length = "MaxTTL is %v, and a node that restarts now sits out %v"
@@ -67,23 +67,23 @@ func (r *fleetReport) checkSafeToRestart() {
 	safe := len(voters) == len(r.Nodes)
 	// A node that has restarted lacks the locks that are currently held. Each holder writes its lock there again
 	// with its next renewal. Until then, the lock would be lost if one more node failed.
-	restoreTime := r.longestTTL/3 + catchUpDelay
+	restoreTime := r.longestTTL/3 + maxDelayToVoteAfterQuarantine
 	for _, n := range voters {
 		epoch := n.Epoch
 		// A node can have missed locks only if other nodes were voting before it. If all nodes came back together,
 		// no lock was granted in the meantime.
 		returnedAfterOthers := slices.ContainsFunc(voters, func(other *nodeReport) bool {
-			return other.Epoch.sinceQuarantine > epoch.sinceQuarantine+catchUpDelay
+			return other.Epoch.timeSinceQuarantineEnded > epoch.timeSinceQuarantineEnded+maxDelayToVoteAfterQuarantine
 		})
 		switch {
 		case epoch.MaxTTL != r.MaxTTL:
 			r.addFinding(problem, n, "has a MaxTTL of %v, and others have %v: "+
 				"run redlock init --max-ttl with the one that all should have", time.Duration(epoch.MaxTTL), maxTTL)
-		case epoch.sinceQuarantine < restoreTime && returnedAfterOthers:
+		case epoch.timeSinceQuarantineEnded < restoreTime && returnedAfterOthers:
 			safe = false
 			r.addFinding(warning, n, "votes again, and held locks are still coming back to it: for another %s",
-				display.Duration(restoreTime-epoch.sinceQuarantine))
-		case r.longestTTL > maxTTL && epoch.longestOldTTL <= maxTTL:
+				display.Duration(restoreTime-epoch.timeSinceQuarantineEnded))
+		case r.longestTTL > maxTTL && epoch.longestTTLFromBeforeLowering <= maxTTL:
 			safe = false
 			r.addFinding(warning, n,
 				"lacks the locks from before MaxTTL was lowered, and does not get them back: let their holders end first")

@@ -20,7 +20,7 @@ func (r *fleetReport) diagnose() {
 	r.checkFleetSize()
 	r.checkSharedHosts()
 	if r.MaxTTL != 0 { // A fleet without a MaxTTL is new, and has no locks that a restart could endanger.
-		r.noteRestartQuarantine()
+		r.addNoteOnRestartQuarantine()
 		r.checkSafeToRestart()
 	}
 	worstFirst := []severity{problem, warning, note}
@@ -51,7 +51,7 @@ func (r *fleetReport) decideVerdict() (verdict, string) {
 	spare := r.Voting - r.Majority
 	votingEventually := r.Voting + r.countNodes(stateQuarantined, stateNew, stateRestarted)
 	switch {
-	case slices.ContainsFunc(r.Nodes, func(n *nodeReport) bool { return n.blocksStartup }):
+	case slices.ContainsFunc(r.Nodes, func(n *nodeReport) bool { return n.makesNewLockerFail }):
 		return verdictFailing, fmt.Sprintf(
 			"PROGRAMS REFUSE TO START with these nodes; %d of %d vote, %d must, for those that run", r.Voting, size, r.Majority)
 	case r.Usable && r.hasFinding(problem):

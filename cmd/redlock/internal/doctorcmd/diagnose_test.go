@@ -79,7 +79,7 @@ func healthyNode(number, fleetSize int) *nodeReport {
 		RTT:            display.Millis(time.Millisecond),
 		ClockError:     display.Millis(2 * time.Millisecond),
 		Epoch:          &epochReport{MaxTTL: display.Millis(10 * time.Second), FleetSize: fleetSize, Current: true, CaughtUp: true},
-		Persistence:    persistenceReport{AOF: new(false), saveKnown: true},
+		Persistence:    persistenceReport{AOF: new(false), saveSettingKnown: true},
 		network:        "tcp",
 		clockMeasured:  true,
 	}

@@ -52,20 +52,20 @@ type nodeReport struct {
 	hasPassword bool
 	// connectErr is the reason why the node is not reachable.
 	connectErr error
-	// keysDenied is true if the user may not use the keys of locks, or the library's own keys.
-	keysDenied bool
+	// keyAccessDenied is true if the user may not use the keys of locks, or the library's own keys.
+	keyAccessDenied bool
 	// commandErrs are the errors of commands that locks need, other than missing permissions.
 	commandErrs []error
-	// guardErr says why the library would be unable to detect a restart of this node. It is nil if no such
+	// restartDetectionErr says why the library would be unable to detect a restart of this node. It is nil if no such
 	// obstacle was found.
-	guardErr error
+	restartDetectionErr error
 	// clockMeasured is true if RTT, ClockOffset and ClockError are known.
 	clockMeasured bool
-	// maxMemoryHidden is true if the reply to INFO has no field maxmemory.
-	maxMemoryHidden bool
-	// blocksStartup is true if redlock.New and redlock.Open fail with this node in their list,
+	// infoLacksMaxMemory is true if the reply to INFO has no field maxmemory.
+	infoLacksMaxMemory bool
+	// makesNewLockerFail is true if redlock.New and redlock.Open fail with this node in their list,
 	// however healthy the other nodes are.
-	blocksStartup bool
+	makesNewLockerFail bool
 }
 
 // nodeState says whether a node votes, and if not, why.
@@ -101,19 +101,20 @@ type epochReport struct {
 	// fencing tokens have risen.
 	CaughtUp bool `json:"caught_up"`
 
-	// longestOldTTL is the longest TTL of any lock that may remain from before MaxTTL was lowered.
-	longestOldTTL time.Duration
-	// failoverLag is the time by which a quarantine is longer for a node behind Sentinel.
-	failoverLag time.Duration
+	// longestTTLFromBeforeLowering is the longest TTL of any lock that may remain from before MaxTTL was lowered.
+	longestTTLFromBeforeLowering time.Duration
+	// extraSentinelQuarantine is the time by which a quarantine is longer for a node behind Sentinel.
+	extraSentinelQuarantine time.Duration
 	// quarantineLength is the length of the node's last quarantine, as far as the node knows it.
 	quarantineLength time.Duration
-	// sinceQuarantine is the time since the node's last quarantine ended. It is negative during the quarantine.
-	sinceQuarantine time.Duration
-	// evictedSinceWritten is true if the node may have evicted keys since this record was written. The node then
+	// timeSinceQuarantineEnded is the time since the node's last quarantine ended. It is negative during the
+	// quarantine.
+	timeSinceQuarantineEnded time.Duration
+	// mayHaveEvictedSinceEpoch is true if the node may have evicted keys since this record was written. The node then
 	// needs another quarantine.
-	evictedSinceWritten bool
-	// causedByEviction is true if an eviction was the cause of the node's last quarantine.
-	causedByEviction bool
+	mayHaveEvictedSinceEpoch bool
+	// quarantinedForEviction is true if an eviction was the cause of the node's last quarantine.
+	quarantinedForEviction bool
 }
 
 // persistenceReport describes how a node stores its data on disk.
@@ -123,8 +124,8 @@ type persistenceReport struct {
 	Fsync string `json:"appendfsync,omitempty"`
 	// Save is the server's schedule for snapshots, which is empty if snapshots are off.
 	Save string `json:"save,omitempty"`
-	// saveKnown is true if the setting "save" could be read.
-	saveKnown bool
+	// saveSettingKnown is true if the setting "save" could be read.
+	saveSettingKnown bool
 }
 
 // summary returns "none", "snapshots", or "aof" with the fsync policy. It returns "" if the setting is unknown.
@@ -134,7 +135,7 @@ func (p persistenceReport) summary() string {
 		return ""
 	case *p.AOF:
 		return strings.TrimSpace("aof " + p.Fsync)
-	case !p.saveKnown:
+	case !p.saveSettingKnown:
 		return ""
 	case p.Save != "":
 		return "snapshots"

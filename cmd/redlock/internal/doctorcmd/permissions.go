@@ -17,9 +17,9 @@ import (
 // channelPermission is the ACL rule that allows the library's Pub/Sub channels.
 const channelPermission = "&" + keyspace.LibraryPattern
 
-// wakeUpPermissions are the ACL rules that are needed only to wake waiters. Without them locks still
+// permissionsToWakeWaiters are the ACL rules that are needed only to wake waiters. Without them locks still
 // work, but waiters have to poll.
-var wakeUpPermissions = []string{channelPermission, "+publish", "+subscribe"}
+var permissionsToWakeWaiters = []string{channelPermission, "+publish", "+subscribe"}
 
 // probePermissions finds out whether the user may run every command that the library needs. Each command
 // is tried on a key that does not exist, and in a form that would write nothing even if the key existed.
@@ -61,7 +61,7 @@ func (n *nodeReport) probePermissions(
 	_ = subscription.Close()
 
 	required, _ := n.splitMissingPermissions()
-	if len(required) > 0 || n.keysDenied || n.Role != "master" {
+	if len(required) > 0 || n.keyAccessDenied || n.Role != "master" {
 		return // The reason why this node cannot grant locks is known, and further errors would only repeat it.
 	}
 	n.probeScripts(ctx, conn, lockKey)
@@ -76,7 +76,7 @@ func (n *nodeReport) probeScripts(ctx context.Context, conn *node.Redis, lockKey
 		n.commandErrs = append(n.commandErrs, reply.Err)
 	}
 	if err := conn.CanGuard(ctx); errors.Is(err, node.ErrConfig) {
-		n.guardErr = err
+		n.restartDetectionErr = err
 	}
 }
 
@@ -84,7 +84,7 @@ func (n *nodeReport) probeScripts(ctx context.Context, conn *node.Redis, lockKey
 // needed only to wake waiters.
 func (n *nodeReport) splitMissingPermissions() (required, forWakeUps []string) {
 	for _, permission := range n.MissingPermissions {
-		if slices.Contains(wakeUpPermissions, permission) {
+		if slices.Contains(permissionsToWakeWaiters, permission) {
 			forWakeUps = append(forWakeUps, permission)
 		} else {
 			required = append(required, permission)
@@ -110,11 +110,11 @@ func (n *nodeReport) recordCommandError(command string, err error) {
 			n.commandErrs = append(n.commandErrs, err)
 		}
 	case strings.Contains(message, " key"):
-		n.keysDenied = true
+		n.keyAccessDenied = true
 	case !strings.Contains(message, " channel"):
 		n.MissingPermissions = append(n.MissingPermissions, "+"+command)
 	case !slices.Contains(n.MissingPermissions, channelPermission):
-		// Both PUBLISH and SUBSCRIBE fail for lack of this one rule, which is listed once.
+		// PUBLISH and SUBSCRIBE need the same ACL channel rule, so the report lists that rule only once.
 		n.MissingPermissions = append(n.MissingPermissions, channelPermission)
 	}
 }

@@ -50,8 +50,8 @@ func probeNode(client *redis.Client, keys keyspace.Space) *nodeReport {
 	return n
 }
 
-// guardReplies holds the replies to reading the keys with which the library detects a restart of a node.
-type guardReplies struct {
+// restartDetectionReplies holds the replies to reading the keys with which the library detects a restart of a node.
+type restartDetectionReplies struct {
 	// These four fields are the replies for the keys keyspace.Epoch, keyspace.Identity, keyspace.Evictions and
 	// keyspace.TTLs.
 	epochKey     *redis.StringCmd
@@ -67,7 +67,7 @@ type guardReplies struct {
 func (n *nodeReport) readSettings(ctx context.Context, client *redis.Client) {
 	pipe := client.Pipeline()
 	info := pipe.Info(ctx)
-	guard := guardReplies{
+	guard := restartDetectionReplies{
 		epochKey:     pipe.Get(ctx, keyspace.Epoch),
 		identityKey:  pipe.Get(ctx, keyspace.Identity),
 		evictionsKey: pipe.Get(ctx, keyspace.Evictions),
@@ -84,7 +84,7 @@ func (n *nodeReport) readSettings(ctx context.Context, client *redis.Client) {
 		n.User = user
 	}
 	n.Persistence.Fsync = fsync.Val()["appendfsync"]
-	n.Persistence.Save, n.Persistence.saveKnown = save.Val()["save"]
+	n.Persistence.Save, n.Persistence.saveSettingKnown = save.Val()["save"]
 	epoch, isEpoch := protocol.ParseEpoch(guard.epochKey.Val())
 	switch {
 	case isEpoch:
@@ -99,7 +99,9 @@ func (n *nodeReport) readSettings(ctx context.Context, client *redis.Client) {
 
 // newEpochReport interprets the keys with which the library detects restarts. It follows the same rules as the
 // library's Lua scripts.
-func (n *nodeReport) newEpochReport(epoch protocol.EpochRecord, guard guardReplies, infoFields map[string]string) *epochReport {
+func (n *nodeReport) newEpochReport(
+	epoch protocol.EpochRecord, guard restartDetectionReplies, infoFields map[string]string,
+) *epochReport {
 	now := guard.now.Val()
 	// A server's replication ID also changes when a backup is taken or a first replica connects. No data is lost
 	// then. As in guard.lua, this case is recognised by two signs: the process is the same, and it has never been
@@ -108,14 +110,14 @@ func (n *nodeReport) newEpochReport(epoch protocol.EpochRecord, guard guardRepli
 		strings.Trim(infoFields["master_replid2"], "0") == "" &&
 		infoFields["total_net_repl_input_bytes"] == "0"
 	report := &epochReport{
-		MaxTTL:              display.Millis(epoch.MaxTTL),
-		FleetSize:           epoch.N,
-		Current:             onlyIdentityChanged || epoch.Identity == n.Identity,
-		CaughtUp:            epoch.CaughtUp,
-		quarantineLength:    epoch.Quarantine,
-		sinceQuarantine:     now.Sub(epoch.Admitted.Add(epoch.Quarantine)),
-		evictedSinceWritten: n.mayHaveEvictedSince(guard.evictionsKey.Val()),
-		causedByEviction:    strings.HasSuffix(guard.evictionsKey.Val(), "|evicted"),
+		MaxTTL:                   display.Millis(epoch.MaxTTL),
+		FleetSize:                epoch.N,
+		Current:                  onlyIdentityChanged || epoch.Identity == n.Identity,
+		CaughtUp:                 epoch.CaughtUp,
+		quarantineLength:         epoch.Quarantine,
+		timeSinceQuarantineEnded: now.Sub(epoch.Admitted.Add(epoch.Quarantine)),
+		mayHaveEvictedSinceEpoch: n.mayHaveEvictedSince(guard.evictionsKey.Val()),
+		quarantinedForEviction:   strings.HasSuffix(guard.evictionsKey.Val(), "|evicted"),
 	}
 	if !epoch.CaughtUp && guard.now.Err() == nil {
 		report.QuarantineLeft = display.Millis(epoch.Left(now))
@@ -125,13 +127,13 @@ func (n *nodeReport) newEpochReport(epoch protocol.EpochRecord, guard guardRepli
 	for _, entry := range guard.oldTTLsKey.Val() {
 		if int64(entry.Score) >= now.UnixMilli() {
 			ttl, _ := time.ParseDuration(fmt.Sprint(entry.Member, "ms"))
-			report.longestOldTTL = max(report.longestOldTTL, ttl)
+			report.longestTTLFromBeforeLowering = max(report.longestTTLFromBeforeLowering, ttl)
 		}
 	}
 	// For a node behind Sentinel, the identity key has a third field (see replicas.lua). It is the extra
 	// quarantine after a failover, in milliseconds.
 	if fields := strings.Split(guard.identityKey.Val(), "|"); len(fields) == 3 {
-		report.failoverLag, _ = time.ParseDuration(fields[2] + "ms")
+		report.extraSentinelQuarantine, _ = time.ParseDuration(fields[2] + "ms")
 	}
 	return report
 }
@@ -158,7 +160,7 @@ func (n *nodeReport) applyInfo(info string) map[string]string {
 	n.MaxMemory, _ = strconv.ParseInt(fields["maxmemory"], 10, 64)
 	n.UsedMemory, _ = strconv.ParseInt(fields["used_memory"], 10, 64)
 	n.EvictionPolicy = fields["maxmemory_policy"]
-	n.maxMemoryHidden = fields["maxmemory"] == ""
+	n.infoLacksMaxMemory = fields["maxmemory"] == ""
 	if count, err := strconv.ParseInt(fields["evicted_keys"], 10, 64); err == nil {
 		n.EvictedKeys = &count
 	}

@@ -84,7 +84,7 @@ func (c *Command) acquire(ctx context.Context, locker *redlock.Locker) (heldLock
 	switch {
 	case len(c.Names) == 1:
 		lock, err := c.acquireOne(ctx, locker, c.Names[0], c.lockOptions(time.Now()))
-		return heldLocks{locks: []*redlock.Lock{lock}}, withNames(err, c.Names...)
+		return heldLocks{locks: []*redlock.Lock{lock}}, wrapWithLockNames(err, c.Names...)
 	case c.Shared:
 		return c.acquireSeveralShared(ctx, locker)
 	}
@@ -127,17 +127,17 @@ func (c *Command) acquireSeveralShared(ctx context.Context, locker *redlock.Lock
 	for {
 		lock, err := c.acquireOne(ctx, locker, awaitedName, c.lockOptions(began))
 		if err != nil {
-			return heldLocks{}, withNames(err, awaitedName)
+			return heldLocks{}, wrapWithLockNames(err, awaitedName)
 		}
 		held := heldLocks{locks: []*redlock.Lock{lock}}
 		for _, name := range c.Names {
 			if name == awaitedName {
 				continue
 			}
-			lock, err = locker.TryRLock(ctx, name, redlock.Meta(c.metaText()))
+			lock, err = locker.TryRLock(ctx, name, redlock.Meta(c.holderDescription()))
 			if err != nil {
 				awaitedName = name
-				err = withNames(err, name)
+				err = wrapWithLockNames(err, name)
 				break
 			}
 			held.locks = append(held.locks, lock)
@@ -158,15 +158,15 @@ func (c *Command) acquireSeveralShared(ctx context.Context, locker *redlock.Lock
 // lockOptions returns the library options for an acquisition. With --wait, the time that has passed since
 // waitBegan is subtracted from the allowed wait.
 func (c *Command) lockOptions(waitBegan time.Time) []redlock.LockOption {
-	opts := []redlock.LockOption{redlock.Meta(c.metaText())}
+	opts := []redlock.LockOption{redlock.Meta(c.holderDescription())}
 	if c.Wait != nil {
 		opts = append(opts, redlock.Wait(max(0, *c.Wait-time.Since(waitBegan))))
 	}
 	return opts
 }
 
-// metaText returns the text that identifies this holder to others: --meta, or the host and process ID.
-func (c *Command) metaText() string {
+// holderDescription returns the text that identifies this holder to others: --meta, or the host and process ID.
+func (c *Command) holderDescription() string {
 	host, _ := os.Hostname()
 	return cmp.Or(c.Meta, fmt.Sprintf("%s pid %d", cmp.Or(host, "unknown host"), os.Getpid()))
 }

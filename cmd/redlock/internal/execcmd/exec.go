@@ -1,6 +1,6 @@
 // Package execcmd implements "redlock exec", which holds one or more locks while a command runs.
 //
-// The function runLocked has the whole sequence: acquire the locks, run the command as a job, keep the
+// The function acquireRunAndRelease has the whole sequence: acquire the locks, run the command as a job, keep the
 // names taken for the rest of --min-hold, release the locks, and report what went wrong. Package job runs
 // the command, and package supervisor ends it before the locks expire.
 //
@@ -34,8 +34,8 @@ const (
 	// exitNoQuorum means that the locks were not acquired because too few nodes voted, or for any other
 	// reason except a known holder or bad usage.
 	exitNoQuorum = 69
-	// exitLost means that a lock was lost before the job had ended.
-	exitLost = 79
+	// exitLockLost means that a lock was lost before the job had ended.
+	exitLockLost = 79
 )
 
 // Run runs the command under its locks, and returns the exit status.
@@ -48,7 +48,7 @@ func (c *Command) Run(streams cli.Streams) int {
 	signals.NotifyForwarded(received)
 	interrupts := make(chan os.Signal, 1)
 	signals.NotifyUnlessIgnored(interrupts, os.Interrupt)
-	status := c.runLocked(streams, received)
+	status := c.acquireRunAndRelease(streams, received)
 	signal.Stop(received)
 	signal.Stop(interrupts)
 	if status == signals.ExitStatus(syscall.SIGINT) && len(interrupts) > 0 {
@@ -57,9 +57,9 @@ func (c *Command) Run(streams cli.Streams) int {
 	return status
 }
 
-// runLocked acquires the locks, runs the command, releases the locks, and returns the exit status.
+// acquireRunAndRelease acquires the locks, runs the command, releases the locks, and returns the exit status.
 // The channel received carries the signals that this process gets.
-func (c *Command) runLocked(streams cli.Streams, received chan os.Signal) int {
+func (c *Command) acquireRunAndRelease(streams cli.Streams, received chan os.Signal) int {
 	cmd := exec.Command(c.Command[0], c.Command[1:]...)
 	if cmd.Err != nil {
 		// A command that cannot be found is reported before anybody waits for a lock.
@@ -76,7 +76,7 @@ func (c *Command) runLocked(streams cli.Streams, received chan os.Signal) int {
 	if c.Verbose || display.IsTerminal(streams.Stderr) && !c.Quiet {
 		progress.notices = printer.lines
 	}
-	stopExplaining := progress.explainWait(c.Names, func() string { return c.describeBlocker(locker) })
+	stopExplaining := progress.startPrintingWaitReasons(c.Names, func() string { return c.describeBlocker(locker) })
 	held, interruptedBy, err := c.acquireUnlessSignalled(locker, received, progress)
 	stopExplaining()
 	minHoldEnd := time.Now().Add(c.MinHold)
@@ -94,11 +94,11 @@ func (c *Command) runLocked(streams cli.Streams, received chan os.Signal) int {
 		Spec:    c.jobSpec(cmd, held),
 		Locks:   held,
 		Signals: received,
-		Renewed: progress.renewed,
+		Renewed: progress.renewalAttempted,
 		Notices: printer.lines,
 	}
 	outcome := lockedJob.Run()
-	lossErr := lossDuringJob(held, outcome, progress.lastRenewalError())
+	lossErr := errorIfLostDuringJob(held, outcome, progress.lastRenewalError())
 	if outcome.Started && lossErr == nil && !outcome.StopRequested && time.Now().Before(minHoldEnd) {
 		if err := c.completeMinHold(locker, held, minHoldEnd, received, progress); err != nil {
 			printer.flushAndClose()
@@ -136,16 +136,18 @@ var (
 		"redlock: lock lost: it was not renewed in time, as when redlock is stopped or the nodes are slow")
 )
 
-// lossDuringJob returns nil if the locks were held for the whole job. Otherwise it returns why they were lost
+// errorIfLostDuringJob returns nil if the locks were held for the whole job. Otherwise it returns why they were lost
 // or about to expire. The parameter renewalErr is the error of the last renewal.
-func lossDuringJob(held heldLocks, outcome supervisor.Outcome, renewalErr error) error {
+func errorIfLostDuringJob(held heldLocks, outcome supervisor.Outcome, renewalErr error) error {
 	if err := held.LossError(); err != nil || !outcome.Expired {
 		return err
 	}
 	if renewalErr == nil {
-		return withNames(errRenewalLate, held.names()...)
+		return wrapWithLockNames(errRenewalLate, held.names()...)
 	}
-	return fmt.Errorf("%w: %s", withNames(errRenewalFailed, held.firstToExpire().Name()), withoutPrefix(renewalErr))
+	return fmt.Errorf(
+		"%w: %s", wrapWithLockNames(errRenewalFailed, held.firstToExpire().Name()), messageWithoutRedlockPrefix(renewalErr),
+	)
 }
 
 // reportNotAcquired prints why the locks were not acquired and who holds them, and returns the exit status.
@@ -178,11 +180,11 @@ func (c *Command) reportOutcome(streams cli.Streams, outcome supervisor.Outcome,
 	case !outcome.Started && lossErr == nil:
 		return outcome.ExitStatus // A terminating signal arrived before the command started.
 	case !outcome.Started:
-		return streams.Failf(exitLost, "%v; the command was not started", lossErr)
+		return streams.Failf(exitLockLost, "%v; the command was not started", lossErr)
 	case lossErr != nil:
-		return streams.Failf(exitLost, "%v; the command ended with status %d", lossErr, outcome.ExitStatus)
+		return streams.Failf(exitLockLost, "%v; the command ended with status %d", lossErr, outcome.ExitStatus)
 	case errors.Is(releaseErr, redlock.ErrLost):
-		return streams.Failf(exitLost, "%v; the command had ended with status %d before this was noticed",
+		return streams.Failf(exitLockLost, "%v; the command had ended with status %d before this was noticed",
 			releaseErr, outcome.ExitStatus)
 	case releaseErr != nil:
 		return streams.Failf(outcome.ExitStatus, "%v; it is released when its time is up", releaseErr)

@@ -106,7 +106,7 @@ func (l *nameList) Decode(ctx *kong.DecodeContext) error {
 			return err
 		}
 		*l = append(*l, name)
-		l.popNamesWithEquals(ctx.Scan)
+		l.consumeFollowingNameFlags(ctx.Scan)
 		if ctx.Scan.Peek().String() != "--name" {
 			return nil
 		}
@@ -114,8 +114,8 @@ func (l *nameList) Decode(ctx *kong.DecodeContext) error {
 	}
 }
 
-// popNamesWithEquals consumes the arguments that follow directly in the form --name=NAME.
-func (l *nameList) popNamesWithEquals(scan *kong.Scanner) {
+// consumeFollowingNameFlags consumes the arguments that follow directly in the form --name=NAME.
+func (l *nameList) consumeFollowingNameFlags(scan *kong.Scanner) {
 	for {
 		name, found := strings.CutPrefix(scan.Peek().String(), "--name=")
 		if !found {

@@ -31,11 +31,11 @@ func (h heldLocks) names() []string {
 // release unlocks all locks, and returns the errors with the names that they concern.
 func (h heldLocks) release() error {
 	if h.set != nil {
-		return withNames(h.releaseSet(), h.names()...)
+		return wrapWithLockNames(h.releaseSet(), h.names()...)
 	}
 	var errs []error
 	for _, lock := range h.locks {
-		errs = append(errs, withNames(lock.Unlock(context.Background()), lock.Name()))
+		errs = append(errs, wrapWithLockNames(lock.Unlock(context.Background()), lock.Name()))
 	}
 	return errors.Join(errs...)
 }
@@ -67,9 +67,9 @@ func (h heldLocks) LossError() error {
 			continue
 		}
 		if h.set != nil {
-			err = withNames(reason, h.names()...)
+			err = wrapWithLockNames(reason, h.names()...)
 		} else {
-			err = withNames(reason, lock.Name())
+			err = wrapWithLockNames(reason, lock.Name())
 		}
 	}
 	return err
@@ -102,28 +102,31 @@ func (h heldLocks) environment() []string {
 	return []string{"REDLOCK_NAME=" + strings.Join(h.names(), "\n"), "REDLOCK_TOKEN=" + strings.Join(tokens, "\n")}
 }
 
-// namedError is an error of the library together with the names of the locks that it concerns.
-type namedError struct {
+// errorWithLockNames is an error of the library together with the names of the locks that it concerns.
+type errorWithLockNames struct {
 	names []string
 	err   error
 }
 
-func (e *namedError) Error() string {
-	return "redlock: " + quoteNames(e.names) + ": " + withoutPrefix(e.err)
+func (e *errorWithLockNames) Error() string {
+	return "redlock: " + quoteNames(e.names) + ": " + messageWithoutRedlockPrefix(e.err)
 }
 
-func (e *namedError) Unwrap() error { return e.err }
+func (e *errorWithLockNames) Unwrap() error { return e.err }
 
-// withNames adds lock names to the message of an error. It returns nil if err is nil.
-func withNames(err error, names ...string) error {
+// wrapWithLockNames adds lock names to the message of an error. It returns nil if err is nil.
+func wrapWithLockNames(err error, names ...string) error {
 	if err == nil {
 		return nil
 	}
-	return &namedError{names: names, err: err}
+	return &errorWithLockNames{names: names, err: err}
 }
 
-// withoutPrefix returns the message of a library error without the leading "redlock: ", for use in mid-sentence.
-func withoutPrefix(err error) string { return strings.TrimPrefix(err.Error(), "redlock: ") }
+// messageWithoutRedlockPrefix returns the message of a library error without the leading "redlock: ", for use in
+// mid-sentence.
+func messageWithoutRedlockPrefix(err error) string {
+	return strings.TrimPrefix(err.Error(), "redlock: ")
+}
 
 // quoteNames returns the names in quotes, separated by commas.
 func quoteNames(names []string) string {

@@ -25,10 +25,10 @@ const (
 type progressMonitor struct {
 	// notices is the queue of messages to print. It is nil if the user does not want progress messages.
 	notices chan<- string
-	// renewed receives a value after each attempt to renew a lock, whether or not the attempt succeeded.
-	renewed chan struct{}
+	// renewalAttempted receives a value after each attempt to renew a lock, whether or not the attempt succeeded.
+	renewalAttempted chan struct{}
 
-	// mu guards the fields below, and keeps explainWait from sending a notice after it was stopped.
+	// mu guards the fields below, and keeps startPrintingWaitReasons from sending a notice after it was stopped.
 	mu sync.Mutex
 	// waitReason is the error of the failed attempt after which the wait for the locks began.
 	waitReason error
@@ -37,7 +37,7 @@ type progressMonitor struct {
 }
 
 func newProgressMonitor() *progressMonitor {
-	return &progressMonitor{renewed: make(chan struct{}, 1)}
+	return &progressMonitor{renewalAttempted: make(chan struct{}, 1)}
 }
 
 // onEvent is the observer function of the Locker.
@@ -49,7 +49,7 @@ func (m *progressMonitor) onEvent(_ context.Context, event redlock.Event) {
 		m.waitReason = event.Err
 	case redlock.RenewEnded:
 		m.renewalErr = event.Err
-		chans.TrySend(m.renewed, struct{}{})
+		chans.TrySend(m.renewalAttempted, struct{}{})
 	}
 }
 
@@ -68,10 +68,10 @@ func (m *progressMonitor) lastRenewalError() error {
 	return m.renewalErr
 }
 
-// explainWait starts a goroutine that periodically checks why the names cannot be acquired, and tells the
+// startPrintingWaitReasons starts a goroutine that periodically checks why the names cannot be acquired, and tells the
 // user whenever the reason changes. The function describeBlocker returns who holds the names, or "" if that
 // is unknown. No message is sent after stop has returned.
-func (m *progressMonitor) explainWait(names []string, describeBlocker func() string) (stop func()) {
+func (m *progressMonitor) startPrintingWaitReasons(names []string, describeBlocker func() string) (stop func()) {
 	if m.notices == nil {
 		return func() {}
 	}
@@ -83,7 +83,7 @@ func (m *progressMonitor) explainWait(names []string, describeBlocker func() str
 			reason := describeBlocker()
 			m.mu.Lock()
 			if reason == "" && m.waitReason != nil {
-				reason = withoutPrefix(m.waitReason)
+				reason = messageWithoutRedlockPrefix(m.waitReason)
 			}
 			if ctx.Err() == nil && reason != lastReason {
 				m.notify("waiting for %s: %s", quoteNames(names), reason)

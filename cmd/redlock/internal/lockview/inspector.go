@@ -50,17 +50,17 @@ func (in Inspector) Inspect(name string, permits *int) (cli.Report, error) {
 	return lock, err
 }
 
-// nodeCounts are the numbers that one node keeps for a name, apart from the lock itself.
+// tokenAndWaiterCounts are the numbers that one node keeps for a name, apart from the lock itself.
 // A number that cannot be read is 0.
-type nodeCounts struct {
+type tokenAndWaiterCounts struct {
 	// tokenCounter is the counter from which the name's fencing tokens are taken.
 	tokenCounter uint64
 	// waiters is the number of unexpired entries in the queue of those who wait for the name.
 	waiters int
 }
 
-// readCounts reads the token counter and the number of waiters of a name from each node.
-func (in Inspector) readCounts(name string) []nodeCounts {
+// readTokenAndWaiterCounts reads the token counter and the number of waiters of a name from each node.
+func (in Inspector) readTokenAndWaiterCounts(name string) []tokenAndWaiterCounts {
 	ctx := context.Background()
 	key := in.Flags.Keys().Key(name)
 	queueKeys := []string{keyspace.Queue(key)}
@@ -69,8 +69,10 @@ func (in Inspector) readCounts(name string) []nodeCounts {
 		// queue.
 		queueKeys = append(queueKeys, keyspace.SemaphoreQueue(family))
 	}
-	all, _ := connect.AskAll(in.Flags, connect.LockTimeout, func(client *redis.Client) nodeCounts {
-		counts := nodeCounts{tokenCounter: uint64(client.ZScore(ctx, keyspace.Counters, keyspace.CounterMember(key)).Val())}
+	all, _ := connect.AskAll(in.Flags, connect.LockTimeout, func(client *redis.Client) tokenAndWaiterCounts {
+		counts := tokenAndWaiterCounts{
+			tokenCounter: uint64(client.ZScore(ctx, keyspace.Counters, keyspace.CounterMember(key)).Val()),
+		}
 		for _, queueKey := range queueKeys {
 			counts.waiters += countLiveEntries(ctx, client, queueKey)
 		}
@@ -98,9 +100,9 @@ func countLiveEntries(ctx context.Context, client *redis.Client, queueKey string
 	return live
 }
 
-// redact shortens a lock value, unless ShowValues is set. The result is long enough to tell the value
+// shortenUnlessShowValues shortens a lock value, unless ShowValues is set. The result is long enough to tell the value
 // from others and too short to take over the lock, and includes the holder's meta text.
-func (in Inspector) redact(value string) string {
+func (in Inspector) shortenUnlessShowValues(value string) string {
 	if in.ShowValues || value == "" || value == protocol.ReadersMarker {
 		return value
 	}
@@ -115,14 +117,14 @@ func (in Inspector) redact(value string) string {
 	return suffix + " " + meta
 }
 
-// maxNamedReaders is how many holders of a shared lock DescribeReaders names at most.
-const maxNamedReaders = 5
+// maxReadersListed is how many holders of a shared lock DescribeReaders names at most.
+const maxReadersListed = 5
 
 // DescribeReaders returns a phrase such as "2 readers (web-1, web-2)" for the values of a shared lock.
 func DescribeReaders(values []string) string {
 	var names []string
 	for _, value := range values {
-		if _, meta, ok := strings.Cut(value, ":"); ok && len(names) < maxNamedReaders {
+		if _, meta, ok := strings.Cut(value, ":"); ok && len(names) < maxReadersListed {
 			names = append(names, meta)
 		}
 	}

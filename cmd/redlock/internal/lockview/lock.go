@@ -72,7 +72,7 @@ type LockOnNode struct {
 // InspectLock reads the state of one lock. If too few nodes answer, it returns an error together with
 // what the other nodes have reported.
 func (in Inspector) InspectLock(name string) (*Lock, error) {
-	counts := in.readCounts(name)
+	counts := in.readTokenAndWaiterCounts(name)
 	state, err := in.Locker.Inspect(context.Background(), name)
 	lock := in.newLock(state, counts)
 	lock.MajorityAnswered = err == nil
@@ -82,28 +82,30 @@ func (in Inspector) InspectLock(name string) (*Lock, error) {
 // Summarize builds a Lock from a state that the caller has already read. It asks no node, so the result has
 // no tokens and no number of waiters.
 func (in Inspector) Summarize(state redlock.State) *Lock {
-	return in.newLock(state, make([]nodeCounts, len(in.Flags.Nodes)))
+	return in.newLock(state, make([]tokenAndWaiterCounts, len(in.Flags.Nodes)))
 }
 
 // newLock builds a Lock from the library's state and from each node's token counter and number of waiters.
-func (in Inspector) newLock(state redlock.State, counts []nodeCounts) *Lock {
+func (in Inspector) newLock(state redlock.State, counts []tokenAndWaiterCounts) *Lock {
 	lock := &Lock{
 		Name:     state.Name,
 		Held:     state.Held,
 		Holder:   state.Meta,
-		Value:    in.redact(state.Value),
+		Value:    in.shortenUnlessShowValues(state.Value),
 		Left:     display.Millis(state.Left),
 		Majority: quorum.Majority(len(in.Flags.Nodes)),
 		Nodes:    []LockOnNode{},
 		State:    state,
 	}
 	for _, value := range state.Readers {
-		lock.Readers = append(lock.Readers, in.redact(value))
+		lock.Readers = append(lock.Readers, in.shortenUnlessShowValues(value))
 	}
 	nodesByValue := map[string]int{}
 	mostNodes := 0
 	for i, reply := range state.Nodes {
-		onNode := LockOnNode{Node: reply.Node, Value: in.redact(reply.Value), Left: display.Millis(reply.Left)}
+		onNode := LockOnNode{
+			Node: reply.Node, Value: in.shortenUnlessShowValues(reply.Value), Left: display.Millis(reply.Left),
+		}
 		if reply.Err != nil {
 			onNode.Error = connect.WithoutAddress(reply.Err).Error()
 			lock.SilentNodes++

@@ -68,7 +68,7 @@ func (in Inspector) inspectSemaphore(name string, permits int) (*Semaphore, erro
 		}
 	}
 	// All slots share one queue and the same nodes, so the first slot stands for all of them.
-	for _, counts := range in.readCounts(states[0].Name) {
+	for _, counts := range in.readTokenAndWaiterCounts(states[0].Name) {
 		semaphore.Waiting = max(semaphore.Waiting, counts.waiters)
 	}
 	for _, onNode := range in.Summarize(states[0]).Nodes {
@@ -79,14 +79,14 @@ func (in Inspector) inspectSemaphore(name string, permits int) (*Semaphore, erro
 	return semaphore, err
 }
 
-// maxFullTablePermits is the largest semaphore for which the table lists the free slots too.
-const maxFullTablePermits = 100
+// maxPermitsToListAllSlots is the largest semaphore for which the table lists the free slots too.
+const maxPermitsToListAllSlots = 100
 
 // Print prints a headline, a table of the slots, and the errors of nodes that did not answer.
 func (s *Semaphore) Print(page *display.Page) {
 	page.Paragraph(display.Bold.Sprintf("%s", s.Name), s.headline(), 2)
 	page.Line()
-	onlyHeld := s.Permits > maxFullTablePermits
+	onlyHeld := s.Permits > maxPermitsToListAllSlots
 	var rows [][]any
 	for i, slot := range s.Slots {
 		row := []any{display.Dim.Sprintf("%d", i+1), slot.Name}

@@ -14,29 +14,29 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// slotsPerGroup is how many slots of a semaphore are inspected at a time. A slot is the key of one permit.
-const slotsPerGroup = protocol.MaxSlotsReadDirectly
+// slotsInspectedAtOnce is how many slots of a semaphore are inspected at a time. A slot is the key of one permit.
+const slotsInspectedAtOnce = protocol.MaxSlotsReadDirectly
 
 // inspectSlots returns the same states as Semaphore.Inspect, which sends one request for each slot.
 // Most slots of a large semaphore are usually free. So after the first group of slots, inspectSlots
 // checks with one command per group whether any of its keys exists, and skips the empty groups.
 func (in Inspector) inspectSlots(name string, permits int) ([]redlock.State, error) {
 	// An invalid number above MaxPermits goes to the library too, so that the user gets the library's error.
-	if permits <= slotsPerGroup || permits > redlock.MaxPermits {
+	if permits <= slotsInspectedAtOnce || permits > redlock.MaxPermits {
 		return in.Locker.Semaphore(name, permits).Inspect(context.Background())
 	}
-	states, err := in.Locker.Semaphore(name, slotsPerGroup).Inspect(context.Background())
+	states, err := in.Locker.Semaphore(name, slotsInspectedAtOnce).Inspect(context.Background())
 	if len(states) == 0 {
 		return nil, err
 	}
 	family, _ := in.Flags.Keys().SemaphoreFamily(name)
 	var keys []string
-	for slot := slotsPerGroup; slot < permits; slot++ {
+	for slot := slotsInspectedAtOnce; slot < permits; slot++ {
 		keys = append(keys, keyspace.Slot(family, slot))
 	}
-	groups := slices.Collect(slices.Chunk(keys, slotsPerGroup))
-	freeReplies := asFreeSlot(states[0].Nodes)
-	for i, inUse := range in.findGroupsInUse(groups, freeReplies) {
+	groups := slices.Collect(slices.Chunk(keys, slotsInspectedAtOnce))
+	freeReplies := repliesAsIfSlotFree(states[0].Nodes)
+	for i, inUse := range in.findSlotGroupsInUse(groups, freeReplies) {
 		groupStates := make([]redlock.State, len(groups[i]))
 		for j, key := range groups[i] {
 			groupStates[j] = redlock.State{Name: in.Flags.Keys().Name(key), Nodes: freeReplies}
@@ -49,9 +49,9 @@ func (in Inspector) inspectSlots(name string, permits int) ([]redlock.State, err
 	return states, err
 }
 
-// asFreeSlot returns a copy of the replies that keeps only each node's address and error. The copy is what
+// repliesAsIfSlotFree returns a copy of the replies that keeps only each node's address and error. The copy is what
 // those nodes would reply for a permit that nobody holds.
-func asFreeSlot(replies []redlock.NodeState) []redlock.NodeState {
+func repliesAsIfSlotFree(replies []redlock.NodeState) []redlock.NodeState {
 	var free []redlock.NodeState
 	for _, reply := range replies {
 		free = append(free, redlock.NodeState{Node: reply.Node, Err: reply.Err})
@@ -59,9 +59,9 @@ func asFreeSlot(replies []redlock.NodeState) []redlock.NodeState {
 	return free
 }
 
-// findGroupsInUse reports for each group of keys whether any node may have one of the keys. Nodes that
+// findSlotGroupsInUse reports for each group of keys whether any node may have one of the keys. Nodes that
 // have an error in earlierReplies are ignored.
-func (in Inspector) findGroupsInUse(groups [][]string, earlierReplies []redlock.NodeState) []bool {
+func (in Inspector) findSlotGroupsInUse(groups [][]string, earlierReplies []redlock.NodeState) []bool {
 	ctx := context.Background()
 	countsByNode, _ := connect.AskAll(in.Flags, connect.LockTimeout, func(client *redis.Client) []*redis.IntCmd {
 		var counts []*redis.IntCmd

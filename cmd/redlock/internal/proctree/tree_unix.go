@@ -26,17 +26,17 @@ type unixTree struct {
 	state      State
 	// childSignals receives SIGCHLD.
 	childSignals chan os.Signal
-	// reportedPIDs holds the IDs of the processes that redlock may not signal and has already warned about.
-	reportedPIDs map[int]bool
+	// warnedUnsignallablePIDs holds the IDs of the processes that redlock may not signal and has already warned about.
+	warnedUnsignallablePIDs map[int]bool
 }
 
 // Start starts the command with the standard streams and the inherited descriptors of this process.
 func Start(config Config) (Tree, error) {
 	t := &unixTree{
-		config:       config,
-		groupID:      syscall.Getpgrp(),
-		childSignals: make(chan os.Signal, 1),
-		reportedPIDs: map[int]bool{},
+		config:                  config,
+		groupID:                 syscall.Getpgrp(),
+		childSignals:            make(chan os.Signal, 1),
+		warnedUnsignallablePIDs: map[int]bool{},
 	}
 	signal.Notify(t.childSignals, syscall.SIGCHLD)
 	cmd := config.command()
@@ -147,7 +147,7 @@ func (t *unixTree) Signal(sig syscall.Signal, parts Part) {
 			_ = syscall.Kill(process.PID, sig)
 		}
 		if sig != syscall.SIGCONT {
-			t.reportIfOtherUser(process)
+			t.warnIfOwnedByOtherUser(process)
 		}
 	}
 }
@@ -200,13 +200,13 @@ func (t *unixTree) partOf(process Process) Part {
 	return DetachedOthers
 }
 
-// reportIfOtherUser warns once about a process that redlock may not signal because it belongs to another
+// warnIfOwnedByOtherUser warns once about a process that redlock may not signal because it belongs to another
 // user. There is no warning for its children, because whoever ends the parent ends them too.
-func (t *unixTree) reportIfOtherUser(process Process) {
-	if t.reportedPIDs[process.PID] || !belongsToOtherUser(process.PID) || belongsToOtherUser(process.ParentPID) {
+func (t *unixTree) warnIfOwnedByOtherUser(process Process) {
+	if t.warnedUnsignallablePIDs[process.PID] || !belongsToOtherUser(process.PID) || belongsToOtherUser(process.ParentPID) {
 		return
 	}
-	t.reportedPIDs[process.PID] = true
+	t.warnedUnsignallablePIDs[process.PID] = true
 	t.config.Notify("process %d is another user's and cannot be ended from here: "+
 		"it goes on until \"sudo kill %d\". Start redlock with sudo, not the job", process.PID, process.PID)
 }

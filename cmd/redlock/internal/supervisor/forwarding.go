@@ -22,9 +22,9 @@ const (
 	// tickInterval is the time between two ticks of a countdown.
 	tickInterval = signalForwardDelay / forwardDelayTicks
 
-	// sameSignalWindow is the time within which two processes must receive a signal for the supervisor to
+	// sentTogetherWindow is the time within which two processes must receive a signal for the supervisor to
 	// assume that it was sent to both together.
-	sameSignalWindow = time.Second
+	sentTogetherWindow = time.Second
 )
 
 // signalHistory records which processes have received which signals.
@@ -32,9 +32,9 @@ type signalHistory struct {
 	// ticksUntilForward maps each signal that waits to be forwarded to the job to the number of ticks left to
 	// wait.
 	ticksUntilForward map[syscall.Signal]int
-	// directDeliveries records, for each signal, when and where the job last received it directly from a
+	// lastDeliveryByOthers records, for each signal, when and where the job last received it directly from a
 	// sender other than the supervisor.
-	directDeliveries map[syscall.Signal]delivery
+	lastDeliveryByOthers map[syscall.Signal]signalDelivery
 	// redlockReceivedAt holds the time at which redlock last reported each terminating signal.
 	redlockReceivedAt map[syscall.Signal]time.Duration
 	// onlySupervisorReceivedAt holds the arrival time of each signal that has reached the supervisor process
@@ -53,22 +53,22 @@ type signalHistory struct {
 func newSignalHistory() signalHistory {
 	return signalHistory{
 		ticksUntilForward:        map[syscall.Signal]int{},
-		directDeliveries:         map[syscall.Signal]delivery{},
+		lastDeliveryByOthers:     map[syscall.Signal]signalDelivery{},
 		redlockReceivedAt:        map[syscall.Signal]time.Duration{},
 		onlySupervisorReceivedAt: map[syscall.Signal]time.Duration{},
 	}
 }
 
-// delivery records when a signal reached which part of a job.
-type delivery struct {
+// signalDelivery records when a signal reached which part of a job.
+type signalDelivery struct {
 	at    time.Duration
 	parts proctree.Part
 }
 
-// terminateOnce sends SIGTERM to those of the given processes that have not had SIGTERM yet.
+// sendSIGTERMUnlessReceived sends SIGTERM to those of the given processes that have not had SIGTERM yet.
 // Many programs abandon their clean-up at a second SIGTERM.
-func (s *supervisor) terminateOnce(parts proctree.Part) {
-	s.sigtermRecipients |= s.reachedDirectly(syscall.SIGTERM)
+func (s *supervisor) sendSIGTERMUnlessReceived(parts proctree.Part) {
+	s.sigtermRecipients |= s.partsSignalledByOthers(syscall.SIGTERM)
 	parts &^= s.sigtermRecipients
 	if parts == 0 {
 		return
@@ -101,19 +101,19 @@ func (s *supervisor) handleRedlockSignal(sig syscall.Signal) {
 // too, the sender is taken to have signalled every process of a service, including the job. If only the
 // supervisor receives it, as after "kill $PPID" in the job, handleTick later treats it as sent to redlock.
 func (s *supervisor) handleOwnSignal(sig syscall.Signal) {
-	s.recordDirectDelivery(sig, proctree.WholeJob)
+	s.recordDeliveryByOthers(sig, proctree.WholeJob)
 	receivedAt, received := s.redlockReceivedAt[sig]
-	redlockGotItToo := received && s.now()-receivedAt < sameSignalWindow
+	redlockGotItToo := received && s.now()-receivedAt < sentTogetherWindow
 	if signals.IsTerminating(sig) && !redlockGotItToo {
 		s.onlySupervisorReceivedAt[sig] = s.now()
 	}
 }
 
 // handleTick advances all countdowns and forwards the signals that are due. It also checks the signals that
-// only the supervisor has received. If redlock has still not reported one after sameSignalWindow, that signal
+// only the supervisor has received. If redlock has still not reported one after sentTogetherWindow, that signal
 // is handled as if redlock had received it.
 func (s *supervisor) handleTick() {
-	s.settleTicksLeft = max(s.settleTicksLeft-1, 0)
+	s.lateSignalTicksLeft = max(s.lateSignalTicksLeft-1, 0)
 	for sig := range s.ticksUntilForward {
 		s.ticksUntilForward[sig]--
 		if s.ticksUntilForward[sig] == 0 {
@@ -122,7 +122,7 @@ func (s *supervisor) handleTick() {
 		}
 	}
 	for sig, receivedAt := range s.onlySupervisorReceivedAt {
-		if s.now()-receivedAt >= sameSignalWindow {
+		if s.now()-receivedAt >= sentTogetherWindow {
 			s.handleRedlockSignal(sig)
 		}
 	}
@@ -134,7 +134,7 @@ func (s *supervisor) handleTick() {
 // and to the command itself. Other processes that have left the group do not get them. A program may keep
 // running after those signals, and may have moved its children out of the group to shield them.
 func (s *supervisor) forward(sig syscall.Signal) {
-	alreadyReached := s.reachedDirectly(sig)
+	alreadyReached := s.partsSignalledByOthers(sig)
 	targets := proctree.WholeJob
 	if !signals.RequestsStop(sig) || alreadyReached == proctree.OriginalGroup {
 		targets = proctree.GroupAndCommand
@@ -148,16 +148,16 @@ func (s *supervisor) forward(sig syscall.Signal) {
 	}
 }
 
-// recordDirectDelivery records that a sender other than the supervisor has signalled a part of the job.
-func (s *supervisor) recordDirectDelivery(sig syscall.Signal, parts proctree.Part) {
-	s.directDeliveries[sig] = delivery{at: s.now(), parts: parts | s.reachedDirectly(sig)}
+// recordDeliveryByOthers records that a sender other than the supervisor has signalled a part of the job.
+func (s *supervisor) recordDeliveryByOthers(sig syscall.Signal, parts proctree.Part) {
+	s.lastDeliveryByOthers[sig] = signalDelivery{at: s.now(), parts: parts | s.partsSignalledByOthers(sig)}
 }
 
-// reachedDirectly returns which processes of the job have recently received sig from a sender other than the
-// supervisor. Deliveries older than sameSignalWindow do not count.
-func (s *supervisor) reachedDirectly(sig syscall.Signal) proctree.Part {
-	last := s.directDeliveries[sig]
-	if s.now()-last.at >= sameSignalWindow {
+// partsSignalledByOthers returns which processes of the job have recently received sig from a sender other than the
+// supervisor. Deliveries older than sentTogetherWindow do not count.
+func (s *supervisor) partsSignalledByOthers(sig syscall.Signal) proctree.Part {
+	last := s.lastDeliveryByOthers[sig]
+	if s.now()-last.at >= sentTogetherWindow {
 		return 0
 	}
 	return last.parts

@@ -50,7 +50,7 @@ func Main() {
 
 	s := newSupervisor(spec, notices)
 	if s.startJob(proctree.Procfs{}) {
-		leaveJobControl(spec)
+		detachFromRedlockProcessGroup(spec)
 		chans.Drain(ownSignals) // Signals that arrived before the job started cannot have reached the job.
 		s.run(readUpdates(fromRedlock), ownSignals, deadlineAlarm)
 	}
@@ -59,7 +59,7 @@ func Main() {
 	_ = toRedlock.Encode(Report{Outcome: &s.outcome})
 }
 
-// leaveJobControl makes sure that the supervisor keeps running when redlock's process group is stopped or
+// detachFromRedlockProcessGroup makes sure that the supervisor keeps running when redlock's process group is stopped or
 // killed. It must be called after the command has started, because the command would otherwise inherit the
 // new process group and the ignored signals.
 //
@@ -67,7 +67,7 @@ func Main() {
 // ignores Ctrl-Z for an orphaned process group, which no shell could resume, as under "ssh -t host redlock
 // exec …". With a supervisor in another group of the same session, the job's group would never count as
 // orphaned.
-func leaveJobControl(spec Spec) {
+func detachFromRedlockProcessGroup(spec Spec) {
 	if !spec.OwnGroup {
 		_, _ = syscall.Setsid() // Setsid fails only for the leader of a group, which this process is not.
 	}

@@ -35,7 +35,7 @@ type phase uint8
 
 const (
 	phaseRunning phase = iota
-	phaseSettling
+	phaseAwaitingLateSignal
 	phaseStopping
 	phaseKilling
 )
@@ -59,9 +59,9 @@ type supervisor struct {
 	lockLost bool
 	// outcome is filled in as the job proceeds, and is complete when run returns.
 	outcome Outcome
-	// settleTicksLeft counts down the short wait after the command has ended (phaseSettling), during which a
-	// signal that ended the command may still reach redlock.
-	settleTicksLeft int
+	// lateSignalTicksLeft counts down the short wait after the command has ended (phaseAwaitingLateSignal), during
+	// which a signal that ended the command may still reach redlock.
+	lateSignalTicksLeft int
 
 	signalHistory
 }
@@ -122,7 +122,7 @@ func (s *supervisor) run(updates <-chan Update, ownSignals <-chan os.Signal, dea
 	var ticks <-chan time.Time
 	for {
 		state := s.processes.Poll()
-		if !state.Running || s.advance(state) {
+		if !state.Running || s.enterDuePhaseAndSignal(state) {
 			s.outcome.ExitStatus = state.ExitStatus
 			return
 		}
@@ -157,22 +157,22 @@ func (s *supervisor) run(updates <-chan Update, ownSignals <-chan os.Signal, dea
 // of direct children.
 func (s *supervisor) needsTicks() bool {
 	return len(s.ticksUntilForward) > 0 || len(s.onlySupervisorReceivedAt) > 0 ||
-		s.phase == phaseSettling || s.phase == phaseStopping
+		s.phase == phaseAwaitingLateSignal || s.phase == phaseStopping
 }
 
-// advance moves the job to the phase that is due, and sends the signals of that phase. It returns true
+// enterDuePhaseAndSignal moves the job to the phase that is due, and sends the signals of that phase. It returns true
 // if the command has ended by itself, so that its remaining processes may go on without supervision.
-func (s *supervisor) advance(state proctree.State) (done bool) {
+func (s *supervisor) enterDuePhaseAndSignal(state proctree.State) (done bool) {
 	if !s.lockLost && s.now() >= s.terminateAt() {
 		s.outcome.Expired = true
 		s.handleLockLost()
 	}
 	if s.phase == phaseRunning && state.CommandEnded {
-		s.enterPhase(phaseSettling)
-		s.settleTicksLeft = forwardDelayTicks
+		s.enterPhase(phaseAwaitingLateSignal)
+		s.lateSignalTicksLeft = forwardDelayTicks
 	}
-	if s.phase == phaseSettling && s.settleTicksLeft == 0 && len(s.ticksUntilForward) == 0 {
-		if s.reachedDirectly(syscall.SIGTERM) != 0 || s.reachedDirectly(syscall.SIGINT) != 0 {
+	if s.phase == phaseAwaitingLateSignal && s.lateSignalTicksLeft == 0 && len(s.ticksUntilForward) == 0 {
+		if s.partsSignalledByOthers(syscall.SIGTERM) != 0 || s.partsSignalledByOthers(syscall.SIGINT) != 0 {
 			s.outcome.StopRequested = true
 		}
 		if state.EndedBy == 0 && !s.outcome.StopRequested {
@@ -182,7 +182,7 @@ func (s *supervisor) advance(state proctree.State) (done bool) {
 	}
 	if s.phase == phaseStopping && s.now() >= s.phaseBegan+s.spec.Grace/2 {
 		// Processes that got only SIGINT now get SIGTERM, because a script's background jobs ignore SIGINT.
-		s.terminateOnce(proctree.WholeJob)
+		s.sendSIGTERMUnlessReceived(proctree.WholeJob)
 	}
 	if s.phase == phaseStopping && s.now() >= s.killAt() {
 		s.enterPhase(phaseKilling)
@@ -215,7 +215,7 @@ func (s *supervisor) killAt() time.Duration {
 	return min(s.phaseBegan+s.spec.Grace, s.validUntil-s.spec.KillMargin)
 }
 
-// nextDeadline returns when advance must run again even if no event arrives.
+// nextDeadline returns when enterDuePhaseAndSignal must run again even if no event arrives.
 func (s *supervisor) nextDeadline() time.Duration {
 	switch s.phase {
 	case phaseStopping:
@@ -230,7 +230,7 @@ func (s *supervisor) nextDeadline() time.Duration {
 func (s *supervisor) handleUpdate(update Update) {
 	s.validUntil = max(s.validUntil, update.ValidUntil)
 	if update.GroupSignal != 0 {
-		s.recordDirectDelivery(update.GroupSignal, proctree.OriginalGroup)
+		s.recordDeliveryByOthers(update.GroupSignal, proctree.OriginalGroup)
 	}
 	if update.Signal != 0 {
 		s.handleRedlockSignal(update.Signal)
@@ -247,7 +247,7 @@ func (s *supervisor) handleLockLost() {
 	clear(s.ticksUntilForward)
 	s.enterPhase(phaseStopping)
 	if s.now() < s.validUntil {
-		s.terminateOnce(proctree.WholeJob)
+		s.sendSIGTERMUnlessReceived(proctree.WholeJob)
 	} else {
 		// The locks have expired already, as after a suspension of the machine. Somebody else may
 		// hold them now, so the job must not even clean up.
@@ -268,8 +268,8 @@ func (s *supervisor) stopLeftovers(endedBy syscall.Signal) {
 		// forwarded signal cannot be assumed to be cleaning up.
 		cleaningUp = 0
 	}
-	cleaningUp |= s.reachedDirectly(endedBy) | s.reachedDirectly(syscall.SIGINT)
-	s.terminateOnce(proctree.WholeJob &^ cleaningUp)
+	cleaningUp |= s.partsSignalledByOthers(endedBy) | s.partsSignalledByOthers(syscall.SIGINT)
+	s.sendSIGTERMUnlessReceived(proctree.WholeJob &^ cleaningUp)
 }
 
 // notify queues a notice that redlock prints for the user. The notice is dropped if the queue is full.
