@@ -33,7 +33,7 @@ import (
 // for every node, and an ErrNoQuorum would also match context.Canceled.
 func (l *Locker) Do(ctx context.Context, name string, fn func(ctx context.Context, k *Lock) error, opts ...LockOption) error {
 	k, err := l.Lock(ctx, name, opts...)
-	return do(ctx, k, err, fn)
+	return runAndUnlock(ctx, k, err, fn)
 }
 
 // TryDo is like [Locker.Do], but takes the lock with [Locker.TryLock], so fn does not run if the
@@ -41,37 +41,37 @@ func (l *Locker) Do(ctx context.Context, name string, fn func(ctx context.Contex
 // begin at the same moment. [MinHold] prevents that.
 func (l *Locker) TryDo(ctx context.Context, name string, fn func(ctx context.Context, k *Lock) error, opts ...LockOption) error {
 	k, err := l.TryLock(ctx, name, opts...)
-	return do(ctx, k, err, fn)
+	return runAndUnlock(ctx, k, err, fn)
 }
 
 // RDo is like [Locker.Do], but takes a shared lock with [Locker.RLock], so other readers may run at
 // the same time.
 func (l *Locker) RDo(ctx context.Context, name string, fn func(ctx context.Context, k *Lock) error, opts ...LockOption) error {
 	k, err := l.RLock(ctx, name, opts...)
-	return do(ctx, k, err, fn)
+	return runAndUnlock(ctx, k, err, fn)
 }
 
 // TryRDo is like [Locker.Do], but takes a shared lock with [Locker.TryRLock].
 func (l *Locker) TryRDo(ctx context.Context, name string, fn func(ctx context.Context, k *Lock) error, opts ...LockOption) error {
 	k, err := l.TryRLock(ctx, name, opts...)
-	return do(ctx, k, err, fn)
+	return runAndUnlock(ctx, k, err, fn)
 }
 
 // Do is like [Locker.Do], but holds a permit from [Semaphore.Acquire] while fn runs.
 func (s *Semaphore) Do(ctx context.Context, fn func(ctx context.Context, k *Lock) error, opts ...LockOption) error {
 	k, err := s.Acquire(ctx, opts...)
-	return do(ctx, k, err, fn)
+	return runAndUnlock(ctx, k, err, fn)
 }
 
 // TryDo is like [Locker.Do], but takes a permit with [Semaphore.TryAcquire], so fn does not run if
 // no permit is free.
 func (s *Semaphore) TryDo(ctx context.Context, fn func(ctx context.Context, k *Lock) error, opts ...LockOption) error {
 	k, err := s.TryAcquire(ctx, opts...)
-	return do(ctx, k, err, fn)
+	return runAndUnlock(ctx, k, err, fn)
 }
 
-// do runs fn while holding the lock k, and then releases k. If acquireErr is set, do only returns that error.
-func do(ctx context.Context, k *Lock, acquireErr error, fn func(ctx context.Context, k *Lock) error) error {
+// runAndUnlock runs fn while holding the lock k, and then releases k. If acquireErr is set, do only returns that error.
+func runAndUnlock(ctx context.Context, k *Lock, acquireErr error, fn func(ctx context.Context, k *Lock) error) error {
 	if acquireErr != nil {
 		return acquireErr
 	}

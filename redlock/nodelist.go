@@ -36,14 +36,14 @@ func splitAtCommas(text string) (urls []string) {
 		if i == 0 {
 			node = text[:at] + node
 		}
-		if node = strings.TrimFunc(node, isPadding); node != "" {
+		if node = strings.TrimFunc(node, isURLPadding); node != "" {
 			urls = append(urls, strings.ReplaceAll(node, `\,`, ","))
 		}
 	}
 	return urls
 }
 
-// isPadding reports whether a character may stand around a URL without being part of it.
-func isPadding(r rune) bool {
+// isURLPadding reports whether a character may stand around a URL without being part of it.
+func isURLPadding(r rune) bool {
 	return unicode.IsSpace(r) || strings.ContainsRune(",;\"'“”‘’\ufeff\u200b", r)
 }

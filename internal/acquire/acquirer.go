@@ -56,7 +56,7 @@ func (a *Acquirer) Lock(ctx context.Context, name string, options settings.Lock,
 		return nil, err
 	}
 	options.Shared = mode.Shared
-	nested, err := a.reenter(ctx, name, options)
+	nested, err := a.reenterIfAlreadyHeld(ctx, name, options)
 	if nested != nil || err != nil {
 		return nested, err
 	}
@@ -65,20 +65,20 @@ func (a *Acquirer) Lock(ctx context.Context, name string, options settings.Lock,
 	switch {
 	case mode.Try:
 		c.options.DisableWaiting()
-		err = c.try()
+		err = c.attemptAndRetryTies()
 	case mode.Shared && len(a.Held.HandlesIn(ctx, name, false)) > 0:
-		err = c.wait(c.attemptSecondReader)
+		err = c.wait(c.attemptNestedRLock)
 	default:
-		c.topics = []waiting.Topic{{Key: c.targets[0].key}}
+		c.queueTopics = []waiting.Topic{{Key: c.targets[0].key}}
 		err = c.wait(c.attemptName)
 	}
-	return c.targets[0].handle, c.end(err)
+	return c.targets[0].handle, c.emitEndAndConvertError(err)
 }
 
-// reenter handles a call whose ctx descends from a held lock on the same name. With the option Reentrant, it
-// returns another handle of that lock. It returns ErrHeld if the call would wait for the caller's own lock. If
-// both results are nil, the call must acquire the lock as usual.
-func (a *Acquirer) reenter(ctx context.Context, name string, options settings.Lock) (*held.Handle, error) {
+// reenterIfAlreadyHeld handles a call whose ctx descends from a held lock on the same name. With the option
+// Reentrant, it returns another handle of that lock. It returns ErrHeld if the call would wait for the caller's own
+// lock. If both results are nil, the call must acquire the lock as usual.
+func (a *Acquirer) reenterIfAlreadyHeld(ctx context.Context, name string, options settings.Lock) (*held.Handle, error) {
 	outerHandles := a.Held.HandlesIn(ctx, name, false)
 	if len(outerHandles) == 0 {
 		return nil, nil
@@ -102,14 +102,14 @@ func (a *Acquirer) reenter(ctx context.Context, name string, options settings.Lo
 			"this call would wait for itself, since ctx comes from a shared lock on %q: unlock that first, or take the name with Lock and then Downgrade",
 			name))
 	}
-	// The caller holds a shared lock and asks for a second one. That is allowed: see attemptSecondReader.
+	// The caller holds a shared lock and asks for a second one. That is allowed: see attemptNestedRLock.
 	return nil, nil
 }
 
-// attemptSecondReader makes one attempt for an RLock whose caller already holds a shared lock on the name. If
+// attemptNestedRLock makes one attempt for an RLock whose caller already holds a shared lock on the name. If
 // another client is in the way, the call fails at once. That client can only be a writer that waits for the
 // caller's first lock, so waiting would deadlock. The call does still wait for failed nodes.
-func (c *call) attemptSecondReader() error {
+func (c *call) attemptNestedRLock() error {
 	err := c.attemptName()
 	if refusal := claim.AsRefusal(err); refusal != nil && refusal.HeldByAnother() {
 		refusal.Permanent = true

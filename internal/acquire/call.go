@@ -26,37 +26,38 @@ type call struct {
 	// semaphore is the semaphore whose permits the call takes. It is nil if the call locks names.
 	semaphore *Semaphore
 
-	// topics identifies the queues on the nodes in which the call may wait: one per name or semaphore. If
-	// topics is nil, the call waits by sleeping and retrying.
-	topics []waiting.Topic
+	// queueTopics identifies the queues on the nodes in which the call may wait: one per name or semaphore. If
+	// queueTopics is nil, the call waits by sleeping and retrying.
+	queueTopics []waiting.Topic
 
 	// began is when the call began, as time.Now counts. The option Wait and the durations in events count from it.
 	began time.Time
 
-	// arrival is when the call began, on the Locker's own clock. It determines the call's position in the queues.
-	arrival time.Time
+	// beganOnLockerClock is when the call began, on the Locker's own clock. It determines the call's position in the
+	// queues.
+	beganOnLockerClock time.Time
 
 	// waitBegan is when WaitStarted was emitted. It is zero until then.
 	waitBegan time.Time
 
-	// lastResult says why the call has not got its lock so far. It comes from the latest attempt or queue poll.
-	lastResult error
+	// lastFailure says why the call has not got its lock so far. It comes from the latest attempt or queue poll.
+	lastFailure error
 
-	// lane selects the line in which the call's next request waits while the Locker has too many in flight.
-	lane admission.Lane
+	// admissionLane selects the line in which the call's next request waits while the Locker has too many in flight.
+	admissionLane admission.Lane
 
 	// backoff is the call's latest pause between retries, as chosen by the function given to WithRetry.
 	backoff time.Duration
 
-	// attempted is true once the first attempt is over.
-	attempted bool
+	// firstAttemptDone is true once the first attempt is over.
+	firstAttemptDone bool
 
-	// queued is true if the call has had to wait in the queues.
-	queued bool
+	// hasWaitedInQueues is true if the call has had to wait in the queues.
+	hasWaitedInQueues bool
 
-	// inTurn is true while the call asks for a key that no earlier waiter needs. The nodes then grant the key
+	// hasTurnInQueue is true while the call asks for a key that no earlier waiter needs. The nodes then grant the key
 	// even if other calls are queued for it.
-	inTurn bool
+	hasTurnInQueue bool
 
 	// slotAssignedByQueue is the semaphore slot to ask for when the call's turn in the queue has come.
 	slotAssignedByQueue int
@@ -78,8 +79,8 @@ type target struct {
 	// eventID is the ID of the lock's events. It is 0 if the Locker has no observer.
 	eventID uint64
 
-	// rounds counts how often the call has asked the nodes for this lock.
-	rounds int
+	// roundCount counts how often the call has asked the nodes for this lock.
+	roundCount int
 
 	// handle is set when the lock has been acquired.
 	handle *held.Handle
@@ -89,13 +90,13 @@ type target struct {
 func (a *Acquirer) newCall(ctx context.Context, options settings.Lock, names ...string) call {
 	now := a.Group.Clock.Now()
 	c := call{
-		Acquirer: a,
-		ctx:      ctx,
-		options:  options,
-		targets:  make([]target, len(names)),
-		began:    a.Group.Clock.ToGoTime(now),
-		arrival:  now,
-		lane:     admission.LanePrompt,
+		Acquirer:           a,
+		ctx:                ctx,
+		options:            options,
+		targets:            make([]target, len(names)),
+		began:              a.Group.Clock.ToGoTime(now),
+		beganOnLockerClock: now,
+		admissionLane:      admission.LanePrompt,
 	}
 	for i, name := range names {
 		c.targets[i] = target{name: name, key: a.Group.Settings.Keys.Key(name)}
@@ -104,14 +105,15 @@ func (a *Acquirer) newCall(ctx context.Context, options settings.Lock, names ...
 	return c
 }
 
-// end converts the internal result of the call into the error for the user, and emits the AcquireEnded events.
-func (c *call) end(err error) error {
+// emitEndAndConvertError converts the internal result of the call into the error for the user, and emits the
+// AcquireEnded events.
+func (c *call) emitEndAndConvertError(err error) error {
 	if refusal := claim.AsRefusal(err); refusal != nil {
 		err = refusal.Err
 	} else if err == errs.ErrWaitOver {
-		err = cmp.Or(c.lastResult, errNeverAttempted)
+		err = cmp.Or(c.lastFailure, errNeverAttempted)
 	}
-	err = errs.OrGaveUp(c.ctx, err, c.lastResult)
+	err = errs.OrGaveUp(c.ctx, err, c.lastFailure)
 	c.emitEnd(err)
 	return err
 }

@@ -34,7 +34,7 @@ func (c *call) waitTimeout() <-chan time.Time {
 
 // attemptHasTimeLimit reports whether the option Wait may cut the current attempt short. It never cuts the first.
 func (c *call) attemptHasTimeLimit() bool {
-	return c.attempted && c.options.WaitGiven && !c.options.IsTry()
+	return c.firstAttemptDone && c.options.WaitGiven && !c.options.IsTry()
 }
 
 // attemptIsOverdue reports whether the current attempt is out of time, and so must send no further request.

@@ -32,7 +32,7 @@ func (c *call) emitWaitStarted() {
 	}
 	c.waitBegan = time.Now()
 	for i := range c.targets {
-		c.emit(&c.targets[i], event.Event{Kind: event.WaitStarted, Err: c.lastResult})
+		c.emit(&c.targets[i], event.Event{Kind: event.WaitStarted, Err: c.lastFailure})
 	}
 }
 
@@ -44,9 +44,9 @@ func (c *call) emitEnd(err error) {
 	for i := range c.targets {
 		t := &c.targets[i]
 		if !c.waitBegan.IsZero() {
-			c.emit(t, event.Event{Kind: event.WaitEnded, Rounds: t.rounds, Duration: time.Since(c.waitBegan), Err: err})
+			c.emit(t, event.Event{Kind: event.WaitEnded, Rounds: t.roundCount, Duration: time.Since(c.waitBegan), Err: err})
 		}
-		ended := event.Event{Kind: event.AcquireEnded, Rounds: t.rounds, Duration: time.Since(c.began), Err: err}
+		ended := event.Event{Kind: event.AcquireEnded, Rounds: t.roundCount, Duration: time.Since(c.began), Err: err}
 		if err != nil {
 			c.emit(t, ended)
 			continue

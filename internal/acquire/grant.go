@@ -15,14 +15,14 @@ import (
 // final result of the call.
 func (c *call) acceptGrant(wakeup waitqueue.Wakeup) (*claim.Refusal, error) {
 	c.targets[0].key = wakeup.Grant.Key
-	c.queued = true
+	c.hasWaitedInQueues = true
 	// Only a first attempt may overrun the option Wait. Requests that follow a hand-over get no such exemption.
-	c.attempted = true
+	c.firstAttemptDone = true
 	var err error
 	if c.canKeepGrant(wakeup.Grant) {
-		err = c.keepGrant(wakeup.Grant, wakeup.Claim)
+		err = c.holdGrantedKeyAsIs(wakeup.Grant, wakeup.Claim)
 	} else {
-		err = c.replaceGrant(wakeup.Claim)
+		err = c.rewriteGrantedKey(wakeup.Claim)
 	}
 	if errors.Is(err, errs.ErrLost) {
 		// The key that was handed over has expired or was deleted, so the call keeps waiting.
@@ -52,10 +52,10 @@ func (c *call) canKeepGrant(grant *waiting.Grant) bool {
 	return grant.UsableUnchanged && age <= min(maxAge, c.settings().MinQuarantine/2)
 }
 
-// keepGrant makes a key that was handed over the call's lock. Each node that reported the hand-over counts as a
-// yes vote, and validity counts from grant.ValidFrom. No request is sent, unless the fencing token has to be
+// holdGrantedKeyAsIs makes a key that was handed over the call's lock. Each node that reported the hand-over counts
+// as a yes vote, and validity counts from grant.ValidFrom. No request is sent, unless the fencing token has to be
 // written back to the nodes.
-func (c *call) keepGrant(grant *waiting.Grant, handedOver *claim.Claim) error {
+func (c *call) holdGrantedKeyAsIs(grant *waiting.Grant, handedOver *claim.Claim) error {
 	if !c.Claims.Track(handedOver) {
 		c.Waiters.GiveBack(handedOver)
 		return errs.ErrClosed
@@ -74,9 +74,9 @@ func (c *call) keepGrant(grant *waiting.Grant, handedOver *claim.Claim) error {
 	return c.holdOrRollBack(c.targets, bid)
 }
 
-// replaceGrant writes a new value into a key that was handed over, as Resume does. The lock thereby gets a
+// rewriteGrantedKey writes a new value into a key that was handed over, as Resume does. The lock thereby gets a
 // token and its full TTL. The key is never free in between, so no later waiter can take it.
-func (c *call) replaceGrant(handedOver *claim.Claim) error {
+func (c *call) rewriteGrantedKey(handedOver *claim.Claim) error {
 	_, err := c.resume(handedOver.Value())
 	// The old value is released even if the replacement succeeded, because a slow node may have set it only now.
 	c.Waiters.GiveBack(handedOver)

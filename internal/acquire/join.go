@@ -22,7 +22,7 @@ func lockAcrossLockers(ctx context.Context, parts []*setPart, size int) ([]*held
 	outer := parts[0].acquirer.newCall(ctx, parts[0].options)
 	handles := make([]*held.Handle, size)
 	attempt := func() error { return outer.attemptParts(parts, handles) }
-	err := outer.end(outer.wait(attempt))
+	err := outer.emitEndAndConvertError(outer.wait(attempt))
 
 	isClosed := func(p *setPart) bool { return p.acquirer.Group.Closed() }
 	if err != nil && slices.ContainsFunc(parts, isClosed) {
@@ -53,7 +53,7 @@ func cancelOnAnyClose(ctx context.Context, parts []*setPart) (context.Context, c
 // The call waits only for the names of the first part, while it holds nothing. The other parts must be free
 // at once. Waiting for them could deadlock, because their holder may be waiting for a name of the first part.
 func (c *call) attemptParts(parts []*setPart, result []*held.Handle) error {
-	if c.lane == admission.LaneRetries {
+	if c.admissionLane == admission.LaneRetries {
 		// A retry waits for admission control here, while it holds no lock. It passes the admission on unused,
 		// because each part asks for its own.
 		if err := c.awaitAdmission(); err != nil {
@@ -74,33 +74,33 @@ func (c *call) attemptParts(parts []*setPart, result []*held.Handle) error {
 			return c.releaseAfterFailure(taken, err)
 		}
 		for j, h := range handles {
-			result[part.positions[j]] = h
+			result[part.indexesInSet[j]] = h
 		}
 		taken = append(taken, handles...)
 	}
 	return c.confirmAllHeldOrRelease(taken)
 }
 
-// newInnerCall makes the call that locks one Locker's share of the set. It may wait only for as long as c still may.
-func (c *call) newInnerCall(part *setPart) call {
+// newCallForPart makes the call that locks one Locker's share of the set. It may wait only for as long as c still may.
+func (c *call) newCallForPart(part *setPart) call {
 	options := part.options
 	if !options.IsTry() {
 		// The minimum is 1 ns, because a Wait of 0 would make the inner call behave like TryLock.
 		options.Wait = max(c.waitLeft(), time.Nanosecond)
 	}
 	inner := part.newCall(c.ctx, options)
-	inner.attempted = c.attempted
+	inner.firstAttemptDone = c.firstAttemptDone
 	return inner
 }
 
 // waitForPart locks the names of the set's first Locker, and waits for them if necessary.
 func (c *call) waitForPart(part *setPart) ([]*held.Handle, error) {
-	inner := c.newInnerCall(part)
+	inner := c.newCallForPart(part)
 	handles, err := inner.acquireAllNames()
-	if inner.lastResult != nil {
+	if inner.lastFailure != nil {
 		// A refusal counts as the set's first attempt. From here on, the option Wait may cut attempts short.
-		c.attempted = true
-		c.lastResult = inner.lastResult
+		c.firstAttemptDone = true
+		c.lastFailure = inner.lastFailure
 		return handles, err
 	}
 	// The inner call was never refused, so a timeout of it has no reason to show. Returning plain ErrWaitOver
@@ -119,9 +119,10 @@ func (c *call) tryPart(part *setPart) ([]*held.Handle, error) {
 	if c.attemptIsOverdue() {
 		return nil, errs.ErrWaitOver
 	}
-	inner := c.newInnerCall(part)
+	inner := c.newCallForPart(part)
 	err := inner.attemptSet()
-	// end is called only for its events. The outer call needs the original err, which end would unwrap.
-	_ = inner.end(err)
+	// emitEndAndConvertError is called only for its events. The outer call needs the original err, which it would
+	// unwrap.
+	_ = inner.emitEndAndConvertError(err)
 	return inner.handles(), err
 }

@@ -16,14 +16,14 @@ import (
 type slotListing struct {
 	tally broadcast.Tally
 
-	// free lists the slots that are free on a majority of the nodes.
-	free []int
+	// freeSlots lists the slots that are free on a majority of the nodes.
+	freeSlots []int
 
 	// waitersNeedAllFreeSlots is true if the waiters in the queues need all free slots.
 	waitersNeedAllFreeSlots bool
 
-	// nextPage is the slot at which the next page of the listing begins, or 0 if this page is the last.
-	nextPage int
+	// nextPageFirstSlot is the slot at which the next page of the listing begins, or 0 if this page is the last.
+	nextPageFirstSlot int
 }
 
 // listFreeSlots asks the nodes for free semaphore slots, page by page. It stops when it has found the wanted
@@ -33,18 +33,18 @@ func (c *call) listFreeSlots(wanted int) (slotListing, error) {
 	if err != nil {
 		return slotListing{}, err
 	}
-	for len(listing.free) < wanted && listing.nextPage > 0 {
+	for len(listing.freeSlots) < wanted && listing.nextPageFirstSlot > 0 {
 		if c.attemptIsOverdue() {
 			return slotListing{}, errs.ErrWaitOver
 		}
-		firstSlot := listing.nextPage
+		firstSlot := listing.nextPageFirstSlot
 		// Slots from firstSlot on are dropped here, because the next page lists them again.
-		earlierPages := slices.DeleteFunc(listing.free, func(slot int) bool { return slot >= firstSlot })
+		earlierPages := slices.DeleteFunc(listing.freeSlots, func(slot int) bool { return slot >= firstSlot })
 		listing, err = c.listPage(firstSlot, wanted-len(earlierPages))
 		if err != nil {
 			return slotListing{}, err
 		}
-		listing.free = append(earlierPages, listing.free...)
+		listing.freeSlots = append(earlierPages, listing.freeSlots...)
 	}
 	c.FreeSlots.SetContended(c.semaphore.slots, listing.waitersNeedAllFreeSlots)
 	return listing, nil
@@ -87,12 +87,12 @@ func readListing(t broadcast.Tally, wanted int) (listing slotListing, certain bo
 	}
 	listing = slotListing{
 		tally:                   t,
-		free:                    slotlist.Free(freeByNode, majority),
-		nextPage:                slotlist.NextPage(freeByNode, majority),
+		freeSlots:               slotlist.Free(freeByNode, majority),
+		nextPageFirstSlot:       slotlist.NextPage(freeByNode, majority),
 		waitersNeedAllFreeSlots: !broadcast.IsMajority(t.Replies, func(r *node.Reply) bool { return r.First }),
 	}
 	pending := t.Count(quorum.Pending)
 	majorityVoted := t.Count(quorum.Granted)+t.Count(quorum.Refused) >= majority
 	tooFewAtBest := majorityVoted && len(slotlist.Free(freeByNode, majority-pending)) < wanted
-	return listing, pending == 0 || len(listing.free) >= wanted || tooFewAtBest
+	return listing, pending == 0 || len(listing.freeSlots) >= wanted || tooFewAtBest
 }

@@ -24,8 +24,8 @@ type setPart struct {
 	options  settings.Lock
 	names    []string
 
-	// positions has, for each element of names, its index in the caller's list of all names.
-	positions []int
+	// indexesInSet has, for each element of names, its index in the caller's list of all names.
+	indexesInSet []int
 }
 
 // splitSet groups the names of a set into one part per Locker, and validates and sorts the parts. acquirers[i]
@@ -48,16 +48,16 @@ func splitSet(acquirers []*Acquirer, names []string, options settings.Lock) ([]*
 		}
 		part := parts[index]
 		part.names = append(part.names, names[position])
-		part.positions = append(part.positions, position)
+		part.indexesInSet = append(part.indexesInSet, position)
 	}
 	for _, part := range parts {
-		faults = append(faults, part.resolve()...)
+		faults = append(faults, part.resolveOptionsAndCheckNames()...)
 	}
 	if len(faults) == 0 {
 		faults = findLocksInTwoParts(parts)
 	}
 	if len(faults) > 0 {
-		return nil, errs.Config(distinctFaults(faults))
+		return nil, errs.Config(distinctErrors(faults))
 	}
 	slices.SortStableFunc(parts, func(a, b *setPart) int {
 		byFleet := cmp.Compare(fleetSortKey(a.acquirer.Group), fleetSortKey(b.acquirer.Group))
@@ -66,8 +66,8 @@ func splitSet(acquirers []*Acquirer, names []string, options settings.Lock) ([]*
 	return parts, nil
 }
 
-// distinctFaults removes repeated faults. A wrong option would otherwise be reported once for each part.
-func distinctFaults(faults []error) []error {
+// distinctErrors removes repeated faults. A wrong option would otherwise be reported once for each part.
+func distinctErrors(faults []error) []error {
 	var distinct []error
 	for _, fault := range faults {
 		if !slices.ContainsFunc(distinct, func(e error) bool { return e.Error() == fault.Error() }) {
@@ -77,8 +77,9 @@ func distinctFaults(faults []error) []error {
 	return distinct
 }
 
-// resolve fills in the defaults of the part's options. It returns an error for each invalid option or name.
-func (p *setPart) resolve() []error {
+// resolveOptionsAndCheckNames fills in the defaults of the part's options. It returns an error for each invalid
+// option or name.
+func (p *setPart) resolveOptionsAndCheckNames() []error {
 	lockerSettings := p.acquirer.Group.Settings
 	faults := lockerSettings.ResolveLock(&p.options)
 	if p.options.Reentrant {

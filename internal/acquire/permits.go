@@ -19,16 +19,16 @@ const baseTriesPerPermitSearch = 4
 
 // attemptPermit makes one attempt to take one permit of a semaphore.
 func (c *call) attemptPermit() error {
-	if !c.inTurn {
+	if !c.hasTurnInQueue {
 		// A call that is retrying is in no queue, so its turn would never come. Like TryAcquire, it may
 		// therefore overtake the queued waiters.
-		isRetry := c.attempted
+		isRetry := c.firstAttemptDone
 		return c.searchPermit(c.options.IsTry() || isRetry)
 	}
 	err := c.roundForSlot(0, c.slotAssignedByQueue)
-	if lostToAnotherClient(err) && !c.attempted && c.waitIsOver() {
+	if lostToAnotherClient(err) && !c.firstAttemptDone && c.waitIsOver() {
 		// Another client took the slot, and there is no time left to queue again. Other slots may be free, so search.
-		c.inTurn = false
+		c.hasTurnInQueue = false
 		return c.searchPermit(false)
 	}
 	return err
@@ -91,14 +91,14 @@ func (c *call) listAndTakeSlot(overtakes bool) (tryAnother bool, err error) {
 	switch {
 	case err != nil:
 		return false, err
-	case len(listing.free) == 0:
+	case len(listing.freeSlots) == 0:
 		return false, claim.Refuse(listing.tally, c.semaphore.exhaustedError(listing.tally))
 	case listing.waitersNeedAllFreeSlots && !overtakes:
 		return false, claim.Refuse(listing.tally, othersWaitError(listing.tally))
 	case c.attemptIsOverdue():
 		return false, errs.ErrWaitOver
 	}
-	slot, ok := c.FreeSlots.Pick(c.semaphore.slots, listing.free)
+	slot, ok := c.FreeSlots.Pick(c.semaphore.slots, listing.freeSlots)
 	if !ok {
 		return true, claim.Refuse(listing.tally, errs.Because(errs.ErrHeld, "other calls are taking the free permits"))
 	}
@@ -108,9 +108,9 @@ func (c *call) listAndTakeSlot(overtakes bool) (tryAnother bool, err error) {
 
 // roundForFreeSlot tries to lock a slot that c.FreeSlots has suggested. spare is true if no waiter needs the slot.
 func (c *call) roundForFreeSlot(slot int, spare bool) error {
-	c.inTurn = spare
+	c.hasTurnInQueue = spare
 	err := c.roundForSlot(0, slot)
-	c.inTurn = false
+	c.hasTurnInQueue = false
 	c.FreeSlots.EndRequest(c.semaphore.slots, slot)
 	return err
 }
@@ -130,16 +130,16 @@ func (c *call) attemptPermitSet() error {
 		return err
 	case listing.tally.TooFewVoted():
 		return claim.Refuse(listing.tally, listing.tally.NoQuorumError())
-	case len(listing.free) < wanted:
-		tooFew := fmt.Errorf("%d of %d permits are free", len(listing.free), c.semaphore.slots.Permits)
+	case len(listing.freeSlots) < wanted:
+		tooFew := fmt.Errorf("%d of %d permits are free", len(listing.freeSlots), c.semaphore.slots.Permits)
 		return claim.Refuse(listing.tally, errs.Detail(errs.ErrHeld, tooFew))
 	case c.attemptIsOverdue():
 		return errs.ErrWaitOver
 	}
-	free := listing.free
+	free := listing.freeSlots
 	// A call whose turn in the queue has come takes the lowest slots, because the waiters behind it ask for the
 	// next higher ones. Any other call picks at random.
-	if !c.inTurn {
+	if !c.hasTurnInQueue {
 		rand.Shuffle(len(free), func(i, j int) { free[i], free[j] = free[j], free[i] })
 	}
 	slots := free[:wanted]

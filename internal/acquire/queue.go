@@ -36,7 +36,7 @@ func (c *call) waitInQueues(attempt func() error) (done bool, err error) {
 		case wakeup := <-wakeups:
 			switch wakeup.Reason {
 			case waiting.Blocked:
-				c.queued = true
+				c.hasWaitedInQueues = true
 				if inOvertime {
 					return c.leaveQueuesOnTimeout(waiter)
 				}
@@ -50,7 +50,7 @@ func (c *call) waitInQueues(attempt func() error) (done bool, err error) {
 				}
 			}
 		case <-timeout:
-			if inOvertime || c.lastResult != nil || !c.Waiters.FirstPollInFlight(waiter) {
+			if inOvertime || c.lastFailure != nil || !c.Waiters.FirstPollInFlight(waiter) {
 				return c.leaveQueuesOnTimeout(waiter)
 			}
 			// The first poll of the queues is still unanswered. It counts as the call's first attempt, which is
@@ -69,11 +69,11 @@ func (c *call) waitInQueues(attempt func() error) (done bool, err error) {
 // newWaiter returns the description of this call that package waiting needs to queue it.
 func (c *call) newWaiter() *waiting.Call {
 	waiter := &waiting.Call{
-		Topics:    c.topics,
-		Size:      len(c.targets) / len(c.topics),
+		Topics:    c.queueTopics,
+		Size:      len(c.targets) / len(c.queueTopics),
 		Fair:      c.options.Fair,
 		TTL:       c.options.TTL,
-		StartedAt: c.arrival,
+		StartedAt: c.beganOnLockerClock,
 		Deadline:  c.deadline(),
 	}
 	if c.options.Shared {
@@ -81,7 +81,7 @@ func (c *call) newWaiter() *waiting.Call {
 	} else if len(c.targets) > 1 {
 		waiter.Kind = waiting.Set
 	}
-	for range c.topics {
+	for range c.queueTopics {
 		waiter.Values = append(waiter.Values, c.Claims.NewValue(c.options.Shared, c.options.Meta))
 	}
 	return waiter
@@ -90,9 +90,9 @@ func (c *call) newWaiter() *waiting.Call {
 // leaveUnusableQueues switches the call from queueing to retrying, because the nodes reject or do not answer
 // its queue requests. If a node is faulty, the next attempt will report that.
 func (c *call) leaveUnusableQueues(reason waiting.Reason) {
-	c.queued = false
+	c.hasWaitedInQueues = false
 	if reason == waiting.PollsUnsupported {
-		c.topics = nil
+		c.queueTopics = nil
 	}
 }
 
@@ -118,11 +118,11 @@ func (c *call) actOnWakeup(waiter *waiting.Call, wakeup waitqueue.Wakeup, attemp
 // attemptInTurn makes an attempt for a queued call whose turn has come. The results mean the same as those of
 // runAttempt. If the call wants a permit, slot is the semaphore slot to ask for.
 func (c *call) attemptInTurn(slot int, attempt func() error) (*claim.Refusal, error) {
-	c.inTurn = true
+	c.hasTurnInQueue = true
 	c.slotAssignedByQueue = slot
-	c.lane = c.Group.Admission.LaneForTurn()
+	c.admissionLane = c.Group.Admission.LaneForTurn()
 	refusal, err := c.runAttempt(attempt)
-	c.inTurn = false
+	c.hasTurnInQueue = false
 	if refusal != nil {
 		c.emitWaitStarted()
 	}
@@ -132,19 +132,19 @@ func (c *call) attemptInTurn(slot int, attempt func() error) (*claim.Refusal, er
 // leaveQueuesOnTimeout decides how a queued call ends when the option Wait has run out. If the call has not
 // been refused yet, done is false, so that it still gets its first attempt.
 func (c *call) leaveQueuesOnTimeout(waiter *waiting.Call) (done bool, err error) {
-	if !c.attempted && c.pollListedFreeSlots(waiter) {
+	if !c.firstAttemptDone && c.lastPollFoundFreeSlots(waiter) {
 		return false, nil
 	}
 	c.recordWhyBlocked(waiter)
-	if c.lastResult == nil {
+	if c.lastFailure == nil {
 		return false, nil
 	}
 	return true, errs.ErrWaitOver
 }
 
-// pollListedFreeSlots reports whether a majority of the nodes listed free semaphore slots when last polled. If
+// lastPollFoundFreeSlots reports whether a majority of the nodes listed free semaphore slots when last polled. If
 // so, an attempt may succeed even if earlier calls took those slots, since a node lists only some at a time.
-func (c *call) pollListedFreeSlots(waiter *waiting.Call) bool {
+func (c *call) lastPollFoundFreeSlots(waiter *waiting.Call) bool {
 	if c.semaphore == nil {
 		return false
 	}
@@ -152,7 +152,7 @@ func (c *call) pollListedFreeSlots(waiter *waiting.Call) bool {
 	return broadcast.IsMajority(replies, func(r *node.Reply) bool { return len(r.Free) > 0 })
 }
 
-// recordWhyBlocked sets c.lastResult to the reason why the queued call cannot have its lock, if a poll has found one.
+// recordWhyBlocked sets c.lastFailure to the reason why the queued call cannot have its lock, if a poll has found one.
 func (c *call) recordWhyBlocked(waiter *waiting.Call) {
 	obstacle, replies := c.Waiters.Obstacle(waiter)
 	t := c.Group.TallyOf(replies)
@@ -160,15 +160,15 @@ func (c *call) recordWhyBlocked(waiter *waiting.Call) {
 	case obstacle == waiting.NoKnownObstacle:
 		return
 	case obstacle == waiting.NoQuorum:
-		c.lastResult = t.NoQuorumError()
-	case waiter.Kind == waiting.Set && errors.Is(c.lastResult, errs.ErrHeld):
+		c.lastFailure = t.NoQuorumError()
+	case waiter.Kind == waiting.Set && errors.Is(c.lastFailure, errs.ErrHeld):
 		// Keep the error of the last attempt, because it says which names or permits were missing.
 	case c.semaphore == nil:
-		c.lastResult = errs.Detail(errs.ErrHeld, t.NodeErrors()...)
+		c.lastFailure = errs.Detail(errs.ErrHeld, t.NodeErrors()...)
 	case obstacle == waiting.OthersFirst:
-		c.lastResult = othersWaitError(t)
+		c.lastFailure = othersWaitError(t)
 	default:
-		c.lastResult = c.semaphore.exhaustedError(t)
+		c.lastFailure = c.semaphore.exhaustedError(t)
 	}
 	c.emitWaitStarted()
 }

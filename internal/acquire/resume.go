@@ -22,7 +22,7 @@ func (a *Acquirer) Resume(ctx context.Context, name, value string, options setti
 	options.Shared = protocol.IsReader(value)
 	c := a.newCall(ctx, options, name)
 	oldValueRetired, err := c.resume(value)
-	if err := c.end(err); err != nil {
+	if err := c.emitEndAndConvertError(err); err != nil {
 		return nil, err
 	}
 

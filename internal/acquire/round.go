@@ -71,9 +71,9 @@ func (c *call) round(targets []target) error {
 // awaitAdmission waits until the Locker's limit on requests in flight lets the call send one request to all
 // nodes. The error is ErrWaitOver, ErrClosed, or the error of ctx.
 func (c *call) awaitAdmission() error {
-	pending := c.Group.Admission.Enqueue(c.lane, min(c.backoff, c.settings().Heartbeat()))
+	pending := c.Group.Admission.Enqueue(c.admissionLane, min(c.backoff, c.settings().Heartbeat()))
 	// Only the first request of an attempt queues behind other waiting calls. Its later requests use LanePrompt.
-	c.lane = admission.LanePrompt
+	c.admissionLane = admission.LanePrompt
 	var err error
 	if !pending.Immediate() {
 		err = c.Group.AwaitUntil(c.ctx, pending.Ready(), c.waitTimeout())
@@ -94,7 +94,7 @@ func (c *call) newClaims(targets []target) []*claim.Claim {
 	mu := new(sync.Mutex)
 	claims := make([]*claim.Claim, len(targets))
 	for i := range targets {
-		targets[i].rounds++
+		targets[i].roundCount++
 		claims[i] = c.Claims.New(c.newRequest(targets[i].key, token), mu)
 	}
 	return claims
@@ -107,13 +107,13 @@ func (c *call) newRequest(key string, token uint64) node.Request {
 	if c.resumedValue != "" {
 		return protocol.Resume{Key: key, Value: value, OldValue: c.resumedValue, TTL: ttl, ProposedToken: token}.Request()
 	}
-	return protocol.Acquire{Key: key, Value: value, TTL: ttl, ProposedToken: token, Standing: c.standing()}.Request()
+	return protocol.Acquire{Key: key, Value: value, TTL: ttl, ProposedToken: token, Standing: c.priorityOverWaiters()}.Request()
 }
 
-// standing returns the call's priority over queued waiters, which the next request tells the nodes.
-func (c *call) standing() protocol.Standing {
+// priorityOverWaiters returns the call's priority over queued waiters, which the next request tells the nodes.
+func (c *call) priorityOverWaiters() protocol.Standing {
 	switch {
-	case c.inTurn:
+	case c.hasTurnInQueue:
 		return protocol.InTurn
 	case c.options.IsTry():
 		return protocol.Trying
@@ -182,7 +182,7 @@ func (c *call) holdIfWon(targets []target, bid *claim.Bid) error {
 			Options: c.options,
 			Claim:   bid.Claims[i],
 			Bid:     bid,
-			Queued:  c.queued,
+			Queued:  c.hasWaitedInQueues,
 		}
 		if c.semaphore != nil {
 			acquisition.Permits = c.semaphore.slots.Permits

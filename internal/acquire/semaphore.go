@@ -48,7 +48,7 @@ func (s *Semaphore) Group() *broadcast.Group { return s.acquirer.Group }
 
 // Acquire implements redlock.Semaphore.Acquire.
 func (s *Semaphore) Acquire(ctx context.Context, options settings.Lock) (*held.Handle, error) {
-	if err := s.resolve(&options); err != nil {
+	if err := s.resolveOptions(&options); err != nil {
 		return nil, err
 	}
 	if err := s.checkNoSelfWait(ctx, 1); err != nil {
@@ -56,18 +56,18 @@ func (s *Semaphore) Acquire(ctx context.Context, options settings.Lock) (*held.H
 	}
 	c := s.newCall(ctx, options, 1)
 	err := c.wait(c.attemptPermit)
-	return c.targets[0].handle, c.end(err)
+	return c.targets[0].handle, c.emitEndAndConvertError(err)
 }
 
 // TryAcquire implements redlock.Semaphore.TryAcquire.
 func (s *Semaphore) TryAcquire(ctx context.Context, options settings.Lock) (*held.Handle, error) {
-	if err := s.resolve(&options); err != nil {
+	if err := s.resolveOptions(&options); err != nil {
 		return nil, err
 	}
 	options.DisableWaiting()
 	c := s.newCall(ctx, options, 1)
 	err := c.searchPermit(true)
-	return c.targets[0].handle, c.end(err)
+	return c.targets[0].handle, c.emitEndAndConvertError(err)
 }
 
 // AcquireSet takes count permits at once, or none. With try it does not wait.
@@ -75,7 +75,7 @@ func (s *Semaphore) AcquireSet(ctx context.Context, count int, options settings.
 	if s == nil {
 		return nil, errs.Because(errs.ErrConfig, "the Semaphore is nil")
 	}
-	if err := s.resolve(&options); err != nil {
+	if err := s.resolveOptions(&options); err != nil {
 		return nil, err
 	}
 	switch {
@@ -100,7 +100,7 @@ func (s *Semaphore) AcquireSet(ctx context.Context, count int, options settings.
 	if count == 1 {
 		attempt = c.attemptPermit
 	}
-	if err := c.end(c.wait(attempt)); err != nil {
+	if err := c.emitEndAndConvertError(c.wait(attempt)); err != nil {
 		return nil, err
 	}
 	return applyMinHold(c.handles(), minHold), nil
@@ -108,7 +108,7 @@ func (s *Semaphore) AcquireSet(ctx context.Context, count int, options settings.
 
 // SlotNames returns the names of the semaphore's slots, each of which is an ordinary lock.
 func (s *Semaphore) SlotNames() ([]string, error) {
-	if err := s.resolve(&settings.Lock{}); err != nil {
+	if err := s.resolveOptions(&settings.Lock{}); err != nil {
 		return nil, err
 	}
 	names := make([]string, s.slots.Permits)
@@ -124,12 +124,12 @@ func (s *Semaphore) slotKey(slot int) string { return keyspace.Slot(s.slots.Fami
 func (s *Semaphore) newCall(ctx context.Context, options settings.Lock, count int) call {
 	c := s.acquirer.newCall(ctx, options, slices.Repeat([]string{s.name}, count)...)
 	c.semaphore = s
-	c.topics = []waiting.Topic{{Key: s.slots.Family, Slots: s.slots.Permits}}
+	c.queueTopics = []waiting.Topic{{Key: s.slots.Family, Slots: s.slots.Permits}}
 	return c
 }
 
-// resolve fills in the defaults of a call's options. It returns ErrConfig if they or the semaphore are invalid.
-func (s *Semaphore) resolve(options *settings.Lock) error {
+// resolveOptions fills in the defaults of a call's options. It returns ErrConfig if they or the semaphore are invalid.
+func (s *Semaphore) resolveOptions(options *settings.Lock) error {
 	lockerSettings := s.Group().Settings
 	faults := lockerSettings.ResolveLock(options)
 	if options.Reentrant {

@@ -26,7 +26,7 @@ func LockSet(ctx context.Context, acquirers []*Acquirer, names []string, options
 			part.options.DisableWaiting()
 		}
 		for _, name := range part.names {
-			if _, err := part.acquirer.reenter(ctx, name, part.options); err != nil {
+			if _, err := part.acquirer.reenterIfAlreadyHeld(ctx, name, part.options); err != nil {
 				return nil, err
 			}
 		}
@@ -70,7 +70,7 @@ func applyMinHold(handles []*held.Handle, minHold time.Duration) []*held.Handle 
 func (p *setPart) newCall(ctx context.Context, options settings.Lock) call {
 	c := p.acquirer.newCall(ctx, options, p.names...)
 	for i := range c.targets {
-		c.topics = append(c.topics, waiting.Topic{Key: c.targets[i].key})
+		c.queueTopics = append(c.queueTopics, waiting.Topic{Key: c.targets[i].key})
 	}
 	return c
 }
@@ -81,7 +81,7 @@ func (c *call) acquireAllNames() ([]*held.Handle, error) {
 	if len(c.targets) == 1 && !c.options.IsTry() {
 		attempt = c.attemptName
 	}
-	err := c.end(c.wait(attempt))
+	err := c.emitEndAndConvertError(c.wait(attempt))
 	return c.handles(), err
 }
 

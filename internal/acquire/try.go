@@ -10,9 +10,9 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// try implements TryLock. It asks the nodes once. It asks again only after a tie, in which simultaneous clients
-// have split the votes so that none has a majority.
-func (c *call) try() error {
+// attemptAndRetryTies implements TryLock. It asks the nodes once. It asks again only after a tie, in which
+// simultaneous clients have split the votes so that none has a majority.
+func (c *call) attemptAndRetryTies() error {
 	var previous broadcast.Tally
 	for rounds := 1; ; rounds++ {
 		err := c.attemptName()
@@ -20,7 +20,7 @@ func (c *call) try() error {
 		if refusal == nil {
 			return err
 		}
-		if tie := c.confirmTie(refusal, rounds); !tie {
+		if tie := c.awaitVotesAndDetectTie(refusal, rounds); !tie {
 			return err
 		}
 		if retry := c.pauseAfterTie(refusal, previous, rounds); !retry {
@@ -30,10 +30,10 @@ func (c *call) try() error {
 	}
 }
 
-// confirmTie reports whether an attempt failed because simultaneous clients split the votes, and is worth
+// awaitVotesAndDetectTie reports whether an attempt failed because simultaneous clients split the votes, and is worth
 // repeating. To see every vote, it waits until the nodes have undone the attempt. It then updates refusal with
 // those votes.
-func (c *call) confirmTie(refusal *claim.Refusal, rounds int) bool {
+func (c *call) awaitVotesAndDetectTie(refusal *claim.Refusal, rounds int) bool {
 	nodeTimeout := c.settings().NodeTimeout
 	// The first two rounds are exempt from the time limit: with a silent node, one tie can take two node timeouts.
 	tookTooLong := rounds > 2 && time.Since(c.began) >= 2*nodeTimeout

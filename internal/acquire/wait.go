@@ -27,7 +27,7 @@ func (c *call) wait(attempt func() error) error {
 	}
 	defer c.releaseSubscriptions()
 	if !c.options.IsTry() {
-		c.lane = admission.LaneWaiters
+		c.admissionLane = admission.LaneWaiters
 	}
 	if c.shouldQueueFirst() {
 		if done, err := c.waitInQueues(attempt); done {
@@ -46,7 +46,7 @@ func (c *call) wait(attempt func() error) error {
 		refusedAt := time.Now()
 
 		// The queues are useless while too few nodes answer. A Fair call joins them anyway, to keep its position.
-		if c.topics != nil && (c.options.Fair || !errors.Is(c.lastResult, errs.ErrNoQuorum)) {
+		if c.queueTopics != nil && (c.options.Fair || !errors.Is(c.lastFailure, errs.ErrNoQuorum)) {
 			if done, err := c.waitInQueues(attempt); done {
 				return err
 			}
@@ -66,7 +66,7 @@ func (c *call) releaseSubscriptions() {
 // shouldQueueFirst reports whether the call should join the queue without trying for the lock first. It should
 // if that attempt would overtake other waiters or would be in vain.
 func (c *call) shouldQueueFirst() bool {
-	if len(c.topics) != 1 || len(c.targets) != 1 || c.options.IsTry() {
+	if len(c.queueTopics) != 1 || len(c.targets) != 1 || c.options.IsTry() {
 		return false
 	}
 	if c.waitLeft() < c.settings().NodeTimeout && !c.Subscriptions.Ready() {
@@ -76,14 +76,14 @@ func (c *call) shouldQueueFirst() bool {
 	if c.semaphore != nil && c.FreeSlots.Searchers(c.semaphore.slots) >= maxConcurrentPermitSearches {
 		return true
 	}
-	return c.options.Fair || !c.options.Shared && c.Waiters.Contended(c.topics[0])
+	return c.options.Fair || !c.options.Shared && c.Waiters.Contended(c.queueTopics[0])
 }
 
 // runAttempt makes one attempt. A non-nil refusal means that it failed but a later attempt may succeed.
 // Otherwise the error, which is nil on success, is the final result of the call.
 func (c *call) runAttempt(attempt func() error) (*claim.Refusal, error) {
 	err := attempt()
-	c.attempted = true
+	c.firstAttemptDone = true
 	if err == nil {
 		c.Group.Admission.SetOutage(false)
 		return nil, nil
@@ -93,7 +93,7 @@ func (c *call) runAttempt(attempt func() error) (*claim.Refusal, error) {
 		return nil, err
 	}
 	c.Group.Admission.SetOutage(refusal.Outage())
-	c.lastResult = refusal.Err
+	c.lastFailure = refusal.Err
 	return refusal, nil
 }
 
@@ -106,13 +106,13 @@ func (c *call) backOff(attempts int, refusal *claim.Refusal, refusedAt time.Time
 	if err := c.awaitRollBack(refusal, c.waitTimeout()); err != nil {
 		return err
 	}
-	c.lane = admission.LaneRetries
+	c.admissionLane = admission.LaneRetries
 	c.backoff = c.settings().Backoff(attempts)
 
 	// If nodes are in quarantine, sleep until it ends. Recheck at every heartbeat, as Bootstrap may end it early.
 	quarantine := min(refusal.Tally.TimeUntilQuarantinesEnd(), c.settings().Heartbeat())
 	pause := max(c.backoff, quarantine)
-	if !errors.Is(c.lastResult, errs.ErrNoQuorum) {
+	if !errors.Is(c.lastFailure, errs.ErrNoQuorum) {
 		pause = min(pause, refusal.FreeIn)
 	}
 	pause -= time.Since(refusedAt)

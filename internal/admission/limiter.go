@@ -46,7 +46,7 @@ type Limiter struct {
 	nodeTimeout time.Duration
 
 	mu             sync.Mutex
-	lanes          [laneCount]list.List
+	waitingByLane  [laneCount]list.List
 	lastServedLane Lane
 
 	// inFlight counts the broadcasts that have been admitted and are not decided yet.
@@ -55,12 +55,12 @@ type Limiter struct {
 	// limit is the largest allowed inFlight. It is fractional so that it can grow by less than one.
 	limit float64
 
-	// lastHalved is when the limit was last halved. A broadcast that started before then says nothing
+	// limitLastHalvedAt is when the limit was last halved. A broadcast that started before then says nothing
 	// about the present limit.
-	lastHalved time.Time
+	limitLastHalvedAt time.Time
 
-	// outage is true if the latest attempt of any waiter failed because too few nodes answered.
-	outage bool
+	// majorityUnreachable is true if the latest attempt of any waiter failed because too few nodes answered.
+	majorityUnreachable bool
 
 	// nextRetryAt is the earliest time at which another retry is admitted during an outage.
 	nextRetryAt time.Time
@@ -76,22 +76,22 @@ type Admission struct {
 	ready chan struct{}
 	lane  *list.List
 
-	// element is the position of a pending admission in its lane. It is nil once the caller is admitted.
-	element *list.Element
+	// elementInLane is the position of a pending admission in its lane. It is nil once the caller is admitted.
+	elementInLane *list.Element
 
 	// backoff is the pause between admitting this retry and admitting the next. It applies only during an outage.
 	backoff time.Duration
 }
 
-// immediate is the Admission of all callers that are admitted without waiting, which saves an allocation.
-var immediate = func() *Admission {
+// alreadyAdmitted is the Admission of all callers that are admitted without waiting, which saves an allocation.
+var alreadyAdmitted = func() *Admission {
 	a := &Admission{ready: make(chan struct{})}
 	close(a.ready)
 	return a
 }()
 
 // Immediate reports whether the caller was admitted without having to wait.
-func (a *Admission) Immediate() bool { return a == immediate }
+func (a *Admission) Immediate() bool { return a == alreadyAdmitted }
 
 // Ready returns a channel that is closed when the caller is admitted.
 func (a *Admission) Ready() <-chan struct{} { return a.ready }
@@ -102,7 +102,7 @@ func (a *Admission) Ready() <-chan struct{} { return a.ready }
 func (l *Limiter) Enqueue(lane Lane, backoff time.Duration) *Admission {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.inFlight == 0 && !l.outage {
+	if l.inFlight == 0 && !l.majorityUnreachable {
 		// The overload that lowered the limit is over.
 		l.limit = max(l.limit, initialLimit)
 	}
@@ -110,10 +110,10 @@ func (l *Limiter) Enqueue(lane Lane, backoff time.Duration) *Admission {
 		// This does not jump the queue. Below the limit, the only waiting callers are retries that an outage holds
 		// back.
 		l.inFlight++
-		return immediate
+		return alreadyAdmitted
 	}
-	a := &Admission{ready: make(chan struct{}), lane: &l.lanes[lane], backoff: backoff}
-	a.element = a.lane.PushBack(a)
+	a := &Admission{ready: make(chan struct{}), lane: &l.waitingByLane[lane], backoff: backoff}
+	a.elementInLane = a.lane.PushBack(a)
 	l.admitLocked()
 	return a
 }
@@ -122,8 +122,8 @@ func (l *Limiter) Enqueue(lane Lane, backoff time.Duration) *Admission {
 func (l *Limiter) Cancel(a *Admission) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if a.element != nil {
-		a.lane.Remove(a.element)
+	if a.elementInLane != nil {
+		a.lane.Remove(a.elementInLane)
 		return
 	}
 	l.inFlight--
@@ -131,7 +131,7 @@ func (l *Limiter) Cancel(a *Admission) {
 }
 
 // FinishUnused ends an admission whose caller was admitted but has sent nothing.
-func (l *Limiter) FinishUnused() { l.Cancel(immediate) }
+func (l *Limiter) FinishUnused() { l.Cancel(alreadyAdmitted) }
 
 // Finish ends the admission of a broadcast that began at start and was decided at now, and adapts the
 // limit to its latency. noQuorum says that too few nodes answered.
@@ -144,12 +144,12 @@ func (l *Limiter) Finish(start, now time.Time, noQuorum bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
-	case l.inFlight < int(l.limit)/2 || start.Before(l.lastHalved):
+	case l.inFlight < int(l.limit)/2 || start.Before(l.limitLastHalvedAt):
 		// The limit is less than half used, or was halved after this broadcast began. Either way the latency
 		// says nothing about the present limit.
 	case late:
 		l.limit = max(l.limit/2, minLimit)
-		l.lastHalved = now
+		l.limitLastHalvedAt = now
 	case latency < l.nodeTimeout/2:
 		l.limit = min(l.limit+1, maxLimit)
 	default:
@@ -164,7 +164,7 @@ func (l *Limiter) Finish(start, now time.Time, noQuorum bool) {
 func (l *Limiter) SetOutage(outage bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.outage = outage
+	l.majorityUnreachable = outage
 	if !outage {
 		l.nextRetryAt = time.Time{}
 		l.admitLocked()
@@ -177,7 +177,7 @@ func (l *Limiter) SetOutage(outage bool) {
 func (l *Limiter) LaneForTurn() Lane {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.outage {
+	if l.majorityUnreachable {
 		return LaneWaiters
 	}
 	return LaneRetries
@@ -185,7 +185,7 @@ func (l *Limiter) LaneForTurn() Lane {
 
 func (l *Limiter) belowLimitLocked() bool { return l.inFlight < int(l.limit) }
 
-func (l *Limiter) pacedLocked(lane Lane) bool { return l.outage && lane == LaneRetries }
+func (l *Limiter) pacedLocked(lane Lane) bool { return l.majorityUnreachable && lane == LaneRetries }
 
 // admitLocked admits one caller from each lane in rotation, until the limit is reached or no lane has a
 // caller that may go.
@@ -203,13 +203,13 @@ func (l *Limiter) admitLocked() {
 
 // admitFirstLocked admits the first caller of a lane. It returns false if the lane is empty or must pause.
 func (l *Limiter) admitFirstLocked(lane Lane) bool {
-	queue := &l.lanes[lane]
+	queue := &l.waitingByLane[lane]
 	paced := l.pacedLocked(lane)
 	if queue.Len() == 0 || paced && time.Now().Before(l.nextRetryAt) {
 		return false
 	}
 	a := queue.Remove(queue.Front()).(*Admission)
-	a.element = nil
+	a.elementInLane = nil
 	l.inFlight++
 	close(a.ready)
 	if paced {

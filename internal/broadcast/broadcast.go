@@ -30,10 +30,10 @@ type Broadcast struct {
 	majorityVoted chan struct{}
 	complete      chan struct{}
 
-	// holdsAdmission is true if the broadcast counts against the limit on broadcasts in flight until it is
-	// decided. dropPlainGrants is true if replies are not stored as long as all are grants.
-	holdsAdmission  bool
-	dropPlainGrants bool
+	// countsAgainstAdmissionLimit is true if the broadcast counts against the limit on broadcasts in flight until it is
+	// decided. skipStoringRepliesWhileAllGrant is true if replies are not stored as long as all are grants.
+	countsAgainstAdmissionLimit     bool
+	skipStoringRepliesWhileAllGrant bool
 
 	// mu guards the fields below. A broadcast about a lock shares the mutex of that lock's claim.Claim.
 	mu    *sync.Mutex
@@ -45,8 +45,8 @@ type Broadcast struct {
 	// replies has the reply of each node. It is nil until the first reply that has to be kept.
 	replies []node.Reply
 
-	// pending counts the nodes that have not replied yet.
-	pending int
+	// repliesOutstanding counts the nodes that have not replied yet.
+	repliesOutstanding int
 }
 
 // Init prepares a Broadcast that is embedded in another struct, which saves an allocation.
@@ -60,7 +60,7 @@ func (b *Broadcast) Init(g *Group, req node.Request, start time.Time, mu *sync.M
 	b.decided = make(chan struct{})
 	b.Request.Decided = b.decided
 	b.mu = mu
-	b.pending = g.Size()
+	b.repliesOutstanding = g.Size()
 	b.round = *quorum.NewRound(g.Size(), start, req.TTL, g.Settings.Drift(req.TTL))
 	switch req.Op {
 	case node.Extend, node.Release, node.Pass, node.Expire, node.Resume:
@@ -92,11 +92,11 @@ func (b *Broadcast) TrackMajorityVoted() { b.majorityVoted = make(chan struct{})
 
 // HoldAdmission records that the broadcast counts against the limit on broadcasts in flight. The broadcast frees
 // its share of that limit when it is decided.
-func (b *Broadcast) HoldAdmission() { b.holdsAdmission = true }
+func (b *Broadcast) HoldAdmission() { b.countsAgainstAdmissionLimit = true }
 
 // DropPlainGrants makes the broadcast store only votes, not whole replies, as long as every reply is a grant. That
 // saves an allocation in the common case. The sender must read what it needs from each grant as it arrives.
-func (b *Broadcast) DropPlainGrants() { b.dropPlainGrants = true }
+func (b *Broadcast) DropPlainGrants() { b.skipStoringRepliesWhileAllGrant = true }
 
 // Decided returns a channel that is closed when the outcome is known.
 func (b *Broadcast) Decided() <-chan struct{} { return b.decided }
@@ -183,16 +183,16 @@ func (b *Broadcast) Record(i int, reply node.Reply) Progress {
 // RecordLocked is Record for a ReplyHandler that already holds the mutex, because it updates its own state in the
 // same step. If the reply decides the outcome, the handler must call FinishAdmission after unlocking.
 func (b *Broadcast) RecordLocked(i int, reply node.Reply, now time.Time) Progress {
-	if b.replies == nil && (reply.Vote != quorum.Granted || !b.dropPlainGrants) {
+	if b.replies == nil && (reply.Vote != quorum.Granted || !b.skipStoringRepliesWhileAllGrant) {
 		b.replies = make([]node.Reply, b.group.Size())
 	}
 	if b.replies != nil {
 		b.replies[i] = reply
 	}
-	b.pending--
+	b.repliesOutstanding--
 	progress := Progress{
 		Decided:  b.round.Reply(i, reply.Vote, now).Decided,
-		Complete: b.pending == 0,
+		Complete: b.repliesOutstanding == 0,
 	}
 	if progress.Complete && b.complete != nil {
 		close(b.complete)
@@ -211,7 +211,7 @@ func (b *Broadcast) RecordLocked(i int, reply node.Reply, now time.Time) Progres
 // FinishAdmission tells the Limiter that this decided broadcast is no longer in flight. It does nothing unless
 // HoldAdmission was called.
 func (b *Broadcast) FinishAdmission() {
-	if b.holdsAdmission {
+	if b.countsAgainstAdmissionLimit {
 		noQuorum := b.Outcome() == quorum.NoQuorum
 		b.group.Admission.Finish(b.Start, b.group.Clock.Now(), noQuorum)
 	}

@@ -23,9 +23,9 @@ type Bid struct {
 	// reply.
 	OnDecided func(*Bid)
 
-	// plan has the sequence number of this request among those for the same values. It also says which nodes are
+	// quorumBid has the sequence number of this request among those for the same values. It also says which nodes are
 	// to set the value again if it is missing.
-	plan quorum.Bid
+	quorumBid quorum.Bid
 }
 
 // NewBid prepares req for sending to all nodes. If a majority grants it, the validity counts from start.
@@ -42,7 +42,7 @@ func (b *Bid) Send() { b.SendWithKnownVotes(nil) }
 // SendWithKnownVotes sends the request only to the nodes whose entry in known is Pending. The other entries are
 // recorded as the votes of their nodes.
 func (b *Bid) SendWithKnownVotes(known []quorum.Vote) {
-	b.SendWith(broadcast.Delivery{Handler: b, KnownVotes: known, Repairs: b.plan})
+	b.SendWith(broadcast.Delivery{Handler: b, KnownVotes: known, Repairs: b.quorumBid})
 }
 
 // HandleReply records the reply of node i in the broadcast and in the claims.
@@ -83,12 +83,12 @@ func (b *Bid) recordInClaimsLocked(i int, reply node.Reply, buffer []*Claim) []*
 	}
 	won := b.OutcomeLocked() == quorum.Won
 	for _, c := range b.Claims {
-		mustReleaseAgain := c.presence.Hear(b.plan, i, answer)
+		mustReleaseAgain := c.presence.Hear(b.quorumBid, i, answer)
 		if mustReleaseAgain {
 			setAfterRelease = append(setAfterRelease, c)
 		}
 		if won {
-			c.presence.Won(b.plan)
+			c.presence.Won(b.quorumBid)
 		}
 	}
 	return setAfterRelease
@@ -99,8 +99,8 @@ func (b *Bid) recordInClaimsLocked(i int, reply node.Reply, buffer []*Claim) []*
 func (c *Claim) NewExtensionLocked(lockTTL, requested time.Duration, repair bool) *Bid {
 	extend := protocol.Extend{Key: c.Key(), Value: c.Value(), TTL: cmp.Or(requested, lockTTL), Token: c.token}
 	c.longestExtension = max(c.longestExtension, requested)
-	b := c.registry.NewBid(c.prepared(extend.Request()), c.registry.group.Clock.Now(), []*Claim{c})
-	b.plan = c.presence.Extend(repair)
+	b := c.registry.NewBid(c.withPreparedArguments(extend.Request()), c.registry.group.Clock.Now(), []*Claim{c})
+	b.quorumBid = c.presence.Extend(repair)
 	return b
 }
 
@@ -111,7 +111,7 @@ func (b *Bid) SendExtension() {
 	c := b.Claims[0]
 	b.Send()
 	for i := range c.registry.group.Size() {
-		if b.plan.Repairs(i) {
+		if b.quorumBid.Repairs(i) {
 			c.repeatRelease(i)
 		}
 	}
@@ -132,7 +132,7 @@ func (c *Claim) NewDowngradeLocked(ttl time.Duration, start time.Time) *Bid {
 	if !r.Track(reader) {
 		return nil
 	}
-	reader.downgradeOf = c
+	reader.replacedWriterClaim = c
 	// A ForceUnlock may delete either value, so the nodes' messages about both are collected in one place.
 	reader.inbox = c.inbox
 	if reader.inbox != nil {
@@ -147,7 +147,7 @@ func (c *Claim) NewDowngradeLocked(ttl time.Duration, start time.Time) *Bid {
 // held back until this call, so that it cannot reach a node before the request does.
 func (b *Bid) SendDowngrade() {
 	reader := b.Claims[0]
-	writer := reader.downgradeOf
+	writer := reader.replacedWriterClaim
 	b.Send()
 	writer.endReleaseDelay()
 	reader.endReleaseDelay()

@@ -17,13 +17,13 @@ type Claim struct {
 	// firstRequest is the Acquire or Resume that sets the value.
 	firstRequest node.Request
 
-	// gone is closed when every node has answered the release. With a MinHold, it also waits until the placeholder
-	// keys that keep the name taken have been confirmed or deleted.
-	gone chan struct{}
+	// releaseFinished is closed when every node has answered the release. With a MinHold, it also waits until the
+	// placeholder keys that keep the name taken have been confirmed or deleted.
+	releaseFinished chan struct{}
 
-	// releaseDispatch lets callers wait until the release has been sent to every node. It blocks them only once
+	// releaseSentToAll lets callers wait until the release has been sent to every node. It blocks them only once
 	// Release has been called.
-	releaseDispatch sync.WaitGroup
+	releaseSentToAll sync.WaitGroup
 
 	// mu guards the fields below. The fields token, handedOver, inbox, release and minHold are set only once,
 	// and may be read without the mutex afterwards.
@@ -49,20 +49,21 @@ type Claim struct {
 	// inbox collects the messages that the nodes publish about the value. It is nil if none are expected.
 	inbox *inbox
 
-	// downgradeOf tracks the writer's value that this reader's value replaces. It is set only during a Downgrade.
-	downgradeOf *Claim
+	// replacedWriterClaim tracks the writer's value that this reader's value replaces. It is set only during a
+	// Downgrade.
+	replacedWriterClaim *Claim
 
 	// releaseBlockers counts the reasons for which the release must not be sent yet. See delayReleaseLocked.
 	releaseBlockers int
 
-	// release is the request to all nodes that gives the value up. It is nil until Release is called.
-	release *broadcast.Broadcast
+	// releaseBroadcast is the request to all nodes that gives the value up. It is nil until Release is called.
+	releaseBroadcast *broadcast.Broadcast
 
 	// releaseSent is true once the release has been given to every node.
 	releaseSent bool
 
-	// repeatReleaseOn lists the nodes that get the release a second time, as soon as releaseSent is true.
-	repeatReleaseOn []int
+	// nodesToRepeatReleaseOn lists the nodes that get the release a second time, as soon as releaseSent is true.
+	nodesToRepeatReleaseOn []int
 
 	// minHold is not nil if the release is to keep the name taken for a while. It is set before Release is called.
 	minHold *MinHold
@@ -71,11 +72,11 @@ type Claim struct {
 // New starts a Claim for the key and value in firstRequest, which has not been sent yet. mu will guard the Claim.
 func (r *Registry) New(firstRequest node.Request, mu *sync.Mutex) *Claim {
 	c := &Claim{
-		registry:     r,
-		firstRequest: firstRequest,
-		gone:         make(chan struct{}),
-		mu:           mu,
-		presence:     quorum.NewClaim(r.group.Size()),
+		registry:        r,
+		firstRequest:    firstRequest,
+		releaseFinished: make(chan struct{}),
+		mu:              mu,
+		presence:        quorum.NewClaim(r.group.Size()),
 	}
 	c.firstRequest.Prepare()
 	return c
@@ -103,13 +104,13 @@ func (c *Claim) HandedOver() bool { return c.handedOver }
 func (c *Claim) Mutex() *sync.Mutex { return c.mu }
 
 // Gone returns a channel that is closed when every node has answered the release or has failed to.
-func (c *Claim) Gone() <-chan struct{} { return c.gone }
+func (c *Claim) Gone() <-chan struct{} { return c.releaseFinished }
 
 // BecomeLockLocked records that the value now belongs to a held lock. If a Downgrade has set the value, that
 // Downgrade is complete.
 func (c *Claim) BecomeLockLocked() {
 	c.becameLock = true
-	c.downgradeOf = nil
+	c.replacedWriterClaim = nil
 }
 
 // EverGrantedLocked returns for each node whether it has ever granted the value.
@@ -141,9 +142,9 @@ func (c *Claim) ttl() time.Duration { return c.firstRequest.TTL }
 // replacedValue returns the value that the claim's Resume or Downgrade replaces, or "" for an Acquire.
 func (c *Claim) replacedValue() string { return protocol.ResumeOf(&c.firstRequest).OldValue }
 
-// prepared returns req with the arguments that were already encoded for the first request. Reusing them saves
-// allocations.
-func (c *Claim) prepared(req node.Request) node.Request {
+// withPreparedArguments returns req with the arguments that were already encoded for the first request. Reusing them
+// saves allocations.
+func (c *Claim) withPreparedArguments(req node.Request) node.Request {
 	protocol.ReusePrepared(&req, &c.firstRequest)
 	return req
 }

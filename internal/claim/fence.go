@@ -37,15 +37,15 @@ func (b *Bid) agreeOnToken(ctx context.Context, timeout <-chan time.Time, onWrit
 			return err
 		}
 		if written := writeBack.Tally(); written.Outcome != quorum.Won {
-			return b.refuseAfterWriteBack(written)
+			return b.refusalForFailedWriteBack(written)
 		}
 	}
 	return nil
 }
 
-// refuseAfterWriteBack returns the error for an acquisition whose token could not be written to a majority. It
+// refusalForFailedWriteBack returns the error for an acquisition whose token could not be written to a majority. It
 // includes the node errors of both the acquire and that write.
-func (b *Bid) refuseAfterWriteBack(written broadcast.Tally) *Refusal {
+func (b *Bid) refusalForFailedWriteBack(written broadcast.Tally) *Refusal {
 	t := b.Tally()
 	for i, reply := range written.Replies {
 		if reply.Err != nil {
@@ -75,7 +75,7 @@ func (c *Claim) writeBackToken(acquireStart time.Time) *broadcast.Broadcast {
 	req := protocol.Fence{Key: c.Key(), Value: c.Value(), Token: c.token}.Request()
 	// The nodes ignore this TTL. It gives the write-back the same validity as the acquire.
 	req.TTL = c.ttl()
-	writeBack := group.New(c.prepared(req), acquireStart, c.mu)
+	writeBack := group.New(c.withPreparedArguments(req), acquireStart, c.mu)
 	c.mu.Unlock()
 	writeBack.SendWith(broadcast.Delivery{KnownVotes: known})
 	return writeBack

@@ -21,8 +21,8 @@ type Holder interface {
 type inbox struct {
 	claim *Claim
 
-	// reports has what each node has published, indexed by node.
-	reports []nodeReport
+	// reportsByNode has what each node has published, indexed by node.
+	reportsByNode []nodeReport
 
 	// holder is the lock to notify of a ForceUnlock. It is nil until the lock is held.
 	holder Holder
@@ -38,7 +38,7 @@ type nodeReport struct {
 }
 
 func newInbox(c *Claim) *inbox {
-	return &inbox{claim: c, reports: make([]nodeReport, c.registry.group.Size())}
+	return &inbox{claim: c, reportsByNode: make([]nodeReport, c.registry.group.Size())}
 }
 
 // FromGrant makes the Claim for a key that its previous holder has handed over to this Locker. The Claim receives
@@ -48,7 +48,7 @@ func (r *Registry) FromGrant(grant *waiting.Grant, ttl time.Duration) *Claim {
 	c.handedOver = true
 	c.inbox = newInbox(c)
 	for i, fromNode := range grant.Nodes {
-		c.inbox.reports[i].nextWaiter = fromNode.Next
+		c.inbox.reportsByNode[i].nextWaiter = fromNode.Next
 		if fromNode.MessageReceived {
 			c.presence.Handed(i, fromNode.Token)
 		}
@@ -79,9 +79,9 @@ func (c *Claim) NextWaiter() string {
 	defer c.mu.Unlock()
 	var best string
 	mostNodes := 0
-	for _, report := range c.inbox.reports {
+	for _, report := range c.inbox.reportsByNode {
 		agrees := func(other *nodeReport) bool { return other.nextWaiter == report.nextWaiter }
-		nodes := broadcast.Count(c.inbox.reports, agrees)
+		nodes := broadcast.Count(c.inbox.reportsByNode, agrees)
 		if report.nextWaiter != "" && nodes > mostNodes {
 			best = report.nextWaiter
 			mostNodes = nodes
@@ -102,15 +102,15 @@ func (in *inbox) HandleMessage(i int, message node.Message) (used bool) {
 	switch message.Kind {
 	case node.Granted:
 		// The lock is already held through a majority. This node's hand-over has merely come later.
-		in.reports[i].nextWaiter = message.Next
+		in.reportsByNode[i].nextWaiter = message.Next
 		c.presence.Handed(i, message.Token)
 	case node.Waits:
-		in.reports[i].nextWaiter = message.Next
+		in.reportsByNode[i].nextWaiter = message.Next
 	case node.Forced:
-		in.reports[i].forceUnlocked = true
+		in.reportsByNode[i].forceUnlocked = true
 	}
 	stillHasKey := func(r *nodeReport) bool { return !r.forceUnlocked }
-	revoked := message.Kind == node.Forced && !broadcast.IsMajority(in.reports, stillHasKey)
+	revoked := message.Kind == node.Forced && !broadcast.IsMajority(in.reportsByNode, stillHasKey)
 	holder := in.holder
 	c.mu.Unlock()
 	if revoked && holder != nil {

@@ -23,15 +23,15 @@ import (
 // The channel Gone of each claim is closed only after the placeholders have been kept or deleted, so that Close
 // waits for that.
 type MinHold struct {
-	// remaining is the lifetime of the placeholders.
-	remaining time.Duration
+	// placeholderTTL is the lifetime of the placeholders.
+	placeholderTTL time.Duration
 
 	// claims tracks the lock's value, followed by the new value of a Downgrade if one was under way.
 	claims []*Claim
 
-	// withdrawalBegun is true once Withdraw has begun to delete the placeholders. The mutex of the claims guards
-	// it.
-	withdrawalBegun bool
+	// placeholderDeletionBegun is true once Withdraw has begun to delete the placeholders. The mutex of the claims
+	// guards it.
+	placeholderDeletionBegun bool
 
 	// settled is closed once outcome is set and, if the lock was lost, its placeholders have been deleted.
 	settled chan struct{}
@@ -43,7 +43,7 @@ type MinHold struct {
 // NewMinHoldLocked makes the release of the claims leave placeholder keys, which keep the name taken for the time
 // remaining. The caller must call Release on the claims, and then Settle on the result.
 func NewMinHoldLocked(remaining time.Duration, claims ...*Claim) *MinHold {
-	m := &MinHold{remaining: remaining, claims: claims, settled: make(chan struct{})}
+	m := &MinHold{placeholderTTL: remaining, claims: claims, settled: make(chan struct{})}
 	for _, c := range claims {
 		c.minHold = m
 	}
@@ -67,19 +67,19 @@ func (m *MinHold) newestClaim() *Claim { return m.claims[len(m.claims)-1] }
 // that were to keep the name taken. It returns when all nodes have answered.
 func (m *MinHold) Settle() {
 	for _, c := range m.claims {
-		c.releaseDispatch.Wait()
+		c.releaseSentToAll.Wait()
 	}
 	newest := m.newestClaim()
-	<-newest.release.Decided()
+	<-newest.releaseBroadcast.Decided()
 	m.outcome = newest.releaseOutcome()
 	if m.outcome == quorum.Held {
 		m.Withdraw()
 	}
 	close(m.settled)
 	for _, c := range m.claims {
-		<-c.release.Complete()
+		<-c.releaseBroadcast.Complete()
 		c.registry.untrack(c)
-		close(c.gone)
+		close(c.releaseFinished)
 	}
 }
 
@@ -89,12 +89,12 @@ func (m *MinHold) Withdraw() {
 	var releases []*broadcast.Broadcast
 	for _, c := range m.claims {
 		c.mu.Lock()
-		m.withdrawalBegun = true
+		m.placeholderDeletionBegun = true
 		c.mu.Unlock()
 		group := c.registry.group
-		original := protocol.ExpireOf(&c.release.Request)
+		original := protocol.ExpireOf(&c.releaseBroadcast.Request)
 		ofValue := protocol.Release{Key: c.Key(), Value: c.Value(), RepeatFor: original.RepeatFor}
-		ofPlaceholder := protocol.Release{Key: c.Key(), Value: original.Placeholder, RepeatFor: max(original.RepeatFor, m.remaining)}
+		ofPlaceholder := protocol.Release{Key: c.Key(), Value: original.Placeholder, RepeatFor: max(original.RepeatFor, m.placeholderTTL)}
 		releases = append(releases, group.NewGather(ofValue.Request()), group.NewGather(ofPlaceholder.Request()))
 	}
 	for _, release := range releases {
@@ -105,10 +105,10 @@ func (m *MinHold) Withdraw() {
 	}
 }
 
-// await waits for the release and returns the error for Unlock. A majority must have set a placeholder. That is
-// stricter than for an ordinary release, where nodes that never had the lock may count. Such nodes keep nobody
+// awaitPlaceholders waits for the release and returns the error for Unlock. A majority must have set a placeholder.
+// That is stricter than for an ordinary release, where nodes that never had the lock may count. Such nodes keep nobody
 // out.
-func (m *MinHold) await(ctx context.Context) error {
+func (m *MinHold) awaitPlaceholders(ctx context.Context) error {
 	<-m.settled
 	c := m.newestClaim()
 	if m.outcome != quorum.Won {

@@ -16,7 +16,7 @@ func (c *Claim) AwaitRelease(ctx context.Context) error {
 		return nil
 	}
 	if c.minHold != nil {
-		return c.minHold.await(ctx)
+		return c.minHold.awaitPlaceholders(ctx)
 	}
 	return c.releaseError(ctx, c.releaseOutcome())
 }
@@ -24,20 +24,20 @@ func (c *Claim) AwaitRelease(ctx context.Context) error {
 // AwaitReleaseDecision waits until the release is decided and has been sent to all nodes. It returns false if
 // it has not waited for the decision, because of WithEarlyUnlock.
 func (c *Claim) AwaitReleaseDecision(ctx context.Context) (decided bool) {
-	c.releaseDispatch.Wait()
+	c.releaseSentToAll.Wait()
 	if c.registry.group.Settings.EarlyUnlock && ctx.Err() == nil && c.minHold == nil {
 		c.awaitReleaseWritten()
 		return false
 	}
 	select {
-	case <-c.release.Decided():
+	case <-c.releaseBroadcast.Decided():
 		c.awaitReleaseWritten()
 	case <-ctx.Done():
 	}
 	// If ctx has ended, the program may be about to exit, so wait until all nodes have answered. The check is
 	// outside the select, because that picks at random when both of its cases are ready.
 	if ctx.Err() != nil {
-		<-c.gone
+		<-c.releaseFinished
 	}
 	return true
 }
@@ -56,7 +56,7 @@ func (c *Claim) awaitReleaseWritten() {
 func (c *Claim) releaseVote(i int) quorum.Vote {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.release.VoteLocked(i)
+	return c.releaseBroadcast.VoteLocked(i)
 }
 
 // hadValue reports whether node i is known to have had the value.
@@ -73,24 +73,24 @@ func (c *Claim) hadValue(i int) bool {
 // for all nodes and judges their votes together.
 func (c *Claim) releaseOutcome() quorum.Outcome {
 	c.mu.Lock()
-	outcome := c.release.OutcomeLocked()
+	outcome := c.releaseBroadcast.OutcomeLocked()
 	someNodeNeverHadIt := c.becameLock && c.presence.Count() < c.registry.group.Size()
-	writer := c.downgradeOf
+	writer := c.replacedWriterClaim
 	c.mu.Unlock()
 	if outcome == quorum.Won || !someNodeNeverHadIt && writer == nil {
 		return outcome
 	}
-	return c.judgeAllReleaseVotes(cmp.Or(writer, c), outcome)
+	return c.awaitCombinedReleaseOutcome(cmp.Or(writer, c), outcome)
 }
 
-// judgeAllReleaseVotes waits until all nodes have answered the releases of c and of original, and returns the
+// awaitCombinedReleaseOutcome waits until all nodes have answered the releases of c and of original, and returns the
 // combined outcome (see quorum.Claim.Released). During a Downgrade, original is the writer's claim, and otherwise
 // it is c. outcome is the outcome for c alone.
-func (c *Claim) judgeAllReleaseVotes(original *Claim, outcome quorum.Outcome) quorum.Outcome {
-	<-c.release.Complete()
-	<-original.release.Complete()
+func (c *Claim) awaitCombinedReleaseOutcome(original *Claim, outcome quorum.Outcome) quorum.Outcome {
+	<-c.releaseBroadcast.Complete()
+	<-original.releaseBroadcast.Complete()
 	r := c.registry
-	start := c.release.Start
+	start := c.releaseBroadcast.Start
 	combined := quorum.NewRound(r.group.Size(), start, c.ttl(), 0)
 	emptiedNodes := 0
 	for i := range r.group.Size() {
@@ -123,7 +123,7 @@ func (c *Claim) releaseError(ctx context.Context, outcome quorum.Outcome) error 
 
 // unconfirmedError returns the error for a release that too few nodes have confirmed.
 func (c *Claim) unconfirmedError(ctx context.Context, reason error) error {
-	reasons := append([]error{reason}, c.release.Tally().NodeErrors()...)
+	reasons := append([]error{reason}, c.releaseBroadcast.Tally().NodeErrors()...)
 	if ctx.Err() != nil {
 		reasons = append(reasons, ctx.Err())
 	}

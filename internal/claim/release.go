@@ -32,19 +32,19 @@ func (r *Registry) HandOverRequest(release protocol.Release, to Successor) node.
 // PlainRelease returns a request that deletes the value. It is for a value that this Locker has never asked the
 // nodes to set.
 func (c *Claim) PlainRelease() node.Request {
-	return c.prepared(protocol.Release{Key: c.Key(), Value: c.Value(), RepeatFor: c.ttl()}.Request())
+	return c.withPreparedArguments(protocol.Release{Key: c.Key(), Value: c.Value(), RepeatFor: c.ttl()}.Request())
 }
 
 // Release gives the value up, and deletes it on every node that may have it. If successor is not nil, the
 // nodes hand the key over instead. Release does not wait for replies. Only the first call has any effect.
 func (c *Claim) Release(successor *Successor) {
 	c.mu.Lock()
-	if c.release != nil {
+	if c.releaseBroadcast != nil {
 		c.mu.Unlock()
 		return
 	}
 	c.prepareReleaseLocked(successor)
-	c.releaseDispatch.Add(1)
+	c.releaseSentToAll.Add(1)
 	// Stop receiving messages before the release is sent. Otherwise the message about a late hand-over could be
 	// consumed here, and nobody would release that key.
 	c.delayReleaseLocked()
@@ -65,7 +65,7 @@ func (c *Claim) releaseRequestLocked(successor *Successor) node.Request {
 			Value:          release.Value,
 			RepeatFor:      release.RepeatFor,
 			Placeholder:    c.newPlaceholder(),
-			PlaceholderTTL: c.minHold.remaining,
+			PlaceholderTTL: c.minHold.placeholderTTL,
 		}
 		return expire.Request()
 	}
@@ -82,15 +82,16 @@ func (c *Claim) releaseRequestLocked(successor *Successor) node.Request {
 
 // prepareReleaseLocked makes the broadcast of the release.
 func (c *Claim) prepareReleaseLocked(successor *Successor) {
-	req := c.prepared(c.releaseRequestLocked(successor))
+	req := c.withPreparedArguments(c.releaseRequestLocked(successor))
 	group := c.registry.group
-	c.release = group.New(req, group.Clock.Now(), c.mu)
+	c.releaseBroadcast = group.New(req, group.Clock.Now(), c.mu)
 	if c.minHold == nil {
-		c.release.DropPlainGrants()
-		c.release.TrackCompletion(c.gone)
+		c.releaseBroadcast.DropPlainGrants()
+		c.releaseBroadcast.TrackCompletion(c.releaseFinished)
 	} else {
-		// With a MinHold, c.gone is closed later: MinHold.Settle may first have to delete the placeholder keys.
-		c.release.TrackCompletion(make(chan struct{}))
+		// With a MinHold, c.releaseFinished is closed later: MinHold.Settle may first have to delete the placeholder
+		// keys.
+		c.releaseBroadcast.TrackCompletion(make(chan struct{}))
 	}
 }
 
@@ -102,7 +103,7 @@ func (c *Claim) delayReleaseLocked() { c.releaseBlockers++ }
 func (c *Claim) endReleaseDelay() {
 	c.mu.Lock()
 	c.releaseBlockers--
-	due := c.releaseBlockers == 0 && c.release != nil
+	due := c.releaseBlockers == 0 && c.releaseBroadcast != nil
 	if !due {
 		c.mu.Unlock()
 		return
@@ -115,16 +116,16 @@ func (c *Claim) endReleaseDelay() {
 		}
 	}
 	c.mu.Unlock()
-	c.release.Dispatch(releaseHandler{claim: c}, known, quorum.Bid{})
+	c.releaseBroadcast.Dispatch(releaseHandler{claim: c}, known, quorum.Bid{})
 
 	c.mu.Lock()
 	c.releaseSent = true
-	repeatOn := c.repeatReleaseOn
+	repeatOn := c.nodesToRepeatReleaseOn
 	c.mu.Unlock()
 	for _, i := range repeatOn {
 		c.repeatRelease(i)
 	}
-	c.releaseDispatch.Done()
+	c.releaseSentToAll.Done()
 }
 
 // releaseHandler receives the replies to a release. After the last reply, it removes the claim from the Registry.
@@ -134,7 +135,7 @@ type releaseHandler struct {
 
 func (h releaseHandler) HandleReply(i int, reply node.Reply) {
 	c := h.claim
-	progress := c.release.Record(i, reply)
+	progress := c.releaseBroadcast.Record(i, reply)
 	if progress.Complete && c.minHold == nil {
 		c.registry.untrack(c)
 	}
@@ -146,15 +147,15 @@ func (h releaseHandler) HandleReply(i int, reply node.Reply) {
 func (c *Claim) repeatRelease(i int) {
 	c.mu.Lock()
 	sent := c.releaseSent
-	if c.release != nil && !sent {
-		c.repeatReleaseOn = append(c.repeatReleaseOn, i)
+	if c.releaseBroadcast != nil && !sent {
+		c.nodesToRepeatReleaseOn = append(c.nodesToRepeatReleaseOn, i)
 	}
-	placeholderWithdrawn := c.minHold != nil && c.minHold.withdrawalBegun
+	placeholderWithdrawn := c.minHold != nil && c.minHold.placeholderDeletionBegun
 	c.mu.Unlock()
 	if !sent {
 		return
 	}
-	req := c.release.Request
+	req := c.releaseBroadcast.Request
 	if placeholderWithdrawn {
 		req = protocol.Release{Key: c.Key(), Value: c.Value(), RepeatFor: protocol.ExpireOf(&req).RepeatFor}.Request()
 	}

@@ -80,7 +80,7 @@ func New(config Config, nodeCount int, newNode NodeFactory) (*Engine, error) {
 		e.group.OwnedNodes = append(e.group.OwnedNodes, owned)
 		e.group.Nodes = append(e.group.Nodes, used)
 	}
-	e.assemble(e.settings.NodeTimeout)
+	e.createComponents(e.settings.NodeTimeout)
 	if err := e.parts.Fleet.CheckNodes(); err != nil {
 		_ = e.Close()
 		return nil, err
@@ -98,7 +98,7 @@ func NewWithNodes(config Config, nodes []node.Node) *Engine {
 	e.group.Nodes = append([]node.Node(nil), nodes...)
 	// The timeout of a user's nodes is unknown. Assume a generous one for judging whether they are overloaded.
 	assumedTimeout := max(s.NodeTimeout, min(s.TTL/4, settings.MaxDefaultNodeTimeout))
-	e.assemble(assumedTimeout)
+	e.createComponents(assumedTimeout)
 	return e
 }
 
@@ -128,9 +128,9 @@ func (e *Engine) nodeOptions(i, nodeCount int, peers *node.Peers) node.Options {
 	}
 }
 
-// assemble makes all components of the Locker, lowest layer first. e.group must have its nodes already.
+// createComponents makes all components of the Locker, lowest layer first. e.group must have its nodes already.
 // Admission control compares latencies with admissionTimeout to detect overload.
-func (e *Engine) assemble(admissionTimeout time.Duration) {
+func (e *Engine) createComponents(admissionTimeout time.Duration) {
 	group := &e.group
 	group.Clock = bootclock.New(suspensionSource(group.Nodes[0]))
 	group.Admission = admission.New(admissionTimeout)

@@ -54,7 +54,7 @@ func (a *Admin) Bootstrap(ctx context.Context) error {
 	if voting == 0 {
 		a.unfinishedBootstrap = newEmptyFleetRecord(survey)
 	}
-	if err := a.vouchForAll(ctx, survey, began); err != nil {
+	if err := a.letAllVoteWithoutQuarantine(ctx, survey, began); err != nil {
 		return err
 	}
 	a.unfinishedBootstrap = nil
@@ -85,13 +85,13 @@ func (a *Admin) checkFleetIsNew(survey broadcast.Tally, voting int) error {
 	}
 	advice := fmt.Errorf(
 		"only new and empty nodes can skip their quarantine: wait %v from the first attempt to lock, and they vote by themselves",
-		a.quarantine())
+		a.quarantineDuration())
 	return errs.Config(append(faults, advice))
 }
 
-// vouchForAll sends each node a Vouch request, which lets it vote without a quarantine. survey has the replies
-// that showed the nodes to be empty, and began is a time before they were asked.
-func (a *Admin) vouchForAll(ctx context.Context, survey broadcast.Tally, began time.Time) error {
+// letAllVoteWithoutQuarantine sends each node a Vouch request, which lets it vote without a quarantine. survey has
+// the replies that showed the nodes to be empty, and began is a time before they were asked.
+func (a *Admin) letAllVoteWithoutQuarantine(ctx context.Context, survey broadcast.Tally, began time.Time) error {
 	var latestClock uint64
 	for _, reply := range survey.Replies {
 		latestClock = max(latestClock, reply.Now)
@@ -114,14 +114,14 @@ func (a *Admin) vouchForAll(ctx context.Context, survey broadcast.Tally, began t
 		return err
 	}
 	if vouched.Count(quorum.Granted) < a.group.Size() {
-		return errs.Detail(errs.ErrConfig, fmt.Errorf("a node changed while Bootstrap looked at it: wait %v", a.quarantine()))
+		return errs.Detail(errs.ErrConfig, fmt.Errorf("a node changed while Bootstrap looked at it: wait %v", a.quarantineDuration()))
 	}
 	a.tokens.Observe(floor)
 	return nil
 }
 
-// quarantine returns how long a new node has no vote if it is not bootstrapped.
-func (a *Admin) quarantine() time.Duration {
+// quarantineDuration returns how long a new node has no vote if it is not bootstrapped.
+func (a *Admin) quarantineDuration() time.Duration {
 	return max(a.group.MaxTTL(), a.group.Settings.MinQuarantine)
 }
 

@@ -22,7 +22,7 @@ func (a *Admin) CatchUp(i int) <-chan struct{} {
 	done := make(chan struct{})
 	a.catchUpDoneByNode[i] = done
 	go func() {
-		a.settle(i)
+		a.restoreVoteAfterQuarantine(i)
 		a.catchUpMu.Lock()
 		delete(a.catchUpDoneByNode, i)
 		a.catchUpMu.Unlock()

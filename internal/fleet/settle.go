@@ -13,19 +13,19 @@ import (
 )
 
 const (
-	// settleGrace is an extra wait after a node's quarantine. It applies if too few other nodes have reported
-	// their token counters; afterwards the node may vote regardless. The node measures this time itself, since
+	// extraWaitIfTooFewVoters is an extra wait after a node's quarantine. It applies if too few other nodes have
+	// reported their token counters; afterwards the node may vote regardless. The node measures this time itself, since
 	// a client may exit sooner.
-	settleGrace = 500 * time.Millisecond
+	extraWaitIfTooFewVoters = 500 * time.Millisecond
 
 	// maxTokenLeadOverClock is how far a fencing token, read as a time in microseconds, may be ahead of its
 	// node's clock. If a client proposes a higher token, the node lowers it to this bound (guard.lua).
 	maxTokenLeadOverClock = time.Minute
 )
 
-// settle lets node i catch up after its quarantine, so that it votes again. It sends the node three things: a
-// floor that its tokens must exceed, the MaxTTL, and the length of its quarantine. If the quarantine turns out
-// not to be over yet, a later job finishes the work.
+// restoreVoteAfterQuarantine lets node i catch up after its quarantine, so that it votes again. It sends the node
+// three things: a floor that its tokens must exceed, the MaxTTL, and the length of its quarantine. If the quarantine
+// turns out not to be over yet, a later job finishes the work.
 //
 // Normally the floor is at least the highest counter of the other nodes. Their counters are read after the
 // quarantine has ended, or else a token could repeat. They must be read from so many voting nodes that every
@@ -35,10 +35,10 @@ const (
 // If too few nodes vote, as after a majority has lost its data or in a fleet of one node, the floor is
 // computed from the clocks of the nodes instead. A client that reaches fewer nodes than a lock needs leaves
 // that step to other clients, which may reach more.
-func (a *Admin) settle(i int) {
+func (a *Admin) restoreVoteAfterQuarantine(i int) {
 	answerDeadline := time.Now().Add(4 * a.group.Settings.NodeTimeout)
 	for {
-		plan, ok := a.planSettle(i)
+		plan, ok := a.planCatchUp(i)
 		if !ok {
 			return
 		}
@@ -46,7 +46,7 @@ func (a *Admin) settle(i int) {
 		if !waitsForAnswers {
 			vote := a.askNode(i, plan.request.Request()).Vote
 			if vote == quorum.Granted {
-				a.reportSettled(i, plan)
+				a.observeFloorAndEmitSettled(i, plan)
 				return
 			}
 			// The node cannot be reached, or it has refused because it is in quarantine again.
@@ -54,21 +54,21 @@ func (a *Admin) settle(i int) {
 				return
 			}
 		}
-		if time.Now().After(answerDeadline.Add(2 * settleGrace)) {
+		if time.Now().After(answerDeadline.Add(2 * extraWaitIfTooFewVoters)) {
 			return
 		}
 		// The pause is long, because each pass asks all nodes, and after a restart of the whole fleet
 		// there is one job for each node.
-		pause := min(max(a.group.Settings.NodeTimeout, settleGrace/10), settleGrace/2)
+		pause := min(max(a.group.Settings.NodeTimeout, extraWaitIfTooFewVoters/10), extraWaitIfTooFewVoters/2)
 		if err := a.group.Sleep(context.Background(), pause); err != nil {
 			return
 		}
 	}
 }
 
-// settlePlan is the Settle request that lets a node vote again, with facts about the other nodes' replies that
+// catchUpPlan is the Settle request that lets a node vote again, with facts about the other nodes' replies that
 // it was computed from.
-type settlePlan struct {
+type catchUpPlan struct {
 	request protocol.Settle
 
 	// voters is the number of other nodes that vote and have reported their counters.
@@ -83,18 +83,18 @@ type settlePlan struct {
 	allAnswered bool
 }
 
-// planSettle queries all nodes, and computes the Settle request that lets node i vote again. It returns false
+// planCatchUp queries all nodes, and computes the Settle request that lets node i vote again. It returns false
 // if this client should not send one.
-func (a *Admin) planSettle(i int) (settlePlan, bool) {
+func (a *Admin) planCatchUp(i int) (catchUpPlan, bool) {
 	surveyReply := a.askNode(i, protocol.Survey{Pattern: "*"}.Request())
 	if surveyReply.Vote == quorum.Unknown {
 		// Node i cannot be reached. When it is back, the next lock request or periodic check starts another job.
-		return settlePlan{}, false
+		return catchUpPlan{}, false
 	}
 	survey := protocol.SurveyReplyOf(&surveyReply)
 	nodeCount := a.group.Size()
 	others := a.readOtherNodes(i)
-	plan := settlePlan{
+	plan := catchUpPlan{
 		voters:       others.voters,
 		tooFewVoters: nodeCount > 1 && others.voters < a.requiredVoters(),
 		allAnswered:  others.answered == nodeCount-1,
@@ -108,10 +108,10 @@ func (a *Admin) planSettle(i int) (settlePlan, bool) {
 	}
 	req.MaxTTL, req.MinQuarantine = longestTTLs(others.markReplies, isVoter)
 	if plan.tooFewVoters || nodeCount == 1 {
-		own := a.readNode(i)
+		own := a.readCounterAndClock(i)
 		if own.CaughtUp {
 			// Another client has already let the node vote again, and may have reached more of the other nodes.
-			return settlePlan{}, false
+			return catchUpPlan{}, false
 		}
 		others.markReplies[i] = own
 		req.Floor = floorFromClocks(latestClock, max(others.highestCounter, own.HighestCounter))
@@ -123,16 +123,16 @@ func (a *Admin) planSettle(i int) (settlePlan, bool) {
 	req.MinQuarantine = max(req.MinQuarantine, a.group.Settings.MinQuarantine)
 	if plan.tooFewVoters {
 		if others.reachable+1 < a.group.Majority() {
-			return settlePlan{}, false
+			return catchUpPlan{}, false
 		}
-		req.Grace = settleGrace
+		req.Grace = extraWaitIfTooFewVoters
 	}
 	plan.request = req
 	return plan, true
 }
 
-// readNode asks node i for its highest token counter, its clock and its MaxTTL, and waits for the reply.
-func (a *Admin) readNode(i int) protocol.MarkReply {
+// readCounterAndClock asks node i for its highest token counter, its clock and its MaxTTL, and waits for the reply.
+func (a *Admin) readCounterAndClock(i int) protocol.MarkReply {
 	reply := a.askNode(i, protocol.Mark{}.Request())
 	return protocol.MarkReplyOf(&reply)
 }
@@ -140,9 +140,9 @@ func (a *Admin) readNode(i int) protocol.MarkReply {
 // requiredVoters returns the smallest number of nodes that is sure to share a node with every majority.
 func (a *Admin) requiredVoters() int { return a.group.Size() - a.group.Majority() + 1 }
 
-// reportSettled runs when node i votes again. It makes this Locker propose only tokens above the node's new
-// lower bound, and emits NodeSettled.
-func (a *Admin) reportSettled(i int, plan settlePlan) {
+// observeFloorAndEmitSettled runs when node i votes again. It makes this Locker propose only tokens above the node's
+// new lower bound, and emits NodeSettled.
+func (a *Admin) observeFloorAndEmitSettled(i int, plan catchUpPlan) {
 	floor := plan.request.Floor
 	a.tokens.Observe(floor)
 	e := event.Event{Kind: event.NodeSettled, Node: a.group.Nodes[i].Addr(), Token: floor}
@@ -154,8 +154,8 @@ func (a *Admin) reportSettled(i int, plan settlePlan) {
 	a.group.Settings.Events.Emit(context.Background(), e)
 }
 
-// otherNodes summarizes the token counters, clocks and states of all nodes except the one that is catching up.
-type otherNodes struct {
+// otherNodesSummary summarizes the token counters, clocks and states of all nodes except the one that is catching up.
+type otherNodesSummary struct {
 	markReplies    []protocol.MarkReply
 	highestCounter uint64
 
@@ -173,7 +173,7 @@ type otherNodes struct {
 }
 
 // readOtherNodes asks every node except node i for its token counter, clock and MaxTTL, and waits for all replies.
-func (a *Admin) readOtherNodes(i int) otherNodes {
+func (a *Admin) readOtherNodes(i int) otherNodesSummary {
 	skip := make([]quorum.Vote, a.group.Size())
 	skip[i] = quorum.Unknown
 	b := a.group.NewGather(protocol.Mark{}.Request())
@@ -181,7 +181,7 @@ func (a *Admin) readOtherNodes(i int) otherNodes {
 	<-b.Complete()
 
 	t := b.Tally()
-	others := otherNodes{
+	others := otherNodesSummary{
 		voters:   t.Count(quorum.Granted),
 		answered: a.group.Size() - t.Count(quorum.Unknown),
 	}

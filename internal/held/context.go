@@ -19,12 +19,12 @@ func (h *Handle) Context() context.Context {
 	if h.isZero() {
 		return notHeldContext
 	}
-	return handleContext{Context: h.plainContext(), handle: h}
+	return handleContext{Context: h.contextWithoutHandle(), handle: h}
 }
 
-// plainContext returns the context of this handle, and creates it at the first call. The result is not wrapped in
-// a handleContext, so it does not refer to the handle.
-func (h *Handle) plainContext() context.Context {
+// contextWithoutHandle returns the context of this handle, and creates it at the first call. The result is not
+// wrapped in a handleContext, so it does not refer to the handle.
+func (h *Handle) contextWithoutHandle() context.Context {
 	h.ctxOnce.Do(func() {
 		// Nest has already set the context of a nested handle.
 		if h.ctx == nil {
@@ -118,7 +118,7 @@ func (t *Table) HandlesIn(ctx context.Context, name string, permit bool) []*Hand
 		if found == nil {
 			return handles
 		}
-		ctx = found[0].plainContext()
+		ctx = found[0].contextWithoutHandle()
 		handles = append(handles, slices.DeleteFunc(found, hasEnded)...)
 	}
 }

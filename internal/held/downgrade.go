@@ -76,7 +76,7 @@ func (l *Lock) beginDowngrade() (*claim.Bid, error) {
 	}
 	// A Downgrade must not shorten the validity: the holder may rely on the deadline that an earlier ExtendFor
 	// gave it.
-	ttl = max(ttl, l.validUntil.Sub(now)+l.settings().Drift(l.extendedBy))
+	ttl = max(ttl, l.validUntil.Sub(now)+l.settings().Drift(l.lastExtensionTTL))
 	bid := l.claim.NewDowngradeLocked(ttl, now)
 	if bid == nil {
 		return nil, errs.ErrClosed
@@ -100,8 +100,8 @@ func (l *Lock) completeDowngrade(bid *claim.Bid) (writer *claim.Claim) {
 	l.downgradeClaim = nil
 	l.failedBid = nil
 	l.validUntil = bid.ValidUntil()
-	l.suspendedAtGrant = bid.SuspendedAtStart
-	l.scheduleLocked(bid.Start)
+	l.totalSuspensionAtGrant = bid.SuspendedAtStart
+	l.scheduleExpiryAndRenewalLocked(bid.Start)
 	return writer
 }
 
@@ -110,10 +110,10 @@ func (l *Lock) completeDowngrade(bid *claim.Bid) (writer *claim.Claim) {
 // validity is over.
 func (h *Handle) failDowngrade(ctx context.Context, bid *claim.Bid, confirmErr error) error {
 	l := h.lock
-	if ended := l.end(stateLost, downgradeLossCause(ctx, bid)); !ended {
+	if ended := l.endWithoutReleasingKeys(stateLost, downgradeLossCause(ctx, bid)); !ended {
 		return h.Err()
 	}
-	l.processLoss()
+	l.emitLossAndReleaseIfExpired()
 	refusal := claim.AsRefusal(confirmErr)
 	switch {
 	case refusal == nil || ctx.Err() != nil:

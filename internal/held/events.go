@@ -22,9 +22,9 @@ func (l *Lock) emit(ctx context.Context, e event.Event) {
 	e.Name = l.name
 	e.Token = l.claim.Token()
 	if observed && e.Kind != event.LockForgotten {
-		e.Held = time.Since(l.acquiredAtGoTime)
+		e.Held = time.Since(l.acquiredAtOnGoClock)
 	}
-	deferred := observed && !l.announced
+	deferred := observed && !l.acquireEndedEmitted
 	if deferred {
 		l.deferEventLocked(ctx, e)
 	}
@@ -46,7 +46,7 @@ func (l *Lock) Announce() {
 	l.mu.Lock()
 	deferred := l.deferredEvents
 	l.deferredEvents = nil
-	l.announced = true
+	l.acquireEndedEmitted = true
 	l.mu.Unlock()
 	for _, emit := range deferred {
 		emit()

@@ -8,7 +8,7 @@ func (l *Lock) FinishWith(cause error) bool {
 	for final.err() != cause {
 		final++
 	}
-	return l.finish(final)
+	return l.endAndReleaseKeys(final)
 }
 
 // RemoveHandle counts one handle less, and reports whether that was the last.

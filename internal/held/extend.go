@@ -9,11 +9,11 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// ownTTL is the TTL argument that extends a lock by the TTL with which it was acquired.
-const ownTTL time.Duration = 0
+// useAcquisitionTTL is the TTL argument that extends a lock by the TTL with which it was acquired.
+const useAcquisitionTTL time.Duration = 0
 
 // Extend implements redlock.Lock.Extend.
-func (h *Handle) Extend(ctx context.Context) error { return h.extend(ctx, ownTTL) }
+func (h *Handle) Extend(ctx context.Context) error { return h.extend(ctx, useAcquisitionTTL) }
 
 // ExtendFor implements redlock.Lock.ExtendFor.
 func (h *Handle) ExtendFor(ctx context.Context, d time.Duration) error {
@@ -80,9 +80,9 @@ func (l *Lock) newExtensionLocked(ttl time.Duration) *claim.Bid {
 // extended or is known to be lost. It returns false if the nodes should be asked again.
 func (l *Lock) applyExtension(ctx context.Context, bid *claim.Bid) (conclusive bool) {
 	l.mu.Lock()
-	isRenewal := l.renewal == bid
+	isRenewal := l.renewalInFlight == bid
 	if isRenewal {
-		l.renewal = nil
+		l.renewalInFlight = nil
 	}
 	if l.downgradeClaim != nil || l.claim != bid.Claims[0] {
 		// A Downgrade has begun since this request was made. The next request must extend the Downgrade's new
@@ -104,7 +104,7 @@ func (l *Lock) applyExtension(ctx context.Context, bid *claim.Bid) (conclusive b
 		// observer that called Unlock from here would wait for those replies for ever.
 		l.Lose(nil)
 	case outcome == quorum.Held:
-		l.finish(stateLost)
+		l.endAndReleaseKeys(stateLost)
 	}
 	return outcome == quorum.Won || outcome == quorum.Held
 }
@@ -130,9 +130,9 @@ func (l *Lock) recordExtensionLocked(bid *claim.Bid) quorum.Outcome {
 	}
 	if bid.ValidUntil().After(l.validUntil) {
 		l.validUntil = bid.ValidUntil()
-		l.suspendedAtGrant = bid.SuspendedAtStart
-		l.extendedBy = bid.Request.TTL
+		l.totalSuspensionAtGrant = bid.SuspendedAtStart
+		l.lastExtensionTTL = bid.Request.TTL
 	}
-	l.scheduleLocked(bid.Start)
+	l.scheduleExpiryAndRenewalLocked(bid.Start)
 	return outcome
 }

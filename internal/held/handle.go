@@ -28,11 +28,11 @@ type Handle struct {
 	// garbage-collected.
 	outer *Handle
 
-	// cleanup tells the lock if this handle is garbage-collected without Unlock.
-	cleanup runtime.Cleanup
+	// gcCleanup tells the lock if this handle is garbage-collected without Unlock.
+	gcCleanup runtime.Cleanup
 
-	// pinned is true if the lock is still renewed after this handle is garbage-collected. Pin sets it.
-	pinned atomic.Bool
+	// keepRenewingAfterGC is true if the lock is still renewed after this handle is garbage-collected. Pin sets it.
+	keepRenewingAfterGC atomic.Bool
 
 	// unlocked is true once Unlock has been called.
 	unlocked atomic.Bool
@@ -46,8 +46,8 @@ type Handle struct {
 // keeps it alive.
 func newHandle(l *Lock) *Handle {
 	h := &Handle{lock: l}
-	l.cleanup = runtime.AddCleanup(h, (*Lock).onHandleDropped, l)
-	h.cleanup = l.cleanup
+	l.gcCleanup = runtime.AddCleanup(h, (*Lock).onHandleGarbageCollected, l)
+	h.gcCleanup = l.gcCleanup
 	return h
 }
 
@@ -65,18 +65,18 @@ func (h *Handle) Nest(ctx context.Context, shared bool) *Handle {
 		ctx:    nestedContext{Context: lifetime, values: context.WithoutCancel(ctx)},
 		cancel: cancel,
 	}
-	inner.cleanup = runtime.AddCleanup(inner, (*Lock).onNestedHandleDropped, l)
+	inner.gcCleanup = runtime.AddCleanup(inner, (*Lock).onNestedHandleGarbageCollected, l)
 	return inner
 }
 
 // Pin lets the lock go on being renewed after its handle is garbage-collected. A caller may keep nothing
 // but the Done channel of the lock's context, and that must not end the lock.
 func (h *Handle) Pin() {
-	if h.pinned.Swap(true) {
+	if h.keepRenewingAfterGC.Swap(true) {
 		return
 	}
 	for handle := h; handle != nil; handle = handle.outer {
-		handle.cleanup.Stop()
+		handle.gcCleanup.Stop()
 	}
 	// Cleanup.Stop is reliable only while its handle is reachable, and h keeps the outer handles reachable.
 	runtime.KeepAlive(h)
@@ -171,9 +171,9 @@ func (l *Lock) removeHandle() (last bool) {
 	return l.openHandles == 0
 }
 
-// onHandleDropped is called when the lock's handle has been garbage-collected without Unlock. Renewal stops. The
-// lock stays valid until it expires, because the program may rely on the time that Until has returned.
-func (l *Lock) onHandleDropped() {
+// onHandleGarbageCollected is called when the lock's handle has been garbage-collected without Unlock. Renewal stops.
+// The lock stays valid until it expires, because the program may rely on the time that Until has returned.
+func (l *Lock) onHandleGarbageCollected() {
 	l.mu.Lock()
 	l.autoRenew = false
 	ended := l.state.ended()
@@ -183,9 +183,9 @@ func (l *Lock) onHandleDropped() {
 	}
 }
 
-// onNestedHandleDropped is called when the garbage collector has removed a handle that Nest has made.
-func (l *Lock) onNestedHandleDropped() {
+// onNestedHandleGarbageCollected is called when the garbage collector has removed a handle that Nest has made.
+func (l *Lock) onNestedHandleGarbageCollected() {
 	if last := l.removeHandle(); last {
-		l.onHandleDropped()
+		l.onHandleGarbageCollected()
 	}
 }

@@ -26,8 +26,9 @@ type Lock struct {
 	// permits is the size of the lock's semaphore, or 0 if the lock is not a permit.
 	permits int
 
-	// queued is true if the acquiring call had to wait in the nodes' queues. More waiters are then likely.
-	queued bool
+	// acquiredAfterQueueing is true if the acquiring call had to wait in the nodes' queues. More waiters are then
+	// likely.
+	acquiredAfterQueueing bool
 
 	// isLease is true for a Lease, which is never renewed.
 	isLease bool
@@ -35,8 +36,8 @@ type Lock struct {
 	// acquiredAt is when the lock was acquired.
 	acquiredAt time.Time
 
-	// acquiredAtGoTime is acquiredAt on Go's clock, which does not count suspensions.
-	acquiredAtGoTime time.Time
+	// acquiredAtOnGoClock is acquiredAt on Go's clock, which does not count suspensions.
+	acquiredAtOnGoClock time.Time
 
 	// renewUntil is when renewal stops because of MaxHold. It is zero without that option.
 	renewUntil time.Time
@@ -45,8 +46,8 @@ type Lock struct {
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 
-	// cleanup calls onHandleDropped if the first handle is garbage-collected.
-	cleanup runtime.Cleanup
+	// gcCleanup calls onHandleGarbageCollected if the first handle is garbage-collected.
+	gcCleanup runtime.Cleanup
 
 	// lossError is the error that Reason returns for a lost lock. lossErrorOnce sets it.
 	lossError     error
@@ -72,13 +73,13 @@ type Lock struct {
 	// keysReleased is true once the release of the keys has begun.
 	keysReleased bool
 
-	// lossEmitted is true once processLoss has run, so that LockLost is emitted only once.
+	// lossEmitted is true once emitLossAndReleaseIfExpired has run, so that LockLost is emitted only once.
 	lossEmitted bool
 
-	// announced is true once the event AcquireEnded has been emitted. Until then, the lock's other events wait in
-	// deferredEvents.
-	announced      bool
-	deferredEvents []func()
+	// acquireEndedEmitted is true once the event AcquireEnded has been emitted. Until then, the lock's other events
+	// wait in deferredEvents.
+	acquireEndedEmitted bool
+	deferredEvents      []func()
 
 	// openHandles counts the handles that have not been unlocked.
 	openHandles int
@@ -89,16 +90,16 @@ type Lock struct {
 	// validUntil is when the lock is lost, unless it is renewed.
 	validUntil time.Time
 
-	// extendedBy is the TTL of the extension that has set validUntil, or 0 if there was none.
-	extendedBy time.Duration
+	// lastExtensionTTL is the TTL of the extension that has set validUntil, or 0 if there was none.
+	lastExtensionTTL time.Duration
 
-	// suspendedAtGrant is the machine's total suspended time when the request that set validUntil began. If the
+	// totalSuspensionAtGrant is the machine's total suspended time when the request that set validUntil began. If the
 	// total has grown by the time the lock expires, Reason names the suspension as the cause.
-	suspendedAtGrant time.Duration
+	totalSuspensionAtGrant time.Duration
 
-	// suspendedAtSchedule is the machine's total suspended time when the next renewal was scheduled. If the total
-	// has grown since, many renewals may be due at once, so they are spread out in time.
-	suspendedAtSchedule time.Duration
+	// totalSuspensionAtScheduling is the machine's total suspended time when the next renewal was scheduled. If the
+	// total has grown since, many renewals may be due at once, so they are spread out in time.
+	totalSuspensionAtScheduling time.Duration
 
 	// lostAt is when the lock was lost, on Go's clock.
 	lostAt time.Time
@@ -106,8 +107,8 @@ type Lock struct {
 	// lossCause is why the lock was lost, if the replies to its renewals do not show that.
 	lossCause error
 
-	// renewal is the renewal that is in flight, or nil.
-	renewal *claim.Bid
+	// renewalInFlight is the renewal that is in flight, or nil.
+	renewalInFlight *claim.Bid
 
 	// failedBid is the latest extension that has failed, or a Downgrade that has not succeeded yet. A success
 	// resets it to nil. If the lock is lost, the replies to this request explain why.
@@ -156,7 +157,7 @@ func (t *Table) Hold(ctx context.Context, a Acquisition) (*Handle, error) {
 	if !a.Options.Shared || t.group.Settings.Revocation {
 		l.claim.ListenLocked(l)
 	}
-	l.scheduleLocked(a.Bid.Start)
+	l.scheduleExpiryAndRenewalLocked(a.Bid.Start)
 	if l.needsEarlyRepairLocked() {
 		delay := min(maxEarlyRepairDelay, l.ttl/20)
 		t.renewals.Set(&l.renewalEntry, t.group.Clock.Now().Add(delay))
@@ -167,22 +168,22 @@ func (t *Table) Hold(ctx context.Context, a Acquisition) (*Handle, error) {
 func (t *Table) newLock(ctx context.Context, a Acquisition) *Lock {
 	now := t.group.Clock.Now()
 	l := &Lock{
-		table:            t,
-		name:             a.Name,
-		ttl:              a.Options.TTL,
-		eventID:          a.EventID,
-		permits:          a.Permits,
-		queued:           a.Queued,
-		isLease:          a.Options.LeaseGiven,
-		acquiredAt:       now,
-		acquiredAtGoTime: t.group.Clock.ToGoTime(now),
-		mu:               a.Claim.Mutex(),
-		claim:            a.Claim,
-		autoRenew:        !a.Options.LeaseGiven,
-		openHandles:      1,
-		minHold:          a.Options.MinHold,
-		validUntil:       a.Bid.ValidUntil(),
-		suspendedAtGrant: a.Bid.SuspendedAtStart,
+		table:                  t,
+		name:                   a.Name,
+		ttl:                    a.Options.TTL,
+		eventID:                a.EventID,
+		permits:                a.Permits,
+		acquiredAfterQueueing:  a.Queued,
+		isLease:                a.Options.LeaseGiven,
+		acquiredAt:             now,
+		acquiredAtOnGoClock:    t.group.Clock.ToGoTime(now),
+		mu:                     a.Claim.Mutex(),
+		claim:                  a.Claim,
+		autoRenew:              !a.Options.LeaseGiven,
+		openHandles:            1,
+		minHold:                a.Options.MinHold,
+		validUntil:             a.Bid.ValidUntil(),
+		totalSuspensionAtGrant: a.Bid.SuspendedAtStart,
 	}
 	l.renewalEntry = timers.NewEntry(l)
 	l.expiryEntry = timers.NewEntry(l)

@@ -29,12 +29,12 @@ func (l *Lock) recordLossLocked(cause error) {
 	clock := l.table.group.Clock
 	l.lossCause = cause
 	l.lostAt = clock.ToGoTime(earlier(clock.Now(), l.validUntil))
-	suspension := clock.Suspended() - l.suspendedAtGrant
+	suspension := clock.Suspended() - l.totalSuspensionAtGrant
 	if suspension > 0 && l.expiredLocked() {
 		l.lossCause = fmt.Errorf("this machine was suspended for %v", suspension.Round(time.Millisecond))
 		// Go's clock stands still during a suspension, so it cannot express when the lock expired. lostAt becomes
 		// the last time at which the lock was known to be held.
-		candidates := []time.Time{l.lostAt, l.acquiredAtGoTime, l.table.expiries.LastFired()}
+		candidates := []time.Time{l.lostAt, l.acquiredAtOnGoClock, l.table.expiries.LastFired()}
 		l.lostAt = slices.MaxFunc(candidates, time.Time.Compare)
 	}
 }
@@ -52,7 +52,7 @@ func (l *Lock) lossCauses() []error {
 	l.mu.Lock()
 	knownCause := l.lossCause
 	failedBid := l.failedBid
-	latestBid := cmp.Or(l.failedBid, l.renewal)
+	latestBid := cmp.Or(l.failedBid, l.renewalInFlight)
 	maxHoldReached := !l.renewUntil.IsZero() && !l.validUntil.Before(l.renewUntil)
 	handleDropped := !l.autoRenew
 	everGranted := l.claim.EverGrantedLocked()

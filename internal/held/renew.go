@@ -6,22 +6,23 @@ import (
 	"github.com/quorumlock/redlock/internal/claim"
 )
 
-// scheduleLocked schedules the lock's expiry and its next renewal, after a round that began at roundStart.
+// scheduleExpiryAndRenewalLocked schedules the lock's expiry and its next renewal, after a round that began at
+// roundStart.
 //
 // The renewal is due after a third of the TTL. If a large allowance for clock drift makes half of the validity
 // shorter than that, it is due then. It is due earlier still if the lock has less than its full validity, as after
 // a short ExtendFor.
-func (l *Lock) scheduleLocked(roundStart time.Time) {
+func (l *Lock) scheduleExpiryAndRenewalLocked(roundStart time.Time) {
 	t := l.table
 	l.renewalBackoff = 0
-	l.suspendedAtSchedule = t.group.Clock.Suspended()
+	l.totalSuspensionAtScheduling = t.group.Clock.Suspended()
 
 	fullValidity := l.ttl - l.settings().Drift(l.ttl)
 	interval := min(l.ttl/3, fullValidity/2)
 	base := earlier(roundStart, l.validUntil.Add(-fullValidity))
 	next := base.Add(interval)
-	if interval >= 2*gridStep(l.ttl) {
-		next = t.alignRenewal(next, l.ttl)
+	if interval >= 2*renewalRoundingStep(l.ttl) {
+		next = t.roundDownRenewalTime(next, l.ttl)
 	}
 
 	t.expiries.SetNoLaterThan(&l.expiryEntry, l.validUntil)
@@ -40,9 +41,9 @@ func (l *Lock) mayRenewAtLocked(at time.Time) bool {
 	return l.autoRenew && (l.renewUntil.IsZero() || at.Before(l.renewUntil))
 }
 
-// gridStep returns the interval to which the renewal times of locks with this TTL are rounded. It is a 200th of
-// the TTL, but at least 10 ms and at most 100 ms.
-func gridStep(ttl time.Duration) time.Duration {
+// renewalRoundingStep returns the interval to which the renewal times of locks with this TTL are rounded. It is a
+// 200th of the TTL, but at least 10 ms and at most 100 ms.
+func renewalRoundingStep(ttl time.Duration) time.Duration {
 	const (
 		finest   = 10 * time.Millisecond
 		coarsest = 100 * time.Millisecond
@@ -50,10 +51,11 @@ func gridStep(ttl time.Duration) time.Duration {
 	return min(max(finest, (ttl/200).Truncate(finest)), coarsest)
 }
 
-// alignRenewal rounds a renewal time down to a multiple of gridStep, so that many renewals go out in one batch.
-func (t *Table) alignRenewal(at time.Time, ttl time.Duration) time.Time {
-	sinceOrigin := at.Sub(t.gridOrigin)
-	return t.gridOrigin.Add(sinceOrigin - sinceOrigin%gridStep(ttl))
+// roundDownRenewalTime rounds a renewal time down to a multiple of renewalRoundingStep, so that many renewals go out
+// in one batch.
+func (t *Table) roundDownRenewalTime(at time.Time, ttl time.Duration) time.Time {
+	sinceOrigin := at.Sub(t.renewalRoundingOrigin)
+	return t.renewalRoundingOrigin.Add(sinceOrigin - sinceOrigin%renewalRoundingStep(ttl))
 }
 
 // staggerDelay returns how long to delay one of many renewals that are due at once. position is its index among
@@ -82,7 +84,7 @@ func (l *Lock) onRenewalDue(position int) {
 // With WithRevocation, a lock that is no longer renewed is still checked on the nodes. That request asks only for
 // the validity that is left.
 func (l *Lock) newRenewalLocked(position int) *claim.Bid {
-	ttl := ownTTL
+	ttl := useAcquisitionTTL
 	if now := l.now(); !l.mayRenewAtLocked(now) {
 		if !l.settings().Revocation {
 			return nil
@@ -90,26 +92,26 @@ func (l *Lock) newRenewalLocked(position int) *claim.Bid {
 		// The TTL is at least one nanosecond, because 0 would mean the lock's full TTL.
 		ttl = max(l.validUntil.Sub(now), time.Nanosecond)
 	}
-	if l.renewal != nil || l.state != stateHeld {
+	if l.renewalInFlight != nil || l.state != stateHeld {
 		return nil
 	}
 	if postponed := l.staggerAfterSuspensionLocked(position); postponed {
 		return nil
 	}
-	l.renewal = l.newExtensionLocked(ttl)
-	l.renewal.OnDecided = l.onRenewalDecided
-	return l.renewal
+	l.renewalInFlight = l.newExtensionLocked(ttl)
+	l.renewalInFlight.OnDecided = l.onRenewalDecided
+	return l.renewalInFlight
 }
 
 // staggerAfterSuspensionLocked postpones a renewal that became due while the machine was suspended, by at
 // most half of the lock's remaining validity. It returns false if the renewal is to be sent now.
 func (l *Lock) staggerAfterSuspensionLocked(position int) (postponed bool) {
 	clock := l.table.group.Clock
-	if l.suspendedAtSchedule == clock.Suspended() {
+	if l.totalSuspensionAtScheduling == clock.Suspended() {
 		return false
 	}
 	now := clock.Now()
-	l.suspendedAtSchedule = clock.Suspended()
+	l.totalSuspensionAtScheduling = clock.Suspended()
 	maxDelay := max(l.validUntil.Sub(now)/2, time.Nanosecond)
 	delay := staggerDelay(position) % maxDelay
 	if delay == 0 {

@@ -25,9 +25,9 @@ func Run(ctx context.Context, unlocker Unlocker, handles []*Handle, fn func(cont
 		unlockErr := unlocker.Unlock(context.WithoutCancel(ctx))
 		switch {
 		case unlockErr == errs.ErrLost:
-			err = joinLoss(work, err, unlocker.Reason())
+			err = joinWithLossError(work, err, unlocker.Reason())
 		case errors.Is(unlockErr, errs.ErrLost):
-			err = joinLoss(work, err, unlockErr)
+			err = joinWithLossError(work, err, unlockErr)
 		case errors.Is(unlockErr, errs.ErrClosed):
 			err = errors.Join(err, unlockErr)
 		case unlockErr == nil, errors.Is(unlockErr, errs.ErrReleased):
@@ -41,27 +41,27 @@ func Run(ctx context.Context, unlocker Unlocker, handles []*Handle, fn func(cont
 	return fn(work)
 }
 
-// joinLoss returns the error of a Do whose lock was lost. fnErr is the result of Do's function, and work is the
-// context that it ran with. The result never matches context.Canceled, so that a loss is not mistaken for a
+// joinWithLossError returns the error of a Do whose lock was lost. fnErr is the result of Do's function, and work is
+// the context that it ran with. The result never matches context.Canceled, so that a loss is not mistaken for a
 // cancelled request.
-func joinLoss(work context.Context, fnErr, lossErr error) error {
+func joinWithLossError(work context.Context, fnErr, lossErr error) error {
 	switch {
 	case fnErr == nil, fnErr == work.Err(), fnErr == context.Canceled, fnErr == errs.ErrLost:
 		// The function reports nothing but the end of its context.
 		return lossErr
 	case errors.Is(fnErr, context.Canceled):
 		// A database driver, for example, wraps context.Canceled in an error of its own.
-		fnErr = uncanceledError{fnErr}
+		fnErr = errorHidingCanceled{fnErr}
 	}
 	return errors.Join(fnErr, lossErr)
 }
 
-// uncanceledError wraps an error. For errors.Is and errors.As it matches everything that the wrapped error
+// errorHidingCanceled wraps an error. For errors.Is and errors.As it matches everything that the wrapped error
 // matches, except context.Canceled.
-type uncanceledError struct{ error }
+type errorHidingCanceled struct{ error }
 
-func (e uncanceledError) Is(target error) bool {
+func (e errorHidingCanceled) Is(target error) bool {
 	return target != context.Canceled && errors.Is(e.error, target)
 }
 
-func (e uncanceledError) As(target any) bool { return errors.As(e.error, target) }
+func (e errorHidingCanceled) As(target any) bool { return errors.As(e.error, target) }

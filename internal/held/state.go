@@ -24,8 +24,8 @@ const (
 	stateDetached
 )
 
-// transitions lists, for each state, the states that may follow it. No state follows an ended one.
-var transitions = [...][]state{
+// allowedNextStates lists, for each state, the states that may follow it. No state follows an ended one.
+var allowedNextStates = [...][]state{
 	stateHeld:        {stateDowngrading, stateLost, stateReleased, stateClosed, stateDetached},
 	stateDowngrading: {stateHeld, stateLost, stateReleased, stateClosed},
 	stateLost:        nil,
@@ -51,7 +51,7 @@ func (s state) err() error {
 
 // transitionLocked changes the state, and returns false if next may not follow the present state.
 func (l *Lock) transitionLocked(next state) bool {
-	if !slices.Contains(transitions[l.state], next) {
+	if !slices.Contains(allowedNextStates[l.state], next) {
 		return false
 	}
 	l.state = next
@@ -72,29 +72,29 @@ func (l *Lock) expireIfDue() error {
 		return current.err()
 	}
 	// Another goroutine may end the lock first, for another reason. So the state is read again.
-	l.finish(stateLost)
+	l.endAndReleaseKeys(stateLost)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.state.err()
 }
 
-// finish ends the lock and releases its keys. The keys of a lost lock stay until its validity is over.
-// finish returns false if the lock had ended before.
-func (l *Lock) finish(final state) bool {
-	if !l.end(final, nil) {
+// endAndReleaseKeys ends the lock and releases its keys. The keys of a lost lock stay until its validity is over.
+// endAndReleaseKeys returns false if the lock had ended before.
+func (l *Lock) endAndReleaseKeys(final state) bool {
+	if !l.endWithoutReleasingKeys(final, nil) {
 		return false
 	}
 	if final == stateLost {
-		l.processLoss()
+		l.emitLossAndReleaseIfExpired()
 	} else {
 		l.releaseKeys()
 	}
 	return true
 }
 
-// end moves the lock to an ended state and cancels its contexts, but does not release its keys. It returns
-// false if that state may not follow the present one. lossCause may say why the lock is lost.
-func (l *Lock) end(final state, lossCause error) bool {
+// endWithoutReleasingKeys moves the lock to an ended state and cancels its contexts, but does not release its keys.
+// It returns false if that state may not follow the present one. lossCause may say why the lock is lost.
+func (l *Lock) endWithoutReleasingKeys(final state, lossCause error) bool {
 	l.mu.Lock()
 	if !l.transitionLocked(final) {
 		l.mu.Unlock()
@@ -111,7 +111,7 @@ func (l *Lock) end(final state, lossCause error) bool {
 	onEnd := l.onEnd
 	l.mu.Unlock()
 
-	l.cleanup.Stop()
+	l.gcCleanup.Stop()
 	l.table.renewals.Remove(&l.renewalEntry)
 	if onEnd != nil {
 		onEnd(l, final.err())
@@ -147,14 +147,14 @@ func (l *Lock) onExpiryDue() {
 // Lose ends the lock as lost, unless it has ended already. cause may be nil. Another goroutine emits the event and
 // releases the keys, so that the caller is not delayed in ending other expired locks.
 func (l *Lock) Lose(cause error) {
-	l.end(stateLost, cause)
+	l.endWithoutReleasingKeys(stateLost, cause)
 	l.table.queueLoss(l)
 }
 
-// processLoss emits LockLost for a lost lock, and releases its keys if its validity is over. Until then the keys
-// must stay. The program may rely on the time that Until has returned, and only the keys may keep other clients
-// out. The expiry timer causes another call when the validity ends.
-func (l *Lock) processLoss() {
+// emitLossAndReleaseIfExpired emits LockLost for a lost lock, and releases its keys if its validity is over. Until
+// then the keys must stay. The program may rely on the time that Until has returned, and only the keys may keep other
+// clients out. The expiry timer causes another call when the validity ends.
+func (l *Lock) emitLossAndReleaseIfExpired() {
 	l.mu.Lock()
 	lost := l.state == stateLost
 	expired := l.expiredLocked()

@@ -44,8 +44,9 @@ type Table struct {
 	renewals *timers.Schedule[*Lock]
 	expiries *timers.Schedule[*Lock]
 
-	// gridOrigin is the reference time for rounding renewal times to regular steps. See alignRenewal.
-	gridOrigin time.Time
+	// renewalRoundingOrigin is the reference time for rounding renewal times to regular steps. See
+	// roundDownRenewalTime.
+	renewalRoundingOrigin time.Time
 
 	// mu guards the fields below.
 	mu sync.Mutex
@@ -53,9 +54,9 @@ type Table struct {
 	// locks has every lock whose keys have not been released yet.
 	locks map[*Lock]struct{}
 
-	// losses has the lost locks that the goroutine processLosses is working through. It is empty while that
+	// lostLocksToProcess has the lost locks that the goroutine processLosses is working through. It is empty while that
 	// goroutine is not running.
-	losses []*Lock
+	lostLocksToProcess []*Lock
 }
 
 // NewTable makes an empty Table.
@@ -63,14 +64,14 @@ func NewTable(group *broadcast.Group, subs *subscriptions.Manager, waiters *wait
 	heartbeat := group.Settings.Heartbeat()
 	expire := func(l *Lock, _ int) { l.onExpiryDue() }
 	return &Table{
-		group:         group,
-		subscriptions: subs,
-		waiters:       waiters,
-		freeSlots:     freeSlots,
-		renewals:      timers.New(group.Clock, heartbeat, (*Lock).onRenewalDue),
-		expiries:      timers.New(group.Clock, heartbeat, expire),
-		gridOrigin:    group.Clock.Now(),
-		locks:         make(map[*Lock]struct{}),
+		group:                 group,
+		subscriptions:         subs,
+		waiters:               waiters,
+		freeSlots:             freeSlots,
+		renewals:              timers.New(group.Clock, heartbeat, (*Lock).onRenewalDue),
+		expiries:              timers.New(group.Clock, heartbeat, expire),
+		renewalRoundingOrigin: group.Clock.Now(),
+		locks:                 make(map[*Lock]struct{}),
 	}
 }
 
@@ -115,7 +116,7 @@ func (t *Table) Scheduled() int { return t.renewals.Len() + t.expiries.Len() }
 // lock is added meanwhile.
 func (t *Table) Close() {
 	for _, l := range t.Locks() {
-		if ended := l.finish(stateClosed); !ended {
+		if ended := l.endAndReleaseKeys(stateClosed); !ended {
 			// The lock was lost earlier, and its keys would otherwise stay until the end of its validity.
 			l.releaseKeys()
 		}
@@ -146,31 +147,31 @@ func (t *Table) CheckForMissedRevocations() {
 	}
 }
 
-// queueLoss adds a lock to t.losses, and starts the goroutine processLosses unless it is running.
+// queueLoss adds a lock to t.lostLocksToProcess, and starts the goroutine processLosses unless it is running.
 func (t *Table) queueLoss(l *Lock) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if len(t.losses) == 0 {
+	if len(t.lostLocksToProcess) == 0 {
 		go t.processLosses()
 	}
-	t.losses = append(t.losses, l)
+	t.lostLocksToProcess = append(t.lostLocksToProcess, l)
 }
 
-// processLosses calls processLoss for each lock in t.losses, and then empties the list. At most one such
-// goroutine runs at a time.
+// processLosses calls emitLossAndReleaseIfExpired for each lock in t.lostLocksToProcess, and then empties the list.
+// At most one such goroutine runs at a time.
 func (t *Table) processLosses() {
 	processed := 0
 	for {
 		t.mu.Lock()
-		batch := t.losses[processed:]
+		batch := t.lostLocksToProcess[processed:]
 		if len(batch) == 0 {
-			t.losses = nil
+			t.lostLocksToProcess = nil
 			t.mu.Unlock()
 			return
 		}
 		t.mu.Unlock()
 		for _, l := range batch {
-			l.processLoss()
+			l.emitLossAndReleaseIfExpired()
 		}
 		processed += len(batch)
 	}

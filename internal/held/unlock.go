@@ -31,7 +31,7 @@ func (h *Handle) Unlock(ctx context.Context) error {
 // on them. Unlocking the last handle shows that it does not, so the keys are then released at once.
 func (h *Handle) unlockLost(ctx context.Context) {
 	// The garbage collector's callback is stopped, or it would count a nested handle as closed a second time.
-	h.cleanup.Stop()
+	h.gcCleanup.Stop()
 	if h.unlocked.Swap(true) {
 		return
 	}
@@ -48,12 +48,12 @@ func (h *Handle) BeginUnlock() (releasing bool, err error) {
 	if h.unlocked.Swap(true) {
 		return false, errs.ErrReleased
 	}
-	h.cleanup.Stop()
+	h.gcCleanup.Stop()
 	if last := l.removeHandle(); !last {
 		h.endWhileLockIsHeld()
 		return false, nil
 	}
-	if ended := l.finish(stateReleased); ended {
+	if ended := l.endAndReleaseKeys(stateReleased); ended {
 		return true, nil
 	}
 	l.releaseKeys()
@@ -66,8 +66,8 @@ func (h *Handle) BeginUnlock() (releasing bool, err error) {
 // endWhileLockIsHeld ends the contexts of a handle whose lock stays held by other handles.
 func (h *Handle) endWhileLockIsHeld() {
 	h.unlockedWhileHeld.Store(true)
-	// plainContext creates h.cancel, if nobody has asked for the context yet.
-	h.plainContext()
+	// contextWithoutHandle creates h.cancel, if nobody has asked for the context yet.
+	h.contextWithoutHandle()
 	h.cancel(errs.ErrReleased)
 	h.lock.cancelWork(h, errs.ErrReleased)
 }
@@ -154,9 +154,9 @@ func (l *Lock) releaseKeys() {
 // chooseSuccessor returns the waiter that is to get the released key, or nil if the key is simply deleted.
 func (l *Lock) chooseSuccessor(c *claim.Claim) *claim.Successor {
 	if l.permits > 0 {
-		return l.table.waiters.SuccessorOfPermit(c, l.permits, l.queued)
+		return l.table.waiters.SuccessorOfPermit(c, l.permits, l.acquiredAfterQueueing)
 	}
-	return l.table.waiters.SuccessorOfName(c, l.queued)
+	return l.table.waiters.SuccessorOfName(c, l.acquiredAfterQueueing)
 }
 
 // prepareMinHoldLocked arranges for the release to leave placeholder keys, which keep the name taken for the rest
@@ -207,7 +207,7 @@ func (h *Handle) Detach() (value string, err error) {
 	if nested {
 		return "", errs.Because(errs.ErrConfig, "Detach: the lock is nested: unlock its other handles first")
 	}
-	if ended := l.end(stateDetached, nil); !ended {
+	if ended := l.endWithoutReleasingKeys(stateDetached, nil); !ended {
 		if err := h.Err(); err != nil {
 			return "", err
 		}

@@ -25,7 +25,7 @@ type workContext struct {
 func NewWorkContext(ctx, lockCtx context.Context, handles ...*Handle) (work context.Context, stop func()) {
 	child, cancel := context.WithCancelCause(ctx)
 	for _, h := range handles {
-		h.lock.addWork(h, cancel)
+		h.lock.registerWorkCancel(h, cancel)
 	}
 	stop = func() {
 		cancel(nil)
@@ -56,9 +56,9 @@ func (c workContext) Value(key any) any {
 	return c.Context.Value(key)
 }
 
-// addWork registers the cancel function of a workContext, to be called when the lock ends or its handle h is
-// unlocked. If the lock has ended already, addWork calls the function at once.
-func (l *Lock) addWork(h *Handle, cancel context.CancelCauseFunc) {
+// registerWorkCancel registers the cancel function of a workContext, to be called when the lock ends or its handle h is
+// unlocked. If the lock has ended already, registerWorkCancel calls the function at once.
+func (l *Lock) registerWorkCancel(h *Handle, cancel context.CancelCauseFunc) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.state.ended() {

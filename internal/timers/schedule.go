@@ -48,8 +48,8 @@ type Entry[T any] struct {
 	item  T
 	dueAt time.Time
 
-	// index is the position of the entry in the heap, or notScheduled.
-	index int
+	// heapIndex is the position of the entry in the heap, or notScheduled.
+	heapIndex int
 }
 
 // notScheduled is the index of an entry that is not in the heap.
@@ -57,7 +57,7 @@ const notScheduled = -1
 
 // NewEntry makes an entry that is not scheduled yet.
 func NewEntry[T any](item T) Entry[T] {
-	return Entry[T]{item: item, index: notScheduled}
+	return Entry[T]{item: item, heapIndex: notScheduled}
 }
 
 // Set makes an entry due at the given time, whether or not it was scheduled before.
@@ -68,10 +68,10 @@ func (s *Schedule[T]) Set(e *Entry[T], at time.Time) {
 		return
 	}
 	e.dueAt = at
-	if e.index == notScheduled {
+	if e.heapIndex == notScheduled {
 		heap.Push(&s.entries, e)
 	} else {
-		heap.Fix(&s.entries, e.index)
+		heap.Fix(&s.entries, e.heapIndex)
 	}
 	s.setTimerLocked()
 }
@@ -80,7 +80,7 @@ func (s *Schedule[T]) Set(e *Entry[T], at time.Time) {
 // schedule the entry again. With thousands of locks, that is cheaper than moving each entry at every renewal.
 func (s *Schedule[T]) SetNoLaterThan(e *Entry[T], at time.Time) {
 	s.mu.Lock()
-	dueEarlier := e.index != notScheduled && !at.Before(e.dueAt)
+	dueEarlier := e.heapIndex != notScheduled && !at.Before(e.dueAt)
 	s.mu.Unlock()
 	if !dueEarlier {
 		s.Set(e, at)
@@ -91,8 +91,8 @@ func (s *Schedule[T]) SetNoLaterThan(e *Entry[T], at time.Time) {
 func (s *Schedule[T]) Remove(e *Entry[T]) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if e.index != notScheduled {
-		heap.Remove(&s.entries, e.index)
+	if e.heapIndex != notScheduled {
+		heap.Remove(&s.entries, e.heapIndex)
 	}
 }
 
@@ -116,7 +116,7 @@ func (s *Schedule[T]) Stop() {
 	defer s.mu.Unlock()
 	s.stopped = true
 	for _, e := range s.entries {
-		e.index = notScheduled
+		e.heapIndex = notScheduled
 	}
 	s.entries = nil
 	if s.timer != nil {
@@ -137,14 +137,14 @@ func (s *Schedule[T]) setTimerLocked() {
 	delay := min(earliest.Sub(now), s.maxSleep)
 	s.firesAt = now.Add(delay)
 	if s.timer == nil {
-		s.timer = time.AfterFunc(delay, s.fire)
+		s.timer = time.AfterFunc(delay, s.runDueEntries)
 	} else {
 		s.timer.Reset(delay)
 	}
 }
 
-// fire calls onDue for every entry that is due, and then sets the timer again.
-func (s *Schedule[T]) fire() {
+// runDueEntries calls onDue for every entry that is due, and then sets the timer again.
+func (s *Schedule[T]) runDueEntries() {
 	began := time.Now()
 	for position, item := range s.removeDue(s.clock.Now()) {
 		s.onDue(item, position)
@@ -176,13 +176,13 @@ func (h entryHeap[T]) Less(i, j int) bool { return h[i].dueAt.Before(h[j].dueAt)
 
 func (h entryHeap[T]) Swap(i, j int) {
 	h[i], h[j] = h[j], h[i]
-	h[i].index = i
-	h[j].index = j
+	h[i].heapIndex = i
+	h[j].heapIndex = j
 }
 
 func (h *entryHeap[T]) Push(x any) {
 	e := x.(*Entry[T])
-	e.index = len(*h)
+	e.heapIndex = len(*h)
 	*h = append(*h, e)
 }
 
@@ -191,6 +191,6 @@ func (h *entryHeap[T]) Pop() any {
 	e := (*h)[last]
 	(*h)[last] = nil
 	*h = (*h)[:last]
-	e.index = notScheduled
+	e.heapIndex = notScheduled
 	return e
 }

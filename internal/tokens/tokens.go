@@ -14,24 +14,24 @@ import (
 
 // Proposer chooses the fencing tokens that one Locker proposes to the nodes. It is safe for concurrent use.
 type Proposer struct {
-	fencing bool
+	fencingEnabled bool
 
-	// largest is the largest token that has been proposed or observed.
-	largest atomic.Uint64
+	// largestKnownToken is the largest token that has been proposed or observed.
+	largestKnownToken atomic.Uint64
 }
 
 // NewProposer makes a Proposer. Without fencing, all its proposals are 0.
-func NewProposer(fencing bool) *Proposer { return &Proposer{fencing: fencing} }
+func NewProposer(fencing bool) *Proposer { return &Proposer{fencingEnabled: fencing} }
 
 // Propose returns a token above every token that has been proposed or observed.
 func (p *Proposer) Propose() uint64 {
-	if !p.fencing {
+	if !p.fencingEnabled {
 		return 0
 	}
 	for {
-		largest := p.largest.Load()
+		largest := p.largestKnownToken.Load()
 		proposal := max(uint64(time.Now().UnixMicro()), largest+1)
-		if p.largest.CompareAndSwap(largest, proposal) {
+		if p.largestKnownToken.CompareAndSwap(largest, proposal) {
 			return proposal
 		}
 	}
@@ -40,8 +40,8 @@ func (p *Proposer) Propose() uint64 {
 // Observe records a token that a node has reported, so that later proposals are larger.
 func (p *Proposer) Observe(token uint64) {
 	for {
-		largest := p.largest.Load()
-		if token <= largest || p.largest.CompareAndSwap(largest, token) {
+		largest := p.largestKnownToken.Load()
+		if token <= largest || p.largestKnownToken.CompareAndSwap(largest, token) {
 			return
 		}
 	}
