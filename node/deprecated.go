@@ -58,9 +58,9 @@ func ParseSlot(key string) (family string, slot int, ok bool) { return keyspace.
 // Deprecated: The rules of the protocol (docs/rules.md) list the keys.
 func Family(key string) string { return keyspace.Family(key) }
 
-// MaxSlots is the largest number of slots that a script reads one by one.
+// MaxSlots is the semaphore size up to which the Lua scripts read each slot individually.
 //
-// Deprecated: It is no limit on the size of a semaphore.
+// Deprecated: Despite its name, MaxSlots does not limit the size of a semaphore.
 const MaxSlots = protocol.MaxSlotsReadDirectly
 
 // LockerID is the length of the Locker's ID, with which every value begins.

@@ -93,15 +93,16 @@ const (
 	// and MaxTTL. Its Token is the node's highest counter, and its Left is the longest TTL that a lock on
 	// the node may have.
 	Mark Op = protocol.OpMark
-	// Settle lets a node vote again after its quarantine, which the node asks for by setting Behind in its
-	// replies. From then on the node's tokens are above Token. The request also has:
+	// Settle ends a node's quarantine, and keeps the node's fencing tokens above Token from then on. Send it
+	// when a reply of the node has Behind set. First send a Survey to this node, and then read the other nodes.
+	// Settle uses these fields of Request with special meanings:
 	//
-	//	Other      the time (Now) of a Survey of this node that was made before the other nodes were read
-	//	Next       if set, the MaxTTL of that Survey in ms, which the node must still have
+	//	Other      the Now of the reply to that Survey; the quarantine must have been over by then
+	//	Next       if set, the MaxTTL in ms that the Survey reported; the node refuses if it has changed
 	//	Value      if set, the client's Unix time in ms
-	//	TTL        if set, the MaxTTL that the node adopts first
-	//	Quarantine together with a TTL, the shortest length of the node's quarantine
-	//	Live       how long the quarantine must have been over; 0 unless too few other nodes vote
+	//	TTL        if set, the node's new MaxTTL
+	//	Quarantine if TTL is set, the shortest length of the node's quarantine
+	//	Live       the least time since the quarantine ended; 0 unless too few other nodes vote
 	Settle Op = protocol.OpSettle
 	// Survey examines a node before Bootstrap. Other is the pattern of lock keys. The reply has State,
 	// Identity, Now and MaxTTL.

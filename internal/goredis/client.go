@@ -37,14 +37,14 @@ func New(client redis.UniversalClient, timeout time.Duration, nodeNumber int) dr
 		return &borrowedClient{client: client, nodeNumber: nodeNumber}
 	}
 	c := &ownConnectionsClient{
-		program:       program,
+		userClient:    program,
 		target:        targetOf(program.Options(), nodeNumber),
 		credentials:   newCredentials(program.Options()),
 		closeDetector: newCloseDetector(program, timeout),
 	}
 	c.options = c.dedicatedOptions(*program.Options(), timeout)
-	c.dedicated = redis.NewClient(c.options)
-	c.dedicated.AddHook(connectionRefusalHook{})
+	c.dedicatedClient = redis.NewClient(c.options)
+	c.dedicatedClient.AddHook(connectionRefusalHook{})
 	return c
 }
 
@@ -70,16 +70,16 @@ func withNodeNumber(name string, nodeNumber int) string {
 
 // ownConnectionsClient makes its own connections, with the options of the program's *redis.Client.
 type ownConnectionsClient struct {
-	// program is the client that the program has passed in. Its connections are never used.
-	program *redis.Client
-	// dedicated is the client that owns the connections to the node.
-	dedicated *redis.Client
-	// options are the options with which dedicated was made.
+	// userClient is the client that the program has passed in. Its connections are never used.
+	userClient *redis.Client
+	// dedicatedClient is the client that owns the connections to the node.
+	dedicatedClient *redis.Client
+	// options are the options with which dedicatedClient was made.
 	options *redis.Options
 	target  driver.Target
 	// credentials is nil if the user name and password never change.
 	credentials   *credentials
-	closeDetector *closeDetector
+	closeDetector *userClientCloseDetector
 	// onWrite is called after each write to a connection. Connections of subscriptions do not call it.
 	onWrite func()
 }
@@ -151,38 +151,38 @@ func (c *ownConnectionsClient) Tell(onWrite func()) { c.onWrite = onWrite }
 func (c *ownConnectionsClient) Closed() bool { return c.closeDetector.isClosed() }
 
 func (c *ownConnectionsClient) Close() {
-	_ = c.dedicated.Close()
+	_ = c.dedicatedClient.Close()
 	if c.credentials != nil {
 		c.credentials.close()
 	}
 }
 
-// closeDetector detects without I/O whether the program has closed its client; go-redis has no method for that. It
-// issues a PING with a cancelled context, which is never sent. A closed pool answers ErrClosed, and an open pool
-// answers with the context's error. The program's hooks see each such PING and its error.
-type closeDetector struct {
+// userClientCloseDetector detects without I/O whether the program has closed its client; go-redis has no method for
+// that. It issues a PING with a cancelled context, which is never sent. A closed pool answers ErrClosed, and an open
+// pool answers with the context's error. The program's hooks see each such PING and its error.
+type userClientCloseDetector struct {
 	// client shares the pool of the program's client.
-	client    *redis.Client
-	cancelled context.Context
+	client       *redis.Client
+	cancelledCtx context.Context
 
 	// mu guards ping, which every check reuses.
 	mu   sync.Mutex
 	ping *redis.StatusCmd
 }
 
-func newCloseDetector(program *redis.Client, timeout time.Duration) *closeDetector {
+func newCloseDetector(program *redis.Client, timeout time.Duration) *userClientCloseDetector {
 	client := program.WithTimeout(timeout) // The copy has its own options, which may be changed.
 	client.Options().Limiter = nil
 	client.Options().MaxRetries = 0
 	cancelled, cancel := context.WithCancel(context.Background())
 	cancel()
-	return &closeDetector{client: client, cancelled: cancelled, ping: redis.NewStatusCmd(cancelled, "ping")}
+	return &userClientCloseDetector{client: client, cancelledCtx: cancelled, ping: redis.NewStatusCmd(cancelled, "ping")}
 }
 
-func (p *closeDetector) isClosed() bool {
+func (p *userClientCloseDetector) isClosed() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return errors.Is(p.client.Process(p.cancelled, p.ping), redis.ErrClosed)
+	return errors.Is(p.client.Process(p.cancelledCtx, p.ping), redis.ErrClosed)
 }
 
 // subscriptionContextKey marks the context of a subscription. The dialer closes the subscription's connection
@@ -194,7 +194,7 @@ func (c *ownConnectionsClient) Subscribe(
 ) error {
 	ctx, cancel := context.WithCancel(context.WithValue(ctx, subscriptionContextKey{}, true))
 	defer cancel()
-	subscription := c.dedicated.Subscribe(ctx)
+	subscription := c.dedicatedClient.Subscribe(ctx)
 	defer func() { _ = subscription.Close() }()
 	if err := subscription.Subscribe(ctx, channel); err != nil {
 		return err

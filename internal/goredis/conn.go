@@ -15,12 +15,16 @@ import (
 // run. Each pipeline starts on a redis.Conn of the program's client, which never dials. The innermost hook of
 // that Conn forwards the pipeline to the real connection.
 func (c *ownConnectionsClient) Connect() driver.Conn {
-	conn := &dedicatedConn{hooked: c.program.Conn(), dedicated: c.dedicated.Conn(), credentials: c.credentials}
+	conn := &dedicatedConn{
+		connForUserHooks: c.userClient.Conn(),
+		dedicated:        c.dedicatedClient.Conn(),
+		credentials:      c.credentials,
+	}
 	if c.credentials != nil {
 		conn.credentialsVersion = c.credentials.version.Load()
 	}
-	conn.hooked.AddHook(forwardingHook{to: conn.dedicated.Pipeline()})
-	conn.pipeline = conn.hooked.Pipeline()
+	conn.connForUserHooks.AddHook(forwardingHook{destination: conn.dedicated.Pipeline()})
+	conn.pipeline = conn.connForUserHooks.Pipeline()
 	return conn
 }
 
@@ -36,11 +40,11 @@ func (c temporaryClientConn) Close(bool) { _ = c.client.Close() }
 
 // dedicatedConn is one connection of a ownConnectionsClient.
 type dedicatedConn struct {
-	// hooked is a Conn of the program's client. It has no socket, and serves only to run the program's hooks.
-	hooked *redis.Conn
+	// connForUserHooks is a Conn of the program's client. It has no socket, and serves only to run the program's hooks.
+	connForUserHooks *redis.Conn
 	// dedicated owns the socket.
 	dedicated *redis.Conn
-	// pipeline is the pipeline of hooked, which every batch reuses.
+	// pipeline is the pipeline of connForUserHooks, which every batch reuses.
 	pipeline redis.Pipeliner
 	// commandBuffer is reused by every batch, to save allocations.
 	commandBuffer []*redis.Cmd
@@ -90,21 +94,21 @@ func (c *dedicatedConn) Close(reusable bool) {
 		expired := driver.WithPassiveDeadline(context.Background(), time.Unix(1, 0))
 		_ = c.dedicated.Ping(expired).Err()
 	}
-	_ = c.hooked.Close()
+	_ = c.connForUserHooks.Close()
 	_ = c.dedicated.Close()
 }
 
 // forwardingHook is the innermost hook of a redis.Conn. It sends that Conn's pipelines over
 // another connection.
-type forwardingHook struct{ to redis.Pipeliner }
+type forwardingHook struct{ destination redis.Pipeliner }
 
 func (forwardingHook) DialHook(next redis.DialHook) redis.DialHook          { return next }
 func (forwardingHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook { return next }
 
 func (h forwardingHook) ProcessPipelineHook(redis.ProcessPipelineHook) redis.ProcessPipelineHook {
 	return func(ctx context.Context, cmds []redis.Cmder) error {
-		_ = h.to.BatchProcess(ctx, cmds...) // BatchProcess only queues the commands, so it cannot fail.
-		_, err := h.to.Exec(ctx)
+		_ = h.destination.BatchProcess(ctx, cmds...) // BatchProcess only queues the commands, so it cannot fail.
+		_, err := h.destination.Exec(ctx)
 		for _, cmd := range cmds {
 			cmd.SetErr(stripReplayedServerError(cmd.Err()))
 		}

@@ -79,7 +79,7 @@ func (c *credentials) current() (user, password string) {
 func (c *credentials) askProvider(ctx context.Context) error {
 	user, password, err := c.provider(ctx)
 	if err == nil {
-		c.store(user, password)
+		c.setUserAndPassword(user, password)
 	}
 	return err
 }
@@ -101,12 +101,12 @@ func (c *credentials) subscribeOnce() error {
 }
 
 // OnNext receives new credentials from the stream.
-func (c *credentials) OnNext(next auth.Credentials) { c.store(next.BasicAuth()) }
+func (c *credentials) OnNext(next auth.Credentials) { c.setUserAndPassword(next.BasicAuth()) }
 
 // OnError ignores an error of the stream. The known credentials are good until the server refuses them.
 func (c *credentials) OnError(error) {}
 
-func (c *credentials) store(user, password string) {
+func (c *credentials) setUserAndPassword(user, password string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.fetchedAt = time.Now()

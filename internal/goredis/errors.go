@@ -15,12 +15,12 @@ func translateError(err error) error {
 	if err == nil {
 		return nil // Returning early avoids the heap allocation of refusal.
 	}
-	var refusal connectionRefusal
+	var refusal refusalHiddenFromGoRedis
 	switch {
 	case errors.Is(err, redis.ErrClosed):
 		return nodeerror.ErrClientClosed
 	case errors.As(err, &refusal):
-		return serverRefusal{connectionRefusal: refusal}
+		return refusalAsServerError{refusalHiddenFromGoRedis: refusal}
 	}
 	return err
 }
@@ -55,19 +55,20 @@ func (connectionRefusalHook) ProcessHook(next redis.ProcessHook) redis.ProcessHo
 		}
 		text := err.Error()
 		if strings.Contains(text, "max number of clients") || strings.HasPrefix(text, "DENIED") {
-			return connectionRefusal(text)
+			return refusalHiddenFromGoRedis(text)
 		}
 		return err
 	}
 }
 
-// connectionRefusal carries a server's refusal of a connection through go-redis. It must not be a
+// refusalHiddenFromGoRedis carries a server's refusal of a connection through go-redis. It must not be a
 // ServerError, because go-redis ignores those in reply to HELLO.
-type connectionRefusal string
+type refusalHiddenFromGoRedis string
 
-func (r connectionRefusal) Error() string { return string(r) }
+func (r refusalHiddenFromGoRedis) Error() string { return string(r) }
 
-// serverRefusal wraps a connectionRefusal that go-redis has returned, so that it counts as a ServerError again.
-type serverRefusal struct{ connectionRefusal }
+// refusalAsServerError wraps a refusalHiddenFromGoRedis that go-redis has returned, so that it counts as a ServerError
+// again.
+type refusalAsServerError struct{ refusalHiddenFromGoRedis }
 
-func (serverRefusal) RedisError() {}
+func (refusalAsServerError) RedisError() {}

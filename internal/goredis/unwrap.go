@@ -6,15 +6,15 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// maxWrappers limits the depth to which Unwrap looks, because wrappers may refer to each other.
-const maxWrappers = 32
+// maxUnwrapDepth limits the depth to which Unwrap looks, because wrappers may refer to each other.
+const maxUnwrapDepth = 32
 
 // Unwrap returns the innermost go-redis client inside client. It looks through a redis.AutoPipeliner and through
 // the program's own wrapper structs, at any depth. In a struct it follows the embedded client, or else the only
 // field that holds a client. If there is nothing to follow, it returns client itself.
 func Unwrap(client redis.UniversalClient) redis.UniversalClient {
-	for range maxWrappers {
-		inner := wrappedBy(client)
+	for range maxUnwrapDepth {
+		inner := innerClientOf(client)
 		if inner == nil {
 			break
 		}
@@ -23,8 +23,8 @@ func Unwrap(client redis.UniversalClient) redis.UniversalClient {
 	return client
 }
 
-// wrappedBy returns the client that is directly inside wrapper, or nil.
-func wrappedBy(wrapper redis.UniversalClient) redis.UniversalClient {
+// innerClientOf returns the client that is directly inside wrapper, or nil.
+func innerClientOf(wrapper redis.UniversalClient) redis.UniversalClient {
 	value := reflect.Indirect(reflect.ValueOf(wrapper))
 	if value.Kind() != reflect.Struct {
 		return nil
@@ -42,7 +42,7 @@ func wrappedBy(wrapper redis.UniversalClient) redis.UniversalClient {
 	}
 	var named []redis.UniversalClient
 	for field, content := range value.Fields() {
-		inner := clientIn(content)
+		inner := clientInField(content)
 		if inner == nil {
 			continue
 		}
@@ -57,9 +57,9 @@ func wrappedBy(wrapper redis.UniversalClient) redis.UniversalClient {
 	return named[0]
 }
 
-// clientIn returns the client that an addressable field holds, or nil. It reads only fields
+// clientInField returns the client that an addressable field holds, or nil. It reads only fields
 // whose type has the commands of a client: other goroutines may be writing to the rest.
-func clientIn(field reflect.Value) redis.UniversalClient {
+func clientInField(field reflect.Value) redis.UniversalClient {
 	// The field may be unexported, as in an AutoPipeliner. reflect refuses Interface on such a field, but allows
 	// it on a new pointer to the field.
 	pointer := reflect.NewAt(field.Type(), field.Addr().UnsafePointer())

@@ -53,7 +53,7 @@ func ParseURL(raw string) (*redis.Options, error) {
 // loadTLSFiles adds the certificates to a TLS configuration. files has their paths by URL parameter.
 func loadTLSFiles(c *tls.Config, files map[string]string) (err error) {
 	if file := files["cacert"]; file != "" {
-		c.RootCAs, err = readAuthorities(file)
+		c.RootCAs, err = readCACertificates(file)
 		if err != nil {
 			return err
 		}
@@ -77,7 +77,7 @@ func loadTLSFiles(c *tls.Config, files map[string]string) (err error) {
 	return err
 }
 
-func readAuthorities(file string) (*x509.CertPool, error) {
+func readCACertificates(file string) (*x509.CertPool, error) {
 	text, err := os.ReadFile(file)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrCertificate, err)

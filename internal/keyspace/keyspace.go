@@ -88,17 +88,17 @@ func Channel(lockerID string) string { return libraryPrefix + lockerID }
 // the library's keys.
 func DoctorKey(random string) string { return libraryPrefix + "doctor-" + random }
 
-// counterCount is the number of fencing token counters on a node. A hash of the lock's key selects the
+// tokenCounterCount is the number of fencing token counters on a node. A hash of the lock's key selects the
 // counter, so unused lock names leave no counters behind. All clients of a fleet must agree on this number
 // and on the hash.
-const counterCount = 4096
+const tokenCounterCount = 4096
 
 // CounterIndex returns the number of the counter from which a lock takes its tokens. All slots of
 // a semaphore use one counter, so that tokens rise across its permits.
 func CounterIndex(lockKey string) int {
 	hash := fnv.New32a()
 	_, _ = hash.Write([]byte(Family(lockKey)))
-	return int(hash.Sum32() % counterCount)
+	return int(hash.Sum32() % tokenCounterCount)
 }
 
 // CounterMember returns the member of [Counters] from which a lock takes its tokens.
@@ -114,8 +114,8 @@ func ScriptConstants() map[string]string {
 		"queue_prefix":     QueuePrefix,
 		"readers_prefix":   ReadersPrefix,
 		"channel_prefix":   Channel(""),
-		"family_suffix":    familySuffix,
-		"vacancies_suffix": vacanciesSuffix,
+		"family_suffix":    semaphoreFamilySuffix,
+		"vacancies_suffix": freeSlotListSuffix,
 		"quarantine_start": QuarantineStartMember,
 	}
 }

@@ -6,12 +6,12 @@ import (
 )
 
 const (
-	// familySuffix ends the key prefix that all slots of a semaphore share. That prefix is called the
+	// semaphoreFamilySuffix ends the key prefix that all slots of a semaphore share. That prefix is called the
 	// semaphore's family.
-	familySuffix = ":permit"
-	// vacanciesSuffix is appended to the key of a semaphore's queue. The result is the key of the
+	semaphoreFamilySuffix = ":permit"
+	// freeSlotListSuffix is appended to the key of a semaphore's queue. The result is the key of the
 	// semaphore's list of free slots.
-	vacanciesSuffix = ":free"
+	freeSlotListSuffix = ":free"
 )
 
 // SemaphoreFamily returns the family of a semaphore: the part that the keys of its slots share.
@@ -23,7 +23,7 @@ func (s Space) SemaphoreFamily(name string) (family string, ok bool) {
 	if !hasHashTag(name) {
 		name += ":{" + name + "}"
 	}
-	family = s.Prefix + name + familySuffix
+	family = s.Prefix + name + semaphoreFamilySuffix
 	return family, hasHashTag(family)
 }
 
@@ -35,7 +35,7 @@ func Slot(family string, slot int) string { return family + ":" + strconv.Itoa(s
 func ParseSlot(key string) (family string, slot int, ok bool) {
 	beforeDigits := strings.TrimRight(key, "0123456789")
 	digits := key[len(beforeDigits):]
-	if digits == "" || !strings.HasSuffix(beforeDigits, familySuffix+":") || !hasHashTag(key) {
+	if digits == "" || !strings.HasSuffix(beforeDigits, semaphoreFamilySuffix+":") || !hasHashTag(key) {
 		return key, 0, false
 	}
 	slot, err := strconv.Atoi(digits)
@@ -56,4 +56,4 @@ func Family(key string) string {
 func SemaphoreQueue(family string) string { return QueuePrefix + family }
 
 // Vacancies returns the key that lists the free slots of a large semaphore; see vacancies.lua.
-func Vacancies(family string) string { return SemaphoreQueue(family) + vacanciesSuffix }
+func Vacancies(family string) string { return SemaphoreQueue(family) + freeSlotListSuffix }

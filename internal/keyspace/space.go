@@ -23,11 +23,11 @@ func (s Space) Pattern(namePrefix string) string { return globEscaper.Replace(s.
 // globEscaper quotes the characters that have a meaning in the patterns of SCAN.
 var globEscaper = strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`, `]`, `\]`)
 
-// probePrefix begins the names of the short-lived locks with which a Locker tests its nodes.
-const probePrefix = libraryPrefix + "ready:"
+// readinessLockPrefix begins the names of the short-lived locks with which a Locker tests its nodes.
+const readinessLockPrefix = libraryPrefix + "ready:"
 
 // ProbeName returns the name of a lock that is taken only to test whether the nodes grant locks.
-func ProbeName(random string) string { return probePrefix + random }
+func ProbeName(random string) string { return readinessLockPrefix + random }
 
 // IsProbeName reports whether a name was made by [ProbeName].
-func IsProbeName(name string) bool { return strings.HasPrefix(name, probePrefix) }
+func IsProbeName(name string) bool { return strings.HasPrefix(name, readinessLockPrefix) }

@@ -60,17 +60,17 @@ func (l *Listener) subscribe(ctx context.Context) (worked bool) {
 	s := &subscription{Listener: l, echoText: "echo " + rand.Text(), echoArrived: make(chan struct{})}
 	s.ctx, s.cancel = context.WithCancel(ctx)
 	defer s.cancel()
-	_, s.sameServer = l.CurrentServer()
-	stopWatchingServer := context.AfterFunc(s.sameServer, s.cancel)
+	_, s.untilServerChanges = l.CurrentServer()
+	stopWatchingServer := context.AfterFunc(s.untilServerChanges, s.cancel)
 	defer stopWatchingServer()
 
 	// Whatever error ends the subscription, Run starts another.
-	_ = l.Client.Subscribe(s.ctx, l.Channel, max(l.Member.Timeout, minRetryDelay), s.handleSubscribed, s.handleText)
-	if s.verified {
+	_ = l.Client.Subscribe(s.ctx, l.Channel, max(l.Member.Timeout, minRetryDelay), s.handleSubscribed, s.handlePublishedText)
+	if s.reachesExpectedServer {
 		l.OnStateChange(false)
 		l.Group.Unbind(s.runID, l.Member, false)
 	}
-	return s.verified
+	return s.reachesExpectedServer
 }
 
 // subscription is one connection of a Listener.
@@ -83,14 +83,14 @@ type subscription struct {
 	// ctx ends when the subscription is to end.
 	ctx    context.Context
 	cancel context.CancelFunc
-	// sameServer is cancelled when the node's requests start going to a different server.
-	sameServer context.Context
+	// untilServerChanges is cancelled when the node's requests start going to a different server.
+	untilServerChanges context.Context
 	// echoText is the random text of the test message that verifies this subscription.
 	echoText string
 	// echoArrived is closed when echoText has arrived.
 	echoArrived chan struct{}
-	// verified says that the subscription is known to lead to the node's server.
-	verified bool
+	// reachesExpectedServer says that the subscription is known to lead to the node's server.
+	reachesExpectedServer bool
 	// runID identifies the server for which the subscription has called Group.Bind.
 	runID string
 }
@@ -102,13 +102,13 @@ func (s *subscription) handleSubscribed() {
 		return
 	}
 	// Without a Group nobody checks which server votes.
-	s.verified = true
+	s.reachesExpectedServer = true
 	s.OnStateChange(true)
 }
 
-// handleText is called for everything that is published on the channel.
-func (s *subscription) handleText(text string) {
-	if s.verified {
+// handlePublishedText is called for everything that is published on the channel.
+func (s *subscription) handlePublishedText(text string) {
+	if s.reachesExpectedServer {
 		if message, ok := protocol.ParseMessage(text); ok {
 			s.OnMessage(message)
 		}
@@ -121,7 +121,7 @@ func (s *subscription) handleText(text string) {
 // subscription instead if the node's server has changed, or belongs to another node.
 func (s *subscription) handleEcho() {
 	s.runID, _ = s.CurrentServer()
-	if s.sameServer.Err() != nil {
+	if s.untilServerChanges.Err() != nil {
 		s.cancel()
 		return
 	}
@@ -129,7 +129,7 @@ func (s *subscription) handleEcho() {
 		s.cancel()
 		return
 	}
-	s.verified = true
+	s.reachesExpectedServer = true
 	close(s.echoArrived)
 	s.OnStateChange(true)
 }

@@ -78,27 +78,27 @@ const (
 
 // QuarantineAfterDataLoss returns the ErrQuarantine of a node that lost its data, with the time left.
 func QuarantineAfterDataLoss(left time.Duration) error {
-	return quarantineError{left: left, cause: causeDataLoss}
+	return quarantineError{remaining: left, cause: causeDataLoss}
 }
 
 // QuarantineAfterEviction returns the ErrQuarantine of a node that evicted keys, with the time left.
 func QuarantineAfterEviction(left time.Duration) error {
-	return quarantineError{left: left, cause: causeEviction}
+	return quarantineError{remaining: left, cause: causeEviction}
 }
 
 // quarantineError is an ErrQuarantine whose end is known.
 type quarantineError struct {
-	left  time.Duration
-	cause string
+	remaining time.Duration
+	cause     string
 }
 
 // Left returns how much of the quarantine remained when the node replied.
-func (q quarantineError) Left() time.Duration { return q.left }
+func (q quarantineError) Left() time.Duration { return q.remaining }
 
 func (q quarantineError) Unwrap() error { return ErrQuarantine }
 
 func (q quarantineError) Error() string {
-	return fmt.Sprintf("%v for another %v: %s", ErrQuarantine, q.left, q.cause)
+	return fmt.Sprintf("%v for another %v: %s", ErrQuarantine, q.remaining, q.cause)
 }
 
 // TTLTooLong returns the error for a TTL above the MaxTTL of the fleet.

@@ -19,10 +19,10 @@ type EpochView struct {
 	mu sync.Mutex
 	// maxTTLFromVoter says that maxTTL was reported by a node that votes.
 	maxTTLFromVoter bool
-	// foundEmpty is the set of nodes that were ever found empty, that is, without an epoch key.
-	foundEmpty map[*Member]bool
-	// reports has the latest report of each node that had an epoch.
-	reports map[*Member]epochReport
+	// everFoundWithoutEpoch is the set of nodes that were ever found empty, that is, without an epoch key.
+	everFoundWithoutEpoch map[*Member]bool
+	// latestReports has the latest report of each node that had an epoch.
+	latestReports map[*Member]epochReport
 }
 
 // epochReport is the status that a node last reported about its epoch. It is kept even after the node loses its
@@ -34,7 +34,7 @@ type epochReport struct {
 
 // NewEpochView returns a view to which no node has reported yet.
 func NewEpochView() *EpochView {
-	return &EpochView{foundEmpty: make(map[*Member]bool), reports: make(map[*Member]epochReport)}
+	return &EpochView{everFoundWithoutEpoch: make(map[*Member]bool), latestReports: make(map[*Member]epochReport)}
 }
 
 // MaxTTL returns the MaxTTL that the nodes have last reported, or 0 if none has.
@@ -50,8 +50,10 @@ func (v *EpochView) RecordStatus(member *Member, status protocol.EpochStatus) {
 	defer v.mu.Unlock()
 	// Drop old reports, so that a node that is gone does not prolong quarantines for ever. That is safe only when
 	// a new report arrives: its node would know of any long lock that is still being renewed.
-	maps.DeleteFunc(v.reports, func(_ *Member, old epochReport) bool { return time.Since(old.receivedAt) > old.LongestTTL })
-	v.reports[member] = epochReport{EpochStatus: status, receivedAt: time.Now()}
+	maps.DeleteFunc(v.latestReports, func(_ *Member, old epochReport) bool {
+		return time.Since(old.receivedAt) > old.LongestTTL
+	})
+	v.latestReports[member] = epochReport{EpochStatus: status, receivedAt: time.Now()}
 }
 
 // RecordMaxTTL records a node's MaxTTL, which is 0 for an empty node. The value of a voting node always wins.
@@ -61,7 +63,7 @@ func (v *EpochView) RecordMaxTTL(member *Member, maxTTL time.Duration, votes boo
 	defer v.mu.Unlock()
 	switch {
 	case maxTTL == 0:
-		v.foundEmpty[member] = true
+		v.everFoundWithoutEpoch[member] = true
 	case votes || (!v.maxTTLFromVoter && int64(maxTTL) > v.maxTTL.Load()):
 		v.maxTTL.Store(int64(maxTTL))
 		v.maxTTLFromVoter = votes
@@ -72,7 +74,7 @@ func (v *EpochView) RecordMaxTTL(member *Member, maxTTL time.Duration, votes boo
 func (v *EpochView) LongestTTL() (longest time.Duration) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	for _, report := range v.reports {
+	for _, report := range v.latestReports {
 		longest = max(longest, report.LongestTTL)
 	}
 	return longest
@@ -84,7 +86,7 @@ func (v *EpochView) LongestTTL() (longest time.Duration) {
 func (v *EpochView) CanChooseMaxTTL(fleetSize int) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return v.maxTTL.Load() != 0 || 2*len(v.foundEmpty) > fleetSize
+	return v.maxTTL.Load() != 0 || 2*len(v.everFoundWithoutEpoch) > fleetSize
 }
 
 // NeedsRejoin reports whether a node has replied but does not vote. For an empty node it is true only if a
@@ -92,14 +94,14 @@ func (v *EpochView) CanChooseMaxTTL(fleetSize int) bool {
 func (v *EpochView) NeedsRejoin(member *Member, fleetSize int) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if report, hasEpoch := v.reports[member]; hasEpoch {
+	if report, hasEpoch := v.latestReports[member]; hasEpoch {
 		return !report.Votes
 	}
 	voters := 0
-	for _, report := range v.reports {
+	for _, report := range v.latestReports {
 		if report.Votes {
 			voters++
 		}
 	}
-	return v.foundEmpty[member] && 2*voters > fleetSize
+	return v.everFoundWithoutEpoch[member] && 2*voters > fleetSize
 }

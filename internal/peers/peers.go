@@ -33,18 +33,18 @@ type Group struct {
 	// Epochs is what the nodes have reported about their epochs.
 	Epochs *EpochView
 
-	// mu guards bindings.
+	// mu guards bindingsByRunID.
 	mu sync.Mutex
-	// bindings holds the binding of each server by its run_id.
-	bindings map[string]*binding
+	// bindingsByRunID holds the binding of each server by its run_id.
+	bindingsByRunID map[string]*binding
 }
 
 // binding records which node owns a server. Only the owner may count that server's votes. The binding lasts while
 // the owner has a connection to the server, and a little longer.
 type binding struct {
 	owner *Member
-	// boundAt is when the owner got the server.
-	boundAt time.Time
+	// ownedSince is when the owner got the server.
+	ownedSince time.Time
 	// connections counts the owner's open connections and subscriptions to the server.
 	connections int
 	// serverRejected is true if the owner's last connection was closed because its handshake failed with a
@@ -56,7 +56,7 @@ type binding struct {
 
 // NewGroup returns a Group in which no server is bound yet.
 func NewGroup() *Group {
-	return &Group{Epochs: NewEpochView(), bindings: make(map[string]*binding)}
+	return &Group{Epochs: NewEpochView(), bindingsByRunID: make(map[string]*binding)}
 }
 
 // Bind registers a connection from a node to the server with this run_id, and makes the node that server's owner.
@@ -69,15 +69,17 @@ func (g *Group) Bind(runID string, member *Member) (boundAt time.Time, err error
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	now := time.Now()
-	maps.DeleteFunc(g.bindings, func(_ string, b *binding) bool { return b.connections == 0 && !now.Before(b.expiresAt) })
-	b := g.bindings[runID]
+	maps.DeleteFunc(g.bindingsByRunID, func(_ string, b *binding) bool {
+		return b.connections == 0 && !now.Before(b.expiresAt)
+	})
+	b := g.bindingsByRunID[runID]
 	if b == nil {
-		b = &binding{owner: member, boundAt: now}
-		g.bindings[runID] = b
+		b = &binding{owner: member, ownedSince: now}
+		g.bindingsByRunID[runID] = b
 	}
 	if b.owner == member {
 		b.connections++
-		return b.boundAt, nil
+		return b.ownedSince, nil
 	}
 	if b.connections > 0 || b.serverRejected {
 		go b.owner.OnContested(runID)
@@ -97,7 +99,7 @@ func (g *Group) Unbind(runID string, member *Member, serverRejected bool) {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	b := g.bindings[runID]
+	b := g.bindingsByRunID[runID]
 	b.connections--
 	b.serverRejected = serverRejected
 	b.expiresAt = time.Now().Add(2 * member.Timeout)

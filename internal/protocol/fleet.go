@@ -46,11 +46,11 @@ func (s Settle) Request() Request {
 		Op:         OpSettle,
 		Token:      s.Floor,
 		Other:      strconv.FormatUint(s.SurveyedAt, 10),
-		Next:       formatOptional(uint64(s.SurveyedMaxTTL.Milliseconds())),
+		Next:       formatUnlessZero(uint64(s.SurveyedMaxTTL.Milliseconds())),
 		Live:       s.Grace,
 		TTL:        s.MaxTTL,
 		Quarantine: s.MinQuarantine,
-		Value:      formatOptional(s.ClientUnixMillis),
+		Value:      formatUnlessZero(s.ClientUnixMillis),
 	}
 }
 
@@ -100,7 +100,7 @@ type Vouch struct {
 
 // Request converts the Vouch to the generic Request that is sent to a node.
 func (v Vouch) Request() Request {
-	return Request{Op: OpVouch, Other: v.Identity, Token: v.Floor, Value: formatOptional(v.Deadline)}
+	return Request{Op: OpVouch, Other: v.Identity, Token: v.Floor, Value: formatUnlessZero(v.Deadline)}
 }
 
 // VouchOf reads the parameters of the Vouch operation from a generic Request.
@@ -165,7 +165,7 @@ func (a Admit) Request() Request {
 		Other:      formatFlag(a.ExpectEpoch),
 		Quarantine: a.MinQuarantine,
 		TTL:        a.LongestTTL,
-		Value:      formatOptional(a.ClientUnixMillis),
+		Value:      formatUnlessZero(a.ClientUnixMillis),
 	}
 }
 
@@ -179,8 +179,8 @@ func AdmitOf(req *Request) Admit {
 	}
 }
 
-// formatOptional returns a number as text for a field of Request, or the empty string for 0.
-func formatOptional(number uint64) string {
+// formatUnlessZero returns a number as text for a field of Request, or the empty string for 0.
+func formatUnlessZero(number uint64) string {
 	if number == 0 {
 		return ""
 	}

@@ -43,16 +43,16 @@ type Message struct {
 // fields of Message in order, each preceded by its length and a colon. ok is false for any other text.
 func ParseMessage(text string) (message Message, ok bool) {
 	parser := messageParser{rest: text}
-	message.At = parser.number()
-	message.Kind = MessageKind(parser.field())
-	message.Key = parser.field()
-	message.Value = parser.field()
-	message.Token = parser.number()
-	message.Next = parser.field()
+	message.At = parser.nextNumber()
+	message.Kind = MessageKind(parser.nextField())
+	message.Key = parser.nextField()
+	message.Value = parser.nextField()
+	message.Token = parser.nextNumber()
+	message.Next = parser.nextField()
 	// The last field is optional, because older clients would reject it. It is sent only when a Pass with
 	// a Suffix hands the key over.
 	if parser.rest != "" {
-		message.Rival = parser.number()
+		message.Rival = parser.nextNumber()
 	}
 	if parser.failed || parser.rest != "" {
 		return Message{}, false
@@ -68,7 +68,7 @@ type messageParser struct {
 	failed bool
 }
 
-func (p *messageParser) field() string {
+func (p *messageParser) nextField() string {
 	digits, rest, found := strings.Cut(p.rest, ":")
 	length, err := strconv.Atoi(digits)
 	if !found || err != nil || length < 0 || length > len(rest) {
@@ -79,8 +79,8 @@ func (p *messageParser) field() string {
 	return rest[:length]
 }
 
-func (p *messageParser) number() uint64 {
-	number, err := strconv.ParseUint(p.field(), 10, 64)
+func (p *messageParser) nextNumber() uint64 {
+	number, err := strconv.ParseUint(p.nextField(), 10, 64)
 	if err != nil {
 		p.failed = true
 	}

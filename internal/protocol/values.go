@@ -55,26 +55,28 @@ func Stem(value string) string { return value[:min(len(value), StemLength)] }
 
 // WithSlotCount adds the semaphore's number of slots to the value of a waiter for a permit. Nodes then do
 // not offer the waiter a slot beyond that number.
-func WithSlotCount(value string, slots int) string { return addMark(value, slotCountMark, slots) }
+func WithSlotCount(value string, slots int) string {
+	return addMarkedNumber(value, slotCountMark, slots)
+}
 
 // SlotCount returns the number that [WithSlotCount] has put into a value, or 0 if there is none.
-func SlotCount(value string) int { return readMark(value, slotCountMark) }
+func SlotCount(value string) int { return readMarkedNumber(value, slotCountMark) }
 
 // WithSetSize adds size to the value of a waiter that needs several locks at once. size is the number of
 // slots that it needs of this name. Nodes never hand a key over to such a waiter.
-func WithSetSize(value string, size int) string { return addMark(value, setSizeMark, size) }
+func WithSetSize(value string, size int) string { return addMarkedNumber(value, setSizeMark, size) }
 
 // SetSize returns the number that [WithSetSize] has put into a value, or 0 if there is none.
-func SetSize(value string) int { return readMark(value, setSizeMark) }
+func SetSize(value string) int { return readMarkedNumber(value, setSizeMark) }
 
-// addMark inserts a marker character and a number into a value, before its metadata.
-func addMark(value, mark string, number int) string {
+// addMarkedNumber inserts a marker character and a number into a value, before its metadata.
+func addMarkedNumber(value, mark string, number int) string {
 	head, _, _ := strings.Cut(value, metadataMark)
 	return head + mark + strconv.Itoa(number) + value[len(head):]
 }
 
-// readMark returns the number after a marker character in a value, or 0 if the value lacks the marker.
-func readMark(value, mark string) int {
+// readMarkedNumber returns the number after a marker character in a value, or 0 if the value lacks the marker.
+func readMarkedNumber(value, mark string) int {
 	head, _, _ := strings.Cut(value, metadataMark)
 	_, afterMark, _ := strings.Cut(head, mark)
 	digits, _, _ := strings.Cut(afterMark, setSizeMark)

@@ -27,19 +27,19 @@ func FailoverLag(ctx context.Context, conn driver.Conn) (time.Duration, error) {
 	}
 	const advice = "set min-replicas-to-write to 1 or more and min-replicas-max-lag to a few seconds, " +
 		"on the master and its replicas"
-	if configNumber(values[0]) < 1 {
+	if parseConfigGetNumber(values[0]) < 1 {
 		return 0, fmt.Errorf("%w: behind Sentinel a master that is cut off goes on to grant locks: %s",
 			nodeerror.ErrConfig, advice)
 	}
-	maxLagSeconds := configNumber(values[1])
+	maxLagSeconds := parseConfigGetNumber(values[1])
 	if maxLagSeconds < 1 {
 		return 0, fmt.Errorf("%w: behind Sentinel the lag of replicas is not bounded: %s", nodeerror.ErrConfig, advice)
 	}
 	return time.Duration(maxLagSeconds)*time.Second + failoverLagMargin, nil
 }
 
-// configNumber returns the number in a result of CONFIG GET, which is a name and a value, or else 0.
-func configNumber(result any) int {
+// parseConfigGetNumber returns the number in a result of CONFIG GET, which is a name and a value, or else 0.
+func parseConfigGetNumber(result any) int {
 	nameAndValue, _ := result.([]any)
 	if len(nameAndValue) != 2 {
 		return 0

@@ -14,12 +14,12 @@ import (
 // Query sends commands as one pipeline, and returns one value for each. If a command fails, Query
 // also returns its error, and the values of the later commands are nil.
 func Query(ctx context.Context, conn driver.Conn, commands ...[]any) ([]any, error) {
-	return queryOptional(ctx, conn, len(commands), commands...)
+	return queryWithOptionalCommands(ctx, conn, len(commands), commands...)
 }
 
-// queryOptional is like Query, but only the first requiredCount commands must succeed. The value
+// queryWithOptionalCommands is like Query, but only the first requiredCount commands must succeed. The value
 // of a later command is nil if the server has refused it.
-func queryOptional(ctx context.Context, conn driver.Conn, requiredCount int, commands ...[]any) ([]any, error) {
+func queryWithOptionalCommands(ctx context.Context, conn driver.Conn, requiredCount int, commands ...[]any) ([]any, error) {
 	results := make([]wire.Result, len(commands))
 	values := make([]any, len(commands))
 	err := conn.Do(ctx, commands, results)

@@ -34,23 +34,23 @@ type Description struct {
 	missingCommands []any
 }
 
-var errSentinel = fmt.Errorf("%w: this is a Sentinel, which keeps no locks: "+
+var errServerIsSentinel = fmt.Errorf("%w: this is a Sentinel, which keeps no locks: "+
 	"list the masters, or give redlock.New a redis.NewFailoverClient for each group", nodeerror.ErrConfig)
 
 // Describe asks the server of a connection about itself. withGuard says that the client uses the
 // restart guard, whose scripts need more commands.
 func Describe(ctx context.Context, conn driver.Conn, withGuard bool) (Description, error) {
 	const requiredCount = 3 // Some proxies know no other sections of INFO.
-	values, err := queryOptional(ctx, conn, requiredCount,
+	values, err := queryWithOptionalCommands(ctx, conn, requiredCount,
 		[]any{"info", "server"},
 		[]any{"info", "replication"},
-		wire.MissingCommandsProbe(commandsOfScripts(withGuard)...),
+		wire.MissingCommandsProbe(commandsUsedByScripts(withGuard)...),
 		[]any{"info", "memory"},
 		[]any{"info", "stats"})
 	serverInfo := fmt.Sprint(values[0])
 	replicationInfo := fmt.Sprint(values[1])
 	if strings.Contains(serverInfo, "_mode:sentinel") {
-		return Description{}, errSentinel
+		return Description{}, errServerIsSentinel
 	}
 	onlyScriptFailed := values[1] != nil && values[2] == nil
 	if onlyScriptFailed && isScriptingDisabled(err) {
@@ -72,9 +72,9 @@ func Describe(ctx context.Context, conn driver.Conn, withGuard bool) (Descriptio
 	}, nil
 }
 
-// commandsOfScripts returns the Redis commands that the Lua scripts require. PUBLISH and EXISTS are optional:
+// commandsUsedByScripts returns the Redis commands that the Lua scripts require. PUBLISH and EXISTS are optional:
 // without them, waiters retry instead of being woken. SCAN is left out because Bootstrap reports its absence.
-func commandsOfScripts(withGuard bool) []any {
+func commandsUsedByScripts(withGuard bool) []any {
 	names := []any{"GET", "SET", "DEL", "PTTL", "PEXPIRE", "TIME", "ZADD", "ZSCORE", "ZREM", "ZRANGEBYSCORE", "ZREVRANGE"}
 	if withGuard {
 		names = append(names, "INFO")

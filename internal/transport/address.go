@@ -18,15 +18,15 @@ import (
 type addressState struct {
 	// runID identifies the server of the last handshake. It is empty if no server is known.
 	runID string
-	// connMisrouted is true if the address now leads to a different server than the open connection does.
-	connMisrouted bool
+	// connLeadsToWrongServer is true if the address now leads to a different server than the open connection does.
+	connLeadsToOldServer bool
 	// sameServerChecksNeeded is set when two connections have reached different servers. It counts down the handshakes
 	// in a row whose two connections must reach one server before the address is trusted again.
 	sameServerChecksNeeded int
-	// sameServer is cancelled when a handshake reaches a server other than runID. That ends the subscriptions to
-	// the old server.
-	sameServer       context.Context
-	cancelSameServer context.CancelFunc
+	// untilServerChanges is cancelled when a handshake reaches a server other than runID. That ends the subscriptions
+	// to the old server.
+	untilServerChanges  context.Context
+	signalServerChanged context.CancelFunc
 }
 
 // sameServerChecksToTrustAddress is how many times in a row two connections must reach one server before a suspect
@@ -78,14 +78,14 @@ func (n *Node) recheckAddress(boundRunID string) {
 	go n.fetchRunID(ctx, result)
 	if runID := <-result; runID != "" && runID != boundRunID {
 		n.mu.Lock()
-		n.address.connMisrouted = true
+		n.address.connLeadsToOldServer = true
 		n.mu.Unlock()
 	}
 }
 
 // confirmSingleServer ends a handshake by recording its server as the node's. It returns an error if
 // the address leads to several servers. secondRunID is the result of startSecondConnection.
-func (n *Node) confirmSingleServer(ctx context.Context, conn *boundConn, secondRunID <-chan string) error {
+func (n *Node) confirmSingleServer(ctx context.Context, conn *identifiedConn, secondRunID <-chan string) error {
 	otherRunID := ""
 	if secondRunID != nil {
 		timeout := time.NewTimer(n.options.Timeout)
@@ -118,8 +118,8 @@ func (n *Node) confirmSingleServer(ctx context.Context, conn *boundConn, secondR
 		return errSeveralMasters
 	}
 	if address.runID != "" && address.runID != conn.runID {
-		address.cancelSameServer()
-		address.sameServer, address.cancelSameServer = context.WithCancel(n.ctx)
+		address.signalServerChanged()
+		address.untilServerChanges, address.signalServerChanged = context.WithCancel(n.ctx)
 	}
 	address.runID = conn.runID
 	return nil

@@ -28,17 +28,17 @@ const (
 // requests get the vote Unknown at once, so they cost no time and need no release. A probe in the
 // background closes the circuit when the node is back. Load alone never opens it (R7).
 type circuitBreaker struct {
-	// failedBatches counts the batches in a row that got no reply.
-	failedBatches int
-	open          bool
-	openedAt      time.Time
+	// consecutiveFailedBatches counts the batches in a row that got no reply.
+	consecutiveFailedBatches int
+	open                     bool
+	openedAt                 time.Time
 	// cause is the error that keeps the circuit open, as worded for the user.
 	cause error
-	// permanent is true if cause will not go away by itself, as with a wrong password.
-	permanent bool
-	// rejection is the error for requests while the circuit is open. It is made once, because there
+	// causeIsPermanent is true if cause will not go away by itself, as with a wrong password.
+	causeIsPermanent bool
+	// errWhileOpen is the error for requests while the circuit is open. It is made once, because there
 	// may be thousands of them.
-	rejection error
+	errWhileOpen error
 	// reportedCauses has one line for each cause that was passed to OnStatusChange since the circuit opened.
 	reportedCauses string
 	// probeDelay is the pause before the next probe.
@@ -49,26 +49,26 @@ type circuitBreaker struct {
 // setCause records why the circuit is open.
 func (b *circuitBreaker) setCause(cause error, permanent bool) {
 	b.cause = cause
-	b.permanent = permanent
-	b.rejection = fmt.Errorf("left out since %s: %w", b.openedAt.Format("15:04:05.000"), cause)
+	b.causeIsPermanent = permanent
+	b.errWhileOpen = fmt.Errorf("left out since %s: %w", b.openedAt.Format("15:04:05.000"), cause)
 }
 
 // recordFailedBatchLocked counts a batch without a reply. It opens the circuit after a few of them,
 // and at once if the error is permanent.
 func (n *Node) recordFailedBatchLocked(err error) {
 	b := &n.breaker
-	b.failedBatches++
-	cause, permanent := n.explain(err)
-	if b.open || (b.failedBatches < failedBatchesToOpenCircuit && !permanent) {
+	b.consecutiveFailedBatches++
+	cause, permanent := n.explainError(err)
+	if b.open || (b.consecutiveFailedBatches < failedBatchesToOpenCircuit && !permanent) {
 		return
 	}
 	b.open = true
 	b.openedAt = time.Now()
 	b.setCause(cause, permanent)
 	b.probeDelay = minProbeDelay
-	n.abstaining = false // If the node is still in quarantine when it is back, that is reported again.
+	n.reportedAsNotVoting = false // If the node is still in quarantine when it is back, that is reported again.
 	n.scheduleProbeLocked()
-	n.failAllLocked(b.rejection, permanent)
+	n.failAllLocked(b.errWhileOpen, permanent)
 	n.reportCauseLocked()
 }
 
@@ -81,7 +81,7 @@ func (n *Node) reportCauseLocked() {
 	if firstDigit := strings.IndexAny(text, "0123456789"); firstDigit >= 0 {
 		text = text[:firstDigit]
 	}
-	if b.reportedCauses == "" || (b.permanent && !strings.Contains(b.reportedCauses, text)) {
+	if b.reportedCauses == "" || (b.causeIsPermanent && !strings.Contains(b.reportedCauses, text)) {
 		b.reportedCauses += text + "\n"
 		n.emitStatusLocked(b.cause)
 	}
@@ -98,23 +98,23 @@ func (n *Node) emitStatusLocked(err error) {
 // or evicts keys. It does so again when the node resumes voting.
 func (n *Node) reportAbstentionLocked(op protocol.Op, reply *protocol.Reply) {
 	switch {
-	case n.abstaining:
-		if provesVoting(op, reply.Vote) {
-			n.abstaining = false
+	case n.reportedAsNotVoting:
+		if provesOutOfQuarantine(op, reply.Vote) {
+			n.reportedAsNotVoting = false
 			n.emitStatusLocked(nil)
 		}
 	case reply.Err == nodeerror.ErrNoValidEpoch:
-		n.abstaining = true
+		n.reportedAsNotVoting = true
 		n.emitStatusLocked(nodeerror.ErrDataLost)
 	case errors.Is(reply.Err, nodeerror.ErrQuarantine), reply.Err == nodeerror.ErrEvictsUnguarded:
-		n.abstaining = true
+		n.reportedAsNotVoting = true
 		n.emitStatusLocked(reply.Err)
 	}
 }
 
-// provesVoting reports whether a vote shows that the node is out of quarantine. A vote on a renewal
+// provesOutOfQuarantine reports whether a vote shows that the node is out of quarantine. A vote on a renewal
 // does not, because nodes in quarantine grant renewals too.
-func provesVoting(op protocol.Op, vote quorum.Vote) bool {
+func provesOutOfQuarantine(op protocol.Op, vote quorum.Vote) bool {
 	switch op {
 	case protocol.OpAcquire, protocol.OpAcquireAll, protocol.OpResume, protocol.OpPoll:
 		return vote != quorum.Unknown
@@ -156,7 +156,7 @@ func (n *Node) probe() {
 	quarantined := err == nil && n.options.Guard && isInQuarantine(ctx, conn)
 
 	n.mu.Lock()
-	defer n.unlockAndDeliver()
+	defer n.unlockAndRunCallbacks()
 	if err == nil && !n.closed {
 		n.closeCircuitLocked(conn, quarantined)
 		return
@@ -166,9 +166,9 @@ func (n *Node) probe() {
 	}
 	b := &n.breaker
 	// A server that rejects a client certificate may just hang up, and then the known cause says more.
-	keepCause := b.permanent && n.target.TLS && nodeerror.IsClosedByServer(err)
+	keepCause := b.causeIsPermanent && n.target.TLS && nodeerror.IsClosedByServer(err)
 	if err != nil && !keepCause {
-		b.setCause(n.explain(err))
+		b.setCause(n.explainError(err))
 		n.reportCauseLocked()
 	}
 	b.probeDelay = min(2*b.probeDelay, maxProbeDelay)
@@ -183,11 +183,11 @@ func isInQuarantine(ctx context.Context, conn driver.Conn) bool {
 }
 
 // closeCircuitLocked lets requests through again, over the connection that the probe has made.
-func (n *Node) closeCircuitLocked(conn *boundConn, quarantined bool) {
+func (n *Node) closeCircuitLocked(conn *identifiedConn, quarantined bool) {
 	n.keepIdleConnLocked(conn)
 	n.breaker = circuitBreaker{probeTimer: n.breaker.probeTimer}
-	n.resumeReleasesLocked()
-	n.abstaining = quarantined
+	n.makeAllReleasesDueLocked()
+	n.reportedAsNotVoting = quarantined
 	if quarantined {
 		n.emitStatusLocked(nodeerror.ErrDataLost)
 	} else {

@@ -16,15 +16,15 @@ type call struct {
 	queuedAt time.Time
 	// sent says that a worker has taken the call, so that the request may reach the server.
 	sent bool
-	// withdrawn is true if the call was cancelled and answered before it was sent. It stays in its queue until a
-	// worker reaches it, because removing it from a long queue would be slow.
-	withdrawn bool
-	// unansweredAt is when the Node stopped waiting for the result of this sent call. It is set only for calls
+	// cancelledBeforeSend is true if the call was cancelled and answered before it was sent. It stays in its queue
+	// until a worker reaches it, because removing it from a long queue would be slow.
+	cancelledBeforeSend bool
+	// gaveUpWaitingAt is when the Node stopped waiting for the result of this sent call. It is set only for calls
 	// that may set a key.
-	unansweredAt time.Time
-	// duplicated is true if another request may set the same lock value. A successful release is then not final,
-	// because the other request may still set the value afterwards.
-	duplicated bool
+	gaveUpWaitingAt time.Time
+	// otherRequestMaySetValue is true if another request may set the same lock value. A successful release is then not
+	// final, because the other request may still set the value afterwards.
+	otherRequestMaySetValue bool
 }
 
 // callPool recycles calls to reduce garbage: one lock on five nodes needs ten of them. A call that has timed out
@@ -61,9 +61,9 @@ func (c *call) valuesToSet(yield func(value string) bool) {
 	}
 }
 
-// decidedByOthers reports whether the other nodes have decided the outcome, so that nobody needs
+// outcomeDecidedByOtherNodes reports whether the other nodes have decided the outcome, so that nobody needs
 // the reply to this call.
-func (c *call) decidedByOthers() bool {
+func (c *call) outcomeDecidedByOtherNodes() bool {
 	select {
 	case <-c.req.Decided:
 		return true
@@ -86,14 +86,14 @@ func (q *callQueue) removeFirst(count int) {
 	*q = (*q)[count:]
 }
 
-// removeOld visits the calls that were queued by the cutoff time. It removes those that are
+// removeMatchingQueuedBefore visits the calls that were queued by the cutoff time. It removes those that are
 // withdrawn, and those for which shouldRemove returns true.
-func (q *callQueue) removeOld(cutoff time.Time, shouldRemove func(*call) bool) {
+func (q *callQueue) removeMatchingQueuedBefore(cutoff time.Time, shouldRemove func(*call) bool) {
 	oldCount := 0
 	for oldCount < len(*q) && !(*q)[oldCount].queuedAt.After(cutoff) {
 		oldCount++
 	}
-	kept := slices.DeleteFunc((*q)[:oldCount], func(c *call) bool { return c.withdrawn || shouldRemove(c) })
+	kept := slices.DeleteFunc((*q)[:oldCount], func(c *call) bool { return c.cancelledBeforeSend || shouldRemove(c) })
 	removedCount := oldCount - len(kept)
 	copy((*q)[removedCount:], kept)
 	q.removeFirst(removedCount)
@@ -106,7 +106,7 @@ func (q callQueue) nextBatchContains(matches func(*call) bool) bool {
 		if batchSize == maxBatchSize {
 			break
 		}
-		if c.withdrawn {
+		if c.cancelledBeforeSend {
 			continue
 		}
 		if matches(c) {
@@ -117,8 +117,8 @@ func (q callQueue) nextBatchContains(matches func(*call) bool) bool {
 	return false
 }
 
-// delivery is a callback with its argument, which waits until Node.mu is released.
-type delivery struct {
+// replyCallback is a callback with its argument, which waits until Node.mu is released.
+type replyCallback struct {
 	onReply func(protocol.Reply)
 	reply   protocol.Reply
 }
@@ -126,35 +126,35 @@ type delivery struct {
 // replyLocked schedules the reply to a call. A call gets one reply, and further ones are ignored.
 func (n *Node) replyLocked(c *call, reply protocol.Reply) {
 	if c.onReply != nil {
-		n.deliveries = append(n.deliveries, delivery{onReply: c.onReply, reply: reply})
+		n.callbacksAfterUnlock = append(n.callbacksAfterUnlock, replyCallback{onReply: c.onReply, reply: reply})
 		c.onReply = nil
 	}
 }
 
 // afterUnlockLocked schedules a callback to run after n.mu is released. It runs in order with the replies.
 func (n *Node) afterUnlockLocked(callback func()) {
-	n.deliveries = append(n.deliveries, delivery{onReply: func(protocol.Reply) { callback() }})
+	n.callbacksAfterUnlock = append(n.callbacksAfterUnlock, replyCallback{onReply: func(protocol.Reply) { callback() }})
 }
 
-// unlockAndDeliver releases n.mu, and then runs the scheduled callbacks.
-func (n *Node) unlockAndDeliver() {
-	// A few deliveries are copied to the stack, so that n.deliveries keeps its memory. A request that
+// unlockAndRunCallbacks releases n.mu, and then runs the scheduled callbacks.
+func (n *Node) unlockAndRunCallbacks() {
+	// A few callbacks are copied to the stack, so that n.callbacksAfterUnlock keeps its memory. A request that
 	// is answered at once then causes no allocation.
-	var onStack [2]delivery
+	var onStack [2]replyCallback
 	deliveries := onStack[:0]
-	if len(n.deliveries) > len(onStack) {
-		deliveries = n.deliveries
-		n.deliveries = nil
+	if len(n.callbacksAfterUnlock) > len(onStack) {
+		deliveries = n.callbacksAfterUnlock
+		n.callbacksAfterUnlock = nil
 	} else {
-		deliveries = append(deliveries, n.deliveries...)
-		clear(n.deliveries)
-		n.deliveries = n.deliveries[:0]
+		deliveries = append(deliveries, n.callbacksAfterUnlock...)
+		clear(n.callbacksAfterUnlock)
+		n.callbacksAfterUnlock = n.callbacksAfterUnlock[:0]
 	}
 	n.mu.Unlock()
-	deliver(deliveries)
+	runReplyCallbacks(deliveries)
 }
 
-func deliver(deliveries []delivery) {
+func runReplyCallbacks(deliveries []replyCallback) {
 	for _, d := range deliveries {
 		d.onReply(d.reply)
 	}

@@ -34,7 +34,7 @@ func TestClose(t *testing.T) {
 			s.do("close -> after=0..100ms")
 			s.do("await")
 			s.do("7x $op k $new -> unknown closed unsent after=0")
-			for _, fired := range []func(){s.handleTimeout, s.probe, s.handleReleaseTimer, s.monitor} { // a moment before
+			for _, fired := range []func(){s.handleTimeout, s.probe, s.handleReleaseTimer, s.checkServerPeriodically} { // a moment before
 				fired()
 			}
 			for _, timer := range []*time.Timer{s.timeouts.timer, s.releases.timer, s.breaker.probeTimer} {

@@ -11,8 +11,8 @@ import (
 	"github.com/quorumlock/redlock/internal/wire"
 )
 
-// boundConn is a connection whose server is bound to one node: no other node may count that server's votes.
-type boundConn struct {
+// identifiedConn is a connection whose server is bound to one node: no other node may count that server's votes.
+type identifiedConn struct {
 	driver.Conn
 	node *Node
 	// runID identifies the server. It is empty if the server hides it, or if there are many servers.
@@ -30,7 +30,7 @@ var errOtherServerReplied = errors.New(
 	"another server answers than before: the address leads elsewhere now, or to several masters")
 
 // Do sends a pipeline, and makes sure that the results come from the server that the handshake identified.
-func (c *boundConn) Do(ctx context.Context, commands [][]any, results []wire.Result) error {
+func (c *identifiedConn) Do(ctx context.Context, commands [][]any, results []wire.Result) error {
 	var err error
 	if c.node.target.Pooled && c.runID != "" {
 		err = c.doAndVerifyServer(ctx, commands, results)
@@ -38,14 +38,14 @@ func (c *boundConn) Do(ctx context.Context, commands [][]any, results []wire.Res
 		err = c.Conn.Do(ctx, commands, results)
 	}
 	if c.waitingWorker != nil && nodeerror.ServerReplied(err) {
-		c.node.recordProgress(c.waitingWorker)
+		c.node.restartTimeoutIfActive(c.waitingWorker)
 	}
 	return err
 }
 
 // doAndVerifyServer is Do for a pooled client, which may use a different connection each time. It adds INFO to
 // the pipeline, and discards the results if they come from a server other than c.runID.
-func (c *boundConn) doAndVerifyServer(ctx context.Context, commands [][]any, results []wire.Result) error {
+func (c *identifiedConn) doAndVerifyServer(ctx context.Context, commands [][]any, results []wire.Result) error {
 	allCommands := append([][]any{{"info", "server"}}, commands...)
 	allResults := make([]wire.Result, len(allCommands))
 	err := c.Conn.Do(ctx, allCommands, allResults)
@@ -57,7 +57,7 @@ func (c *boundConn) doAndVerifyServer(ctx context.Context, commands [][]any, res
 }
 
 // Close closes the connection, and tells the peer group that this node has one connection less to the server.
-func (c *boundConn) Close(reusable bool) {
+func (c *identifiedConn) Close(reusable bool) {
 	c.Conn.Close(reusable)
 	c.node.options.Peers.Unbind(c.runID, c.node.member, c.serverRejected)
 }

@@ -61,7 +61,7 @@ func TestTimeoutsAreNotBlamedOnTLS(t *testing.T) {
 	t.Parallel()
 	for _, r := range []*Node{{target: driver.Target{TLS: true}}, {}} {
 		r.everReplied.Store(r.target.TLS)
-		err, _ := r.explain(context.DeadlineExceeded)
+		err, _ := r.explainError(context.DeadlineExceeded)
 		want(t, "error", err, nodeerror.ErrTimeout)
 	}
 }

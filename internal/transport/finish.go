@@ -21,12 +21,12 @@ func (n *Node) finishBatchLocked(results []wire.Result, connErr error) {
 	batch := n.inFlight
 	n.inFlight = nil
 	n.markWrittenLocked()
-	n.unwritten.pending = true // The worker turns to the queued calls next.
+	n.socketWrite.writeImminent = true // The worker turns to the queued calls next.
 	for i, c := range batch {
 		switch {
 		case results == nil || !wire.HasResult(results[i]):
 			c.sent = results != nil
-			err, permanent := n.explain(connErr)
+			err, permanent := n.explainError(connErr)
 			n.failCallLocked(c, err, permanent, now)
 		case wire.IsInfo(c.req.Op):
 			n.handleEvictionInfoLocked(c.req.Op, results[i])
@@ -41,15 +41,15 @@ func (n *Node) finishBatchLocked(results []wire.Result, connErr error) {
 		n.failOverdueLocked(now)
 		return
 	}
-	n.breaker.failedBatches = 0
-	n.timeouts.forgivenStalls = 0
+	n.breaker.consecutiveFailedBatches = 0
+	n.timeouts.restartsAfterProcessStall = 0
 	n.timeouts.silentSince = now
 }
 
 // handleResultLocked answers a call for which the server has returned a result.
 func (n *Node) handleResultLocked(c *call, result wire.Result, now time.Time) {
 	reply := wire.ParseReply(&c.req, result, &n.options.Rules)
-	if reply.Vote != quorum.Unknown && n.activeWorker.serverBoundAt.Sub(c.queuedAt) > n.options.Timeout {
+	if reply.Vote != quorum.Unknown && n.activeWorker.serverIdentifiedAt.Sub(c.queuedAt) > n.options.Timeout {
 		// This node took over its server long after the request was queued. That server may already have voted in
 		// this round under another node's address, so the vote is discarded (R8).
 		reply = protocol.Reply{Vote: quorum.Unknown, Sent: true, Err: errServerChanged}
@@ -61,7 +61,7 @@ func (n *Node) handleResultLocked(c *call, result wire.Result, now time.Time) {
 	if protocol.IsRelease(c.req.Op) {
 		reply = n.handleReleaseReplyLocked(c.req, reply, now)
 	}
-	n.learnFromReplyLocked(&c.req, &reply)
+	n.recordEpochAndMaxTTLLocked(&c.req, &reply)
 	n.replyLocked(c, reply)
 	c.recycle()
 }
@@ -77,7 +77,7 @@ func (n *Node) startQuarantineIfNeededLocked(req *protocol.Request, replyErr err
 	case replyErr == nodeerror.ErrEvicted && req.Op == protocol.OpWatch:
 		// After an eviction, only the periodic check starts the quarantine, and it keeps the connection.
 		// Otherwise a server that evicts all the time would get a new connection for every batch.
-		n.submitInternalLocked(n.admitRequest())
+		n.submitInternalLocked(n.newAdmitRequest())
 	}
 }
 
@@ -85,19 +85,19 @@ func (n *Node) startQuarantineIfNeededLocked(req *protocol.Request, replyErr err
 // master any more. The node's address may lead to the new master by now.
 func (n *Node) reconnectIfNotMasterLocked(replyErr, serverErr error, now time.Time) {
 	w := n.activeWorker
-	deposed := replyErr == nodeerror.ErrReplica || n.refusesWrites(serverErr)
+	deposed := replyErr == nodeerror.ErrReplica || n.suggestsMasterChanged(serverErr)
 	// A master may lack its replica for a long time, so this error causes at most one reconnect per second.
 	maybeDeposed := replyErr == nodeerror.ErrReplicaMissing && now.Sub(w.connectedAt) > time.Second
 	if (deposed || maybeDeposed) && !w.mustReconnect && w.conn != nil {
 		w.mustReconnect = true
-		w.connMisrouted = true
+		w.connLeadsToWrongServer = true
 	}
 }
 
-// refusesWrites reports whether a server's error suggests that another server is now the master. READONLY means
+// suggestsMasterChanged reports whether a server's error suggests that another server is now the master. READONLY means
 // that the server has become a replica. Behind Sentinel, NOREPLICAS may mean that its replicas follow a new
 // master.
-func (n *Node) refusesWrites(serverErr error) bool {
+func (n *Node) suggestsMasterChanged(serverErr error) bool {
 	if serverErr == nil {
 		return false
 	}
@@ -105,13 +105,13 @@ func (n *Node) refusesWrites(serverErr error) bool {
 	return strings.Contains(text, "READONLY") || (n.target.Failover && strings.Contains(text, "NOREPLICAS"))
 }
 
-// learnFromReplyLocked records what a reply reveals about the node's epoch and the fleet's MaxTTL.
-func (n *Node) learnFromReplyLocked(req *protocol.Request, reply *protocol.Reply) {
+// recordEpochAndMaxTTLLocked records what a reply reveals about the node's epoch and the fleet's MaxTTL.
+func (n *Node) recordEpochAndMaxTTLLocked(req *protocol.Request, reply *protocol.Reply) {
 	granted := reply.Vote == quorum.Granted
 	switch req.Op {
 	case protocol.OpVouch:
 		if granted {
-			n.inUse.Store(true)
+			n.everUsedForLocks.Store(true)
 		}
 	case protocol.OpWatch, protocol.OpAdmit, protocol.OpMark:
 		if reply.Err == nil {
@@ -137,7 +137,7 @@ func (n *Node) failCallLocked(c *call, err error, permanent bool, now time.Time)
 	case protocol.IsRelease(c.req.Op):
 		n.retryReleaseLocked(c.req, c.sent)
 	case c.maySetKey() && c.sent:
-		c.unansweredAt = now
+		c.gaveUpWaitingAt = now
 		n.armReleaseTimerLocked(now.Add(c.req.TTL))
 		for value := range c.valuesToSet {
 			n.unconfirmedAcquires[value] = c
@@ -152,11 +152,11 @@ func (n *Node) failCallLocked(c *call, err error, permanent bool, now time.Time)
 func (n *Node) failAllLocked(err error, permanent bool) {
 	now := time.Now()
 	inFlight := n.abandonWorkerLocked()
-	for _, c := range slices.Concat(inFlight, n.priorityQueue, n.queue) {
-		if !c.withdrawn {
+	for _, c := range slices.Concat(inFlight, n.priorityRenewals, n.queue) {
+		if !c.cancelledBeforeSend {
 			n.failCallLocked(c, err, permanent, now)
 		}
 	}
-	n.priorityQueue = nil
+	n.priorityRenewals = nil
 	n.queue = nil
 }

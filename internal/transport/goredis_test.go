@@ -115,7 +115,7 @@ func TestIdleConnectionWasClosed(t *testing.T) {
 			s.do("sleep 1ms")
 		}
 		end()
-		s.locked(func() { s.idleConnSince = s.idleConnSince.Add(-maxIdleTime) })
+		s.locked(func() { s.idleConnSince = s.idleConnSince.Add(-maxConnIdleTime) })
 		s.do("acquire $new mine -> granted")
 	}
 }

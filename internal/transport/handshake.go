@@ -20,24 +20,24 @@ func (n *Node) Check(ctx context.Context) error {
 	defer cancel()
 	// The goroutine lets Check return in time even if the client library ignores ctx.
 	result := make(chan error, 1)
-	go func() { result <- n.connectAndKeep(ctx) }()
+	go func() { result <- n.connectAndKeepIdle(ctx) }()
 	select {
 	case err := <-result:
 		return err
 	case <-ctx.Done():
-		err, _ := n.explain(nodeerror.ErrTimeout)
+		err, _ := n.explainError(nodeerror.ErrTimeout)
 		return err
 	}
 }
 
-// connectAndKeep makes a connection, and keeps it for the next request.
-func (n *Node) connectAndKeep(ctx context.Context) error {
+// connectAndKeepIdle makes a connection, and keeps it for the next request.
+func (n *Node) connectAndKeepIdle(ctx context.Context) error {
 	if n.client.Closed() {
 		return nodeerror.ErrClientClosed
 	}
 	conn, err := n.connect(ctx, nil)
 	if err != nil {
-		err, _ = n.explain(err)
+		err, _ = n.explainError(err)
 		return err
 	}
 	n.mu.Lock()
@@ -66,8 +66,8 @@ func (n *Node) withConnectTimeout(ctx context.Context) (context.Context, context
 
 // connect makes a connection and performs the handshake. waitingWorker is the worker whose batch
 // waits for the connection, or nil.
-func (n *Node) connect(ctx context.Context, waitingWorker *worker) (*boundConn, error) {
-	conn := &boundConn{Conn: n.client.Connect(), node: n}
+func (n *Node) connect(ctx context.Context, waitingWorker *worker) (*identifiedConn, error) {
+	conn := &identifiedConn{Conn: n.client.Connect(), node: n}
 	if n.target.Cluster {
 		return conn, nil // Any of many servers may reply, so a handshake with one would prove nothing.
 	}
@@ -84,7 +84,7 @@ func (n *Node) connect(ctx context.Context, waitingWorker *worker) (*boundConn, 
 
 // handshake prepares a new connection. It makes sure that no other node uses the same server, checks that the
 // server is fit for locks, and starts the server's quarantine if it needs one.
-func (n *Node) handshake(ctx context.Context, conn *boundConn) error {
+func (n *Node) handshake(ctx context.Context, conn *identifiedConn) error {
 	server, err := servercheck.Describe(ctx, conn, n.options.Guard)
 	if err != nil {
 		return err
@@ -114,16 +114,16 @@ func (n *Node) handshake(ctx context.Context, conn *boundConn) error {
 	}
 	n.recordEvictionPolicy(server.EvictionPolicy, server.EvictedKeys)
 	if n.options.Guard {
-		if err := n.admit(ctx, conn, server); err != nil {
+		if err := n.runRestartGuardCheck(ctx, conn, server); err != nil {
 			return err
 		}
 	}
 	return n.confirmSingleServer(ctx, conn, secondRunID)
 }
 
-// admit checks that the restart guard works on a server. If the server may have lost data since its epoch key was
-// written, admit starts its quarantine (R9).
-func (n *Node) admit(ctx context.Context, conn driver.Conn, server servercheck.Description) error {
+// runRestartGuardCheck checks that the restart guard works on a server. If the server may have lost data since its
+// epoch key was written, runRestartGuardCheck starts its quarantine (R9).
+func (n *Node) runRestartGuardCheck(ctx context.Context, conn driver.Conn, server servercheck.Description) error {
 	if server.InCluster && !n.target.Pooled { // The epoch and the counters are in different hash slots.
 		return fmt.Errorf("%w: %s", nodeerror.ErrConfig, nodeerror.ClusterMemberAdvice)
 	}
@@ -139,7 +139,7 @@ func (n *Node) admit(ctx context.Context, conn driver.Conn, server servercheck.D
 	}
 	var encoder wire.Encoder
 	n.configureEncoder(&encoder)
-	req := n.admitRequest()
+	req := n.newAdmitRequest()
 	values, err := servercheck.Query(ctx, conn, encoder.Encode([]*protocol.Request{&req}, true))
 	if err != nil {
 		return err
@@ -151,23 +151,23 @@ func (n *Node) admit(ctx context.Context, conn driver.Conn, server servercheck.D
 	status := protocol.EpochStatusOf(&reply)
 	n.epochs.RecordStatus(n.member, status)
 	if status.MaxTTL != 0 {
-		n.inUse.Store(true) // The server has an epoch key. If that key ever vanishes, data was lost.
+		n.everUsedForLocks.Store(true) // The server has an epoch key. If that key ever vanishes, data was lost.
 	}
 	return nil
 }
 
-// admitRequest returns the request that starts the server's quarantine if it needs one.
-func (n *Node) admitRequest() protocol.Request {
+// newAdmitRequest returns the request that starts the server's quarantine if it needs one.
+func (n *Node) newAdmitRequest() protocol.Request {
 	return protocol.Admit{
-		ExpectEpoch:      n.expectsEpoch(),
+		ExpectEpoch:      n.missingEpochMeansDataLoss(),
 		MinQuarantine:    n.options.MinQuarantine,
 		LongestTTL:       n.epochs.LongestTTL(),
 		ClientUnixMillis: uint64(time.Now().UnixMilli()),
 	}.Request()
 }
 
-// expectsEpoch reports whether a server that lacks the epoch key should be treated as having lost its data. Such
-// a server is given an epoch, which starts its quarantine.
-func (n *Node) expectsEpoch() bool {
-	return n.inUse.Load() && (n.options.Peers == nil || n.epochs.CanChooseMaxTTL(n.options.N))
+// missingEpochMeansDataLoss reports whether a server that lacks the epoch key should be treated as having lost its
+// data. Such a server is given an epoch, which starts its quarantine.
+func (n *Node) missingEpochMeansDataLoss() bool {
+	return n.everUsedForLocks.Load() && (n.options.Peers == nil || n.epochs.CanChooseMaxTTL(n.options.N))
 }

@@ -175,7 +175,7 @@ func (s *subject) of(client redis.UniversalClient, settings string) *subject {
 
 func (s *subject) locked(f func()) {
 	s.mu.Lock()
-	defer s.unlockAndDeliver()
+	defer s.unlockAndRunCallbacks()
 	f()
 }
 

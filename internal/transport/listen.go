@@ -39,5 +39,5 @@ func (n *Node) Listen(
 func (n *Node) currentServer() (runID string, sameServer context.Context) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.address.runID, n.address.sameServer
+	return n.address.runID, n.address.untilServerChanges
 }

@@ -12,12 +12,12 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// monitor checks the server at least once a second, whether the node is idle or busy. If the server has lost data
-// by a restart, flush or eviction, its quarantine thus starts before anybody needs its vote. The check also
+// checkServerPeriodically checks the server at least once a second, whether the node is idle or busy. If the server has
+// lost data by a restart, flush or eviction, its quarantine thus starts before anybody needs its vote. The check also
 // notices a new MaxTTL or eviction policy. finishBatchLocked acts on the replies.
-func (n *Node) monitor() {
+func (n *Node) checkServerPeriodically() {
 	n.mu.Lock()
-	defer n.unlockAndDeliver()
+	defer n.unlockAndRunCallbacks()
 	if n.closed {
 		return
 	}
@@ -44,7 +44,7 @@ func (n *Node) monitorInterval() time.Duration {
 }
 
 func (n *Node) watchRequest() protocol.Request {
-	return protocol.Watch{ExpectEpoch: n.expectsEpoch()}.Request()
+	return protocol.Watch{ExpectEpoch: n.missingEpochMeansDataLoss()}.Request()
 }
 
 // Rejoin checks a non-voting server now, without waiting for the periodic monitor. If the server is empty, Rejoin
@@ -53,7 +53,7 @@ func (n *Node) Rejoin(ctx context.Context) (needsCatchUp bool) {
 	if !n.epochs.NeedsRejoin(n.member, n.options.N) {
 		return false
 	}
-	n.inUse.Store(true)
+	n.everUsedForLocks.Store(true)
 	reply := n.watchAndWait(ctx)
 	if reply.Err == nodeerror.ErrNoValidEpoch {
 		// The next request makes a new connection, whose handshake starts the quarantine.
@@ -78,7 +78,7 @@ func (n *Node) watchAndWait(ctx context.Context) protocol.Reply {
 // read. It warns the user of a policy that is new.
 func (n *Node) recordEvictionPolicy(policy, evictedKeys string) {
 	n.mu.Lock()
-	defer n.unlockAndDeliver()
+	defer n.unlockAndRunCallbacks()
 	if policy != "" && policy != n.evictionPolicy && n.options.OnEvictionPolicy != nil {
 		warning := fmt.Errorf("the node evicts keys when its memory is full (maxmemory-policy %s), "+
 			"and loses its vote then: set noeviction, or see that it never fills up", policy)

@@ -53,9 +53,9 @@ type Node struct {
 
 	// everReplied says that a server has completed the first step of a handshake.
 	everReplied atomic.Bool
-	// inUse is true once a lock was requested on this node, or its server was seen with an epoch key. Until then
-	// an empty server is not put in quarantine, because Bootstrap would then refuse it.
-	inUse atomic.Bool
+	// everUsedForLocks is true once a lock was requested on this node, or its server was seen with an epoch key. Until
+	// then an empty server is not put in quarantine, because Bootstrap would then refuse it.
+	everUsedForLocks atomic.Bool
 	// failoverLag is how long an old master may still take writes after a failover, as a time.Duration. It starts
 	// as Rules.Lag. Behind Sentinel it is computed from the server's settings.
 	failoverLag atomic.Int64
@@ -65,13 +65,13 @@ type Node struct {
 	// mu guards the fields below.
 	mu     sync.Mutex
 	closed bool
-	// deliveries are the callbacks to run after mu is released.
-	deliveries []delivery
+	// callbacksAfterUnlock are the callbacks to run after mu is released.
+	callbacksAfterUnlock []replyCallback
 
 	// queue holds the calls that wait to be sent.
 	queue callQueue
-	// priorityQueue holds renewals that go before the calls in queue; see enqueueLocked.
-	priorityQueue callQueue
+	// priorityRenewals holds renewals that go before the calls in queue; see enqueueLocked.
+	priorityRenewals callQueue
 	// inFlight is the batch that the active worker is sending.
 	inFlight []*call
 	// newestInFlightQueuedAt is when the newest call of inFlight was queued.
@@ -87,18 +87,18 @@ type Node struct {
 	// abandonedWorkers counts the workers that were given up and are still blocked in the client library.
 	abandonedWorkers int
 	// idleConn is the connection that the next active worker takes, or nil.
-	idleConn *boundConn
+	idleConn *identifiedConn
 	// idleConnSince is when idleConn was last used.
 	idleConnSince time.Time
 
-	unwritten unwrittenState
-	timeouts  timeoutState
-	breaker   circuitBreaker
-	releases  releaseRetries
-	address   addressState
+	socketWrite socketWriteState
+	timeouts    timeoutState
+	breaker     circuitBreaker
+	releases    releaseRetries
+	address     addressState
 
-	// abstaining is true after OnStatusChange has reported that the node is reachable but does not vote.
-	abstaining bool
+	// reportedAsNotVoting is true after OnStatusChange has reported that the node is reachable but does not vote.
+	reportedAsNotVoting bool
 	// monitorTimer runs the periodic check of the server. It is nil if there is nothing to check.
 	monitorTimer *time.Timer
 	// evictionPolicy is the server's eviction policy as last read, or empty if it has none.
@@ -115,7 +115,7 @@ func New(client driver.Client, options Options) *Node {
 		target:              target,
 		epochs:              peers.NewEpochView(),
 		unconfirmedAcquires: make(map[string]*call),
-		releases:            releaseRetries{pending: make(map[string]*pendingRelease)},
+		releases:            releaseRetries{pendingByValue: make(map[string]*pendingRelease)},
 	}
 	n.member = &peers.Member{
 		Name:          options.Name,
@@ -135,10 +135,10 @@ func New(client driver.Client, options Options) *Node {
 		reporter.Tell(n.handleWrite)
 	}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
-	n.address.sameServer, n.address.cancelSameServer = context.WithCancel(n.ctx)
+	n.address.untilServerChanges, n.address.signalServerChanged = context.WithCancel(n.ctx)
 	if options.Guard || !target.Cluster {
 		n.mu.Lock()
-		n.monitorTimer = time.AfterFunc(n.monitorInterval(), n.monitor)
+		n.monitorTimer = time.AfterFunc(n.monitorInterval(), n.checkServerPeriodically)
 		n.mu.Unlock()
 	}
 	return n
@@ -167,8 +167,8 @@ func (n *Node) MaxTTL() time.Duration {
 	return cmp.Or(n.epochs.MaxTTL(), n.options.MaxTTL)
 }
 
-// explain words an error for the user, as nodeerror.Explain does. It adds advice if the node has never replied.
-func (n *Node) explain(err error) (explained error, permanent bool) {
+// explainError words an error for the user, as nodeerror.Explain does. It adds advice if the node has never replied.
+func (n *Node) explainError(err error) (explained error, permanent bool) {
 	if n.everReplied.Load() {
 		return nodeerror.Explain(err)
 	}
@@ -191,19 +191,19 @@ func (n *Node) Close() {
 	idleConn := n.idleConn
 	n.idleConn = nil
 	n.stopIdleWorkerLocked()
-	n.unlockAndDeliver()
+	n.unlockAndRunCallbacks()
 	if idleConn != nil {
 		idleConn.Close(true)
 	}
 
 	ctx, cancel := context.WithTimeout(context.Background(), n.options.Timeout)
 	defer cancel()
-	runUntil(ctx, n.goroutines.Wait)
-	runUntil(ctx, n.client.Close)
+	runAndWaitUnlessCancelled(ctx, n.goroutines.Wait)
+	runAndWaitUnlessCancelled(ctx, n.client.Close)
 }
 
-// runUntil runs f in a goroutine, and waits until f returns or ctx ends.
-func runUntil(ctx context.Context, f func()) {
+// runAndWaitUnlessCancelled runs f in a goroutine, and waits until f returns or ctx ends.
+func runAndWaitUnlessCancelled(ctx context.Context, f func()) {
 	returned := make(chan struct{})
 	go func() {
 		f()

@@ -58,7 +58,7 @@ func TestRestartIsNoDuplicate(t *testing.T) {
 			n.do("restart")
 			n.do("sleep 6s")
 		}
-		bindings := reflect.ValueOf(a.list).Elem().FieldByName("bindings")
+		bindings := reflect.ValueOf(a.list).Elem().FieldByName("bindingsByRunID")
 		want(a.t, "few servers are known", bindings.Len() <= 3, true) // The last server that was left may be among them.
 	})
 }

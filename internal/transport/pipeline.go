@@ -29,13 +29,13 @@ func (w *worker) roundTrip(batch []*call) ([]wire.Result, error) {
 			return nil, err
 		}
 		w.conn = conn
-		if active := n.recordProgress(w); !active {
+		if active := n.restartTimeoutIfActive(w); !active {
 			return nil, nodeerror.ErrTimeout
 		}
 		w.connectedAt = time.Now()
 	}
 
-	w.serverBoundAt = w.conn.serverIdentifiedAt
+	w.serverIdentifiedAt = w.conn.serverIdentifiedAt
 	w.callResults = append(w.callResults[:0], make([]wire.Result, len(batch))...)
 	if err := w.sendPipeline(batch, w.callResults, false); err != nil {
 		return w.callResults, err
@@ -44,10 +44,10 @@ func (w *worker) roundTrip(batch []*call) ([]wire.Result, error) {
 	if firstUnknown < 0 {
 		return w.callResults, nil
 	}
-	if active := n.recordProgress(w); !active {
+	if active := n.restartTimeoutIfActive(w); !active {
 		return w.callResults, nil
 	}
-	return w.callResults, w.resendWithSources(batch[firstUnknown:], w.callResults[firstUnknown:])
+	return w.callResults, w.resendWithScriptSources(batch[firstUnknown:], w.callResults[firstUnknown:])
 }
 
 // isUnknownScript reports whether the server lacks the script of a command, as after a restart.
@@ -55,10 +55,10 @@ func isUnknownScript(result wire.Result) bool {
 	return result.Err != nil && strings.HasPrefix(result.Err.Error(), "NOSCRIPT")
 }
 
-// resendWithSources sends calls again with the full text of their scripts, and updates their results. Every call
+// resendWithScriptSources sends calls again with the full text of their scripts, and updates their results. Every call
 // from the first NOSCRIPT error on is resent, even if it succeeded. That keeps the order: otherwise a resent
 // acquire could run after its own release.
-func (w *worker) resendWithSources(calls []*call, results []wire.Result) error {
+func (w *worker) resendWithScriptSources(calls []*call, results []wire.Result) error {
 	secondResults := make([]wire.Result, len(calls))
 	err := w.sendPipeline(calls, secondResults, true)
 	for i, second := range secondResults {
@@ -76,7 +76,7 @@ func (w *worker) sendPipeline(calls []*call, results []wire.Result, withSources 
 	n := w.node
 	w.encodeCommands(calls, withSources)
 	w.commandResults = append(w.commandResults[:0], make([]wire.Result, len(w.commands))...)
-	n.unwritten.nextWriteIsBatch.Store(true)
+	n.socketWrite.nextWriteIsBatch.Store(true)
 	ctx := driver.WithPassiveDeadline(n.ctx, time.Now().Add(n.options.Timeout))
 	err := w.conn.Do(ctx, w.commands, w.commandResults)
 
@@ -86,8 +86,8 @@ func (w *worker) sendPipeline(calls []*call, results []wire.Result, withSources 
 		if result.Err == nil && result.Value != nil {
 			w.scriptLoaded[op] = true
 		}
-		splitResult(op, result, results[first:first+w.commandSizes[i]])
-		first += w.commandSizes[i]
+		splitResult(op, result, results[first:first+w.requestsPerCommand[i]])
+		first += w.requestsPerCommand[i]
 	}
 	clear(w.commands)
 	clear(w.commandResults)
@@ -99,13 +99,13 @@ func (w *worker) sendPipeline(calls []*call, results []wire.Result, withSources 
 	return nil
 }
 
-// encodeCommands fills w.commands and w.commandSizes. Neighbouring calls share a command where their
+// encodeCommands fills w.commands and w.requestsPerCommand. Neighbouring calls share a command where their
 // script allows it, except on a Redis Cluster, where their keys may be on different servers.
 func (w *worker) encodeCommands(calls []*call, withSources bool) {
 	n := w.node
 	n.configureEncoder(&w.encoder)
 	w.commands = w.commands[:0]
-	w.commandSizes = w.commandSizes[:0]
+	w.requestsPerCommand = w.requestsPerCommand[:0]
 	for len(calls) > 0 {
 		first := &calls[0].req
 		requests := append(w.commandRequests[:0], first)
@@ -115,18 +115,18 @@ func (w *worker) encodeCommands(calls []*call, withSources bool) {
 			}
 			requests = append(requests, &c.req)
 		}
-		w.commands = append(w.commands, w.encoder.Encode(requests, withSources || w.needsSource(first.Op)))
-		w.commandSizes = append(w.commandSizes, len(requests))
+		w.commands = append(w.commands, w.encoder.Encode(requests, withSources || w.mustSendScriptSource(first.Op)))
+		w.requestsPerCommand = append(w.requestsPerCommand, len(requests))
 		w.commandRequests = requests
 		calls = calls[len(requests):]
 	}
 }
 
-// needsSource reports whether a command must carry its full script rather than the script's hash. A hash needs a
-// second try if the server lacks the script. For a release, the program may exit before that try. For a Resume,
+// mustSendScriptSource reports whether a command must carry its full script rather than the script's hash. A hash needs
+// a second try if the server lacks the script. For a release, the program may exit before that try. For a Resume,
 // that try would come after the release of the old value, and find nothing. The script of an Echo is as short as
 // its hash.
-func (w *worker) needsSource(op protocol.Op) bool {
+func (w *worker) mustSendScriptSource(op protocol.Op) bool {
 	if op == protocol.OpEcho {
 		return true
 	}

@@ -25,10 +25,10 @@ const (
 
 // releaseRetries holds the releases that have to be sent again (R5).
 type releaseRetries struct {
-	// pending holds the releases by their value.
-	pending map[string]*pendingRelease
-	// lastSerial is the serial number of the newest pendingRelease.
-	lastSerial int
+	// pendingByValue holds the releases by their value.
+	pendingByValue map[string]*pendingRelease
+	// lastSequenceNumber is the serial number of the newest pendingRelease.
+	lastSequenceNumber int
 	// timer fires when the next retry is due, or when an entry of Node.unconfirmedAcquires expires.
 	timer *time.Timer
 	// timerAt is when timer fires. It is zero if timer is not running.
@@ -55,11 +55,11 @@ type pendingRelease struct {
 	retryDelay time.Duration
 	// dueAt is the time of the next try. It is zero while a try is queued or in flight.
 	dueAt time.Time
-	// serial numbers the pending releases from the oldest to the newest.
-	serial int
+	// sequenceNumber numbers the pending releases from the oldest to the newest.
+	sequenceNumber int
 }
 
-func (p *pendingRelease) isUnderWay() bool { return p.dueAt.IsZero() }
+func (p *pendingRelease) isQueuedOrInFlight() bool { return p.dueAt.IsZero() }
 
 // startTry marks the release as under way, and returns the request to send. An Expire keeps the name taken for a
 // while, so its duration is cut to the time that remains.
@@ -75,9 +75,9 @@ func (p *pendingRelease) startTry() protocol.Request {
 	return req
 }
 
-// supersede updates a pending release when the same value is released again. A Release replaces a pending Expire,
-// because the caller no longer wants the name to stay taken.
-func (p *pendingRelease) supersede(later protocol.Op) {
+// replaceExpireIfReleased updates a pending release when the same value is released again. A Release replaces a pending
+// Expire, because the caller no longer wants the name to stay taken.
+func (p *pendingRelease) replaceExpireIfReleased(later protocol.Op) {
 	if p.req.Op == protocol.OpExpire && later == protocol.OpRelease {
 		p.req.Op = protocol.OpRelease
 	}
@@ -85,31 +85,33 @@ func (p *pendingRelease) supersede(later protocol.Op) {
 
 // add makes a release pending. It returns nil if too many are pending already.
 func (r *releaseRetries) add(req protocol.Request) *pendingRelease {
-	if len(r.pending) >= maxPendingReleases {
+	if len(r.pendingByValue) >= maxPendingReleases {
 		return nil
 	}
 	req.Decided = nil
 	if req.Op == protocol.OpPass {
 		req.Op = protocol.OpRelease // No hand-over now: the next waiter is notified by other nodes, or polls.
 	}
-	r.lastSerial++
-	p := &pendingRelease{req: req, retryDelay: minRetryDelay, serial: r.lastSerial}
+	r.lastSequenceNumber++
+	p := &pendingRelease{req: req, retryDelay: minRetryDelay, sequenceNumber: r.lastSequenceNumber}
 	if req.Op == protocol.OpExpire {
 		p.placeholderEnd = time.Now().Add(protocol.ExpireOf(&req).PlaceholderTTL)
 	}
-	r.pending[req.Value] = p
+	r.pendingByValue[req.Value] = p
 	return p
 }
 
 func (r *releaseRetries) oldestFirst() []*pendingRelease {
-	return slices.SortedFunc(maps.Values(r.pending), func(a, b *pendingRelease) int { return a.serial - b.serial })
+	return slices.SortedFunc(maps.Values(r.pendingByValue), func(a, b *pendingRelease) int {
+		return a.sequenceNumber - b.sequenceNumber
+	})
 }
 
 // retryReleaseLocked schedules another try of a release that got no result. wasSent says that the
 // server may have executed the release.
 func (n *Node) retryReleaseLocked(req protocol.Request, wasSent bool) {
 	now := time.Now()
-	p := n.releases.pending[req.Value]
+	p := n.releases.pendingByValue[req.Value]
 	if p == nil {
 		p = n.releases.add(req)
 	}
@@ -117,7 +119,7 @@ func (n *Node) retryReleaseLocked(req protocol.Request, wasSent bool) {
 		delete(n.unconfirmedAcquires, req.Value) // The release is dropped, so nothing else would remove this entry.
 		return
 	}
-	p.supersede(req.Op)
+	p.replaceExpireIfReleased(req.Op)
 	p.mayHaveSucceeded = p.mayHaveSucceeded || wasSent
 	p.lastUnansweredAt = now
 	n.scheduleRetryLocked(p, now)
@@ -132,9 +134,9 @@ func (n *Node) scheduleRetryLocked(p *pendingRelease, now time.Time) {
 // handleReleaseReplyLocked decides whether an answered release has to be sent again. It returns the
 // reply for the caller.
 func (n *Node) handleReleaseReplyLocked(req protocol.Request, reply protocol.Reply, now time.Time) protocol.Reply {
-	p := n.releases.pending[req.Value]
+	p := n.releases.pendingByValue[req.Value]
 	if p != nil {
-		p.supersede(req.Op)
+		p.replaceExpireIfReleased(req.Op)
 	}
 	acquire := n.unconfirmedAcquires[req.Value]
 	needsRetry := false
@@ -143,7 +145,7 @@ func (n *Node) handleReleaseReplyLocked(req protocol.Request, reply protocol.Rep
 		needsRetry = !reply.Permanent // The server may be loading, busy, or out of memory.
 	case reply.Vote == quorum.Refused && acquire != nil:
 		needsRetry = true // The acquire may still take effect.
-	case reply.Vote == quorum.Granted && acquire != nil && acquire.duplicated && !acquire.unansweredAt.IsZero():
+	case reply.Vote == quorum.Granted && acquire != nil && acquire.otherRequestMaySetValue && !acquire.gaveUpWaitingAt.IsZero():
 		needsRetry = true // One of two acquires took effect, and the other still may.
 	case reply.Vote == quorum.Refused && p != nil && p.mayHaveSucceeded:
 		reply.Vote = quorum.Granted // An earlier, unanswered try has deleted the value.
@@ -151,7 +153,7 @@ func (n *Node) handleReleaseReplyLocked(req protocol.Request, reply protocol.Rep
 	if needsRetry && p == nil {
 		p = n.releases.add(req)
 		if p != nil && acquire != nil {
-			p.lastUnansweredAt = acquire.unansweredAt
+			p.lastUnansweredAt = acquire.gaveUpWaitingAt
 		} else if p != nil {
 			p.lastUnansweredAt = now
 		}
@@ -160,7 +162,7 @@ func (n *Node) handleReleaseReplyLocked(req protocol.Request, reply protocol.Rep
 		n.scheduleRetryLocked(p, now)
 		return reply
 	}
-	delete(n.releases.pending, req.Value)
+	delete(n.releases.pendingByValue, req.Value)
 	delete(n.unconfirmedAcquires, req.Value)
 	return reply
 }
@@ -169,15 +171,15 @@ func (n *Node) handleReleaseReplyLocked(req protocol.Request, reply protocol.Rep
 // until ctx ends. It sends nothing while the circuit is open.
 func (n *Node) Flush(ctx context.Context) {
 	n.mu.Lock()
-	replied := make(chan struct{}, len(n.releases.pending))
+	replied := make(chan struct{}, len(n.releases.pendingByValue))
 	sentCount := 0
 	for _, p := range n.releases.oldestFirst() {
-		if !n.closed && !n.breaker.open && !p.isUnderWay() {
+		if !n.closed && !n.breaker.open && !p.isQueuedOrInFlight() {
 			sentCount++
 			n.submitLocked(&call{req: p.startTry(), onReply: func(protocol.Reply) { replied <- struct{}{} }})
 		}
 	}
-	n.unlockAndDeliver()
+	n.unlockAndRunCallbacks()
 	for range sentCount {
 		select {
 		case <-replied:
@@ -202,11 +204,11 @@ func (n *Node) armReleaseTimerLocked(at time.Time) {
 }
 
 // handleReleaseTimer retries the releases that are due. It does nothing while the circuit is open;
-// resumeReleasesLocked restarts the timer when the circuit closes.
+// makeAllReleasesDueLocked restarts the timer when the circuit closes.
 func (n *Node) handleReleaseTimer() {
 	n.mu.Lock()
 	// Retrying a release may cancel a queued acquire. The caller of that acquire must get its reply.
-	defer n.unlockAndDeliver()
+	defer n.unlockAndRunCallbacks()
 	n.releases.timerAt = time.Time{}
 	if n.closed || n.breaker.open {
 		return
@@ -223,10 +225,10 @@ func (n *Node) handleReleaseTimer() {
 // as after a Detach. It returns when the next such acquire expires, or the zero time.
 func (n *Node) untrackExpiredAcquiresLocked(now time.Time) (next time.Time) {
 	for value, c := range n.unconfirmedAcquires {
-		if c.unansweredAt.IsZero() || n.releases.pending[value] != nil {
+		if c.gaveUpWaitingAt.IsZero() || n.releases.pendingByValue[value] != nil {
 			continue
 		}
-		if expiry := c.unansweredAt.Add(c.req.TTL); expiry.After(now) {
+		if expiry := c.gaveUpWaitingAt.Add(c.req.TTL); expiry.After(now) {
 			next = earliest(next, expiry)
 		} else {
 			delete(n.unconfirmedAcquires, value)
@@ -239,14 +241,14 @@ func (n *Node) untrackExpiredAcquiresLocked(now time.Time) (next time.Time) {
 // returns when to try the next one, or the zero time.
 func (n *Node) retryDueReleasesLocked(now time.Time) (next time.Time) {
 	underWay := 0
-	for _, p := range n.releases.pending {
-		if p.isUnderWay() {
+	for _, p := range n.releases.pendingByValue {
+		if p.isQueuedOrInFlight() {
 			underWay++
 		}
 	}
 	for _, p := range n.releases.oldestFirst() {
 		switch {
-		case p.isUnderWay():
+		case p.isQueuedOrInFlight():
 			// Its reply decides whether there is another try.
 		case underWay >= maxRetriesUnderWay:
 			next = earliest(next, now.Add(minRetryDelay/5))
@@ -268,19 +270,19 @@ func earliest(a, b time.Time) time.Time {
 	return a
 }
 
-// resumeReleasesLocked makes all pending releases due at once, after the circuit has closed. The server may
+// makeAllReleasesDueLocked makes all pending releases due at once, after the circuit has closed. The server may
 // execute an old, unanswered acquire only now, so the TTLs of those acquires are counted from now.
-func (n *Node) resumeReleasesLocked() {
-	if len(n.releases.pending)+len(n.unconfirmedAcquires) == 0 {
+func (n *Node) makeAllReleasesDueLocked() {
+	if len(n.releases.pendingByValue)+len(n.unconfirmedAcquires) == 0 {
 		return
 	}
 	now := time.Now()
 	for _, c := range n.unconfirmedAcquires {
-		if !c.unansweredAt.IsZero() {
-			c.unansweredAt = now
+		if !c.gaveUpWaitingAt.IsZero() {
+			c.gaveUpWaitingAt = now
 		}
 	}
-	for _, p := range n.releases.pending {
+	for _, p := range n.releases.pendingByValue {
 		p.lastUnansweredAt = now
 		p.retryDelay = minRetryDelay
 		p.dueAt = now

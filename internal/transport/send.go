@@ -9,9 +9,9 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// maxQueueLengthForRepairs is the queue length above which a renewal no longer restores a missing key. Such a repair
+// maxQueueLengthToRestoreKeys is the queue length above which a renewal no longer restores a missing key. Such a repair
 // would have to wait in the queue, whereas a plain renewal skips it. A later renewal can restore the key.
-const maxQueueLengthForRepairs = 8 * maxBatchSize
+const maxQueueLengthToRestoreKeys = 8 * maxBatchSize
 
 var errScanOfCluster = errors.New("the keys of a Redis Cluster cannot be listed: they are on several servers")
 
@@ -20,7 +20,7 @@ func (n *Node) Send(req protocol.Request, onReply func(protocol.Reply)) {
 	c := newCall(req, onReply)
 	n.mu.Lock()
 	n.submitLocked(c)
-	n.unlockAndDeliver()
+	n.unlockAndRunCallbacks()
 }
 
 // submitLocked queues a call, or answers it at once if it need not or cannot be sent.
@@ -41,15 +41,15 @@ func (n *Node) submitLocked(c *call) {
 		n.rejectLocked(c, errScanOfCluster, true)
 		return
 	case n.breaker.open:
-		n.rejectLocked(c, n.breaker.rejection, n.breaker.permanent)
+		n.rejectLocked(c, n.breaker.errWhileOpen, n.breaker.causeIsPermanent)
 		return
 	}
-	if len(n.queue) > maxQueueLengthForRepairs {
+	if len(n.queue) > maxQueueLengthToRestoreKeys {
 		c.req.Repair = false
 	}
 	n.trackAcquireLocked(c)
 	if c.maySetKey() || op == protocol.OpPoll {
-		n.inUse.Store(true)
+		n.everUsedForLocks.Store(true)
 	}
 	// EnsurePrepared modifies the request. It must run now, before the worker and the timeout timer read the
 	// request concurrently.
@@ -70,9 +70,9 @@ func (n *Node) enqueueLocked(c *call) {
 	c.queuedAt = time.Now()
 	acquire := n.unconfirmedAcquires[c.req.Value]
 	mayOvertake := c.req.Op == protocol.OpExtend && !c.req.Repair && (acquire == nil || acquire.sent)
-	isBacklogged := len(n.queue) >= maxBatchSize || len(n.priorityQueue) > 0
+	isBacklogged := len(n.queue) >= maxBatchSize || len(n.priorityRenewals) > 0
 	if mayOvertake && isBacklogged {
-		n.priorityQueue = append(n.priorityQueue, c)
+		n.priorityRenewals = append(n.priorityRenewals, c)
 	} else {
 		n.queue = append(n.queue, c)
 	}
@@ -89,11 +89,11 @@ func (n *Node) rejectLocked(c *call, err error, permanent bool) {
 // trackAcquireLocked records the values that a call may set, so that their releases can tell
 // whether the call may still take effect.
 func (n *Node) trackAcquireLocked(c *call) {
-	c.duplicated = c.req.Op == protocol.OpExtend // A renewal's value may be in the key already.
+	c.otherRequestMaySetValue = c.req.Op == protocol.OpExtend // A renewal's value may be in the key already.
 	for value := range c.valuesToSet {
 		if earlier := n.unconfirmedAcquires[value]; earlier != nil {
-			earlier.duplicated = true
-			c.duplicated = true
+			earlier.otherRequestMaySetValue = true
+			c.otherRequestMaySetValue = true
 		} else {
 			n.unconfirmedAcquires[value] = c
 		}
@@ -121,13 +121,13 @@ func (n *Node) isAcquireUnsentLocked(value string) bool {
 // withdrawAcquireLocked cancels every queued call that would set this value. Each gets ErrWithdrawn as its reply.
 func (n *Node) withdrawAcquireLocked(value string) {
 	candidates := []*call{n.unconfirmedAcquires[value]}
-	if candidates[0].duplicated {
+	if candidates[0].otherRequestMaySetValue {
 		candidates = n.queue
 	}
 	for _, c := range candidates {
 		for valueToSet := range c.valuesToSet {
-			if valueToSet == value && !c.withdrawn {
-				c.withdrawn = true
+			if valueToSet == value && !c.cancelledBeforeSend {
+				c.cancelledBeforeSend = true
 				n.untrackAcquireLocked(c)
 				n.replyLocked(c, protocol.Reply{Vote: quorum.Unknown, Err: nodeerror.ErrWithdrawn})
 			}

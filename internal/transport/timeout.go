@@ -9,9 +9,9 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// maxForgivenStalls limits how often in a row the node timeout is restarted because this process, not the node,
-// was stalled.
-const maxForgivenStalls = 2
+// maxRestartsAfterProcessStall limits how often in a row the node timeout is restarted because this process, not the
+// node, was stalled.
+const maxRestartsAfterProcessStall = 2
 
 // timeoutState tracks the node timeout (R7). The timeout of a call runs from when it was queued or
 // from the server's last reply, whichever is later. So a node that keeps replying never counts as
@@ -19,13 +19,13 @@ const maxForgivenStalls = 2
 type timeoutState struct {
 	// silentSince is the time from which the node's silence is counted, usually that of its last reply.
 	silentSince time.Time
-	// forgivenStalls counts how often, since the last reply, the timeout was restarted because this process
+	// restartsAfterProcessStall counts how often, since the last reply, the timeout was restarted because this process
 	// stalled.
-	forgivenStalls int
+	restartsAfterProcessStall int
 	// timer fires when the oldest call may be overdue.
 	timer *time.Timer
-	// armed says that timer is running.
-	armed bool
+	// timerRunning says that timer is running.
+	timerRunning bool
 }
 
 // deadlineLocked returns when a call that was queued at the given time is overdue.
@@ -42,9 +42,9 @@ func (n *Node) isOverdueLocked(queuedAt, now time.Time) bool {
 	return !now.Before(n.deadlineLocked(queuedAt))
 }
 
-// recordProgress restarts the node timeout after an intermediate reply, such as a step of a handshake. It does
+// restartTimeoutIfActive restarts the node timeout after an intermediate reply, such as a step of a handshake. It does
 // nothing and returns false if w is no longer the active worker.
-func (n *Node) recordProgress(w *worker) (active bool) {
+func (n *Node) restartTimeoutIfActive(w *worker) (active bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.activeWorker != w {
@@ -57,10 +57,10 @@ func (n *Node) recordProgress(w *worker) (active bool) {
 // armTimeoutLocked starts the timer for a deadline. A running timer is left alone, because it was
 // started for an older call.
 func (n *Node) armTimeoutLocked(deadline time.Time) {
-	if n.timeouts.armed {
+	if n.timeouts.timerRunning {
 		return
 	}
-	n.timeouts.armed = true
+	n.timeouts.timerRunning = true
 	if n.timeouts.timer == nil {
 		n.timeouts.timer = time.AfterFunc(time.Until(deadline), n.handleTimeout)
 	} else {
@@ -75,7 +75,7 @@ func (n *Node) handleTimeout() {
 		runtime.Gosched()
 	}
 	n.mu.Lock()
-	n.timeouts.armed = false
+	n.timeouts.timerRunning = false
 	if n.closed {
 		n.mu.Unlock()
 		return
@@ -85,17 +85,17 @@ func (n *Node) handleTimeout() {
 	if deadline, ok := n.nextDeadlineLocked(); ok {
 		n.armTimeoutLocked(deadline)
 	}
-	n.unlockAndDeliver()
+	n.unlockAndRunCallbacks()
 }
 
 // failOverdueLocked fails every call whose deadline has passed, and abandons the worker if its whole
 // batch is overdue.
 func (n *Node) failOverdueLocked(now time.Time) {
-	if n.timeouts.forgivenStalls < maxForgivenStalls && n.processStalledLocked(now) {
-		n.timeouts.forgivenStalls++
+	if n.timeouts.restartsAfterProcessStall < maxRestartsAfterProcessStall && n.processStalledLocked(now) {
+		n.timeouts.restartsAfterProcessStall++
 		n.timeouts.silentSince = now
 	}
-	timeoutErr, _ := n.explain(nodeerror.ErrTimeout)
+	timeoutErr, _ := n.explainError(nodeerror.ErrTimeout)
 	if n.activeWorker != nil && len(n.inFlight) > 0 && n.isOverdueLocked(n.newestInFlightQueuedAt, now) {
 		batch := n.abandonWorkerLocked()
 		for _, c := range batch {
@@ -111,15 +111,15 @@ func (n *Node) failOverdueLocked(now time.Time) {
 	// A queued call normally gets more time whenever the node replies. A call whose outcome the other nodes have
 	// decided does not. Otherwise a slow node's queue would grow without limit.
 	failIfLate := func(c *call) bool {
-		late := c.decidedByOthers() || n.isOverdueLocked(c.queuedAt, now)
+		late := c.outcomeDecidedByOtherNodes() || n.isOverdueLocked(c.queuedAt, now)
 		if late {
 			n.failCallLocked(c, timeoutErr, false, now)
 		}
 		return late
 	}
 	cutoff := now.Add(-n.options.Timeout)
-	n.priorityQueue.removeOld(cutoff, failIfLate)
-	n.queue.removeOld(cutoff, failIfLate)
+	n.priorityRenewals.removeMatchingQueuedBefore(cutoff, failIfLate)
+	n.queue.removeMatchingQueuedBefore(cutoff, failIfLate)
 }
 
 // processStalledLocked reports whether a deadline was missed because this process was slow, not the node. Either
@@ -129,7 +129,7 @@ func (n *Node) processStalledLocked(now time.Time) bool {
 	if !ok || now.Before(deadline) {
 		return false
 	}
-	betweenBatches := n.activeWorker != nil && len(n.inFlight) == 0 && n.breaker.failedBatches == 0
+	betweenBatches := n.activeWorker != nil && len(n.inFlight) == 0 && n.breaker.consecutiveFailedBatches == 0
 	return betweenBatches || now.Sub(deadline) > n.options.Timeout/4
 }
 
@@ -139,7 +139,7 @@ func (n *Node) nextDeadlineLocked() (deadline time.Time, ok bool) {
 	oldest := n.newestInFlightQueuedAt
 	ok = len(n.inFlight) > 0
 	headOfQueue := n.queue[:min(len(n.queue), 1)]
-	headOfPriorityQueue := n.priorityQueue[:min(len(n.priorityQueue), 1)]
+	headOfPriorityQueue := n.priorityRenewals[:min(len(n.priorityRenewals), 1)]
 	for _, calls := range []callQueue{n.inFlight, headOfQueue, headOfPriorityQueue} {
 		for _, c := range calls {
 			needsTimeout := c.onReply != nil || !c.sent

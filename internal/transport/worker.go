@@ -13,16 +13,16 @@ import (
 const (
 	// maxBatchSize is the largest number of requests in one pipeline. More would delay the replies.
 	maxBatchSize = 128
-	// minOrdinaryCallsPerBatch is how many places in a batch are kept for the ordinary queue, so that the priority queue
-	// cannot starve it.
+	// minOrdinaryCallsPerBatch is how many places in a batch are kept for the ordinary queue, so that the priority
+	// queue cannot starve it.
 	minOrdinaryCallsPerBatch = maxBatchSize / 4
 	// maxAbandonedWorkers limits the workers that hang in the client library. While more of them hang,
 	// no new worker is started.
 	maxAbandonedWorkers = 3
-	// maxIdleTime is how long a connection may be idle before the client's pool has to check it.
+	// maxConnIdleTime is how long a connection may be idle before the client's pool has to check it.
 	// Servers and firewalls close idle connections. If the next request were the first to notice,
 	// that could cost the votes of all nodes at once.
-	maxIdleTime = 5 * time.Second
+	maxConnIdleTime = 5 * time.Second
 )
 
 // worker is a goroutine that sends batches, one after the other, until the queues are empty. It then
@@ -39,16 +39,16 @@ type worker struct {
 	cancel context.CancelFunc
 
 	// conn is the worker's connection, or nil if it has to connect first.
-	conn *boundConn
+	conn *identifiedConn
 	// connectedAt is when this worker last made a connection.
 	connectedAt time.Time
-	// serverBoundAt is when the Node took over the server to which the last batch went.
-	serverBoundAt time.Time
+	// serverIdentifiedAt is when the Node took over the server to which the last batch went.
+	serverIdentifiedAt time.Time
 	// mustReconnect says that conn needs a new handshake, because it was idle for long or its
 	// server has changed.
 	mustReconnect bool
-	// connMisrouted says that conn leads to the wrong server, so that the client must not reuse it.
-	connMisrouted bool
+	// connLeadsToWrongServer says that conn leads to the wrong server, so that the client must not reuse it.
+	connLeadsToWrongServer bool
 	// scriptLoaded says for each operation whether its script has run on conn, so that the server has it cached.
 	scriptLoaded [protocol.OpCount]bool
 
@@ -62,18 +62,18 @@ type worker struct {
 	// commandRequests holds the requests of the command that is being encoded.
 	commandRequests []*protocol.Request
 	commands        [][]any
-	// commandSizes has the number of requests in each of the commands.
-	commandSizes []int
+	// requestsPerCommand has the number of requests in each of the commands.
+	requestsPerCommand []int
 	// commandResults has one result for each of the commands.
 	commandResults []wire.Result
 	// callResults has one result for each call of the batch.
 	callResults []wire.Result
-	// spareDeliveries is an empty slice that replaces Node.deliveries after a batch.
-	spareDeliveries []delivery
+	// spareCallbackBuffer is an empty slice that replaces Node.callbacksAfterUnlock after a batch.
+	spareCallbackBuffer []replyCallback
 }
 
 // hasQueuedCallsLocked reports whether any call waits to be sent.
-func (n *Node) hasQueuedCallsLocked() bool { return len(n.queue)+len(n.priorityQueue) > 0 }
+func (n *Node) hasQueuedCallsLocked() bool { return len(n.queue)+len(n.priorityRenewals) > 0 }
 
 // startWorkerLocked makes a worker active if calls are queued and no worker is active.
 func (n *Node) startWorkerLocked() {
@@ -90,11 +90,11 @@ func (n *Node) startWorkerLocked() {
 	}
 	w.conn = n.idleConn
 	n.idleConn = nil
-	w.connMisrouted = n.address.connMisrouted
-	n.address.connMisrouted = false
-	w.mustReconnect = w.connMisrouted || time.Since(n.idleConnSince) > maxIdleTime
+	w.connLeadsToWrongServer = n.address.connLeadsToOldServer
+	n.address.connLeadsToOldServer = false
+	w.mustReconnect = w.connLeadsToWrongServer || time.Since(n.idleConnSince) > maxConnIdleTime
 	n.activeWorker = w
-	n.unwritten.pending = true
+	n.socketWrite.writeImminent = true
 	w.wake <- struct{}{} // The channel is empty while a worker is idle, so this never blocks.
 }
 
@@ -152,7 +152,7 @@ func (w *worker) drainQueues() (abandoned bool) {
 		}
 		batch := w.takeBatchLocked()
 		n.mu.Unlock()
-		w.process(batch)
+		w.sendBatchAndDeliverReplies(batch)
 	}
 }
 
@@ -182,8 +182,8 @@ func (w *worker) becomeIdleLocked() {
 	n.markWrittenLocked()
 }
 
-// process sends a batch, which may be empty, and delivers all replies that are ready afterwards.
-func (w *worker) process(batch []*call) {
+// sendBatchAndDeliverReplies sends a batch, which may be empty, and delivers all replies that are ready afterwards.
+func (w *worker) sendBatchAndDeliverReplies(batch []*call) {
 	n := w.node
 	var results []wire.Result
 	var err error
@@ -198,12 +198,12 @@ func (w *worker) process(batch []*call) {
 	if n.activeWorker == w && len(batch) > 0 {
 		n.finishBatchLocked(results, err)
 	}
-	deliveries := n.deliveries
-	n.deliveries = w.spareDeliveries[:0]
+	deliveries := n.callbacksAfterUnlock
+	n.callbacksAfterUnlock = w.spareCallbackBuffer[:0]
 	n.mu.Unlock()
-	deliver(deliveries)
+	runReplyCallbacks(deliveries)
 	clear(deliveries)
-	w.spareDeliveries = deliveries
+	w.spareCallbackBuffer = deliveries
 }
 
 // takeBatchLocked moves the next batch from the queues into flight, and returns it.
@@ -211,18 +211,18 @@ func (w *worker) takeBatchLocked() []*call {
 	n := w.node
 	w.batch = w.batch[:0]
 	n.newestInFlightQueuedAt = time.Time{}
-	w.fillBatchLocked(&n.priorityQueue, maxBatchSize-min(len(n.queue), minOrdinaryCallsPerBatch))
+	w.fillBatchLocked(&n.priorityRenewals, maxBatchSize-min(len(n.queue), minOrdinaryCallsPerBatch))
 	w.fillBatchLocked(&n.queue, maxBatchSize)
 	n.inFlight = w.batch
 	if len(w.batch) == 0 {
 		return w.batch
 	}
-	if n.breaker.failedBatches == 0 {
+	if n.breaker.consecutiveFailedBatches == 0 {
 		// The node had nothing to answer since its last reply, so its timeout starts now.
 		n.timeouts.silentSince = time.Now()
 	}
-	n.unwritten.pending = true
-	n.unwritten.nextWriteIsBatch.Store(false) // The previous batch may have failed before its write.
+	n.socketWrite.writeImminent = true
+	n.socketWrite.nextWriteIsBatch.Store(false) // The previous batch may have failed before its write.
 	w.moveReleasesFirst()
 	return w.batch
 }
@@ -238,9 +238,9 @@ func (w *worker) fillBatchLocked(queue *callQueue, size int) {
 	for ; taken < len(*queue) && len(w.batch) < size; taken++ {
 		c := (*queue)[taken]
 		switch {
-		case c.withdrawn:
+		case c.cancelledBeforeSend:
 			c.recycle()
-		case c.req.Op == protocol.OpForce && c.decidedByOthers():
+		case c.req.Op == protocol.OpForce && c.outcomeDecidedByOtherNodes():
 			// The other nodes have decided this forced unlock. Sent late, it could delete the next holder's lock.
 			n.failCallLocked(c, nodeerror.ErrWithdrawn, false, time.Now())
 		case clientClosed && takesOrExtends(c):
@@ -289,7 +289,7 @@ func (w *worker) moveReleasesFirst() {
 
 // keepIdleConnLocked stores a connection, which may be nil, for the next active worker. It closes
 // the connection if the Node has one already or is closed.
-func (n *Node) keepIdleConnLocked(conn *boundConn) {
+func (n *Node) keepIdleConnLocked(conn *identifiedConn) {
 	if n.idleConn == nil && !n.closed {
 		n.idleConn = conn
 		n.idleConnSince = time.Now()
@@ -302,8 +302,8 @@ func (w *worker) closeConn() {
 	if w.conn == nil {
 		return
 	}
-	w.conn.Close(!w.connMisrouted)
+	w.conn.Close(!w.connLeadsToWrongServer)
 	w.conn = nil
-	w.connMisrouted = false
+	w.connLeadsToWrongServer = false
 	clear(w.scriptLoaded[:])
 }

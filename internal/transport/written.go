@@ -8,16 +8,16 @@ import (
 	"github.com/quorumlock/redlock/internal/protocol"
 )
 
-// unwrittenState tracks whether the worker is about to write requests to its socket. A program may
+// socketWriteState tracks whether the worker is about to write requests to its socket. A program may
 // exit right after an Unlock, and a release that was not written by then never reaches the server.
-type unwrittenState struct {
+type socketWriteState struct {
 	// nextWriteIsBatch is true if the next socket write carries a batch of requests rather than a handshake. It
 	// is used without Node.mu.
 	nextWriteIsBatch atomic.Bool
-	// pending is true while the worker is about to write calls, and need not wait for an earlier reply first.
-	pending bool
-	// written is closed when pending becomes false. It is nil while nobody waits for that.
-	written chan struct{}
+	// writeImminent is true while the worker is about to write calls, and need not wait for an earlier reply first.
+	writeImminent bool
+	// closedOnWrite is closed when writeImminent becomes false. It is nil while nobody waits for that.
+	closedOnWrite chan struct{}
 }
 
 // AwaitReleaseWritten waits until the release of a value has been written to the socket. If the client
@@ -25,14 +25,14 @@ type unwrittenState struct {
 // queued behind unanswered requests, and never longer than a node timeout.
 func (n *Node) AwaitReleaseWritten(value string) {
 	n.mu.Lock()
-	if !n.unwritten.pending || !n.isReleaseImminentLocked(value) {
+	if !n.socketWrite.writeImminent || !n.isReleaseImminentLocked(value) {
 		n.mu.Unlock()
 		return
 	}
-	if n.unwritten.written == nil {
-		n.unwritten.written = make(chan struct{})
+	if n.socketWrite.closedOnWrite == nil {
+		n.socketWrite.closedOnWrite = make(chan struct{})
 	}
-	written := n.unwritten.written
+	written := n.socketWrite.closedOnWrite
 	n.mu.Unlock()
 	select {
 	case <-written:
@@ -48,16 +48,16 @@ func (n *Node) isReleaseImminentLocked(value string) bool {
 
 // markWrittenLocked records that no write is pending any more, and wakes the callers of AwaitReleaseWritten.
 func (n *Node) markWrittenLocked() {
-	n.unwritten.pending = false
-	if n.unwritten.written != nil {
-		close(n.unwritten.written)
-		n.unwritten.written = nil
+	n.socketWrite.writeImminent = false
+	if n.socketWrite.closedOnWrite != nil {
+		close(n.socketWrite.closedOnWrite)
+		n.socketWrite.closedOnWrite = nil
 	}
 }
 
 // handleWrite is called by the client after each write to one of the node's sockets.
 func (n *Node) handleWrite() {
-	if wasBatch := n.unwritten.nextWriteIsBatch.Swap(false); wasBatch {
+	if wasBatch := n.socketWrite.nextWriteIsBatch.Swap(false); wasBatch {
 		n.mu.Lock()
 		n.markWrittenLocked()
 		n.mu.Unlock()

@@ -3,38 +3,38 @@ package wire
 import "github.com/quorumlock/redlock/internal/protocol"
 
 // This file has the argument function of each operation, which lists the ARGV of its script in
-// order. The type codec explains how one function serves both to write and to read them.
+// order. The type argumentCodec explains how one function serves both to write and to read them.
 
-func acquireArguments(c *codec, req *protocol.Request) {
+func acquireArguments(c *argumentCodec, req *protocol.Request) {
 	acquire := protocol.AcquireOf(req)
 	c.preparedTTL(&acquire.TTL)
-	c.fencing()
-	c.guard()
-	c.eviction()
-	c.standing(&acquire.Standing)
+	c.fencingFlagArgument()
+	c.restartGuardArguments()
+	c.evictionStateArgument()
+	c.queueStandingArgument(&acquire.Standing)
 	if c.decoding {
 		*req = acquire.Request()
 	}
 }
 
-func acquireArgumentsPerLock(c *codec, req *protocol.Request) {
+func acquireArgumentsPerLock(c *argumentCodec, req *protocol.Request) {
 	acquire := protocol.AcquireOf(req)
 	c.preparedValue(&acquire.Value)
-	c.counter()
+	c.tokenCounterArgument()
 	c.preparedToken(&acquire.ProposedToken)
 	if c.decoding {
 		*req = acquire.Request()
 	}
 }
 
-func acquireAllArguments(c *codec, req *protocol.Request) {
+func acquireAllArguments(c *argumentCodec, req *protocol.Request) {
 	acquireAll := protocol.AcquireAllOf(req)
 	c.preparedTTL(&acquireAll.TTL)
-	c.fencing()
-	c.guard()
-	c.eviction()
+	c.fencingFlagArgument()
+	c.restartGuardArguments()
+	c.evictionStateArgument()
 	c.preparedToken(&acquireAll.ProposedToken)
-	c.standing(&acquireAll.Standing)
+	c.queueStandingArgument(&acquireAll.Standing)
 	c.entryValuesAndCounters(acquireAll.Entries)
 	if c.decoding {
 		*req = acquireAll.Request()
@@ -43,104 +43,104 @@ func acquireAllArguments(c *codec, req *protocol.Request) {
 
 // entryValuesAndCounters writes or reads the value for each key of an AcquireAll. With fencing, the
 // numbers of the keys' token counters follow. Decoding skips those, since they follow from the keys.
-func (c *codec) entryValuesAndCounters(entries []protocol.Entry) {
+func (c *argumentCodec) entryValuesAndCounters(entries []protocol.Entry) {
 	if c.decoding {
 		for i := range entries {
-			c.text(&entries[i].Value)
+			c.stringArgument(&entries[i].Value)
 		}
 		return
 	}
-	c.words = append(c.words, c.prepared.All.Values...)
+	c.commandWords = append(c.commandWords, c.prepared.All.Values...)
 	if c.rules.Fencing {
-		c.words = append(c.words, c.prepared.All.Counters...)
+		c.commandWords = append(c.commandWords, c.prepared.All.Counters...)
 	}
 }
 
-func extendArguments(c *codec, req *protocol.Request) {
+func extendArguments(c *argumentCodec, req *protocol.Request) {
 	extend := protocol.ExtendOf(req)
 	c.preparedTTL(&extend.TTL)
-	c.fencing()
-	c.guard()
-	c.failoverLag()
-	c.eviction()
+	c.fencingFlagArgument()
+	c.restartGuardArguments()
+	c.failoverLagArgument()
+	c.evictionStateArgument()
 	if c.decoding {
 		*req = extend.Request()
 	}
 }
 
-func extendArgumentsPerLock(c *codec, req *protocol.Request) {
+func extendArgumentsPerLock(c *argumentCodec, req *protocol.Request) {
 	extend := protocol.ExtendOf(req)
 	c.preparedValue(&extend.Value)
-	c.counter()
+	c.tokenCounterArgument()
 	c.preparedToken(&extend.Token)
-	c.flag(&extend.Repair)
+	c.boolArgument(&extend.Repair)
 	if c.decoding {
 		*req = extend.Request()
 	}
 }
 
-func releaseArgumentsPerLock(c *codec, req *protocol.Request) {
+func releaseArgumentsPerLock(c *argumentCodec, req *protocol.Request) {
 	release := protocol.ReleaseOf(req)
 	c.preparedValue(&release.Value)
-	c.text(&release.RestoreValue)
+	c.stringArgument(&release.RestoreValue)
 	if c.decoding {
 		*req = release.Request()
 	}
 }
 
-func resumeArguments(c *codec, req *protocol.Request) {
+func resumeArguments(c *argumentCodec, req *protocol.Request) {
 	resume := protocol.ResumeOf(req)
 	c.preparedValue(&resume.Value)
 	c.preparedTTL(&resume.TTL)
-	c.guard()
-	c.counterIfFencing()
+	c.restartGuardArguments()
+	c.tokenCounterArgumentIfFencing()
 	c.preparedToken(&resume.ProposedToken)
-	c.text(&resume.OldValue)
-	c.eviction()
+	c.stringArgument(&resume.OldValue)
+	c.evictionStateArgument()
 	if c.decoding {
 		*req = resume.Request()
 	}
 }
 
-func fenceArguments(c *codec, req *protocol.Request) {
+func fenceArguments(c *argumentCodec, req *protocol.Request) {
 	fence := protocol.FenceOf(req)
 	c.preparedValue(&fence.Value)
-	c.counter()
+	c.tokenCounterArgument()
 	c.preparedToken(&fence.Token)
-	c.failoverLag()
+	c.failoverLagArgument()
 	if c.decoding {
 		*req = fence.Request()
 	}
 }
 
-func expireArguments(c *codec, req *protocol.Request) {
+func expireArguments(c *argumentCodec, req *protocol.Request) {
 	expire := protocol.ExpireOf(req)
 	c.preparedValue(&expire.Value)
-	c.text(&expire.Placeholder)
-	c.millis(&expire.PlaceholderTTL)
+	c.stringArgument(&expire.Placeholder)
+	c.millisArgument(&expire.PlaceholderTTL)
 	if c.decoding {
 		*req = expire.Request()
 	}
 }
 
-func scanArguments(c *codec, req *protocol.Request) {
+func scanArguments(c *argumentCodec, req *protocol.Request) {
 	scan := protocol.ScanOf(req)
-	c.text(&scan.Pattern)
-	c.text(&scan.Cursor)
+	c.stringArgument(&scan.Pattern)
+	c.stringArgument(&scan.Cursor)
 	if c.decoding {
 		*req = scan.Request()
 	}
 }
 
-func pollArguments(c *codec, req *protocol.Request) {
+func pollArguments(c *argumentCodec, req *protocol.Request) {
 	poll := protocol.PollOf(req)
 	c.preparedValue(&poll.LockerID)
-	c.integer(&poll.SlotCount)
-	c.guard()
-	c.eviction()
-	c.counterIfFencing()
-	c.flag(&poll.WakeOthers)
-	c.integer(&poll.FirstSlot)
+	c.intArgument(&poll.SlotCount)
+	c.restartGuardArguments()
+	c.evictionStateArgument()
+	c.tokenCounterArgumentIfFencing()
+	c.boolArgument(&poll.WakeOthers)
+	c.intArgument(&poll.FirstSlot)
 	c.queueEntries(&poll.Entries)
 	if c.decoding {
 		*req = poll.Request()
@@ -149,152 +149,152 @@ func pollArguments(c *codec, req *protocol.Request) {
 
 // queueEntries writes or reads the queue entries at the end of a Poll's arguments. Each entry takes three
 // arguments.
-func (c *codec) queueEntries(entries *[]protocol.QueueEntry) {
+func (c *argumentCodec) queueEntries(entries *[]protocol.QueueEntry) {
 	const wordsPerEntry = 3
 	if c.decoding {
-		for range len(c.words) / wordsPerEntry {
+		for range len(c.commandWords) / wordsPerEntry {
 			*entries = append(*entries, protocol.QueueEntry{})
 		}
 	}
 	for i := range *entries {
 		entry := &(*entries)[i]
-		c.text(&entry.Waiter)
-		c.unsigned(&entry.Ticket)
-		c.millis(&entry.Live)
+		c.stringArgument(&entry.Waiter)
+		c.uintArgument(&entry.Ticket)
+		c.millisArgument(&entry.Live)
 	}
 }
 
-func passArguments(c *codec, req *protocol.Request) {
+func passArguments(c *argumentCodec, req *protocol.Request) {
 	pass := protocol.PassOf(req)
 	c.preparedValue(&pass.Value)
-	c.text(&pass.Successor)
-	c.guard()
-	c.counterIfFencing()
+	c.stringArgument(&pass.Successor)
+	c.restartGuardArguments()
+	c.tokenCounterArgumentIfFencing()
 	c.preparedToken(&pass.ProposedToken)
-	c.eviction()
-	c.text(&pass.Suffix)
-	c.integer(&pass.SlotCount)
+	c.evictionStateArgument()
+	c.stringArgument(&pass.Suffix)
+	c.intArgument(&pass.SlotCount)
 	if c.decoding {
 		*req = pass.Request()
 	}
 }
 
-func enterArguments(c *codec, req *protocol.Request) {
+func enterArguments(c *argumentCodec, req *protocol.Request) {
 	enter := protocol.EnterOf(req)
-	c.waiterName(&enter.Value, &enter.TTL)
+	c.waiterNameArgument(&enter.Value, &enter.TTL)
 	c.preparedToken(&enter.Ticket)
-	c.millis(&enter.EntryLifetime)
+	c.millisArgument(&enter.EntryLifetime)
 	if c.decoding {
 		*req = enter.Request()
 	}
 }
 
-func leaveArguments(c *codec, req *protocol.Request) {
+func leaveArguments(c *argumentCodec, req *protocol.Request) {
 	leave := protocol.LeaveOf(req)
-	c.waiterName(&leave.Value, &leave.TTL)
-	c.flag(&leave.KeepLock)
+	c.waiterNameArgument(&leave.Value, &leave.TTL)
+	c.boolArgument(&leave.KeepLock)
 	if c.decoding {
 		*req = leave.Request()
 	}
 }
 
-func slotsArguments(c *codec, req *protocol.Request) {
+func slotsArguments(c *argumentCodec, req *protocol.Request) {
 	slots := protocol.SlotsOf(req)
-	c.waiterName(&slots.Value, &slots.TTL)
+	c.waiterNameArgument(&slots.Value, &slots.TTL)
 	c.preparedToken(&slots.Ticket)
-	c.millis(&slots.EntryLifetime)
-	c.integer(&slots.SlotCount)
-	c.integer(&slots.FirstSlot)
+	c.millisArgument(&slots.EntryLifetime)
+	c.intArgument(&slots.SlotCount)
+	c.intArgument(&slots.FirstSlot)
 	if c.decoding {
 		*req = slots.Request()
 	}
 }
 
-func leaveSlotsArguments(c *codec, req *protocol.Request) {
+func leaveSlotsArguments(c *argumentCodec, req *protocol.Request) {
 	leaveSlots := protocol.LeaveSlotsOf(req)
-	c.waiterName(&leaveSlots.Value, &leaveSlots.TTL)
-	c.integer(&leaveSlots.SlotCount)
+	c.waiterNameArgument(&leaveSlots.Value, &leaveSlots.TTL)
+	c.intArgument(&leaveSlots.SlotCount)
 	if c.decoding {
 		*req = leaveSlots.Request()
 	}
 }
 
-func echoArguments(c *codec, req *protocol.Request) {
+func echoArguments(c *argumentCodec, req *protocol.Request) {
 	echo := protocol.EchoOf(req)
-	c.text(&echo.Channel)
-	c.text(&echo.Text)
+	c.stringArgument(&echo.Channel)
+	c.stringArgument(&echo.Text)
 	if c.decoding {
 		*req = echo.Request()
 	}
 }
 
-func settleArguments(c *codec, req *protocol.Request) {
+func settleArguments(c *argumentCodec, req *protocol.Request) {
 	settle := protocol.SettleOf(req)
 	c.preparedToken(&settle.Floor)
-	c.unsigned(&settle.SurveyedAt)
-	c.millis(&settle.Grace)
-	c.optionalUnsigned(&settle.ClientUnixMillis)
+	c.uintArgument(&settle.SurveyedAt)
+	c.millisArgument(&settle.Grace)
+	c.optionalUintArgument(&settle.ClientUnixMillis)
 	c.preparedTTL(&settle.MaxTTL)
-	c.millis(&settle.MinQuarantine)
-	c.failoverLag()
-	c.optionalMillis(&settle.SurveyedMaxTTL)
-	c.eviction()
+	c.millisArgument(&settle.MinQuarantine)
+	c.failoverLagArgument()
+	c.optionalMillisArgument(&settle.SurveyedMaxTTL)
+	c.evictionStateArgument()
 	if c.decoding {
 		*req = settle.Request()
 	}
 }
 
-func surveyArguments(c *codec, req *protocol.Request) {
+func surveyArguments(c *argumentCodec, req *protocol.Request) {
 	survey := protocol.SurveyOf(req)
-	c.text(&survey.Pattern)
-	c.fleetSize()
-	c.text(&survey.Cursor)
+	c.stringArgument(&survey.Pattern)
+	c.fleetSizeArgument()
+	c.stringArgument(&survey.Cursor)
 	if c.decoding {
 		*req = survey.Request()
 	}
 }
 
-func vouchArguments(c *codec, req *protocol.Request) {
+func vouchArguments(c *argumentCodec, req *protocol.Request) {
 	vouch := protocol.VouchOf(req)
-	c.millis(&c.rules.MaxTTL)
-	c.fleetSize()
-	c.text(&vouch.Identity)
+	c.millisArgument(&c.rules.MaxTTL)
+	c.fleetSizeArgument()
+	c.stringArgument(&vouch.Identity)
 	c.preparedToken(&vouch.Floor)
-	c.optionalUnsigned(&vouch.Deadline)
-	c.failoverLag()
-	c.eviction()
+	c.optionalUintArgument(&vouch.Deadline)
+	c.failoverLagArgument()
+	c.evictionStateArgument()
 	if c.decoding {
 		*req = vouch.Request()
 	}
 }
 
-func setMaxTTLArguments(c *codec, req *protocol.Request) {
+func setMaxTTLArguments(c *argumentCodec, req *protocol.Request) {
 	setMaxTTL := protocol.SetMaxTTLOf(req)
 	c.preparedTTL(&setMaxTTL.MaxTTL)
-	c.fleetSize()
-	c.eviction()
+	c.fleetSizeArgument()
+	c.evictionStateArgument()
 	if c.decoding {
 		*req = setMaxTTL.Request()
 	}
 }
 
-func watchArguments(c *codec, req *protocol.Request) {
+func watchArguments(c *argumentCodec, req *protocol.Request) {
 	watch := protocol.WatchOf(req)
-	c.flag(&watch.ExpectEpoch)
-	c.eviction()
+	c.boolArgument(&watch.ExpectEpoch)
+	c.evictionStateArgument()
 	if c.decoding {
 		*req = watch.Request()
 	}
 }
 
-func admitArguments(c *codec, req *protocol.Request) {
+func admitArguments(c *argumentCodec, req *protocol.Request) {
 	admit := protocol.AdmitOf(req)
-	c.guard()
-	c.millis(&admit.MinQuarantine)
-	c.flag(&admit.ExpectEpoch)
-	c.failoverLag()
-	c.optionalUnsigned(&admit.ClientUnixMillis)
-	c.eviction()
+	c.restartGuardArguments()
+	c.millisArgument(&admit.MinQuarantine)
+	c.boolArgument(&admit.ExpectEpoch)
+	c.failoverLagArgument()
+	c.optionalUintArgument(&admit.ClientUnixMillis)
+	c.evictionStateArgument()
 	c.preparedTTL(&admit.LongestTTL)
 	if c.decoding {
 		*req = admit.Request()

@@ -7,19 +7,19 @@ import (
 	"github.com/quorumlock/redlock/internal/protocol"
 )
 
-// codec writes or reads the arguments of a script, one after the other.
+// argumentCodec writes or reads the arguments of a script, one after the other.
 //
 // Each operation has one argument function, which calls a method of the codec for every argument
 // in the order of ARGV. When encoding, the method appends the value that its pointer refers to.
 // When decoding, the method stores the next argument there. So the two directions cannot disagree.
 // An argument that does not apply is the empty string.
-type codec struct {
+type argumentCodec struct {
 	// decoding is true if the codec reads arguments, and false if it writes them.
 	decoding bool
-	// words is the command so far when encoding, and the unread arguments when decoding.
-	words []any
-	// truncated is set when decoding needs more arguments than the command has.
-	truncated bool
+	// commandWords is the command so far when encoding, and the unread arguments when decoding.
+	commandWords []any
+	// ranOutOfArguments is set when decoding needs more arguments than the command has.
+	ranOutOfArguments bool
 
 	// rules are the client's rules. Decoding fills in those that the arguments reveal.
 	rules protocol.Rules
@@ -32,27 +32,27 @@ type codec struct {
 	prepared *protocol.PreparedArguments
 }
 
-func (c *codec) write(word any) { c.words = append(c.words, word) }
+func (c *argumentCodec) write(word any) { c.commandWords = append(c.commandWords, word) }
 
 // writeIf writes word if the condition holds, and otherwise the empty string.
-func (c *codec) writeIf(condition bool, word any) {
+func (c *argumentCodec) writeIf(condition bool, word any) {
 	if !condition {
 		word = ""
 	}
 	c.write(word)
 }
 
-func (c *codec) read() any {
-	if len(c.words) == 0 {
-		c.truncated = true
+func (c *argumentCodec) read() any {
+	if len(c.commandWords) == 0 {
+		c.ranOutOfArguments = true
 		return ""
 	}
-	word := c.words[0]
-	c.words = c.words[1:]
+	word := c.commandWords[0]
+	c.commandWords = c.commandWords[1:]
 	return word
 }
 
-func (c *codec) text(field *string) {
+func (c *argumentCodec) stringArgument(field *string) {
 	if c.decoding {
 		*field = wordToText(c.read())
 		return
@@ -60,7 +60,7 @@ func (c *codec) text(field *string) {
 	c.write(*field)
 }
 
-func (c *codec) flag(field *bool) {
+func (c *argumentCodec) boolArgument(field *bool) {
 	if c.decoding {
 		*field = c.read() != ""
 		return
@@ -68,7 +68,7 @@ func (c *codec) flag(field *bool) {
 	c.writeIf(*field, "1")
 }
 
-func (c *codec) integer(field *int) {
+func (c *argumentCodec) intArgument(field *int) {
 	if c.decoding {
 		*field = int(wordToNumber(c.read()))
 		return
@@ -76,7 +76,7 @@ func (c *codec) integer(field *int) {
 	c.write(*field)
 }
 
-func (c *codec) unsigned(field *uint64) {
+func (c *argumentCodec) uintArgument(field *uint64) {
 	if c.decoding {
 		*field = uint64(wordToNumber(c.read()))
 		return
@@ -84,7 +84,7 @@ func (c *codec) unsigned(field *uint64) {
 	c.write(*field)
 }
 
-func (c *codec) millis(field *time.Duration) {
+func (c *argumentCodec) millisArgument(field *time.Duration) {
 	if c.decoding {
 		*field = wordToDuration(c.read())
 		return
@@ -92,29 +92,29 @@ func (c *codec) millis(field *time.Duration) {
 	c.write(protocol.CeilMillis(*field))
 }
 
-// optionalUnsigned writes or reads a number that is sent as the empty string if it is zero.
-func (c *codec) optionalUnsigned(field *uint64) {
+// optionalUintArgument writes or reads a number that is sent as the empty string if it is zero.
+func (c *argumentCodec) optionalUintArgument(field *uint64) {
 	if !c.decoding && *field == 0 {
 		c.write("")
 		return
 	}
-	c.unsigned(field)
+	c.uintArgument(field)
 }
 
-// optionalMillis writes or reads a duration that is sent as the empty string if it is zero.
-func (c *codec) optionalMillis(field *time.Duration) {
+// optionalMillisArgument writes or reads a duration that is sent as the empty string if it is zero.
+func (c *argumentCodec) optionalMillisArgument(field *time.Duration) {
 	if !c.decoding && *field == 0 {
 		c.write("")
 		return
 	}
-	c.millis(field)
+	c.millisArgument(field)
 }
 
 // preparedValue writes or reads the argument that is kept in Request.Value. It writes the copy that
 // Request.Prepare has cached, to avoid an allocation.
-func (c *codec) preparedValue(field *string) {
+func (c *argumentCodec) preparedValue(field *string) {
 	if c.decoding {
-		c.text(field)
+		c.stringArgument(field)
 		return
 	}
 	c.write(c.prepared.Value)
@@ -122,9 +122,9 @@ func (c *codec) preparedValue(field *string) {
 
 // preparedTTL writes or reads the argument that is kept in Request.TTL. It writes the copy that
 // Request.Prepare has cached, to avoid an allocation.
-func (c *codec) preparedTTL(field *time.Duration) {
+func (c *argumentCodec) preparedTTL(field *time.Duration) {
 	if c.decoding {
-		c.millis(field)
+		c.millisArgument(field)
 		return
 	}
 	c.write(c.prepared.TTLMillis)
@@ -132,17 +132,17 @@ func (c *codec) preparedTTL(field *time.Duration) {
 
 // preparedToken writes or reads the argument that is kept in Request.Token. To avoid an allocation, it
 // writes the copy that Request.Prepare has cached, unless the token has changed since.
-func (c *codec) preparedToken(field *uint64) {
+func (c *argumentCodec) preparedToken(field *uint64) {
 	if c.decoding || c.prepared.Token != *field {
-		c.unsigned(field)
+		c.uintArgument(field)
 		return
 	}
 	c.write(c.prepared.Token)
 }
 
-// waiterName writes or reads a waiter's value and TTL, which are sent as one argument; see
+// waiterNameArgument writes or reads a waiter's value and TTL, which are sent as one argument; see
 // [protocol.WaiterName].
-func (c *codec) waiterName(value *string, ttl *time.Duration) {
+func (c *argumentCodec) waiterNameArgument(value *string, ttl *time.Duration) {
 	if c.decoding {
 		*value, *ttl, _ = protocol.ParseWaiterName(wordToText(c.read()))
 		return
@@ -150,22 +150,22 @@ func (c *codec) waiterName(value *string, ttl *time.Duration) {
 	c.write(protocol.WaiterName(*value, *ttl))
 }
 
-// standing writes or reads whether an acquire gives way to waiters. It writes the frequent values as
+// queueStandingArgument writes or reads whether an acquire gives way to waiters. It writes the frequent values as
 // constants, to avoid an allocation.
-func (c *codec) standing(field *protocol.Standing) {
+func (c *argumentCodec) queueStandingArgument(field *protocol.Standing) {
 	switch {
 	case !c.decoding && *field == protocol.Newcomer:
 		c.write(string(protocol.Newcomer))
 	case !c.decoding && *field == protocol.Trying:
 		c.write(string(protocol.Trying))
 	default:
-		c.text((*string)(field))
+		c.stringArgument((*string)(field))
 	}
 }
 
-// counter writes which token counter the lock uses. Decoding skips the argument, since it follows from the
+// tokenCounterArgument writes which token counter the lock uses. Decoding skips the argument, since it follows from the
 // key.
-func (c *codec) counter() {
+func (c *argumentCodec) tokenCounterArgument() {
 	if c.decoding {
 		c.read()
 		return
@@ -173,25 +173,25 @@ func (c *codec) counter() {
 	c.write(c.prepared.Counter)
 }
 
-// counterIfFencing writes which token counter the lock uses, or the empty string if fencing is off.
+// tokenCounterArgumentIfFencing writes which token counter the lock uses, or the empty string if fencing is off.
 // Decoding learns from the argument only whether fencing is on.
-func (c *codec) counterIfFencing() {
+func (c *argumentCodec) tokenCounterArgumentIfFencing() {
 	if c.decoding {
-		c.fencing()
+		c.fencingFlagArgument()
 		return
 	}
 	c.writeIf(c.rules.Fencing, c.prepared.Counter)
 }
 
-// fencing writes or reads the flag that says whether locks get fencing tokens.
-func (c *codec) fencing() { c.flag(&c.rules.Fencing) }
+// fencingFlagArgument writes or reads the flag that says whether locks get fencing tokens.
+func (c *argumentCodec) fencingFlagArgument() { c.boolArgument(&c.rules.Fencing) }
 
-// fleetSize writes or reads the number of nodes that the client lists.
-func (c *codec) fleetSize() { c.integer(&c.rules.N) }
+// fleetSizeArgument writes or reads the number of nodes that the client lists.
+func (c *argumentCodec) fleetSizeArgument() { c.intArgument(&c.rules.N) }
 
-// guard writes or reads the two arguments of the restart guard. The first is the fleet's MaxTTL as the
+// restartGuardArguments writes or reads the two arguments of the restart guard. The first is the fleet's MaxTTL as the
 // client knows it, or empty if the guard is off. The second is the number of nodes.
-func (c *codec) guard() {
+func (c *argumentCodec) restartGuardArguments() {
 	if c.decoding {
 		maxTTL := c.read()
 		c.rules.Guard = maxTTL != ""
@@ -199,21 +199,21 @@ func (c *codec) guard() {
 	} else {
 		c.writeIf(c.rules.Guard, c.fleetMaxTTLMillis)
 	}
-	c.fleetSize()
+	c.fleetSizeArgument()
 }
 
-// failoverLag writes or reads Rules.Lag. The argument is empty if the restart guard is off, or if the node
+// failoverLagArgument writes or reads Rules.Lag. The argument is empty if the restart guard is off, or if the node
 // has no replicas.
-func (c *codec) failoverLag() {
+func (c *argumentCodec) failoverLagArgument() {
 	if !c.decoding && !c.rules.Guard {
 		c.write("")
 		return
 	}
-	c.optionalMillis(&c.rules.Lag)
+	c.optionalMillisArgument(&c.rules.Lag)
 }
 
-// eviction writes or reads the EvictionState. It writes constants, to avoid an allocation.
-func (c *codec) eviction() {
+// evictionStateArgument writes or reads the EvictionState. It writes constants, to avoid an allocation.
+func (c *argumentCodec) evictionStateArgument() {
 	switch {
 	case c.decoding:
 		c.evictionState = EvictionState(wordToText(c.read()))

@@ -30,7 +30,7 @@ const (
 
 // Encoder turns requests into commands. Call Configure before Encode. An Encoder reuses its
 // memory, and is not safe for concurrent use.
-type Encoder struct{ codec codec }
+type Encoder struct{ codec argumentCodec }
 
 // Configure sets the client's and the fleet's settings, which later commands pass to the scripts.
 func (e *Encoder) Configure(rules protocol.Rules, fleetMaxTTL time.Duration, eviction EvictionState) {
@@ -54,14 +54,14 @@ func (e *Encoder) Encode(requests []*protocol.Request, withSource bool) []any {
 
 	c := &e.codec
 	if withSource {
-		c.words = append(c.words[:0], "eval", op.script.source, nil)
+		c.commandWords = append(c.commandWords[:0], "eval", op.script.source, nil)
 	} else {
-		c.words = append(c.words[:0], "evalsha", op.script.hashWord, nil)
+		c.commandWords = append(c.commandWords[:0], "evalsha", op.script.hashAsInterface, nil)
 	}
 	for _, kind := range op.keys {
 		c.writeKeys(kind, requests)
 	}
-	c.words[headerWordCount-1] = len(c.words) - headerWordCount
+	c.commandWords[headerWordCount-1] = len(c.commandWords) - headerWordCount
 	if op.arguments != nil {
 		c.prepared = protocol.EnsurePrepared(first)
 		op.arguments(c, first)
@@ -72,8 +72,8 @@ func (e *Encoder) Encode(requests []*protocol.Request, withSource bool) []any {
 			op.argumentsPerLock(c, req)
 		}
 	}
-	command := slices.Clone(c.words)
-	clear(c.words)
+	command := slices.Clone(c.commandWords)
+	clear(c.commandWords)
 	c.prepared = nil
 	return command
 }
@@ -99,7 +99,7 @@ const (
 	identityKey
 )
 
-func (c *codec) writeKeys(kind keyKind, requests []*protocol.Request) {
+func (c *argumentCodec) writeKeys(kind keyKind, requests []*protocol.Request) {
 	first := requests[0]
 	switch kind {
 	case lockKeys:
@@ -107,7 +107,7 @@ func (c *codec) writeKeys(kind keyKind, requests []*protocol.Request) {
 			c.write(protocol.EnsurePrepared(req).Key)
 		}
 	case entryKeys:
-		c.words = append(c.words, protocol.EnsurePrepared(first).All.Keys...)
+		c.commandWords = append(c.commandWords, protocol.EnsurePrepared(first).All.Keys...)
 	case queueKey:
 		if first.Slots > 0 {
 			c.write(keyspace.SemaphoreQueue(keyspace.Family(first.Key)))
@@ -116,7 +116,7 @@ func (c *codec) writeKeys(kind keyKind, requests []*protocol.Request) {
 		}
 	case guardKeys:
 		if c.rules.Guard || c.rules.Fencing {
-			c.words = append(c.words, keyspace.Epoch, keyspace.Counters)
+			c.commandWords = append(c.commandWords, keyspace.Epoch, keyspace.Counters)
 		}
 	case epochKey:
 		c.write(keyspace.Epoch)
@@ -153,11 +153,11 @@ func ParseCommand(words []any) (command Command, ok bool) {
 	case entryKeys:
 		shared.All = entriesWithKeys(keys)
 	}
-	c := &codec{decoding: true, words: args}
+	c := &argumentCodec{decoding: true, commandWords: args}
 	if row.arguments != nil {
 		row.arguments(c, &shared)
 	}
-	if c.truncated {
+	if c.ranOutOfArguments {
 		return command, false
 	}
 	command.Rules = c.rules
@@ -168,7 +168,7 @@ func ParseCommand(words []any) (command Command, ok bool) {
 	for {
 		req := shared
 		row.argumentsPerLock(c, &req)
-		if c.truncated {
+		if c.ranOutOfArguments {
 			return command, len(command.Requests) > 0
 		}
 		if len(command.Requests) == len(keys) {

@@ -11,169 +11,169 @@ type operation struct {
 	infoSection string
 	// keys lists the KEYS of the script.
 	keys []keyKind
-	// arguments writes or reads the ARGV of the script; see codec. It is nil if there are none.
-	arguments func(*codec, *protocol.Request)
+	// arguments writes or reads the ARGV of the script; see argumentCodec. It is nil if there are none.
+	arguments func(*argumentCodec, *protocol.Request)
 	// argumentsPerLock is set if the script takes several locks at once and returns a list of results.
 	// It writes or reads the arguments of one lock, which follow the shared arguments.
-	argumentsPerLock func(*codec, *protocol.Request)
+	argumentsPerLock func(*argumentCodec, *protocol.Request)
 	// parseResult turns the script's result into a reply. It is not called if the result says that the
 	// node does not vote. ok is false for a result that the script never returns.
 	parseResult func(req *protocol.Request, result any) (reply protocol.Reply, ok bool)
-	// unrepeatableResult is the result with which the script reports that it has made its change, such as
+	// nonIdempotentResult is the result with which the script reports that it has made its change, such as
 	// deleting a key. Running the request again would give a different result. The field is 0 if the
 	// script has no such result.
-	unrepeatableResult int64
+	nonIdempotentResult int64
 }
 
 // operations describes the command and the result of each operation. It is indexed by Op.
 var operations = [protocol.OpCount]operation{
 	protocol.OpAcquire: {
-		script:           newScript(guardLua, lazyQueueLua, lua("yields", "acquire")),
+		script:           newScript(guardLua, lazyQueueLua, loadLuaFiles("yields", "acquire")),
 		keys:             []keyKind{lockKeys, guardKeys},
 		arguments:        acquireArguments,
 		argumentsPerLock: acquireArgumentsPerLock,
 		parseResult:      parseGrant,
 	},
 	protocol.OpAcquireAll: {
-		script:      newScript(guardLua, lazyQueueLua, lua("yields", "acquireall")),
+		script:      newScript(guardLua, lazyQueueLua, loadLuaFiles("yields", "acquireall")),
 		keys:        []keyKind{entryKeys, guardKeys},
 		arguments:   acquireAllArguments,
 		parseResult: parseAcquireAll,
 	},
 	protocol.OpExtend: {
-		script:             newScript(guardLua, lua("ttls", "promotion", "readers", "extend")),
-		keys:               []keyKind{lockKeys, guardKeys},
-		arguments:          extendArguments,
-		argumentsPerLock:   extendArgumentsPerLock,
-		parseResult:        parseExtend,
-		unrepeatableResult: resultRepaired,
+		script:              newScript(guardLua, loadLuaFiles("ttls", "promotion", "readers", "extend")),
+		keys:                []keyKind{lockKeys, guardKeys},
+		arguments:           extendArguments,
+		argumentsPerLock:    extendArgumentsPerLock,
+		parseResult:         parseExtend,
+		nonIdempotentResult: resultKeyRestored,
 	},
 	protocol.OpRelease: {
-		script:             newScript(lazyQueueLua, lua("release")),
-		keys:               []keyKind{lockKeys},
-		argumentsPerLock:   releaseArgumentsPerLock,
-		parseResult:        parseYesOrNo,
-		unrepeatableResult: resultYes,
+		script:              newScript(lazyQueueLua, loadLuaFiles("release")),
+		keys:                []keyKind{lockKeys},
+		argumentsPerLock:    releaseArgumentsPerLock,
+		parseResult:         parseYesOrNo,
+		nonIdempotentResult: resultYes,
 	},
 	protocol.OpResume: {
-		script:      newScript(guardLua, queueLua, lua("ttls", "resume")),
+		script:      newScript(guardLua, queueLua, loadLuaFiles("ttls", "resume")),
 		keys:        []keyKind{lockKeys, guardKeys},
 		arguments:   resumeArguments,
 		parseResult: parseGrant,
 	},
 	protocol.OpFence: {
-		script:      newScript(lua("replicas", "promotion", "readers", "fence")),
+		script:      newScript(loadLuaFiles("replicas", "promotion", "readers", "fence")),
 		keys:        []keyKind{lockKeys, countersKey, epochKey},
 		arguments:   fenceArguments,
 		parseResult: parseYesOrNo,
 	},
 	protocol.OpExpire: {
-		script:             newScript(queueLua, lua("expire")),
-		keys:               []keyKind{lockKeys},
-		arguments:          expireArguments,
-		parseResult:        parseYesOrNo,
-		unrepeatableResult: resultYes,
+		script:              newScript(queueLua, loadLuaFiles("expire")),
+		keys:                []keyKind{lockKeys},
+		arguments:           expireArguments,
+		parseResult:         parseYesOrNo,
+		nonIdempotentResult: resultYes,
 	},
 	protocol.OpInspect: {
-		script:      newScript(lua("readers", "inspect")),
+		script:      newScript(loadLuaFiles("readers", "inspect")),
 		keys:        []keyKind{lockKeys},
 		parseResult: parseInspect,
 	},
 	protocol.OpForce: {
-		script:             newScript(queueLua, lua("force")),
-		keys:               []keyKind{lockKeys},
-		parseResult:        parseYesOrNo,
-		unrepeatableResult: resultYes,
+		script:              newScript(queueLua, loadLuaFiles("force")),
+		keys:                []keyKind{lockKeys},
+		parseResult:         parseYesOrNo,
+		nonIdempotentResult: resultYes,
 	},
 	protocol.OpScan: {
-		script:      newScript(lua("readers", "scan")),
+		script:      newScript(loadLuaFiles("readers", "scan")),
 		keys:        []keyKind{epochKey},
 		arguments:   scanArguments,
 		parseResult: parseScan,
 	},
 
 	protocol.OpPoll: {
-		script:      newScript(guardLua, queueLua, lua("vacancies", "poll")),
+		script:      newScript(guardLua, queueLua, loadLuaFiles("vacancies", "poll")),
 		keys:        []keyKind{lockKeys, queueKey, guardKeys},
 		arguments:   pollArguments,
 		parseResult: parsePoll,
 	},
 	protocol.OpPass: {
-		script:             newScript(guardLua, queueLua, lua("pass")),
-		keys:               []keyKind{lockKeys, queueKey, guardKeys},
-		arguments:          passArguments,
-		parseResult:        parseYesOrNo,
-		unrepeatableResult: resultYes,
+		script:              newScript(guardLua, queueLua, loadLuaFiles("pass")),
+		keys:                []keyKind{lockKeys, queueKey, guardKeys},
+		arguments:           passArguments,
+		parseResult:         parseYesOrNo,
+		nonIdempotentResult: resultYes,
 	},
 	protocol.OpEnter: {
-		script:      newScript(queueLua, lua("enter")),
+		script:      newScript(queueLua, loadLuaFiles("enter")),
 		keys:        []keyKind{lockKeys, queueKey},
 		arguments:   enterArguments,
 		parseResult: parseEnter,
 	},
 	protocol.OpLeave: {
-		script:      newScript(queueLua, lua("leave")),
+		script:      newScript(queueLua, loadLuaFiles("leave")),
 		keys:        []keyKind{lockKeys, queueKey},
 		arguments:   leaveArguments,
 		parseResult: parseYesOrNo,
 	},
 	protocol.OpSlots: {
-		script:      newScript(queueLua, lua("vacancies", "slots")),
+		script:      newScript(queueLua, loadLuaFiles("vacancies", "slots")),
 		keys:        []keyKind{lockKeys, queueKey},
 		arguments:   slotsArguments,
 		parseResult: parseSlots,
 	},
 	protocol.OpLeaveSlots: {
-		script:      newScript(queueLua, lua("vacancies", "leaveslots")),
+		script:      newScript(queueLua, loadLuaFiles("vacancies", "leaveslots")),
 		keys:        []keyKind{lockKeys, queueKey},
 		arguments:   leaveSlotsArguments,
 		parseResult: parseYesOrNo,
 	},
 	protocol.OpEcho: {
-		script:      newScript(lua("echo")),
+		script:      newScript(loadLuaFiles("echo")),
 		keys:        []keyKind{epochKey},
 		arguments:   echoArguments,
 		parseResult: parseYesOrNo,
 	},
 
 	protocol.OpMark: {
-		script:      newScript(lua("replicas", "evictions", "ttls", "mark")),
+		script:      newScript(loadLuaFiles("replicas", "evictions", "ttls", "mark")),
 		keys:        []keyKind{epochKey, countersKey},
 		parseResult: parseMark,
 	},
 	protocol.OpSettle: {
-		script:      newScript(lua("ttls", "settle")),
+		script:      newScript(loadLuaFiles("ttls", "settle")),
 		keys:        []keyKind{epochKey, countersKey},
 		arguments:   settleArguments,
 		parseResult: parseYesOrNo,
 	},
 	protocol.OpSurvey: {
-		script:      newScript(lua("survey")),
+		script:      newScript(loadLuaFiles("survey")),
 		keys:        []keyKind{epochKey, countersKey},
 		arguments:   surveyArguments,
 		parseResult: parseSurvey,
 	},
 	protocol.OpVouch: {
-		script:             newScript(lua("replicas", "evictions", "recordevictions", "identify", "vouch")),
-		keys:               []keyKind{epochKey, identityKey},
-		arguments:          vouchArguments,
-		parseResult:        parseYesOrNo,
-		unrepeatableResult: resultYes,
+		script:              newScript(loadLuaFiles("replicas", "evictions", "recordevictions", "identify", "vouch")),
+		keys:                []keyKind{epochKey, identityKey},
+		arguments:           vouchArguments,
+		parseResult:         parseYesOrNo,
+		nonIdempotentResult: resultYes,
 	},
 	protocol.OpSetMaxTTL: {
-		script:      newScript(lua("ttls", "setmaxttl")),
+		script:      newScript(loadLuaFiles("ttls", "setmaxttl")),
 		keys:        []keyKind{epochKey, countersKey},
 		arguments:   setMaxTTLArguments,
 		parseResult: parseSetMaxTTL,
 	},
 	protocol.OpWatch: {
-		script:      newScript(lua("evictions", "ttls", "watch")),
+		script:      newScript(loadLuaFiles("evictions", "ttls", "watch")),
 		keys:        []keyKind{epochKey},
 		arguments:   watchArguments,
 		parseResult: parseEpochStatus,
 	},
 	protocol.OpAdmit: {
-		script:      newScript(guardLua, lua("recordevictions", "ttls", "identify", "admit")),
+		script:      newScript(guardLua, loadLuaFiles("recordevictions", "ttls", "identify", "admit")),
 		keys:        []keyKind{epochKey, identityKey, countersKey},
 		arguments:   admitArguments,
 		parseResult: parseEpochStatus,
@@ -218,6 +218,6 @@ func CanShareCommand(a, b *protocol.Request) bool {
 // IsUnrepeatable reports whether running the request again would give a different result. That is so if
 // the result reports a change such as a deleted key, which a second run would find already made.
 func IsUnrepeatable(op protocol.Op, result Result) bool {
-	unrepeatable := operations[op].unrepeatableResult
+	unrepeatable := operations[op].nonIdempotentResult
 	return unrepeatable != 0 && result.Err == nil && result.Value == unrepeatable
 }

@@ -29,8 +29,8 @@ func HasResult(result Result) bool {
 const (
 	resultNo  int64 = 0
 	resultYes int64 = 1
-	// resultRepaired is returned by an Extend that found the key missing and set it again.
-	resultRepaired int64 = 2
+	// resultKeyRestored is returned by an Extend that found the key missing and set it again.
+	resultKeyRestored int64 = 2
 	// pttlNoKey is what PTTL returns for a key that does not exist.
 	pttlNoKey int64 = -2
 )
@@ -64,20 +64,20 @@ func ParseAbstention(result any, rules *protocol.Rules, ttl time.Duration) (repl
 	var millis, fleetSize uint64
 	reply.Vote = quorum.Unknown
 	switch {
-	case scanList(result, &reason, &millis, &fleetSize) && reason == "config":
+	case unpackList(result, &reason, &millis, &fleetSize) && reason == "config":
 		reply.Permanent = true
 		reply.Err = nodeerror.FleetSizeMismatch(fleetSize, rules.N)
-	case scanList(result, &reason, &millis) && reason == "long":
+	case unpackList(result, &reason, &millis) && reason == "long":
 		reply.Permanent = true
 		reply.MaxTTL = time.Duration(millis) * time.Millisecond
 		reply.Err = nodeerror.TTLTooLong(ttl, reply.MaxTTL)
-	case scanList(result, &reason, &millis) && reason == "quarantine":
+	case unpackList(result, &reason, &millis) && reason == "quarantine":
 		reply.Left = time.Duration(millis) * time.Millisecond
 		reply.Err = nodeerror.QuarantineAfterDataLoss(reply.Left)
-	case scanList(result, &reason, &millis, &cause) && reason == "quarantine" && cause == "evicted":
+	case unpackList(result, &reason, &millis, &cause) && reason == "quarantine" && cause == "evicted":
 		reply.Left = time.Duration(millis) * time.Millisecond
 		reply.Err = nodeerror.QuarantineAfterEviction(reply.Left)
-	case scanList(result, &reason):
+	case unpackList(result, &reason):
 		reply, ok = abstentionsByReason[reason]
 		return reply, ok
 	default:
@@ -99,23 +99,23 @@ var abstentionsByReason = map[string]protocol.Reply{
 	"behind":   {Vote: quorum.Unknown, Err: nodeerror.ErrCatchingUp, Behind: true},
 }
 
-// scanList stores the elements of a list in the targets, in order. It reports whether the result
+// unpackList stores the elements of a list in the targets, in order. It reports whether the result
 // is a list with exactly one element of the right type for each target.
-func scanList(result any, targets ...any) bool {
+func unpackList(result any, targets ...any) bool {
 	list, _ := result.([]any)
 	if len(list) != len(targets) {
 		return false
 	}
 	for i, element := range list {
-		if !scanElement(element, targets[i]) {
+		if !unpackElement(element, targets[i]) {
 			return false
 		}
 	}
 	return true
 }
 
-// scanElement stores one element of a list in target, and reports whether it has the right type.
-func scanElement(element, target any) bool {
+// unpackElement stores one element of a list in target, and reports whether it has the right type.
+func unpackElement(element, target any) bool {
 	number, ok := element.(int64)
 	switch target := target.(type) {
 	case *bool:
@@ -176,7 +176,7 @@ func parseGrant(_ *protocol.Request, result any) (reply protocol.Reply, ok bool)
 	if token, isToken := result.(int64); isToken {
 		return protocol.Reply{Vote: quorum.Granted, Token: uint64(token)}, true
 	}
-	ok = scanList(result, &reply.Left, &reply.Holder)
+	ok = unpackList(result, &reply.Left, &reply.Holder)
 	reply.Vote = quorum.Refused
 	return reply, ok
 }
@@ -186,7 +186,7 @@ func parseAcquireAll(req *protocol.Request, result any) (reply protocol.Reply, o
 		return parseGrant(req, result)
 	}
 	var takenKeyNumber int64 // Lua counts from 1.
-	ok = scanList(result, &reply.Left, &reply.Holder, &takenKeyNumber)
+	ok = unpackList(result, &reply.Left, &reply.Holder, &takenKeyNumber)
 	if !ok || takenKeyNumber < 1 || int(takenKeyNumber) > len(req.All) {
 		return protocol.Reply{}, false
 	}
@@ -199,11 +199,11 @@ func parseExtend(_ *protocol.Request, result any) (reply protocol.Reply, ok bool
 	switch result {
 	case resultYes:
 		return protocol.Reply{Vote: quorum.Granted}, true
-	case resultRepaired:
+	case resultKeyRestored:
 		return protocol.Reply{Vote: quorum.Unknown, Repaired: true}, true
 	}
 	var dataLost bool
-	ok = scanList(result, &reply.Left, &reply.Holder) || scanList(result, &reply.Left, &reply.Holder, &dataLost)
+	ok = unpackList(result, &reply.Left, &reply.Holder) || unpackList(result, &reply.Left, &reply.Holder, &dataLost)
 	reply.Vote = quorum.Refused
 	if dataLost {
 		reply.State = protocol.StateBlank
@@ -213,7 +213,7 @@ func parseExtend(_ *protocol.Request, result any) (reply protocol.Reply, ok bool
 
 func parseInspect(_ *protocol.Request, result any) (reply protocol.Reply, ok bool) {
 	list, _ := result.([]any)
-	if len(list) < 2 || !scanList(list[:2], &reply.Left, &reply.Holder) {
+	if len(list) < 2 || !unpackList(list[:2], &reply.Left, &reply.Holder) {
 		return protocol.Reply{}, false
 	}
 	reply.Vote = protocol.GrantedIf(list[0] != pttlNoKey)
@@ -222,13 +222,13 @@ func parseInspect(_ *protocol.Request, result any) (reply protocol.Reply, ok boo
 }
 
 func parseEnter(req *protocol.Request, result any) (reply protocol.Reply, ok bool) {
-	ok = scanList(result, &reply.Left, &reply.Holder, &reply.Now, &reply.First)
+	ok = unpackList(result, &reply.Left, &reply.Holder, &reply.Now, &reply.First)
 	reply.Vote = protocol.GrantedIf(reply.Holder == req.Value)
 	return reply, ok
 }
 
 func parseSlots(req *protocol.Request, result any) (reply protocol.Reply, ok bool) {
-	ok = scanList(result, &reply.Left, &reply.Free, &reply.Now, &reply.First)
+	ok = unpackList(result, &reply.Left, &reply.Free, &reply.Now, &reply.First)
 	reply.Vote = protocol.GrantedIf(len(reply.Free) > 0)
 	return reply, ok && slotsInRange(reply.Free, req.Slots)
 }
@@ -236,20 +236,20 @@ func parseSlots(req *protocol.Request, result any) (reply protocol.Reply, ok boo
 func parsePoll(req *protocol.Request, result any) (reply protocol.Reply, ok bool) {
 	var poll protocol.PollReply
 	var others, grants []any
-	ok = scanList(result, &poll.Now, &poll.HighestToken, &poll.NextExpiry, &poll.Holder, &poll.FreeSlots, &others, &grants)
+	ok = unpackList(result, &poll.Now, &poll.HighestToken, &poll.NextExpiry, &poll.Holder, &poll.FreeSlots, &others, &grants)
 	if !ok {
 		return protocol.Reply{}, false
 	}
 	for pair := range slices.Chunk(others, 2) {
 		var entry protocol.QueueEntry
-		if !scanList(pair, &entry.Waiter, &entry.Ticket) {
+		if !unpackList(pair, &entry.Waiter, &entry.Ticket) {
 			return protocol.Reply{}, false
 		}
 		poll.OtherEntries = append(poll.OtherEntries, entry)
 	}
 	for pair := range slices.Chunk(grants, 2) {
 		var grant protocol.Entry
-		if !scanList(pair, &grant.Key, &grant.Value) {
+		if !unpackList(pair, &grant.Key, &grant.Value) {
 			return protocol.Reply{}, false
 		}
 		poll.Grants = append(poll.Grants, grant)
@@ -265,14 +265,14 @@ func slotsInRange(slots []int, slotCount int) bool {
 
 func parseMark(_ *protocol.Request, result any) (reply protocol.Reply, ok bool) {
 	var mark protocol.MarkReply
-	ok = scanList(result, &mark.CaughtUp, &mark.HighestCounter, &mark.Now, &mark.MaxTTL, &mark.LongestTTL) ||
-		scanList(result, &mark.CaughtUp, &mark.HighestCounter, &mark.Now)
+	ok = unpackList(result, &mark.CaughtUp, &mark.HighestCounter, &mark.Now, &mark.MaxTTL, &mark.LongestTTL) ||
+		unpackList(result, &mark.CaughtUp, &mark.HighestCounter, &mark.Now)
 	return mark.Reply(), ok
 }
 
 func parseEpochStatus(_ *protocol.Request, result any) (reply protocol.Reply, ok bool) {
 	var status protocol.EpochStatus
-	ok = scanList(result, &status.MaxTTL, &status.Votes, &status.LongestTTL)
+	ok = unpackList(result, &status.MaxTTL, &status.Votes, &status.LongestTTL)
 	return status.Reply(), ok
 }
 
@@ -284,16 +284,16 @@ func parseSetMaxTTL(_ *protocol.Request, result any) (reply protocol.Reply, ok b
 func parseSurvey(_ *protocol.Request, result any) (reply protocol.Reply, ok bool) {
 	var survey protocol.SurveyReply
 	state := (*string)(&survey.State)
-	ok = scanList(result, &survey.Identity, state, &survey.Now) ||
-		scanList(result, &survey.Identity, state, &survey.Now, &survey.Cursor) ||
-		scanList(result, &survey.Identity, state, &survey.Now, &survey.MaxTTL)
+	ok = unpackList(result, &survey.Identity, state, &survey.Now) ||
+		unpackList(result, &survey.Identity, state, &survey.Now, &survey.Cursor) ||
+		unpackList(result, &survey.Identity, state, &survey.Now, &survey.MaxTTL)
 	return survey.Reply(), ok
 }
 
 func parseScan(_ *protocol.Request, result any) (reply protocol.Reply, ok bool) {
 	list, _ := result.([]any)
 	var cursor uint64
-	if len(list) == 0 || !scanElement(list[0], &cursor) {
+	if len(list) == 0 || !unpackElement(list[0], &cursor) {
 		return protocol.Reply{}, false
 	}
 	var scan protocol.ScanReply

@@ -17,8 +17,8 @@ var sources embed.FS
 type script struct {
 	source string
 	hash   string
-	// hashWord is hash as an interface value, converted once to save an allocation per command.
-	hashWord any
+	// hashAsInterface is hash as an interface value, converted once to save an allocation per command.
+	hashAsInterface any
 }
 
 // newScript joins pieces of Lua into one script. Redis has no way for a script to import another.
@@ -26,13 +26,13 @@ func newScript(pieces ...string) script {
 	source := strings.Join(pieces, "")
 	sum := sha1.Sum([]byte(source))
 	hash := hex.EncodeToString(sum[:])
-	return script{source: source, hash: hash, hashWord: hash}
+	return script{source: source, hash: hash, hashAsInterface: hash}
 }
 
-// lua returns the joined code of the named files in the folder lua, with each "${name}" replaced by its
+// loadLuaFiles returns the joined code of the named files in the folder lua, with each "${name}" replaced by its
 // constant. It strips comments and indentation to keep the script small. It takes every "--" for the start
 // of a comment, so no Lua string literal may contain one.
-func lua(fileNames ...string) string {
+func loadLuaFiles(fileNames ...string) string {
 	var code strings.Builder
 	for _, name := range fileNames {
 		source, err := sources.ReadFile("lua/" + name + ".lua")
@@ -48,13 +48,13 @@ func lua(fileNames ...string) string {
 			}
 		}
 	}
-	return placeholders.Replace(code.String())
+	return luaConstantReplacer.Replace(code.String())
 }
 
-// placeholders replaces the placeholders in Lua files by the names of keys and by other constants.
-var placeholders = newPlaceholderReplacer()
+// luaConstantReplacer replaces the placeholders in Lua files by the names of keys and by other constants.
+var luaConstantReplacer = newLuaConstantReplacer()
 
-func newPlaceholderReplacer() *strings.Replacer {
+func newLuaConstantReplacer() *strings.Replacer {
 	pairs := []string{"${readers_marker}", protocol.ReadersMarker}
 	for name, text := range keyspace.ScriptConstants() {
 		pairs = append(pairs, "${"+name+"}", text)
@@ -64,20 +64,20 @@ func newPlaceholderReplacer() *strings.Replacer {
 
 var (
 	// guardLua defines the Lua function guard, and the functions that guard calls.
-	guardLua = lua("replicas", "evictions", "guard")
+	guardLua = loadLuaFiles("replicas", "evictions", "guard")
 
 	// queueLua defines the Lua functions for queues and for readers.
-	queueLua = lua("readers", "keynames", "queue")
+	queueLua = loadLuaFiles("readers", "keynames", "queue")
 
 	// lazyQueueLua is a variant of queueLua that defines the queue functions only when the script calls
 	// queue_functions(). Defining them takes longer than the rest of an acquire or release, which needs
 	// them only if there are readers or waiters.
-	lazyQueueLua = lua("keynames") +
+	lazyQueueLua = loadLuaFiles("keynames") +
 		"local exported\nlocal function queue_functions()\nif exported then return exported end\n" +
-		lua("readers", "queue", "queueexports") +
+		loadLuaFiles("readers", "queue", "queueexports") +
 		"return exported\nend\n"
 
-	missingCommandsLua = lua("commands")
+	missingCommandsLua = loadLuaFiles("commands")
 )
 
 // MissingCommandsProbe returns a command that checks whether scripts on a server can call the named Redis

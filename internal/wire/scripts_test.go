@@ -39,7 +39,7 @@ func TestScriptsSpellNoKeyName(t *testing.T) {
 	for _, file := range files {
 		source, _ := sources.ReadFile("lua/" + file.Name())
 		want(t, file.Name()+" spells a name", strings.Contains(string(source), "'redlock:"), false)
-		code := lua(strings.TrimSuffix(file.Name(), ".lua"))
+		code := loadLuaFiles(strings.TrimSuffix(file.Name(), ".lua"))
 		want(t, file.Name()+" has an unknown placeholder", strings.Contains(code, "${"), false)
 	}
 }
@@ -70,8 +70,8 @@ func TestQueueKey(t *testing.T) {
 	}
 	onBothServers(t, func(t *testing.T, eval evalFunc) {
 		for _, key := range keys {
-			want(t, key, eval(lua("keynames")+"return queue_key(KEYS[1])", 1, key), any(keyspace.Queue(key)))
-			want(t, key, eval(lua("readers")+"return readers_key(KEYS[1])", 1, key), any(keyspace.Readers(key)))
+			want(t, key, eval(loadLuaFiles("keynames")+"return queue_key(KEYS[1])", 1, key), any(keyspace.Queue(key)))
+			want(t, key, eval(loadLuaFiles("readers")+"return readers_key(KEYS[1])", 1, key), any(keyspace.Readers(key)))
 		}
 	})
 }
