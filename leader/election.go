@@ -9,14 +9,14 @@ import (
 // Election is one candidate for an office. It is safe for concurrent use. It has no state
 // of its own and needs no Close.
 type Election struct {
-	locker           *redlock.Locker
-	office, identity string
+	locker             *redlock.Locker
+	lockName, identity string
 }
 
 // New makes an Election for an office, which is the name of a lock. identity tells others
 // who leads, such as a host or pod name. It is stored in the lock as its [redlock.Meta].
 func New(locker *redlock.Locker, office, identity string) *Election {
-	return &Election{locker: locker, office: office, identity: identity}
+	return &Election{locker: locker, lockName: office, identity: identity}
 }
 
 // Campaign waits until this candidate leads. Candidates are served in the order in which
@@ -25,7 +25,7 @@ func New(locker *redlock.Locker, office, identity string) *Election {
 func (e *Election) Campaign(ctx context.Context) (*Term, error) {
 	// Without Fair, a leader that has just resigned could take the office again before
 	// the next candidate learns that the office is free.
-	lock, err := e.locker.Lock(ctx, e.office, redlock.Meta(e.identity), redlock.Fair())
+	lock, err := e.locker.Lock(ctx, e.lockName, redlock.Meta(e.identity), redlock.Fair())
 	if err != nil {
 		return nil, err
 	}

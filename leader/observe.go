@@ -16,7 +16,7 @@ const observeInterval = time.Second
 // Leader asks the nodes who leads. It returns the identity of the leader, or "" if nobody
 // leads. The answer may be out of date when it arrives.
 func (e *Election) Leader(ctx context.Context) (string, error) {
-	state, err := e.locker.Inspect(ctx, e.office)
+	state, err := e.locker.Inspect(ctx, e.lockName)
 	return state.Meta, err
 }
 

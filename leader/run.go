@@ -66,9 +66,9 @@ func (e *Election) Run(ctx context.Context, c Callbacks) error {
 		case err != nil:
 			return err
 		}
-		requestRefresh(refresh)
-		err = term.lead(ctx, c)
-		requestRefresh(refresh)
+		requestLeaderCheck(refresh)
+		err = term.runLeaderCallbacks(ctx, c)
+		requestLeaderCheck(refresh)
 		if err != nil {
 			return err
 		}
@@ -76,18 +76,18 @@ func (e *Election) Run(ctx context.Context, c Callbacks) error {
 	return nil
 }
 
-// requestRefresh makes the goroutine that calls OnNewLeader ask for the leader at once, instead of at its next
+// requestLeaderCheck makes the goroutine that calls OnNewLeader ask for the leader at once, instead of at its next
 // tick. It does nothing if such a request is already pending.
-func requestRefresh(refresh chan<- struct{}) {
+func requestLeaderCheck(refresh chan<- struct{}) {
 	select {
 	case refresh <- struct{}{}:
 	default:
 	}
 }
 
-// lead runs the callbacks of one term, and returns when the term is over and OnStartedLeading has returned.
-// Once ctx has ended too, it waits only for gracePeriod, and then returns ErrStillWorking.
-func (t *Term) lead(ctx context.Context, c Callbacks) error {
+// runLeaderCallbacks runs the callbacks of one term, and returns when the term is over and OnStartedLeading has
+// returned. Once ctx has ended too, it waits only for callbackReturnGracePeriod, and then returns ErrStillWorking.
+func (t *Term) runLeaderCallbacks(ctx context.Context, c Callbacks) error {
 	// The callback's context is a child of ctx that also ends with the lock, as in Locker.Do.
 	work, stop := held.NewWorkContext(ctx, t.lock.Context(), (*held.Handle)(t.lock))
 	defer stop()
@@ -112,7 +112,7 @@ func (t *Term) lead(ctx context.Context, c Callbacks) error {
 		return nil
 	case <-ctx.Done():
 	}
-	graceTimer := time.NewTimer(gracePeriod)
+	graceTimer := time.NewTimer(callbackReturnGracePeriod)
 	defer graceTimer.Stop()
 	select {
 	case <-done:
@@ -122,9 +122,9 @@ func (t *Term) lead(ctx context.Context, c Callbacks) error {
 	}
 }
 
-// gracePeriod is how long Run still waits for OnStartedLeading after ctx has ended and the term is over, since
-// the callback may be just about to return.
-const gracePeriod = time.Second
+// callbackReturnGracePeriod is how long Run still waits for OnStartedLeading after ctx has ended and the term is
+// over, since the callback may be just about to return.
+const callbackReturnGracePeriod = time.Second
 
 // resignAfterWork resigns when done is closed, or at the latest when the lock's present validity (Until) ends. The
 // lock goes on renewing itself meanwhile.

@@ -44,7 +44,7 @@ func (k *Lock) Reason() error {
 	if err := k.Err(); err != redlock.ErrLost {
 		return err
 	}
-	lost := k.lifetime.endedBy
+	lost := k.lifetime.endedByLock
 	return errs.Detail(redlock.ErrLost, fmt.Errorf("%q", lost.Name()), lost.LossError())
 }
 
@@ -166,7 +166,7 @@ func (k *Lock) Unlock(ctx context.Context) error {
 	}
 	k.lifetime.end(nil, redlock.ErrReleased)
 	// If one lock was lost, another goroutine may still be marking the others as lost. Finish that first.
-	k.lifetime.spreadLoss()
+	k.lifetime.loseAllLocksIfSetIsLost()
 	results := held.UnlockAll(ctx, k.handles)
 	if cause == redlock.ErrLost {
 		return cause

@@ -29,8 +29,8 @@ type lifetime struct {
 	locks   []*held.Lock
 	endOnce sync.Once
 
-	// endedBy is the lock that has ended the set, or nil if the set's own Unlock has. It is set before ctx ends.
-	endedBy *held.Lock
+	// endedByLock is the lock that has ended the set, or nil if the set's own Unlock has. It is set before ctx ends.
+	endedByLock *held.Lock
 }
 
 // newHeldSet ties locks together. The context of the set has the values of ctx.
@@ -54,21 +54,21 @@ func (t *lifetime) end(endedBy *held.Lock, cause error) {
 	first := false
 	t.endOnce.Do(func() {
 		first = true
-		t.endedBy = endedBy
+		t.endedByLock = endedBy
 		t.cancel(cause)
 	})
 	if first {
-		t.spreadLoss()
+		t.loseAllLocksIfSetIsLost()
 	}
 }
 
-// spreadLoss ends all locks as lost if the set is lost.
-func (t *lifetime) spreadLoss() {
+// loseAllLocksIfSetIsLost ends all locks as lost if the set is lost.
+func (t *lifetime) loseAllLocksIfSetIsLost() {
 	if context.Cause(t.ctx) != redlock.ErrLost {
 		return
 	}
 	for _, l := range t.locks {
-		l.Lose(fmt.Errorf("%q was lost, which was locked together with it", t.endedBy.Name()))
+		l.Lose(fmt.Errorf("%q was lost, which was locked together with it", t.endedByLock.Name()))
 	}
 }
 

@@ -28,7 +28,7 @@ func TestUnlockMeetsTheLossOfASet(t *testing.T) {
 		"Unlock has ended the set": func(f *lifetime) { f.end(nil, redlock.ErrReleased) },
 		"the loss has ended the set, but not the other locks": func(f *lifetime) {
 			f.endOnce.Do(func() {
-				f.endedBy = f.locks[1]
+				f.endedByLock = f.locks[1]
 				f.cancel(redlock.ErrLost)
 			})
 		},

@@ -29,8 +29,8 @@ type Set struct {
 	acquirerOfName []*acquire.Acquirer
 
 	// semaphore and permits are set for a set of permits, which has no names.
-	semaphore *redlock.Semaphore
-	permits   int
+	semaphore   *redlock.Semaphore
+	permitCount int
 }
 
 // New makes a Set from names of one Locker. Lock and TryLock return ErrConfig if the
@@ -56,7 +56,9 @@ func Join(members ...Member) *Set {
 
 // Permits makes a Set of n permits of a semaphore. It takes all of them or none, and
 // holds none while it waits. It has its turn among those who want single permits. n is at most 100.
-func Permits(semaphore *redlock.Semaphore, n int) *Set { return &Set{semaphore: semaphore, permits: n} }
+func Permits(semaphore *redlock.Semaphore, n int) *Set {
+	return &Set{semaphore: semaphore, permitCount: n}
+}
 
 // Lock takes all names of the set, and waits for them if necessary. The options apply to
 // each name, but Wait and ctx limit the whole call. Reentrant and Fair are refused with
@@ -81,15 +83,17 @@ func (s *Set) TryLock(ctx context.Context, opts ...redlock.LockOption) (*Lock, e
 // Do is [redlock.Locker.Do] for a set: it holds all names while fn runs. The ctx of fn ends when
 // one of them is lost.
 func (s *Set) Do(ctx context.Context, fn func(ctx context.Context, k *Lock) error, opts ...redlock.LockOption) error {
-	return s.do(ctx, fn, opts, false)
+	return s.acquireAndRun(ctx, fn, opts, false)
 }
 
 // TryDo is Do with TryLock: fn does not run unless all names are free.
 func (s *Set) TryDo(ctx context.Context, fn func(ctx context.Context, k *Lock) error, opts ...redlock.LockOption) error {
-	return s.do(ctx, fn, opts, true)
+	return s.acquireAndRun(ctx, fn, opts, true)
 }
 
-func (s *Set) do(ctx context.Context, fn func(context.Context, *Lock) error, opts []redlock.LockOption, try bool) error {
+func (s *Set) acquireAndRun(
+	ctx context.Context, fn func(context.Context, *Lock) error, opts []redlock.LockOption, try bool,
+) error {
 	k, err := s.acquire(ctx, opts, try)
 	if err != nil {
 		return err
@@ -102,8 +106,8 @@ func (s *Set) acquire(ctx context.Context, opts []redlock.LockOption, try bool) 
 	options := settings.ApplyLockOptions(opts)
 	var handles []*held.Handle
 	var err error
-	if s.permits != 0 || s.semaphore != nil {
-		handles, err = (*acquire.Semaphore)(s.semaphore).AcquireSet(ctx, s.permits, options, try)
+	if s.permitCount != 0 || s.semaphore != nil {
+		handles, err = (*acquire.Semaphore)(s.semaphore).AcquireSet(ctx, s.permitCount, options, try)
 	} else {
 		handles, err = acquire.LockSet(ctx, s.acquirerOfName, s.names, options, try)
 	}

@@ -14,8 +14,8 @@ import (
 	"github.com/quorumlock/redlock/internal/protocol"
 )
 
-// maxSemaphores is the number of semaphores at which the Cache forgets everything, to bound its memory.
-const maxSemaphores = 1024
+// maxCachedSemaphores is the number of semaphores at which the Cache forgets everything, to bound its memory.
+const maxCachedSemaphores = 1024
 
 // Semaphore identifies a semaphore.
 type Semaphore struct {
@@ -35,17 +35,17 @@ type Cache struct {
 
 // hints is what is known about the slots of one semaphore.
 type hints struct {
-	// free lists the slots that may still be free. The last is the most likely.
-	free []int
+	// probablyFreeSlots lists the slots that may still be free. The last is the most likely.
+	probablyFreeSlots []int
 
-	// requested is the set of slots that this Locker is trying to acquire right now.
-	requested map[int]bool
+	// slotsBeingAcquired is the set of slots that this Locker is trying to acquire right now.
+	slotsBeingAcquired map[int]bool
 
-	// searchers counts the calls that are looking for a free slot without waiting in the nodes' queues.
-	searchers int
+	// callsSearchingForSlot counts the calls that are looking for a free slot without waiting in the nodes' queues.
+	callsSearchingForSlot int
 
-	// uncontendedAt is when the nodes last reported that no waiter needed the free slots.
-	uncontendedAt time.Time
+	// lastSeenUncontendedAt is when the nodes last reported that no waiter needed the free slots.
+	lastSeenUncontendedAt time.Time
 }
 
 // NewCache makes an empty Cache, which trusts for maxAge that a semaphore has no waiters.
@@ -56,10 +56,10 @@ func (c *Cache) hintsLocked(family string) *hints {
 	if h := c.hintsByKeyPrefix[family]; h != nil {
 		return h
 	}
-	if c.hintsByKeyPrefix == nil || len(c.hintsByKeyPrefix) >= maxSemaphores {
+	if c.hintsByKeyPrefix == nil || len(c.hintsByKeyPrefix) >= maxCachedSemaphores {
 		c.hintsByKeyPrefix = make(map[string]*hints)
 	}
-	h := &hints{requested: make(map[int]bool)}
+	h := &hints{slotsBeingAcquired: make(map[int]bool)}
 	c.hintsByKeyPrefix[family] = h
 	return h
 }
@@ -68,7 +68,7 @@ func (c *Cache) hintsLocked(family string) *hints {
 func (c *Cache) Searchers(s Semaphore) int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.hintsLocked(s.Family).searchers
+	return c.hintsLocked(s.Family).callsSearchingForSlot
 }
 
 // BeginSearch counts the caller as searching for a free slot, until the caller calls endSearch.
@@ -76,11 +76,11 @@ func (c *Cache) BeginSearch(s Semaphore) (endSearch func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	h := c.hintsLocked(s.Family)
-	h.searchers++
+	h.callsSearchingForSlot++
 	return func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		h.searchers--
+		h.callsSearchingForSlot--
 	}
 }
 
@@ -89,8 +89,8 @@ func (c *Cache) AddReleased(family string, slot int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	h := c.hintsLocked(family)
-	if len(h.free) < protocol.MaxFreeSlotsListed && !slices.Contains(h.free, slot) {
-		h.free = append(h.free, slot)
+	if len(h.probablyFreeSlots) < protocol.MaxFreeSlotsListed && !slices.Contains(h.probablyFreeSlots, slot) {
+		h.probablyFreeSlots = append(h.probablyFreeSlots, slot)
 	}
 }
 
@@ -101,16 +101,16 @@ func (c *Cache) Guess(s Semaphore, mayOvertake bool) (slot int, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	h := c.hintsLocked(s.Family)
-	if !mayOvertake && time.Since(h.uncontendedAt) >= c.maxAge {
+	if !mayOvertake && time.Since(h.lastSeenUncontendedAt) >= c.maxAge {
 		return 0, false
 	}
-	for len(h.free) > 0 {
-		last := len(h.free) - 1
-		slot = h.free[last]
-		h.free = h.free[:last]
+	for len(h.probablyFreeSlots) > 0 {
+		last := len(h.probablyFreeSlots) - 1
+		slot = h.probablyFreeSlots[last]
+		h.probablyFreeSlots = h.probablyFreeSlots[:last]
 		// A negative slot comes from a plain lock whose name only looks like that of a permit.
-		if 0 <= slot && slot < s.Permits && !h.requested[slot] {
-			h.requested[slot] = true
+		if 0 <= slot && slot < s.Permits && !h.slotsBeingAcquired[slot] {
+			h.slotsBeingAcquired[slot] = true
 			return slot, true
 		}
 	}
@@ -124,15 +124,15 @@ func (c *Cache) Pick(s Semaphore, free []int) (slot int, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	h := c.hintsLocked(s.Family)
-	free = slices.DeleteFunc(free, func(slot int) bool { return h.requested[slot] })
+	free = slices.DeleteFunc(free, func(slot int) bool { return h.slotsBeingAcquired[slot] })
 	if len(free) == 0 {
 		return 0, false
 	}
 	rand.Shuffle(len(free), func(i, j int) { free[i], free[j] = free[j], free[i] })
 	if s.Permits > protocol.MaxSlotsReadDirectly {
-		h.free = free[1:]
+		h.probablyFreeSlots = free[1:]
 	}
-	h.requested[free[0]] = true
+	h.slotsBeingAcquired[free[0]] = true
 	return free[0], true
 }
 
@@ -140,7 +140,7 @@ func (c *Cache) Pick(s Semaphore, free []int) (slot int, ok bool) {
 func (c *Cache) EndRequest(s Semaphore, slot int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	delete(c.hintsLocked(s.Family).requested, slot)
+	delete(c.hintsLocked(s.Family).slotsBeingAcquired, slot)
 }
 
 // SetContended records whether other clients compete for the free slots. If they do, the remembered slots
@@ -150,9 +150,9 @@ func (c *Cache) SetContended(s Semaphore, contended bool) {
 	defer c.mu.Unlock()
 	h := c.hintsLocked(s.Family)
 	if contended {
-		h.uncontendedAt = time.Time{}
-		h.free = nil
+		h.lastSeenUncontendedAt = time.Time{}
+		h.probablyFreeSlots = nil
 	} else {
-		h.uncontendedAt = time.Now()
+		h.lastSeenUncontendedAt = time.Now()
 	}
 }

@@ -16,7 +16,7 @@ type Receiver interface {
 func (m *Manager) Register(value string, receiver Receiver) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.receivers[value] = receiver
+	m.receiversByLockValue[value] = receiver
 }
 
 // Unregister stops routing the messages about a lock value. If a node later hands a key over under that value, the
@@ -24,7 +24,7 @@ func (m *Manager) Register(value string, receiver Receiver) {
 func (m *Manager) Unregister(value string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	delete(m.receivers, value)
+	delete(m.receiversByLockValue, value)
 }
 
 // dispatch delivers a message from node i, to the waiting calls first and to a registered receiver second. A lock
@@ -34,17 +34,17 @@ func (m *Manager) dispatch(i int, message node.Message) {
 		return
 	}
 	m.mu.Lock()
-	receiver := m.receivers[message.Value]
+	receiver := m.receiversByLockValue[message.Value]
 	m.mu.Unlock()
 	if receiver != nil && receiver.HandleMessage(i, message) {
 		return
 	}
-	m.undo(i, message)
+	m.cleanUpAfterUnwantedMessage(i, message)
 }
 
-// undo cleans up after a message from node i that nobody wants, because it came too late or is about another key.
-// It releases a key that was handed over, or removes the queue entry of a waiter that has left.
-func (m *Manager) undo(i int, message node.Message) {
+// cleanUpAfterUnwantedMessage cleans up after a message from node i that nobody wants, because it came too late or is
+// about another key. It releases a key that was handed over, or removes the queue entry of a waiter that has left.
+func (m *Manager) cleanUpAfterUnwantedMessage(i int, message node.Message) {
 	var req node.Request
 	switch message.Kind {
 	case node.Granted:

@@ -25,8 +25,9 @@ const (
 	// idleTimeout is how long the subscriptions stay open after the last Release.
 	idleTimeout = 3 * time.Second
 
-	// pauseAfterTimeout is how long AwaitReady returns without waiting after one of its waits has timed out.
-	pauseAfterTimeout = 3 * time.Second
+	// skipAwaitReadyAfterTimeoutFor is how long AwaitReady returns without waiting after one of its waits has timed
+	// out.
+	skipAwaitReadyAfterTimeoutFor = 3 * time.Second
 )
 
 // Manager owns the subscriptions of one Locker. It is safe for concurrent use.
@@ -37,36 +38,36 @@ type Manager struct {
 	// waiters stands for the Locker's waiting calls. It sees each message first, and may consume the message.
 	waiters Receiver
 
-	// onMajorityUp is called whenever the number of working subscriptions rises to a majority.
-	onMajorityUp func()
+	// onMajoritySubscribed is called whenever the number of working subscriptions rises to a majority.
+	onMajoritySubscribed func()
 
 	mu        sync.Mutex
 	closed    bool
 	idleTimer *time.Timer
 
-	// unsupported is true once a node has turned out to be unable to send messages.
-	unsupported bool
+	// subscribingUnsupported is true once a node has turned out to be unable to send messages.
+	subscribingUnsupported bool
 
-	// stopFuncs ends the subscriptions, with one function per node. It is nil while there are none.
-	stopFuncs []func()
+	// unsubscribeFuncs ends the subscriptions, with one function per node. It is nil while there are none.
+	unsubscribeFuncs []func()
 
-	// up says for each node whether its subscription works.
-	up []bool
+	// isSubscribedByNode says for each node whether its subscription works.
+	isSubscribedByNode []bool
 
-	// cameUp is closed and replaced whenever a subscription starts to work.
-	cameUp chan struct{}
+	// subscriptionEstablished is closed and replaced whenever a subscription starts to work.
+	subscriptionEstablished chan struct{}
 
-	// lastFailedWait is when AwaitReady last waited a whole node timeout in vain.
-	lastFailedWait time.Time
+	// awaitReadyTimedOutAt is when AwaitReady last waited a whole node timeout in vain.
+	awaitReadyTimedOutAt time.Time
 
-	// receivers maps a value to the Receiver of the messages about it.
-	receivers map[string]Receiver
+	// receiversByLockValue maps a value to the Receiver of the messages about it.
+	receiversByLockValue map[string]Receiver
 
-	// retained counts the calls of Retain that have had no Release yet.
-	retained int
+	// retainCount counts the calls of Retain that have had no Release yet.
+	retainCount int
 
-	// drained is closed by the last Release. It is non-nil only while Close waits for that Release.
-	drained chan struct{}
+	// retainCountReachedZero is closed by the last Release. It is non-nil only while Close waits for that Release.
+	retainCountReachedZero chan struct{}
 }
 
 // NewManager makes a Manager with a new Locker ID. Call SetListeners before any other method.
@@ -74,10 +75,10 @@ func NewManager(group *broadcast.Group) *Manager {
 	var random [8]byte
 	_, _ = rand.Read(random[:]) // crypto/rand.Read never fails.
 	return &Manager{
-		group:     group,
-		lockerID:  base64.RawURLEncoding.EncodeToString(random[:]),
-		cameUp:    make(chan struct{}),
-		receivers: make(map[string]Receiver),
+		group:                   group,
+		lockerID:                base64.RawURLEncoding.EncodeToString(random[:]),
+		subscriptionEstablished: make(chan struct{}),
+		receiversByLockValue:    make(map[string]Receiver),
 	}
 }
 
@@ -86,7 +87,7 @@ func NewManager(group *broadcast.Group) *Manager {
 // their owners need the Manager themselves.
 func (m *Manager) SetListeners(waiters Receiver, onMajorityUp func()) {
 	m.waiters = waiters
-	m.onMajorityUp = onMajorityUp
+	m.onMajoritySubscribed = onMajorityUp
 }
 
 // LockerID returns the random ID of the Locker.
@@ -96,11 +97,11 @@ func (m *Manager) LockerID() string { return m.lockerID }
 func (m *Manager) Retain() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.retained++
+	m.retainCount++
 	if m.idleTimer != nil {
 		m.idleTimer.Stop()
 	}
-	if m.stopFuncs == nil && !m.closed && !m.unsupported {
+	if m.unsubscribeFuncs == nil && !m.closed && !m.subscribingUnsupported {
 		m.subscribeLocked()
 	}
 }
@@ -109,15 +110,15 @@ func (m *Manager) Retain() {
 func (m *Manager) Release() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.retained--
-	if m.retained > 0 {
+	m.retainCount--
+	if m.retainCount > 0 {
 		return
 	}
-	if m.drained != nil {
-		close(m.drained)
-		m.drained = nil
+	if m.retainCountReachedZero != nil {
+		close(m.retainCountReachedZero)
+		m.retainCountReachedZero = nil
 	}
-	if m.closed || m.stopFuncs == nil {
+	if m.closed || m.unsubscribeFuncs == nil {
 		return
 	}
 	if m.idleTimer == nil {
@@ -136,8 +137,8 @@ func (m *Manager) Close(ctx context.Context) {
 		m.idleTimer.Stop()
 	}
 	drained := make(chan struct{})
-	if m.retained > 0 {
-		m.drained = drained
+	if m.retainCount > 0 {
+		m.retainCountReachedZero = drained
 	} else {
 		close(drained)
 	}
@@ -156,52 +157,52 @@ func (m *Manager) Close(ctx context.Context) {
 func (m *Manager) subscribeLocked() {
 	// Each set of subscriptions gets a new slice, because the end of an old one may be reported late.
 	up := make([]bool, m.group.Size())
-	m.up = up
+	m.isSubscribedByNode = up
 	for i, n := range m.group.Nodes {
 		listener, ok := n.(node.Listener)
 		if !ok {
 			continue
 		}
 		onMessage := func(message node.Message) { m.dispatch(i, message) }
-		onStateChange := func(isUp bool) { m.recordState(up, i, isUp) }
+		onStateChange := func(isUp bool) { m.recordSubscriptionState(up, i, isUp) }
 		stop, ok := listener.Listen(m.lockerID, onMessage, onStateChange)
 		if ok {
-			m.stopFuncs = append(m.stopFuncs, stop)
+			m.unsubscribeFuncs = append(m.unsubscribeFuncs, stop)
 		}
 	}
-	m.unsupported = len(m.stopFuncs) < m.group.Size()
-	if m.unsupported {
+	m.subscribingUnsupported = len(m.unsubscribeFuncs) < m.group.Size()
+	if m.subscribingUnsupported {
 		m.unsubscribeLocked()
 	}
 }
 
 func (m *Manager) unsubscribeLocked() {
-	for _, stop := range m.stopFuncs {
+	for _, stop := range m.unsubscribeFuncs {
 		stop()
 	}
-	m.stopFuncs = nil
+	m.unsubscribeFuncs = nil
 }
 
 func (m *Manager) unsubscribeIfIdle() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.retained == 0 {
+	if m.retainCount == 0 {
 		m.unsubscribeLocked()
 	}
 }
 
-// recordState stores in up whether the subscription on node i works.
-func (m *Manager) recordState(up []bool, i int, isUp bool) {
+// recordSubscriptionState stores in up whether the subscription on node i works.
+func (m *Manager) recordSubscriptionState(up []bool, i int, isUp bool) {
 	m.mu.Lock()
 	up[i] = isUp
 	if isUp {
-		close(m.cameUp)
-		m.cameUp = make(chan struct{})
+		close(m.subscriptionEstablished)
+		m.subscriptionEstablished = make(chan struct{})
 	}
 	becameMajority := isUp && broadcast.Count(up, isTrue) == m.group.Majority()
 	m.mu.Unlock()
 	if becameMajority {
-		m.onMajorityUp()
+		m.onMajoritySubscribed()
 	}
 }
 
@@ -211,14 +212,14 @@ func isTrue(b *bool) bool { return *b }
 func (m *Manager) Subscribed() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.stopFuncs != nil
+	return m.unsubscribeFuncs != nil
 }
 
 // Ready reports whether the subscriptions on a majority of the nodes work.
 func (m *Manager) Ready() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.stopFuncs != nil && broadcast.IsMajority(m.up, isTrue)
+	return m.unsubscribeFuncs != nil && broadcast.IsMajority(m.isSubscribedByNode, isTrue)
 }
 
 // AwaitReady waits until Ready is true, for at most maxWait and at most a node timeout. If the result is false,
@@ -229,10 +230,11 @@ func (m *Manager) AwaitReady(ctx context.Context, maxWait time.Duration) bool {
 	var timeout <-chan time.Time
 	for {
 		m.mu.Lock()
-		failedRecently := !m.lastFailedWait.IsZero() && time.Since(m.lastFailedWait) < pauseAfterTimeout
-		subscribed := m.stopFuncs != nil
-		majorityUp := broadcast.IsMajority(m.up, isTrue)
-		cameUp := m.cameUp
+		failedRecently := !m.awaitReadyTimedOutAt.IsZero() &&
+			time.Since(m.awaitReadyTimedOutAt) < skipAwaitReadyAfterTimeoutFor
+		subscribed := m.unsubscribeFuncs != nil
+		majorityUp := broadcast.IsMajority(m.isSubscribedByNode, isTrue)
+		cameUp := m.subscriptionEstablished
 		m.mu.Unlock()
 
 		switch {
@@ -249,7 +251,7 @@ func (m *Manager) AwaitReady(ctx context.Context, maxWait time.Duration) bool {
 		err := m.group.AwaitUntil(ctx, cameUp, timeout)
 		if err == errs.ErrWaitOver && maxWait >= nodeTimeout {
 			m.mu.Lock()
-			m.lastFailedWait = time.Now()
+			m.awaitReadyTimedOutAt = time.Now()
 			m.mu.Unlock()
 		}
 		if err != nil {

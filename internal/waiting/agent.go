@@ -19,11 +19,11 @@ type agent struct {
 	// callCount is the number of calls that are waiting for this lock or semaphore, or trying to acquire it.
 	callCount int
 
-	// writers holds the waiting entries of all calls other than readers.
-	writers localQueue
-	// readers holds the waiting entries of readers. In a single queue, a writer behind many readers
+	// nonReaderQueue holds the waiting entries of all calls other than readers.
+	nonReaderQueue localQueue
+	// readerQueue holds the waiting entries of readers. In a single queue, a writer behind many readers
 	// would not be stored on the nodes, and so could not keep later readers out.
-	readers localQueue
+	readerQueue localQueue
 	// yieldedEntries holds the entries that sets (calls for several locks or permits) have taken out of the queue
 	// for a while, to let other waiters go first.
 	yieldedEntries []*queueEntry
@@ -31,35 +31,36 @@ type agent struct {
 	// still handed over to one of them, another call can use the key.
 	departedEntries []*queueEntry
 
-	// views holds the free slots and the other waiters that each node last reported, indexed by node.
-	views nodeview.Views
+	// viewsByNode holds the free slots and the other waiters that each node last reported, indexed by node.
+	viewsByNode nodeview.Views
 	// hasUnassignedSlot is true if a slot was still free on a majority of the nodes after the agent last woke the
 	// calls that could acquire.
 	hasUnassignedSlot bool
-	// freeAfterLastPoll lists the slots that the last poll found free and that no local call was given.
-	freeAfterLastPoll []int
+	// unassignedSlotsAfterLastPoll lists the slots that the last poll found free and that no local call was given.
+	unassignedSlotsAfterLastPoll []int
 	// stalledWaiter tracks another Locker's waiter that is first for a free slot but does not take the slot.
 	stalledWaiter stalledWaiter
 	// firstInLineSetEntry is the entry of the set (a call for several locks or permits) that was last found first in line.
 	// No other entry in the local queues is marked as having slots available.
 	firstInLineSetEntry *queueEntry
 
-	// attemptedSlots has the slots that local calls recently tried to acquire. Each value is the number of the
-	// last poll that started before the attempt ended. Polls up to that number may wrongly report the slot as
+	// lastStalePollByAttemptedSlot has the slots that local calls recently tried to acquire. Each value is the number
+	// of the last poll that started before the attempt ended. Polls up to that number may wrongly report the slot as
 	// free.
-	attemptedSlots map[int]int
-	// readerAttempts is the number of local readers whose attempt is in progress.
-	readerAttempts int
-	// consecutiveLosses counts the failed attempts to acquire in a row. It is reset when a call leaves during its
-	// attempt, which usually means that the call got the lock.
-	consecutiveLosses int
+	lastStalePollByAttemptedSlot map[int]int
+	// readerAttemptsInProgress is the number of local readers whose attempt is in progress.
+	readerAttemptsInProgress int
+	// consecutiveFailedAttempts counts the failed attempts to acquire in a row. It is reset when a call leaves during
+	// its attempt, which usually means that the call got the lock.
+	consecutiveFailedAttempts int
 
-	// designatedAt maps a waiter's ID to the time at which this Locker chose that waiter to receive a permit.
-	designatedAt map[string]time.Time
-	// lastCallTimeout is when a call last gave up because its deadline had passed.
-	lastCallTimeout time.Time
-	// lastPermitRelease is when this Locker last released a permit of the semaphore.
-	lastPermitRelease time.Time
+	// chosenAsSuccessorAtByWaiterID maps a waiter's ID to the time at which this Locker chose that waiter to receive
+	// a permit.
+	chosenAsSuccessorAtByWaiterID map[string]time.Time
+	// lastCallTimedOutAt is when a call last gave up because its deadline had passed.
+	lastCallTimedOutAt time.Time
+	// lastPermitReleasedAt is when this Locker last released a permit of the semaphore.
+	lastPermitReleasedAt time.Time
 	// pendingGrants holds the keys that were handed over to this Locker and are not yet given to a call or
 	// released.
 	pendingGrants []*trackedGrant
@@ -81,25 +82,25 @@ const (
 )
 
 const (
-	// attemptInProgress marks a slot in agent.attemptedSlots that a call is still trying to acquire. It is larger
-	// than every poll number, so the slot counts as taken whatever a poll reports.
+	// attemptInProgress marks a slot in agent.lastStalePollByAttemptedSlot that a call is still trying to acquire. It
+	// is larger than every poll number, so the slot counts as taken whatever a poll reports.
 	attemptInProgress = math.MaxInt
 	// maxEntriesOnNodesPerQueue is how many waiting writers, and how many waiting readers, an agent stores on the
 	// nodes while no slot is free.
 	maxEntriesOnNodesPerQueue = 32
-	// maxLossesWithoutBackOff is how many rounds in a row may be lost to ordinary races. After more
+	// maxFailedAttemptsWithoutBackOff is how many rounds in a row may be lost to ordinary races. After more
 	// losses the agent pauses before each poll, because the nodes may be reporting a slot as free that
 	// they then refuse.
-	maxLossesWithoutBackOff = 4
+	maxFailedAttemptsWithoutBackOff = 4
 )
 
 func newAgent(m *Machine, topic Topic) *agent {
 	a := &agent{
-		machine:        m,
-		topic:          topic,
-		views:          make(nodeview.Views, m.cfg.Nodes),
-		attemptedSlots: make(map[int]int),
-		designatedAt:   make(map[string]time.Time),
+		machine:                       m,
+		topic:                         topic,
+		viewsByNode:                   make(nodeview.Views, m.cfg.Nodes),
+		lastStalePollByAttemptedSlot:  make(map[int]int),
+		chosenAsSuccessorAtByWaiterID: make(map[string]time.Time),
 	}
 	a.pollTimer.Fire = a.requestPoll
 	return a
@@ -111,13 +112,15 @@ func (a *agent) now() time.Time { return a.machine.now }
 // localQueueFor returns the local queue in which an entry waits: the readers' or the writers'.
 func (a *agent) localQueueFor(entry *queueEntry) *localQueue {
 	if entry.isReader() {
-		return &a.readers
+		return &a.readerQueue
 	}
-	return &a.writers
+	return &a.nonReaderQueue
 }
 
 // localQueues returns the writers' and the readers' local queue.
-func (a *agent) localQueues() [2]*localQueue { return [2]*localQueue{&a.writers, &a.readers} }
+func (a *agent) localQueues() [2]*localQueue {
+	return [2]*localQueue{&a.nonReaderQueue, &a.readerQueue}
+}
 
 // addCall creates the queue entry for a call that starts to wait, and adds the entry to a local queue.
 func (a *agent) addCall(c *Call, value string) *queueEntry {
@@ -129,11 +132,11 @@ func (a *agent) addCall(c *Call, value string) *queueEntry {
 	}
 	entry := &queueEntry{call: c, agent: a, createdAt: a.now()}
 	entry.setValue(value)
-	a.machine.entriesByStem[protocol.Stem(value)] = entry
+	a.machine.entriesByValuePrefix[protocol.Stem(value)] = entry
 	a.callCount++
 	a.enqueueLocally(entry)
 	a.notifyIfBlocked(entry)
-	a.pollIfFewStored()
+	a.pollIfTooFewEntriesOnNodes()
 	return entry
 }
 
@@ -141,7 +144,7 @@ func (a *agent) addCall(c *Call, value string) *queueEntry {
 // poll has succeeded. Older polls may have missed waiters of other Lockers that arrived earlier.
 func (a *agent) enqueueLocally(entry *queueEntry) {
 	a.localQueueFor(entry).insert(entry)
-	entry.polled = false
+	entry.coveredBySuccessfulPoll = false
 	entry.pollsStartedAtEnqueue = a.pollsStarted
 	entry.availability = noneAvailable
 	a.unpolledEntries = append(a.unpolledEntries, entry)
@@ -155,20 +158,21 @@ func (a *agent) dequeueLocally(entry *queueEntry) {
 	}
 }
 
-// pollIfFewStored polls at once if the nodes store too few of the waiting entries. The poll stores more. Otherwise
-// the stored entries could all be served before the next poll completes.
-func (a *agent) pollIfFewStored() {
+// pollIfTooFewEntriesOnNodes polls at once if the nodes store too few of the waiting entries. The poll stores more.
+// Otherwise the stored entries could all be served before the next poll completes.
+func (a *agent) pollIfTooFewEntriesOnNodes() {
 	// Four writers are enough: a lock serves one per round trip, and a busy semaphore polls often anyway.
 	const minWriters = 4
 	const minReaders = maxEntriesOnNodesPerQueue / 2
-	if !a.firstAreStored(&a.writers, minWriters) || !a.firstAreStored(&a.readers, minReaders) {
+	if !a.firstEntriesAreStoredOnNodes(&a.nonReaderQueue, minWriters) ||
+		!a.firstEntriesAreStoredOnNodes(&a.readerQueue, minReaders) {
 		a.pollNow()
 	}
 }
 
-// firstAreStored reports whether the nodes store the first n entries of a local queue. Entries that
+// firstEntriesAreStoredOnNodes reports whether the nodes store the first n entries of a local queue. Entries that
 // storableEntries skips do not count.
-func (a *agent) firstAreStored(queue *localQueue, n int) bool {
+func (a *agent) firstEntriesAreStoredOnNodes(queue *localQueue, n int) bool {
 	for entry := range a.storableEntries(queue, n) {
 		if !entry.storedOnNodes {
 			return false
@@ -182,52 +186,55 @@ func (a *agent) firstAreStored(queue *localQueue, n int) bool {
 func (a *agent) beginAttempt(entry *queueEntry, slot int) {
 	a.dequeueLocally(entry)
 	entry.attemptedSlot = slot
-	for i := range a.views {
-		a.views[i].MarkTaken(slot, entry.isReader())
+	for i := range a.viewsByNode {
+		a.viewsByNode[i].MarkTaken(slot, entry.isReader())
 	}
 	if entry.isReader() {
-		a.readerAttempts++
+		a.readerAttemptsInProgress++
 	} else {
-		a.attemptedSlots[slot] = attemptInProgress
+		a.lastStalePollByAttemptedSlot[slot] = attemptInProgress
 	}
 }
 
 // endAttempt records that the attempt of an entry's call is over, whether won or lost.
 func (a *agent) endAttempt(entry *queueEntry) {
 	if entry.isReader() {
-		a.readerAttempts--
+		a.readerAttemptsInProgress--
 	} else {
-		a.attemptedSlots[entry.attemptedSlot] = a.pollsStarted
+		a.lastStalePollByAttemptedSlot[entry.attemptedSlot] = a.pollsStarted
 	}
 }
 
 // isAttemptingSlot reports whether a local call other than a reader is trying to acquire the slot.
 func (a *agent) isAttemptingSlot(slot int) bool {
-	return a.attemptedSlots[slot] == attemptInProgress || a.attemptedSlots[nodeview.AllSlots] == attemptInProgress
+	return a.lastStalePollByAttemptedSlot[slot] == attemptInProgress ||
+		a.lastStalePollByAttemptedSlot[nodeview.AllSlots] == attemptInProgress
 }
 
-// requeueAfterLoss returns an entry to its local queue after a failed attempt, and schedules a poll.
-func (a *agent) requeueAfterLoss(entry *queueEntry) {
+// requeueAfterFailedAttempt returns an entry to its local queue after a failed attempt, and schedules a poll.
+func (a *agent) requeueAfterFailedAttempt(entry *queueEntry) {
 	a.endAttempt(entry)
 	a.enqueueLocally(entry)
 	entry.removalCanWait = false
-	a.consecutiveLosses++
-	a.pollWithin(a.backOff(a.consecutiveLosses - maxLossesWithoutBackOff))
+	a.consecutiveFailedAttempts++
+	a.pollWithin(a.backOffDelay(a.consecutiveFailedAttempts - maxFailedAttemptsWithoutBackOff))
 }
 
 // isBackingOff reports whether the agent has lost so many rounds in a row that it pauses before polls.
-func (a *agent) isBackingOff() bool { return a.consecutiveLosses > maxLossesWithoutBackOff }
+func (a *agent) isBackingOff() bool {
+	return a.consecutiveFailedAttempts > maxFailedAttemptsWithoutBackOff
+}
 
-// backOff returns the pause after the given number of consecutive failures, or 0 if there were none.
-func (a *agent) backOff(failures int) time.Duration {
+// backOffDelay returns the pause after the given number of consecutive failures, or 0 if there were none.
+func (a *agent) backOffDelay(failures int) time.Duration {
 	if failures < 1 {
 		return 0
 	}
 	return min(2*time.Millisecond<<min(failures, 10), a.machine.cfg.Heartbeat/4)
 }
 
-// gracePeriod returns the length of a few round trips: the time within which a request or message
+// propagationGracePeriod returns the length of a few round trips: the time within which a request or message
 // that one node has seen should have reached all nodes. All short delays of an agent derive from it.
-func (a *agent) gracePeriod() time.Duration {
+func (a *agent) propagationGracePeriod() time.Duration {
 	return min(max(4*a.roundTrip, 20*time.Millisecond), a.machine.cfg.NodeTimeout)
 }

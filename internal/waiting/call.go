@@ -53,9 +53,9 @@ type Call struct {
 	// notifiedBlocked is true once the call has been told that it has to wait (the wake-up Blocked).
 	notifiedBlocked bool
 
-	// reservationLength is how long a call for several locks or permits may next keep other waiters from those
+	// nextReservationDuration is how long a call for several locks or permits may next keep other waiters from those
 	// that are free, while it waits for the rest.
-	reservationLength time.Duration
+	nextReservationDuration time.Duration
 	// reservationTimer fires when a call for several locks or permits must stop keeping others from the free ones.
 	// It also ends the pause after which the call queues again.
 	reservationTimer timerheap.Timer
@@ -153,7 +153,7 @@ const (
 // Obstacle returns why the call waits, and each node's reply to the poll that showed the reason.
 func (c *Call) Obstacle() (Obstacle, []node.Reply) {
 	for _, entry := range c.entries {
-		if obstacle := entry.obstacle(); obstacle != NoKnownObstacle {
+		if obstacle := entry.reasonBlocked(); obstacle != NoKnownObstacle {
 			return obstacle, slices.Clone(entry.agent.lastDecidedPoll.replies)
 		}
 	}
@@ -170,11 +170,12 @@ func (c *Call) FirstPollInFlight() bool {
 // entry joined its local queue.
 func (e *queueEntry) firstPollInFlight() bool {
 	a := e.agent
-	return e.inLocalQueue() && !e.polled && a.pollState == pollInFlight && a.pollsStarted > e.pollsStartedAtEnqueue
+	return e.inLocalQueue() && !e.coveredBySuccessfulPoll && a.pollState == pollInFlight &&
+		a.pollsStarted > e.pollsStartedAtEnqueue
 }
 
-// obstacle returns why the entry's call cannot acquire the lock or permits that the entry waits for.
-func (e *queueEntry) obstacle() Obstacle {
+// reasonBlocked returns why the entry's call cannot acquire the lock or permits that the entry waits for.
+func (e *queueEntry) reasonBlocked() Obstacle {
 	a := e.agent
 	switch {
 	case a.state == agentLostQuorum:
@@ -183,7 +184,7 @@ func (e *queueEntry) obstacle() Obstacle {
 		return NoKnownObstacle
 	case e.availability == fullyAvailable:
 		return NoKnownObstacle // The entry belongs to a set that is blocked at another topic.
-	case !e.polled && !a.firstEntryIsBlocked():
+	case !e.coveredBySuccessfulPoll && !a.firstEntryIsBlocked():
 		return NoKnownObstacle
 	case a.hasUnassignedSlot:
 		return OthersFirst
@@ -194,9 +195,9 @@ func (e *queueEntry) obstacle() Obstacle {
 // firstEntryIsBlocked reports whether the first local writer or reader still waits after a poll. A
 // new entry behind that one is then known to be blocked without a poll of its own.
 func (a *agent) firstEntryIsBlocked() bool {
-	writer := a.writers.first()
-	reader := a.readers.first()
-	return writer != nil && writer.polled || reader != nil && reader.polled
+	writer := a.nonReaderQueue.first()
+	reader := a.readerQueue.first()
+	return writer != nil && writer.coveredBySuccessfulPoll || reader != nil && reader.coveredBySuccessfulPoll
 }
 
 // notifyIfBlocked tells the call of each entry that it has to wait, if the reason is known. Each call is told only
@@ -204,7 +205,7 @@ func (a *agent) firstEntryIsBlocked() bool {
 func (a *agent) notifyIfBlocked(entries ...*queueEntry) {
 	for _, entry := range entries {
 		c := entry.call
-		if !c.notifiedBlocked && entry.inLocalQueue() && entry.obstacle() != NoKnownObstacle {
+		if !c.notifiedBlocked && entry.inLocalQueue() && entry.reasonBlocked() != NoKnownObstacle {
 			c.notifiedBlocked = true
 			a.machine.emitWakeup(Wakeup{Call: c, Reason: Blocked})
 		}

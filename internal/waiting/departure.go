@@ -12,7 +12,7 @@ import (
 func (a *agent) removeDeparted(entry *queueEntry, wasAttempting bool) {
 	if wasAttempting {
 		a.endAttempt(entry)
-		a.consecutiveLosses = 0
+		a.consecutiveFailedAttempts = 0
 	}
 	a.dequeueLocally(entry)
 	a.forgetYielded(entry)
@@ -21,21 +21,21 @@ func (a *agent) removeDeparted(entry *queueEntry, wasAttempting bool) {
 	a.departedEntries = append(a.departedEntries, entry)
 
 	if entry.call.deadlinePassed(a.now()) {
-		a.lastCallTimeout = a.now()
+		a.lastCallTimedOutAt = a.now()
 	}
 	urgent := a.departureNeedsPoll(entry, wasAttempting)
-	a.scheduleRemoval(entry)
+	a.scheduleRemovalFromNodes(entry)
 	switch {
 	case a.callCount == 0 && (urgent || a.machine.closed):
 		a.shutDownBy(a.now())
 	case a.callCount == 0:
-		a.shutDownBy(a.now().Add(a.gracePeriod()))
+		a.shutDownBy(a.now().Add(a.propagationGracePeriod()))
 	case urgent && wasAttempting:
-		a.pollSoon()
-	case urgent || entry.isReader() && a.readerAttempts == 0:
+		a.pollNowOrAfterHandOverBurst()
+	case urgent || entry.isReader() && a.readerAttemptsInProgress == 0:
 		a.pollNow()
 	default:
-		a.pollIfFewStored()
+		a.pollIfTooFewEntriesOnNodes()
 	}
 }
 
@@ -54,25 +54,25 @@ func (a *agent) departureNeedsPoll(entry *queueEntry, wasAttempting bool) bool {
 		return wasAttempting && a.callCount > 0
 	case entry.call.deadlinePassed(a.now()) && a.callCount > 0 && !wasAttempting:
 		// The entry expires on the nodes by itself. A poll helps only if the next call could acquire now.
-		return a.hasUnassignedSlot || a.views.AnyHeldByReaders()
+		return a.hasUnassignedSlot || a.viewsByNode.AnyHeldByReaders()
 	}
 	return true
 }
 
-// scheduleRemoval makes the next poll remove an entry from the nodes, if the entry is stored there.
-func (a *agent) scheduleRemoval(entry *queueEntry) {
+// scheduleRemovalFromNodes makes the next poll remove an entry from the nodes, if the entry is stored there.
+func (a *agent) scheduleRemovalFromNodes(entry *queueEntry) {
 	if entry.storedOnNodes {
 		entry.storedOnNodes = false
-		a.pendingRemovals = append(a.pendingRemovals, entry.waiterID)
+		a.waiterIDsToRemove = append(a.waiterIDsToRemove, entry.waiterID)
 	}
 }
 
-// repeatRemoval schedules a poll that removes a waiter's entry again, because a node still has the entry.
-func (a *agent) repeatRemoval(waiterID string) {
-	if !slices.Contains(a.pendingRemovals, waiterID) {
-		a.pendingRemovals = append(a.pendingRemovals, waiterID)
+// repeatRemovalFromNodes schedules a poll that removes a waiter's entry again, because a node still has the entry.
+func (a *agent) repeatRemovalFromNodes(waiterID string) {
+	if !slices.Contains(a.waiterIDsToRemove, waiterID) {
+		a.waiterIDsToRemove = append(a.waiterIDsToRemove, waiterID)
 	}
-	a.pollWithin(a.gracePeriod())
+	a.pollWithin(a.propagationGracePeriod())
 }
 
 // shutDownBy cleans up an agent that has no waiting calls left. If the nodes still store its entries, a poll to
@@ -82,7 +82,7 @@ func (a *agent) shutDownBy(deadline time.Time) {
 	for a.machine.closed && len(a.pendingGrants) > 0 {
 		a.returnGrant(a.pendingGrants[0])
 	}
-	if len(a.pendingRemovals) > 0 {
+	if len(a.waiterIDsToRemove) > 0 {
 		a.pollBy(deadline)
 	} else if a.pollState == pollIdle && a.outstandingReplies == 0 && len(a.pendingGrants) == 0 {
 		a.machine.timers.Stop(&a.pollTimer)
@@ -94,7 +94,7 @@ func (a *agent) shutDownBy(deadline time.Time) {
 // forgetDepartedUpTo drops the entries of the calls that departed at or before the cutoff.
 func (a *agent) forgetDepartedUpTo(cutoff time.Time) {
 	for len(a.departedEntries) > 0 && !a.departedEntries[0].departedAt.After(cutoff) {
-		delete(a.machine.entriesByStem, protocol.Stem(a.departedEntries[0].value))
+		delete(a.machine.entriesByValuePrefix, protocol.Stem(a.departedEntries[0].value))
 		a.departedEntries[0] = nil
 		a.departedEntries = a.departedEntries[1:]
 	}

@@ -33,9 +33,9 @@ type queueEntry struct {
 	storedTicket uint64
 	// pollsStartedAtEnqueue is how many polls the agent had started when the entry joined its local queue.
 	pollsStartedAtEnqueue int
-	// polled is true once a majority has replied to a poll that started after the entry last joined its local
-	// queue. Until then the entry's call is not told to try for the lock.
-	polled bool
+	// coveredBySuccessfulPoll is true once a majority has replied to a poll that started after the entry last joined
+	// its local queue. Until then the entry's call is not told to try for the lock.
+	coveredBySuccessfulPoll bool
 
 	// tokenFloor is the highest fencing token found by the first successful poll after the call began.
 	// A permit that is handed to the call must have a higher token (R15).

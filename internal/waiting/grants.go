@@ -55,9 +55,9 @@ type NodeGrant struct {
 	validFrom time.Time
 	// nodeMicros is the node's time at the hand-over, in µs.
 	nodeMicros uint64
-	// rivalTicket is the ticket (arrival time) of the node's first waiter from another Locker, or 0 if there is
-	// none.
-	rivalTicket uint64
+	// otherLockersFirstTicket is the ticket (arrival time) of the node's first waiter from another Locker, or 0 if
+	// there is none.
+	otherLockersFirstTicket uint64
 }
 
 // trackedGrant tracks a key that was handed over to this Locker, from the first report of a node until the key is
@@ -78,7 +78,7 @@ type trackedGrant struct {
 // that key was already used or released, or belongs to another lock or semaphore. The value then either belongs to
 // a held lock or must be released on that node.
 func (a *agent) handleGrantMessage(i int, addressee *queueEntry, msg node.Message) bool {
-	grant := a.pendingGrantFor(addressee, node.Entry{Key: msg.Key, Value: msg.Value})
+	grant := a.findOrCreatePendingGrant(addressee, node.Entry{Key: msg.Key, Value: msg.Value})
 	if grant == nil {
 		if known := addressee.grantsByValue[msg.Value]; known == nil || known.returned {
 			a.machine.pollAfterStrayGrant(msg.Key)
@@ -95,12 +95,12 @@ func (a *agent) handleGrantMessage(i int, addressee *queueEntry, msg node.Messag
 		EntryCreated: addressee.createdAt,
 	}
 	grant.Nodes[i] = NodeGrant{
-		MessageReceived: true,
-		Token:           msg.Token,
-		Next:            msg.Next,
-		validFrom:       a.machine.nodeClocks.ValidFrom(a.now(), a.views[i].Clock, handOver),
-		nodeMicros:      msg.At,
-		rivalTicket:     msg.Rival,
+		MessageReceived:         true,
+		Token:                   msg.Token,
+		Next:                    msg.Next,
+		validFrom:               a.machine.nodeClocks.ValidFrom(a.now(), a.viewsByNode[i].Clock, handOver),
+		nodeMicros:              msg.At,
+		otherLockersFirstTicket: msg.Rival,
 	}
 	if grant.messageCount() >= a.machine.majority() || a.machine.closed {
 		a.deliverOrReturnGrant(grant)
@@ -123,7 +123,7 @@ func (m *Machine) pollAfterStrayGrant(key string) {
 	}
 	for _, topic := range topics {
 		if m.HasWaiters(topic) {
-			m.agents[topic].pollSoon()
+			m.agents[topic].pollNowOrAfterHandOverBurst()
 		}
 	}
 }
@@ -132,11 +132,11 @@ func (m *Machine) pollAfterStrayGrant(key string) {
 // messages about those hand-overs may still be in transit, or may be lost.
 func (a *agent) recordGrantsFoundByPoll(i int, found []node.Entry) {
 	for _, handed := range found {
-		addressee := a.machine.entriesByStem[protocol.Stem(handed.Value)]
+		addressee := a.machine.entriesByValuePrefix[protocol.Stem(handed.Value)]
 		if addressee == nil || addressee.agent != a {
 			continue
 		}
-		if grant := a.pendingGrantFor(addressee, handed); grant != nil {
+		if grant := a.findOrCreatePendingGrant(addressee, handed); grant != nil {
 			grant.Nodes[i].foundByPoll = true
 		}
 	}
@@ -153,10 +153,10 @@ func (e *queueEntry) handleSuccessorMessage(i int, msg node.Message) bool {
 	return true
 }
 
-// pendingGrantFor returns the record of a handed-over key and value, and creates the record on first use. The
+// findOrCreatePendingGrant returns the record of a handed-over key and value, and creates the record on first use. The
 // result is nil if the key was already used or released, or is not the expected key. A wrong key can come from
 // older clients, which use one queue for the names "x" and "{x}" and may hand over either.
-func (a *agent) pendingGrantFor(addressee *queueEntry, handed node.Entry) *trackedGrant {
+func (a *agent) findOrCreatePendingGrant(addressee *queueEntry, handed node.Entry) *trackedGrant {
 	if grant := addressee.grantsByValue[handed.Value]; grant != nil {
 		if grant.settled || grant.Key != handed.Key {
 			return nil
@@ -185,9 +185,9 @@ func (a *agent) pendingGrantFor(addressee *queueEntry, handed node.Entry) *track
 // nodes rarely disagree. A short wait would give back many keys whose messages are merely delayed by the load.
 func (a *agent) grantMajorityTimeout() time.Duration {
 	if a.handOversMayOverlap() {
-		return min(2*a.gracePeriod(), a.machine.cfg.NodeTimeout)
+		return min(2*a.propagationGracePeriod(), a.machine.cfg.NodeTimeout)
 	}
-	return a.gracePeriod()
+	return a.propagationGracePeriod()
 }
 
 // messageCount returns the number of nodes whose message about the grant has arrived.
@@ -227,7 +227,7 @@ func (a *agent) deliverOrReturnGrant(grant *trackedGrant) {
 	if len(validFrom) >= majority {
 		slices.SortFunc(validFrom, time.Time.Compare)
 		grant.ValidFrom = validFrom[len(validFrom)-majority]
-		grant.UsableUnchanged = !grant.ValidFrom.IsZero() && a.isUsableUnchanged(grant, recipient)
+		grant.UsableUnchanged = !grant.ValidFrom.IsZero() && a.grantFitsRecipientWithoutRewrite(grant, recipient)
 	}
 
 	// A hand-over removes this Locker's first entry from the nodes, but a concurrent poll may have stored the
@@ -235,7 +235,7 @@ func (a *agent) deliverOrReturnGrant(grant *trackedGrant) {
 	// to the entry, and the key is then given to the next call or passed on.
 	leftoverIsHarmless := a.topic.isLock() && a.callCount > 1
 	recipient.removalCanWait = leftoverIsHarmless || !a.pollMayHaveRestoredEntry(grant)
-	a.settleGrant(grant)
+	a.markGrantSettledAndStopTracking(grant)
 
 	slot := nodeview.AllSlots
 	if !a.topic.isLock() {
@@ -243,14 +243,15 @@ func (a *agent) deliverOrReturnGrant(grant *trackedGrant) {
 	}
 	a.machine.wakeForAttempt(Wakeup{Call: recipient.call, Reason: Handed, Grant: &grant.Grant}, slot)
 	if grant.addressee.inLocalQueue() && !recipient.storedOnNodes {
-		a.pollSoon() // The hand-over removed the entry of a call that still waits, and a poll restores the entry.
+		// The hand-over removed the entry of a call that still waits, and a poll restores the entry.
+		a.pollNowOrAfterHandOverBurst()
 	}
 }
 
 // pollMayHaveRestoredEntry reports whether a poll may have put back the queue entry that the hand-over removed.
 func (a *agent) pollMayHaveRestoredEntry(grant *trackedGrant) bool {
 	for i, n := range grant.Nodes {
-		if n.MessageReceived && a.views[i].Clock.NodeMicros >= n.nodeMicros {
+		if n.MessageReceived && a.viewsByNode[i].Clock.NodeMicros >= n.nodeMicros {
 			return true
 		}
 	}
@@ -259,7 +260,7 @@ func (a *agent) pollMayHaveRestoredEntry(grant *trackedGrant) bool {
 
 // returnGrant asks the owner of the Machine to release a grant or to hand the key to the next waiter.
 func (a *agent) returnGrant(grant *trackedGrant) {
-	a.settleGrant(grant)
+	a.markGrantSettledAndStopTracking(grant)
 	grant.returned = true
 
 	// A key is not passed on while a local call tries to acquire the key. The key would come back for the
@@ -268,28 +269,30 @@ func (a *agent) returnGrant(grant *trackedGrant) {
 	passOn := grant.messageCount() >= a.machine.majority() && !a.isAttemptingSlot(slot)
 	returned := Return{Topic: a.topic, Grant: &grant.Grant, PassOn: passOn}
 	if passOn && a.handOversMayOverlap() {
-		returned.Next = a.designateSuccessor(a.firstEntryOfEachLocker(a.views.Newest(), slot))
+		returned.Next = a.designateSuccessor(a.firstEntryOfEachLocker(a.viewsByNode.Newest(), slot))
 	}
 	a.machine.pendingEffects.Returns = append(a.machine.pendingEffects.Returns, returned)
 	if a.callCount > 0 {
-		a.pollSoon() // The hand-over removed one of the agent's entries, and a poll restores the entry.
+		// The hand-over removed one of the agent's entries, and a poll restores the entry.
+		a.pollNowOrAfterHandOverBurst()
 	} else {
-		a.shutDownBy(a.now().Add(a.gracePeriod()))
+		a.shutDownBy(a.now().Add(a.propagationGracePeriod()))
 	}
 }
 
-// settleGrant marks a handed-over key as used, so that no later message can give the key to another call.
-func (a *agent) settleGrant(grant *trackedGrant) {
+// markGrantSettledAndStopTracking marks a handed-over key as used, so that no later message can give the key to
+// another call.
+func (a *agent) markGrantSettledAndStopTracking(grant *trackedGrant) {
 	grant.settled = true
 	a.machine.timers.Stop(&grant.majorityTimer)
 	a.pendingGrants = slices.DeleteFunc(a.pendingGrants, func(other *trackedGrant) bool { return other == grant })
 
 	entry := grant.addressee
-	delete(a.designatedAt, entry.waiterID)
+	delete(a.chosenAsSuccessorAtByWaiterID, entry.waiterID)
 	if grant.Value == entry.value {
 		// Older clients hand over the entry's own value instead of deriving a new one. A value may be used
 		// only once (R1), so the entry continues with a new suffix.
-		a.scheduleRemoval(entry)
+		a.scheduleRemovalFromNodes(entry)
 		afterSuffix := entry.value[protocol.StemLength+protocol.SuffixLength:]
 		entry.setValue(protocol.Stem(entry.value) + a.machine.cfg.NewSuffix() + afterSuffix)
 	}

@@ -88,9 +88,9 @@ type Machine struct {
 	arrivalCount int
 	// agents holds the queue state of each lock or semaphore that has waiting calls, or cleanup left to do.
 	agents map[Topic]*agent
-	// entriesByStem finds a queue entry by its stem: the start of its lock value, which a hand-over leaves
+	// entriesByValuePrefix finds a queue entry by its stem: the start of its lock value, which a hand-over leaves
 	// unchanged. An entry stays in the map for a while after its call has left, because messages may arrive late.
-	entriesByStem map[string]*queueEntry
+	entriesByValuePrefix map[string]*queueEntry
 	// nodeClocks estimates the clocks of the nodes. The estimates order the waiters, and tell how long a
 	// handed-over key is valid.
 	nodeClocks nodeclock.Estimator
@@ -105,11 +105,11 @@ type Machine struct {
 // New returns a Machine with no waiting calls.
 func New(cfg Config, now time.Time) *Machine {
 	return &Machine{
-		cfg:           cfg,
-		agents:        make(map[Topic]*agent),
-		entriesByStem: make(map[string]*queueEntry),
-		nodeClocks:    nodeclock.NewEstimator(now, cfg.Nodes, cfg.Heartbeat, cfg.Drift),
-		random:        rand.New(rand.NewPCG(uint64(now.UnixNano()), 0)),
+		cfg:                  cfg,
+		agents:               make(map[Topic]*agent),
+		entriesByValuePrefix: make(map[string]*queueEntry),
+		nodeClocks:           nodeclock.NewEstimator(now, cfg.Nodes, cfg.Heartbeat, cfg.Drift),
+		random:               rand.New(rand.NewPCG(uint64(now.UnixNano()), 0)),
 	}
 }
 
@@ -134,7 +134,7 @@ func (m *Machine) Arrive(now time.Time, c *Call) {
 	m.now = now
 	m.arrivalCount++
 	c.arrivalNumber = m.arrivalCount
-	c.reservationLength = m.cfg.Heartbeat / 2
+	c.nextReservationDuration = m.cfg.Heartbeat / 2
 	c.reservationTimer.Fire = func() { m.onReservationTimer(c) }
 	for i, topic := range c.Topics {
 		a := m.agents[topic]
@@ -155,7 +155,7 @@ func (m *Machine) AttemptFailed(now time.Time, c *Call) {
 		c.setState(callQueued)
 	}
 	for _, entry := range c.entries {
-		entry.agent.requeueAfterLoss(entry)
+		entry.agent.requeueAfterFailedAttempt(entry)
 	}
 }
 
@@ -174,7 +174,7 @@ func (m *Machine) Depart(now time.Time, c *Call) {
 // about a held lock. If it is not, the caller must clean up, for example by releasing a key that was handed over.
 func (m *Machine) HandleMessage(now time.Time, i int, msg node.Message) bool {
 	m.now = now
-	entry := m.entriesByStem[protocol.Stem(msg.Value)]
+	entry := m.entriesByValuePrefix[protocol.Stem(msg.Value)]
 	if entry == nil {
 		if msg.Kind == node.Granted {
 			m.pollAfterStrayGrant(msg.Key)
@@ -183,7 +183,7 @@ func (m *Machine) HandleMessage(now time.Time, i int, msg node.Message) bool {
 	}
 	switch msg.Kind {
 	case node.Free:
-		entry.agent.handleOffer(i, entry, msg)
+		entry.agent.handleFreeSlotMessage(i, entry, msg)
 		return true
 	case node.Granted:
 		return entry.agent.handleGrantMessage(i, entry, msg)
@@ -202,7 +202,7 @@ func (m *Machine) HasWaiters(topic Topic) bool {
 // HasPendingRemovals reports whether the next poll for the topic will remove entries from the nodes' queues.
 func (m *Machine) HasPendingRemovals(topic Topic) bool {
 	a := m.agents[topic]
-	return a != nil && len(a.pendingRemovals) > 0
+	return a != nil && len(a.waiterIDsToRemove) > 0
 }
 
 // Close makes the Machine remove a lock's queue entries from the nodes as soon as the last call for that lock has

@@ -20,21 +20,21 @@ type pollSchedule struct {
 	// pollTimer fires at nextPollAt. The timer is set only while pollState is pollIdle.
 	pollTimer timerheap.Timer
 
-	// pendingRemovals lists the IDs of the waiters that the next poll removes from the nodes' queues.
-	pendingRemovals []string
+	// waiterIDsToRemove lists the IDs of the waiters that the next poll removes from the nodes' queues.
+	waiterIDsToRemove []string
 	// unpolledEntries lists the entries that joined a local queue and are not covered by a poll yet.
 	unpolledEntries []*queueEntry
-	// wakeOthers is true if the next poll must make the nodes offer free slots to other Lockers.
-	wakeOthers bool
-	// pageStart is the slot at which the nodes start to list free slots in the next poll.
-	pageStart int
-	// extraStoredEntries is how many entries the next poll stores on the nodes beyond the usual limit. Each free
+	// nextPollWakesOtherLockers is true if the next poll must make the nodes offer free slots to other Lockers.
+	nextPollWakesOtherLockers bool
+	// freeSlotPageStart is the slot at which the nodes start to list free slots in the next poll.
+	freeSlotPageStart int
+	// extraEntriesToStore is how many entries the next poll stores on the nodes beyond the usual limit. Each free
 	// slot adds one, because that many calls are about to be served.
-	extraStoredEntries int
+	extraEntriesToStore int
 
-	// lastPollStoredEntries is true if the last poll stored at least one queue entry on the nodes. Without a
+	// lastPollStoredAnyEntry is true if the last poll stored at least one queue entry on the nodes. Without a
 	// stored entry, the nodes hand no key to this Locker.
-	lastPollStoredEntries bool
+	lastPollStoredAnyEntry bool
 	// pollsStarted counts the agent's polls, and so is the sequence number of the latest poll.
 	pollsStarted int
 	// outstandingReplies counts the replies that have not arrived yet, over all polls.
@@ -84,11 +84,11 @@ func (a *agent) pollNow() { a.pollBy(a.now()) }
 // pollWithin schedules a poll to start no later than d from now.
 func (a *agent) pollWithin(d time.Duration) { a.pollBy(a.now().Add(d)) }
 
-// pollSoon requests a poll at once, unless permits are being handed over in quick succession. In that
-// case the poll is delayed, so that a single poll covers the hand-overs of several round trips.
-func (a *agent) pollSoon() {
+// pollNowOrAfterHandOverBurst requests a poll at once, unless permits are being handed over in quick succession. In
+// that case the poll is delayed, so that a single poll covers the hand-overs of several round trips.
+func (a *agent) pollNowOrAfterHandOverBurst() {
 	if a.handOversMayOverlap() && !a.hasUnassignedSlot {
-		a.pollWithin(a.gracePeriod())
+		a.pollWithin(a.propagationGracePeriod())
 	} else {
 		a.pollNow()
 	}
@@ -125,7 +125,7 @@ func (m *Machine) StartPoll(now time.Time, topic Topic) *Poll {
 	a.outstandingReplies += m.cfg.Nodes
 	a.pollState = pollInFlight
 	a.nextPollAt = time.Time{}
-	a.forgetOutdated()
+	a.forgetOldDeparturesAttemptsAndSuccessors()
 
 	poll := &Poll{
 		agent:          a,
@@ -138,15 +138,15 @@ func (m *Machine) StartPoll(now time.Time, topic Topic) *Poll {
 	poll.Request = protocol.Poll{
 		Key:       topic.Key,
 		SlotCount: topic.Slots,
-		FirstSlot: a.pageStart,
+		FirstSlot: a.freeSlotPageStart,
 		LockerID:  m.cfg.Locker,
 		Entries:   a.entriesToSend(poll),
 		// A node may have offered a free key only to an entry that is now removed. The next waiter must be told.
-		WakeOthers: a.wakeOthers || len(a.pendingRemovals) > 0,
+		WakeOthers: a.nextPollWakesOtherLockers || len(a.waiterIDsToRemove) > 0,
 	}.Request()
 	a.unpolledEntries = nil
-	a.wakeOthers = false
-	a.pendingRemovals = nil
+	a.nextPollWakesOtherLockers = false
+	a.waiterIDsToRemove = nil
 	return poll
 }
 
@@ -154,18 +154,18 @@ func (m *Machine) StartPoll(now time.Time, topic Topic) *Poll {
 // the poll stores or refreshes. The latter are marked as stored.
 func (a *agent) entriesToSend(poll *Poll) (entries []node.QueueEntry) {
 	beingRemoved := make(map[string]bool)
-	for _, waiterID := range a.pendingRemovals {
+	for _, waiterID := range a.waiterIDsToRemove {
 		beingRemoved[waiterID] = true
 		entries = append(entries, node.QueueEntry{Waiter: waiterID})
 	}
-	a.lastPollStoredEntries = false
+	a.lastPollStoredAnyEntry = false
 	if a.state == agentLostQuorum {
 		return entries
 	}
 
-	limit := maxEntriesOnNodesPerQueue + a.extraStoredEntries
-	storable := slices.Collect(a.storableEntries(&a.writers, limit))
-	storable = slices.AppendSeq(storable, a.storableEntries(&a.readers, limit))
+	limit := maxEntriesOnNodesPerQueue + a.extraEntriesToStore
+	storable := slices.Collect(a.storableEntries(&a.nonReaderQueue, limit))
+	storable = slices.AppendSeq(storable, a.storableEntries(&a.readerQueue, limit))
 	slices.SortFunc(storable, (*queueEntry).compareArrival)
 	a.assignIncreasingTickets(storable)
 	for _, entry := range storable {
@@ -177,7 +177,7 @@ func (a *agent) entriesToSend(poll *Poll) (entries []node.QueueEntry) {
 		entries = append(entries, nodeEntry)
 		entry.storedOnNodes = true
 		entry.storedTicket = nodeEntry.Ticket
-		a.lastPollStoredEntries = true
+		a.lastPollStoredAnyEntry = true
 
 		// The validity of a hand-over counts from the last poll, so polls must be frequent relative to the TTL.
 		poll.nextPollWithin = min(poll.nextPollWithin, entry.call.TTL/10)
@@ -200,11 +200,16 @@ func (a *agent) assignIncreasingTickets(entries []*queueEntry) {
 	}
 }
 
-// forgetOutdated drops the records of departures, attempts and chosen successors that are too old to matter.
-func (a *agent) forgetOutdated() {
+// forgetOldDeparturesAttemptsAndSuccessors drops the records of departures, attempts and chosen successors that are
+// too old to matter.
+func (a *agent) forgetOldDeparturesAttemptsAndSuccessors() {
 	a.forgetDepartedUpTo(a.now().Add(-a.machine.cfg.Heartbeat))
-	maps.DeleteFunc(a.attemptedSlots, func(_, lastStalePoll int) bool { return lastStalePoll < a.pollsStarted-1 })
-	maps.DeleteFunc(a.designatedAt, func(waiterID string, _ time.Time) bool { return !a.isDesignated(waiterID) })
+	maps.DeleteFunc(a.lastStalePollByAttemptedSlot, func(_, lastStalePoll int) bool {
+		return lastStalePoll < a.pollsStarted-1
+	})
+	maps.DeleteFunc(a.chosenAsSuccessorAtByWaiterID, func(waiterID string, _ time.Time) bool {
+		return !a.wasRecentlyChosenAsSuccessor(waiterID)
+	})
 }
 
 // storableEntries iterates over the first n entries of a local queue that should be stored on the
@@ -213,7 +218,7 @@ func (a *agent) forgetOutdated() {
 func (a *agent) storableEntries(queue *localQueue, n int) iter.Seq[*queueEntry] {
 	return func(yield func(*queueEntry) bool) {
 		for entry := range queue.all {
-			if a.isDesignated(entry.waiterID) || a.entryLifetime(entry) <= 0 {
+			if a.wasRecentlyChosenAsSuccessor(entry.waiterID) || a.entryLifetime(entry) <= 0 {
 				continue
 			}
 			if n == 0 || !yield(entry) {
@@ -247,5 +252,5 @@ func (a *agent) entryLifetime(entry *queueEntry) time.Duration {
 
 // isOverloaded reports whether calls are timing out while many more calls wait behind them.
 func (a *agent) isOverloaded() bool {
-	return a.callCount > maxEntriesOnNodesPerQueue/4 && a.now().Sub(a.lastCallTimeout) < a.machine.cfg.Heartbeat
+	return a.callCount > maxEntriesOnNodesPerQueue/4 && a.now().Sub(a.lastCallTimedOutAt) < a.machine.cfg.Heartbeat
 }

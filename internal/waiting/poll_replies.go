@@ -32,17 +32,17 @@ func (m *Machine) HandlePollReply(now time.Time, poll *Poll, i int, reply node.R
 	case undecided && poll.countReplies(isFailure) > tolerableFailures:
 		a.onPollFailed(poll)
 	case poll == a.lastDecidedPoll && a.state == agentHasQuorum && isSuccess(reply):
-		a.actOnViews()
-		a.chooseNextPage(poll)
+		a.wakeCallsAndScheduleNextPoll()
+		a.chooseNextFreeSlotPage(poll)
 	}
 	if a.callCount > 0 {
 		a.pollWhenNodeRecovers(reply)
 	}
 	if poll.countReplies(isPermanentFailure) > tolerableFailures {
-		a.dismissAllCalls(PollsUnsupported)
+		a.wakeAllCallsToAcquireWithoutQueue(PollsUnsupported)
 	}
 	if a.callCount == 0 {
-		a.shutDownBy(now.Add(a.gracePeriod()))
+		a.shutDownBy(now.Add(a.propagationGracePeriod()))
 	}
 }
 
@@ -85,14 +85,14 @@ func (a *agent) onPollSucceeded(poll *Poll) {
 	}
 	for _, entry := range poll.newEntries {
 		a.machine.updateTicket(entry.call)
-		entry.polled = entry.inLocalQueue() && entry.call.ticket > 0
+		entry.coveredBySuccessfulPoll = entry.inLocalQueue() && entry.call.ticket > 0
 		if !entry.hasTokenFloor {
 			entry.tokenFloor = highestToken
 			entry.hasTokenFloor = true
 		}
 	}
-	a.actOnViews()
-	a.chooseNextPage(poll)
+	a.wakeCallsAndScheduleNextPoll()
+	a.chooseNextFreeSlotPage(poll)
 	a.notifyIfBlocked(poll.newEntries...)
 	a.notifyIfBlocked(a.unpolledEntries...)
 	if a.callCount > 0 {
@@ -101,19 +101,19 @@ func (a *agent) onPollSucceeded(poll *Poll) {
 	poll.newEntries = nil
 }
 
-// actOnViews wakes the calls that can acquire according to the nodes' latest replies. It then schedules the poll
-// that the remaining calls need.
-func (a *agent) actOnViews() {
+// wakeCallsAndScheduleNextPoll wakes the calls that can acquire according to the nodes' latest replies. It then
+// schedules the poll that the remaining calls need.
+func (a *agent) wakeCallsAndScheduleNextPoll() {
 	a.wakeCallsThatCanAcquire()
-	a.freeAfterLastPoll = a.views.FreeSlots()
+	a.unassignedSlotsAfterLastPoll = a.viewsByNode.FreeSlots()
 	if a.callCount == 0 {
 		return
 	}
-	a.pollIfFewStored()
-	if a.hasLateTicket() {
+	a.pollIfTooFewEntriesOnNodes()
+	if a.storedTicketNeedsCorrection() {
 		a.pollNow()
 	}
-	if expiry, ok := a.views.NextExpiry(a.now(), a.topic.isLock()); ok {
+	if expiry, ok := a.viewsByNode.NextExpiry(a.now(), a.topic.isLock()); ok {
 		a.pollBy(expiry)
 	}
 	if a.hasUnassignedSlot {
@@ -122,9 +122,9 @@ func (a *agent) actOnViews() {
 	}
 }
 
-// hasLateTicket reports whether the nodes store an entry with an arrival time (ticket) so much too late that a
-// correction is worth an extra poll. A call that is not Fair tolerates a larger error.
-func (a *agent) hasLateTicket() bool {
+// storedTicketNeedsCorrection reports whether the nodes store an entry with an arrival time (ticket) so much too late
+// that a correction is worth an extra poll. A call that is not Fair tolerates a larger error.
+func (a *agent) storedTicketNeedsCorrection() bool {
 	clocks := &a.machine.nodeClocks
 	for _, queue := range a.localQueues() {
 		for entry := range a.storableEntries(queue, maxEntriesOnNodesPerQueue) {
@@ -153,20 +153,20 @@ func (a *agent) onPollFailed(poll *Poll) {
 	if a.consecutiveFailedPolls == 1 {
 		for _, queue := range a.localQueues() {
 			for entry := range queue.all {
-				a.scheduleRemoval(entry)
+				a.scheduleRemovalFromNodes(entry)
 			}
 		}
 	}
 	a.notifyIfBlocked(a.unpolledEntries...)
 	neverSucceeded := a.consecutiveFailedPolls == a.pollsStarted
 	if neverSucceeded && a.consecutiveFailedPolls >= 3 {
-		a.dismissAllCalls(PollsUnanswered)
+		a.wakeAllCallsToAcquireWithoutQueue(PollsUnanswered)
 	}
 	switch {
-	case len(a.pendingRemovals) > 0:
+	case len(a.waiterIDsToRemove) > 0:
 		a.pollNow()
 	case a.callCount > 0:
-		a.pollWithin(a.backOff(a.consecutiveFailedPolls))
+		a.pollWithin(a.backOffDelay(a.consecutiveFailedPolls))
 	}
 }
 
@@ -180,8 +180,9 @@ func stillQueued(entries []*queueEntry) (queued []*queueEntry) {
 	return queued
 }
 
-// dismissAllCalls wakes every queued call, and tells it to leave the queue and try to acquire by itself.
-func (a *agent) dismissAllCalls(reason Reason) {
+// wakeAllCallsToAcquireWithoutQueue wakes every queued call, and tells it to leave the queue and try to acquire by
+// itself.
+func (a *agent) wakeAllCallsToAcquireWithoutQueue(reason Reason) {
 	for _, queue := range a.localQueues() {
 		for entry := range queue.all {
 			a.machine.wakeForAttempt(Wakeup{Call: entry.call, Reason: reason}, nodeview.AllSlots)

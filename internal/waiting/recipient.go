@@ -14,18 +14,18 @@ const maxOvertakingTime = 50 * time.Millisecond
 // has usually just given up.
 func (a *agent) chooseRecipient(grant *trackedGrant) *queueEntry {
 	if slot, _ := a.topic.slotOf(grant.Key); a.isAttemptingSlot(slot) {
-		return nil // A poll follows the attempt: see requeueAfterLoss and departureNeedsPoll.
+		return nil // A poll follows the attempt: see requeueAfterFailedAttempt and departureNeedsPoll.
 	}
-	for entry := range a.writers.all {
-		if entry != grant.addressee && a.isDesignated(entry.waiterID) {
+	for entry := range a.nonReaderQueue.all {
+		if entry != grant.addressee && a.wasRecentlyChosenAsSuccessor(entry.waiterID) {
 			continue // Another permit is already being handed to this entry.
 		}
 		if a.entryLifetime(entry) <= 0 {
 			continue // This entry has expired on the nodes, so the hand-over removed a later call's entry.
 		}
-		reader := a.readers.first()
+		reader := a.readerQueue.first()
 		readerIsFirst := reader != nil && reader.arrivedBefore(entry)
-		if entry.call.Kind == Set || readerIsFirst || a.wouldOvertakeRival(grant, entry) {
+		if entry.call.Kind == Set || readerIsFirst || a.wouldOvertakeOtherLockersWaiter(grant, entry) {
 			return nil
 		}
 		return entry
@@ -33,9 +33,9 @@ func (a *agent) chooseRecipient(grant *trackedGrant) *queueEntry {
 	return nil
 }
 
-// wouldOvertakeRival reports whether giving the key to the entry would be unfair. That is so if a majority of the
-// nodes has a waiter of another Locker that arrived too long before the entry.
-func (a *agent) wouldOvertakeRival(grant *trackedGrant, entry *queueEntry) bool {
+// wouldOvertakeOtherLockersWaiter reports whether giving the key to the entry would be unfair. That is so if a
+// majority of the nodes has a waiter of another Locker that arrived too long before the entry.
+func (a *agent) wouldOvertakeOtherLockersWaiter(grant *trackedGrant, entry *queueEntry) bool {
 	// Round trips are added because an entry can stay on the nodes for a few of them after its hand-over.
 	bound := maxOvertakingTime + 8*a.roundTrip
 	if entry.call.Fair && !grant.addressee.inLocalQueue() && !a.handOversMayOverlap() {
@@ -43,14 +43,15 @@ func (a *agent) wouldOvertakeRival(grant *trackedGrant, entry *queueEntry) bool 
 	}
 	a.machine.updateTicket(entry.call)
 	nodesWithEarlierRival := grant.countNodes(func(n NodeGrant) bool {
-		return n.rivalTicket > 0 && n.rivalTicket+uint64(bound.Microseconds()) < entry.call.ticket
+		return n.otherLockersFirstTicket > 0 &&
+			n.otherLockersFirstTicket+uint64(bound.Microseconds()) < entry.call.ticket
 	})
 	return nodesWithEarlierRival >= a.machine.majority()
 }
 
-// isUsableUnchanged reports whether a handed-over key already has the TTL, the holder text and the fencing token
-// that the recipient's call needs.
-func (a *agent) isUsableUnchanged(grant *trackedGrant, recipient *queueEntry) bool {
+// grantFitsRecipientWithoutRewrite reports whether a handed-over key already has the TTL, the holder text and the
+// fencing token that the recipient's call needs.
+func (a *agent) grantFitsRecipientWithoutRewrite(grant *trackedGrant, recipient *queueEntry) bool {
 	addressedCall := grant.addressee.call
 	if addressedCall.TTL != recipient.call.TTL || addressedCall.Kind != Single {
 		return false

@@ -43,9 +43,9 @@ func availabilityOf(free, needed int) availability {
 	return noneAvailable
 }
 
-// updateLeadingSet records how much is free for the set (a call for several locks or permits) that is first in the
-// local queue. It then lets the set take its next step.
-func (a *agent) updateLeadingSet(entry *queueEntry, available availability) {
+// updateAndAdvanceFirstInLineSet records how much is free for the set (a call for several locks or permits) that is
+// first in the local queue. It then lets the set take its next step.
+func (a *agent) updateAndAdvanceFirstInLineSet(entry *queueEntry, available availability) {
 	if a.firstInLineSetEntry != nil && a.firstInLineSetEntry != entry {
 		a.firstInLineSetEntry.availability = noneAvailable
 	}
@@ -54,14 +54,14 @@ func (a *agent) updateLeadingSet(entry *queueEntry, available availability) {
 	a.machine.advanceSet(entry.call)
 }
 
-// updateYieldedSets recomputes how much is free for each set that has left this queue to let others go first. It
-// then lets the set take its next step. Free slots count for such a set only if nobody else waits for them.
-func (a *agent) updateYieldedSets() {
+// updateAndAdvanceYieldedSets recomputes how much is free for each set that has left this queue to let others go
+// first. It then lets the set take its next step. Free slots count for such a set only if nobody else waits for them.
+func (a *agent) updateAndAdvanceYieldedSets() {
 	if len(a.yieldedEntries) == 0 {
 		return
 	}
-	unwanted := len(a.views.FreeSlots())
-	if a.views.OthersWait() || a.writers.first() != nil || a.readers.first() != nil {
+	unwanted := len(a.viewsByNode.FreeSlots())
+	if a.viewsByNode.OthersWait() || a.nonReaderQueue.first() != nil || a.readerQueue.first() != nil {
 		unwanted = 0
 	}
 	for _, entry := range slices.Clone(a.yieldedEntries) {
@@ -84,7 +84,7 @@ func (m *Machine) advanceSet(c *Call) {
 		m.wakeForAttempt(Wakeup{Call: c, Reason: Turn}, nodeview.AllSlots)
 	case c.state == callQueued && blocksOthers:
 		c.setState(callReserving)
-		m.timers.Set(&c.reservationTimer, m.now.Add(c.reservationLength))
+		m.timers.Set(&c.reservationTimer, m.now.Add(c.nextReservationDuration))
 	}
 }
 
@@ -114,15 +114,15 @@ func (m *Machine) yieldToOthers(c *Call) {
 		if entry.blocksOthers() {
 			a := entry.agent
 			a.dequeueLocally(entry)
-			a.scheduleRemoval(entry)
+			a.scheduleRemovalFromNodes(entry)
 			a.yieldedEntries = append(a.yieldedEntries, entry)
 			entry.availability = noneAvailable
 			a.pollNow()
 		}
 	}
-	c.reservationLength = min(2*c.reservationLength, m.cfg.TTL)
+	c.nextReservationDuration = min(2*c.nextReservationDuration, m.cfg.TTL)
 	if !slices.ContainsFunc(c.entries, (*queueEntry).inLocalQueue) {
-		m.timers.Set(&c.reservationTimer, m.now.Add(c.reservationLength))
+		m.timers.Set(&c.reservationTimer, m.now.Add(c.nextReservationDuration))
 	}
 }
 

@@ -2,9 +2,9 @@ package waiting
 
 import "github.com/quorumlock/redlock/internal/waiting/slotlist"
 
-// chooseNextPage decides at which slot the nodes start to list free slots in the next poll. A reply has room for
-// only one page of slots. Polls stay on a page that has enough free slots, and wrap around after the last page.
-func (a *agent) chooseNextPage(poll *Poll) {
+// chooseNextFreeSlotPage decides at which slot the nodes start to list free slots in the next poll. A reply has room
+// for only one page of slots. Polls stay on a page that has enough free slots, and wrap around after the last page.
+func (a *agent) chooseNextFreeSlotPage(poll *Poll) {
 	if poll.number < a.pollsStarted {
 		return // The replies to a later poll will choose the page.
 	}
@@ -15,14 +15,14 @@ func (a *agent) chooseNextPage(poll *Poll) {
 	free := slotlist.Free(pages, a.machine.majority())
 	switch {
 	case len(free) < a.freeSlotsNeeded():
-		a.pageStart = slotlist.NextPage(pages, a.machine.majority())
-		if a.pageStart > 0 && a.callCount > 0 {
+		a.freeSlotPageStart = slotlist.NextPage(pages, a.machine.majority())
+		if a.freeSlotPageStart > 0 && a.callCount > 0 {
 			a.pollNow()
 		}
 	case poll.Request.FirstSlot > 0:
-		a.pageStart = free[0]
+		a.freeSlotPageStart = free[0]
 	default:
-		a.pageStart = 0
+		a.freeSlotPageStart = 0
 	}
 }
 
@@ -30,7 +30,7 @@ func (a *agent) chooseNextPage(poll *Poll) {
 // local writer, or by any call that has left the queue to let others go first.
 func (a *agent) freeSlotsNeeded() int {
 	needed := 1
-	if first := a.writers.first(); first != nil {
+	if first := a.nonReaderQueue.first(); first != nil {
 		needed = max(needed, first.call.Size)
 	}
 	for _, entry := range a.yieldedEntries {

@@ -26,23 +26,23 @@ func (m *Machine) ChooseSuccessor(now time.Time, topic Topic, slot int) string {
 		return "" // The hand-overs of a single permit cannot overlap.
 	}
 	mayOverlap := a.handOversMayOverlap()
-	a.lastPermitRelease = now
+	a.lastPermitReleasedAt = now
 	if !mayOverlap {
 		return ""
 	}
 
 	// Choosing who gets a permit needs a recent copy of the nodes' queues, so a poll is scheduled. It starts a
 	// millisecond later at the earliest, because this release would have to wait for a poll that was sent first.
-	view := a.views.Newest()
+	view := a.viewsByNode.Newest()
 	viewAge := now.Sub(view.Clock.PollStart)
-	a.pollWithin(max(3*a.gracePeriod()/2-viewAge, time.Millisecond))
-	if viewAge > 3*a.gracePeriod() {
+	a.pollWithin(max(3*a.propagationGracePeriod()/2-viewAge, time.Millisecond))
+	if viewAge > 3*a.propagationGracePeriod() {
 		return ""
 	}
 
 	candidates := a.firstEntryOfEachLocker(view, slot)
-	for local := range a.storableEntries(&a.writers, 1) {
-		if !local.polled || !a.lastPollStoredEntries {
+	for local := range a.storableEntries(&a.nonReaderQueue, 1) {
+		if !local.coveredBySuccessfulPoll || !a.lastPollStoredAnyEntry {
 			break // The entry has no token floor to check a grant against, or the nodes would hand it nothing.
 		}
 		// The other Lockers' entries come from an earlier poll. They have been served by now, or soon will be. To
@@ -57,7 +57,7 @@ func (m *Machine) ChooseSuccessor(now time.Time, topic Topic, slot int) string {
 // handOversMayOverlap reports whether this Locker released a permit so recently that the hand-over of
 // that permit may still be in progress.
 func (a *agent) handOversMayOverlap() bool {
-	return a.now().Sub(a.lastPermitRelease) < 2*a.gracePeriod()
+	return a.now().Sub(a.lastPermitReleasedAt) < 2*a.propagationGracePeriod()
 }
 
 // designateSuccessor picks one of the earliest candidates, records that a permit is being handed to
@@ -83,18 +83,18 @@ func (a *agent) designateSuccessor(candidates []node.QueueEntry) string {
 	if chosen.Waiter == "" || belongsToSet(earliest) {
 		return ""
 	}
-	a.designatedAt[chosen.Waiter] = a.now()
+	a.chosenAsSuccessorAtByWaiterID[chosen.Waiter] = a.now()
 	return chosen.Waiter
 }
 
 // belongsToSet reports whether an entry in a node's queue is that of a set.
 func belongsToSet(entry node.QueueEntry) bool { return protocol.SetSize(entry.Value()) > 0 }
 
-// isDesignated reports whether this Locker chose the waiter to receive a permit so recently that the hand-over may
-// still be in progress.
-func (a *agent) isDesignated(waiterID string) bool {
-	at, ok := a.designatedAt[waiterID]
-	return ok && a.now().Sub(at) < a.gracePeriod()
+// wasRecentlyChosenAsSuccessor reports whether this Locker chose the waiter to receive a permit so recently that the
+// hand-over may still be in progress.
+func (a *agent) wasRecentlyChosenAsSuccessor(waiterID string) bool {
+	at, ok := a.chosenAsSuccessorAtByWaiterID[waiterID]
+	return ok && a.now().Sub(at) < a.propagationGracePeriod()
 }
 
 // firstEntryOfEachLocker returns the first entry of each other Locker in one node's queue. It skips entries that
@@ -106,7 +106,7 @@ func (a *agent) firstEntryOfEachLocker(view *nodeview.View, slot int) (firsts []
 		lockerID := value[:min(len(value), protocol.LockerIDLength)]
 		slotCount := protocol.SlotCount(value)
 		canUseSlot := slotCount == 0 || slot < slotCount
-		if !seen[lockerID] && canUseSlot && !a.isDesignated(other.Waiter) {
+		if !seen[lockerID] && canUseSlot && !a.wasRecentlyChosenAsSuccessor(other.Waiter) {
 			seen[lockerID] = true
 			firsts = append(firsts, other)
 		}

@@ -12,16 +12,16 @@ func (a *agent) wakeCallsThatCanAcquire() {
 	if a.state != agentHasQuorum || a.isAttemptingSlot(nodeview.AllSlots) {
 		return
 	}
-	free := a.views.FreeSlots()
+	free := a.viewsByNode.FreeSlots()
 	a.trackStalledWaiter(len(free) > 0)
 	if a.topic.isLock() {
-		a.giveTurnsToReaders()
-		a.giveTurnToWriter()
+		a.wakeReadersThatCanAcquire()
+		a.wakeFirstWriterIfItCanAcquire()
 	} else {
-		a.giveTurnsForPermits(free)
+		a.assignFreeSlotsAndWakeCalls(free)
 	}
-	a.hasUnassignedSlot = len(a.views.FreeSlots()) > 0
-	a.updateYieldedSets()
+	a.hasUnassignedSlot = len(a.viewsByNode.FreeSlots()) > 0
+	a.updateAndAdvanceYieldedSets()
 }
 
 // wakeForAttempt wakes a call so that the call tries to acquire a slot, or nodeview.AllSlots. The
@@ -41,7 +41,7 @@ func (m *Machine) wakeForAttempt(wakeup Wakeup, slot int) {
 // isFirstOnMajority reports whether, on a majority of the nodes, the condition holds and the entry need not wait
 // for another waiter. The result is false until a poll has covered the entry.
 func (a *agent) isFirstOnMajority(entry *queueEntry, condition func(*nodeview.View) bool) bool {
-	return entry.polled && a.views.OnMajority(func(view *nodeview.View) bool {
+	return entry.coveredBySuccessfulPoll && a.viewsByNode.OnMajority(func(view *nodeview.View) bool {
 		if !condition(view) {
 			return false
 		}
@@ -49,15 +49,16 @@ func (a *agent) isFirstOnMajority(entry *queueEntry, condition func(*nodeview.Vi
 	})
 }
 
-// giveTurnsToReaders wakes the readers that arrived before the first writer, if the lock admits readers.
-func (a *agent) giveTurnsToReaders() {
-	writer := a.writers.first()
-	for reader := range a.readers.all {
+// wakeReadersThatCanAcquire wakes the readers that arrived before the first writer, if the lock admits readers.
+func (a *agent) wakeReadersThatCanAcquire() {
+	writer := a.nonReaderQueue.first()
+	for reader := range a.readerQueue.all {
 		if writer != nil && writer.arrivedBefore(reader) {
 			return
 		}
 		if !a.isFirstOnMajority(reader, (*nodeview.View).AdmitsReaders) {
-			if !reader.polled && a.views.OnMajority((*nodeview.View).AdmitsReaders) && !a.isBackingOff() {
+			if !reader.coveredBySuccessfulPoll && a.viewsByNode.OnMajority((*nodeview.View).AdmitsReaders) &&
+				!a.isBackingOff() {
 				a.pollNow()
 			}
 			return
@@ -66,15 +67,15 @@ func (a *agent) giveTurnsToReaders() {
 	}
 }
 
-// giveTurnToWriter wakes the first local writer if the lock is free and nobody arrived earlier.
-func (a *agent) giveTurnToWriter() {
-	writer := a.writers.first()
+// wakeFirstWriterIfItCanAcquire wakes the first local writer if the lock is free and nobody arrived earlier.
+func (a *agent) wakeFirstWriterIfItCanAcquire() {
+	writer := a.nonReaderQueue.first()
 	if writer == nil {
 		return
 	}
 	available := a.lockAvailability(writer)
 	if writer.call.Kind == Set {
-		a.updateLeadingSet(writer, available)
+		a.updateAndAdvanceFirstInLineSet(writer, available)
 	} else if available == fullyAvailable {
 		a.machine.wakeForAttempt(Wakeup{Call: writer.call, Reason: Turn}, nodeview.AllSlots)
 	}
@@ -83,9 +84,9 @@ func (a *agent) giveTurnToWriter() {
 // lockAvailability returns whether the first local writer can acquire the lock. A lock that readers
 // hold counts as partly available, because the writer then keeps later readers out.
 func (a *agent) lockAvailability(writer *queueEntry) availability {
-	reader := a.readers.first()
+	reader := a.readerQueue.first()
 	switch {
-	case a.readerAttempts > 0 || reader != nil && reader.arrivedBefore(writer):
+	case a.readerAttemptsInProgress > 0 || reader != nil && reader.arrivedBefore(writer):
 		return noneAvailable
 	case a.isFirstOnMajority(writer, (*nodeview.View).HasFreeSlot):
 		return fullyAvailable
@@ -95,24 +96,24 @@ func (a *agent) lockAvailability(writer *queueEntry) availability {
 	return noneAvailable
 }
 
-// giveTurnsForPermits assigns the n-th free slot to the n-th waiter in the nodes' queues (R15). All
+// assignFreeSlotsAndWakeCalls assigns the n-th free slot to the n-th waiter in the nodes' queues (R15). All
 // agents count in the same way, so they request different slots.
-func (a *agent) giveTurnsForPermits(free []int) {
-	a.extraStoredEntries = min(len(free), maxEntriesOnNodesPerQueue)
-	othersWait := a.views.OthersWait()
+func (a *agent) assignFreeSlotsAndWakeCalls(free []int) {
+	a.extraEntriesToStore = min(len(free), maxEntriesOnNodesPerQueue)
+	othersWait := a.viewsByNode.OthersWait()
 	woken := 0
-	for entry := range a.writers.all {
-		if !entry.polled || othersWait && !entry.storedOnNodes {
+	for entry := range a.nonReaderQueue.all {
+		if !entry.coveredBySuccessfulPoll || othersWait && !entry.storedOnNodes {
 			// The entry's position in line is unknown until a poll. Waiters of other Lockers may be ahead of the
 			// entry, or may not know about it.
-			if woken < len(free) && !a.isBackingOff() && a.slotsNeededAhead(entry)+woken < len(free) {
+			if woken < len(free) && !a.isBackingOff() && a.slotsNeededByEarlierWaiters(entry)+woken < len(free) {
 				a.pollNow()
 			}
 			return
 		}
-		rank := a.slotsNeededAhead(entry) + woken
+		rank := a.slotsNeededByEarlierWaiters(entry) + woken
 		if entry.call.Kind == Set {
-			a.updateLeadingSet(entry, availabilityOf(len(free)-rank, entry.call.Size))
+			a.updateAndAdvanceFirstInLineSet(entry, availabilityOf(len(free)-rank, entry.call.Size))
 			return
 		}
 		if rank >= len(free) {
@@ -123,12 +124,13 @@ func (a *agent) giveTurnsForPermits(free []int) {
 	}
 }
 
-// slotsNeededAhead returns how many free slots an entry must leave to earlier waiters outside the local queues.
-func (a *agent) slotsNeededAhead(entry *queueEntry) int {
+// slotsNeededByEarlierWaiters returns how many free slots an entry must leave to earlier waiters outside the local
+// queues.
+func (a *agent) slotsNeededByEarlierWaiters(entry *queueEntry) int {
 	if a.maySkipStalledWaiter(entry) {
 		return 0
 	}
-	return a.views.SlotsNeededAhead(entry.asNodeEntry(), entry.isReader())
+	return a.viewsByNode.SlotsNeededAhead(entry.asNodeEntry(), entry.isReader())
 }
 
 // stalledWaiter is another Locker's waiter that is first for a free slot but does not acquire the
@@ -144,7 +146,7 @@ type stalledWaiter struct {
 func (a *agent) trackStalledWaiter(anySlotFree bool) {
 	var first node.QueueEntry
 	if anySlotFree {
-		first = a.views.FirstOtherWithFreeSlot()
+		first = a.viewsByNode.FirstOtherWithFreeSlot()
 	}
 	if belongsToSet(first) {
 		first.Waiter = "" // A set is never skipped, because it yields by itself when its reservation ends.

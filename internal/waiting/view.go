@@ -11,7 +11,7 @@ import (
 
 // updateView stores what node i replied to a poll, unless the node's reply to a later poll is already stored.
 func (a *agent) updateView(poll *Poll, i int, reply node.Reply) {
-	view := &a.views[i]
+	view := &a.viewsByNode[i]
 	if poll.number < view.PollNumber {
 		return
 	}
@@ -28,14 +28,14 @@ func (a *agent) updateView(poll *Poll, i int, reply node.Reply) {
 		Clock:         a.machine.nodeClocks.NextSample(a.now(), previous.Clock, poll.startedAt, &reply),
 		FreeSlots:     slices.Clone(reply.Free),
 		HeldByReaders: reply.Holder == protocol.ReadersMarker,
-		OtherEntries:  a.separateOtherEntries(reply.QueueEntries),
+		OtherEntries:  a.otherLockersEntriesAndRemoveStaleOwn(reply.QueueEntries),
 	}
 	lockIsFree := a.topic.isLock() && len(reply.Free) > 0
 	if reply.Left >= 0 && !lockIsFree {
 		// The node rounds the remaining time down to whole milliseconds.
 		view.NextExpiry = a.now().Add(reply.Left + time.Millisecond)
 	}
-	for slot, lastStalePoll := range a.attemptedSlots {
+	for slot, lastStalePoll := range a.lastStalePollByAttemptedSlot {
 		if poll.number <= lastStalePoll {
 			view.MarkTaken(slot, false)
 		}
@@ -43,24 +43,24 @@ func (a *agent) updateView(poll *Poll, i int, reply node.Reply) {
 	view.KeepNewerOffers(&previous)
 }
 
-// separateOtherEntries returns the queue entries in a node's reply that are not this agent's own. If the node
-// still lists an own entry that should be gone, the removal of that entry is repeated.
-func (a *agent) separateOtherEntries(listed []node.QueueEntry) (others []node.QueueEntry) {
+// otherLockersEntriesAndRemoveStaleOwn returns the queue entries in a node's reply that are not this agent's own. If
+// the node still lists an own entry that should be gone, the removal of that entry is repeated.
+func (a *agent) otherLockersEntriesAndRemoveStaleOwn(listed []node.QueueEntry) (others []node.QueueEntry) {
 	for _, nodeEntry := range listed {
-		entry := a.machine.entriesByStem[protocol.Stem(nodeEntry.Value())]
+		entry := a.machine.entriesByValuePrefix[protocol.Stem(nodeEntry.Value())]
 		switch {
 		case entry == nil || entry.agent != a:
 			others = append(others, nodeEntry)
 		case !entry.storedOnNodes || entry.waiterID != nodeEntry.Waiter:
-			a.repeatRemoval(nodeEntry.Waiter)
+			a.repeatRemovalFromNodes(nodeEntry.Waiter)
 		}
 	}
 	return others
 }
 
-// handleOffer handles the message of node i that a key is free and that the entry is first in line.
-func (a *agent) handleOffer(i int, entry *queueEntry, msg node.Message) {
-	view := &a.views[i]
+// handleFreeSlotMessage handles the message of node i that a key is free and that the entry is first in line.
+func (a *agent) handleFreeSlotMessage(i int, entry *queueEntry, msg node.Message) {
+	view := &a.viewsByNode[i]
 	slot, slotKnown := a.topic.slotOf(msg.Key)
 	switch {
 	case msg.At < view.Clock.NodeMicros:
@@ -68,9 +68,9 @@ func (a *agent) handleOffer(i int, entry *queueEntry, msg node.Message) {
 	case !slotKnown || !entry.storedOnNodes:
 		// Either an older client sent the offer without naming the slot, or the entry has left the queue.
 		// A poll finds the free slot, and makes the nodes offer the slot to the next waiter.
-		a.wakeOthers = true
+		a.nextPollWakesOtherLockers = true
 		if !entry.storedOnNodes {
-			a.repeatRemoval(entry.waiterID)
+			a.repeatRemovalFromNodes(entry.waiterID)
 		}
 		a.pollNow()
 		return
@@ -81,18 +81,20 @@ func (a *agent) handleOffer(i int, entry *queueEntry, msg node.Message) {
 	a.wakeCallsThatCanAcquire()
 
 	switch {
-	case !a.topic.isLock() && slices.ContainsFunc(a.views.FreeSlots(), a.isNewlyFree):
+	case !a.topic.isLock() && slices.ContainsFunc(a.viewsByNode.FreeSlots(), a.isNewlyFree):
 		// A release notifies only the first waiter, so this Locker must have the others told about the slots that
 		// it does not need. It does so only for newly freed slots. The poll causes further messages, so the
 		// Lockers would otherwise wake each other forever.
-		a.wakeOthers = true
+		a.nextPollWakesOtherLockers = true
 		a.pollNow()
-	case view.MayHideWriters() && !entry.inLocalQueue() && a.readers.first() != nil:
+	case view.MayHideWriters() && !entry.inLocalQueue() && a.readerQueue.first() != nil:
 		a.pollNow() // Only a poll can show whether a writer is queued ahead of the remaining readers.
 	case entry.inLocalQueue() && entry.availability != fullyAvailable:
-		a.pollWithin(a.gracePeriod()) // The offers of the other nodes may have been lost.
+		a.pollWithin(a.propagationGracePeriod()) // The offers of the other nodes may have been lost.
 	}
 }
 
 // isNewlyFree reports whether a slot that is free now was not among the free slots after the last poll.
-func (a *agent) isNewlyFree(slot int) bool { return !slices.Contains(a.freeAfterLastPoll, slot) }
+func (a *agent) isNewlyFree(slot int) bool {
+	return !slices.Contains(a.unassignedSlotsAfterLastPoll, slot)
+}

@@ -266,9 +266,9 @@ func (j *judge) won(c *caller) {
 func (j *judge) atEnd() {
 	w := j.w
 	for _, l := range w.lockers {
-		if m := l.machine; !m.Idle() || !m.NextTick().IsZero() || len(m.entriesByStem) > 0 {
+		if m := l.machine; !m.Idle() || !m.NextTick().IsZero() || len(m.entriesByValuePrefix) > 0 {
 			w.fail("%s is left with %d agents, %d queue entries and a tick at %v",
-				l.name, len(m.agents), len(m.entriesByStem), m.NextTick())
+				l.name, len(m.agents), len(m.entriesByValuePrefix), m.NextTick())
 		}
 	}
 	topics := make(map[Topic]bool)

@@ -54,8 +54,8 @@ type Driver struct {
 	// channel sends the poll at once.
 	expeditePollByTopic map[waiting.Topic]chan struct{}
 
-	// lastHandOver has, for each name, the time at which this Locker last handed it over to a waiter.
-	lastHandOver map[waiting.Topic]time.Time
+	// lastHandOverAtByTopic has, for each name, the time at which this Locker last handed it over to a waiter.
+	lastHandOverAtByTopic map[waiting.Topic]time.Time
 }
 
 // Wakeup tells a waiting call to act.
@@ -80,10 +80,10 @@ func NewDriver(deps Dependencies) *Driver {
 		NewSuffix:   claim.NewSuffix,
 	}
 	return &Driver{
-		deps:                deps,
-		machine:             waiting.New(config, deps.Group.Clock.Now()),
-		expeditePollByTopic: make(map[waiting.Topic]chan struct{}),
-		lastHandOver:        make(map[waiting.Topic]time.Time),
+		deps:                  deps,
+		machine:               waiting.New(config, deps.Group.Clock.Now()),
+		expeditePollByTopic:   make(map[waiting.Topic]chan struct{}),
+		lastHandOverAtByTopic: make(map[waiting.Topic]time.Time),
 	}
 }
 
@@ -92,21 +92,21 @@ func (d *Driver) Arrive(call *waiting.Call) <-chan Wakeup {
 	// The machine sends at most two wake-ups before the call reports back, so a send never blocks.
 	wakeups := make(chan Wakeup, 2)
 	call.Owner = wakeups
-	d.apply(func(now time.Time) { d.machine.Arrive(now, call) })
+	d.runOnMachineAndApplyEffects(func(now time.Time) { d.machine.Arrive(now, call) })
 	return wakeups
 }
 
 // AttemptFailed reports that a call was woken but has not got its lock, and continues to wait.
 func (d *Driver) AttemptFailed(call *waiting.Call) {
-	d.apply(func(now time.Time) { d.machine.AttemptFailed(now, call) })
+	d.runOnMachineAndApplyEffects(func(now time.Time) { d.machine.AttemptFailed(now, call) })
 }
 
 // Depart ends the wait of a call. It releases any key that was handed over to the call but not picked up.
 func (d *Driver) Depart(call *waiting.Call) {
-	d.apply(func(now time.Time) {
+	d.runOnMachineAndApplyEffects(func(now time.Time) {
 		d.machine.Depart(now, call)
 		for _, topic := range call.Topics {
-			d.expediteRemovalLocked(topic)
+			d.expeditePollIfItRemovesEntriesLocked(topic)
 		}
 	})
 	wakeups := call.Owner.(chan Wakeup)
@@ -134,15 +134,16 @@ func (d *Driver) FirstPollInFlight(call *waiting.Call) bool {
 
 // HandleMessage gives the machine a message from node i, and reports whether the machine had a use for it.
 func (d *Driver) HandleMessage(i int, message node.Message) (used bool) {
-	d.apply(func(now time.Time) { used = d.machine.HandleMessage(now, i, message) })
+	d.runOnMachineAndApplyEffects(func(now time.Time) { used = d.machine.HandleMessage(now, i, message) })
 	return used
 }
 
 // Close makes the machine remove its queue entries as soon as their calls have departed.
-func (d *Driver) Close() { d.apply(d.machine.Close) }
+func (d *Driver) Close() { d.runOnMachineAndApplyEffects(d.machine.Close) }
 
-// apply runs event, which calls the machine, under the mutex. It then carries out the machine's effects.
-func (d *Driver) apply(event func(now time.Time)) {
+// runOnMachineAndApplyEffects runs event, which calls the machine, under the mutex. It then carries out the machine's
+// effects.
+func (d *Driver) runOnMachineAndApplyEffects(event func(now time.Time)) {
 	d.mu.Lock()
 	now := d.deps.Group.Clock.Now()
 	event(now)
@@ -151,7 +152,7 @@ func (d *Driver) apply(event func(now time.Time)) {
 		d.wakeLocked(wakeup)
 	}
 	for range effects.Returns {
-		// sendReturn releases the subscriptions when all nodes have answered, so Close waits for them.
+		// broadcastGrantReturn releases the subscriptions when all nodes have answered, so Close waits for them.
 		d.deps.Subscriptions.Retain()
 	}
 	d.scheduleTickLocked(now)
@@ -165,7 +166,7 @@ func (d *Driver) apply(event func(now time.Time)) {
 	// the queue entry that the hand-over removed, or a newcomer would find that nobody waits for the name.
 	for _, unwanted := range effects.Returns {
 		if unwanted.PassOn {
-			d.sendReturn(d.returnRequest(unwanted))
+			d.broadcastGrantReturn(d.requestToReturnGrant(unwanted))
 		}
 	}
 	for _, topic := range effects.Polls {
@@ -173,7 +174,7 @@ func (d *Driver) apply(event func(now time.Time)) {
 	}
 	for _, unwanted := range effects.Returns {
 		if !unwanted.PassOn {
-			d.sendReturn(d.returnRequest(unwanted))
+			d.broadcastGrantReturn(d.requestToReturnGrant(unwanted))
 		}
 	}
 }
@@ -206,7 +207,7 @@ func (d *Driver) scheduleTickLocked(now time.Time) {
 }
 
 func (d *Driver) tick() {
-	d.apply(func(now time.Time) {
+	d.runOnMachineAndApplyEffects(func(now time.Time) {
 		d.tickAt = time.Time{}
 		d.machine.Tick(now)
 	})

@@ -39,7 +39,7 @@ func (d *Driver) SuccessorOfPermit(c *claim.Claim, permits int, holderQueued boo
 	topic := waiting.Topic{Key: family, Slots: permits}
 	var waiter string
 	var localCallsWait bool
-	d.apply(func(now time.Time) {
+	d.runOnMachineAndApplyEffects(func(now time.Time) {
 		waiter = d.machine.ChooseSuccessor(now, topic, slot)
 		localCallsWait = d.machine.HasWaiters(topic)
 	})
@@ -52,10 +52,10 @@ func (d *Driver) SuccessorOfPermit(c *claim.Claim, permits int, holderQueued boo
 func (d *Driver) recordHandOver(topic waiting.Topic) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if len(d.lastHandOver) >= maxRememberedHandOvers {
-		clear(d.lastHandOver)
+	if len(d.lastHandOverAtByTopic) >= maxRememberedHandOvers {
+		clear(d.lastHandOverAtByTopic)
 	}
-	d.lastHandOver[topic] = time.Now()
+	d.lastHandOverAtByTopic[topic] = time.Now()
 }
 
 // Contended reports whether trying to acquire before queueing would be in vain. That is so if other calls of this
@@ -66,7 +66,7 @@ func (d *Driver) Contended(topic waiting.Topic) bool {
 	if d.machine.HasWaiters(topic) {
 		return true
 	}
-	handedOverAt, ok := d.lastHandOver[topic]
+	handedOverAt, ok := d.lastHandOverAtByTopic[topic]
 	return ok && time.Since(handedOverAt) < d.deps.Group.Settings.NodeTimeout
 }
 
@@ -74,12 +74,12 @@ func (d *Driver) Contended(topic waiting.Topic) bool {
 func (d *Driver) GiveBack(c *claim.Claim) {
 	d.deps.Subscriptions.Unregister(c.Value())
 	d.deps.Subscriptions.Retain()
-	d.sendReturn(c.PlainRelease())
+	d.broadcastGrantReturn(c.PlainRelease())
 }
 
-// returnRequest makes the request for a handed-over key that no call wants. The request releases the key, or hands
-// it on to the next waiter.
-func (d *Driver) returnRequest(unwanted waiting.Return) node.Request {
+// requestToReturnGrant makes the request for a handed-over key that no call wants. The request releases the key, or
+// hands it on to the next waiter.
+func (d *Driver) requestToReturnGrant(unwanted waiting.Return) node.Request {
 	grant := unwanted.Grant
 	release := protocol.Release{Key: grant.Key, Value: grant.Value, RepeatFor: d.deps.Group.MaxTTL()}
 	if !unwanted.PassOn {
@@ -92,9 +92,9 @@ func (d *Driver) returnRequest(unwanted waiting.Return) node.Request {
 	return d.deps.Claims.HandOverRequest(release, claim.Successor{Waiter: unwanted.Next, Permits: unwanted.Topic.Slots})
 }
 
-// sendReturn sends all nodes the request that gives up a handed-over key. The caller must have called
-// Subscriptions.Retain. sendReturn calls Release when all nodes have answered.
-func (d *Driver) sendReturn(req node.Request) {
+// broadcastGrantReturn sends all nodes the request that gives up a handed-over key. The caller must have called
+// Subscriptions.Retain. broadcastGrantReturn calls Release when all nodes have answered.
+func (d *Driver) broadcastGrantReturn(req node.Request) {
 	b := d.deps.Group.NewGather(req)
 	handleReply := func(i int, reply node.Reply) {
 		progress := b.Record(i, reply)

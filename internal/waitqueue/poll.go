@@ -41,9 +41,9 @@ func (d *Driver) pollWhenAdmitted(topic waiting.Topic) {
 	}()
 }
 
-// expediteRemovalLocked sends a poll that the limit on concurrent requests holds back, if the poll now has queue
-// entries to remove.
-func (d *Driver) expediteRemovalLocked(topic waiting.Topic) {
+// expeditePollIfItRemovesEntriesLocked sends a poll that the limit on concurrent requests holds back, if the poll now
+// has queue entries to remove.
+func (d *Driver) expeditePollIfItRemovesEntriesLocked(topic waiting.Topic) {
 	expedite := d.expeditePollByTopic[topic]
 	if expedite != nil && d.machine.HasPendingRemovals(topic) {
 		close(expedite)
@@ -56,7 +56,7 @@ func (d *Driver) expediteRemovalLocked(topic waiting.Topic) {
 func (d *Driver) poll(topic waiting.Topic, admitted bool) {
 	group := d.deps.Group
 	var poll *waiting.Poll
-	d.apply(func(now time.Time) {
+	d.runOnMachineAndApplyEffects(func(now time.Time) {
 		delete(d.expeditePollByTopic, topic)
 		poll = d.machine.StartPoll(now, topic)
 	})
@@ -73,7 +73,7 @@ func (d *Driver) poll(topic waiting.Topic, admitted bool) {
 			// but none is sent while each holder hands the lock directly to the next.
 			d.deps.Fleet.CatchUp(i)
 		}
-		d.apply(func(now time.Time) { d.machine.HandlePollReply(now, poll, i, reply) })
+		d.runOnMachineAndApplyEffects(func(now time.Time) { d.machine.HandlePollReply(now, poll, i, reply) })
 	}
 	b.SendWith(broadcast.Delivery{Handler: broadcast.ReplyHandlerFunc(handleReply)})
 }

@@ -24,17 +24,17 @@ type Estimator struct {
 	origin time.Time
 	// maxAge is how long an offset is trusted. The limit exists because a node's clock may be set.
 	maxAge time.Duration
-	// drift is the fraction by which the rates of two clocks may differ.
-	drift float64
+	// maxDriftFraction is the fraction by which the rates of two clocks may differ.
+	maxDriftFraction float64
 	// offsets holds the best recent measurement of each node's clock, indexed by node.
 	offsets []clockOffset
 }
 
 // clockOffset is one measurement of a node's clock against the local clock.
 type clockOffset struct {
-	// ahead is the node's time minus the local time elapsed since Estimator.origin. The figure is an
+	// nodeAheadOfLocal is the node's time minus the local time elapsed since Estimator.origin. The figure is an
 	// upper bound, because the request took some time to reach the node.
-	ahead time.Duration
+	nodeAheadOfLocal time.Duration
 	// measuredAt is the local time of the measurement, or zero if the node's clock was never read.
 	measuredAt time.Time
 }
@@ -42,7 +42,7 @@ type clockOffset struct {
 // NewEstimator returns an Estimator for the given number of nodes. A measurement is trusted for
 // maxAge, and drift is the fraction by which the rates of two clocks may differ.
 func NewEstimator(now time.Time, nodes int, maxAge time.Duration, drift float64) Estimator {
-	return Estimator{origin: now, maxAge: maxAge, drift: drift, offsets: make([]clockOffset, nodes)}
+	return Estimator{origin: now, maxAge: maxAge, maxDriftFraction: drift, offsets: make([]clockOffset, nodes)}
 }
 
 // Record stores the time, in µs, that node i reported to a poll that started at pollStart. Among
@@ -50,8 +50,8 @@ func NewEstimator(now time.Time, nodes int, maxAge time.Duration, drift float64)
 func (e *Estimator) Record(i int, pollStart time.Time, nodeMicros uint64) {
 	ahead := time.Duration(nodeMicros)*time.Microsecond - pollStart.Sub(e.origin)
 	previous := e.offsets[i]
-	if ahead < previous.ahead || !e.isRecent(previous, pollStart) {
-		e.offsets[i] = clockOffset{ahead: ahead, measuredAt: pollStart}
+	if ahead < previous.nodeAheadOfLocal || !e.isRecent(previous, pollStart) {
+		e.offsets[i] = clockOffset{nodeAheadOfLocal: ahead, measuredAt: pollStart}
 	}
 }
 
@@ -71,7 +71,7 @@ func (e *Estimator) Ticket(arrival time.Time) uint64 {
 	recent := 0
 	for _, offset := range e.offsets {
 		if !offset.measuredAt.IsZero() {
-			ahead = append(ahead, offset.ahead)
+			ahead = append(ahead, offset.nodeAheadOfLocal)
 		}
 		if e.isRecent(offset, arrival) {
 			recent++
@@ -107,4 +107,6 @@ func (e *Estimator) CorrectedTicket(now time.Time, ticket uint64, arrival time.T
 
 // Tolerance returns how much two clocks may disagree about the length of the interval d if nobody
 // sets either clock.
-func (e *Estimator) Tolerance(d time.Duration) time.Duration { return quorum.Drift(d, e.drift) }
+func (e *Estimator) Tolerance(d time.Duration) time.Duration {
+	return quorum.Drift(d, e.maxDriftFraction)
+}

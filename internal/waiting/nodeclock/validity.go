@@ -19,23 +19,23 @@ type Sample struct {
 	repliedAt time.Time
 	// holder is the value that the lock's key held when the node replied. It is empty for a semaphore.
 	holder string
-	// lastSetBack is the local time at which a reply last showed that the node's clock had been set back.
-	lastSetBack time.Time
+	// clockLastSetBackAt is the local time at which a reply last showed that the node's clock had been set back.
+	clockLastSetBackAt time.Time
 }
 
 // NextSample returns the Sample for a node's reply to a poll that started at pollStart. Comparing the
 // reply with the node's previous Sample shows whether the node's clock was set back in between.
 func (e *Estimator) NextSample(now time.Time, previous Sample, pollStart time.Time, reply *node.Reply) Sample {
 	next := Sample{
-		PollStart:   pollStart,
-		NodeMicros:  reply.Now,
-		repliedAt:   now,
-		holder:      reply.Holder,
-		lastSetBack: previous.lastSetBack,
+		PollStart:          pollStart,
+		NodeMicros:         reply.Now,
+		repliedAt:          now,
+		holder:             reply.Holder,
+		clockLastSetBackAt: previous.clockLastSetBackAt,
 	}
 	elapsed := pollStart.Sub(previous.repliedAt)
 	if previous.NodeMicros > 0 && previous.nodeTimeUntil(reply.Now) < elapsed-e.Tolerance(elapsed.Abs()) {
-		next.lastSetBack = now
+		next.clockLastSetBackAt = now
 	}
 	return next
 }
@@ -75,7 +75,7 @@ func (e *Estimator) ValidFrom(now time.Time, sample Sample, handOver HandOver) t
 	}
 	sincePoll := now.Sub(sample.PollStart)
 	wasSetForward := afterPoll > sincePoll+e.Tolerance(sincePoll)
-	wasSetBack := !sample.lastSetBack.Before(handOver.EntryCreated)
+	wasSetBack := !sample.clockLastSetBackAt.Before(handOver.EntryCreated)
 	validFrom := sample.PollStart.Add(min(afterPoll, 0))
 	if sample.NodeMicros == 0 || wasSetForward || wasSetBack || validFrom.Before(handOver.EntryCreated) {
 		return handOver.EntryCreated

@@ -46,9 +46,9 @@ type View struct {
 	offerReceivedAt time.Time
 	// offeredTo is the queue entry to which the node last offered a free slot.
 	offeredTo node.QueueEntry
-	// writersUnknown is true if other Lockers may have writers queued behind offeredTo that OtherEntries lacks. A
-	// poll lists only their first writer, and a later message has shown that this writer has left.
-	writersUnknown bool
+	// mayHaveUnlistedWriters is true if other Lockers may have writers queued behind offeredTo that OtherEntries
+	// lacks. A poll lists only their first writer, and a later message has shown that this writer has left.
+	mayHaveUnlistedWriters bool
 }
 
 // RecordOffer records a node's message (an offer) that a slot is free and that the entry to is first in line.
@@ -85,7 +85,7 @@ func (v *View) markOffered(slot int, to node.QueueEntry) {
 	v.offeredTo = to
 	for len(v.OtherEntries) > 0 && v.OtherEntries[0].Before(to) {
 		if !protocol.IsReader(v.OtherEntries[0].Value()) {
-			v.writersUnknown = true
+			v.mayHaveUnlistedWriters = true
 		}
 		v.OtherEntries = v.OtherEntries[1:]
 	}
@@ -109,12 +109,12 @@ func (v *View) HasFreeSlot() bool { return len(v.FreeSlots) > 0 }
 func (v *View) AdmitsReaders() bool { return v.HeldByReaders || v.HasFreeSlot() }
 
 // MayHideWriters reports whether other Lockers may have waiting writers that OtherEntries does not list.
-func (v *View) MayHideWriters() bool { return v.writersUnknown }
+func (v *View) MayHideWriters() bool { return v.mayHaveUnlistedWriters }
 
 // SlotsNeededAhead returns how many slots are needed by the waiters in OtherEntries that are ahead of entry. For a
 // reader's entry, other readers do not count, because readers share the lock.
 func (v *View) SlotsNeededAhead(entry node.QueueEntry, isReader bool) (slots int) {
-	if isReader && v.writersUnknown && v.offeredTo.Before(entry) {
+	if isReader && v.mayHaveUnlistedWriters && v.offeredTo.Before(entry) {
 		return 1
 	}
 	for _, other := range v.OtherEntries {

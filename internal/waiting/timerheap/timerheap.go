@@ -13,12 +13,12 @@ type Timer struct {
 	Fire func()
 	// deadline is the time at which the timer is due.
 	deadline time.Time
-	// position is the timer's index in the heap plus one, so that 0 means that the timer is not set.
-	position int
+	// heapIndexPlusOne is the timer's index in the heap plus one, so that 0 means that the timer is not set.
+	heapIndexPlusOne int
 }
 
 // IsSet reports whether the timer has been set and has neither fired nor been stopped.
-func (t *Timer) IsSet() bool { return t.position > 0 }
+func (t *Timer) IsSet() bool { return t.heapIndexPlusOne > 0 }
 
 // Deadline returns the time for which the timer was last set.
 func (t *Timer) Deadline() time.Time { return t.deadline }
@@ -33,7 +33,7 @@ type Heap struct {
 func (h *Heap) Set(t *Timer, deadline time.Time) {
 	t.deadline = deadline
 	if t.IsSet() {
-		heap.Fix(&h.timers, t.position-1)
+		heap.Fix(&h.timers, t.heapIndexPlusOne-1)
 	} else {
 		heap.Push(&h.timers, t)
 	}
@@ -42,7 +42,7 @@ func (h *Heap) Set(t *Timer, deadline time.Time) {
 // Stop cancels t. Stopping a timer that is not set does nothing.
 func (h *Heap) Stop(t *Timer) {
 	if t.IsSet() {
-		heap.Remove(&h.timers, t.position-1)
+		heap.Remove(&h.timers, t.heapIndexPlusOne-1)
 	}
 }
 
@@ -70,14 +70,14 @@ func (timers byDeadline) Less(i, j int) bool { return timers[i].deadline.Before(
 
 func (timers byDeadline) Swap(i, j int) {
 	timers[i], timers[j] = timers[j], timers[i]
-	timers[i].position = i + 1
-	timers[j].position = j + 1
+	timers[i].heapIndexPlusOne = i + 1
+	timers[j].heapIndexPlusOne = j + 1
 }
 
 func (timers *byDeadline) Push(x any) {
 	t := x.(*Timer)
 	*timers = append(*timers, t)
-	t.position = len(*timers)
+	t.heapIndexPlusOne = len(*timers)
 }
 
 func (timers *byDeadline) Pop() any {
@@ -85,6 +85,6 @@ func (timers *byDeadline) Pop() any {
 	t := (*timers)[last]
 	(*timers)[last] = nil
 	*timers = (*timers)[:last]
-	t.position = 0
+	t.heapIndexPlusOne = 0
 	return t
 }
