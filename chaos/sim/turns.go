@@ -148,7 +148,8 @@ func (t *turns) tell(reply node.Reply, done func(node.Reply)) {
 	n := t.l.n
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if t.back++; n.now() != t.backAt {
+	t.back++
+	if n.now() != t.backAt {
 		t.backAt, t.back = n.now(), 0
 	}
 	switch hear := n.outside(func() { done(reply) }); {
