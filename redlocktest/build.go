@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"net"
 	"os"
 	"syscall"
@@ -12,6 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/redlocktest/internal/embedded"
+	"github.com/quorumlock/redlock/redlocktest/internal/ports"
 	"github.com/quorumlock/redlock/redlocktest/internal/process"
 )
 
@@ -43,7 +43,7 @@ func startNode(configure func(*Node) error) (*Node, error) {
 func (n *Node) configureEmbedded(cfg *config, index int) (err error) {
 	n.piped = cfg.piped
 	if n.piped {
-		n.addr = loopbackAddr(index + 1)
+		n.addr = ports.Loopback(index + 1)
 	} else {
 		n.addr, err = n.reserveFreePort()
 		if err != nil {
@@ -136,40 +136,12 @@ func (n *Node) newProcess(cfg *config, index int) (*process.Server, error) {
 	return server, err
 }
 
-// minPort and maxPort bound the ports of nodes. The range lies below the ports that operating systems assign to
-// outgoing connections, so that no such connection can occupy the port of a killed node before the node restarts.
-const (
-	minPort = 20000
-	maxPort = 32000
-)
-
 // reserveFreePort finds a loopback address on which nothing listens, and reserves it until the node is closed.
-func (n *Node) reserveFreePort() (addr string, err error) {
-	for range 200 {
-		addr = loopbackAddr(minPort + rand.IntN(maxPort-minPort))
-		err = n.reservePort(addr)
-		if err == nil {
-			return addr, nil
-		}
-	}
-	return "", fmt.Errorf("redlocktest: no free port between %d and %d: %w", minPort, maxPort, err)
-}
-
-// reservePort checks that a TCP port is free, and reserves it by binding the UDP port with the same number. The TCP
-// port of a killed node looks free, but the UDP socket keeps other fleets from choosing it, even in other programs.
-func (n *Node) reservePort(addr string) error {
-	udpSocket, err := net.ListenPacket("udp", addr)
+func (n *Node) reserveFreePort() (string, error) {
+	addr, reservation, err := ports.Reserve()
 	if err != nil {
-		return err
+		return "", err
 	}
-	listener, err := net.Listen("tcp", addr)
-	if err != nil {
-		_ = udpSocket.Close()
-		return err
-	}
-	n.onClose(udpSocket.Close)
-	stopListening(listener)
-	return nil
+	n.onClose(reservation.Close)
+	return addr, nil
 }
-
-func loopbackAddr(port int) string { return fmt.Sprintf("127.0.0.1:%d", port) }

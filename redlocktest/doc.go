@@ -31,6 +31,26 @@
 // between the clients and the node. The function can delay, swallow or tear the
 // command or its reply, or kill the node between the execution and the reply.
 //
+// # A Redis Cluster
+//
+// [NewCluster] starts a real Redis Cluster in about two seconds. It needs
+// redis-server 7.0 or later, or Valkey under that name.
+//
+//	cluster := redlocktest.NewCluster(t, 3, redlocktest.ClusterReplicas(1))
+//	locker, err := redlock.Open([]string{cluster.URL()})
+//	...
+//	cluster.MasterOf(2730).Kill() // its replica takes over
+//
+// A [ClusterServer] can be killed, restarted and paused like a node, and with
+// Proxied or Tapped it has the network faults and the tap too. Beyond that:
+//
+//	server.CutBus()               clients reach the server, the other servers do not
+//	replica.Failover()            a planned failover, which loses no write
+//	replica.ForceFailover()       a failover that does not ask the master
+//	cluster.MoveSlot(slot, to)    a slot moves, key by key
+//	cluster.BeginMove(slot, to)   the same in single steps, which can be called off
+//	cluster.AwaitHealthy()        waits until the cluster has recovered
+//
 // # How faithful it is
 //
 // An embedded node is a miniredis whose TTLs follow the clock, and which answers

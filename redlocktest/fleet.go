@@ -3,6 +3,7 @@ package redlocktest
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"runtime"
 	"sync"
@@ -49,6 +50,9 @@ func Start(n int, opts ...Option) (*Fleet, error) {
 	}
 	if err := cfg.validate(); err != nil {
 		return nil, err
+	}
+	if cfg.replicas != 0 || cfg.nodeTimeout != 0 {
+		return nil, errors.New("redlocktest: ClusterReplicas and ClusterNodeTimeout are options of NewCluster")
 	}
 	f := &Fleet{abilities: cfg.abilities()}
 	configure := (*Node).configureEmbedded

@@ -16,6 +16,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/quorumlock/redlock/redlocktest/internal/ports"
 	"github.com/quorumlock/redlock/redlocktest/internal/process"
 )
 
@@ -180,7 +181,8 @@ func TestPortOfAKilledNode(t *testing.T) {
 	f.Node(0).Kill()
 	addr, err := net.ResolveUDPAddr("udp", f.Node(0).Addr())
 	must(t, err)
-	if _, err := net.ListenUDP("udp", addr); err == nil || newNode().reservePort(addr.String()) == nil {
+	_, reserveErr := ports.ReserveAddr(addr.String())
+	if _, err := net.ListenUDP("udp", addr); err == nil || reserveErr == nil {
 		t.Error("the port is free")
 	}
 	f.Close()

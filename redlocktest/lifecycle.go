@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/redlocktest/internal/pipe"
+	"github.com/quorumlock/redlock/redlocktest/internal/ports"
 )
 
 var errFleetClosed = errors.New("redlocktest: the fleet is closed")
@@ -79,7 +80,7 @@ func (n *Node) acceptLoop(listener net.Listener) {
 		client, err := listener.Accept()
 		switch {
 		case errors.Is(err, net.ErrClosed), errors.Is(err, syscall.EINVAL):
-			return // Accept fails with EINVAL after stopListening has shut the socket down.
+			return // Accept fails with EINVAL after StopListening has shut the socket down.
 		case err != nil:
 			time.Sleep(5 * time.Millisecond) // The error may be temporary, such as a lack of file descriptors.
 		default:
@@ -119,7 +120,7 @@ func (n *Node) killLocked() { n.disconnectAndStop(n.server.Kill) }
 // first because nothing that was sent before a kill may be executed after the kill.
 func (n *Node) disconnectAndStop(stopServer func()) {
 	if n.listener != nil {
-		stopListening(n.listener)
+		ports.StopListening(n.listener)
 		n.listener = nil
 		defer n.acceptGoroutines.Wait() // These goroutines may be blocked in a dial until the server is gone.
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/quorumlock/redlock/redlocktest/internal/process"
 )
@@ -39,7 +40,7 @@ func constantName(typeName string, i int, names ...string) string {
 	return names[i]
 }
 
-// Option changes what New and Start build.
+// Option changes what New, Start, NewCluster and StartCluster build.
 type Option func(*config)
 
 // config holds the arguments of Start. Each boolean field is set by the option of the same name.
@@ -55,6 +56,9 @@ type config struct {
 	persistence Persistence
 	// serverArgs holds the command-line arguments that were given to Args.
 	serverArgs []string
+	// replicas and nodeTimeout are the arguments of ClusterReplicas and ClusterNodeTimeout. Both are 0 for a fleet.
+	replicas    int
+	nodeTimeout time.Duration
 }
 
 // Processes starts real redis-server processes on free ports instead of

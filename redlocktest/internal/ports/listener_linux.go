@@ -1,13 +1,13 @@
-package redlocktest
+package ports
 
 import (
 	"net"
 	"syscall"
 )
 
-// stopListening makes a TCP port refuse connections at once. Close alone is not enough: whenever any goroutine
+// StopListening makes a TCP port refuse connections at once. Close alone is not enough: whenever any goroutine
 // starts a program, the child process holds a copy of the socket until it calls exec.
-func stopListening(listener net.Listener) {
+func StopListening(listener net.Listener) {
 	if socket, err := listener.(*net.TCPListener).SyscallConn(); err == nil {
 		_ = socket.Control(func(fd uintptr) {
 			_ = syscall.Shutdown(int(fd), syscall.SHUT_RD)

@@ -1,0 +1,60 @@
+package cluster
+
+import (
+	"errors"
+	"fmt"
+)
+
+// SetCut begins or ends the member's isolation from the other members.
+func (m *Member) SetCut(cut bool) error {
+	if cut {
+		m.admin.cutIDs.Store(m.ID(), struct{}{})
+	} else {
+		m.admin.cutIDs.Delete(m.ID())
+	}
+	var errs []error
+	for _, member := range m.admin.members {
+		if !member.answers() {
+			continue // Start and Resume catch up.
+		}
+		err := member.applyCuts()
+		if member.answers() {
+			errs = append(errs, err)
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func (m *Member) isCut() bool { return m.admin.isCut(m.ID()) }
+
+func (a *Admin) isCut(id string) bool {
+	_, cut := a.cutIDs.Load(id)
+	return cut
+}
+
+// replicationUser returns the ACL user as which the member logs in to its master.
+func (m *Member) replicationUser() string { return fmt.Sprint("redlocktest-replica-", m.Index) }
+
+// applyCuts lets exactly those members replicate from m that no cut separates from m.
+func (m *Member) applyCuts() error {
+	m.cutsMu.Lock()
+	defer m.cutsMu.Unlock()
+	for _, other := range m.admin.members {
+		allowed := !m.isCut() && !other.isCut()
+		if err := m.allowReplication(other.replicationUser(), allowed); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// allowReplication creates or enables a user that may only replicate, or disables it and closes its connections.
+func (m *Member) allowReplication(user string, allowed bool) error {
+	if allowed {
+		return m.do("ACL", "SETUSER", user, "on", "nopass", "+ping", "+replconf", "+psync", "+sync")
+	}
+	if err := m.do("ACL", "SETUSER", user, "off"); err != nil {
+		return err
+	}
+	return m.do("CLIENT", "KILL", "USER", user)
+}

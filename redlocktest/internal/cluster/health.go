@@ -1,0 +1,103 @@
+package cluster
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// AwaitHealthy waits until the members within reach form a working cluster and agree on it.
+func (a *Admin) AwaitHealthy() error { return a.await(a.checkHealthy) }
+
+// checkHealthy returns the first reason why the cluster is not healthy, or nil.
+func (a *Admin) checkHealthy() error {
+	members := a.withinReach()
+	if len(members) == 0 {
+		return errors.New("redlocktest: all servers are down, paused or cut off")
+	}
+	for _, m := range members {
+		if err := m.checkReplyHas("cluster_state:ok", "CLUSTER", "INFO"); err != nil {
+			return err
+		}
+	}
+	if err := a.checkAcquainted(); err != nil {
+		return err
+	}
+	reference, err := members[0].view()
+	if err != nil {
+		return err
+	}
+	if err := a.checkViews(func(v view) error { return checkAgreement(v, reference, members) }); err != nil {
+		return err
+	}
+	for _, m := range a.members {
+		if err := a.checkRole(m, reference[m.ID()], members); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkAcquainted returns an error unless each member within reach knows all members, and has no handshake open.
+func (a *Admin) checkAcquainted() error {
+	return a.checkViews(func(v view) error {
+		for _, m := range a.members {
+			if _, known := v[m.ID()]; !known {
+				return fmt.Errorf("%s is unknown", m.announcedAddr)
+			}
+		}
+		if len(v) > len(a.members) {
+			return errors.New("a handshake is not finished")
+		}
+		return nil
+	})
+}
+
+// checkAgreement returns an error if v suspects one of the members, or gives it another role or other slots than the
+// reference does.
+func checkAgreement(v, reference view, members []*Member) error {
+	for _, m := range members {
+		entry := v[m.ID()]
+		expected := reference[m.ID()]
+		if entry.isSuspected() {
+			return fmt.Errorf("%s has failed", m.announcedAddr)
+		}
+		if entry.masterID != expected.masterID || !slices.Equal(entry.slots, expected.slots) {
+			return fmt.Errorf("%s has another role or other slots than elsewhere", m.announcedAddr)
+		}
+	}
+	return nil
+}
+
+// checkRole returns an error if m has slots but is out of reach, or is a replica within reach that is not in sync.
+func (a *Admin) checkRole(m *Member, entry viewEntry, withinReach []*Member) error {
+	if !slices.Contains(withinReach, m) {
+		if len(entry.slots) > 0 {
+			return fmt.Errorf("redlocktest: %s is down, paused or cut off, and no replica has its slots", m.announcedAddr)
+		}
+		return nil
+	}
+	master := a.memberByID(entry.masterID)
+	if master == nil {
+		return nil
+	}
+	if err := m.checkReplyHas("master_link_status:up", "INFO", "replication"); err != nil {
+		return err
+	}
+	// After a full sync, a master sends its writes only once the replica has acknowledged the snapshot.
+	online := fmt.Sprintf("port=%s,state=online", portOf(m.process.Addr))
+	return master.checkReplyHas(online, "INFO", "replication")
+}
+
+// checkReplyHas returns an error unless the member's reply to a command contains the wanted text.
+func (m *Member) checkReplyHas(wanted string, command ...any) error {
+	reply, err := m.text(command...)
+	if err != nil {
+		return err
+	}
+	if !strings.Contains(reply, wanted) {
+		return fmt.Errorf("redlocktest: %s does not report %s", m.announcedAddr, wanted)
+	}
+	return nil
+}
