@@ -22,7 +22,7 @@ import (
 const (
 	// slotCount is the number of hash slots of every Redis Cluster.
 	slotCount = 16384
-	// maxMembers is the size of the largest cluster. The relays hold four sockets for each pair of members, twice.
+	// maxMembers is the size of the largest cluster. The relays hold four sockets for each pair of members.
 	maxMembers = 100
 	// pollInterval is the pause between two looks at a cluster that has yet to reach some state.
 	pollInterval = 25 * time.Millisecond
@@ -119,8 +119,8 @@ func (a *Admin) Form() error {
 	if err := a.await(a.checkAcquainted); err != nil {
 		return err
 	}
-	for _, replica := range replicas {
-		if err := replica.greet(a.members); err != nil {
+	for _, m := range a.members {
+		if err := m.greet(a.members); err != nil {
 			return err
 		}
 	}

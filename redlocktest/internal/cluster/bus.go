@@ -3,7 +3,6 @@ package cluster
 import (
 	"bufio"
 	"context"
-	"encoding/binary"
 	"errors"
 	"io"
 	"net"
@@ -13,17 +12,13 @@ import (
 	"github.com/quorumlock/redlock/redlocktest/internal/ports"
 )
 
-// These are positions in a message of the cluster bus. Each message begins with a signature and its total length. The
-// first one of a connection is a PING or MEET, whose header also has the ID of its sender.
+// The first message of a bus connection is a PING or MEET. Its header has the ID of the sender at these positions.
 const (
-	lengthStart = 4
-	lengthEnd   = 8
 	senderStart = 40
 	senderEnd   = 80
 )
 
-// busRelay passes on the bus connections that other members open to one member. It loses whole messages, so that a
-// connection can go on after a cut.
+// busRelay passes on the bus connections that other members open to one member.
 type busRelay struct {
 	// addr is where the relay listens, and serverAddr where the member does.
 	addr, serverAddr string
@@ -120,28 +115,41 @@ func (r *busRelay) serve(peer net.Conn) {
 	context.AfterFunc(ctx, func() { _ = server.Close() })
 	r.goroutines.Go(func() {
 		defer hangUp()
-		r.forward(bufio.NewReader(server), peer, peerID)
+		r.forward(ctx, server, peer, peerID)
 	})
-	r.forward(fromPeer, server, peerID)
+	r.forward(ctx, fromPeer, server, peerID)
 }
 
-// forward copies the messages that are not lost, until reading or writing fails.
-func (r *busRelay) forward(source *bufio.Reader, destination io.Writer, peerID string) {
+// forward copies data until reading or writing fails, or until the end of a cut that has lost some of them.
+//
+// The connection must not go on after the gap. A server sends no second ping on a connection while the first is
+// unanswered, since TCP loses nothing. So it would take the other server for failed for ever.
+func (r *busRelay) forward(ctx context.Context, source io.Reader, destination io.Writer, peerID string) {
+	buffer := make([]byte, 8<<10)
 	for {
-		header, err := source.Peek(lengthEnd)
+		n, err := source.Read(buffer)
 		if err != nil {
 			return
 		}
-		length := int64(binary.BigEndian.Uint32(header[lengthStart:]))
-		if length < lengthEnd {
-			return
-		}
-		sink := destination
 		if r.isLost(peerID) {
-			sink = io.Discard
-		}
-		if _, err := io.CopyN(sink, source, length); err != nil {
+			r.discardUntilMended(ctx, source, peerID)
 			return
 		}
+		if _, err := destination.Write(buffer[:n]); err != nil {
+			return
+		}
+	}
+}
+
+// discardUntilMended discards the data of source until the cut, the source or ctx ends.
+func (r *busRelay) discardUntilMended(ctx context.Context, source io.Reader, peerID string) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	r.goroutines.Go(func() {
+		defer cancel()
+		_, _ = io.Copy(io.Discard, source)
+	})
+	for ctx.Err() == nil && r.isLost(peerID) {
+		time.Sleep(pollInterval)
 	}
 }
