@@ -31,12 +31,12 @@ var aliasMembers = map[reflect.Type]string{
 	reflect.TypeFor[node.Message](): "At uint64, Kind MessageKind, Key string, Value string, Token uint64, " +
 		"Next string, Rival uint64",
 	reflect.TypeFor[node.Rules](): "Guard bool, MaxTTL Duration, MinQuarantine Duration, N int, Fencing bool, " +
-		"Lag Duration, Namespace string, Witness bool",
+		"Lag Duration, Namespace string, Witness bool, Groups int, Group int, HashTag string",
 	reflect.TypeFor[node.Target]():  "Name string, DB int, TLS bool, Failover bool, Deaf bool, Cluster bool, Pooled bool",
 	reflect.TypeFor[node.Result]():  "Value interface {}, Err error",
 	reflect.TypeFor[node.Command](): "Op Op, Rules Rules, Requests []Request",
 	reflect.TypeFor[node.EpochRecord](): "Identity string, MaxTTL Duration, N int, Admitted Time, " +
-		"Quarantine Duration, CaughtUp bool, Left func(Time) Duration",
+		"Quarantine Duration, CaughtUp bool, Groups int, Group int, Left func(Time) Duration",
 	reflect.TypeFor[node.Conn]():        "Close func(bool), Do func(Context, [][]interface {}, []Result) error",
 	reflect.TypeFor[node.ServerError](): "Error func() string, RedisError func()",
 }

@@ -110,6 +110,6 @@ type NoConn = driver.NoConn
 // The result has a Dialer if the address has cacert, ssl_check_hostname=false, or a user name without a
 // password. That Dialer follows later changes to the result, but not to a copy of it.
 //
-// A redis.Options cannot hold the options namespace and guard, nor a master behind Sentinel. ParseURL returns
-// an error for those.
+// A redis.Options cannot hold the options namespace, guard and groups, nor a cluster or a master behind
+// Sentinel. ParseURL returns an error for those.
 func ParseURL(raw string) (*redis.Options, error) { return address.ParseOptions(raw) }

@@ -34,6 +34,8 @@ func Recognise(words []string) (op Op, values []string, ok bool) { return wire.V
 //	Admitted   time.Time     the start of the quarantine, on the node's clock
 //	Quarantine time.Duration the length of the quarantine
 //	CaughtUp   bool          the node has a token floor, without which it does not vote
+//	Groups     int           the number of fleets over which the names are spread; 1 without groups
+//	Group      int           the number of this fleet among them, counted from 0
 //
 // Its method Left(now time.Time) returns how much of the quarantine remains at that time.
 type EpochRecord = protocol.EpochRecord

@@ -52,6 +52,10 @@ type Options struct {
 //	Namespace     string        the prefix of the keys and channels that the library names itself; the keys
 //	                            in requests must begin with it too
 //	Witness       bool          lets Guard use a witness key on a server whose scripts may not call INFO (R9)
+//	Groups        int           the number of fleets over which the names are spread (R17), or 0
+//	Group         int           the number of this node's fleet among them, counted from 0
+//	HashTag       string        follows the namespace in every key of a node that is a hash slot (R18); the
+//	                            node sets it
 type Rules = protocol.Rules
 
 // Peers links the nodes of one fleet, so that no server votes as two of them (R8). A server may be
@@ -125,6 +129,10 @@ func (r *Redis) Server() string { return r.transport.Server() }
 // MaxTTL returns the fleet's MaxTTL, as the nodes that share the Peers last reported it. Before any report
 // it returns Rules.MaxTTL. An empty node uses this value until it has caught up with the others.
 func (r *Redis) MaxTTL() time.Duration { return r.transport.MaxTTL() }
+
+// FailoverLag returns by how much a quarantine of this node is longer, because a replaced master may go on taking
+// writes. It is 0 for a standalone master, and before the first answer.
+func (r *Redis) FailoverLag() time.Duration { return r.transport.FailoverLag() }
 
 // Check connects, and returns what is wrong with the node. nil means that the node can be reached, is
 // a master that is fit for locks, and is listed once.

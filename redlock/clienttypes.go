@@ -24,7 +24,8 @@ func checkClientType(s *settings.Locker, client redis.UniversalClient) error {
 		return nil // If it leads to a replica, as with ReplicaOnly, the node finds that out.
 	case *redis.ClusterClient:
 		if s.RestartGuard || s.Fencing {
-			return errors.New("a Cluster client needs WithoutRestartGuard and WithoutFencing: names, epoch and counters are not on one server there " +
+			return errors.New("give a Cluster client to NewCluster: as one node of New it needs WithoutRestartGuard and WithoutFencing, " +
+				"since names, epoch and counters are not on one server there " +
 				"(for a master behind Sentinel, use redis.NewFailoverClient, without RouteByLatency and RouteRandomly)")
 		}
 		return nil

@@ -24,8 +24,8 @@ const listPageSize = 256
 // [ErrNoQuorum], together with a list that may be incomplete.
 //
 // List scans the keys of each node, so it takes longer on a larger database. It leaves out all
-// other data, including the locks of other libraries. It does not work on a Redis Cluster. If the
-// other data has large values, allow the Redis user to call STRLEN. Otherwise List reads those
+// other data, including the locks of other libraries. It does not work with a ClusterClient in [New].
+// If the other data has large values, allow the Redis user to call STRLEN. Otherwise List reads those
 // values, which stalls the server.
 func (l *Locker) List(ctx context.Context, prefix string) ([]State, error) {
 	group := l.group()

@@ -31,9 +31,9 @@ func (l *Locker) group() *broadcast.Group { return l.acquirer().Group }
 var errNoClients = errors.New("no nodes: give at least one client (five are usual, or three)")
 
 // New makes a Locker from go-redis clients, each connected to one independent master. It accepts a
-// redis.Client, which may use Sentinel, TLS or hooks. It accepts a ClusterClient only together with
-// [WithoutRestartGuard] and [WithoutFencing]. An AutoPipeliner, or a struct of yours around a
-// client, counts as the client in it: see [node.Unwrap].
+// redis.Client, which may use Sentinel, TLS or hooks. A ClusterClient belongs in [NewCluster]: New takes
+// it as one node, and only together with [WithoutRestartGuard] and [WithoutFencing]. An AutoPipeliner, or
+// a struct of yours around a client, counts as the client in it: see [node.Unwrap].
 //
 // The caller keeps ownership of the clients: the Locker does not change them, and [Locker.Close]
 // leaves them open. The Locker does not use their pools. It makes its own connection to each node

@@ -10,19 +10,24 @@ import (
 
 	"github.com/quorumlock/redlock/internal/address"
 	"github.com/quorumlock/redlock/internal/errs"
+	"github.com/quorumlock/redlock/internal/goredis"
 	"github.com/quorumlock/redlock/internal/settings"
 	"github.com/quorumlock/redlock/node"
 )
 
-// Open makes a Locker from addresses, each for one independent master:
+// Open makes a Locker from addresses, each for one independent master or for a Redis Cluster:
 //
 //	redis://user:password@host:6379/0   rediss://… for TLS   unix:///path?db=0
 //	redis+sentinel://user:password@host:26379/NAME/0?addr=other:26379
+//	redis+cluster://user:password@host:6379?addr=other:6379
 //	host:6380,password=…,ssl=True,abortConnect=False
 //
 // It also takes the schemes and options of other client libraries, such as valkey:// and ?ssl=true.
 // docs/addresses.md lists them all. [SplitNodes] makes the list from one string, such as an environment
 // variable. Open makes the clients, and Close closes them.
+//
+// One cluster is a whole fleet, as with [NewCluster]. The options ?voters=5 and ?cluster_node_timeout=15s are the
+// fields of [ClusterOptions]. Addresses with the option ?groups= are for package groups.
 //
 // The option ?namespace=shop: is [WithNamespace], and must be the same in all addresses. The option
 // ?guard=witness is [WithWitnessGuard] for one node. Three options name files for TLS, which are read for
@@ -40,16 +45,44 @@ func Open(urls []string, opts ...Option) (*Locker, error) {
 	if len(urls) == 0 {
 		faults = append(faults, errors.New("no nodes: give at least one URL, such as redis://127.0.0.1:6379 (if they come from an environment variable, it is unset or empty)"))
 	}
-	if err := errs.Config(slices.Concat(faults, s.CheckNodeNames(len(urls)), addressFaults)); err != nil {
+	nodes, err := nodesOfGroup(addresses, s.Group)
+	if err != nil {
+		addressFaults = append(addressFaults, err)
+	}
+	if len(addressFaults) == 0 {
+		faults = append(faults, s.CheckNodeNames(len(nodes))...)
+	}
+	if slices.ContainsFunc(nodes, func(a *address.Address) bool { return a.HashSlot != nil }) {
+		faults = append(faults, checkNamespaceOfCluster(&s)...)
+	}
+	if err := errs.Config(append(faults, addressFaults...)); err != nil {
 		return nil, err
 	}
+	return newLockerWithOwnClients(s, len(nodes), func(i int, options node.Options) (*node.Redis, *redis.Client) {
+		client := nodes[i].NewLockerClient(s.NodeTimeout)
+		options.Name = cmp.Or(options.Name, nodes[i].Name())
+		options.Witness = options.Witness || nodes[i].Guard == address.GuardWitness
+		return node.NewClient(goredis.NewInSlot(client, nodes[i].HashSlot, s.NodeTimeout), options), client
+	})
+}
+
+// nodesOfGroup returns the address of each node of a Locker.
+func nodesOfGroup(addresses []*address.Address, group settings.Group) ([]*address.Address, error) {
+	inAddresses := address.GroupCount(addresses)
+	if inAddresses > 1 && inAddresses != group.Count {
+		return nil, fmt.Errorf("?groups=%d spreads the names over %d Lockers: give the URLs to groups.Open", inAddresses, inAddresses)
+	}
+	return address.Fleet(addresses, group.Index, group.Count)
+}
+
+// newLockerWithOwnClients makes a Locker whose nodes each come with a client that the Locker has to close.
+func newLockerWithOwnClients(
+	s settings.Locker, nodeCount int, newNode func(i int, options node.Options) (*node.Redis, *redis.Client),
+) (*Locker, error) {
 	var clients []*redis.Client
-	l, err := newLocker(s, len(addresses), func(i int, options node.Options) (*node.Redis, node.Node) {
-		client := addresses[i].NewLockerClient(s.NodeTimeout)
+	l, err := newLocker(s, nodeCount, func(i int, options node.Options) (*node.Redis, node.Node) {
+		n, client := newNode(i, options)
 		clients = append(clients, client)
-		options.Name = cmp.Or(options.Name, addresses[i].Name())
-		options.Witness = options.Witness || addresses[i].Guard == address.GuardWitness
-		n := node.New(client, options)
 		return n, n
 	})
 	if err != nil {

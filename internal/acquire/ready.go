@@ -15,6 +15,9 @@ import (
 
 // Ready implements redlock.Locker.Ready.
 func (a *Acquirer) Ready(ctx context.Context) error {
+	if err := a.confirmGroupCount(ctx); err != nil {
+		return errs.OrGaveUp(ctx, err, nil)
+	}
 	var lastResult error
 	// Each probe may reveal one more node that must catch up after its quarantine, so allow one repeat per node.
 	for range a.Group.Size() + 1 {

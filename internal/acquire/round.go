@@ -44,9 +44,12 @@ func (c *call) roundWithCatchUp(targets []target) (err error) {
 // round asks all nodes once for the locks in targets, and takes all of them or none. Each node gets a single
 // request for all the locks, so they succeed or fail together. Afterwards each is an ordinary, separate lock.
 //
-// The error is a *claim.Refusal, ErrWaitOver, ErrClosed, or the error of ctx.
+// The error is a *claim.Refusal, ErrWaitOver, ErrClosed, ErrConfig, or the error of ctx.
 func (c *call) round(targets []target) error {
 	if err := c.Group.CheckOpen(c.ctx); err != nil {
+		return err
+	}
+	if err := c.refuseUnconfirmedGroup(); err != nil {
 		return err
 	}
 	// A Resume skips the limit on requests in flight, because the lock that it takes over would expire meanwhile.

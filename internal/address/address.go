@@ -4,7 +4,8 @@
 // [Split] cuts a list into single addresses, and [Parse] reads one in three steps. First the text is taken
 // apart by its syntax, which is that of a URL (url.go) or of a connection string (connectionstring.go). Then each
 // option is translated from the spelling of its client library into a setting (options.go). Last, the settings
-// are checked against each other, and become an [Address] (resolve.go).
+// are checked against each other, and become an [Address] (resolve.go). [Fleet] turns a list of addresses into the
+// nodes of one group (fleet.go).
 //
 // No error may show a password, and in a malformed address a password can be anywhere. So errors never wrap those
 // of net/url or go-redis, which quote their input. They show a host only after it has been found to be one, and
@@ -17,8 +18,12 @@ import (
 	"net/url"
 	"regexp"
 	"strings"
+	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/internal/cluster"
+	"github.com/quorumlock/redlock/internal/driver"
 )
 
 // Topology says how the master of a node is found.
@@ -29,6 +34,8 @@ const (
 	Standalone Topology = iota
 	// Sentinel means that the address names Sentinels, which know the master.
 	Sentinel
+	// Cluster means that the address names servers of a Redis Cluster, some of whose hash slots are the nodes.
+	Cluster
 )
 
 // Guard is the value of the option guard, which chooses the restart guard for one node.
@@ -37,23 +44,33 @@ type Guard string
 // GuardWitness lets the restart guard use a witness key (R9).
 const GuardWitness Guard = "witness"
 
-// Address says how to reach one node, and how to lock there.
+// Address says how to reach one node, and how to lock there. The address of a cluster stands for several nodes, until
+// [Fleet] has made one for each.
 type Address struct {
 	Topology Topology
 	// Namespace is empty if the address names none.
 	Namespace string
 	// Guard is empty if the address chooses none.
 	Guard Guard
+	// Groups is the number of fleets over which the names are spread. It is 1 without the option groups.
+	Groups int
+	// HashSlot is nil unless the node is one hash slot of a cluster.
+	HashSlot *driver.HashSlot
 
 	// origin is the scheme and the first endpoint, with which errors name the address.
 	origin string
-	// endpoints has the host and port of the master, or the path of its socket, or the host and port of each Sentinel.
+	// endpoints has the host and port of the master, or the path of its socket, or the host and port of each Sentinel
+	// or seed.
 	endpoints []string
 	// network is "tcp", "tcp4", "tcp6" or "unix".
 	network string
 	// masterName is the name under which the Sentinels know the master.
 	masterName string
 	db         int
+	// voters is the number of a cluster's hash slots in a fleet, or 0 for the default.
+	voters int
+	// clusterNodeTimeout is 0 unless the address gives it.
+	clusterNodeTimeout time.Duration
 	// login is for the master.
 	login credentials
 	// sentinelLogin is empty unless the Sentinels have credentials of their own.
@@ -71,11 +88,14 @@ type Address struct {
 type credentials struct{ user, password string }
 
 // Name returns the name of the node in errors: host and port, or the path of a socket. A master behind
-// Sentinel is named by the first Sentinel and its own name, as in "host:26379/mymaster".
+// Sentinel is named by the first Sentinel and its own name, as in "host:26379/mymaster". A hash slot is named
+// by the first seed and its number.
 func (a *Address) Name() string {
 	switch {
 	case len(a.endpoints) == 0:
 		return ""
+	case a.HashSlot != nil:
+		return cluster.NodeName(a.endpoints[0], a.HashSlot.Number)
 	case a.Topology == Sentinel:
 		return a.endpoints[0] + "/" + a.masterName
 	}
@@ -128,7 +148,7 @@ func Parse(text string) (*Address, error) {
 }
 
 // ParseList reads the addresses of all nodes of a fleet, and tries their TLS files. It returns all faults that
-// it finds, and then no addresses. The addresses that it returns all have the same namespace.
+// it finds, and then no addresses. The addresses that it returns all have the same namespace and groups.
 func ParseList(texts []string) (addresses []*Address, faults []error) {
 	for i, text := range texts {
 		a, err := Parse(text)
@@ -148,6 +168,9 @@ func ParseList(texts []string) (addresses []*Address, faults []error) {
 			faults = append(faults, fmt.Errorf("node %d has %s, but node 1 has %s: give every URL the same ?namespace=",
 				i+1, a.describeNamespace(), first.describeNamespace()))
 		}
+	}
+	if err := checkGroups(addresses); err != nil {
+		faults = append(faults, err)
 	}
 	if faults != nil {
 		return nil, faults

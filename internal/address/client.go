@@ -1,7 +1,6 @@
 package address
 
 import (
-	"context"
 	"errors"
 	"net"
 	"time"
@@ -21,8 +20,6 @@ const (
 	defaultDialTimeout = 5 * time.Second
 )
 
-type dialFunc = func(ctx context.Context, network, addr string) (net.Conn, error)
-
 // ParseOptions reads one address as the options of a go-redis client. node.ParseURL documents it.
 func ParseOptions(text string) (*redis.Options, error) {
 	a, err := Parse(text)
@@ -33,6 +30,12 @@ func ParseOptions(text string) (*redis.Options, error) {
 	case a.Topology == Sentinel:
 		return nil, errors.New("redis.Options cannot name a master behind Sentinel: " +
 			"give the URL to redlock.Open, or use redis.NewFailoverClient")
+	case a.Topology == Cluster, a.HashSlot != nil:
+		return nil, errors.New("redis.Options cannot name a cluster: " +
+			"give the URL to redlock.Open, or a redis.ClusterClient to redlock.NewCluster")
+	case a.Groups > 1:
+		return nil, errors.New("redis.Options cannot hold the option groups: " +
+			"give the URLs to groups.Open, or leave the option out and use groups.New")
 	case a.Namespace != "":
 		return nil, errors.New("redis.Options cannot hold the option namespace: " +
 			"give the URL to redlock.Open, or leave the option out and use redlock.WithNamespace")
@@ -68,7 +71,7 @@ func (a *Address) Options() *redis.Options {
 		return &options
 	}
 	options.TLSConfig = a.tls.config()
-	// Behind Sentinel the name stays empty, so that crypto/tls takes it from each host that is dialled.
+	// Behind Sentinel and in a cluster the name stays empty, so that crypto/tls takes it from each host that is dialled.
 	if options.TLSConfig.ServerName == "" && a.Topology == Standalone {
 		options.TLSConfig.ServerName, _, _ = net.SplitHostPort(options.Addr)
 	}
@@ -76,7 +79,7 @@ func (a *Address) Options() *redis.Options {
 }
 
 // NewClient returns a client that never repeats a command, and gives up on each after timeout. Its
-// options have a Username only if that cannot be a password.
+// options have a Username only if that cannot be a password. The address must be that of one node; see [Fleets].
 func (a *Address) NewClient(timeout time.Duration) *redis.Client {
 	return a.newClient(timeout, timeoutsPerDial*timeout)
 }
@@ -93,6 +96,20 @@ func (a *Address) NewLockerClient(timeout time.Duration) *redis.Client {
 }
 
 func (a *Address) newClient(timeout, dialTimeout time.Duration) *redis.Client {
+	if a.Topology == Cluster {
+		return a.cluster(timeout, dialTimeout).NewSlotClient(a.HashSlot.Number)
+	}
+	options := a.tunedOptions(timeout, dialTimeout)
+	d := &dialer{address: a, options: options}
+	if a.Topology == Sentinel {
+		return a.newFailoverClient(options, d)
+	}
+	options.Dialer = driver.WithoutDialErrors(d.dial)
+	return redis.NewClient(options)
+}
+
+// tunedOptions is [Address.Options] without the features of go-redis that this library provides itself.
+func (a *Address) tunedOptions(timeout, dialTimeout time.Duration) *redis.Options {
 	options := a.Options()
 	if options.Password == "" && !options.AuthEmptyPassword {
 		options.Username = ""
@@ -110,21 +127,5 @@ func (a *Address) newClient(timeout, dialTimeout time.Duration) *redis.Client {
 	options.MaintNotificationsConfig = &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}
 	// CLIENT SETINFO needs a permission that few users have, and the server logs each refusal.
 	options.DisableIdentity = true
-	d := &dialer{address: a, options: options}
-	if a.Topology == Sentinel {
-		return a.newFailoverClient(options, d)
-	}
-	options.Dialer = withoutDialErrors(d.dial)
-	return redis.NewClient(options)
-}
-
-// withoutDialErrors returns a dialer that reports a failure when the connection is used; see node.NoConn.
-func withoutDialErrors(dial dialFunc) dialFunc {
-	return func(ctx context.Context, network, addr string) (net.Conn, error) {
-		conn, err := dial(ctx, network, addr)
-		if err != nil {
-			return driver.NoConn{Err: err}, nil
-		}
-		return conn, nil
-	}
+	return options
 }

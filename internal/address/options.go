@@ -37,11 +37,15 @@ const (
 	settingCertFile
 	settingKeyFile
 	settingMasterName
-	settingSentinelAddr
+	settingAddr
 	settingSentinelUser
 	settingSentinelPassword
 	settingNamespace
 	settingGuard
+	settingVoters
+	settingClusterNodeTimeout
+	settingSlot
+	settingGroups
 )
 
 // meaning says what an option decides, and how its value is read.
@@ -94,6 +98,12 @@ var (
 var meanings = map[string]meaning{
 	"namespace": {setting: settingNamespace},
 	"guard":     {setting: settingGuard, values: guards},
+	"groups":    {setting: settingGroups},
+
+	"voters":               {setting: settingVoters},
+	"cluster_node_timeout": {setting: settingClusterNodeTimeout},
+	"cluster-node-timeout": {setting: settingClusterNodeTimeout},
+	"slot":                 {setting: settingSlot},
 
 	"username":        {setting: settingUser},
 	"user":            {setting: settingUser},
@@ -124,7 +134,7 @@ var meanings = map[string]meaning{
 	"master_name":       {setting: settingMasterName},
 	"sentinelmasterid":  {setting: settingMasterName},
 	"servicename":       {setting: settingMasterName},
-	"addr":              {setting: settingSentinelAddr},
+	"addr":              {setting: settingAddr},
 	"sentinel_username": {setting: settingSentinelUser},
 	"sentinelusername":  {setting: settingSentinelUser},
 	"sentineluser":      {setting: settingSentinelUser},
@@ -139,7 +149,8 @@ var ignoredOptions = strings.Fields(`
 	decode_responses encoding health_check_interval max_connections retry_on_timeout socket_connect_timeout
 	socket_keepalive socket_timeout timeout
 	commandtimeout enableofflinequeue enablereadycheck lazyconnect maxretriesperrequest
-	libraryname libraryversion`)
+	libraryname libraryversion
+	max_redirects`)
 
 // unsupportedOptions are the names of the options with settingUnsupported. They are listed so that an error can
 // tell them from misspelt ones.
@@ -182,8 +193,8 @@ func parseTuning(query url.Values) (*redis.Options, error) {
 type settings struct {
 	// chosen has the option that decides each setting, with its canonical value.
 	chosen map[setting]option
-	// sentinelAddrs has the value of each option addr.
-	sentinelAddrs []string
+	// furtherAddrs has the value of each option addr.
+	furtherAddrs []string
 	// tuning has the options for go-redis.
 	tuning url.Values
 }
@@ -234,8 +245,8 @@ func (s *settings) add(o option, known meaning) error {
 			return fmt.Errorf("the option %s has a value that go-redis does not take", o.name)
 		}
 		return nil
-	case settingSentinelAddr:
-		s.sentinelAddrs = append(s.sentinelAddrs, strings.Split(o.value, ",")...)
+	case settingAddr:
+		s.furtherAddrs = append(s.furtherAddrs, strings.Split(o.value, ",")...)
 		s.chosen[known.setting] = o
 		return nil
 	}

@@ -7,7 +7,7 @@ import (
 )
 
 // URLOfProxy returns the URL of the same node behind a TCP proxy at hostPort. That proxy must connect to the master
-// with the Dialer of [Address.NewClient], because the URL says nothing of TLS, sockets or Sentinels.
+// with the Dialer of [Address.NewClient], because the URL says nothing of TLS, sockets, Sentinels or seeds.
 func (a *Address) URLOfProxy(hostPort string) string {
 	proxy := url.URL{Scheme: "redis", Host: hostPort}
 	switch {
@@ -26,6 +26,15 @@ func (a *Address) URLOfProxy(hostPort string) string {
 	}
 	if a.Guard != "" {
 		query.Set("guard", string(a.Guard))
+	}
+	if a.Groups > 1 {
+		query.Set("groups", strconv.Itoa(a.Groups))
+	}
+	if a.HashSlot != nil {
+		query.Set("slot", strconv.Itoa(a.HashSlot.Number))
+	}
+	if a.clusterNodeTimeout != 0 {
+		query.Set("cluster_node_timeout", a.clusterNodeTimeout.String())
 	}
 	proxy.RawQuery = query.Encode()
 	return proxy.String()

@@ -26,13 +26,14 @@ func (d *draft) resolve() (*Address, error) {
 	if a.Namespace == "" && s.firstOf(settingNamespace) != "" {
 		return nil, errors.New("the option namespace is empty: give it a value, such as shop:, or leave it out")
 	}
-	if s.firstOf(settingMasterName) != "" {
+	if s.firstOf(settingMasterName) != "" && a.Topology == Standalone {
 		a.Topology = Sentinel
 	}
 	a.tuning, _ = parseTuning(s.tuning) // readOptions has checked these options.
 	a.tuningQuery = s.tuning
 	d.resolveCredentials(a, s)
-	for _, step := range []func(*Address, *settings) error{d.resolveTLS, d.resolveEndpoints, d.resolvePath} {
+	steps := []func(*Address, *settings) error{d.resolveTLS, d.resolveEndpoints, d.resolvePath, d.resolveGroups, d.resolveCluster}
+	for _, step := range steps {
 		if err := step(a, s); err != nil {
 			return nil, err
 		}
@@ -62,17 +63,22 @@ func (d *draft) resolveCredentials(a *Address, s *settings) {
 // resolveEndpoints decides where to connect. It needs the result of resolveTLS.
 func (d *draft) resolveEndpoints(a *Address, s *settings) error {
 	a.network = cmp.Or(s.value(settingFamily), "tcp")
-	sentinelOption := s.firstOf(settingSentinelAddr, settingSentinelUser, settingSentinelPassword, settingMasterName)
+	sentinelOption := s.firstOf(settingSentinelUser, settingSentinelPassword, settingMasterName)
 	switch {
 	case a.Topology == Sentinel && !d.scheme.socket:
-		return d.resolveSentinels(a, s)
+		return d.resolveSeveralEndpoints(a, s, "a Sentinel", defaultSentinelPort)
 	case sentinelOption != "":
 		return fmt.Errorf("the option %s is for a master behind Sentinel: write %s", sentinelOption, sentinelForm)
+	case a.Topology == Cluster:
+		return d.resolveSeveralEndpoints(a, s, "a server of the cluster", defaultPort)
+	case s.firstOf(settingAddr) != "":
+		return fmt.Errorf("the option addr is for a master behind Sentinel or for a cluster: write %s or %s", sentinelForm, clusterForm)
 	case d.scheme.socket:
 		a.network = "unix"
 		a.endpoints = []string{d.path}
 	case len(d.endpoints) > 1:
-		return errors.New("a connection string for several hosts: a node is one master, so give each host its own options")
+		return errors.New("a connection string for several hosts: a node is one master, so give each host its own options; " +
+			"for a cluster write " + clusterForm)
 	case d.isConnectionString && a.tls != nil:
 		a.endpoints = []string{d.endpoints[0].withDefaults(azureTLSPort)}
 	default:
@@ -81,13 +87,14 @@ func (d *draft) resolveEndpoints(a *Address, s *settings) error {
 	return nil
 }
 
-func (d *draft) resolveSentinels(a *Address, s *settings) error {
-	further, err := parseEndpoints(s.sentinelAddrs)
-	if err != nil || slices.Contains(s.sentinelAddrs, "") {
-		return errors.New("the option addr must be the host:port of a Sentinel")
+// resolveSeveralEndpoints joins the hosts of a URL with those of the option addr. kind says in an error what they are.
+func (d *draft) resolveSeveralEndpoints(a *Address, s *settings, kind, port string) error {
+	further, err := parseEndpoints(s.furtherAddrs)
+	if err != nil || slices.Contains(s.furtherAddrs, "") {
+		return errors.New("the option addr must be the host:port of " + kind)
 	}
-	for _, sentinel := range slices.Concat(d.endpoints, further) {
-		a.endpoints = append(a.endpoints, sentinel.withDefaults(defaultSentinelPort))
+	for _, server := range slices.Concat(d.endpoints, further) {
+		a.endpoints = append(a.endpoints, server.withDefaults(port))
 	}
 	return nil
 }

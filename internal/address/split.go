@@ -101,7 +101,7 @@ func splitAtCommas(text string) (pieces []string) {
 	}
 	// Commas before the last "@" may belong to a password.
 	firstSplittable := strings.LastIndex(text, "@") + 1
-	if parts, _ := cutURL(text); schemes[parts.scheme].topology == Sentinel || passwordOption.MatchString(text) {
+	if parts, _ := cutURL(text); schemes[parts.scheme].topology != Standalone || passwordOption.MatchString(text) {
 		firstSplittable = len(text)
 	}
 	for i, piece := range strings.Split(text[firstSplittable:], ",") {

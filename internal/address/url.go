@@ -39,6 +39,13 @@ var schemes = map[string]scheme{
 	"rediss+sentinel":  {topology: Sentinel, tls: true},
 	"rediss-sentinel":  {topology: Sentinel, tls: true},
 	"valkeys+sentinel": {topology: Sentinel, tls: true},
+
+	"redis+cluster":   {topology: Cluster},
+	"redis-cluster":   {topology: Cluster},
+	"valkey+cluster":  {topology: Cluster},
+	"rediss+cluster":  {topology: Cluster, tls: true},
+	"rediss-cluster":  {topology: Cluster, tls: true},
+	"valkeys+cluster": {topology: Cluster, tls: true},
 }
 
 // CharacterError is the error for a character that a URL cannot have where it stands. Its text does not name
@@ -106,7 +113,7 @@ func parseURL(text string) (*draft, error) {
 		return nil, syntaxError("unknown scheme")
 	}
 	hosts := []string{parts.hosts}
-	if known.topology == Sentinel {
+	if known.topology != Standalone {
 		hosts = strings.Split(parts.hosts, ",")
 	}
 	endpoints, err := parseEndpoints(hosts)

@@ -12,6 +12,7 @@ var mayImport = map[string]string{
 	"node":        "quorum internal go-redis",
 	"redlock":     "node quorum internal go-redis",
 	"multilock":   "redlock internal",
+	"groups":      "redlock multilock internal",
 	"leader":      "redlock internal go-redis",
 	"gocron":      "redlock",
 	"otel":        "redlock",
@@ -22,14 +23,15 @@ var mayImport = map[string]string{
 	"internal":    "node quorum redlocktest go-redis",
 	"chaos":       "redlock multilock leader node quorum redlocktest internal go-redis",
 	"docker":      "chaos",
-	"cmd":         "chaos redlock multilock node quorum redlocktest internal go-redis",
-	"bench":       "chaos redlock multilock node redlocktest internal go-redis",
+	"cmd":         "chaos redlock multilock groups node quorum redlocktest internal go-redis",
+	"bench":       "chaos redlock multilock groups node redlocktest internal go-redis",
 	"examples":    "redlock multilock leader gocron prometheus redlocktest go-redis",
 }
 
 // layers lists the packages of the library from the top down. A package may import only packages of lower
 // layers, so none can refer back to the Locker. CONTRIBUTING.md says what each package holds.
 var layers = [][]string{
+	{"groups"},
 	{"multilock", "leader"},
 	{"redlock"},
 	{"internal/engine"},
@@ -43,10 +45,11 @@ var layers = [][]string{
 	{"internal/errs", "internal/freeslots", "internal/waiting/slotlist"},
 	{"node"},
 	{"internal/transport", "internal/goredis", "internal/address"},
-	{"internal/listener", "internal/servercheck", "internal/pipeline", "internal/nodestatus"},
+	{"internal/cluster", "internal/listener", "internal/servercheck", "internal/pipeline", "internal/nodestatus"},
 	{"internal/driver", "internal/peers"},
 	{"internal/wire"},
-	{"internal/protocol", "internal/nodeerror"},
+	{"internal/nodeerror"},
+	{"internal/protocol"},
 	{
 		"quorum", "internal/keyspace", "internal/admission", "internal/bootclock", "internal/event",
 		"internal/machine", "internal/tokens", "internal/waiting/timerheap",
@@ -61,7 +64,7 @@ var behindNode = []string{
 }
 
 // goRedisUsers lists the only packages of the library that may import go-redis or its adapter.
-var goRedisUsers = []string{"internal/goredis", "internal/address", "node", "redlock", "leader"}
+var goRedisUsers = []string{"internal/goredis", "internal/address", "internal/cluster", "node", "redlock", "leader"}
 
 // tools lists the packages below internal/ that are not part of the library: tests, models and tools.
 var tools = []string{

@@ -36,6 +36,32 @@ type UnpooledConnector interface {
 	ConnectUnpooled() Conn
 }
 
+// SlotClient is a Client for a node that is one hash slot of a Redis Cluster (R18). Each of its connections leads to
+// the server that was last known as the slot's master.
+type SlotClient interface {
+	HashSlot() HashSlot
+}
+
+// HashSlot describes a node that is one hash slot of a Redis Cluster.
+type HashSlot struct {
+	// Number is from 0 to 16383.
+	Number int
+	// ClusterNodeTimeout is the cluster-node-timeout of the servers, or 0 if they have to be asked for it.
+	ClusterNodeTimeout time.Duration
+	// HasSiblings says that other hash slots of the same cluster vote in the same fleet.
+	HasSiblings bool
+}
+
+// ForSubscription marks the context of a subscription, so that a dialer can tell what a connection is for.
+func ForSubscription(ctx context.Context) context.Context {
+	return context.WithValue(ctx, subscriptionContextKey{}, true)
+}
+
+// IsForSubscription reports whether ctx descends from the result of [ForSubscription].
+func IsForSubscription(ctx context.Context) bool { return ctx.Value(subscriptionContextKey{}) != nil }
+
+type subscriptionContextKey struct{}
+
 // Conn is an ordered connection to one server. Package node documents the contract.
 type Conn interface {
 	// Do sends the commands as one pipeline, and stores the result of commands[i] in results[i]. Do must

@@ -1,6 +1,7 @@
 package driver
 
 import (
+	"context"
 	"net"
 	"syscall"
 	"time"
@@ -21,6 +22,20 @@ func (NoConn) RemoteAddr() net.Addr             { return &net.TCPAddr{} }
 func (NoConn) SetDeadline(time.Time) error      { return nil }
 func (NoConn) SetReadDeadline(time.Time) error  { return nil }
 func (NoConn) SetWriteDeadline(time.Time) error { return nil }
+
+// DialFunc is the type of a dialer in go-redis.
+type DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error)
+
+// WithoutDialErrors returns a dialer that reports a failure when the connection is used; see [NoConn].
+func WithoutDialErrors(dial DialFunc) DialFunc {
+	return func(ctx context.Context, network, addr string) (net.Conn, error) {
+		conn, err := dial(ctx, network, addr)
+		if err != nil {
+			return NoConn{Err: err}, nil
+		}
+		return conn, nil
+	}
+}
 
 // ReportWrites wraps conn so that it calls onWrite after each write. The wrapper still exposes the
 // socket, because go-redis inspects the socket of an idle connection before it reuses it.

@@ -122,6 +122,8 @@ func (e *Engine) nodeOptions(i, nodeCount int, peers *node.Peers) node.Options {
 			Fencing:       s.Fencing,
 			Namespace:     string(s.Keys.Namespace),
 			Witness:       s.WitnessGuard,
+			Groups:        s.Group.Count,
+			Group:         s.Group.Index,
 		},
 		Peers:    peers,
 		Notify:   e.onNodeStateChange,

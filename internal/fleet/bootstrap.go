@@ -122,7 +122,11 @@ func (a *Admin) letAllVoteWithoutQuarantine(ctx context.Context, survey broadcas
 
 // quarantineDuration returns how long a new node has no vote if it is not bootstrapped.
 func (a *Admin) quarantineDuration() time.Duration {
-	return max(a.group.MaxTTL(), a.group.Settings.MinQuarantine)
+	var longestLag time.Duration
+	for _, n := range a.group.OwnedNodes {
+		longestLag = max(longestLag, n.FailoverLag())
+	}
+	return max(a.group.MaxTTL(), a.group.Settings.MinQuarantine) + longestLag
 }
 
 // emptyFleetRecord records that Bootstrap has found all nodes new and empty.

@@ -8,6 +8,7 @@
 //   - catchup.go and settle.go let a node vote again after its quarantine, with a token floor and the MaxTTL.
 //   - bootstrap.go lets the empty nodes of a new fleet vote without a quarantine.
 //   - maxttl.go changes the MaxTTL while the fleet is in use.
+//   - layout.go lets the Lockers of other groups check the number of groups.
 //
 // While all nodes vote, this package sends no request for a lock whose TTL is within the MaxTTL.
 package fleet
@@ -17,6 +18,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/quorumlock/redlock/internal/broadcast"
 	"github.com/quorumlock/redlock/internal/errs"
@@ -43,6 +45,9 @@ type Admin struct {
 
 	// votingCheckByNode maps the index of a node to the latest votingCheck of KnownNotToVote.
 	votingCheckByNode sync.Map
+
+	// layoutConfirmed is set when ConfirmLayout first succeeds.
+	layoutConfirmed atomic.Bool
 }
 
 // NewAdmin makes an Admin. Whenever the Admin raises the lower bound of a node's tokens, it informs proposer.

@@ -12,7 +12,6 @@ package goredis
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"sync/atomic"
@@ -38,6 +37,10 @@ func New(client redis.UniversalClient, timeout time.Duration, nodeNumber int) dr
 	if !ok {
 		return newBorrowedClient(client, timeout, nodeNumber)
 	}
+	return newOwnConnectionsClient(program, timeout, nodeNumber)
+}
+
+func newOwnConnectionsClient(program *redis.Client, timeout time.Duration, nodeNumber int) *ownConnectionsClient {
 	untilClosed, signalClosed := context.WithCancel(context.Background())
 	c := &ownConnectionsClient{
 		userClient:       program,
@@ -146,7 +149,7 @@ func (c *ownConnectionsClient) dedicatedOptions(o redis.Options, timeout time.Du
 // dial is the Dialer of dedicatedClient. It never fails: after an error it returns a connection that reports the
 // error when used (see node.NoConn).
 func (c *ownConnectionsClient) dial(ctx context.Context, network, addr string) (net.Conn, error) {
-	if ctx.Value(subscriptionContextKey{}) != nil {
+	if driver.IsForSubscription(ctx) {
 		return c.dialForSubscription(ctx, network, addr), nil
 	}
 	conn, err := c.dialer.dialForRequest(network, addr)
@@ -183,46 +186,5 @@ func (c *ownConnectionsClient) Close() {
 	_ = c.dedicatedClient.Close()
 	if c.credentials != nil {
 		c.credentials.close()
-	}
-}
-
-// subscriptionContextKey marks the context of a subscription. The dialer closes the subscription's connection
-// when that context ends.
-type subscriptionContextKey struct{}
-
-func (c *ownConnectionsClient) Subscribe(
-	ctx context.Context, channel string, maxSilence time.Duration, onSubscribed func(), onMessage func(string),
-) error {
-	ctx, cancel := context.WithCancel(context.WithValue(ctx, subscriptionContextKey{}, true))
-	defer cancel()
-	subscription := c.dedicatedClient.Subscribe(ctx)
-	defer func() { _ = subscription.Close() }()
-	if err := subscription.Subscribe(ctx, channel); err != nil {
-		return err
-	}
-	var confirmed, awaitingHeartbeat bool
-	for {
-		received, err := subscription.ReceiveTimeout(ctx, maxSilence)
-		var netErr net.Error
-		switch {
-		case errors.As(err, &netErr) && netErr.Timeout() && !awaitingHeartbeat && ctx.Err() == nil:
-			// Subscribing again serves as a heartbeat. Unlike PING it needs no further permission.
-			awaitingHeartbeat = true
-			err = subscription.Subscribe(ctx, channel)
-		case err == nil:
-			awaitingHeartbeat = false
-		}
-		if err != nil {
-			return err
-		}
-		switch received := received.(type) {
-		case *redis.Subscription:
-			if !confirmed { // Later confirmations are replies to heartbeats.
-				confirmed = true
-				onSubscribed()
-			}
-		case *redis.Message:
-			onMessage(received.Payload)
-		}
 	}
 }

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
-)
 
-type dialFunc = func(ctx context.Context, network, addr string) (net.Conn, error)
+	"github.com/quorumlock/redlock/internal/driver"
+)
 
 // maxLateConnAge is how long the connection of a late dial waits for a request. It exceeds the pause between two probes.
 const maxLateConnAge = 5 * time.Second
@@ -23,7 +23,7 @@ const maxLateConnAge = 5 * time.Second
 // goes to a later request. That request also starts a dial of its own, because a dial to a host that was down notices
 // the host's return only after seconds.
 type dialer struct {
-	programDial dialFunc
+	programDial driver.DialFunc
 	// untilClosed ends when the client is closed.
 	untilClosed context.Context
 	// maxWait is how long a request waits for a dial.

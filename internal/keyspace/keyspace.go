@@ -8,6 +8,8 @@
 // A [Namespace] comes before all of these names. The constants and functions for the library's own keys return
 // the names in the default namespace, so pass their results to [Namespace.Qualify].
 //
+// On a Redis Cluster each node adds a hash tag to all names; see [NodeSpace].
+//
 // The Lua scripts build some keys themselves. They take the fixed parts of those keys from
 // [ScriptConstants], so that each name is defined only here.
 //

@@ -12,6 +12,7 @@ import (
 	"github.com/quorumlock/redlock/internal/driver"
 	"github.com/quorumlock/redlock/internal/peers"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/quorum"
 )
 
 const (
@@ -134,6 +135,15 @@ func (s *subscription) handleEcho() {
 	s.OnStateChange(true)
 }
 
+// handleEchoReply ends the subscription if the node's server has no subscriber. The test message may arrive all the
+// same, because servers pass messages on to their replicas and within a cluster. But a server hands no lock over
+// unless it counts a subscriber itself, so its messages about hand-overs would be false.
+func (s *subscription) handleEchoReply(reply protocol.Reply) {
+	if reply.Vote == quorum.Refused {
+		s.cancel()
+	}
+}
+
 // sendEchoes publishes the test message until it arrives, since a request can get lost. If it does not arrive in
 // time, the subscription is assumed to lead to the wrong server, and is ended.
 func (s *subscription) sendEchoes() {
@@ -141,7 +151,7 @@ func (s *subscription) sendEchoes() {
 	defer ticker.Stop()
 	deadline := time.Now().Add(max(2*s.Member.Timeout, 3*minRetryDelay))
 	for time.Now().Before(deadline) {
-		s.Send(protocol.Echo{Channel: s.Channel, Text: s.echoText}.Request(), func(protocol.Reply) {})
+		s.Send(protocol.Echo{Channel: s.Channel, Text: s.echoText}.Request(), s.handleEchoReply)
 		select {
 		case <-ticker.C:
 		case <-s.echoArrived:

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/protocol"
 )
 
 // Package node exports these errors, and documents them for users.
@@ -54,9 +55,9 @@ var (
 	// ErrResumeInProgress means that another Resume is taking over the lock. If that Resume fails, it puts
 	// the old value back.
 	ErrResumeInProgress = errors.New("another Resume has the lock there, and may still fail: try again")
-	// ErrRecentlyPromoted means that Sentinel promoted the node while its old master may still grant locks.
+	// ErrRecentlyPromoted means that the node has a new master, while the old one may still grant locks.
 	ErrRecentlyPromoted = errors.New("was promoted a moment ago, and the old master may still grant locks; " +
-		"or it has evicted keys, which counts the same behind Sentinel")
+		"or it has evicted keys, which counts the same behind Sentinel and in a cluster")
 	// ErrReplicaMissing is the ErrQuarantine of a master whose replica may have been promoted.
 	ErrReplicaMissing = fmt.Errorf("%w: it has lost sight of a replica, which Sentinel may have made a master, "+
 		"and votes when all its replicas keep up again "+
@@ -109,12 +110,29 @@ func TTLTooLong(ttl, maxTTL time.Duration, namespace keyspace.Namespace) error {
 		"take a shorter one, or run redlock init%s --max-ttl %v", ErrClientConfig, ttl, maxTTL, namespace.Flag(), ttl)
 }
 
-// FleetSizeMismatch returns the error for a client whose number of nodes (listed) differs from the number
-// that is stored on the node (recorded).
-func FleetSizeMismatch(recorded uint64, listed int, namespace keyspace.Namespace) error {
-	return fmt.Errorf("%w: other clients of this node list %d nodes, this one lists %d: give all the same list; "+
-		"to change the number, stop all clients and delete the key %s on every node",
-		ErrClientConfig, recorded, listed, namespace.Qualify(keyspace.Epoch))
+// LayoutMismatch returns the error for a client whose layout (listed) differs from the one that is stored on the
+// node (recorded). space is that of the node.
+func LayoutMismatch(recorded, listed protocol.Layout, space keyspace.NodeSpace) error {
+	var fault string
+	switch {
+	case recorded.Groups != listed.Groups:
+		fault = fmt.Sprintf("have groups=%d, this one has groups=%d: give all the same; to change the number",
+			recorded.Groups, listed.Groups)
+	case recorded.Group != listed.Group:
+		fault = fmt.Sprintf("have it in group %d, this one has it in group %d: give all the same order; to change the order",
+			recorded.Group, listed.Group)
+	case space.HashTag != "":
+		fault = fmt.Sprintf("list %d nodes, this one lists %d: give all the same list and the same ?voters=; to change the number",
+			recorded.N, listed.N)
+	default:
+		fault = fmt.Sprintf("list %d nodes, this one lists %d: give all the same list; to change the number", recorded.N, listed.N)
+	}
+	remedy := fmt.Sprintf("delete the key %s on every node", space.Qualify(keyspace.Epoch))
+	if space.HashTag != "" {
+		remedy = fmt.Sprintf("delete all keys that end in %s and begin with %s, on every master",
+			"}"+keyspace.Epoch, string(space.Namespace)+keyspace.HashTagPrefix)
+	}
+	return fmt.Errorf("%w: other clients of this node %s, stop all clients and %s", ErrClientConfig, fault, remedy)
 }
 
 // ServerError is an error that the server returned, as opposed to one of the network or the client.

@@ -20,16 +20,12 @@ const (
 		"(+set +get +del +pttl +pexpire +time +zadd +zscore +zrevrange +zrangebyscore +zrem +exists +scan +publish), " +
 		"to be woken +subscribe and the channels &" + keyspace.LibraryPattern +
 		", and the key patterns of the lock names and of " + keyspace.LibraryPattern +
-		"; with a namespace, the keys and channels that begin with it; with the witness guard, +object|encoding +append"
+		"; with a namespace, the keys and channels that begin with it; with the witness guard, +object|encoding +append; " +
+		"on a cluster, the keys and channels that begin with " + keyspace.HashTagPrefix + ", and +spublish +ssubscribe"
 	unknownCommandAdvice = "the node does not know this command (renamed, or a Sentinel, or not a Redis)"
 	scriptCommandAdvice  = unknownCommandAdvice + "; if scripts may not call INFO there, add ?guard=witness to the URL"
 	credentialsAdvice    = "check the user name and password of this node"
 	databaseAdvice       = "this node has no such database: check the number in the URL"
-	clusterClientAdvice  = "the node is part of a Redis Cluster: " +
-		"pass a redis.ClusterClient for the whole cluster as one node"
-
-	// ClusterMemberAdvice tells the user what to do about a node that is one master of a Redis Cluster.
-	ClusterMemberAdvice = clusterClientAdvice + ", or use masters that are not clustered"
 )
 
 // knownServerError describes the Redis errors whose text begins with prefix, after any "ERR ".
@@ -76,7 +72,7 @@ var knownServerErrors = []knownServerError{
 		"choose another name or key prefix"},
 	{prefix: "MOVED", scope: scopeKey, advice: ClusterMemberAdvice},
 	{prefix: "CROSSSLOT", scope: scopeKey,
-		advice: clusterClientAdvice + ", and give names that are locked as one set a common {tag}"},
+		advice: ClusterMemberAdvice + "; with a ClusterClient in redlock.New, the names of a set need a common {tag}"},
 
 	{prefix: "DB index is out of range", advice: databaseAdvice},
 	{prefix: "invalid DB index", advice: databaseAdvice},
@@ -96,8 +92,9 @@ var knownServerErrors = []knownServerError{
 // adviceByDeniedCommand maps a Redis command to the advice to give if the user may not run it. These
 // commands are needed only with certain client options.
 var adviceByDeniedCommand = map[string]string{
-	"select": "for a database other than 0, as in …/1, the user needs +select",
-	"client": "for a client_name the user needs +client|setname",
+	"select":  "for a database other than 0, as in …/1, the user needs +select",
+	"cluster": "on a cluster the user needs +cluster|slots +cluster|nodes",
+	"client":  "for a client_name the user needs +client|setname",
 }
 
 // scriptErrorPrefix matches what Redis before 7.0 puts before the error of a command in a script:

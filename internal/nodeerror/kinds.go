@@ -8,18 +8,23 @@ import (
 	"syscall"
 )
 
-// IsSessionFault reports whether err is about a replica, loading, the login or TLS. Such a fault comes with a
-// failover, or with the rotation of credentials or certificates. A new connection may be free of it.
+// IsSessionFault reports whether err is about a replica, the master of a hash slot, loading, the login or TLS. Such
+// a fault comes with a failover, or with the rotation of credentials or certificates. A new connection may be free
+// of it.
 func IsSessionFault(err error) bool {
 	if err == nil {
 		return false
 	}
 	return errors.Is(err, ErrReplica) ||
+		errors.As(err, new(slotFault)) ||
 		lookUpServerError(err).scope == scopeSession ||
 		errors.As(err, new(tls.RecordHeaderError)) ||
 		isUntrustedServerCertificate(err) ||
 		isRejectedClientCertificate(err)
 }
+
+// IsBusy reports whether a server has refused a command because a script is running for too long.
+func IsBusy(err error) bool { return err != nil && strings.HasPrefix(err.Error(), "BUSY") }
 
 // MayConcernOneKey reports whether a single key can make a command with several keys fail with err.
 func MayConcernOneKey(err error) bool { return lookUpServerError(err).scope == scopeKey }

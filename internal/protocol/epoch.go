@@ -24,6 +24,9 @@ type EpochRecord struct {
 	// CaughtUp says that the node has been given a lower bound for its fencing tokens (the token floor).
 	// Without one the node does not vote, even after its quarantine.
 	CaughtUp bool
+	// Groups is the number of fleets over which the names are spread, and Group is the number of this one. Without
+	// groups they are 1 and 0.
+	Groups, Group int
 }
 
 var epochPattern = regexp.MustCompile(
@@ -44,13 +47,16 @@ func ParseEpoch(text string) (record EpochRecord, ok bool) {
 		}
 		return n
 	}
+	layout := ParseLayoutCode(int(number("n")))
 	record = EpochRecord{
 		Identity:   field("identity"),
 		MaxTTL:     time.Duration(number("maxTTL")) * time.Millisecond,
-		N:          int(number("n")),
+		N:          layout.N,
 		Admitted:   time.UnixMilli(number("admitted")),
 		Quarantine: time.Duration(number("quarantine")) * time.Millisecond,
 		CaughtUp:   field("floor") != "",
+		Groups:     layout.Groups,
+		Group:      layout.Group,
 	}
 	if !inRange {
 		return EpochRecord{}, false

@@ -1,6 +1,10 @@
 package protocol
 
-import "time"
+import (
+	"time"
+
+	"github.com/quorumlock/redlock/internal/keyspace"
+)
 
 // Rules are the client's settings that decide when a node votes.
 type Rules struct {
@@ -22,4 +26,14 @@ type Rules struct {
 	Namespace string
 	// Witness lets Guard use a witness key on a server whose scripts may not call INFO (R9).
 	Witness bool
+	// Groups is the number of fleets over which the names are spread (R17), or 0 without groups. Group is the
+	// number of this node's fleet among them, counted from 0. Both must be the same for all clients of the node.
+	Groups, Group int
+	// HashTag follows the namespace in every key and channel of a node that is a hash slot (R18). The node sets it.
+	HashTag string
+}
+
+// NodeSpaceOf returns how a node with these rules names its keys.
+func NodeSpaceOf(rules *Rules) keyspace.NodeSpace {
+	return keyspace.NodeSpace{Namespace: keyspace.Namespace(rules.Namespace), HashTag: rules.HashTag}
 }

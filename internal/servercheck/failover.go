@@ -10,8 +10,8 @@ import (
 	"github.com/quorumlock/redlock/internal/nodeerror"
 )
 
-// failoverLagMargin is added to min-replicas-max-lag. A master takes writes for up to a second
-// longer than that setting allows, and the clocks of a master and its replicas may differ a little.
+// failoverLagMargin is added to the lag that a master's settings allow. A master takes writes for up to a second
+// longer than that, and the clocks of a master and its replicas may differ a little.
 const failoverLagMargin = 2 * time.Second
 
 // FailoverLag returns how long a master behind Sentinel may go on granting locks that its replica

@@ -27,7 +27,7 @@ func (d Description) CheckVersion(ctx context.Context, conn driver.Conn, rules *
 	}
 	// Other implementations may report an old version and yet have the newer commands. With XX and
 	// GT -inf, this command can neither add a member nor change one.
-	counters := keyspace.Namespace(rules.Namespace).Qualify(keyspace.Counters)
+	counters := protocol.NodeSpaceOf(rules).Qualify(keyspace.Counters)
 	_, err := Query(ctx, conn, []any{"zadd", counters, "XX", "GT", "-inf", ""})
 	if err == nil || !strings.Contains(err.Error(), "syntax error") {
 		return err

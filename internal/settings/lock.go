@@ -107,7 +107,7 @@ func (s *Locker) ResolveNamedLock(name string, o *Lock) error {
 	return errs.Config(faults)
 }
 
-// CheckName returns an error if name is reserved, empty or too long to be locked.
+// CheckName returns an error if name is reserved, empty, too long to be locked, or of another group.
 func (s *Locker) CheckName(name string) error {
 	switch {
 	case s.Keys.IsReserved(name):
@@ -117,5 +117,5 @@ func (s *Locker) CheckName(name string) error {
 	case len(name) > maxNameBytes:
 		return fmt.Errorf("a name of %d bytes: at most %d", len(name), maxNameBytes)
 	}
-	return nil
+	return s.checkGroupOf(name)
 }

@@ -49,6 +49,7 @@ type Locker struct {
 	Revocation    bool
 	EarlyUnlock   bool
 	Events        event.Emitter
+	Group         Group
 
 	// MaxTTL is the limit on lock TTLs that this Locker stores on the nodes if they have none yet.
 	MaxTTL time.Duration
@@ -71,6 +72,7 @@ func Defaults() Locker {
 		DriftFactor:   defaultDriftFactor,
 		RestartGuard:  true,
 		Fencing:       true,
+		Group:         Group{Count: 1},
 		Backoff:       defaultBackoff,
 		Events:        event.Emitter{Logger: slog.New(slog.DiscardHandler)},
 	}

@@ -47,7 +47,7 @@ func (n *Node) startSecondConnection(ctx context.Context, runID string) <-chan s
 	switch {
 	case runID == knownRunID, runID == "":
 		return nil
-	case n.target.Failover: // Sentinel may name another master between the two connections.
+	case n.target.Failover, n.hashSlot != nil: // Sentinel or the cluster may name another master in between.
 		return nil
 	case knownRunID != "" && n.target.Pooled: // The pool may still have connections to the previous server.
 		return nil
@@ -82,7 +82,7 @@ func (n *Node) recheckAddress(boundRunID string) {
 	defer cancel()
 	result := make(chan string, 1)
 	go n.fetchRunID(ctx, result, false)
-	if runID := <-result; runID != "" && runID != boundRunID {
+	if runID := <-result; runID != "" && runID+n.options.HashTag != boundRunID {
 		n.mu.Lock()
 		n.address.connLeadsToOldServer = true
 		n.mu.Unlock()

@@ -126,7 +126,7 @@ func (n *Node) probe() {
 
 // isInQuarantine reports whether a server's epoch key shows that it has not yet caught up with the other nodes.
 func (n *Node) isInQuarantine(ctx context.Context, conn driver.Conn) bool {
-	values, _ := servercheck.Query(ctx, conn, []any{"get", n.namespace().Qualify(keyspace.Epoch)})
+	values, _ := servercheck.Query(ctx, conn, []any{"get", n.space().Qualify(keyspace.Epoch)})
 	epoch, ok := protocol.ParseEpoch(fmt.Sprint(values[0]))
 	return ok && !epoch.CaughtUp
 }

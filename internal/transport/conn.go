@@ -15,7 +15,8 @@ import (
 type identifiedConn struct {
 	driver.Conn
 	node *Node
-	// runID identifies the server. It is empty if the server hides it, or if there are many servers.
+	// runID identifies the server. It is empty if the server hides it, or if there are many servers. For a hash slot
+	// it ends with the slot's tag, because two hash slots on one server have a vote each.
 	runID string
 	// serverIdentifiedAt is when the server was bound to the node.
 	serverIdentifiedAt time.Time
@@ -36,6 +37,11 @@ func (c *identifiedConn) Do(ctx context.Context, commands [][]any, results []wir
 		err = c.doAndVerifyServer(ctx, commands, results)
 	} else {
 		err = c.Conn.Do(ctx, commands, results)
+	}
+	if err != nil && c.node.hashSlot != nil {
+		for i := range results {
+			results[i].Err = nodeerror.ForHashSlot(results[i].Err)
+		}
 	}
 	if c.waitingWorker != nil && nodeerror.ServerReplied(err) {
 		c.node.restartTimeoutIfActive(c.waitingWorker)

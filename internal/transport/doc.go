@@ -22,7 +22,8 @@
 // Every new connection begins with a handshake. It checks that the server is fit for locks, and
 // starts the quarantine of a server that has lost its data (handshake.go, R9). The handshake also
 // binds the server to this Node, so that no server votes twice (conn.go, address.go, R8). A monitor
-// repeats the checks that can change on an open connection (monitor.go).
+// repeats the checks that can change on an open connection (monitor.go). If the node is a hash slot of a
+// cluster, the handshake also checks that the server is that slot's master (slot.go, R18).
 //
 // # Locking
 //

@@ -112,12 +112,12 @@ func (n *Node) handshake(ctx context.Context, conn *identifiedConn) error {
 		return err
 	}
 	n.everReplied.Store(true)
-	if !server.IsMaster {
-		return nodeerror.ErrReplica
+	if err := n.checkRole(ctx, conn, server); err != nil {
+		return err
 	}
-	runID := server.RunID
-	if n.target.Pooled && server.InCluster {
-		runID = "" // Any server of the cluster may reply.
+	runID := server.RunID + n.options.HashTag
+	if server.RunID == "" || n.target.Pooled && server.InCluster { // With a pool, any server of the cluster may reply.
+		runID = ""
 	}
 	conn.serverIdentifiedAt, err = n.options.Peers.Bind(runID, n.member)
 	if err != nil {
@@ -141,19 +141,30 @@ func (n *Node) handshake(ctx context.Context, conn *identifiedConn) error {
 	n.usesWitness.Store(n.options.Witness && server.NeedsWitness)
 	n.recordEvictionPolicy(server.EvictionPolicy, server.EvictedKeys)
 	if n.options.Guard {
-		if err := n.runRestartGuardCheck(ctx, conn, server); err != nil {
+		if err := n.runRestartGuardCheck(ctx, conn); err != nil {
 			return err
 		}
 	}
 	return n.confirmSingleServer(ctx, conn, secondRunID)
 }
 
+// checkRole returns an error unless the server is a master that has all keys of the node.
+func (n *Node) checkRole(ctx context.Context, conn driver.Conn, server servercheck.Description) error {
+	switch {
+	case n.hashSlot != nil:
+		return n.checkHashSlot(ctx, conn)
+	case server.InCluster && !n.target.Pooled && (n.options.Guard || !server.IsMaster):
+		// The restart guard's keys are in different hash slots. The address of a rented cluster may also lead to a replica.
+		return fmt.Errorf("%w: %s", nodeerror.ErrConfig, nodeerror.ClusterMemberAdvice)
+	case !server.IsMaster:
+		return nodeerror.ErrReplica
+	}
+	return nil
+}
+
 // runRestartGuardCheck checks that the restart guard works on a server. If the server may have lost data since its
 // epoch key was written, runRestartGuardCheck starts its quarantine (R9).
-func (n *Node) runRestartGuardCheck(ctx context.Context, conn driver.Conn, server servercheck.Description) error {
-	if server.InCluster && !n.target.Pooled { // The epoch and the counters are in different hash slots.
-		return fmt.Errorf("%w: %s", nodeerror.ErrConfig, nodeerror.ClusterMemberAdvice)
-	}
+func (n *Node) runRestartGuardCheck(ctx context.Context, conn driver.Conn) error {
 	if n.target.Failover {
 		lag, err := servercheck.FailoverLag(ctx, conn)
 		if err != nil {

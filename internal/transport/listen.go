@@ -19,14 +19,18 @@ func (n *Node) Listen(
 	if n.target.Deaf || n.closed {
 		return nil, false
 	}
+	onMessageOfNode := func(message protocol.Message) {
+		message.Key = n.space().FromNode(message.Key)
+		onMessage(message)
+	}
 	l := &listener.Listener{
 		Client:        n.client,
-		Channel:       n.namespace().Qualify(keyspace.Channel(lockerID)),
+		Channel:       n.space().Qualify(keyspace.Channel(lockerID)),
 		Member:        n.member,
 		Group:         n.options.Peers,
 		Send:          n.Send,
 		CurrentServer: n.currentServer,
-		OnMessage:     onMessage,
+		OnMessage:     onMessageOfNode,
 		OnStateChange: onStateChange,
 	}
 	ctx, cancel := context.WithCancel(n.ctx)

@@ -36,12 +36,14 @@ type Options struct {
 	Name string
 }
 
-// Node is one Redis master behind a client library.
+// Node is one Redis master, or one hash slot of a cluster, behind a client library.
 type Node struct {
 	// options never change. Their Name is filled in.
 	options Options
 	client  driver.Client
 	target  driver.Target
+	// hashSlot is nil unless the node is one hash slot of a Redis Cluster.
+	hashSlot *driver.HashSlot
 	// member identifies this node in the peer group, Options.Peers.
 	member *peers.Member
 	// epochs holds what the nodes have reported about their quarantine and MaxTTL. Without Options.Peers it
@@ -61,7 +63,7 @@ type Node struct {
 	// then an empty server is not put in quarantine, because Bootstrap would then refuse it.
 	everUsedForLocks atomic.Bool
 	// failoverLag is how long an old master may still take writes after a failover, as a time.Duration. It starts
-	// as Rules.Lag. Behind Sentinel it is computed from the server's settings.
+	// as Rules.Lag. Behind Sentinel and in a cluster it is computed from the server's settings.
 	failoverLag atomic.Int64
 	// usesWitness says that the server's scripts may not call INFO, so that the restart guard uses a witness.
 	usesWitness atomic.Bool
@@ -120,6 +122,10 @@ func New(client driver.Client, options Options) *Node {
 		unconfirmedAcquires: make(map[string]*call),
 		releases:            releaseRetries{pendingByValue: make(map[string]*pendingRelease)},
 	}
+	if slotClient, ok := client.(driver.SlotClient); ok {
+		n.hashSlot = new(slotClient.HashSlot())
+		n.options.HashTag = keyspace.SlotTag(n.hashSlot.Number)
+	}
 	n.member = &peers.Member{
 		Name:          options.Name,
 		Timeout:       options.Timeout,
@@ -154,7 +160,10 @@ func (n *Node) Addr() string { return n.options.Name }
 // Target returns what the client knows about the server.
 func (n *Node) Target() driver.Target { return n.target }
 
-func (n *Node) namespace() keyspace.Namespace { return keyspace.Namespace(n.options.Namespace) }
+func (n *Node) space() keyspace.NodeSpace { return protocol.NodeSpaceOf(&n.options.Rules) }
+
+// FailoverLag returns how long an old master may still take writes after a failover.
+func (n *Node) FailoverLag() time.Duration { return time.Duration(n.failoverLag.Load()) }
 
 // Server identifies the server process and database behind the node. It returns "" before the first
 // handshake, and without Peers.

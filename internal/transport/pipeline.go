@@ -105,7 +105,7 @@ func (w *worker) Continue() bool { return w.node.restartTimeoutIfActive(w) }
 // configureEncoder gives an encoder the rules of the node, with what was learnt from the servers.
 func (n *Node) configureEncoder(encoder *wire.Encoder) {
 	rules := n.options.Rules
-	rules.Lag = time.Duration(n.failoverLag.Load())
+	rules.Lag = n.FailoverLag()
 	rules.Witness = n.usesWitness.Load()
 	encoder.Configure(rules, n.MaxTTL(), n.evictionState.Load().(wire.EvictionState))
 }

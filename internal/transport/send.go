@@ -13,7 +13,8 @@ import (
 // would have to wait in the queue, whereas a plain renewal skips it. A later renewal can restore the key.
 const maxQueueLengthToRestoreKeys = 8 * maxBatchSize
 
-var errScanOfCluster = errors.New("the keys of a Redis Cluster cannot be listed: they are on several servers")
+var errScanOfCluster = errors.New("the keys of a Redis Cluster cannot be listed: they are on several servers; " +
+	"a Locker from redlock.NewCluster can list its locks")
 
 // Send queues a request and returns. It calls onReply exactly once, possibly before it returns.
 func (n *Node) Send(req protocol.Request, onReply func(protocol.Reply)) {

@@ -125,7 +125,7 @@ func expireArguments(c *argumentCodec, req *protocol.Request) {
 
 func scanArguments(c *argumentCodec, req *protocol.Request) {
 	scan := protocol.ScanOf(req)
-	c.stringArgument(&scan.Pattern)
+	c.keyPatternArgument(&scan.Pattern)
 	c.stringArgument(&scan.Cursor)
 	if c.decoding {
 		*req = scan.Request()
@@ -246,7 +246,7 @@ func settleArguments(c *argumentCodec, req *protocol.Request) {
 
 func surveyArguments(c *argumentCodec, req *protocol.Request) {
 	survey := protocol.SurveyOf(req)
-	c.stringArgument(&survey.Pattern)
+	c.keyPatternArgument(&survey.Pattern)
 	c.fleetSizeArgument()
 	c.stringArgument(&survey.Cursor)
 	if c.decoding {

@@ -4,6 +4,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
 )
 
@@ -28,7 +29,9 @@ type argumentCodec struct {
 	// fleetMaxTTLMillis is the fleet's MaxTTL in milliseconds, an int64. It is stored as an interface
 	// value, so that writing it does not allocate.
 	fleetMaxTTLMillis any
-	// namespaceWords are the words of commands that depend on rules.Namespace.
+	// space says how the node names its keys. It follows from rules.
+	space keyspace.NodeSpace
+	// namespaceWords are the words of commands that depend on space.
 	namespaceWords namespaceWords
 	// prepared holds the prepared arguments of the request that is being encoded.
 	prepared *protocol.PreparedArguments
@@ -188,8 +191,30 @@ func (c *argumentCodec) tokenCounterArgumentIfFencing() {
 // fencingFlagArgument writes or reads the flag that says whether locks get fencing tokens.
 func (c *argumentCodec) fencingFlagArgument() { c.boolArgument(&c.rules.Fencing) }
 
-// fleetSizeArgument writes or reads the number of nodes that the client lists.
-func (c *argumentCodec) fleetSizeArgument() { c.intArgument(&c.rules.N) }
+// fleetSizeArgument writes or reads the number of nodes that the client lists. With groups, the number also
+// says which of how many groups they are; see [protocol.Layout.Code].
+func (c *argumentCodec) fleetSizeArgument() {
+	code := protocol.LayoutOf(&c.rules).Code()
+	c.intArgument(&code)
+	if !c.decoding {
+		return
+	}
+	layout := protocol.ParseLayoutCode(code)
+	c.rules.N = layout.N
+	if layout.Groups > 1 {
+		c.rules.Groups = layout.Groups
+		c.rules.Group = layout.Group
+	}
+}
+
+// keyPatternArgument writes or reads a pattern for the keys of locks.
+func (c *argumentCodec) keyPatternArgument(field *string) {
+	if c.decoding {
+		c.stringArgument(field)
+		return
+	}
+	c.write(c.space.PatternToNode(*field))
+}
 
 // restartGuardArguments writes or reads the two arguments of the restart guard. The first is the fleet's MaxTTL as the
 // client knows it, or empty if the guard is off. The second is the number of nodes.

@@ -34,8 +34,10 @@ type Encoder struct{ codec argumentCodec }
 // Configure sets the client's and the fleet's settings, which later commands pass to the scripts.
 // rules.Witness must be set only for a server whose scripts cannot call INFO.
 func (e *Encoder) Configure(rules protocol.Rules, fleetMaxTTL time.Duration, eviction EvictionState) {
-	if e.codec.namespaceWords.namespace != rules.Namespace {
-		e.codec.namespaceWords = newNamespaceWords(keyspace.Namespace(rules.Namespace))
+	space := protocol.NodeSpaceOf(&rules)
+	if e.codec.namespaceWords.prefix == nil || e.codec.space != space {
+		e.codec.space = space
+		e.codec.namespaceWords = newNamespaceWords(space)
 	}
 	e.codec.rules = rules
 	e.codec.evictionState = eviction
@@ -45,21 +47,21 @@ func (e *Encoder) Configure(rules protocol.Rules, fleetMaxTTL time.Duration, evi
 	}
 }
 
-// namespaceWords holds a namespace and the keys that exist once in it. They are stored as interface values, so
-// that writing them does not allocate.
+// namespaceWords holds the prefix of all keys on a node, and the keys that exist once there. They are stored as
+// interface values, so that writing them does not allocate.
 type namespaceWords struct {
-	namespace   any
+	prefix      any
 	epochKey    any
 	countersKey any
 	identityKey any
 }
 
-func newNamespaceWords(namespace keyspace.Namespace) namespaceWords {
+func newNamespaceWords(space keyspace.NodeSpace) namespaceWords {
 	return namespaceWords{
-		namespace:   string(namespace),
-		epochKey:    namespace.Qualify(keyspace.Epoch),
-		countersKey: namespace.Qualify(keyspace.Counters),
-		identityKey: namespace.Qualify(keyspace.Identity),
+		prefix:      space.Prefix(),
+		epochKey:    space.Qualify(keyspace.Epoch),
+		countersKey: space.Qualify(keyspace.Counters),
+		identityKey: space.Qualify(keyspace.Identity),
 	}
 }
 
@@ -96,7 +98,7 @@ func (e *Encoder) Encode(requests []*protocol.Request, withSource bool) []any {
 		}
 	}
 	if variant.takesNamespace() {
-		c.write(c.namespaceWords.namespace)
+		c.write(c.namespaceWords.prefix)
 	}
 	command := slices.Clone(c.commandWords)
 	clear(c.commandWords)
@@ -118,7 +120,7 @@ const (
 	// queueKey stands for the queue of the lock or semaphore.
 	queueKey
 	// guardKeys stands for the two keys keyspace.Epoch and keyspace.Counters. They are omitted if both the
-	// restart guard and fencing are off, so that a Redis Cluster can run the script.
+	// restart guard and fencing are off, so that a whole Redis Cluster can be one node.
 	guardKeys
 	epochKey
 	countersKey
@@ -130,16 +132,17 @@ func (c *argumentCodec) writeKeys(kind keyKind, requests []*protocol.Request) {
 	switch kind {
 	case lockKeys:
 		for _, req := range requests {
-			c.write(protocol.EnsurePrepared(req).Key)
+			c.writeLockKey(protocol.EnsurePrepared(req).Key)
 		}
 	case entryKeys:
-		c.commandWords = append(c.commandWords, protocol.EnsurePrepared(first).All.Keys...)
+		for _, key := range protocol.EnsurePrepared(first).All.Keys {
+			c.writeLockKey(key)
+		}
 	case queueKey:
-		namespace := keyspace.Namespace(c.rules.Namespace)
 		if first.Slots > 0 {
-			c.write(namespace.Qualify(keyspace.SemaphoreQueue(keyspace.Family(first.Key))))
+			c.write(c.space.Qualify(keyspace.SemaphoreQueue(c.space.ToNode(keyspace.Family(first.Key)))))
 		} else {
-			c.write(namespace.Qualify(keyspace.Queue(first.Key)))
+			c.write(c.space.Qualify(keyspace.Queue(c.space.ToNode(first.Key))))
 		}
 	case guardKeys:
 		if c.rules.Guard || c.rules.Fencing {
@@ -152,4 +155,12 @@ func (c *argumentCodec) writeKeys(kind keyKind, requests []*protocol.Request) {
 	case identityKey:
 		c.write(c.namespaceWords.identityKey)
 	}
+}
+
+// writeLockKey writes the prepared key of a lock. Only a hash slot needs a copy of its own.
+func (c *argumentCodec) writeLockKey(key any) {
+	if c.space.HashTag != "" {
+		key = c.space.ToNode(key.(string))
+	}
+	c.write(key)
 }

@@ -3,7 +3,7 @@ package wire
 // These pieces of scripts are for package wire_test. Tests that start servers must be there, because package
 // redlocktest imports this one.
 var (
-	QueueLua    = defaultVariant.prelude("") + queueLua
-	KeyNamesLua = defaultVariant.prelude("") + loadLuaFiles("keynames")
-	ReadersLua  = defaultVariant.prelude("") + loadLuaFiles("readers")
+	QueueLua    = defaultVariant.prelude("in_cluster") + queueLua
+	KeyNamesLua = defaultVariant.prelude("in_cluster") + loadLuaFiles("keynames")
+	ReadersLua  = defaultVariant.prelude("in_cluster") + loadLuaFiles("readers")
 )

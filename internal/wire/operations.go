@@ -130,7 +130,7 @@ var operations = [protocol.OpCount]operation{
 		parseResult: parseYesOrNo,
 	},
 	protocol.OpEcho: {
-		script:      newScript(loadLuaFiles("echo")),
+		script:      newScript(loadLuaFiles("publish", "echo")),
 		keys:        []keyKind{epochKey},
 		arguments:   echoArguments,
 		parseResult: parseYesOrNo,

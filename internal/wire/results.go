@@ -50,8 +50,21 @@ func ParseReply(req *protocol.Request, result Result, rules *protocol.Rules) pro
 		err := fmt.Errorf("%s: unexpected reply %v: is there a proxy that rewrites replies?", req.Op, result.Value)
 		reply = protocol.Reply{Vote: quorum.Unknown, Err: err}
 	}
+	if rules.HashTag != "" {
+		removeHashTag(&reply, protocol.NodeSpaceOf(rules))
+	}
 	reply.Sent = true
 	return reply
+}
+
+// removeHashTag turns the keys that a hash slot has listed in its reply into those of the fleet.
+func removeHashTag(reply *protocol.Reply, space keyspace.NodeSpace) {
+	for i, key := range reply.Keys {
+		reply.Keys[i] = space.FromNode(key)
+	}
+	for i, grant := range reply.Handed {
+		reply.Handed[i].Key = space.FromNode(grant.Key)
+	}
 }
 
 // ParseAbstention parses an abstention: a script's result that says why the node does not vote. All
@@ -62,12 +75,12 @@ func ParseAbstention(result any, rules *protocol.Rules, ttl time.Duration) (repl
 		return protocol.Reply{}, false // Most results are numbers, and should cost little.
 	}
 	var reason, cause string
-	var millis, fleetSize uint64
+	var millis, layoutCode uint64
 	reply.Vote = quorum.Unknown
 	switch {
-	case unpackList(result, &reason, &millis, &fleetSize) && reason == "config":
+	case unpackList(result, &reason, &millis, &layoutCode) && reason == "config":
 		reply.Permanent = true
-		reply.Err = nodeerror.FleetSizeMismatch(fleetSize, rules.N, keyspace.Namespace(rules.Namespace))
+		reply.Err = nodeerror.LayoutMismatch(protocol.ParseLayoutCode(int(layoutCode)), protocol.LayoutOf(rules), protocol.NodeSpaceOf(rules))
 	case unpackList(result, &reason, &millis) && reason == "long":
 		reply.Permanent = true
 		reply.MaxTTL = time.Duration(millis) * time.Millisecond

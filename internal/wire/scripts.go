@@ -4,6 +4,7 @@ import (
 	"crypto/sha1" // Redis identifies scripts by their SHA-1 hash.
 	"embed"
 	"encoding/hex"
+	"fmt"
 	"strings"
 	"sync"
 
@@ -15,7 +16,7 @@ import (
 var sources embed.FS
 
 // variant selects one of the forms in which a script is sent. The forms differ only in their prelude, which
-// defines the local variable namespace and the function read_info.
+// defines the local variables namespace and in_cluster, and the function read_info.
 //
 // The namespace is an argument rather than a part of the source, because a server caches each distinct source
 // for good. Most clients have no namespace, and their variant saves the server that argument.
@@ -28,6 +29,10 @@ const (
 	namespaceVariant
 	// witnessVariant is like namespaceVariant, and uses witness.lua instead of INFO.
 	witnessVariant
+	// slotVariant is for a node that is a hash slot. It takes the namespace followed by the node's hash tag.
+	slotVariant
+	// slotWitnessVariant is like slotVariant, and uses witness.lua instead of INFO.
+	slotWitnessVariant
 
 	variantCount
 )
@@ -35,6 +40,10 @@ const (
 // variantFor returns the variant that a client with these rules sends.
 func variantFor(rules *protocol.Rules) variant {
 	switch {
+	case rules.HashTag != "" && rules.Witness:
+		return slotWitnessVariant
+	case rules.HashTag != "":
+		return slotVariant
 	case rules.Witness:
 		return witnessVariant
 	case rules.Namespace != "":
@@ -52,10 +61,13 @@ func (v variant) prelude(body string) string {
 	if v.takesNamespace() {
 		code = "local namespace = table.remove(ARGV)\n"
 	}
+	if strings.Contains(body, "in_cluster") {
+		code += fmt.Sprintf("local in_cluster = %t\n", v == slotVariant || v == slotWitnessVariant)
+	}
 	switch {
 	case !strings.Contains(body, "read_info"):
 		return code
-	case v == witnessVariant:
+	case v == witnessVariant, v == slotWitnessVariant:
 		return code + loadLuaFiles("witness")
 	}
 	return code + loadLuaFiles("info")
@@ -133,18 +145,22 @@ var (
 	guardLua = loadLuaFiles("replicas", "evictions", "guard")
 
 	// queueLua defines the Lua functions for queues and for readers.
-	queueLua = loadLuaFiles("readers", "keynames", "queue")
+	queueLua = loadLuaFiles("readers", "keynames", "publish", "queue")
 
 	// lazyQueueLua is a variant of queueLua that defines the queue functions only when the script calls
 	// queue_functions(). Defining them takes longer than the rest of an acquire or release, which needs
 	// them only if there are readers or waiters.
 	lazyQueueLua = loadLuaFiles("keynames") +
 		"local exported\nlocal function queue_functions()\nif exported then return exported end\n" +
-		loadLuaFiles("readers", "queue", "queueexports") +
+		loadLuaFiles("readers", "publish", "queue", "queueexports") +
 		"return exported\nend\n"
 
 	missingCommandsLua = loadLuaFiles("commands")
+	voidEpochLua       = loadLuaFiles("voidepoch")
 )
+
+// VoidEpoch returns a command after which a node has no valid epoch, and so must sit out a quarantine.
+func VoidEpoch(epochKey string) []any { return []any{"eval", voidEpochLua, 1, epochKey} }
 
 // MissingCommandsProbe returns a command that checks whether scripts on a server can call the named Redis
 // commands. Its result lists those that they cannot call.

@@ -4,6 +4,10 @@
 -- KEYS[1]     the epoch, which is not read
 -- ARGV[1]     the channel
 -- ARGV[2]     the text
--- Result      1 if anybody is subscribed to the channel, else 0
+-- Result      1 if anybody is subscribed to the channel on this server, else 0; or an error of Redis
 
-return redis.call('PUBLISH', ARGV[1], ARGV[2]) > 0 and 1 or 0
+local receivers = publish_on(ARGV[1], ARGV[2])
+if type(receivers) ~= 'number' then
+  return receivers
+end
+return receivers > 0 and 1 or 0

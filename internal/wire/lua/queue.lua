@@ -132,7 +132,7 @@ local function publish(value, ...)
   for i, part in ipairs(parts) do
     parts[i] = #part .. ':' .. part
   end
-  local receivers = redis.pcall('PUBLISH', namespace .. '${channel_prefix}' .. locker_of(value), table.concat(parts))
+  local receivers = publish_on(namespace .. '${channel_prefix}' .. locker_of(value), table.concat(parts))
   return type(receivers) == 'number' and receivers > 0
 end
 

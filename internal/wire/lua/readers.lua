@@ -10,8 +10,10 @@
 -- Each namespace has its own marker, because it has its own set of readers. A reader from elsewhere that
 -- joined this marker would end it without knowing of the readers here.
 local readers_marker = '${readers_marker}'
-if namespace ~= '' then
-  readers_marker = readers_marker .. ':' .. namespace
+-- The marker leaves out the hash tag, because all nodes must report the same one.
+local untagged_namespace = in_cluster and string.match(namespace, '^[^{]*') or namespace
+if untagged_namespace ~= '' then
+  readers_marker = readers_marker .. ':' .. untagged_namespace
 end
 
 local function is_reader(value)

@@ -1,0 +1,209 @@
+// Package groups spreads names over several fleets, so that more masters give more locks per second.
+//
+// Every node of a fleet takes part in every lock, so a larger fleet is safer but no faster. Groups are separate
+// fleets, and a fixed hash of its name assigns each lock to one of them:
+//
+//	g, err := groups.Open([]string{"redis+cluster://host:6379?groups=3"})
+//	if err != nil {
+//		return err
+//	}
+//	defer g.Close()
+//	k, err := g.For("orders/42").Lock(ctx, "orders/42")
+//
+// On a Redis Cluster each group has hash slots of its own. They are on different masters if the cluster is split
+// evenly, and has a master for each voter of each group: nine for three groups. With standalone masters, each
+// group is a fleet that you list.
+//
+// # All clients must agree
+//
+// A client with another number of groups would look for a name in another fleet. So the nodes store that number,
+// and refuse such a client with [redlock.ErrConfig]. That includes a plain Locker, which has one group. Group 0
+// has the same nodes for any number of groups, and each client checks the number there before its first lock.
+// Until then, all locks need a majority of group 0 to answer. Nothing is checked with
+// [redlock.WithoutRestartGuard]. docs/operations.md says how to change the number.
+package groups
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/acquire"
+	"github.com/quorumlock/redlock/internal/address"
+	"github.com/quorumlock/redlock/internal/engine"
+	"github.com/quorumlock/redlock/internal/errs"
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/settings"
+	"github.com/quorumlock/redlock/multilock"
+	"github.com/quorumlock/redlock/redlock"
+)
+
+// Groups has one Locker for each group. It is safe for concurrent use.
+type Groups struct {
+	lockers []*redlock.Locker
+	// keys is the same for all Lockers.
+	keys keyspace.Space
+}
+
+// Open makes Groups from the addresses that [redlock.Open] takes. The option ?groups= gives their number, and
+// must be the same in all addresses. Without it there is one group, so a program can leave the choice to its
+// configuration.
+//
+// One cluster URL has all groups. Any other list is cut into equal parts, of which the first is group 0. So six
+// URLs with ?groups=2 are two fleets of three. The options apply to each Locker, and the errors are those of
+// redlock.Open.
+func Open(urls []string, opts ...redlock.Option) (*Groups, error) {
+	addresses, _ := address.ParseList(urls) // redlock.Open reports the faults, together with those of the options.
+	return New(address.GroupCount(addresses), func(_ int, inGroup redlock.Option) (*redlock.Locker, error) {
+		return redlock.Open(urls, append(slices.Clip(opts), inGroup)...)
+	})
+}
+
+// New makes count groups, at most 100. It calls newLocker for each, in order from 0. newLocker must pass the option
+// inGroup to the constructor of the Locker, and give all Lockers the same key prefix. With
+// [redlock.NewCluster], that option also chooses the hash slots:
+//
+//	g, err := groups.New(3, func(_ int, inGroup redlock.Option) (*redlock.Locker, error) {
+//		return redlock.NewCluster(client, redlock.ClusterOptions{}, inGroup)
+//	})
+//
+// With standalone masters, give each group its own clients:
+//
+//	g, err := groups.New(len(fleets), func(group int, inGroup redlock.Option) (*redlock.Locker, error) {
+//		return redlock.New(fleets[group], inGroup)
+//	})
+//
+// The Groups own the Lockers. After an error, those that were made are closed.
+func New(count int, newLocker func(group int, inGroup redlock.Option) (*redlock.Locker, error)) (*Groups, error) {
+	if count < 1 || count > protocol.MaxGroups {
+		return nil, errs.Config([]error{fmt.Errorf("%d groups: must be from 1 to %d", count, protocol.MaxGroups)})
+	}
+	if newLocker == nil {
+		return nil, errs.Because(errs.ErrConfig, "the function that makes the Lockers is nil")
+	}
+	g := &Groups{}
+	for index := range count {
+		group := settings.Group{Index: index, Count: count}
+		if index > 0 {
+			group.ConfirmCount = acquirerOf(g.lockers[0]).Fleet.ConfirmLayout
+		}
+		locker, err := newLocker(index, settings.InGroup[redlock.Option](group))
+		if err == nil {
+			err = g.add(locker, group)
+		}
+		if err != nil {
+			_ = g.Close()
+			return nil, nameGroup(err, index, count)
+		}
+	}
+	return g, nil
+}
+
+// add appends the Locker of the next group, and returns an error if it was not made for that group.
+func (g *Groups) add(locker *redlock.Locker, wanted settings.Group) error {
+	if locker == nil {
+		return errs.Because(errs.ErrConfig, "the Locker is nil")
+	}
+	g.lockers = append(g.lockers, locker)
+	nodes := acquirerOf(locker).Group
+	if wanted.Index == 0 {
+		g.keys = nodes.Settings.Keys
+	}
+	switch got := nodes.Settings; {
+	case got.Group.Index != wanted.Index || got.Group.Count != wanted.Count:
+		return errs.Because(errs.ErrConfig, "the Locker was made without the option inGroup: pass it to the constructor")
+	case got.Keys.Prefix != g.keys.Prefix:
+		return errs.Because(errs.ErrConfig, "the Locker has another key prefix than that of group 0: give all the same")
+	case wanted.Count > 1 && len(nodes.OwnedNodes) == 0:
+		return errs.Because(errs.ErrConfig, "the nodes of NewNodes cannot store the number of groups: use NewClients")
+	}
+	return nil
+}
+
+// For returns the Locker of a name. That is also the Locker for a semaphore or an election of that name. A Locker
+// refuses the names of other groups with [redlock.ErrConfig].
+func (g *Groups) For(name string) *redlock.Locker {
+	return g.lockers[g.keys.GroupOf(name, len(g.lockers))]
+}
+
+// Lockers returns the Locker of each group, in order.
+func (g *Groups) Lockers() []*redlock.Locker { return slices.Clone(g.lockers) }
+
+// Set returns the set of these names, whatever their groups. The names of each group are taken in one step, and
+// the groups one after the other: see [multilock.Join].
+func (g *Groups) Set(names ...string) *multilock.Set {
+	members := make([]multilock.Member, len(names))
+	for i, name := range names {
+		members[i] = multilock.On(g.For(name), name)
+	}
+	return multilock.Join(members...)
+}
+
+// List is [redlock.Locker.List] for all groups, sorted by name. If a group fails, List returns its error together
+// with the locks that were found.
+func (g *Groups) List(ctx context.Context, prefix string) ([]redlock.State, error) {
+	var all []redlock.State
+	err := g.forEach(func(locker *redlock.Locker) error {
+		states, err := locker.List(ctx, prefix)
+		all = append(all, states...)
+		return err
+	})
+	slices.SortFunc(all, func(a, b redlock.State) int { return strings.Compare(a.Name, b.Name) })
+	return all, err
+}
+
+// Ready is [redlock.Locker.Ready] for all groups.
+func (g *Groups) Ready(ctx context.Context) error {
+	return g.forEach(func(locker *redlock.Locker) error { return locker.Ready(ctx) })
+}
+
+// Bootstrap is [redlock.Locker.Bootstrap] for all groups. It stops at the first group that fails.
+func (g *Groups) Bootstrap(ctx context.Context) error {
+	for index, locker := range g.lockers {
+		if err := locker.Bootstrap(ctx); err != nil {
+			return nameGroup(err, index, len(g.lockers))
+		}
+	}
+	return nil
+}
+
+// SetMaxTTL is [redlock.Locker.SetMaxTTL] for all groups. changed is true if it was for any.
+func (g *Groups) SetMaxTTL(ctx context.Context, maxTTL time.Duration) (changed bool, err error) {
+	err = g.forEach(func(locker *redlock.Locker) error {
+		changedHere, err := locker.SetMaxTTL(ctx, maxTTL)
+		changed = changed || changedHere
+		return err
+	})
+	return changed, err
+}
+
+// Close closes all Lockers. A second call does nothing.
+func (g *Groups) Close() error { return g.forEach((*redlock.Locker).Close) }
+
+// forEach calls f for the Locker of each group in turn, and joins the errors.
+func (g *Groups) forEach(f func(*redlock.Locker) error) error {
+	var failures []error
+	for index, locker := range g.lockers {
+		if err := f(locker); err != nil {
+			failures = append(failures, nameGroup(err, index, len(g.lockers)))
+		}
+	}
+	if len(failures) == 1 {
+		return failures[0]
+	}
+	return errors.Join(failures...)
+}
+
+// nameGroup adds the number of a group to its error, unless it is the only group.
+func nameGroup(err error, index, count int) error {
+	if count == 1 {
+		return err
+	}
+	return fmt.Errorf("group %d: %w", index, err)
+}
+
+func acquirerOf(locker *redlock.Locker) *acquire.Acquirer { return (*engine.Engine)(locker).Acquirer() }

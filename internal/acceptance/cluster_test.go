@@ -1,0 +1,226 @@
+package acceptance_test
+
+// A healthy Redis Cluster as a fleet (R18). clusterfaults_test.go breaks it.
+
+import (
+	"context"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/leader"
+	"github.com/quorumlock/redlock/multilock"
+	"github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+// takeEveryKind uses all kinds of locks with two Lockers that open makes, and leaves nothing held.
+func (t *clusterBed) takeEveryKind(open func(...redlock.Option) *redlock.Locker) {
+	t.Helper()
+	var handOvers atomic.Int32
+	a := t.bootstrap(open())
+	b := open(redlock.WithObserver(func(_ context.Context, e redlock.Event) {
+		if e.Handed {
+			handOvers.Add(1)
+		}
+	}))
+	t.ok(a.Ready(t.ctx()))
+	for _, name := range []string{"orders/42", "{user}:7", "a}b{}"} {
+		t.writeReadAndResume(a, b, name)
+	}
+	t.takeSetsAndPermits(a, b)
+
+	term, err := leader.New(a, "office", "first").Campaign(t.ctx())
+	t.ok(err)
+	state, err := b.Inspect(t.ctx(), "office")
+	t.ok(err)
+	if !state.Held {
+		t.Errorf("the office is vacant: %+v", state)
+	}
+	t.ok(term.Resign(t.ctx()))
+
+	// A busy machine may turn a hand-over into an ordinary round, so there are several tries.
+	for tries := 0; handOvers.Load() == 0; tries++ {
+		if tries == 10 {
+			t.Fatal("no lock was handed over")
+		}
+		k := t.lock(a, "turn")
+		time.AfterFunc(300*time.Millisecond, func() { _ = k.Unlock(context.Background()) })
+		t.unlock(t.lock(b, "turn"))
+	}
+}
+
+func (t *clusterBed) writeReadAndResume(a, b *redlock.Locker, name string) {
+	t.Helper()
+	writer := t.lock(a, name)
+	t.fails(errOf(b.TryLock(t.ctx(), name)), redlock.ErrHeld)
+	t.ok(writer.Extend(t.ctx()))
+	t.ok(writer.Downgrade(t.ctx()))
+	reader, err := b.RLock(t.ctx(), name)
+	t.ok(err)
+	state, err := a.Inspect(t.ctx(), name)
+	t.ok(err)
+	if !state.Held || len(state.Readers) != 2 {
+		t.Errorf("%s has two readers, but Inspect shows %+v", name, state)
+	}
+	t.unlock(writer)
+	t.fails(errOf(a.TryLock(t.ctx(), name)), redlock.ErrHeld)
+	t.unlock(reader)
+
+	first := t.lock(a, name)
+	value, err := first.Detach()
+	t.ok(err)
+	resumed, err := b.Resume(t.ctx(), name, value)
+	t.ok(err)
+	if writer.Token() == 0 || first.Token() <= writer.Token() || resumed.Token() <= first.Token() {
+		t.Errorf("tokens do not rise: %d, %d, %d", writer.Token(), first.Token(), resumed.Token())
+	}
+	t.unlock(resumed)
+}
+
+func (t *clusterBed) takeSetsAndPermits(a, b *redlock.Locker) {
+	t.Helper()
+	set, err := multilock.New(a, "x", "y", "{z}").Lock(t.ctx())
+	t.ok(err)
+	t.fails(errOf(multilock.New(b, "w", "y").TryLock(t.ctx())), redlock.ErrHeld, `"y"`)
+	permits, err := multilock.Permits(a.Semaphore("pool", 2), 2).Lock(t.ctx())
+	t.ok(err)
+	t.fails(errOf(b.Semaphore("pool", 2).TryAcquire(t.ctx())), redlock.ErrHeld)
+
+	list, err := b.List(t.ctx(), "")
+	t.ok(err)
+	want := []string{"pool:{pool}:permit:0", "pool:{pool}:permit:1", "x", "y", "{z}"}
+	if got := namesOf(list); !slices.Equal(got, want) {
+		t.Errorf("List has %q, want %q", got, want)
+	}
+	t.ok(set.Unlock(t.ctx()))
+
+	time.AfterFunc(100*time.Millisecond, func() { _ = permits.Unlock(context.Background()) })
+	permit, err := b.Semaphore("pool", 2).Acquire(t.ctx())
+	t.ok(err)
+	t.unlock(permit)
+}
+
+func namesOf(list []redlock.State) (names []string) {
+	for _, state := range list {
+		names = append(names, state.Name)
+	}
+	return names
+}
+
+// executed returns those of the commands that any server has executed.
+func (t *clusterBed) executed(commands ...string) []string {
+	var stats string
+	for _, s := range t.servers {
+		stats += s.Client().Info(t.ctx(), "commandstats").Val()
+	}
+	return slices.DeleteFunc(commands, func(name string) bool { return !strings.Contains(stats, "cmdstat_"+name+":") })
+}
+
+func TestClusterServesEveryKindOfLock(tt *testing.T) {
+	t := newClusterBed(tt, 3)
+	t.ok(t.cluster.Client().Set(t.ctx(), "data of the program", 1, 0).Err())
+	t.takeEveryKind(func(opts ...redlock.Option) *redlock.Locker { return t.open("", long, opts...) })
+	if got := t.executed("publish", "subscribe", "spublish", "ssubscribe"); !slices.Equal(got, []string{"spublish", "ssubscribe"}) {
+		t.Errorf("messages went by %q", got)
+	}
+
+	// A ClusterClient leads to the same nodes, one on each master.
+	fromClient := t.closing(redlock.NewCluster(t.cluster.Client(), redlock.ClusterOptions{}, patient(long, nil)...))
+	t.lock(fromClient, "same")
+	t.fails(errOf(t.open("", long).TryLock(t.ctx(), "same")), redlock.ErrHeld)
+	for voter, master := range t.servers {
+		want := []string{keyspace.SlotTag(voterSlots[voter]) + "same"}
+		t.await("the lock is on each master", func() bool { return slices.Equal(t.keysOn(master, "same"), want) })
+	}
+
+	// Each namespace is a fleet of its own, even if it has characters of a pattern.
+	t.takeEveryKind(func(opts ...redlock.Option) *redlock.Locker {
+		return t.open("&namespace=sh[o]p}:", long, append(opts, redlock.WithKeyPrefix("lock:"))...)
+	})
+	// Five voters on three masters share two of them, and still have a vote each.
+	five := t.bootstrap(t.open("&namespace=five:&voters=5", long))
+	t.lock(five, "a")
+	t.await("five voters have the lock", func() bool {
+		state, err := five.Inspect(t.ctx(), "a")
+		return err == nil && len(state.Nodes) == 5 && !slices.ContainsFunc(state.Nodes, func(n redlock.NodeState) bool { return n.Value == "" })
+	})
+}
+
+func TestClusterWithoutShardedPubSub(tt *testing.T) {
+	t := newClusterBed(tt, 3, redlocktest.Args("--rename-command", "SPUBLISH", "", "--rename-command", "SSUBSCRIBE", ""))
+	t.takeEveryKind(func(opts ...redlock.Option) *redlock.Locker { return t.open("", long, opts...) })
+}
+
+// The user has exactly the rights that the docs give for a cluster.
+func TestClusterWithTheLeastRights(tt *testing.T) {
+	t := newClusterBed(tt, 3)
+	docs, err := os.ReadFile("../../docs/cluster.md")
+	t.ok(err)
+	var command []any
+	for word := range strings.FieldsSeq(regexp.MustCompile(`ACL SETUSER locks .*`).FindString(string(docs))) {
+		command = append(command, word)
+	}
+	t.doOnAll(command...)
+	url := strings.Replace(t.cluster.URL(), "://", "://locks:secret@", 1)
+	t.takeEveryKind(func(opts ...redlock.Option) *redlock.Locker {
+		return t.lockerAt([]string{url}, long, append(opts, redlock.WithKeyPrefix("lock:"))...)
+	})
+	for _, s := range t.servers {
+		if denials, err := s.Client().ACLLog(t.ctx(), 1).Result(); err != nil || len(denials) > 0 {
+			t.Errorf("%s has denied something: %+v, %v", s.Addr(), denials[0], err)
+		}
+	}
+
+	// Services forbid CONFIG. The advice for that works.
+	t.doOnAll("ACL", "SETUSER", "locks", "-config")
+	t.fails(errOf(redlock.Open([]string{url}, patient(long, nil)...)), redlock.ErrConfig, "?cluster_node_timeout=15s")
+	t.lock(t.lockerAt([]string{url + "&cluster_node_timeout=15s"}, long), "lock:a")
+
+	t.doOnAll("ACL", "SETUSER", "locks", "-cluster|slots")
+	t.fails(errOf(t.lockerAt([]string{url}, long).Lock(t.ctx(), "lock:b")), redlock.ErrNoQuorum, "+cluster|slots")
+	wrong := strings.Replace(url, "secret", "wrong", 1)
+	t.fails(errOf(t.lockerAt([]string{wrong}, long).Lock(t.ctx(), "lock:b")), redlock.ErrNoQuorum, "check the user name and password")
+
+	// The login and the hooks of a ClusterClient's own factory apply.
+	t.doOnAll("ACL", "SETUSER", "locks", "+cluster|slots", "+config|get")
+	t.doOnAll("ACL", "SETUSER", "default", "-eval", "-evalsha")
+	options := t.cluster.Options()
+	options.NewClient = func(o *redis.Options) *redis.Client {
+		o.CredentialsProvider = func() (string, string) { return "locks", "secret" }
+		return redis.NewClient(o)
+	}
+	client := redis.NewClusterClient(options)
+	t.owned(client)
+	t.lock(t.closing(redlock.NewCluster(client, redlock.ClusterOptions{}, patient(long, nil)...)), "lock:c")
+}
+
+func TestClusterRefusals(tt *testing.T) {
+	t := newClusterBed(tt, 3, redlocktest.ClusterReplicas(1))
+	for _, s := range []*redlocktest.ClusterServer{t.servers[0], t.servers[3]} {
+		t.fails(errOf(redlock.Open([]string{"redis://" + s.Addr()}, patient(long, nil)...)), redlock.ErrConfig, "write redis+cluster://")
+	}
+	standalone := servers(tt, 1).Node(0)
+	t.fails(errOf(redlock.Open([]string{"redis+cluster://" + standalone.Addr()}, patient(long, nil)...)), redlock.ErrConfig, "write redis://")
+	t.fails(t.refusal("&namespace={shop}"), redlock.ErrConfig, "leave the braces out")
+	t.fails(errOf(redlock.Open([]string{t.cluster.URL(), "redis+cluster://" + t.servers[4].Addr()}, patient(long, nil)...)), redlock.ErrDuplicateNode)
+
+	t.fails(t.open("", 3*time.Second).Ready(t.ctx()), redlock.ErrNoQuorum, "quarantine")
+	t.await("the quarantine has begun", func() bool { return len(t.keysOn(t.servers[2], keyspace.Epoch)) == 1 })
+	// The quarantine is the TTL, one and a half times the cluster-node-timeout of 2 s, and 2 s.
+	t.fails(t.open("", 3*time.Second).Bootstrap(t.ctx()), redlock.ErrConfig, "wait 8s")
+	t.fails(t.refusal("&voters=5"), redlock.ErrConfig, "list 3 nodes, this one lists 5", "?voters=")
+}
+
+func TestClusterOfOneShard(tt *testing.T) {
+	t := newClusterBed(tt, 1)
+	t.fails(t.refusal(""), redlock.ErrConfig, "this one has 1", "?voters=1")
+	t.takeEveryKind(func(opts ...redlock.Option) *redlock.Locker { return t.open("&voters=1", long, opts...) })
+}

@@ -1,0 +1,114 @@
+package acceptance_test
+
+import (
+	"context"
+	"errors"
+	"net"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/servercheck"
+	"github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+// voterSlots are the hash slots of a Locker with the default options. Voter i begins on master i of three.
+var voterSlots = keyspace.VoterSlots(3, 0, 1)
+
+// clusterBed is a test and its Redis Cluster.
+type clusterBed struct {
+	*bed
+	cluster *redlocktest.Cluster
+	// servers has the masters, and then the replica of each.
+	servers []*redlocktest.ClusterServer
+}
+
+func newClusterBed(t *testing.T, masters int, opts ...redlocktest.Option) *clusterBed {
+	t.Parallel()
+	cluster := redlocktest.NewCluster(t, masters, opts...)
+	return &clusterBed{bed: &bed{T: t}, cluster: cluster, servers: cluster.Servers()}
+}
+
+// open makes a Locker from the cluster's URL, followed by query.
+func (t *clusterBed) open(query string, ttl time.Duration, opts ...redlock.Option) *redlock.Locker {
+	t.Helper()
+	return t.lockerAt([]string{t.cluster.URL() + query}, ttl, opts...)
+}
+
+// refusal returns the error of Open for the cluster's URL, followed by query.
+func (t *clusterBed) refusal(query string, opts ...redlock.Option) error {
+	return errOf(redlock.Open([]string{t.cluster.URL() + query}, patient(long, opts)...))
+}
+
+// partitioned makes a Locker that reaches only some servers, and takes masters[i] for the master of voter i. A nil
+// master is out of reach.
+func (t *clusterBed) partitioned(
+	masters [3]*redlocktest.ClusterServer, claimed redlock.ClusterOptions, ttl time.Duration,
+) *redlock.Locker {
+	t.Helper()
+	const unreachable = "unreachable:1"
+	options := t.cluster.Options()
+	options.ClusterSlots = func(context.Context) (ranges []redis.ClusterSlot, _ error) {
+		for i, master := range masters {
+			addr := unreachable
+			if master != nil {
+				addr = master.Addr()
+			}
+			ranges = append(ranges, redis.ClusterSlot{Start: voterSlots[i], End: voterSlots[i], Nodes: []redis.ClusterNode{{Addr: addr}}})
+		}
+		return ranges, nil
+	}
+	options.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		if addr == unreachable {
+			return nil, errors.New("no route to the master")
+		}
+		return new(net.Dialer).DialContext(ctx, network, addr)
+	}
+	client := redis.NewClusterClient(options)
+	t.owned(client)
+	return t.closing(redlock.NewCluster(client, claimed, patient(ttl, nil)...))
+}
+
+// awaitVote waits until a voter has caught up on this master. Some Locker must be open to bring that about.
+func (t *clusterBed) awaitVote(master *redlocktest.ClusterServer, voter int) {
+	t.Helper()
+	epochKey := keyspace.SlotTag(voterSlots[voter]) + keyspace.Epoch
+	t.await("the voter has caught up", func() bool {
+		epoch, _ := protocol.ParseEpoch(master.Client().Get(t.ctx(), epochKey).Val())
+		identity := servercheck.InfoField(master.Client().Info(t.ctx(), "replication").Val(), "master_replid")
+		return epoch.CaughtUp && epoch.Identity == identity
+	})
+}
+
+// await waits for a condition, for long enough to outlast a failover and a quarantine on a busy machine.
+func (t *clusterBed) await(what string, done func() bool) {
+	t.Helper()
+	for began := time.Now(); !done(); time.Sleep(20 * time.Millisecond) {
+		if time.Since(began) > 2*guard {
+			t.Fatal("waited in vain until", what)
+		}
+	}
+}
+
+// keysOn returns the sorted keys of a master that contain a text.
+func (t *clusterBed) keysOn(master *redlocktest.ClusterServer, text string) []string {
+	t.Helper()
+	keys, err := master.Client().Keys(t.ctx(), "*").Result()
+	t.ok(err)
+	slices.Sort(keys)
+	return slices.DeleteFunc(keys, func(key string) bool { return !strings.Contains(key, text) })
+}
+
+// doOnAll runs a command of an operator on every server.
+func (t *clusterBed) doOnAll(words ...any) {
+	t.Helper()
+	for _, s := range t.servers {
+		t.do(s.Node, words...)
+	}
+}

@@ -1,0 +1,147 @@
+// Package cluster makes go-redis clients that follow one hash slot of a Redis Cluster (R18).
+//
+// Such a client is a plain *redis.Client. Its dialer asks the cluster which master has the slot (locator.go), and
+// connects there. So the client follows no redirection: after MOVED, the transport closes the connection and makes
+// a new one. The answer of the cluster may be outdated, and no vote depends on it. The handshake of each
+// connection checks the server that it has reached.
+//
+// A redis.ClusterClient would not do. It follows ASK, which would put one node on two servers, and it repeats
+// commands on other connections, where an acquire could overtake its release.
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/maintnotifications"
+
+	"github.com/quorumlock/redlock/internal/driver"
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/nodeerror"
+)
+
+// DefaultVoters is the number of hash slots that form a fleet, unless the user chooses another.
+const DefaultVoters = 3
+
+// Cluster says how to reach the servers of one Redis Cluster.
+type Cluster struct {
+	// Seeds has the host and port of at least one server. It may be empty if ReadSlots is set.
+	Seeds []string
+	// NewClient makes a client for one server, with the login and TLS of the cluster.
+	NewClient func(addr string) *redis.Client
+	// ReadSlots, if set, is called instead of asking a server for CLUSTER SLOTS.
+	ReadSlots func(context.Context) ([]redis.ClusterSlot, error)
+	// Timeout is the node timeout.
+	Timeout time.Duration
+}
+
+// FromOptions returns the Cluster that a redis.ClusterClient with these options talks to.
+func FromOptions(options *redis.ClusterOptions, timeout time.Duration) Cluster {
+	return Cluster{
+		Seeds:     options.Addrs,
+		NewClient: func(addr string) *redis.Client { return options.NewClient(serverOptions(options, addr)) },
+		ReadSlots: options.ClusterSlots,
+		Timeout:   timeout,
+	}
+}
+
+// serverOptions returns the options for one server: those that say how to connect and log in.
+func serverOptions(cluster *redis.ClusterOptions, addr string) *redis.Options {
+	server := &redis.Options{
+		Addr:        addr,
+		NodeAddress: addr,
+		TLSConfig:   cluster.TLSConfig,
+		OnConnect:   cluster.OnConnect,
+		ClientName:  cluster.ClientName,
+		DialTimeout: cluster.DialTimeout,
+
+		Username:                     cluster.Username,
+		Password:                     cluster.Password,
+		AuthEmptyPassword:            cluster.AuthEmptyPassword,
+		CredentialsProvider:          cluster.CredentialsProvider,
+		CredentialsProviderContext:   cluster.CredentialsProviderContext,
+		StreamingCredentialsProvider: cluster.StreamingCredentialsProvider,
+
+		// If a server does not answer, the locator asks another.
+		MaxRetries:            -1,
+		DialerRetries:         1,
+		ContextTimeoutEnabled: true,
+
+		// These features need rights that the user may lack.
+		Protocol:                 2,
+		DisableIdentity:          true,
+		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
+	}
+	dial := cluster.Dialer
+	if dial == nil {
+		dial = redis.NewDialer(server)
+	}
+	server.Dialer = driver.WithoutDialErrors(dial)
+	return server
+}
+
+// Voters returns the nodes of one group of a cluster. voters is 0 for the default. The error is for numbers that
+// are out of range.
+func Voters(voters, group, groups int, clusterNodeTimeout time.Duration) ([]driver.HashSlot, error) {
+	voters = cmp.Or(voters, DefaultVoters)
+	switch {
+	case voters < 0 || voters > keyspace.MaxVoters:
+		return nil, fmt.Errorf("%d voters: must be from 1 to %d (3 are usual, or 5)", voters, keyspace.MaxVoters)
+	case voters*groups > keyspace.MaxVoters:
+		return nil, fmt.Errorf("%d groups of %d voters: a cluster has at most %d voters in all", groups, voters, keyspace.MaxVoters)
+	case clusterNodeTimeout < 0:
+		return nil, fmt.Errorf("cluster-node-timeout %v: must be above 0", clusterNodeTimeout)
+	}
+	var slots []driver.HashSlot
+	for _, number := range keyspace.VoterSlots(voters, group, groups) {
+		slots = append(slots, driver.HashSlot{Number: number, ClusterNodeTimeout: clusterNodeTimeout, HasSiblings: voters > 1})
+	}
+	return slots, nil
+}
+
+// NodeName returns the name of a hash slot in errors, such as "host:6379/slot-5397".
+func NodeName(seed string, hashSlot int) string { return fmt.Sprintf("%s/slot-%d", seed, hashSlot) }
+
+// NewSlotClient returns a client whose connections lead to the master of a hash slot. The caller must close it.
+func (c Cluster) NewSlotClient(hashSlot int) *redis.Client {
+	l := &locator{cluster: c, hashSlot: hashSlot}
+	seed := "cluster"
+	if len(c.Seeds) > 0 {
+		seed = c.Seeds[0]
+	}
+	// This client never dials the seed. It has the login and the hooks that all servers get.
+	client := c.NewClient(seed)
+	client.Options().Addr = NodeName(seed, hashSlot)
+	client.Options().Dialer = driver.WithoutDialErrors(func(ctx context.Context, _, _ string) (net.Conn, error) {
+		conn, err := l.dialMaster(ctx)
+		if !nodeerror.ServerReplied(err) {
+			// go-redis replaces an error that wraps a single cause with that cause. It gets a wrapper to remove.
+			return nil, fmt.Errorf("%w", err)
+		}
+		return conn, err
+	})
+	return client
+}
+
+// MasterOf asks the cluster for the host and port of the master that has a hash slot.
+func (c Cluster) MasterOf(ctx context.Context, hashSlot int) (addr string, err error) {
+	l := &locator{cluster: c, hashSlot: hashSlot}
+	return l.findMaster(ctx)
+}
+
+// dial connects to one server as its own client would. That client may have another address than the server
+// announces, as behind NAT.
+func (c Cluster) dial(ctx context.Context, addr string) (net.Conn, error) {
+	client := c.NewClient(addr)
+	defer client.Close()
+	options := client.Options()
+	conn, err := options.Dialer(ctx, options.Network, options.Addr)
+	if failed, ok := conn.(driver.NoConn); ok {
+		return nil, failed.Err
+	}
+	return conn, err
+}

@@ -1,0 +1,56 @@
+package fleet
+
+import (
+	"context"
+	"errors"
+
+	"github.com/quorumlock/redlock/internal/broadcast"
+	"github.com/quorumlock/redlock/internal/errs"
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/quorum"
+)
+
+// ConfirmLayout returns nil once a majority of the nodes has had an epoch with this Locker's layout, which includes
+// the number of groups (R17). The nodes need not vote yet. On a new fleet it starts their quarantine, since that
+// is what stores the layout. The error is ErrConfig if a node has another layout, or if waiting cannot help.
+func (a *Admin) ConfirmLayout(ctx context.Context) error {
+	if a.layoutConfirmed.Load() || !a.group.Settings.RestartGuard { // Without the guard there are no epochs.
+		return nil
+	}
+	t, err := a.pollNobody(ctx)
+	if err == nil && !broadcast.IsMajority(t.Replies, showsOwnLayout) {
+		// A new node gets its epoch only after the first request.
+		t, err = a.pollNobody(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	for i, reply := range t.Replies {
+		if errors.Is(reply.Err, node.ErrClientConfig) {
+			return errs.Detail(errs.ErrConfig, a.group.NodeError(i, reply.Err))
+		}
+	}
+	const need = "group 0 must confirm the number of groups before the first lock"
+	switch {
+	case broadcast.IsMajority(t.Replies, showsOwnLayout):
+		a.layoutConfirmed.Store(true)
+		return nil
+	case t.FailedPermanently():
+		return t.Explain(errs.ErrConfig, need)
+	}
+	return t.Explain(errs.ErrNoQuorum, need)
+}
+
+// pollNobody sends a request that passes the restart guard, and changes no lock or queue.
+func (a *Admin) pollNobody(ctx context.Context) (broadcast.Tally, error) {
+	poll := protocol.Poll{Key: a.group.Settings.Keys.Key(keyspace.ProbeName("layout"))}.Request()
+	return a.group.GatherPages(ctx, func(int) node.Request { return poll })
+}
+
+// showsOwnLayout reports whether the reply to a Poll comes from a node whose epoch has the client's layout.
+func showsOwnLayout(reply *node.Reply) bool {
+	inQuarantine := errors.Is(reply.Err, node.ErrQuarantine) && reply.Left > 0
+	return reply.Vote == quorum.Granted || inQuarantine || reply.Behind
+}

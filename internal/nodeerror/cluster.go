@@ -1,0 +1,70 @@
+package nodeerror
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+)
+
+// ClusterMemberAdvice tells the user what to do about a node that is one server of a Redis Cluster.
+const ClusterMemberAdvice = "the node is part of a Redis Cluster: write redis+cluster://HOST:PORT for the whole cluster " +
+	"(rediss+cluster:// for TLS), or give a redis.ClusterClient to redlock.NewCluster"
+
+// These errors say why a node that is a hash slot has no vote for now (R18). Each is a session fault, because the
+// next connection looks for the slot's master again.
+var (
+	// ErrSlotElsewhere means that the server is not the master of the slot.
+	ErrSlotElsewhere error = slotFault("another master has the hash slot now")
+	// ErrSlotMoving means that the slot's keys are on two masters.
+	ErrSlotMoving error = slotFault("the hash slot is being moved to another master")
+	// ErrOutOfTouch means that the master may have been replaced without knowing it.
+	ErrOutOfTouch error = slotFault("has not heard from most masters of its cluster lately, and may have been replaced")
+	// ErrClusterDown means that the master serves no keys, because of what it knows about its cluster.
+	ErrClusterDown error = slotFault("says that the cluster is down: it is cut off from most masters, " +
+		"or a master has failed and cluster-require-full-coverage is yes")
+)
+
+// slotFault is a ServerError, because the server has answered the request that gets it.
+type slotFault string
+
+func (f slotFault) Error() string { return string(f) }
+func (slotFault) RedisError()     {}
+
+// slotFaultByText maps the errors of Redis to what they mean for a hash slot.
+var slotFaultByText = []struct {
+	text  *regexp.Regexp
+	fault error
+}{
+	{regexp.MustCompile(`^MOVED `), ErrSlotElsewhere},
+	{regexp.MustCompile(`^(ASK|TRYAGAIN) `), ErrSlotMoving},
+	{regexp.MustCompile(`^CLUSTERDOWN `), ErrClusterDown},
+	// A script gets this error for a key that it has not declared, if the key is missing from a moving slot.
+	{regexp.MustCompile(`^ERR .*(non local key|hash ?slot.* migrat)`), ErrSlotMoving},
+}
+
+// ForHashSlot returns what an error means for a node that is a hash slot. Redirections are never followed, since
+// one node would then be on two servers. An error that is not about the cluster is returned unchanged.
+func ForHashSlot(err error) error {
+	if err == nil || !errors.As(err, new(ServerError)) {
+		return err
+	}
+	for _, known := range slotFaultByText {
+		if known.text.MatchString(err.Error()) {
+			return known.fault
+		}
+	}
+	return err
+}
+
+// ForClusterCommand returns an ErrConfig if a server has refused a CLUSTER command because it is in no cluster. Any
+// other error is returned unchanged.
+func ForClusterCommand(err error) error {
+	if !errors.As(err, new(ServerError)) || !noCluster.MatchString(err.Error()) {
+		return err
+	}
+	return fmt.Errorf("%w: the server is not part of a Redis Cluster (%v): write redis:// or rediss:// for it, "+
+		"or give a redis.Client to redlock.New", ErrConfig, err)
+}
+
+// noCluster matches how Redis, Sentinel and Redis Enterprise refuse a CLUSTER command without a cluster.
+var noCluster = regexp.MustCompile(`(?i)cluster support disabled|unknown command .cluster|command is not allowed`)

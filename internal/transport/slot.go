@@ -1,0 +1,47 @@
+package transport
+
+import (
+	"context"
+
+	"github.com/quorumlock/redlock/internal/driver"
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/servercheck"
+	"github.com/quorumlock/redlock/internal/wire"
+)
+
+// checkHashSlot is the part of the handshake that only a hash slot has (R18). It makes sure that the server is the
+// slot's master. With the restart guard it also finds the failover lag, and checks that this lag still holds.
+func (n *Node) checkHashSlot(ctx context.Context, conn driver.Conn) error {
+	view, err := servercheck.ReadClusterView(ctx, conn)
+	if err != nil {
+		return err
+	}
+	err = view.CheckSlot(*n.hashSlot)
+	if err == nodeerror.ErrSlotMoving && n.options.Guard {
+		// If this fails, the epoch has left the server already, or the next handshake tries again.
+		_, _ = servercheck.Query(ctx, conn, wire.VoidEpoch(n.space().Qualify(keyspace.Epoch)))
+	}
+	if err != nil {
+		return err
+	}
+	if !n.options.Guard {
+		return n.checkClusterIsUp(ctx, conn)
+	}
+	clusterNodeTimeout, err := servercheck.ClusterNodeTimeout(ctx, conn, *n.hashSlot)
+	if err != nil {
+		return err
+	}
+	n.failoverLag.Store(int64(servercheck.ClusterLag(clusterNodeTimeout)))
+	return view.CheckContact(clusterNodeTimeout)
+}
+
+// checkClusterIsUp fails the handshake while the server serves no keys, as the restart guard's own check does.
+// The circuit then opens. Otherwise each batch would look for another master.
+func (n *Node) checkClusterIsUp(ctx context.Context, conn driver.Conn) error {
+	_, err := servercheck.Query(ctx, conn, []any{"pttl", n.space().Qualify(keyspace.Epoch)})
+	if err == nodeerror.ErrClusterDown || !nodeerror.ServerReplied(err) {
+		return err
+	}
+	return nil // A user without the guard may have no right to this key.
+}

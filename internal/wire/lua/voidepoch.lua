@@ -1,0 +1,15 @@
+-- This script makes the epoch of a hash slot invalid while the slot is being moved (R18). If the move is
+-- called off, the slot stays on a master that has given some of its locks away. With an invalid epoch it
+-- sits out a quarantine then. The script touches no other key, because a key that is missing from a
+-- moving slot makes a script fail.
+--
+-- KEYS[1]     the epoch
+-- Result      1
+
+local after_identity = string.match(redis.call('GET', KEYS[1]) or '', '^%x+(|.*)$')
+-- No server has this identity. The rest of the epoch stays, so that the MaxTTL is not lost.
+if after_identity and redis.pcall('SET', KEYS[1], string.rep('0', 40) .. after_identity).err then
+  -- A node at its maxmemory refuses SET.
+  redis.call('DEL', KEYS[1])
+end
+return 1

@@ -1,0 +1,75 @@
+package redlock
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/internal/cluster"
+	"github.com/quorumlock/redlock/internal/errs"
+	"github.com/quorumlock/redlock/internal/goredis"
+	"github.com/quorumlock/redlock/internal/settings"
+	"github.com/quorumlock/redlock/node"
+)
+
+// ClusterOptions say how [NewCluster] uses a Redis Cluster. The zero value is right for most.
+type ClusterOptions struct {
+	// Voters is the number of hash slots that are the nodes; the default is 3. With 5, on a cluster of five
+	// masters or more, two masters may fail. A cluster with fewer than three masters needs 1, with which a
+	// failover can give one lock to two clients. All clients must use the same number.
+	Voters int
+	// ClusterNodeTimeout is the cluster-node-timeout of the servers, on which the length of a quarantine
+	// depends. If it is 0, the servers are asked with CONFIG GET, which most services forbid. A value that
+	// is too high only prolongs quarantines. One that is too low is not safe.
+	ClusterNodeTimeout time.Duration
+}
+
+// NewCluster makes a Locker whose nodes are hash slots of one Redis Cluster. The slots are fixed, and lie on
+// different masters if the cluster is split evenly. Every kind of lock works, with the restart guard and with
+// fencing tokens. After a failover or a move, a slot has no vote for the MaxTTL, plus one and a half times the
+// cluster-node-timeout, plus 2 s: 34.5 s by default. The other slots go on meanwhile. docs/safety.md says what
+// is promised on a cluster.
+//
+// The Locker makes its own connections, with the addresses, TLS, credentials, Dialer, OnConnect, NewClient and
+// ClusterSlots of the client's options. It neither uses nor closes the client, whose hooks do not run. Hooks
+// that the option NewClient adds do.
+//
+// The keys differ from those of a Locker that [New] makes of the same client, so the two do not exclude each
+// other. NewCluster returns the errors of New. It also returns [ErrConfig] if the cluster has too few masters,
+// or if it does not tell its cluster-node-timeout.
+func NewCluster(client *redis.ClusterClient, clusterOptions ClusterOptions, opts ...Option) (*Locker, error) {
+	s, faults := resolveOptions(opts)
+	switch {
+	case client == nil:
+		faults = append(faults, errors.New("the client is nil"))
+	case len(client.Options().Addrs) == 0 && client.Options().ClusterSlots == nil:
+		faults = append(faults, errors.New("the client has no Addrs: give it the host:port of a server of the cluster"))
+	}
+	voters, err := cluster.Voters(clusterOptions.Voters, s.Group.Index, s.Group.Count, clusterOptions.ClusterNodeTimeout)
+	if err != nil {
+		faults = append(faults, err)
+	} else {
+		faults = append(faults, s.CheckNodeNames(len(voters))...)
+	}
+	faults = append(faults, checkNamespaceOfCluster(&s)...)
+	if err := errs.Config(faults); err != nil {
+		return nil, err
+	}
+	servers := cluster.FromOptions(client.Options(), s.NodeTimeout)
+	return newLockerWithOwnClients(s, len(voters), func(i int, options node.Options) (*node.Redis, *redis.Client) {
+		slotClient := servers.NewSlotClient(voters[i].Number)
+		return node.NewClient(goredis.NewInSlot(slotClient, &voters[i], s.NodeTimeout), options), slotClient
+	})
+}
+
+// checkNamespaceOfCluster refuses a namespace that would decide the hash slot of the keys, instead of each node's tag.
+func checkNamespaceOfCluster(s *settings.Locker) []error {
+	if !strings.Contains(string(s.Keys.Namespace), "{") {
+		return nil
+	}
+	return []error{fmt.Errorf("the namespace %q has a {, which would put all nodes into one hash slot: leave the braces out",
+		s.Keys.Namespace)}
+}
