@@ -47,6 +47,13 @@ func (s *ClusterServer) CutBus() error { return s.member.SetCut(true) }
 // MendBus ends CutBus. A master that has been replaced becomes a replica, and loses what it wrote during the cut.
 func (s *ClusterServer) MendBus() error { return s.member.SetCut(false) }
 
+// CutReplication keeps a replica from getting the writes of its master, and leaves the bus alone. A ForceFailover
+// then loses these writes. [Cluster.AwaitHealthy] does not wait for such a replica to be in sync.
+func (s *ClusterServer) CutReplication() error { return s.member.SetReplicationCut(true) }
+
+// MendReplication ends CutReplication. A replica connects again within a second.
+func (s *ClusterServer) MendReplication() error { return s.member.SetReplicationCut(false) }
+
 // Failover makes a replica the master with CLUSTER FAILOVER: its master stops taking writes, the replica catches up,
 // and the two change roles. Failover returns when all servers within reach know the new master.
 func (s *ClusterServer) Failover() error { return s.member.Failover(false) }

@@ -146,6 +146,27 @@ func TestClusterMasterThatIsCutOffLosesItsWrites(t *testing.T) {
 	wantKeysOfB(t, replica, "{b}kept")
 }
 
+func TestClusterReplicaThatFellBehindTakesOver(t *testing.T) {
+	t.Parallel()
+	cluster := newReplicatedCluster(t)
+	master := cluster.MasterOf(slotOfB)
+	replica := cluster.ReplicasOf(master)[0]
+
+	succeed(t, replica.CutReplication())
+	succeed(t, master.Client().Set(t.Context(), "{b}lost", 1, 0).Err())
+	succeed(t, replica.ForceFailover())
+	succeed(t, replica.MendReplication())
+	succeed(t, replica.Client().Set(t.Context(), "{b}kept", 1, 0).Err())
+	succeed(t, cluster.AwaitHealthy())
+	wantKeysOfB(t, master, "{b}kept")
+
+	succeed(t, master.Failover())
+	succeed(t, cluster.AwaitHealthy())
+	if info := replica.Client().Info(t.Context(), "replication").Val(); !strings.Contains(info, "master_link_status:up") {
+		t.Errorf("after MendReplication, the server reports %s", info)
+	}
+}
+
 func TestClusterHealsAfterACut(t *testing.T) {
 	t.Parallel()
 	cluster := newReplicatedCluster(t)

@@ -45,6 +45,7 @@
 // Proxied or Tapped it has the network faults and the tap too. Beyond that:
 //
 //	server.CutBus()               clients reach the server, the other servers do not
+//	replica.CutReplication()      the replica falls behind its master
 //	replica.Failover()            a planned failover, which loses no write
 //	replica.ForceFailover()       a failover that does not ask the master
 //	cluster.MoveSlot(slot, to)    a slot moves, key by key

@@ -12,8 +12,19 @@ func (m *Member) SetCut(cut bool) error {
 	} else {
 		m.admin.cutIDs.Delete(m.ID())
 	}
+	return m.admin.applyCuts()
+}
+
+// SetReplicationCut keeps the member from replicating any master, or allows that again.
+func (m *Member) SetReplicationCut(cut bool) error {
+	m.replicationCut.Store(cut)
+	return m.admin.applyCuts()
+}
+
+// applyCuts tells all members of the present cuts.
+func (a *Admin) applyCuts() error {
 	var errs []error
-	for _, member := range m.admin.members {
+	for _, member := range a.members {
 		if !member.answers() {
 			continue // Start and Resume catch up.
 		}
@@ -40,7 +51,7 @@ func (m *Member) applyCuts() error {
 	m.cutsMu.Lock()
 	defer m.cutsMu.Unlock()
 	for _, other := range m.admin.members {
-		allowed := !m.isCut() && !other.isCut()
+		allowed := !m.isCut() && !other.isCut() && !other.replicationCut.Load()
 		if err := m.allowReplication(other.replicationUser(), allowed); err != nil {
 			return err
 		}

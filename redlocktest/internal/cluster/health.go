@@ -79,7 +79,7 @@ func (a *Admin) checkRole(m *Member, entry viewEntry, withinReach []*Member) err
 		return nil
 	}
 	master := a.memberByID(entry.masterID)
-	if master == nil {
+	if master == nil || m.replicationCut.Load() {
 		return nil
 	}
 	if err := m.checkReplyHas("master_link_status:up", "INFO", "replication"); err != nil {

@@ -37,6 +37,8 @@ type Member struct {
 	client atomic.Pointer[redis.Client]
 	paused atomic.Bool
 	closed atomic.Bool
+	// replicationCut is true while no master lets the member replicate.
+	replicationCut atomic.Bool
 	// cutsMu serializes applyCuts, so that the latest state of the cuts is the one that stays on the server.
 	cutsMu sync.Mutex
 }
