@@ -1,5 +1,5 @@
 // Package test tests ../compose.yaml: as text, run by Compose, and run by ory/dockertest,
-// as the database of many a service is in its tests.
+// as the database of many a service is in its tests. It tests ../compose-cluster.yaml in the first two ways.
 package test
 
 import (
@@ -84,8 +84,8 @@ func TestFile(t *testing.T) {
 	}
 }
 
-// compose runs docker compose, or else docker-compose, under a name of its own.
-func compose(t *testing.T, args ...string) string {
+// compose runs docker compose, or else docker-compose, on a file and under a name of its own.
+func compose(t *testing.T, file string, args ...string) string {
 	command := []string{"docker", "compose"}
 	if exec.Command("docker", "compose", "version").Run() != nil {
 		if _, err := exec.LookPath("docker-compose"); err != nil {
@@ -112,10 +112,10 @@ func TestUp(t *testing.T) {
 	must(t, errors.Join(imageErr, err))
 	t.Setenv("REDLOCK_IMAGE", image)
 	t.Setenv("REDLOCK_PORTS", fmt.Sprint(port/10))
-	compose(t, "config", "-q")
-	defer compose(t, "down", "-v")
-	compose(t, "up", "-d")
-	eventually(t, "all are healthy", func() bool { return strings.Count(compose(t, "ps"), "(healthy)") == 5 })
+	compose(t, file, "config", "-q")
+	defer compose(t, file, "down", "-v")
+	compose(t, file, "up", "-d")
+	eventually(t, "all are healthy", func() bool { return strings.Count(compose(t, file, "ps"), "(healthy)") == 5 })
 
 	var urls []string
 	for i := range 5 {

@@ -1,0 +1,104 @@
+package test
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"gopkg.in/yaml.v3"
+
+	"github.com/quorumlock/redlock/chaos/docker"
+	"github.com/quorumlock/redlock/redlock"
+)
+
+const clusterFile = "../compose-cluster.yaml"
+
+// Six servers have the settings that locks need, and the same ports inside and outside their network.
+func TestClusterFile(t *testing.T) {
+	var c struct {
+		Services map[string]struct {
+			Image, Restart                      string
+			Entrypoint, Command, Ports, Volumes []string
+			Network                             string `yaml:"network_mode"`
+			Healthcheck                         struct{ Test []string }
+		}
+	}
+	text, err := os.ReadFile(clusterFile)
+	must(t, errors.Join(err, yaml.NewDecoder(bytes.NewReader(text)).Decode(&c)))
+	for i := 1; i <= 6; i++ {
+		name := fmt.Sprint("server-", i)
+		port := fmt.Sprint("${REDLOCK_PORTS:-710}", i)
+		s := c.Services[name]
+		flags := strings.Join(s.Entrypoint, " ")
+		for what, ok := range map[string]bool{
+			"a port of its own":            slices.Equal(s.Command, []string{"--port", port}),
+			"the same port on loopback":    slices.Contains(c.Services["network"].Ports, "127.0.0.1:"+port+":"+port),
+			"the common network":           s.Network == "service:network",
+			"a place in the cluster":       slices.Contains(c.Services["create"].Command, "127.0.0.1:"+port),
+			"a volume of its own":          slices.Equal(s.Volumes, []string{name + ":/data"}),
+			"the image by a variable":      s.Image == "${REDLOCK_IMAGE:-"+docker.LocalImage+"}",
+			"no eviction":                  strings.Contains(flags, "--maxmemory-policy noeviction"),
+			"service with a shard down":    strings.Contains(flags, "--cluster-require-full-coverage no"),
+			"a restart policy":             s.Restart == "unless-stopped",
+			"a health check without shell": slices.Equal(s.Healthcheck.Test, []string{"CMD", "redis-cli", "-p", port, "-e", "ping"}),
+		} {
+			if !ok {
+				t.Errorf("%s lacks %s: %+v", name, what, s)
+			}
+		}
+	}
+}
+
+// The cluster forms by itself, and gives locks to the host through one URL. A lock outlives a master that is killed,
+// and the replica takes that master's place.
+func TestClusterUp(t *testing.T) {
+	docker.RequireDocker(t)
+	image, imageErr := docker.EnsureImage(t.Context())
+	port, err := docker.FreePorts(6)
+	must(t, errors.Join(imageErr, err))
+	t.Setenv("REDLOCK_IMAGE", image)
+	t.Setenv("REDLOCK_PORTS", fmt.Sprint(port/10))
+	defer compose(t, clusterFile, "down", "-v")
+	compose(t, clusterFile, "up", "-d")
+
+	ctx := t.Context()
+	var servers []*redis.Client
+	for i := range 6 {
+		server := redis.NewClient(&redis.Options{Addr: fmt.Sprint("127.0.0.1:", port+i)})
+		defer server.Close()
+		servers = append(servers, server)
+	}
+	count := func(text string) (n int) {
+		for _, server := range servers {
+			reply := server.Info(ctx, "replication").Val() + server.ClusterInfo(ctx).Val()
+			if strings.Contains(reply, text) {
+				n++
+			}
+		}
+		return n
+	}
+	eventually(t, "the cluster has formed", func() bool { return count("cluster_state:ok") == 6 && count("master_link_status:up") == 3 })
+
+	urls := []string{fmt.Sprintf("redis+cluster://127.0.0.1:%d?addr=127.0.0.1:%d", port, port+1)}
+	first, err := open(t, urls, true).Lock(ctx, "job", redlock.Wait(guard))
+	must(t, err)
+	compose(t, clusterFile, "kill", "server-1")
+	eventually(t, "a replica has taken over", func() bool { return count("role:master") == 3 && count("role:slave") == 2 })
+
+	other := open(t, urls, false)
+	if _, err := other.Lock(ctx, "job", redlock.Wait(time.Second)); err == nil {
+		t.Fatal("two hold it")
+	}
+	must(t, first.Unlock(ctx))
+	next, err := other.Lock(ctx, "job", redlock.Wait(guard))
+	must(t, err)
+	if next.Token() <= first.Token() {
+		t.Errorf("token %d after %d", next.Token(), first.Token())
+	}
+}
