@@ -59,7 +59,10 @@ func Attack(ctx context.Context, fleet *redlocktest.Fleet, cfg Config, opts ...r
 		defaults = append(defaults, redlock.WithMinQuarantine(cfg.TTL))
 	}
 	opts = slices.Concat(defaults, optionsInURLs(fleet), opts)
-	open := func() (*redlock.Locker, error) { return redlock.New(fleet.Clients(), opts...) }
+	open, err := openerOf(fleet, opts)
+	if err != nil {
+		return nil, err
+	}
 	l, err := open()
 	if err != nil {
 		return nil, err // before a plan is spent on it
@@ -77,6 +80,19 @@ func Attack(ctx context.Context, fleet *redlocktest.Fleet, cfg Config, opts ...r
 		return PlayOn(ctx, p, target, procs.Admins(fleet), open)
 	}
 	return enough(ctx, nil, cfg, p), ctx.Err()
+}
+
+// openerOf returns the function that makes a Locker on a fleet.
+func openerOf(fleet *redlocktest.Fleet, opts []redlock.Option) (procs.Opener, error) {
+	addresses, _ := address.ParseList(fleet.URLs()) // The fleet has checked its URLs.
+	if address.GroupCount(addresses) > 1 {
+		return nil, errors.New("chaos: the suite plays on one fleet: leave ?groups= out, and give it a namespace of its own")
+	}
+	// A client cannot say which hash slot it stands for.
+	if slices.ContainsFunc(addresses, func(a *address.Address) bool { return a.HashSlot != nil }) {
+		return func() (*redlock.Locker, error) { return redlock.Open(fleet.URLs(), opts...) }, nil
+	}
+	return func() (*redlock.Locker, error) { return redlock.New(fleet.Clients(), opts...) }, nil
 }
 
 // keysOf returns the namespace and the key prefix of a Locker.

@@ -31,7 +31,7 @@ type Config struct {
 	// seed decides, but never for minhold. With leader and without Faults, the tiers stack
 	// and processes play only plans with the faults of rented endpoints.
 	Work string
-	Size int           // nodes; 0 for five. The plans of simulations draw it.
+	Size int           // nodes; 0 for five, and for three in a cluster. The plans of simulations draw it.
 	TTL  time.Duration // of Attack; 0 for 600 ms
 	// Plan, if set, is played instead, Runs times: the text of a plan that a run
 	// that failed has left. Load reads it from its file.

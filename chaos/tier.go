@@ -23,6 +23,7 @@ const (
 	Sim       Tier = "sim"       // the library on simulated nodes, in simulated time
 	Stack     Tier = "stack"     // go-redis and the Lua scripts on embedded nodes, in simulated time
 	Processes Tier = "processes" // redis-server processes behind proxies, clients that are processes
+	Cluster   Tier = "cluster"   // a Redis Cluster of redis-server processes, in which a node is a hash slot
 	Docker    Tier = "docker"    // redis-server in containers: import chaos/docker for it
 	Nodes     Tier = "nodes"     // nodes of the caller's: see Attack
 )
@@ -105,6 +106,9 @@ func (cfg Config) Possible() error {
 func (cfg Config) possible(can []fault.Kind) error {
 	if cfg.Size > fault.MaxNodes {
 		return fmt.Errorf("chaos: %d nodes: at most %d", cfg.Size, fault.MaxNodes)
+	}
+	if cfg.Tier == Cluster && cfg.Size != 0 && (cfg.Size < fault.MinClusterNodes || cfg.Size > fault.MaxClusterNodes) {
+		return fmt.Errorf("chaos: %d nodes: tier cluster has %d to %d", cfg.Size, fault.MinClusterNodes, fault.MaxClusterNodes)
 	}
 	for _, k := range cfg.Faults {
 		if !slices.Contains(can, k) {

@@ -23,14 +23,17 @@ func init() {
 	Register(Processes, Player{
 		What: "redis-server processes behind proxies, with clients that are processes",
 		Unit: "plans", Kinds: procs.Kinds(), Plan: processPlan,
-		Play: func(ctx context.Context, _ *testing.T, p fault.Plan) Outcome { return Outcome(procs.Play(ctx, p)) },
-		Ready: func(context.Context) error {
-			if !redlocktest.HasServer() {
-				return errors.New("install redis-server (apt install redis-server, brew install redis, …): there is none on the PATH")
-			}
-			return nil
-		},
+		Play:  func(ctx context.Context, _ *testing.T, p fault.Plan) Outcome { return Outcome(procs.Play(ctx, p)) },
+		Ready: requireServer,
 	})
+}
+
+// requireServer is Player.Ready for the tiers that start redis-server.
+func requireServer(context.Context) error {
+	if !redlocktest.HasServer() {
+		return errors.New("install redis-server (apt install redis-server, brew install redis, …): there is none on the PATH")
+	}
+	return nil
 }
 
 func simulated(tier Tier, plan func(seed uint64) fault.Plan, what string) {

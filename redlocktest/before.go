@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -27,14 +28,19 @@ import (
 // with the client certificate and the access to a socket. It needs no password if that is written as
 // redis://secret@host, or in a Sentinel URL without sentinel_password, because the proxy then logs in.
 //
-// The options namespace and guard are in [Node.URL], but not in [Node.Options] and [Fleet.Clients].
+// A cluster gives one node for each voter, whose proxy leads to the present master of that hash slot. Open such a
+// fleet by its URLs. The hash slot, and the options namespace, guard and groups, are in [Node.URL], but not in
+// [Node.Options] and [Fleet.Clients].
 func Before(urls []string) (*Fleet, error) {
 	f := &Fleet{abilities: Abilities{Network: true, Tap: true}}
-	masters, errs := address.ParseList(urls)
+	addresses, errs := address.ParseList(urls)
 	for i, fault := range errs {
 		errs[i] = fmt.Errorf("redlocktest: %w", fault)
 	}
-	for i, master := range masters {
+	if len(errs) > 0 {
+		return nil, errors.Join(errs...)
+	}
+	for i, master := range slices.Concat(address.Fleets(addresses)...) {
 		n, err := startNode(func(n *Node) error { return n.configureExternal(master) })
 		if err != nil {
 			errs = append(errs, fmt.Errorf("redlocktest: node %d: %w", i+1, err))

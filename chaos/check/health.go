@@ -158,7 +158,7 @@ func (r run) wellAgain(rec history.Record, kind fault.Kind) time.Duration {
 		return rec.Return
 	case kind == fault.Jump: // keys and quarantines end when its clock says so
 		return never
-	case kind.Forgets():
+	case r.plan.Forgets(kind):
 		if from, to := stage.Rest(r.plan); r.plan.Work == "once" && rec.Return > from && rec.Call < to {
 			at += max(0, to-rec.Return) // nobody is there to notice: its quarantine begins with the next client
 		}

@@ -62,7 +62,7 @@ func (r run) earliestEnd(h history.Record) time.Duration {
 func (r run) minHoldExcuses() []stretch {
 	var list []stretch
 	for rec, f := range r.faults {
-		if f.Kind.Forgets() || f.Kind == fault.Sleep {
+		if r.plan.Forgets(f.Kind) || f.Kind == fault.Sleep {
 			list = append(list, stretch{rec.Call, rec.Return + 1}) // An instant fault has a length too.
 		}
 	}

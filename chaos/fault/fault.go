@@ -53,6 +53,20 @@ const (
 	RejectLogin Kind = "reject-login"
 )
 
+// The faults of a Redis Cluster. A node is a hash slot there, and a fault of a node hits the master that has the slot.
+const (
+	// CutBus cuts the master off from the other servers, while clients still reach it. If that lasts, it is replaced.
+	CutBus Kind = "cut-bus"
+	// PlannedFailover makes the master and its replica change roles. No write is lost.
+	PlannedFailover Kind = "planned-failover"
+	// ForcedFailover keeps the writes of the master from its replica for For. Then the replica takes over.
+	ForcedFailover Kind = "forced-failover"
+	// MoveSlot moves the slot to another master. Half of its keys are moved at the beginning, and the rest at the end.
+	MoveSlot Kind = "move-slot"
+	// AbandonMove begins like MoveSlot, but the move is called off at the end. The keys that were moved are lost.
+	AbandonMove Kind = "abandon-move"
+)
+
 // trait is what the generator and the checkers know of a kind.
 type trait struct {
 	instant bool // over at once: For is 0
@@ -67,6 +81,7 @@ type trait struct {
 	from    bool // of a client: from which Nodes
 	mixed   bool // is added by WithTTLs, and done in simulated time only
 	hosted  bool // is a fault of rented endpoints, which Whole leaves out
+	cluster bool // is a fault of a Redis Cluster, which Whole leaves out
 }
 
 var traits = map[Kind]trait{
@@ -96,6 +111,12 @@ var traits = map[Kind]trait{
 	Close:            {hosted: true, network: true, instant: true},
 	EndpointFailover: {hosted: true, by: true, silent: true, forgets: true},
 	RejectLogin:      {hosted: true, silent: true},
+
+	CutBus:          {cluster: true, silent: true, forgets: true},
+	PlannedFailover: {cluster: true, instant: true, forgets: true},
+	ForcedFailover:  {cluster: true, forgets: true},
+	MoveSlot:        {cluster: true, silent: true, forgets: true},
+	AbandonMove:     {cluster: true, silent: true, forgets: true},
 }
 
 // Kinds are all of them, in the order of their names.
@@ -108,6 +129,9 @@ func HostedKinds() []Kind {
 
 // Hosted says whether it is a fault of rented endpoints.
 func (k Kind) Hosted() bool { return traits[k].hosted }
+
+// OfCluster says whether only a Redis Cluster can suffer it.
+func (k Kind) OfCluster() bool { return traits[k].cluster }
 
 // Known says whether there is such a kind.
 func Known(k Kind) bool { _, known := traits[k]; return known }

@@ -46,7 +46,14 @@ type Plan struct {
 	// Calm keeps the network of the tier sim from losing, repeating or cutting off anything
 	// but what the faults say. Without it the seed decides.
 	Calm bool
+
+	// ClusterTimeout is the cluster-node-timeout on the tier cluster, and 0 on all others.
+	ClusterTimeout time.Duration
 }
+
+// Forgets says whether a node may have forgotten locks after a fault of this kind. In a cluster that includes a
+// pause, during which the master may be replaced.
+func (p Plan) Forgets(k Kind) bool { return k.Forgets() || k == Pause && p.ClusterTimeout > 0 }
 
 // Inside says whether the plan stays inside the assumptions of C1.
 func (p Plan) Inside() bool {
@@ -102,6 +109,7 @@ func (p *Plan) fields() []field {
 		{"guard", &p.Guard, true}, {"fencing", &p.Fencing, true}, {"rates", &p.Rates, false}, {"work", &p.Work, false},
 		{"rest", &p.Rest, false}, {"ttls", &p.TTLs, false}, {"minquarantine", &p.MinQuarantine, false},
 		{"permits", &p.Permits, false}, {"patience", &p.Patience, false}, {"eager", &p.Eager, false}, {"calm", &p.Calm, false},
+		{"clustertimeout", &p.ClusterTimeout, false},
 	}
 }
 

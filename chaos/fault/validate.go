@@ -19,6 +19,8 @@ const (
 	MaxNames     = 1000
 	MaxPermits   = 1000
 	MaxFaults    = 10_000
+	// MinClusterNodes and MaxClusterNodes bound the nodes on the tier cluster, where each takes two servers.
+	MinClusterNodes, MaxClusterNodes = 3, 9
 	// MaxLoad bounds what a run has to do: its nodes, times its clients, times its duration in TTLs.
 	MaxLoad = 1_000_000
 	// MaxSimLoad is that bound on the tier sim, where a plan that takes minutes counts as a hang.
@@ -65,6 +67,7 @@ func (p *Plan) validate() error {
 	p.validateBasics(&list)
 	p.validateCounts(&list)
 	p.validateTimes(&list)
+	p.validateCluster(&list)
 	for _, f := range p.Faults {
 		p.validateFault(&list, f)
 	}
@@ -142,6 +145,29 @@ func (p *Plan) validateTimes(list *problems) {
 		list.add("ttls are for the tiers sim and stack")
 	}
 	p.validateLoad(list)
+}
+
+func (p *Plan) validateCluster(list *problems) {
+	if p.Tier != "cluster" {
+		if p.ClusterTimeout != 0 {
+			list.add("clustertimeout is for the tier cluster")
+		}
+		return
+	}
+	inRange(list, "nodes", p.Nodes, MinClusterNodes, MaxClusterNodes)
+	inRange(list, "clustertimeout", p.ClusterTimeout, 500*time.Millisecond, time.Minute)
+	if len(p.Rates) > 0 {
+		list.add("rates are not for the tier cluster")
+	}
+	for _, f := range p.Faults {
+		// The cluster has one master without a node, and slots move only there.
+		if (f.Kind == MoveSlot || f.Kind == AbandonMove) && len(f.Nodes) > 1 {
+			list.add("fault %.100s: one slot moves at a time", f)
+		}
+		if f.On != nil && f.Kind.OfCluster() && f.Kind != CutBus {
+			list.add("fault %.100s: it takes too long to happen at a point", f)
+		}
+	}
 }
 
 func (p *Plan) validateLoad(list *problems) {

@@ -27,10 +27,10 @@ func DrawWork(seed uint64) string {
 	return Pick(d, drawnWorks...)
 }
 
-// Whole are all kinds, but for these, for HostedKinds, and for those that WithParts and WithTTLs add.
+// Whole are all kinds, but for these, for HostedKinds, for those of a cluster, and for those that WithParts and WithTTLs add.
 func Whole(but ...Kind) []Kind {
 	return slices.DeleteFunc(Kinds(), func(k Kind) bool {
-		return traits[k].from || traits[k].mixed || k.Hosted() || slices.Contains(but, k)
+		return traits[k].from || traits[k].mixed || k.Hosted() || k.OfCluster() || slices.Contains(but, k)
 	})
 }
 
@@ -121,6 +121,7 @@ func (p Plan) Slower(times int) Plan {
 	p.TTL, p.MaxTTL, p.Duration, p.Rest = by*p.TTL, by*p.MaxTTL, by*p.Duration, by*p.Rest
 	p.MinQuarantine, p.TTLs, p.Faults = by*p.MinQuarantine, slices.Clone(p.TTLs), slices.Clone(p.Faults)
 	p.Patience *= by
+	p.ClusterTimeout *= by
 	for i := range p.TTLs {
 		p.TTLs[i] *= by
 	}

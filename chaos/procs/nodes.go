@@ -43,13 +43,15 @@ func (n *Nodes) Can(kind fault.Kind, atPoint bool) bool {
 		return able.Empty && able.Network
 	case kind == fault.Failover, kind == fault.Restore: // these nodes have no Sentinel, and keep no backups
 		return false
+	case kind.OfCluster():
+		return false
 	}
 	return true
 }
 
 // Begin does a fault to a node.
 func (n *Nodes) Begin(ctx context.Context, f fault.Fault, number int) error {
-	if f.Kind.OfClient() || f.Kind == fault.Failover || f.Kind == fault.Restore {
+	if f.Kind.OfClient() || f.Kind.OfCluster() || f.Kind == fault.Failover || f.Kind == fault.Restore {
 		return fmt.Errorf("%s is not for these nodes", f.Kind)
 	}
 	switch node := n.Fleet.Node(number - 1); f.Kind {

@@ -157,12 +157,18 @@ func (nodes Clients) Left(ctx context.Context) ([]string, error) {
 
 // LeftIn is Left for Lockers whose namespace and prefix are known. It leaves out the keys of all others.
 func (nodes Clients) LeftIn(ctx context.Context, space keyspace.Space) ([]string, error) {
-	plain, plainErr := nodes.scan(ctx, space.Pattern("chaos/"))
-	if plainErr != nil {
-		return plain, plainErr
+	anyHashSlot := keyspace.NodeSpace{Namespace: space.Namespace, HashTag: keyspace.HashTagPrefix + "*}"}
+	plain := space.Pattern("chaos/")
+	braced := space.Pattern("{chaos/")
+	var left []string
+	for _, pattern := range []string{plain, braced, anyHashSlot.PatternToNode(plain), anyHashSlot.PatternToNode(braced)} {
+		keys, err := nodes.scan(ctx, pattern)
+		left = append(left, keys...)
+		if err != nil {
+			return left, err
+		}
 	}
-	tagged, err := nodes.scan(ctx, space.Pattern("{chaos/"))
-	return append(plain, tagged...), err
+	return left, nil
 }
 
 // scan lists the keys that match a pattern, each with its node.

@@ -21,6 +21,8 @@ var looks = map[fault.Kind]string{
 	fault.Slow: "slow", fault.Flush: "wiped", fault.ScriptFlush: "wiped", fault.Failover: "wiped", fault.Jump: "clock",
 	fault.Backup: "other", fault.SetMaxTTL: "other",
 	fault.Close: "cut", fault.RejectLogin: "cut", fault.EndpointFailover: "wiped",
+	fault.CutBus: "cut", fault.PlannedFailover: "other", fault.ForcedFailover: "wiped",
+	fault.MoveSlot: "other", fault.AbandonMove: "wiped",
 }
 
 // injected is a Fault record, read.

@@ -14,10 +14,11 @@ var unreal = []fault.Kind{fault.Jump, fault.PowerLoss, fault.Failover, fault.Sle
 
 // Kinds are the faults of a tier. Those of rented endpoints need a client library, which only the tier stack has.
 func Kinds(tier string) []fault.Kind {
+	kinds := slices.DeleteFunc(fault.Kinds(), fault.Kind.OfCluster)
 	if tier == "stack" {
-		return slices.DeleteFunc(fault.Kinds(), func(k fault.Kind) bool { return slices.Contains(unreal, k) })
+		return slices.DeleteFunc(kinds, func(k fault.Kind) bool { return slices.Contains(unreal, k) })
 	}
-	return slices.DeleteFunc(fault.Kinds(), fault.Kind.Hosted)
+	return slices.DeleteFunc(kinds, fault.Kind.Hosted)
 }
 
 // draft is a plan that is being drawn: random faults, and themes that these do not come to.

@@ -88,7 +88,7 @@ const Settling = 2 * time.Second
 // forgotten is in quarantine for a MaxTTL. (A clock that steps back prolongs one.)
 func Bound(p fault.Plan) time.Duration {
 	bound := ClientTTL(p)
-	if slices.ContainsFunc(p.Faults, func(f fault.Fault) bool { return f.Kind.Forgets() || f.Kind == fault.Jump }) {
+	if slices.ContainsFunc(p.Faults, func(f fault.Fault) bool { return p.Forgets(f.Kind) || f.Kind == fault.Jump }) {
 		bound += quarantine(p)
 	}
 	return bound + LongestMinHold(p) + Settling + busy(p)
@@ -130,7 +130,17 @@ func Beside(p fault.Plan) (most time.Duration) {
 	return most
 }
 
-func quarantine(p fault.Plan) time.Duration { return max(p.Longest(), p.Least()) + Beside(p) }
+func quarantine(p fault.Plan) time.Duration {
+	return max(p.Longest(), p.Least()) + Beside(p) + clusterLag(p)
+}
+
+// clusterLag is by how much a cluster prolongs each quarantine: a master that was replaced may take writes for so long.
+func clusterLag(p fault.Plan) time.Duration {
+	if p.ClusterTimeout == 0 {
+		return 0
+	}
+	return p.ClusterTimeout*3/2 + 2*time.Second
+}
 
 // Voting is how long a node that may have forgotten locks does not vote at most.
 func Voting(p fault.Plan) time.Duration { return quarantine(p) + time.Second }
@@ -153,7 +163,7 @@ func Strays(p fault.Plan, outage time.Duration) time.Duration {
 }
 
 func realTime(p fault.Plan) bool {
-	return slices.Contains([]string{"processes", "docker", "nodes"}, p.Tier)
+	return slices.Contains([]string{"processes", "cluster", "docker", "nodes"}, p.Tier)
 }
 
 // busy is how much longer all may take on a machine that has other things to do: in real

@@ -18,7 +18,7 @@ import (
 
 // runCommand holds the flags of "redlock chaos run", which is also what "redlock chaos" alone does.
 type runCommand struct {
-	Tiers     []string         `name:"tier" placeholder:"TIER" help:"Tiers to play on: core, sim, stack, processes, docker (default: all but docker that this machine can)."`
+	Tiers     []string         `name:"tier" placeholder:"TIER" help:"Tiers to play on: core, sim, stack, processes, cluster, docker (default: all but cluster and docker that this machine can)."`
 	Duration  time.Duration    `default:"15s" help:"How long each tier takes (default: ${default}). Hours are fine: memory does not grow, and tiers take turns."`
 	Seed      *uint64          `placeholder:"N" help:"First seed; plans take it and those that follow (default: random)."`
 	Faults    []fault.Kind     `placeholder:"KIND" help:"Only these faults, on tiers that can do them: ${faults} (default: all)."`
@@ -34,7 +34,7 @@ type runCommand struct {
 }
 
 // allTiers lists the test environments (tiers) in the order in which they are played and reported.
-var allTiers = []string{"core", "sim", "stack", "processes", "docker"}
+var allTiers = []string{"core", "sim", "stack", "processes", "cluster", "docker"}
 
 // timePerTierInRotation is how long one test environment (tier) runs before the next one does. The tiers alternate so
 // that a long run has results from all of them even if it is interrupted.
@@ -45,7 +45,7 @@ func (c *runCommand) Validate() error {
 	var mistakes cli.Clauses
 	for _, tier := range c.Tiers {
 		mistakes.AddIf(tier != "core" && !chaos.Known(chaos.Tier(tier)),
-			"--tier %s: core, sim, stack, processes or docker", tier)
+			"--tier %s: core, sim, stack, processes, cluster or docker", tier)
 	}
 	for _, kind := range c.Faults {
 		mistakes.AddIf(!fault.Known(kind), "--faults %s: any of %s", kind, FaultKinds())
@@ -139,16 +139,16 @@ func (c *runCommand) reproCommandLine() string {
 }
 
 // skipReason returns why a test environment (tier) is left out, or "" if it is to be played. Without --tier, a
-// tier is left out if it needs Docker, cannot run on this machine, or does not support the requested faults and
-// workload.
+// tier is left out if it needs Docker, has plans as long as those of a cluster, cannot run on this machine, or does
+// not support the requested faults and workload.
 func (c *runCommand) skipReason(tier string) string {
 	switch {
 	case slices.Contains(c.Tiers, tier):
 		return ""
 	case len(c.Tiers) > 0:
 		return "not asked for"
-	case tier == "docker":
-		return "only with --tier docker"
+	case tier == "cluster", tier == "docker":
+		return "only with --tier " + tier
 	case tier == "processes" && !redlocktest.HasServer():
 		return "no redis-server on PATH"
 	}

@@ -212,7 +212,7 @@ func (s *session) describeServers() string {
 	switch {
 	case played("nodes"):
 		return "those of --nodes"
-	case played("processes"), played("docker"), len(s.report.Ladder) > 0:
+	case played("processes"), played("cluster"), played("docker"), len(s.report.Ladder) > 0:
 		return redlocktest.ServerVersion()
 	}
 	return ""

@@ -4,12 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-
-	"github.com/redis/go-redis/v9"
+	"sync"
 
 	"github.com/quorumlock/redlock/chaos"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
+	"github.com/quorumlock/redlock/internal/address"
+	"github.com/quorumlock/redlock/internal/goredis"
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
@@ -24,13 +25,18 @@ func (s *session) runOnUserNodes(nodes connect.Flags, config chaos.Config) {
 }
 
 func (s *session) attackThroughProxies(nodes connect.Flags, config chaos.Config) (*chaos.Found, error) {
+	addresses, _ := address.ParseList(nodes.Nodes) // OpenUnguarded reports what is wrong with them.
+	if address.GroupCount(addresses) > 1 {
+		return nil, errors.New("the suite plays on one fleet: leave ?groups= out, and give the suite a --namespace of its own")
+	}
 	// This Locker finds what is wrong with the list as a whole, such as a duplicate or two namespaces.
 	locker, err := nodes.OpenUnguarded()
 	if err != nil {
 		return nil, err
 	}
 	_ = locker.Close()
-	if err := s.checkWithoutProxies(nodes); err != nil {
+	fleet := address.Fleets(addresses)[0]
+	if err := s.checkWithoutProxies(fleet); err != nil {
 		return nil, err
 	}
 
@@ -41,8 +47,8 @@ func (s *session) attackThroughProxies(nodes connect.Flags, config chaos.Config)
 	defer proxies.Close()
 	// Without these names, errors would show the ports of the proxies, which the user does not know.
 	var names []string
-	for i := range nodes.Nodes {
-		names = append(names, nodes.Address(i).Name())
+	for _, a := range fleet {
+		names = append(names, a.Name())
 	}
 	config.Notify = func(text string) { fmt.Fprintln(s.stdout, text) }
 	return chaos.Attack(s.ctx, proxies, s.withProgressPrinting(config, nil),
@@ -54,15 +60,13 @@ func (s *session) attackThroughProxies(nodes connect.Flags, config chaos.Config)
 //
 // It returns an error if the faults that somebody has to correct leave no majority. Otherwise it only prints the
 // faults, since the suite waits for nodes that are still starting.
-func (s *session) checkWithoutProxies(nodes connect.Flags) error {
-	errs, err := connect.AskAll(&nodes, connect.DiagnosticTimeout, func(client *redis.Client) error {
-		conn := node.New(client, node.Options{Timeout: client.Options().ReadTimeout})
-		defer conn.Close()
-		return conn.Check(s.ctx)
-	})
-	if err != nil {
-		return err
+func (s *session) checkWithoutProxies(fleet []*address.Address) error {
+	errs := make([]error, len(fleet))
+	var checks sync.WaitGroup
+	for i, a := range fleet {
+		checks.Go(func() { errs[i] = s.checkNode(a) })
 	}
+	checks.Wait()
 	if s.ctx.Err() != nil {
 		return s.ctx.Err()
 	}
@@ -72,7 +76,7 @@ func (s *session) checkWithoutProxies(nodes connect.Flags) error {
 		if err == nil {
 			continue
 		}
-		faults = append(faults, fmt.Sprintf("node %s: %v", nodes.Address(i).Name(), err))
+		faults = append(faults, fmt.Sprintf("node %s: %v", fleet[i].Name(), err))
 		if _, permanent := nodeerror.Explain(err); permanent {
 			mayVote--
 		}
@@ -84,4 +88,14 @@ func (s *session) checkWithoutProxies(nodes connect.Flags) error {
 		fmt.Fprintln(s.stdout, display.Printable(text))
 	}
 	return nil
+}
+
+// checkNode returns the error with which a Locker would fail to use the node at an address.
+func (s *session) checkNode(a *address.Address) error {
+	const timeout = connect.DiagnosticTimeout
+	client := a.NewClient(timeout)
+	defer client.Close()
+	conn := node.NewClient(goredis.NewInSlot(client, a.HashSlot, timeout), node.Options{Timeout: timeout})
+	defer conn.Close()
+	return conn.Check(s.ctx)
 }

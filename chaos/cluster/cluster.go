@@ -1,0 +1,112 @@
+// Package cluster does the faults of a plan to a real Redis Cluster.
+//
+// The nodes of the plan are the voters of the library: hash slots. A fault of a node hits the server that is the
+// master of that slot when the fault begins. The cluster has one shard more than there are nodes, and each shard has
+// a master and a replica. A slot moves only to the shard without a node. So no two nodes ever share a master, and
+// the checkers know which votes a fault has cost.
+//
+// How soon a cluster recovers is up to Redis and to the machine, and a replica that is not in sync cannot take over.
+// So faults take turns: each waits until the one before has ended and the cluster is healthy again, and the history
+// records it until then. Quarantines are not waited for, so a fault may meet that of an earlier one.
+package cluster
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/quorumlock/redlock/chaos/fault"
+	"github.com/quorumlock/redlock/chaos/nemesis"
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+// Kinds are the faults that a cluster can suffer.
+func Kinds() []fault.Kind {
+	return []fault.Kind{
+		fault.AbandonMove, fault.CutBus, fault.ForcedFailover, fault.KillEmpty, fault.KillKeep, fault.MoveSlot,
+		fault.Pause, fault.PlannedFailover,
+	}
+}
+
+// Target is a cluster that has been started for one plan. It is a nemesis.Target.
+type Target struct {
+	cluster *redlocktest.Cluster
+	// slots holds the hash slot of each node.
+	slots []int
+	turns turns
+	// failoverMu serializes failovers. Two replicas that ask for votes at once get the same epoch, and one of them
+	// has to wait for seconds.
+	failoverMu sync.Mutex
+
+	// mu guards heals and traps.
+	mu sync.Mutex
+	// heals holds, by node, the function that ends the fault that has begun there.
+	heals map[int]func() error
+	traps nemesis.Traps
+}
+
+// Start starts a cluster for a plan, with each node on a master of its own. The caller must close it.
+func Start(p fault.Plan) (*Target, error) {
+	persistence := map[string]redlocktest.Persistence{"everysec": redlocktest.Everysec, "always": redlocktest.Always}
+	cluster, err := redlocktest.StartCluster(p.Nodes+1, redlocktest.ClusterReplicas(1), redlocktest.Tapped(),
+		redlocktest.ClusterNodeTimeout(p.ClusterTimeout), redlocktest.Persist(persistence[p.Persist]))
+	if err != nil {
+		return nil, err
+	}
+	t := &Target{cluster: cluster, slots: keyspace.VoterSlots(p.Nodes, 0, 1), heals: map[int]func() error{}}
+	t.turns.idle = sync.NewCond(&t.turns.mu)
+	return t, nil
+}
+
+// URL returns the address for redlock.Open.
+func (t *Target) URL() string { return fmt.Sprintf("%s&voters=%d", t.cluster.URL(), len(t.slots)) }
+
+// Close ends all servers.
+func (t *Target) Close() { t.cluster.Close() }
+
+// Can says whether the cluster can suffer a kind of fault. Only those that take effect at once can happen at a point.
+func (t *Target) Can(kind fault.Kind, atPoint bool) bool {
+	takesLong := kind.OfCluster() && kind != fault.CutBus
+	return slices.Contains(Kinds(), kind) && (!atPoint || !takesLong)
+}
+
+// masterOf returns the present master of a node, counted from 1.
+func (t *Target) masterOf(node int) (*redlocktest.ClusterServer, error) {
+	master := t.cluster.MasterOf(t.slots[node-1])
+	if master == nil {
+		return nil, fmt.Errorf("node %d has no master", node)
+	}
+	return master, nil
+}
+
+// replicaOf returns the replica of a master.
+func (t *Target) replicaOf(master *redlocktest.ClusterServer) (*redlocktest.ClusterServer, error) {
+	replicas := t.cluster.ReplicasOf(master)
+	if len(replicas) == 0 {
+		return nil, fmt.Errorf("the master %s has no replica", master.Addr())
+	}
+	return replicas[0], nil
+}
+
+// masters returns the present master of each node. It has nil for a node of which no server knows one.
+func (t *Target) masters() []*redlocktest.ClusterServer {
+	var masters []*redlocktest.ClusterServer
+	for _, slot := range t.slots {
+		masters = append(masters, t.cluster.MasterOf(slot))
+	}
+	return masters
+}
+
+// spareMaster returns the master that has no node.
+func (t *Target) spareMaster() (*redlocktest.ClusterServer, error) {
+	taken := t.masters()
+	for _, server := range t.cluster.Servers() {
+		isMaster := len(t.cluster.ReplicasOf(server)) > 0
+		if isMaster && !slices.Contains(taken, server) {
+			return server, nil
+		}
+	}
+	return nil, errors.New("no master is without a node")
+}

@@ -1,0 +1,125 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/quorumlock/redlock/chaos/fault"
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+// Begin waits for the fault's turn, and does it to a node, counted from 1.
+func (t *Target) Begin(ctx context.Context, f fault.Fault, node int) error {
+	// On a busy machine a master may have been taken for failed since the last fault.
+	err := t.turns.await(f, t.cluster.AwaitHealthy)
+	if err == nil {
+		err = t.begin(f.Kind, node)
+	}
+	if f.Kind.Instant() {
+		err = errors.Join(err, t.End(ctx, f, node))
+	}
+	return err
+}
+
+// End heals a node, waits until the cluster is healthy, and ends the fault's turn.
+func (t *Target) End(_ context.Context, _ fault.Fault, node int) error {
+	defer t.turns.done()
+	t.mu.Lock()
+	heal := t.heals[node]
+	delete(t.heals, node)
+	t.mu.Unlock()
+	if heal == nil {
+		return nil // Begin has failed.
+	}
+	return errors.Join(heal(), t.cluster.AwaitHealthy())
+}
+
+func (t *Target) begin(kind fault.Kind, node int) error {
+	master, err := t.masterOf(node)
+	if err != nil {
+		return err
+	}
+	return t.beginOn(master, kind, node)
+}
+
+// beginOn does a fault to the master of a node, and notes how it is to be ended.
+func (t *Target) beginOn(master *redlocktest.ClusterServer, kind fault.Kind, node int) (err error) {
+	var heal func() error
+	switch kind {
+	case fault.KillEmpty:
+		master.Kill()
+		heal = master.RestartEmpty
+	case fault.KillKeep:
+		master.Kill()
+		heal = master.Restart
+	case fault.Pause:
+		master.Pause()
+		heal = func() error {
+			master.Resume()
+			return nil
+		}
+	case fault.CutBus:
+		err = master.CutBus()
+		heal = master.MendBus
+	case fault.PlannedFailover, fault.ForcedFailover:
+		heal, err = t.prepareFailover(master, kind == fault.ForcedFailover)
+	case fault.MoveSlot, fault.AbandonMove:
+		heal, err = t.beginMove(node, kind == fault.AbandonMove)
+	default:
+		err = fmt.Errorf("%s is not for a cluster", kind)
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.heals[node] = heal
+	return err
+}
+
+// prepareFailover returns the function that lets the replica of a master take over. With force, that replica gets no
+// writes until then.
+func (t *Target) prepareFailover(master *redlocktest.ClusterServer, force bool) (finish func() error, err error) {
+	replica, err := t.replicaOf(master)
+	if err != nil {
+		return nil, err
+	}
+	failover := replica.Failover
+	if force {
+		failover = replica.ForceFailover
+		err = replica.CutReplication()
+	}
+	return func() error {
+		t.failoverMu.Lock()
+		defer t.failoverMu.Unlock()
+		var err error
+		// On a busy machine the replica may have taken over by itself meanwhile.
+		if !slices.Contains(t.cluster.ReplicasOf(replica), master) {
+			err = failover()
+		}
+		return errors.Join(err, replica.MendReplication())
+	}, err
+}
+
+// beginMove moves the first half of a node's keys to the spare master, and returns the function that ends the move.
+//
+// The names of the suite's locks sort before the library's own keys. So locks leave and the epoch stays, which is the
+// worst case: if the move is called off, only the clients that have seen it keep the node from voting at once.
+func (t *Target) beginMove(node int, callOff bool) (end func() error, err error) {
+	spare, err := t.spareMaster()
+	if err != nil {
+		return nil, err
+	}
+	move, err := t.cluster.BeginMove(t.slots[node-1], spare)
+	if err != nil {
+		return nil, err
+	}
+	end = move.Finish
+	if callOff {
+		end = move.CallOff
+	}
+	keys, err := move.Keys()
+	if err != nil {
+		return end, err
+	}
+	return end, move.MoveKeys(keys[:len(keys)/2]...)
+}

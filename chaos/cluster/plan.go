@@ -1,0 +1,66 @@
+package cluster
+
+import (
+	"slices"
+
+	"github.com/quorumlock/redlock/chaos/fault"
+	"github.com/quorumlock/redlock/chaos/stage"
+)
+
+// leastFaults is how many faults a plan has even if fewer kinds are asked for.
+const leastFaults = 4
+
+// WithFaults gives a plan one fault of each of these kinds, in an order that its seed decides, and the duration that
+// they take. Half of them wait for the quarantine of the one before, and the others meet it.
+func WithFaults(p fault.Plan, kinds []fault.Kind) fault.Plan {
+	d := fault.NewDice(p.Seed, 23)
+	if len(kinds) > 0 {
+		kinds = slices.Repeat(kinds, (leastFaults+len(kinds)-1)/len(kinds))
+	}
+	p.Faults = nil
+	at := p.TTL
+	for _, i := range d.Perm(len(kinds)) {
+		f := drawFault(d, p, kinds[i])
+		f.At = at + d.Between(p.TTL/2, 2*p.TTL)
+		p.Faults = append(p.Faults, f)
+		at = f.At + f.For + p.ClusterTimeout // The cluster takes about that long to become healthy.
+		if d.IntN(2) == 0 {
+			at += stage.Voting(p) - p.ClusterTimeout
+		}
+	}
+	p.Duration = at + 4*p.TTL
+	return p
+}
+
+// drawFault draws all of a fault but its time.
+func drawFault(d fault.Dice, p fault.Plan, kind fault.Kind) fault.Fault {
+	f := fault.Fault{Kind: kind, Nodes: d.Order(p.Nodes)[:1]}
+	switch kind {
+	case fault.PlannedFailover:
+		f.Nodes = drawVictims(d, p.Nodes)
+	case fault.ForcedFailover:
+		f.Nodes = drawVictims(d, p.Nodes)
+		f.For = d.Between(p.TTL/4, 2*p.TTL)
+	case fault.MoveSlot, fault.AbandonMove:
+		f.For = d.Between(p.TTL/4, 2*p.TTL)
+	default:
+		// A replica takes over about two and a half node timeouts after its master has gone silent. One master in
+		// four is back before that.
+		f.For = d.Between(3*p.ClusterTimeout, 4*p.ClusterTimeout)
+		if d.IntN(4) == 0 {
+			f.For = d.Between(p.TTL/10, 2*p.ClusterTimeout)
+		}
+		if d.IntN(2) == 0 {
+			op := fault.Pick(d, fault.Acquire, fault.Acquire, fault.Release)
+			f.On = &fault.Point{Op: op, After: d.IntN(2) == 0, Vote: 1 + d.IntN(p.Nodes/2+1)}
+			f.Nodes = nil
+		}
+	}
+	return f
+}
+
+// drawVictims draws the nodes of a failover: one, or most, or all, as in the maintenance window of a service.
+func drawVictims(d fault.Dice, nodes int) []int {
+	count := fault.Pick(d, 1, nodes/2+1, nodes)
+	return fault.Sorted(d.Order(nodes)[:count])
+}

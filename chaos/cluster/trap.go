@@ -1,0 +1,72 @@
+package cluster
+
+import (
+	"sync/atomic"
+
+	"github.com/quorumlock/redlock/chaos/fault"
+	"github.com/quorumlock/redlock/chaos/nemesis"
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+// Arm waits for the fault's turn, and then taps the masters of all nodes until a request reaches the fault's point.
+// The turn lasts until End if the point is reached, and otherwise until disarm.
+func (t *Target) Arm(f fault.Fault, hit func(node int)) (disarm func()) {
+	// If the cluster does not recover, the fault before has reported that, or the last phase will.
+	_ = t.turns.await(f, t.cluster.AwaitHealthy)
+	var wasHit atomic.Bool
+	t.mu.Lock()
+	trap := t.traps.Set(f, func(node int) {
+		wasHit.Store(true)
+		hit(node)
+	})
+	t.mu.Unlock()
+	// The taps stay until the next Arm replaces them. Removing them in disarm could remove those of the next fault.
+	for _, server := range t.cluster.Servers() {
+		server.Tap(nil)
+	}
+	for i, master := range t.masters() {
+		if master != nil {
+			master.Tap(func(c redlocktest.Command) redlocktest.Action { return t.tap(master, i+1, c) })
+		}
+	}
+	return func() {
+		t.mu.Lock()
+		t.traps.Remove(trap)
+		t.mu.Unlock()
+		trap.Acting.Wait()
+		if !wasHit.Load() {
+			t.turns.done()
+		}
+	}
+}
+
+// tap looks at one command at one point. The fault is in force before the command, or its reply, goes on.
+func (t *Target) tap(master *redlocktest.ClusterServer, number int, c redlocktest.Command) (action redlocktest.Action) {
+	trap := t.sprung(number, c)
+	if trap == nil {
+		return action
+	}
+	defer trap.Acting.Done()
+	// Only a cut can fail, if a server dies just then. The bus is cut all the same, and has to be mended.
+	_ = t.beginOn(master, trap.Kind, number)
+	trap.Hit(number)
+	if trap.Kind == fault.Pause && trap.On.After {
+		action.Delay = trap.For // The reply has left the server, but is to look like that of one that stopped before.
+	}
+	return action
+}
+
+// sprung returns the trap whose point this command is, or nil. A command may be about several values.
+func (t *Target) sprung(number int, c redlocktest.Command) *nemesis.Trap {
+	op, values, _ := node.Recognise(c.Args())
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, value := range values {
+		if trap := t.traps.Spring(op, value, number, c.Point == redlocktest.BeforeReply); trap != nil {
+			trap.Acting.Add(1)
+			return trap
+		}
+	}
+	return nil
+}
