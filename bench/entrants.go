@@ -95,15 +95,20 @@ func bootstrapAMinuteAgo(fleet *redlocktest.Fleet, opts []redlock.Option) {
 	}
 	using(must(redlock.Open(fleet.URLs(), opts...))).close()
 	for _, client := range fleet.Clients() {
-		epoch, err := client.Get(ctx, keyspace.Epoch).Result()
-		if errors.Is(err, redis.Nil) {
-			return // The options switch the restart guard off.
-		}
-		check(err)
-		floorAt := strings.LastIndex(epoch, "|") + 1
-		floor := must(strconv.ParseInt(epoch[floorAt:], 10, 64)) - time.Minute.Microseconds()
-		check(client.Set(ctx, keyspace.Epoch, epoch[:floorAt]+strconv.FormatInt(floor, 10), 0).Err())
+		lowerFloorByAMinute(client, keyspace.Epoch)
 	}
+}
+
+func lowerFloorByAMinute(client redis.UniversalClient, epochKey string) {
+	ctx := context.Background()
+	epoch, err := client.Get(ctx, epochKey).Result()
+	if errors.Is(err, redis.Nil) {
+		return // The options switch the restart guard off.
+	}
+	check(err)
+	floorAt := strings.LastIndex(epoch, "|") + 1
+	floor := must(strconv.ParseInt(epoch[floorAt:], 10, 64)) - time.Minute.Microseconds()
+	check(client.Set(ctx, epochKey, epoch[:floorAt]+strconv.FormatInt(floor, 10), 0).Err())
 }
 
 func using(l *redlock.Locker, waiting ...redlock.LockOption) subject {

@@ -51,6 +51,9 @@ var suites = map[string]func(*run){
 	"sets":       sets,       // 2, 10 and 100 names as one, beside as many locks
 	"scorecard":  scorecard,  // two holders, and time without a lock, beside the others
 	"ladder":     rungs,      // each step from SETNX to a majority
+
+	"cluster":  clusterSpeed,  // a Redis Cluster beside standalone masters, and three groups beside one
+	"failover": clusterPauses, // how long grants pause when a master of a cluster fails
 }
 
 // run is one suite at work: its flags, and what it has measured.
@@ -110,12 +113,12 @@ func parse(args []string) (*run, error) {
 	flags := flag.NewFlagSet(args[0], flag.ContinueOnError)
 	flags.IntVar(&r.rounds, "rounds", r.rounds, "`times` that everything is measured, in turns; medians are reported")
 	flags.DurationVar(&r.each, "each", r.each, "`time` of one measurement")
-	flags.DurationVar(&r.steady, "steady", 30*time.Second, "`time` for which 1,000 locks per second are taken")
+	flags.DurationVar(&r.steady, "steady", 30*time.Second, "`time` for which 1,000 locks per second are taken, or for which a failover is watched")
 	flags.IntVar(&r.locks, "locks", 10_000, "`locks` that are held at once, for renewal; crowds grow with it")
 	flags.DurationVar(&r.ttl, "ttl", 10*time.Second, "`TTL` of these locks")
 	flags.IntVar(&r.workers, "workers", 8, "`goroutines` that lock and unlock")
 	flags.StringVar(&r.file, "json", "", "also write the numbers to this `file`")
-	if slices.Contains([]string{"turns", "crowd", "bystanders"}, args[0]) {
+	if slices.Contains([]string{"turns", "crowd", "bystanders", "failover"}, args[0]) {
 		flags.Func("rows", "measure only the rows whose names match this `regexp`", func(text string) (err error) {
 			r.rows, err = regexp.Compile(text)
 			return err

@@ -52,6 +52,8 @@ func TestSuites(t *testing.T) {
 		{"crowd --locks 40", 19, "seconds mb", "failed lost"},
 		{"bystanders --locks 40 --each 100ms", 5, "ms tries", ""},
 		{"bystanders --locks 40 --rows away --rivals=false", 1, "tries", ""},
+		{"cluster", 8 * 4, "rate ratio busiest_us", ""},
+		{"failover --steady 300ms --rows over", 3, "median longest held", "lost"},
 		{"scorecard", 1, "holds", "grants"},
 	} {
 		suite, flags, _ := strings.Cut(c.args, " ")
@@ -72,7 +74,7 @@ func TestSuites(t *testing.T) {
 				}
 			}
 			_, shown, _ := tableAbove(string(must(os.ReadFile("../docs/benchmarks.md"))), "(`go -C bench run . "+suite+" ")
-			cut := strings.Contains("faults scorecard crowd", suite) // these have other rows or columns here
+			cut := strings.Contains("faults scorecard crowd failover", suite) // these have other rows or columns here
 			if shown != "" && !cut && r.refill(shown) == "" {
 				t.Errorf("the page shows figures that the suite does not have:\n%s", shown)
 			}

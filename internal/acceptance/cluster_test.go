@@ -4,6 +4,8 @@ package acceptance_test
 
 import (
 	"context"
+	"crypto/x509"
+	"fmt"
 	"os"
 	"regexp"
 	"slices"
@@ -14,7 +16,9 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/groups"
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/serviceproxy"
 	"github.com/quorumlock/redlock/leader"
 	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/redlock"
@@ -223,4 +227,83 @@ func TestClusterOfOneShard(tt *testing.T) {
 	t := newClusterBed(tt, 1)
 	t.fails(t.refusal(""), redlock.ErrConfig, "this one has 1", "?voters=1")
 	t.takeEveryKind(func(opts ...redlock.Option) *redlock.Locker { return t.open("&voters=1", long, opts...) })
+}
+
+// The servers announce IP addresses. Their certificate is for those, or only for the name in the URL.
+func TestClusterWithTLS(tt *testing.T) {
+	t := newClusterBed(tt, 3)
+	forAddress := t.certificate("server")
+	forName := t.certificateFor("server", &x509.Certificate{DNSNames: []string{"localhost"}})
+	var ports []string
+	for _, s := range t.servers {
+		port := t.freePort()
+		t.do(s.Node, "CONFIG", "SET", "tls-auth-clients", "no", "tls-cert-file", forAddress.cert, "tls-key-file", forAddress.key, "tls-port", port)
+		t.do(s.Node, "CONFIG", "SET", "cluster-announce-port", port)
+		ports = append(ports, port)
+	}
+	t.await("the ports are announced", func() bool {
+		listed := fmt.Sprint(t.servers[0].Client().ClusterSlots(t.ctx()).Val())
+		return strings.Contains(listed, ports[1]) && strings.Contains(listed, ports[2])
+	})
+	t.takeEveryKind(func(opts ...redlock.Option) *redlock.Locker {
+		return t.lockerAt([]string{"rediss+cluster://127.0.0.1:" + ports[0] + "?cacert=" + forAddress.cert}, long, opts...)
+	})
+
+	t.doOnAll("CONFIG", "SET", "tls-cert-file", forName.cert, "tls-key-file", forName.key)
+	t.lock(t.lockerAt([]string{"rediss+cluster://localhost:" + ports[0] + "?family=4&cacert=" + forName.cert}, long), "by name")
+	byAddress := t.lockerAt([]string{"rediss+cluster://127.0.0.1:" + ports[0] + "?cacert=" + forName.cert}, long)
+	t.fails(errOf(byAddress.Lock(t.ctx(), "by address")), redlock.ErrNoQuorum, "names another host")
+}
+
+func TestClusterWithGroups(tt *testing.T) {
+	t := newClusterBed(tt, 6)
+	g, err := groups.Open([]string{t.cluster.URL() + "&groups=2"}, patient(long, nil)...)
+	t.ok(err)
+	defer g.Close()
+	t.ok(g.Bootstrap(t.ctx()))
+	names := []string{"a", "b", "c", "d", "e", "f"}
+	_, err = g.Set(names...).Lock(t.ctx())
+	t.ok(err)
+	for _, master := range t.servers {
+		t.check(len(t.keysOn(master, keyspace.Epoch)) == 1, "%s has the voters %q", master.Addr(), t.keysOn(master, keyspace.Epoch))
+	}
+
+	// Groups that are made of a ClusterClient have the same nodes.
+	same, err := groups.New(2, func(_ int, inGroup redlock.Option) (*redlock.Locker, error) {
+		return redlock.NewCluster(t.cluster.Client(), redlock.ClusterOptions{}, patient(long, []redlock.Option{inGroup})...)
+	})
+	t.ok(err)
+	defer same.Close()
+	list, err := same.List(t.ctx(), "")
+	t.ok(err)
+	t.check(slices.Equal(namesOf(list), names), "List has %q", namesOf(list))
+
+	t.fails(t.refusal(""), redlock.ErrConfig, "have groups=2, this one has groups=1")
+	t.fails(t.refusal("&groups=2"), redlock.ErrConfig, "groups.Open")
+	threeGroups := []string{t.cluster.URL() + "&groups=3"}
+	t.fails(errOf(groups.Open(threeGroups, patient(long, nil)...)), redlock.ErrConfig,
+		"have groups=2, this one has groups=3", "delete all keys that end in }redlock:epoch and begin with {redlock:")
+
+	// The advice works.
+	t.ok(g.Close())
+	t.ok(same.Close())
+	for _, master := range t.servers {
+		t.do(master.Node, "DEL", t.keysOn(master, "}redlock:epoch")[0])
+	}
+	three, err := groups.Open(threeGroups, patient(2*time.Second, nil)...)
+	t.ok(err)
+	defer three.Close()
+	t.await("all groups vote", func() bool { return three.Ready(t.ctx()) == nil })
+}
+
+// A hash slot behind a proxy, on a service whose scripts may not call INFO.
+func TestClusterSlotWithTheWitnessGuard(tt *testing.T) {
+	t := &clusterBed{bed: servers(tt, 1, redlocktest.Args(serviceproxy.ServerArgs()...), redlocktest.Args("--cluster-enabled", "yes"))}
+	tt.Parallel()
+	t.do(t.Node(0), "CLUSTER", "ADDSLOTSRANGE", 0, keyspace.HashSlotCount-1)
+	t.await("the cluster is up", func() bool { return t.Node(0).Client().Exists(t.ctx(), "key").Err() == nil })
+	url := "redis://" + serviceproxy.Start(t, t.Node(0).Addr()).Addr() + "?slot=7"
+	t.fails(errOf(redlock.Open([]string{url}, patient(long, nil)...)), redlock.ErrConfig, "?guard=witness")
+	t.lock(t.bootstrap(t.lockerAt([]string{url + "&guard=witness"}, long)), "name")
+	t.check(t.get(t.Node(0), keyspace.SlotTag(7)+keyspace.Witness) != "", "there is no witness")
 }

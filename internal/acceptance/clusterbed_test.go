@@ -86,7 +86,7 @@ func (t *clusterBed) awaitVote(master *redlocktest.ClusterServer, voter int) {
 	})
 }
 
-// await waits for a condition, for long enough to outlast a failover and a quarantine on a busy machine.
+// await is eventually with time for a failover and a quarantine on a busy machine.
 func (t *clusterBed) await(what string, done func() bool) {
 	t.Helper()
 	for began := time.Now(); !done(); time.Sleep(20 * time.Millisecond) {

@@ -27,9 +27,14 @@ type certificate struct {
 }
 
 func (t *bed) certificate(name string) certificate {
+	return t.certificateFor(name, &x509.Certificate{IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}})
+}
+
+// certificateFor is certificate for the hosts that draft names.
+func (t *bed) certificateFor(name string, draft *x509.Certificate) certificate {
 	public, private, err := ed25519.GenerateKey(nil)
 	t.ok(err)
-	draft := &x509.Certificate{NotAfter: time.Now().Add(time.Hour), IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}}
+	draft.NotAfter = time.Now().Add(time.Hour)
 	draft.Subject.CommonName = name
 	signed, err := x509.CreateCertificate(rand.Reader, draft, draft, public, private)
 	t.ok(err)

@@ -21,6 +21,11 @@ func describe(a *Address) string {
 	}
 	add(a.network != "tcp", "%s", a.network)
 	add(a.Topology == Sentinel, "master=%s", a.masterName)
+	add(a.Topology == Cluster, "cluster")
+	add(a.voters != 0, "voters=%d", a.voters)
+	add(a.clusterNodeTimeout != 0, "timeout=%v", a.clusterNodeTimeout)
+	add(a.HashSlot != nil, "%s", a.Name())
+	add(a.Groups != 1, "groups=%d", a.Groups)
 	add(a.db != 0, "db=%d", a.db)
 	add(a.login != credentials{}, "login=%v", a.login)
 	add(a.sentinelLogin != credentials{}, "sentinels=%v", a.sentinelLogin)
@@ -66,6 +71,12 @@ var forms = map[string]string{
 	"rediss://h?ssl_certfile=/c&ssl_keyfile=/k":                "h:6379 tls pair=/c,/k",
 	"rediss://h?cacert=/a&cacert=/b":                           "h:6379 tls ca=/a",
 	"redis://h?namespace=shop:&guard=witness&socket_timeout=1": "h:6379 namespace=shop: guard=witness",
+
+	"redis+cluster://h": "h:6379 cluster",
+	"rediss+cluster://u:p@a:1,b/0?addr=c:3&max_redirects=2": "a:1+b:6379+c:3 cluster login={u p} tls",
+	"valkey+cluster://h?voters=5&groups=3":                  "h:6379 cluster voters=5 groups=3",
+	"redis-cluster://h?cluster-node-timeout=5000ms":         "h:6379 cluster timeout=5s",
+	"redis://h?slot=0&cluster_node_timeout=15s":             "h:6379 timeout=15s h:6379/slot-0",
 
 	"h:6380,password=a+b/c@d#%=,ssl=True,abortConnect=False":       "h:6380 login={ a+b/c@d#%=} tls",
 	"h, SSL = true, User=u, Password=p, defaultDatabase=2,":        "h:6380 db=2 login={u p} tls",
@@ -116,6 +127,16 @@ func TestMistakes(t *testing.T) {
 		"h:6379":                                   "not a URL: write redis://",
 		"redis:6379":                               "not a URL: write redis://",
 		"redis://h,password=p":                     "a URL and a connection string in one",
+		"redis+cluster://h/1":                      "locks on a cluster are in database 0",
+		"redis+cluster://h?voters=0":               "voters must be a number from 1 to 100",
+		"redis+cluster://h?groups=x":               "groups must be a number from 1 to 100",
+		"redis+cluster://h?groups=34":              "34 groups of 3 voters",
+		"redis+cluster://h?addr=":                  "addr must be the host:port of a server of the cluster",
+		"redis+cluster://h?cluster_node_timeout=5": "with a unit",
+		"redis+cluster://h?master_name=m":          "is for a master behind Sentinel",
+		"redis+cluster://h?slot=1":                 "the option slot is for an address that always leads",
+		"redis://h?slot=16384":                     "slot must be a number from 0 to 16383",
+		"redis://h?voters=3":                       "voters is for a Redis Cluster: write redis+cluster://",
 		"redis://h,user=u":                         "not a URL",
 		"redis://h?colour=red":                     "redis://h: the option colour is unknown",
 		"h:1,password=p,ssl=true,colour=red":       "h:1: the option colour is unknown",
@@ -167,6 +188,8 @@ func TestParseOptionsRefusesWhatItWouldLose(t *testing.T) {
 		"redis://h?namespace=a:":  "WithNamespace",
 		"redis://h?guard=witness": "WithWitnessGuard",
 		"redis+sentinel://h/m":    "NewFailoverClient",
+		"redis+cluster://h":       "NewCluster",
+		"redis://h?groups=2":      "groups.Open",
 	} {
 		if _, err := ParseOptions(text); !strings.Contains(fmt.Sprint(err), advice) {
 			t.Errorf("%s: %v, want %q", text, err, advice)
@@ -179,6 +202,27 @@ func TestAllAddressesHaveOneNamespace(t *testing.T) {
 	want(t, "faults", len(faults), 2)
 	want(t, "the first", faults[0].Error(),
 		`node 2 has no namespace, but node 1 has the namespace "x:": give every URL the same ?namespace=`)
+}
+
+func TestFleets(t *testing.T) {
+	for list, fleets := range map[string]string{
+		"redis://a,redis://b":                                        "[[a:6379 b:6379]]",
+		"redis+cluster://a:1,b:2":                                    "[[a:1/slot-5397 a:1/slot-10858 a:1/slot-16320]]",
+		"redis+cluster://a:1?voters=1,redis://b:2":                   "[[a:1/slot-16320 b:2]]",
+		"redis+cluster://a:1?voters=1&groups=2":                      "[[a:1/slot-16320] [a:1/slot-8128]]",
+		"redis://a:1?groups=2,redis+cluster://b:2?voters=1&groups=2": "[[a:1] [b:2/slot-8128]]",
+	} {
+		addresses, faults := ParseList(Split(list))
+		want(t, list, len(faults), 0)
+		var names [][]string
+		for group, fleet := range Fleets(addresses) {
+			names = append(names, nil)
+			for _, a := range fleet {
+				names[group] = append(names[group], a.Name())
+			}
+		}
+		want(t, list, fmt.Sprint(names), fleets)
+	}
 }
 
 // Any two forms make a list, with any separator.

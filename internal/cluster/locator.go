@@ -16,8 +16,13 @@ import (
 	"github.com/quorumlock/redlock/internal/nodeerror"
 )
 
-// maxMembersAsked is how many of the servers that the cluster has named are asked before the seeds.
-const maxMembersAsked = 3
+const (
+	// maxMembersAsked is how many of the servers that the cluster has named are asked before the seeds.
+	maxMembersAsked = 3
+	// maxAnswerAge is how long an answer of the cluster serves new connections. An overloaded client replaces its
+	// connections often, and asking each time would add to its load.
+	maxAnswerAge = 500 * time.Millisecond
+)
 
 var (
 	errNoMaster     = errors.New("no master of the cluster has the hash slot: see redis-cli --cluster check")
@@ -35,6 +40,8 @@ type locator struct {
 	members []redis.ClusterNode
 	// master is the address that the latest answer has given for the hash slot, or empty before the first.
 	master string
+	// answeredAt is when the latest answer came.
+	answeredAt time.Time
 }
 
 // dialMaster connects to the master of the hash slot. A subscription must reach the server that gets the requests,
@@ -42,8 +49,9 @@ type locator struct {
 func (l *locator) dialMaster(ctx context.Context) (conn net.Conn, err error) {
 	l.mu.Lock()
 	master := l.master
+	isOutdated := time.Since(l.answeredAt) > maxAnswerAge
 	l.mu.Unlock()
-	if master == "" || !driver.IsForSubscription(ctx) {
+	if master == "" || isOutdated && !driver.IsForSubscription(ctx) {
 		master, err = l.findMaster(ctx)
 	}
 	if err != nil {
@@ -71,6 +79,7 @@ func (l *locator) findMaster(ctx context.Context) (string, error) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.answeredAt = time.Now()
 	l.members = membersOf(ranges)
 	l.master = ranges[index].Nodes[0].Addr
 	return l.master, nil
@@ -97,8 +106,8 @@ type answer struct {
 	err    error
 }
 
-// askAnyServer returns the first answer to CLUSTER SLOTS. It asks one server after the other, and does not wait
-// for one that is slow. If all fail, it prefers an error that somebody has to correct.
+// askAnyServer returns the first answer to CLUSTER SLOTS. It asks one server after the other, and waits only briefly
+// for one that is slow. The wait grows with each server, since the client itself may be the slow one. If all fail, it prefers an error that somebody has to correct.
 func (l *locator) askAnyServer(ctx context.Context) ([]redis.ClusterSlot, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -110,7 +119,7 @@ func (l *locator) askAnyServer(ctx context.Context) ([]redis.ClusterSlot, error)
 		if asked < len(candidates) {
 			go func(addr string) { answers <- l.ask(ctx, addr) }(candidates[asked])
 			asked++
-			askNext = time.After(l.cluster.Timeout / 2)
+			askNext = time.After(time.Duration(asked-failed) * l.cluster.Timeout / 2)
 		}
 		select {
 		case a := <-answers:
@@ -150,9 +159,7 @@ func (l *locator) serversToAsk() []string {
 func (l *locator) ask(ctx context.Context, addr string) answer {
 	client := l.cluster.NewClient(addr)
 	defer client.Close()
-	// Only closing the client ends a read before its time-out.
-	stop := context.AfterFunc(ctx, func() { _ = client.Close() })
-	defer stop()
+	closeConnsWhenDone(ctx, client)
 	ranges, err := client.ClusterSlots(ctx).Result()
 	switch {
 	case err != nil:
@@ -168,6 +175,19 @@ func (l *locator) ask(ctx context.Context, addr string) answer {
 		}
 	}
 	return answer{ranges: ranges}
+}
+
+// closeConnsWhenDone makes the reads of a new client end with ctx, which go-redis does not do. Closing the client
+// would end them too, but go-redis logs that if a connection is being set up.
+func closeConnsWhenDone(ctx context.Context, client *redis.Client) {
+	dial := client.Options().Dialer
+	client.Options().Dialer = func(dialCtx context.Context, network, addr string) (net.Conn, error) {
+		conn, err := dial(dialCtx, network, addr)
+		if err == nil {
+			context.AfterFunc(ctx, func() { _ = conn.Close() })
+		}
+		return conn, err
+	}
 }
 
 // knowsAny reports whether one of these servers was in the latest answer. If none was, the address that was asked

@@ -33,7 +33,7 @@ func VoterSlots(voters, group, groups int) []int {
 	return slots
 }
 
-// SlotTag returns the hash tag that puts a key into this hash slot, such as "{redlock:5397.1f}". The hexadecimal
+// SlotTag returns the hash tag that puts a key into this hash slot, such as "{redlock:5397.1c87}". The hexadecimal
 // number is the lowest that gives the tag that hash.
 func SlotTag(hashSlot int) string {
 	stem := libraryPrefix + strconv.Itoa(hashSlot) + "."

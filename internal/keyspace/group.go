@@ -34,9 +34,10 @@ func withoutRepeatedName(key string) string {
 	if !endsWithBrace {
 		return key
 	}
-	for at := len(body); at > 0; {
-		at = strings.LastIndex(body[:at], ":{")
-		if at > 0 && strings.HasSuffix(body[:at], body[at+len(":{"):]) {
+	// The longest name comes first, because a name may have ":{" in it.
+	for at := range len(body) {
+		name, found := strings.CutPrefix(body[at:], ":{")
+		if found && name != "" && strings.HasSuffix(body[:at], name) {
 			return body[:at]
 		}
 	}

@@ -1,0 +1,218 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/groups"
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+// The suites on a Redis Cluster.
+
+// deployment is a set of masters, and this library at work on them.
+type deployment struct {
+	subject
+	name    string
+	masters []redis.UniversalClient
+	// loadFactor multiplies the number of goroutines.
+	loadFactor int
+}
+
+// clusterSpeed compares a cluster with standalone masters, and one group with three.
+func clusterSpeed(r *run) {
+	fleet := start(3)
+	defer fleet.Close()
+	standalone := deployment{subject: ours()(fleet), name: "three standalone masters", masters: fleet.Clients(), loadFactor: 1}
+	defer standalone.close()
+	threeMasters := deployCluster("cluster of three", 3, 1)
+	defer threeMasters.close()
+	nineMasters := deployCluster("cluster of nine, three groups", 9, 3)
+	defer nineMasters.close()
+	// With the same goroutines each group gets smaller batches, which cost more per lock.
+	equalLoadPerGroup := nineMasters
+	equalLoadPerGroup.name = "the same, goroutines per group"
+	equalLoadPerGroup.loadFactor = 3
+	all := []deployment{standalone, threeMasters, nineMasters, equalLoadPerGroup}
+	for _, d := range all {
+		d.pairs(r.workers, r.each/4)
+	}
+
+	for _, workers := range []int{1, 8, 64, 256} {
+		row := many(workers, "goroutines")
+		measured := r.inTurns(row, len(all), func(i int) numbers { return all[i].loadOnBusiest(workers, r.each) })
+		for i, d := range all {
+			column := d.name
+			n := measured[i].medians("rate", "failed")
+			n["ratio"] = measured[i].ratio("rate", measured[0])
+			r.set(row, column, "${rate.0} (${ratio.2})|${failed.0} failed", n)
+			n = measured[i].medians("busiest_us")
+			n["ratio"] = measured[i].ratio("busiest_us", measured[1])
+			r.set(row+": CPU of the busiest master", column, "$busiest_us µs (${ratio.2})", n)
+		}
+	}
+	r.note("Lock and unlock on a new name each time, pairs per second, in brackets as a multiple of the standalone masters; "+
+		"below them the CPU time of the busiest master for a pair, in brackets as a multiple of the cluster of three. %s", r.where())
+}
+
+// deployCluster starts a cluster, and opens groups on it.
+func deployCluster(name string, masters, groupCount int) deployment {
+	cluster := must(redlocktest.StartCluster(masters, redlocktest.ClusterNodeTimeout(15*time.Second)))
+	urls := []string{fmt.Sprint(cluster.URL(), "&groups=", groupCount)}
+	g := must(groups.Open(urls))
+	check(g.Bootstrap(context.Background()))
+	d := deployment{name: name, loadFactor: 1}
+	for _, server := range cluster.Servers() {
+		d.masters = append(d.masters, server.Client())
+		for _, epochKey := range must(server.Client().Keys(context.Background(), "*"+keyspace.Epoch).Result()) {
+			lowerFloorByAMinute(server.Client(), epochKey)
+		}
+	}
+	// The first Lockers remember the higher floor.
+	check(g.Close())
+	g = must(groups.Open(urls))
+	d.try = by(func(ctx context.Context, name string, opts ...redlock.LockOption) (*redlock.Lock, error) {
+		return g.For(name).TryLock(ctx, name, opts...)
+	})
+	d.close = func() {
+		_ = g.Close()
+		cluster.Close()
+	}
+	return d
+}
+
+// loadOnBusiest is pairs, with the CPU time that the busiest master took for one.
+func (d deployment) loadOnBusiest(workers int, duration time.Duration) numbers {
+	before := d.cpuSeconds()
+	n := d.pairs(workers*d.loadFactor, duration)
+	used := d.cpuSeconds()
+	for i := range used {
+		used[i] -= before[i]
+	}
+	n["busiest_us"] = 1e6 * slices.Max(used) / n["pairs"]
+	return n
+}
+
+// cpuSeconds returns the CPU time that each master has used so far.
+func (d deployment) cpuSeconds() []float64 {
+	seconds := make([]float64, len(d.masters))
+	for i, master := range d.masters {
+		info := must(master.Info(context.Background(), "cpu").Result())
+		for _, match := range counters["cpu_s"].FindAllStringSubmatch(info, -1) {
+			seconds[i] += must(strconv.ParseFloat(match[1], 64))
+		}
+	}
+	return seconds
+}
+
+// clusterFault is something that happens to the master of the first voter.
+type clusterFault struct {
+	name  string
+	cause func(cluster *redlocktest.Cluster, master *redlocktest.ClusterServer)
+}
+
+var firstVoter = keyspace.VoterSlots(3, 0, 1)[0]
+
+var clusterFaults = []clusterFault{
+	{"none", func(*redlocktest.Cluster, *redlocktest.ClusterServer) {}},
+	{"killed", func(_ *redlocktest.Cluster, master *redlocktest.ClusterServer) { master.Kill() }},
+	{"frozen", func(_ *redlocktest.Cluster, master *redlocktest.ClusterServer) { master.Pause() }},
+	{"failed over", func(cluster *redlocktest.Cluster, master *redlocktest.ClusterServer) {
+		check(cluster.ReplicasOf(master)[0].Failover())
+	}},
+	{"resharded", func(cluster *redlocktest.Cluster, _ *redlocktest.ClusterServer) {
+		check(cluster.MoveSlot(firstVoter, cluster.Servers()[1]))
+	}},
+}
+
+// clusterPauses measures how long grants pause when one master fails, and whether held locks outlast that.
+func clusterPauses(r *run) {
+	faults := slices.DeleteFunc(slices.Clone(clusterFaults), func(f clusterFault) bool { return !r.rows.MatchString(f.name) })
+	measured := r.inTurns("faults of a cluster", len(faults), func(i int) numbers { return r.outlast(faults[i]) })
+	for i, fault := range faults {
+		s := measured[i]
+		r.set(fault.name, "new names", "$median / $longest", numbers{"median": s.median("new"), "longest": s.max("new")})
+		r.set(fault.name, "one name", "$median / $longest", numbers{"median": s.median("one"), "longest": s.max("one")})
+		r.set(fault.name, "held locks lost", "${lost.0} of ${held.0}", numbers{"lost": s.sum("lost"), "held": float64(len(s) * heldMeanwhile)})
+	}
+	r.note("The longest time in ms without a grant in the %v after the fault, median / highest of %d rounds. Three masters have a "+
+		"replica each, and the cluster-node-timeout is 2 s. One goroutine locks new names, and %d in two Lockers wait for one name.",
+		r.steady, r.rounds, r.workers)
+}
+
+// heldMeanwhile is how many locks are held throughout a fault.
+const heldMeanwhile = 100
+
+// outlast plays one fault on a new cluster.
+func (r *run) outlast(fault clusterFault) numbers {
+	cluster := must(redlocktest.StartCluster(3, redlocktest.ClusterReplicas(1)))
+	defer cluster.Close()
+	var clients [2]subject
+	for i := range clients {
+		clients[i] = using(must(redlock.Open([]string{cluster.URL()})))
+		defer clients[i].close()
+	}
+	var held []*redlock.Lock
+	for range heldMeanwhile {
+		held = append(held, must(clients[0].locker.Lock(context.Background(), freshName())))
+	}
+
+	ctx, stop := context.WithCancel(context.Background())
+	var workers sync.WaitGroup
+	defer workers.Wait()
+	defer stop()
+	newNames := &grantGaps{last: time.Now()}
+	workers.Go(func() { newNames.lockUntilDone(ctx, clients[0], freshName) })
+	oneName := &grantGaps{last: time.Now()}
+	for i := range r.workers {
+		workers.Go(func() { oneName.lockUntilDone(ctx, clients[i%len(clients)], func() string { return "contended" }) })
+	}
+	time.Sleep(r.steady / 10)
+	fault.cause(cluster, cluster.MasterOf(firstVoter))
+	time.Sleep(r.steady)
+
+	lost := 0
+	for _, k := range held {
+		if k.Err() != nil {
+			lost++
+		}
+	}
+	return numbers{"new": ms(newNames.mark()), "one": ms(oneName.mark()), "lost": float64(lost)}
+}
+
+// grantGaps finds the longest time between two grants.
+type grantGaps struct {
+	mu      sync.Mutex
+	last    time.Time
+	longest time.Duration
+}
+
+// mark ends the current gap, and returns the longest so far.
+func (g *grantGaps) mark() time.Duration {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.longest = max(g.longest, time.Since(g.last))
+	g.last = time.Now()
+	return g.longest
+}
+
+// lockUntilDone holds one lock after the other, each for a millisecond.
+func (g *grantGaps) lockUntilDone(ctx context.Context, s subject, nextName func() string) {
+	for ctx.Err() == nil {
+		unlock, err := s.lock(ctx, nextName())
+		if err != nil {
+			continue
+		}
+		g.mark()
+		time.Sleep(time.Millisecond)
+		_ = unlock(context.Background())
+	}
+}

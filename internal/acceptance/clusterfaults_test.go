@@ -1,0 +1,191 @@
+package acceptance_test
+
+// A Redis Cluster whose masters fail, fail over and give hash slots away (R18).
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/internal/driver"
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+// The Locker knows one seed, and that is the master which loses its voter.
+func TestClusterVoterFollowsItsHashSlot(tt *testing.T) {
+	tt.Parallel()
+	const ttl = 4 * time.Second
+	faults := map[string]func(t *clusterBed) (successor *redlocktest.ClusterServer){
+		"killed": func(t *clusterBed) *redlocktest.ClusterServer {
+			t.servers[0].Kill()
+			return t.servers[3]
+		},
+		"planned failover": func(t *clusterBed) *redlocktest.ClusterServer {
+			t.ok(t.servers[3].Failover())
+			return t.servers[3]
+		},
+		"moved": func(t *clusterBed) *redlocktest.ClusterServer {
+			t.ok(t.cluster.MoveSlot(voterSlots[0], t.servers[1]))
+			return t.servers[1]
+		},
+	}
+	for name, fault := range faults {
+		tt.Run(name, func(tt *testing.T) {
+			t := newClusterBed(tt, 3, redlocktest.ClusterReplicas(1))
+			l := t.bootstrap(t.lockerAt([]string{"redis+cluster://" + t.servers[0].Addr()}, ttl))
+			held := t.lock(l, "held")
+			t.await("all voters have the lock", func() bool { return len(t.keysOn(t.servers[0], "held")) == 1 })
+
+			successor := fault(t)
+			t.unlock(t.lock(l, "meanwhile"))
+			t.awaitVote(successor, 0)
+			t.ok(held.Err())
+
+			// From now on each lock needs the vote of the successor.
+			t.servers[5].Kill()
+			t.servers[2].Kill()
+			k := t.lock(l, "afterwards")
+			t.check(k.Token() > held.Token(), "token %d after %d", k.Token(), held.Token())
+		})
+	}
+}
+
+// A master is cut off from its cluster and replaced, and goes on granting locks. One client reaches it and the second
+// voter. Another reaches its successor and the third. Only the lag in the successor's quarantine keeps them apart.
+func TestClusterLagOutlastsADeposedMaster(tt *testing.T) {
+	tt.Parallel()
+	for _, c := range []struct {
+		name       string
+		claimed    redlock.ClusterOptions
+		twoHolders bool
+	}{
+		{name: "with the lag"},
+		{name: "without it", claimed: redlock.ClusterOptions{ClusterNodeTimeout: time.Millisecond}, twoHolders: true},
+	} {
+		tt.Run(c.name, func(tt *testing.T) {
+			const ttl = 2 * time.Second
+			t := newClusterBed(tt, 3, redlocktest.ClusterReplicas(1), redlocktest.ClusterNodeTimeout(10*time.Second))
+			s := t.servers
+			t.ok(t.bootstrap(t.open("", ttl)).Close())
+			stale := t.partitioned([3]*redlocktest.ClusterServer{s[0], s[1], nil}, redlock.ClusterOptions{}, ttl)
+			latest := t.keepLeasing(stale, ttl)
+
+			t.ok(s[0].CutBus())
+			t.ok(s[3].ForceFailover())
+			// This Locker starts the quarantine, and later lets the successor catch up.
+			t.partitioned([3]*redlocktest.ClusterServer{s[3], s[1], s[2]}, c.claimed, ttl)
+			t.awaitVote(s[3], 0)
+
+			fresh := t.partitioned([3]*redlocktest.ClusterServer{s[3], nil, s[2]}, redlock.ClusterOptions{}, ttl)
+			first := latest.Load()
+			second := t.lock(fresh, first.Name())
+			t.check((first.Err() == nil) == c.twoHolders, "two holders: %t, want %t", first.Err() == nil, c.twoHolders)
+			t.check(c.twoHolders || second.Token() > first.Token(), "token %d after %d", second.Token(), first.Token())
+		})
+	}
+}
+
+// keepLeasing takes a lease on a new name again and again until the test ends, and returns the latest one.
+func (t *clusterBed) keepLeasing(l *redlock.Locker, ttl time.Duration) *atomic.Pointer[redlock.Lock] {
+	var latest atomic.Pointer[redlock.Lock]
+	latest.Store(t.lock(l, "lease", redlock.Lease(ttl)))
+	go func(ctx context.Context) {
+		for i := 0; ctx.Err() == nil; i++ {
+			if k, err := l.TryLock(ctx, fmt.Sprint("lease ", i), redlock.Lease(ttl)); err == nil {
+				latest.Store(k)
+			}
+			time.Sleep(50 * time.Millisecond)
+		}
+	}(t.Context())
+	return &latest
+}
+
+// A master is frozen until its successor votes. It wakes cut off from its cluster, and believes that it is healthy.
+// A client that claims a very long cluster-node-timeout accepts any master at connection, and shows what happens then.
+func TestClusterConnectionRefusesAWokenMaster(tt *testing.T) {
+	const ttl = 3 * time.Second
+	t := newClusterBed(tt, 3, redlocktest.ClusterReplicas(1), redlocktest.ClusterNodeTimeout(5*time.Second))
+	s := t.servers
+	t.ok(t.bootstrap(t.open("", ttl)).Close())
+	t.ok(s[0].CutBus())
+	s[0].Pause()
+	t.ok(s[3].ForceFailover())
+	t.partitioned([3]*redlocktest.ClusterServer{s[3], s[1], s[2]}, redlock.ClusterOptions{}, ttl)
+	t.awaitVote(s[3], 0)
+	holder := t.lock(t.partitioned([3]*redlocktest.ClusterServer{s[3], nil, s[2]}, redlock.ClusterOptions{}, ttl), "name")
+
+	s[0].Resume()
+	staleMasters := [3]*redlocktest.ClusterServer{s[0], s[1], nil}
+	checking := t.partitioned(staleMasters, redlock.ClusterOptions{}, ttl)
+	t.fails(errOf(checking.TryLock(t.ctx(), "name")), redlock.ErrNoQuorum, "has not heard from most masters")
+
+	trusting := t.partitioned(staleMasters, redlock.ClusterOptions{ClusterNodeTimeout: time.Hour}, ttl)
+	t.lock(trusting, "name")
+	t.ok(holder.Err())
+}
+
+// The key of a lock leaves its master, the epoch stays, and the move is called off. An idle client has seen the move.
+func TestClusterMoveCalledOff(tt *testing.T) {
+	const ttl = 4 * time.Second
+	t := newClusterBed(tt, 3)
+	s := t.servers
+	t.ok(t.bootstrap(t.open("", ttl)).Close())
+	first := t.lock(t.partitioned([3]*redlocktest.ClusterServer{s[0], s[1], nil}, redlock.ClusterOptions{}, ttl), "name", redlock.Lease(ttl))
+
+	move, err := t.cluster.BeginMove(voterSlots[0], s[2])
+	t.ok(err)
+	t.ok(move.MoveKeys(t.keysOn(s[0], "name")...))
+	epochKey := keyspace.SlotTag(voterSlots[0]) + keyspace.Epoch
+	t.await("the epoch is void, and has kept its MaxTTL", func() bool {
+		return strings.HasPrefix(t.get(s[0].Node, epochKey), strings.Repeat("0", 40)+"|4000|3|")
+	})
+	rival := t.partitioned([3]*redlocktest.ClusterServer{s[0], nil, s[2]}, redlock.ClusterOptions{}, ttl)
+	t.fails(errOf(rival.TryLock(t.ctx(), "name")), redlock.ErrNoQuorum, "is being moved")
+	t.ok(move.CallOff())
+
+	t.open("", ttl) // This Locker reaches enough voters to let the first catch up.
+	second := t.lock(rival, "name")
+	t.check(first.Err() != nil, "two holders")
+	t.check(second.Token() > first.Token(), "token %d after %d", second.Token(), first.Token())
+}
+
+// Behind Sentinel a master loses its vote with any replica. In a cluster it does not.
+func TestClusterMasterOutlastsAReplica(tt *testing.T) {
+	t := newClusterBed(tt, 1, redlocktest.ClusterReplicas(2), redlocktest.Args("--min-replicas-to-write", "1"))
+	l := t.open("&voters=1", long)
+	t.await("the master takes writes", func() bool { return l.Bootstrap(t.ctx()) == nil })
+	t.servers[1].Kill()
+	t.await("the master has noticed", func() bool {
+		return strings.Contains(t.servers[0].Client().Info(t.ctx(), "replication").Val(), "connected_slaves:1")
+	})
+	t.try(l, "name")
+}
+
+// A replica gets the messages of its master, which does not count the replica's subscribers. So the master would
+// announce hand-overs there that it then does not make.
+func TestClusterSubscriptionAtAReplicaEnds(tt *testing.T) {
+	t := newClusterBed(tt, 1, redlocktest.ClusterReplicas(1))
+	var subscriptions atomic.Int32
+	options := t.cluster.Options()
+	options.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		if driver.IsForSubscription(ctx) {
+			subscriptions.Add(1)
+			addr = t.servers[1].Addr()
+		}
+		return new(net.Dialer).DialContext(ctx, network, addr)
+	}
+	client := redis.NewClusterClient(options)
+	t.owned(client)
+	waiter := t.closing(redlock.NewCluster(client, redlock.ClusterOptions{Voters: 1}, patient(long, nil)...))
+	t.lock(t.bootstrap(t.open("&voters=1", long)), "name")
+	go func() { _, _ = waiter.Lock(t.Context(), "name") }()
+	t.await("the subscription is made anew", func() bool { return subscriptions.Load() >= 3 })
+}

@@ -1,0 +1,124 @@
+package cluster
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+)
+
+const timeout = 100 * time.Millisecond
+
+// network has servers that answer CLUSTER SLOTS and refuse every other command.
+type network struct {
+	// answers maps an address to its reply. A server with an empty reply hangs, and a missing one is down.
+	answers sync.Map
+}
+
+func (n *network) cluster(seeds ...string) Cluster {
+	options := &redis.ClusterOptions{Addrs: seeds, Dialer: n.dial, NewClient: redis.NewClient}
+	return FromOptions(options, timeout)
+}
+
+func (n *network) dial(_ context.Context, _, addr string) (net.Conn, error) {
+	reply, isUp := n.answers.Load(addr)
+	if !isUp {
+		return nil, fmt.Errorf("%s is down", addr)
+	}
+	client, server := net.Pipe()
+	go func() {
+		for lines := bufio.NewScanner(server); lines.Scan(); {
+			switch word := strings.ToLower(lines.Text()); {
+			case reply == "":
+			case word == "hello":
+				_, _ = io.WriteString(server, "-ERR unknown command\r\n")
+			case word == "slots":
+				_, _ = io.WriteString(server, reply.(string))
+			}
+		}
+	}()
+	return client, nil
+}
+
+// allSlotsAt returns the reply of a cluster with one master, which has this ID, and one replica.
+func allSlotsAt(masterHost, replicaHost, id string) string {
+	server := func(host, id string) string {
+		return fmt.Sprintf("*3\r\n$%d\r\n%s\r\n:1\r\n$%d\r\n%s\r\n", len(host), host, len(id), id)
+	}
+	return "*1\r\n*4\r\n:0\r\n:16383\r\n" + server(masterHost, id) + server(replicaHost, id+"'")
+}
+
+func wantMaster(t *testing.T, l *locator, want string) {
+	t.Helper()
+	if got, err := l.findMaster(t.Context()); got != want || err != nil {
+		t.Fatalf("the master is %q, %v; want %s", got, err, want)
+	}
+}
+
+func TestLocatorPassesSeedsThatHangOrAreDown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := new(network)
+		n.answers.Store("10.0.0.1:1", "")
+		n.answers.Store("10.0.0.2:1", "*0\r\n")
+		n.answers.Store("10.0.0.3:1", allSlotsAt("10.0.0.8", "10.0.0.9", "id"))
+		for range 20 {
+			began := time.Now()
+			wantMaster(t, &locator{cluster: n.cluster("10.0.0.1:1", "10.0.0.2:1", "10.0.0.3:1", "10.0.0.4:1")}, "10.0.0.8:1")
+			if took := time.Since(began); took > timeout/2 {
+				t.Fatalf("it took %v", took)
+			}
+		}
+	})
+}
+
+func TestLocatorOutlastsItsSeedButIgnoresAnotherCluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := new(network)
+		l := &locator{cluster: n.cluster("10.0.0.1:1")}
+		n.answers.Store("10.0.0.1:1", allSlotsAt("10.0.0.8", "10.0.0.9", "id"))
+		wantMaster(t, l, "10.0.0.8:1")
+
+		n.answers.Delete("10.0.0.1:1")
+		n.answers.Store("10.0.0.8:1", allSlotsAt("10.0.0.8", "10.0.0.7", "stranger"))
+		n.answers.Store("10.0.0.9:1", allSlotsAt("10.0.0.9", "10.0.0.8", "id"))
+		for range 20 {
+			wantMaster(t, l, "10.0.0.9:1")
+		}
+	})
+}
+
+func TestLocatorPrefersAnErrorThatCanBeCorrected(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := new(network)
+		n.answers.Store("10.0.0.1:1", "-NOAUTH Authentication required.\r\n")
+		for range 20 {
+			_, err := n.cluster("10.0.0.1:1", "10.0.0.2:1", "10.0.0.3:1").MasterOf(t.Context(), 0)
+			if !redis.HasErrorPrefix(err, "NOAUTH") {
+				t.Fatal(err)
+			}
+		}
+	})
+}
+
+func TestCompleteAddr(t *testing.T) {
+	for _, c := range []struct{ announced, origin, want string }{
+		{"10.0.0.1:1", "seed:2", "10.0.0.1:1"},
+		{":1", "seed:2", "seed:1"},
+		{"10.0.0.1:0", "seed:2", "10.0.0.1:2"},
+		{"127.0.0.1:1", "seed:2", "seed:1"},
+		{"127.0.0.2:1", "localhost:2", "127.0.0.2:1"},
+		{"[::1]:1", "[2001:db8::1]:2", "[2001:db8::1]:1"},
+	} {
+		if got := completeAddr(c.announced, c.origin); got != c.want {
+			t.Errorf("%s from %s is %s, want %s", c.announced, c.origin, got, c.want)
+		}
+	}
+}

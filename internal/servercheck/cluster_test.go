@@ -1,0 +1,59 @@
+package servercheck_test
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/driver"
+	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/servercheck"
+)
+
+// viewAt returns the view of a master at second 100. The other masters have last answered it at these times in ms.
+func viewAt(ownSlots string, pongs ...int) servercheck.ClusterView {
+	text := "a 10.0.0.1:1@2,host myself,master - 0 0 1 connected " + ownSlots + "\n"
+	for i, pong := range pongs {
+		text += fmt.Sprintf("m%d 10.0.1.%d:1@2 master - 0 %d 2 connected %d\n", i, i, pong, 1000+i)
+	}
+	return servercheck.ClusterView{Masters: servercheck.ParseClusterNodes(text), Now: time.Unix(100, 0)}
+}
+
+func TestCheckSlot(t *testing.T) {
+	for slots, want := range map[string]error{
+		"7":            nil,
+		"0 7-9":        nil,
+		"5-7 [70->-b]": nil,
+		"0-6 8-70":     nodeerror.ErrSlotElsewhere,
+		"0 [7-<-b]":    nodeerror.ErrSlotElsewhere,
+		"0-9 [7->-b]":  nodeerror.ErrSlotMoving,
+	} {
+		if err := viewAt(slots, 0, 0).CheckSlot(driver.HashSlot{Number: 7, HasSiblings: true}); err != want {
+			t.Errorf("%s: %v, want %v", slots, err, want)
+		}
+	}
+	if err := viewAt("7", 0).CheckSlot(driver.HashSlot{Number: 7, HasSiblings: true}); !errors.Is(err, nodeerror.ErrConfig) {
+		t.Errorf("two masters: %v", err)
+	}
+}
+
+// With a cluster-node-timeout of 10 s, an answer counts if it is younger than 6 s.
+func TestCheckContact(t *testing.T) {
+	const recent, old = 94_001, 94_000
+	for _, c := range []struct {
+		pongs []int
+		want  error
+	}{
+		{nil, nil},
+		{[]int{old}, nodeerror.ErrOutOfTouch},
+		{[]int{recent, 0}, nil},
+		{[]int{old, old}, nodeerror.ErrOutOfTouch},
+		{[]int{recent, old, old}, nodeerror.ErrOutOfTouch},
+		{[]int{recent, recent, old, old}, nil},
+	} {
+		if err := viewAt("7", c.pongs...).CheckContact(10 * time.Second); err != c.want {
+			t.Errorf("%v: %v, want %v", c.pongs, err, c.want)
+		}
+	}
+}
