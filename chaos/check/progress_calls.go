@@ -178,11 +178,19 @@ func (v *view) overtaken(c *call, wait stretch) bool {
 	return true
 }
 
+// nodeTimeoutText is how the error of a call says that a node has not answered in time.
+const nodeTimeoutText = "no answer within the node timeout"
+
 // refusedForNothing reports whether a try failed though there was room for it beside all others who held or asked.
 func (v *view) refusedForNothing(c *call) bool {
 	during := stretch{c.Call, c.Return + 1}
 	cutShort := c.Return >= v.plan.Duration
 	if c.Kind != history.Try || c.Granted > 0 || cutShort || !contains(v.applies(c.Client), during) {
+		return false
+	}
+	// In real time a healthy node may miss its timeout just because the machine is busy.
+	mayTimeOut := v.roundTrip >= v.nodeTimeout
+	if mayTimeOut && strings.Contains(c.Text, nodeTimeoutText) {
 		return false
 	}
 	for _, name := range v.namesOf(c) {

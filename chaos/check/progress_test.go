@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/chaos/history"
+	"github.com/quorumlock/redlock/internal/nodeerror"
 )
 
 // A history that names its lock and has no round trip is of an earlier version, or of a lock
@@ -54,5 +55,25 @@ func TestTooManyWaitingSetsAreUndecided(t *testing.T) {
 	header := history.Header{Plan: plan, Progress: true, RoundTrip: ms}
 	if got := counted(t, Records(header, records, Tally{}).Result("progress")); got != "undecided" {
 		t.Errorf("found %q", got)
+	}
+}
+
+// A round trip above the node timeout says that a healthy node may be late. That excuses no other failure.
+func TestTryMayTimeOutOnABusyMachine(t *testing.T) {
+	timedOut := "redlock: no quorum: node a: " + nodeerror.ErrTimeout.Error()
+	for _, c := range []struct {
+		roundTrip time.Duration
+		text      string
+		want      Verdict
+	}{
+		{time.Second, timedOut, True},
+		{time.Second, "redlock: no quorum: node a: EOF", False},
+		{ms, timedOut, False},
+	} {
+		try := history.Record{Kind: history.Try, Client: 1, Name: "x", Once: true, Return: 100 * ms, Outcome: history.Unknown, Text: c.text}
+		header := history.Header{Plan: plan, Progress: true, RoundTrip: c.roundTrip}
+		if got := Records(header, about(try), Tally{}).Result("progress"); got.Verdict != c.want {
+			t.Errorf("round trip %v, %q: %+v", c.roundTrip, c.text, got)
+		}
 	}
 }
