@@ -7,7 +7,7 @@
 //
 // How soon a cluster recovers is up to Redis and to the machine, and a replica that is not in sync cannot take over.
 // So faults take turns: each waits until the one before has ended and the cluster is healthy again, and the history
-// records it until then. Quarantines are not waited for, so a fault may meet that of an earlier one.
+// counts that wait as part of the fault. Quarantines are not waited for, so a fault may meet that of an earlier one.
 package cluster
 
 import (
@@ -55,9 +55,7 @@ func Start(p fault.Plan) (*Target, error) {
 	if err != nil {
 		return nil, err
 	}
-	t := &Target{cluster: cluster, slots: keyspace.VoterSlots(p.Nodes, 0, 1), heals: map[int]func() error{}}
-	t.turns.idle = sync.NewCond(&t.turns.mu)
-	return t, nil
+	return &Target{cluster: cluster, slots: keyspace.VoterSlots(p.Nodes, 0, 1), heals: map[int]func() error{}}, nil
 }
 
 // URL returns the address for redlock.Open.
@@ -90,7 +88,7 @@ func (t *Target) replicaOf(master *redlocktest.ClusterServer) (*redlocktest.Clus
 	return replicas[0], nil
 }
 
-// masters returns the present master of each node. It has nil for a node of which no server knows one.
+// masters returns the present master of each node. The entry is nil if no server knows that master.
 func (t *Target) masters() []*redlocktest.ClusterServer {
 	var masters []*redlocktest.ClusterServer
 	for _, slot := range t.slots {

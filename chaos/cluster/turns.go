@@ -1,43 +1,70 @@
 package cluster
 
 import (
+	"slices"
 	"sync"
 
 	"github.com/quorumlock/redlock/chaos/fault"
 )
 
-// turns lets one fault at a time have the cluster. The nodes of a fault share its turn.
+// turns lets one fault at a time have the cluster, in the order in which they ask for it. So a plan keeps its order
+// when its faults fall behind their times. The nodes of a fault share its turn.
 type turns struct {
 	mu sync.Mutex
-	// idle is signalled when a turn ends.
-	idle *sync.Cond
-	// current is the text of the fault that has the turn.
-	current string
-	// unfinished counts the nodes of that fault for which done has not been called. It is 0 between turns.
+	// queue holds the turns that have not ended. The first one has the cluster.
+	queue []*turn
+}
+
+// turn is the time for which one fault has the cluster.
+type turn struct {
+	// faultText tells the fault from the others of its plan.
+	faultText string
+	// unfinished counts the nodes of the fault for which done has not been called. turns.mu guards it.
 	unfinished int
+	// begun is closed when all earlier turns have ended.
+	begun    chan struct{}
+	prepared sync.Once
 }
 
 // await returns when it is the fault's turn. Each node of the fault calls await, and later done.
 //
-// The first node of a fault to get here calls prepare, while the others wait. They get no error from it.
-func (t *turns) await(f fault.Fault, prepare func() error) error {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for t.unfinished > 0 && t.current != f.String() {
-		t.idle.Wait()
-	}
-	if t.unfinished > 0 {
-		return nil
-	}
-	t.current = f.String()
-	t.unfinished = max(1, len(f.Nodes))
-	return prepare()
+// One node of the fault calls prepare, while the others wait. They get no error from it.
+func (t *turns) await(f fault.Fault, prepare func() error) (err error) {
+	own := t.join(f)
+	<-own.begun
+	own.prepared.Do(func() { err = prepare() })
+	return err
 }
 
-// done ends the turn once all nodes of the fault have called it.
+// join returns the turn of a fault, which it adds to the queue for the fault's first node.
+func (t *turns) join(f fault.Fault) *turn {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	text := f.String()
+	index := slices.IndexFunc(t.queue, func(queued *turn) bool { return queued.faultText == text })
+	if index >= 0 {
+		return t.queue[index]
+	}
+	// A fault at a point lists no nodes, and hits one.
+	added := &turn{faultText: text, unfinished: max(1, len(f.Nodes)), begun: make(chan struct{})}
+	t.queue = append(t.queue, added)
+	if len(t.queue) == 1 {
+		close(added.begun)
+	}
+	return added
+}
+
+// done ends the present turn once all nodes of its fault have called it.
 func (t *turns) done() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.unfinished--
-	t.idle.Broadcast()
+	present := t.queue[0]
+	present.unfinished--
+	if present.unfinished > 0 {
+		return
+	}
+	t.queue = t.queue[1:]
+	if len(t.queue) > 0 {
+		close(t.queue[0].begun)
+	}
 }

@@ -159,7 +159,13 @@ func (p *Plan) validateCluster(list *problems) {
 	if len(p.Rates) > 0 {
 		list.add("rates are not for the tier cluster")
 	}
+	listed := make(map[string]bool)
 	for _, f := range p.Faults {
+		// Faults take turns there, and are told apart by their text.
+		if listed[f.String()] {
+			list.add("fault %.100s: it is listed twice", f)
+		}
+		listed[f.String()] = true
 		// The cluster has one master without a node, and slots move only there.
 		if (f.Kind == MoveSlot || f.Kind == AbandonMove) && len(f.Nodes) > 1 {
 			list.add("fault %.100s: one slot moves at a time", f)
