@@ -54,7 +54,7 @@ func playOnCluster(ctx context.Context, _ *testing.T, p fault.Plan) Outcome {
 	return PlayOn(ctx, p, target, nodes, open)
 }
 
-// bootstrap lets the nodes of a cluster vote at once that this process has just started.
+// bootstrap lets the nodes vote at once. That is safe because this process has just started their cluster.
 func bootstrap(ctx context.Context, open procs.Opener) error {
 	l, err := open()
 	if err != nil {

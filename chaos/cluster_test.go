@@ -15,7 +15,8 @@ import (
 )
 
 // A quarantine lasts 4.1 s in this plan. All nodes lose their last writes at once, which only the restart guard makes
-// safe. After that each fault leaves a majority, except for the kill, which may meet the quarantine before it.
+// safe. After that each fault leaves a majority, except for the kill, which may meet the quarantine before it. The kill
+// needs a request to reach its point, so the plan goes on for five seconds in case the faults have fallen behind.
 const shortClusterPlan = `
 tier cluster
 nodes 3
@@ -24,7 +25,7 @@ names 2
 ttl 600ms
 maxttl 600ms
 drift 0.01
-duration 25s
+duration 27s
 persist none
 guard on
 fencing on
@@ -39,6 +40,9 @@ fault 21.5s +3s node ? kill-empty on acquire after 1
 `
 
 func TestCluster(t *testing.T) {
+	if pace > 1 && seeds.Some(true, false) {
+		t.Skip("the race detector sees the same code in the shorter cluster tests of other packages: set " + seeds.Long)
+	}
 	redlocktest.RequireServer(t)
 	t.Parallel()
 	floors := check.Tally{Holds: 50, Contended: 10, Renewed: 1, Writes: 10, Points: 1, Injected: 7}
@@ -90,6 +94,7 @@ func TestClusterPlansThatAreRefused(t *testing.T) {
 		"tier sim":                         "clustertimeout is for the tier cluster",
 		"rates 1,1,1":                      "rates are not for",
 		"fault 1s +1s node 1,2 move-slot":  "one slot moves at a time",
+		"fault 17.5s +3s node 2 pause":     "listed twice",
 		"fault 1s +1s node 1 reject-login": "cannot do reject-login",
 		"fault 1s +1s node ? forced-failover on acquire after 1": "too long to happen at a point",
 	} {

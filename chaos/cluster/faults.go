@@ -102,8 +102,8 @@ func (t *Target) prepareFailover(master *redlocktest.ClusterServer, force bool) 
 
 // beginMove moves the first half of a node's keys to the spare master, and returns the function that ends the move.
 //
-// The names of the suite's locks sort before the library's own keys. So locks leave and the epoch stays, which is the
-// worst case: if the move is called off, only the clients that have seen it keep the node from voting at once.
+// Most keys of the suite's locks sort before the library's own. So if there are several, they leave and the epoch stays.
+// That is the worst case: if the move is called off, only a client that has seen it keeps the node from voting at once.
 func (t *Target) beginMove(node int, callOff bool) (end func() error, err error) {
 	spare, err := t.spareMaster()
 	if err != nil {

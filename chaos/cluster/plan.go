@@ -15,7 +15,8 @@ const leastFaults = 4
 func WithFaults(p fault.Plan, kinds []fault.Kind) fault.Plan {
 	d := fault.NewDice(p.Seed, 23)
 	if len(kinds) > 0 {
-		kinds = slices.Repeat(kinds, (leastFaults+len(kinds)-1)/len(kinds))
+		rounds := (leastFaults + len(kinds) - 1) / len(kinds)
+		kinds = slices.Repeat(kinds, rounds)
 	}
 	p.Faults = nil
 	at := p.TTL

@@ -52,7 +52,7 @@ func (t *Target) tap(master *redlocktest.ClusterServer, number int, c redlocktes
 	_ = t.beginOn(master, trap.Kind, number)
 	trap.Hit(number)
 	if trap.Kind == fault.Pause && trap.On.After {
-		action.Delay = trap.For // The reply has left the server, but is to look like that of one that stopped before.
+		action.Delay = trap.For // The reply has left the server already, so the proxy holds it back for the pause.
 	}
 	return action
 }

@@ -120,7 +120,7 @@ func (r *busRelay) serve(peer net.Conn) {
 	r.forward(ctx, fromPeer, server, peerID)
 }
 
-// forward copies data until reading or writing fails, or until the end of a cut that has lost some of them.
+// forward copies data until reading or writing fails. If a cut loses data, forward returns when that cut ends.
 //
 // The connection must not go on after the gap. A server sends no second ping on a connection while the first is
 // unanswered, since TCP loses nothing. So it would take the other server for failed for ever.
