@@ -161,7 +161,7 @@ func TestFirstProgram(t *testing.T) {
 // known are the packages that a block may use without an import.
 var known = []string{
 	"context", "errors", "fmt", "net/http", "log", "os", "log/slog", "strings", "testing", "time", "crypto/tls",
-	"github.com/quorumlock/redlock/multilock", "github.com/quorumlock/redlock/redlock",
+	"github.com/quorumlock/redlock/groups", "github.com/quorumlock/redlock/multilock", "github.com/quorumlock/redlock/redlock",
 	"github.com/quorumlock/redlock/redlocktest", "github.com/redis/go-redis/v9",
 }
 

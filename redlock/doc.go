@@ -13,9 +13,11 @@
 //
 //   - [Open] takes URLs and makes the clients itself. Start with this one.
 //   - [New] takes go-redis clients that you have configured: for Sentinel, a tls.Config, or hooks.
+//   - [NewCluster] takes one go-redis ClusterClient, some of whose hash slots become the nodes.
 //   - [NewClients] takes clients of another library. The modules rueidis and valkey of this
 //     repository make them.
 //   - [NewNodes] takes your own implementations of [node.Node], such as simulated ones.
+//   - Package [github.com/quorumlock/redlock/groups] spreads names over several sets of nodes.
 //
 // # Kinds of locks
 //

@@ -62,8 +62,8 @@ func WithMinQuarantine(d time.Duration) Option {
 // than an earlier one, since a node that forgot its counters does not ask the others:
 // tokens then rise only as far as the clocks of the clients agree.
 //
-// Use it only for nodes that are known never to forget, and for a Redis Cluster as a
-// node.
+// Use it only for nodes that are known never to forget, and for a ClusterClient as one node of
+// [New]. [NewCluster] has the guard.
 func WithoutRestartGuard() Option {
 	return func(c *config) { c.RestartGuard = false }
 }
