@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -30,8 +31,16 @@ func (s *script) do(words []string) (status int, stdout, stderr string) {
 		s.startNodes(int(args[0][0]-'0'), args[1:])
 	case "node":
 		for _, digit := range args[0] {
-			clitest.Must(s.t, s.actOnNode(s.Node(int(digit-'1')), args[1], args[2:]))
+			clitest.Must(s.t, s.actOnNode(s.server(int(digit-'1')), args[1], args[2:]))
 		}
+	case "cluster":
+		s.startCluster(int(args[0][0]-'0'), len(args) > 1)
+	case "move":
+		hashSlot, _ := strconv.Atoi(args[0])
+		clitest.Must(s.t, s.cluster.MoveSlot(hashSlot, s.cluster.Servers()[args[1][0]-'1']))
+		clitest.Must(s.t, s.cluster.AwaitHealthy())
+	case "follow":
+		s.followDoctor()
 	case "sentinel":
 		s.vars["sentinel"] = sentineltest.Start(s.t, args[0])
 	case "set":
@@ -42,21 +51,21 @@ func (s *script) do(words []string) (status int, stdout, stderr string) {
 			s.vars[name] = value
 		}
 	case "hold":
-		s.noteAcquired(s.openLocker().Lock(ctx, args[0], redlock.Meta(args[1]), redlock.Wait(clitest.SlowTTL)))
+		s.noteAcquired(s.lockerFor(args[0]).Lock(ctx, args[0], redlock.Meta(args[1]), redlock.Wait(clitest.SlowTTL)))
 	case "share":
 		var opts []redlock.LockOption
 		if len(args) > 1 {
 			opts = append(opts, redlock.Meta(args[1]))
 		}
-		s.noteAcquired(s.openLocker().RLock(ctx, args[0], opts...))
+		s.noteAcquired(s.lockerFor(args[0]).RLock(ctx, args[0], opts...))
 	case "permit":
-		s.noteAcquired(s.openLocker().Semaphore(args[0], int(args[1][0]-'0')).Acquire(ctx, redlock.Meta(args[2])))
+		s.noteAcquired(s.lockerFor(args[0]).Semaphore(args[0], int(args[1][0]-'0')).Acquire(ctx, redlock.Meta(args[2])))
 	case "release":
 		clitest.Must(s.t, s.locks[args[0]].Unlock(ctx))
 	case "force":
-		clitest.Must(s.t, s.openLocker().ForceUnlock(ctx, args[0]))
+		clitest.Must(s.t, s.lockerFor(args[0]).ForceUnlock(ctx, args[0]))
 	case "contend":
-		go s.openLocker().Lock(ctx, args[0])
+		go s.lockerFor(args[0]).Lock(ctx, args[0])
 	case "keys":
 		nodesByKey := s.Keys(args[0])
 		for _, key := range slices.Sorted(maps.Keys(nodesByKey)) {
@@ -77,7 +86,8 @@ func (s *script) do(words []string) (status int, stdout, stderr string) {
 
 // redlock runs the program with additional environment variables, on the session's nodes unless it names others.
 func (s *script) redlock(env, args []string) (status int, stdout, stderr string) {
-	if s.Fleet != nil && !slices.Contains([]string{"chaos", "version"}, args[0]) {
+	hasNodes := s.Fleet != nil || s.cluster != nil
+	if hasNodes && !slices.Contains([]string{"chaos", "version"}, args[0]) {
 		var defaults []string
 		if args[0] != "demo" {
 			defaults = append(defaults, "--node-timeout", clitest.SlowTimeout.String())
@@ -92,7 +102,7 @@ func (s *script) redlock(env, args []string) (status int, stdout, stderr string)
 	}
 	// Some subcommands need a process of their own: a job inherits the standard streams of the process,
 	// and the chaos suite starts its own program again.
-	if len(env) == 0 && (s.Fleet == nil || !slices.Contains([]string{"exec", "demo", "chaos"}, args[0])) {
+	if len(env) == 0 && (!hasNodes || !slices.Contains([]string{"exec", "demo", "chaos"}, args[0])) {
 		return runInProcess(args...)
 	}
 	process := start(s.t, exec.Command(binary, args...), env...)
@@ -159,7 +169,7 @@ func (s *script) startNodes(count int, kinds []string) {
 func (s *script) noteAcquired(lock *redlock.Lock, err error) {
 	clitest.Must(s.t, err)
 	pattern := lock.Name() + "*"
-	for _, n := range s.Nodes() {
+	for _, n := range s.nodesWithAllLocks() {
 		clitest.Eventually(s.t, n.Addr()+" has "+lock.Name(), func() bool {
 			return !n.Running() || len(n.Client().Keys(s.t.Context(), pattern).Val()) == len(s.Keys(pattern))
 		})

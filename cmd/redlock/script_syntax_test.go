@@ -22,6 +22,9 @@ const (
 var argumentSyntax = map[string]string{
 	"nodes":    `[1-9]( (embedded|processes|password|faketime|tapped|durable|service|new))*`,
 	"node":     `[1-9]+ (killed|paused|restarted|emptied|(delayed|ahead) ` + durationArg + `|[A-Z]+( \S+)*)`,
+	"cluster":  `[1-9]( replicated)?`,
+	"move":     `\d+ [1-9]`,
+	"follow":   ``,
 	"set":      `[a-z]+\d?( \S+)+`,
 	"let":      `[a-z]+\d?=\S*( [a-z]+\d?=\S*)*`,
 	"hold":     `\S+ \S+`,

@@ -55,7 +55,9 @@ func mentionsExec(step clitest.Step) bool { return strings.Contains(step.Command
 type script struct {
 	// Fleet holds the nodes of the session. It is nil until the command "nodes" has run.
 	*redlocktest.Fleet
-	t *testing.T
+	// cluster is nil until the command "cluster" has run.
+	cluster *redlocktest.Cluster
+	t       *testing.T
 	// systemCommands runs the commands that only some operating systems have. It may be nil.
 	systemCommands commandFunc
 	// vars holds the values of the script's $variables.

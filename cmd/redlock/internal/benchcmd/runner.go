@@ -17,12 +17,14 @@ import (
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
+	"github.com/quorumlock/redlock/groups"
+	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/load"
 	"github.com/quorumlock/redlock/redlock"
 )
 
 // lockerCount is the number of Lockers over which contending callers are spread, as if they were
-// separate programs.
+// separate programs. With ?groups= there are that many for each group.
 const lockerCount = 8
 
 // runner makes the measurements of one run.
@@ -31,7 +33,7 @@ type runner struct {
 	report report
 	// progress is where the title of the current scenario is printed.
 	progress io.Writer
-	lockers  [lockerCount]*redlock.Locker
+	lockers  [lockerCount]*groups.Groups
 	// namePrefix is the prefix of every lock name of this run. It is random, so that concurrent runs do not
 	// contend.
 	namePrefix string
@@ -49,28 +51,26 @@ type scenario struct {
 // restarted nodes may vote, it says so on stderr.
 func (r *runner) run(ctx context.Context, stderr io.Writer) error {
 	for i := range r.lockers {
-		locker, err := r.flags.Open(r.flags.TTLOptions()...)
+		lockers, err := r.flags.Open(r.flags.TTLOptions()...)
 		if err != nil {
 			return err
 		}
-		defer locker.Close()
-		r.lockers[i] = locker
+		defer lockers.Close()
+		r.lockers[i] = lockers
 	}
 	r.namePrefix = "redlock-bench:" + rand.Text() + ":"
 	if err := r.awaitNodesAndTryTestLock(ctx, stderr); err != nil {
 		return err
 	}
+	nodes := r.flags.AllNodes()
 	var clients []*redis.Client
-	for i := range r.flags.Nodes {
-		client, err := r.flags.NewClient(i, connect.LockTimeout)
-		if err != nil {
-			return err
-		}
+	for _, n := range nodes {
+		client := n.NewClient(r.flags.TimeoutOr(connect.LockTimeout))
 		defer client.Close()
 		clients = append(clients, client)
-		r.report.Nodes = append(r.report.Nodes, measureNodeLatency(ctx, r.flags.Address(i).Name(), client))
+		r.report.Nodes = append(r.report.Nodes, measureNodeLatency(ctx, n.Name(), client))
 	}
-	return r.measureAll(ctx, r.scenarios(ctx, clients[0]))
+	return r.measureAll(ctx, r.scenarios(ctx, clients[0], nodes[0].Space))
 }
 
 // awaitNodesAndTryTestLock makes sure that the nodes are ready to grant locks. It then takes one lock as a test, which
@@ -89,8 +89,9 @@ func (r *runner) awaitNodesAndTryTestLock(ctx context.Context, stderr io.Writer)
 	return err
 }
 
-// scenarios returns all scenarios in the order of the report. The single-node scenario uses the client firstNode.
-func (r *runner) scenarios(ctx context.Context, firstNode *redis.Client) []scenario {
+// scenarios returns all scenarios in the order of the report. The single-node scenario uses the client firstNode,
+// and a key in that node's firstSpace.
+func (r *runner) scenarios(ctx context.Context, firstNode *redis.Client, firstSpace keyspace.NodeSpace) []scenario {
 	var all []scenario
 	addConcurrent := func(titleFormat string, callers int, lockOnce func(caller int) (time.Duration, error)) {
 		all = append(all, scenario{
@@ -98,7 +99,7 @@ func (r *runner) scenarios(ctx context.Context, firstNode *redis.Client) []scena
 			measure: func() (load.Sample, error) { return load.Run(callers, r.flags.RowDuration, lockOnce) },
 		})
 	}
-	singleNodeKey := r.flags.Keys().Key(r.namePrefix + "alone")
+	singleNodeKey := firstSpace.ToNode(r.flags.Keys().Key(r.namePrefix + "alone"))
 	addConcurrent("the first node alone, %d at once", 1, func(int) (time.Duration, error) {
 		return r.timeSingleNodeLock(ctx, firstNode, singleNodeKey)
 	})
@@ -140,10 +141,11 @@ func (r *runner) measureAll(ctx context.Context, scenarios []scenario) error {
 
 // measureHandOver has two Lockers pass one lock back and forth.
 func (r *runner) measureHandOver(ctx context.Context) (load.Sample, error) {
+	name := r.namePrefix + "two"
 	var holders [2]load.Lock
 	for i := range holders {
 		holders[i] = func(ctx context.Context) (func(context.Context) error, error) {
-			lock, err := r.lockers[i].Lock(ctx, r.namePrefix+"two")
+			lock, err := r.lockers[i].For(name).Lock(ctx, name)
 			return func(ctx context.Context) error { return r.release(ctx, lock) }, err
 		}
 	}
@@ -155,11 +157,11 @@ func (r *runner) measureHandOver(ctx context.Context) (load.Sample, error) {
 // timeAcquisitionThenRelease acquires a lock, holds it for holdTime, and releases it. It returns how long the
 // acquisition took.
 func (r *runner) timeAcquisitionThenRelease(
-	ctx context.Context, locker *redlock.Locker, nameSuffix string, holdTime time.Duration, opts ...redlock.LockOption,
+	ctx context.Context, lockers *groups.Groups, nameSuffix string, holdTime time.Duration, opts ...redlock.LockOption,
 ) (time.Duration, error) {
 	name := r.namePrefix + nameSuffix
 	began := time.Now()
-	lock, err := locker.Lock(ctx, name, opts...)
+	lock, err := lockers.For(name).Lock(ctx, name, opts...)
 	took := time.Since(began)
 	if err != nil {
 		return took, err

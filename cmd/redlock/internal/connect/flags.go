@@ -1,18 +1,17 @@
 // Package connect gives subcommands their connection to the nodes.
 //
-// A subcommand embeds [Flags] to get --nodes and the related flags. From these it can open an ordinary
-// Locker ([Flags.Open]), a Locker that only reads and deletes locks ([Flags.OpenUnguarded]), or plain
-// Redis clients for commands that the library does not send ([Flags.NewClient], [AskAll]).
+// A subcommand embeds [Flags] to get --nodes and the related flags. From these it can open ordinary Lockers
+// ([Flags.Open]), or Lockers that only read and delete locks ([Flags.OpenUnguarded]). It gets one for each group,
+// and without ?groups= there is one group. For commands that the library does not send, [Flags.Fleets] lists the
+// nodes of each group, and [Ask] gives a plain Redis client for each.
 package connect
 
 import (
 	"cmp"
 	"fmt"
-	"sync"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-
+	"github.com/quorumlock/redlock/groups"
 	"github.com/quorumlock/redlock/internal/address"
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/redlock"
@@ -30,7 +29,7 @@ const (
 
 // Flags are the flags that select the nodes on which a subcommand works.
 type Flags struct {
-	Nodes       NodeList      `placeholder:"URL" env:"REDLOCK_NODES" help:"The masters, all of them, with commas between: redis://user:password@host:6379/0, rediss:// for TLS, unix:///path, redis+sentinel://host:26379/NAME; passwords percent-encoded. Also what consoles print, such as host:6380,password=…,ssl=True. On a command line others can read a password: rather set the variable."`
+	Nodes       NodeList      `placeholder:"URL" env:"REDLOCK_NODES" help:"The masters, all of them, with commas between: redis://user:password@host:6379/0, rediss:// for TLS, unix:///path, redis+sentinel://host:26379/NAME; or a Redis Cluster: redis+cluster://host:6379; passwords percent-encoded. Also what consoles print, such as host:6380,password=…,ssl=True. On a command line others can read a password: rather set the variable."`
 	Namespace   string        `env:"REDLOCK_NAMESPACE" help:"Put before every key and channel, as the option WithNamespace of the library (default: the ?namespace= of the URLs)."`
 	Prefix      string        `help:"Put before every name, as the option WithKeyPrefix of the library."`
 	NodeTimeout time.Duration `placeholder:"DUR" help:"How long a node has to answer (default: a twentieth of the TTL, 10ms to 250ms)."`
@@ -56,22 +55,11 @@ func (f *TTLFlags) TTLOptions() []redlock.Option {
 func (f *Flags) Keys() keyspace.Space {
 	namespace := f.Namespace
 	if namespace == "" && len(f.Nodes) > 0 {
-		namespace = f.Address(0).Namespace
+		if first, err := address.Parse(f.Nodes[0]); err == nil {
+			namespace = first.Namespace
+		}
 	}
 	return keyspace.Space{Namespace: keyspace.Namespace(namespace), Prefix: f.Prefix}
-}
-
-// Witness reports whether the URL of the node with index i asks for the witness guard.
-func (f *Flags) Witness(i int) bool { return f.Address(i).Guard == address.GuardWitness }
-
-// Address returns the address of the node with index i. If that is not valid, it returns an empty Address, and
-// leaves the error to [Flags.Open].
-func (f *Flags) Address(i int) *address.Address {
-	parsed, err := address.Parse(f.Nodes[i])
-	if err != nil {
-		return new(address.Address)
-	}
-	return parsed
 }
 
 // Advise returns how to run another subcommand on the same fleet, such as "redlock init". It repeats --namespace,
@@ -80,8 +68,8 @@ func (f *Flags) Advise(subcommand string) string {
 	return "redlock " + subcommand + keyspace.Namespace(f.Namespace).Flag()
 }
 
-// Open returns a Locker for the nodes, configured by opts and the flags.
-func (f *Flags) Open(opts ...redlock.Option) (*redlock.Locker, error) {
+// Open returns a Locker for the nodes of each group, configured by opts and the flags.
+func (f *Flags) Open(opts ...redlock.Option) (*groups.Groups, error) {
 	if len(f.Nodes) == 0 {
 		return nil, fmt.Errorf("%w: no nodes: give --nodes URL,URL,… or set REDLOCK_NODES", redlock.ErrConfig)
 	}
@@ -89,43 +77,19 @@ func (f *Flags) Open(opts ...redlock.Option) (*redlock.Locker, error) {
 	if f.NodeTimeout != 0 {
 		opts = append(opts, redlock.WithNodeTimeout(f.NodeTimeout))
 	}
-	return redlock.Open(f.Nodes, opts...)
+	return groups.Open(f.Nodes, opts...)
 }
 
-// OpenUnguarded returns a Locker for reading and deleting locks only. That Locker has no restart guard, the
-// mechanism that keeps a restarted node from voting too early. It leaves the guard's records on the nodes
-// alone, so its TTL does not matter. It also does not notice an incomplete list of nodes, so the caller must
+// OpenUnguarded returns Lockers for reading and deleting locks only. They have no restart guard, the
+// mechanism that keeps a restarted node from voting too early. They leave the guard's records on the nodes
+// alone, so their TTL does not matter. They also do not notice an incomplete list of nodes, so the caller must
 // call [Flags.VerifyRead].
-func (f *Flags) OpenUnguarded() (*redlock.Locker, error) {
+func (f *Flags) OpenUnguarded() (*groups.Groups, error) {
 	ttl := max(10*time.Second, 4*f.NodeTimeout)
 	return f.Open(redlock.WithTTL(ttl), redlock.WithoutRestartGuard(), redlock.WithoutFencing())
 }
 
-// NewClient returns a plain Redis client for the node with index i. The client never retries, and
-// gives up after --node-timeout, or after defaultTimeout if that flag was not given.
-func (f *Flags) NewClient(i int, defaultTimeout time.Duration) (*redis.Client, error) {
-	parsed, err := address.Parse(f.Nodes[i])
-	if err != nil {
-		return nil, fmt.Errorf("%w: node %d: %w", redlock.ErrConfig, i+1, err)
-	}
-	return parsed.NewClient(cmp.Or(f.NodeTimeout, defaultTimeout)), nil
-}
-
-// AskAll calls ask concurrently with a new client for each node, and returns the results in the
-// order of the nodes. It returns an error only if a URL cannot be parsed.
-func AskAll[T any](f *Flags, defaultTimeout time.Duration, ask func(*redis.Client) T) ([]T, error) {
-	results := make([]T, len(f.Nodes))
-	var wg sync.WaitGroup
-	defer wg.Wait()
-	for i := range f.Nodes {
-		client, err := f.NewClient(i, defaultTimeout)
-		if err != nil {
-			return results, err
-		}
-		wg.Go(func() {
-			defer client.Close()
-			results[i] = ask(client)
-		})
-	}
-	return results, nil
+// TimeoutOr returns the value of --node-timeout, or defaultTimeout if that flag was not given.
+func (f *Flags) TimeoutOr(defaultTimeout time.Duration) time.Duration {
+	return cmp.Or(f.NodeTimeout, defaultTimeout)
 }

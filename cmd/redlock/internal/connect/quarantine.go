@@ -1,13 +1,16 @@
 package connect
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
+	"sync"
 	"time"
 
+	"github.com/quorumlock/redlock/groups"
 	"github.com/quorumlock/redlock/quorum"
 	"github.com/quorumlock/redlock/redlock"
 )
@@ -35,7 +38,7 @@ so they may have forgotten locks that are still held. They vote by themselves af
 To skip this wait on another new fleet, run %s before anything else locks there.
 `
 
-// AwaitQuarantine waits while too few nodes vote because some are in quarantine, the period in which a new or
+// AwaitQuarantine waits while too few nodes of a group vote because some are in quarantine, the period in which a new or
 // restarted node grants no locks. It explains the wait on out. It tests the nodes by taking and releasing a
 // lock whose name begins with namePrefix. It returns an error if the quarantine does not end when it should,
 // as on nodes that keep evicting keys or restarting. It ignores other faults of the nodes, which the caller
@@ -43,8 +46,40 @@ To skip this wait on another new fleet, run %s before anything else locks there.
 //
 // Calling Bootstrap would skip the wait, but is not safe here. A node that has lost its data looks like a new
 // one, and only an operator can know that nobody holds a lock there (R9).
-func (f *Flags) AwaitQuarantine(ctx context.Context, locker *redlock.Locker, namePrefix string, out io.Writer) error {
-	name := namePrefix + "quarantine-" + rand.Text()
+func (f *Flags) AwaitQuarantine(ctx context.Context, lockers *groups.Groups, namePrefix string, out io.Writer) error {
+	var once sync.Once
+	announce := func(left time.Duration) {
+		once.Do(func() {
+			fmt.Fprintf(out, quarantineNotice, max(time.Second, left.Round(time.Second)), f.Advise("init"))
+		})
+	}
+	// The groups are tested at the same time, because the quarantine of a new node begins only with its first lock.
+	fleets := f.Fleets()
+	errs := make([]error, len(fleets))
+	var wg sync.WaitGroup
+	for group, locker := range lockers.Lockers() {
+		name := randomNameFor(locker, lockers, namePrefix+"quarantine-")
+		wg.Go(func() { errs[group] = awaitQuarantineOfFleet(ctx, locker, len(fleets[group]), name, announce) })
+	}
+	wg.Wait()
+	return cmp.Or(errs...)
+}
+
+// randomNameFor returns a random name that begins with namePrefix, and is in the group of one of the Lockers.
+func randomNameFor(locker *redlock.Locker, lockers *groups.Groups, namePrefix string) string {
+	for {
+		name := namePrefix + rand.Text()
+		if lockers.For(name) == locker {
+			return name
+		}
+	}
+}
+
+// awaitQuarantineOfFleet is [Flags.AwaitQuarantine] for one group, which it tests with the lock of this name. It
+// calls announce whenever it finds that it has to wait.
+func awaitQuarantineOfFleet(
+	ctx context.Context, locker *redlock.Locker, fleetSize int, name string, announce func(left time.Duration),
+) error {
 	began := time.Now()
 	var longestAnnounced time.Duration
 	for attemptsLeft := maxFailuresBeforeQuarantineSeen; attemptsLeft > 0 && ctx.Err() == nil; {
@@ -53,15 +88,13 @@ func (f *Flags) AwaitQuarantine(ctx context.Context, locker *redlock.Locker, nam
 			_ = lock.Unlock(ctx)
 			return nil
 		}
-		left := quarantineLeft(err, len(f.Nodes))
+		left := quarantineLeft(err, fleetSize)
 		if left == 0 {
 			attemptsLeft--
 			continue
 		}
 		attemptsLeft = maxFailuresAfterQuarantineSeen
-		if longestAnnounced == 0 {
-			fmt.Fprintf(out, quarantineNotice, max(time.Second, left.Round(time.Second)), f.Advise("init"))
-		}
+		announce(left)
 		longestAnnounced = max(longestAnnounced, left)
 		if time.Since(began) > longestAnnounced+extraWaitAfterQuarantine {
 			return fmt.Errorf("redlock: gave up waiting, since the quarantine has begun again: %w", err)

@@ -3,11 +3,13 @@ package connect
 import (
 	"errors"
 	"io"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
+	"github.com/quorumlock/redlock/groups"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -24,7 +26,9 @@ func TestAwaitQuarantineWaitsOnlyWhereThatHelps(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				fleet := redlocktest.New(t, 5, redlocktest.Piped())
-				l, err := redlock.New(fleet.Clients(), redlock.WithMaxTTL(maxTTL))
+				l, err := groups.New(1, func(_ int, inGroup redlock.Option) (*redlock.Locker, error) {
+					return redlock.New(fleet.Clients(), redlock.WithMaxTTL(maxTTL), inGroup)
+				})
 				clitest.Must(t, err)
 				defer l.Close()
 				_ = l.Ready(t.Context()) // The quarantine begins.
@@ -36,7 +40,7 @@ func TestAwaitQuarantineWaitsOnlyWhereThatHelps(t *testing.T) {
 				}
 
 				began := time.Now()
-				flags := Flags{Nodes: make(NodeList, 5)}
+				flags := Flags{Nodes: slices.Repeat(NodeList{"redis://never-dialled"}, 5)}
 				clitest.Must(t, flags.AwaitQuarantine(t.Context(), l, "", io.Discard))
 				waited := time.Since(began)
 				err = l.Ready(t.Context())

@@ -16,6 +16,7 @@ import (
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
+	"github.com/quorumlock/redlock/groups"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -24,7 +25,7 @@ import (
 type Command struct {
 	Duration  time.Duration    `default:"15s" help:"How long the attack lasts."`
 	Seed      *uint64          `placeholder:"N" help:"Repeat the faults of the run that printed this seed, with the same --duration and --ttl (default: random)."`
-	Nodes     connect.NodeList `placeholder:"URL" env:"REDLOCK_NODES" help:"Use these masters instead of embedded ones, and inject no faults. URLs as redis://user:password@host:6379/0, passwords percent-encoded."`
+	Nodes     connect.NodeList `placeholder:"URL" env:"REDLOCK_NODES" help:"Use these masters instead of embedded ones, and inject no faults. URLs as redis://user:password@host:6379/0, or redis+cluster://host:6379 for a Redis Cluster; passwords percent-encoded."`
 	Namespace string           `env:"REDLOCK_NAMESPACE" help:"Put before every key and channel, as the option WithNamespace of the library (default: the ?namespace= of the URLs)."`
 	Workers   int              `default:"8" help:"How many workers contend."`
 	TTL       time.Duration    `name:"ttl" default:"2s" help:"How long a lock lives on the nodes. A node has a twentieth of it to answer, and one that restarted empty sits out that long."`
@@ -34,7 +35,8 @@ type Command struct {
 const (
 	// embeddedNodeCount is the number of nodes that the demo starts in this process if the user gives none.
 	embeddedNodeCount = 5
-	// lockerCount is the number of Lockers over which the workers are spread.
+	// lockerCount is the number of Lockers over which the workers are spread. With ?groups= there are that many
+	// for each group.
 	lockerCount = 2
 	// keyPrefix is the prefix of the Redis keys of all the demo's locks.
 	keyPrefix = "redlock-demo:"
@@ -69,7 +71,7 @@ func (c *Command) Run(streams cli.Streams) int {
 		d.fleet = fleet
 		d.Nodes = fleet.URLs()
 	}
-	d.dial = func(opts ...redlock.Option) (*redlock.Locker, error) { return redlock.Open(d.Nodes, opts...) }
+	d.dial = func(opts ...redlock.Option) (*groups.Groups, error) { return groups.Open(d.Nodes, opts...) }
 	// runAndPrintSummary stops catching signals when the workers are done, so that Ctrl-C then ends the process
 	// at once.
 	return d.runAndPrintSummary(ctx, streams, stopCatchingSignals)
@@ -85,18 +87,17 @@ func (d *demo) runAndPrintSummary(ctx context.Context, streams cli.Streams, onWo
 	if err != nil {
 		return streams.Fail(err)
 	}
-	var lockers [lockerCount]*redlock.Locker
+	var lockers [lockerCount]*groups.Groups
 	for i := range lockers {
-		lockers[i], err = d.openLocker(d.nodeTimeout, redlock.WithObserver(d.onLockerEvent))
+		lockers[i], err = d.openLockers(d.nodeTimeout, redlock.WithObserver(d.onLockerEvent))
 		if err != nil {
 			return streams.Fail(err)
 		}
 		defer lockers[i].Close()
 	}
-	// Inspect is called only to learn the addresses of the nodes. Its error is ignored, because the screen shows
-	// failing nodes later.
-	state, _ := lockers[0].Inspect(ctx, exclusiveNames[0])
-	forceUnlock := lockers[0].ForceUnlock
+	// The groups are inspected only to learn the addresses of their nodes. The screen shows failing nodes later.
+	nodesByGroup := inspectEachGroup(ctx, lockers[0])
+	forceUnlock := lockers[0].For(longHoldName).ForceUnlock
 	driveNodes := d.injectFaults
 	if !d.nodesRunInProcess {
 		if err := d.checkMajorityHasNoPermanentFault(ctx, lockers[0]); err != nil {
@@ -108,7 +109,7 @@ func (d *demo) runAndPrintSummary(ctx context.Context, streams cli.Streams, onWo
 	// Every lock value of this run ends in runTag. The final search for leftover keys uses the tag to ignore the
 	// locks of other demos.
 	runTag := "demo-" + rand.Text()
-	d.startClockWithNodesUp(state.Nodes)
+	d.startClockWithNodesUp(nodesByGroup...)
 	page, stopScreen := d.startScreen(streams.Stdout)
 	d.runWorkers(ctx, d.newAcquireFunc(lockers, runTag), forceUnlock, driveNodes)
 	stopScreen()

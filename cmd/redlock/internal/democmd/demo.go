@@ -1,6 +1,7 @@
 package democmd
 
 import (
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
+	"github.com/quorumlock/redlock/groups"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -23,8 +25,8 @@ type demo struct {
 	nodesRunInProcess bool
 	// fleet holds the nodes that the demo has started in this process. It is nil if the user has given nodes.
 	fleet *redlocktest.Fleet
-	// dial opens a Locker for the nodes. Tests replace it to run in simulated time.
-	dial func(...redlock.Option) (*redlock.Locker, error)
+	// dial opens a Locker for each group of the nodes. Tests replace it to run in simulated time.
+	dial func(...redlock.Option) (*groups.Groups, error)
 	// nodeTimeout is how long a node has to answer a request.
 	nodeTimeout time.Duration
 	// lockWaitTimeout is how long a worker waits for a lock before it gives up.
@@ -37,12 +39,15 @@ type demo struct {
 	start time.Time
 	// elapsed is the length of the run. It is set when the run ends.
 	elapsed time.Duration
-	nodes   []nodeStatus
+	// nodes has the nodes of each group in turn.
+	nodes []nodeStatus
+	// fleetSize is the number of nodes in each group.
+	fleetSize int
 	// statusByName holds what the screen shows for each lock name in displayedNames.
 	statusByName map[string]*nameStatus
 	// events are the most recent lines of the event log.
 	events []event
-	// quorumLost is true while fewer than a majority of the nodes vote.
+	// quorumLost is true while fewer than a majority of the nodes of some group vote.
 	quorumLost bool
 	// outageLogged is true if the event log already reports the current outage. An outage begins when a worker
 	// fails for lack of a quorum, and ends when an ordinary worker (rolePlain) gets a lock.
@@ -98,11 +103,12 @@ func newDemo(command Command) *demo {
 }
 
 // startClockWithNodesUp starts the clock of the run, with all the given nodes shown as up.
-func (d *demo) startClockWithNodesUp(nodes []redlock.NodeState) {
+func (d *demo) startClockWithNodesUp(nodesByGroup ...[]redlock.NodeState) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.start = time.Now()
-	for _, n := range nodes {
+	d.fleetSize = len(nodesByGroup[0])
+	for _, n := range slices.Concat(nodesByGroup...) {
 		d.nodes = append(d.nodes, nodeStatus{addr: n.Node, condition: conditionUp})
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
+	"github.com/quorumlock/redlock/groups"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 	"github.com/quorumlock/redlock/redlock"
@@ -29,8 +30,10 @@ func simulate(t *testing.T, d Command, meanwhile func(*redlocktest.Fleet)) (text
 	synctest.Test(t, func(t *testing.T) {
 		sim := newDemo(d)
 		sim.fleet = redlocktest.New(t, embeddedNodeCount, redlocktest.Piped())
-		sim.dial = func(opts ...redlock.Option) (*redlock.Locker, error) {
-			return redlock.New(sim.fleet.Clients(), opts...)
+		sim.dial = func(opts ...redlock.Option) (*groups.Groups, error) {
+			return groups.New(1, func(_ int, inGroup redlock.Option) (*redlock.Locker, error) {
+				return redlock.New(sim.fleet.Clients(), append(opts, inGroup)...)
+			})
 		}
 		for _, n := range sim.fleet.Nodes() {
 			n.Delay(15 * time.Millisecond) // Without a delay no simulated time would pass. Workers also rest longer.
@@ -61,7 +64,7 @@ func TestDemoShowsAll(t *testing.T) {
 }
 
 // userNodes makes a simulated demo treat its nodes as the user's nodes.
-var userNodes = make(connect.NodeList, embeddedNodeCount)
+var userNodes = slices.Repeat(connect.NodeList{"redis://never-dialled"}, embeddedNodeCount)
 
 // New nodes of the user grant no lock before their quarantine is over,
 // however long that is, and the run has its whole duration afterwards.

@@ -75,15 +75,19 @@ func (d *demo) nodeLinesLocked(now time.Duration) []display.Line {
 // quorumLineLocked shows whether a majority of the nodes votes.
 func (d *demo) quorumLineLocked() display.Line {
 	voting := d.votingNodesLocked()
-	majority := quorum.Majority(len(d.nodes))
+	majority := quorum.Majority(d.fleetSize)
 	answer := display.Green.Sprintf("yes")
 	if voting < majority {
 		answer = display.Red.Sprintf("LOST")
 	}
+	scope := ""
+	if groupCount := len(d.nodes) / d.fleetSize; groupCount > 1 {
+		scope = fmt.Sprintf(", in the weakest of %d groups", groupCount)
+	}
 	return display.Line{
 		display.Dim.Sprintf("  quorum  "),
 		answer,
-		display.Normal.Sprintf("  %d of %d vote, %d needed", voting, len(d.nodes), majority),
+		display.Normal.Sprintf("  %d of %d vote, %d needed%s", voting, d.fleetSize, majority, scope),
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
+	"github.com/quorumlock/redlock/groups"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/redlock"
 )
@@ -25,16 +26,16 @@ type leftoverCount struct {
 	keys int
 	// unansweringNodeCount is the number of nodes that did not answer.
 	unansweringNodeCount int
-	// fleetSize is the number of nodes that were asked.
-	fleetSize int
+	// askedNodeCount is the number of nodes that were asked: those of the groups that have one of the names.
+	askedNodeCount int
 }
 
 // awaitNoLeftovers waits until all nodes report that they have no lock key whose value ends in runTag. It gives up
 // after the timeout, and then reports what remains.
-func awaitNoLeftovers(locker *redlock.Locker, runTag string, timeout time.Duration) leftoverReport {
+func awaitNoLeftovers(lockers *groups.Groups, runTag string, timeout time.Duration) leftoverReport {
 	began := time.Now()
 	for {
-		found := countLeftovers(locker, runTag)
+		found := countLeftovers(lockers, runTag)
 		elapsed := time.Since(began)
 		if found.keys == 0 && found.unansweringNodeCount == 0 || elapsed >= timeout {
 			return found.report(elapsed)
@@ -49,12 +50,12 @@ func (c leftoverCount) report(elapsed time.Duration) leftoverReport {
 	switch {
 	case c.unansweringNodeCount == 0 && c.keys == 0:
 		return leftoverReport{
-			styledKeyCount: formatViolationCount(0), explanation: fmt.Sprintf("on all %d nodes, %s", c.fleetSize, when),
+			styledKeyCount: formatViolationCount(0), explanation: fmt.Sprintf("on all %d nodes, %s", c.askedNodeCount, when),
 		}
 	case c.unansweringNodeCount == 0:
 		return leftoverReport{
 			styledKeyCount: formatViolationCount(c.keys),
-			explanation:    fmt.Sprintf("on %d nodes, still %s", c.fleetSize, when),
+			explanation:    fmt.Sprintf("on %d nodes, still %s", c.askedNodeCount, when),
 		}
 	}
 	figure := display.Red.Sprintf("unknown")
@@ -63,42 +64,45 @@ func (c leftoverCount) report(elapsed time.Duration) leftoverReport {
 	}
 	return leftoverReport{
 		styledKeyCount: figure,
-		explanation:    fmt.Sprintf("%d of %d nodes not seen, %s", c.unansweringNodeCount, c.fleetSize, when),
+		explanation:    fmt.Sprintf("%d of %d nodes not seen, %s", c.unansweringNodeCount, c.askedNodeCount, when),
 	}
 }
 
 // countLeftovers inspects all names of the demo on all nodes, and counts the keys that carry runTag.
-func countLeftovers(locker *redlock.Locker, runTag string) leftoverCount {
+func countLeftovers(lockers *groups.Groups, runTag string) leftoverCount {
 	var found leftoverCount
-	silent := map[int]bool{}
+	asked := map[string]bool{}
+	silent := map[string]bool{}
 	isOfOtherRun := func(value string) bool { return !strings.HasSuffix(value, runTag) }
-	for _, state := range inspectAllNames(locker) {
-		found.fleetSize = len(state.Nodes)
+	for _, state := range inspectAllNames(lockers) {
 		// A node's reply says only that the key has readers, not which run they belong to. Such a key is counted
 		// only if no reader of another run was found.
 		readersAreOurs := !slices.ContainsFunc(state.Readers, isOfOtherRun)
-		for i, reply := range state.Nodes {
+		for _, reply := range state.Nodes {
+			asked[reply.Node] = true
 			if reply.Err != nil {
-				silent[i] = true
+				silent[reply.Node] = true
 			} else if !isOfOtherRun(reply.Value) || protocol.IsReadersMarker(reply.Value) && readersAreOurs {
 				found.keys++
 			}
 		}
 	}
+	found.askedNodeCount = len(asked)
 	found.unansweringNodeCount = len(silent)
 	return found
 }
 
 // inspectAllNames inspects all locks and all permits of the demo concurrently.
-func inspectAllNames(locker *redlock.Locker) []redlock.State {
+func inspectAllNames(lockers *groups.Groups) []redlock.State {
 	names := append(slices.Clip(displayedNames), sharedName)
 	states := make([]redlock.State, len(names))
 	var wg sync.WaitGroup
 	for i, name := range names {
-		wg.Go(func() { states[i], _ = locker.Inspect(context.Background(), name) })
+		wg.Go(func() { states[i], _ = lockers.For(name).Inspect(context.Background(), name) })
 	}
 	var slots []redlock.State
-	wg.Go(func() { slots, _ = locker.Semaphore(semaphoreName, semaphorePermits).Inspect(context.Background()) })
+	semaphore := lockers.For(semaphoreName).Semaphore(semaphoreName, semaphorePermits)
+	wg.Go(func() { slots, _ = semaphore.Inspect(context.Background()) })
 	wg.Wait()
 	return append(states, slots...)
 }

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
+	"github.com/quorumlock/redlock/groups"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -13,9 +14,10 @@ func TestLeftovers(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
 	fleet := redlocktest.New(t, 3)
-	locker, err := redlock.Open(fleet.URLs(), redlock.WithTTL(clitest.SlowTTL), redlock.WithNodeTimeout(clitest.SlowTimeout))
+	lockers, err := groups.Open(fleet.URLs(), redlock.WithTTL(clitest.SlowTTL), redlock.WithNodeTimeout(clitest.SlowTimeout))
 	clitest.Must(t, err)
-	defer locker.Close()
+	defer lockers.Close()
+	locker := lockers.Lockers()[0]
 	clitest.Must(t, locker.Bootstrap(ctx))
 	// copies counts the keys that match a pattern, on all nodes together.
 	copies := func(pattern string) (count int) {
@@ -26,7 +28,7 @@ func TestLeftovers(t *testing.T) {
 	}
 	want := func(runTag, pattern string) {
 		t.Helper()
-		report := awaitNoLeftovers(locker, runTag, 0)
+		report := awaitNoLeftovers(lockers, runTag, 0)
 		clitest.WantAll(t, report.styledKeyCount.Text+" "+report.explanation, pattern)
 	}
 

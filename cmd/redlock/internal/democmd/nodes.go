@@ -12,6 +12,8 @@ import (
 	"github.com/quorumlock/redlock/chaos/workload"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
+	"github.com/quorumlock/redlock/groups"
+	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/quorum"
 	"github.com/quorumlock/redlock/redlock"
 )
@@ -74,15 +76,20 @@ type nodeStatus struct {
 	quarantineBegan bool
 }
 
-// votingNodesLocked returns the number of nodes that can vote, as far as the demo knows.
+// votingNodesLocked returns the number of nodes that can vote, as far as the demo knows. Of several groups it counts
+// the one with the fewest.
 func (d *demo) votingNodesLocked() int {
-	voting := 0
-	for _, n := range d.nodes {
-		if n.condition.votes {
-			voting++
+	fewest := d.fleetSize
+	for fleet := range slices.Chunk(d.nodes, d.fleetSize) {
+		voting := 0
+		for _, n := range fleet {
+			if n.condition.votes {
+				voting++
+			}
 		}
+		fewest = min(fewest, voting)
 	}
-	return voting
+	return fewest
 }
 
 // setConditionLocked changes the condition of the node with index i, and logs the cause. It also logs
@@ -93,12 +100,12 @@ func (d *demo) setConditionLocked(i int, condition nodeCondition, cause display.
 	}
 	d.logfLocked(cause.Style, "node %d: %s", i+1, cause.Text)
 	voting := d.votingNodesLocked()
-	majority := quorum.Majority(len(d.nodes))
+	majority := quorum.Majority(d.fleetSize)
 	switch {
 	case voting < majority && !d.quorumLost:
-		d.logfLocked(display.Red, "quorum lost: %d of %d nodes vote, %d needed", voting, len(d.nodes), majority)
+		d.logfLocked(display.Red, "quorum lost: %d of %d nodes vote, %d needed", voting, d.fleetSize, majority)
 	case voting >= majority && d.quorumLost:
-		d.logfLocked(display.Green, "quorum back: %d of %d nodes vote", voting, len(d.nodes))
+		d.logfLocked(display.Green, "quorum back: %d of %d nodes vote", voting, d.fleetSize)
 	}
 	d.quorumLost = voting < majority
 }
@@ -207,12 +214,23 @@ func (d *demo) logUserNodeQuarantineLocked(e redlock.Event) {
 	}
 }
 
+// inspectEachGroup returns the reply of each node of each group to a request that changes nothing.
+func inspectEachGroup(ctx context.Context, lockers *groups.Groups) [][]redlock.NodeState {
+	var repliesByGroup [][]redlock.NodeState
+	for _, locker := range lockers.Lockers() {
+		// Only a probe name is accepted by the Locker of every group. Each reply has its own error.
+		state, _ := locker.Inspect(ctx, keyspace.ProbeName("demo"))
+		repliesByGroup = append(repliesByGroup, state.Nodes)
+	}
+	return repliesByGroup
+}
+
 // monitorUserNodes checks once a second whether each of the user's nodes answers, until ctx ends.
-func (d *demo) monitorUserNodes(ctx context.Context, locker *redlock.Locker) {
+func (d *demo) monitorUserNodes(ctx context.Context, lockers *groups.Groups) {
 	for ctx.Err() == nil {
-		state, _ := locker.Inspect(ctx, exclusiveNames[0])
+		replies := slices.Concat(inspectEachGroup(ctx, lockers)...)
 		d.mu.Lock()
-		for i, reply := range state.Nodes {
+		for i, reply := range replies {
 			switch {
 			case reply.Err == nil && d.nodes[i].condition != conditionUp:
 				d.setConditionLocked(i, conditionUp, display.Green.Sprintf("up"))

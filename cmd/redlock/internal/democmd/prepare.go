@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
+	"github.com/quorumlock/redlock/groups"
 	"github.com/quorumlock/redlock/internal/load"
 	"github.com/quorumlock/redlock/redlock"
 )
@@ -24,8 +25,8 @@ const (
 	timeoutSafetyFactor = 8
 )
 
-// openLocker returns a Locker for the nodes of the demo, with the given node timeout.
-func (d *demo) openLocker(nodeTimeout time.Duration, opts ...redlock.Option) (*redlock.Locker, error) {
+// openLockers returns a Locker for each group of the demo's nodes, with the given node timeout.
+func (d *demo) openLockers(nodeTimeout time.Duration, opts ...redlock.Option) (*groups.Groups, error) {
 	maxTTL := max(d.MaxTTL, d.TTL)
 	minQuarantine := connect.DefaultMaxTTL
 	if d.nodesRunInProcess {
@@ -45,27 +46,27 @@ func (d *demo) maxNodeTimeout() time.Duration { return d.TTL * 2 / 5 }
 // prepareNodes makes sure that the nodes are ready to grant locks, and measures how fast they are. If it has to
 // wait for their quarantine to end, it says so on stderr.
 func (d *demo) prepareNodes(ctx context.Context, stderr io.Writer) error {
-	locker, err := d.openLocker(d.maxNodeTimeout())
+	lockers, err := d.openLockers(d.maxNodeTimeout())
 	if err != nil {
 		return err
 	}
-	defer locker.Close()
+	defer lockers.Close()
 	if d.nodesRunInProcess {
-		d.bootstrap(ctx, locker)
-	} else if err := d.connectFlags().AwaitQuarantine(ctx, locker, "", stderr); err != nil {
+		d.bootstrap(ctx, lockers)
+	} else if err := d.connectFlags().AwaitQuarantine(ctx, lockers, "", stderr); err != nil {
 		return err
 	}
-	d.adaptTimeoutsToMachineSpeed(ctx, locker)
+	d.adaptTimeoutsToMachineSpeed(ctx, lockers)
 	return nil
 }
 
 // bootstrap lets the embedded nodes grant locks at once, without the quarantine of a new node. This is safe
 // because the demo has just started them, so nobody holds a lock there.
-func (d *demo) bootstrap(ctx context.Context, locker *redlock.Locker) {
-	err := locker.Bootstrap(ctx)
+func (d *demo) bootstrap(ctx context.Context, lockers *groups.Groups) {
+	err := lockers.Bootstrap(ctx)
 	// On a busy machine the nodes may need longer than a node timeout to start answering.
 	for retries := 0; retries < 2 && errors.Is(err, redlock.ErrNoQuorum); retries++ {
-		err = locker.Bootstrap(ctx)
+		err = lockers.Bootstrap(ctx)
 	}
 	if err != nil {
 		d.logf(display.Yellow, "no Bootstrap, so nodes that are new vote after a quarantine: %s", d.errorText(err))
@@ -75,13 +76,14 @@ func (d *demo) bootstrap(ctx context.Context, locker *redlock.Locker) {
 // adaptTimeoutsToMachineSpeed adapts the demo to the speed of the machine, so that a busy machine does not look like a
 // fault. It measures the slowest acquisition under as many callers as there will be workers. From that it sets the node
 // timeout, how long workers wait, and how long they rest.
-func (d *demo) adaptTimeoutsToMachineSpeed(ctx context.Context, locker *redlock.Locker) {
+func (d *demo) adaptTimeoutsToMachineSpeed(ctx context.Context, lockers *groups.Groups) {
 	slowestByCaller := make([]time.Duration, d.Workers+len(extraWorkerRoles))
 	// Errors are ignored here. A node that does not vote yet will do so later, and checkMajorityHasNoPermanentFault
 	// reports faults that last.
 	_, _ = load.Run(len(slowestByCaller), calibrationTime, func(caller int) (time.Duration, error) {
+		name := "fit-" + strconv.Itoa(caller)
 		began := time.Now()
-		lock, err := locker.TryLock(ctx, "fit-"+strconv.Itoa(caller))
+		lock, err := lockers.For(name).TryLock(ctx, name)
 		slowestByCaller[caller] = max(slowestByCaller[caller], time.Since(began))
 		if err == nil {
 			_ = lock.Unlock(ctx)
@@ -104,10 +106,10 @@ func (d *demo) adaptTimeoutsToMachineSpeed(ctx context.Context, locker *redlock.
 
 // checkMajorityHasNoPermanentFault returns an error if a majority of the nodes has a fault that waiting cannot cure.
 // Lock fails at once in that case, whereas it waits through all other faults.
-func (d *demo) checkMajorityHasNoPermanentFault(ctx context.Context, locker *redlock.Locker) error {
+func (d *demo) checkMajorityHasNoPermanentFault(ctx context.Context, lockers *groups.Groups) error {
 	ctx, cancel := context.WithTimeout(ctx, d.lockWaitTimeout)
 	defer cancel()
-	lock, err := locker.Lock(ctx, longHoldName)
+	lock, err := lockers.For(longHoldName).Lock(ctx, longHoldName)
 	switch {
 	case err == nil:
 		_ = lock.Unlock(ctx)

@@ -33,7 +33,7 @@ func (d *demo) recordAcquired(h lockAttempt) (timesAcquired int) {
 		if status := d.statusByName[name]; status != nil {
 			status.acquisitions++
 			status.lastWorker = h.Client
-			status.lastToken = h.Token
+			status.lastToken = h.tokenOf(name)
 			status.expectedExpiryByWorker[h.Client] = h.Until
 			timesAcquired = status.acquisitions
 		}
@@ -99,6 +99,7 @@ func (d *demo) recordHoldEnded(h lockAttempt) {
 	for _, name := range h.names {
 		record := h.Record
 		record.Name = name
+		record.Token = h.tokenOf(name)
 		d.overlapChecker.Add(record)
 		d.tokenChecker.Add(record)
 	}

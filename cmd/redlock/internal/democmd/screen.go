@@ -95,7 +95,7 @@ func (d *demo) newPlainLogRenderer() func() string {
 			d.logfLocked(display.Normal, "acquired %d (+%d)  overlaps %d  tokens %s  waiting %d  gave up %d  "+
 				"renewed %d  lost %d  shared %d  voting %d/%d",
 				acquired, acquired-acquiredBefore, d.overlaps, d.tokenVerdict().Text, d.waiting, d.failedAttempts(),
-				d.renewedHolds, d.lostLocks, d.sharedAcquisitions(), d.votingNodesLocked(), len(d.nodes))
+				d.renewedHolds, d.lostLocks, d.sharedAcquisitions(), d.votingNodesLocked(), d.fleetSize)
 			lastTotalsSecond = second
 			acquiredBefore = acquired
 		}
@@ -117,7 +117,7 @@ func (d *demo) describeSetup() display.Span {
 		return display.Normal.Sprintf("%d embedded nodes, %s; seed %d", embeddedNodeCount, workers, d.seed)
 	}
 	return display.Normal.Sprintf("nodes of yours: %d, %s; no faults injected, keys %s*",
-		len(d.Nodes), workers, d.connectFlags().Keys().Key(""))
+		len(d.connectFlags().AllNodes()), workers, d.connectFlags().Keys().Key(""))
 }
 
 // line returns the event with its timestamp.

@@ -12,6 +12,8 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 	"github.com/quorumlock/redlock/chaos/workload"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
+	"github.com/quorumlock/redlock/groups"
+	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -81,7 +83,12 @@ type lockAttempt struct {
 	history.Record
 	role  role
 	names []string
+	// tokenByName is set for several names, whose tokens differ if they are in different groups.
+	tokenByName map[string]uint64
 }
+
+// tokenOf returns the fencing token for one of the names.
+func (h lockAttempt) tokenOf(name string) uint64 { return cmp.Or(h.tokenByName[name], h.Token) }
 
 // String returns the names of the hold, for the event log.
 func (h lockAttempt) String() string { return strings.Join(h.names, " and ") }
@@ -94,19 +101,34 @@ type acquireFunc func(context.Context, lockAttempt) (workload.Held, error)
 type forceUnlockFunc func(ctx context.Context, name string) error
 
 // newAcquireFunc returns the function with which workers take locks. That function spreads the workers over the
-// Lockers, and attaches runTag to each lock with redlock.Meta. It calls the library through the same adapter as
-// the chaos suite.
-func (d *demo) newAcquireFunc(lockers [lockerCount]*redlock.Locker, runTag string) acquireFunc {
+// Lockers, and attaches runTag to each lock with redlock.Meta. For a single name it calls the library through the
+// same adapter as the chaos suite.
+func (d *demo) newAcquireFunc(lockers [lockerCount]*groups.Groups, runTag string) acquireFunc {
 	return func(ctx context.Context, h lockAttempt) (workload.Held, error) {
-		adapter := workload.Redlock{
-			Locker:  lockers[h.Client%lockerCount],
-			Options: []redlock.LockOption{redlock.Meta(runTag)},
-		}
+		ofWorker := lockers[h.Client%lockerCount]
+		opts := []redlock.LockOption{redlock.Meta(runTag)}
 		if h.role != roleLongHolder {
-			adapter.Options = append(adapter.Options, redlock.Wait(d.lockWaitTimeout))
+			opts = append(opts, redlock.Wait(d.lockWaitTimeout))
 		}
-		return adapter.Lock(ctx, h.names[0], workload.How{Mode: h.Mode, Permits: h.Permits, With: h.names[1:]})
+		if len(h.names) > 1 {
+			return ofWorker.Set(h.names...).Lock(ctx, opts...)
+		}
+		adapter := workload.Redlock{Locker: ofWorker.For(h.names[0]), Options: opts}
+		return adapter.Lock(ctx, h.names[0], workload.How{Mode: h.Mode, Permits: h.Permits})
 	}
+}
+
+// tokensOfSet returns the token of each name of a set, or nil for any other lock.
+func tokensOfSet(held workload.Held) map[string]uint64 {
+	set, isSet := held.(*multilock.Lock)
+	if !isSet {
+		return nil
+	}
+	tokenByName := map[string]uint64{}
+	for _, lock := range set.Locks() {
+		tokenByName[lock.Name()] = lock.Token()
+	}
+	return tokenByName
 }
 
 // worker is one goroutine that takes locks again and again.
@@ -197,6 +219,7 @@ func (w worker) holdOnce(ctx context.Context) {
 		return
 	}
 	h.Token = lock.Token()
+	h.tokenByName = tokensOfSet(lock)
 	h.Until = lock.Until().Sub(w.start)
 	lockOrRunEnded, cancel := context.WithCancel(lock.Context())
 	defer cancel()

@@ -59,8 +59,14 @@ func aheadOrBehind(offset time.Duration) string {
 // checkFleetSize warns about fewer than three nodes, which tolerate no failure. It also warns about an even number
 // of nodes, which tolerates no more failures than one node fewer.
 func (r *fleetReport) checkFleetSize() {
-	size := len(r.Nodes)
+	first := r.Nodes[0]
+	size := first.layout.N
 	switch {
+	case size == 1 && first.isClusterMemberListedAlone():
+		// More URLs would not help. The node's own finding says what does.
+	case size == 1 && first.Voter != nil:
+		r.addFleetFinding(warning, "with ?voters=1 the one voter may not fail: each restart, failover or move stops "+
+			"its locks for a quarantine, and may lose those that are held. Use three voters, on three masters")
 	case size < 3:
 		r.addFleetFinding(warning, "%d of %d nodes must vote: none may fail. Use three or five", quorum.Majority(size), size)
 	case size%2 == 0:
@@ -69,20 +75,29 @@ func (r *fleetReport) checkFleetSize() {
 	}
 }
 
-// checkSharedHosts reports nodes that run on the same remote host, and would therefore fail together.
-func (r *fleetReport) checkSharedHosts() {
-	nodesByHost := map[string]int{}
-	for _, n := range r.Nodes {
-		if host, _, err := net.SplitHostPort(n.Addr); err == nil && !isLocal(n.Addr) {
-			nodesByHost[host]++
+// checkSharedHosts reports nodes of a fleet whose servers run on the same remote host, and would therefore fail
+// together. Voters on one server are left to checkSharedMasters.
+func (r *fleetReport) checkSharedHosts(fleet []*nodeReport) {
+	for _, n := range fleet {
+		host := remoteHostOf(n)
+		sharesHost := func(other *nodeReport) bool {
+			sharesMaster := n.Voter != nil && other.serverAddr() == n.serverAddr()
+			return other != n && remoteHostOf(other) == host && !sharesMaster
 		}
-	}
-	for _, n := range r.Nodes {
-		if host, _, _ := net.SplitHostPort(n.Addr); nodesByHost[host] > 1 {
+		if host != "" && slices.ContainsFunc(fleet, sharesHost) {
 			r.addFinding(warning, n,
 				"several nodes are on the host %s, and fail together with it: use a machine for each", host)
 		}
 	}
+}
+
+// remoteHostOf returns the host of a node's server, or "" if that is this machine or unknown.
+func remoteHostOf(n *nodeReport) string {
+	if isLocal(n.serverAddr()) {
+		return ""
+	}
+	host, _, _ := net.SplitHostPort(n.serverAddr())
+	return host
 }
 
 // isLocal reports whether an address is on this machine: a loopback address, or the path of a Unix socket.

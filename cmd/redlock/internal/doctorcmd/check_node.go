@@ -7,13 +7,18 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
+	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/node"
 )
 
 // checkNode adds the findings about the node with index i, and sets the node's state.
 func (r *fleetReport) checkNode(i int) {
 	n := r.Nodes[i]
+	if n.Voter != nil {
+		r.checkCluster(n)
+	}
 	if !n.Reachable {
 		r.checkConnectError(n)
 		return
@@ -27,6 +32,9 @@ func (r *fleetReport) checkNode(i int) {
 	r.checkNetwork(n)
 	r.checkPersistence(n)
 	r.checkExpectedMaxTTL(n)
+	if n.isClusterMemberListedAlone() || n.Voter != nil && !r.checkVoter(n) {
+		return // The epoch may be on another server, so its absence says nothing.
+	}
 	state := r.checkEpoch(n)
 	if n.State != stateUnusable {
 		n.State = state
@@ -46,6 +54,10 @@ func (r *fleetReport) checkConnectError(n *nodeReport) {
 	if errors.Is(n.connectErr, node.ErrConfig) || errors.As(n.connectErr, new(node.ServerError)) {
 		n.State = stateUnusable // The server did answer, but with an error.
 	}
+	if n.Voter != nil && n.State == stateUnreachable && n.Voter.isAnnounced {
+		r.checkUnreachableMaster(n)
+		return
+	}
 	if n.behindSentinel && errors.Is(n.connectErr, node.ErrTimeout) {
 		// The time may run out before the dial has said which server it was waiting for.
 		r.addFinding(problem, n, "%v (check the Sentinels, and the master that they name)", n.connectErr)
@@ -54,14 +66,19 @@ func (r *fleetReport) checkConnectError(n *nodeReport) {
 	r.addFinding(problem, n, "%v", n.connectErr)
 }
 
-// checkReplication reports a node that is not a stand-alone master.
+// checkReplication reports a node that is not a master, or whose URL does not say that it may fail over.
 func (r *fleetReport) checkReplication(n *nodeReport) {
 	switch {
+	case n.Voter != nil:
+		// The masters of a cluster should have replicas. The quarantine of a voter allows for their promotion.
 	case n.Role != "" && n.Role != "master":
 		r.markUnusable(n, "is a replica: list its master instead")
-	case n.Mode == "cluster":
-		r.markUnusable(n, "is part of a Redis Cluster: use masters that are not clustered, "+
-			"or, in a program, one ClusterClient for the whole cluster as one node")
+	case n.isClusterMemberListedAlone():
+		scheme := "redis+cluster"
+		if n.TLS {
+			scheme = "rediss+cluster"
+		}
+		r.markUnusable(n, "is part of a Redis Cluster: give one URL for the whole cluster, as in %s://%s", scheme, n.Addr)
 	case n.Replicas > 0 && !n.behindSentinel:
 		r.addFinding(warning, n, "has a replica: if it is promoted under this address, "+
 			"the new master may not know the last locks. "+
@@ -72,7 +89,9 @@ func (r *fleetReport) checkReplication(n *nodeReport) {
 // checkDuplicate reports a node that is the same server as one of the nodes listed before it.
 func (r *fleetReport) checkDuplicate(n *nodeReport, earlier []*nodeReport) {
 	for _, other := range earlier {
-		if n.RunID != "" && other.RunID == n.RunID {
+		// Voters on one master have separate keys, and so have groups in different databases.
+		keysAreSeparate := n.space != other.space || n.layout.Group != other.layout.Group && n.db != other.db
+		if n.RunID != "" && other.RunID == n.RunID && !keysAreSeparate {
 			n.makesNewLockerFail = true
 			r.markUnusable(n, "is the same server as %s (run_id %s): list every master once, or its vote counts twice",
 				other.Addr, n.RunID)
@@ -99,21 +118,30 @@ func (r *fleetReport) checkVersion(n *nodeReport) {
 
 // checkPermissions reports missing permissions, and the other errors of the commands that were probed.
 func (r *fleetReport) checkPermissions(n *nodeReport) {
-	if n.keyAccessDenied {
+	switch {
+	case n.keyAccessDenied && n.Voter != nil:
+		r.markUnusable(n, "the user %s may not use the keys of voters: ACL SETUSER … ~%s ~%s on every server "+
+			"(if it may lock some names only, give what these begin with as --prefix)",
+			n.User, voterPattern(r.namespace, keyspace.LibraryPattern), voterPattern(r.namespace, keyspace.Space{Prefix: r.keyPrefix}.Pattern("")))
+	case n.keyAccessDenied:
 		r.markUnusable(n, "the user %s may not use the keys of locks, or %s: "+
 			"grant ~%[2]s and the names (and give what these begin with as --prefix)", n.User, r.namespace.Pattern())
+	}
+	where := ""
+	if n.Voter != nil {
+		where = " on every server" // A cluster does not copy its users from one server to another.
 	}
 	required, forWakeUps := n.splitMissingPermissions()
 	if n.usesWitness() {
 		required = append(required, n.missingWitnessPermissions...)
 	}
 	if len(required) > 0 {
-		r.markUnusable(n, "the user %s has no permission for commands that locks need: ACL SETUSER … %s",
-			n.User, strings.Join(required, " "))
+		r.markUnusable(n, "the user %s has no permission for commands that locks need: ACL SETUSER … %s%s",
+			n.User, strings.Join(required, " "), where)
 	}
 	if len(forWakeUps) > 0 {
-		r.addFinding(warning, n, "waiters poll: the user %s may not be told when a lock is free: ACL SETUSER … %s",
-			n.User, strings.Join(forWakeUps, " "))
+		r.addFinding(warning, n, "waiters poll: the user %s may not be told when a lock is free: ACL SETUSER … %s%s",
+			n.User, strings.Join(forWakeUps, " "), where)
 	}
 	for _, err := range n.commandErrs {
 		r.markUnusable(n, "%v", err)
@@ -129,8 +157,12 @@ func (r *fleetReport) checkNetwork(n *nodeReport) {
 		r.addFinding(warning, n, "takes more than half of the node timeout of %v to answer: "+
 			"raise the timeout (or the TTL) on all clients", r.nodeTimeout)
 	}
-	if n.hasPassword && !n.TLS && n.network != "unix" && !isLocal(n.Addr) {
-		r.addFinding(warning, n, "the password crosses the network in the clear: use rediss://")
+	if n.hasPassword && !n.TLS && n.network != "unix" && !isLocal(n.serverAddr()) {
+		scheme := "rediss"
+		if n.Voter != nil && n.Voter.isAnnounced {
+			scheme = "rediss+cluster"
+		}
+		r.addFinding(warning, n, "the password crosses the network in the clear: use %s://", scheme)
 	}
 }
 
@@ -172,7 +204,7 @@ func (r *fleetReport) checkExpectedMaxTTL(n *nodeReport) {
 func (r *fleetReport) checkEpoch(n *nodeReport) nodeState {
 	epoch := n.Epoch
 	if epoch == nil {
-		if slices.ContainsFunc(r.Nodes, func(other *nodeReport) bool { return other.Epoch != nil }) {
+		if slices.ContainsFunc(r.fleetOf(n), func(other *nodeReport) bool { return other.Epoch != nil }) {
 			r.addFinding(warning, n, "is empty, and the others are in use: it is new, or lost its data. "+
 				"Its quarantine begins with the next lock")
 		}
@@ -181,11 +213,19 @@ func (r *fleetReport) checkEpoch(n *nodeReport) nodeState {
 	nextQuarantine := time.Duration(r.RestartQuarantine)
 	left := display.Duration(time.Duration(epoch.QuarantineLeft))
 	switch {
-	case epoch.FleetSize != len(r.Nodes):
+	case epoch.layout != n.layout && (n.Voter != nil || n.layout.Groups > 1 || epoch.layout.Groups > 1):
+		n.makesNewLockerFail = true
+		r.addFinding(problem, n, "%s", connect.DescribeMismatch(epoch.layout, n.layout, n.space))
+		return stateUnusable
+	case epoch.FleetSize != n.layout.N:
 		n.makesNewLockerFail = true
 		r.addFinding(problem, n, "other clients use it as one of %d nodes, and %d are given: all must list the same ones",
-			epoch.FleetSize, len(r.Nodes))
+			epoch.FleetSize, n.layout.N)
 		return stateUnusable
+	case !epoch.Current && n.Voter != nil:
+		r.addFinding(warning, n, "has failed over, moved or restarted since it was last used: "+
+			"its quarantine of %v begins with the next lock", nextQuarantine)
+		return stateRestarted
 	case !epoch.Current:
 		r.addFinding(warning, n, "has restarted, or lost its data, since it was last used: "+
 			"its quarantine of %v begins with the next lock", nextQuarantine)
@@ -197,6 +237,10 @@ func (r *fleetReport) checkEpoch(n *nodeReport) nodeState {
 	case epoch.QuarantineLeft > 0 && epoch.quarantinedForEviction:
 		r.addFinding(warning, n, "in quarantine, and votes in %s unless it evicts again: "+
 			"it has evicted keys, or got an eviction policy, and may have forgotten locks", left)
+		return stateQuarantined
+	case epoch.QuarantineLeft > 0 && n.Voter != nil:
+		r.addFinding(warning, n, "in quarantine, and votes in %s: "+
+			"it is new, or has failed over, moved or restarted, and may have forgotten locks", left)
 		return stateQuarantined
 	case epoch.QuarantineLeft > 0:
 		r.addFinding(warning, n, "in quarantine, and votes in %s: "+

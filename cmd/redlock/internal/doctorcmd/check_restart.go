@@ -19,15 +19,15 @@ const maxDelayToVoteAfterQuarantine = 2 * time.Second
 func (r *fleetReport) computeRestartQuarantine() {
 	isVoting := func(n *nodeReport) bool { return n.Epoch != nil && n.Epoch.Current && n.Epoch.CaughtUp }
 	anyVoting := slices.ContainsFunc(r.Nodes, isVoting)
-	var extraSentinelQuarantine time.Duration
+	failoverLag := r.longestClusterLag()
 	for _, n := range r.Nodes {
 		if n.Epoch == nil || anyVoting && !isVoting(n) {
 			continue
 		}
 		r.MaxTTL = max(r.MaxTTL, n.Epoch.MaxTTL)
 		r.longestTTL = max(r.longestTTL, time.Duration(n.Epoch.MaxTTL), n.Epoch.longestTTLFromBeforeLowering)
-		extraSentinelQuarantine = max(extraSentinelQuarantine, n.Epoch.extraSentinelQuarantine)
-		r.RestartQuarantine = display.Millis(max(r.longestTTL, connect.DefaultMaxTTL) + extraSentinelQuarantine)
+		failoverLag = max(failoverLag, n.Epoch.failoverLag)
+		r.RestartQuarantine = display.Millis(max(r.longestTTL, connect.DefaultMaxTTL) + failoverLag)
 	}
 	// A node's own record may state a shorter quarantine than the other nodes require. The longer one applies.
 	for _, n := range r.Nodes {
@@ -43,12 +43,15 @@ func (r *fleetReport) computeRestartQuarantine() {
 func (r *fleetReport) addNoteOnRestartQuarantine() {
 	maxTTL := time.Duration(r.MaxTTL)
 	quarantine := time.Duration(r.RestartQuarantine)
-	const length = "MaxTTL is %v, and a node that restarts now sits out %v"
+	length := "MaxTTL is %v, and a node that restarts now sits out %v"
+	if r.hasVoters() {
+		length = "MaxTTL is %v, and a voter that fails over, moves or restarts now sits out %v"
+	}
 	switch {
 	case r.longestTTL > max(maxTTL, connect.DefaultMaxTTL):
 		r.addFleetFinding(note, length+": locks from before MaxTTL was lowered may be that long. "+
-			"This ends when they must be over. If you are sure that there are none, run redis-cli del %s on every node",
-			maxTTL, quarantine, r.namespace.Qualify(keyspace.TTLs))
+			"This ends when they must be over. If you are sure that there are none, %s",
+			maxTTL, quarantine, r.adviseDeletingTTLs())
 	case maxTTL > connect.DefaultMaxTTL:
 		r.addFleetFinding(note, length+". If that is too long, give all clients shorter TTLs and run, for instance, "+
 			"%s --max-ttl %v", maxTTL, quarantine, r.initCommand(), connect.DefaultMaxTTL)
@@ -60,20 +63,29 @@ func (r *fleetReport) addNoteOnRestartQuarantine() {
 	}
 }
 
+// adviseDeletingTTLs says how to make the nodes forget the longer TTLs that were once in use.
+func (r *fleetReport) adviseDeletingTTLs() string {
+	if r.hasVoters() {
+		return "delete the keys that match " + voterPattern(r.namespace, keyspace.TTLs) + " on every master"
+	}
+	return "run redis-cli del " + r.namespace.Qualify(keyspace.TTLs) + " on every node"
+}
+
 // checkSafeToRestart decides whether one more node may be restarted or replaced now, and adds a note that says so.
 func (r *fleetReport) checkSafeToRestart() {
 	maxTTL := time.Duration(r.MaxTTL)
-	voters := slices.DeleteFunc(slices.Clone(r.Nodes), func(n *nodeReport) bool { return n.State != stateVoting })
-	safe := len(voters) == len(r.Nodes)
+	voting := slices.DeleteFunc(slices.Clone(r.Nodes), func(n *nodeReport) bool { return n.State != stateVoting })
+	safe := len(voting) == len(r.Nodes)
 	// A node that has restarted lacks the locks that are currently held. Each holder writes its lock there again
 	// with its next renewal. Until then, the lock would be lost if one more node failed.
 	restoreTime := r.longestTTL/3 + maxDelayToVoteAfterQuarantine
-	for _, n := range voters {
+	for _, n := range voting {
 		epoch := n.Epoch
 		// A node can have missed locks only if other nodes were voting before it. If all nodes came back together,
 		// no lock was granted in the meantime.
-		returnedAfterOthers := slices.ContainsFunc(voters, func(other *nodeReport) bool {
-			return other.Epoch.timeSinceQuarantineEnded > epoch.timeSinceQuarantineEnded+maxDelayToVoteAfterQuarantine
+		returnedAfterOthers := slices.ContainsFunc(voting, func(other *nodeReport) bool {
+			return other.layout.Group == n.layout.Group &&
+				other.Epoch.timeSinceQuarantineEnded > epoch.timeSinceQuarantineEnded+maxDelayToVoteAfterQuarantine
 		})
 		switch {
 		case epoch.MaxTTL != r.MaxTTL:
@@ -89,10 +101,37 @@ func (r *fleetReport) checkSafeToRestart() {
 				"lacks the locks from before MaxTTL was lowered, and does not get them back: let their holders end first")
 		}
 	}
-	r.SafeToRestart = safe && !r.hasFinding(problem)
-	if r.SafeToRestart {
+	r.SafeToRestart = safe && !r.hasFinding(problem) && !r.masterIsIndispensable
+	switch {
+	case r.hasVoters():
+		r.addNoteOnNextMaster(restoreTime)
+	case r.SafeToRestart:
 		r.addFleetFinding(note, "the next node may be restarted or replaced now, if all clients list these nodes")
-	} else {
+	default:
 		r.addFleetFinding(note, "do not restart or replace another node yet")
+	}
+}
+
+// addNoteOnNextMaster says when the next master of a cluster may be restarted. restoreTime is how long held locks
+// need to come back to a node after its quarantine.
+func (r *fleetReport) addNoteOnNextMaster(restoreTime time.Duration) {
+	const notYet = "do not restart or fail over another master yet"
+	var longestLeft display.Millis
+	for _, n := range r.Nodes {
+		if n.State == stateQuarantined {
+			longestLeft = max(longestLeft, n.Epoch.QuarantineLeft)
+		}
+	}
+	onlyQuarantinesRemain := countNodes(r.Nodes, stateVoting, stateQuarantined) == len(r.Nodes) &&
+		!r.hasFinding(problem) && !r.masterIsIndispensable
+	switch {
+	case r.SafeToRestart:
+		r.addFleetFinding(note, "the next master may be restarted or failed over now, which takes the votes of all "+
+			"its voters. Ask again before each further one")
+	case onlyQuarantinesRemain && longestLeft > 0:
+		r.addFleetFinding(note, notYet+": ask again in %s, when all voters vote and have the held locks again",
+			display.Duration(time.Duration(longestLeft)+restoreTime))
+	default:
+		r.addFleetFinding(note, notYet)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
+	"github.com/quorumlock/redlock/internal/protocol"
 )
 
 // TestFindings plays testdata/findings.txt, whose first lines explain its only command.
@@ -66,6 +67,7 @@ func diagnoseMadeUpFleet(t *testing.T, size int, changes []string) (text string)
 
 // healthyNode returns the facts about a node that has no fault.
 func healthyNode(number, fleetSize int) *nodeReport {
+	layout := protocol.Layout{N: fleetSize, Groups: 1}
 	return &nodeReport{
 		Addr:           fmt.Sprintf("n%d:6379", number),
 		Reachable:      true,
@@ -78,8 +80,9 @@ func healthyNode(number, fleetSize int) *nodeReport {
 		EvictionPolicy: "noeviction",
 		RTT:            display.Millis(time.Millisecond),
 		ClockError:     display.Millis(2 * time.Millisecond),
-		Epoch:          &epochReport{MaxTTL: display.Millis(10 * time.Second), FleetSize: fleetSize, Current: true, CaughtUp: true},
+		Epoch:          &epochReport{MaxTTL: display.Millis(10 * time.Second), FleetSize: fleetSize, Current: true, CaughtUp: true, layout: layout},
 		Persistence:    persistenceReport{AOF: new(false), saveSettingKnown: true},
+		layout:         layout,
 		network:        "tcp",
 		clockMeasured:  true,
 	}

@@ -1,16 +1,16 @@
 // Package doctorcmd implements "redlock doctor", which reports whether each node is fit to vote on
 // locks, and whether a majority is.
 //
-// The work has two separate steps. First probeNode reads the facts about each node into a nodeReport.
+// The work has two separate steps. First probeNodes reads the facts about each node into a nodeReport.
 // It writes nothing, and does not even begin the quarantine of a restarted node. Then fleetReport.diagnose
 // derives findings, the state of each node and a verdict from those facts alone, without any I/O.
+//
+// A voter of a Redis Cluster is examined on the master that has its hash slot. probeClusters adds the facts about
+// the other servers of that cluster, since any of them may get the voter later.
 package doctorcmd
 
 import (
-	"cmp"
 	"time"
-
-	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
@@ -25,30 +25,21 @@ type Command struct {
 
 // Run examines the nodes, prints the report, and returns the exit status.
 func (c *Command) Run(streams cli.Streams) int {
-	// The Locker is opened only to validate the URLs. A Locker is used for that because its errors never reveal a
+	// The Lockers are opened only to validate the URLs. They are used for that because their errors never reveal a
 	// password.
-	locker, err := c.OpenUnguarded()
-	if locker != nil {
-		_ = locker.Close()
+	lockers, err := c.OpenUnguarded()
+	if lockers != nil {
+		_ = lockers.Close()
 	}
 	if cli.IsCommandLineError(err) {
 		return streams.Failf(cli.ExitUsage, "%v", err)
 	}
-	nodes, err := connect.AskAll(&c.Flags, connect.DiagnosticTimeout, func(client *redis.Client) *nodeReport {
-		return probeNode(client, c.Keys())
-	})
-	if err != nil {
-		return streams.Failf(cli.ExitUsage, "%v", err)
-	}
-	for i, n := range nodes {
-		n.witnessAllowed = c.Witness(i)
-		n.applyAddress(c.Address(i))
-	}
 	report := &fleetReport{
-		Nodes:          nodes,
+		Nodes:          probeNodes(c.AllNodes(), c.Keys(), c.TimeoutOr(connect.DiagnosticTimeout)),
+		keyPrefix:      c.Prefix,
 		namespace:      c.Keys().Namespace,
 		expectedMaxTTL: c.MaxTTL,
-		nodeTimeout:    cmp.Or(c.NodeTimeout, connect.LockTimeout),
+		nodeTimeout:    c.TimeoutOr(connect.LockTimeout),
 	}
 	report.diagnose()
 	c.WriteReport(streams.Stdout, report)

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/servercheck"
 )
 
@@ -15,6 +17,10 @@ type nodeReport struct {
 	Addr      string    `json:"node"`
 	State     nodeState `json:"state"`
 	Reachable bool      `json:"reachable"`
+	// Group is the group to which the node belongs. It is nil without ?groups=.
+	Group *int `json:"group,omitempty"`
+	// Voter is nil unless the node is a hash slot of a Redis Cluster. The fields below then describe its master.
+	Voter *voterReport `json:"voter,omitempty"`
 	// Server is "Redis" or "Valkey".
 	Server   string `json:"server,omitempty"`
 	Version  string `json:"version,omitempty"`
@@ -54,6 +60,12 @@ type nodeReport struct {
 
 	// network is "tcp", "tcp4", "tcp6" or "unix".
 	network string
+	// db is the number of the database in the node's URL.
+	db int
+	// layout is the node's place among the others, according to the URLs.
+	layout protocol.Layout
+	// space maps the keys of the fleet to those on the node.
+	space keyspace.NodeSpace
 	// hasPassword is true if the node's URL contains a password.
 	hasPassword bool
 	// behindSentinel is true if the node is whatever master its Sentinels name.
@@ -80,6 +92,17 @@ type nodeReport struct {
 	makesNewLockerFail bool
 }
 
+// serverAddr returns the address of the server that has the node, as far as it is known.
+func (n *nodeReport) serverAddr() string {
+	if n.Voter != nil {
+		return n.Voter.Master
+	}
+	return n.Addr
+}
+
+// isClusterMemberListedAlone reports whether the URL of a standalone master leads to a server of a Redis Cluster.
+func (n *nodeReport) isClusterMemberListedAlone() bool { return n.Mode == "cluster" && n.Voter == nil }
+
 // needsWitness reports whether the node's scripts may not call INFO, so that only the witness guard works there.
 func (n *nodeReport) needsWitness() bool {
 	return errors.Is(n.restartDetectionErr, servercheck.ErrNeedsWitness)
@@ -103,6 +126,8 @@ const (
 	stateNew nodeState = "new"
 	// stateRestarted means that the node may have lost keys, and its quarantine has not begun yet.
 	stateRestarted nodeState = "restarted"
+	// stateMoving means that the node is a voter whose hash slot is being moved to another master.
+	stateMoving nodeState = "moving"
 	// stateUnusable means that the node answers, but has a problem that keeps it from voting.
 	stateUnusable nodeState = "unusable"
 	// stateUnreachable means that the node does not answer.
@@ -121,12 +146,15 @@ type epochReport struct {
 	// fencing tokens have risen.
 	CaughtUp bool `json:"caught_up"`
 
+	// layout is the node's place among the others, according to its clients.
+	layout protocol.Layout
 	// identity is the identity of the data for which this record was written.
 	identity string
 	// longestTTLFromBeforeLowering is the longest TTL of any lock that may remain from before MaxTTL was lowered.
 	longestTTLFromBeforeLowering time.Duration
-	// extraSentinelQuarantine is the time by which a quarantine is longer for a node behind Sentinel.
-	extraSentinelQuarantine time.Duration
+	// failoverLag is the time by which a quarantine is longer for a node behind Sentinel or a voter, according to
+	// the client that has connected last.
+	failoverLag time.Duration
 	// quarantineLength is the length of the node's last quarantine, as far as the node knows it.
 	quarantineLength time.Duration
 	// timeSinceQuarantineEnded is the time since the node's last quarantine ended. It is negative during the

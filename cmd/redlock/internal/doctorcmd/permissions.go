@@ -9,8 +9,10 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/driver"
 	"github.com/quorumlock/redlock/internal/goredis"
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/servercheck"
 	"github.com/quorumlock/redlock/node"
@@ -20,16 +22,21 @@ import (
 // waiters have to poll.
 func isOnlyForWakeUps(permission string) bool {
 	isChannelRule := strings.HasPrefix(permission, "&")
-	return isChannelRule || permission == "+publish" || permission == "+subscribe"
+	return isChannelRule || slices.Contains([]string{"+publish", "+subscribe", "+spublish", "+ssubscribe"}, permission)
 }
 
 // probePermissions finds out whether the user may run every command that the library needs. Each command
 // is tried on a key that does not exist, and in a form that would write nothing even if the key existed.
-func (n *nodeReport) probePermissions(
-	ctx context.Context, client *redis.Client, conn *node.Redis, keys keyspace.Space,
-) {
-	lockKey := keys.Key("redlock-doctor-" + rand.Text())
-	libraryKey := keys.Namespace.Qualify(keyspace.DoctorKey(rand.Text()))
+func (n *nodeReport) probePermissions(ctx context.Context, client *redis.Client, keys keyspace.Space) {
+	fleetKey := keys.Key("redlock-doctor-" + rand.Text())
+	lockKey := n.space.ToNode(fleetKey)
+	libraryKey := n.space.Qualify(keyspace.DoctorKey(rand.Text()))
+	publishCommand, subscribeCommand := "publish", "subscribe"
+	subscribe := (*redis.PubSub).Subscribe
+	if n.usesShardedPubSub() {
+		publishCommand, subscribeCommand = "spublish", "ssubscribe"
+		subscribe = (*redis.PubSub).SSubscribe
+	}
 	pipe := client.Pipeline()
 	for _, command := range [][]any{
 		{"info", "replication"},
@@ -48,28 +55,33 @@ func (n *nodeReport) probePermissions(
 		{"zrem", libraryKey, "0"},
 		{"exists", libraryKey},
 		{"scan", 0, "MATCH", lockKey, "COUNT", 1},
-		{"publish", libraryKey, ""},
+		{publishCommand, libraryKey, ""},
 	} {
 		pipe.Do(ctx, command...)
 	}
 	results, _ := pipe.Exec(ctx)
 	for _, result := range results {
-		n.recordCommandError(result.Name(), result.Err(), keys.Namespace)
+		n.recordCommandError(result.Name(), result.Err())
 	}
 	subscription := client.Subscribe(ctx)
-	_ = subscription.Subscribe(ctx, libraryKey)
+	_ = subscribe(subscription, ctx, libraryKey)
 	_, err := subscription.Receive(ctx)
-	n.recordCommandError("subscribe", err, keys.Namespace)
+	n.recordCommandError(subscribeCommand, err)
 	_ = subscription.Close()
 
 	required, _ := n.splitMissingPermissions()
-	if len(required) > 0 || n.keyAccessDenied || n.Role != "master" {
+	if len(required) > 0 || n.keyAccessDenied || n.Role != "master" || n.Voter != nil && n.Voter.fault != nil {
 		return // The reason why this node cannot grant locks is known, and further errors would only repeat it.
 	}
-	n.probeScripts(ctx, conn, lockKey)
-	if conn.Target().Failover && n.restartDetectionErr == nil {
+	n.probeScripts(ctx, client, fleetKey)
+	if n.behindSentinel && n.restartDetectionErr == nil {
 		n.restartDetectionErr = checkFailoverLag(ctx, client)
 	}
+}
+
+// usesShardedPubSub reports whether the library wakes the node's waiters with SPUBLISH, which came with Redis 7.
+func (n *nodeReport) usesShardedPubSub() bool {
+	return n.Voter != nil && !strings.HasPrefix(n.Version, "6.")
 }
 
 // checkFailoverLag returns the error with which the restart guard refuses the settings of a master behind Sentinel.
@@ -84,7 +96,15 @@ func checkFailoverLag(ctx context.Context, client *redis.Client) error {
 
 // probeScripts runs a read-only script of the library in the same way as a Locker does. It also checks that the
 // library would be able to detect a restart of the node.
-func (n *nodeReport) probeScripts(ctx context.Context, conn *node.Redis, lockKey string) {
+func (n *nodeReport) probeScripts(ctx context.Context, client *redis.Client, lockKey string) {
+	options := node.Options{Timeout: client.Options().ReadTimeout}
+	var slot *driver.HashSlot
+	if n.Voter != nil {
+		slot = &n.Voter.listed
+		options.Namespace = string(n.space.Namespace) // The hash tag goes after it.
+	}
+	conn := node.NewClient(goredis.NewInSlot(client, slot, options.Timeout), options)
+	defer conn.Close()
 	replies := make(chan node.Reply, 1)
 	conn.Send(protocol.Inspect{Key: lockKey}.Request(), func(reply node.Reply) { replies <- reply })
 	if reply := <-replies; reply.Err != nil {
@@ -110,13 +130,18 @@ func (n *nodeReport) splitMissingPermissions() (required, forWakeUps []string) {
 
 // recordCommandError classifies the error of a probing command, and records it as a missing permission
 // or as another error. Errors that the probe provokes on purpose are ignored.
-func (n *nodeReport) recordCommandError(command string, err error, namespace keyspace.Namespace) {
+func (n *nodeReport) recordCommandError(command string, err error) {
 	if err == nil || errors.Is(err, redis.Nil) {
 		return
 	}
 	message := err.Error()
-	channelPermission := "&" + namespace.Pattern()
+	channelPermission := "&" + n.space.Namespace.Pattern()
+	if n.Voter != nil {
+		channelPermission = "&" + voterPattern(n.space.Namespace, "")
+	}
 	switch {
+	case n.Voter != nil && nodeerror.ForHashSlot(err) != err:
+		n.Voter.fault = nodeerror.ForHashSlot(err)
 	case strings.HasPrefix(message, "NOSCRIPT"):
 		// The probe calls EVALSHA with a hash that no script has.
 	case strings.HasPrefix(message, "READONLY") && n.Role != "master":

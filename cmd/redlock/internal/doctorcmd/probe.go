@@ -7,10 +7,12 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
 	"github.com/quorumlock/redlock/internal/address"
 	"github.com/quorumlock/redlock/internal/keyspace"
@@ -18,46 +20,94 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// probeNode reads all facts about one node, without changing anything on it.
-func probeNode(client *redis.Client, keys keyspace.Space) *nodeReport {
-	opts := client.Options()
-	ctx, cancel := context.WithTimeout(context.Background(), 10*opts.ReadTimeout)
+// probeNodes reads all facts about the nodes concurrently, without changing anything on them.
+func probeNodes(nodes []connect.Node, keys keyspace.Space, timeout time.Duration) []*nodeReport {
+	ctx, cancel := context.WithTimeout(context.Background(), 10*timeout)
 	defer cancel()
-	n := &nodeReport{
-		TLS:     opts.TLSConfig != nil,
-		User:    cmp.Or(opts.Username, "default"),
-		network: opts.Network,
+	var clusterByNode []*clusterReport
+	var wg sync.WaitGroup
+	wg.Go(func() { clusterByNode = probeClusters(ctx, nodes, timeout) })
+	reports := make([]*nodeReport, len(nodes))
+	for i, listed := range nodes {
+		n := newNodeReport(listed)
+		reports[i] = n
+		wg.Go(func() {
+			if listed.IsVoter() {
+				n.probeVoter(ctx, listed, keys, timeout)
+				return
+			}
+			client := listed.NewClient(timeout)
+			defer client.Close()
+			n.probeServer(ctx, client, keys)
+		})
 	}
+	wg.Wait()
+	for i, n := range reports {
+		if n.Voter != nil {
+			n.Voter.cluster = clusterByNode[i]
+		}
+	}
+	return reports
+}
+
+// newNodeReport returns a report with what the node's address says.
+func newNodeReport(listed connect.Node) *nodeReport {
+	options := listed.Options()
+	n := &nodeReport{
+		Addr:           listed.Name(),
+		TLS:            options.TLSConfig != nil,
+		User:           "default",
+		network:        options.Network,
+		db:             options.DB,
+		layout:         listed.Layout,
+		space:          listed.Space,
+		hasPassword:    listed.HasPassword(),
+		behindSentinel: listed.Topology == address.Sentinel,
+		witnessAllowed: listed.Guard == address.GuardWitness,
+	}
+	if listed.Layout.Groups > 1 {
+		n.Group = &listed.Layout.Group
+	}
+	if listed.IsVoter() {
+		n.Voter = &voterReport{HashSlot: listed.HashSlot.Number, listed: *listed.HashSlot}
+	}
+	return n
+}
+
+// probeServer reads all facts about the node from the server that has it.
+func (n *nodeReport) probeServer(ctx context.Context, client *redis.Client, keys keyspace.Space) {
+	opts := client.Options()
+	n.User = cmp.Or(opts.Username, n.User)
 	// conn.Check detects a load balancer in front of several masters by comparing several connections. The check
 	// is repeated because the balancer may send them all to the same master by chance.
-	var conn *node.Redis
 	for range 3 {
 		// The connection is opened without restart detection. That feature would write to the node and begin its
 		// quarantine, and the doctor must change nothing.
-		conn = node.New(client, node.Options{Timeout: opts.ReadTimeout})
+		conn := node.New(client, node.Options{Timeout: opts.ReadTimeout})
 		defer conn.Close()
 		// A replica counts as reachable, and is reported by its role later.
 		if err := conn.Check(ctx); err != nil && !errors.Is(err, node.ErrReplica) {
 			n.connectErr = err
-			return n
+			return
 		}
 	}
 	n.Reachable = true
-	n.readSettings(ctx, client, keys.Namespace)
+	n.readSettings(ctx, client)
 	n.measureClock(ctx, client)
-	n.probePermissions(ctx, client, conn, keys)
-	if n.needsWitness() {
-		n.probeWitness(ctx, client, keys.Namespace)
+	if n.isClusterMemberListedAlone() {
+		n.commandErrs = nil // Most keys are on other servers, so the errors would only repeat that one fault.
+		return
 	}
-	n.OtherNamespaces = findOverlappingNamespaces(ctx, client, keys)
-	return n
-}
-
-// applyAddress adds what the node's address says, but the options of its client do not.
-func (n *nodeReport) applyAddress(a *address.Address) {
-	n.Addr = a.Name()
-	n.hasPassword = a.HasPassword()
-	n.behindSentinel = a.Topology == address.Sentinel
+	if n.Voter != nil {
+		n.readClusterView(ctx, client)
+	}
+	n.probePermissions(ctx, client, keys)
+	if n.needsWitness() {
+		n.probeWitness(ctx, client)
+	}
+	if n.Voter == nil { // The hash tag of a voter follows the namespace, so two namespaces never share a key there.
+		n.OtherNamespaces = findOverlappingNamespaces(ctx, client, keys)
+	}
 }
 
 // restartDetectionReplies holds the replies to reading the keys with which the library detects a restart of a node.
@@ -74,14 +124,14 @@ type restartDetectionReplies struct {
 
 // readSettings reads the node's INFO, its configuration, and the keys with which the library detects restarts. It
 // sends all commands in one pipeline.
-func (n *nodeReport) readSettings(ctx context.Context, client *redis.Client, namespace keyspace.Namespace) {
+func (n *nodeReport) readSettings(ctx context.Context, client *redis.Client) {
 	pipe := client.Pipeline()
 	info := pipe.Info(ctx)
 	guard := restartDetectionReplies{
-		epochKey:     pipe.Get(ctx, namespace.Qualify(keyspace.Epoch)),
-		identityKey:  pipe.Get(ctx, namespace.Qualify(keyspace.Identity)),
-		evictionsKey: pipe.Get(ctx, namespace.Qualify(keyspace.Evictions)),
-		oldTTLsKey:   pipe.ZRevRangeWithScores(ctx, namespace.Qualify(keyspace.TTLs), 0, -1),
+		epochKey:     pipe.Get(ctx, n.space.Qualify(keyspace.Epoch)),
+		identityKey:  pipe.Get(ctx, n.space.Qualify(keyspace.Identity)),
+		evictionsKey: pipe.Get(ctx, n.space.Qualify(keyspace.Evictions)),
+		oldTTLsKey:   pipe.ZRevRangeWithScores(ctx, n.space.Qualify(keyspace.TTLs), 0, -1),
 	}
 	whoami := pipe.Do(ctx, "acl", "whoami")
 	fsync := pipe.ConfigGet(ctx, "appendfsync")
@@ -101,9 +151,9 @@ func (n *nodeReport) readSettings(ctx context.Context, client *redis.Client, nam
 		n.Epoch = n.newEpochReport(epoch, guard, infoFields)
 	case guard.epochKey.Err() == nil:
 		n.commandErrs = append(n.commandErrs,
-			fmt.Errorf("the key %s holds something that is no epoch of this library", namespace.Qualify(keyspace.Epoch)))
+			fmt.Errorf("the key %s holds something that is no epoch of this library", n.space.Qualify(keyspace.Epoch)))
 	default:
-		n.recordCommandError("get", guard.epochKey.Err(), namespace)
+		n.recordCommandError("get", guard.epochKey.Err())
 	}
 }
 
@@ -122,6 +172,7 @@ func (n *nodeReport) newEpochReport(
 	report := &epochReport{
 		MaxTTL:                   display.Millis(epoch.MaxTTL),
 		FleetSize:                epoch.N,
+		layout:                   protocol.Layout{N: epoch.N, Groups: epoch.Groups, Group: epoch.Group},
 		Current:                  onlyIdentityChanged || epoch.Identity == n.Identity,
 		CaughtUp:                 epoch.CaughtUp,
 		identity:                 epoch.Identity,
@@ -142,10 +193,10 @@ func (n *nodeReport) newEpochReport(
 			report.longestTTLFromBeforeLowering = max(report.longestTTLFromBeforeLowering, ttl)
 		}
 	}
-	// For a node behind Sentinel, the identity key has a third field (see replicas.lua). It is the extra
-	// quarantine after a failover, in milliseconds.
+	// For a node behind Sentinel and for a voter, the identity key has a third field (see identify.lua). It is the
+	// extra quarantine after a failover, in milliseconds.
 	if fields := strings.Split(guard.identityKey.Val(), "|"); len(fields) == 3 {
-		report.extraSentinelQuarantine, _ = time.ParseDuration(fields[2] + "ms")
+		report.failoverLag, _ = time.ParseDuration(fields[2] + "ms")
 	}
 	return report
 }

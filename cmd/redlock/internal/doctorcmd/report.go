@@ -1,6 +1,7 @@
 package doctorcmd
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,27 +13,28 @@ import (
 
 // fleetReport is the output of "redlock doctor". The method diagnose computes all exported fields from Nodes.
 type fleetReport struct {
-	Verdict verdict `json:"verdict"`
-	// Summary is the sentence that explains the verdict.
-	Summary string `json:"text"`
-	// Usable is true if a majority of the nodes can vote now.
-	Usable bool `json:"usable"`
-	// Voting is the number of nodes that can vote now.
-	Voting   int `json:"voting"`
-	Majority int `json:"majority"`
+	// outcome is that of the worst group, if there are several.
+	outcome
+	// Groups has the outcome of each group. It is empty without ?groups=.
+	Groups []outcome `json:"groups,omitempty"`
 	// MaxTTL is the longest TTL that the nodes allow a lock to have, or 0 if the nodes are new.
 	MaxTTL display.Millis `json:"max_ttl_ms"`
 	// RestartQuarantine is how long a node would be in quarantine if it restarted now.
 	RestartQuarantine display.Millis `json:"restart_ms"`
 	// SafeToRestart is true if one more node may be restarted or replaced now without endangering a lock.
-	SafeToRestart bool          `json:"next_may_go"`
-	Findings      []finding     `json:"findings"`
-	Nodes         []*nodeReport `json:"nodes"`
+	SafeToRestart bool      `json:"next_may_go"`
+	Findings      []finding `json:"findings"`
+	// Nodes has the nodes of each group in turn.
+	Nodes []*nodeReport `json:"nodes"`
 
 	// expectedMaxTTL is the value of the flag --max-ttl, or 0 if the flag was not given.
 	expectedMaxTTL time.Duration
 	// namespace is the namespace of the fleet that is examined.
 	namespace keyspace.Namespace
+	// keyPrefix is the value of the flag --prefix.
+	keyPrefix string
+	// masterIsIndispensable is true if some master of a cluster must not be restarted, although all voters may vote.
+	masterIsIndispensable bool
 	// longestTTL is the longest TTL that any existing lock may have. It exceeds MaxTTL for a while
 	// after MaxTTL was lowered.
 	longestTTL time.Duration
@@ -40,33 +42,14 @@ type fleetReport struct {
 	nodeTimeout time.Duration
 }
 
-// verdict is the overall result for the fleet.
-type verdict string
-
-const (
-	// verdictOK means that a majority votes, and there is neither a problem nor a warning.
-	verdictOK verdict = "ok"
-	// verdictWarnings means that a majority votes, and there are warnings but no problems.
-	verdictWarnings verdict = "ok, with warnings"
-	// verdictNew means that the nodes are fit, and nobody has taken a lock on them yet.
-	verdictNew verdict = "new"
-	// verdictDegraded means that a majority votes, but some node has a problem.
-	verdictDegraded verdict = "degraded"
-	// verdictWaiting means that a majority will vote once quarantines are over.
-	verdictWaiting verdict = "waiting"
-	// verdictFailing means that an operator must act: programs refuse to start, or no majority will ever vote.
-	verdictFailing verdict = "failing"
-)
-
-// isHealthy reports whether the verdict leads to exit status 0.
-func (v verdict) isHealthy() bool { return v == verdictOK || v == verdictWarnings || v == verdictNew }
-
 // finding is one fact that the operator should know.
 type finding struct {
 	Severity severity `json:"severity"`
 	// Nodes are the addresses of the affected nodes. The list is empty for a finding about the fleet as a whole.
 	Nodes []string `json:"nodes,omitempty"`
 	Text  string   `json:"text"`
+	// Commands are command lines that carry out the advice in Text.
+	Commands []string `json:"commands,omitempty"`
 }
 
 // severity says how serious a finding is.
@@ -99,13 +82,12 @@ func (r *fleetReport) hasFinding(level severity) bool {
 	return slices.ContainsFunc(r.Findings, func(f finding) bool { return f.Severity == level })
 }
 
+// findingIndent is the column at which the text of a finding begins.
+const findingIndent = 11
+
 // Print prints a table with a row for each node, then the findings with the worst first, then the verdict.
 func (r *fleetReport) Print(page *display.Page) {
-	var rows [][]any
-	for i, n := range r.Nodes {
-		rows = append(rows, append([]any{display.Dim.Sprintf("%d", i+1)}, n.tableCells()...))
-	}
-	page.Table([]string{"", "NODE", "STATE", "SERVER", "RTT", "CLOCK", "DISK"}, rows)
+	r.printTable(page)
 	page.Line()
 	for _, f := range r.Findings {
 		text := f.Text
@@ -114,12 +96,41 @@ func (r *fleetReport) Print(page *display.Page) {
 		} else if len(f.Nodes) > 0 {
 			text = strings.Join(f.Nodes, ", ") + ": " + text
 		}
-		page.Paragraph(styleOf(f.Severity).Sprintf("%-7s", f.Severity), text, 11)
+		page.Paragraph(styleOf(f.Severity).Sprintf("%-7s", f.Severity), text, findingIndent)
+		for _, command := range f.Commands {
+			// A command is neither wrapped nor cut off, so that it can be copied.
+			fmt.Fprintf(page.Out, "%*s%s\n", findingIndent+2, "", display.Printable(command))
+		}
 	}
 	if len(r.Findings) > 0 {
 		page.Line()
 	}
 	page.Paragraph(styleOf(r.Verdict).Sprintf("%s", r.Verdict), r.Summary, 2)
+}
+
+// printTable prints a row for each node. The columns GROUP and MASTER appear only where there are groups and voters.
+func (r *fleetReport) printTable(page *display.Page) {
+	hasGroups := len(r.Groups) > 0
+	hasVoters := r.hasVoters()
+	header := []string{"", "NODE"}
+	if hasGroups {
+		header = append(header, "GROUP")
+	}
+	if hasVoters {
+		header = append(header, "MASTER")
+	}
+	var rows [][]any
+	for i, n := range r.Nodes {
+		row := []any{display.Dim.Sprintf("%d", i+1), n.Addr}
+		if hasGroups {
+			row = append(row, n.layout.Group)
+		}
+		if hasVoters {
+			row = append(row, cmp.Or(n.serverAddr(), "?"))
+		}
+		rows = append(rows, append(row, n.tableCells()...))
+	}
+	page.Table(append(header, "STATE", "SERVER", "RTT", "CLOCK", "DISK"), rows)
 }
 
 // styleOf returns the colour in which a node state, a severity or a verdict is printed.
@@ -135,20 +146,20 @@ func styleOf(word any) display.Style {
 	return display.Yellow
 }
 
-// tableCells returns the node's cells in the table, from the column NODE on.
+// tableCells returns the node's cells in the table, from the column STATE on.
 func (n *nodeReport) tableCells() []any {
 	state := styleOf(n.State).Sprintf("%s", n.State)
 	if n.State == stateQuarantined {
 		state.Text += " " + display.Duration(time.Duration(n.Epoch.QuarantineLeft))
 	}
 	if !n.Reachable {
-		return []any{n.Addr, state}
+		return []any{state}
 	}
 	server := n.Server + " " + n.Version
 	if n.TLS {
 		server += " TLS"
 	}
-	return []any{n.Addr, state, server, n.formatRTT(), n.formatClockOffset(), n.Persistence.summary()}
+	return []any{state, server, n.formatRTT(), n.formatClockOffset(), n.Persistence.summary()}
 }
 
 func (n *nodeReport) formatRTT() string {

@@ -13,8 +13,8 @@ const appendPermissionScript = "return redis.acl_check_cmd('append', KEYS[1], ''
 
 // probeWitness reads the witness, which stands in for the server's identity where scripts may not call INFO. As
 // in witness.lua, the witness counts only while its encoding is raw.
-func (n *nodeReport) probeWitness(ctx context.Context, client *redis.Client, namespace keyspace.Namespace) {
-	key := namespace.Qualify(keyspace.Witness)
+func (n *nodeReport) probeWitness(ctx context.Context, client *redis.Client) {
+	key := n.space.Qualify(keyspace.Witness)
 	pipe := client.Pipeline()
 	number := pipe.Get(ctx, key)
 	encoding := pipe.ObjectEncoding(ctx, key)

@@ -13,7 +13,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/workload"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/signals"
-	"github.com/quorumlock/redlock/multilock"
+	"github.com/quorumlock/redlock/groups"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 )
@@ -24,14 +24,14 @@ const retryInterval = 250 * time.Millisecond
 // acquireUnlessSignalled acquires the locks. If a terminating signal arrives first, it releases any
 // locks that were acquired by then, and returns that signal.
 func (c *Command) acquireUnlessSignalled(
-	locker *redlock.Locker, received <-chan os.Signal, progress *progressMonitor,
+	lockers *groups.Groups, received <-chan os.Signal, progress *progressMonitor,
 ) (held heldLocks, interruptedBy os.Signal, err error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		held, err = c.acquireRetryingDuringQuarantine(ctx, locker, progress)
+		held, err = c.acquireRetryingDuringQuarantine(ctx, lockers, progress)
 	}()
 	for {
 		select {
@@ -57,13 +57,13 @@ func (c *Command) acquireUnlessSignalled(
 // Even --try must wait in that case. If nodes have restarted while no client was running, their quarantine
 // begins only with this attempt. If every host then gave up at once, the job would run on no host.
 func (c *Command) acquireRetryingDuringQuarantine(
-	ctx context.Context, locker *redlock.Locker, progress *progressMonitor,
+	ctx context.Context, lockers *groups.Groups, progress *progressMonitor,
 ) (heldLocks, error) {
 	began := time.Now()
 	sawQuarantine := false
 	var longestQuarantine time.Duration
 	for {
-		held, err := c.acquire(ctx, locker)
+		held, err := c.acquire(ctx, lockers)
 		sawQuarantine = sawQuarantine || errors.Is(err, node.ErrQuarantine)
 		var quarantine interface{ Left() time.Duration }
 		if errors.As(err, &quarantine) {
@@ -80,15 +80,15 @@ func (c *Command) acquireRetryingDuringQuarantine(
 
 // acquire acquires all names or none. It holds no name while it waits for another, so two commands
 // can never deadlock.
-func (c *Command) acquire(ctx context.Context, locker *redlock.Locker) (heldLocks, error) {
+func (c *Command) acquire(ctx context.Context, lockers *groups.Groups) (heldLocks, error) {
 	switch {
 	case len(c.Names) == 1:
-		lock, err := c.acquireOne(ctx, locker, c.Names[0], c.lockOptions(time.Now()))
+		lock, err := c.acquireOne(ctx, lockers, c.Names[0], c.lockOptions(time.Now()))
 		return heldLocks{locks: []*redlock.Lock{lock}}, wrapWithLockNames(err, c.Names...)
 	case c.Shared:
-		return c.acquireSeveralShared(ctx, locker)
+		return c.acquireSeveralShared(ctx, lockers)
 	}
-	names := multilock.New(locker, c.Names...)
+	names := lockers.Set(c.Names...)
 	lockAll := names.Lock
 	if c.Try {
 		lockAll = names.TryLock
@@ -102,8 +102,9 @@ func (c *Command) acquire(ctx context.Context, locker *redlock.Locker) (heldLock
 
 // acquireOne acquires a single name. The flags select a semaphore permit, a shared lock or an exclusive lock.
 func (c *Command) acquireOne(
-	ctx context.Context, locker *redlock.Locker, name string, opts []redlock.LockOption,
+	ctx context.Context, lockers *groups.Groups, name string, opts []redlock.LockOption,
 ) (*redlock.Lock, error) {
+	locker := lockers.For(name)
 	switch {
 	case c.Permits != nil && c.Try:
 		return locker.Semaphore(name, *c.Permits).TryAcquire(ctx, opts...)
@@ -121,11 +122,11 @@ func (c *Command) acquireOne(
 
 // acquireSeveralShared acquires shared locks on several names. It waits for one name, and then tries
 // the others without waiting. If one of those is not free, it releases everything and waits for that name.
-func (c *Command) acquireSeveralShared(ctx context.Context, locker *redlock.Locker) (heldLocks, error) {
+func (c *Command) acquireSeveralShared(ctx context.Context, lockers *groups.Groups) (heldLocks, error) {
 	began := time.Now()
 	awaitedName := c.Names[0]
 	for {
-		lock, err := c.acquireOne(ctx, locker, awaitedName, c.lockOptions(began))
+		lock, err := c.acquireOne(ctx, lockers, awaitedName, c.lockOptions(began))
 		if err != nil {
 			return heldLocks{}, wrapWithLockNames(err, awaitedName)
 		}
@@ -134,7 +135,7 @@ func (c *Command) acquireSeveralShared(ctx context.Context, locker *redlock.Lock
 			if name == awaitedName {
 				continue
 			}
-			lock, err = locker.TryRLock(ctx, name, redlock.Meta(c.holderDescription()))
+			lock, err = lockers.For(name).TryRLock(ctx, name, redlock.Meta(c.holderDescription()))
 			if err != nil {
 				awaitedName = name
 				err = wrapWithLockNames(err, name)

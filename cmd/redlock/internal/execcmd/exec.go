@@ -23,6 +23,7 @@ import (
 	"github.com/quorumlock/redlock/cmd/redlock/internal/job"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/signals"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/supervisor"
+	"github.com/quorumlock/redlock/groups"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -65,19 +66,19 @@ func (c *Command) acquireRunAndRelease(streams cli.Streams, received chan os.Sig
 		// A command that cannot be found is reported before anybody waits for a lock.
 		return c.reportStartFailure(streams, supervisor.StartFailure(cmd.Err))
 	}
-	progress := newProgressMonitor()
-	locker, err := c.Open(append(c.TTLOptions(), redlock.WithObserver(progress.onEvent))...)
+	progress := newProgressMonitor(c.FleetsOf(c.Names...))
+	lockers, err := c.Open(append(c.TTLOptions(), redlock.WithObserver(progress.onEvent))...)
 	if err != nil {
 		return c.reportNotAcquired(streams, nil, err)
 	}
-	defer locker.Close()
+	defer lockers.Close()
 
 	printer := newNoticePrinter(streams.Stderr)
 	if c.Verbose || display.IsTerminal(streams.Stderr) && !c.Quiet {
 		progress.notices = printer.lines
 	}
-	stopExplaining := progress.startPrintingWaitReasons(c.Names, func() string { return c.describeBlocker(locker) })
-	held, interruptedBy, err := c.acquireUnlessSignalled(locker, received, progress)
+	stopExplaining := progress.startPrintingWaitReasons(c.Names, func() string { return c.describeBlocker(lockers) })
+	held, interruptedBy, err := c.acquireUnlessSignalled(lockers, received, progress)
 	stopExplaining()
 	minHoldEnd := time.Now().Add(c.MinHold)
 	if interruptedBy != nil {
@@ -87,7 +88,7 @@ func (c *Command) acquireRunAndRelease(streams cli.Streams, received chan os.Sig
 	}
 	if err != nil {
 		printer.flushAndClose()
-		return c.reportNotAcquired(streams, locker, err)
+		return c.reportNotAcquired(streams, lockers, err)
 	}
 
 	lockedJob := &job.Job{
@@ -100,7 +101,7 @@ func (c *Command) acquireRunAndRelease(streams cli.Streams, received chan os.Sig
 	outcome := lockedJob.Run()
 	lossErr := errorIfLostDuringJob(held, outcome, progress.lastRenewalError())
 	if outcome.Started && lossErr == nil && !outcome.StopRequested && time.Now().Before(minHoldEnd) {
-		if err := c.completeMinHold(locker, held, minHoldEnd, received, progress); err != nil {
+		if err := c.completeMinHold(lockers, held, minHoldEnd, received, progress); err != nil {
 			printer.flushAndClose()
 			return streams.Failf(outcome.ExitStatus, "%v; the command had ended with status %d, "+
 				"and others may run before the time of --min-hold is over", err, outcome.ExitStatus)
@@ -151,7 +152,7 @@ func errorIfLostDuringJob(held heldLocks, outcome supervisor.Outcome, renewalErr
 }
 
 // reportNotAcquired prints why the locks were not acquired and who holds them, and returns the exit status.
-func (c *Command) reportNotAcquired(streams cli.Streams, locker *redlock.Locker, err error) int {
+func (c *Command) reportNotAcquired(streams cli.Streams, lockers *groups.Groups, err error) int {
 	if cli.IsUsageError(err) {
 		return streams.Failf(ExitUsage, "%v", err)
 	}
@@ -165,7 +166,7 @@ func (c *Command) reportNotAcquired(streams cli.Streams, locker *redlock.Locker,
 	if c.Quiet || silentConflict {
 		return status
 	}
-	if holders := c.listHolders(locker); holders != "" {
+	if holders := c.listHolders(lockers); holders != "" {
 		return streams.Failf(status, "%v: %s", err, holders)
 	}
 	return streams.Failf(status, "%v", err)

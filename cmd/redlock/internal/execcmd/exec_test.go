@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
+	"github.com/quorumlock/redlock/groups"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -33,7 +34,7 @@ func TestSplitArgs(t *testing.T) {
 func TestSeveralNamesActAsOne(t *testing.T) {
 	for _, shared := range []bool{false, true} {
 		ctx := t.Context()
-		locker, err := redlock.Open(redlocktest.New(t, 3).URLs(),
+		locker, err := groups.Open(redlocktest.New(t, 3).URLs(),
 			redlock.WithTTL(clitest.SlowTTL), redlock.WithNodeTimeout(clitest.SlowTimeout))
 		clitest.Must(t, err)
 		defer locker.Close()

@@ -47,7 +47,7 @@ func (h heldLocks) releaseSet() error {
 		return redlock.ErrLost
 	}
 	if joined, ok := err.(interface{ Unwrap() []error }); ok {
-		// All names are on the same nodes, so all have failed for the same reason as the first.
+		// The names of one group have all failed for the same reason, so the first error stands for the rest.
 		return errors.Unwrap(joined.Unwrap()[0])
 	}
 	return err

@@ -5,11 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"time"
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/signals"
+	"github.com/quorumlock/redlock/groups"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -21,7 +23,7 @@ import (
 // waits only until the remaining time is at most the MaxTTL. Then it sets a MinHold on the locks. Their
 // release then leaves placeholder keys on the nodes, which keep the names taken for the rest of the time.
 func (c *Command) completeMinHold(
-	locker *redlock.Locker, held heldLocks, minHoldEnd time.Time, received <-chan os.Signal, progress *progressMonitor,
+	lockers *groups.Groups, held heldLocks, minHoldEnd time.Time, received <-chan os.Signal, progress *progressMonitor,
 ) error {
 	lost, stopWatching := held.WatchLoss()
 	defer stopWatching()
@@ -30,8 +32,7 @@ func (c *Command) completeMinHold(
 		// now, which matters because nobody retries the release after the process exits. It also restores the
 		// lock on nodes that lack it, and only a node that has the lock can keep the name taken.
 		err := c.extendAll(held)
-		longestPlaceholder := min(locker.MaxTTL(), cmp.Or(c.MaxTTL, locker.MaxTTL()))
-		pause := time.Until(minHoldEnd) - longestPlaceholder
+		pause := time.Until(minHoldEnd) - c.longestPlaceholder(lockers)
 		switch {
 		case firstAttempt && errors.Is(err, redlock.ErrLost):
 			return nil // The lock was lost while the command ran, which the release will report.
@@ -57,12 +58,21 @@ func (c *Command) completeMinHold(
 	return nil
 }
 
+// longestPlaceholder returns the longest time for which the nodes keep all names taken after their release.
+func (c *Command) longestPlaceholder(lockers *groups.Groups) time.Duration {
+	longest := cmp.Or(c.MaxTTL, math.MaxInt64)
+	for _, name := range c.Names {
+		longest = min(longest, lockers.For(name).MaxTTL())
+	}
+	return longest
+}
+
 // extendAll extends the locks one by one, and joins the errors. Each extension may take as long as
 // --node-timeout, or 250 ms without that flag.
 func (c *Command) extendAll(held heldLocks) error {
 	var err error
 	for _, lock := range held.locks {
-		ctx, cancel := context.WithTimeout(context.Background(), cmp.Or(c.NodeTimeout, connect.LockTimeout))
+		ctx, cancel := context.WithTimeout(context.Background(), c.TimeoutOr(connect.LockTimeout))
 		err = errors.Join(err, lock.Extend(ctx))
 		cancel()
 	}

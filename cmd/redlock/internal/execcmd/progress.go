@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -12,7 +11,9 @@ import (
 
 	"github.com/quorumlock/redlock/chaos/workload"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/chans"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/lockview"
+	"github.com/quorumlock/redlock/groups"
 	"github.com/quorumlock/redlock/quorum"
 	"github.com/quorumlock/redlock/redlock"
 )
@@ -32,6 +33,8 @@ type progressMonitor struct {
 	renewalAttempted chan struct{}
 	// nodeChanged receives a value when a node goes down or comes back.
 	nodeChanged chan struct{}
+	// fleets are those that have one of the names. The nodes of other groups do not keep anybody waiting.
+	fleets []connect.Fleet
 
 	// mu guards the fields below, and keeps startPrintingWaitReasons from sending a notice after it was stopped.
 	mu sync.Mutex
@@ -43,8 +46,9 @@ type progressMonitor struct {
 	faultsByNode map[string]error
 }
 
-func newProgressMonitor() *progressMonitor {
+func newProgressMonitor(fleets []connect.Fleet) *progressMonitor {
 	return &progressMonitor{
+		fleets:           fleets,
 		renewalAttempted: make(chan struct{}, 1),
 		nodeChanged:      make(chan struct{}, 1),
 		faultsByNode:     make(map[string]error),
@@ -129,19 +133,21 @@ func (m *progressMonitor) awaitNextCheck(ctx context.Context) {
 	}
 }
 
-// describeOutageLocked names the faults of the nodes if no majority is left, and otherwise returns "".
+// describeOutageLocked names the faults of the first fleet in which no majority is left, and otherwise returns "".
 func (m *progressMonitor) describeOutageLocked() string {
-	var faults []string
-	for _, addr := range slices.Sorted(maps.Keys(m.faultsByNode)) {
-		if err := m.faultsByNode[addr]; err != nil {
-			faults = append(faults, fmt.Sprintf("%s: %v", addr, err))
+	for _, fleet := range m.fleets {
+		var faults []string
+		for _, n := range fleet {
+			if err := m.faultsByNode[n.Name()]; err != nil {
+				faults = append(faults, fmt.Sprintf("%s: %v", n.Name(), err))
+			}
+		}
+		if len(faults) > 0 && len(fleet)-len(faults) < quorum.Majority(len(fleet)) {
+			slices.Sort(faults)
+			return fmt.Sprintf("no quorum: %d of %d nodes did not vote: %s", len(faults), len(fleet), strings.Join(faults, "; "))
 		}
 	}
-	nodeCount := len(m.faultsByNode)
-	if len(faults) == 0 || nodeCount-len(faults) >= quorum.Majority(nodeCount) {
-		return ""
-	}
-	return fmt.Sprintf("no quorum: %d of %d nodes did not vote: %s", len(faults), nodeCount, strings.Join(faults, "; "))
+	return ""
 }
 
 // notify queues a progress message, unless the user wants none or too many messages are waiting.
@@ -150,14 +156,14 @@ func (m *progressMonitor) notify(format string, args ...any) {
 }
 
 // describeBlocker returns a phrase such as "held by web-3", or "" if no holder is known.
-func (c *Command) describeBlocker(locker *redlock.Locker) string {
+func (c *Command) describeBlocker(lockers *groups.Groups) string {
 	if len(c.Names) > 1 || c.Permits != nil {
-		if holders := c.listHolders(locker); holders != "" {
+		if holders := c.listHolders(lockers); holders != "" {
 			return "held by " + holders
 		}
 		return ""
 	}
-	lock, _ := lockview.Inspector{Locker: locker, Flags: &c.Flags}.InspectLock(c.Names[0])
+	lock, _ := lockview.Inspector{Lockers: lockers, Flags: &c.Flags}.InspectLock(c.Names[0])
 	switch {
 	case len(lock.Readers) > 0:
 		return "shared by " + lockview.DescribeReaders(lock.State.Readers)
@@ -169,13 +175,13 @@ func (c *Command) describeBlocker(locker *redlock.Locker) string {
 
 // listHolders asks the nodes who holds the wanted names or permits. It returns the texts with which the
 // holders describe themselves (see --meta), separated by commas.
-func (c *Command) listHolders(locker *redlock.Locker) string {
+func (c *Command) listHolders(lockers *groups.Groups) string {
 	var states []redlock.State
 	if c.Permits != nil {
-		states, _ = locker.Semaphore(c.Names[0], *c.Permits).Inspect(context.Background())
+		states, _ = lockers.For(c.Names[0]).Semaphore(c.Names[0], *c.Permits).Inspect(context.Background())
 	} else {
 		for _, name := range c.Names {
-			state, _ := locker.Inspect(context.Background(), name)
+			state, _ := lockers.For(name).Inspect(context.Background(), name)
 			states = append(states, state)
 		}
 	}

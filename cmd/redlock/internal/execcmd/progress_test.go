@@ -6,15 +6,21 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// A wait that began behind a holder says when too few nodes are left, and when they are back.
+// A wait that began behind a holder says when too few nodes are left, and when they are back. Only the nodes of the
+// name's own group count.
 func TestWaitExplainsAnOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		notices := make(chan string, 10)
-		m := newProgressMonitor()
+		flags := connect.Flags{}
+		for _, path := range []string{"/d", "/e", "/f", "/a", "/b", "/c"} {
+			flags.Nodes = append(flags.Nodes, "unix://"+path+"?groups=2")
+		}
+		m := newProgressMonitor(flags.FleetsOf("x")) // The name is in group 1.
 		m.notices = notices
 		emit := func(kind redlock.EventKind, err error, addrs ...string) {
 			for _, addr := range addrs {
@@ -32,15 +38,15 @@ func TestWaitExplainsAnOutage(t *testing.T) {
 				t.Errorf("got %q, want %q", got, want)
 			}
 		}
-		emit(redlock.NodeAdded, nil, "a", "b", "c")
+		emit(redlock.NodeAdded, nil, "/a", "/b", "/c", "/d", "/e", "/f")
 		stop := m.startPrintingWaitReasons([]string{"x"}, func() string { return "held by web-3" })
 		defer stop()
 		expect("held by web-3")
-		emit(redlock.NodeDown, node.ErrTimeout, "a")
+		emit(redlock.NodeDown, node.ErrTimeout, "/a", "/d", "/e")
 		expect("")
-		emit(redlock.NodeDown, node.ErrReplica, "c")
-		expect("no quorum: 2 of 3 nodes did not vote: a: " + node.ErrTimeout.Error() + "; c: " + node.ErrReplica.Error())
-		emit(redlock.NodeUp, nil, "c")
+		emit(redlock.NodeDown, node.ErrReplica, "/c")
+		expect("no quorum: 2 of 3 nodes did not vote: /a: " + node.ErrTimeout.Error() + "; /c: " + node.ErrReplica.Error())
+		emit(redlock.NodeUp, nil, "/c")
 		expect("held by web-3")
 	})
 }

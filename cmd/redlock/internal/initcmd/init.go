@@ -9,10 +9,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
+	"github.com/quorumlock/redlock/groups"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 )
@@ -54,11 +56,17 @@ func (c *Command) initialize(out io.Writer) error {
 		// This error may mean that the nodes are new and need bootstrap. If not, bootstrap fails with the
 		// same error.
 		return c.bootstrap(out)
+	case cli.IsUsageError(err) && len(c.Fleets()) > 1:
+		// A group stays new until one of its names is locked, so some groups may be in use while others are not.
+		if err := c.bootstrap(out); err != nil {
+			return fmt.Errorf("the MaxTTL is %v now in some groups, but not all nodes vote: %w", c.MaxTTL, err)
+		}
+		return nil
 	case err != nil:
 		return err
 	case changed:
 		fmt.Fprintf(out, "the MaxTTL of all %d nodes is %v now; %s says how long a restart lasts\n",
-			len(c.Nodes), c.MaxTTL, c.Advise("doctor"))
+			len(c.AllNodes()), c.MaxTTL, c.Advise("doctor"))
 		return nil
 	}
 	if err := c.bootstrap(out); err != nil {
@@ -69,33 +77,59 @@ func (c *Command) initialize(out io.Writer) error {
 
 // setMaxTTL changes the MaxTTL of nodes that are in use, and reports whether any node had another value.
 func (c *Command) setMaxTTL() (changed bool, err error) {
-	// Without the restart guard, the Locker accepts any TTL and begins no quarantine.
-	locker, err := c.Open(redlock.WithTTL(c.MaxTTL), redlock.WithoutRestartGuard())
+	// Without the restart guard, the Lockers accept any TTL and begin no quarantine.
+	lockers, err := c.Open(redlock.WithTTL(c.MaxTTL), redlock.WithoutRestartGuard())
 	if err != nil {
 		return false, err
 	}
-	defer locker.Close()
-	return locker.SetMaxTTL(context.Background(), c.MaxTTL)
+	defer lockers.Close()
+	return lockers.SetMaxTTL(context.Background(), c.MaxTTL)
 }
 
 // bootstrap lets new nodes vote at once, and reports success on out.
 func (c *Command) bootstrap(out io.Writer) error {
-	locker, err := c.Open(redlock.WithTTL(cmp.Or(c.MaxTTL, connect.DefaultMaxTTL)))
+	lockers, err := c.Open(redlock.WithTTL(cmp.Or(c.MaxTTL, connect.DefaultMaxTTL)))
 	if cli.IsCommandLineError(err) {
 		return commandLineError{error: err}
 	}
 	if err != nil {
 		return err
 	}
-	defer locker.Close()
-	if err := locker.Bootstrap(context.Background()); err != nil {
+	defer lockers.Close()
+	if err := lockers.Bootstrap(context.Background()); err != nil {
 		return err
 	}
-	if len(c.Nodes) == 1 {
-		fmt.Fprintf(out, "the node votes, with a MaxTTL of %v; all clients must list only this one\n", locker.MaxTTL())
-	} else {
-		fmt.Fprintf(out, "all %d nodes vote, with a MaxTTL of %v; all clients must list these %[1]d\n",
-			len(c.Nodes), locker.MaxTTL())
-	}
+	fmt.Fprintln(out, describeVotingNodes(c.AllNodes(), lowestMaxTTL(lockers)))
 	return nil
+}
+
+// lowestMaxTTL returns the longest TTL that all groups grant.
+func lowestMaxTTL(lockers *groups.Groups) time.Duration {
+	var maxTTLs []time.Duration
+	for _, locker := range lockers.Lockers() {
+		maxTTLs = append(maxTTLs, locker.MaxTTL())
+	}
+	return slices.Min(maxTTLs)
+}
+
+// describeVotingNodes says that all nodes vote, and on what their clients must agree from now on.
+func describeVotingNodes(nodes []connect.Node, maxTTL time.Duration) string {
+	layout := nodes[0].Layout
+	subject := fmt.Sprintf("all %d nodes vote", len(nodes))
+	switch {
+	case len(nodes) == 1:
+		subject = "the node votes"
+	case layout.Groups > 1:
+		subject = fmt.Sprintf("all %d nodes of %d groups vote", len(nodes), layout.Groups)
+	}
+	demand := fmt.Sprintf("list these %d", len(nodes))
+	switch {
+	case slices.ContainsFunc(nodes, connect.Node.IsVoter):
+		demand = "have the same ?voters= and ?groups="
+	case layout.Groups > 1:
+		demand += fmt.Sprintf(" in this order, with ?groups=%d", layout.Groups)
+	case len(nodes) == 1:
+		demand = "list only this one"
+	}
+	return fmt.Sprintf("%s, with a MaxTTL of %v; all clients must %s", subject, maxTTL, demand)
 }

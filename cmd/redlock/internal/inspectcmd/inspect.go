@@ -20,14 +20,14 @@ type Command struct {
 // Run prints the state of the lock and returns the exit status. If too few nodes answer, it prints
 // what the other nodes have reported, and fails.
 func (c *Command) Run(streams cli.Streams) int {
-	locker, err := c.OpenUnguarded()
+	lockers, err := c.OpenUnguarded()
 	if err != nil {
 		return streams.Fail(err)
 	}
-	defer locker.Close()
-	inspector := lockview.Inspector{Locker: locker, Flags: &c.Flags, ShowValues: c.Values}
+	defer lockers.Close()
+	inspector := lockview.Inspector{Lockers: lockers, Flags: &c.Flags, ShowValues: c.Values}
 	report, readErr := inspector.Inspect(c.Name, c.Permits)
-	if err := c.VerifyRead(readErr); err != nil {
+	if err := c.VerifyRead(readErr, c.FleetOf(c.Name)); err != nil {
 		return streams.Fail(err)
 	}
 	c.WriteReport(streams.Stdout, report)

@@ -1,4 +1,4 @@
-// Package listcmd implements "redlock list", which prints the result of Locker.List: the held locks,
+// Package listcmd implements "redlock list", which prints the result of Groups.List: the held locks,
 // each with its holder and its remaining lifetime.
 package listcmd
 
@@ -46,16 +46,16 @@ type listedLock struct {
 // Run prints the held locks and returns the exit status. If too few nodes answer, it prints what the
 // other nodes have reported, and fails.
 func (c *Command) Run(streams cli.Streams) int {
-	locker, err := c.OpenUnguarded()
+	lockers, err := c.OpenUnguarded()
 	if err != nil {
 		return streams.Fail(err)
 	}
-	defer locker.Close()
-	states, readErr := locker.List(context.Background(), c.NamePrefix)
-	if err := c.VerifyRead(readErr); err != nil {
+	defer lockers.Close()
+	states, readErr := lockers.List(context.Background(), c.NamePrefix)
+	if err := c.VerifyRead(readErr, c.Fleets()...); err != nil {
 		return streams.Fail(err)
 	}
-	inspector := lockview.Inspector{Locker: locker, Flags: &c.Flags}
+	inspector := lockview.Inspector{Lockers: lockers, Flags: &c.Flags}
 	result := &report{MajorityAnswered: readErr == nil, Locks: []listedLock{}}
 	for _, state := range states {
 		result.Locks = append(result.Locks, newListedLock(inspector.Summarize(state)))

@@ -17,6 +17,7 @@ import (
 	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
+	"github.com/quorumlock/redlock/groups"
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/redlock"
@@ -24,8 +25,8 @@ import (
 
 // Inspector reads the state of locks and semaphores.
 type Inspector struct {
-	Locker *redlock.Locker
-	// Flags name the same nodes that Locker uses.
+	Lockers *groups.Groups
+	// Flags name the same nodes that Lockers use.
 	Flags *connect.Flags
 	// ShowValues puts whole lock values into the results. Whoever knows a value can take over its lock.
 	ShowValues bool
@@ -59,28 +60,39 @@ type tokenAndWaiterCounts struct {
 	waiters int
 }
 
-// readTokenAndWaiterCounts reads the token counter and the number of waiters of a name from each node.
-func (in Inspector) readTokenAndWaiterCounts(name string) []tokenAndWaiterCounts {
+// readTokenAndWaiterCounts reads the token counter and the number of waiters of a name from each node of its
+// fleet.
+func (in Inspector) readTokenAndWaiterCounts(fleet connect.Fleet, name string) []tokenAndWaiterCounts {
 	ctx := context.Background()
-	keys := in.Flags.Keys()
-	key := keys.Key(name)
-	countersKey := keys.Namespace.Qualify(keyspace.Counters)
-	queueKeys := []string{keyspace.Queue(key)}
-	if family := keyspace.Family(key); family != key {
-		// The name is that of one permit of a semaphore. Those who wait for a permit are in the semaphore's
-		// queue.
-		queueKeys = append(queueKeys, keyspace.SemaphoreQueue(family))
-	}
-	all, _ := connect.AskAll(in.Flags, connect.LockTimeout, func(client *redis.Client) tokenAndWaiterCounts {
-		counts := tokenAndWaiterCounts{
-			tokenCounter: uint64(client.ZScore(ctx, countersKey, keyspace.CounterMember(key)).Val()),
-		}
-		for _, queueKey := range queueKeys {
-			counts.waiters += countLiveEntries(ctx, client, keys.Namespace.Qualify(queueKey))
+	key := in.Flags.Keys().Key(name)
+	timeout := in.Flags.TimeoutOr(connect.LockTimeout)
+	return connect.Ask(fleet, timeout, func(n connect.Node, client *redis.Client) tokenAndWaiterCounts {
+		// All nodes have the same counter for a name, so a voter's hash tag has no part in choosing it.
+		counter := client.ZScore(ctx, n.Space.Qualify(keyspace.Counters), keyspace.CounterMember(key))
+		counts := tokenAndWaiterCounts{tokenCounter: uint64(counter.Val())}
+		for _, queueKey := range queuesOf(n.Space.ToNode(key)) {
+			counts.waiters += countLiveEntries(ctx, client, n.Space.Qualify(queueKey))
 		}
 		return counts
 	})
-	return all
+}
+
+// queuesOf returns the queues of those who wait for a key, as they are named in the default namespace.
+func queuesOf(keyOnNode string) []string {
+	queueKeys := []string{keyspace.Queue(keyOnNode)}
+	if family := keyspace.Family(keyOnNode); family != keyOnNode {
+		// The key is that of one permit of a semaphore. Those who wait for a permit are in the semaphore's queue.
+		queueKeys = append(queueKeys, keyspace.SemaphoreQueue(family))
+	}
+	return queueKeys
+}
+
+// groupOf returns the number of a fleet's group, or nil if there are no other groups.
+func groupOf(fleet connect.Fleet) *int {
+	if layout := fleet[0].Layout; layout.Groups > 1 {
+		return &layout.Group
+	}
+	return nil
 }
 
 // countLiveEntries counts the entries of a queue that have not expired. Expired entries stay in the

@@ -22,7 +22,9 @@ import (
 // make a lock that has been stuck for hours look new.
 type Lock struct {
 	Name string `json:"name"`
-	Held bool   `json:"held"`
+	// Group is the group that has the name. It is nil without ?groups=.
+	Group *int `json:"group,omitempty"`
+	Held  bool `json:"held"`
 	// MayBeHeld is true if no holder was found on a majority, but there could be one if the nodes that did
 	// not answer were counted.
 	MayBeHeld bool `json:"may_be_held"`
@@ -72,9 +74,11 @@ type LockOnNode struct {
 // InspectLock reads the state of one lock. If too few nodes answer, it returns an error together with
 // what the other nodes have reported.
 func (in Inspector) InspectLock(name string) (*Lock, error) {
-	counts := in.readTokenAndWaiterCounts(name)
-	state, err := in.Locker.Inspect(context.Background(), name)
+	fleet := in.Flags.FleetOf(name)
+	counts := in.readTokenAndWaiterCounts(fleet, name)
+	state, err := in.Lockers.For(name).Inspect(context.Background(), name)
 	lock := in.newLock(state, counts)
+	lock.Group = groupOf(fleet)
 	lock.MajorityAnswered = err == nil
 	return lock, err
 }
@@ -82,7 +86,7 @@ func (in Inspector) InspectLock(name string) (*Lock, error) {
 // Summarize builds a Lock from a state that the caller has already read. It asks no node, so the result has
 // no tokens and no number of waiters.
 func (in Inspector) Summarize(state redlock.State) *Lock {
-	return in.newLock(state, make([]tokenAndWaiterCounts, len(in.Flags.Nodes)))
+	return in.newLock(state, make([]tokenAndWaiterCounts, len(state.Nodes)))
 }
 
 // newLock builds a Lock from the library's state and from each node's token counter and number of waiters.
@@ -93,7 +97,7 @@ func (in Inspector) newLock(state redlock.State, counts []tokenAndWaiterCounts) 
 		Holder:   state.Meta,
 		Value:    in.shortenUnlessShowValues(state.Value),
 		Left:     display.Millis(state.Left),
-		Majority: quorum.Majority(len(in.Flags.Nodes)),
+		Majority: quorum.Majority(len(state.Nodes)),
 		Nodes:    []LockOnNode{},
 		State:    state,
 	}
@@ -149,7 +153,11 @@ func (l *Lock) Print(page *display.Page) {
 		rows = append(rows, l.nodeRow(i))
 	}
 	page.Table([]string{"", "NODE", "HOLDS", "LEFT", "COUNTER"}, rows)
-	page.Note(l.describeAgreement())
+	note := l.describeAgreement()
+	if l.Group != nil {
+		note = fmt.Sprintf("in group %d, %s", *l.Group, note)
+	}
+	page.Note(note)
 }
 
 // nodeRow returns the table row of the node with index i.

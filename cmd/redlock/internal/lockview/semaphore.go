@@ -8,8 +8,10 @@ import (
 
 // Semaphore reports who holds the permits of a semaphore. Each permit is stored as a lock, called a slot.
 type Semaphore struct {
-	Name    string `json:"name"`
-	Permits int    `json:"permits"`
+	Name string `json:"name"`
+	// Group is the group that has the name. It is nil without ?groups=.
+	Group   *int `json:"group,omitempty"`
+	Permits int  `json:"permits"`
 	// Held is the number of permits that are held.
 	Held int `json:"held"`
 	// Waiting is the number of waiters in the longest queue of any node.
@@ -45,7 +47,8 @@ type NodeFailure struct {
 // inspectSemaphore reads the state of all slots of a semaphore.
 func (in Inspector) inspectSemaphore(name string, permits int) (*Semaphore, error) {
 	states, err := in.inspectSlots(name, permits)
-	semaphore := &Semaphore{Name: name, Permits: permits, MajorityAnswered: err == nil}
+	fleet := in.Flags.FleetOf(name)
+	semaphore := &Semaphore{Name: name, Group: groupOf(fleet), Permits: permits, MajorityAnswered: err == nil}
 	if len(states) == 0 {
 		return semaphore, err
 	}
@@ -68,7 +71,7 @@ func (in Inspector) inspectSemaphore(name string, permits int) (*Semaphore, erro
 		}
 	}
 	// All slots share one queue and the same nodes, so the first slot stands for all of them.
-	for _, counts := range in.readTokenAndWaiterCounts(states[0].Name) {
+	for _, counts := range in.readTokenAndWaiterCounts(fleet, states[0].Name) {
 		semaphore.Waiting = max(semaphore.Waiting, counts.waiters)
 	}
 	for _, onNode := range in.Summarize(states[0]).Nodes {

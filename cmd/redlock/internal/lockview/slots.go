@@ -18,33 +18,35 @@ import (
 const slotsInspectedAtOnce = protocol.MaxSlotsReadDirectly
 
 // inspectSlots returns the same states as Semaphore.Inspect, which sends one request for each slot.
-// Most slots of a large semaphore are usually free. So after the first group of slots, inspectSlots
-// checks with one command per group whether any of its keys exists, and skips the empty groups.
+// Most slots of a large semaphore are usually free. So after the first chunk of slots, inspectSlots
+// checks with one command per chunk whether any of its keys exists, and skips the empty chunks.
 func (in Inspector) inspectSlots(name string, permits int) ([]redlock.State, error) {
+	locker := in.Lockers.For(name)
 	// An invalid number above MaxPermits goes to the library too, so that the user gets the library's error.
 	if permits <= slotsInspectedAtOnce || permits > redlock.MaxPermits {
-		return in.Locker.Semaphore(name, permits).Inspect(context.Background())
+		return locker.Semaphore(name, permits).Inspect(context.Background())
 	}
-	states, err := in.Locker.Semaphore(name, slotsInspectedAtOnce).Inspect(context.Background())
+	states, err := locker.Semaphore(name, slotsInspectedAtOnce).Inspect(context.Background())
 	if len(states) == 0 {
 		return nil, err
 	}
-	family, _ := in.Flags.Keys().SemaphoreFamily(name)
+	space := in.Flags.Keys()
+	family, _ := space.SemaphoreFamily(name)
 	var keys []string
 	for slot := slotsInspectedAtOnce; slot < permits; slot++ {
 		keys = append(keys, keyspace.Slot(family, slot))
 	}
-	groups := slices.Collect(slices.Chunk(keys, slotsInspectedAtOnce))
+	chunks := slices.Collect(slices.Chunk(keys, slotsInspectedAtOnce))
 	freeReplies := repliesAsIfSlotFree(states[0].Nodes)
-	for i, inUse := range in.findSlotGroupsInUse(groups, freeReplies) {
-		groupStates := make([]redlock.State, len(groups[i]))
-		for j, key := range groups[i] {
-			groupStates[j] = redlock.State{Name: in.Flags.Keys().Name(key), Nodes: freeReplies}
+	for i, inUse := range in.findSlotChunksInUse(in.Flags.FleetOf(name), chunks, freeReplies) {
+		chunkStates := make([]redlock.State, len(chunks[i]))
+		for j, key := range chunks[i] {
+			chunkStates[j] = redlock.State{Name: space.Name(key), Nodes: freeReplies}
 		}
 		if inUse {
-			err = cmp.Or(err, in.refreshStates(groupStates))
+			err = cmp.Or(err, refreshStates(locker, chunkStates))
 		}
-		states = append(states, groupStates...)
+		states = append(states, chunkStates...)
 	}
 	return states, err
 }
@@ -59,37 +61,44 @@ func repliesAsIfSlotFree(replies []redlock.NodeState) []redlock.NodeState {
 	return free
 }
 
-// findSlotGroupsInUse reports for each group of keys whether any node may have one of the keys. Nodes that
+// findSlotChunksInUse reports for each chunk of keys whether any node may have one of the keys. Nodes that
 // have an error in earlierReplies are ignored.
-func (in Inspector) findSlotGroupsInUse(groups [][]string, earlierReplies []redlock.NodeState) []bool {
+func (in Inspector) findSlotChunksInUse(
+	fleet connect.Fleet, chunks [][]string, earlierReplies []redlock.NodeState,
+) []bool {
 	ctx := context.Background()
-	countsByNode, _ := connect.AskAll(in.Flags, connect.LockTimeout, func(client *redis.Client) []*redis.IntCmd {
+	timeout := in.Flags.TimeoutOr(connect.LockTimeout)
+	countsByNode := connect.Ask(fleet, timeout, func(n connect.Node, client *redis.Client) []*redis.IntCmd {
 		var counts []*redis.IntCmd
 		pipe := client.Pipeline()
-		for _, keys := range groups {
-			counts = append(counts, pipe.Exists(ctx, keys...))
+		for _, keys := range chunks {
+			var keysOnNode []string
+			for _, key := range keys {
+				keysOnNode = append(keysOnNode, n.Space.ToNode(key))
+			}
+			counts = append(counts, pipe.Exists(ctx, keysOnNode...))
 		}
 		_, _ = pipe.Exec(ctx) // Each command keeps its own error, which is checked below.
 		return counts
 	})
-	inUse := make([]bool, len(groups))
+	inUse := make([]bool, len(chunks))
 	for i, counts := range countsByNode {
 		if earlierReplies[i].Err != nil {
 			continue
 		}
-		for group, count := range counts {
-			inUse[group] = inUse[group] || count.Val() > 0 || count.Err() != nil
+		for chunk, count := range counts {
+			inUse[chunk] = inUse[chunk] || count.Val() > 0 || count.Err() != nil
 		}
 	}
 	return inUse
 }
 
 // refreshStates replaces each state by what the nodes now report for its name, and returns the first error.
-func (in Inspector) refreshStates(states []redlock.State) error {
+func refreshStates(locker *redlock.Locker, states []redlock.State) error {
 	errs := make([]error, len(states))
 	var wg sync.WaitGroup
 	for i := range states {
-		wg.Go(func() { states[i], errs[i] = in.Locker.Inspect(context.Background(), states[i].Name) })
+		wg.Go(func() { states[i], errs[i] = locker.Inspect(context.Background(), states[i].Name) })
 	}
 	wg.Wait()
 	return cmp.Or(errs...)

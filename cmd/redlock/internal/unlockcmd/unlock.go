@@ -34,14 +34,14 @@ func (c *Command) Run(streams cli.Streams) int {
 		return streams.Failf(cli.ExitUsage,
 			"redlock: unlock asks before it deletes a lock: there is no terminal to ask in, give --force")
 	}
-	locker, err := c.OpenUnguarded()
+	lockers, err := c.OpenUnguarded()
 	if err != nil {
 		return streams.Fail(err)
 	}
-	defer locker.Close()
-	inspector := lockview.Inspector{Locker: locker, Flags: &c.Flags}
+	defer lockers.Close()
+	inspector := lockview.Inspector{Lockers: lockers, Flags: &c.Flags}
 	before, readErr := inspector.Inspect(c.Name, c.Permits)
-	if err := c.VerifyRead(readErr); err != nil {
+	if err := c.VerifyRead(readErr, c.FleetOf(c.Name)); err != nil {
 		return streams.Fail(err)
 	}
 	if lock, isLock := before.(*lockview.Lock); isLock && lock.PermitsHeld > 0 {
@@ -56,11 +56,11 @@ func (c *Command) Run(streams cli.Streams) int {
 	if !c.Force && !c.confirm(streams, before) {
 		return streams.Failf(cli.ExitFailure, "redlock: nothing was deleted")
 	}
-	err = c.forceUnlock(locker)
+	err = c.forceUnlock(lockers.For(c.Name))
 	if err == nil && readErr != nil {
 		// Nodes that did not answer before have answered now. They may show that --nodes is incomplete, so
 		// the list is checked again.
-		err = c.VerifyRead(nil)
+		err = c.VerifyRead(nil, c.FleetOf(c.Name))
 	}
 	if err != nil {
 		return streams.Fail(err)

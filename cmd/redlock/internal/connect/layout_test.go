@@ -19,9 +19,9 @@ func TestListLengthMustBeConfirmedByAMajority(t *testing.T) {
 	fleet := redlocktest.New(t, 3)
 	flags := Flags{Nodes: fleet.URLs(), NodeTimeout: clitest.SlowTimeout}
 	fleet.Node(0).Kill()
-	clitest.Must(t, flags.VerifyRead(nil))
+	clitest.Must(t, flags.VerifyRead(nil, flags.Fleets()...))
 	fleet.Node(1).Kill()
-	if err := flags.VerifyRead(nil); !errors.Is(err, redlock.ErrNoQuorum) {
+	if err := flags.VerifyRead(nil, flags.Fleets()...); !errors.Is(err, redlock.ErrNoQuorum) {
 		t.Errorf("with two of three nodes down: %v, want ErrNoQuorum", err)
 	}
 }
@@ -54,5 +54,5 @@ func TestListLengthAllowsForTheHandshake(t *testing.T) {
 	}()
 
 	flags := Flags{Nodes: NodeList{"rediss://" + listener.Addr().String() + "?skip_verify=true"}, NodeTimeout: timeout}
-	clitest.Must(t, flags.VerifyRead(nil))
+	clitest.Must(t, flags.VerifyRead(nil, flags.Fleets()...))
 }

@@ -1,0 +1,135 @@
+package connect
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/quorum"
+	"github.com/quorumlock/redlock/redlock"
+)
+
+// VerifyRead checks whether a subcommand may show what it has read from the given fleets through the Lockers of
+// [Flags.OpenUnguarded], and returns an error if not. The parameter readErr is the error of that read.
+// ErrNoQuorum is accepted, because the subcommand then shows the replies that did arrive and fails
+// afterwards.
+//
+// The main check is that --nodes gives the layout that the other clients have. A majority of only some nodes says
+// nothing about a lock, and with another number of groups or voters the lock is looked for on the wrong nodes.
+// A Locker with the restart guard would notice that, but would also begin the quarantine of a restarted node. So
+// VerifyRead itself reads each node's epoch, a record that includes the layout. As in redlock.New, the check fails
+// if even one node has recorded another layout, because the other nodes may have lost their data.
+func (f *Flags) VerifyRead(readErr error, fleets ...Fleet) error {
+	if readErr != nil && !errors.Is(readErr, redlock.ErrNoQuorum) {
+		return readErr
+	}
+	// Only group 0 has the same nodes for any number of groups. With a wrong number, the others may just look empty.
+	if fleets[0][0].Layout.Group != 0 {
+		fleets = slices.Concat(f.Fleets()[:1], fleets)
+	}
+	// The library gives a node two node timeouts to connect, since TLS takes several round trips.
+	timeout := DiagnosticTimeout
+	if f.NodeTimeout != 0 {
+		timeout = 2 * f.NodeTimeout
+	}
+	replies := Ask(slices.Concat(fleets...), timeout, readLayout)
+	for _, reply := range replies {
+		if reply.hasEpoch && reply.recorded != reply.node.Layout {
+			return reply.mismatchError()
+		}
+	}
+	if readErr != nil {
+		return nil
+	}
+	for repliesOfFleet := range slices.Chunk(replies, len(fleets[0])) {
+		if err := checkEnoughAnswered(repliesOfFleet); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkEnoughAnswered returns ErrNoQuorum if the nodes of a fleet that did not answer may hide a wrong layout.
+func checkEnoughAnswered(replies []layoutReply) error {
+	answered := 0
+	anyEpoch := false
+	anySilentVoter := false
+	var lastFailure error
+	for _, reply := range replies {
+		if reply.err != nil {
+			lastFailure = fmt.Errorf("node %s: %w", reply.node.Name(), reply.err)
+			anySilentVoter = anySilentVoter || reply.node.IsVoter()
+			continue
+		}
+		answered++
+		anyEpoch = anyEpoch || reply.hasEpoch
+	}
+	switch {
+	case answered < quorum.Majority(len(replies)):
+		return fmt.Errorf("%w: too few nodes answered to tell whether the list of nodes is complete; %v",
+			redlock.ErrNoQuorum, lastFailure)
+	case anySilentVoter && !anyEpoch:
+		// Fleets with different numbers of voters may have only one hash slot in common, which may be the silent one.
+		return fmt.Errorf("%w: the voters that answered are not in use: other clients may have another ?voters=; %v",
+			redlock.ErrNoQuorum, lastFailure)
+	}
+	return nil
+}
+
+// layoutReply is the layout of the fleet according to one node.
+type layoutReply struct {
+	node Node
+	// hasEpoch is false if the node is new, has lost its data, or is used without the restart guard.
+	hasEpoch bool
+	// recorded is the layout in the node's epoch.
+	recorded protocol.Layout
+	// err is set if the node did not answer.
+	err error
+}
+
+// mismatchError returns the ErrConfig for a node that has recorded another layout than the flags give.
+func (r layoutReply) mismatchError() error {
+	n := r.node
+	if n.IsVoter() || n.Layout.Groups > 1 || r.recorded.Groups > 1 {
+		return fmt.Errorf("%w: node %s: %s", redlock.ErrConfig, n.Name(), DescribeMismatch(r.recorded, n.Layout, n.Space))
+	}
+	return fmt.Errorf("%w: node %s: its other clients list %s, this command lists %d: "+
+		"give --nodes or REDLOCK_NODES the same list, with the nodes that are down; "+
+		"to change the number, stop all clients and delete the key %s on every node",
+		redlock.ErrConfig, n.Name(), display.Plural(r.recorded.N, "node"), n.Layout.N, n.Space.Qualify(keyspace.Epoch))
+}
+
+// DescribeMismatch says how the layout that a node has recorded differs from the one that is listed, and what to do.
+func DescribeMismatch(recorded, listed protocol.Layout, space keyspace.NodeSpace) string {
+	text := nodeerror.LayoutMismatch(recorded, listed, space).Error()
+	return strings.TrimPrefix(text, nodeerror.ErrClientConfig.Error()+": ")
+}
+
+// readLayout reads the layout that one node has recorded in its epoch.
+func readLayout(n Node, client *redis.Client) layoutReply {
+	text, err := client.Get(context.Background(), n.Space.Qualify(keyspace.Epoch)).Result()
+	if err != nil && !errors.Is(err, redis.Nil) && !isEpochUnreadable(n, err) {
+		return layoutReply{node: n, err: nodeerror.ForHashSlot(err)}
+	}
+	epoch, hasEpoch := protocol.ParseEpoch(text)
+	recorded := protocol.Layout{N: epoch.N, Groups: epoch.Groups, Group: epoch.Group}
+	return layoutReply{node: n, hasEpoch: hasEpoch, recorded: recorded}
+}
+
+// isEpochUnreadable reports whether an error means that a node's epoch key can never be read: the user has no right
+// to the key, the key holds other data, or it is on another server of a Redis Cluster. The restart guard cannot work
+// on such a node, so these errors are treated like a missing key. A voter is redirected only while it moves.
+func isEpochUnreadable(n Node, err error) bool {
+	if redis.HasErrorPrefix(err, "MOVED") || redis.HasErrorPrefix(err, "ASK") {
+		return !n.IsVoter()
+	}
+	return redis.HasErrorPrefix(err, "NOPERM") || redis.HasErrorPrefix(err, "WRONGTYPE")
+}

@@ -1,0 +1,126 @@
+package doctorcmd
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
+	"github.com/quorumlock/redlock/quorum"
+)
+
+// outcome says whether locks can be taken on the nodes of one group.
+type outcome struct {
+	Verdict verdict `json:"verdict"`
+	// Summary is the sentence that explains the verdict.
+	Summary string `json:"text"`
+	// Usable is true if a majority of the nodes can vote now.
+	Usable bool `json:"usable"`
+	// Voting is the number of nodes that can vote now.
+	Voting   int `json:"voting"`
+	Majority int `json:"majority"`
+}
+
+// verdict is the overall result for a fleet.
+type verdict string
+
+const (
+	// verdictOK means that a majority votes, and there is neither a problem nor a warning.
+	verdictOK verdict = "ok"
+	// verdictWarnings means that a majority votes, and there are warnings but no problems.
+	verdictWarnings verdict = "ok, with warnings"
+	// verdictNew means that the nodes are fit, and nobody has taken a lock on them yet.
+	verdictNew verdict = "new"
+	// verdictDegraded means that a majority votes, or will after its first quarantine, but some node has a problem.
+	verdictDegraded verdict = "degraded"
+	// verdictWaiting means that a majority will vote once quarantines are over.
+	verdictWaiting verdict = "waiting"
+	// verdictFailing means that an operator must act: programs refuse to start, or no majority will ever vote.
+	verdictFailing verdict = "failing"
+)
+
+// verdictsWorstFirst orders the verdicts of several groups.
+var verdictsWorstFirst = []verdict{verdictFailing, verdictWaiting, verdictDegraded, verdictNew, verdictWarnings, verdictOK}
+
+// isHealthy reports whether the verdict leads to exit status 0.
+func (v verdict) isHealthy() bool { return v == verdictOK || v == verdictWarnings || v == verdictNew }
+
+// decideVerdict sets the outcome of each group, and makes the worst one that of the report.
+func (r *fleetReport) decideVerdict() {
+	var outcomes []outcome
+	for _, fleet := range r.fleets() {
+		o := outcome{Majority: quorum.Majority(len(fleet)), Voting: countNodes(fleet, stateVoting, stateCatchingUp)}
+		o.Usable = o.Voting >= o.Majority
+		o.Verdict, o.Summary = r.verdictOf(fleet, o)
+		outcomes = append(outcomes, o)
+	}
+	r.outcome = slices.MinFunc(outcomes, compareWorstFirst)
+	if len(outcomes) == 1 {
+		return
+	}
+	r.Groups = outcomes
+	if slices.ContainsFunc(outcomes, func(o outcome) bool { return o != r.outcome }) {
+		r.Summary = fmt.Sprintf("in group %d, the worst of %d: %s", slices.Index(outcomes, r.outcome), len(outcomes), r.Summary)
+	} else {
+		r.Summary = fmt.Sprintf("in each of %d groups: %s", len(outcomes), r.Summary)
+	}
+}
+
+func compareWorstFirst(a, b outcome) int {
+	byVerdict := slices.Index(verdictsWorstFirst, a.Verdict) - slices.Index(verdictsWorstFirst, b.Verdict)
+	return cmp.Or(byVerdict, a.Voting-b.Voting)
+}
+
+// verdictOf returns the verdict for one fleet whose votes have been counted, and the sentence that explains it.
+func (r *fleetReport) verdictOf(fleet []*nodeReport, counted outcome) (verdict, string) {
+	size := len(fleet)
+	votes := fmt.Sprintf("%d of %d nodes vote, %d must", counted.Voting, size, counted.Majority)
+	spare := counted.Voting - counted.Majority
+	votingEventually := counted.Voting + countNodes(fleet, stateQuarantined, stateNew, stateRestarted, stateMoving)
+	isNew := countNodes(fleet, stateNew) == size
+	switch {
+	case slices.ContainsFunc(fleet, func(n *nodeReport) bool { return n.makesNewLockerFail }):
+		return verdictFailing, fmt.Sprintf("PROGRAMS REFUSE TO START with these nodes; %d of %d vote, %d must, for those that run",
+			counted.Voting, size, counted.Majority)
+	case counted.Usable && r.hasFinding(problem):
+		return verdictDegraded, fmt.Sprintf("locks can be taken, but not all is well: %s, %d more may fail", votes, spare)
+	case counted.Usable:
+		summary := fmt.Sprintf("locks can be taken: %s, %d may fail", votes, spare)
+		if r.hasFinding(warning) {
+			return verdictWarnings, summary
+		}
+		return verdictOK, summary
+	case votingEventually < counted.Majority:
+		return verdictFailing, fmt.Sprintf("NO LOCK CAN BE TAKEN: %s, and the others do not get well by waiting", votes)
+	case isNew && r.hasVoters() && r.hasFinding(problem):
+		// The library cannot notice an unsafe ?cluster_node_timeout=, so it must not pass before the first lock either.
+		return verdictDegraded, fmt.Sprintf("all %d nodes are empty, and not all is well: see to that before the first lock", size)
+	case isNew:
+		return verdictNew, fmt.Sprintf("all %d nodes are empty: they are new, or lost their data. "+
+			"The first lock waits for their quarantine, %v or more; %s spares it that, if nobody holds anything",
+			size, connect.DefaultMaxTTL+r.longestClusterLag(), r.initCommand())
+	}
+	if wait, known := timeUntilVotesReturn(fleet, counted.Majority-counted.Voting); known {
+		return verdictWaiting, fmt.Sprintf("no lock can be taken for another %s, until quarantines are over: %s",
+			display.Duration(wait), votes)
+	}
+	return verdictWaiting, "no lock can be taken until a quarantine after the next attempt: " + votes
+}
+
+// timeUntilVotesReturn returns how long it takes until missingVotes nodes have left quarantine. It returns false if
+// the time is unknown, because that takes nodes whose quarantine has not begun.
+func timeUntilVotesReturn(fleet []*nodeReport, missingVotes int) (wait time.Duration, known bool) {
+	var quarantinesLeft []time.Duration
+	for _, n := range fleet {
+		if n.State == stateQuarantined {
+			quarantinesLeft = append(quarantinesLeft, time.Duration(n.Epoch.QuarantineLeft))
+		}
+	}
+	if missingVotes > len(quarantinesLeft) {
+		return 0, false
+	}
+	slices.Sort(quarantinesLeft)
+	return quarantinesLeft[missingVotes-1], true
+}
