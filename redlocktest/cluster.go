@@ -150,7 +150,8 @@ func (c *Cluster) ReplicasOf(master *ClusterServer) []*ClusterServer {
 
 // AwaitHealthy waits until the servers that are neither down, paused nor cut off from the bus agree on all slots
 // and roles, suspect none among them and report cluster_state:ok, and until each slot has a master among them, with
-// its replicas in sync. After a minute plus four node timeouts it returns an error that says what is missing.
+// its replicas in sync. These then have the master's writes from before the call. After a minute plus four node
+// timeouts it returns an error that says what is missing.
 func (c *Cluster) AwaitHealthy() error { return c.admin.AwaitHealthy() }
 
 // Close closes the clients, ends every server, and removes temporary files. A second call does nothing.

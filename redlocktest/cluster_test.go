@@ -278,3 +278,15 @@ func TestClusterRejectsBadArguments(t *testing.T) {
 		t.Error("a fleet has taken an option of a cluster")
 	}
 }
+
+func TestHealthyClusterHasEarlierWritesOnItsReplicas(t *testing.T) {
+	t.Parallel()
+	cluster := redlocktest.NewCluster(t, 1, redlocktest.ClusterReplicas(1), redlocktest.Proxied())
+	master := cluster.MasterOf(slotOfB)
+	replica := cluster.ReplicasOf(master)[0]
+
+	master.Delay(500 * time.Millisecond) // The replica is a client of the proxy, and master.Client is not.
+	succeed(t, master.Client().Set(t.Context(), "{b}1", 1, 0).Err())
+	succeed(t, cluster.AwaitHealthy())
+	wantKeysOfB(t, replica, "{b}1")
+}

@@ -4,11 +4,66 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 )
 
-// AwaitHealthy waits until the members within reach form a working cluster and agree on it.
-func (a *Admin) AwaitHealthy() error { return a.await(a.checkHealthy) }
+// AwaitHealthy waits until the members within reach form a working cluster and agree on it, and until its replicas
+// have the writes from before the call.
+func (a *Admin) AwaitHealthy() error {
+	goals := offsetGoals{}
+	return a.await(func() error {
+		if err := a.checkHealthy(); err != nil {
+			clear(goals) // A failover may lose the writes that a goal stands for.
+			return err
+		}
+		return a.checkCaughtUp(goals)
+	})
+}
+
+// offsetGoals holds, by master, the replication offset that its replicas have to reach. Each is read only once,
+// because the replicas of a master that is written to all the time may never be level with it.
+type offsetGoals map[*Member]int64
+
+// checkCaughtUp returns an error if a replica is behind the goal of its master. It adds the goals that are missing.
+func (a *Admin) checkCaughtUp(goals offsetGoals) error {
+	for _, m := range a.withinReach() {
+		v, err := m.view()
+		if err != nil {
+			return err
+		}
+		master := a.memberByID(v[m.ID()].masterID)
+		if master == nil || m.replicationCut.Load() {
+			continue
+		}
+		if _, known := goals[master]; !known {
+			goal, err := master.replicationOffset()
+			if err != nil {
+				return err
+			}
+			goals[master] = goal
+		}
+		offset, err := m.replicationOffset()
+		if err != nil {
+			return err
+		}
+		if offset < goals[master] {
+			return fmt.Errorf("redlocktest: %s lacks writes of its master", m.announcedAddr)
+		}
+	}
+	return nil
+}
+
+// replicationOffset returns how much of the replication stream a master has written, or a replica has applied.
+func (m *Member) replicationOffset() (int64, error) {
+	info, err := m.text("INFO", "replication")
+	if err != nil {
+		return 0, err
+	}
+	_, rest, _ := strings.Cut(info, "master_repl_offset:")
+	digits, _, _ := strings.Cut(rest, "\r\n")
+	return strconv.ParseInt(digits, 10, 64)
+}
 
 // checkHealthy returns the first reason why the cluster is not healthy, or nil.
 func (a *Admin) checkHealthy() error {
