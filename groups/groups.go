@@ -17,10 +17,10 @@
 // # All clients must agree
 //
 // A client with another number of groups would look for a name in another fleet. So the nodes store that number,
-// and refuse such a client with [redlock.ErrConfig]. That includes a plain Locker, which has one group. Group 0
-// has the same nodes for any number of groups, and each client checks the number there before its first lock.
-// Until then, all locks need a majority of group 0 to answer. Nothing is checked with
-// [redlock.WithoutRestartGuard]. docs/cluster.md says how to change the number.
+// and refuse such a client with [redlock.ErrConfig]. That includes a plain Locker, which has one group. Keep the
+// same nodes in group 0 for any number of groups, as a cluster does by itself. Each client checks the number there
+// before its first lock. Until then, all locks need a majority of group 0 to answer. Nothing is checked
+// with [redlock.WithoutRestartGuard]. docs/cluster.md says how to change the number.
 package groups
 
 import (
@@ -89,7 +89,7 @@ func New(count int, newLocker func(group int, inGroup redlock.Option) (*redlock.
 	for index := range count {
 		group := settings.Group{Index: index, Count: count}
 		if index > 0 {
-			group.ConfirmCount = acquirerOf(g.lockers[0]).Fleet.ConfirmLayout
+			group.ConfirmLayoutOfGroup0 = acquirerOf(g.lockers[0]).Fleet.ConfirmLayout
 		}
 		locker, err := newLocker(index, settings.InGroup[redlock.Option](group))
 		if err == nil {

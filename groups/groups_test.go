@@ -154,21 +154,22 @@ func TestAnotherLayoutIsRefusedAtOnce(t *testing.T) {
 	})
 }
 
-// Group 0 is in use by a plain Locker, and out of reach when the Groups are made. The nodes of group 1 are new, and
-// would grant a name that the plain Locker holds.
+// Group 0 is in use by a plain Locker, and out of reach when the Groups are made. The nodes of group 1 have the
+// layout of the Groups, and would grant a name that the plain Locker holds.
 func TestNoLockBeforeGroup0HasConfirmedTheNumber(t *testing.T) {
 	inBubble(t, func(t *testing.T, fleets []*redlocktest.Fleet) {
 		plain, err := redlock.New(fleets[0].Clients())
 		want(t, err, nil)
 		want(t, plain.Bootstrap(t.Context()), nil)
 		want(t, plain.Close(), nil)
+		want(t, open(t, []*redlocktest.Fleet{fleets[2], fleets[1]}).Bootstrap(t.Context()), nil)
 		for _, n := range fleets[0].Nodes() {
 			n.Cut()
 		}
 		g := open(t, fleets[:2])
 		name := nameIn(g, 1)
 		locker := g.For(name)
-		want(t, locker.Bootstrap(t.Context()), nil)
+		want(t, locker.Bootstrap(t.Context()), redlock.ErrNoQuorum, "group 0 must confirm")
 		want(t, locker.Ready(t.Context()), redlock.ErrNoQuorum, "group 0 must confirm")
 		want(t, errOf(locker.TryLock(t.Context(), name)), redlock.ErrNoQuorum, "group 0 must confirm")
 		want(t, errOf(locker.Semaphore(name, 2).Acquire(t.Context(), redlock.Wait(time.Second))), redlock.ErrNoQuorum)

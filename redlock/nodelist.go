@@ -8,5 +8,6 @@ import "github.com/quorumlock/redlock/internal/address"
 //
 // Commas, semicolons, blanks or line ends separate the addresses. Quotes around them and a byte-order mark
 // are dropped. A comma stays if it is in a password, between the hosts of a Sentinel or cluster URL, or
-// between the options of a connection string. SplitNodes checks nothing: Open reports a wrong address, and also an empty list.
+// between the options of a connection string. SplitNodes checks nothing: Open reports
+// a wrong address, and also an empty list.
 func SplitNodes(text string) []string { return address.Split(text) }

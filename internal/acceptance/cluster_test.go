@@ -4,6 +4,7 @@ package acceptance_test
 
 import (
 	"context"
+	"crypto/tls"
 	"crypto/x509"
 	"fmt"
 	"os"
@@ -248,6 +249,17 @@ func TestClusterWithTLS(tt *testing.T) {
 	t.takeEveryKind(func(opts ...redlock.Option) *redlock.Locker {
 		return t.lockerAt([]string{"rediss+cluster://127.0.0.1:" + ports[0] + "?cacert=" + forAddress.cert}, long, opts...)
 	})
+
+	// A program's factory may add TLS to a copy of the options.
+	config := &tls.Config{RootCAs: x509.NewCertPool()}
+	config.RootCAs.AddCert(forAddress.Leaf)
+	client := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{"127.0.0.1:" + ports[0]}, NewClient: func(o *redis.Options) *redis.Client {
+		withTLS := *o
+		withTLS.TLSConfig = config
+		return redis.NewClient(&withTLS)
+	}})
+	t.owned(client)
+	t.try(t.closing(redlock.NewCluster(client, redlock.ClusterOptions{}, patient(long, nil)...)), "by factory")
 
 	t.doOnAll("CONFIG", "SET", "tls-cert-file", forName.cert, "tls-key-file", forName.key)
 	t.lock(t.lockerAt([]string{"rediss+cluster://localhost:" + ports[0] + "?family=4&cacert=" + forName.cert}, long), "by name")

@@ -15,6 +15,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/driver"
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/servercheck"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -188,4 +189,69 @@ func TestClusterSubscriptionAtAReplicaEnds(tt *testing.T) {
 	t.lock(t.bootstrap(t.open("&voters=1", long)), "name")
 	go func() { _, _ = waiter.Lock(t.Context(), "name") }()
 	t.await("the subscription is made anew", func() bool { return subscriptions.Load() >= 3 })
+}
+
+// The address of a master has been given to the master of another cluster, which holds locks too.
+func TestClusterVoterRefusesAnotherCluster(tt *testing.T) {
+	t := newClusterBed(tt, 3)
+	other := redlocktest.NewCluster(tt, 3)
+	t.bootstrap(t.lockerAt([]string{other.URL()}, long))
+	t.bootstrap(t.open("", long))
+	options := t.cluster.Options()
+	options.Addrs = []string{t.servers[2].Addr()}
+	options.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		for i := range 2 {
+			if addr == t.servers[i].Addr() {
+				addr = other.Servers()[i].Addr()
+			}
+		}
+		return new(net.Dialer).DialContext(ctx, network, addr)
+	}
+	client := redis.NewClusterClient(options)
+	t.owned(client)
+	misled := t.closing(redlock.NewCluster(client, redlock.ClusterOptions{}, patient(long, nil)...))
+	t.fails(errOf(misled.TryLock(t.ctx(), "name")), redlock.ErrNoQuorum, "a server of another cluster")
+}
+
+// Both clients were made before the first lock, when nothing could be compared. They share one voter.
+func TestClusterStopsAClientWithOtherVoters(tt *testing.T) {
+	const ttl = 2 * time.Second
+	t := newClusterBed(tt, 3)
+	five := t.open("&voters=5", ttl)
+	t.lock(t.bootstrap(t.open("", ttl)), "name")
+	t.fails(errOf(five.Lock(t.ctx(), "name")), redlock.ErrNoQuorum, redlock.ErrConfig, "list 3 nodes, this one lists 5")
+}
+
+// A backup changes the master_replid of a master without replicas, which has forgotten nothing.
+func TestClusterBackupCostsNoVote(tt *testing.T) {
+	t := newClusterBed(tt, 3, redlocktest.Args("--repl-diskless-sync-delay", "0"))
+	l := t.bootstrap(t.open("", long))
+	for _, s := range t.servers {
+		identity := func() string {
+			return servercheck.InfoField(s.Client().Info(t.ctx(), "replication").Val(), "master_replid")
+		}
+		before := identity()
+		conn, err := net.Dial("tcp", s.Addr())
+		t.ok(err)
+		t.ok(errOf(conn.Write([]byte("SYNC\r\n"))))
+		t.await("the identity has changed", func() bool { return identity() != before })
+		t.ok(conn.Close())
+	}
+	t.try(l, "name")
+}
+
+// Without the guard, the one endpoint of a single shard is an ordinary node. It leads to the replica for a moment.
+func TestClusterEndpointAtAReplicaIsWaitedOut(tt *testing.T) {
+	t := newClusterBed(tt, 1, redlocktest.ClusterReplicas(1))
+	var behindEndpoint atomic.Int32
+	dial := func(ctx context.Context, network, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, network, t.servers[behindEndpoint.Load()].Addr())
+	}
+	client := t.owned(redis.NewClient(&redis.Options{Addr: t.servers[0].Addr(), Dialer: dial}))
+	l := t.lockerOf([]redis.UniversalClient{client}, long, redlock.WithoutRestartGuard(), redlock.WithoutFencing())
+	t.unlock(t.lock(l, "name"))
+	behindEndpoint.Store(1)
+	t.do(t.servers[0].Node, "CLIENT", "KILL", "TYPE", "normal")
+	time.AfterFunc(time.Second, func() { behindEndpoint.Store(0) })
+	t.lock(l, "name")
 }

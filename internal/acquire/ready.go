@@ -15,7 +15,7 @@ import (
 
 // Ready implements redlock.Locker.Ready.
 func (a *Acquirer) Ready(ctx context.Context) error {
-	if err := a.confirmGroupCount(ctx); err != nil {
+	if err := a.Fleet.ConfirmGroupCount(ctx); err != nil {
 		return errs.OrGaveUp(ctx, err, nil)
 	}
 	var lastResult error

@@ -49,7 +49,7 @@ func (c *call) round(targets []target) error {
 	if err := c.Group.CheckOpen(c.ctx); err != nil {
 		return err
 	}
-	if err := c.refuseUnconfirmedGroup(); err != nil {
+	if err := c.confirmGroupCount(); err != nil {
 		return err
 	}
 	// A Resume skips the limit on requests in flight, because the lock that it takes over would expire meanwhile.

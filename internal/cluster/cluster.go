@@ -41,19 +41,21 @@ type Cluster struct {
 
 // FromOptions returns the Cluster that a redis.ClusterClient with these options talks to.
 func FromOptions(options *redis.ClusterOptions, timeout time.Duration) Cluster {
-	return Cluster{
-		Seeds:     options.Addrs,
-		NewClient: func(addr string) *redis.Client { return options.NewClient(serverOptions(options, addr)) },
-		ReadSlots: options.ClusterSlots,
-		Timeout:   timeout,
+	newClient := func(addr string) *redis.Client {
+		client := options.NewClient(serverOptions(options, addr))
+		// The dialer is wrapped only now, because the program's factory may add TLS to the options.
+		client.Options().Dialer = driver.WithoutDialErrors(client.Options().Dialer)
+		return client
 	}
+	return Cluster{Seeds: options.Addrs, NewClient: newClient, ReadSlots: options.ClusterSlots, Timeout: timeout}
 }
 
 // serverOptions returns the options for one server: those that say how to connect and log in.
 func serverOptions(cluster *redis.ClusterOptions, addr string) *redis.Options {
-	server := &redis.Options{
+	return &redis.Options{
 		Addr:        addr,
 		NodeAddress: addr,
+		Dialer:      cluster.Dialer,
 		TLSConfig:   cluster.TLSConfig,
 		OnConnect:   cluster.OnConnect,
 		ClientName:  cluster.ClientName,
@@ -76,12 +78,6 @@ func serverOptions(cluster *redis.ClusterOptions, addr string) *redis.Options {
 		DisableIdentity:          true,
 		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
 	}
-	dial := cluster.Dialer
-	if dial == nil {
-		dial = redis.NewDialer(server)
-	}
-	server.Dialer = driver.WithoutDialErrors(dial)
-	return server
 }
 
 // Voters returns the nodes of one group of a cluster. voters is 0 for the default. The error is for numbers that
@@ -109,7 +105,7 @@ func NodeName(seed string, hashSlot int) string { return fmt.Sprintf("%s/slot-%d
 // NewSlotClient returns a client whose connections lead to the master of a hash slot. The caller must close it.
 func (c Cluster) NewSlotClient(hashSlot int) *redis.Client {
 	l := &locator{cluster: c, hashSlot: hashSlot}
-	seed := "cluster"
+	seed := "cluster:6379" // The program's factory may expect a port.
 	if len(c.Seeds) > 0 {
 		seed = c.Seeds[0]
 	}
@@ -118,12 +114,21 @@ func (c Cluster) NewSlotClient(hashSlot int) *redis.Client {
 	client.Options().Addr = NodeName(seed, hashSlot)
 	client.Options().Dialer = driver.WithoutDialErrors(func(ctx context.Context, _, _ string) (net.Conn, error) {
 		conn, err := l.dialMaster(ctx)
-		if !nodeerror.ServerReplied(err) {
-			// go-redis replaces an error that wraps a single cause with that cause. It gets a wrapper to remove.
+		if err != nil && !nodeerror.ServerReplied(err) {
+			// go-redis unwraps the error of a dial once, which would drop its advice. So it is wrapped once more.
 			return nil, fmt.Errorf("%w", err)
 		}
 		return conn, err
 	})
+	programOnConnect := client.Options().OnConnect
+	client.Options().OnConnect = func(ctx context.Context, conn *redis.Conn) error {
+		if programOnConnect != nil {
+			if err := programOnConnect(ctx, conn); err != nil {
+				return err
+			}
+		}
+		return l.checkSameCluster(ctx, conn)
+	}
 	return client
 }
 

@@ -22,11 +22,14 @@ const (
 	// maxAnswerAge is how long an answer of the cluster serves new connections. An overloaded client replaces its
 	// connections often, and asking each time would add to its load.
 	maxAnswerAge = 500 * time.Millisecond
+	// maxAnswerAgeForSubscription is longer, because a subscription must reach the server that gets the requests.
+	// Their connection has asked the cluster if that server has changed.
+	maxAnswerAgeForSubscription = time.Minute
 )
 
 var (
 	errNoMaster     = errors.New("no master of the cluster has the hash slot: see redis-cli --cluster check")
-	errOtherCluster = errors.New("a server of the cluster has been replaced by one of another cluster")
+	errOtherCluster = errors.New("an address of the cluster leads to a server of another cluster")
 )
 
 // locator finds the master of one hash slot. It remembers the cluster's servers, so that it outlasts its seeds.
@@ -44,20 +47,36 @@ type locator struct {
 	answeredAt time.Time
 }
 
-// dialMaster connects to the master of the hash slot. A subscription must reach the server that gets the requests,
-// so it takes the address that was found for those.
+// dialMaster connects to the master of the hash slot.
 func (l *locator) dialMaster(ctx context.Context) (conn net.Conn, err error) {
+	maxAge := maxAnswerAge
+	if driver.IsForSubscription(ctx) {
+		maxAge = maxAnswerAgeForSubscription
+	}
 	l.mu.Lock()
 	master := l.master
-	isOutdated := time.Since(l.answeredAt) > maxAnswerAge
+	isOutdated := time.Since(l.answeredAt) > maxAge
 	l.mu.Unlock()
-	if master == "" || isOutdated && !driver.IsForSubscription(ctx) {
+	if master == "" || isOutdated {
 		master, err = l.findMaster(ctx)
 	}
 	if err != nil {
 		return nil, err
 	}
 	return l.cluster.dial(ctx, master)
+}
+
+// checkSameCluster returns an error if a new connection has reached another cluster than the one that has named its
+// address. That cluster has the same hash slot, which could vote at once.
+func (l *locator) checkSameCluster(ctx context.Context, conn *redis.Conn) error {
+	if l.cluster.ReadSlots != nil {
+		return nil // The program's own answer need not have IDs.
+	}
+	ranges, err := conn.ClusterSlots(ctx).Result()
+	if err == nil && !l.knowsAny(membersOf(ranges)) {
+		return errOtherCluster
+	}
+	return err
 }
 
 // findMaster asks the cluster which master has the hash slot.
@@ -107,7 +126,8 @@ type answer struct {
 }
 
 // askAnyServer returns the first answer to CLUSTER SLOTS. It asks one server after the other, and waits only briefly
-// for one that is slow. The wait grows with each server, since the client itself may be the slow one. If all fail, it prefers an error that somebody has to correct.
+// for one that is slow. The wait grows with each server, since the client itself may be the slow one. If all fail,
+// it prefers an error that somebody has to correct.
 func (l *locator) askAnyServer(ctx context.Context) ([]redis.ClusterSlot, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -190,7 +210,7 @@ func closeConnsWhenDone(ctx context.Context, client *redis.Client) {
 	}
 }
 
-// knowsAny reports whether one of these servers was in the latest answer. If none was, the address that was asked
+// knowsAny reports whether one of these servers was in the latest answer. If none was, an address
 // has been given to a server of another cluster, as happens to the addresses of pods.
 func (l *locator) knowsAny(servers []redis.ClusterNode) bool {
 	l.mu.Lock()

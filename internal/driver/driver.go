@@ -48,7 +48,7 @@ type HashSlot struct {
 	Number int
 	// ClusterNodeTimeout is the cluster-node-timeout of the servers, or 0 if they have to be asked for it.
 	ClusterNodeTimeout time.Duration
-	// HasSiblings says that other hash slots of the same cluster vote in the same fleet.
+	// HasSiblings says that other hash slots of the same cluster vote in the same fleet. Such a cluster needs three masters.
 	HasSiblings bool
 }
 

@@ -34,6 +34,9 @@ func (a *Admin) Bootstrap(ctx context.Context) error {
 		// Without the restart guard there is no quarantine to skip. Only ErrClosed is left to report.
 		return a.group.CheckOpen(context.Background())
 	}
+	if err := a.ConfirmGroupCount(ctx); err != nil {
+		return errs.OrGaveUp(ctx, err, nil)
+	}
 	a.bootstrapMu.Lock()
 	defer a.bootstrapMu.Unlock()
 

@@ -12,6 +12,15 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
+// ConfirmGroupCount returns nil if group 0 has confirmed the number of groups, or if this is group 0. A client with a
+// wrong number would look for a name in the wrong fleet, so it must take no lock before that (R17).
+func (a *Admin) ConfirmGroupCount(ctx context.Context) error {
+	if confirmLayout := a.group.Settings.Group.ConfirmLayoutOfGroup0; confirmLayout != nil {
+		return confirmLayout(ctx)
+	}
+	return nil
+}
+
 // ConfirmLayout returns nil once a majority of the nodes has had an epoch with this Locker's layout, which includes
 // the number of groups (R17). The nodes need not vote yet. On a new fleet it starts their quarantine, since that
 // is what stores the layout. The error is ErrConfig if a node has another layout, or if waiting cannot help.
@@ -19,10 +28,10 @@ func (a *Admin) ConfirmLayout(ctx context.Context) error {
 	if a.layoutConfirmed.Load() || !a.group.Settings.RestartGuard { // Without the guard there are no epochs.
 		return nil
 	}
-	t, err := a.pollNobody(ctx)
+	t, err := a.sendEmptyPoll(ctx)
 	if err == nil && !broadcast.IsMajority(t.Replies, showsOwnLayout) {
 		// A new node gets its epoch only after the first request.
-		t, err = a.pollNobody(ctx)
+		t, err = a.sendEmptyPoll(ctx)
 	}
 	if err != nil {
 		return err
@@ -43,8 +52,8 @@ func (a *Admin) ConfirmLayout(ctx context.Context) error {
 	return t.Explain(errs.ErrNoQuorum, need)
 }
 
-// pollNobody sends a request that passes the restart guard, and changes no lock or queue.
-func (a *Admin) pollNobody(ctx context.Context) (broadcast.Tally, error) {
+// sendEmptyPoll sends a request that passes the restart guard, and changes no lock or queue.
+func (a *Admin) sendEmptyPoll(ctx context.Context) (broadcast.Tally, error) {
 	poll := protocol.Poll{Key: a.group.Settings.Keys.Key(keyspace.ProbeName("layout"))}.Request()
 	return a.group.GatherPages(ctx, func(int) node.Request { return poll })
 }

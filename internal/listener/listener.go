@@ -59,6 +59,7 @@ func (l *Listener) Run(ctx context.Context) {
 // subscribe runs one subscription until its connection breaks, and reports whether it ever worked.
 func (l *Listener) subscribe(ctx context.Context) (worked bool) {
 	s := &subscription{Listener: l, echoText: "echo " + rand.Text(), echoArrived: make(chan struct{})}
+	s.counted = make(chan struct{}, 1)
 	s.ctx, s.cancel = context.WithCancel(ctx)
 	defer s.cancel()
 	_, s.untilServerChanges = l.CurrentServer()
@@ -90,6 +91,8 @@ type subscription struct {
 	echoText string
 	// echoArrived is closed when echoText has arrived.
 	echoArrived chan struct{}
+	// counted receives a signal when the node's server has reported a subscriber.
+	counted chan struct{}
 	// reachesExpectedServer says that the subscription is known to lead to the node's server.
 	reachesExpectedServer bool
 	// runID identifies the server for which the subscription has called Group.Bind.
@@ -118,9 +121,15 @@ func (s *subscription) handlePublishedText(text string) {
 	}
 }
 
-// handleEcho is called when the test message has arrived. It marks the subscription as verified. It ends the
-// subscription instead if the node's server has changed, or belongs to another node.
+// handleEcho is called when the test message has arrived. It waits for the server's count of subscribers, and marks
+// the subscription as verified. It ends the subscription instead if the node's server has changed, or belongs to
+// another node.
 func (s *subscription) handleEcho() {
+	select {
+	case <-s.counted:
+	case <-s.ctx.Done():
+		return
+	}
 	s.runID, _ = s.CurrentServer()
 	if s.untilServerChanges.Err() != nil {
 		s.cancel()
@@ -139,8 +148,14 @@ func (s *subscription) handleEcho() {
 // same, because servers pass messages on to their replicas and within a cluster. But a server hands no lock over
 // unless it counts a subscriber itself, so its messages about hand-overs would be false.
 func (s *subscription) handleEchoReply(reply protocol.Reply) {
-	if reply.Vote == quorum.Refused {
+	switch reply.Vote {
+	case quorum.Refused:
 		s.cancel()
+	case quorum.Granted:
+		select {
+		case s.counted <- struct{}{}:
+		default: // An earlier reply has given the signal.
+		}
 	}
 }
 

@@ -38,8 +38,8 @@ var slotFaultByText = []struct {
 	{regexp.MustCompile(`^MOVED `), ErrSlotElsewhere},
 	{regexp.MustCompile(`^(ASK|TRYAGAIN) `), ErrSlotMoving},
 	{regexp.MustCompile(`^CLUSTERDOWN `), ErrClusterDown},
-	// A script gets this error for a key that it has not declared, if the key is missing from a moving slot.
-	{regexp.MustCompile(`^ERR .*(non local key|hash ?slot.* migrat)`), ErrSlotMoving},
+	// A script gets these errors for a key that it has not declared, if the key is missing from a moving slot.
+	{regexp.MustCompile(`^ERR .*(non local key|rehashing of the slot)`), ErrSlotMoving},
 }
 
 // ForHashSlot returns what an error means for a node that is a hash slot. Redirections are never followed, since

@@ -41,6 +41,8 @@ var (
 	// ErrClientClosed means that the program has closed its Redis client while the node still uses it.
 	ErrClientClosed = fmt.Errorf("%w: the client was closed: close it after the Locker, and make a new one",
 		ErrClientConfig)
+	// ErrLayout is the ErrClientConfig of [LayoutMismatch].
+	ErrLayout = fmt.Errorf("%w", ErrClientConfig)
 	// ErrDataLost is the ErrQuarantine of a node that is new, has restarted or was flushed.
 	ErrDataLost = fmt.Errorf("%w: %s", ErrQuarantine, causeDataLoss)
 	// ErrEvicted is the ErrQuarantine of a node that has evicted keys to free memory, and so may have
@@ -114,25 +116,24 @@ func TTLTooLong(ttl, maxTTL time.Duration, namespace keyspace.Namespace) error {
 // node (recorded). space is that of the node.
 func LayoutMismatch(recorded, listed protocol.Layout, space keyspace.NodeSpace) error {
 	var fault string
+	changed := "the number"
 	switch {
 	case recorded.Groups != listed.Groups:
-		fault = fmt.Sprintf("have groups=%d, this one has groups=%d: give all the same; to change the number",
-			recorded.Groups, listed.Groups)
+		fault = fmt.Sprintf("have groups=%d, this one has groups=%d: give all the same", recorded.Groups, listed.Groups)
 	case recorded.Group != listed.Group:
-		fault = fmt.Sprintf("have it in group %d, this one has it in group %d: give all the same order; to change the order",
-			recorded.Group, listed.Group)
+		fault = fmt.Sprintf("have it in group %d, this one has it in group %d: give all the same order", recorded.Group, listed.Group)
+		changed = "the order"
 	case space.HashTag != "":
-		fault = fmt.Sprintf("list %d nodes, this one lists %d: give all the same list and the same ?voters=; to change the number",
-			recorded.N, listed.N)
+		fault = fmt.Sprintf("list %d nodes, this one lists %d: give all the same list and the same ?voters=", recorded.N, listed.N)
 	default:
-		fault = fmt.Sprintf("list %d nodes, this one lists %d: give all the same list; to change the number", recorded.N, listed.N)
+		fault = fmt.Sprintf("list %d nodes, this one lists %d: give all the same list", recorded.N, listed.N)
 	}
 	remedy := fmt.Sprintf("delete the key %s on every node", space.Qualify(keyspace.Epoch))
 	if space.HashTag != "" {
 		remedy = fmt.Sprintf("delete all keys that end in %s and begin with %s, on every master",
 			"}"+keyspace.Epoch, string(space.Namespace)+keyspace.HashTagPrefix)
 	}
-	return fmt.Errorf("%w: other clients of this node %s, stop all clients and %s", ErrClientConfig, fault, remedy)
+	return fmt.Errorf("%w: other clients of this node %s; to change %s, stop all clients and %s", ErrLayout, fault, changed, remedy)
 }
 
 // ServerError is an error that the server returned, as opposed to one of the network or the client.

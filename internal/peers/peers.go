@@ -32,6 +32,8 @@ type Member struct {
 type Group struct {
 	// Epochs is what the nodes have reported about their epochs.
 	Epochs *EpochView
+	// Layout says whether a hash slot refuses the client.
+	Layout LayoutConflict
 
 	// mu guards bindingsByRunID.
 	mu sync.Mutex

@@ -13,9 +13,9 @@ type Group struct {
 	Index int
 	// Count is the number of groups. It is 1 for a Locker that has all names.
 	Count int
-	// ConfirmCount returns nil once group 0 is known to have the same Count. It is nil for group 0 itself, whose
-	// nodes compare the number with each grant.
-	ConfirmCount func(context.Context) error
+	// ConfirmLayoutOfGroup0 returns nil once group 0 is known to have the same Count. It is nil for group 0 itself,
+	// whose nodes compare the number with each grant.
+	ConfirmLayoutOfGroup0 func(context.Context) error
 }
 
 // InGroup returns the redlock.Option that makes a Locker that of one group. It is generic because an Option takes

@@ -74,7 +74,8 @@ func (n *Node) handleResultLocked(c *call, result wire.Result, now time.Time) {
 	c.recycle()
 }
 
-// startQuarantineIfNeededLocked acts on a reply which says that the server has lost data (R9).
+// startQuarantineIfNeededLocked acts on a reply which says that the server has lost data (R9), or that a hash slot
+// has an epoch of another client.
 func (n *Node) startQuarantineIfNeededLocked(req *protocol.Request, replyErr error) {
 	switch {
 	case replyErr == nodeerror.ErrNoValidEpoch:
@@ -82,6 +83,9 @@ func (n *Node) startQuarantineIfNeededLocked(req *protocol.Request, replyErr err
 		if req.Op == protocol.OpWatch {
 			n.submitInternalLocked(*req) // An idle node connects only if it has a request to send.
 		}
+	case n.hashSlot != nil && errors.Is(replyErr, nodeerror.ErrLayout):
+		n.activeWorker.mustReconnect = true // The handshake tells the other nodes.
+		n.submitInternalLocked(n.watchRequest())
 	case replyErr == nodeerror.ErrEvicted && req.Op == protocol.OpWatch:
 		// After an eviction, only the periodic check starts the quarantine, and it keeps the connection.
 		// Otherwise a server that evicts all the time would get a new connection for every batch.

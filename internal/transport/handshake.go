@@ -92,6 +92,7 @@ func (n *Node) connectOnce(ctx context.Context, waitingWorker *worker) (*identif
 	conn.waitingWorker = waitingWorker
 	err := n.handshake(ctx, conn)
 	conn.waitingWorker = nil
+	n.recordLayoutVerdict(err)
 	if err != nil {
 		_, conn.serverRejected = nodeerror.Explain(err)
 		conn.Close(false)
@@ -150,11 +151,13 @@ func (n *Node) handshake(ctx context.Context, conn *identifiedConn) error {
 
 // checkRole returns an error unless the server is a master that has all keys of the node.
 func (n *Node) checkRole(ctx context.Context, conn driver.Conn, server servercheck.Description) error {
+	// The address of a rented cluster may lead to a replica. On a node that has worked, that is a failover.
+	startsAtReplica := !server.IsMaster && !n.everWorked.Load()
 	switch {
 	case n.hashSlot != nil:
 		return n.checkHashSlot(ctx, conn)
-	case server.InCluster && !n.target.Pooled && (n.options.Guard || !server.IsMaster):
-		// The restart guard's keys are in different hash slots. The address of a rented cluster may also lead to a replica.
+	case server.InCluster && !n.target.Pooled && (n.options.Guard || startsAtReplica):
+		// The restart guard's keys are in different hash slots.
 		return fmt.Errorf("%w: %s", nodeerror.ErrConfig, nodeerror.ClusterMemberAdvice)
 	case !server.IsMaster:
 		return nodeerror.ErrReplica

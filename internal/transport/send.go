@@ -45,6 +45,10 @@ func (n *Node) submitLocked(c *call) {
 		n.rejectLocked(c, n.breaker.errWhileOpen, n.breaker.causeIsPermanent)
 		return
 	}
+	if err := n.layoutConflict(c); err != nil {
+		n.rejectLocked(c, err, true)
+		return
+	}
 	if len(n.queue) > maxQueueLengthToRestoreKeys {
 		c.req.Repair = false
 	}

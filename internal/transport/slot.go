@@ -2,10 +2,13 @@ package transport
 
 import (
 	"context"
+	"errors"
+	"fmt"
 
 	"github.com/quorumlock/redlock/internal/driver"
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/servercheck"
 	"github.com/quorumlock/redlock/internal/wire"
 )
@@ -36,8 +39,29 @@ func (n *Node) checkHashSlot(ctx context.Context, conn driver.Conn) error {
 	return view.CheckContact(clusterNodeTimeout)
 }
 
-// checkClusterIsUp fails the handshake while the server serves no keys, as the restart guard's own check does.
-// The circuit then opens. Otherwise each batch would look for another master.
+// recordLayoutVerdict tells the other nodes whether the handshake of a hash slot, which has ended with err, has found
+// another layout.
+func (n *Node) recordLayoutVerdict(err error) {
+	switch {
+	case n.hashSlot == nil || n.options.Peers == nil:
+	case errors.Is(err, nodeerror.ErrLayout):
+		n.options.Peers.Layout.Record(n.member, fmt.Errorf("%s refuses this client: %w", n.Addr(), err))
+	case err == nil:
+		n.options.Peers.Layout.Resolve(n.member)
+	}
+}
+
+// layoutConflict returns an error if a request could lead to a new lock while any hash slot refuses the layout.
+func (n *Node) layoutConflict(c *call) error {
+	leadsToLock := c.maySetKey() && c.req.Op != protocol.OpExtend || c.req.Op == protocol.OpPoll
+	if n.options.Peers == nil || !leadsToLock {
+		return nil
+	}
+	return n.options.Peers.Layout.Err()
+}
+
+// checkClusterIsUp fails the handshake while the server serves no keys. Without the guard, nothing else in the
+// handshake touches a key. Failing here opens the circuit, instead of reconnecting for each batch.
 func (n *Node) checkClusterIsUp(ctx context.Context, conn driver.Conn) error {
 	_, err := servercheck.Query(ctx, conn, []any{"pttl", n.space().Qualify(keyspace.Epoch)})
 	if err == nodeerror.ErrClusterDown || !nodeerror.ServerReplied(err) {

@@ -247,7 +247,7 @@ func settleArguments(c *argumentCodec, req *protocol.Request) {
 func surveyArguments(c *argumentCodec, req *protocol.Request) {
 	survey := protocol.SurveyOf(req)
 	c.keyPatternArgument(&survey.Pattern)
-	c.fleetSizeArgument()
+	c.layoutArgument()
 	c.stringArgument(&survey.Cursor)
 	if c.decoding {
 		*req = survey.Request()
@@ -257,7 +257,7 @@ func surveyArguments(c *argumentCodec, req *protocol.Request) {
 func vouchArguments(c *argumentCodec, req *protocol.Request) {
 	vouch := protocol.VouchOf(req)
 	c.millisArgument(&c.rules.MaxTTL)
-	c.fleetSizeArgument()
+	c.layoutArgument()
 	c.stringArgument(&vouch.Identity)
 	c.preparedToken(&vouch.Floor)
 	c.optionalUintArgument(&vouch.Deadline)
@@ -271,7 +271,7 @@ func vouchArguments(c *argumentCodec, req *protocol.Request) {
 func setMaxTTLArguments(c *argumentCodec, req *protocol.Request) {
 	setMaxTTL := protocol.SetMaxTTLOf(req)
 	c.preparedTTL(&setMaxTTL.MaxTTL)
-	c.fleetSizeArgument()
+	c.layoutArgument()
 	c.evictionStateArgument()
 	if c.decoding {
 		*req = setMaxTTL.Request()

@@ -191,9 +191,9 @@ func (c *argumentCodec) tokenCounterArgumentIfFencing() {
 // fencingFlagArgument writes or reads the flag that says whether locks get fencing tokens.
 func (c *argumentCodec) fencingFlagArgument() { c.boolArgument(&c.rules.Fencing) }
 
-// fleetSizeArgument writes or reads the number of nodes that the client lists. With groups, the number also
-// says which of how many groups they are; see [protocol.Layout.Code].
-func (c *argumentCodec) fleetSizeArgument() {
+// layoutArgument writes or reads the code of the client's layout. Without groups that is the number of nodes, which is
+// what the scripts call it; see [protocol.Layout.Code].
+func (c *argumentCodec) layoutArgument() {
 	code := protocol.LayoutOf(&c.rules).Code()
 	c.intArgument(&code)
 	if !c.decoding {
@@ -226,7 +226,7 @@ func (c *argumentCodec) restartGuardArguments() {
 	} else {
 		c.writeIf(c.rules.Guard, c.fleetMaxTTLMillis)
 	}
-	c.fleetSizeArgument()
+	c.layoutArgument()
 }
 
 // failoverLagArgument writes or reads Rules.Lag. The argument is empty if the restart guard is off, or if the node

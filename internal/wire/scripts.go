@@ -16,7 +16,8 @@ import (
 var sources embed.FS
 
 // variant selects one of the forms in which a script is sent. The forms differ only in their prelude, which
-// defines the local variables namespace and in_cluster, and the function read_info.
+// defines the local variables namespace and in_cluster, and the function read_info. On a hash slot, namespace ends
+// with the slot's tag.
 //
 // The namespace is an argument rather than a part of the source, because a server caches each distinct source
 // for good. Most clients have no namespace, and their variant saves the server that argument.

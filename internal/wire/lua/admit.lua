@@ -9,8 +9,8 @@
 -- ARGV[3]     the shortest quarantine in ms
 -- ARGV[4]     '1' to start the quarantine of a node without an epoch too. Clients ask for that only
 --               when they want a lock, or no fleet would stay new enough for Bootstrap
--- ARGV[5]     the failover lag in ms, or '' for a node without replicas. Only on such a node may the
---               epoch stay valid when master_replid changes
+-- ARGV[5]     the failover lag in ms, or '' for a node without replicas. Only on such a node and in a
+--               cluster may the epoch stay valid when master_replid changes
 -- ARGV[6]     the client's time in ms; see settle.lua
 -- ARGV[7]     the eviction state; see evictions.lua
 -- ARGV[8]     the longest TTL in ms that any lock may have, as far as the client knows, or 0

@@ -7,7 +7,7 @@
 local function identify(key, identity, lag)
   local old_record, new_record = redis.call('GET', key), nil
   local most_replicas, recorded_lag = string.match(old_record or '', '^' .. identity .. '|(%d+)|(%d+)$')
-  if most_replicas or lag ~= '' then
+  if not in_cluster and (most_replicas or lag ~= '') then
     local replica_count = count_replicas(read_info('replication'), '[%w_]+', math.huge)
     new_record = table.concat({identity, math.max(most_replicas or 0, replica_count), lag ~= '' and lag or recorded_lag}, '|')
   else

@@ -21,9 +21,8 @@ end
 -- Behind Sentinel the identity record is identity|replicas|lag; see identify.lua. lag is the time in
 -- ms for which the quarantine of a promoted replica covers the grants of this master.
 local function replicas_keep_up(info)
-  if in_cluster or not string.find(info, 'min_slaves_good_slaves', 1, true) then
-    -- A master of a cluster stops by itself when it is cut off. Most other servers do not set
-    -- min-replicas-to-write, and so lack this field.
+  if not string.find(info, 'min_slaves_good_slaves', 1, true) then
+    -- Most servers do not set min-replicas-to-write, and so lack this field.
     return true
   end
   local identity_key = namespace .. '${identity_key}'
