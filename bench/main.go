@@ -155,7 +155,9 @@ func (r *run) measure() error {
 	if !redlocktest.HasServer() {
 		return errors.New("no redis-server on PATH")
 	}
-	r.Versions, r.Cores, r.Date = versions(), runtime.NumCPU(), time.Now().Format(time.DateOnly)
+	r.Versions = versions()
+	r.Cores = runtime.NumCPU()
+	r.Date = time.Now().Format(time.DateOnly)
 	return attempt(func() {
 		check(os.MkdirAll(filepath.Dir(r.file), 0o755)) // rather now than after minutes
 		suites[r.Suite](r)

@@ -1,5 +1,7 @@
 package cluster
 
+//lint:file-ignore SA1019 CLUSTER SHARDS needs Redis 7, whereas every cluster knows CLUSTER SLOTS.
+
 import (
 	"context"
 	"errors"
@@ -191,7 +193,7 @@ func (l *locator) ask(ctx context.Context, addr string) answer {
 	}
 	for _, r := range ranges {
 		for i := range r.Nodes {
-			r.Nodes[i].Addr = completeAddr(r.Nodes[i].Addr, addr)
+			r.Nodes[i].Addr = CompleteAddr(r.Nodes[i].Addr, addr)
 		}
 	}
 	return answer{ranges: ranges}
@@ -220,9 +222,9 @@ func (l *locator) knowsAny(servers []redis.ClusterNode) bool {
 	})
 }
 
-// completeAddr returns the address at which a server is reached, given what the server at origin has announced
+// CompleteAddr returns the address at which a server is reached, given what the server at origin has announced
 // for it. An empty host and a port of 0 mean those of origin. So does a loopback host, if origin is elsewhere.
-func completeAddr(announced, origin string) string {
+func CompleteAddr(announced, origin string) string {
 	host, port, err := net.SplitHostPort(announced)
 	originHost, originPort, originErr := net.SplitHostPort(origin)
 	if err != nil || originErr != nil {

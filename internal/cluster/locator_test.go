@@ -117,7 +117,7 @@ func TestCompleteAddr(t *testing.T) {
 		{"127.0.0.2:1", "localhost:2", "127.0.0.2:1"},
 		{"[::1]:1", "[2001:db8::1]:2", "[2001:db8::1]:1"},
 	} {
-		if got := completeAddr(c.announced, c.origin); got != c.want {
+		if got := CompleteAddr(c.announced, c.origin); got != c.want {
 			t.Errorf("%s from %s is %s, want %s", c.announced, c.origin, got, c.want)
 		}
 	}

@@ -2,7 +2,6 @@ package doctorcmd
 
 import (
 	"context"
-	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -114,28 +113,11 @@ func (c *clusterReport) listServers(ctx context.Context, servers cluster.Cluster
 	for _, r := range ranges.Val() {
 		for _, server := range r.Nodes {
 			if !slices.ContainsFunc(c.servers, func(known clusterServer) bool { return known.id == server.ID }) {
-				c.servers = append(c.servers, clusterServer{id: server.ID, addr: addrToDial(server.Addr, seed)})
+				c.servers = append(c.servers, clusterServer{id: server.ID, addr: cluster.CompleteAddr(server.Addr, seed)})
 			}
 		}
 	}
 	return members.Err() == nil || ranges.Err() == nil
-}
-
-// addrToDial returns the address at which clients look for a server that a seed has announced. As in package
-// cluster, an empty host means that of the seed, and so does a loopback host if the seed is elsewhere.
-func addrToDial(announced, seed string) string {
-	host, port, err := net.SplitHostPort(announced)
-	if err != nil {
-		return announced
-	}
-	seedHost, seedPort, _ := net.SplitHostPort(seed)
-	if host == "" || isLocal(announced) && !isLocal(seed) {
-		host = seedHost
-	}
-	if port == "0" {
-		port = seedPort
-	}
-	return net.JoinHostPort(host, port)
 }
 
 // readClusterSettings asks one server for its settings.
