@@ -3,7 +3,7 @@ module github.com/quorumlock/redlock/otel
 go 1.26.0
 
 require (
-	github.com/quorumlock/redlock v0.0.0-20261227065411-ecd66d5b1536
+	github.com/quorumlock/redlock v0.0.0-20261227092306-8fd8e5369f3f
 	go.opentelemetry.io/otel v1.47.0
 	go.opentelemetry.io/otel/metric v1.47.0
 	go.opentelemetry.io/otel/sdk v1.47.0

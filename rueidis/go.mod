@@ -3,7 +3,7 @@ module github.com/quorumlock/redlock/rueidis
 go 1.26.0
 
 require (
-	github.com/quorumlock/redlock v0.0.0-20261227065411-ecd66d5b1536
+	github.com/quorumlock/redlock v0.0.0-20261227092306-8fd8e5369f3f
 	github.com/redis/rueidis v1.0.79
 )
 
