@@ -130,7 +130,8 @@ func (g *Groups) For(name string) *redlock.Locker {
 	return g.lockers[g.keys.GroupOf(name, len(g.lockers))]
 }
 
-// Lockers returns the Locker of each group, in order.
+// Lockers returns the Locker of each group, in order. Use [Groups.Bootstrap] rather than theirs: any other group
+// would start the quarantine of a new group 0.
 func (g *Groups) Lockers() []*redlock.Locker { return slices.Clone(g.lockers) }
 
 // Set returns the set of these names, whatever their groups. The names of each group are taken in one step, and

@@ -24,8 +24,8 @@ func checkClientType(s *settings.Locker, client redis.UniversalClient) error {
 		return nil // If it leads to a replica, as with ReplicaOnly, the node finds that out.
 	case *redis.ClusterClient:
 		if s.RestartGuard || s.Fencing {
-			return errors.New("give a Cluster client to NewCluster: as one node of New it needs WithoutRestartGuard and WithoutFencing, " +
-				"since names, epoch and counters are not on one server there " +
+			return errors.New("a Cluster client needs NewCluster, or else WithoutRestartGuard and WithoutFencing: " +
+				"as one node it does not have names, epoch and counters on one server " +
 				"(for a master behind Sentinel, use redis.NewFailoverClient, without RouteByLatency and RouteRandomly)")
 		}
 		return nil

@@ -215,7 +215,7 @@ func TestClusterRefusals(tt *testing.T) {
 	standalone := servers(tt, 1).Node(0)
 	t.fails(errOf(redlock.Open([]string{"redis+cluster://" + standalone.Addr()}, patient(long, nil)...)), redlock.ErrConfig, "write redis://")
 	t.fails(t.refusal("&namespace={shop}"), redlock.ErrConfig, "leave the braces out")
-	t.fails(errOf(redlock.Open([]string{t.cluster.URL(), "redis+cluster://" + t.servers[4].Addr()}, patient(long, nil)...)), redlock.ErrDuplicateNode)
+	t.fails(errOf(redlock.Open([]string{t.cluster.URL(), "redis+cluster://" + t.servers[4].Addr()}, patient(long, nil)...)), redlock.ErrDuplicateNode, "?addr=")
 
 	t.fails(t.open("", 3*time.Second).Ready(t.ctx()), redlock.ErrNoQuorum, "quarantine")
 	t.await("the quarantine has begun", func() bool { return len(t.keysOn(t.servers[2], keyspace.Epoch)) == 1 })

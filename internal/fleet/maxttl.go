@@ -12,6 +12,9 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
+// ErrNoMaxTTL is the reason why SetMaxTTL fails if no node has an epoch.
+var ErrNoMaxTTL = errors.New("the nodes are new, and have no MaxTTL yet: call Bootstrap")
+
 // SetMaxTTL implements redlock.Locker.SetMaxTTL.
 func (a *Admin) SetMaxTTL(ctx context.Context, maxTTL time.Duration) (changed bool, err error) {
 	if faults := a.group.Settings.CheckUsable("MaxTTL", maxTTL); faults != nil {
@@ -31,7 +34,7 @@ func (a *Admin) SetMaxTTL(ctx context.Context, maxTTL time.Duration) (changed bo
 		case err != nil:
 			return changed, err
 		case !slices.ContainsFunc(read.Replies, hasMaxTTL):
-			return changed, errs.Because(errs.ErrConfig, "the nodes are new, and have no MaxTTL yet: call Bootstrap")
+			return changed, errs.Detail(errs.ErrConfig, ErrNoMaxTTL)
 		case !slices.ContainsFunc(read.Replies, differs):
 			return changed, nil
 		}

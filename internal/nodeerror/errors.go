@@ -41,7 +41,7 @@ var (
 	// ErrClientClosed means that the program has closed its Redis client while the node still uses it.
 	ErrClientClosed = fmt.Errorf("%w: the client was closed: close it after the Locker, and make a new one",
 		ErrClientConfig)
-	// ErrLayout is the ErrClientConfig of [LayoutMismatch].
+	// ErrLayout is the ErrClientConfig of [LayoutMismatch]. It has the same text, and can be told apart by errors.Is.
 	ErrLayout = fmt.Errorf("%w", ErrClientConfig)
 	// ErrDataLost is the ErrQuarantine of a node that is new, has restarted or was flushed.
 	ErrDataLost = fmt.Errorf("%w: %s", ErrQuarantine, causeDataLoss)

@@ -3,6 +3,7 @@ package transport
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -121,6 +122,9 @@ func (n *Node) handshake(ctx context.Context, conn *identifiedConn) error {
 		runID = ""
 	}
 	conn.serverIdentifiedAt, err = n.options.Peers.Bind(runID, n.member)
+	if n.hashSlot != nil && errors.Is(err, nodeerror.ErrDuplicate) {
+		return nodeerror.WithAdvice(err, "one URL stands for the whole cluster: give further servers as ?addr=")
+	}
 	if err != nil {
 		return err
 	}

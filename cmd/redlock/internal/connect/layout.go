@@ -27,6 +27,9 @@ import (
 // A Locker with the restart guard would notice that, but would also begin the quarantine of a restarted node. So
 // VerifyRead itself reads each node's epoch, a record that includes the layout. As in redlock.New, the check fails
 // if even one node has recorded another layout, because the other nodes may have lost their data.
+//
+// The check also fails if the URL of a standalone master leads to a cluster that has voters. The locks there have other
+// keys, so they would look free.
 func (f *Flags) VerifyRead(readErr error, fleets ...Fleet) error {
 	if readErr != nil && !errors.Is(readErr, redlock.ErrNoQuorum) {
 		return readErr
@@ -42,6 +45,9 @@ func (f *Flags) VerifyRead(readErr error, fleets ...Fleet) error {
 	}
 	replies := Ask(slices.Concat(fleets...), timeout, readLayout)
 	for _, reply := range replies {
+		if reply.needsClusterURL {
+			return fmt.Errorf("%w: node %s: %s", redlock.ErrConfig, reply.node.Name(), nodeerror.ClusterMemberAdvice)
+		}
 		if reply.hasEpoch && reply.recorded != reply.node.Layout {
 			return reply.mismatchError()
 		}
@@ -91,6 +97,8 @@ type layoutReply struct {
 	hasEpoch bool
 	// recorded is the layout in the node's epoch.
 	recorded protocol.Layout
+	// needsClusterURL is true if the node is listed as a standalone master, but its cluster has voters.
+	needsClusterURL bool
 	// err is set if the node did not answer.
 	err error
 }
@@ -119,9 +127,27 @@ func readLayout(n Node, client *redis.Client) layoutReply {
 	if err != nil && !errors.Is(err, redis.Nil) && !isEpochUnreadable(n, err) {
 		return layoutReply{node: n, err: nodeerror.ForHashSlot(err)}
 	}
+	if !n.IsVoter() && isInClusterWithVoters(n, client) {
+		return layoutReply{node: n, needsClusterURL: true}
+	}
 	epoch, hasEpoch := protocol.ParseEpoch(text)
 	recorded := protocol.Layout{N: epoch.N, Groups: epoch.Groups, Group: epoch.Group}
 	return layoutReply{node: n, hasEpoch: hasEpoch, recorded: recorded}
+}
+
+// isInClusterWithVoters reports whether a server is part of a Redis Cluster on which voters are in use. On any other
+// cluster, the server may have the locks of a ClusterClient in redlock.New. An error counts as no.
+func isInClusterWithVoters(n Node, client *redis.Client) bool {
+	ctx := context.Background()
+	// The field is redis_mode on Redis, and server_mode on Valkey.
+	if !strings.Contains(client.Info(ctx, "server").Val(), "_mode:cluster") {
+		return false
+	}
+	commonSlot := keyspace.VoterSlots(1, 0, 1)[0] // It is a voter for any number of voters and groups.
+	voter := n.Address.Cluster(DiagnosticTimeout).NewSlotClient(commonSlot)
+	defer voter.Close()
+	space := keyspace.NodeSpace{Namespace: n.Space.Namespace, HashTag: keyspace.SlotTag(commonSlot)}
+	return voter.Exists(ctx, space.Qualify(keyspace.Epoch)).Val() == 1
 }
 
 // isEpochUnreadable reports whether an error means that a node's epoch key can never be read: the user has no right

@@ -204,7 +204,7 @@ func (r *fleetReport) checkExpectedMaxTTL(n *nodeReport) {
 func (r *fleetReport) checkEpoch(n *nodeReport) nodeState {
 	epoch := n.Epoch
 	if epoch == nil {
-		if slices.ContainsFunc(r.fleetOf(n), func(other *nodeReport) bool { return other.Epoch != nil }) {
+		if slices.ContainsFunc(r.Nodes, func(other *nodeReport) bool { return other.Epoch != nil }) {
 			r.addFinding(warning, n, "is empty, and the others are in use: it is new, or lost its data. "+
 				"Its quarantine begins with the next lock")
 		}

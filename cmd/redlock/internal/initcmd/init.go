@@ -15,6 +15,7 @@ import (
 	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/redlock/groups"
+	"github.com/quorumlock/redlock/internal/fleet"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 )
@@ -52,16 +53,12 @@ func (c *Command) initialize(out io.Writer) error {
 	}
 	changed, err := c.setMaxTTL()
 	switch {
+	case errors.Is(err, errEmptyGroup):
+		return err
 	case !changed && cli.IsUsageError(err):
 		// This error may mean that the nodes are new and need bootstrap. If not, bootstrap fails with the
 		// same error.
 		return c.bootstrap(out)
-	case cli.IsUsageError(err) && len(c.Fleets()) > 1:
-		// A group stays new until one of its names is locked, so some groups may be in use while others are not.
-		if err := c.bootstrap(out); err != nil {
-			return fmt.Errorf("the MaxTTL is %v now in some groups, but not all nodes vote: %w", c.MaxTTL, err)
-		}
-		return nil
 	case err != nil:
 		return err
 	case changed:
@@ -83,8 +80,26 @@ func (c *Command) setMaxTTL() (changed bool, err error) {
 		return false, err
 	}
 	defer lockers.Close()
-	return lockers.SetMaxTTL(context.Background(), c.MaxTTL)
+	var failures []error
+	var emptyGroups []int
+	for group, locker := range lockers.Lockers() {
+		changedHere, err := locker.SetMaxTTL(context.Background(), c.MaxTTL)
+		changed = changed || changedHere
+		if errors.Is(err, fleet.ErrNoMaxTTL) {
+			emptyGroups = append(emptyGroups, group)
+		}
+		failures = append(failures, err)
+	}
+	if len(emptyGroups) > 0 && len(emptyGroups) < len(failures) {
+		return changed, fmt.Errorf("group %d %w: it is new, or has lost its data. If nobody holds a lock, run %s, "+
+			"and then this command again", emptyGroups[0], errEmptyGroup, c.Advise("init"))
+	}
+	return changed, cmp.Or(failures...)
 }
+
+// errEmptyGroup keeps a change of the MaxTTL from bootstrapping a group. That change is allowed while locks are
+// held, and the empty group may have forgotten some.
+var errEmptyGroup = errors.New("is empty, and others are in use")
 
 // bootstrap lets new nodes vote at once, and reports success on out.
 func (c *Command) bootstrap(out io.Writer) error {
