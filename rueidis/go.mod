@@ -3,7 +3,7 @@ module github.com/quorumlock/redlock/rueidis
 go 1.26.0
 
 require (
-	github.com/quorumlock/redlock v0.0.0-20261227092306-8fd8e5369f3f
+	github.com/quorumlock/redlock v0.0.0-20261227093642-df94ffc1c480
 	github.com/redis/rueidis v1.0.79
 )
 
