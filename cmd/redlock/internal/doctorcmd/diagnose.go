@@ -34,9 +34,6 @@ func (r *fleetReport) fleets() [][]*nodeReport {
 	return slices.Collect(slices.Chunk(r.Nodes, r.Nodes[0].layout.N))
 }
 
-// fleetOf returns the nodes of the group to which a node belongs.
-func (r *fleetReport) fleetOf(n *nodeReport) []*nodeReport { return r.fleets()[n.layout.Group] }
-
 // hasVoters reports whether any node is a hash slot of a Redis Cluster.
 func (r *fleetReport) hasVoters() bool {
 	return slices.ContainsFunc(r.Nodes, func(n *nodeReport) bool { return n.Voter != nil })
