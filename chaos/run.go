@@ -122,12 +122,14 @@ func play(ctx context.Context, t *testing.T, cfg Config, p Player) *Found {
 			if ctx.Err() != nil && o.Header.Version == 0 && !errors.As(o.Err, new(crash)) {
 				return // The run was ended before this plan began.
 			}
-			if failed.Add(1); o.Header.Version != 0 {
+			failed.Add(1)
+			if o.Header.Version != 0 {
 				failed.Store(0)
 			}
 			mu.Lock()
 			all.take(plan, o)
-			if all.Took = time.Since(began); cfg.Progress != nil {
+			all.Took = time.Since(began)
+			if cfg.Progress != nil {
 				cfg.Progress(all)
 			}
 			mu.Unlock()

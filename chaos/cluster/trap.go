@@ -62,11 +62,5 @@ func (t *Target) sprung(number int, c redlocktest.Command) *nemesis.Trap {
 	op, values, _ := node.Recognise(c.Args())
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for _, value := range values {
-		if trap := t.traps.Spring(op, value, number, c.Point == redlocktest.BeforeReply); trap != nil {
-			trap.Acting.Add(1)
-			return trap
-		}
-	}
-	return nil
+	return t.traps.SpringOnAny(op, values, number, c.Point == redlocktest.BeforeReply)
 }

@@ -95,7 +95,10 @@ func (p Plan) WithTTLs() Plan {
 	for _, i := range d.Perm(len(ttls)) {
 		p.TTLs = append(p.TTLs, ttls[i])
 	}
-	p.MaxTTL, p.MinQuarantine, p.Share, p.Duration = Pick(d, ttls...), p.TTL, 1, p.Duration+long
+	p.MaxTTL = Pick(d, ttls...)
+	p.MinQuarantine = p.TTL
+	p.Share = 1
+	p.Duration += long
 	few := d.Order(p.Nodes)[:(p.Nodes-1)/2]
 	p.Faults = slices.DeleteFunc(slices.Clone(p.Faults), func(f Fault) bool {
 		loses := f.Kind.Forgets() && (f.Kind != KillKeep || p.Persist == "none")
@@ -118,16 +121,23 @@ func (p Plan) WithTTLs() Plan {
 // Slower is the plan for a machine that is slow: all takes so many times as long.
 func (p Plan) Slower(times int) Plan {
 	by := time.Duration(times)
-	p.TTL, p.MaxTTL, p.Duration, p.Rest = by*p.TTL, by*p.MaxTTL, by*p.Duration, by*p.Rest
-	p.MinQuarantine, p.TTLs, p.Faults = by*p.MinQuarantine, slices.Clone(p.TTLs), slices.Clone(p.Faults)
+	p.TTL *= by
+	p.MaxTTL *= by
+	p.Duration *= by
+	p.Rest *= by
+	p.MinQuarantine *= by
 	p.Patience *= by
 	p.ClusterTimeout *= by
+	p.TTLs = slices.Clone(p.TTLs)
+	p.Faults = slices.Clone(p.Faults)
 	for i := range p.TTLs {
 		p.TTLs[i] *= by
 	}
 	for i := range p.Faults {
 		f := &p.Faults[i]
-		f.At, f.For, f.By = by*f.At, by*f.For, by*f.By
+		f.At *= by
+		f.For *= by
+		f.By *= by
 	}
 	return p
 }

@@ -155,3 +155,14 @@ func (ts *Traps) Spring(op node.Op, value string, number int, after bool) *Trap 
 	}
 	return nil
 }
+
+// SpringOnAny is Spring for a command that is about several values. It adds one to Acting of the trap that it returns.
+func (ts *Traps) SpringOnAny(op node.Op, values []string, number int, after bool) *Trap {
+	for _, value := range values {
+		if trap := ts.Spring(op, value, number, after); trap != nil {
+			trap.Acting.Add(1)
+			return trap
+		}
+	}
+	return nil
+}

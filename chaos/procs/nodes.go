@@ -192,7 +192,8 @@ func (n *Nodes) Arm(f fault.Fault, hit func(node int)) (disarm func()) {
 		defer t.Acting.Wait() // or nobody would heal the node
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		if n.traps.Remove(t); len(n.traps) == 0 {
+		n.traps.Remove(t)
+		if len(n.traps) == 0 {
 			for _, node := range n.Fleet.Nodes() {
 				node.Tap(nil)
 			}
@@ -213,7 +214,8 @@ func (n *Nodes) tap(number int, c redlocktest.Command) (action redlocktest.Actio
 	} else if n.Begin(context.Background(), t.Fault, number) != nil {
 		return action // it counts as not hit
 	}
-	if t.Hit(number); t.Kind == fault.Pause && t.On.After {
+	t.Hit(number)
+	if t.Kind == fault.Pause && t.On.After {
 		action.Delay = t.For // the node has replied, but as one that was stopped before
 	}
 	return action
@@ -224,11 +226,5 @@ func (n *Nodes) sprung(number int, c redlocktest.Command) *nemesis.Trap {
 	op, values, _ := node.Recognise(c.Args())
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	for _, value := range values {
-		if t := n.traps.Spring(op, value, number, c.Point == redlocktest.BeforeReply); t != nil {
-			t.Acting.Add(1)
-			return t
-		}
-	}
-	return nil
+	return n.traps.SpringOnAny(op, values, number, c.Point == redlocktest.BeforeReply)
 }

@@ -42,7 +42,9 @@ func (d *drawing) faults() (all []injected) {
 		}
 		in := injected{record: i, from: r.Call, to: max(r.Call, r.Return), look: "other", label: r.Text}
 		if f, err := fault.Parse(r.Text); err == nil {
-			in.Fault, in.look, in.label = f, looks[f.Kind], string(f.Kind)
+			in.Fault = f
+			in.look = looks[f.Kind]
+			in.label = string(f.Kind)
 			if f.By != 0 {
 				in.label += " " + signed(f.By)
 			}
@@ -131,7 +133,8 @@ func (d *drawing) states(n int, mine []injected, y float64) {
 func (d *drawing) state(b box, from, to time.Duration) {
 	b = d.over(from, to, 0, b)
 	b.H, b.Title = barH-2, b.Title+", "+between(from, to)
-	if b.label(b.Label); !b.Inside || b.Label == "up" {
+	b.label(b.Label)
+	if !b.Inside || b.Label == "up" {
 		b.Label = ""
 	}
 	d.States = append(d.States, b)
@@ -169,7 +172,9 @@ func (d *drawing) shades(faults []injected) {
 		for i, p := range d.places {
 			b.Title = fmt.Sprintf("client %d: %s", p.client, f.title)
 			if p.client > 0 && (p.client == f.Client || f.Client == 0) { // 0: all
-				b.ID, b.Y, b.H = fmt.Sprintf("%s-fault-%d-row-%d", d.Prefix, f.record, i), d.rowY[p], rowH
+				b.ID = fmt.Sprintf("%s-fault-%d-row-%d", d.Prefix, f.record, i)
+				b.Y = d.rowY[p]
+				b.H = rowH
 				d.Faults = append(d.Faults, b)
 			}
 		}
