@@ -53,7 +53,7 @@ func (c *Command) initialize(out io.Writer) error {
 	}
 	changed, err := c.setMaxTTL()
 	switch {
-	case errors.Is(err, errEmptyGroup):
+	case errors.Is(err, errSomeGroupsEmpty):
 		return err
 	case !changed && cli.IsUsageError(err):
 		// This error may mean that the nodes are new and need bootstrap. If not, bootstrap fails with the
@@ -80,26 +80,36 @@ func (c *Command) setMaxTTL() (changed bool, err error) {
 		return false, err
 	}
 	defer lockers.Close()
-	var failures []error
-	var emptyGroups []int
-	for group, locker := range lockers.Lockers() {
-		changedHere, err := locker.SetMaxTTL(context.Background(), c.MaxTTL)
-		changed = changed || changedHere
-		if errors.Is(err, fleet.ErrNoMaxTTL) {
-			emptyGroups = append(emptyGroups, group)
-		}
-		failures = append(failures, err)
+	changed, err = lockers.SetMaxTTL(context.Background(), c.MaxTTL)
+	if !errors.Is(err, fleet.ErrNoMaxTTL) || len(lockers.Lockers()) == 1 {
+		return changed, err
 	}
-	if len(emptyGroups) > 0 && len(emptyGroups) < len(failures) {
-		return changed, fmt.Errorf("group %d %w: it is new, or has lost its data. If nobody holds a lock, run %s, "+
-			"and then this command again", emptyGroups[0], errEmptyGroup, c.Advise("init"))
-	}
-	return changed, cmp.Or(failures...)
+	return changed, c.explainEmptyGroups(lockers, err)
 }
 
-// errEmptyGroup keeps a change of the MaxTTL from bootstrapping a group. That change is allowed while locks are
-// held, and the empty group may have forgotten some.
-var errEmptyGroup = errors.New("is empty, and others are in use")
+// errSomeGroupsEmpty keeps a change of the MaxTTL from bootstrapping a group beside others that are in use. That
+// change is allowed while locks are held, and the empty group may have forgotten some.
+var errSomeGroupsEmpty = errors.New("some groups are empty, and others are in use")
+
+// explainEmptyGroups returns the error for a change of the MaxTTL that has found an empty group, and failed with err.
+// If all groups are empty, that is err itself.
+func (c *Command) explainEmptyGroups(lockers *groups.Groups, err error) error {
+	var emptyGroups []int
+	for group, locker := range lockers.Lockers() {
+		// A group that has the MaxTTL already is only read.
+		_, groupErr := locker.SetMaxTTL(context.Background(), c.MaxTTL)
+		if errors.Is(groupErr, fleet.ErrNoMaxTTL) {
+			emptyGroups = append(emptyGroups, group)
+		} else if errors.Is(groupErr, redlock.ErrNoQuorum) {
+			return fmt.Errorf("group %d: %w", group, groupErr)
+		}
+	}
+	if len(emptyGroups) == 0 || len(emptyGroups) == len(lockers.Lockers()) {
+		return err
+	}
+	return fmt.Errorf("%w: group %d is new, or has lost its data, so only those in use have the new MaxTTL. "+
+		"If nobody holds a lock, run %s, and then this command again", errSomeGroupsEmpty, emptyGroups[0], c.Advise("init"))
+}
 
 // bootstrap lets new nodes vote at once, and reports success on out.
 func (c *Command) bootstrap(out io.Writer) error {
