@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/prometheus/client_golang v1.25.0
-	github.com/quorumlock/redlock v0.0.0-20261227094400-15015bd0a27f
+	github.com/quorumlock/redlock v0.0.0-20261227101228-5dfa9921ad16
 )
 
 require (
