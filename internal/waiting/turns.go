@@ -130,7 +130,7 @@ func (a *agent) slotsNeededByEarlierWaiters(entry *queueEntry) int {
 	if a.maySkipStalledWaiter(entry) {
 		return 0
 	}
-	return a.viewsByNode.SlotsNeededAhead(entry.asNodeEntry(), entry.isReader())
+	return a.viewsByNode.PermitsNeededAhead(entry.asNodeEntry())
 }
 
 // stalledWaiter is another Locker's waiter that is first for a free slot but does not acquire the

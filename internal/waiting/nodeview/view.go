@@ -3,8 +3,8 @@
 // semaphore whose only slot is 0. The package does no I/O and reads no clock.
 //
 // A [View] describes one node. It is replaced by each reply to a poll, and amended by the offers that
-// arrive between polls. An offer is a node's message that a slot is free and that a certain queue
-// entry is first in line for the slot. [Views] answers questions about a majority of the nodes.
+// arrive between polls. An offer is a node's message that a slot is free and that it is the turn
+// of a certain queue entry to take it. [Views] answers questions about a majority of the nodes.
 //
 // A view can be out of date. Acting on a stale view costs a lost round but cannot break mutual
 // exclusion, because the nodes vote on every round.
@@ -49,9 +49,11 @@ type View struct {
 	// mayHaveUnlistedWriters is true if other Lockers may have writers queued behind offeredTo that OtherEntries
 	// lacks. A poll lists only their first writer, and a later message has shown that this writer has left.
 	mayHaveUnlistedWriters bool
+	// slotsOfSkippedWaiters is how many slots are needed by the waiters that offers have removed from OtherEntries.
+	slotsOfSkippedWaiters int
 }
 
-// RecordOffer records a node's message (an offer) that a slot is free and that the entry to is first in line.
+// RecordOffer records a node's message (an offer) that a slot is free for the entry to.
 // nodeMicros is the node's time in the message. The first offer after a poll discards the free slots that the poll
 // found, because other waiters may have taken those slots since.
 func (v *View) RecordOffer(now time.Time, nodeMicros uint64, slot int, to node.QueueEntry) {
@@ -63,20 +65,20 @@ func (v *View) RecordOffer(now time.Time, nodeMicros uint64, slot int, to node.Q
 	v.markOffered(slot, to)
 }
 
-// KeepNewerOffers copies the slots that the node has announced as free from the previous view, if those messages
-// are newer than the poll of v. Messages arrive on a separate connection, so they can overtake the reply to an
-// earlier poll.
+// KeepNewerOffers records the offers of the previous view again, if they are newer than the poll of v. Messages
+// arrive on a separate connection, so they can overtake the reply to an earlier poll. The view must not depend on
+// which of the two arrived first.
 func (v *View) KeepNewerOffers(previous *View) {
 	if previous.offerNodeMicros < v.Clock.NodeMicros || previous.offerReceivedAt.Before(v.Clock.PollStart) {
 		return
 	}
 	for _, slot := range previous.FreeSlots {
-		v.markOffered(slot, previous.offeredTo)
+		v.RecordOffer(previous.offerReceivedAt, previous.offerNodeMicros, slot, previous.offeredTo)
 	}
 }
 
-// markOffered records that a slot is free and that no waiter who can use the slot is queued ahead of
-// the given entry.
+// markOffered records that a slot is free, and that the given entry need not leave it to an earlier waiter. Those
+// have left the queue, cannot use the slot, or have been offered other slots of the semaphore.
 func (v *View) markOffered(slot int, to node.QueueEntry) {
 	index, listed := slices.BinarySearch(v.FreeSlots, slot)
 	if !listed {
@@ -87,6 +89,7 @@ func (v *View) markOffered(slot int, to node.QueueEntry) {
 		if !protocol.IsReader(v.OtherEntries[0].Value()) {
 			v.mayHaveUnlistedWriters = true
 		}
+		v.slotsOfSkippedWaiters += slotsNeededBy(v.OtherEntries[0])
 		v.OtherEntries = v.OtherEntries[1:]
 	}
 }
@@ -122,8 +125,24 @@ func (v *View) SlotsNeededAhead(entry node.QueueEntry, isReader bool) (slots int
 			break
 		}
 		if !isReader || !protocol.IsReader(other.Value()) {
-			slots += max(1, protocol.SetSize(other.Value()))
+			slots += slotsNeededBy(other)
 		}
 	}
 	return slots
 }
+
+// permitsNeededAhead returns how many free slots of a semaphore the entry must leave to earlier waiters.
+//
+// An offer lets its entry skip the waiters ahead, but says nothing for the entries behind. Suppose that c, b1 and
+// b2 wait for two free slots, and the node offers one to c and one to b1. The views may list both, from a poll or
+// from two offers to b1. If b2 skipped c as well, it would take the slot that is due to c.
+func (v *View) permitsNeededAhead(entry node.QueueEntry) int {
+	slots := v.SlotsNeededAhead(entry, false)
+	if v.offeredTo.Before(entry) {
+		slots += v.slotsOfSkippedWaiters
+	}
+	return slots
+}
+
+// slotsNeededBy returns how many slots the waiter with this entry needs.
+func slotsNeededBy(entry node.QueueEntry) int { return max(1, protocol.SetSize(entry.Value())) }

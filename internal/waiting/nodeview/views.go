@@ -49,15 +49,15 @@ func (views Views) FreeSlots() []int {
 	return slotlist.Free(pages, views.majority())
 }
 
-// SlotsNeededAhead returns how many free slots entry must leave to earlier waiters. It asks each node that has a
-// free slot, and returns the smallest number that is enough for a majority of the nodes. So a stale entry on a
-// minority delays nobody. If no majority has a free slot, the result is very large.
-func (views Views) SlotsNeededAhead(entry node.QueueEntry, isReader bool) int {
+// PermitsNeededAhead returns how many free slots of a semaphore entry must leave to earlier waiters. It asks each
+// node that has a free slot, and returns the smallest number that is enough for a majority of the nodes. So a stale
+// entry on a minority delays nobody. If no majority has a free slot, the result is very large.
+func (views Views) PermitsNeededAhead(entry node.QueueEntry) int {
 	needed := make([]int, len(views))
 	for i := range views {
 		needed[i] = math.MaxInt32
 		if views[i].HasFreeSlot() {
-			needed[i] = views[i].SlotsNeededAhead(entry, isReader)
+			needed[i] = views[i].permitsNeededAhead(entry)
 		}
 	}
 	slices.Sort(needed)
