@@ -3,6 +3,7 @@ package fleetmodel
 import (
 	"cmp"
 	"os"
+	"strings"
 	"testing"
 )
 
@@ -53,14 +54,14 @@ func TestHolds(t *testing.T) {
 		{"a node is replaced", quick, world{m: 3, losses: emptied, clients: []spec{before, after}}},
 		{"a node is replaced during a raise", slow, world{m: 1, writes: up, losses: emptied, clients: []spec{before, after}}},
 		{"two nodes are replaced", slow, world{m: 3, losses: emptied, clients: []spec{before, after, newest}}},
-	}, func(t *testing.T, w world, r result) {
+	}, func(t *testing.T, w world, r Result) {
 		switch {
-		case r.trace != "":
+		case r.Fault != "":
 			t.Error("two clients hold the lock")
-		case r.states >= mostStates:
+		case !r.Complete:
 			t.Error("the search was cut short")
-		case r.held != 1<<len(w.clients)-1:
-			t.Errorf("only the clients %03b ever had the lock", r.held)
+		case r.Goals != 1<<len(w.clients)-1:
+			t.Errorf("only the clients %03b ever had the lock", r.Goals)
 		}
 	})
 }
@@ -83,14 +84,14 @@ func TestBreaks(t *testing.T) {
 		{"limit: up, one restarts, one is out of reach", quick, world{m: 1, writes: up, losses: emptied, cut: true}},
 		{"limit: down, one restarts, one is out of reach", quick, world{m: 3, writes: down, losses: emptied, cut: true}},
 		{"limit: down, all lose the last renewal", slow, world{m: 3, writes: down, losses: []loss{lastRenewal}, all: true}},
-	}, func(t *testing.T, _ world, r result) {
-		if r.trace == "" {
+	}, func(t *testing.T, _ world, r Result) {
+		if r.Fault == "" {
 			t.Error("no two clients hold the lock")
 		}
 	})
 }
 
-func run(t *testing.T, cases []testCase, check func(*testing.T, world, result)) {
+func run(t *testing.T, cases []testCase, check func(*testing.T, world, Result)) {
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
 			if c.slow && os.Getenv("REDLOCK_TEST_LONG") == "" {
@@ -100,8 +101,8 @@ func run(t *testing.T, cases []testCase, check func(*testing.T, world, result)) 
 			if c.clients == nil {
 				c.clients = []spec{long, short}
 			}
-			r := search(c.world)
-			t.Logf("%d states%s", r.states, r.trace)
+			r := Search(&walk{world: c.world})
+			t.Logf("%d states\n%s", r.States, strings.Join(r.Trace, "\n"))
 			check(t, c.world, r)
 		})
 	}

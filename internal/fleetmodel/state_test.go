@@ -89,13 +89,13 @@ type settle struct {
 type walk struct {
 	world
 	from, to state
-	visit    func(what string, c, i int) // finds the new state in to; c and i are -1 for nobody
+	visit    func(Step, *state)
 }
 
 func (w *walk) step(what string, c, i int, change func(s *state)) {
 	w.to = w.from
 	change(&w.to)
-	w.visit(what, c, i)
+	w.visit(Step{what, c, i}, &w.to)
 }
 
 func (w *world) majority() uint8 { return uint8(w.nodes/2 + 1) }

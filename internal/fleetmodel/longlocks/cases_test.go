@@ -1,0 +1,137 @@
+package longlocks
+
+import (
+	"cmp"
+	"testing"
+)
+
+var (
+	lease   = behaviour{ttl: long}
+	renewed = behaviour{ttl: long, extensions: []uint8{long}}
+	brief   = behaviour{ttl: short, extensions: []uint8{short}}
+	growing = behaviour{ttl: short, extensions: []uint8{short, long}}
+	resumed = behaviour{ttl: long, resumes: true}
+	busy    = behaviour{ttl: long, extensions: []uint8{long}, resumes: true}
+	older   = behaviour{ttl: short, extensions: []uint8{short, long}, older: true}
+
+	reader        = behaviour{ttl: long, reader: true}
+	renewedReader = behaviour{ttl: long, extensions: []uint8{long}, reader: true}
+	briefReader   = behaviour{ttl: short, extensions: []uint8{short}, reader: true}
+	resumedReader = behaviour{ttl: long, resumes: true, reader: true}
+	downgraded    = behaviour{ttl: long, resumes: true, downgrades: true}
+
+	emptied       = []loss{losesAll}
+	kept          = []loss{losesNothing}
+	emptiedOrKept = []loss{losesAll, losesNothing}
+	lastGrants    = []loss{losesLastGrants}
+	anyLoss       = []loss{losesAll, losesNothing, losesLastGrants, loadsSnapshot}
+)
+
+func of(clients ...behaviour) []behaviour { return clients }
+
+type fleetCase struct {
+	name string
+	slow bool
+	world
+}
+
+func checkFleets(t *testing.T, wantFault string, cases []fleetCase) {
+	for _, c := range cases {
+		t.Run(c.name, func(t *testing.T) {
+			model := &fleet{world: c.world}
+			model.size = cmp.Or(c.size, 3)
+			check(t, c.slow, model, wantFault, model.allGoals())
+		})
+	}
+}
+
+func TestWritersHold(t *testing.T) {
+	checkFleets(t, holds, []fleetCase{
+		{"a renewed lock, any loss", quick, world{clients: of(renewed), losses: anyLoss}},
+		{"a short lock is extended for long", slow, world{clients: of(growing), losses: anyLoss}},
+		{"a long and a short lock", slow, world{clients: of(renewed, brief), losses: anyLoss}},
+		{"two long locks, any loss", slow, world{clients: of(lease, lease), losses: anyLoss}},
+		{"a renewed lock and one that is extended", slow, world{clients: of(renewed, growing), losses: emptiedOrKept}},
+		{"Resume, won or undone", slow, world{clients: of(resumed), losses: anyLoss}},
+		{"two catch-ups at once", slow, world{clients: of(renewed), losses: emptiedOrKept, overlap: true}},
+		{"five nodes", slow, world{size: 5, clients: of(renewed), losses: emptiedOrKept}},
+		{"four nodes", slow, world{size: 4, clients: of(renewed), losses: emptiedOrKept}},
+		{"all restart with their data", slow, world{clients: of(renewed), losses: kept, majorityRestarts: true}},
+		{"all but one with the lock lose everything", slow, world{clients: of(lease), losses: emptied, majorityRestarts: true, durableNode: true}},
+		{"one node, with its data", quick, world{size: 1, clients: of(busy, growing), losses: kept, majorityRestarts: true}},
+		{"all lose everything, short locks", quick, world{clients: of(brief, brief), losses: emptied, majorityRestarts: true}},
+		{"one restarts, one is silent, the third has a note", slow, world{clients: of(renewed), losses: emptiedOrKept, silentNodes: true, alwaysNoted: true}},
+		{"an older client ends quarantines", slow, world{clients: of(renewed), losses: anyLoss, olderCatchUps: true}},
+		{"an older client extends for long", slow, world{clients: of(older), losses: emptiedOrKept, olderCatchUps: true, alwaysNoted: true}},
+		{"a lock is extended under a plain note", slow, world{clients: of(growing), losses: emptiedOrKept, plainlyNoted: true}},
+		{"no ghost if the release reaches all that run", slow, world{clients: of(renewed, lease), losses: emptiedOrKept, releases: reachAll}},
+		{"no ghost if the release leaves the entries", quick, world{clients: of(lease, brief), losses: emptied, releases: leaveEntries}},
+		{"waiting only", slow, world{clients: of(growing), losses: anyLoss, waitingOnly: true}},
+		{"waiting only, one node loses its last grants", quick, world{size: 1, clients: of(renewed, growing), losses: lastGrants, majorityRestarts: true, waitingOnly: true}},
+	})
+}
+
+func TestReadersHold(t *testing.T) {
+	checkFleets(t, holds, []fleetCase{
+		{"two long readers", slow, world{clients: of(renewedReader, reader), losses: emptiedOrKept}},
+		{"a long and a short reader", slow, world{clients: of(reader, briefReader), losses: anyLoss}},
+		{"a reader and a writer", slow, world{clients: of(reader, lease), losses: anyLoss}},
+		{"two readers and a writer", slow, world{clients: of(reader, briefReader, lease), losses: emptied}},
+		{"a reader is resumed", slow, world{clients: of(resumedReader), losses: emptiedOrKept}},
+		{"Downgrade", slow, world{clients: of(downgraded), losses: emptiedOrKept}},
+		{"Downgrade, and a reader joins on one node", quick, world{size: 1, clients: of(downgraded, renewedReader, lease), losses: kept, majorityRestarts: true}},
+		{"no ghost among readers", slow, world{clients: of(reader, reader), losses: emptiedOrKept, releases: reachAll}},
+	})
+}
+
+func TestDraftsGiveTwoHolders(t *testing.T) {
+	checkFleets(t, twoHolders, []fleetCase{
+		{"nothing is copied", quick, world{clients: of(lease), losses: emptied, draft: noCopy}},
+		{"one source is enough", quick, world{clients: of(lease), losses: emptied, draft: oneSource}},
+		{"nodes in quarantine count as sources", quick, world{size: 5, clients: of(lease), losses: emptied, draft: sourcesInQuarantine}},
+		{"the copy begins during the quarantine", quick, world{clients: of(lease), losses: emptied, draft: readingInQuarantine}},
+		{"no limit on a round", quick, world{clients: of(lease), losses: emptied, draft: noRoundLimit}},
+		{"renewals are not listed", quick, world{clients: of(renewed), losses: emptied, draft: renewalsUnlisted}},
+		{"copies are not listed", quick, world{clients: of(lease), losses: emptied, draft: copiesUnlisted}},
+		{"of two values the longer is copied", quick, world{clients: of(lease, lease), losses: emptied, draft: longerValueWins}},
+		{"a copy replaces another value", quick, world{clients: of(lease, brief), losses: kept, draft: copyOverwrites}},
+		{"what nobody lists is deleted at once", quick, world{clients: of(growing), losses: kept, draft: pruneDeletes}},
+		{"long renewals count in quarantine", quick, world{clients: of(growing), losses: kept, draft: longRenewalsInQuarantine}},
+		{"an acquire that finds its value changes nothing", quick, world{size: 4, clients: of(lease), losses: emptied, draft: repeatedAcquireChangesNothing}},
+		{"Resume unlists the old value", quick, world{clients: of(resumed), losses: emptied, draft: resumeUnlists}},
+		{"a value that Resume may restore is not live", quick, world{clients: of(resumed), losses: emptied, draft: replacedValueNotLive}},
+		{"a value in a barrier is not live", slow, world{clients: of(lease, lease), losses: emptied, draft: barrierNotLive}},
+		{"one release ends a barrier", quick, world{clients: of(lease, lease), losses: emptied, draft: releaseEndsBarrier}},
+		{"where few vote, its own list is left out", quick, world{size: 1, clients: of(lease), losses: kept, majorityRestarts: true, draft: ownListLeftOut}},
+		{"a node that votes takes a late copy", quick, world{clients: of(lease), losses: emptied, overlap: true, draft: copiesToVoters}},
+		{"no note for older clients", quick, world{clients: of(lease), losses: emptied, olderCatchUps: true, draft: noNotes}},
+		{"a copy leaves no note", quick, world{clients: of(lease), losses: emptied, olderCatchUps: true, draft: copiesUnnoted}},
+		{"plain notes are taken for listed locks", quick, world{clients: of(older), losses: emptied, olderCatchUps: true, alwaysNoted: true, draft: oneKindOfNote}},
+		{"pruning ignores plain notes", slow, world{clients: of(growing), losses: kept, plainlyNoted: true, draft: pruneIgnoresPlainNotes}},
+		{"a copied reader replaces the other readers", slow, world{clients: of(reader, reader), losses: emptied, draft: copiedReaderReplacesReaders}},
+		{"a copied writer yields to readers", quick, world{clients: of(lease, reader), losses: emptied, draft: copiedWriterYieldsToReaders}},
+		{"pruning one reader shortens all", slow, world{clients: of(reader, reader), losses: emptied, draft: pruneShortensKey}},
+	})
+}
+
+func TestDraftsLeaveGhosts(t *testing.T) {
+	checkFleets(t, ghost, []fleetCase{
+		{"no second reading", quick, world{clients: of(lease), losses: emptied, releases: reachAll, draft: noSecondReading}},
+		{"a node keeps its own long locks", quick, world{clients: of(lease), losses: kept, releases: reachAll, draft: ownListIsSource}},
+		{"any key makes an entry live", quick, world{clients: of(lease, brief), losses: emptied, releases: leaveEntries, draft: anyKeyMakesLive}},
+	})
+}
+
+func TestLimits(t *testing.T) {
+	checkFleets(t, ghost, []fleetCase{
+		{"a release that one node missed spreads", quick, world{clients: of(lease), losses: emptied, releases: missOne}},
+	})
+	checkFleets(t, twoHolders, []fleetCase{
+		{"all that had the lock lose it", quick, world{clients: of(lease), losses: emptied, majorityRestarts: true}},
+		{"one node loses its last grants", quick, world{size: 1, clients: of(lease), losses: lastGrants, majorityRestarts: true}},
+		{"one restarts, one is silent, the third has no note", quick, world{clients: of(lease), losses: emptied, silentNodes: true}},
+		{"a client that ignores notes is left", quick, world{clients: of(lease), losses: emptied, catchUpsIgnoreNotes: true}},
+		{"waiting only, one node loses everything", quick, world{size: 1, clients: of(lease), losses: emptied, majorityRestarts: true, waitingOnly: true}},
+		{"waiting only, one restarts, one is silent", quick, world{clients: of(lease), losses: emptied, silentNodes: true, waitingOnly: true}},
+	})
+}
