@@ -1,6 +1,7 @@
 package acceptance_test
 
 import (
+	"context"
 	"crypto/ed25519"
 	"crypto/rand"
 	"crypto/tls"
@@ -99,4 +100,35 @@ func TestTLS(tt *testing.T) {
 	refused(url.Values{"cert": {client.cert}, "key": {client.key}}, "?cacert=ca.pem")
 	refused(url.Values{"cacert": {own.cert}}, unknown)
 	refused(url.Values{"cacert": {own.cert}, "cert": {stranger.cert}, "key": {stranger.key}}, unknown)
+}
+
+// With TLS 1.3 a server rejects a client's certificate after the client has finished its handshake. On a busy
+// machine the server has reset the connection by the time of the first request.
+func TestClientCertificateIsRejectedBeforeTheFirstRequest(tt *testing.T) {
+	tt.Parallel()
+	t := &bed{T: tt}
+	own := t.certificate("server")
+	port := t.freePort()
+	servers(tt, 1, redlocktest.Args("--tls-port", port, "--tls-auth-clients", "yes",
+		"--tls-ca-cert-file", own.cert, "--tls-cert-file", own.cert, "--tls-key-file", own.key))
+	config := &tls.Config{RootCAs: x509.NewCertPool()}
+	config.RootCAs.AddCert(own.Leaf)
+	dialSlowly := func(ctx context.Context, network, addr string) (net.Conn, error) {
+		dialer := tls.Dialer{Config: config}
+		conn, err := dialer.DialContext(ctx, network, addr)
+		time.Sleep(200 * time.Millisecond)
+		return conn, err
+	}
+	addr := "127.0.0.1:" + port
+	const rejected = "does not accept the client's certificate"
+
+	client := t.owned(redis.NewClient(&redis.Options{Addr: addr, TLSConfig: config, Dialer: dialSlowly}))
+	_, err := t.lockerOf([]redis.UniversalClient{client}, long).Lock(t.ctx(), "lock:a")
+	t.fails(err, redlock.ErrNoQuorum, rejected)
+
+	cluster := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{addr}, TLSConfig: config, Dialer: dialSlowly})
+	t.owned(cluster)
+	voters := t.closing(redlock.NewCluster(cluster, redlock.ClusterOptions{}, patient(long, nil)...))
+	_, err = voters.Lock(t.ctx(), "lock:a")
+	t.fails(err, redlock.ErrNoQuorum, rejected)
 }

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/internal/nodeerror"
 )
 
 // dialer opens the connections of one address. It does what the dialer of go-redis cannot: it reads the file of
@@ -115,7 +117,7 @@ func exchange(conn net.Conn, words ...string) (string, error) {
 		request = fmt.Appendf(request, "$%d\r\n%s\r\n", len(word), word)
 	}
 	if _, err := conn.Write(request); err != nil {
-		return "", err
+		return "", nodeerror.ForFailedWrite(conn, err)
 	}
 	line, err := bufio.NewReader(conn).ReadSlice('\n')
 	return string(line), err

@@ -182,6 +182,7 @@ func (l *locator) ask(ctx context.Context, addr string) answer {
 	client := l.cluster.NewClient(addr)
 	defer client.Close()
 	closeConnsWhenDone(ctx, client)
+	reportTLSAlerts(client)
 	ranges, err := client.ClusterSlots(ctx).Result()
 	switch {
 	case err != nil:

@@ -8,6 +8,7 @@ import (
 	"syscall"
 
 	"github.com/quorumlock/redlock/internal/driver"
+	"github.com/quorumlock/redlock/internal/nodeerror"
 )
 
 // pooledSocket is a connection for requests in the pool of an ownConnectionsClient. It reports its writes, and keeps
@@ -45,7 +46,7 @@ func (s *pooledSocket) Write(p []byte) (int, error) {
 		s.poolFailures.Add(1)
 	}
 	s.onWrite()
-	return n, err
+	return n, nodeerror.ForFailedWrite(s.Conn, err)
 }
 
 // SyscallConn returns the socket for the pool's check, or an error if the connection must not be reused.
