@@ -72,7 +72,7 @@ func TestSim(t *testing.T) {
 	judge(t, play(t.Context(), t, search(t, Sim, n, n/20, check.Tally{
 		Holds: 20 * n, Contended: 8 * n, Renewed: n, Lost: max(n/2, 80*hundreds), Crashed: max(n/20, 10*hundreds), Writes: 4 * n,
 		Stale: hundreds, Points: max(n/10, 20*hundreds), Unanswered: 20 * hundreds, Refused: hundreds,
-		Shared: 100 * hundreds, Permits: 100 * hundreds, Together: 20 * hundreds,
+		Shared: 100 * hundreds, Permits: 100 * hundreds, Together: 20 * hundreds, Outlasted: hundreds,
 	}), p))
 	for _, what := range []string{"executed late", "executed twice", "lost", "sent with their source", "repaired", "passed on",
 		"votes withheld", "node settled", "token written back"} {
@@ -152,6 +152,9 @@ func TestPlans(t *testing.T) {
 				} else {
 					cfg.Floors.Faults[f.Kind]++
 				}
+			}
+			if plan.LongTTL > 0 {
+				cfg.Floors.Outlasted = 1
 			}
 			cfg.Floors.Points = (cfg.Floors.Points + 1) / 2 // a point may not be reached
 			if cfg.Tier == Processes {

@@ -18,7 +18,7 @@ import (
 type Subject struct {
 	Name string // for reports
 	// Take takes the lock on name, and waits for it until ctx ends. It lives for ttl
-	// unless it is renewed.
+	// unless it is renewed. ctx also ends when Take returns, so the lock must not depend on it.
 	Take func(ctx context.Context, name string, ttl time.Duration) (*Taken, error)
 	// Tokens says that each lock has a fencing token, so that C2 is claimed.
 	Tokens bool

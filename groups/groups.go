@@ -35,6 +35,7 @@ import (
 	"github.com/quorumlock/redlock/internal/address"
 	"github.com/quorumlock/redlock/internal/engine"
 	"github.com/quorumlock/redlock/internal/errs"
+	"github.com/quorumlock/redlock/internal/fleet"
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/settings"
@@ -170,6 +171,16 @@ func (g *Groups) Bootstrap(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// ForceBootstrap is [redlock.Locker.ForceBootstrap] for all groups, which get the longest MaxTTL that any has. It reads
+// them all before it changes any. A group whose nodes all vote is left as it is, and is an error only if all groups are so.
+func (g *Groups) ForceBootstrap(ctx context.Context) error {
+	var admins []*fleet.Admin
+	for _, locker := range g.lockers {
+		admins = append(admins, acquirerOf(locker).Fleet)
+	}
+	return fleet.ForceBootstrap(ctx, admins...)
 }
 
 // SetMaxTTL is [redlock.Locker.SetMaxTTL] for all groups. changed is true if it was for any.

@@ -267,3 +267,19 @@ func ExampleNew() {
 	})
 	fmt.Println(err)
 }
+
+func TestForceBootstrapReadsAllGroupsFirst(t *testing.T) {
+	inBubble(t, func(t *testing.T, fleets []*redlocktest.Fleet) {
+		g := open(t, fleets)
+		fleets[2].Node(0).Kill()
+		want(t, g.ForceBootstrap(t.Context()), redlock.ErrNoQuorum)
+		if epochs := fleets[0].Keys("redlock:epoch"); len(epochs) != 0 {
+			t.Fatalf("group 0 was changed: %v", epochs)
+		}
+		want(t, fleets[2].Node(0).Restart(), nil)
+		g = open(t, fleets)
+		want(t, g.ForceBootstrap(t.Context()), nil)
+		want(t, g.Ready(t.Context()), nil)
+		want(t, g.ForceBootstrap(t.Context()), redlock.ErrConfig, "all nodes vote already")
+	})
+}

@@ -1,11 +1,11 @@
 package node
 
 import (
+	"fmt"
 	"strconv"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
-	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
 )
 
@@ -130,5 +130,8 @@ func VouchFor(identity string, floor, latest uint64) Request {
 
 // TooLong returns the error for a TTL above the MaxTTL of the fleet.
 //
-// Deprecated: Test for the error with [ErrClientConfig].
-func TooLong(ttl, maxTTL time.Duration) error { return nodeerror.TTLTooLong(ttl, maxTTL, "") }
+// Deprecated: Nodes grant any TTL, and no longer return this error.
+func TooLong(ttl, maxTTL time.Duration) error {
+	return fmt.Errorf("%w: a TTL or Lease of %v is above the MaxTTL of %v that the nodes have: "+
+		"take a shorter one, or run redlock init --max-ttl %v", ErrClientConfig, ttl, maxTTL, ttl)
+}

@@ -76,7 +76,7 @@ type Request = protocol.Request
 //	                        still take effect, so the request needs a release even if it was refused
 //	Behind    bool          the quarantine is over, but the node grants nothing until a Settle gives it
 //	                        a token floor; the vote is Unknown
-//	MaxTTL    time.Duration the node's MaxTTL, if the request's TTL exceeded it
+//	MaxTTL    time.Duration the node's MaxTTL, in reply to Mark, Survey and SetMaxTTL
 //
 // The comment of each [Op] says which of the other fields it sets:
 //

@@ -103,6 +103,9 @@ const (
 	//	TTL        if set, the node's new MaxTTL
 	//	Quarantine if TTL is set, the shortest length of the node's quarantine
 	//	Live       the least time since the quarantine ended; 0 unless too few other nodes vote
+	//
+	// A Locker first copies the locks above the MaxTTL to the node, with operations that are not exported. A program
+	// that sends Settle itself must wait those out: Quarantine must be the longest Left that a Mark has reported.
 	Settle Op = protocol.OpSettle
 	// Survey examines a node before Bootstrap. Other is the pattern of lock keys. The reply has State,
 	// Identity, Now and MaxTTL.
@@ -110,6 +113,8 @@ const (
 	// Vouch lets a new node vote without quarantine, with tokens above Token. Other is the Identity that a
 	// Survey has reported. The node refuses if its Identity has changed, or if it already has an epoch
 	// (see [EpochRecord]). Value, if set, is the deadline of the request in µs on the node's clock.
+	// TTL, if set, is the MaxTTL that the node gets instead of that of the [Rules]. With Repair the node also
+	// replaces an epoch under which it does not vote, and keeps its MaxTTL if that is longer.
 	Vouch Op = protocol.OpVouch
 	// SetMaxTTL makes TTL the MaxTTL of the node, and replies with the old MaxTTL. It is refused if the
 	// node has no epoch.

@@ -29,7 +29,7 @@ func Recognise(words []string) (op Op, values []string, ok bool) { return wire.V
 // This type serves only for reports to operators. The scripts on the node decide whether the node votes.
 //
 //	Identity   string        the master_replid of the data that may vote
-//	MaxTTL     time.Duration the longest TTL that the node grants
+//	MaxTTL     time.Duration the longest TTL that a quarantine covers
 //	N          int           the number of nodes in the fleet
 //	Admitted   time.Time     the start of the quarantine, on the node's clock
 //	Quarantine time.Duration the length of the quarantine

@@ -27,8 +27,11 @@ type Options struct {
 	Notify func(addr string, err error)
 	// Behind, if set, is called when the node must catch up with the other nodes through a [Settle]
 	// request. That happens when its quarantine has ended, and during the quarantine if its MaxTTL differs
-	// from theirs. Behind must not block.
+	// from theirs or they have long locks. Behind must not block.
 	Behind func()
+	// MajorityMissing, if set, is called about once a second while the node is in quarantine or has to catch up,
+	// and no majority of its Peers votes. MajorityMissing must not block.
+	MajorityMissing func()
 	// MayEvict, if set, is called when the server is found to have an eviction policy. err names the
 	// policy and says what to do. MayEvict must not block.
 	MayEvict func(addr string, err error)
@@ -43,7 +46,7 @@ type Options struct {
 //
 //	Guard         bool          keeps a node that may have forgotten locks from voting until the MaxTTL of
 //	                            the fleet has passed (R9)
-//	MaxTTL        time.Duration the longest TTL of a lock, for a fleet that has no MaxTTL yet
+//	MaxTTL        time.Duration the longest TTL that a quarantine covers, for a fleet that has no MaxTTL yet
 //	MinQuarantine time.Duration the shortest time for which Guard keeps a node from voting
 //	N             int           the number of nodes, which must be the same for all clients of the fleet
 //	Fencing       bool          gives each lock a token (R10)
@@ -94,13 +97,14 @@ func New(client redis.UniversalClient, opts Options) *Redis {
 // NewClient makes a node from a Client of any library. Close closes the Client.
 func NewClient(client Client, opts Options) *Redis {
 	return &Redis{transport: transport.New(client, transport.Options{
-		Timeout:          opts.Timeout,
-		Rules:            opts.Rules,
-		Peers:            opts.Peers.sharedGroup(),
-		OnStatusChange:   opts.Notify,
-		OnNeedsCatchUp:   opts.Behind,
-		OnEvictionPolicy: opts.MayEvict,
-		Name:             opts.Name,
+		Timeout:           opts.Timeout,
+		Rules:             opts.Rules,
+		Peers:             opts.Peers.sharedGroup(),
+		OnStatusChange:    opts.Notify,
+		OnNeedsCatchUp:    opts.Behind,
+		OnMajorityMissing: opts.MajorityMissing,
+		OnEvictionPolicy:  opts.MayEvict,
+		Name:              opts.Name,
 	})}
 }
 

@@ -59,3 +59,39 @@ func TestWhoIsToBlame(t *testing.T) {
 		}
 	}
 }
+
+// TestExcusedRefusals plays every sequence of votes of up to six nodes, with e for an excused refusal. The outcome
+// must depend on the votes alone, and not on their order.
+func TestExcusedRefusals(t *testing.T) {
+	sequences := []string{""}
+	for n := 1; n <= 6; n++ {
+		var longer []string
+		for _, votes := range sequences {
+			longer = append(longer, votes+"g", votes+"r", votes+"u", votes+"e")
+		}
+		sequences = longer
+
+		for _, votes := range sequences {
+			round := quorum.NewRound(n, t0, ttl, drift)
+			round.Certain = true
+			for i, letter := range votes {
+				if letter == 'e' {
+					round.ReplyExcused(i, lastMoment)
+					continue
+				}
+				round.Reply(i, answers[strings.IndexRune("gru", letter)], lastMoment)
+			}
+			refused := strings.Count(votes, "r")
+			excused := strings.Count(votes, "e")
+			want := quorum.NoQuorum
+			if 2*strings.Count(votes, "g") > n {
+				want = quorum.Won
+			} else if 2*refused >= n || 2*(refused+excused) > n {
+				want = quorum.Held
+			}
+			if round.Outcome() != want {
+				t.Errorf("%s: %v, want %v", votes, round.Outcome(), want)
+			}
+		}
+	}
+}

@@ -74,10 +74,14 @@
 // # Restarts
 //
 // A node may forget locks when it restarts, is flushed, or is replaced by its replica.
-// Such a node has no vote until every lock that it forgot has expired. This quarantine
-// lasts as long as the longest TTL that the nodes grant ([Locker.MaxTTL]), and at least
-// 10 s. The nodes enforce it for every client. A new set of nodes, or fleet, begins in
+// Such a node has no vote for 10 s, so that the locks that it forgot have expired. The
+// nodes enforce this quarantine for every client. A new set of nodes, or fleet, begins in
 // quarantine too, unless an operator calls [Locker.Bootstrap].
+//
+// Longer locks are copied to the node from the others before it votes again. So they survive
+// any number of restarts, as long as one node that has them keeps them. If none does, another
+// client can get the name after the quarantine, and a holder that is connected loses its lock
+// before that. To make the quarantine cover longer locks instead, see [Locker.SetMaxTTL].
 //
 // # Tokens
 //

@@ -77,6 +77,10 @@ const (
 	// memory is full. Err names the policy and says what to do. The event comes when the Locker
 	// first connects, and when the policy changes to one that evicts.
 	NodeMayEvict EventKind = event.NodeMayEvict
+	// NodeGuardBypassed reports that other clients use the node with the restart guard, while this
+	// Locker has [WithoutRestartGuard] and so voids the guard for them too. Err says what to do. The
+	// Locker looks when it is made and when the node is back, and reports each node once.
+	NodeGuardBypassed EventKind = event.NodeGuardBypassed
 	// NodeUp reports that the node answers again and is not in quarantine, or that its quarantine
 	// is over.
 	NodeUp EventKind = event.NodeUp

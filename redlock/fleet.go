@@ -3,6 +3,8 @@ package redlock
 import (
 	"context"
 	"time"
+
+	"github.com/quorumlock/redlock/internal/fleet"
 )
 
 // Bootstrap lets a new fleet vote at once, without the quarantine of new nodes. An
@@ -10,9 +12,9 @@ import (
 // nobody holds a lock. Do not call it whenever a service starts: it would end the
 // quarantine of nodes that have lost their data.
 //
-// The nodes get the MaxTTL of this Locker. Their tokens begin a minute ahead of their clocks,
-// above any that they gave before they were emptied. If all nodes vote already, Bootstrap does
-// nothing.
+// The nodes get the value of [WithMaxTTL] as their MaxTTL. Without that option they get the Locker's
+// TTL, but at least 10 s. Their tokens begin a minute ahead of their clocks, above any that they gave
+// before they were emptied. If all nodes vote already, Bootstrap does nothing.
 //
 // Bootstrap needs an answer from every node. It returns
 //
@@ -20,24 +22,44 @@ import (
 //     nodes may vote already. To finish, call Bootstrap again on the same Locker within half a MaxTTL.
 //     Each call confirms anew that nobody holds a lock.
 //   - [ErrConfig] if a node has been in use, or has a key that may be a lock. Wait for the quarantine
-//     instead, which counts from the first attempt to lock. The nodes then vote by themselves.
+//     instead, which counts from the first attempt to lock. The nodes then vote by themselves. Or call
+//     [Locker.ForceBootstrap].
 //   - [ErrClosed] after Close.
 func (l *Locker) Bootstrap(ctx context.Context) error {
 	return l.acquirer().Fleet.Bootstrap(ctx)
 }
 
-// MaxTTL returns the longest TTL or Lease that the nodes grant, as they last reported it. The
-// Locker learns of a change within two seconds. If no node has a MaxTTL yet, the result is the
-// Locker's own: see [WithMaxTTL].
+// ForceBootstrap is [Locker.Bootstrap] for nodes that have other data, or whose quarantine has begun, as
+// `redlock init --force` is. It cannot check that such nodes are new. By calling it an operator confirms that
+// nobody holds a lock, and that no replaced master still takes writes after a failover. If that is wrong, a
+// lock can get two holders.
+//
+// All nodes get the longest MaxTTL that any of them has. Only if none has one do they get that of Bootstrap.
+// Their tokens begin above all their counters, and at least a minute ahead of their clocks. No key of a lock is
+// deleted.
+//
+// ForceBootstrap needs an answer from every node. It returns
+//
+//   - [ErrNoQuorum] if a node did not answer, or cannot vote. Call it again. If the first call has let some
+//     nodes vote, the second refuses, and the others vote after their quarantine.
+//   - [ErrConfig] if any node votes already, has a lock above the MaxTTL, or has restarted during the call.
+//   - [ErrClosed] after Close.
+func (l *Locker) ForceBootstrap(ctx context.Context) error {
+	return fleet.ForceBootstrap(ctx, l.acquirer().Fleet)
+}
+
+// MaxTTL returns the longest TTL that a restarted node waits out, as the nodes last reported it. It limits
+// no lock: longer ones are copied to such a node from the others. The Locker learns of a change within two
+// seconds. If no node has a MaxTTL yet, the result is the one that this Locker would give them: see
+// [WithMaxTTL].
 func (l *Locker) MaxTTL() time.Duration {
 	return l.group().MaxTTL()
 }
 
 // SetMaxTTL changes the MaxTTL of the fleet while it works, as `redlock init --max-ttl` does.
-// It reports whether any node had a different MaxTTL. Upgrade all clients of a version without
-// SetMaxTTL first: with the old MaxTTL they would get no new lock, and could end a quarantine too early.
+// It reports whether any node had a different MaxTTL.
 //
-// From then on the nodes grant locks of up to d. Locks that are held stay held, even longer ones. After
+// From then on a restarted node waits for d, and at least 10 s. Locks that are held stay held. After
 // the MaxTTL has been lowered, a restarted node still waits out the old, longer quarantine, until the
 // old MaxTTL has passed and no lock with a longer TTL is renewed any more.
 //

@@ -18,8 +18,8 @@ func TestLongestMinHold(t *testing.T) {
 	})
 }
 
-// A node that grants a TTL above the MaxTTL that its client knows has shown that the MaxTTL was
-// raised. The client uses the new value at once, without waiting for its next periodic check.
+// If a node grants a TTL above the MaxTTL that its client knows, the MaxTTL may have been raised. The
+// client asks at once, without waiting for its next periodic check.
 func TestGrantOfALongerTTLRaisesTheKnownMaxTTL(t *testing.T) {
 	scripted(3).play(t, func(c *client) {
 		c.done(c.hold())
@@ -31,6 +31,7 @@ func TestGrantOfALongerTTLRaisesTheKnownMaxTTL(t *testing.T) {
 		request := node.Request{Op: node.Acquire, Key: "x", Value: stranger, TTL: 2 * ttl, Token: 1}
 		first.Send(request, func(reply node.Reply) { replies <- reply })
 		c.same("vote", (<-replies).Vote, quorum.Granted)
+		time.Sleep(10 * ms) // This is enough to send the script and get its reply.
 		c.same("MaxTTL after the grant", first.MaxTTL(), 2*ttl)
 	})
 }

@@ -89,8 +89,8 @@ func (k *Lock) Extend(ctx context.Context) error {
 }
 
 // ExtendFor is like [Lock.Extend], but asks for the time d in place of the lock's TTL. d applies to
-// this one extension, and must not exceed the MaxTTL. ExtendFor never shortens the time that the
-// lock has left.
+// this one extension. ExtendFor never shortens the time that the lock has left. What [Lease] says of
+// locks above 10 s applies here too.
 func (k *Lock) ExtendFor(ctx context.Context, d time.Duration) error {
 	return k.handle().ExtendFor(ctx, d)
 }

@@ -44,8 +44,7 @@ var errNoClients = errors.New("no nodes: give at least one client (five are usua
 //
 //   - [ErrDuplicateNode] if a node is listed twice.
 //   - [ErrConfig] for a Ring or a MultiDBClient, which move names to another server by themselves.
-//   - [ErrConfig] if other clients of a node list another number of nodes, or if the TTL is above
-//     the MaxTTL of the fleet.
+//   - [ErrConfig] if other clients of a node list another number of nodes.
 //   - [ErrConfig] if so many nodes cannot vote that the others are no majority. A replica cannot
 //     vote, for example, nor can a node with an allkeys-* eviction policy.
 //
@@ -116,6 +115,9 @@ func newLocker(s settings.Locker, nodeCount int, newNode engine.NodeFactory) (*L
 
 // NewNodes makes a Locker from your own implementations of [node.Node], such as simulated nodes.
 // The caller keeps ownership of the nodes. Each node must put a time limit on its requests itself.
+//
+// With the restart guard, no lock may last longer than [WithMaxTTL], or else the Locker's TTL. Keep that at or below
+// the MaxTTL of the nodes: this Locker does not watch them, and so cannot tell a holder that they have lost a longer lock.
 func NewNodes(nodes []node.Node, opts ...Option) (*Locker, error) {
 	s, faults := resolveOptions(opts)
 	if len(nodes) == 0 {

@@ -13,7 +13,10 @@ type LockOption func(*lockConfig)
 type lockConfig struct{ settings.Lock }
 
 // Lease gives the lock a fixed length d, in place of the TTL. The lock does not renew
-// itself. d must not exceed the MaxTTL.
+// itself.
+//
+// A lock above 10 s is at risk if every node that has it loses it, as one Redis without persistence
+// does in a restart; see "Restarts" in the package documentation.
 func Lease(d time.Duration) LockOption {
 	return func(c *lockConfig) {
 		c.Lease = d
@@ -22,7 +25,7 @@ func Lease(d time.Duration) LockOption {
 }
 
 // TTL sets the TTL of this lock, in place of the one from WithTTL. The lock is renewed
-// every third of d. d must not exceed the MaxTTL.
+// every third of d. What [Lease] says of locks above 10 s applies here too.
 func TTL(d time.Duration) LockOption {
 	return func(c *lockConfig) {
 		c.TTL = d
@@ -42,7 +45,7 @@ func MaxHold(d time.Duration) LockOption {
 
 // MinHold keeps the name taken until d after the lock was acquired, even if Unlock or Close comes
 // earlier. So a short job that several hosts try at about the same time runs on only one of them. d
-// may exceed the MaxTTL. On Linux, d includes the time for which the machine was suspended.
+// may exceed the TTL. On Linux, d includes the time for which the machine was suspended.
 //
 // Unlock does not wait for d to pass. It ends the lock as usual, and the nodes that have the lock
 // keep the name taken for the rest of the time, even after the program has exited. Unlock returns

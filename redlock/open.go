@@ -29,7 +29,8 @@ import (
 // One cluster is a whole fleet, as with [NewCluster]. The options ?voters=5 and ?cluster_node_timeout=15s are the
 // fields of [ClusterOptions]. Addresses with the option ?groups= are for package groups.
 //
-// The option ?namespace=shop: is [WithNamespace], and must be the same in all addresses. The option
+// The option ?namespace=shop: is [WithNamespace], and must be the same in all addresses. So must
+// ?guard=off, which is [WithoutRestartGuard], for tests and development. The option
 // ?guard=witness is [WithWitnessGuard] for one node. Three options name files for TLS, which are read for
 // each connection. You need them if the system does not know the server's certificate authority, or if the
 // server asks for a client certificate:
@@ -97,8 +98,11 @@ func newLockerWithOwnClients(
 	return l, nil
 }
 
-// resolveOptionsFor is resolveOptions with the namespace of the addresses, which all have the same one.
+// resolveOptionsFor is resolveOptions with the options on which all addresses agree: the namespace, and guard=off.
 func resolveOptionsFor(addresses []*address.Address, opts []Option) (settings.Locker, []error) {
+	if address.IsGuardOff(addresses) {
+		opts = append(slices.Clip(opts), WithoutRestartGuard())
+	}
 	s, faults := resolveOptions(opts)
 	if len(addresses) == 0 || addresses[0].Namespace == "" {
 		return s, faults

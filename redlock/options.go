@@ -33,14 +33,12 @@ func WithTTL(d time.Duration) Option {
 	return func(c *config) { c.TTL = d }
 }
 
-// WithMaxTTL sets the longest TTL or Lease that this Locker asks for. Without this option, the
-// limit is the MaxTTL of the fleet, which no Locker can exceed: see [Locker.SetMaxTTL].
+// WithMaxTTL sets the longest TTL or Lease that this Locker asks for. By default there is no limit,
+// except with [NewNodes] and the restart guard, where the limit is the Locker's TTL.
 //
-// If no node has a MaxTTL yet, the first Locker that uses the nodes sets it: to d, or without this
-// option to its TTL.
-//
-// With [WithoutRestartGuard] or [NewNodes], the Locker cannot ask the fleet for its MaxTTL, and the
-// default limit is the Locker's TTL.
+// If no node has a MaxTTL yet (see [Locker.MaxTTL]), the first Locker that asks for a lock sets it: to d, or
+// without this option to its TTL. The nodes get at least 10 s, or the value of [WithMinQuarantine] if that
+// is less. [Locker.Bootstrap] takes d as it is. New and restarted nodes grant no lock for a MaxTTL.
 func WithMaxTTL(d time.Duration) Option {
 	return func(c *config) { c.MaxTTL = d }
 }
@@ -62,8 +60,11 @@ func WithMinQuarantine(d time.Duration) Option {
 // than an earlier one, since a node that forgot its counters does not ask the others:
 // tokens then rise only as far as the clocks of the clients agree.
 //
-// Use it only for nodes that are known never to forget, and for a ClusterClient as one node of
-// [New]. [NewCluster] has the guard.
+// Use it for tests and development: a throw-away Redis then grants locks at once, and miniredis
+// works. [Open] also takes it from the URLs, as ?guard=off. In production it is only for nodes that are
+// known never to forget, and for a ClusterClient as one node of [New]. [NewCluster] has the guard.
+//
+// One such Locker voids the guard for all other clients of its nodes: see [NodeGuardBypassed].
 func WithoutRestartGuard() Option {
 	return func(c *config) { c.RestartGuard = false }
 }
@@ -173,7 +174,8 @@ func WithNodeNames(names ...string) Option {
 //
 //   - Warn: a lock was lost or forgotten; a node is down, is in quarantine, may evict keys, or has
 //     caught up without enough of the other nodes; the release at the end of a Do was not
-//     confirmed.
+//     confirmed; all nodes are new, so that the first lock has to wait; this Locker bypasses the
+//     restart guard of other clients.
 //   - Info: a node is back, or has caught up after its quarantine.
 //   - Debug: a token was written back; a renewal has failed and is tried again.
 func WithLogger(l *slog.Logger) Option {

@@ -3,9 +3,6 @@ package redlock_test
 import (
 	"testing"
 
-	"github.com/quorumlock/redlock/internal/nodeerror"
-	"github.com/quorumlock/redlock/node"
-	"github.com/quorumlock/redlock/quorum"
 	. "github.com/quorumlock/redlock/redlock"
 )
 
@@ -33,21 +30,5 @@ func TestSubscriptionBeyondTheMajorityCausesNoRenewal(t *testing.T) {
 		c.at(third - 500*ms)
 		c.same("renewals", len(c.renewals())-renewalsBefore, 0)
 		c.done(k)
-	})
-}
-
-// If the nodes reject the lock's own TTL as above their MaxTTL, the Reason of the loss says so.
-func TestReasonNamesAMaxTTLThatStoppedTheRenewals(t *testing.T) {
-	const maxTTL = ttl / 2
-	modelled(3).play(t, func(direct *client) {
-		c := direct.withEditedReplies(func(req node.Request, reply *node.Reply) {
-			if req.Op == node.Extend {
-				tooLong := nodeerror.TTLTooLong(req.TTL, maxTTL, "")
-				*reply = node.Reply{Vote: quorum.Unknown, Sent: true, Permanent: true, MaxTTL: maxTTL, Err: tooLong}
-			}
-		})
-		k := c.hold()
-		<-k.Context().Done()
-		c.says(k.Reason(), "above the MaxTTL of 5s")
 	})
 }

@@ -272,7 +272,8 @@ func TestOneOfThoseWhoTryAtOnce(t *testing.T) {
 func TestOneOfTwoThatAreNearToOtherNodes(t *testing.T) {
 	for i := range 60 {
 		take, other := on(fmt.Sprint("job", i/3), (*Locker).TryLock), []time.Duration{ttl, ttl + 100*ms, 2 * ttl}[i%3]
-		rows(t, modelled(3, WithMaxTTL(2*ttl), every(4*ms)), deadOrHung, func(a *client, away strike) {
+		// The last TTL is above the MaxTTL of a.
+		rows(t, modelled(3, WithMaxTTL(ttl+100*ms), every(4*ms)), deadOrHung, func(a *client, away strike) {
 			b := a.client(WithMaxTTL(2*ttl), every(12*ms)) // in place of pauses that differ at random
 			b.set(takes(2*ms, 2*ms), 0)
 			b.set(takes(ms, ms), 1)

@@ -20,7 +20,7 @@ jobs:
       - uses: actions/setup-go@v6
         with:
           go-version-file: go.mod
-      - run: go test -timeout 100m ./chaos/... ./internal/acceptance ./internal/fleetmodel
+      - run: go test -timeout 100m ./chaos/... ./internal/acceptance ./internal/fleetmodel/...
         env:
           REDLOCK_CHAOS_DIR: ${{ runner.temp }}/chaos # plans and histories of what failed
       - if: failure()

@@ -95,8 +95,9 @@ func senseless(r history.Record) string {
 // the bound of the plan.
 func (r run) recovery() Result {
 	var found findings
-	last, bound := r.of(history.Recover), stage.Bound(r.plan)
+	last := r.of(history.Recover)
 	for _, l := range last {
+		bound := stage.Bound(stage.ForName(r.plan, l.Name))
 		switch took := l.Return - l.Call; {
 		case l.Outcome != history.OK:
 			found.add(Stuck, about(l), "%s could not be had within %v after all was healed: %s", l.Name, took, l.Text)

@@ -22,12 +22,15 @@ func (o outages) add(nodes []int, s stretch) {
 }
 
 // majority returns the times at which more than half of the nodes have no outage.
-func (o outages) majority() []stretch {
+func (o outages) majority() []stretch { return outside(o.ofAtLeast(len(o) - len(o)/2)) }
+
+// ofAtLeast returns the times at which so many nodes or more have an outage.
+func (o outages) ofAtLeast(nodes int) []stretch {
 	var all []stretch
 	for _, ofNode := range o {
 		all = append(all, covered(ofNode, 1)...)
 	}
-	return outside(covered(all, len(o)-len(o)/2))
+	return covered(all, nodes)
 }
 
 // health says when a client can count on a majority of the nodes.
@@ -65,9 +68,9 @@ func (h health) process(client int) int { return (client - 1) / h.share }
 // health works that out from the faults of the history.
 func (r run) health(t timing, work *budget) health {
 	h := health{share: max(1, r.plan.Share), affected: make(map[int][]stretch), absent: make(map[int][]stretch)}
-	common := make(outages, r.plan.Nodes)
+	common := r.waitsForSilentNodes()
 	ofProcess := make(map[int][]history.Record)
-	var disturbed []stretch
+	disturbed := slices.Concat(common...)
 	for rec, f := range r.faults {
 		whole := stretch{rec.Call, r.wellAgain(rec, f.Kind)}
 		disturbed = append(disturbed, whole)

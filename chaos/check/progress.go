@@ -2,9 +2,9 @@ package check
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/quorumlock/redlock/chaos/history"
-	"github.com/quorumlock/redlock/chaos/stage"
 )
 
 // progress is C3 while a run goes on. It has two parts: judgeCalls asks whether each caller was
@@ -19,13 +19,16 @@ func (r run) progress() Result {
 	if !r.Progress || !r.hasPlan || hasSets && !eachCall {
 		return found.into(Result{Name: "progress", Claim: C3, Waived: true})
 	}
-	if eachCall {
-		found = r.judgeCalls(calls)
-	}
-	calls = slices.DeleteFunc(calls, r.hasNoRight)
-	// Only judgeNames sees tries that keep each other from a free name. It knows no reservations.
-	if len(found) == 0 && !hasSets {
-		found = r.judgeNames(calls)
+	calls = slices.DeleteFunc(calls, r.wasRefusedForItsTTL)
+	for _, group := range splitOffLongLocks(calls) {
+		ofGroup := r.forName(group[0].Name)
+		if eachCall {
+			found = append(found, ofGroup.judgeCalls(group)...)
+		}
+		// Only judgeNames sees tries that keep each other from a free name. It knows no reservations.
+		if len(found) == 0 && !hasSets {
+			found = ofGroup.judgeNames(group)
+		}
 	}
 	return found.into(Result{Name: "progress", Claim: C3, Checked: len(calls)})
 }
@@ -38,10 +41,10 @@ func (r run) claimsEachCall() bool {
 	return r.RoundTrip > 0 || byHand
 }
 
-// hasNoRight says whether a call was refused because its TTL is above the MaxTTL. Until then it may
-// have been in the way of others like any call.
-func (r run) hasNoRight(c history.Record) bool {
-	return c.Kind == history.Try && c.Granted == 0 && stage.TooLong(r.plan, c.Text)
+// wasRefusedForItsTTL says whether a call was refused because its TTL is above the MaxTTL. That happens only in
+// the histories of older clients, which Recheck must still judge rightly.
+func (r run) wasRefusedForItsTTL(c history.Record) bool {
+	return c.Kind == history.Try && c.Granted == 0 && len(r.plan.TTLs) > 0 && strings.Contains(c.Text, "above the MaxTTL")
 }
 
 // maxFindings is the number of findings at which progress stops, since each may take a pass over the calls of its name.

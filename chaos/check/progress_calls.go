@@ -48,7 +48,7 @@ func (r run) judgeCalls(records []history.Record) findings {
 			if len(c.Names) > 0 && c.Names[0] != name { // A set is judged once, at its first name.
 				continue
 			}
-			if !r.hasNoRight(c.Record) && calm.judge(c) {
+			if calm.judge(c) {
 				nearFault.judge(c)
 			}
 		}

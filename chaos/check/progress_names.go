@@ -14,7 +14,7 @@ import (
 // well, a name that is free, and that somebody wants, is had by somebody within stage.Soon. Who
 // that is, is left open. A fault of any client counts as one of all nodes.
 func (r run) judgeNames(calls []history.Record) (found findings) {
-	ills := make(outages, r.plan.Nodes)
+	ills := r.waitsForSilentNodes()
 	for rec, f := range r.faults {
 		nodes := rec.Nodes
 		if f.Kind.OfClient() {

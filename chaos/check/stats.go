@@ -128,6 +128,8 @@ type Tally struct {
 	Injected   int // faults of all kinds
 	Faults     map[fault.Kind]int
 
+	Outlasted int // long locks that were held, and promised to be safe, while a majority of the nodes lost data
+
 	Terms      int // holds that were terms of a leader
 	Reelected  int // plans in which a term began after the last fault
 	Reconnects int // tries of a free name on healthy nodes that had closed the idle connections
@@ -155,6 +157,7 @@ func (t *Tally) numbers() []number {
 		{"writes", &t.Writes}, {"stale accesses refused", &t.Stale}, {"failpoints hit", &t.Points}, {"faults", &t.Injected},
 		{"holds with a MinHold", &t.MinHolds}, {"terms of leaders", &t.Terms},
 		{"plans with an election after the last fault", &t.Reelected}, {"tries after idle connections were closed", &t.Reconnects},
+		{"long locks that outlasted the data of a majority", &t.Outlasted},
 	}
 }
 
@@ -212,6 +215,7 @@ func count(n *int, so bool) {
 
 func (r run) tally() Tally {
 	t := Tally{Faults: make(map[fault.Kind]int), Terms: len(r.terms()), Reconnects: len(r.triesAfterClose())}
+	t.Outlasted = r.outlasted()
 	count(&t.Reelected, r.electedAfterFaults())
 	latest := map[string]history.Record{} // by name, the hold that was believed in until last
 	for _, rec := range r.records {

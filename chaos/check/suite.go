@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/history"
+	"github.com/quorumlock/redlock/chaos/stage"
 )
 
 // Summary is what all checkers say of one history.
@@ -43,13 +44,16 @@ type run struct {
 	keyLife time.Duration    // how long a key lives at most that nobody renews
 }
 
+func keyLife(p fault.Plan) time.Duration { return stage.KeyTTL(p) * 11 / 10 }
+
 // judge is told by broken why the rest of the history could not be read.
 func judge(h history.Header, records []history.Record, floors Tally, broken error) Summary {
 	plan, planErr := fault.ParsePlayedPlan(h.Plan)
-	r := run{Header: h, plan: plan, hasPlan: planErr == nil, records: records, keyLife: plan.Longest() * 11 / 10}
+	r := run{Header: h, plan: plan, hasPlan: planErr == nil, records: records, keyLife: keyLife(plan)}
+	promised := r.whileSafe()
 	sum := Summary{Verdict: True, Stats: r.stats()}
 	sum.Results = []Result{
-		r.overlap(), r.tokens(), r.store(), r.model(), r.recovery(), r.leftovers(), r.progress(), r.cost(),
+		promised.overlap(), promised.tokens(), r.store(), promised.model(), r.recovery(), r.leftovers(), r.progress(), r.cost(),
 		r.complete(planErr, broken), coverage(sum.Stats.Tally, floors),
 	}
 	if sum.Stats.MinHolds > 0 {

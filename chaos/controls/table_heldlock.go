@@ -20,8 +20,8 @@ var heldLockControls = []Control{
 		Search: sim,
 		Edits: []Edit{
 			replace("internal/claim/release.go",
-				"if !c.presence.May(i) {",
-				"if !c.presence.May(i) || !c.becameLock {"),
+				"if !isLong && !c.presence.May(i) {",
+				"if !isLong && !c.presence.May(i) || !c.becameLock {"),
 			replace("internal/claim/bid.go", "if mustReleaseAgain {", "if mustReleaseAgain && c.becameLock {"),
 		},
 	},
@@ -32,10 +32,10 @@ var heldLockControls = []Control{
 		Search: sim,
 		Edits: []Edit{
 			replace("internal/claim/release.go",
-				"if !c.presence.May(i) {",
+				"if !isLong && !c.presence.May(i) {",
 				"if c.becameLock && i >= quorum.Majority(len(known)) {\n"+
 					"known[i] = quorum.Granted\n"+
-					"} else if !c.presence.May(i) {"),
+					"} else if !isLong && !c.presence.May(i) {"),
 		},
 	},
 	{

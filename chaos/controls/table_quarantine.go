@@ -18,7 +18,7 @@ var quarantineControls = []Control{
 			replace("internal/wire/lua/guard.lua",
 				"local left = admitted + quarantine - (time[1] * 1000 + time[2] / 1000)",
 				"local left = quarantine - 1000 * string.match(redis.call('INFO', 'server'), 'uptime_in_seconds:(%d+)')"),
-			replace("internal/wire/lua/guard.lua", "return {'behind'}", "return nil, 0"),
+			replace("internal/wire/lua/guard.lua", "return {'behind'}", "return nil, 0, math.huge"),
 		},
 	},
 	{
@@ -50,11 +50,9 @@ var quarantineControls = []Control{
 		Search: sim,
 		Edits: []Edit{
 			replace("internal/wire/lua/extend.lua",
-				"    abstention = guard(epoch, ARGV[3], ARGV[4], ttl, ARGV[6])",
-				"    abstention = nil"),
-			replace("internal/model/locks.go",
-				"rules.N, toMillis(req.TTL)); abstention != nil {",
-				"rules.N, toMillis(req.TTL)); abstention != nil && false {"),
+				"abstention = (is_long or not left) and guard_once()",
+				"abstention = is_long and guard_once()"),
+			replace("internal/model/locks.go", "if isLong || !holderMatches {", "if isLong {"),
 		},
 	},
 	{
@@ -64,7 +62,7 @@ var quarantineControls = []Control{
 		Edits: []Edit{
 			replace("internal/fleet/bootstrap.go", "if len(faults) == 0 {", "if true {"),
 			replace("internal/wire/lua/vouch.lua",
-				"if identity ~= ARGV[3] or redis.call('EXISTS', KEYS[1]) == 1 then",
+				"if identity ~= ARGV[3] or (not is_forced and redis.call('EXISTS', KEYS[1]) == 1) then",
 				"if identity ~= ARGV[3] then"),
 		},
 	},
@@ -84,7 +82,7 @@ var quarantineControls = []Control{
 		Breaks: "a quarantine does not end early when the node's clock is set forward",
 		By:     check.DoubleGrant,
 		Edits: []Edit{
-			replace("internal/wire/lua/settle.lua", "if elapsed < quarantine - 500 then", "if false then"),
+			replace("internal/wire/lua/settle.lua", "if elapsed < wait - 500 then", "if false then"),
 		},
 	},
 	{
@@ -137,14 +135,6 @@ var quarantineControls = []Control{
 		},
 	},
 	{
-		Name:   "TTL beyond MaxTTL",
-		Breaks: "no lock has a longer TTL than the MaxTTL of the fleet",
-		By:     check.DoubleGrant,
-		Edits: []Edit{
-			replace("internal/wire/lua/guard.lua", "local too_long = ", "local too_long = false and "),
-		},
-	},
-	{
 		Name:   "MaxTTL not learnt",
 		Breaks: "a node that has lost its data learns the length of its quarantine from the other nodes",
 		By:     check.DoubleGrant,
@@ -168,7 +158,7 @@ var quarantineControls = []Control{
 		By:     check.DoubleGrant,
 		Search: sim,
 		Edits: []Edit{
-			replace("internal/wire/lua/admit.lua", "math.max(longest_ttl(max_ttl), ARGV[3] + 0)", "ARGV[3]"),
+			replace("internal/wire/lua/admit.lua", "math.max(longest_unlisted_ttl(max_ttl), ARGV[3] + 0)", "ARGV[3]"),
 			replace("internal/model/guard.go",
 				"max(s.longestTTL(maxTTL), toMillis(req.MinQuarantine))",
 				"toMillis(req.MinQuarantine)"),
@@ -183,8 +173,8 @@ var quarantineControls = []Control{
 		By:     check.DoubleGrant,
 		Edits: []Edit{
 			replace("internal/wire/lua/admit.lua",
-				"math.max(longest_ttl(max_ttl), ARGV[3] + 0)",
-				"longest_ttl(max_ttl)"),
+				"math.max(longest_unlisted_ttl(max_ttl), ARGV[3] + 0)",
+				"longest_unlisted_ttl(max_ttl)"),
 			replace("internal/fleet/settle.go",
 				"max(req.MinQuarantine, a.group.Settings.MinQuarantine)",
 				"max(req.MinQuarantine, 0)"),
@@ -206,7 +196,7 @@ var quarantineControls = []Control{
 		By:     check.DoubleGrant,
 		Edits: []Edit{
 			replace("internal/wire/lua/admit.lua",
-				"if reason == 'new' and tonumber(ARGV[8]) > longest_ttl(max_ttl) then",
+				"if reason == 'new' and tonumber(ARGV[8]) > longest_unlisted_ttl(max_ttl) then",
 				"if false then"),
 		},
 	},

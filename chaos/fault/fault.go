@@ -143,6 +143,9 @@ func (k Kind) Inside() bool { return !traits[k].outside }
 // Forgets says whether a node may have forgotten locks after it.
 func (k Kind) Forgets() bool { return traits[k].forgets }
 
+// Silent says whether a client may get no answer from the node meanwhile.
+func (k Kind) Silent() bool { return traits[k].silent || traits[k].from || k == Slow }
+
 // Late says whether requests may arrive after it that were sent before its end, by clients
 // that are no more.
 func (k Kind) Late() bool { return traits[k].late }

@@ -36,6 +36,9 @@ type Plan struct {
 	TTLs []time.Duration
 	// MinQuarantine is the least quarantine; 0 for the MaxTTL.
 	MinQuarantine time.Duration
+	// LongTTL, if set, is the TTL of all clients but the first ShortClients. It is above the MaxTTL, and those
+	// clients have names of their own. In simulated time only.
+	LongTTL time.Duration
 
 	// Permits is how many each semaphore has; 0 for two.
 	Permits int
@@ -51,9 +54,23 @@ type Plan struct {
 	ClusterTimeout time.Duration
 }
 
+// ShortClients is how many clients keep the TTL in a plan with a LongTTL.
+const ShortClients = 2
+
 // Forgets says whether a node may have forgotten locks after a fault of this kind. In a cluster that includes a
 // pause, during which the master may be replaced.
 func (p Plan) Forgets(k Kind) bool { return k.Forgets() || k == Pause && p.ClusterTimeout > 0 }
+
+// LosesData says whether a fault of this kind may really take locks from a node, and not only make it wait.
+func (p Plan) LosesData(k Kind) bool {
+	switch k {
+	case KillKeep:
+		return p.Persist != "everysec" && p.Persist != "always"
+	case PowerLoss:
+		return p.Persist != "always"
+	}
+	return p.Forgets(k)
+}
 
 // Inside says whether the plan stays inside the assumptions of C1.
 func (p Plan) Inside() bool {
@@ -109,7 +126,7 @@ func (p *Plan) fields() []field {
 		{"guard", &p.Guard, true}, {"fencing", &p.Fencing, true}, {"rates", &p.Rates, false}, {"work", &p.Work, false},
 		{"rest", &p.Rest, false}, {"ttls", &p.TTLs, false}, {"minquarantine", &p.MinQuarantine, false},
 		{"permits", &p.Permits, false}, {"patience", &p.Patience, false}, {"eager", &p.Eager, false}, {"calm", &p.Calm, false},
-		{"clustertimeout", &p.ClusterTimeout, false},
+		{"clustertimeout", &p.ClusterTimeout, false}, {"longttl", &p.LongTTL, false},
 	}
 }
 

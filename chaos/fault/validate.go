@@ -144,7 +144,26 @@ func (p *Plan) validateTimes(list *problems) {
 	if len(p.TTLs) > 0 && p.Tier != "sim" && p.Tier != "stack" {
 		list.add("ttls are for the tiers sim and stack")
 	}
+	p.validateLongTTL(list)
 	p.validateLoad(list)
+}
+
+func (p *Plan) validateLongTTL(list *problems) {
+	if p.LongTTL == 0 {
+		return
+	}
+	if p.LongTTL <= p.Longest() || p.LongTTL > MaxTTLRatio*p.TTL {
+		list.add("longttl %v: must be above the MaxTTL of %v, and at most %v", p.LongTTL, p.Longest(), MaxTTLRatio*p.TTL)
+	}
+	if p.Tier != "sim" && p.Tier != "stack" {
+		list.add("longttl is for the tiers sim and stack")
+	}
+	if p.Clients <= ShortClients {
+		list.add("longttl needs more than %d clients, since those keep the ttl", ShortClients)
+	}
+	if len(p.TTLs) > 0 || p.Work == LeaderWork {
+		list.add("longttl goes neither with ttls nor with work %s", LeaderWork)
+	}
 }
 
 func (p *Plan) validateCluster(list *problems) {

@@ -84,7 +84,7 @@ func (p Plan) WithParts() Plan {
 
 // WithTTLs makes of some plans one whose clients have different TTLs, while an operator
 // moves the MaxTTL among them and nodes come back from a backup, or empty. Only a minority
-// loses data: beyond that, locks above the least quarantine are not safe.
+// loses data: beyond that, locks above the least quarantine are not safe. A TTL above the MaxTTL gives long locks.
 func (p Plan) WithTTLs() Plan {
 	d := NewDice(p.Seed, 17)
 	if d.IntN(6) > 0 || p.Rest > 0 { // faults are timed for the rest, which would move
@@ -126,6 +126,7 @@ func (p Plan) Slower(times int) Plan {
 	p.Duration *= by
 	p.Rest *= by
 	p.MinQuarantine *= by
+	p.LongTTL *= by
 	p.Patience *= by
 	p.ClusterTimeout *= by
 	p.TTLs = slices.Clone(p.TTLs)

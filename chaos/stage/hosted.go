@@ -76,6 +76,5 @@ func Credentials(p fault.Plan, process int) (user, password string) {
 // RefusedForNow says whether a fault of the plan may explain why a new Locker was refused. Its process is then started
 // again after a TTL.
 func RefusedForNow(p fault.Plan, err error) bool {
-	unfitNodes := errors.Is(err, redlock.ErrConfig) && fault.Has(p, fault.RejectLogin, fault.EndpointFailover)
-	return unfitNodes || TooLong(p, err.Error())
+	return errors.Is(err, redlock.ErrConfig) && fault.Has(p, fault.RejectLogin, fault.EndpointFailover)
 }

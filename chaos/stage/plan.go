@@ -3,7 +3,6 @@ package stage
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/quorumlock/redlock/chaos/fault"
@@ -28,7 +27,7 @@ func RoundTrip(p fault.Plan) time.Duration { return min(p.TTL, 500*time.Millisec
 // fleet, so it always knows the MaxTTL.
 func Options(p fault.Plan, process int) []redlock.Option {
 	opts := []redlock.Option{redlock.WithTTL(p.TTLOf(process)), redlock.WithMinQuarantine(p.Least()), redlock.WithDrift(p.Drift)}
-	if process == 0 || len(p.TTLs) == 0 {
+	if process == 0 || len(p.TTLs) == 0 && p.LongTTL == 0 { // WithMaxTTL would refuse long locks.
 		opts = append(opts, redlock.WithMaxTTL(p.MaxTTL))
 	}
 	if !p.Guard {
@@ -40,10 +39,13 @@ func Options(p fault.Plan, process int) []redlock.Option {
 	return opts
 }
 
-// TooLong says whether an error, of which histories have only the text, refuses a TTL above
-// the MaxTTL in a plan where that may be.
-func TooLong(p fault.Plan, text string) bool {
-	return len(p.TTLs) > 0 && strings.Contains(text, "above the MaxTTL")
+// ForName is the plan from which the bounds for a name follow. For the names of long locks, that is a plan
+// whose clients have the LongTTL.
+func ForName(p fault.Plan, name string) fault.Plan {
+	if workload.IsLongLock(name) {
+		p.TTLs = []time.Duration{p.LongTTL}
+	}
+	return p
 }
 
 // IsBrief says whether the clients of a process, counted from 1, live for one lock each.
@@ -67,6 +69,17 @@ func Names(p fault.Plan) (names []string) {
 	return names
 }
 
+// longLockNames are the names of the clients that have the LongTTL, if the plan has one.
+func longLockNames(p fault.Plan) (names []string) {
+	if p.LongTTL == 0 {
+		return nil
+	}
+	for _, name := range Names(p) {
+		names = append(names, workload.LongLock(name))
+	}
+	return names
+}
+
 // Expect is what the last phase of a plan records when it is whole: a Recover for each of
 // Names and of those that workloads make of them, and a Final for each of Names.
 func Expect(p fault.Plan) (recovers, finals []string) {
@@ -75,6 +88,12 @@ func Expect(p fault.Plan) (recovers, finals []string) {
 		if p.Work == "permits" {
 			recovers = append(recovers, workload.Semaphore(n))
 		}
+	}
+	for _, n := range longLockNames(p) {
+		if p.Work == "permits" {
+			n = workload.Semaphore(n)
+		}
+		recovers = append(recovers, n)
 	}
 	return recovers, Names(p)
 }
@@ -97,10 +116,13 @@ func Bound(p fault.Plan) time.Duration {
 // ClientTTL is the limit of the TTLs that the clients of a plan may have.
 func ClientTTL(p fault.Plan) time.Duration {
 	if p.Work == "any" || len(p.TTLs) > 0 { // Clients have TTLs of their own.
-		return p.Longest()
+		return KeyTTL(p)
 	}
 	return p.TTL
 }
+
+// KeyTTL is the longest TTL that a key on a node may have.
+func KeyTTL(p fault.Plan) time.Duration { return max(p.Longest(), longestTTL(p)) }
 
 // NodeTimeout is the default of redlock.WithNodeTimeout for a TTL.
 func NodeTimeout(ttl time.Duration) time.Duration {

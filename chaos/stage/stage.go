@@ -45,12 +45,17 @@ func Worker(p fault.Plan, number int, locker workload.Locker, store workload.Sto
 		kinds = []workload.Kind{workload.Contend}
 	}
 	from, to := Rest(p)
-	return &workload.Client{
+	client := &workload.Client{
 		Number: number, Kind: kinds[(number-1)%len(kinds)], Names: Names(p),
 		TTL: p.TTL, Patience: cmp.Or(p.Patience, 2*p.TTL), Permits: p.Permits, Eager: p.Eager, Locker: locker, Store: store, Log: log,
 		Dice: fault.NewDice(p.Seed, uint64(100+number)), RestFrom: from, RestTo: to,
 		Punctual: !realTime(p) && !fault.Has(p, fault.StopClient, fault.Sleep),
 	}
+	if p.LongTTL > 0 && number > fault.ShortClients {
+		client.LongTTL = p.LongTTL
+		client.Names = longLockNames(p)
+	}
+	return client
 }
 
 // Result is what became of a plan. With an empty Header nothing was played.
@@ -103,7 +108,7 @@ func (s *Stage) lastPhase(ctx context.Context) error {
 	var wg sync.WaitGroup
 	names, stored := Expect(s.Plan)
 	for _, name := range names {
-		wg.Go(func() { Recover(ctx, s.Fresh, name, s.how(name), Bound(s.Plan), s.Log) })
+		wg.Go(func() { Recover(ctx, s.Fresh, name, s.how(name), Bound(ForName(s.Plan, name)), s.Log) })
 		time.Sleep(time.Microsecond) // no two at the same moment
 	}
 	wg.Wait()
@@ -178,7 +183,7 @@ func (s *Stage) recordLeftovers(ctx context.Context, keys []string) {
 // What a fault has held up may arrive only now, and a busy machine may be late. So
 // keys count when they are there each time, until the end of the bound.
 func (s *Stage) leftovers(ctx context.Context, names []string) ([]string, error) {
-	for end := time.Now().Add(2 * Bound(s.Plan)); ; {
+	for end := time.Now().Add(2*Bound(s.Plan) + s.Plan.LongTTL); ; {
 		workload.Idle(ctx, s.Plan.TTL)
 		if ctx.Err() != nil {
 			return nil, ctx.Err()

@@ -31,6 +31,7 @@ type extender interface {
 // How says what a client wants of a lock.
 type How struct {
 	Lease   time.Duration // fixed, without renewal; 0 for one that renews itself
+	TTL     time.Duration // of a lock that renews itself; 0 for that of the Locker
 	Mode    history.Mode
 	Permits int      // of the semaphore, in that mode
 	With    []string // other names that are taken at the same time, in the exclusive one
@@ -69,19 +70,23 @@ func (c *Client) Acquire(ctx context.Context, name string, how How) (Held, histo
 		r.Granted = c.Log.At(*how.granted)
 	}
 	if err != nil {
-		r.Kind, r.Outcome, r.Text = history.Try, history.Unknown, err.Error()
+		r.Kind = history.Try
+		r.Outcome = history.Unknown
+		r.Text = err.Error()
 		if c.Locker.Refused(err) {
 			r.Outcome = history.Fail
 		}
 		c.Log.Add(r)
 		return nil, r
 	}
-	r.Kind, r.Outcome, r.Token = history.Hold, history.OK, k.Token()
+	r.Kind = history.Hold
+	r.Outcome = history.OK
+	r.Token = k.Token()
 	r.MinHold = how.MinHold
 	if how.MinHold > 0 && c.Punctual {
 		// The validity counts from before the acquisition. A client that may have been stopped
 		// cannot use that: its lock may have been renewed since.
-		r.Acquired = c.Log.At(k.Until()) - cmp.Or(how.Lease, c.TTL)
+		r.Acquired = c.Log.At(k.Until()) - cmp.Or(how.Lease, how.TTL, c.TTL)
 	}
 	tell(c.Began, k, r)
 	return k, r
@@ -108,7 +113,9 @@ func (c *Client) Free(k Held, r history.Record) {
 // If it fails, nothing is held any more.
 func (c *Client) downgrade(k Held, d Downgrader, r *history.Record) (ok bool) {
 	writer := *r
-	writer.Until, writer.End, writer.How = c.until(k), c.Log.Now(), history.Released // nobody believes in writing from now on
+	writer.Until = c.until(k)
+	writer.End = c.Log.Now() // Nobody believes in writing from now on.
+	writer.How = history.Released
 	tell(c.Frees, k, writer)
 	bound, stop := c.bound()
 	defer stop()
@@ -118,10 +125,15 @@ func (c *Client) downgrade(k Held, d Downgrader, r *history.Record) (ok bool) {
 		_ = k.Unlock(bound)
 	}
 	writer.Freed = c.Log.Now()
-	if c.Log.Add(writer); err != nil {
+	c.Log.Add(writer)
+	if err != nil {
 		return false
 	}
-	r.Mode, r.Call, r.Return, r.Token = history.Shared, writer.End, writer.End, k.Token() // no writer comes in between
+	r.Mode = history.Shared
+	// The shared hold begins as the exclusive one ends, since no writer comes in between.
+	r.Call = writer.End
+	r.Return = writer.End
+	r.Token = k.Token()
 	r.Granted = 0
 	tell(c.Began, k, *r)
 	return true
@@ -159,9 +171,12 @@ func (c *Client) Write(ctx context.Context, read history.Record) {
 }
 
 func (c *Client) access(ctx context.Context, r history.Record) history.Record {
-	r.Client, r.Outcome, r.Call = c.Number, history.OK, c.Log.Now()
+	r.Client = c.Number
+	r.Outcome = history.OK
+	r.Call = c.Log.Now()
 	err := c.Store.Access(ctx, &r)
-	if r.Return = c.Log.Now(); errors.Is(err, ErrStale) {
+	r.Return = c.Log.Now()
+	if errors.Is(err, ErrStale) {
 		r.Outcome = history.Fail
 	} else if err != nil {
 		r.Outcome, r.Text = history.Unknown, err.Error()

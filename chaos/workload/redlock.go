@@ -26,6 +26,9 @@ func (r Redlock) Lock(ctx context.Context, name string, how How) (Held, error) {
 	if how.Lease > 0 {
 		opts = append(opts, redlock.Lease(how.Lease))
 	}
+	if how.TTL > 0 {
+		opts = append(opts, redlock.TTL(how.TTL))
+	}
 	if how.MaxHold > 0 {
 		opts = append(opts, redlock.MaxHold(how.MaxHold))
 	}

@@ -42,6 +42,9 @@ var Mix = map[string][]Kind{
 	fault.LeaderWork: {Lead, Lead, Lead, Seldom},
 }
 
+// heldForLong ends the names that clients renew over many TTLs.
+const heldForLong = "/long"
+
 // Permits is how many a semaphore has, unless the plan says otherwise.
 const Permits = 2
 
@@ -54,6 +57,7 @@ type Client struct {
 	Kind     Kind
 	Names    []string
 	TTL      time.Duration
+	LongTTL  time.Duration // If it is set, the client takes long locks.
 	Patience time.Duration // of a Lock
 	Permits  int           // of each semaphore; 0 for the constant Permits
 	Eager    bool          // It does not pause after it has released a lock.
@@ -102,6 +106,7 @@ type want struct {
 	name   string
 	hold   time.Duration
 	modify bool // the store's number
+	grows  bool // The lock is taken for a TTL, and then extended for the LongTTL.
 }
 
 // round acquires one name, uses it, and releases it. It reports whether an eager client may go on at once.
@@ -119,6 +124,9 @@ func (c *Client) round(ctx context.Context) (held bool) {
 	if c.Kind == Any {
 		c.vary(&w)
 	}
+	if c.LongTTL > 0 {
+		c.lengthen(&w)
+	}
 	k, r := c.Acquire(ctx, w.name, w.How)
 	if k == nil {
 		return false
@@ -128,6 +136,9 @@ func (c *Client) round(ctx context.Context) (held bool) {
 	} else {
 		if w.Mode == history.Shared {
 			c.Read(ctx, w.name, k.Token())
+		}
+		if w.grows {
+			c.grow(ctx, k)
 		}
 		if c.Kind == Any && c.oneIn(8) {
 			c.extend(ctx, k, w.hold/2)
@@ -154,14 +165,16 @@ func (c *Client) draw() want {
 	case Contend:
 		switch c.Dice.IntN(6) {
 		case 0: // if its holder lives on what a minority renews, this is who gets the lock beside it
-			w.name += "/long"
+			w.name += heldForLong
 		case 1, 2, 3: // if who modifies is late, this is whose update is lost
 			w.modify = true
 		}
 	case Modify: // now and then the work takes longer than the lease
-		w.hold, w.Lease, w.modify = c.Dice.Between(c.TTL/10, c.TTL*23/20), c.TTL, true
+		w.hold = c.Dice.Between(c.TTL/10, c.TTL*23/20)
+		w.Lease = c.TTL
+		w.modify = true
 	case Renew: // a name of their own, or nobody else would ever get it
-		w.name, w.hold = w.name+"/long", c.Dice.Between(c.TTL, c.TTL*4)
+		w.name, w.hold = w.name+heldForLong, c.Dice.Between(c.TTL, c.TTL*4)
 	case Once:
 		w.Try, w.modify = !c.oneIn(4), c.oneIn(2)
 	case Share:
@@ -169,16 +182,22 @@ func (c *Client) draw() want {
 	case MinHold:
 		c.drawMinHold(&w)
 	case Permit:
-		w.name, w.Mode, w.Permits, w.Try = Semaphore(w.name), history.Permit, cmp.Or(c.Permits, Permits), c.oneIn(4)
+		w.name = Semaphore(w.name)
+		w.Mode = history.Permit
+		w.Permits = cmp.Or(c.Permits, Permits)
+		w.Try = c.oneIn(4)
 	case Set:
 		names := slices.Clone(c.Names)
 		c.Dice.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
 		if len(names) > 1 {
-			w.name, w.With, w.Try = names[0], names[1:2], c.oneIn(4)
+			w.name = names[0]
+			w.With = names[1:2]
+			w.Try = c.oneIn(4)
 		}
 	}
 	if w.kind == Share || w.kind == Permit || w.kind == Set {
-		if w.hold = c.Dice.Between(c.TTL/500, c.TTL/8); c.oneIn(16) {
+		w.hold = c.Dice.Between(c.TTL/500, c.TTL/8)
+		if c.oneIn(16) {
 			w.hold = c.Dice.Between(c.TTL, c.TTL*3/2)
 		}
 		w.modify = w.kind == Share && w.Mode == history.Exclusive && c.oneIn(2)
@@ -251,8 +270,12 @@ func (c *Client) modify(ctx context.Context, k Held, w want) {
 	}
 	if !c.oneIn(2) {
 		Idle(bound, w.hold)
-	} else if c.use(ctx, k, w.hold); k.Err() != nil { // this one looks, and stops when the lock is lost
-		return
+	} else {
+		// This holder watches its lock, and stops when that is lost.
+		c.use(ctx, k, w.hold)
+		if k.Err() != nil {
+			return
+		}
 	}
 	c.Write(bound, r)
 }

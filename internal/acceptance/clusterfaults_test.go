@@ -116,8 +116,9 @@ func TestClusterConnectionRefusesAWokenMaster(tt *testing.T) {
 	t := newClusterBed(tt, 3, redlocktest.ClusterReplicas(1), redlocktest.ClusterNodeTimeout(5*time.Second))
 	s := t.servers
 	t.ok(t.bootstrap(t.open("", ttl)).Close())
-	t.ok(s[0].CutBus())
+	// The freeze comes first. A master that had a ping go unanswered before it would wake knowing that it is cut off.
 	s[0].Pause()
+	t.ok(s[0].CutBus())
 	t.ok(s[3].ForceFailover())
 	t.partitioned([3]*redlocktest.ClusterServer{s[3], s[1], s[2]}, redlock.ClusterOptions{}, ttl)
 	t.awaitVote(s[3], 0)

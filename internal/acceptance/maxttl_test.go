@@ -161,7 +161,7 @@ func TestRestartsWithMixedTTLs(t *testing.T) {
 	onThree(t, "all lose everything", least, func(t *bed) {
 		until := t.leased(least)
 		t.restore("", 0, 1, 2)
-		t.excluded(t.client(time.Second), until, time.Second)
+		t.excluded(t.client(time.Second), until, least)
 	})
 	onThree(t, "all lose everything, and a busy client remembers", least, func(t *bed) {
 		l := t.client(time.Second)
@@ -230,37 +230,24 @@ func TestRestartsWithMixedTTLs(t *testing.T) {
 
 func TestSetMaxTTL(t *testing.T) {
 	t.Parallel()
-	tooLong := []any{redlock.ErrConfig, "MaxTTL of 2s", "redlock init --max-ttl 10s"}
 	onThree(t, "up", least, func(t *bed) {
 		l := t.client(time.Second)
 		k := t.try(l, "lock:a")
-		t.fails(errOf(redlock.New(t.Clients()[:3], redlock.WithTTL(lengthy))), tooLong...)
-		for name, opt := range map[string]redlock.LockOption{"lock:a": redlock.Fair(), "lock:free": nil} {
-			t.fails(errOf(l.Lock(t.ctx(), name, redlock.Lease(lengthy), opt)), tooLong...)
-		}
-		t.fails(errOf(t.holder(time.Second).Lock(t.ctx(), "lock:b", redlock.TTL(lengthy))), tooLong...)
-		t.fails(k.ExtendFor(t.Context(), lengthy), tooLong...)
-		for _, d := range []time.Duration{1000 * time.Hour, math.MaxInt64} {
-			t.fails(k.ExtendFor(t.Context(), d), redlock.ErrConfig)
-		}
-		one := l.Semaphore("lock:s", 1)
-		t.ok(errOf(one.Acquire(t.Context())))
-		t.fails(errOf(one.Acquire(t.ctx(), redlock.Lease(lengthy))), tooLong...)
-		t.ok(k.Downgrade(t.Context()))
-
+		t.fails(k.ExtendFor(t.Context(), math.MaxInt64), redlock.ErrConfig)
 		t.setMaxTTL(lengthy)
 		t.try(l, "lock:b", redlock.Lease(lengthy)) // at once, by a client that has not heard of it
 		t.try(t.client(lengthy), "lock:c")
 		t.ok(k.ExtendFor(t.Context(), lengthy))
 		t.check(time.Until(k.Until()) >= least, "the lock that was held has %v", time.Until(k.Until()))
+		t.check(len(t.on(keyspace.LongLocks)) == 0, "locks up to the new MaxTTL are listed")
 		t.eventually("the client hears of it", func() bool { return l.MaxTTL() == lengthy })
-		t.fails(errOf(t.client(time.Second, redlock.WithMaxTTL(least)).TryLock(t.Context(), "lock:d", redlock.Lease(lengthy))), tooLong...)
+		limited := t.client(time.Second, redlock.WithMaxTTL(least))
+		t.fails(errOf(limited.TryLock(t.Context(), "lock:d", redlock.Lease(lengthy))), redlock.ErrConfig, "WithMaxTTL")
 	})
 	onThree(t, "down", lengthy, func(t *bed) {
 		l := t.client(lengthy)
 		k := t.try(l, "lock:a")
 		t.setMaxTTL(least)
-		t.fails(errOf(l.Lock(t.ctx(), "lock:b")), tooLong...)
 		time.Sleep(lengthy + least)
 		t.ok(k.Downgrade(t.Context())) // it has stayed held
 		t.unlock(k)

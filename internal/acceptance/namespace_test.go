@@ -82,10 +82,9 @@ func TestNamespacesShareNothing(t *testing.T) {
 		shop := t.bootstrap(t.lockerOf(t.Clients()[:3], long, inShop))
 		shopLock := t.try(shop, "lock:a")
 		t.check(shopLock.Token() > 0 && shopLock.Name() == "lock:a", "%q has the token %d", shopLock.Name(), shopLock.Token())
-		t.fails(errOf(plain.TryLock(t.ctx(), "lock:b", redlock.Lease(long))), redlock.ErrConfig, "redlock init --max-ttl")
+		t.check(plain.MaxTTL() < long && shop.MaxTTL() == long, "the MaxTTLs are %v and %v", plain.MaxTTL(), shop.MaxTTL())
 
 		// Advice must not lead an operator to the other team's fleet.
-		t.fails(errOf(shop.TryLock(t.ctx(), "lock:b", redlock.Lease(time.Hour))), redlock.ErrConfig, "redlock init --namespace=shop: --max-ttl")
 		t.fails(errOf(redlock.New(t.Clients(), inShop)), redlock.ErrConfig, "delete the key shop:redlock:epoch")
 		t.fails(errOf(shop.TryLock(t.ctx(), "redlock:epoch")), redlock.ErrConfig, "keeps for itself")
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/broadcast"
 	"github.com/quorumlock/redlock/internal/claim"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
@@ -56,7 +57,8 @@ func (c *call) awaitVotesAndDetectTie(refusal *claim.Refusal, rounds int) bool {
 
 // hasEstablishedHolder reports whether another client holds the lock, and is not merely acquiring it. That is
 // the case if a majority of the nodes names the same holder, or if some key was not set just now. A key counts
-// as set just now if its remaining TTL is between minFreshTTL and maxFreshTTL.
+// as set just now if its remaining TTL is between minFreshTTL and maxFreshTTL. If a client of this library has set it, any
+// longer TTL counts too, because that client may want a long lock.
 func hasEstablishedHolder(t broadcast.Tally, minFreshTTL, maxFreshTTL time.Duration) bool {
 	nodesByHolder := make(map[string]int)
 	for i, vote := range t.Votes {
@@ -65,7 +67,8 @@ func hasEstablishedHolder(t broadcast.Tally, minFreshTTL, maxFreshTTL time.Durat
 		}
 		reply := &t.Replies[i]
 		nodesByHolder[reply.Holder]++
-		fresh := minFreshTTL <= reply.Left && reply.Left <= maxFreshTTL
+		mayBeLong := claim.LooksLikeValue(reply.Holder) || protocol.IsReadersMarker(reply.Holder)
+		fresh := minFreshTTL <= reply.Left && (reply.Left <= maxFreshTTL || mayBeLong)
 		if !fresh || nodesByHolder[reply.Holder] >= quorum.Majority(len(t.Votes)) {
 			return true
 		}

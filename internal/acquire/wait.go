@@ -21,10 +21,6 @@ const maxConcurrentPermitSearches = 8
 //   - ErrClosed, if the Locker is closed;
 //   - the Refusal of the last attempt, if a retry cannot succeed.
 func (c *call) wait(attempt func() error) error {
-	// Check the TTL first: a queued call would never be told that the nodes reject its TTL as too long.
-	if err := c.Fleet.CheckTTL(c.ctx, c.options.TTL); err != nil {
-		return err
-	}
 	defer c.releaseSubscriptions()
 	if !c.options.IsTry() {
 		c.admissionLane = admission.LaneWaiters

@@ -17,6 +17,7 @@ import (
 	"fmt"
 	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -38,11 +39,15 @@ const (
 	Cluster
 )
 
-// Guard is the value of the option guard, which chooses the restart guard for one node.
+// Guard is the value of the option guard, which chooses the restart guard.
 type Guard string
 
-// GuardWitness lets the restart guard use a witness key (R9).
-const GuardWitness Guard = "witness"
+const (
+	// GuardWitness lets the restart guard use a witness key on one node (R9).
+	GuardWitness Guard = "witness"
+	// GuardOff switches the restart guard off. All addresses of a list have it, or none.
+	GuardOff Guard = "off"
+)
 
 // Address says how to reach one node, and how to lock there. The address of a cluster stands for several nodes, until
 // [Fleet] has made one for each.
@@ -148,7 +153,8 @@ func Parse(text string) (*Address, error) {
 }
 
 // ParseList reads the addresses of all nodes of a fleet, and tries their TLS files. It returns all faults that
-// it finds, and then no addresses. The addresses that it returns all have the same namespace and groups.
+// it finds, and then no addresses. The addresses that it returns agree on the namespace, on the groups, and
+// on whether the restart guard is off.
 func ParseList(texts []string) (addresses []*Address, faults []error) {
 	for i, text := range texts {
 		a, err := Parse(text)
@@ -169,6 +175,9 @@ func ParseList(texts []string) (addresses []*Address, faults []error) {
 				i+1, a.describeNamespace(), first.describeNamespace()))
 		}
 	}
+	if err := checkGuards(addresses); err != nil {
+		faults = append(faults, err)
+	}
 	if err := checkGroups(addresses); err != nil {
 		faults = append(faults, err)
 	}
@@ -176,6 +185,16 @@ func ParseList(texts []string) (addresses []*Address, faults []error) {
 		return nil, faults
 	}
 	return addresses, nil
+}
+
+// checkGuards returns an error if some addresses switch the restart guard off, and others do not.
+func checkGuards(addresses []*Address) error {
+	unguarded := slices.IndexFunc(addresses, func(a *Address) bool { return a.Guard == GuardOff })
+	guarded := slices.IndexFunc(addresses, func(a *Address) bool { return a.Guard != GuardOff })
+	if unguarded < 0 || guarded < 0 {
+		return nil
+	}
+	return fmt.Errorf("node %d has guard=off, but node %d has not: give ?guard=off to every URL, or to none", unguarded+1, guarded+1)
 }
 
 func (a *Address) describeNamespace() string {

@@ -73,3 +73,8 @@ func GroupCount(addresses []*Address) int {
 	}
 	return addresses[0].Groups
 }
+
+// IsGuardOff reports whether the result of [ParseList] switches the restart guard off.
+func IsGuardOff(addresses []*Address) bool {
+	return len(addresses) > 0 && addresses[0].Guard == GuardOff
+}

@@ -89,7 +89,9 @@ var (
 	tlsVersions = &choices{advice: "Tls12, Tls13 or Tls12|Tls13", canonical: map[string]string{
 		"none": "1.2", "tls12": "1.2", "tls12|tls13": "1.2", "tls13|tls12": "1.2", "tls13": "1.3",
 	}}
-	guards    = &choices{advice: string(GuardWitness), canonical: map[string]string{"witness": string(GuardWitness)}}
+	guards = &choices{advice: "off or witness", canonical: map[string]string{
+		"off": string(GuardOff), "witness": string(GuardWitness),
+	}}
 	onlyFalse = &choices{advice: "false", canonical: map[string]string{"false": off, "0": off}}
 )
 
@@ -263,6 +265,8 @@ func (s *settings) choose(which setting, o option) error {
 		// The last value counts, as in go-redis.
 	case repeated && (which == settingCAFile || which == settingCertFile || which == settingKeyFile):
 		return nil // The first file counts.
+	case repeated:
+		return fmt.Errorf("the values of the option %s contradict each other: leave one out", o.name)
 	default:
 		return fmt.Errorf("the options %s and %s contradict each other: leave one out", earlier.name, o.name)
 	}

@@ -90,8 +90,12 @@ func keyNameFaults(name string, file *ast.File) []string {
 	var faults []string
 	ast.Inspect(file, func(n ast.Node) bool {
 		literal, ok := n.(*ast.BasicLit)
-		// The readers' marker looks like a key, but is a value.
-		if ok && keyNameLiteral.MatchString(literal.Value) && !strings.Contains(literal.Value, protocol.ReadersMarker) {
+		if !ok {
+			return true
+		}
+		// The markers look like keys, but are values.
+		isMarker := strings.Contains(literal.Value, protocol.ReadersMarker) || strings.Contains(literal.Value, protocol.BarrierMarker)
+		if keyNameLiteral.MatchString(literal.Value) && !isMarker {
 			faults = append(faults, fmt.Sprintf("%s spells the name %s: take it from internal/keyspace", name, literal.Value))
 		}
 		return true

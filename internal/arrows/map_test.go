@@ -68,7 +68,7 @@ var goRedisUsers = []string{"internal/goredis", "internal/address", "internal/cl
 
 // tools lists the packages below internal/ that are not part of the library: tests, models and tools.
 var tools = []string{
-	"internal/acceptance", "internal/arrows", "internal/conformance", "internal/fleetmodel", "internal/install",
+	"internal/acceptance", "internal/arrows", "internal/conformance", "internal/fleetmodel", "internal/fleetmodel/longlocks", "internal/install",
 	"internal/load", "internal/model", "internal/mutants", "internal/racecrash", "internal/scenario",
 	"internal/sentineltest", "internal/serviceproxy",
 }

@@ -5,14 +5,15 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
 
 // Broadcast is one request to all nodes, together with their replies.
 //
-// The methods TrackCompletion, TrackMajorityVoted, HoldAdmission and DropPlainGrants configure the
-// broadcast. They must be called before it is sent.
+// The methods TrackCompletion, TrackMajorityVoted, HoldAdmission, DropPlainGrants and ExcuseDataLoss configure
+// the broadcast. They must be called before it is sent.
 type Broadcast struct {
 	// Request is what each node gets.
 	Request node.Request
@@ -34,6 +35,9 @@ type Broadcast struct {
 	// decided. skipStoringRepliesWhileAllGrant is true if replies are not stored as long as all are grants.
 	countsAgainstAdmissionLimit     bool
 	skipStoringRepliesWhileAllGrant bool
+
+	// excusesDataLoss is set by ExcuseDataLoss.
+	excusesDataLoss bool
 
 	// mu guards the fields below. A broadcast about a lock shares the mutex of that lock's claim.Claim.
 	mu    *sync.Mutex
@@ -97,6 +101,9 @@ func (b *Broadcast) HoldAdmission() { b.countsAgainstAdmissionLimit = true }
 // DropPlainGrants makes the broadcast store only votes, not whole replies, as long as every reply is a grant. That
 // saves an allocation in the common case. The sender must read what it needs from each grant as it arrives.
 func (b *Broadcast) DropPlainGrants() { b.skipStoringRepliesWhileAllGrant = true }
+
+// ExcuseDataLoss excuses the refusals of nodes that have lost their data; see [quorum.Round.ReplyExcused].
+func (b *Broadcast) ExcuseDataLoss() { b.excusesDataLoss = true }
 
 // Decided returns a channel that is closed when the outcome is known.
 func (b *Broadcast) Decided() <-chan struct{} { return b.decided }
@@ -191,7 +198,7 @@ func (b *Broadcast) RecordLocked(i int, reply node.Reply, now time.Time) Progres
 	}
 	b.repliesOutstanding--
 	progress := Progress{
-		Decided:  b.round.Reply(i, reply.Vote, now).Decided,
+		Decided:  b.countVoteLocked(i, reply, now).Decided,
 		Complete: b.repliesOutstanding == 0,
 	}
 	if progress.Complete && b.complete != nil {
@@ -206,6 +213,14 @@ func (b *Broadcast) RecordLocked(i int, reply node.Reply, now time.Time) Progres
 		close(b.majorityVoted)
 	}
 	return progress
+}
+
+// countVoteLocked passes the vote of node i on to the round.
+func (b *Broadcast) countVoteLocked(i int, reply node.Reply, now time.Time) quorum.Step {
+	if b.excusesDataLoss && reply.Vote == quorum.Refused && reply.State == protocol.StateBlank {
+		return b.round.ReplyExcused(i, now)
+	}
+	return b.round.Reply(i, reply.Vote, now)
 }
 
 // FinishAdmission tells the Limiter that this decided broadcast is no longer in flight. It does nothing unless
@@ -245,7 +260,7 @@ func (b *Broadcast) ValidUntil() time.Time { return b.round.Until() }
 
 // WithinQuarantine reports whether the time from Start to now is less than the shortest quarantine, during which a
 // restarted node does not vote. A slower round must not count as won. A node may have granted it, restarted, and
-// rejoined before the other nodes learned that the MaxTTL was being raised (R9).
+// rejoined before the other nodes had the long lock to copy (R19), or learned that the MaxTTL was being raised (R9).
 func (b *Broadcast) WithinQuarantine(now time.Time) bool {
 	s := b.group.Settings
 	return !s.RestartGuard || now.Sub(b.Start) < s.MinQuarantine-s.Drift(s.MinQuarantine)

@@ -24,9 +24,6 @@ type Tally struct {
 	Replies []node.Reply
 
 	group *Group
-
-	// ttlError is set if the broadcast has failed because its TTL is above the MaxTTL of the fleet.
-	ttlError error
 }
 
 // Tally returns a snapshot of the broadcast.
@@ -34,11 +31,10 @@ func (b *Broadcast) Tally() Tally {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	t := Tally{
-		Outcome:  b.round.Outcome(),
-		Votes:    make([]quorum.Vote, b.group.Size()),
-		Replies:  make([]node.Reply, b.group.Size()),
-		group:    b.group,
-		ttlError: b.TTLErrorLocked(),
+		Outcome: b.round.Outcome(),
+		Votes:   make([]quorum.Vote, b.group.Size()),
+		Replies: make([]node.Reply, b.group.Size()),
+		group:   b.group,
 	}
 	copy(t.Replies, b.replies)
 	for i := range t.Votes {
@@ -56,26 +52,6 @@ func (g *Group) TallyOf(replies []node.Reply) Tally {
 	return t
 }
 
-// TTLErrorLocked returns ErrConfig if the broadcast has failed because its TTL is above the MaxTTL of the fleet.
-// Some replies may still be missing. So a single node's rejection is enough, provided that the TTL is also above
-// the MaxTTL that the Locker knows.
-func (b *Broadcast) TTLErrorLocked() error {
-	if b.round.Outcome() != quorum.NoQuorum {
-		return nil
-	}
-	acceptsTTL := func(r *node.Reply) bool { return !r.Permanent || r.MaxTTL == 0 }
-	for i := range b.replies {
-		reply := &b.replies[i]
-		if acceptsTTL(reply) {
-			continue
-		}
-		if b.Request.TTL > b.group.MaxTTL() || !IsMajority(b.replies, acceptsTTL) {
-			return errs.Detail(errs.ErrConfig, b.group.NodeError(i, reply.Err))
-		}
-	}
-	return nil
-}
-
 // Count returns the number of nodes that have given this vote.
 func (t Tally) Count(vote quorum.Vote) int {
 	return Count(t.Votes, func(v *quorum.Vote) bool { return *v == vote })
@@ -87,10 +63,10 @@ func (t Tally) MajorityUnsent() bool {
 	return !IsMajority(t.Replies, func(r *node.Reply) bool { return r.Err == nil || r.Sent })
 }
 
-// FailedPermanently reports whether a retry cannot succeed: the TTL is too long, or so many nodes have a
-// permanent fault that no majority is left.
+// FailedPermanently reports whether a retry cannot succeed: so many nodes have a permanent fault that no
+// majority is left.
 func (t Tally) FailedPermanently() bool {
-	return t.ttlError != nil || !IsMajority(t.Replies, func(r *node.Reply) bool { return !r.Permanent })
+	return !IsMajority(t.Replies, func(r *node.Reply) bool { return !r.Permanent })
 }
 
 // TooFewVoted reports whether so many nodes have failed to vote that the others are no majority.
@@ -118,9 +94,6 @@ func (t Tally) Explain(sentinel error, format string, args ...any) error {
 
 // NoQuorumError returns the error for a broadcast on which too few nodes have voted.
 func (t Tally) NoQuorumError() error {
-	if t.ttlError != nil {
-		return t.ttlError
-	}
 	nodeCount := len(t.Votes)
 	return t.Explain(errs.ErrNoQuorum, "%d of %d nodes did not vote, %d must",
 		len(t.NodeErrors()), nodeCount, quorum.Majority(nodeCount))
@@ -135,6 +108,10 @@ func (t Tally) RoundError() error {
 	case quorum.Late, quorum.Won:
 		tooLate := errors.New("a majority did not come within the lock's validity")
 		return errs.Detail(errs.ErrNoQuorum, append(t.NodeErrors(), tooLate)...)
+	case quorum.NoQuorum:
+		if 2*t.Count(quorum.Refused) == len(t.Votes) && !t.TooFewVoted() {
+			return t.Explain(errs.ErrNoQuorum, "half of the nodes lack the lock")
+		}
 	}
 	return t.NoQuorumError()
 }

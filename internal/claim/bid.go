@@ -100,8 +100,22 @@ func (b *Bid) recordInClaimsLocked(i int, reply node.Reply, buffer []*Claim) []*
 // NewExtensionLocked prepares a request that extends the value by requested, or by lockTTL if requested is 0. If
 // repair is true, the request also sets the value again on nodes that have lost it. Send it with SendExtension.
 func (c *Claim) NewExtensionLocked(lockTTL, requested time.Duration, repair bool) *Bid {
-	extend := protocol.Extend{Key: c.Key(), Value: c.Value(), TTL: cmp.Or(requested, lockTTL), Token: c.token}
 	c.longestExtension = max(c.longestExtension, requested)
+	return c.newExtendBidLocked(protocol.Extend{TTL: cmp.Or(requested, lockTTL)}, repair)
+}
+
+// NewCheckLocked is like NewExtensionLocked, for a ttl that does not prolong the lock. It has the nodes in quarantine
+// say whether they still have the value for that long; see [protocol.Extend.Check].
+func (c *Claim) NewCheckLocked(ttl time.Duration, repair bool) *Bid {
+	return c.newExtendBidLocked(protocol.Extend{TTL: ttl, Check: true}, repair)
+}
+
+// newExtendBidLocked completes extend with the claim's key, value and token, and prepares it for sending.
+func (c *Claim) newExtendBidLocked(extend protocol.Extend, repair bool) *Bid {
+	extend.Key = c.Key()
+	extend.Value = c.Value()
+	extend.Token = c.token
+	c.wasLong = c.wasLong || c.registry.mayBeLong(extend.TTL)
 	b := c.registry.NewBid(c.withPreparedArguments(extend.Request()), c.registry.group.Clock.Now(), []*Claim{c})
 	b.quorumBid = c.presence.Extend(repair)
 	return b

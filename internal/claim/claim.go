@@ -46,6 +46,9 @@ type Claim struct {
 	// unconfirmed release must be repeated for that long.
 	longestExtension time.Duration
 
+	// wasLong is true if a request for the value had a TTL above the MaxTTL of its time, which may have been raised since.
+	wasLong bool
+
 	// inbox collects the messages that the nodes publish about the value. It is nil if none are expected.
 	inbox *inbox
 
@@ -77,9 +80,27 @@ func (r *Registry) New(firstRequest node.Request, mu *sync.Mutex) *Claim {
 		releaseFinished: make(chan struct{}),
 		mu:              mu,
 		presence:        quorum.NewClaim(r.group.Size()),
+		wasLong:         r.mayBeLong(firstRequest.TTL),
 	}
 	c.firstRequest.Prepare()
 	return c
+}
+
+// mayBeLong reports whether the nodes may list a lock with this TTL.
+func (r *Registry) mayBeLong(ttl time.Duration) bool {
+	s := r.group.Settings
+	maxTTL := r.group.MaxTTL()
+	if len(r.group.OwnedNodes) == 0 {
+		// Nodes from NewNodes do not report their MaxTTL, which may be lower than the Locker's.
+		maxTTL = min(maxTTL, s.MinQuarantine)
+	}
+	return s.RestartGuard && ttl > maxTTL
+}
+
+// MayBeListedLocked reports whether the nodes may list the value. A catch-up may then have copied it to any node (R19).
+func (c *Claim) MayBeListedLocked() bool {
+	// The Locker may have heard only afterwards that the MaxTTL had been lowered.
+	return c.wasLong || c.registry.mayBeLong(max(c.ttl(), c.longestExtension))
 }
 
 // FirstRequest returns the request with which the claim was made.

@@ -110,8 +110,9 @@ func (c *Claim) endReleaseDelay() {
 	}
 	c.presence.End()
 	known := make([]quorum.Vote, c.registry.group.Size())
+	isLong := c.MayBeListedLocked()
 	for i := range known {
-		if !c.presence.May(i) {
+		if !isLong && !c.presence.May(i) {
 			known[i] = quorum.Refused
 		}
 	}

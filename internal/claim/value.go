@@ -11,10 +11,13 @@ import (
 // metaSeparator stands between the random part of a value and the text of the option Meta.
 const metaSeparator = ":"
 
+// randomBytesPerValue gives a value its 160 random bits (R1).
+const randomBytesPerValue = 20
+
 // NewValue makes a value that no other claim has. It consists of the Locker's ID, a mark if the value is
 // for a reader, 160 random bits (R1), and the Meta text if there is one.
 func (r *Registry) NewValue(shared bool, meta string) string {
-	var random [20]byte
+	var random [randomBytesPerValue]byte
 	_, _ = rand.Read(random[:]) // crypto/rand.Read never fails.
 	value := append(make([]byte, 0, 64), r.subscriptions.LockerID()...)
 	if shared {
@@ -25,6 +28,12 @@ func (r *Registry) NewValue(shared bool, meta string) string {
 		return string(value)
 	}
 	return string(value) + metaSeparator + meta
+}
+
+// LooksLikeValue reports whether a text has the length of a writer's value that NewValue has made.
+func LooksLikeValue(text string) bool {
+	withoutMeta, _, _ := strings.Cut(text, metaSeparator)
+	return len(withoutMeta) == protocol.LockerIDLength+base64.RawURLEncoding.EncodedLen(randomBytesPerValue)
 }
 
 // MetaOf returns the Meta text of a value, or "" if it has none.

@@ -48,6 +48,8 @@ type Engine struct {
 	// parts holds all components of the Locker. Its type is Acquirer, because taking locks needs every one of them.
 	parts acquire.Acquirer
 
+	warnings warningState
+
 	// closing is closed when the first call of Close begins. closingOnce guards that step.
 	closing     chan struct{}
 	closingOnce sync.Once
@@ -86,6 +88,9 @@ func New(config Config, nodeCount int, newNode NodeFactory) (*Engine, error) {
 		return nil, err
 	}
 	e.parts.Fleet.Rejoin()
+	for i := range nodeCount {
+		e.warnIfGuardIsBypassed(i)
+	}
 	return e, nil
 }
 
@@ -93,8 +98,11 @@ func New(config Config, nodeCount int, newNode NodeFactory) (*Engine, error) {
 func NewWithNodes(config Config, nodes []node.Node) *Engine {
 	e := newEngine(config)
 	s := &e.settings
-	// A user's nodes may grant any TTL, so the Locker has to enforce the limit itself.
-	s.TTLLimit = s.MaxTTL
+	if s.RestartGuard {
+		// A user's nodes may grant locks that outlast their quarantine, so the Locker has to enforce the limit itself.
+		s.TTLLimit = s.MaxTTL
+		s.NeedsTTLLimit = true
+	}
 	e.group.Nodes = append([]node.Node(nil), nodes...)
 	// The timeout of a user's nodes is unknown. Assume a generous one for judging whether they are overloaded.
 	assumedTimeout := max(s.NodeTimeout, min(s.TTL/4, settings.MaxDefaultNodeTimeout))
@@ -104,6 +112,7 @@ func NewWithNodes(config Config, nodes []node.Node) *Engine {
 
 func newEngine(config Config) *Engine {
 	e := &Engine{settings: config.Settings, closing: make(chan struct{})}
+	e.warnings.newNodes = make(map[int]bool)
 	e.group = broadcast.Group{Settings: &e.settings, Closing: e.closing, NewNodeError: config.NewNodeError}
 	return e
 }
@@ -116,7 +125,7 @@ func (e *Engine) nodeOptions(i, nodeCount int, peers *node.Peers) node.Options {
 		Timeout: s.NodeTimeout,
 		Rules: node.Rules{
 			Guard:         s.RestartGuard,
-			MaxTTL:        s.MaxTTL,
+			MaxTTL:        s.MaxTTLForNewNodes(),
 			MinQuarantine: s.MinQuarantine,
 			N:             nodeCount,
 			Fencing:       s.Fencing,
@@ -125,10 +134,11 @@ func (e *Engine) nodeOptions(i, nodeCount int, peers *node.Peers) node.Options {
 			Groups:        s.Group.Count,
 			Group:         s.Group.Index,
 		},
-		Peers:    peers,
-		Notify:   e.onNodeStateChange,
-		Behind:   func() { e.parts.Fleet.CatchUp(i) },
-		MayEvict: func(addr string, err error) { e.emitNodeEvent(event.NodeMayEvict, addr, err) },
+		Peers:           peers,
+		Notify:          func(addr string, err error) { e.onNodeStateChange(i, addr, err) },
+		Behind:          func() { e.parts.Fleet.CatchUp(i) },
+		MajorityMissing: func() { e.parts.Held.CheckLongLocks() },
+		MayEvict:        func(addr string, err error) { e.emitNodeEvent(event.NodeMayEvict, addr, err) },
 	}
 }
 
@@ -188,15 +198,17 @@ func (e *Engine) Acquirer() *acquire.Acquirer {
 // OwnClient registers a client that Close must close. OwnClient must be called before the Engine is given to the user.
 func (e *Engine) OwnClient(client io.Closer) { e.ownedClients = append(e.ownedClients, client) }
 
-func (e *Engine) onNodeStateChange(addr string, err error) {
+func (e *Engine) onNodeStateChange(i int, addr string, err error) {
 	switch {
 	case err == nil:
 		e.emitNodeEvent(event.NodeUp, addr, nil)
+		e.warnIfGuardIsBypassed(i)
 	case errors.Is(err, node.ErrQuarantine):
 		e.emitNodeEvent(event.NodeQuarantined, addr, err)
 	default:
 		e.emitNodeEvent(event.NodeDown, addr, err)
 	}
+	e.explainWaitIfAllNodesAreNew(i, err)
 }
 
 func (e *Engine) emitForEachNode(kind event.Kind) {

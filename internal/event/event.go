@@ -37,6 +37,8 @@ const (
 	NodeMayEvict    = "node may evict"
 	NodeUp          = "node up"
 	NodeSettled     = "node settled"
+
+	NodeGuardBypassed = "node guard bypassed"
 )
 
 // Event has the same fields as redlock.Event.
@@ -107,7 +109,7 @@ func (m *Emitter) Log(ctx context.Context, e Event) {
 // those that the caller learns from a return value anyway.
 func logLevel(e *Event) (level slog.Level, logged bool) {
 	switch e.Kind {
-	case LockLost, LockForgotten, NodeDown, NodeQuarantined, NodeMayEvict:
+	case LockLost, LockForgotten, NodeDown, NodeQuarantined, NodeMayEvict, NodeGuardBypassed:
 		return slog.LevelWarn, true
 	case NodeSettled:
 		if e.Err != nil {

@@ -57,7 +57,8 @@ func (a *Admin) Bootstrap(ctx context.Context) error {
 	if voting == 0 {
 		a.unfinishedBootstrap = newEmptyFleetRecord(survey)
 	}
-	if err := a.letAllVoteWithoutQuarantine(ctx, survey, began); err != nil {
+	vouch := protocol.Vouch{Floor: floorAbove(survey, 0), MaxTTL: a.group.Settings.MaxTTLForBootstrap()}
+	if err := a.letAllVoteWithoutQuarantine(ctx, vouch, survey, began); err != nil {
 		return err
 	}
 	a.unfinishedBootstrap = nil
@@ -88,43 +89,57 @@ func (a *Admin) checkFleetIsNew(survey broadcast.Tally, voting int) error {
 	}
 	advice := fmt.Errorf(
 		"only new and empty nodes can skip their quarantine: wait %v from the first attempt to lock, and they vote by themselves",
-		a.quarantineDuration())
+		a.QuarantineDuration())
+	if voting == 0 && !slices.ContainsFunc(survey.Replies, isReplica) {
+		advice = fmt.Errorf("%w; or, if nobody holds a lock and no master has just failed over, add --force to redlock init (in Go: ForceBootstrap)", advice)
+	}
 	return errs.Config(append(faults, advice))
 }
 
-// letAllVoteWithoutQuarantine sends each node a Vouch request, which lets it vote without a quarantine. survey has
-// the replies that showed the nodes to be empty, and began is a time before they were asked.
-func (a *Admin) letAllVoteWithoutQuarantine(ctx context.Context, survey broadcast.Tally, began time.Time) error {
+func isReplica(reply node.Reply) bool { return reply.State == node.Replica }
+
+// floorAbove returns a token floor above the highest counter, and a minute ahead of the clocks in the replies of survey.
+// Even empty nodes need a floor: they may have issued tokens before they lost their data.
+func floorAbove(survey broadcast.Tally, highestCounter uint64) uint64 {
 	var latestClock uint64
 	for _, reply := range survey.Replies {
 		latestClock = max(latestClock, reply.Now)
 	}
-	// Even empty nodes need a lower bound for their tokens: they may have issued some before they lost their data.
-	floor := floorFromClocks(latestClock+uint64(bootstrapMargin.Microseconds()), 0)
+	return floorFromClocks(latestClock+uint64(bootstrapMargin.Microseconds()), highestCounter)
+}
 
+// letAllVoteWithoutQuarantine completes the Vouch request for each node and sends it, which lets the node vote without a
+// quarantine. survey has the replies that allow this, and began is a time before the nodes were asked for them.
+func (a *Admin) letAllVoteWithoutQuarantine(ctx context.Context, vouch protocol.Vouch, survey broadcast.Tally, began time.Time) error {
 	vouched, err := a.askEach(ctx, func(i int) node.Request {
 		surveyed := protocol.SurveyReplyOf(&survey.Replies[i])
-		if surveyed.State == node.Valid {
+		if surveyed.State == node.Valid && !vouch.Force {
 			// An earlier Bootstrap has let this node vote. Only check that it still does.
 			return a.surveyRequest()
 		}
 		// The deadline includes the time that the slowest node took to scan its keys, not just this node.
 		allowance := time.Since(began) + 2*a.group.Settings.NodeTimeout
-		deadline := surveyed.Now + uint64(allowance.Microseconds())
-		return protocol.Vouch{Identity: surveyed.Identity, Floor: floor, Deadline: deadline}.Request()
+		if vouch.Force {
+			// A forced Vouch replaces an epoch. After a longer delay, that may be the epoch of a later quarantine.
+			allowance = min(allowance, a.group.Settings.MinQuarantine)
+		}
+		forNode := vouch
+		forNode.Identity = surveyed.Identity
+		forNode.Deadline = surveyed.Now + uint64(allowance.Microseconds())
+		return forNode.Request()
 	})
 	if err != nil {
 		return err
 	}
 	if vouched.Count(quorum.Granted) < a.group.Size() {
-		return errs.Detail(errs.ErrConfig, fmt.Errorf("a node changed while Bootstrap looked at it: wait %v", a.quarantineDuration()))
+		return errs.Detail(errs.ErrConfig, fmt.Errorf("a node changed while Bootstrap looked at it: wait %v", a.QuarantineDuration()))
 	}
-	a.tokens.Observe(floor)
+	a.tokens.Observe(vouch.Floor)
 	return nil
 }
 
-// quarantineDuration returns how long a new node has no vote if it is not bootstrapped.
-func (a *Admin) quarantineDuration() time.Duration {
+// QuarantineDuration returns how long a new node has no vote if it is not bootstrapped.
+func (a *Admin) QuarantineDuration() time.Duration {
 	var longestLag time.Duration
 	for _, n := range a.group.OwnedNodes {
 		longestLag = max(longestLag, n.FailoverLag())

@@ -43,7 +43,7 @@ func (a *Admin) CheckNodes() error {
 	if listIsWrong || !a.hasMajorityWithout(len(faults)) {
 		return errs.Detail(sentinel, faults...)
 	}
-	return a.CheckTTL(context.Background(), a.group.Settings.TTL)
+	return nil
 }
 
 // votingCheck is one result of KnownNotToVote, with the time at which the node was asked.

@@ -1,16 +1,17 @@
 // Package fleet administers the nodes of a Locker as a whole: which of them may vote, and with which
-// MaxTTL and token floor (R8, R9, R10).
+// MaxTTL, token floor and long locks (R8, R9, R10, R19).
 //
 // The nodes enforce the quarantine themselves, but they do not talk to each other. Whatever one node must
 // learn from the others is carried by a client, through an [Admin]:
 //
 //   - check.go checks the list of nodes when a Locker is made.
 //   - catchup.go and settle.go let a node vote again after its quarantine, with a token floor and the MaxTTL.
-//   - bootstrap.go lets the empty nodes of a new fleet vote without a quarantine.
+//   - longlocks.go, longlist.go and copy.go give such a node the locks whose TTL is above the MaxTTL.
+//   - bootstrap.go lets the empty nodes of a new fleet vote without a quarantine, and force.go those that are not empty.
 //   - maxttl.go changes the MaxTTL while the fleet is in use.
 //   - layout.go lets the Lockers of other groups check the number of groups.
 //
-// While all nodes vote, this package sends no request for a lock whose TTL is within the MaxTTL.
+// While all nodes vote, this package sends no request.
 package fleet
 
 import (
@@ -45,6 +46,9 @@ type Admin struct {
 
 	// votingCheckByNode maps the index of a node to the latest votingCheck of KnownNotToVote.
 	votingCheckByNode sync.Map
+
+	// waitLoggedByNode maps the index of a node to its identity when its wait for long locks was last logged.
+	waitLoggedByNode sync.Map
 
 	// layoutConfirmed is set when ConfirmLayout first succeeds.
 	layoutConfirmed atomic.Bool

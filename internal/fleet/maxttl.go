@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/errs"
-	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
 )
@@ -50,25 +49,4 @@ func (a *Admin) SetMaxTTL(ctx context.Context, maxTTL time.Duration) (changed bo
 			return changed, err
 		}
 	}
-}
-
-// CheckTTL returns ErrConfig if no majority can grant ttl, because too many nodes have a lower MaxTTL.
-func (a *Admin) CheckTTL(ctx context.Context, ttl time.Duration) error {
-	if ttl <= a.group.MaxTTL() {
-		return nil
-	}
-	// The error is ignored, because the nodes that do answer are enough for this check.
-	t, _ := a.askAll(ctx, protocol.Mark{}.Request())
-	var faults []error
-	for i, reply := range t.Replies {
-		if reply.MaxTTL != 0 && reply.MaxTTL < ttl {
-			tooLong := nodeerror.TTLTooLong(ttl, reply.MaxTTL, a.group.Settings.Keys.Namespace)
-			faults = append(faults, a.group.NodeError(i, tooLong))
-		}
-	}
-	if a.hasMajorityWithout(len(faults)) {
-		return nil
-	}
-	// Only the first fault is reported, since the other nodes say the same.
-	return errs.Detail(errs.ErrConfig, faults[0])
 }

@@ -25,7 +25,7 @@ const (
 
 // restoreVoteAfterQuarantine lets node i catch up after its quarantine, so that it votes again. It sends the node
 // three things: a floor that its tokens must exceed, the MaxTTL, and the length of its quarantine. If the quarantine
-// turns out not to be over yet, a later job finishes the work.
+// turns out not to be over yet, a later job finishes the work. If there are long locks, settle copies them first.
 //
 // Normally the floor is at least the highest counter of the other nodes. Their counters are read after the
 // quarantine has ended, or else a token could repeat. They must be read from so many voting nodes that every
@@ -44,13 +44,13 @@ func (a *Admin) restoreVoteAfterQuarantine(i int) {
 		}
 		waitsForAnswers := plan.tooFewVoters && !plan.allAnswered && time.Now().Before(answerDeadline)
 		if !waitsForAnswers {
-			vote := a.askNode(i, plan.request.Request()).Vote
+			vote, retry := a.settle(i, plan)
 			if vote == quorum.Granted {
 				a.observeFloorAndEmitSettled(i, plan)
 				return
 			}
 			// The node cannot be reached, or it has refused because it is in quarantine again.
-			if vote == quorum.Unknown || !plan.tooFewVoters {
+			if vote == quorum.Unknown || !plan.tooFewVoters && !retry {
 				return
 			}
 		}
@@ -81,6 +81,12 @@ type catchUpPlan struct {
 
 	// allAnswered is true if every other node has answered, so that waiting would bring no more voters.
 	allAnswered bool
+
+	// survey is the state of the node before the others were read.
+	survey protocol.SurveyReply
+
+	// sources are the nodes from which long locks are to be copied. It is empty if there are too few.
+	sources []int
 }
 
 // planCatchUp queries all nodes, and computes the Settle request that lets node i vote again. It returns false
@@ -98,6 +104,8 @@ func (a *Admin) planCatchUp(i int) (catchUpPlan, bool) {
 		voters:       others.voters,
 		tooFewVoters: nodeCount > 1 && others.voters < a.requiredVoters(),
 		allAnswered:  others.answered == nodeCount-1,
+		survey:       survey,
+		sources:      a.chooseSources(others),
 	}
 	latestClock := max(others.latestClock, survey.Now)
 	req := protocol.Settle{
@@ -105,6 +113,7 @@ func (a *Admin) planCatchUp(i int) (catchUpPlan, bool) {
 		SurveyedAt:       survey.Now,
 		SurveyedMaxTTL:   survey.MaxTTL,
 		ClientUnixMillis: uint64(time.Now().UnixMilli()),
+		LongLockTTL:      max(survey.LongLockTTL, others.longLockTTL),
 	}
 	req.MaxTTL, req.MinQuarantine = longestTTLs(others.markReplies, isVoter)
 	if plan.tooFewVoters || nodeCount == 1 {
@@ -162,6 +171,9 @@ type otherNodesSummary struct {
 	// latestClock is the latest time that any of the nodes has reported, in microseconds.
 	latestClock uint64
 
+	// longLockTTL is the longest TTL of a long lock that any of the nodes has reported.
+	longLockTTL time.Duration
+
 	// voters counts the nodes that vote, which means that they have caught up themselves.
 	voters int
 
@@ -191,6 +203,7 @@ func (a *Admin) readOtherNodes(i int) otherNodesSummary {
 		others.markReplies = append(others.markReplies, mark)
 		others.highestCounter = max(others.highestCounter, mark.HighestCounter)
 		others.latestClock = max(others.latestClock, mark.Now)
+		others.longLockTTL = max(others.longLockTTL, mark.LongLockTTL)
 		if reply.Permanent && reply.Sent {
 			others.reachable++
 		}
@@ -203,7 +216,7 @@ func isVoter(mark protocol.MarkReply) bool { return mark.CaughtUp }
 func isAnyNode(protocol.MarkReply) bool { return true }
 
 // longestTTLs returns two maxima over the replies that include accepts: the MaxTTL, and the longest TTL that an
-// existing lock may have. The two differ for a while after the MaxTTL has been lowered.
+// unlisted lock may have. The two differ for a while after the MaxTTL has been lowered.
 func longestTTLs(markReplies []protocol.MarkReply, include func(protocol.MarkReply) bool) (maxTTL, longestLock time.Duration) {
 	for _, mark := range markReplies {
 		if include(mark) {

@@ -68,15 +68,9 @@ func (l *Lock) beginDowngrade() (*claim.Bid, error) {
 	}
 
 	now := l.now()
-	ttl := l.ttl
-	if l.isLease {
-		// The fleet's MaxTTL may have been lowered since the lock was acquired. Nodes accept the old, longer TTL
-		// only for a lock that keeps being renewed, and a Lease is never renewed.
-		ttl = min(ttl, l.table.group.MaxTTL())
-	}
 	// A Downgrade must not shorten the validity: the holder may rely on the deadline that an earlier ExtendFor
 	// gave it.
-	ttl = max(ttl, l.validUntil.Sub(now)+l.settings().Drift(l.lastExtensionTTL))
+	ttl := max(l.ttl, l.validUntil.Sub(now)+l.settings().Drift(l.lastExtensionTTL))
 	bid := l.claim.NewDowngradeLocked(ttl, now)
 	if bid == nil {
 		return nil, errs.ErrClosed

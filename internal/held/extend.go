@@ -6,6 +6,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/claim"
 	"github.com/quorumlock/redlock/internal/errs"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -68,12 +69,15 @@ func (h *Handle) extend(ctx context.Context, ttl time.Duration) error {
 	return errs.GaveUp(ctx, lastResult)
 }
 
-// newExtensionLocked prepares the request that extends the lock by ttl from now. The request may also repair the
-// lock, which means setting its value again on nodes that lack it. A repair is allowed only while the lock is
-// valid and the restart guard is on. Otherwise it could give the lock two holders.
+// newExtensionLocked prepares the request that extends the lock by ttl from now.
 func (l *Lock) newExtensionLocked(ttl time.Duration) *claim.Bid {
-	repair := l.settings().RestartGuard && !l.state.ended() && !l.expiredLocked()
-	return l.claim.NewExtensionLocked(l.ttl, ttl, repair)
+	return l.claim.NewExtensionLocked(l.ttl, ttl, l.mayRepairLocked())
+}
+
+// mayRepairLocked reports whether an extension may set the lock's value again on nodes that lack it. That is allowed
+// only while the lock is valid and the restart guard is on. Otherwise it could give the lock two holders.
+func (l *Lock) mayRepairLocked() bool {
+	return l.settings().RestartGuard && !l.state.ended() && !l.expiredLocked()
 }
 
 // applyExtension updates the lock with the outcome of an extension or renewal. It returns true if the lock is
@@ -117,14 +121,14 @@ func (l *Lock) recordExtensionLocked(bid *claim.Bid) quorum.Outcome {
 		outcome = quorum.Late
 	}
 	if outcome != quorum.Won {
-		// An ExtendFor that fails for being above the MaxTTL says nothing about the health of the lock.
-		askedTooMuch := bid.Request.TTL > l.ttl && bid.TTLErrorLocked() != nil
-		if !askedTooMuch {
-			l.failedBid = bid
-		}
+		l.failedBid = bid
 		return outcome
 	}
 	l.failedBid = nil
+	if protocol.ExtendOf(&bid.Request).Check {
+		// Another extension may be shorter than the validity, and then says nothing about the rest.
+		l.needsCheck = false
+	}
 	if l.state.ended() || l.expiredLocked() {
 		return outcome
 	}

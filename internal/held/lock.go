@@ -70,6 +70,9 @@ type Lock struct {
 	// has been garbage-collected.
 	autoRenew bool
 
+	// needsCheck is true from when the nodes may have lost this long lock until a majority has confirmed it.
+	needsCheck bool
+
 	// keysReleased is true once the release of the keys has begun.
 	keysReleased bool
 

@@ -29,9 +29,12 @@ func (l *Lock) scheduleExpiryAndRenewalLocked(roundStart time.Time) {
 	// Renewal must be allowed both at next and now. If next has passed, the renewal starts now, and the MaxHold
 	// may be over by now. With WithRevocation, that renewal would check the lock without extending it. It would
 	// then be due again at once, in an endless loop.
-	if l.mayRenewAtLocked(next) && l.mayRenewAtLocked(l.now()) {
+	switch {
+	case l.needsCheck:
+		t.renewals.Set(&l.renewalEntry, l.now())
+	case l.mayRenewAtLocked(next) && l.mayRenewAtLocked(l.now()):
 		t.renewals.Set(&l.renewalEntry, next)
-	} else {
+	default:
 		t.renewals.Remove(&l.renewalEntry)
 	}
 }
@@ -81,16 +84,20 @@ func (l *Lock) onRenewalDue(position int) {
 
 // newRenewalLocked prepares the request for a renewal that is due. It returns nil if none is to be sent now.
 //
-// With WithRevocation, a lock that is no longer renewed is still checked on the nodes. That request asks only for
-// the validity that is left.
+// In two cases the request does not prolong the lock, and asks for the validity that is left: after CheckLongLocks, and
+// with WithRevocation if the lock is no longer renewed.
 func (l *Lock) newRenewalLocked(position int) *claim.Bid {
 	ttl := useAcquisitionTTL
-	if now := l.now(); !l.mayRenewAtLocked(now) {
-		if !l.settings().Revocation {
+	if now := l.now(); l.needsCheck || !l.mayRenewAtLocked(now) {
+		if !l.settings().Revocation && !l.needsCheck {
 			return nil
 		}
 		// The TTL is at least one nanosecond, because 0 would mean the lock's full TTL.
 		ttl = max(l.validUntil.Sub(now), time.Nanosecond)
+		if l.claim.MayBeListedLocked() {
+			// A node that gets the key from this request may be the source of a copy, so it needs the allowance for drift.
+			ttl += l.settings().Drift(ttl)
+		}
 	}
 	if l.renewalInFlight != nil || l.state != stateHeld {
 		return nil
@@ -98,7 +105,15 @@ func (l *Lock) newRenewalLocked(position int) *claim.Bid {
 	if postponed := l.staggerAfterSuspensionLocked(position); postponed {
 		return nil
 	}
-	l.renewalInFlight = l.newExtensionLocked(ttl)
+	if l.needsCheck {
+		l.renewalInFlight = l.claim.NewCheckLocked(ttl, l.mayRepairLocked())
+	} else {
+		l.renewalInFlight = l.newExtensionLocked(ttl)
+	}
+	if l.claim.MayBeListedLocked() {
+		// A node that has lost its data gets a copy of a long lock from the others (R19).
+		l.renewalInFlight.ExcuseDataLoss()
+	}
 	l.renewalInFlight.OnDecided = l.onRenewalDecided
 	return l.renewalInFlight
 }
@@ -139,14 +154,21 @@ func (l *Lock) onRenewalDecided(bid *claim.Bid) {
 
 // nextRenewalBackoffLocked returns the pause before a failed renewal is repeated. The pause is short at first. It
 // grows to a tenth of the TTL while the request cannot even be sent to a majority, because thousands of locks may
-// be retrying. Near the end of the validity it shrinks again, in case the nodes come back just in time.
+// be retrying. It also grows for a long lock, which may be retrying for days. Near the end of the validity it
+// shrinks again, in case the nodes come back just in time.
 func (l *Lock) nextRenewalBackoffLocked(majorityUnsent bool) time.Duration {
 	shortest := max(5*time.Millisecond, min(l.ttl/50, 100*time.Millisecond))
-	if !majorityUnsent || l.renewalBackoff == 0 {
+	grows := majorityUnsent || l.claim.MayBeListedLocked()
+	if !grows || l.renewalBackoff == 0 {
 		return shortest
 	}
 	remainingValidity := l.validUntil.Sub(l.now())
-	return max(shortest, min(2*l.renewalBackoff, l.ttl/10, remainingValidity/2))
+	longest := min(l.ttl/10, remainingValidity/2)
+	if l.needsCheck && !majorityUnsent {
+		// A node that has lost the last extension should get it back soon after its quarantine.
+		longest = min(longest, l.table.checkInterval())
+	}
+	return max(shortest, min(2*l.renewalBackoff, longest))
 }
 
 func earlier(a, b time.Time) time.Time {

@@ -54,6 +54,9 @@ type Table struct {
 	// locks has every lock whose keys have not been released yet.
 	locks map[*Lock]struct{}
 
+	// longLocksCheckedAt is when CheckLongLocks last had the long locks checked.
+	longLocksCheckedAt time.Time
+
 	// lostLocksToProcess has the lost locks that the goroutine processLosses is working through. It is empty while that
 	// goroutine is not running.
 	lostLocksToProcess []*Lock

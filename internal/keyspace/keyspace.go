@@ -33,9 +33,14 @@ const (
 	Epoch = libraryPrefix + "epoch"
 	// Identity is the key that records which server process had the node's data; see identify.lua.
 	Identity = libraryPrefix + "identity"
-	// TTLs is the key that remembers earlier, longer values of MaxTTL, for as long as locks with such a
-	// TTL may still exist; see ttls.lua.
+	// TTLs is the key that remembers TTLs above the MaxTTL, for as long as locks with such a TTL may
+	// still exist; see ttls.lua.
 	TTLs = libraryPrefix + "ttls"
+	// LongLocks is the key of the sorted set that lists the locks whose TTL is above the MaxTTL (R19); see
+	// longlist.lua.
+	LongLocks = libraryPrefix + "long"
+	// Copier is the key that names the client whose turn it is to copy long locks to the node; see copylong.lua.
+	Copier = libraryPrefix + "copier"
 	// Counters is the key of the sorted set that holds the token counters (R10).
 	Counters = libraryPrefix + "tokens"
 	// Evictions is the key that stores the server's count of evicted keys at the time when [Epoch] was
@@ -62,7 +67,7 @@ const (
 // so that no lock may use it.
 func isReserved(key string) bool {
 	switch key {
-	case Epoch, Identity, TTLs, Counters, Evictions, Witness:
+	case Epoch, Identity, TTLs, LongLocks, Copier, Counters, Evictions, Witness:
 		return true
 	}
 	return strings.HasPrefix(key, QueuePrefix) || strings.HasPrefix(key, ReadersPrefix)
@@ -116,6 +121,8 @@ func ScriptConstants() map[string]string {
 	return map[string]string{
 		"identity_key":     Identity,
 		"ttls_key":         TTLs,
+		"long_locks_key":   LongLocks,
+		"copier_key":       Copier,
 		"evictions_key":    Evictions,
 		"witness_key":      Witness,
 		"queue_prefix":     QueuePrefix,

@@ -19,14 +19,19 @@ func (n Namespace) Pattern() string { return globEscaper.Replace(string(n)) + Li
 // Flag returns the flag that selects the namespace in the redlock command, after a blank and quoted for a shell.
 // It is empty for the default namespace. Advice to run a command must include it, or that command would change
 // another team's fleet.
-func (n Namespace) Flag() string {
+func (n Namespace) Flag() string { return shellFlag("namespace", string(n)) }
+
+// PrefixFlag is like [Namespace.Flag], for the flag --prefix.
+func PrefixFlag(prefix string) string { return shellFlag("prefix", prefix) }
+
+func shellFlag(name, value string) string {
 	switch {
-	case n == "":
+	case value == "":
 		return ""
-	case plainShellWord.MatchString(string(n)):
-		return " --namespace=" + string(n)
+	case plainShellWord.MatchString(value):
+		return " --" + name + "=" + value
 	}
-	return " --namespace='" + strings.ReplaceAll(string(n), "'", `'\''`) + "'"
+	return " --" + name + "='" + strings.ReplaceAll(value, "'", `'\''`) + "'"
 }
 
 // plainShellWord matches text in which no character has a meaning for a shell.

@@ -22,7 +22,13 @@ type Data struct {
 	queues map[string]*queue
 	// vacancies holds the vacancies of large semaphores by family.
 	vacancies map[string]*vacancies
-	// ttls maps each TTL that may exceed MaxTTL to the time until which it may be in use, both in ms.
+	// longLocks holds the expiry in ms of each listed value.
+	longLocks map[protocol.Entry]int64
+	// notes is like ttls, for the TTLs of long locks.
+	notes map[int64]int64
+	// copier names the copy of long locks whose turn it is.
+	copier storedKey
+	// ttls maps each unlisted TTL that may exceed MaxTTL to the time until which it may be in use, both in ms.
 	ttls           map[int64]int64
 	epoch          epoch
 	identityRecord identityRecord
@@ -46,6 +52,8 @@ func NewData() Data {
 		queues:    make(map[string]*queue),
 		vacancies: make(map[string]*vacancies),
 		ttls:      make(map[int64]int64),
+		notes:     make(map[int64]int64),
+		longLocks: make(map[protocol.Entry]int64),
 	}
 }
 
@@ -55,6 +63,8 @@ func (d Data) Clone() Data {
 	c.keys = maps.Clone(d.keys)
 	c.counters = maps.Clone(d.counters)
 	c.ttls = maps.Clone(d.ttls)
+	c.notes = maps.Clone(d.notes)
+	c.longLocks = maps.Clone(d.longLocks)
 	c.queues = make(map[string]*queue, len(d.queues))
 	for key, q := range d.queues {
 		c.queues[key] = q.clone()

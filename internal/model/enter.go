@@ -49,6 +49,7 @@ func (s *Server) leave(req protocol.Leave) any {
 	e, found := s.lookup(req.Key)
 	if found && e.value == req.Value && !req.KeepLock {
 		delete(s.Data.keys, req.Key)
+		s.unlistLongLock(req.Key, req.Value)
 		found = false
 	}
 	next := s.queueOfLock(req.Key).successor(0)

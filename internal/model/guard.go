@@ -13,7 +13,7 @@ import (
 type epoch struct {
 	// identity is the master_replid of the data that may vote, or empty if the server has no epoch.
 	identity string
-	// maxTTL is the longest TTL that the server grants, in ms.
+	// maxTTL is the longest TTL that a quarantine covers, in ms.
 	maxTTL int64
 	// n is the number of nodes in the fleet.
 	n int
@@ -34,12 +34,9 @@ func decimal(n int64) string { return strconv.FormatInt(n, 10) }
 
 // guard mirrors the function guard in guard.lua. It returns the abstention of a server that may not
 // vote, and otherwise nil and the token floor. A simulated server is always a master.
-func (s *Server) guard(clientMaxTTL int64, n int, ttl int64) (abstention []any, floor uint64) {
+func (s *Server) guard(n int) (abstention []any, floor uint64) {
 	ep := &s.Data.epoch
-	tooLong := ttl > cmp.Or(ep.maxTTL, clientMaxTTL)
 	switch {
-	case ep.identity == "" && tooLong:
-		return []any{"long", decimal(clientMaxTTL)}, 0
 	case ep.identity == "":
 		return []any{"new"}, 0
 	case ep.n != n:
@@ -52,14 +49,10 @@ func (s *Server) guard(clientMaxTTL int64, n int, ttl int64) (abstention []any, 
 		s.Data.identityRecord.identity = s.Identity
 	}
 	switch left := s.microsAfterAdmission(ep.quarantine) - s.nowMicros(); {
-	case ep.caughtUp && tooLong:
-		return []any{"long", decimal(ep.maxTTL)}, 0
 	case ep.caughtUp:
 		return nil, ep.floor
 	case left > ep.quarantine*1000:
 		return []any{"new"}, 0
-	case left > 0 && tooLong && ttl > clientMaxTTL:
-		return []any{"long", decimal(ep.maxTTL)}, 0
 	case left > 0:
 		s.Seen.Quarantine++
 		return []any{"quarantine", decimal((left + 999) / 1000)}, 0
@@ -67,9 +60,12 @@ func (s *Server) guard(clientMaxTTL int64, n int, ttl int64) (abstention []any, 
 	return []any{"behind"}, 0
 }
 
-// longestTTL returns the longest TTL in ms that a lock here may have, given the MaxTTL.
-func (s *Server) longestTTL(most int64) int64 {
-	for ttl, ends := range s.Data.ttls {
+// longestTTL returns the longest TTL in ms that an unlisted lock here may have, given the MaxTTL.
+func (s *Server) longestTTL(maxTTL int64) int64 { return s.longestInUse(s.Data.ttls, maxTTL) }
+
+// longestInUse returns the longest TTL of a record that is still in use, or most if that is longer.
+func (s *Server) longestInUse(record map[int64]int64, most int64) int64 {
+	for ttl, ends := range record {
 		if ends >= s.nowMillis() {
 			most = max(most, ttl)
 		}
@@ -97,12 +93,12 @@ func (s *Server) setMaxTTL(rules *node.Rules, req protocol.SetMaxTTL) any {
 	return old
 }
 
-// checkGuard calls guard for a lock with this TTL, if the client uses the restart guard.
-func (s *Server) checkGuard(rules *node.Rules, ttl time.Duration) (abstention []any, floor uint64) {
+// checkGuard calls guard if the client uses the restart guard.
+func (s *Server) checkGuard(rules *node.Rules) (abstention []any, floor uint64) {
 	if !rules.Guard {
 		return nil, 0
 	}
-	return s.guard(toMillis(rules.MaxTTL), rules.N, toMillis(ttl))
+	return s.guard(rules.N)
 }
 
 // microsAfterAdmission returns the time in µs that lies the given ms after the start of the
@@ -127,13 +123,13 @@ func (s *Server) LowerFloor(by time.Duration) { s.Data.epoch.floor -= uint64(by.
 // admit starts the quarantine of a server with new data, as admit.lua does.
 func (s *Server) admit(rules *node.Rules, req protocol.Admit) any {
 	maxTTL := cmp.Or(s.Data.epoch.maxTTL, toMillis(rules.MaxTTL))
-	abstention, _ := s.guard(maxTTL, rules.N, 0)
+	abstention, _ := s.guard(rules.N)
 	if abstention != nil && abstention[0] == "config" {
 		return abstention
 	}
 	if abstention != nil && abstention[0] == "new" {
 		if !req.ExpectEpoch && s.Data.epoch.identity == "" {
-			return []any{int64(0), int64(0), int64(0)}
+			return []any{resultNo, resultNo, resultNo, resultNo}
 		}
 		if toMillis(req.LongestTTL) > s.longestTTL(maxTTL) {
 			s.recordTTLInUse(toMillis(req.LongestTTL))
@@ -144,7 +140,7 @@ func (s *Server) admit(rules *node.Rules, req protocol.Admit) any {
 		s.Seen.Admissions++
 	}
 	s.identify(rules.Lag != 0)
-	return []any{maxTTL, boolResult(abstention == nil), s.longestTTL(maxTTL)}
+	return []any{maxTTL, boolResult(abstention == nil), s.longestTTL(maxTTL), s.longLockTTL()}
 }
 
 // identify records which process has the data, as identify.lua does.
@@ -168,17 +164,21 @@ func (s *Server) oldMasterMayGrant(rules *node.Rules, left int64) bool {
 	return lag != 0 && (!s.hasValidEpoch() || s.nowMicros()+left*1000 < s.microsAfterAdmission(lag))
 }
 
-func (s *Server) mark() any {
-	var top uint64
-	for _, n := range s.Data.counters {
-		top = max(top, n)
+func (s *Server) highestCounter() (highest uint64) {
+	for _, counter := range s.Data.counters {
+		highest = max(highest, counter)
 	}
+	return highest
+}
+
+func (s *Server) mark() any {
+	top := s.highestCounter()
 	ready := s.hasValidEpoch() && s.Data.epoch.caughtUp
 	if ready {
 		top = max(top, s.Data.epoch.floor)
 	}
 	maxTTL := s.Data.epoch.maxTTL
-	return []any{boolResult(ready), decimal(int64(top)), decimal(s.nowMicros()), maxTTL, s.longestTTL(maxTTL)}
+	return []any{boolResult(ready), decimal(int64(top)), decimal(s.nowMicros()), maxTTL, s.longestTTL(maxTTL), s.longLockTTL()}
 }
 
 func (s *Server) settle(rules *node.Rules, req protocol.Settle) any {
@@ -190,10 +190,19 @@ func (s *Server) settle(rules *node.Rules, req protocol.Settle) any {
 	case !s.hasValidEpoch(), !ep.caughtUp && surveyed < s.microsAfterAdmission(0):
 		return resultNo
 	case ep.caughtUp:
-		return resultYes
+		return boolResult(req.LongLockStep != protocol.ProbeBeforeCopy)
 	case req.SurveyedMaxTTL != 0 && toMillis(req.SurveyedMaxTTL) != ep.maxTTL:
 		return resultNo
-	case req.MaxTTL != 0:
+	}
+	waitForLongLocks := toMillis(req.LongLockTTL) + toMillis(rules.Lag)
+	if req.LongLockStep != protocol.WaitOutLongLocks && req.LongLockTTL != 0 {
+		needed := max(s.longestTTL(ep.maxTTL), toMillis(req.MinQuarantine)) + toMillis(rules.Lag)
+		isFromShorterNote := needed+toMillis(time.Minute) < ep.quarantine && ep.quarantine < waitForLongLocks
+		if ep.quarantine == waitForLongLocks || isFromShorterNote {
+			ep.quarantine = needed
+		}
+	}
+	if req.MaxTTL != 0 {
 		if loweredBy := ep.maxTTL - toMillis(req.MaxTTL); loweredBy > 0 {
 			s.recordTTLInUse(ep.maxTTL)
 			if req.Grace == 0 {
@@ -203,15 +212,24 @@ func (s *Server) settle(rules *node.Rules, req protocol.Settle) any {
 		ep.maxTTL = toMillis(req.MaxTTL)
 		ep.quarantine = max(ep.quarantine, toMillis(req.MinQuarantine)+toMillis(rules.Lag))
 	}
+	wait := ep.quarantine
+	if req.LongLockStep == protocol.WaitOutLongLocks {
+		wait = max(wait, waitForLongLocks)
+	}
 	switch {
-	case min(s.nowMicros(), surveyed) < s.microsAfterAdmission(ep.quarantine+toMillis(req.Grace)):
+	case min(s.nowMicros(), surveyed) < s.microsAfterAdmission(wait+toMillis(req.Grace)):
 		return resultNo
-	case elapsed < ep.quarantine-500:
+	case elapsed < wait-500:
 		ep.admitted = s.nowMillis() - elapsed
 		s.Data.quarantineStart = clock - elapsed
 		return resultNo
+	case req.LongLockStep == protocol.ProbeBeforeCopy:
+		return resultYes
 	}
 	ep.floor = max(req.Floor, uint64(s.nowMicros()))
+	if req.LongLockTTL != 0 {
+		ep.floor = max(ep.floor, s.highestCounter())
+	}
 	ep.caughtUp = true
 	return resultYes
 }
@@ -228,17 +246,23 @@ func (s *Server) survey(rules *node.Rules) any {
 		state = node.Keys
 	}
 	if ep.identity != "" {
-		return []any{s.Identity, string(state), decimal(s.nowMicros()), ep.maxTTL}
+		return []any{s.Identity, string(state), decimal(s.nowMicros()), ep.maxTTL, s.longLockTTL()}
 	}
 	return []any{s.Identity, string(state), decimal(s.nowMicros())}
 }
 
 func (s *Server) vouch(rules *node.Rules, req protocol.Vouch) any {
 	late := req.Deadline != 0 && s.nowMicros() > int64(req.Deadline)
-	if req.Identity != s.Identity || s.Data.epoch.identity != "" || late {
+	old := s.Data.epoch
+	mayReplace := old.identity == "" || req.Force && old.n == rules.N
+	if req.Identity != s.Identity || !mayReplace || late {
 		return resultNo
 	}
-	s.Data.epoch = epoch{identity: s.Identity, maxTTL: toMillis(rules.MaxTTL), n: rules.N, floor: req.Floor, caughtUp: true}
+	if old.identity == s.Identity && old.caughtUp {
+		return resultYes
+	}
+	maxTTL := max(old.maxTTL, toMillis(cmp.Or(req.MaxTTL, rules.MaxTTL)))
+	s.Data.epoch = epoch{identity: s.Identity, maxTTL: maxTTL, n: rules.N, floor: req.Floor, caughtUp: true}
 	s.identify(rules.Lag != 0)
 	return resultYes
 }
@@ -251,9 +275,9 @@ func (s *Server) watch(req protocol.Watch) any {
 	case s.hasValidEpoch() && !ep.caughtUp && s.nowMicros() >= s.microsAfterAdmission(ep.quarantine):
 		return []any{"behind"}
 	case s.hasValidEpoch():
-		return []any{ep.maxTTL, boolResult(ep.caughtUp), s.longestTTL(ep.maxTTL)}
+		return []any{ep.maxTTL, boolResult(ep.caughtUp), s.longestTTL(ep.maxTTL), s.longLockTTL()}
 	case ep.identity != "" || req.ExpectEpoch:
 		return []any{"new"}
 	}
-	return []any{resultNo, resultNo, resultNo}
+	return []any{resultNo, resultNo, resultNo, resultNo}
 }

@@ -26,7 +26,7 @@ func (s *Server) tokenCap() uint64 {
 }
 
 func (s *Server) acquire(rules *node.Rules, req protocol.Acquire) any {
-	abstention, floor := s.checkGuard(rules, req.TTL)
+	abstention, floor := s.checkGuard(rules)
 	e, found := s.lookup(req.Key)
 	switch {
 	case abstention != nil:
@@ -40,11 +40,12 @@ func (s *Server) acquire(rules *node.Rules, req protocol.Acquire) any {
 	case e.value != req.Value:
 		return s.holderResult(req.Key)
 	}
+	s.grantIfLong(rules, req.Key, req.Value, req.TTL)
 	return s.nextToken(rules, req.Key, req.ProposedToken, floor)
 }
 
 func (s *Server) acquireAll(rules *node.Rules, req protocol.AcquireAll) any {
-	abstention, floor := s.checkGuard(rules, req.TTL)
+	abstention, floor := s.checkGuard(rules)
 	if abstention != nil {
 		return abstention
 	}
@@ -65,6 +66,7 @@ func (s *Server) acquireAll(rules *node.Rules, req protocol.AcquireAll) any {
 		if _, found := s.lookup(wanted.Key); !found {
 			s.set(wanted.Key, wanted.Value, req.TTL)
 		}
+		s.grantIfLong(rules, wanted.Key, wanted.Value, req.TTL)
 		floor = max(floor, s.Counter(wanted.Key))
 	}
 	token := s.nextToken(rules, req.Entries[0].Key, req.ProposedToken, floor)
@@ -77,14 +79,12 @@ func (s *Server) acquireAll(rules *node.Rules, req protocol.AcquireAll) any {
 }
 
 func (s *Server) extend(rules *node.Rules, req protocol.Extend) any {
+	s.liftBarrier(req.Key)
 	e, found := s.lookup(req.Key)
 	holderMatches := s.holds(req.Key, req.Value)
 	forReader := protocol.IsReader(req.Value)
 	maxTTL := cmp.Or(s.Data.epoch.maxTTL, toMillis(rules.MaxTTL))
 	lacksFloor := rules.Guard && !s.Data.epoch.caughtUp
-	if holderMatches && rules.Guard && toMillis(req.TTL) > s.longestTTL(maxTTL) {
-		return []any{"long", decimal(maxTTL)}
-	}
 	if holderMatches && s.oldMasterMayGrant(rules, s.holderTimeLeft(req.Key, req.Value)) {
 		return []any{"double"}
 	}
@@ -95,11 +95,22 @@ func (s *Server) extend(rules *node.Rules, req protocol.Extend) any {
 		if !req.Repair {
 			return []any{pttlNoKey, "", boolResult(lacksFloor)}
 		}
-		if abstention, _ := s.guard(toMillis(rules.MaxTTL), rules.N, toMillis(req.TTL)); abstention != nil {
+	}
+	exceedsMaxTTL := rules.Guard && toMillis(req.TTL) > maxTTL
+	isLong := exceedsMaxTTL && !(holderMatches && s.isCoveredByQuarantine(req.Key, req.Value, req.TTL, maxTTL))
+	if isLong || !holderMatches {
+		abstention, _ := s.guard(rules.N)
+		isIntact := holderMatches && 4*s.holderTimeLeft(req.Key, req.Value) >= 3*toMillis(req.TTL)
+		if abstention != nil && req.Check && !isIntact {
+			return []any{pttlNoKey, "", resultYes}
+		}
+		if abstention != nil {
 			return abstention
 		}
 	}
-	if rules.Guard && (s.Data.epoch.identity == "" || toMillis(req.TTL) > maxTTL) {
+	if isLong {
+		s.listLongLock(req.Key, req.Value, toMillis(req.TTL))
+	} else if exceedsMaxTTL || rules.Guard && s.Data.epoch.identity == "" {
 		s.recordTTLInUse(toMillis(req.TTL))
 	}
 	switch {
@@ -125,6 +136,7 @@ func (s *Server) extend(rules *node.Rules, req protocol.Extend) any {
 func replacementKey(key, value string) string { return keyspace.Queue(key) + ":" + value }
 
 func (s *Server) release(req protocol.Release) any {
+	defer s.unlistLongLock(req.Key, req.Value)
 	other := req.RestoreValue
 	replacement, _ := s.lookup(replacementKey(req.Key, other))
 	if replacement.value != req.Value {
@@ -146,6 +158,7 @@ func (s *Server) release(req protocol.Release) any {
 }
 
 func (s *Server) expire(req protocol.Expire) any {
+	s.unlistLongLock(req.Key, req.Value)
 	switch {
 	case !s.holds(req.Key, req.Value):
 		delete(s.Data.keys, replacementKey(req.Key, req.Value))
@@ -160,17 +173,14 @@ func (s *Server) expire(req protocol.Expire) any {
 }
 
 func (s *Server) resume(rules *node.Rules, req protocol.Resume) any {
-	abstention, floor := s.checkGuard(rules, req.TTL)
-	maxTTL := cmp.Or(s.Data.epoch.maxTTL, toMillis(rules.MaxTTL))
-	exceedsMaxTTL := abstention != nil && abstention[0] == "long" && toMillis(req.TTL) <= s.longestTTL(maxTTL)
-	if exceedsMaxTTL {
-		abstention, floor = s.checkGuard(rules, 0)
+	abstention, floor := s.checkGuard(rules)
+	if abstention != nil {
+		return abstention
 	}
-	holdsOld := req.OldValue != protocol.ReadersMarker && s.holds(req.Key, req.OldValue)
+	s.liftBarrier(req.Key)
+	holdsOld := !holdsSet(req.OldValue) && s.holds(req.Key, req.OldValue)
 	replacement, _ := s.lookup(replacementKey(req.Key, req.OldValue))
 	switch {
-	case abstention != nil:
-		return abstention
 	case !holdsOld && !s.holds(req.Key, req.Value) && replacement.value != "" && s.holds(req.Key, replacement.value):
 		return []any{"resuming"}
 	case !holdsOld && !s.holds(req.Key, req.Value):
@@ -182,8 +192,14 @@ func (s *Server) resume(rules *node.Rules, req protocol.Resume) any {
 		}
 		s.Data.keys[replacementKey(req.Key, req.OldValue)] = storedKey{value: req.Value, expires: s.nowMillis() + max(1, left)}
 	}
-	if exceedsMaxTTL {
+	current := req.Value
+	if holdsOld {
+		current = req.OldValue
+	}
+	if s.isLong(rules, req.TTL) && s.isCoveredByQuarantine(req.Key, current, req.TTL, s.Data.epoch.maxTTL) {
 		s.recordTTLInUse(toMillis(req.TTL))
+	} else {
+		s.listIfLong(rules, req.Key, req.Value, req.TTL)
 	}
 	switch {
 	case !protocol.IsReader(req.Value):
@@ -218,14 +234,22 @@ func (s *Server) force(key string) any {
 		return resultNo
 	}
 	holders := []any{e.value}
-	if e.value == protocol.ReadersMarker {
+	if holdsSet(e.value) {
 		holders = s.readersOf(key)
 	}
 	delete(s.Data.keys, key)
 	delete(s.Data.readers, key)
 	for _, value := range holders {
+		s.unlistLongLock(key, value.(string))
 		s.publish(node.Forced, key, value.(string), 0, "")
 	}
 	s.wakeWaiters(key)
 	return resultYes
+}
+
+func (s *Server) inspect(key string) any {
+	if e, _ := s.lookup(key); e.value == protocol.ReadersMarker {
+		return append(s.holderResult(key), s.readersOf(key)...)
+	}
+	return s.holderResult(key)
 }

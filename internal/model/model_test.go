@@ -14,6 +14,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/wire"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlocktest"
 
@@ -158,8 +159,9 @@ func TestModel(t *testing.T) {
 	for seed := range uint64(16) {
 		synctest.Test(t, func(t *testing.T) { ask(t, seed, asked) })
 	}
-	for op := range node.Expire + 1 {
-		if asked[op] < 5 && op != node.Echo {
+	for op := range protocol.OpCopyLongLocks + 1 {
+		hasOtherTest := op == node.Echo || op == node.Scan || op == node.Poll || wire.IsInfo(op)
+		if asked[op] < 5 && !hasOtherTest {
 			t.Errorf("%s was compared %d times", op, asked[op])
 		}
 	}
@@ -260,11 +262,11 @@ func random(r *rand.Rand, guard bool) node.Request {
 			return req
 		}
 	}
-	switch ttl := req.TTL; r.IntN(26) {
+	switch ttl := req.TTL; r.IntN(30) {
 	case 0, 1, 2, 3:
 		req.Op = node.Acquire
 	case 4, 5, 6:
-		req.Op, req.Repair = node.Extend, r.IntN(2) == 0 && guard
+		req.Op, req.Repair, req.Held = node.Extend, r.IntN(2) == 0 && guard, req.Token > now
 	case 7, 8:
 		req.Op = node.Release
 		if r.IntN(4) == 0 {
@@ -290,6 +292,8 @@ func random(r *rand.Rand, guard bool) node.Request {
 			Floor:            req.Token,
 			SurveyedAt:       now - uint64(r.IntN(2))*5_000_000,
 			ClientUnixMillis: uint64(time.Now().UnixMilli()),
+			LongLockTTL:      time.Duration(r.IntN(3)) * 4995 * time.Millisecond,
+			LongLockStep:     []protocol.LongLockStep{protocol.LongLocksDone, protocol.ProbeBeforeCopy, protocol.WaitOutLongLocks}[r.IntN(5)%3],
 		}.Request()
 		if r.IntN(2) == 0 {
 			req.TTL, req.Quarantine, req.Live = ttl, time.Duration(r.IntN(6))*995*time.Millisecond, time.Duration(r.IntN(2))*495*time.Millisecond
@@ -309,6 +313,16 @@ func random(r *rand.Rand, guard bool) node.Request {
 		req.Op, req.Held = node.Leave, r.IntN(2) == 0
 	case 21, 22:
 		req.Op, req.All = node.AcquireAll, []node.Entry{{Key: "k0", Value: sole(r)}, {Key: keyspace.Slot(permits, r.IntN(3)), Value: sole(r)}}
+	case 26:
+		req = protocol.ReadLongLocks{}.Request()
+	case 27, 28, 29:
+		lock := protocol.LongLock{Entry: node.Entry{Key: req.Key, Value: req.Value}, Left: time.Duration(r.IntN(3)) * ttl}
+		req = protocol.CopyLongLocks{
+			Copier:     lockers[r.IntN(6)/5],
+			Turn:       time.Duration(r.IntN(4)) * 95 * time.Millisecond,
+			SurveyedAt: now - uint64(r.IntN(4)/3)*5_000_000,
+			Locks:      []protocol.LongLock{lock},
+		}.Request()
 	default:
 		req.Op, req.Value, req.Next = node.Pass, sole(r), protocol.WaiterName(sole(r), req.TTL)
 	}

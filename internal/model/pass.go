@@ -11,6 +11,7 @@ import (
 
 // pass releases a key and hands it over to a waiter, as pass.lua does.
 func (s *Server) pass(rules *node.Rules, req protocol.Pass) any {
+	s.unlistLongLock(req.Key, req.Value)
 	e, found := s.lookup(req.Key)
 	holderMatches := found && e.value == req.Value
 	if found && !holderMatches {
@@ -44,7 +45,7 @@ func (s *Server) handOver(rules *node.Rules, req protocol.Pass, holderMatches bo
 	} else if permit || !q.has(next.waiter) {
 		return false
 	}
-	abstention, floor := s.checkGuard(rules, ttl)
+	abstention, floor := s.checkGuard(rules)
 	if abstention != nil {
 		return false
 	}
@@ -61,7 +62,9 @@ func (s *Server) handOver(rules *node.Rules, req protocol.Pass, holderMatches bo
 		successor = q.successor(slot)
 	}
 	token := s.handOverToken(rules, req, floor, permit && holderMatches)
+	s.listIfLong(rules, req.Key, value, ttl)
 	if !s.publish(node.Granted, req.Key, value, token, successor, more...) {
+		s.unlistLongLock(req.Key, value)
 		return false
 	}
 	s.set(req.Key, value, ttl)

@@ -11,7 +11,7 @@ import (
 
 // poll refreshes the entries of one Locker and returns what is free, as poll.lua does.
 func (s *Server) poll(rules *node.Rules, req protocol.Poll) any {
-	abstention, floor := s.checkGuard(rules, 0)
+	abstention, floor := s.checkGuard(rules)
 	hasRemoved := slices.ContainsFunc(req.Entries, func(p node.QueueEntry) bool {
 		return p.Live == 0 && s.queueWithLapsed(queueKey(req.Key, req.SlotCount)).has(p.Waiter)
 	})

@@ -14,6 +14,14 @@ func (s *Server) readerTimeLeft(key, value string) int64 {
 	if e, _ := s.lookup(key); e.value != protocol.ReadersMarker {
 		return 0
 	}
+	return s.timeLeftInSet(key, value)
+}
+
+// timeLeftInSet returns how many ms a value has left among a key's readers or in its barrier, or else 0.
+func (s *Server) timeLeftInSet(key, value string) int64 {
+	if e, _ := s.lookup(key); !holdsSet(e.value) {
+		return 0
+	}
 	return max(0, s.Data.readers[key][value]-s.nowMillis())
 }
 
@@ -40,6 +48,7 @@ func (s *Server) addReader(key, value string, ttl int64) {
 		s.Data.readers[key] = make(map[string]int64)
 	}
 	s.Data.readers[key][value] = ends
+	s.Data.keys[key] = storedKey{value: protocol.ReadersMarker}
 	s.expireWithLastReader(key)
 }
 
@@ -55,17 +64,18 @@ func (s *Server) expireWithLastReader(key string) bool {
 		delete(s.Data.readers, key)
 		return false
 	}
-	s.Data.keys[key] = storedKey{value: protocol.ReadersMarker, expires: last}
+	s.Data.keys[key] = storedKey{value: s.Data.keys[key].value, expires: last}
 	return true
 }
 
 func (s *Server) acquireShared(rules *node.Rules, req protocol.Acquire, floor uint64) any {
 	e, found := s.lookup(req.Key)
 	writerHolds := found && e.value != protocol.ReadersMarker
-	if writerHolds || (s.readerTimeLeft(req.Key, req.Value) == 0 && s.queueBarsReader(req.Key, req.Standing)) {
+	if writerHolds || (s.queueBarsReader(req.Key, req.Standing) && s.readerTimeLeft(req.Key, req.Value) == 0) {
 		return s.holderResult(req.Key)
 	}
 	s.addReader(req.Key, req.Value, toMillis(req.TTL))
+	s.listIfLong(rules, req.Key, req.Value, req.TTL)
 	if counter := s.Counter(req.Key); found && rules.Fencing && counter > floor {
 		return int64(counter)
 	}
@@ -85,12 +95,12 @@ func (s *Server) releaseReader(key, value, replacement string, until int64) any 
 	return resultYes
 }
 
-// readersOf returns the values of a key's readers, in the order in which they expire.
+// readersOf returns the values of a key's readers or of its barrier, in the order in which they expire.
 func (s *Server) readersOf(key string) (values []any) {
 	for _, value := range slices.SortedFunc(maps.Keys(s.Data.readers[key]), func(a, b string) int {
-		return cmp.Or(cmp.Compare(s.readerTimeLeft(key, a), s.readerTimeLeft(key, b)), cmp.Compare(a, b))
+		return cmp.Or(cmp.Compare(s.timeLeftInSet(key, a), s.timeLeftInSet(key, b)), cmp.Compare(a, b))
 	}) {
-		if s.readerTimeLeft(key, value) > 0 {
+		if s.timeLeftInSet(key, value) > 0 {
 			values = append(values, value)
 		}
 	}

@@ -44,6 +44,8 @@ type Seen struct {
 	Quarantine int
 	// Repaired counts the missing values that an Extend set again (R12).
 	Repaired int
+	// Copied counts the long locks that a catch-up has set (R19).
+	Copied int
 	// Passed counts the keys that were handed over to a waiter (R13).
 	Passed int
 	// Unknown counts the calls of scripts that the server did not have.
@@ -151,7 +153,7 @@ func (s *Server) Answer(rules *node.Rules, req *node.Request) any {
 	case node.Fence:
 		return s.fence(rules, protocol.FenceOf(req))
 	case node.Inspect:
-		return append(s.holderResult(req.Key), s.readersOf(req.Key)...)
+		return s.inspect(req.Key)
 	case node.Force:
 		return s.force(req.Key)
 	case node.Enter:
@@ -179,6 +181,10 @@ func (s *Server) Answer(rules *node.Rules, req *node.Request) any {
 		return s.setMaxTTL(rules, protocol.SetMaxTTLOf(req))
 	case node.Vouch:
 		return s.vouch(rules, protocol.VouchOf(req))
+	case protocol.OpReadLongLocks:
+		return s.readLongLocks(protocol.ReadLongLocksOf(req))
+	case protocol.OpCopyLongLocks:
+		return s.copyLongLocks(protocol.CopyLongLocksOf(req))
 	case protocol.OpAdmit:
 		return s.admit(rules, protocol.AdmitOf(req))
 	}

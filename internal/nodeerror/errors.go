@@ -52,8 +52,8 @@ var (
 	// client has yet to write one, which starts the quarantine.
 	ErrNoValidEpoch = fmt.Errorf("has just been admitted, and is %w", ErrQuarantine)
 	// ErrCatchingUp means that the node's quarantine is over, but the node does not vote yet. It must
-	// first learn from the other nodes how high the fencing tokens are.
-	ErrCatchingUp = errors.New("is out of quarantine and catching up with the tokens of the others")
+	// first learn from the other nodes how high the fencing tokens are, and which long locks exist.
+	ErrCatchingUp = errors.New("is out of quarantine and catching up with the others; if that lasts, run redlock doctor")
 	// ErrResumeInProgress means that another Resume is taking over the lock. If that Resume fails, it puts
 	// the old value back.
 	ErrResumeInProgress = errors.New("another Resume has the lock there, and may still fail: try again")
@@ -104,12 +104,6 @@ func (q quarantineError) Unwrap() error { return ErrQuarantine }
 
 func (q quarantineError) Error() string {
 	return fmt.Sprintf("%v for another %v: %s", ErrQuarantine, q.remaining, q.cause)
-}
-
-// TTLTooLong returns the error for a TTL above the MaxTTL of the fleet.
-func TTLTooLong(ttl, maxTTL time.Duration, namespace keyspace.Namespace) error {
-	return fmt.Errorf("%w: a TTL or Lease of %v is above the MaxTTL of %v that the nodes have: "+
-		"take a shorter one, or run redlock init%s --max-ttl %v", ErrClientConfig, ttl, maxTTL, namespace.Flag(), ttl)
 }
 
 // LayoutMismatch returns the error for a client whose layout (listed) differs from the one that is stored on the

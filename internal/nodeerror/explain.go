@@ -190,8 +190,8 @@ func isUntrustedServerCertificate(err error) bool {
 }
 
 // isRejectedClientCertificate reports whether the server demands a client certificate that it did
-// not get. With TLS 1.3 the server says so only in reply to the first request. That reply may be
-// lost when the connection is reset, and then this function cannot tell.
+// not get. With TLS 1.3 the server says so only after the client's handshake. A client that writes
+// to the closed connection before it reads sees a bare reset, and then this function cannot tell.
 func isRejectedClientCertificate(err error) bool {
 	var netErr *net.OpError
 	if !errors.As(err, &netErr) || netErr.Op != "remote error" {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/quorum"
 )
 
 // EpochView collects what the nodes of one client have reported about their MaxTTL and their epochs (the record
@@ -42,23 +43,23 @@ func (v *EpochView) MaxTTL() time.Duration { return time.Duration(v.maxTTL.Load(
 
 // RecordStatus records what a node has reported about its epoch.
 func (v *EpochView) RecordStatus(member *Member, status protocol.EpochStatus) {
-	v.RecordMaxTTL(member, status.MaxTTL, status.Votes)
+	v.recordMaxTTL(member, status.MaxTTL, status.Votes)
 	if status.MaxTTL == 0 {
 		return
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	// Drop old reports, so that a node that is gone does not prolong quarantines for ever. That is safe only when
-	// a new report arrives: its node would know of any long lock that is still being renewed.
+	// a new report arrives: its node would know of any lock above the MaxTTL that is still being renewed.
 	maps.DeleteFunc(v.latestReports, func(_ *Member, old epochReport) bool {
 		return time.Since(old.receivedAt) > old.LongestTTL
 	})
 	v.latestReports[member] = epochReport{EpochStatus: status, receivedAt: time.Now()}
 }
 
-// RecordMaxTTL records a node's MaxTTL, which is 0 for an empty node. The value of a voting node always wins.
+// recordMaxTTL records a node's MaxTTL, which is 0 for an empty node. The value of a voting node always wins.
 // That of a non-voting node may be outdated, so until a voting node has reported, the longest value is used.
-func (v *EpochView) RecordMaxTTL(member *Member, maxTTL time.Duration, votes bool) {
+func (v *EpochView) recordMaxTTL(member *Member, maxTTL time.Duration, votes bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	switch {
@@ -70,7 +71,7 @@ func (v *EpochView) RecordMaxTTL(member *Member, maxTTL time.Duration, votes boo
 	}
 }
 
-// LongestTTL returns the longest TTL that any node has reported for its locks, or 0.
+// LongestTTL returns the longest TTL that any node has reported for its unlisted locks, or 0.
 func (v *EpochView) LongestTTL() (longest time.Duration) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -78,6 +79,30 @@ func (v *EpochView) LongestTTL() (longest time.Duration) {
 		longest = max(longest, report.LongestTTL)
 	}
 	return longest
+}
+
+// HasLongLocks reports whether any node has said that it may have long locks (R19).
+func (v *EpochView) HasLongLocks() bool {
+	return v.countReports(func(report epochReport) bool { return report.LongLockTTL > 0 }) > 0
+}
+
+// MajorityIsMissing reports whether the nodes that have recently said that they vote are too few for a majority.
+func (v *EpochView) MajorityIsMissing(fleetSize int) bool {
+	// Nodes are asked once a second, so an older report is that of a node that has fallen silent or behind.
+	const maxAge = 2 * time.Second
+	votesNow := func(report epochReport) bool { return report.Votes && time.Since(report.receivedAt) < maxAge }
+	return v.countReports(votesNow) < quorum.Majority(fleetSize)
+}
+
+func (v *EpochView) countReports(matches func(epochReport) bool) (count int) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	for _, report := range v.latestReports {
+		if matches(report) {
+			count++
+		}
+	}
+	return count
 }
 
 // CanChooseMaxTTL reports whether the client knows which MaxTTL to store on an empty node. That is the value that

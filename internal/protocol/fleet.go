@@ -38,11 +38,15 @@ type Settle struct {
 	// ClientUnixMillis is the time on the client's clock. It keeps a quarantine from ending early when
 	// the node's clock is set forward.
 	ClientUnixMillis uint64
+	// LongLockTTL is the longest TTL of a long lock that any node has reported, or 0.
+	LongLockTTL time.Duration
+	// LongLockStep says what is done about those locks. It applies only together with LongLockTTL.
+	LongLockStep LongLockStep
 }
 
 // Request converts the Settle to the generic Request that is sent to a node.
 func (s Settle) Request() Request {
-	return Request{
+	req := Request{
 		Op:         OpSettle,
 		Token:      s.Floor,
 		Other:      strconv.FormatUint(s.SurveyedAt, 10),
@@ -52,6 +56,10 @@ func (s Settle) Request() Request {
 		Quarantine: s.MinQuarantine,
 		Value:      formatUnlessZero(s.ClientUnixMillis),
 	}
+	if s.LongLockTTL != 0 {
+		req.long = &longLockFields{ttl: s.LongLockTTL, step: s.LongLockStep}
+	}
+	return req
 }
 
 // SettleOf reads the parameters of the Settle operation from a generic Request.
@@ -64,6 +72,8 @@ func SettleOf(req *Request) Settle {
 		MaxTTL:           req.TTL,
 		MinQuarantine:    req.Quarantine,
 		ClientUnixMillis: parseUnsigned(req.Value),
+		LongLockTTL:      req.long.orZero().ttl,
+		LongLockStep:     req.long.orZero().step,
 	}
 }
 
@@ -86,8 +96,8 @@ func SurveyOf(req *Request) Survey {
 	return Survey{Pattern: req.Other, Cursor: req.Value}
 }
 
-// Vouch is a request that lets a new node vote at once, without a quarantine. A node refuses if it already
-// has an epoch (a membership record).
+// Vouch is a request that lets a new node vote at once, without a quarantine. Unless it is forced, a node
+// refuses if it already has an epoch (a membership record).
 type Vouch struct {
 	// Identity is the ID of the node's data, as an earlier Survey reported it. The node refuses if the ID
 	// has changed, as it does in a restart.
@@ -96,16 +106,21 @@ type Vouch struct {
 	Floor uint64
 	// Deadline is the node's time in µs after which the Vouch is refused. With 0 there is no deadline.
 	Deadline uint64
+	// MaxTTL is the MaxTTL that the node gets. With 0 it gets that of the client's Rules.
+	MaxTTL time.Duration
+	// Force replaces an epoch under which the node does not vote. The node keeps the MaxTTL of that epoch if it is
+	// longer. A node that votes already stays as it is, and agrees.
+	Force bool
 }
 
 // Request converts the Vouch to the generic Request that is sent to a node.
 func (v Vouch) Request() Request {
-	return Request{Op: OpVouch, Other: v.Identity, Token: v.Floor, Value: formatUnlessZero(v.Deadline)}
+	return Request{Op: OpVouch, Other: v.Identity, Token: v.Floor, Value: formatUnlessZero(v.Deadline), TTL: v.MaxTTL, Held: v.Force}
 }
 
 // VouchOf reads the parameters of the Vouch operation from a generic Request.
 func VouchOf(req *Request) Vouch {
-	return Vouch{Identity: req.Other, Floor: req.Token, Deadline: parseDeadline(req.Value)}
+	return Vouch{Identity: req.Other, Floor: req.Token, Deadline: parseDeadline(req.Value), MaxTTL: req.TTL, Force: req.Held}
 }
 
 // SetMaxTTL is a request that changes a node's MaxTTL. The reply has the old MaxTTL. A node without an
@@ -151,7 +166,7 @@ type Admit struct {
 	ExpectEpoch bool
 	// MinQuarantine is the shortest length of the quarantine.
 	MinQuarantine time.Duration
-	// LongestTTL is the longest TTL that any lock in the fleet may have, or 0 if the client does not know.
+	// LongestTTL is the longest TTL that any unlisted lock in the fleet may have, or 0 if the client does not know.
 	LongestTTL time.Duration
 	// ClientUnixMillis is the time on the client's clock. It keeps a quarantine from ending early when
 	// the node's clock is set forward.

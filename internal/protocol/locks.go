@@ -80,16 +80,19 @@ type Extend struct {
 	// Repair asks the node to set the key again if it is missing. Only a node that may vote does so. Its
 	// reply then has Repaired set, and does not count as a grant (R12).
 	Repair bool
+	// Check says that TTL only reaches the end that the lock has already. A node that may not extend or repair a long
+	// lock then refuses if it lacks the lock, or if its key has less than three quarters of that time left (R19).
+	Check bool
 }
 
 // Request converts the Extend to the generic Request that is sent to a node.
 func (e Extend) Request() Request {
-	return Request{Op: OpExtend, Key: e.Key, Value: e.Value, TTL: e.TTL, Token: e.Token, Repair: e.Repair}
+	return Request{Op: OpExtend, Key: e.Key, Value: e.Value, TTL: e.TTL, Token: e.Token, Repair: e.Repair, Held: e.Check}
 }
 
 // ExtendOf reads the parameters of the Extend operation from a generic Request.
 func ExtendOf(req *Request) Extend {
-	return Extend{Key: req.Key, Value: req.Value, TTL: req.TTL, Token: req.Token, Repair: req.Repair}
+	return Extend{Key: req.Key, Value: req.Value, TTL: req.TTL, Token: req.Token, Repair: req.Repair, Check: req.Held}
 }
 
 // Release is a request that deletes Key if the key holds Value. Otherwise the node refuses.

@@ -29,12 +29,17 @@ const (
 	OpScan
 	OpPoll
 
-	// The transport sends the remaining operations by itself, to learn whether its server may vote.
+	// The transport sends these operations by itself, to learn whether its server may vote.
 
 	OpWatch
 	OpAdmit
 	OpReadEvictionPolicy
 	OpReadEvictionCount
+
+	// The catch-up sends these, and only if a node has reported long locks.
+
+	OpReadLongLocks
+	OpCopyLongLocks
 
 	// OpCount is the number of operations.
 	OpCount = int(iota)
@@ -67,6 +72,8 @@ var opNames = [OpCount]string{
 	OpWatch:              "watch",
 	OpAdmit:              "admit",
 	OpReadEvictionPolicy: "read of the eviction policy",
+	OpReadLongLocks:      "read of long locks",
+	OpCopyLongLocks:      "copy of long locks",
 	OpReadEvictionCount:  "read of the eviction counter",
 }
 

@@ -37,8 +37,7 @@ type Reply struct {
 	Holder string
 	// Left is the remaining life of the Holder's key, or negative if the key never expires.
 	Left time.Duration
-	// MaxTTL is the node's MaxTTL in reply to Mark, Survey and SetMaxTTL. In other replies it is set
-	// only if the request's TTL exceeded it.
+	// MaxTTL is the node's MaxTTL in reply to Mark, Survey and SetMaxTTL.
 	MaxTTL time.Duration
 	// Readers are the values of at most 100 readers, if an Inspect finds that readers share the key.
 	Readers []string
@@ -62,6 +61,9 @@ type Reply struct {
 	QueueEntries []QueueEntry
 	// Handed lists the keys that the node has already handed over to the waiters named in a Poll.
 	Handed []Entry
+
+	// long is nil unless the reply reports long locks.
+	long *longLockFields
 }
 
 // State is what a Survey finds on a node.
@@ -93,49 +95,57 @@ type MarkReply struct {
 	HighestCounter uint64
 	// Now is the node's time in µs.
 	Now uint64
-	// MaxTTL is the longest TTL that the node grants, or 0 if the node has no epoch (membership record).
+	// MaxTTL is the node's MaxTTL, or 0 if the node has no epoch (membership record).
 	MaxTTL time.Duration
-	// LongestTTL is the longest TTL that a lock on the node may have. It exceeds MaxTTL for a while
-	// after MaxTTL was lowered.
+	// LongestTTL is the longest TTL that an unlisted lock on the node may have. It exceeds MaxTTL for a
+	// while after MaxTTL was lowered.
 	LongestTTL time.Duration
+	// LongLockTTL is the longest TTL that a long lock on the node may have, or 0 if there can be none.
+	LongLockTTL time.Duration
 }
 
 // MarkReplyOf reads the reply to a Mark.
 func MarkReplyOf(reply *Reply) MarkReply {
-	return MarkReply{
+	mark := MarkReply{
 		CaughtUp:       reply.Vote == quorum.Granted,
 		HighestCounter: reply.Token,
 		Now:            reply.Now,
 		MaxTTL:         reply.MaxTTL,
-		LongestTTL:     reply.Left,
 	}
+	mark.LongestTTL, mark.LongLockTTL = ttlsOf(reply)
+	return mark
 }
 
 // Reply converts the MarkReply to the generic Reply that a node returns.
 func (m MarkReply) Reply() Reply {
-	return Reply{Vote: GrantedIf(m.CaughtUp), Token: m.HighestCounter, Now: m.Now, MaxTTL: m.MaxTTL, Left: m.LongestTTL}
+	reply := Reply{Vote: GrantedIf(m.CaughtUp), Token: m.HighestCounter, Now: m.Now, MaxTTL: m.MaxTTL}
+	return withTTLs(reply, m.LongestTTL, m.LongLockTTL)
 }
 
-// EpochStatus says whether a node votes, and which TTLs it allows. It is the reply to a Watch or an Admit
+// EpochStatus says whether a node votes, and which TTLs its locks may have. It is the reply to a Watch or an Admit
 // request. The reply to a Mark request can be read as an EpochStatus too.
 type EpochStatus struct {
 	// Votes is true if the node grants locks: its quarantine is over, and it has a lower bound for its
 	// tokens.
 	Votes bool
-	// MaxTTL is the longest TTL that the node grants, or 0 if the node has no epoch (membership record).
+	// MaxTTL is the node's MaxTTL, or 0 if the node has no epoch (membership record).
 	MaxTTL time.Duration
-	// LongestTTL is the longest TTL that a lock on the node may have.
+	// LongestTTL is the longest TTL that an unlisted lock on the node may have.
 	LongestTTL time.Duration
+	// LongLockTTL is the longest TTL that a long lock on the node may have, or 0 if there can be none.
+	LongLockTTL time.Duration
 }
 
 // EpochStatusOf reads the reply to a Watch, an Admit or a Mark.
 func EpochStatusOf(reply *Reply) EpochStatus {
-	return EpochStatus{Votes: reply.Vote == quorum.Granted, MaxTTL: reply.MaxTTL, LongestTTL: reply.Left}
+	status := EpochStatus{Votes: reply.Vote == quorum.Granted, MaxTTL: reply.MaxTTL}
+	status.LongestTTL, status.LongLockTTL = ttlsOf(reply)
+	return status
 }
 
 // Reply converts the EpochStatus to the generic Reply that a node returns.
 func (e EpochStatus) Reply() Reply {
-	return Reply{Vote: GrantedIf(e.Votes), MaxTTL: e.MaxTTL, Left: e.LongestTTL}
+	return withTTLs(Reply{Vote: GrantedIf(e.Votes), MaxTTL: e.MaxTTL}, e.LongestTTL, e.LongLockTTL)
 }
 
 // SurveyReply is what a Survey has found on a node.
@@ -146,8 +156,10 @@ type SurveyReply struct {
 	Identity string
 	// Now is the node's time in µs.
 	Now uint64
-	// MaxTTL is the longest TTL that the node grants, or 0 if the node has no epoch (membership record).
+	// MaxTTL is the node's MaxTTL, or 0 if the node has no epoch (membership record).
 	MaxTTL time.Duration
+	// LongLockTTL is the longest TTL that a long lock on the node may have, or 0 if there can be none.
+	LongLockTTL time.Duration
 	// Cursor is where the next Survey continues, if State is StateMore.
 	Cursor string
 }
@@ -155,17 +167,19 @@ type SurveyReply struct {
 // SurveyReplyOf reads the reply to a Survey.
 func SurveyReplyOf(reply *Reply) SurveyReply {
 	return SurveyReply{
-		State:    reply.State,
-		Identity: reply.Identity,
-		Now:      reply.Now,
-		MaxTTL:   reply.MaxTTL,
-		Cursor:   reply.Key,
+		State:       reply.State,
+		Identity:    reply.Identity,
+		Now:         reply.Now,
+		MaxTTL:      reply.MaxTTL,
+		Cursor:      reply.Key,
+		LongLockTTL: reply.long.orZero().ttl,
 	}
 }
 
 // Reply converts the SurveyReply to the generic Reply that a node returns.
 func (s SurveyReply) Reply() Reply {
-	return Reply{Vote: quorum.Granted, State: s.State, Identity: s.Identity, Now: s.Now, MaxTTL: s.MaxTTL, Key: s.Cursor}
+	reply := Reply{Vote: quorum.Granted, State: s.State, Identity: s.Identity, Now: s.Now, MaxTTL: s.MaxTTL, Key: s.Cursor}
+	return withTTLs(reply, 0, s.LongLockTTL)
 }
 
 // ScanReply is one page of the keys that a Scan has found.

@@ -26,7 +26,7 @@ type Request struct {
 	// Repair asks an Extend to set the key again if it is missing.
 	Repair bool
 	// Held is set in a Leave request if the waiter has taken the lock. The node then does not release the
-	// key.
+	// key. It also carries [Vouch.Force] and [Extend.Check].
 	Held bool
 	// Other is the old value that a Resume replaces. Other operations put a text of their own here, such
 	// as the pattern of a Scan.
@@ -58,6 +58,8 @@ type Request struct {
 	// may then skip the request and reply Unknown.
 	Decided <-chan struct{}
 
+	// long is nil unless the request is a Settle or a CopyLongLocks.
+	long *longLockFields
 	// prepared caches the arguments that Prepare has converted. It is nil before that.
 	prepared *PreparedArguments
 }

@@ -10,7 +10,7 @@ import (
 type Rules struct {
 	// Guard keeps a node that may have forgotten locks from voting until its quarantine is over (R9).
 	Guard bool
-	// MaxTTL is the longest TTL of a lock. It applies only to a fleet that has no MaxTTL yet.
+	// MaxTTL is the longest TTL that a quarantine covers. It applies only to a fleet that has no MaxTTL yet.
 	MaxTTL time.Duration
 	// MinQuarantine is the shortest quarantine. A longer MaxTTL lengthens the quarantine.
 	MinQuarantine time.Duration

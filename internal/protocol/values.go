@@ -27,6 +27,9 @@ const (
 	// ReadersMarker is what the key of a lock holds while readers of the default namespace share it; see
 	// [ReadersMarkerIn].
 	ReadersMarker = "redlock:shared"
+	// BarrierMarker is what the key of a lock holds in the default namespace, if the copy of a long lock has met
+	// another value there; see barrier.lua.
+	BarrierMarker = "redlock:barrier"
 	// StemLength is the number of bytes at the start of a waiter's value that are kept when a key is
 	// handed over to that waiter; see [Stem].
 	StemLength = 30

@@ -30,6 +30,8 @@ type Description struct {
 	// EvictedKeys is the number of keys that the server has evicted, or empty if it hides that.
 	EvictedKeys string
 
+	// isMiniredis says that the server is the stand-in for tests, whose INFO tells nothing.
+	isMiniredis bool
 	// version is the server's redis_version, or empty if it hides that.
 	version string
 	// replicationInfo is the text of INFO replication.
@@ -55,6 +57,9 @@ func Describe(ctx context.Context, conn driver.Conn, probeInfo bool) (Descriptio
 	replicationInfo := fmt.Sprint(values[1])
 	if strings.Contains(serverInfo, "_mode:sentinel") {
 		return Description{}, errServerIsSentinel
+	}
+	if isRefusalByMiniredis(err) {
+		return miniredisDescription, nil
 	}
 	if values[0] == nil {
 		return Description{}, explainRefusedInfo(err)
@@ -118,7 +123,7 @@ func isScriptingDisabled(err error) bool {
 }
 
 // withoutGuardAdvice ends the errors about a server on which the restart guard cannot work.
-const withoutGuardAdvice = "or accept that a restart can give a lock to two clients (WithoutRestartGuard)"
+const withoutGuardAdvice = "or accept that a restart can give a lock to two clients (?guard=off, or WithoutRestartGuard)"
 
 // CheckCommands returns an error if scripts cannot call a command that they need.
 func (d Description) CheckCommands() error {
@@ -150,6 +155,8 @@ func ExplainWitnessError(err error) error {
 // either master_replid in INFO, or a witness. witnessAllowed says that the user has chosen the witness guard.
 func (d Description) CheckDataIdentity(witnessAllowed bool) error {
 	switch {
+	case d.isMiniredis:
+		return errMiniredisWithGuard
 	case strings.Count(d.replicationInfo, "master_replid:") > 1:
 		return errSeveralShards
 	case d.NeedsWitness && witnessAllowed:
@@ -185,6 +192,9 @@ func (d Description) CheckEvictionsDetectable() error {
 // CheckDataIdentity may be called on the result.
 func DescribeForGuard(ctx context.Context, conn driver.Conn) (Description, error) {
 	values, err := Query(ctx, conn, []any{"info", "replication"}, wire.MissingCommandsProbe("INFO"))
+	if isRefusalByMiniredis(err) {
+		return miniredisDescription, nil
+	}
 	if err != nil {
 		return Description{}, err
 	}

@@ -51,11 +51,14 @@ type Locker struct {
 	Events        event.Emitter
 	Group         Group
 
-	// MaxTTL is the limit on lock TTLs that this Locker stores on the nodes if they have none yet.
+	// MaxTTL is the value of WithMaxTTL, or else the TTL. New nodes may get more: see MaxTTLForNewNodes.
 	MaxTTL time.Duration
 
-	// TTLLimit is the longest TTL that a lock may ask for. It is Forever if only the nodes limit the TTL.
+	// TTLLimit is the longest TTL that a lock may ask for. It is Forever without WithMaxTTL.
 	TTLLimit time.Duration
+
+	// NeedsTTLLimit is true if the TTLLimit applies even without WithMaxTTL, because the nodes are the user's own.
+	NeedsTTLLimit bool
 
 	// Backoff returns the pause after a failed attempt. Attempts are counted from 1.
 	Backoff func(attempt int) time.Duration
@@ -96,12 +99,8 @@ func (s *Locker) Resolve() []error {
 	if s.NodeTimeout == 0 {
 		s.NodeTimeout = max(minDefaultNodeTimeout, min(s.TTL/20, MaxDefaultNodeTimeout))
 	}
-	maxTTLGiven := s.MaxTTL != 0
+	s.TTLLimit = cmp.Or(s.MaxTTL, Forever)
 	s.MaxTTL = cmp.Or(s.MaxTTL, s.TTL)
-	s.TTLLimit = s.MaxTTL
-	if s.RestartGuard && !maxTTLGiven {
-		s.TTLLimit = Forever
-	}
 
 	faults := s.checkRanges()
 	if len(faults) == 0 {
@@ -114,6 +113,25 @@ func (s *Locker) Resolve() []error {
 		faults = s.CheckUsable("MinQuarantine", s.MinQuarantine)
 	}
 	return faults
+}
+
+// MaxTTLForNewNodes returns the MaxTTL that new nodes get if this Locker is the first to ask them for a lock. A
+// value below the shortest quarantine would not shorten a restart. It would only weaken the promises for the locks
+// of later clients, which usually have the default TTL.
+func (s *Locker) MaxTTLForNewNodes() time.Duration {
+	if !s.RestartGuard {
+		return s.MaxTTL // Nothing is stored on the nodes.
+	}
+	return max(s.MaxTTL, min(s.MinQuarantine, defaultTTL))
+}
+
+// MaxTTLForBootstrap returns the MaxTTL that Bootstrap gives to new nodes. Bootstrap is an operator's call, so the
+// value of WithMaxTTL is taken as it is.
+func (s *Locker) MaxTTLForBootstrap() time.Duration {
+	if s.TTLLimit != Forever {
+		return s.MaxTTL
+	}
+	return s.MaxTTLForNewNodes()
 }
 
 // checkRanges returns a fault for each option whose value is out of range.
@@ -129,7 +147,7 @@ func (s *Locker) checkRanges() []error {
 		faults = append(faults, fmt.Errorf("node timeout %v: must be above 0", s.NodeTimeout))
 	}
 	if s.MaxTTL < s.TTL {
-		faults = append(faults, fmt.Errorf("TTL %v: is above the MaxTTL of %v", s.TTL, s.MaxTTL))
+		faults = append(faults, aboveLimitError("TTL", s.TTL, s.MaxTTL))
 	}
 	if s.Backoff == nil {
 		faults = append(faults, errors.New("retry function is nil"))
@@ -162,12 +180,20 @@ func (s *Locker) CheckLockTTL(option string, ttl time.Duration) []error {
 	if ttl <= 0 {
 		return []error{fmt.Errorf("%s %v: must be above 0", option, ttl)}
 	}
-	if ttl > s.TTLLimit {
+	if ttl > s.TTLLimit && s.NeedsTTLLimit {
 		return []error{fmt.Errorf(
-			"%s %v: is above the MaxTTL of %v: raise WithMaxTTL, and that of the nodes with redlock init%s --max-ttl %v",
-			option, ttl, s.TTLLimit, s.Keys.Namespace.Flag(), ttl)}
+			"%s %v: is above the MaxTTL of %v, which binds a Locker from NewNodes: raise it with WithMaxTTL, up to the MaxTTL of the nodes",
+			option, ttl, s.TTLLimit)}
+	}
+	if ttl > s.TTLLimit {
+		return []error{aboveLimitError(option, ttl, s.TTLLimit)}
 	}
 	return s.CheckUsable(option, ttl)
+}
+
+// aboveLimitError returns the error for a TTL above the Locker's own limit. option is the name to use in its text.
+func aboveLimitError(option string, ttl, limit time.Duration) error {
+	return fmt.Errorf("%s %v: is above the MaxTTL of %v that WithMaxTTL (--max-ttl) sets: leave that option out, or raise it", option, ttl, limit)
 }
 
 // CheckNodeNames checks that WithNodeNames, if used, has given each of nodeCount nodes a distinct, non-empty name.

@@ -112,26 +112,41 @@ func (n *Node) reconnectIfUnusableLocked(replyErr error, now time.Time) {
 
 // recordEpochAndMaxTTLLocked records what a reply reveals about the node's epoch and the fleet's MaxTTL.
 func (n *Node) recordEpochAndMaxTTLLocked(req *protocol.Request, reply *protocol.Reply) {
-	granted := reply.Vote == quorum.Granted
 	switch req.Op {
 	case protocol.OpVouch:
-		if granted {
+		if reply.Vote == quorum.Granted {
 			n.everUsedForLocks.Store(true)
+			maxTTL := cmp.Or(req.TTL, n.options.MaxTTL)
+			n.epochs.RecordStatus(n.member, protocol.EpochStatus{Votes: true, MaxTTL: maxTTL, LongestTTL: maxTTL})
 		}
 	case protocol.OpWatch, protocol.OpAdmit, protocol.OpMark:
 		if reply.Err == nil {
 			n.epochs.RecordStatus(n.member, protocol.EpochStatusOf(reply))
 		}
 	case protocol.OpAcquire, protocol.OpAcquireAll:
-		if granted && n.options.Guard && req.TTL > n.MaxTTL() {
-			n.epochs.RecordMaxTTL(n.member, req.TTL, true) // The node accepted this TTL, so MaxTTL was raised.
+		if reply.Vote == quorum.Granted && n.options.Guard && req.TTL > n.MaxTTL() && !n.epochs.HasLongLocks() {
+			// MaxTTL may have been raised. If all nodes lose their data, only clients that know it can restore it.
+			n.submitInternalLocked(n.watchRequest())
 		}
 	}
-	if req.Op == protocol.OpWatch && n.options.OnNeedsCatchUp != nil {
-		quarantinedWithOtherMaxTTL := reply.Vote == quorum.Refused && reply.MaxTTL != 0 && reply.MaxTTL != n.MaxTTL()
-		if reply.Behind || quarantinedWithOtherMaxTTL {
-			n.afterUnlockLocked(n.options.OnNeedsCatchUp)
-		}
+	if req.Op == protocol.OpWatch {
+		n.reportNotVotingLocked(reply)
+	}
+}
+
+// reportNotVotingLocked runs the callbacks that are due if the reply to a Watch says that the node does not vote.
+func (n *Node) reportNotVotingLocked(reply *protocol.Reply) {
+	quarantined := reply.Vote == quorum.Refused && reply.MaxTTL != 0
+	if !quarantined && !reply.Behind {
+		return
+	}
+	// A catch-up corrects the length of a quarantine that comes from an outdated MaxTTL, or from long locks (R19).
+	lengthMayBeWrong := reply.MaxTTL != n.MaxTTL() || n.epochs.HasLongLocks()
+	if n.options.OnNeedsCatchUp != nil && (reply.Behind || lengthMayBeWrong) {
+		n.afterUnlockLocked(n.options.OnNeedsCatchUp)
+	}
+	if n.options.OnMajorityMissing != nil && n.epochs.MajorityIsMissing(n.options.N) {
+		n.afterUnlockLocked(n.options.OnMajorityMissing)
 	}
 }
 

@@ -186,7 +186,7 @@ func (n *Node) runRestartGuardCheck(ctx context.Context, conn driver.Conn) error
 	if err != nil {
 		return servercheck.ExplainWitnessError(err)
 	}
-	if abstention, abstains := wire.ParseAbstention(values[0], &n.options.Rules, 0); abstains {
+	if abstention, abstains := wire.ParseAbstention(values[0], &n.options.Rules); abstains {
 		return abstention.Err
 	}
 	reply := wire.ParseReply(&req, wire.Result{Value: values[0]}, &n.options.Rules)

@@ -30,6 +30,8 @@ type Options struct {
 	OnStatusChange func(addr string, err error)
 	// OnNeedsCatchUp, if set, is called when a node in quarantine must catch up with the other nodes.
 	OnNeedsCatchUp func()
+	// OnMajorityMissing, if set, is called while the node does not vote, and the nodes that do are no majority.
+	OnMajorityMissing func()
 	// OnEvictionPolicy, if set, is called when the server is found to have an eviction policy.
 	OnEvictionPolicy func(addr string, err error)
 	// Name is the name of the node in errors. The default is the name of the client's Target.

@@ -33,7 +33,7 @@ var (
 
 	// opNames are in the order of the Ops.
 	opNames = strings.Fields("acquire extend release resume fence inspect force mark settle survey vouch " +
-		"enter leave pass acquireall slots leaveslots echo setmaxttl expire scan poll watch admit")
+		"enter leave pass acquireall slots leaveslots echo setmaxttl expire scan poll watch admit readpolicy readcount readlong copy")
 )
 
 // split returns the words of a line. A phrase in quotes is one.
@@ -126,17 +126,21 @@ func (s *subject) request(words []string) protocol.Request {
 		req = protocol.Survey{Pattern: "*"}.Request()
 	case protocol.OpVouch:
 		req = protocol.Vouch{Identity: s.expand("$id"), Floor: 1, Deadline: uint64(s.sum("now+1m"))}.Request()
+	case protocol.OpCopyLongLocks:
+		req.Next, req.Other = "first", fmt.Sprint(s.sum("now"))
 	case protocol.OpSettle:
 		now := uint64(s.sum("now"))
 		req = protocol.Settle{Floor: 1, SurveyedAt: now, ClientUnixMillis: now / 1000}.Request()
 	}
 	var decided, more bool
-	var kept, removed string
+	var kept, removed, longLockStep string
+	var longLockTTL time.Duration
 	rest := s.set(words[1:], map[string]any{
-		"ttl": &req.TTL, "live": &req.Live, "quarantine": &req.Quarantine, "repair": &req.Repair, "held": &req.Held,
+		"ttl": &req.TTL, "live": &req.Live, "quarantine": &req.Quarantine, "repair": &req.Repair, "held": &req.Held, "check": &req.Held, "force": &req.Held,
 		"token": &req.Token, "ticket": &req.Token, "floor": &req.Token, "next": &req.Next, "had": &req.Next,
 		"old": &req.Other, "pattern": &req.Other, "identity": &req.Other, "surveyed": &req.Other, "known": &req.Other,
 		"clock": &req.Value, "latest": &req.Value, "decided": &decided, "more": &more,
+		"copier": &req.Next, "turn": &req.Live, "long": &longLockTTL, "step": &longLockStep,
 		"slots": &req.Slots, "from": &req.FirstSlot,
 		"standing": (*string)(&req.Standing), "suffix": &req.Suffix, "wake": &req.Wake, "keep": &kept, "remove": &removed,
 	})
@@ -159,8 +163,17 @@ func (s *subject) request(words []string) protocol.Request {
 	case len(rest) > 0:
 		req.Key, req.Value = rest[0], strings.Join(rest[1:], "")
 	}
-	if req.Op == protocol.OpPoll {
+	switch req.Op {
+	case protocol.OpPoll:
 		req.Value = strings.Repeat(req.Value, protocol.LockerIDLength)
+	case protocol.OpSettle:
+		settle := protocol.SettleOf(&req)
+		settle.LongLockTTL, settle.LongLockStep = longLockTTL, protocol.LongLockStep(longLockStep)
+		req = settle.Request()
+	case protocol.OpCopyLongLocks:
+		copyLocks := protocol.CopyLongLocksOf(&req)
+		copyLocks.Locks = []protocol.LongLock{{Entry: protocol.Entry{Key: req.Key, Value: req.Value}, Left: req.TTL}}
+		req = copyLocks.Request()
 	}
 	if decided {
 		closed := make(chan struct{})
@@ -243,7 +256,7 @@ func describe(op protocol.Op, r protocol.Reply) outcome {
 	o.add(r.Repaired, "repaired")
 	o.add(r.First, "first")
 	o.add(r.State != "", r.State)
-	o.add(r.Identity != "", r.Identity)
+	o.add(r.Identity != "" && op != protocol.OpReadLongLocks, r.Identity)
 	o.add(r.Holder != "", "holder=", r.Holder)
 	o.add(r.Key != "" && op != protocol.OpSurvey, "key=", r.Key)
 	o.add(r.Readers != nil, "readers=", strings.Join(r.Readers, ","))
@@ -257,6 +270,11 @@ func describe(op protocol.Op, r protocol.Reply) outcome {
 	}
 	o.add(others != nil, "others=", strings.Join(others, ","))
 	o.add(handed != nil, "handed=", strings.Join(handed, ","))
+	for _, lock := range protocol.LongLockPageOf(&r).Locks {
+		o.add(lock.Left > 0, lock.Key, "=", lock.Value)
+		o.add(lock.Left == 0, "gone:", lock.Key, "=", lock.Value)
+	}
+	o.numbers["long"] = protocol.MarkReplyOf(&r).LongLockTTL.Microseconds()
 	return o
 }
 

@@ -16,6 +16,9 @@ const (
 	minRetryDelay = 250 * time.Millisecond
 	// maxRetryDelay is the longest pause between two tries of a release.
 	maxRetryDelay = 2 * time.Second
+	// maxAcquireDelay is how late an unanswered acquire is expected to arrive at most: TCP gives up after about this
+	// time. Without this bound, the release of a long lock would be retried for days.
+	maxAcquireDelay = 15 * time.Minute
 	// maxPendingReleases limits the releases that wait to be retried. Further keys are left to expire.
 	maxPendingReleases = 16384
 	// maxRetriesUnderWay limits the retried releases that are queued or in flight at one time, so that
@@ -40,7 +43,7 @@ type releaseRetries struct {
 // If the release itself was not answered, it is retried until it is. If the release found nothing
 // but its acquire was never answered, that acquire may still lie in a socket buffer of a stopped
 // server, or be sent again by TCP. It would then take effect after the release, with its whole TTL.
-// So the release is retried until a TTL has passed since the node last failed to reply.
+// So the release is retried until a TTL, or maxAcquireDelay, has passed since the node last failed to reply.
 type pendingRelease struct {
 	req protocol.Request
 	// placeholderEnd is set for an Expire, which keeps the name taken for the rest of a MinHold. It is the time
@@ -85,7 +88,11 @@ func (p *pendingRelease) replaceExpireIfReleased(later protocol.Op) {
 
 // add makes a release pending. It returns nil if too many are pending already.
 func (r *releaseRetries) add(req protocol.Request) *pendingRelease {
-	if len(r.pendingByValue) >= maxPendingReleases {
+	limit := maxPendingReleases
+	if req.TTL > time.Minute {
+		limit *= 2 // The releases of short locks must not crowd out one whose key would block its name for long.
+	}
+	if len(r.pendingByValue) >= limit {
 		return nil
 	}
 	req.Decided = nil
@@ -158,7 +165,7 @@ func (n *Node) handleReleaseReplyLocked(req protocol.Request, reply protocol.Rep
 			p.lastUnansweredAt = now
 		}
 	}
-	if needsRetry && p != nil && now.Before(p.lastUnansweredAt.Add(req.TTL)) {
+	if needsRetry && p != nil && now.Before(p.lastUnansweredAt.Add(min(req.TTL, maxAcquireDelay))) {
 		n.scheduleRetryLocked(p, now)
 		return reply
 	}

@@ -1,6 +1,10 @@
 package wire
 
-import "github.com/quorumlock/redlock/internal/protocol"
+import (
+	"cmp"
+
+	"github.com/quorumlock/redlock/internal/protocol"
+)
 
 // This file has the argument function of each operation, which lists the ARGV of its script in
 // order. The type argumentCodec explains how one function serves both to write and to read them.
@@ -63,6 +67,7 @@ func extendArguments(c *argumentCodec, req *protocol.Request) {
 	c.restartGuardArguments()
 	c.failoverLagArgument()
 	c.evictionStateArgument()
+	c.boolArgument(&extend.Check)
 	if c.decoding {
 		*req = extend.Request()
 	}
@@ -239,6 +244,8 @@ func settleArguments(c *argumentCodec, req *protocol.Request) {
 	c.failoverLagArgument()
 	c.optionalMillisArgument(&settle.SurveyedMaxTTL)
 	c.evictionStateArgument()
+	c.millisArgument(&settle.LongLockTTL)
+	c.stringArgument((*string)(&settle.LongLockStep))
 	if c.decoding {
 		*req = settle.Request()
 	}
@@ -256,14 +263,17 @@ func surveyArguments(c *argumentCodec, req *protocol.Request) {
 
 func vouchArguments(c *argumentCodec, req *protocol.Request) {
 	vouch := protocol.VouchOf(req)
-	c.millisArgument(&c.rules.MaxTTL)
+	maxTTL := cmp.Or(vouch.MaxTTL, c.rules.MaxTTL)
+	c.millisArgument(&maxTTL)
 	c.layoutArgument()
 	c.stringArgument(&vouch.Identity)
 	c.preparedToken(&vouch.Floor)
 	c.optionalUintArgument(&vouch.Deadline)
 	c.failoverLagArgument()
 	c.evictionStateArgument()
+	c.boolArgument(&vouch.Force)
 	if c.decoding {
+		c.rules.MaxTTL = maxTTL
 		*req = vouch.Request()
 	}
 }
@@ -298,5 +308,28 @@ func admitArguments(c *argumentCodec, req *protocol.Request) {
 	c.preparedTTL(&admit.LongestTTL)
 	if c.decoding {
 		*req = admit.Request()
+	}
+}
+
+func readLongLocksArguments(c *argumentCodec, req *protocol.Request) {
+	read := protocol.ReadLongLocksOf(req)
+	c.stringArgument(&read.Cursor)
+	if c.decoding {
+		*req = read.Request()
+	}
+}
+
+func copyLongLocksArguments(c *argumentCodec, req *protocol.Request) {
+	copyLocks := protocol.CopyLongLocksOf(req)
+	c.stringArgument(&copyLocks.Copier)
+	c.millisArgument(&copyLocks.Turn)
+	c.uintArgument(&copyLocks.SurveyedAt)
+	c.evictionStateArgument()
+	for i := range copyLocks.Locks {
+		c.stringArgument(&copyLocks.Locks[i].Value)
+		c.millisArgument(&copyLocks.Locks[i].Left)
+	}
+	if c.decoding {
+		*req = copyLocks.Request()
 	}
 }

@@ -117,6 +117,8 @@ const (
 	lockKeys keyKind = iota
 	// entryKeys stands for the keys of an AcquireAll.
 	entryKeys
+	// longLockKeys stands for the keys of a CopyLongLocks.
+	longLockKeys
 	// queueKey stands for the queue of the lock or semaphore.
 	queueKey
 	// guardKeys stands for the two keys keyspace.Epoch and keyspace.Counters. They are omitted if both the
@@ -137,6 +139,10 @@ func (c *argumentCodec) writeKeys(kind keyKind, requests []*protocol.Request) {
 	case entryKeys:
 		for _, key := range protocol.EnsurePrepared(first).All.Keys {
 			c.writeLockKey(key)
+		}
+	case longLockKeys:
+		for _, lock := range protocol.CopyLongLocksOf(first).Locks {
+			c.writeLockKey(lock.Key)
 		}
 	case queueKey:
 		if first.Slots > 0 {

@@ -28,20 +28,20 @@ type operation struct {
 // operations describes the command and the result of each operation. It is indexed by Op.
 var operations = [protocol.OpCount]operation{
 	protocol.OpAcquire: {
-		script:           newScript(guardLua, lazyQueueLua, loadLuaFiles("yields", "acquire")),
+		script:           newScript(guardLua, lazyQueueLua, lazyLongLocksLua, loadLuaFiles("yields", "acquire")),
 		keys:             []keyKind{lockKeys, guardKeys},
 		arguments:        acquireArguments,
 		argumentsPerLock: acquireArgumentsPerLock,
 		parseResult:      parseGrant,
 	},
 	protocol.OpAcquireAll: {
-		script:      newScript(guardLua, lazyQueueLua, loadLuaFiles("yields", "acquireall")),
+		script:      newScript(guardLua, lazyQueueLua, lazyLongLocksLua, loadLuaFiles("yields", "acquireall")),
 		keys:        []keyKind{entryKeys, guardKeys},
 		arguments:   acquireAllArguments,
 		parseResult: parseAcquireAll,
 	},
 	protocol.OpExtend: {
-		script:              newScript(guardLua, loadLuaFiles("ttls", "promotion", "readers", "extend")),
+		script:              newScript(guardLua, longLocksLua, loadLuaFiles("promotion", "readers", "barrier", "extend")),
 		keys:                []keyKind{lockKeys, guardKeys},
 		arguments:           extendArguments,
 		argumentsPerLock:    extendArgumentsPerLock,
@@ -49,14 +49,14 @@ var operations = [protocol.OpCount]operation{
 		nonIdempotentResult: resultKeyRestored,
 	},
 	protocol.OpRelease: {
-		script:              newScript(lazyQueueLua, loadLuaFiles("release")),
+		script:              newScript(lazyReleaseLua, loadLuaFiles("release")),
 		keys:                []keyKind{lockKeys},
 		argumentsPerLock:    releaseArgumentsPerLock,
 		parseResult:         parseYesOrNo,
 		nonIdempotentResult: resultYes,
 	},
 	protocol.OpResume: {
-		script:      newScript(guardLua, queueLua, loadLuaFiles("ttls", "resume")),
+		script:      newScript(guardLua, queueLua, longLocksLua, loadLuaFiles("barrier", "resume")),
 		keys:        []keyKind{lockKeys, guardKeys},
 		arguments:   resumeArguments,
 		parseResult: parseGrant,
@@ -68,7 +68,7 @@ var operations = [protocol.OpCount]operation{
 		parseResult: parseYesOrNo,
 	},
 	protocol.OpExpire: {
-		script:              newScript(queueLua, loadLuaFiles("expire")),
+		script:              newScript(releaseLua, loadLuaFiles("expire")),
 		keys:                []keyKind{lockKeys},
 		arguments:           expireArguments,
 		parseResult:         parseYesOrNo,
@@ -80,7 +80,7 @@ var operations = [protocol.OpCount]operation{
 		parseResult: parseInspect,
 	},
 	protocol.OpForce: {
-		script:              newScript(queueLua, loadLuaFiles("force")),
+		script:              newScript(releaseLua, loadLuaFiles("force")),
 		keys:                []keyKind{lockKeys},
 		parseResult:         parseYesOrNo,
 		nonIdempotentResult: resultYes,
@@ -99,7 +99,7 @@ var operations = [protocol.OpCount]operation{
 		parseResult: parsePoll,
 	},
 	protocol.OpPass: {
-		script:              newScript(guardLua, queueLua, loadLuaFiles("pass")),
+		script:              newScript(guardLua, releaseLua, lazyLongLocksLua, loadLuaFiles("pass")),
 		keys:                []keyKind{lockKeys, queueKey, guardKeys},
 		arguments:           passArguments,
 		parseResult:         parseYesOrNo,
@@ -112,7 +112,7 @@ var operations = [protocol.OpCount]operation{
 		parseResult: parseEnter,
 	},
 	protocol.OpLeave: {
-		script:      newScript(queueLua, loadLuaFiles("leave")),
+		script:      newScript(releaseLua, loadLuaFiles("leave")),
 		keys:        []keyKind{lockKeys, queueKey},
 		arguments:   leaveArguments,
 		parseResult: parseYesOrNo,
@@ -137,7 +137,7 @@ var operations = [protocol.OpCount]operation{
 	},
 
 	protocol.OpMark: {
-		script:      newScript(loadLuaFiles("replicas", "evictions", "ttls", "mark")),
+		script:      newScript(voterLua, longLocksLua, loadLuaFiles("mark")),
 		keys:        []keyKind{epochKey, countersKey},
 		parseResult: parseMark,
 	},
@@ -148,7 +148,7 @@ var operations = [protocol.OpCount]operation{
 		parseResult: parseYesOrNo,
 	},
 	protocol.OpSurvey: {
-		script:      newScript(loadLuaFiles("survey")),
+		script:      newScript(longLocksLua, loadLuaFiles("survey")),
 		keys:        []keyKind{epochKey, countersKey},
 		arguments:   surveyArguments,
 		parseResult: parseSurvey,
@@ -167,16 +167,28 @@ var operations = [protocol.OpCount]operation{
 		parseResult: parseSetMaxTTL,
 	},
 	protocol.OpWatch: {
-		script:      newScript(loadLuaFiles("evictions", "ttls", "watch")),
+		script:      newScript(longLocksLua, loadLuaFiles("evictions", "watch")),
 		keys:        []keyKind{epochKey},
 		arguments:   watchArguments,
 		parseResult: parseEpochStatus,
 	},
 	protocol.OpAdmit: {
-		script:      newScript(guardLua, loadLuaFiles("recordevictions", "ttls", "identify", "admit")),
+		script:      newScript(guardLua, longLocksLua, loadLuaFiles("recordevictions", "identify", "admit")),
 		keys:        []keyKind{epochKey, identityKey, countersKey},
 		arguments:   admitArguments,
 		parseResult: parseEpochStatus,
+	},
+	protocol.OpReadLongLocks: {
+		script:      newScript(voterLua, loadLuaFiles("readers", "keynames", "longlist", "barrier", "readlong")),
+		keys:        []keyKind{epochKey, countersKey},
+		arguments:   readLongLocksArguments,
+		parseResult: parseLongLockPage,
+	},
+	protocol.OpCopyLongLocks: {
+		script:      newScript(longLocksLua, loadLuaFiles("readers", "barrier", "copylong")),
+		keys:        []keyKind{longLockKeys, epochKey},
+		arguments:   copyLongLocksArguments,
+		parseResult: parseYesOrNo,
 	},
 	protocol.OpReadEvictionPolicy: {infoSection: "memory"},
 	protocol.OpReadEvictionCount:  {infoSection: "stats"},
@@ -217,7 +229,7 @@ func CanShareCommand(a, b *protocol.Request) bool {
 	if a.Op != b.Op || !TakesSeveralLocks(a.Op) {
 		return false
 	}
-	return a.Op == protocol.OpRelease || (a.TTL == b.TTL && a.Standing == b.Standing)
+	return a.Op == protocol.OpRelease || (a.TTL == b.TTL && a.Standing == b.Standing && a.Held == b.Held)
 }
 
 // IsUnrepeatable reports whether running the request again would give a different result. That is so if

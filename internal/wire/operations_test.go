@@ -109,7 +109,7 @@ func TestReplies(t *testing.T) {
 		{list("8", "7", one, "", list(three), list(), list()), nil}, {list("8", "7", one, "", list(), list("1|w"), list()), nil},
 		{list("8", "7", one, "", list(), list("1|w", "x"), list()), nil}, {list("8", "7", one, "", list(), list(), list("k")), nil},
 		{list("replica"), every}, {list("new"), every}, {list("double"), every}, {list("behind"), every},
-		{list("long", "9"), every}, {list("quarantine", "9"), every}, {list("config", "9", "3"), every},
+		{list("quarantine", "9"), every}, {list("config", "9", "3"), every},
 		{list("quarantine"), nil}, {list("config", "9"), nil}, {list("other"), nil}, {list(), nil}, {"OK", nil},
 	} {
 		for _, op := range every {

@@ -33,6 +33,8 @@ func ParseCommand(words []any) (command Command, ok bool) {
 		shared.Key = wordToText(keys[0])
 	case entryKeys:
 		shared.All = entriesWithKeys(keys, call.namespace)
+	case longLockKeys:
+		shared = protocol.CopyLongLocks{Locks: longLocksWithKeys(keys)}.Request()
 	}
 	c := &argumentCodec{decoding: true, commandWords: call.args}
 	c.rules.Namespace = string(call.namespace)
@@ -105,6 +107,16 @@ func entriesWithKeys(keys []any, namespace keyspace.Namespace) []protocol.Entry 
 		entries = append(entries, protocol.Entry{Key: wordToText(key)})
 	}
 	return entries
+}
+
+// longLocksWithKeys returns a LongLock without a value for each key of a CopyLongLocks command but the last, which is
+// the epoch.
+func longLocksWithKeys(keys []any) []protocol.LongLock {
+	var locks []protocol.LongLock
+	for _, key := range keys[:len(keys)-1] {
+		locks = append(locks, protocol.LongLock{Entry: protocol.Entry{Key: wordToText(key)}})
+	}
+	return locks
 }
 
 // ValuesInCommand returns the operation of a command on the wire, and the holders' values that the

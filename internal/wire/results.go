@@ -42,7 +42,7 @@ func ParseReply(req *protocol.Request, result Result, rules *protocol.Rules) pro
 		err, permanent := nodeerror.Explain(result.Err)
 		return protocol.Reply{Vote: quorum.Unknown, Sent: true, Err: err, Permanent: permanent}
 	}
-	reply, ok := ParseAbstention(result.Value, rules, req.TTL)
+	reply, ok := ParseAbstention(result.Value, rules)
 	if !ok {
 		reply, ok = operations[req.Op].parseResult(req, result.Value)
 	}
@@ -65,12 +65,15 @@ func removeHashTag(reply *protocol.Reply, space keyspace.NodeSpace) {
 	for i, grant := range reply.Handed {
 		reply.Handed[i].Key = space.FromNode(grant.Key)
 	}
+	longLocks := protocol.LongLockPageOf(reply).Locks
+	for i, lock := range longLocks {
+		longLocks[i].Key = space.FromNode(lock.Key)
+	}
 }
 
 // ParseAbstention parses an abstention: a script's result that says why the node does not vote. All
-// scripts use the same form for it; see guard.lua and promotion.lua. ok is false for any other result. ttl
-// is the TTL of the request.
-func ParseAbstention(result any, rules *protocol.Rules, ttl time.Duration) (reply protocol.Reply, ok bool) {
+// scripts use the same form for it; see guard.lua and promotion.lua. ok is false for any other result.
+func ParseAbstention(result any, rules *protocol.Rules) (reply protocol.Reply, ok bool) {
 	if _, isList := result.([]any); !isList {
 		return protocol.Reply{}, false // Most results are numbers, and should cost little.
 	}
@@ -81,10 +84,6 @@ func ParseAbstention(result any, rules *protocol.Rules, ttl time.Duration) (repl
 	case unpackList(result, &reason, &millis, &layoutCode) && reason == "config":
 		reply.Permanent = true
 		reply.Err = nodeerror.LayoutMismatch(protocol.ParseLayoutCode(int(layoutCode)), protocol.LayoutOf(rules), protocol.NodeSpaceOf(rules))
-	case unpackList(result, &reason, &millis) && reason == "long":
-		reply.Permanent = true
-		reply.MaxTTL = time.Duration(millis) * time.Millisecond
-		reply.Err = nodeerror.TTLTooLong(ttl, reply.MaxTTL, keyspace.Namespace(rules.Namespace))
 	case unpackList(result, &reason, &millis) && reason == "quarantine":
 		reply.Left = time.Duration(millis) * time.Millisecond
 		reply.Err = nodeerror.QuarantineAfterDataLoss(reply.Left)
@@ -126,6 +125,13 @@ func unpackList(result any, targets ...any) bool {
 		}
 	}
 	return true
+}
+
+// unpackAtLeast is like unpackList, but accepts a list that ends after the required number of elements or later. A
+// program may implement node.Client by itself, and then gives the shorter results of the release that it was written for.
+func unpackAtLeast(required int, result any, targets ...any) bool {
+	list, _ := result.([]any)
+	return len(list) >= required && unpackList(result, targets[:min(len(list), len(targets))]...)
 }
 
 // unpackElement stores one element of a list in target, and reports whether it has the right type.
@@ -279,14 +285,13 @@ func slotsInRange(slots []int, slotCount int) bool {
 
 func parseMark(_ *protocol.Request, result any) (reply protocol.Reply, ok bool) {
 	var mark protocol.MarkReply
-	ok = unpackList(result, &mark.CaughtUp, &mark.HighestCounter, &mark.Now, &mark.MaxTTL, &mark.LongestTTL) ||
-		unpackList(result, &mark.CaughtUp, &mark.HighestCounter, &mark.Now)
+	ok = unpackAtLeast(3, result, &mark.CaughtUp, &mark.HighestCounter, &mark.Now, &mark.MaxTTL, &mark.LongestTTL, &mark.LongLockTTL)
 	return mark.Reply(), ok
 }
 
 func parseEpochStatus(_ *protocol.Request, result any) (reply protocol.Reply, ok bool) {
 	var status protocol.EpochStatus
-	ok = unpackList(result, &status.MaxTTL, &status.Votes, &status.LongestTTL)
+	ok = unpackAtLeast(3, result, &status.MaxTTL, &status.Votes, &status.LongestTTL, &status.LongLockTTL)
 	return status.Reply(), ok
 }
 
@@ -298,9 +303,8 @@ func parseSetMaxTTL(_ *protocol.Request, result any) (reply protocol.Reply, ok b
 func parseSurvey(_ *protocol.Request, result any) (reply protocol.Reply, ok bool) {
 	var survey protocol.SurveyReply
 	state := (*string)(&survey.State)
-	ok = unpackList(result, &survey.Identity, state, &survey.Now) ||
-		unpackList(result, &survey.Identity, state, &survey.Now, &survey.Cursor) ||
-		unpackList(result, &survey.Identity, state, &survey.Now, &survey.MaxTTL)
+	ok = unpackList(result, &survey.Identity, state, &survey.Now, &survey.Cursor) ||
+		unpackAtLeast(3, result, &survey.Identity, state, &survey.Now, &survey.MaxTTL, &survey.LongLockTTL)
 	return survey.Reply(), ok
 }
 
@@ -317,4 +321,20 @@ func parseScan(_ *protocol.Request, result any) (reply protocol.Reply, ok bool) 
 		scan.Cursor = wordToText(list[0])
 	}
 	return scan.Reply(), ok
+}
+
+func parseLongLockPage(_ *protocol.Request, result any) (reply protocol.Reply, ok bool) {
+	var page protocol.LongLockPage
+	var locks []any
+	if !unpackList(result, &page.Votes, &page.Data, &page.Cursor, &locks) {
+		return protocol.Reply{}, false
+	}
+	for triple := range slices.Chunk(locks, 3) {
+		var lock protocol.LongLock
+		if !unpackList(triple, &lock.Key, &lock.Value, &lock.Left) {
+			return protocol.Reply{}, false
+		}
+		page.Locks = append(page.Locks, lock)
+	}
+	return page.Reply(), true
 }

@@ -5,6 +5,7 @@ import (
 	"embed"
 	"encoding/hex"
 	"fmt"
+	"strconv"
 	"strings"
 	"sync"
 
@@ -123,6 +124,20 @@ func loadLuaFiles(fileNames ...string) string {
 	return luaConstantReplacer.Replace(code.String())
 }
 
+// defineLazily returns a Lua function with this name, which runs the named files at its first call. It returns the
+// table "exports" that the last file defines. Defining Lua functions takes longer than the rest of an acquire or
+// release, so scripts put that off for those that they seldom need.
+func defineLazily(function string, fileNames ...string) string {
+	cache := function + "_result"
+	return "local " + cache + "\n" +
+		"local function " + function + "()\n" +
+		"if " + cache + " then return " + cache + " end\n" +
+		loadLuaFiles(fileNames...) +
+		cache + " = exports\n" +
+		"return exports\n" +
+		"end\n"
+}
+
 // WitnessUnusable is part of the error with which a script ends if the server does not encode strings as
 // witness.lua expects.
 const WitnessUnusable = "the witness has an unexpected encoding"
@@ -133,6 +148,9 @@ var luaConstantReplacer = newLuaConstantReplacer()
 func newLuaConstantReplacer() *strings.Replacer {
 	pairs := []string{
 		"${readers_marker}", protocol.ReadersMarker,
+		"${barrier_marker}", protocol.BarrierMarker,
+		"${long_locks_per_page}", strconv.Itoa(protocol.LongLocksPerPage),
+		"${long_lock_page_bytes}", strconv.Itoa(protocol.LongLockPageBytes),
 		"${witness_unusable}", WitnessUnusable,
 	}
 	for name, text := range keyspace.ScriptConstants() {
@@ -148,13 +166,25 @@ var (
 	// queueLua defines the Lua functions for queues and for readers.
 	queueLua = loadLuaFiles("readers", "keynames", "publish", "queue")
 
+	// releaseLua defines what queueLua does, and the Lua functions that release a long lock.
+	releaseLua = queueLua + loadLuaFiles("longlist", "barrier", "unlist")
+
 	// lazyQueueLua is a variant of queueLua that defines the queue functions only when the script calls
-	// queue_functions(). Defining them takes longer than the rest of an acquire or release, which needs
-	// them only if there are readers or waiters.
-	lazyQueueLua = loadLuaFiles("keynames") +
-		"local exported\nlocal function queue_functions()\nif exported then return exported end\n" +
-		loadLuaFiles("readers", "publish", "queue", "queueexports") +
-		"return exported\nend\n"
+	// queue_functions(). An acquire needs them only if there are readers or waiters.
+	lazyQueueLua = loadLuaFiles("keynames") + defineLazily("queue_functions", "readers", "publish", "queue", "queueexports")
+
+	// lazyReleaseLua is to releaseLua what lazyQueueLua is to queueLua.
+	lazyReleaseLua = loadLuaFiles("keynames", "longlist") +
+		defineLazily("queue_functions", "readers", "publish", "queue", "barrier", "unlist", "releaseexports")
+
+	// longLocksLua defines the Lua functions for the TTL record and the list of long locks.
+	longLocksLua = loadLuaFiles("ttls", "longlist", "longlocks")
+
+	// lazyLongLocksLua defines the same only when the script calls long_lock_functions().
+	lazyLongLocksLua = defineLazily("long_lock_functions", "ttls", "longlist", "longlocks", "longexports")
+
+	// voterLua defines the Lua function check_voter, and the functions that it calls.
+	voterLua = loadLuaFiles("replicas", "evictions", "voter")
 
 	missingCommandsLua = loadLuaFiles("commands")
 	voidEpochLua       = loadLuaFiles("voidepoch")

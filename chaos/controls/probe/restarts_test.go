@@ -47,15 +47,6 @@ var restarts = schedules{
 		_ = b.locker.Bootstrap(w.Ctx) // The unchanged library refuses this call.
 		b.Try(plain)
 	},
-	"TTL beyond MaxTTL": func(w *world) {
-		w.MaxTTL = 4 * ttl
-		a := w.client()
-		a.cut(4, 5)
-		a.Try(workload.How{Lease: 4 * ttl})
-		w.flush(3)
-		w.MaxTTL = ttl
-		w.client().Within(2 * ttl).Gets(plain)
-	},
 	"MaxTTL not learnt": func(w *world) {
 		w.MinQuarantine, w.Fencing = short, false
 		w.client().onThree(lease)
@@ -158,11 +149,17 @@ func oldSnapshots(w *world) {
 	w.newcomer()
 }
 
-// tryWithNewLocker makes one attempt with a new Locker, and closes the Locker at once if the attempt fails.
-func (w *world) tryWithNewLocker() (*redlock.Lock, error) {
+// lockerWithoutLinks returns a Locker that makes its own connections to the nodes.
+func (w *world) lockerWithoutLinks() *redlock.Locker {
 	l, err := redlock.New(w.fleet.Clients(), redlock.WithTTL(ttl), redlock.WithMinQuarantine(ttl), redlock.WithNodeTimeout(timeout))
 	w.Check(err)
 	w.Defer(func() { _ = l.Close() })
+	return l
+}
+
+// tryWithNewLocker makes one attempt with a new Locker, and closes the Locker at once if the attempt fails.
+func (w *world) tryWithNewLocker() (*redlock.Lock, error) {
+	l := w.lockerWithoutLinks()
 	k, err := l.TryLock(w.Ctx, name)
 	if err != nil {
 		_ = l.Close()

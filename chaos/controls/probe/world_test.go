@@ -61,6 +61,8 @@ type world struct {
 	node.Rules
 	// subscribes is true if waiters receive messages from the nodes. Otherwise waiters only retry.
 	subscribes bool
+	// ttlLimit, if set, lets clients ask for a TTL above the MaxTTL of the nodes.
+	ttlLimit time.Duration
 	// peers records which address leads to which server.
 	peers *node.Peers
 	// dial, if set, returns the Redis client for a node. Its argument counts from 0.
@@ -125,6 +127,9 @@ func (w *world) locker() (*redlock.Locker, links) {
 	}
 	opts := []redlock.Option{redlock.WithTTL(w.MaxTTL), redlock.WithMinQuarantine(w.MinQuarantine),
 		redlock.WithNodeTimeout(w.TTL / 20), redlock.WithRetry(workload.Retry(uint64(len(w.links)/nodes - 1)))}
+	if w.ttlLimit > 0 {
+		opts = append(opts, redlock.WithMaxTTL(w.ttlLimit))
+	}
 	if !w.Guard {
 		opts = append(opts, redlock.WithoutRestartGuard())
 	}

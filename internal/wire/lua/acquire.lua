@@ -48,7 +48,7 @@ local n = (#ARGV - 6) / 3
 local standing = ARGV[6]
 local has_waiters = may_yield_to_waiters(standing, n)
 local replies = {}
-local abstention, floor = guard(KEYS[n + 1], ARGV[3], ARGV[4], ARGV[1], ARGV[5])
+local abstention, floor, max_ttl = guard(KEYS[n + 1], ARGV[3], ARGV[4], ARGV[5])
 local max_token = fencing and not abstention and token_cap()
 -- granted lists the locks that writers got. Their tokens are made together at the end.
 local granted = {}
@@ -101,5 +101,12 @@ for key, values in pairs(later_readers) do
 end
 if #granted > 0 then
   raise_counters(KEYS[n + 2], granted, replies, floor, max_token)
+end
+if not abstention and tonumber(ARGV[1]) > max_ttl then
+  for i = 1, n do
+    if type(replies[i]) == 'number' then
+      long_lock_functions().grant_long_lock(KEYS[i], ARGV[3 * i + 4], ARGV[1], ARGV[5])
+    end
+  end
 end
 return replies

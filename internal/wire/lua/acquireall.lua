@@ -24,7 +24,7 @@ local n = #KEYS
 if fencing or ARGV[3] ~= '' then
   n = n - 2
 end
-local abstention, floor = guard(KEYS[n + 1], ARGV[3], ARGV[4], ARGV[1], ARGV[5])
+local abstention, floor, max_ttl = guard(KEYS[n + 1], ARGV[3], ARGV[4], ARGV[5])
 if abstention then
   return abstention
 end
@@ -52,6 +52,9 @@ end
 for i = 1, n do
   if free[i] then
     redis.call('SET', KEYS[i], ARGV[7 + i], 'PX', ARGV[1])
+  end
+  if tonumber(ARGV[1]) > max_ttl then
+    long_lock_functions().grant_long_lock(KEYS[i], ARGV[7 + i], ARGV[1], ARGV[5])
   end
 end
 if not fencing then

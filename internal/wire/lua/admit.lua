@@ -13,12 +13,12 @@
 --               cluster may the epoch stay valid when master_replid changes
 -- ARGV[6]     the client's time in ms; see settle.lua
 -- ARGV[7]     the eviction state; see evictions.lua
--- ARGV[8]     the longest TTL in ms that any lock may have, as far as the client knows, or 0
--- Result      {MaxTTL, 1 if the node votes, the longest TTL of a lock here}, or {0, 0, 0} without an
---               epoch;
+-- ARGV[8]     the longest TTL in ms that any unlisted lock may have, as far as the client knows, or 0
+-- Result      {MaxTTL, 1 if the node votes, the longest TTL of an unlisted lock here, that of a long
+--               lock or 0}, or {0, 0, 0, 0} without an epoch;
 --             or the abstention 'replica' or 'config' that guard returns
 
-local abstention = guard(KEYS[1], ARGV[1], ARGV[2], 0, ARGV[7])
+local abstention = guard(KEYS[1], ARGV[1], ARGV[2], ARGV[7])
 local reason = abstention and abstention[1]
 if reason == 'config' or reason == 'replica' then
   return abstention
@@ -33,15 +33,15 @@ local max_ttl = string.match(redis.call('GET', KEYS[1]) or '', '^%x+|(%d+)|') or
 local evicted = reason ~= 'new' and evicted_since_epoch(ARGV[7])
 if reason == 'new' or evicted then
   if ARGV[4] ~= '1' and redis.call('EXISTS', KEYS[1]) == 0 then
-    return {0, 0, 0}
+    return {0, 0, 0, 0}
   end
   -- If MaxTTL was lowered and all nodes have lost their data, only clients remember the longer locks. A
   -- node that has evicted keys still has its own record, and must not renew it from what it has told the
   -- client. Otherwise the record would never end while the node goes on evicting.
-  if reason == 'new' and tonumber(ARGV[8]) > longest_ttl(max_ttl) then
+  if reason == 'new' and tonumber(ARGV[8]) > longest_unlisted_ttl(max_ttl) then
     record_ttl_in_use(ARGV[8], ARGV[7])
   end
-  local quarantine = math.max(longest_ttl(max_ttl), ARGV[3] + 0) + (tonumber(ARGV[5]) or 0)
+  local quarantine = math.max(longest_unlisted_ttl(max_ttl), ARGV[3] + 0) + (tonumber(ARGV[5]) or 0)
   redis.call('SET', KEYS[1], string.format('%s|%s|%s|%.0f|%.0f|', identity, max_ttl, ARGV[2], read_clock_ms(), quarantine))
   -- The negative score keeps this member below all counters.
   redis.call('ZADD', KEYS[3], '-' .. ARGV[6], '${quarantine_start}')
@@ -50,4 +50,4 @@ end
 -- This script runs whenever the eviction policy changes, because clients then connect again.
 set_ttls_expiry(ARGV[7])
 identify(KEYS[2], identity, ARGV[5])
-return {tonumber(max_ttl), (abstention or evicted) and 0 or 1, longest_ttl(max_ttl)}
+return {tonumber(max_ttl), (abstention or evicted) and 0 or 1, report_ttls(max_ttl)}

@@ -10,6 +10,7 @@
 
 local key, value = KEYS[1], ARGV[1]
 allow_writes_when_full(key)
+unlist_long_lock(key, value)
 if not holds_key(key, value) then
   redis.pcall('DEL', replacement_key(key, value))
   return 0

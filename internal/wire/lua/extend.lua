@@ -1,5 +1,6 @@
 -- This script prolongs the life of keys that hold their values, and never shortens it. It sets a
--- missing value again only if the client asks for a repair and the node may vote (R12).
+-- missing value again only if the client asks for a repair and the node may vote (R12). A long lock is
+-- extended only if the node may vote, because the pruning in its catch-up could undo that (R19).
 --
 -- KEYS[1…n]   the keys of the locks
 -- KEYS[n+1…]  the epoch and the counters, with guard or fencing
@@ -9,30 +10,42 @@
 -- ARGV[4]     the number of nodes
 -- ARGV[5]     the failover lag in ms, or '' for a node without replicas
 -- ARGV[6]     the eviction state; see evictions.lua
--- ARGV[7…]    for each lock: the holder's value, the number of its counter, its token, and '1' to
+-- ARGV[7]     '1' if the TTL only reaches the end that the locks have already; see Check in package protocol
+-- ARGV[8…]    for each lock: the holder's value, the number of its counter, its token, and '1' to
 --               repair
 -- Result      a list with one of these for each lock:
 --             1 if the key holds the value; 2 if the value was missing and was set again;
 --             {PTTL, value} of another holder; {-2, '', 1 if the node has lost its data, else 0} if
---               the key is free;
+--               the key is free, or fails a check;
 --             an error of Redis; or the abstention that check_old_master or guard returns
 
 local ttl = ARGV[1]
 local fencing = ARGV[2] ~= ''
+local is_check = ARGV[7] == '1'
 local epoch = KEYS[#KEYS - 1]
 local counters = KEYS[#KEYS]
 -- counter_updates has pairs of a token and the counter that must be raised to it.
 local counter_updates = {}
-local max_ttl, floor = ttl, 0
-if ARGV[3] ~= '' then
-  max_ttl, floor = string.match(redis.call('GET', epoch) or '', '^%x+|(%d+)|.*|(%d*)$')
-end
-max_ttl = max_ttl or ARGV[3]
+local has_guard = ARGV[3] ~= ''
+local epoch_max_ttl, floor = string.match(has_guard and redis.call('GET', epoch) or '', '^%x+|(%d+)|.*|(%d*)$')
+local lacks_epoch = has_guard and not epoch_max_ttl
 -- A node without a floor has not caught up yet.
-local lacks_floor = not floor or floor == ''
--- A lock from before MaxTTL was lowered keeps its TTL, and quarantines last as long meanwhile (R9).
-local exceeds_max_ttl = not floor or tonumber(ttl) > tonumber(max_ttl)
-local too_long = exceeds_max_ttl and tonumber(ttl) > longest_ttl(max_ttl) and {'long', max_ttl}
+local lacks_floor = lacks_epoch or floor == ''
+local max_ttl = epoch_max_ttl or ARGV[3]
+local exceeds_max_ttl = has_guard and tonumber(ttl) > tonumber(max_ttl)
+-- Quarantines must cover an unlisted TTL that the epoch does not (R9).
+local must_record_ttl = exceeds_max_ttl or lacks_epoch
+
+local guard_has_run, guard_abstention
+
+-- guard_once returns the abstention of the guard, which is the same for the whole batch, or nil.
+local function guard_once()
+  if not guard_has_run then
+    guard_has_run = true
+    guard_abstention = guard(epoch, ARGV[3], ARGV[4], ARGV[6])
+  end
+  return guard_abstention
+end
 
 -- extend handles one lock, and returns its part of the result.
 local function extend(key, value, counter, token, repair)
@@ -41,9 +54,10 @@ local function extend(key, value, counter, token, repair)
     -- The key has another type. The error must not hide the results for the other locks.
     return holder
   end
+  holder = lift_barrier(key, holder)
   local for_reader = is_reader(value)
   local left = holder == value and redis.call('PTTL', key) or for_reader and reader_time_left(key, value, holder)
-  local abstention = left and (too_long or check_old_master(epoch, ARGV[5], left))
+  local abstention = left and check_old_master(epoch, ARGV[5], left)
   if abstention then
     return abstention
   end
@@ -52,18 +66,26 @@ local function extend(key, value, counter, token, repair)
       return {redis.call('PTTL', key), holder}
     elseif repair ~= '1' then
       return {-2, '', lacks_floor and 1 or 0}
-    elseif ARGV[3] == '' then
+    elseif not has_guard then
       return redis.error_reply('ERR a repair needs the restart guard')
     end
-    abstention = guard(epoch, ARGV[3], ARGV[4], ttl, ARGV[6])
-    if abstention then
-      return abstention
-    end
   end
-  if exceeds_max_ttl then
+  local is_long = exceeds_max_ttl and not (left and is_covered_by_quarantine(key, value, ttl, max_ttl))
+  abstention = (is_long or not left) and guard_once()
+  -- A node that abstains must still tell a check that it has lost the lock, or its last extension. An
+  -- intact key may have a little less than the check asks for, since the request has taken its time.
+  local fails_check = is_check and (not left or left < 0.75 * ttl)
+  if abstention and fails_check then
+    return {-2, '', 1}
+  elseif abstention then
+    return abstention
+  end
+  if is_long then
+    list_long_lock(key, value, ttl, ARGV[6])
+  elseif must_record_ttl then
     record_ttl_in_use(ttl, ARGV[6])
     -- All locks of the batch have this TTL, so one record is enough.
-    exceeds_max_ttl = false
+    must_record_ttl = false
   end
   if for_reader then
     add_reader(key, value, ttl, holder)
@@ -81,12 +103,12 @@ local function extend(key, value, counter, token, repair)
   return left and 1 or 2
 end
 
-if fencing or ARGV[3] ~= '' or is_reader(ARGV[7]) then
+if fencing or has_guard or is_reader(ARGV[8]) then
   -- Other extensions call only PEXPIRE, which a node at its maxmemory allows.
   allow_writes_when_full(KEYS[1])
 end
 local replies = {}
-for i = 7, #ARGV, 4 do
+for i = 8, #ARGV, 4 do
   local n = #replies + 1
   replies[n] = extend(KEYS[n], ARGV[i], ARGV[i + 1], ARGV[i + 2], ARGV[i + 3])
 end

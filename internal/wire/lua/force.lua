@@ -10,11 +10,12 @@ if not holder then
   return 0
 end
 local holders = {holder}
-if holder == readers_marker then
+if holds_set(holder) then
   holders = redis.call('ZRANGEBYSCORE', readers_key(key), string.format('(%.0f', now_millis()), '+inf', 'LIMIT', 0, 1000)
 end
 redis.call('DEL', key, readers_key(key))
 for _, value in ipairs(holders) do
+  unlist_long_lock(key, value)
   publish(value, 'forced', key, value, '0', '')
 end
 wake_waiters(key)

@@ -12,33 +12,31 @@
 -- and was never a replica. In that case the epoch stays valid under the new identity. CONFIG RESETSTAT
 -- can hide that a server was a replica, but master_replid2 still shows it for repl-backlog-ttl.
 
--- guard returns nil and the token floor if the node may vote. client_max_ttl is the fleet's MaxTTL as
--- the client knows it, or else the client's own, and '' for a client without the guard. If the node
--- may not vote, guard returns one of these abstentions:
+-- guard returns nil, the token floor and the node's MaxTTL if the node may vote. client_max_ttl is ''
+-- for a client without the guard, for which the MaxTTL is infinite. If the node may not vote, guard
+-- returns one of these abstentions:
 --   {'replica'}            the node is not a master
 --   {'config', MaxTTL, N}  other clients list another number of nodes, or did before a restart
---   {'long', MaxTTL}       the TTL is above the MaxTTL
 --   {'new'}                there is no epoch for this data, or the clock was set back: start a quarantine
 --   {'evicted'}            keys were evicted since the epoch was written: start a quarantine
 --   {'evicts'}             keys were evicted at some time, and the client has no guard or uses a witness
 --   {'alone'}              a replica is missing; see replicas_keep_up
 --   {'quarantine', left}   the quarantine lasts for left ms more; 'evicted' follows if that was its cause
 --   {'behind'}             the quarantine is over, but the node has not caught up
-local function guard(key, client_max_ttl, n, ttl, eviction)
+local function guard(key, client_max_ttl, n, eviction)
   if client_max_ttl == '' then
-    return evicted_ever(eviction) and {'evicts'} or nil, 0
+    return evicted_ever(eviction) and {'evicts'} or nil, 0, math.huge
   end
   local info = read_info('replication')
   local epoch = redis.call('GET', key) or ''
   local epoch_identity, max_ttl, epoch_n, admitted, quarantine, floor = string.match(epoch, '^(%x+)|(%d+)|(%d+)|(%d+)|(%d+)|(%d*)$')
-  local too_long = tonumber(ttl) > tonumber(max_ttl or client_max_ttl) and {'long', max_ttl or client_max_ttl}
   if not string.find(info, 'role:master', 1, true) then
     return {'replica'}
   elseif epoch_identity and epoch_n ~= n then
     -- N is compared before the identity, because a restart is no reason to change N.
     return {'config', max_ttl, epoch_n}
   elseif not epoch_identity then
-    return too_long or {'new'}
+    return {'new'}
   elseif not string.find(info, 'master_replid:' .. epoch_identity, 1, true) then
     local identity = string.match(info, 'master_replid:(%x+)')
     local identity_key = namespace .. '${identity_key}'
@@ -50,7 +48,7 @@ local function guard(key, client_max_ttl, n, ttl, eviction)
       redis.call('DEL', identity_key)
       redis.call('SET', key, identity .. string.sub(epoch, #epoch_identity + 1))
       redis.call('SET', identity_key, run_id .. '|' .. identity)
-      return guard(key, client_max_ttl, n, ttl, eviction)
+      return guard(key, client_max_ttl, n, eviction)
     end
     return {'new'}
   end
@@ -62,7 +60,7 @@ local function guard(key, client_max_ttl, n, ttl, eviction)
   local replicas_ok = replicas_keep_up(info)
   if replicas_ok and floor ~= '' then
     -- This is the usual case. A node has a floor only after its quarantine.
-    return too_long or nil, tonumber(floor)
+    return nil, tonumber(floor), tonumber(max_ttl)
   end
   local time = redis.call('TIME')
   local left = admitted + quarantine - (time[1] * 1000 + time[2] / 1000)
@@ -72,9 +70,6 @@ local function guard(key, client_max_ttl, n, ttl, eviction)
     return {'alone'}
   elseif left <= 0 then
     return {'behind'}
-  elseif too_long and tonumber(ttl) > tonumber(client_max_ttl) then
-    -- The MaxTTL of a node in quarantine may be outdated, so it counts only if the client's agrees.
-    return too_long
   end
   local cause = string.match(redis.call('GET', namespace .. '${evictions_key}') or '', '|(evicted)$')
   return {'quarantine', string.format('%.0f', math.ceil(left)), cause}

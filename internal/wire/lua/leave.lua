@@ -24,6 +24,7 @@ if type(holder) == 'table' then
 end
 if holder == value and ARGV[2] ~= '1' then
   redis.call('DEL', key)
+  unlist_long_lock(key, value)
   holder = false
 end
 purge_lapsed(queue)

@@ -21,6 +21,7 @@ local queue = KEYS[2]
 local suffix = ARGV[8]
 local is_permit = ARGV[9] ~= '0'
 local slot = is_permit and tonumber(string.match(key, '%d+$')) or 0
+unlist_long_lock(key, ARGV[1])
 local holder = redis.call('GET', key)
 local holder_matches = holder == ARGV[1]
 if holder and not holder_matches then
@@ -93,7 +94,7 @@ local function hand_over(entry)
   if not value then
     return false
   end
-  local abstention, floor = guard(KEYS[3], ARGV[3], ARGV[4], ttl, ARGV[7])
+  local abstention, floor, max_ttl = guard(KEYS[3], ARGV[3], ARGV[4], ARGV[7])
   if abstention then
     return false
   end
@@ -108,7 +109,12 @@ local function hand_over(entry)
   if to_agent then
     table.insert(message, string.format('%.0f', rival))
   end
+  -- The message counts as a vote, so nothing that can fail may come after it.
+  if tonumber(ttl) > max_ttl then
+    long_lock_functions().list_long_lock(key, value, ttl, ARGV[7])
+  end
   if not publish(value, unpack(message)) then
+    unlist_long_lock(key, value)
     return false
   end
   redis.call('SET', key, value, 'PX', ttl)

@@ -28,7 +28,7 @@ local key = KEYS[1]
 local queue = KEYS[2]
 local locker = ARGV[1]
 local slots = tonumber(ARGV[2])
-local abstention, floor = guard(KEYS[3], ARGV[3], ARGV[4], 0, ARGV[5])
+local abstention, floor = guard(KEYS[3], ARGV[3], ARGV[4], ARGV[5])
 local holder = slots == 0 and redis.call('GET', key) or ''
 
 -- run_in_chunks runs a command on the queue with a list of any length, although unpack takes only a

@@ -89,11 +89,24 @@ for key in pairs(leaving_readers) do
 end
 if #released_keys > 0 then
   redis.call('DEL', unpack(released_keys))
-  -- Usually nobody waits, so no queue exists. An error means that the user may not read queues.
-  if redis.pcall('EXISTS', unpack(queues)) ~= 0 then
-    for _, key in ipairs(released_keys) do
-      queue_functions().wake_waiters(key)
-    end
+end
+-- Usually nobody waits and no lock is long, and one command shows both. An error means that the user may
+-- not read these keys.
+local existing = redis.pcall('EXISTS', long_locks_key, unpack(queues))
+if existing == 0 then
+  return replies
+end
+local has_long_locks = redis.pcall('EXISTS', long_locks_key) == 1
+for i, key in ipairs(has_long_locks and KEYS or {}) do
+  local value = ARGV[2 * i - 1]
+  local was_listed = redis.pcall('ZREM', long_locks_key, list_entry(key, value)) == 1
+  if was_listed and replies[i] == 0 then
+    queue_functions().leave_barrier(key, value)
   end
+end
+-- EXISTS has counted the list too. If that was all that it found, there is no queue.
+local may_have_waiters = not (has_long_locks and existing == 1)
+for _, key in ipairs(may_have_waiters and released_keys or {}) do
+  queue_functions().wake_waiters(key)
 end
 return replies

@@ -14,19 +14,15 @@
 -- Result      what acquire.lua returns for one lock, or {'resuming'} if another Resume has replaced
 --               the old value and may still restore it
 
-local abstention, floor = guard(KEYS[2], ARGV[3], ARGV[4], ARGV[2], ARGV[8])
--- A lock from before MaxTTL was lowered keeps its TTL, as in extend.lua.
-local exceeds_max_ttl = abstention and abstention[1] == 'long' and tonumber(ARGV[2]) <= longest_ttl(abstention[2])
-if exceeds_max_ttl then
-  abstention, floor = guard(KEYS[2], ARGV[3], ARGV[4], 0, ARGV[8])
-end
+local abstention, floor, max_ttl = guard(KEYS[2], ARGV[3], ARGV[4], ARGV[8])
 if abstention then
   return abstention
 end
 local key = KEYS[1]
 local value = ARGV[1]
 local old = ARGV[7]
-local holds_old = old ~= readers_marker and holds_key(key, old)
+lift_barrier(key, redis.call('GET', key))
+local holds_old = not holds_set(old) and holds_key(key, old)
 if not holds_old and not holds_key(key, value) then
   -- The user may lack the right to read this record.
   local replacement = redis.pcall('GET', replacement_key(key, old))
@@ -36,8 +32,13 @@ if not holds_old and not holds_key(key, value) then
   return {redis.call('PTTL', key), redis.call('GET', key) or ''}
 end
 allow_writes_when_full(key)
-if exceeds_max_ttl then
-  record_ttl_in_use(ARGV[2], ARGV[8])
+-- The old value stays listed until its release, because a failed Resume restores it.
+if tonumber(ARGV[2]) > max_ttl then
+  if is_covered_by_quarantine(key, holds_old and old or value, ARGV[2], max_ttl) then
+    record_ttl_in_use(ARGV[2], ARGV[8])
+  else
+    list_long_lock(key, value, ARGV[2], ARGV[8])
+  end
 end
 if holds_old then
   -- The record of the replacement lives as long as the old value would, or for a TTL if that is for

@@ -8,8 +8,9 @@
 -- ARGV[3]     the cursor, or '' to begin
 -- Result      {identity, state, the time in µs}, where state is one of:
 --             'replica': the node is not a master
---             'valid': the node has an epoch, and may vote for this client; its MaxTTL follows
---             'epoch': the node has an epoch, but may not vote for this client; its MaxTTL follows
+--             'valid': the node has an epoch, and may vote for this client; its MaxTTL follows, and the
+--               longest TTL of a long lock here or 0
+--             'epoch': the node has an epoch, but may not vote for this client; the same follows
 --             'keys': the node has no epoch, but counters, or keys that may be locks
 --             'blank': the node has no epoch, no counters and no such keys
 --             'more': the node is blank so far, but keys remain to be read; the cursor follows
@@ -25,7 +26,8 @@ local epoch = redis.call('GET', KEYS[1])
 if epoch then
   local epoch_identity, max_ttl, n, admitted, quarantine, floor = string.match(epoch, '^(%x+)|(%d+)|(%d+)|(%d+)|(%d+)|(%d*)$')
   local valid = epoch_identity == identity and n == ARGV[2] and (floor ~= '' or now / 1000 >= admitted + quarantine)
-  return {identity, valid and 'valid' or 'epoch', now, tonumber(max_ttl or 0)}
+  local _, long_lock_ttl = report_ttls(0)
+  return {identity, valid and 'valid' or 'epoch', now, tonumber(max_ttl or 0), long_lock_ttl}
 end
 if redis.call('EXISTS', KEYS[2]) == 1 and redis.pcall('ZREVRANGE', KEYS[2], 0, 0)[1] ~= '${quarantine_start}' then
   -- ZREVRANGE may be denied, because a user needs that permission only after a restart.
@@ -34,7 +36,8 @@ end
 -- These keys stay when an operator deletes the epoch, and are no locks.
 local library_keys = {
   [namespace .. '${identity_key}'] = true,
-  [namespace .. '${ttls_key}'] = true,
+  [ttls_key] = true,
+  [long_locks_key] = true,
   [namespace .. '${evictions_key}'] = true,
   [namespace .. '${witness_key}'] = true,
   [KEYS[2]] = true,

@@ -1,7 +1,11 @@
 -- Scripts that must know the longest TTL of any lock on this node include this file (R9).
 --
--- The TTL record is a sorted set. Its members are TTLs in ms that may exceed the epoch's MaxTTL,
--- because MaxTTL was lowered. Each score is the time in ms until which a lock with that TTL may exist.
+-- The TTL record is a sorted set. Its members are TTLs in ms that may exceed the epoch's MaxTTL. Each
+-- score is the time in ms until which a lock with that TTL may exist. There are two kinds of members:
+--   "30000"     a TTL of locks that are not listed, because the MaxTTL was that high when they began.
+--               Every quarantine lasts that long
+--   "30000.0"   a note: a TTL of long locks, which are listed (R19). Only a node that cannot get a copy
+--               of those waits that long. Older clients copy nothing, and read both kinds as numbers
 
 local ttls_key = namespace .. '${ttls_key}'
 
@@ -10,17 +14,30 @@ local function read_clock_ms()
   return time[1] * 1000 + math.floor(time[2] / 1000)
 end
 
--- longest_ttl returns the longest TTL that a lock on this node may have.
-local function longest_ttl(max_ttl)
-  max_ttl = tonumber(max_ttl)
+local note_suffix = '.0'
+
+-- longest_ttls returns the longest TTL that an unlisted lock on this node may have, and the longest
+-- note or 0.
+local function longest_ttls(max_ttl)
+  local longest_unlisted = tonumber(max_ttl)
+  local longest_note = 0
   if redis.call('PTTL', ttls_key) == -2 then
-    -- Usually MaxTTL has not been lowered, and the record does not exist.
-    return max_ttl
+    -- Usually no lock is above the MaxTTL, and the record does not exist.
+    return longest_unlisted, longest_note
   end
   for _, ttl in ipairs(redis.call('ZRANGEBYSCORE', ttls_key, string.format('%.0f', read_clock_ms()), '+inf')) do
-    max_ttl = math.max(max_ttl, ttl + 0)
+    if string.find(ttl, note_suffix, 1, true) then
+      longest_note = math.max(longest_note, tonumber(ttl))
+    else
+      longest_unlisted = math.max(longest_unlisted, tonumber(ttl))
+    end
   end
-  return max_ttl
+  return longest_unlisted, longest_note
+end
+
+local function longest_unlisted_ttl(max_ttl)
+  local longest_unlisted = longest_ttls(max_ttl)
+  return longest_unlisted
 end
 
 -- set_ttls_expiry lets the TTL record expire with its last member. Older clients rely on that: they
@@ -45,7 +62,7 @@ local function set_ttls_expiry(eviction)
   end
 end
 
--- record_ttl_in_use records that a lock with this TTL may begin now.
+-- record_ttl_in_use records that a lock with this TTL may begin now. ttl is the text of the member.
 local function record_ttl_in_use(ttl, eviction)
   local now = read_clock_ms()
   for _, ended in ipairs(redis.call('ZRANGEBYSCORE', ttls_key, '-inf', string.format('%.0f', now - 1))) do

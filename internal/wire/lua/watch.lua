@@ -1,4 +1,5 @@
 -- This script checks that a node still has the data for which its epoch was written (R9).
+-- Clients run it once a second, so it also clears the list of long locks of those that have expired.
 --
 -- KEYS[1]     the epoch
 -- ARGV[1]     '1' if a missing epoch means that the node has lost its data
@@ -16,9 +17,13 @@ if epoch_identity == identity then
   elseif evicted_since_epoch(ARGV[2]) then
     return {'evicted'}
   end
-  return floor == '' and now >= admitted + quarantine and {'behind'} or {tonumber(max_ttl), floor == '' and 0 or 1, longest_ttl(max_ttl)}
+  if floor == '' and now >= admitted + quarantine then
+    return {'behind'}
+  end
+  purge_expired_entries(1000)
+  return {tonumber(max_ttl), floor == '' and 0 or 1, report_ttls(max_ttl)}
 end
 if epoch_identity or ARGV[1] == '1' then
   return {'new'}
 end
-return {0, 0, 0}
+return {0, 0, 0, 0}

@@ -22,8 +22,8 @@ const (
 	LockTimeout = 250 * time.Millisecond
 	// DiagnosticTimeout is the default node timeout for checks that should also reach a slow node.
 	DiagnosticTimeout = time.Second
-	// DefaultMaxTTL is the MaxTTL that new nodes get from a Locker with the library's default TTL. The MaxTTL
-	// is the longest TTL that the nodes grant, and a quarantine lasts at least that long.
+	// DefaultMaxTTL is the MaxTTL that new nodes get from a Locker with the library's default TTL. A quarantine
+	// lasts at least a MaxTTL.
 	DefaultMaxTTL = 10 * time.Second
 )
 
@@ -38,7 +38,7 @@ type Flags struct {
 // TTLFlags are the flags that set the lifetime of locks, for subcommands that take locks.
 type TTLFlags struct {
 	TTL    time.Duration `name:"ttl" default:"10s" help:"How long a lock lives on the nodes unless it is renewed, which is done every third of it (default: ${default})."`
-	MaxTTL time.Duration `name:"max-ttl" placeholder:"DUR" help:"The longest TTL to ask for (default: what the nodes allow). Nodes that are all new keep it, or else --ttl, as their MaxTTL."`
+	MaxTTL time.Duration `name:"max-ttl" placeholder:"DUR" help:"The longest TTL to ask for (default: no limit). Nodes that are all new keep it, or else --ttl, as their MaxTTL, but at least 10s. They grant no lock for that long, now and after each restart."`
 }
 
 // TTLOptions returns the library options that correspond to the flags.
@@ -60,6 +60,12 @@ func (f *Flags) Keys() keyspace.Space {
 		}
 	}
 	return keyspace.Space{Namespace: keyspace.Namespace(namespace), Prefix: f.Prefix}
+}
+
+// IsGuardOff reports whether the URLs have ?guard=off.
+func (f *Flags) IsGuardOff() bool {
+	addresses, _ := address.ParseList(f.Nodes) // Open reports the faults.
+	return address.IsGuardOff(addresses)
 }
 
 // Advise returns how to run another subcommand on the same fleet, such as "redlock init". It repeats --namespace,

@@ -31,12 +31,21 @@ const (
 // extraWaitAfterQuarantine is how long AwaitQuarantine keeps waiting after the quarantine should have ended.
 const extraWaitAfterQuarantine = 10 * time.Second
 
-// quarantineNotice explains the wait to the user. It does not advise running init now, because init
-// refuses nodes whose quarantine has begun.
-const quarantineNotice = `redlock: waiting about %v for nodes in quarantine. They are new, or have lost keys,
-so they may have forgotten locks that are still held. They vote by themselves afterwards.
-To skip this wait on another new fleet, run %s before anything else locks there.
-`
+// LongQuarantine is more than any quarantine lasts with the default settings, also on a cluster.
+const LongQuarantine = time.Minute
+
+// DescribeQuarantine explains to the user a wait of this length for nodes in quarantine, and how to end it.
+func (f *Flags) DescribeQuarantine(left time.Duration) string {
+	text := fmt.Sprintf("waiting about %v for nodes in quarantine. They are new, or have lost keys, "+
+		"so they may have forgotten locks that are still held. They vote by themselves afterwards. "+
+		"If none of them votes or has just failed over, and nobody holds a lock, %s --force ends the wait.",
+		max(time.Second, left.Round(time.Second)), f.Advise("init"))
+	if left > LongQuarantine {
+		text += fmt.Sprintf(" New nodes take the length of their quarantine from the TTL of their first client. "+
+			"Each restart takes as long, until that much time after %s --max-ttl %v.", f.Advise("init"), DefaultMaxTTL)
+	}
+	return text
+}
 
 // AwaitQuarantine waits while too few nodes of a group vote because some are in quarantine, the period in which a new or
 // restarted node grants no locks. It explains the wait on out. It tests the nodes by taking and releasing a
@@ -49,9 +58,7 @@ To skip this wait on another new fleet, run %s before anything else locks there.
 func (f *Flags) AwaitQuarantine(ctx context.Context, lockers *groups.Groups, namePrefix string, out io.Writer) error {
 	var once sync.Once
 	announce := func(left time.Duration) {
-		once.Do(func() {
-			fmt.Fprintf(out, quarantineNotice, max(time.Second, left.Round(time.Second)), f.Advise("init"))
-		})
+		once.Do(func() { fmt.Fprintln(out, "redlock: "+f.DescribeQuarantine(left)) })
 	}
 	// The groups are tested at the same time, because the quarantine of a new node begins only with its first lock.
 	fleets := f.Fleets()
@@ -88,7 +95,7 @@ func awaitQuarantineOfFleet(
 			_ = lock.Unlock(ctx)
 			return nil
 		}
-		left := quarantineLeft(err, fleetSize)
+		left := QuarantineLeft(err, fleetSize)
 		if left == 0 {
 			attemptsLeft--
 			continue
@@ -103,9 +110,9 @@ func awaitQuarantineOfFleet(
 	return nil
 }
 
-// quarantineLeft returns the longest remaining quarantine that the error of a failed lock reports.
+// QuarantineLeft returns the longest remaining quarantine that the error of a failed lock reports.
 // It returns 0 if so many nodes failed for other reasons that no majority could vote after the quarantine.
-func quarantineLeft(err error, fleetSize int) time.Duration {
+func QuarantineLeft(err error, fleetSize int) time.Duration {
 	var longest time.Duration
 	usable := fleetSize
 	for _, failure := range allNodeErrors(err) {

@@ -65,10 +65,10 @@ func TestQuarantineLeftCountsTheNodesThatAreDown(t *testing.T) {
 	down := &redlock.NodeError{Err: errors.New("refused")}
 	soon := &redlock.NodeError{Err: inQuarantineFor(time.Second)}
 	late := &redlock.NodeError{Err: inQuarantineFor(time.Minute)}
-	if left := quarantineLeft(errors.Join(soon, down, late, down), 5); left != time.Minute {
+	if left := QuarantineLeft(errors.Join(soon, down, late, down), 5); left != time.Minute {
 		t.Errorf("with two of five nodes down: %v, want a minute", left)
 	}
-	if left := quarantineLeft(errors.Join(soon, down, down, down), 5); left != 0 {
+	if left := QuarantineLeft(errors.Join(soon, down, down, down), 5); left != 0 {
 		t.Errorf("with three of five nodes down: %v, want 0", left)
 	}
 }

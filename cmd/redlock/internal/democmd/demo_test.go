@@ -92,7 +92,7 @@ func TestDemoWaitsOutTheQuarantine(t *testing.T) {
 // Ctrl-C ends the wait for a quarantine, and there is no verdict on a run that never began.
 func TestDemoIsInterruptedInTheQuarantine(t *testing.T) {
 	d := Command{Duration: time.Second, Nodes: userNodes, Workers: 2, TTL: 2 * time.Second}
-	clitest.WantAll(t, simulate(t, d, func(*redlocktest.Fleet) { time.Sleep(3 * time.Second) }), `locks there\.\nredlock: interrupted\nexit 3\z`)
+	clitest.WantAll(t, simulate(t, d, func(*redlocktest.Fleet) { time.Sleep(3 * time.Second) }), `ends the wait\.\nredlock: interrupted\nexit 3\z`)
 }
 
 // Each eviction restarts the quarantine, so waiting does not help.

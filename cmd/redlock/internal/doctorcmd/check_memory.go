@@ -44,6 +44,12 @@ func (r *fleetReport) checkMemory(n *nodeReport) {
 	case !n.mayEvict():
 		r.addFinding(warning, n, "would evict keys (maxmemory-policy %s) as soon as maxmemory is set: set noeviction",
 			n.EvictionPolicy)
+	case n.guardOff && n.evictionCount() > 0:
+		r.markUnusable(n, evicts+", and has done so, which ends its vote with ?guard=off: "+
+			"set noeviction when the locks that were held have ended", n.EvictionPolicy)
+		return
+	case n.guardOff:
+		r.addFinding(warning, n, evicts+", and then has no vote until you set noeviction: set it now", n.EvictionPolicy)
 	case !strings.HasPrefix(n.EvictionPolicy, "volatile-"):
 		r.markUnusable(n, evicts+", also those that the restart guard needs: CONFIG SET maxmemory-policy noeviction",
 			n.EvictionPolicy)

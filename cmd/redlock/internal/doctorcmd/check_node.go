@@ -30,6 +30,10 @@ func (r *fleetReport) checkNode(i int) {
 	r.checkPermissions(n)
 	r.checkWitness(n)
 	r.checkNetwork(n)
+	if n.guardOff {
+		r.checkUnguardedNode(n)
+		return
+	}
 	r.checkPersistence(n)
 	r.checkExpectedMaxTTL(n)
 	if n.isClusterMemberListedAlone() || n.Voter != nil && !r.checkVoter(n) {
@@ -173,7 +177,7 @@ func (r *fleetReport) checkPersistence(n *nodeReport) {
 	persistence := n.Persistence.summary()
 	switch {
 	case persistence == "none":
-		r.addFinding(note, n, "keeps nothing on disk: %s. That is enough", quarantine)
+		r.addFinding(note, n, "keeps nothing on disk: %s. That is enough for locks up to the MaxTTL", quarantine)
 	case persistence == "snapshots":
 		r.addFinding(note, n, "keeps snapshots (save %s): they are older than the last locks, "+
 			"and cost memory while they are written; %s", n.Persistence.Save, quarantine)
@@ -181,6 +185,20 @@ func (r *fleetReport) checkPersistence(n *nodeReport) {
 		r.addFinding(note, n, "keeps every write before it answers (appendfsync always): safe and slow; %s", quarantine)
 	case strings.HasPrefix(persistence, "aof"):
 		r.addFinding(note, n, "keeps a log (%s): a crash may lose the last locks; %s", persistence, quarantine)
+	}
+}
+
+// checkUnguardedNode sets the state of a node whose URL has ?guard=off, and warns if other clients rely on the guard.
+func (r *fleetReport) checkUnguardedNode(n *nodeReport) {
+	if n.Epoch != nil {
+		r.addFinding(warning, n, "other clients use it with the restart guard, which a client with ?guard=off voids: "+
+			"after a restart it can take a lock that they still hold. Leave out ?guard=off, or use another server")
+	}
+	if n.Voter != nil && !r.checkVoter(n) {
+		return
+	}
+	if n.State != stateUnusable {
+		n.State = stateVoting
 	}
 }
 
@@ -193,9 +211,6 @@ func (r *fleetReport) checkExpectedMaxTTL(n *nodeReport) {
 	if maxTTL != r.expectedMaxTTL {
 		r.addFinding(problem, n, "is used with a MaxTTL of %v, not of %v: to change it run %s --max-ttl %[2]v",
 			maxTTL, r.expectedMaxTTL, r.initCommand())
-	}
-	if maxTTL < r.expectedMaxTTL {
-		n.makesNewLockerFail = true
 	}
 }
 
@@ -211,7 +226,6 @@ func (r *fleetReport) checkEpoch(n *nodeReport) nodeState {
 		return stateNew
 	}
 	nextQuarantine := time.Duration(r.RestartQuarantine)
-	left := display.Duration(time.Duration(epoch.QuarantineLeft))
 	switch {
 	case epoch.layout != n.layout && (n.Voter != nil || n.layout.Groups > 1 || epoch.layout.Groups > 1):
 		n.makesNewLockerFail = true
@@ -234,6 +248,20 @@ func (r *fleetReport) checkEpoch(n *nodeReport) nodeState {
 		r.addFinding(warning, n, "has evicted keys, or got an eviction policy, since it was last used: "+
 			"its quarantine of %v begins with the next lock", nextQuarantine)
 		return stateRestarted
+	}
+	return r.checkQuarantine(n)
+}
+
+// checkQuarantine adds a finding if a node with a valid epoch does not vote yet, and returns the node's state.
+func (r *fleetReport) checkQuarantine(n *nodeReport) nodeState {
+	epoch := n.Epoch
+	left := display.Duration(time.Duration(epoch.QuarantineLeft))
+	switch {
+	case epoch.awaitsSilentNode:
+		r.addFinding(warning, n, "out of quarantine, but cannot get a copy of the long locks, because too few nodes vote and "+
+			"one does not answer. Bring that node back, even empty. Otherwise this one votes in %s, "+
+			"when those locks must have expired", left)
+		return stateQuarantined
 	case epoch.QuarantineLeft > 0 && epoch.quarantinedForEviction:
 		r.addFinding(warning, n, "in quarantine, and votes in %s unless it evicts again: "+
 			"it has evicted keys, or got an eviction policy, and may have forgotten locks", left)
@@ -246,6 +274,11 @@ func (r *fleetReport) checkEpoch(n *nodeReport) nodeState {
 		r.addFinding(warning, n, "in quarantine, and votes in %s: "+
 			"it is new, or restarted, or lost its data, and may have forgotten locks", left)
 		return stateQuarantined
+	case !epoch.CaughtUp && longLockTTLOf(r.fleets()[n.layout.Group]) > 0:
+		r.addFinding(warning, n, "out of quarantine, and not yet given the long locks of the others: "+
+			"do not restart another node before it is. A running client sees to that within seconds, "+
+			"if its user may read and write the keys of all locks; without one, take any lock as such a user")
+		return stateCatchingUp
 	case !epoch.CaughtUp:
 		r.addFinding(warning, n, "out of quarantine, and not yet above the tokens of the others: "+
 			"do not restart another node before it is. "+

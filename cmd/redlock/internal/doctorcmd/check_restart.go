@@ -17,11 +17,10 @@ const maxDelayToVoteAfterQuarantine = 2 * time.Second
 // (its quarantine). Like the library, it uses the values stored on the voting nodes, or on all nodes if none
 // votes.
 func (r *fleetReport) computeRestartQuarantine() {
-	isVoting := func(n *nodeReport) bool { return n.Epoch != nil && n.Epoch.Current && n.Epoch.CaughtUp }
-	anyVoting := slices.ContainsFunc(r.Nodes, isVoting)
+	anyVoting := slices.ContainsFunc(r.Nodes, (*nodeReport).hasCaughtUp)
 	failoverLag := r.longestClusterLag()
 	for _, n := range r.Nodes {
-		if n.Epoch == nil || anyVoting && !isVoting(n) {
+		if n.Epoch == nil || anyVoting && !n.hasCaughtUp() {
 			continue
 		}
 		r.MaxTTL = max(r.MaxTTL, n.Epoch.MaxTTL)
@@ -53,10 +52,11 @@ func (r *fleetReport) addNoteOnRestartQuarantine() {
 			"This ends when they must be over. If you are sure that there are none, %s",
 			maxTTL, quarantine, r.adviseDeletingTTLs())
 	case maxTTL > connect.DefaultMaxTTL:
-		r.addFleetFinding(note, length+". If that is too long, give all clients shorter TTLs and run, for instance, "+
-			"%s --max-ttl %v", maxTTL, quarantine, r.initCommand(), connect.DefaultMaxTTL)
+		r.addFleetFinding(note, length+". If that is too long, run, for instance, %s --max-ttl %v. "+
+			"Longer locks are still granted, but at risk if every node that has one loses it", maxTTL, quarantine, r.initCommand(), connect.DefaultMaxTTL)
 	case maxTTL < connect.DefaultMaxTTL:
-		r.addFleetFinding(note, length+". Clients with the default TTL are refused until you run %s --max-ttl %v",
+		r.addFleetFinding(note, length+". Locks with the default TTL count as long locks, which cost the nodes more: "+
+			"to change that, run %s --max-ttl %v",
 			maxTTL, quarantine, r.initCommand(), connect.DefaultMaxTTL)
 	default:
 		r.addFleetFinding(note, length, maxTTL, quarantine)
@@ -101,7 +101,7 @@ func (r *fleetReport) checkSafeToRestart() {
 				"lacks the locks from before MaxTTL was lowered, and does not get them back: let their holders end first")
 		}
 	}
-	r.SafeToRestart = safe && !r.hasFinding(problem) && !r.masterIsIndispensable
+	r.SafeToRestart = safe && !r.hasFinding(problem) && !r.masterIsIndispensable && !r.restartLosesLongLocks
 	switch {
 	case r.hasVoters():
 		r.addNoteOnNextMaster(restoreTime)

@@ -8,6 +8,9 @@ import (
 func (r *fleetReport) diagnose() {
 	r.Findings = []finding{} // An empty list must appear in JSON as [], not as null.
 	r.computeRestartQuarantine()
+	for _, fleet := range r.fleets() {
+		computeWaitsForSilentNodes(fleet)
+	}
 	for i := range r.Nodes {
 		r.checkNode(i)
 	}
@@ -16,9 +19,14 @@ func (r *fleetReport) diagnose() {
 	for _, fleet := range r.fleets() {
 		r.checkSharedHosts(fleet)
 		r.checkSharedMasters(fleet)
+		r.checkLongLocks(fleet)
 	}
 	r.checkOtherNamespaces()
-	if r.MaxTTL != 0 { // A fleet without a MaxTTL is new, and has no locks that a restart could endanger.
+	switch {
+	case r.Nodes[0].guardOff:
+		r.addFleetFinding(note, "with ?guard=off a node that restarts or is flushed votes at once, "+
+			"so that a lock can get two holders: that is for tests and development")
+	case r.MaxTTL != 0: // A fleet without a MaxTTL is new, and has no locks that a restart could endanger.
 		r.addNoteOnRestartQuarantine()
 		r.checkSafeToRestart()
 	}

@@ -81,6 +81,10 @@ type nodeReport struct {
 	restartDetectionErr error
 	// witnessAllowed is true if the node's URL asks for the witness guard.
 	witnessAllowed bool
+	// hasOtherKeys is true if the node has no epoch, but keys that may be locks. "redlock init" then needs --force.
+	hasOtherKeys bool
+	// guardOff is true if the node's URL has ?guard=off.
+	guardOff bool
 	// missingWitnessPermissions are the ACL rules that the user lacks for the witness guard.
 	missingWitnessPermissions []string
 	// clockMeasured is true if RTT, ClockOffset and ClockError are known.
@@ -152,6 +156,13 @@ type epochReport struct {
 	identity string
 	// longestTTLFromBeforeLowering is the longest TTL of any lock that may remain from before MaxTTL was lowered.
 	longestTTLFromBeforeLowering time.Duration
+	// longLockTTL is the longest TTL of a long lock (R19) that may exist, or 0. It outlasts the release of that lock.
+	longLockTTL time.Duration
+	// holdsLongLocks is true if the node lists a long lock that has neither been released nor expired.
+	holdsLongLocks bool
+	// awaitsSilentNode is true if the node's quarantine is over, but it cannot get a copy of the long locks because
+	// another node does not answer. QuarantineLeft is then the time until those must have expired.
+	awaitsSilentNode bool
 	// failoverLag is the time by which a quarantine is longer for a node behind Sentinel or a voter, according to
 	// the client that has connected last.
 	failoverLag time.Duration

@@ -73,8 +73,8 @@ func (n *nodeReport) probePermissions(ctx context.Context, client *redis.Client,
 	if len(required) > 0 || n.keyAccessDenied || n.Role != "master" || n.Voter != nil && n.Voter.fault != nil {
 		return // The reason why this node cannot grant locks is known, and further errors would only repeat it.
 	}
-	n.probeScripts(ctx, client, fleetKey)
-	if n.behindSentinel && n.restartDetectionErr == nil {
+	n.probeScripts(ctx, client, fleetKey, keys)
+	if n.behindSentinel && !n.guardOff && n.restartDetectionErr == nil {
 		n.restartDetectionErr = checkFailoverLag(ctx, client)
 	}
 }
@@ -95,23 +95,34 @@ func checkFailoverLag(ctx context.Context, client *redis.Client) error {
 }
 
 // probeScripts runs a read-only script of the library in the same way as a Locker does. It also checks that the
-// library would be able to detect a restart of the node.
-func (n *nodeReport) probeScripts(ctx context.Context, client *redis.Client, lockKey string) {
+// library would be able to detect a restart of the node, and whether a new node has other keys.
+func (n *nodeReport) probeScripts(ctx context.Context, client *redis.Client, lockKey string, keys keyspace.Space) {
 	options := node.Options{Timeout: client.Options().ReadTimeout}
+	options.Namespace = string(n.space.Namespace) // The node adds the hash tag of a voter.
 	var slot *driver.HashSlot
 	if n.Voter != nil {
 		slot = &n.Voter.listed
-		options.Namespace = string(n.space.Namespace) // The hash tag goes after it.
 	}
 	conn := node.NewClient(goredis.NewInSlot(client, slot, options.Timeout), options)
 	defer conn.Close()
-	replies := make(chan node.Reply, 1)
-	conn.Send(protocol.Inspect{Key: lockKey}.Request(), func(reply node.Reply) { replies <- reply })
-	if reply := <-replies; reply.Err != nil {
+	ask := func(req node.Request) node.Reply {
+		replies := make(chan node.Reply, 1)
+		conn.Send(req, func(reply node.Reply) { replies <- reply })
+		return <-replies
+	}
+	if reply := ask(protocol.Inspect{Key: lockKey}.Request()); reply.Err != nil {
 		n.commandErrs = append(n.commandErrs, reply.Err)
+	}
+	if n.guardOff {
+		return
 	}
 	if err := conn.CanGuard(ctx); errors.Is(err, node.ErrConfig) {
 		n.restartDetectionErr = err
+	}
+	if n.Epoch == nil {
+		// A database that is too large for one step of the survey counts as having such keys.
+		state := ask(protocol.Survey{Pattern: keys.Pattern("")}.Request()).State
+		n.hasOtherKeys = state == protocol.StateKeys || state == protocol.StateMore
 	}
 }
 

@@ -64,6 +64,7 @@ func newNodeReport(listed connect.Node) *nodeReport {
 		hasPassword:    listed.HasPassword(),
 		behindSentinel: listed.Topology == address.Sentinel,
 		witnessAllowed: listed.Guard == address.GuardWitness,
+		guardOff:       listed.Guard == address.GuardOff,
 	}
 	if listed.Layout.Groups > 1 {
 		n.Group = &listed.Layout.Group
@@ -118,6 +119,8 @@ type restartDetectionReplies struct {
 	identityKey  *redis.StringCmd
 	evictionsKey *redis.StringCmd
 	oldTTLsKey   *redis.ZSliceCmd
+	// lastLongLock is the entry of the key keyspace.LongLocks that expires last.
+	lastLongLock *redis.ZSliceCmd
 	// now is the time on the node's clock.
 	now *redis.TimeCmd
 }
@@ -132,6 +135,7 @@ func (n *nodeReport) readSettings(ctx context.Context, client *redis.Client) {
 		identityKey:  pipe.Get(ctx, n.space.Qualify(keyspace.Identity)),
 		evictionsKey: pipe.Get(ctx, n.space.Qualify(keyspace.Evictions)),
 		oldTTLsKey:   pipe.ZRevRangeWithScores(ctx, n.space.Qualify(keyspace.TTLs), 0, -1),
+		lastLongLock: pipe.ZRevRangeWithScores(ctx, n.space.Qualify(keyspace.LongLocks), 0, 0),
 	}
 	whoami := pipe.Do(ctx, "acl", "whoami")
 	fsync := pipe.ConfigGet(ctx, "appendfsync")
@@ -149,6 +153,8 @@ func (n *nodeReport) readSettings(ctx context.Context, client *redis.Client) {
 	switch {
 	case isEpoch:
 		n.Epoch = n.newEpochReport(epoch, guard, infoFields)
+	case n.guardOff:
+		// Clients without the guard never use the key.
 	case guard.epochKey.Err() == nil:
 		n.commandErrs = append(n.commandErrs,
 			fmt.Errorf("the key %s holds something that is no epoch of this library", n.space.Qualify(keyspace.Epoch)))
@@ -185,20 +191,36 @@ func (n *nodeReport) newEpochReport(
 	if !epoch.CaughtUp && guard.now.Err() == nil {
 		report.QuarantineLeft = display.Millis(epoch.Left(now))
 	}
-	// Each member of this sorted set is a TTL in milliseconds. Its score is the time at which the last lock with
-	// that TTL expires (see ttls.lua).
-	for _, entry := range guard.oldTTLsKey.Val() {
-		if int64(entry.Score) >= now.UnixMilli() {
-			ttl, _ := time.ParseDuration(fmt.Sprint(entry.Member, "ms"))
-			report.longestTTLFromBeforeLowering = max(report.longestTTLFromBeforeLowering, ttl)
-		}
-	}
+	report.applyTTLs(guard, now)
 	// For a node behind Sentinel and for a voter, the identity key has a third field (see identify.lua). It is the
 	// extra quarantine after a failover, in milliseconds.
 	if fields := strings.Split(guard.identityKey.Val(), "|"); len(fields) == 3 {
 		report.failoverLag, _ = time.ParseDuration(fields[2] + "ms")
 	}
 	return report
+}
+
+// applyTTLs records which locks above the MaxTTL may exist. now is the time on the node's clock.
+func (e *epochReport) applyTTLs(guard restartDetectionReplies, now time.Time) {
+	// Each member of this sorted set is a TTL in milliseconds, which ends in ".0" if it is that of long locks. Its
+	// score is the time at which the last lock with that TTL expires (see ttls.lua).
+	for _, entry := range guard.oldTTLsKey.Val() {
+		millis, isOfLongLocks := strings.CutSuffix(fmt.Sprint(entry.Member), ".0")
+		ttl, _ := time.ParseDuration(millis + "ms")
+		switch {
+		case int64(entry.Score) < now.UnixMilli():
+			// All locks with this TTL have expired.
+		case isOfLongLocks:
+			e.longLockTTL = max(e.longLockTTL, ttl)
+		default:
+			e.longestTTLFromBeforeLowering = max(e.longestTTLFromBeforeLowering, ttl)
+		}
+	}
+	for _, entry := range guard.lastLongLock.Val() {
+		left := time.UnixMilli(int64(entry.Score)).Sub(now)
+		e.holdsLongLocks = left > 0
+		e.longLockTTL = max(e.longLockTTL, left)
+	}
 }
 
 // applyInfo copies the relevant fields of an INFO reply into the report, and returns all fields of the reply.

@@ -17,7 +17,7 @@ type fleetReport struct {
 	outcome
 	// Groups has the outcome of each group. It is empty without ?groups=.
 	Groups []outcome `json:"groups,omitempty"`
-	// MaxTTL is the longest TTL that the nodes allow a lock to have, or 0 if the nodes are new.
+	// MaxTTL is the longest TTL that a restarted node waits out, or 0 if the nodes are new.
 	MaxTTL display.Millis `json:"max_ttl_ms"`
 	// RestartQuarantine is how long a node would be in quarantine if it restarted now.
 	RestartQuarantine display.Millis `json:"restart_ms"`
@@ -35,7 +35,9 @@ type fleetReport struct {
 	keyPrefix string
 	// masterIsIndispensable is true if some master of a cluster must not be restarted, although all voters may vote.
 	masterIsIndispensable bool
-	// longestTTL is the longest TTL that any existing lock may have. It exceeds MaxTTL for a while
+	// restartLosesLongLocks is true if some long lock is held only by a node that keeps nothing on disk.
+	restartLosesLongLocks bool
+	// longestTTL is the longest TTL that any existing lock may have, apart from long locks. It exceeds MaxTTL for a while
 	// after MaxTTL was lowered.
 	longestTTL time.Duration
 	// nodeTimeout is how long a node has to answer when locks are taken.

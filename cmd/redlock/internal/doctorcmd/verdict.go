@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
+	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -98,15 +99,29 @@ func (r *fleetReport) verdictOf(fleet []*nodeReport, counted outcome) (verdict, 
 		// The library cannot notice an unsafe ?cluster_node_timeout=, so it must not pass before the first lock either.
 		return verdictDegraded, fmt.Sprintf("all %d nodes are empty, and not all is well: see to that before the first lock", size)
 	case isNew:
-		return verdictNew, fmt.Sprintf("all %d nodes are empty: they are new, or lost their data. "+
+		return verdictNew, fmt.Sprintf("all %d nodes are new, or lost their data. "+
 			"The first lock waits for their quarantine, %v or more; %s spares it that, if nobody holds anything",
-			size, connect.DefaultMaxTTL+r.longestClusterLag(), r.initCommand())
+			size, connect.DefaultMaxTTL+r.longestClusterLag(), r.initCommandFor(fleet))
+	}
+	advice := ""
+	hasLongLock := slices.ContainsFunc(fleet, func(n *nodeReport) bool { return n.Epoch != nil && n.Epoch.holdsLongLocks })
+	if countNodes(fleet, stateQuarantined, stateNew, stateRestarted) == size && !hasLongLock {
+		advice = fmt.Sprintf("; %s --force ends the wait, if nobody holds a lock and no master has just failed over", r.initCommand())
 	}
 	if wait, known := timeUntilVotesReturn(fleet, counted.Majority-counted.Voting); known {
-		return verdictWaiting, fmt.Sprintf("no lock can be taken for another %s, until quarantines are over: %s",
-			display.Duration(wait), votes)
+		return verdictWaiting, fmt.Sprintf("no lock can be taken for another %s, until quarantines are over: %s%s",
+			display.Duration(wait), votes, advice)
 	}
-	return verdictWaiting, "no lock can be taken until a quarantine after the next attempt: " + votes
+	return verdictWaiting, "no lock can be taken until a quarantine after the next attempt: " + votes + advice
+}
+
+// initCommandFor returns the command that lets a fleet without epochs vote. Only --force serves nodes with other keys.
+func (r *fleetReport) initCommandFor(fleet []*nodeReport) string {
+	if slices.ContainsFunc(fleet, func(n *nodeReport) bool { return n.hasOtherKeys }) {
+		return r.initCommand() + " --force"
+	}
+	// Without the prefix, init would take all other keys for locks.
+	return r.initCommand() + keyspace.PrefixFlag(r.keyPrefix)
 }
 
 // timeUntilVotesReturn returns how long it takes until missingVotes nodes have left quarantine. It returns false if

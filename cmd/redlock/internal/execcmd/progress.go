@@ -44,6 +44,8 @@ type progressMonitor struct {
 	renewalErr error
 	// faultsByNode has an entry for each node: the reason why it is down, or nil.
 	faultsByNode map[string]error
+	// guardBypass describes a node on which this run bypasses the restart guard of other clients, or is empty.
+	guardBypass string
 }
 
 func newProgressMonitor(fleets []connect.Fleet) *progressMonitor {
@@ -68,6 +70,8 @@ func (m *progressMonitor) onEvent(_ context.Context, event redlock.Event) {
 	case redlock.NodeAdded, redlock.NodeUp, redlock.NodeQuarantined:
 		m.faultsByNode[event.Node] = nil
 		chans.TrySend(m.nodeChanged, struct{}{})
+	case redlock.NodeGuardBypassed:
+		m.guardBypass = fmt.Sprintf("node %s: %v", event.Node, event.Err)
 	case redlock.NodeDown:
 		m.faultsByNode[event.Node] = event.Err
 		chans.TrySend(m.nodeChanged, struct{}{})
@@ -80,6 +84,20 @@ func (m *progressMonitor) setWaitReason(err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.waitReason = err
+}
+
+// lastWaitReason returns why the wait for the locks has begun, or nil if it has not.
+func (m *progressMonitor) lastWaitReason() error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.waitReason
+}
+
+// guardBypassWarning returns the warning of the last NodeGuardBypassed event, or "" if there was none.
+func (m *progressMonitor) guardBypassWarning() string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.guardBypass
 }
 
 // lastRenewalError returns why the last renewal failed, or nil if it succeeded.

@@ -1,6 +1,7 @@
 // Package initcmd implements "redlock init", which has two uses. On new nodes it calls
 // Locker.Bootstrap, so that they vote without waiting for their quarantine. On nodes that are in use,
 // with --max-ttl, it calls Locker.SetMaxTTL. The user does not have to say which case applies.
+// With --force it calls Locker.ForceBootstrap, for nodes that cannot be seen to be new.
 package initcmd
 
 import (
@@ -23,7 +24,8 @@ import (
 // Command holds the flags of "redlock init".
 type Command struct {
 	connect.Flags
-	MaxTTL time.Duration `name:"max-ttl" placeholder:"DUR" help:"The longest TTL that the nodes grant (default: 10s on new nodes; those in use keep theirs)."`
+	MaxTTL time.Duration `name:"max-ttl" placeholder:"DUR" help:"How long a restarted node grants no locks, but at least 10s (default: 10s on new nodes; the others keep theirs)."`
+	Force  bool          `help:"Also serve nodes that have other data, or are in quarantine. You confirm that nobody holds a lock."`
 }
 
 // commandLineError wraps an error that was caused by the command line rather than by a node.
@@ -48,7 +50,12 @@ func (c *Command) Run(streams cli.Streams) int {
 // initialize changes the MaxTTL of nodes that are in use, if --max-ttl asks for another value. Otherwise it
 // bootstraps the nodes, so that new nodes vote at once. It reports success on out.
 func (c *Command) initialize(out io.Writer) error {
-	if c.MaxTTL == 0 {
+	switch {
+	case c.IsGuardOff():
+		return c.checkUnguardedNodes(out)
+	case c.Force:
+		return c.forceBootstrap(out)
+	case c.MaxTTL == 0:
 		return c.bootstrap(out)
 	}
 	changed, err := c.setMaxTTL()
@@ -111,12 +118,30 @@ func (c *Command) explainEmptyGroups(lockers *groups.Groups, err error) error {
 		"If nobody holds a lock, run %s, and then this command again", errSomeGroupsEmpty, emptyGroups[0], c.Advise("init"))
 }
 
+// open returns Lockers that give new nodes the MaxTTL of the flag, or else the default.
+func (c *Command) open() (*groups.Groups, error) {
+	maxTTL := cmp.Or(c.MaxTTL, connect.DefaultMaxTTL)
+	lockers, err := c.Open(redlock.WithTTL(maxTTL), redlock.WithMaxTTL(maxTTL))
+	if cli.IsCommandLineError(err) {
+		return nil, commandLineError{error: err}
+	}
+	return lockers, err
+}
+
+// checkUnguardedNodes only checks the list of nodes. It succeeds, so that one script can set up tests and production.
+func (c *Command) checkUnguardedNodes(out io.Writer) error {
+	lockers, err := c.open()
+	if err != nil {
+		return err
+	}
+	defer lockers.Close()
+	fmt.Fprintln(out, "with ?guard=off the nodes have no quarantine and no MaxTTL: nothing was changed")
+	return nil
+}
+
 // bootstrap lets new nodes vote at once, and reports success on out.
 func (c *Command) bootstrap(out io.Writer) error {
-	lockers, err := c.Open(redlock.WithTTL(cmp.Or(c.MaxTTL, connect.DefaultMaxTTL)))
-	if cli.IsCommandLineError(err) {
-		return commandLineError{error: err}
-	}
+	lockers, err := c.open()
 	if err != nil {
 		return err
 	}
@@ -124,17 +149,41 @@ func (c *Command) bootstrap(out io.Writer) error {
 	if err := lockers.Bootstrap(context.Background()); err != nil {
 		return err
 	}
-	fmt.Fprintln(out, describeVotingNodes(c.AllNodes(), lowestMaxTTL(lockers)))
+	fmt.Fprintln(out, describeVotingNodes(c.AllNodes(), slices.Min(maxTTLsOf(lockers))))
 	return nil
 }
 
-// lowestMaxTTL returns the longest TTL that all groups grant.
-func lowestMaxTTL(lockers *groups.Groups) time.Duration {
+// forceBootstrap lets nodes vote at once although they may not be new, and reports success on out. They keep their
+// longest MaxTTL. If --max-ttl asks for a longer one, that is then set as on nodes in use.
+func (c *Command) forceBootstrap(out io.Writer) error {
+	lockers, err := c.open()
+	if err != nil {
+		return err
+	}
+	defer lockers.Close()
+	if err := lockers.ForceBootstrap(context.Background()); err != nil {
+		return err
+	}
+	keptMaxTTL := slices.Max(maxTTLsOf(lockers))
+	if c.MaxTTL > keptMaxTTL {
+		if _, err := lockers.SetMaxTTL(context.Background(), c.MaxTTL); err != nil {
+			return fmt.Errorf("all nodes vote, but their MaxTTL is not %v yet: run this again without --force: %w", c.MaxTTL, err)
+		}
+	}
+	fmt.Fprintln(out, describeVotingNodes(c.AllNodes(), max(c.MaxTTL, keptMaxTTL)))
+	if c.MaxTTL != 0 && c.MaxTTL < keptMaxTTL {
+		fmt.Fprintf(out, "--force keeps the longest MaxTTL: to lower it, run %s --max-ttl %v\n", c.Advise("init"), c.MaxTTL)
+	}
+	return nil
+}
+
+// maxTTLsOf returns the MaxTTL of each group.
+func maxTTLsOf(lockers *groups.Groups) []time.Duration {
 	var maxTTLs []time.Duration
 	for _, locker := range lockers.Lockers() {
 		maxTTLs = append(maxTTLs, locker.MaxTTL())
 	}
-	return slices.Min(maxTTLs)
+	return maxTTLs
 }
 
 // describeVotingNodes says that all nodes vote, and on what their clients must agree from now on.

@@ -1,0 +1,33 @@
+package main
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+// On a server with other data, a first long Lease meets only the quarantine, and the advice of init ends that.
+func TestAdviceForAFirstLongLeaseLeadsSomewhere(t *testing.T) {
+	t.Parallel()
+	fleet := redlocktest.New(t, 1)
+	clitest.Must(t, fleet.Clients()[0].Set(t.Context(), "cache:1", "a", 0).Err())
+	tryLease := func() error {
+		l, err := redlock.Open(fleet.URLs(), redlock.WithNodeTimeout(3*time.Second))
+		clitest.Must(t, err)
+		defer l.Close()
+		_, err = l.TryLock(t.Context(), "job", redlock.Lease(30*time.Second))
+		return err
+	}
+	if err := tryLease(); !errors.Is(err, node.ErrQuarantine) || errors.Is(err, redlock.ErrConfig) {
+		t.Fatalf("the first Lease: %v", err)
+	}
+	if status, _, stderr := runInProcess("init", "--force", "--node-timeout", "3s", "--nodes", fleet.URLs()[0]); status != 0 {
+		t.Fatalf("init --force: %s", stderr)
+	}
+	clitest.Must(t, tryLease())
+}

@@ -1,0 +1,87 @@
+package doctorcmd
+
+import (
+	"slices"
+	"time"
+
+	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
+	"github.com/quorumlock/redlock/quorum"
+)
+
+// This file checks the long locks, whose TTL is above the MaxTTL (R19). No quarantine waits them out. A restarted
+// node gets a copy of them instead, so they are safe only while some node keeps them.
+
+// longLockTTLOf returns the longest TTL of a long lock that may exist in a fleet, or 0.
+func longLockTTLOf(fleet []*nodeReport) (longest time.Duration) {
+	for _, n := range fleet {
+		if n.Epoch != nil {
+			longest = max(longest, n.Epoch.longLockTTL)
+		}
+	}
+	return longest
+}
+
+// hasCaughtUp reports whether the node has a valid epoch and a token floor, so that others may rely on its data.
+func (n *nodeReport) hasCaughtUp() bool { return n.Epoch != nil && n.Epoch.Current && n.Epoch.CaughtUp }
+
+// computeWaitsForSilentNodes prolongs the quarantine of the nodes that cannot get a copy of the long locks. As in the
+// library, a copy needs so many voting nodes that every majority includes one, or else an answer from every node.
+func computeWaitsForSilentNodes(fleet []*nodeReport) {
+	voters := 0
+	for _, n := range fleet {
+		if n.hasCaughtUp() {
+			voters++
+		}
+	}
+	anySilent := slices.ContainsFunc(fleet, func(n *nodeReport) bool { return !n.Reachable })
+	if !anySilent || voters > len(fleet)-quorum.Majority(len(fleet)) {
+		return
+	}
+	for _, n := range fleet {
+		epoch := n.Epoch
+		if epoch == nil || !epoch.Current || epoch.CaughtUp || epoch.QuarantineLeft > 0 {
+			continue
+		}
+		sinceStart := epoch.quarantineLength + epoch.timeSinceQuarantineEnded
+		left := display.Millis(longLockTTLOf(fleet) + epoch.failoverLag - sinceStart)
+		if longLockTTLOf(fleet) > 0 && left > 0 {
+			epoch.awaitsSilentNode = true
+			epoch.QuarantineLeft = left
+		}
+	}
+}
+
+// checkLongLocks reports whether one event could make all nodes of a fleet lose a long lock.
+func (r *fleetReport) checkLongLocks(fleet []*nodeReport) {
+	ttl := longLockTTLOf(fleet)
+	first := fleet[0]
+	if ttl == 0 || first.guardOff {
+		return
+	}
+	level := warning
+	var risk string
+	switch {
+	case !slices.ContainsFunc(fleet, func(n *nodeReport) bool { return !n.mayEvict() }):
+		risk = "if every node that has one evicts it: set noeviction"
+	case len(fleet) > 1:
+		level = note
+		risk = "only if every node that has one loses it: restart the nodes one at a time"
+	case first.Replicas > 0 || first.behindSentinel:
+		risk = "if the only node fails over before its replica has the lock: use three nodes"
+	case first.Persistence.summary() == "aof always":
+		level = note
+		risk = "only if the only node loses its disk, or is flushed"
+	case first.Persistence.summary() == "none":
+		risk = "if the only node restarts, since it keeps nothing on disk: " + persistenceAdvice
+		r.restartLosesLongLocks = r.restartLosesLongLocks || first.Epoch.holdsLongLocks
+	default:
+		risk = "if the only node crashes before the lock is on its disk: " + persistenceAdvice
+	}
+	for _, n := range fleet {
+		r.addFinding(level, n, "locks above the MaxTTL are in use, of up to %s. One can get a second holder %s",
+			display.Duration(ttl), risk)
+	}
+}
+
+// persistenceAdvice says how a single node keeps its long locks.
+const persistenceAdvice = "use three nodes, or set appendonly yes and appendfsync always"

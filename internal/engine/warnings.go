@@ -1,0 +1,84 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/event"
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/node"
+)
+
+// warningState keeps the warnings about the restart guard from being repeated.
+type warningState struct {
+	// bypassedNodes is the set of the indexes of nodes for which NodeGuardBypassed was emitted.
+	bypassedNodes sync.Map
+
+	// mu guards the fields below.
+	mu sync.Mutex
+	// newNodes is the set of the indexes of nodes whose last reported state is that they have no valid epoch.
+	newNodes map[int]bool
+	// waitExplained is set when newNodes first has all nodes.
+	waitExplained bool
+}
+
+var errGuardBypassed = errors.New("other clients use this node with the restart guard, and this one has it off: " +
+	"after a restart of the node it can take a lock that they still hold. " +
+	"Leave out ?guard=off and WithoutRestartGuard, or use another server")
+
+// warnIfGuardIsBypassed emits NodeGuardBypassed in the background, if this Locker has no restart guard and node i has
+// an epoch. A failure to read the epoch is ignored, because such a Locker needs no right to that key.
+func (e *Engine) warnIfGuardIsBypassed(i int) {
+	events := &e.settings.Events
+	hasAudience := events.Observer != nil || events.Logger.Enabled(context.Background(), slog.LevelWarn)
+	if e.settings.RestartGuard || !hasAudience {
+		return
+	}
+	n := e.group.OwnedNodes[i]
+	readEpoch := protocol.Inspect{Key: e.settings.Keys.Namespace.Qualify(keyspace.Epoch)}.Request()
+	n.Send(readEpoch, func(reply node.Reply) {
+		if _, hasEpoch := protocol.ParseEpoch(reply.Holder); !hasEpoch {
+			return
+		}
+		if _, warned := e.warnings.bypassedNodes.LoadOrStore(i, true); !warned {
+			e.emitNodeEvent(event.NodeGuardBypassed, n.Addr(), errGuardBypassed)
+		}
+	})
+}
+
+// firstWaitMessage explains the quarantine to somebody who has never heard of it.
+const firstWaitMessage = "redlock: no lock is granted for about %v: " +
+	"a new Redis cannot be told from one that has restarted and lost its locks, so it waits until those would have expired. " +
+	"To skip the wait, run `redlock init%s --force` if nobody holds a lock and no master has just failed over, " +
+	"or add ?guard=off to the URLs in tests and development"
+
+// explainWaitIfAllNodesAreNew takes each change of the state of node i, which is the reason why it does not vote, or
+// nil. When all nodes have begun a quarantine, it logs why no lock is granted and what the user can do.
+func (e *Engine) explainWaitIfAllNodesAreNew(i int, state error) {
+	if e.warnings.recordNodeState(i, state, e.group.Size()) {
+		wait := e.parts.Fleet.QuarantineDuration().Round(100 * time.Millisecond)
+		e.settings.Events.Logger.Warn(fmt.Sprintf(firstWaitMessage, wait, e.settings.Keys.Namespace.Flag()))
+	}
+}
+
+// recordNodeState records the state of node i, and reports whether all nodes are new for the first time.
+func (w *warningState) recordNodeState(i int, state error, nodeCount int) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if state == nodeerror.ErrDataLost {
+		w.newNodes[i] = true
+	} else {
+		delete(w.newNodes, i)
+	}
+	if w.waitExplained || len(w.newNodes) < nodeCount {
+		return false
+	}
+	w.waitExplained = true
+	return true
+}

@@ -1,0 +1,179 @@
+package fleet
+
+import (
+	"cmp"
+	"crypto/rand"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/quorum"
+)
+
+var errCopyRefused = errors.New("another client is copying, or the node has changed")
+
+// copyJob copies the long locks of the sources to one node, the target, whose quarantine is over (R19).
+//
+// A lock that the target has forgotten is on a source all the time, so it is in every reading of their lists. The job
+// reads them twice. It copies the first reading. A release may have reached the target before that copy, and would
+// leave a lock there that nobody holds. So the job then prunes what the second reading lacks. That also removes
+// the released locks of an old snapshot.
+type copyJob struct {
+	admin   *Admin
+	target  int
+	sources []int
+
+	// sourcesMustVote is false if all nodes are sources.
+	sourcesMustVote bool
+
+	// request has the fields that all requests to the target share.
+	request protocol.CopyLongLocks
+
+	// turnRenewedAt is when the job last asked the target for its turn.
+	turnRenewedAt time.Time
+}
+
+func (a *Admin) newCopyJob(target int, plan catchUpPlan) *copyJob {
+	return &copyJob{
+		admin:           a,
+		target:          target,
+		sources:         plan.sources,
+		sourcesMustVote: !slices.Contains(plan.sources, target),
+		request: protocol.CopyLongLocks{
+			Copier: rand.Text(),
+			// A client that dies in its turn delays the others by this long.
+			Turn:       8 * a.group.Settings.NodeTimeout,
+			SurveyedAt: plan.request.SurveyedAt,
+		},
+	}
+}
+
+// reading maps each long lock that the sources have to the longest time that it has left on any of them.
+type reading map[protocol.Entry]time.Duration
+
+// run returns nil when the target has all long locks that it needs to vote.
+func (j *copyJob) run() error {
+	first, err := j.readSources()
+	if err != nil {
+		return err
+	}
+	if err := j.write(first.locks()); err != nil {
+		return err
+	}
+	second, err := j.readSources()
+	if err != nil {
+		return err
+	}
+	onTarget, err := j.readList(j.target, false)
+	if err != nil {
+		return err
+	}
+	var released []protocol.LongLock
+	for _, lock := range onTarget {
+		if first[lock.Entry] == 0 || second[lock.Entry] == 0 {
+			released = append(released, protocol.LongLock{Entry: lock.Entry})
+		}
+	}
+	return j.write(released)
+}
+
+func (j *copyJob) readSources() (reading, error) {
+	found := make(reading)
+	for _, source := range j.sources {
+		locks, err := j.readList(source, j.sourcesMustVote)
+		if err != nil {
+			return nil, err
+		}
+		for _, lock := range locks {
+			if lock.Left > found[lock.Entry] {
+				found[lock.Entry] = lock.Left
+			}
+		}
+	}
+	return found, nil
+}
+
+// locks returns the locks of a reading. They are sorted, so that a simulation can be replayed.
+func (r reading) locks() []protocol.LongLock {
+	locks := make([]protocol.LongLock, 0, len(r))
+	for entry, left := range r {
+		locks = append(locks, protocol.LongLock{Entry: entry, Left: left})
+	}
+	slices.SortFunc(locks, func(a, b protocol.LongLock) int {
+		return cmp.Or(cmp.Compare(a.Key, b.Key), cmp.Compare(a.Left, b.Left))
+	})
+	return locks
+}
+
+// readList returns all entries in the list of node i.
+func (j *copyJob) readList(i int, mustVote bool) ([]protocol.LongLock, error) {
+	var locks []protocol.LongLock
+	if err := j.keepTurn(); err != nil {
+		return nil, err
+	}
+	for page, err := range j.admin.longLockPages(i) {
+		if err != nil {
+			return nil, err
+		}
+		if mustVote && !page.Votes {
+			return nil, j.admin.group.NodeError(i, errSourceChanged)
+		}
+		locks = append(locks, page.Locks...)
+		if err := j.keepTurn(); err != nil {
+			return nil, err
+		}
+	}
+	return locks, nil
+}
+
+// write sends locks to the target, which sets them or prunes them.
+func (j *copyJob) write(locks []protocol.LongLock) error {
+	for len(locks) > 0 {
+		count := countForPage(locks)
+		if err := j.writePage(locks[:count]); err != nil {
+			return err
+		}
+		locks = locks[count:]
+	}
+	return nil
+}
+
+// countForPage returns how many of the first locks make one page.
+func countForPage(locks []protocol.LongLock) int {
+	bytes := 0
+	for count, lock := range locks {
+		if count == protocol.LongLocksPerPage || bytes >= protocol.LongLockPageBytes {
+			return count
+		}
+		bytes += len(lock.Key) + len(lock.Value)
+	}
+	return len(locks)
+}
+
+// writePage sends one request to the target, which also takes or renews the job's turn.
+func (j *copyJob) writePage(locks []protocol.LongLock) error {
+	req := j.request
+	req.Locks = locks
+	j.turnRenewedAt = time.Now()
+	reply, err := j.admin.askAboutLongLocks(j.target, req.Request())
+	if err == nil && reply.Vote != quorum.Granted {
+		return errCopyRefused
+	}
+	return err
+}
+
+// keepTurn takes the turn at the target, or renews it in time.
+func (j *copyJob) keepTurn() error {
+	if time.Since(j.turnRenewedAt) < j.request.Turn/4 {
+		return nil
+	}
+	return j.writePage(nil)
+}
+
+// endTurn lets another client try at once, which may have rights that this one lacks.
+func (j *copyJob) endTurn() {
+	req := j.request
+	req.Turn = 0
+	j.admin.askNode(j.target, req.Request())
+}

@@ -1,0 +1,144 @@
+package fleet
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/broadcast"
+	"github.com/quorumlock/redlock/internal/errs"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/quorum"
+)
+
+var errAllVote = errors.New("all nodes vote already, so there is no quarantine to end: " +
+	"to change their MaxTTL, leave out --force (in Go: call SetMaxTTL)")
+
+// ForceBootstrap implements redlock.Locker.ForceBootstrap for one Admin, and groups.Groups.ForceBootstrap for
+// those of all groups. It reads all fleets before it changes any, so that a refusal changes nothing.
+//
+// A fleet whose nodes all vote is skipped if another needs the call. Otherwise nothing would help the other groups
+// after a Bootstrap that has served only some.
+func ForceBootstrap(ctx context.Context, admins ...*Admin) error {
+	first := admins[0]
+	if !first.group.Settings.RestartGuard {
+		// Without the restart guard there is no quarantine to end.
+		return first.group.CheckOpen(context.Background())
+	}
+	if err := first.ConfirmGroupCount(ctx); err != nil {
+		return errs.OrGaveUp(ctx, err, nil)
+	}
+	began := time.Now()
+	var waiting []fleetReading
+	var longestMaxTTL time.Duration
+	for _, a := range admins {
+		reading, err := a.readFleet(ctx)
+		if err != nil {
+			return err
+		}
+		longestMaxTTL = max(longestMaxTTL, reading.longestMaxTTL)
+		if reading.voting == a.group.Size() {
+			continue
+		}
+		if err := reading.checkNoNodeVotes(); err != nil {
+			return err
+		}
+		if err := reading.checkNoLongLock(); err != nil {
+			return err
+		}
+		waiting = append(waiting, reading)
+	}
+	if len(waiting) == 0 {
+		return errs.Config([]error{errAllVote})
+	}
+	maxTTL := cmp.Or(longestMaxTTL, first.group.Settings.MaxTTLForBootstrap())
+	for _, reading := range waiting {
+		vouch := protocol.Vouch{Floor: floorAbove(reading.survey, reading.highestCounter), MaxTTL: maxTTL, Force: true}
+		if err := reading.admin.letAllVoteWithoutQuarantine(ctx, vouch, reading.survey, began); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// fleetReading is what ForceBootstrap has found on the nodes of one fleet.
+type fleetReading struct {
+	admin *Admin
+	// survey has the identity and the clock of each node.
+	survey broadcast.Tally
+	// voting is the number of nodes that vote.
+	voting         int
+	highestCounter uint64
+	longestMaxTTL  time.Duration
+	// mayHaveLongLocks lists the nodes that have an entry or a note of a long lock.
+	mayHaveLongLocks []int
+}
+
+// readFleet reads all nodes. It reads the identities first: a node that restarts afterwards refuses its Vouch, so
+// the counters belong to the data that is vouched for.
+func (a *Admin) readFleet(ctx context.Context) (fleetReading, error) {
+	// Keys do not matter here, and with this pattern the survey ends at the first one.
+	survey, err := a.askAll(ctx, protocol.Survey{Pattern: "*"}.Request())
+	if err != nil {
+		return fleetReading{}, err
+	}
+	marks, err := a.askAll(ctx, protocol.Mark{}.Request())
+	if err != nil {
+		return fleetReading{}, err
+	}
+	reading := fleetReading{admin: a, survey: survey, voting: marks.Count(quorum.Granted)}
+	for i, reply := range marks.Replies {
+		mark := protocol.MarkReplyOf(&reply)
+		reading.highestCounter = max(reading.highestCounter, mark.HighestCounter)
+		reading.longestMaxTTL = max(reading.longestMaxTTL, mark.MaxTTL)
+		if mark.LongLockTTL > 0 {
+			reading.mayHaveLongLocks = append(reading.mayHaveLongLocks, i)
+		}
+	}
+	return reading, nil
+}
+
+// checkNoNodeVotes returns ErrConfig if a node votes, or never can. A node that votes shows that the fleet is in
+// use, so the others may have forgotten locks that are held.
+func (r fleetReading) checkNoNodeVotes() error {
+	group := r.admin.group
+	if i := slices.IndexFunc(r.survey.Replies, isReplica); i >= 0 {
+		return errs.Config([]error{group.NodeError(i, node.ErrReplica)})
+	}
+	if r.voting == 0 {
+		return nil
+	}
+	return errs.Config([]error{fmt.Errorf("%d of %d nodes vote already, so locks may be held: "+
+		"the others vote by themselves after a quarantine of %v, which begins with an attempt to lock",
+		r.voting, group.Size(), r.admin.QuarantineDuration())})
+}
+
+// checkNoLongLock returns ErrConfig if a node has a long lock. The operator may have stopped all programs, but a
+// detached lease outlives them, and only a catch-up would copy it to the other nodes (R19).
+func (r fleetReading) checkNoLongLock() error {
+	a := r.admin
+	for _, i := range r.mayHaveLongLocks {
+		for page, err := range a.longLockPages(i) {
+			if errors.Is(err, errKeysForbidden) {
+				return errs.Config([]error{err})
+			}
+			if err != nil {
+				return errs.Detail(errs.ErrNoQuorum, err)
+			}
+			index := slices.IndexFunc(page.Locks, func(lock protocol.LongLock) bool { return lock.Left > 0 })
+			if index < 0 {
+				continue
+			}
+			lock := page.Locks[index]
+			fault := fmt.Errorf("has the lock %q for another %v: the nodes vote by themselves after a quarantine of %v, and keep it; "+
+				"if nobody holds it, redlock unlock frees it",
+				lock.Key, lock.Left.Round(time.Second), a.QuarantineDuration())
+			return errs.Config([]error{a.group.NodeError(i, fault)})
+		}
+	}
+	return nil
+}

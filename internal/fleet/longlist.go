@@ -1,0 +1,48 @@
+package fleet
+
+import (
+	"errors"
+	"fmt"
+	"iter"
+
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/quorum"
+)
+
+var (
+	errSourceChanged = errors.New("the node has lost data while its list was read")
+	errKeysForbidden = errors.New("run a client that may read and write the keys of all locks")
+)
+
+// longLockPages reads the list of long locks of node i, page by page. An error ends the sequence.
+func (a *Admin) longLockPages(i int) iter.Seq2[protocol.LongLockPage, error] {
+	return func(yield func(protocol.LongLockPage, error) bool) {
+		var previous protocol.LongLockPage
+		for {
+			reply, err := a.askAboutLongLocks(i, protocol.ReadLongLocks{Cursor: previous.Cursor}.Request())
+			page := protocol.LongLockPageOf(&reply)
+			if err == nil && previous.Cursor != "" && page.Data != previous.Data {
+				err = a.group.NodeError(i, errSourceChanged)
+			}
+			wantsMore := yield(page, err)
+			if !wantsMore || err != nil || page.Cursor == "" {
+				return
+			}
+			previous = page
+		}
+	}
+}
+
+// askAboutLongLocks sends a request to node i, and returns an error unless the node answers.
+func (a *Admin) askAboutLongLocks(i int, req node.Request) (node.Reply, error) {
+	reply := a.askNode(i, req)
+	if reply.Vote != quorum.Unknown {
+		return reply, nil
+	}
+	err := a.group.NodeError(i, reply.Err)
+	if reply.Permanent && reply.Sent {
+		return reply, fmt.Errorf("%w: %w", err, errKeysForbidden)
+	}
+	return reply, err
+}

@@ -1,0 +1,84 @@
+package fleet
+
+import (
+	"cmp"
+	"errors"
+
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/quorum"
+)
+
+// errTooFewSources is why long locks cannot be copied while a node is silent.
+var errTooFewSources = errors.New("too few of the other nodes vote, and one does not answer: bring it back, even empty")
+
+// chooseSources returns the nodes whose lists together have every long lock that the node which is catching up may have
+// forgotten (R19). Those are enough voters that every majority includes one. If too few vote, they are all nodes, also
+// the one that is catching up. The result is nil if one of those is silent.
+func (a *Admin) chooseSources(others otherNodesSummary) []int {
+	var voters, all []int
+	for i, mark := range others.markReplies {
+		all = append(all, i)
+		if mark.CaughtUp {
+			voters = append(voters, i)
+		}
+	}
+	switch {
+	case len(voters) >= a.requiredVoters():
+		return voters[:a.requiredVoters()]
+	case others.answered == a.group.Size()-1:
+		return all
+	}
+	return nil
+}
+
+// settle asks node i to vote again, and returns its answer. If there are long locks, it copies them first. Where that
+// fails, the node agrees only when those that it may have forgotten have expired. retry then says whether another
+// try may succeed soon.
+func (a *Admin) settle(i int, plan catchUpPlan) (vote quorum.Vote, retry bool) {
+	req := plan.request
+	if req.LongLockTTL == 0 {
+		return a.askNode(i, req.Request()).Vote, false
+	}
+	if plan.sources == nil {
+		return a.settleWithoutCopy(i, plan, errTooFewSources), false
+	}
+
+	// A copy that begins during the quarantine could miss a lock whose round is still under way.
+	req.LongLockStep = protocol.ProbeBeforeCopy
+	if vote := a.askNode(i, req.Request()).Vote; vote != quorum.Granted {
+		return vote, false
+	}
+	// The probe has given the node its new MaxTTL.
+	plan.request.SurveyedMaxTTL = cmp.Or(req.MaxTTL, req.SurveyedMaxTTL)
+
+	job := a.newCopyJob(i, plan)
+	defer job.endTurn()
+	if err := job.run(); err != nil {
+		return a.settleWithoutCopy(i, plan, err), true
+	}
+	return a.askNode(i, plan.request.Request()).Vote, false
+}
+
+// settleWithoutCopy asks node i to vote again if it has waited out all long locks, and returns its answer. obstacle is
+// why they were not copied.
+func (a *Admin) settleWithoutCopy(i int, plan catchUpPlan, obstacle error) quorum.Vote {
+	req := plan.request
+	req.LongLockStep = protocol.WaitOutLongLocks
+	vote := a.askNode(i, req.Request()).Vote
+	quarantineIsOver := plan.survey.State == protocol.StateValid
+	obstacleLasts := obstacle == errTooFewSources || errors.Is(obstacle, errKeysForbidden)
+	if vote == quorum.Refused && quarantineIsOver && obstacleLasts {
+		a.logWaitOnce(i, plan, obstacle)
+	}
+	return vote
+}
+
+// logWaitOnce tells the operator why node i does not vote although its quarantine is over.
+func (a *Admin) logWaitOnce(i int, plan catchUpPlan, obstacle error) {
+	loggedIdentity, _ := a.waitLoggedByNode.Swap(i, plan.survey.Identity)
+	if loggedIdentity == plan.survey.Identity {
+		return
+	}
+	a.group.Settings.Events.Logger.Warn("redlock: a node cannot get a copy of the long locks, and waits until they have expired",
+		"node", a.group.Nodes[i].Addr(), "ttl", plan.request.LongLockTTL, "error", obstacle)
+}

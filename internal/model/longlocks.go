@@ -1,0 +1,208 @@
+package model
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/node"
+)
+
+// holdsSet reports whether the content of a key stands for the values in its set of readers.
+func holdsSet(holder string) bool {
+	return holder == protocol.ReadersMarker || holder == protocol.BarrierMarker
+}
+
+// isLong reports whether a TTL is above the MaxTTL of a server that votes.
+func (s *Server) isLong(rules *node.Rules, ttl time.Duration) bool {
+	return rules.Guard && toMillis(ttl) > s.Data.epoch.maxTTL
+}
+
+func (s *Server) listIfLong(rules *node.Rules, key, value string, ttl time.Duration) {
+	if s.isLong(rules, ttl) {
+		s.listLongLock(key, value, toMillis(ttl))
+	}
+}
+
+// grantIfLong mirrors grant_long_lock in longlocks.lua, for a writer.
+func (s *Server) grantIfLong(rules *node.Rules, key, value string, ttl time.Duration) {
+	if s.isLong(rules, ttl) && s.pttl(key) < toMillis(ttl) {
+		s.set(key, value, ttl)
+	}
+	s.listIfLong(rules, key, value, ttl)
+}
+
+// listLongLock lists and notes a value that a key holds for ttl ms from now on, as longlocks.lua does.
+func (s *Server) listLongLock(key, value string, ttl int64) {
+	unit := int64(1)
+	for ttl > 100*unit {
+		unit *= 10
+	}
+	note := (ttl + unit - 1) / unit * unit
+	s.Data.notes[note] = max(s.Data.notes[note], s.nowMillis()+note)
+	entry := protocol.Entry{Key: key, Value: value}
+	s.Data.longLocks[entry] = max(s.Data.longLocks[entry], s.nowMillis()+ttl)
+}
+
+// unlistLongLock removes a value from the list and from the key's barrier, as unlist.lua does.
+func (s *Server) unlistLongLock(key, value string) {
+	entry := protocol.Entry{Key: key, Value: value}
+	_, wasListed := s.Data.longLocks[entry]
+	delete(s.Data.longLocks, entry)
+	if e, _ := s.lookup(key); wasListed && e.value == protocol.BarrierMarker {
+		s.releaseReader(key, value, "", 0)
+	}
+}
+
+func (s *Server) isCoveredByQuarantine(key, value string, ttl time.Duration, maxTTL int64) bool {
+	isListed := s.Data.longLocks[protocol.Entry{Key: key, Value: value}] >= s.nowMillis()
+	return toMillis(ttl) <= s.longestTTL(maxTTL) && !isListed
+}
+
+// longLockTTL returns the longest TTL in ms that a long lock here may have, or 0.
+func (s *Server) longLockTTL() int64 {
+	longest := s.longestInUse(s.Data.notes, 0)
+	for _, expires := range s.Data.longLocks {
+		longest = max(longest, expires-s.nowMillis())
+	}
+	return longest
+}
+
+// readLongLocks returns a page of the list, as readlong.lua does. Its pages may end elsewhere.
+func (s *Server) readLongLocks(req protocol.ReadLongLocks) any {
+	after, _ := strconv.ParseInt(req.Cursor, 10, 64)
+	entries := s.entriesExpiringAfter(max(after, s.nowMillis()))
+	cursor := ""
+	if len(entries) >= protocol.LongLocksPerPage {
+		last := s.Data.longLocks[entries[protocol.LongLocksPerPage-1]]
+		entries = slices.DeleteFunc(entries, func(e protocol.Entry) bool { return s.Data.longLocks[e] > last })
+		cursor = decimal(last)
+	}
+	locks := []any{}
+	for _, entry := range entries {
+		left := int64(0)
+		if s.isInUse(entry) {
+			left = s.Data.longLocks[entry] - s.nowMillis()
+		}
+		locks = append(locks, entry.Key, entry.Value, left)
+	}
+	data := s.Identity + "|"
+	if s.Data.epoch.identity != "" {
+		data += decimal(s.Data.epoch.admitted)
+	}
+	return []any{boolResult(s.hasValidEpoch() && s.Data.epoch.caughtUp), data, cursor, locks}
+}
+
+// entriesExpiringAfter returns a part of the list, in the order of the sorted set.
+func (s *Server) entriesExpiringAfter(millis int64) []protocol.Entry {
+	var entries []protocol.Entry
+	for entry, expires := range s.Data.longLocks {
+		if expires > millis {
+			entries = append(entries, entry)
+		}
+	}
+	member := func(e protocol.Entry) string { return strconv.Itoa(len(e.Key)) + ":" + e.Key + e.Value }
+	slices.SortFunc(entries, func(a, b protocol.Entry) int {
+		return cmp.Or(cmp.Compare(s.Data.longLocks[a], s.Data.longLocks[b]), cmp.Compare(member(a), member(b)))
+	})
+	return entries
+}
+
+func (s *Server) isInUse(entry protocol.Entry) bool {
+	holder, found := s.lookup(entry.Key)
+	if !found {
+		return false
+	}
+	value := entry.Value
+	for range 8 {
+		if holder.value == value || s.timeLeftInSet(entry.Key, value) > 0 {
+			return true
+		}
+		replacement, wasReplaced := s.lookup(replacementKey(entry.Key, value))
+		if !wasReplaced {
+			return false
+		}
+		value = replacement.value
+	}
+	return true
+}
+
+// liftBarrier mirrors lift_barrier in barrier.lua.
+func (s *Server) liftBarrier(key string) {
+	holder, _ := s.lookup(key)
+	if holder.value != protocol.BarrierMarker {
+		return
+	}
+	values := s.readersOf(key)
+	onlyReaders := !slices.ContainsFunc(values, func(value any) bool { return !protocol.IsReader(value.(string)) })
+	switch {
+	case len(values) > 0 && onlyReaders:
+		holder.value = protocol.ReadersMarker
+	case len(values) == 1:
+		holder.value = values[0].(string)
+		delete(s.Data.readers, key)
+	}
+	s.Data.keys[key] = holder
+}
+
+// copyLongLocks sets long locks and prunes others, as copylong.lua does.
+func (s *Server) copyLongLocks(req protocol.CopyLongLocks) any {
+	switch {
+	case s.nowMillis() <= s.Data.copier.expires && s.Data.copier.value != req.Copier:
+		return resultNo
+	case req.Turn == 0:
+		s.Data.copier = storedKey{}
+		return resultYes
+	case !s.hasValidEpoch() || s.Data.epoch.caughtUp || int64(req.SurveyedAt) < s.microsAfterAdmission(0):
+		return resultNo
+	}
+	s.Data.copier = storedKey{value: req.Copier, expires: s.nowMillis() + toMillis(req.Turn)}
+	for _, lock := range req.Locks {
+		if lock.Left == 0 {
+			s.prune(lock.Entry)
+		} else {
+			s.copyLongLock(lock)
+		}
+	}
+	return resultYes
+}
+
+func (s *Server) copyLongLock(lock protocol.LongLock) {
+	holder, found := s.lookup(lock.Key)
+	ttl := toMillis(lock.Left)
+	switch {
+	case s.pttl(lock.Key) == pttlNoExpiry:
+		return
+	case protocol.IsReader(lock.Value) && (!found || holder.value == protocol.ReadersMarker):
+		s.addReader(lock.Key, lock.Value, ttl)
+	case found && holder.value != lock.Value:
+		if !holdsSet(holder.value) {
+			s.Data.readers[lock.Key] = map[string]int64{holder.value: holder.expires}
+		}
+		competing := s.Data.readers[lock.Key]
+		competing[lock.Value] = max(competing[lock.Value], s.nowMillis()+ttl)
+		s.Data.keys[lock.Key] = storedKey{value: protocol.BarrierMarker}
+		s.expireWithLastReader(lock.Key)
+	case s.pttl(lock.Key) < ttl:
+		s.set(lock.Key, lock.Value, lock.Left)
+	}
+	s.listLongLock(lock.Key, lock.Value, ttl)
+	s.Seen.Copied++
+}
+
+func (s *Server) prune(entry protocol.Entry) {
+	delete(s.Data.longLocks, entry)
+	latestExpiry := s.nowMillis() + s.longestTTL(s.Data.epoch.maxTTL)
+	holder, _ := s.lookup(entry.Key)
+	switch {
+	case holder.value == entry.Value && holder.expires > latestExpiry:
+		s.Data.keys[entry.Key] = storedKey{value: entry.Value, expires: latestExpiry}
+	case holdsSet(holder.value):
+		if s.Data.readers[entry.Key][entry.Value] > latestExpiry {
+			s.Data.readers[entry.Key][entry.Value] = latestExpiry
+		}
+		s.expireWithLastReader(entry.Key)
+	}
+}

@@ -1,0 +1,148 @@
+package protocol
+
+import (
+	"strconv"
+	"time"
+
+	"github.com/quorumlock/redlock/quorum"
+)
+
+// This file has the operations that copy long locks to a node after its quarantine (R19).
+
+// A page of long locks, which one request reads or copies, ends soon after it has reached either of these sizes. A node
+// serves nobody else meanwhile, so a page should take it a few milliseconds at most.
+const (
+	LongLocksPerPage  = 500
+	LongLockPageBytes = 256 << 10
+)
+
+// LongLock is an entry in a node's list of the locks whose TTL is above the MaxTTL.
+type LongLock struct {
+	Entry
+	// Left is the remaining life of the value. It is 0 for a value that is gone.
+	Left time.Duration
+}
+
+// LongLockStep says what a [Settle] does about long locks.
+type LongLockStep string
+
+const (
+	// LongLocksDone lets the node vote: there are no long locks, or they were copied.
+	LongLocksDone LongLockStep = ""
+	// ProbeBeforeCopy does not let the node vote. The request is granted if only the copy is missing for that.
+	ProbeBeforeCopy LongLockStep = "probe"
+	// WaitOutLongLocks lets the node vote only if every long lock that it may have forgotten has expired.
+	WaitOutLongLocks LongLockStep = "wait"
+)
+
+// longLockFields has the fields of a Request or Reply that concern long locks. They are behind a pointer because few
+// requests need them, and both structs are copied often.
+type longLockFields struct {
+	locks       []LongLock
+	step        LongLockStep
+	ttl         time.Duration
+	unlistedTTL time.Duration
+}
+
+// orZero returns the fields, which are all zero if f is nil.
+func (f *longLockFields) orZero() longLockFields {
+	if f == nil {
+		return longLockFields{}
+	}
+	return *f
+}
+
+// withTTLs returns the reply with the longest TTLs of a node's unlisted and long locks. The exported field Left gets
+// the longer of the two, so that a program that knows nothing of long locks waits them out.
+func withTTLs(reply Reply, unlisted, long time.Duration) Reply {
+	reply.Left = max(unlisted, long)
+	if long > 0 {
+		reply.long = &longLockFields{ttl: long, unlistedTTL: unlisted}
+	}
+	return reply
+}
+
+// ttlsOf is the reverse of withTTLs.
+func ttlsOf(reply *Reply) (unlisted, long time.Duration) {
+	if reply.long == nil {
+		return reply.Left, 0
+	}
+	return reply.long.unlistedTTL, reply.long.ttl
+}
+
+// ReadLongLocks is a request that reads one page of a node's list of long locks; see [LongLockPage].
+type ReadLongLocks struct {
+	// Cursor is empty for the first page, and otherwise the Cursor of the page before.
+	Cursor string
+}
+
+// Request converts the ReadLongLocks to the generic Request that is sent to a node.
+func (r ReadLongLocks) Request() Request {
+	return Request{Op: OpReadLongLocks, Other: r.Cursor}
+}
+
+// ReadLongLocksOf reads the parameters of the ReadLongLocks operation from a generic Request.
+func ReadLongLocksOf(req *Request) ReadLongLocks {
+	return ReadLongLocks{Cursor: req.Other}
+}
+
+// LongLockPage is the reply to a ReadLongLocks.
+type LongLockPage struct {
+	// Votes says that the node has caught up itself.
+	Votes bool
+	// Data changes when the node loses data. Pages that differ in it do not belong to one list.
+	Data string
+	// Cursor is where the next page begins. It is empty after the last page.
+	Cursor string
+	// Locks are the entries on this page.
+	Locks []LongLock
+}
+
+// LongLockPageOf reads the reply to a ReadLongLocks.
+func LongLockPageOf(reply *Reply) LongLockPage {
+	return LongLockPage{
+		Votes:  reply.Vote == quorum.Granted,
+		Data:   reply.Identity,
+		Cursor: reply.Key,
+		Locks:  reply.long.orZero().locks,
+	}
+}
+
+// Reply converts the LongLockPage to the generic Reply that a node returns.
+func (p LongLockPage) Reply() Reply {
+	return Reply{Vote: GrantedIf(p.Votes), Identity: p.Data, Key: p.Cursor, long: &longLockFields{locks: p.Locks}}
+}
+
+// CopyLongLocks is a request that sets long locks on a node that has not caught up yet. The node refuses if it
+// votes already, or if it is another copy's turn.
+type CopyLongLocks struct {
+	// Copier is a random text that is the same in all requests of one copy.
+	Copier string
+	// Turn is for how long the node refuses other copies from now on. With 0 the request only ends the turn.
+	Turn time.Duration
+	// SurveyedAt is [Settle.SurveyedAt]. The node refuses if it has lost data since.
+	SurveyedAt uint64
+	// Locks are the locks to set. Those whose Left is 0 are pruned instead.
+	Locks []LongLock
+}
+
+// Request converts the CopyLongLocks to the generic Request that is sent to a node.
+func (c CopyLongLocks) Request() Request {
+	return Request{
+		Op:    OpCopyLongLocks,
+		Next:  c.Copier,
+		Live:  c.Turn,
+		Other: strconv.FormatUint(c.SurveyedAt, 10),
+		long:  &longLockFields{locks: c.Locks},
+	}
+}
+
+// CopyLongLocksOf reads the parameters of the CopyLongLocks operation from a generic Request.
+func CopyLongLocksOf(req *Request) CopyLongLocks {
+	return CopyLongLocks{
+		Copier:     req.Next,
+		Turn:       req.Live,
+		SurveyedAt: parseUnsigned(req.Other),
+		Locks:      req.long.orZero().locks,
+	}
+}

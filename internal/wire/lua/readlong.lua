@@ -1,0 +1,78 @@
+-- This script reads one page of the list of long locks (R19). Pages go by score, not by position, so
+-- that releases between two pages hide no entry.
+--
+-- KEYS[1]     the epoch
+-- KEYS[2]     the counters
+-- ARGV[1]     the cursor, or '' for the first page
+-- Result      {votes, data, cursor, locks}, or the abstention that check_voter returns:
+--             votes: 1 if this node has caught up, else 0
+--             data: a text that changes when the node loses data
+--             cursor: that of the next page, or '' after the last
+--             locks: for each entry its key, its value, and the ms that the value has left, or 0 if the
+--               value is gone
+
+local info = read_info('replication')
+local epoch = redis.call('GET', KEYS[1]) or ''
+local votes, abstention = check_voter(info, epoch, KEYS[2])
+if abstention then
+  return abstention
+end
+local admitted = string.match(epoch, '^%x+|%d+|%d+|(%d+)|') or ''
+local data = string.match(info, 'master_replid:(%x+)') .. '|' .. admitted
+
+-- is_in_use returns true if a listed value may still be somebody's lock. An entry outlives its value if
+-- the key was deleted by hand or by an older client. holder is the content of the key.
+local function is_in_use(key, value, holder)
+  -- A Resume that has replaced a value may still fail, and then restores it. The new value may have been
+  -- replaced in turn. A longer chain than this is not followed, and counts as in use.
+  for _ = 1, 8 do
+    local expires_at = holds_set(holder) and redis.call('ZSCORE', readers_key(key), value)
+    if holder == value or (expires_at and tonumber(expires_at) > now_millis()) then
+      return true
+    end
+    value = redis.call('GET', replacement_key(key, value))
+    if not value then
+      return false
+    end
+  end
+  return true
+end
+
+local locks = {}
+local bytes = 0
+
+-- add_entries adds entries, each followed by its score, to the page. It returns the error of Redis if the
+-- user may not read a key, and otherwise nil.
+local function add_entries(entries)
+  for i = 1, #entries, 2 do
+    local entry = entries[i]
+    local colon = string.find(entry, ':', 1, true)
+    local key_end = colon + string.sub(entry, 1, colon - 1)
+    local key = string.sub(entry, colon + 1, key_end)
+    local value = string.sub(entry, key_end + 1)
+    local holder = redis.pcall('GET', key)
+    if type(holder) == 'table' and not string.find(holder.err, 'WRONGTYPE', 1, true) then
+      return holder
+    end
+    local in_use = type(holder) == 'string' and is_in_use(key, value, holder)
+    table.insert(locks, key)
+    table.insert(locks, value)
+    table.insert(locks, in_use and entries[i + 1] - now_millis() or 0)
+    bytes = bytes + #entry
+  end
+end
+
+-- The page grows in steps, because names may be so long that few fill it. A step ends at a score, and
+-- takes all entries that have this score.
+local entries_per_step = 25
+local last_score = math.max(now_millis(), tonumber(ARGV[1]) or 0)
+while last_score and #locks < 3 * ${long_locks_per_page} and bytes < ${long_lock_page_bytes} do
+  local from = string.format('(%.0f', tonumber(last_score))
+  last_score = redis.call('ZRANGEBYSCORE', long_locks_key, from, '+inf', 'WITHSCORES', 'LIMIT', entries_per_step - 1, 1)[2]
+  local failure = add_entries(redis.call('ZRANGEBYSCORE', long_locks_key, from, last_score or '+inf', 'WITHSCORES'))
+  if failure then
+    return failure
+  end
+end
+local cursor = last_score and string.format('%.0f', tonumber(last_score)) or ''
+return {votes and 1 or 0, data, cursor, locks}

@@ -1,0 +1,20 @@
+-- Scripts that release a value include this file (R19).
+
+-- leave_barrier takes a value out of the key's barrier, if there is one. The key comes free with the last.
+local function leave_barrier(key, value)
+  if redis.pcall('GET', key) ~= barrier then
+    return
+  end
+  redis.call('ZREM', readers_key(key), value)
+  if not expire_with_last_reader(key) then
+    wake_waiters(key)
+  end
+end
+
+-- unlist_long_lock removes a value from the list of long locks, if it is there. It uses pcall, because
+-- some users have no right to the library's keys.
+local function unlist_long_lock(key, value)
+  if redis.pcall('ZREM', long_locks_key, list_entry(key, value)) == 1 then
+    leave_barrier(key, value)
+  end
+end
