@@ -40,7 +40,7 @@ type Locker struct {
 // a short job is over when the last one begins. So hold must be longer than twice
 // what the clocks of the hosts may differ, and shorter than the time between two
 // runs: some seconds for a job that is due every minute. The nodes keep it as a
-// redlock.MinHold, also if this host goes away, and it may exceed the MaxTTL.
+// redlock.MinHold, also if this host goes away, and it may exceed the TTL.
 //
 // A gocron.DurationJob counts from the start of its own host, so each host runs it
 // unless hold is nearly its period: 55 s for a minute. For jobs with different

@@ -133,7 +133,7 @@ func closed(e redlock.Event) bool { return errors.Is(e.Err, redlock.ErrClosed) }
 func (m *meters) countNode(ctx context.Context, e redlock.Event) {
 	what := map[redlock.EventKind]string{
 		redlock.NodeDown: "down", redlock.NodeUp: "up", redlock.NodeQuarantined: "quarantined", redlock.NodeSettled: "settled",
-		redlock.NodeMayEvict: "may_evict",
+		redlock.NodeMayEvict: "may_evict", redlock.NodeGuardBypassed: "guard_bypassed",
 	}[e.Kind]
 	if e.Kind == redlock.NodeSettled && e.Err != nil {
 		what = "settled_by_clock"
@@ -155,7 +155,8 @@ func (o *observer) hear(e redlock.Event) {
 	case e.Kind == redlock.NodeAdded:
 		n.lockers++
 	case e.Kind == redlock.NodeRemoved:
-		if n.lockers--; n.lockers == 0 {
+		n.lockers--
+		if n.lockers == 0 {
 			delete(o.nodes, e.Node)
 		}
 	case e.Kind == redlock.NodeUp:

@@ -94,7 +94,9 @@ func Observer(opts ...Option) (func(context.Context, redlock.Event), error) {
 	for _, opt := range opts {
 		opt(o)
 	}
-	o.tracer, o.known, o.nodes = o.tracers.Tracer(scope), map[uint64]*record{}, map[string]*node{}
+	o.tracer = o.tracers.Tracer(scope)
+	o.known = map[uint64]*record{}
+	o.nodes = map[string]*node{}
 	if err := o.meters.make(o.provider.Meter(scope), o.report); err != nil {
 		return nil, err
 	}
@@ -104,7 +106,7 @@ func Observer(opts ...Option) (func(context.Context, redlock.Event), error) {
 func (o *observer) observe(ctx context.Context, e redlock.Event) {
 	switch e.Kind {
 	case redlock.NodeAdded, redlock.NodeRemoved, redlock.NodeDown, redlock.NodeUp, redlock.NodeQuarantined, redlock.NodeSettled,
-		redlock.NodeMayEvict:
+		redlock.NodeMayEvict, redlock.NodeGuardBypassed:
 		e.Node = valid(e.Node)
 		o.hear(e)
 		o.countNode(ctx, e)

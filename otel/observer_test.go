@@ -179,8 +179,13 @@ func TestLocker(t *testing.T) {
 		fleet.Node(0).Kill()
 		fleet.Node(1).Kill()
 		time.Sleep(15 * time.Second)
-		s.shows(`… redlock.release{…name=x…} in #1, 0s, linked to #2: Unset ""`, "… redlock.wait{…name=x…} in #7, …",
-			"… redlock.loss{error.type=lost,…name=x…} in #1, 0s, linked to #7: Error …", "no …"+k.Value()+"…", "no …host-7…",
+		// The release and the acquisition of its successor end at the same instant, so their spans come in either order.
+		successor := regexp.MustCompile(`(#\d+) redlock.acquire\{redlock.acquire.rounds=2,`).FindStringSubmatch(s.text())
+		if successor == nil {
+			s.Fatalf("the waiter has no span in\n%s", s.text())
+		}
+		s.shows(`… redlock.release{…name=x…} in #1, 0s, linked to #2: Unset ""`, "… redlock.wait{…name=x…} in "+successor[1]+", …",
+			"… redlock.loss{error.type=lost,…name=x…} in #1, 0s, linked to "+successor[1]+": Error …", "no …"+k.Value()+"…", "no …host-7…",
 			"redlock.acquire.duration{} 2 …", "redlock.acquire.duration{error.type=held} 1 …", "redlock.acquire.active{} 0",
 			"redlock.wait.duration{} 1 …", "redlock.wait.active{} 0", "redlock.release.duration{} 1 …",
 			"redlock.renew.duration{error.type=no_quorum} …", "redlock.lock.active{} 0", "redlock.lock.lost{} 1",

@@ -4,7 +4,7 @@ import "github.com/quorumlock/redlock/redlock"
 
 var nodeEvents = map[redlock.EventKind]string{
 	redlock.NodeUp: "up", redlock.NodeDown: "down", redlock.NodeQuarantined: "quarantined", redlock.NodeSettled: "settled",
-	redlock.NodeMayEvict: "may_evict",
+	redlock.NodeMayEvict: "may_evict", redlock.NodeGuardBypassed: "guard_bypassed",
 }
 
 const settledByClock = "settled_by_clock"
@@ -15,7 +15,8 @@ func (m *Metrics) observeNode(name string, e redlock.Event) {
 	defer m.mu.Unlock()
 	switch {
 	case e.Kind == redlock.NodeAdded:
-		if m.lockers[name]++; m.lockers[name] == 1 {
+		m.lockers[name]++
+		if m.lockers[name] == 1 {
 			m.nodeUp.WithLabelValues(name).Set(1)
 		}
 		for _, what := range nodeEvents {
@@ -24,7 +25,8 @@ func (m *Metrics) observeNode(name string, e redlock.Event) {
 		m.nodeEvents.WithLabelValues(name, settledByClock)
 	case m.lockers[name] == 0: // told late, by a Locker that was closed
 	case e.Kind == redlock.NodeRemoved:
-		if m.lockers[name]--; m.lockers[name] == 0 {
+		m.lockers[name]--
+		if m.lockers[name] == 0 {
 			delete(m.lockers, name)
 			m.nodeUp.DeleteLabelValues(name)
 		}
