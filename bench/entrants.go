@@ -114,6 +114,7 @@ func lowerFloorByAMinute(client redis.UniversalClient, epochKey string) {
 func using(l *redlock.Locker, waiting ...redlock.LockOption) subject {
 	err := l.Bootstrap(context.Background())                               // the fleet is new, or was vouched for by the one before
 	for try := 1; try < 20 && errors.Is(err, redlock.ErrNoQuorum); try++ { // a busy machine may keep a node from answering
+		time.Sleep(250 * time.Millisecond) // A node that did not answer is left out for a while.
 		err = l.Bootstrap(context.Background())
 	}
 	check(err)
@@ -209,9 +210,6 @@ func redsyncOn(clients []redis.UniversalClient, opts ...redsync.Option) subject 
 func bsm(fleet *redlocktest.Fleet) subject {
 	client := redis.NewClient(&redis.Options{Addr: fleet.Node(0).Addr(), PoolSize: 64})
 	locks := redislock.New(client)
-	every := func(d time.Duration) *redislock.Options {
-		return &redislock.Options{RetryStrategy: redislock.LinearBackoff(d)}
-	}
 	by := func(opts *redislock.Options) take {
 		return func(ctx context.Context, name string) (unlocker, error) {
 			k, err := locks.Obtain(ctx, name, 10*time.Second, opts)
@@ -219,8 +217,7 @@ func bsm(fleet *redlocktest.Fleet) subject {
 		}
 	}
 	judge := func(ctx context.Context, name string, ttl time.Duration) (*chaos.Taken, error) {
-		began := time.Now()
-		k, err := locks.Obtain(ctx, name, ttl, every(ttl/50))
+		k, began, err := obtainWithRetries(ctx, locks, name, ttl)
 		if err != nil {
 			return nil, err
 		}
@@ -234,7 +231,25 @@ func bsm(fleet *redlocktest.Fleet) subject {
 			return until
 		}), nil
 	}
-	return subject{try: by(nil), lock: by(every(5 * time.Millisecond)), judge: judge, close: func() { _ = client.Close() }}
+	retrying := &redislock.Options{RetryStrategy: redislock.LinearBackoff(5 * time.Millisecond)}
+	return subject{try: by(nil), lock: by(retrying), judge: judge, close: func() { _ = client.Close() }}
+}
+
+// obtainWithRetries waits for a lock of redislock, and returns when the successful attempt began. The TTL
+// counts from then. A RetryStrategy would hide that time, and the wait would have to be taken off the TTL.
+func obtainWithRetries(ctx context.Context, locks *redislock.Client, name string, ttl time.Duration) (*redislock.Lock, time.Time, error) {
+	for {
+		began := time.Now()
+		k, err := locks.Obtain(ctx, name, ttl, nil)
+		if !errors.Is(err, redislock.ErrNotObtained) {
+			return k, began, err
+		}
+		select {
+		case <-time.After(ttl / 50):
+		case <-ctx.Done():
+			return nil, began, ctx.Err()
+		}
+	}
 }
 
 // rueidisFor is rueidislock on the first node, with a majority of one key, and
@@ -243,7 +258,7 @@ func rueidisFor(ttl time.Duration) opener {
 	return func(fleet *redlocktest.Fleet) subject {
 		locks := must(rueidislock.NewLocker(rueidislock.LockerOption{
 			ClientOption: rueidis.ClientOption{InitAddress: []string{fleet.Node(0).Addr()}},
-			KeyMajority:  1, NoLoopTracking: true, KeyValidity: ttl,
+			KeyMajority:  1, NoLoopTracking: true, KeyValidity: ttl, ExtendInterval: ttl / 3,
 			// There is no next key to turn to: this bounds a request, and 20 ms, the
 			// default, are soon over on a busy machine.
 			TryNextAfter: 250 * time.Millisecond,
@@ -255,11 +270,21 @@ func rueidisFor(ttl time.Duration) opener {
 			}
 		}
 		judge := func(ctx context.Context, name string, _ time.Duration) (*chaos.Taken, error) {
-			held, unlock, err := locks.WithContext(ctx, name)
+			// rueidislock releases a lock when the context of its call ends, and the chaos suite ends ctx
+			// as soon as this function returns. So ctx may only limit the wait.
+			lifetime, end := context.WithCancel(context.WithoutCancel(ctx))
+			detach := context.AfterFunc(ctx, end)
+			defer detach()
+			held, unlock, err := locks.WithContext(lifetime, name)
 			if err != nil {
+				end()
 				return nil, err
 			}
-			return &chaos.Taken{Lost: held.Done(), Unlock: func(context.Context) error { unlock(); return nil }}, nil
+			return &chaos.Taken{Lost: held.Done(), Unlock: func(context.Context) error {
+				unlock()
+				end()
+				return nil
+			}}, nil
 		}
 		return subject{try: by(locks.TryWithContext), lock: by(locks.WithContext), judge: judge, close: locks.Close}
 	}

@@ -54,17 +54,26 @@ func extended(until time.Time, ttl time.Duration, unlock unlocker, extend func(c
 	}}
 }
 
-// trials are what befalls the nodes: a plan, or random faults of one kind.
-var trials = []struct {
+// trial is what befalls the nodes: a plan, or random faults of one kind.
+type trial struct {
 	name string
+	// persistence is that of the nodes. chaos.Judge takes a fleet as it is, whatever a plan says about persistence.
+	persistence redlocktest.Persistence
 	chaos.Config
-}{
-	{"a voter restarts empty", chaos.Config{Plan: forgetful().String()}},
-	{"nodes restart empty", chaos.Config{Faults: []fault.Kind{fault.KillEmpty}}},
-	{"nodes restart with what is on disk", chaos.Config{Faults: []fault.Kind{fault.KillKeep}}},
-	{"nodes hang", chaos.Config{Faults: []fault.Kind{fault.Pause}}},
-	{"replies get lost", chaos.Config{Faults: []fault.Kind{fault.CutOut}}},
-	{"connections break", chaos.Config{Faults: []fault.Kind{fault.Reset}}},
+}
+
+// on opens a lock on a new fleet that suits the trial, calls f, and ends both.
+func (t trial) on(open opener, f func(subject)) {
+	alone(open, f, redlocktest.Proxied(), redlocktest.Persist(t.persistence))
+}
+
+var trials = []trial{
+	{"a voter restarts empty", redlocktest.None, chaos.Config{Plan: forgetful().String()}},
+	{"nodes restart empty", redlocktest.None, chaos.Config{Faults: []fault.Kind{fault.KillEmpty}}},
+	{"nodes restart with what is on disk", redlocktest.Always, chaos.Config{Faults: []fault.Kind{fault.KillKeep}}},
+	{"nodes hang", redlocktest.None, chaos.Config{Faults: []fault.Kind{fault.Pause}}},
+	{"replies get lost", redlocktest.None, chaos.Config{Faults: []fault.Kind{fault.CutOut}}},
+	{"connections break", redlocktest.None, chaos.Config{Faults: []fault.Kind{fault.Reset}}},
 }
 
 // forgetful has a lock taken on three nodes while two are out of reach. One of the three
@@ -87,7 +96,9 @@ func forgetful() fault.Plan {
 func scorecard(r *run) {
 	for _, trial := range trials {
 		fmt.Fprintln(progress, trial.name)
-		trial.TTL, trial.Runs, trial.Floors.Holds = judgedTTL, r.rounds, 1
+		trial.TTL = judgedTTL
+		trial.Runs = r.rounds
+		trial.Floors.Holds = 1
 		found, errs := make([]*chaos.Found, len(judged)), make([]error, len(judged))
 		var all sync.WaitGroup
 		for i, e := range judged { // most of a plan is waiting
@@ -95,7 +106,7 @@ func scorecard(r *run) {
 				found[i] = must(chaos.Judge(context.Background(), s.fleet, trial.Config, chaos.Subject{Name: e.name, Take: s.judge}))
 			}
 			all.Go(func() {
-				if err := attempt(func() { alone(e.open, judge, redlocktest.Proxied()) }); err != nil {
+				if err := attempt(func() { trial.on(e.open, judge) }); err != nil {
 					errs[i] = fmt.Errorf("%s: %w", e.name, err)
 				}
 			})

@@ -19,7 +19,7 @@ func TestMain(m *testing.M) {
 		main()
 		return
 	}
-	variants, judged, trials = variants[1:2], judged[:1], trials[:1] // the rivals are not ours to test
+	variants = variants[1:2] // the rivals are not ours to test
 	os.Exit(m.Run())
 }
 
@@ -29,6 +29,9 @@ var rivals = regexp.MustCompile(`^(redsync|redislock|rueidislock)`)
 // busy machine some calls fail: that is for the table to tell.
 func TestSuites(t *testing.T) {
 	redlocktest.RequireServer(t)
+	allJudged, allTrials := judged, trials
+	judged, trials = judged[:1], trials[:1] // Each trial takes 20 s.
+	defer func() { judged, trials = allJudged, allTrials }()
 	for _, c := range []struct {
 		args     string
 		cells    int
@@ -54,6 +57,7 @@ func TestSuites(t *testing.T) {
 		{"bystanders --locks 40 --rows away --rivals=false", 1, "tries", ""},
 		{"cluster", 8 * 4, "rate ratio busiest_us", ""},
 		{"failover --steady 300ms --rows over", 3, "median longest held", "lost"},
+		{"long --locks 600 --ttl 600ms", 2 * 4, "median longest", "grants lost"},
 		{"scorecard", 1, "holds", "grants"},
 	} {
 		suite, flags, _ := strings.Cut(c.args, " ")

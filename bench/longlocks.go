@@ -1,0 +1,107 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+// longLease is the length of the locks that the suite "long" leaves on the nodes.
+const longLease = 30 * time.Minute
+
+// longLocks empties three nodes one after the other, under one detached lease and under many.
+func longLocks(r *run) {
+	counts := []int{1, r.locks}
+	measured := r.inTurns("long locks", len(counts), func(i int) numbers { return r.emptyNodesUnderLeases(counts[i]) })
+	for i, row := range []string{"one lease", fmt.Sprintf("many leases[ (%d)]", r.locks)} {
+		s := measured[i]
+		r.set(row, "votes again after, s", "$median / $longest", numbers{"median": s.median("back"), "longest": s.max("back")})
+		r.set(row, "pause of other locks, ms", "$median / $longest", numbers{"median": s.median("gap"), "longest": s.max("gap")})
+		r.set(row, "second holders", "${grants.0}", numbers{"grants": s.sum("grants")})
+		r.set(row, "not resumed", "${lost.0}", numbers{"lost": s.sum("lost")})
+	}
+	r.note("Three nodes are emptied one after the other, under detached leases of %v. The times are the longest of a round, "+
+		"as median / highest of %d rounds. Afterwards each name is tried, and each lease is resumed.", longLease, r.rounds)
+}
+
+// emptyNodesUnderLeases plays one round on a new fleet.
+func (r *run) emptyNodesUnderLeases(count int) numbers {
+	fleet := start(3)
+	defer fleet.Close()
+	patient := redlock.WithNodeTimeout(250 * time.Millisecond) // This is the default, also if --ttl is shorter.
+	client := using(must(redlock.Open(fleet.URLs(), redlock.WithTTL(r.ttl), redlock.WithMinQuarantine(r.ttl), patient)))
+	defer client.close()
+	leaseName := func(i int) string { return fmt.Sprint("lease:", i) }
+	values := make([]string, count)
+	failures := countFailures(count, func(ctx context.Context, i int) error {
+		k, err := client.locker.Lock(ctx, leaseName(i), redlock.Lease(longLease))
+		if err == nil {
+			values[i], err = k.Detach()
+		}
+		return err
+	})
+	if failures > 0 {
+		panic(fmt.Errorf("%v leases were not granted", failures))
+	}
+
+	result := emptyEachNode(fleet, client)
+	refusals := countFailures(count, func(ctx context.Context, i int) error {
+		_, err := client.locker.TryLock(ctx, leaseName(i))
+		return err
+	})
+	result["grants"] = float64(count) - refusals
+	result["lost"] = countFailures(count, func(ctx context.Context, i int) error {
+		k, err := client.locker.Resume(ctx, leaseName(i), values[i])
+		if err != nil {
+			return err
+		}
+		return k.Unlock(ctx)
+	})
+	return result
+}
+
+// emptyEachNode restarts each node without its data, and waits until it votes. The client locks new names meanwhile.
+func emptyEachNode(fleet *redlocktest.Fleet, client subject) numbers {
+	ctx, stop := context.WithCancel(context.Background())
+	var worker sync.WaitGroup
+	defer worker.Wait()
+	defer stop()
+	otherLocks := &grantGaps{last: time.Now()}
+	worker.Go(func() { otherLocks.lockUntilDone(ctx, client, freshName) })
+
+	var slowest time.Duration
+	for _, n := range fleet.Nodes() {
+		began := time.Now()
+		if err := n.RestartEmpty(); err != nil {
+			panic(err)
+		}
+		for !hasCaughtUp(ctx, n) {
+			if time.Since(began) > time.Minute {
+				panic(fmt.Errorf("%s does not vote again", n.Addr()))
+			}
+			time.Sleep(20 * time.Millisecond)
+		}
+		slowest = max(slowest, time.Since(began))
+	}
+	return numbers{"back": slowest.Seconds(), "gap": ms(otherLocks.mark())}
+}
+
+func hasCaughtUp(ctx context.Context, n *redlocktest.Node) bool {
+	epoch, _ := protocol.ParseEpoch(n.Client().Get(ctx, keyspace.Epoch).Val())
+	return epoch.CaughtUp
+}
+
+// countFailures makes n calls, a thousand at once, and returns how many have failed.
+func countFailures(n int, call func(ctx context.Context, i int) error) (failures float64) {
+	const batch = 1000
+	for first := 0; first < n; first += batch {
+		failures += atOnce(min(batch, n-first), time.Minute, func(ctx context.Context, i int) error { return call(ctx, first+i) })
+	}
+	return failures
+}
