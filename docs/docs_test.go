@@ -135,25 +135,26 @@ func TestDocsGo(t *testing.T) {
 	}
 }
 
-// The program of the README locks on one node and on three. Without nodes it ends, and says why.
+// The program of the README locks on a new node with other data, and on three that vote. Without nodes it ends, and says why.
 func TestFirstProgram(t *testing.T) {
 	t.Parallel()
 	file, code := filepath.Join(t.TempDir(), "main.go"), pages(t)["README.md"].blocks
 	must(t, os.WriteFile(file, []byte(code[slices.IndexFunc(code, func(b block) bool { return b.lang == "go" })].text), 0o600))
-	says := func(want string, urls ...string) {
+	says := func(want string, urls ...string) { // want is a regular expression
 		run := exec.Command("go", "run", file)
 		run.Env = append(os.Environ(), "REDLOCK_NODES="+strings.Join(urls, ","))
-		if out, _ := run.CombinedOutput(); !strings.Contains(string(out), want) {
+		if out, _ := run.CombinedOutput(); !regexp.MustCompile(want).Match(out) {
 			t.Errorf("on %d nodes it does not say %q:\n%s", len(urls), want, out)
 		}
 	}
-	for _, n := range []int{1, 3} {
-		urls := redlocktest.New(t, n).URLs()
-		operator, err := redlock.Open(urls, redlock.WithNodeTimeout(2*time.Second))
-		must(t, err)
-		must(t, errors.Join(operator.Bootstrap(t.Context()), operator.Close()))
-		says("mine, with token", urls...)
-	}
+	single := redlocktest.New(t, 1)
+	must(t, single.Clients()[0].Set(t.Context(), "cache:1", "a", 0).Err())
+	says("(?s)no lock is granted for about 10s.*mine, with token", single.URLs()...)
+	urls := redlocktest.New(t, 3).URLs()
+	operator, err := redlock.Open(urls, redlock.WithNodeTimeout(2*time.Second))
+	must(t, err)
+	must(t, errors.Join(operator.Bootstrap(t.Context()), operator.Close()))
+	says("mine, with token", urls...)
 	says("unset or empty")
 	says("no such file", "unix://"+file+".sock")
 }
