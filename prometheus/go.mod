@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/prometheus/client_golang v1.25.0
-	github.com/quorumlock/redlock v0.0.0-20261227101228-5dfa9921ad16
+	github.com/quorumlock/redlock v0.0.0-20261228011905-bf39a08f463b
 )
 
 require (
