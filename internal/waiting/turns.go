@@ -151,9 +151,19 @@ func (a *agent) trackStalledWaiter(anySlotFree bool) {
 	if belongsToSet(first) {
 		first.Waiter = "" // A set is never skipped, because it yields by itself when its reservation ends.
 	}
+	if a.hasWriterAheadOf(first) {
+		first.Waiter = "" // That waiter has to leave the slot alone, for example while a local set has reserved it.
+	}
 	if first.Waiter != a.stalledWaiter.waiterID {
 		a.stalledWaiter = stalledWaiter{waiterID: first.Waiter, since: a.now()}
 	}
+}
+
+// hasWriterAheadOf reports whether a local writer or set is known to come before another Locker's entry. A local
+// entry that no poll has covered has no ticket to compare yet.
+func (a *agent) hasWriterAheadOf(other node.QueueEntry) bool {
+	local := a.nonReaderQueue.first()
+	return local != nil && local.coveredBySuccessfulPoll && local.asNodeEntry().Before(other)
 }
 
 // maySkipStalledWaiter reports whether the entry may overtake another Locker's waiter that has left a free slot
