@@ -125,6 +125,17 @@ func TestRenewalKeepsALongLockThatOneOfTwoNodesHasLost(t *testing.T) {
 	})
 }
 
+func TestLeaseSurvivesOneOfTwoNodesThatComesBackWithThePreviousHolder(t *testing.T) {
+	onEach(t, func(t *bed) {
+		k := t.try(t.bootstrap(t.clientOfFirst(2)), "lock:a", redlock.Lease(time.Hour))
+		t.restore("", 0)
+		t.do(t.Node(0), "SET", "lock:a", "previous holder", "PX", 8000)
+		time.Sleep(20 * time.Second)
+		t.ok(k.Err())
+		t.unlock(k)
+	})
+}
+
 func TestCheckRestoresASmallLossSoonAndWithTheAllowanceForDrift(t *testing.T) {
 	onEach(t, func(t *bed) {
 		k := t.try(t.bootstrap(t.clientOfFirst(1)), "lock:a", redlock.Lease(time.Hour))

@@ -217,7 +217,7 @@ func (b *Broadcast) RecordLocked(i int, reply node.Reply, now time.Time) Progres
 
 // countVoteLocked passes the vote of node i on to the round.
 func (b *Broadcast) countVoteLocked(i int, reply node.Reply, now time.Time) quorum.Step {
-	if b.excusesDataLoss && reply.Vote == quorum.Refused && reply.State == protocol.StateBlank {
+	if b.excusesDataLoss && reply.Vote == quorum.Refused && protocol.ExtendFoundDataLost(&reply) {
 		return b.round.ReplyExcused(i, now)
 	}
 	return b.round.Reply(i, reply.Vote, now)

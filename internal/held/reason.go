@@ -119,10 +119,10 @@ func explainMissingGrant(reply node.Reply, everGranted bool) error {
 		return nil
 	case reply.Err != nil:
 		return reply.Err
-	case protocol.ExtendFoundDataLost(&reply):
-		return errNodeEmptied
 	case reply.Holder != "":
 		return errOtherHolder
+	case protocol.ExtendFoundDataLost(&reply):
+		return errNodeEmptied
 	case !everGranted:
 		return errNeverGranted
 	}

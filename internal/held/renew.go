@@ -84,8 +84,8 @@ func (l *Lock) onRenewalDue(position int) {
 
 // newRenewalLocked prepares the request for a renewal that is due. It returns nil if none is to be sent now.
 //
-// In two cases the request does not prolong the lock, and asks for the validity that is left: after CheckLongLocks, and
-// with WithRevocation if the lock is no longer renewed.
+// In two cases the request does not prolong the lock: after CheckLongLocks, and with WithRevocation if the lock is no
+// longer renewed. It then asks for the validity that is left, plus the allowance for drift if the lock is long.
 func (l *Lock) newRenewalLocked(position int) *claim.Bid {
 	ttl := useAcquisitionTTL
 	if now := l.now(); l.needsCheck || !l.mayRenewAtLocked(now) {

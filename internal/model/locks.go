@@ -90,7 +90,7 @@ func (s *Server) extend(rules *node.Rules, req protocol.Extend) any {
 	}
 	if !holderMatches {
 		if found && !(forReader && e.value == protocol.ReadersMarker) {
-			return s.holderResult(req.Key)
+			return append(s.holderResult(req.Key), boolResult(lacksFloor))
 		}
 		if !req.Repair {
 			return []any{pttlNoKey, "", boolResult(lacksFloor)}

@@ -263,7 +263,7 @@ func (p PollReply) Reply() Reply {
 }
 
 // ExtendFoundDataLost reports whether an Extend was refused by a node that has lost its data, as
-// opposed to one on which the key has expired or was deleted.
+// opposed to one on which the key has expired, was deleted or was given to another holder.
 func ExtendFoundDataLost(reply *Reply) bool { return reply.State == StateBlank }
 
 // GrantedIf returns the vote Granted if the condition holds, and otherwise Refused.

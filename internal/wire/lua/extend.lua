@@ -15,8 +15,8 @@
 --               repair
 -- Result      a list with one of these for each lock:
 --             1 if the key holds the value; 2 if the value was missing and was set again;
---             {PTTL, value} of another holder; {-2, '', 1 if the node has lost its data, else 0} if
---               the key is free, or fails a check;
+--             {PTTL, value, lost} of another holder, or {-2, '', lost} if the key is free or fails a
+--               check, where lost is 1 if the node has lost its data, else 0;
 --             an error of Redis; or the abstention that check_old_master or guard returns
 
 local ttl = ARGV[1]
@@ -63,7 +63,7 @@ local function extend(key, value, counter, token, repair)
   end
   if not left then
     if holder and not (for_reader and holder == readers_marker) then
-      return {redis.call('PTTL', key), holder}
+      return {redis.call('PTTL', key), holder, lacks_floor and 1 or 0}
     elseif repair ~= '1' then
       return {-2, '', lacks_floor and 1 or 0}
     elseif not has_guard then
