@@ -262,8 +262,8 @@ func (p PollReply) Reply() Reply {
 	}
 }
 
-// ExtendFoundDataLost reports whether an Extend was refused by a node that has lost its data, as
-// opposed to one on which the key has expired, was deleted or was given to another holder.
+// ExtendFoundDataLost reports whether an Extend was refused by a node that has lost its data and has
+// not caught up yet. Such a node may still name another holder, from the older data that it came back with.
 func ExtendFoundDataLost(reply *Reply) bool { return reply.State == StateBlank }
 
 // GrantedIf returns the vote Granted if the condition holds, and otherwise Refused.

@@ -138,11 +138,23 @@ func (a *agent) slotsNeededByEarlierWaiters(entry *queueEntry) int {
 type stalledWaiter struct {
 	// waiterID identifies the waiter, and is "" if no waiter is stalled.
 	waiterID string
-	// since is when the agent first saw the waiter in front of a free slot.
-	since time.Time
+	// stalledFor is how long the waiter had left the slot untaken at lastSeenAt. Time during which the waiter
+	// was held up does not count.
+	stalledFor time.Duration
+	lastSeenAt time.Time
+	// isHeldUp is true if a local call comes before the waiter, such as a set that has reserved the slot.
+	isHeldUp bool
 }
 
-// trackStalledWaiter records which waiter of another Locker is first for a free slot, and since when.
+// stalledForAt returns how long the waiter has left the slot untaken, provided nothing has changed since lastSeenAt.
+func (w stalledWaiter) stalledForAt(now time.Time) time.Duration {
+	if w.isHeldUp {
+		return w.stalledFor
+	}
+	return w.stalledFor + now.Sub(w.lastSeenAt)
+}
+
+// trackStalledWaiter records which waiter of another Locker is first for a free slot, and for how long.
 func (a *agent) trackStalledWaiter(anySlotFree bool) {
 	var first node.QueueEntry
 	if anySlotFree {
@@ -151,17 +163,20 @@ func (a *agent) trackStalledWaiter(anySlotFree bool) {
 	if belongsToSet(first) {
 		first.Waiter = "" // A set is never skipped, because it yields by itself when its reservation ends.
 	}
-	if a.hasWriterAheadOf(first) {
-		first.Waiter = "" // That waiter has to leave the slot alone, for example while a local set has reserved it.
+	if first.Waiter == "" {
+		a.stalledWaiter = stalledWaiter{}
+		return
 	}
-	if first.Waiter != a.stalledWaiter.waiterID {
-		a.stalledWaiter = stalledWaiter{waiterID: first.Waiter, since: a.now()}
+	seen := stalledWaiter{waiterID: first.Waiter, lastSeenAt: a.now(), isHeldUp: a.hasNonReaderAheadOf(first)}
+	if seen.waiterID == a.stalledWaiter.waiterID {
+		seen.stalledFor = a.stalledWaiter.stalledForAt(a.now())
 	}
+	a.stalledWaiter = seen
 }
 
-// hasWriterAheadOf reports whether a local writer or set is known to come before another Locker's entry. A local
-// entry that no poll has covered has no ticket to compare yet.
-func (a *agent) hasWriterAheadOf(other node.QueueEntry) bool {
+// hasNonReaderAheadOf reports whether a local call other than a reader is known to come before another Locker's
+// entry. A local entry that no poll has covered has no ticket to compare yet.
+func (a *agent) hasNonReaderAheadOf(other node.QueueEntry) bool {
 	local := a.nonReaderQueue.first()
 	return local != nil && local.coveredBySuccessfulPoll && local.asNodeEntry().Before(other)
 }
@@ -173,5 +188,5 @@ func (a *agent) maySkipStalledWaiter(entry *queueEntry) bool {
 	if entry.call.Fair {
 		timeout += a.machine.maxEntryLifetime()
 	}
-	return a.stalledWaiter.waiterID != "" && a.now().Sub(a.stalledWaiter.since) >= timeout
+	return a.stalledWaiter.waiterID != "" && a.stalledWaiter.stalledForAt(a.now()) >= timeout
 }

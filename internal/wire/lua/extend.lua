@@ -16,7 +16,7 @@
 -- Result      a list with one of these for each lock:
 --             1 if the key holds the value; 2 if the value was missing and was set again;
 --             {PTTL, value, lost} of another holder, or {-2, '', lost} if the key is free or fails a
---               check, where lost is 1 if the node has lost its data, else 0;
+--               check, where lost is 1 if the node has not caught up or fails a check, else 0;
 --             an error of Redis; or the abstention that check_old_master or guard returns
 
 local ttl = ARGV[1]
