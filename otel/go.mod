@@ -3,7 +3,7 @@ module github.com/quorumlock/redlock/otel
 go 1.26.0
 
 require (
-	github.com/quorumlock/redlock v0.0.0-20261228012849-b0e0f1f08efa
+	github.com/quorumlock/redlock v0.0.0-20261228034015-74b23bdf7e07
 	go.opentelemetry.io/otel v1.47.0
 	go.opentelemetry.io/otel/metric v1.47.0
 	go.opentelemetry.io/otel/sdk v1.47.0

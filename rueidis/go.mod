@@ -3,7 +3,7 @@ module github.com/quorumlock/redlock/rueidis
 go 1.26.0
 
 require (
-	github.com/quorumlock/redlock v0.0.0-20261228012849-b0e0f1f08efa
+	github.com/quorumlock/redlock v0.0.0-20261228034015-74b23bdf7e07
 	github.com/redis/rueidis v1.0.79
 )
 
