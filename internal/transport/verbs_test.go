@@ -3,6 +3,7 @@ package transport
 import (
 	"cmp"
 	"fmt"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -35,9 +36,30 @@ func (s *subject) do(line string) {
 		})
 		s.expect(line, got, expected)
 	}
+	s.settle()
+}
+
+// settle waits until the worker is idle or has a request to serve. The worker delivers its replies before it gives
+// back its connection, so the next line would otherwise race with it.
+func (s *subject) settle() {
+	s.t.Helper()
 	if s.simulated {
 		synctest.Wait()
+		return
 	}
+	deadline := time.Now().Add(patience)
+	for s.workerIsFinishing() {
+		if time.Now().After(deadline) {
+			s.t.Fatalf("%sthe worker has nothing to do, but does not become idle", s.at)
+		}
+		runtime.Gosched()
+	}
+}
+
+func (s *subject) workerIsFinishing() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.activeWorker != nil && len(s.inFlight) == 0 && !s.hasQueuedCallsLocked()
 }
 
 // try does what is before the arrow. It returns what came of it, and what should have.
