@@ -256,13 +256,15 @@ func (r *record[T]) next() (v T) {
 func (r *record[T]) drain() []T { return r.take(1 << 30) }
 
 // goroutines counts the goroutines of this package, and those that go-redis runs for it. Those
-// of tests and servers do not count. A test that uses it cannot run in parallel.
+// of tests and servers do not count, nor does the runtime's goroutine that cleans up a collected
+// pool of go-redis. A test that uses it cannot run in parallel.
 func goroutines() (count int) {
+	ignored := []string{"transport.Test", "redlocktest.", "maintnotifications.", "runtime.runCleanups"}
 	buf := make([]byte, 4<<20)
 	for stack := range strings.SplitSeq(string(buf[:runtime.Stack(buf, true)]), "\n\n") {
 		has := func(part string) bool { return strings.Contains(stack, part) }
 		ours := has("internal/transport.(*") || has("internal/listener.") || has("internal/goredis.") || has("redis/go-redis/")
-		if ours && !slices.ContainsFunc([]string{"transport.Test", "redlocktest.", "maintnotifications."}, has) {
+		if ours && !slices.ContainsFunc(ignored, has) {
 			count++
 		}
 	}
