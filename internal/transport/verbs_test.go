@@ -36,12 +36,12 @@ func (s *subject) do(line string) {
 		})
 		s.expect(line, got, expected)
 	}
-	s.settle()
+	s.awaitWorker()
 }
 
-// settle waits until the worker is idle or has a request to serve. The worker delivers its replies before it gives
+// awaitWorker waits until the worker is idle or has a request to serve. The worker delivers its replies before it gives
 // back its connection, so the next line would otherwise race with it.
-func (s *subject) settle() {
+func (s *subject) awaitWorker() {
 	s.t.Helper()
 	if s.simulated {
 		synctest.Wait()
