@@ -67,6 +67,7 @@ type stage struct {
 	nodes         int                 // how many were made
 	at            string              // the place in a transcript
 	i             int                 // counts the repetitions of a line
+	until         bool                // says that the line is repeated until its expectation holds
 	token         uint64              // the last one that a node has answered
 	cursor        string              // of the last survey
 	batch         []*call             // requests that wait for the rest of their batch

@@ -3,6 +3,7 @@ package transport
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"runtime"
 	"slices"
 	"strconv"
@@ -26,13 +27,13 @@ func (s *subject) do(line string) {
 	if err != nil {
 		times, rest = 1, line
 	}
-	rest, until := strings.CutPrefix(rest, "until ")
+	rest, s.until = strings.CutPrefix(rest, "until ")
 	for s.i = 0; s.i < times; s.i++ {
 		var got outcome
 		var expected string
 		eventually(func() bool {
 			got, expected = s.try(rest)
-			return !until || s.matches(got, expected)
+			return !s.until || s.matches(got, expected)
 		})
 		s.expect(line, got, expected)
 	}
@@ -60,6 +61,15 @@ func (s *subject) workerIsFinishing() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.activeWorker != nil && len(s.inFlight) == 0 && !s.hasQueuedCallsLocked()
+}
+
+// reportsPerLook returns how many reports of the node one action consumes. A line with "until" takes them one by one,
+// because on real servers it is chance which reports arrive between two looks.
+func (s *subject) reportsPerLook() int {
+	if s.until {
+		return 1
+	}
+	return math.MaxInt
 }
 
 // try does what is before the arrow. It returns what came of it, and what should have.
@@ -297,12 +307,12 @@ func (s *subject) lookAtNode(verb, arg string) (o outcome) {
 	case "speaks":
 		o.add(s.Server() == s.named[arg].info("server", "run_id")+"/0", "yes")
 	case "told":
-		for _, err := range s.told.drain() {
+		for _, err := range s.told.take(s.reportsPerLook()) {
 			o.fail(err)
 			o.add(err == nil, "votes")
 		}
 	case "warned":
-		for _, err := range s.warned.drain() {
+		for _, err := range s.warned.take(s.reportsPerLook()) {
 			o.fail(err)
 		}
 	case "wire":
@@ -319,7 +329,7 @@ func (s *subject) lookAtNode(verb, arg string) (o outcome) {
 		o.add(!ok, "deaf")
 		s.unlisten = stop
 	case "subscription":
-		for _, up := range s.ups.drain() {
+		for _, up := range s.ups.take(s.reportsPerLook()) {
 			o.add(up, "up")
 			o.add(!up, "down")
 		}
