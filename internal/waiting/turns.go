@@ -138,20 +138,20 @@ func (a *agent) slotsNeededByEarlierWaiters(entry *queueEntry) int {
 type stalledWaiter struct {
 	// waiterID identifies the waiter, and is "" if no waiter is stalled.
 	waiterID string
-	// stalledFor is how long the waiter had left the slot untaken at lastSeenAt. Time during which the waiter
-	// was held up does not count.
+	// stalledFor is how long the waiter had left the slot untaken at updatedAt. Time during which the waiter
+	// was behind a local call does not count.
 	stalledFor time.Duration
-	lastSeenAt time.Time
-	// isHeldUp is true if a local call comes before the waiter, such as a set that has reserved the slot.
-	isHeldUp bool
+	updatedAt  time.Time
+	// isBehindLocalCall is true if a local call comes before the waiter, such as a set that has reserved the slot.
+	isBehindLocalCall bool
 }
 
-// stalledForAt returns how long the waiter has left the slot untaken, provided nothing has changed since lastSeenAt.
-func (w stalledWaiter) stalledForAt(now time.Time) time.Duration {
-	if w.isHeldUp {
+// stallTime returns how long the waiter has left the slot untaken, provided nothing has changed since updatedAt.
+func (w stalledWaiter) stallTime(now time.Time) time.Duration {
+	if w.isBehindLocalCall {
 		return w.stalledFor
 	}
-	return w.stalledFor + now.Sub(w.lastSeenAt)
+	return w.stalledFor + now.Sub(w.updatedAt)
 }
 
 // trackStalledWaiter records which waiter of another Locker is first for a free slot, and for how long.
@@ -167,11 +167,11 @@ func (a *agent) trackStalledWaiter(anySlotFree bool) {
 		a.stalledWaiter = stalledWaiter{}
 		return
 	}
-	seen := stalledWaiter{waiterID: first.Waiter, lastSeenAt: a.now(), isHeldUp: a.hasNonReaderAheadOf(first)}
-	if seen.waiterID == a.stalledWaiter.waiterID {
-		seen.stalledFor = a.stalledWaiter.stalledForAt(a.now())
+	updated := stalledWaiter{waiterID: first.Waiter, updatedAt: a.now(), isBehindLocalCall: a.hasNonReaderAheadOf(first)}
+	if updated.waiterID == a.stalledWaiter.waiterID {
+		updated.stalledFor = a.stalledWaiter.stallTime(a.now())
 	}
-	a.stalledWaiter = seen
+	a.stalledWaiter = updated
 }
 
 // hasNonReaderAheadOf reports whether a local call other than a reader is known to come before another Locker's
@@ -188,5 +188,5 @@ func (a *agent) maySkipStalledWaiter(entry *queueEntry) bool {
 	if entry.call.Fair {
 		timeout += a.machine.maxEntryLifetime()
 	}
-	return a.stalledWaiter.waiterID != "" && a.stalledWaiter.stalledForAt(a.now()) >= timeout
+	return a.stalledWaiter.waiterID != "" && a.stalledWaiter.stallTime(a.now()) >= timeout
 }
