@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -116,7 +117,9 @@ func TestClusterConnectionRefusesAWokenMaster(tt *testing.T) {
 	t := newClusterBed(tt, 3, redlocktest.ClusterReplicas(1), redlocktest.ClusterNodeTimeout(5*time.Second))
 	s := t.servers
 	t.ok(t.bootstrap(t.open("", ttl)).Close())
-	// The freeze comes first. A master that had a ping go unanswered before it would wake knowing that it is cut off.
+	// A master with unanswered pings would wake knowing that it is cut off. So it freezes between two pings, and
+	// before the cut.
+	t.await("the master has just heard from the others", func() bool { return t.hasFreshPongsFromMasters(s[0]) })
 	s[0].Pause()
 	t.ok(s[0].CutBus())
 	t.ok(s[3].ForceFailover())
@@ -132,6 +135,26 @@ func TestClusterConnectionRefusesAWokenMaster(tt *testing.T) {
 	trusting := t.partitioned(staleMasters, redlock.ClusterOptions{ClusterNodeTimeout: time.Hour}, ttl)
 	t.lock(trusting, "name")
 	t.ok(holder.Err())
+}
+
+// hasFreshPongsFromMasters reports whether all other masters have answered the server's pings within 1.5 s. With a
+// cluster-node-timeout of 5 s, the next regular ping follows 2.5 s after an answer.
+func (t *clusterBed) hasFreshPongsFromMasters(server *redlocktest.ClusterServer) bool {
+	nodes, err := server.Client().ClusterNodes(t.ctx()).Result()
+	t.ok(err)
+	for line := range strings.Lines(nodes) {
+		fields := strings.Fields(line)
+		flags, pingSent, pongReceived := fields[2], fields[4], fields[5]
+		if flags != "master" {
+			continue
+		}
+		pongMillis, err := strconv.ParseInt(pongReceived, 10, 64)
+		t.ok(err)
+		if pingSent != "0" || time.Since(time.UnixMilli(pongMillis)) > 1500*time.Millisecond {
+			return false
+		}
+	}
+	return true
 }
 
 // The key of a lock leaves its master, the epoch stays, and the move is called off. An idle client has seen the move.
