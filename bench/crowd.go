@@ -7,8 +7,6 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"runtime"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -19,7 +17,7 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// The suites with thousands of calls or locks at a time.
+// The suites with thousands of calls at a time.
 
 // jobEnv makes this program a process of a crowd. Its value is a job.
 const jobEnv = "REDLOCK_BENCH_JOB"
@@ -138,40 +136,6 @@ func work(text string) {
 	time.Sleep(valid - took) // a lock that was not renewed has ended by then
 	n := numbers{"seconds": took.Seconds(), "failed": failed, "lost": lost(held), "mb": float64(memory().Sys) / (1 << 20)}
 	check(json.NewEncoder(os.Stdout).Encode(n))
-}
-
-// hold takes n locks that renew themselves.
-func (s subject) hold(n int) (held []*redlock.Lock) {
-	for range n {
-		held = append(held, must(s.locker.Lock(context.Background(), freshName())))
-	}
-	return held
-}
-
-func lost(held []*redlock.Lock) float64 {
-	return float64(len(slices.DeleteFunc(held, func(k *redlock.Lock) bool { return k.Err() == nil })))
-}
-
-// renewal holds many locks for a while and counts what that takes.
-func renewal(r *run) {
-	fleet := start(5)
-	defer fleet.Close()
-	calm, idle, most := runtime.NumGoroutine(), memory().HeapAlloc, 0
-	s := ours(redlock.WithTTL(r.ttl))(fleet)
-	defer s.close()
-	held := s.hold(r.locks)
-	time.Sleep(r.ttl / 2) // the first renewals are behind them
-	runtime.GC()
-	heap := (float64(memory().HeapAlloc) - float64(idle)) / float64(r.locks) / 1024
-	cpu, began := cpuTime(), time.Now()
-	for ; time.Since(began) < r.steady; time.Sleep(50 * time.Millisecond) { // more often would cost as much as it measures
-		most = max(most, runtime.NumGoroutine()-calm)
-	}
-	row := fmt.Sprintf("%d locks held for %v, TTL %v", r.locks, r.steady, r.ttl)
-	r.set(row, "CPU of the client, % of a core", "${percent.1}", numbers{"percent": 100 * ms(cpuTime()-cpu) / ms(time.Since(began))})
-	r.set(row, "goroutines at most", "${goroutines.0}", numbers{"goroutines": float64(most)})
-	r.set(row, "locks lost", "${lost.0}", numbers{"lost": lost(held)})
-	r.set(row, "heap for each, KB", "${heap.1}", numbers{"heap": heap})
 }
 
 // bystanders measures what others get where a library might take load for a fault.

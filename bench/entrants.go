@@ -153,14 +153,18 @@ var defaults = (*redlocktest.Fleet).Clients
 
 // tuned are clients as redlock.Open makes them: what a careful user of the others could do.
 func tuned(fleet *redlocktest.Fleet) (clients []redis.UniversalClient) {
-	const timeout = 250 * time.Millisecond
 	for _, n := range fleet.Nodes() {
-		clients = append(clients, redis.NewClient(&redis.Options{
-			Addr: n.Addr(), DialTimeout: timeout, ReadTimeout: timeout, WriteTimeout: timeout,
-			MaxRetries: -1, DialerRetries: 1, ContextTimeoutEnabled: true,
-		}))
+		clients = append(clients, redis.NewClient(tunedOptions(n.Addr())))
 	}
 	return clients
+}
+
+func tunedOptions(addr string) *redis.Options {
+	const timeout = 250 * time.Millisecond
+	return &redis.Options{
+		Addr: addr, DialTimeout: timeout, ReadTimeout: timeout, WriteTimeout: timeout,
+		MaxRetries: -1, DialerRetries: 1, ContextTimeoutEnabled: true,
+	}
 }
 
 // rival is redsync.
@@ -290,9 +294,12 @@ func rueidisFor(ttl time.Duration) opener {
 	}
 }
 
+// referenceOnOneNode is what the locks for a single master are compared with.
+const referenceOnOneNode = "redislock, one node"
+
 // onOneNode are the locks for a single master.
 var onOneNode = []entrant{
 	{"`redlock`, one node", 1, ours()},
-	{"redislock, one node", 1, bsm},
+	{referenceOnOneNode, 1, bsm},
 	{"rueidislock, one node", 1, rueidisFor(10 * time.Second)},
 }

@@ -56,6 +56,11 @@ var suites = map[string]func(*run){
 	"failover": clusterPauses, // how long grants pause when a master of a cluster fails
 
 	"long": longLocks, // how soon an emptied node has the long locks and votes again
+
+	"distance":     distance,     // one goroutine, with nodes 1 ms away
+	"instructions": instructions, // what a server executes for a lock and unlock
+	"outage":       outage,       // the first lock after all nodes were away
+	"capacity":     capacity,     // more locks than can be renewed
 }
 
 // run is one suite at work: its flags, and what it has measured.
@@ -115,8 +120,8 @@ func parse(args []string) (*run, error) {
 	flags := flag.NewFlagSet(args[0], flag.ContinueOnError)
 	flags.IntVar(&r.rounds, "rounds", r.rounds, "`times` that everything is measured, in turns; medians are reported")
 	flags.DurationVar(&r.each, "each", r.each, "`time` of one measurement")
-	flags.DurationVar(&r.steady, "steady", 30*time.Second, "`time` for which 1,000 locks per second are taken, or for which a failover is watched")
-	flags.IntVar(&r.locks, "locks", 10_000, "`locks` that are held at once, for renewal and long; crowds grow with it")
+	flags.DurationVar(&r.steady, "steady", 30*time.Second, "`time` for which a steady load lasts, or for which a failover is watched")
+	flags.IntVar(&r.locks, "locks", 10_000, "`locks` that are held at once, for renewal, capacity and long, or taken, for instructions; crowds grow with it")
 	flags.DurationVar(&r.ttl, "ttl", 10*time.Second, "`TTL` of these locks; for long, the quarantine")
 	flags.IntVar(&r.workers, "workers", 8, "`goroutines` that lock and unlock")
 	flags.StringVar(&r.file, "json", "", "also write the numbers to this `file`")

@@ -40,7 +40,7 @@ func (r *run) where() string {
 		"medians of %d rounds in turns of %v.", r.rounds, r.each)
 }
 
-const rateOf = "${rate.0}[ (${ratio.2})]|${failed.0} failed"
+const rateAndRatio = "${rate.0} (${ratio.2})|${failed.0} failed"
 
 var runners = slices.Concat([]entrant{
 	{"`redlock`", 5, ours()},
@@ -50,16 +50,17 @@ var runners = slices.Concat([]entrant{
 }, bare(5), onOneNode)
 
 func throughput(r *run) {
-	base := slices.IndexFunc(runners, func(e entrant) bool { return e.name == reference })
+	referenceByNodes := map[int]string{5: reference, 1: referenceOnOneNode}
 	r.race(runners, []int{1, 8, 64, 256}, func(workers int, all []series) {
 		for i, s := range all {
 			row := many(workers, "goroutines")
-			r.set(row, runners[i].name, rateOf, numbers{"rate": s.median("rate"), "ratio": s.ratio("rate", all[base]), "failed": s.median("failed")})
+			base := slices.IndexFunc(runners, func(e entrant) bool { return e.name == referenceByNodes[runners[i].nodes] })
+			r.set(row, runners[i].name, rateAndRatio, numbers{"rate": s.median("rate"), "ratio": s.ratio("rate", all[base]), "failed": s.median("failed")})
 			r.set(row+": CPU[ of client and servers, allocations]", runners[i].name, "${cpu_us.0} + ${servers_us.0} µs[, ${allocs.0}]",
 				s.medians("cpu_us", "servers_us", "allocs", "bytes"))
 		}
 	})
-	r.note("Lock and unlock on a new name each time, pairs per second, in brackets as a multiple of %s in the same round; "+
+	r.note("Lock and unlock on a new name each time, pairs per second, in brackets as a multiple of %s (on one node: of redislock) in the same round; "+
 		"below them the CPU time of the client and of all nodes, and the client's allocations, for a pair: "+
 		"these depend less on what else the machine does. %s", reference, r.where())
 }
@@ -115,7 +116,7 @@ func readers(r *run) {
 		shared.try = func(ctx context.Context, _ string) (unlocker, error) { return read(ctx, "bench:shared") }
 		r.raceOf([]subject{own, shared}, []int{64}, func(_ int, all []series) {
 			for i, column := range []string{"64 names, `TryLock`", "one name, `TryRLock`"} {
-				r.set("pairs per second", column, rateOf,
+				r.set("pairs per second", column, rateAndRatio,
 					numbers{"rate": all[i].median("rate"), "ratio": all[i].ratio("rate", all[0]), "failed": all[i].sum("failed")})
 			}
 		})

@@ -40,7 +40,11 @@ func TestSuites(t *testing.T) {
 	}{
 		{"faults --steady 300ms --workers 4", 8, "p50 pairs locks named", "errors keys locked"},
 		{"cost --workers 4", 3*5 + 4, "rate server_us", ""},
-		{"renewal --steady 100ms --locks 20 --ttl 1s", 4, "goroutines", "lost"},
+		{"renewal --steady 100ms --locks 20 --ttl 1s", 2 * 3, "cpu_us", "lost"},
+		{"capacity --steady 5s --locks 20 --ttl 1s", 4, "held", "lost"},
+		{"distance", 3, "rate ratio", ""},
+		{"outage", 2 * 2, "median longest", ""},
+		{"instructions --locks 200", 3, "count", ""},
 		{"throughput", 8 * 9, "rate ratio cpu_us allocs", ""},
 		{"strain --each 200ms", 5, "ratio", ""},
 		{"ladder", 9 * 3, "rate", ""},

@@ -99,17 +99,17 @@ func Channel(lockerID string) string { return libraryPrefix + lockerID }
 // the library's keys.
 func DoctorKey(random string) string { return libraryPrefix + "doctor-" + random }
 
-// tokenCounterCount is the number of fencing token counters on a node. A hash of the lock's key selects the
+// CounterCount is the number of fencing token counters on a node. A hash of the lock's key selects the
 // counter, so unused lock names leave no counters behind. All clients of a fleet must agree on this number
 // and on the hash.
-const tokenCounterCount = 4096
+const CounterCount = 4096
 
 // CounterIndex returns the number of the counter from which a lock takes its tokens. All slots of
 // a semaphore use one counter, so that tokens rise across its permits.
 func CounterIndex(lockKey string) int {
 	hash := fnv.New32a()
 	_, _ = hash.Write([]byte(Family(lockKey)))
-	return int(hash.Sum32() % tokenCounterCount)
+	return int(hash.Sum32() % CounterCount)
 }
 
 // CounterMember returns the member of [Counters] from which a lock takes its tokens.

@@ -1,0 +1,44 @@
+package main
+
+import (
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/redlock"
+)
+
+// distance measures one goroutine on nodes that are as far away as in another zone. On loopback, CPU time decides.
+func distance(r *run) {
+	const trip = time.Millisecond
+	fleet := start(5)
+	defer fleet.Close()
+	bootstrapAMinuteAgo(fleet, nil)
+	var addrs []string
+	for _, n := range fleet.Nodes() {
+		proxy := delayed(n.Addr(), trip)
+		defer proxy.Close()
+		addrs = append(addrs, proxy.Addr().String())
+	}
+	connect := func() (clients []redis.UniversalClient) {
+		for _, addr := range addrs {
+			clients = append(clients, redis.NewClient(tunedOptions(addr)))
+		}
+		return clients
+	}
+	columns := []string{"`redlock`", "redsync", reference}
+	subjects := []subject{using(must(redlock.Open(addrs))), redsyncOn(connect()), redsyncOn(connect(), failFast)}
+	for i := range subjects {
+		subjects[i].fleet = fleet
+		defer subjects[i].close()
+	}
+	r.raceOf(subjects, []int{1}, func(_ int, all []series) {
+		base := all[len(all)-1]
+		for i, s := range all {
+			n := numbers{"rate": s.median("rate"), "ratio": s.ratio("rate", base), "failed": s.sum("failed")}
+			r.set("1 goroutine, five nodes 1 ms away", columns[i], rateAndRatio, n)
+		}
+	})
+	r.note("Pairs per second, in brackets as a multiple of %s in the same round. A proxy adds %v to each round trip. %s",
+		reference, trip, r.where())
+}

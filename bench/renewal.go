@@ -1,0 +1,131 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/quorumlock/redlock/redlock"
+)
+
+// This file has the suites in which one Locker holds many locks.
+
+// holdUpTo takes locks that renew themselves, until it has count of them or the time is over.
+func (s subject) holdUpTo(count int, within time.Duration) []*redlock.Lock {
+	const workers = 64
+	heldByWorker := make([][]*redlock.Lock, workers)
+	var asked atomic.Int64
+	failed := atOnce(workers, within, func(ctx context.Context, worker int) error {
+		for asked.Add(1) <= int64(count) {
+			lock, err := s.locker.Lock(ctx, freshName())
+			if errors.Is(err, context.DeadlineExceeded) {
+				break
+			}
+			if err != nil {
+				return err
+			}
+			heldByWorker[worker] = append(heldByWorker[worker], lock)
+		}
+		return nil
+	})
+	if failed > 0 {
+		check(fmt.Errorf("%.0f calls of Lock have failed before their time was over", failed))
+	}
+	return slices.Concat(heldByWorker...)
+}
+
+// hold takes count locks that renew themselves.
+func (s subject) hold(count int) []*redlock.Lock {
+	held := s.holdUpTo(count, rivalWait)
+	if len(held) < count {
+		check(fmt.Errorf("the Locker took only %d of %d locks: lower --locks", len(held), count))
+	}
+	return held
+}
+
+func lost(held []*redlock.Lock) (count float64) {
+	for _, lock := range held {
+		if lock.Err() != nil {
+			count++
+		}
+	}
+	return count
+}
+
+// renewal holds many locks for a while, with and without an observer, and counts what that takes.
+func renewal(r *run) {
+	var events atomic.Int64
+	observer := redlock.WithObserver(func(context.Context, redlock.Event) { events.Add(1) })
+	entrants := []entrant{
+		{"without an observer", 5, ours(redlock.WithTTL(r.ttl))},
+		{"with an observer", 5, ours(redlock.WithTTL(r.ttl), observer)},
+	}
+	all := r.inTurns("renewal", len(entrants), func(i int) (n numbers) {
+		alone(entrants[i].open, func(s subject) { n = r.costOfHolding(s) })
+		return n
+	})
+	for i, e := range entrants {
+		r.set(e.name, "CPU for a renewal, client + all nodes", "${cpu_us.1} + ${servers_us.1} µs", all[i].medians("cpu_us", "servers_us"))
+		r.set(e.name, "heap for a lock", "${heap.1} KB", all[i].medians("heap"))
+		r.set(e.name, "locks lost", "${lost.0}", numbers{"lost": all[i].sum("lost")})
+	}
+	r.note("%d locks with a TTL of %v are held for %v. Medians of %d rounds in turns.", r.locks, r.ttl, r.steady, r.rounds)
+}
+
+func (r *run) costOfHolding(s subject) numbers {
+	runtime.GC()
+	idleHeap := float64(memory().HeapAlloc)
+	held := s.hold(r.locks)
+	interval := r.ttl / 3
+	time.Sleep(interval) // The first renewal of a lock may have to repair it.
+	runtime.GC()
+	heap := float64(memory().HeapAlloc) - idleHeap
+
+	since := served(s.fleet)
+	cpuBefore := cpuTime()
+	time.Sleep(r.steady)
+	cpu := cpuTime() - cpuBefore
+	renewals := float64(r.locks) * r.steady.Seconds() / interval.Seconds()
+	return numbers{
+		"cpu_us":     float64(cpu.Microseconds()) / renewals,
+		"servers_us": 1e6 * since()["cpu_s"] * float64(s.fleet.Len()) / renewals,
+		"heap":       heap / float64(r.locks) / 1024,
+		"lost":       lost(held),
+	}
+}
+
+// capacity asks for more locks than can be renewed, and then counts the losses in each of several phases.
+func capacity(r *run) {
+	phases := []struct {
+		column string
+		begin  func(*server)
+	}{
+		{"lost while holding them", func(*server) {}},
+		{"lost with a node killed", (*server).Kill},
+		{"lost after its restart", restart},
+	}
+	all := r.inTurns("capacity", 1, func(int) numbers {
+		n := numbers{}
+		alone(ours(redlock.WithTTL(r.ttl)), func(s subject) {
+			held := s.holdUpTo(r.locks, r.steady)
+			n["held"] = float64(len(held))
+			for _, phase := range phases {
+				phase.begin(s.fleet.Node(4))
+				time.Sleep(r.ttl * 3 / 2) // A lock that is not renewed has ended by then.
+				n[phase.column] = lost(held)
+			}
+		})
+		return n
+	})[0]
+	const row = "`redlock`"
+	r.set(row, "locks granted", "${held.0}", all.medians("held"))
+	for _, phase := range phases {
+		r.set(row, phase.column, "${lost.0}", numbers{"lost": all.max(phase.column)})
+	}
+	r.note("64 goroutines ask for up to %d locks with a TTL of %v, for %v. Grants are the median of %d rounds. "+
+		"Losses are those of the worst round, and include the earlier columns.", r.locks, r.ttl, r.steady, r.rounds)
+}
