@@ -4,6 +4,6 @@ package wire
 // redlocktest imports this one.
 var (
 	QueueLua    = defaultVariant.prelude("in_cluster") + queueLua
-	KeyNamesLua = defaultVariant.prelude("in_cluster") + loadLuaFiles("keynames")
+	KeyNamesLua = defaultVariant.prelude("in_cluster") + loadLuaFiles("queuekey")
 	ReadersLua  = defaultVariant.prelude("in_cluster") + loadLuaFiles("readers")
 )

@@ -28,14 +28,14 @@ type operation struct {
 // operations describes the command and the result of each operation. It is indexed by Op.
 var operations = [protocol.OpCount]operation{
 	protocol.OpAcquire: {
-		script:           newScript(guardLua, lazyQueueLua, lazyLongLocksLua, loadLuaFiles("yields", "acquire")),
+		script:           newScript(loadLuaFiles("queuekey", "acquirefast"), acquiringLua, loadLuaFiles("acquire")),
 		keys:             []keyKind{lockKeys, guardKeys},
 		arguments:        acquireArguments,
 		argumentsPerLock: acquireArgumentsPerLock,
 		parseResult:      parseGrant,
 	},
 	protocol.OpAcquireAll: {
-		script:      newScript(guardLua, lazyQueueLua, lazyLongLocksLua, loadLuaFiles("yields", "acquireall")),
+		script:      newScript(loadLuaFiles("queuekey"), acquiringLua, loadLuaFiles("acquireall")),
 		keys:        []keyKind{entryKeys, guardKeys},
 		arguments:   acquireAllArguments,
 		parseResult: parseAcquireAll,
@@ -49,7 +49,7 @@ var operations = [protocol.OpCount]operation{
 		nonIdempotentResult: resultKeyRestored,
 	},
 	protocol.OpRelease: {
-		script:              newScript(lazyReleaseLua, loadLuaFiles("release")),
+		script:              newScript(loadLuaFiles("queuekey", "releasefast"), lazyReleaseLua, loadLuaFiles("release")),
 		keys:                []keyKind{lockKeys},
 		argumentsPerLock:    releaseArgumentsPerLock,
 		parseResult:         parseYesOrNo,
@@ -179,7 +179,7 @@ var operations = [protocol.OpCount]operation{
 		parseResult: parseEpochStatus,
 	},
 	protocol.OpReadLongLocks: {
-		script:      newScript(voterLua, loadLuaFiles("readers", "keynames", "longlist", "barrier", "readlong")),
+		script:      newScript(voterLua, loadLuaFiles("readers", "queuekey", "keynames", "longlist", "barrier", "readlong")),
 		keys:        []keyKind{epochKey, countersKey},
 		arguments:   readLongLocksArguments,
 		parseResult: parseLongLockPage,

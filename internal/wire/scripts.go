@@ -164,14 +164,14 @@ var (
 	guardLua = loadLuaFiles("replicas", "evictions", "guard")
 
 	// queueLua defines the Lua functions for queues and for readers.
-	queueLua = loadLuaFiles("readers", "keynames", "publish", "queue")
+	queueLua = loadLuaFiles("readers", "queuekey", "keynames", "publish", "queue")
 
 	// releaseLua defines what queueLua does, and the Lua functions that release a long lock.
 	releaseLua = queueLua + loadLuaFiles("longlist", "barrier", "unlist")
 
 	// lazyQueueLua is a variant of queueLua that defines the queue functions only when the script calls
-	// queue_functions(). An acquire needs them only if there are readers or waiters.
-	lazyQueueLua = loadLuaFiles("keynames") + defineLazily("queue_functions", "readers", "publish", "queue", "queueexports")
+	// queue_functions(). An acquire needs them only if there are readers or waiters. queuekey.lua must come before it.
+	lazyQueueLua = defineLazily("queue_functions", "readers", "keynames", "publish", "queue", "queueexports")
 
 	// lazyReleaseLua is to releaseLua what lazyQueueLua is to queueLua.
 	lazyReleaseLua = loadLuaFiles("keynames", "longlist") +
@@ -182,6 +182,9 @@ var (
 
 	// lazyLongLocksLua defines the same only when the script calls long_lock_functions().
 	lazyLongLocksLua = defineLazily("long_lock_functions", "ttls", "longlist", "longlocks", "longexports")
+
+	// acquiringLua defines the Lua functions that the scripts which acquire locks share.
+	acquiringLua = guardLua + lazyQueueLua + lazyLongLocksLua + loadLuaFiles("yields")
 
 	// voterLua defines the Lua function check_voter, and the functions that it calls.
 	voterLua = loadLuaFiles("replicas", "evictions", "voter")
