@@ -152,6 +152,10 @@ func (r *Redis) CanGuard(ctx context.Context) error { return r.transport.CanGuar
 // server voting, or did not reach it.
 func (r *Redis) Rejoin(ctx context.Context) (behind bool) { return r.transport.Rejoin(ctx) }
 
+// ProbeUrgently says that a request has just failed for want of a majority. If the server is unreachable, the node
+// then probes it every 40 ms for a while, instead of backing off to once a second. ProbeUrgently does not wait.
+func (r *Redis) ProbeUrgently() { r.transport.ProbeUrgently() }
+
 // Written waits until the release of a value has been written to the connection, for at most one node
 // timeout. If the Client is not a [Teller], it waits for the reply instead. It does not wait for a release
 // that is queued behind unanswered requests.

@@ -27,7 +27,7 @@ var longLockControls = []Control{
 		Breaks: "a lock with a longer TTL than the MaxTTL is listed on the nodes that grant it",
 		By:     check.DoubleGrant,
 		Edits: []Edit{
-			replace("internal/wire/lua/guard.lua", "tonumber(floor), tonumber(max_ttl)", "tonumber(floor), math.huge"),
+			replace("internal/wire/lua/guard.lua", "floor + 0, max_ttl + 0", "floor + 0, math.huge"),
 		},
 	},
 	{

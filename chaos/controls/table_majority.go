@@ -96,8 +96,8 @@ var majorityControls = []Control{
 		By:     check.DoubleGrant,
 		Edits: []Edit{
 			replace("internal/held/extend.go",
-				"bid := l.newExtensionLocked(ttl)",
-				"bid := l.newExtensionLocked(ttl)\nbid.Request.TTL = l.ttl"),
+				"bid := l.newExtensionLocked(ttl, l.now())",
+				"bid := l.newExtensionLocked(ttl, l.now())\nbid.Request.TTL = l.ttl"),
 		},
 	},
 	{

@@ -28,8 +28,8 @@ var quarantineControls = []Control{
 		Search: stack,
 		Edits: []Edit{
 			replace("internal/transport/monitor.go",
-				"if n.breaker.open {",
-				"if n.breaker.open || n.activeWorker == nil {"),
+				"if n.breaker.Open {",
+				"if n.breaker.Open || n.activeWorker == nil {"),
 		},
 	},
 	{

@@ -4,7 +4,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorumlock/redlock/internal/admission"
 	"github.com/quorumlock/redlock/internal/claim"
 	"github.com/quorumlock/redlock/internal/errs"
 	"github.com/quorumlock/redlock/internal/event"
@@ -69,25 +68,6 @@ func (c *call) round(targets []target) error {
 	}
 	bid.Send()
 	return c.holdOrRollBack(targets, bid)
-}
-
-// awaitAdmission waits until the Locker's limit on requests in flight lets the call send one request to all
-// nodes. The error is ErrWaitOver, ErrClosed, or the error of ctx.
-func (c *call) awaitAdmission() error {
-	pending := c.Group.Admission.Enqueue(c.admissionLane, min(c.backoff, c.settings().Heartbeat()))
-	// Only the first request of an attempt queues behind other waiting calls. Its later requests use LanePrompt.
-	c.admissionLane = admission.LanePrompt
-	var err error
-	if !pending.Immediate() {
-		err = c.Group.AwaitUntil(c.ctx, pending.Ready(), c.waitTimeout())
-	}
-	if err == nil {
-		err = c.Group.CheckOpen(c.ctx)
-	}
-	if err != nil {
-		c.Group.Admission.Cancel(pending)
-	}
-	return err
 }
 
 // newClaims makes one claim per target: a new random value, with a record of which nodes have it. The claims

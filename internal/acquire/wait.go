@@ -7,6 +7,7 @@ import (
 	"github.com/quorumlock/redlock/internal/admission"
 	"github.com/quorumlock/redlock/internal/claim"
 	"github.com/quorumlock/redlock/internal/errs"
+	"github.com/quorumlock/redlock/internal/settings"
 )
 
 // maxConcurrentPermitSearches limits how many calls of one Locker ask the nodes for a semaphore's free slots at
@@ -31,6 +32,8 @@ func (c *call) wait(attempt func() error) error {
 		}
 	}
 	for attempts := 1; ; attempts++ {
+		// A node may return during the attempt, too late to vote in it.
+		nodeReturned := c.Group.Admission.NodeReturned()
 		refusal, err := c.runAttempt(attempt)
 		if refusal == nil {
 			return err
@@ -47,7 +50,7 @@ func (c *call) wait(attempt func() error) error {
 				return err
 			}
 		}
-		if err := c.backOff(attempts, refusal, refusedAt); err != nil {
+		if err := c.backOff(attempts, refusal, refusedAt, nodeReturned); err != nil {
 			return err
 		}
 	}
@@ -84,6 +87,9 @@ func (c *call) runAttempt(attempt func() error) (*claim.Refusal, error) {
 		c.Group.Admission.SetOutage(false)
 		return nil, nil
 	}
+	if err == errOverloaded {
+		err = &claim.Refusal{Err: err, FreeIn: settings.Forever} // The next attempt waits for admission.
+	}
 	refusal := claim.AsRefusal(err)
 	if refusal == nil || refusal.Permanent {
 		return nil, err
@@ -94,8 +100,9 @@ func (c *call) runAttempt(attempt func() error) (*claim.Refusal, error) {
 }
 
 // backOff sleeps until it is time to retry; attempts is the number made so far. It first waits until the nodes
-// have released the keys of the refused attempt, which would block the next one.
-func (c *call) backOff(attempts int, refusal *claim.Refusal, refusedAt time.Time) error {
+// have released the keys of the refused attempt, which would block the next one. During an outage, nodeReturned ends
+// the sleep.
+func (c *call) backOff(attempts int, refusal *claim.Refusal, refusedAt time.Time, nodeReturned <-chan struct{}) error {
 	if c.waitIsOver() {
 		return errs.ErrWaitOver
 	}
@@ -112,5 +119,8 @@ func (c *call) backOff(attempts int, refusal *claim.Refusal, refusedAt time.Time
 		pause = min(pause, refusal.FreeIn)
 	}
 	pause -= time.Since(refusedAt)
-	return c.Group.Sleep(c.ctx, min(pause, c.waitLeft()))
+	if !refusal.Outage() {
+		nodeReturned = nil
+	}
+	return c.Group.SleepUnlessWoken(c.ctx, min(pause, c.waitLeft()), nodeReturned)
 }

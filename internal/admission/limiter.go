@@ -11,6 +11,8 @@
 // Callers wait in three lanes, which are served in rotation, so a crowd in one lane does not hold up the
 // others. During an outage the lane of retries is also paced, because thousands of retrying waiters would
 // overload the nodes that are left.
+//
+// While the Locker is overloaded, which means that its renewals are behind, nobody is admitted (R12).
 package admission
 
 import (
@@ -64,11 +66,23 @@ type Limiter struct {
 
 	// nextRetryAt is the earliest time at which another retry is admitted during an outage.
 	nextRetryAt time.Time
+
+	// nodeReturned is closed and replaced whenever a node votes again.
+	nodeReturned chan struct{}
+
+	// overloaded is true while renewals are behind. overloadSignal is a closed channel during that time.
+	overloaded     bool
+	overloadSignal chan struct{}
 }
 
 // New makes a Limiter, which judges the latency of broadcasts against nodeTimeout.
 func New(nodeTimeout time.Duration) *Limiter {
-	return &Limiter{nodeTimeout: nodeTimeout, limit: initialLimit}
+	return &Limiter{
+		nodeTimeout:    nodeTimeout,
+		limit:          initialLimit,
+		nodeReturned:   make(chan struct{}),
+		overloadSignal: make(chan struct{}),
+	}
 }
 
 // Admission is the right to send one broadcast. It may still be pending.
@@ -103,7 +117,7 @@ func (l *Limiter) Enqueue(lane Lane, backoff time.Duration) *Admission {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.inFlight == 0 && !l.majorityUnreachable {
-		// The overload that lowered the limit is over.
+		// The congestion that lowered the limit is over.
 		l.limit = max(l.limit, initialLimit)
 	}
 	if l.belowLimitLocked() && !l.pacedLocked(lane) {
@@ -171,6 +185,46 @@ func (l *Limiter) SetOutage(outage bool) {
 	}
 }
 
+// NodeReturned returns a channel that is closed the next time that a node votes again.
+func (l *Limiter) NodeReturned() <-chan struct{} {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.nodeReturned
+}
+
+// RecordNodeReturn records that a node votes again. An outage may be over, so the next retry is admitted at once.
+func (l *Limiter) RecordNodeReturn() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	close(l.nodeReturned)
+	l.nodeReturned = make(chan struct{})
+	l.nextRetryAt = time.Time{}
+	l.admitLocked()
+}
+
+// Overloaded returns a channel that is closed if the Locker is overloaded, or as soon as it becomes so.
+func (l *Limiter) Overloaded() <-chan struct{} {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.overloadSignal
+}
+
+// SetOverloaded records whether the Locker's renewals are behind.
+func (l *Limiter) SetOverloaded(overloaded bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if overloaded == l.overloaded {
+		return
+	}
+	l.overloaded = overloaded
+	if overloaded {
+		close(l.overloadSignal)
+		return
+	}
+	l.overloadSignal = make(chan struct{})
+	l.admitLocked()
+}
+
 // LaneForTurn returns the lane for a waiting call that is next in line for its lock. Other waiters depend on that
 // call, so it normally uses LaneRetries, where it is not behind new calls and polls. During an outage that lane
 // hardly moves, so it uses LaneWaiters.
@@ -183,7 +237,8 @@ func (l *Limiter) LaneForTurn() Lane {
 	return LaneRetries
 }
 
-func (l *Limiter) belowLimitLocked() bool { return l.inFlight < int(l.limit) }
+// belowLimitLocked reports whether there is room for another broadcast. An overloaded Locker has none.
+func (l *Limiter) belowLimitLocked() bool { return !l.overloaded && l.inFlight < int(l.limit) }
 
 func (l *Limiter) pacedLocked(lane Lane) bool { return l.majorityUnreachable && lane == LaneRetries }
 

@@ -46,13 +46,13 @@ var layers = [][]string{
 	{"node"},
 	{"internal/transport", "internal/goredis", "internal/address"},
 	{"internal/cluster", "internal/listener", "internal/servercheck", "internal/pipeline", "internal/nodestatus"},
-	{"internal/driver", "internal/peers"},
+	{"internal/driver", "internal/peers", "internal/breaker"},
 	{"internal/wire"},
 	{"internal/nodeerror"},
 	{"internal/protocol"},
 	{
 		"quorum", "internal/keyspace", "internal/admission", "internal/bootclock", "internal/event",
-		"internal/machine", "internal/tokens", "internal/waiting/timerheap",
+		"internal/machine", "internal/tokens", "internal/waiting/timerheap", "internal/backlog",
 	},
 }
 
@@ -60,7 +60,7 @@ var layers = [][]string{
 // them only through a node.Node.
 var behindNode = []string{
 	"internal/transport", "internal/listener", "internal/servercheck", "internal/driver", "internal/peers", "internal/wire",
-	"internal/pipeline", "internal/nodestatus",
+	"internal/pipeline", "internal/nodestatus", "internal/breaker",
 }
 
 // goRedisUsers lists the only packages of the library that may import go-redis or its adapter.

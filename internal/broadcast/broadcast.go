@@ -152,15 +152,20 @@ func (b *Broadcast) SendWith(d Delivery) {
 // Dispatch saves an allocation, because knownVotes can stay on the caller's stack. In a Delivery the slice
 // would escape to the heap together with the handler.
 func (b *Broadcast) Dispatch(handler ReplyHandler, knownVotes []quorum.Vote, repairs quorum.Bid) {
-	for i, n := range b.group.Nodes {
+	for i := range b.group.Nodes {
 		if knownVotes != nil && knownVotes[i] != quorum.Pending {
 			handler.HandleReply(i, node.Reply{Vote: knownVotes[i], Sent: true})
-			continue
+		} else {
+			b.SendTo(i, handler, repairs.Repairs(i))
 		}
-		req := b.Request
-		req.Repair = repairs.Repairs(i)
-		n.Send(req, func(reply node.Reply) { handler.HandleReply(i, reply) })
 	}
+}
+
+// SendTo sends the request to node i alone. repair says whether that node is to set a missing value again.
+func (b *Broadcast) SendTo(i int, handler ReplyHandler, repair bool) {
+	req := b.Request
+	req.Repair = repair
+	b.group.Nodes[i].Send(req, func(reply node.Reply) { handler.HandleReply(i, reply) })
 }
 
 // Progress says how one reply has advanced its broadcast.
@@ -179,22 +184,22 @@ func (b *Broadcast) HandleReply(i int, reply node.Reply) { b.Record(i, reply) }
 func (b *Broadcast) Record(i int, reply node.Reply) Progress {
 	now := b.group.Clock.Now()
 	b.mu.Lock()
-	progress := b.RecordLocked(i, reply, now)
+	progress := b.RecordLocked(i, &reply, now)
 	b.mu.Unlock()
 	if progress.Decided {
-		b.FinishAdmission()
+		b.ReportDecision()
 	}
 	return progress
 }
 
 // RecordLocked is Record for a ReplyHandler that already holds the mutex, because it updates its own state in the
-// same step. If the reply decides the outcome, the handler must call FinishAdmission after unlocking.
-func (b *Broadcast) RecordLocked(i int, reply node.Reply, now time.Time) Progress {
+// same step. If the reply decides the outcome, the handler must call ReportDecision after unlocking.
+func (b *Broadcast) RecordLocked(i int, reply *node.Reply, now time.Time) Progress {
 	if b.replies == nil && (reply.Vote != quorum.Granted || !b.skipStoringRepliesWhileAllGrant) {
 		b.replies = make([]node.Reply, b.group.Size())
 	}
 	if b.replies != nil {
-		b.replies[i] = reply
+		b.replies[i] = *reply
 	}
 	b.repliesOutstanding--
 	progress := Progress{
@@ -216,19 +221,24 @@ func (b *Broadcast) RecordLocked(i int, reply node.Reply, now time.Time) Progres
 }
 
 // countVoteLocked passes the vote of node i on to the round.
-func (b *Broadcast) countVoteLocked(i int, reply node.Reply, now time.Time) quorum.Step {
-	if b.excusesDataLoss && reply.Vote == quorum.Refused && protocol.ExtendFoundDataLost(&reply) {
+func (b *Broadcast) countVoteLocked(i int, reply *node.Reply, now time.Time) quorum.Step {
+	if b.excusesDataLoss && reply.Vote == quorum.Refused && protocol.ExtendFoundDataLost(reply) {
 		return b.round.ReplyExcused(i, now)
 	}
 	return b.round.Reply(i, reply.Vote, now)
 }
 
-// FinishAdmission tells the Limiter that this decided broadcast is no longer in flight. It does nothing unless
-// HoldAdmission was called.
-func (b *Broadcast) FinishAdmission() {
+// ReportDecision tells the Limiter that this decided broadcast is no longer in flight, if HoldAdmission was called.
+// If too few nodes have voted, it also has the unreachable ones probed urgently (R7).
+func (b *Broadcast) ReportDecision() {
+	noQuorum := b.Outcome() == quorum.NoQuorum
 	if b.countsAgainstAdmissionLimit {
-		noQuorum := b.Outcome() == quorum.NoQuorum
 		b.group.Admission.Finish(b.Start, b.group.Clock.Now(), noQuorum)
+	}
+	if noQuorum {
+		for _, n := range b.group.OwnedNodes {
+			n.ProbeUrgently()
+		}
 	}
 }
 

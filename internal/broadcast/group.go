@@ -108,7 +108,12 @@ func (g *Group) AwaitUntil(ctx context.Context, signal <-chan struct{}, timeout 
 
 // Sleep pauses for d. It returns an error if ctx ends or the Locker is closed first.
 func (g *Group) Sleep(ctx context.Context, d time.Duration) error {
-	err := g.AwaitUntil(ctx, nil, time.After(d))
+	return g.SleepUnlessWoken(ctx, d, nil)
+}
+
+// SleepUnlessWoken is like Sleep, but ends early if it receives from wake, which may be nil.
+func (g *Group) SleepUnlessWoken(ctx context.Context, d time.Duration, wake <-chan struct{}) error {
+	err := g.AwaitUntil(ctx, wake, time.After(d))
 	if err == errs.ErrWaitOver {
 		return nil
 	}

@@ -26,6 +26,9 @@ type Bid struct {
 	// quorumBid has the sequence number of this request among those for the same values. It also says which nodes are
 	// to set the value again if it is missing.
 	quorumBid quorum.Bid
+
+	// bundle counts the decisions of the extensions with which this one was sent. It is nil if it was sent alone.
+	bundle *bundleProgress
 }
 
 // NewBid prepares req for sending to all nodes. If a majority grants it, the validity counts from start.
@@ -47,23 +50,28 @@ func (b *Bid) SendWithKnownVotes(known []quorum.Vote) {
 
 // HandleReply records the reply of node i in the broadcast and in the claims.
 func (b *Bid) HandleReply(i int, reply node.Reply) {
+	b.recordReply(i, &reply, b.Claims[0].registry.group.Clock.Now())
+}
+
+// recordReply is HandleReply for a caller that has read the clock since the reply arrived.
+func (b *Bid) recordReply(i int, reply *node.Reply, now time.Time) {
 	first := b.Claims[0]
-	now := first.registry.group.Clock.Now()
-	// A grant often arrives after its release, and this buffer saves an allocation then.
-	var stackBuffer [4]*Claim
 	first.mu.Lock()
 	progress := b.RecordLocked(i, reply, now)
-	setAfterRelease := b.recordInClaimsLocked(i, reply, stackBuffer[:0])
+	setAfterRelease := b.recordInClaimsLocked(i, reply)
 	first.mu.Unlock()
 
 	for _, c := range setAfterRelease {
 		c.repeatRelease(i)
 	}
 	if progress.Decided {
-		b.FinishAdmission()
+		b.ReportDecision()
 	}
 	if progress.Decided && b.OnDecided != nil {
 		b.OnDecided(b)
+	}
+	if progress.Decided && b.bundle != nil {
+		b.bundle.countDecision()
 	}
 	if reply.Behind {
 		first.registry.fleet.CatchUp(i)
@@ -72,8 +80,7 @@ func (b *Bid) HandleReply(i int, reply node.Reply) {
 
 // recordInClaimsLocked records the reply of node i for each value of the request. It returns the claims of the
 // values that were already released, but that the node may have set again.
-func (b *Bid) recordInClaimsLocked(i int, reply node.Reply, buffer []*Claim) []*Claim {
-	setAfterRelease := buffer
+func (b *Bid) recordInClaimsLocked(i int, reply *node.Reply) (setAfterRelease []*Claim) {
 	answer := quorum.Answer{
 		Vote:     reply.Vote,
 		Token:    reply.Token,
@@ -86,7 +93,7 @@ func (b *Bid) recordInClaimsLocked(i int, reply node.Reply, buffer []*Claim) []*
 	}
 	won := b.OutcomeLocked() == quorum.Won
 	for _, c := range b.Claims {
-		mustReleaseAgain := c.presence.Hear(b.quorumBid, i, answer)
+		mustReleaseAgain := c.presence.Hear(b.quorumBid, i, answer) && !b.precededRelease(reply)
 		if mustReleaseAgain {
 			setAfterRelease = append(setAfterRelease, c)
 		}
@@ -97,40 +104,54 @@ func (b *Bid) recordInClaimsLocked(i int, reply node.Reply, buffer []*Claim) []*
 	return setAfterRelease
 }
 
+// precededRelease reports whether a node has certainly executed the request before any release of its values, however
+// late the reply is. A release is sent only after the acquire, and the Locker's own nodes keep that order. With one
+// goroutine, the slowest nodes often grant a lock when it has been unlocked already.
+func (b *Bid) precededRelease(reply *node.Reply) bool {
+	isAcquire := b.Request.Op == node.Acquire || b.Request.Op == node.AcquireAll
+	return isAcquire && reply.Vote == quorum.Granted && len(b.Claims[0].registry.group.OwnedNodes) > 0
+}
+
 // NewExtensionLocked prepares a request that extends the value by requested, or by lockTTL if requested is 0. If
-// repair is true, the request also sets the value again on nodes that have lost it. Send it with SendExtension.
-func (c *Claim) NewExtensionLocked(lockTTL, requested time.Duration, repair bool) *Bid {
+// repair is true, the request also sets the value again on nodes that have lost it. Validity counts from start.
+// Send the request with SendExtension or SendBundle.
+func (c *Claim) NewExtensionLocked(lockTTL, requested time.Duration, repair bool, start time.Time) *Bid {
 	c.longestExtension = max(c.longestExtension, requested)
-	return c.newExtendBidLocked(protocol.Extend{TTL: cmp.Or(requested, lockTTL)}, repair)
+	return c.newExtendBidLocked(protocol.Extend{TTL: cmp.Or(requested, lockTTL)}, repair, start)
 }
 
 // NewCheckLocked is like NewExtensionLocked, for a ttl that does not prolong the lock. It has the nodes in quarantine
 // say whether they still have the value for that long; see [protocol.Extend.Check].
-func (c *Claim) NewCheckLocked(ttl time.Duration, repair bool) *Bid {
-	return c.newExtendBidLocked(protocol.Extend{TTL: ttl, Check: true}, repair)
+func (c *Claim) NewCheckLocked(ttl time.Duration, repair bool, start time.Time) *Bid {
+	return c.newExtendBidLocked(protocol.Extend{TTL: ttl, Check: true}, repair, start)
 }
 
 // newExtendBidLocked completes extend with the claim's key, value and token, and prepares it for sending.
-func (c *Claim) newExtendBidLocked(extend protocol.Extend, repair bool) *Bid {
+func (c *Claim) newExtendBidLocked(extend protocol.Extend, repair bool, start time.Time) *Bid {
 	extend.Key = c.Key()
 	extend.Value = c.Value()
 	extend.Token = c.token
 	c.wasLong = c.wasLong || c.registry.mayBeLong(extend.TTL)
-	b := c.registry.NewBid(c.withPreparedArguments(extend.Request()), c.registry.group.Clock.Now(), []*Claim{c})
+	b := c.registry.NewBid(c.withPreparedArguments(extend.Request()), start, []*Claim{c})
 	b.quorumBid = c.presence.Extend(repair)
 	return b
 }
 
-// SendExtension sends a request that NewExtensionLocked has prepared. The request may set a missing value again
-// just after the lock was released. In that case SendExtension repeats the release on the nodes concerned.
-// HandleReply would do so too, but only after the node's reply, and Close does not wait for that reply.
+// SendExtension sends a request that NewExtensionLocked has prepared.
 func (b *Bid) SendExtension() {
-	c := b.Claims[0]
-	b.Send()
-	for i := range c.registry.group.Size() {
-		if b.quorumBid.Repairs(i) {
-			c.repeatRelease(i)
-		}
+	for i := range b.Claims[0].registry.group.Size() {
+		b.sendExtensionTo(i)
+	}
+}
+
+// sendExtensionTo sends an extension to node i. A repair may set a missing value again just after the lock was
+// released, and the release is then repeated. HandleReply would do so too, but only after the node's reply, and Close
+// does not wait for that reply.
+func (b *Bid) sendExtensionTo(i int) {
+	repair := b.quorumBid.Repairs(i)
+	b.SendTo(i, b, repair)
+	if repair {
+		b.Claims[0].repeatRelease(i)
 	}
 }
 

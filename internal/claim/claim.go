@@ -2,6 +2,7 @@ package claim
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/broadcast"
@@ -24,6 +25,10 @@ type Claim struct {
 	// releaseSentToAll lets callers wait until the release has been sent to every node. It blocks them only once
 	// Release has been called.
 	releaseSentToAll sync.WaitGroup
+
+	// nodesThatRejectedSharing has the nodeBit of each node that has failed a request which extended this value
+	// together with others.
+	nodesThatRejectedSharing atomic.Uint64
 
 	// mu guards the fields below. The fields token, handedOver, inbox, release and minHold are set only once,
 	// and may be read without the mutex afterwards.

@@ -10,6 +10,7 @@
 //  1. [Registry.New] makes the claim, and [Registry.Track] lets Close wait for its release.
 //  2. A [Bid] is a broadcast that sets or extends the value (bid.go). After a win, [Bid.Confirm] makes
 //     sure that a majority has the same fencing token (fence.go) and that validity is left (confirm.go).
+//     The renewals of many claims travel together (bundle.go).
 //  3. While the claim is a lock, its inbox collects the messages of the nodes about it (inbox.go).
 //  4. [Claim.Release] deletes the value wherever it may be, or hands the key over to a waiter (release.go).
 //     During a MinHold it leaves a placeholder instead (minhold.go). outcome.go judges the replies.

@@ -201,6 +201,7 @@ func (e *Engine) OwnClient(client io.Closer) { e.ownedClients = append(e.ownedCl
 func (e *Engine) onNodeStateChange(i int, addr string, err error) {
 	switch {
 	case err == nil:
+		e.group.Admission.RecordNodeReturn()
 		e.emitNodeEvent(event.NodeUp, addr, nil)
 		e.warnIfGuardIsBypassed(i)
 	case errors.Is(err, node.ErrQuarantine):

@@ -95,7 +95,7 @@ func (l *Lock) completeDowngrade(bid *claim.Bid) (writer *claim.Claim) {
 	l.failedBid = nil
 	l.validUntil = bid.ValidUntil()
 	l.totalSuspensionAtGrant = bid.SuspendedAtStart
-	l.scheduleExpiryAndRenewalLocked(bid.Start)
+	l.scheduleExpiryAndRenewalLocked(bid.Start, l.now())
 	return writer
 }
 

@@ -67,11 +67,10 @@ func (l *Lock) emitRenewal(ctx context.Context, bid *claim.Bid, previousFailed b
 		Token:    bid.Request.Token,
 		Duration: l.now().Sub(bid.Start),
 	}
-	t := bid.Tally()
-	if t.Outcome == quorum.Held {
+	if outcome := bid.Outcome(); outcome == quorum.Held {
 		e.Err = errs.ErrLost
-	} else if t.Outcome != quorum.Won {
-		e.Err = t.RoundError()
+	} else if outcome != quorum.Won {
+		e.Err = bid.Tally().RoundError()
 	}
 	events.Observe(ctx, e)
 	if !previousFailed {

@@ -37,7 +37,7 @@ func (h *Handle) extend(ctx context.Context, ttl time.Duration) error {
 	var lastResult error
 	for attempt := 1; ctx.Err() == nil; attempt++ {
 		l.mu.Lock()
-		bid := l.newExtensionLocked(ttl)
+		bid := l.newExtensionLocked(ttl, l.now())
 		l.mu.Unlock()
 		bid.SendExtension()
 		select {
@@ -70,14 +70,14 @@ func (h *Handle) extend(ctx context.Context, ttl time.Duration) error {
 }
 
 // newExtensionLocked prepares the request that extends the lock by ttl from now.
-func (l *Lock) newExtensionLocked(ttl time.Duration) *claim.Bid {
-	return l.claim.NewExtensionLocked(l.ttl, ttl, l.mayRepairLocked())
+func (l *Lock) newExtensionLocked(ttl time.Duration, now time.Time) *claim.Bid {
+	return l.claim.NewExtensionLocked(l.ttl, ttl, l.mayRepairLocked(now), now)
 }
 
 // mayRepairLocked reports whether an extension may set the lock's value again on nodes that lack it. That is allowed
 // only while the lock is valid and the restart guard is on. Otherwise it could give the lock two holders.
-func (l *Lock) mayRepairLocked() bool {
-	return l.settings().RestartGuard && !l.state.ended() && !l.expiredLocked()
+func (l *Lock) mayRepairLocked(now time.Time) bool {
+	return l.settings().RestartGuard && !l.state.ended() && now.Before(l.validUntil)
 }
 
 // applyExtension updates the lock with the outcome of an extension or renewal. It returns true if the lock is
@@ -116,8 +116,9 @@ func (l *Lock) applyExtension(ctx context.Context, bid *claim.Bid) (conclusive b
 // recordExtensionLocked returns the outcome of an extension, and prolongs the lock's validity if a majority has
 // confirmed in time. A lock that has expired stays lost, even if the nodes still had it.
 func (l *Lock) recordExtensionLocked(bid *claim.Bid) quorum.Outcome {
+	now := l.now()
 	outcome := bid.OutcomeLocked()
-	if outcome == quorum.Won && !bid.WithinQuarantine(l.now()) {
+	if outcome == quorum.Won && !bid.WithinQuarantine(now) {
 		outcome = quorum.Late
 	}
 	if outcome != quorum.Won {
@@ -129,7 +130,7 @@ func (l *Lock) recordExtensionLocked(bid *claim.Bid) quorum.Outcome {
 		// Another extension may be shorter than the validity, and then says nothing about the rest.
 		l.needsCheck = false
 	}
-	if l.state.ended() || l.expiredLocked() {
+	if l.state.ended() || !now.Before(l.validUntil) {
 		return outcome
 	}
 	if bid.ValidUntil().After(l.validUntil) {
@@ -137,6 +138,6 @@ func (l *Lock) recordExtensionLocked(bid *claim.Bid) quorum.Outcome {
 		l.totalSuspensionAtGrant = bid.SuspendedAtStart
 		l.lastExtensionTTL = bid.Request.TTL
 	}
-	l.scheduleExpiryAndRenewalLocked(bid.Start)
+	l.scheduleExpiryAndRenewalLocked(bid.Start, now)
 	return outcome
 }

@@ -100,10 +100,6 @@ type Lock struct {
 	// total has grown by the time the lock expires, Reason names the suspension as the cause.
 	totalSuspensionAtGrant time.Duration
 
-	// totalSuspensionAtScheduling is the machine's total suspended time when the next renewal was scheduled. If the
-	// total has grown since, many renewals may be due at once, so they are spread out in time.
-	totalSuspensionAtScheduling time.Duration
-
 	// lostAt is when the lock was lost, on Go's clock.
 	lostAt time.Time
 
@@ -160,7 +156,7 @@ func (t *Table) Hold(ctx context.Context, a Acquisition) (*Handle, error) {
 	if !a.Options.Shared || t.group.Settings.Revocation {
 		l.claim.ListenLocked(l)
 	}
-	l.scheduleExpiryAndRenewalLocked(a.Bid.Start)
+	l.scheduleExpiryAndRenewalLocked(a.Bid.Start, l.acquiredAt)
 	if l.needsEarlyRepairLocked() {
 		delay := min(maxEarlyRepairDelay, l.ttl/20)
 		t.renewals.Set(&l.renewalEntry, t.group.Clock.Now().Add(delay))

@@ -17,11 +17,8 @@ func (t *Table) CheckLongLocks() {
 	if !isDue {
 		return
 	}
-	position := 0
 	for _, l := range t.Locks() {
-		if l.scheduleCheckIfLong(now.Add(staggerDelay(position) % interval)) {
-			position++
-		}
+		l.scheduleCheckIfLong(now)
 	}
 }
 
@@ -29,14 +26,13 @@ func (t *Table) CheckLongLocks() {
 // also ends within the quarantine.
 func (t *Table) checkInterval() time.Duration { return t.group.Settings.MinQuarantine / 3 }
 
-// scheduleCheckIfLong has a long lock checked no later than the given time. It returns false for any other lock.
-func (l *Lock) scheduleCheckIfLong(at time.Time) bool {
+// scheduleCheckIfLong has a long lock checked no later than the given time. It does nothing for any other lock.
+func (l *Lock) scheduleCheckIfLong(at time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !l.claim.MayBeListedLocked() || l.state.ended() {
-		return false
+		return
 	}
 	l.needsCheck = true
 	l.table.renewals.SetNoLaterThan(&l.renewalEntry, at)
-	return true
 }

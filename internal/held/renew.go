@@ -12,10 +12,9 @@ import (
 // The renewal is due after a third of the TTL. If a large allowance for clock drift makes half of the validity
 // shorter than that, it is due then. It is due earlier still if the lock has less than its full validity, as after
 // a short ExtendFor.
-func (l *Lock) scheduleExpiryAndRenewalLocked(roundStart time.Time) {
+func (l *Lock) scheduleExpiryAndRenewalLocked(roundStart, now time.Time) {
 	t := l.table
 	l.renewalBackoff = 0
-	l.totalSuspensionAtScheduling = t.group.Clock.Suspended()
 
 	fullValidity := l.ttl - l.settings().Drift(l.ttl)
 	interval := min(l.ttl/3, fullValidity/2)
@@ -31,8 +30,8 @@ func (l *Lock) scheduleExpiryAndRenewalLocked(roundStart time.Time) {
 	// then be due again at once, in an endless loop.
 	switch {
 	case l.needsCheck:
-		t.renewals.Set(&l.renewalEntry, l.now())
-	case l.mayRenewAtLocked(next) && l.mayRenewAtLocked(l.now()):
+		t.renewals.Set(&l.renewalEntry, now)
+	case l.mayRenewAtLocked(next) && l.mayRenewAtLocked(now):
 		t.renewals.Set(&l.renewalEntry, next)
 	default:
 		t.renewals.Remove(&l.renewalEntry)
@@ -55,40 +54,32 @@ func renewalRoundingStep(ttl time.Duration) time.Duration {
 }
 
 // roundDownRenewalTime rounds a renewal time down to a multiple of renewalRoundingStep, so that many renewals go out
-// in one batch.
+// in one bundle.
 func (t *Table) roundDownRenewalTime(at time.Time, ttl time.Duration) time.Time {
 	sinceOrigin := at.Sub(t.renewalRoundingOrigin)
 	return t.renewalRoundingOrigin.Add(sinceOrigin - sinceOrigin%renewalRoundingStep(ttl))
 }
 
-// staggerDelay returns how long to delay one of many renewals that are due at once. position is its index among
-// them. The delays let 100 renewals go out every 10 ms. Thousands at once would take the nodes too long, and would
-// coincide again at every later renewal.
-func staggerDelay(position int) time.Duration {
-	return time.Duration(position/100) * 10 * time.Millisecond
-}
-
-// onRenewalDue starts the lock's renewal when its timer fires. position is the lock's index among those that are
-// due at once.
-func (l *Lock) onRenewalDue(position int) {
-	if err := l.expireIfDue(); err != nil {
-		return
-	}
+// beginRenewal returns the request for a renewal that is due, which the caller must send, or nil if there is none.
+func (l *Lock) beginRenewal() *claim.Bid {
 	l.mu.Lock()
-	bid := l.newRenewalLocked(position)
-	l.mu.Unlock()
-	if bid != nil {
-		bid.SendExtension()
+	now := l.now()
+	if now.Before(l.validUntil) {
+		defer l.mu.Unlock()
+		return l.newRenewalLocked(now)
 	}
+	l.mu.Unlock()
+	l.Lose(nil)
+	return nil
 }
 
 // newRenewalLocked prepares the request for a renewal that is due. It returns nil if none is to be sent now.
 //
 // In two cases the request does not prolong the lock: after CheckLongLocks, and with WithRevocation if the lock is no
 // longer renewed. It then asks for the validity that is left, plus the allowance for drift if the lock is long.
-func (l *Lock) newRenewalLocked(position int) *claim.Bid {
+func (l *Lock) newRenewalLocked(now time.Time) *claim.Bid {
 	ttl := useAcquisitionTTL
-	if now := l.now(); l.needsCheck || !l.mayRenewAtLocked(now) {
+	if l.needsCheck || !l.mayRenewAtLocked(now) {
 		if !l.settings().Revocation && !l.needsCheck {
 			return nil
 		}
@@ -102,13 +93,10 @@ func (l *Lock) newRenewalLocked(position int) *claim.Bid {
 	if l.renewalInFlight != nil || l.state != stateHeld {
 		return nil
 	}
-	if postponed := l.staggerAfterSuspensionLocked(position); postponed {
-		return nil
-	}
 	if l.needsCheck {
-		l.renewalInFlight = l.claim.NewCheckLocked(ttl, l.mayRepairLocked())
+		l.renewalInFlight = l.claim.NewCheckLocked(ttl, l.mayRepairLocked(now), now)
 	} else {
-		l.renewalInFlight = l.newExtensionLocked(ttl)
+		l.renewalInFlight = l.newExtensionLocked(ttl, now)
 	}
 	if l.claim.MayBeListedLocked() {
 		// A node that has lost its data gets a copy of a long lock from the others (R19).
@@ -116,24 +104,6 @@ func (l *Lock) newRenewalLocked(position int) *claim.Bid {
 	}
 	l.renewalInFlight.OnDecided = l.onRenewalDecided
 	return l.renewalInFlight
-}
-
-// staggerAfterSuspensionLocked postpones a renewal that became due while the machine was suspended, by at
-// most half of the lock's remaining validity. It returns false if the renewal is to be sent now.
-func (l *Lock) staggerAfterSuspensionLocked(position int) (postponed bool) {
-	clock := l.table.group.Clock
-	if l.totalSuspensionAtScheduling == clock.Suspended() {
-		return false
-	}
-	now := clock.Now()
-	l.totalSuspensionAtScheduling = clock.Suspended()
-	maxDelay := max(l.validUntil.Sub(now)/2, time.Nanosecond)
-	delay := staggerDelay(position) % maxDelay
-	if delay == 0 {
-		return false
-	}
-	l.table.renewals.Set(&l.renewalEntry, now.Add(delay))
-	return true
 }
 
 // onRenewalDecided applies the outcome of a renewal. A renewal without a quorum is repeated soon, until the

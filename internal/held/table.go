@@ -10,7 +10,8 @@
 // (context.go, workcontext.go). Releasing its keys is a separate step (unlock.go), because the keys of a
 // lost lock must stay on the nodes until its validity is over.
 //
-// The [Table] has all locks of one Locker, and the two schedules that renew and expire them.
+// The [Table] has all locks of one Locker, and the two schedules that renew and expire them. Renewals that are
+// due together are sent in bundles (bundles.go).
 //
 // # Locking
 //
@@ -24,6 +25,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/backlog"
 	"github.com/quorumlock/redlock/internal/broadcast"
 	"github.com/quorumlock/redlock/internal/freeslots"
 	"github.com/quorumlock/redlock/internal/subscriptions"
@@ -43,6 +45,9 @@ type Table struct {
 	// time, since its keys expire just after its validity.
 	renewals *timers.Schedule[*Lock]
 	expiries *timers.Schedule[*Lock]
+
+	// backlog has the renewals that are due and not sent yet.
+	backlog *backlog.Backlog
 
 	// renewalRoundingOrigin is the reference time for rounding renewal times to regular steps. See
 	// roundDownRenewalTime.
@@ -65,16 +70,23 @@ type Table struct {
 // NewTable makes an empty Table.
 func NewTable(group *broadcast.Group, subs *subscriptions.Manager, waiters *waitqueue.Driver, freeSlots *freeslots.Cache) *Table {
 	heartbeat := group.Settings.Heartbeat()
-	expire := func(l *Lock, _ int) { l.onExpiryDue() }
-	return &Table{
+	t := &Table{
 		group:                 group,
 		subscriptions:         subs,
 		waiters:               waiters,
 		freeSlots:             freeSlots,
-		renewals:              timers.New(group.Clock, heartbeat, (*Lock).onRenewalDue),
-		expiries:              timers.New(group.Clock, heartbeat, expire),
+		expiries:              timers.New(group.Clock, heartbeat, onExpiriesDue),
+		backlog:               backlog.New(group.Clock.Now, group.Admission.SetOverloaded),
 		renewalRoundingOrigin: group.Clock.Now(),
 		locks:                 make(map[*Lock]struct{}),
+	}
+	t.renewals = timers.New(group.Clock, heartbeat, t.onRenewalsDue)
+	return t
+}
+
+func onExpiriesDue(due []*Lock) {
+	for _, l := range due {
+		l.onExpiryDue()
 	}
 }
 
@@ -143,10 +155,8 @@ func (t *Table) CheckForMissedRevocations() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := t.group.Clock.Now()
-	position := 0
 	for l := range t.locks {
-		t.renewals.SetNoLaterThan(&l.renewalEntry, now.Add(staggerDelay(position)))
-		position++
+		t.renewals.SetNoLaterThan(&l.renewalEntry, now)
 	}
 }
 

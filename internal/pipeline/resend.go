@@ -99,6 +99,9 @@ func mustKeepOrder(earlier, later *protocol.Request) bool {
 	if earlier.Op == protocol.OpAcquireAll || later.Op == protocol.OpAcquireAll {
 		return true
 	}
+	if earlier.Op == protocol.OpExtendMany {
+		return false // It has no Key, but is not about the whole node. It changes no value, so it may run late.
+	}
 	if wire.IsInfo(earlier.Op) || later.Key == "" {
 		return false
 	}

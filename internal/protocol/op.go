@@ -41,6 +41,10 @@ const (
 	OpReadLongLocks
 	OpCopyLongLocks
 
+	// A Locker sends this only to nodes that it has made itself. On the wire it is an OpExtend.
+
+	OpExtendMany
+
 	// OpCount is the number of operations.
 	OpCount = int(iota)
 )
@@ -50,6 +54,7 @@ var opNames = [OpCount]string{
 	OpAcquire:            "acquire",
 	OpAcquireAll:         "acquire of all",
 	OpExtend:             "extend",
+	OpExtendMany:         "extend of many",
 	OpRelease:            "release",
 	OpResume:             "resume",
 	OpFence:              "fence",
@@ -83,6 +88,9 @@ func (o Op) String() string { return opNames[o] }
 // IsRelease reports whether an operation removes the holder's value from the key. Such a request
 // must be repeated until the value is certainly gone (R5).
 func IsRelease(op Op) bool { return op == OpRelease || op == OpPass || op == OpExpire }
+
+// IsExtension reports whether an operation prolongs held locks.
+func IsExtension(op Op) bool { return op == OpExtend || op == OpExtendMany }
 
 // MaySetKey reports whether a request may put its value into a key, so that it needs a release.
 func MaySetKey(req *Request) bool {

@@ -64,6 +64,8 @@ type Reply struct {
 
 	// long is nil unless the reply reports long locks.
 	long *longLockFields
+	// many is nil unless the reply is that to an ExtendMany.
+	many *ExtendManyReply
 }
 
 // State is what a Survey finds on a node.

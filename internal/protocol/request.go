@@ -39,7 +39,7 @@ type Request struct {
 	Live time.Duration
 	// Quarantine is the minimum length of the node's quarantine, in a Settle or Admit request.
 	Quarantine time.Duration
-	// All lists the keys and values of an AcquireAll. No key may appear twice.
+	// All lists the keys and values of an AcquireAll, in which no key may appear twice, or of an ExtendMany.
 	All []Entry
 	// Slots is the number of slots of the semaphore that the request is about, and 0 for a lock.
 	Slots int
@@ -91,25 +91,33 @@ type PreparedArguments struct {
 	TTLMillis any
 	// Counter is the number of the token counter for Key.
 	Counter any
-	// All is nil unless the request is an AcquireAll.
+	// All is nil unless the request is an AcquireAll or an ExtendMany.
 	All *PreparedEntries
 }
 
-// PreparedEntries holds the keys, values and counters of an AcquireAll as interface values.
+// PreparedEntries holds the keys, values and counters of Request.All as interface values.
 type PreparedEntries struct{ Keys, Values, Counters []any }
 
 // Prepare converts the arguments of a request once, so that its copies for several nodes need not
 // allocate. Calling it is optional.
 func (req *Request) Prepare() {
+	var all *PreparedEntries
+	if req.hasEntries() {
+		all = prepareEntries(req.All)
+	}
+	req.prepareWithEntries(all)
+}
+
+func (req *Request) hasEntries() bool { return req.Op == OpAcquireAll || req.Op == OpExtendMany }
+
+func (req *Request) prepareWithEntries(all *PreparedEntries) {
 	req.prepared = &PreparedArguments{
 		Key:       req.Key,
 		Value:     req.Value,
 		Counter:   keyspace.CounterIndex(req.Key),
 		Token:     req.Token,
 		TTLMillis: CeilMillis(req.TTL),
-	}
-	if req.Op == OpAcquireAll {
-		req.prepared.All = prepareEntries(req.All)
+		All:       all,
 	}
 }
 
@@ -138,7 +146,7 @@ func EnsurePrepared(req *Request) *PreparedArguments {
 		prepared.Key == req.Key &&
 		prepared.Value == req.Value &&
 		prepared.TTLMillis == CeilMillis(req.TTL) &&
-		(prepared.All != nil || req.Op != OpAcquireAll)
+		(prepared.All != nil || !req.hasEntries())
 	if !upToDate {
 		req.Prepare()
 	}

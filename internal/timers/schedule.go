@@ -16,11 +16,13 @@ import (
 	"github.com/quorumlock/redlock/internal/bootclock"
 )
 
-// Schedule calls a function for each of its entries when the entry is due. It is safe for concurrent use.
+// Schedule calls a function with its entries when they are due. It is safe for concurrent use.
 type Schedule[T any] struct {
-	clock    *bootclock.Clock
+	clock *bootclock.Clock
+	// origin is the time from which the heap counts.
+	origin   time.Time
 	maxSleep time.Duration
-	onDue    func(item T, position int)
+	onDue    func(items []T)
 
 	mu      sync.Mutex
 	entries entryHeap[T]
@@ -37,16 +39,14 @@ type Schedule[T any] struct {
 
 // New makes an empty Schedule, which checks the clock at least every maxSleep while it has entries.
 //
-// onDue gets the item of an entry that has been removed because it was due, and may schedule the entry
-// again. If several entries are due at once, position counts them from 0.
-func New[T any](clock *bootclock.Clock, maxSleep time.Duration, onDue func(item T, position int)) *Schedule[T] {
-	return &Schedule[T]{clock: clock, maxSleep: maxSleep, onDue: onDue}
+// onDue gets the items of the entries that have been removed because they were due, and may schedule them again.
+func New[T any](clock *bootclock.Clock, maxSleep time.Duration, onDue func(items []T)) *Schedule[T] {
+	return &Schedule[T]{clock: clock, origin: clock.Now(), maxSleep: maxSleep, onDue: onDue}
 }
 
 // Entry links an item to one Schedule. The item embeds its Entry, so that scheduling allocates nothing.
 type Entry[T any] struct {
-	item  T
-	dueAt time.Time
+	item T
 
 	// heapIndex is the position of the entry in the heap, or notScheduled.
 	heapIndex int
@@ -67,12 +67,11 @@ func (s *Schedule[T]) Set(e *Entry[T], at time.Time) {
 	if s.stopped {
 		return
 	}
-	e.dueAt = at
 	if e.heapIndex == notScheduled {
-		heap.Push(&s.entries, e)
-	} else {
-		heap.Fix(&s.entries, e.heapIndex)
+		s.entries.Push(e)
 	}
+	s.entries[e.heapIndex].dueAfter = at.Sub(s.origin)
+	heap.Fix(&s.entries, e.heapIndex)
 	s.setTimerLocked()
 }
 
@@ -80,7 +79,7 @@ func (s *Schedule[T]) Set(e *Entry[T], at time.Time) {
 // schedule the entry again. With thousands of locks, that is cheaper than moving each entry at every renewal.
 func (s *Schedule[T]) SetNoLaterThan(e *Entry[T], at time.Time) {
 	s.mu.Lock()
-	dueEarlier := e.heapIndex != notScheduled && !at.Before(e.dueAt)
+	dueEarlier := e.heapIndex != notScheduled && s.entries[e.heapIndex].dueAfter <= at.Sub(s.origin)
 	s.mu.Unlock()
 	if !dueEarlier {
 		s.Set(e, at)
@@ -115,8 +114,8 @@ func (s *Schedule[T]) Stop() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.stopped = true
-	for _, e := range s.entries {
-		e.heapIndex = notScheduled
+	for _, element := range s.entries {
+		element.entry.heapIndex = notScheduled
 	}
 	s.entries = nil
 	if s.timer != nil {
@@ -129,7 +128,7 @@ func (s *Schedule[T]) setTimerLocked() {
 	if len(s.entries) == 0 {
 		return
 	}
-	earliest := s.clock.ToGoTime(s.entries[0].dueAt)
+	earliest := s.clock.ToGoTime(s.origin.Add(s.entries[0].dueAfter))
 	if !s.firesAt.IsZero() && !earliest.Before(s.firesAt) {
 		return
 	}
@@ -143,12 +142,10 @@ func (s *Schedule[T]) setTimerLocked() {
 	}
 }
 
-// runDueEntries calls onDue for every entry that is due, and then sets the timer again.
+// runDueEntries calls onDue with the entries that are due, and then sets the timer again.
 func (s *Schedule[T]) runDueEntries() {
 	began := time.Now()
-	for position, item := range s.removeDue(s.clock.Now()) {
-		s.onDue(item, position)
-	}
+	s.onDue(s.removeDue(s.clock.Now()))
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.firesAt = time.Time{}
@@ -160,7 +157,8 @@ func (s *Schedule[T]) removeDue(now time.Time) []T {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var due []T
-	for len(s.entries) > 0 && !s.entries[0].dueAt.After(now) {
+	elapsed := now.Sub(s.origin)
+	for len(s.entries) > 0 && s.entries[0].dueAfter <= elapsed {
 		earliest := heap.Pop(&s.entries).(*Entry[T])
 		due = append(due, earliest.item)
 	}
@@ -168,28 +166,36 @@ func (s *Schedule[T]) removeDue(now time.Time) []T {
 }
 
 // entryHeap implements heap.Interface, with the earliest entry at the top.
-type entryHeap[T any] []*Entry[T]
+type entryHeap[T any] []heapElement[T]
+
+// heapElement has the time of an entry beside it. Reading that from the entry would miss the CPU's cache at each
+// comparison, once there are many locks.
+type heapElement[T any] struct {
+	// dueAfter counts from the Schedule's origin.
+	dueAfter time.Duration
+	entry    *Entry[T]
+}
 
 func (h entryHeap[T]) Len() int { return len(h) }
 
-func (h entryHeap[T]) Less(i, j int) bool { return h[i].dueAt.Before(h[j].dueAt) }
+func (h entryHeap[T]) Less(i, j int) bool { return h[i].dueAfter < h[j].dueAfter }
 
 func (h entryHeap[T]) Swap(i, j int) {
 	h[i], h[j] = h[j], h[i]
-	h[i].heapIndex = i
-	h[j].heapIndex = j
+	h[i].entry.heapIndex = i
+	h[j].entry.heapIndex = j
 }
 
 func (h *entryHeap[T]) Push(x any) {
 	e := x.(*Entry[T])
 	e.heapIndex = len(*h)
-	*h = append(*h, e)
+	*h = append(*h, heapElement[T]{entry: e})
 }
 
 func (h *entryHeap[T]) Pop() any {
 	last := len(*h) - 1
-	e := (*h)[last]
-	(*h)[last] = nil
+	e := (*h)[last].entry
+	(*h)[last].entry = nil
 	*h = (*h)[:last]
 	e.heapIndex = notScheduled
 	return e

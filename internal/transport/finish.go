@@ -45,7 +45,7 @@ func (n *Node) finishBatchLocked(results []wire.Result, connErr error) {
 		n.failOverdueLocked(now)
 		return
 	}
-	n.breaker.consecutiveFailedBatches = 0
+	n.breaker.FailedBatches = 0
 	n.timeouts.restartsAfterProcessStall = 0
 	n.timeouts.silentSince = now
 	n.status.RecordAnsweredBatch(now)
@@ -59,10 +59,14 @@ func (n *Node) handleResultLocked(c *call, result wire.Result, now time.Time) {
 		// this round under another node's address, so the vote is discarded (R8).
 		reply = protocol.Reply{Vote: quorum.Unknown, Sent: true, Err: errServerChanged}
 	}
-	n.startQuarantineIfNeededLocked(&c.req, reply.Err)
-	n.reconnectIfUnusableLocked(reply.Err, now)
+	n.learnFromReplyLocked(&c.req, &reply, now)
+	for _, entryReply := range protocol.ExtendManyReplyOf(&reply).NotGranted {
+		if entryReply != nil {
+			n.learnFromReplyLocked(&c.req, entryReply, now)
+			entryReply.Permanent = n.isPermanent(entryReply)
+		}
+	}
 	n.untrackAcquireLocked(c)
-	n.status.RecordReply(c.req.Op, &reply, now)
 	if n.target.Cluster && result.Err == nil {
 		n.everWorked.Store(true)
 	}
@@ -72,6 +76,13 @@ func (n *Node) handleResultLocked(c *call, result wire.Result, now time.Time) {
 	n.recordEpochAndMaxTTLLocked(&c.req, &reply)
 	n.replyLocked(c, reply)
 	c.recycle()
+}
+
+// learnFromReplyLocked acts on what a reply says about the server and the connection.
+func (n *Node) learnFromReplyLocked(req *protocol.Request, reply *protocol.Reply, now time.Time) {
+	n.startQuarantineIfNeededLocked(req, reply.Err)
+	n.reconnectIfUnusableLocked(reply.Err, now)
+	n.status.RecordReply(req.Op, reply, now)
 }
 
 // startQuarantineIfNeededLocked acts on a reply which says that the server has lost data (R9), or that a hash slot

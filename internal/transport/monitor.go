@@ -21,7 +21,7 @@ func (n *Node) checkServerPeriodically() {
 		return
 	}
 	n.monitorTimer.Reset(n.monitorInterval())
-	if n.breaker.open {
+	if n.breaker.Open {
 		return // The handshake of each probe makes the same checks.
 	}
 	n.submitInternalLocked(protocol.Request{Op: protocol.OpReadEvictionPolicy})

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/breaker"
 	"github.com/quorumlock/redlock/internal/driver"
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/nodeerror"
@@ -101,11 +102,13 @@ type Node struct {
 
 	socketWrite socketWriteState
 	timeouts    timeoutState
-	breaker     circuitBreaker
+	breaker     breaker.Breaker
 	releases    releaseRetries
 	address     addressState
 	status      nodestatus.Reporter
 
+	// probeTimer starts the next probe while the circuit is open.
+	probeTimer *time.Timer
 	// monitorTimer runs the periodic check of the server. It is nil if there is nothing to check.
 	monitorTimer *time.Timer
 	// evictionPolicy is the server's eviction policy as last read, or empty if it has none.
@@ -131,7 +134,7 @@ func New(client driver.Client, options Options) *Node {
 	n.member = &peers.Member{
 		Name:          options.Name,
 		Timeout:       options.Timeout,
-		MaxProbeDelay: maxProbeDelay,
+		MaxProbeDelay: breaker.MaxProbeDelay,
 		OnContested:   n.recheckAddress,
 	}
 	n.status = nodestatus.Reporter{Report: n.emitStatusLocked, ManyServers: target.Cluster}
@@ -207,7 +210,7 @@ func (n *Node) Close() {
 	n.closed = true
 	n.cancel()
 	n.failAllLocked(nodeerror.ErrClosed, false) // This may start a timer, so the timers are stopped afterwards.
-	for _, timer := range []*time.Timer{n.timeouts.timer, n.releases.timer, n.breaker.probeTimer, n.monitorTimer} {
+	for _, timer := range []*time.Timer{n.timeouts.timer, n.releases.timer, n.probeTimer, n.monitorTimer} {
 		if timer != nil {
 			timer.Stop()
 		}

@@ -181,7 +181,7 @@ func (n *Node) Flush(ctx context.Context) {
 	replied := make(chan struct{}, len(n.releases.pendingByValue))
 	sentCount := 0
 	for _, p := range n.releases.oldestFirst() {
-		if !n.closed && !n.breaker.open && !p.isQueuedOrInFlight() {
+		if !n.closed && !n.breaker.Open && !p.isQueuedOrInFlight() {
 			sentCount++
 			n.submitLocked(&call{req: p.startTry(), onReply: func(protocol.Reply) { replied <- struct{}{} }})
 		}
@@ -217,7 +217,7 @@ func (n *Node) handleReleaseTimer() {
 	// Retrying a release may cancel a queued acquire. The caller of that acquire must get its reply.
 	defer n.unlockAndRunCallbacks()
 	n.releases.timerAt = time.Time{}
-	if n.closed || n.breaker.open {
+	if n.closed || n.breaker.Open {
 		return
 	}
 	now := time.Now()

@@ -41,8 +41,8 @@ func (n *Node) submitLocked(c *call) {
 	case op == protocol.OpScan && n.target.Cluster:
 		n.rejectLocked(c, errScanOfCluster, true)
 		return
-	case n.breaker.open:
-		n.rejectLocked(c, n.breaker.errWhileOpen, n.breaker.causeIsPermanent)
+	case n.breaker.Open:
+		n.rejectLocked(c, n.breaker.Err, n.breaker.Permanent)
 		return
 	}
 	if err := n.layoutConflict(c); err != nil {
@@ -74,7 +74,7 @@ func (n *Node) submitInternalLocked(req protocol.Request) { n.submitLocked(&call
 func (n *Node) enqueueLocked(c *call) {
 	c.queuedAt = time.Now()
 	acquire := n.unconfirmedAcquires[c.req.Value]
-	mayOvertake := c.req.Op == protocol.OpExtend && !c.req.Repair && (acquire == nil || acquire.sent)
+	mayOvertake := protocol.IsExtension(c.req.Op) && !c.req.Repair && (acquire == nil || acquire.sent)
 	isBacklogged := len(n.queue) >= maxBatchSize || len(n.priorityRenewals) > 0
 	if mayOvertake && isBacklogged {
 		n.priorityRenewals = append(n.priorityRenewals, c)

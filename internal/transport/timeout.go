@@ -129,7 +129,7 @@ func (n *Node) processStalledLocked(now time.Time) bool {
 	if !ok || now.Before(deadline) {
 		return false
 	}
-	betweenBatches := n.activeWorker != nil && len(n.inFlight) == 0 && n.breaker.consecutiveFailedBatches == 0
+	betweenBatches := n.activeWorker != nil && len(n.inFlight) == 0 && n.breaker.FailedBatches == 0
 	return betweenBatches || now.Sub(deadline) > n.options.Timeout/4
 }
 

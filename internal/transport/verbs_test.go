@@ -298,8 +298,8 @@ func (s *subject) lookAtNode(verb, arg string) (o outcome) {
 		o.fail(s.CanGuard(s.t.Context()))
 	case "state":
 		s.locked(func() {
-			o.add(!s.breaker.open, "up")
-			o.add(s.breaker.open, "down")
+			o.add(!s.breaker.Open, "up")
+			o.add(s.breaker.Open, "down")
 			o.add(len(s.releases.pendingByValue)+len(s.unconfirmedAcquires) > 0, "owing")
 			o.numbers = numbers{"releases": int64(len(s.releases.pendingByValue)), "acquires": int64(len(s.unconfirmedAcquires)), "queued": int64(len(s.queue)),
 				"stuck": int64(s.abandonedWorkers), "maxttl": s.MaxTTL().Microseconds()}

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// maxBatchSize is the largest number of requests in one pipeline. More would delay the replies.
+	// maxBatchSize is the total protocol.Cost of requests at which a pipeline is full. More would delay the replies.
 	maxBatchSize = 128
 	// minOrdinaryCallsPerBatch is how many places in a batch are kept for the ordinary queue, so that the priority
 	// queue cannot starve it.
@@ -51,6 +51,8 @@ type worker struct {
 	// The remaining fields are reused by every batch, to save allocations.
 
 	batch []*call
+	// batchSize is the total protocol.Cost of the calls in batch.
+	batchSize int
 	// batchAcquires and batchAcquireValues are scratch space for moveReleasesFirst.
 	batchAcquires      []*call
 	batchAcquireValues map[string]struct{}
@@ -201,14 +203,16 @@ func (w *worker) sendBatchAndDeliverReplies(batch []*call) {
 func (w *worker) takeBatchLocked() []*call {
 	n := w.node
 	w.batch = w.batch[:0]
+	w.batchSize = 0
 	n.newestInFlightQueuedAt = time.Time{}
 	w.fillBatchLocked(&n.priorityRenewals, maxBatchSize-min(len(n.queue), minOrdinaryCallsPerBatch))
-	w.fillBatchLocked(&n.queue, maxBatchSize)
+	// The last renewal may have been large enough to fill the places of the ordinary queue too.
+	w.fillBatchLocked(&n.queue, max(maxBatchSize, w.batchSize+minOrdinaryCallsPerBatch))
 	n.inFlight = w.batch
 	if len(w.batch) == 0 {
 		return w.batch
 	}
-	if n.breaker.consecutiveFailedBatches == 0 {
+	if n.breaker.FailedBatches == 0 {
 		// The node had nothing to answer since its last reply, so its timeout starts now.
 		n.timeouts.silentSince = time.Now()
 	}
@@ -223,10 +227,10 @@ func (w *worker) takeBatchLocked() []*call {
 // still sent, over the connection that is open.
 func (w *worker) fillBatchLocked(queue *callQueue, size int) {
 	n := w.node
-	takesOrExtends := func(c *call) bool { return c.maySetKey() || c.req.Op == protocol.OpExtend }
+	takesOrExtends := func(c *call) bool { return c.maySetKey() || protocol.IsExtension(c.req.Op) }
 	clientClosed := queue.nextBatchContains(takesOrExtends) && n.client.Closed()
 	taken := 0
-	for ; taken < len(*queue) && len(w.batch) < size; taken++ {
+	for ; taken < len(*queue) && w.batchSize < size; taken++ {
 		c := (*queue)[taken]
 		switch {
 		case c.cancelledBeforeSend:
@@ -240,6 +244,7 @@ func (w *worker) fillBatchLocked(queue *callQueue, size int) {
 		default:
 			c.sent = true
 			w.batch = append(w.batch, c)
+			w.batchSize += protocol.Cost(&c.req)
 			if c.queuedAt.After(n.newestInFlightQueuedAt) {
 				n.newestInFlightQueuedAt = c.queuedAt
 			}

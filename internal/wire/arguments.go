@@ -62,12 +62,14 @@ func (c *argumentCodec) entryValuesAndCounters(entries []protocol.Entry) {
 
 func extendArguments(c *argumentCodec, req *protocol.Request) {
 	extend := protocol.ExtendOf(req)
+	c.valuesOnly = req.Op == protocol.OpExtendMany
 	c.preparedTTL(&extend.TTL)
 	c.fencingFlagArgument()
 	c.restartGuardArguments()
 	c.failoverLagArgument()
 	c.evictionStateArgument()
 	c.boolArgument(&extend.Check)
+	c.boolArgument(&c.valuesOnly)
 	if c.decoding {
 		*req = extend.Request()
 	}
@@ -76,12 +78,20 @@ func extendArguments(c *argumentCodec, req *protocol.Request) {
 func extendArgumentsPerLock(c *argumentCodec, req *protocol.Request) {
 	extend := protocol.ExtendOf(req)
 	c.preparedValue(&extend.Value)
-	c.tokenCounterArgument()
-	c.preparedToken(&extend.Token)
-	c.boolArgument(&extend.Repair)
+	if !c.valuesOnly {
+		c.tokenCounterArgument()
+		c.preparedToken(&extend.Token)
+		c.boolArgument(&extend.Repair)
+	}
 	if c.decoding {
 		*req = extend.Request()
 	}
+}
+
+// extendManyArguments only writes. The two functions above read what it has written.
+func extendManyArguments(c *argumentCodec, req *protocol.Request) {
+	extendArguments(c, req)
+	c.commandWords = append(c.commandWords, c.prepared.All.Values...)
 }
 
 func releaseArgumentsPerLock(c *argumentCodec, req *protocol.Request) {

@@ -21,6 +21,8 @@ type argumentCodec struct {
 	commandWords []any
 	// ranOutOfArguments is set when decoding needs more arguments than the command has.
 	ranOutOfArguments bool
+	// valuesOnly is true if a command of extend.lua has no argument for each lock but its value.
+	valuesOnly bool
 
 	// rules are the client's rules. Decoding fills in those that the arguments reveal.
 	rules protocol.Rules

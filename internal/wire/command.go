@@ -115,7 +115,7 @@ type keyKind uint8
 const (
 	// lockKeys stands for the Key of each request in the command.
 	lockKeys keyKind = iota
-	// entryKeys stands for the keys of an AcquireAll.
+	// entryKeys stands for the keys of an AcquireAll or an ExtendMany.
 	entryKeys
 	// longLockKeys stands for the keys of a CopyLongLocks.
 	longLockKeys

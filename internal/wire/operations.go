@@ -25,6 +25,9 @@ type operation struct {
 	nonIdempotentResult int64
 }
 
+// extendScript serves two operations. ParseCommand reads the commands of both as those of OpExtend.
+var extendScript = newScript(guardLua, longLocksLua, loadLuaFiles("promotion", "readers", "barrier", "prolong", "extend"))
+
 // operations describes the command and the result of each operation. It is indexed by Op.
 var operations = [protocol.OpCount]operation{
 	protocol.OpAcquire: {
@@ -41,12 +44,18 @@ var operations = [protocol.OpCount]operation{
 		parseResult: parseAcquireAll,
 	},
 	protocol.OpExtend: {
-		script:              newScript(guardLua, longLocksLua, loadLuaFiles("promotion", "readers", "barrier", "extend")),
+		script:              extendScript,
 		keys:                []keyKind{lockKeys, guardKeys},
 		arguments:           extendArguments,
 		argumentsPerLock:    extendArgumentsPerLock,
 		parseResult:         parseExtend,
 		nonIdempotentResult: resultKeyRestored,
+	},
+	protocol.OpExtendMany: {
+		// ParseReply reads the result for each entry as that of an OpExtend.
+		script:    extendScript,
+		keys:      []keyKind{entryKeys, guardKeys},
+		arguments: extendManyArguments,
 	},
 	protocol.OpRelease: {
 		script:              newScript(loadLuaFiles("queuekey", "releasefast"), lazyReleaseLua, loadLuaFiles("release")),

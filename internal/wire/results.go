@@ -43,7 +43,11 @@ func ParseReply(req *protocol.Request, result Result, rules *protocol.Rules) pro
 		return protocol.Reply{Vote: quorum.Unknown, Sent: true, Err: err, Permanent: permanent}
 	}
 	reply, ok := ParseAbstention(result.Value, rules)
-	if !ok {
+	switch {
+	case ok:
+	case req.Op == protocol.OpExtendMany:
+		reply, ok = parseExtendMany(req, result.Value, rules)
+	default:
 		reply, ok = operations[req.Op].parseResult(req, result.Value)
 	}
 	if !ok {
@@ -55,6 +59,24 @@ func ParseReply(req *protocol.Request, result Result, rules *protocol.Rules) pro
 	}
 	reply.Sent = true
 	return reply
+}
+
+// parseExtendMany parses a list that has the result of an Extend for each entry of the request.
+func parseExtendMany(req *protocol.Request, result any, rules *protocol.Rules) (reply protocol.Reply, ok bool) {
+	list, _ := result.([]any)
+	var many protocol.ExtendManyReply
+	extend := protocol.Request{Op: protocol.OpExtend}
+	for i, element := range list {
+		if element == resultYes {
+			continue
+		}
+		if many.NotGranted == nil {
+			many.NotGranted = make([]*protocol.Reply, len(list))
+		}
+		err, _ := element.(error)
+		many.NotGranted[i] = new(ParseReply(&extend, Result{Value: element, Err: err}, rules))
+	}
+	return many.Reply(), len(list) == len(req.All)
 }
 
 // removeHashTag turns the keys that a hash slot has listed in its reply into those of the fleet.

@@ -20,11 +20,16 @@
 -- raise_counters does what raise_counter does, for all granted keys, and stores their tokens in
 -- replies. It needs only one command if every counter is below its proposal.
 local function raise_counters(counters, granted, replies, floor, max_token)
-  local members, all_in_range = {}, #granted > 1
-  for _, i in ipairs(granted) do
-    local proposal = tonumber(ARGV[3 * i + 6])
-    replies[i], all_in_range = proposal, all_in_range and proposal > floor and proposal <= max_token
-    members[#members + 1], members[#members + 2] = ARGV[3 * i + 6], ARGV[3 * i + 5]
+  local members = {}
+  local all_in_range = #granted > 1
+  for position = 1, #granted do
+    local i = granted[position]
+    local proposal_text = ARGV[3 * i + 6]
+    local proposal = proposal_text + 0
+    replies[i] = proposal
+    all_in_range = all_in_range and proposal > floor and proposal <= max_token
+    members[2 * position - 1] = proposal_text
+    members[2 * position] = ARGV[3 * i + 5]
   end
   local raised = all_in_range and redis.call('ZADD', counters, 'GT', 'CH', unpack(members)) or 0
   if raised == #granted then
@@ -77,7 +82,7 @@ for i = 1, n do
     -- A key of another type causes an error, which must not hide the earlier grants of the batch.
     holder = redis.pcall('GET', key)
   end
-  if type(holder) == 'table' then
+  if holder and type(holder) == 'table' then
     replies[i] = holder
   elseif holder ~= nil and holder ~= value then
     replies[i] = {redis.call('PTTL', key), holder or ''}

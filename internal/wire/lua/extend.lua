@@ -11,7 +11,8 @@
 -- ARGV[5]     the failover lag in ms, or '' for a node without replicas
 -- ARGV[6]     the eviction state; see evictions.lua
 -- ARGV[7]     '1' if the TTL only reaches the end that the locks have already; see Check in package protocol
--- ARGV[8…]    for each lock: the holder's value, the number of its counter, its token, and '1' to
+-- ARGV[8]     '1' if only the holder's value follows for each lock; see ExtendMany in package protocol
+-- ARGV[9…]    for each lock: the holder's value, the number of its counter, its token, and '1' to
 --               repair
 -- Result      a list with one of these for each lock:
 --             1 if the key holds the value; 2 if the value was missing and was set again;
@@ -20,7 +21,9 @@
 --             an error of Redis; or the abstention that check_old_master or guard returns
 
 local ttl = ARGV[1]
-local fencing = ARGV[2] ~= ''
+local shared_argument_count = 8
+local values_only = ARGV[8] == '1'
+local stores_tokens = ARGV[2] ~= '' and not values_only
 local is_check = ARGV[7] == '1'
 local epoch = KEYS[#KEYS - 1]
 local counters = KEYS[#KEYS]
@@ -94,21 +97,32 @@ local function extend(key, value, counter, token, repair)
   elseif left < tonumber(ttl) then
     redis.call('PEXPIRE', key, ttl)
   end
-  if fencing and for_reader and not holder then
+  if stores_tokens and for_reader and not holder then
     -- A repair makes this the first reader here. Writers may have come since it got its token.
     raise_counter(counters, counter, token, 0, tonumber(token))
-  elseif fencing then
+  elseif stores_tokens then
     counter_updates[#counter_updates + 1], counter_updates[#counter_updates + 2] = token, counter
   end
   return left and 1 or 2
 end
 
-if fencing or has_guard or is_reader(ARGV[8]) then
-  -- Other extensions call only PEXPIRE, which a node at its maxmemory allows.
+if stores_tokens or has_guard or is_reader(ARGV[9]) then
+  -- Other extensions begin with PEXPIRE, which a node at its maxmemory allows.
   allow_writes_when_full(KEYS[1])
 end
 local replies = {}
-for i = 8, #ARGV, 4 do
+if values_only then
+  local n = #ARGV - shared_argument_count
+  -- If a key with no time left is safe from an old master, every key is.
+  if not must_record_ttl and not check_old_master(epoch, ARGV[5], 0) then
+    replies = prolong_writers(n, shared_argument_count, ttl)
+  end
+  for i = 1, n do
+    replies[i] = replies[i] or extend(KEYS[i], ARGV[shared_argument_count + i])
+  end
+  return replies
+end
+for i = shared_argument_count + 1, #ARGV, 4 do
   local n = #replies + 1
   replies[n] = extend(KEYS[n], ARGV[i], ARGV[i + 1], ARGV[i + 2], ARGV[i + 3])
 end

@@ -12,6 +12,8 @@
 -- and was never a replica. In that case the epoch stays valid under the new identity. CONFIG RESETSTAT
 -- can hide that a server was a replica, but master_replid2 still shows it for repl-backlog-ttl.
 
+-- acquirefast.lua repeats the usual case of guard and of raise_counter. A new condition belongs there too.
+
 -- guard returns nil, the token floor and the node's MaxTTL if the node may vote. client_max_ttl is ''
 -- for a client without the guard, for which the MaxTTL is infinite. If the node may not vote, guard
 -- returns one of these abstentions:
@@ -60,7 +62,7 @@ local function guard(key, client_max_ttl, n, eviction)
   local replicas_ok = replicas_keep_up(info)
   if replicas_ok and floor ~= '' then
     -- This is the usual case. A node has a floor only after its quarantine.
-    return nil, tonumber(floor), tonumber(max_ttl)
+    return nil, floor + 0, max_ttl + 0
   end
   local time = redis.call('TIME')
   local left = admitted + quarantine - (time[1] * 1000 + time[2] / 1000)

@@ -35,7 +35,8 @@ local function release_reader_group(key)
   end
 end
 
-for i, key in ipairs(KEYS) do
+for i = 1, #KEYS do
+  local key = KEYS[i]
   local value, restore_value = ARGV[2 * i - 1], ARGV[2 * i]
   local for_reader = string.sub(value, 12, 12) == '~'
   if leaving_readers[key] and (restore_value ~= '' or not for_reader) then
@@ -60,7 +61,7 @@ for i, key in ipairs(KEYS) do
   if group_to_join then
     table.insert(group_to_join.values, value)
     table.insert(group_to_join.locks, i)
-  elseif type(holder) == 'table' then
+  elseif holder ~= value and type(holder) == 'table' then
     -- The key has another type, which must not prevent the release of the other locks.
     replies[i] = holder
   elseif for_reader and restore_value ~= '' then
@@ -77,7 +78,7 @@ for i, key in ipairs(KEYS) do
     replies[i], is_released[key] = 1, true
     released_keys[#released_keys + 1] = key
     local queue, slots_queue = queue_key(key)
-    table.insert(queues, queue)
+    queues[#queues + 1] = queue
     if slots_queue then
       table.insert(queues, slots_queue)
       table.insert(queues, vacancies_key(slots_queue))

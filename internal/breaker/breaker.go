@@ -1,0 +1,97 @@
+// Package breaker has the state of a node's circuit breaker (R7). It does no I/O and reads no clock.
+//
+// While the circuit is open, requests get the vote Unknown at once, so they cost no time and need no release. A
+// probe in the background closes the circuit when the node is back. Load alone never opens it.
+//
+// Probes back off, because a node may be down for days and the others do without it. They are urgent only while
+// calls fail for want of a majority.
+package breaker
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/nodeerror"
+)
+
+const (
+	// failedBatchesToOpen is the number of unanswered batches in a row that opens the circuit.
+	failedBatchesToOpen = 3
+	// minProbeDelay is the pause before the first probe. It doubles after each probe that fails.
+	minProbeDelay = 50 * time.Millisecond
+	// MaxProbeDelay is the longest pause between two probes.
+	MaxProbeDelay = time.Second
+	// urgentProbeInterval is the time from the start of one urgent probe to that of the next. So a probe that has
+	// timed out is followed at once, and a stopped server finds one waiting when it goes on.
+	urgentProbeInterval = 40 * time.Millisecond
+	// urgencyDuration is how long probes stay urgent after Urge. It spans the pause between two polls of a waiter.
+	urgencyDuration = 1500 * time.Millisecond
+)
+
+// Breaker is the circuit breaker of one node. The zero Breaker is closed. It is not safe for concurrent use.
+type Breaker struct {
+	// FailedBatches counts the batches in a row that got no reply.
+	FailedBatches int
+	// Open is true while requests are kept away from the node.
+	Open bool
+	// Err is the error for requests while the circuit is open. It is made once, because there may be thousands.
+	Err error
+	// Permanent is true if nodeerror.Explain says so of the cause of Err.
+	Permanent bool
+
+	openedAt time.Time
+	// unreachable is true if the cause is the network or a silent server.
+	unreachable bool
+	// probeDelay is the pause between probes that are not urgent.
+	probeDelay time.Duration
+	// lastProbeBegan and lastProbeEnded equal openedAt until a probe has failed.
+	lastProbeBegan time.Time
+	lastProbeEnded time.Time
+	urgentUntil    time.Time
+}
+
+// RecordFailedBatch counts a batch without a reply. It opens the circuit after a few of them, and at once if the
+// cause is permanent. It returns true if this batch has opened it.
+func (b *Breaker) RecordFailedBatch(cause error, permanent bool, now time.Time) (opened bool) {
+	b.FailedBatches++
+	if b.Open || (b.FailedBatches < failedBatchesToOpen && !permanent) {
+		return false
+	}
+	b.Open = true
+	b.openedAt = now
+	b.SetCause(cause, permanent)
+	b.probeDelay = minProbeDelay
+	b.lastProbeBegan = now
+	b.lastProbeEnded = now
+	return true
+}
+
+// SetCause records why the circuit is open.
+func (b *Breaker) SetCause(cause error, permanent bool) {
+	b.Permanent = permanent
+	b.unreachable = !permanent && nodeerror.IsUnreachable(cause)
+	b.Err = fmt.Errorf("left out since %s: %w", b.openedAt.Format("15:04:05.000"), cause)
+}
+
+// RecordFailedProbe records a probe that has left the circuit open.
+func (b *Breaker) RecordFailedProbe(began, ended time.Time) {
+	b.probeDelay = min(2*b.probeDelay, MaxProbeDelay)
+	b.lastProbeBegan = began
+	b.lastProbeEnded = ended
+}
+
+// Urge makes probes urgent for a while. It returns true if that has changed the result of NextProbe.
+func (b *Breaker) Urge(now time.Time) (changed bool) {
+	before := b.NextProbe()
+	b.urgentUntil = now.Add(urgencyDuration)
+	return b.Open && !b.NextProbe().Equal(before)
+}
+
+// NextProbe returns when the next probe is due. A server that answers with an error is never probed urgently, since
+// each of those probes would cost it a login.
+func (b *Breaker) NextProbe() time.Time {
+	if b.unreachable && b.lastProbeEnded.Before(b.urgentUntil) {
+		return b.lastProbeBegan.Add(urgentProbeInterval)
+	}
+	return b.lastProbeEnded.Add(b.probeDelay)
+}

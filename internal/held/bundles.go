@@ -1,0 +1,67 @@
+package held
+
+import (
+	"time"
+
+	"github.com/quorumlock/redlock/internal/backlog"
+	"github.com/quorumlock/redlock/internal/claim"
+)
+
+// maxLocksPerBundle limits the renewals in one script, which blocks the node for other clients.
+const maxLocksPerBundle = 256
+
+// renewalBundle has locks with one TTL whose renewals are due.
+type renewalBundle struct {
+	backlog.Bundle
+	locks []*Lock
+}
+
+// onRenewalsDue bundles the locks whose renewals are due, and gives the bundles to the backlog.
+func (t *Table) onRenewalsDue(due []*Lock) {
+	now := t.group.Clock.Now()
+	var bundles []*backlog.Bundle
+	newestByTTL := make(map[time.Duration]*renewalBundle)
+	for _, l := range due {
+		deadline := l.renewalDeadline(now)
+		bundle := newestByTTL[l.ttl]
+		if bundle == nil || len(bundle.locks) == maxLocksPerBundle {
+			bundle = new(renewalBundle)
+			bundle.Bundle = backlog.Bundle{Deadline: deadline, BehindAt: now.Add(maxRenewalDelay(l.ttl)), Send: bundle.send}
+			newestByTTL[l.ttl] = bundle
+			bundles = append(bundles, &bundle.Bundle)
+		}
+		bundle.locks = append(bundle.locks, l)
+		bundle.Locks++
+		bundle.Deadline = earlier(bundle.Deadline, deadline)
+	}
+	t.backlog.Add(bundles...)
+}
+
+// maxRenewalDelay returns how long a renewal may wait in the backlog before the Locker counts as overloaded. It is far
+// less than the lock could bear, because the newest locks add their load only a third of the TTL later.
+func maxRenewalDelay(ttl time.Duration) time.Duration { return ttl / 20 }
+
+// renewalDeadline returns when the renewal that is due now would be too late.
+func (l *Lock) renewalDeadline(now time.Time) time.Time {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.needsCheck {
+		return earlier(l.validUntil, now.Add(l.table.checkInterval()))
+	}
+	return l.validUntil
+}
+
+// send implements backlog.Bundle.Send. The requests are made only now, so that the wait has cost no validity.
+func (b *renewalBundle) send(onDecided func()) (cost int) {
+	bids := make([]*claim.Bid, 0, len(b.locks))
+	for _, l := range b.locks {
+		if bid := l.beginRenewal(); bid != nil {
+			bids = append(bids, bid)
+		}
+	}
+	if len(bids) == 0 {
+		onDecided()
+		return 0
+	}
+	return claim.SendBundle(bids, onDecided)
+}
