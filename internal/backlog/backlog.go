@@ -9,8 +9,7 @@
 package backlog
 
 import (
-	"slices"
-	"sort"
+	"container/heap"
 	"sync"
 	"time"
 )
@@ -33,6 +32,8 @@ type Bundle struct {
 	BehindAt time.Time
 	// Send sends the renewals and returns their cost. It must call onDecided once, possibly before it returns.
 	Send func(onDecided func()) (cost int)
+
+	sequenceNumber uint64
 }
 
 // Backlog has the bundles of one Locker that wait to be sent. It is safe for concurrent use.
@@ -40,9 +41,9 @@ type Backlog struct {
 	now       func() time.Time
 	setBehind func(bool)
 
-	mu sync.Mutex
-	// waiting is sorted by deadline.
-	waiting      []*Bundle
+	mu           sync.Mutex
+	waiting      bundleHeap
+	bundlesAdded uint64
 	waitingLocks int
 	costInFlight int
 	// sending is true while the goroutine sendWhileRoom runs.
@@ -61,8 +62,9 @@ func (b *Backlog) Add(bundles ...*Bundle) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, bundle := range bundles {
-		isLater := func(i int) bool { return b.waiting[i].Deadline.After(bundle.Deadline) }
-		b.waiting = slices.Insert(b.waiting, sort.Search(len(b.waiting), isLater), bundle)
+		b.bundlesAdded++
+		bundle.sequenceNumber = b.bundlesAdded
+		heap.Push(&b.waiting, bundle)
 		b.waitingLocks += bundle.Locks
 	}
 	b.startSendingLocked()
@@ -93,9 +95,7 @@ func (b *Backlog) takeNext() *Bundle {
 		b.sending = false
 		return nil
 	}
-	next := b.waiting[0]
-	b.waiting[0] = nil
-	b.waiting = b.waiting[1:]
+	next := heap.Pop(&b.waiting).(*Bundle)
 	b.waitingLocks -= next.Locks
 
 	fallsBehind := !b.behind && b.waitingLocks >= minLocksToBeBehind && b.now().After(next.BehindAt)

@@ -267,6 +267,10 @@ func random(r *rand.Rand, guard bool) node.Request {
 		req.Op = node.Acquire
 	case 4, 5, 6:
 		req.Op, req.Repair, req.Held = node.Extend, r.IntN(2) == 0 && guard, req.Token > now
+		if !req.Repair && !req.Held && req.Token < now {
+			entries := []node.Entry{{Key: req.Key, Value: req.Value}, {Key: "k0", Value: value(r)}, {Key: "k1", Value: value(r)}}
+			req = protocol.ExtendMany{Entries: entries, TTL: ttl}.Request()
+		}
 	case 7, 8:
 		req.Op = node.Release
 		if r.IntN(4) == 0 {

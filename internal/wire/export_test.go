@@ -3,6 +3,9 @@ package wire
 // These pieces of scripts are for package wire_test. Tests that start servers must be there, because package
 // redlocktest imports this one.
 var (
+	AcquireFastLua = loadLuaFiles("acquirefast")
+	ReleaseFastLua = loadLuaFiles("releasefast")
+
 	QueueLua    = defaultVariant.prelude("in_cluster") + queueLua
 	KeyNamesLua = defaultVariant.prelude("in_cluster") + loadLuaFiles("queuekey")
 	ReadersLua  = defaultVariant.prelude("in_cluster") + loadLuaFiles("readers")

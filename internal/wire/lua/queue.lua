@@ -7,6 +7,8 @@
 -- An agent stands for all waiters of one Locker in a queue. k is the number of slots, and 0 for a
 -- lock. Older clients have no agents. A Locker with waiters subscribes to a channel that is named
 -- after its ID.
+--
+-- Constant numbers are passed to Redis as text, because it is slow to format those of Lua.
 
 -- entries iterates over the entries of a queue in order. It reads growing pages, because the first
 -- entry is usually enough, and omits the tickets, which cost more than the entries. A queue that the
@@ -14,11 +16,14 @@
 local function entries(queue)
   local page = {}
   local skipped = 0
+  local page_size = 0
   local i = 0
   return function()
-    if i == #page then
+    -- A page that is not full is the last, and i then never reaches its size.
+    if i == page_size then
       skipped = skipped + i
-      page = redis.pcall('ZRANGEBYSCORE', queue, 0, '+inf', 'LIMIT', skipped, math.max(8, 4 * #page))
+      page_size = math.max(8, 4 * page_size)
+      page = redis.pcall('ZRANGEBYSCORE', queue, '0', '+inf', 'LIMIT', skipped, page_size)
       i = 0
     end
     i = i + 1
@@ -81,12 +86,12 @@ end
 -- purge_lapsed removes the entries and agents that have lapsed. Every script calls it before it reads
 -- a queue.
 local function purge_lapsed(queue)
-  if not redis.pcall('ZRANGEBYSCORE', queue, '-inf', '+inf', 'LIMIT', 0, 1)[1] then
+  if not redis.pcall('ZRANGEBYSCORE', queue, '-inf', '+inf', 'LIMIT', '0', '1')[1] then
     -- A user who only takes plain locks may read neither queues nor the time.
     return
   end
   repeat
-    local lapsed = redis.call('ZRANGEBYSCORE', queue, lapse_score(0), '(0', 'LIMIT', 0, 256)
+    local lapsed = redis.call('ZRANGEBYSCORE', queue, lapse_score(0), '(0', 'LIMIT', '0', '256')
     for _, member in ipairs(lapsed) do
       redis.call('ZREM', queue, member, string.sub(member, 2))
     end

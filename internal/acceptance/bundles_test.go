@@ -1,0 +1,145 @@
+package acceptance_test
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/multilock"
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+// holdEach takes the names, and gives the slower nodes a moment.
+func (t *bed) holdEach(l *redlock.Locker, names ...string) (locks []*redlock.Lock) {
+	t.Helper()
+	for _, name := range names {
+		lock, err := l.TryLock(t.ctx(), name)
+		t.ok(err)
+		locks = append(locks, lock)
+	}
+	time.Sleep(time.Millisecond)
+	return locks
+}
+
+// countValues counts the values in the commands of an operation that reach a node.
+func countValues(n *server, wanted node.Op) *atomic.Int64 {
+	count := new(atomic.Int64)
+	n.Tap(func(c redlocktest.Command) (action redlocktest.Action) {
+		if op, values, ok := node.Recognise(c.Args()); ok && op == wanted && c.Reply() != nil {
+			count.Add(int64(len(values)))
+		}
+		return action
+	})
+	return count
+}
+
+// Locks that are renewed in one request are still confirmed, repaired and lost one by one.
+func TestBundledRenewalsAreSeparateRounds(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *bed) {
+		const ttl = 9 * time.Second
+		l := t.locker(ttl)
+		reader, err := l.TryRLock(t.ctx(), "shared")
+		t.ok(err)
+		locks := t.holdEach(l, "healthy", "taken", "gaps left", "gaps right", "retyped")
+		t.doAll(t.Nodes()[:3], "set", "taken", "other", "px", 5000)
+		t.doAll(t.Nodes()[:2], "del", "gaps left")
+		t.doAll(t.Nodes()[3:], "del", "gaps right", "retyped")
+		t.doAll(t.Nodes()[3:], "rpush", "retyped", "x")
+
+		time.Sleep(4 * time.Second)
+		if reason := locks[1].Reason(); !errors.Is(reason, redlock.ErrLost) || !strings.Contains(reason.Error(), "somebody else") {
+			t.Errorf("the lock that was taken: %v", reason)
+		}
+		if left := t.left(t.Node(0), "taken"); left > time.Second {
+			t.Errorf("another holder's key was extended to %v", left)
+		}
+		time.Sleep(2 * ttl)
+		t.ok(reader.Reason())
+		t.ok(locks[4].Reason())
+		for _, lock := range []*redlock.Lock{locks[0], locks[2], locks[3]} {
+			t.ok(lock.Reason())
+			for _, n := range t.Nodes() {
+				if t.get(n, lock.Name()) != lock.Value() {
+					t.Errorf("%s lacks %q", n.Addr(), lock.Name())
+				}
+			}
+		}
+	})
+}
+
+// Single requests would keep 128 locks for each round trip of their validity, which is 1,280 here.
+func TestBundlesKeepMoreLocksOnDistantNodes(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *bed) {
+		const ttl = 10 * time.Second
+		l := t.bootstrap(t.lockerOf(t.Clients()[:1], ttl))
+		var sets []*multilock.Lock
+		for set := range 15 {
+			var names []string
+			for i := range 100 {
+				names = append(names, fmt.Sprint(set, "/", i))
+			}
+			held, err := multilock.New(l, names...).TryLock(t.ctx())
+			t.ok(err)
+			sets = append(sets, held)
+		}
+		t.Node(0).Delay(500 * time.Millisecond)
+		time.Sleep(2 * ttl)
+		for _, held := range sets {
+			t.ok(held.Reason())
+		}
+	})
+}
+
+// The documented rights suffice, and a name that the ACL has come to forbid does not take the others with it.
+func TestBundledRenewalsUnderAnACL(t *testing.T) {
+	onServers(t, 1, func(t *bed) {
+		const ttl = 4 * time.Second
+		n := t.Node(0)
+		t.do(n, "acl", "setuser", "locks", "on", ">secret", "~*", "&*", "+@all", "-mget")
+		l := t.bootstrap(t.lockerOf(t.clientsWith(func(o *redis.Options) {
+			o.Username = "locks"
+			o.Password = "secret"
+		}), ttl))
+		locks := t.holdEach(l, "allowed1", "forbidden", "allowed2")
+		time.Sleep(ttl / 2)
+		refusals, err := n.Client().Do(t.ctx(), "acl", "log").Slice()
+		t.ok(err)
+		if len(refusals) > 0 {
+			t.Errorf("the server has logged %v", refusals)
+		}
+
+		t.do(n, "acl", "setuser", "locks", "resetkeys", "~allowed*", "~redlock:*")
+		select {
+		case <-locks[1].Context().Done():
+		case <-t.ctx().Done():
+			t.Error("the forbidden lock is still held")
+		}
+		time.Sleep(ttl / 20)
+		t.ok(locks[0].Reason())
+		t.ok(locks[2].Reason())
+	})
+}
+
+func TestGrantAfterUnlockNeedsNoSecondRelease(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *bed) {
+		l := t.locker(long)
+		slow := t.Node(4)
+		slow.Delay(20 * time.Millisecond)
+		releases := countValues(slow, node.Release)
+		t.ok(t.holdEach(l, "x")[0].Unlock(t.ctx()))
+		time.Sleep(time.Second)
+		if releases.Load() != 1 || t.get(slow, "x") != "" {
+			t.Errorf("%d releases have left %q", releases.Load(), t.get(slow, "x"))
+		}
+	}, redlocktest.Tapped())
+}
