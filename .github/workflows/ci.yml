@@ -66,6 +66,7 @@ jobs:
     timeout-minutes: 30
     env:
       GOFLAGS: -buildvcs=false
+      REDLOCK_TEST_SLOW: 1
       REDLOCK_TEST_REQUIRE: redis,root # a test that finds no server fails, and one that takes root
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git

@@ -70,7 +70,7 @@ var goRedisUsers = []string{"internal/goredis", "internal/address", "internal/cl
 var tools = []string{
 	"internal/acceptance", "internal/arrows", "internal/conformance", "internal/fleetmodel", "internal/fleetmodel/longlocks", "internal/install",
 	"internal/load", "internal/model", "internal/mutants", "internal/racecrash", "internal/scenario",
-	"internal/sentineltest", "internal/serviceproxy",
+	"internal/sentineltest", "internal/serviceproxy", "internal/slowtest",
 }
 
 // impure lists the imports that the decision cores, quorum and internal/waiting, must do without.
