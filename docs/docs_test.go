@@ -138,25 +138,48 @@ func TestDocsGo(t *testing.T) {
 // The program of the README locks on a new node with other data, and on three that vote. Without nodes it ends, and says why.
 func TestFirstProgram(t *testing.T) {
 	t.Parallel()
-	file, code := filepath.Join(t.TempDir(), "main.go"), pages(t)["README.md"].blocks
-	must(t, os.WriteFile(file, []byte(code[slices.IndexFunc(code, func(b block) bool { return b.lang == "go" })].text), 0o600))
-	says := func(want string, urls ...string) { // want is a regular expression
-		run := exec.Command("go", "run", file)
-		run.Env = append(os.Environ(), "REDLOCK_NODES="+strings.Join(urls, ","))
-		if out, _ := run.CombinedOutput(); !regexp.MustCompile(want).Match(out) {
-			t.Errorf("on %d nodes it does not say %q:\n%s", len(urls), want, out)
+	code := pages(t)["README.md"].blocks
+	program := code[slices.IndexFunc(code, func(b block) bool { return b.lang == "go" })].text
+	t.Run("new node", func(t *testing.T) {
+		t.Parallel()
+		single := redlocktest.New(t, 1)
+		must(t, single.Clients()[0].Set(t.Context(), "cache:1", "a", 0).Err())
+		checkOutput(t, program, "(?s)no lock is granted for about 10s.*mine, with token", single.URLs()...)
+	})
+	t.Run("nodes that vote", func(t *testing.T) {
+		t.Parallel()
+		urls := redlocktest.New(t, 3).URLs()
+		operator, err := redlock.Open(urls, redlock.WithNodeTimeout(2*time.Second))
+		must(t, err)
+		must(t, errors.Join(operator.Bootstrap(t.Context()), operator.Close()))
+		checkOutput(t, program, "mine, with token", urls...)
+	})
+	t.Run("no nodes", func(t *testing.T) {
+		t.Parallel()
+		checkOutput(t, program, "unset or empty")
+	})
+	t.Run("unreachable", func(t *testing.T) {
+		t.Parallel()
+		// The program retries until its Wait is over, so the test shortens that.
+		impatient := strings.Replace(program, "redlock.Wait(time.Minute)", "redlock.Wait(3*time.Second)", 1)
+		if impatient == program {
+			t.Fatal("the program has no redlock.Wait(time.Minute)")
 		}
+		checkOutput(t, impatient, "no such file", "unix://"+filepath.Join(t.TempDir(), "sock"))
+	})
+}
+
+// checkOutput runs the source of a program on the given nodes. Its output must match the regular expression want.
+func checkOutput(t *testing.T, program, want string, urls ...string) {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "main.go")
+	must(t, os.WriteFile(file, []byte(program), 0o600))
+	run := exec.Command("go", "run", file)
+	run.Env = append(os.Environ(), "REDLOCK_NODES="+strings.Join(urls, ","))
+	out, _ := run.CombinedOutput() // Without usable nodes the program is meant to fail.
+	if !regexp.MustCompile(want).Match(out) {
+		t.Errorf("on %d nodes it does not say %q:\n%s", len(urls), want, out)
 	}
-	single := redlocktest.New(t, 1)
-	must(t, single.Clients()[0].Set(t.Context(), "cache:1", "a", 0).Err())
-	says("(?s)no lock is granted for about 10s.*mine, with token", single.URLs()...)
-	urls := redlocktest.New(t, 3).URLs()
-	operator, err := redlock.Open(urls, redlock.WithNodeTimeout(2*time.Second))
-	must(t, err)
-	must(t, errors.Join(operator.Bootstrap(t.Context()), operator.Close()))
-	says("mine, with token", urls...)
-	says("unset or empty")
-	says("no such file", "unix://"+file+".sock")
 }
 
 // known are the packages that a block may use without an import.
