@@ -2,6 +2,7 @@ package ladder
 
 import (
 	"slices"
+	"sync"
 	"testing"
 
 	"github.com/redis/go-redis/v9/logging"
@@ -33,14 +34,18 @@ func TestEveryRungMendsTheLast(t *testing.T) {
 	redlocktest.RequireServer(t)
 	t.Parallel()
 	rungs := Rungs()
+	var plays sync.WaitGroup // The schedules mostly wait, and each has servers of its own.
 	for i, r := range rungs[:len(rungs)-2] {
 		better := rungs[i+1]
 		if better.shownBy == r.shownBy { // the same in another way
 			better = rungs[i+2]
 		}
 		s := schedules[slices.IndexFunc(schedules, func(s schedule) bool { return s.name == r.shownBy })]
-		if _, found, err := better.perform(t.Context(), s); err != nil || slices.ContainsFunc(found, s.shows) {
-			t.Errorf("%s, %s: %v, %v", better.Title, s.name, found, err)
-		}
+		plays.Go(func() {
+			if _, found, err := better.perform(t.Context(), s); err != nil || slices.ContainsFunc(found, s.shows) {
+				t.Errorf("%s, %s: %v, %v", better.Title, s.name, found, err)
+			}
+		})
 	}
+	plays.Wait()
 }

@@ -95,6 +95,7 @@ func TestLeastPrivilege(t *testing.T) {
 
 // He misses every single word of it, and is told what he needs.
 func TestEveryRightIsNeeded(t *testing.T) {
+	t.Parallel()
 	for _, word := range strings.Fields(leastPrivilege) {
 		t.Run(word, func(t *testing.T) {
 			onServers(t, 3, func(t *bed) {
