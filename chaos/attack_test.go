@@ -10,6 +10,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/check"
 	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/procs"
+	"github.com/quorumlock/redlock/internal/slowtest"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
@@ -77,6 +78,7 @@ func TestUsersNodesKeepTheirQuarantine(t *testing.T) {
 
 // The same run shows that Attack keeps to its namespace, because each run takes seconds.
 func TestAttackWaitsForTheQuarantineAndSaysWhy(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	own, proxied := usersNode(t)
 	must(t, own.Node(0).Client().Set(t.Context(), "bank:chaos/1", "no leftover of ours", 0).Err())
 	var notices []string

@@ -18,6 +18,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/internal/seeds"
 	"github.com/quorumlock/redlock/chaos/report"
 	"github.com/quorumlock/redlock/chaos/sim"
+	"github.com/quorumlock/redlock/internal/slowtest"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
@@ -127,6 +128,9 @@ func TestCore(t *testing.T) {
 	}
 }
 
+// slowPlans take seconds each, and another saved plan has the same subject.
+var slowPlans = []string{"sim-ttls.plan", "sim-crowd.plan", "processes-rates-outside.plan"}
+
 // The plans that were kept are those that once found a flaw, and those that no seed
 // makes. A plan that a run has left is added as it is, with a line that begins with
 // # and says why.
@@ -141,6 +145,9 @@ func TestPlans(t *testing.T) {
 			continue // These are the longest, and show the race detector nothing that the others do not.
 		}
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".plan"), func(t *testing.T) {
+			if slices.Contains(slowPlans, filepath.Base(file)) {
+				slowtest.SkipUnlessEnabled(t)
+			}
 			cfg, err := Load(file, Config{Dir: Dir(t), Floors: check.Tally{Holds: 10, Faults: map[fault.Kind]int{}}})
 			if err != nil {
 				t.Fatal(err)
@@ -234,6 +241,9 @@ func TestProcesses(t *testing.T) {
 			cfg.Plan = fault.Generate(p, slices.DeleteFunc(Without(Kinds(cfg.Tier), fault.Jump), fault.Kind.Hosted), true).Slower(pace).String()
 		}
 		t.Run(cfg.Work, func(t *testing.T) {
+			if cfg.Work != "shared" {
+				slowtest.SkipUnlessEnabled(t) // TestStack has permits and sets too.
+			}
 			t.Parallel()
 			judge(t, RunInTest(t, cfg))
 		})

@@ -10,6 +10,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/internal/seeds"
 	"github.com/quorumlock/redlock/chaos/procs"
+	"github.com/quorumlock/redlock/internal/slowtest"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -40,6 +41,7 @@ fault 21.5s +3s node ? kill-empty on acquire after 1
 `
 
 func TestCluster(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	if pace > 1 && seeds.Some(true, false) {
 		t.Skip("the race detector sees the same code in the shorter cluster tests of other packages: set " + seeds.Long)
 	}

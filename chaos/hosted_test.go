@@ -9,6 +9,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/internal/seeds"
 	"github.com/quorumlock/redlock/chaos/stage"
+	"github.com/quorumlock/redlock/internal/slowtest"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
@@ -53,6 +54,7 @@ fault 2.6s +500ms node 1,2,3 endpoint-failover 200ms
 
 // Here a second redis-server is promoted, and ACL SETUSER changes the password.
 func TestLeaderOnRealServers(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	redlocktest.RequireServer(t)
 	t.Parallel()
 	cfg := Config{Tier: Processes, Dir: Dir(t), Floors: hostedFloors(1)}

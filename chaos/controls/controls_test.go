@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/quorumlock/redlock/chaos/ladder"
+	"github.com/quorumlock/redlock/internal/slowtest"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
@@ -16,10 +17,11 @@ const module = "../.."
 
 // Every control must be caught with the kind of finding that its table names. This command tests one control:
 //
-//	go test -v ./chaos/controls -run 'TestEveryControlIsCaught/half is enough'
+//	REDLOCK_TEST_SLOW=1 go test -v ./chaos/controls -run 'TestEveryControlIsCaught/half is enough'
 //
 // With REDLOCK_TEST_LONG, random plans are searched too. Their results are only logged.
 func TestEveryControlIsCaught(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	p := probe{module: module, dir: t.TempDir()}
 	if err := p.build(t.Context()); err != nil {
 		t.Fatal(err)

@@ -24,6 +24,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/check"
 	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/internal/seeds"
+	"github.com/quorumlock/redlock/internal/slowtest"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
@@ -98,6 +99,7 @@ func strike(t *testing.T, f *fleet, want string, kinds ...fault.Kind) {
 // Nodes are struck in every way, for clients on published ports and for those in the nodes' network.
 // To start a container takes most of the time, so each of the two has one fleet for all of it.
 func TestFaultsOnPublishedPorts(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	f := started(t, "everysec", false)
 	strike(t, f, "silence, +OK, key 1, late 1, script [true], same true", fault.Pause)
 	strike(t, f, "broken, key 1, late 0, script [true], same true", fault.Cut)
@@ -113,6 +115,7 @@ func TestFaultsOnPublishedPorts(t *testing.T) {
 }
 
 func TestFaultsInTheNetwork(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	if runtime.GOOS != "linux" {
 		t.Skip("containers are reached by their addresses on Linux only: partitions are left out")
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/history"
 	"github.com/quorumlock/redlock/chaos/internal/seeds"
+	"github.com/quorumlock/redlock/internal/slowtest"
 )
 
 // repeatable is what a plan gives each time: on the stack the verdict and the faults that wait for no point, else
@@ -32,7 +33,11 @@ func repeatable(t *testing.T, p fault.Plan) []string {
 // Plans are played again and again, on one processor and on several. (Package chaos judges many more.)
 func TestReplay(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
-	for _, p := range []fault.Plan{Plan(0), Plan(1), Plan(2), Plan(3), Plan(4), StackPlan(0), StackPlan(1), StackPlan(2)} {
+	plans := []fault.Plan{Plan(0), Plan(1), StackPlan(0)}
+	if slowtest.Enabled() {
+		plans = append(plans, Plan(2), Plan(3), Plan(4), StackPlan(1), StackPlan(2))
+	}
+	for _, p := range plans {
 		if p.Work == "any" || p.Work == "permits" { // which are the same but for some ns, or for the permit that is taken
 			p.Work = "once"
 		}

@@ -18,6 +18,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/check"
 	"github.com/quorumlock/redlock/chaos/controls"
 	"github.com/quorumlock/redlock/chaos/report"
+	"github.com/quorumlock/redlock/internal/slowtest"
 	"github.com/quorumlock/redlock/redlocktest"
 
 	// This import is needed by tests that use synctest under the race detector.
@@ -41,6 +42,9 @@ func init() {
 func TestClean(t *testing.T) {
 	for name := range all {
 		t.Run(name, func(t *testing.T) {
+			if onProcesses[name] != nil {
+				slowtest.SkipUnlessEnabled(t) // These schedules run in real time.
+			}
 			if found := playSchedule(t, name, false); len(found) > 0 {
 				t.Error(found)
 			}
