@@ -17,6 +17,7 @@ import (
 	"github.com/quorumlock/redlock/internal/driver"
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/servercheck"
+	"github.com/quorumlock/redlock/internal/slowtest"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -41,6 +42,9 @@ func TestClusterVoterFollowsItsHashSlot(tt *testing.T) {
 	}
 	for name, fault := range faults {
 		tt.Run(name, func(tt *testing.T) {
+			if name != "planned failover" {
+				slowtest.SkipUnlessEnabled(tt)
+			}
 			t := newClusterBed(tt, 3, redlocktest.ClusterReplicas(1))
 			l := t.bootstrap(t.lockerAt([]string{"redis+cluster://" + t.servers[0].Addr()}, ttl))
 			held := t.lock(l, "held")
@@ -63,6 +67,7 @@ func TestClusterVoterFollowsItsHashSlot(tt *testing.T) {
 // A master is cut off from its cluster and replaced, and goes on granting locks. One client reaches it and the second
 // voter. Another reaches its successor and the third. Only the lag in the successor's quarantine keeps them apart.
 func TestClusterLagOutlastsADeposedMaster(tt *testing.T) {
+	slowtest.SkipUnlessEnabled(tt)
 	tt.Parallel()
 	for _, c := range []struct {
 		name       string
@@ -113,6 +118,7 @@ func (t *clusterBed) keepLeasing(l *redlock.Locker, ttl time.Duration) *atomic.P
 // A master is frozen until its successor votes. It wakes cut off from its cluster, and believes that it is healthy.
 // A client that claims a very long cluster-node-timeout accepts any master at connection, and shows what happens then.
 func TestClusterConnectionRefusesAWokenMaster(tt *testing.T) {
+	slowtest.SkipUnlessEnabled(tt)
 	const ttl = 3 * time.Second
 	t := newClusterBed(tt, 3, redlocktest.ClusterReplicas(1), redlocktest.ClusterNodeTimeout(5*time.Second))
 	s := t.servers

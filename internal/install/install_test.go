@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/quorumlock/redlock/internal/slowtest"
 )
 
 const (
@@ -38,6 +40,9 @@ func TestInstall(t *testing.T) {
 	all := append([]string{"redlock"}, beside...) // of the main one a package, as most people get it
 	for _, folder := range all {
 		t.Run("main/"+folder, func(t *testing.T) {
+			if folder != "redlock" && folder != "rueidis" {
+				slowtest.SkipUnlessEnabled(t) // One add-on stands for all, and this one has few dependencies.
+			}
 			dir := user.gets(t, "main", folder)
 			user.run(t, dir, "go", "list", "-deps")
 			if build {
