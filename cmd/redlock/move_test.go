@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
+	"github.com/quorumlock/redlock/internal/slowtest"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -19,6 +20,7 @@ import (
 // TestMoveToAnotherDataCentre replaces each of three servers as docs/operations.md says, while
 // programs contend for one name and others are held throughout.
 func TestMoveToAnotherDataCentre(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	t.Parallel()
 	redlocktest.RequireServer(t)
 	const ttl = 3 * time.Second

@@ -14,6 +14,7 @@ import (
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/sentineltest"
 	"github.com/quorumlock/redlock/internal/serviceproxy"
+	"github.com/quorumlock/redlock/internal/slowtest"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -27,6 +28,8 @@ func (s *script) do(words []string) (status int, stdout, stderr string) {
 	}
 	ctx := s.t.Context()
 	switch verb, args := words[0], words[1:]; verb {
+	case "slow":
+		slowtest.SkipUnlessEnabled(s.t)
 	case "nodes":
 		s.startNodes(int(args[0][0]-'0'), args[1:])
 	case "node":
