@@ -17,7 +17,7 @@ const module = "../.."
 
 // Every control must be caught with the kind of finding that its table names. This command tests one control:
 //
-//	REDLOCK_TEST_SLOW=1 go test -v ./chaos/controls -run 'TestEveryControlIsCaught/half is enough'
+//	go test -v ./chaos/controls -run 'TestEveryControlIsCaught/half is enough'
 //
 // With REDLOCK_TEST_LONG, random plans are searched too. Their results are only logged.
 func TestEveryControlIsCaught(t *testing.T) {

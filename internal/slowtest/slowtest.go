@@ -6,19 +6,24 @@
 package slowtest
 
 import (
+	"flag"
 	"os"
 	"testing"
 )
 
-// Enabled reports whether the environment asks for the slow tests.
+// Enabled reports whether the environment or the flag -run asks for the slow tests. The flag counts because a test
+// that was chosen by name must not print "ok" without having run.
 func Enabled() bool {
+	if flag.Lookup("test.run").Value.String() != "" {
+		return true
+	}
 	return os.Getenv("REDLOCK_TEST_SLOW") != "" || os.Getenv("REDLOCK_TEST_LONG") != ""
 }
 
-// SkipUnlessEnabled skips the test unless the environment asks for the slow tests.
+// SkipUnlessEnabled skips the test unless the slow tests are enabled.
 func SkipUnlessEnabled(t testing.TB) {
 	t.Helper()
 	if !Enabled() {
-		t.Skip("this test is slow: set REDLOCK_TEST_SLOW=1 or REDLOCK_TEST_LONG=1")
+		t.Skip("this test is slow: set REDLOCK_TEST_SLOW=1, or choose it with -run")
 	}
 }
