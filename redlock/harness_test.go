@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -17,6 +18,11 @@ import (
 	. "github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
+
+func TestMain(m *testing.M) {
+	debug.SetGCPercent(400) // The tests make many small fleets, which are garbage soon.
+	m.Run()
+}
 
 // A test says where it plays, and gets a Locker there:
 //
