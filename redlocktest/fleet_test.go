@@ -3,6 +3,7 @@ package redlocktest
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"math"
 	"net"
@@ -19,6 +20,14 @@ import (
 	"github.com/quorumlock/redlock/redlocktest/internal/ports"
 	"github.com/quorumlock/redlock/redlocktest/internal/process"
 )
+
+func TestMain(m *testing.M) {
+	// The tests on real servers mostly wait. The command line is parsed later, so it can still choose another number.
+	if err := flag.Set("test.parallel", "4"); err != nil {
+		panic(err)
+	}
+	m.Run()
+}
 
 func TestBadUse(t *testing.T) {
 	refuses := func(want string) func(*Fleet, error) {
