@@ -17,10 +17,12 @@ jobs:
     steps:
       - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends redis-server faketime
       - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # internal/install gets versions from the history
       - uses: actions/setup-go@v6
         with:
           go-version-file: go.mod
-      - run: go test -timeout 100m ./chaos/... ./internal/acceptance ./internal/fleetmodel/...
+      - run: go test -timeout 100m ./chaos/... ./cmd/redlock ./internal/acceptance ./internal/fleetmodel/... ./internal/install
         env:
           REDLOCK_CHAOS_DIR: ${{ runner.temp }}/chaos # plans and histories of what failed
       - if: failure()
