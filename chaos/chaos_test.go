@@ -33,6 +33,15 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
+// plansToPlay returns how many of a search's plans this run has time for. Without the slow tests that is a third
+// at most.
+func plansToPlay(all int) int {
+	if slowtest.Enabled() {
+		return all / part
+	}
+	return all / max(part, 3)
+}
+
 // judge fails the test for what was found, and shows what was tried.
 func judge(t *testing.T, f *Found) {
 	t.Helper()
@@ -95,7 +104,7 @@ func TestStack(t *testing.T) {
 // No seed draws clients with a MinHold, so they have plans of their own.
 func TestMinHold(t *testing.T) {
 	for tier, plans := range map[Tier]int{Sim: seeds.Some(40, 1000), Stack: seeds.Some(12, 200)} {
-		n := cmp.Or(*many, plans/part)
+		n := cmp.Or(*many, plansToPlay(plans))
 		floors := check.Tally{MinHolds: 3 * n, Contended: 3 * n, Injected: n}
 		judge(t, RunInTest(t, Config{Tier: tier, Seed: *from, Runs: n, Work: fault.MinHoldWork, Dir: Dir(t), Floors: floors}))
 	}

@@ -23,7 +23,7 @@ func hostedFloors(n int) check.Tally {
 }
 
 func TestLeaderOnHostedEndpoints(t *testing.T) {
-	n := cmp.Or(*many, seeds.Some(25, 1000)/part)
+	n := cmp.Or(*many, plansToPlay(seeds.Some(25, 1000)))
 	floors := hostedFloors(n)
 	floors.Lost = n / 4
 	floors.Points = n / 2

@@ -10,6 +10,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/report"
 	"github.com/quorumlock/redlock/chaos/sim"
+	"github.com/quorumlock/redlock/internal/slowtest"
 )
 
 // playSeed plays the random plan of a seed in the tier that c.Search names, and returns the kinds of
@@ -69,6 +70,7 @@ func search(t *testing.T, c controls.Control) *report.Detection {
 
 // The random search must find nothing in the unchanged library. The tests of each tier try more seeds.
 func TestSearchIsClean(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	for _, tier := range []string{"sim", "stack"} {
 		for seed := range uint64(5) {
 			if kinds := playSeed(t, controls.Control{Search: tier}, seed+1); len(kinds) > 0 {
