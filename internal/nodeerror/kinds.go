@@ -54,5 +54,7 @@ func IsBrokenConnection(err error) bool {
 // IsUnreachable reports whether err says only that the node is silent, or that the network has failed.
 func IsUnreachable(err error) bool {
 	isNetworkError := errors.As(err, new(*net.OpError)) && !isRejectedClientCertificate(err)
-	return isNetworkError || errors.Is(err, ErrTimeout) || IsClosedByServer(err)
+	// go-redis strips the OpError from an error in the set-up of a connection.
+	isSystemError := errors.As(err, new(syscall.Errno))
+	return isNetworkError || isSystemError || errors.Is(err, ErrTimeout) || IsClosedByServer(err)
 }
