@@ -14,11 +14,12 @@ func distance(r *run) {
 	fleet := start(5)
 	defer fleet.Close()
 	bootstrapAMinuteAgo(fleet, nil)
-	var addrs []string
+	var addrs, urls []string
 	for _, n := range fleet.Nodes() {
 		proxy := delayed(n.Addr(), trip)
 		defer proxy.Close()
 		addrs = append(addrs, proxy.Addr().String())
+		urls = append(urls, "redis://"+proxy.Addr().String())
 	}
 	connect := func() (clients []redis.UniversalClient) {
 		for _, addr := range addrs {
@@ -27,7 +28,7 @@ func distance(r *run) {
 		return clients
 	}
 	columns := []string{"`redlock`", "redsync", reference}
-	subjects := []subject{using(must(redlock.Open(addrs))), redsyncOn(connect()), redsyncOn(connect(), failFast)}
+	subjects := []subject{using(must(redlock.Open(urls))), redsyncOn(connect()), redsyncOn(connect(), failFast)}
 	for i := range subjects {
 		subjects[i].fleet = fleet
 		defer subjects[i].close()

@@ -29,7 +29,7 @@ func instructions(r *run) {
 		open func(*redis.Client) subject
 	}{
 		{"`redlock`", oursOnSlowServer},
-		{"its commands alone", commandsAlone},
+		{"the same commands, without any logic", commandsAlone},
 		{"redsync", func(client *redis.Client) subject { return redsyncOn([]redis.UniversalClient{client}) }},
 	} {
 		// The difference between two runs leaves out the start of the server.

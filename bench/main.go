@@ -117,11 +117,15 @@ func parse(args []string) (*run, error) {
 		r.rounds = 3
 		r.each = 600 * time.Millisecond
 	}
+	r.locks = 10_000
+	if args[0] == "capacity" {
+		r.locks = 2_000_000
+	}
 	flags := flag.NewFlagSet(args[0], flag.ContinueOnError)
 	flags.IntVar(&r.rounds, "rounds", r.rounds, "`times` that everything is measured, in turns; medians are reported")
 	flags.DurationVar(&r.each, "each", r.each, "`time` of one measurement")
 	flags.DurationVar(&r.steady, "steady", 30*time.Second, "`time` for which a steady load lasts, or for which a failover is watched")
-	flags.IntVar(&r.locks, "locks", 10_000, "`locks` that are held at once, for renewal, capacity and long, or taken, for instructions; crowds grow with it")
+	flags.IntVar(&r.locks, "locks", r.locks, "`locks` that are held at once, for renewal, capacity and long, or taken, for instructions; crowds grow with it")
 	flags.DurationVar(&r.ttl, "ttl", 10*time.Second, "`TTL` of these locks; for long, the quarantine")
 	flags.IntVar(&r.workers, "workers", 8, "`goroutines` that lock and unlock")
 	flags.StringVar(&r.file, "json", "", "also write the numbers to this `file`")

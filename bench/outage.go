@@ -16,10 +16,10 @@ import (
 
 // outage measures how soon a waiting call has its lock after all nodes have come back with their data.
 func outage(r *run) {
-	columns := []string{"`redlock`", reference}
+	columns := []string{"`redlock`", reference + ", brisk retries"}
 	openers := []func([]redis.UniversalClient) subject{
 		func(clients []redis.UniversalClient) subject { return using(must(redlock.New(clients))) },
-		func(clients []redis.UniversalClient) subject { return redsyncOn(clients, failFast, patient) },
+		func(clients []redis.UniversalClient) subject { return redsyncOn(clients, failFast, patient, brisk) },
 	}
 	for _, kind := range []struct {
 		row        string
@@ -48,7 +48,7 @@ func outage(r *run) {
 			r.set(kind.row, columns[i], "$median / $longest", numbers{"median": s.median("ms"), "longest": s.max("ms")})
 		}
 	}
-	r.note("From the end of an outage of %v or a little more to the return of Lock, median / highest of %d rounds in ms.", r.each, r.rounds)
+	r.note("From the end of an outage of %v to %v, to the return of Lock, median / highest of %d rounds in ms.", r.each, r.each*3/2, r.rounds)
 }
 
 // switchedFleet is a fleet whose connections can be refused while its servers run on. A restart would add a quarantine.
@@ -61,6 +61,7 @@ func (f *switchedFleet) connect() (clients []redis.UniversalClient) {
 	for _, n := range f.Nodes() {
 		options := tunedOptions(n.Addr())
 		options.Dialer = f.dial
+		options.PoolSize = 1000 // After that many failed dials, go-redis would dial only once a second.
 		clients = append(clients, redis.NewClient(options))
 	}
 	return clients

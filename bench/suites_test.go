@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/exec"
 	"regexp"
 	"strings"
 	"sync/atomic"
@@ -24,6 +25,13 @@ func TestMain(m *testing.M) {
 }
 
 var rivals = regexp.MustCompile(`^(redsync|redislock|rueidislock)`)
+
+// requireValgrind skips a test without valgrind. If REDLOCK_TEST_REQUIRE names it, the test goes on and fails.
+func requireValgrind(t *testing.T) {
+	if _, err := exec.LookPath("valgrind"); err != nil && !strings.Contains(os.Getenv("REDLOCK_TEST_REQUIRE"), "valgrind") {
+		t.Skip("no valgrind on PATH")
+	}
+}
 
 // A suite that is cut short still measures all it promises. Its numbers mean nothing, and on a
 // busy machine some calls fail: that is for the table to tell.
@@ -66,6 +74,9 @@ func TestSuites(t *testing.T) {
 	} {
 		suite, flags, _ := strings.Cut(c.args, " ")
 		t.Run(suite, func(t *testing.T) {
+			if suite == "instructions" {
+				requireValgrind(t)
+			}
 			r := must(parse(strings.Fields(suite + " --rounds 1 --each 30ms " + flags)))
 			if err := r.measure(); err != nil {
 				t.Fatal(err)

@@ -152,8 +152,8 @@ func (r *Redis) CanGuard(ctx context.Context) error { return r.transport.CanGuar
 // server voting, or did not reach it.
 func (r *Redis) Rejoin(ctx context.Context) (behind bool) { return r.transport.Rejoin(ctx) }
 
-// ProbeUrgently says that a request has just failed for want of a majority. If the server is unreachable, the node
-// then probes it every 40 ms for a while, instead of backing off to once a second. ProbeUrgently does not wait.
+// ProbeUrgently says that a request has just failed for want of a majority. A node that has its own connections to a
+// fixed address then probes an unreachable server every 40 ms for a while. ProbeUrgently does not wait.
 func (r *Redis) ProbeUrgently() { r.transport.ProbeUrgently() }
 
 // Written waits until the release of a value has been written to the connection, for at most one node

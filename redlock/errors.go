@@ -11,9 +11,10 @@ var (
 	// lock is not known. A [NodeError] for each node that failed is joined to the error. There is
 	// no NodeError if the [Wait] ended while the call was still behind a crowd of other calls.
 	ErrNoQuorum = errs.ErrNoQuorum
-	// ErrOverloaded means that the Locker has not asked for the lock, because it holds more locks than it can renew
-	// on time. It takes new ones again when enough are released. Calls that may wait do so, and report this only
-	// when their time is over. The error also matches ErrNoQuorum, since who holds the lock is not known.
+	// ErrOverloaded means that the Locker takes no new locks, because the renewals of those that it holds are
+	// late. That passes by itself after a burst, and otherwise when enough locks are released. Calls that may wait
+	// do so, and report this only when their time is over. The error also matches ErrNoQuorum, or ErrHeld if the
+	// call had found the lock held before.
 	ErrOverloaded = errs.ErrOverloaded
 	// ErrLost means that the lock was held and is not valid any more, because its time ran out or
 	// too few nodes still have its value. Another client may hold it.

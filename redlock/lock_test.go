@@ -214,18 +214,18 @@ func TestSuspended(t *testing.T) {
 
 // Renewals that became due in a suspension do not go out at once.
 func TestRenewalsAfterSleep(t *testing.T) {
-	modelled(1, unobserved).run(t, "two bundles for each round trip", func(c *client) {
+	modelled(1, unobserved).run(t, "one bundle for each round trip", func(c *client) {
 		other := c.client().get(trying, Lease(4*sec))
 		c.set(takes(0, 0))
 		c.holdMany(1200)
 		c.set(takes(ms, ms))
 		c.suspend(4 * sec)
-		time.Sleep(heartbeat + 10*ms)
+		time.Sleep(heartbeat + 20*ms)
 		bursts := make(map[int64]int)
 		for _, at := range c.renewals() {
 			bursts[at.Milliseconds()]++
 		}
-		c.same("renewals at a time", slices.Sorted(maps.Values(bursts)), "[176 512 512]")
+		c.same("renewals at a time", slices.Sorted(maps.Values(bursts)), "[176 256 256 256 256]")
 		c.ok(other.Err()) // that client has a clock of its own
 	})
 	modelled(1, unobserved).run(t, "a short lock is not put behind long ones that can wait", func(c *client) {

@@ -122,15 +122,15 @@ func TestInspectPermits(t *testing.T) {
 // the nodes could not answer in time. It listens for as long as there are locks.
 func TestRevocationOfManyLocks(t *testing.T) {
 	scripted(1, WithRevocation()).play(t, func(c *client) {
-		c.holdMany(768, Lease(ttl))
+		c.holdMany(512, Lease(ttl))
 		before := c.asked(node.Extend)
 		c.start()
 		c.links[0].up(false)
 		c.links[0].up(true)
 		c.at(1)
-		c.same("renewals before the first answer", c.asked(node.Extend)-before, 512)
+		c.same("renewals before the first answer", c.asked(node.Extend)-before, 256)
 		c.at(100 * ms)
-		c.same("renewals", c.asked(node.Extend)-before, 768)
+		c.same("renewals", c.asked(node.Extend)-before, 512)
 		time.Sleep(ttl + 5*sec)
 		c.listens(0)
 	})

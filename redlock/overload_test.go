@@ -67,7 +67,7 @@ func TestOverload(t *testing.T) {
 		for _, take := range []way{trying, tryReading, tryAcquiring(3), locking.with(Wait(0))} {
 			err := c.err(take)
 			c.is(err, ErrNoQuorum, ErrOverloaded)
-			c.says(err, "renewals are behind", "longer TTL")
+			c.says(err, "renewals are late", "longer TTL")
 		}
 		c.took(0)
 		c.is(c.err(locking, Wait(sec)), ErrNoQuorum, ErrOverloaded)

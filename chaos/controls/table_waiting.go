@@ -119,7 +119,7 @@ var waitingControls = []Control{
 		By:     check.TooMuch,
 		Edits: []Edit{
 			replace("internal/admission/limiter.go",
-				"if l.belowLimitLocked() && !l.pacedLocked(lane) {",
+				"if l.hasRoomLocked() && !l.pacedLocked(lane) {",
 				"if true {"),
 		},
 	},

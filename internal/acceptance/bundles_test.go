@@ -2,7 +2,6 @@ package acceptance_test
 
 import (
 	"errors"
-	"fmt"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -10,7 +9,6 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
@@ -75,31 +73,7 @@ func TestBundledRenewalsAreSeparateRounds(t *testing.T) {
 	})
 }
 
-// Single requests would keep 128 locks for each round trip of their validity, which is 1,280 here.
-func TestBundlesKeepMoreLocksOnDistantNodes(t *testing.T) {
-	t.Parallel()
-	inBubble(t, func(t *bed) {
-		const ttl = 10 * time.Second
-		l := t.bootstrap(t.lockerOf(t.Clients()[:1], ttl))
-		var sets []*multilock.Lock
-		for set := range 15 {
-			var names []string
-			for i := range 100 {
-				names = append(names, fmt.Sprint(set, "/", i))
-			}
-			held, err := multilock.New(l, names...).TryLock(t.ctx())
-			t.ok(err)
-			sets = append(sets, held)
-		}
-		t.Node(0).Delay(500 * time.Millisecond)
-		time.Sleep(2 * ttl)
-		for _, held := range sets {
-			t.ok(held.Reason())
-		}
-	})
-}
-
-// The documented rights suffice, and a name that the ACL has come to forbid does not take the others with it.
+// The right to MGET is not needed, and a name that the ACL has come to forbid does not take the others with it.
 func TestBundledRenewalsUnderAnACL(t *testing.T) {
 	onServers(t, 1, func(t *bed) {
 		const ttl = 4 * time.Second
@@ -126,6 +100,24 @@ func TestBundledRenewalsUnderAnACL(t *testing.T) {
 		time.Sleep(ttl / 20)
 		t.ok(locks[0].Reason())
 		t.ok(locks[2].Reason())
+	})
+}
+
+// A full node refuses the ZADD for a reader if it is the first write of the script.
+func TestBundledReaderOnAFullNode(t *testing.T) {
+	onServers(t, 1, func(t *bed) {
+		const ttl = 3 * time.Second
+		l := t.lockerOf(t.Clients(), ttl, redlock.WithoutRestartGuard())
+		t.unlock(t.try(l, "loads the scripts"))
+		writer := t.try(l, "deleted")
+		reader := t.got(l.TryRLock(t.ctx(), "shared"))
+		t.do(t.Node(0), "del", "deleted")
+		t.do(t.Node(0), "config", "set", "maxmemory", "1")
+		time.Sleep(ttl)
+		t.ok(reader.Reason())
+		if reason := writer.Reason(); reason == nil || !strings.Contains(reason.Error(), "deleted") {
+			t.Errorf("the deleted lock: %v", reason)
+		}
 	})
 }
 

@@ -108,8 +108,8 @@ func (a *Acquirer) newCall(ctx context.Context, options settings.Lock, names ...
 // emitEndAndConvertError converts the internal result of the call into the error for the user, and emits the
 // AcquireEnded events.
 func (c *call) emitEndAndConvertError(err error) error {
-	if err != nil && c.isOverloaded() {
-		c.lastFailure = errOverloaded // Whatever has refused the call before, this is what it has waited for last.
+	if err != nil {
+		c.addOverloadToLastFailure()
 	}
 	if refusal := claim.AsRefusal(err); refusal != nil {
 		err = refusal.Err

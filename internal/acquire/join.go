@@ -56,10 +56,10 @@ func (c *call) attemptParts(parts []*setPart, result []*held.Handle) error {
 	if c.admissionLane == admission.LaneRetries {
 		// A retry waits for admission control here, while it holds no lock. It passes the admission on unused,
 		// because each part asks for its own.
-		if err := c.awaitAdmission(); err != nil {
+		if err := c.awaitAdmission(admission.OrdinaryCost); err != nil {
 			return err
 		}
-		c.Group.Admission.FinishUnused()
+		c.Group.Admission.FinishUnused(admission.OrdinaryCost)
 	}
 	var taken []*held.Handle
 	for i, part := range parts {

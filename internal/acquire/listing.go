@@ -3,6 +3,7 @@ package acquire
 import (
 	"slices"
 
+	"github.com/quorumlock/redlock/internal/admission"
 	"github.com/quorumlock/redlock/internal/broadcast"
 	"github.com/quorumlock/redlock/internal/errs"
 	"github.com/quorumlock/redlock/internal/protocol"
@@ -53,7 +54,7 @@ func (c *call) listFreeSlots(wanted int) (slotListing, error) {
 // listPage asks the nodes for one page of free slots, starting at firstSlot. It returns as soon as the replies
 // show whether the page has the wanted number of free slots.
 func (c *call) listPage(firstSlot, wanted int) (slotListing, error) {
-	if err := c.awaitAdmission(); err != nil {
+	if err := c.awaitAdmission(admission.OrdinaryCost); err != nil {
 		return slotListing{}, err
 	}
 	slots := c.semaphore.slots

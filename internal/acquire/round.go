@@ -43,7 +43,7 @@ func (c *call) roundWithCatchUp(targets []target) (err error) {
 // round asks all nodes once for the locks in targets, and takes all of them or none. Each node gets a single
 // request for all the locks, so they succeed or fail together. Afterwards each is an ordinary, separate lock.
 //
-// The error is a *claim.Refusal, ErrWaitOver, ErrClosed, ErrConfig, or the error of ctx.
+// The error is a *claim.Refusal, errOverloaded, ErrWaitOver, ErrClosed, ErrConfig, or the error of ctx.
 func (c *call) round(targets []target) error {
 	if err := c.Group.CheckOpen(c.ctx); err != nil {
 		return err
@@ -54,7 +54,7 @@ func (c *call) round(targets []target) error {
 	// A Resume skips the limit on requests in flight, because the lock that it takes over would expire meanwhile.
 	needsAdmission := c.resumedValue == ""
 	if needsAdmission {
-		if err := c.awaitAdmission(); err != nil {
+		if err := c.awaitAdmission(protocol.Cost(len(targets))); err != nil {
 			return err
 		}
 	}

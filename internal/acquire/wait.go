@@ -88,7 +88,8 @@ func (c *call) runAttempt(attempt func() error) (*claim.Refusal, error) {
 		return nil, nil
 	}
 	if err == errOverloaded {
-		err = &claim.Refusal{Err: err, FreeIn: settings.Forever} // The next attempt waits for admission.
+		c.lastFailure = err
+		return &claim.Refusal{Err: err, FreeIn: settings.Forever}, nil // The next attempt waits for admission.
 	}
 	refusal := claim.AsRefusal(err)
 	if refusal == nil || refusal.Permanent {

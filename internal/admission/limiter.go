@@ -12,7 +12,7 @@
 // others. During an outage the lane of retries is also paced, because thousands of retrying waiters would
 // overload the nodes that are left.
 //
-// While the Locker is overloaded, which means that its renewals are behind, nobody is admitted (R12).
+// While the Locker is overloaded, which means that its renewals are late, nobody is admitted (R12).
 package admission
 
 import (
@@ -43,6 +43,9 @@ const (
 	maxLimit     = 512
 )
 
+// OrdinaryCost is the cost of any broadcast that is not for a set.
+const OrdinaryCost = 1
+
 // Limiter limits how many broadcasts one Locker has in flight. It is safe for concurrent use.
 type Limiter struct {
 	nodeTimeout time.Duration
@@ -51,7 +54,8 @@ type Limiter struct {
 	waitingByLane  [laneCount]list.List
 	lastServedLane Lane
 
-	// inFlight counts the broadcasts that have been admitted and are not decided yet.
+	// inFlight counts the broadcasts that have been admitted and are not decided yet. One for a large set counts
+	// as several, which is its cost.
 	inFlight int
 
 	// limit is the largest allowed inFlight. It is fractional so that it can grow by less than one.
@@ -70,7 +74,7 @@ type Limiter struct {
 	// nodeReturned is closed and replaced whenever a node votes again.
 	nodeReturned chan struct{}
 
-	// overloaded is true while renewals are behind. overloadSignal is a closed channel during that time.
+	// overloaded is true while renewals are late. overloadSignal is a closed channel during that time.
 	overloaded     bool
 	overloadSignal chan struct{}
 }
@@ -89,6 +93,7 @@ func New(nodeTimeout time.Duration) *Limiter {
 type Admission struct {
 	ready chan struct{}
 	lane  *list.List
+	cost  int
 
 	// elementInLane is the position of a pending admission in its lane. It is nil once the caller is admitted.
 	elementInLane *list.Element
@@ -111,45 +116,45 @@ func (a *Admission) Immediate() bool { return a == alreadyAdmitted }
 func (a *Admission) Ready() <-chan struct{} { return a.ready }
 
 // Enqueue asks for permission to send one broadcast. The caller must end the Admission exactly once: with Finish
-// when the broadcast is decided, or else with Cancel or FinishUnused. backoff matters only for a retry during an
-// outage.
-func (l *Limiter) Enqueue(lane Lane, backoff time.Duration) *Admission {
+// when the broadcast is decided, or else with Cancel or FinishUnused, and with the same cost. backoff matters only
+// for a retry during an outage.
+func (l *Limiter) Enqueue(lane Lane, cost int, backoff time.Duration) *Admission {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.inFlight == 0 && !l.majorityUnreachable {
 		// The congestion that lowered the limit is over.
 		l.limit = max(l.limit, initialLimit)
 	}
-	if l.belowLimitLocked() && !l.pacedLocked(lane) {
+	if l.hasRoomLocked() && !l.pacedLocked(lane) {
 		// This does not jump the queue. Below the limit, the only waiting callers are retries that an outage holds
 		// back.
-		l.inFlight++
+		l.inFlight += cost
 		return alreadyAdmitted
 	}
-	a := &Admission{ready: make(chan struct{}), lane: &l.waitingByLane[lane], backoff: backoff}
+	a := &Admission{ready: make(chan struct{}), lane: &l.waitingByLane[lane], cost: cost, backoff: backoff}
 	a.elementInLane = a.lane.PushBack(a)
 	l.admitLocked()
 	return a
 }
 
 // Cancel gives up an admission that was not used, whether or not it is still pending.
-func (l *Limiter) Cancel(a *Admission) {
+func (l *Limiter) Cancel(a *Admission, cost int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if a.elementInLane != nil {
 		a.lane.Remove(a.elementInLane)
 		return
 	}
-	l.inFlight--
+	l.inFlight -= cost
 	l.admitLocked()
 }
 
 // FinishUnused ends an admission whose caller was admitted but has sent nothing.
-func (l *Limiter) FinishUnused() { l.Cancel(alreadyAdmitted) }
+func (l *Limiter) FinishUnused(cost int) { l.Cancel(alreadyAdmitted, cost) }
 
 // Finish ends the admission of a broadcast that began at start and was decided at now, and adapts the
 // limit to its latency. noQuorum says that too few nodes answered.
-func (l *Limiter) Finish(start, now time.Time, noQuorum bool) {
+func (l *Limiter) Finish(cost int, start, now time.Time, noQuorum bool) {
 	latency := now.Sub(start)
 	// A request may have to wait for the previous batch, so a latency of one node timeout is late only if too few
 	// nodes answered.
@@ -169,7 +174,7 @@ func (l *Limiter) Finish(start, now time.Time, noQuorum bool) {
 	default:
 		l.limit = min(l.limit+1/l.limit, maxLimit)
 	}
-	l.inFlight--
+	l.inFlight -= cost
 	l.admitLocked()
 }
 
@@ -209,7 +214,14 @@ func (l *Limiter) Overloaded() <-chan struct{} {
 	return l.overloadSignal
 }
 
-// SetOverloaded records whether the Locker's renewals are behind.
+// IsOverloaded reports whether the Locker is overloaded.
+func (l *Limiter) IsOverloaded() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.overloaded
+}
+
+// SetOverloaded records whether the Locker's renewals are late.
 func (l *Limiter) SetOverloaded(overloaded bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -237,8 +249,8 @@ func (l *Limiter) LaneForTurn() Lane {
 	return LaneRetries
 }
 
-// belowLimitLocked reports whether there is room for another broadcast. An overloaded Locker has none.
-func (l *Limiter) belowLimitLocked() bool { return !l.overloaded && l.inFlight < int(l.limit) }
+// hasRoomLocked reports whether there is room for another broadcast. An overloaded Locker has none.
+func (l *Limiter) hasRoomLocked() bool { return !l.overloaded && l.inFlight < int(l.limit) }
 
 func (l *Limiter) pacedLocked(lane Lane) bool { return l.majorityUnreachable && lane == LaneRetries }
 
@@ -246,7 +258,7 @@ func (l *Limiter) pacedLocked(lane Lane) bool { return l.majorityUnreachable && 
 // caller that may go.
 func (l *Limiter) admitLocked() {
 	idleLanes := Lane(0)
-	for idleLanes < laneCount && l.belowLimitLocked() {
+	for idleLanes < laneCount && l.hasRoomLocked() {
 		l.lastServedLane = (l.lastServedLane + 1) % laneCount
 		if l.admitFirstLocked(l.lastServedLane) {
 			idleLanes = 0
@@ -265,7 +277,7 @@ func (l *Limiter) admitFirstLocked(lane Lane) bool {
 	}
 	a := queue.Remove(queue.Front()).(*Admission)
 	a.elementInLane = nil
-	l.inFlight++
+	l.inFlight += a.cost
 	close(a.ready)
 	if paced {
 		l.nextRetryAt = time.Now().Add(a.backoff)

@@ -5,7 +5,7 @@
 // bundle with the earliest deadline next. Under overload, locks are then renewed less often but still in time: a
 // renewal is due after a third of the TTL, so a third of the usual rate keeps every lock.
 //
-// The Backlog reports when it falls behind, so that the Locker takes no new locks until it has caught up.
+// The Backlog reports when it becomes overloaded, so that the Locker takes no new locks until it is empty.
 package backlog
 
 import (
@@ -14,13 +14,13 @@ import (
 	"time"
 )
 
-// maxCostInFlight is the cost of undecided bundles at which no more are sent. It fills a few batches of requests, so
-// that no node waits for the next.
-const maxCostInFlight = 512
+// maxCostInFlight is the cost of undecided bundles at which no more are sent. It fills two batches of requests, so
+// that no node waits for the next. More would delay the renewal of a lock with a short TTL, which cannot overtake them.
+const maxCostInFlight = 256
 
-// minLocksToBeBehind is how many locks must wait for the Backlog to be behind. Fewer are late only if the process or
+// minLocksForOverload is how many locks must wait for the Backlog to be overloaded. Fewer are late only if the process or
 // the nodes have stalled, which holding back new locks would not mend.
-const minLocksToBeBehind = 256
+const minLocksForOverload = 256
 
 // Bundle is some renewals that are sent together.
 type Bundle struct {
@@ -28,8 +28,8 @@ type Bundle struct {
 	Locks int
 	// Deadline is when the first of the renewals is too late.
 	Deadline time.Time
-	// BehindAt is the time from which the Backlog is behind if the bundle is still unsent.
-	BehindAt time.Time
+	// OverloadedAt is the time from which the Backlog is overloaded if the bundle is still unsent.
+	OverloadedAt time.Time
 	// Send sends the renewals and returns their cost. It must call onDecided once, possibly before it returns.
 	Send func(onDecided func()) (cost int)
 
@@ -38,8 +38,8 @@ type Bundle struct {
 
 // Backlog has the bundles of one Locker that wait to be sent. It is safe for concurrent use.
 type Backlog struct {
-	now       func() time.Time
-	setBehind func(bool)
+	now           func() time.Time
+	setOverloaded func(bool)
 
 	mu           sync.Mutex
 	waiting      bundleHeap
@@ -47,17 +47,17 @@ type Backlog struct {
 	waitingLocks int
 	costInFlight int
 	// sending is true while the goroutine sendWhileRoom runs.
-	sending bool
-	behind  bool
+	sending    bool
+	overloaded bool
 }
 
-// New makes an empty Backlog. It calls setBehind with true when it falls behind, and with false when no bundle waits
-// any more. setBehind must not use the Backlog.
-func New(now func() time.Time, setBehind func(bool)) *Backlog {
-	return &Backlog{now: now, setBehind: setBehind}
+// New makes an empty Backlog. It calls setOverloaded with true when it becomes overloaded, and with false when no bundle waits
+// any more. setOverloaded must not use the Backlog.
+func New(now func() time.Time, setOverloaded func(bool)) *Backlog {
+	return &Backlog{now: now, setOverloaded: setOverloaded}
 }
 
-// Add has the bundles sent, by another goroutine.
+// Add queues the bundles. Another goroutine sends them.
 func (b *Backlog) Add(bundles ...*Bundle) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -98,11 +98,11 @@ func (b *Backlog) takeNext() *Bundle {
 	next := heap.Pop(&b.waiting).(*Bundle)
 	b.waitingLocks -= next.Locks
 
-	fallsBehind := !b.behind && b.waitingLocks >= minLocksToBeBehind && b.now().After(next.BehindAt)
-	catchesUp := b.behind && len(b.waiting) == 0
-	if fallsBehind || catchesUp {
-		b.behind = fallsBehind
-		b.setBehind(b.behind)
+	becomesOverloaded := !b.overloaded && b.waitingLocks >= minLocksForOverload && b.now().After(next.OverloadedAt)
+	recovers := b.overloaded && len(b.waiting) == 0
+	if becomesOverloaded || recovers {
+		b.overloaded = becomesOverloaded
+		b.setOverloaded(b.overloaded)
 	}
 	return next
 }

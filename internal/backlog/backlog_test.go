@@ -26,13 +26,13 @@ func (r *recorder) bundle(name string, locks int, deadline time.Duration) *Bundl
 		time.AfterFunc(time.Second, onDecided)
 		return maxCostInFlight
 	}
-	return &Bundle{Locks: locks, Deadline: r.began.Add(deadline), BehindAt: time.Now().Add(1500 * time.Millisecond), Send: send}
+	return &Bundle{Locks: locks, Deadline: r.began.Add(deadline), OverloadedAt: time.Now().Add(1500 * time.Millisecond), Send: send}
 }
 
 func play(t *testing.T, want string, f func(*Backlog, *recorder)) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &recorder{began: time.Now()}
-		f(New(time.Now, func(behind bool) { r.record(behind) }), r)
+		f(New(time.Now, func(overloaded bool) { r.record(overloaded) }), r)
 		time.Sleep(time.Minute)
 		synctest.Wait()
 		if got := fmt.Sprint(r.log); got != want {
@@ -49,10 +49,10 @@ func TestEarliestDeadlineGoesFirst(t *testing.T) {
 	})
 }
 
-func TestBehindUntilNothingWaits(t *testing.T) {
+func TestOverloadedUntilNothingWaits(t *testing.T) {
 	play(t, "[0s:a 1s:b 2s:true 2s:c 3s:d 4s:false 4s:e]", func(b *Backlog, r *recorder) {
 		for _, name := range []string{"a", "b", "c", "d", "e"} {
-			b.Add(r.bundle(name, minLocksToBeBehind/2, time.Hour))
+			b.Add(r.bundle(name, minLocksForOverload/2, time.Hour))
 		}
 	})
 }

@@ -8,7 +8,9 @@
 package breaker
 
 import (
+	"errors"
 	"fmt"
+	"net"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/nodeerror"
@@ -22,9 +24,9 @@ const (
 	// MaxProbeDelay is the longest pause between two probes.
 	MaxProbeDelay = time.Second
 	// urgentProbeInterval is the time from the start of one urgent probe to that of the next. So a probe that has
-	// timed out is followed at once, and a stopped server finds one waiting when it goes on.
+	// timed out is followed at once, and a server that resumes after a freeze has a probe to answer.
 	urgentProbeInterval = 40 * time.Millisecond
-	// urgencyDuration is how long probes stay urgent after Urge. It spans the pause between two polls of a waiter.
+	// urgencyDuration is how long probes stay urgent after MarkUrgent. It spans the pause between two polls of a waiter.
 	urgencyDuration = 1500 * time.Millisecond
 )
 
@@ -40,7 +42,7 @@ type Breaker struct {
 	Permanent bool
 
 	openedAt time.Time
-	// unreachable is true if the cause is the network or a silent server.
+	// unreachable is true if the cause is the network or a silent server, and not the look-up of a name.
 	unreachable bool
 	// probeDelay is the pause between probes that are not urgent.
 	probeDelay time.Duration
@@ -69,7 +71,7 @@ func (b *Breaker) RecordFailedBatch(cause error, permanent bool, now time.Time) 
 // SetCause records why the circuit is open.
 func (b *Breaker) SetCause(cause error, permanent bool) {
 	b.Permanent = permanent
-	b.unreachable = !permanent && nodeerror.IsUnreachable(cause)
+	b.unreachable = !permanent && nodeerror.IsUnreachable(cause) && !errors.As(cause, new(*net.DNSError))
 	b.Err = fmt.Errorf("left out since %s: %w", b.openedAt.Format("15:04:05.000"), cause)
 }
 
@@ -80,8 +82,8 @@ func (b *Breaker) RecordFailedProbe(began, ended time.Time) {
 	b.lastProbeEnded = ended
 }
 
-// Urge makes probes urgent for a while. It returns true if that has changed the result of NextProbe.
-func (b *Breaker) Urge(now time.Time) (changed bool) {
+// MarkUrgent makes probes urgent for a while. It returns true if that has changed the result of NextProbe.
+func (b *Breaker) MarkUrgent(now time.Time) (changed bool) {
 	before := b.NextProbe()
 	b.urgentUntil = now.Add(urgencyDuration)
 	return b.Open && !b.NextProbe().Equal(before)

@@ -233,7 +233,7 @@ func (b *Broadcast) countVoteLocked(i int, reply *node.Reply, now time.Time) quo
 func (b *Broadcast) ReportDecision() {
 	noQuorum := b.Outcome() == quorum.NoQuorum
 	if b.countsAgainstAdmissionLimit {
-		b.group.Admission.Finish(b.Start, b.group.Clock.Now(), noQuorum)
+		b.group.Admission.Finish(protocol.Cost(len(b.Request.All)), b.Start, b.group.Clock.Now(), noQuorum)
 	}
 	if noQuorum {
 		for _, n := range b.group.OwnedNodes {

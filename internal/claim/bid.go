@@ -50,6 +50,9 @@ func (b *Bid) SendWithKnownVotes(known []quorum.Vote) {
 
 // HandleReply records the reply of node i in the broadcast and in the claims.
 func (b *Bid) HandleReply(i int, reply node.Reply) {
+	if b.Request.Op == node.Extend && reply.Vote == quorum.Granted {
+		b.Claims[0].extendsAloneOn.remove(i)
+	}
 	b.recordReply(i, &reply, b.Claims[0].registry.group.Clock.Now())
 }
 
@@ -105,8 +108,8 @@ func (b *Bid) recordInClaimsLocked(i int, reply *node.Reply) (setAfterRelease []
 }
 
 // precededRelease reports whether a node has certainly executed the request before any release of its values, however
-// late the reply is. A release is sent only after the acquire, and the Locker's own nodes keep that order. With one
-// goroutine, the slowest nodes often grant a lock when it has been unlocked already.
+// late the reply is. A release is sent only after the acquire, and the Locker's own nodes keep that order among the
+// requests that are answered. The case is frequent: a brief lock is unlocked before the slowest nodes have granted it.
 func (b *Bid) precededRelease(reply *node.Reply) bool {
 	isAcquire := b.Request.Op == node.Acquire || b.Request.Op == node.AcquireAll
 	return isAcquire && reply.Vote == quorum.Granted && len(b.Claims[0].registry.group.OwnedNodes) > 0

@@ -3,6 +3,7 @@ package claim
 import (
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/quorumlock/redlock/internal/broadcast"
 	"github.com/quorumlock/redlock/internal/protocol"
@@ -10,10 +11,10 @@ import (
 )
 
 // SendBundle sends extensions that NewExtensionLocked or NewCheckLocked have just prepared, at least one. It calls
-// onDecided when all of them are decided, and returns their protocol.Cost on a node that needs no repair.
+// onDecided when all of them are decided, and returns their protocol.Cost.
 //
 // Each node gets as many of them as possible in one request, which is several times cheaper than one for each. Only
-// the delivery is shared: each bid gets its own reply from each node, and is a round by itself (R12).
+// the delivery is common: each bid gets its own reply from each node, and is a round by itself (R12).
 func SendBundle(bids []*Bid, onDecided func()) (cost int) {
 	group := bids[0].Claims[0].registry.group
 	progress := &bundleProgress{decided: make(chan struct{}), onDecided: onDecided}
@@ -22,18 +23,18 @@ func SendBundle(bids []*Bid, onDecided func()) (cost int) {
 		b.bundle = progress
 	}
 
-	sharing, single := splitBySharing(group, bids)
+	combined, single := splitOffSingles(group, bids)
 	for _, b := range single {
 		b.SendExtension()
 	}
-	if len(sharing) == 0 {
+	if len(combined) == 0 {
 		return len(single)
 	}
-	shared := newSharedExtension(group, sharing)
+	whole := newCombinedExtension(group, combined, false)
 	for i := range group.Size() {
-		shared.sendTo(i)
+		whole.splitAndSendTo(i)
 	}
-	return len(single) + protocol.Cost(&shared.request)
+	return len(single) + protocol.Cost(len(combined))
 }
 
 // bundleProgress finds out when all extensions of one call of SendBundle are decided.
@@ -50,81 +51,103 @@ func (p *bundleProgress) countDecision() {
 	}
 }
 
-// splitBySharing separates the extensions that can share one request from those that need their own.
-func splitBySharing(group *broadcast.Group, bids []*Bid) (sharing, single []*Bid) {
+// splitOffSingles separates the extensions that can be combined into one request from those that need their own.
+func splitOffSingles(group *broadcast.Group, bids []*Bid) (combined, single []*Bid) {
 	// A user's nodes do not know the request, and a ClusterClient has its keys on several servers.
 	hasManyServers := func(n *node.Redis) bool { return n.Target().Cluster }
 	if len(group.OwnedNodes) == 0 || slices.ContainsFunc(group.OwnedNodes, hasManyServers) {
 		return nil, bids
 	}
-	sharing = make([]*Bid, 0, len(bids))
+	// A lock that is no longer renewed asks for less than the usual TTL, which is therefore the longest.
+	var usualTTL time.Duration
 	for _, b := range bids {
-		hasSameTTL := len(sharing) == 0 || b.Request.TTL == sharing[0].Request.TTL
-		if hasSameTTL && !protocol.ExtendOf(&b.Request).Check {
-			sharing = append(sharing, b)
+		usualTTL = max(usualTTL, b.Request.TTL)
+	}
+	combined = make([]*Bid, 0, len(bids))
+	for _, b := range bids {
+		if b.Request.TTL == usualTTL && !protocol.ExtendOf(&b.Request).Check {
+			combined = append(combined, b)
 		} else {
 			single = append(single, b)
 		}
 	}
-	if len(sharing) == 1 {
+	if len(combined) == 1 {
 		return nil, bids
 	}
-	return sharing, single
+	return combined, single
 }
 
-// sharedExtension is one request that stands for several bids, which are in the order of its entries.
-type sharedExtension struct {
+// combinedExtension is one request that stands for several bids, which are in the order of its entries.
+type combinedExtension struct {
 	group   *broadcast.Group
 	bids    []*Bid
 	request node.Request
 }
 
-func newSharedExtension(group *broadcast.Group, bids []*Bid) *sharedExtension {
+func newCombinedExtension(group *broadcast.Group, bids []*Bid, repair bool) *combinedExtension {
 	extends := make([]*node.Request, len(bids))
 	for i, b := range bids {
 		extends[i] = &b.Request
 	}
-	request := protocol.ExtendManyFor(extends)
+	request := protocol.ExtendMany{Extends: extends, Repair: repair}.Request()
 	request.Decided = bids[0].bundle.decided
-	return &sharedExtension{group: group, bids: bids, request: request}
+	return &combinedExtension{group: group, bids: bids, request: request}
 }
 
-// sendTo sends the bids to node i. Each one that repairs that node goes alone, because a repair needs the lock's token
-// and must keep its order with the lock's release.
-func (s *sharedExtension) sendTo(i int) {
-	goesAlone := func(b *Bid) bool {
-		return b.quorumBid.Repairs(i) || b.Claims[0].nodesThatRejectedSharing.Load()&nodeBit(i) != 0
-	}
-	if !slices.ContainsFunc(s.bids, goesAlone) {
-		s.group.Nodes[i].Send(s.request, func(reply node.Reply) { s.handleReply(i, &reply) })
+// splitAndSendTo sends the bids to node i. Usually that is this one request. The bids that repair the node get a
+// second one, and those that it has rejected in a combined request go alone.
+func (e *combinedExtension) splitAndSendTo(i int) {
+	isSpecial := func(b *Bid) bool { return b.quorumBid.Repairs(i) || b.Claims[0].extendsAloneOn.has(i) }
+	if !slices.ContainsFunc(e.bids, isSpecial) {
+		e.sendTo(i)
 		return
 	}
-	var others []*Bid
-	for _, b := range s.bids {
-		if goesAlone(b) {
+	var plain, repairing []*Bid
+	for _, b := range e.bids {
+		switch {
+		case b.Claims[0].extendsAloneOn.has(i):
 			b.sendExtensionTo(i)
-		} else {
-			others = append(others, b)
+		case b.quorumBid.Repairs(i):
+			repairing = append(repairing, b)
+		default:
+			plain = append(plain, b)
 		}
 	}
-	if len(others) > 0 {
-		newSharedExtension(s.group, others).sendTo(i)
+	if len(plain) > 0 {
+		newCombinedExtension(e.group, plain, false).sendTo(i)
+	}
+	if len(repairing) > 0 {
+		newCombinedExtension(e.group, repairing, true).sendTo(i)
+	}
+	for _, b := range repairing {
+		b.Claims[0].repeatRelease(i) // The reason is the same as in sendExtensionTo.
 	}
 }
 
-// nodeBit returns the bit for node i in a set of nodes. In a huge fleet nodes share bits, which costs only speed.
-func nodeBit(i int) uint64 { return 1 << (i % 64) }
+func (e *combinedExtension) sendTo(i int) {
+	e.group.Nodes[i].Send(e.request, func(reply node.Reply) { e.handleReply(i, &reply) })
+}
 
 // handleReply gives each bid its part of the reply of node i.
 //
-// One key can fail the whole request, as a name does that the ACL has come to forbid. These locks are then
-// extended alone on this node from now on. Asking again within this round could let a server vote twice, under two addresses (R8).
-func (s *sharedExtension) handleReply(i int, reply *node.Reply) {
-	now := s.group.Clock.Now()
-	for index, b := range s.bids {
+// One key can fail the whole request, for example after a change of the ACL. Each lock of the request is then
+// extended alone on this node, until the node grants that. Asking again within this round could let a server vote
+// twice, under two addresses (R8).
+func (e *combinedExtension) handleReply(i int, reply *node.Reply) {
+	now := e.group.Clock.Now()
+	for index, b := range e.bids {
 		if reply.Permanent && reply.Sent {
-			b.Claims[0].nodesThatRejectedSharing.Or(nodeBit(i))
+			b.Claims[0].extendsAloneOn.add(i)
 		}
 		b.recordReply(i, protocol.ReplyForEntry(reply, index), now)
 	}
 }
+
+// nodeSet is a set of nodes that is safe for concurrent use. Beyond 64 nodes, several share a bit.
+type nodeSet struct{ bits atomic.Uint64 }
+
+func nodeBit(i int) uint64 { return 1 << (i % 64) }
+
+func (s *nodeSet) has(i int) bool { return s.bits.Load()&nodeBit(i) != 0 }
+func (s *nodeSet) add(i int)      { s.bits.Or(nodeBit(i)) }
+func (s *nodeSet) remove(i int)   { s.bits.And(^nodeBit(i)) }

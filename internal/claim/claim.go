@@ -2,7 +2,6 @@ package claim
 
 import (
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/broadcast"
@@ -26,9 +25,8 @@ type Claim struct {
 	// Release has been called.
 	releaseSentToAll sync.WaitGroup
 
-	// nodesThatRejectedSharing has the nodeBit of each node that has failed a request which extended this value
-	// together with others.
-	nodesThatRejectedSharing atomic.Uint64
+	// extendsAloneOn has the nodes that have rejected a request which extended this value together with others.
+	extendsAloneOn nodeSet
 
 	// mu guards the fields below. The fields token, handedOver, inbox, release and minHold are set only once,
 	// and may be read without the mutex afterwards.

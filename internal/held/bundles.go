@@ -26,7 +26,7 @@ func (t *Table) onRenewalsDue(due []*Lock) {
 		bundle := newestByTTL[l.ttl]
 		if bundle == nil || len(bundle.locks) == maxLocksPerBundle {
 			bundle = new(renewalBundle)
-			bundle.Bundle = backlog.Bundle{Deadline: deadline, BehindAt: now.Add(maxRenewalDelay(l.ttl)), Send: bundle.send}
+			bundle.Bundle = backlog.Bundle{Deadline: deadline, OverloadedAt: now.Add(maxRenewalDelay(l.ttl)), Send: bundle.send}
 			newestByTTL[l.ttl] = bundle
 			bundles = append(bundles, &bundle.Bundle)
 		}

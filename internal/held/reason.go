@@ -76,6 +76,8 @@ func (l *Lock) lossCauses() []error {
 		return []error{errors.New("its MaxHold is over")}
 	case handleDropped:
 		return []error{errors.New("its handle was dropped without Unlock")}
+	case l.table.group.Admission.IsOverloaded():
+		return []error{errors.New("it was not renewed in time: its Locker holds too many locks")}
 	}
 	return []error{errors.New("it was not renewed in time: this process was stopped, or got no processor")}
 }

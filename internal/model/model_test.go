@@ -267,9 +267,9 @@ func random(r *rand.Rand, guard bool) node.Request {
 		req.Op = node.Acquire
 	case 4, 5, 6:
 		req.Op, req.Repair, req.Held = node.Extend, r.IntN(2) == 0 && guard, req.Token > now
-		if !req.Repair && !req.Held && req.Token < now {
-			entries := []node.Entry{{Key: req.Key, Value: req.Value}, {Key: "k0", Value: value(r)}, {Key: "k1", Value: value(r)}}
-			req = protocol.ExtendMany{Entries: entries, TTL: ttl}.Request()
+		if req.Token < now-100_000_000 {
+			second := protocol.Extend{Key: "k2", Value: value(r), TTL: ttl, Token: now}.Request()
+			req = protocol.ExtendMany{Extends: []*node.Request{&req, &second}, Repair: req.Repair}.Request()
 		}
 	case 7, 8:
 		req.Op = node.Release

@@ -99,13 +99,29 @@ func mustKeepOrder(earlier, later *protocol.Request) bool {
 	if earlier.Op == protocol.OpAcquireAll || later.Op == protocol.OpAcquireAll {
 		return true
 	}
-	if earlier.Op == protocol.OpExtendMany {
-		return false // It has no Key, but is not about the whole node. It changes no value, so it may run late.
-	}
-	if wire.IsInfo(earlier.Op) || later.Key == "" {
+	if wire.IsInfo(earlier.Op) {
 		return false
 	}
-	return strings.HasPrefix(later.Key, earlier.Key) || strings.HasPrefix(earlier.Key, later.Key)
+	laterKeys := keysOf(later)
+	for _, earlierKey := range keysOf(earlier) {
+		for _, laterKey := range laterKeys {
+			if laterKey != "" && (strings.HasPrefix(laterKey, earlierKey) || strings.HasPrefix(earlierKey, laterKey)) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+func keysOf(req *protocol.Request) []string {
+	if req.Op != protocol.OpExtendMany {
+		return []string{req.Key}
+	}
+	keys := make([]string, len(req.All))
+	for i, entry := range req.All {
+		keys[i] = entry.Key
+	}
+	return keys
 }
 
 // mergeInto stores the new results among those of the batch, unless they would misreport what a request has done.

@@ -1,38 +1,36 @@
 package protocol
 
-import (
-	"time"
+import "github.com/quorumlock/redlock/quorum"
 
-	"github.com/quorumlock/redlock/quorum"
-)
-
-// ExtendMany is a request that stands for one [Extend] per entry, without a repair, a check or a token. Each entry
-// succeeds or fails by itself; see [ExtendManyReply].
+// ExtendMany is a request that stands for several [Extend] requests. Each of them is an entry, and succeeds or fails
+// by itself; see [ExtendManyReply].
 type ExtendMany struct {
-	// Entries lists the keys, each with its holder's value.
-	Entries []Entry
-	// TTL is how long each key must live at least, from now on.
-	TTL time.Duration
+	// Extends must all have the same TTL, and none may be a check. Their own field Repair is ignored.
+	Extends []*Request
+	// Repair applies to all entries. Without it, their tokens are not sent.
+	Repair bool
 }
 
-// ExtendManyFor returns the prepared ExtendMany that stands for these Extend requests, which must all have the same
-// TTL. It reuses their prepared arguments, so each must have some.
-func ExtendManyFor(extends []*Request) Request {
-	entries := make([]Entry, len(extends))
-	all := &PreparedEntries{Keys: make([]any, len(extends)), Values: make([]any, len(extends))}
-	for i, extend := range extends {
-		entries[i] = Entry{Key: extend.Key, Value: extend.Value}
+// Request converts the ExtendMany to the generic Request that is sent to a node. That comes prepared, from the
+// prepared arguments of the entries if they have some.
+func (e ExtendMany) Request() Request {
+	count := len(e.Extends)
+	req := Request{Op: OpExtendMany, All: make([]Entry, count), TTL: e.Extends[0].TTL, Repair: e.Repair}
+	all := &PreparedEntries{Keys: make([]any, count), Values: make([]any, count)}
+	for i, extend := range e.Extends {
+		if extend.prepared == nil {
+			extend.Prepare()
+		}
+		req.All[i] = Entry{Key: extend.Key, Value: extend.Value}
 		all.Keys[i] = extend.prepared.Key
 		all.Values[i] = extend.prepared.Value
+		if e.Repair {
+			all.Counters = append(all.Counters, extend.prepared.Counter)
+			all.Tokens = append(all.Tokens, extend.Token)
+		}
 	}
-	req := ExtendMany{Entries: entries, TTL: extends[0].TTL}.Request()
 	req.prepareWithEntries(all)
 	return req
-}
-
-// Request converts the ExtendMany to the generic Request that is sent to a node.
-func (e ExtendMany) Request() Request {
-	return Request{Op: OpExtendMany, All: e.Entries, TTL: e.TTL}
 }
 
 // ExtendManyReply is the reply to an ExtendMany that the node has executed. Its vote is Granted, whatever came of
@@ -61,15 +59,4 @@ func ReplyForEntry(reply *Reply, index int) *Reply {
 		return notGranted[index]
 	}
 	return reply
-}
-
-// entriesPerRequestCost is how many entries of an ExtendMany take about as long as one other request.
-const entriesPerRequestCost = 4
-
-// Cost returns the work for a request, as a multiple of that for a request about one lock.
-func Cost(req *Request) int {
-	if req.Op == OpExtendMany {
-		return max(1, len(req.All)/entriesPerRequestCost)
-	}
-	return 1
 }

@@ -92,6 +92,9 @@ func IsRelease(op Op) bool { return op == OpRelease || op == OpPass || op == OpE
 // IsExtension reports whether an operation prolongs held locks.
 func IsExtension(op Op) bool { return op == OpExtend || op == OpExtendMany }
 
+// HasEntries reports whether an operation has its keys and values in Request.All.
+func HasEntries(op Op) bool { return op == OpAcquireAll || op == OpExtendMany }
+
 // MaySetKey reports whether a request may put its value into a key, so that it needs a release.
 func MaySetKey(req *Request) bool {
 	return req.Op == OpAcquire || req.Op == OpAcquireAll || req.Op == OpResume || req.Repair

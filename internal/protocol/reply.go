@@ -64,7 +64,7 @@ type Reply struct {
 
 	// long is nil unless the reply reports long locks.
 	long *longLockFields
-	// many is nil unless the reply is that to an ExtendMany.
+	// many is nil unless the request was an ExtendMany.
 	many *ExtendManyReply
 }
 

@@ -95,20 +95,19 @@ type PreparedArguments struct {
 	All *PreparedEntries
 }
 
-// PreparedEntries holds the keys, values and counters of Request.All as interface values.
-type PreparedEntries struct{ Keys, Values, Counters []any }
+// PreparedEntries holds the keys, values and counters of Request.All as interface values. Only an
+// ExtendMany with Repair has tokens.
+type PreparedEntries struct{ Keys, Values, Counters, Tokens []any }
 
 // Prepare converts the arguments of a request once, so that its copies for several nodes need not
 // allocate. Calling it is optional.
 func (req *Request) Prepare() {
 	var all *PreparedEntries
-	if req.hasEntries() {
+	if HasEntries(req.Op) {
 		all = prepareEntries(req.All)
 	}
 	req.prepareWithEntries(all)
 }
-
-func (req *Request) hasEntries() bool { return req.Op == OpAcquireAll || req.Op == OpExtendMany }
 
 func (req *Request) prepareWithEntries(all *PreparedEntries) {
 	req.prepared = &PreparedArguments{
@@ -146,7 +145,7 @@ func EnsurePrepared(req *Request) *PreparedArguments {
 		prepared.Key == req.Key &&
 		prepared.Value == req.Value &&
 		prepared.TTLMillis == CeilMillis(req.TTL) &&
-		(prepared.All != nil || !req.hasEntries())
+		(prepared.All != nil || !HasEntries(req.Op))
 	if !upToDate {
 		req.Prepare()
 	}
@@ -157,6 +156,13 @@ func EnsurePrepared(req *Request) *PreparedArguments {
 // example, a release reuses those of its acquire. If key, value or TTL differ, req is prepared again when
 // it is sent. req must not be an AcquireAll.
 func ReusePrepared(req, earlier *Request) { req.prepared = earlier.prepared }
+
+// Cost returns how many ordinary requests one request with so many entries counts for, in batches and in the limits
+// on what is in flight. A set counts as much as its renewal, or locks could be taken far faster than they are renewed.
+func Cost(entryCount int) int {
+	const entriesPerOrdinaryRequest = 4
+	return max(1, entryCount/entriesPerOrdinaryRequest)
+}
 
 // CeilMillis returns a duration in milliseconds. It rounds up, so that no key expires earlier than
 // its holder expects.

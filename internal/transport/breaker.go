@@ -26,10 +26,13 @@ func (n *Node) recordFailedBatchLocked(err error) {
 
 // ProbeUrgently has the node probed often for a while, if it is unreachable.
 func (n *Node) ProbeUrgently() {
+	if n.target.Pooled || n.target.Failover || n.hashSlot != nil {
+		return // Each probe would burden the program's own pool, the Sentinels, or the rest of the cluster.
+	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	// If the timer cannot be stopped, a probe is under way, and will schedule the next.
-	if n.breaker.Urge(time.Now()) && n.probeTimer != nil && n.probeTimer.Stop() {
+	if n.breaker.MarkUrgent(time.Now()) && n.probeTimer != nil && n.probeTimer.Stop() {
 		n.scheduleProbeLocked()
 	}
 }

@@ -51,15 +51,21 @@ func (c *call) maySetKey() bool { return protocol.MaySetKey(&c.req) }
 
 // valuesToSet yields the lock values that the request may store in keys. Each value gets its own release.
 func (c *call) valuesToSet(yield func(value string) bool) {
-	switch {
-	case c.req.Op == protocol.OpAcquireAll:
-		for _, entry := range c.req.All {
-			if !yield(entry.Value) {
-				return
-			}
-		}
-	case c.maySetKey():
+	if c.maySetKey() {
+		c.values(yield)
+	}
+}
+
+// values yields the lock values that the request is about.
+func (c *call) values(yield func(value string) bool) {
+	if !protocol.HasEntries(c.req.Op) {
 		yield(c.req.Value)
+		return
+	}
+	for _, entry := range c.req.All {
+		if !yield(entry.Value) {
+			return
+		}
 	}
 }
 

@@ -64,6 +64,7 @@ func (n *Node) handleResultLocked(c *call, result wire.Result, now time.Time) {
 		if entryReply != nil {
 			n.learnFromReplyLocked(&c.req, entryReply, now)
 			entryReply.Permanent = n.isPermanent(entryReply)
+			entryReply.Repeated = c.repeated
 		}
 	}
 	n.untrackAcquireLocked(c)

@@ -69,18 +69,29 @@ func (n *Node) submitLocked(c *call) {
 func (n *Node) submitInternalLocked(req protocol.Request) { n.submitLocked(&call{req: req}) }
 
 // enqueueLocked appends a call to the ordinary queue or the priority queue. A renewal skips a long queue, or its
-// lock would be lost. There are two exceptions. A renewal must not overtake the acquire of its own lock. And a
-// renewal that may restore a missing key must keep its order with the lock's release.
+// lock would be lost. A bundle of renewals skips any queue, since a few sets in it may fill several batches.
 func (n *Node) enqueueLocked(c *call) {
 	c.queuedAt = time.Now()
-	acquire := n.unconfirmedAcquires[c.req.Value]
-	mayOvertake := protocol.IsExtension(c.req.Op) && !c.req.Repair && (acquire == nil || acquire.sent)
-	isBacklogged := len(n.queue) >= maxBatchSize || len(n.priorityRenewals) > 0
-	if mayOvertake && isBacklogged {
+	needsPriority := len(n.queue) >= maxBatchSize || len(n.priorityRenewals) > 0 || c.req.Op == protocol.OpExtendMany
+	if needsPriority && n.mayOvertakeLocked(c) {
 		n.priorityRenewals = append(n.priorityRenewals, c)
 	} else {
 		n.queue = append(n.queue, c)
 	}
+}
+
+// mayOvertakeLocked reports whether a call is a renewal that may go before queued calls. It must not overtake the
+// acquire of its own lock. And if it may restore a missing key, it must keep its order with the lock's release.
+func (n *Node) mayOvertakeLocked(c *call) bool {
+	if !protocol.IsExtension(c.req.Op) || c.req.Repair {
+		return false
+	}
+	for value := range c.values {
+		if acquire := n.unconfirmedAcquires[value]; acquire != nil && !acquire.sent {
+			return false
+		}
+	}
+	return true
 }
 
 // rejectLocked answers a call with an error, without sending it. A release is still retried later.
@@ -94,7 +105,7 @@ func (n *Node) rejectLocked(c *call, err error, permanent bool) {
 // trackAcquireLocked records the values that a call may set, so that their releases can tell
 // whether the call may still take effect.
 func (n *Node) trackAcquireLocked(c *call) {
-	c.otherRequestMaySetValue = c.req.Op == protocol.OpExtend // A renewal's value may be in the key already.
+	c.otherRequestMaySetValue = protocol.IsExtension(c.req.Op) // A renewal's value may be in the key already.
 	for value := range c.valuesToSet {
 		if earlier := n.unconfirmedAcquires[value]; earlier != nil {
 			earlier.otherRequestMaySetValue = true
@@ -129,7 +140,7 @@ func (n *Node) untrackAcquireLocked(c *call) {
 // its old value may be queued too, and must be waited for.
 func (n *Node) isAcquireUnsentLocked(value string) bool {
 	acquire := n.unconfirmedAcquires[value]
-	return acquire != nil && acquire.req.Op != protocol.OpExtend && acquire.req.Op != protocol.OpResume && !acquire.sent
+	return acquire != nil && !protocol.IsExtension(acquire.req.Op) && acquire.req.Op != protocol.OpResume && !acquire.sent
 }
 
 // withdrawAcquireLocked cancels every queued call that would set this value. Each gets ErrWithdrawn as its reply.

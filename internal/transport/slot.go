@@ -53,7 +53,7 @@ func (n *Node) recordLayoutVerdict(err error) {
 
 // layoutConflict returns an error if a request could lead to a new lock while any hash slot refuses the layout.
 func (n *Node) layoutConflict(c *call) error {
-	leadsToLock := c.maySetKey() && c.req.Op != protocol.OpExtend || c.req.Op == protocol.OpPoll
+	leadsToLock := c.maySetKey() && !protocol.IsExtension(c.req.Op) || c.req.Op == protocol.OpPoll
 	if n.options.Peers == nil || !leadsToLock {
 		return nil
 	}

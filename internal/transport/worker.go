@@ -12,7 +12,8 @@ import (
 )
 
 const (
-	// maxBatchSize is the total protocol.Cost of requests at which a pipeline is full. More would delay the replies.
+	// maxBatchSize is the number of requests at which a pipeline is full. More would delay the replies. A request
+	// about many locks counts as several; see protocol.Cost.
 	maxBatchSize = 128
 	// minOrdinaryCallsPerBatch is how many places in a batch are kept for the ordinary queue, so that the priority
 	// queue cannot starve it.
@@ -244,7 +245,7 @@ func (w *worker) fillBatchLocked(queue *callQueue, size int) {
 		default:
 			c.sent = true
 			w.batch = append(w.batch, c)
-			w.batchSize += protocol.Cost(&c.req)
+			w.batchSize += protocol.Cost(len(c.req.All))
 			if c.queuedAt.After(n.newestInFlightQueuedAt) {
 				n.newestInFlightQueuedAt = c.queuedAt
 			}

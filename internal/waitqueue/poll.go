@@ -21,7 +21,7 @@ func (d *Driver) pollWhenAdmitted(topic waiting.Topic) {
 		d.poll(topic, false)
 		return
 	}
-	pending := limiter.Enqueue(admission.LaneWaiters, 0)
+	pending := limiter.Enqueue(admission.LaneWaiters, admission.OrdinaryCost, 0)
 	if pending.Immediate() {
 		d.mu.Unlock()
 		d.poll(topic, true)
@@ -35,7 +35,7 @@ func (d *Driver) pollWhenAdmitted(topic waiting.Topic) {
 		case <-pending.Ready():
 			d.poll(topic, true)
 		case <-expedite:
-			limiter.Cancel(pending)
+			limiter.Cancel(pending, admission.OrdinaryCost)
 			d.poll(topic, false)
 		}
 	}()

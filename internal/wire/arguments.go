@@ -62,7 +62,7 @@ func (c *argumentCodec) entryValuesAndCounters(entries []protocol.Entry) {
 
 func extendArguments(c *argumentCodec, req *protocol.Request) {
 	extend := protocol.ExtendOf(req)
-	c.valuesOnly = req.Op == protocol.OpExtendMany
+	c.valuesOnly = req.Op == protocol.OpExtendMany && !req.Repair
 	c.preparedTTL(&extend.TTL)
 	c.fencingFlagArgument()
 	c.restartGuardArguments()
@@ -88,10 +88,18 @@ func extendArgumentsPerLock(c *argumentCodec, req *protocol.Request) {
 	}
 }
 
-// extendManyArguments only writes. The two functions above read what it has written.
+// extendManyArguments only encodes. Its commands are decoded as those of OpExtend.
 func extendManyArguments(c *argumentCodec, req *protocol.Request) {
 	extendArguments(c, req)
-	c.commandWords = append(c.commandWords, c.prepared.All.Values...)
+	all := c.prepared.All
+	for i, value := range all.Values {
+		c.write(value)
+		if !c.valuesOnly {
+			c.write(all.Counters[i])
+			c.write(all.Tokens[i])
+			c.boolArgument(&req.Repair)
+		}
+	}
 }
 
 func releaseArgumentsPerLock(c *argumentCodec, req *protocol.Request) {

@@ -187,7 +187,8 @@ func TestFastPaths(t *testing.T) {
 	} {
 		b.compare(release.Request(), release.Key, sourceWithout(protocol.OpRelease, wire.ReleaseFastLua))
 	}
-	extend := protocol.ExtendMany{Entries: []protocol.Entry{{Key: "k", Value: writer}}, TTL: time.Hour}.Request()
+	entry := protocol.Extend{Key: "k", Value: writer, TTL: time.Hour}.Request()
+	extend := protocol.ExtendMany{Extends: []*protocol.Request{&entry}}.Request()
 	b.compare(extend, "k", sourceWithout(protocol.OpExtend, "replies = prolong_writers(n, shared_argument_count, ttl)"))
 	source, _ := wire.ScriptOf(protocol.OpExtend)
 	b.compare(extend, "k", strings.Replace(source, "local is_redis_7 =", "local is_redis_7 = false and", 1))

@@ -53,9 +53,10 @@ var operations = [protocol.OpCount]operation{
 	},
 	protocol.OpExtendMany: {
 		// ParseReply reads the result for each entry as that of an OpExtend.
-		script:    extendScript,
-		keys:      []keyKind{entryKeys, guardKeys},
-		arguments: extendManyArguments,
+		script:              extendScript,
+		keys:                []keyKind{entryKeys, guardKeys},
+		arguments:           extendManyArguments,
+		nonIdempotentResult: resultKeyRestored,
 	},
 	protocol.OpRelease: {
 		script:              newScript(loadLuaFiles("queuekey", "releasefast"), lazyReleaseLua, loadLuaFiles("release")),
@@ -245,5 +246,5 @@ func CanShareCommand(a, b *protocol.Request) bool {
 // the result reports a change such as a deleted key, which a second run would find already made.
 func IsUnrepeatable(op protocol.Op, result Result) bool {
 	unrepeatable := operations[op].nonIdempotentResult
-	return unrepeatable != 0 && result.Err == nil && result.Value == unrepeatable
+	return unrepeatable != 0 && result.Err == nil && includesNumber(op, result, unrepeatable)
 }

@@ -1,6 +1,10 @@
 package wire
 
-import "github.com/quorumlock/redlock/internal/protocol"
+import (
+	"slices"
+
+	"github.com/quorumlock/redlock/internal/protocol"
+)
 
 // IsSafeToRepeat reports whether a request may be sent again although it may have been executed (R6). A Force
 // names no value, so its second run could delete the lock of the next holder. The second run of a SetMaxTTL would
@@ -14,8 +18,17 @@ func MayFollowOwnChange(req *protocol.Request, result Result) bool {
 	if result.Err != nil {
 		return false
 	}
-	if req.Op == protocol.OpExtend {
-		return req.Repair && result.Value == resultYes
+	if protocol.IsExtension(req.Op) {
+		return req.Repair && includesNumber(req.Op, result, resultYes)
 	}
 	return operations[req.Op].nonIdempotentResult != 0 && result.Value == resultNo
+}
+
+// includesNumber reports whether a result is this number or, for an ExtendMany, whether that of any entry is.
+func includesNumber(op protocol.Op, result Result, number int64) bool {
+	if op == protocol.OpExtendMany {
+		entryResults, _ := result.Value.([]any)
+		return slices.Contains(entryResults, any(number))
+	}
+	return result.Value == number
 }

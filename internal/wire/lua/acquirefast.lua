@@ -3,9 +3,10 @@
 -- commands.
 --
 -- It grants a single writer a free key that has no queue, for no longer than the MaxTTL and with the
--- proposed token, if the node plainly may vote. It refuses nothing. In any other case the general path
--- starts afresh, and takes a value that was set here for a repeated request (R6). TestFastPaths checks
--- that the script does the same without this file.
+-- proposed token, on a node that votes and has neither an eviction policy nor min-replicas-to-write. It
+-- refuses nothing. In any other case the general path starts afresh. If the value was set here already,
+-- that path treats the request as a repeated one (R6). TestFastPaths checks that the script does the
+-- same without this file.
 
 local function acquire_fast()
   local call = redis.call
@@ -34,8 +35,7 @@ local function acquire_fast()
       and find(info, 'role:master', 1, true)
       and find(info, 'master_replid:' .. identity, 1, true)
       and not find(info, 'min_slaves_good_slaves', 1, true)
-    local is_short = may_vote and (ttl == max_ttl or ttl + 0 < max_ttl + 0)
-    if not is_short then
+    if not may_vote or (ttl ~= max_ttl and ttl + 0 > max_ttl + 0) then
       return nil
     end
     -- Adding 0 parses a number once, and tonumber would parse it twice.

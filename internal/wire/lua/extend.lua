@@ -39,6 +39,12 @@ local exceeds_max_ttl = has_guard and tonumber(ttl) > tonumber(max_ttl)
 -- Quarantines must cover an unlisted TTL that the epoch does not (R9).
 local must_record_ttl = exceeds_max_ttl or lacks_epoch
 
+-- Without tokens and guard, a writer needs only PEXPIRE, which a node at its maxmemory allows.
+local may_write_when_full = stores_tokens or has_guard
+if may_write_when_full then
+  allow_writes_when_full(KEYS[1])
+end
+
 local guard_has_run, guard_abstention
 
 -- guard_once returns the abstention of the guard, which is the same for the whole batch, or nil.
@@ -90,6 +96,10 @@ local function extend(key, value, counter, token, repair)
     -- All locks of the batch have this TTL, so one record is enough.
     must_record_ttl = false
   end
+  if for_reader and not may_write_when_full then
+    allow_writes_when_full(key)
+    may_write_when_full = true
+  end
   if for_reader then
     add_reader(key, value, ttl, holder)
   elseif not left then
@@ -106,14 +116,10 @@ local function extend(key, value, counter, token, repair)
   return left and 1 or 2
 end
 
-if stores_tokens or has_guard or is_reader(ARGV[9]) then
-  -- Other extensions begin with PEXPIRE, which a node at its maxmemory allows.
-  allow_writes_when_full(KEYS[1])
-end
 local replies = {}
 if values_only then
   local n = #ARGV - shared_argument_count
-  -- If a key with no time left is safe from an old master, every key is.
+  -- One check of the old master serves all keys, because a remaining life of 0 is the worst case.
   if not must_record_ttl and not check_old_master(epoch, ARGV[5], 0) then
     replies = prolong_writers(n, shared_argument_count, ttl)
   end

@@ -3,11 +3,12 @@
 -- read_holders returns what each of the first n keys holds. MGET needs a right that the library does not
 -- ask for, so it is used only if the server says beforehand that the user has it. A refusal would be logged.
 local function read_holders(n, is_redis_7)
-  local answered, may_use_mget = false, false
+  local may_use_mget = false
   if is_redis_7 then
-    answered, may_use_mget = pcall(redis.acl_check_cmd, 'MGET', KEYS[1])
+    local mget_exists, is_allowed = pcall(redis.acl_check_cmd, 'MGET', KEYS[1])
+    may_use_mget = mget_exists and is_allowed
   end
-  local holders = answered and may_use_mget and redis.pcall('MGET', unpack(KEYS, 1, n))
+  local holders = may_use_mget and redis.pcall('MGET', unpack(KEYS, 1, n))
   if holders and not holders.err then
     return holders
   end
@@ -19,27 +20,29 @@ local function read_holders(n, is_redis_7)
 end
 
 -- prolong_writers moves the expiry of each of the first n keys to ttl ms from now, if the key holds its
--- value and would expire sooner. The value for KEYS[i] is ARGV[offset + i]. It returns a list with 1 for
--- each key that it has changed, and false for the others.
+-- value and would expire sooner. The value for KEYS[i] is ARGV[offset + i]. It returns a table with 1 at the
+-- index of each key that it has changed.
 local function prolong_writers(n, offset, ttl)
-  -- PEXPIRE has had the option GT for as long as scripts have had this function.
+  -- This function and the option GT of PEXPIRE both came with Redis 7.0.
   local is_redis_7 = rawget(redis, 'acl_check_cmd') ~= nil
   local call = redis.call
   local keys = KEYS
   local argv = ARGV
   local ttl_number = tonumber(ttl)
-  -- Each holder is replaced by the result for its key, which saves a second list.
-  local list = read_holders(n, is_redis_7)
+  local holders = read_holders(n, is_redis_7)
+  local results = {}
   for i = 1, n do
     local changed = 0
-    if list[i] == argv[offset + i] then
+    if holders[i] == argv[offset + i] then
       if is_redis_7 then
         changed = call('PEXPIRE', keys[i], ttl, 'GT')
       elseif call('PTTL', keys[i]) < ttl_number then
         changed = call('PEXPIRE', keys[i], ttl)
       end
     end
-    list[i] = changed == 1 and 1
+    if changed == 1 then
+      results[i] = 1
+    end
   end
-  return list
+  return results
 end

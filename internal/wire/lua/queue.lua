@@ -8,7 +8,7 @@
 -- lock. Older clients have no agents. A Locker with waiters subscribes to a channel that is named
 -- after its ID.
 --
--- Constant numbers are passed to Redis as text, because it is slow to format those of Lua.
+-- Constant numbers are passed to Redis as text, because Redis is slow to turn a Lua number into text.
 
 -- entries iterates over the entries of a queue in order. It reads growing pages, because the first
 -- entry is usually enough, and omits the tickets, which cost more than the entries. A queue that the
@@ -19,7 +19,7 @@ local function entries(queue)
   local page_size = 0
   local i = 0
   return function()
-    -- A page that is not full is the last, and i then never reaches its size.
+    -- Only a full page is followed by another.
     if i == page_size then
       skipped = skipped + i
       page_size = math.max(8, 4 * page_size)
