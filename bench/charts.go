@@ -24,7 +24,7 @@ var drawn = map[string][]chart{ // by suite
 		{"-one-node", "One node: locks per second", `^(8|64) goroutines$`, []string{"rate"}},
 	},
 	"contend":  {{"", "Many want one name: the wait in ms", `^(8|32) waiters: wait$`, []string{"p99"}}},
-	"handover": {{"", "From Unlock here to Lock there, in ms", ``, []string{"p50", "p99"}}},
+	"handover": {{"", "From Unlock here to Lock there, in ms", `^Unlock`, []string{"p50", "p99"}}},
 	"nodes":    {{"", "Locks per second by number of masters", ``, []string{"rate"}}},
 }
 

@@ -77,13 +77,11 @@ func renewal(r *run) {
 }
 
 func (r *run) costOfHolding(s subject) numbers {
-	runtime.GC()
-	idleHeap := float64(memory().HeapAlloc)
+	idleHeap := liveHeap()
 	held := s.hold(r.locks)
 	interval := r.ttl / 3
 	time.Sleep(interval) // The first renewal of a lock may have to repair it.
-	runtime.GC()
-	heap := float64(memory().HeapAlloc) - idleHeap
+	heap := liveHeap() - idleHeap
 
 	since := served(s.fleet)
 	cpuBefore := cpuTime()
@@ -96,6 +94,13 @@ func (r *run) costOfHolding(s subject) numbers {
 		"heap":       heap / float64(r.locks) / 1024,
 		"lost":       lost(held),
 	}
+}
+
+// liveHeap returns the bytes in use. It collects twice, because pools keep an earlier Locker alive for one cycle.
+func liveHeap() float64 {
+	runtime.GC()
+	runtime.GC()
+	return float64(memory().HeapAlloc)
 }
 
 // capacity asks for more locks than can be renewed, and then counts the losses in each of several phases.

@@ -47,7 +47,19 @@ var runners = slices.Concat([]entrant{
 	{"`redlock`, no guard, no tokens", 5, ours(redlock.WithoutRestartGuard(), redlock.WithoutFencing())},
 	{"redsync", 5, rival(tuned)},
 	{reference, 5, rival(tuned, failFast)},
-}, bare(5), onOneNode)
+}, bare(5), onOneNode, []entrant{{"`redlock`, one node, cancellable context", 1, oursCancellable}})
+
+// oursCancellable is this library with a context that can end, which keeps TryLock from doing its own round trip.
+func oursCancellable(fleet *redlocktest.Fleet) subject {
+	s := ours()(fleet)
+	try := s.try
+	s.try = func(ctx context.Context, name string) (unlocker, error) {
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		return try(ctx, name)
+	}
+	return s
+}
 
 func throughput(r *run) {
 	referenceByNodes := map[int]string{5: reference, 1: referenceOnOneNode}

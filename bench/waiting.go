@@ -186,8 +186,12 @@ const shortHold, longHold = 20 * time.Millisecond, 60 * time.Millisecond
 func handover(r *run) {
 	entrants := r.admitted(contenders)
 	took := make([]load.Sample, len(entrants)) // of all rounds, which have too few for a p99
+	free := make([]load.Sample, len(entrants))
 	all := r.inTurns("hand-over", len(entrants), func(i int) numbers {
-		return r.anew(entrants[i], 2, func(two []subject) numbers { return numbers{"failed": pass(two, r.each, &took[i])} })
+		return r.anew(entrants[i], 2, func(two []subject) numbers {
+			free[i].Took = append(free[i].Took, two[0].lockAfterPauses(r.each/2).Took...)
+			return numbers{"failed": pass(two, r.each, &took[i])}
+		})
 	})
 	for i, e := range entrants {
 		n := times(took[i])
@@ -195,9 +199,26 @@ func handover(r *run) {
 		n["times"], n["failed"] = float64(len(took[i].Took)), all[i].sum("failed")
 		r.set("Unlock here to Lock there, p50 / p99 in ms", e.name,
 			fmt.Sprintf("$p50 / $p99|${failed.0} of %.0f failed", n["times"]+n["failed"]), n)
+		r.set("a free name after such a pause, p50 in ms", e.name, "$p50", times(free[i]))
 	}
 	r.note("Two Lockers with connections of their own take turns on one name: one holds it for a random time of %v to %v while "+
 		"the other waits. Of all that %d rounds in turns of %v each came to. %s", shortHold, longHold, r.rounds, r.each, pollers)
+}
+
+// lockAfterPauses times the locks of free names on a machine that has been idle, as it has before a hand-over. That is
+// the cost of one request to the nodes, which no hand-over can beat.
+func (s subject) lockAfterPauses(d time.Duration) load.Sample {
+	ctx := context.Background()
+	return must(load.Run(1, d, func(int) (time.Duration, error) {
+		time.Sleep(shortHold + rand.N(longHold-shortHold))
+		began := time.Now()
+		unlock, err := s.lock(ctx, freshName())
+		took := time.Since(began)
+		if err == nil {
+			_ = unlock(ctx) // The name is not used again.
+		}
+		return took, err
+	}))
 }
 
 // pass has two take turns for a time, or until one waits in vain. That counts, and does not end the suite.

@@ -66,6 +66,9 @@ func (c *call) round(targets []target) error {
 	if needsAdmission {
 		bid.HoldAdmission()
 	}
+	if c.ctx.Done() == nil && !c.attemptHasTimeLimit() {
+		bid.SenderWillWait()
+	}
 	bid.Send()
 	return c.holdOrRollBack(targets, bid)
 }

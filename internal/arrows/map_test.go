@@ -46,7 +46,7 @@ var layers = [][]string{
 	{"node"},
 	{"internal/transport", "internal/goredis", "internal/address"},
 	{"internal/cluster", "internal/listener", "internal/servercheck", "internal/pipeline", "internal/nodestatus"},
-	{"internal/driver", "internal/peers", "internal/breaker"},
+	{"internal/driver", "internal/peers", "internal/breaker", "internal/releases"},
 	{"internal/wire"},
 	{"internal/nodeerror"},
 	{"internal/protocol"},
@@ -60,7 +60,7 @@ var layers = [][]string{
 // them only through a node.Node.
 var behindNode = []string{
 	"internal/transport", "internal/listener", "internal/servercheck", "internal/driver", "internal/peers", "internal/wire",
-	"internal/pipeline", "internal/nodestatus", "internal/breaker",
+	"internal/pipeline", "internal/nodestatus", "internal/breaker", "internal/releases",
 }
 
 // goRedisUsers lists the only packages of the library that may import go-redis or its adapter.

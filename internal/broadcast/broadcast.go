@@ -12,8 +12,8 @@ import (
 
 // Broadcast is one request to all nodes, together with their replies.
 //
-// The methods TrackCompletion, TrackMajorityVoted, HoldAdmission, DropPlainGrants and ExcuseDataLoss configure
-// the broadcast. They must be called before it is sent.
+// The methods TrackCompletion, TrackMajorityVoted, HoldAdmission, DropPlainGrants, ExcuseDataLoss and SenderWillWait
+// configure the broadcast. They must be called before it is sent.
 type Broadcast struct {
 	// Request is what each node gets.
 	Request node.Request
@@ -38,6 +38,9 @@ type Broadcast struct {
 
 	// excusesDataLoss is set by ExcuseDataLoss.
 	excusesDataLoss bool
+
+	// sendsDirectly is set by SenderWillWait.
+	sendsDirectly bool
 
 	// mu guards the fields below. A broadcast about a lock shares the mutex of that lock's claim.Claim.
 	mu    *sync.Mutex
@@ -105,6 +108,10 @@ func (b *Broadcast) DropPlainGrants() { b.skipStoringRepliesWhileAllGrant = true
 // ExcuseDataLoss excuses the refusals of nodes that have lost their data; see [quorum.Round.ReplyExcused].
 func (b *Broadcast) ExcuseDataLoss() { b.excusesDataLoss = true }
 
+// SenderWillWait says that the goroutine which sends the broadcast will wait for its decision, whatever happens
+// meanwhile. Sending may then block until the decision; see Group.SendsDirectly.
+func (b *Broadcast) SenderWillWait() { b.sendsDirectly = b.group.SendsDirectly }
+
 // Decided returns a channel that is closed when the outcome is known.
 func (b *Broadcast) Decided() <-chan struct{} { return b.decided }
 
@@ -165,6 +172,9 @@ func (b *Broadcast) Dispatch(handler ReplyHandler, knownVotes []quorum.Vote, rep
 func (b *Broadcast) SendTo(i int, handler ReplyHandler, repair bool) {
 	req := b.Request
 	req.Repair = repair
+	if b.sendsDirectly {
+		protocol.AllowDirectSend(&req)
+	}
 	b.group.Nodes[i].Send(req, func(reply node.Reply) { handler.HandleReply(i, reply) })
 }
 

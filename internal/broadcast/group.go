@@ -33,6 +33,10 @@ type Group struct {
 	// user has supplied the nodes, as with NewNodes.
 	OwnedNodes []*node.Redis
 
+	// SendsDirectly says that a caller may do the round trip of a request itself, if nothing could end its wait for
+	// the reply. That needs a single node, and a client that the Locker has made: a user's hook could hang (R7).
+	SendsDirectly bool
+
 	// Closing is closed when the Locker's Close begins.
 	Closing <-chan struct{}
 

@@ -65,6 +65,9 @@ type Claim struct {
 	// releaseBroadcast is the request to all nodes that gives the value up. It is nil until Release is called.
 	releaseBroadcast *broadcast.Broadcast
 
+	// releaseWillBeAwaited is set by ExpectAwaitReleaseLocked.
+	releaseWillBeAwaited bool
+
 	// releaseSent is true once the release has been given to every node.
 	releaseSent bool
 

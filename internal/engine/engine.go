@@ -195,8 +195,12 @@ func (e *Engine) Acquirer() *acquire.Acquirer {
 	return &e.parts
 }
 
-// OwnClient registers a client that Close must close. OwnClient must be called before the Engine is given to the user.
-func (e *Engine) OwnClient(client io.Closer) { e.ownedClients = append(e.ownedClients, client) }
+// OwnClient registers a client that the Locker has made, and that Close must close.
+// OwnClient must be called before the Engine is given to the user.
+func (e *Engine) OwnClient(client io.Closer) {
+	e.ownedClients = append(e.ownedClients, client)
+	e.group.SendsDirectly = e.group.Size() == 1
+}
 
 func (e *Engine) onNodeStateChange(i int, addr string, err error) {
 	switch {

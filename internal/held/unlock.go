@@ -20,11 +20,21 @@ func (h *Handle) Unlock(ctx context.Context) error {
 		return err
 	}
 	began := time.Now()
+	h.lock.expectAwaitedRelease()
 	releasing, err := h.BeginUnlock()
 	if !releasing {
 		return err
 	}
 	return h.AwaitUnlock(ctx, began)
+}
+
+// expectAwaitedRelease tells the claim that an Unlock will wait for its release, if that Unlock will also send it.
+func (l *Lock) expectAwaitedRelease() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.openHandles == 1 && l.state == stateHeld {
+		l.claim.ExpectAwaitReleaseLocked()
+	}
 }
 
 // unlockLost is Unlock for a lock that is lost. Its keys have stayed on the nodes in case the program still relied

@@ -58,6 +58,8 @@ type Request struct {
 	// may then skip the request and reply Unknown.
 	Decided <-chan struct{}
 
+	// direct is set by AllowDirectSend.
+	direct bool
 	// long is nil unless the request is a Settle or a CopyLongLocks.
 	long *longLockFields
 	// prepared caches the arguments that Prepare has converted. It is nil before that.
@@ -156,6 +158,13 @@ func EnsurePrepared(req *Request) *PreparedArguments {
 // example, a release reuses those of its acquire. If key, value or TTL differ, req is prepared again when
 // it is sent. req must not be an AcquireAll.
 func ReusePrepared(req, earlier *Request) { req.prepared = earlier.prepared }
+
+// AllowDirectSend lets a node's Send block until the reply has come, for up to a node timeout. An idle node then
+// does the round trip in the sender's goroutine.
+func AllowDirectSend(req *Request) { req.direct = true }
+
+// AllowsDirectSend reports whether AllowDirectSend was called for the request.
+func AllowsDirectSend(req *Request) bool { return req.direct }
 
 // Cost returns how many ordinary requests one request with so many entries counts for, in batches and in the limits
 // on what is in flight. A set counts as much as its renewal, or locks could be taken far faster than they are renewed.

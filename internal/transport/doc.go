@@ -7,6 +7,7 @@
 // (worker.go, pipeline.go, package pipeline). Calls that arrive meanwhile form the next batch. So requests stay in
 // order without a lock per key, and a slow node gets larger batches instead of more connections.
 // The results become replies, from which the Node also learns about its server (finish.go).
+// A caller that has nothing else to wait for may do the work of an idle worker itself (direct.go).
 //
 // # Failures
 //

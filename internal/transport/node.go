@@ -15,6 +15,7 @@ import (
 	"github.com/quorumlock/redlock/internal/nodestatus"
 	"github.com/quorumlock/redlock/internal/peers"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/releases"
 	"github.com/quorumlock/redlock/internal/wire"
 )
 
@@ -125,7 +126,7 @@ func New(client driver.Client, options Options) *Node {
 		target:              target,
 		epochs:              peers.NewEpochView(),
 		unconfirmedAcquires: make(map[string]*call),
-		releases:            releaseRetries{pendingByValue: make(map[string]*pendingRelease)},
+		releases:            releaseRetries{Set: releases.NewSet()},
 	}
 	if slotClient, ok := client.(driver.SlotClient); ok {
 		n.hashSlot = new(slotClient.HashSlot())

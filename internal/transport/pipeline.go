@@ -24,13 +24,26 @@ func (w *worker) roundTrip(batch []*call) ([]wire.Result, error) {
 	if err := w.prepareToSend(); err != nil {
 		return nil, err
 	}
+	err := w.sendOnce(batch)
+	if !connIsOld {
+		return w.callResults, err
+	}
+	return w.repeatIfConnectionBroke(batch, err)
+}
+
+// sendOnce sends a batch on the open connection, and stores its results in w.callResults.
+func (w *worker) sendOnce(batch []*call) error {
 	w.requests = w.requests[:0]
 	for _, c := range batch {
 		w.requests = append(w.requests, &c.req)
 	}
 	w.callResults = append(w.callResults[:0], make([]wire.Result, len(batch))...)
-	err := w.sender.Send(w.requests, w.callResults)
-	if !connIsOld || err == errOtherServerReplied || !nodeerror.IsBrokenConnection(err) {
+	return w.sender.Send(w.requests, w.callResults)
+}
+
+// repeatIfConnectionBroke completes the round trip of a batch for which sendOnce has returned err.
+func (w *worker) repeatIfConnectionBroke(batch []*call, err error) ([]wire.Result, error) {
+	if err == errOtherServerReplied || !nodeerror.IsBrokenConnection(err) {
 		return w.callResults, err
 	}
 
@@ -65,9 +78,14 @@ func (w *worker) prepareToSend() error {
 		}
 		w.connectedAt = time.Now()
 	}
-	w.serverIdentifiedAt = w.conn.serverIdentifiedAt
-	n.configureEncoder(&w.sender.Encoder)
+	w.adoptConnection()
 	return nil
+}
+
+// adoptConnection brings the worker and its encoder up to date with the server of w.conn.
+func (w *worker) adoptConnection() {
+	w.serverIdentifiedAt = w.conn.serverIdentifiedAt
+	w.node.configureEncoder(&w.sender.Encoder)
 }
 
 // markAsRepeated records that the unanswered calls of a batch are about to be sent again. The first copy of an

@@ -20,6 +20,10 @@ var errScanOfCluster = errors.New("the keys of a Redis Cluster cannot be listed:
 func (n *Node) Send(req protocol.Request, onReply func(protocol.Reply)) {
 	c := newCall(req, onReply)
 	n.mu.Lock()
+	if protocol.AllowsDirectSend(&c.req) && n.isReadyForDirectSendLocked() {
+		n.sendDirectlyAndUnlock(c)
+		return
+	}
 	n.submitLocked(c)
 	n.unlockAndRunCallbacks()
 }

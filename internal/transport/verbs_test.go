@@ -300,8 +300,8 @@ func (s *subject) lookAtNode(verb, arg string) (o outcome) {
 		s.locked(func() {
 			o.add(!s.breaker.Open, "up")
 			o.add(s.breaker.Open, "down")
-			o.add(len(s.releases.pendingByValue)+len(s.unconfirmedAcquires) > 0, "owing")
-			o.numbers = numbers{"releases": int64(len(s.releases.pendingByValue)), "acquires": int64(len(s.unconfirmedAcquires)), "queued": int64(len(s.queue)),
+			o.add(len(s.releases.PendingByValue)+len(s.unconfirmedAcquires) > 0, "owing")
+			o.numbers = numbers{"releases": int64(len(s.releases.PendingByValue)), "acquires": int64(len(s.unconfirmedAcquires)), "queued": int64(len(s.queue)),
 				"stuck": int64(s.abandonedWorkers), "maxttl": s.MaxTTL().Microseconds()}
 		})
 	case "speaks":

@@ -73,6 +73,11 @@ func (n *Node) startWorkerLocked() {
 	if n.activeWorker != nil || !n.hasQueuedCallsLocked() || n.abandonedWorkers > maxAbandonedWorkers {
 		return
 	}
+	n.activateWorkerLocked().wake <- struct{}{} // The channel is empty while a worker is idle, so this never blocks.
+}
+
+// activateWorkerLocked makes the idle worker, or a new one, the active worker. It does not wake its goroutine.
+func (n *Node) activateWorkerLocked() *worker {
 	w := n.idleWorker
 	n.idleWorker = nil
 	if w == nil {
@@ -89,7 +94,7 @@ func (n *Node) startWorkerLocked() {
 	w.mustReconnect = w.connIsUnusable
 	n.activeWorker = w
 	n.socketWrite.writeImminent = true
-	w.wake <- struct{}{} // The channel is empty while a worker is idle, so this never blocks.
+	return w
 }
 
 // stopIdleWorkerLocked ends the goroutine of the idle worker, if there is one.
@@ -128,15 +133,7 @@ func (w *worker) run() {
 func (w *worker) drainQueues() (abandoned bool) {
 	n := w.node
 	for {
-		if !w.lockIfActive() {
-			return true
-		}
-		// Yield, so that a caller that just got its reply can queue its next request, often the unlock. That
-		// request then joins this batch and need not wake a worker. With eight clients that lock and unlock, this
-		// gives a sixth more locks per second.
-		n.mu.Unlock()
-		runtime.Gosched()
-		if !w.lockIfActive() {
+		if !w.yieldAndLockIfActive() {
 			return true
 		}
 		if !n.hasQueuedCallsLocked() {
@@ -147,6 +144,28 @@ func (w *worker) drainQueues() (abandoned bool) {
 		batch := w.takeBatchLocked()
 		n.mu.Unlock()
 		w.sendBatchAndDeliverReplies(batch)
+	}
+}
+
+// yieldAndLockIfActive is lockIfActive after the callers that just got their replies have had a moment to queue their
+// next requests, often the unlocks. Those then join the next batch, and larger batches cost less for each
+// lock. On a busy machine one yield takes long, and is not repeated.
+func (w *worker) yieldAndLockIfActive() bool {
+	const (
+		maxYields    = 5
+		maxYieldTime = 100 * time.Microsecond
+	)
+	began := time.Now()
+	for yields := 1; ; yields++ {
+		runtime.Gosched()
+		if !w.lockIfActive() {
+			return false
+		}
+		expectsMoreCalls := len(w.batch) > 1 && len(w.node.queue) < len(w.batch)
+		if !expectsMoreCalls || yields == maxYields || time.Since(began) > maxYieldTime {
+			return true
+		}
+		w.node.mu.Unlock()
 	}
 }
 
@@ -178,12 +197,17 @@ func (w *worker) becomeIdleLocked() {
 
 // sendBatchAndDeliverReplies sends a batch, which may be empty, and delivers all replies that are ready afterwards.
 func (w *worker) sendBatchAndDeliverReplies(batch []*call) {
-	n := w.node
 	var results []wire.Result
 	var err error
 	if len(batch) > 0 {
 		results, err = w.roundTrip(batch)
 	}
+	w.deliverReplies(batch, results, err)
+}
+
+// deliverReplies ends a batch with the outcome of its round trip.
+func (w *worker) deliverReplies(batch []*call, results []wire.Result, err error) {
+	n := w.node
 	if err != nil {
 		w.closeConn()
 	}

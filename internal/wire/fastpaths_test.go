@@ -79,6 +79,7 @@ func (b fastPathBed) effects(key string, setup []string, command []any) string {
 	reset := []string{
 		"CONFIG SET min-replicas-to-write 0", "CONFIG RESETSTAT", "FLUSHDB",
 		"SET redlock:epoch $id|7200000|1|0|0|1", "SET redlock:identity $id|1|1000",
+		"SET held1 " + writer + " EX 600", "SET held2 " + writer + " EX 600",
 	}
 	pipe := b.client.Pipeline()
 	for _, line := range append(reset, setup...) {
@@ -111,15 +112,17 @@ func (b fastPathBed) describeResult(result *redis.Cmd) string {
 	if err != nil {
 		return strings.Fields(err.Error())[0]
 	}
-	switch first := list[0].(type) {
-	case int64:
-		return b.describeNumber(first)
-	case []any:
-		if _, beginsWithPTTL := first[0].(int64); beginsWithPTTL {
-			return fmt.Sprint(first[1:])
+	for i, element := range list {
+		switch element := element.(type) {
+		case int64:
+			list[i] = b.describeNumber(element)
+		case []any:
+			if _, beginsWithPTTL := element[0].(int64); beginsWithPTTL {
+				list[i] = element[1:]
+			}
 		}
 	}
-	return fmt.Sprint(list[0])
+	return fmt.Sprint(list)
 }
 
 func (b fastPathBed) describeNumber(number int64) string {
@@ -130,8 +133,9 @@ func (b fastPathBed) describeNumber(number int64) string {
 	return fmt.Sprint(number)
 }
 
-// compare checks that a request has the same effects as with another script, in every state and with several rules.
-func (b fastPathBed) compare(req protocol.Request, key, otherSource string) {
+// compare checks that a batch has the same effects as with another script, in every state and with several rules.
+func (b fastPathBed) compare(key, otherSource string, batch ...*protocol.Request) {
+	req := batch[0]
 	source, _ := wire.ScriptOf(req.Op)
 	want(b.T, "the scripts differ", source != otherSource, true)
 	want(b.T, "error", b.client.ScriptLoad(b.Context(), source).Err(), nil)
@@ -146,17 +150,17 @@ func (b fastPathBed) compare(req protocol.Request, key, otherSource string) {
 	} {
 		var encoder wire.Encoder
 		encoder.Configure(client.rules, 2*time.Hour, client.eviction)
-		command := encoder.Encode([]*protocol.Request{&req}, false)
+		command := encoder.Encode(batch, false)
 		otherCommand := append([]any{"evalsha", otherHash}, command[2:]...)
 		for serverState, serverSetup := range serverStates {
 			for keyState, keySetup := range keyStates {
-				if req.Op == protocol.OpExtendMany && serverState == "replica missing" && keyState == "own, longer" {
-					continue // This server refuses all writes, even the PEXPIRE GT that would change nothing.
-				}
 				setup := []string{keySetup, serverSetup}
 				what := fmt.Sprintf("%v; server: %s; key: %s", command[2:], serverState, keyState)
 				want(b.T, what, b.effects(key, setup, command), b.effects(key, setup, otherCommand))
 			}
+		}
+		if req.Op == protocol.OpRelease {
+			return // Its command does not depend on the rules.
 		}
 	}
 }
@@ -170,28 +174,38 @@ func sourceWithout(op protocol.Op, code string) string {
 func TestFastPaths(t *testing.T) {
 	t.Parallel()
 	b := newFastPathBed(t)
-	for _, acquire := range []protocol.Acquire{
-		{Key: "k", Value: writer, ProposedToken: b.token()},
-		{Key: "k", Value: writer, ProposedToken: 2 * b.token()},
-		{Key: "k", Value: reader, ProposedToken: b.token()},
-		{Key: permit, Value: writer, ProposedToken: b.token()},
-	} {
-		acquire.TTL = time.Hour
-		acquire.Standing = protocol.Newcomer
-		b.compare(acquire.Request(), acquire.Key, sourceWithout(protocol.OpAcquire, wire.AcquireFastLua))
+	acquire := func(key, value string, token uint64) *protocol.Request {
+		return new(protocol.Acquire{Key: key, Value: value, TTL: time.Hour, ProposedToken: token, Standing: protocol.Newcomer}.Request())
 	}
-	for _, release := range []protocol.Release{
-		{Key: "k", Value: writer},
-		{Key: "k", Value: writer, RestoreValue: "old"},
-		{Key: permit, Value: writer},
-	} {
-		b.compare(release.Request(), release.Key, sourceWithout(protocol.OpRelease, wire.ReleaseFastLua))
+	general := sourceWithout(protocol.OpAcquire, "= acquire_fast(KEYS, ARGV, queue_key, read_info)")
+	b.compare("k", general, acquire("k", writer, b.token()))
+	b.compare("k", general, acquire("free", writer, b.token()), acquire("k", writer, b.token()))
+	b.compare("k", general, acquire("free", writer, b.token()), acquire("k", writer, 2*b.token()))
+	b.compare("k", general, acquire("k", writer, b.token()), acquire("k", "rival", b.token()+1))
+	b.compare("k", general, acquire("k", reader, b.token()))
+	b.compare(permit, general, acquire(permit, writer, b.token()))
+
+	release := func(key, restoreValue string) *protocol.Request {
+		return new(protocol.Release{Key: key, Value: writer, RestoreValue: restoreValue}.Request())
 	}
-	entry := protocol.Extend{Key: "k", Value: writer, TTL: time.Hour}.Request()
-	extend := protocol.ExtendMany{Extends: []*protocol.Request{&entry}}.Request()
-	b.compare(extend, "k", sourceWithout(protocol.OpExtend, "replies = prolong_writers(n, shared_argument_count, ttl)"))
+	general = sourceWithout(protocol.OpRelease, wire.ReleaseFastLua)
+	b.compare("k", general, release("k", ""))
+	b.compare("k", general, release("held1", ""), release("k", "old"))
+	b.compare(permit, general, release("held1", ""), release(permit, ""))
+	b.compare("k", general, release("held1", ""), release("held2", ""), release("k", ""))
+	b.compare("k", general, release("k", ""), release("k", ""))
+	b.compare("k", general, release("k", "old"))
+	b.compare(permit, general, release(permit, ""))
+
+	var many protocol.ExtendMany
+	for _, key := range []string{"held1", "k", "held2"} {
+		many.Extends = append(many.Extends, new(protocol.Extend{Key: key, Value: writer, TTL: time.Hour}.Request()))
+	}
+	general = sourceWithout(protocol.OpExtend, "replies = prolong_writers(n, shared_argument_count, ttl)")
+	b.compare("k", general, new(many.Request()))
 	source, _ := wire.ScriptOf(protocol.OpExtend)
-	b.compare(extend, "k", strings.Replace(source, "local is_redis_7 =", "local is_redis_7 = false and", 1))
+	asBeforeRedis7 := strings.ReplaceAll(source, "acl_check_cmd", "no_such_function")
+	b.compare("k", asBeforeRedis7, new(many.Request()))
 }
 
 // A fast path that never applies would pass TestFastPaths.
@@ -208,7 +222,7 @@ func TestFastPathsServeTheUsualCase(t *testing.T) {
 		return result
 	}
 	acquire := protocol.Acquire{Key: "k", Value: writer, TTL: time.Hour, ProposedToken: b.token()}
-	want(t, "acquire", resultOfFastPath(acquire.Request(), wire.AcquireFastLua, "free"), fmt.Sprint("result ", b.token()))
+	want(t, "acquire", resultOfFastPath(acquire.Request(), wire.AcquireFastLua, "free"), fmt.Sprintf("result [%d]", b.token()))
 	release := protocol.Release{Key: "k", Value: writer}
-	want(t, "release", resultOfFastPath(release.Request(), wire.ReleaseFastLua, "own"), "result 1")
+	want(t, "release", resultOfFastPath(release.Request(), wire.ReleaseFastLua, "own"), "result [1]")
 }

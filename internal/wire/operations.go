@@ -26,7 +26,7 @@ type operation struct {
 }
 
 // extendScript serves two operations. ParseCommand reads the commands of both as those of OpExtend.
-var extendScript = newScript(guardLua, longLocksLua, loadLuaFiles("promotion", "readers", "barrier", "prolong", "extend"))
+var extendScript = newScript(guardLua, longLocksLua, loadLuaFiles("promotion", "readers", "barrier", "holders", "prolong", "extend"))
 
 // operations describes the command and the result of each operation. It is indexed by Op.
 var operations = [protocol.OpCount]operation{
@@ -59,7 +59,7 @@ var operations = [protocol.OpCount]operation{
 		nonIdempotentResult: resultKeyRestored,
 	},
 	protocol.OpRelease: {
-		script:              newScript(loadLuaFiles("queuekey", "releasefast"), lazyReleaseLua, loadLuaFiles("release")),
+		script:              newScript(loadLuaFiles("queuekey", "releaseone", "holders", "releasefast"), lazyReleaseLua, loadLuaFiles("release")),
 		keys:                []keyKind{lockKeys},
 		argumentsPerLock:    releaseArgumentsPerLock,
 		parseResult:         parseYesOrNo,

@@ -31,7 +31,7 @@ local function raise_counters(counters, granted, replies, floor, max_token)
     members[2 * position - 1] = proposal_text
     members[2 * position] = ARGV[3 * i + 5]
   end
-  local raised = all_in_range and redis.call('ZADD', counters, 'GT', 'CH', unpack(members)) or 0
+  local raised = raised_by_fast_path or all_in_range and redis.call('ZADD', counters, 'GT', 'CH', unpack(members)) or 0
   if raised == #granted then
     return
   end

@@ -1,14 +1,41 @@
 -- This is the fast path of release.lua, which describes the keys, the arguments and the result. It comes
--- first in the script, for the same reason as acquirefast.lua does.
+-- early in the script, for the same reason as acquirefast.lua does.
 --
--- It deletes the key of a single writer, if that key has no queue and the node has no long locks. In any
+-- It deletes the keys if each holds its value and has no queue, and the node has no long locks. In any
 -- other case it changes nothing.
 
-if #KEYS == 1 and ARGV[2] == '' then
-  local key = KEYS[1]
-  local queue, slots_queue = queue_key(key)
-  local is_plain = not slots_queue and redis.pcall('EXISTS', namespace .. '${long_locks_key}', queue) == 0
-  if is_plain and redis.pcall('GET', key) == ARGV[1] then
-    return {redis.call('DEL', key)}
+-- release_fast returns the script's result, or nil.
+local function release_fast()
+  local keys = KEYS
+  local argv = ARGV
+  local queues = {}
+  local is_in_batch = {}
+  for i = 1, #keys do
+    local key = keys[i]
+    local queue, slots_queue = queue_key(key)
+    local restores_value = argv[2 * i] ~= ''
+    if slots_queue or restores_value or is_in_batch[key] then
+      return nil
+    end
+    is_in_batch[key] = true
+    queues[i] = queue
   end
+  if redis.pcall('EXISTS', namespace .. '${long_locks_key}', unpack(queues)) ~= 0 then
+    return nil
+  end
+  local holders = read_holders(#keys)
+  local replies = {}
+  for i = 1, #keys do
+    if holders[i] ~= argv[2 * i - 1] then
+      return nil
+    end
+    replies[i] = 1
+  end
+  redis.call('DEL', unpack(keys))
+  return replies
+end
+
+local fast_result = #KEYS > 1 and release_fast()
+if fast_result then
+  return fast_result
 end

@@ -1,0 +1,48 @@
+package transport
+
+// In a direct send, the caller's goroutine stands in for that of the worker for one batch. That saves two wake-ups,
+// which take a quarter of the time of a request to a nearby server. broadcast.Group.SendsDirectly says who asks for it.
+
+// isReadyForDirectSendLocked reports whether a request could leave at once on an open connection. After a batch of
+// several calls it returns false, because concurrent callers gain more from batches.
+func (n *Node) isReadyForDirectSendLocked() bool {
+	isIdle := n.idleWorker != nil && !n.hasQueuedCallsLocked()
+	return isIdle && len(n.idleWorker.batch) <= 1 && n.idleConn != nil && !n.address.connLeadsToOldServer
+}
+
+// sendDirectlyAndUnlock releases n.mu and does the round trip of a call. The deadline of the socket limits its time.
+func (n *Node) sendDirectlyAndUnlock(c *call) {
+	w := n.activateWorkerLocked()
+	n.submitLocked(c)
+	batch := w.takeBatchLocked()
+	n.mu.Unlock()
+
+	var err error
+	if len(batch) > 0 {
+		w.adoptConnection()
+		err = w.sendOnce(batch)
+	}
+	if err == nil {
+		defer w.endDirectSend() // An observer may panic, and the caller may recover.
+		w.deliverReplies(batch, w.callResults, nil)
+		return
+	}
+	// A new connection may take several node timeouts, which the caller must not wait for (R7).
+	go func(err error) {
+		results, err := w.repeatIfConnectionBroke(batch, err)
+		w.deliverReplies(batch, results, err)
+		w.endDirectSend()
+	}(err)
+}
+
+// endDirectSend gives the worker back to its own goroutine, which is woken only if it has calls to send or must end.
+func (w *worker) endDirectSend() {
+	n := w.node
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.activeWorker == w && !n.hasQueuedCallsLocked() {
+		w.becomeIdleLocked()
+	} else {
+		w.wake <- struct{}{}
+	}
+}
