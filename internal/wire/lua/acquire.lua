@@ -17,6 +17,30 @@
 --             {PTTL, value} of the holder, or {-2, ''} if the key is left to a waiter;
 --             an error of Redis; or the abstention that guard returns
 
+-- find_raised returns the set of the granted locks whose counters a ZADD has raised to their proposals,
+-- given how many changes it has reported. It returns nil if that cannot be known.
+--
+-- If as many counters equal their proposals as were raised, those are the raised ones. That does not hold
+-- if two locks share a counter. ZADD may count it twice, which would hide another counter that was at its
+-- proposal before, and so has given out that token already.
+local function find_raised(counters, granted, proposals, raised)
+  local is_used = {}
+  local at_proposal = {}
+  local count = 0
+  for _, i in ipairs(granted) do
+    local member = ARGV[3 * i + 5]
+    if is_used[member] then
+      return nil
+    end
+    is_used[member] = true
+    if tonumber(redis.call('ZSCORE', counters, member)) == proposals[i] then
+      at_proposal[i] = true
+      count = count + 1
+    end
+  end
+  return count == raised and at_proposal or nil
+end
+
 -- raise_counters does what raise_counter does, for all granted keys, and stores their tokens in
 -- replies. It needs only one command if every counter is below its proposal.
 local function raise_counters(counters, granted, replies, floor, max_token)
@@ -35,14 +59,9 @@ local function raise_counters(counters, granted, replies, floor, max_token)
   if raised == #granted then
     return
   end
-  -- If as many counters equal their proposals as were raised, those are the raised ones.
-  local at_proposal, n = {}, 0
-  for _, i in ipairs(raised > 0 and granted or {}) do
-    at_proposal[i] = tonumber(redis.call('ZSCORE', counters, ARGV[3 * i + 5])) == replies[i]
-    n = n + (at_proposal[i] and 1 or 0)
-  end
+  local was_raised = raised > 0 and find_raised(counters, granted, replies, raised) or {}
   for _, i in ipairs(granted) do
-    if not at_proposal[i] or n ~= raised then
+    if not was_raised[i] then
       replies[i] = raise_counter(counters, ARGV[3 * i + 5], ARGV[3 * i + 6], floor, max_token)
     end
   end
