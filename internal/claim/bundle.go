@@ -13,8 +13,8 @@ import (
 // SendBundle sends extensions that NewExtensionLocked or NewCheckLocked have just prepared, at least one. It calls
 // onDecided when all of them are decided, and returns their protocol.Cost.
 //
-// Each node gets as many of them as possible in one request, which is several times cheaper than one for each. Only
-// the delivery is common: each bid gets its own reply from each node, and is a round by itself (R12).
+// Each node gets as many of them as possible in one request, which is several times cheaper than one for each. Each
+// bid still gets its own reply from each node, and is a round by itself (R12).
 func SendBundle(bids []*Bid, onDecided func()) (cost int) {
 	group := bids[0].Claims[0].registry.group
 	progress := &bundleProgress{decided: make(chan struct{}), onDecided: onDecided}
@@ -58,7 +58,7 @@ func splitOffSingles(group *broadcast.Group, bids []*Bid) (combined, single []*B
 	if len(group.OwnedNodes) == 0 || slices.ContainsFunc(group.OwnedNodes, hasManyServers) {
 		return nil, bids
 	}
-	// A lock that is no longer renewed asks for less than the usual TTL, which is therefore the longest.
+	// Most bids ask for the full TTL. Those of locks that are no longer renewed ask for less.
 	var usualTTL time.Duration
 	for _, b := range bids {
 		usualTTL = max(usualTTL, b.Request.TTL)

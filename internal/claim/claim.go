@@ -26,6 +26,7 @@ type Claim struct {
 	releaseSentToAll sync.WaitGroup
 
 	// extendsAloneOn has the nodes that have rejected a request which extended this value together with others.
+	// A node leaves the set when it grants an extension of the value alone.
 	extendsAloneOn nodeSet
 
 	// mu guards the fields below. The fields token, handedOver, inbox, release and minHold are set only once,
@@ -65,8 +66,8 @@ type Claim struct {
 	// releaseBroadcast is the request to all nodes that gives the value up. It is nil until Release is called.
 	releaseBroadcast *broadcast.Broadcast
 
-	// releaseWillBeAwaited is set by ExpectAwaitReleaseLocked.
-	releaseWillBeAwaited bool
+	// releaseIsAwaited is set by MarkReleaseAsAwaitedLocked.
+	releaseIsAwaited bool
 
 	// releaseSent is true once the release has been given to every node.
 	releaseSent bool

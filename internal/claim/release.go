@@ -35,11 +35,11 @@ func (c *Claim) PlainRelease() node.Request {
 	return c.withPreparedArguments(protocol.Release{Key: c.Key(), Value: c.Value(), RepeatFor: c.ttl()}.Request())
 }
 
-// ExpectAwaitReleaseLocked says that the caller is about to call Release, and AwaitRelease right afterwards.
-func (c *Claim) ExpectAwaitReleaseLocked() { c.releaseWillBeAwaited = true }
+// MarkReleaseAsAwaitedLocked says that the caller is about to call Release, and AwaitRelease right afterwards.
+func (c *Claim) MarkReleaseAsAwaitedLocked() { c.releaseIsAwaited = true }
 
 // Release gives the value up, and deletes it on every node that may have it. If successor is not nil, the
-// nodes hand the key over instead. Release does not wait for replies, except after ExpectAwaitReleaseLocked.
+// nodes hand the key over instead. Release does not wait for replies, except after MarkReleaseAsAwaitedLocked.
 // Only the first call has any effect.
 func (c *Claim) Release(successor *Successor) {
 	c.mu.Lock()
@@ -89,7 +89,7 @@ func (c *Claim) prepareReleaseLocked(successor *Successor) {
 	req := c.withPreparedArguments(c.releaseRequestLocked(successor))
 	group := c.registry.group
 	c.releaseBroadcast = group.New(req, group.Clock.Now(), c.mu)
-	if c.releaseWillBeAwaited && !group.Settings.EarlyUnlock {
+	if c.releaseIsAwaited && !group.Settings.EarlyUnlock {
 		c.releaseBroadcast.SenderWillWait() // AwaitRelease waits even after its context has ended.
 	}
 	if c.minHold == nil {

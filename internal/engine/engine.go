@@ -195,8 +195,8 @@ func (e *Engine) Acquirer() *acquire.Acquirer {
 	return &e.parts
 }
 
-// OwnClient registers a client that the Locker has made, and that Close must close.
-// OwnClient must be called before the Engine is given to the user.
+// OwnClient registers a client that the Locker has made, and that Close must close. Such a client has no hooks, so
+// it allows direct sends. OwnClient must be called before the Engine is given to the user.
 func (e *Engine) OwnClient(client io.Closer) {
 	e.ownedClients = append(e.ownedClients, client)
 	e.group.SendsDirectly = e.group.Size() == 1

@@ -20,21 +20,11 @@ func (h *Handle) Unlock(ctx context.Context) error {
 		return err
 	}
 	began := time.Now()
-	h.lock.expectAwaitedRelease()
-	releasing, err := h.BeginUnlock()
+	releasing, err := h.beginUnlock(true)
 	if !releasing {
 		return err
 	}
 	return h.AwaitUnlock(ctx, began)
-}
-
-// expectAwaitedRelease tells the claim that an Unlock will wait for its release, if that Unlock will also send it.
-func (l *Lock) expectAwaitedRelease() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.openHandles == 1 && l.state == stateHeld {
-		l.claim.ExpectAwaitReleaseLocked()
-	}
 }
 
 // unlockLost is Unlock for a lock that is lost. Its keys have stayed on the nodes in case the program still relied
@@ -53,7 +43,10 @@ func (h *Handle) unlockLost(ctx context.Context) {
 
 // BeginUnlock is the first half of Unlock, which starts the release. If releasing is true, the caller must
 // call AwaitUnlock for the result. Otherwise err is the result.
-func (h *Handle) BeginUnlock() (releasing bool, err error) {
+func (h *Handle) BeginUnlock() (releasing bool, err error) { return h.beginUnlock(false) }
+
+// beginUnlock is BeginUnlock. If callerWillWait is true, it may block until the release is answered.
+func (h *Handle) beginUnlock(callerWillWait bool) (releasing bool, err error) {
 	l := h.lock
 	if h.unlocked.Swap(true) {
 		return false, errs.ErrReleased
@@ -63,14 +56,27 @@ func (h *Handle) BeginUnlock() (releasing bool, err error) {
 		h.endWhileLockIsHeld()
 		return false, nil
 	}
-	if ended := l.endAndReleaseKeys(stateReleased); ended {
-		return true, nil
+	ended := l.endWithoutReleasingKeys(stateReleased, nil)
+	if ended && callerWillWait {
+		l.markReleaseAsAwaited()
 	}
 	l.releaseKeys()
+	if ended {
+		return true, nil
+	}
 	if err := h.Err(); err != errs.ErrLost {
 		return false, err
 	}
 	return true, nil
+}
+
+// markReleaseAsAwaited allows a direct send of the release, unless the goroutine of a Downgrade may be the one to send it.
+func (l *Lock) markReleaseAsAwaited() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.downgradeClaim == nil {
+		l.claim.MarkReleaseAsAwaitedLocked()
+	}
 }
 
 // endWhileLockIsHeld ends the contexts of a handle whose lock stays held by other handles.

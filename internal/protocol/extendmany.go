@@ -11,8 +11,8 @@ type ExtendMany struct {
 	Repair bool
 }
 
-// Request converts the ExtendMany to the generic Request that is sent to a node. That comes prepared, from the
-// prepared arguments of the entries if they have some.
+// Request converts the ExtendMany to the generic Request that is sent to a node. The result needs no Prepare,
+// because it reuses the prepared arguments of the entries.
 func (e ExtendMany) Request() Request {
 	count := len(e.Extends)
 	req := Request{Op: OpExtendMany, All: make([]Entry, count), TTL: e.Extends[0].TTL, Repair: e.Repair}

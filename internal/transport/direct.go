@@ -10,8 +10,9 @@ func (n *Node) isReadyForDirectSendLocked() bool {
 	return isIdle && len(n.idleWorker.batch) <= 1 && n.idleConn != nil && !n.address.connLeadsToOldServer
 }
 
-// sendDirectlyAndUnlock releases n.mu and does the round trip of a call. The deadline of the socket limits its time.
-func (n *Node) sendDirectlyAndUnlock(c *call) {
+// sendDirectly does the round trip of a call, whose time the deadline of the socket limits. It needs n.mu, and
+// releases it.
+func (n *Node) sendDirectly(c *call) {
 	w := n.activateWorkerLocked()
 	n.submitLocked(c)
 	batch := w.takeBatchLocked()
@@ -19,7 +20,7 @@ func (n *Node) sendDirectlyAndUnlock(c *call) {
 
 	var err error
 	if len(batch) > 0 {
-		w.adoptConnection()
+		w.refreshServerState()
 		err = w.sendOnce(batch)
 	}
 	if err == nil {

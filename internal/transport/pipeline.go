@@ -78,12 +78,12 @@ func (w *worker) prepareToSend() error {
 		}
 		w.connectedAt = time.Now()
 	}
-	w.adoptConnection()
+	w.refreshServerState()
 	return nil
 }
 
-// adoptConnection brings the worker and its encoder up to date with the server of w.conn.
-func (w *worker) adoptConnection() {
+// refreshServerState brings the worker and its encoder up to date with the server of w.conn.
+func (w *worker) refreshServerState() {
 	w.serverIdentifiedAt = w.conn.serverIdentifiedAt
 	w.node.configureEncoder(&w.sender.Encoder)
 }

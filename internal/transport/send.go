@@ -16,12 +16,13 @@ const maxQueueLengthToRestoreKeys = 8 * maxBatchSize
 var errScanOfCluster = errors.New("the keys of a Redis Cluster cannot be listed: they are on several servers; " +
 	"a Locker from redlock.NewCluster can list its locks")
 
-// Send queues a request and returns. It calls onReply exactly once, possibly before it returns.
+// Send queues a request and returns. It calls onReply exactly once, possibly before it returns. It blocks
+// only after protocol.AllowDirectSend.
 func (n *Node) Send(req protocol.Request, onReply func(protocol.Reply)) {
 	c := newCall(req, onReply)
 	n.mu.Lock()
 	if protocol.AllowsDirectSend(&c.req) && n.isReadyForDirectSendLocked() {
-		n.sendDirectlyAndUnlock(c)
+		n.sendDirectly(c)
 		return
 	}
 	n.submitLocked(c)

@@ -147,9 +147,9 @@ func (w *worker) drainQueues() (abandoned bool) {
 	}
 }
 
-// yieldAndLockIfActive is lockIfActive after the callers that just got their replies have had a moment to queue their
-// next requests, often the unlocks. Those then join the next batch, and larger batches cost less for each
-// lock. On a busy machine one yield takes long, and is not repeated.
+// yieldAndLockIfActive yields the processor, and then does what lockIfActive does. Meanwhile the callers that just got
+// their replies queue their next requests, often the unlocks. Those join the next batch, and larger batches cost less
+// for each lock. On a busy machine one yield takes long, and is not repeated.
 func (w *worker) yieldAndLockIfActive() bool {
 	const (
 		maxYields    = 5

@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/slowtest"
 	"github.com/quorumlock/redlock/internal/wire"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -144,8 +145,8 @@ func (b fastPathBed) compare(key, otherSource string, batch ...*protocol.Request
 		rules    protocol.Rules
 		eviction wire.EvictionState
 	}{
-		{protocol.Rules{N: 1}, wire.NoEviction},
 		{protocol.Rules{N: 1, Guard: true, Fencing: true}, wire.NoEviction},
+		{protocol.Rules{N: 1}, wire.NoEviction},
 		{protocol.Rules{N: 1, Guard: true, Fencing: true, Lag: time.Hour}, wire.MayEvict},
 	} {
 		var encoder wire.Encoder
@@ -159,8 +160,8 @@ func (b fastPathBed) compare(key, otherSource string, batch ...*protocol.Request
 				want(b.T, what, b.effects(key, setup, command), b.effects(key, setup, otherCommand))
 			}
 		}
-		if req.Op == protocol.OpRelease {
-			return // Its command does not depend on the rules.
+		if req.Op == protocol.OpRelease || !slowtest.Enabled() {
+			return // A release does not depend on the rules, and the short run tries only the default ones.
 		}
 	}
 }

@@ -40,9 +40,10 @@ local exceeds_max_ttl = has_guard and tonumber(ttl) > tonumber(max_ttl)
 local must_record_ttl = exceeds_max_ttl or lacks_epoch
 
 -- Without tokens and guard, a writer needs only PEXPIRE, which a node at its maxmemory allows.
-local may_write_when_full = stores_tokens or has_guard
-if may_write_when_full then
+local writes_allowed = false
+if stores_tokens or has_guard then
   allow_writes_when_full(KEYS[1])
+  writes_allowed = true
 end
 
 local guard_has_run, guard_abstention
@@ -96,9 +97,9 @@ local function extend(key, value, counter, token, repair)
     -- All locks of the batch have this TTL, so one record is enough.
     must_record_ttl = false
   end
-  if for_reader and not may_write_when_full then
+  if for_reader and not writes_allowed then
     allow_writes_when_full(key)
-    may_write_when_full = true
+    writes_allowed = true
   end
   if for_reader then
     add_reader(key, value, ttl, holder)

@@ -4,7 +4,7 @@
 -- value and would expire sooner. The value for KEYS[i] is ARGV[offset + i]. It returns a table with 1 at the
 -- index of each key that it has changed.
 local function prolong_writers(n, offset, ttl)
-  -- This function and the option GT of PEXPIRE both came with Redis 7.0.
+  -- acl_check_cmd and the option GT of PEXPIRE both came with Redis 7.0.
   local is_redis_7 = rawget(redis, 'acl_check_cmd') ~= nil
   local call = redis.call
   local keys = KEYS
