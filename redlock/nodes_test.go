@@ -128,7 +128,9 @@ func TestRevocationOfManyLocks(t *testing.T) {
 		c.links[0].up(false)
 		c.links[0].up(true)
 		c.at(1)
-		c.same("renewals before the first answer", c.asked(node.Extend)-before, 256)
+		// The sizes of the bundles vary, because the timer fires while the locks are still being scheduled.
+		early := c.asked(node.Extend) - before
+		c.that(early >= 256 && early < 512, "%d renewals before the first answer", early)
 		c.at(100 * ms)
 		c.same("renewals", c.asked(node.Extend)-before, 512)
 		time.Sleep(ttl + 5*sec)
