@@ -213,6 +213,7 @@ func (b *batch) execute() {
 		b.n.seen["executed late"]++
 	}
 	answers := m.execute(b.commands)
+	b.excusePrunedCopies()
 	switch b.n.reached(b, true); {
 	case b.extra || c.boot != m.boot:
 	case m.stopped:

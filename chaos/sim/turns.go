@@ -61,10 +61,11 @@ type turns struct {
 	l    *link
 	skew time.Duration // of the wall clock of its process
 
-	sentAt int64
-	sent   map[uint64]uint64 // how many of each sort, at sentAt
-	backAt int64             // when the last reply came
-	back   uint64            // how many came before it at that moment
+	sentAt   int64
+	sent     map[uint64]uint64 // how many of each sort, at sentAt
+	acquires map[string]uint64 // the sort of the acquire of each value, at sentAt
+	backAt   int64             // when the last reply came
+	back     uint64            // how many came before it at that moment
 }
 
 // NewNode makes the node of a Locker: see redlock.NewClients. No two begin at the same
@@ -76,7 +77,7 @@ func (l *link) NewNode(o node.Options) (*node.Redis, node.Node) {
 	o.Timeout -= 8 * slots // who waits as long as for a node must always be the last to give up
 	time.Sleep(time.Duration(l.slot(l.n.now()+1) - l.n.now()))
 	r := node.NewClient(l, o)
-	return r, &turns{Redis: r, l: l, skew: skew(l.n.plan, l.p.number), sent: make(map[uint64]uint64)}
+	return r, &turns{Redis: r, l: l, skew: skew(l.n.plan, l.p.number), sent: make(map[uint64]uint64), acquires: make(map[string]uint64)}
 }
 
 // skew is by how much the wall clock of a process is off: proposals of tokens come from it.
@@ -113,12 +114,31 @@ func (t *turns) Send(req node.Request, done func(node.Reply)) {
 	if now != t.sentAt {
 		t.sentAt = now
 		clear(t.sent)
+		clear(t.acquires)
 	}
-	what := mix(n.identify(req), uint64(op)) << 8
+	what := t.keepBehindAcquire(req, mix(n.identify(req), uint64(op))<<8)
 	if pass := n.outside(func() { t.Redis.Send(req, func(r node.Reply) { t.tell(r, done) }) }); !t.l.held(pass) {
 		t.l.at(now+1, what+t.sent[what], pass) // not at a moment at which something else happens to the node
 	}
 	t.sent[what]++ // two of a kind about the same value stay in order
+}
+
+// keepBehindAcquire returns the sort under which a request is ordered among those of the same moment. A release gets
+// that of its acquire, which it must not overtake (see node.Node). Any other request keeps its own.
+func (t *turns) keepBehindAcquire(req node.Request, own uint64) uint64 {
+	switch req.Op {
+	case node.Acquire:
+		t.acquires[req.Value] = own
+	case node.AcquireAll:
+		for _, entry := range req.All {
+			t.acquires[entry.Value] = own
+		}
+	case node.Release:
+		if ofAcquire, found := t.acquires[req.Value]; found {
+			return ofAcquire
+		}
+	}
+	return own
 }
 
 // identify gives a lock's value a number that is the same in every run: a hash of its key
