@@ -42,6 +42,13 @@ func (m *Manager) dispatch(i int, message node.Message) {
 	m.cleanUpAfterUnwantedMessage(i, message)
 }
 
+// HasReceiver reports whether a receiver is registered for a lock value.
+func (m *Manager) HasReceiver(value string) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.receiversByLockValue[value] != nil
+}
+
 // cleanUpAfterUnwantedMessage cleans up after a message from node i that nobody wants, because it came too late or is
 // about another key. It releases a key that was handed over, or removes the queue entry of a waiter that has left.
 func (m *Manager) cleanUpAfterUnwantedMessage(i int, message node.Message) {

@@ -16,6 +16,7 @@ package waitqueue
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/broadcast"
@@ -39,6 +40,9 @@ type Dependencies struct {
 // Driver runs the waiting.Machine of one Locker. It is safe for concurrent use.
 type Driver struct {
 	deps Dependencies
+
+	// closed is set by Close, by when the Locker has sent the releases of its held locks.
+	closed atomic.Bool
 
 	mu      sync.Mutex
 	machine *waiting.Machine
@@ -140,7 +144,10 @@ func (d *Driver) HandleMessage(i int, message node.Message) (used bool) {
 }
 
 // Close makes the machine remove its queue entries as soon as their calls have departed.
-func (d *Driver) Close() { d.runOnMachineAndApplyEffects(d.machine.Close) }
+func (d *Driver) Close() {
+	d.closed.Store(true)
+	d.runOnMachineAndApplyEffects(d.machine.Close)
+}
 
 // runOnMachineAndApplyEffects runs event, which calls the machine, under the mutex. It then carries out the machine's
 // effects.

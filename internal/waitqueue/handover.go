@@ -77,6 +77,21 @@ func (d *Driver) GiveBack(c *claim.Claim) {
 	d.broadcastGrantReturn(c.PlainRelease())
 }
 
+// releaseLateGrants releases the keys that a poll of a closed Locker has found handed over on node i. A slow node may
+// hand a key over after its lock has been taken and released. Usually the message about that causes another release,
+// but Close does not wait for messages.
+func (d *Driver) releaseLateGrants(i int, found []node.Entry) {
+	subs := d.deps.Subscriptions
+	for _, grant := range found {
+		if subs.HasReceiver(grant.Value) {
+			continue // The lock was detached, or a call is about to give the key back.
+		}
+		release := protocol.Release{Key: grant.Key, Value: grant.Value, RepeatFor: d.deps.Group.MaxTTL()}
+		subs.Retain()
+		d.deps.Group.Nodes[i].Send(release.Request(), func(node.Reply) { subs.Release() })
+	}
+}
+
 // requestToReturnGrant makes the request for a handed-over key that no call wants. The request releases the key, or
 // hands it on to the next waiter.
 func (d *Driver) requestToReturnGrant(unwanted waiting.Return) node.Request {
