@@ -63,7 +63,7 @@ type turns struct {
 
 	sentAt   int64
 	sent     map[uint64]uint64 // how many of each sort, at sentAt
-	acquires map[string]uint64 // the sort of the acquire of each value, at sentAt
+	acquires map[string]uint64 // the ordering key of the acquire of each value, at sentAt
 	backAt   int64             // when the last reply came
 	back     uint64            // how many came before it at that moment
 }
@@ -123,7 +123,7 @@ func (t *turns) Send(req node.Request, done func(node.Reply)) {
 	t.sent[what]++ // two of a kind about the same value stay in order
 }
 
-// keepBehindAcquire returns the sort under which a request is ordered among those of the same moment. A release gets
+// keepBehindAcquire returns the key by which a request is ordered among those of the same moment. A release gets
 // that of its acquire, which it must not overtake (see node.Node). Any other request keeps its own.
 func (t *turns) keepBehindAcquire(req node.Request, own uint64) uint64 {
 	switch req.Op {

@@ -121,8 +121,8 @@ func (s *Sender) encodeCommands(requests []*protocol.Request, how encoding) {
 
 // mustSendScriptSource reports whether a command must carry its full script rather than the script's hash. A hash needs
 // a second try if the server lacks the script. For a release, the program may exit before that try. For a Resume,
-// that try would come after the release of the old value, and find nothing. A Fence and a Poll come late
-// in a call that has taken several round trips already. The script of an Echo is as short as its hash.
+// that try would come after the release of the old value, and find nothing. For a Fence or a Poll, it would
+// add a round trip to a call that needs several anyway. The script of an Echo is as short as its hash.
 func (s *Sender) mustSendScriptSource(op protocol.Op) bool {
 	switch op {
 	case protocol.OpEcho:

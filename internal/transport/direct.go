@@ -10,8 +10,8 @@ func (n *Node) isReadyForDirectSendLocked() bool {
 	return isIdle && len(n.idleWorker.batch) <= 1 && n.idleConn != nil && !n.address.connLeadsToOldServer
 }
 
-// sendDirectly does the round trip of a call, whose time the deadline of the socket limits. It needs n.mu, and
-// releases it.
+// sendDirectly does the round trip of a call. The socket's deadline ends it if the server is silent. The caller must
+// hold n.mu, which sendDirectly releases.
 func (n *Node) sendDirectly(c *call) {
 	w := n.activateWorkerLocked()
 	n.submitLocked(c)

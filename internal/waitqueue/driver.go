@@ -41,8 +41,11 @@ type Dependencies struct {
 type Driver struct {
 	deps Dependencies
 
-	// closed is set by Close, by when the Locker has sent the releases of its held locks.
+	// closed is set by Close. handedOverAtClose does not change afterwards.
 	closed atomic.Bool
+
+	// handedOverAtClose has, by value, the claims that came by a hand-over and were not fully released at Close.
+	handedOverAtClose map[string]*claim.Claim
 
 	mu      sync.Mutex
 	machine *waiting.Machine
@@ -145,6 +148,12 @@ func (d *Driver) HandleMessage(i int, message node.Message) (used bool) {
 
 // Close makes the machine remove its queue entries as soon as their calls have departed.
 func (d *Driver) Close() {
+	d.handedOverAtClose = make(map[string]*claim.Claim)
+	for _, c := range d.deps.Claims.Tracked() {
+		if c.HandedOver() {
+			d.handedOverAtClose[c.Value()] = c
+		}
+	}
 	d.closed.Store(true)
 	d.runOnMachineAndApplyEffects(d.machine.Close)
 }

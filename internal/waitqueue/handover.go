@@ -77,18 +77,24 @@ func (d *Driver) GiveBack(c *claim.Claim) {
 	d.broadcastGrantReturn(c.PlainRelease())
 }
 
-// releaseLateGrants releases the keys that a poll of a closed Locker has found handed over on node i. A slow node may
+// releaseLateGrants releases handed-over keys that a poll has found on node i after Close has begun. A slow node may
 // hand a key over after its lock has been taken and released. Usually the message about that causes another release,
 // but Close does not wait for messages.
 func (d *Driver) releaseLateGrants(i int, found []node.Entry) {
 	subs := d.deps.Subscriptions
 	for _, grant := range found {
 		if subs.HasReceiver(grant.Value) {
-			continue // The lock was detached, or a call is about to give the key back.
+			continue // The lock was detached, or its release is still to come.
 		}
 		release := protocol.Release{Key: grant.Key, Value: grant.Value, RepeatFor: d.deps.Group.MaxTTL()}
 		subs.Retain()
-		d.deps.Group.Nodes[i].Send(release.Request(), func(node.Reply) { subs.Release() })
+		go func() {
+			// A concurrent Unlock must come first. It would otherwise find the lock lost, and leave no MinHold.
+			if c := d.handedOverAtClose[grant.Value]; c != nil {
+				c.AwaitReleaseSent()
+			}
+			d.deps.Group.Nodes[i].Send(release.Request(), func(node.Reply) { subs.Release() })
+		}()
 	}
 }
 

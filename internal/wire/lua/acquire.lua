@@ -22,7 +22,7 @@
 --
 -- If as many counters equal their proposals as were raised, those are the raised ones. That does not hold
 -- if two locks share a counter. ZADD may count it twice, which would hide another counter that was at its
--- proposal before, and so has given out that token already.
+-- proposal before. That proposal is a token which was given out already.
 local function find_raised(counters, granted, proposals, raised)
   local is_used = {}
   local at_proposal = {}
