@@ -89,7 +89,8 @@ func (c *Claim) prepareReleaseLocked(successor *Successor) {
 	req := c.withPreparedArguments(c.releaseRequestLocked(successor))
 	group := c.registry.group
 	c.releaseBroadcast = group.New(req, group.Clock.Now(), c.mu)
-	if c.releaseIsAwaited && !group.Settings.EarlyUnlock {
+	// A hand-over is never sent directly. With that, the benchmark "contend" shows several times as many overtaken waiters.
+	if c.releaseIsAwaited && successor == nil && !group.Settings.EarlyUnlock {
 		c.releaseBroadcast.SenderWillWait() // AwaitRelease waits even after its context has ended.
 	}
 	if c.minHold == nil {
