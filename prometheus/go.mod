@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/prometheus/client_golang v1.25.0
-	github.com/quorumlock/redlock v0.0.0-20261228065036-71aff345ea07
+	github.com/quorumlock/redlock v0.0.0-20261228114558-0395c911df25
 )
 
 require (
