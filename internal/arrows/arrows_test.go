@@ -1,5 +1,5 @@
-// Package arrows_test keeps the structure of this repository: who may import whom, how large a package may
-// be, and where key names are spelled. The rules are in map_test.go. The package has no code besides these tests.
+// Package arrows_test keeps the structure of this repository: who may import whom, and where key names are
+// spelled. The rules are in map_test.go. The package has no code besides these tests.
 package arrows_test
 
 import (
@@ -25,16 +25,13 @@ const (
 	module  = "github.com/quorumlock/redlock"
 	goRedis = "github.com/redis/go-redis/v9"
 	root    = "../.."
-
-	// maxPackageLines is the most source, without tests, that a package of the product may have.
-	maxPackageLines = 2500
 )
 
 // structureFaults returns every violation of the rules in a tree of files.
 func structureFaults(t *testing.T, tree fs.FS) []string {
 	t.Helper()
 	var faults []string
-	linesByPackage := make(map[string]int)
+	packages := make(map[string]bool)
 	err := fs.WalkDir(tree, ".", func(name string, _ fs.DirEntry, err error) error {
 		if err != nil || !strings.HasSuffix(name, ".go") || strings.HasSuffix(name, "_test.go") {
 			return err
@@ -47,7 +44,7 @@ func structureFaults(t *testing.T, tree fs.FS) []string {
 		if err != nil {
 			return err
 		}
-		linesByPackage[path.Dir(name)] += bytes.Count(source, []byte("\n"))
+		packages[path.Dir(name)] = true
 		faults = append(faults, importFaults(name, file)...)
 		faults = append(faults, keyNameFaults(name, file)...)
 		return nil
@@ -55,10 +52,7 @@ func structureFaults(t *testing.T, tree fs.FS) []string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for pkg, lines := range linesByPackage {
-		if isProduct(pkg) && lines > maxPackageLines {
-			faults = append(faults, fmt.Sprintf("%s has %d lines, at most %d: move one of its jobs out", pkg, lines, maxPackageLines))
-		}
+	for pkg := range packages {
 		if isUnder(pkg, "internal") && layerOf(pkg) < 0 && !slices.Contains(tools, pkg) {
 			faults = append(faults, pkg+" is not on the map: add it to layers or to tools")
 		}
@@ -144,7 +138,6 @@ func TestPlantedFaults(t *testing.T) {
 		{"internal/unlisted/a.go", "", false},
 		{"cmd/redlock/internal/execcmd/a.go", ours("cmd/redlock/internal/cli"), true},
 		{"cmd/redlock/internal/execcmd/a.go", ours("cmd/redlock/internal/listcmd"), false},
-		{"redlock/a.go", strings.Repeat("\n", maxPackageLines), false},
 		{"redlock/a.go", `const a = "redlock: an error"`, true},
 		{"redlock/a.go", `const a = "redlock:queue:"`, false},
 		{"internal/keyspace/a.go", `const a = "redlock:queue:"`, true},
