@@ -6,7 +6,7 @@
 // of calls from the queue, sends it as one pipeline on one connection, and waits for the results
 // (worker.go, pipeline.go, package pipeline). Calls that arrive meanwhile form the next batch. So requests stay in
 // order without a lock per key, and a slow node gets larger batches instead of more connections.
-// The results become replies, from which the Node also learns about its server (finish.go).
+// The results become replies (finish.go), from which the Node also learns about its server (learn.go).
 // A caller that has nothing else to wait for may do the work of an idle worker itself (direct.go).
 //
 // # Failures
@@ -20,7 +20,7 @@
 //
 // # Which server votes
 //
-// Every new connection begins with a handshake. It checks that the server is fit for locks, and
+// Every new connection begins with a handshake (connect.go). It checks that the server is fit for locks, and
 // starts the quarantine of a server that has lost its data (handshake.go, R9). The handshake also
 // binds the server to this Node, so that no server votes twice (conn.go, address.go, R8). A monitor
 // repeats the checks that can change on an open connection (monitor.go). If the node is a hash slot of a
