@@ -10,9 +10,9 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/ports"
+	"github.com/quorumlock/redlock/internal/process"
 	"github.com/quorumlock/redlock/redlocktest/internal/embedded"
-	"github.com/quorumlock/redlock/redlocktest/internal/ports"
-	"github.com/quorumlock/redlock/redlocktest/internal/process"
 )
 
 // maxStartAttempts is how often startNode tries to start a node whose port turns out to be taken.

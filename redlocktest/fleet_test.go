@@ -17,8 +17,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/quorumlock/redlock/redlocktest/internal/ports"
-	"github.com/quorumlock/redlock/redlocktest/internal/process"
+	"github.com/quorumlock/redlock/internal/ports"
+	"github.com/quorumlock/redlock/internal/process"
 )
 
 func TestMain(m *testing.M) {

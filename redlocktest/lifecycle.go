@@ -8,8 +8,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/ports"
 	"github.com/quorumlock/redlock/redlocktest/internal/pipe"
-	"github.com/quorumlock/redlock/redlocktest/internal/ports"
 )
 
 var errFleetClosed = errors.New("redlocktest: the fleet is closed")

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quorumlock/redlock/redlocktest/internal/process"
+	"github.com/quorumlock/redlock/internal/process"
 )
 
 // HasServer reports whether the option Processes can work here: redis-server is on PATH, and the system is a Unix.

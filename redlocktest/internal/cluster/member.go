@@ -14,7 +14,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/quorumlock/redlock/redlocktest/internal/process"
+	"github.com/quorumlock/redlock/internal/process"
 )
 
 // commandTimeout limits each command of the Admin.

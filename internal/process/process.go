@@ -1,7 +1,8 @@
 // Package process runs a real redis-server as a child process, and makes it suffer faults.
 //
 // A [Server] keeps its address and its directory across restarts. [Server.Start] launches redis-server and polls
-// the port until that very process answers. Kill, Pause and Resume send SIGKILL, SIGSTOP and SIGCONT.
+// the port until that very process answers. Stop, Kill, Pause and Resume send SIGTERM, SIGKILL, SIGSTOP and
+// SIGCONT.
 //
 // Two faults need more than a signal:
 //
@@ -22,11 +23,15 @@ import (
 	"runtime"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"time"
 )
 
 // serverBinary is the name of the server program, which is looked up on PATH.
 const serverBinary = "redis-server"
+
+// stopTimeout is how long Kubernetes lets a container shut down by default.
+const stopTimeout = 30 * time.Second
 
 var (
 	// ErrUnsupported says that this operating system lacks the signals that a Server needs.
@@ -74,9 +79,11 @@ type Server struct {
 	Dir string
 	// Persistence says what the server keeps on disk.
 	Persistence Persistence
+	// ConfigFile is a configuration file that the server may rewrite, or "". The command line overrides it.
+	ConfigFile string
 	// ExtraArgs are appended to the command line.
 	ExtraArgs []string
-	// Password is the password that ExtraArgs make the server require, or "".
+	// Password is the password that ConfigFile or ExtraArgs make the server require, or "".
 	Password string
 	// Clock is the wall clock that the server sees, or nil for the real clock.
 	Clock *FakeClock
@@ -137,6 +144,9 @@ func (s *Server) buildCommand() *exec.Cmd {
 		"--save", "", "--appendonly", appendOnly, "--appendfsync", string(s.Persistence),
 		"--daemonize", "no", "--loglevel", "warning",
 	}
+	if s.ConfigFile != "" {
+		args = append([]string{s.ConfigFile}, args...)
+	}
 	return exec.Command(serverBinary, append(args, s.ExtraArgs...)...)
 }
 
@@ -184,6 +194,17 @@ func (s *Server) launch(discardData bool) (*childProcess, error) {
 		cmd.Env = s.Clock.environment()
 	}
 	return startChild(cmd)
+}
+
+// Stop lets the server save its data and exit, as an operator does. It kills a server that takes longer than stopTimeout.
+func (s *Server) Stop() {
+	child := s.latestChild.Load()
+	if child == nil {
+		return
+	}
+	// The signal is repeated, because a server refuses to exit while it writes its first AOF.
+	waitUntil(stopTimeout, 50*time.Millisecond, func() bool { return child.Signal(syscall.SIGTERM) != nil })
+	s.Kill()
 }
 
 // Kill ends the process, even a paused one, and waits until it has exited.
