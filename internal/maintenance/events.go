@@ -1,0 +1,92 @@
+// Package maintenance does to real servers what an operator does in an upgrade. The benchmark of that name, the chaos
+// suite and the test beside the previous release share its events. It needs redis-server on the PATH.
+//
+// The servers have the default settings of Redis and an append-only file, and the operator works at the pace of a real
+// upgrade. Servers that are tuned for the library, or faults that are a quarantine apart, would hide its weaknesses.
+package maintenance
+
+import (
+	"fmt"
+	"time"
+)
+
+// Topology is the way in which servers are deployed.
+type Topology int
+
+const (
+	// Standalone is one server.
+	Standalone Topology = iota
+	// Sentinel is a master, two replicas and three Sentinels.
+	Sentinel
+	// Cluster is a Redis Cluster of three masters with a replica each.
+	Cluster
+)
+
+// Event is a deployment, and what its operator does to it. No event may end a held lock.
+type Event struct {
+	// Name says what happens.
+	Name     string
+	Topology Topology
+	// Settings are the lines of the servers' configuration that differ from the defaults.
+	Settings []string
+	// MaxPause is the longest time without a new lock that the library aims for, with default options.
+	MaxPause time.Duration
+	// Play does the operator's work, and returns when the deployment is healthy again.
+	Play func(*Deployment) error
+}
+
+// Events returns the events of routine maintenance.
+func Events() []Event {
+	return []Event{
+		{
+			Name:     "one Redis with persistence restarts in 3 s",
+			Topology: Standalone,
+			MaxPause: 15 * time.Second,
+			Play:     func(d *Deployment) error { return Restart(d.Fleet.Node(0)) },
+		},
+		{
+			Name:     "Sentinel with default settings, planned failover",
+			Topology: Sentinel,
+			MaxPause: 17 * time.Second,
+			Play:     func(d *Deployment) error { return FailOver(d.Group) },
+		},
+		{
+			Name:     "Sentinel with `min-replicas-to-write 1` and no sync delay, planned failover",
+			Topology: Sentinel,
+			Settings: []string{"min-replicas-to-write 1", "repl-diskless-sync-delay 0"},
+			MaxPause: 17 * time.Second,
+			Play:     func(d *Deployment) error { return FailOver(d.Group) },
+		},
+		{
+			Name:     "Sentinel, one of two replicas is away for 20 s",
+			Topology: Sentinel,
+			MaxPause: 2 * time.Second,
+			Play:     func(d *Deployment) error { return TakeReplicaAway(d.Group) },
+		},
+		{
+			Name:     "a cluster's servers restart in turn, 5 s apart",
+			Topology: Cluster,
+			MaxPause: 18 * time.Second,
+			Play:     func(d *Deployment) error { return RestartInTurn(d.Cluster) },
+		},
+		{
+			Name:     "a cluster's masters fail over in turn",
+			Topology: Cluster,
+			MaxPause: 15 * time.Second,
+			Play:     func(d *Deployment) error { return FailOverInTurn(d.Cluster) },
+		},
+	}
+}
+
+// Deploy starts the event's servers, and returns when they are healthy. The caller must close the deployment.
+func (e Event) Deploy() (*Deployment, error) {
+	switch e.Topology {
+	case Standalone:
+		return deployStandalone(e.Settings)
+	case Sentinel:
+		return deploySentinel(e.Settings)
+	case Cluster:
+		return deployCluster(e.Settings)
+	}
+	return nil, fmt.Errorf("maintenance: the event %q has the unknown topology %d", e.Name, e.Topology)
+}
