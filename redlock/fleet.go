@@ -13,8 +13,8 @@ import (
 // quarantine of nodes that have lost their data.
 //
 // The nodes get the value of [WithMaxTTL] as their MaxTTL. Without that option they get the Locker's
-// TTL, but at least 10 s. Their tokens begin a minute ahead of their clocks, above any that they gave
-// before they were emptied. If all nodes vote already, Bootstrap does nothing.
+// TTL if that is from 10 s to a minute, and otherwise 10 s. Their tokens begin a minute ahead of their clocks, above
+// any that they gave before they were emptied. If all nodes vote already, Bootstrap does nothing.
 //
 // Bootstrap needs an answer from every node. It returns
 //

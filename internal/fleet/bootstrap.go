@@ -80,7 +80,7 @@ func (a *Admin) checkFleetIsNew(survey broadcast.Tally, voting int) error {
 			faults = append(faults, a.group.NodeError(i, errors.New(obstacle)))
 		}
 	}
-	continuesEarlierCall := len(faults) == 0 && a.unfinishedBootstrap.matches(survey, a.group.Settings.MaxTTL/2)
+	continuesEarlierCall := len(faults) == 0 && a.unfinishedBootstrap.matches(survey, a.group.Settings.MaxTTLForBootstrap()/2)
 	if voting > 0 && !continuesEarlierCall {
 		faults = append(faults, fmt.Errorf("%d of %d nodes are in use already", voting, a.group.Size()))
 	}
