@@ -83,7 +83,11 @@ func (k *Lock) Until() time.Time {
 //     is final.
 //   - [ErrReleased] if the lock has been released already.
 //
-// After any other error the lock is held as before, with the old Until.
+// After any other error the lock is still held, at least until the old Until.
+//
+// A node in quarantine confirms no extension above the [Locker.MaxTTL]. While Extend waits for such
+// an extension, it keeps the lock alive with short ones, which move Until too. So give it a ctx that
+// outlasts a quarantine.
 func (k *Lock) Extend(ctx context.Context) error {
 	return k.handle().Extend(ctx)
 }

@@ -13,21 +13,35 @@ const maxLocksPerBundle = 256
 // renewalBundle has locks with one TTL whose renewals are due.
 type renewalBundle struct {
 	backlog.Bundle
-	locks []*Lock
+	locks   []*Lock
+	prepare prepareRenewal
 }
 
-// onRenewalsDue bundles the locks whose renewals are due, and gives the bundles to the backlog.
+// prepareRenewal makes the request for a renewal that is due, or returns nil. The caller holds the lock's mutex.
+type prepareRenewal func(l *Lock, now time.Time) *claim.Bid
+
 func (t *Table) onRenewalsDue(due []*Lock) {
+	t.addToBacklog(due, (*Lock).newRenewalLocked, func(l *Lock) time.Duration { return l.ttl })
+}
+
+func (t *Table) onShortRenewalsDue(due []*Lock) {
+	t.addToBacklog(due, (*Lock).newShortRenewalLocked, func(l *Lock) time.Duration { return l.Claim().ShortTTL() })
+}
+
+// addToBacklog bundles locks whose renewals are due, and gives the bundles to the backlog. ttlOf returns the TTL for
+// which a lock is renewed.
+func (t *Table) addToBacklog(due []*Lock, prepare prepareRenewal, ttlOf func(*Lock) time.Duration) {
 	now := t.group.Clock.Now()
 	var bundles []*backlog.Bundle
 	newestByTTL := make(map[time.Duration]*renewalBundle)
 	for _, l := range due {
 		deadline := l.renewalDeadline(now)
-		bundle := newestByTTL[l.ttl]
+		ttl := ttlOf(l)
+		bundle := newestByTTL[ttl]
 		if bundle == nil || len(bundle.locks) == maxLocksPerBundle {
-			bundle = new(renewalBundle)
-			bundle.Bundle = backlog.Bundle{Deadline: deadline, OverloadedAt: now.Add(maxRenewalDelay(l.ttl)), Send: bundle.send}
-			newestByTTL[l.ttl] = bundle
+			bundle = &renewalBundle{prepare: prepare}
+			bundle.Bundle = backlog.Bundle{Deadline: deadline, OverloadedAt: now.Add(maxRenewalDelay(ttl)), Send: bundle.send}
+			newestByTTL[ttl] = bundle
 			bundles = append(bundles, &bundle.Bundle)
 		}
 		bundle.locks = append(bundle.locks, l)
@@ -55,7 +69,7 @@ func (l *Lock) renewalDeadline(now time.Time) time.Time {
 func (b *renewalBundle) send(onDecided func()) (cost int) {
 	bids := make([]*claim.Bid, 0, len(b.locks))
 	for _, l := range b.locks {
-		if bid := l.beginRenewal(); bid != nil {
+		if bid := l.beginRenewal(b.prepare); bid != nil {
 			bids = append(bids, bid)
 		}
 	}

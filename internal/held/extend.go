@@ -34,10 +34,13 @@ func (h *Handle) extend(ctx context.Context, ttl time.Duration) error {
 		return err
 	}
 	l := h.lock
+	unregister := l.registerWaitingCall(ttl)
+	defer unregister()
 	var lastResult error
 	for attempt := 1; ctx.Err() == nil; attempt++ {
 		l.mu.Lock()
 		bid := l.newExtensionLocked(ttl, l.now())
+		l.backUpLongExtensionLocked(bid.Start)
 		l.mu.Unlock()
 		bid.SendExtension()
 		select {
@@ -84,8 +87,8 @@ func (l *Lock) mayRepairLocked(now time.Time) bool {
 // extended or is known to be lost. It returns false if the nodes should be asked again.
 func (l *Lock) applyExtension(ctx context.Context, bid *claim.Bid) (conclusive bool) {
 	l.mu.Lock()
-	isRenewal := l.renewalInFlight == bid
-	if isRenewal {
+	isRenewal := l.renewalInFlight == bid || l.short.inFlight == bid
+	if l.renewalInFlight == bid {
 		l.renewalInFlight = nil
 	}
 	if l.downgradeClaim != nil || l.claim != bid.Claims[0] {
@@ -123,9 +126,13 @@ func (l *Lock) recordExtensionLocked(bid *claim.Bid) quorum.Outcome {
 	}
 	if outcome != quorum.Won {
 		l.failedBid = bid
+		l.scheduleShortRenewalLocked(now)
 		return outcome
 	}
-	l.failedBid = nil
+	isShortRenewal := l.short.inFlight == bid
+	if !isShortRenewal {
+		l.failedBid = nil
+	}
 	if protocol.ExtendOf(&bid.Request).Check {
 		// Another extension may be shorter than the validity, and then says nothing about the rest.
 		l.needsCheck = false
@@ -138,6 +145,10 @@ func (l *Lock) recordExtensionLocked(bid *claim.Bid) quorum.Outcome {
 		l.totalSuspensionAtGrant = bid.SuspendedAtStart
 		l.lastExtensionTTL = bid.Request.TTL
 	}
-	l.scheduleExpiryAndRenewalLocked(bid.Start, now)
+	if isShortRenewal {
+		l.resumeLongRenewalsLocked(bid, now)
+	} else {
+		l.scheduleExpiryAndRenewalLocked(bid.Start, now)
+	}
 	return outcome
 }

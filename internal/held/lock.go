@@ -53,7 +53,7 @@ type Lock struct {
 	lossError     error
 	lossErrorOnce sync.Once
 
-	// renewalEntry and expiryEntry are the lock's entries in the two schedules of its Table.
+	// renewalEntry and expiryEntry are the lock's entries in its Table's schedules of renewals and expiries.
 	renewalEntry timers.Entry[*Lock]
 	expiryEntry  timers.Entry[*Lock]
 
@@ -109,8 +109,11 @@ type Lock struct {
 	// renewalInFlight is the renewal that is in flight, or nil.
 	renewalInFlight *claim.Bid
 
+	// short is the state of the renewals that stand in for a long extension.
+	short shortRenewals
+
 	// failedBid is the latest extension that has failed, or a Downgrade that has not succeeded yet. A success
-	// resets it to nil. If the lock is lost, the replies to this request explain why.
+	// resets it to nil, unless it is that of a short renewal. If the lock is lost, the replies to this request explain why.
 	failedBid *claim.Bid
 
 	// renewalBackoff is the pause before the latest repetition of a failed renewal. It is 0 after a success.
@@ -185,6 +188,7 @@ func (t *Table) newLock(ctx context.Context, a Acquisition) *Lock {
 		totalSuspensionAtGrant: a.Bid.SuspendedAtStart,
 	}
 	l.renewalEntry = timers.NewEntry(l)
+	l.short.entry = timers.NewEntry(l)
 	l.expiryEntry = timers.NewEntry(l)
 	if a.Options.MaxHold > 0 {
 		l.renewUntil = a.Bid.Start.Add(a.Options.MaxHold)

@@ -15,6 +15,7 @@ import (
 func (l *Lock) scheduleExpiryAndRenewalLocked(roundStart, now time.Time) {
 	t := l.table
 	l.renewalBackoff = 0
+	l.stopShortRenewalsLocked()
 
 	fullValidity := l.ttl - l.settings().Drift(l.ttl)
 	interval := min(l.ttl/3, fullValidity/2)
@@ -61,12 +62,12 @@ func (t *Table) roundDownRenewalTime(at time.Time, ttl time.Duration) time.Time 
 }
 
 // beginRenewal returns the request for a renewal that is due, which the caller must send, or nil if there is none.
-func (l *Lock) beginRenewal() *claim.Bid {
+func (l *Lock) beginRenewal(prepare prepareRenewal) *claim.Bid {
 	l.mu.Lock()
 	now := l.now()
 	if now.Before(l.validUntil) {
 		defer l.mu.Unlock()
-		return l.newRenewalLocked(now)
+		return prepare(l, now)
 	}
 	l.mu.Unlock()
 	l.Lose(nil)
@@ -103,6 +104,7 @@ func (l *Lock) newRenewalLocked(now time.Time) *claim.Bid {
 		l.renewalInFlight.ExcuseDataLoss()
 	}
 	l.renewalInFlight.OnDecided = l.onRenewalDecided
+	l.backUpLongExtensionLocked(now)
 	return l.renewalInFlight
 }
 
@@ -127,7 +129,7 @@ func (l *Lock) onRenewalDecided(bid *claim.Bid) {
 // be retrying. It also grows for a long lock, which may be retrying for days. Near the end of the validity it
 // shrinks again, in case the nodes come back just in time.
 func (l *Lock) nextRenewalBackoffLocked(majorityUnsent bool) time.Duration {
-	shortest := max(5*time.Millisecond, min(l.ttl/50, 100*time.Millisecond))
+	shortest := shortestRenewalBackoff(l.ttl)
 	grows := majorityUnsent || l.claim.MayBeListedLocked()
 	if !grows || l.renewalBackoff == 0 {
 		return shortest
@@ -139,6 +141,18 @@ func (l *Lock) nextRenewalBackoffLocked(majorityUnsent bool) time.Duration {
 		longest = min(longest, l.table.checkInterval())
 	}
 	return max(shortest, min(2*l.renewalBackoff, longest))
+}
+
+// shortestRenewalBackoff returns the first pause before a failed renewal with this TTL is repeated.
+func shortestRenewalBackoff(ttl time.Duration) time.Duration {
+	return max(5*time.Millisecond, min(ttl/50, 100*time.Millisecond))
+}
+
+func later(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
 }
 
 func earlier(a, b time.Time) time.Time {

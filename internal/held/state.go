@@ -108,6 +108,7 @@ func (l *Lock) endWithoutReleasingKeys(final state, lossCause error) bool {
 	for _, cancel := range l.workCancels {
 		cancel(final.err())
 	}
+	l.stopShortRenewalsLocked()
 	onEnd := l.onEnd
 	l.mu.Unlock()
 

@@ -10,8 +10,9 @@
 // (context.go, workcontext.go). Releasing its keys is a separate step (unlock.go), because the keys of a
 // lost lock must stay on the nodes until its validity is over.
 //
-// The [Table] has all locks of one Locker, and the two schedules that renew and expire them. Renewals that are
-// due together are sent in bundles (bundles.go).
+// The [Table] has all locks of one Locker, and the schedules that renew and expire them. Renewals that are
+// due together are sent in bundles (bundles.go). While nodes are in quarantine, a long lock is checked (longlocks.go)
+// and lives on short renewals (shortrenewal.go).
 //
 // # Locking
 //
@@ -45,6 +46,9 @@ type Table struct {
 	// time, since its keys expire just after its validity.
 	renewals *timers.Schedule[*Lock]
 	expiries *timers.Schedule[*Lock]
+
+	// shortRenewals starts the short renewals of locks whose long extension is unconfirmed.
+	shortRenewals *timers.Schedule[*Lock]
 
 	// backlog has the renewals that are due and not sent yet.
 	backlog *backlog.Backlog
@@ -81,6 +85,7 @@ func NewTable(group *broadcast.Group, subs *subscriptions.Manager, waiters *wait
 		locks:                 make(map[*Lock]struct{}),
 	}
 	t.renewals = timers.New(group.Clock, heartbeat, t.onRenewalsDue)
+	t.shortRenewals = timers.New(group.Clock, heartbeat, t.onShortRenewalsDue)
 	return t
 }
 
@@ -125,7 +130,7 @@ func (t *Table) Locks() []*Lock {
 }
 
 // Scheduled returns the number of renewals and expiries that are scheduled.
-func (t *Table) Scheduled() int { return t.renewals.Len() + t.expiries.Len() }
+func (t *Table) Scheduled() int { return t.renewals.Len() + t.shortRenewals.Len() + t.expiries.Len() }
 
 // Close ends all locks and starts to release their keys. The Locker must already be marked as closed, so that no
 // lock is added meanwhile.
@@ -142,6 +147,7 @@ func (t *Table) Close() {
 // StopTimers stops the renewal and the expiry of all locks.
 func (t *Table) StopTimers() {
 	t.renewals.Stop()
+	t.shortRenewals.Stop()
 	t.expiries.Stop()
 }
 
