@@ -55,6 +55,8 @@ var suites = map[string]func(*run){
 	"cluster":  clusterSpeed,  // a Redis Cluster beside standalone masters, and three groups beside one
 	"failover": clusterPauses, // how long grants pause when a master of a cluster fails
 
+	"maintenance": routineMaintenance, // lost locks and pauses while servers are upgraded, beside redsync
+
 	"long": longLocks, // how soon an emptied node has the long locks and votes again
 
 	"distance":     distance,     // one goroutine, with nodes 1 ms away
@@ -117,6 +119,9 @@ func parse(args []string) (*run, error) {
 		r.rounds = 3
 		r.each = 600 * time.Millisecond
 	}
+	if args[0] == "maintenance" { // A round takes about two minutes.
+		r.rounds = 3
+	}
 	r.locks = 10_000
 	if args[0] == "capacity" {
 		r.locks = 2_000_000
@@ -124,12 +129,12 @@ func parse(args []string) (*run, error) {
 	flags := flag.NewFlagSet(args[0], flag.ContinueOnError)
 	flags.IntVar(&r.rounds, "rounds", r.rounds, "`times` that everything is measured, in turns; medians are reported")
 	flags.DurationVar(&r.each, "each", r.each, "`time` of one measurement")
-	flags.DurationVar(&r.steady, "steady", 30*time.Second, "`time` for which a steady load lasts, or for which a failover is watched")
+	flags.DurationVar(&r.steady, "steady", 30*time.Second, "`time` for which a steady load lasts, or for which a failover or the end of maintenance is watched")
 	flags.IntVar(&r.locks, "locks", r.locks, "`locks` that are held at once, for renewal, capacity and long, or taken, for instructions; crowds grow with it")
 	flags.DurationVar(&r.ttl, "ttl", 10*time.Second, "`TTL` of these locks; for long, the quarantine")
 	flags.IntVar(&r.workers, "workers", 8, "`goroutines` that lock and unlock")
 	flags.StringVar(&r.file, "json", "", "also write the numbers to this `file`")
-	if slices.Contains([]string{"turns", "crowd", "bystanders", "failover"}, args[0]) {
+	if slices.Contains([]string{"turns", "crowd", "bystanders", "failover", "maintenance"}, args[0]) {
 		flags.Func("rows", "measure only the rows whose names match this `regexp`", func(text string) (err error) {
 			r.rows, err = regexp.Compile(text)
 			return err

@@ -1,0 +1,45 @@
+package main
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/maintenance"
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+// The real events take minutes, so these stand in for them: each of the last two must miss the aim in its own way.
+func TestMaintenanceJudgesLossesAndPauses(t *testing.T) {
+	redlocktest.RequireServer(t)
+	realEvents, realTTLs := maintenanceEvents, heldTTLs
+	defer func() { maintenanceEvents, heldTTLs = realEvents, realTTLs }()
+	heldTTLs = [2]time.Duration{3 * time.Second, 3 * time.Second}
+	const stall = 600 * time.Millisecond
+	maintenanceEvents = []maintenance.Event{
+		{Name: "calm", MaxPause: time.Minute, Play: func(*maintenance.Deployment) error { return nil }},
+		{Name: "stall", MaxPause: stall / 2, Play: func(d *maintenance.Deployment) error {
+			d.Fleet.Node(0).Pause()
+			time.Sleep(stall)
+			d.Fleet.Node(0).Resume()
+			return nil
+		}},
+		{Name: "loss", MaxPause: time.Minute, Play: func(d *maintenance.Deployment) error {
+			client := d.Fleet.Node(0).Client()
+			err := client.Del(context.Background(), client.Keys(context.Background(), "bench:*").Val()...).Err()
+			time.Sleep(heldTTLs[1])
+			return err
+		}},
+	}
+	r := must(parse(strings.Fields("maintenance --rounds 1 --steady 300ms")))
+	if err := r.measure(); err != nil {
+		t.Fatal(err)
+	}
+	for i, want := range []struct{ lost, met string }{{"0", "yes"}, {"0", "**no**"}, {"12", "**no**"}} {
+		cells := r.Rows[i].Cells
+		if cells["`redlock`: held locks lost"].Text != want.lost || cells["redsync: held locks lost"].Text != want.lost || cells["met"].Text != want.met {
+			t.Errorf("%s: want %s lost by each library, and the verdict %s, in\n%s", r.Rows[i].Name, want.lost, want.met, r.markdown())
+		}
+	}
+}
