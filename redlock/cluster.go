@@ -60,8 +60,8 @@ func NewCluster(client *redis.ClusterClient, clusterOptions ClusterOptions, opts
 	}
 	servers := cluster.FromOptions(client.Options(), s.NodeTimeout)
 	return newLockerWithOwnClients(s, len(voters), func(i int, options node.Options) (*node.Redis, *redis.Client) {
-		slotClient := servers.NewSlotClient(voters[i].Number)
-		return node.NewClient(goredis.NewInSlot(slotClient, &voters[i], s.NodeTimeout), options), slotClient
+		slotClient, slot := servers.NewVoter(voters[i])
+		return node.NewClient(goredis.NewInSlot(slotClient, slot, s.NodeTimeout), options), slotClient
 	})
 }
 

@@ -3,7 +3,8 @@
 // Such a client is a plain *redis.Client. Its dialer asks the cluster which master has the slot (locator.go), and
 // connects there. So the client follows no redirection: after MOVED, the transport closes the connection and makes
 // a new one. The answer of the cluster may be outdated, and no vote depends on it. The handshake of each
-// connection checks the server that it has reached.
+// connection checks the server that it has reached. For that, and for a roll call, it may ask other servers
+// directly (members.go).
 //
 // A redis.ClusterClient would not do. It follows ASK, which would put one node on two servers, and it repeats
 // commands on other connections, where an acquire could overtake its release.
@@ -104,14 +105,24 @@ func NodeName(seed string, hashSlot int) string { return fmt.Sprintf("%s/slot-%d
 
 // NewSlotClient returns a client whose connections lead to the master of a hash slot. The caller must close it.
 func (c Cluster) NewSlotClient(hashSlot int) *redis.Client {
-	l := &locator{cluster: c, hashSlot: hashSlot}
+	client, _ := c.NewVoter(driver.HashSlot{Number: hashSlot})
+	return client
+}
+
+// NewVoter is [Cluster.NewSlotClient] for the node of a Locker. It also returns the hash slot with its Members.
+func (c Cluster) NewVoter(slot driver.HashSlot) (*redis.Client, *driver.HashSlot) {
+	l := &locator{cluster: c, hashSlot: slot.Number}
+	// A program that lists the hash slots itself may have no use for the addresses that the servers announce.
+	if c.ReadSlots == nil {
+		slot.Members = l
+	}
 	seed := "cluster:6379" // The program's factory may expect a port.
 	if len(c.Seeds) > 0 {
 		seed = c.Seeds[0]
 	}
 	// This client never dials the seed. It has the login and the hooks that all servers get.
 	client := c.NewClient(seed)
-	client.Options().Addr = NodeName(seed, hashSlot)
+	client.Options().Addr = NodeName(seed, slot.Number)
 	client.Options().Dialer = driver.WithoutDialErrors(func(ctx context.Context, _, _ string) (net.Conn, error) {
 		conn, err := l.dialMaster(ctx)
 		if err != nil && !nodeerror.ServerReplied(err) {
@@ -129,7 +140,7 @@ func (c Cluster) NewSlotClient(hashSlot int) *redis.Client {
 		}
 		return l.checkSameCluster(ctx, conn)
 	}
-	return client
+	return client, &slot
 }
 
 // MasterOf asks the cluster for the host and port of the master that has a hash slot.

@@ -50,6 +50,34 @@ type HashSlot struct {
 	ClusterNodeTimeout time.Duration
 	// HasSiblings says that other hash slots of the same cluster vote in the same fleet. Such a cluster needs three masters.
 	HasSiblings bool
+	// Members is nil if the client does not know how to reach the other servers of the cluster.
+	Members Members
+}
+
+// Members reaches any server of a cluster directly.
+type Members interface {
+	// Ask asks a server about itself and its cluster, on a new connection. It returns when ctx ends.
+	Ask(ctx context.Context, member Member) (MemberReply, error)
+}
+
+// Member is a server of a cluster, as CLUSTER NODES names it.
+type Member struct {
+	// ID may be empty in a call of Ask, which then goes by the address alone.
+	ID string
+	// Addr is the IP address and the port for clients.
+	Addr string
+	// Hostname is empty unless the server announces one.
+	Hostname string
+}
+
+// MemberReply is what a server of a cluster has replied to Ask.
+type MemberReply struct {
+	// ClusterNodes is the result of CLUSTER NODES.
+	ClusterNodes string
+	// Now is the result of TIME, which came after it.
+	Now time.Time
+	// ServerInfo is the result of INFO server, or empty if that was refused.
+	ServerInfo string
 }
 
 // ForSubscription marks the context of a subscription, so that a dialer can tell what a connection is for.

@@ -19,6 +19,10 @@ var (
 	ErrSlotMoving error = slotFault("the hash slot is being moved to another master")
 	// ErrOutOfTouch means that the master may have been replaced without knowing it.
 	ErrOutOfTouch error = slotFault("has not heard from most masters of its cluster lately, and may have been replaced")
+	// ErrUnconfirmed means the same, for a master whose own word is not enough.
+	ErrUnconfirmed error = slotFault("may have been replaced: no other master of its cluster could confirm that it has the hash slot")
+	// ErrClusterIncomplete means that the master knows too few others, while some hash slots have no master.
+	ErrClusterIncomplete error = slotFault("the cluster may still be being created, since some hash slots have no master")
 	// ErrClusterDown means that the master serves no keys, because of what it knows about its cluster.
 	ErrClusterDown error = slotFault("says that the cluster is down: it is cut off from most masters, " +
 		"or a master has failed and cluster-require-full-coverage is yes")
@@ -38,6 +42,8 @@ var slotFaultByText = []struct {
 	{regexp.MustCompile(`^MOVED `), ErrSlotElsewhere},
 	{regexp.MustCompile(`^(ASK|TRYAGAIN) `), ErrSlotMoving},
 	{regexp.MustCompile(`^CLUSTERDOWN `), ErrClusterDown},
+	// With cluster-allow-reads-when-down a script begins, and gets this error for its first write.
+	{regexp.MustCompile(`^ERR .*while the cluster is down`), ErrClusterDown},
 	// A script gets these errors for a key that it has not declared, if the key is missing from a moving slot.
 	{regexp.MustCompile(`^ERR .*(non local key|rehashing of the slot)`), ErrSlotMoving},
 }

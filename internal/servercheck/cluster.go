@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/driver"
+	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/nodeerror"
 )
 
@@ -18,8 +19,8 @@ const contactMargin = time.Second
 
 // ClusterView is what one server of a Redis Cluster believes about the cluster.
 type ClusterView struct {
-	// Masters are the members that have hash slots.
-	Masters []ClusterMember
+	// Members are all servers that it knows, including itself.
+	Members []ClusterMember
 	// Now is the server's time just after it has listed the members.
 	Now time.Time
 }
@@ -34,25 +35,53 @@ func ReadClusterView(ctx context.Context, conn driver.Conn) (ClusterView, error)
 	if _, err := fmt.Sscanf(fmt.Sprint(values[1]), "[%d %d]", &seconds, &micros); err != nil {
 		return ClusterView{}, fmt.Errorf("unexpected reply %v to TIME: is there a proxy that rewrites replies?", values[1])
 	}
-	members := ParseClusterNodes(fmt.Sprint(values[0]))
-	masters := slices.DeleteFunc(members, func(m ClusterMember) bool { return !m.ServesSlots() })
-	return ClusterView{Masters: masters, Now: time.UnixMicro(seconds*1e6 + micros)}, nil
+	return ClusterView{Members: ParseClusterNodes(fmt.Sprint(values[0])), Now: time.UnixMicro(seconds*1e6 + micros)}, nil
+}
+
+// Myself returns the server whose view this is.
+func (v ClusterView) Myself() ClusterMember {
+	if i := slices.IndexFunc(v.Members, ClusterMember.IsMyself); i >= 0 {
+		return v.Members[i]
+	}
+	return ClusterMember{}
+}
+
+// masters returns the members that have hash slots, in a new slice.
+func (v ClusterView) masters() []ClusterMember {
+	return slices.DeleteFunc(slices.Clone(v.Members), func(m ClusterMember) bool { return !m.ServesSlots() })
 }
 
 // CheckSlot returns an error unless the server has all keys of the hash slot, and its cluster is large enough.
 func (v ClusterView) CheckSlot(slot driver.HashSlot) error {
-	myself := slices.IndexFunc(v.Masters, ClusterMember.IsMyself)
-	switch {
-	case myself < 0 || !v.Masters[myself].HasSlot(slot.Number):
+	switch myself := v.Myself(); {
+	case !myself.HasSlot(slot.Number):
 		return nodeerror.ErrSlotElsewhere
-	case v.Masters[myself].IsGivingAway(slot.Number):
+	case myself.IsGivingAway(slot.Number):
 		return nodeerror.ErrSlotMoving
-	case slot.HasSiblings && len(v.Masters) < MinClusterMasters:
-		return fmt.Errorf("%w: a quorum needs a cluster of %d masters, and this one has %d: add shards, "+
-			"or serve it as one node with ?voters=1 (ClusterOptions.Voters), which promises less: see docs/safety.md",
-			nodeerror.ErrConfig, MinClusterMasters, len(v.Masters))
+	case slot.HasSiblings:
+		return v.checkMasterCount()
 	}
 	return nil
+}
+
+// checkMasterCount returns an error if the cluster has too few masters for a quorum. That is a mistake only if they
+// have all hash slots. Otherwise the masters of the others may have yet to meet this one.
+func (v ClusterView) checkMasterCount() error {
+	masters := v.masters()
+	if len(masters) >= MinClusterMasters {
+		return nil
+	}
+	fault := fmt.Sprintf("a quorum needs a cluster of %d masters, and this one has %d", MinClusterMasters, len(masters))
+	const advice = "add shards, or serve it as one node with ?voters=1 (ClusterOptions.Voters), " +
+		"which promises less: see docs/safety.md"
+	assignedSlots := 0
+	for _, master := range masters {
+		assignedSlots += master.slotCount()
+	}
+	if assignedSlots < keyspace.HashSlotCount {
+		return fmt.Errorf("%w: %s; if it stays so, see redis-cli --cluster check, and %s", nodeerror.ErrClusterIncomplete, fault, advice)
+	}
+	return fmt.Errorf("%w: %s: %s", nodeerror.ErrConfig, fault, advice)
 }
 
 // CheckContact returns an error unless most masters have answered the server lately (R18).
@@ -62,13 +91,14 @@ func (v ClusterView) CheckSlot(slot driver.HashSlot) error {
 // its clients, so it is enough to check each new one.
 func (v ClusterView) CheckContact(clusterNodeTimeout time.Duration) error {
 	earliest := v.Now.Add(-clusterNodeTimeout/2 - contactMargin)
+	masters := v.masters()
 	inContact := 0
-	for _, master := range v.Masters {
+	for _, master := range masters {
 		if master.IsMyself() || master.LastPong.After(earliest) {
 			inContact++
 		}
 	}
-	if 2*inContact <= len(v.Masters) {
+	if 2*inContact <= len(masters) {
 		return nodeerror.ErrOutOfTouch
 	}
 	return nil

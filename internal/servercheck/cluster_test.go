@@ -3,6 +3,7 @@ package servercheck_test
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -17,7 +18,7 @@ func viewAt(ownSlots string, pongs ...int) servercheck.ClusterView {
 	for i, pong := range pongs {
 		text += fmt.Sprintf("m%d 10.0.1.%d:1@2 master - 0 %d 2 connected %d\n", i, i, pong, 1000+i)
 	}
-	return servercheck.ClusterView{Masters: servercheck.ParseClusterNodes(text), Now: time.Unix(100, 0)}
+	return servercheck.ClusterView{Members: servercheck.ParseClusterNodes(text), Now: time.Unix(100, 0)}
 }
 
 func TestCheckSlot(t *testing.T) {
@@ -33,8 +34,22 @@ func TestCheckSlot(t *testing.T) {
 			t.Errorf("%s: %v, want %v", slots, err, want)
 		}
 	}
-	if err := viewAt("7", 0).CheckSlot(driver.HashSlot{Number: 7, HasSiblings: true}); !errors.Is(err, nodeerror.ErrConfig) {
-		t.Errorf("two masters: %v", err)
+}
+
+// The second master has the hash slot 1000.
+func TestTwoMastersAreAMistakeOnlyWithAllHashSlots(t *testing.T) {
+	for slots, wantPermanent := range map[string]bool{
+		"0-999 1001-16383":             true,
+		"0-999 1001-16382":             false,
+		"0-999 1001-16382 [16383-<-b]": false,
+	} {
+		err, permanent := nodeerror.Explain(viewAt(slots, 0).CheckSlot(driver.HashSlot{Number: 7, HasSiblings: true}))
+		if err == nil || !strings.Contains(err.Error(), "?voters=1") {
+			t.Errorf("%s: %v, want advice", slots, err)
+		}
+		if permanent != wantPermanent || errors.Is(err, nodeerror.ErrConfig) != wantPermanent {
+			t.Errorf("%s: %v is permanent: %t, want %t", slots, err, permanent, wantPermanent)
+		}
 	}
 }
 

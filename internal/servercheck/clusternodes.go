@@ -5,13 +5,13 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/quorumlock/redlock/internal/driver"
 )
 
 // ClusterMember is one line of CLUSTER NODES: a server of a Redis Cluster, as the server that was asked sees it.
 type ClusterMember struct {
-	ID string
-	// Addr is the IP address and the port for clients.
-	Addr string
+	driver.Member
 	// MasterID is empty unless the member is a replica.
 	MasterID string
 	// LastPong is when the member last answered the server that was asked, by that server's clock.
@@ -32,11 +32,13 @@ func ParseClusterNodes(text string) []ClusterMember {
 		if len(fields) < firstSlot {
 			continue
 		}
-		clientAddr, _, _ := strings.Cut(fields[addr], "@")
+		// The form is ip:port@busport[,hostname[,more]].
+		clientAddr, afterAddr, _ := strings.Cut(fields[addr], "@")
+		_, afterBusPort, _ := strings.Cut(afterAddr, ",")
+		hostname, _, _ := strings.Cut(afterBusPort, ",")
 		pongMillis, _ := strconv.ParseInt(fields[lastPong], 10, 64)
 		members = append(members, ClusterMember{
-			ID:       fields[id],
-			Addr:     clientAddr,
+			Member:   driver.Member{ID: fields[id], Addr: clientAddr, Hostname: hostname},
 			MasterID: strings.TrimPrefix(fields[masterID], "-"),
 			LastPong: time.UnixMilli(pongMillis),
 			flags:    strings.Split(fields[flags], ","),
@@ -62,6 +64,25 @@ func (m ClusterMember) ServesSlots() bool {
 // HasSlot reports whether the member is the master of a hash slot. A slot that is being moved stays with its
 // old master until the move is finished.
 func (m ClusterMember) HasSlot(slot int) bool {
+	for first, last := range m.slotRanges {
+		if first <= slot && slot <= last {
+			return true
+		}
+	}
+	return false
+}
+
+// slotCount returns the number of hash slots of which the member is the master.
+func (m ClusterMember) slotCount() int {
+	count := 0
+	for first, last := range m.slotRanges {
+		count += last - first + 1
+	}
+	return count
+}
+
+// slotRanges yields the first and the last hash slot of each range of which the member is the master.
+func (m ClusterMember) slotRanges(yield func(first, last int) bool) {
 	for _, entry := range m.slots {
 		firstText, lastText, isRange := strings.Cut(entry, "-")
 		if !isRange {
@@ -69,11 +90,10 @@ func (m ClusterMember) HasSlot(slot int) bool {
 		}
 		first, firstErr := strconv.Atoi(firstText)
 		last, lastErr := strconv.Atoi(lastText)
-		if firstErr == nil && lastErr == nil && first <= slot && slot <= last {
-			return true
+		if firstErr == nil && lastErr == nil && !yield(first, last) {
+			return
 		}
 	}
-	return false
 }
 
 // IsGivingAway reports whether the member is moving a hash slot to another master. Only the member itself tells.

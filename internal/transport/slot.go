@@ -36,7 +36,10 @@ func (n *Node) checkHashSlot(ctx context.Context, conn driver.Conn) error {
 		return err
 	}
 	n.failoverLag.Store(int64(servercheck.ClusterLag(clusterNodeTimeout)))
-	return view.CheckContact(clusterNodeTimeout)
+	if err := view.CheckContact(clusterNodeTimeout); err != nil {
+		return err
+	}
+	return view.ConfirmContact(ctx, *n.hashSlot, clusterNodeTimeout, n.options.Timeout/4)
 }
 
 // recordLayoutVerdict tells the other nodes whether the handshake of a hash slot, which has ended with err, has found

@@ -1,0 +1,4 @@
+package transport
+
+// rollCallState is what a hash slot remembers about its roll calls (R18).
+type rollCallState struct{}
