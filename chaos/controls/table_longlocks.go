@@ -27,7 +27,7 @@ var longLockControls = []Control{
 		Breaks: "a lock with a longer TTL than the MaxTTL is listed on the nodes that grant it",
 		By:     check.DoubleGrant,
 		Edits: []Edit{
-			replace("internal/wire/lua/guard.lua", "floor + 0, max_ttl + 0", "floor + 0, math.huge"),
+			replace("internal/wire/lua/guard.lua", "epoch.floor, epoch.max_ttl", "epoch.floor, math.huge"),
 		},
 	},
 	{
@@ -55,7 +55,7 @@ var longLockControls = []Control{
 		Breaks: "a node that does not vote confirms no extension for longer than the MaxTTL",
 		By:     check.DoubleGrant,
 		Edits: []Edit{
-			replace("internal/wire/lua/extend.lua", "(is_long or not left) and guard_once()", "not left and guard_once()"),
+			replace("internal/wire/lua/extend.lua", "(is_long or not left) and vote_once()", "not left and vote_once()"),
 		},
 	},
 	{

@@ -107,9 +107,9 @@ var majorityControls = []Control{
 		Search: sim,
 		Edits: []Edit{
 			replace("internal/wire/lua/promotion.lua",
-				"if time[1] * 1000 + time[2] / 1000 + left < admitted + lag then",
+				"if read_clock_ms() + left < epoch.admitted + lag then",
 				"if false then"),
-			replace("internal/model/guard.go", "return lag != 0 &&", "return false && lag != 0 &&"),
+			replace("internal/model/guard.go", "if lag == 0 {", "if true {"),
 		},
 	},
 	{
@@ -118,8 +118,8 @@ var majorityControls = []Control{
 		By:     check.DoubleGrant,
 		Edits: []Edit{
 			replace("internal/wire/lua/replicas.lua",
-				"return timely_replicas >= tonumber(most_replicas)",
-				"return true"),
+				"timely_replicas < tonumber(most_replicas) and",
+				"false and"),
 		},
 	},
 	{

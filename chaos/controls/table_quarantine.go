@@ -15,10 +15,10 @@ var quarantineControls = []Control{
 		Breaks: "a quarantine counts from when a client found the node empty, not from uptime_in_seconds",
 		By:     check.DoubleGrant,
 		Edits: []Edit{
-			replace("internal/wire/lua/guard.lua",
-				"local left = admitted + quarantine - (time[1] * 1000 + time[2] / 1000)",
-				"local left = quarantine - 1000 * string.match(redis.call('INFO', 'server'), 'uptime_in_seconds:(%d+)')"),
-			replace("internal/wire/lua/guard.lua", "return {'behind'}", "return nil, 0, math.huge"),
+			replace("internal/wire/lua/quarantine.lua",
+				"local left = epoch.admitted + epoch.quarantine - now",
+				"local left = epoch.quarantine - 1000 * string.match(redis.call('INFO', 'server'), 'uptime_in_seconds:(%d+)')"),
+			replace("internal/wire/lua/quarantine.lua", "return {'behind'}", "epoch.floor = 0\nreturn nil"),
 		},
 	},
 	{
@@ -38,9 +38,7 @@ var quarantineControls = []Control{
 		By:     check.Idle,
 		Search: stack,
 		Edits: []Edit{
-			replace("internal/wire/lua/guard.lua",
-				"if identity and known_identity == epoch_identity and",
-				"if false and"),
+			replace("internal/wire/lua/identity.lua", "if not has_kept_data then", "if true then"),
 		},
 	},
 	{
@@ -50,8 +48,8 @@ var quarantineControls = []Control{
 		Search: sim,
 		Edits: []Edit{
 			replace("internal/wire/lua/extend.lua",
-				"abstention = (is_long or not left) and guard_once()",
-				"abstention = is_long and guard_once()"),
+				"abstention = (is_long or not left) and vote_once()",
+				"abstention = is_long and vote_once()"),
 			replace("internal/model/locks.go", "if isLong || !holderMatches {", "if isLong {"),
 		},
 	},
@@ -90,10 +88,7 @@ var quarantineControls = []Control{
 		Breaks: "a quarantine ends on time when the node's clock is set back",
 		By:     check.Stuck,
 		Edits: []Edit{
-			replace("internal/wire/lua/guard.lua", "if left > tonumber(quarantine) and", "if false and"),
-			replace("internal/wire/lua/watch.lua",
-				"if floor == '' and now < tonumber(admitted) then",
-				"if false then"),
+			replace("internal/wire/lua/quarantine.lua", "if now < epoch.admitted then", "if false then"),
 		},
 	},
 	{
@@ -101,9 +96,7 @@ var quarantineControls = []Control{
 		Breaks: "a node grants nothing from the moment at which it has evicted keys",
 		By:     check.DoubleGrant,
 		Edits: []Edit{
-			replace("internal/wire/lua/guard.lua",
-				"if eviction ~= '' and evicted_since_epoch(eviction) then",
-				"if false then"),
+			replace("internal/wire/lua/vote.lua", "(eviction ~= '' or always_count_evictions) and", "always_count_evictions and"),
 		},
 	},
 	{
@@ -112,7 +105,7 @@ var quarantineControls = []Control{
 		By:     check.DoubleGrant,
 		Edits: []Edit{
 			replace("internal/wire/lua/admit.lua",
-				"if reason == 'new' or evicted then",
+				"if reason == 'new' or reason == 'evicted' then",
 				"record_evictions(ARGV[7], false)\nif reason == 'new' then"),
 		},
 	},
@@ -121,7 +114,7 @@ var quarantineControls = []Control{
 		Breaks: "without the restart guard, a node that has evicted keys does not vote",
 		By:     check.DoubleGrant,
 		Edits: []Edit{
-			replace("internal/wire/lua/guard.lua", "return evicted_ever(eviction) and", "return false and"),
+			replace("internal/wire/lua/guard.lua", "vote_details().evicted_ever(eviction) and", "false and"),
 		},
 	},
 	{
@@ -149,7 +142,7 @@ var quarantineControls = []Control{
 		Edits: []Edit{
 			replace("internal/wire/lua/admit.lua",
 				"local max_ttl = ",
-				"local max_ttl = reason == 'new' and ARGV[1] or "),
+				"local max_ttl = reason == 'new' and tonumber(ARGV[1]) or "),
 		},
 	},
 	{

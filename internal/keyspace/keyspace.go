@@ -29,7 +29,7 @@ const libraryPrefix = "redlock:"
 // These keys exist once on each node.
 const (
 	// Epoch is the key of a node's membership record, which says from when on the node may vote (R9); see
-	// guard.lua.
+	// epoch.lua.
 	Epoch = libraryPrefix + "epoch"
 	// Identity is the key that records which server process had the node's data; see identify.lua.
 	Identity = libraryPrefix + "identity"

@@ -9,7 +9,7 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// epoch is what a node stores about its part in a fleet; see guard.lua.
+// epoch is what a node stores about its part in a fleet; see epoch.lua.
 type epoch struct {
 	// identity is the master_replid of the data that may vote, or empty if the server has no epoch.
 	identity string
@@ -32,7 +32,7 @@ type identityRecord struct{ run, identity string }
 
 func decimal(n int64) string { return strconv.FormatInt(n, 10) }
 
-// guard mirrors the function guard in guard.lua. It returns the abstention of a server that may not
+// guard mirrors the function check_vote in vote.lua. It returns the abstention of a server that may not
 // vote, and otherwise nil and the token floor. A simulated server is always a master.
 func (s *Server) guard(n int) (abstention []any, floor uint64) {
 	ep := &s.Data.epoch
@@ -54,7 +54,6 @@ func (s *Server) guard(n int) (abstention []any, floor uint64) {
 	case left > ep.quarantine*1000:
 		return []any{"new"}, 0
 	case left > 0:
-		s.Seen.Quarantine++
 		return []any{"quarantine", decimal((left + 999) / 1000)}, 0
 	}
 	return []any{"behind"}, 0
@@ -98,7 +97,41 @@ func (s *Server) checkGuard(rules *node.Rules) (abstention []any, floor uint64) 
 	if !rules.Guard {
 		return nil, 0
 	}
-	return s.guard(rules.N)
+	abstention, floor = s.guard(rules.N)
+	if reasonOf(abstention) == "quarantine" {
+		s.Seen.Quarantine++
+	}
+	return abstention, floor
+}
+
+// reasonOf returns the first element of an abstention, or "" for none.
+func reasonOf(abstention []any) string {
+	if abstention == nil {
+		return ""
+	}
+	return abstention[0].(string)
+}
+
+// votes reports whether the server votes for a client with these rules.
+func (s *Server) votes(rules *node.Rules) bool {
+	abstention, _ := s.guard(rules.N)
+	return abstention == nil
+}
+
+// isWaiting reports whether only its quarantine or its catch-up keeps the server from voting.
+func (s *Server) isWaiting(rules *node.Rules) bool {
+	abstention, _ := s.guard(rules.N)
+	return reasonOf(abstention) == "quarantine" || reasonOf(abstention) == "behind"
+}
+
+// status mirrors report_status in status.lua.
+func (s *Server) status(abstention []any) []any {
+	maxTTL := s.Data.epoch.maxTTL
+	status := []any{maxTTL, boolResult(abstention == nil), s.longestTTL(maxTTL), s.longLockTTL()}
+	if abstention == nil {
+		return status
+	}
+	return append(status, abstention)
 }
 
 // microsAfterAdmission returns the time in µs that lies the given ms after the start of the
@@ -124,10 +157,10 @@ func (s *Server) LowerFloor(by time.Duration) { s.Data.epoch.floor -= uint64(by.
 func (s *Server) admit(rules *node.Rules, req protocol.Admit) any {
 	maxTTL := cmp.Or(s.Data.epoch.maxTTL, toMillis(rules.MaxTTL))
 	abstention, _ := s.guard(rules.N)
-	if abstention != nil && abstention[0] == "config" {
+	if reasonOf(abstention) == "config" {
 		return abstention
 	}
-	if abstention != nil && abstention[0] == "new" {
+	if reasonOf(abstention) == "new" {
 		if !req.ExpectEpoch && s.Data.epoch.identity == "" {
 			return []any{resultNo, resultNo, resultNo, resultNo}
 		}
@@ -140,7 +173,8 @@ func (s *Server) admit(rules *node.Rules, req protocol.Admit) any {
 		s.Seen.Admissions++
 	}
 	s.identify(rules.Lag != 0)
-	return []any{maxTTL, boolResult(abstention == nil), s.longestTTL(maxTTL), s.longLockTTL()}
+	abstention, _ = s.guard(rules.N)
+	return s.status(abstention)
 }
 
 // identify records which process has the data, as identify.lua does.
@@ -152,16 +186,21 @@ func (s *Server) identify(behindSentinel bool) {
 	s.Data.identityRecord = identityRecord{run: run, identity: s.Identity}
 }
 
-// hasValidEpoch reports whether the server has an epoch that was written for its present data.
-func (s *Server) hasValidEpoch() bool {
-	return s.Data.epoch.identity != "" && s.Data.epoch.identity == s.Identity
-}
-
-// oldMasterMayGrant reports whether the master that this server has replaced may grant a key that
-// lives here for another left ms; see promotion.lua.
-func (s *Server) oldMasterMayGrant(rules *node.Rules, left int64) bool {
+// checkOldMaster mirrors check_old_master in promotion.lua. It returns an abstention if the master that this server has
+// replaced may grant a key that lives here for another left ms, and otherwise nil.
+func (s *Server) checkOldMaster(rules *node.Rules, left int64) []any {
 	lag := toMillis(rules.Lag)
-	return lag != 0 && (!s.hasValidEpoch() || s.nowMicros()+left*1000 < s.microsAfterAdmission(lag))
+	if lag == 0 {
+		return nil
+	}
+	abstention, _ := s.guard(rules.N)
+	switch {
+	case reasonOf(abstention) == "config":
+		return abstention
+	case reasonOf(abstention) == "new", s.nowMicros()+left*1000 < s.microsAfterAdmission(lag):
+		return []any{"double"}
+	}
+	return nil
 }
 
 func (s *Server) highestCounter() (highest uint64) {
@@ -171,9 +210,9 @@ func (s *Server) highestCounter() (highest uint64) {
 	return highest
 }
 
-func (s *Server) mark() any {
+func (s *Server) mark(rules *node.Rules) any {
 	top := s.highestCounter()
-	ready := s.hasValidEpoch() && s.Data.epoch.caughtUp
+	ready := s.votes(rules)
 	if ready {
 		top = max(top, s.Data.epoch.floor)
 	}
@@ -187,10 +226,10 @@ func (s *Server) settle(rules *node.Rules, req protocol.Settle) any {
 	clock := cmp.Or(int64(req.ClientUnixMillis), s.nowMillis())
 	elapsed := max(0, clock-s.Data.quarantineStart)
 	switch {
-	case !s.hasValidEpoch(), !ep.caughtUp && surveyed < s.microsAfterAdmission(0):
-		return resultNo
-	case ep.caughtUp:
+	case s.votes(rules):
 		return boolResult(req.LongLockStep != protocol.ProbeBeforeCopy)
+	case !s.isWaiting(rules), surveyed < s.microsAfterAdmission(0):
+		return resultNo
 	case req.SurveyedMaxTTL != 0 && toMillis(req.SurveyedMaxTTL) != ep.maxTTL:
 		return resultNo
 	}
@@ -237,8 +276,10 @@ func (s *Server) settle(rules *node.Rules, req protocol.Settle) any {
 func (s *Server) survey(rules *node.Rules) any {
 	ep := &s.Data.epoch
 	state := node.Blank
+	readOnly := *s // A Survey stores no new identity.
+	abstention, _ := readOnly.guard(rules.N)
 	switch {
-	case s.hasValidEpoch() && ep.n == rules.N && (ep.caughtUp || s.nowMicros() >= s.microsAfterAdmission(ep.quarantine)):
+	case abstention == nil, reasonOf(abstention) == "behind":
 		state = node.Valid
 	case ep.identity != "":
 		state = node.Epoch
@@ -258,26 +299,22 @@ func (s *Server) vouch(rules *node.Rules, req protocol.Vouch) any {
 	if req.Identity != s.Identity || !mayReplace || late {
 		return resultNo
 	}
-	if old.identity == s.Identity && old.caughtUp {
+	if s.votes(rules) {
 		return resultYes
 	}
 	maxTTL := max(old.maxTTL, toMillis(cmp.Or(req.MaxTTL, rules.MaxTTL)))
-	s.Data.epoch = epoch{identity: s.Identity, maxTTL: maxTTL, n: rules.N, floor: req.Floor, caughtUp: true}
+	s.Data.epoch = epoch{identity: s.Identity, maxTTL: maxTTL, n: rules.N, floor: max(req.Floor, old.floor), caughtUp: true}
 	s.identify(rules.Lag != 0)
 	return resultYes
 }
 
-func (s *Server) watch(req protocol.Watch) any {
-	ep := &s.Data.epoch
+func (s *Server) watch(rules *node.Rules, req protocol.Watch) any {
+	abstention, _ := s.guard(rules.N)
 	switch {
-	case s.hasValidEpoch() && !ep.caughtUp && s.nowMicros() < s.microsAfterAdmission(0):
-		return []any{"new"}
-	case s.hasValidEpoch() && !ep.caughtUp && s.nowMicros() >= s.microsAfterAdmission(ep.quarantine):
-		return []any{"behind"}
-	case s.hasValidEpoch():
-		return []any{ep.maxTTL, boolResult(ep.caughtUp), s.longestTTL(ep.maxTTL), s.longLockTTL()}
-	case ep.identity != "" || req.ExpectEpoch:
-		return []any{"new"}
+	case s.Data.epoch.identity == "" && !req.ExpectEpoch:
+		return []any{resultNo, resultNo, resultNo, resultNo}
+	case abstention != nil && reasonOf(abstention) != "quarantine":
+		return abstention
 	}
-	return []any{resultNo, resultNo, resultNo, resultNo}
+	return s.status(abstention)
 }

@@ -85,8 +85,10 @@ func (s *Server) extend(rules *node.Rules, req protocol.Extend) any {
 	forReader := protocol.IsReader(req.Value)
 	maxTTL := cmp.Or(s.Data.epoch.maxTTL, toMillis(rules.MaxTTL))
 	lacksFloor := rules.Guard && !s.Data.epoch.caughtUp
-	if holderMatches && s.oldMasterMayGrant(rules, s.holderTimeLeft(req.Key, req.Value)) {
-		return []any{"double"}
+	if holderMatches {
+		if abstention := s.checkOldMaster(rules, s.holderTimeLeft(req.Key, req.Value)); abstention != nil {
+			return abstention
+		}
 	}
 	if !holderMatches {
 		if found && !(forReader && e.value == protocol.ReadersMarker) {
@@ -99,7 +101,7 @@ func (s *Server) extend(rules *node.Rules, req protocol.Extend) any {
 	exceedsMaxTTL := rules.Guard && toMillis(req.TTL) > maxTTL
 	isLong := exceedsMaxTTL && !(holderMatches && s.isCoveredByQuarantine(req.Key, req.Value, req.TTL, maxTTL))
 	if isLong || !holderMatches {
-		abstention, _ := s.guard(rules.N)
+		abstention, _ := s.checkGuard(rules)
 		isIntact := holderMatches && 4*s.holderTimeLeft(req.Key, req.Value) >= 3*toMillis(req.TTL)
 		if abstention != nil && req.Check && !isIntact {
 			return []any{pttlNoKey, "", resultYes}
@@ -218,11 +220,11 @@ func (s *Server) resume(rules *node.Rules, req protocol.Resume) any {
 }
 
 func (s *Server) fence(rules *node.Rules, req protocol.Fence) any {
-	switch {
-	case !s.holds(req.Key, req.Value):
+	if !s.holds(req.Key, req.Value) {
 		return resultNo
-	case s.oldMasterMayGrant(rules, s.holderTimeLeft(req.Key, req.Value)):
-		return []any{"double"}
+	}
+	if abstention := s.checkOldMaster(rules, s.holderTimeLeft(req.Key, req.Value)); abstention != nil {
+		return abstention
 	}
 	s.raiseCounterTo(req.Key, req.Token)
 	return resultYes

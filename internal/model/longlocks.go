@@ -71,7 +71,7 @@ func (s *Server) longLockTTL() int64 {
 }
 
 // readLongLocks returns a page of the list, as readlong.lua does. Its pages may end elsewhere.
-func (s *Server) readLongLocks(req protocol.ReadLongLocks) any {
+func (s *Server) readLongLocks(rules *node.Rules, req protocol.ReadLongLocks) any {
 	after, _ := strconv.ParseInt(req.Cursor, 10, 64)
 	entries := s.entriesExpiringAfter(max(after, s.nowMillis()))
 	cursor := ""
@@ -92,7 +92,7 @@ func (s *Server) readLongLocks(req protocol.ReadLongLocks) any {
 	if s.Data.epoch.identity != "" {
 		data += decimal(s.Data.epoch.admitted)
 	}
-	return []any{boolResult(s.hasValidEpoch() && s.Data.epoch.caughtUp), data, cursor, locks}
+	return []any{boolResult(s.votes(rules)), data, cursor, locks}
 }
 
 // entriesExpiringAfter returns a part of the list, in the order of the sorted set.
@@ -148,14 +148,14 @@ func (s *Server) liftBarrier(key string) {
 }
 
 // copyLongLocks sets long locks and prunes others, as copylong.lua does.
-func (s *Server) copyLongLocks(req protocol.CopyLongLocks) any {
+func (s *Server) copyLongLocks(rules *node.Rules, req protocol.CopyLongLocks) any {
 	switch {
 	case s.nowMillis() <= s.Data.copier.expires && s.Data.copier.value != req.Copier:
 		return resultNo
 	case req.Turn == 0:
 		s.Data.copier = storedKey{}
 		return resultYes
-	case !s.hasValidEpoch() || s.Data.epoch.caughtUp || int64(req.SurveyedAt) < s.microsAfterAdmission(0):
+	case !s.isWaiting(rules) || int64(req.SurveyedAt) < s.microsAfterAdmission(0):
 		return resultNo
 	}
 	s.Data.copier = storedKey{value: req.Copier, expires: s.nowMillis() + toMillis(req.Turn)}

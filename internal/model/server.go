@@ -172,7 +172,7 @@ func (s *Server) Answer(rules *node.Rules, req *node.Request) any {
 	case node.LeaveSlots:
 		return s.leaveSlots(protocol.LeaveSlotsOf(req))
 	case node.Mark:
-		return s.mark()
+		return s.mark(rules)
 	case node.Settle:
 		return s.settle(rules, protocol.SettleOf(req))
 	case node.Survey:
@@ -182,11 +182,11 @@ func (s *Server) Answer(rules *node.Rules, req *node.Request) any {
 	case node.Vouch:
 		return s.vouch(rules, protocol.VouchOf(req))
 	case protocol.OpReadLongLocks:
-		return s.readLongLocks(protocol.ReadLongLocksOf(req))
+		return s.readLongLocks(rules, protocol.ReadLongLocksOf(req))
 	case protocol.OpCopyLongLocks:
-		return s.copyLongLocks(protocol.CopyLongLocksOf(req))
+		return s.copyLongLocks(rules, protocol.CopyLongLocksOf(req))
 	case protocol.OpAdmit:
 		return s.admit(rules, protocol.AdmitOf(req))
 	}
-	return s.watch(protocol.WatchOf(req))
+	return s.watch(rules, protocol.WatchOf(req))
 }

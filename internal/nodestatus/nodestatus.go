@@ -5,6 +5,7 @@
 package nodestatus
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"strings"
@@ -78,6 +79,25 @@ func (r *Reporter) RecordReply(op protocol.Op, reply *protocol.Reply, now time.T
 	}
 }
 
+// RecordCheck records the result of a periodic check. abstention is the reason why the node does not vote, or nil.
+//
+// A node that is down stays so: a server that refuses all writes passes the check.
+func (r *Reporter) RecordCheck(abstention error) {
+	reason := abstentionOf(abstention)
+	switch {
+	case r.isDown():
+		r.abstention = reasonOrDataLost(abstention)
+	case reason != nil && r.abstention == nil:
+		r.RecordUp(reason)
+	case abstention == nil && r.abstention != nil:
+		r.RecordUp(nil)
+	}
+}
+
+// RecordReconnect records that a node which was down has passed a handshake. abstention is the reason why it does not
+// vote, or nil.
+func (r *Reporter) RecordReconnect(abstention error) { r.RecordUp(reasonOrDataLost(abstention)) }
+
 // RecordAnsweredBatch records that the server has answered a whole batch. That ends a session fault on a node
 // that nobody asks for a lock.
 func (r *Reporter) RecordAnsweredBatch(now time.Time) {
@@ -97,6 +117,15 @@ func abstentionOf(err error) error {
 		return err
 	}
 	return nil
+}
+
+// reasonOrDataLost is like abstentionOf for a node that was down. Such a node must not be reported as voting while it
+// catches up, although that short step is not worth a report by itself.
+func reasonOrDataLost(abstention error) error {
+	if abstention == nil {
+		return nil
+	}
+	return cmp.Or(abstentionOf(abstention), nodeerror.ErrDataLost)
 }
 
 // provesVoting reports whether a vote shows that the node is out of quarantine. A vote on a renewal

@@ -8,7 +8,7 @@ import (
 )
 
 // EpochRecord is a node's epoch: the record of its membership in a fleet, stored on the node. This type
-// serves only for reports to operators. Whether the node votes is decided by guard.lua.
+// serves only for reports to operators. Whether the node votes is decided by vote.lua.
 type EpochRecord struct {
 	// Identity is the node's master_replid when the epoch was written. The epoch is invalid if the node
 	// has a different one now.

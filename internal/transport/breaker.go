@@ -1,15 +1,10 @@
 package transport
 
 import (
-	"context"
-	"fmt"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/breaker"
-	"github.com/quorumlock/redlock/internal/driver"
-	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/nodeerror"
-	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/servercheck"
 )
 
@@ -69,12 +64,11 @@ func (n *Node) probe() {
 	if err == nil && n.target.Cluster {
 		_, err = servercheck.Query(ctx, conn, []any{"ping"}) // A Cluster has no handshake that would fail.
 	}
-	quarantined := err == nil && n.options.Guard && n.isInQuarantine(ctx, conn)
 
 	n.mu.Lock()
 	defer n.unlockAndRunCallbacks()
 	if err == nil && !n.closed {
-		n.closeCircuitLocked(conn, quarantined)
+		n.closeCircuitLocked(conn)
 		return
 	}
 	if conn != nil {
@@ -91,21 +85,10 @@ func (n *Node) probe() {
 	n.scheduleProbeLocked()
 }
 
-// isInQuarantine reports whether a server's epoch key shows that it has not yet caught up with the other nodes.
-func (n *Node) isInQuarantine(ctx context.Context, conn driver.Conn) bool {
-	values, _ := servercheck.Query(ctx, conn, []any{"get", n.space().Qualify(keyspace.Epoch)})
-	epoch, ok := protocol.ParseEpoch(fmt.Sprint(values[0]))
-	return ok && !epoch.CaughtUp
-}
-
 // closeCircuitLocked lets requests through again, over the connection that the probe has made.
-func (n *Node) closeCircuitLocked(conn *identifiedConn, quarantined bool) {
+func (n *Node) closeCircuitLocked(conn *identifiedConn) {
 	n.keepIdleConnLocked(conn)
 	n.breaker = breaker.Breaker{}
 	n.makeAllReleasesDueLocked()
-	if quarantined {
-		n.status.RecordUp(nodeerror.ErrDataLost)
-	} else {
-		n.status.RecordUp(nil)
-	}
+	n.status.RecordReconnect(conn.abstention)
 }

@@ -20,6 +20,8 @@ type identifiedConn struct {
 	runID string
 	// serverIdentifiedAt is when the server was bound to the node.
 	serverIdentifiedAt time.Time
+	// abstention is the reason why the server did not vote at the handshake, or nil.
+	abstention error
 	// serverRejected is true if the handshake with the server failed with a permanent error.
 	serverRejected bool
 	// waitingWorker is the worker that waits for this connection's handshake to finish, or nil. Each reply during

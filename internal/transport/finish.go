@@ -65,6 +65,9 @@ func (n *Node) handleResultLocked(c *call, result wire.Result, now time.Time) {
 			entryReply.Repeated = c.repeated
 		}
 	}
+	if c.req.Op == protocol.OpWatch {
+		n.learnFromCheckLocked(&reply, result)
+	}
 	n.untrackAcquireLocked(c)
 	if n.target.Cluster && result.Err == nil {
 		n.everWorked.Store(true)

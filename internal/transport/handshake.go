@@ -82,7 +82,7 @@ func (n *Node) checkRole(ctx context.Context, conn driver.Conn, server serverche
 
 // runRestartGuardCheck checks that the restart guard works on a server. If the server may have lost data since its
 // epoch key was written, runRestartGuardCheck starts its quarantine (R9).
-func (n *Node) runRestartGuardCheck(ctx context.Context, conn driver.Conn) error {
+func (n *Node) runRestartGuardCheck(ctx context.Context, conn *identifiedConn) error {
 	if n.target.Failover {
 		lag, err := servercheck.FailoverLag(ctx, conn)
 		if err != nil {
@@ -101,6 +101,7 @@ func (n *Node) runRestartGuardCheck(ctx context.Context, conn driver.Conn) error
 		return abstention.Err
 	}
 	reply := wire.ParseReply(&req, wire.Result{Value: values[0]}, &n.options.Rules)
+	conn.abstention = wire.WhyNodeAbstains(values[0], &n.options.Rules)
 	status := protocol.EpochStatusOf(&reply)
 	n.epochs.RecordStatus(n.member, status)
 	if status.MaxTTL != 0 {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/wire"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -63,7 +64,7 @@ func (n *Node) recordEpochAndMaxTTLLocked(req *protocol.Request, reply *protocol
 			maxTTL := cmp.Or(req.TTL, n.options.MaxTTL)
 			n.epochs.RecordStatus(n.member, protocol.EpochStatus{Votes: true, MaxTTL: maxTTL, LongestTTL: maxTTL})
 		}
-	case protocol.OpWatch, protocol.OpAdmit, protocol.OpMark:
+	case protocol.OpAdmit, protocol.OpMark:
 		if reply.Err == nil {
 			n.epochs.RecordStatus(n.member, protocol.EpochStatusOf(reply))
 		}
@@ -73,19 +74,25 @@ func (n *Node) recordEpochAndMaxTTLLocked(req *protocol.Request, reply *protocol
 			n.submitInternalLocked(n.watchRequest())
 		}
 	}
-	if req.Op == protocol.OpWatch {
-		n.reportNotVotingLocked(reply)
-	}
 }
 
-// reportNotVotingLocked runs the callbacks that are due if the reply to a Watch says that the node does not vote.
-func (n *Node) reportNotVotingLocked(reply *protocol.Reply) {
-	quarantined := reply.Vote == quorum.Refused && reply.MaxTTL != 0
-	if !quarantined && !reply.Behind {
+// learnFromCheckLocked acts on the reply to a Watch, and on the result from which that was parsed.
+func (n *Node) learnFromCheckLocked(reply *protocol.Reply, result wire.Result) {
+	if reply.Err == nil {
+		n.epochs.RecordStatus(n.member, protocol.EpochStatusOf(reply))
+	}
+	mayBeNew := reply.Err == nil && reply.MaxTTL == 0
+	if result.Err != nil || mayBeNew {
+		return // Nobody is told of a new server's quarantine before a lock starts it, since Bootstrap may skip it.
+	}
+	abstention := wire.WhyNodeAbstains(result.Value, &n.options.Rules)
+	n.status.RecordCheck(abstention)
+	if abstention == nil {
 		return
 	}
 	// A catch-up corrects the length of a quarantine that comes from an outdated MaxTTL, or from long locks (R19).
-	lengthMayBeWrong := reply.MaxTTL != n.MaxTTL() || n.epochs.HasLongLocks()
+	quarantineRuns := reply.Err == nil
+	lengthMayBeWrong := quarantineRuns && (reply.MaxTTL != n.MaxTTL() || n.epochs.HasLongLocks())
 	if n.options.OnNeedsCatchUp != nil && (reply.Behind || lengthMayBeWrong) {
 		n.afterUnlockLocked(n.options.OnNeedsCatchUp)
 	}

@@ -131,6 +131,7 @@ func fenceArguments(c *argumentCodec, req *protocol.Request) {
 	c.tokenCounterArgument()
 	c.preparedToken(&fence.Token)
 	c.failoverLagArgument()
+	c.layoutArgument()
 	if c.decoding {
 		*req = fence.Request()
 	}
@@ -251,6 +252,11 @@ func echoArguments(c *argumentCodec, req *protocol.Request) {
 	}
 }
 
+func markArguments(c *argumentCodec, _ *protocol.Request) {
+	c.layoutArgument()
+	c.evictionStateArgument()
+}
+
 func settleArguments(c *argumentCodec, req *protocol.Request) {
 	settle := protocol.SettleOf(req)
 	c.preparedToken(&settle.Floor)
@@ -264,6 +270,7 @@ func settleArguments(c *argumentCodec, req *protocol.Request) {
 	c.evictionStateArgument()
 	c.millisArgument(&settle.LongLockTTL)
 	c.stringArgument((*string)(&settle.LongLockStep))
+	c.layoutArgument()
 	if c.decoding {
 		*req = settle.Request()
 	}
@@ -274,6 +281,7 @@ func surveyArguments(c *argumentCodec, req *protocol.Request) {
 	c.keyPatternArgument(&survey.Pattern)
 	c.layoutArgument()
 	c.stringArgument(&survey.Cursor)
+	c.evictionStateArgument()
 	if c.decoding {
 		*req = survey.Request()
 	}
@@ -310,6 +318,7 @@ func watchArguments(c *argumentCodec, req *protocol.Request) {
 	watch := protocol.WatchOf(req)
 	c.boolArgument(&watch.ExpectEpoch)
 	c.evictionStateArgument()
+	c.layoutArgument()
 	if c.decoding {
 		*req = watch.Request()
 	}
@@ -332,6 +341,8 @@ func admitArguments(c *argumentCodec, req *protocol.Request) {
 func readLongLocksArguments(c *argumentCodec, req *protocol.Request) {
 	read := protocol.ReadLongLocksOf(req)
 	c.stringArgument(&read.Cursor)
+	c.layoutArgument()
+	c.evictionStateArgument()
 	if c.decoding {
 		*req = read.Request()
 	}
@@ -343,6 +354,7 @@ func copyLongLocksArguments(c *argumentCodec, req *protocol.Request) {
 	c.millisArgument(&copyLocks.Turn)
 	c.uintArgument(&copyLocks.SurveyedAt)
 	c.evictionStateArgument()
+	c.layoutArgument()
 	for i := range copyLocks.Locks {
 		c.stringArgument(&copyLocks.Locks[i].Value)
 		c.millisArgument(&copyLocks.Locks[i].Left)

@@ -31,14 +31,14 @@ var extendScript = newScript(guardLua, longLocksLua, loadLuaFiles("promotion", "
 // operations describes the command and the result of each operation. It is indexed by Op.
 var operations = [protocol.OpCount]operation{
 	protocol.OpAcquire: {
-		script:           newScript(loadLuaFiles("queuekey", "acquirefast"), acquiringLua, loadLuaFiles("acquire")),
+		script:           newScript(lazyVoteLua, loadLuaFiles("queuekey", "acquirefast"), acquiringLua, loadLuaFiles("acquire")),
 		keys:             []keyKind{lockKeys, guardKeys},
 		arguments:        acquireArguments,
 		argumentsPerLock: acquireArgumentsPerLock,
 		parseResult:      parseGrant,
 	},
 	protocol.OpAcquireAll: {
-		script:      newScript(loadLuaFiles("queuekey"), acquiringLua, loadLuaFiles("acquireall")),
+		script:      newScript(lazyVoteLua, loadLuaFiles("queuekey"), acquiringLua, loadLuaFiles("acquireall")),
 		keys:        []keyKind{entryKeys, guardKeys},
 		arguments:   acquireAllArguments,
 		parseResult: parseAcquireAll,
@@ -72,7 +72,7 @@ var operations = [protocol.OpCount]operation{
 		parseResult: parseGrant,
 	},
 	protocol.OpFence: {
-		script:      newScript(loadLuaFiles("replicas", "promotion", "readers", "fence")),
+		script:      newScript(lazyVoteLua, loadLuaFiles("clock", "promotion", "readers", "fence")),
 		keys:        []keyKind{lockKeys, countersKey, epochKey},
 		arguments:   fenceArguments,
 		parseResult: parseYesOrNo,
@@ -149,41 +149,42 @@ var operations = [protocol.OpCount]operation{
 	protocol.OpMark: {
 		script:      newScript(voterLua, longLocksLua, loadLuaFiles("mark")),
 		keys:        []keyKind{epochKey, countersKey},
+		arguments:   markArguments,
 		parseResult: parseMark,
 	},
 	protocol.OpSettle: {
-		script:      newScript(loadLuaFiles("ttls", "settle")),
+		script:      newScript(voteLua, loadLuaFiles("ttls", "settle")),
 		keys:        []keyKind{epochKey, countersKey},
 		arguments:   settleArguments,
 		parseResult: parseYesOrNo,
 	},
 	protocol.OpSurvey: {
-		script:      newScript(longLocksLua, loadLuaFiles("survey")),
+		script:      newScript(loadLuaFiles("readonly"), voteLua, longLocksLua, loadLuaFiles("survey")),
 		keys:        []keyKind{epochKey, countersKey},
 		arguments:   surveyArguments,
 		parseResult: parseSurvey,
 	},
 	protocol.OpVouch: {
-		script:              newScript(loadLuaFiles("replicas", "evictions", "recordevictions", "identify", "vouch")),
+		script:              newScript(voteLua, loadLuaFiles("recordevictions", "identify", "vouch")),
 		keys:                []keyKind{epochKey, identityKey},
 		arguments:           vouchArguments,
 		parseResult:         parseYesOrNo,
 		nonIdempotentResult: resultYes,
 	},
 	protocol.OpSetMaxTTL: {
-		script:      newScript(loadLuaFiles("ttls", "setmaxttl")),
+		script:      newScript(loadLuaFiles("epoch", "clock", "ttls", "setmaxttl")),
 		keys:        []keyKind{epochKey, countersKey},
 		arguments:   setMaxTTLArguments,
 		parseResult: parseSetMaxTTL,
 	},
 	protocol.OpWatch: {
-		script:      newScript(longLocksLua, loadLuaFiles("evictions", "watch")),
+		script:      newScript(voteLua, longLocksLua, loadLuaFiles("status", "watch")),
 		keys:        []keyKind{epochKey},
 		arguments:   watchArguments,
 		parseResult: parseEpochStatus,
 	},
 	protocol.OpAdmit: {
-		script:      newScript(guardLua, longLocksLua, loadLuaFiles("recordevictions", "identify", "admit")),
+		script:      newScript(voteLua, longLocksLua, loadLuaFiles("recordevictions", "identify", "status", "admit")),
 		keys:        []keyKind{epochKey, identityKey, countersKey},
 		arguments:   admitArguments,
 		parseResult: parseEpochStatus,
@@ -195,7 +196,7 @@ var operations = [protocol.OpCount]operation{
 		parseResult: parseLongLockPage,
 	},
 	protocol.OpCopyLongLocks: {
-		script:      newScript(longLocksLua, loadLuaFiles("readers", "barrier", "copylong")),
+		script:      newScript(voteLua, longLocksLua, loadLuaFiles("readers", "barrier", "copylong")),
 		keys:        []keyKind{longLockKeys, epochKey},
 		arguments:   copyLongLocksArguments,
 		parseResult: parseYesOrNo,

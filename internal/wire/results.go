@@ -94,7 +94,7 @@ func removeHashTag(reply *protocol.Reply, space keyspace.NodeSpace) {
 }
 
 // ParseAbstention parses an abstention: a script's result that says why the node does not vote. All
-// scripts use the same form for it; see guard.lua and promotion.lua. ok is false for any other result.
+// scripts use the same form for it; see vote.lua and promotion.lua. ok is false for any other result.
 func ParseAbstention(result any, rules *protocol.Rules) (reply protocol.Reply, ok bool) {
 	if _, isList := result.([]any); !isList {
 		return protocol.Reply{}, false // Most results are numbers, and should cost little.
@@ -313,8 +313,24 @@ func parseMark(_ *protocol.Request, result any) (reply protocol.Reply, ok bool) 
 
 func parseEpochStatus(_ *protocol.Request, result any) (reply protocol.Reply, ok bool) {
 	var status protocol.EpochStatus
-	ok = unpackAtLeast(3, result, &status.MaxTTL, &status.Votes, &status.LongestTTL, &status.LongLockTTL)
+	ok = unpackAtLeast(3, result, &status.MaxTTL, &status.Votes, &status.LongestTTL, &status.LongLockTTL, new([]any))
 	return status.Reply(), ok
+}
+
+// WhyNodeAbstains returns the reason why a node does not vote, given the result of a Watch or an Admit. It returns nil
+// if the node votes. A node without an epoch does not.
+func WhyNodeAbstains(result any, rules *protocol.Rules) error {
+	const abstentionIndex = 4
+	if abstention, ok := ParseAbstention(result, rules); ok {
+		return abstention.Err
+	}
+	if list, _ := result.([]any); len(list) > abstentionIndex {
+		return WhyNodeAbstains(list[abstentionIndex], rules)
+	}
+	if status, _ := parseEpochStatus(nil, result); status.Vote == quorum.Granted {
+		return nil
+	}
+	return nodeerror.ErrDataLost
 }
 
 func parseSetMaxTTL(_ *protocol.Request, result any) (reply protocol.Reply, ok bool) {

@@ -138,6 +138,14 @@ func defineLazily(function string, fileNames ...string) string {
 		"end\n"
 }
 
+// defineAtOnce is like defineLazily, but runs the files at once, so that the script can also call their functions by name.
+func defineAtOnce(function string, fileNames ...string) string {
+	return loadLuaFiles(fileNames...) +
+		"local function " + function + "()\n" +
+		"return exports\n" +
+		"end\n"
+}
+
 // WitnessUnusable is part of the error with which a script ends if the server does not encode strings as
 // witness.lua expects.
 const WitnessUnusable = "the witness has an unexpected encoding"
@@ -160,8 +168,18 @@ func newLuaConstantReplacer() *strings.Replacer {
 }
 
 var (
-	// guardLua defines the Lua function guard, and the functions that guard calls.
-	guardLua = loadLuaFiles("replicas", "evictions", "guard")
+	// voteDetailFiles have the parts of check_vote that only unusual nodes need.
+	voteDetailFiles = []string{"clock", "identity", "quarantine", "evictions", "replicas", "voteexports"}
+
+	// voteLua defines the Lua function check_vote, and all that it calls.
+	voteLua = loadLuaFiles("epoch") + defineAtOnce("vote_details", voteDetailFiles...) + loadLuaFiles("vote")
+
+	// lazyVoteLua is a variant of voteLua for the scripts that serve locks. It defines the rest only when the script
+	// calls vote_details().
+	lazyVoteLua = loadLuaFiles("epoch") + defineLazily("vote_details", voteDetailFiles...) + loadLuaFiles("vote")
+
+	// guardLua defines the Lua function guard, and the functions that make tokens.
+	guardLua = lazyVoteLua + loadLuaFiles("guard")
 
 	// queueLua defines the Lua functions for queues and for readers.
 	queueLua = loadLuaFiles("readers", "queuekey", "keynames", "publish", "queue")
@@ -178,19 +196,19 @@ var (
 		defineLazily("queue_functions", "readers", "publish", "queue", "barrier", "unlist", "releaseexports")
 
 	// longLocksLua defines the Lua functions for the TTL record and the list of long locks.
-	longLocksLua = loadLuaFiles("ttls", "longlist", "longlocks")
+	longLocksLua = loadLuaFiles("clock", "ttls", "longlist", "longlocks")
 
 	// lazyLongLocksLua defines the same only when the script calls long_lock_functions().
-	lazyLongLocksLua = defineLazily("long_lock_functions", "ttls", "longlist", "longlocks", "longexports")
+	lazyLongLocksLua = defineLazily("long_lock_functions", "clock", "ttls", "longlist", "longlocks", "longexports")
 
-	// acquiringLua defines the Lua functions that the scripts which acquire locks share.
-	acquiringLua = guardLua + lazyQueueLua + lazyLongLocksLua + loadLuaFiles("yields")
+	// acquiringLua defines the Lua functions that the scripts which acquire locks share. lazyVoteLua must come before it.
+	acquiringLua = loadLuaFiles("guard") + lazyQueueLua + lazyLongLocksLua + loadLuaFiles("yields")
 
 	// voterLua defines the Lua function check_voter, and the functions that it calls.
-	voterLua = loadLuaFiles("replicas", "evictions", "voter")
+	voterLua = voteLua + loadLuaFiles("voter")
 
 	missingCommandsLua = loadLuaFiles("commands")
-	voidEpochLua       = loadLuaFiles("voidepoch")
+	voidEpochLua       = loadLuaFiles("epoch", "voidepoch")
 )
 
 // VoidEpoch returns a command after which a node has no valid epoch, and so must sit out a quarantine.

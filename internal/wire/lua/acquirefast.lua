@@ -3,7 +3,7 @@
 -- commands.
 --
 -- It grants writers free keys that have no queues, for no longer than the MaxTTL and with the proposed
--- tokens, on a node that votes and has neither an eviction policy nor min-replicas-to-write. It refuses
+-- tokens, on a node that votes and has no eviction policy. It refuses
 -- nothing. If any lock of the batch is another case, the general path starts afresh, and treats values
 -- that were set here as repeated requests (R6). TestFastPaths checks that the script does the same
 -- without this function.
@@ -11,9 +11,8 @@
 -- acquire_fast returns the script's result, or nil. If it gives up only because some counters were
 -- ahead, it also returns how many of the others it has raised.
 -- Its parameters are cheaper to make and to read than upvalues and globals.
-local function acquire_fast(keys, argv, queue_key, read_info)
+local function acquire_fast(keys, argv, queue_key, check_vote)
   local call = redis.call
-  local find = string.find
   local lock_count = (#argv - 6) / 3
   local ttl = argv[1]
   local may_evict = argv[5] ~= ''
@@ -35,21 +34,13 @@ local function acquire_fast(keys, argv, queue_key, read_info)
     return nil
   end
 
-  -- This is the usual case of guard in guard.lua (R9).
   local floor = 0
   if argv[3] ~= '' then
-    local info = read_info('replication')
-    local epoch = call('GET', keys[lock_count + 1]) or ''
-    local identity, max_ttl, n, epoch_floor = string.match(epoch, '^(%x+)|(%d+)|(%d+)|%d+|%d+|(%d+)$')
-    local may_vote = n == argv[4]
-      and find(info, 'role:master', 1, true)
-      and find(info, 'master_replid:' .. identity, 1, true)
-      and not find(info, 'min_slaves_good_slaves', 1, true)
-    if not may_vote or (ttl ~= max_ttl and ttl + 0 > max_ttl + 0) then
+    local abstention, epoch = check_vote(keys[lock_count + 1], argv[4], '')
+    if abstention or ttl + 0 > epoch.max_ttl then
       return nil
     end
-    -- Adding 0 parses a number once, and tonumber would parse it twice.
-    floor = epoch_floor + 0
+    floor = epoch.floor
   end
 
   -- This is the usual case of raise_counters in acquire.lua (R10). The cap is rounded down to seconds.
@@ -81,7 +72,7 @@ local function acquire_fast(keys, argv, queue_key, read_info)
   return tokens
 end
 
-local fast_result, raised_by_fast_path = acquire_fast(KEYS, ARGV, queue_key, read_info)
+local fast_result, raised_by_fast_path = acquire_fast(KEYS, ARGV, queue_key, check_vote)
 if fast_result then
   return fast_result
 end

@@ -14,11 +14,10 @@
 -- ARGV[6]     the client's time in ms; see settle.lua
 -- ARGV[7]     the eviction state; see evictions.lua
 -- ARGV[8]     the longest TTL in ms that any unlisted lock may have, as far as the client knows, or 0
--- Result      {MaxTTL, 1 if the node votes, the longest TTL of an unlisted lock here, that of a long
---               lock or 0}, or {0, 0, 0, 0} without an epoch;
---             or the abstention 'replica' or 'config' that guard returns
+-- Result      what report_status returns, or {0, 0, 0, 0} without an epoch;
+--             or the abstention 'replica' or 'config' of check_vote
 
-local abstention = guard(KEYS[1], ARGV[1], ARGV[2], ARGV[7])
+local abstention, old_epoch = check_vote(KEYS[1], ARGV[2], ARGV[7], true)
 local reason = abstention and abstention[1]
 if reason == 'config' or reason == 'replica' then
   return abstention
@@ -26,12 +25,9 @@ end
 -- Deleting a key that never exists lets the next writes succeed on a node at its maxmemory; see
 -- allow_writes_when_full in readers.lua.
 redis.call('DEL', KEYS[3] .. ':')
-local identity = string.match(read_info('replication'), 'master_replid:(%x+)')
-local max_ttl = string.match(redis.call('GET', KEYS[1]) or '', '^%x+|(%d+)|') or ARGV[1]
--- guard ignores evictions on a server without an eviction policy, but the server may have had one
--- until now.
-local evicted = reason ~= 'new' and evicted_since_epoch(ARGV[7])
-if reason == 'new' or evicted then
+local identity = read_identity()
+local max_ttl = old_epoch and old_epoch.max_ttl or tonumber(ARGV[1])
+if reason == 'new' or reason == 'evicted' then
   if ARGV[4] ~= '1' and redis.call('EXISTS', KEYS[1]) == 0 then
     return {0, 0, 0, 0}
   end
@@ -41,13 +37,20 @@ if reason == 'new' or evicted then
   if reason == 'new' and tonumber(ARGV[8]) > longest_unlisted_ttl(max_ttl) then
     record_ttl_in_use(ARGV[8], ARGV[7])
   end
-  local quarantine = math.max(longest_unlisted_ttl(max_ttl), ARGV[3] + 0) + (tonumber(ARGV[5]) or 0)
-  redis.call('SET', KEYS[1], string.format('%s|%s|%s|%.0f|%.0f|', identity, max_ttl, ARGV[2], read_clock_ms(), quarantine))
+  local lag = tonumber(ARGV[5]) or 0
+  local epoch = {
+    identity = identity,
+    max_ttl = max_ttl,
+    n = ARGV[2],
+    admitted = read_clock_ms(),
+    quarantine = math.max(longest_unlisted_ttl(max_ttl), ARGV[3] + 0) + lag,
+  }
+  redis.call('SET', KEYS[1], format_epoch(epoch))
   -- The negative score keeps this member below all counters.
   redis.call('ZADD', KEYS[3], '-' .. ARGV[6], '${quarantine_start}')
-  record_evictions(ARGV[7], evicted)
+  record_evictions(ARGV[7], reason == 'evicted')
 end
 -- This script runs whenever the eviction policy changes, because clients then connect again.
 set_ttls_expiry(ARGV[7])
 identify(KEYS[2], identity, ARGV[5])
-return {tonumber(max_ttl), (abstention or evicted) and 0 or 1, report_ttls(max_ttl)}
+return report_status(check_vote(KEYS[1], ARGV[2], ARGV[7], true))

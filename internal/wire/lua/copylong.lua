@@ -7,7 +7,8 @@
 -- ARGV[2]     for how many ms its turn lasts from now, or 0 to end the turn
 -- ARGV[3]     this node's time in µs before the other nodes were read; see settle.lua
 -- ARGV[4]     the eviction state; see evictions.lua
--- ARGV[5…]    for each lock: its value, and the ms that it has left, or 0 to prune it
+-- ARGV[5]     the number of nodes
+-- ARGV[6…]    for each lock: its value, and the ms that it has left, or 0 to prune it
 -- Result      1 if it is done; 0 if it is another copy's turn, or if the node votes or has lost data
 --               since the other nodes were read
 
@@ -19,11 +20,8 @@ elseif ARGV[2] == '0' then
   redis.call('DEL', copier_key)
   return 1
 end
-local identity = string.match(read_info('replication'), 'master_replid:(%x+)')
-local epoch = redis.call('GET', KEYS[#KEYS]) or ''
--- The pattern matches only an epoch without a floor.
-local epoch_identity, max_ttl, admitted = string.match(epoch, '^(%x+)|(%d+)|%d+|(%d+)|%d+|$')
-if epoch_identity ~= identity or ARGV[3] / 1000 < tonumber(admitted) then
+local abstention, epoch = check_vote(KEYS[#KEYS], ARGV[5], ARGV[4])
+if not is_waiting(abstention) or ARGV[3] / 1000 < epoch.admitted then
   return 0
 end
 allow_writes_when_full(copier_key)
@@ -72,7 +70,7 @@ local function copy(key, value, ttl)
   end
 end
 
-local longest_unlisted = longest_unlisted_ttl(max_ttl)
+local longest_unlisted = longest_unlisted_ttl(epoch.max_ttl)
 
 -- prune lets a value live only as long as an unlisted lock may. It must not delete the value: the node
 -- may have renewed it for such a time during its quarantine.
@@ -88,8 +86,8 @@ local function prune(key, value)
 end
 
 for i = 1, #KEYS - 1 do
-  local value = ARGV[2 * i + 3]
-  local ttl = ARGV[2 * i + 4]
+  local value = ARGV[2 * i + 4]
+  local ttl = ARGV[2 * i + 5]
   if ttl == '0' then
     prune(KEYS[i], value)
   else

@@ -31,12 +31,12 @@ local function evicted_since_epoch(eviction)
   return evicted_keys() ~= string.match(record, '^%d+')
 end
 
--- evicted_ever returns true if the server has an eviction policy and has used it. This rule applies
+-- evicted_ever returns true if a server that may have an eviction policy has used it. This rule applies
 -- without the guard, where no quarantine would let the node vote again.
 local function evicted_ever(eviction)
   if eviction == 'has' then
     return true
-  elseif eviction == '' or evicted_keys() == '0' then
+  elseif evicted_keys() == '0' then
     return false
   end
   -- The client does not know the policy of each master in a Cluster.

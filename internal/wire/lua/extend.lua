@@ -18,23 +18,23 @@
 --             1 if the key holds the value; 2 if the value was missing and was set again;
 --             {PTTL, value, lost} of another holder, or {-2, '', lost} if the key is free or fails a
 --               check, where lost is 1 if the node has not caught up or fails a check, else 0;
---             an error of Redis; or the abstention that check_old_master or guard returns
+--             an error of Redis; or the abstention that check_old_master or check_vote returns
 
 local ttl = ARGV[1]
 local shared_argument_count = 8
 local values_only = ARGV[8] == '1'
 local stores_tokens = ARGV[2] ~= '' and not values_only
 local is_check = ARGV[7] == '1'
-local epoch = KEYS[#KEYS - 1]
+local epoch_key = KEYS[#KEYS - 1]
 local counters = KEYS[#KEYS]
 -- counter_updates has pairs of a token and the counter that must be raised to it.
 local counter_updates = {}
 local has_guard = ARGV[3] ~= ''
-local epoch_max_ttl, floor = string.match(has_guard and redis.call('GET', epoch) or '', '^%x+|(%d+)|.*|(%d*)$')
-local lacks_epoch = has_guard and not epoch_max_ttl
+local epoch = has_guard and read_epoch(epoch_key)
+local lacks_epoch = has_guard and not epoch
 -- A node without a floor has not caught up yet.
-local lacks_floor = lacks_epoch or floor == ''
-local max_ttl = epoch_max_ttl or ARGV[3]
+local lacks_floor = has_guard and not (epoch and epoch.floor)
+local max_ttl = epoch and epoch.max_ttl or ARGV[3]
 local exceeds_max_ttl = has_guard and tonumber(ttl) > tonumber(max_ttl)
 -- Quarantines must cover an unlisted TTL that the epoch does not (R9).
 local must_record_ttl = exceeds_max_ttl or lacks_epoch
@@ -46,15 +46,15 @@ if stores_tokens or has_guard then
   writes_allowed = true
 end
 
-local guard_has_run, guard_abstention
+local has_voted, vote_abstention, vote_epoch
 
--- guard_once returns the abstention of the guard, which is the same for the whole batch, or nil.
-local function guard_once()
-  if not guard_has_run then
-    guard_has_run = true
-    guard_abstention = guard(epoch, ARGV[3], ARGV[4], ARGV[6])
+-- vote_once returns the results of check_vote, which are the same for the whole batch.
+local function vote_once()
+  if not has_voted then
+    has_voted = true
+    vote_abstention, vote_epoch = check_vote(epoch_key, ARGV[4], ARGV[6])
   end
-  return guard_abstention
+  return vote_abstention, vote_epoch
 end
 
 -- extend handles one lock, and returns its part of the result.
@@ -67,7 +67,7 @@ local function extend(key, value, counter, token, repair)
   holder = lift_barrier(key, holder)
   local for_reader = is_reader(value)
   local left = holder == value and redis.call('PTTL', key) or for_reader and reader_time_left(key, value, holder)
-  local abstention = left and check_old_master(epoch, ARGV[5], left)
+  local abstention = left and check_old_master(vote_once, ARGV[5], left)
   if abstention then
     return abstention
   end
@@ -81,7 +81,7 @@ local function extend(key, value, counter, token, repair)
     end
   end
   local is_long = exceeds_max_ttl and not (left and is_covered_by_quarantine(key, value, ttl, max_ttl))
-  abstention = (is_long or not left) and guard_once()
+  abstention = (is_long or not left) and vote_once()
   -- A node that abstains must still tell a check that it has lost the lock, or its last extension. An
   -- intact key may have a little less than the check asks for, since the request has taken its time.
   local fails_check = is_check and (not left or left < 0.75 * ttl)
@@ -121,7 +121,7 @@ local replies = {}
 if values_only then
   local n = #ARGV - shared_argument_count
   -- One check of the old master serves all keys, because a remaining life of 0 is the worst case.
-  if not must_record_ttl and not check_old_master(epoch, ARGV[5], 0) then
+  if not must_record_ttl and not check_old_master(vote_once, ARGV[5], 0) then
     replies = prolong_writers(n, shared_argument_count, ttl)
   end
   for i = 1, n do

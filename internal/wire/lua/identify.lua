@@ -1,8 +1,8 @@
 -- Scripts that have just written or confirmed the epoch include this file.
 
--- identify records which process has the data, so that guard can tell a harmless change of
+-- identify records which process has the data, so that adopt_identity can tell a harmless change of
 -- master_replid. Behind Sentinel another process may have had the data in between. There the record
--- holds the most replicas that the master has had, for replicas_keep_up. lag is '' for a client that
+-- holds the most replicas that the master has had, for check_replicas. lag is '' for a client that
 -- knows of no Sentinel. Such a client, like redlock doctor, must keep the record of clients that do.
 local function identify(key, identity, lag)
   local old_record, new_record = redis.call('GET', key), nil

@@ -2,18 +2,19 @@
 --
 -- KEYS[1]     the epoch
 -- KEYS[2]     the counters
--- Result      {1 if this node has caught up, its highest counter, the time in µs, MaxTTL, the longest
+-- ARGV[1]     the number of nodes
+-- ARGV[2]     the eviction state; see evictions.lua
+-- Result      {1 if this node votes, its highest counter, the time in µs, MaxTTL, the longest
 --               TTL of an unlisted lock here, that of a long lock or 0}, or the abstention that
 --               check_voter returns
 
-local epoch = redis.call('GET', KEYS[1]) or ''
-local max_ttl, floor = string.match(epoch, '^%x+|(%d+)|.*|(%d*)$')
-local top_counter = redis.call('ZREVRANGE', KEYS[2], 0, 0, 'WITHSCORES')
-local time = redis.call('TIME')
-local caught_up, abstention = check_voter(read_info('replication'), epoch, KEYS[2])
+local votes, epoch, abstention = check_voter(KEYS[1], KEYS[2], ARGV[1], ARGV[2])
 if abstention then
   return abstention
 end
-local highest = math.max(tonumber(top_counter[2] or 0), caught_up and tonumber(floor) or 0)
-return {caught_up and 1 or 0, string.format('%.0f', highest), string.format('%.0f', time[1] * 1000000 + time[2]),
-  tonumber(max_ttl or 0), report_ttls(max_ttl or 0)}
+local top_counter = redis.call('ZREVRANGE', KEYS[2], 0, 0, 'WITHSCORES')
+local highest = math.max(tonumber(top_counter[2] or 0), votes and epoch.floor or 0)
+local time = redis.call('TIME')
+local now = time[1] * 1000000 + time[2]
+local max_ttl = epoch and epoch.max_ttl or 0
+return {votes and 1 or 0, string.format('%.0f', highest), string.format('%.0f', now), max_ttl, report_ttls(max_ttl)}

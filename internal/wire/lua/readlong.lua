@@ -4,21 +4,20 @@
 -- KEYS[1]     the epoch
 -- KEYS[2]     the counters
 -- ARGV[1]     the cursor, or '' for the first page
+-- ARGV[2]     the number of nodes
+-- ARGV[3]     the eviction state; see evictions.lua
 -- Result      {votes, data, cursor, locks}, or the abstention that check_voter returns:
---             votes: 1 if this node has caught up, else 0
+--             votes: 1 if this node votes, else 0
 --             data: a text that changes when the node loses data
 --             cursor: that of the next page, or '' after the last
 --             locks: for each entry its key, its value, and the ms that the value has left, or 0 if the
 --               value is gone
 
-local info = read_info('replication')
-local epoch = redis.call('GET', KEYS[1]) or ''
-local votes, abstention = check_voter(info, epoch, KEYS[2])
+local votes, epoch, abstention = check_voter(KEYS[1], KEYS[2], ARGV[2], ARGV[3])
 if abstention then
   return abstention
 end
-local admitted = string.match(epoch, '^%x+|%d+|%d+|(%d+)|') or ''
-local data = string.match(info, 'master_replid:(%x+)') .. '|' .. admitted
+local data = read_identity() .. '|' .. (epoch and string.format('%.0f', epoch.admitted) or '')
 
 -- is_in_use returns true if a listed value may still be somebody's lock. An entry outlives its value if
 -- the key was deleted by hand or by an older client. holder is the content of the key.

@@ -13,27 +13,26 @@ local function count_replicas(info, state, lag)
   return n
 end
 
--- replicas_keep_up returns false if this master is behind Sentinel, and one of the replicas that it
--- has had is missing or lags. Sentinel may have promoted that replica, and another client may get the
--- lock there. min-replicas-to-write stops writes too late for that: any replicas satisfy it, and it
--- counts only once a second.
+-- is_about_replicas returns true for an abstention of check_replicas.
+local function is_about_replicas(abstention)
+  return abstention[1] == 'alone'
+end
+
+-- check_replicas returns an abstention if this master is behind Sentinel, and one of the replicas that it
+-- has had is missing or lags. Sentinel may have promoted that replica.
 --
 -- Behind Sentinel the identity record is identity|replicas|lag; see identify.lua. lag is the time in
 -- ms for which the quarantine of a promoted replica covers the grants of this master.
-local function replicas_keep_up(info)
-  if not string.find(info, 'min_slaves_good_slaves', 1, true) then
-    -- Most servers do not set min-replicas-to-write, and so lack this field.
-    return true
-  end
-  local identity_key = namespace .. '${identity_key}'
+local function check_replicas()
+  local info = read_info('replication')
   local identity, most_replicas, lag = string.match(redis.call('GET', identity_key) or '', '^(%x+)|(%d+)|(%d+)$')
   if not identity or not string.find(info, 'master_replid:' .. identity, 1, true) then
     -- The server is not behind Sentinel, or has not been admitted yet.
-    return true
+    return nil
   end
   local timely_replicas = count_replicas(info, 'online', tonumber(lag))
   if timely_replicas > tonumber(most_replicas) then
     redis.pcall('SET', identity_key, table.concat({identity, timely_replicas, lag}, '|'))
   end
-  return timely_replicas >= tonumber(most_replicas)
+  return timely_replicas < tonumber(most_replicas) and {'alone'} or nil
 end

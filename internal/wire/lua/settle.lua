@@ -19,58 +19,57 @@
 -- ARGV[9]     the eviction state; see evictions.lua
 -- ARGV[10]    the longest TTL in ms of a long lock on any node, or 0 (R19)
 -- ARGV[11]    what is done about long locks; see LongLockStep in package protocol
+-- ARGV[12]    the number of nodes
 -- Result      1 if the node may grant locks now; 0 if its quarantine was not over for long enough, or
---               if it has no valid epoch
+--               if anything else keeps it from voting
 
-local identity = string.match(read_info('replication'), 'master_replid:(%x+)')
-local epoch_identity, max_ttl, n, admitted, quarantine, floor = string.match(redis.call('GET', KEYS[1]) or '', '^(%x+)|(%d+)|(%d+)|(%d+)|(%d+)|(%d*)$')
-if epoch_identity ~= identity or floor == '' and ARGV[2] / 1000 < tonumber(admitted) then
-  return 0
-end
+local abstention, epoch = check_vote(KEYS[1], ARGV[12], ARGV[9])
 local step = ARGV[11]
-if floor ~= '' then
+if not abstention then
   -- The node votes already, so a probe must not lead to a copy.
   return step == 'probe' and 0 or 1
+elseif not is_waiting(abstention) or ARGV[2] / 1000 < epoch.admitted then
+  return 0
 end
-local function store_epoch(floor)
-  redis.call('SET', KEYS[1], string.format('%s|%s|%s|%.0f|%.0f|%s', identity, max_ttl, n, admitted, quarantine, floor))
+local function store_epoch()
+  redis.call('SET', KEYS[1], format_epoch(epoch))
 end
 -- Deleting a key that never exists lets the next writes succeed on a node at its maxmemory; see
 -- allow_writes_when_full in readers.lua.
 redis.call('DEL', KEYS[2] .. ':')
-if ARGV[8] ~= '' and ARGV[8] ~= max_ttl then
+if ARGV[8] ~= '' and tonumber(ARGV[8]) ~= epoch.max_ttl then
   return 0
 end
-admitted, quarantine = tonumber(admitted), tonumber(quarantine)
 local lag = tonumber(ARGV[7]) or 0
 local wait_for_long_locks = ARGV[10] + lag
 if step ~= 'wait' and ARGV[10] ~= '0' then
   -- An older client copies no long locks, and makes the quarantine as long as a note. A longer note may have
   -- come since. An excess of up to a minute may instead be a failover lag that only another client knows.
-  local needed = math.max(longest_unlisted_ttl(max_ttl), tonumber(ARGV[6])) + lag
+  local needed = math.max(longest_unlisted_ttl(epoch.max_ttl), tonumber(ARGV[6])) + lag
   local longest_unknown_lag = 60000
-  local is_from_shorter_note = needed + longest_unknown_lag < quarantine and quarantine < wait_for_long_locks
-  if quarantine == wait_for_long_locks or is_from_shorter_note then
-    quarantine = needed
-    store_epoch('')
+  local is_from_shorter_note = needed + longest_unknown_lag < epoch.quarantine and epoch.quarantine < wait_for_long_locks
+  if epoch.quarantine == wait_for_long_locks or is_from_shorter_note then
+    epoch.quarantine = needed
+    store_epoch()
   end
 end
 if ARGV[5] ~= '0' then
-  local lowered_by = max_ttl - ARGV[5]
+  local lowered_by = epoch.max_ttl - ARGV[5]
   if lowered_by > 0 then
-    record_ttl_in_use(max_ttl, ARGV[9])
+    record_ttl_in_use(string.format('%.0f', epoch.max_ttl), ARGV[9])
     -- The node's own MaxTTL was a client's guess or came from an old snapshot, so the quarantine may
     -- shrink.
-    quarantine = ARGV[3] == '0' and quarantine - lowered_by or quarantine
+    epoch.quarantine = ARGV[3] == '0' and epoch.quarantine - lowered_by or epoch.quarantine
   end
-  max_ttl, quarantine = ARGV[5], math.max(quarantine, ARGV[6] + lag)
-  store_epoch('')
+  epoch.max_ttl = tonumber(ARGV[5])
+  epoch.quarantine = math.max(epoch.quarantine, ARGV[6] + lag)
+  store_epoch()
 end
 -- The wait for long locks is not stored, so that it ends as soon as some client can copy them.
-local wait = step == 'wait' and math.max(quarantine, wait_for_long_locks) or quarantine
+local wait = step == 'wait' and math.max(epoch.quarantine, wait_for_long_locks) or epoch.quarantine
 local time = redis.call('TIME')
 local now = time[1] * 1000000 + time[2]
-if math.min(now, tonumber(ARGV[2])) / 1000 < admitted + wait + ARGV[3] then
+if math.min(now, tonumber(ARGV[2])) / 1000 < epoch.admitted + wait + ARGV[3] then
   return 0
 end
 -- The node's clock may have been set forward, as NTP does after a boot or a snapshot. The clocks of
@@ -80,20 +79,20 @@ end
 local client_now = tonumber(ARGV[4]) or math.floor(now / 1000)
 local elapsed = math.max(0, client_now + (redis.call('ZSCORE', KEYS[2], '${quarantine_start}') or 0))
 if elapsed < wait - 500 then
-  admitted = math.floor(now / 1000) - elapsed
-  store_epoch('')
+  epoch.admitted = math.floor(now / 1000) - elapsed
+  store_epoch()
   redis.call('ZADD', KEYS[2], string.format('%.0f', elapsed - client_now), '${quarantine_start}')
   return 0
 end
 if step == 'probe' then
   return 1
 end
-floor = math.max(tonumber(ARGV[1]), now)
+epoch.floor = math.max(tonumber(ARGV[1]), now)
 if ARGV[10] ~= '0' then
   -- A copied writer may have stored its token here since ARGV[1] was computed. A reader that joins a
   -- copied reader would share that token, unless the floor makes it raise the counter (R15).
   local highest_counter = redis.call('ZREVRANGE', KEYS[2], 0, 0, 'WITHSCORES')[2] or 0
-  floor = math.max(floor, tonumber(highest_counter))
+  epoch.floor = math.max(epoch.floor, tonumber(highest_counter))
 end
-store_epoch(string.format('%.0f', floor))
+store_epoch()
 return 1

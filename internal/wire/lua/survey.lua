@@ -6,28 +6,28 @@
 -- ARGV[1]     the pattern of lock keys
 -- ARGV[2]     the number of nodes
 -- ARGV[3]     the cursor, or '' to begin
+-- ARGV[4]     the eviction state; see evictions.lua
 -- Result      {identity, state, the time in µs}, where state is one of:
 --             'replica': the node is not a master
---             'valid': the node has an epoch, and may vote for this client; its MaxTTL follows, and the
---               longest TTL of a long lock here or 0
+--             'valid': the node has an epoch, and votes for this client or lacks only its catch-up or its
+--               replicas; its MaxTTL follows, and the longest TTL of a long lock here or 0
 --             'epoch': the node has an epoch, but may not vote for this client; the same follows
 --             'keys': the node has no epoch, but counters, or keys that may be locks
 --             'blank': the node has no epoch, no counters and no such keys
 --             'more': the node is blank so far, but keys remain to be read; the cursor follows
 
-local info = read_info('replication')
-local identity = string.match(info, 'master_replid:(%x+)')
+local identity = read_identity()
 local time = redis.call('TIME')
 local now = string.format('%.0f', time[1] * 1000000 + time[2])
-if not string.find(info, 'role:master', 1, true) then
+local abstention, epoch = check_vote(KEYS[1], ARGV[2], ARGV[4])
+local reason = abstention and abstention[1]
+if reason == 'replica' then
   return {identity, 'replica', now}
 end
-local epoch = redis.call('GET', KEYS[1])
-if epoch then
-  local epoch_identity, max_ttl, n, admitted, quarantine, floor = string.match(epoch, '^(%x+)|(%d+)|(%d+)|(%d+)|(%d+)|(%d*)$')
-  local valid = epoch_identity == identity and n == ARGV[2] and (floor ~= '' or now / 1000 >= admitted + quarantine)
+if epoch or redis.call('EXISTS', KEYS[1]) == 1 then
+  local valid = not abstention or reason == 'behind' or is_about_replicas(abstention) and epoch.floor
   local _, long_lock_ttl = report_ttls(0)
-  return {identity, valid and 'valid' or 'epoch', now, tonumber(max_ttl or 0), long_lock_ttl}
+  return {identity, valid and 'valid' or 'epoch', now, epoch and epoch.max_ttl or 0, long_lock_ttl}
 end
 if redis.call('EXISTS', KEYS[2]) == 1 and redis.pcall('ZREVRANGE', KEYS[2], 0, 0)[1] ~= '${quarantine_start}' then
   -- ZREVRANGE may be denied, because a user needs that permission only after a restart.
@@ -35,7 +35,7 @@ if redis.call('EXISTS', KEYS[2]) == 1 and redis.pcall('ZREVRANGE', KEYS[2], 0, 0
 end
 -- These keys stay when an operator deletes the epoch, and are no locks.
 local library_keys = {
-  [namespace .. '${identity_key}'] = true,
+  [identity_key] = true,
   [ttls_key] = true,
   [long_locks_key] = true,
   [namespace .. '${evictions_key}'] = true,

@@ -9,11 +9,6 @@
 
 local ttls_key = namespace .. '${ttls_key}'
 
-local function read_clock_ms()
-  local time = redis.call('TIME')
-  return time[1] * 1000 + math.floor(time[2] / 1000)
-end
-
 local note_suffix = '.0'
 
 -- longest_ttls returns the longest TTL that an unlisted lock on this node may have, and the longest

@@ -6,9 +6,13 @@
 -- KEYS[1]     the epoch
 -- Result      1
 
-local after_identity = string.match(redis.call('GET', KEYS[1]) or '', '^%x+(|.*)$')
+local epoch = read_epoch(KEYS[1])
+if not epoch then
+  return 1
+end
 -- No server has this identity. The rest of the epoch stays, so that the MaxTTL is not lost.
-if after_identity and redis.pcall('SET', KEYS[1], string.rep('0', 40) .. after_identity).err then
+epoch.identity = string.rep('0', 40)
+if redis.pcall('SET', KEYS[1], format_epoch(epoch)).err then
   -- A node at its maxmemory refuses SET.
   redis.call('DEL', KEYS[1])
 end

@@ -15,7 +15,7 @@
 -- Result      1 if the node may vote now; 0 if it has changed since the survey, or if the deadline has
 --               passed
 
-local identity = string.match(read_info('replication'), 'master_replid:(%x+)')
+local identity = read_identity()
 local is_forced = ARGV[8] ~= ''
 if identity ~= ARGV[3] or (not is_forced and redis.call('EXISTS', KEYS[1]) == 1) then
   return 0
@@ -24,25 +24,24 @@ local time = redis.call('TIME')
 if ARGV[5] ~= '' and time[1] * 1000000 + time[2] > tonumber(ARGV[5]) then
   return 0
 end
-local max_ttl = ARGV[1]
-local epoch = redis.call('GET', KEYS[1]) or ''
-local old_identity, old_max_ttl, n, floor = string.match(epoch, '^(%x+)|(%d+)|(%d+)|%d+|%d+|(%d*)$')
-if old_identity then
-  if n ~= ARGV[2] then
-    return 0
-  elseif old_identity == identity and floor ~= '' and not evicted_since_epoch(ARGV[7]) then
-    -- The node has caught up since the survey. Its floor may be above the new one, and must stay.
-    return 1
-  elseif tonumber(old_max_ttl) > tonumber(max_ttl) then
-    max_ttl = old_max_ttl
-  end
+local max_ttl = tonumber(ARGV[1])
+local abstention, old_epoch = check_vote(KEYS[1], ARGV[2], ARGV[7], true)
+if not abstention or is_about_replicas(abstention) and old_epoch.floor then
+  -- The node has caught up since the survey. Its floor may be above the new one, and must stay.
+  return 1
+elseif abstention[1] == 'config' then
+  return 0
+elseif old_epoch then
+  max_ttl = math.max(max_ttl, old_epoch.max_ttl)
 end
 if is_forced then
   -- A second run refuses once some nodes vote, so a node at its maxmemory must not fail the first. Deleting
   -- a key that never exists lets the next writes succeed; see allow_writes_when_full in readers.lua.
   redis.call('DEL', KEYS[2] .. ':')
 end
-redis.call('SET', KEYS[1], table.concat({identity, max_ttl, ARGV[2], '0', '0', ARGV[4]}, '|'))
+local floor = math.max(tonumber(ARGV[4]), old_epoch and old_epoch.floor or 0)
+local epoch = {identity = identity, max_ttl = max_ttl, n = ARGV[2], admitted = 0, quarantine = 0, floor = floor}
+redis.call('SET', KEYS[1], format_epoch(epoch))
 record_evictions(ARGV[7], false)
 identify(KEYS[2], identity, ARGV[6])
 return 1

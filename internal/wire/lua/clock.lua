@@ -1,0 +1,7 @@
+-- Scripts that compare times in the epoch or in other records include this file.
+
+-- read_clock_ms returns the node's time in whole ms.
+local function read_clock_ms()
+  local time = redis.call('TIME')
+  return time[1] * 1000 + math.floor(time[2] / 1000)
+end

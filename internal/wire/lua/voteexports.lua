@@ -1,0 +1,9 @@
+-- This table lists what vote_details returns; see lazyVoteLua in scripts.go.
+
+local exports = {
+  adopt_identity = adopt_identity,
+  check_quarantine = check_quarantine,
+  check_replicas = check_replicas,
+  evicted_ever = evicted_ever,
+  evicted_since_epoch = evicted_since_epoch,
+}
