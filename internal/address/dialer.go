@@ -79,6 +79,14 @@ func (d *dialer) logsInIfAsked() bool {
 //
 // This cannot wait for the OnConnect of go-redis, which runs only after SELECT has succeeded.
 func (d *dialer) logInIfAsked(ctx context.Context, conn net.Conn, addr string) (usable bool, err error) {
+	// Only closing the connection interrupts a read. A dial that runs out of time still fails with a time-out.
+	dialCtx := ctx
+	stop := context.AfterFunc(dialCtx, func() { _ = conn.Close() })
+	defer func() {
+		if !stop() {
+			usable, err = false, dialCtx.Err()
+		}
+	}()
 	if d.options.ReadTimeout > 0 {
 		// A Sentinel that hangs must not use up the long time that the dial has for a DNS lookup.
 		const commands = 2

@@ -14,46 +14,38 @@ import (
 	"github.com/quorumlock/redlock/internal/nodeerror"
 )
 
-// newFailoverClient returns a client with these options that follows the master which the Sentinels name.
-func (a *Address) newFailoverClient(options *redis.Options, d *dialer) *redis.Client {
-	client := redis.NewFailoverClient(&redis.FailoverOptions{
-		MasterName:       a.masterName,
-		SentinelAddrs:    a.endpoints,
-		SentinelUsername: a.sentinelLogin.user,
-		SentinelPassword: a.sentinelLogin.password,
-		Dialer: func(ctx context.Context, _, addr string) (net.Conn, error) {
-			return d.dial(ctx, a.network, addr)
-		},
+// failoverClientAddr is the address that go-redis gives to a client that follows a Sentinel. Package goredis knows
+// such a client by it.
+const failoverClientAddr = "FailoverClient"
 
-		Username:              options.Username,
-		Password:              options.Password,
-		AuthEmptyPassword:     options.AuthEmptyPassword,
-		DB:                    options.DB,
-		TLSConfig:             options.TLSConfig,
-		ClientName:            options.ClientName,
-		Protocol:              options.Protocol,
-		MaxRetries:            options.MaxRetries,
-		DialerRetries:         options.DialerRetries,
-		DialTimeout:           options.DialTimeout,
-		ReadTimeout:           options.ReadTimeout,
-		WriteTimeout:          options.WriteTimeout,
-		ContextTimeoutEnabled: options.ContextTimeoutEnabled,
-		PoolSize:              options.PoolSize,
-		ConnMaxIdleTime:       options.ConnMaxIdleTime,
-		ConnMaxLifetime:       options.ConnMaxLifetime,
-		DisableIdentity:       options.DisableIdentity,
+// newFailoverClient returns a client with these options that follows the master which the Sentinels name. A
+// *redis.Client cannot close anything but its own connections, so each dial hangs up on the Sentinels.
+func (a *Address) newFailoverClient(options *redis.Options, d *dialer) *redis.Client {
+	return a.newClientOfMaster(options, d, func(ctx context.Context) (string, error) {
+		finder := newMasterFinder(d)
+		defer finder.Close()
+		return finder.find(ctx)
 	})
-	dialMaster := client.Options().Dialer
+}
+
+// newClientOfMaster returns a client with these options that calls findMaster for each new connection.
+func (a *Address) newClientOfMaster(
+	options *redis.Options, d *dialer, findMaster func(context.Context) (string, error),
+) *redis.Client {
 	var everConnected atomic.Bool
-	client.Options().Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
-		conn, err := dialMaster(ctx, network, addr)
+	options.Addr = failoverClientAddr
+	options.Dialer = func(ctx context.Context, _, _ string) (net.Conn, error) {
+		master, err := findMaster(ctx)
 		if err != nil {
 			return nil, a.explainSentinelErrors(err, everConnected.Load())
 		}
-		everConnected.Store(true)
-		return conn, nil
+		conn, err := d.dial(ctx, a.network, master)
+		if err == nil {
+			everConnected.Store(true)
+		}
+		return conn, err
 	}
-	return client
+	return redis.NewClient(options)
 }
 
 // explainSentinelErrors adds advice to the error of a dial for which no Sentinel named a master. It also hides
