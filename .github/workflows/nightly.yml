@@ -6,23 +6,23 @@ on:
 permissions:
   contents: read
 jobs:
-  # Every behaviour on real servers, 100,000 locks with rising tokens, and thousands
-  # of schedules of the chaos suite.
+  # Every behaviour on real servers, 100,000 locks with rising tokens, thousands of schedules
+  # of the chaos suite, and clients of the previous release through maintenance.
   long:
     runs-on: ubuntu-latest
     timeout-minutes: 120
     env:
       REDLOCK_TEST_LONG: 1
-      REDLOCK_TEST_REQUIRE: redis,faketime
+      REDLOCK_TEST_REQUIRE: redis,faketime,history
     steps:
       - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends redis-server faketime
       - uses: actions/checkout@v5
         with:
-          fetch-depth: 0 # internal/install gets versions from the history
+          fetch-depth: 0 # internal/install and internal/maintenance get versions from the history
       - uses: actions/setup-go@v6
         with:
           go-version-file: go.mod
-      - run: go test -timeout 100m ./chaos/... ./cmd/redlock ./internal/acceptance ./internal/fleetmodel/... ./internal/install
+      - run: go test -timeout 100m ./chaos/... ./cmd/redlock ./internal/acceptance ./internal/fleetmodel/... ./internal/install ./internal/maintenance
         env:
           REDLOCK_CHAOS_DIR: ${{ runner.temp }}/chaos # plans and histories of what failed
       - if: failure()
