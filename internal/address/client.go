@@ -88,11 +88,15 @@ func (a *Address) NewClient(timeout time.Duration) *redis.Client {
 // dial_timeout allows. No request waits that long: package goredis lets a slow DNS lookup, or the several round
 // trips to a Sentinel, finish in the background.
 func (a *Address) NewLockerClient(timeout time.Duration) *redis.Client {
+	return a.newClient(timeout, a.lockerDialTimeout(timeout))
+}
+
+func (a *Address) lockerDialTimeout(timeout time.Duration) time.Duration {
 	dialTimeout := defaultDialTimeout
 	if a.tuning.DialTimeout > 0 {
 		dialTimeout = a.tuning.DialTimeout
 	}
-	return a.newClient(timeout, max(dialTimeout, timeoutsPerDial*timeout))
+	return max(dialTimeout, timeoutsPerDial*timeout)
 }
 
 func (a *Address) newClient(timeout, dialTimeout time.Duration) *redis.Client {

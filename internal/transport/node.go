@@ -48,6 +48,8 @@ type Node struct {
 	target  driver.Target
 	// hashSlot is nil unless the node is one hash slot of a Redis Cluster.
 	hashSlot *driver.HashSlot
+	// rollCalls is used only by a hash slot.
+	rollCalls rollCallState
 	// member identifies this node in the peer group, Options.Peers.
 	member *peers.Member
 	// epochs holds what the nodes have reported about their quarantine and MaxTTL. Without Options.Peers it
