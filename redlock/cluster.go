@@ -3,6 +3,7 @@ package redlock
 import (
 	"errors"
 	"fmt"
+	"io"
 	"strings"
 	"time"
 
@@ -59,7 +60,7 @@ func NewCluster(client *redis.ClusterClient, clusterOptions ClusterOptions, opts
 		return nil, err
 	}
 	servers := cluster.FromOptions(client.Options(), s.NodeTimeout)
-	return newLockerWithOwnClients(s, len(voters), func(i int, options node.Options) (*node.Redis, *redis.Client) {
+	return newLockerWithOwnClients(s, len(voters), func(i int, options node.Options) (*node.Redis, io.Closer) {
 		slotClient, slot := servers.NewVoter(voters[i])
 		return node.NewClient(goredis.NewInSlot(slotClient, slot, s.NodeTimeout), options), slotClient
 	})

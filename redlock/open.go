@@ -4,9 +4,8 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
-
-	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/address"
 	"github.com/quorumlock/redlock/internal/errs"
@@ -59,11 +58,11 @@ func Open(urls []string, opts ...Option) (*Locker, error) {
 	if err := errs.Config(append(faults, addressFaults...)); err != nil {
 		return nil, err
 	}
-	return newLockerWithOwnClients(s, len(nodes), func(i int, options node.Options) (*node.Redis, *redis.Client) {
+	return newLockerWithOwnClients(s, len(nodes), func(i int, options node.Options) (*node.Redis, io.Closer) {
 		client := nodes[i].NewLockerClient(s.NodeTimeout)
 		options.Name = cmp.Or(options.Name, nodes[i].Name())
 		options.Witness = options.Witness || nodes[i].Guard == address.GuardWitness
-		return node.NewClient(goredis.NewInSlot(client, nodes[i].HashSlot, s.NodeTimeout), options), client
+		return node.NewClient(goredis.NewInSlot(client.Client, nodes[i].HashSlot, s.NodeTimeout), options), client
 	})
 }
 
@@ -78,9 +77,9 @@ func nodesOfGroup(addresses []*address.Address, group settings.Group) ([]*addres
 
 // newLockerWithOwnClients makes a Locker whose nodes each come with a client that the Locker has to close.
 func newLockerWithOwnClients(
-	s settings.Locker, nodeCount int, newNode func(i int, options node.Options) (*node.Redis, *redis.Client),
+	s settings.Locker, nodeCount int, newNode func(i int, options node.Options) (*node.Redis, io.Closer),
 ) (*Locker, error) {
-	var clients []*redis.Client
+	var clients []io.Closer
 	l, err := newLocker(s, nodeCount, func(i int, options node.Options) (*node.Redis, node.Node) {
 		n, client := newNode(i, options)
 		clients = append(clients, client)

@@ -84,13 +84,6 @@ func (a *Address) NewClient(timeout time.Duration) *redis.Client {
 	return a.newClient(timeout, timeoutsPerDial*timeout)
 }
 
-// NewLockerClient is [Address.NewClient] for the node of a Locker. Its dials may take as long as the option
-// dial_timeout allows. No request waits that long: package goredis lets a slow DNS lookup, or the several round
-// trips to a Sentinel, finish in the background.
-func (a *Address) NewLockerClient(timeout time.Duration) *redis.Client {
-	return a.newClient(timeout, a.lockerDialTimeout(timeout))
-}
-
 func (a *Address) lockerDialTimeout(timeout time.Duration) time.Duration {
 	dialTimeout := defaultDialTimeout
 	if a.tuning.DialTimeout > 0 {

@@ -1,0 +1,22 @@
+package address
+
+import (
+	"net"
+	"testing"
+)
+
+func TestLockerClientKeepsItsSentinelsUntilClose(t *testing.T) {
+	t.Parallel()
+	host, port, _ := net.SplitHostPort(listen(t, func(net.Conn) {}))
+	a := newFakeSentinel(t, sentinelView{id: "a", master: host, port: port})
+	client := addressOf(t, "", a).NewLockerClient(hangTimeout)
+	for range 2 {
+		conn, err := client.Options().Dialer(t.Context(), "tcp", "")
+		want(t, "error", err, nil)
+		_ = conn.Close()
+	}
+	want(t, "questions", a.asked.Load(), int64(2))
+	want(t, "connections", a.accepted.Load(), int64(1))
+	want(t, "error", client.Close(), nil)
+	eventually(t, "the connection is closed", func() bool { return len(a.connections()) == 0 })
+}
