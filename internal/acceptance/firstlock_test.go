@@ -43,12 +43,15 @@ func TestMaxTTLOfNewNodes(t *testing.T) {
 		opts                     []redlock.Option
 		byFirstLock, byBootstrap time.Duration
 	}{
-		"a short TTL":        {[]redlock.Option{short}, 10 * second, 10 * second},
-		"a long TTL":         {[]redlock.Option{redlock.WithTTL(30 * second)}, 30 * second, 30 * second},
-		"a short MaxTTL":     {[]redlock.Option{short, redlock.WithMaxTTL(3 * second)}, 10 * second, 3 * second},
-		"a long MaxTTL":      {[]redlock.Option{redlock.WithMaxTTL(30 * second)}, 30 * second, 30 * second},
-		"a short quarantine": {[]redlock.Option{short, redlock.WithMinQuarantine(2 * second)}, 2 * second, 2 * second},
-		"a long quarantine":  {[]redlock.Option{short, redlock.WithMinQuarantine(time.Minute)}, 10 * second, 10 * second},
+		"a short TTL":                       {[]redlock.Option{short}, 10 * second, 10 * second},
+		"a long TTL":                        {[]redlock.Option{redlock.WithTTL(30 * second)}, 30 * second, 30 * second},
+		"a TTL of a minute":                 {[]redlock.Option{redlock.WithTTL(time.Minute)}, time.Minute, time.Minute},
+		"a TTL above a minute":              {[]redlock.Option{redlock.WithTTL(61 * second)}, 10 * second, 10 * second},
+		"a TTL and a MaxTTL above a minute": {[]redlock.Option{redlock.WithTTL(time.Hour), redlock.WithMaxTTL(time.Hour)}, time.Hour, time.Hour},
+		"a short MaxTTL":                    {[]redlock.Option{short, redlock.WithMaxTTL(3 * second)}, 10 * second, 3 * second},
+		"a long MaxTTL":                     {[]redlock.Option{redlock.WithMaxTTL(30 * second)}, 30 * second, 30 * second},
+		"a short quarantine":                {[]redlock.Option{short, redlock.WithMinQuarantine(2 * second)}, 2 * second, 2 * second},
+		"a long quarantine":                 {[]redlock.Option{short, redlock.WithMinQuarantine(time.Minute)}, 10 * second, 10 * second},
 	} {
 		t.Run(title, func(t *testing.T) {
 			inBubble(t, func(t *bed) {
@@ -91,7 +94,7 @@ func TestForceBootstrap(t *testing.T) {
 	t.Parallel()
 	t.Run("it ends the wait of a client, and keeps the longest MaxTTL", func(t *testing.T) {
 		inBubble(t, func(t *bed) {
-			waiter := t.plain(redlock.WithTTL(time.Hour))
+			waiter := t.plain(redlock.WithMaxTTL(time.Hour))
 			got := t.asks(waiter)
 			time.Sleep(time.Second)
 			t.restartEmpty(t.Node(0))

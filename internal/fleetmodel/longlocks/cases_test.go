@@ -6,19 +6,21 @@ import (
 )
 
 var (
-	lease   = behaviour{ttl: long}
-	renewed = behaviour{ttl: long, extensions: []uint8{long}}
-	brief   = behaviour{ttl: short, extensions: []uint8{short}}
-	growing = behaviour{ttl: short, extensions: []uint8{short, long}}
-	resumed = behaviour{ttl: long, resumes: true}
-	busy    = behaviour{ttl: long, extensions: []uint8{long}, resumes: true}
-	older   = behaviour{ttl: short, extensions: []uint8{short, long}, older: true}
+	lease        = behaviour{ttl: long}
+	renewed      = behaviour{ttl: long, extensions: []uint8{long}}
+	brief        = behaviour{ttl: short, extensions: []uint8{short}}
+	growing      = behaviour{ttl: short, extensions: []uint8{short, long}}
+	shortRenewed = behaviour{ttl: long, extensions: []uint8{short, long}}
+	resumed      = behaviour{ttl: long, resumes: true}
+	busy         = behaviour{ttl: long, extensions: []uint8{long}, resumes: true}
+	older        = behaviour{ttl: short, extensions: []uint8{short, long}, older: true}
 
-	reader        = behaviour{ttl: long, reader: true}
-	renewedReader = behaviour{ttl: long, extensions: []uint8{long}, reader: true}
-	briefReader   = behaviour{ttl: short, extensions: []uint8{short}, reader: true}
-	resumedReader = behaviour{ttl: long, resumes: true, reader: true}
-	downgraded    = behaviour{ttl: long, resumes: true, downgrades: true}
+	reader             = behaviour{ttl: long, reader: true}
+	renewedReader      = behaviour{ttl: long, extensions: []uint8{long}, reader: true}
+	shortRenewedReader = behaviour{ttl: long, extensions: []uint8{short, long}, reader: true}
+	briefReader        = behaviour{ttl: short, extensions: []uint8{short}, reader: true}
+	resumedReader      = behaviour{ttl: long, resumes: true, reader: true}
+	downgraded         = behaviour{ttl: long, resumes: true, downgrades: true}
 
 	emptied       = []loss{losesAll}
 	kept          = []loss{losesNothing}
@@ -49,6 +51,9 @@ func TestWritersHold(t *testing.T) {
 	checkFleets(t, holds, []fleetCase{
 		{"a renewed lock, any loss", quick, world{clients: of(renewed), losses: anyLoss}},
 		{"a short lock is extended for long", slow, world{clients: of(growing), losses: anyLoss}},
+		{"short renewals, any loss", slow, world{clients: of(shortRenewed), losses: anyLoss}},
+		{"short renewals while all restart with their data", slow, world{clients: of(shortRenewed), losses: kept, majorityRestarts: true}},
+		{"short renewals on one node, with its data", quick, world{size: 1, clients: of(shortRenewed, lease), losses: kept, majorityRestarts: true}},
 		{"a long and a short lock", slow, world{clients: of(renewed, brief), losses: anyLoss}},
 		{"two long locks, any loss", slow, world{clients: of(lease, lease), losses: anyLoss}},
 		{"a renewed lock and one that is extended", slow, world{clients: of(renewed, growing), losses: emptiedOrKept}},
@@ -75,6 +80,7 @@ func TestReadersHold(t *testing.T) {
 	checkFleets(t, holds, []fleetCase{
 		{"two long readers", slow, world{clients: of(renewedReader, reader), losses: emptiedOrKept}},
 		{"a long and a short reader", slow, world{clients: of(reader, briefReader), losses: anyLoss}},
+		{"a reader with short renewals, and a writer", slow, world{clients: of(shortRenewedReader, lease), losses: emptiedOrKept}},
 		{"a reader and a writer", slow, world{clients: of(reader, lease), losses: anyLoss}},
 		{"two readers and a writer", slow, world{clients: of(reader, briefReader, lease), losses: emptied}},
 		{"a reader is resumed", slow, world{clients: of(resumedReader), losses: emptiedOrKept}},
@@ -96,6 +102,7 @@ func TestDraftsGiveTwoHolders(t *testing.T) {
 		{"of two values the longer is copied", quick, world{clients: of(lease, lease), losses: emptied, draft: longerValueWins}},
 		{"a copy replaces another value", quick, world{clients: of(lease, brief), losses: kept, draft: copyOverwrites}},
 		{"what nobody lists is deleted at once", quick, world{clients: of(growing), losses: kept, draft: pruneDeletes}},
+		{"pruning deletes what has had a short renewal", quick, world{clients: of(shortRenewed), losses: kept, draft: pruneDeletes}},
 		{"long renewals count in quarantine", quick, world{clients: of(growing), losses: kept, draft: longRenewalsInQuarantine}},
 		{"an acquire that finds its value changes nothing", quick, world{size: 4, clients: of(lease), losses: emptied, draft: repeatedAcquireChangesNothing}},
 		{"Resume unlists the old value", quick, world{clients: of(resumed), losses: emptied, draft: resumeUnlists}},

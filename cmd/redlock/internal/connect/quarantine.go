@@ -41,7 +41,7 @@ func (f *Flags) DescribeQuarantine(left time.Duration) string {
 		"If none of them votes or has just failed over, and nobody holds a lock, %s --force ends the wait.",
 		max(time.Second, left.Round(time.Second)), f.Advise("init"))
 	if left > LongQuarantine {
-		text += fmt.Sprintf(" New nodes take the length of their quarantine from the TTL of their first client. "+
+		text += fmt.Sprintf(" The length of a quarantine is the MaxTTL, which the nodes have from init or from their first client. "+
 			"Each restart takes as long, until that much time after %s --max-ttl %v.", f.Advise("init"), DefaultMaxTTL)
 	}
 	return text
