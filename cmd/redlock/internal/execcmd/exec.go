@@ -12,6 +12,7 @@ package execcmd
 import (
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -94,15 +95,21 @@ func (c *Command) acquireRunAndRelease(streams cli.Streams, received chan os.Sig
 		return c.reportNotAcquired(streams, lockers, err)
 	}
 
+	grace := c.newGraceRule(c.shortestMaxTTL(lockers))
+	postponements, stopPostponing := grace.startPostponing(held)
 	lockedJob := &job.Job{
-		Spec:    c.jobSpec(cmd, held),
-		Locks:   held,
-		Signals: received,
-		Renewed: progress.renewalAttempted,
-		Notices: printer.lines,
+		Spec:          jobSpec(cmd, held, grace),
+		Postponements: postponements,
+		Locks:         held,
+		Signals:       received,
+		Renewed:       progress.renewalAttempted,
+		Notices:       printer.lines,
 	}
 	outcome := lockedJob.Run()
-	lossErr := errorIfLostDuringJob(held, outcome, progress.lastRenewalError())
+	stopPostponing()
+	renewalErr := progress.lastRenewalError()
+	lossErr := errorIfLostDuringJob(held, outcome, renewalErr)
+	lossErr = grace.withAdvice(lossErr, renewalErr, c.Advise("init"))
 	if outcome.Started && lossErr == nil && !outcome.StopRequested && time.Now().Before(minHoldEnd) {
 		if err := c.completeMinHold(lockers, held, minHoldEnd, received, progress); err != nil {
 			printer.flushAndClose()
@@ -116,20 +123,25 @@ func (c *Command) acquireRunAndRelease(streams cli.Streams, received chan os.Sig
 }
 
 // jobSpec describes the job for its supervisor.
-func (c *Command) jobSpec(cmd *exec.Cmd, held heldLocks) supervisor.Spec {
-	grace := c.TTL / 5
-	if c.Grace != nil {
-		grace = *c.Grace
-	}
+func jobSpec(cmd *exec.Cmd, held heldLocks, rule graceRule) supervisor.Spec {
 	return supervisor.Spec{
-		Path:      cmd.Path,
-		Args:      cmd.Args,
-		Env:       append(os.Environ(), held.environment()...),
-		HolderPID: os.Getpid(),
-		Grace:     grace,
-		// Killing a job takes time, so there is a margin even with --grace 0.
-		KillMargin: max(grace/10, c.TTL/50),
+		Path:       cmd.Path,
+		Args:       cmd.Args,
+		Env:        append(os.Environ(), held.environment()...),
+		HolderPID:  os.Getpid(),
+		Grace:      rule.grace,
+		LeastGrace: rule.leastGrace(),
+		KillMargin: rule.killMargin(),
 	}
+}
+
+// shortestMaxTTL returns the shortest MaxTTL of the groups that have one of the names.
+func (c *Command) shortestMaxTTL(lockers *groups.Groups) time.Duration {
+	shortest := time.Duration(math.MaxInt64)
+	for _, name := range c.Names {
+		shortest = min(shortest, lockers.For(name).MaxTTL())
+	}
+	return shortest
 }
 
 var (

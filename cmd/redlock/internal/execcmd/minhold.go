@@ -60,11 +60,7 @@ func (c *Command) completeMinHold(
 
 // longestPlaceholder returns the longest time for which the nodes keep all names taken after their release.
 func (c *Command) longestPlaceholder(lockers *groups.Groups) time.Duration {
-	longest := cmp.Or(c.MaxTTL, math.MaxInt64)
-	for _, name := range c.Names {
-		longest = min(longest, lockers.For(name).MaxTTL())
-	}
-	return longest
+	return min(cmp.Or(c.MaxTTL, math.MaxInt64), c.shortestMaxTTL(lockers))
 }
 
 // extendAll extends the locks one by one, and joins the errors. Each extension may take as long as

@@ -36,6 +36,8 @@ type Job struct {
 	Signals chan os.Signal
 	// Renewed receives a value after each attempt to renew a lock, whether or not the attempt succeeded.
 	Renewed <-chan struct{}
+	// Postponements carries times until which the job need not be asked to end, if its locks last. It may be nil.
+	Postponements <-chan time.Time
 	// Notices is the queue of messages that redlock prints for the user.
 	Notices chan<- string
 }
@@ -75,6 +77,8 @@ func (j *Job) Run() supervisor.Outcome {
 			return outcome
 		case <-j.Renewed:
 			link.send(supervisor.Update{ValidUntil: j.validUntil()})
+		case until := <-j.Postponements:
+			link.send(supervisor.Update{PostponedUntil: onSupervisorClock(until)})
 		case <-lost:
 			lost = nil
 			link.send(supervisor.Update{LockLost: true})
@@ -106,11 +110,14 @@ func (j *Job) forwardSignal(sig syscall.Signal, link supervisorLink) {
 // validUntil returns the expiry of the locks on the supervisor's clock. For a lost lock the result is in the
 // past. The supervisor ignores an expiry that is earlier than one it already has, so the job still gets its
 // grace period in that case.
-func (j *Job) validUntil() time.Duration {
+func (j *Job) validUntil() time.Duration { return onSupervisorClock(j.Locks.ValidUntil()) }
+
+// onSupervisorClock converts a time to the clock of the supervisor.
+func onSupervisorClock(t time.Time) time.Duration {
 	// The supervisor's clock is read first, so that a pause between the two readings makes the result
 	// too early rather than too late.
 	now := supervisor.Now()
-	return now + time.Until(j.Locks.ValidUntil())
+	return now + time.Until(t)
 }
 
 // startSupervisorGoroutine starts the job under a supervisor that runs inside this process.

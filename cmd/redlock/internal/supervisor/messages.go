@@ -36,6 +36,8 @@ type Spec struct {
 	ValidUntil time.Duration
 	// Grace is the time that the job gets between SIGTERM and SIGKILL.
 	Grace time.Duration
+	// LeastGrace is how much of the Grace a postponement must leave; see Update.PostponedUntil.
+	LeastGrace time.Duration
 	// KillMargin is a safety margin: the job gets SIGKILL at least this long before ValidUntil.
 	KillMargin time.Duration
 }
@@ -45,6 +47,8 @@ type Update struct {
 	// ValidUntil is the new expiry of the locks after a renewal. The supervisor ignores it if it is earlier
 	// than the expiry that the supervisor already has.
 	ValidUntil time.Duration
+	// PostponedUntil spares the job SIGTERM until that time, as long as the LeastGrace is left of its locks.
+	PostponedUntil time.Duration
 	// LockLost reports that a lock was lost before it expired.
 	LockLost bool
 	// Signal is a signal that redlock has received.

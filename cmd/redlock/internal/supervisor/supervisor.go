@@ -4,8 +4,9 @@
 // The redlock process holds the locks, and sends the supervisor their new expiry after each renewal.
 // The supervisor needs nothing else from redlock. If no new expiry arrives, the job gets SIGTERM one
 // grace period before the last known expiry, and SIGKILL shortly before that expiry. A lock that is being
-// renewed never gets so close to its expiry. On Linux the supervisor is a separate process, so this works
-// even while redlock is stopped or dead. Elsewhere the supervisor is a goroutine in redlock.
+// renewed gets so close to its expiry only while nodes are in quarantine, and redlock may then postpone the
+// SIGTERM. On Linux the supervisor is a separate process, so this works even while redlock is stopped or dead.
+// Elsewhere the supervisor is a goroutine in redlock.
 //
 // A job moves through these phases, and never back:
 //
@@ -55,6 +56,8 @@ type supervisor struct {
 	phaseBegan time.Duration
 	// validUntil is when the locks expire: the maximum of all expiry times that redlock has sent.
 	validUntil time.Duration
+	// postponedUntil is the latest postponement that redlock has sent, or 0.
+	postponedUntil time.Duration
 	// lockLost is set once the job is being ended because its locks are lost or about to expire.
 	lockLost bool
 	// outcome is filled in as the job proceeds, and is complete when run returns.
@@ -206,7 +209,9 @@ func (s *supervisor) enterPhase(next phase) {
 
 // terminateAt returns when the job gets SIGTERM unless the locks are renewed first.
 func (s *supervisor) terminateAt() time.Duration {
-	return s.validUntil - max(s.spec.Grace, s.spec.KillMargin)
+	usual := s.validUntil - max(s.spec.Grace, s.spec.KillMargin)
+	latest := s.validUntil - max(s.spec.LeastGrace, s.spec.KillMargin)
+	return max(usual, min(s.postponedUntil, latest))
 }
 
 // killAt returns when a job that was asked to end gets SIGKILL: after the grace period, or shortly before the
@@ -229,6 +234,7 @@ func (s *supervisor) nextDeadline() time.Duration {
 // handleUpdate applies a message from redlock.
 func (s *supervisor) handleUpdate(update Update) {
 	s.validUntil = max(s.validUntil, update.ValidUntil)
+	s.postponedUntil = max(s.postponedUntil, update.PostponedUntil)
 	if update.GroupSignal != 0 {
 		s.recordDeliveryByOthers(update.GroupSignal, proctree.OriginalGroup)
 	}

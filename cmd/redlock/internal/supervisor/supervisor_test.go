@@ -18,7 +18,7 @@ import (
 )
 
 // fixture is a supervisor with a job that only records what is done to it. Its locks end
-// after 10 s, the grace is 2 s, and the job is killed 200 ms before the end at the latest.
+// after 10 s, the grace is 2 s and at least 1 s, and the job is killed 200 ms before the end at the latest.
 type fixture struct {
 	*supervisor
 	updates    chan Update
@@ -36,7 +36,8 @@ type fixture struct {
 }
 
 func newFixture() *fixture {
-	spec := Spec{OwnGroup: true, ValidUntil: 10 * time.Second, Grace: 2 * time.Second, KillMargin: 200 * time.Millisecond}
+	spec := Spec{OwnGroup: true, ValidUntil: 10 * time.Second, Grace: 2 * time.Second, LeastGrace: time.Second,
+		KillMargin: 200 * time.Millisecond}
 	f := &fixture{
 		supervisor: newSupervisor(spec, make(chan string)), // Nobody reads the notices.
 		updates:    make(chan Update),
@@ -119,6 +120,23 @@ func TestSupervisor(t *testing.T) {
 			},
 			want:    []string{"18s terminated all", "19.8s killed"},
 			expired: true,
+		},
+		"a postponement delays only SIGTERM": {
+			play:    func(f *fixture) { f.updates <- Update{PostponedUntil: 8500 * time.Millisecond} },
+			want:    []string{"8.5s terminated all", "9.8s killed"},
+			expired: true,
+		},
+		"a postponement leaves the least grace": {
+			play:    func(f *fixture) { f.updates <- Update{PostponedUntil: time.Hour} },
+			want:    []string{"9s terminated all", "9.8s killed"},
+			expired: true,
+		},
+		"a postponement does not save a job whose lock is lost": {
+			play: func(f *fixture) {
+				f.updates <- Update{PostponedUntil: time.Hour}
+				f.updates <- Update{LockLost: true}
+			},
+			want: []string{"0s terminated all", "2s killed"},
 		},
 		"a lock that is lost early leaves the grace": {
 			play: func(f *fixture) {

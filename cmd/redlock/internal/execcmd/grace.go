@@ -1,0 +1,100 @@
+package execcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/quorumlock/redlock/node"
+)
+
+// longestKillMargin limits the part of the kill margin that follows the TTL. Killing takes no longer for a long TTL,
+// and a lock that lives on short renewals has only seconds left.
+const longestKillMargin = time.Second
+
+// graceRule says how long before its locks expire a job is asked to end.
+//
+// Nodes in quarantine renew a long lock only for their MaxTTL. A job whose grace is longer than that would be ended
+// although its lock lives on. So the default grace gives way: while a majority confirms the lock, the job's end is
+// postponed until only the least grace is left. If the nodes cannot be reached, the job gets its whole grace.
+// A grace that the user has chosen never gives way. None of this moves the time by which the job is killed.
+type graceRule struct {
+	// grace is the usual time between SIGTERM and SIGKILL.
+	grace time.Duration
+	// chosen is true if the user has given --grace.
+	chosen bool
+	// ttl is the TTL of the locks, and maxTTL the MaxTTL of their nodes.
+	ttl, maxTTL time.Duration
+}
+
+func (c *Command) newGraceRule(maxTTL time.Duration) graceRule {
+	rule := graceRule{grace: c.TTL / 5, ttl: c.TTL, maxTTL: maxTTL}
+	if c.Grace != nil {
+		rule.grace = *c.Grace
+		rule.chosen = true
+	}
+	return rule
+}
+
+// killMargin returns how long before its locks expire a job is killed at the latest. Killing takes time, so there is a
+// margin even with --grace 0.
+func (r graceRule) killMargin() time.Duration {
+	return min(max(r.grace/10, r.ttl/50), longestKillMargin)
+}
+
+// leastGrace returns the longest grace with which a job on a long lock outlasts every outage that a job with the MaxTTL
+// and the default grace is sure to outlast. Short renewals keep nine tenths of the MaxTTL, which leaves half of it for
+// an outage. The other job has two thirds, less a fifth.
+func (r graceRule) leastGrace() time.Duration { return r.maxTTL * 2 / 5 }
+
+// postponement returns how long a job may go on after a majority has confirmed its lock. A job with the MaxTTL and the
+// default grace may go on for as long.
+func (r graceRule) postponement() time.Duration { return r.maxTTL * 4 / 5 }
+
+// exceedsShortRenewals reports whether the grace is too long for a lock that lives on short renewals.
+func (r graceRule) exceedsShortRenewals() bool { return r.ttl > r.maxTTL && r.grace > r.leastGrace() }
+
+// startPostponing returns a channel with the times until which the job need not be asked to end, and a function that
+// stops them. The channel is nil if the grace does not give way.
+func (r graceRule) startPostponing(held heldLocks) (postponements <-chan time.Time, stop func()) {
+	if r.chosen || !r.exceedsShortRenewals() {
+		return nil, func() {}
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	times := make(chan time.Time)
+	go r.postponeWhileConfirmed(ctx, held, times)
+	return times, cancel
+}
+
+// postponeWhileConfirmed sends a postponement whenever the job is about to be ended and a majority confirms the lock
+// that expires first. A lock whose renewals succeed never gets that far, and causes no request.
+func (r graceRule) postponeWhileConfirmed(ctx context.Context, held heldLocks, postponements chan<- time.Time) {
+	for {
+		lock := held.firstToExpire()
+		untilNeeded := time.Until(lock.Until()) - r.grace - r.postponement()
+		if untilNeeded <= 0 && lock.ExtendFor(ctx, r.maxTTL) == nil {
+			select {
+			case postponements <- time.Now().Add(r.postponement()):
+			case <-ctx.Done():
+			}
+		}
+		select {
+		case <-time.After(max(untilNeeded, r.maxTTL/10)):
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// withAdvice adds advice to lossErr if the job was ended for the sake of its --grace, while nodes in quarantine
+// refused its long renewal with renewalErr. initCommand is how the user runs "redlock init" on these nodes.
+func (r graceRule) withAdvice(lossErr, renewalErr error, initCommand string) error {
+	endedForGrace := errors.Is(lossErr, errRenewalFailed) && errors.Is(renewalErr, node.ErrQuarantine)
+	if !endedForGrace || !r.chosen || !r.exceedsShortRenewals() {
+		return lossErr
+	}
+	return fmt.Errorf("%w; nodes in quarantine renew a lock for only %v, which is too short for --grace %v: "+
+		"leave that flag out, give at most %v, or run %s --max-ttl %v",
+		lossErr, r.maxTTL, r.grace, r.leastGrace(), initCommand, r.ttl)
+}

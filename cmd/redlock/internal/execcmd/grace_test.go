@@ -1,0 +1,79 @@
+package execcmd
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+func TestDefaultGraceGivesWayOnlyWhileNodesInQuarantineConfirmTheLock(t *testing.T) {
+	const (
+		ttl    = time.Minute
+		maxTTL = 10 * time.Second
+	)
+	quarantine := func(n *redlocktest.Node) { n.Client().Del(context.Background(), keyspace.Epoch) }
+	for title, c := range map[string]struct {
+		grace             *time.Duration
+		fault             func(*redlocktest.Node)
+		postponed, spared bool
+	}{
+		"healthy nodes":       {fault: func(*redlocktest.Node) {}, spared: true},
+		"nodes in quarantine": {fault: quarantine, postponed: true, spared: true},
+		"nodes that are down": {fault: (*redlocktest.Node).Kill},
+		"a short --grace":     {grace: new(4 * time.Second), fault: quarantine, spared: true},
+		"a long --grace":      {grace: new(12 * time.Second), fault: quarantine},
+	} {
+		t.Run(title, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				t.Cleanup(func() { time.Sleep(time.Minute) }) // This lets go-redis end its attempts to dial.
+				fleet := redlocktest.New(t, 1, redlocktest.Piped())
+				locker, err := redlock.New(fleet.Clients())
+				clitest.Must(t, err)
+				defer locker.Close()
+				clitest.Must(t, locker.Bootstrap(t.Context()))
+				lock, err := locker.Lock(t.Context(), "a", redlock.TTL(ttl))
+				clitest.Must(t, err)
+
+				command := Command{Grace: c.grace}
+				command.TTL = ttl
+				rule := command.newGraceRule(maxTTL)
+				postponements, stop := rule.startPostponing(heldLocks{locks: []*redlock.Lock{lock}})
+				defer stop()
+
+				var postponedUntil time.Time
+				spared := true
+				faults := time.Tick(5 * time.Second)
+				looks := time.Tick(100 * time.Millisecond)
+				for end := time.Now().Add(2 * ttl); spared && time.Now().Before(end); {
+					select {
+					case postponedUntil = <-postponements:
+					case <-faults:
+						c.fault(fleet.Node(0))
+					case <-looks:
+						left := time.Until(lock.Until())
+						spared = left > rule.grace || left > rule.leastGrace() && time.Now().Before(postponedUntil)
+					}
+				}
+				if postponed := !postponedUntil.IsZero(); postponed != c.postponed || spared != c.spared {
+					t.Errorf("postponed: %v, spared: %v; want %v and %v", postponed, spared, c.postponed, c.spared)
+				}
+			})
+		})
+	}
+}
+
+func TestKillMarginFitsIntoAShortRenewal(t *testing.T) {
+	for ttl, want := range map[time.Duration]time.Duration{10 * time.Second: 200 * time.Millisecond, time.Hour: time.Second} {
+		var command Command
+		command.TTL = ttl
+		if got := command.newGraceRule(10 * time.Second).killMargin(); got != want {
+			t.Errorf("--ttl %v: a margin of %v, want %v", ttl, got, want)
+		}
+	}
+}
