@@ -51,7 +51,7 @@ type Options struct {
 //	N             int           the number of nodes, which must be the same for all clients of the fleet
 //	Fencing       bool          gives each lock a token (R10)
 //	Lag           time.Duration how long an old master may still take writes after its replica was promoted;
-//	                            zero without replicas, and computed from the node's settings behind Sentinel
+//	                            zero without replicas, and set by the node behind Sentinel and in a cluster
 //	Namespace     string        the prefix of the keys and channels that the library names itself; the keys
 //	                            in requests must begin with it too
 //	Witness       bool          lets Guard use a witness key on a server whose scripts may not call INFO (R9)
@@ -59,6 +59,7 @@ type Options struct {
 //	Group         int           the number of this node's fleet among them, counted from 0
 //	HashTag       string        follows the namespace in every key of a node that is a hash slot (R18); the
 //	                            node sets it
+//	Sentinel      bool          says that the master votes only while its replicas follow it (R9); the node sets it
 type Rules = protocol.Rules
 
 // Peers links the nodes of one fleet, so that no server votes as two of them (R8). A server may be

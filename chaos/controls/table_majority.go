@@ -107,19 +107,17 @@ var majorityControls = []Control{
 		Search: sim,
 		Edits: []Edit{
 			replace("internal/wire/lua/promotion.lua",
-				"if read_clock_ms() + left < epoch.admitted + lag then",
+				"if expiry_after_admission < vote_details().longest_lag(epoch, lag + 0) then",
 				"if false then"),
 			replace("internal/model/guard.go", "if lag == 0 {", "if true {"),
 		},
 	},
 	{
 		Name:   "replica out of sight",
-		Breaks: "behind Sentinel, a master that has lost contact with one of its replicas does not vote",
+		Breaks: "behind Sentinel, a master that has lost contact with two of its replicas does not vote",
 		By:     check.DoubleGrant,
 		Edits: []Edit{
-			replace("internal/wire/lua/replicas.lua",
-				"timely_replicas < tonumber(most_replicas) and",
-				"false and"),
+			replace("internal/wire/lua/vote.lua", "if replica_abstention then", "if false then"),
 		},
 	},
 	{

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/broadcast"
+	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
@@ -67,12 +68,14 @@ func (a *Admin) AwaitCatchUp(ctx context.Context, t broadcast.Tally, timeout <-c
 	anyBehind := false
 	cannotGrant := t.Count(quorum.Refused) + t.Count(quorum.Unknown)
 	for _, reply := range t.Replies {
-		if reply.Behind {
+		// The next request to an unconfirmed master waits for the acknowledgement that it lacks.
+		isBehind := reply.Behind || reply.Err == nodeerror.ErrReplicaUnconfirmed
+		if isBehind {
 			anyBehind = true
 		}
 		// Two kinds of node may grant the next attempt: one that only has to catch up, and one that was never
 		// asked, because the attempt had failed before its request was sent.
-		if reply.Behind || reply.Err == node.ErrWithdrawn {
+		if isBehind || reply.Err == node.ErrWithdrawn {
 			cannotGrant--
 		}
 	}

@@ -33,6 +33,9 @@ const (
 	Epoch = libraryPrefix + "epoch"
 	// Identity is the key that records which server process had the node's data; see identify.lua.
 	Identity = libraryPrefix + "identity"
+	// Follow is the key that records how the replicas of a master behind Sentinel have followed it; see
+	// replicarecords.lua.
+	Follow = libraryPrefix + "follow"
 	// TTLs is the key that remembers TTLs above the MaxTTL, for as long as locks with such a TTL may
 	// still exist; see ttls.lua.
 	TTLs = libraryPrefix + "ttls"
@@ -67,7 +70,7 @@ const (
 // so that no lock may use it.
 func isReserved(key string) bool {
 	switch key {
-	case Epoch, Identity, TTLs, LongLocks, Copier, Counters, Evictions, Witness:
+	case Epoch, Identity, Follow, TTLs, LongLocks, Copier, Counters, Evictions, Witness:
 		return true
 	}
 	return strings.HasPrefix(key, QueuePrefix) || strings.HasPrefix(key, ReadersPrefix)
@@ -119,6 +122,7 @@ func CounterMember(lockKey string) string { return strconv.Itoa(CounterIndex(loc
 // The replacement happens once, when a script is assembled, so it costs nothing on a node.
 func ScriptConstants() map[string]string {
 	return map[string]string{
+		"follow_key":       Follow,
 		"identity_key":     Identity,
 		"ttls_key":         TTLs,
 		"long_locks_key":   LongLocks,

@@ -195,9 +195,9 @@ func (s *Server) checkOldMaster(rules *node.Rules, left int64) []any {
 	}
 	abstention, _ := s.guard(rules.N)
 	switch {
-	case reasonOf(abstention) == "config":
+	case reasonOf(abstention) == "config", reasonOf(abstention) == "new":
 		return abstention
-	case reasonOf(abstention) == "new", s.nowMicros()+left*1000 < s.microsAfterAdmission(lag):
+	case s.nowMicros()+left*1000 < s.microsAfterAdmission(lag):
 		return []any{"double"}
 	}
 	return nil

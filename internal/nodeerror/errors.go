@@ -60,11 +60,6 @@ var (
 	// ErrRecentlyPromoted means that the node has a new master, while the old one may still grant locks.
 	ErrRecentlyPromoted = errors.New("was promoted a moment ago, and the old master may still grant locks; " +
 		"or it has evicted keys, which counts the same behind Sentinel and in a cluster")
-	// ErrReplicaMissing is the ErrQuarantine of a master whose replica may have been promoted.
-	ErrReplicaMissing = fmt.Errorf("%w: it has lost sight of a replica, which Sentinel may have made a master, "+
-		"and votes when all its replicas keep up again "+
-		"(if one is gone for good, delete the key %s on this node; with a namespace, the key begins with that)",
-		ErrQuarantine, keyspace.Identity)
 	// ErrEvictsUnguarded means that the node has evicted keys while the client's restart guard is off.
 	// Without the guard there is no quarantine after which the node could vote again.
 	ErrEvictsUnguarded = fmt.Errorf("%w: the node evicts keys, and may have forgotten locks: "+

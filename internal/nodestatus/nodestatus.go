@@ -7,6 +7,7 @@ package nodestatus
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -86,7 +87,7 @@ func (r *Reporter) RecordCheck(abstention error) {
 	reason := abstentionOf(abstention)
 	switch {
 	case r.isDown():
-		r.abstention = reasonOrDataLost(abstention)
+		r.abstention = reasonAfterDown(abstention)
 	case reason != nil && r.abstention == nil:
 		r.RecordUp(reason)
 	case abstention == nil && r.abstention != nil:
@@ -96,7 +97,7 @@ func (r *Reporter) RecordCheck(abstention error) {
 
 // RecordReconnect records that a node which was down has passed a handshake. abstention is the reason why it does not
 // vote, or nil.
-func (r *Reporter) RecordReconnect(abstention error) { r.RecordUp(reasonOrDataLost(abstention)) }
+func (r *Reporter) RecordReconnect(abstention error) { r.RecordUp(reasonAfterDown(abstention)) }
 
 // RecordAnsweredBatch records that the server has answered a whole batch. That ends a session fault on a node
 // that nobody asks for a lock.
@@ -119,13 +120,13 @@ func abstentionOf(err error) error {
 	return nil
 }
 
-// reasonOrDataLost is like abstentionOf for a node that was down. Such a node must not be reported as voting while it
+// reasonAfterDown is like abstentionOf for a node that was down. Such a node must not be reported as voting while it
 // catches up, although that short step is not worth a report by itself.
-func reasonOrDataLost(abstention error) error {
+func reasonAfterDown(abstention error) error {
 	if abstention == nil {
 		return nil
 	}
-	return cmp.Or(abstentionOf(abstention), nodeerror.ErrDataLost)
+	return cmp.Or(abstentionOf(abstention), fmt.Errorf("%w: %w", nodeerror.ErrQuarantine, abstention))
 }
 
 // provesVoting reports whether a vote shows that the node is out of quarantine. A vote on a renewal

@@ -6,6 +6,10 @@ import (
 	"github.com/quorumlock/redlock/internal/keyspace"
 )
 
+// ReplicaLag is how long a master behind Sentinel may go on voting after its replicas have left it: the silence_limit
+// of replicas.lua, and half a second for the network and for clocks that differ.
+const ReplicaLag = 3500 * time.Millisecond
+
 // Rules are the client's settings that decide when a node votes.
 type Rules struct {
 	// Guard keeps a node that may have forgotten locks from voting until its quarantine is over (R9).
@@ -19,7 +23,7 @@ type Rules struct {
 	// Fencing gives each lock a token (R10).
 	Fencing bool
 	// Lag is how long an old master may still take writes after its replica was promoted. It is
-	// zero for a node without replicas. Behind Sentinel it is computed from the node's settings.
+	// zero for a node without replicas. Behind Sentinel and in a cluster the node sets it.
 	Lag time.Duration
 	// Namespace is the prefix of the keys and channels that the library names itself. The keys in
 	// requests must begin with it too.
@@ -31,6 +35,8 @@ type Rules struct {
 	Groups, Group int
 	// HashTag follows the namespace in every key and channel of a node that is a hash slot (R18). The node sets it.
 	HashTag string
+	// Sentinel says that the master votes only while its replicas follow it (R9). The node sets it.
+	Sentinel bool
 }
 
 // NodeSpaceOf returns how a node with these rules names its keys.

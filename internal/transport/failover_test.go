@@ -16,7 +16,7 @@ import (
 
 // R9 on real masters and their replicas. See also testdata/failover.txt.
 
-// The settings that a master behind Sentinel needs, and the longer quarantine.
+// The settings that a master behind Sentinel needs with the witness guard, and the longer quarantine.
 func TestFailoverLag(t *testing.T) {
 	t.Parallel()
 	s := process(t)
@@ -42,14 +42,14 @@ func TestFailoverLag(t *testing.T) {
 // A backup is no replica, and one that comes back while its old connection is open is not another one.
 func TestWhatCountsAsAReplica(t *testing.T) {
 	t.Parallel()
-	const behindSentinel = "guard fencing lag=3s"
+	const behindSentinel = "guard fencing sentinel"
 	master := process(t, redlocktest.Args("--repl-diskless-sync-delay", "0", "--min-replicas-to-write", "1")).another(behindSentinel)
 	replica := master.beside("")
 	replica.follow(master)
 	master.beside("").follow(master)
 	master.do("until replication min_slaves_good_slaves -> 2")
 	master.do("vouch -> granted")
-	master.do("acquire k mine -> granted")
+	master.do("until acquire k mine -> granted")
 	_, returns, _ := strings.Cut(replica.server.Addr(), ":")
 	for _, port := range []string{"0", returns} {
 		c, err := net.Dial("tcp", master.server.Addr())
@@ -61,7 +61,7 @@ func TestWhatCountsAsAReplica(t *testing.T) {
 		master.another(behindSentinel).do("acquire $new mine -> granted")
 		_ = c.Close()
 		master.do("until replication connected_slaves -> 2")
-		master.do("acquire $new mine -> granted")
+		master.do("GET redlock:identity -> $id|2|3500")
 	}
 }
 

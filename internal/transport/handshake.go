@@ -83,13 +83,22 @@ func (n *Node) checkRole(ctx context.Context, conn driver.Conn, server serverche
 // runRestartGuardCheck checks that the restart guard works on a server. If the server may have lost data since its
 // epoch key was written, runRestartGuardCheck starts its quarantine (R9).
 func (n *Node) runRestartGuardCheck(ctx context.Context, conn *identifiedConn) error {
-	if n.target.Failover {
+	if n.target.Failover && n.usesWitness.Load() {
+		// Scripts cannot see the replicas there, so a master that is cut off must stop by itself.
 		lag, err := servercheck.FailoverLag(ctx, conn)
 		if err != nil {
 			return err
 		}
 		n.failoverLag.Store(int64(lag))
 	}
+	if err := n.admit(ctx, conn); err != nil {
+		return err
+	}
+	return n.awaitAcknowledgement(ctx, conn)
+}
+
+// admit starts the server's quarantine if it needs one, and records whether the server votes.
+func (n *Node) admit(ctx context.Context, conn *identifiedConn) error {
 	var encoder wire.Encoder
 	n.configureEncoder(&encoder)
 	req := n.newAdmitRequest()

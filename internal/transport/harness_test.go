@@ -127,9 +127,14 @@ func (s *subject) another(settings string, changes ...func(*redis.Options)) *sub
 	n.lead(s)
 	o := &redis.Options{Addr: s.server.Addr(), Dialer: n.wire.dial}
 	var wrap string
+	var behindSentinel bool
 	rest := s.set(split(settings), map[string]any{
 		"user": &o.Username, "password": &o.Password, "db": &o.DB, "name": &o.ClientName, "wrap": &wrap,
+		"sentinel": &behindSentinel,
 	})
+	if behindSentinel {
+		o.Addr = "FailoverClient" // go-redis gives this address to a client that asks Sentinel.
+	}
 	for _, change := range changes {
 		change(o)
 	}

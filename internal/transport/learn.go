@@ -15,7 +15,8 @@ import (
 // learnFromReplyLocked acts on what a reply says about the server and the connection.
 func (n *Node) learnFromReplyLocked(req *protocol.Request, reply *protocol.Reply, now time.Time) {
 	n.startQuarantineIfNeededLocked(req, reply.Err)
-	n.reconnectIfUnusableLocked(reply.Err, now)
+	n.reconnectIfUnusableLocked(reply.Err)
+	n.reconnectIfReplicasLeftLocked(reply.Err, now)
 	n.status.RecordReply(req.Op, reply, now)
 }
 
@@ -40,16 +41,14 @@ func (n *Node) startQuarantineIfNeededLocked(req *protocol.Request, replyErr err
 
 // reconnectIfUnusableLocked drops the connection if a reply suggests that its login has expired, or that its server
 // is not the master any more. A new connection gets fresh credentials, and the address may lead to the new master.
-func (n *Node) reconnectIfUnusableLocked(replyErr error, now time.Time) {
+func (n *Node) reconnectIfUnusableLocked(replyErr error) {
 	w := n.activeWorker
 	if replyErr == nil || w.mustReconnect {
 		return
 	}
 	// Behind Sentinel, NOREPLICAS may mean that the server's replicas follow a new master.
 	deposed := n.target.Failover && strings.Contains(replyErr.Error(), "NOREPLICAS")
-	// A master may lack its replica for a long time, so this error causes at most one reconnect per second.
-	maybeDeposed := replyErr == nodeerror.ErrReplicaMissing && now.Sub(w.connectedAt) > time.Second
-	if w.conn != nil && (deposed || maybeDeposed || nodeerror.IsSessionFault(replyErr)) {
+	if w.conn != nil && (deposed || nodeerror.IsSessionFault(replyErr)) {
 		w.mustReconnect = true
 		w.connIsUnusable = true
 	}

@@ -69,7 +69,8 @@ type Node struct {
 	// then an empty server is not put in quarantine, because Bootstrap would then refuse it.
 	everUsedForLocks atomic.Bool
 	// failoverLag is how long an old master may still take writes after a failover, as a time.Duration. It starts
-	// as Rules.Lag. Behind Sentinel and in a cluster it is computed from the server's settings.
+	// as Rules.Lag. Behind Sentinel it is protocol.ReplicaLag. In a cluster, and with a witness, it comes from the
+	// server's settings.
 	failoverLag atomic.Int64
 	// usesWitness says that the server's scripts may not call INFO, so that the restart guard uses a witness.
 	usesWitness atomic.Bool
@@ -109,6 +110,7 @@ type Node struct {
 	releases    releaseRetries
 	address     addressState
 	status      nodestatus.Reporter
+	replicas    replicaState
 
 	// probeTimer starts the next probe while the circuit is open.
 	probeTimer *time.Timer
@@ -145,6 +147,10 @@ func New(client driver.Client, options Options) *Node {
 		n.epochs = options.Peers.Epochs
 	}
 	n.failoverLag.Store(int64(options.Lag))
+	n.options.Sentinel = target.Failover && options.Guard
+	if n.options.Sentinel {
+		n.failoverLag.Store(int64(protocol.ReplicaLag))
+	}
 	n.evictionState.Store(wire.NoEviction)
 	if target.Cluster {
 		n.evictionState.Store(wire.MayEvict) // Each master has a policy of its own, so the scripts always check.

@@ -76,7 +76,6 @@ func (w *worker) prepareToSend() error {
 		if active := n.restartTimeoutIfActive(w); !active {
 			return nodeerror.ErrTimeout
 		}
-		w.connectedAt = time.Now()
 	}
 	w.refreshServerState()
 	return nil

@@ -38,8 +38,6 @@ type worker struct {
 
 	// conn is the worker's connection, or nil if it has to connect first.
 	conn *identifiedConn
-	// connectedAt is when this worker last made a connection.
-	connectedAt time.Time
 	// serverIdentifiedAt is when the Node took over the server to which the last batch went.
 	serverIdentifiedAt time.Time
 	// mustReconnect says that conn needs a new handshake, because its server has changed.

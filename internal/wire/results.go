@@ -112,6 +112,8 @@ func ParseAbstention(result any, rules *protocol.Rules) (reply protocol.Reply, o
 	case unpackList(result, &reason, &millis, &cause) && reason == "quarantine" && cause == "evicted":
 		reply.Left = time.Duration(millis) * time.Millisecond
 		reply.Err = nodeerror.QuarantineAfterEviction(reply.Left)
+	case unpackList(result, &reason) && reason == "missing":
+		reply.Err = nodeerror.ReplicasMissing(keyspace.Namespace(rules.Namespace))
 	case unpackList(result, &reason):
 		reply, ok = abstentionsByReason[reason]
 		return reply, ok
@@ -130,8 +132,12 @@ var abstentionsByReason = map[string]protocol.Reply{
 	"evicted":  {Vote: quorum.Unknown, Err: nodeerror.ErrEvicted},
 	"evicts":   {Vote: quorum.Unknown, Err: nodeerror.ErrEvictsUnguarded, Permanent: true},
 	"double":   {Vote: quorum.Unknown, Err: nodeerror.ErrRecentlyPromoted},
-	"alone":    {Vote: quorum.Unknown, Err: nodeerror.ErrReplicaMissing},
 	"behind":   {Vote: quorum.Unknown, Err: nodeerror.ErrCatchingUp, Behind: true},
+
+	"alone":       {Vote: quorum.Unknown, Err: nodeerror.ErrNoReplica},
+	"attached":    {Vote: quorum.Unknown, Err: nodeerror.ErrReplicaSyncing},
+	"syncing":     {Vote: quorum.Unknown, Err: nodeerror.ErrReplicaSyncing},
+	"unconfirmed": {Vote: quorum.Unknown, Err: nodeerror.ErrReplicaUnconfirmed},
 }
 
 // unpackList stores the elements of a list in the targets, in order. It reports whether the result

@@ -17,8 +17,8 @@ import (
 var sources embed.FS
 
 // variant selects one of the forms in which a script is sent. The forms differ only in their prelude, which
-// defines the local variables namespace and in_cluster, and the function read_info. On a hash slot, namespace ends
-// with the slot's tag.
+// defines the local variables namespace, in_cluster and behind_sentinel, and the function read_info. On a hash slot,
+// namespace ends with the slot's tag.
 //
 // The namespace is an argument rather than a part of the source, because a server caches each distinct source
 // for good. Most clients have no namespace, and their variant saves the server that argument.
@@ -35,6 +35,8 @@ const (
 	slotVariant
 	// slotWitnessVariant is like slotVariant, and uses witness.lua instead of INFO.
 	slotWitnessVariant
+	// sentinelVariant is like namespaceVariant, for a master that needs its replicas to vote; see replicas.lua.
+	sentinelVariant
 
 	variantCount
 )
@@ -48,6 +50,8 @@ func variantFor(rules *protocol.Rules) variant {
 		return slotVariant
 	case rules.Witness:
 		return witnessVariant
+	case rules.Sentinel:
+		return sentinelVariant
 	case rules.Namespace != "":
 		return namespaceVariant
 	}
@@ -65,6 +69,9 @@ func (v variant) prelude(body string) string {
 	}
 	if strings.Contains(body, "in_cluster") {
 		code += fmt.Sprintf("local in_cluster = %t\n", v == slotVariant || v == slotWitnessVariant)
+	}
+	if strings.Contains(body, "behind_sentinel") {
+		code += fmt.Sprintf("local behind_sentinel = %t\n", v == sentinelVariant)
 	}
 	switch {
 	case !strings.Contains(body, "read_info"):
@@ -159,6 +166,7 @@ func newLuaConstantReplacer() *strings.Replacer {
 		"${barrier_marker}", protocol.BarrierMarker,
 		"${long_locks_per_page}", strconv.Itoa(protocol.LongLocksPerPage),
 		"${long_lock_page_bytes}", strconv.Itoa(protocol.LongLockPageBytes),
+		"${replica_lag}", strconv.FormatInt(protocol.ReplicaLag.Milliseconds(), 10),
 		"${witness_unusable}", WitnessUnusable,
 	}
 	for name, text := range keyspace.ScriptConstants() {
@@ -169,7 +177,7 @@ func newLuaConstantReplacer() *strings.Replacer {
 
 var (
 	// voteDetailFiles have the parts of check_vote that only unusual nodes need.
-	voteDetailFiles = []string{"clock", "identity", "quarantine", "evictions", "replicas", "voteexports"}
+	voteDetailFiles = []string{"clock", "identity", "quarantine", "evictions", "replicarecords", "replicas", "voteexports"}
 
 	// voteLua defines the Lua function check_vote, and all that it calls.
 	voteLua = loadLuaFiles("epoch") + defineAtOnce("vote_details", voteDetailFiles...) + loadLuaFiles("vote")

@@ -24,23 +24,25 @@ var onProcesses = schedules{
 		w.fleet.Node(2).Mend()
 		b.Try(plain)
 	},
-	// Node 3 is behind Sentinel and has two replicas. One replica is promoted, and the other lets the old
-	// master go on accepting writes. After all quarantines b locks on the new master, while a still uses the
-	// old one.
+	// Node 3 is behind Sentinel and has three replicas. One is promoted, the second follows it, and the third lets the
+	// old master go on accepting writes. After all quarantines b locks on the new master, while a still uses the old one.
 	"replica out of sight": func(w *world) {
-		group := redlocktest.New(w.t, 2, redlocktest.Processes(), redlocktest.Args("--repl-diskless-sync-delay", "0"))
+		group := redlocktest.New(w.t, 3, redlocktest.Processes(), redlocktest.Args("--repl-diskless-sync-delay", "0"))
 		old, heir := w.db(3), group.Node(0).Client()
 		host, port, _ := strings.Cut(w.fleet.Node(2).Addr(), ":")
 		w.Check(old.ConfigSet(w.Ctx, "min-replicas-to-write", "1").Err())
 		for _, replica := range group.Nodes() {
 			w.Check(replica.Client().Do(w.Ctx, "REPLICAOF", host, port).Err())
 		}
-		until(func() bool { return strings.Contains(old.Info(w.Ctx, "replication").Val(), "min_slaves_good_slaves:2") })
+		until(func() bool { return strings.Contains(old.Info(w.Ctx, "replication").Val(), "min_slaves_good_slaves:3") })
 		w.Lag, w.Patience = 12*time.Second, w.TTL/4
 		a, b := w.two()
 		a.onThree(plain).Unlock()
 		until(func() bool { return heir.Exists(w.Ctx, name).Val() == 0 }) // The release has been replicated.
 		w.Check(heir.Do(w.Ctx, "REPLICAOF", "NO", "ONE").Err())
+		heirHost, heirPort, _ := strings.Cut(group.Node(0).Addr(), ":")
+		w.Check(group.Node(1).Client().Do(w.Ctx, "REPLICAOF", heirHost, heirPort).Err())
+		until(func() bool { return strings.Contains(old.Info(w.Ctx, "replication").Val(), "connected_slaves:1") })
 		_, id, _ := strings.Cut(heir.Info(w.Ctx, "replication").Val(), "master_replid:")
 		epoch := fmt.Sprintf("%.40s|%d|%d|0|0|%d", id, w.TTL.Milliseconds(), nodes, time.Now().UnixMicro())
 		w.Check(heir.Set(w.Ctx, keyspace.Epoch, epoch, 0).Err())

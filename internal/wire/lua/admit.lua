@@ -27,22 +27,28 @@ end
 redis.call('DEL', KEYS[3] .. ':')
 local identity = read_identity()
 local max_ttl = old_epoch and old_epoch.max_ttl or tonumber(ARGV[1])
+if ARGV[4] ~= '1' and redis.call('EXISTS', KEYS[1]) == 0 then
+  return {0, 0, 0, 0}
+end
+local old_sentinel = read_sentinel_record('%x+')
+identify(KEYS[2], identity, ARGV[5])
 if reason == 'new' or reason == 'evicted' then
-  if ARGV[4] ~= '1' and redis.call('EXISTS', KEYS[1]) == 0 then
-    return {0, 0, 0, 0}
-  end
   -- If MaxTTL was lowered and all nodes have lost their data, only clients remember the longer locks. A
   -- node that has evicted keys still has its own record, and must not renew it from what it has told the
   -- client. Otherwise the record would never end while the node goes on evicting.
   if reason == 'new' and tonumber(ARGV[8]) > longest_unlisted_ttl(max_ttl) then
     record_ttl_in_use(ARGV[8], ARGV[7])
   end
+  local now = read_clock_ms()
   local lag = tonumber(ARGV[5]) or 0
+  if reason == 'new' then
+    lag = math.max(lag, restart_follow_record(identity, now, old_sentinel))
+  end
   local epoch = {
     identity = identity,
     max_ttl = max_ttl,
     n = ARGV[2],
-    admitted = read_clock_ms(),
+    admitted = now,
     quarantine = math.max(longest_unlisted_ttl(max_ttl), ARGV[3] + 0) + lag,
   }
   redis.call('SET', KEYS[1], format_epoch(epoch))
@@ -52,5 +58,4 @@ if reason == 'new' or reason == 'evicted' then
 end
 -- This script runs whenever the eviction policy changes, because clients then connect again.
 set_ttls_expiry(ARGV[7])
-identify(KEYS[2], identity, ARGV[5])
 return report_status(check_vote(KEYS[1], ARGV[2], ARGV[7], true))

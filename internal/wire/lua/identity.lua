@@ -2,7 +2,7 @@
 -- grants. Such a node is recognised by the identity of its data, master_replid.
 --
 -- The identity record is a string key: run_id|master_replid, from when the epoch was last valid. Behind Sentinel
--- it has another form; see replicas.lua.
+-- the key holds the Sentinel record instead; see replicarecords.lua.
 
 local identity_key = namespace .. '${identity_key}'
 

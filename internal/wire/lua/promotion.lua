@@ -13,13 +13,17 @@ local function check_old_master(vote, lag, left)
   end
   local abstention, epoch = vote()
   local reason = abstention and abstention[1]
-  if reason == 'new' then
-    -- The server was promoted, and its quarantine has not started yet.
-    return {'double'}
-  elseif reason == 'replica' or reason == 'config' then
+  if reason == 'new' or reason == 'replica' or reason == 'config' then
     return abstention
-  elseif read_clock_ms() + left < epoch.admitted + lag then
+  end
+  -- A replica often needs a full copy after a failover. It has left the old master all the same, so each
+  -- lock gets a renewal meanwhile.
+  if abstention and reason ~= 'attached' and vote_details().is_about_replicas(abstention) then
+    return abstention
+  end
+  local expiry_after_admission = read_clock_ms() + left - epoch.admitted
+  if expiry_after_admission < vote_details().longest_lag(epoch, lag + 0) then
     return {'double'}
   end
-  return reason == 'alone' and abstention or nil
+  return nil
 end

@@ -1,38 +1,190 @@
--- Scripts that grant or extend a lock include this file (R9).
+-- This file is the part of check_vote for a master behind Sentinel (R9).
+--
+-- Such a master votes while one replica follows it, and at most one is missing. A successor that votes has
+-- taken two servers from the old master: itself and its first replica. So the old master has stopped within
+-- silence_limit, and the quarantine of the successor covers that time.
 
--- count_replicas counts the replicas that Sentinel may promote, are in this state, and lag by less
--- than lag ms. It counts addresses, because a replica that came back is listed twice until its old
--- connection times out. It skips backups by redis-cli --rdb, which have no port.
-local function count_replicas(info, state, lag)
-  local seen, n = {}, 0
-  for address, lag_seconds in string.gmatch(info, 'ip=([^,]+,port=[1-9]%d*),state=' .. state .. ',offset=%d+,lag=(%d+)') do
-    if not seen[address] and lag_seconds * 1000 < lag then
-      seen[address], n = true, n + 1
+-- silence_limit is how long in ms a replica may be silent and still follow. INFO gives a lag in whole seconds,
+-- so that is a lag of at most 2.
+local silence_limit = 3000
+-- record_interval is the shortest time in ms between two routine writes of the follow record.
+local record_interval = 500
+-- time_to_forget is how long in ms a single replica must be missing until it is no longer expected.
+local time_to_forget = 300000
+
+-- count_replicas returns a table with three counts of the replicas that are not silent:
+--   attached   all, including those that still load their copy and so have acknowledged nothing
+--   online     those that have their copy
+--   following  those that have also acknowledged min_offset
+--
+-- It counts addresses, because a replica that came back is listed twice until its old connection times out.
+-- It skips backups by redis-cli --rdb, which have no port, and the second connection of Valkey's dual-channel
+-- replication.
+local function count_replicas(min_offset)
+  local count = {attached = 0, online = 0, following = 0}
+  local counted = {}
+  local function count_once(kind, address)
+    if not counted[kind .. address] then
+      counted[kind .. address] = true
+      count[kind] = count[kind] + 1
     end
   end
-  return n
+  local replica_line = 'ip=([^,]+,port=[1-9]%d*),state=([%w_]+),offset=(%d+),lag=(%d+)([^\r\n]*)'
+  for address, state, offset, lag_seconds, rest in string.gmatch(read_info('replication'), replica_line) do
+    if lag_seconds * 1000 < silence_limit and not string.find(rest, 'type=rdb-channel', 1, true) then
+      count_once('attached', address)
+      if state == 'online' then
+        count_once('online', address)
+      end
+      if state == 'online' and tonumber(offset) >= min_offset then
+        count_once('following', address)
+      end
+    end
+  end
+  return count
 end
 
--- is_about_replicas returns true for an abstention of check_replicas.
-local function is_about_replicas(abstention)
-  return abstention[1] == 'alone'
+-- needed_replicas returns how many replicas must follow a master that has this Sentinel record.
+local function needed_replicas(sentinel)
+  return math.max(1, sentinel.replicas - 1)
 end
 
--- check_replicas returns an abstention if this master is behind Sentinel, and one of the replicas that it
--- has had is missing or lags. Sentinel may have promoted that replica.
---
--- Behind Sentinel the identity record is identity|replicas|lag; see identify.lua. lag is the time in
--- ms for which the quarantine of a promoted replica covers the grants of this master.
-local function check_replicas()
-  local info = read_info('replication')
-  local identity, most_replicas, lag = string.match(redis.call('GET', identity_key) or '', '^(%x+)|(%d+)|(%d+)$')
-  if not identity or not string.find(info, 'master_replid:' .. identity, 1, true) then
-    -- The server is not behind Sentinel, or has not been admitted yet.
+-- count_syncs returns how often a replica has connected to this server.
+local function count_syncs()
+  local full, partial = string.match(read_info('stats'), 'sync_full:(%d+)%s+sync_partial_ok:(%d+)')
+  return (full or 0) + (partial or 0)
+end
+
+-- next_offset returns an offset that no replica can have acknowledged yet. The next write reaches it.
+local function next_offset()
+  return string.match(read_info('replication'), 'master_repl_offset:(%d+)') + 1
+end
+
+-- new_follow_record returns the follow record of a master whose replicas are watched from now on.
+local function new_follow_record(sentinel, now, old_masters_lag)
+  local has_enough = count_replicas(0).attached >= needed_replicas(sentinel)
+  return {
+    checked_at = 0,
+    min_offset = 0,
+    followed_at = has_enough and now or 0,
+    syncs = count_syncs(),
+    short_since = 0,
+    old_masters_lag = old_masters_lag,
+  }
+end
+
+-- has_had_break returns true if so many replicas may have been away that they could have let another master
+-- vote. That is ruled out if they were seen a moment ago, or if enough of them have never connected anew.
+local function has_had_break(follow, now, attached, needed)
+  if math.abs(now - follow.followed_at) <= silence_limit then
+    return false
+  end
+  -- The difference is negative after CONFIG RESETSTAT.
+  local connected = count_syncs() - follow.syncs
+  return connected < 0 or attached - connected < needed
+end
+
+-- update_replica_count expects each replica that is online, and forgets one that has been missing for long. One of
+-- two is never forgotten, since the master needs just one either way.
+local function update_replica_count(sentinel, follow, now, online)
+  local is_overdue = follow.short_since > 0 and now - follow.short_since > time_to_forget
+  if online >= sentinel.replicas or is_overdue and sentinel.replicas > 2 then
+    sentinel.replicas = online
+    follow.short_since = 0
+  elseif follow.short_since == 0 then
+    follow.short_since = now
+  end
+end
+
+-- check_replicas returns nil if the replicas let this master vote, and otherwise an abstention:
+--   {'alone'}        no replica is attached
+--   {'missing'}      two replicas or more are missing
+--   {'new'}          the replicas are back after a break: start a quarantine
+--   {'attached'}     the quarantine has just begun, and the replicas have not acknowledged anything since
+--   {'syncing'}      too few replicas have their copy
+--   {'unconfirmed'}  no script has run for a time, and the replicas have not acknowledged anything since
+local function check_replicas(epoch)
+  local sentinel = read_sentinel_record(epoch.identity)
+  if not sentinel and not behind_sentinel then
     return nil
   end
-  local timely_replicas = count_replicas(info, 'online', tonumber(lag))
-  if timely_replicas > tonumber(most_replicas) then
-    redis.pcall('SET', identity_key, table.concat({identity, timely_replicas, lag}, '|'))
+  local follow, has_other_masters_record = read_follow_record(epoch.identity)
+  if not sentinel and has_other_masters_record then
+    -- A client that knows of no Sentinel has admitted this master, with no lag.
+    return {'new'}
   end
-  return timely_replicas < tonumber(most_replicas) and {'alone'} or nil
+  local now = read_clock_ms()
+  sentinel = sentinel or {replicas = 0, lag = ${replica_lag}}
+  follow = follow or new_follow_record(sentinel, now, sentinel.lag)
+
+  local unchecked_for = math.abs(now - follow.checked_at)
+  if unchecked_for > silence_limit then
+    -- The server may have been frozen and replaced. It then reads acknowledgements that have waited in its
+    -- sockets, and takes them for new ones. Only that of a later write proves that a replica still follows.
+    follow.min_offset = next_offset()
+  end
+  local count = count_replicas(follow.min_offset)
+  local needed = needed_replicas(sentinel)
+  if count.attached == 0 then
+    return {'alone'}
+  elseif count.attached < needed then
+    return {'missing'}
+  elseif has_had_break(follow, now, count.attached, needed) then
+    return {'new'}
+  end
+
+  local is_followed = count.following >= needed
+  local must_record = unchecked_for >= record_interval or count.online > sentinel.replicas
+  if must_record and is_followed then
+    follow.followed_at = now
+    follow.syncs = count_syncs()
+    update_replica_count(sentinel, follow, now, count.online)
+  elseif must_record then
+    sentinel.replicas = math.max(sentinel.replicas, count.online)
+  end
+  if must_record then
+    follow.checked_at = now
+    write_follow_record(epoch.identity, follow)
+    write_sentinel_record(epoch.identity, sentinel)
+  end
+
+  if is_followed then
+    return nil
+  elseif follow.followed_at == epoch.admitted and now < epoch.admitted + ${replica_lag} then
+    return {'attached'}
+  elseif count.online < needed then
+    return {'syncing'}
+  end
+  return {'unconfirmed'}
+end
+
+local replica_reasons = {alone = true, missing = true, attached = true, syncing = true, unconfirmed = true}
+
+-- is_about_replicas returns true for an abstention that ends when enough replicas follow.
+local function is_about_replicas(abstention)
+  return replica_reasons[abstention[1]] == true
+end
+
+-- restart_follow_record begins a new follow record with a quarantine that begins now. It returns the lag which
+-- that quarantine needs for the clients of the old master, or 0 if the node is not behind Sentinel. old_sentinel
+-- is the Sentinel record as it was replicated, or nil.
+local function restart_follow_record(identity, now, old_sentinel)
+  local sentinel = read_sentinel_record(identity)
+  if not sentinel then
+    return 0
+  end
+  local old_follow = read_follow_record(identity)
+  local lag = math.max(sentinel.lag, old_sentinel and old_sentinel.lag or 0, old_follow and old_follow.old_masters_lag or 0)
+  write_follow_record(identity, new_follow_record(sentinel, now, lag))
+  return lag
+end
+
+-- vouch_for_replicas begins a new follow record, because an operator says that the master has not been replaced.
+local function vouch_for_replicas(identity, now)
+  local sentinel = read_sentinel_record(identity)
+  if sentinel then
+    local follow = new_follow_record(sentinel, now, 0)
+    follow.checked_at = now
+    write_follow_record(identity, follow)
+  end
 end

@@ -40,7 +40,7 @@ redis.call('DEL', KEYS[2] .. ':')
 if ARGV[8] ~= '' and tonumber(ARGV[8]) ~= epoch.max_ttl then
   return 0
 end
-local lag = tonumber(ARGV[7]) or 0
+local lag = longest_lag(epoch, tonumber(ARGV[7]) or 0)
 local wait_for_long_locks = ARGV[10] + lag
 if step ~= 'wait' and ARGV[10] ~= '0' then
   -- An older client copies no long locks, and makes the quarantine as long as a note. A longer note may have

@@ -36,6 +36,7 @@ end
 -- These keys stay when an operator deletes the epoch, and are no locks.
 local library_keys = {
   [identity_key] = true,
+  [follow_key] = true,
   [ttls_key] = true,
   [long_locks_key] = true,
   [namespace .. '${evictions_key}'] = true,

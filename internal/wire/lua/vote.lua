@@ -10,9 +10,9 @@
 --   {'new'}                there is no epoch for this data, or the clock was set back: start a quarantine
 --   {'evicted'}            keys were evicted since the epoch was written: start a quarantine
 --   {'evicts'}             keys were evicted at some time, and the client uses a witness
---   {'alone'}              a replica is missing; see replicas.lua
 --   {'quarantine', left}   the quarantine lasts for left ms more; 'evicted' follows if that was its cause
 --   {'behind'}             the quarantine is over, but the node has not caught up
+-- or one of check_replicas, behind Sentinel. Those come before all that follow 'new' here.
 --
 -- Its second result is the stored epoch, valid or not, or nil. Grants read the count of evictions only
 -- under an eviction policy, because that is slow. Other scripts set always_count_evictions, since a policy
@@ -38,14 +38,16 @@ local function check_vote(epoch_key, n, eviction, always_count_evictions)
   if abstention and abstention[1] == 'new' then
     return abstention, epoch
   end
-  if eviction == 'has' then
+  -- A client that knows of no Sentinel looks for the records of those that do only under min-replicas-to-write,
+  -- which adds this field. On other servers that would cost each lock a command.
+  local may_need_replicas = behind_sentinel or find(info, 'min_slaves_good_slaves', 1, true)
+  local replica_abstention = may_need_replicas and vote_details().check_replicas(epoch)
+  if replica_abstention then
+    return replica_abstention, epoch
+  elseif eviction == 'has' then
     return {'evicts'}, epoch
   elseif (eviction ~= '' or always_count_evictions) and vote_details().evicted_since_epoch(eviction) then
     return {'evicted'}, epoch
-  end
-  -- Most servers do not set min-replicas-to-write, and so lack this field.
-  if find(info, 'min_slaves_good_slaves', 1, true) then
-    abstention = vote_details().check_replicas() or abstention
   end
   return abstention, epoch
 end

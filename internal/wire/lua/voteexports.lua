@@ -6,4 +6,6 @@ local exports = {
   check_replicas = check_replicas,
   evicted_ever = evicted_ever,
   evicted_since_epoch = evicted_since_epoch,
+  is_about_replicas = is_about_replicas,
+  longest_lag = longest_lag,
 }

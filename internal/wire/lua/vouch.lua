@@ -44,4 +44,5 @@ local epoch = {identity = identity, max_ttl = max_ttl, n = ARGV[2], admitted = 0
 redis.call('SET', KEYS[1], format_epoch(epoch))
 record_evictions(ARGV[7], false)
 identify(KEYS[2], identity, ARGV[6])
+vouch_for_replicas(identity, read_clock_ms())
 return 1

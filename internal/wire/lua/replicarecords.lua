@@ -1,0 +1,60 @@
+-- This file reads and writes the two records of a master behind Sentinel; see replicas.lua. Each begins with the
+-- identity of the data, so that a promoted replica does not take those of its old master for its own. Times are in
+-- ms, by the node's clock.
+
+local follow_key = namespace .. '${follow_key}'
+
+-- read_sentinel_record returns the Sentinel record of the data with this identity as a table, or nil:
+--   replicas  the number of replicas that the master expects
+--   lag       the longest time for which any client may go on using the master after its replicas have left
+--
+-- The record takes the place of the identity record, as identity|replicas|lag. Older clients read and write
+-- it too, with a longer lag. identity may be a pattern.
+local function read_sentinel_record(identity)
+  local replicas, lag = string.match(redis.call('GET', identity_key) or '', '^' .. identity .. '|(%d+)|(%d+)$')
+  return replicas and {replicas = tonumber(replicas), lag = tonumber(lag)}
+end
+
+local function write_sentinel_record(identity, sentinel)
+  redis.call('SET', identity_key, string.format('%s|%.0f|%.0f', identity, sentinel.replicas, sentinel.lag))
+end
+
+-- read_follow_record returns the follow record of the data with this identity as a table, or nil:
+--   checked_at       when a script last found enough replicas attached
+--   min_offset       the replication offset that a replica must have acknowledged to count as following
+--   followed_at      when enough replicas last followed, or were attached as the quarantine began; else 0
+--   syncs            how often a replica had connected by then
+--   short_since      since when one replica is missing, or 0
+--   old_masters_lag  the lag in the Sentinel record of the master before this one
+--
+-- Its second result is true if the key has the record of other data.
+local function read_follow_record(identity)
+  local text = redis.call('GET', follow_key)
+  local pattern = '^' .. identity .. '|(%d+)|(%d+)|(%d+)|(%d+)|(%d+)|(%d+)$'
+  local checked_at, min_offset, followed_at, syncs, short_since, old_masters_lag = string.match(text or '', pattern)
+  if not checked_at then
+    return nil, text and true
+  end
+  return {
+    checked_at = tonumber(checked_at),
+    min_offset = tonumber(min_offset),
+    followed_at = tonumber(followed_at),
+    syncs = tonumber(syncs),
+    short_since = tonumber(short_since),
+    old_masters_lag = tonumber(old_masters_lag),
+  }
+end
+
+local function write_follow_record(identity, follow)
+  local text = string.format('%s|%.0f|%.0f|%.0f|%.0f|%.0f|%.0f', identity,
+    follow.checked_at, follow.min_offset, follow.followed_at, follow.syncs, follow.short_since, follow.old_masters_lag)
+  -- A node at its maxmemory refuses SET as the first write of a script, but allows it after a DEL.
+  redis.call('DEL', follow_key)
+  redis.call('SET', follow_key, text)
+end
+
+-- longest_lag returns the lag of this client, or that of the old master's clients if it is longer.
+local function longest_lag(epoch, lag)
+  local follow = behind_sentinel and read_follow_record(epoch.identity)
+  return math.max(lag, follow and follow.old_masters_lag or 0)
+end
