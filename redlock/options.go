@@ -37,8 +37,9 @@ func WithTTL(d time.Duration) Option {
 // except with [NewNodes] and the restart guard, where the limit is the Locker's TTL.
 //
 // If no node has a MaxTTL yet (see [Locker.MaxTTL]), the first Locker that asks for a lock sets it: to d, or
-// without this option to its TTL. The nodes get at least 10 s, or the value of [WithMinQuarantine] if that
-// is less. [Locker.Bootstrap] takes d as it is. New and restarted nodes grant no lock for a MaxTTL.
+// without this option to its TTL, or to 10 s if that TTL is above a minute. The nodes get at least 10 s, or
+// the value of [WithMinQuarantine] if that is less. [Locker.Bootstrap] takes d as it is. New and restarted
+// nodes grant no lock for a MaxTTL.
 func WithMaxTTL(d time.Duration) Option {
 	return func(c *config) { c.MaxTTL = d }
 }
