@@ -133,7 +133,7 @@ func closed(e redlock.Event) bool { return errors.Is(e.Err, redlock.ErrClosed) }
 func (m *meters) countNode(ctx context.Context, e redlock.Event) {
 	what := map[redlock.EventKind]string{
 		redlock.NodeDown: "down", redlock.NodeUp: "up", redlock.NodeQuarantined: "quarantined", redlock.NodeSettled: "settled",
-		redlock.NodeMayEvict: "may_evict", redlock.NodeGuardBypassed: "guard_bypassed",
+		redlock.NodeMayEvict: "may_evict", redlock.NodeGuardBypassed: "guard_bypassed", redlock.NodeHasReplicas: "has_replicas",
 	}[e.Kind]
 	if e.Kind == redlock.NodeSettled && e.Err != nil {
 		what = "settled_by_clock"

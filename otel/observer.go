@@ -106,7 +106,7 @@ func Observer(opts ...Option) (func(context.Context, redlock.Event), error) {
 func (o *observer) observe(ctx context.Context, e redlock.Event) {
 	switch e.Kind {
 	case redlock.NodeAdded, redlock.NodeRemoved, redlock.NodeDown, redlock.NodeUp, redlock.NodeQuarantined, redlock.NodeSettled,
-		redlock.NodeMayEvict, redlock.NodeGuardBypassed:
+		redlock.NodeMayEvict, redlock.NodeGuardBypassed, redlock.NodeHasReplicas:
 		e.Node = valid(e.Node)
 		o.hear(e)
 		o.countNode(ctx, e)

@@ -17,9 +17,9 @@
 //
 // The outcome is ok, held, no_quorum, lost or other. A wait that ended with its
 // context has that of its last round. The event is up, down, quarantined, settled,
-// settled_by_clock where too few other nodes could be asked for their tokens, or
-// may_evict where a node has an eviction policy, and guard_bypassed where a Locker without the restart guard shares a
-// node with clients that have it.
+// settled_by_clock where too few other nodes could be asked for their tokens,
+// may_evict where a node has an eviction policy, has_replicas where a plain address leads to a master with replicas, or
+// guard_bypassed where a Locker without the restart guard shares a node with clients that have it.
 //
 // Names of locks are no label, since their number has no bound: see [WithNames].
 //

@@ -81,6 +81,10 @@ const (
 	// Locker has [WithoutRestartGuard] and so voids the guard for them too. Err says what to do. The
 	// Locker looks when it is made and when the node is back, and reports each node once.
 	NodeGuardBypassed EventKind = event.NodeGuardBypassed
+	// NodeHasReplicas reports that the node is a master with replicas, but is reached neither through
+	// Sentinel nor as part of a cluster. A failover behind its address can give one lock to two clients.
+	// Err says what to do. A Locker with the restart guard reports each node once.
+	NodeHasReplicas EventKind = event.NodeHasReplicas
 	// NodeUp reports that the node answers again and is not in quarantine, or that its quarantine
 	// is over.
 	NodeUp EventKind = event.NodeUp

@@ -39,6 +39,7 @@ const (
 	NodeSettled     = "node settled"
 
 	NodeGuardBypassed = "node guard bypassed"
+	NodeHasReplicas   = "node has replicas"
 )
 
 // Event has the same fields as redlock.Event.
@@ -109,7 +110,7 @@ func (m *Emitter) Log(ctx context.Context, e Event) {
 // those that the caller learns from a return value anyway.
 func logLevel(e *Event) (level slog.Level, logged bool) {
 	switch e.Kind {
-	case LockLost, LockForgotten, NodeDown, NodeQuarantined, NodeMayEvict, NodeGuardBypassed:
+	case LockLost, LockForgotten, NodeDown, NodeQuarantined, NodeMayEvict, NodeGuardBypassed, NodeHasReplicas:
 		return slog.LevelWarn, true
 	case NodeSettled:
 		if e.Err != nil {

@@ -45,6 +45,10 @@ const (
 
 	OpExtendMany
 
+	// The transport sends this by itself, and only to a server that has had a replica.
+
+	OpReadReplication
+
 	// OpCount is the number of operations.
 	OpCount = int(iota)
 )
@@ -80,6 +84,7 @@ var opNames = [OpCount]string{
 	OpReadLongLocks:      "read of long locks",
 	OpCopyLongLocks:      "copy of long locks",
 	OpReadEvictionCount:  "read of the eviction counter",
+	OpReadReplication:    "read of the replicas",
 }
 
 // String returns the name of the operation in errors.

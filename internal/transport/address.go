@@ -18,7 +18,7 @@ import (
 type addressState struct {
 	// runID identifies the server of the last handshake. It is empty if no server is known.
 	runID string
-	// connLeadsToWrongServer is true if the address now leads to a different server than the open connection does.
+	// connLeadsToOldServer is true if the address now leads to a different server than the open connection does.
 	connLeadsToOldServer bool
 	// sameServerChecksNeeded is set when two connections have reached different servers. It counts down the handshakes
 	// in a row whose two connections must reach one server before the address is trusted again.
@@ -27,6 +27,7 @@ type addressState struct {
 	// to the old server.
 	untilServerChanges  context.Context
 	signalServerChanged context.CancelFunc
+	endpoint            endpointState
 }
 
 // sameServerChecksToTrustAddress is how many times in a row two connections must reach one server before a suspect
@@ -43,6 +44,7 @@ var errSeveralMasters = fmt.Errorf("%w: the address leads to several masters, as
 func (n *Node) startSecondConnection(ctx context.Context, runID string) <-chan string {
 	n.mu.Lock()
 	knownRunID := n.address.runID
+	isLeavingKnownServer := knownRunID == n.address.endpoint.replacedRunID
 	n.mu.Unlock()
 	switch {
 	case runID == knownRunID, runID == "":
@@ -53,14 +55,21 @@ func (n *Node) startSecondConnection(ctx context.Context, runID string) <-chan s
 		return nil
 	}
 	secondRunID := make(chan string, 1)
-	// During a failover the address may lead to the old master and the new one in turn. Only one of them votes.
-	go n.fetchRunID(ctx, secondRunID, n.everWorked.Load())
+	hasWorked := n.everWorked.Load()
+	go func() {
+		otherRunID, other := n.describeServerAtAddress(ctx)
+		// During a failover the address may lead to the old master and the new one in turn. That is no load balancer if
+		// the old one is a replica already, or if the node is just leaving it for its successor.
+		if hasWorked && other.IsReplica || isLeavingKnownServer && otherRunID == knownRunID {
+			otherRunID = ""
+		}
+		secondRunID <- otherRunID
+	}()
 	return secondRunID
 }
 
-// fetchRunID makes a new connection, and sends the run_id of its server to result, or "" on failure. With
-// ignoreReplica, it also sends "" if the server is a replica.
-func (n *Node) fetchRunID(ctx context.Context, result chan<- string, ignoreReplica bool) {
+// describeServerAtAddress makes a new connection, and asks its server. runID is empty on failure.
+func (n *Node) describeServerAtAddress(ctx context.Context) (runID string, replication servercheck.Replication) {
 	connect := n.client.Connect
 	if client, ok := n.client.(driver.UnpooledConnector); ok {
 		connect = client.ConnectUnpooled
@@ -68,11 +77,7 @@ func (n *Node) fetchRunID(ctx context.Context, result chan<- string, ignoreRepli
 	conn := connect()
 	defer conn.Close(false)
 	values, _ := servercheck.Query(ctx, conn, []any{"info", "server"}, []any{"info", "replication"})
-	runID := servercheck.InfoField(fmt.Sprint(values[0]), "run_id")
-	if ignoreReplica && servercheck.InfoField(fmt.Sprint(values[1]), "role") == "slave" {
-		runID = ""
-	}
-	result <- runID
+	return servercheck.InfoField(fmt.Sprint(values[0]), "run_id"), servercheck.ParseReplication(fmt.Sprint(values[1]))
 }
 
 // recheckAddress is called when another node reaches this node's server. The cause may be that this node's host
@@ -80,9 +85,7 @@ func (n *Node) fetchRunID(ctx context.Context, result chan<- string, ignoreRepli
 func (n *Node) recheckAddress(boundRunID string) {
 	ctx, cancel := n.withConnectTimeout(n.ctx)
 	defer cancel()
-	result := make(chan string, 1)
-	go n.fetchRunID(ctx, result, false)
-	if runID := <-result; runID != "" && runID+n.options.HashTag != boundRunID {
+	if runID, _ := n.describeServerAtAddress(ctx); runID != "" && runID+n.options.HashTag != boundRunID {
 		n.mu.Lock()
 		n.address.connLeadsToOldServer = true
 		n.mu.Unlock()

@@ -28,6 +28,7 @@ func (n *Node) checkServerPeriodically() {
 	if n.options.Guard {
 		n.submitInternalLocked(n.watchRequest())
 	}
+	n.readReplicationIfNeededLocked()
 	if n.evictionPolicy != "" && !n.scriptsCountEvictions() {
 		n.submitInternalLocked(protocol.Request{Op: protocol.OpReadEvictionCount})
 	}
@@ -104,12 +105,14 @@ func (n *Node) updateEvictionStateLocked(evictedKeys string) {
 	}
 }
 
-// handleEvictionInfoLocked acts on the result of OpReadEvictionPolicy or OpReadEvictionCount.
+// handleEvictionInfoLocked acts on the result of OpReadEvictionPolicy, OpReadEvictionCount or OpReadReplication.
 func (n *Node) handleEvictionInfoLocked(op protocol.Op, result wire.Result) {
 	info, ok := result.Value.(string)
 	switch {
 	case !ok:
 		// The server refused INFO, as it does while it is busy. The last known state is kept.
+	case op == protocol.OpReadReplication:
+		n.handleReplicationInfoLocked(info)
 	case op == protocol.OpReadEvictionCount:
 		n.updateEvictionStateLocked(servercheck.InfoField(info, "evicted_keys"))
 	case servercheck.EvictionPolicy(info) != n.evictionPolicy:
@@ -118,5 +121,7 @@ func (n *Node) handleEvictionInfoLocked(op protocol.Op, result wire.Result) {
 		// behind a proxy the readings might keep differing, and cause an endless loop.
 		n.activeWorker.mustReconnect = true
 		n.submitInternalLocked(protocol.Request{Op: protocol.OpReadEvictionCount})
+	default:
+		n.noticeFirstReplicaLocked(info)
 	}
 }

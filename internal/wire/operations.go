@@ -203,6 +203,7 @@ var operations = [protocol.OpCount]operation{
 	},
 	protocol.OpReadEvictionPolicy: {infoSection: "memory"},
 	protocol.OpReadEvictionCount:  {infoSection: "stats"},
+	protocol.OpReadReplication:    {infoSection: "replication"},
 }
 
 // ScriptOf returns the source and the SHA-1 hash of the script that performs an operation in the default namespace.
