@@ -1,0 +1,269 @@
+package wire_test
+
+// These tests are about the rule for a master behind Sentinel (R9), in replicas.lua.
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/wire"
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+// afterAnyQuarantine is long enough for each quarantine in these tests.
+const afterAnyQuarantine = 24 * time.Second
+
+func newScriptServer(t *testing.T) redis.UniversalClient {
+	redlocktest.RequireServer(t)
+	return redlocktest.New(t, 1, redlocktest.Processes()).Node(0).Client()
+}
+
+// failOverInSilence promotes the replica b and lets a follow it, while the old master hears nothing of that.
+func failOverInSilence(old *master) *master {
+	old.cut("a", "b")
+	successor := old.promote()
+	successor.attach("a", 0)
+	return successor
+}
+
+// Each schedule ends with a master that votes. It has two holders if one part of the rule is taken out, and only then.
+func TestEachRuleOfReplicasIsNeeded(t *testing.T) {
+	t.Parallel()
+	server := newScriptServer(t)
+	for _, c := range []struct {
+		rule     string
+		without  edit
+		replicas []string
+		play     func(old *master) (voter *master)
+	}{
+		{
+			rule:     "a silent replica does not count",
+			without:  edit{"lag_seconds * 1000 < silence_limit", "true"},
+			replicas: []string{"a", "b"},
+			play:     failOverInSilence,
+		},
+		{
+			rule:     "the quarantine covers the lag",
+			without:  edit{"ARGV[3] + 0) + lag", "ARGV[3] + 0)"},
+			replicas: []string{"a", "b"},
+			play:     failOverInSilence,
+		},
+		{
+			rule:     "a successor without a replica does not vote",
+			without:  edit{"if count.attached == 0 then", "if count.attached == 0 then return nil\nelseif false then"},
+			replicas: []string{"a", "b"},
+			play: func(old *master) *master {
+				old.detach("b")
+				old.promote()
+				return old
+			},
+		},
+		{
+			rule:     "at most one replica is missing",
+			without:  edit{"math.max(1, sentinel.replicas - 1)", "1"},
+			replicas: []string{"a", "b", "c"},
+			play:     failOverInSilence,
+		},
+		{
+			rule:     "the quarantine counts from the first replica",
+			without:  edit{"connected < 0 or attached - connected < needed", "false"},
+			replicas: []string{"a", "b"},
+			play: func(old *master) *master {
+				old.detach("b")
+				successor := old.promote()
+				old.pass(afterAnyQuarantine)
+				old.detach("a")
+				successor.attach("a", 0)
+				return successor
+			},
+		},
+		{
+			rule:     "a break that nobody has seen restarts the quarantine",
+			without:  edit{"connected < 0 or attached - connected < needed", "false"},
+			replicas: []string{"a", "b"},
+			play: func(old *master) *master {
+				old.hasClient = false
+				successor := failOverInSilence(old)
+				old.pass(afterAnyQuarantine)
+				successor.detach("a")
+				old.attach("a", 0)
+				old.hasClient = true
+				return old
+			},
+		},
+		{
+			rule:     "a replica that loads its copy does not follow",
+			without:  edit{"count.following >= needed", "count.attached >= needed"},
+			replicas: []string{"a", "b"},
+			play: func(old *master) *master {
+				old.attach("a", time.Hour)
+				return failOverInSilence(old)
+			},
+		},
+		{
+			rule:     "a master that wakes needs a new acknowledgement",
+			without:  edit{"follow.min_offset = next_offset()", ""},
+			replicas: []string{"a", "b"},
+			play: func(old *master) *master {
+				old.hasClient = false
+				successor := failOverInSilence(old)
+				old.pass(afterAnyQuarantine)
+				old.links["a"].acknowledged = old.offset // This acknowledgement has waited in the socket.
+				old.links["a"].acknowledgedAt = old.now
+				old.hasClient = true
+				return successor
+			},
+		},
+		{
+			rule:     "the quarantine covers the longer lag of older clients",
+			without:  edit{"old_sentinel and old_sentinel.lag or 0", "0"},
+			replicas: []string{"a", "b"},
+			play: func(old *master) *master {
+				old.set(keyspace.Identity, old.identity+"|2|12000", 0)
+				old.send(protocol.Admit{}.Request()) // A current client that connects later must keep the lag.
+				old.grants = append(old.grants, old.now.Add(11*time.Second))
+				return failOverInSilence(old)
+			},
+		},
+		{
+			rule:     "an admission without a lag is repeated",
+			without:  edit{"not sentinel and has_other_masters_record", "false"},
+			replicas: []string{"a", "b"},
+			play: func(old *master) *master {
+				successor := failOverInSilence(old)
+				rules := successor.rules
+				successor.rules.Sentinel = false
+				successor.rules.Lag = 0
+				successor.tryLock()
+				successor.rules = rules
+				return successor
+			},
+		},
+	} {
+		for name, broken := range map[string]edit{"with": {}, "without": c.without} {
+			t.Run(c.rule+"/"+name, func(t *testing.T) {
+				voter := c.play(newGroup(t, server, broken, c.replicas...))
+				voter.pass(afterAnyQuarantine)
+				want(t, "error at the end", voter.lastErr, nil)
+				want(t, "two holders", voter.hasHadTwoHolders(), name == "without")
+			})
+		}
+	}
+}
+
+func TestRoutineOfReplicasCostsNoVote(t *testing.T) {
+	t.Parallel()
+	server := newScriptServer(t)
+	for name, play := range map[string]func(m *master){
+		"the replicas restart in turn": func(m *master) {
+			for _, replica := range []string{"a", "b"} {
+				m.detach(replica)
+				m.pass(5 * time.Second)
+				m.attach(replica, 5*time.Second)
+				m.pass(7 * time.Second)
+			}
+		},
+		"the replicas return at other addresses": func(m *master) {
+			for _, replica := range []string{"a", "b"} {
+				m.cut(replica)
+				m.pass(4 * time.Second)
+				m.attach("new "+replica, 0)
+				m.pass(2 * time.Second)
+			}
+			m.detach("new a")
+		},
+		"a replica is listed twice while it gets its copy": func(m *master) {
+			m.attach("b", 5*time.Second)
+			m.attach("other name of b", 0).fields = ",type=rdb-channel"
+			m.pass(2 * time.Second)
+			m.detach("b", "other name of b")
+		},
+		"replicas leave for good, five minutes apart": func(m *master) {
+			m.attach("c", 0)
+			m.pass(2 * time.Second)
+			m.detach("c")
+			m.pass(5*time.Minute + time.Second)
+			m.detach("b")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			m := newGroup(t, server, edit{}, "a", "b")
+			play(m)
+			m.pass(5 * time.Second)
+			want(t, "longest pause", m.longestPause(), groupStep)
+		})
+	}
+}
+
+// Nobody may have watched the replicas for hours. One that has never reconnected proves that there was no break.
+func TestIdleMasterVotesAfterOneAcknowledgement(t *testing.T) {
+	t.Parallel()
+	m := newGroup(t, newScriptServer(t), edit{}, "a", "b")
+	m.hasClient = false
+	m.attach("b", 0)
+	m.pass(time.Hour)
+	m.hasClient = true
+	m.pass(groupStep)
+	want(t, "error at first", m.lastErr, nodeerror.ErrReplicaUnconfirmed)
+	m.pass(time.Second)
+	want(t, "error a second later", m.lastErr, nil)
+}
+
+func TestRenewalsOnASuccessorWhoseReplicaLoadsItsCopy(t *testing.T) {
+	t.Parallel()
+	old := newGroup(t, newScriptServer(t), edit{}, "a", "b")
+	old.detach("a", "b")
+	successor := old.promote()
+	successor.pass(time.Second)
+	want(t, "before the replica is there", successor.renew(groupTTL), nodeerror.ErrNoReplica)
+	successor.pass(3 * time.Second)
+	successor.attach("a", 6*time.Second)
+	successor.pass(groupStep)
+	want(t, "a key that expires within the lag", successor.renew(3*time.Second), nodeerror.ErrRecentlyPromoted)
+	want(t, "a key that outlives the lag", successor.renew(groupTTL), nil)
+	successor.pass(protocol.ReplicaLag - groupStep)
+	want(t, "at the end of the lag", successor.renew(groupTTL), nil)
+	successor.pass(groupStep)
+	want(t, "after the lag", successor.renew(groupTTL), nodeerror.ErrReplicaSyncing)
+	successor.pass(4 * time.Second)
+	want(t, "once the replica follows", successor.renew(time.Second), nil)
+}
+
+func TestRecountOfReplicasThatAreGoneForGood(t *testing.T) {
+	t.Parallel()
+	m := newGroup(t, newScriptServer(t), edit{}, "a", "b", "c")
+	m.detach("b", "c")
+	m.pass(groupStep)
+	m.hasClient = false
+	m.pass(time.Hour)
+	m.tryLock()
+	want(t, "replicas are missing", errors.Is(m.lastErr, nodeerror.ErrReplicaMissing), true)
+	want(t, "the error names the command", strings.Contains(m.lastErr.Error(), "--recount-replicas"), true)
+
+	before, after, ok := wire.ParseRecount(m.run(wire.RecountReplicas(&m.rules)))
+	want(t, "expected before and after", [2]int64{before, after}, [2]int64{3, 1})
+	want(t, "the result is understood", ok, true)
+	m.hasClient = true
+	m.pass(time.Second + groupStep)
+	want(t, "error after the recount", m.lastErr, nil)
+}
+
+// An operator's question must not count as a sign of life, or store anything else.
+func TestAskVoteChangesNothing(t *testing.T) {
+	t.Parallel()
+	m := newGroup(t, newScriptServer(t), edit{}, "a", "b")
+	m.hasClient = false
+	m.pass(time.Second)
+	readRecord := func() string { return m.server.Get(t.Context(), m.rules.Namespace+keyspace.Follow).Val() }
+	record := readRecord()
+	_, abstains := wire.ParseAbstention(m.run(wire.AskVote(&m.rules, wire.NoEviction)), &m.rules)
+	want(t, "the master abstains", abstains, false)
+	want(t, "the follow record", readRecord(), record)
+}
