@@ -35,6 +35,9 @@ type Options struct {
 	// MayEvict, if set, is called when the server is found to have an eviction policy. err names the
 	// policy and says what to do. MayEvict must not block.
 	MayEvict func(addr string, err error)
+	// HasReplicas, if set, is called once if the restart guard is on, and the server is found to have replicas
+	// although the client follows neither a Sentinel nor a cluster. err says what to do. HasReplicas must not block.
+	HasReplicas func(addr string, err error)
 	// Name is the name of the node in errors. The default is the address that the client has.
 	Name string
 	// Number, if set, tells nodes apart in the default name if the client knows no address. A client that
@@ -105,6 +108,7 @@ func NewClient(client Client, opts Options) *Redis {
 		OnNeedsCatchUp:    opts.Behind,
 		OnMajorityMissing: opts.MajorityMissing,
 		OnEvictionPolicy:  opts.MayEvict,
+		OnReplicas:        opts.HasReplicas,
 		Name:              opts.Name,
 	})}
 }

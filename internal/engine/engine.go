@@ -139,6 +139,7 @@ func (e *Engine) nodeOptions(i, nodeCount int, peers *node.Peers) node.Options {
 		Behind:          func() { e.parts.Fleet.CatchUp(i) },
 		MajorityMissing: func() { e.parts.Held.CheckLongLocks() },
 		MayEvict:        func(addr string, err error) { e.emitNodeEvent(event.NodeMayEvict, addr, err) },
+		HasReplicas:     func(addr string, err error) { e.emitNodeEvent(event.NodeHasReplicas, addr, err) },
 	}
 }
 

@@ -94,6 +94,11 @@ func (n *Node) recordReplicationLocked(runID string, replication servercheck.Rep
 		e.searchEnd = time.Now().Add(successorSearchTime)
 	}
 	e.replication = replication
+
+	if replication.Replicas > 0 && !e.warned && n.options.OnReplicas != nil {
+		e.warned = true
+		n.afterUnlockLocked(func() { n.options.OnReplicas(n.Addr(), errHasReplicas) })
+	}
 }
 
 // handleReplicationInfoLocked acts on the result of OpReadReplication.

@@ -31,7 +31,7 @@ func (n *Node) finishBatchLocked(results []wire.Result, connErr error) {
 			err, permanent := n.explainError(cmp.Or(connErr, results[i].Err))
 			n.failCallLocked(c, err, permanent, now)
 		case wire.IsInfo(c.req.Op):
-			n.handleEvictionInfoLocked(c.req.Op, results[i])
+			n.handleInfoLocked(c.req.Op, results[i])
 			c.recycle()
 		default:
 			n.handleResultLocked(c, results[i], now)

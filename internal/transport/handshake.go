@@ -56,6 +56,7 @@ func (n *Node) handshake(ctx context.Context, conn *identifiedConn) error {
 	// A client without the guard needs the witness too, to read and change the MaxTTL.
 	n.usesWitness.Store(n.options.Witness && server.NeedsWitness)
 	n.recordEvictionPolicy(server.EvictionPolicy, server.EvictedKeys)
+	n.recordReplication(runID, server.Replication())
 	if n.options.Guard {
 		if err := n.runRestartGuardCheck(ctx, conn); err != nil {
 			return err

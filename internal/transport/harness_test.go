@@ -87,6 +87,8 @@ type subject struct {
 	ups      record[bool]             // of its subscription
 	messages record[protocol.Message] // that it has heard there
 	unlisten func()
+
+	warnedOfReplicas record[error] // by OnReplicas
 }
 
 // simulated runs f in a bubble, which panics if a goroutine is left over.
@@ -156,6 +158,7 @@ func (s *subject) of(client redis.UniversalClient, settings string) *subject {
 	o := Options{Timeout: ample, Name: fmt.Sprint("node", s.nodes), Rules: protocol.Rules{MaxTTL: time.Minute, N: 3}}
 	o.OnStatusChange = func(_ string, err error) { s.told.add(err) }
 	o.OnEvictionPolicy = func(_ string, err error) { s.warned.add(err) }
+	o.OnReplicas = func(_ string, err error) { s.warnedOfReplicas.add(err) }
 	if s.simulated {
 		o.Timeout = exact
 	}

@@ -105,8 +105,8 @@ func (n *Node) updateEvictionStateLocked(evictedKeys string) {
 	}
 }
 
-// handleEvictionInfoLocked acts on the result of OpReadEvictionPolicy, OpReadEvictionCount or OpReadReplication.
-func (n *Node) handleEvictionInfoLocked(op protocol.Op, result wire.Result) {
+// handleInfoLocked acts on the result of OpReadEvictionPolicy, OpReadEvictionCount or OpReadReplication.
+func (n *Node) handleInfoLocked(op protocol.Op, result wire.Result) {
 	info, ok := result.Value.(string)
 	switch {
 	case !ok:

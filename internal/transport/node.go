@@ -36,6 +36,8 @@ type Options struct {
 	OnMajorityMissing func()
 	// OnEvictionPolicy, if set, is called when the server is found to have an eviction policy.
 	OnEvictionPolicy func(addr string, err error)
+	// OnReplicas, if set, is called once if a master with replicas is found behind a plain address.
+	OnReplicas func(addr string, err error)
 	// Name is the name of the node in errors. The default is the name of the client's Target.
 	Name string
 }

@@ -1,0 +1,167 @@
+package transport
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/servercheck"
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+// A failover behind a plain address.
+
+// checksOften are the settings of a node whose periodic check runs ten times a second.
+const checksOften = "guard watching maxttl=800ms"
+
+// replicated returns a master that these many replicas follow.
+func replicated(t *testing.T, replicaCount int) (master *subject, replicas []*subject) {
+	master = process(t, redlocktest.Args("--repl-diskless-sync-delay", "0"))
+	for range replicaCount {
+		replicas = append(replicas, master.beside(""))
+		replicas[len(replicas)-1].follow(master)
+	}
+	master.awaitFollowers(replicaCount)
+	for _, replica := range replicas {
+		replica.do("until replication master_link_status -> up")
+	}
+	return master, replicas
+}
+
+func (s *subject) awaitFollowers(count int) {
+	want(s.t, "the replicas follow", eventually(func() bool {
+		return servercheck.ParseReplication(fmt.Sprint(s.command("INFO", "replication"))).Followers == count
+	}), true)
+}
+
+func (s *subject) isAt(server *subject) bool {
+	runID, _ := s.currentServer()
+	return runID == server.info("server", "run_id")
+}
+
+// awaitLooks waits until the node has made these many connections more, and has acted on all but the last.
+func (s *subject) awaitLooks(count int) {
+	s.wire.dials.drain()
+	for range count {
+		want(s.t, "the node looks", s.wire.dials.next().IsZero(), false)
+	}
+}
+
+// The old master keeps one replica, and its connections. The address follows the failover after a while.
+func TestNodeMovesToTheSuccessor(t *testing.T) {
+	t.Parallel()
+	master, replicas := replicated(t, 2)
+	successor := replicas[0]
+	idle, busy := master.another(checksOften), master.another(checksOften)
+	idle.do("check -> none")
+	busy.do("check -> none")
+	// Each request is queued before the worker turns away from the reply to the last.
+	var keepBusy func(protocol.Reply)
+	keepBusy = func(protocol.Reply) {
+		if t.Context().Err() == nil {
+			busy.Send(protocol.Inspect{Key: "k"}.Request(), keepBusy)
+		}
+	}
+	busy.wire.takes.Store(int64(5 * time.Millisecond))
+	keepBusy(protocol.Reply{})
+
+	successor.do("REPLICAOF NO ONE")
+	for _, n := range []*subject{idle, busy} {
+		n.awaitLooks(2)
+		want(t, "it stays until the address moves", n.isAt(master), true)
+		n.lead(successor)
+		want(t, "it moves", eventually(func() bool { return n.isAt(successor) }), true)
+	}
+}
+
+// The address leads to both masters for a while. That is no load balancer, and no reason to go back.
+func TestNodeMovesOnlyForward(t *testing.T) {
+	t.Parallel()
+	master, replicas := replicated(t, 1)
+	successor := replicas[0]
+	successor.do("REPLICAOF NO ONE")
+	master.awaitFollowers(0)
+	n := master.another(checksOften) // It has never seen the replica.
+	n.do("check -> none")
+
+	// The look and the new connection reach the successor. The second connection of the handshake does not.
+	n.lead(append([]*subject{successor, successor}, slices.Repeat([]*subject{master}, 1000)...)...)
+	want(t, "it moves", eventually(func() bool { return n.isAt(successor) }), true)
+	n.awaitLooks(3)
+	want(t, "it stays", n.isAt(successor), true)
+	for _, err := range n.told.drain() {
+		want(t, fmt.Sprint(err), strings.Contains(fmt.Sprint(err), "several masters"), false)
+	}
+}
+
+// A master that has lost a replica keeps its vote, and is not left for a replica. The search ends with the loss.
+func TestMasterWithoutSuccessorIsKept(t *testing.T) {
+	t.Parallel()
+	master, replicas := replicated(t, 2)
+	master.another("guard").do("vouch -> granted")
+	n := master.another(checksOften)
+	n.do("check -> none")
+	n.lead(replicas[1])
+	replicas[0].demote()
+	n.awaitLooks(3)
+	n.do("acquire k mine ttl=500ms -> granted")
+
+	replicas[0].follow(master)
+	want(t, "the search ends", eventually(func() (ended bool) {
+		n.locked(func() { ended = n.address.endpoint.searchEnd.IsZero() })
+		return ended
+	}), true)
+}
+
+// A search ends although the replica stays away, and the loss of a further one starts it again.
+func TestSearchForASuccessorEnds(t *testing.T) {
+	t.Parallel()
+	simulated(t, func(s *subject) {
+		n := s.another("guard")
+		n.do("check -> none")
+		looksWithin := func(span time.Duration, followers int) int {
+			info := "repl_backlog_active:1\r\n"
+			for i := range followers {
+				info += fmt.Sprintf("slave%d:ip=10.0.0.%[1]d,port=1,state=online,offset=1,lag=0\r\n", i)
+			}
+			n.wire.dials.drain()
+			for began := time.Now(); time.Since(began) < span; time.Sleep(100 * time.Millisecond) {
+				n.locked(func() { n.handleReplicationInfoLocked(info) })
+			}
+			return len(n.wire.dials.drain())
+		}
+		want(t, "looks while all follow", looksWithin(time.Minute, 3), 0)
+		want(t, "looks after a loss", looksWithin(5*time.Minute, 2), 240)
+		want(t, "looks after another", looksWithin(time.Second, 1), 2)
+	})
+}
+
+// A server without replicas gets no command for this. Its first replica is noticed without a new connection.
+func TestFirstReplicaIsNoticed(t *testing.T) {
+	t.Parallel()
+	master, _ := replicated(t, 0)
+	n := master.another(checksOften)
+	warnings := &n.warnedOfReplicas
+	n.do("check -> none")
+	awaitReadings := func(section string) (sent string) {
+		n.wire.writes.drain()
+		want(t, "it reads INFO "+section, eventually(func() bool {
+			for _, write := range n.wire.writes.drain() {
+				sent += write.data
+			}
+			return strings.Count(sent, "info\r\n$"+fmt.Sprint(len(section))+"\r\n"+section) >= 4
+		}), true)
+		return sent
+	}
+	awaitReadings("memory") // A handshake reads INFO replication too.
+	want(t, "INFO replication is read", strings.Contains(awaitReadings("memory"), "\r\nreplication\r\n"), false)
+	want(t, "warnings without a replica", len(warnings.drain()), 0)
+
+	master.beside("").follow(master)
+	want(t, "warning", warnings.next(), errHasReplicas)
+	awaitReadings("replication")
+	want(t, "further warnings", len(warnings.drain()), 0)
+}
