@@ -62,7 +62,7 @@ func Open(urls []string, opts ...Option) (*Locker, error) {
 		client := nodes[i].NewLockerClient(s.NodeTimeout)
 		options.Name = cmp.Or(options.Name, nodes[i].Name())
 		options.Witness = options.Witness || nodes[i].Guard == address.GuardWitness
-		return node.NewClient(goredis.NewInSlot(client.Client, nodes[i].HashSlot, s.NodeTimeout), options), client
+		return node.NewClient(goredis.NewInSlot(client.Client, client.HashSlot, s.NodeTimeout), options), client
 	})
 }
 

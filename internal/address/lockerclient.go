@@ -4,12 +4,16 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/internal/driver"
 )
 
 // LockerClient is the client for one node of a Locker. Behind Sentinel it also keeps connections to the Sentinels,
 // which the Close of the embedded client would leave open.
 type LockerClient struct {
 	*redis.Client
+	// HashSlot is nil unless the node is a hash slot.
+	HashSlot *driver.HashSlot
 	// finder is nil unless the node is behind Sentinel.
 	finder *masterFinder
 }
@@ -19,8 +23,12 @@ type LockerClient struct {
 // trips to a Sentinel, finish in the background.
 func (a *Address) NewLockerClient(timeout time.Duration) *LockerClient {
 	dialTimeout := a.lockerDialTimeout(timeout)
+	if a.Topology == Cluster {
+		client, slot := a.cluster(timeout, dialTimeout).NewVoter(*a.HashSlot)
+		return &LockerClient{Client: client, HashSlot: slot}
+	}
 	if a.Topology != Sentinel {
-		return &LockerClient{Client: a.newClient(timeout, dialTimeout)}
+		return &LockerClient{Client: a.newClient(timeout, dialTimeout), HashSlot: a.HashSlot}
 	}
 	options := a.tunedOptions(timeout, dialTimeout)
 	d := &dialer{address: a, options: options}

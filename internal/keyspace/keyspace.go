@@ -52,6 +52,14 @@ const (
 	// Witness is the key whose encoding reveals a restart or failover where scripts may not call INFO; see
 	// witness.lua.
 	Witness = libraryPrefix + "witness"
+	// Owner is the key that names the last server known to be the only master of a hash slot (R18); see owner.lua. No
+	// other key may begin with the same letter, because docs/cluster.md has an ACL pattern that denies it by that.
+	Owner = libraryPrefix + "owner"
+	// RollCall is the key by which clients take turns at the roll call of a hash slot; see rollcall.lua.
+	RollCall = libraryPrefix + "rollcall"
+	// Received is the key that stores how many bytes the master of a hash slot has received by replication; see
+	// identity.lua.
+	Received = libraryPrefix + "received"
 )
 
 const (
@@ -70,7 +78,7 @@ const (
 // so that no lock may use it.
 func isReserved(key string) bool {
 	switch key {
-	case Epoch, Identity, Follow, TTLs, LongLocks, Copier, Counters, Evictions, Witness:
+	case Epoch, Identity, Follow, TTLs, LongLocks, Copier, Counters, Evictions, Witness, Owner, RollCall, Received:
 		return true
 	}
 	return strings.HasPrefix(key, QueuePrefix) || strings.HasPrefix(key, ReadersPrefix)
@@ -129,6 +137,9 @@ func ScriptConstants() map[string]string {
 		"copier_key":       Copier,
 		"evictions_key":    Evictions,
 		"witness_key":      Witness,
+		"owner_key":        Owner,
+		"roll_call_key":    RollCall,
+		"received_key":     Received,
 		"queue_prefix":     QueuePrefix,
 		"readers_prefix":   ReadersPrefix,
 		"channel_prefix":   Channel(""),

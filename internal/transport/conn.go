@@ -18,6 +18,8 @@ type identifiedConn struct {
 	// runID identifies the server. It is empty if the server hides it, or if there are many servers. For a hash slot
 	// it ends with the slot's tag, because two hash slots on one server have a vote each.
 	runID string
+	// ownerName names the server of a hash slot in the slot's owner record.
+	ownerName string
 	// serverIdentifiedAt is when the server was bound to the node.
 	serverIdentifiedAt time.Time
 	// abstention is the reason why the server did not vote at the handshake, or nil.

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/quorumlock/redlock/internal/driver"
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/servercheck"
@@ -62,11 +61,16 @@ func (n *Node) handshake(ctx context.Context, conn *identifiedConn) error {
 			return err
 		}
 	}
+	if n.options.Guard && n.hashSlot != nil {
+		if err := n.checkOwner(ctx, conn); err != nil {
+			return err
+		}
+	}
 	return n.confirmSingleServer(ctx, conn, secondRunID)
 }
 
 // checkRole returns an error unless the server is a master that has all keys of the node.
-func (n *Node) checkRole(ctx context.Context, conn driver.Conn, server servercheck.Description) error {
+func (n *Node) checkRole(ctx context.Context, conn *identifiedConn, server servercheck.Description) error {
 	// The address of a rented cluster may lead to a replica. On a node that has worked, that is a failover.
 	startsAtReplica := !server.IsMaster && !n.everWorked.Load()
 	switch {

@@ -86,6 +86,9 @@ func (n *Node) learnFromCheckLocked(reply *protocol.Reply, result wire.Result) {
 	}
 	abstention := wire.WhyNodeAbstains(result.Value, &n.options.Rules)
 	n.status.RecordCheck(abstention)
+	if reply.Err == nil {
+		n.followWatchLocked(abstention == nil)
+	}
 	if abstention == nil {
 		return
 	}

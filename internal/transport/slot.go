@@ -15,7 +15,7 @@ import (
 
 // checkHashSlot is the part of the handshake that only a hash slot has (R18). It makes sure that the server is the
 // slot's master. With the restart guard it also finds the failover lag, and checks that this lag still holds.
-func (n *Node) checkHashSlot(ctx context.Context, conn driver.Conn) error {
+func (n *Node) checkHashSlot(ctx context.Context, conn *identifiedConn) error {
 	view, err := servercheck.ReadClusterView(ctx, conn)
 	if err != nil {
 		return err
@@ -36,6 +36,7 @@ func (n *Node) checkHashSlot(ctx context.Context, conn driver.Conn) error {
 		return err
 	}
 	n.failoverLag.Store(int64(servercheck.ClusterLag(clusterNodeTimeout)))
+	conn.ownerName = view.Myself().OwnerName()
 	if err := view.CheckContact(clusterNodeTimeout); err != nil {
 		return err
 	}

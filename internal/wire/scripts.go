@@ -177,7 +177,7 @@ func newLuaConstantReplacer() *strings.Replacer {
 
 var (
 	// voteDetailFiles have the parts of check_vote that only unusual nodes need.
-	voteDetailFiles = []string{"clock", "identity", "quarantine", "evictions", "replicarecords", "replicas", "voteexports"}
+	voteDetailFiles = []string{"clock", "identity", "quarantine", "evictions", "replicarecords", "replicas", "owner", "voteexports"}
 
 	// voteLua defines the Lua function check_vote, and all that it calls.
 	voteLua = loadLuaFiles("epoch") + defineAtOnce("vote_details", voteDetailFiles...) + loadLuaFiles("vote")

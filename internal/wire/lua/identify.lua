@@ -21,4 +21,5 @@ local function identify(key, identity, lag)
   elseif old_record ~= new_record then
     redis.call('SET', key, new_record)
   end
+  record_received_bytes(identity)
 end

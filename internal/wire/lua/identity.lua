@@ -6,24 +6,49 @@
 
 local identity_key = namespace .. '${identity_key}'
 
+-- In a cluster, the record of received bytes is a string key: master_replid|total_net_repl_input_bytes, from
+-- when the epoch was last valid. A master that has received nothing needs none.
+local received_key = namespace .. '${received_key}'
+
 -- read_identity returns the identity of the node's data.
 local function read_identity()
   return string.match(read_info('replication'), 'master_replid:(%x+)')
 end
 
+-- read_received_bytes returns as text how much the server has received by replication, or nil if it does not tell.
+local function read_received_bytes()
+  return string.match(read_info('stats'), 'total_net_repl_input_bytes:(%d+)')
+end
+
+-- record_received_bytes runs on a node whose epoch is valid. Since Redis 8.4 a master also counts the hash slots
+-- that it imports as received by replication. That has changed nothing here, or the epoch would not be valid.
+local function record_received_bytes(identity)
+  local bytes = in_cluster and read_received_bytes()
+  if bytes and bytes ~= '0' and redis.pcall('GET', received_key) ~= identity .. '|' .. bytes then
+    -- A refusal costs at most a quarantine.
+    redis.pcall('SET', received_key, identity .. '|' .. bytes)
+  end
+end
+
+-- has_received_nothing returns true if no other server can have replaced the data since the epoch was valid.
+local function has_received_nothing(epoch)
+  local bytes = read_received_bytes()
+  return bytes == '0' or in_cluster and bytes and redis.pcall('GET', received_key) == epoch.identity .. '|' .. bytes
+end
+
 -- adopt_identity gives an epoch the node's new identity if the node has forgotten nothing, and then returns true.
 --
 -- A master gets a new master_replid with its first replica, with a backup by redis-cli --rdb, and some time
--- after its last replica has gone. It has forgotten nothing then, if it is still the same process and was never
--- a replica. CONFIG RESETSTAT can hide that a server was a replica, but master_replid2 still shows it for
--- repl-backlog-ttl.
+-- after its last replica has gone. Since Redis 8.4 a move of any hash slot counts as a replica. The master has
+-- forgotten nothing then, if it is still the same process and has not been a replica. CONFIG RESETSTAT can hide
+-- that a server was a replica, but master_replid2 still shows it for repl-backlog-ttl.
 local function adopt_identity(epoch_key, epoch)
   local identity = read_identity()
   local run_id, known_identity = string.match(redis.call('GET', identity_key) or '', '^(%x+)|(%x+)$')
   local has_kept_data = identity and known_identity == epoch.identity
     and string.find(read_info('replication'), 'master_replid2:' .. string.rep('0', 40), 1, true)
     and string.find(read_info('server'), 'run_id:' .. run_id, 1, true)
-    and string.find(read_info('stats'), 'total_net_repl_input_bytes:0%s')
+    and has_received_nothing(epoch)
   if not has_kept_data then
     return false
   end
@@ -32,5 +57,6 @@ local function adopt_identity(epoch_key, epoch)
   redis.call('DEL', identity_key)
   redis.call('SET', epoch_key, format_epoch(epoch))
   redis.call('SET', identity_key, run_id .. '|' .. identity)
+  record_received_bytes(identity)
   return true
 end

@@ -22,7 +22,9 @@ local function check_old_master(vote, lag, left)
     return abstention
   end
   local expiry_after_admission = read_clock_ms() + left - epoch.admitted
-  if expiry_after_admission < vote_details().longest_lag(epoch, lag + 0) then
+  local full_lag = vote_details().longest_lag(epoch, lag + 0)
+  -- The first comparison saves reading the result of a roll call once the lag is over anyway.
+  if expiry_after_admission < full_lag and expiry_after_admission < vote_details().proven_lag(epoch, full_lag) then
     return {'double'}
   end
   return nil

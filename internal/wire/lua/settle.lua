@@ -40,7 +40,11 @@ redis.call('DEL', KEYS[2] .. ':')
 if ARGV[8] ~= '' and tonumber(ARGV[8]) ~= epoch.max_ttl then
   return 0
 end
-local lag = longest_lag(epoch, tonumber(ARGV[7]) or 0)
+local full_lag = longest_lag(epoch, tonumber(ARGV[7]) or 0)
+local lag = proven_lag(epoch, full_lag)
+if lag < full_lag then
+  shorten_quarantine(epoch, math.max(longest_unlisted_ttl(epoch.max_ttl), tonumber(ARGV[6])), full_lag, lag)
+end
 local wait_for_long_locks = ARGV[10] + lag
 if step ~= 'wait' and ARGV[10] ~= '0' then
   -- An older client copies no long locks, and makes the quarantine as long as a note. A longer note may have
@@ -94,5 +98,9 @@ if ARGV[10] ~= '0' then
   local highest_counter = redis.call('ZREVRANGE', KEYS[2], 0, 0, 'WITHSCORES')[2] or 0
   epoch.floor = math.max(epoch.floor, tonumber(highest_counter))
 end
+-- Older clients know no roll call. They would get locks here that they cannot renew, unless the whole lag
+-- seems to be over.
+epoch.admitted = epoch.admitted - (full_lag - lag)
+epoch.quarantine = epoch.quarantine + (full_lag - lag)
 store_epoch()
 return 1

@@ -37,6 +37,9 @@ end
 local library_keys = {
   [identity_key] = true,
   [follow_key] = true,
+  [owner_key] = true,
+  [namespace .. '${roll_call_key}'] = true,
+  [received_key] = true,
   [ttls_key] = true,
   [long_locks_key] = true,
   [namespace .. '${evictions_key}'] = true,

@@ -8,4 +8,5 @@ local exports = {
   evicted_since_epoch = evicted_since_epoch,
   is_about_replicas = is_about_replicas,
   longest_lag = longest_lag,
+  proven_lag = proven_lag,
 }

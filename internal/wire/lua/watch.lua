@@ -15,5 +15,6 @@ if reason == 'new' and not epoch and ARGV[1] ~= '1' then
 elseif abstention and reason ~= 'quarantine' then
   return abstention
 end
+record_received_bytes(epoch.identity)
 purge_expired_entries(1000)
 return report_status(abstention, epoch)
