@@ -38,6 +38,9 @@ import (
 // with "chaos/", and are gone at the end. The error is that of a configuration that cannot
 // work, of nodes of which no majority votes, or of ctx.
 //
+// With the Work "maintenance" nodes only restart and stall, and no held lock may be lost. The fleet
+// has to keep its data then (see [redlocktest.Persist]), and a busy machine needs a TTL of some seconds.
+//
 // Attack never calls Bootstrap: it waits until the quarantine of new nodes is over, and tells
 // cfg.Notify so. That takes cfg.TTL on nodes that redlocktest has started, and the default
 // of WithMinQuarantine, 10 s, behind [redlocktest.Before].
@@ -139,8 +142,12 @@ func (cfg Config) on(fleet *redlocktest.Fleet, tokens bool) (Config, Player, err
 		p.Fencing = tokens
 		return fault.Generate(p, cfg.Chosen(can), able.Tap)
 	}}
+	player.maintenance = realTimeMaintenance(cfg.TTL)
 	if cfg.TTL < fault.ShortestTTL || cfg.TTL > fault.LongestTTL {
 		return cfg, player, fmt.Errorf("chaos: ttl %v: must be from %v to %v", cfg.TTL, fault.ShortestTTL, fault.LongestTTL)
+	}
+	if err := cfg.possibleMaintenance(player); err != nil {
+		return cfg, player, err
 	}
 	if err := cfg.possible(can); err != nil || cfg.Plan == "" {
 		return cfg, player, err

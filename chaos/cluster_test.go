@@ -77,7 +77,7 @@ func TestClusterPlans(t *testing.T) {
 		if err != nil || !reflect.DeepEqual(parsed, p) {
 			t.Fatalf("seed %d: %v: parsed\n%v\nwas\n%v", seed, err, parsed, p)
 		}
-		for _, kind := range Kinds(Cluster) {
+		for _, kind := range Without(Kinds(Cluster), fault.ReplicaAway) {
 			if !fault.Has(p, kind) {
 				t.Errorf("seed %d has no %s", seed, kind)
 			}

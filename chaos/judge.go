@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -56,8 +57,8 @@ func Judge(ctx context.Context, fleet *redlocktest.Fleet, cfg Config, lock Subje
 	if err != nil {
 		return nil, err
 	}
-	if plan, err := fault.ParsePlan(cfg.Plan); err == nil && plan.Work == fault.LeaderWork {
-		return nil, errors.New("chaos: the plan has the line \"work leader\", which is only for this library: play it with Attack")
+	if plan, err := fault.ParsePlan(cfg.Plan); err == nil && (plan.Work == fault.LeaderWork || plan.Work == fault.MaintenanceWork) {
+		return nil, fmt.Errorf("chaos: the plan has the line \"work %s\", which is only for this library: play it with Attack", plan.Work)
 	}
 	locker, target := &subject{Subject: lock, ttl: cfg.TTL}, &procs.Nodes{Fleet: fleet}
 	p.What = "the lock of " + lock.Name + " on nodes of yours"

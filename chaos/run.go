@@ -29,9 +29,11 @@ type Config struct {
 	Faults []fault.Kind
 	// Work is what clients take: exclusive, or one of fault.Works. Without it the
 	// seed decides, but never for minhold. With leader and without Faults, the tiers stack
-	// and processes play only plans with the faults of rented endpoints.
+	// and processes play only plans with the faults of rented endpoints. With maintenance,
+	// which is the default on the tier sentinel, each plan is a routine event: a held lock
+	// that is lost is a violation then, and so is a long pause of new locks.
 	Work string
-	Size int           // nodes; 0 for five, and for three in a cluster. The plans of simulations draw it.
+	Size int           // nodes; 0 for five, and for three in a cluster. Behind Sentinel there is one, and the plans of simulations draw it.
 	TTL  time.Duration // of Attack; 0 for 600 ms
 	// Plan, if set, is played instead, Runs times: the text of a plan that a run
 	// that failed has left. Load reads it from its file.
@@ -162,13 +164,19 @@ func play(ctx context.Context, t *testing.T, cfg Config, p Player) *Found {
 }
 
 func (cfg Config) plan(p Player, seed uint64) (plan fault.Plan, err error) {
-	if cfg.Plan == "" {
+	switch {
+	case cfg.drawsMaintenance():
+		plan = p.maintenance.plan(seed, cfg)
+	case cfg.Plan == "":
 		plan = p.Plan(seed, cfg)
 		if cfg.Work != "" {
 			plan = plan.WithWork(cfg.work())
 		}
-	} else if plan, err = fault.ParsePlan(cfg.Plan); err == nil && plan.Tier != string(cfg.Tier) {
-		err = errors.New("the plan is for the tier " + plan.Tier)
+	default:
+		plan, err = fault.ParsePlan(cfg.Plan)
+		if err == nil && plan.Tier != string(cfg.Tier) {
+			err = errors.New("the plan is for the tier " + plan.Tier)
+		}
 	}
 	return plan.Slower(max(cfg.slower, 1)), err
 }

@@ -24,6 +24,7 @@ const (
 	Stack     Tier = "stack"     // go-redis and the Lua scripts on embedded nodes, in simulated time
 	Processes Tier = "processes" // redis-server processes behind proxies, clients that are processes
 	Cluster   Tier = "cluster"   // a Redis Cluster of redis-server processes, in which a node is a hash slot
+	Sentinel  Tier = "sentinel"  // one master with two replicas behind Sentinels, all redis-server processes
 	Docker    Tier = "docker"    // redis-server in containers: import chaos/docker for it
 	Nodes     Tier = "nodes"     // nodes of the caller's: see Attack
 )
@@ -41,6 +42,8 @@ type Player struct {
 	Ready func(ctx context.Context) error
 
 	again string // how to play a plan again that was kept, with a verb for its file; empty for the command
+	// maintenance makes the plans of fault.MaintenanceWork. It is nil on a tier that has none.
+	maintenance *maintenance
 }
 
 // Outcome is what became of a plan.
@@ -72,6 +75,9 @@ func (cfg Config) player() (Player, error) {
 	}
 	if work := cfg.work(); p.Works != nil && !slices.Contains(p.Works, work) || !slices.Contains(fault.Works(), work) {
 		return p, fmt.Errorf("chaos: tier %s cannot work on %s", cfg.Tier, work)
+	}
+	if err := cfg.possibleMaintenance(p); err != nil {
+		return p, err
 	}
 	if err := cfg.possible(p.Kinds); err != nil || cfg.Plan == "" {
 		return p, err
@@ -109,6 +115,9 @@ func (cfg Config) possible(can []fault.Kind) error {
 	}
 	if cfg.Tier == Cluster && cfg.Size != 0 && (cfg.Size < fault.MinClusterNodes || cfg.Size > fault.MaxClusterNodes) {
 		return fmt.Errorf("chaos: %d nodes: tier cluster has %d to %d", cfg.Size, fault.MinClusterNodes, fault.MaxClusterNodes)
+	}
+	if cfg.Tier == Sentinel && cfg.Size > 1 {
+		return fmt.Errorf("chaos: %d nodes: tier sentinel has 1", cfg.Size)
 	}
 	for _, k := range cfg.Faults {
 		if !slices.Contains(can, k) {

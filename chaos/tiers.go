@@ -24,7 +24,7 @@ func init() {
 		What: "redis-server processes behind proxies, with clients that are processes",
 		Unit: "plans", Kinds: procs.Kinds(), Plan: processPlan,
 		Play:  func(ctx context.Context, _ *testing.T, p fault.Plan) Outcome { return Outcome(procs.Play(ctx, p)) },
-		Ready: requireServer,
+		Ready: requireServer, maintenance: realTimeMaintenance(3 * time.Second),
 	})
 }
 
@@ -44,7 +44,7 @@ func simulated(tier Tier, plan func(seed uint64) fault.Plan, what string) {
 		works = slices.DeleteFunc(works, func(work string) bool { return work == fault.LeaderWork })
 	}
 	Register(tier, Player{
-		What: what, Unit: "schedules", Bubble: true, Kinds: kinds, Works: works,
+		What: what, Unit: "schedules", Bubble: true, Kinds: kinds, Works: works, maintenance: simulatedMaintenance(),
 		Plan: func(seed uint64, cfg Config) fault.Plan {
 			p := plan(seed)
 			if tier == Stack && (cfg.Work == fault.LeaderWork || cfg.playsHostedPlan(seed)) {

@@ -98,12 +98,13 @@ func counted(t *testing.T, results ...Result) string {
 
 // Each kind of finding is found where it is, and not where it nearly is, in whichever order
 // the records were written down.
-func TestCases(t *testing.T) { judgeCases(t, "testdata/cases.txt", 0) }
+func TestCases(t *testing.T) { judgeCases(t, "testdata/cases.txt", 0, "") }
 
 // The same holds for histories that claim progress for each call.
-func TestCasesOfEachCall(t *testing.T) { judgeCases(t, "testdata/calls.txt", time.Millisecond) }
+func TestCasesOfEachCall(t *testing.T) { judgeCases(t, "testdata/calls.txt", time.Millisecond, "") }
 
-func judgeCases(t *testing.T, file string, roundTrip time.Duration) {
+// judgeCases judges the cases in a file. Each begins with the common lines.
+func judgeCases(t *testing.T, file string, roundTrip time.Duration, common string) {
 	text, err := os.ReadFile(file)
 	must(t, err)
 	var checkers []string
@@ -118,7 +119,7 @@ func judgeCases(t *testing.T, file string, roundTrip time.Duration) {
 		}
 		t.Run(checkers[0]+"/"+name, func(t *testing.T) {
 			const lastPhase = "\nrecover name=chaos/1 token=1\nrecover name=chaos/1/long token=1\nfinal name=chaos/1"
-			h, records := parse(t, strings.ReplaceAll(body, "\t", "\n")+lastPhase)
+			h, records := parse(t, common+strings.ReplaceAll(body, "\t", "\n")+lastPhase)
 			h.RoundTrip = roundTrip
 			for range 2 {
 				sum := Records(h, records, Tally{})

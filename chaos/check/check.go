@@ -74,6 +74,8 @@ const (
 	GaveUp        Kind = "gave up"          // C3: leader.Run returned before its context had ended
 	Leaderless    Kind = "leaderless"       // C3: nobody was elected in time
 	NoReconnect   Kind = "no reconnect"     // C3: a try failed only because idle connections had been closed
+	LostLock      Kind = "lost lock"        // C3: routine maintenance took a lock from its holder
+	LongPause     Kind = "long pause"       // C3: routine maintenance stopped new locks for longer than its plan allows
 	TooMuch       Kind = "too much"         // C4: a node had to run more scripts than its clients' calls and time explain
 	TooLittle     Kind = "too little"       // the run did not try enough
 	Missing       Kind = "missing"          // the history is not whole

@@ -48,8 +48,9 @@ func (r run) lowestMaxTTLUntil(end time.Duration) time.Duration {
 }
 
 // whileSafe returns the history as far as C1 is claimed for it: the hold of a long lock ends when it is first at risk.
+// A maintenance plan claims that none ever is.
 func (r run) whileSafe() run {
-	if !r.hasPlan || r.longestLongTTL() == 0 {
+	if !r.hasPlan || r.longestLongTTL() == 0 || r.plan.Work == fault.MaintenanceWork {
 		return r
 	}
 	risks := r.risks()

@@ -62,6 +62,9 @@ func judge(h history.Header, records []history.Record, floors Tally, broken erro
 	if r.hasPlan && plan.Work == fault.LeaderWork {
 		sum.Results = append(sum.Results, r.leader(), r.reconnect())
 	}
+	if r.hasPlan && plan.Work == fault.MaintenanceWork {
+		sum.Results = append(sum.Results, r.maintenance())
+	}
 	for _, result := range sum.Results {
 		if !result.Waived {
 			sum.Verdict = sum.Verdict.And(result.Verdict)

@@ -26,7 +26,7 @@ import (
 func Kinds() []fault.Kind {
 	return []fault.Kind{
 		fault.AbandonMove, fault.CutBus, fault.ForcedFailover, fault.KillEmpty, fault.KillKeep, fault.MoveSlot,
-		fault.Pause, fault.PlannedFailover,
+		fault.Pause, fault.PlannedFailover, fault.ReplicaAway,
 	}
 }
 

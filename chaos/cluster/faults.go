@@ -65,6 +65,8 @@ func (t *Target) beginOn(master *redlocktest.ClusterServer, kind fault.Kind, nod
 		heal = master.MendBus
 	case fault.PlannedFailover, fault.ForcedFailover:
 		heal, err = t.prepareFailover(master, kind == fault.ForcedFailover)
+	case fault.ReplicaAway:
+		heal, err = t.killReplica(master)
 	case fault.MoveSlot, fault.AbandonMove:
 		heal, err = t.beginMove(node, kind == fault.AbandonMove)
 	default:
@@ -74,6 +76,16 @@ func (t *Target) beginOn(master *redlocktest.ClusterServer, kind fault.Kind, nod
 	defer t.mu.Unlock()
 	t.heals[node] = heal
 	return err
+}
+
+// killReplica kills the replica of a master, and returns the function that starts it again.
+func (t *Target) killReplica(master *redlocktest.ClusterServer) (restart func() error, err error) {
+	replica, err := t.replicaOf(master)
+	if err != nil {
+		return nil, err
+	}
+	replica.Kill()
+	return replica.Restart, nil
 }
 
 // prepareFailover returns the function that lets the replica of a master take over. With force, that replica gets no

@@ -42,7 +42,7 @@ func drawFault(d fault.Dice, p fault.Plan, kind fault.Kind) fault.Fault {
 	case fault.ForcedFailover:
 		f.Nodes = drawVictims(d, p.Nodes)
 		f.For = d.Between(p.TTL/4, 2*p.TTL)
-	case fault.MoveSlot, fault.AbandonMove:
+	case fault.MoveSlot, fault.AbandonMove, fault.ReplicaAway:
 		f.For = d.Between(p.TTL/4, 2*p.TTL)
 	default:
 		// A replica takes over about two and a half node timeouts after its master has gone silent. One master in

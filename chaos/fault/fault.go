@@ -54,11 +54,14 @@ const (
 )
 
 // The faults of a Redis Cluster. A node is a hash slot there, and a fault of a node hits the master that has the slot.
+// PlannedFailover and ReplicaAway also happen behind Sentinel.
 const (
 	// CutBus cuts the master off from the other servers, while clients still reach it. If that lasts, it is replaced.
 	CutBus Kind = "cut-bus"
-	// PlannedFailover makes the master and its replica change roles. No write is lost.
+	// PlannedFailover makes the master and its replica change roles. In a cluster no write is lost.
 	PlannedFailover Kind = "planned-failover"
+	// ReplicaAway ends one replica of the master, and starts it again after For.
+	ReplicaAway Kind = "replica-away"
 	// ForcedFailover keeps the writes of the master from its replica for For. Then the replica takes over.
 	ForcedFailover Kind = "forced-failover"
 	// MoveSlot moves the slot to another master. Half of its keys are moved at the beginning, and the rest at the end.
@@ -114,6 +117,7 @@ var traits = map[Kind]trait{
 
 	CutBus:          {cluster: true, silent: true, forgets: true},
 	PlannedFailover: {cluster: true, instant: true, forgets: true},
+	ReplicaAway:     {cluster: true},
 	ForcedFailover:  {cluster: true, forgets: true},
 	MoveSlot:        {cluster: true, silent: true, forgets: true},
 	AbandonMove:     {cluster: true, silent: true, forgets: true},
@@ -130,7 +134,7 @@ func HostedKinds() []Kind {
 // Hosted says whether it is a fault of rented endpoints.
 func (k Kind) Hosted() bool { return traits[k].hosted }
 
-// OfCluster says whether only a Redis Cluster can suffer it.
+// OfCluster says whether it is among the faults of a Redis Cluster, which independent masters cannot suffer.
 func (k Kind) OfCluster() bool { return traits[k].cluster }
 
 // Known says whether there is such a kind.

@@ -27,7 +27,7 @@ type Plan struct {
 	Guard    bool          // the restart guard
 	Fencing  bool          // tokens
 	Rates    []float64     // of the nodes' clocks; none for all 1
-	Work     string        // shared, permits, sets, once, any, minhold or leader; empty for exclusive locks alone
+	Work     string        // shared, permits, sets, once, any, minhold, leader or maintenance; empty for exclusive locks alone
 	Rest     time.Duration // for so long nobody wants anything, in the middle
 	Faults   []Fault       // in the order of At
 
@@ -37,7 +37,8 @@ type Plan struct {
 	// MinQuarantine is the least quarantine; 0 for the MaxTTL.
 	MinQuarantine time.Duration
 	// LongTTL, if set, is the TTL of all clients but the first ShortClients. It is above the MaxTTL, and those
-	// clients have names of their own. In simulated time only.
+	// clients have names of their own. In simulated time only. With MaintenanceWork it is the TTL of
+	// the locks on those names, also in real time.
 	LongTTL time.Duration
 
 	// Permits is how many each semaphore has; 0 for two.
@@ -52,6 +53,9 @@ type Plan struct {
 
 	// ClusterTimeout is the cluster-node-timeout on the tier cluster, and 0 on all others.
 	ClusterTimeout time.Duration
+
+	// MaxPause is for how long at most a client of MaintenanceWork may get no new lock. It is 0 with any other work.
+	MaxPause time.Duration
 }
 
 // ShortClients is how many clients keep the TTL in a plan with a LongTTL.
@@ -126,7 +130,7 @@ func (p *Plan) fields() []field {
 		{"guard", &p.Guard, true}, {"fencing", &p.Fencing, true}, {"rates", &p.Rates, false}, {"work", &p.Work, false},
 		{"rest", &p.Rest, false}, {"ttls", &p.TTLs, false}, {"minquarantine", &p.MinQuarantine, false},
 		{"permits", &p.Permits, false}, {"patience", &p.Patience, false}, {"eager", &p.Eager, false}, {"calm", &p.Calm, false},
-		{"clustertimeout", &p.ClusterTimeout, false}, {"longttl", &p.LongTTL, false},
+		{"clustertimeout", &p.ClusterTimeout, false}, {"longttl", &p.LongTTL, false}, {"maxpause", &p.MaxPause, false},
 	}
 }
 

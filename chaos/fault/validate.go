@@ -68,6 +68,8 @@ func (p *Plan) validate() error {
 	p.validateCounts(&list)
 	p.validateTimes(&list)
 	p.validateCluster(&list)
+	p.validateSentinel(&list)
+	p.validateMaintenance(&list)
 	for _, f := range p.Faults {
 		p.validateFault(&list, f)
 	}
@@ -155,14 +157,33 @@ func (p *Plan) validateLongTTL(list *problems) {
 	if p.LongTTL <= p.Longest() || p.LongTTL > MaxTTLRatio*p.TTL {
 		list.add("longttl %v: must be above the MaxTTL of %v, and at most %v", p.LongTTL, p.Longest(), MaxTTLRatio*p.TTL)
 	}
-	if p.Tier != "sim" && p.Tier != "stack" {
-		list.add("longttl is for the tiers sim and stack")
+	maintainsReplicas := p.Work == MaintenanceWork && (p.Tier == "cluster" || p.Tier == "sentinel")
+	if p.Tier != "sim" && p.Tier != "stack" && !maintainsReplicas {
+		list.add("longttl is for the tiers sim and stack, and with work %s for cluster and sentinel", MaintenanceWork)
 	}
 	if p.Clients <= ShortClients {
 		list.add("longttl needs more than %d clients, since those keep the ttl", ShortClients)
 	}
 	if len(p.TTLs) > 0 || p.Work == LeaderWork {
 		list.add("longttl goes neither with ttls nor with work %s", LeaderWork)
+	}
+}
+
+func (p *Plan) validateMaintenance(list *problems) {
+	if p.Work != MaintenanceWork {
+		if p.MaxPause != 0 {
+			list.add("maxpause is for work %s", MaintenanceWork)
+		}
+		return
+	}
+	if p.MaxPause <= 0 || p.MaxPause >= p.Duration {
+		list.add("maxpause %v: work %s needs the longest pause of new locks, above 0 and below the duration", p.MaxPause, MaintenanceWork)
+	}
+	if p.Clients <= ShortClients {
+		list.add("work %s needs more than %d clients, since those are the rivals", MaintenanceWork, ShortClients)
+	}
+	if len(p.TTLs) > 0 || p.Rest > 0 {
+		list.add("work %s goes neither with ttls nor with rest", MaintenanceWork)
 	}
 }
 
@@ -191,6 +212,23 @@ func (p *Plan) validateCluster(list *problems) {
 		}
 		if f.On != nil && f.Kind.OfCluster() && f.Kind != CutBus {
 			list.add("fault %.100s: it takes too long to happen at a point", f)
+		}
+	}
+}
+
+func (p *Plan) validateSentinel(list *problems) {
+	if p.Tier != "sentinel" {
+		return
+	}
+	if p.Nodes != 1 {
+		list.add("nodes %d: must be 1 on the tier sentinel, where the master and its replicas are one node", p.Nodes)
+	}
+	if len(p.Rates) > 0 {
+		list.add("rates are not for the tier sentinel")
+	}
+	for _, f := range p.Faults {
+		if f.On != nil {
+			list.add("fault %.100s: on the tier sentinel none happens at a point", f)
 		}
 	}
 }

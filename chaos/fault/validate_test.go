@@ -8,6 +8,8 @@ import (
 // Each field is accepted at its limit, and refused beyond it with its name.
 func TestLimits(t *testing.T) {
 	const flush = "fault 1s node 1 flush\n"
+	const maintenance = "work maintenance\nmaxpause 1s\n"
+	const sentinel = "tier sentinel\nnodes 1\n"
 	padding := strings.Repeat("\n", MaxPlanSize-len(base(1).String()))
 	for _, c := range []struct{ good, bad, why string }{
 		{"nodes 200", "nodes 201", "nodes 201: must be from 1 to 200"},
@@ -37,6 +39,16 @@ func TestLimits(t *testing.T) {
 		{"clients 3\nlongttl 5s", "clients 2\nlongttl 5s", "more than 2 clients"},
 		{"longttl 5s", "longttl 5s\nttls 2s", "neither with ttls"},
 		{"longttl 5s", "longttl 5s\nwork leader", "nor with work leader"},
+		{maintenance, "work maintenance", "maxpause 0s: work maintenance needs"},
+		{maintenance + "maxpause 19s", maintenance + "maxpause 20s", "below the duration"},
+		{"maxpause 0s", "maxpause 1s", "maxpause is for work maintenance"},
+		{maintenance + "clients 3", maintenance + "clients 2", "those are the rivals"},
+		{maintenance, maintenance + "rest 1s", "neither with ttls nor with rest"},
+		{maintenance, maintenance + "ttls 2s", "neither with ttls nor with rest"},
+		{sentinel + maintenance + "longttl 5s", sentinel + "longttl 5s", "with work maintenance for cluster and sentinel"},
+		{sentinel, sentinel + "nodes 3", "nodes 3: must be 1 on the tier sentinel"},
+		{sentinel, sentinel + "rates 1", "rates are not for the tier sentinel"},
+		{sentinel + "fault 1s +1s node 1 replica-away", sentinel + "fault 1s +1s node ? replica-away on acquire after 1", "at a point"},
 		{"drift 0.99", "drift 1", "drift 1"},
 		{"drift 0", "drift NaN", "drift NaN"},
 		{"rates 0.01,1,1,1,100", "rates 0,1,1,1,1", "rates 0"},

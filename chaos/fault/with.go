@@ -12,11 +12,17 @@ const MinHoldWork = "minhold"
 // LeaderWork is the Work of clients that stand for election with leader.Run.
 const LeaderWork = "leader"
 
+// MaintenanceWork is the Work of clients that hold locks through all faults of a plan, beside rivals. Such a plan
+// claims that its faults are routine: no held lock is lost, and new locks pause for at most its MaxPause.
+const MaintenanceWork = "maintenance"
+
 // drawnWorks are those from which a seed draws. One more would change the plans of all seeds.
 var drawnWorks = []string{"", "shared", "permits", "sets", "once", "any"}
 
 // Works are all values of Work.
-func Works() []string { return append(slices.Clone(drawnWorks), MinHoldWork, LeaderWork) }
+func Works() []string {
+	return append(slices.Clone(drawnWorks), MinHoldWork, LeaderWork, MaintenanceWork)
+}
 
 // DrawWork is the work of a seed: in a third of the plans exclusive locks alone, in another all there is.
 func DrawWork(seed uint64) string {
@@ -129,6 +135,7 @@ func (p Plan) Slower(times int) Plan {
 	p.LongTTL *= by
 	p.Patience *= by
 	p.ClusterTimeout *= by
+	p.MaxPause *= by
 	p.TTLs = slices.Clone(p.TTLs)
 	p.Faults = slices.Clone(p.Faults)
 	for i := range p.TTLs {

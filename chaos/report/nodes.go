@@ -22,7 +22,7 @@ var looks = map[fault.Kind]string{
 	fault.Backup: "other", fault.SetMaxTTL: "other",
 	fault.Close: "cut", fault.RejectLogin: "cut", fault.EndpointFailover: "wiped",
 	fault.CutBus: "cut", fault.PlannedFailover: "other", fault.ForcedFailover: "wiped",
-	fault.MoveSlot: "other", fault.AbandonMove: "wiped",
+	fault.ReplicaAway: "other", fault.MoveSlot: "other", fault.AbandonMove: "wiped",
 }
 
 // injected is a Fault record, read.

@@ -107,11 +107,11 @@ func (w *weather) twice(draw uint64) (after int64, again bool) {
 func (w *weather) trip(luck float64) int64 { return int64(w.base * (0.5 - 0.5*math.Log(1-luck))) }
 
 // fair says whether there is no weather but latency: what is in the way of clients is
-// in the plan then, and in its history. So it is with a blackout, and where the plan asks for it.
+// in the plan then, and in its history. So it is with a blackout, with maintenance, and where the plan asks for it.
 func fair(p fault.Plan) bool {
 	loss, doubles := strays(p)
 	black := len(p.Faults) == 1 && p.Faults[0].Kind.Forgets() && len(p.Faults[0].Nodes) > p.Nodes/2
-	return p.Calm || steady(p) || black || orderly(p) && loss+doubles == 0
+	return p.Calm || p.Work == fault.MaintenanceWork || steady(p) || black || orderly(p) && loss+doubles == 0
 }
 
 // steady says whether a majority of the nodes is never harmed, nor a client's way to any.

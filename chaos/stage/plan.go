@@ -153,7 +153,16 @@ func Beside(p fault.Plan) (most time.Duration) {
 }
 
 func quarantine(p fault.Plan) time.Duration {
-	return max(p.Longest(), p.Least()) + Beside(p) + clusterLag(p)
+	return max(p.Longest(), p.Least()) + Beside(p) + clusterLag(p) + sentinelLag(p)
+}
+
+// sentinelLag is by how much a quarantine behind Sentinel ends later: by the lag of 3.5 s, and by the 5 s for which
+// a new master waits by default before it sends its replicas their copy.
+func sentinelLag(p fault.Plan) time.Duration {
+	if p.Tier != "sentinel" {
+		return 0
+	}
+	return 8500 * time.Millisecond
 }
 
 // clusterLag is by how much a cluster prolongs each quarantine: a master that was replaced may take writes for so long.
@@ -185,7 +194,7 @@ func Strays(p fault.Plan, outage time.Duration) time.Duration {
 }
 
 func realTime(p fault.Plan) bool {
-	return slices.Contains([]string{"processes", "cluster", "docker", "nodes"}, p.Tier)
+	return slices.Contains([]string{"processes", "cluster", "sentinel", "docker", "nodes"}, p.Tier)
 }
 
 // busy is how much longer all may take on a machine that has other things to do: in real

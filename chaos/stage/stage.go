@@ -51,7 +51,9 @@ func Worker(p fault.Plan, number int, locker workload.Locker, store workload.Sto
 		Dice: fault.NewDice(p.Seed, uint64(100+number)), RestFrom: from, RestTo: to,
 		Punctual: !realTime(p) && !fault.Has(p, fault.StopClient, fault.Sleep),
 	}
-	if p.LongTTL > 0 && number > fault.ShortClients {
+	if p.Work == fault.MaintenanceWork {
+		assignMaintenance(p, client)
+	} else if p.LongTTL > 0 && number > fault.ShortClients {
 		client.LongTTL = p.LongTTL
 		client.Names = longLockNames(p)
 	}

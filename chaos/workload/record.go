@@ -103,7 +103,7 @@ func (c *Client) Free(k Held, r history.Record) {
 	bound, stop := c.bound()
 	defer stop()
 	if err := k.Unlock(bound); err != nil {
-		r.Text = fmt.Sprintf("unlock: %v", err)
+		r.Text = cmp.Or(r.Text, fmt.Sprintf("unlock: %v", err))
 	}
 	r.Freed = c.Log.Now()
 	tell(func(_ Held, r history.Record) { c.Log.Add(r) }, k, r)

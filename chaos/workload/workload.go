@@ -31,6 +31,8 @@ const (
 	MinHold Kind = "minhold" // short holds, shared or not, whose name stays taken after Unlock
 	Lead    Kind = "lead"    // stands for election with leader.Run, and resigns after each term of a TTL or two
 	Seldom  Kind = "seldom"  // now and then a try of a name of its own, over connections that were idle
+	Keep    Kind = "keep"    // holds its one name until the run ends, and writes to the store meanwhile
+	Rival   Kind = "rival"   // tries a name of its own, and then one that others keep
 )
 
 // Mix is the workloads of a plan's clients, one after the other, by its work. From four
@@ -39,7 +41,7 @@ const (
 var Mix = map[string][]Kind{
 	"": {Contend, Renew, Modify, Renew}, "shared": {Share, Contend, Share}, "sets": {Set, Contend, Set},
 	"permits": {Permit}, "once": {Once}, "any": {Any}, fault.MinHoldWork: {MinHold, Contend, MinHold, Share},
-	fault.LeaderWork: {Lead, Lead, Lead, Seldom},
+	fault.LeaderWork: {Lead, Lead, Lead, Seldom}, fault.MaintenanceWork: {Rival},
 }
 
 // heldForLong ends the names that clients renew over many TTLs.
@@ -118,6 +120,13 @@ func (c *Client) round(ctx context.Context) (held bool) {
 	case Seldom:
 		c.takePrivateName(ctx)
 		Idle(ctx, c.Dice.Between(c.TTL/8, c.TTL/2))
+		return false
+	case Keep:
+		c.keep(ctx)
+		return false
+	case Rival:
+		c.takePrivateName(ctx)
+		c.tryKeptName(ctx)
 		return false
 	}
 	w := c.draw()

@@ -18,11 +18,11 @@ import (
 
 // runCommand holds the flags of "redlock chaos run", which is also what "redlock chaos" alone does.
 type runCommand struct {
-	Tiers     []string         `name:"tier" placeholder:"TIER" help:"Tiers to play on: core, sim, stack, processes, cluster, docker (default: all but cluster and docker that this machine can)."`
+	Tiers     []string         `name:"tier" placeholder:"TIER" help:"Tiers to play on: core, sim, stack, processes, cluster, sentinel, docker (default: all but the last three that this machine can)."`
 	Duration  time.Duration    `default:"15s" help:"How long each tier takes (default: ${default}). Hours are fine: memory does not grow, and tiers take turns."`
 	Seed      *uint64          `placeholder:"N" help:"First seed; plans take it and those that follow (default: random)."`
 	Faults    []fault.Kind     `placeholder:"KIND" help:"Only these faults, on tiers that can do them: ${faults} (default: all)."`
-	Work      string           `enum:",exclusive,shared,permits,sets,once,any,minhold,leader" default:"" placeholder:"WHAT" help:"What clients take: exclusive, shared, permits or sets; once, by clients that live for one try; any, in many ways; minhold, locks with a MinHold; or leader, elections (default: the seed decides, but never for minhold)."`
+	Work      string           `enum:",exclusive,shared,permits,sets,once,any,minhold,leader,maintenance" default:"" placeholder:"WHAT" help:"What clients take: exclusive, shared, permits or sets; once, by clients that live for one try; any, in many ways; minhold, locks with a MinHold; leader, elections; or maintenance, locks that routine events must not end (default: the seed decides, but never for minhold or maintenance)."`
 	Nodes     connect.NodeList `placeholder:"URL" env:"REDLOCK_CHAOS_NODES" help:"Play on these masters instead of tiers. Only the network before them is broken."`
 	Namespace string           `help:"The namespace of the locks on --nodes (default: the ?namespace= of the URLs)."`
 	TTL       time.Duration    `name:"ttl" default:"600ms" help:"TTL of the locks on --nodes (default: ${default})."`
@@ -34,7 +34,7 @@ type runCommand struct {
 }
 
 // allTiers lists the test environments (tiers) in the order in which they are played and reported.
-var allTiers = []string{"core", "sim", "stack", "processes", "cluster", "docker"}
+var allTiers = []string{"core", "sim", "stack", "processes", "cluster", "sentinel", "docker"}
 
 // timePerTierInRotation is how long one test environment (tier) runs before the next one does. The tiers alternate so
 // that a long run has results from all of them even if it is interrupted.
@@ -45,7 +45,7 @@ func (c *runCommand) Validate() error {
 	var mistakes cli.Clauses
 	for _, tier := range c.Tiers {
 		mistakes.AddIf(tier != "core" && !chaos.Known(chaos.Tier(tier)),
-			"--tier %s: core, sim, stack, processes, cluster or docker", tier)
+			"--tier %s: core, sim, stack, processes, cluster, sentinel or docker", tier)
 	}
 	for _, kind := range c.Faults {
 		mistakes.AddIf(!fault.Known(kind), "--faults %s: any of %s", kind, FaultKinds())
@@ -53,6 +53,11 @@ func (c *runCommand) Validate() error {
 	for _, tier := range c.Tiers {
 		err := c.checkTierSupportsFlags(tier)
 		mistakes.AddIf(len(mistakes) == 0 && err != nil, "%v", err)
+	}
+	if len(mistakes) == 0 && len(c.Tiers) == 0 && len(c.Nodes) == 0 && c.Work == fault.MaintenanceWork {
+		// Otherwise only the tier core would be played, and would pass.
+		err := c.checkTierSupportsFlags("sim")
+		mistakes.AddIf(err != nil, "%v; --tier cluster and --tier sentinel have other routine faults", err)
 	}
 	mistakes.AddIf(c.Duration < time.Second || c.Duration > 30*24*time.Hour, "--duration %s: from 1s to 30 days", c.Duration)
 	mistakes.AddIf(c.TTL < 200*time.Millisecond || c.TTL > time.Minute, "--ttl %s: from 200ms to 1m", c.TTL)
@@ -139,7 +144,7 @@ func (c *runCommand) reproCommandLine() string {
 }
 
 // skipReason returns why a test environment (tier) is left out, or "" if it is to be played. Without --tier, a
-// tier is left out if it needs Docker, has plans as long as those of a cluster, cannot run on this machine, or does
+// tier is left out if it needs Docker, has plans as long as those of a cluster or of Sentinel, cannot run on this machine, or does
 // not support the requested faults and workload.
 func (c *runCommand) skipReason(tier string) string {
 	switch {
@@ -147,7 +152,7 @@ func (c *runCommand) skipReason(tier string) string {
 		return ""
 	case len(c.Tiers) > 0:
 		return "not asked for"
-	case tier == "cluster", tier == "docker":
+	case tier == "cluster", tier == "sentinel", tier == "docker":
 		return "only with --tier " + tier
 	case tier == "processes" && !redlocktest.HasServer():
 		return "no redis-server on PATH"

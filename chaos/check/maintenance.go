@@ -1,0 +1,108 @@
+package check
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/quorumlock/redlock/chaos/history"
+	"github.com/quorumlock/redlock/chaos/workload"
+)
+
+// maintenance is C3 for a plan that claims its faults to be routine: no holder loses its lock, and no client goes
+// without new locks for longer than the plan's MaxPause. In any other plan a holder may lose its lock if it is told.
+func (r run) maintenance() Result {
+	var found findings
+	holds := r.of(history.Hold)
+	for _, hold := range holds {
+		if hold.How == history.Lost {
+			r.reportLoss(hold, &found)
+		}
+	}
+	ownNames := slices.DeleteFunc(r.of(history.Hold, history.Try), func(c history.Record) bool { return !workload.IsPrivate(c.Name) })
+	for _, calls := range byName(ownNames) {
+		r.findPauses(calls, &found)
+	}
+	if len(found) == 0 && r.interrupted() {
+		return found.into(Result{Name: "maintenance", Claim: C3, Waived: true, Checked: len(holds)})
+	}
+	if why := r.untested(holds, ownNames); len(found) == 0 && why != "" {
+		found.add(TooLittle, nil, "%s, so the run says nothing about maintenance", why)
+	}
+	return found.into(Result{Name: "maintenance", Claim: C3, Checked: len(holds)})
+}
+
+// reportLoss adds the finding about a hold that was lost.
+func (r run) reportLoss(hold history.Record, found *findings) {
+	lostAt := history.End(hold)
+	ttl := r.plan.TTL
+	if workload.IsLongLock(hold.Name) {
+		ttl = r.plan.LongTTL
+	}
+	found.add(LostLock, about(hold), "%s lost %s (TTL %v) at %v, %s; maintenance must cost no held lock%s",
+		who(hold), hold.Name, ttl, lostAt.Round(time.Millisecond), r.sinceLastFault(lostAt), reason(hold))
+	// The report shows the time around From, which would otherwise be the beginning of the hold.
+	(*found)[len(*found)-1].From = lostAt
+}
+
+// findPauses looks for long pauses in the calls of one client for a name that nobody else wants. A pause lasts from
+// a call until that call or a later one gets the lock, or else until the last call returns.
+func (r run) findPauses(calls []history.Record, found *findings) {
+	slices.SortFunc(calls, func(a, b history.Record) int { return cmp.Compare(a.Call, b.Call) })
+	first := 0
+	for i, last := range calls {
+		if last.Kind != history.Hold && i < len(calls)-1 {
+			continue
+		}
+		began := calls[first].Call
+		if pause := last.Return - began; pause > r.plan.MaxPause {
+			// The error in the middle tells what the client waited for, and the first one only how it began.
+			typical := calls[(first+i)/2]
+			found.add(LongPause, about(calls[first], last), "%s got no new lock for %v from %v on, %s; the plan allows %v%s",
+				who(last), pause.Round(time.Millisecond), began.Round(time.Millisecond), r.sinceLastFault(began), r.plan.MaxPause, reason(typical))
+		}
+		first = i + 1
+	}
+}
+
+// untested says why a run has not put its claim to the test, or returns "".
+func (r run) untested(holds, ownNames []history.Record) string {
+	if len(ownNames) == 0 {
+		return "nobody asked for a new lock"
+	}
+	faults := r.of(history.Fault)
+	if len(faults) < len(r.plan.Faults) {
+		return fmt.Sprintf("only %d of %d faults happened", len(faults), len(r.plan.Faults))
+	}
+	for _, f := range faults {
+		spansFault := func(hold history.Record) bool { return hold.Return <= f.Call && history.End(hold) > f.Return }
+		if !slices.ContainsFunc(holds, spansFault) {
+			return fmt.Sprintf("no lock was held from the beginning to the end of %q", f.Text)
+		}
+	}
+	return ""
+}
+
+// sinceLastFault is a clause that places a time after the last fault that had begun by then.
+func (r run) sinceLastFault(at time.Duration) string {
+	var last *history.Record
+	for i := range r.records {
+		rec := &r.records[i]
+		if rec.Kind == history.Fault && rec.Call <= at && (last == nil || rec.Call > last.Call) {
+			last = rec
+		}
+	}
+	if last == nil {
+		return "before any fault"
+	}
+	return fmt.Sprintf("%v after the fault %q began", (at - last.Call).Round(time.Millisecond), last.Text)
+}
+
+// reason is a sentence with the error that a client got, or "" if its record has none.
+func reason(rec history.Record) string {
+	if rec.Text == "" {
+		return ""
+	}
+	return ". It was told: " + rec.Text
+}

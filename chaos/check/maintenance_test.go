@@ -1,0 +1,39 @@
+package check
+
+import (
+	"testing"
+	"time"
+)
+
+const maintenanceLines = "plan work maintenance\nplan maxpause 2s\n"
+
+func TestCasesOfMaintenance(t *testing.T) {
+	judgeCases(t, "testdata/maintenance.txt", 0, maintenanceLines)
+}
+
+// A finding says who lost what, after which fault and why, and the report shows the time of the loss.
+func TestFindingsOfMaintenance(t *testing.T) {
+	h, records := parse(t, maintenanceLines+`plan longttl 3s
+		hold 0 1 4600 until=4500 how=lost name=chaos/1/longttl : lock lost: node 2 is in quarantine
+		fault 1000 1500 nodes=1 : 1s +500ms node 1 kill-keep
+		fault 2000 2500 nodes=2 : 2s +500ms node 2 kill-keep
+		fault 5000 5500 nodes=3 : 5s +500ms node 3 kill-keep
+		try 2100 2101 client=7 name=chaos/private/7 outcome=unknown : connection refused
+		try 4000 4001 client=7 name=chaos/private/7 outcome=unknown : no quorum
+		hold 6000 6001 6002 client=7 name=chaos/private/7`)
+	found := Records(h, records, Tally{}).Result("maintenance").Findings
+	want := []Finding{
+		{From: 2100 * time.Millisecond, Text: `client 7 got no new lock for 3.901s from 2.1s on, 100ms after the fault ` +
+			`"2s +500ms node 2 kill-keep" began; the plan allows 2s. It was told: no quorum`},
+		{From: 4500 * time.Millisecond, Text: `client 1 lost chaos/1/longttl (TTL 3s) at 4.5s, 2.5s after the fault ` +
+			`"2s +500ms node 2 kill-keep" began; maintenance must cost no held lock. It was told: lock lost: node 2 is in quarantine`},
+	}
+	if len(found) != len(want) {
+		t.Fatalf("found %+v", found)
+	}
+	for i, f := range found {
+		if f.Text != want[i].Text || f.From != want[i].From {
+			t.Errorf("from %v: %s\nwant from %v: %s", f.From, f.Text, want[i].From, want[i].Text)
+		}
+	}
+}

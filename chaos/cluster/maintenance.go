@@ -1,0 +1,55 @@
+package cluster
+
+import (
+	"slices"
+	"time"
+
+	"github.com/quorumlock/redlock/chaos/fault"
+	"github.com/quorumlock/redlock/chaos/stage"
+)
+
+// RoutineKinds are the faults of a cluster's maintenance plans.
+func RoutineKinds() []fault.Kind {
+	return []fault.Kind{fault.KillKeep, fault.PlannedFailover, fault.ReplicaAway}
+}
+
+// MaintenancePlan makes the plan of a seed out of some of the RoutineKinds: the masters fail over in turn, or the
+// servers restart in turn. Seeds that follow each other take turns with these. The TTL, the quarantine and the
+// cluster-node-timeout are the defaults.
+func MaintenancePlan(seed uint64, nodes int, kinds []fault.Kind) fault.Plan {
+	p := fault.Plan{
+		Tier: "cluster", Seed: seed, Nodes: nodes, Names: 6, TTL: 10 * time.Second, LongTTL: 14 * time.Second,
+		ClusterTimeout: 15 * time.Second,
+	}
+	d := fault.NewDice(seed, 27)
+	restartKinds := slices.DeleteFunc(slices.Clone(kinds), func(k fault.Kind) bool { return k == fault.PlannedFailover })
+	var events []stage.Event
+	if len(restartKinds) > 0 {
+		events = append(events, restarts(d.Order(nodes), restartKinds))
+	}
+	if len(restartKinds) < len(kinds) {
+		events = append(events, failovers(d.Order(nodes)))
+	}
+	return stage.MaintenancePlan(p, events[seed%uint64(len(events))])
+}
+
+// restarts restarts the replicas of the nodes, and then their masters, as far as the kinds allow. Each server is away
+// for 3 s. It takes 2 s to serve again, and the next goes 5 s after that.
+func restarts(nodes []int, kinds []fault.Kind) stage.Event {
+	const away, gap = 3 * time.Second, 7 * time.Second
+	e := stage.Event{Pause: stage.Settling}
+	if slices.Contains(kinds, fault.ReplicaAway) {
+		e.Faults = stage.InTurn(fault.Fault{Kind: fault.ReplicaAway, For: away}, nodes, gap)
+	}
+	if slices.Contains(kinds, fault.KillKeep) {
+		first := fault.Fault{At: time.Duration(len(e.Faults)) * (away + gap), Kind: fault.KillKeep, For: away}
+		e.Faults = append(e.Faults, stage.InTurn(first, nodes, gap)...)
+		e.Pause = 18 * time.Second
+	}
+	return e
+}
+
+// failovers replaces the master of each node, a second apart.
+func failovers(nodes []int) stage.Event {
+	return stage.Event{Faults: stage.InTurn(fault.Fault{Kind: fault.PlannedFailover}, nodes, time.Second), Pause: 15 * time.Second}
+}

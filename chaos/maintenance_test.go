@@ -1,0 +1,97 @@
+package chaos
+
+import (
+	"cmp"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/quorumlock/redlock/chaos/check"
+	"github.com/quorumlock/redlock/chaos/fault"
+	"github.com/quorumlock/redlock/chaos/internal/seeds"
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+func TestMaintenanceInSimulatedTime(t *testing.T) {
+	for tier, plans := range map[Tier]int{Sim: seeds.Some(30, 1000), Stack: seeds.Some(9, 200)} {
+		n := cmp.Or(*many, plansToPlay(plans))
+		floors := check.Tally{Renewed: 6 * n, Refused: 20 * n, Writes: 6 * n, Faults: map[fault.Kind]int{fault.KillKeep: n / 2, fault.Pause: n / 10}}
+		judge(t, RunInTest(t, Config{Tier: tier, Seed: *from, Runs: n, Work: fault.MaintenanceWork, Dir: Dir(t), Floors: floors}))
+	}
+}
+
+// Each drawn plan can be kept and played again, and seeds give every event of a tier.
+func TestMaintenancePlans(t *testing.T) {
+	for _, tier := range []Tier{Sim, Stack, Processes, Cluster, Sentinel} {
+		cfg := Config{Tier: tier, Work: fault.MaintenanceWork}
+		missing := slices.Clone(players[tier].maintenance.kinds)
+		for seed := range uint64(100) {
+			p, _ := cfg.plan(players[tier], seed)
+			parsed, err := fault.ParsePlan(p.String())
+			if err != nil || !reflect.DeepEqual(parsed, p) {
+				t.Fatalf("%s, seed %d: %v: parsed\n%v\nwas\n%v", tier, seed, err, parsed, p)
+			}
+			missing = slices.DeleteFunc(missing, func(k fault.Kind) bool { return fault.Has(p, k) })
+		}
+		if len(missing) > 0 {
+			t.Errorf("%s: no plan has %v", tier, missing)
+		}
+		for _, kind := range players[tier].maintenance.kinds {
+			cfg.Faults = []fault.Kind{kind}
+			p, _ := cfg.plan(players[tier], 1)
+			if !fault.Has(p, kind) || fault.Has(p, Without(fault.Kinds(), kind)...) {
+				t.Errorf("with only %s, the plan is\n%v", kind, p)
+			}
+		}
+	}
+}
+
+// The tier sentinel plays maintenance plans unless another work is asked for.
+func TestPlansBehindSentinel(t *testing.T) {
+	for work, want := range map[string]string{"": fault.MaintenanceWork, Exclusive: "", "shared": "shared"} {
+		p, _ := Config{Tier: Sentinel, Work: work}.plan(players[Sentinel], 0)
+		if _, err := fault.ParsePlan(p.String()); err != nil || p.Work != want {
+			t.Errorf("work %q: %v\n%v", work, err, p)
+		}
+	}
+}
+
+func TestMaintenanceThatIsRefused(t *testing.T) {
+	const work = fault.MaintenanceWork
+	for want, cfg := range map[string]Config{
+		"kill-empty is no routine maintenance on tier sim": {Tier: Sim, Work: work, Faults: []fault.Kind{fault.KillEmpty}},
+		"pause is no routine maintenance on tier cluster":  {Tier: Cluster, Work: work, Faults: []fault.Kind{fault.Pause}},
+		"tier sentinel cannot do pause":                    {Tier: Sentinel, Faults: []fault.Kind{fault.Pause}},
+		"tier stack cannot do replica-away":                {Tier: Stack, Faults: []fault.Kind{fault.ReplicaAway}},
+		"3 nodes: tier sentinel has 1":                     {Tier: Sentinel, Size: 3},
+	} {
+		if err := cfg.Possible(); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+	if err := (Config{Tier: "mine", Work: work}).possibleMaintenance(Player{}); err == nil {
+		t.Error("a tier without maintenance plans is accepted")
+	}
+}
+
+// A fleet of the caller's keeps its locks through a restart if it keeps its data, and otherwise the suite says so.
+func TestAttackWithMaintenance(t *testing.T) {
+	for persistence, wantsLoss := range map[redlocktest.Persistence]bool{redlocktest.Always: false, redlocktest.None: true} {
+		synctest.Test(t, func(t *testing.T) {
+			fleet := redlocktest.New(t, 1, redlocktest.Piped(), redlocktest.Persist(persistence))
+			cfg := Config{Work: fault.MaintenanceWork, Faults: []fault.Kind{fault.KillKeep}, TTL: 10 * time.Second}
+			found, err := Attack(t.Context(), fleet, cfg)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if !wantsLoss {
+				judge(t, found)
+			} else if err := found.Err(); err == nil || !strings.Contains(err.Error(), "maintenance must cost no held lock") {
+				t.Errorf("without persistence: %v", err)
+			}
+		})
+	}
+}

@@ -1,0 +1,38 @@
+package chaos
+
+import (
+	"context"
+	"testing"
+
+	"github.com/quorumlock/redlock/chaos/fault"
+	"github.com/quorumlock/redlock/chaos/sentinel"
+)
+
+func init() {
+	routine := &maintenance{kinds: sentinel.Kinds(), draw: func(seed uint64, _ Config, kinds []fault.Kind) fault.Plan {
+		return sentinel.MaintenancePlan(seed, kinds)
+	}}
+	Register(Sentinel, Player{
+		What: "a master, two replicas and three Sentinels, which are redis-server processes",
+		Unit: "plans", Kinds: sentinel.Kinds(), Play: playBehindSentinel, Ready: requireServer, maintenance: routine,
+		Plan: func(seed uint64, cfg Config) fault.Plan {
+			p := routine.plan(seed, cfg)
+			if cfg.Work != "" {
+				// Other clients meet the same faults, and may lose their locks.
+				p.MaxPause = 0
+				p.LongTTL = 0
+			}
+			return p
+		},
+	})
+}
+
+// playBehindSentinel plays a plan on a group of its own.
+func playBehindSentinel(ctx context.Context, _ *testing.T, p fault.Plan) Outcome {
+	target, err := sentinel.Start()
+	if err != nil {
+		return Outcome{Err: err}
+	}
+	defer target.Close()
+	return playAtURL(ctx, p, target, target.URL())
+}

@@ -1,0 +1,121 @@
+package stage
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/quorumlock/redlock/chaos/fault"
+	"github.com/quorumlock/redlock/chaos/workload"
+)
+
+// waitingClients is how many clients of a drawn maintenance plan find their name taken, and wait for it.
+const waitingClients = 2
+
+// keptNames are the names that the clients of a maintenance plan hold: first those of short locks, then the others.
+func keptNames(p fault.Plan) []string { return append(Names(p), longLockNames(p)...) }
+
+// assignMaintenance gives a client its part in a maintenance plan. The first clients are rivals, and each of the
+// others keeps one name. If there are more of those than names, some wait.
+func assignMaintenance(p fault.Plan, client *workload.Client) {
+	client.Names = keptNames(p)
+	if client.Number <= fault.ShortClients {
+		return
+	}
+	name := client.Names[(client.Number-fault.ShortClients-1)%len(client.Names)]
+	client.Kind = workload.Keep
+	client.Names = []string{name}
+	if workload.IsLongLock(name) {
+		client.LongTTL = p.LongTTL
+	}
+}
+
+// Event is one act of routine maintenance.
+type Event struct {
+	// Faults are in order. Their times count from the beginning of the event.
+	Faults []fault.Fault
+	// Pause is for how long it may stop new locks on a machine that is not busy.
+	Pause time.Duration
+}
+
+// InTurn returns a copy of a fault for each of these nodes. Each begins a gap after the end of the one before.
+func InTurn(f fault.Fault, nodes []int, gap time.Duration) (faults []fault.Fault) {
+	for _, n := range nodes {
+		f.Nodes = []int{n}
+		faults = append(faults, f)
+		f.At += f.For + gap
+	}
+	return faults
+}
+
+// MaintenancePlan completes a plan that has its tier, seed, nodes, names and TTLs. The event begins when all locks are
+// held. The plan goes on until new locks must be back, and a lock that the event has cost must have ended.
+func MaintenancePlan(p fault.Plan, e Event) fault.Plan {
+	d := fault.NewDice(p.Seed, 24)
+	p.Work = fault.MaintenanceWork
+	p.Clients = fault.ShortClients + len(keptNames(p)) + waitingClients
+	p.MaxTTL = p.TTL
+	p.Drift = 0.01
+	p.Persist = fault.Pick(d, "everysec", "always")
+	p.Guard = true
+	p.Fencing = true
+	p.MaxPause = e.Pause + busy(p)/2
+
+	longestTTL := cmp.Or(p.LongTTL, p.TTL)
+	start := workload.RenewalInterval(longestTTL) + d.Between(p.TTL/5, p.TTL/2)
+	p.Faults = nil
+	for _, f := range e.Faults {
+		f.At = (start + f.At).Truncate(time.Millisecond)
+		f.For = f.For.Truncate(time.Microsecond)
+		p.Faults = append(p.Faults, f)
+		p.Duration = f.At + f.For + max(p.MaxPause, p.TTL) + p.TTL/2
+	}
+	return p
+}
+
+// RoutineKinds are the faults of which DrawEvent makes its events.
+func RoutineKinds() []fault.Kind { return []fault.Kind{fault.KillKeep, fault.Pause} }
+
+// DrawEvent draws an event for independent masters, out of some of the RoutineKinds. Restarts are three times as
+// frequent as stalls, since there are more ways to do them.
+func DrawEvent(p fault.Plan, kinds []fault.Kind) Event {
+	d := fault.NewDice(p.Seed, 25)
+	var events []func(fault.Plan, fault.Dice) Event
+	for _, kind := range kinds {
+		if kind == fault.Pause {
+			events = append(events, stalls)
+		} else {
+			events = append(events, restarts, restarts, restarts)
+		}
+	}
+	return fault.Pick(d, events...)(p, d)
+}
+
+// restarts restarts one node, a majority or all in turn, without waiting for any quarantine. With a TTL of 10 s each
+// is away for up to 3 s, and the next goes 2 to 8 s after it is back.
+func restarts(p fault.Plan, d fault.Dice) Event {
+	nodes := d.Order(p.Nodes)[:fault.Pick(d, 1, p.Nodes/2+1, p.Nodes, p.Nodes)]
+	restart := fault.Fault{Kind: fault.KillKeep, For: d.Between(p.TTL/20, p.TTL*3/10)}
+	e := Event{Faults: InTurn(restart, nodes, d.Between(p.TTL/5, p.TTL*4/5)), Pause: Settling}
+
+	// No majority votes from when the first node too many goes, at most until the last one too many has left its
+	// quarantine.
+	if spare := (p.Nodes - 1) / 2; len(nodes) > spare {
+		first := e.Faults[spare]
+		last := e.Faults[len(nodes)-1-spare]
+		e.Pause += max(0, last.At+last.For+p.TTL-first.At).Round(time.Millisecond)
+	}
+	return e
+}
+
+// stalls freezes one node, a majority or all at once, three times. With a TTL of 10 s each stall is below a second.
+func stalls(p fault.Plan, d fault.Dice) Event {
+	e := Event{Pause: Settling}
+	var at time.Duration
+	for range 3 {
+		nodes := d.Order(p.Nodes)[:fault.Pick(d, 1, p.Nodes/2+1, p.Nodes)]
+		stall := fault.Fault{At: at, For: d.Between(p.TTL/50, p.TTL/10), Kind: fault.Pause, Nodes: fault.Sorted(nodes)}
+		e.Faults = append(e.Faults, stall)
+		at += stall.For + d.Between(p.TTL/3, p.TTL)
+	}
+	return e
+}
