@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -87,6 +88,7 @@ func (s *session) printVerdict() int {
 	for _, reason := range reasons {
 		fmt.Fprintf(s.stdout, "  %s\n", display.Printable(reason))
 	}
+	s.printFirstFindings()
 	switch verdict {
 	case report.OK:
 		return cli.ExitOK
@@ -94,6 +96,21 @@ func (s *session) printVerdict() int {
 		return cli.ExitFailure
 	}
 	return cli.ExitNoResult
+}
+
+// printFirstFindings prints one finding of each check that has any. The report has more of them.
+func (s *session) printFirstFindings() {
+	for _, tier := range s.report.Tiers {
+		for _, check := range tier.Checks {
+			if len(check.Findings) == 0 {
+				continue
+			}
+			first := check.Findings[0]
+			firstLine, _, _ := strings.Cut(first.Text, "\n") // That of a crash goes on with the stacks of goroutines.
+			fmt.Fprintf(s.stdout, "%s, seed %d, 1 of %s: %s\n",
+				tier.Name, first.Seed, display.Number(check.All()), display.Printable(firstLine))
+		}
+	}
 }
 
 // sigpipeIgnoringWriter ignores SIGPIPE once the run has been interrupted. In "redlock chaos | tee log",
@@ -212,7 +229,7 @@ func (s *session) describeServers() string {
 	switch {
 	case played("nodes"):
 		return "those of --nodes"
-	case played("processes"), played("cluster"), played("docker"), len(s.report.Ladder) > 0:
+	case played("processes"), played("cluster"), played("sentinel"), played("docker"), len(s.report.Ladder) > 0:
 		return redlocktest.ServerVersion()
 	}
 	return ""
