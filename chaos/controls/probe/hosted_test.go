@@ -13,10 +13,10 @@ import (
 // election and a fourth tries a name of its own now and then.
 var hosted = schedules{
 	"failover ends a wait": func(w *world) {
-		w.playPlan("nodes 1\nfault 2s +2s node 1 endpoint-failover 500ms")
+		w.playPlan(electionPlan + "nodes 1\nfault 2s +2s node 1 endpoint-failover 500ms")
 	},
 	"stale token ends a wait": func(w *world) {
-		w.playPlan("nodes 3\nfault 2s +2s node 1,2,3 reject-login")
+		w.playPlan(electionPlan + "nodes 3\nfault 2s +2s node 1,2,3 reject-login")
 	},
 	// A Locker checks its nodes in the background, and that may find a closed connection before a try does. With so
 	// many faults, some fall between such a check and a try.
@@ -25,7 +25,7 @@ var hosted = schedules{
 		for at := time.Second; at < 5*time.Second; at += 70 * time.Millisecond {
 			lines += fmt.Sprintf("fault %v node 1 close\n", at)
 		}
-		w.playPlan(lines)
+		w.playPlan(electionPlan + lines)
 	},
 }
 
@@ -44,9 +44,9 @@ fencing on
 work leader
 `
 
-// playPlan plays electionPlan with some more lines, in a bubble and on a fleet of its own.
-func (w *world) playPlan(lines string) {
-	plan, err := fault.ParsePlan(electionPlan + lines)
+// playPlan plays a plan in a bubble and on a fleet of its own.
+func (w *world) playPlan(text string) {
+	plan, err := fault.ParsePlan(text)
 	if err != nil {
 		w.t.Fatal(err)
 	}

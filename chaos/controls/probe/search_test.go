@@ -54,6 +54,8 @@ var planChanges = map[string]func(*fault.Plan){
 	"failover ends a wait":          hostedPlan,
 	"stale token ends a wait":       hostedPlan,
 	"closed connection fails a try": hostedPlan,
+
+	"no short renewal": drawnMaintenancePlan,
 }
 
 // search tries seeds until one catches the control. It gives up after 250 seeds or 10 s.

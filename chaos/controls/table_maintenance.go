@@ -1,0 +1,17 @@
+package controls
+
+import "github.com/quorumlock/redlock/chaos/check"
+
+// maintenanceControls break the rules by which held locks outlast routine maintenance. None of them gives two holders.
+var maintenanceControls = []Control{
+	{
+		Name:   "no short renewal",
+		Breaks: "a long lock is renewed for the MaxTTL while nodes in quarantine confirm no long extension",
+		By:     check.LostLock,
+		Search: sim,
+		Edits: []Edit{
+			replace("internal/held/shortrenewal.go", "renewsItself := l.claim.MayBeLong(l.ttl) && l.mayRenewAtLocked(now)",
+				"renewsItself := false"),
+		},
+	},
+}
