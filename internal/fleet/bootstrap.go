@@ -142,7 +142,7 @@ func (a *Admin) letAllVoteWithoutQuarantine(ctx context.Context, vouch protocol.
 func (a *Admin) QuarantineDuration() time.Duration {
 	var longestLag time.Duration
 	for _, n := range a.group.OwnedNodes {
-		longestLag = max(longestLag, n.FailoverLag())
+		longestLag = max(longestLag, n.ExpectedLag())
 	}
 	return max(a.group.MaxTTL(), a.group.Settings.MinQuarantine) + longestLag
 }
