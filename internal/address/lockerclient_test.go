@@ -2,6 +2,7 @@ package address
 
 import (
 	"net"
+	"runtime"
 	"testing"
 )
 
@@ -19,4 +20,5 @@ func TestLockerClientKeepsItsSentinelsUntilClose(t *testing.T) {
 	want(t, "connections", a.accepted.Load(), int64(1))
 	want(t, "error", client.Close(), nil)
 	eventually(t, "the connection is closed", func() bool { return len(a.connections()) == 0 })
+	runtime.KeepAlive(client) // The garbage collector would close the connection too.
 }

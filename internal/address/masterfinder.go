@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// maxWaitForOtherSentinels is how long a look-up waits for further reports once it has one that counts.
+	// maxWaitForOtherSentinels limits the delay that a silent Sentinel causes for a connection.
 	maxWaitForOtherSentinels = 50 * time.Millisecond
 	// maxReportAge is how long the last report of a Sentinel stands in for its next one. It exceeds the pause between
 	// two connections of a node that does not find a master which votes.
@@ -36,6 +36,8 @@ var errSentinelCutOff = errors.New("a Sentinel has lost sight of most Sentinels 
 // report serves the next one. A far Sentinel is thus heard although a near one always answers first.
 type masterFinder struct {
 	dialer *dialer
+	// waitForOthers is how long a look-up waits for further reports once it has one that counts.
+	waitForOthers time.Duration
 	// untilClosed is the context of all questions, and signalClosed ends it.
 	untilClosed  context.Context
 	signalClosed context.CancelFunc
@@ -64,6 +66,7 @@ type sentinel struct {
 // newMasterFinder returns a finder for the address of a dialer. It does not connect yet.
 func newMasterFinder(d *dialer) *masterFinder {
 	f := &masterFinder{dialer: d, sentinels: make(map[string]*sentinel)}
+	f.waitForOthers = min(maxWaitForOtherSentinels, d.options.ReadTimeout/4)
 	f.untilClosed, f.signalClosed = context.WithCancel(context.Background())
 	for _, addr := range d.address.endpoints {
 		f.sentinels[addr] = &sentinel{isListed: true, conn: sentinelConn{dialer: d, addr: addr}}
@@ -85,7 +88,7 @@ func (f *masterFinder) find(ctx context.Context) (string, error) {
 			if err := f.check(s); err != nil {
 				faults = append(faults, err)
 			} else if waitEnded == nil {
-				waitEnded = time.After(min(maxWaitForOtherSentinels, f.dialer.options.ReadTimeout/4))
+				waitEnded = time.After(f.waitForOthers)
 			}
 		case <-waitEnded:
 			return f.chooseMaster(faults)

@@ -87,8 +87,10 @@ func TestFirstReportDoesNotDecide(t *testing.T) {
 	t.Parallel()
 	a, _, leader := newFakeGroup(t)
 	leader.change(promote)
-	leader.change(func(v *sentinelView) { v.delay = maxWaitForOtherSentinels / 3 })
-	eventually(t, "the later report wins", func() bool { return lookUp(t, patientFinder(t, a, leader)) == "new" })
+	leader.change(func(v *sentinelView) { v.delay = time.Second })
+	f := patientFinder(t, a, leader)
+	f.waitForOthers = time.Hour
+	want(t, "master", lookUp(t, f), "new")
 }
 
 func TestMostSentinelsDecideWithoutEpochs(t *testing.T) {
@@ -177,7 +179,7 @@ func TestReportThatBreaksOffDoesNotCount(t *testing.T) {
 	t.Parallel()
 	a, _, _ := newFakeGroup(t)
 	a.change(func(v *sentinelView) { v.hangsAt = "replicas" })
-	_, err := newFinder(t, addressOf(t, "", a), 200*time.Millisecond).find(t.Context())
+	_, err := newFinder(t, addressOf(t, "", a), time.Second).find(t.Context())
 	want(t, "timed out", isTimeout(err), true)
 }
 

@@ -128,6 +128,10 @@ func (n *Node) confirmSingleServer(ctx context.Context, conn *identifiedConn, se
 	}
 	if address.runID != "" && address.runID != conn.runID {
 		address.signalServerChanged()
+		if n.idleConn != nil { // The worker would take it after its next pause, and so return to the old server.
+			n.idleConn.Close(false)
+			n.idleConn = nil
+		}
 		address.untilServerChanges, address.signalServerChanged = context.WithCancel(n.ctx)
 	}
 	address.runID = conn.runID

@@ -103,20 +103,27 @@ func (n *Node) recordReplicationLocked(runID string, replication servercheck.Rep
 
 // handleReplicationInfoLocked acts on the result of OpReadReplication.
 func (n *Node) handleReplicationInfoLocked(info string) {
-	address, e := &n.address, &n.address.endpoint
-	if address.connLeadsToOldServer {
+	if n.address.connLeadsToOldServer {
 		// A worker takes this flag when it becomes active, but a busy one never stops being active.
-		address.connLeadsToOldServer = false
+		n.address.connLeadsToOldServer = false
 		n.activeWorker.mustReconnect, n.activeWorker.connIsUnusable = true, true
 		n.submitInternalLocked(n.watchRequest()) // The worker connects only if it has a request to send.
 		return
 	}
-	n.recordReplicationLocked(address.runID, servercheck.ParseReplication(info))
+	// The last handshake may have been that of a Check, with another server. So the connection says whose INFO this is.
+	if w := n.activeWorker; w.conn != nil && !w.mustReconnect {
+		n.recordReplicationLocked(w.conn.runID, servercheck.ParseReplication(info))
+		n.lookForSuccessorIfDueLocked()
+	}
+}
+
+func (n *Node) lookForSuccessorIfDueLocked() {
+	e := &n.address.endpoint
 	now := time.Now()
 	isDue := now.Before(e.searchEnd) && now.Sub(e.lookedAt) >= minPauseBetweenLooks
-	if isDue && !e.isLooking && address.runID != "" {
+	if isDue && !e.isLooking && e.runID != "" {
 		e.isLooking, e.lookedAt = true, now
-		runID, replication := address.runID, e.replication
+		runID, replication := e.runID, e.replication
 		n.goroutines.Go(func() { n.lookForSuccessor(runID, replication) })
 	}
 }
@@ -133,7 +140,7 @@ func (n *Node) lookForSuccessor(runID string, current servercheck.Replication) {
 	n.mu.Lock()
 	defer n.unlockAndRunCallbacks()
 	n.address.endpoint.isLooking = false
-	if isSuccessor && n.address.runID == runID && !n.closed {
+	if isSuccessor && n.address.endpoint.runID == runID && !n.closed {
 		n.address.endpoint.replacedRunID = runID
 		n.address.connLeadsToOldServer = true
 		n.submitInternalLocked(protocol.Request{Op: protocol.OpReadReplication}) // The node moves before or after it.

@@ -57,7 +57,6 @@ func TestNodeMovesToTheSuccessor(t *testing.T) {
 	successor := replicas[0]
 	idle, busy := master.another(checksOften), master.another(checksOften)
 	idle.do("check -> none")
-	busy.do("check -> none")
 	// Each request is queued before the worker turns away from the reply to the last.
 	var keepBusy func(protocol.Reply)
 	keepBusy = func(protocol.Reply) {
@@ -67,6 +66,7 @@ func TestNodeMovesToTheSuccessor(t *testing.T) {
 	}
 	busy.wire.takes.Store(int64(5 * time.Millisecond))
 	keepBusy(protocol.Reply{})
+	busy.do("check -> none") // This leaves a second connection to the old master.
 
 	successor.do("REPLICAOF NO ONE")
 	for _, n := range []*subject{idle, busy} {
@@ -75,6 +75,9 @@ func TestNodeMovesToTheSuccessor(t *testing.T) {
 		n.lead(successor)
 		want(t, "it moves", eventually(func() bool { return n.isAt(successor) }), true)
 	}
+	var keepsOldConn bool
+	busy.locked(func() { keepsOldConn = busy.idleConn != nil })
+	want(t, "it keeps a connection to the old master", keepsOldConn, false)
 }
 
 // The address leads to both masters for a while. That is no load balancer, and no reason to go back.
@@ -85,12 +88,12 @@ func TestNodeMovesOnlyForward(t *testing.T) {
 	successor.do("REPLICAOF NO ONE")
 	master.awaitFollowers(0)
 	n := master.another(checksOften) // It has never seen the replica.
-	n.do("check -> none")
+	want(t, "it connects", eventually(func() bool { return n.isAt(master) }), true)
 
 	// The look and the new connection reach the successor. The second connection of the handshake does not.
 	n.lead(append([]*subject{successor, successor}, slices.Repeat([]*subject{master}, 1000)...)...)
 	want(t, "it moves", eventually(func() bool { return n.isAt(successor) }), true)
-	n.awaitLooks(3)
+	n.awaitLooks(6) // A move back would take three connections.
 	want(t, "it stays", n.isAt(successor), true)
 	for _, err := range n.told.drain() {
 		want(t, fmt.Sprint(err), strings.Contains(fmt.Sprint(err), "several masters"), false)
@@ -129,7 +132,10 @@ func TestSearchForASuccessorEnds(t *testing.T) {
 			}
 			n.wire.dials.drain()
 			for began := time.Now(); time.Since(began) < span; time.Sleep(100 * time.Millisecond) {
-				n.locked(func() { n.handleReplicationInfoLocked(info) })
+				n.locked(func() {
+					n.recordReplicationLocked(n.address.runID, servercheck.ParseReplication(info))
+					n.lookForSuccessorIfDueLocked()
+				})
 			}
 			return len(n.wire.dials.drain())
 		}
