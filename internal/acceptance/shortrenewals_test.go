@@ -109,12 +109,19 @@ func TestLongLockInQuarantineKeepsMostOfTheMaxTTL(t *testing.T) {
 func TestShortRenewalsOfLongLocksEnd(t *testing.T) {
 	t.Parallel()
 	withDefaults(t, "with MaxHold", func(t *bed, l *redlock.Locker) {
-		const maxHold = 20 * time.Second
+		// A confirmed check ends short renewals too, so some MaxHold must fall well between two checks.
+		maxHolds := []time.Duration{20 * time.Second, 21 * time.Second, 22 * time.Second, 23 * time.Second}
 		began := time.Now()
-		k := t.lock(l, "lock:a", redlock.TTL(longTTL), redlock.MaxHold(maxHold))
-		t.keepInQuarantine(t.Nodes()[:3], maxHold+11*time.Second, func() {})
-		t.fails(k.Err(), redlock.ErrLost)
-		t.check(k.Until().Sub(began) > maxHold, "the lock has lasted only %v", k.Until().Sub(began))
+		var locks []*redlock.Lock
+		for _, maxHold := range maxHolds {
+			locks = append(locks, t.lock(l, "lock:"+maxHold.String(), redlock.TTL(longTTL), redlock.MaxHold(maxHold)))
+		}
+		t.keepInQuarantine(t.Nodes()[:3], 35*time.Second, func() {})
+		for i, k := range locks {
+			t.fails(k.Err(), redlock.ErrLost)
+			overrun := k.Until().Sub(began) - maxHolds[i]
+			t.check(overrun > 0 && overrun < 10*time.Second, "%s has ended %v after its MaxHold", k.Name(), overrun)
+		}
 	})
 	withDefaults(t, "with the loss of the lock", func(t *bed, l *redlock.Locker) {
 		k := t.lock(l, "lock:a", redlock.TTL(longTTL))
@@ -152,18 +159,18 @@ func TestShortRenewalsOfLongLocksTravelInBundles(t *testing.T) {
 		for i := range lockCount {
 			locks = append(locks, t.lock(l, fmt.Sprint("lock:", i), redlock.TTL(longTTL+time.Duration(i%2)*time.Second)))
 		}
-		var alone atomic.Int64
+		var words, renewals atomic.Int64
 		t.Node(0).Tap(func(command redlocktest.Command) redlocktest.Action {
-			args := command.Args()
-			// The words of a script call are its name, the script, the number of keys, the keys, and the TTL.
-			isShortRenewalOfOne := len(args) > 6 && args[2] == "3" && strings.HasPrefix(args[3], "lock:") && args[6] == "10000"
-			if command.Point == redlocktest.BeforeSend && isShortRenewalOfOne {
-				alone.Add(1)
+			// The TTL is the first argument, and follows the last key.
+			if command.Point == redlocktest.BeforeSend && strings.Contains(command.String(), keyspace.Counters+" 10000 ") {
+				words.Add(int64(len(command.Args())))
+				renewals.Add(int64(strings.Count(command.String(), " lock:")))
 			}
 			return redlocktest.Action{}
 		})
 		t.keepInQuarantine(t.Nodes()[:1], 20*time.Second, func() {})
-		t.check(alone.Load() < lockCount, "%d short renewals went alone", alone.Load())
+		// A bundle has only the key and the value of each lock. Other renewals have five words, even if they share a call.
+		t.check(words.Load() < 3*renewals.Load(), "%d short renewals took %d words", renewals.Load(), words.Load())
 		t.unlock(locks...)
 	}, redlocktest.Tapped())
 }
