@@ -24,23 +24,26 @@ type ClusterOptions struct {
 	Voters int
 	// ClusterNodeTimeout is the cluster-node-timeout of the servers, on which the length of a quarantine
 	// depends. If it is 0, the servers are asked with CONFIG GET, which most services forbid. A value that
-	// is too high only prolongs quarantines. One that is too low is not safe.
+	// is too low is not safe. One that is too high only prolongs quarantines, unless the client has ClusterSlots.
 	ClusterNodeTimeout time.Duration
 }
 
 // NewCluster makes a Locker whose nodes are hash slots of one Redis Cluster. The slots are fixed, and lie on
 // different masters if the cluster is split evenly. Every kind of lock works, with the restart guard and with
-// fencing tokens. After a failover or a move, a slot has no vote for the MaxTTL, plus one and a half times the
-// cluster-node-timeout, plus 2 s: 34.5 s by default. The other slots go on meanwhile. docs/safety.md says what
-// is promised on a cluster.
+// fencing tokens. After a restart, a failover or a move, a slot grants no locks for the MaxTTL, 10 s by default.
+// The other slots go on meanwhile. docs/safety.md says what is promised on a cluster.
+//
+// For that the Locker asks every server of the cluster whether it still has the slot. If one does not answer, or
+// the client has ClusterSlots, the slot first waits for a replaced master to stop, and may refuse renewals. That
+// takes one and a half times the cluster-node-timeout, plus 2 s: 24.5 s by default.
 //
 // The Locker makes its own connections, with the addresses, TLS, credentials, Dialer, OnConnect, NewClient and
 // ClusterSlots of the client's options. It neither uses nor closes the client, whose hooks do not run. Hooks
 // that the option NewClient adds do.
 //
 // The keys differ from those of a Locker that [New] makes of the same client, so the two do not exclude each
-// other. NewCluster returns the errors of New. It also returns [ErrConfig] if the cluster has too few masters,
-// or if it does not tell its cluster-node-timeout.
+// other. NewCluster returns the errors of New. It also returns [ErrConfig] if too few masters have all hash
+// slots, or if the cluster does not tell its cluster-node-timeout.
 func NewCluster(client *redis.ClusterClient, clusterOptions ClusterOptions, opts ...Option) (*Locker, error) {
 	s, faults := resolveOptions(opts)
 	switch {

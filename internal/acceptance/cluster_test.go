@@ -7,8 +7,6 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
-	"os"
-	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -167,22 +165,11 @@ func TestClusterWithoutShardedPubSub(tt *testing.T) {
 // The user has exactly the rights that the docs give for a cluster.
 func TestClusterWithTheLeastRights(tt *testing.T) {
 	t := newClusterBed(tt, 3)
-	docs, err := os.ReadFile("../../docs/cluster.md")
-	t.ok(err)
-	var command []any
-	for word := range strings.FieldsSeq(regexp.MustCompile(`ACL SETUSER locks .*`).FindString(string(docs))) {
-		command = append(command, word)
-	}
-	t.doOnAll(command...)
-	url := strings.Replace(t.cluster.URL(), "://", "://locks:secret@", 1)
+	url := t.addDocumentedUser(nil)
 	t.takeEveryKind(func(opts ...redlock.Option) *redlock.Locker {
 		return t.lockerAt([]string{url}, long, append(opts, redlock.WithKeyPrefix("lock:"))...)
 	})
-	for _, s := range t.servers {
-		if denials, err := s.Client().ACLLog(t.ctx(), 1).Result(); err != nil || len(denials) > 0 {
-			t.Errorf("%s has denied something: %+v, %v", s.Addr(), denials[0], err)
-		}
-	}
+	t.wantNoDenials()
 
 	// Services forbid CONFIG. The advice for that works.
 	t.doOnAll("ACL", "SETUSER", "locks", "-config")
@@ -219,8 +206,10 @@ func TestClusterRefusals(tt *testing.T) {
 
 	t.fails(t.open("", 3*time.Second).Ready(t.ctx()), redlock.ErrNoQuorum, "quarantine")
 	t.await("the quarantine has begun", func() bool { return len(t.keysOn(t.servers[2], keyspace.Epoch)) == 1 })
-	// The quarantine is the TTL, one and a half times the cluster-node-timeout of 2 s, and 2 s.
-	t.fails(t.open("", 3*time.Second).Bootstrap(t.ctx()), redlock.ErrConfig, "wait 8s")
+	t.fails(t.open("", 3*time.Second).Bootstrap(t.ctx()), redlock.ErrConfig, "wait 3s")
+	// Without a roll call, the quarantine is the TTL, one and a half times the cluster-node-timeout of 2 s, and 2 s.
+	withoutRollCall := t.partitioned([3]*redlocktest.ClusterServer(t.servers), redlock.ClusterOptions{}, 3*time.Second)
+	t.fails(withoutRollCall.Bootstrap(t.ctx()), redlock.ErrConfig, "wait 8s")
 	t.fails(t.refusal("&voters=5"), redlock.ErrConfig, "list 3 nodes, this one lists 5", "?voters=")
 }
 
@@ -265,6 +254,20 @@ func TestClusterWithTLS(tt *testing.T) {
 	t.lock(t.lockerAt([]string{"rediss+cluster://localhost:" + ports[0] + "?family=4&cacert=" + forName.cert}, long), "by name")
 	byAddress := t.lockerAt([]string{"rediss+cluster://127.0.0.1:" + ports[0] + "?cacert=" + forName.cert}, long)
 	t.fails(errOf(byAddress.Lock(t.ctx(), "by address")), redlock.ErrNoQuorum, "names another host")
+
+	// The roll call reaches members that announce a host name, for which alone their certificate is.
+	t.doOnAll("CONFIG", "SET", "cluster-announce-hostname", "localhost", "cluster-preferred-endpoint-type", "hostname")
+	for _, s := range t.servers {
+		t.await("the names are announced", func() bool {
+			return strings.Count(fmt.Sprint(s.Client().ClusterSlots(t.ctx()).Val()), "localhost:") == 3
+		})
+	}
+	config = &tls.Config{RootCAs: x509.NewCertPool()}
+	config.RootCAs.AddCert(forName.Leaf)
+	byName := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{"localhost:" + ports[0]}, TLSConfig: config})
+	t.owned(byName)
+	opts := patient(briefTTL, []redlock.Option{redlock.WithNamespace("new:")})
+	t.lock(t.closing(redlock.NewCluster(byName, endlessLagOptions, opts...)), "after a roll call")
 }
 
 func TestClusterWithGroups(tt *testing.T) {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"net"
+	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -75,12 +77,65 @@ func (t *clusterBed) partitioned(
 	return t.closing(redlock.NewCluster(client, claimed, patient(ttl, nil)...))
 }
 
+// reaching makes a Locker that asks the cluster for its masters and members, and can connect only to these servers.
+// The first is its seed.
+func (t *clusterBed) reaching(servers []*redlocktest.ClusterServer, claimed redlock.ClusterOptions, ttl time.Duration) *redlock.Locker {
+	t.Helper()
+	options := t.cluster.Options()
+	options.Addrs = []string{servers[0].Addr()}
+	options.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		if !slices.ContainsFunc(servers, func(s *redlocktest.ClusterServer) bool { return s.Addr() == addr }) {
+			return nil, errors.New("no route to the server")
+		}
+		return new(net.Dialer).DialContext(ctx, network, addr)
+	}
+	client := redis.NewClusterClient(options)
+	t.owned(client)
+	return t.closing(redlock.NewCluster(client, claimed, patient(ttl, nil)...))
+}
+
+// addDocumentedUser gives all servers the user of docs/cluster.md, and returns the cluster's URL with its login. change
+// may be nil.
+func (t *clusterBed) addDocumentedUser(change *strings.Replacer) (url string) {
+	t.Helper()
+	docs, err := os.ReadFile("../../docs/cluster.md")
+	t.ok(err)
+	line := regexp.MustCompile(`ACL SETUSER locks .*`).FindString(string(docs))
+	if change != nil {
+		line = change.Replace(line)
+	}
+	var command []any
+	for word := range strings.FieldsSeq(line) {
+		command = append(command, word)
+	}
+	t.doOnAll(command...)
+	return strings.Replace(t.cluster.URL(), "://", "://locks:secret@", 1)
+}
+
+// wantNoDenials fails if any server has refused a command for lack of a right.
+func (t *clusterBed) wantNoDenials() {
+	t.Helper()
+	for _, s := range t.servers {
+		denials, err := s.Client().ACLLog(t.ctx(), 1).Result()
+		t.ok(err)
+		if len(denials) > 0 {
+			t.Errorf("%s has denied something: %+v", s.Addr(), denials[0])
+		}
+	}
+}
+
+// epochOn returns the epoch that a server has for a voter. It is zero if there is none.
+func (t *clusterBed) epochOn(master *redlocktest.ClusterServer, voter int) protocol.EpochRecord {
+	epochKey := keyspace.SlotTag(voterSlots[voter]) + keyspace.Epoch
+	epoch, _ := protocol.ParseEpoch(master.Client().Get(t.ctx(), epochKey).Val())
+	return epoch
+}
+
 // awaitVote waits until a voter has caught up on this master. Some Locker must be open to bring that about.
 func (t *clusterBed) awaitVote(master *redlocktest.ClusterServer, voter int) {
 	t.Helper()
-	epochKey := keyspace.SlotTag(voterSlots[voter]) + keyspace.Epoch
 	t.await("the voter has caught up", func() bool {
-		epoch, _ := protocol.ParseEpoch(master.Client().Get(t.ctx(), epochKey).Val())
+		epoch := t.epochOn(master, voter)
 		identity := servercheck.InfoField(master.Client().Info(t.ctx(), "replication").Val(), "master_replid")
 		return epoch.CaughtUp && epoch.Identity == identity
 	})

@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -18,6 +19,7 @@ import (
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/servercheck"
 	"github.com/quorumlock/redlock/internal/slowtest"
+	"github.com/quorumlock/redlock/internal/wire"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -65,30 +67,64 @@ func TestClusterVoterFollowsItsHashSlot(tt *testing.T) {
 }
 
 // A master is cut off from its cluster and replaced, and goes on granting locks. One client reaches it and the second
-// voter. Another reaches its successor and the third. Only the lag in the successor's quarantine keeps them apart.
+// voter. Another reaches its successor and the third. Only the lag in the successor's quarantine keeps them apart, so
+// no roll call may end it.
 func TestClusterLagOutlastsADeposedMaster(tt *testing.T) {
 	slowtest.SkipUnlessEnabled(tt)
 	tt.Parallel()
+	const ttl, clusterNodeTimeout = 2 * time.Second, 10 * time.Second
+	openWithoutRollCall := func(t *clusterBed, claimed redlock.ClusterOptions) {
+		t.partitioned([3]*redlocktest.ClusterServer{t.servers[3], t.servers[1], t.servers[2]}, claimed, ttl)
+	}
+	forgetOldMaster := func(t *clusterBed) {
+		for _, s := range t.servers[1:] {
+			t.await("the old master is forgotten", func() bool {
+				_ = s.Client().ClusterForget(t.ctx(), t.servers[0].ID()) // Newer servers pass this on by themselves.
+				return !strings.Contains(s.Client().ClusterNodes(t.ctx()).Val(), t.servers[0].ID()+" 127")
+			})
+		}
+	}
 	for _, c := range []struct {
-		name       string
-		claimed    redlock.ClusterOptions
+		name string
+		// open makes the Locker that starts the quarantine, and later lets the successor catch up.
+		open       func(t *clusterBed)
 		twoHolders bool
 	}{
-		{name: "with the lag"},
-		{name: "without it", claimed: redlock.ClusterOptions{ClusterNodeTimeout: time.Millisecond}, twoHolders: true},
+		{name: "with the lag", open: func(t *clusterBed) { openWithoutRollCall(t, redlock.ClusterOptions{}) }},
+		{name: "without it", twoHolders: true, open: func(t *clusterBed) {
+			openWithoutRollCall(t, redlock.ClusterOptions{ClusterNodeTimeout: time.Millisecond})
+		}},
+		{name: "a roll call reaches it", open: func(t *clusterBed) {
+			t.reaching(slices.Concat(t.servers[1:], t.servers[:1]), redlock.ClusterOptions{}, ttl)
+		}},
+		{name: "a roll call misses it", open: func(t *clusterBed) { t.reaching(t.servers[1:], redlock.ClusterOptions{}, ttl) }},
+		{name: "a roll call asks nobody", twoHolders: true, open: func(t *clusterBed) {
+			openWithoutRollCall(t, redlock.ClusterOptions{})
+			lag := servercheck.ClusterLag(clusterNodeTimeout)
+			turn := t.sendRollCall(t.servers[3], wire.RollCall{Step: wire.RollCallBegin}, lag, ttl)
+			t.sendRollCall(t.servers[3], wire.RollCall{Step: wire.RollCallEnd, Quarantine: turn.Quarantine}, lag, ttl)
+		}},
+		{name: "it is forgotten", open: func(t *clusterBed) {
+			forgetOldMaster(t)
+			t.reaching(t.servers[1:], redlock.ClusterOptions{}, ttl)
+		}},
+		{name: "it is forgotten and not recorded", twoHolders: true, open: func(t *clusterBed) {
+			forgetOldMaster(t)
+			t.do(t.servers[3].Node, "DEL", keyspace.SlotTag(voterSlots[0])+keyspace.Owner)
+			t.reaching(t.servers[1:], redlock.ClusterOptions{}, ttl)
+		}},
 	} {
 		tt.Run(c.name, func(tt *testing.T) {
-			const ttl = 2 * time.Second
-			t := newClusterBed(tt, 3, redlocktest.ClusterReplicas(1), redlocktest.ClusterNodeTimeout(10*time.Second))
+			t := newClusterBed(tt, 3, redlocktest.ClusterReplicas(1), redlocktest.ClusterNodeTimeout(clusterNodeTimeout))
 			s := t.servers
 			t.ok(t.bootstrap(t.open("", ttl)).Close())
 			stale := t.partitioned([3]*redlocktest.ClusterServer{s[0], s[1], nil}, redlock.ClusterOptions{}, ttl)
 			latest := t.keepLeasing(stale, ttl)
+			t.ok(t.cluster.AwaitHealthy()) // The replica gets the owner record.
 
 			t.ok(s[0].CutBus())
 			t.ok(s[3].ForceFailover())
-			// This Locker starts the quarantine, and later lets the successor catch up.
-			t.partitioned([3]*redlocktest.ClusterServer{s[3], s[1], s[2]}, c.claimed, ttl)
+			c.open(t)
 			t.awaitVote(s[3], 0)
 
 			fresh := t.partitioned([3]*redlocktest.ClusterServer{s[3], nil, s[2]}, redlock.ClusterOptions{}, ttl)
@@ -116,7 +152,8 @@ func (t *clusterBed) keepLeasing(l *redlock.Locker, ttl time.Duration) *atomic.P
 }
 
 // A master is frozen until its successor votes. It wakes cut off from its cluster, and believes that it is healthy.
-// A client that claims a very long cluster-node-timeout accepts any master at connection, and shows what happens then.
+// A client that claims a very long cluster-node-timeout needs a second opinion to refuse it. One that cannot ask for
+// that accepts any master at connection, and shows what happens then.
 func TestClusterConnectionRefusesAWokenMaster(tt *testing.T) {
 	slowtest.SkipUnlessEnabled(tt)
 	const ttl = 3 * time.Second
@@ -138,7 +175,10 @@ func TestClusterConnectionRefusesAWokenMaster(tt *testing.T) {
 	checking := t.partitioned(staleMasters, redlock.ClusterOptions{}, ttl)
 	t.fails(errOf(checking.TryLock(t.ctx(), "name")), redlock.ErrNoQuorum, "has not heard from most masters")
 
-	trusting := t.partitioned(staleMasters, redlock.ClusterOptions{ClusterNodeTimeout: time.Hour}, ttl)
+	asking := t.reaching(s[:2], endlessLagOptions, ttl)
+	t.check(errOf(asking.TryLock(t.ctx(), "name")) != nil, "two holders despite a second opinion")
+
+	trusting := t.partitioned(staleMasters, endlessLagOptions, ttl)
 	t.lock(trusting, "name")
 	t.ok(holder.Err())
 }
