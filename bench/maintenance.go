@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -128,12 +129,16 @@ func (r *run) liveThrough(event maintenance.Event) numbers {
 
 // watch lets the clients take their locks, plays the event, and watches its aftermath. It returns when the event began.
 func (r *run) watch(event maintenance.Event, deployment *maintenance.Deployment, clients []*busyClient) (began time.Time) {
+	// The renewals are spread evenly, and the event begins at a random point of their cycle. Otherwise no renewal might
+	// ever meet a short phase of the event, such as the second in which a replaced master still takes writes.
+	renewalCycle := max(heldTTLs[0], heldTTLs[1]) / 3
 	for i := range heldInMaintenance {
 		for _, client := range clients {
 			check(client.hold(heldTTLs[i%len(heldTTLs)]))
 		}
-		time.Sleep(heldTTLs[0] / 3 / heldInMaintenance) // So the renewals are spread evenly.
+		time.Sleep(renewalCycle / heldInMaintenance)
 	}
+	time.Sleep(rand.N(renewalCycle))
 	ctx, stop := context.WithCancel(context.Background())
 	var trying sync.WaitGroup
 	defer trying.Wait()
