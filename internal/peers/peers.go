@@ -8,7 +8,6 @@ package peers
 
 import (
 	"fmt"
-	"maps"
 	"sync"
 	"time"
 
@@ -35,17 +34,23 @@ type Group struct {
 	// Layout says whether a hash slot refuses the client.
 	Layout LayoutConflict
 
-	// mu guards bindingsByRunID.
+	// mu guards the fields below.
 	mu sync.Mutex
 	// bindingsByRunID holds the binding of each server by its run_id.
 	bindingsByRunID map[string]*binding
+	// forgottenUntil is the latest expiry of a binding that was removed from bindingsByRunID.
+	forgottenUntil time.Time
 }
+
+// expiredBindingLife is how long an expired binding is remembered. It exceeds the time for which a request waits for a
+// connection, so that a node which gets its own server back after a stall keeps its votes.
+const expiredBindingLife = time.Minute
 
 // binding records which node owns a server. Only the owner may count that server's votes. The binding lasts while
 // the owner has a connection to the server, and a little longer.
 type binding struct {
 	owner *Member
-	// ownedSince is when the owner got the server.
+	// ownedSince is since when no other node has owned the server. It is zero if none ever has.
 	ownedSince time.Time
 	// connections counts the owner's open connections and subscriptions to the server.
 	connections int
@@ -56,13 +61,15 @@ type binding struct {
 	expiresAt time.Time
 }
 
+func (b *binding) hasExpiredBy(t time.Time) bool { return b.connections == 0 && !t.Before(b.expiresAt) }
+
 // NewGroup returns a Group in which no server is bound yet.
 func NewGroup() *Group {
 	return &Group{Epochs: NewEpochView(), bindingsByRunID: make(map[string]*binding)}
 }
 
 // Bind registers a connection from a node to the server with this run_id, and makes the node that server's owner.
-// It returns when the node became the owner, or an error if another node owns the server. On a nil Group, or if a
+// It returns since when no other node has owned the server, or an error if another node owns the server. On a nil Group, or if a
 // proxy hides the run_id, Bind does nothing.
 func (g *Group) Bind(runID string, member *Member) (boundAt time.Time, err error) {
 	if g == nil || runID == "" {
@@ -71,14 +78,14 @@ func (g *Group) Bind(runID string, member *Member) (boundAt time.Time, err error
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	now := time.Now()
-	maps.DeleteFunc(g.bindingsByRunID, func(_ string, b *binding) bool {
-		return b.connections == 0 && !now.Before(b.expiresAt)
-	})
+	g.forgetBindingsLocked(now.Add(-expiredBindingLife))
 	b := g.bindingsByRunID[runID]
 	if b == nil {
+		b = &binding{owner: member, ownedSince: g.forgottenUntil}
+	} else if b.owner != member && b.hasExpiredBy(now) {
 		b = &binding{owner: member, ownedSince: now}
-		g.bindingsByRunID[runID] = b
 	}
+	g.bindingsByRunID[runID] = b
 	if b.owner == member {
 		b.connections++
 		return b.ownedSince, nil
@@ -90,6 +97,19 @@ func (g *Group) Bind(runID string, member *Member) (boundAt time.Time, err error
 	}
 	return time.Time{}, fmt.Errorf("leads to the server that was %s a moment ago, and may have its vote soon",
 		b.owner.Name)
+}
+
+// forgetBindingsLocked removes the bindings that have expired by the given time.
+func (g *Group) forgetBindingsLocked(expiredBy time.Time) {
+	for runID, b := range g.bindingsByRunID {
+		if !b.hasExpiredBy(expiredBy) {
+			continue
+		}
+		delete(g.bindingsByRunID, runID)
+		if b.expiresAt.After(g.forgottenUntil) {
+			g.forgottenUntil = b.expiresAt
+		}
+	}
 }
 
 // Unbind undoes one call of Bind. The node still owns the server for two more node timeouts, and the next owner

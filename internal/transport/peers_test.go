@@ -56,7 +56,7 @@ func TestRestartIsNoDuplicate(t *testing.T) {
 			a.do("acquire $new mine -> granted")
 			b.do("acquire $new mine -> granted")
 			n.do("restart")
-			n.do("sleep 6s")
+			n.do("sleep 61s")
 		}
 		bindings := reflect.ValueOf(a.list).Elem().FieldByName("bindingsByRunID")
 		want(a.t, "few servers are known", bindings.Len() <= 3, true) // The last server that was left may be among them.
