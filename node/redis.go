@@ -17,6 +17,9 @@ import (
 type Options struct {
 	// Timeout is how long the node may be silent while a request waits.
 	Timeout time.Duration
+	// StallTimeout, if above Timeout, is how long the node may be silent before it counts as down. A request of a
+	// Locker waits that long while too few other nodes have voted. Any other request ends after Timeout.
+	StallTimeout time.Duration
 	// Rules decide when the node votes.
 	Rules
 	// Peers, if set, is shared by the nodes of a fleet, to find a server that is listed twice.
@@ -102,6 +105,7 @@ func New(client redis.UniversalClient, opts Options) *Redis {
 func NewClient(client Client, opts Options) *Redis {
 	return &Redis{transport: transport.New(client, transport.Options{
 		Timeout:           opts.Timeout,
+		StallTimeout:      opts.StallTimeout,
 		Rules:             opts.Rules,
 		Peers:             opts.Peers.sharedGroup(),
 		OnStatusChange:    opts.Notify,
@@ -158,7 +162,7 @@ func (r *Redis) CanGuard(ctx context.Context) error { return r.transport.CanGuar
 func (r *Redis) Rejoin(ctx context.Context) (behind bool) { return r.transport.Rejoin(ctx) }
 
 // ProbeUrgently says that a request has just failed for want of a majority. A node that has its own connections to a
-// fixed address then probes an unreachable server every 40 ms for a while. ProbeUrgently does not wait.
+// fixed address then probes a server that refuses connections every 40 ms for a while. ProbeUrgently does not wait.
 func (r *Redis) ProbeUrgently() { r.transport.ProbeUrgently() }
 
 // Written waits until the release of a value has been written to the connection, for at most one node

@@ -89,7 +89,7 @@ func Fair() LockOption {
 // Wait limits how long a call waits for its lock, in addition to its ctx. With 0, [Locker.Lock]
 // makes one round, as [Locker.TryLock] does. While a majority of the nodes answers, the call ends
 // at most one round trip after d. The exception is the call's first attempt, which always runs to
-// its decision, however long that takes.
+// its decision, however long that takes. A silent node gets d, or the node timeout if that is longer.
 func Wait(d time.Duration) LockOption {
 	return func(c *lockConfig) {
 		c.Wait = d

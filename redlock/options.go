@@ -111,8 +111,12 @@ func WithDrift(factor float64) Option {
 }
 
 // WithNodeTimeout sets how long a node may be silent while a request waits, whatever time-outs its
-// client has. d must be longer than a round trip. The default is a twentieth of the TTL, but at
-// least 10 ms and at most 250 ms.
+// client has. d must be longer than a round trip.
+//
+// Without this option the node timeout is a twentieth of the TTL, but at least 10 ms and at most 250 ms.
+// And as long as no majority has voted, a silent node then gets up to a third of the TTL and at most 3 s,
+// within the call's context and [Wait]. So calls outlast a short stall of the only server, or of a
+// majority. With this option, d is the limit in every case.
 //
 // Nodes given to [NewNodes] put a time limit on their requests themselves. If their limit is longer
 // than the default, pass it as d. Otherwise the Locker takes their slow answers for a sign of

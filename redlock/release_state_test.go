@@ -51,7 +51,7 @@ func TestRepeatedUnlockOfALostNestedHandleCountsOnce(t *testing.T) {
 // Close repeats a failed release at once, since there is no later chance to repeat it.
 func TestCloseRepeatsAFailedRelease(t *testing.T) {
 	scripted(3).play(t, func(fleet *client) {
-		c := fleet.plain()
+		c := fleet.plain(WithNodeTimeout(nodeTimeout))
 		k := c.hold()
 		time.Sleep(100 * ms)
 		c.embedded.Node(2).Cut()

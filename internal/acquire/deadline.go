@@ -32,6 +32,15 @@ func (c *call) waitTimeout() <-chan time.Time {
 	return time.After(c.waitLeft())
 }
 
+// patienceLeft returns how long the option Wait lets a request wait for a silent node beyond the node timeout (R7). A
+// call such as TryLock does not wait for a holder, but it does wait for the nodes' answer.
+func (c *call) patienceLeft() time.Duration {
+	if c.options.IsTry() {
+		return settings.Forever
+	}
+	return c.waitLeft()
+}
+
 // attemptHasTimeLimit reports whether the option Wait may cut the current attempt short. It never cuts the first.
 func (c *call) attemptHasTimeLimit() bool {
 	return c.firstAttemptDone && c.options.WaitGiven && !c.options.IsTry()

@@ -60,6 +60,7 @@ func (c *call) listPage(firstSlot, wanted int) (slotListing, error) {
 	slots := c.semaphore.slots
 	b := c.Group.NewGather(protocol.Slots{Family: slots.Family, SlotCount: slots.Permits, FirstSlot: firstSlot}.Request())
 	b.HoldAdmission()
+	b.LimitPatience(c.patienceLeft())
 	replied := make(chan struct{}, c.Group.Size())
 	handleReply := func(i int, reply node.Reply) {
 		b.Record(i, reply)

@@ -3,28 +3,30 @@
 // While the circuit is open, requests get the vote Unknown at once, so they cost no time and need no release. A
 // probe in the background closes the circuit when the node is back. Load alone never opens it.
 //
-// Probes back off, because a node may be down for days and the others do without it. They are urgent only while
-// calls fail for want of a majority.
+// Probes back off, because a node may be down for days and the others do without it. Their pauses vary, so that the
+// clients of one server do not come all at once. Probes are urgent only while calls fail for want of a majority, and
+// only if they cost the server nothing.
 package breaker
 
 import (
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"net"
+	"syscall"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/nodeerror"
 )
 
 const (
-	// failedBatchesToOpen is the number of unanswered batches in a row that opens the circuit.
-	failedBatchesToOpen = 3
-	// minProbeDelay is the pause before the first probe. It doubles after each probe that fails.
+	// FailedBatchesToOpen is the number of unanswered batches in a row that opens the circuit.
+	FailedBatchesToOpen = 3
+	// minProbeDelay is the longest pause before the first probe. It doubles after each probe that fails.
 	minProbeDelay = 50 * time.Millisecond
 	// MaxProbeDelay is the longest pause between two probes.
 	MaxProbeDelay = time.Second
-	// urgentProbeInterval is the time from the start of one urgent probe to that of the next. So a probe that has
-	// timed out is followed at once, and a server that resumes after a freeze has a probe to answer.
+	// urgentProbeInterval is the time from the start of one urgent probe to that of the next.
 	urgentProbeInterval = 40 * time.Millisecond
 	// urgencyDuration is how long probes stay urgent after MarkUrgent. It spans the pause between two polls of a waiter.
 	urgencyDuration = 1500 * time.Millisecond
@@ -42,9 +44,9 @@ type Breaker struct {
 	Permanent bool
 
 	openedAt time.Time
-	// unreachable is true if the cause is the network or a silent server, and not the look-up of a name.
-	unreachable bool
-	// probeDelay is the pause between probes that are not urgent.
+	// refused is true if the cause is a connection that was refused, so that the server had no work with it.
+	refused bool
+	// probeDelay is the longest pause between probes that are not urgent.
 	probeDelay time.Duration
 	// lastProbeBegan and lastProbeEnded equal openedAt until a probe has failed.
 	lastProbeBegan time.Time
@@ -53,10 +55,10 @@ type Breaker struct {
 }
 
 // RecordFailedBatch counts a batch without a reply. It opens the circuit after a few of them, and at once if the
-// cause is permanent. It returns true if this batch has opened it.
-func (b *Breaker) RecordFailedBatch(cause error, permanent bool, now time.Time) (opened bool) {
+// cause is permanent or the batch has waited for the whole stall timeout. It returns true if this batch has opened it.
+func (b *Breaker) RecordFailedBatch(cause error, permanent, outlastedStall bool, now time.Time) (opened bool) {
 	b.FailedBatches++
-	if b.Open || (b.FailedBatches < failedBatchesToOpen && !permanent) {
+	if b.Open || (b.FailedBatches < FailedBatchesToOpen && !permanent && !outlastedStall) {
 		return false
 	}
 	b.Open = true
@@ -71,8 +73,19 @@ func (b *Breaker) RecordFailedBatch(cause error, permanent bool, now time.Time) 
 // SetCause records why the circuit is open.
 func (b *Breaker) SetCause(cause error, permanent bool) {
 	b.Permanent = permanent
-	b.unreachable = !permanent && nodeerror.IsUnreachable(cause) && !errors.As(cause, new(*net.DNSError))
+	b.refused = !permanent && isRefusal(cause)
 	b.Err = fmt.Errorf("left out since %s: %w", b.openedAt.Format("15:04:05.000"), cause)
+}
+
+// isRefusal reports whether a dial has failed at once, after any look-up of a name.
+func isRefusal(cause error) bool {
+	if errors.Is(cause, nodeerror.ErrTimeout) || errors.As(cause, new(*net.DNSError)) {
+		return false
+	}
+	var opErr *net.OpError
+	failedToDial := errors.As(cause, &opErr) && opErr.Op == "dial"
+	// go-redis strips the OpError from an error in the set-up of a connection.
+	return failedToDial || errors.Is(cause, syscall.ECONNREFUSED)
 }
 
 // RecordFailedProbe records a probe that has left the circuit open.
@@ -89,11 +102,19 @@ func (b *Breaker) MarkUrgent(now time.Time) (changed bool) {
 	return b.Open && !b.NextProbe().Equal(before)
 }
 
-// NextProbe returns when the next probe is due. A server that answers with an error is never probed urgently, since
-// each of those probes would cost it a login.
+// NextProbe returns when the next probe is due. A server that accepts connections is never probed urgently, since each
+// of those probes would cost it a handshake.
 func (b *Breaker) NextProbe() time.Time {
-	if b.unreachable && b.lastProbeEnded.Before(b.urgentUntil) {
+	if b.refused && b.lastProbeEnded.Before(b.urgentUntil) {
 		return b.lastProbeBegan.Add(urgentProbeInterval)
 	}
-	return b.lastProbeEnded.Add(b.probeDelay)
+	return b.lastProbeEnded.Add(withJitter(b.probeDelay, b.lastProbeEnded))
+}
+
+// withJitter shortens a pause by up to half, in whole milliseconds. The share is a hash of the time at which the pause
+// begins. That differs between real clients, and is the same when a simulation is replayed.
+func withJitter(pause time.Duration, begins time.Time) time.Duration {
+	random := rand.New(rand.NewPCG(uint64(begins.UnixNano()), 0))
+	jitter := time.Duration(random.Float64() * float64(pause/2))
+	return pause - jitter.Truncate(time.Millisecond)
 }

@@ -12,8 +12,8 @@ import (
 
 // Broadcast is one request to all nodes, together with their replies.
 //
-// The methods TrackCompletion, TrackMajorityVoted, HoldAdmission, DropPlainGrants, ExcuseDataLoss and SenderWillWait
-// configure the broadcast. They must be called before it is sent.
+// The methods TrackCompletion, TrackMajorityVoted, HoldAdmission, DropPlainGrants, ExcuseDataLoss, LimitPatience and
+// SenderWillWait configure the broadcast. They must be called before it is sent.
 type Broadcast struct {
 	// Request is what each node gets.
 	Request node.Request
@@ -42,12 +42,15 @@ type Broadcast struct {
 	// sendsDirectly is set by SenderWillWait.
 	sendsDirectly bool
 
+	// patience lets the requests wait for silent nodes until a majority has voted, or the outcome is known (R7).
+	patience protocol.Patience
+
 	// mu guards the fields below. A broadcast about a lock shares the mutex of that lock's claim.Claim.
 	mu    *sync.Mutex
 	round quorum.Round
 
-	// majorityVotedClosed is true once the channel majorityVoted has been closed.
-	majorityVotedClosed bool
+	// lacksVotes is true until a majority has granted or refused, or the outcome is known.
+	lacksVotes bool
 
 	// replies has the reply of each node. It is nil until the first reply that has to be kept.
 	replies []node.Reply
@@ -66,7 +69,12 @@ func (b *Broadcast) Init(g *Group, req node.Request, start time.Time, mu *sync.M
 	b.group = g
 	b.decided = make(chan struct{})
 	b.Request.Decided = b.decided
+	if s := g.Settings; s.StallTimeout > 0 {
+		b.patience.Limit = min(s.StallTimeout, s.LongestStall(req.TTL))
+		protocol.SetPatience(&b.Request, &b.patience)
+	}
 	b.mu = mu
+	b.lacksVotes = true
 	b.repliesOutstanding = g.Size()
 	b.round = *quorum.NewRound(g.Size(), start, req.TTL, g.Settings.Drift(req.TTL))
 	switch req.Op {
@@ -107,6 +115,15 @@ func (b *Broadcast) DropPlainGrants() { b.skipStoringRepliesWhileAllGrant = true
 
 // ExcuseDataLoss excuses the refusals of nodes that have lost their data; see [quorum.Round.ReplyExcused].
 func (b *Broadcast) ExcuseDataLoss() { b.excusesDataLoss = true }
+
+// LimitPatience keeps the requests from waiting longer than limit for a silent node. They still get the node timeout.
+func (b *Broadcast) LimitPatience(limit time.Duration) {
+	b.patience.Limit = min(b.patience.Limit, limit)
+}
+
+// Patience returns what lets the requests outlast the node timeout. A request that is sent in place of b.Request needs
+// it too. A sender that no longer waits for the outcome may end it.
+func (b *Broadcast) Patience() *protocol.Patience { return &b.patience }
 
 // SenderWillWait says that the goroutine which sends the broadcast will wait for its decision, whatever happens
 // meanwhile. Sending may then block until the decision; see Group.SendsDirectly.
@@ -222,10 +239,12 @@ func (b *Broadcast) RecordLocked(i int, reply *node.Reply, now time.Time) Progre
 	if progress.Decided {
 		close(b.decided)
 	}
-	awaitsMajority := b.majorityVoted != nil && !b.majorityVotedClosed
-	if awaitsMajority && (progress.Decided || b.hasMajorityVotedLocked()) {
-		b.majorityVotedClosed = true
-		close(b.majorityVoted)
+	if b.lacksVotes && (progress.Decided || b.hasMajorityVotedLocked()) {
+		b.lacksVotes = false
+		b.patience.End()
+		if b.majorityVoted != nil {
+			close(b.majorityVoted)
+		}
 	}
 	return progress
 }

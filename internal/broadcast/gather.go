@@ -35,6 +35,7 @@ func (g *Group) GatherPages(ctx context.Context, requestFor func(i int) node.Req
 	b := g.NewGather(node.Request{})
 	for i, n := range g.Nodes {
 		req := requestFor(i)
+		protocol.SetPatience(&req, b.Patience())
 		if req.Op == protocol.OpScan {
 			// A listing needs only a majority. Once a majority has sent its last page, a node that has
 			// fallen behind may drop the Scan, so that it does not delay the caller.

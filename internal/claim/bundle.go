@@ -91,6 +91,8 @@ func newCombinedExtension(group *broadcast.Group, bids []*Bid, repair bool) *com
 	}
 	request := protocol.ExtendMany{Extends: extends, Repair: repair}.Request()
 	request.Decided = bids[0].bundle.decided
+	// A node answers the bids together, so they lack votes for the same time.
+	protocol.SetPatience(&request, bids[0].Patience())
 	return &combinedExtension{group: group, bids: bids, request: request}
 }
 

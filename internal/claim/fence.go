@@ -30,7 +30,7 @@ func (b *Bid) agreeOnToken(ctx context.Context, timeout <-chan time.Time, onWrit
 	var writeBacks []*broadcast.Broadcast
 	for i, c := range b.Claims {
 		onWriteBack(i, token)
-		writeBacks = append(writeBacks, c.writeBackToken(b.Start))
+		writeBacks = append(writeBacks, c.writeBackToken(b.Start, b.Patience().Limit))
 	}
 	for _, writeBack := range writeBacks {
 		if err := first.registry.group.AwaitUntil(ctx, writeBack.Decided(), timeout); err != nil {
@@ -57,13 +57,14 @@ func (b *Bid) refusalForFailedWriteBack(written broadcast.Tally) *Refusal {
 
 // writeBackToken raises the token counter to the lock's token on the nodes that have granted a smaller one. The
 // request also goes to nodes that have not answered yet, where it arrives after the acquire. Validity still counts
-// from acquireStart.
-func (c *Claim) writeBackToken(acquireStart time.Time) *broadcast.Broadcast {
+// from acquireStart, and so does patience, the time for which the round may wait for silent nodes.
+func (c *Claim) writeBackToken(acquireStart time.Time, patience time.Duration) *broadcast.Broadcast {
 	group := c.registry.group
 	known := make([]quorum.Vote, group.Size())
+	elapsed := group.Clock.Now().Sub(acquireStart)
 	// A node that has already granted this token need not be asked again, but only within one node timeout. Later,
 	// the same server may answer at another node's address, and would be counted twice (R8).
-	grantsAreRecent := group.Clock.Now().Sub(acquireStart) <= group.Settings.NodeTimeout
+	grantsAreRecent := elapsed <= group.Settings.NodeTimeout
 	c.mu.Lock()
 	for i := range known {
 		if grantsAreRecent && c.presence.TokenOf(i) == c.token {
@@ -77,6 +78,7 @@ func (c *Claim) writeBackToken(acquireStart time.Time) *broadcast.Broadcast {
 	req.TTL = c.ttl()
 	writeBack := group.New(c.withPreparedArguments(req), acquireStart, c.mu)
 	c.mu.Unlock()
+	writeBack.LimitPatience(patience - elapsed)
 	writeBack.SendWith(broadcast.Delivery{KnownVotes: known})
 	return writeBack
 }

@@ -37,6 +37,7 @@ func (c *Claim) AwaitReleaseDecision(ctx context.Context) (decided bool) {
 	// If ctx has ended, the program may be about to exit, so wait until all nodes have answered. The check is
 	// outside the select, because that picks at random when both of its cases are ready.
 	if ctx.Err() != nil {
+		c.releaseBroadcast.Patience().End()
 		<-c.releaseFinished
 	}
 	return true

@@ -120,9 +120,10 @@ func newEngine(config Config) *Engine {
 func (e *Engine) nodeOptions(i, nodeCount int, peers *node.Peers) node.Options {
 	s := &e.settings
 	return node.Options{
-		Name:    s.NodeName(i),
-		Number:  i + 1,
-		Timeout: s.NodeTimeout,
+		Name:         s.NodeName(i),
+		Number:       i + 1,
+		Timeout:      s.NodeTimeout,
+		StallTimeout: s.StallTimeout,
 		Rules: node.Rules{
 			Guard:         s.RestartGuard,
 			MaxTTL:        s.MaxTTLForNewNodes(),

@@ -48,6 +48,7 @@ func newOwnConnectionsClient(program *redis.Client, timeout time.Duration, nodeN
 		target:           targetOf(program.Options(), nodeNumber),
 		credentials:      newCredentials(untilClosed, program.Options(), timeout),
 		dialer:           newDialer(untilClosed, program.Options(), timeout),
+		timeout:          timeout,
 		signalClosed:     signalClosed,
 		onWrite:          func() {},
 	}
@@ -57,6 +58,7 @@ func newOwnConnectionsClient(program *redis.Client, timeout time.Duration, nodeN
 	c.options = c.dedicatedOptions(*program.Options(), timeout)
 	c.dedicatedClient = redis.NewClient(c.options)
 	c.dedicatedClient.AddHook(connectionRefusalHook{})
+	c.untimedClient = c.dedicatedClient.WithTimeout(0)
 	return c
 }
 
@@ -88,6 +90,10 @@ type ownConnectionsClient struct {
 	userClientClosed *atomic.Bool
 	// dedicatedClient is the client that owns the connections to the node.
 	dedicatedClient *redis.Client
+	// untimedClient shares the connections of dedicatedClient. Only the deadline of a context limits its commands.
+	untimedClient *redis.Client
+	// timeout is the node timeout.
+	timeout time.Duration
 	// options are the options with which dedicatedClient was made.
 	options *redis.Options
 	target  driver.Target
@@ -100,6 +106,8 @@ type ownConnectionsClient struct {
 	signalClosed context.CancelFunc
 	// poolFailures counts the failed reads and writes on the connections for requests.
 	poolFailures atomic.Uint64
+	// lastWritten is the connection for requests that was written to last, or nil.
+	lastWritten atomic.Pointer[pooledSocket]
 	// onWrite is called after each write to a connection. Connections of subscriptions do not call it.
 	onWrite func()
 }
@@ -161,6 +169,7 @@ func (c *ownConnectionsClient) dial(ctx context.Context, network, addr string) (
 		onWrite:            c.onWrite,
 		poolFailures:       &c.poolFailures,
 		poolFailuresAtDial: c.poolFailures.Load(),
+		lastWritten:        &c.lastWritten,
 	}, nil
 }
 
@@ -178,6 +187,13 @@ func (c *ownConnectionsClient) Target() driver.Target { return c.target }
 
 // Tell implements driver.WriteReporter.
 func (c *ownConnectionsClient) Tell(onWrite func()) { c.onWrite = onWrite }
+
+// Interrupt implements driver.Interrupter.
+func (c *ownConnectionsClient) Interrupt() {
+	if socket := c.lastWritten.Load(); socket != nil {
+		_ = socket.SetReadDeadline(time.Now()) // If the socket is closed, nothing waits on it.
+	}
+}
 
 func (c *ownConnectionsClient) Closed() bool { return c.userClientClosed.Load() }
 

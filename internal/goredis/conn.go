@@ -17,7 +17,8 @@ import (
 func (c *ownConnectionsClient) Connect() driver.Conn {
 	conn := &dedicatedConn{
 		connForUserHooks: c.userClient.Conn(),
-		dedicated:        c.dedicatedClient.Conn(),
+		dedicated:        c.untimedClient.Conn(),
+		timeout:          c.timeout,
 		credentials:      c.credentials,
 	}
 	if c.credentials != nil {
@@ -49,6 +50,8 @@ type dedicatedConn struct {
 	connForUserHooks *redis.Conn
 	// dedicated owns the socket.
 	dedicated *redis.Conn
+	// timeout limits each round trip, unless the context is patient.
+	timeout time.Duration
 	// pipeline is the pipeline of connForUserHooks, which every batch reuses.
 	pipeline hookedPipeline
 	// commandBuffer is reused by every batch, to save allocations.
@@ -62,6 +65,9 @@ type dedicatedConn struct {
 }
 
 func (c *dedicatedConn) Do(ctx context.Context, commands [][]any, results []wire.Result) error {
+	if !driver.IsPatient(ctx) {
+		ctx = roundTripLimit{Context: ctx, timeout: c.timeout}
+	}
 	if err := c.reauthenticate(ctx); err != nil {
 		return err
 	}

@@ -124,7 +124,7 @@ func TestPoolCanInspectTheSocketOfTLS(t *testing.T) {
 	conn, err := tls.Dial("tcp", server.Listener.Addr().String(), server.Client().Transport.(*http.Transport).TLSClientConfig)
 	want(t, "dial", err, nil)
 	defer conn.Close()
-	socket := &pooledSocket{Conn: conn, onWrite: func() {}, poolFailures: new(atomic.Uint64)}
+	socket := &pooledSocket{Conn: conn, onWrite: func() {}, poolFailures: new(atomic.Uint64), lastWritten: new(atomic.Pointer[pooledSocket])}
 	isInspected := func() bool {
 		raw, err := socket.SyscallConn()
 		return err == nil && raw != noSocket{}

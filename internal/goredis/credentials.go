@@ -111,7 +111,7 @@ func (c *credentials) pendingErrorLocked() error {
 func (c *credentials) timeToWait(ctx context.Context) time.Duration {
 	margin := c.nodeTimeout / 2
 	isFirst := !c.everFetched.Swap(true)
-	if deadline, ok := ctx.Deadline(); ok && isFirst {
+	if deadline, ok := overallDeadline(ctx); ok && isFirst {
 		return max(time.Until(deadline)-margin, margin)
 	}
 	return margin

@@ -21,7 +21,8 @@ const maxLateConnAge = 5 * time.Second
 // A request waits for a dial only briefly, so that a host that is down delays nobody. But a DNS lookup, a proxy or a
 // Sentinel may need longer. So one late dial goes on for as long as the program's options allow, and its connection
 // goes to a later request. That request also starts a dial of its own, because a dial to a host that was down notices
-// the host's return only after seconds.
+// the host's return only after seconds. With TLS it only waits for the late dial: a slow dial may be in its handshake,
+// and a busy server would spend its time on handshakes that their clients have given up.
 type dialer struct {
 	programDial driver.DialFunc
 	// untilClosed ends when the client is closed.
@@ -30,14 +31,22 @@ type dialer struct {
 	maxWait time.Duration
 	// timeout limits a dial.
 	timeout time.Duration
+	// usesTLS says that a dial includes a TLS handshake.
+	usesTLS bool
 	// sentinelTimeout is how long go-redis may wait for the reply of a Sentinel.
 	sentinelTimeout time.Duration
 	// sentinelChange makes go-redis leave a Sentinel that hangs. It is nil unless the client follows a Sentinel.
 	sentinelChange *backgroundTask
-	// hasLateDial says that a dial, or its connection, has outlasted its request.
-	hasLateDial atomic.Bool
+	// lateDial is nil unless a dial, or its connection, has outlasted its request.
+	lateDial atomic.Pointer[lateDial]
 	// lateConn hands over the connection of the late dial.
 	lateConn chan net.Conn
+}
+
+// lateDial is a dial that has outlasted its request.
+type lateDial struct {
+	// ended is closed when the dial has failed, or its connection has been taken or closed.
+	ended chan struct{}
 }
 
 type dialResult struct {
@@ -54,6 +63,7 @@ func newDialer(untilClosed context.Context, options *redis.Options, nodeTimeout 
 		untilClosed:     untilClosed,
 		maxWait:         maxWait,
 		timeout:         max(programTimeout, maxWait),
+		usesTLS:         options.TLSConfig != nil,
 		lateConn:        make(chan net.Conn),
 		sentinelTimeout: max(options.ReadTimeout, 0),
 	}
@@ -75,6 +85,16 @@ func (d *dialer) dialForRequest(network, addr string) (net.Conn, error) {
 		return conn, nil
 	default:
 	}
+	timeout := time.After(d.maxWait)
+	if late := d.lateDial.Load(); late != nil && d.usesTLS {
+		select {
+		case conn := <-d.lateConn:
+			return conn, nil
+		case <-timeout:
+			return nil, context.DeadlineExceeded
+		case <-late.ended:
+		}
+	}
 	ctx, cancel := context.WithCancel(d.untilClosed)
 	finished := make(chan dialResult, 1)
 	go func() {
@@ -88,12 +108,13 @@ func (d *dialer) dialForRequest(network, addr string) (net.Conn, error) {
 	case conn := <-d.lateConn:
 		go discardDial(finished, cancel)
 		return conn, nil
-	case <-time.After(d.maxWait):
+	case <-timeout:
 	case <-d.untilClosed.Done():
 	}
 	// One late dial is enough, and more would pile up while a host is down.
-	if d.hasLateDial.CompareAndSwap(false, true) {
-		go d.finishLateDial(finished)
+	late := &lateDial{ended: make(chan struct{})}
+	if d.lateDial.CompareAndSwap(nil, late) {
+		go d.finishLateDial(late, finished)
 	} else {
 		go discardDial(finished, cancel)
 	}
@@ -108,8 +129,9 @@ func discardDial(finished <-chan dialResult, cancel context.CancelFunc) {
 }
 
 // finishLateDial waits for a dial, and offers its connection to the next request.
-func (d *dialer) finishLateDial(finished <-chan dialResult) {
-	defer d.hasLateDial.Store(false)
+func (d *dialer) finishLateDial(late *lateDial, finished <-chan dialResult) {
+	defer close(late.ended)
+	defer d.lateDial.Store(nil)
 	if result := <-finished; result.err == nil {
 		d.offerToNextRequest(result.conn)
 	}

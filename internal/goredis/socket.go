@@ -25,6 +25,8 @@ type pooledSocket struct {
 	poolFailures *atomic.Uint64
 	// poolFailuresAtDial is the value of poolFailures when this connection was made.
 	poolFailuresAtDial uint64
+	// lastWritten is the connection of the pool that was written to last.
+	lastWritten *atomic.Pointer[pooledSocket]
 	// used says that the connection has been written to.
 	used atomic.Bool
 }
@@ -41,6 +43,7 @@ func (s *pooledSocket) Read(p []byte) (int, error) {
 
 func (s *pooledSocket) Write(p []byte) (int, error) {
 	s.used.Store(true)
+	s.lastWritten.Store(s)
 	n, err := s.Conn.Write(p)
 	if err != nil {
 		s.poolFailures.Add(1)

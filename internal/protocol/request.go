@@ -60,6 +60,8 @@ type Request struct {
 
 	// direct is set by AllowDirectSend.
 	direct bool
+	// patience is set by SetPatience.
+	patience *Patience
 	// long is nil unless the request is a Settle or a CopyLongLocks.
 	long *longLockFields
 	// prepared caches the arguments that Prepare has converted. It is nil before that.
@@ -159,8 +161,8 @@ func EnsurePrepared(req *Request) *PreparedArguments {
 // it is sent. req must not be an AcquireAll.
 func ReusePrepared(req, earlier *Request) { req.prepared = earlier.prepared }
 
-// AllowDirectSend lets a node's Send block until the reply has come, or the server has been silent for a node
-// timeout. An idle node then does the round trip in the sender's goroutine.
+// AllowDirectSend lets a node's Send block until the reply has come, or the request's time is
+// over. An idle node then does the round trip in the sender's goroutine.
 func AllowDirectSend(req *Request) { req.direct = true }
 
 // AllowsDirectSend reports whether AllowDirectSend was called for the request.

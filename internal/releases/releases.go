@@ -96,6 +96,7 @@ func (s *Set) Add(req protocol.Request) *Pending {
 		return nil
 	}
 	req.Decided = nil
+	protocol.SetPatience(&req, nil)
 	if req.Op == protocol.OpPass {
 		req.Op = protocol.OpRelease // No hand-over now: the next waiter is notified by other nodes, or polls.
 	}

@@ -30,6 +30,7 @@ const (
 	// MaxDefaultNodeTimeout is the upper bound of the node timeout that is derived from the TTL.
 	MaxDefaultNodeTimeout = 250 * time.Millisecond
 
+	maxStallTimeout       = 3 * time.Second
 	minDefaultNodeTimeout = 10 * time.Millisecond
 	defaultTTL            = 10 * time.Second
 	defaultMinQuarantine  = defaultTTL
@@ -50,6 +51,10 @@ type Locker struct {
 	EarlyUnlock   bool
 	Events        event.Emitter
 	Group         Group
+
+	// StallTimeout is how long a node may be silent while a broadcast cannot do without it (R7). It is 0 with
+	// WithNodeTimeout.
+	StallTimeout time.Duration
 
 	// MaxTTL is the value of WithMaxTTL, or else the TTL. New nodes may get more: see MaxTTLForNewNodes.
 	MaxTTL time.Duration
@@ -98,6 +103,11 @@ func defaultBackoff(attempt int) time.Duration {
 func (s *Locker) Resolve() []error {
 	if s.NodeTimeout == 0 {
 		s.NodeTimeout = max(minDefaultNodeTimeout, min(s.TTL/20, MaxDefaultNodeTimeout))
+		s.StallTimeout = min(s.LongestStall(s.TTL), maxStallTimeout)
+		if s.RestartGuard {
+			// A round must be won within the shortest quarantine (R9).
+			s.StallTimeout = min(s.StallTimeout, s.LongestStall(s.MinQuarantine))
+		}
 	}
 	s.TTLLimit = cmp.Or(s.MaxTTL, Forever)
 	s.MaxTTL = cmp.Or(s.MaxTTL, s.TTL)
@@ -206,6 +216,12 @@ func (s *Locker) NodeName(i int) string {
 
 // Drift returns the part of a TTL that does not count as validity, since clocks may run at different rates.
 func (s *Locker) Drift(ttl time.Duration) time.Duration { return quorum.Drift(ttl, s.DriftFactor) }
+
+// LongestStall returns how much of a TTL a round may spend on a silent node: a third, and at most half of the validity.
+// A lock that comes so late is just due for its first renewal (R12).
+func (s *Locker) LongestStall(ttl time.Duration) time.Duration {
+	return min(ttl/3, (ttl-s.Drift(ttl))/2)
+}
 
 // Heartbeat returns the longest time that a waiting call goes without polling the nodes. If a node's wake-up
 // message is lost, the call is delayed by at most this time.

@@ -11,7 +11,9 @@ import (
 // recordFailedBatchLocked counts a batch without a reply, and fails all calls if that opens the circuit.
 func (n *Node) recordFailedBatchLocked(err error) {
 	cause, permanent := n.explainError(err)
-	if opened := n.breaker.RecordFailedBatch(cause, permanent, time.Now()); !opened {
+	now := time.Now()
+	outlastedStall := n.waitsOutStalls() && !now.Before(n.stallDeadlineLocked())
+	if opened := n.breaker.RecordFailedBatch(cause, permanent, outlastedStall, now); !opened {
 		return
 	}
 	n.scheduleProbeLocked()
@@ -19,7 +21,7 @@ func (n *Node) recordFailedBatchLocked(err error) {
 	n.status.RecordDown(cause)
 }
 
-// ProbeUrgently has the node probed often for a while, if it is unreachable.
+// ProbeUrgently has the node probed often for a while, if it refuses connections.
 func (n *Node) ProbeUrgently() {
 	if n.target.Pooled || n.target.Failover || n.hashSlot != nil {
 		return // Each probe would burden the program's own pool, the Sentinels, or the rest of the cluster.
@@ -54,11 +56,15 @@ func (n *Node) probe() {
 		return
 	}
 	n.goroutines.Add(1)
+	workerHandshakeEnded := n.workerHandshakeEnded
 	n.mu.Unlock()
 	defer n.goroutines.Done()
+	if workerHandshakeEnded != nil {
+		<-workerHandshakeEnded
+	}
 
 	began := time.Now()
-	ctx, cancel := n.withConnectTimeout(n.ctx)
+	ctx, cancel := n.newPatientConnectContext()
 	defer cancel()
 	conn, err := n.connect(ctx, nil)
 	if err == nil && n.target.Cluster {

@@ -2,6 +2,7 @@ package transport
 
 import (
 	"context"
+	"time"
 
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/servercheck"
@@ -56,10 +57,55 @@ func (n *Node) CanGuard(ctx context.Context) error {
 	return server.CheckDataIdentity(n.options.Witness)
 }
 
-// withConnectTimeout limits the time for making a connection. That takes several round trips, each
-// of which may take a node timeout if the node is far away.
+// connectTimeout returns the time for making a connection to a server that does not stall. That takes several round
+// trips, each of which may take a node timeout if the node is far away.
+func (n *Node) connectTimeout() time.Duration { return 8 * n.options.Timeout }
+
+// withConnectTimeout limits the time for making a connection that a caller waits for.
 func (n *Node) withConnectTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
-	return context.WithTimeout(ctx, 8*n.options.Timeout)
+	return context.WithTimeout(ctx, n.connectTimeout())
+}
+
+// newPatientConnectContext limits the time for a connection that waits for a silent server. A handshake costs the
+// server far more than a request. If many clients gave theirs up and began new ones, a busy server would finish none.
+func (n *Node) newPatientConnectContext() (context.Context, context.CancelFunc) {
+	if n.mayHaveDouble() {
+		// The checks of a handshake must not be old by its end, and another server may be the master by then (R18).
+		return n.withConnectTimeout(n.patientCtx)
+	}
+	return context.WithTimeout(n.patientCtx, n.connectTimeout()+n.options.StallTimeout)
+}
+
+// connect makes the connection for the worker's batch. A client gives up on a dial after a short time. With a stall
+// timeout it is asked again, until the worker is abandoned.
+func (w *worker) connect() (*identifiedConn, error) {
+	n := w.node
+	if !n.waitsOutStalls() {
+		ctx, cancel := n.withConnectTimeout(w.ctx)
+		defer cancel()
+		return n.connect(ctx, w)
+	}
+	for w.ctx.Err() == nil {
+		began := time.Now()
+		conn, err := w.connectPatiently()
+		// A pool may return the time-out of an earlier dial at once, and asking it again would spin.
+		if !isSilence(err) || time.Since(began) < n.options.Timeout {
+			return conn, err
+		}
+	}
+	return nil, nodeerror.ErrTimeout
+}
+
+// connectPatiently makes a connection, even if the worker is abandoned meanwhile. The next probe waits for that, and
+// then gets the same connection from the client.
+func (w *worker) connectPatiently() (*identifiedConn, error) {
+	n := w.node
+	ctx, cancel := n.newPatientConnectContext()
+	defer cancel()
+	n.mu.Lock()
+	n.workerHandshakeEnded = ctx.Done()
+	n.mu.Unlock()
+	return n.connect(ctx, w)
 }
 
 // connect makes a connection and performs the handshake. waitingWorker is the worker whose batch

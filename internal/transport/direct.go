@@ -1,5 +1,7 @@
 package transport
 
+import "github.com/quorumlock/redlock/internal/driver"
+
 // In a direct send, the caller's goroutine stands in for that of the worker for one batch. That saves two wake-ups,
 // which take a quarter of the time of a request to a nearby server. broadcast.Group.SendsDirectly says who asks for it.
 
@@ -10,10 +12,11 @@ func (n *Node) isReadyForDirectSendLocked() bool {
 	return isIdle && len(n.idleWorker.batch) <= 1 && n.idleConn != nil && !n.address.connLeadsToOldServer
 }
 
-// sendDirectly does the round trip of a call. The socket's deadline ends it if the server is silent. The caller must
-// hold n.mu, which sendDirectly releases.
+// sendDirectly does the round trip of a call. If the server is silent, the socket's deadline ends it, or
+// interruptDirectSendLocked. The caller must hold n.mu, which sendDirectly releases.
 func (n *Node) sendDirectly(c *call) {
 	w := n.activateWorkerLocked()
+	w.blocksCaller.Store(true)
 	n.submitLocked(c)
 	batch := w.takeBatchLocked()
 	n.mu.Unlock()
@@ -21,8 +24,10 @@ func (n *Node) sendDirectly(c *call) {
 	var err error
 	if len(batch) > 0 {
 		w.refreshServerState()
+		w.replyTimeout = n.oldConnTimeout()
 		err = w.sendOnce(batch)
 	}
+	w.blocksCaller.Store(false)
 	if err == nil {
 		defer w.endDirectSend() // An observer may panic, and the caller may recover.
 		w.deliverReplies(batch, w.callResults, nil)
@@ -34,6 +39,20 @@ func (n *Node) sendDirectly(c *call) {
 		w.deliverReplies(batch, results, err)
 		w.endDirectSend()
 	}(err)
+}
+
+// interruptDirectSendLocked ends the wait of a caller that does the round trip of the batch in flight.
+func (n *Node) interruptDirectSendLocked() {
+	if n.activeWorker != nil && n.activeWorker.blocksCaller.Load() {
+		n.interruptClient()
+	}
+}
+
+// interruptClient ends the client's wait for a reply. Without a stall timeout the socket's deadline does that in time.
+func (n *Node) interruptClient() {
+	if client, ok := n.client.(driver.Interrupter); ok && n.waitsOutStalls() {
+		client.Interrupt()
+	}
 }
 
 // endDirectSend gives the worker back to its own goroutine, which is woken only if it has calls to send or must end.

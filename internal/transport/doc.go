@@ -12,7 +12,8 @@
 // # Failures
 //
 // A timer, not the worker, fails the calls whose node timeout has passed, so a client library that
-// hangs blocks no caller (timeout.go, R7). After a few unanswered batches the circuit breaker opens:
+// hangs blocks no caller (timeout.go, R7). A call that its sender cannot do without waits longer, for a server
+// that has only stalled (stall.go). After that time, or a few failed batches, the circuit breaker opens:
 // requests fail at once until a probe reaches the server again (breaker.go). A release whose effect
 // is uncertain is repeated in the background (release.go, R5). A batch that finds its old connection
 // closed is repeated once on a new one (pipeline.go, R6). Node.isPermanent decides whether callers

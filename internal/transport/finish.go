@@ -43,6 +43,7 @@ func (n *Node) finishBatchLocked(results []wire.Result, connErr error) {
 		n.failOverdueLocked(now)
 		return
 	}
+	n.recoverFromStallLocked(now)
 	n.breaker.FailedBatches = 0
 	n.timeouts.restartsAfterProcessStall = 0
 	n.timeouts.silentSince = now

@@ -165,7 +165,7 @@ func (s *subject) of(client redis.UniversalClient, settings string) *subject {
 	var peer, watching bool
 	unknown := s.set(split(settings), map[string]any{
 		"timeout": &o.Timeout, "guard": &o.Guard, "fencing": &o.Fencing, "maxttl": &o.MaxTTL, "least": &o.MinQuarantine,
-		"n": &o.N, "lag": &o.Lag, "peer": &peer, "watching": &watching,
+		"stall": &o.StallTimeout, "n": &o.N, "lag": &o.Lag, "peer": &peer, "watching": &watching,
 	})
 	want(s.t, s.at+"unknown settings", strings.Join(unknown, " "), "")
 	if peer {

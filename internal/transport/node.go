@@ -23,6 +23,8 @@ import (
 type Options struct {
 	// Timeout is how long the node may be silent while a request waits.
 	Timeout time.Duration
+	// StallTimeout, if above Timeout, is how long the node may be silent while a request with patience waits.
+	StallTimeout time.Duration
 	// Rules decide when the node votes.
 	protocol.Rules
 	// Peers, if set, is shared by the nodes of one fleet.
@@ -60,6 +62,8 @@ type Node struct {
 	// ctx ends when the Node is closed.
 	ctx    context.Context
 	cancel context.CancelFunc
+	// patientCtx is ctx for batches and handshakes whose deadlines are their only time limits.
+	patientCtx context.Context
 	// goroutines counts the workers, probes and subscriptions, for which Close waits.
 	goroutines sync.WaitGroup
 
@@ -116,6 +120,8 @@ type Node struct {
 
 	// probeTimer starts the next probe while the circuit is open.
 	probeTimer *time.Timer
+	// workerHandshakeEnded is closed when a worker's latest patient handshake has ended or is out of time. It may be nil.
+	workerHandshakeEnded <-chan struct{}
 	// monitorTimer runs the periodic check of the server. It is nil if there is nothing to check.
 	monitorTimer *time.Timer
 	// evictionPolicy is the server's eviction policy as last read, or empty if it has none.
@@ -161,6 +167,7 @@ func New(client driver.Client, options Options) *Node {
 		reporter.Tell(n.handleWrite)
 	}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
+	n.patientCtx = driver.Patient(n.ctx)
 	n.address.untilServerChanges, n.address.signalServerChanged = context.WithCancel(n.ctx)
 	if options.Guard || !target.Cluster {
 		n.mu.Lock()
@@ -232,6 +239,8 @@ func (n *Node) Close() {
 	n.unlockAndRunCallbacks()
 	if idleConn != nil {
 		idleConn.Close(true)
+	} else {
+		n.interruptClient()
 	}
 
 	ctx, cancel := context.WithTimeout(context.Background(), n.options.Timeout)

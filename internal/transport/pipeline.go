@@ -14,13 +14,15 @@ import (
 //
 // Servers and proxies close idle connections, often those of all nodes at once, and only the next batch notices.
 // So a batch that finds an old connection broken is repeated once on a new one (R6). Its calls stay in flight
-// meanwhile, and their node timeout goes on running (R7).
+// meanwhile, and their node timeout goes on running (R7). With a stall timeout, the same holds for an old connection
+// that stays silent.
 func (w *worker) roundTrip(batch []*call) ([]wire.Result, error) {
 	if w.mustReconnect {
 		w.closeConn()
 		w.mustReconnect = false
 	}
 	connIsOld := w.conn != nil
+	w.replyTimeout = w.node.oldConnTimeout()
 	if err := w.prepareToSend(); err != nil {
 		return nil, err
 	}
@@ -43,7 +45,8 @@ func (w *worker) sendOnce(batch []*call) error {
 
 // repeatIfConnectionBroke completes the round trip of a batch for which sendOnce has returned err.
 func (w *worker) repeatIfConnectionBroke(batch []*call, err error) ([]wire.Result, error) {
-	if err == errOtherServerReplied || !nodeerror.IsBrokenConnection(err) {
+	mayBeDropped := w.node.waitsOutStalls() && isSilence(err)
+	if err == errOtherServerReplied || !nodeerror.IsBrokenConnection(err) && !mayBeDropped {
 		return w.callResults, err
 	}
 
@@ -66,9 +69,7 @@ func (w *worker) repeatIfConnectionBroke(batch []*call, err error) ([]wire.Resul
 func (w *worker) prepareToSend() error {
 	n := w.node
 	if w.conn == nil {
-		ctx, cancel := n.withConnectTimeout(w.ctx)
-		defer cancel()
-		conn, err := n.connect(ctx, w)
+		conn, err := w.connect()
 		if err != nil {
 			return err
 		}
@@ -76,6 +77,7 @@ func (w *worker) prepareToSend() error {
 		if active := n.restartTimeoutIfActive(w); !active {
 			return nodeerror.ErrTimeout
 		}
+		w.replyTimeout = n.batchTimeout()
 	}
 	w.refreshServerState()
 	return nil
@@ -99,6 +101,7 @@ func (w *worker) markAsRepeated(batch []*call) (active bool) {
 	}
 	for i, c := range batch {
 		c.repeated = !wire.HasResult(w.callResults[i])
+		n.discountStall(c, n.timeouts.batchTakenAt)
 		if c.repeated && c.maySetKey() {
 			c.otherRequestMaySetValue = true
 			firstCopy := &call{req: c.req, sent: true, otherRequestMaySetValue: true}
@@ -112,7 +115,7 @@ func (w *worker) markAsRepeated(batch []*call) (active bool) {
 func (w *worker) Do(commands [][]any, results []wire.Result) error {
 	n := w.node
 	n.socketWrite.nextWriteIsBatch.Store(true)
-	ctx := driver.WithPassiveDeadline(n.ctx, time.Now().Add(n.options.Timeout))
+	ctx := driver.WithPassiveDeadline(n.patientCtx, time.Now().Add(w.replyTimeout))
 	return w.conn.Do(ctx, commands, results)
 }
 

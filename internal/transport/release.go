@@ -184,7 +184,7 @@ func earliest(a, b time.Time) time.Time {
 	return a
 }
 
-// makeAllReleasesDueLocked makes all pending releases due at once, after the circuit has closed. The server may
+// makeAllReleasesDueLocked makes all pending releases due at once, when the server is back. It may
 // execute an old, unanswered acquire only now, so the TTLs of those acquires are counted from now.
 func (n *Node) makeAllReleasesDueLocked() {
 	if len(n.releases.PendingByValue)+len(n.unconfirmedAcquires) == 0 {

@@ -65,7 +65,7 @@ func (n *Node) submitLocked(c *call) {
 	// request concurrently.
 	protocol.EnsurePrepared(&c.req)
 	n.enqueueLocked(c)
-	n.armTimeoutLocked(c.queuedAt.Add(n.options.Timeout))
+	n.armTimeoutLocked(n.deadlineLocked(c.queuedAt))
 	n.startWorkerLocked()
 }
 

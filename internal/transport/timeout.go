@@ -19,6 +19,8 @@ const maxRestartsAfterProcessStall = 2
 type timeoutState struct {
 	// silentSince is the time from which the node's silence is counted, usually that of its last reply.
 	silentSince time.Time
+	// batchTakenAt is when the latest batch was taken from the queues.
+	batchTakenAt time.Time
 	// restartsAfterProcessStall counts how often, since the last reply, the timeout was restarted because this process
 	// stalled.
 	restartsAfterProcessStall int
@@ -26,20 +28,49 @@ type timeoutState struct {
 	timer *time.Timer
 	// timerRunning says that timer is running.
 	timerRunning bool
+	// timerAt is when timer fires, or was last due.
+	timerAt time.Time
 }
 
-// deadlineLocked returns when a call that was queued at the given time is overdue.
+// deadlineLocked returns when a call that was queued at the given time is overdue, unless it has patience.
 func (n *Node) deadlineLocked(queuedAt time.Time) time.Time {
-	start := queuedAt
-	if n.timeouts.silentSince.After(start) {
-		start = n.timeouts.silentSince
-	}
-	return start.Add(n.options.Timeout)
+	deadline := latest(queuedAt, n.timeouts.silentSince).Add(n.options.Timeout)
+	return latest(queuedAt, earliest(deadline, n.failsFastFromLocked()))
 }
 
-// isOverdueLocked reports whether a call that was queued at the given time has timed out.
-func (n *Node) isOverdueLocked(queuedAt, now time.Time) bool {
-	return !now.Before(n.deadlineLocked(queuedAt))
+// callDeadlineLocked returns when the timer must look at a call next.
+func (n *Node) callDeadlineLocked(c *call) time.Time {
+	deadline := n.deadlineLocked(c.queuedAt)
+	if patience := n.patienceOf(c); c.waitsOutStall && patience.Lasts() {
+		return latest(deadline, c.queuedAt.Add(patience.Limit))
+	}
+	return deadline
+}
+
+// batchDeadlineLocked returns when the batch in flight is given up.
+func (n *Node) batchDeadlineLocked() time.Time {
+	if n.waitsOutStalls() {
+		return n.stallDeadlineLocked()
+	}
+	return n.deadlineLocked(n.newestInFlightQueuedAt)
+}
+
+// timesOutLocked reports whether a call must fail now. A call that is past its node timeout but has patience begins to
+// wait out the stall instead.
+func (n *Node) timesOutLocked(c *call, now time.Time) bool {
+	if !c.waitsOutStall && !now.Before(n.deadlineLocked(c.queuedAt)) {
+		c.waitsOutStall = n.patienceOf(c).NotifyOfEnd(n.handleEndOfPatience)
+	}
+	return !now.Before(n.callDeadlineLocked(c))
+}
+
+// handleEndOfPatience has the timer look at the calls. If the patience of many ends at once, one look serves them all.
+func (n *Node) handleEndOfPatience() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if !n.closed {
+		n.armTimeoutLocked(time.Now())
+	}
 }
 
 // restartTimeoutIfActive restarts the node timeout after an intermediate reply, such as a step of a handshake. It does
@@ -54,13 +85,13 @@ func (n *Node) restartTimeoutIfActive(w *worker) (active bool) {
 	return true
 }
 
-// armTimeoutLocked starts the timer for a deadline. A running timer is left alone, because it was
-// started for an older call.
+// armTimeoutLocked makes sure that the timer fires no later than a deadline.
 func (n *Node) armTimeoutLocked(deadline time.Time) {
-	if n.timeouts.timerRunning {
+	if n.timeouts.timerRunning && !deadline.Before(n.timeouts.timerAt) {
 		return
 	}
 	n.timeouts.timerRunning = true
+	n.timeouts.timerAt = deadline
 	if n.timeouts.timer == nil {
 		n.timeouts.timer = time.AfterFunc(time.Until(deadline), n.handleTimeout)
 	} else {
@@ -96,7 +127,7 @@ func (n *Node) failOverdueLocked(now time.Time) {
 		n.timeouts.silentSince = now
 	}
 	timeoutErr, _ := n.explainError(nodeerror.ErrTimeout)
-	if n.activeWorker != nil && len(n.inFlight) > 0 && n.isOverdueLocked(n.newestInFlightQueuedAt, now) {
+	if n.activeWorker != nil && len(n.inFlight) > 0 && !now.Before(n.batchDeadlineLocked()) {
 		batch := n.abandonWorkerLocked()
 		for _, c := range batch {
 			n.failCallLocked(c, timeoutErr, false, now)
@@ -104,20 +135,24 @@ func (n *Node) failOverdueLocked(now time.Time) {
 		n.recordFailedBatchLocked(nodeerror.ErrTimeout)
 	}
 	for _, c := range n.inFlight {
-		if n.isOverdueLocked(c.queuedAt, now) {
+		if n.timesOutLocked(c, now) {
+			n.interruptDirectSendLocked()
 			n.replyLocked(c, protocol.Reply{Vote: quorum.Unknown, Sent: true, Err: timeoutErr})
 		}
 	}
 	// A queued call normally gets more time whenever the node replies. A call whose outcome the other nodes have
 	// decided does not. Otherwise a slow node's queue would grow without limit.
 	failIfLate := func(c *call) bool {
-		late := c.outcomeDecidedByOtherNodes() || n.isOverdueLocked(c.queuedAt, now)
+		late := c.outcomeDecidedByOtherNodes() || n.timesOutLocked(c, now)
 		if late {
 			n.failCallLocked(c, timeoutErr, false, now)
 		}
 		return late
 	}
 	cutoff := now.Add(-n.options.Timeout)
+	if from := n.failsFastFromLocked(); !from.IsZero() && !now.Before(from) {
+		cutoff = now
+	}
 	n.priorityRenewals.removeMatchingQueuedBefore(cutoff, failIfLate)
 	n.queue.removeMatchingQueuedBefore(cutoff, failIfLate)
 }
@@ -130,24 +165,29 @@ func (n *Node) processStalledLocked(now time.Time) bool {
 		return false
 	}
 	betweenBatches := n.activeWorker != nil && len(n.inFlight) == 0 && n.breaker.FailedBatches == 0
-	return betweenBatches || now.Sub(deadline) > n.options.Timeout/4
+	// A call whose patience has just ended is long past its deadline, although the timer is on time.
+	due := latest(deadline, n.timeouts.timerAt)
+	return betweenBatches || now.Sub(due) > n.options.Timeout/4
 }
 
 // nextDeadlineLocked returns the earliest deadline of an unanswered call, or of the batch in flight
 // as a whole. ok is false if there is neither.
 func (n *Node) nextDeadlineLocked() (deadline time.Time, ok bool) {
-	oldest := n.newestInFlightQueuedAt
-	ok = len(n.inFlight) > 0
-	headOfQueue := n.queue[:min(len(n.queue), 1)]
-	headOfPriorityQueue := n.priorityRenewals[:min(len(n.priorityRenewals), 1)]
-	for _, calls := range []callQueue{n.inFlight, headOfQueue, headOfPriorityQueue} {
-		for _, c := range calls {
-			needsTimeout := c.onReply != nil || !c.sent
-			if needsTimeout && (!ok || c.queuedAt.Before(oldest)) {
-				oldest = c.queuedAt
-				ok = true
+	if len(n.inFlight) > 0 {
+		deadline = n.batchDeadlineLocked()
+	}
+	for _, c := range n.inFlight {
+		if c.onReply != nil {
+			deadline = earliest(deadline, n.callDeadlineLocked(c))
+		}
+	}
+	for _, queue := range []callQueue{n.queue, n.priorityRenewals} {
+		for _, c := range queue {
+			deadline = earliest(deadline, n.callDeadlineLocked(c))
+			if !c.waitsOutStall {
+				break // The calls behind this one are younger.
 			}
 		}
 	}
-	return n.deadlineLocked(oldest), ok
+	return deadline, !deadline.IsZero()
 }

@@ -22,13 +22,49 @@ func TestPausesBetweenProbes(t *testing.T) {
 		s.do("3x acquire k mine -> unknown timeout unsent?")
 		s.wire.dials.drain()
 		end := time.Now()
-		s.do("sleep 6s")
-		var pauses []time.Duration
-		for _, at := range s.wire.dials.drain() {
-			pauses = append(pauses, at.Sub(end))
-			end = at.Add(exact) // the time for which the probe waits for an answer
+		s.do("sleep 12s")
+		dials := s.wire.dials.drain()
+		for i, longest := range split("50ms 100ms 200ms 400ms 800ms 1s 1s 1s") {
+			pause := dials[i].Sub(end)
+			want(s.t, fmt.Sprint("a pause of ", pause, " is half or all of ", longest), s.span(longest)/2 <= pause && pause <= s.span(longest), true)
+			end = dials[i].Add(8 * exact) // the time for which the probe waits for an answer
 		}
-		want(s.t, "pauses", fmt.Sprint(pauses), "[50ms 100ms 200ms 400ms 800ms 1s 1s 1s]")
+	})
+}
+
+// R18: a master that was frozen may have been replaced, if it has replicas. Any other keeps its connection.
+func TestConnectionAfterAStall(t *testing.T) {
+	t.Parallel()
+	for settings, wantDials := range map[string]int{"stall=1s": 0, "stall=1s lag=2s": 1} {
+		simulated(t, func(s *subject) {
+			s = s.another(settings)
+			s.do("acquire k mine -> granted")
+			s.do("pause")
+			s.do("acquire k2 mine -> unknown timeout after=100ms")
+			s.do("sleep 200ms")
+			s.wire.dials.drain()
+			s.do("continue")
+			s.do("acquire k3 mine -> granted")
+			want(s.t, settings+": dials", len(s.wire.dials.drain()), wantDials)
+		})
+	}
+}
+
+// The worker is abandoned during the handshake of its second connection. The probe must not begin a third.
+func TestHandshakeOutlastsItsWorker(t *testing.T) {
+	t.Parallel()
+	simulated(t, func(s *subject) {
+		s = s.another("stall=1s")
+		s.do("acquire k mine -> granted")
+		s.wire.dials.drain()
+		s.do("pause")
+		s.do("extend k mine -> unknown timeout")
+		s.do("sleep 2s")
+		s.do("state -> down")
+		s.do("continue")
+		s.do("sleep 1ms")
+		s.do("extend k mine -> granted")
+		want(s.t, "dials", len(s.wire.dials.drain()), 1)
 	})
 }
 

@@ -3,6 +3,7 @@ package transport
 import (
 	"context"
 	"runtime"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/nodeerror"
@@ -44,6 +45,10 @@ type worker struct {
 	mustReconnect bool
 	// connIsUnusable says that the client must not reuse conn, which leads to the wrong server or has lost its login.
 	connIsUnusable bool
+	// blocksCaller is true during the round trip of a direct send.
+	blocksCaller atomic.Bool
+	// replyTimeout is how long the next pipeline may take.
+	replyTimeout time.Duration
 	// sender sends the batches over conn.
 	sender pipeline.Sender
 
@@ -235,9 +240,10 @@ func (w *worker) takeBatchLocked() []*call {
 	if len(w.batch) == 0 {
 		return w.batch
 	}
+	n.timeouts.batchTakenAt = time.Now()
 	if n.breaker.FailedBatches == 0 {
 		// The node had nothing to answer since its last reply, so its timeout starts now.
-		n.timeouts.silentSince = time.Now()
+		n.timeouts.silentSince = n.timeouts.batchTakenAt
 	}
 	n.socketWrite.writeImminent = true
 	n.socketWrite.nextWriteIsBatch.Store(false) // The previous batch may have failed before its write.
@@ -266,6 +272,7 @@ func (w *worker) fillBatchLocked(queue *callQueue, size int) {
 			n.rejectLocked(c, nodeerror.ErrClientClosed, true)
 		default:
 			c.sent = true
+			n.discountStall(c, c.queuedAt)
 			w.batch = append(w.batch, c)
 			w.batchSize += protocol.Cost(len(c.req.All))
 			if c.queuedAt.After(n.newestInFlightQueuedAt) {

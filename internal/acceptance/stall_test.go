@@ -1,0 +1,305 @@
+package acceptance_test
+
+import (
+	"context"
+	"crypto/tls"
+	"fmt"
+	"net"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/multilock"
+	"github.com/quorumlock/redlock/redlock"
+)
+
+// R7: a node that stalls. These are the defaults for a TTL of 10 s.
+const (
+	defaultNodeTimeout  = 250 * time.Millisecond
+	defaultStallTimeout = 3 * time.Second
+)
+
+// lockerWithDefaults has no explicit node timeout. It returns between two periodic checks of the nodes.
+func (t *bed) lockerWithDefaults(clients []redis.UniversalClient, opts ...redlock.Option) *redlock.Locker {
+	t.Helper()
+	l := t.bootstrap(t.closing(redlock.New(clients, opts...)))
+	t.unlock(t.try(l, "loads the scripts"))
+	time.Sleep(100 * time.Millisecond)
+	return l
+}
+
+// stall pauses nodes, and resumes them after d.
+func stall(nodes []*server, d time.Duration) {
+	each(nodes, (*server).Pause)
+	time.AfterFunc(d, func() { each(nodes, (*server).Resume) })
+}
+
+// takes checks how long f runs in a bubble.
+func (t *bed) takes(what string, want time.Duration, f func()) {
+	t.Helper()
+	began := time.Now()
+	f()
+	took := time.Since(began)
+	t.check(want <= took && took <= want+time.Millisecond, "%s took %v, want %v", what, took, want)
+}
+
+// failsAfter checks that a TryLock finds no majority, and how long that takes.
+func (t *bed) failsAfter(want time.Duration, l *redlock.Locker, opts ...redlock.LockOption) {
+	t.Helper()
+	t.takes("TryLock", want, func() { t.fails(errOf(l.TryLock(t.ctx(), "x", opts...)), redlock.ErrNoQuorum) })
+}
+
+func TestCallsOutlastAStall(t *testing.T) {
+	t.Parallel()
+	calls := map[string]func(*bed, *redlock.Locker, *redlock.Lock){
+		"TryLock": func(t *bed, l *redlock.Locker, _ *redlock.Lock) { t.unlock(t.try(l, "x")) },
+		"Fair":    func(t *bed, l *redlock.Locker, _ *redlock.Lock) { t.unlock(t.lock(l, "x", redlock.Fair())) },
+		"Extend":  func(t *bed, _ *redlock.Locker, held *redlock.Lock) { t.ok(held.Extend(t.ctx())) },
+		"Unlock":  func(t *bed, _ *redlock.Locker, held *redlock.Lock) { t.ok(held.Unlock(t.ctx())) },
+		"Ready":   func(t *bed, l *redlock.Locker, _ *redlock.Lock) { t.ok(l.Ready(t.ctx())) },
+		"List":    func(t *bed, l *redlock.Locker, _ *redlock.Lock) { t.ok(errOf(l.List(t.ctx(), ""))) },
+		"a permit": func(t *bed, l *redlock.Locker, _ *redlock.Lock) {
+			t.unlock(t.got(l.Semaphore("s", 2).TryAcquire(t.ctx())))
+		},
+		"a set": func(t *bed, l *redlock.Locker, _ *redlock.Lock) {
+			t.ok(errOf(multilock.New(l, "a", "b").TryLock(t.ctx())))
+		},
+	}
+	// The periodic check comes 900 ms into each stall.
+	stalls := []struct{ length, callAt time.Duration }{
+		{length: 800 * time.Millisecond},
+		{length: 2 * time.Second},
+		{length: 2900 * time.Millisecond, callAt: 2 * time.Second},
+	}
+	for name, call := range calls {
+		t.Run(name, func(t *testing.T) {
+			for _, size := range []int{1, 3} {
+				for _, s := range stalls {
+					inBubble(t, func(t *bed) {
+						l := t.lockerWithDefaults(t.Clients()[:size])
+						held := t.try(l, "held")
+						time.Sleep(time.Millisecond)
+						stall(t.Nodes()[:size/2+1], s.length)
+						time.Sleep(s.callAt)
+						t.takes(fmt.Sprintf("%+v on %d nodes", s, size), s.length-s.callAt, func() { call(t, l, held) })
+					})
+				}
+			}
+		})
+	}
+}
+
+func TestRenewalsOutlastAStall(t *testing.T) {
+	t.Parallel()
+	for _, names := range [][]string{{"alone"}, {"in a", "bundle"}} {
+		inBubble(t, func(t *bed) {
+			var failures atomic.Int64
+			l := t.lockerWithDefaults(t.Clients()[:1], redlock.WithObserver(func(_ context.Context, e redlock.Event) {
+				if e.Err != nil {
+					failures.Add(1)
+				}
+			}))
+			locks := t.holdEach(l, names...)
+			time.Sleep(3 * time.Second)
+			stall(t.Nodes()[:1], 2*time.Second)
+			time.Sleep(10 * time.Second)
+			t.unlock(locks...)
+			t.check(failures.Load() == 0, "%v: %d events with an error", names, failures.Load())
+		})
+	}
+}
+
+// The server's binding to the node lapses during a stall that outlasts its connection (R8).
+func TestNewConnectionDuringAStall(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *bed) {
+		l := t.lockerWithDefaults(t.Clients()[:1])
+		stall(t.Nodes()[:1], 2900*time.Millisecond)
+		t.takes("on a second connection", 2900*time.Millisecond, func() { t.unlock(t.try(l, "x")) })
+
+		stall(t.Nodes()[:1], 2500*time.Millisecond)
+		t.takes("New", defaultNodeTimeout, func() { l = t.closing(redlock.New(t.Clients()[:1])) })
+		t.takes("on a first connection", 2500*time.Millisecond-defaultNodeTimeout, func() { t.unlock(t.try(l, "x")) })
+	})
+}
+
+func TestLimitsOfTheWaitForASilentNode(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		options []redlock.Option
+		lock    []redlock.LockOption
+		want    time.Duration
+	}{
+		"at most 3 s":               {want: defaultStallTimeout},
+		"a third of the TTL":        {options: []redlock.Option{redlock.WithTTL(6 * time.Second)}, want: 2 * time.Second},
+		"a third of a lock's TTL":   {lock: []redlock.LockOption{redlock.TTL(3 * time.Second)}, want: time.Second},
+		"half of the validity":      {options: []redlock.Option{redlock.WithDrift(0.8)}, want: 999 * time.Millisecond},
+		"a third of the quarantine": {options: []redlock.Option{redlock.WithMinQuarantine(3 * time.Second)}, want: time.Second},
+		"an explicit node timeout":  {options: []redlock.Option{redlock.WithNodeTimeout(defaultNodeTimeout)}, want: defaultNodeTimeout},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *bed) {
+				l := t.lockerWithDefaults(t.Clients()[:1], c.options...)
+				t.Node(0).Pause()
+				t.failsAfter(c.want, l, c.lock...)
+			})
+		})
+	}
+}
+
+func TestCallerLimitsTheWaitForASilentNode(t *testing.T) {
+	t.Parallel()
+	const limit = 400 * time.Millisecond
+	for name, call := range map[string]func(*bed, *redlock.Locker, *redlock.Lock) error{
+		"Wait": func(t *bed, l *redlock.Locker, _ *redlock.Lock) error {
+			return errOf(l.Lock(t.ctx(), "x", redlock.Wait(limit)))
+		},
+		"Wait for a permit": func(t *bed, l *redlock.Locker, _ *redlock.Lock) error {
+			return errOf(l.Semaphore("s", 2).Acquire(t.ctx(), redlock.Wait(limit)))
+		},
+		"the context of TryLock": func(t *bed, l *redlock.Locker, _ *redlock.Lock) error {
+			return errOf(l.TryLock(t.within(limit), "x"))
+		},
+		"the context of Unlock": func(t *bed, _ *redlock.Locker, held *redlock.Lock) error { return held.Unlock(t.within(limit)) },
+	} {
+		inBubble(t, func(t *bed) {
+			l := t.lockerWithDefaults(t.Clients()[:1])
+			held := t.try(l, "held")
+			t.Node(0).Pause()
+			t.takes(name, limit, func() { t.check(call(t, l, held) != nil, "%s: no error", name) })
+		})
+	}
+}
+
+func TestNodeThatIsDownFailsCallsAtOnce(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *bed) {
+		l := t.lockerWithDefaults(t.Clients()[:1])
+		t.Node(0).Pause()
+		t.failsAfter(defaultStallTimeout, l)
+		t.failsAfter(0, l)
+		t.Node(0).Resume()
+		t.unlock(t.lock(l, "x")) // The late grant is released (R5).
+		t.Node(0).Kill()
+		t.failsAfter(0, l)
+	})
+}
+
+// The three nodes that answer are split, so only the two that hang could decide each round.
+func TestHungMinorityGetsOnlyTheNodeTimeout(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *bed) {
+		l := t.lockerWithDefaults(t.Clients())
+		t.do(t.Node(0), "set", "x", "other", "px", time.Minute.Milliseconds())
+		each(t.Nodes()[3:], (*server).Pause)
+		for _, want := range []time.Duration{defaultNodeTimeout, defaultNodeTimeout, defaultNodeTimeout, 0, 0} {
+			t.takes("a round", want, func() { t.check(errOf(l.Lock(t.ctx(), "x", redlock.Wait(0))) != nil, "the lock was granted") })
+		}
+	})
+	inBubble(t, func(t *bed) {
+		l := t.lockerWithDefaults(t.Clients())
+		t.do(t.Node(0), "set", "x", "other", "px", time.Minute.Milliseconds())
+		each(t.Nodes()[3:], (*server).Pause)
+		stall(t.Nodes()[2:3], time.Second)
+		t.takes("a round that a majority answers late", time.Second, func() { _, _ = l.TryLock(t.ctx(), "x") })
+	})
+}
+
+// forgetfulFirewall drops a connection, and tells neither side.
+type forgetfulFirewall struct{ forgetsNext atomic.Bool }
+
+func (f *forgetfulFirewall) guard(o *redis.Options) {
+	dial := o.Dialer
+	o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		conn, err := dial(ctx, network, addr)
+		return &forgettableConn{Conn: conn, firewall: f}, err
+	}
+}
+
+type forgettableConn struct {
+	net.Conn
+	firewall  *forgetfulFirewall
+	forgotten bool
+}
+
+func (c *forgettableConn) Write(p []byte) (int, error) {
+	c.forgotten = c.forgotten || c.firewall.forgetsNext.Swap(false)
+	if c.forgotten {
+		return len(p), nil
+	}
+	return c.Conn.Write(p)
+}
+
+func TestConnectionThatWasDroppedInSilenceIsReplaced(t *testing.T) {
+	t.Parallel()
+	for name, wrap := range map[string]func(redis.UniversalClient) redis.UniversalClient{
+		"own connections":    func(c redis.UniversalClient) redis.UniversalClient { return c },
+		"the program's pool": func(c redis.UniversalClient) redis.UniversalClient { return struct{ redis.UniversalClient }{c} },
+	} {
+		inBubble(t, func(t *bed) {
+			var f forgetfulFirewall
+			l := t.lockerWithDefaults([]redis.UniversalClient{wrap(t.clientsWith(f.guard)[0])})
+			f.forgetsNext.Store(true)
+			t.takes(name, defaultStallTimeout*3/4, func() { t.unlock(t.try(l, "x")) })
+		})
+	}
+}
+
+// slowHandshakes stands for a TLS server that has little CPU. It works on one handshake at a time, also on those whose
+// clients have gone.
+type slowHandshakes struct {
+	begun atomic.Int64
+	// busyUntil holds the time at which the server will be free.
+	busyUntil chan time.Time
+}
+
+func (s *slowHandshakes) serve(o *redis.Options) {
+	const handshakeTime = 30 * time.Millisecond
+	dial := o.Dialer
+	o.TLSConfig = new(tls.Config) // The Dialer is in charge of TLS, so the bytes stay plain.
+	o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		s.begun.Add(1)
+		wait := max(time.Until(<-s.busyUntil), 0) + handshakeTime
+		s.busyUntil <- time.Now().Add(wait)
+		select {
+		case <-time.After(wait):
+			return dial(ctx, network, addr)
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+}
+
+func TestStallCostsEachClientOneHandshakeAtMost(t *testing.T) {
+	t.Parallel()
+	const clients = 40
+	for length, want := range map[time.Duration]int64{2 * time.Second: 0, 5 * time.Second: clients} {
+		inBubble(t, func(t *bed) {
+			server := slowHandshakes{busyUntil: make(chan time.Time, 1)}
+			server.busyUntil <- time.Now()
+			var lockers []*redlock.Locker
+			for range clients {
+				lockers = append(lockers, t.lockerWithDefaults(t.clientsWith(server.serve)[:1]))
+			}
+			server.begun.Store(0)
+			<-server.busyUntil
+			server.busyUntil <- time.Now().Add(length)
+			stall(t.Nodes()[:1], length)
+			var calls sync.WaitGroup
+			limit := time.Now().Add(length + 3*time.Second)
+			for _, l := range lockers {
+				calls.Go(func() {
+					for l.Ready(context.Background()) != nil && time.Now().Before(limit) {
+						time.Sleep(100 * time.Millisecond)
+					}
+				})
+			}
+			calls.Wait()
+			t.check(time.Now().Before(limit), "not all clients are back 3 s after a stall of %v", length)
+			t.check(server.begun.Load() == want, "%d handshakes in a stall of %v, want %d", server.begun.Load(), length, want)
+		})
+	}
+}

@@ -1,0 +1,20 @@
+package driver
+
+import "context"
+
+// Patient marks a context whose deadline is the only time limit of [Conn.Do]. With any other context, a client may
+// also give up when a single round trip takes a node timeout.
+func Patient(ctx context.Context) context.Context {
+	return context.WithValue(ctx, patientContextKey{}, true)
+}
+
+// IsPatient reports whether ctx descends from the result of [Patient].
+func IsPatient(ctx context.Context) bool { return ctx.Value(patientContextKey{}) != nil }
+
+type patientContextKey struct{}
+
+// Interrupter is a Client that can end a wait for a reply before its deadline.
+type Interrupter interface {
+	// Interrupt makes the [Conn.Do] that has written last time out now. It does not block.
+	Interrupt()
+}

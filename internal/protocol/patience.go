@@ -1,0 +1,72 @@
+package protocol
+
+import (
+	"context"
+	"sync"
+	"time"
+)
+
+// Patience lets the requests of one broadcast wait for a silent node beyond the node timeout, for as long as the
+// broadcast cannot do without that node (R7). The sender ends it. For a node, a nil Patience has ended.
+type Patience struct {
+	// Limit is the longest time that a request may wait. It must not change once a request has been sent.
+	Limit time.Duration
+	// Context, if set, ends the Patience when it ends itself. It must not change either. It is watched only once a
+	// request has outlasted its node timeout, so that it costs nothing while the nodes answer.
+	Context context.Context
+
+	// mu guards the fields below.
+	mu    sync.Mutex
+	ended bool
+	// onEnd has a callback for each request that has outlasted its node timeout.
+	onEnd []func()
+	// stopWatchingContext is nil unless Context is watched.
+	stopWatchingContext func() bool
+}
+
+// Lasts reports whether End has not been called yet.
+func (p *Patience) Lasts() bool {
+	if p == nil {
+		return false
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return !p.ended
+}
+
+// NotifyOfEnd has End call onEnd in a new goroutine. It returns false, and does nothing, if the Patience has ended.
+func (p *Patience) NotifyOfEnd(onEnd func()) (lasts bool) {
+	if p == nil {
+		return false
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.ended {
+		return false
+	}
+	p.onEnd = append(p.onEnd, onEnd)
+	if p.Context != nil && p.stopWatchingContext == nil {
+		p.stopWatchingContext = context.AfterFunc(p.Context, p.End)
+	}
+	return true
+}
+
+// End brings the node timeout back into force. It never blocks, so the caller may hold any mutex.
+func (p *Patience) End() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.ended = true
+	for _, onEnd := range p.onEnd {
+		go onEnd()
+	}
+	p.onEnd = nil
+	if p.stopWatchingContext != nil {
+		p.stopWatchingContext()
+	}
+}
+
+// SetPatience gives a request a Patience, which may be nil.
+func SetPatience(req *Request, p *Patience) { req.patience = p }
+
+// PatienceOf returns the Patience of a request, or nil if it has none.
+func PatienceOf(req *Request) *Patience { return req.patience }

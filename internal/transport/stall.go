@@ -1,0 +1,115 @@
+package transport
+
+import (
+	"errors"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/breaker"
+	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/protocol"
+)
+
+// A server stalls when it forks, runs a slow command or gets no CPU. With a stall timeout, the Node waits that out (R7):
+//
+//   - The batch in flight keeps its connection, since a new one would only add to the server's work. The circuit opens
+//     when the batch has had no answer for the stall timeout.
+//   - A call outlasts its node timeout only while its protocol.Patience lasts. All other calls fail as they do without
+//     a stall timeout, so a node that nobody needs delays nobody.
+//   - A connection that a firewall has forgotten is silent too. So after three quarters of the stall timeout, the batch
+//     is repeated on a new connection (R6).
+
+// waitsOutStalls reports whether the Node has a stall timeout.
+func (n *Node) waitsOutStalls() bool { return n.options.StallTimeout > n.options.Timeout }
+
+// batchTimeout returns how long a batch may go without an answer.
+func (n *Node) batchTimeout() time.Duration { return max(n.options.Timeout, n.options.StallTimeout) }
+
+// oldConnTimeout returns how long a batch waits on a connection that earlier batches have used.
+func (n *Node) oldConnTimeout() time.Duration {
+	return max(n.options.Timeout, n.options.StallTimeout*3/4)
+}
+
+// batchSilentSinceLocked returns since when the batch in flight has had no answer.
+func (n *Node) batchSilentSinceLocked() time.Time {
+	return latest(n.timeouts.batchTakenAt, n.timeouts.silentSince)
+}
+
+// stallDeadlineLocked returns when the batch in flight will have had no answer for the stall timeout.
+func (n *Node) stallDeadlineLocked() time.Time {
+	return n.batchSilentSinceLocked().Add(n.options.StallTimeout)
+}
+
+// longSilence returns the silence that opens the circuit of a busy Node without a stall timeout.
+func (n *Node) longSilence() time.Duration { return breaker.FailedBatchesToOpen * n.options.Timeout }
+
+// failsFastFromLocked returns from when calls get no node timeout of their own any more, because the batch in flight
+// has met a long silence. It returns the zero time if there is no batch, or no stall timeout.
+func (n *Node) failsFastFromLocked() time.Time {
+	if !n.waitsOutStalls() || len(n.inFlight) == 0 {
+		return time.Time{}
+	}
+	return n.batchSilentSinceLocked().Add(n.longSilence())
+}
+
+// patienceOf returns the Patience of a call, or nil if it has none or the Node has no stall timeout.
+func (n *Node) patienceOf(c *call) *protocol.Patience {
+	if !n.waitsOutStalls() {
+		return nil
+	}
+	return protocol.PatienceOf(&c.req)
+}
+
+// isSilence reports whether an error says that the server has not answered in time.
+func isSilence(err error) bool {
+	if err == nil {
+		return false
+	}
+	explained, _ := nodeerror.Explain(err)
+	return errors.Is(explained, nodeerror.ErrTimeout)
+}
+
+// mayHaveDouble reports whether a replica may be promoted while the server is frozen (R9, R18).
+func (n *Node) mayHaveDouble() bool {
+	return n.hashSlot != nil || n.target.Failover || n.FailoverLag() > 0
+}
+
+// recoverFromStallLocked acts on a batch that has just been answered, if that took long.
+//
+// The server may have been frozen, and replaced meanwhile. Its votes on this batch count, because their validity runs
+// from when they were asked for. But further requests need a new handshake (R18). That is not made after a single
+// node timeout, which is too short for a failover: the handshakes of many clients would cause the next such delay.
+func (n *Node) recoverFromStallLocked(now time.Time) {
+	silence := now.Sub(n.batchSilentSinceLocked())
+	if !n.waitsOutStalls() || silence <= n.options.Timeout {
+		return
+	}
+	n.makeAllReleasesDueLocked()
+	mayBeReplaced := n.mayHaveDouble() || n.address.endpoint.isReplicated
+	if mayBeReplaced && silence >= n.longSilence() {
+		w := n.activeWorker
+		w.mustReconnect = true
+		// A member of a cluster reveals its state on any connection. Otherwise only a dial finds the new master.
+		w.connIsUnusable = w.connIsUnusable || n.hashSlot == nil
+	}
+}
+
+// discountStall shortens the placeholder of a MinHold by the time for which its request has waited for a silent node.
+// Otherwise the name would stay taken for that much longer.
+func (n *Node) discountStall(c *call, waitingSince time.Time) {
+	if c.req.Op != protocol.OpExpire {
+		return
+	}
+	waited := time.Since(waitingSince)
+	if waited <= n.options.Timeout {
+		return
+	}
+	c.req.Live = max(c.req.Live-waited, time.Millisecond)
+}
+
+// latest returns the later of two times.
+func latest(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
+}
