@@ -144,8 +144,8 @@ var majorityControls = []Control{
 		By:     check.Stuck,
 		Edits: []Edit{
 			replace("internal/peers/peers.go",
-				"return b.connections == 0 && !now.Before(b.expiresAt)",
-				"return now.IsZero()"),
+				"return b.connections == 0 && !t.Before(b.expiresAt)",
+				"return t.IsZero()"),
 		},
 	},
 }
