@@ -36,6 +36,9 @@ func TestEveryControlIsCaught(t *testing.T) {
 			if c.Name == "guard by uptime" || c.Name == "replica out of sight" { // These schedules need real servers.
 				redlocktest.RequireFaketime(t)
 			}
+			if c.Name == "no roll call" {
+				redlocktest.RequireServer(t)
+			}
 			t.Parallel()
 			r := p.play(t.Context(), c, os.Getenv("REDLOCK_TEST_LONG") != "")
 			t.Logf("%s\n%s: %+v; random schedules: %+v", r.Evidence, r.Schedule, r.Directed, r.Random)

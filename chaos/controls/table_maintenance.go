@@ -14,4 +14,12 @@ var maintenanceControls = []Control{
 				"renewsItself := false"),
 		},
 	},
+	{
+		Name:   "no roll call",
+		Breaks: "a cluster's voter renews locks as soon as all other members have said that they do not claim its slot",
+		By:     check.LostLock,
+		Edits: []Edit{
+			replace("internal/transport/rollcall.go", "n.hashSlot.Members != nil", "false"),
+		},
+	},
 }
