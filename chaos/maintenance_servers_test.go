@@ -1,0 +1,82 @@
+package chaos
+
+import (
+	"sync"
+	"testing"
+
+	"github.com/quorumlock/redlock/chaos/fault"
+	"github.com/quorumlock/redlock/chaos/internal/seeds"
+	"github.com/quorumlock/redlock/internal/slowtest"
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+// shortMaintenancePlans are those on real servers that are short enough for every run of the slow tests. Each has four
+// short and four long locks. A cluster's lag is 17 s here, so no lock outlasts a quarantine that includes it.
+var shortMaintenancePlans = map[string]string{
+	"masters fail over in turn": shortClusterMaintenance + `duration 20s
+maxpause 12s
+fault 3.5s node 2 planned-failover
+fault 4.5s node 3 planned-failover
+fault 5.5s node 1 planned-failover`,
+	"servers restart in turn": shortClusterMaintenance + `duration 32s
+maxpause 13s
+fault 2.5s +500ms node 2 replica-away
+fault 4s +500ms node 3 kill-keep
+fault 10s +500ms node 2 kill-keep
+fault 16s +500ms node 1 kill-keep`,
+	"a replica is away": shortSentinelMaintenance + `duration 25s
+maxpause 7s
+fault 5.5s +12s node 1 replica-away`,
+}
+
+const (
+	shortMaintenance         = "work maintenance\nclients 11\nnames 4\ndrift 0.01\npersist everysec\nguard on\nfencing on\n"
+	shortClusterMaintenance  = shortMaintenance + "tier cluster\nnodes 3\nttl 5s\nmaxttl 5s\nlongttl 7s\nclustertimeout 10s\n"
+	shortSentinelMaintenance = shortMaintenance + "tier sentinel\nnodes 1\nttl 10s\nmaxttl 10s\nlongttl 14s\n"
+)
+
+// playAtOnce plays all runs at the same time, since they mostly wait. As parallel tests they would queue for their turn.
+func playAtOnce(t *testing.T, runs map[string]Config) {
+	var wg sync.WaitGroup
+	for name, cfg := range runs {
+		wg.Go(func() {
+			t.Run(name, func(t *testing.T) {
+				cfg.Dir = Dir(t)
+				judge(t, RunInTest(t, cfg))
+			})
+		})
+	}
+	wg.Wait()
+}
+
+func TestMaintenanceOfRealServers(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
+	if pace > 1 && seeds.Some(true, false) {
+		t.Skip("the race detector sees the same code in the shorter tests of other packages: set " + seeds.Long)
+	}
+	redlocktest.RequireServer(t)
+	t.Parallel()
+	runs := make(map[string]Config)
+	for name, text := range shortMaintenancePlans {
+		plan, err := fault.ParsePlan(text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		runs[name] = Config{Tier: Tier(plan.Tier), Plan: text}
+	}
+	playAtOnce(t, runs)
+}
+
+// These plans have the default times of the library and of Redis. Two seeds give both events of a tier.
+func TestMaintenanceSeedsOnRealServers(t *testing.T) {
+	if seeds.Some(true, false) {
+		t.Skip("each plan takes a minute or two: set " + seeds.Long)
+	}
+	redlocktest.RequireServer(t)
+	t.Parallel()
+	runs := make(map[string]Config)
+	for _, tier := range []Tier{Processes, Cluster} {
+		runs[string(tier)] = Config{Tier: tier, Seed: *from, Runs: 2, Work: fault.MaintenanceWork}
+	}
+	playAtOnce(t, runs)
+}
