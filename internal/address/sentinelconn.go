@@ -122,19 +122,32 @@ func (c *sentinelConn) readReport(ctx context.Context) (*sentinelReport, error) 
 	}
 	c.usedAt = time.Now()
 
-	const replicasOfAVotingSuccessor = 2 // These are the successor itself and its first replica.
-	sentinelCount := len(peers.Val()) + 1
 	report := &sentinelReport{
 		master:   net.JoinHostPort(master.Val()[0], master.Val()[1]),
 		id:       id.Val(),
 		peers:    make(map[string]string),
-		isCutOff: 2*countLost(peers.Val()) > sentinelCount && countLost(replicas.Val()) >= replicasOfAVotingSuccessor,
+		isCutOff: isCutOff(peers.Val(), replicas.Val()),
 	}
 	report.configEpoch, _ = strconv.ParseUint(state.Val()["config-epoch"], 10, 64)
 	for _, peer := range peers.Val() {
 		report.peers[net.JoinHostPort(peer["ip"], peer["port"])] = peer["runid"]
 	}
 	return report, nil
+}
+
+// isCutOff takes what a Sentinel says about the other Sentinels and the replicas; see sentinelReport.
+//
+// A Sentinel never forgets either, so pods that return under new addresses leave ever more lost ones behind. One that
+// still reaches two others is therefore believed. It could be on the smaller side of a split only among seven or more.
+func isCutOff(peers, replicas []map[string]string) bool {
+	const (
+		peersOfAHealthySentinel    = 2
+		replicasOfAVotingSuccessor = 2 // These are the successor itself and its first replica.
+	)
+	lostPeers := countLost(peers)
+	hasLostMost := 2*lostPeers > len(peers)+1
+	reachesFew := len(peers)-lostPeers < peersOfAHealthySentinel
+	return hasLostMost && reachesFew && countLost(replicas) >= replicasOfAVotingSuccessor
 }
 
 // countLost counts the Sentinels or replicas that a Sentinel does not reach. It flags one as s_down only after
