@@ -120,7 +120,12 @@ func TestSentinelURLs(t *testing.T) {
 		t.refusedAt("redis+sentinel://:secret@"+open+"/other", `the name "other" is unknown there`)
 		t.refusedAt("redis+sentinel://:secret@"+n.Addr()+"/m", "is no Sentinel")
 		t.refusedAt("redis+sentinel://:secret2@"+open+"/m", "WRONGPASS")
-		t.refusedAt("redis+sentinel://:secret@"+open+"/m", "min-replicas-to-write") // The guard knows of the Sentinel.
+
+		// The guard knows of the Sentinel, and so wants a replica.
+		guarded := t.lockerAt([]string{"redis+sentinel://:secret@" + open + "/m/3"}, long)
+		t.ok(guarded.Bootstrap(t.ctx()))
+		err := guarded.Ready(t.ctx())
+		t.check(strings.Contains(fmt.Sprint(err), "start a replica"), "a master without replicas: %v", err)
 	}, redlocktest.Args("--requirepass", "secret"))
 }
 
