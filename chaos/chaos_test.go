@@ -169,7 +169,7 @@ func TestPlans(t *testing.T) {
 					cfg.Floors.Faults[f.Kind]++
 				}
 			}
-			if plan.LongTTL > 0 {
+			if plan.LongTTL > 0 && plan.Work != fault.MaintenanceWork {
 				cfg.Floors.Outlasted = 1
 			}
 			cfg.Floors.Points = (cfg.Floors.Points + 1) / 2 // a point may not be reached

@@ -39,14 +39,16 @@ func TestHolderLearnsThatAllNodesHaveLostItsLongLock(t *testing.T) {
 	}
 }
 
-func TestHolderLearnsThatTheOnlyNodeHasLostItsLastExtension(t *testing.T) {
+func TestHolderRestoresTheLastExtensionThatTheOnlyNodeHasLost(t *testing.T) {
 	onEach(t, func(t *bed) {
 		k := t.try(t.bootstrap(t.clientOf(t.Clients()[:1], least)), "lock:a", redlock.Lease(time.Hour))
 		// The node comes back with an earlier expiry, which lies just after its quarantine.
 		t.do(t.Node(0), "PEXPIRE", "lock:a", (least + time.Second).Milliseconds())
 		t.do(t.Node(0), "DEL", keyspace.Epoch)
 		time.Sleep(least)
-		t.fails(k.Err(), redlock.ErrLost)
+		t.ok(k.Err())
+		left := t.left(t.Node(0), "lock:a")
+		t.check(left > time.Until(k.Until()), "the key has %v left, and the lease %v", left, time.Until(k.Until()))
 	})
 }
 

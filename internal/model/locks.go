@@ -100,15 +100,15 @@ func (s *Server) extend(rules *node.Rules, req protocol.Extend) any {
 	}
 	exceedsMaxTTL := rules.Guard && toMillis(req.TTL) > maxTTL
 	isLong := exceedsMaxTTL && !(holderMatches && s.isCoveredByQuarantine(req.Key, req.Value, req.TTL, maxTTL))
+	var abstention []any
 	if isLong || !holderMatches {
-		abstention, _ := s.checkGuard(rules)
-		isIntact := holderMatches && 4*s.holderTimeLeft(req.Key, req.Value) >= 3*toMillis(req.TTL)
-		if abstention != nil && req.Check && !isIntact {
-			return []any{pttlNoKey, "", resultYes}
-		}
-		if abstention != nil {
-			return abstention
-		}
+		abstention, _ = s.checkGuard(rules)
+	}
+	switch {
+	case abstention != nil && !req.Check:
+		return abstention
+	case abstention != nil && !holderMatches:
+		return []any{pttlNoKey, "", resultYes}
 	}
 	if isLong {
 		s.listLongLock(req.Key, req.Value, toMillis(req.TTL))
@@ -126,6 +126,9 @@ func (s *Server) extend(rules *node.Rules, req protocol.Extend) any {
 			s.raiseCounterTo(req.Key, s.Counter(req.Key)+1)
 		}
 		s.raiseCounterTo(req.Key, req.Token)
+	}
+	if abstention != nil {
+		return abstention
 	}
 	if holderMatches {
 		return resultYes

@@ -81,7 +81,7 @@ type Extend struct {
 	// reply then has Repaired set, and does not count as a grant (R12).
 	Repair bool
 	// Check says that TTL only reaches the end that the lock has already. A node that may not extend or repair a long
-	// lock then refuses if it lacks the lock, or if its key has less than three quarters of that time left (R19).
+	// lock then refuses if it lacks the lock. Otherwise it moves the key's expiry to that end, but does not vote (R19).
 	Check bool
 }
 

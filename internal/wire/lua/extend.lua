@@ -1,6 +1,6 @@
 -- This script prolongs the life of keys that hold their values, and never shortens it. It sets a
 -- missing value again only if the client asks for a repair and the node may vote (R12). A long lock is
--- extended only if the node may vote, because the pruning in its catch-up could undo that (R19).
+-- confirmed only if the node may vote, because the pruning in its catch-up could undo that (R19).
 --
 -- KEYS[1…n]   the keys of the locks
 -- KEYS[n+1…]  the epoch and the counters, with guard or fencing
@@ -82,14 +82,14 @@ local function extend(key, value, counter, token, repair)
   end
   local is_long = exceeds_max_ttl and not (left and is_covered_by_quarantine(key, value, ttl, max_ttl))
   abstention = (is_long or not left) and vote_once()
-  -- A node that abstains must still tell a check that it has lost the lock, or its last extension. An
-  -- intact key may have a little less than the check asks for, since the request has taken its time.
-  local fails_check = is_check and (not left or left < 0.75 * ttl)
-  if abstention and fails_check then
-    return {-2, '', 1}
-  elseif abstention then
+  if abstention and not is_check then
     return abstention
+  elseif abstention and not left then
+    -- A node that abstains must still tell a check that it has lost the lock.
+    return {-2, '', 1}
   end
+  -- If the node abstains, this is a check, and the key has the value. It may lack the last extension, as
+  -- after a failover, and gets that back. This does not count as a vote, so the holder checks again.
   if is_long then
     list_long_lock(key, value, ttl, ARGV[6])
   elseif must_record_ttl then
@@ -114,7 +114,7 @@ local function extend(key, value, counter, token, repair)
   elseif stores_tokens then
     counter_updates[#counter_updates + 1], counter_updates[#counter_updates + 2] = token, counter
   end
-  return left and 1 or 2
+  return abstention or left and 1 or 2
 end
 
 local replies = {}
