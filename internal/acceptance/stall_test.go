@@ -248,6 +248,22 @@ func TestConnectionThatWasDroppedInSilenceIsReplaced(t *testing.T) {
 	}
 }
 
+// With Open on one node, these calls do their own round trip.
+func TestDirectSendsDuringAStall(t *testing.T) {
+	onServers(t, 1, func(t *bed) {
+		l := t.bootstrap(t.closing(redlock.Open(t.URLs())))
+		stall(t.Nodes(), 600*time.Millisecond)
+		held := t.got(l.TryLock(context.Background(), "x"))
+
+		time.Sleep(10 * time.Millisecond)
+		t.Node(0).Pause()
+		defer t.Node(0).Resume()
+		t.prompt(2*time.Second, func() {
+			t.fails(held.Unlock(t.within(400*time.Millisecond)), redlock.ErrNoQuorum, context.DeadlineExceeded)
+		})
+	})
+}
+
 // slowHandshakes stands for a TLS server that has little CPU. It works on one handshake at a time, also on those whose
 // clients have gone.
 type slowHandshakes struct {

@@ -1,6 +1,7 @@
 package claim
 
 import (
+	"context"
 	"sync"
 	"time"
 
@@ -66,8 +67,8 @@ type Claim struct {
 	// releaseBroadcast is the request to all nodes that gives the value up. It is nil until Release is called.
 	releaseBroadcast *broadcast.Broadcast
 
-	// releaseIsAwaited is set by MarkReleaseAsAwaitedLocked.
-	releaseIsAwaited bool
+	// releaseAwaitedWith is the context that MarkReleaseAsAwaitedLocked was given, or nil.
+	releaseAwaitedWith context.Context
 
 	// releaseSent is true once the release has been given to every node.
 	releaseSent bool

@@ -1,6 +1,8 @@
 package claim
 
 import (
+	"context"
+
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
@@ -35,8 +37,8 @@ func (c *Claim) PlainRelease() node.Request {
 	return c.withPreparedArguments(protocol.Release{Key: c.Key(), Value: c.Value(), RepeatFor: c.ttl()}.Request())
 }
 
-// MarkReleaseAsAwaitedLocked says that the caller is about to call Release, and AwaitRelease right afterwards.
-func (c *Claim) MarkReleaseAsAwaitedLocked() { c.releaseIsAwaited = true }
+// MarkReleaseAsAwaitedLocked says that the caller is about to call Release, and then AwaitRelease with ctx.
+func (c *Claim) MarkReleaseAsAwaitedLocked(ctx context.Context) { c.releaseAwaitedWith = ctx }
 
 // Release gives the value up, and deletes it on every node that may have it. If successor is not nil, the
 // nodes hand the key over instead. Release does not wait for replies, except after MarkReleaseAsAwaitedLocked.
@@ -90,8 +92,9 @@ func (c *Claim) prepareReleaseLocked(successor *Successor) {
 	group := c.registry.group
 	c.releaseBroadcast = group.New(req, group.Clock.Now(), c.mu)
 	// A hand-over is never sent directly. With that, the benchmark "contend" shows several times as many overtaken waiters.
-	if c.releaseIsAwaited && successor == nil && !group.Settings.EarlyUnlock {
+	if c.releaseAwaitedWith != nil && successor == nil && !group.Settings.EarlyUnlock {
 		c.releaseBroadcast.SenderWillWait() // AwaitRelease waits even after its context has ended.
+		c.releaseBroadcast.Patience().Context = c.releaseAwaitedWith
 	}
 	if c.minHold == nil {
 		c.releaseBroadcast.DropPlainGrants()
