@@ -107,8 +107,8 @@ var majorityControls = []Control{
 		Search: sim,
 		Edits: []Edit{
 			replace("internal/wire/lua/promotion.lua",
-				"if expiry_after_admission < vote_details().longest_lag(epoch, lag + 0) then",
-				"if false then"),
+				"if expiry_after_admission < full_lag and",
+				"if false and"),
 			replace("internal/model/guard.go", "if lag == 0 {", "if true {"),
 		},
 	},
