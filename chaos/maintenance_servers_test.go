@@ -24,6 +24,9 @@ fault 2.5s +500ms node 2 replica-away
 fault 4s +500ms node 3 kill-keep
 fault 10s +500ms node 2 kill-keep
 fault 16s +500ms node 1 kill-keep`,
+	"Sentinel fails over": shortSentinelMaintenance + `duration 29s
+maxpause 22s
+fault 5.5s node 1 planned-failover`,
 	"a replica is away": shortSentinelMaintenance + `duration 25s
 maxpause 7s
 fault 5.5s +12s node 1 replica-away`,
@@ -75,7 +78,7 @@ func TestMaintenanceSeedsOnRealServers(t *testing.T) {
 	redlocktest.RequireServer(t)
 	t.Parallel()
 	runs := make(map[string]Config)
-	for _, tier := range []Tier{Processes, Cluster} {
+	for _, tier := range []Tier{Processes, Cluster, Sentinel} {
 		runs[string(tier)] = Config{Tier: tier, Seed: *from, Runs: 2, Work: fault.MaintenanceWork}
 	}
 	playAtOnce(t, runs)
