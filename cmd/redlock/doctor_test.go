@@ -1,17 +1,54 @@
 package main
 
 import (
+	"encoding/json"
 	"fmt"
 	"io"
 	"net"
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/servercheck"
+	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
+
+// compareDoctorWithLock is the script command "compare". The doctor goes first, because a lock changes the nodes.
+func (s *script) compareDoctorWithLock() (status int, stdout, stderr string) {
+	ctx := s.t.Context()
+	countWrites := func() string {
+		return servercheck.InfoField(s.Node(0).Client().Info(ctx, "persistence").Val(), "rdb_changes_since_last_save")
+	}
+	writesBefore := countWrites()
+	status, stdout, stderr = s.redlock(nil, []string{"doctor"})
+	if writes := countWrites(); writes != writesBefore {
+		s.t.Errorf("the count of writes has gone from %s to %s while doctor ran", writesBefore, writes)
+	}
+	var report struct{ Usable bool }
+	clitest.Must(s.t, json.Unmarshal([]byte(stdout), &report))
+	if err := s.tryLockAsNewClient(); report.Usable != (err == nil) {
+		s.t.Errorf("TryLock ends with %v, but doctor says:\n%s", err, stdout)
+	}
+	return status, stdout, stderr
+}
+
+// tryLockAsNewClient makes one attempt to lock with a Locker of its own, and leaves no client behind.
+func (s *script) tryLockAsNewClient() error {
+	locker, err := redlock.Open(redlock.SplitNodes(s.vars["nodes"]), redlock.WithNodeTimeout(2*time.Second))
+	if err != nil {
+		return err
+	}
+	defer locker.Close()
+	lock, err := locker.TryLock(s.t.Context(), "compare")
+	if err != nil {
+		return err
+	}
+	return lock.Unlock(s.t.Context())
+}
 
 // Doctor detects one address that leads to several masters, as a Kubernetes Service does. In this test
 // each new connection goes to the next master.
@@ -67,7 +104,7 @@ func TestDoctorReads(t *testing.T) {
 	}
 	before := writes()
 	b.play("redlock doctor --node-timeout 10s | json verdict nodes.0.state nodes.2.state findings.0",
-		"verdict: *waiting*\n*restarted*\n*votes*\n*warning*has restarted, or lost its data*\nexit 1")
+		"verdict: *waiting*\n*restarted*\n*votes*\n*warning*has restarted or lost its data*\nexit 1")
 	if after := writes(); after != before {
 		t.Errorf("doctor has written:\n%s\n%s", before, after)
 	}

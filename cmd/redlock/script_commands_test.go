@@ -44,6 +44,8 @@ func (s *script) do(words []string) (status int, stdout, stderr string) {
 		clitest.Must(s.t, s.cluster.AwaitHealthy())
 	case "follow":
 		s.followDoctor()
+	case "compare":
+		return s.compareDoctorWithLock()
 	case "sentinel":
 		s.vars["sentinel"] = sentineltest.Start(s.t, args[0])
 	case "set":

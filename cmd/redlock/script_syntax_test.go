@@ -25,6 +25,7 @@ var argumentSyntax = map[string]string{
 	"cluster":  `[1-9]( replicated)?`,
 	"move":     `\d+ [1-9]`,
 	"follow":   ``,
+	"compare":  ``,
 	"slow":     ``,
 	"set":      `[a-z]+\d?( \S+)+`,
 	"let":      `[a-z]+\d?=\S*( [a-z]+\d?=\S*)*`,

@@ -3,19 +3,68 @@ package wire
 // This file has the commands that only the tools for operators send. No Locker needs them, so they are no operations.
 
 import (
+	"time"
+
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
 )
 
 var (
-	askVoteScript = newScript(loadLuaFiles("readonly"), voteLua, loadLuaFiles("askvote"))
-	recountScript = newScript(voteLua, loadLuaFiles("recount"))
+	askVoteScript    = newScript(loadLuaFiles("readonly"), voteLua, loadLuaFiles("askvote"))
+	askWitnessScript = newScript(loadLuaFiles("readonly", "readonlywitness"), voteLua, loadLuaFiles("askvote"))
+	recountScript    = newScript(voteLua, loadLuaFiles("recount"))
 )
 
-// AskVote returns a command that asks whether a node votes for a client with these rules. It changes nothing but a
-// witness. [ParseAbstention] accepts its result unless the node votes.
+// AskVote returns a command that asks whether a node votes for a client with these rules. It changes nothing.
 func AskVote(rules *protocol.Rules, eviction EvictionState) []any {
-	return commandOnEpoch(askVoteScript, rules, protocol.LayoutOf(rules).Code(), string(eviction))
+	script := askVoteScript
+	if rules.Witness {
+		script = askWitnessScript
+	}
+	return commandOnEpoch(script, rules, protocol.LayoutOf(rules).Code(), string(eviction))
+}
+
+// VoteReport is the result of [AskVote].
+type VoteReport struct {
+	// Abstention says why the node does not vote, or is nil. A master behind Sentinel that only lacks a fresh
+	// acknowledgement counts as having it, because the handshake of a client waits for one.
+	Abstention error
+	// QuarantineLeft is what remains of a quarantine, if that is the Abstention.
+	QuarantineLeft time.Duration
+	// Replicas are all 0 under the witness guard, whose scripts cannot see any.
+	Replicas ReplicaCounts
+	// RecordedLag is the longest failover lag that clients have recorded on the node, or 0.
+	RecordedLag time.Duration
+}
+
+// ReplicaCounts are the numbers by which replicas.lua judges a master.
+type ReplicaCounts struct {
+	// Expected is how many replicas the master should have. It is 0 until a client has used it through Sentinel.
+	Expected int64
+	// Attached counts the replicas that are not silent, and Online those of them that have their copy.
+	Attached, Online int64
+}
+
+// ParseVoteReport reads the result of [AskVote].
+func ParseVoteReport(result any, rules *protocol.Rules) (report VoteReport, ok bool) {
+	const numberCount = 4
+	list, _ := result.([]any)
+	if len(list) < numberCount {
+		return VoteReport{}, false
+	}
+	var lagMillis int64
+	replicas := &report.Replicas
+	if !unpackList(list[:numberCount], &replicas.Expected, &replicas.Attached, &replicas.Online, &lagMillis) {
+		return VoteReport{}, false
+	}
+	report.RecordedLag = time.Duration(lagMillis) * time.Millisecond
+	if len(list) == numberCount {
+		return report, true
+	}
+	reply, ok := ParseAbstention(list[numberCount], rules)
+	report.Abstention = reply.Err
+	report.QuarantineLeft = reply.Left
+	return report, ok
 }
 
 // RecountReplicas returns a command after which a master behind Sentinel expects only the replicas that it has now.

@@ -3,6 +3,23 @@
 -- KEYS[1]     the epoch
 -- ARGV[1]     the number of nodes
 -- ARGV[2]     the eviction state; see evictions.lua
--- Result      1, or the abstention of check_vote
+-- Result      {the replicas that are expected, attached and online; the lag in the Sentinel record or 0}.
+--               The abstention of check_vote follows, if there is one
 
-return check_vote(KEYS[1], ARGV[1], ARGV[2], true) or 1
+-- A client would write, and then wait for the replicas to acknowledge that. This script cannot, so it takes the
+-- acknowledgement as given. Otherwise an idle master would never show that it is in quarantine too.
+function exports.check_replicas(epoch)
+  local abstention = check_replicas(epoch)
+  local reason = abstention and abstention[1]
+  if reason == 'unconfirmed' or reason == 'attached' then
+    return nil
+  end
+  return abstention
+end
+
+local abstention = check_vote(KEYS[1], ARGV[1], ARGV[2], true)
+local count = count_replicas(0)
+local own_record = read_sentinel_record(read_identity() or '')
+-- The lag of the old master's clients also binds its successor.
+local any_record = read_sentinel_record('%x+')
+return {own_record and own_record.replicas or 0, count.attached, count.online, any_record and any_record.lag or 0, abstention}

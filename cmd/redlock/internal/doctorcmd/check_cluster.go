@@ -5,7 +5,6 @@ import (
 	"errors"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/servercheck"
@@ -99,7 +98,7 @@ func (r *fleetReport) checkClusterNodeTimeout(n *nodeReport) {
 	case lowest.nodeTimeout != highest.nodeTimeout:
 		r.addFinding(warning, n, differ+": that is safe only while all clients have this ?cluster_node_timeout=",
 			lowest.nodeTimeout, lowest.addr, highest.nodeTimeout, highest.addr)
-	case n.Epoch != nil && n.Epoch.failoverLag != 0 && n.Epoch.failoverLag < servercheck.ClusterLag(highest.nodeTimeout):
+	case n.vote.RecordedLag != 0 && n.vote.RecordedLag < servercheck.ClusterLag(highest.nodeTimeout):
 		r.addFinding(warning, n, "the client that connected last assumed a cluster-node-timeout below the %v of the "+
 			"servers, which is not safe: check the ?cluster_node_timeout= of all clients, "+
 			"and restart those that are older than the setting", highest.nodeTimeout)
@@ -119,21 +118,12 @@ func (r *fleetReport) checkServersWithoutVoters(n *nodeReport) {
 			r.masterIsIndispensable = true
 			r.addFinding(warning, n, "the master %s has failed, and no replica has taken over yet. It has no voter, "+
 				"but the cluster stops when half of its masters are down", member.Addr)
-		case !member.HasFailed() && i >= 0 && c.servers[i].unreachable:
+		case member.HasFailed():
+			r.addFinding(warning, n, "the server %s has failed, so no roll call can end the lag of a quarantine: "+
+				"bring it back, or if it is off for good, run CLUSTER FORGET %s on every server", member.Addr, member.ID)
+		case i >= 0 && c.servers[i].unreachable:
 			r.addFinding(warning, n, "the cluster announces a server as %s, which cannot be reached from here: "+
 				"a voter that fails over or moves there has no vote. %s", c.servers[i].addr, announceAdvice)
 		}
 	}
-}
-
-// longestClusterLag returns the time by which the quarantine of a voter is longer than that of a master, for clients
-// with these URLs. It is 0 without voters.
-func (r *fleetReport) longestClusterLag() time.Duration {
-	var longest time.Duration
-	for _, n := range r.Nodes {
-		if n.Voter != nil && n.Voter.assumedTimeout() != 0 {
-			longest = max(longest, servercheck.ClusterLag(n.Voter.assumedTimeout()))
-		}
-	}
-	return longest
 }

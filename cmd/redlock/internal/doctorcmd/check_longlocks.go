@@ -43,7 +43,7 @@ func computeWaitsForSilentNodes(fleet []*nodeReport) {
 			continue
 		}
 		sinceStart := epoch.quarantineLength + epoch.timeSinceQuarantineEnded
-		left := display.Millis(longLockTTLOf(fleet) + epoch.failoverLag - sinceStart)
+		left := display.Millis(longLockTTLOf(fleet) + n.failoverLag() - sinceStart)
 		if longLockTTLOf(fleet) > 0 && left > 0 {
 			epoch.awaitsSilentNode = true
 			epoch.QuarantineLeft = left

@@ -1,12 +1,12 @@
 package doctorcmd
 
 import (
-	"strconv"
 	"strings"
+
+	"github.com/quorumlock/redlock/internal/wire"
 )
 
-// This file checks memory limits and evictions. It follows the same rules as the library's script
-// evictions.lua, but changes nothing on a node.
+// This file checks memory limits and evictions.
 
 // mayEvict reports whether the node deletes keys when its memory is full.
 func (n *nodeReport) mayEvict() bool {
@@ -25,15 +25,16 @@ func (n *nodeReport) evictionCount() int64 {
 	return *n.EvictedKeys
 }
 
-// mayHaveEvictedSince reports whether the node may have evicted keys since the library last recorded its eviction
-// counter. The parameter record is that stored record, or "" if the node has none. count is the counter as scripts
-// see it.
-func (n *nodeReport) mayHaveEvictedSince(record string, count int64) bool {
-	if record == "" {
-		return n.mayEvict() || count != 0
+// evictionState returns what a Locker would tell the node's scripts about evictions.
+func (n *nodeReport) evictionState() wire.EvictionState {
+	scriptsCountEvictions := !n.guardOff && !n.usesWitness()
+	switch {
+	case !n.mayEvict():
+		return wire.NoEviction
+	case scriptsCountEvictions || n.evictionCount() == 0:
+		return wire.MayEvict
 	}
-	recordedCount, _, _ := strings.Cut(record, "|")
-	return recordedCount != strconv.FormatInt(count, 10)
+	return wire.HasEvicted
 }
 
 // checkMemory reports a node that evicts keys, or that may soon do so.
@@ -44,7 +45,7 @@ func (r *fleetReport) checkMemory(n *nodeReport) {
 	case !n.mayEvict():
 		r.addFinding(warning, n, "would evict keys (maxmemory-policy %s) as soon as maxmemory is set: set noeviction",
 			n.EvictionPolicy)
-	case n.guardOff && n.evictionCount() > 0:
+	case n.guardOff && n.evictionState() == wire.HasEvicted:
 		r.markUnusable(n, evicts+", and has done so, which ends its vote with ?guard=off: "+
 			"set noeviction when the locks that were held have ended", n.EvictionPolicy)
 		return
@@ -58,7 +59,7 @@ func (r *fleetReport) checkMemory(n *nodeReport) {
 		r.markUnusable(n, evicts+", and does not say when it has: CONFIG SET maxmemory-policy noeviction",
 			n.EvictionPolicy)
 		return
-	case n.evictionCount() > 0 && n.usesWitness():
+	case n.evictionState() == wire.HasEvicted:
 		r.markUnusable(n, evicts+", and has done so, which ends its vote under the witness guard: "+
 			"set noeviction when the locks that were held have ended", n.EvictionPolicy)
 		return

@@ -3,12 +3,9 @@ package doctorcmd
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
-	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
-	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/node"
 )
@@ -39,7 +36,7 @@ func (r *fleetReport) checkNode(i int) {
 	if n.isClusterMemberListedAlone() || n.Voter != nil && !r.checkVoter(n) {
 		return // The epoch may be on another server, so its absence says nothing.
 	}
-	state := r.checkEpoch(n)
+	state := r.checkVote(n)
 	if n.State != stateUnusable {
 		n.State = state
 	}
@@ -84,9 +81,9 @@ func (r *fleetReport) checkReplication(n *nodeReport) {
 		}
 		r.markUnusable(n, "is part of a Redis Cluster: give one URL for the whole cluster, as in %s://%s", scheme, n.Addr)
 	case n.Replicas > 0 && !n.behindSentinel:
-		r.addFinding(warning, n, "has a replica: if it is promoted under this address, "+
-			"the new master may not know the last locks. "+
-			"Only a redis+sentinel:// URL or a Sentinel client (redis.NewFailoverClient) takes that into account")
+		r.addFinding(warning, n, "has a replica: if that is promoted under this address, "+
+			"the old master may go on granting locks, so that one can have two holders. List the Sentinels instead "+
+			"(redis+sentinel://HOST:26379/NAME, or a redis.NewFailoverClient), or use masters without replicas")
 	}
 }
 
@@ -146,6 +143,10 @@ func (r *fleetReport) checkPermissions(n *nodeReport) {
 	if len(forWakeUps) > 0 {
 		r.addFinding(warning, n, "waiters poll: the user %s may not be told when a lock is free: ACL SETUSER … %s%s",
 			n.User, strings.Join(forWakeUps, " "), where)
+	}
+	if n.mayNotWait {
+		r.addFinding(note, n, "the first lock after 3s without clients takes up to a second longer, "+
+			"since the user %s may not ask the replicas to acknowledge: ACL SETUSER … +wait on every server", n.User)
 	}
 	for _, err := range n.commandErrs {
 		r.markUnusable(n, "%v", err)
@@ -212,78 +213,4 @@ func (r *fleetReport) checkExpectedMaxTTL(n *nodeReport) {
 		r.addFinding(problem, n, "is used with a MaxTTL of %v, not of %v: to change it run %s --max-ttl %[2]v",
 			maxTTL, r.expectedMaxTTL, r.initCommand())
 	}
-}
-
-// checkEpoch examines the node's epoch, the record with which the library detects restarts. It adds a finding if
-// that record keeps the node from voting. It returns the node's state, assuming nothing else is wrong.
-func (r *fleetReport) checkEpoch(n *nodeReport) nodeState {
-	epoch := n.Epoch
-	if epoch == nil {
-		if slices.ContainsFunc(r.Nodes, func(other *nodeReport) bool { return other.Epoch != nil }) {
-			r.addFinding(warning, n, "is empty, and the others are in use: it is new, or lost its data. "+
-				"Its quarantine begins with the next lock")
-		}
-		return stateNew
-	}
-	nextQuarantine := time.Duration(r.RestartQuarantine)
-	switch {
-	case epoch.layout != n.layout && (n.Voter != nil || n.layout.Groups > 1 || epoch.layout.Groups > 1):
-		n.makesNewLockerFail = true
-		r.addFinding(problem, n, "%s", connect.DescribeMismatch(epoch.layout, n.layout, n.space))
-		return stateUnusable
-	case epoch.FleetSize != n.layout.N:
-		n.makesNewLockerFail = true
-		r.addFinding(problem, n, "other clients use it as one of %d nodes, and %d are given: all must list the same ones",
-			epoch.FleetSize, n.layout.N)
-		return stateUnusable
-	case !epoch.Current && n.Voter != nil:
-		r.addFinding(warning, n, "has failed over, moved or restarted since it was last used: "+
-			"its quarantine of %v begins with the next lock", nextQuarantine)
-		return stateRestarted
-	case !epoch.Current:
-		r.addFinding(warning, n, "has restarted, or lost its data, since it was last used: "+
-			"its quarantine of %v begins with the next lock", nextQuarantine)
-		return stateRestarted
-	case epoch.mayHaveEvictedSinceEpoch:
-		r.addFinding(warning, n, "has evicted keys, or got an eviction policy, since it was last used: "+
-			"its quarantine of %v begins with the next lock", nextQuarantine)
-		return stateRestarted
-	}
-	return r.checkQuarantine(n)
-}
-
-// checkQuarantine adds a finding if a node with a valid epoch does not vote yet, and returns the node's state.
-func (r *fleetReport) checkQuarantine(n *nodeReport) nodeState {
-	epoch := n.Epoch
-	left := display.Duration(time.Duration(epoch.QuarantineLeft))
-	switch {
-	case epoch.awaitsSilentNode:
-		r.addFinding(warning, n, "out of quarantine, but cannot get a copy of the long locks, because too few nodes vote and "+
-			"one does not answer. Bring that node back, even empty. Otherwise this one votes in %s, "+
-			"when those locks must have expired", left)
-		return stateQuarantined
-	case epoch.QuarantineLeft > 0 && epoch.quarantinedForEviction:
-		r.addFinding(warning, n, "in quarantine, and votes in %s unless it evicts again: "+
-			"it has evicted keys, or got an eviction policy, and may have forgotten locks", left)
-		return stateQuarantined
-	case epoch.QuarantineLeft > 0 && n.Voter != nil:
-		r.addFinding(warning, n, "in quarantine, and votes in %s: "+
-			"it is new, or has failed over, moved or restarted, and may have forgotten locks", left)
-		return stateQuarantined
-	case epoch.QuarantineLeft > 0:
-		r.addFinding(warning, n, "in quarantine, and votes in %s: "+
-			"it is new, or restarted, or lost its data, and may have forgotten locks", left)
-		return stateQuarantined
-	case !epoch.CaughtUp && longLockTTLOf(r.fleets()[n.layout.Group]) > 0:
-		r.addFinding(warning, n, "out of quarantine, and not yet given the long locks of the others: "+
-			"do not restart another node before it is. A running client sees to that within seconds, "+
-			"if its user may read and write the keys of all locks; without one, take any lock as such a user")
-		return stateCatchingUp
-	case !epoch.CaughtUp:
-		r.addFinding(warning, n, "out of quarantine, and not yet above the tokens of the others: "+
-			"do not restart another node before it is. "+
-			"A running client sees to that within seconds; without one, take any lock")
-		return stateCatchingUp
-	}
-	return stateVoting
 }

@@ -18,24 +18,41 @@ const maxDelayToVoteAfterQuarantine = 2 * time.Second
 // votes.
 func (r *fleetReport) computeRestartQuarantine() {
 	anyVoting := slices.ContainsFunc(r.Nodes, (*nodeReport).hasCaughtUp)
-	failoverLag := r.longestClusterLag()
 	for _, n := range r.Nodes {
 		if n.Epoch == nil || anyVoting && !n.hasCaughtUp() {
 			continue
 		}
 		r.MaxTTL = max(r.MaxTTL, n.Epoch.MaxTTL)
 		r.longestTTL = max(r.longestTTL, time.Duration(n.Epoch.MaxTTL), n.Epoch.longestTTLFromBeforeLowering)
-		failoverLag = max(failoverLag, n.Epoch.failoverLag)
-		r.RestartQuarantine = display.Millis(max(r.longestTTL, connect.DefaultMaxTTL) + failoverLag)
+		r.RestartQuarantine = display.Millis(r.quarantineWithoutLag() + longestLagOf(r.Nodes))
 	}
 	// A node's own record may state a shorter quarantine than the other nodes require. The longer one applies.
 	for _, n := range r.Nodes {
 		epoch := n.Epoch
-		if epoch != nil && !epoch.CaughtUp && epoch.quarantineLength > 0 {
-			sinceStart := display.Millis(epoch.quarantineLength + epoch.timeSinceQuarantineEnded)
-			epoch.QuarantineLeft = max(epoch.QuarantineLeft, r.RestartQuarantine-sinceStart)
+		if epoch == nil || epoch.CaughtUp || epoch.quarantineLength == 0 {
+			continue
 		}
+		// The node's record has the lag already, unless a roll call has ended that. A new MaxTTL replaces the length.
+		needed := r.quarantineWithoutLag()
+		if epoch.MaxTTL != r.MaxTTL {
+			needed += n.failoverLag()
+		}
+		sinceStart := epoch.quarantineLength + epoch.timeSinceQuarantineEnded
+		epoch.QuarantineLeft = max(epoch.QuarantineLeft, display.Millis(needed-sinceStart))
 	}
+}
+
+// quarantineWithoutLag returns how long a master without replicas would be in quarantine if it restarted now.
+func (r *fleetReport) quarantineWithoutLag() time.Duration {
+	return max(r.longestTTL, connect.DefaultMaxTTL)
+}
+
+// longestLagOf returns the longest failover lag of any of the nodes.
+func longestLagOf(nodes []*nodeReport) (longest time.Duration) {
+	for _, n := range nodes {
+		longest = max(longest, n.failoverLag())
+	}
+	return longest
 }
 
 // addNoteOnRestartQuarantine adds a note on how long a node would be in quarantine if it restarted now.
@@ -44,7 +61,10 @@ func (r *fleetReport) addNoteOnRestartQuarantine() {
 	quarantine := time.Duration(r.RestartQuarantine)
 	length := "MaxTTL is %v, and a node that restarts now sits out %v"
 	if r.hasVoters() {
-		length = "MaxTTL is %v, and a voter that fails over, moves or restarts now sits out %v"
+		length = "MaxTTL is %v, and a voter that fails over, moves or restarts now sits out up to %v"
+		r.addFleetFinding(note, "a voter's quarantine lasts only about %v if a roll call ends its lag. "+
+			"That takes Redis 7, a running client, and an answer from every server of the cluster, replicas included",
+			r.quarantineWithoutLag())
 	}
 	switch {
 	case r.longestTTL > max(maxTTL, connect.DefaultMaxTTL):
@@ -101,10 +121,16 @@ func (r *fleetReport) checkSafeToRestart() {
 				"lacks the locks from before MaxTTL was lowered, and does not get them back: let their holders end first")
 		}
 	}
-	r.SafeToRestart = safe && !r.hasFinding(problem) && !r.masterIsIndispensable && !r.restartLosesLongLocks
+	r.SafeToRestart = safe && !r.hasFinding(problem) && !r.masterIsIndispensable && !r.restartLosesLongLocks &&
+		!r.lacksSpareReplica
 	switch {
 	case r.hasVoters():
 		r.addNoteOnNextMaster(restoreTime)
+	case r.lacksSpareReplica:
+		r.addFleetFinding(note, "do not restart, replace or fail over another server yet")
+	case r.SafeToRestart && slices.ContainsFunc(r.Nodes, (*nodeReport).needsReplicas):
+		r.addFleetFinding(note, "the next server may be restarted, replaced or failed over now, "+
+			"if all clients list these nodes. Ask again before each further one")
 	case r.SafeToRestart:
 		r.addFleetFinding(note, "the next node may be restarted or replaced now, if all clients list these nodes")
 	default:
@@ -123,7 +149,7 @@ func (r *fleetReport) addNoteOnNextMaster(restoreTime time.Duration) {
 		}
 	}
 	onlyQuarantinesRemain := countNodes(r.Nodes, stateVoting, stateQuarantined) == len(r.Nodes) &&
-		!r.hasFinding(problem) && !r.masterIsIndispensable
+		!r.hasFinding(problem) && !r.masterIsIndispensable && !r.lacksSpareReplica
 	switch {
 	case r.SafeToRestart:
 		r.addFleetFinding(note, "the next master may be restarted or failed over now, which takes the votes of all "+

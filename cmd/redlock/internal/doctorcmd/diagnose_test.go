@@ -13,6 +13,7 @@ import (
 	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
+	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
 )
 
@@ -88,11 +89,34 @@ func healthyNode(number, fleetSize int) *nodeReport {
 	}
 }
 
+// setVote makes a node abstain for a reason of vote.lua, and gives it the epoch that goes with that.
+func setVote(t *testing.T, n *nodeReport, reason string) {
+	switch reason {
+	case "new":
+		n.vote.Abstention = nodeerror.ErrNoValidEpoch
+		n.Epoch.Current = false
+	case "config":
+		n.vote.Abstention = nodeerror.ErrLayout
+	case "quarantine":
+		n.vote.Abstention = nodeerror.QuarantineAfterDataLoss(time.Second)
+		n.Epoch.CaughtUp = false
+	case "behind":
+		n.vote.Abstention = nodeerror.ErrCatchingUp
+		n.Epoch.CaughtUp = false
+	default:
+		t.Fatalf("there is no abstention %s", reason)
+	}
+}
+
 // setField sets the field with the given dotted path to a string, an error, a duration or a JSON value.
-// The special path INFO has a node parse the value as its reply to INFO.
+// The special path INFO has a node parse the value as its reply to INFO, and VOTE has it abstain.
 func setField(t *testing.T, target any, path, value string) {
 	if path == "INFO" {
 		target.(*nodeReport).applyInfo(value)
+		return
+	}
+	if path == "VOTE" {
+		setVote(t, target.(*nodeReport), value)
 		return
 	}
 	for name := range strings.SplitSeq(path, ".") {

@@ -2,7 +2,8 @@
 // locks, and whether a majority is.
 //
 // The work has two separate steps. First probeNodes reads the facts about each node into a nodeReport.
-// It writes nothing, and does not even begin the quarantine of a restarted node. Then fleetReport.diagnose
+// It writes nothing, and does not even begin the quarantine of a restarted node. Whether a node votes is one of those
+// facts: the node answers that by the same Lua function as for a lock. Then fleetReport.diagnose
 // derives findings, the state of each node and a verdict from those facts alone, without any I/O.
 //
 // A voter of a Redis Cluster is examined on the master that has its hash slot. probeClusters adds the facts about

@@ -9,6 +9,7 @@ import (
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/servercheck"
+	"github.com/quorumlock/redlock/internal/wire"
 )
 
 // nodeReport holds the facts about one node. A field stays empty if the user lacks the right to read
@@ -29,7 +30,9 @@ type nodeReport struct {
 	User     string `json:"user,omitempty"`
 	Role     string `json:"role,omitempty"`
 	Replicas int    `json:"replicas"`
-	RunID    string `json:"run_id,omitempty"`
+	// ExpectedReplicas is how many replicas a master behind Sentinel should have, according to its own record.
+	ExpectedReplicas int64  `json:"expected_replicas,omitempty"`
+	RunID            string `json:"run_id,omitempty"`
 	// Identity is the server's master_replid from INFO. The library compares it to detect a restart.
 	Identity string `json:"identity,omitempty"`
 
@@ -66,6 +69,17 @@ type nodeReport struct {
 	layout protocol.Layout
 	// space maps the keys of the fleet to those on the node.
 	space keyspace.NodeSpace
+	// rules are those of a Locker's node with this URL, apart from the witness.
+	rules protocol.Rules
+	// vote is the node's own answer to whether it votes. It is empty if voteErr is set.
+	vote wire.VoteReport
+	// voteErr says why the node has not told whether it votes.
+	voteErr error
+	// lagBySettings is the failover lag that follows from the settings of a master behind Sentinel. Only the witness
+	// guard relies on it.
+	lagBySettings time.Duration
+	// mayNotWait is true if the node is behind Sentinel, and the user lacks the right to WAIT.
+	mayNotWait bool
 	// hasPassword is true if the node's URL contains a password.
 	hasPassword bool
 	// behindSentinel is true if the node is whatever master its Sentinels name.
@@ -115,6 +129,21 @@ func (n *nodeReport) needsWitness() bool {
 // usesWitness reports whether clients with this URL use the witness guard on the node.
 func (n *nodeReport) usesWitness() bool { return n.needsWitness() && n.witnessAllowed }
 
+// needsReplicas reports whether the node votes only while its replicas follow it.
+func (n *nodeReport) needsReplicas() bool { return n.rules.Sentinel && !n.needsWitness() }
+
+// failoverLag returns the time by which the node's quarantine may be longer than that of a master without replicas.
+func (n *nodeReport) failoverLag() time.Duration {
+	own := n.lagBySettings
+	switch {
+	case n.needsReplicas():
+		own = protocol.ReplicaLag
+	case n.Voter != nil && n.Voter.assumedTimeout() != 0:
+		own = servercheck.ClusterLag(n.Voter.assumedTimeout())
+	}
+	return max(own, n.vote.RecordedLag)
+}
+
 // nodeState says whether a node votes, and if not, why.
 type nodeState string
 
@@ -132,6 +161,8 @@ const (
 	stateRestarted nodeState = "restarted"
 	// stateMoving means that the node is a voter whose hash slot is being moved to another master.
 	stateMoving nodeState = "moving"
+	// stateSyncing means that the node is a master behind Sentinel, and waits for a replica to get its copy.
+	stateSyncing nodeState = "syncing"
 	// stateUnusable means that the node answers, but has a problem that keeps it from voting.
 	stateUnusable nodeState = "unusable"
 	// stateUnreachable means that the node does not answer.
@@ -152,8 +183,6 @@ type epochReport struct {
 
 	// layout is the node's place among the others, according to its clients.
 	layout protocol.Layout
-	// identity is the identity of the data for which this record was written.
-	identity string
 	// longestTTLFromBeforeLowering is the longest TTL of any lock that may remain from before MaxTTL was lowered.
 	longestTTLFromBeforeLowering time.Duration
 	// longLockTTL is the longest TTL of a long lock (R19) that may exist, or 0. It outlasts the release of that lock.
@@ -163,21 +192,11 @@ type epochReport struct {
 	// awaitsSilentNode is true if the node's quarantine is over, but it cannot get a copy of the long locks because
 	// another node does not answer. QuarantineLeft is then the time until those must have expired.
 	awaitsSilentNode bool
-	// failoverLag is the time by which a quarantine is longer for a node behind Sentinel or a voter, according to
-	// the client that has connected last.
-	failoverLag time.Duration
 	// quarantineLength is the length of the node's last quarantine, as far as the node knows it.
 	quarantineLength time.Duration
 	// timeSinceQuarantineEnded is the time since the node's last quarantine ended. It is negative during the
 	// quarantine.
 	timeSinceQuarantineEnded time.Duration
-	// mayHaveEvictedSinceEpoch is true if the node may have evicted keys since this record was written. The node then
-	// needs another quarantine.
-	mayHaveEvictedSinceEpoch bool
-	// evictionRecord is the value of the key keyspace.Evictions, or "" if the node has none.
-	evictionRecord string
-	// quarantinedForEviction is true if an eviction was the cause of the node's last quarantine.
-	quarantinedForEviction bool
 }
 
 // persistenceReport describes how a node stores its data on disk.

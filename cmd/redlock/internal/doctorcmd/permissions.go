@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 
@@ -74,8 +75,15 @@ func (n *nodeReport) probePermissions(ctx context.Context, client *redis.Client,
 		return // The reason why this node cannot grant locks is known, and further errors would only repeat it.
 	}
 	n.probeScripts(ctx, client, fleetKey, keys)
-	if n.behindSentinel && !n.guardOff && n.restartDetectionErr == nil {
-		n.restartDetectionErr = checkFailoverLag(ctx, client)
+	switch {
+	case n.needsReplicas():
+		n.mayNotWait = redis.HasErrorPrefix(client.Do(ctx, "wait", 0, 1).Err(), "NOPERM")
+	case n.rules.Sentinel && n.usesWitness():
+		var err error
+		n.lagBySettings, err = readFailoverLag(ctx, client)
+		if err != nil {
+			n.commandErrs = append(n.commandErrs, err)
+		}
 	}
 }
 
@@ -84,14 +92,14 @@ func (n *nodeReport) usesShardedPubSub() bool {
 	return n.Voter != nil && !strings.HasPrefix(n.Version, "6.")
 }
 
-// checkFailoverLag returns the error with which the restart guard refuses the settings of a master behind Sentinel.
-func checkFailoverLag(ctx context.Context, client *redis.Client) error {
+// readFailoverLag returns the lag that the witness guard takes from the settings of a master behind Sentinel, or the
+// error with which it refuses them.
+func readFailoverLag(ctx context.Context, client *redis.Client) (time.Duration, error) {
 	adapter := goredis.New(client, client.Options().ReadTimeout, 0)
 	defer adapter.Close()
 	conn := adapter.Connect()
 	defer conn.Close(false)
-	_, err := servercheck.FailoverLag(ctx, conn)
-	return err
+	return servercheck.FailoverLag(ctx, conn)
 }
 
 // probeScripts runs a read-only script of the library in the same way as a Locker does. It also checks that the

@@ -17,6 +17,7 @@ import (
 	"github.com/quorumlock/redlock/internal/address"
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/servercheck"
 	"github.com/quorumlock/redlock/node"
 )
 
@@ -60,6 +61,7 @@ func newNodeReport(listed connect.Node) *nodeReport {
 		network:        options.Network,
 		db:             options.DB,
 		layout:         listed.Layout,
+		rules:          listed.Rules(),
 		space:          listed.Space,
 		hasPassword:    listed.HasPassword(),
 		behindSentinel: listed.Topology == address.Sentinel,
@@ -104,8 +106,9 @@ func (n *nodeReport) probeServer(ctx context.Context, client *redis.Client, keys
 	}
 	n.probePermissions(ctx, client, keys)
 	if n.needsWitness() {
-		n.probeWitness(ctx, client)
+		n.probeWitnessPermissions(ctx, client)
 	}
+	n.askVote(ctx, client)
 	if n.Voter == nil { // The hash tag of a voter follows the namespace, so two namespaces never share a key there.
 		n.OtherNamespaces = findOverlappingNamespaces(ctx, client, keys)
 	}
@@ -113,12 +116,9 @@ func (n *nodeReport) probeServer(ctx context.Context, client *redis.Client, keys
 
 // restartDetectionReplies holds the replies to reading the keys with which the library detects a restart of a node.
 type restartDetectionReplies struct {
-	// These four fields are the replies for the keys keyspace.Epoch, keyspace.Identity, keyspace.Evictions and
-	// keyspace.TTLs.
-	epochKey     *redis.StringCmd
-	identityKey  *redis.StringCmd
-	evictionsKey *redis.StringCmd
-	oldTTLsKey   *redis.ZSliceCmd
+	// epochKey and oldTTLsKey are the replies for the keys keyspace.Epoch and keyspace.TTLs.
+	epochKey   *redis.StringCmd
+	oldTTLsKey *redis.ZSliceCmd
 	// lastLongLock is the entry of the key keyspace.LongLocks that expires last.
 	lastLongLock *redis.ZSliceCmd
 	// now is the time on the node's clock.
@@ -132,8 +132,6 @@ func (n *nodeReport) readSettings(ctx context.Context, client *redis.Client) {
 	info := pipe.Info(ctx)
 	guard := restartDetectionReplies{
 		epochKey:     pipe.Get(ctx, n.space.Qualify(keyspace.Epoch)),
-		identityKey:  pipe.Get(ctx, n.space.Qualify(keyspace.Identity)),
-		evictionsKey: pipe.Get(ctx, n.space.Qualify(keyspace.Evictions)),
 		oldTTLsKey:   pipe.ZRevRangeWithScores(ctx, n.space.Qualify(keyspace.TTLs), 0, -1),
 		lastLongLock: pipe.ZRevRangeWithScores(ctx, n.space.Qualify(keyspace.LongLocks), 0, 0),
 	}
@@ -143,7 +141,7 @@ func (n *nodeReport) readSettings(ctx context.Context, client *redis.Client) {
 	guard.now = pipe.Time(ctx)
 	_, _ = pipe.Exec(ctx) // Each command keeps its own error, and a failed command leaves its fields empty.
 
-	infoFields := n.applyInfo(info.Val())
+	n.applyInfo(info.Val())
 	if user, ok := whoami.Val().(string); ok {
 		n.User = user
 	}
@@ -152,7 +150,7 @@ func (n *nodeReport) readSettings(ctx context.Context, client *redis.Client) {
 	epoch, isEpoch := protocol.ParseEpoch(guard.epochKey.Val())
 	switch {
 	case isEpoch:
-		n.Epoch = n.newEpochReport(epoch, guard, infoFields)
+		n.Epoch = n.newEpochReport(epoch, guard)
 	case n.guardOff:
 		// Clients without the guard never use the key.
 	case guard.epochKey.Err() == nil:
@@ -163,40 +161,23 @@ func (n *nodeReport) readSettings(ctx context.Context, client *redis.Client) {
 	}
 }
 
-// newEpochReport interprets the keys with which the library detects restarts. It follows the same rules as the
-// library's Lua scripts.
-func (n *nodeReport) newEpochReport(
-	epoch protocol.EpochRecord, guard restartDetectionReplies, infoFields map[string]string,
-) *epochReport {
+// newEpochReport describes the keys with which the library detects restarts. What they mean for the node's vote is
+// left to askVote, which also corrects the field Current.
+func (n *nodeReport) newEpochReport(epoch protocol.EpochRecord, guard restartDetectionReplies) *epochReport {
 	now := guard.now.Val()
-	// A server's replication ID also changes when a backup is taken or a first replica connects. No data is lost
-	// then. As in guard.lua, this case is recognised by two signs: the process is the same, and it has never been
-	// a replica.
-	onlyIdentityChanged := guard.identityKey.Val() == n.RunID+"|"+epoch.Identity &&
-		strings.Trim(infoFields["master_replid2"], "0") == "" &&
-		infoFields["total_net_repl_input_bytes"] == "0"
 	report := &epochReport{
 		MaxTTL:                   display.Millis(epoch.MaxTTL),
 		FleetSize:                epoch.N,
 		layout:                   protocol.Layout{N: epoch.N, Groups: epoch.Groups, Group: epoch.Group},
-		Current:                  onlyIdentityChanged || epoch.Identity == n.Identity,
+		Current:                  epoch.Identity == n.Identity,
 		CaughtUp:                 epoch.CaughtUp,
-		identity:                 epoch.Identity,
 		quarantineLength:         epoch.Quarantine,
 		timeSinceQuarantineEnded: now.Sub(epoch.Admitted.Add(epoch.Quarantine)),
-		mayHaveEvictedSinceEpoch: n.mayHaveEvictedSince(guard.evictionsKey.Val(), n.evictionCount()),
-		evictionRecord:           guard.evictionsKey.Val(),
-		quarantinedForEviction:   strings.HasSuffix(guard.evictionsKey.Val(), "|evicted"),
 	}
 	if !epoch.CaughtUp && guard.now.Err() == nil {
 		report.QuarantineLeft = display.Millis(epoch.Left(now))
 	}
 	report.applyTTLs(guard, now)
-	// For a node behind Sentinel and for a voter, the identity key has a third field (see identify.lua). It is the
-	// extra quarantine after a failover, in milliseconds.
-	if fields := strings.Split(guard.identityKey.Val(), "|"); len(fields) == 3 {
-		report.failoverLag, _ = time.ParseDuration(fields[2] + "ms")
-	}
 	return report
 }
 
@@ -223,8 +204,8 @@ func (e *epochReport) applyTTLs(guard restartDetectionReplies, now time.Time) {
 	}
 }
 
-// applyInfo copies the relevant fields of an INFO reply into the report, and returns all fields of the reply.
-func (n *nodeReport) applyInfo(info string) map[string]string {
+// applyInfo copies the relevant fields of an INFO reply into the report.
+func (n *nodeReport) applyInfo(info string) {
 	fields := map[string]string{}
 	for line := range strings.Lines(info) {
 		if key, value, ok := strings.Cut(strings.TrimSpace(line), ":"); ok {
@@ -241,7 +222,7 @@ func (n *nodeReport) applyInfo(info string) map[string]string {
 	n.Role = fields["role"]
 	n.RunID = fields["run_id"]
 	n.Identity = fields["master_replid"]
-	n.Replicas, _ = strconv.Atoi(fields["connected_slaves"])
+	n.Replicas = servercheck.ParseReplication(info).Replicas
 	n.MaxMemory, _ = strconv.ParseInt(fields["maxmemory"], 10, 64)
 	n.UsedMemory, _ = strconv.ParseInt(fields["used_memory"], 10, 64)
 	n.EvictionPolicy = fields["maxmemory_policy"]
@@ -252,7 +233,6 @@ func (n *nodeReport) applyInfo(info string) map[string]string {
 	if enabled, ok := fields["aof_enabled"]; ok {
 		n.Persistence.AOF = new(enabled == "1")
 	}
-	return fields
 }
 
 // measureClock compares the node's clock with this machine's. The node reads its clock at an unknown moment during

@@ -35,6 +35,8 @@ type fleetReport struct {
 	keyPrefix string
 	// masterIsIndispensable is true if some master of a cluster must not be restarted, although all voters may vote.
 	masterIsIndispensable bool
+	// lacksSpareReplica is true if some master behind Sentinel cannot spare another server of its group.
+	lacksSpareReplica bool
 	// restartLosesLongLocks is true if some long lock is held only by a node that keeps nothing on disk.
 	restartLosesLongLocks bool
 	// longestTTL is the longest TTL that any existing lock may have, apart from long locks. It exceeds MaxTTL for a while

@@ -79,7 +79,7 @@ func (r *fleetReport) verdictOf(fleet []*nodeReport, counted outcome) (verdict, 
 	size := len(fleet)
 	votes := fmt.Sprintf("%d of %d nodes vote, %d must", counted.Voting, size, counted.Majority)
 	spare := counted.Voting - counted.Majority
-	votingEventually := counted.Voting + countNodes(fleet, stateQuarantined, stateNew, stateRestarted, stateMoving)
+	votingEventually := counted.Voting + countNodes(fleet, stateQuarantined, stateNew, stateRestarted, stateMoving, stateSyncing)
 	isNew := countNodes(fleet, stateNew) == size
 	switch {
 	case slices.ContainsFunc(fleet, func(n *nodeReport) bool { return n.makesNewLockerFail }):
@@ -101,7 +101,7 @@ func (r *fleetReport) verdictOf(fleet []*nodeReport, counted outcome) (verdict, 
 	case isNew:
 		return verdictNew, fmt.Sprintf("all %d nodes are new, or lost their data. "+
 			"The first lock waits for their quarantine, %v or more; %s spares it that, if nobody holds anything",
-			size, connect.DefaultMaxTTL+r.longestClusterLag(), r.initCommandFor(fleet))
+			size, shortestFirstQuarantine(fleet), r.initCommandFor(fleet))
 	}
 	advice := ""
 	hasLongLock := slices.ContainsFunc(fleet, func(n *nodeReport) bool { return n.Epoch != nil && n.Epoch.holdsLongLocks })
@@ -109,10 +109,23 @@ func (r *fleetReport) verdictOf(fleet []*nodeReport, counted outcome) (verdict, 
 		advice = fmt.Sprintf("; %s --force ends the wait, if nobody holds a lock and no master has just failed over", r.initCommand())
 	}
 	if wait, known := timeUntilVotesReturn(fleet, counted.Majority-counted.Voting); known {
-		return verdictWaiting, fmt.Sprintf("no lock can be taken for another %s, until quarantines are over: %s%s",
-			display.Duration(wait), votes, advice)
+		length := display.Duration(wait)
+		if r.hasVoters() {
+			length += " at most" // A roll call may end the lag.
+		}
+		return verdictWaiting, fmt.Sprintf("no lock can be taken for another %s, until quarantines are over: %s%s", length, votes, advice)
+	}
+	if countNodes(fleet, stateSyncing) > 0 {
+		return verdictWaiting, "no lock can be taken until replicas have their copies, and quarantines are over: " + votes
 	}
 	return verdictWaiting, "no lock can be taken until a quarantine after the next attempt: " + votes + advice
+}
+
+// shortestFirstQuarantine returns how long the first lock waits on new nodes. It leaves out the lag of voters, which a
+// roll call may end.
+func shortestFirstQuarantine(fleet []*nodeReport) time.Duration {
+	masters := slices.DeleteFunc(slices.Clone(fleet), func(n *nodeReport) bool { return n.Voter != nil })
+	return connect.DefaultMaxTTL + longestLagOf(masters)
 }
 
 // initCommandFor returns the command that lets a fleet without epochs vote. Only --force serves nodes with other keys.

@@ -11,12 +11,10 @@ import (
 // appendPermissionScript returns 1 if the user may APPEND to a key. APPEND itself has no form that writes nothing.
 const appendPermissionScript = "return redis.acl_check_cmd('append', KEYS[1], '') and 1 or 0"
 
-// probeWitness reads the witness, which stands in for the server's identity where scripts may not call INFO. As
-// in witness.lua, the witness counts only while its encoding is raw.
-func (n *nodeReport) probeWitness(ctx context.Context, client *redis.Client) {
+// probeWitnessPermissions finds out whether the user may run the further commands that the witness guard needs.
+func (n *nodeReport) probeWitnessPermissions(ctx context.Context, client *redis.Client) {
 	key := n.space.Qualify(keyspace.Witness)
 	pipe := client.Pipeline()
-	number := pipe.Get(ctx, key)
 	encoding := pipe.ObjectEncoding(ctx, key)
 	mayAppend := pipe.Eval(ctx, appendPermissionScript, []string{key})
 	_, _ = pipe.Exec(ctx) // Each command keeps its own error.
@@ -26,11 +24,6 @@ func (n *nodeReport) probeWitness(ctx context.Context, client *redis.Client) {
 	}
 	if mayAppend.Val() == int64(0) {
 		n.missingWitnessPermissions = append(n.missingWitnessPermissions, "+append")
-	}
-	if n.Epoch != nil {
-		n.Epoch.Current = encoding.Val() == "raw" && number.Val() == n.Epoch.identity
-		// Scripts that may not call INFO take the count of evictions for 0.
-		n.Epoch.mayHaveEvictedSinceEpoch = n.mayHaveEvictedSince(n.Epoch.evictionRecord, 0)
 	}
 }
 

@@ -1,0 +1,144 @@
+package doctorcmd
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
+	"github.com/quorumlock/redlock/internal/nodeerror"
+)
+
+// This file asks a node whether it votes, and explains the answer. The rule itself is in vote.lua alone.
+
+// askVote records the node's answer for a Locker with these flags.
+func (n *nodeReport) askVote(ctx context.Context, client *redis.Client) {
+	rules := n.rules
+	rules.Witness = n.needsWitness()
+	n.vote, n.voteErr = connect.AskVote(ctx, client, rules, n.evictionState())
+	n.ExpectedReplicas = n.vote.Replicas.Expected
+	if n.Epoch == nil {
+		return
+	}
+	vote, err := n.vote, n.voteErr
+	if errors.Is(vote.Abstention, nodeerror.ErrLayout) {
+		// Only a client with the recorded layout is told whether the epoch is valid.
+		rules.N, rules.Groups, rules.Group = n.Epoch.layout.N, n.Epoch.layout.Groups, n.Epoch.layout.Group
+		vote, err = connect.AskVote(ctx, client, rules, n.evictionState())
+	}
+	if err == nil && !errors.Is(vote.Abstention, nodeerror.ErrReplica) {
+		n.Epoch.Current = !errors.Is(vote.Abstention, nodeerror.ErrNoValidEpoch)
+	}
+}
+
+// checkVote adds a finding if the node has said that it does not vote. It returns the node's state, assuming nothing
+// else is wrong.
+func (r *fleetReport) checkVote(n *nodeReport) nodeState {
+	abstention := n.vote.Abstention
+	switch {
+	case n.voteErr != nil:
+		return r.addProblemUnlessUnusable(n, n.voteErr)
+	case errors.Is(abstention, nodeerror.ErrReplica), errors.Is(abstention, nodeerror.ErrEvictsUnguarded):
+		return r.addProblemUnlessUnusable(n, abstention)
+	case errors.Is(abstention, nodeerror.ErrLayout) && n.Epoch != nil:
+		r.addLayoutProblem(n)
+		return stateUnusable
+	}
+	if state := r.checkReplicas(n); state != stateVoting {
+		return state
+	}
+	switch {
+	case n.Epoch == nil:
+		if slices.ContainsFunc(r.Nodes, func(other *nodeReport) bool { return other.Epoch != nil }) {
+			r.addFinding(warning, n, "is empty, and the others are in use: it is new, or lost its data. "+
+				"Its quarantine begins with the next lock")
+		}
+		return stateNew
+	case errors.Is(abstention, nodeerror.ErrNoValidEpoch):
+		r.addWarningOfNextQuarantine(n, n.causesOfInvalidEpoch())
+		return stateRestarted
+	case errors.Is(abstention, nodeerror.ErrEvicted):
+		r.addWarningOfNextQuarantine(n, "has evicted keys or got an eviction policy")
+		return stateRestarted
+	case abstention != nil:
+		return r.checkQuarantine(n)
+	}
+	return stateVoting
+}
+
+// addProblemUnlessUnusable reports an error that keeps the node from voting. If another check has found the node
+// unusable, the error would only repeat that finding.
+func (r *fleetReport) addProblemUnlessUnusable(n *nodeReport, err error) nodeState {
+	if n.State != stateUnusable {
+		r.addFinding(problem, n, "%v", nodeerror.ForHashSlot(err))
+	}
+	return stateUnusable
+}
+
+// addLayoutProblem reports a node whose other clients have another number of nodes or groups.
+func (r *fleetReport) addLayoutProblem(n *nodeReport) {
+	n.makesNewLockerFail = true
+	recorded := n.Epoch.layout
+	if n.Voter != nil || n.layout.Groups > 1 || recorded.Groups > 1 {
+		r.addFinding(problem, n, "%s", connect.DescribeMismatch(recorded, n.layout, n.space))
+		return
+	}
+	r.addFinding(problem, n, "other clients use it as one of %d nodes, and %d are given: all must list the same ones",
+		n.Epoch.FleetSize, n.layout.N)
+}
+
+// causesOfInvalidEpoch says what may have happened to a node whose epoch is not valid any more.
+func (n *nodeReport) causesOfInvalidEpoch() string {
+	switch {
+	case n.Voter != nil:
+		return "has failed over, moved or restarted"
+	case n.needsReplicas():
+		return "has failed over, restarted or been without its replicas"
+	}
+	return "has restarted or lost its data"
+}
+
+// addWarningOfNextQuarantine reports a node whose quarantine is due, and has not begun yet.
+func (r *fleetReport) addWarningOfNextQuarantine(n *nodeReport, cause string) {
+	length := (r.quarantineWithoutLag() + n.failoverLag()).String()
+	if n.Voter != nil {
+		length = "up to " + length // A roll call may end the lag.
+	}
+	r.addFinding(warning, n, "%s since it was last used: its quarantine of %s begins with the next lock", cause, length)
+}
+
+// checkQuarantine adds a finding about a node that has a valid epoch but has not caught up, and returns its state.
+func (r *fleetReport) checkQuarantine(n *nodeReport) nodeState {
+	epoch := n.Epoch
+	left := display.Duration(time.Duration(epoch.QuarantineLeft))
+	switch {
+	case epoch.awaitsSilentNode:
+		r.addFinding(warning, n, "out of quarantine, but cannot get a copy of the long locks, because too few nodes vote and "+
+			"one does not answer. Bring that node back, even empty. Otherwise this one votes in %s, "+
+			"when those locks must have expired", left)
+	case errors.Is(n.vote.Abstention, nodeerror.QuarantineAfterEviction(n.vote.QuarantineLeft)):
+		r.addFinding(warning, n, "in quarantine, and votes in %s unless it evicts again: "+
+			"it has evicted keys, or got an eviction policy, and may have forgotten locks", left)
+	case n.Voter != nil && epoch.quarantineLength >= r.quarantineWithoutLag()+n.failoverLag() && epoch.QuarantineLeft > 0:
+		r.addFinding(warning, n, "in quarantine, and votes in %s, or sooner after a roll call: "+
+			"it is new, or %s, and may have forgotten locks", left, n.causesOfInvalidEpoch())
+	case epoch.QuarantineLeft > 0:
+		r.addFinding(warning, n, "in quarantine, and votes in %s: it is new, or %s, and may have forgotten locks",
+			left, n.causesOfInvalidEpoch())
+	case longLockTTLOf(r.fleets()[n.layout.Group]) > 0:
+		r.addFinding(warning, n, "out of quarantine, and not yet given the long locks of the others: "+
+			"do not restart another node before it is. A running client sees to that within seconds, "+
+			"if its user may read and write the keys of all locks; without one, take any lock as such a user")
+		return stateCatchingUp
+	default:
+		r.addFinding(warning, n, "out of quarantine, and not yet above the tokens of the others: "+
+			"do not restart another node before it is. "+
+			"A running client sees to that within seconds; without one, take any lock")
+		return stateCatchingUp
+	}
+	return stateQuarantined
+}
