@@ -2,6 +2,7 @@
 // Locker.Bootstrap, so that they vote without waiting for their quarantine. On nodes that are in use,
 // with --max-ttl, it calls Locker.SetMaxTTL. The user does not have to say which case applies.
 // With --force it calls Locker.ForceBootstrap, for nodes that cannot be seen to be new.
+// With --recount-replicas it makes masters behind Sentinel forget replicas that are gone for good.
 package initcmd
 
 import (
@@ -26,6 +27,8 @@ type Command struct {
 	connect.Flags
 	MaxTTL time.Duration `name:"max-ttl" placeholder:"DUR" help:"How long a restarted node grants no locks, but at least 10s (default: 10s on new nodes; the others keep theirs)."`
 	Force  bool          `help:"Also serve nodes that have other data, or are in quarantine. You confirm that nobody holds a lock."`
+
+	RecountReplicas bool `help:"Make masters behind Sentinel expect only the replicas that they have now. You confirm that the missing servers are off for good."`
 }
 
 // commandLineError wraps an error that was caused by the command line rather than by a node.
@@ -33,6 +36,9 @@ type commandLineError struct{ error }
 
 // Run bootstraps the nodes or changes their MaxTTL, and returns the exit status.
 func (c *Command) Run(streams cli.Streams) int {
+	if c.RecountReplicas {
+		return c.recountReplicas(streams)
+	}
 	err := c.initialize(streams.Stdout)
 	isTransient := errors.Is(err, redlock.ErrNoQuorum) &&
 		!errors.Is(err, redlock.ErrConfig) && !errors.Is(err, node.ErrReplica)
@@ -146,6 +152,9 @@ func (c *Command) bootstrap(out io.Writer) error {
 		return err
 	}
 	defer lockers.Close()
+	if err := c.checkReplicas(); err != nil {
+		return err
+	}
 	if err := lockers.Bootstrap(context.Background()); err != nil {
 		return err
 	}
@@ -161,6 +170,9 @@ func (c *Command) forceBootstrap(out io.Writer) error {
 		return err
 	}
 	defer lockers.Close()
+	if err := c.checkReplicas(); err != nil {
+		return err
+	}
 	if err := lockers.ForceBootstrap(context.Background()); err != nil {
 		return err
 	}

@@ -1,0 +1,148 @@
+package initcmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
+	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/servercheck"
+	"github.com/quorumlock/redlock/internal/wire"
+	"github.com/quorumlock/redlock/node"
+)
+
+// This file has what concerns the replicas of masters behind Sentinel, without which those have no vote (R9).
+
+var errNoReplicaOnline = errors.New("no replica is online, and behind Sentinel a master has no vote without one: " +
+	"start a replica, wait until it has its copy, and run this again")
+
+// checkReplicas returns an error if a master behind Sentinel would lack the replicas to vote after a bootstrap. It
+// leaves all other faults to that bootstrap.
+func (c *Command) checkReplicas() error {
+	masters := slices.DeleteFunc(c.AllNodes(), func(n connect.Node) bool { return !n.Rules().Sentinel })
+	faults := connect.Ask(masters, c.TimeoutOr(connect.DiagnosticTimeout), func(n connect.Node, client *redis.Client) error {
+		report, err := connect.AskVote(context.Background(), client, n.Rules(), wire.NoEviction)
+		var fault error
+		switch {
+		case err != nil, errors.Is(report.Abstention, node.ErrReplica):
+			return nil
+		case report.Replicas.Online == 0:
+			fault = errNoReplicaOnline
+		case errors.Is(report.Abstention, nodeerror.ErrReplicaMissing), errors.Is(report.Abstention, nodeerror.ErrReplicaSyncing):
+			fault = report.Abstention
+		default:
+			return nil
+		}
+		return fmt.Errorf("redlock: node %s: %w", n.Name(), fault)
+	})
+	return cmp.Or(faults...)
+}
+
+// recountResult is what has become of one node.
+type recountResult struct {
+	// text says what was done, or why there was nothing to do. It is empty if err is set.
+	text string
+	err  error
+}
+
+// recountReplicas makes each master behind Sentinel expect only the replicas that it has now. It prints a line for
+// each node, and returns the exit status. A node that fails does not stop the others, since each has its own count.
+func (c *Command) recountReplicas(streams cli.Streams) int {
+	if err := c.checkRecountFlags(); err != nil {
+		return streams.Failf(cli.ExitUsage, "%v", err)
+	}
+	nodes := c.AllNodes()
+	status := cli.ExitOK
+	for i, result := range connect.Ask(nodes, c.TimeoutOr(connect.DiagnosticTimeout), recountNode) {
+		if result.err == nil {
+			fmt.Fprintln(streams.Stdout, display.Printable(nodes[i].Name()+": "+result.text))
+			continue
+		}
+		status = max(status, streams.Failf(statusOfRecountError(result.err), "redlock: node %s: %v", nodes[i].Name(), result.err))
+	}
+	return status
+}
+
+// checkRecountFlags returns an error if the other flags do not go with --recount-replicas.
+func (c *Command) checkRecountFlags() error {
+	// The Lockers are opened only to validate the URLs.
+	lockers, err := c.OpenUnguarded()
+	if lockers != nil {
+		_ = lockers.Close()
+	}
+	switch {
+	case c.Force || c.MaxTTL != 0:
+		return errors.New("redlock: --recount-replicas goes with neither --force nor --max-ttl: run it by itself, and the other afterwards")
+	case cli.IsCommandLineError(err):
+		return err
+	case c.IsGuardOff():
+		return errors.New("redlock: with ?guard=off no master needs its replicas: give --recount-replicas the URLs of the clients that have the guard")
+	case !slices.ContainsFunc(c.AllNodes(), func(n connect.Node) bool { return n.Rules().Sentinel }):
+		return errors.New("redlock: no node is behind Sentinel, and only such a master counts its replicas: " +
+			"give --recount-replicas its Sentinels, as in redis+sentinel://HOST:26379/NAME")
+	}
+	return nil
+}
+
+// recountNode recounts the replicas of one node.
+func recountNode(n connect.Node, client *redis.Client) recountResult {
+	ctx := context.Background()
+	rules := n.Rules()
+	if !rules.Sentinel {
+		return recountResult{text: "is not behind Sentinel: nothing was changed"}
+	}
+	replicas, err := countReplicas(ctx, n, client)
+	switch {
+	case errors.Is(err, servercheck.ErrNeedsWitness):
+		return recountResult{text: "its scripts cannot see replicas, so it expects none: nothing was changed"}
+	case err != nil:
+		return recountResult{err: err}
+	case replicas.Online == 0:
+		return recountResult{err: errNoReplicaOnline}
+	case replicas.Expected == 0:
+		return recountResult{text: "has not counted its replicas yet: nothing was changed. If it is in use, check --namespace"}
+	}
+	result, err := client.Do(ctx, wire.RecountReplicas(&rules)...).Result()
+	if err != nil {
+		return recountResult{err: err}
+	}
+	before, after, ok := wire.ParseRecount(result)
+	switch {
+	case !ok:
+		return recountResult{err: connect.UnexpectedReply(result)}
+	case before == after:
+		return recountResult{text: fmt.Sprintf("expects %s, and misses none: nothing was changed", display.Plural(int(after), "replica"))}
+	}
+	return recountResult{text: fmt.Sprintf("expects %s now, instead of %d", display.Plural(int(after), "replica"), before)}
+}
+
+// countReplicas returns the replicas of a master behind Sentinel as its scripts count them, and changes nothing.
+func countReplicas(ctx context.Context, n connect.Node, client *redis.Client) (wire.ReplicaCounts, error) {
+	// The library's own connection explains a wrong password, and any other fault of the server.
+	conn := node.New(client, node.Options{Timeout: client.Options().ReadTimeout})
+	defer conn.Close()
+	if err := conn.Check(ctx); err != nil {
+		return wire.ReplicaCounts{}, err
+	}
+	if err := conn.CanGuard(ctx); err != nil {
+		return wire.ReplicaCounts{}, err
+	}
+	report, err := connect.AskVote(ctx, client, n.Rules(), wire.NoEviction)
+	return report.Replicas, err
+}
+
+// statusOfRecountError tells a node that has refused from one that has not answered.
+func statusOfRecountError(err error) int {
+	isRefusal := errors.Is(err, errNoReplicaOnline) || errors.Is(err, node.ErrConfig) || errors.Is(err, node.ErrReplica)
+	if isRefusal || nodeerror.ServerReplied(err) {
+		return cli.ExitFailure
+	}
+	return cli.ExitNoResult
+}
