@@ -13,6 +13,7 @@ import (
 	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/servercheck"
+	"github.com/quorumlock/redlock/internal/serviceproxy"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -21,7 +22,13 @@ import (
 func (s *script) compareDoctorWithLock() (status int, stdout, stderr string) {
 	ctx := s.t.Context()
 	countWrites := func() string {
-		return servercheck.InfoField(s.Node(0).Client().Info(ctx, "persistence").Val(), "rdb_changes_since_last_save")
+		infoCommand := "INFO"
+		if s.vars["endpoint1"] != "" {
+			infoCommand = serviceproxy.InfoCommand
+		}
+		info, err := s.Node(0).Client().Do(ctx, infoCommand, "persistence").Text()
+		clitest.Must(s.t, err)
+		return servercheck.InfoField(info, "rdb_changes_since_last_save")
 	}
 	writesBefore := countWrites()
 	status, stdout, stderr = s.redlock(nil, []string{"doctor"})

@@ -52,6 +52,11 @@ func (n *nodeReport) probeVoter(ctx context.Context, listed connect.Node, keys k
 			return
 		}
 		n.Voter.isAnnounced = true
+		// Only the hash slot of a Locker's client can reach the other masters, for a second opinion.
+		lockerClient, slot := servers.NewVoter(n.Voter.listed)
+		defer lockerClient.Close()
+		_ = lockerClient.Time(ctx) // It learns their addresses when it connects.
+		n.Voter.listed = *slot
 	}
 	n.Voter.Master = master
 	// The client does not follow the hash slot, so that all facts are about one server.
@@ -87,6 +92,9 @@ func (n *nodeReport) readClusterView(ctx context.Context, client *redis.Client) 
 	}
 	if timeout := n.Voter.assumedTimeout(); err == nil && timeout != 0 {
 		err = view.CheckContact(timeout)
+		if err == nil && !n.guardOff {
+			err = view.ConfirmContact(ctx, n.Voter.listed, timeout, client.Options().ReadTimeout/4)
+		}
 	}
 	n.Voter.fault = cmp.Or(err, n.Voter.fault)
 }
