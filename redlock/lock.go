@@ -135,7 +135,8 @@ func (k *Lock) Detach() (value string, err error) {
 }
 
 // Unlock releases the lock, and waits until a majority of the nodes has confirmed the release. If
-// the lock has several handles (see [Reentrant]), only the last Unlock releases it.
+// the lock has several handles (see [Reentrant]), only the last Unlock releases it. While too few
+// nodes answer, it waits for them as [WithNodeTimeout] describes, or until ctx ends.
 //
 // Unlock releases the lock even if ctx has ended. It then waits until every node has answered, or
 // has been silent for a node timeout. So you can call Unlock with a ctx that a signal has ended,
