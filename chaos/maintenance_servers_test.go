@@ -13,17 +13,24 @@ import (
 // shortMaintenancePlans are those on real servers that are short enough for every run of the slow tests. Each has four
 // short and four long locks. A cluster's lag is 17 s here, so no lock outlasts a quarantine that includes it.
 var shortMaintenancePlans = map[string]string{
-	"masters fail over in turn": shortClusterMaintenance + `duration 20s
+	"masters fail over in turn": shortClusterMaintenance + `ttl 5s
+maxttl 5s
+longttl 7s
+duration 33s
 maxpause 12s
 fault 3.5s node 2 planned-failover
 fault 4.5s node 3 planned-failover
 fault 5.5s node 1 planned-failover`,
-	"servers restart in turn": shortClusterMaintenance + `duration 32s
-maxpause 13s
-fault 2.5s +500ms node 2 replica-away
-fault 4s +500ms node 3 kill-keep
-fault 10s +500ms node 2 kill-keep
-fault 16s +500ms node 1 kill-keep`,
+	// A restarted master serves nothing for 2 s more, whatever the TTL. Keys with a short one would expire on it meanwhile.
+	"servers restart in turn": shortClusterMaintenance + `ttl 10s
+maxttl 10s
+longttl 14s
+duration 33s
+maxpause 19s
+fault 5s +500ms node 2 replica-away
+fault 6.5s +500ms node 3 kill-keep
+fault 12.5s +500ms node 2 kill-keep
+fault 18.5s +500ms node 1 kill-keep`,
 	"Sentinel fails over": shortSentinelMaintenance + `duration 29s
 maxpause 22s
 fault 5.5s node 1 planned-failover`,
@@ -34,7 +41,7 @@ fault 5.5s +12s node 1 replica-away`,
 
 const (
 	shortMaintenance         = "work maintenance\nclients 11\nnames 4\ndrift 0.01\npersist everysec\nguard on\nfencing on\n"
-	shortClusterMaintenance  = shortMaintenance + "tier cluster\nnodes 3\nttl 5s\nmaxttl 5s\nlongttl 7s\nclustertimeout 10s\n"
+	shortClusterMaintenance  = shortMaintenance + "tier cluster\nnodes 3\nclustertimeout 10s\n"
 	shortSentinelMaintenance = shortMaintenance + "tier sentinel\nnodes 1\nttl 10s\nmaxttl 10s\nlongttl 14s\n"
 )
 
