@@ -146,6 +146,15 @@ func TestEachRuleOfReplicasIsNeeded(t *testing.T) {
 				return successor
 			},
 		},
+		{
+			rule:     "a replica whose copy never arrives does not follow",
+			without:  edit{"follow.min_offset = 1", ""},
+			replicas: []string{"a", "b"},
+			play: func(old *master) *master {
+				old.attach("a", 5*time.Second)
+				return failOverInSilence(old)
+			},
+		},
 	} {
 		for name, broken := range map[string]edit{"with": {}, "without": c.without} {
 			t.Run(c.rule+"/"+name, func(t *testing.T) {
@@ -184,6 +193,19 @@ func TestRoutineOfReplicasCostsNoVote(t *testing.T) {
 			m.attach("other name of b", 0).fields = ",type=rdb-channel"
 			m.pass(2 * time.Second)
 			m.detach("b", "other name of b")
+		},
+		"two new replicas take long to load their copy": func(m *master) {
+			m.hasClient = false
+			m.pass(4 * time.Second)
+			m.hasClient = true
+			m.pass(2 * time.Second)
+			m.grants = nil // The pause after the idle time is not at issue.
+			for _, replica := range []string{"c", "d"} {
+				m.attach(replica, 0).loadedAt = m.now.Add(20 * time.Second)
+			}
+			m.pass(time.Second)
+			m.send(protocol.Admit{}.Request()) // Another client connects.
+			m.pass(20 * time.Second)
 		},
 		"replicas leave for good, five minutes apart": func(m *master) {
 			m.attach("c", 0)

@@ -66,8 +66,10 @@ type master struct {
 
 // link is what a master knows about one replica.
 type link struct {
-	// onlineAt is when the replica has its copy.
+	// onlineAt is when the master has sent the replica its copy.
 	onlineAt time.Time
+	// loadedAt is when the replica has loaded that copy. Until then it shows signs of life, but acknowledges nothing.
+	loadedAt time.Time
 	// isCut says that nothing arrives from the replica any more, although its connection is open.
 	isCut          bool
 	acknowledged   int
@@ -148,9 +150,12 @@ func (g *group) pass(duration time.Duration) {
 
 func (m *master) receiveAcknowledgements() {
 	for _, l := range m.links {
-		if !l.isCut && m.now.Sub(l.acknowledgedAt) >= time.Second {
+		if l.isCut || m.now.Sub(l.acknowledgedAt) < time.Second {
+			continue
+		}
+		l.acknowledgedAt = m.now
+		if !m.now.Before(l.loadedAt) {
 			l.acknowledged = m.offset
-			l.acknowledgedAt = m.now
 		}
 	}
 }

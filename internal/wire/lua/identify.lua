@@ -8,7 +8,6 @@ local function identify(key, identity, lag)
   local sentinel = read_sentinel_record(identity)
   if not in_cluster and (sentinel or lag ~= '') then
     sentinel = sentinel or {replicas = 0, lag = 0}
-    sentinel.replicas = math.max(sentinel.replicas, count_replicas(0).online)
     sentinel.lag = math.max(sentinel.lag, tonumber(lag) or 0)
     write_sentinel_record(identity, sentinel)
     return

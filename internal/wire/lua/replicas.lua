@@ -14,8 +14,12 @@ local time_to_forget = 300000
 
 -- count_replicas returns a table with three counts of the replicas that are not silent:
 --   attached   all, including those that still load their copy and so have acknowledged nothing
---   online     those that have their copy
+--   online     those that have loaded their copy
 --   following  those that have also acknowledged min_offset
+--
+-- The server calls a replica online as soon as it has sent the copy, which may take minutes to load or never
+-- arrive. The offset of that replica is 0. So is that of any replica in a group without a write so far, for
+-- which min_offset is 0.
 --
 -- It counts addresses, because a replica that came back is listed twice until its old connection times out.
 -- It skips backups by redis-cli --rdb, which have no port, and the second connection of Valkey's dual-channel
@@ -33,7 +37,7 @@ local function count_replicas(min_offset)
   for address, state, offset, lag_seconds, rest in string.gmatch(read_info('replication'), replica_line) do
     if lag_seconds * 1000 < silence_limit and not string.find(rest, 'type=rdb-channel', 1, true) then
       count_once('attached', address)
-      if state == 'online' then
+      if state == 'online' and (offset ~= '0' or min_offset == 0) then
         count_once('online', address)
       end
       if state == 'online' and tonumber(offset) >= min_offset then
@@ -139,6 +143,10 @@ local function check_replicas(epoch)
     follow.followed_at = now
     follow.syncs = count_syncs()
     update_replica_count(sentinel, follow, now, count.online)
+    if follow.min_offset == 0 and count_replicas(1).following >= needed then
+      -- The group has had its first write, so an offset of 0 is no acknowledgement from now on.
+      follow.min_offset = 1
+    end
   elseif must_record then
     sentinel.replicas = math.max(sentinel.replicas, count.online)
   end
@@ -183,6 +191,8 @@ end
 local function vouch_for_replicas(identity, now)
   local sentinel = read_sentinel_record(identity)
   if sentinel then
+    sentinel.replicas = math.max(sentinel.replicas, count_replicas(0).online)
+    write_sentinel_record(identity, sentinel)
     local follow = new_follow_record(sentinel, now, 0)
     follow.checked_at = now
     write_follow_record(identity, follow)
