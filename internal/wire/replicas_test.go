@@ -155,6 +155,23 @@ func TestEachRuleOfReplicasIsNeeded(t *testing.T) {
 				return failOverInSilence(old)
 			},
 		},
+		{
+			rule:     "time that nobody has watched does not make a master forget a replica",
+			without:  edit{"follow.short_since = 0\nfollow.min_offset", "follow.min_offset"},
+			replicas: []string{"a", "b", "c"},
+			play: func(old *master) *master {
+				old.cut("a")
+				old.pass(4 * time.Second)
+				old.hasClient = false
+				old.links["a"].isCut = false
+				old.pass(time.Hour)
+				old.cut("b")
+				old.pass(4 * time.Second)
+				old.hasClient = true
+				old.pass(2 * time.Second)
+				return failOverInSilence(old)
+			},
+		},
 	} {
 		for name, broken := range map[string]edit{"with": {}, "without": c.without} {
 			t.Run(c.rule+"/"+name, func(t *testing.T) {

@@ -123,6 +123,8 @@ local function check_replicas(epoch)
 
   local unchecked_for = math.abs(now - follow.checked_at)
   if unchecked_for > silence_limit then
+    -- The replica that was missing may have been back meanwhile, and another may be missing now.
+    follow.short_since = 0
     -- The server may have been frozen and replaced. It then reads acknowledgements that have waited in its
     -- sockets, and takes them for new ones. Only that of a later write proves that a replica still follows.
     follow.min_offset = next_offset()
