@@ -172,6 +172,20 @@ func TestEachRuleOfReplicasIsNeeded(t *testing.T) {
 				return failOverInSilence(old)
 			},
 		},
+		{
+			rule:     "a replica that was cut off during its copy does not hide a break",
+			without:  edit{"count.attached - may_have_left", "count.attached"},
+			replicas: []string{"a", "b"},
+			play: func(old *master) *master {
+				old.attach("a", time.Minute)
+				old.pass(time.Second)
+				successor := failOverInSilence(old)
+				old.pass(afterAnyQuarantine)
+				successor.detach("a")
+				old.attach("a at a new address", 0)
+				return old
+			},
+		},
 	} {
 		for name, broken := range map[string]edit{"with": {}, "without": c.without} {
 			t.Run(c.rule+"/"+name, func(t *testing.T) {

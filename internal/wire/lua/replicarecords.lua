@@ -26,12 +26,13 @@ end
 --   syncs            how often a replica had connected by then
 --   short_since      since when scripts have seen without a pause that one replica is missing, or 0
 --   old_masters_lag  the lag in the Sentinel record of the master before this one
+--   loading          the addresses of the replicas that lacked their copy when enough last followed, between spaces
 --
 -- Its second result is true if the key has the record of other data.
 local function read_follow_record(identity)
   local text = redis.call('GET', follow_key)
-  local pattern = '^' .. identity .. '|(%d+)|(%d+)|(%d+)|(%d+)|(%d+)|(%d+)$'
-  local checked_at, min_offset, followed_at, syncs, short_since, old_masters_lag = string.match(text or '', pattern)
+  local pattern = '^' .. identity .. '|(%d+)|(%d+)|(%d+)|(%d+)|(%d+)|(%d+)|(.*)$'
+  local checked_at, min_offset, followed_at, syncs, short_since, old_masters_lag, loading = string.match(text or '', pattern)
   if not checked_at then
     return nil, text and true
   end
@@ -42,12 +43,14 @@ local function read_follow_record(identity)
     syncs = tonumber(syncs),
     short_since = tonumber(short_since),
     old_masters_lag = tonumber(old_masters_lag),
+    loading = loading,
   }
 end
 
 local function write_follow_record(identity, follow)
-  local text = string.format('%s|%.0f|%.0f|%.0f|%.0f|%.0f|%.0f', identity,
-    follow.checked_at, follow.min_offset, follow.followed_at, follow.syncs, follow.short_since, follow.old_masters_lag)
+  local text = string.format('%s|%.0f|%.0f|%.0f|%.0f|%.0f|%.0f|%s', identity,
+    follow.checked_at, follow.min_offset, follow.followed_at, follow.syncs, follow.short_since, follow.old_masters_lag,
+    follow.loading)
   -- A node at its maxmemory refuses SET as the first write of a script, but allows it after a DEL.
   redis.call('DEL', follow_key)
   redis.call('SET', follow_key, text)

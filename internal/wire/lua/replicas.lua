@@ -16,6 +16,7 @@ local time_to_forget = 300000
 --   attached   all, including those that still load their copy and so have acknowledged nothing
 --   online     those that have loaded their copy
 --   following  those that have also acknowledged min_offset
+-- Its field loading lists the addresses of those that are attached, but not online.
 --
 -- The server calls a replica online as soon as it has sent the copy, which may take minutes to load or never
 -- arrive. The offset of that replica is 0. So is that of any replica in a group without a write so far, for
@@ -25,8 +26,9 @@ local time_to_forget = 300000
 -- It skips backups by redis-cli --rdb, which have no port, and the second connection of Valkey's dual-channel
 -- replication.
 local function count_replicas(min_offset)
-  local count = {attached = 0, online = 0, following = 0}
+  local count = {attached = 0, online = 0, following = 0, loading = {}}
   local counted = {}
+  local addresses = {}
   local function count_once(kind, address)
     if not counted[kind .. address] then
       counted[kind .. address] = true
@@ -36,6 +38,7 @@ local function count_replicas(min_offset)
   local replica_line = 'ip=([^,]+,port=[1-9]%d*),state=([%w_]+),offset=(%d+),lag=(%d+)([^\r\n]*)'
   for address, state, offset, lag_seconds, rest in string.gmatch(read_info('replication'), replica_line) do
     if lag_seconds * 1000 < silence_limit and not string.find(rest, 'type=rdb-channel', 1, true) then
+      addresses[address] = true
       count_once('attached', address)
       if state == 'online' and (offset ~= '0' or min_offset == 0) then
         count_once('online', address)
@@ -43,6 +46,11 @@ local function count_replicas(min_offset)
       if state == 'online' and tonumber(offset) >= min_offset then
         count_once('following', address)
       end
+    end
+  end
+  for address in pairs(addresses) do
+    if not counted['online' .. address] then
+      table.insert(count.loading, address)
     end
   end
   return count
@@ -74,7 +82,19 @@ local function new_follow_record(sentinel, now, old_masters_lag)
     syncs = count_syncs(),
     short_since = 0,
     old_masters_lag = old_masters_lag,
+    loading = '',
   }
+end
+
+-- count_still_loading returns how many replicas have been loading their copy since enough others last followed.
+local function count_still_loading(count, follow)
+  local still_loading = 0
+  for _, address in ipairs(count.loading) do
+    if string.find(' ' .. follow.loading .. ' ', ' ' .. address .. ' ', 1, true) then
+      still_loading = still_loading + 1
+    end
+  end
+  return still_loading
 end
 
 -- has_had_break returns true if so many replicas may have been away that they could have let another master
@@ -131,19 +151,23 @@ local function check_replicas(epoch)
   end
   local count = count_replicas(follow.min_offset)
   local needed = needed_replicas(sentinel)
+  local is_followed = count.following >= needed
+  -- A replica that is cut off while it gets its copy shows no lag, so it does not prove that it has stayed. That
+  -- matters only once others follow. A quarantine that began earlier would let a deposed master renew locks.
+  local may_have_left = is_followed and count_still_loading(count, follow) or 0
   if count.attached == 0 then
     return {'alone'}
   elseif count.attached < needed then
     return {'missing'}
-  elseif has_had_break(follow, now, count.attached, needed) then
+  elseif has_had_break(follow, now, count.attached - may_have_left, needed) then
     return {'new'}
   end
 
-  local is_followed = count.following >= needed
   local must_record = unchecked_for >= record_interval or count.online > sentinel.replicas
   if must_record and is_followed then
     follow.followed_at = now
     follow.syncs = count_syncs()
+    follow.loading = table.concat(count.loading, ' ')
     update_replica_count(sentinel, follow, now, count.online)
     if follow.min_offset == 0 and count_replicas(1).following >= needed then
       -- The group has had its first write, so an offset of 0 is no acknowledgement from now on.
