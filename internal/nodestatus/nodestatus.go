@@ -62,7 +62,7 @@ func (r *Reporter) RecordUp(abstention error) {
 }
 
 // RecordReply records the server's reply to a request.
-func (r *Reporter) RecordReply(op protocol.Op, reply *protocol.Reply, now time.Time) {
+func (r *Reporter) RecordReply(req *protocol.Request, reply *protocol.Reply, now time.Time) {
 	if nodeerror.IsSessionFault(reply.Err) {
 		r.sessionFaultAt = now
 		r.RecordDown(reply.Err)
@@ -75,7 +75,7 @@ func (r *Reporter) RecordReply(op protocol.Op, reply *protocol.Reply, now time.T
 	switch {
 	case abstention != nil && (r.isDown() || r.abstention == nil):
 		r.RecordUp(abstention)
-	case provesVoting(op, reply.Vote) && (r.isDown() || r.abstention != nil):
+	case provesVoting(req, reply.Vote) && (r.isDown() || r.abstention != nil):
 		r.RecordUp(nil)
 	}
 }
@@ -131,12 +131,15 @@ func reasonAfterDown(abstention error) error {
 
 // provesVoting reports whether a vote shows that the node is out of quarantine. A vote on a renewal
 // does not, because nodes in quarantine grant renewals too.
-func provesVoting(op protocol.Op, vote quorum.Vote) bool {
-	switch op {
+func provesVoting(req *protocol.Request, vote quorum.Vote) bool {
+	switch req.Op {
 	case protocol.OpAcquire, protocol.OpAcquireAll, protocol.OpResume, protocol.OpPoll:
 		return vote != quorum.Unknown
-	case protocol.OpMark, protocol.OpSettle:
+	case protocol.OpMark:
 		return vote == quorum.Granted
+	case protocol.OpSettle:
+		// A probe is granted while the copy of the long locks is still to come, and that may fail.
+		return vote == quorum.Granted && protocol.SettleOf(req).LongLockStep != protocol.ProbeBeforeCopy
 	}
 	return false
 }

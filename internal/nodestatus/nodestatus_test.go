@@ -17,7 +17,7 @@ func TestSessionFaultOnAnOpenCircuit(t *testing.T) {
 	r := Reporter{Report: func(err error) { reports = append(reports, err) }}
 	now := time.Now()
 	for range 10 {
-		r.RecordReply(protocol.OpAcquire, &protocol.Reply{Vote: quorum.Unknown, Err: nodeerror.ErrReplica}, now)
+		r.RecordReply(&protocol.Request{Op: protocol.OpAcquire}, &protocol.Reply{Vote: quorum.Unknown, Err: nodeerror.ErrReplica}, now)
 		now = now.Add(quietTimeToRecover / 2)
 		r.RecordAnsweredBatch(now)
 	}
@@ -25,5 +25,23 @@ func TestSessionFaultOnAnOpenCircuit(t *testing.T) {
 	r.RecordAnsweredBatch(now.Add(quietTimeToRecover))
 	if want := []error{nodeerror.ErrReplica, nil}; !slices.Equal(reports, want) {
 		t.Errorf("got %v, want %v", reports, want)
+	}
+}
+
+func TestProbeBeforeACopyDoesNotEndTheQuarantine(t *testing.T) {
+	var reports []error
+	r := Reporter{Report: func(err error) { reports = append(reports, err) }}
+	granted := protocol.Reply{Vote: quorum.Granted}
+	r.RecordCheck(nodeerror.ErrNoValidEpoch)
+
+	probe := protocol.Settle{LongLockTTL: time.Hour, LongLockStep: protocol.ProbeBeforeCopy}.Request()
+	r.RecordReply(&probe, &granted, time.Now())
+	if want := []error{nodeerror.ErrDataLost}; !slices.Equal(reports, want) {
+		t.Errorf("after the probe: got %v, want %v", reports, want)
+	}
+	settle := protocol.Settle{}.Request()
+	r.RecordReply(&settle, &granted, time.Now())
+	if want := []error{nodeerror.ErrDataLost, nil}; !slices.Equal(reports, want) {
+		t.Errorf("after the catch-up: got %v, want %v", reports, want)
 	}
 }

@@ -17,7 +17,7 @@ func (n *Node) learnFromReplyLocked(req *protocol.Request, reply *protocol.Reply
 	n.startQuarantineIfNeededLocked(req, reply.Err)
 	n.reconnectIfUnusableLocked(reply.Err)
 	n.reconnectIfReplicasLeftLocked(reply.Err, now)
-	n.status.RecordReply(req.Op, reply, now)
+	n.status.RecordReply(req, reply, now)
 }
 
 // startQuarantineIfNeededLocked acts on a reply which says that the server has lost data (R9), or that a hash slot
