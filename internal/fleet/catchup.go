@@ -41,7 +41,7 @@ func (a *Admin) Rejoin() {
 	var rejoins sync.WaitGroup
 	for i, n := range a.group.OwnedNodes {
 		rejoins.Go(func() {
-			// If n needs to catch up, it has started the job already: its callback node.Options.Behind calls CatchUp.
+			// If n needs to catch up, it has started the job already: its callback OnNeedsCatchUp calls CatchUp.
 			if needsCatchUp := n.Rejoin(ctx); needsCatchUp {
 				a.awaitRunningCatchUp(ctx, i)
 			}
@@ -64,6 +64,7 @@ func (a *Admin) awaitRunningCatchUp(ctx context.Context, i int) {
 // AwaitCatchUp takes the replies t to a failed attempt to lock. If the attempt failed only because nodes must
 // catch up after their quarantine, it waits for them and returns true: another attempt may now succeed. This
 // lets even TryLock get a lock right after a quarantine. timeout, which may be nil, ends the wait.
+// A master that only lacks an acknowledgement of a replica counts like such a node, but is not waited for here.
 func (a *Admin) AwaitCatchUp(ctx context.Context, t broadcast.Tally, timeout <-chan time.Time) bool {
 	anyBehind := false
 	cannotGrant := t.Count(quorum.Refused) + t.Count(quorum.Unknown)

@@ -20,8 +20,8 @@ func (n *Node) learnFromReplyLocked(req *protocol.Request, reply *protocol.Reply
 	n.status.RecordReply(req, reply, now)
 }
 
-// startQuarantineIfNeededLocked acts on a reply which says that the server has lost data (R9), or that a hash slot
-// has an epoch of another client.
+// startQuarantineIfNeededLocked acts on a reply which says that the server needs a quarantine (R9), or that a hash
+// slot has an epoch with another layout.
 func (n *Node) startQuarantineIfNeededLocked(req *protocol.Request, replyErr error) {
 	switch {
 	case replyErr == nodeerror.ErrNoValidEpoch:

@@ -38,7 +38,7 @@ func (n *Node) checkServerPeriodically() {
 // Otherwise the Node has to read it.
 func (n *Node) scriptsCountEvictions() bool { return n.options.Guard && !n.usesWitness.Load() }
 
-// monitorInterval returns the time between two runs of monitor. It is shorter with a short MaxTTL,
+// monitorInterval returns the time between two periodic checks. It is shorter with a short MaxTTL,
 // so that noticing a restart adds little to the quarantine.
 func (n *Node) monitorInterval() time.Duration {
 	if !n.options.Guard {

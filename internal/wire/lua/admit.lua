@@ -1,5 +1,5 @@
--- This script starts the quarantine of a node that has evicted keys, or whose data is not the data for
--- which its epoch was written (R9).
+-- This script starts the quarantine of a node that has evicted keys, whose data is not the data for which
+-- its epoch was written, or whose replicas are back after a break (R9).
 --
 -- KEYS[1]     the epoch
 -- KEYS[2]     the identity record; see identify.lua
@@ -9,8 +9,7 @@
 -- ARGV[3]     the shortest quarantine in ms
 -- ARGV[4]     '1' to start the quarantine of a node without an epoch too. Clients ask for that only
 --               when they want a lock, or no fleet would stay new enough for Bootstrap
--- ARGV[5]     the failover lag in ms, or '' for a node without replicas. Only on such a node and in a
---               cluster may the epoch stay valid when master_replid changes
+-- ARGV[5]     the failover lag in ms, or '' for a node without replicas; see identify.lua
 -- ARGV[6]     the client's time in ms; see settle.lua
 -- ARGV[7]     the eviction state; see evictions.lua
 -- ARGV[8]     the longest TTL in ms that any unlisted lock may have, as far as the client knows, or 0

@@ -88,8 +88,9 @@ local function extend(key, value, counter, token, repair)
     -- A node that abstains must still tell a check that it has lost the lock.
     return {-2, '', 1}
   end
-  -- If the node abstains, this is a check, and the key has the value. It may lack the last extension, as
-  -- after a failover, and gets that back. This does not count as a vote, so the holder checks again.
+  -- A node that abstains gets here only for a check of a value that it has. The key may lack the last
+  -- extension, as after a failover, and gets that back.
+  -- That does not count as a vote, so the holder checks again.
   if is_long then
     list_long_lock(key, value, ttl, ARGV[6])
   elseif must_record_ttl then

@@ -16,8 +16,8 @@ local function check_old_master(vote, lag, left)
   if reason == 'new' or reason == 'replica' or reason == 'config' then
     return abstention
   end
-  -- A replica often needs a full copy after a failover. It has left the old master all the same, so each
-  -- lock gets a renewal meanwhile.
+  -- Renewals need the replicas as grants do, except in the state 'attached'. A replica often needs a full copy
+  -- after a failover, and held locks would end meanwhile. It has left the old master all the same.
   if abstention and reason ~= 'attached' and vote_details().is_about_replicas(abstention) then
     return abstention
   end

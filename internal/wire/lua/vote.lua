@@ -12,7 +12,7 @@
 --   {'evicts'}             keys were evicted at some time, and the client uses a witness
 --   {'quarantine', left}   the quarantine lasts for left ms more; 'evicted' follows if that was its cause
 --   {'behind'}             the quarantine is over, but the node has not caught up
--- or one of check_replicas, behind Sentinel. Those come before all that follow 'new' here.
+-- Behind Sentinel it may also be an abstention of check_replicas, which takes precedence over the last four.
 --
 -- Its second result is the stored epoch, valid or not, or nil. Grants read the count of evictions only
 -- under an eviction policy, because that is slow. Other scripts set always_count_evictions, since a policy

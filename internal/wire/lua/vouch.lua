@@ -27,7 +27,8 @@ end
 local max_ttl = tonumber(ARGV[1])
 local abstention, old_epoch = check_vote(KEYS[1], ARGV[2], ARGV[7], true)
 if not abstention or is_about_replicas(abstention) and old_epoch.floor then
-  -- The node has caught up since the survey. Its floor may be above the new one, and must stay.
+  -- The node has caught up since the survey, and lacks at most its replicas. Its floor may be above the
+  -- new one, and must stay.
   return 1
 elseif abstention[1] == 'config' then
   return 0
