@@ -116,6 +116,15 @@ func TestRenewalKeepsALongLockThatOneOfTwoNodesHasLost(t *testing.T) {
 			t.unlock(k)
 		})
 	})
+	t.Run("the holder extends it, as redlock exec does", func(t *testing.T) {
+		onEach(t, func(t *bed) {
+			k := t.try(t.bootstrap(t.clientOfFirst(2)), "lock:a", redlock.TTL(30*time.Second))
+			t.restore("", 0)
+			time.Sleep(5 * time.Second)
+			t.ok(k.ExtendFor(t.within(time.Minute), 10*time.Second))
+			t.unlock(k)
+		})
+	})
 	t.Run("the holder looks for a missed revocation", func(t *testing.T) {
 		onEach(t, func(t *bed) {
 			k := t.try(t.bootstrap(t.clientOfFirst(2, redlock.WithRevocation())), "lock:a", redlock.Lease(time.Hour))

@@ -74,7 +74,16 @@ func (h *Handle) extend(ctx context.Context, ttl time.Duration) error {
 
 // newExtensionLocked prepares the request that extends the lock by ttl from now.
 func (l *Lock) newExtensionLocked(ttl time.Duration, now time.Time) *claim.Bid {
-	return l.claim.NewExtensionLocked(l.ttl, ttl, l.mayRepairLocked(now), now)
+	return l.excuseDataLossLocked(l.claim.NewExtensionLocked(l.ttl, ttl, l.mayRepairLocked(now), now))
+}
+
+// excuseDataLossLocked keeps the refusals of emptied nodes from ending a long lock, and returns bid. Such a node gets
+// a copy of the lock from the others (R19).
+func (l *Lock) excuseDataLossLocked(bid *claim.Bid) *claim.Bid {
+	if l.claim.MayBeListedLocked() {
+		bid.ExcuseDataLoss()
+	}
+	return bid
 }
 
 // mayRepairLocked reports whether an extension may set the lock's value again on nodes that lack it. That is allowed

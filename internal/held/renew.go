@@ -95,13 +95,9 @@ func (l *Lock) newRenewalLocked(now time.Time) *claim.Bid {
 		return nil
 	}
 	if l.needsCheck {
-		l.renewalInFlight = l.claim.NewCheckLocked(ttl, l.mayRepairLocked(now), now)
+		l.renewalInFlight = l.excuseDataLossLocked(l.claim.NewCheckLocked(ttl, l.mayRepairLocked(now), now))
 	} else {
 		l.renewalInFlight = l.newExtensionLocked(ttl, now)
-	}
-	if l.claim.MayBeListedLocked() {
-		// A node that has lost its data gets a copy of a long lock from the others (R19).
-		l.renewalInFlight.ExcuseDataLoss()
 	}
 	l.renewalInFlight.OnDecided = l.onRenewalDecided
 	l.backUpLongExtensionLocked(now)

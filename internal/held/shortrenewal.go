@@ -87,8 +87,6 @@ func (l *Lock) newShortRenewalLocked(now time.Time) *claim.Bid {
 		return nil
 	}
 	bid := l.newExtensionLocked(l.claim.ShortTTL(), now)
-	// A node that has lost its data gets a copy of a long lock from the others (R19).
-	bid.ExcuseDataLoss()
 	bid.OnDecided = l.onShortRenewalDecided
 	l.short.inFlight = bid
 	return bid
