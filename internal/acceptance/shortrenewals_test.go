@@ -193,3 +193,22 @@ func TestExtendKeepsALongLeaseAliveInQuarantine(t *testing.T) {
 		t.fails(k.Err(), redlock.ErrLost)
 	})
 }
+
+// Thousands of locks may be retrying, so short renewals must slow down as the others do.
+func TestShortRenewalsBackOffWhileTheNodesAreDown(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *bed) {
+		var renewals atomic.Int64
+		countRenewals := redlock.WithObserver(func(_ context.Context, e redlock.Event) {
+			if e.Kind == redlock.RenewEnded {
+				renewals.Add(1)
+			}
+		})
+		l := t.bootstrap(t.closing(redlock.New(t.Clients()[:1], countRenewals)))
+		k := t.lock(l, "lock:a", redlock.TTL(longTTL))
+		t.Node(0).Kill()
+		time.Sleep(time.Minute)
+		t.fails(k.Err(), redlock.ErrLost)
+		t.check(renewals.Load() < 55, "%d renewals were tried", renewals.Load())
+	})
+}

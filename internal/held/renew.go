@@ -130,13 +130,19 @@ func (l *Lock) nextRenewalBackoffLocked(majorityUnsent bool) time.Duration {
 	if !grows || l.renewalBackoff == 0 {
 		return shortest
 	}
-	remainingValidity := l.validUntil.Sub(l.now())
-	longest := min(l.ttl/10, remainingValidity/2)
+	pause := l.growBackoffLocked(l.renewalBackoff, l.ttl)
 	if l.needsCheck && !majorityUnsent {
 		// A node that has lost the last extension should get it back soon after its quarantine.
-		longest = min(longest, l.table.checkInterval())
+		return max(shortest, min(pause, l.table.checkInterval()))
 	}
-	return max(shortest, min(2*l.renewalBackoff, longest))
+	return pause
+}
+
+// growBackoffLocked doubles the previous pause between renewals with this TTL, up to a tenth of the TTL and half of
+// the validity that is left.
+func (l *Lock) growBackoffLocked(previous, ttl time.Duration) time.Duration {
+	remainingValidity := l.validUntil.Sub(l.now())
+	return max(shortestRenewalBackoff(ttl), min(2*previous, ttl/10, remainingValidity/2))
 }
 
 // shortestRenewalBackoff returns the first pause before a failed renewal with this TTL is repeated.

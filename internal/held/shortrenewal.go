@@ -28,6 +28,9 @@ type shortRenewals struct {
 	// waitingCalls counts the calls of Extend and ExtendFor that wait for a long extension.
 	waitingCalls int32
 
+	// backoff is the pause after the latest short renewal if that could not be sent to a majority, and otherwise 0.
+	backoff time.Duration
+
 	// inFlight is the short renewal that is in flight, or nil.
 	inFlight *claim.Bid
 }
@@ -74,6 +77,7 @@ func (l *Lock) scheduleShortRenewalLocked(earliest time.Time) {
 func (l *Lock) stopShortRenewalsLocked() {
 	if l.short.needed {
 		l.short.needed = false
+		l.short.backoff = 0
 		l.table.shortRenewals.Remove(&l.short.entry)
 	}
 }
@@ -96,10 +100,18 @@ func (l *Lock) newShortRenewalLocked(now time.Time) *claim.Bid {
 // as soon as the renewal of a lock with its TTL would be.
 func (l *Lock) onShortRenewalDecided(bid *claim.Bid) {
 	l.applyExtension(l.ctx, bid)
+	majorityUnsent := bid.Tally().MajorityUnsent()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.short.inFlight = nil
-	l.scheduleShortRenewalLocked(l.now().Add(shortestRenewalBackoff(bid.Request.TTL)))
+	pause := shortestRenewalBackoff(bid.Request.TTL)
+	if majorityUnsent {
+		pause = l.growBackoffLocked(l.short.backoff, bid.Request.TTL)
+		l.short.backoff = pause
+	} else {
+		l.short.backoff = 0
+	}
+	l.scheduleShortRenewalLocked(l.now().Add(pause))
 }
 
 // resumeLongRenewalsLocked is called after a short renewal has prolonged the lock. The long ones keep their own pace,
