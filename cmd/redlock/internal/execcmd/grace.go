@@ -9,16 +9,12 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// longestKillMargin limits the part of the kill margin that follows the TTL. Killing takes no longer for a long TTL,
-// and a lock that lives on short renewals has only seconds left.
-const longestKillMargin = time.Second
-
 // graceRule says how long before its locks expire a job is asked to end.
 //
 // Nodes in quarantine renew a long lock only for their MaxTTL. A job whose grace is longer than that would be ended
 // although its lock lives on. So the default grace gives way: while a majority confirms the lock, the job's end is
 // postponed until only the least grace is left. If the nodes cannot be reached, the job gets its whole grace.
-// A grace that the user has chosen never gives way. None of this moves the time by which the job is killed.
+// A grace that the user has chosen never gives way. In every case the job is killed before its locks expire.
 type graceRule struct {
 	// grace is the usual time between SIGTERM and SIGKILL.
 	grace time.Duration
@@ -38,10 +34,9 @@ func (c *Command) newGraceRule(maxTTL time.Duration) graceRule {
 }
 
 // killMargin returns how long before its locks expire a job is killed at the latest. Killing takes time, so there is a
-// margin even with --grace 0.
-func (r graceRule) killMargin() time.Duration {
-	return min(max(r.grace/10, r.ttl/50), longestKillMargin)
-}
+// margin even with --grace 0. It must fit into a short renewal, whatever the TTL. The supervisor widens it for a job
+// that gets a long grace.
+func (r graceRule) killMargin() time.Duration { return min(r.ttl/50, r.maxTTL/10) }
 
 // leastGrace returns the longest grace with which a job on a long lock outlasts every outage that a job with the MaxTTL
 // and the default grace is sure to outlast. Short renewals keep nine tenths of the MaxTTL, which leaves half of it for

@@ -69,11 +69,16 @@ func TestDefaultGraceGivesWayOnlyWhileNodesInQuarantineConfirmTheLock(t *testing
 }
 
 func TestKillMarginFitsIntoAShortRenewal(t *testing.T) {
-	for ttl, want := range map[time.Duration]time.Duration{10 * time.Second: 200 * time.Millisecond, time.Hour: time.Second} {
+	for _, c := range []struct{ ttl, maxTTL, want time.Duration }{
+		{ttl: 10 * time.Second, maxTTL: 10 * time.Second, want: 200 * time.Millisecond},
+		{ttl: time.Hour, maxTTL: time.Hour, want: 72 * time.Second},
+		{ttl: time.Hour, maxTTL: 10 * time.Second, want: time.Second},
+		{ttl: time.Hour, maxTTL: time.Second, want: 100 * time.Millisecond},
+	} {
 		var command Command
-		command.TTL = ttl
-		if got := command.newGraceRule(10 * time.Second).killMargin(); got != want {
-			t.Errorf("--ttl %v: a margin of %v, want %v", ttl, got, want)
+		command.TTL = c.ttl
+		if got := command.newGraceRule(c.maxTTL).killMargin(); got != c.want {
+			t.Errorf("--ttl %v with a MaxTTL of %v: a margin of %v, want %v", c.ttl, c.maxTTL, got, c.want)
 		}
 	}
 }

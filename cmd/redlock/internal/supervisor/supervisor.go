@@ -215,9 +215,12 @@ func (s *supervisor) terminateAt() time.Duration {
 }
 
 // killAt returns when a job that was asked to end gets SIGKILL: after the grace period, or shortly before the
-// locks expire if that is earlier.
+// locks expire if that is earlier. A tenth of the grace that fits is kept for the killing, since a busy machine may
+// need more than the KillMargin for a large job.
 func (s *supervisor) killAt() time.Duration {
-	return min(s.phaseBegan+s.spec.Grace, s.validUntil-s.spec.KillMargin)
+	fittingGrace := min(s.spec.Grace, s.validUntil-s.phaseBegan)
+	margin := max(s.spec.KillMargin, fittingGrace/10)
+	return min(s.phaseBegan+s.spec.Grace, s.validUntil-margin)
 }
 
 // nextDeadline returns when enterDuePhaseAndSignal must run again even if no event arrives.

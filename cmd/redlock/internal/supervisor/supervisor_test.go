@@ -240,3 +240,14 @@ func TestSupervisorStartsNoJobOnAnExpiringLock(t *testing.T) {
 		t.Errorf("%+v", s.outcome)
 	}
 }
+
+func TestATenthOfTheGraceIsKeptForTheKilling(t *testing.T) {
+	spec := Spec{ValidUntil: time.Hour, Grace: 12 * time.Minute, LeastGrace: 4 * time.Second, KillMargin: time.Second}
+	for left, want := range map[time.Duration]time.Duration{spec.Grace: 72 * time.Second, spec.LeastGrace: spec.KillMargin} {
+		s := newSupervisor(spec, nil)
+		s.phaseBegan = spec.ValidUntil - left
+		if got := spec.ValidUntil - s.killAt(); got != want {
+			t.Errorf("SIGTERM %v before the end: SIGKILL %v before it, want %v", left, got, want)
+		}
+	}
+}
