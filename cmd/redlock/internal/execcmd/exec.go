@@ -107,7 +107,7 @@ func (c *Command) acquireRunAndRelease(streams cli.Streams, received chan os.Sig
 	}
 	outcome := lockedJob.Run()
 	stopPostponing()
-	renewalErr := progress.lastRenewalError()
+	renewalErr := progress.lastRenewalError(c.TTL)
 	lossErr := errorIfLostDuringJob(held, outcome, renewalErr)
 	lossErr = grace.withAdvice(lossErr, renewalErr, c.Advise("init"))
 	if outcome.Started && lossErr == nil && !outcome.StopRequested && time.Now().Before(minHoldEnd) {

@@ -3,6 +3,7 @@ package execcmd
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -14,6 +15,7 @@ import (
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/lockview"
 	"github.com/quorumlock/redlock/groups"
+	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 	"github.com/quorumlock/redlock/redlock"
 )
@@ -42,6 +44,9 @@ type progressMonitor struct {
 	waitReason error
 	// renewalErr is the error of the last renewal, or nil if that renewal succeeded.
 	renewalErr error
+	// quarantineErr is the error of the last renewal that nodes in quarantine refused, at quarantineErrAt.
+	quarantineErr   error
+	quarantineErrAt time.Time
 	// faultsByNode has an entry for each node: the reason why it is down, or nil.
 	faultsByNode map[string]error
 	// guardBypass describes a node on which this run bypasses the restart guard of other clients, or is empty.
@@ -66,6 +71,10 @@ func (m *progressMonitor) onEvent(_ context.Context, event redlock.Event) {
 		m.waitReason = event.Err
 	case redlock.RenewEnded:
 		m.renewalErr = event.Err
+		if errors.Is(event.Err, node.ErrQuarantine) {
+			m.quarantineErr = event.Err
+			m.quarantineErrAt = time.Now()
+		}
 		chans.TrySend(m.renewalAttempted, struct{}{})
 	case redlock.NodeAdded, redlock.NodeUp, redlock.NodeQuarantined:
 		m.faultsByNode[event.Node] = nil
@@ -100,10 +109,14 @@ func (m *progressMonitor) guardBypassWarning() string {
 	return m.guardBypass
 }
 
-// lastRenewalError returns why the last renewal failed, or nil if it succeeded.
-func (m *progressMonitor) lastRenewalError() error {
+// lastRenewalError returns why the last renewal failed, or nil if it succeeded. A success does not hide the refusal by
+// nodes in quarantine within the last ttl: they confirm short renewals, and vote again, while the job cleans up.
+func (m *progressMonitor) lastRenewalError(ttl time.Duration) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if m.renewalErr == nil && time.Since(m.quarantineErrAt) < ttl {
+		return m.quarantineErr
+	}
 	return m.renewalErr
 }
 

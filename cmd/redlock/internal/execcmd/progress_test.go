@@ -1,6 +1,7 @@
 package execcmd
 
 import (
+	"errors"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -48,5 +49,22 @@ func TestWaitExplainsAnOutage(t *testing.T) {
 		expect("no quorum: 2 of 3 nodes did not vote: /a: " + node.ErrTimeout.Error() + "; /c: " + node.ErrReplica.Error())
 		emit(redlock.NodeUp, nil, "/c")
 		expect("held by web-3")
+	})
+}
+
+func TestShortRenewalDoesNotHideTheQuarantineThatEndedAJob(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const ttl = 30 * time.Second
+		m := newProgressMonitor(nil)
+		m.onEvent(t.Context(), redlock.Event{Kind: redlock.RenewEnded, Err: node.ErrQuarantine})
+		time.Sleep(ttl / 2)
+		m.onEvent(t.Context(), redlock.Event{Kind: redlock.RenewEnded})
+		if err := m.lastRenewalError(ttl); !errors.Is(err, node.ErrQuarantine) {
+			t.Errorf("got %v, want the quarantine", err)
+		}
+		time.Sleep(ttl / 2)
+		if err := m.lastRenewalError(ttl); err != nil {
+			t.Errorf("a TTL later: got %v, want nil", err)
+		}
 	})
 }
