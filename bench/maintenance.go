@@ -74,7 +74,7 @@ func routineMaintenance(r *run) {
 	}
 	r.note("%d of %d aims are met. Each library holds %d locks with TTLs of %v and %v, and tries a new name every %v, until %v after "+
 		"the event. Losses are those of the worst round; pauses are the median / highest of %s. An aim must hold in every round.",
-		met, len(events), heldInMaintenance, heldTTLs[0], heldTTLs[1], attemptInterval, r.steady, many(r.rounds, "rounds"))
+		met, len(events), heldInMaintenance, heldTTLs[0], heldTTLs[1], attemptInterval, r.aftermath(), many(r.rounds, "rounds"))
 }
 
 // setMaintenanceRow fills the row of an event, and reports whether it meets its aim.
@@ -127,6 +127,10 @@ func (r *run) liveThrough(event maintenance.Event) numbers {
 	return n
 }
 
+// aftermath returns for how long the clients are watched after an event. A holder may learn of a loss only when its
+// lock expires, so a shorter time than the TTL would count a lost lock as held.
+func (r *run) aftermath() time.Duration { return max(r.steady, heldTTLs[0], heldTTLs[1]) }
+
 // watch lets the clients take their locks, plays the event, and watches its aftermath. It returns when the event began.
 func (r *run) watch(event maintenance.Event, deployment *maintenance.Deployment, clients []*busyClient) (began time.Time) {
 	// The renewals are spread evenly, and the event begins at a random point of their cycle. Otherwise no renewal might
@@ -149,7 +153,7 @@ func (r *run) watch(event maintenance.Event, deployment *maintenance.Deployment,
 
 	began = time.Now()
 	check(event.Play(deployment))
-	time.Sleep(r.steady)
+	time.Sleep(r.aftermath())
 	// A pause that still lasts is measured to its end.
 	for _, client := range clients {
 		client.awaitGrant()

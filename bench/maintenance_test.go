@@ -27,9 +27,7 @@ func TestMaintenanceJudgesLossesAndPauses(t *testing.T) {
 		}},
 		{Name: "loss", MaxPause: time.Minute, Play: func(d *maintenance.Deployment) error {
 			client := d.Fleet.Node(0).Client()
-			err := client.Del(context.Background(), client.Keys(context.Background(), "bench:*").Val()...).Err()
-			time.Sleep(heldTTLs[1])
-			return err
+			return client.Del(context.Background(), client.Keys(context.Background(), "bench:*").Val()...).Err()
 		}},
 	}
 	r := must(parse(strings.Fields("maintenance --rounds 1 --steady 300ms")))
