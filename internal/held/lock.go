@@ -113,7 +113,7 @@ type Lock struct {
 	short shortRenewals
 
 	// failedBid is the latest extension that has failed, or a Downgrade that has not succeeded yet. A success
-	// resets it to nil, unless it is that of a short renewal. If the lock is lost, the replies to this request explain why.
+	// resets it to nil, but that of a short renewal does not. If the lock is lost, the replies to this request explain why.
 	failedBid *claim.Bid
 
 	// renewalBackoff is the pause before the latest repetition of a failed renewal. It is 0 after a success.

@@ -22,7 +22,8 @@ type shortRenewals struct {
 	// entry is the lock's entry in the Table's schedule of short renewals.
 	entry timers.Entry[*Lock]
 
-	// needed is true from when a long extension is sent until any but a short renewal is confirmed.
+	// needed is true from when an extension or a check is sent for a lock that wants a long extension. It ends when
+	// anything but a short renewal is confirmed, or when the long extension is no longer wanted.
 	needed bool
 
 	// waitingCalls counts the calls of Extend and ExtendFor that wait for a long extension.
@@ -49,8 +50,8 @@ func (l *Lock) wantsLongExtensionLocked(now time.Time) bool {
 	return l.state == stateHeld && (renewsItself || l.short.waitingCalls > 0)
 }
 
-// backUpLongExtensionLocked is called when an extension is sent. If that is a long one, short renewals begin when it
-// fails, or has taken longer than a node usually has to answer.
+// backUpLongExtensionLocked is called when an extension or a check is sent. If the lock wants a long extension, short
+// renewals may begin once this request has failed, or has taken longer than a node usually has to answer.
 func (l *Lock) backUpLongExtensionLocked(now time.Time) {
 	if l.short.needed || !l.wantsLongExtensionLocked(now) {
 		return

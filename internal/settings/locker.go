@@ -56,7 +56,7 @@ type Locker struct {
 	// WithNodeTimeout.
 	StallTimeout time.Duration
 
-	// MaxTTL is the value of WithMaxTTL, or else the TTL. New nodes may get more: see MaxTTLForNewNodes.
+	// MaxTTL is the value of WithMaxTTL, or else the TTL. New nodes may get another value: see MaxTTLForNewNodes.
 	MaxTTL time.Duration
 
 	// TTLLimit is the longest TTL that a lock may ask for. It is Forever without WithMaxTTL.

@@ -38,9 +38,9 @@ func (c *Command) newGraceRule(maxTTL time.Duration) graceRule {
 // that gets a long grace.
 func (r graceRule) killMargin() time.Duration { return min(r.ttl/50, r.maxTTL/10) }
 
-// leastGrace returns the longest grace with which a job on a long lock outlasts every outage that a job with the MaxTTL
-// and the default grace is sure to outlast. Short renewals keep nine tenths of the MaxTTL, which leaves half of it for
-// an outage. The other job has two thirds, less a fifth.
+// leastGrace returns the time to which the default grace may shrink, which is also the longest --grace that fits into
+// short renewals. With a MaxTTL of 10 s those keep 9 s of the lock, so a grace of 4 s lets the job outlast an outage
+// of 5 s. That matches a job with a TTL of 10 s, which keeps 6.7 s and has a grace of 2 s.
 func (r graceRule) leastGrace() time.Duration { return r.maxTTL * 2 / 5 }
 
 // postponement returns how long a job may go on after a majority has confirmed its lock. A job with the MaxTTL and the
