@@ -57,7 +57,7 @@ func TestEachRuleOfReplicasIsNeeded(t *testing.T) {
 		},
 		{
 			rule:     "a successor without a replica does not vote",
-			without:  edit{"if count.attached == 0 then", "if count.attached == 0 then return nil\nelseif false then"},
+			without:  edit{"if count.attached < needed then", "if count.attached == 0 then return nil\nelseif count.attached < needed then"},
 			replicas: []string{"a", "b"},
 			play: func(old *master) *master {
 				old.detach("b")
@@ -319,4 +319,21 @@ func TestAskVoteChangesNothing(t *testing.T) {
 	_, abstains := wire.ParseAbstention(m.run(wire.AskVote(&m.rules, wire.NoEviction)), &m.rules)
 	want(t, "the master abstains", abstains, false)
 	want(t, "the follow record", readRecord(), record)
+}
+
+func TestClockThatIsSetBackRevivesNoReplica(t *testing.T) {
+	t.Parallel()
+	server := newScriptServer(t)
+	without := edit{"distrust_acknowledgements(epoch.identity, follow)", ""}
+	for name, broken := range map[string]edit{"with the rule": {}, "without it": without} {
+		t.Run(name, func(t *testing.T) {
+			m := newGroup(t, server, broken, "a", "b")
+			m.cut("a", "b")
+			cutAt := m.now
+			m.pass(afterAnyQuarantine)
+			m.now = cutAt
+			m.pass(groupStep)
+			want(t, "the master grants again", m.lastErr == nil, broken == without)
+		})
+	}
 }

@@ -20,7 +20,7 @@ local function write_sentinel_record(identity, sentinel)
 end
 
 -- read_follow_record returns the follow record of the data with this identity as a table, or nil:
---   checked_at       when a script last found enough replicas attached
+--   checked_at       when a script last found enough replicas attached, or 0 if one has found too few since
 --   min_offset       the replication offset that a replica must have acknowledged to count as following
 --   followed_at      when enough replicas last followed, or were attached as the quarantine began; else 0
 --   syncs            how often a replica had connected by then

@@ -120,6 +120,16 @@ local function update_replica_count(sentinel, follow, now, online)
   end
 end
 
+-- distrust_acknowledgements makes the next script demand a new acknowledgement, whatever the clock says by then.
+-- If that were set back to the time when the replicas left, their last ones would look fresh again.
+local function distrust_acknowledgements(identity, follow)
+  if follow.checked_at ~= 0 then
+    follow.checked_at = 0
+    -- The write fails under min-replicas-to-write, which stops the master anyway.
+    pcall(write_follow_record, identity, follow)
+  end
+end
+
 -- check_replicas returns nil if the replicas let this master vote, and otherwise an abstention:
 --   {'alone'}        no replica is attached
 --   {'missing'}      two replicas or more are missing
@@ -155,10 +165,9 @@ local function check_replicas(epoch)
   -- A replica that is cut off while it gets its copy shows no lag, so it does not prove that it has stayed. That
   -- matters only once others follow. A quarantine that began earlier would let a deposed master renew locks.
   local may_have_left = is_followed and count_still_loading(count, follow) or 0
-  if count.attached == 0 then
-    return {'alone'}
-  elseif count.attached < needed then
-    return {'missing'}
+  if count.attached < needed then
+    distrust_acknowledgements(epoch.identity, follow)
+    return {count.attached == 0 and 'alone' or 'missing'}
   elseif has_had_break(follow, now, count.attached - may_have_left, needed) then
     return {'new'}
   end
