@@ -75,16 +75,24 @@ func TestFromClients(t *testing.T) {
 		t.Error(err)
 	}
 
-	server.Client().Do(ctx, "config", "set", "min-replicas-to-write", 1)
-	server.Client().Do(ctx, "config", "set", "min-replicas-max-lag", 0)
 	for says, wrong := range map[string]rueidis.Client{
-		"is nil": nil, "Cluster": inMode{c, rueidis.ClientModeCluster}, "lag of replicas": inMode{c, rueidis.ClientModeSentinel},
+		"is nil": nil, "Cluster": inMode{c, rueidis.ClientModeCluster},
 	} {
 		_, err := FromClients([]rueidis.Client{wrong}, redlock.WithNodeTimeout(4*time.Second))
 		if !errors.Is(err, redlock.ErrConfig) || !strings.Contains(fmt.Sprint(err), says) {
 			t.Errorf("got %v, want %q", err, says)
 		}
 	}
+
+	// Behind Sentinel a master needs a replica.
+	behindSentinel, err := FromClients([]rueidis.Client{inMode{c, rueidis.ClientModeSentinel}}, redlock.WithNodeTimeout(4*time.Second))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := behindSentinel.Ready(ctx); !strings.Contains(fmt.Sprint(err), "start a replica") {
+		t.Errorf("a master without replicas: %v", err)
+	}
+	behindSentinel.Close()
 
 	// Neither a subscription nor a new connection waits for a silent server for ever.
 	patient, cancel := context.WithTimeout(ctx, 10*time.Second)

@@ -75,16 +75,24 @@ func TestFromClients(t *testing.T) {
 		t.Error(err)
 	}
 
-	server.Client().Do(ctx, "config", "set", "min-replicas-to-write", 1)
-	server.Client().Do(ctx, "config", "set", "min-replicas-max-lag", 0)
 	for says, wrong := range map[string]valkey.Client{
-		"is nil": nil, "Cluster": inMode{c, valkey.ClientModeCluster}, "lag of replicas": inMode{c, valkey.ClientModeSentinel},
+		"is nil": nil, "Cluster": inMode{c, valkey.ClientModeCluster},
 	} {
 		_, err := FromClients([]valkey.Client{wrong}, redlock.WithNodeTimeout(4*time.Second))
 		if !errors.Is(err, redlock.ErrConfig) || !strings.Contains(fmt.Sprint(err), says) {
 			t.Errorf("got %v, want %q", err, says)
 		}
 	}
+
+	// Behind Sentinel a master needs a replica.
+	behindSentinel, err := FromClients([]valkey.Client{inMode{c, valkey.ClientModeSentinel}}, redlock.WithNodeTimeout(4*time.Second))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := behindSentinel.Ready(ctx); !strings.Contains(fmt.Sprint(err), "start a replica") {
+		t.Errorf("a master without replicas: %v", err)
+	}
+	behindSentinel.Close()
 
 	// Neither a subscription nor a new connection waits for a silent server for ever.
 	patient, cancel := context.WithTimeout(ctx, 10*time.Second)

@@ -16,6 +16,8 @@ import (
 
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/multilock"
+	"github.com/quorumlock/redlock/internal/sentineltest"
+	"github.com/quorumlock/redlock/internal/serviceproxy"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -178,28 +180,33 @@ func TestSentinelFailsOver(t *testing.T) {
 		short := t.left(heir, "lock:kept")
 		t.ok(kept.Extend(t.ctx()))
 		t.check(t.left(heir, "lock:kept") > short, "the heir's key was not extended")
-		t.fails(errOf(l.TryLock(t.ctx(), "lock:b")), redlock.ErrNoQuorum, "node b: ", "node trio: in quarantine for another")
+		t.fails(errOf(l.TryLock(t.ctx(), "lock:b")), redlock.ErrNoQuorum, "node b: ", "node trio: in quarantine")
 		t.unlock(kept)
 		t.check(t.get(heir, "lock:kept") == "", "the heir still has the key")
 
 		t.Node(1).Mend()
 		t.check(!t.takesToo(open(nil), forgotten), "two holders")
 		epoch := t.get(heir, keyspace.Epoch)
-		t.check(strings.Contains(epoch, "|63000|"), "epoch %q: its quarantine is not MaxTTL, the lag and 2 s", epoch)
+		t.check(strings.Contains(epoch, "|63500|"), "epoch %q: its quarantine is not the MaxTTL and the lag", epoch)
 		t.lock(open(redlock.WithoutRestartGuard()), "lock:a")
 		t.ok(forgotten.Err())
 	}, redlocktest.Proxied())
 }
 
-// A Sentinel is no node, and a fleet behind one that may lose any number of writes is refused.
-func TestSentinelWithoutABound(tt *testing.T) {
+// A Sentinel is no node, and its servers need no setting.
+func TestSentinelWithDefaultSettings(tt *testing.T) {
 	tt.Parallel()
 	t := newTrio(tt)
-	clients := []redis.UniversalClient{t.client()}
-	t.unlock(t.try(t.bootstrap(t.lockerOf(clients, long)), "lock:a"))
-	t.fails(errOf(redlock.Open([]string{"redis://" + t.sentinel})), redlock.ErrConfig, "this is a Sentinel")
 	t.doAll(t.Nodes(), "CONFIG", "SET", "min-replicas-to-write", "0")
-	_, err := redlock.New(clients, redlock.WithTTL(long))
-	t.fails(err, redlock.ErrConfig, "node sentinel#1: ", "min-replicas-to-write to 1 or more")
-	t.unlock(t.try(t.lockerOf(clients, long, redlock.WithoutRestartGuard()), "lock:a"))
+	t.unlock(t.try(t.bootstrap(t.lockerOf([]redis.UniversalClient{t.client()}, long)), "lock:a"))
+	t.fails(errOf(redlock.Open([]string{"redis://" + t.sentinel})), redlock.ErrConfig, "this is a Sentinel")
+}
+
+// Scripts cannot see the replicas there, so a master that is cut off must stop by itself.
+func TestSentinelWithTheWitnessGuardNeedsABound(t *testing.T) {
+	onServers(t, 1, func(t *bed) {
+		_, port, _ := strings.Cut(serviceproxy.Start(t.T, t.Node(0).Addr()).Addr(), ":")
+		address := "redis+sentinel://" + sentineltest.Start(t, port) + "/" + sentineltest.MasterName + "?guard=witness"
+		t.refusedAt(address, "min-replicas-to-write to 1 or more")
+	}, redlocktest.Args(serviceproxy.ServerArgs()...))
 }

@@ -187,7 +187,7 @@ func TestNoExtraRoundTrips(t *testing.T) {
 		"evalsha": 2*pairs + 20, "info": pairs + 20, "get": 2*pairs + 40, "time": pairs + 10,
 		"set": pairs, "zadd": pairs, "del": pairs, "exists": 2 * pairs,
 	}
-	perSecond := map[string]int{"evalsha": 1, "info": 3, "get": 2, "time": 1, "pttl": 3} // of the Locker's check of a node
+	perSecond := map[string]int{"evalsha": 1, "info": 3, "get": 2, "pttl": 3} // of the Locker's check of a node
 	onServers(t, 3, func(t *bed) {
 		l := t.locker(long)
 		t.unlock(t.held(l, "lock:first"))
@@ -195,7 +195,7 @@ func TestNoExtraRoundTrips(t *testing.T) {
 		t.doAll(t.Nodes(), "CONFIG", "RESETSTAT")
 		stats := func(n *server) string { return n.Client().Info(t.ctx(), "commandstats").Val() }
 		for _, n := range t.Nodes() { // a batch with a script that the node does not know is sent twice
-			t.eventually("the Locker has looked after the idle node", func() bool { return strings.Contains(stats(n), "cmdstat_time:") })
+			t.eventually("the Locker has looked after the idle node", func() bool { return strings.Contains(stats(n), "cmdstat_pttl:") })
 		}
 		began := time.Now()
 		t.doAll(t.Nodes(), "CONFIG", "RESETSTAT")

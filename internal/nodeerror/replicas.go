@@ -15,7 +15,7 @@ var (
 	ErrNoReplica = fmt.Errorf("%w, and no other follows it: start a replica, or list the server by its own address if it has none",
 		ErrReplicaMissing)
 	// ErrReplicaSyncing is the ErrQuarantine of a master whose replicas cannot say yet that they follow it.
-	ErrReplicaSyncing = fmt.Errorf("%w: it votes only while a replica follows it, and that one is still getting its copy",
+	ErrReplicaSyncing = fmt.Errorf("%w: it votes only while a replica follows it, and that one is still getting its copy or has yet to acknowledge it",
 		ErrQuarantine)
 	// ErrReplicaUnconfirmed means that no client has used the master for a time. It may have been frozen and replaced
 	// meanwhile, which the next acknowledgement of a replica rules out.
