@@ -9,6 +9,7 @@ import (
 	"os"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -93,6 +94,31 @@ func TestClusterKeepsTheLagWithoutTheOwnerRecord(tt *testing.T) {
 		return t.lockerAt([]string{url}, long, append(opts, prefix)...)
 	})
 	t.wantNoDenials()
+}
+
+// The recorded address of a master that has restarted elsewhere may belong to anybody by now.
+func TestClusterRollCallSendsNoPasswordToAnOldAddress(tt *testing.T) {
+	t := newClusterBed(tt, 3)
+	stranger, err := net.Listen("tcp", "127.0.0.1:0")
+	t.ok(err)
+	defer stranger.Close()
+	var received atomic.Pointer[string]
+	go func() {
+		for conn, err := stranger.Accept(); err == nil; conn, err = stranger.Accept() {
+			buffer := make([]byte, 1000)
+			count, _ := conn.Read(buffer)
+			received.CompareAndSwap(nil, new(string(buffer[:count])))
+			_ = conn.Close()
+		}
+	}()
+	master := t.servers[0]
+	record := master.ID() + "@" + stranger.Addr().String() + "|"
+	t.do(master.Node, "SET", keyspace.SlotTag(voterSlots[0])+keyspace.Owner, record)
+
+	l := t.lockerAt([]string{t.addDocumentedUser(nil) + endlessLag}, briefTTL, redlock.WithKeyPrefix("lock:"))
+	t.lock(l, "name")
+	t.awaitVote(master, 0)
+	t.check(!strings.Contains(*received.Load(), "secret"), "the old address has received %q", *received.Load())
 }
 
 // These steps are sent by hand, to a voter whose Locker makes no roll call.

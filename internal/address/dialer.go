@@ -13,6 +13,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/driver"
 	"github.com/quorumlock/redlock/internal/nodeerror"
 )
 
@@ -37,7 +38,7 @@ func (d *dialer) dial(ctx context.Context, network, addr string) (net.Conn, erro
 		defer cancel()
 	}
 	conn, err := d.connect(ctx, network, addr)
-	if err != nil || !d.logsInIfAsked() {
+	if err != nil || !d.logsInIfAsked() || driver.ForbidsLogin(ctx) {
 		return conn, err
 	}
 	usable, err := d.logInIfAsked(ctx, conn, addr)

@@ -6,9 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/quorumlock/redlock/internal/driver"
+	"github.com/quorumlock/redlock/internal/nodeerror"
 )
 
 // listen serves each connection on a free port of this machine, and returns the address.
@@ -86,4 +91,30 @@ func TestRefusalReachesTheClient(t *testing.T) {
 	_ = conn.SetDeadline(time.Now().Add(5 * time.Second))
 	line, _ := bufio.NewReader(conn).ReadString('\n')
 	want(t, line, strings.Contains(line, "max number"), true)
+}
+
+// The old address of a cluster's master may belong to anybody by now, so only members get the password.
+func TestOnlyMembersOfAClusterGetThePassword(t *testing.T) {
+	t.Parallel()
+	for _, login := range []string{"user:secret@", "secret@"} {
+		for id, isMember := range map[string]bool{"id": true, "": false} {
+			var gotPassword atomic.Bool
+			addr := listen(t, func(conn net.Conn) {
+				reader := bufio.NewReader(conn)
+				for words, err := readCommand(reader); err == nil; words, err = readCommand(reader) {
+					if slices.Contains(words, "secret") {
+						gotPassword.Store(true)
+					}
+					fmt.Fprint(conn, "-NOAUTH Authentication required.\r\n")
+				}
+			})
+			a, err := Parse("redis+cluster://" + login + addr)
+			want(t, "error", err, nil)
+			client, slot := a.Cluster(hangTimeout).NewVoter(driver.HashSlot{})
+			_, err = slot.Members.Ask(t.Context(), driver.Member{ID: id, Addr: addr})
+			_ = client.Close()
+			want(t, fmt.Sprint("refusal: ", err), err != nil && nodeerror.ServerReplied(err), true)
+			want(t, fmt.Sprintf("%s is sent to the ID %q", login, id), gotPassword.Load(), isMember)
+		}
+	}
 }

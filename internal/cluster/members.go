@@ -14,7 +14,11 @@ import (
 
 // Ask implements driver.Members.
 func (l *locator) Ask(ctx context.Context, member driver.Member) (driver.MemberReply, error) {
-	client := l.cluster.NewClient(l.addrOf(member))
+	newClient := l.cluster.NewClient
+	if member.ID == "" {
+		newClient = l.cluster.newClientWithoutLogin
+	}
+	client := newClient(l.addrOf(member))
 	defer client.Close()
 	closeConnsWhenDone(ctx, client)
 	pipeline := client.Pipeline()
@@ -27,6 +31,14 @@ func (l *locator) Ask(ctx context.Context, member driver.Member) (driver.MemberR
 	}
 	reply := driver.MemberReply{ClusterNodes: nodes.Val(), Now: now.Val(), ServerInfo: info.Val()}
 	return reply, cmp.Or(nodes.Err(), now.Err())
+}
+
+// newClientWithoutLogin returns a client that has the dialer and TLS of the cluster, but none of its credentials.
+func (c Cluster) newClientWithoutLogin(addr string) *redis.Client {
+	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return c.dial(driver.WithoutLogin(ctx), addr)
+	}
+	return redis.NewClient(serverOptions(&redis.ClusterOptions{Dialer: driver.WithoutDialErrors(dial)}, addr))
 }
 
 // addrOf returns the address at which clients reach a member. CLUSTER SLOTS tells that best, since it follows

@@ -62,7 +62,8 @@ type Members interface {
 
 // Member is a server of a cluster, as CLUSTER NODES names it.
 type Member struct {
-	// ID may be empty in a call of Ask, which then goes by the address alone.
+	// ID may be empty in a call of Ask, for an address that the cluster does not name. Anybody may have that address, so
+	// Ask does not log in there.
 	ID string
 	// Addr is the IP address and the port for clients.
 	Addr string
@@ -89,6 +90,16 @@ func ForSubscription(ctx context.Context) context.Context {
 func IsForSubscription(ctx context.Context) bool { return ctx.Value(subscriptionContextKey{}) != nil }
 
 type subscriptionContextKey struct{}
+
+// WithoutLogin marks the context of a dial that must send no password.
+func WithoutLogin(ctx context.Context) context.Context {
+	return context.WithValue(ctx, noLoginContextKey{}, true)
+}
+
+// ForbidsLogin reports whether ctx descends from the result of [WithoutLogin].
+func ForbidsLogin(ctx context.Context) bool { return ctx.Value(noLoginContextKey{}) != nil }
+
+type noLoginContextKey struct{}
 
 // Conn is an ordered connection to one server. Package node documents the contract.
 type Conn interface {

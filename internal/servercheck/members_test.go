@@ -27,12 +27,24 @@ var replacedNodes = strings.NewReplacer("1 connected 0-9", "1 connected", "slave
 type fakeMembers map[string]driver.MemberReply
 
 func (f fakeMembers) Ask(ctx context.Context, member driver.Member) (driver.MemberReply, error) {
-	if reply, ok := f[member.Addr]; ok {
+	reply, ok := f[member.Addr]
+	switch {
+	case ok && member.ID == "" && strings.Contains(reply.ServerInfo, needsLogin):
+		return driver.MemberReply{}, loginError{}
+	case ok:
 		return reply, nil
 	}
 	<-ctx.Done()
 	return driver.MemberReply{}, ctx.Err()
 }
+
+// needsLogin marks the ServerInfo of a server that answers only after a login.
+const needsLogin = "\nneeds_login:1"
+
+type loginError struct{}
+
+func (loginError) Error() string { return "NOAUTH Authentication required." }
+func (loginError) RedisError()   {}
 
 // replyOf returns the reply of the member with this ID, if it believes in these nodes.
 func replyOf(id, nodes string) driver.MemberReply {
@@ -40,7 +52,7 @@ func replyOf(id, nodes string) driver.MemberReply {
 	return driver.MemberReply{
 		ClusterNodes: strings.Replace(nodes, ownLine, ownLine+"myself,", 1),
 		Now:          time.Now(),
-		ServerInfo:   "run_id:process-" + id,
+		ServerInfo:   "run_id:process-" + id + needsLogin,
 	}
 }
 
@@ -74,6 +86,11 @@ func TestRollCall(t *testing.T) {
 			previousOwner: "a@old:1",
 			change:        func(m fakeMembers) { m["old:1"] = twin },
 			want:          errTwin,
+		},
+		"a server at the old address wants a login": {
+			previousOwner: "a@old:1",
+			change:        func(m fakeMembers) { m["old:1"] = m["a:1"] },
+			want:          errMayBeTwin,
 		},
 		"a replica is silent": {
 			change: func(m fakeMembers) { delete(m, "r:1") },

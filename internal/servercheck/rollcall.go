@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/driver"
+	"github.com/quorumlock/redlock/internal/nodeerror"
 )
 
 // These errors say why a roll call has left the lag in place.
@@ -17,6 +18,7 @@ var (
 	errSlotClaimed    = errors.New("takes itself for the master of the hash slot")
 	errKnowsStranger  = errors.New("knows a member that the master of the hash slot does not")
 	errTwin           = errors.New("another process runs with the ID of the master of the hash slot")
+	errMayBeTwin      = errors.New("a server that does not tell its ID has the old address of the master of the hash slot")
 )
 
 // RollCall shows that a hash slot has no double: every other member of the cluster says itself that it is not the
@@ -106,18 +108,34 @@ func (r RollCall) ask(ctx context.Context, member ClusterMember) (time.Time, err
 // checkForTwin looks for the previous owner at its old address, if it had the ID of the slot's server. The server may
 // have been started with a copy of its nodes.conf, and then no member lists both. Silence has to pass, because a pod
 // that restarts leaves its old address behind too.
+//
+// That address may have gone to anybody, and any user of the locks can write the record. So it gets no login unless a
+// member has it, and a server that wants one counts as a twin.
 func (r RollCall) checkForTwin(ctx context.Context, previousID, previousAddr string) error {
 	if previousID != r.View.Myself().ID {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, r.Patience)
 	defer cancel()
-	reply, _ := r.Slot.Members.Ask(ctx, driver.Member{Addr: previousAddr})
+	reply, err := r.Slot.Members.Ask(ctx, r.memberAt(previousAddr))
+	if err != nil && nodeerror.ServerReplied(err) {
+		return fmt.Errorf("%s: %w", previousAddr, errMayBeTwin)
+	}
 	found := ClusterView{Members: ParseClusterNodes(reply.ClusterNodes)}.Myself()
 	if found.ID == previousID && InfoField(reply.ServerInfo, "run_id") != r.RunID {
 		return fmt.Errorf("%s: %w", previousAddr, errTwin)
 	}
 	return nil
+}
+
+// memberAt returns the member that has an address. Its ID is empty if there is none.
+func (r RollCall) memberAt(addr string) driver.Member {
+	for _, m := range r.View.Members {
+		if m.Addr == addr {
+			return m.Member
+		}
+	}
+	return driver.Member{Addr: addr}
 }
 
 func (r RollCall) knows(id string) bool {
