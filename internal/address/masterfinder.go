@@ -19,6 +19,8 @@ const (
 	// maxReportAge is how long the last report of a Sentinel stands in for its next one. It exceeds the pause between
 	// two connections of a node that does not find a master which votes.
 	maxReportAge = 5 * time.Second
+	// pauseAfterSentinelFault is how long an unlisted Sentinel is left alone after a failed question, if it is not needed.
+	pauseAfterSentinelFault = 10 * time.Second
 )
 
 var errSentinelCutOff = errors.New("a Sentinel has lost sight of most Sentinels and of two replicas, " +
@@ -59,8 +61,9 @@ type sentinel struct {
 	// report is the last one that the Sentinel gave, or nil.
 	report     *sentinelReport
 	reportedAt time.Time
-	// err is the error of the last question.
-	err error
+	// err is the error of the last question, and failedAt when that has come.
+	err      error
+	failedAt time.Time
 }
 
 // newMasterFinder returns a finder for the address of a dialer. It does not connect yet.
@@ -99,8 +102,8 @@ func (f *masterFinder) find(ctx context.Context) (string, error) {
 	return f.chooseMaster(faults)
 }
 
-// askAll starts a question to each Sentinel that has none under way. The channel delivers each Sentinel when its
-// question has ended. askedCount is 0 after Close.
+// askAll starts a question to each Sentinel that has none under way, and is not spared. The channel delivers each
+// Sentinel when its question has ended. askedCount is 0 after Close.
 func (f *masterFinder) askAll() (answered <-chan *sentinel, askedCount int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -110,12 +113,25 @@ func (f *masterFinder) askAll() (answered <-chan *sentinel, askedCount int) {
 	f.updateUnlistedLocked()
 	waiter := make(chan *sentinel, len(f.sentinels))
 	for _, s := range f.sentinels {
+		if f.isSparedLocked(s) {
+			continue
+		}
 		if len(s.waiters) == 0 {
 			f.questions.Go(func() { f.ask(s) })
 		}
 		s.waiters = append(s.waiters, waiter)
+		askedCount++
 	}
-	return waiter, len(f.sentinels)
+	return waiter, askedCount
+}
+
+// isSparedLocked reports whether an unlisted Sentinel has failed lately, while the last report of a listed one counts.
+// Sentinels go on naming peers that are gone, or whose certificates do not name their IP addresses. Asking those at
+// each look-up would cost two TLS handshakes a second for each client.
+func (f *masterFinder) isSparedLocked(s *sentinel) bool {
+	hasFailedLately := s.err != nil && time.Since(s.failedAt) < pauseAfterSentinelFault
+	counts := func(listed *sentinel) bool { return f.checkLocked(listed) == nil }
+	return !s.isListed && hasFailedLately && slices.ContainsFunc(f.listedLocked(), counts)
 }
 
 // ask puts one question to a Sentinel, and tells the look-ups that wait for it.
@@ -126,6 +142,8 @@ func (f *masterFinder) ask(s *sentinel) {
 	s.err = err
 	if err == nil {
 		s.report, s.reportedAt = report, time.Now()
+	} else {
+		s.failedAt = time.Now()
 	}
 	for _, waiter := range s.waiters {
 		waiter <- s

@@ -281,3 +281,31 @@ func TestDialHangsUpOnTheSentinels(t *testing.T) {
 	want(t, "cancelled", errors.Is(<-dialEnded, context.Canceled), true)
 	eventually(t, "the connection is closed", func() bool { return len(a.connections()) == 0 })
 }
+
+// Sentinels go on naming peers that are gone, or whose certificates do not name their IP addresses. Each try may cost
+// a TLS handshake, and sends the password to whoever has the address now.
+func TestFailedUnlistedSentinelIsSpared(t *testing.T) {
+	t.Parallel()
+	listed, failing, other := newFakeGroup(t)
+	refuse := func(v *sentinelView) { v.refused = []string{"get-master-addr-by-name"} }
+	failing.change(refuse)
+	f := patientFinder(t, listed)
+	lookUpTimes := func(count int) {
+		for range count {
+			lookUp(t, f)
+			f.questions.Wait()
+		}
+	}
+	lookUpTimes(5)
+	want(t, "connections while the listed one serves", failing.accepted.Load(), int64(1))
+
+	f.sentinels[failing.addr].failedAt = time.Now().Add(-pauseAfterSentinelFault)
+	lookUpTimes(2)
+	want(t, "connections after the pause", failing.accepted.Load(), int64(2))
+
+	listed.change(refuse)
+	other.change(refuse)
+	failing.change(func(v *sentinelView) { v.refused = nil })
+	lookUpTimes(1)
+	want(t, "master once it is needed", lookUp(t, f), "old")
+}
