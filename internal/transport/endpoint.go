@@ -37,6 +37,9 @@ type endpointState struct {
 	// replication is the last reading.
 	replication   servercheck.Replication
 	mostFollowers int
+	// mayHaveHadReplica is false while the server has had no replica, and any backlog has appeared under the eyes of the
+	// periodic check. Such a backlog comes from a backup.
+	mayHaveHadReplica bool
 	// searchEnd is when the search for a successor ends. It is zero while no replica is missing.
 	searchEnd time.Time
 	// isLooking says that a connection of the search is open, and lookedAt is when the last one was begun.
@@ -76,19 +79,26 @@ func (n *Node) recordReplication(runID string, replication servercheck.Replicati
 	}
 	n.mu.Lock()
 	defer n.unlockAndRunCallbacks()
+	// A master with a backlog and no follower may have lost its replicas before this node connected.
+	n.address.endpoint.mayHaveHadReplica = replication.HasBacklog
 	n.recordReplicationLocked(runID, replication)
 }
 
 func (n *Node) recordReplicationLocked(runID string, replication servercheck.Replication) {
 	e := &n.address.endpoint
 	if runID != e.runID {
-		e.runID, e.mostFollowers, e.searchEnd = runID, 0, time.Time{}
+		e.runID = runID
+		e.mostFollowers = 0
+		e.searchEnd = time.Time{}
+		e.mayHaveHadReplica = replication.HasBacklog
 	}
 	e.isReplicated = replication.HasBacklog || replication.Replicas > 0
 	e.mostFollowers = max(e.mostFollowers, replication.Followers)
+	if replication.Replicas > 0 {
+		e.mayHaveHadReplica = true
+	}
 	switch {
-	// A master with a backlog and no follower may have lost its replicas before this node connected.
-	case !e.isReplicated, replication.Followers >= max(1, e.mostFollowers):
+	case !e.isReplicated, !e.mayHaveHadReplica, replication.Followers >= max(1, e.mostFollowers):
 		e.searchEnd = time.Time{}
 	case e.searchEnd.IsZero(), replication.Followers < e.replication.Followers:
 		e.searchEnd = time.Now().Add(successorSearchTime)

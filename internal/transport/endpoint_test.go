@@ -2,6 +2,7 @@ package transport
 
 import (
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 	"testing"
@@ -143,6 +144,26 @@ func TestSearchForASuccessorEnds(t *testing.T) {
 		want(t, "looks after a loss", looksWithin(5*time.Minute, 2), 240)
 		want(t, "looks after another", looksWithin(time.Second, 1), 2)
 	})
+}
+
+// A backup by redis-cli --rdb leaves a backlog behind, but no replica that could have been promoted.
+func TestBackupStartsNoSearch(t *testing.T) {
+	t.Parallel()
+	master, _ := replicated(t, 0)
+	n := master.another(checksOften)
+	n.do("check -> none")
+	n.do("vouch -> granted")
+	backup, err := net.Dial("tcp", "127.0.0.1:"+master.info("server", "tcp_port"))
+	want(t, "error", err, nil)
+	defer backup.Close()
+	fmt.Fprint(backup, "SYNC\r\n")
+	var state endpointState
+	want(t, "it sees the backlog", eventually(func() bool {
+		master.command("SET", "k", "v") // The backlog takes memory only once something is written.
+		n.locked(func() { state = n.address.endpoint })
+		return state.replication.HasBacklog
+	}), true)
+	want(t, "it searches", !state.searchEnd.IsZero(), false)
 }
 
 // A server without replicas gets no command for this. Its first replica is noticed without a new connection.
