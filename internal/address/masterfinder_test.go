@@ -146,7 +146,12 @@ func TestSentinelThatIsCutOff(t *testing.T) {
 		"one Sentinel":                      {[]string{down}, []string{down, down}, false},
 	} {
 		a, _, _ := newFakeGroup(t)
-		a.change(func(v *sentinelView) { v.peerFlags, v.replicaFlags = c.peers, c.replicas })
+		a.change(func(v *sentinelView) {
+			for len(v.peers) < len(c.peers) {
+				v.peers = append(v.peers, newFakeSentinel(t, sentinelView{}))
+			}
+			v.peerFlags, v.replicaFlags = c.peers, c.replicas
+		})
 		want(t, name, lookUp(t, patientFinder(t, a)) == errSentinelCutOff.Error(), c.isIgnored)
 	}
 }
