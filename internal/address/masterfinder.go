@@ -141,7 +141,8 @@ func (f *masterFinder) ask(s *sentinel) {
 	defer f.mu.Unlock()
 	s.err = err
 	if err == nil {
-		s.report, s.reportedAt = report, time.Now()
+		s.report = report
+		s.reportedAt = time.Now()
 	} else {
 		s.failedAt = time.Now()
 	}

@@ -145,7 +145,8 @@ func isCutOff(peers, replicas []map[string]string) bool {
 		replicasOfAVotingSuccessor = 2 // These are the successor itself and its first replica.
 	)
 	lostPeers := countLost(peers)
-	hasLostMost := 2*lostPeers > len(peers)+1
+	sentinelCount := len(peers) + 1 // The Sentinel is not among its own peers.
+	hasLostMost := 2*lostPeers > sentinelCount
 	reachesFew := len(peers)-lostPeers < peersOfAHealthySentinel
 	return hasLostMost && reachesFew && countLost(replicas) >= replicasOfAVotingSuccessor
 }
@@ -169,5 +170,6 @@ func (c *sentinelConn) close() {
 	}
 	_ = c.client.Close()
 	_ = c.socket.Close() // The client may never have taken it.
-	c.client, c.socket = nil, nil
+	c.client = nil
+	c.socket = nil
 }

@@ -55,7 +55,7 @@ func (v ClusterView) ConfirmContact(ctx context.Context, slot driver.HashSlot, c
 // user has given.
 func (v ClusterView) isContactCertain(slot driver.HashSlot, clusterNodeTimeout time.Duration) bool {
 	if slot.ClusterNodeTimeout != 0 {
-		clusterNodeTimeout = 0
+		clusterNodeTimeout = 0 // The true one is unknown, so only pongs within the contactMargin count.
 	}
 	if now := time.Now(); now.After(v.Now) {
 		v.Now = now

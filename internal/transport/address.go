@@ -60,7 +60,9 @@ func (n *Node) startSecondConnection(ctx context.Context, runID string) <-chan s
 		otherRunID, other := n.describeServerAtAddress(ctx)
 		// During a failover the address may lead to the old master and the new one in turn. That is no load balancer if
 		// the old one is a replica already, or if the node is just leaving it for its successor.
-		if hasWorked && other.IsReplica || isLeavingKnownServer && otherRunID == knownRunID {
+		isDemotedMaster := hasWorked && other.IsReplica
+		isReplacedMaster := isLeavingKnownServer && otherRunID == knownRunID
+		if isDemotedMaster || isReplacedMaster {
 			otherRunID = ""
 		}
 		secondRunID <- otherRunID

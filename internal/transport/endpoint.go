@@ -116,7 +116,8 @@ func (n *Node) handleReplicationInfoLocked(info string) {
 	if n.address.connLeadsToOldServer {
 		// A worker takes this flag when it becomes active, but a busy one never stops being active.
 		n.address.connLeadsToOldServer = false
-		n.activeWorker.mustReconnect, n.activeWorker.connIsUnusable = true, true
+		n.activeWorker.mustReconnect = true
+		n.activeWorker.connIsUnusable = true
 		n.submitInternalLocked(n.watchRequest()) // The worker connects only if it has a request to send.
 		return
 	}
@@ -132,7 +133,8 @@ func (n *Node) lookForSuccessorIfDueLocked() {
 	now := time.Now()
 	isDue := now.Before(e.searchEnd) && now.Sub(e.lookedAt) >= minPauseBetweenLooks
 	if isDue && !e.isLooking && e.runID != "" {
-		e.isLooking, e.lookedAt = true, now
+		e.isLooking = true
+		e.lookedAt = now
 		runID, replication := e.runID, e.replication
 		n.goroutines.Go(func() { n.lookForSuccessor(runID, replication) })
 	}
@@ -153,6 +155,7 @@ func (n *Node) lookForSuccessor(runID string, current servercheck.Replication) {
 	if isSuccessor && n.address.endpoint.runID == runID && !n.closed {
 		n.address.endpoint.replacedRunID = runID
 		n.address.connLeadsToOldServer = true
-		n.submitInternalLocked(protocol.Request{Op: protocol.OpReadReplication}) // The node moves before or after it.
+		// An idle worker moves before it sends this request, and a busy one when it handles the reply.
+		n.submitInternalLocked(protocol.Request{Op: protocol.OpReadReplication})
 	}
 }

@@ -44,8 +44,8 @@ func (n *Node) mayCallRollLocked() bool {
 	return n.hashSlot != nil && n.hashSlot.Members != nil && n.options.Guard && n.rollCalls.state != wire.RollCallOff
 }
 
-// checkOwner is the last step of the handshake of a hash slot with the restart guard. It has the server recorded as
-// the owner if the node votes, and starts the roll call if it is in quarantine.
+// checkOwner is a step of the handshake of a hash slot with the restart guard. If the node votes, it records the server
+// as the owner. If the node still has its lag, it starts the roll call. An error reply only leaves the lag in place.
 func (n *Node) checkOwner(ctx context.Context, conn *identifiedConn) error {
 	reply, err := n.sendRollCall(ctx, conn, wire.RollCall{Step: wire.RollCallLook, Server: conn.ownerName})
 	if !nodeerror.ServerReplied(err) {
@@ -103,7 +103,10 @@ func (n *Node) followQuarantine() {
 func (n *Node) attendRollCall(conn driver.Conn, server string) (again bool) {
 	ctx, cancel := n.withConnectTimeout(n.ctx)
 	defer cancel()
-	reply, _ := n.sendRollCall(ctx, conn, wire.RollCall{Step: wire.RollCallBegin, Server: server})
+	reply, err := n.sendRollCall(ctx, conn, wire.RollCall{Step: wire.RollCallBegin, Server: server})
+	if err != nil {
+		return false
+	}
 	switch reply.State {
 	case wire.RollCallTurn:
 		if err := n.callRoll(ctx, conn, reply); err != nil {
