@@ -23,7 +23,7 @@ const (
 	pauseAfterSentinelFault = 10 * time.Second
 )
 
-var errSentinelCutOff = errors.New("a Sentinel has lost sight of most Sentinels and of two replicas, " +
+var errSentinelCutOff = errors.New("a Sentinel has lost sight of all other Sentinels and of two replicas, " +
 	"which may have another master by now (if they are gone for good, run SENTINEL RESET '*' on it)")
 
 // masterFinder finds the master of one group by asking all its Sentinels. Any single Sentinel may have missed a

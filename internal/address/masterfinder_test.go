@@ -139,10 +139,10 @@ func TestSentinelThatIsCutOff(t *testing.T) {
 		peers, replicas []string
 		isIgnored       bool
 	}{
-		"most Sentinels and two replicas":   {[]string{down, down}, []string{down, down, up}, true},
+		"all Sentinels and two replicas":    {[]string{down, down}, []string{down, down, up}, true},
 		"the same after its restart":        {[]string{disconnected, disconnected}, []string{disconnected, disconnected}, true},
 		"one replica":                       {[]string{down, down}, []string{down, up}, false},
-		"pods that have long been replaced": {[]string{down, down, down, down, up, up}, []string{down, down, up, up}, false},
+		"pods that have long been replaced": {[]string{down, down, down, up}, []string{down, down, down, up}, false},
 		"one Sentinel":                      {[]string{down}, []string{down, down}, false},
 	} {
 		a, _, _ := newFakeGroup(t)

@@ -137,18 +137,16 @@ func (c *sentinelConn) readReport(ctx context.Context) (*sentinelReport, error) 
 
 // isCutOff takes what a Sentinel says about the other Sentinels and the replicas; see sentinelReport.
 //
-// A Sentinel never forgets either, so pods that return under new addresses leave ever more lost ones behind. One that
-// still reaches two others is therefore believed. It could be on the smaller side of a split only among seven or more.
+// A Sentinel never forgets either, so pods that return under new addresses leave ever more lost ones behind, and most
+// may be lost in a healthy group. One that still reaches another is therefore believed. It could be on the smaller side
+// of a split only among five or more.
 func isCutOff(peers, replicas []map[string]string) bool {
 	const (
-		peersOfAHealthySentinel    = 2
+		peersOfAFailover           = 2 // Fewer are no majority without this Sentinel.
 		replicasOfAVotingSuccessor = 2 // These are the successor itself and its first replica.
 	)
-	lostPeers := countLost(peers)
-	sentinelCount := len(peers) + 1 // The Sentinel is not among its own peers.
-	hasLostMost := 2*lostPeers > sentinelCount
-	reachesFew := len(peers)-lostPeers < peersOfAHealthySentinel
-	return hasLostMost && reachesFew && countLost(replicas) >= replicasOfAVotingSuccessor
+	hasLostAllPeers := len(peers) >= peersOfAFailover && countLost(peers) == len(peers)
+	return hasLostAllPeers && countLost(replicas) >= replicasOfAVotingSuccessor
 }
 
 // countLost counts the Sentinels or replicas that a Sentinel does not reach. It flags one as s_down only after
