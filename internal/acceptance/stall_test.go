@@ -319,3 +319,20 @@ func TestStallCostsEachClientOneHandshakeAtMost(t *testing.T) {
 		})
 	}
 }
+
+// The lock would expire before the connection has been silent for the Locker's stall timeout.
+func TestShortLockOutlivesADroppedConnection(t *testing.T) {
+	t.Parallel()
+	// The periodic check, which comes 900 ms after the lock, meets the dropped connection before or after the renewal.
+	for _, dropAt := range []time.Duration{100 * time.Millisecond, 800 * time.Millisecond} {
+		inBubble(t, func(t *bed) {
+			var f forgetfulFirewall
+			l := t.lockerWithDefaults(t.clientsWith(f.guard)[:1])
+			held := t.got(l.TryLock(t.ctx(), "x", redlock.TTL(2*time.Second)))
+			time.Sleep(dropAt)
+			f.forgetsNext.Store(true)
+			time.Sleep(5 * time.Second)
+			t.unlock(held)
+		})
+	}
+}

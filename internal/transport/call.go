@@ -51,6 +51,9 @@ func (c *call) recycle() {
 // maySetKey reports whether the request may put its value into a key.
 func (c *call) maySetKey() bool { return protocol.MaySetKey(&c.req) }
 
+// takesOrExtends reports whether the request asks for a lock, or for more time for one.
+func (c *call) takesOrExtends() bool { return c.maySetKey() || protocol.IsExtension(c.req.Op) }
+
 // valuesToSet yields the lock values that the request may store in keys. Each value gets its own release.
 func (c *call) valuesToSet(yield func(value string) bool) {
 	if c.maySetKey() {

@@ -24,7 +24,6 @@ func (n *Node) sendDirectly(c *call) {
 	var err error
 	if len(batch) > 0 {
 		w.refreshServerState()
-		w.replyTimeout = n.oldConnTimeout()
 		err = w.sendOnce(batch)
 	}
 	w.blocksCaller.Store(false)

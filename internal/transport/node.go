@@ -100,6 +100,8 @@ type Node struct {
 	// unconfirmedAcquires maps a lock value to the call that may still set it on the server. That call is queued,
 	// in flight, or was sent and never answered.
 	unconfirmedAcquires map[string]*call
+	// shortestLease limits how long a silent connection is kept.
+	shortestLease shortestLease
 
 	// activeWorker is the worker that sends batches. It is nil while there is nothing to send.
 	activeWorker *worker

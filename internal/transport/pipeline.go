@@ -22,7 +22,6 @@ func (w *worker) roundTrip(batch []*call) ([]wire.Result, error) {
 		w.mustReconnect = false
 	}
 	connIsOld := w.conn != nil
-	w.replyTimeout = w.node.oldConnTimeout()
 	if err := w.prepareToSend(); err != nil {
 		return nil, err
 	}

@@ -65,6 +65,7 @@ func (n *Node) submitLocked(c *call) {
 	// request concurrently.
 	protocol.EnsurePrepared(&c.req)
 	n.enqueueLocked(c)
+	n.recordLeaseLocked(c)
 	n.armTimeoutLocked(n.deadlineLocked(c.queuedAt))
 	n.startWorkerLocked()
 }

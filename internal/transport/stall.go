@@ -24,9 +24,32 @@ func (n *Node) waitsOutStalls() bool { return n.options.StallTimeout > n.options
 // batchTimeout returns how long a batch may go without an answer.
 func (n *Node) batchTimeout() time.Duration { return max(n.options.Timeout, n.options.StallTimeout) }
 
-// oldConnTimeout returns how long a batch waits on a connection that earlier batches have used.
-func (n *Node) oldConnTimeout() time.Duration {
-	return max(n.options.Timeout, n.options.StallTimeout*3/4)
+// shortestLease is the shortest TTL that a request has asked for, until that TTL has passed.
+type shortestLease struct {
+	ttl    time.Duration
+	endsAt time.Time
+}
+
+// recordLeaseLocked takes note of the TTL that a queued call asks for, if it takes or extends a lock.
+func (n *Node) recordLeaseLocked(c *call) {
+	if !c.takesOrExtends() {
+		return
+	}
+	if c.req.TTL <= n.shortestLease.ttl || !c.queuedAt.Before(n.shortestLease.endsAt) {
+		n.shortestLease = shortestLease{ttl: c.req.TTL, endsAt: c.queuedAt.Add(c.req.TTL)}
+	}
+}
+
+// oldConnTimeoutLocked returns how long the batch in flight waits on a connection that earlier batches have used.
+//
+// A lock may have a shorter TTL than its Locker, and then waits for only a third of that. Its renewal may be queued
+// behind any batch, so the batch's own requests do not tell how soon a dropped connection must be replaced.
+func (n *Node) oldConnTimeoutLocked() time.Duration {
+	stallTimeout := n.options.StallTimeout
+	if n.timeouts.batchTakenAt.Before(n.shortestLease.endsAt) {
+		stallTimeout = min(stallTimeout, n.shortestLease.ttl/3)
+	}
+	return max(n.options.Timeout, stallTimeout*3/4)
 }
 
 // batchSilentSinceLocked returns since when the batch in flight has had no answer.

@@ -241,6 +241,7 @@ func (w *worker) takeBatchLocked() []*call {
 		return w.batch
 	}
 	n.timeouts.batchTakenAt = time.Now()
+	w.replyTimeout = n.oldConnTimeoutLocked()
 	if n.breaker.FailedBatches == 0 {
 		// The node had nothing to answer since its last reply, so its timeout starts now.
 		n.timeouts.silentSince = n.timeouts.batchTakenAt
@@ -256,8 +257,7 @@ func (w *worker) takeBatchLocked() []*call {
 // still sent, over the connection that is open.
 func (w *worker) fillBatchLocked(queue *callQueue, size int) {
 	n := w.node
-	takesOrExtends := func(c *call) bool { return c.maySetKey() || protocol.IsExtension(c.req.Op) }
-	clientClosed := queue.nextBatchContains(takesOrExtends) && n.client.Closed()
+	clientClosed := queue.nextBatchContains((*call).takesOrExtends) && n.client.Closed()
 	taken := 0
 	for ; taken < len(*queue) && w.batchSize < size; taken++ {
 		c := (*queue)[taken]
@@ -267,7 +267,7 @@ func (w *worker) fillBatchLocked(queue *callQueue, size int) {
 		case c.req.Op == protocol.OpForce && c.outcomeDecidedByOtherNodes():
 			// The other nodes have decided this forced unlock. Sent late, it could delete the next holder's lock.
 			n.failCallLocked(c, nodeerror.ErrWithdrawn, false, time.Now())
-		case clientClosed && takesOrExtends(c):
+		case clientClosed && c.takesOrExtends():
 			n.untrackAcquireLocked(c)
 			n.rejectLocked(c, nodeerror.ErrClientClosed, true)
 		default:
