@@ -85,6 +85,12 @@ func (c *call) outcomeDecidedByOtherNodes() bool {
 	}
 }
 
+// isObsoleteForce reports whether the call is a forced unlock that is decided, or whose caller has given up. Sent late,
+// it could delete the next holder's lock.
+func (c *call) isObsoleteForce() bool {
+	return c.req.Op == protocol.OpForce && c.outcomeDecidedByOtherNodes()
+}
+
 // callQueue holds calls that wait to be sent, the oldest first. A queue may be very long, so no method scans all
 // of it to find one call.
 type callQueue []*call

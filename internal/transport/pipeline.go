@@ -2,6 +2,7 @@ package transport
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/driver"
@@ -25,11 +26,36 @@ func (w *worker) roundTrip(batch []*call) ([]wire.Result, error) {
 	if err := w.prepareToSend(); err != nil {
 		return nil, err
 	}
-	err := w.sendOnce(batch)
-	if !connIsOld {
-		return w.callResults, err
+	if connIsOld {
+		return w.repeatIfConnectionBroke(batch, w.sendOnce(batch))
 	}
-	return w.repeatIfConnectionBroke(batch, err)
+	batch = w.withdrawObsoleteForces()
+	if len(batch) == 0 {
+		return nil, nil
+	}
+	err := w.sendOnce(batch)
+	return w.callResults, err
+}
+
+// withdrawObsoleteForces returns what is left to send of a batch that has waited for its connection, perhaps for
+// seconds. Nothing is left if w was abandoned.
+func (w *worker) withdrawObsoleteForces() []*call {
+	n := w.node
+	n.mu.Lock()
+	defer n.unlockAndRunCallbacks()
+	if n.activeWorker != w {
+		return nil
+	}
+	w.batch = slices.DeleteFunc(w.batch, func(c *call) bool {
+		if !c.isObsoleteForce() {
+			return false
+		}
+		c.sent = false
+		n.failCallLocked(c, nodeerror.ErrWithdrawn, false, time.Now())
+		return true
+	})
+	n.inFlight = w.batch
+	return w.batch
 }
 
 // sendOnce sends a batch on the open connection, and stores its results in w.callResults.

@@ -264,8 +264,7 @@ func (w *worker) fillBatchLocked(queue *callQueue, size int) {
 		switch {
 		case c.cancelledBeforeSend:
 			c.recycle()
-		case c.req.Op == protocol.OpForce && c.outcomeDecidedByOtherNodes():
-			// The other nodes have decided this forced unlock. Sent late, it could delete the next holder's lock.
+		case c.isObsoleteForce():
 			n.failCallLocked(c, nodeerror.ErrWithdrawn, false, time.Now())
 		case clientClosed && c.takesOrExtends():
 			n.untrackAcquireLocked(c)
