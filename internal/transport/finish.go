@@ -43,7 +43,7 @@ func (n *Node) finishBatchLocked(results []wire.Result, connErr error) {
 		n.failOverdueLocked(now)
 		return
 	}
-	n.recoverFromStallLocked(now)
+	n.recoverFromStallLocked()
 	n.breaker.FailedBatches = 0
 	n.timeouts.restartsAfterProcessStall = 0
 	n.timeouts.silentSince = now

@@ -103,6 +103,7 @@ func (w *worker) prepareToSend() error {
 			return nodeerror.ErrTimeout
 		}
 		w.replyTimeout = n.batchTimeout()
+		w.longestRoundTrip = 0
 	}
 	w.refreshServerState()
 	return nil
@@ -140,8 +141,11 @@ func (w *worker) markAsRepeated(batch []*call) (active bool) {
 func (w *worker) Do(commands [][]any, results []wire.Result) error {
 	n := w.node
 	n.socketWrite.nextWriteIsBatch.Store(true)
-	ctx := driver.WithPassiveDeadline(n.patientCtx, time.Now().Add(w.replyTimeout))
-	return w.conn.Do(ctx, commands, results)
+	began := time.Now()
+	ctx := driver.WithPassiveDeadline(n.patientCtx, began.Add(w.replyTimeout))
+	err := w.conn.Do(ctx, commands, results)
+	w.longestRoundTrip = max(w.longestRoundTrip, time.Since(began))
+	return err
 }
 
 // Continue implements pipeline.Link.

@@ -101,15 +101,16 @@ func (n *Node) mayHaveDouble() bool {
 // The server may have been frozen, and replaced meanwhile. Its votes on this batch count, because their validity runs
 // from when they were asked for. But further requests need a new handshake (R18). That is not made after a single
 // node timeout, which is too short for a failover: the handshakes of many clients would cause the next such delay.
-func (n *Node) recoverFromStallLocked(now time.Time) {
-	silence := now.Sub(n.batchSilentSinceLocked())
+func (n *Node) recoverFromStallLocked() {
+	w := n.activeWorker
+	// The clock of the node timeout would hide a freeze: a further round trip restarts it, and so does a late timer.
+	silence := w.longestRoundTrip
 	if !n.waitsOutStalls() || silence <= n.options.Timeout {
 		return
 	}
 	n.makeAllReleasesDueLocked()
 	mayBeReplaced := n.mayHaveDouble() || n.address.endpoint.isReplicated
 	if mayBeReplaced && silence >= n.longSilence() {
-		w := n.activeWorker
 		w.mustReconnect = true
 		// A member of a cluster reveals its state on any connection. Otherwise only a dial finds the new master.
 		w.connIsUnusable = w.connIsUnusable || n.hashSlot == nil

@@ -27,3 +27,20 @@ func TestForcedUnlockIsWithdrawnWhileItWaitsForAConnection(t *testing.T) {
 		s.do("acquire k2 mine -> granted")
 	})
 }
+
+// R18: the server lacks the script, so the answer that ends the freeze is followed by a quick one.
+func TestFreezeBeforeASecondRoundTripIsNoticed(t *testing.T) {
+	t.Parallel()
+	simulated(t, func(s *subject) {
+		s = s.another("stall=1s lag=2s")
+		s.do("acquire k mine -> granted")
+		s.do("SCRIPT FLUSH")
+		s.do("pause")
+		s.do("acquire k2 mine -> unknown timeout after=100ms")
+		s.do("sleep 300ms")
+		s.wire.dials.drain()
+		s.do("continue")
+		s.do("acquire k3 mine -> granted")
+		want(s.t, "dials", len(s.wire.dials.drain()), 1)
+	})
+}

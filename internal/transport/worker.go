@@ -49,6 +49,8 @@ type worker struct {
 	blocksCaller atomic.Bool
 	// replyTimeout is how long the next pipeline may take.
 	replyTimeout time.Duration
+	// longestRoundTrip is the longest time that a pipeline of the current batch has taken on conn.
+	longestRoundTrip time.Duration
 	// sender sends the batches over conn.
 	sender pipeline.Sender
 
@@ -242,6 +244,7 @@ func (w *worker) takeBatchLocked() []*call {
 	}
 	n.timeouts.batchTakenAt = time.Now()
 	w.replyTimeout = n.oldConnTimeoutLocked()
+	w.longestRoundTrip = 0
 	if n.breaker.FailedBatches == 0 {
 		// The node had nothing to answer since its last reply, so its timeout starts now.
 		n.timeouts.silentSince = n.timeouts.batchTakenAt
