@@ -174,6 +174,23 @@ func TestCallerLimitsTheWaitForASilentNode(t *testing.T) {
 	}
 }
 
+// Unlock then waits for the releases of two values.
+func TestContextLimitsAnUnlockDuringADowngrade(t *testing.T) {
+	t.Parallel()
+	const limit = 400 * time.Millisecond
+	inBubble(t, func(t *bed) {
+		held := t.try(t.lockerWithDefaults(t.Clients()[:1]), "x")
+		t.Node(0).Pause()
+		var downgrade sync.WaitGroup
+		downgrade.Go(func() { _ = held.Downgrade(t.ctx()) })
+		time.Sleep(time.Millisecond)
+		t.takes("Unlock", limit, func() {
+			t.fails(held.Unlock(t.within(limit)), redlock.ErrNoQuorum, context.DeadlineExceeded)
+		})
+		downgrade.Wait()
+	})
+}
+
 func TestNodeThatIsDownFailsCallsAtOnce(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *bed) {

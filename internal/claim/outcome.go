@@ -37,10 +37,21 @@ func (c *Claim) AwaitReleaseDecision(ctx context.Context) (decided bool) {
 	// If ctx has ended, the program may be about to exit, so wait until all nodes have answered. The check is
 	// outside the select, because that picks at random when both of its cases are ready.
 	if ctx.Err() != nil {
-		c.releaseBroadcast.Patience().End()
+		c.endPatienceOfReleases()
 		<-c.releaseFinished
 	}
 	return true
+}
+
+// endPatienceOfReleases leaves a silent node only the node timeout for the release. During a Downgrade that includes
+// the release of the writer's value, on which the outcome depends too.
+func (c *Claim) endPatienceOfReleases() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.releaseBroadcast.Patience().End()
+	if writer := c.replacedWriterClaim; writer != nil && writer.releaseBroadcast != nil {
+		writer.releaseBroadcast.Patience().End()
+	}
 }
 
 // AwaitReleaseSent waits until a release that has begun has been given to every node.
