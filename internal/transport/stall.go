@@ -74,6 +74,12 @@ func (n *Node) failsFastFromLocked() time.Time {
 	return n.batchSilentSinceLocked().Add(n.longSilence())
 }
 
+// failsFastLocked reports whether the time that failsFastFromLocked returns has come.
+func (n *Node) failsFastLocked(now time.Time) bool {
+	from := n.failsFastFromLocked()
+	return !from.IsZero() && !now.Before(from)
+}
+
 // patienceOf returns the Patience of a call, or nil if it has none or the Node has no stall timeout.
 func (n *Node) patienceOf(c *call) *protocol.Patience {
 	if !n.waitsOutStalls() {

@@ -44,3 +44,16 @@ func TestFreezeBeforeASecondRoundTripIsNoticed(t *testing.T) {
 		want(s.t, "dials", len(s.wire.dials.drain()), 1)
 	})
 }
+
+// The batch still waits for its connection, so its write seems to be imminent.
+func TestWrittenDoesNotWaitForANodeThatHangs(t *testing.T) {
+	t.Parallel()
+	simulated(t, func(s *subject) {
+		s = s.another("stall=1s")
+		s.do("pause")
+		s.do("release k first -> unknown timeout after=100ms")
+		s.do("sleep 300ms")
+		s.do("written first -> after=0")
+		s.do("continue")
+	})
+}

@@ -150,7 +150,7 @@ func (n *Node) failOverdueLocked(now time.Time) {
 		return late
 	}
 	cutoff := now.Add(-n.options.Timeout)
-	if from := n.failsFastFromLocked(); !from.IsZero() && !now.Before(from) {
+	if n.failsFastLocked(now) {
 		cutoff = now
 	}
 	n.priorityRenewals.removeMatchingQueuedBefore(cutoff, failIfLate)

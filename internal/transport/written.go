@@ -22,10 +22,10 @@ type socketWriteState struct {
 
 // AwaitReleaseWritten waits until the release of a value has been written to the socket. If the client
 // does not report its writes, it waits for the reply instead. It does not wait for a release that is
-// queued behind unanswered requests, and never longer than a node timeout.
+// queued behind unanswered requests, nor for a node that has long been silent, and never longer than a node timeout.
 func (n *Node) AwaitReleaseWritten(value string) {
 	n.mu.Lock()
-	if !n.socketWrite.writeImminent || !n.isReleaseImminentLocked(value) {
+	if !n.socketWrite.writeImminent || !n.isReleaseImminentLocked(value) || n.failsFastLocked(time.Now()) {
 		n.mu.Unlock()
 		return
 	}
