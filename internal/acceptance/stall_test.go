@@ -191,6 +191,21 @@ func TestContextLimitsAnUnlockDuringADowngrade(t *testing.T) {
 	})
 }
 
+// The release waits behind another request, so it is sent only when the stall has ended.
+func TestMinHoldIsNotProlongedByAStall(t *testing.T) {
+	t.Parallel()
+	const minHold, stallLength = 8 * time.Second, 2 * time.Second
+	inBubble(t, func(t *bed) {
+		l := t.lockerWithDefaults(t.Clients()[:1])
+		held := t.got(l.TryLock(t.ctx(), "x", redlock.MinHold(minHold)))
+		stall(t.Nodes()[:1], stallLength)
+		t.check(l.Ready(t.within(time.Millisecond)) != nil, "a paused node is ready")
+		t.unlock(held)
+		left := t.left(t.Node(0), "x")
+		t.check((left-(minHold-stallLength)).Abs() <= 2*time.Millisecond, "the name stays taken for %v", left)
+	})
+}
+
 func TestNodeThatIsDownFailsCallsAtOnce(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *bed) {

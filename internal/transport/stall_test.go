@@ -2,6 +2,7 @@ package transport
 
 import (
 	"testing"
+	"time"
 
 	"github.com/quorumlock/redlock/internal/protocol"
 )
@@ -56,4 +57,52 @@ func TestWrittenDoesNotWaitForANodeThatHangs(t *testing.T) {
 		s.do("written first -> after=0")
 		s.do("continue")
 	})
+}
+
+// The socket's own deadline comes only after most of the stall timeout.
+func TestDirectSendEndsWithItsCall(t *testing.T) {
+	t.Parallel()
+	simulated(t, func(s *subject) {
+		s = s.another("stall=1s")
+		s.do("acquire k mine -> granted")
+		s.do("sleep 1ms")
+		s.do("pause")
+		req := s.request(split("inspect k"))
+		protocol.AllowDirectSend(&req)
+		began := time.Now()
+		s.Send(req, func(protocol.Reply) {})
+		want(s.t, "the time in Send", time.Since(began), exact)
+		s.do("continue")
+	})
+}
+
+// R5: the release has backed off during the stall, while the late grant would keep others out.
+func TestLateGrantIsReleasedWhenAStallEnds(t *testing.T) {
+	t.Parallel()
+	simulated(t, func(s *subject) {
+		s = s.another("stall=3s")
+		s.do("acquire warm mine -> granted")
+		s.do("pause")
+		s.do("acquire k late -> unknown timeout")
+		s.do("release k late -> unknown timeout unsent")
+		s.do("sleep 2s")
+		s.do("continue")
+		s.do("sleep 1ms")
+		s.do("GET k -> nil")
+	})
+}
+
+// R18: where another server may be the master by now, a handshake does not get the stall timeout on top.
+func TestHandshakeIsBegunAgainIfTheMasterMayBeReplaced(t *testing.T) {
+	t.Parallel()
+	for settings, wantDials := range map[string]int{"stall=2s": 1, "stall=2s lag=2s": 2} {
+		simulated(t, func(s *subject) {
+			s = s.another(settings)
+			s.do("pause")
+			s.do("inspect k -> unknown timeout")
+			s.do("sleep 1s")
+			want(s.t, settings+": dials", len(s.wire.dials.drain()), wantDials)
+			s.do("continue")
+		})
+	}
 }
