@@ -57,7 +57,7 @@ func (b *Bid) refusalForFailedWriteBack(written broadcast.Tally) *Refusal {
 
 // writeBackToken raises the token counter to the lock's token on the nodes that have granted a smaller one. The
 // request also goes to nodes that have not answered yet, where it arrives after the acquire. Validity still counts
-// from acquireStart, and so does patience, the time for which the round may wait for silent nodes.
+// from acquireStart. patience is how long after acquireStart the round may still wait for silent nodes.
 func (c *Claim) writeBackToken(acquireStart time.Time, patience time.Duration) *broadcast.Broadcast {
 	group := c.registry.group
 	known := make([]quorum.Vote, group.Size())

@@ -38,7 +38,8 @@ type Group struct {
 	mu sync.Mutex
 	// bindingsByRunID holds the binding of each server by its run_id.
 	bindingsByRunID map[string]*binding
-	// forgottenUntil is the latest expiry of a binding that was removed from bindingsByRunID.
+	// forgottenUntil is the latest expiry of a binding that was removed from bindingsByRunID. A server without a
+	// binding may have belonged to any node until then.
 	forgottenUntil time.Time
 }
 
@@ -50,7 +51,7 @@ const expiredBindingLife = time.Minute
 // the owner has a connection to the server, and a little longer.
 type binding struct {
 	owner *Member
-	// ownedSince is since when no other node has owned the server. It is zero if none ever has.
+	// ownedSince is a time after which no other node has owned the server. It may be zero if none ever has.
 	ownedSince time.Time
 	// connections counts the owner's open connections and subscriptions to the server.
 	connections int
@@ -69,9 +70,9 @@ func NewGroup() *Group {
 }
 
 // Bind registers a connection from a node to the server with this run_id, and makes the node that server's owner.
-// It returns since when no other node has owned the server, or an error if another node owns the server. On a nil Group, or if a
-// proxy hides the run_id, Bind does nothing.
-func (g *Group) Bind(runID string, member *Member) (boundAt time.Time, err error) {
+// It returns a time after which no other node has owned the server, or an error if another node owns it now. On a nil
+// Group, or if a proxy hides the run_id, Bind does nothing.
+func (g *Group) Bind(runID string, member *Member) (ownedSince time.Time, err error) {
 	if g == nil || runID == "" {
 		return time.Time{}, nil
 	}

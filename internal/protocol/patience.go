@@ -7,7 +7,8 @@ import (
 )
 
 // Patience lets the requests of one broadcast wait for a silent node beyond the node timeout, for as long as the
-// broadcast cannot do without that node (R7). The sender ends it. For a node, a nil Patience has ended.
+// broadcast cannot do without that node (R7). The broadcast ends it when a majority has voted or the outcome is
+// known. A request without a Patience gets only the node timeout.
 type Patience struct {
 	// Limit is the longest time that a request may wait. It must not change once a request has been sent.
 	Limit time.Duration
@@ -24,7 +25,7 @@ type Patience struct {
 	stopWatchingContext func() bool
 }
 
-// Lasts reports whether End has not been called yet.
+// Lasts returns true until End is called. It returns false for a nil Patience.
 func (p *Patience) Lasts() bool {
 	if p == nil {
 		return false

@@ -20,7 +20,7 @@ type identifiedConn struct {
 	runID string
 	// ownerName names the server of a hash slot in the slot's owner record.
 	ownerName string
-	// serverIdentifiedAt is when the server was bound to the node.
+	// serverIdentifiedAt is a time after which no other node has owned the server. It may be zero.
 	serverIdentifiedAt time.Time
 	// abstention is the reason why the server did not vote at the handshake, or nil.
 	abstention error

@@ -76,8 +76,8 @@ func (n *Node) newPatientConnectContext() (context.Context, context.CancelFunc) 
 	return context.WithTimeout(n.patientCtx, n.connectTimeout()+n.options.StallTimeout)
 }
 
-// connect makes the connection for the worker's batch. A client gives up on a dial after a short time. With a stall
-// timeout it is asked again, until the worker is abandoned.
+// connect makes the connection for the worker's batch. With a stall timeout, it tries again after each time-out until
+// the worker is abandoned, because the client gives up on a dial much sooner.
 func (w *worker) connect() (*identifiedConn, error) {
 	n := w.node
 	if !n.waitsOutStalls() {
@@ -96,8 +96,8 @@ func (w *worker) connect() (*identifiedConn, error) {
 	return nil, nodeerror.ErrTimeout
 }
 
-// connectPatiently makes a connection, even if the worker is abandoned meanwhile. The next probe waits for that, and
-// then gets the same connection from the client.
+// connectPatiently finishes its handshake even if the worker is abandoned meanwhile. The connection then returns to the
+// client's pool, where the next probe finds it: that probe waits for Node.workerHandshakeEnded.
 func (w *worker) connectPatiently() (*identifiedConn, error) {
 	n := w.node
 	ctx, cancel := n.newPatientConnectContext()

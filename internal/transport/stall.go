@@ -16,7 +16,7 @@ import (
 //   - A call outlasts its node timeout only while its protocol.Patience lasts. All other calls fail as they do without
 //     a stall timeout, so a node that nobody needs delays nobody.
 //   - A connection that a firewall has forgotten is silent too. So after three quarters of the stall timeout, the batch
-//     is repeated on a new connection (R6).
+//     is repeated on a new connection (R6). A release that the first copy has executed is then not confirmed.
 
 // waitsOutStalls reports whether the Node has a stall timeout.
 func (n *Node) waitsOutStalls() bool { return n.options.StallTimeout > n.options.Timeout }
@@ -62,11 +62,13 @@ func (n *Node) stallDeadlineLocked() time.Time {
 	return n.batchSilentSinceLocked().Add(n.options.StallTimeout)
 }
 
-// longSilence returns the silence that opens the circuit of a busy Node without a stall timeout.
+// longSilence returns the silence after which the server is no longer taken to be merely slow. Without a stall timeout,
+// that much silence opens the circuit of a busy Node.
 func (n *Node) longSilence() time.Duration { return breaker.FailedBatchesToOpen * n.options.Timeout }
 
-// failsFastFromLocked returns from when calls get no node timeout of their own any more, because the batch in flight
-// has met a long silence. It returns the zero time if there is no batch, or no stall timeout.
+// failsFastFromLocked returns when the batch in flight will have had no answer for longSilence. From then on, a call
+// without patience fails at once, as it would with an open circuit. The result is the zero time if there is no batch,
+// or no stall timeout.
 func (n *Node) failsFastFromLocked() time.Time {
 	if !n.waitsOutStalls() || len(n.inFlight) == 0 {
 		return time.Time{}
@@ -102,11 +104,12 @@ func (n *Node) mayHaveDouble() bool {
 	return n.hashSlot != nil || n.target.Failover || n.FailoverLag() > 0
 }
 
-// recoverFromStallLocked acts on a batch that has just been answered, if that took long.
+// recoverFromStallLocked acts on a batch whose answer took more than a node timeout. It repeats the pending releases at
+// once, since the server may just have executed acquires that were given up (R5).
 //
 // The server may have been frozen, and replaced meanwhile. Its votes on this batch count, because their validity runs
-// from when they were asked for. But further requests need a new handshake (R18). That is not made after a single
-// node timeout, which is too short for a failover: the handshakes of many clients would cause the next such delay.
+// from when they were asked for. But after a long silence, further requests need a new handshake (R18). A shorter
+// silence leaves no time for a failover, and the handshakes of many clients would only cause the next stall.
 func (n *Node) recoverFromStallLocked() {
 	w := n.activeWorker
 	// The clock of the node timeout would hide a freeze: a further round trip restarts it, and so does a late timer.
@@ -118,7 +121,8 @@ func (n *Node) recoverFromStallLocked() {
 	mayBeReplaced := n.mayHaveDouble() || n.address.endpoint.isReplicated
 	if mayBeReplaced && silence >= n.longSilence() {
 		w.mustReconnect = true
-		// A member of a cluster reveals its state on any connection. Otherwise only a dial finds the new master.
+		// A member of a cluster tells on the same socket whether it is still the master. Any other node needs a new
+		// socket, because only a dial leads to the new master.
 		w.connIsUnusable = w.connIsUnusable || n.hashSlot == nil
 	}
 }

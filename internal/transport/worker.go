@@ -39,7 +39,7 @@ type worker struct {
 
 	// conn is the worker's connection, or nil if it has to connect first.
 	conn *identifiedConn
-	// serverIdentifiedAt is when the Node took over the server to which the last batch went.
+	// serverIdentifiedAt is that of the connection on which the last batch went.
 	serverIdentifiedAt time.Time
 	// mustReconnect says that conn needs a new handshake, because its server has changed.
 	mustReconnect bool
