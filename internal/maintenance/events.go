@@ -1,5 +1,5 @@
-// Package maintenance does to real servers what an operator does in an upgrade. The benchmark of that name, the chaos
-// suite and the test beside the previous release share its events. It needs redis-server on the PATH.
+// Package maintenance does to real servers what an operator does in an upgrade. The benchmark of that name and
+// the test beside the previous release share its events. It needs redis-server on the PATH.
 //
 // The servers have the default settings of Redis and an append-only file, and the operator works at the pace of a real
 // upgrade. Servers that are tuned for the library, or faults that are a quarantine apart, would hide its weaknesses.
