@@ -76,12 +76,14 @@ func newCredentials(untilClosed context.Context, options *redis.Options, nodeTim
 
 // fetch returns the credentials for a new connection.
 func (c *credentials) fetch(ctx context.Context) (user, password string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, c.timeToWait(ctx))
-	defer cancel()
+	// A context with this timeout would get no timer if ctx is a roundTripLimit, whose deadline seems to be earlier.
+	timeout := time.NewTimer(c.timeToWait(ctx))
+	defer timeout.Stop()
 	callEnded := false
 	select {
 	case <-c.call.start():
 		callEnded = true
+	case <-timeout.C:
 	case <-ctx.Done():
 	}
 
