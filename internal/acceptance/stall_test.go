@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"fmt"
+	"io"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -367,4 +368,32 @@ func TestShortLockOutlivesADroppedConnection(t *testing.T) {
 			t.unlock(held)
 		})
 	}
+}
+
+// A proxy that has lost its backend may accept connections, and never answer on them.
+func TestLockOutlivesAnOutageThatSwallowsHandshakes(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *bed) {
+		var swallows atomic.Bool
+		l := t.lockerWithDefaults(t.clientsWith(func(o *redis.Options) {
+			dial := o.Dialer
+			o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
+				if !swallows.Load() {
+					return dial(ctx, network, addr)
+				}
+				near, far := net.Pipe()
+				go io.Copy(io.Discard, far)
+				return near, nil
+			}
+		})[:1])
+		k := t.try(l, "x")
+		time.Sleep(3 * time.Second) // The first renewal is about to be due.
+		swallows.Store(true)
+		t.Node(0).Cut()
+		time.Sleep(4 * time.Second)
+		swallows.Store(false)
+		t.Node(0).Mend()
+		time.Sleep(10 * time.Second)
+		t.unlock(k)
+	})
 }

@@ -117,6 +117,9 @@ func (n *Node) confirmSingleServer(ctx context.Context, conn *identifiedConn, se
 
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	if ctx.Err() == context.Canceled {
+		return nodeerror.ErrTimeout // Another handshake may have reached a newer master meanwhile.
+	}
 	address := &n.address
 	switch {
 	case disagree:

@@ -66,7 +66,7 @@ func (n *Node) probe() {
 	began := time.Now()
 	ctx, cancel := n.newPatientConnectContext()
 	defer cancel()
-	conn, err := n.connect(ctx, nil)
+	conn, err := n.connectWithHedges(ctx, nil)
 	if err == nil && n.target.Cluster {
 		_, err = servercheck.Query(ctx, conn, []any{"ping"}) // A Cluster has no handshake that would fail.
 	}

@@ -105,7 +105,7 @@ func (w *worker) connectPatiently() (*identifiedConn, error) {
 	n.mu.Lock()
 	n.workerHandshakeEnded = ctx.Done()
 	n.mu.Unlock()
-	return n.connect(ctx, w)
+	return n.connectWithHedges(ctx, w)
 }
 
 // connect makes a connection and performs the handshake. waitingWorker is the worker whose batch

@@ -1,8 +1,11 @@
 package transport
 
 import (
+	"crypto/tls"
 	"testing"
 	"time"
+
+	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/protocol"
 )
@@ -92,12 +95,16 @@ func TestLateGrantIsReleasedWhenAStallEnds(t *testing.T) {
 	})
 }
 
+// claimTLS makes a node take its connections for encrypted, so that it begins no hedges. The Dialer is in charge of TLS,
+// so the bytes stay plain.
+func claimTLS(o *redis.Options) { o.TLSConfig = new(tls.Config) }
+
 // R18: where another server may be the master by now, a handshake does not get the stall timeout on top.
 func TestHandshakeIsBegunAgainIfTheMasterMayBeReplaced(t *testing.T) {
 	t.Parallel()
 	for settings, wantDials := range map[string]int{"stall=2s": 1, "stall=2s lag=2s": 2} {
 		simulated(t, func(s *subject) {
-			s = s.another(settings)
+			s = s.another(settings, claimTLS)
 			s.do("pause")
 			s.do("inspect k -> unknown timeout")
 			s.do("sleep 1s")

@@ -54,7 +54,7 @@ func TestConnectionAfterAStall(t *testing.T) {
 func TestHandshakeOutlastsItsWorker(t *testing.T) {
 	t.Parallel()
 	simulated(t, func(s *subject) {
-		s = s.another("stall=1s")
+		s = s.another("stall=1s", claimTLS)
 		s.do("acquire k mine -> granted")
 		s.wire.dials.drain()
 		s.do("pause")
