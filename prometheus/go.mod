@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/prometheus/client_golang v1.25.0
-	github.com/quorumlock/redlock v0.0.0-20261229005044-fe5763be787c
+	github.com/quorumlock/redlock v0.0.0-20261229010515-619cc96eccb3
 )
 
 require (
