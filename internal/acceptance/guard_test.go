@@ -197,6 +197,8 @@ func TestNoExtraRoundTrips(t *testing.T) {
 		for _, n := range t.Nodes() { // a batch with a script that the node does not know is sent twice
 			t.eventually("the Locker has looked after the idle node", func() bool { return strings.Contains(stats(n), "cmdstat_pttl:") })
 		}
+		// The fast path rounds its cap of tokens down to seconds, and so refuses those just above the floor of Bootstrap.
+		time.Sleep(time.Second)
 		began := time.Now()
 		t.doAll(t.Nodes(), "CONFIG", "RESETSTAT")
 		for i := range pairs {
