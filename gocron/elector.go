@@ -46,7 +46,7 @@ func (e *Elector) IsLeader(ctx context.Context) error {
 	if e.leads() {
 		return nil
 	}
-	_, err := retry(ctx, time.Second, func() outcome { return e.campaign(ctx) })
+	_, err := retry(ctx, time.Second, func(deadline time.Time) outcome { return e.campaign(ctx, deadline) })
 	return err
 }
 
@@ -56,7 +56,7 @@ func (e *Elector) leads() bool { return e.term.Load().Err() == nil }
 // because another has just won. A job that has waited for its turn adopts the failure of an
 // attempt that began meanwhile, so it waits for two attempts at most. An earlier attempt does
 // not count, since the leader may have resigned after it.
-func (e *Elector) campaign(ctx context.Context) outcome {
+func (e *Elector) campaign(ctx context.Context, deadline time.Time) outcome {
 	earlier := e.attempts.Load()
 	select {
 	case e.turn <- struct{}{}:
@@ -72,7 +72,7 @@ func (e *Elector) campaign(ctx context.Context) outcome {
 		return e.failure
 	}
 	number := e.attempts.Add(1)
-	result := attempt(ctx, e.locks, e.name)
+	result := attempt(ctx, e.locks, e.name, deadline)
 	switch {
 	case result.err == nil:
 		e.term.Store(result.lock)

@@ -3,6 +3,7 @@ package redlockgocron
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"os"
 	"time"
@@ -17,11 +18,21 @@ type outcome struct {
 	final bool // Another attempt would not help: somebody has the name, or the settings are wrong.
 }
 
-// attempt tries once to take a name.
-func attempt(ctx context.Context, locks *redlock.Locker, name string) outcome {
-	lock, err := locks.TryLock(ctx, name, host())
+// lastAttemptTime is how long an attempt may outlast the patience. It exceeds the default node timeout.
+const lastAttemptTime = 400 * time.Millisecond
+
+// attempt tries once to take a name, until the deadline at most. TryLock by itself waits seconds for silent nodes, and
+// a host that got the lock so late could begin a run that another has finished.
+func attempt(ctx context.Context, locks *redlock.Locker, name string, deadline time.Time) outcome {
+	limited, cancel := context.WithDeadline(ctx, deadline)
+	defer cancel()
+	lock, err := locks.TryLock(limited, name, host())
+	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil && !errors.Is(err, redlock.ErrHeld) {
+		// The error is quoted and not wrapped, since the caller's context has not ended.
+		return outcome{err: fmt.Errorf("%w: the nodes have not answered in time: %v", redlock.ErrNoQuorum, err)}
+	}
 	if errors.Is(err, redlock.ErrHeld) {
-		status, _ := locks.Inspect(ctx, name)
+		status, _ := locks.Inspect(limited, name)
 		return outcome{err: err, final: status.Held}
 	}
 	return outcome{lock: lock, err: err, final: !errors.Is(err, redlock.ErrNoQuorum)}
@@ -33,10 +44,10 @@ func attempt(ctx context.Context, locks *redlock.Locker, name string) outcome {
 //   - Where several hosts ask in one moment, each may get the votes of some nodes and
 //     none a majority. Then all are refused.
 //   - A node that restarted while nobody wanted a lock needs a request to be back.
-func retry(ctx context.Context, patience time.Duration, try func() outcome) (*redlock.Lock, error) {
+func retry(ctx context.Context, patience time.Duration, try func(deadline time.Time) outcome) (*redlock.Lock, error) {
 	began := time.Now()
 	for {
-		last := try()
+		last := try(began.Add(patience + lastAttemptTime))
 		if last.final || time.Since(began) >= patience {
 			return last.lock, last.err
 		}
@@ -50,7 +61,7 @@ func retry(ctx context.Context, patience time.Duration, try func() outcome) (*re
 
 // take tries to take a name until it is known who has it, or patience is over.
 func take(ctx context.Context, locks *redlock.Locker, patience time.Duration, name string) (*redlock.Lock, error) {
-	return retry(ctx, patience, func() outcome { return attempt(ctx, locks, name) })
+	return retry(ctx, patience, func(deadline time.Time) outcome { return attempt(ctx, locks, name, deadline) })
 }
 
 // prepare takes a lock beside name once: to hear of a name and of options that cannot
