@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -25,15 +23,15 @@ type borrowedClient struct {
 	// backgroundConnect makes a connection after a request has run out of time. The cause may be a slow step of the
 	// set-up, such as a credentials provider, which go-redis cancels together with the request.
 	backgroundConnect backgroundTask
-	// hasBackgroundPipeline is true while a goroutine of runUntilDeadline runs.
-	hasBackgroundPipeline atomic.Bool
-	// signalClosed ends backgroundConnect.
+	runner            *pipelineRunner
+	// signalClosed ends backgroundConnect and runner.
 	signalClosed context.CancelFunc
 }
 
 func newBorrowedClient(client redis.UniversalClient, timeout time.Duration, nodeNumber int) *borrowedClient {
 	untilClosed, signalClosed := context.WithCancel(context.Background())
 	b := &borrowedClient{client: client, nodeNumber: nodeNumber, signalClosed: signalClosed}
+	b.runner = newPipelineRunner(untilClosed, client)
 	b.backgroundConnect = backgroundTask{untilClosed: untilClosed, step: func(ctx context.Context) {
 		b.leaveSilentSentinel(ctx, timeout)
 		connectInBackground(ctx, client)
@@ -95,32 +93,11 @@ func (c borrowedConn) Do(ctx context.Context, commands [][]any, results []wire.R
 
 func (borrowedConn) Close(bool) {}
 
-// runUntilDeadline runs a pipeline, and returns by the deadline of ctx. Without its option ContextTimeoutEnabled,
-// go-redis ignores that deadline, and a connection that was dropped in silence could not be replaced in time. So the
-// pipeline runs in a goroutine, which may be left behind. While one is left behind, further pipelines block their
-// callers, so that the transport's limit on those applies.
+// runUntilDeadline runs a pipeline, and returns by the deadline of a patient context. That may leave the pipeline behind
+// in the runner. Until it has ended, further pipelines block their callers, so that the transport's limit on those applies.
 func (b *borrowedClient) runUntilDeadline(ctx context.Context, commands [][]any, results []wire.Result) error {
-	deadline, hasDeadline := ctx.Deadline()
-	if !hasDeadline || !driver.IsPatient(ctx) || !b.hasBackgroundPipeline.CompareAndSwap(false, true) {
-		return runPooledPipeline(ctx, b.client, commands, results)
+	if driver.IsPatient(ctx) && b.runner.reserve() {
+		return b.runner.run(ctx, commands, results)
 	}
-	// The caller reuses its memory after a time-out.
-	ownCommands := make([][]any, len(commands))
-	for i, words := range commands {
-		ownCommands[i] = slices.Clone(words)
-	}
-	ownResults := make([]wire.Result, len(results))
-	finished := make(chan error, 1)
-	go func() {
-		err := runPooledPipeline(ctx, b.client, ownCommands, ownResults)
-		b.hasBackgroundPipeline.Store(false)
-		finished <- err
-	}()
-	select {
-	case err := <-finished:
-		copy(results, ownResults)
-		return err
-	case <-time.After(time.Until(deadline)):
-		return context.DeadlineExceeded
-	}
+	return runPooledPipeline(ctx, b.client, commands, results)
 }

@@ -123,14 +123,19 @@ func (c *dedicatedConn) Close(reusable bool) {
 
 // runPooledPipeline is runPipeline on any connection of a client's pool.
 func runPooledPipeline(ctx context.Context, client redis.UniversalClient, commands [][]any, results []wire.Result) error {
-	// ctx may have a deadline that never closes its Done channel (see driver.WithPassiveDeadline). Waiting for a
-	// pooled connection ends only on Done, so a real deadline is needed.
-	if deadline, ok := ctx.Deadline(); ok {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithDeadline(ctx, deadline)
-		defer cancel()
-	}
+	ctx, cancel := withActiveDeadline(ctx)
+	defer cancel()
 	return runPipeline(ctx, client.Pipeline(), commands, results, new([]*redis.Cmd))
+}
+
+// withActiveDeadline returns a context that closes its Done channel at the deadline of ctx, which ctx itself may not do
+// (see driver.WithPassiveDeadline). Waiting for a pooled connection ends only on Done.
+func withActiveDeadline(ctx context.Context) (context.Context, context.CancelFunc) {
+	deadline, hasDeadline := ctx.Deadline()
+	if !hasDeadline {
+		return ctx, func() {}
+	}
+	return context.WithDeadline(ctx, deadline)
 }
 
 // runPipeline sends the commands as one pipeline, and stores their results. buffer is scratch space that the
