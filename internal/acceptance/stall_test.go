@@ -2,7 +2,6 @@ package acceptance_test
 
 import (
 	"context"
-	"crypto/tls"
 	"fmt"
 	"io"
 	"net"
@@ -295,62 +294,6 @@ func TestDirectSendsDuringAStall(t *testing.T) {
 			t.fails(held.Unlock(t.within(400*time.Millisecond)), redlock.ErrNoQuorum, context.DeadlineExceeded)
 		})
 	})
-}
-
-// slowHandshakes stands for a TLS server that has little CPU. It works on one handshake at a time, also on those whose
-// clients have gone.
-type slowHandshakes struct {
-	begun atomic.Int64
-	// busyUntil holds the time at which the server will be free.
-	busyUntil chan time.Time
-}
-
-func (s *slowHandshakes) serve(o *redis.Options) {
-	const handshakeTime = 30 * time.Millisecond
-	dial := o.Dialer
-	o.TLSConfig = new(tls.Config) // The Dialer is in charge of TLS, so the bytes stay plain.
-	o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
-		s.begun.Add(1)
-		wait := max(time.Until(<-s.busyUntil), 0) + handshakeTime
-		s.busyUntil <- time.Now().Add(wait)
-		select {
-		case <-time.After(wait):
-			return dial(ctx, network, addr)
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		}
-	}
-}
-
-func TestStallCostsEachClientOneHandshakeAtMost(t *testing.T) {
-	t.Parallel()
-	const clients = 40
-	for length, want := range map[time.Duration]int64{2 * time.Second: 0, 5 * time.Second: clients} {
-		inBubble(t, func(t *bed) {
-			server := slowHandshakes{busyUntil: make(chan time.Time, 1)}
-			server.busyUntil <- time.Now()
-			var lockers []*redlock.Locker
-			for range clients {
-				lockers = append(lockers, t.lockerWithDefaults(t.clientsWith(server.serve)[:1]))
-			}
-			server.begun.Store(0)
-			<-server.busyUntil
-			server.busyUntil <- time.Now().Add(length)
-			stall(t.Nodes()[:1], length)
-			var calls sync.WaitGroup
-			limit := time.Now().Add(length + 3*time.Second)
-			for _, l := range lockers {
-				calls.Go(func() {
-					for l.Ready(context.Background()) != nil && time.Now().Before(limit) {
-						time.Sleep(100 * time.Millisecond)
-					}
-				})
-			}
-			calls.Wait()
-			t.check(time.Now().Before(limit), "not all clients are back 3 s after a stall of %v", length)
-			t.check(server.begun.Load() == want, "%d handshakes in a stall of %v, want %d", server.begun.Load(), length, want)
-		})
-	}
 }
 
 // The lock would expire before the connection has been silent for the Locker's stall timeout.

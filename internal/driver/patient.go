@@ -18,3 +18,11 @@ type Interrupter interface {
 	// Interrupt makes the [Conn.Do] that has written last time out now. It does not block.
 	Interrupt()
 }
+
+// AnotherServerDialer is a Client with TLS that can tell, without a TLS handshake, that its address still leads to the
+// same server.
+type AnotherServerDialer interface {
+	// DialAnotherServer returns true if the address leads to another server than at the last dial. It has then made a
+	// connection there, which it keeps for the next [Client.Connect]. It takes at most two node timeouts.
+	DialAnotherServer() bool
+}

@@ -195,6 +195,11 @@ func (c *ownConnectionsClient) Interrupt() {
 	}
 }
 
+// DialAnotherServer implements driver.AnotherServerDialer.
+func (c *ownConnectionsClient) DialAnotherServer() bool {
+	return c.dialer.dialAnotherServer(c.options.Network, c.options.Addr)
+}
+
 func (c *ownConnectionsClient) Closed() bool { return c.userClientClosed.Load() }
 
 func (c *ownConnectionsClient) Close() {

@@ -21,8 +21,8 @@ const maxLateConnAge = 5 * time.Second
 // A request waits for a dial only briefly, so that a host that is down delays nobody. But a DNS lookup, a proxy or a
 // Sentinel may need longer. So one late dial goes on for as long as the program's options allow, and its connection
 // goes to a later request. That request also starts a dial of its own, because a dial to a host that was down notices
-// the host's return only after seconds. With TLS it only waits for the late dial: a slow dial may be in its handshake,
-// and a busy server would spend its time on handshakes that their clients have given up.
+// the host's return only after seconds. With TLS, that dial avoids the server which the late dial has reached: a busy
+// server would spend its time on handshakes that their clients have given up.
 type dialer struct {
 	programDial driver.DialFunc
 	// untilClosed ends when the client is closed.
@@ -33,6 +33,8 @@ type dialer struct {
 	timeout time.Duration
 	// usesTLS says that a dial includes a TLS handshake.
 	usesTLS bool
+	// trace follows the dials for requests, if they use TLS.
+	trace dialTrace
 	// sentinelTimeout is how long go-redis may wait for the reply of a Sentinel.
 	sentinelTimeout time.Duration
 	// sentinelChange makes go-redis leave a Sentinel that hangs. It is nil unless the client follows a Sentinel.
@@ -45,6 +47,8 @@ type dialer struct {
 
 // lateDial is a dial that has outlasted its request.
 type lateDial struct {
+	// replaced receives a signal when a connection to another server has made the dial needless.
+	replaced chan struct{}
 	// ended is closed when the dial has failed, or its connection has been taken or closed.
 	ended chan struct{}
 }
@@ -87,6 +91,7 @@ func (d *dialer) dialForRequest(network, addr string) (net.Conn, error) {
 	}
 	timeout := time.After(d.maxWait)
 	if late := d.lateDial.Load(); late != nil && d.usesTLS {
+		go d.dialAnotherServer(network, addr)
 		select {
 		case conn := <-d.lateConn:
 			return conn, nil
@@ -96,6 +101,9 @@ func (d *dialer) dialForRequest(network, addr string) (net.Conn, error) {
 		}
 	}
 	ctx, cancel := context.WithCancel(d.untilClosed)
+	if d.usesTLS {
+		ctx = d.trace.record(ctx)
+	}
 	finished := make(chan dialResult, 1)
 	go func() {
 		defer cancel()
@@ -112,13 +120,44 @@ func (d *dialer) dialForRequest(network, addr string) (net.Conn, error) {
 	case <-d.untilClosed.Done():
 	}
 	// One late dial is enough, and more would pile up while a host is down.
-	late := &lateDial{ended: make(chan struct{})}
+	late := &lateDial{replaced: make(chan struct{}, 1), ended: make(chan struct{})}
 	if d.lateDial.CompareAndSwap(nil, late) {
-		go d.finishLateDial(late, finished)
+		go d.finishLateDial(late, finished, cancel)
 	} else {
 		go discardDial(finished, cancel)
 	}
 	return nil, context.DeadlineExceeded
+}
+
+// dialAnotherServer makes a connection for the next request, unless the address leads to the server that the last dial
+// has reached. It reports whether it has made one. That connection replaces the late dial.
+func (d *dialer) dialAnotherServer(network, addr string) bool {
+	if !d.trace.isReported.Load() {
+		return false
+	}
+	late := d.lateDial.Load()
+	ctx, cancel := d.trace.avoidLastServer(d.untilClosed)
+	defer cancel()
+	conn, err := d.dialWithin(ctx, d.maxWait, network, addr)
+	if _, hasFailed := conn.(driver.NoConn); hasFailed || err != nil {
+		return false
+	}
+	go func() {
+		d.offerToNextRequest(conn)
+		late.replace()
+	}()
+	return true
+}
+
+// replace ends the dial. It does nothing for nil.
+func (l *lateDial) replace() {
+	if l == nil {
+		return
+	}
+	select {
+	case l.replaced <- struct{}{}:
+	default:
+	}
 }
 
 func discardDial(finished <-chan dialResult, cancel context.CancelFunc) {
@@ -129,11 +168,16 @@ func discardDial(finished <-chan dialResult, cancel context.CancelFunc) {
 }
 
 // finishLateDial waits for a dial, and offers its connection to the next request.
-func (d *dialer) finishLateDial(late *lateDial, finished <-chan dialResult) {
+func (d *dialer) finishLateDial(late *lateDial, finished <-chan dialResult, cancel context.CancelFunc) {
 	defer close(late.ended)
 	defer d.lateDial.Store(nil)
-	if result := <-finished; result.err == nil {
-		d.offerToNextRequest(result.conn)
+	select {
+	case result := <-finished:
+		if result.err == nil {
+			d.offerToNextRequest(result.conn)
+		}
+	case <-late.replaced:
+		discardDial(finished, cancel)
 	}
 }
 
