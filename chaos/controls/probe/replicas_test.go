@@ -37,7 +37,11 @@ var onProcesses = schedules{
 		until(func() bool { return strings.Contains(old.Info(w.Ctx, "replication").Val(), "min_slaves_good_slaves:3") })
 		w.Lag, w.Patience = 12*time.Second, w.TTL/4
 		a, b := w.two()
-		a.onThree(plain).Unlock()
+		// The master expects a replica only after a script has seen its first acknowledgement.
+		until(func() bool {
+			a.onThree(plain).Unlock()
+			return strings.Contains(old.Get(w.Ctx, keyspace.Identity).Val(), "|3|")
+		})
 		until(func() bool { return heir.Exists(w.Ctx, name).Val() == 0 }) // The release has been replicated.
 		w.Check(heir.Do(w.Ctx, "REPLICAOF", "NO", "ONE").Err())
 		heirHost, heirPort, _ := strings.Cut(group.Node(0).Addr(), ":")
