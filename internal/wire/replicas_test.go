@@ -73,7 +73,7 @@ func TestEachRuleOfReplicasIsNeeded(t *testing.T) {
 		},
 		{
 			rule:     "the quarantine counts from the first replica",
-			without:  edit{"connected < 0 or attached - connected < needed", "false"},
+			without:  edit{"was_reset or attached - connected < needed", "false"},
 			replicas: []string{"a", "b"},
 			play: func(old *master) *master {
 				old.detach("b")
@@ -86,7 +86,7 @@ func TestEachRuleOfReplicasIsNeeded(t *testing.T) {
 		},
 		{
 			rule:     "a break that nobody has seen restarts the quarantine",
-			without:  edit{"connected < 0 or attached - connected < needed", "false"},
+			without:  edit{"was_reset or attached - connected < needed", "false"},
 			replicas: []string{"a", "b"},
 			play: func(old *master) *master {
 				old.hasClient = false
@@ -94,6 +94,23 @@ func TestEachRuleOfReplicasIsNeeded(t *testing.T) {
 				old.pass(afterAnyQuarantine)
 				successor.detach("a")
 				old.attach("a", 0)
+				old.hasClient = true
+				return old
+			},
+		},
+		{
+			rule:     "CONFIG RESETSTAT hides no break",
+			without:  edit{" or count_commands() < follow.commands", ""},
+			replicas: []string{"a", "b"},
+			play: func(old *master) *master {
+				old.hasClient = false
+				successor := failOverInSilence(old)
+				old.pass(afterAnyQuarantine)
+				old.resetStatistics()
+				successor.detach("a")
+				successor.hasClient = false
+				old.attach("a", 0)
+				old.attach("b", 0)
 				old.hasClient = true
 				return old
 			},

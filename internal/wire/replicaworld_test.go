@@ -56,6 +56,7 @@ type master struct {
 	rules    protocol.Rules
 	offset   int
 	syncs    int
+	commands int
 	links    map[string]*link
 	// hasClient says that a client tries to take a lock at each step.
 	hasClient bool
@@ -119,6 +120,12 @@ func (m *master) attach(name string, copyTime time.Duration) *link {
 	m.syncs++
 	m.links[name] = &link{onlineAt: m.now.Add(copyTime), acknowledgedAt: m.now.Add(copyTime)}
 	return m.links[name]
+}
+
+// resetStatistics does what CONFIG RESETSTAT does.
+func (m *master) resetStatistics() {
+	m.syncs = 0
+	m.commands = 0
 }
 
 // detach closes the connections of replicas.
@@ -199,6 +206,7 @@ func (m *master) run(command []any) any {
 		m.t.Fatal(err)
 	}
 	m.offset++
+	m.commands++
 	return result
 }
 
@@ -218,7 +226,8 @@ func (m *master) info() string {
 		"master_replid:"+m.identity,
 		fmt.Sprint("master_repl_offset:", m.offset),
 		fmt.Sprint("sync_full:", m.syncs),
-		"sync_partial_ok:0")
+		"sync_partial_ok:0",
+		fmt.Sprint("total_commands_processed:", m.commands))
 	return strings.Join(lines, "\r\n") + "\r\n"
 }
 

@@ -24,6 +24,7 @@ end
 --   min_offset       the replication offset that a replica must have acknowledged to count as following
 --   followed_at      when enough replicas last followed, or were attached as the quarantine began; else 0
 --   syncs            how often a replica had connected by then
+--   commands         how many commands the server had run by then
 --   short_since      since when scripts have seen without a pause that one replica is missing, or 0
 --   old_masters_lag  the lag in the Sentinel record of the master before this one
 --   loading          the addresses of the replicas that lacked their copy when enough last followed, between spaces
@@ -31,8 +32,9 @@ end
 -- Its second result is true if the key has the record of other data.
 local function read_follow_record(identity)
   local text = redis.call('GET', follow_key)
-  local pattern = '^' .. identity .. '|(%d+)|(%d+)|(%d+)|(%d+)|(%d+)|(%d+)|(.*)$'
-  local checked_at, min_offset, followed_at, syncs, short_since, old_masters_lag, loading = string.match(text or '', pattern)
+  local pattern = '^' .. identity .. '|(%d+)|(%d+)|(%d+)|(%d+)|(%d+)|(%d+)|(%d+)|(.*)$'
+  local checked_at, min_offset, followed_at, syncs, commands, short_since, old_masters_lag, loading =
+    string.match(text or '', pattern)
   if not checked_at then
     return nil, text and true
   end
@@ -41,6 +43,7 @@ local function read_follow_record(identity)
     min_offset = tonumber(min_offset),
     followed_at = tonumber(followed_at),
     syncs = tonumber(syncs),
+    commands = tonumber(commands),
     short_since = tonumber(short_since),
     old_masters_lag = tonumber(old_masters_lag),
     loading = loading,
@@ -48,9 +51,9 @@ local function read_follow_record(identity)
 end
 
 local function write_follow_record(identity, follow)
-  local text = string.format('%s|%.0f|%.0f|%.0f|%.0f|%.0f|%.0f|%s', identity,
-    follow.checked_at, follow.min_offset, follow.followed_at, follow.syncs, follow.short_since, follow.old_masters_lag,
-    follow.loading)
+  local text = string.format('%s|%.0f|%.0f|%.0f|%.0f|%.0f|%.0f|%.0f|%s', identity,
+    follow.checked_at, follow.min_offset, follow.followed_at, follow.syncs, follow.commands, follow.short_since,
+    follow.old_masters_lag, follow.loading)
   -- A node at its maxmemory refuses SET as the first write of a script, but allows it after a DEL.
   redis.call('DEL', follow_key)
   redis.call('SET', follow_key, text)

@@ -67,6 +67,11 @@ local function count_syncs()
   return (full or 0) + (partial or 0)
 end
 
+-- count_commands returns how many commands this server has run. Like count_syncs, it begins anew after CONFIG RESETSTAT.
+local function count_commands()
+  return tonumber(string.match(read_info('stats'), 'total_commands_processed:(%d+)') or 0)
+end
+
 -- next_offset returns an offset that no replica can have acknowledged yet. The next write reaches it.
 local function next_offset()
   return string.match(read_info('replication'), 'master_repl_offset:(%d+)') + 1
@@ -80,6 +85,7 @@ local function new_follow_record(sentinel, now, old_masters_lag)
     min_offset = 0,
     followed_at = has_enough and now or 0,
     syncs = count_syncs(),
+    commands = count_commands(),
     short_since = 0,
     old_masters_lag = old_masters_lag,
     loading = '',
@@ -103,9 +109,10 @@ local function has_had_break(follow, now, attached, needed)
   if math.abs(now - follow.followed_at) <= silence_limit then
     return false
   end
-  -- The difference is negative after CONFIG RESETSTAT.
   local connected = count_syncs() - follow.syncs
-  return connected < 0 or attached - connected < needed
+  -- Replicas that return after CONFIG RESETSTAT often bring their count back to what it was, so it cannot show that alone.
+  local was_reset = connected < 0 or count_commands() < follow.commands
+  return was_reset or attached - connected < needed
 end
 
 -- update_replica_count expects each replica that is online, and forgets one that has been missing for long. One of
@@ -176,6 +183,7 @@ local function check_replicas(epoch)
   if must_record and is_followed then
     follow.followed_at = now
     follow.syncs = count_syncs()
+    follow.commands = count_commands()
     follow.loading = table.concat(count.loading, ' ')
     update_replica_count(sentinel, follow, now, count.online)
     if follow.min_offset == 0 and count_replicas(1).following >= needed then
