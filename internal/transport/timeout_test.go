@@ -25,9 +25,11 @@ func TestPausesBetweenProbes(t *testing.T) {
 		s.do("sleep 12s")
 		dials := s.wire.dials.drain()
 		for i, longest := range split("50ms 100ms 200ms 400ms 800ms 1s 1s 1s") {
-			pause := dials[i].Sub(end)
+			probe, hedge := dials[2*i], dials[2*i+1]
+			want(s.t, "time until the hedge", hedge.Sub(probe), minHedgeInterval)
+			pause := probe.Sub(end)
 			want(s.t, fmt.Sprint("a pause of ", pause, " is half or all of ", longest), s.span(longest)/2 <= pause && pause <= s.span(longest), true)
-			end = dials[i].Add(8 * exact) // the time for which the probe waits for an answer
+			end = probe.Add(8 * exact) // the time for which the probe waits for an answer
 		}
 	})
 }
