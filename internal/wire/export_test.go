@@ -4,7 +4,7 @@ package wire
 // redlocktest imports this one.
 var (
 	AcquireFastLua = loadLuaFiles("acquirefast")
-	ReleaseFastLua = loadLuaFiles("releaseone", "holders", "releasefast")
+	ReleaseFastLua = withoutNamespace(loadLuaFiles("releaseone", "holders", "releasefast"))
 
 	QueueLua    = defaultVariant.prelude("in_cluster") + queueLua
 	KeyNamesLua = defaultVariant.prelude("in_cluster") + loadLuaFiles("queuekey")

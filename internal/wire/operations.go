@@ -31,7 +31,7 @@ var extendScript = newScript(guardLua, longLocksLua, loadLuaFiles("promotion", "
 // operations describes the command and the result of each operation. It is indexed by Op.
 var operations = [protocol.OpCount]operation{
 	protocol.OpAcquire: {
-		script:           newScript(lazyVoteLua, loadLuaFiles("queuekey", "acquirefast"), acquiringLua, loadLuaFiles("acquire")),
+		script:           newScript(doubtLua, loadLuaFiles("queuekey", "acquirefast"), lazyVoteAfterDoubtLua, acquiringLua, loadLuaFiles("acquire")),
 		keys:             []keyKind{lockKeys, guardKeys},
 		arguments:        acquireArguments,
 		argumentsPerLock: acquireArgumentsPerLock,
@@ -172,7 +172,7 @@ var operations = [protocol.OpCount]operation{
 		nonIdempotentResult: resultYes,
 	},
 	protocol.OpSetMaxTTL: {
-		script:      newScript(loadLuaFiles("epoch", "clock", "ttls", "setmaxttl")),
+		script:      newScript(loadLuaFiles("epochfields", "epoch", "clock", "ttls", "setmaxttl")),
 		keys:        []keyKind{epochKey, countersKey},
 		arguments:   setMaxTTLArguments,
 		parseResult: parseSetMaxTTL,

@@ -61,6 +61,18 @@ func variantFor(rules *protocol.Rules) variant {
 // takesNamespace reports whether the namespace follows the other arguments of a script.
 func (v variant) takesNamespace() bool { return v != defaultVariant }
 
+// source returns the whole script with this body.
+func (v variant) source(body string) string {
+	code := v.prelude(body) + body
+	if v.takesNamespace() {
+		return code
+	}
+	return withoutNamespace(code)
+}
+
+// withoutNamespace takes the empty namespace out of the keys in code, because Lua would copy each key to put it there.
+func withoutNamespace(code string) string { return strings.ReplaceAll(code, "namespace .. ", "") }
+
 // prelude returns the code that comes before the body of a script.
 func (v variant) prelude(body string) string {
 	code := "local namespace = ''\n"
@@ -98,7 +110,7 @@ func newScript(pieces ...string) scriptVariants {
 	body := strings.Join(pieces, "")
 	var variants scriptVariants
 	for v := range variantCount {
-		variants[v] = sync.OnceValue(func() *script { return hashScript(v.prelude(body) + body) })
+		variants[v] = sync.OnceValue(func() *script { return hashScript(v.source(body)) })
 	}
 	return variants
 }
@@ -179,12 +191,18 @@ var (
 	// voteDetailFiles have the parts of check_vote that only unusual nodes need.
 	voteDetailFiles = []string{"clock", "identity", "quarantine", "evictions", "replicarecords", "replicas", "owner", "voteexports"}
 
+	// doubtLua defines the first step of check_vote, which is all that a fast path needs.
+	doubtLua = loadLuaFiles("epochfields", "doubt")
+
 	// voteLua defines the Lua function check_vote, and all that it calls.
-	voteLua = loadLuaFiles("epoch") + defineAtOnce("vote_details", voteDetailFiles...) + loadLuaFiles("vote")
+	voteLua = doubtLua + loadLuaFiles("epoch") + defineAtOnce("vote_details", voteDetailFiles...) + loadLuaFiles("vote")
 
 	// lazyVoteLua is a variant of voteLua for the scripts that serve locks. It defines the rest only when the script
 	// calls vote_details().
-	lazyVoteLua = loadLuaFiles("epoch") + defineLazily("vote_details", voteDetailFiles...) + loadLuaFiles("vote")
+	lazyVoteLua = doubtLua + lazyVoteAfterDoubtLua
+
+	// lazyVoteAfterDoubtLua is the rest of lazyVoteLua, for a script that has its fast path in between.
+	lazyVoteAfterDoubtLua = loadLuaFiles("epoch") + defineLazily("vote_details", voteDetailFiles...) + loadLuaFiles("vote")
 
 	// guardLua defines the Lua function guard, and the functions that make tokens.
 	guardLua = lazyVoteLua + loadLuaFiles("guard")
@@ -216,7 +234,7 @@ var (
 	voterLua = voteLua + loadLuaFiles("voter")
 
 	missingCommandsLua = loadLuaFiles("commands")
-	voidEpochLua       = loadLuaFiles("epoch", "voidepoch")
+	voidEpochLua       = loadLuaFiles("epochfields", "epoch", "voidepoch")
 )
 
 // VoidEpoch returns a command after which a node has no valid epoch, and so must sit out a quarantine.

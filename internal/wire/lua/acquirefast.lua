@@ -3,7 +3,7 @@
 -- commands.
 --
 -- It grants writers free keys that have no queues, for no longer than the MaxTTL and with the proposed
--- tokens, on a node that votes and has no eviction policy. It refuses
+-- tokens, on a node that votes beyond doubt and has no eviction policy. It refuses
 -- nothing. If any lock of the batch is another case, the general path starts afresh, and treats values
 -- that were set here as repeated requests (R6). TestFastPaths checks that the script does the same
 -- without this function.
@@ -11,12 +11,12 @@
 -- acquire_fast returns the script's result, or nil. If it gives up only because some counters were
 -- ahead, it also returns how many of the others it has raised.
 -- Its parameters are cheaper to make and to read than upvalues and globals.
-local function acquire_fast(keys, argv, queue_key, check_vote)
+local function acquire_fast(keys, argv, behind_sentinel, queue_key, read_info, read_epoch_fields, find_doubt)
   local call = redis.call
   local lock_count = (#argv - 6) / 3
   local ttl = argv[1]
   local may_evict = argv[5] ~= ''
-  if may_evict then
+  if may_evict or behind_sentinel then
     return nil
   end
   -- The lists here begin with room for one lock, because growing a table is slow.
@@ -36,11 +36,14 @@ local function acquire_fast(keys, argv, queue_key, check_vote)
 
   local floor = 0
   if argv[3] ~= '' then
-    local abstention, epoch = check_vote(keys[lock_count + 1], argv[4], '')
-    if abstention or ttl + 0 > epoch.max_ttl then
+    local info = read_info('replication')
+    local identity, max_ttl, n, _, _, epoch_floor = read_epoch_fields(keys[lock_count + 1])
+    if find_doubt(info, argv[4], behind_sentinel, identity, n, epoch_floor ~= '') then
+      return nil
+    elseif ttl ~= max_ttl and ttl + 0 > max_ttl + 0 then
       return nil
     end
-    floor = epoch.floor
+    floor = epoch_floor + 0
   end
 
   -- This is the usual case of raise_counters in acquire.lua (R10). The cap is rounded down to seconds.
@@ -72,7 +75,7 @@ local function acquire_fast(keys, argv, queue_key, check_vote)
   return tokens
 end
 
-local fast_result, raised_by_fast_path = acquire_fast(KEYS, ARGV, queue_key, check_vote)
+local fast_result, raised_by_fast_path = acquire_fast(KEYS, ARGV, behind_sentinel, queue_key, read_info, read_epoch_fields, find_doubt)
 if fast_result then
   return fast_result
 end

@@ -1,7 +1,4 @@
--- Scripts that read or write the epoch include this file, which alone knows its format (R9).
---
--- The epoch is a string key: identity|MaxTTL|N|admitted|quarantine|floor. Older clients match exactly
--- this format, so any further fact needs a key of its own.
+-- Scripts that read or write the epoch include this file, after epochfields.lua (R9).
 
 -- read_epoch returns the epoch in a key as a table, or nil if there is none:
 --   identity    the master_replid of the data for which it was written
@@ -11,8 +8,7 @@
 --   quarantine  the length of the quarantine in ms
 --   floor       the token floor in µs, or nil until the node has caught up (R10)
 local function read_epoch(key)
-  local text = redis.call('GET', key) or ''
-  local identity, max_ttl, n, admitted, quarantine, floor = string.match(text, '^(%x+)|(%d+)|(%d+)|(%d+)|(%d+)|(%d*)$')
+  local identity, max_ttl, n, admitted, quarantine, floor = read_epoch_fields(key)
   if not identity then
     return nil
   end

@@ -1,6 +1,6 @@
--- This file alone decides whether the node votes (R9). Scripts that grant a lock ask it in the same step as
--- the grant, because a client library may reconnect without telling anybody. Scripts that report on the node
--- ask it too, so that no report contradicts a grant.
+-- This file alone decides whether the node votes (R9), beginning with doubt.lua. Scripts that grant a lock ask it
+-- in the same step as the grant, because a client library may reconnect without telling anybody. Scripts that
+-- report on the node ask it too, so that no report contradicts a grant.
 --
 -- What only unusual nodes need is behind vote_details; see lazyVoteLua in scripts.go.
 
@@ -18,19 +18,15 @@
 -- under an eviction policy, because that is slow. Other scripts set always_count_evictions, since a policy
 -- may just have been switched off.
 local function check_vote(epoch_key, n, eviction, always_count_evictions)
-  local find = string.find
   local info = read_info('replication')
   local epoch = read_epoch(epoch_key)
-  if not find(info, 'role:master', 1, true) then
-    return {'replica'}, epoch
-  elseif not epoch then
-    return {'new'}, nil
-  elseif epoch.n ~= n then
-    -- N is compared before the identity, because a restart is no reason to change N.
+  local fields = epoch or {}
+  local doubt, may_need_replicas = find_doubt(info, n, behind_sentinel, fields.identity, fields.n, fields.floor ~= nil)
+  if doubt == 'replica' or doubt == 'new' then
+    return {doubt}, epoch
+  elseif doubt == 'config' then
     return {'config', string.format('%.0f', epoch.max_ttl), epoch.n}, epoch
-  end
-  local has_same_identity = find(info, 'master_replid:' .. epoch.identity, 1, true)
-  if not has_same_identity and not vote_details().adopt_identity(epoch_key, epoch) then
+  elseif doubt == 'identity' and not vote_details().adopt_identity(epoch_key, epoch) then
     return {'new'}, epoch
   end
   -- A node has a floor only after its quarantine.
@@ -38,9 +34,6 @@ local function check_vote(epoch_key, n, eviction, always_count_evictions)
   if abstention and abstention[1] == 'new' then
     return abstention, epoch
   end
-  -- A client that knows of no Sentinel looks for the records of those that do only under min-replicas-to-write,
-  -- which adds this field. On other servers that would cost each lock a command.
-  local may_need_replicas = behind_sentinel or find(info, 'min_slaves_good_slaves', 1, true)
   local replica_abstention = may_need_replicas and vote_details().check_replicas(epoch)
   if replica_abstention then
     return replica_abstention, epoch
