@@ -147,6 +147,9 @@ func (s *Server) release(req protocol.Release) any {
 	if replacement.value != req.Value {
 		other = ""
 	}
+	if other != "" && s.holds(req.Key, req.Value) {
+		delete(s.Data.keys, replacementKey(req.Key, other))
+	}
 	switch {
 	case !s.holds(req.Key, req.Value):
 		delete(s.Data.keys, replacementKey(req.Key, req.Value))

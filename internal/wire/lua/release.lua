@@ -84,6 +84,10 @@ for i = 1, #KEYS do
       table.insert(queues, vacancies_key(slots_queue))
     end
   end
+  if ttl_source ~= key and replies[i] == 1 then
+    -- The old value is back in its key, so its own release would not look for the record of the replacement.
+    redis.call('DEL', ttl_source)
+  end
 end
 for key in pairs(leaving_readers) do
   release_reader_group(key)
