@@ -195,7 +195,16 @@ func (d *dialer) offerToNextRequest(conn net.Conn) {
 // dial takes as long as the program's options allow. Behind Sentinel, a slow dial may mean that the Sentinel hangs.
 func (d *dialer) dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	if d.sentinelChange != nil {
-		overdue := time.AfterFunc(d.maxWait, func() { d.sentinelChange.start() })
+		var hasReachedServer atomic.Bool
+		if d.usesTLS {
+			ctx = withConnectHook(ctx, func() { hasReachedServer.Store(true) })
+		}
+		overdue := time.AfterFunc(d.maxWait, func() {
+			// Otherwise the Sentinel has answered, and a further dial would only cost the slow master a handshake.
+			if !hasReachedServer.Load() {
+				d.sentinelChange.start()
+			}
+		})
 		defer overdue.Stop()
 	}
 	return d.dialWithin(ctx, d.timeout, network, addr)

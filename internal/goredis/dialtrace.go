@@ -43,3 +43,12 @@ func (t *dialTrace) recordServer(_, server string, err error) {
 		t.lastServer.Store(&server)
 	}
 }
+
+// withConnectHook returns the context for a dial that calls onConnected when it has made a TCP connection.
+func withConnectHook(ctx context.Context, onConnected func()) context.Context {
+	return httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{ConnectDone: func(_, _ string, err error) {
+		if err == nil {
+			onConnected()
+		}
+	}})
+}

@@ -1,0 +1,137 @@
+package goredis
+
+import (
+	"context"
+	"crypto/tls"
+	"net"
+	"net/http/httptrace"
+	"sync"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/internal/driver"
+)
+
+const (
+	tlsNodeTimeout = 250 * time.Millisecond
+	tlsDialTimeout = 5 * time.Second
+	// slowHandshake outlasts several requests, but not the DialTimeout.
+	slowHandshake = 3100 * time.Millisecond
+	// frozenHandshake outlasts every test.
+	frozenHandshake = time.Hour
+)
+
+// tlsServers stands for the Dialer of a program, and for the servers to which its address leads.
+type tlsServers struct {
+	// handshakeTimes has the time of a TLS handshake by server. A server without an entry refuses connections.
+	handshakeTimes map[string]time.Duration
+	// ignoresContext makes the Dialer act like tls.Dial.
+	ignoresContext bool
+	untilTestEnds  context.Context
+
+	mu sync.Mutex
+	// route has the servers to which the address leads in turn.
+	route      []string
+	dials      int
+	handshakes map[string]int
+}
+
+// serverConn is a connection that tells to which server it leads.
+type serverConn struct {
+	net.Conn
+	server string
+}
+
+func (s *tlsServers) newDialer(t *testing.T, addr string) *dialer {
+	s.untilTestEnds = t.Context()
+	s.handshakes = make(map[string]int)
+	options := &redis.Options{Addr: addr, Dialer: s.dial, TLSConfig: new(tls.Config), DialTimeout: tlsDialTimeout}
+	return newDialer(t.Context(), options, tlsNodeTimeout)
+}
+
+func (s *tlsServers) leadTo(route ...string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.route = route
+}
+
+func (s *tlsServers) handshakesWith(server string) int {
+	synctest.Wait()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.handshakes[server]
+}
+
+func (s *tlsServers) dial(ctx context.Context, _, _ string) (net.Conn, error) {
+	if s.ignoresContext {
+		ctx = s.untilTestEnds
+	}
+	server, err := s.connectTCP(ctx)
+	if err != nil {
+		return nil, err
+	}
+	select {
+	case <-time.After(s.handshakeTimes[server]):
+		return serverConn{Conn: driver.NoConn{}, server: server}, nil
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+// connectTCP calls the hooks of ctx as a net.Dialer does, and counts the handshake that follows.
+func (s *tlsServers) connectTCP(ctx context.Context) (server string, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	server = s.route[s.dials%len(s.route)]
+	s.dials++
+	if trace := httptrace.ContextClientTrace(ctx); trace != nil {
+		if trace.ConnectStart != nil {
+			trace.ConnectStart("tcp", server)
+		}
+		defer func() { trace.ConnectDone("tcp", server, err) }()
+	}
+	if ctx.Err() != nil {
+		return server, ctx.Err()
+	}
+	if _, listens := s.handshakeTimes[server]; !listens {
+		return server, syscall.ECONNREFUSED
+	}
+	s.handshakes[server]++
+	return server, nil
+}
+
+// dialUntilConnected makes one request after the other, and returns the server that it has reached and the time taken.
+func dialUntilConnected(t *testing.T, d *dialer) (server string, took time.Duration) {
+	t.Helper()
+	began := time.Now()
+	for time.Since(began) < time.Minute {
+		if conn, err := d.dialForRequest("tcp", "master"); err == nil {
+			return conn.(serverConn).server, time.Since(began)
+		}
+	}
+	t.Fatal("no connection after a minute")
+	return "", 0
+}
+
+func TestSlowMasterBehindSentinelGetsOneHandshake(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		servers := tlsServers{handshakeTimes: map[string]time.Duration{"slow": slowHandshake}}
+		servers.leadTo("slow")
+		dialUntilConnected(t, servers.newDialer(t, failoverClientAddr))
+		want(t, "handshakes", servers.handshakesWith("slow"), 1)
+	})
+}
+
+func TestSubscriptionBehindSentinelMakesOneHandshake(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		servers := tlsServers{handshakeTimes: map[string]time.Duration{"slow": slowHandshake}}
+		servers.leadTo("slow")
+		_, err := servers.newDialer(t, failoverClientAddr).dial(t.Context(), "tcp", "master")
+		want(t, "dial", err, nil)
+		want(t, "handshakes", servers.handshakesWith("slow"), 1)
+	})
+}
