@@ -22,7 +22,8 @@ type Interrupter interface {
 // AnotherServerDialer is a Client with TLS that can tell, without a TLS handshake, that its address still leads to the
 // same server.
 type AnotherServerDialer interface {
-	// DialAnotherServer returns true if the address leads to another server than at the last dial. It has then made a
-	// connection there, which it keeps for the next [Client.Connect]. It takes at most two node timeouts.
+	// DialAnotherServer returns true if a connection is ready for the next [Client.Connect]. It makes one only if the
+	// address leads to another server than at the last dial. It takes at most two node timeouts; a slower dial goes on,
+	// and a later call reports its connection.
 	DialAnotherServer() bool
 }

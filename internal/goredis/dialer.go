@@ -21,8 +21,11 @@ const maxLateConnAge = 5 * time.Second
 // A request waits for a dial only briefly, so that a host that is down delays nobody. But a DNS lookup, a proxy or a
 // Sentinel may need longer. So one late dial goes on for as long as the program's options allow, and its connection
 // goes to a later request. That request also starts a dial of its own, because a dial to a host that was down notices
-// the host's return only after seconds. With TLS, that dial avoids the server which the late dial has reached: a busy
-// server would spend its time on handshakes that their clients have given up.
+// the host's return only after seconds.
+//
+// With TLS, that dial yields if it leads to the server that a late dial has reached: it ends before its handshake. A
+// busy server would otherwise spend its time on handshakes that their clients have given up. For the same reason a dial
+// that has reached another server goes on, so there may be one late dial for each server.
 type dialer struct {
 	programDial driver.DialFunc
 	// untilClosed ends when the client is closed.
@@ -33,29 +36,16 @@ type dialer struct {
 	timeout time.Duration
 	// usesTLS says that a dial includes a TLS handshake.
 	usesTLS bool
-	// trace follows the dials for requests, if they use TLS.
-	trace dialTrace
 	// sentinelTimeout is how long go-redis may wait for the reply of a Sentinel.
 	sentinelTimeout time.Duration
 	// sentinelChange makes go-redis leave a Sentinel that hangs. It is nil unless the client follows a Sentinel.
 	sentinelChange *backgroundTask
-	// lateDial is nil unless a dial, or its connection, has outlasted its request.
-	lateDial atomic.Pointer[lateDial]
-	// lateConn hands over the connection of the late dial.
-	lateConn chan net.Conn
-}
-
-// lateDial is a dial that has outlasted its request.
-type lateDial struct {
-	// replaced receives a signal when a connection to another server has made the dial needless.
-	replaced chan struct{}
-	// ended is closed when the dial has failed, or its connection has been taken or closed.
-	ended chan struct{}
-}
-
-type dialResult struct {
-	conn net.Conn
-	err  error
+	// lateDials are the dials that have outlasted their requests.
+	lateDials lateDials
+	// offers hands over a late dial that has finished. The receiver calls accept.
+	offers chan *pendingDial
+	// trace is used only with TLS.
+	trace dialTrace
 }
 
 func newDialer(untilClosed context.Context, options *redis.Options, nodeTimeout time.Duration) *dialer {
@@ -68,13 +58,16 @@ func newDialer(untilClosed context.Context, options *redis.Options, nodeTimeout 
 		maxWait:         maxWait,
 		timeout:         max(programTimeout, maxWait),
 		usesTLS:         options.TLSConfig != nil,
-		lateConn:        make(chan net.Conn),
+		offers:          make(chan *pendingDial),
 		sentinelTimeout: max(options.ReadTimeout, 0),
 	}
 	if options.Addr == failoverClientAddr {
 		d.sentinelChange = &backgroundTask{untilClosed: untilClosed, step: func(ctx context.Context) {
-			if conn, err := d.dialPastSilentSentinel(ctx, options.Network, options.Addr); err == nil {
-				d.offerToNextRequest(conn)
+			dial := d.newPendingDial(ctx, "")
+			defer dial.giveUp()
+			dial.conn, dial.err = d.dialPastSilentSentinel(dial.whileWanted, options.Network, options.Addr)
+			if dial.err == nil {
+				d.offerToNextRequest(dial)
 			}
 		}}
 	}
@@ -84,112 +77,138 @@ func newDialer(untilClosed context.Context, options *redis.Options, nodeTimeout 
 // dialForRequest returns a connection or an error within maxWait. It takes no context, because the dial may have to
 // outlast the request.
 func (d *dialer) dialForRequest(network, addr string) (net.Conn, error) {
-	select {
-	case conn := <-d.lateConn:
-		return conn, nil
-	default:
-	}
 	timeout := time.After(d.maxWait)
-	if late := d.lateDial.Load(); late != nil && d.usesTLS {
-		go d.dialAnotherServer(network, addr)
+	for {
 		select {
-		case conn := <-d.lateConn:
-			return conn, nil
+		case offered := <-d.offers:
+			return d.accept(offered), nil
+		default:
+		}
+		var rival *pendingDial
+		if d.usesTLS && !d.trace.isReported.Load() {
+			rival = d.lateDials.find(func(*pendingDial) bool { return true }) // It may have reached any server.
+		}
+		if rival == nil {
+			dial := d.startDial(network, addr, "")
+			select {
+			case <-dial.finished:
+			case offered := <-d.offers:
+				dial.discard()
+				return d.accept(offered), nil
+			case <-timeout:
+				d.keepAsLateDial(dial)
+				return nil, context.DeadlineExceeded
+			case <-d.untilClosed.Done():
+				dial.discard()
+				return nil, context.DeadlineExceeded
+			}
+			dial.giveUp()
+			rival = dial.yieldedTo.Load()
+			if rival == nil || dial.hasConn() {
+				return dial.conn, dial.err
+			}
+		}
+		select {
+		case offered := <-d.offers:
+			return d.accept(offered), nil
 		case <-timeout:
 			return nil, context.DeadlineExceeded
-		case <-late.ended:
+		case <-rival.noLongerLate:
 		}
 	}
-	ctx, cancel := context.WithCancel(d.untilClosed)
-	if d.usesTLS {
-		ctx = d.trace.record(ctx)
-	}
-	finished := make(chan dialResult, 1)
-	go func() {
-		defer cancel()
-		conn, err := d.dial(ctx, network, addr)
-		finished <- dialResult{conn: conn, err: err}
-	}()
-	select {
-	case result := <-finished:
-		return result.conn, result.err
-	case conn := <-d.lateConn:
-		go discardDial(finished, cancel)
-		return conn, nil
-	case <-timeout:
-	case <-d.untilClosed.Done():
-	}
-	// One late dial is enough, and more would pile up while a host is down.
-	late := &lateDial{replaced: make(chan struct{}, 1), ended: make(chan struct{})}
-	if d.lateDial.CompareAndSwap(nil, late) {
-		go d.finishLateDial(late, finished, cancel)
-	} else {
-		go discardDial(finished, cancel)
-	}
-	return nil, context.DeadlineExceeded
 }
 
-// dialAnotherServer makes a connection for the next request, unless the address leads to the server that the last dial
-// has reached. It reports whether it has made one. That connection replaces the late dial.
+// dialAnotherServer reports whether a connection waits for the next request. If none does, it makes one, unless the
+// address leads to the server that was reached last. A dial that takes longer than maxWait goes on for a later call.
 func (d *dialer) dialAnotherServer(network, addr string) bool {
-	if !d.trace.isReported.Load() {
+	if d.lateDials.find((*pendingDial).hasConn) != nil {
+		return true
+	}
+	lastServer := d.trace.lastServer.Load()
+	if lastServer == nil {
 		return false
 	}
-	late := d.lateDial.Load()
-	ctx, cancel := d.trace.avoidLastServer(d.untilClosed)
-	defer cancel()
-	conn, err := d.dialWithin(ctx, d.maxWait, network, addr)
-	if _, hasFailed := conn.(driver.NoConn); hasFailed || err != nil {
+	dial := d.startDial(network, addr, *lastServer)
+	select {
+	case <-dial.finished:
+		if !dial.hasConn() {
+			dial.discard()
+			return false
+		}
+		return d.keepAsLateDial(dial)
+	case <-time.After(d.maxWait):
+		d.keepAsLateDial(dial)
 		return false
 	}
+}
+
+// newPendingDial prepares a dial. With TLS it avoids the servers of the late dials, and avoidedServer unless that is "".
+func (d *dialer) newPendingDial(ctx context.Context, avoidedServer string) *pendingDial {
+	dial := &pendingDial{began: time.Now(), finished: make(chan struct{}), noLongerLate: make(chan struct{})}
+	dial.whileWanted, dial.giveUp = context.WithCancel(ctx)
+	if d.usesTLS {
+		dial.whileWanted = d.trace.follow(dial, &d.lateDials, avoidedServer)
+	}
+	return dial
+}
+
+func (d *dialer) startDial(network, addr, avoidedServer string) *pendingDial {
+	dial := d.newPendingDial(d.untilClosed, avoidedServer)
 	go func() {
-		d.offerToNextRequest(conn)
-		late.replace()
+		dial.conn, dial.err = d.dial(dial.whileWanted, network, addr)
+		close(dial.finished)
+		if dial.hasConn() {
+			d.lateDials.giveUpReplacedBy(dial)
+		}
 	}()
+	return dial
+}
+
+// keepAsLateDial lets a dial go on for a later request, or else discards it. It reports whether the dial was kept.
+func (d *dialer) keepAsLateDial(dial *pendingDial) bool {
+	if !d.lateDials.add(dial) {
+		dial.discard()
+		return false
+	}
+	go d.finishLateDial(dial)
 	return true
 }
 
-// replace ends the dial. It does nothing for nil.
-func (l *lateDial) replace() {
-	if l == nil {
-		return
-	}
-	select {
-	case l.replaced <- struct{}{}:
-	default:
-	}
-}
-
-func discardDial(finished <-chan dialResult, cancel context.CancelFunc) {
-	cancel()
-	if result := <-finished; result.err == nil {
-		_ = result.conn.Close()
-	}
-}
-
 // finishLateDial waits for a dial, and offers its connection to the next request.
-func (d *dialer) finishLateDial(late *lateDial, finished <-chan dialResult, cancel context.CancelFunc) {
-	defer close(late.ended)
-	defer d.lateDial.Store(nil)
+func (d *dialer) finishLateDial(dial *pendingDial) {
+	defer dial.giveUp()
 	select {
-	case result := <-finished:
-		if result.err == nil {
-			d.offerToNextRequest(result.conn)
-		}
-	case <-late.replaced:
-		discardDial(finished, cancel)
+	case <-dial.finished:
+	case <-dial.whileWanted.Done():
+	case <-time.After(d.timeout - time.Since(dial.began)):
+		// A Dialer that ignores its context may never return, and other dials must not wait for it for ever.
+		d.lateDials.remove(dial)
+		<-dial.finished
 	}
+	if dial.whileWanted.Err() != nil {
+		dial.discard()
+	} else if dial.err == nil && d.offerToNextRequest(dial) {
+		return // The request removes the dial, after it has ended its own, which until then has to yield.
+	}
+	d.lateDials.remove(dial)
 }
 
-// offerToNextRequest hands a connection to a request that comes soon, or else closes it.
-func (d *dialer) offerToNextRequest(conn net.Conn) {
+// offerToNextRequest hands the connection of a dial to a request that comes soon, or else closes it.
+func (d *dialer) offerToNextRequest(dial *pendingDial) (wasTaken bool) {
 	select {
-	case d.lateConn <- conn:
-		return
+	case d.offers <- dial:
+		return true
 	case <-time.After(maxLateConnAge):
-	case <-d.untilClosed.Done():
+	case <-dial.whileWanted.Done():
 	}
-	_ = conn.Close()
+	_ = dial.conn.Close()
+	return false
+}
+
+// accept returns the connection of an offered dial, which is then no longer late.
+func (d *dialer) accept(offered *pendingDial) net.Conn {
+	d.lateDials.remove(offered)
+	return offered.conn
 }
 
 // dial takes as long as the program's options allow. Behind Sentinel, a slow dial may mean that the Sentinel hangs.

@@ -6,42 +6,45 @@ import (
 	"sync/atomic"
 )
 
-// dialTrace learns which server a dial has reached, before its TLS handshake ends. The program's Dialer hides that
+// dialTrace learns which server a dial has reached, before its TLS handshake begins. The program's Dialer hides that
 // behind a host name, a Sentinel or a cluster. But a net.Dialer reports each TCP connection to the hooks in its context,
 // and package httptrace is the public way to set those.
+//
+// A server is an IP address and a port, so all servers behind one proxy count as one. The connections on which a Dialer
+// asks a cluster or a Sentinel are not reported, because the pools of go-redis dial with contexts of their own. The
+// exception is the subscription to a newly chosen Sentinel, and the connection to the master follows that.
 type dialTrace struct {
 	// isReported says that the program's Dialer has called the hooks. One that ignores its context never does.
 	isReported atomic.Bool
-	// lastServer is the IP address and port that the latest recorded dial has reached. It is nil until it has.
+	// lastServer is the server that was reached last, or nil.
 	lastServer atomic.Pointer[string]
 }
 
-// record returns the context for a dial whose server becomes the last server.
-func (t *dialTrace) record(ctx context.Context) context.Context {
-	t.lastServer.Store(nil)
-	return httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
-		ConnectStart: func(_, _ string) { t.isReported.Store(true) },
-		ConnectDone:  t.recordServer,
-	})
-}
-
-// avoidLastServer returns the context for a dial that ends before its TLS handshake if it leads to the last server.
-func (t *dialTrace) avoidLastServer(ctx context.Context) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithCancel(ctx)
-	return httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+// follow returns the context of a dial with hooks that record its server. They end the dial if it leads to
+// avoidedServer, or to the server of a late dial.
+func (t *dialTrace) follow(dial *pendingDial, late *lateDials, avoidedServer string) context.Context {
+	endIfAvoided := func(server string) (hasEnded bool) {
+		rival := late.find(func(other *pendingDial) bool { return other != dial && other.hasReached(server) })
+		if rival == nil && server != avoidedServer {
+			return false
+		}
+		dial.yieldedTo.Store(rival)
+		dial.giveUp()
+		return true
+	}
+	return httptrace.WithClientTrace(dial.whileWanted, &httptrace.ClientTrace{
 		ConnectStart: func(_, server string) {
-			if last := t.lastServer.Load(); last != nil && *last == server {
-				cancel()
+			t.isReported.Store(true)
+			endIfAvoided(server)
+		},
+		ConnectDone: func(_, server string, err error) {
+			// A late dial may have reached the server meanwhile.
+			if err == nil && !endIfAvoided(server) {
+				dial.server.Store(&server)
+				t.lastServer.Store(&server)
 			}
 		},
-		ConnectDone: t.recordServer,
-	}), cancel
-}
-
-func (t *dialTrace) recordServer(_, server string, err error) {
-	if err == nil {
-		t.lastServer.Store(&server)
-	}
+	})
 }
 
 // withConnectHook returns the context for a dial that calls onConnected when it has made a TCP connection.

@@ -117,6 +117,79 @@ func dialUntilConnected(t *testing.T, d *dialer) (server string, took time.Durat
 	return "", 0
 }
 
+// leaveLateDial makes a request that times out at the server "frozen".
+func leaveLateDial(t *testing.T, servers *tlsServers, d *dialer) {
+	t.Helper()
+	servers.handshakeTimes["frozen"] = frozenHandshake
+	servers.leadTo("frozen")
+	_, err := d.dialForRequest("tcp", "master")
+	want(t, "dial to the frozen server", err, context.DeadlineExceeded)
+}
+
+func TestSlowSuccessorGetsOneHandshake(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		servers := tlsServers{handshakeTimes: map[string]time.Duration{"next": slowHandshake}}
+		d := servers.newDialer(t, "master")
+		leaveLateDial(t, &servers, d)
+		servers.leadTo("next")
+		_, took := dialUntilConnected(t, d)
+		want(t, "time", took, slowHandshake)
+		want(t, "handshakes", servers.handshakesWith("next"), 1)
+	})
+}
+
+func TestSlowServerGetsOneHandshakeAtEachOfItsAddresses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		servers := tlsServers{handshakeTimes: map[string]time.Duration{"a": slowHandshake, "b": slowHandshake}}
+		servers.leadTo("a", "b")
+		_, took := dialUntilConnected(t, servers.newDialer(t, "master"))
+		want(t, "time", took, slowHandshake)
+		want(t, "handshakes", servers.handshakesWith("a")+servers.handshakesWith("b"), 2)
+	})
+}
+
+func TestLateDialDoesNotHideTheErrorOfASuccessor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		servers := tlsServers{handshakeTimes: map[string]time.Duration{}}
+		d := servers.newDialer(t, "master")
+		leaveLateDial(t, &servers, d)
+		servers.leadTo("next")
+		_, err := d.dialForRequest("tcp", "master")
+		want[error](t, "error", err, syscall.ECONNREFUSED)
+	})
+}
+
+func TestDialerThatIgnoresItsContextBlocksOnlyForTheDialTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const handshakeTime = time.Millisecond
+		servers := tlsServers{handshakeTimes: map[string]time.Duration{"next": handshakeTime}, ignoresContext: true}
+		d := servers.newDialer(t, "master")
+		leaveLateDial(t, &servers, d)
+		servers.leadTo("next")
+		_, took := dialUntilConnected(t, d)
+		want(t, "time since the first dial", d.maxWait+took, tlsDialTimeout+handshakeTime)
+	})
+}
+
+func TestHedgeUsesTheConnectionToAnotherServer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		servers := tlsServers{handshakeTimes: map[string]time.Duration{"paused": 0, "next": time.Millisecond}}
+		d := servers.newDialer(t, "master")
+		servers.leadTo("paused")
+		dialUntilConnected(t, d)
+		want(t, "hedge before the move", d.dialAnotherServer("tcp", "master"), false)
+		servers.leadTo("next")
+		want(t, "first hedge", d.dialAnotherServer("tcp", "master"), true)
+		// The pool may have given that hedge an idle connection to the paused server.
+		want(t, "second hedge", d.dialAnotherServer("tcp", "master"), true)
+		server, _ := dialUntilConnected(t, d)
+		want(t, "server", server, "next")
+		want(t, "hedge after the move", d.dialAnotherServer("tcp", "master"), false)
+		want(t, "handshakes with the paused server", servers.handshakesWith("paused"), 1)
+		want(t, "handshakes with the next server", servers.handshakesWith("next"), 1)
+	})
+}
+
 func TestSlowMasterBehindSentinelGetsOneHandshake(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		servers := tlsServers{handshakeTimes: map[string]time.Duration{"slow": slowHandshake}}
