@@ -46,7 +46,8 @@ func (e *Elector) IsLeader(ctx context.Context) error {
 	if e.leads() {
 		return nil
 	}
-	_, err := retry(ctx, time.Second, func(deadline time.Time) outcome { return e.campaign(ctx, deadline) })
+	const patience = time.Second
+	_, err := retry(ctx, patience, patience+lastAttemptTime, func(deadline time.Time) outcome { return e.campaign(ctx, deadline) })
 	return err
 }
 

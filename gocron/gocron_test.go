@@ -163,6 +163,32 @@ func TestLocker(t *testing.T) {
 			w.is(k.Unlock(ctx), nil)
 		}
 	})
+	bubble(t, "a host that is behind does not repeat a run when silent nodes answer just after the hold", func(w *world) {
+		const hold = 2 * time.Second
+		punctual, _ := redlockgocron.NewLocker(w.locks(), hold)
+		behind, _ := redlockgocron.NewLocker(w.locks(), hold)
+		run, err := punctual.Lock(w.Context(), "report")
+		w.is(err, nil)
+		w.is(run.Unlock(w.Context()), nil)
+		time.AfterFunc(hold+100*time.Millisecond, func() {
+			for _, n := range w.fleet.Nodes() {
+				n.Resume()
+			}
+		})
+		time.Sleep(hold/2 - 100*time.Millisecond)
+		for _, n := range w.fleet.Nodes() {
+			n.Pause()
+		}
+		_, err = behind.Lock(w.Context(), "report")
+		w.is(err, redlock.ErrNoQuorum)
+		time.Sleep(hold)
+	})
+	bubble(t, "a hold that is shorter than a round trip skips no run", func(w *world) {
+		l, _ := redlockgocron.NewLocker(w.locks(), 10*time.Millisecond)
+		w.delay(20 * time.Millisecond)
+		_, err := l.Lock(w.Context(), "report")
+		w.is(err, nil)
+	})
 	bubble(t, "a hold that is none is found at the start", func(w *world) {
 		for _, hold := range []time.Duration{-1, 0, time.Millisecond} {
 			_, err := redlockgocron.NewLocker(w.locks(), hold)

@@ -18,7 +18,7 @@ type outcome struct {
 	final bool // Another attempt would not help: somebody has the name, or the settings are wrong.
 }
 
-// lastAttemptTime is how long an attempt may outlast the patience. It exceeds the default node timeout.
+// lastAttemptTime is the time for an attempt that begins as the patience ends. It exceeds the default node timeout.
 const lastAttemptTime = 400 * time.Millisecond
 
 // attempt tries once to take a name, until the deadline at most. TryLock by itself waits seconds for silent nodes, and
@@ -44,10 +44,12 @@ func attempt(ctx context.Context, locks *redlock.Locker, name string, deadline t
 //   - Where several hosts ask in one moment, each may get the votes of some nodes and
 //     none a majority. Then all are refused.
 //   - A node that restarted while nobody wanted a lock needs a request to be back.
-func retry(ctx context.Context, patience time.Duration, try func(deadline time.Time) outcome) (*redlock.Lock, error) {
+//
+// An attempt that is still under way after limit is given up.
+func retry(ctx context.Context, patience, limit time.Duration, try func(deadline time.Time) outcome) (*redlock.Lock, error) {
 	began := time.Now()
 	for {
-		last := try(began.Add(patience + lastAttemptTime))
+		last := try(began.Add(limit))
 		if last.final || time.Since(began) >= patience {
 			return last.lock, last.err
 		}
@@ -59,9 +61,9 @@ func retry(ctx context.Context, patience time.Duration, try func(deadline time.T
 	}
 }
 
-// take tries to take a name until it is known who has it, or patience is over.
-func take(ctx context.Context, locks *redlock.Locker, patience time.Duration, name string) (*redlock.Lock, error) {
-	return retry(ctx, patience, func(deadline time.Time) outcome { return attempt(ctx, locks, name, deadline) })
+// take tries to take a name until it is known who has it, or patience is over. It returns within limit.
+func take(ctx context.Context, locks *redlock.Locker, patience, limit time.Duration, name string) (*redlock.Lock, error) {
+	return retry(ctx, patience, limit, func(deadline time.Time) outcome { return attempt(ctx, locks, name, deadline) })
 }
 
 // prepare takes a lock beside name once: to hear of a name and of options that cannot
