@@ -178,7 +178,7 @@ func TestFastPaths(t *testing.T) {
 	acquire := func(key, value string, token uint64) *protocol.Request {
 		return new(protocol.Acquire{Key: key, Value: value, TTL: time.Hour, ProposedToken: token, Standing: protocol.Newcomer}.Request())
 	}
-	general := sourceWithout(protocol.OpAcquire, "= acquire_fast(KEYS, ARGV, behind_sentinel, queue_key, read_info, read_epoch_fields, find_doubt)")
+	general := sourceWithout(protocol.OpAcquire, "= acquire_fast(KEYS, ARGV, ask_replicas, queue_key, read_info, read_epoch_fields, find_doubt)")
 	b.compare("k", general, acquire("k", writer, b.token()))
 	b.compare("k", general, acquire("free", writer, b.token()), acquire("k", writer, b.token()))
 	b.compare("k", general, acquire("free", writer, b.token()), acquire("k", writer, 2*b.token()))

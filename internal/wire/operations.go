@@ -31,7 +31,7 @@ var extendScript = newScript(guardLua, longLocksLua, loadLuaFiles("promotion", "
 // operations describes the command and the result of each operation. It is indexed by Op.
 var operations = [protocol.OpCount]operation{
 	protocol.OpAcquire: {
-		script:           newScript(doubtLua, loadLuaFiles("queuekey", "acquirefast"), lazyVoteAfterDoubtLua, acquiringLua, loadLuaFiles("acquire")),
+		script:           newScript(doubtLua, askReplicasLua, loadLuaFiles("queuekey", "acquirefast"), lazyVoteAfterDoubtLua, acquiringLua, loadLuaFiles("acquire")),
 		keys:             []keyKind{lockKeys, guardKeys},
 		arguments:        acquireArguments,
 		argumentsPerLock: acquireArgumentsPerLock,

@@ -272,6 +272,27 @@ func TestRoutineOfReplicasCostsNoVote(t *testing.T) {
 	}
 }
 
+// The fast path counts the new replicas, sets the key, and then leaves the token to the general path.
+func TestReplicasAreAskedOnceForALock(t *testing.T) {
+	t.Parallel()
+	m := newGroup(t, newScriptServer(t), edit{}, "a")
+	m.rules.Fencing = true
+	m.hasClient = false
+	m.pass(4 * time.Second)
+	m.tryLock() // From now on a replica follows only if it acknowledges a later write.
+	m.pass(time.Second)
+	for _, name := range []string{"b", "c"} {
+		m.attach(name, 0).acknowledged = 1
+	}
+	key := m.rules.Namespace + "k"
+	token := uint64(m.now.UnixMicro())
+	counter := redis.Z{Score: float64(token), Member: keyspace.CounterMember(key)}
+	want(t, "error of ZADD", m.server.ZAdd(t.Context(), m.rules.Namespace+keyspace.Counters, counter).Err(), nil)
+	reply := m.send(protocol.Acquire{Key: key, Value: writer, TTL: groupTTL, ProposedToken: token}.Request())
+	want(t, "error", reply.Err, nil)
+	want(t, "token", reply.Token, token+1)
+}
+
 // Nobody may have watched the replicas for hours. One that has never reconnected proves that there was no break.
 func TestIdleMasterVotesAfterOneAcknowledgement(t *testing.T) {
 	t.Parallel()
@@ -353,4 +374,12 @@ func TestClockThatIsSetBackRevivesNoReplica(t *testing.T) {
 			want(t, "the master grants again", m.lastErr == nil, broken == without)
 		})
 	}
+}
+
+func TestFastPathServesAMasterWhoseReplicasFollow(t *testing.T) {
+	t.Parallel()
+	m := newGroup(t, newScriptServer(t), edit{}, "a", "b")
+	m.broken = edit{"if fast_result then", "assert(fast_result, 'the fast path has given up')\nif fast_result then"}
+	m.pass(2 * time.Second)
+	want(t, "error", m.lastErr, nil)
 }

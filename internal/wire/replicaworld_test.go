@@ -200,7 +200,7 @@ func (m *master) send(req protocol.Request) protocol.Reply {
 
 // run runs an EVAL command as this master. Each counts as a write, since that of a real server nearly always is one.
 func (m *master) run(command []any) any {
-	command[1] = standIn + strings.Replace(command[1].(string), m.broken.old, m.broken.new, 1)
+	command[1] = standIn + strings.ReplaceAll(command[1].(string), m.broken.old, m.broken.new)
 	result, err := m.server.Do(m.t.Context(), append(command, m.info(), m.now.UnixMicro())...).Result()
 	if err != nil {
 		m.t.Fatal(err)

@@ -189,10 +189,21 @@ func newLuaConstantReplacer() *strings.Replacer {
 
 var (
 	// voteDetailFiles have the parts of check_vote that only unusual nodes need.
-	voteDetailFiles = []string{"clock", "identity", "quarantine", "evictions", "replicarecords", "replicas", "owner", "voteexports"}
+	voteDetailFiles = []string{
+		"clock", "identitykey", "identity", "quarantine", "evictions", "replicarecords", "replicas", "replicahelpers", "owner",
+		"voteexports",
+	}
 
-	// doubtLua defines the first step of check_vote, which is all that a fast path needs.
+	// doubtLua defines the first step of check_vote, which the fast path of an acquire takes too.
 	doubtLua = loadLuaFiles("epochfields", "doubt")
+
+	// askReplicasLua defines ask_replicas, which returns true if check_replicas lets a master with this epoch vote. It
+	// spares the fast path the rest of vote_details. Without Sentinel it is false, which costs less than a function.
+	askReplicasLua = "local ask_replicas = behind_sentinel and function(epoch)\n" +
+		loadLuaFiles("clock", "identitykey", "replicarecords", "replicas") +
+		"replicas_have_agreed = not check_replicas(epoch)\n" +
+		"return replicas_have_agreed\n" +
+		"end\n"
 
 	// voteLua defines the Lua function check_vote, and all that it calls.
 	voteLua = doubtLua + loadLuaFiles("epoch") + defineAtOnce("vote_details", voteDetailFiles...) + loadLuaFiles("vote")

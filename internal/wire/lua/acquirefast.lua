@@ -3,20 +3,20 @@
 -- commands.
 --
 -- It grants writers free keys that have no queues, for no longer than the MaxTTL and with the proposed
--- tokens, on a node that votes beyond doubt and has no eviction policy. It refuses
--- nothing. If any lock of the batch is another case, the general path starts afresh, and treats values
--- that were set here as repeated requests (R6). TestFastPaths checks that the script does the same
--- without this function.
+-- tokens, on a node that votes and has no eviction policy. It refuses nothing. If any lock of the batch is
+-- another case, the general path starts afresh, and treats values that were set here as repeated requests
+-- (R6). TestFastPaths checks that the script does the same without this function.
 
 -- acquire_fast returns the script's result, or nil. If it gives up only because some counters were
 -- ahead, it also returns how many of the others it has raised.
+-- ask_replicas is false unless the client is behind Sentinel; see askReplicasLua in scripts.go.
 -- Its parameters are cheaper to make and to read than upvalues and globals.
-local function acquire_fast(keys, argv, behind_sentinel, queue_key, read_info, read_epoch_fields, find_doubt)
+local function acquire_fast(keys, argv, ask_replicas, queue_key, read_info, read_epoch_fields, find_doubt)
   local call = redis.call
   local lock_count = (#argv - 6) / 3
   local ttl = argv[1]
   local may_evict = argv[5] ~= ''
-  if may_evict or behind_sentinel then
+  if may_evict then
     return nil
   end
   -- The lists here begin with room for one lock, because growing a table is slow.
@@ -37,10 +37,13 @@ local function acquire_fast(keys, argv, behind_sentinel, queue_key, read_info, r
   local floor = 0
   if argv[3] ~= '' then
     local info = read_info('replication')
-    local identity, max_ttl, n, _, _, epoch_floor = read_epoch_fields(keys[lock_count + 1])
-    if find_doubt(info, argv[4], behind_sentinel, identity, n, epoch_floor ~= '') then
-      return nil
-    elseif ttl ~= max_ttl and ttl + 0 > max_ttl + 0 then
+    local identity, max_ttl, n, admitted, _, epoch_floor = read_epoch_fields(keys[lock_count + 1])
+    local behind_sentinel = ask_replicas ~= false
+    local doubt = find_doubt(info, argv[4], behind_sentinel, identity, n, epoch_floor ~= '')
+    if doubt == 'replicas' and behind_sentinel and ask_replicas({identity = identity, admitted = admitted + 0}) then
+      doubt = nil
+    end
+    if doubt or ttl ~= max_ttl and ttl + 0 > max_ttl + 0 then
       return nil
     end
     floor = epoch_floor + 0
@@ -75,7 +78,7 @@ local function acquire_fast(keys, argv, behind_sentinel, queue_key, read_info, r
   return tokens
 end
 
-local fast_result, raised_by_fast_path = acquire_fast(KEYS, ARGV, behind_sentinel, queue_key, read_info, read_epoch_fields, find_doubt)
+local fast_result, raised_by_fast_path = acquire_fast(KEYS, ARGV, ask_replicas, queue_key, read_info, read_epoch_fields, find_doubt)
 if fast_result then
   return fast_result
 end

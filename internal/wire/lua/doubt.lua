@@ -1,5 +1,9 @@
--- This file is the first step of check_vote (R9). The fast path of an acquire takes only this step, and leaves each
--- doubt to the general path.
+-- This file is the first step of check_vote (R9). The fast path of an acquire takes this step too. Behind Sentinel
+-- it settles the doubt 'replicas' with check_replicas, and it leaves every other doubt to the general path.
+
+-- replicas_have_agreed is true if check_replicas has let the fast path vote. If that gives up later, check_vote must
+-- not ask again: the first check may have raised the number of expected replicas, and keys may be set already.
+local replicas_have_agreed = false
 
 -- find_doubt returns nil if a node votes unless it has evicted keys. Otherwise it returns the first doubt:
 --   'replica', 'new', 'config'  the abstention of check_vote

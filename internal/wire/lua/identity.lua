@@ -1,10 +1,5 @@
 -- This file is a part of check_vote (R9). A node that restarted, was flushed or failed over may have forgotten
 -- grants. Such a node is recognised by the identity of its data, master_replid.
---
--- The identity record is a string key: run_id|master_replid, from when the epoch was last valid. Behind Sentinel
--- the key holds the Sentinel record instead; see replicarecords.lua.
-
-local identity_key = namespace .. '${identity_key}'
 
 -- In a cluster, the record of received bytes is a string key: master_replid|total_net_repl_input_bytes, from
 -- when the epoch was last valid. A master that has received nothing needs none.

@@ -12,7 +12,7 @@ local follow_key = namespace .. '${follow_key}'
 -- it too, with a longer lag. identity may be a pattern.
 local function read_sentinel_record(identity)
   local replicas, lag = string.match(redis.call('GET', identity_key) or '', '^' .. identity .. '|(%d+)|(%d+)$')
-  return replicas and {replicas = tonumber(replicas), lag = tonumber(lag)}
+  return replicas and {replicas = replicas + 0, lag = lag + 0}
 end
 
 local function write_sentinel_record(identity, sentinel)
@@ -38,14 +38,15 @@ local function read_follow_record(identity)
   if not checked_at then
     return nil, text and true
   end
+  -- Adding 0 parses a number once, and tonumber would parse it twice.
   return {
-    checked_at = tonumber(checked_at),
-    min_offset = tonumber(min_offset),
-    followed_at = tonumber(followed_at),
-    syncs = tonumber(syncs),
-    commands = tonumber(commands),
-    short_since = tonumber(short_since),
-    old_masters_lag = tonumber(old_masters_lag),
+    checked_at = checked_at + 0,
+    min_offset = min_offset + 0,
+    followed_at = followed_at + 0,
+    syncs = syncs + 0,
+    commands = commands + 0,
+    short_since = short_since + 0,
+    old_masters_lag = old_masters_lag + 0,
     loading = loading,
   }
 end
@@ -57,10 +58,4 @@ local function write_follow_record(identity, follow)
   -- A node at its maxmemory refuses SET as the first write of a script, but allows it after a DEL.
   redis.call('DEL', follow_key)
   redis.call('SET', follow_key, text)
-end
-
--- longest_lag returns the lag of this client, or that of the old master's clients if it is longer.
-local function longest_lag(epoch, lag)
-  local follow = behind_sentinel and read_follow_record(epoch.identity)
-  return math.max(lag, follow and follow.old_masters_lag or 0)
 end

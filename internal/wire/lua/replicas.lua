@@ -26,31 +26,38 @@ local time_to_forget = 300000
 -- It skips backups by redis-cli --rdb, which have no port, and the second connection of Valkey's dual-channel
 -- replication.
 local function count_replicas(min_offset)
+  local info = read_info('replication')
+  -- stages has, by address, how far the best connection of a replica has come.
+  local stages = {}
+  local is_attached, is_online, is_following = 1, 2, 3
+  local replica_line = '^ip=([^,]+,port=[1-9]%d*),state=([%w_]+),offset=(%d+),lag=(%d+)([^\r\n]*)'
+  -- A plain search finds each line, because gmatch would try the pattern at every byte of the text.
+  local at = string.find(info, 'ip=', 1, true)
+  while at do
+    local address, state, offset, lag_seconds, rest = string.match(info, replica_line, at)
+    if address and lag_seconds * 1000 < silence_limit and not string.find(rest, 'type=rdb-channel', 1, true) then
+      local stage = is_attached
+      if state == 'online' and offset + 0 >= min_offset then
+        stage = is_following
+      elseif state == 'online' and offset ~= '0' then
+        stage = is_online
+      end
+      if stage > (stages[address] or 0) then
+        stages[address] = stage
+      end
+    end
+    at = string.find(info, 'ip=', at + 1, true)
+  end
   local count = {attached = 0, online = 0, following = 0, loading = {}}
-  local counted = {}
-  local addresses = {}
-  local function count_once(kind, address)
-    if not counted[kind .. address] then
-      counted[kind .. address] = true
-      count[kind] = count[kind] + 1
-    end
-  end
-  local replica_line = 'ip=([^,]+,port=[1-9]%d*),state=([%w_]+),offset=(%d+),lag=(%d+)([^\r\n]*)'
-  for address, state, offset, lag_seconds, rest in string.gmatch(read_info('replication'), replica_line) do
-    if lag_seconds * 1000 < silence_limit and not string.find(rest, 'type=rdb-channel', 1, true) then
-      addresses[address] = true
-      count_once('attached', address)
-      if state == 'online' and (offset ~= '0' or min_offset == 0) then
-        count_once('online', address)
-      end
-      if state == 'online' and tonumber(offset) >= min_offset then
-        count_once('following', address)
-      end
-    end
-  end
-  for address in pairs(addresses) do
-    if not counted['online' .. address] then
+  for address, stage in next, stages do
+    count.attached = count.attached + 1
+    if stage == is_attached then
       table.insert(count.loading, address)
+    else
+      count.online = count.online + 1
+    end
+    if stage == is_following then
+      count.following = count.following + 1
     end
   end
   return count
@@ -207,37 +214,4 @@ local function check_replicas(epoch)
     return {'syncing'}
   end
   return {'unconfirmed'}
-end
-
-local replica_reasons = {alone = true, missing = true, attached = true, syncing = true, unconfirmed = true}
-
--- is_about_replicas returns true for an abstention that ends when enough replicas follow.
-local function is_about_replicas(abstention)
-  return replica_reasons[abstention[1]] == true
-end
-
--- restart_follow_record begins a new follow record with a quarantine that begins now. It returns the lag which
--- that quarantine needs for the clients of the old master, or 0 if the node is not behind Sentinel. old_sentinel
--- is the Sentinel record as it was replicated, or nil.
-local function restart_follow_record(identity, now, old_sentinel)
-  local sentinel = read_sentinel_record(identity)
-  if not sentinel then
-    return 0
-  end
-  local old_follow = read_follow_record(identity)
-  local lag = math.max(sentinel.lag, old_sentinel and old_sentinel.lag or 0, old_follow and old_follow.old_masters_lag or 0)
-  write_follow_record(identity, new_follow_record(sentinel, now, lag))
-  return lag
-end
-
--- vouch_for_replicas begins a new follow record, because an operator says that the master has not been replaced.
-local function vouch_for_replicas(identity, now)
-  local sentinel = read_sentinel_record(identity)
-  if sentinel then
-    sentinel.replicas = math.max(sentinel.replicas, count_replicas(0).online)
-    write_sentinel_record(identity, sentinel)
-    local follow = new_follow_record(sentinel, now, 0)
-    follow.checked_at = now
-    write_follow_record(identity, follow)
-  end
 end

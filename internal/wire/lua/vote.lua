@@ -34,7 +34,7 @@ local function check_vote(epoch_key, n, eviction, always_count_evictions)
   if abstention and abstention[1] == 'new' then
     return abstention, epoch
   end
-  local replica_abstention = may_need_replicas and vote_details().check_replicas(epoch)
+  local replica_abstention = may_need_replicas and not replicas_have_agreed and vote_details().check_replicas(epoch)
   if replica_abstention then
     return replica_abstention, epoch
   elseif eviction == 'has' then
