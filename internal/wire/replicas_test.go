@@ -272,6 +272,18 @@ func TestRoutineOfReplicasCostsNoVote(t *testing.T) {
 	}
 }
 
+// An operator who took such a replica for a spare one would restart the only one that follows.
+func TestOperatorsSeeThatAReplicaStillLoadsItsCopy(t *testing.T) {
+	t.Parallel()
+	m := newGroup(t, newScriptServer(t), edit{}, "a", "b")
+	m.attach("b", 0).loadedAt = m.now.Add(time.Minute)
+	m.pass(2 * time.Second)
+	report, _ := wire.ParseVoteReport(m.run(wire.AskVote(&m.rules, wire.NoEviction)), &m.rules)
+	want(t, "replicas", report.Replicas, wire.ReplicaCounts{Expected: 2, Attached: 2, Online: 1})
+	_, expected, _ := wire.ParseRecount(m.run(wire.RecountReplicas(&m.rules)))
+	want(t, "expected after a recount", expected, int64(1))
+}
+
 // The fast path counts the new replicas, sets the key, and then leaves the token to the general path.
 func TestReplicasAreAskedOnceForALock(t *testing.T) {
 	t.Parallel()

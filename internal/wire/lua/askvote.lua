@@ -18,8 +18,9 @@ function exports.check_replicas(epoch)
 end
 
 local abstention = check_vote(KEYS[1], ARGV[1], ARGV[2], true)
-local count = count_replicas(0)
-local own_record = read_sentinel_record(read_identity() or '')
+local identity = read_identity() or ''
+local count = count_replicas_for_operator(identity)
+local own_record = read_sentinel_record(identity)
 -- The lag of the old master's clients also binds its successor.
 local any_record = read_sentinel_record('%x+')
 return {own_record and own_record.replicas or 0, count.attached, count.online, any_record and any_record.lag or 0, abstention}

@@ -6,7 +6,7 @@
 
 local identity = read_identity()
 local sentinel = read_sentinel_record(identity)
-local online = count_replicas(0).online
+local online = count_replicas_for_operator(identity).online
 if not sentinel then
   return {online, online}
 end

@@ -8,6 +8,13 @@ local function is_about_replicas(abstention)
   return replica_reasons[abstention[1]] == true
 end
 
+-- count_replicas_for_operator returns the counts of count_replicas without demanding a new acknowledgement. As in
+-- check_replicas, a replica at offset 0 still loads its copy once the group has had a write.
+local function count_replicas_for_operator(identity)
+  local follow = read_follow_record(identity)
+  return count_replicas(follow and math.min(follow.min_offset, 1) or 0)
+end
+
 -- restart_follow_record begins a new follow record with a quarantine that begins now. It returns the lag which
 -- that quarantine needs for the clients of the old master, or 0 if the node is not behind Sentinel. old_sentinel
 -- is the Sentinel record as it was replicated, or nil.
