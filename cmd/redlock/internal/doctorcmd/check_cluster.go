@@ -43,6 +43,23 @@ func (r *fleetReport) checkVoter(n *nodeReport) (keysAreReadable bool) {
 	return false
 }
 
+// countWaitingForCluster returns how many of the nodes are voters whose cluster is down or incomplete, as every
+// cluster is while it is being created.
+func countWaitingForCluster(nodes []*nodeReport) int {
+	count := 0
+	for _, n := range nodes {
+		v := n.Voter
+		if v == nil {
+			continue
+		}
+		hasNoMaster := !n.Reachable && len(v.cluster.members) > 0 && v.cluster.masterOf(v.HashSlot).ID == ""
+		if hasNoMaster || errors.Is(v.fault, nodeerror.ErrClusterIncomplete) || errors.Is(v.fault, nodeerror.ErrClusterDown) {
+			count++
+		}
+	}
+	return count
+}
+
 // checkUnreachableMaster reports a voter whose master does not answer at the address that its cluster announces.
 func (r *fleetReport) checkUnreachableMaster(n *nodeReport) {
 	v := n.Voter

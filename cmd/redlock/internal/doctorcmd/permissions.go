@@ -1,6 +1,7 @@
 package doctorcmd
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -160,7 +161,8 @@ func (n *nodeReport) recordCommandError(command string, err error) {
 	}
 	switch {
 	case n.Voter != nil && nodeerror.ForHashSlot(err) != err:
-		n.Voter.fault = nodeerror.ForHashSlot(err)
+		// What readClusterView has found says more than the refusals that follow from it.
+		n.Voter.fault = cmp.Or(n.Voter.fault, nodeerror.ForHashSlot(err))
 	case strings.HasPrefix(message, "NOSCRIPT"):
 		// The probe calls EVALSHA with a hash that no script has.
 	case strings.HasPrefix(message, "READONLY") && n.Role != "master":

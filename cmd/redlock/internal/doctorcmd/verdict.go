@@ -93,6 +93,10 @@ func (r *fleetReport) verdictOf(fleet []*nodeReport, counted outcome) (verdict, 
 			return verdictWarnings, summary
 		}
 		return verdictOK, summary
+	case votingEventually < counted.Majority && votingEventually+countWaitingForCluster(fleet) >= counted.Majority:
+		// A cluster that was left half made looks the same, so the verdict must not tell a script to wait.
+		return verdictFailing, fmt.Sprintf("NO LOCK CAN BE TAKEN: %s, and the cluster is down or incomplete. "+
+			"If it is being created or failing over, ask again in a few seconds", votes)
 	case votingEventually < counted.Majority:
 		return verdictFailing, fmt.Sprintf("NO LOCK CAN BE TAKEN: %s, and the others do not get well by waiting", votes)
 	case isNew && r.hasVoters() && r.hasFinding(problem):

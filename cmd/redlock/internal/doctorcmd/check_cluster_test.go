@@ -1,0 +1,53 @@
+package doctorcmd
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/servercheck"
+)
+
+// clusterDown is how a server refuses a key while its cluster is down.
+type clusterDown struct{}
+
+func (clusterDown) Error() string { return "CLUSTERDOWN The cluster is down" }
+func (clusterDown) RedisError()   {}
+
+// A cluster goes through these stages while it is created, and leaves them within seconds.
+func TestVerdictOnAClusterThatIsBeingCreated(t *testing.T) {
+	const withoutSlots = "a1 127.0.0.1:7000@17000 myself,master - 0 0 0 connected\n"
+	for _, c := range []struct {
+		stage, finding string
+		change         func(n *nodeReport)
+	}{
+		{"no hash slot has a master", "no master", func(n *nodeReport) {
+			n.Reachable = false
+			n.connectErr = errors.New("no master of the cluster has the hash slot")
+			n.Voter.cluster.members = servercheck.ParseClusterNodes(withoutSlots)
+		}},
+		{"the masters have not met", "may still be being created", func(n *nodeReport) {
+			n.Voter.fault = nodeerror.ErrClusterIncomplete
+			n.recordCommandError("set", clusterDown{})
+		}},
+		{"the masters have just met", "the cluster is down", func(n *nodeReport) {
+			n.recordCommandError("set", clusterDown{})
+		}},
+	} {
+		n := healthyNode(1, 1)
+		n.Epoch = nil
+		n.Voter = &voterReport{cluster: &clusterReport{}}
+		n.Voter.listed.ClusterNodeTimeout = time.Second
+		c.change(n)
+		report := &fleetReport{Nodes: []*nodeReport{n}, nodeTimeout: time.Second}
+		report.diagnose()
+		if !strings.Contains(report.Findings[0].Text, c.finding) {
+			t.Errorf("%s: the first finding is %q, want %q in it", c.stage, report.Findings[0].Text, c.finding)
+		}
+		if report.Verdict != verdictFailing || !strings.Contains(report.Summary, "ask again") {
+			t.Errorf("%s: got %s: %s, want failing, with the advice to ask again", c.stage, report.Verdict, report.Summary)
+		}
+	}
+}
