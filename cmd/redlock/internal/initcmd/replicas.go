@@ -23,6 +23,9 @@ import (
 var errNoReplicaOnline = errors.New("no replica is online, and behind Sentinel a master has no vote without one: " +
 	"start a replica, wait until it has its copy, and run this again")
 
+var errTooFewReplicasToWrite = errors.New("its min-replicas-to-write asks for more replicas than it has, " +
+	"so it takes no writes: lower that setting on all servers of the group, and run this again")
+
 // checkReplicas returns an error if a master behind Sentinel would lack the replicas to vote after a bootstrap. It
 // leaves all other faults to that bootstrap.
 func (c *Command) checkReplicas() error {
@@ -110,7 +113,10 @@ func recountNode(n connect.Node, client *redis.Client) recountResult {
 		return recountResult{text: "has not counted its replicas yet: nothing was changed. If it is in use, check --namespace"}
 	}
 	result, err := client.Do(ctx, wire.RecountReplicas(&rules)...).Result()
-	if err != nil {
+	switch {
+	case redis.HasErrorPrefix(err, "NOREPLICAS"):
+		return recountResult{err: errTooFewReplicasToWrite}
+	case err != nil:
 		return recountResult{err: err}
 	}
 	before, after, ok := wire.ParseRecount(result)
@@ -140,7 +146,8 @@ func countReplicas(ctx context.Context, n connect.Node, client *redis.Client) (w
 
 // statusOfRecountError tells a node that has refused from one that has not answered.
 func statusOfRecountError(err error) int {
-	isRefusal := errors.Is(err, errNoReplicaOnline) || errors.Is(err, node.ErrConfig) || errors.Is(err, node.ErrReplica)
+	isRefusal := errors.Is(err, errNoReplicaOnline) || errors.Is(err, errTooFewReplicasToWrite) ||
+		errors.Is(err, node.ErrConfig) || errors.Is(err, node.ErrReplica)
 	if isRefusal || nodeerror.ServerReplied(err) {
 		return cli.ExitFailure
 	}
