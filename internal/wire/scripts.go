@@ -5,6 +5,7 @@ import (
 	"embed"
 	"encoding/hex"
 	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
 	"sync"
@@ -71,7 +72,10 @@ func (v variant) source(body string) string {
 }
 
 // withoutNamespace takes the empty namespace out of the keys in code, because Lua would copy each key to put it there.
-func withoutNamespace(code string) string { return strings.ReplaceAll(code, "namespace .. ", "") }
+func withoutNamespace(code string) string { return namespacePrefix.ReplaceAllString(code, "") }
+
+// namespacePrefix matches the Lua code that puts the namespace before a key.
+var namespacePrefix = regexp.MustCompile(`\bnamespace \.\. `)
 
 // prelude returns the code that comes before the body of a script.
 func (v variant) prelude(body string) string {
