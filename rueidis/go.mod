@@ -3,7 +3,7 @@ module github.com/quorumlock/redlock/rueidis
 go 1.26.0
 
 require (
-	github.com/quorumlock/redlock v0.0.0-20261229010515-619cc96eccb3
+	github.com/quorumlock/redlock v0.0.0-20261229030416-1c23279caadc
 	github.com/redis/rueidis v1.0.79
 )
 
