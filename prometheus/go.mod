@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/prometheus/client_golang v1.25.0
-	github.com/quorumlock/redlock v0.0.0-20261229041208-f83f56ea6d40
+	github.com/quorumlock/redlock v0.0.0-20261229045324-9537cd460e10
 )
 
 require (

@@ -3,7 +3,7 @@ module github.com/quorumlock/redlock/rueidis
 go 1.26.0
 
 require (
-	github.com/quorumlock/redlock v0.0.0-20261229041208-f83f56ea6d40
+	github.com/quorumlock/redlock v0.0.0-20261229045324-9537cd460e10
 	github.com/redis/rueidis v1.0.79
 )
 
