@@ -46,8 +46,7 @@ func (e *Elector) IsLeader(ctx context.Context) error {
 	if e.leads() {
 		return nil
 	}
-	const patience = time.Second
-	_, err := retry(ctx, patience, patience+lastAttemptTime, func(deadline time.Time) outcome { return e.campaign(ctx, deadline) })
+	_, err := retry(ctx, time.Second, func() outcome { return e.campaign(ctx) })
 	return err
 }
 
@@ -57,7 +56,7 @@ func (e *Elector) leads() bool { return e.term.Load().Err() == nil }
 // because another has just won. A job that has waited for its turn adopts the failure of an
 // attempt that began meanwhile, so it waits for two attempts at most. An earlier attempt does
 // not count, since the leader may have resigned after it.
-func (e *Elector) campaign(ctx context.Context, deadline time.Time) outcome {
+func (e *Elector) campaign(ctx context.Context) outcome {
 	earlier := e.attempts.Load()
 	select {
 	case e.turn <- struct{}{}:
@@ -73,7 +72,7 @@ func (e *Elector) campaign(ctx context.Context, deadline time.Time) outcome {
 		return e.failure
 	}
 	number := e.attempts.Add(1)
-	result := attempt(ctx, e.locks, e.name, deadline)
+	result := attempt(ctx, e.locks, e.name)
 	switch {
 	case result.err == nil:
 		e.term.Store(result.lock)

@@ -53,8 +53,8 @@ func (w *world) is(err, want error) {
 	}
 }
 
-func (w *world) locks() *redlock.Locker {
-	l, err := redlock.New(w.fleet.Clients())
+func (w *world) locks(options ...redlock.Option) *redlock.Locker {
+	l, err := redlock.New(w.fleet.Clients(), options...)
 	w.is(err, nil)
 	w.Cleanup(func() { _ = l.Close() })
 	return l
@@ -188,6 +188,15 @@ func TestLocker(t *testing.T) {
 		w.delay(20 * time.Millisecond)
 		_, err := l.Lock(w.Context(), "report")
 		w.is(err, nil)
+	})
+	bubble(t, "nodes that are slow but within their timeout skip no run", func(w *world) {
+		locks := w.locks(redlock.WithNodeTimeout(2 * time.Second))
+		l, _ := redlockgocron.NewLocker(locks, time.Second)
+		elector := w.elector(locks)
+		w.delay(800 * time.Millisecond)
+		_, err := l.Lock(w.Context(), "report")
+		w.is(err, nil)
+		w.is(elector.IsLeader(w.Context()), nil)
 	})
 	bubble(t, "a hold that is none is found at the start", func(w *world) {
 		for _, hold := range []time.Duration{-1, 0, time.Millisecond} {

@@ -40,8 +40,7 @@ type Locker struct {
 // a short job is over when the last one begins. So hold must be longer than twice
 // what the clocks of the hosts may differ, and shorter than the time between two
 // runs: some seconds for a job that is due every minute. The nodes keep it as a
-// redlock.MinHold, also if this host goes away, and it may exceed the TTL. With a hold
-// below 800 ms, a host whose nodes are slow may still begin a run once more.
+// redlock.MinHold, also if this host goes away, and it may exceed the TTL.
 //
 // A gocron.DurationJob counts from the start of its own host, so each host runs it
 // unless hold is nearly its period: 55 s for a minute. For jobs with different
@@ -67,19 +66,16 @@ func NewLocker(locks *redlock.Locker, hold time.Duration) (*Locker, error) {
 // perhaps none has; Lock has tried for half of hold, or of the MaxTTL if that is less,
 // for each of the two names.
 func (l *Locker) Lock(ctx context.Context, name string) (gocron.Lock, error) {
+	// A host that still asked when hold is over would begin the run once more.
 	patience := min(l.hold, l.locks.MaxTTL()) / 2
-	limit := patience + lastAttemptTime
-	// A host that got name/started when hold is over would begin the run once more, and its clock may be
-	// behind by half of hold. But a tiny hold must leave time for one attempt, or no host would ever run the job.
-	limitOfStart := min(limit, max(l.hold/2, lastAttemptTime))
 	// Older versions take these two names in this order. With another order, an old
 	// and a new host could get one name each, and both skip the run.
-	started, err := take(ctx, l.locks, patience, limitOfStart, name+"/started")
+	started, err := take(ctx, l.locks, patience, name+"/started")
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = started.Unlock(context.WithoutCancel(ctx)) }()
-	k, err := take(ctx, l.locks, patience, limit, name)
+	k, err := take(ctx, l.locks, patience, name)
 	if err != nil { // the last run is not over, say
 		return nil, err
 	}

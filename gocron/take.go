@@ -3,7 +3,6 @@ package redlockgocron
 import (
 	"context"
 	"errors"
-	"fmt"
 	"math/rand/v2"
 	"os"
 	"time"
@@ -18,21 +17,13 @@ type outcome struct {
 	final bool // Another attempt would not help: somebody has the name, or the settings are wrong.
 }
 
-// lastAttemptTime is the time for an attempt that begins as the patience ends. It exceeds the default node timeout.
-const lastAttemptTime = 400 * time.Millisecond
-
-// attempt tries once to take a name, until the deadline at most. TryLock by itself waits seconds for silent nodes, and
-// a host that got the lock so late could begin a run that another has finished.
-func attempt(ctx context.Context, locks *redlock.Locker, name string, deadline time.Time) outcome {
-	limited, cancel := context.WithDeadline(ctx, deadline)
-	defer cancel()
-	lock, err := locks.TryLock(limited, name, host())
-	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil && !errors.Is(err, redlock.ErrHeld) {
-		// The error is quoted and not wrapped, since the caller's context has not ended.
-		return outcome{err: fmt.Errorf("%w: the nodes have not answered in time: %v", redlock.ErrNoQuorum, err)}
-	}
+// attempt tries once to take a name, and gives silent nodes only the node timeout. TryLock would wait seconds for
+// them, and a host that got the lock so late could begin a run that another has finished. A deadline would be no
+// better, because it would also cut short the nodes that are slow but within their timeout.
+func attempt(ctx context.Context, locks *redlock.Locker, name string) outcome {
+	lock, err := locks.Lock(ctx, name, host(), redlock.Wait(time.Nanosecond))
 	if errors.Is(err, redlock.ErrHeld) {
-		status, _ := locks.Inspect(limited, name)
+		status, _ := locks.Inspect(ctx, name)
 		return outcome{err: err, final: status.Held}
 	}
 	return outcome{lock: lock, err: err, final: !errors.Is(err, redlock.ErrNoQuorum)}
@@ -44,12 +35,10 @@ func attempt(ctx context.Context, locks *redlock.Locker, name string, deadline t
 //   - Where several hosts ask in one moment, each may get the votes of some nodes and
 //     none a majority. Then all are refused.
 //   - A node that restarted while nobody wanted a lock needs a request to be back.
-//
-// An attempt that is still under way after limit is given up.
-func retry(ctx context.Context, patience, limit time.Duration, try func(deadline time.Time) outcome) (*redlock.Lock, error) {
+func retry(ctx context.Context, patience time.Duration, try func() outcome) (*redlock.Lock, error) {
 	began := time.Now()
 	for {
-		last := try(began.Add(limit))
+		last := try()
 		if last.final || time.Since(began) >= patience {
 			return last.lock, last.err
 		}
@@ -61,9 +50,9 @@ func retry(ctx context.Context, patience, limit time.Duration, try func(deadline
 	}
 }
 
-// take tries to take a name until it is known who has it, or patience is over. It returns within limit.
-func take(ctx context.Context, locks *redlock.Locker, patience, limit time.Duration, name string) (*redlock.Lock, error) {
-	return retry(ctx, patience, limit, func(deadline time.Time) outcome { return attempt(ctx, locks, name, deadline) })
+// take tries to take a name until it is known who has it, or patience is over.
+func take(ctx context.Context, locks *redlock.Locker, patience time.Duration, name string) (*redlock.Lock, error) {
+	return retry(ctx, patience, func() outcome { return attempt(ctx, locks, name) })
 }
 
 // prepare takes a lock beside name once: to hear of a name and of options that cannot
