@@ -116,6 +116,22 @@ func TestEachRuleOfReplicasIsNeeded(t *testing.T) {
 			},
 		},
 		{
+			rule:     "a CONFIG RESETSTAT that a client has seen stays known, however many commands follow",
+			without:  edit{"follow.commands = unreachable_count", ""},
+			replicas: []string{"a", "b"},
+			play: func(old *master) *master {
+				successor := failOverInSilence(old)
+				old.pass(4 * time.Second)
+				old.resetStatistics()
+				old.pass(afterAnyQuarantine)
+				successor.detach("a")
+				successor.hasClient = false
+				old.attach("a", 0)
+				old.attach("b", 0)
+				return old
+			},
+		},
+		{
 			rule:     "a replica that loads its copy does not follow",
 			without:  edit{"count.following >= needed", "count.attached >= needed"},
 			replicas: []string{"a", "b"},

@@ -24,7 +24,7 @@ end
 --   min_offset       the replication offset that a replica must have acknowledged to count as following
 --   followed_at      when enough replicas last followed, or were attached as the quarantine began; else 0
 --   syncs            how often a replica had connected by then
---   commands         how many commands the server had run by then
+--   commands         how many commands the server had run by then, or unreachable_count after CONFIG RESETSTAT
 --   short_since      since when scripts have seen without a pause that one replica is missing, or 0
 --   old_masters_lag  the lag in the Sentinel record of the master before this one
 --   loading          the addresses of the replicas that lacked their copy when enough last followed, between spaces

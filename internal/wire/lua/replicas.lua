@@ -11,6 +11,8 @@ local silence_limit = 3000
 local record_interval = 500
 -- time_to_forget is how long in ms a single replica must be missing until it is no longer expected.
 local time_to_forget = 300000
+-- unreachable_count is more commands than any server runs.
+local unreachable_count = 2 ^ 53
 
 -- count_replicas returns a table with three counts of the replicas that are not silent:
 --   attached   all, including those that still load their copy and so have acknowledged nothing
@@ -144,6 +146,16 @@ local function distrust_acknowledgements(identity, follow)
   end
 end
 
+-- remember_reset keeps a CONFIG RESETSTAT known to has_had_break, however many commands the server runs until its
+-- replicas return.
+local function remember_reset(identity, follow)
+  if follow.commands ~= unreachable_count and count_commands() < follow.commands then
+    follow.commands = unreachable_count
+    -- The write fails under min-replicas-to-write, and the next script then tries again.
+    pcall(write_follow_record, identity, follow)
+  end
+end
+
 -- check_replicas returns nil if the replicas let this master vote, and otherwise an abstention:
 --   {'alone'}        no replica is attached
 --   {'missing'}      two replicas or more are missing
@@ -181,6 +193,7 @@ local function check_replicas(epoch)
   local may_have_left = is_followed and count_still_loading(count, follow) or 0
   if count.attached < needed then
     distrust_acknowledgements(epoch.identity, follow)
+    remember_reset(epoch.identity, follow)
     return {count.attached == 0 and 'alone' or 'missing'}
   elseif has_had_break(follow, now, count.attached - may_have_left, needed) then
     return {'new'}
