@@ -3,6 +3,7 @@ package acceptance_test
 import (
 	"context"
 	"crypto/tls"
+	"fmt"
 	"io"
 	"net"
 	"net/http/httptrace"
@@ -16,21 +17,27 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// R7: a client with TLS begins no second handshake with a silent server, and still finds its successor. The Dialers of
-// these tests are in charge of TLS, so the bytes stay plain.
+// R7: a client with TLS begins no second handshake with a silent server unless a lock is about to expire, and still
+// finds that server's successor. The Dialers of these tests are in charge of TLS, so the bytes stay plain.
 
 // connectTCP does with a context what a net.Dialer does while it connects to a server. It waits until the context ends
 // if the host is down.
 func connectTCP(ctx context.Context, server string, hostIsDown bool) error {
 	trace := httptrace.ContextClientTrace(ctx)
 	if trace == nil {
-		return nil
+		return connectUnreported(ctx, hostIsDown)
 	}
 	trace.ConnectStart("tcp", server)
+	err := connectUnreported(ctx, hostIsDown)
+	trace.ConnectDone("tcp", server, err)
+	return err
+}
+
+// connectUnreported is connectTCP without the hooks of the context.
+func connectUnreported(ctx context.Context, hostIsDown bool) error {
 	if hostIsDown {
 		<-ctx.Done()
 	}
-	trace.ConnectDone("tcp", server, ctx.Err())
 	return ctx.Err()
 }
 
@@ -99,6 +106,36 @@ func TestStallCostsEachClientOneHandshakeAtMost(t *testing.T) {
 	}
 }
 
+func TestExpiringLocksCostFewHandshakes(t *testing.T) {
+	t.Parallel()
+	const clients = 40
+	const length = 11 * time.Second
+	inBubble(t, func(t *bed) {
+		server := slowHandshakes{usesNetDialer: true, busyUntil: make(chan time.Time, 1)}
+		server.busyUntil <- time.Now()
+		var lockers []*redlock.Locker
+		for range clients {
+			lockers = append(lockers, t.lockerWithDefaults(t.clientsWith(server.serve)[:1]))
+		}
+		var locks []*redlock.Lock
+		for i, l := range lockers {
+			locks = append(locks, t.try(l, fmt.Sprint(i)))
+		}
+		time.Sleep(2 * time.Second)
+		server.begun.Store(0)
+		<-server.busyUntil
+		server.busyUntil <- time.Now().Add(length)
+		stall(t.Nodes()[:1], length)
+		time.Sleep(length + 6*time.Second)
+		for i, l := range lockers {
+			t.check(locks[i].Err() != nil, "the lock of client %d has not expired", i)
+			t.check(l.Ready(t.ctx()) == nil, "client %d is not back 6 s after the stall", i)
+		}
+		// Each client may begin one in each DialTimeout, and two in the last second of its lock.
+		t.check(server.begun.Load() <= 4*clients, "%d handshakes", server.begun.Load())
+	})
+}
+
 func isReadyBy(l *redlock.Locker, limit time.Time) bool {
 	for l.Ready(context.Background()) != nil && time.Now().Before(limit) {
 		time.Sleep(100 * time.Millisecond)
@@ -120,8 +157,28 @@ const (
 
 // movingAddress leads to a silent server while leadsToSilence is set, and otherwise to the node.
 type movingAddress struct {
-	silentIn       silentStep
+	silentIn silentStep
+	// isProxy makes both servers appear to have one IP address and port.
+	isProxy bool
+	// hidesServers makes the Dialer report no TCP connection, like one that ignores its context.
+	hidesServers   bool
 	leadsToSilence atomic.Bool
+}
+
+const (
+	silentServer    = "192.0.2.1:6379"
+	successorServer = "192.0.2.2:6379"
+)
+
+func (a *movingAddress) connectTCP(ctx context.Context, server string) error {
+	hostIsDown := server == silentServer && a.silentIn == silentInTCP
+	if a.isProxy {
+		server = silentServer
+	}
+	if a.hidesServers {
+		return connectUnreported(ctx, hostIsDown)
+	}
+	return connectTCP(ctx, server, hostIsDown)
 }
 
 func (a *movingAddress) serve(o *redis.Options) {
@@ -132,7 +189,7 @@ func (a *movingAddress) serve(o *redis.Options) {
 		if a.leadsToSilence.Load() {
 			return a.dialSilentServer(ctx)
 		}
-		if err := connectTCP(ctx, "192.0.2.2:6379", false); err != nil {
+		if err := a.connectTCP(ctx, successorServer); err != nil {
 			return nil, err
 		}
 		return dial(ctx, network, addr)
@@ -140,7 +197,7 @@ func (a *movingAddress) serve(o *redis.Options) {
 }
 
 func (a *movingAddress) dialSilentServer(ctx context.Context) (net.Conn, error) {
-	if err := connectTCP(ctx, "192.0.2.1:6379", a.silentIn == silentInTCP); err != nil {
+	if err := a.connectTCP(ctx, silentServer); err != nil {
 		return nil, err
 	}
 	if a.silentIn == silentInTLS {
@@ -167,6 +224,37 @@ func TestClientWithTLSLeavesASilentServer(t *testing.T) {
 				isBack := isReadyBy(l, time.Now().Add(2*time.Second))
 				t.check(isBack, "silent in %s for %v: the client is not back 2 s after the address has moved", step, silence)
 			})
+		}
+	}
+}
+
+func TestHeldLockReachesASuccessorThatLooksLikeTheSilentServer(t *testing.T) {
+	t.Parallel()
+	for _, client := range []string{"behind a proxy", "with a Dialer that hides its servers", "wrapped"} {
+		for _, step := range []silentStep{silentInTCP, silentInTLS, silentInCommands} {
+			// The lock has 6.9 s left when the silence begins.
+			for silence := 2500 * time.Millisecond; silence <= 6100*time.Millisecond; silence += 1200 * time.Millisecond {
+				inBubble(t, func(t *bed) {
+					address := movingAddress{
+						silentIn:     step,
+						isProxy:      client == "behind a proxy",
+						hidesServers: client == "with a Dialer that hides its servers",
+					}
+					clients := t.clientsWith(address.serve)[:1]
+					if client == "wrapped" {
+						clients[0] = struct{ redis.UniversalClient }{clients[0]}
+					}
+					lock := t.try(t.lockerWithDefaults(clients), "a")
+					time.Sleep(3 * time.Second)
+					address.leadsToSilence.Store(true)
+					t.Node(0).Cut()
+					time.Sleep(silence)
+					t.Node(0).Mend()
+					address.leadsToSilence.Store(false)
+					time.Sleep(10 * time.Second)
+					t.check(lock.Err() == nil, "%s, silent in %s for %v: %v", client, step, silence, lock.Err())
+				})
+			}
 		}
 	}
 }

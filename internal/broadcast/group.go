@@ -63,6 +63,13 @@ func (g *Group) MaxTTL() time.Duration {
 	return g.OwnedNodes[0].MaxTTL()
 }
 
+// ReconnectNow has the nodes that wait for a connection begin another, because a lock is about to expire (R7).
+func (g *Group) ReconnectNow() {
+	for _, n := range g.OwnedNodes {
+		n.ReconnectNow()
+	}
+}
+
 // Closed reports whether the Locker's Close has begun.
 func (g *Group) Closed() bool {
 	select {

@@ -19,9 +19,11 @@ type Interrupter interface {
 	Interrupt()
 }
 
-// AnotherServerDialer is a Client with TLS that can tell, without a TLS handshake, that its address still leads to the
-// same server.
-type AnotherServerDialer interface {
+// HandshakeLimiter is a Client that begins no second TLS handshake with a server while the first is unanswered. It can
+// tell without a handshake that its address still leads to the same server.
+type HandshakeLimiter interface {
+	// AllowRepeatedHandshake exempts the next dial from that limit. It does not block.
+	AllowRepeatedHandshake()
 	// DialAnotherServer returns true if a connection is ready for the next [Client.Connect]. It makes one only if the
 	// address leads to another server than at the last dial. It takes at most two node timeouts; a slower dial goes on,
 	// and a later call reports its connection.

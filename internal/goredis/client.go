@@ -195,7 +195,10 @@ func (c *ownConnectionsClient) Interrupt() {
 	}
 }
 
-// DialAnotherServer implements driver.AnotherServerDialer.
+// AllowRepeatedHandshake implements driver.HandshakeLimiter.
+func (c *ownConnectionsClient) AllowRepeatedHandshake() { c.dialer.mayRepeatHandshake.Store(true) }
+
+// DialAnotherServer implements driver.HandshakeLimiter.
 func (c *ownConnectionsClient) DialAnotherServer() bool {
 	return c.dialer.dialAnotherServer(c.options.Network, c.options.Addr)
 }

@@ -25,7 +25,8 @@ const maxLateConnAge = 5 * time.Second
 //
 // With TLS, that dial yields if it leads to the server that a late dial has reached: it ends before its handshake. A
 // busy server would otherwise spend its time on handshakes that their clients have given up. For the same reason a dial
-// that has reached another server goes on, so there may be one late dial for each server.
+// that has reached another server goes on, so there may be one late dial for each server. The exception is
+// mayRepeatHandshake.
 type dialer struct {
 	programDial driver.DialFunc
 	// untilClosed ends when the client is closed.
@@ -46,6 +47,8 @@ type dialer struct {
 	offers chan *pendingDial
 	// trace is used only with TLS.
 	trace dialTrace
+	// mayRepeatHandshake lets the dial of the next request go on instead of yielding.
+	mayRepeatHandshake atomic.Bool
 }
 
 func newDialer(untilClosed context.Context, options *redis.Options, nodeTimeout time.Duration) *dialer {
@@ -63,7 +66,7 @@ func newDialer(untilClosed context.Context, options *redis.Options, nodeTimeout 
 	}
 	if options.Addr == failoverClientAddr {
 		d.sentinelChange = &backgroundTask{untilClosed: untilClosed, step: func(ctx context.Context) {
-			dial := d.newPendingDial(ctx, "")
+			dial := d.newPendingDial(ctx, avoidance{lateDials: true})
 			defer dial.giveUp()
 			dial.conn, dial.err = d.dialPastSilentSentinel(dial.whileWanted, options.Network, options.Addr)
 			if dial.err == nil {
@@ -78,6 +81,7 @@ func newDialer(untilClosed context.Context, options *redis.Options, nodeTimeout 
 // outlast the request.
 func (d *dialer) dialForRequest(network, addr string) (net.Conn, error) {
 	timeout := time.After(d.maxWait)
+	yields := d.usesTLS && !d.mayRepeatHandshake.Swap(false)
 	for {
 		select {
 		case offered := <-d.offers:
@@ -85,11 +89,11 @@ func (d *dialer) dialForRequest(network, addr string) (net.Conn, error) {
 		default:
 		}
 		var rival *pendingDial
-		if d.usesTLS && !d.trace.isReported.Load() {
+		if yields && !d.trace.isReported.Load() {
 			rival = d.lateDials.find(func(*pendingDial) bool { return true }) // It may have reached any server.
 		}
 		if rival == nil {
-			dial := d.startDial(network, addr, "")
+			dial := d.startDial(network, addr, avoidance{lateDials: yields})
 			select {
 			case <-dial.finished:
 			case offered := <-d.offers:
@@ -128,7 +132,7 @@ func (d *dialer) dialAnotherServer(network, addr string) bool {
 	if lastServer == nil {
 		return false
 	}
-	dial := d.startDial(network, addr, *lastServer)
+	dial := d.startDial(network, addr, avoidance{lateDials: true, server: *lastServer})
 	select {
 	case <-dial.finished:
 		if !dial.hasConn() {
@@ -142,18 +146,18 @@ func (d *dialer) dialAnotherServer(network, addr string) bool {
 	}
 }
 
-// newPendingDial prepares a dial. With TLS it avoids the servers of the late dials, and avoidedServer unless that is "".
-func (d *dialer) newPendingDial(ctx context.Context, avoidedServer string) *pendingDial {
+// newPendingDial prepares a dial. It avoids servers only with TLS.
+func (d *dialer) newPendingDial(ctx context.Context, avoided avoidance) *pendingDial {
 	dial := &pendingDial{began: time.Now(), finished: make(chan struct{}), noLongerLate: make(chan struct{})}
 	dial.whileWanted, dial.giveUp = context.WithCancel(ctx)
 	if d.usesTLS {
-		dial.whileWanted = d.trace.follow(dial, &d.lateDials, avoidedServer)
+		dial.whileWanted = d.trace.follow(dial, &d.lateDials, avoided)
 	}
 	return dial
 }
 
-func (d *dialer) startDial(network, addr, avoidedServer string) *pendingDial {
-	dial := d.newPendingDial(d.untilClosed, avoidedServer)
+func (d *dialer) startDial(network, addr string, avoided avoidance) *pendingDial {
+	dial := d.newPendingDial(d.untilClosed, avoided)
 	go func() {
 		dial.conn, dial.err = d.dial(dial.whileWanted, network, addr)
 		close(dial.finished)

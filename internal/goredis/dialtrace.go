@@ -20,12 +20,22 @@ type dialTrace struct {
 	lastServer atomic.Pointer[string]
 }
 
-// follow returns the context of a dial with hooks that record its server. They end the dial if it leads to
-// avoidedServer, or to the server of a late dial.
-func (t *dialTrace) follow(dial *pendingDial, late *lateDials, avoidedServer string) context.Context {
+// avoidance names the servers with which a dial must not begin a TLS handshake.
+type avoidance struct {
+	// lateDials stands for the servers that late dials have reached.
+	lateDials bool
+	// server is a further one, or "".
+	server string
+}
+
+// follow returns the context of a dial with hooks that record its server. They end the dial if that is to be avoided.
+func (t *dialTrace) follow(dial *pendingDial, late *lateDials, avoided avoidance) context.Context {
 	endIfAvoided := func(server string) (hasEnded bool) {
-		rival := late.find(func(other *pendingDial) bool { return other != dial && other.hasReached(server) })
-		if rival == nil && server != avoidedServer {
+		var rival *pendingDial
+		if avoided.lateDials {
+			rival = late.find(func(other *pendingDial) bool { return other != dial && other.hasReached(server) })
+		}
+		if rival == nil && server != avoided.server {
 			return false
 		}
 		dial.yieldedTo.Store(rival)

@@ -98,17 +98,16 @@ func (l *lateDials) find(matches func(*pendingDial) bool) *pendingDial {
 	return nil
 }
 
-// giveUpReplacedBy ends the late dials that began before a successful one and have not reached its server. They
-// probably lead to an old master. It does nothing if that server is unknown.
+// giveUpReplacedBy ends the late dials that a successful one has overtaken. They probably lead to an old master, even
+// if that has the same address, as behind a proxy. It does nothing if the server of the successful dial is unknown.
 func (l *lateDials) giveUpReplacedBy(successful *pendingDial) {
-	server := successful.server.Load()
-	if server == nil {
+	if successful.server.Load() == nil {
 		return
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, dial := range l.dials {
-		if dial.began.Before(successful.began) && !dial.hasReached(*server) {
+		if dial.began.Before(successful.began) {
 			dial.giveUp()
 		}
 	}

@@ -171,6 +171,21 @@ func TestDialerThatIgnoresItsContextBlocksOnlyForTheDialTimeout(t *testing.T) {
 	})
 }
 
+func TestRepeatedHandshakeReplacesALateDialToTheSameAddress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		servers := tlsServers{handshakeTimes: map[string]time.Duration{}}
+		d := servers.newDialer(t, "master")
+		leaveLateDial(t, &servers, d)
+		synctest.Wait()
+		servers.handshakeTimes["frozen"] = time.Millisecond // A proxy has changed its backend.
+		d.mayRepeatHandshake.Store(true)
+		for _, dial := range []string{"the repeated dial", "the next dial"} {
+			_, took := dialUntilConnected(t, d)
+			want(t, "time of "+dial, took, time.Millisecond)
+		}
+	})
+}
+
 func TestHedgeUsesTheConnectionToAnotherServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		servers := tlsServers{handshakeTimes: map[string]time.Duration{"paused": 0, "next": time.Millisecond}}

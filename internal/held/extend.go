@@ -109,12 +109,15 @@ func (l *Lock) applyExtension(ctx context.Context, bid *claim.Bid) (conclusive b
 	ended := l.state.ended()
 	previousFailed := l.failedBid != nil
 	outcome := l.recordExtensionLocked(bid)
+	isAboutToExpire := outcome == quorum.NoQuorum && !ended && l.isAboutToExpireLocked()
 	l.mu.Unlock()
 
 	if !ended {
 		l.emitRenewal(ctx, bid, previousFailed)
 	}
 	switch {
+	case isAboutToExpire:
+		l.table.group.ReconnectNow()
 	case outcome == quorum.Held && isRenewal:
 		// Lose leaves the LockLost event to another goroutine. This goroutine delivers a node's replies, so an
 		// observer that called Unlock from here would wait for those replies for ever.
@@ -123,6 +126,12 @@ func (l *Lock) applyExtension(ctx context.Context, bid *claim.Bid) (conclusive b
 		l.endAndReleaseKeys(stateLost)
 	}
 	return outcome == quorum.Won || outcome == quorum.Held
+}
+
+// isAboutToExpireLocked reports whether the validity that is left suffices only for about one new connection and one
+// more extension.
+func (l *Lock) isAboutToExpireLocked() bool {
+	return l.validUntil.Sub(l.now()) <= max(time.Second, 4*l.settings().NodeTimeout)
 }
 
 // recordExtensionLocked returns the outcome of an extension, and prolongs the lock's validity if a majority has

@@ -49,16 +49,43 @@ func (n *Node) connectWithHedges(ctx context.Context, waitingWorker *worker) (*i
 					connect()
 				}
 			})
+		case <-n.hedgeNow:
+			n.goroutines.Go(connect)
 		}
 	}
 }
 
-// prepareHedge reports whether a hedge may begin. With TLS, it may only if the address leads to another server by now,
+// ReconnectNow begins a further handshake if the Node is waiting for a connection, whatever that costs the server. The
+// caller is about to lose a lock, and the address may lead to a successor by now without any sign of that, as behind a
+// proxy. Calls that follow within minHedgeInterval do nothing.
+func (n *Node) ReconnectNow() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	now := time.Now()
+	mayLackConn := n.breaker.Open || n.activeWorker != nil
+	if n.closed || !mayLackConn || now.Sub(n.reconnectedNowAt) < minHedgeInterval {
+		return
+	}
+	n.reconnectedNowAt = now
+	if client, ok := n.client.(driver.HandshakeLimiter); ok {
+		client.AllowRepeatedHandshake()
+	}
+	select {
+	case n.hedgeNow <- struct{}{}:
+	default:
+		// If the timer cannot be stopped, a probe is just beginning or ending.
+		if n.breaker.Open && n.probeTimer.Stop() {
+			n.probeTimer.Reset(0)
+		}
+	}
+}
+
+// prepareHedge reports whether a hedge that is due may begin. With TLS, it may only if the address leads to another server by now,
 // because the handshakes of many clients would keep a small server down.
 func (n *Node) prepareHedge() bool {
 	if !n.target.TLS {
 		return true
 	}
-	client, ok := n.client.(driver.AnotherServerDialer)
+	client, ok := n.client.(driver.HandshakeLimiter)
 	return ok && client.DialAnotherServer()
 }

@@ -66,6 +66,8 @@ type Node struct {
 	patientCtx context.Context
 	// goroutines counts the workers, probes and subscriptions, for which Close waits.
 	goroutines sync.WaitGroup
+	// hedgeNow makes connectWithHedges begin a hedge. It has a receiver only while that function waits.
+	hedgeNow chan struct{}
 
 	// everReplied says that a server has completed the first step of a handshake.
 	everReplied atomic.Bool
@@ -124,6 +126,8 @@ type Node struct {
 	probeTimer *time.Timer
 	// workerHandshakeEnded is closed when a worker's latest patient handshake has ended or is out of time. It may be nil.
 	workerHandshakeEnded <-chan struct{}
+	// reconnectedNowAt is when ReconnectNow has last acted.
+	reconnectedNowAt time.Time
 	// monitorTimer runs the periodic check of the server. It is nil if there is nothing to check.
 	monitorTimer *time.Timer
 	// evictionPolicy is the server's eviction policy as last read, or empty if it has none.
@@ -139,6 +143,7 @@ func New(client driver.Client, options Options) *Node {
 		client:              client,
 		target:              target,
 		epochs:              peers.NewEpochView(),
+		hedgeNow:            make(chan struct{}),
 		unconfirmedAcquires: make(map[string]*call),
 		releases:            releaseRetries{Set: releases.NewSet()},
 	}
