@@ -136,7 +136,8 @@ func (e *combinedExtension) sendTo(i int) {
 // extended alone on this node, until the node grants that. Asking again within this round could let a server vote
 // twice, under two addresses (R8).
 func (e *combinedExtension) handleReply(i int, reply *node.Reply) {
-	now := e.group.Clock.Now()
+	arrivedBy := e.group.Clock.Now()
+	now := func() time.Time { return arrivedBy }
 	for index, b := range e.bids {
 		if reply.Permanent && reply.Sent {
 			b.Claims[0].extendsAloneOn.add(i)

@@ -59,6 +59,8 @@ type Node struct {
 	// epochs holds what the nodes have reported about their quarantine and MaxTTL. Without Options.Peers it
 	// covers this node alone.
 	epochs *peers.EpochView
+	// madeAt is when New was called.
+	madeAt time.Time
 	// ctx ends when the Node is closed.
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -143,6 +145,7 @@ func New(client driver.Client, options Options) *Node {
 		client:              client,
 		target:              target,
 		epochs:              peers.NewEpochView(),
+		madeAt:              time.Now(),
 		hedgeNow:            make(chan struct{}),
 		unconfirmedAcquires: make(map[string]*call),
 		releases:            releaseRetries{Set: releases.NewSet()},

@@ -32,6 +32,10 @@ type timeoutState struct {
 	timerAt time.Time
 }
 
+// monotonicNow is time.Now for a time that is only compared with others. It costs half as much, because it does not read
+// the wall clock.
+func (n *Node) monotonicNow() time.Time { return n.madeAt.Add(time.Since(n.madeAt)) }
+
 // deadlineLocked returns when a call that was queued at the given time is overdue, unless it has patience.
 func (n *Node) deadlineLocked(queuedAt time.Time) time.Time {
 	deadline := latest(queuedAt, n.timeouts.silentSince).Add(n.options.Timeout)
