@@ -149,6 +149,11 @@ func (r *fleetReport) checkPermissions(n *nodeReport) {
 			"since the user %s may not ask the replicas to acknowledge: ACL SETUSER … +wait on every server", n.User)
 	}
 	for _, err := range n.commandErrs {
+		if strings.HasPrefix(err.Error(), "NOREPLICAS") {
+			r.markUnusable(n, "takes no writes, because its min-replicas-to-write asks for more replicas than keep up with it: "+
+				"start the missing ones, or if they are gone for good, lower that setting on the master and its replicas")
+			continue
+		}
 		r.markUnusable(n, "%v", err)
 	}
 	if n.restartDetectionErr != nil && !n.usesWitness() {
