@@ -119,7 +119,8 @@ local function has_had_break(follow, now, attached, needed)
     return false
   end
   local connected = count_syncs() - follow.syncs
-  -- Replicas that return after CONFIG RESETSTAT often bring their count back to what it was, so it cannot show that alone.
+  -- After CONFIG RESETSTAT, returning replicas often bring the count of syncs back to its old value. The count of
+  -- commands takes far longer to get there.
   local was_reset = connected < 0 or count_commands() < follow.commands
   return was_reset or attached - connected < needed
 end
@@ -151,7 +152,7 @@ end
 local function remember_reset(identity, follow)
   if follow.commands ~= unreachable_count and count_commands() < follow.commands then
     follow.commands = unreachable_count
-    -- The write fails under min-replicas-to-write, and the next script then tries again.
+    -- Under min-replicas-to-write this write fails until the replicas are back, so the reset may still go unnoticed.
     pcall(write_follow_record, identity, follow)
   end
 end
