@@ -17,11 +17,11 @@ type outcome struct {
 	final bool // Another attempt would not help: somebody has the name, or the settings are wrong.
 }
 
-// attempt tries once to take a name, and gives silent nodes only the node timeout. TryLock would wait seconds for
-// them, and a host that got the lock so late could begin a run that another has finished. A deadline would be no
+// attempt tries once to take a name, and gives silent nodes only the node timeout. Without the Wait they would get
+// seconds, and a host that got the lock so late could begin a run that another has finished. A deadline would be no
 // better, because it would also cut short the nodes that are slow but within their timeout.
 func attempt(ctx context.Context, locks *redlock.Locker, name string) outcome {
-	lock, err := locks.Lock(ctx, name, host(), redlock.Wait(time.Nanosecond))
+	lock, err := locks.TryLock(ctx, name, host(), redlock.Wait(time.Nanosecond))
 	if errors.Is(err, redlock.ErrHeld) {
 		status, _ := locks.Inspect(ctx, name)
 		return outcome{err: err, final: status.Held}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -59,6 +60,26 @@ func TestJobsThatAreDueTogether(t *testing.T) {
 			})
 		})
 	}
+	bubble(t, "more jobs than a Locker admits at once wait for their turn, and none is skipped", func(w *world) {
+		l, _ := redlockgocron.NewLocker(w.locks(), 10*time.Millisecond)
+		w.delay(20 * time.Millisecond)
+		var skipped atomic.Int64
+		var jobs sync.WaitGroup
+		for i := range 600 {
+			jobs.Go(func() {
+				run, err := l.Lock(w.Context(), fmt.Sprint("job", i))
+				if err != nil {
+					skipped.Add(1)
+					return
+				}
+				_ = run.Unlock(w.Context())
+			})
+		}
+		jobs.Wait()
+		if skipped.Load() > 0 {
+			w.Errorf("%d jobs were skipped", skipped.Load())
+		}
+	})
 	bubble(t, "all run on the leader, and none elsewhere, after few round trips", func(w *world) {
 		one, two := w.elector(w.locks()), w.elector(w.locks())
 		w.delay(10 * time.Millisecond)

@@ -75,7 +75,7 @@ func (s *Set) Lock(ctx context.Context, opts ...redlock.LockOption) (*Lock, erro
 // TryLock takes all names of the set if they are free. It makes one round for each
 // Locker, one after the other. ErrHeld: another client has one of the names, or is
 // acquiring it at this moment. ErrNoQuorum: too few nodes of a Locker answered. The
-// option Wait does not apply.
+// option Wait only limits how long each round waits for silent nodes.
 func (s *Set) TryLock(ctx context.Context, opts ...redlock.LockOption) (*Lock, error) {
 	return s.acquire(ctx, opts, true)
 }

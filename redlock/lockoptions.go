@@ -90,6 +90,8 @@ func Fair() LockOption {
 // makes one round, as [Locker.TryLock] does. While a majority of the nodes answers, the call ends
 // at most one round trip after d. The exception is the call's first attempt, which always runs to
 // its decision, however long that takes. A silent node gets d, or the node timeout if that is longer.
+//
+// In a call that never waits for a holder, such as TryLock, a d above 0 has only that last effect.
 func Wait(d time.Duration) LockOption {
 	return func(c *lockConfig) {
 		c.Wait = d

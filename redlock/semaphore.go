@@ -50,8 +50,8 @@ func (s *Semaphore) Acquire(ctx context.Context, opts ...LockOption) (*Lock, err
 	return asLock(s.semaphore().Acquire(ctx, settings.ApplyLockOptions(opts)))
 }
 
-// TryAcquire takes a permit if one is free. The option [Wait] does not apply. If TryAcquire gets no
-// permit, it returns
+// TryAcquire takes a permit if one is free. The option [Wait] only limits how long it waits for
+// silent nodes. If TryAcquire gets no permit, it returns
 //
 //   - [ErrHeld] if no permit is free, or if other calls were quicker.
 //   - [ErrNoQuorum] if too few nodes answered.

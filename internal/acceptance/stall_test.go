@@ -160,6 +160,15 @@ func TestCallerLimitsTheWaitForASilentNode(t *testing.T) {
 		"Wait for a permit": func(t *bed, l *redlock.Locker, _ *redlock.Lock) error {
 			return errOf(l.Semaphore("s", 2).Acquire(t.ctx(), redlock.Wait(limit)))
 		},
+		"Wait of TryLock": func(t *bed, l *redlock.Locker, _ *redlock.Lock) error {
+			return errOf(l.TryLock(t.ctx(), "x", redlock.Wait(limit)))
+		},
+		"Wait of TryAcquire": func(t *bed, l *redlock.Locker, _ *redlock.Lock) error {
+			return errOf(l.Semaphore("s", 2).TryAcquire(t.ctx(), redlock.Wait(limit)))
+		},
+		"Wait of a set's TryLock": func(t *bed, l *redlock.Locker, _ *redlock.Lock) error {
+			return errOf(multilock.New(l, "x", "y").TryLock(t.ctx(), redlock.Wait(limit)))
+		},
 		"the context of TryLock": func(t *bed, l *redlock.Locker, _ *redlock.Lock) error {
 			return errOf(l.TryLock(t.within(limit), "x"))
 		},

@@ -35,10 +35,13 @@ func (c *call) waitTimeout() <-chan time.Time {
 // patienceLeft returns how long the option Wait lets a request wait for a silent node beyond the node timeout (R7). A
 // call such as TryLock does not wait for a holder, but it does wait for the nodes' answer.
 func (c *call) patienceLeft() time.Duration {
-	if c.options.IsTry() {
-		return settings.Forever
+	switch {
+	case !c.options.IsTry():
+		return c.waitLeft()
+	case c.options.WaitForNodes > 0:
+		return c.options.WaitForNodes - time.Since(c.began)
 	}
-	return c.waitLeft()
+	return settings.Forever
 }
 
 // attemptHasTimeLimit reports whether the option Wait may cut the current attempt short. It never cuts the first.

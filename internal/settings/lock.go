@@ -32,6 +32,8 @@ type Lock struct {
 
 	Wait      time.Duration
 	WaitGiven bool
+	// WaitForNodes is the Wait that was given to a call such as TryLock, or 0. It limits only the wait for silent nodes.
+	WaitForNodes time.Duration
 
 	MinHold   time.Duration
 	Meta      string
@@ -57,6 +59,7 @@ func ApplyLockOptions[Config ~struct{ Lock }, Option ~func(*Config)](options []O
 
 // DisableWaiting limits the call to one attempt, whatever the option Wait says.
 func (o *Lock) DisableWaiting() {
+	o.WaitForNodes = max(o.WaitForNodes, o.Wait)
 	o.Wait = 0
 	o.WaitGiven = true
 }
