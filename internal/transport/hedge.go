@@ -55,15 +55,16 @@ func (n *Node) connectWithHedges(ctx context.Context, waitingWorker *worker) (*i
 	}
 }
 
-// ReconnectNow begins a further handshake if the Node is waiting for a connection, whatever that costs the server. The
-// caller is about to lose a lock, and the address may lead to a successor by now without any sign of that, as behind a
-// proxy. Calls that follow within minHedgeInterval do nothing.
+// ReconnectNow begins a further handshake if the Node has no connection or a silent one, whatever that costs the server.
+// The caller is about to lose a lock, and the address may lead to a successor by now without any sign of that, as behind
+// a proxy. Calls that follow within minHedgeInterval do nothing.
 func (n *Node) ReconnectNow() {
 	n.mu.Lock()
-	defer n.mu.Unlock()
+	defer n.unlockAndRunCallbacks()
 	now := time.Now()
-	mayLackConn := n.breaker.Open || n.activeWorker != nil
-	if n.closed || !mayLackConn || now.Sub(n.reconnectedNowAt) < minHedgeInterval {
+	batchIsSilent := len(n.inFlight) > 0 && now.Sub(n.batchSilentSinceLocked()) >= n.options.Timeout
+	needsConn := n.breaker.Open || batchIsSilent
+	if n.closed || !needsConn || now.Sub(n.reconnectedNowAt) < minHedgeInterval {
 		return
 	}
 	n.reconnectedNowAt = now
@@ -72,16 +73,24 @@ func (n *Node) ReconnectNow() {
 	}
 	select {
 	case n.hedgeNow <- struct{}{}:
+		return // A worker or a probe was waiting for its handshake.
 	default:
+	}
+	if n.breaker.Open {
 		// If the timer cannot be stopped, a probe is just beginning or ending.
-		if n.breaker.Open && n.probeTimer.Stop() {
+		if n.probeTimer.Stop() {
 			n.probeTimer.Reset(0)
 		}
+	} else if n.waitsOutStalls() {
+		// The lock cannot wait until the batch is repeated. The next batch makes a new connection.
+		n.interruptDirectSendLocked()
+		n.giveUpBatchLocked(now)
+		n.startWorkerLocked()
 	}
 }
 
-// prepareHedge reports whether a hedge that is due may begin. With TLS, it may only if the address leads to another server by now,
-// because the handshakes of many clients would keep a small server down.
+// prepareHedge reports whether a hedge that is due may begin. With TLS, it may only if the address leads to another
+// server by now, because the handshakes of many clients would keep a small server down.
 func (n *Node) prepareHedge() bool {
 	if !n.target.TLS {
 		return true

@@ -132,11 +132,7 @@ func (n *Node) failOverdueLocked(now time.Time) {
 	}
 	timeoutErr, _ := n.explainError(nodeerror.ErrTimeout)
 	if n.activeWorker != nil && len(n.inFlight) > 0 && !now.Before(n.batchDeadlineLocked()) {
-		batch := n.abandonWorkerLocked()
-		for _, c := range batch {
-			n.failCallLocked(c, timeoutErr, false, now)
-		}
-		n.recordFailedBatchLocked(nodeerror.ErrTimeout)
+		n.giveUpBatchLocked(now)
 	}
 	for _, c := range n.inFlight {
 		if n.timesOutLocked(c, now) {
@@ -159,6 +155,16 @@ func (n *Node) failOverdueLocked(now time.Time) {
 	}
 	n.priorityRenewals.removeMatchingQueuedBefore(cutoff, failIfLate)
 	n.queue.removeMatchingQueuedBefore(cutoff, failIfLate)
+}
+
+// giveUpBatchLocked abandons the worker, and fails its batch with a time-out.
+func (n *Node) giveUpBatchLocked(now time.Time) {
+	timeoutErr, _ := n.explainError(nodeerror.ErrTimeout)
+	batch := n.abandonWorkerLocked()
+	for _, c := range batch {
+		n.failCallLocked(c, timeoutErr, false, now)
+	}
+	n.recordFailedBatchLocked(nodeerror.ErrTimeout)
 }
 
 // processStalledLocked reports whether a deadline was missed because this process was slow, not the node. Either
