@@ -25,8 +25,10 @@ const maxLateConnAge = 5 * time.Second
 //
 // With TLS, that dial yields if it leads to the server that a late dial has reached: it ends before its handshake. A
 // busy server would otherwise spend its time on handshakes that their clients have given up. For the same reason a dial
-// that has reached another server goes on, so there may be one late dial for each server. The exception is
-// mayRepeatHandshake.
+// that has reached another server goes on, so there may be one late dial for each server.
+//
+// When a lock is about to expire, one dial does not yield. Behind a proxy, the same IP address and port may lead to a
+// successor by then.
 type dialer struct {
 	programDial driver.DialFunc
 	// untilClosed ends when the client is closed.
@@ -47,7 +49,7 @@ type dialer struct {
 	offers chan *pendingDial
 	// trace is used only with TLS.
 	trace dialTrace
-	// mayRepeatHandshake lets the dial of the next request go on instead of yielding.
+	// mayRepeatHandshake is set when a lock is about to expire. The dial of the next request then does not yield.
 	mayRepeatHandshake atomic.Bool
 }
 
@@ -112,6 +114,7 @@ func (d *dialer) dialForRequest(network, addr string) (net.Conn, error) {
 				return dial.conn, dial.err
 			}
 		}
+		// The request has yielded to the rival. It dials again if that ends without a connection for it.
 		select {
 		case offered := <-d.offers:
 			return d.accept(offered), nil
@@ -192,7 +195,7 @@ func (d *dialer) finishLateDial(dial *pendingDial) {
 	if dial.whileWanted.Err() != nil {
 		dial.discard()
 	} else if dial.err == nil && d.offerToNextRequest(dial) {
-		return // The request removes the dial, after it has ended its own, which until then has to yield.
+		return // The request removes this dial. It first ends its own, which would otherwise stop yielding.
 	}
 	d.lateDials.remove(dial)
 }

@@ -40,7 +40,7 @@ func (h *Handle) extend(ctx context.Context, ttl time.Duration) error {
 	for attempt := 1; ctx.Err() == nil; attempt++ {
 		l.mu.Lock()
 		bid := l.newExtensionLocked(ttl, l.now())
-		// A call may come late, and must then fail while there is still time for a new connection (R7).
+		// If the call comes late, its request must fail while there is still time for a new connection (R7).
 		bid.LimitPatience(l.validUntil.Sub(bid.Start) / 2)
 		l.backUpLongExtensionLocked(bid.Start)
 		l.mu.Unlock()
