@@ -349,3 +349,30 @@ func TestLockOutlivesAnOutageThatSwallowsHandshakes(t *testing.T) {
 		t.unlock(k)
 	})
 }
+
+// The lease would expire before its connection has been silent for the stall timeout.
+func TestLateExtendReplacesADroppedConnection(t *testing.T) {
+	t.Parallel()
+	const lease = 10 * time.Second
+	for _, left := range []time.Duration{2 * time.Second, 800 * time.Millisecond} {
+		// With an earlier drop, the extension is queued behind the periodic check.
+		for _, droppedFor := range []time.Duration{0, 1100 * time.Millisecond} {
+			for _, isWrapped := range []bool{false, true} {
+				inBubble(t, func(t *bed) {
+					var f forgetfulFirewall
+					clients := t.clientsWith(f.guard)[:1]
+					if isWrapped {
+						clients[0] = struct{ redis.UniversalClient }{clients[0]}
+					}
+					lock := t.got(t.lockerWithDefaults(clients).TryLock(t.ctx(), "a", redlock.Lease(lease)))
+					time.Sleep(lease - left - droppedFor)
+					f.forgetsNext.Store(true)
+					time.Sleep(droppedFor)
+					err := lock.Extend(t.ctx())
+					t.check(err == nil, "%v left, dropped for %v, wrapped %t: %v", left, droppedFor, isWrapped, err)
+					time.Sleep(lease) // The pool's call on the dropped connection ends.
+				})
+			}
+		}
+	}
+}
