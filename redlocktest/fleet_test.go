@@ -17,6 +17,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/redis/go-redis/v9"
+
 	"github.com/quorumlock/redlock/internal/ports"
 	"github.com/quorumlock/redlock/internal/process"
 )
@@ -256,5 +258,28 @@ func TestProcessesDieWithTheirParent(t *testing.T) {
 			stat, err := os.ReadFile("/proc/" + pid + "/stat")
 			return err != nil || strings.Contains(string(stat), ") Z") // in a container nobody may reap orphans
 		})
+	}
+}
+
+func TestRestartWaitsForTheDataOfAServerWithoutINFO(t *testing.T) {
+	t.Parallel()
+	RequireServer(t)
+	slowLoad := Args("--rename-command", "INFO", "", "--key-load-delay", "100")
+	n := New(t, 1, Processes(), Persist(Always), slowLoad).Node(0)
+	const keys = 8000 // A server that loads answers its clients after every 1,024 commands.
+	writes := n.Client().Pipeline()
+	for i := range keys {
+		writes.Set(t.Context(), fmt.Sprint(i), "x", 0)
+	}
+	if _, err := writes.Exec(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if err := n.Restart(); err != nil {
+		t.Fatal(err)
+	}
+	withoutRetries := redis.NewClient(&redis.Options{Addr: n.Addr(), MaxRetries: -1})
+	defer withoutRetries.Close()
+	if loaded, err := withoutRetries.DBSize(t.Context()).Result(); loaded != keys {
+		t.Errorf("%d keys after the restart, want %d; error: %v", loaded, keys, err)
 	}
 }

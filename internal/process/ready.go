@@ -46,7 +46,8 @@ func (s *Server) probe(pid int) error {
 	}
 	defer conn.Close()
 	_ = conn.SetDeadline(time.Now().Add(time.Second))
-	request := "INFO\r\nQUIT\r\n" // Unlike PING, INFO is answered while the server loads its data, and reports that.
+	// INFO names the process. PING is refused while the server loads its data, which shows that even without INFO.
+	request := "INFO\r\nPING\r\nQUIT\r\n"
 	if s.Password != "" {
 		request = fmt.Sprintf("*2\r\n$4\r\nAUTH\r\n$%d\r\n%s\r\n%s", len(s.Password), s.Password, request)
 	}
