@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/prometheus/client_golang v1.25.0
-	github.com/quorumlock/redlock v0.0.0-20261229062838-e6da4bfe2d6f
+	github.com/quorumlock/redlock v0.0.0-20261229065003-ca24f2035b2d
 )
 
 require (

@@ -3,7 +3,7 @@ module github.com/quorumlock/redlock/rueidis
 go 1.26.0
 
 require (
-	github.com/quorumlock/redlock v0.0.0-20261229062838-e6da4bfe2d6f
+	github.com/quorumlock/redlock v0.0.0-20261229065003-ca24f2035b2d
 	github.com/redis/rueidis v1.0.79
 )
 
