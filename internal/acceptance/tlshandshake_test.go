@@ -131,8 +131,8 @@ func TestExpiringLocksCostFewHandshakes(t *testing.T) {
 			t.check(locks[i].Err() != nil, "the lock of client %d has not expired", i)
 			t.check(l.Ready(t.ctx()) == nil, "client %d is not back 6 s after the stall", i)
 		}
-		// Each client may begin one in each DialTimeout, and two in the last second of its lock.
-		t.check(server.begun.Load() <= 4*clients, "%d handshakes", server.begun.Load())
+		// Each client may begin one in each DialTimeout, and three while its lock is about to expire.
+		t.check(server.begun.Load() <= 5*clients, "%d handshakes", server.begun.Load())
 	})
 }
 
@@ -161,8 +161,10 @@ type movingAddress struct {
 	// isProxy makes both servers appear to have one IP address and port.
 	isProxy bool
 	// hidesServers makes the Dialer report no TCP connection, like one that ignores its context.
-	hidesServers   bool
-	leadsToSilence atomic.Bool
+	hidesServers bool
+	// successorHandshake is how long a TLS handshake with the successor takes, in nanoseconds.
+	successorHandshake atomic.Int64
+	leadsToSilence     atomic.Bool
 }
 
 const (
@@ -192,8 +194,22 @@ func (a *movingAddress) serve(o *redis.Options) {
 		if err := a.connectTCP(ctx, successorServer); err != nil {
 			return nil, err
 		}
-		return dial(ctx, network, addr)
+		select {
+		case <-time.After(time.Duration(a.successorHandshake.Load())):
+			return dial(ctx, network, addr)
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
 	}
+}
+
+// silenceFor makes the address lead to the silent server for a time, and returns when it leads to the successor.
+func (a *movingAddress) silenceFor(t *bed, silence time.Duration) {
+	a.leadsToSilence.Store(true)
+	t.Node(0).Cut()
+	time.Sleep(silence)
+	t.Node(0).Mend()
+	a.leadsToSilence.Store(false)
 }
 
 func (a *movingAddress) dialSilentServer(ctx context.Context) (net.Conn, error) {
@@ -216,11 +232,7 @@ func TestClientWithTLSLeavesASilentServer(t *testing.T) {
 			inBubble(t, func(t *bed) {
 				address := movingAddress{silentIn: step}
 				l := t.lockerWithDefaults(t.clientsWith(address.serve)[:1])
-				address.leadsToSilence.Store(true)
-				t.Node(0).Cut()
-				time.Sleep(silence)
-				t.Node(0).Mend()
-				address.leadsToSilence.Store(false)
+				address.silenceFor(t, silence)
 				isBack := isReadyBy(l, time.Now().Add(2*time.Second))
 				t.check(isBack, "silent in %s for %v: the client is not back 2 s after the address has moved", step, silence)
 			})
@@ -246,15 +258,28 @@ func TestHeldLockReachesASuccessorThatLooksLikeTheSilentServer(t *testing.T) {
 					}
 					lock := t.try(t.lockerWithDefaults(clients), "a")
 					time.Sleep(3 * time.Second)
-					address.leadsToSilence.Store(true)
-					t.Node(0).Cut()
-					time.Sleep(silence)
-					t.Node(0).Mend()
-					address.leadsToSilence.Store(false)
+					address.silenceFor(t, silence)
 					time.Sleep(10 * time.Second)
 					t.check(lock.Err() == nil, "%s, silent in %s for %v: %v", client, step, silence, lock.Err())
 				})
 			}
+		}
+	}
+}
+
+func TestHeldLockReachesASuccessorWhoseDialOutlastsARequest(t *testing.T) {
+	t.Parallel()
+	for _, step := range []silentStep{silentInTLS, silentInCommands} {
+		for silence := 2500 * time.Millisecond; silence <= 5*time.Second; silence += 1250 * time.Millisecond {
+			inBubble(t, func(t *bed) {
+				address := movingAddress{silentIn: step, isProxy: true}
+				lock := t.try(t.lockerWithDefaults(t.clientsWith(address.serve)[:1]), "a")
+				address.successorHandshake.Store(int64(700 * time.Millisecond))
+				time.Sleep(3 * time.Second)
+				address.silenceFor(t, silence)
+				time.Sleep(10 * time.Second)
+				t.check(lock.Err() == nil, "silent in %s for %v: %v", step, silence, lock.Err())
+			})
 		}
 	}
 }

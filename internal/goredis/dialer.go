@@ -154,6 +154,7 @@ func (d *dialer) newPendingDial(ctx context.Context, avoided avoidance) *pending
 	dial := &pendingDial{began: time.Now(), finished: make(chan struct{}), noLongerLate: make(chan struct{})}
 	dial.whileWanted, dial.giveUp = context.WithCancel(ctx)
 	if d.usesTLS {
+		dial.repeatsHandshake = !avoided.lateDials
 		dial.whileWanted = d.trace.follow(dial, &d.lateDials, avoided)
 	}
 	return dial

@@ -14,6 +14,8 @@ import (
 // pendingDial is a dial that runs apart from its request, so that it can outlast it.
 type pendingDial struct {
 	began time.Time
+	// repeatsHandshake says that the dial has TLS but does not yield to late dials, because a lock is about to expire.
+	repeatsHandshake bool
 	// whileWanted is the context of the dial, and giveUp ends it. That leaves a connection open.
 	whileWanted context.Context
 	giveUp      context.CancelFunc
@@ -64,14 +66,15 @@ type lateDials struct {
 }
 
 // add reports whether it has added the dial. One late dial is enough, and more would pile up while a host is down. The
-// exception is a dial that has begun a TLS handshake with a server that no other has reached.
+// exceptions are a dial that has begun a TLS handshake with a server that no other has reached, and one that repeats
+// a handshake on purpose.
 func (l *lateDials) add(dial *pendingDial) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	server := dial.server.Load()
 	hasSameServer := func(other *pendingDial) bool { return other.hasReached(*server) }
 	hasOwnServer := server != nil && !slices.ContainsFunc(l.dials, hasSameServer)
-	if len(l.dials) > 0 && !hasOwnServer {
+	if len(l.dials) > 0 && !hasOwnServer && !dial.repeatsHandshake {
 		return false
 	}
 	l.dials = append(l.dials, dial)

@@ -131,9 +131,9 @@ func (l *Lock) applyExtension(ctx context.Context, bid *claim.Bid) (conclusive b
 }
 
 // isAboutToExpireLocked reports whether the validity that is left suffices only for about one new connection and one
-// more extension.
+// more extension. That allows for a slow dial, as through a proxy or after a look-up of the name.
 func (l *Lock) isAboutToExpireLocked() bool {
-	return l.validUntil.Sub(l.now()) <= max(time.Second, 4*l.settings().NodeTimeout)
+	return l.validUntil.Sub(l.now()) <= max(2*time.Second, 8*l.settings().NodeTimeout)
 }
 
 // recordExtensionLocked returns the outcome of an extension, and prolongs the lock's validity if a majority has
