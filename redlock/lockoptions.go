@@ -91,7 +91,8 @@ func Fair() LockOption {
 // at most one round trip after d. The exception is the call's first attempt, which always runs to
 // its decision, however long that takes. A silent node gets d, or the node timeout if that is longer.
 //
-// In a call that never waits for a holder, such as TryLock, a d above 0 has only that last effect.
+// TryLock and the other Try calls never wait for a holder. There, d limits only the wait for silent
+// nodes, and 0 sets no limit of its own.
 func Wait(d time.Duration) LockOption {
 	return func(c *lockConfig) {
 		c.Wait = d

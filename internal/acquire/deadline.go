@@ -38,8 +38,8 @@ func (c *call) patienceLeft() time.Duration {
 	switch {
 	case !c.options.IsTry():
 		return c.waitLeft()
-	case c.options.WaitForNodes > 0:
-		return c.options.WaitForNodes - time.Since(c.began)
+	case c.options.SilentNodeWait > 0:
+		return c.options.SilentNodeWait - time.Since(c.began)
 	}
 	return settings.Forever
 }

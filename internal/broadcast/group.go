@@ -63,7 +63,7 @@ func (g *Group) MaxTTL() time.Duration {
 	return g.OwnedNodes[0].MaxTTL()
 }
 
-// ReconnectNow has the nodes that wait for a connection begin another, because a lock is about to expire (R7).
+// ReconnectNow has each node without a connection, or with a silent one, begin a new one. A lock is about to expire (R7).
 func (g *Group) ReconnectNow() {
 	for _, n := range g.OwnedNodes {
 		n.ReconnectNow()

@@ -46,7 +46,7 @@ func (s *Server) probe(pid int) error {
 	}
 	defer conn.Close()
 	_ = conn.SetDeadline(time.Now().Add(time.Second))
-	// INFO names the process. PING is refused while the server loads its data, which shows that even without INFO.
+	// INFO names the process. PING fails with LOADING until the data is loaded, even on a server without INFO.
 	request := "INFO\r\nPING\r\nQUIT\r\n"
 	if s.Password != "" {
 		request = fmt.Sprintf("*2\r\n$4\r\nAUTH\r\n$%d\r\n%s\r\n%s", len(s.Password), s.Password, request)

@@ -32,8 +32,8 @@ type Lock struct {
 
 	Wait      time.Duration
 	WaitGiven bool
-	// WaitForNodes is the Wait that was given to a call such as TryLock, or 0. It limits only the wait for silent nodes.
-	WaitForNodes time.Duration
+	// SilentNodeWait is the Wait that was given to a call such as TryLock, or 0. It limits only the wait for silent nodes.
+	SilentNodeWait time.Duration
 
 	MinHold   time.Duration
 	Meta      string
@@ -57,9 +57,9 @@ func ApplyLockOptions[Config ~struct{ Lock }, Option ~func(*Config)](options []O
 	return struct{ Lock }(config).Lock
 }
 
-// DisableWaiting limits the call to one attempt, whatever the option Wait says.
+// DisableWaiting limits the call to one attempt. The option Wait then limits only the wait for silent nodes.
 func (o *Lock) DisableWaiting() {
-	o.WaitForNodes = max(o.WaitForNodes, o.Wait)
+	o.SilentNodeWait = max(o.SilentNodeWait, o.Wait)
 	o.Wait = 0
 	o.WaitGiven = true
 }
