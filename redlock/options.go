@@ -151,8 +151,9 @@ func WithNamespace(namespace string) Option {
 // A waiting Lock is normally woken by the nodes, and backs off only while too few nodes vote or if
 // they cannot send messages. The back-off ends early if the replies have shown that the holder's TTL
 // runs out before. During an outage the calls of one Locker retry one at a time, with the back-off
-// (at most a second) between them. Extend backs off too, and so does TryLock, for at most a node
-// timeout, when several clients try at the same moment.
+// (at most a second) between them. Extend backs off too, for at most a quarter of the validity
+// that is left. So does TryLock, for at most a node timeout, when several clients try at the same
+// moment.
 func WithRetry(backoff func(attempt int) time.Duration) Option {
 	return func(c *config) { c.Backoff = backoff }
 }

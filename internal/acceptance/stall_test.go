@@ -376,3 +376,28 @@ func TestLateExtendReplacesADroppedConnection(t *testing.T) {
 		}
 	}
 }
+
+func TestLateExtendOutlastsAStallDespiteALongBackoff(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *bed) {
+		l := t.lockerWithDefaults(t.Clients()[:1], redlock.WithRetry(func(int) time.Duration { return time.Second }))
+		lock := t.got(l.TryLock(t.ctx(), "a", redlock.Lease(10*time.Second)))
+		time.Sleep(time.Until(lock.Until()) - 1800*time.Millisecond)
+		stall(t.Nodes()[:1], time.Second)
+		t.ok(lock.Extend(t.ctx()))
+	})
+}
+
+func TestLateExtendFailsNoOtherCallInAStall(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *bed) {
+		l := t.lockerWithDefaults(t.Clients()[:1])
+		lock := t.got(l.TryLock(t.ctx(), "a", redlock.Lease(10*time.Second)))
+		time.Sleep(time.Until(lock.Until()) - 900*time.Millisecond)
+		stall(t.Nodes()[:1], 700*time.Millisecond)
+		extended := make(chan error)
+		time.AfterFunc(10*time.Millisecond, func() { extended <- lock.Extend(t.ctx()) })
+		t.ok(errOf(l.TryLock(t.ctx(), "b")))
+		t.ok(<-extended)
+	})
+}

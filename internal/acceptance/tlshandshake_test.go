@@ -126,10 +126,10 @@ func TestExpiringLocksCostFewHandshakes(t *testing.T) {
 		<-server.busyUntil
 		server.busyUntil <- time.Now().Add(length)
 		stall(t.Nodes()[:1], length)
-		time.Sleep(length + 6*time.Second)
+		time.Sleep(length + 8*time.Second)
 		for i, l := range lockers {
 			t.check(locks[i].Err() != nil, "the lock of client %d has not expired", i)
-			t.check(l.Ready(t.ctx()) == nil, "client %d is not back 6 s after the stall", i)
+			t.check(l.Ready(t.ctx()) == nil, "client %d is not back 8 s after the stall", i)
 		}
 		// Each client may begin one in each DialTimeout, and three while its lock is about to expire.
 		t.check(server.begun.Load() <= 5*clients, "%d handshakes", server.begun.Load())

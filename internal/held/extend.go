@@ -65,13 +65,22 @@ func (h *Handle) extend(ctx context.Context, ttl time.Duration) error {
 			lastResult = t.RoundError()
 		}
 		select {
-		case <-time.After(l.settings().Backoff(attempt)):
+		case <-time.After(l.extendBackoff(attempt)):
 		case <-ctx.Done():
 		case <-l.ctx.Done():
 			return h.Err()
 		}
 	}
 	return errs.GaveUp(ctx, lastResult)
+}
+
+// extendBackoff returns the pause after a failed attempt of Extend. It shrinks with the validity, so that the lock does
+// not expire in a pause while the nodes are back.
+func (l *Lock) extendBackoff(attempt int) time.Duration {
+	l.mu.Lock()
+	left := l.validUntil.Sub(l.now())
+	l.mu.Unlock()
+	return min(l.settings().Backoff(attempt), max(left/4, time.Millisecond))
 }
 
 // newExtensionLocked prepares the request that extends the lock by ttl from now.

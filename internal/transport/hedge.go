@@ -82,11 +82,19 @@ func (n *Node) ReconnectNow() {
 			n.probeTimer.Reset(0)
 		}
 	} else if n.waitsOutStalls() {
-		// The lock cannot wait until the batch is repeated. The next batch makes a new connection.
-		n.interruptDirectSendLocked()
-		n.giveUpBatchLocked(now)
-		n.startWorkerLocked()
+		n.leaveSilentConnLocked(now)
 	}
+}
+
+// leaveSilentConnLocked has the batch in flight repeated on a new connection now (R6). If the client cannot be
+// interrupted, the batch fails instead, and the next one makes that connection.
+func (n *Node) leaveSilentConnLocked(now time.Time) {
+	if client, ok := n.client.(driver.Interrupter); ok {
+		client.Interrupt()
+		return
+	}
+	n.giveUpBatchLocked(now)
+	n.startWorkerLocked()
 }
 
 // prepareHedge reports whether a hedge that is due may begin. With TLS, it may only if the address leads to another

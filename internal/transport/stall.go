@@ -17,6 +17,7 @@ import (
 //     a stall timeout, so a node that nobody needs delays nobody.
 //   - A connection that a firewall has forgotten is silent too. So after three quarters of the stall timeout, the batch
 //     is repeated on a new connection (R6). A release that the first copy has executed is then not confirmed.
+//   - A lock that is about to expire cannot wait that long; see ReconnectNow.
 
 // waitsOutStalls reports whether the Node has a stall timeout.
 func (n *Node) waitsOutStalls() bool { return n.options.StallTimeout > n.options.Timeout }
