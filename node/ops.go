@@ -63,7 +63,8 @@ const (
 	//	Token        for a semaphore, an upper bound for the tokens of its permits on this node
 	Poll Op = protocol.OpPoll
 	// Pass is a Release that hands Key over to the waiter Next. If Next is empty, the first waiter in the
-	// queue gets the key. Token is the proposed token. If Slots is set, Key is a slot of a semaphore.
+	// queue gets the key. Token is the proposed token. If Slots is set, Key is a slot of a semaphore. Nothing
+	// is handed over for longer than the node's MaxTTL.
 	//
 	// If Suffix is set, the Locker of Next gets the key even if that waiter has just left the queue. The
 	// new value is then the first 30 bytes of the waiter's value, Suffix, and the waiter's metadata.

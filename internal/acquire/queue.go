@@ -76,6 +76,7 @@ func (c *call) newWaiter() *waiting.Call {
 		Size:      len(c.targets) / len(c.queueTopics),
 		Fair:      c.options.Fair,
 		TTL:       c.options.TTL,
+		MaxTTL:    c.Group.MaxTTL(),
 		StartedAt: c.beganOnLockerClock,
 		Deadline:  c.deadline(),
 	}

@@ -22,35 +22,31 @@ func (a *Acquirer) Resume(ctx context.Context, name, value string, options setti
 	}
 	options.Shared = protocol.IsReader(value)
 	c := a.newCall(ctx, options, name)
-	oldValueRetired, err := c.resume(value)
-	if err := c.emitEndAndConvertError(err); err != nil {
-		return nil, err
+	if err := c.replaceValue(value); err != nil {
+		return nil, c.emitEndAndConvertError(err)
 	}
+	// The release also deletes the old value on any node that has not replaced it.
+	release := a.Group.NewGather(protocol.Release{Key: c.targets[0].key, Value: value, RepeatFor: options.TTL}.Request())
+	release.Send()
+	c.emitEnd(nil)
 
 	// Wait until the nodes know that this Resume has won. Before that, they tell a competing Resume to try
 	// again. An error is ignored, because the lock is held already.
 	handle := c.targets[0].handle
 	waitCtx, cancel := context.WithTimeout(ctx, time.Until(handle.Until())/2)
 	defer cancel()
-	_ = a.Group.Await(waitCtx, oldValueRetired)
+	_ = a.Group.Await(waitCtx, release.Decided())
 	return handle, nil
 }
 
-// resume takes over a lock by replacing its oldValue with a new value. On success it starts to release
-// oldValue. The returned channel is closed once enough nodes have confirmed the release to defeat any other
-// Resume of oldValue. It is also closed if too many nodes fail.
-func (c *call) resume(oldValue string) (oldValueRetired <-chan struct{}, err error) {
+// replaceValue takes over a lock by replacing its oldValue with a new value. On success the caller must release
+// oldValue. Until then the nodes are ready to restore it.
+func (c *call) replaceValue(oldValue string) error {
 	c.resumedValue = oldValue
-	err = c.attemptName()
+	err := c.attemptName()
 	c.resumedValue = ""
 	if refusal := claim.AsRefusal(err); refusal != nil && refusal.HeldByAnother() {
-		return nil, refusal.Tally.Explain(errs.ErrLost, "it does not have this value any more")
+		return refusal.Tally.Explain(errs.ErrLost, "it does not have this value any more")
 	}
-	if err != nil {
-		return nil, err
-	}
-	// The release also deletes the old value on any node that has not replaced it.
-	release := c.Group.NewGather(protocol.Release{Key: c.targets[0].key, Value: oldValue, RepeatFor: c.options.TTL}.Request())
-	release.Send()
-	return release.Decided(), nil
+	return err
 }

@@ -3,7 +3,6 @@ package claim
 import (
 	"errors"
 	"sync"
-	"time"
 
 	"github.com/quorumlock/redlock/internal/broadcast"
 	"github.com/quorumlock/redlock/internal/protocol"
@@ -43,8 +42,8 @@ func newInbox(c *Claim) *inbox {
 
 // FromGrant makes the Claim for a key that its previous holder has handed over to this Locker. The Claim receives
 // the nodes' later messages about the key. It has not been passed to Track yet.
-func (r *Registry) FromGrant(grant *waiting.Grant, ttl time.Duration) *Claim {
-	c := r.New(protocol.Acquire{Key: grant.Key, Value: grant.Value, TTL: ttl}.Request(), new(sync.Mutex))
+func (r *Registry) FromGrant(grant *waiting.Grant) *Claim {
+	c := r.New(protocol.Acquire{Key: grant.Key, Value: grant.Value, TTL: grant.TTL}.Request(), new(sync.Mutex))
 	c.handedOver = true
 	c.inbox = newInbox(c)
 	for i, fromNode := range grant.Nodes {

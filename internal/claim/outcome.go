@@ -54,9 +54,6 @@ func (c *Claim) endPatienceOfReleases() {
 	}
 }
 
-// AwaitReleaseSent waits until a release that has begun has been given to every node.
-func (c *Claim) AwaitReleaseSent() { c.releaseSentToAll.Wait() }
-
 // awaitReleaseWritten waits until the release has been written to the connection of every node that has
 // not answered it yet.
 func (c *Claim) awaitReleaseWritten() {

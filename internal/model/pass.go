@@ -18,6 +18,9 @@ func (s *Server) pass(rules *node.Rules, req protocol.Pass) any {
 		delete(s.Data.keys, replacementKey(req.Key, req.Value))
 		return resultNo
 	}
+	if req.SlotCount > 1 {
+		s.queue(queueKey(req.Key, req.SlotCount)).resetUnconfirmed(agent{locker: lockerOf(req.Value), slots: req.SlotCount})
+	}
 	handed := s.handOver(rules, req, holderMatches)
 	if holderMatches && !handed {
 		delete(s.Data.keys, req.Key)
@@ -40,13 +43,16 @@ func (s *Server) handOver(rules *node.Rules, req protocol.Pass, holderMatches bo
 		return false
 	}
 	toAgent := req.Suffix != "" && q.hasAgent(next.agent())
+	if toAgent && permit && q.hasTooManyUnconfirmed(next.agent(), req.SlotCount) {
+		return false
+	}
 	if toAgent {
 		value = withSuffix(value, req.Suffix)
 	} else if permit || !q.has(next.waiter) {
 		return false
 	}
 	abstention, floor := s.checkGuard(rules)
-	if abstention != nil {
+	if abstention != nil || s.isLong(rules, ttl) {
 		return false
 	}
 	var more []string
@@ -62,9 +68,10 @@ func (s *Server) handOver(rules *node.Rules, req protocol.Pass, holderMatches bo
 		successor = q.successor(slot)
 	}
 	token := s.handOverToken(rules, req, floor, permit && holderMatches)
-	s.listIfLong(rules, req.Key, value, ttl)
+	if req.SlotCount > 1 && lockerOf(value) != lockerOf(req.Value) {
+		q.addUnconfirmed(next.agent(), s.nowMillis())
+	}
 	if !s.publish(node.Granted, req.Key, value, token, successor, more...) {
-		s.unlistLongLock(req.Key, value)
 		return false
 	}
 	s.set(req.Key, value, ttl)
@@ -111,4 +118,23 @@ func (q *queue) findServedAndRival(named queueEntry, slot int) (served string, r
 		}
 	}
 	return served, rival
+}
+
+// hasTooManyUnconfirmed and the next two methods mirror unconfirmed.lua.
+func (q *queue) hasTooManyUnconfirmed(a agent, slotCount int) bool {
+	return q.agents[a].unconfirmed >= min(max(3, (slotCount+1)/2), 1000)
+}
+
+func (q *queue) addUnconfirmed(a agent, nowMillis int64) {
+	state := q.agents[a]
+	state.lapses = min(state.lapses, nowMillis+toMillis(protocol.PermitConfirmationTimeout))
+	state.unconfirmed++
+	q.agents[a] = state
+}
+
+func (q *queue) resetUnconfirmed(a agent) {
+	if state, found := q.agents[a]; found {
+		state.unconfirmed = 0
+		q.agents[a] = state
+	}
 }

@@ -64,9 +64,9 @@ func (s *Server) updateEntries(req protocol.Poll, votes bool) {
 	} else {
 		q := s.putEntries(key, kept...)
 		if q.agents == nil {
-			q.agents = make(map[agent]int64)
+			q.agents = make(map[agent]agentState)
 		}
-		q.agents[self] = s.nowMillis() + toMillis(longest)
+		q.agents[self] = agentState{lapses: s.nowMillis() + toMillis(longest)}
 	}
 	s.queueWithLapsed(key).removeAll(waitersOf(removed))
 }

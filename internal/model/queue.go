@@ -17,8 +17,7 @@ import (
 type queue struct {
 	// entries are ordered by their tickets.
 	entries []queueEntry
-	// agents has the time in ms at which the last entry of each agent lapses.
-	agents map[agent]int64
+	agents  map[agent]agentState
 	// expires is the time in ms at which the whole queue expires.
 	expires int64
 }
@@ -37,6 +36,14 @@ type queueEntry struct {
 type agent struct {
 	locker string
 	slots  int
+}
+
+// agentState is what a queue knows about an agent.
+type agentState struct {
+	// lapses is the time in ms at which the agent's last entry lapses.
+	lapses int64
+	// unconfirmed counts the permits that were handed to the agent since its last poll or hand-over.
+	unconfirmed int
 }
 
 // idleLifetimeMillis is how long a queue or a list of vacancies outlives its last use.
@@ -74,7 +81,7 @@ func (s *Server) queue(key string) *queue {
 	q := s.queueWithLapsed(key)
 	now := s.nowMillis()
 	q.entries = slices.DeleteFunc(q.entries, func(p queueEntry) bool { return p.lapses <= now })
-	maps.DeleteFunc(q.agents, func(_ agent, lapses int64) bool { return lapses <= now })
+	maps.DeleteFunc(q.agents, func(_ agent, state agentState) bool { return state.lapses <= now })
 	return q
 }
 

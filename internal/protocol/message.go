@@ -19,6 +19,8 @@ const (
 	MessageWaits MessageKind = "waits"
 	// MessageForced reports that a Force has deleted the key, which held Value.
 	MessageForced MessageKind = "forced"
+	// MessageLast is what a Locker that closes has a node publish to it, after all messages that matter.
+	MessageLast MessageKind = "last"
 )
 
 // Message is what a node publishes to a Locker about a key and one of the Locker's values.
@@ -59,6 +61,10 @@ func ParseMessage(text string) (message Message, ok bool) {
 	}
 	return message, true
 }
+
+// LastMessageText is a message of the kind MessageLast, as a node publishes it. Its numbers are 0, and its other
+// fields are empty.
+const LastMessageText = "1:0" + "4:" + string(MessageLast) + "0:" + "0:" + "1:0" + "0:"
 
 // messageParser reads the fields of a message one by one.
 type messageParser struct {

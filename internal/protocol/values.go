@@ -106,7 +106,7 @@ func readMarkedNumber(value, mark string) int {
 
 // QueueEntry is the entry of one waiter in a queue on a node.
 type QueueEntry struct {
-	// Waiter names the waiter: the TTL that it wants in milliseconds, "|", and its value.
+	// Waiter names the waiter: the TTL of a hand-over to it in milliseconds, "|", and its value.
 	Waiter string
 	// Ticket is the sort key of the entry. Lower tickets come first (R14).
 	Ticket uint64

@@ -48,6 +48,10 @@ func PollOf(req *Request) Poll {
 	}
 }
 
+// PermitConfirmationTimeout is how long a node goes on handing permits to a Locker that has not polled since it was
+// handed one. That Locker may have died; see unconfirmed.lua.
+const PermitConfirmationTimeout = 250 * time.Millisecond
+
 // Pass is a request that releases a lock and hands its key over to a waiter. The vote is Granted if the
 // key held the holder's value, whether or not a waiter got the key.
 type Pass struct {
@@ -222,20 +226,22 @@ func LeaveSlotsOf(req *Request) LeaveSlots {
 }
 
 // Echo is a request that makes a node publish a text. If a subscription receives the text, then the
-// subscription and the requests reach the same server (R8).
+// subscription and the requests reach the same server (R8), and all earlier messages have arrived (R13).
 type Echo struct {
 	// Channel is the channel on which the node publishes.
 	Channel string
+	// LockerID, if set, stands for the channel of that Locker, whose name depends on the node.
+	LockerID string
 	// Text is the message that the node publishes.
 	Text string
 }
 
 // Request converts the Echo to the generic Request that is sent to a node.
 func (e Echo) Request() Request {
-	return Request{Op: OpEcho, Other: e.Channel, Next: e.Text}
+	return Request{Op: OpEcho, Other: e.Channel, Value: e.LockerID, Next: e.Text}
 }
 
 // EchoOf reads the parameters of the Echo operation from a generic Request.
 func EchoOf(req *Request) Echo {
-	return Echo{Channel: req.Other, Text: req.Next}
+	return Echo{Channel: req.Other, LockerID: req.Value, Text: req.Next}
 }

@@ -30,6 +30,10 @@ func (m *Manager) Unregister(value string) {
 // dispatch delivers a message from node i, to the waiting calls first and to a registered receiver second. A lock
 // value moves only from a waiting call to a receiver, so in this order a message cannot miss both.
 func (m *Manager) dispatch(i int, message node.Message) {
+	if message.Kind == protocol.MessageLast {
+		m.stopAwaitingLastMessage(i)
+		return
+	}
 	if m.waiters.HandleMessage(i, message) {
 		return
 	}
@@ -40,13 +44,6 @@ func (m *Manager) dispatch(i int, message node.Message) {
 		return
 	}
 	m.cleanUpAfterUnwantedMessage(i, message)
-}
-
-// HasReceiver reports whether a receiver is registered for a lock value.
-func (m *Manager) HasReceiver(value string) bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.receiversByLockValue[value] != nil
 }
 
 // cleanUpAfterUnwantedMessage cleans up after a message from node i that nobody wants, because it came too late or is
@@ -71,5 +68,5 @@ func (m *Manager) cleanUpAfterUnwantedMessage(i int, message node.Message) {
 	default:
 		return
 	}
-	m.group.Nodes[i].Send(req, func(node.Reply) {})
+	m.sendCleanUp(i, req)
 }

@@ -6,7 +6,8 @@
 //
 // A message is offered to the waiters of the Locker first, and then to the [Receiver] that is registered
 // for its value. If nobody wants it, the Manager undoes what it announces, so that no key or queue entry
-// is left behind for a call that has gone (routing.go).
+// is left behind for a call that has gone (routing.go). [Manager.Close] does so for the messages that are
+// still on their way (close.go).
 package subscriptions
 
 import (
@@ -66,8 +67,14 @@ type Manager struct {
 	// retainCount counts the calls of Retain that have had no Release yet.
 	retainCount int
 
-	// retainCountReachedZero is closed by the last Release. It is non-nil only while Close waits for that Release.
-	retainCountReachedZero chan struct{}
+	// cleanUpsUnderWay counts the unanswered requests that undo what unwanted messages have announced.
+	cleanUpsUnderWay int
+
+	// awaitsLastMessageByNode has the nodes whose last message Close still waits for.
+	awaitsLastMessageByNode map[int]bool
+
+	// progress wakes Close, when something that it may be waiting for has ended.
+	progress chan struct{}
 }
 
 // NewManager makes a Manager with a new Locker ID. Call SetListeners before any other method.
@@ -79,6 +86,8 @@ func NewManager(group *broadcast.Group) *Manager {
 		lockerID:                base64.RawURLEncoding.EncodeToString(random[:]),
 		subscriptionEstablished: make(chan struct{}),
 		receiversByLockValue:    make(map[string]Receiver),
+		awaitsLastMessageByNode: make(map[int]bool),
+		progress:                make(chan struct{}, 1),
 	}
 }
 
@@ -114,10 +123,7 @@ func (m *Manager) Release() {
 	if m.retainCount > 0 {
 		return
 	}
-	if m.retainCountReachedZero != nil {
-		close(m.retainCountReachedZero)
-		m.retainCountReachedZero = nil
-	}
+	m.signalProgress()
 	if m.closed || m.unsubscribeFuncs == nil {
 		return
 	}
@@ -126,31 +132,6 @@ func (m *Manager) Release() {
 	} else {
 		m.idleTimer.Reset(idleTimeout)
 	}
-}
-
-// Close ends the subscriptions for good. It first waits for the last Release or for the end of ctx:
-// until then a node may still hand a key over, and its message is needed to give the key back.
-func (m *Manager) Close(ctx context.Context) {
-	m.mu.Lock()
-	m.closed = true
-	if m.idleTimer != nil {
-		m.idleTimer.Stop()
-	}
-	drained := make(chan struct{})
-	if m.retainCount > 0 {
-		m.retainCountReachedZero = drained
-	} else {
-		close(drained)
-	}
-	m.mu.Unlock()
-
-	select {
-	case <-drained:
-	case <-ctx.Done():
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.unsubscribeLocked()
 }
 
 // subscribeLocked subscribes on every node, or on none if any node cannot send messages.

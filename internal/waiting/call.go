@@ -36,6 +36,8 @@ type Call struct {
 	Fair bool
 	// TTL is the time to live of the lock that the call wants.
 	TTL time.Duration
+	// MaxTTL is the fleet's MaxTTL when the call began to wait. No key is handed over to the call for longer.
+	MaxTTL time.Duration
 	// StartedAt is when the call began, which determines the call's position in the queues.
 	StartedAt time.Time
 	// Deadline is when the call gives up, or zero if no deadline is known.

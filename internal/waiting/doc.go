@@ -25,6 +25,8 @@
 // (grants.go). The call then attempts to acquire, and reports the result with [Machine.AttemptFailed] or
 // [Machine.Depart] (departure.go). A set needs its turn at several topics at once (sets.go).
 //
+// A waiter may have died without the nodes knowing it. deadwaiters.go limits what is handed over to it.
+//
 // A turn that is given wrongly costs only a lost round, because the nodes vote on the round. Mutual
 // exclusion depends only on grants.go, recipient.go and the validity that package nodeclock computes.
 package waiting

@@ -16,7 +16,9 @@ type queueEntry struct {
 	// value is the lock value under which the call waits. A key that is handed to the call gets a value derived
 	// from this one.
 	value string
-	// waiterID identifies the entry in the nodes' queues. It consists of the call's TTL and the value.
+	// handOverTTL is the TTL of a key that is handed to this entry. It may be shorter than the call's TTL.
+	handOverTTL time.Duration
+	// waiterID identifies the entry in the nodes' queues. It consists of handOverTTL and the value.
 	waiterID string
 	// createdAt is when the call arrived at the Machine.
 	createdAt time.Time
@@ -59,7 +61,7 @@ type queueEntry struct {
 // setValue sets the entry's lock value and the waiter ID that contains the value.
 func (e *queueEntry) setValue(value string) {
 	e.value = value
-	e.waiterID = protocol.WaiterName(value, e.call.TTL)
+	e.waiterID = protocol.WaiterName(value, e.handOverTTL)
 }
 
 func (e *queueEntry) isReader() bool { return e.call.Kind == Reader }

@@ -160,7 +160,7 @@ func randomScript(r *rand.Rand) string {
 			verb = "waits"
 		}
 		hold := pick(r, "1ms", "5ms", "20ms", "70ms", "70ms", "600ms")
-		option := pick(r, "", "", "", "", "TTL=20s", "text=mine", fmt.Sprintf("wait=%dms", 1+r.IntN(60)))
+		option := pick(r, "", "", "", "", "TTL=20s", "TTL=2m", "text=mine", fmt.Sprintf("wait=%dms", 1+r.IntN(60)))
 		actions = append(actions,
 			fmt.Sprintf("%s%d %s %s hold=%s %s", pick(r, "a", "b", "c"), n, verb, want, hold, option),
 			pick(r, "0s", "0s", "300us", "300us", "2ms", "2ms", "11ms", "11ms", "115ms"))

@@ -28,6 +28,8 @@ import (
 type Grant struct {
 	// Key is the key that was handed over, and Value is the value that the nodes stored in the key.
 	Key, Value string
+	// TTL is the TTL that the nodes gave the key.
+	TTL time.Duration
 	// Nodes holds what each node has reported about the hand-over, indexed by node.
 	Nodes []NodeGrant
 	// ValidFrom is the start of the validity: on a majority of the nodes, the key lives for a TTL from
@@ -167,7 +169,7 @@ func (a *agent) findOrCreatePendingGrant(addressee *queueEntry, handed node.Entr
 		return nil
 	}
 	grant := &trackedGrant{
-		Grant:     Grant{Key: handed.Key, Value: handed.Value, Nodes: make([]NodeGrant, a.machine.cfg.Nodes)},
+		Grant:     Grant{Key: handed.Key, Value: handed.Value, TTL: addressee.handOverTTL, Nodes: make([]NodeGrant, a.machine.cfg.Nodes)},
 		addressee: addressee,
 	}
 	grant.majorityTimer.Fire = func() { a.deliverOrReturnGrant(grant) }
@@ -177,6 +179,7 @@ func (a *agent) findOrCreatePendingGrant(addressee *queueEntry, handed node.Entr
 	}
 	addressee.grantsByValue[handed.Value] = grant
 	a.pendingGrants = append(a.pendingGrants, grant)
+	a.confirmHandOverSoon()
 	return grant
 }
 

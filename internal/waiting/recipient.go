@@ -52,8 +52,7 @@ func (a *agent) wouldOvertakeOtherLockersWaiter(grant *trackedGrant, entry *queu
 // grantFitsRecipientWithoutRewrite reports whether a handed-over key already has the TTL, the holder text and the
 // fencing token that the recipient's call needs.
 func (a *agent) grantFitsRecipientWithoutRewrite(grant *trackedGrant, recipient *queueEntry) bool {
-	addressedCall := grant.addressee.call
-	if addressedCall.TTL != recipient.call.TTL || addressedCall.Kind != Single {
+	if grant.TTL != recipient.call.TTL || grant.addressee.call.Kind != Single {
 		return false
 	}
 	if holderText(grant.Value) != holderText(recipient.value) {

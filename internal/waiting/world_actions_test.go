@@ -225,6 +225,7 @@ func (w *world) newCaller(name string, s *scenario.Step) *caller {
 	c.Fair = s.Flag("Fair")
 	c.Size = s.IntOption("size", 1)
 	c.TTL = s.DurationOption("TTL", ttl)
+	c.MaxTTL = rules.MaxTTL
 	c.StartedAt = w.now.Add(-s.DurationOption("ago", 0))
 	c.hold = s.DurationOption("hold", 0)
 	if text, found := s.Option("text"); found {

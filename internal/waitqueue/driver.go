@@ -16,7 +16,6 @@ package waitqueue
 
 import (
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/broadcast"
@@ -40,12 +39,6 @@ type Dependencies struct {
 // Driver runs the waiting.Machine of one Locker. It is safe for concurrent use.
 type Driver struct {
 	deps Dependencies
-
-	// closed is set by Close. handedOverAtClose does not change afterwards.
-	closed atomic.Bool
-
-	// handedOverAtClose has, by value, the claims that came by a hand-over and were not fully released at Close.
-	handedOverAtClose map[string]*claim.Claim
 
 	mu      sync.Mutex
 	machine *waiting.Machine
@@ -148,13 +141,6 @@ func (d *Driver) HandleMessage(i int, message node.Message) (used bool) {
 
 // Close makes the machine remove its queue entries as soon as their calls have departed.
 func (d *Driver) Close() {
-	d.handedOverAtClose = make(map[string]*claim.Claim)
-	for _, c := range d.deps.Claims.Tracked() {
-		if c.HandedOver() {
-			d.handedOverAtClose[c.Value()] = c
-		}
-	}
-	d.closed.Store(true)
 	d.runOnMachineAndApplyEffects(d.machine.Close)
 }
 
@@ -201,7 +187,7 @@ func (d *Driver) runOnMachineAndApplyEffects(event func(now time.Time)) {
 func (d *Driver) wakeLocked(fromMachine waiting.Wakeup) {
 	wakeup := Wakeup{Wakeup: fromMachine}
 	if wakeup.Grant != nil {
-		wakeup.Claim = d.deps.Claims.FromGrant(wakeup.Grant, wakeup.Call.TTL)
+		wakeup.Claim = d.deps.Claims.FromGrant(wakeup.Grant)
 	}
 	wakeup.Call.Owner.(chan Wakeup) <- wakeup
 }

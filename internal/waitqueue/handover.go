@@ -77,32 +77,11 @@ func (d *Driver) GiveBack(c *claim.Claim) {
 	d.broadcastGrantReturn(c.PlainRelease())
 }
 
-// releaseLateGrants releases handed-over keys that a poll has found on node i after Close has begun. A slow node may
-// hand a key over after its lock has been taken and released. Usually the message about that causes another release,
-// but Close does not wait for messages.
-func (d *Driver) releaseLateGrants(i int, found []node.Entry) {
-	subs := d.deps.Subscriptions
-	for _, grant := range found {
-		if subs.HasReceiver(grant.Value) {
-			continue // The lock was detached, or its release is still to come.
-		}
-		release := protocol.Release{Key: grant.Key, Value: grant.Value, RepeatFor: d.deps.Group.MaxTTL()}
-		subs.Retain()
-		go func() {
-			// A concurrent Unlock must come first. It would otherwise find the lock lost, and leave no MinHold.
-			if c := d.handedOverAtClose[grant.Value]; c != nil {
-				c.AwaitReleaseSent()
-			}
-			d.deps.Group.Nodes[i].Send(release.Request(), func(node.Reply) { subs.Release() })
-		}()
-	}
-}
-
 // requestToReturnGrant makes the request for a handed-over key that no call wants. The request releases the key, or
 // hands it on to the next waiter.
 func (d *Driver) requestToReturnGrant(unwanted waiting.Return) node.Request {
 	grant := unwanted.Grant
-	release := protocol.Release{Key: grant.Key, Value: grant.Value, RepeatFor: d.deps.Group.MaxTTL()}
+	release := protocol.Release{Key: grant.Key, Value: grant.Value, RepeatFor: grant.TTL}
 	if !unwanted.PassOn {
 		return release.Request()
 	}

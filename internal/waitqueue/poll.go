@@ -73,9 +73,6 @@ func (d *Driver) poll(topic waiting.Topic, admitted bool) {
 			// but none is sent while each holder hands the lock directly to the next.
 			d.deps.Fleet.CatchUp(i)
 		}
-		if d.closed.Load() {
-			d.releaseLateGrants(i, reply.Handed)
-		}
 		d.runOnMachineAndApplyEffects(func(now time.Time) { d.machine.HandlePollReply(now, poll, i, reply) })
 	}
 	b.SendWith(broadcast.Delivery{Handler: broadcast.ReplyHandlerFunc(handleReply)})

@@ -3,6 +3,7 @@ package wire
 import (
 	"cmp"
 
+	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
 )
 
@@ -245,6 +246,9 @@ func leaveSlotsArguments(c *argumentCodec, req *protocol.Request) {
 
 func echoArguments(c *argumentCodec, req *protocol.Request) {
 	echo := protocol.EchoOf(req)
+	if echo.LockerID != "" {
+		echo.Channel = c.space.Qualify(keyspace.Channel(echo.LockerID))
+	}
 	c.stringArgument(&echo.Channel)
 	c.stringArgument(&echo.Text)
 	if c.decoding {

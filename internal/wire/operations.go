@@ -109,7 +109,7 @@ var operations = [protocol.OpCount]operation{
 		parseResult: parsePoll,
 	},
 	protocol.OpPass: {
-		script:              newScript(guardLua, releaseLua, lazyLongLocksLua, loadLuaFiles("pass")),
+		script:              newScript(guardLua, releaseLua, loadLuaFiles("unconfirmed", "pass")),
 		keys:                []keyKind{lockKeys, queueKey, guardKeys},
 		arguments:           passArguments,
 		parseResult:         parseYesOrNo,

@@ -183,6 +183,7 @@ func newLuaConstantReplacer() *strings.Replacer {
 		"${long_locks_per_page}", strconv.Itoa(protocol.LongLocksPerPage),
 		"${long_lock_page_bytes}", strconv.Itoa(protocol.LongLockPageBytes),
 		"${replica_lag}", strconv.FormatInt(protocol.ReplicaLag.Milliseconds(), 10),
+		"${permit_confirmation_timeout}", strconv.FormatInt(protocol.PermitConfirmationTimeout.Milliseconds(), 10),
 		"${witness_unusable}", WitnessUnusable,
 	}
 	for name, text := range keyspace.ScriptConstants() {

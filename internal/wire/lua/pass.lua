@@ -2,6 +2,10 @@
 -- if this node may vote, and if the waiter's Locker is still in the queue and subscribed. The waiter
 -- also gets a key that is free because the holder never had this node.
 --
+-- The waiter may have died. So no key is handed over for longer than the MaxTTL, and a Locker gets only
+-- so many permits that it has not confirmed; see unconfirmed.lua. Otherwise the key is released, and the
+-- waiter is woken.
+--
 -- KEYS[1]     the key of the lock
 -- KEYS[2]     the queue
 -- KEYS[3…]    the epoch and the counters, with guard or fencing
@@ -19,7 +23,8 @@
 local key = KEYS[1]
 local queue = KEYS[2]
 local suffix = ARGV[8]
-local is_permit = ARGV[9] ~= '0'
+local slots = tonumber(ARGV[9])
+local is_permit = slots > 0
 local slot = is_permit and tonumber(string.match(key, '%d+$')) or 0
 unlist_long_lock(key, ARGV[1])
 local holder = redis.call('GET', key)
@@ -29,15 +34,19 @@ if holder and not holder_matches then
   return 0
 end
 
--- new_value returns the value that the key gets, or nil if the waiter is gone, and whether an agent
--- receives it. An agent takes the key for any of its waiters. An older client takes only the value of
--- its own entry, and no permit.
+-- new_value returns the value that the key gets, or nil if the waiter is gone or gets no more permits.
+-- If an agent receives the key, it also returns that agent's score. An agent takes the key for any of
+-- its waiters. An older client takes only the value of its own entry, and no permit.
 local function new_value(entry)
   local value = value_of(entry)
-  if suffix ~= '' and in_queue(queue, agent_member(entry)) then
-    return stem_of(value) .. suffix .. (string.match(value, ':.*$') or ''), true
+  local score = suffix ~= '' and agent_score(queue, agent_member(entry))
+  if not score then
+    return not is_permit and in_queue(queue, entry) and value or nil
   end
-  return not is_permit and in_queue(queue, entry) and value or nil, false
+  if is_permit and has_too_many_unconfirmed(score, slots) then
+    return nil
+  end
+  return stem_of(value) .. suffix .. (string.match(value, ':.*$') or ''), score
 end
 
 -- new_token returns the token of the hand-over. A permit that comes straight from its holder gets the
@@ -61,7 +70,7 @@ end
 -- the rival, which is the first waiter of any other Locker, or 0. To bound the cost, the search ends
 -- 32 entries behind the rival.
 local function find_served_and_rival(named_entry)
-  local locker, slots = '|' .. locker_of(value_of(named_entry)), slot_count_of(named_entry)
+  local locker, agent_slots = '|' .. locker_of(value_of(named_entry)), slot_count_of(named_entry)
   local served = nil
   local rival = 0
   local behind_rival = 0
@@ -71,7 +80,7 @@ local function find_served_and_rival(named_entry)
       if rival == 0 and can_use(entry, slot) then
         rival = ticket_of(queue, entry)
       end
-    elseif not served and accepts_handover(entry) and slot_count_of(entry) == slots then
+    elseif not served and accepts_handover(entry) and slot_count_of(entry) == agent_slots then
       served = entry
     end
     if rival > 0 then
@@ -90,12 +99,13 @@ local function hand_over(entry)
   if not ttl or not accepts_handover(entry) or not can_use(entry, slot) then
     return false
   end
-  local value, to_agent = new_value(entry)
+  local value, score = new_value(entry)
+  local to_agent = score ~= nil
   if not value then
     return false
   end
   local abstention, floor, max_ttl = guard(KEYS[3], ARGV[3], ARGV[4], ARGV[7])
-  if abstention then
+  if abstention or tonumber(ttl) > max_ttl then
     return false
   end
   local served, rival
@@ -109,12 +119,11 @@ local function hand_over(entry)
   if to_agent then
     table.insert(message, string.format('%.0f', rival))
   end
-  -- The message counts as a vote, so nothing that can fail may come after it.
-  if tonumber(ttl) > max_ttl then
-    long_lock_functions().list_long_lock(key, value, ttl, ARGV[7])
+  if slots > 1 and locker_of(value) ~= locker_of(ARGV[1]) then
+    add_unconfirmed(queue, agent_member(entry), score)
   end
+  -- The message counts as a vote, so nothing that can fail may come after it.
   if not publish(value, unpack(message)) then
-    unlist_long_lock(key, value)
     return false
   end
   redis.call('SET', key, value, 'PX', ttl)
@@ -122,6 +131,9 @@ local function hand_over(entry)
 end
 
 purge_lapsed(queue)
+if slots > 1 then
+  reset_unconfirmed(queue, agent_of(locker_of(ARGV[1]), slots))
+end
 local handed = hand_over(ARGV[2] ~= '' and ARGV[2] or successor(queue, slot))
 if holder_matches and not handed then
   redis.call('DEL', key)

@@ -79,7 +79,7 @@ local function update_entries()
       longest_lifetime = math.max(longest_lifetime, lifetime)
     end
   end
-  local agent = '@' .. locker .. '#' .. slots
+  local agent = agent_of(locker, slots)
   if #refreshed == 0 then
     table.insert(removed, agent)
   end

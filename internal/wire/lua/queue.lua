@@ -2,7 +2,8 @@
 -- set with three kinds of members:
 --   "TTL|value"   the entry of a waiter, with its ticket as the score; see QueueEntry in package protocol
 --   "!TTL|value"  the negated time in ms at which that entry lapses, as the score
---   "@Locker#k"   the negated time in ms at which the last entry of an agent lapses, as the score
+--   "@Locker#k"   the negated time in ms at which the last entry of an agent lapses, as the score;
+--                 unconfirmed.lua may lower that time, and keeps a count in the fraction
 --
 -- An agent stands for all waiters of one Locker in a queue. k is the number of slots, and 0 for a
 -- lock. Older clients have no agents. A Locker with waiters subscribes to a channel that is named
@@ -64,9 +65,14 @@ local function set_size(entry)
   return tonumber(string.match(entry, '^[^:*]*%*(%d+)') or '')
 end
 
+-- agent_of returns the member of a queue that stands for a Locker's agent.
+local function agent_of(locker, slots)
+  return '@' .. locker .. '#' .. slots
+end
+
 -- agent_member returns the member of a queue that stands for the agent of an entry.
 local function agent_member(entry)
-  return '@' .. locker_of(value_of(entry)) .. '#' .. (slot_count_of(entry) or 0)
+  return agent_of(locker_of(value_of(entry)), slot_count_of(entry) or 0)
 end
 
 -- lapse_score returns the score of a member that lapses after lifetime ms.

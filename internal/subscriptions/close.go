@@ -1,0 +1,113 @@
+package subscriptions
+
+import (
+	"context"
+
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/quorum"
+)
+
+// Close ends the subscriptions for good, once no key that was handed over to this Locker can be left behind, or when
+// ctx ends.
+//
+// A node may hand a key over until the waiters have left its queues, which they have after the last Release. The
+// message about that may come later than the node's replies, since it takes another connection. But a node's messages
+// arrive in order. So Close has each node publish one more, and waits for it.
+func (m *Manager) Close(ctx context.Context) {
+	m.mu.Lock()
+	m.closed = true
+	if m.idleTimer != nil {
+		m.idleTimer.Stop()
+	}
+	m.mu.Unlock()
+
+	m.await(ctx, m.isIdleLocked)
+	m.awaitLastMessages(ctx)
+	m.await(ctx, m.isIdleLocked)
+
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.unsubscribeLocked()
+}
+
+func (m *Manager) isIdleLocked() bool { return m.retainCount == 0 && m.cleanUpsUnderWay == 0 }
+
+// awaitLastMessages asks each node with a working subscription for a last message, and waits until those have
+// arrived. A message can be lost although its node answers, so the wait ends after a node timeout.
+func (m *Manager) awaitLastMessages(ctx context.Context) {
+	if ctx.Err() != nil {
+		return
+	}
+	echo := protocol.Echo{LockerID: m.lockerID, Text: protocol.LastMessageText}
+	for _, i := range m.startAwaitingLastMessages() {
+		m.group.Nodes[i].Send(echo.Request(), func(reply node.Reply) {
+			if reply.Vote != quorum.Granted {
+				m.stopAwaitingLastMessage(i)
+			}
+		})
+	}
+	ctx, cancel := context.WithTimeout(ctx, m.group.Settings.NodeTimeout)
+	defer cancel()
+	m.await(ctx, func() bool { return len(m.awaitsLastMessageByNode) == 0 })
+}
+
+// startAwaitingLastMessages returns the nodes whose subscriptions work, and notes that Close waits for them.
+func (m *Manager) startAwaitingLastMessages() (nodes []int) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.unsubscribeFuncs == nil {
+		return nil
+	}
+	for i, isSubscribed := range m.isSubscribedByNode {
+		if isSubscribed {
+			m.awaitsLastMessageByNode[i] = true
+			nodes = append(nodes, i)
+		}
+	}
+	return nodes
+}
+
+func (m *Manager) stopAwaitingLastMessage(i int) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	delete(m.awaitsLastMessageByNode, i)
+	m.signalProgress()
+}
+
+// sendCleanUp sends node i a request that Close waits for. It does not use Retain, which would subscribe again.
+func (m *Manager) sendCleanUp(i int, req node.Request) {
+	m.addCleanUps(1)
+	m.group.Nodes[i].Send(req, func(node.Reply) { m.addCleanUps(-1) })
+}
+
+func (m *Manager) addCleanUps(delta int) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.cleanUpsUnderWay += delta
+	m.signalProgress()
+}
+
+func (m *Manager) signalProgress() {
+	select {
+	case m.progress <- struct{}{}:
+	default: // An earlier signal is still unread, or Close has not begun.
+	}
+}
+
+// await waits until the condition holds, or until ctx ends. It calls the condition under the mutex.
+func (m *Manager) await(ctx context.Context, condition func() bool) {
+	for {
+		m.mu.Lock()
+		holds := condition()
+		m.mu.Unlock()
+		if holds {
+			return
+		}
+		select {
+		case <-m.progress:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
