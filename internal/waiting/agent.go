@@ -130,7 +130,7 @@ func (a *agent) addCall(c *Call, value string) *queueEntry {
 	if c.Kind == Set {
 		value = protocol.WithSetSize(value, c.Size)
 	}
-	entry := &queueEntry{call: c, agent: a, createdAt: a.now(), handOverTTL: a.machine.handOverTTL(c)}
+	entry := &queueEntry{call: c, agent: a, createdAt: a.now(), handOverTTL: handOverTTL(c)}
 	entry.setValue(value)
 	a.machine.entriesByValuePrefix[protocol.Stem(value)] = entry
 	a.callCount++

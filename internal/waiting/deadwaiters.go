@@ -13,16 +13,21 @@ import (
 // lock, one more round trip matters less than a name that a dead waiter blocks.
 const longestFullHandOver = time.Minute
 
+// shortHandOver is the TTL with which a longer lock is handed over. It lasts for three of the longest heartbeats, so
+// a poll finds the key if the message is lost. It does not shrink with the heartbeat, because the waiter loses its
+// turn if a slow network or a pause keeps it from extending the key in time.
+const shortHandOver = 3 * time.Second
+
 // handOverTTL returns the TTL of a key that is handed over to a call. If that is not the call's own TTL, the call
-// extends the key before it returns. The key then only has to last until a poll finds it, in case the message is lost.
+// extends the key before it returns.
 //
-// The waiter chooses this TTL, and not the node. So it also binds the scripts of older clients, and the waiter
-// knows the key's validity without being told.
-func (m *Machine) handOverTTL(c *Call) time.Duration {
+// The waiter writes this TTL into its queue entry. So the scripts of older clients use it too, and the waiter knows
+// the key's validity without being told.
+func handOverTTL(c *Call) time.Duration {
 	if c.TTL <= min(c.MaxTTL, longestFullHandOver) {
 		return c.TTL
 	}
-	return min(m.maxEntryLifetime(), c.MaxTTL)
+	return min(shortHandOver, c.MaxTTL)
 }
 
 // confirmHandOverSoon schedules the poll that shows the nodes that this Locker is alive, after they have handed it a

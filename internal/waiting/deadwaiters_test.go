@@ -16,11 +16,10 @@ func TestHandOverTTL(t *testing.T) {
 		{"a long lock", 11 * second, 10 * second, 3 * second},
 		{"a minute within the MaxTTL", time.Minute, time.Hour, time.Minute},
 		{"more than a minute within the MaxTTL", 61 * second, time.Hour, 3 * second},
-		{"a MaxTTL below three heartbeats", time.Hour, 2 * second, 2 * second},
+		{"a MaxTTL below the short hand-over", time.Hour, 2 * second, 2 * second},
 	}
-	machine := New(Config{Nodes: 3, Heartbeat: second}, time.Now())
 	for _, test := range tests {
-		if got := machine.handOverTTL(&Call{TTL: test.ttl, MaxTTL: test.maxTTL}); got != test.want {
+		if got := handOverTTL(&Call{TTL: test.ttl, MaxTTL: test.maxTTL}); got != test.want {
 			t.Errorf("%s: handed over for %v, want %v", test.name, got, test.want)
 		}
 	}
