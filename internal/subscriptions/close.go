@@ -34,8 +34,14 @@ func (m *Manager) Close(ctx context.Context) {
 func (m *Manager) isIdleLocked() bool { return m.retainCount == 0 && m.cleanUpsUnderWay == 0 }
 
 // awaitLastMessages asks each node with a working subscription for a last message, and waits until those have
-// arrived. A message can be lost although its node answers, so the wait ends after a node timeout.
+// arrived. A message can be lost although its node answers. So the wait ends a node timeout after the last Release,
+// and a Locker that has been idle for that long asks for nothing.
 func (m *Manager) awaitLastMessages(ctx context.Context) {
+	m.mu.Lock()
+	deadline := m.lastReleaseAt.Add(m.group.Settings.NodeTimeout)
+	m.mu.Unlock()
+	ctx, cancel := context.WithDeadline(ctx, deadline)
+	defer cancel()
 	if ctx.Err() != nil {
 		return
 	}
@@ -47,8 +53,6 @@ func (m *Manager) awaitLastMessages(ctx context.Context) {
 			}
 		})
 	}
-	ctx, cancel := context.WithTimeout(ctx, m.group.Settings.NodeTimeout)
-	defer cancel()
 	m.await(ctx, func() bool { return len(m.awaitsLastMessageByNode) == 0 })
 }
 

@@ -67,6 +67,9 @@ type Manager struct {
 	// retainCount counts the calls of Retain that have had no Release yet.
 	retainCount int
 
+	// lastReleaseAt is when retainCount last fell to zero.
+	lastReleaseAt time.Time
+
 	// cleanUpsUnderWay counts the unanswered requests that undo what unwanted messages have announced.
 	cleanUpsUnderWay int
 
@@ -123,6 +126,7 @@ func (m *Manager) Release() {
 	if m.retainCount > 0 {
 		return
 	}
+	m.lastReleaseAt = time.Now()
 	m.signalProgress()
 	if m.closed || m.unsubscribeFuncs == nil {
 		return
