@@ -11,8 +11,8 @@ import (
 // Close ends the subscriptions for good, once no key that was handed over to this Locker can be left behind, or when
 // ctx ends.
 //
-// A node may hand a key over until the waiters have left its queues, which they have after the last Release. The
-// message about that may come later than the node's replies, since it takes another connection. But a node's messages
+// After the last Release the waiters have left the queues, and no node hands them a key any more. The message about an
+// earlier hand-over may still be on its way, since messages take another connection than replies. But a node's messages
 // arrive in order. So Close has each node publish one more, and waits for it.
 func (m *Manager) Close(ctx context.Context) {
 	m.mu.Lock()

@@ -31,8 +31,8 @@ func handOverTTL(c *Call) time.Duration {
 }
 
 // confirmHandOverSoon schedules the poll that shows the nodes that this Locker is alive, after they have handed it a
-// permit. Without it they would hand no more to its other calls; see [protocol.PermitConfirmationTimeout]. The delay lets one poll
-// confirm many permits, and leaves time for the round trip.
+// permit. Without it they would hand no more to its other calls; see [protocol.PermitConfirmationTimeout]. The delay
+// lets one poll confirm many permits, and leaves time for the round trip.
 func (a *agent) confirmHandOverSoon() {
 	if a.topic.Slots > 1 && a.callCount > 1 {
 		a.pollWithin(protocol.PermitConfirmationTimeout * 2 / 5)

@@ -1,14 +1,13 @@
 -- pass.lua includes this file, so that a Locker that has died does not get all permits of a semaphore (R13).
 --
 -- A permit that was handed over is unconfirmed until its Locker polls. Two limits apply meanwhile:
---   - The agent lapses soon after the first, and only an agent gets permits. That is enough where permits
---     are held for long.
---   - The agent gets half of the permits, or three if that is more. A busy semaphore would otherwise lose all
---     before the agent lapses. A lower limit slows healthy Lockers down. So would waiting for their polls, and
---     therefore this count also restarts when a Locker hands a permit over itself.
+--   - The Locker's agent lapses soon after its first unconfirmed permit, and only an agent gets permits.
+--   - The agent gets at most half of the permits, rounded up, or three if that is more. A busy semaphore would
+--     otherwise lose all before the agent lapses. A lower limit would slow healthy Lockers down.
 --
--- The count is the fraction of the agent's score. So each poll resets it, also that of an older client, and it
--- goes with the agent.
+-- The count of unconfirmed permits is stored in the fraction of the agent's score. So it is removed with the
+-- agent, and every poll resets it, even that of an older client. It is also reset when the Locker hands a permit
+-- over, so that a busy Locker need not wait for its next poll.
 
 -- count_unit is a power of two, which a score with a time in ms still stores exactly.
 local count_unit = 1 / 1024
