@@ -83,7 +83,9 @@ const (
 	// LeaveSlots takes Value out of the queue of a semaphore.
 	LeaveSlots Op = protocol.OpLeaveSlots
 	// Echo publishes the text Next on the channel Other. [Redis] uses it to find out to which server a
-	// subscription leads. Other Nodes do not need it.
+	// subscription leads. A Locker that closes sets Value to its ID instead of Other. A [Listener] then sends
+	// it a Message of the kind "last", after all earlier ones. If a Listener does not grant that, a key that was
+	// handed over just before Close stays until it expires. Other Nodes do not need Echo.
 	Echo Op = protocol.OpEcho
 )
 
