@@ -29,6 +29,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/acquire"
@@ -193,8 +194,41 @@ func (g *Groups) SetMaxTTL(ctx context.Context, maxTTL time.Duration) (changed b
 	return changed, err
 }
 
-// Close closes all Lockers. A second call does nothing.
-func (g *Groups) Close() error { return g.forEach((*redlock.Locker).Close) }
+// Close is [redlock.Locker.Close] for all groups at once. One [*redlock.UnreleasedError] has the names of them all.
+func (g *Groups) Close() error { return g.shutDownAll((*redlock.Locker).Close) }
+
+// Shutdown is [redlock.Locker.Shutdown] for all groups at once. One [*redlock.UnreleasedError] has the names of them all.
+func (g *Groups) Shutdown(ctx context.Context) error {
+	return g.shutDownAll(func(locker *redlock.Locker) error { return locker.Shutdown(ctx) })
+}
+
+// shutDownAll calls shutDown for all Lockers concurrently, so that an outage of one group holds up no release in
+// another. It merges their names into one error, because errors.As finds only the first.
+func (g *Groups) shutDownAll(shutDown func(*redlock.Locker) error) error {
+	results := make([]error, len(g.lockers))
+	var calls sync.WaitGroup
+	for index, locker := range g.lockers {
+		calls.Go(func() { results[index] = shutDown(locker) })
+	}
+	calls.Wait()
+
+	var names []string
+	var failures []error
+	for index, err := range results {
+		if unreleased, ok := errors.AsType[*redlock.UnreleasedError](err); ok {
+			names = append(names, unreleased.Names...)
+			err = unreleased.Err
+		}
+		if err != nil {
+			failures = append(failures, nameGroup(err, index, len(g.lockers)))
+		}
+	}
+	if names == nil {
+		return errors.Join(failures...)
+	}
+	slices.Sort(names)
+	return &redlock.UnreleasedError{Names: names, Err: errs.Join(failures...)}
+}
 
 // forEach calls f for the Locker of each group in turn, and joins the errors.
 func (g *Groups) forEach(f func(*redlock.Locker) error) error {

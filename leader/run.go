@@ -140,6 +140,6 @@ func (t *Term) resignAfterWork(ctx context.Context, done <-chan struct{}) {
 	}
 	resignCtx, cancel := context.WithDeadline(context.WithoutCancel(ctx), t.lock.Until())
 	defer cancel()
-	// The error is ignored, because a key whose release was not confirmed expires with its TTL.
+	// The error is ignored, because the Locker repeats the release, and its Shutdown reports one that is still owed.
 	_ = t.Resign(resignCtx)
 }

@@ -24,7 +24,8 @@ import (
 //     request.
 //   - If [Locker.Close] released the lock, [ErrClosed] is joined to the error of fn.
 //
-// A release that no majority confirms is logged, and is not an error of Do. To know that a
+// A release that no majority confirms is logged, and is not an error of Do. The Locker repeats
+// it, and a program that exits soon can wait for that with [Locker.Shutdown]. To know that a
 // [MinHold] is in place, end fn with
 //
 //	return k.Unlock(context.WithoutCancel(ctx))

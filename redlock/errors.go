@@ -1,6 +1,10 @@
 package redlock
 
-import "github.com/quorumlock/redlock/internal/errs"
+import (
+	"fmt"
+
+	"github.com/quorumlock/redlock/internal/errs"
+)
 
 // These are the errors of this package. Match them with errors.Is.
 var (
@@ -25,6 +29,9 @@ var (
 	ErrNotHeld = errs.ErrNotHeld
 	// ErrClosed means that the Locker was closed.
 	ErrClosed = errs.ErrClosed
+	// ErrUnreleased means that keys which nobody holds may stay on the nodes until they expire. The
+	// error is an [*UnreleasedError], which has their names.
+	ErrUnreleased = errs.ErrUnreleased
 	// ErrDuplicateNode means that one server is listed twice. Its vote would count twice.
 	ErrDuplicateNode = errs.ErrDuplicateNode
 	// ErrConfig means that an option, a name or a node is not usable. Every fault that was found is
@@ -50,3 +57,38 @@ func (e *NodeError) Error() string {
 func (e *NodeError) Unwrap() error { return e.Err }
 
 func newNodeError(addr string, err error) error { return &NodeError{Node: addr, Err: err} }
+
+// UnreleasedError says which locks a Locker could not release. It matches [ErrUnreleased].
+type UnreleasedError struct {
+	// Names has the names of the locks, sorted and without the key prefix. A permit has the name of
+	// its slot, such as "pool:{pool}:permit:3". [Locker.Inspect] and [Locker.ForceUnlock] accept them all.
+	Names []string
+	// Err has a [NodeError] for each node that has not confirmed a release.
+	Err error
+}
+
+// maxNamesInText limits the names in the text of an UnreleasedError, which may have thousands.
+const maxNamesInText = 10
+
+// Error returns the first few names, followed by the text of Err.
+func (e *UnreleasedError) Error() string {
+	shown := min(len(e.Names), maxNamesInText)
+	text := fmt.Sprintf("%v: %q", ErrUnreleased, e.Names[:shown])
+	if shown < len(e.Names) {
+		text += fmt.Sprintf(" and %d more", len(e.Names)-shown)
+	}
+	if e.Err != nil {
+		text += ": " + errs.TextWithoutPrefix(e.Err)
+	}
+	return text
+}
+
+// Is reports whether target is [ErrUnreleased].
+func (e *UnreleasedError) Is(target error) bool { return target == ErrUnreleased }
+
+// Unwrap returns the reasons why the locks were not released.
+func (e *UnreleasedError) Unwrap() error { return e.Err }
+
+func newUnreleasedError(names []string, err error) error {
+	return &UnreleasedError{Names: names, Err: err}
+}

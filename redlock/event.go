@@ -85,6 +85,11 @@ const (
 	// Sentinel nor as part of a cluster. A failover behind its address can give one lock to two clients.
 	// Err says what to do. A Locker with the restart guard reports each node once.
 	NodeHasReplicas EventKind = event.NodeHasReplicas
+	// ReleaseAbandoned reports that the Locker has stopped trying to delete keys on the node that may
+	// outlive the [Locker.MaxTTL]: it is being closed, the node rejects the releases for good, or too
+	// many wait for the node. While such a key lasts, the node does not vote for its name. Err is an
+	// [*UnreleasedError] with the names of up to a second.
+	ReleaseAbandoned EventKind = event.ReleaseAbandoned
 	// NodeUp reports that the node answers again and is not in quarantine, or that its quarantine
 	// is over.
 	NodeUp EventKind = event.NodeUp

@@ -153,8 +153,8 @@ func (k *Lock) Detach() (value string, err error) {
 //   - [ErrReleased] if the lock has been released already.
 //   - [ErrNotHeld] if k is nil or zero.
 //   - [ErrNoQuorum] if no majority confirmed the release, so that the lock may have been lost
-//     before the call. The Locker repeats the release in the background. On a node that stays out
-//     of reach, the key expires with its TTL.
+//     before the call. The Locker repeats the release in the background until it is closed.
+//     [Locker.Shutdown] waits for that, and [Lock.Released] tells whether it has succeeded.
 //
 // While a [MinHold] lasts, nil means that a majority keeps the name taken for the rest of that
 // time. If fewer nodes have confirmed that, the error is ErrNoQuorum. If the lock was lost, no node

@@ -1,6 +1,7 @@
 package redlock
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"reflect"
@@ -109,8 +110,12 @@ type nodeMaker interface {
 
 // newLocker makes a Locker that creates its nodes with newNode, and closes them when it is closed.
 func newLocker(s settings.Locker, nodeCount int, newNode engine.NodeFactory) (*Locker, error) {
-	e, err := engine.New(engine.Config{Settings: s, NewNodeError: newNodeError}, nodeCount, newNode)
+	e, err := engine.New(engineConfig(s), nodeCount, newNode)
 	return (*Locker)(e), err
+}
+
+func engineConfig(s settings.Locker) engine.Config {
+	return engine.Config{Settings: s, NewNodeError: newNodeError, NewUnreleasedError: newUnreleasedError}
 }
 
 // NewNodes makes a Locker from your own implementations of [node.Node], such as simulated nodes.
@@ -139,7 +144,7 @@ func NewNodes(nodes []node.Node, opts ...Option) (*Locker, error) {
 			return nil, errs.Detail(ErrDuplicateNode, newNodeError(n.Addr(), errors.New("is listed twice")))
 		}
 	}
-	e := engine.NewWithNodes(engine.Config{Settings: s, NewNodeError: newNodeError}, nodes)
+	e := engine.NewWithNodes(engineConfig(s), nodes)
 	return (*Locker)(e), nil
 }
 
@@ -150,9 +155,29 @@ func isNil(v any) bool {
 }
 
 // Close makes every call that still waits return [ErrClosed], releases all held locks, and stops
-// the Locker's goroutines. It takes at most two node timeouts. Keys that could not be released in
-// that time expire with their TTL. Close also closes the clients of [Open] and [NewClients], but
-// not those of [New]. A second call does nothing.
+// the Locker's goroutines. It also closes the clients of [Open] and [NewClients], but not those of
+// [New]. Detached locks and the rest of a [MinHold] stay on the nodes.
+//
+// Close goes on releasing while a node answers, and repeats the releases that have failed earlier.
+// Nodes that are silent delay it by at most two node timeouts; [Locker.Shutdown] waits for them. If
+// a name may stay taken for longer than the [Locker.MaxTTL], Close returns an [*UnreleasedError].
+// Keys on so few nodes that the others can still grant the name are no error: see [ReleaseAbandoned].
+//
+// Every call of Close waits until the Locker is shut down, also if a Shutdown has begun that, and
+// returns the same result. An observer, a logger or the function of a Do may call it. Close waits for
+// the last events and log lines, unless one blocks for a quarter of a second or they take seconds.
 func (l *Locker) Close() error {
 	return l.engine().Close()
+}
+
+// Shutdown is like [Locker.Close], but waits through an outage. It repeats the releases that a
+// majority has yet to confirm, also those of an earlier Unlock, Do or failed attempt. It stops when
+// their names are free, when the nodes reject them for good, or when ctx ends. A minority of nodes
+// that is down is not waited for.
+//
+// Shutdown returns an [*UnreleasedError] with the names that may still be taken, whatever their TTL.
+// If ctx has ended, the error matches ctx.Err() too. Even then Shutdown does all that Close does,
+// and takes as long. After a Close has returned, nothing can be repeated any more.
+func (l *Locker) Shutdown(ctx context.Context) error {
+	return l.engine().Shutdown(ctx)
 }

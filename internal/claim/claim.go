@@ -3,6 +3,7 @@ package claim
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/broadcast"
@@ -29,6 +30,9 @@ type Claim struct {
 	// extendsAloneOn has the nodes that have rejected a request which extended this value together with others.
 	// A node leaves the set when it grants an extension of the value alone.
 	extendsAloneOn nodeSet
+
+	// releaseHasFailed is true once releaseResults is set. Replies to a release that works need not take the mutex again.
+	releaseHasFailed atomic.Bool
 
 	// mu guards the fields below. The fields token, handedOver, inbox, release and minHold are set only once,
 	// and may be read without the mutex afterwards.
@@ -76,6 +80,9 @@ type Claim struct {
 	// nodesToRepeatReleaseOn lists the nodes that get the release a second time, as soon as releaseSent is true.
 	nodesToRepeatReleaseOn []int
 
+	// releaseResults has the result of the release on each node. It is nil until a node has failed.
+	releaseResults []releaseResult
+
 	// minHold is not nil if the release is to keep the name taken for a while. It is set before Release is called.
 	minHold *MinHold
 }
@@ -118,7 +125,7 @@ func (c *Claim) ShortTTL() time.Duration { return c.registry.shortTTL() }
 // MayBeListedLocked reports whether the nodes may list the value. A catch-up may then have copied it to any node (R19).
 func (c *Claim) MayBeListedLocked() bool {
 	// The Locker may have heard only afterwards that the MaxTTL had been lowered.
-	return c.wasLong || c.registry.mayBeLong(max(c.ttl(), c.longestExtension))
+	return c.wasLong || c.registry.mayBeLong(c.longestTTLLocked())
 }
 
 // FirstRequest returns the request with which the claim was made.
@@ -177,6 +184,12 @@ func (c *Claim) Detach() {
 
 // ttl returns the TTL of the request with which the claim was made.
 func (c *Claim) ttl() time.Duration { return c.firstRequest.TTL }
+
+// longestTTLLocked returns the longest TTL that any request has asked for the value.
+func (c *Claim) longestTTLLocked() time.Duration { return max(c.ttl(), c.longestExtension) }
+
+// name returns the name of the claim's key.
+func (c *Claim) name() string { return c.registry.group.Settings.Keys.Name(c.Key()) }
 
 // replacedValue returns the value that the claim's Resume or Downgrade replaces, or "" for an Acquire.
 func (c *Claim) replacedValue() string { return protocol.ResumeOf(&c.firstRequest).OldValue }

@@ -14,6 +14,7 @@
 //  3. While the claim is a lock, its inbox collects the messages of the nodes about it (inbox.go).
 //  4. [Claim.Release] deletes the value wherever it may be, or hands the key over to a waiter (release.go).
 //     During a MinHold it leaves a placeholder instead (minhold.go). outcome.go judges the replies.
+//  5. If so many nodes fail that the name stays taken, the release is owed until they confirm it (owed.go).
 //
 // # Locking
 //
@@ -26,6 +27,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/quorumlock/redlock/internal/broadcast"
 	"github.com/quorumlock/redlock/internal/fleet"
@@ -41,8 +43,18 @@ type Registry struct {
 	fleet         *fleet.Admin
 	subscriptions *subscriptions.Manager
 
+	// mu guards the fields below. It may be taken while the mutex of a claim is held.
 	mu      sync.Mutex
 	tracked map[*Claim]struct{}
+
+	// lastProgressAt is when a claim last ceased to be tracked after the Locker was closed.
+	lastProgressAt time.Time
+
+	// owedByValue has the releases that have failed and are still owed.
+	owedByValue map[string]owedRelease
+
+	// owedAfterPruning is how many releases were owed when the expired ones were last removed.
+	owedAfterPruning int
 }
 
 // NewRegistry makes a Registry without claims.
@@ -53,6 +65,7 @@ func NewRegistry(group *broadcast.Group, proposer *tokens.Proposer, admin *fleet
 		fleet:         admin,
 		subscriptions: subs,
 		tracked:       make(map[*Claim]struct{}),
+		owedByValue:   make(map[string]owedRelease),
 	}
 }
 
@@ -74,6 +87,16 @@ func (r *Registry) untrack(c *Claim) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.tracked, c)
+	if r.group.Closed() {
+		r.lastProgressAt = time.Now()
+	}
+}
+
+// LastProgressAt returns when all nodes last finished with a release since the Locker was closed, or the zero time.
+func (r *Registry) LastProgressAt() time.Time {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.lastProgressAt
 }
 
 // Tracked returns the claims that are not released yet. Once the Locker is closed, no others are added.

@@ -64,7 +64,7 @@ func (c *Claim) Release(successor *Successor) {
 
 // releaseRequestLocked returns the request that gives the value up. successor may be nil.
 func (c *Claim) releaseRequestLocked(successor *Successor) node.Request {
-	release := protocol.Release{Key: c.Key(), Value: c.Value(), RepeatFor: max(c.ttl(), c.longestExtension)}
+	release := protocol.Release{Key: c.Key(), Value: c.Value(), RepeatFor: c.longestTTLLocked()}
 	if c.minHold != nil {
 		expire := protocol.Expire{
 			Key:            release.Key,
@@ -91,6 +91,10 @@ func (c *Claim) prepareReleaseLocked(successor *Successor) {
 	req := c.withPreparedArguments(c.releaseRequestLocked(successor))
 	group := c.registry.group
 	c.releaseBroadcast = group.New(req, group.Clock.Now(), c.mu)
+	if group.Closed() {
+		// A slow node must not put the release off when the others have confirmed it, since there is no later time.
+		c.releaseBroadcast.Request.Decided = nil
+	}
 	// A hand-over is never sent directly. With that, the benchmark "contend" shows several times as many overtaken waiters.
 	if c.releaseAwaitedWith != nil && successor == nil && !group.Settings.EarlyUnlock {
 		c.releaseBroadcast.SenderWillWait() // AwaitRelease waits even after its context has ended.
@@ -121,7 +125,8 @@ func (c *Claim) endReleaseDelay() {
 	}
 	c.presence.End()
 	known := make([]quorum.Vote, c.registry.group.Size())
-	isLong := c.MayBeListedLocked()
+	// A value that no node can have had was not copied either. During an outage, that is so for most attempts.
+	isLong := c.MayBeListedLocked() && c.mayBeOnAnyNodeLocked()
 	for i := range known {
 		if !isLong && !c.presence.May(i) {
 			known[i] = quorum.Refused
@@ -140,6 +145,15 @@ func (c *Claim) endReleaseDelay() {
 	c.releaseSentToAll.Done()
 }
 
+func (c *Claim) mayBeOnAnyNodeLocked() bool {
+	for i := range c.registry.group.Size() {
+		if c.presence.May(i) {
+			return true
+		}
+	}
+	return false
+}
+
 // releaseHandler receives the replies to a release. After the last reply, it removes the claim from the Registry.
 type releaseHandler struct {
 	claim *Claim
@@ -147,7 +161,14 @@ type releaseHandler struct {
 
 func (h releaseHandler) HandleReply(i int, reply node.Reply) {
 	c := h.claim
+	if reply.Vote == quorum.Unknown {
+		// The failure is recorded first, so that a shutdown finds the release owed as soon as the claim is gone.
+		c.recordReleaseReply(i, &reply)
+	}
 	progress := c.releaseBroadcast.Record(i, reply)
+	if reply.Vote != quorum.Unknown && c.releaseHasFailed.Load() {
+		c.recordReleaseReply(i, &reply)
+	}
 	if progress.Complete && c.minHold == nil {
 		c.registry.untrack(c)
 	}

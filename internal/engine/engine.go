@@ -1,4 +1,4 @@
-// Package engine puts the parts of a Locker together, and shuts them down in the right order.
+// Package engine puts the parts of a Locker together, and shuts them down in the right order (shutdown.go).
 //
 // The parts form layers. Each part is given those that it uses, and none refers back to the Engine:
 //
@@ -19,7 +19,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"sync"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/acquire"
@@ -48,11 +47,18 @@ type Engine struct {
 	// parts holds all components of the Locker. Its type is Acquirer, because taking locks needs every one of them.
 	parts acquire.Acquirer
 
-	warnings warningState
+	// makeUnreleasedError is Config.NewUnreleasedError.
+	makeUnreleasedError func(names []string, err error) error
 
-	// closing is closed when the first call of Close begins. closingOnce guards that step.
-	closing     chan struct{}
-	closingOnce sync.Once
+	warnings  warningState
+	abandoned abandonedReleases
+
+	// backgroundEvents emits the events of emitInBackground, and those of the shutdown.
+	backgroundEvents event.Queue
+
+	// closing is closed when the shutdown begins.
+	closing  chan struct{}
+	shutdown shutdownState
 
 	// ownedClients are the go-redis clients that redlock.Open has made, and that Close must close. Their type
 	// is io.Closer, because the go-redis type would compile much of that library into every package that has a
@@ -66,6 +72,9 @@ type Config struct {
 
 	// NewNodeError makes a *redlock.NodeError.
 	NewNodeError func(addr string, err error) error
+
+	// NewUnreleasedError makes a *redlock.UnreleasedError.
+	NewUnreleasedError func(names []string, err error) error
 }
 
 // NodeFactory makes the node with index i, and returns it twice. The Engine checks and closes owned, and sends
@@ -91,6 +100,8 @@ func New(config Config, nodeCount int, newNode NodeFactory) (*Engine, error) {
 	for i := range nodeCount {
 		e.warnIfGuardIsBypassed(i)
 	}
+	// A program whose first call fails may exit without Close, and the warnings about its nodes say why.
+	e.settings.Events.FlushLog()
 	return e, nil
 }
 
@@ -111,7 +122,10 @@ func NewWithNodes(config Config, nodes []node.Node) *Engine {
 }
 
 func newEngine(config Config) *Engine {
-	e := &Engine{settings: config.Settings, closing: make(chan struct{})}
+	e := &Engine{settings: config.Settings, makeUnreleasedError: config.NewUnreleasedError, closing: make(chan struct{})}
+	e.settings.Events.LogInBackground()
+	e.shutdown.firstStepDone = make(chan struct{})
+	e.shutdown.done = make(chan struct{})
 	e.warnings.newNodes = make(map[int]bool)
 	e.group = broadcast.Group{Settings: &e.settings, Closing: e.closing, NewNodeError: config.NewNodeError}
 	return e
@@ -141,6 +155,9 @@ func (e *Engine) nodeOptions(i, nodeCount int, peers *node.Peers) node.Options {
 		MajorityMissing: func() { e.parts.Held.CheckLongLocks() },
 		MayEvict:        func(addr string, err error) { e.emitNodeEvent(event.NodeMayEvict, addr, err) },
 		HasReplicas:     func(addr string, err error) { e.emitNodeEvent(event.NodeHasReplicas, addr, err) },
+
+		ReleasedLate:     func(value string) { e.parts.Claims.RecordLateRelease(i, value) },
+		ReleaseAbandoned: func(release node.Request, err error) { e.onReleaseAbandoned(i, release, err) },
 	}
 }
 
@@ -175,7 +192,9 @@ func (e *Engine) createComponents(admissionTimeout time.Duration) {
 		FreeSlots:     freeSlots,
 		Held:          heldLocks,
 	}
-	e.emitForEachNode(event.NodeAdded)
+	for _, n := range group.Nodes {
+		e.emitNodeEvent(event.NodeAdded, n.Addr(), nil)
+	}
 }
 
 // suspensionSource returns the function that tells how long this machine has been suspended. The answer comes
@@ -218,69 +237,11 @@ func (e *Engine) onNodeStateChange(i int, addr string, err error) {
 	e.explainWaitIfAllNodesAreNew(i, err)
 }
 
-func (e *Engine) emitForEachNode(kind event.Kind) {
-	for _, n := range e.group.Nodes {
-		e.emitNodeEvent(kind, n.Addr(), nil)
-	}
-}
-
 func (e *Engine) emitNodeEvent(kind event.Kind, addr string, err error) {
 	e.settings.Events.Emit(context.Background(), event.Event{Kind: kind, Node: addr, Err: err})
 }
 
-// Close implements redlock.Locker.Close.
-func (e *Engine) Close() error {
-	if first := e.beginClosing(); !first {
-		return nil
-	}
-	// The Locker is now marked closed, so no new attempt, held lock or catch-up job can begin. Every waiting
-	// call wakes up and undoes its own attempt.
-	unreleased := e.parts.Claims.Tracked()
-	e.parts.Held.Close()
-	e.parts.Waiters.Close()
-	e.awaitReleases(unreleased)
-
-	var closings sync.WaitGroup
-	for _, n := range e.group.OwnedNodes {
-		closings.Go(n.Close)
-	}
-	closings.Wait()
-	e.parts.Fleet.Wait()
-	e.emitForEachNode(event.NodeRemoved)
-
-	var closeErrors []error
-	for _, client := range e.ownedClients {
-		closeErrors = append(closeErrors, client.Close())
-	}
-	return errors.Join(closeErrors...)
-}
-
-// beginClosing marks the Locker as closed, and reports whether this call was the first to do so. A concurrent
-// call blocks until the mark is set, so that no lock can be acquired after any Close has returned.
-func (e *Engine) beginClosing() (first bool) {
-	e.closingOnce.Do(func() {
-		first = true
-		close(e.closing)
-	})
-	return first
-}
-
-// awaitReleases waits until the nodes have released the given lock values and the waiters have left the queues,
-// but for at most one node timeout. It then ends the subscriptions.
-func (e *Engine) awaitReleases(claims []*claim.Claim) {
-	ctx, cancel := context.WithTimeout(context.Background(), e.settings.NodeTimeout)
-	defer cancel()
-	// Releases that have failed earlier are repeated now, since there will be no other chance.
-	var flushes sync.WaitGroup
-	for _, n := range e.group.OwnedNodes {
-		flushes.Go(func() { n.Flush(ctx) })
-	}
-	for _, c := range claims {
-		select {
-		case <-c.Gone():
-		case <-ctx.Done():
-		}
-	}
-	e.parts.Subscriptions.Close(ctx)
-	flushes.Wait()
+// emitInBackground emits an event for a caller that must not wait for the observer.
+func (e *Engine) emitInBackground(happened event.Event) {
+	e.backgroundEvents.Add(func() { e.settings.Events.Emit(context.Background(), happened) })
 }

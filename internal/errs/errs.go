@@ -22,6 +22,7 @@ var (
 	ErrReleased      = errors.New("redlock: lock released")
 	ErrNotHeld       = errors.New("redlock: lock not held")
 	ErrClosed        = errors.New("redlock: locker closed")
+	ErrUnreleased    = errors.New("redlock: not released")
 	ErrDuplicateNode = node.ErrDuplicate
 	ErrConfig        = node.ErrConfig
 )
@@ -42,6 +43,9 @@ func Detail(sentinel error, reasons ...error) error {
 func Because(sentinel error, reason string) error {
 	return Detail(sentinel, errors.New(reason))
 }
+
+// Join is like errors.Join for at least one error, but its text is one line.
+func Join(reasons ...error) error { return &joinedError{reasons: reasons} }
 
 // Config returns an ErrConfig that has faults as its reasons. It returns nil if there are no faults.
 func Config(faults []error) error {
@@ -77,6 +81,19 @@ func OrGaveUp(ctx context.Context, err, lastResult error) error {
 func TextWithoutPrefix(err error) string {
 	return strings.TrimPrefix(err.Error(), "redlock: ")
 }
+
+// joinedError is the result of Join.
+type joinedError struct{ reasons []error }
+
+func (e *joinedError) Error() string {
+	texts := make([]string, len(e.reasons))
+	for i, reason := range e.reasons {
+		texts[i] = TextWithoutPrefix(reason)
+	}
+	return strings.Join(texts, "; ")
+}
+
+func (e *joinedError) Unwrap() []error { return e.reasons }
 
 // detailedError is a sentinel error together with its reasons.
 type detailedError struct {

@@ -2,7 +2,7 @@
 //
 // [Event] and [Kind] mirror the public types of package redlock, which documents when each kind is
 // emitted and which fields it sets. The observer gets every event. The log gets only those that a caller
-// cannot learn from a return value.
+// cannot learn from a return value, and is written in the background (log.go).
 package event
 
 import (
@@ -40,6 +40,7 @@ const (
 
 	NodeGuardBypassed = "node guard bypassed"
 	NodeHasReplicas   = "node has replicas"
+	ReleaseAbandoned  = "release abandoned"
 )
 
 // Event has the same fields as redlock.Event.
@@ -69,6 +70,9 @@ type Emitter struct {
 
 	// Logger is the logger given to WithLogger, or one that discards everything.
 	Logger *slog.Logger
+
+	// log is set by LogInBackground.
+	log *backgroundLog
 }
 
 // Emit sends an event to the observer and to the log.
@@ -110,7 +114,8 @@ func (m *Emitter) Log(ctx context.Context, e Event) {
 // those that the caller learns from a return value anyway.
 func logLevel(e *Event) (level slog.Level, logged bool) {
 	switch e.Kind {
-	case LockLost, LockForgotten, NodeDown, NodeQuarantined, NodeMayEvict, NodeGuardBypassed, NodeHasReplicas:
+	case LockLost, LockForgotten, NodeDown, NodeQuarantined, NodeMayEvict, NodeGuardBypassed, NodeHasReplicas,
+		ReleaseAbandoned:
 		return slog.LevelWarn, true
 	case NodeSettled:
 		if e.Err != nil {

@@ -8,7 +8,15 @@ func (l *Lock) FinishWith(cause error) bool {
 	for final.err() != cause {
 		final++
 	}
-	return l.endAndReleaseKeys(final)
+	if !l.endWithoutReleasingKeys(final, nil) {
+		return false
+	}
+	if final == stateLost {
+		l.emitLossAndReleaseIfExpired()
+	} else {
+		l.releaseKeys()
+	}
+	return true
 }
 
 // RemoveHandle counts one handle less, and reports whether that was the last.

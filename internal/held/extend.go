@@ -134,7 +134,7 @@ func (l *Lock) applyExtension(ctx context.Context, bid *claim.Bid) (conclusive b
 		// observer that called Unlock from here would wait for those replies for ever.
 		l.Lose(nil)
 	case outcome == quorum.Held:
-		l.endAndReleaseKeys(stateLost)
+		l.loseAndEmit()
 	}
 	return outcome == quorum.Won || outcome == quorum.Held
 }

@@ -33,9 +33,11 @@ func Run(ctx context.Context, unlocker Unlocker, handles []*Handle, fn func(cont
 		case unlockErr == nil, errors.Is(unlockErr, errs.ErrReleased):
 			// ErrReleased is no fault here, because fn may have unlocked the lock itself.
 		default:
-			// An unconfirmed release is repeated in the background, so it is only logged.
-			logger := handles[0].lock.settings().Events.Logger
-			logger.WarnContext(ctx, "redlock: release not confirmed", "name", unlocker.Name(), "error", unlockErr)
+			// An unconfirmed release is repeated in the background, and Close or Shutdown reports it if it is still
+			// owed then. An error from Do would make callers repeat work that has succeeded, so it is only logged.
+			events := &handles[0].lock.settings().Events
+			events.Logger.WarnContext(ctx, "redlock: release not confirmed", "name", unlocker.Name(), "error", unlockErr)
+			events.FlushLog()
 		}
 	}()
 	return fn(work)

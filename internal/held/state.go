@@ -72,24 +72,17 @@ func (l *Lock) expireIfDue() error {
 		return current.err()
 	}
 	// Another goroutine may end the lock first, for another reason. So the state is read again.
-	l.endAndReleaseKeys(stateLost)
+	l.loseAndEmit()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.state.err()
 }
 
-// endAndReleaseKeys ends the lock and releases its keys. The keys of a lost lock stay until its validity is over.
-// endAndReleaseKeys returns false if the lock had ended before.
-func (l *Lock) endAndReleaseKeys(final state) bool {
-	if !l.endWithoutReleasingKeys(final, nil) {
-		return false
-	}
-	if final == stateLost {
+// loseAndEmit is like Lose, but the caller's goroutine emits the event and releases the keys.
+func (l *Lock) loseAndEmit() {
+	if ended := l.endWithoutReleasingKeys(stateLost, nil); ended {
 		l.emitLossAndReleaseIfExpired()
-	} else {
-		l.releaseKeys()
 	}
-	return true
 }
 
 // endWithoutReleasingKeys moves the lock to an ended state and cancels its contexts, but does not release its keys.

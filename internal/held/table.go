@@ -133,15 +133,18 @@ func (t *Table) Locks() []*Lock {
 func (t *Table) Scheduled() int { return t.renewals.Len() + t.shortRenewals.Len() + t.expiries.Len() }
 
 // Close ends all locks and starts to release their keys. The Locker must already be marked as closed, so that no
-// lock is added meanwhile.
-func (t *Table) Close() {
+// lock is added meanwhile. Close emits no event, because an observer could block it. The caller must call
+// EmitReleaseByClose on each lock of the result.
+func (t *Table) Close() (ended []*Lock) {
 	for _, l := range t.Locks() {
-		if ended := l.endAndReleaseKeys(stateClosed); !ended {
-			// The lock was lost earlier, and its keys would otherwise stay until the end of its validity.
-			l.releaseKeys()
+		if l.endWithoutReleasingKeys(stateClosed, nil) {
+			ended = append(ended, l)
 		}
+		// The keys of a lock that was lost earlier are released too. They would stay until the end of its validity.
+		l.releaseKeys()
 	}
 	t.StopTimers()
+	return ended
 }
 
 // StopTimers stops the renewal and the expiry of all locks.

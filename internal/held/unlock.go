@@ -165,9 +165,11 @@ func (l *Lock) releaseKeys() {
 		// The next acquisition by this Locker can try the slot without asking which slots are free.
 		l.table.freeSlots.AddReleased(family, slot)
 	}
-	if final == stateClosed {
-		l.emit(l.ctx, event.Event{Kind: event.ReleaseEnded, Err: errs.ErrClosed})
-	}
+}
+
+// EmitReleaseByClose emits the last event of a lock that [Table.Close] has ended.
+func (l *Lock) EmitReleaseByClose() {
+	l.emit(l.ctx, event.Event{Kind: event.ReleaseEnded, Err: errs.ErrClosed})
 }
 
 // chooseSuccessor returns the waiter that is to get the released key, or nil if the key is simply deleted.

@@ -16,7 +16,7 @@ const (
 	MinRetryDelay = 250 * time.Millisecond
 	// maxRetryDelay is the longest pause between two tries of a release.
 	maxRetryDelay = 2 * time.Second
-	// MaxPending limits the releases that wait to be retried. Further keys are left to expire.
+	// MaxPending limits the releases that wait to be retried. Further ones are abandoned.
 	MaxPending = 16384
 )
 

@@ -74,7 +74,7 @@ func (n *Node) handleResultLocked(c *call, result wire.Result, now time.Time) {
 		n.everWorked.Store(true)
 	}
 	if protocol.IsRelease(c.req.Op) {
-		reply = n.handleReleaseReplyLocked(c.req, reply, now)
+		reply = n.handleReleaseReplyLocked(c, reply, now)
 	}
 	n.recordEpochAndMaxTTLLocked(&c.req, &reply)
 	n.replyLocked(c, reply)

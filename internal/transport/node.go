@@ -40,6 +40,10 @@ type Options struct {
 	OnEvictionPolicy func(addr string, err error)
 	// OnReplicas, if set, is called once if a master with replicas is found behind a plain address.
 	OnReplicas func(addr string, err error)
+	// OnReleasedLate, if set, is called when the node confirms a release whose sender has been told that it failed.
+	OnReleasedLate func(value string)
+	// OnReleaseAbandoned, if set, is called when a release is given up although the node may have its value.
+	OnReleaseAbandoned func(release protocol.Request, err error)
 	// Name is the name of the node in errors. The default is the name of the client's Target.
 	Name string
 }
@@ -231,13 +235,14 @@ func (n *Node) isPermanent(reply *protocol.Reply) bool {
 }
 
 // Close stops the goroutines and timers of the node, and closes its client. Unanswered requests get
-// the vote Unknown, and pending releases are dropped. Close waits for at most one node timeout,
+// the vote Unknown, and pending releases are abandoned. Close waits for at most one node timeout,
 // even if the client library hangs.
 func (n *Node) Close() {
 	n.mu.Lock()
 	n.closed = true
 	n.cancel()
 	n.failAllLocked(nodeerror.ErrClosed, false) // This may start a timer, so the timers are stopped afterwards.
+	n.abandonAllReleasesLocked()
 	for _, timer := range []*time.Timer{n.timeouts.timer, n.releases.timer, n.probeTimer, n.monitorTimer} {
 		if timer != nil {
 			timer.Stop()

@@ -1,9 +1,10 @@
 package transport
 
 import (
-	"context"
+	"errors"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/releases"
 	"github.com/quorumlock/redlock/quorum"
@@ -17,6 +18,8 @@ const (
 	// other requests do not wait behind thousands of them.
 	maxRetriesUnderWay = 4 * maxBatchSize
 )
+
+var errTooManyReleases = errors.New("too many releases wait to be repeated on it")
 
 // releaseRetries holds the releases that have to be sent again (R5).
 type releaseRetries struct {
@@ -37,6 +40,7 @@ func (n *Node) retryReleaseLocked(req protocol.Request, wasSent bool) {
 	}
 	if p == nil {
 		delete(n.unconfirmedAcquires, req.Value) // The release is dropped, so nothing else would remove this entry.
+		n.reportAbandonedLocked(req, errTooManyReleases)
 		return
 	}
 	p.ReplaceExpireIfReleased(req.Op)
@@ -52,10 +56,15 @@ func (n *Node) scheduleRetryLocked(p *releases.Pending, now time.Time) {
 
 // handleReleaseReplyLocked decides whether an answered release has to be sent again. It returns the
 // reply for the caller.
-func (n *Node) handleReleaseReplyLocked(req protocol.Request, reply protocol.Reply, now time.Time) protocol.Reply {
+func (n *Node) handleReleaseReplyLocked(c *call, reply protocol.Reply, now time.Time) protocol.Reply {
+	req := c.req
 	p := n.releases.PendingByValue[req.Value]
 	if p != nil {
 		p.ReplaceExpireIfReleased(req.Op)
+	}
+	hasFailedBefore := p != nil || c.onReply == nil
+	if hasFailedBefore && reply.Vote != quorum.Unknown {
+		n.reportReleasedLateLocked(req.Value)
 	}
 	acquire := n.unconfirmedAcquires[req.Value]
 	needsRetry := false
@@ -77,35 +86,50 @@ func (n *Node) handleReleaseReplyLocked(req protocol.Request, reply protocol.Rep
 			p.LastUnansweredAt = now
 		}
 	}
-	if needsRetry && p != nil && now.Before(p.LastUnansweredAt.Add(min(req.TTL, maxAcquireDelay))) {
+	retryFor := min(req.TTL, maxAcquireDelay)
+	if reply.Vote == quorum.Unknown {
+		retryFor = req.TTL // The node has not looked at the key, which may live that long.
+	}
+	switch {
+	case needsRetry && p == nil:
+		n.reportAbandonedLocked(req, errTooManyReleases)
+	case needsRetry && now.Before(p.LastUnansweredAt.Add(retryFor)):
 		n.scheduleRetryLocked(p, now)
 		return reply
+	case !needsRetry && reply.Vote == quorum.Unknown:
+		n.reportAbandonedLocked(req, reply.Err)
 	}
 	delete(n.releases.PendingByValue, req.Value)
 	delete(n.unconfirmedAcquires, req.Value)
 	return reply
 }
 
-// Flush retries all pending releases now. It waits until each was answered or has failed again, or
-// until ctx ends. It sends nothing while the circuit is open.
-func (n *Node) Flush(ctx context.Context) {
-	n.mu.Lock()
-	replied := make(chan struct{}, len(n.releases.PendingByValue))
-	sentCount := 0
+// reportReleasedLateLocked schedules a call of OnReleasedLate.
+func (n *Node) reportReleasedLateLocked(value string) {
+	if n.options.OnReleasedLate != nil {
+		n.afterUnlockLocked(func() { n.options.OnReleasedLate(value) })
+	}
+}
+
+// reportAbandonedLocked schedules a call of OnReleaseAbandoned.
+func (n *Node) reportAbandonedLocked(release protocol.Request, err error) {
+	if n.options.OnReleaseAbandoned != nil {
+		// Only this copy moves to the heap, and only when a release is given up.
+		abandoned := release
+		n.afterUnlockLocked(func() { n.options.OnReleaseAbandoned(abandoned, err) })
+	}
+}
+
+// abandonAllReleasesLocked gives up the pending releases of a Node that is being closed.
+func (n *Node) abandonAllReleasesLocked() {
+	reason := nodeerror.ErrClosed
+	if n.breaker.Open {
+		reason = n.breaker.Err
+	}
 	for _, p := range n.releases.OldestFirst() {
-		if !n.closed && !n.breaker.Open && !p.IsQueuedOrInFlight() {
-			sentCount++
-			n.submitLocked(&call{req: p.StartTry(), onReply: func(protocol.Reply) { replied <- struct{}{} }})
-		}
+		n.reportAbandonedLocked(p.StartTry(), reason)
 	}
-	n.unlockAndRunCallbacks()
-	for range sentCount {
-		select {
-		case <-replied:
-		case <-ctx.Done():
-			return
-		}
-	}
+	clear(n.releases.PendingByValue)
 }
 
 // armReleaseTimerLocked makes sure that handleReleaseTimer runs no later than the given time.

@@ -1,0 +1,226 @@
+package claim
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/quorum"
+)
+
+// A release is owed while so many nodes may still have the value that the others are no majority. Nobody can take
+// the name then. A value that is left on fewer nodes, as on one of three that is down, keeps nobody out.
+//
+// The Registry remembers a claim whose release has failed for as long as that release is owed. So a shutdown can repeat
+// it, wait for it, and name it to the program (R5).
+
+// minOwedToPrune is the least number of owed releases at which the Registry looks for those whose keys have expired.
+const minOwedToPrune = 1024
+
+// releaseResult is what is known of a release on one node, from the first request and its repetitions.
+type releaseResult struct {
+	// confirmed is true once the node is known to be without the value.
+	confirmed bool
+	// err is why the latest try has failed. It is nil until a try has.
+	err error
+	// permanent is true if a repetition would fail like the latest try.
+	permanent bool
+}
+
+// owedRelease is the Registry's record of a claim whose release is owed.
+type owedRelease struct {
+	claim *Claim
+	// keysExpireBy is when the name is free even without the release, on the Locker's clock.
+	keysExpireBy time.Time
+}
+
+// Unreleased describes a value that keeps its name taken although nobody holds it.
+type Unreleased struct {
+	// Name is the name of the lock. That of a permit includes the number of its slot.
+	Name string
+	// TTL is the longest time to live that the value was given.
+	TTL time.Duration
+	// ErrByNode says for each node why it may still have the value. It has nil for the other nodes.
+	ErrByNode []error
+	// Permanent is true if no repetition can free the name.
+	Permanent bool
+}
+
+// recordReleaseReply records the reply of node i to the release or to a repetition, once any try has failed.
+func (c *Claim) recordReleaseReply(i int, reply *node.Reply) {
+	r := c.registry
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.releaseResults == nil {
+		c.releaseResults = make([]releaseResult, r.group.Size())
+		c.releaseHasFailed.Store(true)
+	}
+	result := &c.releaseResults[i]
+	// A node that rejects the key for good, as for want of a permission, has rejected the acquire too.
+	neverStored := reply.Permanent && reply.Sent && !c.presence.Had(i)
+	result.confirmed = result.confirmed || reply.Vote != quorum.Unknown || neverStored
+	result.err = reply.Err
+	result.permanent = reply.Permanent
+	r.setOwed(c, c.isReleaseOwedLocked())
+}
+
+// mayRemainLocked reports whether node i may have the value, and has not confirmed its release.
+func (c *Claim) mayRemainLocked(i int) bool {
+	if c.releaseResults != nil && c.releaseResults[i].confirmed {
+		return false
+	}
+	if c.releaseBroadcast != nil {
+		if vote := c.releaseBroadcast.VoteLocked(i); vote == quorum.Granted || vote == quorum.Refused {
+			return false
+		}
+	}
+	mayHaveCopy := c.becameLock && c.MayBeListedLocked()
+	return mayHaveCopy || c.presence.May(i)
+}
+
+func (c *Claim) isReleaseOwedLocked() bool {
+	// Nobody will ask for the random name that Ready has locked.
+	return c.registry.blocksMajority(c.mayRemainLocked) && !keyspace.IsProbeName(c.name())
+}
+
+// blocksMajority reports whether matches is true for so many nodes that the others are no majority.
+func (r *Registry) blocksMajority(matches func(i int) bool) bool {
+	others := 0
+	for i := range r.group.Size() {
+		if !matches(i) {
+			others++
+		}
+	}
+	return others < r.group.Majority()
+}
+
+// setOwed remembers or forgets a claim whose release has begun. The caller holds the claim's mutex.
+func (r *Registry) setOwed(c *Claim, isOwed bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !isOwed {
+		delete(r.owedByValue, c.Value())
+		return
+	}
+	r.owedByValue[c.Value()] = owedRelease{claim: c, keysExpireBy: c.releaseBroadcast.Start.Add(c.longestTTLLocked())}
+	if len(r.owedByValue) >= max(minOwedToPrune, 2*r.owedAfterPruning) {
+		r.pruneOwedLocked()
+	}
+}
+
+// pruneOwedLocked forgets the owed releases whose keys have expired.
+func (r *Registry) pruneOwedLocked() {
+	now := r.group.Clock.Now()
+	for value, owed := range r.owedByValue {
+		if !now.Before(owed.keysExpireBy) {
+			delete(r.owedByValue, value)
+		}
+	}
+	r.owedAfterPruning = len(r.owedByValue)
+}
+
+// Owed returns the claims whose release has failed and is still owed.
+func (r *Registry) Owed() []*Claim {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.pruneOwedLocked()
+	claims := make([]*Claim, 0, len(r.owedByValue))
+	for _, owed := range r.owedByValue {
+		claims = append(claims, owed.claim)
+	}
+	return claims
+}
+
+// RecordLateRelease records that node i has confirmed the release of a value after the first try had failed.
+func (r *Registry) RecordLateRelease(i int, value string) {
+	r.mu.Lock()
+	owed, isOwed := r.owedByValue[value]
+	r.mu.Unlock()
+	if isOwed {
+		owed.claim.recordReleaseReply(i, &node.Reply{Vote: quorum.Granted})
+	}
+}
+
+// RepeatReleases sends the releases of claims from Owed again, to the nodes on which they have failed. It waits for
+// the replies, or until ctx ends. The Locker's own nodes repeat releases by themselves, but only a limited number.
+func (r *Registry) RepeatReleases(ctx context.Context, claims []*Claim) {
+	replied := make(chan struct{}, len(claims)*r.group.Size())
+	sentCount := 0
+	for _, c := range claims {
+		req, failedOn := c.prepareRepetition()
+		for _, i := range failedOn {
+			sentCount++
+			r.group.Nodes[i].Send(req, func(reply node.Reply) {
+				c.recordReleaseReply(i, &reply)
+				replied <- struct{}{}
+			})
+		}
+	}
+	for range sentCount {
+		select {
+		case <-replied:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// prepareRepetition returns the request that repeats a failed release, and the nodes that need it. A node that has yet
+// to answer the first request is not among them, because that answer must show whether it still had the lock.
+func (c *Claim) prepareRepetition() (req node.Request, failedOn []int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for i := range c.registry.group.Size() {
+		if c.releaseBroadcast.VoteLocked(i) == quorum.Unknown && c.mayRemainLocked(i) {
+			failedOn = append(failedOn, i)
+		}
+	}
+	req = c.releaseRequestLocked(nil)
+	if c.minHold == nil {
+		return req, failedOn
+	}
+	expire := protocol.ExpireOf(&c.releaseBroadcast.Request)
+	expire.PlaceholderTTL -= c.registry.group.Clock.Now().Sub(c.releaseBroadcast.Start)
+	if expire.PlaceholderTTL <= 0 || c.minHold.placeholderDeletionBegun {
+		return protocol.Release{Key: expire.Key, Value: expire.Value, RepeatFor: expire.RepeatFor}.Request(), failedOn
+	}
+	return expire.Request(), failedOn
+}
+
+// Unreleased returns the values whose release is owed, whether it has failed or is unanswered. A value may be listed
+// twice. The Locker must be closed, or its held locks would be listed too.
+func (r *Registry) Unreleased() []Unreleased {
+	var all []Unreleased
+	for _, c := range slices.Concat(r.Tracked(), r.Owed()) {
+		if unreleased, isOwed := c.describeIfOwed(); isOwed {
+			all = append(all, unreleased)
+		}
+	}
+	return all
+}
+
+func (c *Claim) describeIfOwed() (unreleased Unreleased, isOwed bool) {
+	r := c.registry
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.isReleaseOwedLocked() {
+		return Unreleased{}, false
+	}
+	results := make([]releaseResult, r.group.Size())
+	copy(results, c.releaseResults)
+	unreleased = Unreleased{Name: c.name(), TTL: c.longestTTLLocked(), ErrByNode: make([]error, len(results))}
+	for i, result := range results {
+		switch {
+		case !c.mayRemainLocked(i):
+		case result.err == nil:
+			unreleased.ErrByNode[i] = node.ErrTimeout
+		default:
+			unreleased.ErrByNode[i] = result.err
+		}
+	}
+	unreleased.Permanent = r.blocksMajority(func(i int) bool { return results[i].permanent && c.mayRemainLocked(i) })
+	return unreleased, true
+}

@@ -1,0 +1,99 @@
+package transport
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/protocol"
+)
+
+// Flush retries all pending releases now. It waits until those and the releases under way were answered or have failed,
+// or until ctx ends. It sends nothing while the circuit is open.
+func (n *Node) Flush(ctx context.Context) {
+	replied, count := n.beginFlush()
+	checkInterval := max(n.options.Timeout/4, time.Millisecond)
+	checks := time.NewTicker(checkInterval)
+	defer checks.Stop()
+	for count > 0 {
+		select {
+		case <-replied:
+			count--
+		case <-checks.C:
+			n.replaceWorkerIfBlockedFor(checkInterval)
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// beginFlush queues all pending releases. The channel gets one signal for each of the count releases that are then
+// under way, when it is answered.
+func (n *Node) beginFlush() (replied <-chan struct{}, count int) {
+	n.mu.Lock()
+	defer n.unlockAndRunCallbacks()
+	if n.closed || n.breaker.Open {
+		return nil, 0
+	}
+	for _, p := range n.releases.OldestFirst() {
+		if !p.IsQueuedOrInFlight() {
+			n.submitInternalLocked(p.StartTry())
+		}
+	}
+	now := time.Now()
+	signals := make(chan struct{}, len(n.inFlight)+len(n.queue))
+	for _, c := range slices.Concat(n.inFlight, n.queue) {
+		hasTimedOut := c.sent && !now.Before(n.callDeadlineLocked(c))
+		if !protocol.IsRelease(c.req.Op) || hasTimedOut {
+			continue
+		}
+		if !c.sent {
+			c.req.Decided = nil // A slow node would put the release off, and there may be no later time.
+		}
+		c.signalAfterReply(signals)
+		n.armTimeoutLocked(n.callDeadlineLocked(c))
+		count++
+	}
+	return signals, count
+}
+
+// signalAfterReply has the reply to a call also send a signal, for which the channel must have room.
+func (c *call) signalAfterReply(signals chan<- struct{}) {
+	onReply := c.onReply
+	c.onReply = func(reply protocol.Reply) {
+		if onReply != nil {
+			onReply(reply)
+		}
+		signals <- struct{}{}
+	}
+}
+
+// replaceWorkerIfBlockedFor lets another worker send the queued calls, if the active one has been between two batches
+// for that long. It is then running a callback, such as an observer that has called Close and so waits for the Flush.
+func (n *Node) replaceWorkerIfBlockedFor(limit time.Duration) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	isBetweenBatches := n.activeWorker != nil && len(n.inFlight) == 0
+	if isBetweenBatches && time.Since(n.timeouts.silentSince) >= limit {
+		n.abandonWorkerLocked()
+		n.startWorkerLocked()
+	}
+}
+
+// HasPendingReleases reports whether any release is still to be repeated.
+func (n *Node) HasPendingReleases() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return len(n.releases.PendingByValue) > 0
+}
+
+// BusyUntil returns when a Node that has calls to answer will have been silent for the node timeout. It returns the
+// zero time if the Node has none.
+func (n *Node) BusyUntil() time.Time {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if len(n.inFlight) == 0 && !n.hasQueuedCallsLocked() {
+		return time.Time{}
+	}
+	return n.timeouts.silentSince.Add(n.options.Timeout)
+}
