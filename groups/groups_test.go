@@ -283,3 +283,37 @@ func TestForceBootstrapReadsAllGroupsFirst(t *testing.T) {
 		want(t, g.ForceBootstrap(t.Context()), redlock.ErrConfig, "all nodes vote already")
 	})
 }
+
+// An outage of one group delays no other, and one error has the names of all.
+func TestShutdownNamesTheLocksOfAllGroups(t *testing.T) {
+	inBubble(t, func(t *testing.T, fleets []*redlocktest.Fleet) {
+		g := open(t, fleets)
+		want(t, g.Bootstrap(t.Context()), nil)
+		var names []string
+		for group := range fleets {
+			name := nameIn(g, group)
+			k, err := g.For(name).Lock(t.Context(), name, redlock.Lease(time.Hour))
+			want(t, err, nil)
+			defer k.Unlock(t.Context())
+			names = append(names, name)
+		}
+		for _, n := range slices.Concat(fleets[0].Nodes(), fleets[1].Nodes()) {
+			n.Kill()
+		}
+		time.AfterFunc(time.Second, func() {
+			if left := fleets[2].Keys(names[2]); len(left) > 0 {
+				t.Errorf("the healthy group still has %v", left)
+			}
+		})
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+		defer cancel()
+
+		err := g.Shutdown(ctx)
+		want(t, err, context.DeadlineExceeded, "group 0: ", "group 1: ")
+		unreleased, ok := errors.AsType[*redlock.UnreleasedError](err)
+		if !ok || !slices.Equal(unreleased.Names, slices.Sorted(slices.Values(names[:2]))) {
+			t.Errorf("%v does not name exactly %q", err, names[:2])
+		}
+		want(t, g.Close(), redlock.ErrUnreleased)
+	})
+}

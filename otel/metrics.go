@@ -22,6 +22,7 @@ const (
 type meters struct {
 	acquire, wait, renew, release, held metric.Float64Histogram
 	acquiring, waiting, holding         metric.Int64UpDownCounter
+	overloaded                          metric.Int64UpDownCounter
 	lost, forgotten, writtenBack        metric.Int64Counter
 	nodeEvents                          metric.Int64Counter
 }
@@ -58,6 +59,7 @@ func (m *meters) make(meter metric.Meter, nodes metric.Int64Callback) error {
 	updown(&m.acquiring, "redlock.acquire.active", "{call}", "Calls in progress that acquire a lock.")
 	updown(&m.waiting, "redlock.wait.active", "{call}", "Calls that wait for a lock.")
 	updown(&m.holding, "redlock.lock.active", "{lock}", "Locks that are held.")
+	updown(&m.overloaded, "redlock.locker.overloaded", "{locker}", "Lockers that take no new locks, because their renewals are late.")
 	counter(&m.lost, "redlock.lock.lost", "{lock}", "Locks that were lost: somebody else may have held them.")
 	counter(&m.forgotten, "redlock.lock.forgotten", "{lock}", "Locks whose handle was dropped without Unlock.")
 	counter(&m.writtenBack, "redlock.token.written_back", "{token}", "Fencing tokens that took a second round trip.")
@@ -134,6 +136,7 @@ func (m *meters) countNode(ctx context.Context, e redlock.Event) {
 	what := map[redlock.EventKind]string{
 		redlock.NodeDown: "down", redlock.NodeUp: "up", redlock.NodeQuarantined: "quarantined", redlock.NodeSettled: "settled",
 		redlock.NodeMayEvict: "may_evict", redlock.NodeGuardBypassed: "guard_bypassed", redlock.NodeHasReplicas: "has_replicas",
+		redlock.ReleaseAbandoned: "release_abandoned",
 	}[e.Kind]
 	if e.Kind == redlock.NodeSettled && e.Err != nil {
 		what = "settled_by_clock"

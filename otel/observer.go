@@ -18,10 +18,11 @@
 //	redlock.lock.lost           counter     locks that were lost
 //	redlock.lock.forgotten      counter     handles dropped without Unlock
 //	redlock.token.written_back  counter     second round trips for a token
+//	redlock.locker.overloaded   up-down     Lockers that take no new locks
 //	redlock.node.up             gauge       1: answers and votes, 0: not  redlock.node.name
 //	redlock.node.events         counter     down, up, quarantined, …      redlock.node.name, redlock.node.event
 //
-// error.type is held, no_quorum, lost, closed, canceled, timeout or _OTHER;
+// error.type is held, no_quorum, overloaded, lost, closed, canceled, timeout or _OTHER;
 // redlock.lock.end is released, lost or detached. Names of locks are not among
 // the attributes, since their number has no bound: see [WithNames].
 //
@@ -106,14 +107,18 @@ func Observer(opts ...Option) (func(context.Context, redlock.Event), error) {
 func (o *observer) observe(ctx context.Context, e redlock.Event) {
 	switch e.Kind {
 	case redlock.NodeAdded, redlock.NodeRemoved, redlock.NodeDown, redlock.NodeUp, redlock.NodeQuarantined, redlock.NodeSettled,
-		redlock.NodeMayEvict, redlock.NodeGuardBypassed, redlock.NodeHasReplicas:
+		redlock.NodeMayEvict, redlock.NodeGuardBypassed, redlock.NodeHasReplicas, redlock.ReleaseAbandoned:
 		e.Node = valid(e.Node)
 		o.hear(e)
 		o.countNode(ctx, e)
-		return
+	case redlock.OverloadStarted:
+		o.overloaded.Add(ctx, 1)
+	case redlock.OverloadEnded:
+		o.overloaded.Add(ctx, -1)
+	default:
+		o.trace(ctx, e)
+		o.count(ctx, e, o.labels(e))
 	}
-	o.trace(ctx, e)
-	o.count(ctx, e, o.labels(e))
 }
 
 // valid is text as OTLP takes it: for any other an exporter drops the whole batch.
@@ -130,6 +135,7 @@ func errorType(err error) string {
 		{context.DeadlineExceeded, "timeout"},
 		{redlock.ErrClosed, "closed"},
 		{redlock.ErrLost, "lost"},
+		{redlock.ErrOverloaded, "overloaded"},
 		{redlock.ErrNoQuorum, "no_quorum"},
 		{redlock.ErrHeld, "held"},
 	} {

@@ -134,7 +134,8 @@ func TestStories(t *testing.T) {
 			is{Kind: redlock.AcquireEnded, Err: errors.New("node \xe9")})
 		// The classes of errors, the more telling first.
 		for _, err := range []error{errors.Join(context.Canceled, redlock.ErrHeld), errors.Join(context.DeadlineExceeded, redlock.ErrNoQuorum),
-			redlock.ErrClosed, redlock.ErrLost, fmt.Errorf("%w: node a", redlock.ErrNoQuorum), redlock.ErrHeld} {
+			redlock.ErrClosed, redlock.ErrLost, fmt.Errorf("%w: node a", redlock.ErrNoQuorum), redlock.ErrHeld,
+			fmt.Errorf("%w: %w", redlock.ErrNoQuorum, redlock.ErrOverloaded)} {
 			call("failed/1", is{Kind: redlock.AcquireEnded, Err: err})
 		}
 		for _, e := range []redlock.Event{
@@ -143,7 +144,8 @@ func TestStories(t *testing.T) {
 			{Kind: redlock.NodeAdded, Node: "empty"}, {Kind: redlock.NodeQuarantined, Node: "empty", Err: errors.New("for 10s")},
 			{Kind: redlock.NodeAdded, Node: "back"}, {Kind: redlock.NodeQuarantined, Node: "back"}, {Kind: redlock.NodeSettled, Node: "back"},
 			{Kind: redlock.NodeSettled, Node: "back", Err: errors.New("clocks")}, {Kind: redlock.NodeUp, Node: "back"},
-			{Kind: redlock.NodeMayEvict, Node: "back"},
+			{Kind: redlock.NodeMayEvict, Node: "back"}, {Kind: redlock.ReleaseAbandoned, Node: "back"},
+			{Kind: redlock.OverloadStarted}, {Kind: redlock.OverloadStarted}, {Kind: redlock.OverloadEnded},
 		} {
 			s.observe(s.Context(), e)
 		}

@@ -12,14 +12,16 @@
 //	redlock_locks_lost_total        counter    that ended before they were released
 //	redlock_locks_forgotten_total   counter    whose handle was dropped without Unlock
 //	redlock_renewals_total          counter    rounds of renewal, and Extend       outcome
+//	redlock_lockers_overloaded      gauge      Lockers that take no new locks
 //	redlock_node_up                 gauge      1: answers and votes, 0: not        node
 //	redlock_node_events_total       counter    changes in a node's health          node, event
 //
-// The outcome is ok, held, no_quorum, lost or other. A wait that ended with its
+// The outcome is ok, held, no_quorum, overloaded, lost or other. A wait that ended with its
 // context has that of its last round. The event is up, down, quarantined, settled,
 // settled_by_clock where too few other nodes could be asked for their tokens,
-// may_evict where a node has an eviction policy, has_replicas where a plain address leads to a master with replicas, or
-// guard_bypassed where a Locker without the restart guard shares a node with clients that have it.
+// may_evict where a node has an eviction policy, has_replicas where a plain address leads to a master with replicas,
+// guard_bypassed where a Locker without the restart guard shares a node with clients that have it, or
+// release_abandoned where keys of long locks are left on a node.
 //
 // Names of locks are no label, since their number has no bound: see [WithNames].
 //
@@ -42,7 +44,7 @@ import (
 type Option func(*Metrics)
 
 // WithNames adds the label lock to the metrics of locks: what f makes of a lock's
-// name. There should be few of them, since each has about 120 series: "order" for "order/42".
+// name. There should be few of them, since each has about 140 series: "order" for "order/42".
 func WithNames(f func(lock string) string) Option { return func(m *Metrics) { m.names = f } }
 
 // Metrics is a prometheus.Collector, to be registered once. It may observe several
@@ -61,6 +63,7 @@ type Metrics struct {
 	lost       *prometheus.CounterVec
 	forgotten  *prometheus.CounterVec
 	renewals   *prometheus.CounterVec
+	overloaded prometheus.Gauge
 	nodeUp     *prometheus.GaugeVec
 	nodeEvents *prometheus.CounterVec
 }
@@ -93,6 +96,8 @@ func New(opts ...Option) *Metrics {
 	m.lost = counter("redlock_locks_lost_total", "Locks that were lost: somebody else may have held them.", labels)
 	m.forgotten = counter("redlock_locks_forgotten_total", "Locks whose handle was dropped without Unlock.", labels)
 	m.renewals = counter("redlock_renewals_total", "Rounds in which the nodes were asked for more time.", outcome)
+	m.overloaded = prometheus.NewGauge(prometheus.GaugeOpts{
+		Name: "redlock_lockers_overloaded", Help: "Lockers that take no new locks, because their renewals are late."})
 	m.nodeUp = gauge("redlock_node_up", "1 if the node answers and votes, 0 if it is left out or in quarantine.", []string{"node"})
 	m.nodeEvents = counter("redlock_node_events_total", "Changes in the health of a node.", []string{"node", "event"})
 	if m.names == nil {
@@ -107,6 +112,7 @@ func (m *Metrics) begin(lock ...string) {
 		m.acquired.WithLabelValues(append([]string{outcome}, lock...)...)
 		m.renewals.WithLabelValues(append([]string{outcome}, lock...)...)
 	}
+	m.acquired.WithLabelValues(append([]string{outcomeOverloaded}, lock...)...)
 	m.waiting.WithLabelValues(lock...)
 	m.held.WithLabelValues(lock...)
 	m.holds.WithLabelValues(lock...)
@@ -118,7 +124,7 @@ func (m *Metrics) begin(lock ...string) {
 func valid(text string) string { return strings.ToValidUTF8(text, "\uFFFD") }
 
 func (m *Metrics) collectors() []prometheus.Collector {
-	return []prometheus.Collector{m.acquired, m.waiting, m.held, m.holds, m.lost, m.forgotten, m.renewals, m.nodeUp, m.nodeEvents}
+	return []prometheus.Collector{m.acquired, m.waiting, m.held, m.holds, m.lost, m.forgotten, m.renewals, m.overloaded, m.nodeUp, m.nodeEvents}
 }
 
 // Describe is for the registry.
@@ -137,10 +143,20 @@ func (m *Metrics) Collect(to chan<- prometheus.Metric) {
 
 // Observe is for [redlock.WithObserver].
 func (m *Metrics) Observe(_ context.Context, e redlock.Event) {
-	if e.Node != "" {
+	switch {
+	case e.Node != "":
 		m.observeNode(valid(e.Node), e)
-		return
+	case e.Kind == redlock.OverloadStarted:
+		m.overloaded.Inc()
+	case e.Kind == redlock.OverloadEnded:
+		m.overloaded.Dec()
+	default:
+		m.observeLock(e)
 	}
+}
+
+// observeLock counts an event of a lock, or of a call that takes one.
+func (m *Metrics) observeLock(e redlock.Event) {
 	var lock []string
 	if m.names != nil {
 		lock = []string{valid(m.names(e.Name))}
@@ -176,12 +192,17 @@ func (m *Metrics) over(e redlock.Event, lock []string) {
 	m.holds.WithLabelValues(lock...).Observe(e.Held.Seconds())
 }
 
+// outcomeOverloaded is not among the outcomes below, because no renewal has it.
+const outcomeOverloaded = "overloaded"
+
 var outcomes = []string{"ok", "held", "no_quorum", "lost", "other"}
 
 func outcome(err error) string {
 	switch {
 	case err == nil:
 		return "ok"
+	case errors.Is(err, redlock.ErrOverloaded): // Such an error matches ErrNoQuorum or ErrHeld too.
+		return outcomeOverloaded
 	case errors.Is(err, redlock.ErrNoQuorum):
 		return "no_quorum"
 	case errors.Is(err, redlock.ErrHeld):

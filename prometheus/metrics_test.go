@@ -23,12 +23,14 @@ func observed(opts ...redlockprometheus.Option) *redlockprometheus.Metrics {
 		{Kind: redlock.NodeAdded, Node: "a"}, {Kind: redlock.NodeRemoved, Node: "a"}, // by another Locker
 		{Kind: redlock.NodeDown, Node: "a"}, {Kind: redlock.NodeQuarantined, Node: "b"}, {Kind: redlock.NodeRemoved, Node: "c"},
 		{Kind: redlock.NodeSettled, Node: "b"}, {Kind: redlock.NodeSettled, Node: "b", Err: errors.New("clocks")}, {Kind: redlock.NodeUp, Node: "b"},
-		{Kind: redlock.NodeMayEvict, Node: "b"},
+		{Kind: redlock.NodeMayEvict, Node: "b"}, {Kind: redlock.ReleaseAbandoned, Node: "a"},
 		{Kind: redlock.NodeDown, Node: "c"}, // told late
 		{Kind: redlock.AcquireStarted}, {Kind: redlock.TokenWrittenBack},
 		{Kind: redlock.WaitStarted}, {Kind: redlock.WaitStarted}, {Kind: redlock.WaitEnded},
 		{Kind: redlock.AcquireEnded, Duration: time.Second}, {Kind: redlock.AcquireEnded}, {Kind: redlock.AcquireEnded}, {Kind: redlock.AcquireEnded},
 		{Kind: redlock.AcquireEnded, Err: redlock.ErrHeld}, {Kind: redlock.AcquireEnded, Err: errors.Join(context.Canceled, redlock.ErrNoQuorum)},
+		{Kind: redlock.OverloadStarted}, {Kind: redlock.OverloadStarted}, {Kind: redlock.OverloadEnded},
+		{Kind: redlock.AcquireEnded, Err: errors.Join(redlock.ErrNoQuorum, redlock.ErrOverloaded)},
 		{Kind: redlock.RenewEnded}, {Kind: redlock.RenewEnded, Err: redlock.ErrLost}, {Kind: redlock.RenewEnded, Err: redlock.ErrClosed},
 		{Kind: redlock.LockForgotten}, {Kind: redlock.LockLost, Held: 2 * time.Second}, {Kind: redlock.LockDetached}, {Kind: redlock.ReleaseEnded},
 	} {

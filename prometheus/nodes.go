@@ -5,6 +5,7 @@ import "github.com/quorumlock/redlock/redlock"
 var nodeEvents = map[redlock.EventKind]string{
 	redlock.NodeUp: "up", redlock.NodeDown: "down", redlock.NodeQuarantined: "quarantined", redlock.NodeSettled: "settled",
 	redlock.NodeMayEvict: "may_evict", redlock.NodeGuardBypassed: "guard_bypassed", redlock.NodeHasReplicas: "has_replicas",
+	redlock.ReleaseAbandoned: "release_abandoned",
 }
 
 const settledByClock = "settled_by_clock"

@@ -52,6 +52,7 @@
 //   - [ErrNotHeld]: the *Lock is nil or zero.
 //   - [ErrConfig] and [ErrDuplicateNode]: an option, a name or the list of nodes must be corrected.
 //   - [ErrClosed]: the Locker was closed.
+//   - [ErrUnreleased]: [Locker.Close] or [Locker.Shutdown] has left names taken.
 //
 // A call that gives up because its ctx has ended returns an error that matches ctx.Err().
 //

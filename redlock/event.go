@@ -56,6 +56,15 @@ const (
 	ReleaseEnded EventKind = event.ReleaseEnded
 )
 
+// These events are about the whole Locker. Their ctx is context.Background.
+const (
+	// OverloadStarted reports that the Locker takes no new locks, because its renewals are late. Err
+	// matches [ErrOverloaded], and says what to do.
+	OverloadStarted EventKind = event.OverloadStarted
+	// OverloadEnded reports that no renewal waits any more, so that the Locker takes locks again.
+	OverloadEnded EventKind = event.OverloadEnded
+)
+
 // These events are about the node that the field Node names. Their ctx is context.Background. For nodes
 // given to [NewNodes] there are only NodeAdded, NodeSettled and NodeRemoved.
 const (

@@ -93,6 +93,15 @@ func (c *client) events(kinds ...EventKind) []Event {
 	return slices.DeleteFunc(slices.Clone(c.log), func(e Event) bool { return kinds != nil && !slices.Contains(kinds, e.Kind) })
 }
 
+// last returns the latest event of these kinds, or the zero Event.
+func (c *client) last(kinds ...EventKind) Event {
+	events := c.events(kinds...)
+	if len(events) == 0 {
+		return Event{}
+	}
+	return events[len(events)-1]
+}
+
 // way is a call that takes a lock.
 type way func(c *client, ctx context.Context, opts ...LockOption) (*Lock, error)
 

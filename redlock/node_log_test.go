@@ -26,3 +26,30 @@ func TestLogNamesANodeThatFailsAndReturns(t *testing.T) {
 		c.that(want.MatchString(log.String()), "the log is\n%s\nwant it to match\n%s", &log, want)
 	})
 }
+
+// blockedWriter is a pipe that nobody reads.
+type blockedWriter chan struct{}
+
+func (w blockedWriter) Write(line []byte) (int, error) {
+	<-w
+	return len(line), nil
+}
+
+// The node's own goroutine logs its quarantine, and must go on to send the renewals.
+func TestBlockedLoggerHoldsUpNeitherRenewalsNorClose(t *testing.T) {
+	scripted(3).play(t, func(fleet *client) {
+		pipe := make(blockedWriter)
+		defer close(pipe)
+		c := fleet.plain(WithLogger(slog.New(slog.NewTextHandler(pipe, nil))))
+		k := c.hold()
+		c.ok(c.embedded.Node(0).RestartEmpty())
+		c.unlock(c.must(c.Lock(background, "y")))
+		time.Sleep(2 * ttl)
+		c.embedded.Node(1).Kill()
+		time.Sleep(2 * ttl)
+		c.ok(k.Err())
+		c.start()
+		c.ok(c.Close())
+		c.within(0, 20*ms)
+	})
+}

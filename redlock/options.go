@@ -181,8 +181,8 @@ func WithNodeNames(names ...string) Option {
 //   - Warn: a lock was lost or forgotten; a node is down, is in quarantine, may evict keys, or has
 //     caught up without enough of the other nodes; the release at the end of a Do was not
 //     confirmed; all nodes are new, so that the first lock has to wait; this Locker bypasses the
-//     restart guard of other clients; the release of a long lock was abandoned.
-//   - Info: a node is back, or has caught up after its quarantine.
+//     restart guard of other clients; the release of a long lock was abandoned; the Locker is overloaded.
+//   - Info: a node is back, or has caught up after its quarantine; an overload has ended.
 //   - Debug: a token was written back; a renewal has failed and is tried again.
 //
 // Lines are written in the background, so a logger that blocks costs no lock. Up to 65,536 lines wait

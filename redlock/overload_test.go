@@ -2,6 +2,8 @@ package redlock_test
 
 import (
 	"fmt"
+	"log/slog"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -27,8 +29,8 @@ func (n *serialNode) Send(req node.Request, done func(node.Reply)) {
 }
 
 // overloaded returns a client whose 1,000 goroutines have asked for ever more locks, for the given time.
-func (c *client) overloaded(during time.Duration) *client {
-	slow := c.through(func(_ int, n *link) node.Node { return &serialNode{Node: n.to} }, unobserved)
+func (c *client) overloaded(during time.Duration, opts ...Option) *client {
+	slow := c.through(func(_ int, n *link) node.Node { return &serialNode{Node: n.to} }, opts...)
 	ctx := c.ending(during)
 	var names atomic.Int64
 	var callers sync.WaitGroup
@@ -59,7 +61,8 @@ func (f *fleet) noneLost() {
 
 func TestOverload(t *testing.T) {
 	modelled(1).run(t, "held locks survive, and new ones wait or are refused with the reason", func(f *client) {
-		c := f.overloaded(60 * sec)
+		var log strings.Builder
+		c := f.overloaded(60*sec, f.observing([]Option{WithLogger(slog.New(slog.NewTextHandler(&log, nil)))})...)
 		c.noneLost()
 		c.that(len(c.kept) > 3300, "only %d locks were granted", len(c.kept))
 
@@ -76,6 +79,10 @@ func TestOverload(t *testing.T) {
 		waiter := c.ask(locking)
 		time.Sleep(2 * sec)
 		waiter.still()
+		lastWait := f.last(WaitStarted)
+		c.same("the name of the last call that began to wait", lastWait.Name, "x")
+		c.is(lastWait.Err, ErrNoQuorum, ErrOverloaded)
+		c.is(f.last(OverloadStarted, OverloadEnded).Err, ErrOverloaded)
 		for _, k := range c.kept[1000:] {
 			go k.Unlock(background)
 			time.Sleep(2 * ms)
@@ -84,6 +91,12 @@ func TestOverload(t *testing.T) {
 		c.ok(c.err(trying))
 		c.kept = c.kept[:1000]
 		c.noneLost()
+		c.same("the last event", f.last(OverloadStarted, OverloadEnded).Kind, OverloadEnded)
+
+		c.ok(c.Close())
+		for _, line := range []string{`WARN msg="redlock: overload started" error=`, `INFO msg="redlock: overload ended"`} {
+			c.that(strings.Contains(log.String(), line), "the log lacks %s", line)
+		}
 	})
 	modelled(1).run(t, "Close ends a call that waits", func(f *client) {
 		c := f.overloaded(20 * sec)

@@ -3,18 +3,14 @@ package acquire
 import (
 	"cmp"
 	"errors"
+	"time"
 
 	"github.com/quorumlock/redlock/internal/admission"
 	"github.com/quorumlock/redlock/internal/errs"
 )
 
-var (
-	// errRenewalsLate says that a call was held back to protect the locks that are held (R12).
-	errRenewalsLate = errs.Because(errs.ErrOverloaded,
-		"this Locker takes no new locks while its renewals are late: hold fewer locks, or give them a longer TTL")
-	// errOverloaded is the error of such a call if it has not asked the nodes.
-	errOverloaded = errs.Detail(errs.ErrNoQuorum, errRenewalsLate)
-)
+// errOverloaded is the error of a call that an overload has held back before it could ask the nodes.
+var errOverloaded = errs.Detail(errs.ErrNoQuorum, errs.ErrRenewalsLate)
 
 // awaitAdmission waits until the Locker's limit on requests in flight lets the call send one request to all
 // nodes. The error is errOverloaded, ErrWaitOver, ErrClosed, or the error of ctx.
@@ -38,16 +34,29 @@ func (c *call) awaitAdmission(cost int) error {
 
 // awaitPendingAdmission waits for an admission that was not immediate. An overload may last for hours, so it ends
 // the wait in LanePrompt. A call in that lane is a try, or is in the middle of an attempt and may hold part of a set.
+// A call in another lane goes on waiting, and emits WaitStarted.
 func (c *call) awaitPendingAdmission(pending *admission.Admission, lane admission.Lane) error {
-	if lane != admission.LanePrompt {
-		return c.Group.AwaitUntil(c.ctx, pending.Ready(), c.waitTimeout())
+	timeout := c.waitTimeout()
+	if lane == admission.LanePrompt {
+		return c.awaitAdmissionUnlessOverloaded(pending, timeout)
 	}
+	if !c.waitIsOver() {
+		if err := c.awaitAdmissionUnlessOverloaded(pending, timeout); err != errOverloaded {
+			return err
+		}
+		c.emitWaitStartedBecause(errOverloaded)
+	}
+	return c.Group.AwaitUntil(c.ctx, pending.Ready(), timeout)
+}
+
+// awaitAdmissionUnlessOverloaded returns errOverloaded as soon as the Locker is overloaded. timeout may be nil.
+func (c *call) awaitAdmissionUnlessOverloaded(pending *admission.Admission, timeout <-chan time.Time) error {
 	select {
 	case <-pending.Ready():
 		return nil
 	case <-c.Group.Admission.Overloaded():
 		return errOverloaded
-	case <-c.waitTimeout():
+	case <-timeout:
 		return errs.ErrWaitOver
 	case <-c.ctx.Done():
 		return c.ctx.Err()
@@ -59,6 +68,6 @@ func (c *call) awaitPendingAdmission(pending *admission.Admission, lane admissio
 // addOverloadToLastFailure adds the overload of the Locker, if any, to the reason why the call has not got its lock.
 func (c *call) addOverloadToLastFailure() {
 	if c.Group.Admission.IsOverloaded() && !errors.Is(c.lastFailure, errs.ErrOverloaded) {
-		c.lastFailure = errs.Detail(cmp.Or(c.lastFailure, errs.ErrNoQuorum), errRenewalsLate)
+		c.lastFailure = errs.Detail(cmp.Or(c.lastFailure, errs.ErrNoQuorum), errs.ErrRenewalsLate)
 	}
 }

@@ -26,13 +26,16 @@ func (c *call) emitStart() {
 }
 
 // emitWaitStarted emits WaitStarted for each lock of the call, unless it has done so before.
-func (c *call) emitWaitStarted() {
+func (c *call) emitWaitStarted() { c.emitWaitStartedBecause(c.lastFailure) }
+
+// emitWaitStartedBecause is emitWaitStarted with another reason than the call's last failure.
+func (c *call) emitWaitStartedBecause(reason error) {
 	if !c.waitBegan.IsZero() {
 		return
 	}
 	c.waitBegan = time.Now()
 	for i := range c.targets {
-		c.emit(&c.targets[i], event.Event{Kind: event.WaitStarted, Err: c.lastFailure})
+		c.emit(&c.targets[i], event.Event{Kind: event.WaitStarted, Err: reason})
 	}
 }
 

@@ -70,6 +70,13 @@ func (g *Group) ReconnectNow() {
 	}
 }
 
+// ProbeUrgently has the nodes that refuse connections probed often for a while. Somebody needs a majority (R7).
+func (g *Group) ProbeUrgently() {
+	for _, n := range g.OwnedNodes {
+		n.ProbeUrgently()
+	}
+}
+
 // Closed reports whether the Locker's Close has begun.
 func (g *Group) Closed() bool {
 	select {

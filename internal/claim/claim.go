@@ -5,6 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+	"weak"
 
 	"github.com/quorumlock/redlock/internal/broadcast"
 	"github.com/quorumlock/redlock/internal/protocol"
@@ -176,10 +177,21 @@ func (c *Claim) Detach() {
 	if c.inbox == nil {
 		return
 	}
-	// A message about a value that has no receiver makes the Locker release that value. So the receiver stays
-	// registered for as long as the key can live.
+	value := c.Value()
+	if !c.handedOver {
+		r.subscriptions.Unregister(value)
+		return
+	}
+	// A node's late message about the hand-over would make the Locker release a value that has no receiver. So the value
+	// has one for as long as the key can live. That may be days, so nothing here may keep the lock or the Locker in memory.
+	r.subscriptions.Register(value, detachedValue{key: c.Key()})
 	keyLifetime := max(c.ttl(), r.group.MaxTTL())
-	time.AfterFunc(keyLifetime, func() { r.subscriptions.Unregister(c.Value()) })
+	weakSubscriptions := weak.Make(r.subscriptions)
+	time.AfterFunc(keyLifetime, func() {
+		if subs := weakSubscriptions.Value(); subs != nil {
+			subs.Unregister(value)
+		}
+	})
 }
 
 // ttl returns the TTL of the request with which the claim was made.

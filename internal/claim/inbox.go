@@ -117,3 +117,13 @@ func (in *inbox) HandleMessage(i int, message node.Message) (used bool) {
 	}
 	return true
 }
+
+// detachedValue takes the place of the inbox of a lock that was handed over and then detached.
+type detachedValue struct {
+	key string
+}
+
+// HandleMessage consumes the late messages about the hand-over.
+func (d detachedValue) HandleMessage(_ int, message node.Message) (used bool) {
+	return message.Kind == node.Granted && message.Key == d.key
+}

@@ -26,6 +26,7 @@ import (
 	"github.com/quorumlock/redlock/internal/bootclock"
 	"github.com/quorumlock/redlock/internal/broadcast"
 	"github.com/quorumlock/redlock/internal/claim"
+	"github.com/quorumlock/redlock/internal/errs"
 	"github.com/quorumlock/redlock/internal/event"
 	"github.com/quorumlock/redlock/internal/fleet"
 	"github.com/quorumlock/redlock/internal/freeslots"
@@ -180,7 +181,7 @@ func (e *Engine) createComponents(admissionTimeout time.Duration) {
 		Claims:        claims,
 	})
 	freeSlots := freeslots.NewCache(e.settings.NodeTimeout)
-	heldLocks := held.NewTable(group, subs, waiters, freeSlots)
+	heldLocks := held.NewTable(group, subs, waiters, freeSlots, e.setOverloaded)
 	subs.SetListeners(waiters, heldLocks.CheckForMissedRevocations)
 	e.parts = acquire.Acquirer{
 		Group:         group,
@@ -235,6 +236,17 @@ func (e *Engine) onNodeStateChange(i int, addr string, err error) {
 		e.emitNodeEvent(event.NodeDown, addr, err)
 	}
 	e.explainWaitIfAllNodesAreNew(i, err)
+}
+
+// setOverloaded stops or resumes the admission of new locks (R12). Its caller sends the renewals that are late already,
+// and so must not wait for the observer.
+func (e *Engine) setOverloaded(overloaded bool) {
+	e.group.Admission.SetOverloaded(overloaded)
+	if overloaded {
+		e.emitInBackground(event.Event{Kind: event.OverloadStarted, Err: errs.ErrRenewalsLate})
+	} else {
+		e.emitInBackground(event.Event{Kind: event.OverloadEnded})
+	}
 }
 
 func (e *Engine) emitNodeEvent(kind event.Kind, addr string, err error) {

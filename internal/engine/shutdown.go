@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -85,7 +86,7 @@ func (e *Engine) Close() error {
 	maxTTL := e.group.MaxTTL()
 	expiresSoon := func(u claim.Unreleased) bool { return u.TTL <= maxTTL }
 	long := slices.DeleteFunc(slices.Clone(s.unreleased), expiresSoon)
-	return errors.Join(e.unreleasedError(long, nil), s.clientsErr)
+	return cmp.Or(e.unreleasedError(long, nil), s.clientsErr)
 }
 
 // Shutdown implements redlock.Locker.Shutdown.
@@ -106,7 +107,7 @@ func (e *Engine) Shutdown(ctx context.Context) error {
 		}
 	}
 	<-s.done
-	return errors.Join(e.unreleasedError(s.unreleased, ctx.Err()), s.clientsErr)
+	return cmp.Or(e.unreleasedError(s.unreleased, ctx.Err()), s.clientsErr)
 }
 
 // beginShutdown marks the Locker as closed and starts the shutdown, unless that has been done. From then on no new
@@ -228,7 +229,7 @@ func (e *Engine) repeatReleasesWhile(isNeeded func() bool) {
 		if !isWaiting {
 			return
 		}
-		e.group.ReconnectNow()
+		e.group.ProbeUrgently()
 		select {
 		case <-time.After(repetitionPause):
 		case <-waitCtx.Done():

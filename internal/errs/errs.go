@@ -34,6 +34,10 @@ var ErrGaveUp = errors.New("redlock: gave up")
 // reaches users: the call returns the result of its last attempt instead.
 var ErrWaitOver = errors.New("redlock: waited")
 
+// ErrRenewalsLate says why an overloaded Locker holds calls back (R12).
+var ErrRenewalsLate = Because(ErrOverloaded,
+	"this Locker takes no new locks while its renewals are late: hold fewer locks, or give them a longer TTL")
+
 // Detail joins reasons to a sentinel error.
 func Detail(sentinel error, reasons ...error) error {
 	return &detailedError{sentinel: sentinel, reasons: reasons}

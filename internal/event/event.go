@@ -30,6 +30,9 @@ const (
 	LockDetached  = "lock detached"
 	ReleaseEnded  = "release ended"
 
+	OverloadStarted = "overload started"
+	OverloadEnded   = "overload ended"
+
 	NodeAdded       = "node added"
 	NodeRemoved     = "node removed"
 	NodeDown        = "node down"
@@ -115,14 +118,14 @@ func (m *Emitter) Log(ctx context.Context, e Event) {
 func logLevel(e *Event) (level slog.Level, logged bool) {
 	switch e.Kind {
 	case LockLost, LockForgotten, NodeDown, NodeQuarantined, NodeMayEvict, NodeGuardBypassed, NodeHasReplicas,
-		ReleaseAbandoned:
+		ReleaseAbandoned, OverloadStarted:
 		return slog.LevelWarn, true
 	case NodeSettled:
 		if e.Err != nil {
 			return slog.LevelWarn, true
 		}
 		return slog.LevelInfo, true
-	case NodeUp:
+	case NodeUp, OverloadEnded:
 		return slog.LevelInfo, true
 	case TokenWrittenBack:
 		return slog.LevelDebug, true

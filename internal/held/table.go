@@ -71,8 +71,11 @@ type Table struct {
 	lostLocksToProcess []*Lock
 }
 
-// NewTable makes an empty Table.
-func NewTable(group *broadcast.Group, subs *subscriptions.Manager, waiters *waitqueue.Driver, freeSlots *freeslots.Cache) *Table {
+// NewTable makes an empty Table. It calls setOverloaded, which must not block, when its renewals become late and when
+// they have caught up.
+func NewTable(
+	group *broadcast.Group, subs *subscriptions.Manager, waiters *waitqueue.Driver, freeSlots *freeslots.Cache, setOverloaded func(bool),
+) *Table {
 	heartbeat := group.Settings.Heartbeat()
 	t := &Table{
 		group:                 group,
@@ -80,7 +83,7 @@ func NewTable(group *broadcast.Group, subs *subscriptions.Manager, waiters *wait
 		waiters:               waiters,
 		freeSlots:             freeSlots,
 		expiries:              timers.New(group.Clock, heartbeat, onExpiriesDue),
-		backlog:               backlog.New(group.Clock.Now, group.Admission.SetOverloaded),
+		backlog:               backlog.New(group.Clock.Now, setOverloaded),
 		renewalRoundingOrigin: group.Clock.Now(),
 		locks:                 make(map[*Lock]struct{}),
 	}

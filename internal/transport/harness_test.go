@@ -89,6 +89,7 @@ type subject struct {
 	unlisten func()
 
 	warnedOfReplicas record[error] // by OnReplicas
+	abandoned        record[error] // by OnReleaseAbandoned
 }
 
 // simulated runs f in a bubble, which panics if a goroutine is left over.
@@ -159,6 +160,7 @@ func (s *subject) of(client redis.UniversalClient, settings string) *subject {
 	o.OnStatusChange = func(_ string, err error) { s.told.add(err) }
 	o.OnEvictionPolicy = func(_ string, err error) { s.warned.add(err) }
 	o.OnReplicas = func(_ string, err error) { s.warnedOfReplicas.add(err) }
+	o.OnReleaseAbandoned = func(_ protocol.Request, err error) { s.abandoned.add(err) }
 	if s.simulated {
 		o.Timeout = exact
 	}
