@@ -315,6 +315,10 @@ func (s *subject) lookAtNode(verb, arg string) (o outcome) {
 		for _, err := range s.warned.take(s.reportsPerLook()) {
 			o.fail(err)
 		}
+	case "abandoned":
+		for _, err := range s.abandoned.take(s.reportsPerLook()) {
+			o.fail(err)
+		}
 	case "wire":
 		op := scriptOf(arg)
 		var times []time.Time
