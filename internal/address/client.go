@@ -121,6 +121,11 @@ func (a *Address) tunedOptions(timeout, dialTimeout time.Duration) *redis.Option
 	// With RESP3, go-redis checks for pushed messages before each batch, which costs two system calls.
 	options.Protocol = 2
 	options.PoolSize = poolSize
+	options.MaxActiveConns = 0
+	// With a minimum of idle connections a client dials as soon as it is made. That would race with package cluster,
+	// which replaces the Dialer of a new client.
+	options.MinIdleConns = 0
+	options.PipelineMinIdleConns = 0
 	options.MaintNotificationsConfig = &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}
 	// CLIENT SETINFO needs a permission that few users have, and the server logs each refusal.
 	options.DisableIdentity = true

@@ -22,3 +22,17 @@ func TestLockerClientKeepsItsSentinelsUntilClose(t *testing.T) {
 	eventually(t, "the connection is closed", func() bool { return len(a.connections()) == 0 })
 	runtime.KeepAlive(client) // The garbage collector would close the connection too.
 }
+
+// A client that keeps idle connections would dial while its Dialer is still being replaced.
+func TestPoolOptionsDoNotReachTheClients(t *testing.T) {
+	t.Parallel()
+	server := listen(t, func(net.Conn) {})
+	for _, form := range []string{"redis://" + server, "redis+sentinel://" + server + "/m", "redis+cluster://" + server} {
+		addresses, faults := ParseList([]string{form + "?min_idle_conns=2&pipeline_min_idle_conns=2&max_active_conns=1"})
+		want(t, "faults", len(faults), 0)
+		client := Fleets(addresses)[0][0].NewLockerClient(hangTimeout)
+		options := client.Options()
+		want(t, form, [3]int{options.MinIdleConns, options.PipelineMinIdleConns, options.MaxActiveConns}, [3]int{})
+		want(t, "error", client.Close(), nil)
+	}
+}
