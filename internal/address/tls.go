@@ -5,8 +5,12 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 )
+
+// maxTLSFileMiB is many times the size of a bundle of all public authorities.
+const maxTLSFileMiB = 16
 
 // ErrCertificate means that a TLS file that the address names is missing or cannot be used.
 var ErrCertificate = errors.New("certificates")
@@ -127,7 +131,15 @@ func (a *Address) checkTLSFiles() error {
 }
 
 func (t *tlsSettings) readClientCertificate() (*tls.Certificate, error) {
-	pair, err := tls.LoadX509KeyPair(t.certFile, t.keyFile)
+	cert, err := readTLSFile(t.certFile)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrCertificate, err)
+	}
+	key, err := readTLSFile(t.keyFile)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrCertificate, err)
+	}
+	pair, err := tls.X509KeyPair(cert, key)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrCertificate, err)
 	}
@@ -140,7 +152,7 @@ func (t *tlsSettings) readAuthorities() (*x509.CertPool, error) {
 	if t.caFile == "" {
 		return nil, nil
 	}
-	text, err := os.ReadFile(t.caFile)
+	text, err := readTLSFile(t.caFile)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrCertificate, err)
 	}
@@ -151,4 +163,23 @@ func (t *tlsSettings) readAuthorities() (*x509.CertPool, error) {
 		return nil, fmt.Errorf("%w: %w", ErrCertificate, reason)
 	}
 	return pool, nil
+}
+
+// readTLSFile reads a regular file of a limited size. Its kind is checked before it is opened, because opening
+// a named pipe blocks until somebody writes to it.
+func readTLSFile(path string) ([]byte, error) {
+	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
+		return nil, fmt.Errorf("%s is not a regular file: name a PEM file, which can be read again for each connection", path)
+	}
+	file, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	const maxBytes = maxTLSFileMiB << 20
+	text, err := io.ReadAll(io.LimitReader(file, maxBytes+1))
+	if len(text) > maxBytes {
+		return nil, fmt.Errorf("%s is larger than %d MiB: name a PEM file with only certificates or a key", path, maxTLSFileMiB)
+	}
+	return text, err
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
+	"github.com/quorumlock/redlock/internal/settings"
 )
 
 // Command holds the flags and arguments of "redlock exec".
@@ -69,6 +70,8 @@ func (c *Command) Validate() error {
 	}
 	mistakes.AddIf(c.Permits != nil && len(c.Names) > 1, "--permits: takes one --name")
 	mistakes.AddIf(c.MinHold < 0, "--min-hold %s: must not be below 0", c.MinHold)
+	mistakes.AddIf(c.MinHold > settings.MaxDuration,
+		"--min-hold %s: must not be above 100 years (a number alone is seconds)", c.MinHold)
 	mistakes.AddIf(c.Wait != nil && *c.Wait < 0, "--wait %s: must not be below 0", c.Wait)
 	mistakes.AddIf(c.Grace != nil && (*c.Grace < 0 || *c.Grace > c.TTL/2),
 		"--grace %s: from 0s to half of the TTL of %s", c.Grace, c.TTL)

@@ -1,0 +1,35 @@
+//go:build unix
+
+package address
+
+import (
+	"errors"
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+)
+
+// Reading such a file to its end would block for ever, or use up the memory.
+func TestEndlessTLSFilesAreRefused(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	selfSigned(t, dir)
+	want(t, "pipe", exec.Command("mkfifo", dir+"/pipe").Run(), nil)
+	want(t, "file", os.WriteFile(dir+"/huge", nil, 0o600), nil)
+	want(t, "size", os.Truncate(dir+"/huge", maxTLSFileMiB<<20+1), nil)
+	for file, says := range map[string]string{
+		dir + "/huge": "is larger than 16 MiB",
+		dir + "/pipe": "is not a regular file",
+		dir:           "is not a regular file",
+		"/dev/zero":   "is not a regular file",
+	} {
+		files := strings.NewReplacer("BAD", file, "CRT", dir+"/a%20b.crt", "KEY", dir+"/a%20b.key")
+		for _, query := range []string{"cacert=BAD", "cert=BAD&key=KEY", "cert=CRT&key=BAD"} {
+			_, err := ParseOptions("rediss://h?" + files.Replace(query))
+			if !errors.Is(err, ErrCertificate) || !strings.Contains(err.Error(), file+" "+says) {
+				t.Errorf("%s with %s: %v, want %q", query, file, err, says)
+			}
+		}
+	}
+}
