@@ -1,6 +1,7 @@
 package redlock_test
 
 import (
+	"encoding/json"
 	"net/url"
 	"slices"
 	"strings"
@@ -8,6 +9,11 @@ import (
 
 	. "github.com/quorumlock/redlock/redlock"
 )
+
+func jsonOf(list []string) string {
+	text, _ := json.MarshalIndent(list, "", "\t")
+	return string(text)
+}
 
 // However the list was written, it is the clean one.
 func TestSplitNodes(t *testing.T) {
@@ -23,6 +29,8 @@ func TestSplitNodes(t *testing.T) {
 			"\ufeff\"" + one + "\"\r\n", strings.Join(clean, ", "), strings.Join(clean, ";"), strings.Join(clean, "; ") + ";",
 			strings.Join(clean, " ,\t"), strings.Join(clean, ",,"), strings.Join(clean, "\n"), strings.Join(clean, ",\r\n") + "\r\n",
 			strings.Join(clean, " "), `"` + strings.Join(clean, `","`) + `"`, `"` + strings.Join(clean, `", "`) + `"`, "\u200b" + one,
+			jsonOf(clean), "\ufeff'" + jsonOf(clean) + "'\r\n", strings.ReplaceAll(jsonOf(clean), "/", `\/`),
+			"[" + one + "]", "[" + strings.Join(clean, " ") + "]", "['" + strings.Join(clean, "', '") + "']",
 		} {
 			if got := SplitNodes(text); !slices.Equal(got, clean) {
 				t.Errorf("%q:\n%q, want\n%q", text, got, clean)
@@ -32,6 +40,11 @@ func TestSplitNodes(t *testing.T) {
 	for text, want := range map[string][]string{
 		"":                                 nil,
 		" \r\n":                            nil,
+		"[]":                               nil,
+		`["redis://a:1", ""]`:              {"redis://a:1", ""},
+		`["redis://a?db=1\u0026ssl=1",]`:   {"redis://a?db=1&ssl=1"},
+		`["a:1,password=p;'"]`:             {"a:1,password=p;'"},
+		"[::1]:1,password=p]":              {"[::1]:1,password=p]"},
 		`"",`:                              nil,
 		`redis://:p\,q@a:1,redis://b:2`:    {"redis://:p,q@a:1", "redis://b:2"}, // as it had to be written before
 		"redis://a:1,b:2":                  {"redis://a:1", "b:2"},

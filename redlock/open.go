@@ -28,7 +28,8 @@ import (
 // One cluster is a whole fleet, as with [NewCluster]. The options ?voters=5 and ?cluster_node_timeout=15s are the
 // fields of [ClusterOptions]. Addresses with the option ?groups= are for package groups.
 //
-// The option ?namespace=shop: is [WithNamespace], and must be the same in all addresses. So must
+// The option ?namespace=shop: is [WithNamespace]. A blank or quote at either end of it must be
+// percent-encoded. It must be the same in all addresses. So must
 // ?guard=off, which is [WithoutRestartGuard], for tests and development. The option
 // ?guard=witness is [WithWitnessGuard] for one node. Three options name files for TLS, which are read for
 // each connection. You need them if the system does not know the server's certificate authority, or if the

@@ -9,7 +9,7 @@
 //
 // No error may show a password, and in a malformed address a password can be anywhere. So errors never wrap those
 // of net/url or go-redis, which quote their input. They show a host only after it has been found to be one, and
-// of all values only file names and namespaces.
+// of all values only file names and namespaces. secrets.go keeps passwords out of the parts that are shown.
 package address
 
 import (
@@ -130,12 +130,17 @@ type draft struct {
 // redisURLStart matches the beginning of a URL for Redis, Valkey or a socket, wherever it stands.
 var redisURLStart = regexp.MustCompile(`(redis|valkey|unix|tcp)[a-z+-]*://`)
 
+// commentLine matches a line that begins a comment or a block of Markdown.
+var commentLine = regexp.MustCompile("(?m)^\\s*(#|//\\s|```)")
+
 // Parse reads one address. It opens no file and no connection.
 func Parse(text string) (*Address, error) {
 	takeApart := parseURL
 	switch {
 	case strings.TrimSpace(text) == "":
 		return nil, syntaxError("is empty")
+	case commentLine.MatchString(text):
+		return nil, errors.New("a list of nodes cannot have comments or code fences: remove those lines")
 	case len(redisURLStart.FindAllString(text, 2)) > 1:
 		return nil, syntaxError("several URLs in one element of the list (SplitNodes separates them)")
 	case isConnectionString(text):

@@ -49,6 +49,7 @@ func describe(a *Address) string {
 var forms = map[string]string{
 	"valkey://h":                          "h:6379",
 	"VALKEYS://u:p@h:1/2":                 "h:1 db=2 login={u p} tls",
+	"redis://::1:1":                       "[::1]:1",
 	"tcp://10.0.0.1:1":                    "10.0.0.1:1",
 	"redis+socket:///s?virtual_host=3":    "/s unix db=3",
 	"redis-socket://:p@/s?database=3":     "/s unix db=3 login={ p}",
@@ -166,6 +167,12 @@ func TestMistakes(t *testing.T) {
 		"rediss://h?skip_verify=1&verifyPeer=FULL": "skip_verify and verifyPeer contradict",
 		"unix:///s?ssl=true":                       "a socket has no TLS",
 		"unix:///s?master_name=m":                  "master_name is for a master behind Sentinel",
+		"unix:///s&password=p":                     "there is an option in its path: write ? before the first option",
+		"rediss://h?cacert=ca.pem?password=p":      "the value of the option cacert runs into another option",
+		"rediss://h?cert=c&key=-----BEGIN+PRIVATE": "the option key has PEM text as its value",
+		"redis://h?passwordsecret":                 "option 1 is unknown, and not shown",
+		"redis://h:1\n# the second":                "cannot have comments",
+		"redis://u:ph:1":                           "the @ after the password is missing",
 		"redis://h?password=a@b":                   "%40",
 		"redis://h?password=a#b":                   "%23",
 		"redis://h?password=a%":                    "not percent-encoded",
@@ -265,5 +272,36 @@ func TestSplitLeavesPasswordsWhole(t *testing.T) {
 		if got := Split(text); !slices.Equal(got, []string{text}) {
 			t.Errorf("%q: %q", text, got)
 		}
+	}
+}
+
+// Padding in a namespace would start a second fleet. Percent-encoding shows that it is meant.
+func TestNamespaceWithASlip(t *testing.T) {
+	for text, says := range map[string]string{
+		"redis://h?namespace=shop: ":               `the namespace ends with " "`,
+		"redis://h?namespace=c++":                  "a plus %2B",
+		"redis://h?namespace= shop:&db=1":          `the namespace begins with " "`,
+		"redis://h?namespace=shop:  # production":  `the namespace ends with " "`,
+		`redis://h?namespace="shop:"`:              `the namespace begins with "\""`,
+		"h:1,namespace=shop: # production":         "the namespace has a comment in it",
+		"h:1,namespace='shop:',ssl=true":           `the namespace begins with "'"`,
+		"redis://h?namespace=shop:?guard=off":      "namespace runs into another option: write & between them",
+		"redis://h?namespace=shop:;db=1":           "namespace runs into another option",
+		`redis://h?namespace=shop:\u0026guard=off`: "namespace runs into another option",
+		"h:1,namespace=shop:&ssl=true":             "write a comma between them",
+	} {
+		if _, err := Parse(text); !strings.Contains(fmt.Sprint(err), says) {
+			t.Errorf("%s: %v, want %q", text, err, says)
+		}
+	}
+	for written, namespace := range map[string]string{
+		"shop:%0D": "shop:\r", "%22shop:%22%20": `"shop:" `, "a%3Fdb%3D1": "a?db=1", "my+shop's:": "my shop's:", "env=prod;team=a:": "env=prod;team=a:",
+	} {
+		a, err := Parse("redis://h?namespace=" + written)
+		want(t, written, err, nil)
+		want(t, written, a.Namespace, namespace)
+		proxy, err := Parse(a.URLOfProxy("proxy:1"))
+		want(t, written+" behind a proxy", err, nil)
+		want(t, written+" behind a proxy", proxy.Namespace, namespace)
 	}
 }

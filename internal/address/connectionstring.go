@@ -40,7 +40,8 @@ func parseConnectionString(text string) (*draft, error) {
 	for field := range strings.SplitSeq(text, ",") {
 		field = strings.TrimSpace(field)
 		name, value, isOption := strings.Cut(field, "=")
-		o := option{name: strings.TrimSpace(name), value: strings.TrimSpace(value)}
+		value = strings.TrimSpace(value)
+		o := option{name: strings.TrimSpace(name), value: value, written: value}
 		switch {
 		case field == "":
 		case isOption && !hasSwallowedNextAddress(o):

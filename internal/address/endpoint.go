@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"net"
+	"net/netip"
 	"net/url"
 	"strings"
 	"unicode"
@@ -34,6 +35,10 @@ func parseEndpoints(texts []string) ([]endpoint, error) {
 		u, err := url.Parse("//" + text)
 		if err != nil {
 			return nil, syntaxError("not a URL")
+		}
+		if _, err := netip.ParseAddr(u.Hostname()); err != nil && strings.Contains(u.Hostname(), ":") {
+			// net/url takes "user:password:host" for one host, which would be dialled and shown.
+			return nil, syntaxError("its host has a colon too many, or the @ after the password is missing")
 		}
 		if len(texts) > 1 && u.Hostname() == "" {
 			return nil, syntaxError("one of its hosts is empty")

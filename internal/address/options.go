@@ -4,15 +4,18 @@ import (
 	"cmp"
 	"fmt"
 	"net/url"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/redis/go-redis/v9"
 )
 
-// option is one name=value of an address, as it was written.
-type option struct{ name, value string }
+// option is one name=value of an address.
+type option struct {
+	name, value string
+	// written is the value with its percent-encoding, which shows that a character is meant.
+	written string
+}
 
 // setting is what an option decides. Each client library has its own name for it.
 type setting int
@@ -272,45 +275,6 @@ func (s *settings) choose(which setting, o option) error {
 	}
 	s.chosen[which] = o
 	return nil
-}
-
-var (
-	possibleOptionName = regexp.MustCompile(`^[a-zA-Z$][\w.-]{0,39}$`)
-	// wordsOnly matches a name such as colour, no_such_option or noSuchOption. It has no digit and no stray capital,
-	// as nearly every generated password has.
-	wordsOnly = regexp.MustCompile(`^[a-zA-Z][a-z]+(?:[a-z]|[A-Z_.-][a-z]+)+$`)
-)
-
-// unknownOptionError names an unknown option, or gives its position if the name may be a piece of a password.
-func unknownOptionError(o option, earlier []option) error {
-	const advice = "docs/addresses.md lists all options"
-	followsPassword := endsWithPassword(earlier)
-	position := len(earlier) + 1
-	switch {
-	case isSafeToName(o, followsPassword):
-		return fmt.Errorf("the option %s is unknown: %s", o.name, advice)
-	case followsPassword:
-		return fmt.Errorf("option %d, directly after the password, is unknown, and not shown since it may be part of "+
-			"the password (in a URL, write & as %%26): %s", position, advice)
-	}
-	return fmt.Errorf("option %d is unknown, and not shown since it may be a password: %s", position, advice)
-}
-
-// isSafeToName reports whether an unknown option is unlikely to be a password or a piece of one.
-//
-// Three signs point to a password. The option directly follows one, which may have an unencoded separator in it.
-// The option has no value, like a key in base64 that ends with "=". Its name is not made of words. Ordinary mistakes
-// show one sign, as in "password=x&colour=red", "?verbose" and "?tls13=1". So it takes two to hide a name, as in
-// "password=tom&jerry" and "password=x&T7k=q".
-func isSafeToName(o option, followsPassword bool) bool {
-	hasValue := strings.Trim(o.value, "=") != ""
-	signs := 0
-	for _, isPresent := range []bool{followsPassword, !hasValue, !wordsOnly.MatchString(o.name)} {
-		if isPresent {
-			signs++
-		}
-	}
-	return signs < 2 && possibleOptionName.MatchString(o.name)
 }
 
 // credentials returns the user name and password that the options give. Each part of preferred wins over its option,

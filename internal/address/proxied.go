@@ -4,6 +4,7 @@ import (
 	"maps"
 	"net/url"
 	"strconv"
+	"strings"
 )
 
 // URLOfProxy returns the URL of the same node behind a TCP proxy at hostPort. That proxy must connect to the master
@@ -36,6 +37,7 @@ func (a *Address) URLOfProxy(hostPort string) string {
 	if a.clusterNodeTimeout != 0 {
 		query.Set("cluster_node_timeout", a.clusterNodeTimeout.String())
 	}
-	proxy.RawQuery = query.Encode()
+	// Parse takes a "+" at the end of a namespace for a slip.
+	proxy.RawQuery = strings.ReplaceAll(query.Encode(), "+", "%20")
 	return proxy.String()
 }

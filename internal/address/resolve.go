@@ -7,38 +7,52 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/quorumlock/redlock/internal/padding"
 )
 
 const sentinelForm = "redis+sentinel://host:26379/NAME/0?addr=other:26379"
 
 // resolve checks the parts of an address against each other, and combines them.
 func (d *draft) resolve() (*Address, error) {
+	if err := d.checkShownParts(); err != nil {
+		return nil, err
+	}
 	s, err := readOptions(d.options)
 	if err != nil {
 		return nil, err
 	}
-	a := &Address{
-		Topology:  d.scheme.topology,
-		Namespace: s.value(settingNamespace),
-		Guard:     Guard(s.value(settingGuard)),
-		origin:    d.origin,
-	}
-	if a.Namespace == "" && s.firstOf(settingNamespace) != "" {
-		return nil, errors.New("the option namespace is empty: give it a value, such as shop:, or leave it out")
-	}
+	a := &Address{Topology: d.scheme.topology, Guard: Guard(s.value(settingGuard)), origin: d.origin}
 	if s.firstOf(settingMasterName) != "" && a.Topology == Standalone {
 		a.Topology = Sentinel
 	}
 	a.tuning, _ = parseTuning(s.tuning) // readOptions has checked these options.
 	a.tuningQuery = s.tuning
 	d.resolveCredentials(a, s)
-	steps := []func(*Address, *settings) error{d.resolveTLS, d.resolveEndpoints, d.resolvePath, d.resolveGroups, d.resolveCluster}
+	steps := []func(*Address, *settings) error{
+		d.resolveNamespace, d.resolveTLS, d.resolveEndpoints, d.resolvePath, d.resolveGroups, d.resolveCluster,
+	}
 	for _, step := range steps {
 		if err := step(a, s); err != nil {
 			return nil, err
 		}
 	}
 	return a, nil
+}
+
+// resolveNamespace reads the option namespace. It refuses padding instead of dropping it, because other clients may
+// use the padded namespace, and would no longer be excluded.
+func (d *draft) resolveNamespace(a *Address, s *settings) error {
+	namespace, isGiven := s.chosen[settingNamespace]
+	if isGiven && namespace.value == "" {
+		return errors.New("the option namespace is empty: give it a value, such as shop:, or leave it out")
+	}
+	if slip := padding.Describe(namespace.written); slip != "" {
+		return fmt.Errorf("the namespace %s, so its locks would not exclude those of other clients: remove that, "+
+			"or percent-encode it in a URL if all clients have it (a blank is %%20, a plus %%2B)", slip)
+	}
+	a.Namespace = namespace.value
+	return nil
 }
 
 // resolveCredentials decides who gets which user name and password.

@@ -6,10 +6,12 @@ import (
 	"net/url"
 	"strings"
 	"testing"
+
+	"github.com/quorumlock/redlock/internal/address/addresstest"
 )
 
 // secretMark is in every piece of the passwords of these tests.
-const secretMark = "zq9"
+const secretMark = addresstest.Mark
 
 // passwordPlaces are addresses with a place for a password. Some have another fault too.
 var passwordPlaces = []string{
@@ -28,10 +30,11 @@ func checkHidesPassword(t *testing.T, list string) {
 		a, err := Parse(text)
 		shown := fmt.Sprint(err)
 		if err == nil {
-			shown = fmt.Sprint(a.Name(), a.origin, a.endpoints, a.Namespace, a.tls)
+			shown = fmt.Sprint(a.Name(), a.origin, a.endpoints, a.Namespace, a.tls, a.tuning.ClientName)
+			shown += a.tunedOptions(0, 0).Username
 		}
 		if strings.Contains(shown, secretMark) {
-			t.Fatalf("%q: the password is in %q", list, shown)
+			t.Errorf("%q: the password is in %q", list, shown)
 		}
 	}
 }
@@ -60,6 +63,27 @@ func TestNoPasswordIsShownOrDialled(t *testing.T) {
 			list = append(list, fmt.Sprintf(place, randomPassword(random)))
 		}
 		checkHidesPassword(t, strings.Join(list, []string{",", ";", "\n"}[random.IntN(3)]))
+	}
+}
+
+func TestNoPasswordIsShownAfterATypingMistake(t *testing.T) {
+	t.Parallel()
+	random := rand.New(rand.NewPCG(3, 4))
+	for range 5000 {
+		text := addresstest.Damaged(random, "h:1", "/s")
+		checkHidesPassword(t, text)
+		if !HasPassword(text) {
+			t.Errorf("%q: the password is not recognised", text)
+		}
+	}
+}
+
+func TestHasPasswordSparesOrdinaryNames(t *testing.T) {
+	for _, name := range []string{
+		"user:alice@example.com", "deploy@web:8080", "https://example.com/@alice", "ssh://git@host/repo", "redis://h:1",
+		"nginx:1@sha256:123abc", "password-reset:7", "redis/cache:warm", "redis-jobs/alice@example.com", "node_modules/@scope/bin",
+	} {
+		want(t, name, HasPassword(name), false)
 	}
 }
 

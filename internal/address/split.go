@@ -1,10 +1,12 @@
 package address
 
 import (
+	"encoding/json"
 	"regexp"
 	"slices"
 	"strings"
-	"unicode"
+
+	"github.com/quorumlock/redlock/internal/padding"
 )
 
 // separatorPattern matches what may stand between two addresses.
@@ -20,6 +22,8 @@ var (
 	hasOwnPassword = regexp.MustCompile(`^[^=]*?(?:,\s*` + optionNamePattern + `\s*=[^,;\s]*\s*)*,\s*(?i:password)\s*=`)
 	// passwordOption matches the name of a password in a query or a connection string.
 	passwordOption = regexp.MustCompile(`(?i)(?:^|[?&,;\s])(?:sentinel_?)?password\s*=`)
+	// passwordNameAtEnd matches a text that ends where a password should begin.
+	passwordNameAtEnd = regexp.MustCompile(`(?i)password=?\s*$`)
 )
 
 // Split returns the addresses in a list. redlock.SplitNodes documents it.
@@ -28,12 +32,40 @@ var (
 // in doubt the text stays together, and [Parse] refuses it without showing it.
 func Split(list string) []string {
 	var addresses []string
+	if inner, hasBrackets := cutBrackets(list); hasBrackets {
+		if elements, isJSON := splitJSON(inner); isJSON {
+			return elements
+		}
+		list = inner // Python, YAML and Go print lists so, and a shell takes the quotes out of JSON.
+	}
 	for _, chunk := range cutAt(list, urlStarts(list)) {
 		for _, text := range cutAt(chunk, connectionStringStarts(chunk)) {
 			addresses = append(addresses, splitAtCommas(text)...)
 		}
 	}
 	return addresses
+}
+
+// cutBrackets returns what a list has between square brackets, and false if it is not in brackets.
+func cutBrackets(list string) (inner string, found bool) {
+	list = strings.TrimFunc(list, isPadding)
+	inner, opens := strings.CutPrefix(list, "[")
+	inner, closes := strings.CutSuffix(inner, "]")
+	// A connection string may begin with an IPv6 address, and end with a password.
+	return inner, opens && closes && !isConnectionString(list)
+}
+
+// splitJSON reads the elements of a JSON array of strings, given without its brackets. It keeps an empty element,
+// for [Parse] to report, since that may be a node whose variable was not set.
+func splitJSON(inner string) (addresses []string, isJSON bool) {
+	withoutLastComma := strings.TrimSuffix(strings.TrimSpace(inner), ",")
+	if err := json.Unmarshal([]byte("["+withoutLastComma+"]"), &addresses); err != nil {
+		return nil, false
+	}
+	for i, text := range addresses {
+		addresses[i] = strings.TrimSpace(text)
+	}
+	return addresses, true
 }
 
 // cutAt cuts a text before each of the offsets, which must rise.
@@ -71,10 +103,13 @@ func connectionStringStarts(chunk string) (offsets []int) {
 func beginsConnectionString(before, rest string) bool {
 	firstEndpoint, _, _ := strings.Cut(rest, ",")
 	separator := before[len(strings.TrimRightFunc(before, isPadding)):]
+	isPlainWord := !strings.ContainsAny(firstEndpoint, ":.")
 	switch {
+	case isPlainWord && passwordNameAtEnd.MatchString(before) && !hasOwnPassword.MatchString(rest):
+		return false // A line has been wrapped before the password.
 	case strings.Contains(separator, "\n"):
 		return true
-	case !strings.ContainsAny(firstEndpoint, ":."):
+	case isPlainWord:
 		return false
 	case mayEndInPassword(before):
 		head := connectionStringHead.FindString(rest)
@@ -117,5 +152,5 @@ func splitAtCommas(text string) (pieces []string) {
 
 // isPadding reports whether a character may stand around an address without being part of it.
 func isPadding(r rune) bool {
-	return unicode.IsSpace(r) || strings.ContainsRune(",;\"'“”‘’\ufeff\u200b", r)
+	return padding.Is(r) || r == ',' || r == ';'
 }

@@ -153,7 +153,7 @@ func parseQuery(query string) ([]option, error) {
 		if nameErr != nil || valueErr != nil {
 			return nil, syntaxError("an option after the ? is not percent-encoded")
 		}
-		options = append(options, option{name: name, value: value})
+		options = append(options, option{name: name, value: value, written: strings.ReplaceAll(encodedValue, "+", " ")})
 	}
 	return options, nil
 }

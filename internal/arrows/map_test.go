@@ -54,6 +54,7 @@ var layers = [][]string{
 		"quorum", "internal/keyspace", "internal/admission", "internal/bootclock", "internal/event",
 		"internal/machine", "internal/tokens", "internal/waiting/timerheap", "internal/backlog",
 	},
+	{"internal/padding"},
 }
 
 // behindNode lists the packages that know Redis commands or connections. The layers above package node reach
@@ -71,7 +72,7 @@ var tools = []string{
 	"internal/acceptance", "internal/arrows", "internal/conformance", "internal/fleetmodel", "internal/fleetmodel/longlocks", "internal/install",
 	"internal/load", "internal/model", "internal/mutants", "internal/racecrash", "internal/scenario",
 	"internal/sentineltest", "internal/serviceproxy", "internal/slowtest",
-	"internal/maintenance", "internal/ports", "internal/process",
+	"internal/maintenance", "internal/ports", "internal/process", "internal/address/addresstest",
 }
 
 // impure lists the imports that the decision cores, quorum and internal/waiting, must do without.

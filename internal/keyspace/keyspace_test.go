@@ -77,3 +77,16 @@ func want[T comparable](t *testing.T, what string, got, wanted T) {
 		t.Fatalf("%s: got %v, want %v", what, got, wanted)
 	}
 }
+
+// Advice to run the command must work for a program whose namespace has padding.
+func TestFlagOfAPaddedNamespace(t *testing.T) {
+	for namespace, want := range map[Namespace]string{
+		"my shop:":  ` --namespace='my shop:'`,
+		"shop: ":    ` --verbatim --namespace='shop: '`,
+		"'shop:'\r": ` --verbatim --namespace=$'\047shop:\047\015'`,
+	} {
+		if got := namespace.Flag(); got != want {
+			t.Errorf("%q: %s, want %s", namespace, got, want)
+		}
+	}
+}

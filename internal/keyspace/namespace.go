@@ -1,8 +1,12 @@
 package keyspace
 
 import (
+	"fmt"
 	"regexp"
 	"strings"
+	"unicode"
+
+	"github.com/quorumlock/redlock/internal/padding"
 )
 
 // Namespace is the prefix of every key and channel of one fleet. Fleets with different namespaces can use
@@ -31,7 +35,29 @@ func shellFlag(name, value string) string {
 	case plainShellWord.MatchString(value):
 		return " --" + name + "=" + value
 	}
-	return " --" + name + "='" + strings.ReplaceAll(value, "'", `'\''`) + "'"
+	flag := " --" + name + "='" + strings.ReplaceAll(value, "'", `'\''`) + "'"
+	if strings.ContainsFunc(value, isInvisible) {
+		flag = " --" + name + "=" + escapedForShell(value)
+	}
+	if padding.Describe(value) != "" {
+		return " --verbatim" + flag // The command refuses such a value otherwise.
+	}
+	return flag
+}
+
+func isInvisible(r rune) bool { return !unicode.IsPrint(r) }
+
+// escapedForShell quotes a text as $'…', in which characters that a terminal would not show can be copied.
+func escapedForShell(text string) string {
+	var quoted strings.Builder
+	for _, b := range []byte(text) {
+		if b < ' ' || b > '~' || b == '\'' || b == '\\' {
+			fmt.Fprintf(&quoted, `\%03o`, b)
+		} else {
+			quoted.WriteByte(b)
+		}
+	}
+	return "$'" + quoted.String() + "'"
 }
 
 // plainShellWord matches text in which no character has a meaning for a shell.

@@ -1,0 +1,146 @@
+package address
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+)
+
+// This file alone decides where a password may be.
+//
+// Some parts of an address are shown in errors, logs and the labels of metrics: hosts, the path of a socket, the
+// name of a master, the user, the namespace and file names. After a slip in a separator, the password is inside
+// one of them. Such an address cannot work, so Parse refuses it, and nothing that gets an Address has to redact.
+// The command also prints texts that were never parsed as addresses, and asks [HasPassword] about those.
+
+const (
+	// passwordWordPattern matches the word in the name of every option for a password, and its usual variants.
+	passwordWordPattern = `(?i:pass(?:word|wd)|pwd)`
+	// namedPasswordPattern matches the name of a password with its "=", which may be percent-encoded.
+	namedPasswordPattern = passwordWordPattern + `\s*(?:=|%3[dD])`
+	// misspeltPasswordPattern matches an option for a password that lacks its "=" or one letter.
+	misspeltPasswordPattern = `[?&,]\w*(?i:assword|pssword|pasword|passord|passwrd|passwod|passwor)`
+	redisSchemePattern      = `(?i:redis|valkey|unix|tcp|tls)[\w+-]*`
+	// redisLoginPattern matches a URL for Redis up to an "@", before which even a lone word may be a password. One
+	// character of its "://" may be wrong.
+	redisLoginPattern = redisSchemePattern + `(?::[^/]{0,5}/|[^/]{0,5}//)(?s:.*)@`
+	// lostAtSignPattern matches a URL for Redis with a colon before something that is no port.
+	lostAtSignPattern = redisSchemePattern + `://[^/?\[]*:\d*[a-zA-Z]`
+	// loginPattern matches user:password@ after any scheme.
+	loginPattern = `(?s://[^/]*:.*@)`
+	// loginAndPortPattern matches user:password@host:port, even if the scheme is lost.
+	loginAndPortPattern = `(?s::.*@` + endpointPattern + `:\d{1,5}\b)`
+)
+
+var (
+	anyPassword = regexp.MustCompile(strings.Join([]string{
+		namedPasswordPattern, misspeltPasswordPattern, redisLoginPattern, lostAtSignPattern, loginPattern, loginAndPortPattern,
+	}, "|"))
+	// swallowedPassword matches the name of a password inside another part of an address.
+	swallowedPassword = regexp.MustCompile(namedPasswordPattern + `|[?&;,\s]\w*` + passwordWordPattern + `:`)
+	// swallowedOption matches a separator and, as its group, the name of an option. JSON writes "&" as \u0026.
+	swallowedOption = regexp.MustCompile(`(?:[?&;,\s]|\\u0026)(` + optionNamePattern + `)=`)
+	// gluedPassword matches the name of an option for a password that goes on, because its "=" is missing.
+	gluedPassword = regexp.MustCompile(passwordWordPattern + `.`)
+	// addressMark matches what shows that a text is an address or a part of one.
+	addressMark = regexp.MustCompile(`://|@`)
+)
+
+// HasPassword reports whether a text has the password of an address in it, even of a damaged one. It is false for
+// names such as "user:alice@example.com" and "https://example.com/a".
+func HasPassword(text string) bool { return anyPassword.MatchString(text) }
+
+// LooksLikeAddress reports whether a text is rather an address, even a damaged one, than the name of a file.
+func LooksLikeAddress(text string) bool {
+	hasNoFolder := !strings.Contains(text, "/")
+	return HasPassword(text) || strings.Contains(text, "://") || isConnectionString(text) || hasNoFolder && MayBeFragment(text)
+}
+
+// MayBeFragment reports whether a text may be an address or a piece of one. It errs on the side of hiding, and so
+// suits texts that were rejected.
+func MayBeFragment(text string) bool { return addressMark.MatchString(text) || HasPassword(text) }
+
+// checkShownParts returns an error if a part that may be shown has swallowed a password or another option.
+func (d *draft) checkShownParts() error {
+	for _, part := range []string{d.path, d.fragment} {
+		if hasSwallowedOption(part) {
+			return errors.New("there is an option in its path: write ? before the first option, and & before each other")
+		}
+	}
+	for _, o := range d.options {
+		if err := d.checkShownValue(o); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkShownValue is [draft.checkShownParts] for the value of one option.
+func (d *draft) checkShownValue(o option) error {
+	separator := "&"
+	if d.isConnectionString {
+		separator = "a comma"
+	}
+	_, isKnown := o.meaning()
+	switch {
+	case !isKnown, o.isPassword():
+		return nil // The value is never shown.
+	case strings.Contains(o.value, "-----BEGIN"):
+		return fmt.Errorf("the option %s has PEM text as its value: give the path of a file", o.name)
+	case hasSwallowedOption(o.written):
+		return fmt.Errorf("the value of the option %s runs into another option: write %s between them", o.name, separator)
+	}
+	return nil
+}
+
+// hasSwallowedOption reports whether a text has the name of a password in it, or a separator and then an option.
+// After "?" and "&" any name counts, so that a misspelt one does too.
+func hasSwallowedOption(text string) bool {
+	for _, match := range swallowedOption.FindAllStringSubmatch(text, -1) {
+		_, isKnown := option{name: match[1]}.meaning()
+		if isKnown || strings.ContainsAny(match[0], "?&") {
+			return true
+		}
+	}
+	return swallowedPassword.MatchString(text)
+}
+
+var (
+	possibleOptionName = regexp.MustCompile(`^[a-zA-Z$][\w.-]{0,39}$`)
+	// wordsOnly matches a name such as colour, no_such_option or noSuchOption. It has no digit and no stray capital,
+	// as nearly every generated password has.
+	wordsOnly = regexp.MustCompile(`^[a-zA-Z][a-z]+(?:[a-z]|[A-Z_.-][a-z]+)+$`)
+)
+
+// unknownOptionError names an unknown option, or gives its position if the name may be a piece of a password.
+func unknownOptionError(o option, earlier []option) error {
+	const advice = "docs/addresses.md lists all options"
+	followsPassword := endsWithPassword(earlier)
+	position := len(earlier) + 1
+	switch {
+	case isSafeToName(o, followsPassword):
+		return fmt.Errorf("the option %s is unknown: %s", o.name, advice)
+	case followsPassword:
+		return fmt.Errorf("option %d, directly after the password, is unknown, and not shown since it may be part of "+
+			"the password (in a URL, write & as %%26): %s", position, advice)
+	}
+	return fmt.Errorf("option %d is unknown, and not shown since it may be a password: %s", position, advice)
+}
+
+// isSafeToName reports whether an unknown option is unlikely to be a password or a piece of one.
+//
+// Three signs point to a password. The option directly follows one, which may have an unencoded separator in it.
+// The option has no value, like a key in base64 that ends with "=". Its name is not made of words. Ordinary mistakes
+// show one sign, as in "password=x&colour=red", "?verbose" and "?tls13=1". So it takes two to hide a name, as in
+// "password=tom&jerry" and "password=x&T7k=q".
+func isSafeToName(o option, followsPassword bool) bool {
+	hasValue := strings.Trim(o.value, "=") != ""
+	signs := 0
+	for _, isPresent := range []bool{followsPassword, !hasValue, !wordsOnly.MatchString(o.name)} {
+		if isPresent {
+			signs++
+		}
+	}
+	return signs < 2 && possibleOptionName.MatchString(o.name) && !gluedPassword.MatchString(o.name)
+}

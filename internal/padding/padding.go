@@ -1,0 +1,43 @@
+// Package padding recognises what files and shells leave around a value: the carriage return of a Windows line
+// end, blanks, a byte-order mark, or the quotes of an environment file whose reader keeps them.
+//
+// Padding is dangerous in a namespace or a key prefix. Any text is valid there, so nothing fails: the client locks
+// other keys than its peers, and does not exclude them.
+package padding
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// Is reports whether a character may stand around a value without being meant as a part of it.
+func Is(r rune) bool {
+	return unicode.IsSpace(r) || strings.ContainsRune("\"'“”‘’\ufeff\u200b", r)
+}
+
+// Trim removes the padding around a value.
+func Trim(value string) string { return strings.TrimFunc(value, Is) }
+
+// commentStart matches the beginning of a comment at the end of a line.
+var commentStart = regexp.MustCompile(`\s#`)
+
+// Describe says what a value has that was hardly meant as a part of it, as in "has a comment in it". It returns "" for
+// a clean value.
+func Describe(value string) string {
+	first, _ := utf8.DecodeRuneInString(value)
+	last, _ := utf8.DecodeLastRuneInString(value)
+	switch {
+	case commentStart.MatchString(value):
+		return "has a comment in it"
+	case Is(first):
+		return fmt.Sprintf("begins with %q", string(first))
+	case Is(last):
+		return fmt.Sprintf("ends with %q", string(last))
+	case strings.ContainsAny(value, "\r\n"):
+		return "has a line end in it"
+	}
+	return ""
+}
