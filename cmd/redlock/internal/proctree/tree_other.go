@@ -16,6 +16,9 @@ type singleProcess struct {
 	ended chan os.Signal
 }
 
+// FindCommand returns the path of the file that runs for a name, or the reason why there is none.
+func FindCommand(name string) (path string, err error) { return exec.LookPath(name) }
+
 // Start starts the command with the standard streams of this process.
 func Start(config Config) (Tree, error) {
 	cmd := config.command()

@@ -39,13 +39,11 @@ func Start(config Config) (Tree, error) {
 		warnedUnsignallablePIDs: map[int]bool{},
 	}
 	signal.Notify(t.childSignals, syscall.SIGCHLD)
-	cmd := config.command()
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: config.OwnGroup}
-	DieWithParent(cmd.SysProcAttr)
-	if err := cmd.Start(); err != nil {
+	process, err := config.startCommand()
+	if err != nil {
 		return nil, err
 	}
-	t.commandPID = cmd.Process.Pid
+	t.commandPID = process.Pid
 	if config.OwnGroup {
 		t.groupID = t.commandPID
 	}
