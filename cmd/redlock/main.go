@@ -12,8 +12,6 @@ import (
 	"fmt"
 	"os"
 	"reflect"
-	"regexp"
-	"strconv"
 	"strings"
 	"time"
 
@@ -106,8 +104,11 @@ func run(streams cli.Streams, args []string) int {
 	if err == nil {
 		err = connect.ValidateNodeList(parsed)
 	}
+	if err == nil {
+		err = connect.CleanKeyFlags(parsed)
+	}
 	if err != nil {
-		message := display.Printable(redactPasswords(err.Error(), head))
+		message := display.Printable(display.RedactRejected(err.Error(), head))
 		fmt.Fprintf(streams.Stderr, "redlock: %s\nTry: redlock --help\n", message)
 		if args[0] == "exec" {
 			return execcmd.ExitUsage
@@ -116,6 +117,7 @@ func run(streams cli.Streams, args []string) int {
 	}
 	line.Exec.Command = append(line.Exec.Command, tail...)
 	line.Completion.Grammar = parser.Model.Node
+	streams = cli.Streams{Stdout: display.Redacting(streams.Stdout, head), Stderr: display.Redacting(streams.Stderr, head)}
 	return parsed.Selected().Target.Addr().Interface().(subcommand).Run(streams)
 }
 
@@ -142,27 +144,6 @@ func attachHelpFile(path []string, command *kong.Node) {
 	if err == nil {
 		command.Detail = "\n" + string(text)
 	}
-}
-
-// addressMark matches what shows that a text is an address or a part of one, and so may have a password in it.
-var addressMark = regexp.MustCompile(`://|@|(?i:password)\s*=`)
-
-// wordWithAddressMark matches a whole word that has an addressMark.
-var wordWithAddressMark = regexp.MustCompile(`\S*(` + addressMark.String() + `)\S*`)
-
-// redactPasswords removes everything that may contain a password from an error message: every argument or value of
-// a flag that looks like an address, and any other such word.
-func redactPasswords(message string, args []string) string {
-	for _, arg := range args {
-		_, flagValue, _ := strings.Cut(arg, "=")
-		for _, text := range []string{arg, flagValue} {
-			if addressMark.MatchString(text) {
-				message = strings.ReplaceAll(message, text, "[hidden]")
-				message = strings.ReplaceAll(message, strconv.Quote(text), "[hidden]")
-			}
-		}
-	}
-	return wordWithAddressMark.ReplaceAllString(message, "[hidden]")
 }
 
 // versionCommand is the subcommand "redlock version".

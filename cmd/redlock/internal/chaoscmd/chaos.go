@@ -47,6 +47,7 @@ type replayCommand struct {
 	// Report is the output folder. Its default differs from that of "redlock chaos run", so that a replay does not
 	// overwrite the report of the original run.
 	Report string `placeholder:"DIR" default:"chaos-replay" help:"Folder for report.html, summary.json, and plans and histories of runs that failed (default: ${default})."`
+	connect.VerbatimFlag
 }
 
 // maxReplays is the highest value of --times.

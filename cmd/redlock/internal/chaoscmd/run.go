@@ -28,6 +28,7 @@ type runCommand struct {
 	TTL       time.Duration    `name:"ttl" default:"600ms" help:"TTL of the locks on --nodes (default: ${default})."`
 	Controls  bool             `help:"Also run the ladder and the negative controls: locks with known flaws, which must be found. Needs the source of this module and the go tool."`
 	Report    string           `placeholder:"DIR" default:"chaos-report" help:"Folder for report.html, summary.json, and plans and histories of runs that failed (default: ${default})."`
+	connect.VerbatimFlag
 
 	// firstSeed is the value of --seed, or a random seed if that flag was not given.
 	firstSeed uint64

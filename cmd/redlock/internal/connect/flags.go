@@ -29,10 +29,11 @@ const (
 
 // Flags are the flags that select the nodes on which a subcommand works.
 type Flags struct {
-	Nodes       NodeList      `placeholder:"URL" env:"REDLOCK_NODES" help:"The masters, all of them, with commas between: redis://user:password@host:6379/0, rediss:// for TLS, unix:///path, redis+sentinel://host:26379/NAME; or a Redis Cluster: redis+cluster://host:6379; passwords percent-encoded. Also what consoles print, such as host:6380,password=…,ssl=True. On a command line others can read a password: rather set the variable."`
+	Nodes       NodeList      `placeholder:"URL" env:"REDLOCK_NODES" help:"The masters, all of them, with commas between or as a JSON array: redis://user:password@host:6379/0, rediss:// for TLS, unix:///path, redis+sentinel://host:26379/NAME; or a Redis Cluster: redis+cluster://host:6379; passwords percent-encoded. Also what consoles print, such as host:6380,password=…,ssl=True. On a command line others can read a password: rather set the variable."`
 	Namespace   string        `env:"REDLOCK_NAMESPACE" help:"Put before every key and channel, as the option WithNamespace of the library (default: the ?namespace= of the URLs)."`
 	Prefix      string        `help:"Put before every name, as the option WithKeyPrefix of the library."`
 	NodeTimeout time.Duration `placeholder:"DUR" help:"How long a node has to answer (default: a twentieth of the TTL, 10ms to 250ms)."`
+	VerbatimFlag
 }
 
 // TTLFlags are the flags that set the lifetime of locks, for subcommands that take locks.

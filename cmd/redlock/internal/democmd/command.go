@@ -30,6 +30,7 @@ type Command struct {
 	Workers   int              `default:"8" help:"How many workers contend."`
 	TTL       time.Duration    `name:"ttl" default:"2s" help:"How long a lock lives on the nodes. A node has a twentieth of it to answer, and one that restarted empty sits out that long."`
 	MaxTTL    time.Duration    `name:"max-ttl" default:"10s" help:"With --nodes that are all new: the MaxTTL that they keep (default: ${default})."`
+	connect.VerbatimFlag
 }
 
 const (

@@ -31,7 +31,12 @@ func (p *Page) WrapWidth() int { return cmp.Or(p.Width, 100) }
 
 // Line prints one line made of the given spans. Without spans it prints an empty line.
 func (p *Page) Line(spans ...Span) {
-	fmt.Fprintln(p.Out, Line(spans).Render(p.Width, p.Colour))
+	var line Line
+	for _, span := range spans {
+		span.Text = redactFor(p.Out, span.Text)
+		line = append(line, span)
+	}
+	fmt.Fprintln(p.Out, line.Render(p.Width, p.Colour))
 }
 
 // Paragraph prints a label, which may be empty, followed by a text that is wrapped between words.
@@ -41,7 +46,7 @@ func (p *Page) Paragraph(label Span, text string, indent int) {
 	if label.Text != "" {
 		line = append(line, label, Tab(0))
 	}
-	for i, word := range strings.Fields(text) {
+	for i, word := range strings.Fields(redactFor(p.Out, text)) {
 		switch {
 		case i == 0:
 		case utf8.RuneCountInString(line.Render(0, false)+word) >= max(40, p.WrapWidth()):

@@ -14,7 +14,6 @@ import (
 	"fmt"
 	"math"
 	"os"
-	"os/exec"
 	"os/signal"
 	"syscall"
 	"time"
@@ -22,9 +21,11 @@ import (
 	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/job"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/proctree"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/signals"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/supervisor"
 	"github.com/quorumlock/redlock/groups"
+	"github.com/quorumlock/redlock/internal/address"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -62,10 +63,10 @@ func (c *Command) Run(streams cli.Streams) int {
 // acquireRunAndRelease acquires the locks, runs the command, releases the locks, and returns the exit status.
 // The channel received carries the signals that this process gets.
 func (c *Command) acquireRunAndRelease(streams cli.Streams, received chan os.Signal) int {
-	cmd := exec.Command(c.Command[0], c.Command[1:]...)
-	if cmd.Err != nil {
-		// A command that cannot be found is reported before anybody waits for a lock.
-		return c.reportStartFailure(streams, supervisor.StartFailure(cmd.Err))
+	path, err := proctree.FindCommand(c.Command[0])
+	if err != nil {
+		// A command that cannot start is reported before anybody waits for a lock.
+		return c.reportStartFailure(streams, supervisor.StartFailure(err))
 	}
 	progress := newProgressMonitor(c.FleetsOf(c.Names...))
 	lockers, err := c.Open(append(c.TTLOptions(), redlock.WithObserver(progress.onEvent))...)
@@ -98,7 +99,7 @@ func (c *Command) acquireRunAndRelease(streams cli.Streams, received chan os.Sig
 	grace := c.newGraceRule(c.shortestMaxTTL(lockers))
 	postponements, stopPostponing := grace.startPostponing(held)
 	lockedJob := &job.Job{
-		Spec:          jobSpec(cmd, held, grace),
+		Spec:          c.jobSpec(path, held, grace),
 		Postponements: postponements,
 		Locks:         held,
 		Signals:       received,
@@ -122,11 +123,11 @@ func (c *Command) acquireRunAndRelease(streams cli.Streams, received chan os.Sig
 	return c.reportOutcome(streams, outcome, lossErr, releaseErr)
 }
 
-// jobSpec describes the job for its supervisor.
-func jobSpec(cmd *exec.Cmd, held heldLocks, rule graceRule) supervisor.Spec {
+// jobSpec describes the job for its supervisor. path is the file of the command.
+func (c *Command) jobSpec(path string, held heldLocks, rule graceRule) supervisor.Spec {
 	return supervisor.Spec{
-		Path:       cmd.Path,
-		Args:       cmd.Args,
+		Path:       path,
+		Args:       c.Command,
 		Env:        append(os.Environ(), held.environment()...),
 		HolderPID:  os.Getpid(),
 		Grace:      rule.grace,
@@ -210,5 +211,9 @@ func (c *Command) reportOutcome(streams cli.Streams, outcome supervisor.Outcome,
 
 // reportStartFailure prints why the command could not be started, and returns the exit status.
 func (c *Command) reportStartFailure(streams cli.Streams, outcome supervisor.Outcome) int {
+	if address.LooksLikeAddress(c.Command[0]) {
+		return streams.Failf(outcome.ExitStatus, "redlock: the command looks like the address of a node: "+
+			"put the whole list after --nodes in quotes, and the command after --")
+	}
 	return streams.Failf(outcome.ExitStatus, "redlock: %s: %s", c.Command[0], outcome.StartError)
 }

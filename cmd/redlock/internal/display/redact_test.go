@@ -1,0 +1,29 @@
+package display
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// A password is hidden however it is quoted, and wherever a page would cut or wrap it.
+func TestRedacting(t *testing.T) {
+	const url = "redis://u:a long \"secret\"\t\u202e that is wider than the page@h"
+	var out strings.Builder
+	stream := Redacting(&out, []string{"redis://u:a@", "--name=" + url, "redis://u:a@b@h", "user:alice@example.com"})
+	fmt.Fprintf(stream, "%s %q redis://u:a@b@h user:alice@example.com\n", url, url)
+	page := &Page{Out: stream, Width: 20}
+	page.Line(Bold.Sprintf("%s is free", url))
+	page.Paragraph(Span{}, url, 0)
+	const want = "[hidden] \"[hidden]\" [hidden] user:alice@example.com\n[hidden] is free\n  [hidden]\n"
+	if out.String() != want {
+		t.Errorf("got %q, want %q", out.String(), want)
+	}
+}
+
+func TestRedactRejectedHidesAFlagThatRanIntoAnAddress(t *testing.T) {
+	got := RedactRejected("unknown flag --nodesu:secret", []string{"--nodesu:secret=@h:1"})
+	if want := "unknown flag [hidden]"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

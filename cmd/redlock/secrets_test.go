@@ -1,0 +1,107 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/address"
+	"github.com/quorumlock/redlock/internal/address/addresstest"
+	"github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+// checkHidesPassword runs a command line, with text in place of the word TEXT.
+func checkHidesPassword(t *testing.T, line, text string) {
+	t.Helper()
+	args := strings.Fields(line)
+	for i, arg := range args {
+		args[i] = strings.Replace(arg, "TEXT", text, 1)
+	}
+	if _, stdout, stderr := runInProcess(args...); strings.Contains(stdout+stderr, addresstest.Mark) {
+		t.Errorf("%q shows the password: %s%s", args, stdout, stderr)
+	}
+}
+
+// A slip on the command line can put an address anywhere.
+func TestMisplacedAddressesAreHidden(t *testing.T) {
+	t.Parallel()
+	nodes := " --node-timeout 3s --nodes " + redlocktest.New(t, 1).URLs()[0]
+	lines := []string{
+		"TEXT", "doctor TEXT", "doctor --node=TEXT", "doctor --nodesTEXT", "doctor --node-timeout TEXT", "completion TEXT",
+		"chaos recheck TEXT", "exec --name a TEXT", "exec --name a --ttl=TEXT -- true",
+		"doctor --namespace TEXT" + nodes, "doctor --prefix=TEXT" + nodes,
+		"inspect TEXT" + nodes, "inspect TEXT --table" + nodes, "inspect TEXT --permits 2" + nodes,
+		"list TEXT --table" + nodes, "unlock TEXT --force" + nodes,
+	}
+	random := rand.New(rand.NewPCG(1, 2))
+	for i := range 10 * len(lines) {
+		checkHidesPassword(t, lines[i%len(lines)], addresstest.Damaged(random, "h:1", "/s"))
+	}
+}
+
+// An address that is accepted despite its mistake gives its node a name, which is in errors, logs and the events
+// of which metrics take their labels.
+func TestDamagedAddressesInUseShowNoPassword(t *testing.T) {
+	t.Parallel()
+	host := redlocktest.New(t, 1).Node(0).Addr()
+	dir := t.TempDir()
+	isElsewhere := func(endpoint string) bool { return endpoint != host && !strings.HasPrefix(endpoint, dir) }
+	leadsElsewhere := func(a *address.Address) bool { return slices.ContainsFunc(a.Cluster(0).Seeds, isElsewhere) }
+	random := rand.New(rand.NewPCG(3, 4))
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	for range 200 {
+		text := addresstest.Damaged(random, host, filepath.Join(dir, "s"))
+		if addresses, _ := address.ParseList(redlock.SplitNodes(text)); slices.ContainsFunc(addresses, leadsElsewhere) {
+			continue
+		}
+		wg.Go(func() {
+			checkHidesPassword(t, "doctor --node-timeout 50ms --nodes TEXT", text)
+			if said := allThatALockerSays(text); strings.Contains(said, addresstest.Mark) {
+				t.Errorf("%q: the password is in %s", text, said)
+			}
+		})
+	}
+}
+
+// allThatALockerSays returns the errors, the log and the events of one attempt to lock.
+func allThatALockerSays(list string) string {
+	var said lockedBuffer
+	locker, err := redlock.Open(redlock.SplitNodes(list),
+		redlock.WithLogger(slog.New(slog.NewTextHandler(&said, &slog.HandlerOptions{Level: slog.LevelDebug}))),
+		redlock.WithObserver(func(_ context.Context, e redlock.Event) { fmt.Fprintf(&said, "%+v\n", e) }))
+	if err != nil {
+		return err.Error()
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
+	defer cancel()
+	_, err = locker.TryLock(ctx, "a")
+	fmt.Fprintln(&said, err, locker.Close())
+	return said.String()
+}
+
+// lockedBuffer collects what several goroutines write.
+type lockedBuffer struct {
+	mu   sync.Mutex
+	text strings.Builder
+}
+
+func (b *lockedBuffer) Write(text []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.text.Write(text)
+}
+
+func (b *lockedBuffer) String() string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.text.String()
+}
