@@ -44,6 +44,7 @@ func (p *Page) Line(spans ...Span) {
 func (p *Page) Paragraph(label Span, text string, indent int) {
 	line := Line{Tab(0)}
 	if label.Text != "" {
+		label.Text = redactFor(p.Out, label.Text) // The width of what is shown decides where the text wraps.
 		line = append(line, label, Tab(0))
 	}
 	for i, word := range strings.Fields(redactFor(p.Out, text)) {
