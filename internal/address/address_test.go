@@ -267,7 +267,7 @@ func TestSplitTakesNoOtherOptionForAPassword(t *testing.T) {
 func TestSplitLeavesPasswordsWhole(t *testing.T) {
 	for _, text := range []string{
 		"redis://:a,b:1,ssl=true@h", "h:1,password=a,b,ssl=true", "h:1,password=a,b.c:1,ssl=true", "h:1,password=a b:1,ssl=true",
-		"redis://h?password=a,b:1,ssl=true", "h:1,user = u,password=p",
+		"redis://h?password=a,b:1,ssl=true", "h:1,user = u,password=p", "h:1,password=\r\np,ssl=true",
 	} {
 		if got := Split(text); !slices.Equal(got, []string{text}) {
 			t.Errorf("%q: %q", text, got)
