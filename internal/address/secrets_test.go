@@ -31,7 +31,6 @@ func checkHidesPassword(t *testing.T, list string) {
 		shown := fmt.Sprint(err)
 		if err == nil {
 			shown = fmt.Sprint(a.Name(), a.origin, a.endpoints, a.Namespace, a.tls, a.tuning.ClientName)
-			shown += a.tunedOptions(0, 0).Username
 		}
 		if strings.Contains(shown, secretMark) {
 			t.Errorf("%q: the password is in %q", list, shown)
@@ -72,6 +71,9 @@ func TestNoPasswordIsShownAfterATypingMistake(t *testing.T) {
 	for range 5000 {
 		text := addresstest.Damaged(random, "h:1", "/s")
 		checkHidesPassword(t, text)
+		if a, err := Parse(text); err == nil && strings.Contains(a.tunedOptions(0, 0).Username, secretMark) {
+			t.Errorf("%q: the password is in the user name", text)
+		}
 		if !HasPassword(text) {
 			t.Errorf("%q: the password is not recognised", text)
 		}
