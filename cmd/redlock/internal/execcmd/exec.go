@@ -5,8 +5,7 @@
 // the command, and package supervisor ends it before the locks expire.
 //
 // Standard error may block, as on a full pipe. So while locks are held, all messages go through a
-// noticePrinter in the background, and errors are printed after the release. The exception is a lock that is
-// lost during --min-hold: that error is printed first, and closing the Locker then releases what is left.
+// noticePrinter in the background, and errors are printed after the release.
 package execcmd
 
 import (
@@ -87,13 +86,19 @@ func (c *Command) acquireRunAndRelease(streams cli.Streams, received chan os.Sig
 	c.warnIfGuardIsBypassed(progress, printer.lines)
 	minHoldEnd := time.Now().Add(c.MinHold)
 	if interruptedBy != nil {
-		// After a signal the program exits at once. It does not wait for queued messages, because printing
-		// may block.
+		// After a signal the program exits at once. It waits neither for absent nodes nor for output that blocks.
+		c.warnOfUnreleased(lockers, c.shutDown(lockers, 0, received), printer.lines)
+		printer.closeWithoutBlocking()
 		return signals.ExitStatus(interruptedBy.(syscall.Signal))
 	}
 	if err != nil {
 		printer.flushAndClose()
-		return c.reportNotAcquired(streams, lockers, err)
+		status := c.reportNotAcquired(streams, lockers, err)
+		// An attempt that got no answer may have set the keys.
+		printer = newNoticePrinter(streams.Stderr)
+		c.warnOfUnreleased(lockers, c.shutDown(lockers, releaseWait, received), printer.lines)
+		printer.flushAndClose()
+		return status
 	}
 
 	grace := c.newGraceRule(c.shortestMaxTTL(lockers))
@@ -113,12 +118,18 @@ func (c *Command) acquireRunAndRelease(streams cli.Streams, received chan os.Sig
 	lossErr = grace.withAdvice(lossErr, renewalErr, c.Advise("init"))
 	if outcome.Started && lossErr == nil && !outcome.StopRequested && time.Now().Before(minHoldEnd) {
 		if err := c.completeMinHold(lockers, held, minHoldEnd, received, progress); err != nil {
+			c.warnOfUnreleased(lockers, c.shutDown(lockers, releaseWait, received), printer.lines)
 			printer.flushAndClose()
 			return streams.Failf(outcome.ExitStatus, "%v; the command had ended with status %d, "+
 				"and others may run before the time of --min-hold is over", err, outcome.ExitStatus)
 		}
 	}
 	releaseErr := held.release() // The release comes before any output, because standard error may block.
+	unreleased := c.shutDown(lockers, releaseWait, received)
+	if len(unreleased) == 0 && errors.Is(releaseErr, redlock.ErrNoQuorum) && !errors.Is(releaseErr, redlock.ErrLost) {
+		releaseErr = nil // The shutdown has repeated the release with success.
+	}
+	c.warnOfUnreleased(lockers, unreleased, printer.lines)
 	printer.flushAndClose()
 	return c.reportOutcome(streams, outcome, lossErr, releaseErr)
 }

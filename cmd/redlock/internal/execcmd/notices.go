@@ -3,6 +3,7 @@ package execcmd
 import (
 	"fmt"
 	"io"
+	"time"
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/supervisor"
@@ -33,4 +34,14 @@ func newNoticePrinter(stderr io.Writer) *noticePrinter {
 func (p *noticePrinter) flushAndClose() {
 	close(p.lines)
 	<-p.done
+}
+
+// closeWithoutBlocking is like flushAndClose, but gives up on a standard error that blocks.
+func (p *noticePrinter) closeWithoutBlocking() {
+	const limit = 100 * time.Millisecond
+	close(p.lines)
+	select {
+	case <-p.done:
+	case <-time.After(limit):
+	}
 }

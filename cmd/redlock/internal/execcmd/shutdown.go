@@ -1,0 +1,62 @@
+package execcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/quorumlock/redlock/cmd/redlock/internal/chans"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/signals"
+	"github.com/quorumlock/redlock/groups"
+	"github.com/quorumlock/redlock/redlock"
+)
+
+// releaseWait is how long exec repeats the release of a long lock while the nodes are out of reach. It outlasts
+// a restart or a failover, and is short enough for a calling script.
+const releaseWait = 30 * time.Second
+
+// keysOutlastAWait reports whether a key that is left behind would block its name for so long that the exit should
+// wait for its release. A shorter key expires about as soon as the wait would end.
+func (c *Command) keysOutlastAWait(lockers *groups.Groups) bool {
+	return c.TTL > min(c.shortestMaxTTL(lockers), releaseWait)
+}
+
+// shutDown closes the Lockers, and returns the names that may stay taken. For long locks it waits through an outage
+// for up to limit, or until a terminating signal arrives.
+func (c *Command) shutDown(lockers *groups.Groups, limit time.Duration, received <-chan os.Signal) (unreleased []string) {
+	if !c.keysOutlastAWait(lockers) {
+		limit = 0
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
+	defer cancel()
+	result := make(chan error, 1)
+	go func() { result <- lockers.Shutdown(ctx) }()
+	for {
+		select {
+		case sig := <-received:
+			if signals.IsTerminating(sig) {
+				cancel()
+			}
+		case err := <-result:
+			if failure, ok := errors.AsType[*redlock.UnreleasedError](err); ok {
+				return failure.Names
+			}
+			return nil
+		}
+	}
+}
+
+// warnOfUnreleased tells the user which long locks may stay taken, and how to free them.
+func (c *Command) warnOfUnreleased(lockers *groups.Groups, unreleased []string, notices chan<- string) {
+	if len(unreleased) == 0 || !c.keysOutlastAWait(lockers) {
+		return
+	}
+	advice := c.Advise("unlock")
+	if c.Prefix != "" {
+		advice += fmt.Sprintf(" --prefix %q", c.Prefix)
+	}
+	chans.TrySend(notices, fmt.Sprintf("%s may stay taken for up to %v, because too few nodes have confirmed the release; "+
+		"when they are back, free it with %s", quoteNames(unreleased), c.TTL, advice))
+}
