@@ -12,6 +12,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/check"
 	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/history"
+	"github.com/quorumlock/redlock/chaos/sim"
 )
 
 const emptyHeader = `{"version":1,"plan":"","lock":"redlock"}` + "\n"
@@ -25,6 +26,18 @@ func TestGeneratedPlansAreWithinTheLimits(t *testing.T) {
 					t.Fatalf("%v\n%v", err, plan)
 				}
 				must(t, playable(plan, Kinds(tier)))
+			}
+		}
+	}
+}
+
+// The controls and the replays of package sim take their plans from there, so the tiers must play the same.
+func TestSeedsGiveTheSamePlansEverywhere(t *testing.T) {
+	for tier, planOf := range map[Tier]func(uint64) fault.Plan{Sim: sim.Plan, Stack: sim.StackPlan} {
+		for seed := range uint64(20) {
+			plan := players[tier].Plan(seed, Config{Tier: tier})
+			if plan.String() != planOf(seed).String() || seed%10 == 7 && plan.LongTTL == 0 {
+				t.Errorf("%s plays:\n%v", tier, plan)
 			}
 		}
 	}

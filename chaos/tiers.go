@@ -18,8 +18,8 @@ import (
 )
 
 func init() {
-	simulated(Sim, sim.Plan, "the library on simulated masters, networks, clocks and processes, in simulated time")
-	simulated(Stack, sim.RandomStackPlan, "go-redis and the Lua scripts on embedded nodes, in simulated time")
+	simulated(Sim, simPlan, "the library on simulated masters, networks, clocks and processes, in simulated time")
+	simulated(Stack, stackPlan, "go-redis and the Lua scripts on embedded nodes, in simulated time")
 	Register(Processes, Player{
 		What: "redis-server processes behind proxies, with clients that are processes",
 		Unit: "plans", Kinds: procs.Kinds(), Plan: processPlan,
@@ -36,7 +36,7 @@ func requireServer(context.Context) error {
 	return nil
 }
 
-func simulated(tier Tier, plan func(seed uint64) fault.Plan, what string) {
+func simulated(tier Tier, plan func(seed uint64, cfg Config) fault.Plan, what string) {
 	kinds := sim.Kinds(string(tier))
 	works := fault.Works()
 	if tier == Sim {
@@ -46,10 +46,7 @@ func simulated(tier Tier, plan func(seed uint64) fault.Plan, what string) {
 	Register(tier, Player{
 		What: what, Unit: "schedules", Bubble: true, Kinds: kinds, Works: works, maintenance: simulatedMaintenance(),
 		Plan: func(seed uint64, cfg Config) fault.Plan {
-			p := plan(seed)
-			if tier == Stack && (cfg.Work == fault.LeaderWork || cfg.playsHostedPlan(seed)) {
-				p = sim.HostedPlan(seed)
-			}
+			p := plan(seed, cfg)
 			if len(cfg.Faults) == 0 {
 				return p
 			}
@@ -59,6 +56,21 @@ func simulated(tier Tier, plan func(seed uint64) fault.Plan, what string) {
 		},
 		Play: func(_ context.Context, t *testing.T, p fault.Plan) Outcome { return Outcome(sim.Run(t, p).Result) },
 	})
+}
+
+func simPlan(seed uint64, _ Config) fault.Plan { return sim.Plan(seed) }
+
+// stackPlan returns the plan that sim.StackPlan chooses for a seed, unless the configuration asks for elections, or for
+// faults that rule them out.
+func stackPlan(seed uint64, cfg Config) fault.Plan {
+	if cfg.Work == fault.LeaderWork {
+		return sim.HostedPlan(seed)
+	}
+	p := sim.StackPlan(seed)
+	if p.Work == fault.LeaderWork && len(cfg.Faults) > 0 {
+		return sim.RandomStackPlan(seed)
+	}
+	return p
 }
 
 // playsHostedPlan says whether a seed gives a plan with the faults of rented endpoints, on a tier that has such plans.
