@@ -183,14 +183,15 @@ func parse(text string, at any) (err error) {
 func parseList[T any](text string, list *[]T) (err error) {
 	for word := range strings.SplitSeq(text, ",") {
 		var v T
-		err = cmp.Or(err, parse(word, &v))
+		err = cmp.Or(err, parse(strings.TrimSpace(word), &v))
 		*list = append(*list, v)
 	}
 	return err
 }
 
 // ParsePlan reads what String writes. Empty lines and lines that begin with #
-// are skipped. A plan beyond the limits, MaxPlanSize and those beside it, is an error.
+// are skipped. Words may be separated by any white space, and lines by LF, CRLF or CR. The text is UTF-8, or
+// UTF-16 with a byte-order mark. A plan beyond the limits, MaxPlanSize and those beside it, is an error.
 func ParsePlan(text string) (Plan, error) { return parsePlan(text, (*Plan).validate) }
 
 // ParsePlayedPlan is ParsePlan for the plan of a history, and has only the limits that judging
@@ -202,19 +203,23 @@ func parsePlan(text string, validate func(*Plan) error) (Plan, error) {
 		return Plan{}, fmt.Errorf("plan: it has more than %d MiB", MaxPlanSize>>20)
 	}
 	var p Plan
-	number := 0
-	for line := range strings.SplitSeq(text, "\n") {
-		number++
+	isEmpty := true
+	for i, line := range linesOf(text) {
+		number := i + 1
 		if len(line) > MaxLineSize {
 			return Plan{}, fmt.Errorf("plan, line %d: more than %d bytes", number, MaxLineSize)
 		}
-		name, value, _ := strings.Cut(strings.TrimSpace(line), " ")
+		name, value := cutField(line)
 		if name == "" || name[0] == '#' {
 			continue
 		}
-		if err := p.set(name, strings.TrimSpace(value)); err != nil {
+		if err := p.set(name, value); err != nil {
 			return Plan{}, fmt.Errorf("plan, line %d: %w", number, err)
 		}
+		isEmpty = false
+	}
+	if isEmpty {
+		return Plan{}, errors.New("plan: it is empty")
 	}
 	p = With(p)
 	if err := validate(&p); err != nil {

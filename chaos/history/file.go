@@ -107,6 +107,7 @@ func readLines(r io.Reader) (h Header, records []Record, err error) {
 }
 
 func parseHeader(line []byte) (h Header, err error) {
+	line = bytes.TrimPrefix(line, []byte("\ufeff")) // Some editors add a byte-order mark.
 	if err = json.Unmarshal(line, &h); err == nil && h.Version != Version {
 		err = fmt.Errorf("version %d; this program reads version %d", h.Version, Version)
 	}

@@ -87,3 +87,10 @@ func TestLog(t *testing.T) {
 		t.Errorf("a second after the start is %v", at)
 	}
 }
+
+func TestByteOrderMark(t *testing.T) {
+	h, _, err := ReadAll(strings.NewReader("\ufeff" + `{"version":1,"lock":"redlock"}` + "\r\n"))
+	if err != nil || h.Lock != "redlock" {
+		t.Errorf("%+v, %v", h, err)
+	}
+}
