@@ -26,7 +26,8 @@ type State struct {
 	// readers have another namespace, Value is their marker; see [NodeState].
 	Value, Meta string
 	// Readers are the values of the readers that share the name, each on a majority of
-	// the nodes. Each node reports its first hundred. With readers, Held is true.
+	// the nodes. With readers, Held is true. A node reports at most a hundred, and then counts
+	// as having those of the other nodes too. So a list of a hundred or more may be incomplete.
 	Readers []string
 	// Left is how long a majority will keep the value, unless it is extended. It is
 	// negative if the value never expires; such a key is not a lock of this library.
@@ -145,19 +146,31 @@ func (s *State) setHolder(t broadcast.Tally, majority int, readersMarker string)
 	}
 }
 
-// readersOnMajority returns the values that a majority of the nodes lists as readers, in sorted order.
+// readersOnMajority returns the listed readers that a majority of the nodes has, in sorted order.
+//
+// A node whose list is cut off counts for every reader. It lists those that expire first, and one batch of renewals
+// replaces all of these. So two nodes with the same thousand readers may list none in common.
 func readersOnMajority(t broadcast.Tally, majority int) []string {
-	nodesByReader := make(map[string]int)
-	var readers []string
+	cutLists := 0
+	var listed []string
+	wholeListsByReader := make(map[string]int)
 	for _, reply := range t.Replies {
+		listed = append(listed, reply.Readers...)
+		if len(reply.Readers) >= protocol.MaxListedReaders {
+			cutLists++
+			continue
+		}
 		for _, reader := range reply.Readers {
-			nodesByReader[reader]++
-			if nodesByReader[reader] == majority {
-				readers = append(readers, reader)
-			}
+			wholeListsByReader[reader]++
 		}
 	}
-	slices.Sort(readers)
+	slices.Sort(listed)
+	var readers []string
+	for _, reader := range slices.Compact(listed) {
+		if wholeListsByReader[reader]+cutLists >= majority {
+			readers = append(readers, reader)
+		}
+	}
 	return readers
 }
 

@@ -212,6 +212,9 @@ func ExpireOf(req *Request) Expire {
 	}
 }
 
+// MaxListedReaders is how many readers the reply to an Inspect lists at most: those that expire first.
+const MaxListedReaders = 100
+
 // Inspect is a request that reads who holds a key. The vote is Granted if the key exists.
 type Inspect struct {
 	// Key is the key of the lock.

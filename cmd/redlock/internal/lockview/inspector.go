@@ -146,6 +146,9 @@ func DescribeReaders(values []string) string {
 	if len(values) == 1 {
 		text = "a reader"
 	}
+	if len(values) >= protocol.MaxListedReaders {
+		text = fmt.Sprintf("%d or more readers", protocol.MaxListedReaders)
+	}
 	if len(names) == 0 {
 		return text
 	}

@@ -32,7 +32,8 @@ type Lock struct {
 	Holder string `json:"holder,omitempty"`
 	// Value is the holder's value, shortened unless Inspector.ShowValues is set.
 	Value string `json:"value,omitempty"`
-	// Readers are the values of the holders of a shared lock, shortened like Value.
+	// Readers are the values of the holders of a shared lock, shortened like Value. A list of a hundred or more may be
+	// incomplete.
 	Readers []string `json:"readers,omitempty"`
 	// Token is the highest token counter among the nodes that have the holder's value.
 	Token uint64     `json:"token,omitempty"`
