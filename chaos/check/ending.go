@@ -1,6 +1,7 @@
 package check
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
@@ -112,7 +113,11 @@ func (r run) recovery() Result {
 func (r run) leftovers() Result {
 	var found findings
 	for _, key := range r.of(history.Leftover) {
-		found.add(Left, about(key), "the key %q was left, and nobody holds it", key.Name)
+		text := fmt.Sprintf("the key %q was left, and nobody holds it", key.Name)
+		if r.plan.Leases && key.Text != "" {
+			text += fmt.Sprintf(": %s (nodes %v)", key.Text, key.Nodes)
+		}
+		found.add(Left, about(key), "%s", text)
 	}
 	return found.into(Result{Name: "leftovers", Claim: C3, Waived: r.interrupted() && len(found) == 0, Checked: len(found)})
 }

@@ -41,6 +41,10 @@ const (
 	SetMaxTTL   Kind = "set-maxttl"   // an operator sets the MaxTTL of the fleet to By, for all clients
 )
 
+// CloseClient closes the Locker of a client's process in the middle of its calls and holds. When Close has returned,
+// the process ends, and another takes its place. It is done in simulated time only.
+const CloseClient Kind = "close-client"
+
 // The faults of rented endpoints.
 const (
 	// Close closes the connections of all clients in an orderly way, as a server or a proxy does. At a point, that
@@ -82,7 +86,7 @@ type trait struct {
 	late    bool // requests that vanish meanwhile may be sent again, and arrive after it
 	outside bool // outside of the assumptions of C1
 	from    bool // of a client: from which Nodes
-	mixed   bool // is added by WithTTLs, and done in simulated time only
+	mixed   bool // is added by WithTTLs or to plans with Leases, and done in simulated time only
 	hosted  bool // is a fault of rented endpoints, which Whole leaves out
 	cluster bool // is a fault of a Redis Cluster, which Whole leaves out
 }
@@ -110,6 +114,7 @@ var traits = map[Kind]trait{
 	Failover:    {forgets: true},
 	Restore:     {silent: true, forgets: true, mixed: true},
 	SetMaxTTL:   {client: true, all: true, instant: true, by: true, mixed: true},
+	CloseClient: {client: true, instant: true, mixed: true},
 
 	Close:            {hosted: true, network: true, instant: true},
 	EndpointFailover: {hosted: true, by: true, silent: true, forgets: true},

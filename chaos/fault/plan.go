@@ -40,6 +40,9 @@ type Plan struct {
 	// clients have names of their own. In simulated time only. With MaintenanceWork it is the TTL of
 	// the locks on those names, also in real time.
 	LongTTL time.Duration
+	// Leases makes all long locks leases of the LongTTL that are held only briefly. The run does not wait for
+	// their end, but judges each key that outlives the MaxTTL. In simulated time only.
+	Leases bool
 
 	// Permits is how many each semaphore has; 0 for two.
 	Permits int
@@ -131,6 +134,7 @@ func (p *Plan) fields() []field {
 		{"rest", &p.Rest, false}, {"ttls", &p.TTLs, false}, {"minquarantine", &p.MinQuarantine, false},
 		{"permits", &p.Permits, false}, {"patience", &p.Patience, false}, {"eager", &p.Eager, false}, {"calm", &p.Calm, false},
 		{"clustertimeout", &p.ClusterTimeout, false}, {"longttl", &p.LongTTL, false}, {"maxpause", &p.MaxPause, false},
+		{"leases", &p.Leases, false},
 	}
 }
 

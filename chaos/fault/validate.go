@@ -70,6 +70,7 @@ func (p *Plan) validate() error {
 	p.validateCluster(&list)
 	p.validateSentinel(&list)
 	p.validateMaintenance(&list)
+	p.validateLeases(&list)
 	for _, f := range p.Faults {
 		p.validateFault(&list, f)
 	}
@@ -166,6 +167,18 @@ func (p *Plan) validateLongTTL(list *problems) {
 	}
 	if len(p.TTLs) > 0 || p.Work == LeaderWork {
 		list.add("longttl goes neither with ttls nor with work %s", LeaderWork)
+	}
+}
+
+func (p *Plan) validateLeases(list *problems) {
+	if !p.Leases {
+		return
+	}
+	if p.LongTTL == 0 {
+		list.add("leases needs longttl, which is their length")
+	}
+	if !slices.Contains(leaseWorks, p.Work) {
+		list.add("leases goes only with exclusive locks, or with work %s", strings.Join(leaseWorks[1:], ", "))
 	}
 }
 

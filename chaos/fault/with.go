@@ -19,6 +19,9 @@ const MaintenanceWork = "maintenance"
 // drawnWorks are those from which a seed draws. One more would change the plans of all seeds.
 var drawnWorks = []string{"", "shared", "permits", "sets", "once", "any"}
 
+// leaseWorks are those that a plan with Leases may have.
+var leaseWorks = []string{"", "shared", "permits", "sets"}
+
 // Works are all values of Work.
 func Works() []string {
 	return append(slices.Clone(drawnWorks), MinHoldWork, LeaderWork, MaintenanceWork)
@@ -33,7 +36,8 @@ func DrawWork(seed uint64) string {
 	return Pick(d, drawnWorks...)
 }
 
-// Whole are all kinds, but for these, for HostedKinds, for those of a cluster, and for those that WithParts and WithTTLs add.
+// Whole are all kinds, but for these, for HostedKinds, for those of a cluster, for CloseClient, and for those that
+// WithParts and WithTTLs add.
 func Whole(but ...Kind) []Kind {
 	return slices.DeleteFunc(Kinds(), func(k Kind) bool {
 		return traits[k].from || traits[k].mixed || k.Hosted() || k.OfCluster() || slices.Contains(but, k)
@@ -47,8 +51,13 @@ func With(p Plan, more ...Fault) Plan {
 	return p
 }
 
-// WithWork is the plan with another work. Sets need names to choose from.
+// WithWork is the plan with another work. Sets need names to choose from. A work that cannot be played with Leases
+// gets locks of the TTL instead.
 func (p Plan) WithWork(work string) Plan {
+	if p.Leases && !slices.Contains(leaseWorks, work) {
+		p.Leases = false
+		p.LongTTL = 0
+	}
 	p.Work, p.Names = work, max(p.Names, map[string]int{"sets": 3, "any": 2}[work])
 	return p
 }

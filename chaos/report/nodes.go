@@ -15,7 +15,7 @@ import (
 // also the state of a node, where it lasts.
 var looks = map[fault.Kind]string{
 	fault.KillEmpty: "down", fault.KillKeep: "down", fault.PowerLoss: "down", fault.Restore: "down",
-	fault.Pause: "paused", fault.StopClient: "paused", fault.Sleep: "paused", fault.KillClient: "down",
+	fault.Pause: "paused", fault.StopClient: "paused", fault.Sleep: "paused", fault.KillClient: "down", fault.CloseClient: "down",
 	fault.Cut: "cut", fault.CutIn: "cut", fault.CutOut: "cut", fault.Reset: "cut",
 	fault.Part: "cut", fault.PartIn: "cut", fault.PartOut: "cut",
 	fault.Slow: "slow", fault.Flush: "wiped", fault.ScriptFlush: "wiped", fault.Failover: "wiped", fault.Jump: "clock",

@@ -30,15 +30,26 @@ type process struct {
 	later   []func(turn int) // what comes in or goes out then
 	cuts    []cuts           // by node, from 1
 	clients []*client
+	lockers []*locker
+
+	// closedAt is when a fault began to close its Lockers, as records have it; 0 before that.
+	closedAt time.Duration
+	// serving ends when its clients are to stop, which they do in order, unlike those of a killed process.
+	serving     context.Context
+	stopServing context.CancelFunc
 }
 
 func (w *world) newProcess(number int) *process {
 	p := &process{w: w, number: number, cuts: make([]cuts, w.plan.Nodes+1)}
 	p.life, p.die = context.WithCancel(context.Background())
+	p.serving, p.stopServing = context.WithCancel(p.life)
 	return p
 }
 
 func (p *process) dead() bool { return p.life.Err() != nil }
+
+// isClosing reports whether a fault has begun to close its Lockers. (With w.mu held.)
+func (p *process) isClosing() bool { return p.closedAt > 0 }
 
 // cuts is how many faults make requests vanish on their way in to a node, and replies on theirs out.
 type cuts struct{ in, out int }
@@ -105,8 +116,15 @@ func (w *world) befall(f fault.Fault, by int) {
 	switch {
 	case p == nil || p.dead(): // with another client of it, and the next is still starting
 	case f.Kind == fault.KillClient:
+		for _, l := range p.lockers {
+			l.ledger.noteKill()
+		}
 		p.die()
 		then = p.replace
+	case p.isClosing() && f.Nodes == nil: // It is neither closed again nor stopped on its way out.
+	case f.Kind == fault.CloseClient:
+		p.closedAt = max(1, w.log.Now())
+		then = p.closeAndReplace
 	case f.Kind != fault.StopClient:
 		for _, n := range f.Nodes {
 			p.cuts[n].count(f.Kind, by)
@@ -133,6 +151,24 @@ func (p *process) replace() {
 	}
 	p.proceed()
 	p.w.launch(p.number)
+}
+
+// closeAndReplace closes the Lockers of a process under the calls of its clients, and then starts the next process.
+func (p *process) closeAndReplace() {
+	p.proceed()
+	if p.w.plan.Work == fault.LeaderWork {
+		p.stopServing() // A candidacy that Close ends would count as given up.
+	}
+	p.w.mu.Lock()
+	lockers := slices.Clone(p.lockers)
+	p.w.mu.Unlock()
+	for _, l := range lockers {
+		_ = l.Close() // The ledger has the error.
+	}
+	p.stopServing()
+	if !p.dead() { // A kill starts the next process by itself.
+		p.w.launch(p.number)
+	}
 }
 
 // proceed continues a process, if it is stopped.
@@ -167,7 +203,7 @@ func (p *process) employ(n int, locks workload.Locker) {
 	worker, ttl := stage.Worker(w.plan, n, locks, w.store, c), w.plan.TTLOf(p.number)
 	worker.TTL, worker.Patience, worker.Began, worker.Frees = ttl, cmp.Or(w.plan.Patience, 2*ttl), c.has, c.has
 	worker.Dice = fault.NewDice(w.plan.Seed, uint64(100*w.born+n))
-	ctx, end := context.WithCancel(p.life)
+	ctx, end := context.WithCancel(p.serving)
 	context.AfterFunc(w.ctx, func() {
 		time.Sleep(apart(n+1) + 500) // nor when a lock that it holds is renewed
 		end()
@@ -198,6 +234,14 @@ func (c *client) has(k workload.Held, r history.Record) {
 	c.p.w.mu.Lock()
 	defer c.p.w.mu.Unlock()
 	c.held, c.holds[r.Name] = k, r
+	c.noteInLedger(r)
+}
+
+// noteInLedger notes a hold of the client in a plan with Leases, where each process has one Locker. (With w.mu held.)
+func (c *client) noteInLedger(hold history.Record) {
+	if c.p.w.plan.Leases {
+		c.p.lockers[0].ledger.noteHold(c.held, hold)
+	}
 }
 
 func (c *client) Add(r history.Record) {
@@ -205,6 +249,10 @@ func (c *client) Add(r history.Record) {
 	defer c.p.w.mu.Unlock()
 	if r.Kind == history.Hold {
 		delete(c.holds, r.Name)
+		c.noteInLedger(r)
+		if c.p.isClosing() && r.How == history.Lost {
+			r.Until = min(r.Until, c.p.closedAt) // A program that closes its Locker no longer believes in its locks.
+		}
 	}
 	c.Log.Add(r)
 }
@@ -213,12 +261,16 @@ func (c *client) Add(r history.Record) {
 type locker struct {
 	workload.Redlock
 	p      *process
+	ledger *ledger
 	closed func() // nil when it has been called
 	strays bool   // a lock was detached, which may leave keys where nobody resumes it
 }
 
 func (p *process) open() (*locker, error) {
-	l := &locker{p: p}
+	p.w.mu.Lock()
+	p.w.opened++
+	l := &locker{p: p, ledger: newLedger(p.w.opened, p.w.plan.Longest())}
+	p.w.mu.Unlock()
 	inner, closed, err := p.w.connect(l, append(stage.Options(p.w.plan, p.number), redlock.WithObserver(p.observe)))
 	if err != nil {
 		closed()
@@ -227,6 +279,10 @@ func (p *process) open() (*locker, error) {
 	p.w.mu.Lock()
 	defer p.w.mu.Unlock()
 	l.Redlock, l.closed = workload.Redlock{Locker: inner, Heir: l.heir}, closed
+	if p.w.plan.Leases {
+		l.Options = []redlock.LockOption{redlock.Meta(l.ledger.meta)}
+	}
+	p.lockers = append(p.lockers, l)
 	p.w.lockers = append(p.w.lockers, l)
 	context.AfterFunc(p.life, func() { _ = l.Close() }) // until then it goes on by itself, unheard
 	return l, nil
@@ -237,6 +293,9 @@ func (p *process) visitor() (workload.Closer, error) { return p.open() }
 // heir is the Locker of another process that lives on, if there is one.
 func (l *locker) heir() *redlock.Locker {
 	w := l.p.w
+	if fault.Has(w.plan, fault.CloseClient) {
+		return l.Locker // The other process might close its Locker under the lock, which its holder would not expect.
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, other := range w.lockers {
@@ -261,6 +320,7 @@ func (l *locker) Lock(ctx context.Context, name string, how workload.How) (workl
 func (l *locker) Close() error {
 	time.Sleep(2 * slots) // not at the moment at which a node has given up on something
 	err := l.Locker.Close()
+	l.ledger.noteClose(err)
 	l.p.w.mu.Lock()
 	closed := l.closed
 	l.closed = nil

@@ -31,7 +31,8 @@ func (l *link) Subscribe(ctx context.Context, channel string, silent time.Durati
 	defer func() {
 		l.n.mu.Lock()
 		defer l.n.mu.Unlock()
-		if e.over = true; l.m.ears[channel] == e {
+		e.over = true
+		if l.m.ears[channel] == e && !e.seemsOpen(l.m) {
 			delete(l.m.ears, channel)
 		}
 	}()
@@ -51,6 +52,11 @@ func (l *link) Subscribe(ctx context.Context, channel string, silent time.Durati
 		}
 	}
 }
+
+// seemsOpen reports whether a master cannot learn of the end of the subscription, because nothing from the client
+// reaches it. It then takes the client for a listener, and hands locks over to it. Only plans with Leases
+// model that, so that saved plans keep their histories.
+func (e *ear) seemsOpen(m *master) bool { return e.n.plan.Leases && e.cutIn(m) }
 
 // connect subscribes, or gives up after a while.
 func (e *ear) connect(channel string, silent int64) {
@@ -99,8 +105,11 @@ func (e *ear) say(at int64, s said) {
 // but the suite's doing, for a wake-up must never be relied on.
 func (m *master) publish(channel, text string) bool {
 	e := m.ears[channel]
-	if e == nil || e.over || e.p.dead() {
+	if e == nil {
 		return false
+	}
+	if e.over || e.p.dead() {
+		return e.seemsOpen(m)
 	}
 	now := m.n.now()
 	e.told++

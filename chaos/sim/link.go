@@ -13,6 +13,7 @@ import (
 type link struct {
 	n         *network
 	p         *process
+	ledger    *ledger // of its Locker
 	m         *master
 	id, first uint64 // its own, and that of its Locker's first
 	weather   weather
@@ -132,6 +133,11 @@ type outcome struct {
 
 func (c *conn) Do(ctx context.Context, commands [][]any, results []node.Result) error {
 	n, l := c.l.n, c.l
+	if n.plan.Leases {
+		for _, words := range commands {
+			l.ledger.noteCommand(words)
+		}
+	}
 	n.mu.Lock()
 	b := &batch{link: l, conn: c, commands: slices.Clone(commands), done: make(chan outcome, 1), recalled: new(false)}
 	if l.flying = append(l.flying, b); !l.held(b.send) {

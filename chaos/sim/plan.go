@@ -29,13 +29,16 @@ type draft struct {
 
 // Plan makes the plan of a seed for the tier sim: mostly five nodes, a TTL of some hundred
 // milliseconds, and a few kinds of faults out of all. One plan in ten is about waiting instead,
-// and one is a LongLockPlan.
+// one is a LongLockPlan, and one is a LeasePlan.
 func Plan(seed uint64) fault.Plan {
 	if seed%10 == 9 {
 		return waitingPlan(seed)
 	}
 	if isLongLockSeed(seed) {
 		return LongLockPlan("sim", seed)
+	}
+	if isLeaseSeed(seed) {
+		return LeasePlan("sim", seed)
 	}
 	d := newDraft("sim", seed, 2, 200*time.Millisecond, []int{5, 5, 5, 5, 3, 3, 4, 7}, 6, "none", "everysec", "always")
 	d.Duration = 6 * d.TTL
@@ -72,13 +75,16 @@ func Plan(seed uint64) fault.Plan {
 }
 
 // StackPlan makes the plan of a seed for the tier stack. One in ten is a HostedPlan, one is a LongLockPlan,
-// and the others are a RandomStackPlan.
+// one is a LeasePlan, and the others are a RandomStackPlan.
 func StackPlan(seed uint64) fault.Plan {
 	if stage.IsHostedSeed(seed) {
 		return HostedPlan(seed)
 	}
 	if isLongLockSeed(seed) {
 		return LongLockPlan("stack", seed)
+	}
+	if isLeaseSeed(seed) {
+		return LeasePlan("stack", seed)
 	}
 	return RandomStackPlan(seed)
 }

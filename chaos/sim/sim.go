@@ -90,6 +90,7 @@ type world struct {
 	ctx     context.Context
 	crew    map[int]*process // the last of each number
 	born    int              // clients in all
+	opened  int              // Lockers in all, also those that could not connect
 	lockers []*locker
 	errs    []error
 	wg      sync.WaitGroup
@@ -121,7 +122,7 @@ func (w *world) run() (h history.Header, err error) {
 	w.mu.Unlock()
 	s := stage.Stage{
 		Plan: w.plan, Target: w, Store: w.store, Log: w.log, Work: w.work, Fresh: w.operator,
-		Left: w.left, Visitor: own.visitor, Scripts: w.scripts,
+		Left: w.left, Visitor: own.visitor, Scripts: w.scripts, Audit: w.audit,
 	}
 	s.Plan.Share = w.share // The history has to say which clients a fault of one of them hits.
 	r := s.Play(ctx)

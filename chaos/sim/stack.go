@@ -139,7 +139,11 @@ func (s *stack) connect(l *locker, opts []redlock.Option) (*redlock.Locker, func
 		o.PoolSize, o.MaxRetries, o.ContextTimeoutEnabled = 4, -1, true
 		o.ReadBufferSize, o.WriteBufferSize = 4096, 4096 // a run makes hundreds of connections
 		o.MaintNotificationsConfig = &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}
-		clients = append(clients, redis.NewClient(o))
+		client := redis.NewClient(o)
+		if s.w.plan.Leases {
+			client.AddHook(commandHook(l.ledger.noteCommand))
+		}
+		clients = append(clients, client)
 	}
 	s.w.mu.Lock()
 	retry := workload.Retry(s.w.plan.Seed*1000 + uint64(len(s.w.lockers)+1))

@@ -19,7 +19,7 @@ func (n *network) connect(of *locker, opts []redlock.Option) (*redlock.Locker, f
 	n.mu.Lock()
 	p, before := of.p, len(n.links)
 	for _, m := range n.masters {
-		l := &link{n: n, p: p, m: m, id: uint64(len(n.links)+1) % slots, first: uint64(before+1) % slots, boot: m.boot}
+		l := &link{n: n, p: p, ledger: of.ledger, m: m, id: uint64(len(n.links)+1) % slots, first: uint64(before+1) % slots, boot: m.boot}
 		l.weather = forecast(n.plan, p.number, l.id)
 		n.links, clients = append(n.links, l), append(clients, l)
 	}
@@ -32,7 +32,7 @@ func (n *network) connect(of *locker, opts []redlock.Option) (*redlock.Locker, f
 	return locker, func() {
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		if !p.dead() && !of.strays && links[0].locker != "" {
+		if !p.dead() && !p.isClosing() && !of.strays && links[0].locker != "" {
 			links[0].at(n.now()+int64(2*n.timeout), 0, func() { n.gone(links) })
 		}
 	}, err

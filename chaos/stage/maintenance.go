@@ -12,7 +12,7 @@ import (
 const waitingClients = 2
 
 // keptNames are the names that the clients of a maintenance plan hold: first those of short locks, then the others.
-func keptNames(p fault.Plan) []string { return append(Names(p), longLockNames(p)...) }
+func keptNames(p fault.Plan) []string { return append(Names(p), LongLockNames(p)...) }
 
 // assignMaintenance gives a client its part in a maintenance plan. The first clients are rivals, and each of the
 // others keeps one name. If there are more of those than names, some wait.

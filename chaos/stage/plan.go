@@ -1,6 +1,7 @@
 package stage
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -69,8 +70,8 @@ func Names(p fault.Plan) (names []string) {
 	return names
 }
 
-// longLockNames are the names of the clients that have the LongTTL, if the plan has one.
-func longLockNames(p fault.Plan) (names []string) {
+// LongLockNames are the names of the clients that have the LongTTL, if the plan has one.
+func LongLockNames(p fault.Plan) (names []string) {
 	if p.LongTTL == 0 {
 		return nil
 	}
@@ -79,6 +80,9 @@ func longLockNames(p fault.Plan) (names []string) {
 	}
 	return names
 }
+
+// Permits is how many permits each semaphore of a plan has.
+func Permits(p fault.Plan) int { return cmp.Or(p.Permits, workload.Permits) }
 
 // Expect is what the last phase of a plan records when it is whole: a Recover for each of
 // Names and of those that workloads make of them, and a Final for each of Names.
@@ -89,7 +93,7 @@ func Expect(p fault.Plan) (recovers, finals []string) {
 			recovers = append(recovers, workload.Semaphore(n))
 		}
 	}
-	for _, n := range longLockNames(p) {
+	for _, n := range LongLockNames(p) {
 		if p.Work == "permits" {
 			n = workload.Semaphore(n)
 		}
@@ -111,6 +115,16 @@ func Bound(p fault.Plan) time.Duration {
 		bound += quarantine(p)
 	}
 	return bound + LongestMinHold(p) + Settling + busy(p)
+}
+
+// ShortKeysGone is how long after all was healed only the keys of long locks can be left. By then what the faults held
+// up has arrived, each node has caught up, and what it pruned or handed over has expired.
+func ShortKeysGone(p fault.Plan) time.Duration {
+	var longestOutage time.Duration
+	for _, f := range p.Faults {
+		longestOutage = max(longestOutage, f.For)
+	}
+	return Strays(p, longestOutage) + Bound(p) + KeyTTL(p)
 }
 
 // ClientTTL is the limit of the TTLs that the clients of a plan may have.
@@ -187,7 +201,7 @@ func Soon(p fault.Plan) time.Duration {
 // client has ended, so that nobody releases what it takes: TCP sends it again after pauses
 // that double, the last of which is as long as the outage and a bit.
 func Strays(p fault.Plan, outage time.Duration) time.Duration {
-	if p.Work != "once" && p.Work != "any" && !fault.Has(p, fault.KillClient) {
+	if p.Work != "once" && p.Work != "any" && !fault.Has(p, fault.KillClient, fault.CloseClient) {
 		return 0
 	}
 	return outage + 5*min(p.TTL, 500*time.Millisecond)/4

@@ -36,6 +36,8 @@ type Stage struct {
 	// Scripts counts what clients had each node run until now; nil where nobody
 	// counts, so that C4 is not claimed.
 	Scripts func(ctx context.Context) ([]int64, error)
+	// Audit is needed for a plan with Leases. It records the leftovers on the names of long locks, and frees those names.
+	Audit func(ctx context.Context) error
 }
 
 // Worker makes client number (from 1) of a plan.
@@ -55,7 +57,8 @@ func Worker(p fault.Plan, number int, locker workload.Locker, store workload.Sto
 		assignMaintenance(p, client)
 	} else if p.LongTTL > 0 && number > fault.ShortClients {
 		client.LongTTL = p.LongTTL
-		client.Names = longLockNames(p)
+		client.Names = LongLockNames(p)
+		client.Leases = p.Leases
 	}
 	return client
 }
@@ -109,8 +112,13 @@ func (s *Stage) lastPhase(ctx context.Context) error {
 	var errs []error
 	var wg sync.WaitGroup
 	names, stored := Expect(s.Plan)
+	remaining := s.Plan // The waits follow from the locks that may still be on the nodes.
+	if s.Plan.Leases && s.Audit != nil {
+		errs = append(errs, s.Audit(ctx))
+		remaining.LongTTL = s.Plan.TTL
+	}
 	for _, name := range names {
-		wg.Go(func() { Recover(ctx, s.Fresh, name, s.how(name), Bound(ForName(s.Plan, name)), s.Log) })
+		wg.Go(func() { Recover(ctx, s.Fresh, name, s.how(name), Bound(ForName(remaining, name)), s.Log) })
 		time.Sleep(time.Microsecond) // no two at the same moment
 	}
 	wg.Wait()
@@ -122,7 +130,7 @@ func (s *Stage) lastPhase(ctx context.Context) error {
 		}
 		s.Log.Add(history.Record{Kind: history.Final, Name: name, Call: s.Log.Now(), Value: r.Value})
 	}
-	keys, err := s.leftovers(ctx, names)
+	keys, err := s.leftovers(ctx, names, remaining.LongTTL)
 	s.recordLeftovers(ctx, keys)
 	errs = append(errs, err)
 	if s.Visitor != nil {
@@ -136,7 +144,7 @@ func (s *Stage) lastPhase(ctx context.Context) error {
 // how is what of a name must be had in the end: of a semaphore, all permits.
 func (s *Stage) how(name string) workload.How {
 	if strings.HasSuffix(name, workload.Semaphore("")) {
-		return workload.How{Mode: history.Permit, Permits: cmp.Or(s.Plan.Permits, workload.Permits)}
+		return workload.How{Mode: history.Permit, Permits: Permits(s.Plan)}
 	}
 	return workload.How{}
 }
@@ -184,8 +192,8 @@ func (s *Stage) recordLeftovers(ctx context.Context, keys []string) {
 //
 // What a fault has held up may arrive only now, and a busy machine may be late. So
 // keys count when they are there each time, until the end of the bound.
-func (s *Stage) leftovers(ctx context.Context, names []string) ([]string, error) {
-	for end := time.Now().Add(2*Bound(s.Plan) + s.Plan.LongTTL); ; {
+func (s *Stage) leftovers(ctx context.Context, names []string, longTTL time.Duration) ([]string, error) {
+	for end := time.Now().Add(2*Bound(s.Plan) + longTTL); ; {
 		workload.Idle(ctx, s.Plan.TTL)
 		if ctx.Err() != nil {
 			return nil, ctx.Err()

@@ -23,6 +23,12 @@ func (c *Client) lengthen(w *want) {
 	w.modify = false // The store is only waited for during a few short TTLs.
 	w.MaxHold = 0
 	w.Lease = 0
+	if c.Leases {
+		w.Lease = c.LongTTL
+		// Others wait meanwhile, and the turn of one that has fallen silent comes before its queue entry expires.
+		w.hold = c.Dice.Between(c.TTL/25, c.TTL/10)
+		return
+	}
 	mayGrow := w.Mode == history.Exclusive && w.Way == Plain && len(w.With) == 0
 	switch n := c.Dice.IntN(6); {
 	case n == 0 && mayGrow:

@@ -86,6 +86,19 @@ type set struct {
 
 func (s set) Token() uint64 { return s.Locks()[0].Token() }
 
+// Values returns the values that a lock or a set of this library has on the nodes.
+func Values(k Held) (values []string) {
+	switch k := unwrap(k).(type) {
+	case set:
+		for _, member := range k.Locks() {
+			values = append(values, member.Value())
+		}
+	case interface{ Value() string }:
+		values = append(values, k.Value())
+	}
+	return values
+}
+
 // Refused says whether the name was held by another.
 func (Redlock) Refused(err error) bool {
 	return errors.Is(err, redlock.ErrHeld) && !errors.Is(err, redlock.ErrNoQuorum)

@@ -60,6 +60,7 @@ type Client struct {
 	Names    []string
 	TTL      time.Duration
 	LongTTL  time.Duration // If it is set, the client takes long locks.
+	Leases   bool          // All its long locks are leases of the LongTTL, and are held only briefly.
 	Patience time.Duration // of a Lock
 	Permits  int           // of each semaphore; 0 for the constant Permits
 	Eager    bool          // It does not pause after it has released a lock.

@@ -1,0 +1,94 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/quorumlock/redlock/chaos/history"
+	"github.com/quorumlock/redlock/chaos/stage"
+	"github.com/quorumlock/redlock/chaos/workload"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/quorum"
+	"github.com/quorumlock/redlock/redlock"
+)
+
+// audit begins the last phase of a plan with Leases. It waits until only the keys of long locks can be left, and
+// records those that break the promise of the ledger. Then it deletes all, as an operator does, so that the rest
+// of the last phase need not wait for their end.
+func (w *world) audit(ctx context.Context) error {
+	time.Sleep(stage.ShortKeysGone(w.plan))
+	var errs []error
+	for _, name := range stage.LongLockNames(w.plan) {
+		states, err := w.inspect(ctx, name)
+		errs = append(errs, err)
+		for _, state := range states {
+			w.recordObjections(name, state)
+			errs = append(errs, w.operator.ForceUnlock(ctx, state.Name))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// inspect returns the state of a name, or those of the permits of its semaphore.
+func (w *world) inspect(ctx context.Context, name string) ([]redlock.State, error) {
+	if w.plan.Work == "permits" {
+		return w.operator.Semaphore(workload.Semaphore(name), stage.Permits(w.plan)).Inspect(ctx)
+	}
+	state, err := w.operator.Inspect(ctx, name)
+	return []redlock.State{state}, err
+}
+
+// recordObjections records each value of a state that must not be there.
+func (w *world) recordObjections(name string, state redlock.State) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	judge := func(value string, nodes []int) {
+		if why := w.objection(name, value, len(nodes) >= quorum.Majority(w.plan.Nodes)); why != "" {
+			w.record(history.Record{Kind: history.Leftover, Name: state.Name, Nodes: nodes, Text: why})
+		}
+	}
+	var judged []string
+	for _, onNode := range state.Nodes {
+		value := onNode.Value
+		if value == "" || slices.Contains(judged, value) {
+			continue
+		}
+		judged = append(judged, value)
+		if !protocol.IsReadersMarker(value) {
+			judge(value, nodesWith(state, value))
+			continue
+		}
+		for _, reader := range state.Readers { // Inspect shows no reader that is only on a minority.
+			judge(reader, nodesWith(state, value))
+		}
+	}
+}
+
+// nodesWith returns the numbers of the nodes that have a value.
+func nodesWith(state redlock.State, value string) (nodes []int) {
+	for i, onNode := range state.Nodes {
+		if onNode.Value == value {
+			nodes = append(nodes, i+1)
+		}
+	}
+	return nodes
+}
+
+// objection asks the ledger of the Locker that owns a value. (With w.mu held.)
+func (w *world) objection(name, value string, onMajority bool) string {
+	hasExcuse := false
+	for _, l := range w.lockers {
+		if l.ledger.owns(value) {
+			return l.ledger.objection(name, value, onMajority)
+		}
+		hasExcuse = hasExcuse || l.ledger.mayHaveLeft(name)
+	}
+	// A barrier belongs to no Locker, and does not show for which values it stands.
+	if hasExcuse || !onMajority {
+		return ""
+	}
+	return fmt.Sprintf("it has the value %q, and all leases were released", value)
+}

@@ -1,0 +1,136 @@
+package sim
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/quorumlock/redlock/chaos/history"
+	"github.com/quorumlock/redlock/chaos/workload"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/node"
+)
+
+// ledger is what the program of one Locker knows about its leases. In a plan with Leases, it decides whether a value
+// that is still on a node at the end may be there (see audit).
+//
+// The promise is that a key which no caller was given lives for at most the MaxTTL, or the program is told; and that
+// a lease which was released does not come back. A program that is killed can be told nothing. It rightly leaves
+// the leases that it holds, and those for which its own request was on its way, but none that a node handed over.
+type ledger struct {
+	// meta ends all values of the Locker, also those that are handed over to it.
+	meta   string
+	maxTTL time.Duration
+
+	mu        sync.Mutex
+	requested map[string]bool // The Locker has asked a node to keep these values for longer than the MaxTTL.
+	given     map[string]leaseState
+	killed    bool
+	closeErr  error
+}
+
+// leaseState is what became of a lease that a caller was given.
+type leaseState int
+
+const (
+	neverGiven   leaseState = iota
+	stillHeld               // Unlock has not returned.
+	released                // Unlock has returned nil, or Close had taken the lease from its holder.
+	unlockFailed            // Unlock has told the program that the lease may stay.
+)
+
+func newLedger(lockerNumber int, maxTTL time.Duration) *ledger {
+	return &ledger{
+		meta: fmt.Sprint("locker-", lockerNumber), maxTTL: maxTTL,
+		requested: make(map[string]bool), given: make(map[string]leaseState),
+	}
+}
+
+func (l *ledger) owns(value string) bool { return strings.HasSuffix(value, ":"+l.meta) }
+
+// noteCommand notes a command that the Locker sends.
+func (l *ledger) noteCommand(words []any) {
+	command, _ := node.ParseCommand(words)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, req := range command.Requests {
+		setsKey := protocol.MaySetKey(&req) || protocol.IsExtension(req.Op)
+		if l.killed || !setsKey || req.TTL <= l.maxTTL {
+			continue
+		}
+		l.requested[req.Value] = true
+		for _, entry := range req.All {
+			l.requested[entry.Value] = true
+		}
+	}
+}
+
+// noteHold notes the record of a hold that has begun or ended.
+func (l *ledger) noteHold(k workload.Held, hold history.Record) {
+	state := released
+	switch {
+	case hold.Freed == 0:
+		state = stillHeld
+	case hold.How == history.Released && hold.Text != "":
+		state = unlockFailed
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, value := range workload.Values(k) {
+		l.given[value] = state
+	}
+}
+
+func (l *ledger) noteKill() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.killed = true
+}
+
+// noteClose notes the result of Close. Nobody hears it if the program has been killed.
+func (l *ledger) noteClose(err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !l.killed && err != nil {
+		l.closeErr = err
+	}
+}
+
+// wasTold reports whether Close has returned an error that names a lock, or its semaphore.
+func (l *ledger) wasTold(name string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.closeErr != nil && strings.Contains(l.closeErr.Error(), name)
+}
+
+// mayHaveLeft reports whether the Locker may rightly have left some lease on a name.
+func (l *ledger) mayHaveLeft(name string) bool {
+	if l.wasTold(name) {
+		return true
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.killed || slices.Contains(slices.Collect(maps.Values(l.given)), unlockFailed)
+}
+
+// objection returns why a value of this Locker must not have outlived the MaxTTL, or "" if it may have.
+func (l *ledger) objection(name, value string, onMajority bool) string {
+	if l.wasTold(name) {
+		return ""
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	switch state := l.given[value]; {
+	case state == neverGiven && !l.requested[value]:
+		return "it was handed over, and no caller got it"
+	case state == neverGiven && !l.killed:
+		return "no caller got it, and its program was not told"
+	case state == released && onMajority:
+		// A minority may have missed the release, and blocks nobody.
+		return "it was released, and is on a majority of the nodes"
+	}
+	return ""
+}
