@@ -3,6 +3,7 @@ package redlock_test
 import (
 	"context"
 	"errors"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -126,6 +127,25 @@ func (w *world) unlock(ctx context.Context, h *ours) error {
 	return err
 }
 
+// closeOurs closes the Locker of the handle. Close fails only if it cannot release a long lock, and then names it.
+func (w *world) closeOurs() error {
+	err := w.a.Close()
+	if err == nil {
+		return nil
+	}
+	w.never(w.is&long == 0 || w.state == 0, "Close: untrue: %v", err)
+	w.never(!namesLock(err), "Close: the error does not name the lock: %v", err)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.told = true
+	return nil
+}
+
+var lockName = regexp.MustCompile(`\b[xy]\b`)
+
+// namesLock reports whether an error has one of the names of the table.
+func namesLock(err error) bool { return err != nil && lockName.MatchString(err.Error()) }
+
 // outlast waits for the end of a MinHold. If Unlock has confirmed it, nobody gets the name before.
 // Of a lost lock nothing is kept.
 func (w *world) outlast() {
@@ -197,7 +217,7 @@ func (w *world) settled() {
 	err, lapsed := w.h.Err(), w.lapsed()
 	w.never(w.done&ends != 0 && !errors.Is(err, redlock.ErrReleased) && !robbed && !swapped, "was released, and Err says: %v", err)
 	w.never(w.begun&ends == 0 && err != nil && !robbed && !swapped && !lapsed, "lost while all was well")
-	if w.done&forces != 0 && w.is&lapses == 0 && !w.bad {
+	if w.done&forces != 0 && w.is&(lapses|long) == 0 && !w.bad {
 		notice := ttl/3 + 300*ms
 		if w.is&eager != 0 && w.state > 0 && w.first.is&w.second.is&robs != 0 {
 			notice = time.Until(w.h.Until()) // one node is repaired, as it missed that renewal, and one is away
@@ -262,6 +282,11 @@ func (w *world) free() {
 	}
 	if w.is&kept != 0 {
 		w.outlast()
+	}
+	if w.told { // The program has an operator end what Close could not release.
+		_ = w.b.ForceUnlock(background, "x")
+		_ = w.b.ForceUnlock(background, "y")
+		_ = w.b.Semaphore("x", permits).ForceUnlock(background)
 	}
 	k, err := w.b.TryLock(background, "x")
 	w.never(err != nil, "all is unlocked, and TryLock says: %v", err)

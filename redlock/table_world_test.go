@@ -3,6 +3,7 @@ package redlock_test
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -31,6 +32,7 @@ type world struct {
 	endings     int   // calls that would release the handle
 	kept        bool  // an Unlock has confirmed the MinHold
 	dropped     bool  // an Unlock has found the lock lost, so there is no MinHold
+	told        bool  // Close has said that a long lock may stay
 	events      map[redlock.EventKind]int
 	faults      []string
 }
@@ -80,7 +82,17 @@ func (w *world) locker(opts ...redlock.Option) *redlock.Locker {
 	for i, m := range w.masters {
 		clients[i] = m
 	}
-	l, err := redlock.NewClients(clients, append(opts, redlock.WithMaxTTL(2*ttl), redlock.WithObserver(w.observe))...)
+	return w.lockerOn(clients, opts...)
+}
+
+// tableMaxTTL is the MaxTTL of the nodes.
+const tableMaxTTL = 2 * ttl
+
+func (w *world) lockerOn(clients []node.Client, opts ...redlock.Option) *redlock.Locker {
+	if w.is&long == 0 { // The option refuses long locks.
+		opts = append(opts, redlock.WithMaxTTL(tableMaxTTL))
+	}
+	l, err := redlock.NewClients(clients, append(opts, redlock.WithObserver(w.observe))...)
 	if err != nil {
 		panic(err)
 	}
@@ -120,7 +132,11 @@ func (c cell) in(t *testing.T, f func(w *world)) []string {
 			w.masters = append(w.masters, newMaster(i))
 		}
 		w.b, w.a = w.locker(), w.locker(c.opts...)
-		if err := w.b.Bootstrap(background); err != nil {
+		operator := w.b
+		if c.is&long != 0 {
+			operator = w.locker(redlock.WithMaxTTL(tableMaxTTL))
+		}
+		if err := operator.Bootstrap(background); err != nil {
 			panic(err)
 		}
 		f(w)
@@ -158,4 +174,22 @@ func (w *world) meet() {
 		w.call(w.second)
 	}
 	first.Wait()
+}
+
+// findings has the cells in which each fault was found.
+type findings map[string][]string
+
+func (f findings) add(cell string, faults []string) {
+	for _, fault := range faults {
+		f[fault] = append(f[fault], cell)
+	}
+}
+
+// report fails the test once for each fault.
+func (f findings) report(t *testing.T) {
+	t.Helper()
+	for _, fault := range slices.Sorted(maps.Keys(f)) {
+		cells := slices.Sorted(slices.Values(f[fault]))
+		t.Errorf("%s: %d cells, from\n\t%s\nto\n\t%s", fault, len(cells), cells[0], cells[len(cells)-1])
+	}
 }
