@@ -51,7 +51,7 @@ func simulated(tier Tier, plan func(seed uint64, cfg Config) fault.Plan, what st
 				return p
 			}
 			p.TTLs, p.MinQuarantine = nil, 0 // a majority may lose its data now
-			p.Calm = false
+			p.Calm = p.Leases                // A request that arrives twice would set a released lease again.
 			return fault.Generate(p, cfg.Chosen(kinds), true)
 		},
 		Play: func(_ context.Context, t *testing.T, p fault.Plan) Outcome { return Outcome(sim.Run(t, p).Result) },

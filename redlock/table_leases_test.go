@@ -58,24 +58,24 @@ func lockWith(opts ...redlock.LockOption) taking {
 }
 
 func leaseShare(ctx context.Context, l *redlock.Locker) (handle, error) {
-	return l.RLock(ctx, "x", forAnHour)
+	return l.RLock(ctx, "x", hourLease)
 }
 
 // leasePermit takes the only permit of a semaphore, so that it is handed over.
 func leasePermit(ctx context.Context, l *redlock.Locker) (handle, error) {
-	return l.Semaphore("x", 1).Acquire(ctx, forAnHour)
+	return l.Semaphore("x", 1).Acquire(ctx, hourLease)
 }
 
 func leaseOneOfTwo(ctx context.Context, l *redlock.Locker) (handle, error) {
-	return l.Semaphore("x", 2).Acquire(ctx, forAnHour)
+	return l.Semaphore("x", 2).Acquire(ctx, hourLease)
 }
 
 func leaseBothPermits(ctx context.Context, l *redlock.Locker) (handle, error) {
-	return multilock.Permits(l.Semaphore("x", 2), 2).Lock(ctx, forAnHour)
+	return multilock.Permits(l.Semaphore("x", 2), 2).Lock(ctx, hourLease)
 }
 
 func leaseNames(ctx context.Context, l *redlock.Locker) (handle, error) {
-	return multilock.New(l, "x", "y").Lock(ctx, forAnHour)
+	return multilock.New(l, "x", "y").Lock(ctx, hourLease)
 }
 
 // leaseInDo returns the lock of a function that runs until its lock ends.
@@ -86,7 +86,7 @@ func leaseInDo(ctx context.Context, l *redlock.Locker) (handle, error) {
 			got <- k
 			<-k.Context().Done()
 			return nil
-		}, forAnHour)
+		}, hourLease)
 	}()
 	select {
 	case k := <-got:
@@ -96,12 +96,12 @@ func leaseInDo(ctx context.Context, l *redlock.Locker) (handle, error) {
 	}
 }
 
-var leaseLock = lockWith(forAnHour)
+var leaseLock = lockWith(hourLease)
 
 var waitingCalls = []waitingCall{
 	{"Lock", leaseLock, leaseLock, nil},
 	{"TTL", lockWith(redlock.TTL(time.Hour)), leaseLock, nil},
-	{"Fair", lockWith(forAnHour, redlock.Fair()), leaseLock, nil},
+	{"Fair", lockWith(hourLease, redlock.Fair()), leaseLock, nil},
 	{"Do", leaseInDo, leaseLock, nil},
 	{"early", leaseLock, leaseLock, []redlock.Option{redlock.WithEarlyUnlock()}},
 	{"unfenced", leaseLock, leaseLock, []redlock.Option{redlock.WithoutFencing()}},
@@ -137,6 +137,7 @@ type fate struct {
 	name   string
 	dies   bool // Nobody can be told anything.
 	outage bool // Close may fail.
+	misses bool // The first node misses the releases. It may keep a key, which a restart must not spread.
 	befall func(p *waitingProgram)
 }
 
@@ -162,6 +163,10 @@ var fates = []fate{
 	{name: "closes twice and exits", befall: func(p *waitingProgram) {
 		go p.close() // A signal handler does this, and a defer the rest.
 		time.Sleep(ms / 4)
+		closeAndExit(p)
+	}},
+	{name: "closes without one node", misses: true, befall: func(p *waitingProgram) {
+		p.host.cut(1)
 		closeAndExit(p)
 	}},
 	{name: "closes without a majority", outage: true, befall: func(p *waitingProgram) {
@@ -254,7 +259,7 @@ func (c leaseCell) judge(w *world, p *waitingProgram) {
 	p.mu.Lock()
 	got, told := p.got, p.told
 	p.mu.Unlock()
-	w.never(told && !c.fate.outage, "Close fails though all nodes answer")
+	w.never(told && !c.fate.outage, "Close fails though a majority answers")
 
 	var rightful []string // These values may stay.
 	if got != nil && c.fate.dies {
@@ -278,8 +283,15 @@ func (c leaseCell) judge(w *world, p *waitingProgram) {
 		}
 	}
 	p.host.mu.Unlock()
+	masters := w.masters
+	if c.fate.misses {
+		masters = masters[1:]
+		if len(w.masters[0].held(lockerID)) > 0 {
+			w.restartAndCatchUp(masters[0])
+		}
+	}
 	isBlocked := false
-	for _, m := range w.masters {
+	for _, m := range masters {
 		left := m.held(lockerID)
 		isBlocked = isBlocked || len(left) > 0
 		for _, value := range rightful {
@@ -291,5 +303,15 @@ func (c leaseCell) judge(w *world, p *waitingProgram) {
 	if !isBlocked {
 		_, err := c.call.take(in(time.Second), w.a)
 		w.never(err != nil, "%s: the waiter has left no key, and the next caller gets: %v", c.fate.name, err)
+	}
+}
+
+// restartAndCatchUp restarts a master without its data, and waits until it votes and what it has pruned is gone.
+func (w *world) restartAndCatchUp(m *master) {
+	m.restart()
+	for range 3 { // A Locker notices the restart, and then the end of the quarantine, when it uses the nodes.
+		k, _ := w.a.TryLock(background, "another name")
+		_ = k.Unlock(background)
+		time.Sleep(tableMaxTTL + time.Second)
 	}
 }

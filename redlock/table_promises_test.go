@@ -298,7 +298,11 @@ func (w *world) free() {
 	if w.state > 0 {
 		time.Sleep(2 * ttl) // what a node was not told expires
 	}
-	for _, m := range w.masters {
+	masters := w.masters
+	if w.is&long != 0 && w.begun&closes != 0 && w.state > 0 && !w.bad {
+		masters = masters[1:] // A minority that was silent keeps the lease, since nobody is left to release it there.
+	}
+	for _, m := range masters {
 		left := m.held("")
 		w.never(len(left) > 0, "left behind: %v", left)
 	}

@@ -81,3 +81,22 @@ func TestLimits(t *testing.T) {
 		}
 	}
 }
+
+func TestLeases(t *testing.T) {
+	const plan = "tier sim\nnodes 3\nclients 3\nnames 1\nttl 4s\nduration 8s\nleases on\n"
+	for lines, want := range map[string]string{"": "leases needs longttl", "longttl 1h\nwork any": "leases goes only with"} {
+		if _, err := ParsePlan(plan + lines); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: error %v, want one with %q", lines, err, want)
+		}
+	}
+	p, err := ParsePlan(plan + "longttl 1h")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for work, keepsLeases := range map[string]bool{"permits": true, "any": false, MinHoldWork: false} {
+		changed, err := ParsePlan(p.WithWork(work).String())
+		if err != nil || changed.Leases != keepsLeases || (changed.LongTTL > 0) != keepsLeases {
+			t.Errorf("work %s: %v\n%v", work, err, changed)
+		}
+	}
+}

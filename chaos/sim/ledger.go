@@ -38,7 +38,8 @@ type leaseState int
 const (
 	neverGiven   leaseState = iota
 	stillHeld               // Unlock has not returned.
-	released                // Unlock has returned nil, or Close had taken the lease from its holder.
+	released                // Unlock has returned nil.
+	takenAway               // Close or a loss has ended it, and the Locker releases it by itself.
 	unlockFailed            // Unlock has told the program that the lease may stay.
 )
 
@@ -74,7 +75,9 @@ func (l *ledger) noteHold(k workload.Held, hold history.Record) {
 	switch {
 	case hold.Freed == 0:
 		state = stillHeld
-	case hold.How == history.Released && hold.Text != "":
+	case hold.How == history.Lost:
+		state = takenAway
+	case hold.Text != "":
 		state = unlockFailed
 	}
 	l.mu.Lock()
@@ -126,11 +129,15 @@ func (l *ledger) objection(name, value string, onMajority bool) string {
 	switch state := l.given[value]; {
 	case state == neverGiven && !l.requested[value]:
 		return "it was handed over, and no caller got it"
-	case state == neverGiven && !l.killed:
-		return "no caller got it, and its program was not told"
-	case state == released && onMajority:
-		// A minority may have missed the release, and blocks nobody.
+	case !onMajority:
+		return "" // A minority may have missed a release. It blocks nobody, so no program is told of it.
+	case state == released:
 		return "it was released, and is on a majority of the nodes"
+	case l.killed, state == unlockFailed:
+		return ""
+	case state == neverGiven:
+		return "no caller got it, and its program was not told"
+	default:
+		return "its holder has lost it, and its program was not told that it stays"
 	}
-	return ""
 }

@@ -43,7 +43,7 @@ type Result struct {
 func Run(t *testing.T, p fault.Plan) (r Result) {
 	defer alone()()
 	synctest.Test(t, func(*testing.T) {
-		w := &world{plan: p, store: &workload.Memory{Checks: p.Fencing}, crew: make(map[int]*process), seen: make(map[string]int)}
+		w := newWorld(p)
 		if r.Header, r.Err = w.run(); w.log != nil {
 			r.Records, r.Seen = slices.SortedFunc(slices.Values(w.log.Records()), byEnd), w.seen
 		}
@@ -94,6 +94,10 @@ type world struct {
 	lockers []*locker
 	errs    []error
 	wg      sync.WaitGroup
+}
+
+func newWorld(p fault.Plan) *world {
+	return &world{plan: p, store: &workload.Memory{Checks: p.Fencing}, crew: make(map[int]*process), seen: make(map[string]int)}
 }
 
 func (w *world) run() (h history.Header, err error) {

@@ -45,7 +45,7 @@ var planChanges = map[string]func(*fault.Plan){
 	"fast nodes":              func(p *fault.Plan) { p.Rates = slices.Repeat([]float64{2}, p.Nodes) },
 	"counter semaphore":       func(p *fault.Plan) { p.Work, p.Fencing = "permits", false },
 	"readers without expiry":  func(p *fault.Plan) { p.Work = "shared" },
-	"quarantine without end":  func(p *fault.Plan) { p.Work = "once" },
+	"quarantine without end":  func(p *fault.Plan) { *p = p.WithWork("once") },
 	"detached and forgotten":  anyWork,
 	"inner handle forgotten":  anyWork,
 	"TTL for Lease":           anyWork,
