@@ -45,6 +45,17 @@ var waitingControls = []Control{
 		},
 	},
 	{
+		Name:   "hands over the whole lease",
+		Breaks: "a key is handed over for at most the MaxTTL, since its waiter may have died",
+		By:     check.Left,
+		Search: sim,
+		Edits: []Edit{
+			replace("internal/waiting/deadwaiters.go", "c.TTL <= min(c.MaxTTL, longestFullHandOver)", "true"),
+			replace("internal/wire/lua/pass.lua", "tonumber(ttl) > max_ttl", "false"),
+			replace("internal/model/pass.go", "s.isLong(rules, ttl)", "false"),
+		},
+	},
+	{
 		Name:   "value given out twice",
 		Breaks: "a grant becomes the lock of only one call",
 		By:     check.DoubleGrant,

@@ -56,6 +56,8 @@ var planChanges = map[string]func(*fault.Plan){
 	"closed connection fails a try": hostedPlan,
 
 	"no short renewal": drawnMaintenancePlan,
+
+	"hands over the whole lease": drawnLeasePlan,
 }
 
 // search tries seeds until one catches the control. It gives up after 250 seeds or 10 s.

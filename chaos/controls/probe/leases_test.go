@@ -1,0 +1,37 @@
+package probe
+
+import (
+	"github.com/quorumlock/redlock/chaos/fault"
+	"github.com/quorumlock/redlock/chaos/sim"
+)
+
+// leases are the schedules in which no key may block its name for the hour of a lease. Each is a plan.
+var leases = schedules{
+	// Three of fourteen clients fall silent and die. Only four hold a permit, so some of the three are waiting.
+	"hands over the whole lease": func(w *world) {
+		w.playPlan(`tier sim
+			nodes 3
+			clients 16
+			share 1
+			names 1
+			work permits
+			permits 4
+			ttl 4s
+			maxttl 4s
+			longttl 1h
+			leases on
+			calm on
+			drift 0.01
+			duration 5s
+			guard on
+			fencing on
+			fault 2s +2s client 3 part 1,2,3
+			fault 2.001s +2s client 4 part 1,2,3
+			fault 2.002s +2s client 5 part 1,2,3
+			fault 3.9s client 3 kill-client
+			fault 3.901s client 4 kill-client
+			fault 3.902s client 5 kill-client`)
+	},
+}
+
+func drawnLeasePlan(p *fault.Plan) { *p = sim.LeasePlan(p.Tier, p.Seed) }
