@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/model"
+	wireformat "github.com/quorumlock/redlock/internal/wire"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -205,7 +206,7 @@ func (m *master) answer(words []any) node.Result {
 	for i := range c.Requests {
 		answers[i] = m.Answer(&c.Rules, &c.Requests[i])
 	}
-	if c.Op == node.Acquire || c.Op == node.Extend || c.Op == node.Release { // those that take a batch
+	if wireformat.TakesSeveralLocks(c.Op) {
 		return node.Result{Value: answers}
 	}
 	return node.Result{Value: answers[0]}
