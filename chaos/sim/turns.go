@@ -99,8 +99,8 @@ func (t *turns) Send(req node.Request, done func(node.Reply)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	now, op := n.now(), req.Op
-	if len(req.Value) > protocol.LockerIDLength {
-		t.l.locker = req.Value[:protocol.LockerIDLength]
+	if value := ownValue(req); len(value) > protocol.LockerIDLength {
+		t.l.locker = value[:protocol.LockerIDLength]
 	}
 	// A proposal is that of a wall clock that is off, and set forward after a suspension, unless
 	// it comes from a token that the client has seen.
@@ -121,6 +121,18 @@ func (t *turns) Send(req node.Request, done func(node.Reply)) {
 		t.l.at(now+1, what+t.sent[what], pass) // not at a moment at which something else happens to the node
 	}
 	t.sent[what]++ // two of a kind about the same value stay in order
+}
+
+// ownValue returns a value in a request that surely belongs to the Locker that sends it, or "". A catch-up also asks
+// about the values of other Lockers, and releases them.
+func ownValue(req node.Request) string {
+	switch req.Op {
+	case node.Acquire, node.Resume, node.Poll, node.Pass:
+		return req.Value
+	case node.AcquireAll:
+		return req.All[0].Value
+	}
+	return ""
 }
 
 // keepBehindAcquire returns the key by which a request is ordered among those of the same moment. A release gets
