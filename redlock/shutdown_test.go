@@ -76,6 +76,14 @@ func TestCloseGoesOnWhileANodeAnswers(t *testing.T) {
 			c.noneTaken("many/*")
 		})
 	}
+	// The Locker cannot flush these nodes, so each release must itself forbid them to put it off.
+	scripted(3).run(t, "Redis nodes of the user", func(c *client) {
+		c.holdAtOnce(400)
+		time.Sleep(100 * ms)
+		c.embedded.Node(2).Delay(100 * ms)
+		c.ok(c.Close())
+		c.noneTaken("many/*")
+	})
 	modelled(1).run(t, "nodes of the user", func(f *client) {
 		c := f.through(func(_ int, n *link) node.Node { return &serialNode{Node: n.to} })
 		c.holdAtOnce(600)
