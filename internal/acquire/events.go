@@ -3,6 +3,7 @@ package acquire
 import (
 	"time"
 
+	"github.com/quorumlock/redlock/internal/claim"
 	"github.com/quorumlock/redlock/internal/event"
 )
 
@@ -36,6 +37,16 @@ func (c *call) emitWaitStartedBecause(reason error) {
 	c.waitBegan = time.Now()
 	for i := range c.targets {
 		c.emit(&c.targets[i], event.Event{Kind: event.WaitStarted, Err: reason})
+	}
+}
+
+// emitTokenWriteBack emits TokenWrittenBack for each of the targets, if bid has needed that.
+func (c *call) emitTokenWriteBack(targets []target, bid *claim.Bid) {
+	if !bid.WroteTokenBack {
+		return
+	}
+	for i := range targets {
+		c.emit(&targets[i], event.Event{Kind: event.TokenWrittenBack, Token: bid.Claims[i].Token()})
 	}
 }
 

@@ -6,7 +6,6 @@ import (
 
 	"github.com/quorumlock/redlock/internal/claim"
 	"github.com/quorumlock/redlock/internal/errs"
-	"github.com/quorumlock/redlock/internal/event"
 	"github.com/quorumlock/redlock/internal/held"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
@@ -137,6 +136,8 @@ func (c *call) newBid(req node.Request, start time.Time, claims []*claim.Claim) 
 // gets its held lock. Otherwise holdOrRollBack starts to release the values that were set, and does not wait
 // for that.
 func (c *call) holdOrRollBack(targets []target, bid *claim.Bid) error {
+	// The event comes last. An observer may call Close, which waits until the values are held or released.
+	defer c.emitTokenWriteBack(targets, bid)
 	err := c.holdIfWon(targets, bid)
 	if err == nil {
 		return nil
@@ -156,10 +157,7 @@ func (c *call) holdIfWon(targets []target, bid *claim.Bid) error {
 	if err := c.awaitDecision(bid); err != nil {
 		return err
 	}
-	onWriteBack := func(i int, token uint64) {
-		c.emit(&targets[i], event.Event{Kind: event.TokenWrittenBack, Token: token})
-	}
-	if err := bid.Confirm(c.ctx, c.attemptTimeout(), onWriteBack); err != nil {
+	if err := bid.Confirm(c.ctx, c.attemptTimeout()); err != nil {
 		return err
 	}
 	for i := range targets {

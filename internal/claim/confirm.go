@@ -57,13 +57,13 @@ func (r *Refusal) Outage() bool {
 // Confirm returns nil if the requested locks may be used: a majority has granted them, a majority has their
 // fencing token, and validity is left. Otherwise it returns a *Refusal, or the error of an interrupted wait.
 //
-// If the nodes disagree about the token, Confirm calls onWriteBack with the index of each claim and waits
-// for a second round trip. timeout, which may be nil, ends that wait.
-func (b *Bid) Confirm(ctx context.Context, timeout <-chan time.Time, onWriteBack func(claim int, token uint64)) error {
+// If the nodes disagree about the token, Confirm sets WroteTokenBack and waits for a second round trip.
+// timeout, which may be nil, ends that wait.
+func (b *Bid) Confirm(ctx context.Context, timeout <-chan time.Time) error {
 	group := b.Claims[0].registry.group
 	won := b.Outcome() == quorum.Won
 	if won && group.Settings.Fencing {
-		if err := b.agreeOnToken(ctx, timeout, onWriteBack); err != nil {
+		if err := b.agreeOnToken(ctx, timeout); err != nil {
 			return err
 		}
 	}

@@ -13,7 +13,7 @@ import (
 // agreeOnToken makes the largest token that any node has granted the fencing token of the new locks. It returns
 // nil once a majority has that token. If the nodes have granted different tokens, it first writes the largest back
 // to them (R10).
-func (b *Bid) agreeOnToken(ctx context.Context, timeout <-chan time.Time, onWriteBack func(claim int, token uint64)) error {
+func (b *Bid) agreeOnToken(ctx context.Context, timeout <-chan time.Time) error {
 	// All locks of one request have received the same replies, so it is enough to look at the first.
 	first := b.Claims[0]
 	first.mu.Lock()
@@ -27,9 +27,9 @@ func (b *Bid) agreeOnToken(ctx context.Context, timeout <-chan time.Time, onWrit
 		return nil
 	}
 
+	b.WroteTokenBack = true
 	var writeBacks []*broadcast.Broadcast
-	for i, c := range b.Claims {
-		onWriteBack(i, token)
+	for _, c := range b.Claims {
 		writeBacks = append(writeBacks, c.writeBackToken(b.Start, b.Patience().Limit))
 	}
 	for _, writeBack := range writeBacks {

@@ -30,9 +30,11 @@ func (h *Handle) Downgrade(ctx context.Context) error {
 	case <-ctx.Done():
 	case <-l.ctx.Done():
 	}
-	err = bid.Confirm(ctx, nil, func(_ int, token uint64) {
+	err = bid.Confirm(ctx, nil)
+	if bid.WroteTokenBack {
+		token := bid.Claims[0].Token()
 		l.settings().Events.Emit(ctx, event.Event{Kind: event.TokenWrittenBack, ID: l.eventID, Name: l.name, Token: token})
-	})
+	}
 	if err == errs.ErrClosed {
 		// Close is about to end the lock.
 		<-l.ctx.Done()
