@@ -2,6 +2,7 @@ package redlock_test
 
 import (
 	"context"
+	"sync"
 	"testing"
 	"time"
 
@@ -23,5 +24,32 @@ func TestObserverMayCallCloseDuringAnAttempt(t *testing.T) {
 		_ = c.err(trying)
 		c.ok(closeErr)
 		c.is(c.err(trying), ErrClosed)
+	})
+}
+
+// A renewal and a release fail together. The observer of the first holds up the news of the second.
+func TestObserverMayCallShutdownDuringAnOutage(t *testing.T) {
+	scripted(1).play(t, func(f *client) {
+		var c *client
+		var once sync.Once
+		shutDown := make(chan error, 1)
+		c = f.plain(WithNodeTimeout(nodeTimeout), WithObserver(func(_ context.Context, e Event) {
+			if e.Kind == RenewEnded && e.Err != nil {
+				once.Do(func() { shutDown <- c.Shutdown(c.ending(time.Minute)) })
+			}
+		}))
+		k := c.hold(forAnHour)
+		c.must(c.Lock(background, "renewed"))
+		// Both wait behind another request, and then share a batch.
+		only := c.embedded.Node(0)
+		only.Delay(100 * ms)
+		beginAfter(third-100*ms, c.Ready)
+		unlocked := beginAfter(third+80*ms, k.Unlock)
+		time.AfterFunc(third+110*ms, only.Cut)
+		time.AfterFunc(20*sec, only.Mend)
+		c.ok(<-shutDown)
+		c.within(20*sec, 25*sec)
+		c.is(unlocked(), ErrNoQuorum)
+		c.noneTaken("x")
 	})
 }

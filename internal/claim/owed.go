@@ -1,6 +1,7 @@
 package claim
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -11,8 +12,8 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// A release is owed while so many nodes may still have the value that the others are no majority. Nobody can take
-// the name then. A value that is left on fewer nodes, as on one of three that is down, keeps nobody out.
+// A release is owed until a majority of the nodes is known to be without the value. Until then the name may be taken.
+// A value that is left on the other nodes, as on one of three that is down, keeps nobody out.
 //
 // The Registry remembers a claim whose release has failed for as long as that release is owed. So a shutdown can repeat
 // it, wait for it, and name it to the program (R5).
@@ -24,7 +25,7 @@ const minOwedToPrune = 1024
 type releaseResult struct {
 	// confirmed is true once the node is known to be without the value.
 	confirmed bool
-	// err is why the latest try has failed. It is nil until a try has.
+	// err is why the latest try has failed. It is nil until a try has ended, and means nothing once confirmed is true.
 	err error
 	// permanent is true if a repetition would fail like the latest try.
 	permanent bool
@@ -56,15 +57,15 @@ func (c *Claim) recordReleaseReply(i int, reply *node.Reply) {
 	defer c.mu.Unlock()
 	if c.releaseResults == nil {
 		c.releaseResults = make([]releaseResult, r.group.Size())
-		c.releaseHasFailed.Store(true)
 	}
 	result := &c.releaseResults[i]
 	// A node that rejects the key for good, as for want of a permission, has rejected the acquire too.
 	neverStored := reply.Permanent && reply.Sent && !c.presence.Had(i)
 	result.confirmed = result.confirmed || reply.Vote != quorum.Unknown || neverStored
-	result.err = reply.Err
+	result.err = cmp.Or(reply.Err, node.ErrTimeout)
 	result.permanent = reply.Permanent
 	r.setOwed(c, c.isReleaseOwedLocked())
+	c.releaseHasFailed.Store(true) // This comes last, or Unreleased could miss the claim.
 }
 
 // mayRemainLocked reports whether node i may have the value, and has not confirmed its release.
@@ -144,6 +145,27 @@ func (r *Registry) RecordLateRelease(i int, value string) {
 	}
 }
 
+// FailUnansweredReleases counts each release that a node has yet to answer as failed there, so that it can be repeated.
+// The reply may never come: it may wait behind a call of the observer, which in turn waits for the shutdown.
+func (r *Registry) FailUnansweredReleases() {
+	for _, c := range r.Tracked() {
+		for _, i := range c.nodesYetToAnswerRelease() {
+			c.recordReleaseReply(i, &node.Reply{Vote: quorum.Unknown, Err: node.ErrTimeout})
+		}
+	}
+}
+
+func (c *Claim) nodesYetToAnswerRelease() (nodes []int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for i := range c.registry.group.Size() {
+		if c.releaseSent && c.releaseBroadcast.VoteLocked(i) == quorum.Pending {
+			nodes = append(nodes, i)
+		}
+	}
+	return nodes
+}
+
 // RepeatReleases sends the releases of claims from Owed again, to the nodes on which they have failed. It waits for
 // the replies, or until ctx ends. The Locker's own nodes repeat releases by themselves, but only a limited number.
 func (r *Registry) RepeatReleases(ctx context.Context, claims []*Claim) {
@@ -168,13 +190,13 @@ func (r *Registry) RepeatReleases(ctx context.Context, claims []*Claim) {
 	}
 }
 
-// prepareRepetition returns the request that repeats a failed release, and the nodes that need it. A node that has yet
-// to answer the first request is not among them, because that answer must show whether it still had the lock.
+// prepareRepetition returns the request that repeats a failed release, and the nodes on which it has failed. Another
+// node may yet answer the first request, and that answer must show whether it still had the lock.
 func (c *Claim) prepareRepetition() (req node.Request, failedOn []int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for i := range c.registry.group.Size() {
-		if c.releaseBroadcast.VoteLocked(i) == quorum.Unknown && c.mayRemainLocked(i) {
+	for i, result := range c.releaseResults {
+		if result.err != nil && c.mayRemainLocked(i) {
 			failedOn = append(failedOn, i)
 		}
 	}
@@ -193,8 +215,10 @@ func (c *Claim) prepareRepetition() (req node.Request, failedOn []int) {
 // Unreleased returns the values whose release is owed, whether it has failed or is unanswered. A value may be listed
 // twice. The Locker must be closed, or its held locks would be listed too.
 func (r *Registry) Unreleased() []Unreleased {
+	// Owed has the failed releases, and knows when their keys have expired.
+	unanswered := slices.DeleteFunc(r.Tracked(), func(c *Claim) bool { return c.releaseHasFailed.Load() })
 	var all []Unreleased
-	for _, c := range slices.Concat(r.Tracked(), r.Owed()) {
+	for _, c := range slices.Concat(unanswered, r.Owed()) {
 		if unreleased, isOwed := c.describeIfOwed(); isOwed {
 			all = append(all, unreleased)
 		}
@@ -213,12 +237,8 @@ func (c *Claim) describeIfOwed() (unreleased Unreleased, isOwed bool) {
 	copy(results, c.releaseResults)
 	unreleased = Unreleased{Name: c.name(), TTL: c.longestTTLLocked(), ErrByNode: make([]error, len(results))}
 	for i, result := range results {
-		switch {
-		case !c.mayRemainLocked(i):
-		case result.err == nil:
-			unreleased.ErrByNode[i] = node.ErrTimeout
-		default:
-			unreleased.ErrByNode[i] = result.err
+		if c.mayRemainLocked(i) {
+			unreleased.ErrByNode[i] = cmp.Or(result.err, node.ErrTimeout)
 		}
 	}
 	unreleased.Permanent = r.blocksMajority(func(i int) bool { return results[i].permanent && c.mayRemainLocked(i) })

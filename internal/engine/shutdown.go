@@ -235,6 +235,7 @@ func (e *Engine) repeatReleasesWhile(isNeeded func() bool) {
 		case <-waitCtx.Done():
 			continue // Another Shutdown may have begun meanwhile.
 		}
+		e.parts.Claims.FailUnansweredReleases()
 		ctx, cancel := e.whileNodesAnswer(waitCtx)
 		e.repeatReleases(ctx, e.parts.Claims.Owed())
 		cancel()
