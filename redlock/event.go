@@ -97,7 +97,7 @@ const (
 	// ReleaseAbandoned reports that the Locker has stopped trying to delete keys on the node that may
 	// outlive the [Locker.MaxTTL]: it is being closed, the node rejects the releases for good, or too
 	// many wait for the node. While such a key lasts, the node does not vote for its name. Err is an
-	// [*UnreleasedError] with the names of up to a second.
+	// [*UnreleasedError] with the names, which are collected for up to a second.
 	ReleaseAbandoned EventKind = event.ReleaseAbandoned
 	// NodeUp reports that the node answers again and is not in quarantine, or that its quarantine
 	// is over.

@@ -158,14 +158,17 @@ func isNil(v any) bool {
 // the Locker's goroutines. It also closes the clients of [Open] and [NewClients], but not those of
 // [New]. Detached locks and the rest of a [MinHold] stay on the nodes.
 //
-// Close goes on releasing while a node answers, and repeats the releases that have failed earlier.
-// Nodes that are silent delay it by at most two node timeouts; [Locker.Shutdown] waits for them. If
-// a name may stay taken for longer than the [Locker.MaxTTL], Close returns an [*UnreleasedError].
-// Keys on so few nodes that the others can still grant the name are no error: see [ReleaseAbandoned].
+// Close goes on releasing while any node answers, so thousands of locks on one slow node can take
+// seconds. It also repeats the releases that have failed earlier. Nodes that are silent delay it by
+// at most two node timeouts; [Locker.Shutdown] waits for them.
+//
+// If a name may stay taken for longer than the [Locker.MaxTTL], Close returns an [*UnreleasedError].
+// Keys that are left are no error if a majority of the nodes is without them: see [ReleaseAbandoned].
 //
 // Every call of Close waits until the Locker is shut down, also if a Shutdown has begun that, and
-// returns the same result. An observer, a logger or the function of a Do may call it. Close waits for
-// the last events and log lines, unless one blocks for a quarter of a second or they take seconds.
+// returns the same result. An observer, a logger or the function of a Do may call it. Close waits up
+// to two seconds each for the observer and the logger to catch up, but not for a call of either that
+// has blocked for a quarter of a second.
 func (l *Locker) Close() error {
 	return l.engine().Close()
 }
