@@ -15,6 +15,9 @@ var (
 	busy         = behaviour{ttl: long, extensions: []uint8{long}, resumes: true}
 	older        = behaviour{ttl: short, extensions: []uint8{short, long}, older: true}
 
+	handedOver        = behaviour{ttl: long, handedFor: short}
+	handedOverByOlder = behaviour{ttl: long, handedFor: long}
+
 	reader             = behaviour{ttl: long, reader: true}
 	renewedReader      = behaviour{ttl: long, extensions: []uint8{long}, reader: true}
 	shortRenewedReader = behaviour{ttl: long, extensions: []uint8{short, long}, reader: true}
@@ -26,6 +29,9 @@ var (
 	kept          = []loss{losesNothing}
 	emptiedOrKept = []loss{losesAll, losesNothing}
 	lastGrants    = []loss{losesLastGrants}
+	evicted       = []loss{evictsKey}
+	anyEviction   = []loss{evictsKey, evictsRecord}
+	snapshots     = []loss{loadsSnapshot}
 	anyLoss       = []loss{losesAll, losesNothing, losesLastGrants, loadsSnapshot}
 )
 
@@ -71,6 +77,7 @@ func TestWritersHold(t *testing.T) {
 		{"a lock is extended under a plain note", slow, world{clients: of(growing), losses: emptiedOrKept, plainlyNoted: true}},
 		{"no ghost if the release reaches all that run", slow, world{clients: of(renewed, lease), losses: emptiedOrKept, releases: reachAll}},
 		{"no ghost if the release leaves the entries", quick, world{clients: of(lease, brief), losses: emptied, releases: leaveEntries}},
+		{"a forced copy is safe if the node has lost nothing", slow, world{clients: of(lease), losses: kept, majorityRestarts: true, forced: true}},
 		{"waiting only", slow, world{clients: of(growing), losses: anyLoss, waitingOnly: true}},
 		{"waiting only, one node loses its last grants", quick, world{size: 1, clients: of(renewed, growing), losses: lastGrants, majorityRestarts: true, waitingOnly: true}},
 	})
@@ -87,6 +94,49 @@ func TestReadersHold(t *testing.T) {
 		{"Downgrade", slow, world{clients: of(downgraded), losses: emptiedOrKept}},
 		{"Downgrade, and a reader joins on one node", quick, world{size: 1, clients: of(downgraded, renewedReader, lease), losses: kept, majorityRestarts: true}},
 		{"no ghost among readers", slow, world{clients: of(reader, reader), losses: emptiedOrKept, releases: reachAll}},
+	})
+}
+
+func TestEvictionsHold(t *testing.T) {
+	checkFleets(t, holds, []fleetCase{
+		{"one node", quick, world{size: 1, clients: of(busy, growing), losses: anyEviction, majorityRestarts: true}},
+		{"readers on one node", quick, world{size: 1, clients: of(renewedReader, briefReader, lease), losses: evicted, majorityRestarts: true}},
+		{"all nodes", slow, world{clients: of(lease), losses: evicted, majorityRestarts: true}},
+		{"one node after the other, among other losses", slow, world{clients: of(renewed), losses: []loss{evictsKey, losesAll}}},
+	})
+}
+
+func TestHandOversHold(t *testing.T) {
+	checkFleets(t, holds, []fleetCase{
+		{"one node", quick, world{size: 1, clients: of(handedOver, lease), losses: kept, majorityRestarts: true, tombstones: 1}},
+		{"one node, from an older client", quick, world{size: 1, clients: of(handedOverByOlder, lease), losses: kept, majorityRestarts: true, tombstones: 1}},
+		{"no ghost if the waiter dies", quick, world{size: 1, clients: of(handedOver), losses: kept, majorityRestarts: true, releases: reachNone}},
+		{"three nodes", slow, world{clients: of(handedOver), losses: emptied, tombstones: 1}},
+		{"three nodes, from an older client", slow, world{clients: of(handedOverByOlder), losses: emptied, tombstones: 1}},
+	})
+}
+
+func TestTombstonesHold(t *testing.T) {
+	checkFleets(t, holds, []fleetCase{
+		{"two long locks", slow, world{clients: of(lease, lease), losses: emptied, tombstones: 1}},
+		{"Resume, won or undone", slow, world{clients: of(resumed), losses: emptied, tombstones: 1}},
+		{"Downgrade", slow, world{clients: of(downgraded), losses: emptied, tombstones: 1}},
+		{"no ghost of a missed release, if nodes keep their data", quick, world{clients: of(lease), losses: kept, releases: missOne, tombstones: 1}},
+		{"no ghost of a missed release that has left two tombstones", slow, world{clients: of(lease), losses: emptiedOrKept, releases: missOne, tombstones: 2}},
+		{"no ghost in a quick rolling restart", slow, world{clients: of(lease), losses: emptiedOrKept, rolling: true, durableNode: true, releases: reachAll, tombstones: 1}},
+	})
+}
+
+func TestBarriersHold(t *testing.T) {
+	checkFleets(t, holds, []fleetCase{
+		{"two writers", slow, world{clients: of(renewed, lease), losses: snapshots, liftsBarriers: true}},
+		{"a reader and a writer", slow, world{clients: of(reader, lease), losses: emptied, liftsBarriers: true}},
+	})
+}
+
+func TestDraftReportsAFalseLoss(t *testing.T) {
+	checkFleets(t, falseLoss, []fleetCase{
+		{"a release lifts no barrier", quick, world{clients: of(lease, lease), losses: snapshots, liftsBarriers: true, draft: releaseLiftsNoBarrier}},
 	})
 }
 
@@ -118,6 +168,13 @@ func TestDraftsGiveTwoHolders(t *testing.T) {
 		{"a copied reader replaces the other readers", slow, world{clients: of(reader, reader), losses: emptied, draft: copiedReaderReplacesReaders}},
 		{"a copied writer yields to readers", quick, world{clients: of(lease, reader), losses: emptied, draft: copiedWriterYieldsToReaders}},
 		{"pruning one reader shortens all", slow, world{clients: of(reader, reader), losses: emptied, draft: pruneShortensKey}},
+		{"an evicted value is not live", quick, world{size: 1, clients: of(lease), losses: evicted, majorityRestarts: true, draft: evictedValueNotLive}},
+		{"an evicted reader is not live", quick, world{size: 1, clients: of(reader), losses: evicted, majorityRestarts: true, draft: evictedValueNotLive}},
+		{"only a missing key counts as evicted", quick, world{size: 1, clients: of(resumed), losses: anyEviction, majorityRestarts: true, draft: onlyMissingKeyIsEvicted}},
+		{"a failed Resume leaves a tombstone", slow, world{clients: of(resumed), losses: kept, tombstones: 1, draft: undoneResumeLeavesTombstone}},
+		{"one tombstone of a ForceUnlock is enough", quick, world{clients: of(lease), losses: kept, tombstones: 1, draft: oneForcedTombstoneCounts}},
+		{"what has no tombstone is pruned early", quick, world{clients: of(lease), losses: emptied, majorityRestarts: true, durableNode: true, draft: earlyPruneWithoutTombstone}},
+		{"a barrier is lifted while its values compete", slow, world{clients: of(lease, lease), losses: emptied, liftsBarriers: true, draft: barrierLiftedAmongRivals}},
 	})
 }
 
@@ -126,17 +183,23 @@ func TestDraftsLeaveGhosts(t *testing.T) {
 		{"no second reading", quick, world{clients: of(lease), losses: emptied, releases: reachAll, draft: noSecondReading}},
 		{"a node keeps its own long locks", quick, world{clients: of(lease), losses: kept, releases: reachAll, draft: ownListIsSource}},
 		{"any key makes an entry live", quick, world{clients: of(lease, brief), losses: emptied, releases: leaveEntries, draft: anyKeyMakesLive}},
+		{"tombstones are ignored", quick, world{clients: of(lease), losses: kept, releases: missOne, tombstones: 1, draft: tombstonesIgnored}},
+		{"tombstones are read only before the copy", quick, world{clients: of(lease), losses: kept, releases: missOne, tombstones: 1, draft: tombstonesReadOnce}},
+		{"tombstones are read only after the quarantine", quick, world{clients: of(lease), losses: emptiedOrKept, rolling: true, durableNode: true, releases: reachAll, tombstones: 1, draft: tombstonesReadAfterQuarantine}},
 	})
 }
 
 func TestLimits(t *testing.T) {
 	checkFleets(t, ghost, []fleetCase{
-		{"a release that one node missed spreads", quick, world{clients: of(lease), losses: emptied, releases: missOne}},
+		{"a missed release of an older client spreads", quick, world{clients: of(lease), losses: emptied, releases: missOne}},
+		{"a missed release spreads if its only tombstone is lost", quick, world{clients: of(lease), losses: emptied, releases: missOne, tombstones: 1}},
+		{"an older client hands over to a waiter that dies", quick, world{size: 1, clients: of(handedOverByOlder), releases: reachNone}},
 	})
 	checkFleets(t, twoHolders, []fleetCase{
 		{"all that had the lock lose it", quick, world{clients: of(lease), losses: emptied, majorityRestarts: true}},
 		{"one node loses its last grants", quick, world{size: 1, clients: of(lease), losses: lastGrants, majorityRestarts: true}},
 		{"one restarts, one is silent, the third has no note", quick, world{clients: of(lease), losses: emptied, silentNodes: true}},
+		{"a forced copy, after the node has lost its last grant", quick, world{clients: of(lease), losses: lastGrants, majorityRestarts: true, durableNode: true, forced: true}},
 		{"a client that ignores notes is left", quick, world{clients: of(lease), losses: emptied, catchUpsIgnoreNotes: true}},
 		{"waiting only, one node loses everything", quick, world{size: 1, clients: of(lease), losses: emptied, majorityRestarts: true, waitingOnly: true}},
 		{"waiting only, one restarts, one is silent", quick, world{clients: of(lease), losses: emptied, silentNodes: true, waitingOnly: true}},

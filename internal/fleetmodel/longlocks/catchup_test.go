@@ -77,6 +77,7 @@ func (f *fleet) beginCatchUps(i int) {
 		f.step(action, nobody, i, func(s *state) {
 			s.catchUps[k] = catchUp{method: method, surveyedAge: n.age}
 			s.nodes[i].targetOf[k] = true
+			f.finishReleases(s)
 			f.beginReading(s, k)
 		})
 	}
@@ -178,6 +179,9 @@ func (f *fleet) hasReadAll(k int) bool {
 func (f *fleet) hasReadEnough(k, target int) bool {
 	c := &f.from.catchUps[k]
 	switch {
+	case c.method == fromAll && f.forced:
+		unread := count(f.nodes(f.from), func(n *node) bool { return n.unreadBy[k] })
+		return !f.from.nodes[target].unreadBy[k] && f.size-unread >= f.majority()
 	case c.method == fromAll:
 		return f.hasReadAll(k)
 	case f.from.nodes[target].unreadBy[k]:
@@ -217,6 +221,9 @@ func (f *fleet) secondReadingStep(k, target int) {
 func (f *fleet) pruneStep(k, target int) {
 	f.step("a catch-up prunes", nobody, target, func(s *state) {
 		c := &s.catchUps[k]
+		if f.draft != tombstonesReadOnce {
+			f.finishReleases(s)
+		}
 		f.prune(&s.nodes[target], c.found)
 		*c = catchUp{method: c.method, phase: pruned, surveyedAge: c.surveyedAge, mustWait: c.mustWait}
 		s.endReading(k)

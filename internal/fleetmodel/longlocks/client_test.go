@@ -20,6 +20,9 @@ type client struct {
 
 	// hasReplaced is true once the client has begun a Resume or a Downgrade.
 	hasReplaced bool
+
+	// tombstones counts those that its release has left, in the cases that look for ghosts.
+	tombstones uint8
 }
 
 // shares reports whether client c allows readers beside it. A Downgrade does so from its start.
@@ -32,11 +35,16 @@ func (f *fleet) clientSteps(c int) {
 	if me.stage == holding {
 		f.step("unlocks", c, nobody, func(s *state) { f.finish(s, c) })
 	}
+	if me.stage == idle && f.clients[c].handedFor > 0 {
+		f.step("stops waiting", c, nobody, func(s *state) { f.finish(s, c) })
+	}
 	if me.roundTTL != 0 {
 		f.step("gives up its round", c, nobody, func(s *state) { f.endRound(s, c) })
 	}
 	for i := range f.size {
 		f.acquireStep(c, i)
+		f.handOverStep(c, i)
+		f.lateDeletionStep(c, i)
 		f.extendSteps(c, i)
 		f.replaceStep(c, i)
 		f.releaseStep(c, i, value(c))
@@ -50,7 +58,8 @@ func (f *fleet) clientSteps(c int) {
 func (f *fleet) acquireStep(c, i int) {
 	me := &f.from.clients[c]
 	n := &f.from.nodes[i]
-	if !n.votes() || me.stage > holding {
+	awaitsHandOver := f.clients[c].handedFor > 0 && me.stage != holding
+	if !n.votes() || me.stage > holding || awaitsHandOver {
 		return
 	}
 	// A request may find its own value, if a catch-up has copied that from a node which was faster.
@@ -71,6 +80,24 @@ func (f *fleet) acquireStep(c, i int) {
 			f.countVote(s, c, i, ttl)
 		}
 	})
+}
+
+// handOverStep is a hand-over on one node, which may come at any time after the previous holder's release there.
+func (f *fleet) handOverStep(c, i int) {
+	n := &f.from.nodes[i]
+	ttl := f.clients[c].handedFor
+	if ttl > 0 && n.votes() && n.isFree() {
+		f.step("is handed the key", c, i, func(s *state) { f.set(&s.nodes[i], original, ttl) })
+	}
+}
+
+// lateDeletionStep is a late grant to a holder, which a late ForceUnlock deletes again. Only a draft trusts the
+// tombstone of that.
+func (f *fleet) lateDeletionStep(c, i int) {
+	me := &f.from.clients[c]
+	if f.draft == oneForcedTombstoneCounts && me.stage == holding && f.from.nodes[i].isFree() {
+		f.step("loses a late grant by force", c, i, func(s *state) { s.nodes[i].tombstones[me.value] = true })
+	}
 }
 
 func (f *fleet) extendSteps(c, i int) {
@@ -101,6 +128,7 @@ func (f *fleet) replaceStep(c, i int) {
 	me := &f.from.clients[c]
 	n := &f.from.nodes[i]
 	mayBegin := f.clients[c].resumes && me.stage == holding && me.roundTTL == 0 && !me.hasReplaced
+	mayBegin = mayBegin || f.clients[c].handedFor > 0 && me.stage == idle
 	if !n.votes() || !n.holds(original) || !mayBegin && me.stage != replacing {
 		return
 	}
@@ -112,10 +140,12 @@ func (f *fleet) replaceStep(c, i int) {
 	})
 }
 
-// releaseStep releases v on one node, if the client has given that value up.
+// releaseStep releases v on one node, if the client has given that value up. A value that was handed over may be
+// released at any time, since a late message about it has no receiver.
 func (f *fleet) releaseStep(c, i int, v value) {
 	me := &f.from.clients[c]
 	givenUp := me.stage == finished || me.stage == holding && v != me.value
+	givenUp = givenUp || f.clients[c].handedFor > 0 && v == original
 	if f.releases != atAnyTime || !givenUp {
 		return
 	}
@@ -128,7 +158,11 @@ func (f *fleet) releaseStep(c, i int, v value) {
 		if undoesResume {
 			f.restore(&s.nodes[i])
 		}
-		f.release(&s.nodes[i], v)
+		if undoesResume && f.draft != undoneResumeLeavesTombstone {
+			f.releaseWithoutTombstone(&s.nodes[i], v)
+		} else {
+			f.release(&s.nodes[i], v)
+		}
 	})
 }
 
@@ -151,7 +185,8 @@ func (f *fleet) countVote(s *state, c, i int, ttl uint8) {
 	f.endRound(s, c)
 }
 
-// endRound forgets the votes. A client that has not won its acquire or its Downgrade is finished.
+// endRound forgets the votes. A client that has not won its acquire, its Downgrade or the replacement of a
+// hand-over is finished.
 func (f *fleet) endRound(s *state, c int) {
 	me := &s.clients[c]
 	me.roundTTL = 0
@@ -159,8 +194,9 @@ func (f *fleet) endRound(s *state, c int) {
 	for i := range f.size {
 		s.nodes[i].countedBy[c] = false
 	}
+	mustReplace := f.clients[c].downgrades || f.clients[c].handedFor > 0
 	switch {
-	case me.stage == acquiring, me.stage == replacing && f.clients[c].downgrades:
+	case me.stage == acquiring, me.stage == replacing && mustReplace:
 		f.finish(s, c)
 	case me.stage == replacing:
 		me.stage = holding
@@ -190,7 +226,7 @@ func (f *fleet) finish(s *state, c int) {
 	me.stage = finished
 	me.validity = 0
 	f.endRound(s, c)
-	if f.releases == atAnyTime {
+	if f.releases == atAnyTime || f.releases == reachNone {
 		return
 	}
 	mustMiss := f.releases == missOne
@@ -207,4 +243,5 @@ func (f *fleet) finish(s *state, c int) {
 			f.release(n, me.value)
 		}
 	}
+	me.tombstones = uint8(count(f.nodes(s), func(n *node) bool { return n.tombstones[me.value] }))
 }

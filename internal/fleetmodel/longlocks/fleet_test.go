@@ -5,6 +5,7 @@ import "github.com/quorumlock/redlock/internal/fleetmodel"
 const (
 	twoHolders = "two holders"
 	ghost      = "a ghost"
+	falseLoss  = "Unlock reports the loss of a healthy lock"
 )
 
 // copyKept is the goal that a long lock is on a node after the pruning. The lower bits are the clients
@@ -50,10 +51,34 @@ func (f *fleet) Steps(from *state, visit func(fleetmodel.Step, *state)) {
 	}
 	for i := range f.size {
 		f.beginCatchUps(i)
-		if f.majorityRestarts || f.otherVoters(i) >= f.majority() {
+		f.lateReleaseSteps(i)
+		f.liftStep(i)
+		if f.mayRestart(i) {
 			f.restarts(i)
 		}
 	}
+}
+
+func (f *fleet) mayRestart(i int) bool {
+	if f.rolling {
+		return count(f.nodes(f.from), func(n *node) bool { return n.age == 0 }) == 0
+	}
+	return f.majorityRestarts || f.otherVoters(i) >= f.majority()
+}
+
+// liftStep lifts a barrier, as any extension, Resume or release may.
+func (f *fleet) liftStep(i int) {
+	n := &f.from.nodes[i]
+	if !f.liftsBarriers || !n.barrier || f.competes(n) && f.draft != barrierLiftedAmongRivals {
+		return
+	}
+	f.step("its barrier is lifted", nobody, i, func(s *state) {
+		lifted := &s.nodes[i]
+		lifted.barrier = false
+		for v := value(0); f.competes(lifted); v++ {
+			lifted.remove(v)
+		}
+	})
 }
 
 // otherVoters returns how many nodes other than node i vote.
@@ -75,6 +100,9 @@ func (f *fleet) tick(s *state) {
 		if n.age < f.oldestAge() {
 			n.age++
 		}
+		if n.age == 1 {
+			f.beginQuarantine(s, i)
+		}
 	}
 	for c := range f.clients {
 		f.tickClient(s, c)
@@ -91,6 +119,15 @@ func (f *fleet) restarts(i int) {
 			f.restart(i, loss, data{})
 		case loss == losesLastGrants:
 			f.restart(i, loss, data{note: n.note, plainNote: n.plainNote})
+		case loss == evictsKey:
+			kept := n.data
+			kept.key = times{}
+			kept.barrier = false
+			f.restart(i, loss, kept)
+		case loss == evictsRecord:
+			kept := n.data
+			kept.restorable = 0
+			f.restart(i, loss, kept)
 		case loss == loadsSnapshot:
 			f.restartsFromSnapshots(i)
 		}
@@ -130,7 +167,10 @@ func (f *fleet) Fault(s *state) string {
 		if me.validity > 0 && f.hasRival(s, c) {
 			return twoHolders
 		}
-		if me.stage == finished && f.hasGhost(s, me.value) {
+		if me.validity > 0 && f.liftsBarriers && f.unlockFailsAtBarriers(s, me.value) {
+			return falseLoss
+		}
+		if me.stage == finished && me.tombstones >= f.tombstones && f.hasGhost(s, me.value) {
 			return ghost
 		}
 	}
@@ -149,9 +189,16 @@ func (f *fleet) hasRival(s *state, c int) bool {
 	return count(f.nodes(s), admitsRival) >= f.majority()
 }
 
+// unlockFailsAtBarriers reports whether a majority has v without a rival, and yet no majority would confirm its release.
+func (f *fleet) unlockFailsAtBarriers(s *state, v value) bool {
+	having := count(f.nodes(s), func(n *node) bool { return n.key[v] > 0 && !f.competes(n) })
+	confirming := count(f.nodes(s), func(n *node) bool { return f.confirmsRelease(n, v) })
+	return having >= f.majority() && confirming < f.majority()
+}
+
 // hasGhost reports whether a released value is on more voters than its release can explain.
 func (f *fleet) hasGhost(s *state, v value) bool {
-	if f.releases == atAnyTime {
+	if f.releases == atAnyTime || f.releases == reachNone && v != original {
 		return false
 	}
 	haunted := count(f.nodes(s), func(n *node) bool {

@@ -73,8 +73,36 @@ func (w *world) restore(n *node) {
 	}
 }
 
-// release takes v out of the key and the list. It looks into a barrier only for a listed value.
+// competes reports whether the key has values that exclude each other.
+func (w *world) competes(n *node) bool {
+	values, writers := 0, 0
+	for v, left := range n.key {
+		if left > 0 {
+			values++
+		}
+		if left > 0 && !w.isReader(value(v)) {
+			writers++
+		}
+	}
+	return values > 1 && writers > 0
+}
+
+// confirmsRelease reports whether a node tells the holder of v that it still had the lock.
+func (w *world) confirmsRelease(n *node, v value) bool {
+	lifts := !w.competes(n) && w.draft != releaseLiftsNoBarrier
+	return n.holds(v) || n.key[v] > 0 && lifts
+}
+
+// release takes v out of the key and the list, and leaves a tombstone if v was listed.
 func (w *world) release(n *node, v value) {
+	if w.tombstones > 0 && n.isListed(v) {
+		n.tombstones[v] = true
+	}
+	w.releaseWithoutTombstone(n, v)
+}
+
+// releaseWithoutTombstone looks into a barrier only for a listed value.
+func (w *world) releaseWithoutTombstone(n *node, v value) {
 	if n.barrier && n.isListed(v) && w.draft == releaseEndsBarrier {
 		n.key = times{}
 	}
@@ -89,7 +117,10 @@ func (w *world) release(n *node, v value) {
 
 // isLive reports whether a reading takes the entry of v.
 func (w *world) isLive(n *node, v value) bool {
+	mayHaveEvicted := w.mayEvict() && !n.votes() && w.draft != evictedValueNotLive
 	switch {
+	case n.isListed(v) && mayHaveEvicted && (n.isFree() || w.draft != onlyMissingKeyIsEvicted):
+		return true
 	case !n.isListed(v), n.isFree():
 		return false
 	case n.holds(v), w.draft == anyKeyMakesLive:

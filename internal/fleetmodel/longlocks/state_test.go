@@ -67,6 +67,9 @@ type data struct {
 	barrier bool
 	list    times
 
+	// tombstones says which listed values were released here. They never expire, which is the worst case for safety.
+	tombstones [len(times{})]bool
+
 	// restorable is the life of the record which says that the original value was replaced.
 	restorable uint8
 

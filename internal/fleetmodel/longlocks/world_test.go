@@ -1,5 +1,7 @@
 package longlocks
 
+import "slices"
+
 // A world is what does not change in a case of the model of a fleet.
 type world struct {
 	// size is the number of nodes, or 0 for three.
@@ -10,11 +12,24 @@ type world struct {
 	// majorityRestarts lets so many nodes restart that no majority votes.
 	majorityRestarts bool
 
+	// rolling lets a node restart only when the one before is up again, although that may still be in quarantine.
+	rolling bool
+
 	// durableNode makes one node lose nothing, and take part in every round that is won.
 	durableNode bool
 
 	// silentNodes lets a catch-up miss nodes that run.
 	silentNodes bool
+
+	// forced lets a catch-up copy from any majority, as ForceBootstrap does while a node is silent.
+	forced bool
+
+	// tombstones is how many of them a release must leave for a ghost to be a fault. With 0 a release leaves none, as
+	// with older clients.
+	tombstones uint8
+
+	// liftsBarriers lets a request lift a barrier whose values no longer compete.
+	liftsBarriers bool
 
 	// alwaysNoted gives every voter a note, as in a fleet that has other long locks.
 	alwaysNoted bool
@@ -52,6 +67,10 @@ type behaviour struct {
 	// downgrades makes that replacement a reader.
 	downgrades bool
 
+	// handedFor is the TTL for which nodes hand the name over to the client, or 0 if it acquires the name. It is long
+	// if the previous holder is an older client. The client holds the lock once it has replaced that value.
+	handedFor uint8
+
 	// older is a client from before long locks. It lists nothing, and extends as far as any note says.
 	older bool
 }
@@ -64,6 +83,8 @@ const (
 	losesNothing    loss = "restarts with all data"
 	losesLastGrants loss = "restarts without its last grants"
 	loadsSnapshot   loss = "restarts from a snapshot"
+	evictsKey       loss = "evicts the key, or its set of readers"
+	evictsRecord    loss = "evicts the record of a Resume"
 )
 
 // releases says which nodes a release reaches. All but the first make a case look for ghosts.
@@ -81,6 +102,9 @@ const (
 
 	// missOne is like reachAll, but one node that has the value misses the release.
 	missOne
+
+	// reachNone is for a waiter that dies. Only the value that was handed over to it counts as a ghost.
+	reachNone
 )
 
 // A draft changes one rule of the model of a fleet.
@@ -115,6 +139,16 @@ const (
 	pruneIgnoresPlainNotes
 	noNotes
 	oneKindOfNote
+	evictedValueNotLive
+	onlyMissingKeyIsEvicted
+	tombstonesIgnored
+	tombstonesReadOnce
+	tombstonesReadAfterQuarantine
+	earlyPruneWithoutTombstone
+	undoneResumeLeavesTombstone
+	oneForcedTombstoneCounts
+	barrierLiftedAmongRivals
+	releaseLiftsNoBarrier
 )
 
 func (w *world) majority() int { return w.size/2 + 1 }
@@ -124,6 +158,9 @@ func (w *world) sourcesNeeded() int { return w.size - w.majority() + 1 }
 
 // mayWaitOutNotes reports whether a catch-up may copy nothing, and wait instead.
 func (w *world) mayWaitOutNotes() bool { return w.olderCatchUps || w.silentNodes || w.waitingOnly }
+
+// mayEvict reports whether the nodes have an eviction policy.
+func (w *world) mayEvict() bool { return slices.Contains(w.losses, evictsKey) }
 
 // oldestAge is the age beyond which no rule can tell a difference.
 func (w *world) oldestAge() uint8 {

@@ -1,0 +1,52 @@
+package longlocks
+
+// This file has what catch-ups do about values that have a tombstone.
+
+// hasTombstone reports whether any node says that v was released.
+func (f *fleet) hasTombstone(s *state, v value) bool {
+	reports := func(n *node) bool { return n.tombstones[v] }
+	return f.draft != tombstonesIgnored && count(f.nodes(s), reports) > 0
+}
+
+// finishReleases releases each value that has a tombstone on all nodes that run.
+func (f *fleet) finishReleases(s *state) {
+	for v := range value(len(times{})) {
+		if f.tombstones == 0 || !f.hasTombstone(s, v) {
+			continue
+		}
+		for i := range f.size {
+			if s.nodes[i].age > 0 {
+				f.release(&s.nodes[i], v)
+			}
+		}
+	}
+}
+
+// lateReleaseSteps lets the release of a catch-up reach node i at any time. The cases that look for two holders need
+// that, because a client may be slow.
+func (f *fleet) lateReleaseSteps(i int) {
+	if f.tombstones == 0 || f.releases != atAnyTime {
+		return
+	}
+	for v := range value(len(times{})) {
+		if f.hasTombstone(f.from, v) {
+			f.step("a catch-up finishes a release", nobody, i, func(s *state) { f.release(&s.nodes[i], v) })
+		}
+	}
+}
+
+// beginQuarantine is what clients do when they first reach node i after its restart.
+func (f *fleet) beginQuarantine(s *state, i int) {
+	if f.draft != tombstonesReadAfterQuarantine && s.nodes[i].list != (times{}) {
+		f.finishReleases(s)
+	}
+	if f.draft != earlyPruneWithoutTombstone || count(f.nodes(s), (*node).votes) < f.sourcesNeeded() {
+		return
+	}
+	var live times
+	for v := range live {
+		isLiveOnVoter := func(n *node) bool { return n.votes() && f.isLive(n, value(v)) }
+		live[v] = uint8(count(f.nodes(s), isLiveOnVoter))
+	}
+	f.prune(&s.nodes[i], live)
+}
