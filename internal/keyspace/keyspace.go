@@ -42,6 +42,8 @@ const (
 	// LongLocks is the key of the sorted set that lists the locks whose TTL is above the MaxTTL (R19); see
 	// longlist.lua.
 	LongLocks = libraryPrefix + "long"
+	// Tombstones is the key of the sorted set that records which long locks were released (R19); see longlist.lua.
+	Tombstones = libraryPrefix + "tombstones"
 	// Copier is the key that names the client whose turn it is to copy long locks to the node; see copylong.lua.
 	Copier = libraryPrefix + "copier"
 	// Counters is the key of the sorted set that holds the token counters (R10).
@@ -78,7 +80,7 @@ const (
 // so that no lock may use it.
 func isReserved(key string) bool {
 	switch key {
-	case Epoch, Identity, Follow, TTLs, LongLocks, Copier, Counters, Evictions, Witness, Owner, RollCall, Received:
+	case Epoch, Identity, Follow, TTLs, LongLocks, Tombstones, Copier, Counters, Evictions, Witness, Owner, RollCall, Received:
 		return true
 	}
 	return strings.HasPrefix(key, QueuePrefix) || strings.HasPrefix(key, ReadersPrefix)
@@ -134,6 +136,7 @@ func ScriptConstants() map[string]string {
 		"identity_key":     Identity,
 		"ttls_key":         TTLs,
 		"long_locks_key":   LongLocks,
+		"tombstones_key":   Tombstones,
 		"copier_key":       Copier,
 		"evictions_key":    Evictions,
 		"witness_key":      Witness,
