@@ -78,20 +78,34 @@ func (j *copyJob) run() error {
 	return j.write(released)
 }
 
+// readSources returns the long locks of the sources, without those whose release some of them have missed.
 func (j *copyJob) readSources() (reading, error) {
 	found := make(reading)
+	sourceCounts := make(map[protocol.Entry]int)
 	for _, source := range j.sources {
 		locks, err := j.readList(source, j.sourcesMustVote)
 		if err != nil {
 			return nil, err
 		}
 		for _, lock := range locks {
-			if lock.Left > found[lock.Entry] {
-				found[lock.Entry] = lock.Left
+			if lock.Left > 0 {
+				found[lock.Entry] = max(found[lock.Entry], lock.Left)
+				sourceCounts[lock.Entry]++
 			}
 		}
 	}
-	return found, nil
+	// Usually all sources have a lock, so its release has reached no majority. Only the others are worth a question.
+	var disputed []protocol.Entry
+	for _, lock := range found.locks() {
+		if sourceCounts[lock.Entry] < len(j.sources) {
+			disputed = append(disputed, lock.Entry)
+		}
+	}
+	ended, err := j.finishReleases(disputed)
+	for _, entry := range ended {
+		delete(found, entry)
+	}
+	return found, err
 }
 
 // locks returns the locks of a reading. They are sorted, so that a simulation can be replayed.
@@ -101,7 +115,7 @@ func (r reading) locks() []protocol.LongLock {
 		locks = append(locks, protocol.LongLock{Entry: entry, Left: left})
 	}
 	slices.SortFunc(locks, func(a, b protocol.LongLock) int {
-		return cmp.Or(cmp.Compare(a.Key, b.Key), cmp.Compare(a.Left, b.Left))
+		return cmp.Or(cmp.Compare(a.Key, b.Key), cmp.Compare(a.Left, b.Left), cmp.Compare(a.Value, b.Value))
 	})
 	return locks
 }

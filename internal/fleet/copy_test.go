@@ -53,10 +53,23 @@ func (n *modelNode) lease(key string) {
 	n.ask(protocol.Acquire{Key: key, Value: "holder", TTL: time.Hour}.Request())
 }
 
+func (n *modelNode) release(key string) { n.ask(protocol.Release{Key: key, Value: "holder"}.Request()) }
+
+// releaseAsOlderClient leaves no tombstone, as the end of a failed Resume does.
+func (n *modelNode) releaseAsOlderClient(key string) {
+	n.ask(protocol.Release{Key: key, Value: "holder", RestoreValue: "gone"}.Request())
+}
+
 // restartEmpty makes the node lose its data, and starts its quarantine.
 func (n *modelNode) restartEmpty() {
-	n.Identity += "0"
 	n.Data = model.NewData()
+	n.restartWithData()
+}
+
+// restartWithData starts the node's quarantine.
+func (n *modelNode) restartWithData() {
+	n.Identity += "0"
+	n.Start(n.Identity)
 	n.Quarantine(rules, quarantine)
 }
 
@@ -87,6 +100,7 @@ func onFleet(t *testing.T, f func(t *testing.T, admin *Admin, nodes []*modelNode
 		for i := range rules.N {
 			n := &modelNode{name: strconv.Itoa(i)}
 			n.Server = model.Server{Identity: n.name, Data: model.NewData(), Clock: func() int64 { return time.Now().UnixNano() }}
+			n.Publish = func(_, _ string) bool { return false }
 			n.ask(protocol.Vouch{Identity: n.Identity, Floor: 1, MaxTTL: quarantine}.Request())
 			nodes = append(nodes, n)
 			group.Nodes = append(group.Nodes, n)
@@ -103,7 +117,7 @@ func TestALockThatIsReleasedDuringTheCopyIsPruned(t *testing.T) {
 		// Node 1 has been read by then, and the copy is still to come.
 		nodes[2].beforePage(1, func() {
 			for _, n := range nodes {
-				n.ask(protocol.Release{Key: "k", Value: "holder"}.Request())
+				n.releaseAsOlderClient("k")
 			}
 		})
 		<-admin.CatchUp(0)

@@ -6,7 +6,8 @@
 //
 //   - check.go checks the list of nodes when a Locker is made.
 //   - catchup.go and settle.go let a node vote again after its quarantine, with a token floor and the MaxTTL.
-//   - longlocks.go, longlist.go and copy.go give such a node the locks whose TTL is above the MaxTTL.
+//   - longlocks.go, longlist.go and copy.go give such a node the locks whose TTL is above the MaxTTL, and tombstones.go
+//     keeps released ones from coming back.
 //   - bootstrap.go lets the empty nodes of a new fleet vote without a quarantine, and force.go those that are not empty.
 //   - maxttl.go changes the MaxTTL while the fleet is in use.
 //   - layout.go lets the Lockers of other groups check the number of groups.
@@ -49,6 +50,9 @@ type Admin struct {
 
 	// waitLoggedByNode maps the index of a node to its identity when its wait for long locks was last logged.
 	waitLoggedByNode sync.Map
+
+	// clearedEarlyByNode maps the index of a node to its identity when finishReleasesEarly last ran for it.
+	clearedEarlyByNode sync.Map
 
 	// layoutConfirmed is set when ConfirmLayout first succeeds.
 	layoutConfirmed atomic.Bool

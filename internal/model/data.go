@@ -24,6 +24,8 @@ type Data struct {
 	vacancies map[string]*vacancies
 	// longLocks holds the expiry in ms of each listed value.
 	longLocks map[protocol.Entry]int64
+	// tombstones holds the expiry in ms that each released long lock had. Unlike on a real node, there is no limit.
+	tombstones map[tombstone]int64
 	// notes is like ttls, for the TTLs of long locks.
 	notes map[int64]int64
 	// copier names the copy of long locks whose turn it is.
@@ -54,6 +56,8 @@ func NewData() Data {
 		ttls:      make(map[int64]int64),
 		notes:     make(map[int64]int64),
 		longLocks: make(map[protocol.Entry]int64),
+
+		tombstones: make(map[tombstone]int64),
 	}
 }
 
@@ -65,6 +69,7 @@ func (d Data) Clone() Data {
 	c.ttls = maps.Clone(d.ttls)
 	c.notes = maps.Clone(d.notes)
 	c.longLocks = maps.Clone(d.longLocks)
+	c.tombstones = maps.Clone(d.tombstones)
 	c.queues = make(map[string]*queue, len(d.queues))
 	for key, q := range d.queues {
 		c.queues[key] = q.clone()

@@ -129,7 +129,7 @@ func (s *Server) status(abstention []any) []any {
 	maxTTL := s.Data.epoch.maxTTL
 	status := []any{maxTTL, boolResult(abstention == nil), s.longestTTL(maxTTL), s.longLockTTL()}
 	if abstention == nil {
-		return status
+		return append(status, decimal(int64(s.Data.epoch.floor)))
 	}
 	return append(status, abstention)
 }

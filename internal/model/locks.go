@@ -141,7 +141,12 @@ func (s *Server) extend(rules *node.Rules, req protocol.Extend) any {
 func replacementKey(key, value string) string { return keyspace.Queue(key) + ":" + value }
 
 func (s *Server) release(req protocol.Release) any {
-	defer s.unlistLongLock(req.Key, req.Value)
+	s.liftBarrier(req.Key)
+	if req.RestoreValue == "" {
+		defer s.endLongLock(req.Key, req.Value, protocol.TombstoneOfRelease)
+	} else {
+		defer s.unlistLongLock(req.Key, req.Value)
+	}
 	other := req.RestoreValue
 	replacement, _ := s.lookup(replacementKey(req.Key, other))
 	if replacement.value != req.Value {
@@ -166,7 +171,8 @@ func (s *Server) release(req protocol.Release) any {
 }
 
 func (s *Server) expire(req protocol.Expire) any {
-	s.unlistLongLock(req.Key, req.Value)
+	s.liftBarrier(req.Key)
+	s.endLongLock(req.Key, req.Value, protocol.TombstoneOfRelease)
 	switch {
 	case !s.holds(req.Key, req.Value):
 		delete(s.Data.keys, replacementKey(req.Key, req.Value))
@@ -248,7 +254,7 @@ func (s *Server) force(key string) any {
 	delete(s.Data.keys, key)
 	delete(s.Data.readers, key)
 	for _, value := range holders {
-		s.unlistLongLock(key, value.(string))
+		s.endLongLock(key, value.(string), protocol.TombstoneOfForce)
 		s.publish(node.Forced, key, value.(string), 0, "")
 	}
 	s.wakeWaiters(key)

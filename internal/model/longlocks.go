@@ -46,6 +46,31 @@ func (s *Server) listLongLock(key, value string, ttl int64) {
 	s.Data.longLocks[entry] = max(s.Data.longLocks[entry], s.nowMillis()+ttl)
 }
 
+// tombstone records how a listed value has ended.
+type tombstone struct {
+	protocol.Entry
+	kind protocol.Tombstone
+}
+
+// endLongLock is like unlistLongLock, and leaves a tombstone if the value was listed.
+func (s *Server) endLongLock(key, value string, kind protocol.Tombstone) {
+	entry := protocol.Entry{Key: key, Value: value}
+	if expires, isListed := s.Data.longLocks[entry]; isListed {
+		s.Data.tombstones[tombstone{Entry: entry, kind: kind}] = expires
+	}
+	s.unlistLongLock(key, value)
+}
+
+// findTombstone mirrors findtombstones.lua.
+func (s *Server) findTombstone(req protocol.FindTombstone) any {
+	for _, kind := range []protocol.Tombstone{protocol.TombstoneOfRelease, protocol.TombstoneOfForce} {
+		if s.Data.tombstones[tombstone{Entry: protocol.Entry(req), kind: kind}] >= s.nowMillis() {
+			return int64(kind)
+		}
+	}
+	return int64(protocol.NoTombstone)
+}
+
 // unlistLongLock removes a value from the list and from the key's barrier, as unlist.lua does.
 func (s *Server) unlistLongLock(key, value string) {
 	entry := protocol.Entry{Key: key, Value: value}

@@ -218,6 +218,9 @@ func ask(t *testing.T, seed uint64, asked map[node.Op]int) {
 				req.Key, req.Value = "k1", lockers[0]+protocol.ReaderMark+fmt.Sprint(r.IntN(5))
 			}
 			real.Send(req, func(node.Reply) {})
+			if protocol.IsRelease(req.Op) {
+				real.Send(protocol.FindTombstone{Key: req.Key, Value: req.Value}.Request(), func(node.Reply) {})
+			}
 		}
 		time.Sleep(time.Duration(1+r.IntN(10)) * step)
 		tw.hear(sub)

@@ -16,6 +16,9 @@ const (
 	LongLockPageBytes = 256 << 10
 )
 
+// MaxTombstones is how many tombstones a node keeps. They take about a megabyte.
+const MaxTombstones = 10_000
+
 // LongLock is an entry in a node's list of the locks whose TTL is above the MaxTTL.
 type LongLock struct {
 	Entry
@@ -42,6 +45,7 @@ type longLockFields struct {
 	step        LongLockStep
 	ttl         time.Duration
 	unlistedTTL time.Duration
+	tombstone   Tombstone
 }
 
 // orZero returns the fields, which are all zero if f is nil.
@@ -145,4 +149,40 @@ func CopyLongLocksOf(req *Request) CopyLongLocks {
 		SurveyedAt: parseUnsigned(req.Other),
 		Locks:      req.long.orZero().locks,
 	}
+}
+
+// FindTombstone is a request that asks a node whether it has seen the end of a long lock; see [Tombstone].
+type FindTombstone Entry
+
+// Request converts the FindTombstone to the generic Request that is sent to a node.
+func (f FindTombstone) Request() Request {
+	return Request{Op: OpFindTombstone, Key: f.Key, Value: f.Value}
+}
+
+// FindTombstoneOf reads the parameters of the FindTombstone operation from a generic Request.
+func FindTombstoneOf(req *Request) FindTombstone {
+	return FindTombstone{Key: req.Key, Value: req.Value}
+}
+
+// Tombstone is the reply to a FindTombstone. Its numbers are those of findtombstones.lua.
+type Tombstone int64
+
+const (
+	// NoTombstone proves nothing: the node may never have had the value, or may have forgotten its release.
+	NoTombstone Tombstone = iota
+	// TombstoneOfRelease means that the value was given up for good.
+	TombstoneOfRelease
+	// TombstoneOfForce means that a ForceUnlock has deleted the value on this node. It may be held on the others.
+	TombstoneOfForce
+)
+
+// TombstoneOf reads the reply to a FindTombstone.
+func TombstoneOf(reply *Reply) Tombstone { return reply.long.orZero().tombstone }
+
+// Reply converts the Tombstone to the generic Reply that a node returns.
+func (t Tombstone) Reply() Reply {
+	if t == NoTombstone {
+		return Reply{Vote: quorum.Refused}
+	}
+	return Reply{Vote: quorum.Granted, long: &longLockFields{tombstone: t}}
 }

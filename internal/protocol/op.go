@@ -49,6 +49,10 @@ const (
 
 	OpReadReplication
 
+	// The catch-up sends this, and only about listed locks.
+
+	OpFindTombstone
+
 	// OpCount is the number of operations.
 	OpCount = int(iota)
 )
@@ -83,6 +87,7 @@ var opNames = [OpCount]string{
 	OpReadEvictionPolicy: "read of the eviction policy",
 	OpReadLongLocks:      "read of long locks",
 	OpCopyLongLocks:      "copy of long locks",
+	OpFindTombstone:      "look for a tombstone",
 	OpReadEvictionCount:  "read of the eviction counter",
 	OpReadReplication:    "read of the replicas",
 }

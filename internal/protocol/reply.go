@@ -136,18 +136,20 @@ type EpochStatus struct {
 	LongestTTL time.Duration
 	// LongLockTTL is the longest TTL that a long lock on the node may have, or 0 if there can be none.
 	LongLockTTL time.Duration
+	// Floor is the token floor of a node that votes, in reply to a Watch or an Admit. Each catch-up sets a new one.
+	Floor uint64
 }
 
 // EpochStatusOf reads the reply to a Watch, an Admit or a Mark.
 func EpochStatusOf(reply *Reply) EpochStatus {
-	status := EpochStatus{Votes: reply.Vote == quorum.Granted, MaxTTL: reply.MaxTTL}
+	status := EpochStatus{Votes: reply.Vote == quorum.Granted, MaxTTL: reply.MaxTTL, Floor: reply.Token}
 	status.LongestTTL, status.LongLockTTL = ttlsOf(reply)
 	return status
 }
 
 // Reply converts the EpochStatus to the generic Reply that a node returns.
 func (e EpochStatus) Reply() Reply {
-	return withTTLs(Reply{Vote: GrantedIf(e.Votes), MaxTTL: e.MaxTTL}, e.LongestTTL, e.LongLockTTL)
+	return withTTLs(Reply{Vote: GrantedIf(e.Votes), MaxTTL: e.MaxTTL, Token: e.Floor}, e.LongestTTL, e.LongLockTTL)
 }
 
 // SurveyReply is what a Survey has found on a node.

@@ -33,7 +33,8 @@ var (
 
 	// opNames are in the order of the Ops.
 	opNames = strings.Fields("acquire extend release resume fence inspect force mark settle survey vouch " +
-		"enter leave pass acquireall slots leaveslots echo setmaxttl expire scan poll watch admit readpolicy readcount readlong copy")
+		"enter leave pass acquireall slots leaveslots echo setmaxttl expire scan poll watch admit readpolicy readcount readlong copy " +
+		"extendmany readreplication tombstone")
 )
 
 // split returns the words of a line. A phrase in quotes is one.
@@ -274,6 +275,7 @@ func describe(op protocol.Op, r protocol.Reply) outcome {
 		o.add(lock.Left > 0, lock.Key, "=", lock.Value)
 		o.add(lock.Left == 0, "gone:", lock.Key, "=", lock.Value)
 	}
+	o.add(protocol.TombstoneOf(&r) == protocol.TombstoneOfForce, "forced")
 	o.numbers["long"] = protocol.MarkReplyOf(&r).LongLockTTL.Microseconds()
 	return o
 }

@@ -367,3 +367,11 @@ func copyLongLocksArguments(c *argumentCodec, req *protocol.Request) {
 		*req = copyLocks.Request()
 	}
 }
+
+func findTombstoneArgumentsPerLock(c *argumentCodec, req *protocol.Request) {
+	find := protocol.FindTombstoneOf(req)
+	c.preparedValue(&find.Value)
+	if c.decoding {
+		*req = find.Request()
+	}
+}

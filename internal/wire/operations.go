@@ -201,6 +201,12 @@ var operations = [protocol.OpCount]operation{
 		arguments:   copyLongLocksArguments,
 		parseResult: parseYesOrNo,
 	},
+	protocol.OpFindTombstone: {
+		script:           newScript(loadLuaFiles("clock", "longlist", "findtombstones")),
+		keys:             []keyKind{lockKeys},
+		argumentsPerLock: findTombstoneArgumentsPerLock,
+		parseResult:      parseTombstone,
+	},
 	protocol.OpReadEvictionPolicy: {infoSection: "memory"},
 	protocol.OpReadEvictionCount:  {infoSection: "stats"},
 	protocol.OpReadReplication:    {infoSection: "replication"},

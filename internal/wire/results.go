@@ -319,7 +319,9 @@ func parseMark(_ *protocol.Request, result any) (reply protocol.Reply, ok bool) 
 
 func parseEpochStatus(_ *protocol.Request, result any) (reply protocol.Reply, ok bool) {
 	var status protocol.EpochStatus
-	ok = unpackAtLeast(3, result, &status.MaxTTL, &status.Votes, &status.LongestTTL, &status.LongLockTTL, new([]any))
+	abstention := new([]any)
+	ok = unpackList(result, &status.MaxTTL, &status.Votes, &status.LongestTTL, &status.LongLockTTL, abstention) ||
+		unpackAtLeast(3, result, &status.MaxTTL, &status.Votes, &status.LongestTTL, &status.LongLockTTL, &status.Floor)
 	return status.Reply(), ok
 }
 
@@ -330,11 +332,11 @@ func WhyNodeAbstains(result any, rules *protocol.Rules) error {
 	if abstention, ok := ParseAbstention(result, rules); ok {
 		return abstention.Err
 	}
-	if list, _ := result.([]any); len(list) > abstentionIndex {
-		return WhyNodeAbstains(list[abstentionIndex], rules)
-	}
 	if status, _ := parseEpochStatus(nil, result); status.Vote == quorum.Granted {
 		return nil
+	}
+	if list, _ := result.([]any); len(list) > abstentionIndex {
+		return WhyNodeAbstains(list[abstentionIndex], rules)
 	}
 	return nodeerror.ErrDataLost
 }
@@ -365,20 +367,4 @@ func parseScan(_ *protocol.Request, result any) (reply protocol.Reply, ok bool) 
 		scan.Cursor = wordToText(list[0])
 	}
 	return scan.Reply(), ok
-}
-
-func parseLongLockPage(_ *protocol.Request, result any) (reply protocol.Reply, ok bool) {
-	var page protocol.LongLockPage
-	var locks []any
-	if !unpackList(result, &page.Votes, &page.Data, &page.Cursor, &locks) {
-		return protocol.Reply{}, false
-	}
-	for triple := range slices.Chunk(locks, 3) {
-		var lock protocol.LongLock
-		if !unpackList(triple, &lock.Key, &lock.Value, &lock.Left) {
-			return protocol.Reply{}, false
-		}
-		page.Locks = append(page.Locks, lock)
-	}
-	return page.Reply(), true
 }

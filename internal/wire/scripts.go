@@ -182,6 +182,7 @@ func newLuaConstantReplacer() *strings.Replacer {
 		"${barrier_marker}", protocol.BarrierMarker,
 		"${long_locks_per_page}", strconv.Itoa(protocol.LongLocksPerPage),
 		"${long_lock_page_bytes}", strconv.Itoa(protocol.LongLockPageBytes),
+		"${max_tombstones}", strconv.Itoa(protocol.MaxTombstones),
 		"${replica_lag}", strconv.FormatInt(protocol.ReplicaLag.Milliseconds(), 10),
 		"${permit_confirmation_timeout}", strconv.FormatInt(protocol.PermitConfirmationTimeout.Milliseconds(), 10),
 		"${witness_unusable}", WitnessUnusable,

@@ -31,6 +31,12 @@ local function evicted_since_epoch(eviction)
   return evicted_keys() ~= string.match(record, '^%d+')
 end
 
+-- may_have_evicted returns true if the server may have evicted a key from its present data. The count alone
+-- cannot tell, because a restart resets it and a witness hides it.
+local function may_have_evicted(eviction)
+  return eviction ~= '' or evicted_keys() ~= '0' or redis.call('EXISTS', namespace .. '${evictions_key}') == 1
+end
+
 -- evicted_ever returns true if a server that may have an eviction policy has used it. This rule applies
 -- without the guard, where no quarantine would let the node vote again.
 local function evicted_ever(eviction)

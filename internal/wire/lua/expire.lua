@@ -10,7 +10,8 @@
 
 local key, value = KEYS[1], ARGV[1]
 allow_writes_when_full(key)
-unlist_long_lock(key, value)
+lift_barrier(key, redis.pcall('GET', key))
+unlist_long_lock(key, value, released_mark)
 if not holds_key(key, value) then
   redis.pcall('DEL', replacement_key(key, value))
   return 0

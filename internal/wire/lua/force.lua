@@ -15,7 +15,7 @@ if holds_set(holder) then
 end
 redis.call('DEL', key, readers_key(key))
 for _, value in ipairs(holders) do
-  unlist_long_lock(key, value)
+  unlist_long_lock(key, value, forced_mark)
   publish(value, 'forced', key, value, '0', '')
 end
 wake_waiters(key)

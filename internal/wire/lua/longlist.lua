@@ -12,3 +12,42 @@ local long_locks_key = namespace .. '${long_locks_key}'
 local function list_entry(key, value)
   return #key .. ':' .. key .. value
 end
+
+-- A tombstone says that a listed value was released. A catch-up that finds one releases the value on the
+-- nodes that have missed that, instead of copying it. So only a value that nobody can hold any more may get one.
+--
+-- The tombstones are a sorted set, with the expiry that each value had as the score. Like the list, the set
+-- has no expiry: its eviction would cost the node its vote.
+local tombstones_key = namespace .. '${tombstones_key}'
+
+-- A mark at its end tells the tombstone of a ForceUnlock from that of a release. A ForceUnlock names no value,
+-- so on one node it may come late and delete the next lock, which the other nodes still hold.
+local released_mark = ''
+local forced_mark = '!'
+
+-- tombstone_of returns the tombstone for an entry. It is a hash, so that long names cannot fill the node.
+local function tombstone_of(entry)
+  return redis.sha1hex(entry)
+end
+
+-- remove_entry_of removes a value from the list, and returns true if it was listed. Unless mark is nil, the
+-- value then gets a tombstone that ends with it. This uses pcall, because some users have no right to the
+-- library's keys.
+local function remove_entry_of(key, value, mark)
+  local entry = list_entry(key, value)
+  local expires_at = redis.pcall('ZSCORE', long_locks_key, entry)
+  if type(expires_at) ~= 'string' then
+    return false
+  end
+  redis.pcall('ZREM', long_locks_key, entry)
+  if not mark then
+    return true
+  end
+  redis.pcall('ZADD', tombstones_key, expires_at, tombstone_of(entry) .. mark)
+  -- If there are too many, the one goes whose value could block its name for the shortest time.
+  local surplus = redis.pcall('ZREVRANGE', tombstones_key, ${max_tombstones}, ${max_tombstones})[1]
+  if surplus then
+    redis.pcall('ZREM', tombstones_key, surplus)
+  end
+  return true
+end

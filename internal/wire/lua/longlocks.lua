@@ -5,16 +5,16 @@ local function list_exists()
   return redis.pcall('PTTL', long_locks_key) ~= -2
 end
 
--- purge_expired_entries removes at most limit entries whose locks have expired. A failure is ignored,
--- because it costs only memory.
-local function purge_expired_entries(limit)
-  if not list_exists() then
+-- purge_expired removes at most limit members whose locks have expired, from the list or from the
+-- tombstones. A failure is ignored, because it costs only memory.
+local function purge_expired(set_key, limit)
+  if redis.pcall('PTTL', set_key) == -2 then
     return
   end
   local before_now = string.format('(%.0f', read_clock_ms())
-  local expired = redis.pcall('ZRANGEBYSCORE', long_locks_key, '-inf', before_now, 'LIMIT', 0, limit)
+  local expired = redis.pcall('ZRANGEBYSCORE', set_key, '-inf', before_now, 'LIMIT', 0, limit)
   if #expired > 0 then
-    redis.pcall('ZREM', long_locks_key, unpack(expired))
+    redis.pcall('ZREM', set_key, unpack(expired))
   end
 end
 
@@ -37,7 +37,7 @@ local function list_long_lock(key, value, ttl, eviction)
   if not has_purged then
     has_purged = true
     -- More entries go than come, so that locks which are never released do not fill the node.
-    purge_expired_entries(math.min(2 * #KEYS, 1000))
+    purge_expired(long_locks_key, math.min(2 * #KEYS, 1000))
   end
   if ttl > longest_noted_now then
     longest_noted_now = round_up_ttl(ttl)

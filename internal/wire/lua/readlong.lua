@@ -19,6 +19,10 @@ if abstention then
 end
 local data = read_identity() .. '|' .. (epoch and string.format('%.0f', epoch.admitted) or '')
 
+-- An eviction may delete a key, its set of readers or the record of a Resume, but never the list. So until
+-- such a node has caught up, its list counts whatever the keys hold.
+local trusts_list = not votes and may_have_evicted(ARGV[3])
+
 -- is_in_use returns true if a listed value may still be somebody's lock. An entry outlives its value if
 -- the key was deleted by hand or by an older client. holder is the content of the key.
 local function is_in_use(key, value, holder)
@@ -53,7 +57,7 @@ local function add_entries(entries)
     if type(holder) == 'table' and not string.find(holder.err, 'WRONGTYPE', 1, true) then
       return holder
     end
-    local in_use = type(holder) == 'string' and is_in_use(key, value, holder)
+    local in_use = trusts_list or type(holder) == 'string' and is_in_use(key, value, holder)
     table.insert(locks, key)
     table.insert(locks, value)
     table.insert(locks, in_use and entries[i + 1] - now_millis() or 0)

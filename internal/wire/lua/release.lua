@@ -58,6 +58,9 @@ for i = 1, #KEYS do
   end
   local group_to_join = for_reader and restore_value == '' and leaving_readers[key]
   local holder = not group_to_join and not is_released[key] and redis.pcall('GET', key)
+  if holder ~= value and type(holder) == 'string' and string.find(holder, '${barrier_marker}', 1, true) then
+    holder = queue_functions().lift_barrier(key, holder)
+  end
   if group_to_join then
     table.insert(group_to_join.values, value)
     table.insert(group_to_join.locks, i)
@@ -104,7 +107,10 @@ end
 local has_long_locks = redis.pcall('EXISTS', long_locks_key) == 1
 for i, key in ipairs(has_long_locks and KEYS or {}) do
   local value = ARGV[2 * i - 1]
-  local was_listed = redis.pcall('ZREM', long_locks_key, list_entry(key, value)) == 1
+  -- The value of a failed Resume gets no tombstone. A node that has missed this release still holds the
+  -- lock under that value, and the release of a catch-up would not restore the old one.
+  local undoes_resume = ARGV[2 * i] ~= ''
+  local was_listed = remove_entry_of(key, value, not undoes_resume and released_mark or nil)
   if was_listed and replies[i] == 0 then
     queue_functions().leave_barrier(key, value)
   end

@@ -1,9 +1,10 @@
 -- Scripts that tell a client how the node stands include this file (R9).
 
 -- report_status takes the results of check_vote for a node with an epoch. It returns {MaxTTL, 1 if the node
--- votes, the longest TTL of an unlisted lock here, that of a long lock or 0}. The abstention follows, if
--- there is one.
+-- votes, the longest TTL of an unlisted lock here, that of a long lock or 0}. The abstention follows, or
+-- else the token floor, which differs after each quarantine.
 local function report_status(abstention, epoch)
   local longest_unlisted, longest_long = report_ttls(epoch.max_ttl)
-  return {epoch.max_ttl, abstention and 0 or 1, longest_unlisted, longest_long, abstention}
+  local detail = abstention or string.format('%.0f', epoch.floor)
+  return {epoch.max_ttl, abstention and 0 or 1, longest_unlisted, longest_long, detail}
 end

@@ -42,6 +42,7 @@ local library_keys = {
   [received_key] = true,
   [ttls_key] = true,
   [long_locks_key] = true,
+  [tombstones_key] = true,
   [namespace .. '${evictions_key}'] = true,
   [namespace .. '${witness_key}'] = true,
   [KEYS[2]] = true,

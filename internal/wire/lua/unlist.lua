@@ -11,10 +11,10 @@ local function leave_barrier(key, value)
   end
 end
 
--- unlist_long_lock removes a value from the list of long locks, if it is there. It uses pcall, because
--- some users have no right to the library's keys.
-local function unlist_long_lock(key, value)
-  if redis.pcall('ZREM', long_locks_key, list_entry(key, value)) == 1 then
+-- unlist_long_lock removes a value from the list of long locks, if it is there. With a mark it leaves a
+-- tombstone; see longlist.lua. Leave that out for a value that may be held on other nodes.
+local function unlist_long_lock(key, value, tombstone_mark)
+  if remove_entry_of(key, value, tombstone_mark) then
     leave_barrier(key, value)
   end
 end

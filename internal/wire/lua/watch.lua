@@ -1,5 +1,5 @@
--- This script checks whether a node votes (R9). Clients run it once a second, so it also clears the list of
--- long locks of those that have expired.
+-- This script checks whether a node votes (R9). Clients run it once a second, so it also removes the entries and
+-- tombstones of long locks that have expired.
 --
 -- KEYS[1]     the epoch
 -- ARGV[1]     '1' if a missing epoch means that the node has lost its data
@@ -16,5 +16,6 @@ elseif abstention and reason ~= 'quarantine' then
   return abstention
 end
 record_received_bytes(epoch.identity)
-purge_expired_entries(1000)
+purge_expired(long_locks_key, 1000)
+purge_expired(tombstones_key, 1000)
 return report_status(abstention, epoch)

@@ -1,0 +1,31 @@
+package wire
+
+import (
+	"slices"
+
+	"github.com/quorumlock/redlock/internal/protocol"
+)
+
+// This file parses the results of the scripts that a catch-up runs for long locks (R19).
+
+func parseLongLockPage(_ *protocol.Request, result any) (reply protocol.Reply, ok bool) {
+	var page protocol.LongLockPage
+	var locks []any
+	if !unpackList(result, &page.Votes, &page.Data, &page.Cursor, &locks) {
+		return protocol.Reply{}, false
+	}
+	for triple := range slices.Chunk(locks, 3) {
+		var lock protocol.LongLock
+		if !unpackList(triple, &lock.Key, &lock.Value, &lock.Left) {
+			return protocol.Reply{}, false
+		}
+		page.Locks = append(page.Locks, lock)
+	}
+	return page.Reply(), true
+}
+
+func parseTombstone(_ *protocol.Request, result any) (reply protocol.Reply, ok bool) {
+	number, ok := result.(int64)
+	tombstone := protocol.Tombstone(number)
+	return tombstone.Reply(), ok && tombstone >= protocol.NoTombstone && tombstone <= protocol.TombstoneOfForce
+}
