@@ -11,7 +11,8 @@ import (
 
 // pass releases a key and hands it over to a waiter, as pass.lua does.
 func (s *Server) pass(rules *node.Rules, req protocol.Pass) any {
-	s.unlistLongLock(req.Key, req.Value)
+	s.liftBarrier(req.Key)
+	s.endLongLock(req.Key, req.Value, protocol.TombstoneOfRelease)
 	e, found := s.lookup(req.Key)
 	holderMatches := found && e.value == req.Value
 	if found && !holderMatches {

@@ -26,8 +26,8 @@ local suffix = ARGV[8]
 local slots = tonumber(ARGV[9])
 local is_permit = slots > 0
 local slot = is_permit and tonumber(string.match(key, '%d+$')) or 0
-unlist_long_lock(key, ARGV[1])
-local holder = redis.call('GET', key)
+local holder = lift_barrier(key, redis.call('GET', key))
+unlist_long_lock(key, ARGV[1], released_mark)
 local holder_matches = holder == ARGV[1]
 if holder and not holder_matches then
   redis.pcall('DEL', replacement_key(key, ARGV[1]))
