@@ -17,6 +17,13 @@ func (t *Table) CheckLongLocks() {
 	if !isDue {
 		return
 	}
+	t.CheckLongLocksNow()
+}
+
+// CheckLongLocksNow is like CheckLongLocks, however recent the last check is. It is called when a node votes under a new
+// epoch. That is reported only once, and is all that a Locker sees of a quarantine during which it was cut off.
+func (t *Table) CheckLongLocksNow() {
+	now := t.group.Clock.Now()
 	for _, l := range t.Locks() {
 		l.scheduleCheckIfLong(now)
 	}

@@ -118,6 +118,10 @@ func (n *Node) admit(ctx context.Context, conn *identifiedConn) error {
 	conn.abstention = wire.WhyNodeAbstains(values[0], &n.options.Rules)
 	status := protocol.EpochStatusOf(&reply)
 	n.epochs.RecordStatus(n.member, status)
+	if !n.everWorked.Load() {
+		// No lock rests on this node yet. Later changes of the epoch are left to the periodic check, which reports them.
+		n.knownFloor.Store(status.Floor)
+	}
 	if status.MaxTTL != 0 {
 		n.everUsedForLocks.Store(true) // The server has an epoch key. If that key ever vanishes, data was lost.
 	}

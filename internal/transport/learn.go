@@ -60,6 +60,7 @@ func (n *Node) recordEpochAndMaxTTLLocked(req *protocol.Request, reply *protocol
 	case protocol.OpVouch:
 		if reply.Vote == quorum.Granted {
 			n.everUsedForLocks.Store(true)
+			n.knownFloor.CompareAndSwap(0, protocol.VouchOf(req).Floor)
 			maxTTL := cmp.Or(req.TTL, n.options.MaxTTL)
 			n.epochs.RecordStatus(n.member, protocol.EpochStatus{Votes: true, MaxTTL: maxTTL, LongestTTL: maxTTL})
 		}
@@ -90,6 +91,7 @@ func (n *Node) learnFromCheckLocked(reply *protocol.Reply, result wire.Result) {
 		n.followWatchLocked(abstention == nil)
 	}
 	if abstention == nil {
+		n.noticeNewEpochLocked(protocol.EpochStatusOf(reply).Floor)
 		return
 	}
 	// A catch-up corrects the length of a quarantine that comes from an outdated MaxTTL, or from long locks (R19).
@@ -100,5 +102,14 @@ func (n *Node) learnFromCheckLocked(reply *protocol.Reply, result wire.Result) {
 	}
 	if n.options.OnMajorityMissing != nil && n.epochs.MajorityIsMissing(n.options.N) {
 		n.afterUnlockLocked(n.options.OnMajorityMissing)
+	}
+}
+
+// noticeNewEpochLocked takes the floor of a node that votes. A new one shows that the node may have lost data, even if
+// its whole quarantine has passed while this client was cut off or suspended (R19).
+func (n *Node) noticeNewEpochLocked(floor uint64) {
+	previous := n.knownFloor.Swap(floor)
+	if previous != floor && n.options.OnNewEpoch != nil {
+		n.afterUnlockLocked(n.options.OnNewEpoch)
 	}
 }

@@ -36,6 +36,8 @@ type Options struct {
 	OnNeedsCatchUp func()
 	// OnMajorityMissing, if set, is called while the node does not vote, and the nodes that do are no majority.
 	OnMajorityMissing func()
+	// OnNewEpoch, if set, is called when the node is found to vote under another epoch than before.
+	OnNewEpoch func()
 	// OnEvictionPolicy, if set, is called when the server is found to have an eviction policy.
 	OnEvictionPolicy func(addr string, err error)
 	// OnReplicas, if set, is called once if a master with replicas is found behind a plain address.
@@ -86,6 +88,8 @@ type Node struct {
 	// as Rules.Lag. Behind Sentinel it is protocol.ReplicaLag. In a cluster, and with a witness, it comes from the
 	// server's settings.
 	failoverLag atomic.Int64
+	// knownFloor is the token floor with which the node was last seen to vote, or 0. It tells one epoch from the next.
+	knownFloor atomic.Uint64
 	// usesWitness says that the server's scripts may not call INFO, so that the restart guard uses a witness.
 	usesWitness atomic.Bool
 	// evictionState holds a wire.EvictionState, which tells the Lua scripts whether the server evicts keys.
