@@ -154,6 +154,7 @@ func (e *Engine) nodeOptions(i, nodeCount int, peers *node.Peers) node.Options {
 		Notify:          func(addr string, err error) { e.onNodeStateChange(i, addr, err) },
 		Behind:          func() { e.parts.Fleet.CatchUp(i) },
 		MajorityMissing: func() { e.parts.Held.CheckLongLocks() },
+		NewEpoch:        func() { e.parts.Held.CheckLongLocksNow() },
 		MayEvict:        func(addr string, err error) { e.emitNodeEvent(event.NodeMayEvict, addr, err) },
 		HasReplicas:     func(addr string, err error) { e.emitNodeEvent(event.NodeHasReplicas, addr, err) },
 
