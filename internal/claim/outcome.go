@@ -81,15 +81,16 @@ func (c *Claim) hadValue(i int) bool {
 // releaseOutcome returns the outcome of a release that is decided.
 //
 // A release that no majority confirms normally means that the lock was lost. That may be wrong if some node never
-// had the lock, or if a Downgrade left the nodes with two different values. In those cases releaseOutcome waits
-// for all nodes and judges their votes together.
+// had the lock, if a Downgrade left the nodes with two different values, or if half of the nodes were emptied. In those
+// cases releaseOutcome waits for all nodes and judges their votes together.
 func (c *Claim) releaseOutcome() quorum.Outcome {
 	c.mu.Lock()
 	outcome := c.releaseBroadcast.OutcomeLocked()
 	someNodeNeverHadIt := c.becameLock && c.presence.Count() < c.registry.group.Size()
 	writer := c.replacedWriterClaim
+	halfMaySuffice := c.halfMaySufficeLocked()
 	c.mu.Unlock()
-	if outcome == quorum.Won || !someNodeNeverHadIt && writer == nil {
+	if outcome == quorum.Won || !someNodeNeverHadIt && writer == nil && !halfMaySuffice {
 		return outcome
 	}
 	return c.awaitCombinedReleaseOutcome(cmp.Or(writer, c), outcome)
@@ -105,6 +106,7 @@ func (c *Claim) awaitCombinedReleaseOutcome(original *Claim, outcome quorum.Outc
 	start := c.releaseBroadcast.Start
 	combined := quorum.NewRound(r.group.Size(), start, c.ttl(), 0)
 	emptiedNodes := 0
+	confirmingNodes := 0
 	for i := range r.group.Size() {
 		vote := c.releaseVote(i)
 		originalVote := original.releaseVote(i)
@@ -112,6 +114,9 @@ func (c *Claim) awaitCombinedReleaseOutcome(original *Claim, outcome quorum.Outc
 			vote = originalVote
 		}
 		combined.Reply(i, vote, start)
+		if vote == quorum.Granted {
+			confirmingNodes++
+		}
 		lostTheValue := vote == quorum.Refused && original.hadValue(i)
 		if outcome == quorum.Held && lostTheValue && r.fleet.KnownNotToVote(i, start) {
 			emptiedNodes++
@@ -119,7 +124,17 @@ func (c *Claim) awaitCombinedReleaseOutcome(original *Claim, outcome quorum.Outc
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	half := r.group.Size() / 2
+	if original.halfMaySufficeLocked() && emptiedNodes == half && confirmingNodes == half {
+		return quorum.Won
+	}
 	return original.presence.Released(combined, emptiedNodes)
+}
+
+// halfMaySufficeLocked reports whether the value is that of a long lock on an even number of nodes. Such a lock is
+// still held while half of them wait for its copy, since the other half keeps everybody out (R19).
+func (c *Claim) halfMaySufficeLocked() bool {
+	return c.becameLock && c.registry.group.Size()%2 == 0 && c.MayBeListedLocked()
 }
 
 // releaseError returns the error of Unlock for the outcome of a release.
