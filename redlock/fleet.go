@@ -38,7 +38,11 @@ func (l *Locker) Bootstrap(ctx context.Context) error {
 // Their tokens begin above all their counters, and at least a minute ahead of their clocks. No key of a lock is
 // deleted.
 //
-// ForceBootstrap needs an answer from every node. It returns
+// ForceBootstrap also ends an outage in which one node is silent, and another gets no copy of the locks above the
+// MaxTTL and so waits until those must have expired. It then changes only the waiting nodes whose quarantine is over.
+// They get the locks of the nodes that answer. The operator confirms that nobody holds any other lock above the MaxTTL.
+//
+// Otherwise ForceBootstrap needs an answer from every node. It returns
 //
 //   - [ErrNoQuorum] if a node did not answer, or cannot vote. Call it again. If the first call has let some
 //     nodes vote, the second refuses, and the others vote after their quarantine.

@@ -11,6 +11,7 @@ package broadcast
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/admission"
@@ -21,8 +22,8 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// Group holds the nodes of one Locker, and everything else that a broadcast to them needs. Its fields do not
-// change after the Locker has been made.
+// Group holds the nodes of one Locker, and everything else that a broadcast to them needs. Its exported
+// fields do not change after the Locker has been made.
 type Group struct {
 	Nodes     []node.Node
 	Settings  *settings.Locker
@@ -43,6 +44,9 @@ type Group struct {
 	// NewNodeError makes a *redlock.NodeError. Internal packages cannot import that type, which is declared in the
 	// public package so that it is documented there.
 	NewNodeError func(addr string, err error) error
+
+	// explanationByNode maps the index of a node to the latest explanation that ExplainCatchUp was given for it.
+	explanationByNode sync.Map
 }
 
 // Size returns the number of nodes.

@@ -80,7 +80,7 @@ func (t Tally) NodeErrors() []error {
 	var nodeErrors []error
 	for i, reply := range t.Replies {
 		if reply.Err != nil && reply.Err != node.ErrWithdrawn {
-			nodeErrors = append(nodeErrors, t.group.NodeError(i, reply.Err))
+			nodeErrors = append(nodeErrors, t.group.NodeError(i, t.group.explainedError(i, &reply)))
 		}
 	}
 	return nodeErrors

@@ -23,7 +23,7 @@ func (a *Admin) CatchUp(i int) <-chan struct{} {
 	done := make(chan struct{})
 	a.catchUpDoneByNode[i] = done
 	go func() {
-		a.restoreVoteAfterQuarantine(i)
+		a.restoreVoteAfterQuarantine(i, false)
 		a.catchUpMu.Lock()
 		delete(a.catchUpDoneByNode, i)
 		a.catchUpMu.Unlock()

@@ -32,6 +32,9 @@ func ForceBootstrap(ctx context.Context, admins ...*Admin) error {
 	if err := first.ConfirmGroupCount(ctx); err != nil {
 		return errs.OrGaveUp(ctx, err, nil)
 	}
+	if settled := EndWaitsForSilentNodes(ctx, admins...); len(settled) > 0 {
+		return nil
+	}
 	began := time.Now()
 	var waiting []fleetReading
 	var longestMaxTTL time.Duration
@@ -63,6 +66,38 @@ func ForceBootstrap(ctx context.Context, admins ...*Admin) error {
 		}
 	}
 	return nil
+}
+
+// EndWaitsForSilentNodes lets those nodes vote that are out of quarantine, and only wait out long locks because another
+// node is silent (R19). They get the long locks of the nodes that answer. The operator confirms that nobody holds any
+// other. The result has the names of the nodes that vote now.
+func EndWaitsForSilentNodes(ctx context.Context, admins ...*Admin) (settled []string) {
+	for _, a := range admins {
+		for _, i := range a.nodesThatMayWaitForSilentOnes(ctx) {
+			if ctx.Err() == nil && a.restoreVoteAfterQuarantine(i, true) {
+				settled = append(settled, a.group.Nodes[i].Addr())
+			}
+		}
+	}
+	return settled
+}
+
+// nodesThatMayWaitForSilentOnes returns the nodes that answer and do not vote, if long locks cannot be copied to them.
+func (a *Admin) nodesThatMayWaitForSilentOnes(ctx context.Context) (waiting []int) {
+	marks, err := a.group.Gather(ctx, protocol.Mark{}.Request())
+	if err != nil || marks.Count(quorum.Unknown) == 0 || marks.Count(quorum.Granted) >= a.requiredVoters() {
+		return nil
+	}
+	hasLongLocks := func(reply node.Reply) bool { return protocol.MarkReplyOf(&reply).LongLockTTL > 0 }
+	if !slices.ContainsFunc(marks.Replies, hasLongLocks) {
+		return nil
+	}
+	for i, vote := range marks.Votes {
+		if vote == quorum.Refused {
+			waiting = append(waiting, i)
+		}
+	}
+	return waiting
 }
 
 // fleetReading is what ForceBootstrap has found on the nodes of one fleet.

@@ -3,7 +3,9 @@ package fleet
 import (
 	"cmp"
 	"errors"
+	"fmt"
 
+	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/quorum"
 )
@@ -25,7 +27,7 @@ func (a *Admin) chooseSources(others otherNodesSummary) []int {
 	switch {
 	case len(voters) >= a.requiredVoters():
 		return voters[:a.requiredVoters()]
-	case others.answered == a.group.Size()-1:
+	case len(others.answered) == a.group.Size()-1:
 		return all
 	}
 	return nil
@@ -39,6 +41,7 @@ func (a *Admin) settle(i int, plan catchUpPlan) (vote quorum.Vote, retry bool) {
 	if req.LongLockTTL == 0 {
 		return a.askNode(i, req.Request()).Vote, false
 	}
+	a.finishReleasesEarly(i, plan)
 	if plan.sources == nil {
 		return a.settleWithoutCopy(i, plan, errTooFewSources), false
 	}
@@ -68,13 +71,20 @@ func (a *Admin) settleWithoutCopy(i int, plan catchUpPlan, obstacle error) quoru
 	quarantineIsOver := plan.survey.State == protocol.StateValid
 	obstacleLasts := obstacle == errTooFewSources || errors.Is(obstacle, errKeysForbidden)
 	if vote == quorum.Refused && quarantineIsOver && obstacleLasts {
-		a.logWaitOnce(i, plan, obstacle)
+		a.explainWait(i, plan, obstacle)
 	}
 	return vote
 }
 
-// logWaitOnce tells the operator why node i does not vote although its quarantine is over.
-func (a *Admin) logWaitOnce(i int, plan catchUpPlan, obstacle error) {
+// explainWait tells the operator why node i does not vote although its quarantine is over. It does so in the errors of
+// calls, and once in the log.
+func (a *Admin) explainWait(i int, plan catchUpPlan, obstacle error) {
+	if obstacle == errTooFewSources {
+		obstacle = fmt.Errorf("%w; or, if nobody holds a lock above the MaxTTL, run redlock init%s --force (in Go: ForceBootstrap)",
+			obstacle, a.group.Settings.Keys.Namespace.Flag())
+	}
+	a.group.ExplainCatchUp(i, nodeerror.WaitsOutLongLocks(plan.request.LongLockTTL, obstacle))
+
 	loggedIdentity, _ := a.waitLoggedByNode.Swap(i, plan.survey.Identity)
 	if loggedIdentity == plan.survey.Identity {
 		return

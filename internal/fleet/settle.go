@@ -35,33 +35,39 @@ const (
 // If too few nodes vote, as after a majority has lost its data or in a fleet of one node, the floor is
 // computed from the clocks of the nodes instead. A client that reaches fewer nodes than a lock needs leaves
 // that step to other clients, which may reach more.
-func (a *Admin) restoreVoteAfterQuarantine(i int) {
+//
+// With ignoreSilentNodes the long locks come from the nodes that answer, however few; see EndWaitsForSilentNodes. The
+// result is true if this call has let the node vote.
+func (a *Admin) restoreVoteAfterQuarantine(i int, ignoreSilentNodes bool) (settled bool) {
 	answerDeadline := time.Now().Add(4 * a.group.Settings.NodeTimeout)
 	for {
 		plan, ok := a.planCatchUp(i)
 		if !ok {
-			return
+			return false
+		}
+		if ignoreSilentNodes && plan.sources == nil {
+			plan.sources = plan.answering
 		}
 		waitsForAnswers := plan.tooFewVoters && !plan.allAnswered && time.Now().Before(answerDeadline)
 		if !waitsForAnswers {
 			vote, retry := a.settle(i, plan)
 			if vote == quorum.Granted {
 				a.observeFloorAndEmitSettled(i, plan)
-				return
+				return true
 			}
 			// The node cannot be reached, or it has refused because it is in quarantine again.
 			if vote == quorum.Unknown || !plan.tooFewVoters && !retry {
-				return
+				return false
 			}
 		}
 		if time.Now().After(answerDeadline.Add(2 * extraWaitIfTooFewVoters)) {
-			return
+			return false
 		}
 		// The pause is long, because each pass asks all nodes, and after a restart of the whole fleet
 		// there is one job for each node.
 		pause := min(max(a.group.Settings.NodeTimeout, extraWaitIfTooFewVoters/10), extraWaitIfTooFewVoters/2)
 		if err := a.group.Sleep(context.Background(), pause); err != nil {
-			return
+			return false
 		}
 	}
 }
@@ -87,6 +93,9 @@ type catchUpPlan struct {
 
 	// sources are the nodes from which long locks are to be copied. It is empty if there are too few.
 	sources []int
+
+	// answering are the nodes that have answered, including the one that is catching up.
+	answering []int
 }
 
 // planCatchUp queries all nodes, and computes the Settle request that lets node i vote again. It returns false
@@ -103,9 +112,10 @@ func (a *Admin) planCatchUp(i int) (catchUpPlan, bool) {
 	plan := catchUpPlan{
 		voters:       others.voters,
 		tooFewVoters: nodeCount > 1 && others.voters < a.requiredVoters(),
-		allAnswered:  others.answered == nodeCount-1,
+		allAnswered:  len(others.answered) == nodeCount-1,
 		survey:       survey,
 		sources:      a.chooseSources(others),
+		answering:    append(others.answered, i),
 	}
 	latestClock := max(others.latestClock, survey.Now)
 	req := protocol.Settle{
@@ -177,8 +187,8 @@ type otherNodesSummary struct {
 	// voters counts the nodes that vote, which means that they have caught up themselves.
 	voters int
 
-	// answered counts the nodes that have answered, whether or not they vote.
-	answered int
+	// answered lists the nodes that have answered, whether or not they vote.
+	answered []int
 
 	// reachable counts the nodes that have answered or have reported a permanent fault, such as a missing right.
 	reachable int
@@ -193,18 +203,18 @@ func (a *Admin) readOtherNodes(i int) otherNodesSummary {
 	<-b.Complete()
 
 	t := b.Tally()
-	others := otherNodesSummary{
-		voters:   t.Count(quorum.Granted),
-		answered: a.group.Size() - t.Count(quorum.Unknown),
-	}
-	others.reachable = others.answered
-	for _, reply := range t.Replies {
+	others := otherNodesSummary{voters: t.Count(quorum.Granted)}
+	for other, reply := range t.Replies {
+		hasAnswered := t.Votes[other] != quorum.Unknown
+		if hasAnswered {
+			others.answered = append(others.answered, other)
+		}
 		mark := protocol.MarkReplyOf(&reply)
 		others.markReplies = append(others.markReplies, mark)
 		others.highestCounter = max(others.highestCounter, mark.HighestCounter)
 		others.latestClock = max(others.latestClock, mark.Now)
 		others.longLockTTL = max(others.longLockTTL, mark.LongLockTTL)
-		if reply.Permanent && reply.Sent {
+		if hasAnswered || reply.Permanent && reply.Sent {
 			others.reachable++
 		}
 	}

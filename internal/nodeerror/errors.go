@@ -101,6 +101,24 @@ func (q quarantineError) Error() string {
 	return fmt.Sprintf("%v for another %v: %s", ErrQuarantine, q.remaining, q.cause)
 }
 
+// WaitsOutLongLocks returns the ErrCatchingUp of a node that gets no copy of the long locks, for the reason obstacle.
+// ttl is the longest TTL that those may have.
+func WaitsOutLongLocks(ttl time.Duration, obstacle error) error {
+	return longLockWaitError{ttl: ttl, obstacle: obstacle}
+}
+
+type longLockWaitError struct {
+	ttl      time.Duration
+	obstacle error
+}
+
+func (longLockWaitError) Unwrap() error { return ErrCatchingUp }
+
+func (e longLockWaitError) Error() string {
+	return fmt.Sprintf("is catching up, but gets no copy of the locks above the MaxTTL, and waits up to %v for them to expire: %v",
+		e.ttl.Round(time.Second), e.obstacle)
+}
+
 // LayoutMismatch returns the error for a client whose layout (listed) differs from the one that is stored on the
 // node (recorded). space is that of the node.
 func LayoutMismatch(recorded, listed protocol.Layout, space keyspace.NodeSpace) error {

@@ -118,8 +118,9 @@ func (r *fleetReport) checkQuarantine(n *nodeReport) nodeState {
 	switch {
 	case epoch.awaitsSilentNode:
 		r.addFinding(warning, n, "out of quarantine, but cannot get a copy of the long locks, because too few nodes vote and "+
-			"one does not answer. Bring that node back, even empty. Otherwise this one votes in %s, "+
-			"when those locks must have expired", left)
+			"one does not answer. Bring that node back, even empty. Or, if nobody holds a lock above the MaxTTL, "+
+			"run redlock init%s --force. Otherwise this one votes in %s, when those locks must have expired",
+			r.namespace.Flag(), left)
 	case errors.Is(n.vote.Abstention, nodeerror.QuarantineAfterEviction(n.vote.QuarantineLeft)):
 		r.addFinding(warning, n, "in quarantine, and votes in %s unless it evicts again: "+
 			"it has evicted keys, or got an eviction policy, and may have forgotten locks", left)

@@ -1,7 +1,7 @@
 // Package initcmd implements "redlock init", which has two uses. On new nodes it calls
 // Locker.Bootstrap, so that they vote without waiting for their quarantine. On nodes that are in use,
 // with --max-ttl, it calls Locker.SetMaxTTL. The user does not have to say which case applies.
-// With --force it calls Locker.ForceBootstrap, for nodes that cannot be seen to be new.
+// With --force it calls Locker.ForceBootstrap, for nodes that cannot be seen to be new, or that wait for a silent one.
 // With --recount-replicas it makes masters behind Sentinel forget replicas that are gone for good.
 package initcmd
 
@@ -17,6 +17,7 @@ import (
 	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/redlock/groups"
+	"github.com/quorumlock/redlock/internal/engine"
 	"github.com/quorumlock/redlock/internal/fleet"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
@@ -170,6 +171,9 @@ func (c *Command) forceBootstrap(out io.Writer) error {
 		return err
 	}
 	defer lockers.Close()
+	if ended := c.endWaitsForSilentNodes(lockers, out); ended {
+		return nil
+	}
 	if err := c.checkReplicas(); err != nil {
 		return err
 	}
@@ -187,6 +191,23 @@ func (c *Command) forceBootstrap(out io.Writer) error {
 		fmt.Fprintf(out, "--force keeps the longest MaxTTL: to lower it, run %s --max-ttl %v\n", c.Advise("init"), c.MaxTTL)
 	}
 	return nil
+}
+
+// endWaitsForSilentNodes lets the nodes vote that wait out long locks because another is silent, and reports on out if
+// there were any. ForceBootstrap does so too, but its result would not tell that from a fleet whose nodes all vote.
+func (c *Command) endWaitsForSilentNodes(lockers *groups.Groups, out io.Writer) (ended bool) {
+	var admins []*fleet.Admin
+	for _, locker := range lockers.Lockers() {
+		admins = append(admins, (*engine.Engine)(locker).Acquirer().Fleet)
+	}
+	settled := fleet.EndWaitsForSilentNodes(context.Background(), admins...)
+	for _, name := range settled {
+		fmt.Fprintf(out, "%s votes again, with the long locks of the nodes that answer\n", name)
+	}
+	if len(settled) > 0 && c.MaxTTL != 0 {
+		fmt.Fprintf(out, "the MaxTTL is unchanged: when all nodes answer, run %s --max-ttl %v\n", c.Advise("init"), c.MaxTTL)
+	}
+	return len(settled) > 0
 }
 
 // maxTTLsOf returns the MaxTTL of each group.
