@@ -81,6 +81,7 @@ var longLockControls = []Control{
 		By:     check.Left,
 		Edits: []Edit{
 			replace("internal/fleet/copy.go", "return j.write(released)", "return j.write(released[:0])"),
+			replace("internal/fleet/tombstones.go", "ended = append(ended, entries[k])", "_ = k"),
 		},
 	},
 	{
@@ -88,7 +89,7 @@ var longLockControls = []Control{
 		Breaks: "the holder of a long lock learns within the quarantine that all its nodes have lost it",
 		By:     check.DoubleGrant,
 		Edits: []Edit{
-			replace("internal/held/longlocks.go", "if !isDue {", "if true {"),
+			replace("internal/held/longlocks.go", "l.scheduleCheckIfLong(now)", "_, _ = l, now"),
 		},
 	},
 }

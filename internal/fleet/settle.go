@@ -49,7 +49,7 @@ func (a *Admin) restoreVoteAfterQuarantine(i int, ignoreSilentNodes bool) (settl
 			plan.sources = plan.answering
 		}
 		waitsForAnswers := plan.tooFewVoters && !plan.allAnswered && time.Now().Before(answerDeadline)
-		if !waitsForAnswers {
+		if !waitsForAnswers || ignoreSilentNodes {
 			vote, retry := a.settle(i, plan)
 			if vote == quorum.Granted {
 				a.observeFloorAndEmitSettled(i, plan)
