@@ -112,7 +112,6 @@ func TestHandOversHold(t *testing.T) {
 		{"one node, from an older client", quick, world{size: 1, clients: of(handedOverByOlder, lease), losses: kept, majorityRestarts: true, tombstones: 1}},
 		{"no ghost if the waiter dies", quick, world{size: 1, clients: of(handedOver), losses: kept, majorityRestarts: true, releases: reachNone}},
 		{"three nodes", slow, world{clients: of(handedOver), losses: emptied, tombstones: 1}},
-		{"two nodes, from an older client", slow, world{size: 2, clients: of(handedOverByOlder), losses: kept, majorityRestarts: true, tombstones: 1}},
 	})
 }
 

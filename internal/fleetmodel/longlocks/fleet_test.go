@@ -61,7 +61,7 @@ func (f *fleet) Steps(from *state, visit func(fleetmodel.Step, *state)) {
 
 func (f *fleet) mayRestart(i int) bool {
 	if f.rolling {
-		isBusy := func(n *node) bool { return n.age == 0 || n.targetOf != [maxCatchUps]bool{} }
+		isBusy := func(n *node) bool { return n.age == 0 || n.age >= short && !n.votes() }
 		return count(f.nodes(f.from), isBusy) == 0
 	}
 	return f.majorityRestarts || f.otherVoters(i) >= f.majority()

@@ -12,7 +12,7 @@ type world struct {
 	// majorityRestarts lets so many nodes restart that no majority votes.
 	majorityRestarts bool
 
-	// rolling lets a node restart whenever all are up and no catch-up is under way. Others may be in quarantine.
+	// rolling lets a node restart while others are in quarantine, but not while one is down or catching up.
 	rolling bool
 
 	// durableNode makes one node lose nothing, and take part in every round that is won.
