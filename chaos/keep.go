@@ -15,6 +15,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/check"
 	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/history"
+	"github.com/quorumlock/redlock/internal/padding"
 )
 
 // DirEnv is the variable that names the folder in which tests keep plans and
@@ -24,7 +25,7 @@ const DirEnv = "REDLOCK_CHAOS_DIR"
 // Dir is where a test keeps them: in the folder that DirEnv names, or else in a
 // new one, which stays if the test fails.
 func Dir(t testing.TB) string {
-	if dir := os.Getenv(DirEnv); dir != "" {
+	if dir := padding.Trim(os.Getenv(DirEnv)); dir != "" {
 		return dir
 	}
 	dir, err := os.MkdirTemp("", "redlock-chaos-")

@@ -17,6 +17,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/quorumlock/redlock/internal/padding"
 )
 
 const (
@@ -40,7 +42,7 @@ const (
 // That needs a Linux of the daemon's architecture; where it cannot be done but an
 // image is there, that one is used. A failure leaves no image behind.
 func EnsureImage(ctx context.Context) (string, error) {
-	image := os.Getenv("REDLOCK_IMAGE")
+	image := padding.Trim(os.Getenv("REDLOCK_IMAGE"))
 	if image == "" {
 		return LocalImage, build(ctx, LocalImage)
 	}
