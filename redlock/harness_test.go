@@ -189,7 +189,9 @@ func (f *fleet) expiry(i int) time.Duration {
 func (f *fleet) left() (found []string) {
 	for i, s := range f.servers {
 		for _, key := range s.keys() {
-			if value, _ := s.get(key); value != stranger {
+			// The notes and tombstones of long locks outlast them by design, and block no name.
+			isRecord := key == "redlock:ttls" || key == "redlock:tombstones"
+			if value, _ := s.get(key); value != stranger && !isRecord {
 				found = append(found, fmt.Sprintf("node %d: %s=%s", i, key, value))
 			}
 		}

@@ -69,6 +69,9 @@ type call struct {
 	// resumedValue is the old value of the lock that the call is taking over with a Resume request. It is empty
 	// at all other times.
 	resumedValue string
+
+	// replacesGrant is true while resumedValue is that of a key that was handed over to this call.
+	replacesGrant bool
 }
 
 // target is one of the locks that a call takes.

@@ -77,7 +77,9 @@ func (c *call) holdGrantedKeyAsIs(grant *waiting.Grant, handedOver *claim.Claim)
 // rewriteGrantedKey writes a new value into a key that was handed over, as Resume does. The lock thereby gets a
 // token and its full TTL. The key is never free in between, so no later waiter can take it.
 func (c *call) rewriteGrantedKey(handedOver *claim.Claim) error {
+	c.replacesGrant = true
 	err := c.replaceValue(handedOver.Value())
+	c.replacesGrant = false
 	// The old value is released even if the replacement succeeded, because a slow node may have set it only now.
 	c.Waiters.GiveBack(handedOver)
 	return err

@@ -81,6 +81,9 @@ func (c *call) newClaims(targets []target) []*claim.Claim {
 	for i := range targets {
 		targets[i].roundCount++
 		claims[i] = c.Claims.New(c.newRequest(targets[i].key, token), mu)
+		if c.replacesGrant {
+			claims[i].MarkAsReplacingGrant()
+		}
 	}
 	return claims
 }

@@ -52,6 +52,9 @@ type Claim struct {
 	// nodes, so that no acquire request was needed.
 	handedOver bool
 
+	// replacesGrant is true if the claim's Resume replaces a value that was handed over. It is set before that is sent.
+	replacesGrant bool
+
 	// longestExtension is the longest TTL that ExtendFor has asked for. The key may live that long, so an
 	// unconfirmed release must be repeated for that long.
 	longestExtension time.Duration
@@ -146,6 +149,15 @@ func (c *Claim) Token() uint64 { return c.token }
 
 // HandedOver reports whether the previous holder has handed the key over.
 func (c *Claim) HandedOver() bool { return c.handedOver }
+
+// MarkAsReplacingGrant says that the claim's Resume replaces a value that was handed over, and that nobody holds.
+func (c *Claim) MarkAsReplacingGrant() { c.replacesGrant = true }
+
+// ReplacesGrant reports whether MarkAsReplacingGrant was called.
+func (c *Claim) ReplacesGrant() bool { return c.replacesGrant }
+
+// IsOnAllNodesLocked reports whether every node is known to have stored the value.
+func (c *Claim) IsOnAllNodesLocked() bool { return c.presence.Count() == c.registry.group.Size() }
 
 // Mutex returns the mutex that guards the claim.
 func (c *Claim) Mutex() *sync.Mutex { return c.mu }

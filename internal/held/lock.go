@@ -93,6 +93,9 @@ type Lock struct {
 	// validUntil is when the lock is lost, unless it is renewed.
 	validUntil time.Time
 
+	// checksForGaps is true until the early repair of a lease is due. A check is then sent if a node lacks the value.
+	checksForGaps bool
+
 	// lastExtensionTTL is the TTL of the extension that has set validUntil, or 0 if there was none.
 	lastExtensionTTL time.Duration
 
@@ -161,6 +164,7 @@ func (t *Table) Hold(ctx context.Context, a Acquisition) (*Handle, error) {
 	}
 	l.scheduleExpiryAndRenewalLocked(a.Bid.Start, l.acquiredAt)
 	if l.needsEarlyRepairLocked() {
+		l.checksForGaps = !l.autoRenew
 		delay := min(maxEarlyRepairDelay, l.ttl/20)
 		t.renewals.Set(&l.renewalEntry, t.group.Clock.Now().Add(delay))
 	}
@@ -207,9 +211,12 @@ const maxEarlyRepairDelay = 100 * time.Millisecond
 // A lock that was handed over may be missing on the nodes where the previous holder had no key. A permit of a
 // large semaphore needs the early renewal even without a hand-over. A node lists only a few free slots, and if it
 // lacks the permit, it lists that taken slot in place of a free one.
+//
+// A value that has replaced a handed-over one is missing where the hand-over came after the replacement. That
+// includes every long lease, which no later renewal would repair.
 func (l *Lock) needsEarlyRepairLocked() bool {
 	mayHaveGaps := l.claim.HandedOver() || l.permits > protocol.MaxSlotsReadDirectly
-	return mayHaveGaps && l.autoRenew && l.settings().RestartGuard
+	return l.settings().RestartGuard && (mayHaveGaps && l.autoRenew || l.claim.ReplacesGrant())
 }
 
 // Name returns the name that was locked.

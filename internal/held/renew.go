@@ -76,9 +76,13 @@ func (l *Lock) beginRenewal(prepare prepareRenewal) *claim.Bid {
 
 // newRenewalLocked prepares the request for a renewal that is due. It returns nil if none is to be sent now.
 //
-// In two cases the request does not prolong the lock: after CheckLongLocks, and with WithRevocation if the lock is no
+// In two cases the request does not prolong the lock: as a check, and with WithRevocation if the lock is no
 // longer renewed. It then asks for the validity that is left, plus the allowance for drift if the lock is long.
 func (l *Lock) newRenewalLocked(now time.Time) *claim.Bid {
+	if l.checksForGaps && !l.claim.IsOnAllNodesLocked() {
+		l.needsCheck = true
+	}
+	l.checksForGaps = false
 	ttl := useAcquisitionTTL
 	if l.needsCheck || !l.mayRenewAtLocked(now) {
 		if !l.settings().Revocation && !l.needsCheck {
