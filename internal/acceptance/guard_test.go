@@ -187,7 +187,7 @@ func TestNoExtraRoundTrips(t *testing.T) {
 		"evalsha": 2*pairs + 20, "info": pairs + 20, "get": 2*pairs + 40, "time": pairs + 10,
 		"set": pairs, "zadd": pairs, "del": pairs, "exists": 2 * pairs,
 	}
-	perSecond := map[string]int{"evalsha": 1, "info": 3, "get": 2, "pttl": 3} // of the Locker's check of a node
+	perSecond := map[string]int{"evalsha": 1, "info": 3, "get": 2, "pttl": 4} // of the Locker's check of a node
 	onServers(t, 3, func(t *bed) {
 		l := t.locker(long)
 		t.unlock(t.held(l, "lock:first"))

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -75,6 +76,7 @@ func TestUnlockSucceedsWhileHalfOfTheNodesAwaitTheCopy(t *testing.T) {
 				k := t.try(t.bootstrap(t.clientOf(t.Clients()[:2], least)), "lock:a", redlock.Lease(time.Hour))
 				if isEmptied {
 					t.restore("", 0)
+					t.eventually("the Locker has reconnected", func() bool { return t.get(t.Node(0), keyspace.Epoch) != "" })
 					t.unlock(k)
 					return
 				}

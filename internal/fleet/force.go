@@ -19,10 +19,7 @@ var errAllVote = errors.New("all nodes vote already, so there is no quarantine t
 	"to change their MaxTTL, leave out --force (in Go: call SetMaxTTL)")
 
 // ForceBootstrap implements redlock.Locker.ForceBootstrap for one Admin, and groups.Groups.ForceBootstrap for
-// those of all groups. It reads all fleets before it changes any, so that a refusal changes nothing.
-//
-// A fleet whose nodes all vote is skipped if another needs the call. Otherwise nothing would help the other groups
-// after a Bootstrap that has served only some.
+// those of all groups.
 func ForceBootstrap(ctx context.Context, admins ...*Admin) error {
 	first := admins[0]
 	if !first.group.Settings.RestartGuard {
@@ -32,9 +29,18 @@ func ForceBootstrap(ctx context.Context, admins ...*Admin) error {
 	if err := first.ConfirmGroupCount(ctx); err != nil {
 		return errs.OrGaveUp(ctx, err, nil)
 	}
-	if settled := EndWaitsForSilentNodes(ctx, admins...); len(settled) > 0 {
+	err := forceAllNodes(ctx, admins)
+	if err != nil && len(EndWaitsForSilentNodes(ctx, admins...)) > 0 {
 		return nil
 	}
+	return err
+}
+
+// forceAllNodes lets all nodes vote at once. It reads all fleets before it changes any, so that a refusal changes nothing.
+//
+// A fleet whose nodes all vote is skipped if another needs the call. Otherwise nothing would help the other groups
+// after a Bootstrap that has served only some.
+func forceAllNodes(ctx context.Context, admins []*Admin) error {
 	began := time.Now()
 	var waiting []fleetReading
 	var longestMaxTTL time.Duration
@@ -58,7 +64,7 @@ func ForceBootstrap(ctx context.Context, admins ...*Admin) error {
 	if len(waiting) == 0 {
 		return errs.Config([]error{errAllVote})
 	}
-	maxTTL := cmp.Or(longestMaxTTL, first.group.Settings.MaxTTLForBootstrap())
+	maxTTL := cmp.Or(longestMaxTTL, admins[0].group.Settings.MaxTTLForBootstrap())
 	for _, reading := range waiting {
 		vouch := protocol.Vouch{Floor: floorAbove(reading.survey, reading.highestCounter), MaxTTL: maxTTL, Force: true}
 		if err := reading.admin.letAllVoteWithoutQuarantine(ctx, vouch, reading.survey, began); err != nil {
