@@ -22,6 +22,8 @@ type host struct {
 	cutNodes  int             // It does not reach the first so many nodes.
 	lockerID  string          // All values of its Locker begin with this.
 	requested map[string]bool // It has asked a node to keep these values for longer than the MaxTTL.
+	// requestedOnThirdNode has those of the values for which it has asked the third node.
+	requestedOnThirdNode []string
 }
 
 func newHost(ended context.Context) *host {
@@ -44,8 +46,8 @@ func (h *host) isCutFrom(m *master) bool {
 
 func (h *host) reaches(m *master) bool { return h.life.Err() == nil && !h.isCutFrom(m) }
 
-// note notes the values in commands that leave the host.
-func (h *host) note(commands [][]any) {
+// note notes the values in commands that leave the host for a master.
+func (h *host) note(m *master, commands [][]any) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, words := range commands {
@@ -60,6 +62,9 @@ func (h *host) note(commands [][]any) {
 				}
 				h.lockerID = entry.Value[:protocol.LockerIDLength]
 				h.requested[entry.Value] = h.requested[entry.Value] || req.TTL > tableMaxTTL
+				if req.TTL > tableMaxTTL && m.number == 3 {
+					h.requestedOnThirdNode = append(h.requestedOnThirdNode, entry.Value)
+				}
 			}
 		}
 	}
@@ -117,7 +122,7 @@ type hostConn struct {
 func (c hostConn) Do(ctx context.Context, commands [][]any, results []node.Result) error {
 	h, m := c.client.host, c.client.master
 	if h.reaches(m) {
-		h.note(commands)
+		h.note(m, commands)
 		if err := c.Conn.Do(ctx, commands, results); h.reaches(m) {
 			return err
 		}

@@ -277,6 +277,7 @@ func (c leaseCell) judge(w *world, p *waitingProgram) {
 
 	p.host.mu.Lock()
 	lockerID := p.host.lockerID
+	requestedOnThirdNode := p.host.requestedOnThirdNode
 	for value, requested := range p.host.requested {
 		if requested && c.fate.dies { // Its own request was on its way.
 			rightful = append(rightful, value)
@@ -286,7 +287,14 @@ func (c leaseCell) judge(w *world, p *waitingProgram) {
 	masters := w.masters
 	if c.fate.misses {
 		masters = masters[1:]
-		if len(w.masters[0].held(lockerID)) > 0 {
+		keepsKey := len(w.masters[0].held(lockerID)) > 0
+		w.mu.Lock()
+		abandoned := w.events[redlock.ReleaseAbandoned]
+		w.mu.Unlock()
+		w.never(keepsKey && abandoned == 0, "%s: a node keeps a key, and no event says so", c.fate.name)
+		// The second node restarts empty. So only a tombstone on the third can keep the value from spreading.
+		isKept := func(value string) bool { return len(w.masters[0].held(value)) > 0 }
+		if slices.ContainsFunc(requestedOnThirdNode, isKept) {
 			w.restartAndCatchUp(masters[0])
 		}
 	}
