@@ -105,7 +105,7 @@ func run(streams cli.Streams, args []string) int {
 		err = connect.ValidateNodeList(parsed)
 	}
 	if err == nil {
-		err = connect.CleanKeyFlags(parsed)
+		err = connect.CleanNamespace(parsed)
 	}
 	if err != nil {
 		message := display.Printable(display.RedactRejected(err.Error(), head))

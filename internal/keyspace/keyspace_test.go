@@ -78,6 +78,11 @@ func want[T comparable](t *testing.T, what string, got, wanted T) {
 	}
 }
 
+// With --verbatim, the command would keep the padding of REDLOCK_NAMESPACE too.
+func TestFlagOfAPaddedPrefix(t *testing.T) {
+	want(t, "flag", PrefixFlag("job: "), ` --prefix='job: '`)
+}
+
 // Advice to run the command must work for a program whose namespace has padding.
 func TestFlagOfAPaddedNamespace(t *testing.T) {
 	for namespace, want := range map[Namespace]string{

@@ -23,7 +23,17 @@ func (n Namespace) Pattern() string { return globEscaper.Replace(string(n)) + Li
 // Flag returns the flag that selects the namespace in the redlock command, after a blank and quoted for a shell.
 // It is empty for the default namespace. Advice to run a command must include it, or that command would change
 // another team's fleet.
-func (n Namespace) Flag() string { return shellFlag("namespace", string(n)) }
+func (n Namespace) Flag() string {
+	text := string(n)
+	flag := shellFlag("namespace", text)
+	if strings.ContainsFunc(text, isInvisible) {
+		flag = " --namespace=" + escapedForShell(text)
+	}
+	if padding.Describe(text) != "" {
+		return " --verbatim" + flag // The command refuses such a namespace otherwise.
+	}
+	return flag
+}
 
 // PrefixFlag is like [Namespace.Flag], for the flag --prefix.
 func PrefixFlag(prefix string) string { return shellFlag("prefix", prefix) }
@@ -35,14 +45,7 @@ func shellFlag(name, value string) string {
 	case plainShellWord.MatchString(value):
 		return " --" + name + "=" + value
 	}
-	flag := " --" + name + "='" + strings.ReplaceAll(value, "'", `'\''`) + "'"
-	if strings.ContainsFunc(value, isInvisible) {
-		flag = " --" + name + "=" + escapedForShell(value)
-	}
-	if padding.Describe(value) != "" {
-		return " --verbatim" + flag // The command refuses such a value otherwise.
-	}
-	return flag
+	return " --" + name + "='" + strings.ReplaceAll(value, "'", `'\''`) + "'"
 }
 
 func isInvisible(r rune) bool { return !unicode.IsPrint(r) }

@@ -1,8 +1,8 @@
 // Package padding recognises what files and shells leave around a value: the carriage return of a Windows line
 // end, blanks, a byte-order mark, or the quotes of an environment file whose reader keeps them.
 //
-// Padding is dangerous in a namespace or a key prefix. Any text is valid there, so nothing fails: the client locks
-// other keys than its peers, and does not exclude them.
+// Padding is dangerous in a namespace. Any text is valid there, so nothing fails: the client locks other keys
+// than its peers, and does not exclude them.
 package padding
 
 import (

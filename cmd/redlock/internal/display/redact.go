@@ -84,6 +84,8 @@ func newRedactor(args []string, isSecret func(string) bool) *strings.Replacer {
 	for _, arg := range args {
 		for _, part := range secretParts(arg, isSecret) {
 			secrets = append(secrets, spellings(part)...)
+			// Advice to run a command repeats an argument between a shell's single quotes.
+			secrets = append(secrets, spellings(strings.ReplaceAll(part, "'", `'\''`))...)
 		}
 	}
 	// A replacer takes the first text that matches, and one secret may be the beginning of another.

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/quorumlock/redlock/internal/keyspace"
 )
 
 // A password is hidden however it is quoted, and wherever a page would cut or wrap it.
@@ -18,6 +20,17 @@ func TestRedacting(t *testing.T) {
 	const want = "[hidden] \"[hidden]\" [hidden] user:alice@example.com\n[hidden] is free\n  [hidden]\n"
 	if out.String() != want {
 		t.Errorf("got %q, want %q", out.String(), want)
+	}
+}
+
+// The advice of doctor repeats --prefix and --namespace, quoted for a shell.
+func TestRedactingAdvice(t *testing.T) {
+	for _, url := range []string{"redis://u:secret'@h", "redis://u:secret@h\r"} {
+		var out strings.Builder
+		fmt.Fprint(Redacting(&out, []string{url}), keyspace.PrefixFlag(url))
+		if strings.Contains(out.String(), "secret") {
+			t.Errorf("the password is in %q", out.String())
+		}
 	}
 }
 

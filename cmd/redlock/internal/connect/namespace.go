@@ -1,0 +1,59 @@
+package connect
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/alecthomas/kong"
+
+	"github.com/quorumlock/redlock/internal/address"
+	"github.com/quorumlock/redlock/internal/padding"
+)
+
+// VerbatimFlag belongs in every subcommand that has --namespace. [CleanNamespace] reads it.
+type VerbatimFlag struct {
+	Verbatim bool `help:"Take the namespace byte for byte, even with blanks, quotes or line ends around it."`
+}
+
+// CleanNamespace keeps padding out of the namespace, unless the command line has --verbatim.
+//
+// The variable loses its padding, which environment files add. Padding in the flag is refused instead: somebody may
+// have typed it on purpose, and dropping it would then let this client run beside the holder of the lock.
+func CleanNamespace(selected *kong.Context) error {
+	namespace := flagNamed(selected, "namespace")
+	if namespace == nil || flagNamed(selected, "verbatim").Target.Bool() {
+		return nil
+	}
+	source := "--namespace"
+	if len(namespace.Envs) > 0 && !isOnCommandLine(selected, namespace) {
+		source = namespace.Envs[0]
+		namespace.Target.SetString(padding.Trim(namespace.Target.String()))
+	}
+	return checkNamespace(source, namespace.Target.String())
+}
+
+// flagNamed returns a flag of the selected subcommand, or nil if it has none of that name.
+func flagNamed(selected *kong.Context, name string) *kong.Flag {
+	for _, flag := range selected.Flags() {
+		if flag.Name == name {
+			return flag
+		}
+	}
+	return nil
+}
+
+func isOnCommandLine(selected *kong.Context, flag *kong.Flag) bool {
+	return slices.ContainsFunc(selected.Path, func(element *kong.Path) bool { return element.Flag == flag })
+}
+
+// checkNamespace returns an error if a namespace is clearly a slip. source names its flag or variable.
+func checkNamespace(source, value string) error {
+	if address.HasPassword(value) {
+		return fmt.Errorf("%s looks like an address with a password: give that to --nodes, or add --verbatim if it is meant", source)
+	}
+	if slip := padding.Describe(value); slip != "" {
+		return fmt.Errorf("%s %s, so its locks would not exclude those of other clients: "+
+			"remove that, or add --verbatim if all clients have it", source, slip)
+	}
+	return nil
+}
