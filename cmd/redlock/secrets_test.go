@@ -43,7 +43,7 @@ func TestMisplacedAddressesAreHidden(t *testing.T) {
 	}
 	random := rand.New(rand.NewPCG(1, 2))
 	for i := range 10 * len(lines) {
-		checkHidesPassword(t, lines[i%len(lines)], addresstest.Damaged(random, "h:1", "/s"))
+		checkHidesPassword(t, lines[i%len(lines)], addresstest.Damaged(random, "h:6379", "/s"))
 	}
 }
 

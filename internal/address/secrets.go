@@ -24,13 +24,16 @@ const (
 	redisSchemePattern      = `(?i:redis|valkey|unix|tcp|tls)[\w+-]*`
 	// redisLoginPattern matches a URL for Redis up to an "@", before which even a lone word may be a password. One
 	// character of its "://" may be wrong.
-	redisLoginPattern = redisSchemePattern + `(?::[^/]{0,5}/|[^/]{0,5}//)(?s:.*)@`
+	redisLoginPattern = redisSchemePattern + `(?::` + slipPattern + `/|` + slipPattern + `//)(?s:.*)@`
+	// slipPattern matches what may stand in place of a separator: nothing, or a short text such as "&amp;" that is no word.
+	slipPattern = `(?:[^\w/][^/]{0,4})?`
 	// lostAtSignPattern matches a URL for Redis with a colon before something that is no port.
 	lostAtSignPattern = redisSchemePattern + `://[^/?\[]*:\d*[a-zA-Z]`
-	// loginPattern matches user:password@ after any scheme.
-	loginPattern = `(?s://[^/]*:.*@)`
-	// loginAndPortPattern matches user:password@host:port, even if the scheme is lost.
-	loginAndPortPattern = `(?s::.*@` + endpointPattern + `:\d{1,5}\b)`
+	// loginPattern matches user:password@ after any scheme. An "@" in a path or query is no sign of a password.
+	loginPattern = `://[^/?]*:[^/?]*@`
+	// loginAndPortPattern matches user:password@host:port, even if the scheme is lost. Only a usual port of Redis,
+	// such as 6379, 6380 or 26379, tells that from the name of a lock such as "user:42@tenant:7".
+	loginAndPortPattern = `(?s::.*@` + endpointPattern + `:\d?63\d\d\b)`
 )
 
 var (
@@ -53,8 +56,10 @@ func HasPassword(text string) bool { return anyPassword.MatchString(text) }
 
 // LooksLikeAddress reports whether a text is rather an address, even a damaged one, than the name of a file.
 func LooksLikeAddress(text string) bool {
-	hasNoFolder := !strings.Contains(text, "/")
-	return HasPassword(text) || strings.Contains(text, "://") || isConnectionString(text) || hasNoFolder && MayBeFragment(text)
+	// A whole command line in quotes, such as "curl https://example.com", is another mistake.
+	firstWord, _, _ := strings.Cut(text, " ")
+	isPath := strings.Contains(firstWord, "/") && !strings.Contains(firstWord, "://")
+	return HasPassword(text) || isConnectionString(text) || !isPath && MayBeFragment(firstWord)
 }
 
 // MayBeFragment reports whether a text may be an address or a piece of one. It errs on the side of hiding, and so

@@ -69,7 +69,7 @@ func TestNoPasswordIsShownAfterATypingMistake(t *testing.T) {
 	t.Parallel()
 	random := rand.New(rand.NewPCG(3, 4))
 	for range 5000 {
-		text := addresstest.Damaged(random, "h:1", "/s")
+		text := addresstest.Damaged(random, "h:6379", "/s")
 		checkHidesPassword(t, text)
 		if a, err := Parse(text); err == nil && strings.Contains(a.tunedOptions(0, 0).Username, secretMark) {
 			t.Errorf("%q: the password is in the user name", text)
@@ -84,8 +84,24 @@ func TestHasPasswordSparesOrdinaryNames(t *testing.T) {
 	for _, name := range []string{
 		"user:alice@example.com", "deploy@web:8080", "https://example.com/@alice", "ssh://git@host/repo", "redis://h:1",
 		"nginx:1@sha256:123abc", "password-reset:7", "redis/cache:warm", "redis-jobs/alice@example.com", "node_modules/@scope/bin",
+		"user:42@tenant", "user:42@tenant:7", "mail:alice@example.com:2024", "backup:root@nas:22", "ssh://git@host:22/repo",
+		"https://example.com:8443/@alice", "https://example.com:8443?to=alice@example.com", "tls:certs/admin@example.com",
 	} {
 		want(t, name, HasPassword(name), false)
+	}
+}
+
+func TestHasPasswordWithoutASchemeOfRedis(t *testing.T) {
+	for _, text := range []string{"u:p@h:6379", ":p/q@h:6380/0", "u:p@[::1]:26379", "https://u:p@h/a"} {
+		want(t, text, HasPassword(text), true)
+	}
+}
+
+func TestLooksLikeAddress(t *testing.T) {
+	for command, isAddress := range map[string]bool{
+		"redis://h": true, "h:1,ssl=true": true, "ter2@h": true, "curl https://example.com": false, "ssh root@h": false,
+	} {
+		want(t, command, LooksLikeAddress(command), isAddress)
 	}
 }
 
