@@ -122,7 +122,9 @@ type draft struct {
 	userInfo  credentials
 	path      string
 	fragment  string
-	options   []option
+	// writtenPath is the path and the fragment with their percent-encoding, which shows that a character is meant.
+	writtenPath string
+	options     []option
 	// isConnectionString is false for a URL.
 	isConnectionString bool
 }

@@ -49,6 +49,7 @@ func describe(a *Address) string {
 var forms = map[string]string{
 	"valkey://h":                          "h:6379",
 	"VALKEYS://u:p@h:1/2":                 "h:1 db=2 login={u p} tls",
+	"unix:///a,db%3D1/s":                  "/a,db=1/s unix",
 	"redis://::1:1":                       "[::1]:1",
 	"tcp://10.0.0.1:1":                    "10.0.0.1:1",
 	"redis+socket:///s?virtual_host=3":    "/s unix db=3",
@@ -272,6 +273,13 @@ func TestSplitLeavesPasswordsWhole(t *testing.T) {
 		if got := Split(text); !slices.Equal(got, []string{text}) {
 			t.Errorf("%q: %q", text, got)
 		}
+	}
+}
+
+func TestSplitAfterAPasswordThatEndsWithThatWord(t *testing.T) {
+	list := []string{"a,password=mypassword", "b,ssl=true"}
+	if got := Split(strings.Join(list, "\n")); !slices.Equal(got, list) {
+		t.Errorf("got %q, want %q", got, list)
 	}
 }
 

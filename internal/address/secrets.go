@@ -68,10 +68,8 @@ func MayBeFragment(text string) bool { return addressMark.MatchString(text) || H
 
 // checkShownParts returns an error if a part that may be shown has swallowed a password or another option.
 func (d *draft) checkShownParts() error {
-	for _, part := range []string{d.path, d.fragment} {
-		if hasSwallowedOption(part) {
-			return errors.New("there is an option in its path: write ? before the first option, and & before each other")
-		}
+	if hasSwallowedOption(d.writtenPath) {
+		return errors.New("there is an option in its path: write ? before the first option, and & between options")
 	}
 	for _, o := range d.options {
 		if err := d.checkShownValue(o); err != nil {

@@ -23,7 +23,7 @@ var (
 	// passwordOption matches the name of a password in a query or a connection string.
 	passwordOption = regexp.MustCompile(`(?i)(?:^|[?&,;\s])(?:sentinel_?)?password\s*=`)
 	// passwordNameAtEnd matches a text that ends where a password should begin.
-	passwordNameAtEnd = regexp.MustCompile(`(?i)password=?\s*$`)
+	passwordNameAtEnd = regexp.MustCompile(`(?i)[?&,]\s*\w*password=?\s*$`)
 )
 
 // Split returns the addresses in a list. redlock.SplitNodes documents it.

@@ -125,6 +125,9 @@ func parseURL(text string) (*draft, error) {
 		return nil, syntaxError("not a URL")
 	}
 	d := &draft{scheme: known, origin: parts.scheme + "://" + hosts[0], path: u.Path, fragment: u.Fragment}
+	pathAndQuery, fragment, _ := strings.Cut(parts.tail, "#")
+	path, _, _ := strings.Cut(pathAndQuery, "?")
+	d.writtenPath = path + "#" + fragment
 	if !known.socket {
 		d.endpoints = endpoints
 	}
