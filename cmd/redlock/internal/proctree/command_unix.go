@@ -22,6 +22,8 @@ const (
 	shell = "/bin/sh"
 	// firstLineLimit is how much of a #! line Linux reads.
 	firstLineLimit = 256
+	// anyExecuteBit has the permissions of a file to be executed by its owner, its group or others.
+	anyExecuteBit = 0o111
 )
 
 // FindCommand returns the path of the file that execvp(3) would run for a name, or the reason why none would start.
@@ -76,8 +78,10 @@ func checkStartable(path string) error {
 		return nil
 	}
 	interpreter := string(match[1])
-	_, err := os.Stat(interpreter)
+	info, err := os.Stat(interpreter)
 	switch {
+	case err == nil && (info.IsDir() || info.Mode()&anyExecuteBit == 0):
+		return fmt.Errorf("its interpreter %q: %w", interpreter, syscall.EACCES)
 	case !errors.Is(err, fs.ErrNotExist):
 		return nil
 	case strings.HasSuffix(interpreter, "\r"):

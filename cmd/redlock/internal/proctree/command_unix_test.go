@@ -20,6 +20,7 @@ func TestFindCommand(t *testing.T) {
 		"plain/job":    {"#!/bin/sh\n", 0o644},
 		"folder/job/x": {"", 0o755},
 		"orphan/job":   {"#!/no/shell\n", 0o755},
+		"denied/job":   {"#!plain/job\n", 0o755},
 		"windows/job":  {"#!/bin/sh\r\n", 0o755},
 	} {
 		_ = os.MkdirAll(filepath.Dir(path), 0o755)
@@ -29,7 +30,7 @@ func TestFindCommand(t *testing.T) {
 	}
 	for _, c := range []struct{ searchPath, name, want string }{
 		{"bin", "job", "bin/job"},
-		{"none:plain:folder:orphan:bin:.", "job", "bin/job"},
+		{"none:plain:folder:orphan:denied:bin:.", "job", "bin/job"},
 		{"none::bin", "job", "./job"},
 		{"", "job", "./job"},
 		{"bin", "./job", "./job"},
@@ -39,6 +40,7 @@ func TestFindCommand(t *testing.T) {
 		{"bin", "plain/job", "permission denied"},
 		{"bin", "none/job", "no such file or directory"},
 		{"bin", "orphan/job", `its interpreter "/no/shell": no such file or directory`},
+		{"bin", "denied/job", `its interpreter "plain/job": permission denied`},
 		{"bin", "windows/job", `its interpreter "/bin/sh\r": no such file or directory: save the script with Unix line ends`},
 	} {
 		t.Setenv("PATH", c.searchPath)
