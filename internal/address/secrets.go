@@ -58,7 +58,7 @@ func HasPassword(text string) bool { return anyPassword.MatchString(text) }
 func LooksLikeAddress(text string) bool {
 	// A whole command line in quotes, such as "curl https://example.com", is another mistake.
 	firstWord, _, _ := strings.Cut(text, " ")
-	isPath := strings.Contains(firstWord, "/") && !strings.Contains(firstWord, "://")
+	isPath := strings.Contains(firstWord, "/") && !strings.Contains(firstWord, ":")
 	return HasPassword(text) || isConnectionString(text) || !isPath && MayBeFragment(firstWord)
 }
 

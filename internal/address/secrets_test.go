@@ -99,7 +99,8 @@ func TestHasPasswordWithoutASchemeOfRedis(t *testing.T) {
 
 func TestLooksLikeAddress(t *testing.T) {
 	for command, isAddress := range map[string]bool{
-		"redis://h": true, "h:1,ssl=true": true, "ter2@h": true, "curl https://example.com": false, "ssh root@h": false,
+		"redis://h": true, "h:1,ssl=true": true, "ter2@h": true, "u:p/q@h:7000": true,
+		"node_modules/@scope/bin": false, "curl https://example.com": false, "ssh root@h": false,
 	} {
 		want(t, command, LooksLikeAddress(command), isAddress)
 	}
