@@ -89,7 +89,7 @@ var longLockControls = []Control{
 		Breaks: "the holder of a long lock learns within the quarantine that all its nodes have lost it",
 		By:     check.DoubleGrant,
 		Edits: []Edit{
-			replace("internal/held/longlocks.go", "l.scheduleCheckIfLong(now)", "_, _ = l, now"),
+			replace("internal/held/longlocks.go", "l.scheduleCheckIfLong(now, isUrgent)", "_, _ = l, now"),
 		},
 	},
 }

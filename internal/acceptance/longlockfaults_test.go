@@ -35,14 +35,28 @@ func TestEvictedLeaseComesBack(t *testing.T) {
 	}
 }
 
+// raiseFloor is a script after which a node looks as if it had been through a quarantine.
+const raiseFloor = `local rest, floor = string.match(redis.call('GET', 'redlock:epoch'), '^(.*|)(%d+)$')
+	return redis.call('SET', 'redlock:epoch', rest .. string.format('%.0f', floor + 1))`
+
+// In a quick rolling restart, the check for the new epoch of one node finds the next node emptied.
+func TestLeaseOnABareMajoritySurvivesARollingRestart(t *testing.T) {
+	onThree(t, "the third node has another value", least, func(t *bed) {
+		t.do(t.Node(2), "SET", "lock:a", "stranger")
+		k := t.try(t.client(time.Second), "lock:a", redlock.Lease(time.Hour))
+		t.restore("", 1)
+		t.do(t.Node(0), "EVAL", raiseFloor, 0)
+		t.awaitVotes()
+		t.unlock(k)
+	})
+}
+
 func TestHolderLearnsOfALossWhoseQuarantineItHasMissed(t *testing.T) {
 	onThree(t, "Lease", least, func(t *bed) {
 		k := t.try(t.client(time.Second), "lock:a", redlock.Lease(time.Hour))
 		t.eventually("all nodes have the lock", func() bool { return len(t.on("lock:a")) == 3 })
 		// Each node changes in one step, so that the holder never sees one that does not vote.
-		const catchUpWithoutTheLock = `redis.call('DEL', 'lock:a', 'redlock:long')
-			local rest, floor = string.match(redis.call('GET', 'redlock:epoch'), '^(.*|)(%d+)$')
-			return redis.call('SET', 'redlock:epoch', rest .. string.format('%.0f', floor + 1))`
+		const catchUpWithoutTheLock = `redis.call('DEL', 'lock:a', 'redlock:long') ` + raiseFloor
 		for _, n := range t.Nodes()[:3] {
 			t.do(n, "EVAL", catchUpWithoutTheLock, 0)
 		}

@@ -165,6 +165,7 @@ func (l *Lock) recordExtensionLocked(bid *claim.Bid) quorum.Outcome {
 	if protocol.ExtendOf(&bid.Request).Check {
 		// Another extension may be shorter than the validity, and then says nothing about the rest.
 		l.needsCheck = false
+		l.checkIsUrgent = false
 	}
 	if l.state.ended() || !now.Before(l.validUntil) {
 		return outcome

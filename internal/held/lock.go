@@ -73,6 +73,10 @@ type Lock struct {
 	// needsCheck is true from when the nodes may have lost this long lock until a majority has confirmed it.
 	needsCheck bool
 
+	// checkIsUrgent is true if, since needsCheck became true, the nodes that vote have been no majority. They could then
+	// all catch up without the lock.
+	checkIsUrgent bool
+
 	// keysReleased is true once the release of the keys has begun.
 	keysReleased bool
 

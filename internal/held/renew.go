@@ -99,7 +99,7 @@ func (l *Lock) newRenewalLocked(now time.Time) *claim.Bid {
 		return nil
 	}
 	if l.needsCheck {
-		l.renewalInFlight = l.excuseDataLossLocked(l.claim.NewCheckLocked(ttl, l.mayRepairLocked(now), now))
+		l.renewalInFlight = l.newCheckLocked(ttl, now)
 	} else {
 		l.renewalInFlight = l.newExtensionLocked(ttl, now)
 	}
