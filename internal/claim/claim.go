@@ -197,7 +197,9 @@ func (c *Claim) Detach() {
 	// A node's late message about the hand-over would make the Locker release a value that has no receiver. So the value
 	// has one for as long as the key can live. That may be days, so nothing here may keep the lock or the Locker in memory.
 	r.subscriptions.Register(value, detachedValue{key: c.Key()})
-	keyLifetime := max(c.ttl(), r.group.MaxTTL())
+	c.mu.Lock()
+	keyLifetime := max(c.longestTTLLocked(), r.group.MaxTTL())
+	c.mu.Unlock()
 	weakSubscriptions := weak.Make(r.subscriptions)
 	time.AfterFunc(keyLifetime, func() {
 		if subs := weakSubscriptions.Value(); subs != nil {
