@@ -55,11 +55,12 @@ func (t *Table) addToBacklog(due []*Lock, prepare prepareRenewal, ttlOf func(*Lo
 // less than the lock could bear, because the newest locks add their load only a third of the TTL later.
 func maxRenewalDelay(ttl time.Duration) time.Duration { return ttl / 20 }
 
-// renewalDeadline returns when the renewal that is due now would be too late.
+// renewalDeadline returns when the renewal that is due now would be too late. Only an urgent check must end
+// within a quarantine. Other checks come with every restart of a node, and must not hold up the renewals of short locks.
 func (l *Lock) renewalDeadline(now time.Time) time.Time {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.needsCheck {
+	if l.checkIsUrgent {
 		return earlier(l.validUntil, now.Add(l.table.checkInterval()))
 	}
 	return l.validUntil
