@@ -11,8 +11,8 @@ import (
 // This file finishes the releases of long locks that some nodes have missed (R19). A node that has seen such a release
 // has a tombstone. Without that, nothing would tell the value from a held lock that the other nodes have forgotten.
 
-// finishReleasesEarly releases the locks that node i has brought back, and that have a tombstone. It runs once in a
-// quarantine. After the quarantine, a quick rolling restart may have emptied all nodes that had the tombstones.
+// finishReleasesEarly releases the locks that node i has brought back, and that have a tombstone. It runs once, at the
+// start of the quarantine, because a quick rolling restart may empty all nodes with those tombstones before its end.
 //
 // Pruning all that the voters lack would be unsafe here: the node may have voted in a round that is still under way.
 func (a *Admin) finishReleasesEarly(i int, plan catchUpPlan) {

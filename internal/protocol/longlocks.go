@@ -16,7 +16,7 @@ const (
 	LongLockPageBytes = 256 << 10
 )
 
-// MaxTombstones is how many tombstones a node keeps. They take about a megabyte.
+// MaxTombstones is how many tombstones a node keeps. They take about 1.5 MB.
 const MaxTombstones = 10_000
 
 // LongLock is an entry in a node's list of the locks whose TTL is above the MaxTTL.

@@ -1,5 +1,5 @@
--- This script finds out whether values have a tombstone on this node (R19); see longlist.lua. A tombstone is
--- true whether or not the node votes.
+-- This script finds out whether values have a tombstone on this node (R19); see longlist.lua. A tombstone
+-- counts even if the node does not vote.
 --
 -- KEYS[1…n]   the keys of the locks
 -- ARGV[1…n]   their values

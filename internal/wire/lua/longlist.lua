@@ -31,8 +31,8 @@ local function tombstone_of(entry)
 end
 
 -- remove_entry_of removes a value from the list, and returns true if it was listed. Unless mark is nil, the
--- value then gets a tombstone that ends with it. This uses pcall, because some users have no right to the
--- library's keys.
+-- value then gets a tombstone with that mark, which lasts until the value would have expired. This uses pcall,
+-- because some users have no right to the library's keys.
 local function remove_entry_of(key, value, mark)
   local entry = list_entry(key, value)
   local expires_at = redis.pcall('ZSCORE', long_locks_key, entry)
@@ -44,7 +44,7 @@ local function remove_entry_of(key, value, mark)
     return true
   end
   redis.pcall('ZADD', tombstones_key, expires_at, tombstone_of(entry) .. mark)
-  -- If there are too many, the one goes whose value could block its name for the shortest time.
+  -- If there are too many, the one that expires first is dropped: its value could block a name only briefly.
   local surplus = redis.pcall('ZREVRANGE', tombstones_key, ${max_tombstones}, ${max_tombstones})[1]
   if surplus then
     redis.pcall('ZREM', tombstones_key, surplus)
