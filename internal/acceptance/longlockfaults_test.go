@@ -117,3 +117,18 @@ func TestOperatorEndsTheWaitForASilentNode(t *testing.T) {
 		t.check(t.get(t.Node(1), "lock:a") != "", "the lease was not copied")
 	})
 }
+
+// A script with a witness cannot see an eviction, so it must not take a missing key for one that was deleted by hand.
+func TestWitnessGuardLeavesAMissingLeaseListed(t *testing.T) {
+	onServers(t, 1, func(t *bed) {
+		t.doAll(t.Nodes(), "CONFIG", "SET", "maxmemory", "1gb", "maxmemory-policy", "volatile-lru")
+		l := t.bootstrap(t.lockerAt(t.URLs(), time.Second, redlock.WithWitnessGuard()))
+		_, err := t.try(l, "lock:a", redlock.Lease(time.Hour)).Detach()
+		t.ok(err)
+		t.do(t.Node(0), "DEL", "lock:a")
+		time.Sleep(2100 * time.Millisecond) // The Locker checks the node twice.
+		if len(t.on("redlock:long")) != 1 {
+			t.Fatal("the lease is no longer listed")
+		}
+	})
+}

@@ -178,7 +178,7 @@ var operations = [protocol.OpCount]operation{
 		parseResult: parseSetMaxTTL,
 	},
 	protocol.OpWatch: {
-		script:      newScript(voteLua, longLocksLua, loadLuaFiles("status", "watch")),
+		script:      newScript(voteLua, longLocksLua, lazyListChecksLua, loadLuaFiles("status", "watch")),
 		keys:        []keyKind{epochKey},
 		arguments:   watchArguments,
 		parseResult: parseEpochStatus,
@@ -190,7 +190,7 @@ var operations = [protocol.OpCount]operation{
 		parseResult: parseEpochStatus,
 	},
 	protocol.OpReadLongLocks: {
-		script:      newScript(voterLua, loadLuaFiles("readers", "queuekey", "keynames", "longlist", "barrier", "readlong")),
+		script:      newScript(voterLua, loadLuaFiles("readers", "queuekey", "keynames", "longlist", "barrier", "listentries", "readlong")),
 		keys:        []keyKind{epochKey, countersKey},
 		arguments:   readLongLocksArguments,
 		parseResult: parseLongLockPage,

@@ -244,6 +244,10 @@ var (
 	// lazyLongLocksLua defines the same only when the script calls long_lock_functions().
 	lazyLongLocksLua = defineLazily("long_lock_functions", "clock", "ttls", "longlist", "longlocks", "longexports")
 
+	// lazyListChecksLua defines list_checks(), which compares the list of long locks with the keys. longLocksLua must
+	// come before it.
+	lazyListChecksLua = defineLazily("list_checks", "readers", "queuekey", "keynames", "barrier", "listentries", "unlistdeleted")
+
 	// acquiringLua defines the Lua functions that the scripts which acquire locks share. lazyVoteLua must come before it.
 	acquiringLua = loadLuaFiles("guard") + lazyQueueLua + lazyLongLocksLua + loadLuaFiles("yields")
 

@@ -23,24 +23,6 @@ local data = read_identity() .. '|' .. (epoch and string.format('%.0f', epoch.ad
 -- such a node has caught up, its list counts whatever the keys hold.
 local trusts_list = not votes and may_have_evicted(ARGV[3])
 
--- is_in_use returns true if a listed value may still be somebody's lock. An entry outlives its value if
--- the key was deleted by hand or by an older client. holder is the content of the key.
-local function is_in_use(key, value, holder)
-  -- A Resume that has replaced a value may still fail, and then restores it. The new value may have been
-  -- replaced in turn. A longer chain than this is not followed, and counts as in use.
-  for _ = 1, 8 do
-    local expires_at = holds_set(holder) and redis.call('ZSCORE', readers_key(key), value)
-    if holder == value or (expires_at and tonumber(expires_at) > now_millis()) then
-      return true
-    end
-    value = redis.call('GET', replacement_key(key, value))
-    if not value then
-      return false
-    end
-  end
-  return true
-end
-
 local locks = {}
 local bytes = 0
 
@@ -49,10 +31,7 @@ local bytes = 0
 local function add_entries(entries)
   for i = 1, #entries, 2 do
     local entry = entries[i]
-    local colon = string.find(entry, ':', 1, true)
-    local key_end = colon + string.sub(entry, 1, colon - 1)
-    local key = string.sub(entry, colon + 1, key_end)
-    local value = string.sub(entry, key_end + 1)
+    local key, value = split_entry(entry)
     local holder = redis.pcall('GET', key)
     if type(holder) == 'table' and not string.find(holder.err, 'WRONGTYPE', 1, true) then
       return holder

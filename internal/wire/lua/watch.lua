@@ -1,5 +1,5 @@
 -- This script checks whether a node votes (R9). Clients run it once a second, so it also removes the entries and
--- tombstones of long locks that have expired.
+-- tombstones of long locks that have expired, and the entries of some that were deleted by hand.
 --
 -- KEYS[1]     the epoch
 -- ARGV[1]     '1' if a missing epoch means that the node has lost its data
@@ -7,6 +7,12 @@
 -- ARGV[3]     the number of nodes
 -- Result      what report_status returns if the node votes or its quarantine runs; {0, 0, 0, 0} for a node
 --               that may be new; else the abstention of check_vote
+
+-- sees_eviction_count returns true if scripts can read the server's count of evictions.
+local function sees_eviction_count()
+  local allowed, stats = pcall(read_info, 'stats')
+  return allowed and string.find(stats, '\nevicted_keys:', 1, true) ~= nil
+end
 
 local abstention, epoch = check_vote(KEYS[1], ARGV[3], ARGV[2], true)
 local reason = abstention and abstention[1]
@@ -18,4 +24,9 @@ end
 record_received_bytes(epoch.identity)
 purge_expired(long_locks_key, 1000)
 purge_expired(tombstones_key, 1000)
+-- With a witness the script sees no count, and a client notices an eviction only later.
+if not abstention and ARGV[2] ~= '' and list_exists() and sees_eviction_count() then
+  -- A failure is ignored, because the user may lack the right to the library's other keys.
+  pcall(list_checks().unlist_deleted_locks)
+end
 return report_status(abstention, epoch)
