@@ -25,7 +25,7 @@ func (w *world) audit(ctx context.Context) error {
 		states, err := w.inspect(ctx, name)
 		errs = append(errs, err)
 		for _, state := range states {
-			w.recordObjections(name, state)
+			w.recordObjections(state)
 			errs = append(errs, w.operator.ForceUnlock(ctx, state.Name))
 		}
 	}
@@ -42,11 +42,11 @@ func (w *world) inspect(ctx context.Context, name string) ([]redlock.State, erro
 }
 
 // recordObjections records each value of a state that must not be there.
-func (w *world) recordObjections(name string, state redlock.State) {
+func (w *world) recordObjections(state redlock.State) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	judge := func(value string, nodes []int) {
-		if why := w.objection(name, value, len(nodes) >= quorum.Majority(w.plan.Nodes)); why != "" {
+		if why := w.objection(state.Name, value, len(nodes) >= quorum.Majority(w.plan.Nodes)); why != "" {
 			w.record(history.Record{Kind: history.Leftover, Name: state.Name, Nodes: nodes, Text: why})
 		}
 	}

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/workload"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 // ledger is what the program of one Locker knows about its leases. In a plan with Leases, it decides whether a value
@@ -25,11 +27,11 @@ type ledger struct {
 	meta   string
 	maxTTL time.Duration
 
-	mu        sync.Mutex
-	requested map[string]bool // The Locker has asked a node to keep these values for longer than the MaxTTL.
-	given     map[string]leaseState
-	killed    bool
-	closeErr  error
+	mu         sync.Mutex
+	requested  map[string]bool // The Locker has asked a node to keep these values for longer than the MaxTTL.
+	given      map[string]leaseState
+	killed     bool
+	unreleased []string // Close has returned an error with these names.
 }
 
 // leaseState is what became of a lease that a caller was given.
@@ -97,16 +99,16 @@ func (l *ledger) noteKill() {
 func (l *ledger) noteClose(err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.killed && err != nil {
-		l.closeErr = err
+	if failure, ok := errors.AsType[*redlock.UnreleasedError](err); ok && !l.killed {
+		l.unreleased = failure.Names
 	}
 }
 
-// wasTold reports whether Close has returned an error that names a lock, or its semaphore.
+// wasTold reports whether Close has returned an error that names a lock. A permit has the name of its slot.
 func (l *ledger) wasTold(name string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.closeErr != nil && strings.Contains(l.closeErr.Error(), name)
+	return slices.Contains(l.unreleased, name)
 }
 
 // mayHaveLeft reports whether the Locker may rightly have left some lease on a name.

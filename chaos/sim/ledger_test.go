@@ -1,7 +1,7 @@
 package sim
 
 import (
-	"errors"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -9,6 +9,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/history"
 	"github.com/quorumlock/redlock/chaos/workload"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 type heldValue struct {
@@ -22,7 +23,10 @@ func TestLedgerObjects(t *testing.T) {
 	const name, value = "chaos/1/longttl", "v:locker-1"
 	type step func(*ledger)
 	hold := func(r history.Record) step { return func(l *ledger) { l.noteHold(heldValue{value: value}, r) } }
-	closeSays := func(text string) step { return func(l *ledger) { l.noteClose(errors.New(text)) } }
+	closeNames := func(names ...string) step {
+		return func(l *ledger) { l.noteClose(&redlock.UnreleasedError{Names: names}) }
+	}
+	tenOthers := slices.Repeat([]string{"another"}, 10) // The text of the error has no more names than that.
 	var (
 		requests    step = func(l *ledger) { l.requested[value] = true }
 		isKilled    step = (*ledger).noteKill
@@ -45,9 +49,10 @@ func TestLedgerObjects(t *testing.T) {
 		"told by Unlock":                {[]step{holds, unlockFails}, false, false},
 		"closed under its holder":       {[]step{holds, loses}, false, true},
 		"killed in Close":               {[]step{holds, loses, isKilled}, false, false},
-		"told by Close":                 {[]step{closeSays("not released: " + name)}, false, false},
-		"Close names another lock":      {[]step{closeSays("not released: chaos/2/longttl")}, true, true},
-		"told when it was dead":         {[]step{isKilled, closeSays("not released: " + name)}, true, true},
+		"told by Close":                 {[]step{closeNames(name)}, false, false},
+		"Close names another lock":      {[]step{closeNames(name + "/permits")}, true, true},
+		"told among many":               {[]step{closeNames(append(tenOthers, name)...)}, false, false},
+		"told when it was dead":         {[]step{isKilled, closeNames(name)}, true, true},
 	} {
 		l := newLedger(1, time.Second)
 		for _, step := range c.steps {
