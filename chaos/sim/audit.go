@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/history"
 	"github.com/quorumlock/redlock/chaos/stage"
 	"github.com/quorumlock/redlock/chaos/workload"
@@ -46,7 +47,9 @@ func (w *world) recordObjections(state redlock.State) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	judge := func(value string, nodes []int) {
-		if why := w.objection(state.Name, value, len(nodes) >= quorum.Majority(w.plan.Nodes)); why != "" {
+		// Where a release can be undone, a value on a majority is excused like one that a minority has kept.
+		onMajority := len(nodes) >= quorum.Majority(w.plan.Nodes) && !mayUndoReleases(w.plan)
+		if why := w.objection(state.Name, value, onMajority); why != "" {
 			w.record(history.Record{Kind: history.Leftover, Name: state.Name, Nodes: nodes, Text: why})
 		}
 	}
@@ -65,6 +68,29 @@ func (w *world) recordObjections(state redlock.State) {
 			judge(reader, nodesWith(state, value))
 		}
 	}
+}
+
+// mayUndoReleases reports whether the faults of a plan may take a release and all its tombstones from the nodes (R19).
+// A released lease stays away only if nodes lose their data one at a time, while the others are healthy.
+func mayUndoReleases(p fault.Plan) bool {
+	var losses []fault.Fault
+	mayMissRelease := false
+	for _, f := range p.Faults {
+		switch {
+		case f.Kind.Forgets():
+			losses = append(losses, f)
+		case f.Kind != fault.Backup && f.Kind != fault.CloseClient:
+			mayMissRelease = true
+		}
+	}
+	var caughtUpAt time.Duration
+	for _, loss := range losses {
+		if mayMissRelease || p.Nodes < 3 || len(loss.Nodes) != 1 || loss.At < caughtUpAt {
+			return true
+		}
+		caughtUpAt = loss.At + loss.For + catchUpTime(p)
+	}
+	return false
 }
 
 // nodesWith returns the numbers of the nodes that have a value.

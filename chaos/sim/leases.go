@@ -49,10 +49,13 @@ func (d *draft) restoreInTurn(at time.Duration) (ends time.Duration) {
 	at += d.TTL / 2
 	for _, n := range d.Order(d.Nodes) {
 		ends = d.add(fault.Restore, at, d.TTL/8, n)
-		at = ends + 3*d.TTL/2
+		at = ends + catchUpTime(d.Plan)
 	}
 	return ends
 }
+
+// catchUpTime is how long after a loss of data a node has ended its quarantine, and has copied the leases.
+func catchUpTime(p fault.Plan) time.Duration { return 3 * p.Longest() / 2 }
 
 // closeLockers closes the Lockers of some clients one by one. Then it closes all within a few round trips, as at the
 // end of a deployment, so that holders hand their leases over to waiters that are closing.
