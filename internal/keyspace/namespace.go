@@ -38,14 +38,27 @@ func (n Namespace) Flag() string {
 // PrefixFlag is like [Namespace.Flag], for the flag --prefix.
 func PrefixFlag(prefix string) string { return shellFlag("prefix", prefix) }
 
-func shellFlag(name, value string) string {
-	switch {
-	case value == "":
-		return ""
-	case plainShellWord.MatchString(value):
-		return " --" + name + "=" + value
+// NameArgument is like [Namespace.Flag], for the name of a lock as the last argument of a command.
+func NameArgument(name string) string {
+	if strings.HasPrefix(name, "-") {
+		return " -- " + shellWord(name)
 	}
-	return " --" + name + "='" + strings.ReplaceAll(value, "'", `'\''`) + "'"
+	return " " + shellWord(name)
+}
+
+func shellFlag(name, value string) string {
+	if value == "" {
+		return ""
+	}
+	return " --" + name + "=" + shellWord(value)
+}
+
+// shellWord quotes a text, unless a shell takes it literally anyway.
+func shellWord(text string) string {
+	if plainShellWord.MatchString(text) {
+		return text
+	}
+	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 }
 
 func isInvisible(r rune) bool { return !unicode.IsPrint(r) }

@@ -96,7 +96,7 @@ func (c *Command) acquireRunAndRelease(streams cli.Streams, received chan os.Sig
 		status := c.reportNotAcquired(streams, lockers, err)
 		// An attempt that got no answer may have set the keys.
 		printer = newNoticePrinter(streams.Stderr)
-		c.warnOfUnreleased(lockers, c.shutDown(lockers, releaseWait, received), printer.lines)
+		c.warnOfUnreleased(lockers, c.shutDown(lockers, rollbackWait, received), printer.lines)
 		printer.flushAndClose()
 		return status
 	}
@@ -125,8 +125,12 @@ func (c *Command) acquireRunAndRelease(streams cli.Streams, received chan os.Sig
 		}
 	}
 	releaseErr := held.release() // The release comes before any output, because standard error may block.
+	isUnconfirmed := errors.Is(releaseErr, redlock.ErrNoQuorum) && !errors.Is(releaseErr, redlock.ErrLost)
+	if isUnconfirmed {
+		c.announceReleaseWait(lockers, printer.lines)
+	}
 	unreleased := c.shutDown(lockers, releaseWait, received)
-	if len(unreleased) == 0 && errors.Is(releaseErr, redlock.ErrNoQuorum) && !errors.Is(releaseErr, redlock.ErrLost) {
+	if isUnconfirmed && len(unreleased) == 0 {
 		releaseErr = nil // The shutdown has repeated the release with success.
 	}
 	c.warnOfUnreleased(lockers, unreleased, printer.lines)

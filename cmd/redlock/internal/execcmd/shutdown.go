@@ -10,23 +10,38 @@ import (
 	"github.com/quorumlock/redlock/cmd/redlock/internal/chans"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/signals"
 	"github.com/quorumlock/redlock/groups"
+	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// releaseWait is how long exec repeats the release of a long lock while the nodes are out of reach. It outlasts
-// a restart or a failover, and is short enough for a calling script.
-const releaseWait = 30 * time.Second
+const (
+	// releaseWait is how long exec repeats the release of a long lock while the nodes are out of reach. It outlasts
+	// a restart or a failover, and is short enough for a calling script.
+	releaseWait = 30 * time.Second
 
-// keysOutlastAWait reports whether a key that is left behind would block its name for so long that the exit should
+	// rollbackWait replaces releaseWait if the locks were not acquired. It outlasts only a stall of the nodes, because
+	// the user of --try or --wait counts on a prompt exit.
+	rollbackWait = 2 * time.Second
+)
+
+// hasLongTTL reports whether a key that is left behind would block its name for so long that the exit should
 // wait for its release. A shorter key expires about as soon as the wait would end.
-func (c *Command) keysOutlastAWait(lockers *groups.Groups) bool {
+func (c *Command) hasLongTTL(lockers *groups.Groups) bool {
 	return c.TTL > min(c.shortestMaxTTL(lockers), releaseWait)
+}
+
+// announceReleaseWait tells the user why the exit is delayed after a release has failed.
+func (c *Command) announceReleaseWait(lockers *groups.Groups, notices chan<- string) {
+	if c.hasLongTTL(lockers) && !c.Quiet {
+		chans.TrySend(notices, fmt.Sprintf("too few nodes have confirmed the release of %s: repeating it for up to %v",
+			quoteNames(c.Names), releaseWait))
+	}
 }
 
 // shutDown closes the Lockers, and returns the names that may stay taken. For long locks it waits through an outage
 // for up to limit, or until a terminating signal arrives.
 func (c *Command) shutDown(lockers *groups.Groups, limit time.Duration, received <-chan os.Signal) (unreleased []string) {
-	if !c.keysOutlastAWait(lockers) {
+	if !c.hasLongTTL(lockers) {
 		limit = 0
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
@@ -50,13 +65,14 @@ func (c *Command) shutDown(lockers *groups.Groups, limit time.Duration, received
 
 // warnOfUnreleased tells the user which long locks may stay taken, and how to free them.
 func (c *Command) warnOfUnreleased(lockers *groups.Groups, unreleased []string, notices chan<- string) {
-	if len(unreleased) == 0 || !c.keysOutlastAWait(lockers) {
+	if len(unreleased) == 0 || !c.hasLongTTL(lockers) {
 		return
 	}
-	advice := c.Advise("unlock")
-	if c.Prefix != "" {
-		advice += fmt.Sprintf(" --prefix %q", c.Prefix)
+	advice := "free it with "
+	if len(unreleased) > 1 {
+		advice = "free each with a command like "
 	}
+	advice += c.Advise("unlock") + keyspace.PrefixFlag(c.Prefix) + keyspace.NameArgument(unreleased[0])
 	chans.TrySend(notices, fmt.Sprintf("%s may stay taken for up to %v, because too few nodes have confirmed the release; "+
-		"when they are back, free it with %s", quoteNames(unreleased), c.TTL, advice))
+		"when they are back, %s", quoteNames(unreleased), c.TTL, advice))
 }
