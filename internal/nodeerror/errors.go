@@ -107,6 +107,9 @@ func WaitsOutLongLocks(ttl time.Duration, obstacle error) error {
 	return longLockWaitError{ttl: ttl, obstacle: obstacle}
 }
 
+// IsWaitingOutLongLocks reports whether err is, or wraps, a result of [WaitsOutLongLocks].
+func IsWaitingOutLongLocks(err error) bool { return errors.As(err, new(longLockWaitError)) }
+
 type longLockWaitError struct {
 	ttl      time.Duration
 	obstacle error

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/groups"
+	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/quorum"
 	"github.com/quorumlock/redlock/redlock"
 )
@@ -127,4 +128,14 @@ func QuarantineLeft(err error, fleetSize int) time.Duration {
 		return 0
 	}
 	return longest
+}
+
+// FindLongLockWait returns the part of err in which a node says that it waits out the long locks, or nil.
+func FindLongLockWait(err error) *redlock.NodeError {
+	for _, failure := range allNodeErrors(err) {
+		if nodeerror.IsWaitingOutLongLocks(failure) {
+			return failure
+		}
+	}
+	return nil
 }

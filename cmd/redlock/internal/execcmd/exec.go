@@ -79,10 +79,10 @@ func (c *Command) acquireRunAndRelease(streams cli.Streams, received chan os.Sig
 		progress.notices = printer.lines
 	}
 	stopExplaining := progress.startPrintingWaitReasons(c.Names, func() string { return c.describeBlocker(lockers) })
-	stopExplainingQuarantine := c.startExplainingQuarantine(lockers, progress, printer.lines)
+	stopExplainingGuard := c.startExplainingGuard(lockers, progress, printer.lines)
 	held, interruptedBy, err := c.acquireUnlessSignalled(lockers, received, progress)
 	stopExplaining()
-	stopExplainingQuarantine()
+	stopExplainingGuard()
 	c.warnIfGuardIsBypassed(progress, printer.lines)
 	minHoldEnd := time.Now().Add(c.MinHold)
 	if interruptedBy != nil {

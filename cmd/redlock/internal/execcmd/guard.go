@@ -3,6 +3,7 @@ package execcmd
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/quorumlock/redlock/chaos/workload"
@@ -14,31 +15,62 @@ import (
 
 // This file tells the user what the restart guard means for this run.
 
-// startExplainingQuarantine starts a goroutine that says once how long the nodes stay in quarantine, if the locks
-// have to wait for that. A long quarantine is explained even to a user who has not asked for progress messages,
-// because the command would seem to hang. No message is sent after stop has returned.
-func (c *Command) startExplainingQuarantine(lockers *groups.Groups, progress *progressMonitor, notices chan<- string) (stop func()) {
+// longLockWaitCheckInterval is how often a wait with a node down checks whether the others wait out long locks.
+const longLockWaitCheckInterval = 5 * time.Second
+
+// startExplainingGuard starts a goroutine that tells the user if the restart guard holds up the locks. A long wait is
+// explained even to a user who has not asked for progress messages, because the command would seem to hang. No message
+// is sent after stop has returned.
+func (c *Command) startExplainingGuard(lockers *groups.Groups, progress *progressMonitor, notices chan<- string) (stop func()) {
+	if c.Quiet {
+		return func() {}
+	}
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		workload.Idle(ctx, firstNoticeDelay)
-		if c.Quiet || !errors.Is(progress.lastWaitReason(), node.ErrQuarantine) {
-			return
-		}
-		// The first reply of a new node does not say how long its quarantine lasts, so the nodes are asked again.
-		var left time.Duration
-		for _, fleet := range progress.fleets {
-			locker := lockers.Lockers()[fleet[0].Layout.Group]
-			left = max(left, connect.QuarantineLeft(locker.Ready(ctx), len(fleet)))
-		}
-		if left > connect.LongQuarantine || left > 0 && progress.notices != nil {
-			chans.TrySend(notices, c.DescribeQuarantine(left))
+		c.explainQuarantine(ctx, lockers, progress, notices)
+		if !c.Try { // A try ends soon, and its error has the explanation.
+			c.explainLongLockWait(ctx, lockers, progress, notices)
 		}
 	}()
 	return func() {
 		cancel()
 		<-done
+	}
+}
+
+// explainQuarantine says how long the nodes stay in quarantine, if the locks have to wait for that.
+func (c *Command) explainQuarantine(ctx context.Context, lockers *groups.Groups, progress *progressMonitor, notices chan<- string) {
+	if !errors.Is(progress.lastWaitReason(), node.ErrQuarantine) {
+		return
+	}
+	// The first reply of a new node does not say how long its quarantine lasts, so the nodes are asked again.
+	var left time.Duration
+	for _, fleet := range progress.fleets {
+		locker := lockers.Lockers()[fleet[0].Layout.Group]
+		left = max(left, connect.QuarantineLeft(locker.Ready(ctx), len(fleet)))
+	}
+	if left > connect.LongQuarantine || left > 0 && progress.notices != nil {
+		chans.TrySend(notices, c.DescribeQuarantine(left))
+	}
+}
+
+// explainLongLockWait says once that no majority votes because a restarted node waits out the long locks while another
+// node is down (R19). That may begin at any time during the wait for the locks, so it keeps checking until ctx ends.
+func (c *Command) explainLongLockWait(ctx context.Context, lockers *groups.Groups, progress *progressMonitor, notices chan<- string) {
+	for ; ctx.Err() == nil; workload.Idle(ctx, longLockWaitCheckInterval) {
+		for _, fleet := range progress.fleets {
+			if !progress.hasNodeDown(fleet) {
+				continue
+			}
+			err := lockers.Lockers()[fleet[0].Layout.Group].Ready(ctx)
+			if failure := connect.FindLongLockWait(err); failure != nil {
+				chans.TrySend(notices, fmt.Sprintf("waiting for %s: %s", quoteNames(c.Names), messageWithoutRedlockPrefix(failure)))
+				return
+			}
+		}
 	}
 }
 

@@ -102,6 +102,18 @@ func (m *progressMonitor) lastWaitReason() error {
 	return m.waitReason
 }
 
+// hasNodeDown reports whether any node of a fleet is down.
+func (m *progressMonitor) hasNodeDown(fleet connect.Fleet) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, n := range fleet {
+		if m.faultsByNode[n.Name()] != nil {
+			return true
+		}
+	}
+	return false
+}
+
 // guardBypassWarning returns the warning of the last NodeGuardBypassed event, or "" if there was none.
 func (m *progressMonitor) guardBypassWarning() string {
 	m.mu.Lock()
