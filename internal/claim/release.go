@@ -80,7 +80,8 @@ func (c *Claim) releaseRequestLocked(successor *Successor) node.Request {
 	}
 	// After a failed Resume, the release puts the old value back. After a failed Downgrade it must not. A
 	// Downgrade is recognized by its values: the old one is a writer's and the new one a reader's.
-	// Nobody wants a value back that was handed over, and only a plain release leaves a tombstone (R19).
+	// A value that was handed over is not put back either: nobody holds it, and a release that restores a value
+	// leaves no tombstone (R19).
 	if !c.becameLock && !c.replacesGrant && c.Shared() == protocol.IsReader(c.replacedValue()) {
 		release.RestoreValue = c.replacedValue()
 	}

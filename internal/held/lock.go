@@ -70,7 +70,8 @@ type Lock struct {
 	// has been garbage-collected.
 	autoRenew bool
 
-	// needsCheck is true from when the nodes may have lost this long lock until a majority has confirmed it.
+	// needsCheck is true from when the nodes may have lost this long lock, or a node may lack this new lease, until a
+	// majority has confirmed it.
 	needsCheck bool
 
 	// checkIsUrgent is true if, since needsCheck became true, the nodes that vote have been no majority. They could then
@@ -97,7 +98,8 @@ type Lock struct {
 	// validUntil is when the lock is lost, unless it is renewed.
 	validUntil time.Time
 
-	// checksForGaps is true until the early repair of a lease is due. A check is then sent if a node lacks the value.
+	// checksForGaps is true while a lease awaits its early repair. A lease must not be renewed, so that repair is a
+	// check, which is sent only if a node may lack the value.
 	checksForGaps bool
 
 	// lastExtensionTTL is the TTL of the extension that has set validUntil, or 0 if there was none.
@@ -216,8 +218,8 @@ const maxEarlyRepairDelay = 100 * time.Millisecond
 // large semaphore needs the early renewal even without a hand-over. A node lists only a few free slots, and if it
 // lacks the permit, it lists that taken slot in place of a free one.
 //
-// A value that has replaced a handed-over one is missing where the hand-over came after the replacement. That
-// includes every long lease, which no later renewal would repair.
+// A waiter that was handed a key for only a short time replaces its value. A node that gets the hand-over after that
+// request lacks the new value. A lease is repaired in this case too, because no later renewal would do so.
 func (l *Lock) needsEarlyRepairLocked() bool {
 	mayHaveGaps := l.claim.HandedOver() || l.permits > protocol.MaxSlotsReadDirectly
 	return l.settings().RestartGuard && (mayHaveGaps && l.autoRenew || l.claim.ReplacesGrant())
