@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlocktest"
 )
 
 func TestEvictedLeaseComesBack(t *testing.T) {
@@ -120,15 +121,14 @@ func TestOperatorEndsTheWaitForASilentNode(t *testing.T) {
 
 // A script with a witness cannot see an eviction, so it must not take a missing key for one that was deleted by hand.
 func TestWitnessGuardLeavesAMissingLeaseListed(t *testing.T) {
-	onServers(t, 1, func(t *bed) {
-		t.doAll(t.Nodes(), "CONFIG", "SET", "maxmemory", "1gb", "maxmemory-policy", "volatile-lru")
-		l := t.bootstrap(t.lockerAt(t.URLs(), time.Second, redlock.WithWitnessGuard()))
+	onService(t, func(t *service) {
+		l := t.bootstrap(t.witnessLocker())
 		_, err := t.try(l, "lock:a", redlock.Lease(time.Hour)).Detach()
 		t.ok(err)
-		t.do(t.Node(0), "DEL", "lock:a")
+		t.do(t.master, "DEL", "lock:a")
 		time.Sleep(2100 * time.Millisecond) // The Locker checks the node twice.
-		if len(t.on("redlock:long")) != 1 {
+		if t.master.Client().ZCard(t.ctx(), "redlock:long").Val() != 1 {
 			t.Fatal("the lease is no longer listed")
 		}
-	})
+	}, redlocktest.Args("--maxmemory", "1gb", "--maxmemory-policy", "volatile-lru"))
 }
