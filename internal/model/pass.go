@@ -19,9 +19,6 @@ func (s *Server) pass(rules *node.Rules, req protocol.Pass) any {
 		delete(s.Data.keys, replacementKey(req.Key, req.Value))
 		return resultNo
 	}
-	if req.SlotCount > 1 {
-		s.queue(queueKey(req.Key, req.SlotCount)).resetUnconfirmed(agent{locker: lockerOf(req.Value), slots: req.SlotCount})
-	}
 	handed := s.handOver(rules, req, holderMatches)
 	if holderMatches && !handed {
 		delete(s.Data.keys, req.Key)
@@ -44,7 +41,8 @@ func (s *Server) handOver(rules *node.Rules, req protocol.Pass, holderMatches bo
 		return false
 	}
 	toAgent := req.Suffix != "" && q.hasAgent(next.agent())
-	if toAgent && permit && q.hasTooManyUnconfirmed(next.agent(), req.SlotCount) {
+	giver := agent{locker: lockerOf(req.Value), slots: req.SlotCount}
+	if toAgent && permit && next.agent() != giver && q.hasTooManyUnconfirmed(next.agent(), req.SlotCount, s.nowMillis()) {
 		return false
 	}
 	if toAgent {
@@ -69,8 +67,8 @@ func (s *Server) handOver(rules *node.Rules, req protocol.Pass, holderMatches bo
 		successor = q.successor(slot)
 	}
 	token := s.handOverToken(rules, req, floor, permit && holderMatches)
-	if req.SlotCount > 1 && lockerOf(value) != lockerOf(req.Value) {
-		q.addUnconfirmed(next.agent(), s.nowMillis())
+	if req.SlotCount > 1 {
+		q.recordHandOver(giver, next.agent(), s.nowMillis())
 	}
 	if !s.publish(node.Granted, req.Key, value, token, successor, more...) {
 		return false
@@ -121,21 +119,27 @@ func (q *queue) findServedAndRival(named queueEntry, slot int) (served string, r
 	return served, rival
 }
 
-// hasTooManyUnconfirmed and the next two methods mirror unconfirmed.lua.
-func (q *queue) hasTooManyUnconfirmed(a agent, slotCount int) bool {
-	return q.agents[a].unconfirmed >= min(max(3, (slotCount+1)/2), 1000)
+// hasTooManyUnconfirmed and recordHandOver mirror unconfirmed.lua.
+func (q *queue) hasTooManyUnconfirmed(a agent, slotCount int, nowMillis int64) bool {
+	state := q.agents[a]
+	sinceFirst := nowMillis - state.lapses + toMillis(protocol.PermitConfirmationTimeout)
+	limit := (slotCount + 1) / 2
+	if sinceFirst < 20 {
+		limit = (3*slotCount + 3) / 4
+	}
+	return state.unconfirmed >= min(max(3, limit), 1000)
 }
 
-func (q *queue) addUnconfirmed(a agent, nowMillis int64) {
-	state := q.agents[a]
+func (q *queue) recordHandOver(giver, receiver agent, nowMillis int64) {
+	const longestAgentLifetimeMillis = 3000
+	state := q.agents[receiver]
+	if giver == receiver && state.unconfirmed == 0 {
+		return
+	}
 	state.lapses = min(state.lapses, nowMillis+toMillis(protocol.PermitConfirmationTimeout))
 	state.unconfirmed++
-	q.agents[a] = state
-}
-
-func (q *queue) resetUnconfirmed(a agent) {
-	if state, found := q.agents[a]; found {
-		state.unconfirmed = 0
-		q.agents[a] = state
+	q.agents[receiver] = state
+	if q.hasAgent(giver) {
+		q.agents[giver] = agentState{lapses: nowMillis + longestAgentLifetimeMillis}
 	}
 }

@@ -34,16 +34,19 @@ if holder and not holder_matches then
   return 0
 end
 
+-- giver is the holder's agent. It is false for a lock or a single permit, of which a dead waiter can get only one.
+local giver = slots > 1 and agent_of(locker_of(ARGV[1]), ARGV[9])
+
 -- new_value returns the value that the key gets, or nil if the waiter is gone or gets no more permits.
 -- If an agent receives the key, it also returns that agent's score. An agent takes the key for any of
 -- its waiters. An older client takes only the value of its own entry, and no permit.
-local function new_value(entry)
+local function new_value(entry, agent)
   local value = value_of(entry)
-  local score = suffix ~= '' and agent_score(queue, agent_member(entry))
+  local score = suffix ~= '' and agent_score(queue, agent)
   if not score then
     return not is_permit and in_queue(queue, entry) and value or nil
   end
-  if is_permit and has_too_many_unconfirmed(score, slots) then
+  if is_permit and agent ~= giver and has_too_many_unconfirmed(score, slots) then
     return nil
   end
   return stem_of(value) .. suffix .. (string.match(value, ':.*$') or ''), score
@@ -99,7 +102,8 @@ local function hand_over(entry)
   if not ttl or not accepts_handover(entry) or not can_use(entry, slot) then
     return false
   end
-  local value, score = new_value(entry)
+  local agent = agent_member(entry)
+  local value, score = new_value(entry, agent)
   local to_agent = score ~= nil
   if not value then
     return false
@@ -119,8 +123,8 @@ local function hand_over(entry)
   if to_agent then
     table.insert(message, string.format('%.0f', rival))
   end
-  if slots > 1 and locker_of(value) ~= locker_of(ARGV[1]) then
-    add_unconfirmed(queue, agent_member(entry), score)
+  if giver then
+    record_hand_over(queue, giver, agent, score)
   end
   -- The message counts as a vote, so nothing that can fail may come after it.
   if not publish(value, unpack(message)) then
@@ -131,9 +135,6 @@ local function hand_over(entry)
 end
 
 purge_lapsed(queue)
-if slots > 1 then
-  reset_unconfirmed(queue, agent_of(locker_of(ARGV[1]), slots))
-end
 local handed = hand_over(ARGV[2] ~= '' and ARGV[2] or successor(queue, slot))
 if holder_matches and not handed then
   redis.call('DEL', key)

@@ -2,8 +2,8 @@
 --
 -- A permit that was handed over is unconfirmed until its Locker polls. Two limits apply meanwhile:
 --   - The Locker's agent lapses soon after its first unconfirmed permit, and only an agent gets permits.
---   - The agent gets at most half of the permits, rounded up, or three if that is more. A busy semaphore would
---     otherwise lose all before the agent lapses. A lower limit would slow healthy Lockers down.
+--   - The agent gets at most half of the permits, or three quarters within the first 20 ms, and at least three. A busy
+--     semaphore would otherwise lose all before the agent lapses. Lower limits would slow healthy Lockers down.
 --
 -- The count of unconfirmed permits is stored in the fraction of the agent's score. So it is removed with the
 -- agent, and every poll resets it, even that of an older client. It is also reset when the Locker hands a permit
@@ -12,6 +12,8 @@
 -- count_unit is a power of two, which a score with a time in ms still stores exactly.
 local count_unit = 1 / 1024
 local highest_count = 1000
+-- longest_agent_lifetime is the longest time in ms for which a poll keeps an agent in the queue.
+local longest_agent_lifetime = 3000
 
 -- agent_score returns the score of an agent, or nil if it is not in the queue.
 local function agent_score(queue, agent)
@@ -23,20 +25,28 @@ local function unconfirmed_count(score)
   return (score - math.floor(score)) / count_unit
 end
 
+-- has_too_many_unconfirmed returns true if the agent with this score gets no further permit.
 local function has_too_many_unconfirmed(score, slots)
-  return unconfirmed_count(score) >= math.min(math.max(3, slots / 2), highest_count)
+  local count = unconfirmed_count(score)
+  if count < 3 then
+    return false
+  end
+  -- The first unconfirmed permit has set the time at which the agent lapses.
+  local since_first = now_millis() + math.floor(score) + ${permit_confirmation_timeout}
+  local share = since_first < 20 and 3 / 4 or 1 / 2
+  return count >= math.min(share * slots, highest_count)
 end
 
--- add_unconfirmed records a hand-over to an agent. Scores are negated times, so the higher one lapses first.
-local function add_unconfirmed(queue, agent, score)
-  local lapse = math.max(math.floor(score), tonumber(lapse_score(${permit_confirmation_timeout})))
-  local count = unconfirmed_count(score) + 1
-  redis.call('ZADD', queue, 'XX', string.format('%.10f', lapse + count * count_unit), agent)
-end
-
-local function reset_unconfirmed(queue, agent)
-  local score = agent_score(queue, agent)
-  if score and unconfirmed_count(score) > 0 then
-    redis.call('ZADD', queue, 'XX', string.format('%.0f', math.floor(score)), agent)
+-- record_hand_over counts a permit for the agent that receives it, whose score is given. It also confirms the permits
+-- of the giver's agent, as a poll would. One command does both, because more would slow a busy semaphore down.
+local function record_hand_over(queue, giver, receiver, score)
+  local count = unconfirmed_count(score)
+  if giver ~= receiver then
+    -- Scores are negated times, so the higher one lapses first.
+    local lapse = math.max(math.floor(score), -now_millis() - ${permit_confirmation_timeout})
+    local new_score = string.format('%.10f', lapse + (count + 1) * count_unit)
+    redis.call('ZADD', queue, 'XX', lapse_score(longest_agent_lifetime), giver, new_score, receiver)
+  elseif count > 0 then
+    redis.call('ZADD', queue, 'XX', lapse_score(longest_agent_lifetime), giver)
   end
 end
