@@ -177,6 +177,9 @@ const (
 	// Waits reports to a lock's holder that somebody waits for the key. Value is the holder's value, and
 	// Next names the waiter.
 	Waits MessageKind = protocol.MessageWaits
+	// Idle reports to a waiting set that an earlier set has kept the lock or permits unused for as long as
+	// it may. Value is the waiter's value.
+	Idle MessageKind = protocol.MessageIdle
 	// Forced reports that a Force has deleted the key, which held Value.
 	Forced MessageKind = protocol.MessageForced
 )

@@ -68,7 +68,12 @@ func (c *call) awaitDecision(bid *claim.Bid) error {
 	if err != errs.ErrWaitOver {
 		return err
 	}
-	if err := c.Group.Await(c.ctx, bid.MajorityVoted()); err != nil {
+	var patienceOver <-chan time.Time
+	if c.finishesInheritedRound {
+		// The round's patience with silent nodes is that of the call which began it.
+		patienceOver = time.After(c.settings().NodeTimeout)
+	}
+	if err := c.Group.AwaitUntil(c.ctx, bid.MajorityVoted(), patienceOver); err != nil {
 		return err
 	}
 	select {

@@ -53,6 +53,10 @@ func splitSet(acquirers []*Acquirer, names []string, options settings.Lock) ([]*
 	for _, part := range parts {
 		faults = append(faults, part.resolveOptionsAndCheckNames()...)
 	}
+	if options.Fair && len(parts) > 1 {
+		faults = append(faults, errors.New(
+			"Fair does not apply to the names of several Lockers: such a set queues at only one of them"))
+	}
 	if len(faults) == 0 {
 		faults = findLocksInTwoParts(parts)
 	}
@@ -84,10 +88,6 @@ func (p *setPart) resolveOptionsAndCheckNames() []error {
 	faults := lockerSettings.ResolveLock(&p.options)
 	if p.options.Reentrant {
 		faults = append(faults, errors.New("Reentrant does not apply to several names: lock those that ctx does not hold"))
-	}
-	if p.options.Fair {
-		faults = append(faults, errors.New(
-			"Fair does not apply to several names: a set gives way to later calls while one of its names is held"))
 	}
 	if len(p.names) > maxSetSize {
 		faults = append(faults, fmt.Errorf("%d names: one Locker takes at most %d at once", len(p.names), maxSetSize))

@@ -30,7 +30,8 @@ func (c *call) waitInQueues(attempt func() error) (done bool, err error) {
 
 	waiter := c.newWaiter()
 	wakeups := c.Waiters.Arrive(waiter)
-	defer c.Waiters.Depart(waiter)
+	c.waiter = waiter
+	defer c.leaveQueues()
 	timeout := c.waitTimeout()
 	// inOvertime is true if the option Wait has run out, but the call still awaits its first poll of the queues.
 	inOvertime := false
@@ -47,7 +48,7 @@ func (c *call) waitInQueues(attempt func() error) (done bool, err error) {
 			case waiting.PollsUnsupported, waiting.PollsUnanswered:
 				c.leaveUnusableQueues(wakeup.Reason)
 				return false, nil
-			case waiting.Handed, waiting.Turn:
+			case waiting.Handed, waiting.Turn, waiting.Inherited:
 				if done, err := c.actOnWakeup(waiter, wakeup, attempt); done {
 					return true, err
 				}
@@ -67,6 +68,11 @@ func (c *call) waitInQueues(attempt func() error) (done bool, err error) {
 			return true, errs.ErrClosed
 		}
 	}
+}
+
+func (c *call) leaveQueues() {
+	c.Waiters.Depart(c.waiter)
+	c.waiter = nil
 }
 
 // newWaiter returns the description of this call that package waiting needs to queue it.
@@ -100,13 +106,16 @@ func (c *call) leaveUnusableQueues(reason waiting.Reason) {
 	}
 }
 
-// actOnWakeup runs when a queued call is woken. It accepts the key if that was handed over, and otherwise makes
-// an attempt. If done is false, the call has not got its lock and keeps waiting.
+// actOnWakeup runs when a queued call is woken. It accepts a key that was handed over, finishes an inherited round,
+// or makes an attempt. If done is false, the call has not got its lock and keeps waiting.
 func (c *call) actOnWakeup(waiter *waiting.Call, wakeup waitqueue.Wakeup, attempt func() error) (done bool, err error) {
 	var refusal *claim.Refusal
-	if wakeup.Reason == waiting.Handed {
+	switch wakeup.Reason {
+	case waiting.Handed:
 		refusal, err = c.acceptGrant(wakeup)
-	} else {
+	case waiting.Inherited:
+		refusal, err = c.finishInheritedRound(wakeup.Round)
+	default:
 		refusal, err = c.attemptInTurn(wakeup.Slot, attempt)
 	}
 	if refusal == nil {

@@ -84,9 +84,6 @@ func (s *Semaphore) AcquireSet(ctx context.Context, count int, options settings.
 			fmt.Errorf("%d permits of %d: take at least one, and not more than there are", count, s.slots.Permits))
 	case count > maxSetSize:
 		return nil, errs.Detail(errs.ErrConfig, fmt.Errorf("%d permits: one call takes at most %d at once", count, maxSetSize))
-	case options.Fair:
-		return nil, errs.Because(errs.ErrConfig,
-			"Fair does not apply to several permits: a set gives way to later calls while too few are free")
 	}
 	if try {
 		options.DisableWaiting()

@@ -65,7 +65,8 @@ func (c *call) releaseSubscriptions() {
 // shouldQueueFirst reports whether the call should join the queue without trying for the lock first. It should
 // if that attempt would overtake other waiters or would be in vain.
 func (c *call) shouldQueueFirst() bool {
-	if len(c.queueTopics) != 1 || len(c.targets) != 1 || c.options.IsTry() {
+	isSet := len(c.targets) > 1
+	if c.queueTopics == nil || isSet && !c.options.Fair || c.options.IsTry() {
 		return false
 	}
 	if c.waitLeft() < c.settings().NodeTimeout && !c.Subscriptions.Ready() {

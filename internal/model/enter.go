@@ -33,7 +33,7 @@ func (s *Server) enter(req protocol.Enter) any {
 // isFirst reports whether nobody waits before a waiter. A reader does not count other readers.
 func (q *queue) isFirst(waiter string) bool {
 	forReader := queueEntry{waiter: waiter}.isReader()
-	for _, p := range q.entries {
+	for _, p := range q.inLine() {
 		if p.waiter == waiter {
 			return true
 		}
@@ -80,7 +80,7 @@ func (s *Server) slots(req protocol.Slots) any {
 // hasSpareSlots reports whether nobody waits, or more slots are free than the waiters need.
 func (q *queue) hasSpareSlots(free int) bool {
 	needed := 0
-	for _, p := range q.entries {
+	for _, p := range q.inLine() {
 		needed += p.slotsNeeded()
 	}
 	return needed == 0 || needed < free

@@ -101,7 +101,7 @@ func (s *Server) handOverToken(rules *node.Rules, req protocol.Pass, floor uint6
 // first waiter of another Locker; see pass.lua.
 func (q *queue) findServedAndRival(named queueEntry, slot int) (served string, rival uint64) {
 	behindRival := 0
-	for _, p := range q.entries {
+	for _, p := range q.inLine() {
 		if lockerOf(p.value()) != lockerOf(named.value()) {
 			if rival == 0 && p.canUse(slot) {
 				rival = p.ticket

@@ -30,7 +30,7 @@ func (s *Server) poll(rules *node.Rules, req protocol.Poll) any {
 	}
 	free, left := s.freeSlots(req.Key, req.SlotCount, req.FirstSlot)
 	others := []any{}
-	for _, p := range q.entries {
+	for _, p := range q.inLine() {
 		if len(others)/2 >= len(free)+32 {
 			break
 		}
@@ -38,8 +38,16 @@ func (s *Server) poll(rules *node.Rules, req protocol.Poll) any {
 			others = append(others, p.waiter, decimal(int64(p.ticket)))
 		}
 	}
+	for i, p := range q.watchers() {
+		if len(free) > 0 && i < 32 && !ownEntries[p.waiter] {
+			others = append(others, p.waiter, decimal(int64(p.ticket)))
+		}
+	}
 	if req.WakeOthers {
 		s.offerSlots(req.Key, q, ownEntries, free)
+	}
+	if req.AnnounceIdle && len(free) > 0 {
+		s.announceIdle(req.Key, q, ownEntries, len(free))
 	}
 	return []any{decimal(s.nowMicros()), decimal(int64(counter)), left, "", integerList(free), others, s.findHandovers(req)}
 }
@@ -73,20 +81,14 @@ func (s *Server) updateEntries(req protocol.Poll, votes bool) {
 
 // pollLock is the part of poll for a lock, as opposed to a semaphore.
 func (s *Server) pollLock(req protocol.Poll, q *queue, ownEntries map[string]bool, hasRemoved bool) any {
-	others := []any{}
-	for _, p := range q.entries {
-		if ownEntries[p.waiter] || len(others) > 0 && p.isReader() {
-			continue
-		}
-		others = append(others, p.waiter, decimal(int64(p.ticket)))
-		if !p.isReader() {
-			break
-		}
-	}
 	e, taken := s.lookup(req.Key)
 	shared := e.value == protocol.ReadersMarker
+	others := []any{}
+	for _, p := range q.othersAtLock(ownEntries, !taken || shared) {
+		others = append(others, p.waiter, decimal(int64(p.ticket)))
+	}
 	if taken && !shared {
-		if hasRemoved || len(q.entries) > 0 && ownEntries[q.entries[0].waiter] {
+		if hasRemoved || len(q.inLine()) > 0 && ownEntries[q.entries[0].waiter] {
 			s.publish(node.Waits, req.Key, e.value, 0, q.successor(0))
 		}
 	} else if req.WakeOthers {
@@ -98,13 +100,50 @@ func (s *Server) pollLock(req protocol.Poll, q *queue, ownEntries map[string]boo
 		free = nil
 		left = s.pttl(req.Key)
 	}
+	if req.AnnounceIdle && (!taken || shared) {
+		s.announceIdle(req.Key, q, ownEntries, len(free))
+	}
 	return []any{decimal(s.nowMicros()), "0", left, e.value, integerList(free), others, s.findHandovers(req)}
+}
+
+// othersAtLock returns the entries of other waiters that affect whose turn it is; see others_at_lock in poll.lua.
+func (q *queue) othersAtLock(ownEntries map[string]bool, admitsReaders bool) (others []queueEntry) {
+	// Both maps are indexed by whether an entry belongs to the Locker of the first other entry.
+	hasEntry := make(map[bool]bool)
+	hasWriter := make(map[bool]bool)
+	for _, p := range q.inLine() {
+		if ownEntries[p.waiter] {
+			continue
+		}
+		isLeading := admitsReaders && (others == nil || lockerOf(p.value()) == lockerOf(others[0].value()))
+		if hasWriter[isLeading] || hasEntry[isLeading] && p.isReader() {
+			continue
+		}
+		others = append(others, p)
+		hasEntry[isLeading] = true
+		hasWriter[isLeading] = !p.isReader()
+		if hasWriter[false] {
+			break
+		}
+	}
+	return others
+}
+
+// announceIdle tells each other agent with a set in the queue that so many slots have stayed unused for too long.
+func (s *Server) announceIdle(key string, q *queue, ownEntries map[string]bool, freeCount int) {
+	agentsNotified := make(map[agent]bool)
+	for _, p := range q.entries {
+		if p.isSet() && !ownEntries[p.waiter] && !agentsNotified[p.agent()] {
+			agentsNotified[p.agent()] = true
+			s.publish(node.Idle, key, p.value(), int64(freeCount), p.waiter)
+		}
+	}
 }
 
 // offerSlots sends each of the first waiters a message about one free slot, at most four per Locker.
 func (s *Server) offerSlots(family string, q *queue, ownEntries map[string]bool, free []int) {
 	offers := make(map[string]int)
-	for _, p := range q.entries {
+	for _, p := range q.inLine() {
 		if len(free) == 0 {
 			return
 		}

@@ -72,6 +72,18 @@ func (p queueEntry) acceptsHandover() bool { return !p.isReader() && !p.isSet() 
 
 func lockerOf(value string) string { return value[:min(len(value), protocol.LockerIDLength)] }
 
+// inLine returns the entries without those of watchers.
+func (q *queue) inLine() []queueEntry { return q.entries[:len(q.entries)-len(q.watchers())] }
+
+// watchers returns the entries of the sets that have given way, which come last.
+func (q *queue) watchers() []queueEntry {
+	first := len(q.entries)
+	for first > 0 && q.entries[first-1].ticket >= protocol.WatcherTicketOffset {
+		first--
+	}
+	return q.entries[first:]
+}
+
 func (q *queue) clone() *queue {
 	return &queue{entries: slices.Clone(q.entries), agents: maps.Clone(q.agents), expires: q.expires}
 }
@@ -160,7 +172,7 @@ func (q *queue) removeAll(waiters map[string]bool) {
 
 // firstFor returns the first entry whose waiter can use a slot.
 func (q *queue) firstFor(slot int) (first queueEntry, found bool) {
-	for _, p := range q.entries {
+	for _, p := range q.inLine() {
 		if p.canUse(slot) {
 			return p, true
 		}
@@ -193,10 +205,20 @@ func (s *Server) publishFree(p queueEntry, key string) bool {
 	return s.publish(node.Free, key, p.value(), 0, p.waiter)
 }
 
-// wakeWaiters tells the first waiters for a key, and for its semaphore if it is a slot, that the key
-// has come free.
+// announceRelease tells the first waiter and the watchers of one queue that a key has come free.
+func (s *Server) announceRelease(q *queue, key string, slot int) {
+	s.wakeFirst(q, key, slot, false, nil)
+	for _, p := range q.watchers() {
+		if p.canUse(slot) {
+			s.publishFree(p, key)
+		}
+	}
+}
+
+// wakeWaiters tells those who wait for a key, and for its semaphore if it is a slot, that the key has
+// come free.
 func (s *Server) wakeWaiters(key string) {
-	s.wakeFirst(s.queueOfLock(key), key, 0, false, nil)
+	s.announceRelease(s.queueOfLock(key), key, 0)
 	family, slot, ok := slotOf(key)
 	if !ok {
 		return
@@ -204,7 +226,7 @@ func (s *Server) wakeWaiters(key string) {
 	if v := s.vacancies(family); v != nil {
 		v.add(slot)
 	}
-	s.wakeFirst(s.queue(keyspace.SemaphoreQueue(family)), key, slot, false, nil)
+	s.announceRelease(s.queue(keyspace.SemaphoreQueue(family)), key, slot)
 }
 
 // wakeFirst tells the first writer or set in a queue, or else all readers before it, that a key is
@@ -212,7 +234,7 @@ func (s *Server) wakeWaiters(key string) {
 func (s *Server) wakeFirst(q *queue, key string, slot int, onlyReaders bool, informed map[string]bool) {
 	agentsNotified := make(map[agent]bool)
 	unreachable := make(map[string]bool)
-	for _, p := range q.entries {
+	for _, p := range q.inLine() {
 		if onlyReaders && !p.isReader() {
 			break
 		}

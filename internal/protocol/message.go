@@ -17,6 +17,9 @@ const (
 	// MessageWaits reports to a lock's holder that somebody waits for the key. Value is the holder's
 	// value, and Next names the waiter.
 	MessageWaits MessageKind = "waits"
+	// MessageIdle reports to a waiting set that an earlier set has kept the lock or permits unused for as long as
+	// it may. Value is the waiter's value.
+	MessageIdle MessageKind = "idle"
 	// MessageForced reports that a Force has deleted the key, which held Value.
 	MessageForced MessageKind = "forced"
 	// MessageLast is what a Locker that closes has a node publish to it, after all messages that matter.
@@ -39,17 +42,24 @@ type Message struct {
 	// Rival is the ticket (the sort key in the queue) of the first waiter that belongs to another Locker,
 	// or 0 if there is none. It is set only when a Pass with a Suffix hands the key over.
 	Rival uint64
+	// FreeSlots is the number of free slots that comes with a MessageIdle. A lock has one slot.
+	FreeSlots int
 }
 
 // ParseMessage parses a message as the Lua function publish in queue.lua writes it. The text has the
-// fields of Message in order, each preceded by its length and a colon. ok is false for any other text.
+// fields of Message in order, each preceded by its length and a colon. FreeSlots stands in the place of Token.
+// ok is false for any other text.
 func ParseMessage(text string) (message Message, ok bool) {
 	parser := messageParser{rest: text}
 	message.At = parser.nextNumber()
 	message.Kind = MessageKind(parser.nextField())
 	message.Key = parser.nextField()
 	message.Value = parser.nextField()
-	message.Token = parser.nextNumber()
+	if message.Kind == MessageIdle {
+		message.FreeSlots = int(parser.nextNumber())
+	} else {
+		message.Token = parser.nextNumber()
+	}
 	message.Next = parser.nextField()
 	// The last field is optional, because older clients would reject it. It is sent only when a Pass with
 	// a Suffix hands the key over.

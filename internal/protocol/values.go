@@ -128,6 +128,12 @@ func (e QueueEntry) Value() string {
 	return value
 }
 
+// LockerID returns the ID of the waiter's Locker.
+func (e QueueEntry) LockerID() string {
+	value := e.Value()
+	return value[:min(len(value), LockerIDLength)]
+}
+
 // WaiterName returns the name under which a waiter stands in a queue. The name includes the TTL,
 // so that a node can hand the key over without asking the waiter.
 func WaiterName(value string, ttl time.Duration) string {

@@ -21,6 +21,8 @@ type Poll struct {
 	Entries []QueueEntry
 	// WakeOthers makes the node also notify other waiters of the keys that they can now take.
 	WakeOthers bool
+	// AnnounceIdle makes the node also send a MessageIdle to the sets of other Lockers. It implies WakeOthers.
+	AnnounceIdle bool
 }
 
 // Request converts the Poll to the generic Request that is sent to a node.
@@ -32,21 +34,28 @@ func (p Poll) Request() Request {
 		FirstSlot:    p.FirstSlot,
 		Value:        p.LockerID,
 		QueueEntries: p.Entries,
-		Wake:         p.WakeOthers,
+		Wake:         p.WakeOthers || p.AnnounceIdle,
+		AnnounceIdle: p.AnnounceIdle,
 	}
 }
 
 // PollOf reads the parameters of the Poll operation from a generic Request.
 func PollOf(req *Request) Poll {
 	return Poll{
-		Key:        req.Key,
-		SlotCount:  req.Slots,
-		FirstSlot:  req.FirstSlot,
-		LockerID:   req.Value,
-		Entries:    req.QueueEntries,
-		WakeOthers: req.Wake,
+		Key:          req.Key,
+		SlotCount:    req.Slots,
+		FirstSlot:    req.FirstSlot,
+		LockerID:     req.Value,
+		Entries:      req.QueueEntries,
+		WakeOthers:   req.Wake,
+		AnnounceIdle: req.AnnounceIdle,
 	}
 }
+
+// WatcherTicketOffset is added to the ticket of a watcher: a set that has given way, and whose queue entry only makes
+// the nodes tell it of releases. The offset exceeds every time in µs until the year 2096, and the sum is still exact as
+// the score of a sorted set.
+const WatcherTicketOffset = 4_000_000_000_000_000
 
 // PermitConfirmationTimeout is how long a node goes on handing permits to a Locker that has not polled since it was
 // handed one. That Locker may have died; see unconfirmed.lua.

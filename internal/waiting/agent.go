@@ -24,9 +24,8 @@ type agent struct {
 	// readerQueue holds the waiting entries of readers. In a single queue, a writer behind many readers
 	// would not be stored on the nodes, and so could not keep later readers out.
 	readerQueue localQueue
-	// yieldedEntries holds the entries that sets (calls for several locks or permits) have taken out of the queue
-	// for a while, to let other waiters go first.
-	yieldedEntries []*queueEntry
+	// givenWayEntries holds the entries that sets have taken out of the local queue, the earliest first.
+	givenWayEntries []*queueEntry
 	// departedEntries holds the entries of calls that stopped waiting recently, the oldest first. If a key is
 	// still handed over to one of them, another call can use the key.
 	departedEntries []*queueEntry
@@ -36,6 +35,9 @@ type agent struct {
 	// hasUnassignedSlot is true if a slot was still free on a majority of the nodes after the agent last woke the
 	// calls that could acquire.
 	hasUnassignedSlot bool
+	// unusedSince is since when the agent has seen a slot free, or readers admitted, without a local attempt. It is
+	// zero while neither is the case.
+	unusedSince time.Time
 	// unassignedSlotsAfterLastPoll lists the slots that the last poll found free and that no local call was given.
 	unassignedSlotsAfterLastPoll []int
 	// stalledWaiter tracks another Locker's waiter that is first for a free slot but does not take the slot.
@@ -186,6 +188,7 @@ func (a *agent) firstEntriesAreStoredOnNodes(queue *localQueue, n int) bool {
 func (a *agent) beginAttempt(entry *queueEntry, slot int) {
 	a.dequeueLocally(entry)
 	entry.attemptedSlot = slot
+	a.unusedSince = time.Time{}
 	for i := range a.viewsByNode {
 		a.viewsByNode[i].MarkTaken(slot, entry.isReader())
 	}

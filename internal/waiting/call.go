@@ -52,14 +52,18 @@ type Call struct {
 	ticket uint64
 	// entries holds the call's queue entry for each element of Topics.
 	entries []*queueEntry
+	// hasTurnUnderOverload is true once a set has had its turn at an overloaded name. It then keeps its place until its
+	// deadline.
+	hasTurnUnderOverload bool
 	// notifiedBlocked is true once the call has been told that it has to wait (the wake-up Blocked).
 	notifiedBlocked bool
 
-	// nextReservationDuration is how long a call for several locks or permits may next keep other waiters from those
-	// that are free, while it waits for the rest.
-	nextReservationDuration time.Duration
-	// reservationTimer fires when a call for several locks or permits must stop keeping others from the free ones.
-	// It also ends the pause after which the call queues again.
+	// hasSeenAllFree is true if a set has rejoined its queues after each thing that it needs was free at some time. It
+	// stays true until the set next gives way.
+	hasSeenAllFree bool
+	// growingReservation is the length of the next reservation of a set that is Fair or has hasSeenAllFree.
+	growingReservation time.Duration
+	// reservationTimer ends the reservation of a set, or the pause of a set that has left all its queues.
 	reservationTimer timerheap.Timer
 }
 
@@ -78,23 +82,26 @@ const (
 	// callReserving means that the call wants several locks or permits, and keeps later waiters from those that
 	// are already free.
 	callReserving
-	// callYielding means that the call wants several locks or permits, and has left the queues in which it blocked
-	// other waiters.
-	callYielding
+	// callWatching means that the call is a set that has given way in all its queues, and waits for enough to be
+	// released.
+	callWatching
+	// callPausing means that the call is a set that has left all its queues because it keeps losing rounds.
+	callPausing
 	// callDeparted means that the call no longer waits.
 	callDeparted
 )
 
 func (s callState) String() string {
-	return [...]string{"queued", "attempting", "reserving", "yielding", "departed"}[s]
+	return [...]string{"queued", "attempting", "reserving", "watching", "pausing", "departed"}[s]
 }
 
 // allowedTransitions lists, for each state of a call, the states that may follow.
 var allowedTransitions = [...][]callState{
-	callQueued:     {callAttempting, callReserving, callDeparted},
+	callQueued:     {callAttempting, callReserving, callWatching, callPausing, callDeparted},
 	callAttempting: {callQueued, callReserving, callDeparted},
-	callReserving:  {callAttempting, callQueued, callYielding, callDeparted},
-	callYielding:   {callQueued, callDeparted},
+	callReserving:  {callAttempting, callQueued, callWatching, callPausing, callDeparted},
+	callWatching:   {callQueued, callDeparted},
+	callPausing:    {callQueued, callDeparted},
 	callDeparted:   {},
 }
 
@@ -117,6 +124,9 @@ const (
 	// Handed tells the call that a key was handed over to it. The call must keep or release the key, and then
 	// report AttemptFailed or Depart.
 	Handed
+	// Inherited tells the call to finish the round of a call that has given up. The call then reports AttemptFailed
+	// or Depart.
+	Inherited
 	// PollsUnsupported tells the call that a majority of the nodes rejects polls permanently. The call must
 	// Depart, and retry with a back-off instead of queueing.
 	PollsUnsupported

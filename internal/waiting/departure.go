@@ -14,8 +14,12 @@ func (a *agent) removeDeparted(entry *queueEntry, wasAttempting bool) {
 		a.endAttempt(entry)
 		a.consecutiveFailedAttempts = 0
 	}
+	endsReservation := a.departureEndsReservation(entry)
 	a.dequeueLocally(entry)
-	a.forgetYielded(entry)
+	a.forgetGivenWay(entry)
+	if endsReservation {
+		a.declareIdle()
+	}
 	a.callCount--
 	entry.departedAt = a.now()
 	a.departedEntries = append(a.departedEntries, entry)

@@ -50,6 +50,14 @@ type queueEntry struct {
 	// availability is used by a call for several locks or permits. It says whether none, some or all of what the
 	// call needs from this queue is free for the call.
 	availability availability
+	// hasGivenWay is true while the entry of a set is out of its local queue, so that later waiters can go first.
+	hasGivenWay bool
+	// pollsStartedAtWatch is how many polls the agent had started when the entry's set last became a watcher.
+	pollsStartedAtWatch int
+	// isReserved is true if the entry has blocked other waiters during the current reservation of its set.
+	isReserved bool
+	// slotsSeenFree lists different slots that a set of permits has seen free, up to the number that it needs.
+	slotsSeenFree []int
 	// removalCanWait is true if a key was handed over to the call, and no immediate poll is needed to remove the
 	// entry from the nodes.
 	removalCanWait bool

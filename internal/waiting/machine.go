@@ -24,9 +24,6 @@ type Config struct {
 	Heartbeat time.Duration
 	// NodeTimeout is how long a node may stay silent before a request to the node fails.
 	NodeTimeout time.Duration
-	// TTL is the Locker's default TTL. It also limits how long a call for several locks may keep other waiters
-	// from those that are free.
-	TTL time.Duration
 	// Drift is the fraction by which the rates of two clocks may differ.
 	Drift float64
 	// NewSuffix returns protocol.SuffixLength random characters.
@@ -136,7 +133,7 @@ func (m *Machine) Arrive(now time.Time, c *Call) {
 	m.now = now
 	m.arrivalCount++
 	c.arrivalNumber = m.arrivalCount
-	c.nextReservationDuration = m.cfg.Heartbeat / 2
+	c.growingReservation = m.firstGrowingReservation(c)
 	c.reservationTimer.Fire = func() { m.onReservationTimer(c) }
 	for i, topic := range c.Topics {
 		a := m.agents[topic]
@@ -159,11 +156,18 @@ func (m *Machine) AttemptFailed(now time.Time, c *Call) {
 	for _, entry := range c.entries {
 		entry.agent.requeueAfterFailedAttempt(entry)
 	}
+	if c.Kind == Set {
+		m.pauseIfLosingRounds(c)
+	}
 }
 
-// Depart ends the wait of a call, whether or not the call has acquired its lock.
+// Depart ends the wait of a call, whether or not the call has acquired its lock. It does nothing if the call has
+// passed on its round, and so has departed already.
 func (m *Machine) Depart(now time.Time, c *Call) {
 	m.now = now
+	if c.state == callDeparted {
+		return
+	}
 	m.timers.Stop(&c.reservationTimer)
 	wasAttempting := c.state == callAttempting
 	c.setState(callDeparted)
@@ -189,6 +193,9 @@ func (m *Machine) HandleMessage(now time.Time, i int, msg node.Message) bool {
 		return true
 	case node.Granted:
 		return entry.agent.handleGrantMessage(i, entry, msg)
+	case node.Idle:
+		entry.agent.makeBlockedSetsGiveWay(msg.FreeSlots)
+		return true
 	case node.Waits:
 		return entry.handleSuccessorMessage(i, msg)
 	}

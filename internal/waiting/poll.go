@@ -26,6 +26,8 @@ type pollSchedule struct {
 	unpolledEntries []*queueEntry
 	// nextPollWakesOtherLockers is true if the next poll must make the nodes offer free slots to other Lockers.
 	nextPollWakesOtherLockers bool
+	// nextPollAnnouncesIdle is true if the next poll must make the nodes tell the sets of other Lockers to give way.
+	nextPollAnnouncesIdle bool
 	// freeSlotPageStart is the slot at which the nodes start to list free slots in the next poll.
 	freeSlotPageStart int
 	// extraEntriesToStore is how many entries the next poll stores on the nodes beyond the usual limit. Each free
@@ -142,10 +144,12 @@ func (m *Machine) StartPoll(now time.Time, topic Topic) *Poll {
 		LockerID:  m.cfg.Locker,
 		Entries:   a.entriesToSend(poll),
 		// A node may have offered a free key only to an entry that is now removed. The next waiter must be told.
-		WakeOthers: a.nextPollWakesOtherLockers || len(a.waiterIDsToRemove) > 0,
+		WakeOthers:   a.nextPollWakesOtherLockers || len(a.waiterIDsToRemove) > 0,
+		AnnounceIdle: a.nextPollAnnouncesIdle,
 	}.Request()
 	a.unpolledEntries = nil
 	a.nextPollWakesOtherLockers = false
+	a.nextPollAnnouncesIdle = false
 	a.waiterIDsToRemove = nil
 	return poll
 }
@@ -153,14 +157,20 @@ func (m *Machine) StartPoll(now time.Time, topic Topic) *Poll {
 // entriesToSend returns the entries that a poll removes from the nodes, followed by the entries that
 // the poll stores or refreshes. The latter are marked as stored.
 func (a *agent) entriesToSend(poll *Poll) (entries []node.QueueEntry) {
+	watcher, hasWatcher := a.markWatcherAsStored()
 	beingRemoved := make(map[string]bool)
 	for _, waiterID := range a.waiterIDsToRemove {
 		beingRemoved[waiterID] = true
-		entries = append(entries, node.QueueEntry{Waiter: waiterID})
+		if waiterID != watcher.Waiter {
+			entries = append(entries, node.QueueEntry{Waiter: waiterID})
+		}
 	}
 	a.lastPollStoredAnyEntry = false
 	if a.state == agentLostQuorum {
 		return entries
+	}
+	if hasWatcher {
+		entries = append(entries, watcher)
 	}
 
 	limit := maxEntriesOnNodesPerQueue + a.extraEntriesToStore
@@ -241,7 +251,7 @@ func (a *agent) entryLifetime(entry *queueEntry) time.Duration {
 		// suspended.
 		return longest
 	}
-	if a.isOverloaded() {
+	if a.isOverloaded() && !entry.call.hasTurnUnderOverload {
 		// Under overload the first call in line is always about to time out. It would be gone before it learns
 		// that the lock is free, and so would the next call. Entries expire early so that the lock does not stay
 		// unused.

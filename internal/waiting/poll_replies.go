@@ -3,6 +3,7 @@ package waiting
 import (
 	"time"
 
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/waiting/nodeview"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
@@ -116,10 +117,27 @@ func (a *agent) wakeCallsAndScheduleNextPoll() {
 	if expiry, ok := a.viewsByNode.NextExpiry(a.now(), a.topic.isLock()); ok {
 		a.pollBy(expiry)
 	}
-	if a.hasUnassignedSlot {
-		// The free slot is left to another waiter. If that waiter's entry expires, no message says so.
+	if a.hasUnassignedSlot && a.mayGetSlotWithoutMessage() {
 		a.pollWithin(a.machine.cfg.Heartbeat / 4)
 	}
+}
+
+// mayGetSlotWithoutMessage reports whether a local call could get a slot that is free now, although no message would
+// say so. That happens if the entry of an earlier waiter expires. A set does not poll for that unless the waiter is
+// stalled, because it would poll at each of its names.
+func (a *agent) mayGetSlotWithoutMessage() bool {
+	first := a.nonReaderQueue.first()
+	switch {
+	case a.readerQueue.first() != nil:
+		return true
+	case first == nil:
+		return false
+	case first.call.Kind != Set:
+		return true
+	case a.topic.Slots > protocol.MaxSlotsReadDirectly:
+		return true // A reply lists only one page of the slots, and may miss those that expire.
+	}
+	return a.stalledWaiter.waiterID != "" && !a.stalledWaiter.isBehindLocalCall
 }
 
 // storedTicketNeedsCorrection reports whether the nodes store an entry with an arrival time (ticket) so much too late

@@ -143,7 +143,8 @@ func wantTime(s *scenario.Step, got time.Time) {
 // eventPhrases lists the words with which the events in the log begin.
 var eventPhrases = []string{
 	"polls", "learns that", "is blocked:", "has its turn", "is handed", "is dismissed", "acquires", "loses its round",
-	"gives up", "releases", "passes", "takes no grant", "reserves", "yields", "rejoins",
+	"gives up", "releases", "passes", "takes no grant", "reserves", "gives way", "rejoins", "watches",
+	"pauses", "inherits",
 }
 
 // wantEvent checks how often a call or Locker has had an event whose text matches the rest of the step.

@@ -11,12 +11,7 @@ import (
 // until it can acquire everything. Meanwhile its entries keep later waiters from whatever is already
 // free, which is called the set's reservation.
 //
-// A reservation must end, or it could cause a deadlock. Suppose a program holds A and waits for B,
-// while an earlier set waits for both: B stays reserved until A is released, which needs B. So when
-// the reservation times out, the set yields by withdrawing the entries that block other waiters. The
-// set restores those entries when its turn comes at another topic, or after a pause if all its entries
-// are withdrawn. Each reservation lasts twice as long as the previous one, so that a reservation
-// eventually outlasts even locks that are held for a long time.
+// A reservation must end soon; reservation.go says when, and giveway.go what follows.
 
 // availability says how much of one lock or semaphore is free for a set, which is a call for several locks or
 // permits at once.
@@ -51,96 +46,59 @@ func (a *agent) updateAndAdvanceFirstInLineSet(entry *queueEntry, available avai
 	}
 	a.firstInLineSetEntry = entry
 	entry.availability = available
+	if available != noneAvailable && a.isOverloaded() {
+		// The set may need another round trip to rejoin its other queues. If its entry expired meanwhile, the turn
+		// would pass to the next set, and so on for ever.
+		entry.call.hasTurnUnderOverload = true
+	}
 	a.machine.advanceSet(entry.call)
 }
 
-// updateAndAdvanceYieldedSets recomputes how much is free for each set that has left this queue to let others go
-// first. It then lets the set take its next step. Free slots count for such a set only if nobody else waits for them.
-func (a *agent) updateAndAdvanceYieldedSets() {
-	if len(a.yieldedEntries) == 0 {
-		return
+// advanceSet takes the next step for a set that has a place in a queue. Depending on what is free, the set tries to
+// acquire, rejoins the queues that it has left, or starts to reserve the free part.
+func (m *Machine) advanceSet(c *Call) {
+	isOutOrAvailable := func(e *queueEntry) bool { return e.hasGivenWay || e.availability == fullyAvailable }
+	if c.holdsForAllEntries(isOutOrAvailable) {
+		if !c.holdsForAllEntries((*queueEntry).inLocalQueue) {
+			c.hasSeenAllFree = true
+			m.rejoinQueues(c)
+		} else if c.holdsOnCommonMajority((*nodeview.View).HasFreeSlot) {
+			m.wakeForAttempt(Wakeup{Call: c, Reason: Turn}, nodeview.AllSlots)
+			return
+		}
 	}
-	unwanted := len(a.viewsByNode.FreeSlots())
-	if a.viewsByNode.OthersWait() || a.nonReaderQueue.first() != nil || a.readerQueue.first() != nil {
-		unwanted = 0
-	}
-	for _, entry := range slices.Clone(a.yieldedEntries) {
-		entry.availability = availabilityOf(unwanted, entry.call.Size)
-		a.machine.advanceSet(entry.call)
+	if slices.ContainsFunc(c.entries, (*queueEntry).blocksOthers) {
+		m.reserve(c)
 	}
 }
 
-// advanceSet takes the next step for a call that wants several locks or permits. Depending on what is free, the
-// call rejoins the queues that it left, tries to acquire, or starts to reserve the free part.
-func (m *Machine) advanceSet(c *Call) {
-	allAvailable := !slices.ContainsFunc(c.entries, func(e *queueEntry) bool { return e.availability != fullyAvailable })
-	blocksOthers := slices.ContainsFunc(c.entries, (*queueEntry).blocksOthers)
-	switch {
-	case c.state == callYielding:
-		if allAvailable || blocksOthers {
-			m.rejoinQueues(c)
+// holdsForAllEntries reports whether the condition holds for each of the call's entries.
+func (c *Call) holdsForAllEntries(condition func(*queueEntry) bool) bool {
+	return !slices.ContainsFunc(c.entries, func(e *queueEntry) bool { return !condition(e) })
+}
+
+// entriesWhere returns those of the call's entries for which the condition holds.
+func (c *Call) entriesWhere(condition func(*queueEntry) bool) (entries []*queueEntry) {
+	for _, entry := range c.entries {
+		if condition(entry) {
+			entries = append(entries, entry)
 		}
-	case allAvailable:
-		m.wakeForAttempt(Wakeup{Call: c, Reason: Turn}, nodeview.AllSlots)
-	case c.state == callQueued && blocksOthers:
-		c.setState(callReserving)
-		m.timers.Set(&c.reservationTimer, m.now.Add(c.nextReservationDuration))
 	}
+	return entries
+}
+
+// holdsOnCommonMajority reports whether the condition holds for all of a set's topics on each node of one majority. A
+// node grants all names or none. So names that are free on different majorities can be locked singly, but not as a set.
+func (c *Call) holdsOnCommonMajority(condition func(*nodeview.View) bool) bool {
+	m := c.entries[0].agent.machine
+	nodes := 0
+	for i := range m.cfg.Nodes {
+		if c.holdsForAllEntries(func(e *queueEntry) bool { return condition(&e.agent.viewsByNode[i]) }) {
+			nodes++
+		}
+	}
+	return nodes >= m.majority()
 }
 
 // blocksOthers reports whether a set's entry keeps later waiters from something that they could acquire.
 func (e *queueEntry) blocksOthers() bool { return e.inLocalQueue() && e.availability != noneAvailable }
-
-// onReservationTimer ends the time for which a set may keep other waiters from free locks or permits. If the set
-// has already made way for them, the timer ends its pause instead.
-func (m *Machine) onReservationTimer(c *Call) {
-	switch {
-	case c.state == callYielding:
-		m.rejoinQueues(c)
-	case c.state == callAttempting:
-		// The attempt continues. If the set loses the round, a new reservation begins.
-	case slices.ContainsFunc(c.entries, (*queueEntry).blocksOthers):
-		m.yieldToOthers(c)
-	default:
-		c.setState(callQueued)
-	}
-}
-
-// yieldToOthers takes a call for several locks or permits out of the queues in which it blocks other waiters. Next
-// time, the call may block them for twice as long.
-func (m *Machine) yieldToOthers(c *Call) {
-	c.setState(callYielding)
-	for _, entry := range c.entries {
-		if entry.blocksOthers() {
-			a := entry.agent
-			a.dequeueLocally(entry)
-			a.scheduleRemovalFromNodes(entry)
-			a.yieldedEntries = append(a.yieldedEntries, entry)
-			entry.availability = noneAvailable
-			a.pollNow()
-		}
-	}
-	c.nextReservationDuration = min(2*c.nextReservationDuration, m.cfg.TTL)
-	if !slices.ContainsFunc(c.entries, (*queueEntry).inLocalQueue) {
-		m.timers.Set(&c.reservationTimer, m.now.Add(c.nextReservationDuration))
-	}
-}
-
-// rejoinQueues puts a call back into the queues that it left in yieldToOthers, at its original position.
-func (m *Machine) rejoinQueues(c *Call) {
-	c.setState(callQueued)
-	m.timers.Stop(&c.reservationTimer)
-	for _, entry := range c.entries {
-		if entry.inLocalQueue() {
-			continue
-		}
-		entry.agent.forgetYielded(entry)
-		entry.agent.enqueueLocally(entry)
-		entry.agent.pollNow()
-	}
-}
-
-// forgetYielded removes an entry from the agent's list of entries that sets have withdrawn.
-func (a *agent) forgetYielded(entry *queueEntry) {
-	a.yieldedEntries = slices.DeleteFunc(a.yieldedEntries, func(other *queueEntry) bool { return other == entry })
-}

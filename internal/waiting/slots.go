@@ -33,7 +33,7 @@ func (a *agent) freeSlotsNeeded() int {
 	if first := a.nonReaderQueue.first(); first != nil {
 		needed = max(needed, first.call.Size)
 	}
-	for _, entry := range a.yieldedEntries {
+	for _, entry := range a.givenWayEntries {
 		needed = max(needed, entry.call.Size)
 	}
 	return needed

@@ -28,8 +28,8 @@ func (a *agent) updateView(poll *Poll, i int, reply node.Reply) {
 		Clock:         a.machine.nodeClocks.NextSample(a.now(), previous.Clock, poll.startedAt, &reply),
 		FreeSlots:     slices.Clone(reply.Free),
 		HeldByReaders: reply.Holder == protocol.ReadersMarkerIn(a.machine.cfg.Namespace),
-		OtherEntries:  a.otherLockersEntriesAndRemoveStaleOwn(reply.QueueEntries),
 	}
+	view.SetOthers(a.otherLockersEntriesAndRemoveStaleOwn(reply.QueueEntries))
 	lockIsFree := a.topic.isLock() && len(reply.Free) > 0
 	if reply.Left >= 0 && !lockIsFree {
 		// The node rounds the remaining time down to whole milliseconds.
@@ -58,7 +58,8 @@ func (a *agent) otherLockersEntriesAndRemoveStaleOwn(listed []node.QueueEntry) (
 	return others
 }
 
-// handleFreeSlotMessage handles the message of node i that a key is free and that the entry is first in line.
+// handleFreeSlotMessage handles the message of node i that a key is free, and that the entry is first in line or
+// is that of a watcher.
 func (a *agent) handleFreeSlotMessage(i int, entry *queueEntry, msg node.Message) {
 	view := &a.viewsByNode[i]
 	slot, slotKnown := a.topic.slotOf(msg.Key)
@@ -73,6 +74,10 @@ func (a *agent) handleFreeSlotMessage(i int, entry *queueEntry, msg node.Message
 			a.repeatRemovalFromNodes(entry.waiterID)
 		}
 		a.pollNow()
+		return
+	case entry.hasGivenWay:
+		view.RecordRelease(slot)
+		a.advanceWatchers()
 		return
 	case a.isAttemptingSlot(slot):
 		return // The poll that follows the attempt will show whether the slot is still free.

@@ -2,6 +2,7 @@ package waiting
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -19,8 +20,8 @@ type log struct {
 	lines []string
 	// shown says which categories of events go into lines. See "show" in testdata/README.md.
 	shown map[string]bool
-	// states holds the state in which each call was last seen.
-	states map[*caller]callState
+	// sets holds how each set was last seen.
+	sets map[*caller]setSnapshot
 	// acquired lists the names of the calls that have acquired by a round or a hand-over, in order.
 	acquired []string
 	// tickets holds the ticket that a poll last sent for each call, by the call's name.
@@ -42,7 +43,7 @@ const alwaysShown = ""
 func newLog(shown ...string) *log {
 	l := &log{
 		shown:     map[string]bool{alwaysShown: true, "calls": true},
-		states:    make(map[*caller]callState),
+		sets:      make(map[*caller]setSnapshot),
 		tickets:   make(map[string]time.Time),
 		validFrom: make(map[string]time.Time),
 	}
@@ -142,6 +143,10 @@ func (w *world) notePoll(l *locker, req node.Request) {
 			removed = append(removed, name)
 			continue
 		}
+		if entry.Ticket >= protocol.WatcherTicketOffset {
+			kept = append(kept, name+" as a watcher")
+			continue
+		}
 		ticket := time.UnixMicro(int64(entry.Ticket))
 		w.log.tickets[name] = ticket
 		if w.log.shown["tickets"] {
@@ -161,6 +166,9 @@ func (w *world) notePoll(l *locker, req node.Request) {
 	}
 	if req.Wake {
 		text += ", wakes others"
+	}
+	if req.AnnounceIdle {
+		text += ", announces idle"
 	}
 	w.note("polls", l.name, "%s", text)
 }
@@ -212,26 +220,48 @@ func (w *world) describeRelease(req node.Request) string {
 	return "passes " + shortKey(req.Key) + " to " + w.nameOfWaiter(req.Next)
 }
 
-// noteSets logs when a set of a Locker starts a reservation, yields, or rejoins the queues.
+// noteSets logs when a set of a Locker starts a reservation, gives way, or rejoins the queues.
 func (w *world) noteSets(l *locker) {
 	if w.log == nil {
 		return
 	}
 	for _, c := range w.callers {
-		before := w.log.states[c]
-		if c.locker != l || c.state == before {
+		if c.locker != l || c.Kind != Set || c.state == callDeparted {
 			continue
 		}
-		w.log.states[c] = c.state
-		switch {
-		case c.state == callReserving:
-			c.note("reserves until %v", c.reservationTimer.Deadline().Sub(epoch))
-		case c.state == callYielding:
-			c.note("yields")
-		case c.state == callQueued && before == callYielding:
-			c.note("rejoins")
+		before := w.log.sets[c]
+		after := setSnapshot{state: c.state, timer: c.reservationTimer.Deadline()}
+		for _, entry := range c.Call.entries {
+			if entry.hasGivenWay {
+				after.givenWay = append(after.givenWay, shortKey(entry.agent.topic.Key))
+			}
+		}
+		w.log.sets[c] = after
+		if rejoined := without(before.givenWay, after.givenWay); len(rejoined) > 0 {
+			c.note("rejoins %s", abridge(rejoined))
+		}
+		if left := without(after.givenWay, before.givenWay); len(left) > 0 {
+			c.note("gives way at %s", abridge(left))
+		}
+		verb := map[callState]string{callReserving: "reserves", callWatching: "watches", callPausing: "pauses"}[c.state]
+		if verb != "" && (after.state != before.state || !after.timer.Equal(before.timer)) {
+			c.note("%s until %v", verb, after.timer.Sub(epoch))
 		}
 	}
+}
+
+// setSnapshot is what the log has last seen of a set.
+type setSnapshot struct {
+	state callState
+	// timer is when the set's reservation or pause ends.
+	timer time.Time
+	// givenWay lists the topics at which the set has given way.
+	givenWay []string
+}
+
+// without returns the words that are not among the excluded.
+func without(words, excluded []string) []string {
+	return slices.DeleteFunc(slices.Clone(words), func(word string) bool { return slices.Contains(excluded, word) })
 }
 
 // noteNodes logs who holds the keys of a topic on each node, and who is the first in its queue.

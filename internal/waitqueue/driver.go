@@ -46,6 +46,9 @@ type Driver struct {
 	// retainsSubscriptions is true while the machine is not idle, and so needs messages.
 	retainsSubscriptions bool
 
+	// passedRound is the round that goes with the machine's pending wake-up Inherited. It is nil between events.
+	passedRound *claim.Bid
+
 	// tickTimer calls the machine's Tick at tickAt. tickAt is zero while the timer is not set.
 	tickTimer *time.Timer
 	tickAt    time.Time
@@ -65,6 +68,10 @@ type Wakeup struct {
 	// Claim tracks the key that was handed over to the call, and is nil if there is none. The call must turn the
 	// Claim into a held lock or pass it to GiveBack.
 	Claim *claim.Claim
+
+	// Round is the round that the call has inherited, and is nil if there is none. The call must turn its claims into
+	// held locks or release them.
+	Round *claim.Bid
 }
 
 // NewDriver makes a Driver without waiting calls.
@@ -76,7 +83,6 @@ func NewDriver(deps Dependencies) *Driver {
 		Nodes:       deps.Group.Size(),
 		Heartbeat:   s.Heartbeat(),
 		NodeTimeout: s.NodeTimeout,
-		TTL:         s.TTL,
 		Drift:       s.DriftFactor,
 		NewSuffix:   claim.NewSuffix,
 	}
@@ -102,7 +108,19 @@ func (d *Driver) AttemptFailed(call *waiting.Call) {
 	d.runOnMachineAndApplyEffects(func(now time.Time) { d.machine.AttemptFailed(now, call) })
 }
 
-// Depart ends the wait of a call. It releases any key that was handed over to the call but not picked up.
+// PassOnRound lets the next waiting call finish the round of a call that gives up. If it returns false, the round
+// remains the caller's to roll back. The call must Depart in either case.
+func (d *Driver) PassOnRound(call *waiting.Call, round *claim.Bid) (passed bool) {
+	d.runOnMachineAndApplyEffects(func(now time.Time) {
+		passed = d.machine.DepartAndPassOnRound(now, call, round.Start)
+		if passed {
+			d.passedRound = round
+		}
+	})
+	return passed
+}
+
+// Depart ends the wait of a call. It releases any key or round that was given to the call but not picked up.
 func (d *Driver) Depart(call *waiting.Call) {
 	d.runOnMachineAndApplyEffects(func(now time.Time) {
 		d.machine.Depart(now, call)
@@ -115,6 +133,9 @@ func (d *Driver) Depart(call *waiting.Call) {
 		unread := <-wakeups
 		if unread.Claim != nil {
 			d.GiveBack(unread.Claim)
+		}
+		if unread.Round != nil {
+			unread.Round.RollBack()
 		}
 	}
 }
@@ -188,6 +209,10 @@ func (d *Driver) wakeLocked(fromMachine waiting.Wakeup) {
 	wakeup := Wakeup{Wakeup: fromMachine}
 	if wakeup.Grant != nil {
 		wakeup.Claim = d.deps.Claims.FromGrant(wakeup.Grant)
+	}
+	if wakeup.Reason == waiting.Inherited {
+		wakeup.Round = d.passedRound
+		d.passedRound = nil
 	}
 	wakeup.Call.Owner.(chan Wakeup) <- wakeup
 }

@@ -164,11 +164,26 @@ func pollArguments(c *argumentCodec, req *protocol.Request) {
 	c.restartGuardArguments()
 	c.evictionStateArgument()
 	c.tokenCounterArgumentIfFencing()
-	c.boolArgument(&poll.WakeOthers)
+	c.whomToWake(&poll)
 	c.intArgument(&poll.FirstSlot)
 	c.queueEntries(&poll.Entries)
 	if c.decoding {
 		*req = poll.Request()
+	}
+}
+
+// whomToWake writes or reads the argument that says which other waiters a Poll notifies.
+func (c *argumentCodec) whomToWake(poll *protocol.Poll) {
+	const announceIdle = "idle"
+	switch {
+	case c.decoding:
+		word := c.read()
+		poll.WakeOthers = word != ""
+		poll.AnnounceIdle = word == announceIdle
+	case poll.AnnounceIdle:
+		c.write(announceIdle)
+	default:
+		c.writeIf(poll.WakeOthers, "1")
 	}
 }
 

@@ -185,6 +185,7 @@ func newLuaConstantReplacer() *strings.Replacer {
 		"${max_tombstones}", strconv.Itoa(protocol.MaxTombstones),
 		"${replica_lag}", strconv.FormatInt(protocol.ReplicaLag.Milliseconds(), 10),
 		"${permit_confirmation_timeout}", strconv.FormatInt(protocol.PermitConfirmationTimeout.Milliseconds(), 10),
+		"${watcher_ticket_offset}", strconv.FormatInt(protocol.WatcherTicketOffset, 10),
 		"${witness_unusable}", WitnessUnusable,
 	}
 	for name, text := range keyspace.ScriptConstants() {

@@ -36,9 +36,14 @@ type View struct {
 	HeldByReaders bool
 	// OtherEntries lists the node's first queue entries, in order, without those of the Locker's own local queues.
 	OtherEntries []node.QueueEntry
+	// Watchers lists the sets of other Lockers that have given way at a semaphore, in order and with the tickets of
+	// their arrival.
+	Watchers []node.QueueEntry
 	// NextExpiry is the local time at which a held slot may expire, or zero if no slot will.
 	NextExpiry time.Time
 
+	// releasedSlots lists the slots of whose release the node has told a local watcher since the poll.
+	releasedSlots []int
 	// offerNodeMicros is the node's time, in µs, in its latest message about a free slot. It is 0 if no such
 	// message has arrived since the poll.
 	offerNodeMicros uint64
@@ -52,6 +57,29 @@ type View struct {
 	// slotsOfSkippedWaiters is how many slots are needed by the waiters that offers have removed from OtherEntries.
 	slotsOfSkippedWaiters int
 }
+
+// SetOthers records the queue entries of other Lockers that a poll has listed.
+func (v *View) SetOthers(listed []node.QueueEntry) {
+	for _, entry := range listed {
+		if entry.Ticket < protocol.WatcherTicketOffset {
+			v.OtherEntries = append(v.OtherEntries, entry)
+			continue
+		}
+		entry.Ticket -= protocol.WatcherTicketOffset
+		v.Watchers = append(v.Watchers, entry)
+	}
+}
+
+// RecordRelease records a node's message to a watcher that a slot has come free. Unlike an offer, it does not say
+// whose turn it is.
+func (v *View) RecordRelease(slot int) {
+	if !slices.Contains(v.releasedSlots, slot) {
+		v.releasedSlots = append(v.releasedSlots, slot)
+	}
+}
+
+// MayHaveFreeSlot reports whether a slot is free on the node, or has been released since the poll.
+func (v *View) MayHaveFreeSlot() bool { return v.HasFreeSlot() || len(v.releasedSlots) > 0 }
 
 // RecordOffer records a node's message (an offer) that a slot is free for the entry to.
 // nodeMicros is the node's time in the message. The first offer after a poll discards the free slots that the poll
@@ -98,6 +126,7 @@ func (v *View) markOffered(slot int, to node.QueueEntry) {
 // reader, the lock stays open to further readers.
 func (v *View) MarkTaken(slot int, byReader bool) {
 	v.HeldByReaders = byReader && v.AdmitsReaders()
+	v.releasedSlots = nil
 	if slot == AllSlots {
 		v.FreeSlots = nil
 	} else {
@@ -114,15 +143,33 @@ func (v *View) AdmitsReaders() bool { return v.HeldByReaders || v.HasFreeSlot() 
 // MayHideWriters reports whether other Lockers may have waiting writers that OtherEntries does not list.
 func (v *View) MayHideWriters() bool { return v.mayHaveUnlistedWriters }
 
+// Skip says which of the earlier waiters an entry may pass, because they have stalled.
+type Skip int
+
+const (
+	// SkipNobody lets an entry pass no waiter.
+	SkipNobody Skip = iota
+	// SkipFirstLocker lets an entry pass the waiters of the Locker that is first in the node's queue.
+	SkipFirstLocker
+	// SkipEverybody lets an entry pass all waiters.
+	SkipEverybody
+)
+
 // SlotsNeededAhead returns how many slots are needed by the waiters in OtherEntries that are ahead of entry. For a
 // reader's entry, other readers do not count, because readers share the lock.
-func (v *View) SlotsNeededAhead(entry node.QueueEntry, isReader bool) (slots int) {
+func (v *View) SlotsNeededAhead(entry node.QueueEntry, isReader bool, skip Skip) (slots int) {
+	if skip == SkipEverybody {
+		return 0
+	}
 	if isReader && v.mayHaveUnlistedWriters && v.offeredTo.Before(entry) {
 		return 1
 	}
 	for _, other := range v.OtherEntries {
 		if !other.Before(entry) {
 			break
+		}
+		if skip == SkipFirstLocker && other.LockerID() == v.OtherEntries[0].LockerID() {
+			continue
 		}
 		if !isReader || !protocol.IsReader(other.Value()) {
 			slots += slotsNeededBy(other)
@@ -136,10 +183,20 @@ func (v *View) SlotsNeededAhead(entry node.QueueEntry, isReader bool) (slots int
 // An offer lets its entry skip the waiters ahead, but says nothing for the entries behind. Suppose that c, b1 and
 // b2 wait for two free slots, and the node offers one to c and one to b1. The views may list both, from a poll or
 // from two offers to b1. If b2 skipped c as well, it would take the slot that is due to c.
-func (v *View) permitsNeededAhead(entry node.QueueEntry) int {
-	slots := v.SlotsNeededAhead(entry, false)
+//
+// An earlier watcher counts only if enough is free for it, because it is then about to rejoin the queue.
+func (v *View) permitsNeededAhead(entry node.QueueEntry, skip Skip) int {
+	slots := v.SlotsNeededAhead(entry, false, skip)
+	if skip != SkipNobody {
+		return slots
+	}
 	if v.offeredTo.Before(entry) {
 		slots += v.slotsOfSkippedWaiters
+	}
+	for _, watcher := range v.Watchers {
+		if needed := slotsNeededBy(watcher); watcher.Before(entry) && slots+needed <= len(v.FreeSlots) {
+			slots += needed
+		}
 	}
 	return slots
 }

@@ -49,15 +49,27 @@ func (views Views) FreeSlots() []int {
 	return slotlist.Free(pages, views.majority())
 }
 
+// CountFreeOrReleasedSlots returns how many slots are free, or have been released since the poll, on a majority of
+// the nodes.
+func (views Views) CountFreeOrReleasedSlots() int {
+	pages := make([][]int, len(views))
+	for i := range views {
+		pages[i] = slices.Concat(views[i].FreeSlots, views[i].releasedSlots)
+		slices.Sort(pages[i])
+		pages[i] = slices.Compact(pages[i])
+	}
+	return len(slotlist.Free(pages, views.majority()))
+}
+
 // PermitsNeededAhead returns how many free slots of a semaphore entry must leave to earlier waiters. It asks each
 // node that has a free slot, and returns the smallest number that is enough for a majority of the nodes. So a stale
 // entry on a minority delays nobody. If no majority has a free slot, the result is very large.
-func (views Views) PermitsNeededAhead(entry node.QueueEntry) int {
+func (views Views) PermitsNeededAhead(entry node.QueueEntry, skip Skip) int {
 	needed := make([]int, len(views))
 	for i := range views {
 		needed[i] = math.MaxInt32
 		if views[i].HasFreeSlot() {
-			needed[i] = views[i].permitsNeededAhead(entry)
+			needed[i] = views[i].permitsNeededAhead(entry, skip)
 		}
 	}
 	slices.Sort(needed)

@@ -10,7 +10,8 @@
 -- ARGV[4]     the number of nodes
 -- ARGV[5]     the eviction state; see evictions.lua
 -- ARGV[6]     the number of the key's counter, or '' without fencing
--- ARGV[7]     '1' to tell other waiters what is free for them, else ''
+-- ARGV[7]     '1' to tell other waiters what is free for them; 'idle' to tell the sets to give way as
+--               well; else ''
 -- ARGV[8]     the first slot to list; see read_from in vacancies.lua
 -- ARGV[9…]    for each entry: "TTL|value", its ticket, and its lifetime in ms, or 0 to remove it
 -- Result      the abstention that guard returns, or {now, counter, left, holder, free, others,
@@ -20,7 +21,8 @@
 --             left: the ms until the key or a slot may expire; negative if none will
 --             holder: for a lock, the value in its key, or ''
 --             free: the list of free slots; a free lock is slot 0
---             others: the first entries of other waiters, each followed by its ticket
+--             others: the first entries of other waiters, each followed by its ticket; for a
+--               semaphore also those of the first watchers
 --             handed: the keys that were handed over to one of the entries, each followed by its
 --               value; empty for more than 100 slots
 
@@ -87,24 +89,44 @@ local function update_entries()
   return run_in_chunks('ZREM', removed) or failure
 end
 
--- poll_lock returns the free slots of a lock, the time until its key expires, and the entries of other
--- waiters. It lists only the first other entry and the first other writer, because no further entry
--- affects whose turn it is.
-local function poll_lock(own_entries, has_removed)
-  local others, first = {}, nil
+-- list_entry appends an entry and its ticket to a list.
+local function list_entry(list, entry)
+  table.insert(list, entry)
+  table.insert(list, string.format('%.0f', ticket_of(queue, entry)))
+end
+
+-- others_at_lock returns the entries of other waiters that affect whose turn it is, and the first entry
+-- of all. Those are the first other entry and the first other writer. If readers could take the lock,
+-- the Locker of that entry may have stalled, so the same two are listed for the remaining Lockers.
+local function others_at_lock(own_entries, admits_readers)
+  local others, first, leading_locker = {}, nil, nil
+  -- listed says what has been listed for the leading Locker (true) and for the remaining ones (false).
+  local listed = {}
   for entry in entries(queue) do
     first = first or entry
-    local for_reader = is_reader(value_of(entry))
-    if not own_entries[entry] and (#others == 0 or not for_reader) then
-      table.insert(others, entry)
-      table.insert(others, string.format('%.0f', ticket_of(queue, entry)))
-      if not for_reader then
+    if not own_entries[entry] then
+      local value = value_of(entry)
+      leading_locker = leading_locker or locker_of(value)
+      local is_leading = admits_readers and locker_of(value) == leading_locker
+      local kind = is_reader(value) and 'reader' or 'writer'
+      if listed[is_leading] ~= kind and listed[is_leading] ~= 'writer' then
+        listed[is_leading] = kind
+        list_entry(others, entry)
+      end
+      if listed[false] == 'writer' then
         break
       end
     end
   end
+  return others, first
+end
+
+-- poll_lock returns the free slots of a lock, the time until its key expires, and the entries of other
+-- waiters.
+local function poll_lock(own_entries, has_removed)
   local left = redis.call('PTTL', key)
   local is_free = left == -2
+  local others, first = others_at_lock(own_entries, is_free or holder == readers_marker)
   if not is_free and holder ~= readers_marker then
     if first and own_entries[first] or has_removed then
       -- If the first entry is another Locker's and nothing was removed, that Locker's poll has told the
@@ -142,7 +164,7 @@ local function offer_slots(own_entries, free)
 end
 
 -- poll_semaphore returns the free slots, the time until another may expire, and the entries of other
--- waiters: enough for the free slots, and 32 more as successors.
+-- waiters: enough for the free slots, and 32 more as successors. If a slot is free, 32 watchers follow.
 local function poll_semaphore(own_entries)
   local free, left = free_slots(queue, key, slots, tonumber(ARGV[8]))
   local others = {}
@@ -151,14 +173,31 @@ local function poll_semaphore(own_entries)
       break
     end
     if not own_entries[entry] and can_use(entry, free[1] or 0) then
-      table.insert(others, entry)
-      table.insert(others, string.format('%.0f', ticket_of(queue, entry)))
+      list_entry(others, entry)
+    end
+  end
+  for i, entry in ipairs(free[1] and watchers(queue) or {}) do
+    if i <= 32 and not own_entries[entry] then
+      list_entry(others, entry)
     end
   end
   if ARGV[7] ~= '' then
     offer_slots(own_entries, free)
   end
   return free, left, others
+end
+
+-- announce_idle tells each other agent with a set in the queue that free_count slots have stayed
+-- unused for too long. Otherwise each set would keep them for a reservation of its own, in turn.
+-- Watchers are told too, because they may be rejoining the queue just now.
+local function announce_idle(own_entries, free_count)
+  local agents_notified = {}
+  for _, entry in ipairs(redis.call('ZRANGEBYSCORE', queue, '0', '+inf')) do
+    if set_size(entry) and not own_entries[entry] and not agents_notified[agent_member(entry)] then
+      agents_notified[agent_member(entry)] = true
+      publish(value_of(entry), 'idle', key, value_of(entry), tostring(free_count), entry)
+    end
+  end
 end
 
 -- find_handovers returns the keys that were handed over to these entries, each followed by its value,
@@ -202,6 +241,9 @@ for i = 9, #ARGV, 3 do
   own_entries[ARGV[i]] = true
 end
 local free, left, others = (slots == 0 and poll_lock or poll_semaphore)(own_entries, has_removed)
+if ARGV[7] == 'idle' and (free[1] or holder == readers_marker) then
+  announce_idle(own_entries, #free)
+end
 local counter = 0
 if slots > 0 and ARGV[6] ~= '' then
   counter = math.max(floor, tonumber(redis.call('ZSCORE', KEYS[4], ARGV[6]) or 0))

@@ -5,15 +5,18 @@
 --   "@Locker#k"   the negated time in ms at which the last entry of an agent lapses, as the score;
 --                 unconfirmed.lua may lower that time, and keeps a count in the fraction
 --
+-- The entry of a watcher has its ticket raised by ${watcher_ticket_offset}. A watcher is a set that has given way
+-- and keeps nobody waiting, but is told of releases. Older clients take it for the last in the queue.
+--
 -- An agent stands for all waiters of one Locker in a queue. k is the number of slots, and 0 for a
 -- lock. Older clients have no agents. A Locker with waiters subscribes to a channel that is named
 -- after its ID.
 --
 -- Constant numbers are passed to Redis as text, because Redis is slow to turn a Lua number into text.
 
--- entries iterates over the entries of a queue in order. It reads growing pages, because the first
--- entry is usually enough, and omits the tickets, which cost more than the entries. A queue that the
--- user may not read appears empty.
+-- entries iterates over the entries of a queue in order, without those of watchers. It reads growing
+-- pages, because the first entry is usually enough, and omits the tickets, which cost more than the
+-- entries. A queue that the user may not read appears empty.
 local function entries(queue)
   local page = {}
   local skipped = 0
@@ -24,12 +27,17 @@ local function entries(queue)
     if i == page_size then
       skipped = skipped + i
       page_size = math.max(8, 4 * page_size)
-      page = redis.pcall('ZRANGEBYSCORE', queue, '0', '+inf', 'LIMIT', skipped, page_size)
+      page = redis.pcall('ZRANGEBYSCORE', queue, '0', '(${watcher_ticket_offset}', 'LIMIT', skipped, page_size)
       i = 0
     end
     i = i + 1
     return page[i]
   end
+end
+
+-- watchers returns the entries of the watchers of a queue, in order. An agent has only one.
+local function watchers(queue)
+  return redis.pcall('ZRANGEBYSCORE', queue, '${watcher_ticket_offset}', '+inf')
 end
 
 local function ticket_of(queue, entry)
@@ -90,11 +98,11 @@ local function remove_entry(queue, entry)
 end
 
 -- purge_lapsed removes the entries and agents that have lapsed. Every script calls it before it reads
--- a queue.
+-- a queue. It returns false if there is no queue.
 local function purge_lapsed(queue)
   if not redis.pcall('ZRANGEBYSCORE', queue, '-inf', '+inf', 'LIMIT', '0', '1')[1] then
     -- A user who only takes plain locks may read neither queues nor the time.
-    return
+    return false
   end
   repeat
     local lapsed = redis.call('ZRANGEBYSCORE', queue, lapse_score(0), '(0', 'LIMIT', '0', '256')
@@ -102,6 +110,7 @@ local function purge_lapsed(queue)
       redis.call('ZREM', queue, member, string.sub(member, 2))
     end
   until #lapsed < 256
+  return true
 end
 
 -- prolong_queue lets a queue live longer than any entry in it.
@@ -183,12 +192,24 @@ local function wake_first(queue, key, slot, only_readers, informed)
   end
 end
 
--- wake_waiters tells the first waiters for a key, and for its semaphore if it is a slot, that the key
--- has come free.
+-- announce_release tells the first waiter and the watchers of one queue that a key has come free.
+local function announce_release(queue, key, slot)
+  if not purge_lapsed(queue) then
+    return
+  end
+  wake_first(queue, key, slot)
+  for _, entry in ipairs(watchers(queue)) do
+    if can_use(entry, slot) then
+      publish_free(entry, key)
+    end
+  end
+end
+
+-- wake_waiters tells those who wait for a key, and for its semaphore if it is a slot, that the key has
+-- come free.
 local function wake_waiters(key)
   local queue, slots_queue, slot = queue_key(key)
-  purge_lapsed(queue)
-  wake_first(queue, key, 0)
+  announce_release(queue, key, 0)
   if not slots_queue then
     return
   end
@@ -196,8 +217,7 @@ local function wake_waiters(key)
   if redis.pcall('EXISTS', vacancies) == 1 then
     redis.pcall('ZADD', vacancies, slot, slot)
   end
-  purge_lapsed(slots_queue)
-  wake_first(slots_queue, key, slot)
+  announce_release(slots_queue, key, slot)
 end
 
 -- try_overtakes returns true if an acquire with the standing 'try' may still overtake this entry. It

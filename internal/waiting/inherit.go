@@ -1,0 +1,54 @@
+package waiting
+
+import (
+	"slices"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/waiting/nodeview"
+)
+
+// DepartAndPassOnRound is Depart for a call that gives up during a round which it began at roundStart. The next call of
+// the Locker inherits the round, and gets the wake-up Inherited. If no call can, the result is false and nothing happens.
+//
+// Otherwise the round would be rolled back. Under overload each turn goes to the call that is closest to giving up, so
+// no round would ever end in a lock.
+func (m *Machine) DepartAndPassOnRound(now time.Time, c *Call, roundStart time.Time) bool {
+	m.now = now
+	next := c.entries[0].agent.nonReaderQueue.first()
+	if c.state != callAttempting || m.closed || next == nil {
+		return false
+	}
+	heir := next.call
+	// A round that began before the call could have a token that is too low for it (R15).
+	if heir.StartedAt.After(roundStart) || !heir.wantsTheSameAs(c) || !heir.isNextAfter(c) {
+		return false
+	}
+	slot := c.entries[0].attemptedSlot
+	m.Depart(now, c)
+	m.wakeForAttempt(Wakeup{Call: heir, Reason: Inherited}, slot)
+	return true
+}
+
+// wantsTheSameAs reports whether a round of the other call asks the nodes for what a round of this call would.
+func (c *Call) wantsTheSameAs(other *Call) bool {
+	sameLocks := c.Kind == other.Kind && c.Size == other.Size && slices.Equal(c.Topics, other.Topics)
+	return sameLocks && c.TTL == other.TTL && holderText(c.Values[0]) == holderText(other.Values[0])
+}
+
+// isNextAfter reports whether the call may have the turn of another call without overtaking more than R14 allows.
+func (c *Call) isNextAfter(other *Call) bool {
+	if !c.Fair && c.StartedAt.Sub(other.StartedAt) <= maxOvertakingTime {
+		return c.holdsForAllEntries((*queueEntry).inLocalQueue)
+	}
+	return c.holdsForAllEntries((*queueEntry).isFirstOfAll)
+}
+
+// isFirstOfAll reports whether no waiter of any Locker is known to come before the entry.
+func (e *queueEntry) isFirstOfAll() bool {
+	a := e.agent
+	if reader := a.readerQueue.first(); e != a.nonReaderQueue.first() || reader != nil && reader.arrivedBefore(e) {
+		return false
+	}
+	listsAllAhead := func(view *nodeview.View) bool { return view.Clock.NodeMicros > 0 && !view.MayHideWriters() }
+	return a.isFirstOnMajority(e, listsAllAhead)
+}
