@@ -130,7 +130,7 @@ func TestFaults(t *testing.T) {
 		refused(multilock.New(l, "a", "", "b", "a", "a", "b", "", "redlock:epoch"), []redlock.LockOption{redlock.Lease(-1), redlock.Wait(-1)},
 			"the name is empty", `"a" is listed twice`, `"b" is listed twice`, `"redlock:epoch"`, "Lease -1ns", "Wait -1ns")
 		refused(multilock.New(l, append(names(100), "")...), nil, "101 names", "100", "the name is empty")
-		refused(multilock.New(l, "a"), []redlock.LockOption{redlock.Reentrant(), redlock.Fair()}, "Reentrant", "Fair")
+		refused(multilock.New(l, "a"), []redlock.LockOption{redlock.Reentrant()}, "Reentrant")
 		refused(multilock.New(nil, "a", ""), nil, `the Locker of the name "a" is nil`, `the Locker of the name "" is nil`)
 		refused(multilock.Join(on(l, "a"), on(b.l, ""), on(l, "a"), on(nil, "b")), []redlock.LockOption{redlock.MaxHold(-1)},
 			`"a" is listed twice`, "the name is empty", `the Locker of the name "b" is nil`, "MaxHold -1ns")

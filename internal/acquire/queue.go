@@ -71,6 +71,7 @@ func (c *call) waitInQueues(attempt func() error) (done bool, err error) {
 }
 
 func (c *call) leaveQueues() {
+	c.waiter.Acquired = c.targets[0].handle != nil
 	c.Waiters.Depart(c.waiter)
 	c.waiter = nil
 }

@@ -59,14 +59,13 @@ type agent struct {
 	// chosenAsSuccessorAtByWaiterID maps a waiter's ID to the time at which this Locker chose that waiter to receive
 	// a permit.
 	chosenAsSuccessorAtByWaiterID map[string]time.Time
-	// lastCallTimedOutAt is when a call last gave up because its deadline had passed.
-	lastCallTimedOutAt time.Time
 	// lastPermitReleasedAt is when this Locker last released a permit of the semaphore.
 	lastPermitReleasedAt time.Time
 	// pendingGrants holds the keys that were handed over to this Locker and are not yet given to a call or
 	// released.
 	pendingGrants []*trackedGrant
 
+	overloadSigns
 	pollSchedule
 }
 

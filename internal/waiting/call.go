@@ -42,6 +42,8 @@ type Call struct {
 	StartedAt time.Time
 	// Deadline is when the call gives up, or zero if no deadline is known.
 	Deadline time.Time
+	// Acquired says whether the call has got its lock. The owner sets it just before Depart.
+	Acquired bool
 	// Owner is not used by the Machine. The owner can use the field to find the receiver of a Wakeup.
 	Owner any
 

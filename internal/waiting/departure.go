@@ -14,6 +14,7 @@ func (a *agent) removeDeparted(entry *queueEntry, wasAttempting bool) {
 		a.endAttempt(entry)
 		a.consecutiveFailedAttempts = 0
 	}
+	a.recordOverloadSigns(entry, wasAttempting)
 	endsReservation := a.departureEndsReservation(entry)
 	a.dequeueLocally(entry)
 	a.forgetGivenWay(entry)
@@ -24,9 +25,6 @@ func (a *agent) removeDeparted(entry *queueEntry, wasAttempting bool) {
 	entry.departedAt = a.now()
 	a.departedEntries = append(a.departedEntries, entry)
 
-	if entry.call.deadlinePassed(a.now()) {
-		a.lastCallTimedOutAt = a.now()
-	}
 	urgent := a.departureNeedsPoll(entry, wasAttempting)
 	a.scheduleRemovalFromNodes(entry)
 	switch {

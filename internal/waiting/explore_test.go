@@ -26,6 +26,8 @@ var smallScripts = []struct{ name, actions string }{
 	{"free permits", "a1-2 waits p/2 hold=9ms, b waits p/2 hold=3ms"},
 	{"permits handed over", "a holds p/2, b holds p/2, a1 waits p/2 hold=3ms, b1-2 waits p/2 hold=3ms, 8ms, a unlocks, b unlocks"},
 	{"set of names", "a holds x, b waits x+y hold=3ms, 1ms, a1 waits y hold=3ms, 8ms, a unlocks"},
+	{"sets give way", "a holds x, b waits x+y hold=3ms, 1ms, c waits x+y hold=3ms, 30ms, a1 waits y hold=3ms, 20ms, a unlocks"},
+	{"watcher", "a holds p/2, b waits p/2 size=2 hold=3ms, 380ms, a unlocks"},
 	{"set of permits", "a holds p/2, b waits p/2 size=2 hold=3ms, 1ms, a1 waits p/2 hold=3ms, 8ms, a unlocks"},
 }
 
@@ -151,6 +153,7 @@ func randomScript(r *rand.Rand) string {
 		[]string{"p/3", "p/3", "p/3 size=2"},
 		[]string{"p/3", "p/2"},
 		[]string{"x", "y", "x shared", "x+y", "y+z"},
+		[]string{"x+y", "x+y", "y+z", "x+y+z", "x+z Fair"},
 	)
 	actions := []string{pick(r, "0s", "0s", "clock 1 -3ms, clock 3 3ms", "clock 123 1h")}
 	for n := range 3 + r.IntN(8) {

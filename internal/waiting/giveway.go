@@ -2,6 +2,7 @@ package waiting
 
 import (
 	"slices"
+	"time"
 
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/waiting/nodeview"
@@ -84,17 +85,23 @@ func (a *agent) isHeldByWriter() bool {
 	return !a.viewsByNode.OnMajority((*nodeview.View).AdmitsReaders)
 }
 
-// pauseIfLosingRounds takes a set out of all its queues for a heartbeat, if the nodes keep refusing what they report
-// as free. Other waiters may well get those names.
+// pauseIfLosingRounds takes a set out of all its queues, if the nodes keep refusing what they report as free. Other
+// waiters may well get those names. The pause starts short, because sets also lose rounds to each other, and doubles up
+// to a heartbeat.
 func (m *Machine) pauseIfLosingRounds(c *Call) {
-	if !slices.ContainsFunc(c.entries, func(e *queueEntry) bool { return e.agent.isBackingOff() }) {
+	var pause time.Duration
+	for _, entry := range c.entries {
+		a := entry.agent
+		pause = max(pause, 4*a.backOffDelay(a.consecutiveFailedAttempts-maxFailedAttemptsWithoutBackOff))
+	}
+	if pause == 0 {
 		return
 	}
 	for _, entry := range c.entries {
 		entry.agent.takeOut(entry)
 	}
 	c.setState(callPausing)
-	m.timers.Set(&c.reservationTimer, m.now.Add(m.cfg.Heartbeat))
+	m.timers.Set(&c.reservationTimer, m.now.Add(pause))
 }
 
 // rejoinQueues puts a set back into the queues that it has left, at its original position.

@@ -8,25 +8,38 @@ import (
 )
 
 // DepartAndPassOnRound is Depart for a call that gives up during a round which it began at roundStart. The next call of
-// the Locker inherits the round, and gets the wake-up Inherited. If no call can, the result is false and nothing happens.
+// the Locker inherits the round, and gets the wake-up Inherited. If no call can, the result is false, and the call
+// must still Depart.
 //
 // Otherwise the round would be rolled back. Under overload each turn goes to the call that is closest to giving up, so
 // no round would ever end in a lock.
 func (m *Machine) DepartAndPassOnRound(now time.Time, c *Call, roundStart time.Time) bool {
 	m.now = now
-	next := c.entries[0].agent.nonReaderQueue.first()
-	if c.state != callAttempting || m.closed || next == nil {
+	if c.state != callAttempting || m.closed {
 		return false
 	}
-	heir := next.call
-	// A round that began before the call could have a token that is too low for it (R15).
-	if heir.StartedAt.After(roundStart) || !heir.wantsTheSameAs(c) || !heir.isNextAfter(c) {
+	heir := c.heirOfRound(roundStart)
+	if heir == nil {
 		return false
 	}
 	slot := c.entries[0].attemptedSlot
 	m.Depart(now, c)
 	m.wakeForAttempt(Wakeup{Call: heir, Reason: Inherited}, slot)
 	return true
+}
+
+// heirOfRound returns the call that can finish this call's round, or nil if there is none.
+func (c *Call) heirOfRound(roundStart time.Time) *Call {
+	next := c.entries[0].agent.nonReaderQueue.first()
+	if next == nil {
+		return nil
+	}
+	heir := next.call
+	// A round that began before the call could have a token that is too low for it (R15).
+	if heir.StartedAt.After(roundStart) || !heir.wantsTheSameAs(c) || !heir.isNextAfter(c) {
+		return nil
+	}
+	return heir
 }
 
 // wantsTheSameAs reports whether a round of the other call asks the nodes for what a round of this call would.

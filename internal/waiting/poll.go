@@ -238,29 +238,3 @@ func (a *agent) storableEntries(queue *localQueue, n int) iter.Seq[*queueEntry] 
 		}
 	}
 }
-
-// entryLifetime returns how long from now the nodes may keep an entry without another poll.
-func (a *agent) entryLifetime(entry *queueEntry) time.Duration {
-	longest := a.machine.maxEntryLifetime()
-	if entry.call.Deadline.IsZero() {
-		return longest
-	}
-	remaining := entry.call.Deadline.Sub(a.now())
-	if remaining < -a.machine.cfg.NodeTimeout {
-		// The call still waits long after its deadline. Its timer must have stood still while the host was
-		// suspended.
-		return longest
-	}
-	if a.isOverloaded() && !entry.call.hasTurnUnderOverload {
-		// Under overload the first call in line is always about to time out. It would be gone before it learns
-		// that the lock is free, and so would the next call. Entries expire early so that the lock does not stay
-		// unused.
-		remaining -= 3 * a.roundTrip
-	}
-	return min(longest, remaining)
-}
-
-// isOverloaded reports whether calls are timing out while many more calls wait behind them.
-func (a *agent) isOverloaded() bool {
-	return a.callCount > maxEntriesOnNodesPerQueue/4 && a.now().Sub(a.lastCallTimedOutAt) < a.machine.cfg.Heartbeat
-}

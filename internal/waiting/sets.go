@@ -46,10 +46,8 @@ func (a *agent) updateAndAdvanceFirstInLineSet(entry *queueEntry, available avai
 	}
 	a.firstInLineSetEntry = entry
 	entry.availability = available
-	if available != noneAvailable && a.isOverloaded() {
-		// The set may need another round trip to rejoin its other queues. If its entry expired meanwhile, the turn
-		// would pass to the next set, and so on for ever.
-		entry.call.hasTurnUnderOverload = true
+	if available != noneAvailable {
+		a.keepTurnUnderOverload(entry)
 	}
 	a.machine.advanceSet(entry.call)
 }

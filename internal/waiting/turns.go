@@ -76,17 +76,6 @@ func (a *agent) wakeFirstWriterIfItCanAcquire() {
 	}
 }
 
-// firstWriterWithTimeLeft returns the first local writer whose entry has not expired, or nil if none waits. A call
-// with an expired entry would give up during its round.
-func (a *agent) firstWriterWithTimeLeft() *queueEntry {
-	for entry := range a.nonReaderQueue.all {
-		if a.entryLifetime(entry) > 0 {
-			return entry
-		}
-	}
-	return a.nonReaderQueue.first()
-}
-
 // lockAvailability returns whether the first local writer can acquire the lock. A lock that readers
 // hold counts as partly available, because the writer then keeps later readers out.
 func (a *agent) lockAvailability(writer *queueEntry) availability {

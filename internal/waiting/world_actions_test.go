@@ -150,8 +150,13 @@ func (w *world) actAsStranger(name, verb string, s *scenario.Step) {
 	value := lockerID(name) + w.unique(protocol.StemLength+protocol.SuffixLength-protocol.LockerIDLength)
 	if verb == "stands" {
 		ticket := uint64(w.now.UnixMicro())
+		req := node.Request{Op: node.Enter, Key: topic.Key, Value: value, TTL: ttl, Token: ticket, Live: lifetime}
+		if !topic.isLock() {
+			req.Op = node.Slots
+			req.Slots = topic.Slots
+		}
 		for _, i := range indexes {
-			w.answer(i, node.Request{Op: node.Enter, Key: topic.Key, Value: value, TTL: ttl, Token: ticket, Live: lifetime})
+			w.answer(i, req)
 		}
 		return
 	}

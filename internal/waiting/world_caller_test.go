@@ -32,6 +32,8 @@ type caller struct {
 	inbox []Wakeup
 	// entries holds the keys and values that the call holds or is trying to acquire.
 	entries []node.Entry
+	// current is the call's latest attempt, or nil before the first.
+	current *pendingAttempt
 	// replaced is the grant whose value the current round replaces, or nil.
 	replaced *Grant
 	token    uint64
@@ -39,6 +41,14 @@ type caller struct {
 	until time.Time
 
 	record record
+}
+
+// pendingAttempt is an attempt whose replies are on their way.
+type pendingAttempt struct {
+	// owner is the call that gets the replies. It changes if a call inherits the round.
+	owner *caller
+	// roundStart is when the round began. It is zero if the call keeps a grant without a round.
+	roundStart time.Time
 }
 
 // phase is the stage of a caller's life.
@@ -192,6 +202,8 @@ func (c *caller) bid(entries []node.Entry, requests ...node.Request) {
 		c.locker.claims[e.Value] = new([nodes]string)
 	}
 	c.until = c.w.now.Add(c.TTL)
+	current := &pendingAttempt{owner: c, roundStart: c.w.now}
+	c.current = current
 	var granted []uint64
 	undecided := len(requests)
 	for _, req := range requests {
@@ -206,7 +218,7 @@ func (c *caller) bid(entries []node.Entry, requests ...node.Request) {
 			if len(granted) < majority*len(requests) {
 				granted = nil
 			}
-			c.conclude(granted)
+			current.owner.conclude(granted)
 		})
 	}
 }
@@ -221,6 +233,7 @@ func (c *caller) adopt(g *Grant) {
 	}
 	c.entries = []node.Entry{{Key: g.Key, Value: g.Value}}
 	c.until = g.ValidFrom.Add(c.TTL)
+	c.current = &pendingAttempt{owner: c}
 	c.conclude(tokensOf(g))
 }
 
@@ -249,7 +262,10 @@ func (c *caller) conclude(tokens []uint64) {
 		return
 	}
 	fence := node.Request{Op: node.Fence, Key: c.entries[0].Key, Value: c.entries[0].Value, Token: c.token}
-	c.locker.broadcast(fence, func(fenced []uint64) { c.conclude(slices.Repeat([]uint64{c.token}, len(fenced))) })
+	current := c.current
+	c.locker.broadcast(fence, func(fenced []uint64) {
+		current.owner.conclude(slices.Repeat([]uint64{fence.Token}, len(fenced)))
+	})
 }
 
 func (c *caller) win() {
@@ -295,14 +311,38 @@ func (c *caller) releaseReplaced() {
 
 func (c *caller) giveUp() {
 	c.note("gives up")
-	c.rollBack()
+	if !c.passOnRound() {
+		c.rollBack()
+	}
 	c.depart(done)
+}
+
+// passOnRound lets the next call of the Locker inherit the round that this call is in, if the Machine agrees.
+func (c *caller) passOnRound() bool {
+	m := c.locker.machine
+	if c.phase != waiting || c.entries == nil || c.current.roundStart.IsZero() {
+		return false
+	}
+	if !m.DepartAndPassOnRound(c.w.now, &c.Call, c.current.roundStart) {
+		return false
+	}
+	wakeups := m.pendingEffects.Wakeups
+	heir := wakeups[len(wakeups)-1].Call.Owner.(*caller)
+	heir.queued = true
+	heir.entries = c.entries
+	heir.until = c.until
+	heir.replaced = c.replaced
+	heir.current = c.current
+	heir.current.owner = heir
+	heir.note("inherits the round of %s", c.name)
+	return true
 }
 
 // depart ends the wait, and gives back a grant that the call has not seen.
 func (c *caller) depart(next phase) {
 	arrived := c.phase == waiting
 	c.phase = next
+	c.Acquired = next == holding
 	c.deadline.cancel()
 	c.w.judge.progress()
 	if arrived {

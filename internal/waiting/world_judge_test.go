@@ -114,8 +114,6 @@ func (j *judge) patience(c *caller) time.Duration {
 		return 2*ttl + 2*heartbeat // The key may have gone to a call that has left, and that had twice the TTL.
 	case j.harm >= loses:
 		return 5 * heartbeat
-	case c.Kind == Set && j.w.now.Sub(c.StartedAt) > heartbeat/2:
-		return heartbeat + nodeTimeout // It may have yielded, and then gets no message.
 	}
 	return shortestPatience
 }

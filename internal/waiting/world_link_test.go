@@ -3,8 +3,6 @@ package waiting
 import (
 	"errors"
 	"fmt"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/quorumlock/redlock/node"
@@ -60,7 +58,7 @@ func (k *link) send(req node.Request, done func(node.Reply)) {
 			k.reply(k.distance, req, node.Reply{Vote: quorum.Unknown, Permanent: true}, done)
 		case w.now.Before(k.votesFrom) && !releases:
 			k.reply(k.distance, req, node.Reply{Vote: quorum.Unknown, Left: k.votesFrom.Sub(w.now)}, done)
-		case k.refuses && req.Op == node.Acquire:
+		case k.refuses && (req.Op == node.Acquire || req.Op == node.AcquireAll):
 			k.reply(k.distance, req, node.Reply{Vote: quorum.Refused}, done)
 		default:
 			k.reply(k.distance, req, w.answer(k.node, req), done)
@@ -115,29 +113,4 @@ func (k *link) mend() {
 		k.send(req, nil)
 	}
 	k.repeats = nil
-}
-
-// parseMessage reads what tell in queue.lua writes: parts that each have their length before them.
-func parseMessage(text string) node.Message {
-	var parts [7]string
-	for i := 0; text != ""; i++ {
-		length, rest, _ := strings.Cut(text, ":")
-		parts[i] = rest[:number(length)]
-		text = rest[number(length):]
-	}
-	return node.Message{
-		At:    number(parts[0]),
-		Kind:  node.MessageKind(parts[1]),
-		Key:   parts[2],
-		Value: parts[3],
-		Token: number(parts[4]),
-		Next:  parts[5],
-		Rival: number(parts[6]),
-	}
-}
-
-// number returns 0 for an empty text.
-func number(digits string) uint64 {
-	n, _ := strconv.ParseUint(digits, 10, 64)
-	return n
 }

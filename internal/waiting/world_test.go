@@ -207,7 +207,11 @@ func (w *world) allFreeSlots(i int, topic Topic) (free []int) {
 func (w *world) publish(i int, channel, text string) bool {
 	for _, l := range w.lockers {
 		if strings.HasSuffix(channel, l.id) {
-			l.links[i].publish(parseMessage(text))
+			msg, ok := protocol.ParseMessage(text)
+			if !ok {
+				w.fail("a node has published %q", text)
+			}
+			l.links[i].publish(msg)
 		}
 	}
 	return true

@@ -1,0 +1,106 @@
+package waiting
+
+import "time"
+
+// Under overload the first call in line is always about to give up. It would be gone before it learns that the lock is
+// free, or before its round ends, and so would the next call. So the entries of such calls expire early, on the nodes
+// and in the local queue, and the turn goes to a call that has the time to use it (R13).
+
+const (
+	// roundTripsToAcquire is how long before its end a call loses its place under overload. That covers a message or
+	// a poll, a round, and writing the token back.
+	roundTripsToAcquire = 3
+	// roundTripsToAcquireSet also covers the polls by which a set rejoins its queues and lists free slots.
+	roundTripsToAcquireSet = 6
+)
+
+// overloadSigns is what an agent has seen of calls that give up.
+type overloadSigns struct {
+	// lastCallTimedOutAt is when a call last gave up because its deadline had passed, or was cancelled in vain.
+	lastCallTimedOutAt time.Time
+	// lastCancelledInVainAt is when a call was last cancelled although the lock or a permit was free for it.
+	lastCancelledInVainAt time.Time
+	// cancelledAfter is how long that call had waited.
+	cancelledAfter time.Duration
+}
+
+// recordOverloadSigns notes why the call of an entry leaves. The entry must still be in its local queue, unless the call
+// was attempting.
+func (a *agent) recordOverloadSigns(entry *queueEntry, wasAttempting bool) {
+	c := entry.call
+	wasAboutToAcquire := wasAttempting || a.hasUnassignedSlot && entry == a.nonReaderQueue.first()
+	switch {
+	case c.deadlinePassed(a.now()):
+		a.lastCallTimedOutAt = a.now()
+	case wasAboutToAcquire && !c.Acquired:
+		a.lastCallTimedOutAt = a.now()
+		a.lastCancelledInVainAt = a.now()
+		a.cancelledAfter = a.now().Sub(c.StartedAt)
+	}
+}
+
+// isOverloaded reports whether calls are timing out while many more calls wait behind them.
+func (a *agent) isOverloaded() bool {
+	return a.callCount > maxEntriesOnNodesPerQueue/4 && a.now().Sub(a.lastCallTimedOutAt) < a.machine.cfg.Heartbeat
+}
+
+// expectsCancellations reports whether calls are likely to be cancelled after the same time as one that was lately
+// cancelled in vain. That is how the timeout of a program's own clients shows.
+func (a *agent) expectsCancellations() bool {
+	return a.isOverloaded() && a.now().Sub(a.lastCancelledInVainAt) < a.machine.cfg.Heartbeat
+}
+
+// expectedEnd returns when a call will probably give up, or zero if nothing is known.
+func (a *agent) expectedEnd(c *Call) time.Time {
+	if !a.expectsCancellations() {
+		return c.Deadline
+	}
+	cancelledAt := c.StartedAt.Add(a.cancelledAfter)
+	hasOutlastedIt := a.now().Sub(cancelledAt) > a.roundTrip
+	if hasOutlastedIt || c.deadlinePassed(cancelledAt) {
+		return c.Deadline
+	}
+	return cancelledAt
+}
+
+// entryLifetime returns how long from now the nodes may keep an entry without another poll.
+func (a *agent) entryLifetime(entry *queueEntry) time.Duration {
+	c := entry.call
+	longest := a.machine.maxEntryLifetime()
+	end := a.expectedEnd(c)
+	if end.IsZero() {
+		return longest
+	}
+	remaining := end.Sub(a.now())
+	switch {
+	case remaining < -a.machine.cfg.NodeTimeout:
+		// The call still waits long after its deadline. Its timer must have stood still while the host was
+		// suspended.
+		return longest
+	case !a.isOverloaded() || c.hasTurnUnderOverload:
+	case c.Kind == Set:
+		remaining -= roundTripsToAcquireSet * a.roundTrip
+	default:
+		remaining -= roundTripsToAcquire * a.roundTrip
+	}
+	return min(longest, remaining)
+}
+
+// keepTurnUnderOverload keeps the entries of a set from expiring early, if its turn comes shortly before they would. The
+// set may need some round trips for its other queues. The turn would meanwhile pass to the next set, and so on for ever.
+func (a *agent) keepTurnUnderOverload(entry *queueEntry) {
+	if a.isOverloaded() && a.entryLifetime(entry) < roundTripsToAcquireSet*a.roundTrip {
+		entry.call.hasTurnUnderOverload = true
+	}
+}
+
+// firstWriterWithTimeLeft returns the first local writer whose entry has not expired. If all have, it returns the
+// first of them, and if none waits, nil.
+func (a *agent) firstWriterWithTimeLeft() *queueEntry {
+	for entry := range a.nonReaderQueue.all {
+		if a.entryLifetime(entry) > 0 {
+			return entry
+		}
+	}
+	return a.nonReaderQueue.first()
+}
