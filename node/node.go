@@ -143,8 +143,13 @@ const (
 	More State = protocol.StateMore
 )
 
-// Listener is a Node that sends messages to the clients that wait for a key. Its [Poll] and [Pass]
-// must work. Other Nodes need not support these operations.
+// Listener is a Node that sends messages to the clients that wait for a key. Its [Pass] must work, and
+// so must either [Poll], or [Enter] and [Leave]. Other Nodes need not support these operations.
+//
+// If a Listener lacks Poll, a Locker sends it an Enter or a Leave for each waiter instead, and for a
+// semaphore [Slots] or [LeaveSlots]. From then on, each Pass that it gets is about a lock, and names the
+// waiter in Next. It may ignore the fields Standing, Suffix and Held. Waiters keep their order, but are
+// served more slowly: a key that was handed over costs a [Resume], and permits are taken one at a time.
 type Listener interface {
 	Node
 	// Listen subscribes to the messages for the Locker with this ID. All values of that Locker begin with

@@ -51,8 +51,10 @@ const (
 	// lock. If Slots is set, Key is the prefix that the keys of a semaphore's slots share. With Wake, the
 	// node also notifies other waiters of the keys that they can now take.
 	//
-	// Poll is granted if the node may vote. If a Node lacks Poll, waiters retry after pauses. The reply
-	// has:
+	// A [Listener] may have Enter and Leave instead of Poll. If it lacks those too, waiters retry after
+	// pauses.
+	//
+	// Poll is granted if the node may vote. The reply has:
 	//
 	//	Now          the node's time
 	//	Holder       the value in the key of a lock
@@ -71,16 +73,18 @@ const (
 	Pass Op = protocol.OpPass
 	// Enter puts Value into the queue of Key for the time Live. Token is the ticket, by which the queue is
 	// sorted. With a Token of 0, Enter only reads. It is granted if the key holds Value. The reply has
-	// Holder, Left and Now, and First says that the waiter is first in the queue.
+	// Holder, Left and Now, and First says that the waiter is first in the queue. A reader is first if no
+	// writer holds the key or waits before it. TTL is the TTL that the waiter wants; see [QueueEntry].
 	Enter Op = protocol.OpEnter
 	// Leave takes Value out of the queue of Key. Unless Held is set, it also releases the key if that
-	// holds Value.
+	// holds Value. TTL is that of the Enter. If the next waiter can take the key, it gets a [Free] message.
 	Leave Op = protocol.OpLeave
 	// Slots lists the Free slots of a semaphore, and is granted if there is one. Key is the part that
 	// the keys of the slots share. With a ticket in Token, it also puts Value into the queue as Enter
 	// does. Without one, First says that nobody waits, or that more slots are free than the waiters need.
 	Slots Op = protocol.OpSlots
-	// LeaveSlots takes Value out of the queue of a semaphore.
+	// LeaveSlots takes Value out of the queue of a semaphore. If a slot is free, the next waiter gets a
+	// [Free] message.
 	LeaveSlots Op = protocol.OpLeaveSlots
 	// Echo publishes the text Next on the channel Other. [Redis] uses it to find out to which server a
 	// subscription leads. A Locker that closes sets Value to its ID instead of Other. A [Listener] then sends

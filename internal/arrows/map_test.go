@@ -42,7 +42,7 @@ var layers = [][]string{
 	{"internal/fleet", "internal/subscriptions", "internal/waiting"},
 	{"internal/broadcast", "internal/waiting/nodeview"},
 	{"internal/settings", "internal/timers", "internal/waiting/nodeclock"},
-	{"internal/errs", "internal/freeslots", "internal/waiting/slotlist"},
+	{"internal/errs", "internal/freeslots", "internal/polladapter", "internal/waiting/slotlist"},
 	{"node"},
 	{"internal/transport", "internal/goredis", "internal/address"},
 	{"internal/cluster", "internal/listener", "internal/servercheck", "internal/pipeline", "internal/nodestatus"},

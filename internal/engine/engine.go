@@ -32,6 +32,7 @@ import (
 	"github.com/quorumlock/redlock/internal/freeslots"
 	"github.com/quorumlock/redlock/internal/held"
 	"github.com/quorumlock/redlock/internal/machine"
+	"github.com/quorumlock/redlock/internal/polladapter"
 	"github.com/quorumlock/redlock/internal/settings"
 	"github.com/quorumlock/redlock/internal/subscriptions"
 	"github.com/quorumlock/redlock/internal/tokens"
@@ -92,7 +93,7 @@ func New(config Config, nodeCount int, newNode NodeFactory) (*Engine, error) {
 		e.group.OwnedNodes = append(e.group.OwnedNodes, owned)
 		e.group.Nodes = append(e.group.Nodes, used)
 	}
-	e.createComponents(e.settings.NodeTimeout)
+	e.createComponents(e.settings.NodeTimeout, suspensionSource(e.group.Nodes[0]))
 	if err := e.parts.Fleet.CheckNodes(); err != nil {
 		_ = e.Close()
 		return nil, err
@@ -115,10 +116,12 @@ func NewWithNodes(config Config, nodes []node.Node) *Engine {
 		s.TTLLimit = s.MaxTTL
 		s.NeedsTTLLimit = true
 	}
-	e.group.Nodes = append([]node.Node(nil), nodes...)
+	for _, n := range nodes {
+		e.group.Nodes = append(e.group.Nodes, polladapter.Wrap(n))
+	}
 	// The timeout of a user's nodes is unknown. Assume a generous one for judging whether they are overloaded.
 	assumedTimeout := max(s.NodeTimeout, min(s.TTL/4, settings.MaxDefaultNodeTimeout))
-	e.createComponents(assumedTimeout)
+	e.createComponents(assumedTimeout, suspensionSource(nodes[0]))
 	return e
 }
 
@@ -165,9 +168,9 @@ func (e *Engine) nodeOptions(i, nodeCount int, peers *node.Peers) node.Options {
 
 // createComponents makes all components of the Locker, lowest layer first. e.group must have its nodes already.
 // Admission control compares latencies with admissionTimeout to detect overload.
-func (e *Engine) createComponents(admissionTimeout time.Duration) {
+func (e *Engine) createComponents(admissionTimeout time.Duration, suspensions bootclock.Source) {
 	group := &e.group
-	group.Clock = bootclock.New(suspensionSource(group.Nodes[0]))
+	group.Clock = bootclock.New(suspensions)
 	group.Admission = admission.New(admissionTimeout)
 
 	proposer := tokens.NewProposer(e.settings.Fencing)

@@ -21,6 +21,7 @@ import (
 	"github.com/quorumlock/redlock/internal/broadcast"
 	"github.com/quorumlock/redlock/internal/claim"
 	"github.com/quorumlock/redlock/internal/fleet"
+	"github.com/quorumlock/redlock/internal/polladapter"
 	"github.com/quorumlock/redlock/internal/subscriptions"
 	"github.com/quorumlock/redlock/internal/tokens"
 	"github.com/quorumlock/redlock/internal/waiting"
@@ -209,6 +210,9 @@ func (d *Driver) wakeLocked(fromMachine waiting.Wakeup) {
 	wakeup := Wakeup{Wakeup: fromMachine}
 	if wakeup.Grant != nil {
 		wakeup.Claim = d.deps.Claims.FromGrant(wakeup.Grant)
+		if polladapter.AnyLacksPoll(d.deps.Group.Nodes) {
+			wakeup.Grant.UsableUnchanged = false
+		}
 	}
 	if wakeup.Reason == waiting.Inherited {
 		wakeup.Round = d.passedRound

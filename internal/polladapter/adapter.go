@@ -1,0 +1,109 @@
+// Package polladapter lets calls wait in the queues of a [node.Listener] that lacks the operation Poll (R13, R14).
+//
+// Such a node has an older interface, with one request per waiter: Enter and Leave for a lock, Slots and LeaveSlots
+// for a semaphore. The adapter sends those in place of a poll, and joins their replies into the reply to that poll
+// (poll.go). So the layers above have only one way of waiting.
+//
+// The node may also ignore the fields of a request that came with Poll, and the field Held of a Leave. That limits
+// hand-overs: see [canHandOver] and [AnyLacksPoll].
+package polladapter
+
+import (
+	"errors"
+	"slices"
+	"sync/atomic"
+
+	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/quorum"
+)
+
+// adapter passes every request on unchanged, until its node turns out to lack Poll.
+type adapter struct {
+	node.Listener
+
+	// lacksPoll is set before the adapter stores its first queue entry, and is never cleared.
+	lacksPoll atomic.Bool
+}
+
+// Wrap returns the node to use in place of one that the user has supplied. That is n itself if n has Poll for
+// certain, or is never polled.
+func Wrap(n node.Node) node.Node {
+	listener, listens := n.(node.Listener)
+	_, isRedis := n.(*node.Redis)
+	if !listens || isRedis {
+		return n
+	}
+	return &adapter{Listener: listener}
+}
+
+// AnyLacksPoll reports whether one of the nodes is served by the adapter. A key that was handed over must then get a
+// new value before it counts as a lock, for two reasons:
+//
+//   - The key holds the value of the waiter's queue entry. A node that ignores Held deletes the key when that entry is
+//     removed, and a second client could take the lock. Leaving out the Leave would not do, since one that was sent
+//     before the hand-over can arrive after it.
+//   - The node reports no bound for the tokens of a semaphore, so a permit's token cannot be checked (R15).
+func AnyLacksPoll(nodes []node.Node) bool {
+	return slices.ContainsFunc(nodes, func(n node.Node) bool {
+		a, isAdapter := n.(*adapter)
+		return isAdapter && a.lacksPoll.Load()
+	})
+}
+
+// Send implements [node.Node].
+func (a *adapter) Send(req node.Request, done func(node.Reply)) {
+	lacksPoll := a.lacksPoll.Load()
+	switch {
+	case req.Op == node.Poll && lacksPoll:
+		a.emulatePoll(protocol.PollOf(&req), req.Decided, done)
+	case req.Op == node.Poll:
+		a.tryPoll(req, done)
+	case req.Op == node.Pass && lacksPoll && !canHandOver(protocol.PassOf(&req)):
+		pass := protocol.PassOf(&req)
+		release := protocol.Release{Key: pass.Key, Value: pass.Value, RepeatFor: pass.RepeatFor}.Request()
+		release.Decided = req.Decided
+		a.Listener.Send(release, done)
+	default:
+		a.Listener.Send(req, done)
+	}
+}
+
+// tryPoll sends a poll to a node that may have the operation. A node that refuses it is taken to lack Poll only if it
+// answers the older request. Otherwise its fault may be of any kind, and may be corrected later.
+func (a *adapter) tryPoll(req node.Request, done func(node.Reply)) {
+	poll := protocol.PollOf(&req)
+	decided := req.Decided
+	a.Listener.Send(req, func(reply node.Reply) {
+		if !reply.Permanent || isServerFault(reply.Err) {
+			done(reply)
+			return
+		}
+		a.Listener.Send(readRequest(poll), func(read node.Reply) {
+			switch {
+			case read.Permanent:
+				done(reply)
+			case read.Vote == quorum.Unknown:
+				done(read)
+			default:
+				a.lacksPoll.Store(true)
+				a.emulatePoll(poll, decided, done)
+			}
+		})
+	})
+}
+
+// isServerFault reports whether an error is about the server behind a node, such as a missing permission. The node has
+// then understood the request. The server might still answer an Enter, which does not ask whether it may vote.
+func isServerFault(err error) bool {
+	return errors.As(err, new(nodeerror.ServerError)) || errors.Is(err, node.ErrConfig) || errors.Is(err, node.ErrReplica)
+}
+
+// canHandOver reports whether a node without Poll can carry out a Pass. It needs the name of the waiter, and hands over
+// no permits. It also takes a set for an ordinary waiter, but a set accepts no hand-over. A plain release wakes the
+// first waiter in these cases.
+func canHandOver(pass protocol.Pass) bool {
+	value, _, isNamed := protocol.ParseWaiterName(pass.Successor)
+	return isNamed && pass.SlotCount == 0 && protocol.SetSize(value) == 0
+}

@@ -1,0 +1,236 @@
+package polladapter
+
+import (
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/quorum"
+)
+
+const (
+	lockerID = "LockerID___"
+	writer   = lockerID + "writer"
+	reader   = lockerID + protocol.ReaderMark + "reader"
+	probe    = lockerID + probeSuffix
+)
+
+var (
+	unsupported = node.Reply{Vote: quorum.Unknown, Permanent: true, Err: errors.New("unknown operation")}
+	timedOut    = node.Reply{Vote: quorum.Unknown, Sent: true, Err: node.ErrTimeout}
+)
+
+// scriptedNode answers at once: by the operation, or else by the value, or else with a refusal.
+type scriptedNode struct {
+	node.Listener
+	replyByOp    map[node.Op]node.Reply
+	replyByValue map[string]node.Reply
+	requests     []node.Request
+}
+
+func (n *scriptedNode) Send(req node.Request, done func(node.Reply)) {
+	n.requests = append(n.requests, req)
+	if reply, ok := n.replyByOp[req.Op]; ok {
+		done(reply)
+		return
+	}
+	reply := n.replyByValue[req.Value]
+	if reply.Vote == quorum.Pending {
+		reply.Vote = quorum.Refused
+	}
+	done(reply)
+}
+
+func (n *scriptedNode) ops() (ops []node.Op) {
+	for _, req := range n.requests {
+		ops = append(ops, req.Op)
+	}
+	return ops
+}
+
+func adapterThatLacksPoll(n *scriptedNode) node.Node {
+	a := &adapter{Listener: n}
+	a.lacksPoll.Store(true)
+	return a
+}
+
+func send(t *testing.T, n node.Node, req node.Request) node.Reply {
+	t.Helper()
+	var replies []node.Reply
+	n.Send(req, func(reply node.Reply) { replies = append(replies, reply) })
+	if len(replies) != 1 {
+		t.Fatalf("got %d replies", len(replies))
+	}
+	return replies[0]
+}
+
+func stored(value string, ticket uint64) node.QueueEntry {
+	return node.QueueEntry{Waiter: protocol.WaiterName(value, 8*time.Second), Ticket: ticket, Live: time.Second}
+}
+
+func removed(value string) node.QueueEntry { return node.QueueEntry{Waiter: stored(value, 0).Waiter} }
+
+func pollOf(slots int, entries ...node.QueueEntry) node.Request {
+	return protocol.Poll{Key: "k", SlotCount: slots, LockerID: lockerID, Entries: entries}.Request()
+}
+
+func TestOnlyANodeThatLacksPollIsAdapted(t *testing.T) {
+	failure := func(err error) node.Reply {
+		return node.Reply{Vote: quorum.Unknown, Permanent: true, Err: fmt.Errorf("wrapped: %w", err)}
+	}
+	granted := node.Reply{Vote: quorum.Granted}
+	refused := node.Reply{Vote: quorum.Refused}
+	for title, c := range map[string]struct {
+		poll, enter node.Reply
+		wantErr     error
+		wantAdapted bool
+	}{
+		"lacks Poll":                {unsupported, refused, nil, true},
+		"has Poll":                  {granted, refused, nil, false},
+		"lacks both":                {unsupported, failure(node.ErrClosed), unsupported.Err, false},
+		"lacks Poll, and is silent": {unsupported, timedOut, node.ErrTimeout, false},
+		"is silent for one poll":    {timedOut, refused, node.ErrTimeout, false},
+		"gets an error from Redis":  {failure(redis.ErrCrossSlot), refused, redis.ErrCrossSlot, false},
+		"is set up wrongly":         {failure(node.ErrClientConfig), refused, node.ErrConfig, false},
+		"is a replica":              {failure(node.ErrReplica), refused, node.ErrReplica, false},
+	} {
+		t.Run(title, func(t *testing.T) {
+			n := &scriptedNode{replyByOp: map[node.Op]node.Reply{node.Poll: c.poll, node.Enter: c.enter}}
+			wrapped := Wrap(n)
+			reply := send(t, wrapped, pollOf(0, stored(writer, 5)))
+			if !errors.Is(reply.Err, c.wantErr) || AnyLacksPoll([]node.Node{n, wrapped}) != c.wantAdapted {
+				t.Errorf("got %+v after %v", reply, n.ops())
+			}
+			n.requests = nil
+			send(t, wrapped, pollOf(0, stored(writer, 5)))
+			if slices.Contains(n.ops(), node.Poll) == c.wantAdapted {
+				t.Errorf("the second poll was sent as %v", n.ops())
+			}
+		})
+	}
+}
+
+// Other packages find a node's abilities by its type.
+func TestWrapKeepsNodesThatNeedNoAdapter(t *testing.T) {
+	for _, n := range []node.Node{new(node.Redis), struct{ node.Node }{}} {
+		if Wrap(n) != n {
+			t.Errorf("a %T was wrapped", n)
+		}
+	}
+}
+
+func TestRequestsOfAPoll(t *testing.T) {
+	const ttl = 8 * time.Second
+	entries := []node.QueueEntry{stored("late", 9), stored("early", 5), removed("gone")}
+	for slots, want := range map[int][]node.Request{
+		0: {
+			{Op: node.Leave, Key: "k", Value: "gone", TTL: ttl, Held: true},
+			{Op: node.Enter, Key: "k", Value: "early", TTL: ttl, Token: 5, Live: time.Second},
+			{Op: node.Enter, Key: "k", Value: "late", TTL: ttl, Token: 9, Live: time.Second},
+		},
+		3: {
+			{Op: node.LeaveSlots, Key: "k", Slots: 3, Value: "gone", TTL: ttl},
+			{Op: node.Slots, Key: "k", Slots: 3, Value: "early", TTL: ttl, Token: 5, Live: time.Second},
+			{Op: node.Slots, Key: "k", Slots: 3, Value: "late", TTL: ttl, Token: 9, Live: time.Second},
+		},
+	} {
+		n := new(scriptedNode)
+		send(t, adapterThatLacksPoll(n), pollOf(slots, entries...))
+		if !reflect.DeepEqual(n.requests, want) {
+			t.Errorf("with %d slots:\n got %+v\nwant %+v", slots, n.requests, want)
+		}
+	}
+}
+
+func TestReplyToAPoll(t *testing.T) {
+	others := func(ticket uint64, count int) []node.QueueEntry {
+		return slices.Repeat([]node.QueueEntry{{Waiter: unknownWaiter, Ticket: ticket}}, count)
+	}
+	type replies = map[string]node.Reply
+	for title, c := range map[string]struct {
+		poll    node.Request
+		replies replies
+		want    protocol.PollReply
+	}{
+		"first at a free lock": {
+			pollOf(0, stored(writer, 5)), replies{writer: {First: true, Now: 7}},
+			protocol.PollReply{Now: 7, FreeSlots: []int{0}},
+		},
+		"behind others at a held lock": {
+			pollOf(0, stored(writer, 5)), replies{writer: {Holder: "h", Left: time.Second}},
+			protocol.PollReply{Holder: "h", NextExpiry: time.Second, OtherEntries: others(0, 1)},
+		},
+		"a first reader does not hide the readers from a writer": {
+			pollOf(0, stored(reader, 5), stored(writer, 9)), replies{reader: {First: true}, writer: {Holder: protocol.ReadersMarker}},
+			protocol.PollReply{Holder: protocol.ReadersMarker, OtherEntries: others(6, 1)},
+		},
+		"handed over to an entry that leaves": {
+			pollOf(0, removed(writer)), replies{probe: {Holder: writer}},
+			protocol.PollReply{Holder: writer, Grants: []node.Entry{{Key: "k", Value: writer}}, OtherEntries: others(0, 1)},
+		},
+		"others may need every permit": {
+			pollOf(3, stored("a", 5), stored("b", 9)), replies{"a": {First: true, Free: []int{0, 2}}},
+			protocol.PollReply{FreeSlots: []int{0, 2}, OtherEntries: others(6, 3)},
+		},
+		"no permit is free, and nobody waits": {pollOf(3), replies{probe: {First: true}}, protocol.PollReply{}},
+	} {
+		got := send(t, adapterThatLacksPoll(&scriptedNode{replyByValue: c.replies}), c.poll)
+		if want := c.want.Reply(); !reflect.DeepEqual(got, want) {
+			t.Errorf("%s:\n got %+v\nwant %+v", title, got, want)
+		}
+	}
+}
+
+func TestPollFailsIfOneOfItsRequestsDoes(t *testing.T) {
+	for _, value := range []string{"gone", "a", "b"} {
+		n := &scriptedNode{replyByValue: map[string]node.Reply{value: timedOut}}
+		reply := send(t, adapterThatLacksPoll(n), pollOf(0, removed("gone"), stored("a", 5), stored("b", 9)))
+		if !reflect.DeepEqual(reply, timedOut) {
+			t.Errorf("without an answer for %q: %+v", value, reply)
+		}
+	}
+}
+
+func TestPollWithoutEntriesProbesTheQueue(t *testing.T) {
+	probing := []node.Op{node.Enter, node.Enter, node.Leave}
+	for holder, want := range map[string][]node.Op{"": probing, protocol.ReadersMarker: probing, "a writer": {node.Enter}} {
+		n := &scriptedNode{replyByValue: map[string]node.Reply{probe: {Holder: holder, Now: 7}}}
+		reply := send(t, adapterThatLacksPoll(n), pollOf(0))
+		if !slices.Equal(n.ops(), want) || len(reply.QueueEntries) != 1 {
+			t.Errorf("with the holder %q: sent %v, and got %+v", holder, n.ops(), reply)
+		}
+	}
+}
+
+func TestPassThatTheNodeCannotDoIsARelease(t *testing.T) {
+	named := protocol.WaiterName(writer, time.Second)
+	set := protocol.WaiterName(protocol.WithSetSize(writer, 1), time.Second)
+	for title, c := range map[string]struct {
+		successor string
+		slots     int
+		want      node.Op
+	}{
+		"to a named waiter":   {named, 0, node.Pass},
+		"to the first waiter": {"", 0, node.Release},
+		"to a set":            {set, 0, node.Release},
+		"of a permit":         {named, 3, node.Release},
+	} {
+		n := new(scriptedNode)
+		pass := protocol.Pass{Key: "k", Value: "v", RepeatFor: time.Minute, Successor: c.successor, SlotCount: c.slots}.Request()
+		send(t, adapterThatLacksPoll(n), pass)
+		if got := n.requests[0]; got.Op != c.want || got.Key != "k" || got.Value != "v" || got.TTL != time.Minute {
+			t.Errorf("%s: sent %+v", title, got)
+		}
+		send(t, Wrap(n), pass)
+		if got := n.requests[1].Op; got != node.Pass {
+			t.Errorf("%s: a node that may have Poll got a %v", title, got)
+		}
+	}
+}

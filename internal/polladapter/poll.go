@@ -1,0 +1,161 @@
+package polladapter
+
+import (
+	"cmp"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/quorum"
+)
+
+const (
+	// unknownWaiter stands for the waiters of other Lockers, whom the node does not name. It sorts before every real
+	// waiter with the same ticket, because none of those has a TTL of 0.
+	unknownWaiter = "0|unknown-waiter"
+
+	// probeSuffix follows the Locker's ID in the value of the requests that the adapter makes for no waiter.
+	probeSuffix = "probe"
+	// probeTTL is the TTL in those requests.
+	probeTTL = time.Second
+	// probeTicketDelay puts a probe behind all waiters, even if the node's clock lags behind those of the others.
+	probeTicketDelay = 24 * time.Hour
+)
+
+// emulatePoll does the work of a poll with one request for each entry. The flag WakeOthers needs no request, since every
+// removal wakes the next waiter.
+func (a *adapter) emulatePoll(poll protocol.Poll, decided <-chan struct{}, done func(node.Reply)) {
+	// Removals go first, or the entries behind them would not be reported as first.
+	var requests []node.Request
+	var stored []node.QueueEntry
+	for _, entry := range poll.Entries {
+		if entry.Live == 0 {
+			requests = append(requests, leaveRequest(poll, entry))
+		} else {
+			stored = append(stored, entry)
+		}
+	}
+	removals := len(requests)
+	slices.SortFunc(stored, func(a, b node.QueueEntry) int { return cmp.Compare(a.Ticket, b.Ticket) })
+	for _, entry := range stored {
+		enter := enterRequest(poll, entry)
+		enter.Decided = decided
+		requests = append(requests, enter)
+	}
+	if len(stored) == 0 {
+		requests = append(requests, readRequest(poll))
+	}
+
+	a.sendAll(requests, func(replies []node.Reply) {
+		failed := slices.IndexFunc(replies, func(reply node.Reply) bool { return reply.Vote == quorum.Unknown })
+		if failed >= 0 {
+			done(replies[failed])
+			return
+		}
+		result := joinReplies(poll, stored, replies[removals:])
+		lockAdmitsSomebody := poll.SlotCount == 0 && (result.Holder == "" || protocol.IsReadersMarker(result.Holder))
+		if len(poll.Entries) == 0 && lockAdmitsSomebody {
+			a.probeQueue(poll, result, done)
+			return
+		}
+		done(result.Reply())
+	})
+}
+
+// sendAll sends the requests in order, and calls done with their replies when it has all of them.
+func (a *adapter) sendAll(requests []node.Request, done func([]node.Reply)) {
+	replies := make([]node.Reply, len(requests))
+	var outstanding atomic.Int64
+	outstanding.Store(int64(len(requests)))
+	for i, req := range requests {
+		a.Listener.Send(req, func(reply node.Reply) {
+			replies[i] = reply
+			if outstanding.Add(-1) == 0 {
+				done(replies)
+			}
+		})
+	}
+}
+
+// probeQueue completes the result of a poll without entries, by standing at the back of the lock's queue for a moment.
+// An Enter that only reads does not say whether anybody waits. To assume so would fail a Fair call with a short Wait on
+// a free lock, and to assume the opposite would let it overtake.
+func (a *adapter) probeQueue(poll protocol.Poll, result protocol.PollReply, done func(node.Reply)) {
+	probe := probeEntry(poll)
+	probe.Ticket = result.Now + uint64(probeTicketDelay.Microseconds())
+	probe.Live = time.Millisecond
+	a.Listener.Send(enterRequest(poll, probe), func(reply node.Reply) {
+		// A node may go on naming an entry that has lapsed.
+		a.Listener.Send(leaveRequest(poll, probe), func(node.Reply) {})
+		if reply.First {
+			result.OtherEntries = nil
+		}
+		done(result.Reply())
+	})
+}
+
+// joinReplies makes the reply to a poll from the replies for its stored entries, which are in the order of their
+// tickets. If there are none, replies has the reply to a readRequest.
+func joinReplies(poll protocol.Poll, stored []node.QueueEntry, replies []node.Reply) protocol.PollReply {
+	// A reader that is first is told that the lock is free even if readers share it, so a writer's reply is preferred.
+	writer := slices.IndexFunc(stored, func(entry node.QueueEntry) bool { return !protocol.IsReader(entry.Value()) })
+	state := replies[max(writer, 0)]
+	result := protocol.PollReply{Now: state.Now, NextExpiry: state.Left, Holder: state.Holder, FreeSlots: state.Free}
+	if poll.SlotCount == 0 && state.Holder == "" {
+		result.FreeSlots = []int{0}
+	}
+	if slices.ContainsFunc(poll.Entries, func(entry node.QueueEntry) bool { return entry.Value() == state.Holder }) {
+		result.Grants = []node.Entry{{Key: poll.Key, Value: state.Holder}}
+	}
+
+	// The node says only whether an entry is first. So others may stand right behind the last entry that is, and they
+	// may need every slot.
+	blocked := slices.IndexFunc(replies, func(reply node.Reply) bool { return !reply.First })
+	if blocked < 0 {
+		return result
+	}
+	others := node.QueueEntry{Waiter: unknownWaiter}
+	if blocked > 0 {
+		others.Ticket = stored[blocked-1].Ticket + 1
+	}
+	slots := min(max(poll.SlotCount, 1), protocol.MaxFreeSlotsListed)
+	result.OtherEntries = slices.Repeat([]node.QueueEntry{others}, slots)
+	return result
+}
+
+// probeEntry returns an entry of the polling Locker that belongs to no call. It has no ticket.
+func probeEntry(poll protocol.Poll) node.QueueEntry {
+	return node.QueueEntry{Waiter: protocol.WaiterName(poll.LockerID+probeSuffix, probeTTL)}
+}
+
+// readRequest returns a request that reads the lock or semaphore of a poll, and stores nothing.
+func readRequest(poll protocol.Poll) node.Request { return enterRequest(poll, probeEntry(poll)) }
+
+// enterRequest returns the request that stores or refreshes one entry of a poll.
+func enterRequest(poll protocol.Poll, entry node.QueueEntry) node.Request {
+	value, ttl, _ := protocol.ParseWaiterName(entry.Waiter)
+	if poll.SlotCount == 0 {
+		return protocol.Enter{Key: poll.Key, Value: value, TTL: ttl, Ticket: entry.Ticket, EntryLifetime: entry.Live}.Request()
+	}
+	return protocol.Slots{
+		Family:        poll.Key,
+		SlotCount:     poll.SlotCount,
+		FirstSlot:     poll.FirstSlot,
+		Value:         value,
+		TTL:           ttl,
+		Ticket:        entry.Ticket,
+		EntryLifetime: entry.Live,
+	}.Request()
+}
+
+// leaveRequest returns the request that removes one entry of a poll. Like a poll, it asks the node to keep a key that
+// was handed over to the entry, because another call of the Locker may be taking that key.
+func leaveRequest(poll protocol.Poll, entry node.QueueEntry) node.Request {
+	value, ttl, _ := protocol.ParseWaiterName(entry.Waiter)
+	if poll.SlotCount == 0 {
+		return protocol.Leave{Key: poll.Key, Value: value, TTL: ttl, KeepLock: true}.Request()
+	}
+	return protocol.LeaveSlots{Family: poll.Key, SlotCount: poll.SlotCount, Value: value, TTL: ttl}.Request()
+}
