@@ -52,6 +52,15 @@ func AnyLacksPoll(nodes []node.Node) bool {
 	})
 }
 
+// Target returns the Target of the node, or its Addr if it has none. All clients break a tie by that name, so the adapter
+// must not hide it.
+func (a *adapter) Target() node.Target {
+	if n, ok := a.Listener.(interface{ Target() node.Target }); ok {
+		return n.Target()
+	}
+	return node.Target{Name: a.Addr()}
+}
+
 // Send implements [node.Node].
 func (a *adapter) Send(req node.Request, done func(node.Reply)) {
 	lacksPoll := a.lacksPoll.Load()

@@ -126,6 +126,20 @@ func TestWrapKeepsNodesThatNeedNoAdapter(t *testing.T) {
 	}
 }
 
+func (n *scriptedNode) Addr() string { return "address" }
+
+type nodeWithTarget struct{ *scriptedNode }
+
+func (nodeWithTarget) Target() node.Target { return node.Target{Name: "target"} }
+
+func TestAdapterKeepsTheNameThatBreaksTies(t *testing.T) {
+	for want, n := range map[string]node.Node{"address": new(scriptedNode), "target": nodeWithTarget{new(scriptedNode)}} {
+		if got := Wrap(n).(*adapter).Target().Name; got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
 func TestRequestsOfAPoll(t *testing.T) {
 	const ttl = 8 * time.Second
 	entries := []node.QueueEntry{stored("late", 9), stored("early", 5), removed("gone")}

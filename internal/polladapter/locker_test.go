@@ -16,7 +16,11 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-const ms = time.Millisecond
+const (
+	ms = time.Millisecond
+	// arrivalGap is the time between two calls of servesInOrder. It is too long for R14 to allow overtaking.
+	arrivalGap = 60 * ms
+)
 
 // oldNode lacks Poll, and ignores the fields that the documentation of node.Listener lets it ignore.
 type oldNode struct {
@@ -58,8 +62,7 @@ func onFleets(t *testing.T, oldNodeCounts []int, test func(*fleet)) {
 	}
 }
 
-func (f *fleet) newLocker() *redlock.Locker {
-	var nodes []node.Node
+func (f *fleet) newNodes() (nodes []node.Node) {
 	for i, client := range f.servers.Clients() {
 		n := node.New(client, node.Options{Timeout: 250 * ms, Rules: node.Rules{Fencing: true, N: 3}})
 		f.Cleanup(n.Close)
@@ -69,9 +72,13 @@ func (f *fleet) newLocker() *redlock.Locker {
 			nodes = append(nodes, n)
 		}
 	}
+	return nodes
+}
+
+func (f *fleet) newLocker() *redlock.Locker {
 	// With this back-off, a call that retries instead of being woken is late.
 	slowRetry := redlock.WithRetry(func(int) time.Duration { return time.Second })
-	locker, err := redlock.NewNodes(nodes, redlock.WithoutRestartGuard(), slowRetry)
+	locker, err := redlock.NewNodes(f.newNodes(), redlock.WithoutRestartGuard(), redlock.WithKeyPrefix(""), slowRetry)
 	f.must(err)
 	f.Cleanup(func() { locker.Close() })
 	return locker
@@ -90,13 +97,13 @@ type task func(locker *redlock.Locker, work func(context.Context, *redlock.Lock)
 // servesInOrder lets the first task hold while the others arrive, on three Lockers in turn. It checks that they run in
 // that order and without delay, that none overlaps the next, and that tokens rise.
 func (f *fleet) servesInOrder(tasks ...task) {
-	const gap, hold, longestChange = 60 * ms, 30 * ms, 40 * ms
+	const hold, longestChange = 30 * ms, 40 * ms
 	lockers := []*redlock.Locker{f.newLocker(), f.newLocker(), f.newLocker()}
 	var mu sync.Mutex
 	var order []int
 	var lastToken uint64
 	var freeAt time.Time
-	allArrivedAt := time.Now().Add(time.Duration(len(tasks)) * gap)
+	allArrivedAt := time.Now().Add(time.Duration(len(tasks)) * arrivalGap)
 	var calls sync.WaitGroup
 	for i, run := range tasks {
 		work := func(ctx context.Context, lock *redlock.Lock) error {
@@ -117,7 +124,7 @@ func (f *fleet) servesInOrder(tasks ...task) {
 				f.Errorf("call %d: %v", i, err)
 			}
 		})
-		time.Sleep(gap)
+		time.Sleep(arrivalGap)
 	}
 	calls.Wait()
 	if !slices.IsSorted(order) {
@@ -146,6 +153,28 @@ func takePermit(locker *redlock.Locker, work func(context.Context, *redlock.Lock
 // A lock that kept the value of its queue entry would be deleted by the Leave, and the next call would overlap it.
 func TestFairWaitersKeepTheirOrder(t *testing.T) {
 	onFleets(t, []int{1, 2, 3}, func(f *fleet) { f.servesInOrder(slices.Repeat([]task{write}, 7)...) })
+}
+
+// The call gets no message, so only the replies to polls say whose turn it is.
+func TestFairCallLeavesAFreeLockToAnEarlierWaiter(t *testing.T) {
+	onFleets(t, []int{2, 3}, func(f *fleet) {
+		const lifetime = 500 * ms
+		const earlierID = "OtherLocker"
+		began := time.Now()
+		earlier := node.Request{Op: node.Enter, Key: "a", Value: earlierID, TTL: time.Second, Token: 1, Live: lifetime}
+		for _, n := range f.newNodes() {
+			// A node drops the entries of a Locker that is not subscribed.
+			stop, _ := n.(node.Listener).Listen(earlierID, func(node.Message) {}, func(bool) {})
+			defer stop()
+			n.Send(earlier, func(node.Reply) {})
+		}
+		time.Sleep(50 * ms)
+		_, err := f.newLocker().Lock(f.Context(), "a", redlock.Fair())
+		f.must(err)
+		if waited := time.Since(began); waited < lifetime || waited > 2*lifetime {
+			f.Errorf("behind an entry that lasts %v, the call was served after %v", lifetime, waited)
+		}
+	})
 }
 
 func TestReadersWritersAndSetsTakeTurns(t *testing.T) {
