@@ -35,10 +35,14 @@
 //
 // # Waiting
 //
-// A set stands in the queues of all its names. When it is the first for a name, others leave
-// that name free for it, at first for a twentieth of the Locker's TTL and at most 500 ms. If its
-// other names are still held then, it gives way. It tries again when its turn comes at one of those,
-// each time for twice as long, up to a TTL. So a waiting set can delay others. Keep sets small.
+// A set stands in the queues of all its names. While it waits for one of them, it keeps the
+// free ones from later callers only briefly: for less than half a second, however many sets
+// wait. Then it gives way until its other names are released. So a name that stays held
+// delays only those who need it.
+//
+// If clients with long holds keep taking its names in turns, a set keeps the free ones for
+// longer each time, until it is served. With [redlock.Fair] it does so from the start, at first
+// for the Locker's TTL, and at most 10 s. Use that if the order matters more than idle names.
 //
 // # Loss
 //

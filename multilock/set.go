@@ -61,8 +61,8 @@ func Permits(semaphore *redlock.Semaphore, n int) *Set {
 }
 
 // Lock takes all names of the set, and waits for them if necessary. The options apply to
-// each name, but Wait and ctx limit the whole call. Reentrant and Fair are refused with
-// ErrConfig.
+// each name, but Wait and ctx limit the whole call. Reentrant is refused with ErrConfig,
+// and so is Fair if the names belong to several Lockers.
 //
 // After an error nothing is held. The errors are those of [redlock.Locker.Lock], for the
 // name that could not be taken. ErrHeld comes at once if ctx descends from a lock on one

@@ -203,3 +203,21 @@ func TestPermits(t *testing.T) {
 		t.check(t.told(redlock.AcquireEnded, "") == t.told(redlock.ReleaseEnded, ""), "by the events some are still held")
 	})
 }
+
+// A Fair set keeps its free name from later callers. It must be able to queue for all its names.
+func TestFairSet(t *testing.T) {
+	bubble(t, func(t *bed, a, b site) {
+		theirs := t.locker(a)
+		held := t.lock(multilock.New(theirs, "x"))
+		served := make(chan *multilock.Lock)
+		go func() { served <- t.lock(multilock.New(a.l, "x", "y"), redlock.Fair()) }()
+		time.Sleep(100 * time.Millisecond)
+		t.is(errOf(theirs.Lock(t.Context(), "y", redlock.Wait(time.Second/2))), redlock.ErrHeld)
+		t.unlock(held)
+		t.unlock(<-served)
+
+		t.unlock(t.lock(multilock.Permits(a.l.Semaphore("pool", 3), 2), redlock.Fair()))
+		joined := multilock.Join(multilock.On(a.l, "x"), multilock.On(b.l, "y"))
+		t.is(errOf(joined.Lock(t.Context(), redlock.Fair())), redlock.ErrConfig)
+	})
+}

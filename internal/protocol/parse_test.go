@@ -47,12 +47,18 @@ func TestMalformedMessages(t *testing.T) {
 func FuzzMessage(f *testing.F) {
 	f.Add(message("17", "granted", "k", "v", "5", "60000|w"), "k", "v", uint64(5))
 	f.Add(message("17", "granted", "k", "v", "5", "", "16"), "k", "v", uint64(2))
+	f.Add(message("17", "idle", "k", "v", "2", "60000|v"), "k", "v", uint64(2))
 	f.Add("9223372036854775807:x", "", ":", uint64(1)<<63)
 	f.Add("-1:1:1:1:1:1:", "k:1\r\n", "\x00:", uint64(0))
 	f.Fuzz(func(t *testing.T, s, key, value string, n uint64) {
 		read, _ := ParseMessage(s)
-		for _, m := range []Message{read, {n, MessageKind(s), key, value, n / 2, s + "|", n / 3}} {
-			text := message(fmt.Sprint(m.At), string(m.Kind), m.Key, m.Value, fmt.Sprint(m.Token), m.Next)
+		for _, m := range []Message{read, {At: n, Kind: MessageKind(s), Key: key, Value: value, Token: n / 2, Next: s + "|", Rival: n / 3}} {
+			number := fmt.Sprint(m.Token)
+			if m.Kind == MessageIdle {
+				m.Token = 0
+				number = fmt.Sprint(uint64(m.FreeSlots))
+			}
+			text := message(fmt.Sprint(m.At), string(m.Kind), m.Key, m.Value, number, m.Next)
 			again, ok := ParseMessage(text + message(fmt.Sprint(m.Rival)))
 			want(t, "it is read", ok, true)
 			want(t, "message", again, m)

@@ -341,6 +341,7 @@ func (s *subject) lookAtNode(verb, arg string) (o outcome) {
 		m := s.messages.next()
 		o = listed(fmt.Sprint(m.Kind, " ", m.Key, " ", m.Value))
 		o.add(m.Next != "", "next=", m.Next)
+		o.add(m.Kind == protocol.MessageIdle, "free=", m.FreeSlots)
 		o.numbers = numbers{"at": int64(m.At), "token": int64(m.Token), "rise": int64(m.Token - s.token), "rival": int64(m.Rival)}
 	case "silence": // messages are sent before the reply, but on another connection; so one more follows them
 		s.do("PUBLISH redlock:" + lockerA + " " + message("1", "last", "", "", "0", ""))

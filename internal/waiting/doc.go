@@ -25,6 +25,10 @@
 // (grants.go). The call then attempts to acquire, and reports the result with [Machine.AttemptFailed] or
 // [Machine.Depart] (departure.go). A set needs its turn at several topics at once (sets.go).
 //
+// Other rules keep a free name from staying unused. A set reserves it only briefly (reservation.go) and
+// then gives way (giveway.go). A waiter that does not take its turn is skipped (stalled.go). A call that
+// is about to give up gets no turn (overload.go), and one that gives up passes its round on (inherit.go).
+//
 // A waiter may have died without the nodes knowing it. deadwaiters.go limits what is handed over to it.
 //
 // A turn that is given wrongly costs only a lost round, because the nodes vote on the round. Mutual

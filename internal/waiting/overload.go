@@ -45,9 +45,10 @@ func (a *agent) isOverloaded() bool {
 }
 
 // expectsCancellations reports whether calls are likely to be cancelled after the same time as one that was lately
-// cancelled in vain. That is how the timeout of a program's own clients shows.
+// cancelled in vain. That is how the timeout of a program's own clients shows. The expectation soon ends, because it
+// costs polls and may be wrong.
 func (a *agent) expectsCancellations() bool {
-	return a.isOverloaded() && a.now().Sub(a.lastCancelledInVainAt) < a.machine.cfg.Heartbeat
+	return a.isOverloaded() && a.now().Sub(a.lastCancelledInVainAt) < a.machine.cfg.Heartbeat/4
 }
 
 // expectedEnd returns when a call will probably give up, or zero if nothing is known.
