@@ -68,6 +68,9 @@ type call struct {
 	// slotAssignedByQueue is the semaphore slot to ask for when the call's turn in the queue has come.
 	slotAssignedByQueue int
 
+	// lostSlotRound is the refusal of the last round for a slot in the current attempt of a try, or nil.
+	lostSlotRound *claim.Refusal
+
 	// retainsSubscriptions is true if the call keeps the Locker subscribed to the nodes' messages. The call
 	// does so from when it first joins a queue until it stops waiting.
 	retainsSubscriptions bool

@@ -1,6 +1,8 @@
 package acquire
 
 import (
+	"cmp"
+	"slices"
 	"sync"
 	"time"
 
@@ -119,6 +121,8 @@ func requestFor(claims []*claim.Claim) node.Request {
 	for i, c := range claims {
 		entries[i] = node.Entry{Key: c.Key(), Value: c.Value()}
 	}
+	// A node that refuses names the first key that is taken. In this order, that is the same key for two sets that tie.
+	slices.SortFunc(entries, func(a, b node.Entry) int { return cmp.Compare(a.Key, b.Key) })
 	each := protocol.AcquireOf(&first)
 	req := protocol.AcquireAll{Entries: entries, TTL: each.TTL, ProposedToken: each.ProposedToken, Standing: each.Standing}.Request()
 	req.Prepare()

@@ -73,10 +73,15 @@ func (b *Bid) Confirm(ctx context.Context, timeout <-chan time.Time) error {
 		return nil
 	}
 	t := b.Tally()
-	if names := namesHeldByOthers(group, t); names != nil {
-		return Refuse(t, t.Explain(errs.ErrHeld, "%q", names))
+	return Refuse(t, b.Explain(t))
+}
+
+// Explain returns the user's error for a bid that has failed with the replies in t.
+func (b *Bid) Explain(t broadcast.Tally) error {
+	if names := namesHeldByOthers(b.Claims[0].registry.group, t); names != nil {
+		return t.Explain(errs.ErrHeld, "%q", names)
 	}
-	return Refuse(t, t.RoundError())
+	return t.RoundError()
 }
 
 // namesHeldByOthers returns the sorted names that the nodes have reported as taken when they refused a set.
