@@ -78,12 +78,7 @@ func (c *Command) acquireRunAndRelease(streams cli.Streams, received chan os.Sig
 	if c.Verbose || display.IsTerminal(streams.Stderr) && !c.Quiet {
 		progress.notices = printer.lines
 	}
-	stopExplaining := progress.startPrintingWaitReasons(c.Names, func() string { return c.describeBlocker(lockers) })
-	stopExplainingGuard := c.startExplainingGuard(lockers, progress, printer.lines)
-	held, interruptedBy, err := c.acquireUnlessSignalled(lockers, received, progress)
-	stopExplaining()
-	stopExplainingGuard()
-	c.warnIfGuardIsBypassed(progress, printer.lines)
+	held, interruptedBy, err := c.acquireAndExplainWait(lockers, received, progress, printer.lines)
 	minHoldEnd := time.Now().Add(c.MinHold)
 	if interruptedBy != nil {
 		// After a signal the program exits at once. It waits neither for absent nodes nor for output that blocks.
@@ -101,21 +96,7 @@ func (c *Command) acquireRunAndRelease(streams cli.Streams, received chan os.Sig
 		return status
 	}
 
-	grace := c.newGraceRule(c.shortestMaxTTL(lockers))
-	postponements, stopPostponing := grace.startPostponing(held)
-	lockedJob := &job.Job{
-		Spec:          c.jobSpec(path, held, grace),
-		Postponements: postponements,
-		Locks:         held,
-		Signals:       received,
-		Renewed:       progress.renewalAttempted,
-		Notices:       printer.lines,
-	}
-	outcome := lockedJob.Run()
-	stopPostponing()
-	renewalErr := progress.lastRenewalError(c.TTL)
-	lossErr := errorIfLostDuringJob(held, outcome, renewalErr)
-	lossErr = grace.withAdvice(lossErr, renewalErr, c.Advise("init"))
+	outcome, lossErr := c.runJob(path, lockers, held, received, progress, printer.lines)
 	if outcome.Started && lossErr == nil && !outcome.StopRequested && time.Now().Before(minHoldEnd) {
 		if err := c.completeMinHold(lockers, held, minHoldEnd, received, progress); err != nil {
 			c.warnOfUnreleased(lockers, c.shutDown(lockers, releaseWait, received), printer.lines)
@@ -124,18 +105,60 @@ func (c *Command) acquireRunAndRelease(streams cli.Streams, received chan os.Sig
 				"and others may run before the time of --min-hold is over", err, outcome.ExitStatus)
 		}
 	}
-	releaseErr := held.release() // The release comes before any output, because standard error may block.
-	isUnconfirmed := errors.Is(releaseErr, redlock.ErrNoQuorum) && !errors.Is(releaseErr, redlock.ErrLost)
-	if isUnconfirmed {
-		c.announceReleaseWait(lockers, printer.lines)
-	}
-	unreleased := c.shutDown(lockers, releaseWait, received)
-	if isUnconfirmed && len(unreleased) == 0 {
-		releaseErr = nil // The shutdown has repeated the release with success.
-	}
-	c.warnOfUnreleased(lockers, unreleased, printer.lines)
+	// The release comes before any output, because standard error may block.
+	releaseErr := c.releaseAndShutDown(lockers, held, received, printer.lines)
 	printer.flushAndClose()
 	return c.reportOutcome(streams, outcome, lossErr, releaseErr)
+}
+
+// acquireAndExplainWait is acquireUnlessSignalled with notices that tell the user what the command waits for.
+func (c *Command) acquireAndExplainWait(
+	lockers *groups.Groups, received <-chan os.Signal, progress *progressMonitor, notices chan<- string,
+) (held heldLocks, interruptedBy os.Signal, err error) {
+	stopExplaining := progress.startPrintingWaitReasons(c.Names, func() string { return c.describeBlocker(lockers) })
+	stopExplainingGuard := c.startExplainingGuard(lockers, progress, notices)
+	held, interruptedBy, err = c.acquireUnlessSignalled(lockers, received, progress)
+	stopExplaining()
+	stopExplainingGuard()
+	c.warnIfGuardIsBypassed(progress, notices)
+	return held, interruptedBy, err
+}
+
+// runJob runs the command in the file path under the held locks. lossErr is nil if they were held for the whole job.
+func (c *Command) runJob(
+	path string, lockers *groups.Groups, held heldLocks, received chan os.Signal, progress *progressMonitor, notices chan<- string,
+) (outcome supervisor.Outcome, lossErr error) {
+	grace := c.newGraceRule(c.shortestMaxTTL(lockers))
+	postponements, stopPostponing := grace.startPostponing(held)
+	lockedJob := &job.Job{
+		Spec:          c.jobSpec(path, held, grace),
+		Postponements: postponements,
+		Locks:         held,
+		Signals:       received,
+		Renewed:       progress.renewalAttempted,
+		Notices:       notices,
+	}
+	outcome = lockedJob.Run()
+	stopPostponing()
+	renewalErr := progress.lastRenewalError(c.TTL)
+	lossErr = errorIfLostDuringJob(held, outcome, renewalErr)
+	return outcome, grace.withAdvice(lossErr, renewalErr, c.Advise("init"))
+}
+
+// releaseAndShutDown releases the held locks and closes the Lockers. It returns the error of the release, unless the
+// shutdown has made up for it.
+func (c *Command) releaseAndShutDown(lockers *groups.Groups, held heldLocks, received <-chan os.Signal, notices chan<- string) error {
+	err := held.release()
+	isUnconfirmed := errors.Is(err, redlock.ErrNoQuorum) && !errors.Is(err, redlock.ErrLost)
+	if isUnconfirmed {
+		c.announceReleaseWait(lockers, notices)
+	}
+	unreleased := c.shutDown(lockers, releaseWait, received)
+	c.warnOfUnreleased(lockers, unreleased, notices)
+	if isUnconfirmed && len(unreleased) == 0 {
+		return nil // The shutdown has repeated the release with success.
+	}
+	return err
 }
 
 // jobSpec describes the job for its supervisor. path is the file of the command.
