@@ -76,6 +76,10 @@ func (s *Set) Lock(ctx context.Context, opts ...redlock.LockOption) (*Lock, erro
 // Locker, one after the other. ErrHeld: another client has one of the names, or is
 // acquiring it at this moment. ErrNoQuorum: too few nodes of a Locker answered. The
 // option Wait only limits how long each round waits for silent nodes.
+//
+// Clients that try at the same moment break a tie with further rounds, as in
+// [redlock.Locker.TryLock], also if their sets only overlap. For a [Join], they must have the
+// same order of Lockers; see the package comment.
 func (s *Set) TryLock(ctx context.Context, opts ...redlock.LockOption) (*Lock, error) {
 	return s.acquire(ctx, opts, true)
 }

@@ -87,9 +87,10 @@ func Fair() LockOption {
 }
 
 // Wait limits how long a call waits for its lock, in addition to its ctx. With 0, [Locker.Lock]
-// makes one round, as [Locker.TryLock] does. While a majority of the nodes answers, the call ends
-// at most one round trip after d. The exception is the call's first attempt, which always runs to
-// its decision, however long that takes. A silent node gets d, or the node timeout if that is longer.
+// makes one round, and more only to break a tie, as [Locker.TryLock] does. Otherwise, while a
+// majority of the nodes answers, the call ends at most one round trip after d. The exception is the
+// call's first attempt, which always runs to its decision, however long that takes. A silent node
+// gets d, or the node timeout if that is longer.
 //
 // TryLock and the other Try calls never wait for a holder. There, d limits only the wait for silent
 // nodes, and 0 sets no limit of its own.

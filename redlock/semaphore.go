@@ -58,7 +58,8 @@ func (s *Semaphore) Acquire(ctx context.Context, opts ...LockOption) (*Lock, err
 //
 // TryAcquire needs one round trip to find a free slot, and another to take it. It skips the first
 // if this Locker has just released a permit. In a semaphore with more than 100 permits, an expired
-// permit may go unnoticed for up to a second.
+// permit may go unnoticed for up to a second. Clients that try for the last permit at the same
+// moment break their tie as in [Locker.TryLock].
 func (s *Semaphore) TryAcquire(ctx context.Context, opts ...LockOption) (*Lock, error) {
 	return asLock(s.semaphore().TryAcquire(ctx, settings.ApplyLockOptions(opts)))
 }

@@ -194,8 +194,8 @@ var heldLockControls = []Control{
 		By:     check.TooMany,
 		Edits: []Edit{
 			replace("internal/acquire/semaphore.go",
-				"err := c.searchPermit(true)",
-				"c.semaphore = s.acquirer.Semaphore(s.name, s.slots.Permits+1)\nerr := c.searchPermit(true)"),
+				"err := c.attemptAndRetryTies(c.attemptPermit)",
+				"c.semaphore = s.acquirer.Semaphore(s.name, s.slots.Permits+1)\nerr := c.attemptAndRetryTies(c.attemptPermit)"),
 		},
 	},
 	{

@@ -11,7 +11,7 @@
 //  4. A waiter may also get the key without a round, by a hand-over (grant.go).
 //
 // A failed attempt returns a *claim.Refusal if the nodes have decided against it. Any other error ends the
-// call. deadline.go has the rules of the option Wait. TryLock does not wait, but breaks ties (try.go).
+// call. deadline.go has the rules of the option Wait. A try does not wait, but breaks ties (try.go).
 // A set is split into one part per Locker (parts.go), and several parts are taken in turn (join.go).
 package acquire
 
@@ -65,12 +65,12 @@ func (a *Acquirer) Lock(ctx context.Context, name string, options settings.Lock,
 	switch {
 	case mode.Try:
 		c.options.DisableWaiting()
-		err = c.attemptAndRetryTies()
+		err = c.attemptAndRetryTies(c.attemptName)
 	case mode.Shared && len(a.Held.HandlesIn(ctx, name, false)) > 0:
 		err = c.wait(c.attemptNestedRLock)
 	default:
 		c.queueTopics = []waiting.Topic{{Key: c.targets[0].key}}
-		err = c.wait(c.attemptName)
+		err = c.tryOrWait(c.attemptName)
 	}
 	return c.targets[0].handle, c.emitEndAndConvertError(err)
 }

@@ -114,13 +114,19 @@ func (c *call) waitForPart(part *setPart) ([]*held.Handle, error) {
 	return handles, err
 }
 
-// tryPart asks the nodes once for the names that belong to one Locker, without waiting for a holder.
+// tryPart asks the nodes for the names that belong to one Locker, without waiting for a holder. A try breaks a tie
+// here, while it keeps the earlier parts. A call that may wait asks once, because it will retry the whole set.
 func (c *call) tryPart(part *setPart) ([]*held.Handle, error) {
 	if c.attemptIsOverdue() {
 		return nil, errs.ErrWaitOver
 	}
 	inner := c.newCallForPart(part)
-	err := inner.attemptSet()
+	var err error
+	if part.options.IsTry() {
+		err = inner.attemptAndRetryTies(inner.attemptSet)
+	} else {
+		err = inner.attemptSet()
+	}
 	// emitEndAndConvertError is called only for its events. The outer call needs the original err, which it would
 	// unwrap.
 	_ = inner.emitEndAndConvertError(err)

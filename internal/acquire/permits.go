@@ -19,6 +19,11 @@ const baseTriesPerPermitSearch = 4
 
 // attemptPermit makes one attempt to take one permit of a semaphore.
 func (c *call) attemptPermit() error {
+	if c.options.IsTry() && c.firstAttemptDone {
+		// After a tie, a try asks for one slot. A whole search would repeat lost rounds without the pause that breaks ties.
+		_, err := c.listAndTakeSlot(true)
+		return err
+	}
 	if !c.hasTurnInQueue {
 		// A call that is retrying is in no queue, so its turn would never come. Like TryAcquire, it may
 		// therefore overtake the queued waiters.
@@ -38,7 +43,12 @@ func (c *call) attemptPermit() error {
 func (c *call) roundForSlot(targetIndex, slot int) error {
 	c.targets[targetIndex].key = c.semaphore.slotKey(slot)
 	err := c.roundWithCatchUp(c.targets[targetIndex : targetIndex+1])
-	if refusal := claim.AsRefusal(err); refusal != nil {
+	refusal := claim.AsRefusal(err)
+	switch {
+	case refusal == nil:
+	case c.options.IsTry():
+		c.lostSlotRound = refusal
+	default:
 		// The next attempt may pick another slot. So it need not wait until this slot expires or is released.
 		refusal.FreeIn = settings.Forever
 		refusal.RolledBack = nil
@@ -159,6 +169,8 @@ func (c *call) attemptPermitSet() error {
 // of the nodes, but no majority has all of them free. A single request would then fail, because a node grants
 // all slots of a request or none.
 func (c *call) takeSlotsOneByOne(slots []int) error {
+	// In different orders, two calls could each win a slot that the other needs, and both fail.
+	slices.Sort(slots)
 	for i, slot := range slots {
 		err := errs.ErrWaitOver
 		if !c.attemptIsOverdue() {

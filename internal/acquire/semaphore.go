@@ -55,7 +55,7 @@ func (s *Semaphore) Acquire(ctx context.Context, options settings.Lock) (*held.H
 		return nil, err
 	}
 	c := s.newCall(ctx, options, 1)
-	err := c.wait(c.attemptPermit)
+	err := c.tryOrWait(c.attemptPermit)
 	return c.targets[0].handle, c.emitEndAndConvertError(err)
 }
 
@@ -66,7 +66,7 @@ func (s *Semaphore) TryAcquire(ctx context.Context, options settings.Lock) (*hel
 	}
 	options.DisableWaiting()
 	c := s.newCall(ctx, options, 1)
-	err := c.searchPermit(true)
+	err := c.attemptAndRetryTies(c.attemptPermit)
 	return c.targets[0].handle, c.emitEndAndConvertError(err)
 }
 
@@ -97,7 +97,7 @@ func (s *Semaphore) AcquireSet(ctx context.Context, count int, options settings.
 	if count == 1 {
 		attempt = c.attemptPermit
 	}
-	if err := c.emitEndAndConvertError(c.wait(attempt)); err != nil {
+	if err := c.emitEndAndConvertError(c.tryOrWait(attempt)); err != nil {
 		return nil, err
 	}
 	return applyMinHold(c.handles(), minHold), nil

@@ -81,7 +81,7 @@ func (c *call) acquireAllNames() ([]*held.Handle, error) {
 	if len(c.targets) == 1 && !c.options.IsTry() {
 		attempt = c.attemptName
 	}
-	err := c.emitEndAndConvertError(c.wait(attempt))
+	err := c.emitEndAndConvertError(c.tryOrWait(attempt))
 	return c.handles(), err
 }
 

@@ -1,23 +1,39 @@
 package acquire
 
 import (
+	"cmp"
+	"errors"
 	"hash/fnv"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/broadcast"
 	"github.com/quorumlock/redlock/internal/claim"
+	"github.com/quorumlock/redlock/internal/errs"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// attemptAndRetryTies implements TryLock. It asks the nodes once. It asks again only after a tie, in which
-// simultaneous clients have split the votes so that none has a majority.
-func (c *call) attemptAndRetryTies() error {
+// A try is a call that does not wait for a holder: one of the Try methods, or any call with a Wait of 0. In a tie,
+// simultaneous clients split the votes so that none has a majority. If all of them gave up, a job that each host
+// tries once would run nowhere. So every try, for names or for permits, goes through attemptAndRetryTies.
+
+// tryOrWait is wait for a call that may be a try. A try makes its one attempt with attemptAndRetryTies.
+func (c *call) tryOrWait(attempt func() error) error {
+	if c.options.IsTry() {
+		return c.wait(func() error { return c.attemptAndRetryTies(attempt) })
+	}
+	return c.wait(attempt)
+}
+
+// attemptAndRetryTies makes the attempt of a try, and repeats it only after a tie.
+func (c *call) attemptAndRetryTies(attempt func() error) error {
 	var previous broadcast.Tally
 	for rounds := 1; ; rounds++ {
-		err := c.attemptName()
-		refusal := claim.AsRefusal(err)
+		c.lostSlotRound = nil
+		err := attempt()
+		c.firstAttemptDone = true
+		refusal := c.lostRound(err)
 		if refusal == nil {
 			return err
 		}
@@ -31,6 +47,21 @@ func (c *call) attemptAndRetryTies() error {
 	}
 }
 
+// lostRound returns the refusal of the round whose loss may have caused err, the result of an attempt, or nil.
+//
+// A search for a permit goes on after a lost round, and may end with a listing that has no free slot. The lost
+// round still counts then, because the listing may have seen a key that the rival in a tie is about to release.
+func (c *call) lostRound(err error) *claim.Refusal {
+	refusal := claim.AsRefusal(err)
+	switch {
+	case refusal == nil || !errors.Is(refusal.Err, errs.ErrHeld):
+		return nil
+	case refusal.Bid == nil:
+		return c.lostSlotRound
+	}
+	return refusal
+}
+
 // awaitVotesAndDetectTie reports whether an attempt failed because simultaneous clients split the votes, and is worth
 // repeating. To see every vote, it waits until the nodes have undone the attempt. It then updates refusal with
 // those votes.
@@ -41,39 +72,58 @@ func (c *call) awaitVotesAndDetectTie(refusal *claim.Refusal, rounds int) bool {
 	if tookTooLong || !refusal.HeldByAnother() {
 		return false
 	}
-	ttl := refusal.Bid.Request.TTL
-	minFreshTTL := ttl - nodeTimeout
-	maxFreshTTL := max(ttl, c.Group.MaxTTL())
-	if hasEstablishedHolder(refusal.Tally, minFreshTTL, maxFreshTTL) {
+	if c.lostToHolder(refusal) {
 		return false
 	}
 	if err := c.awaitRollBack(refusal, nil); err != nil {
 		return false
 	}
 	refusal.Tally = refusal.Bid.Tally()
-	refusal.Err = refusal.Tally.RoundError()
-	return !hasEstablishedHolder(refusal.Tally, minFreshTTL, maxFreshTTL) && refusal.Tally.Count(quorum.Granted) > 0
+	refusal.Err = refusal.Bid.Explain(refusal.Tally)
+	return !c.lostToHolder(refusal) && refusal.Tally.Count(quorum.Granted) > 0
 }
 
-// hasEstablishedHolder reports whether another client holds the lock, and is not merely acquiring it. That is
-// the case if a majority of the nodes names the same holder, or if some key was not set just now. A key counts
-// as set just now if its remaining TTL is between minFreshTTL and maxFreshTTL. If a client of this library has set it, any
-// longer TTL counts too, because that client may want a long lock.
-func hasEstablishedHolder(t broadcast.Tally, minFreshTTL, maxFreshTTL time.Duration) bool {
+// lostToHolder reports whether the votes so far show a client that holds the lock, and is not merely acquiring it.
+// An old key is no such proof if a majority of the nodes has voted without one: it may be left from an earlier lock.
+func (c *call) lostToHolder(refusal *claim.Refusal) bool {
+	voters, holderSeen := c.votersWithoutHolder(refusal)
+	return holderSeen && len(voters) < c.Group.Majority()
+}
+
+// votersWithoutHolder returns the nodes that have voted, except those that name an established holder. holderSeen
+// is true if there are such nodes. A holder is established if a majority names it, or if one of its keys is not fresh.
+func (c *call) votersWithoutHolder(refusal *claim.Refusal) (voters []int, holderSeen bool) {
+	t := refusal.Tally
 	nodesByHolder := make(map[string]int)
+	established := make(map[string]bool)
 	for i, vote := range t.Votes {
 		if vote != quorum.Refused {
 			continue
 		}
 		reply := &t.Replies[i]
 		nodesByHolder[reply.Holder]++
-		mayBeLong := claim.LooksLikeValue(reply.Holder) || protocol.IsReadersMarker(reply.Holder)
-		fresh := minFreshTTL <= reply.Left && (reply.Left <= maxFreshTTL || mayBeLong)
-		if !fresh || nodesByHolder[reply.Holder] >= quorum.Majority(len(t.Votes)) {
-			return true
+		if !c.isFresh(reply) || nodesByHolder[reply.Holder] >= c.Group.Majority() {
+			established[reply.Holder] = true
 		}
 	}
-	return false
+	for i, vote := range t.Votes {
+		if vote == quorum.Granted || vote == quorum.Refused && !established[t.Replies[i].Holder] {
+			voters = append(voters, i)
+		}
+	}
+	return voters, len(established) > 0
+}
+
+// isFresh reports whether the key that a refusal names may have been set within the last node timeout. Its
+// remaining TTL must be at least that of this call, less that time, and at most the MaxTTL or this call's TTL. If a
+// client of this library has set the key, any longer TTL counts too, because that client may want a long lock.
+func (c *call) isFresh(reply *node.Reply) bool {
+	ttl := c.options.TTL
+	if reply.Left < ttl-c.settings().NodeTimeout {
+		return false
+	}
+	mayBeLong := claim.LooksLikeValue(reply.Holder) || protocol.IsReadersMarker(reply.Holder)
+	return mayBeLong || reply.Left <= max(ttl, c.Group.MaxTTL())
 }
 
 // pauseAfterTie waits until this client should try again after clients have split the votes. It returns false
@@ -85,7 +135,8 @@ func hasEstablishedHolder(t broadcast.Tally, minFreshTTL, maxFreshTTL time.Durat
 func (c *call) pauseAfterTie(refusal *claim.Refusal, previous broadcast.Tally, rounds int) (retry bool) {
 	t := refusal.Tally
 	nodeTimeout := c.settings().NodeTimeout
-	tieBreaker := tieBreakingNode(c.Group.Nodes, t.Votes, refusal.Bid.Request.Key)
+	voters, _ := c.votersWithoutHolder(refusal)
+	tieBreaker := tieBreakingNode(c.Group.Nodes, voters, contestedKey(refusal))
 	// The pause is capped, because the function given to WithRetry may return long pauses meant for Lock.
 	pause := min(c.settings().Backoff(rounds), nodeTimeout)
 	if t.Votes[tieBreaker] == quorum.Granted {
@@ -94,7 +145,7 @@ func (c *call) pauseAfterTie(refusal *claim.Refusal, previous broadcast.Tally, r
 		}
 		return c.Group.Sleep(c.ctx, pause) == nil
 	}
-	// A competing TryLock uses a new value each time. An unchanged value therefore means that the lock is held.
+	// A competing try uses a new value each time. An unchanged value therefore means that the lock is held.
 	if rounds > 1 && t.Replies[tieBreaker].Holder == previous.Replies[tieBreaker].Holder {
 		return false
 	}
@@ -102,16 +153,29 @@ func (c *call) pauseAfterTie(refusal *claim.Refusal, previous broadcast.Tally, r
 	return c.Group.Sleep(c.ctx, roundDuration+pause) == nil
 }
 
+// contestedKey returns the key that a tie is about. For a set, that is the smallest key that the nodes have named
+// as taken. Two rivals thus find the smallest key that both want, also if one of them wants only that key.
+//
+// A set's own smallest key would not do, since {a, b} and {b, c} would differ. A tie-breaking node that is the
+// same for all keys would not be the one that released clients pick for a single name.
+func contestedKey(refusal *claim.Refusal) string {
+	smallest := ""
+	for _, reply := range refusal.Tally.Replies {
+		namesKey := reply.Vote == quorum.Refused && reply.Key != ""
+		if namesKey && (smallest == "" || reply.Key < smallest) {
+			smallest = reply.Key
+		}
+	}
+	return cmp.Or(smallest, refusal.Bid.Request.Key)
+}
+
 // tieBreakingNode returns the index of the node whose vote decides a tie for key. All clients must pick the
-// same node, so it is the one with the smallest hash of key and address among those that voted. The locks'
+// same node, so it is the one with the smallest hash of key and address among the voters. The locks'
 // random values are not hashed, so that a simulation can be replayed.
-func tieBreakingNode(nodes []node.Node, votes []quorum.Vote, key string) int {
+func tieBreakingNode(nodes []node.Node, voters []int, key string) int {
 	best := -1
 	var bestHash uint64
-	for i, vote := range votes {
-		if vote == quorum.Unknown {
-			continue
-		}
+	for _, i := range voters {
 		addr := nodes[i].Addr()
 		// WithNodeNames may have given the node a name that other clients do not use.
 		if n, ok := nodes[i].(interface{ Target() node.Target }); ok {
