@@ -22,19 +22,12 @@ type outcome struct {
 // better, because it would also cut short the nodes that are slow but within their timeout.
 func attempt(ctx context.Context, locks *redlock.Locker, name string) outcome {
 	lock, err := locks.TryLock(ctx, name, host(), redlock.Wait(time.Nanosecond))
-	if errors.Is(err, redlock.ErrHeld) {
-		status, _ := locks.Inspect(ctx, name)
-		return outcome{err: err, final: status.Held}
-	}
 	return outcome{lock: lock, err: err, final: !errors.Is(err, redlock.ErrNoQuorum)}
 }
 
-// retry makes attempts until it is known who has the name, or patience is over. gocron
-// asks once for each run, and where no host got an answer, the job would run nowhere:
-//
-//   - Where several hosts ask in one moment, each may get the votes of some nodes and
-//     none a majority. Then all are refused.
-//   - A node that restarted while nobody wanted a lock needs a request to be back.
+// retry makes attempts until a majority of the nodes votes, or patience is over. gocron asks once for each run, and
+// where no host got an answer, the job would run nowhere. For example, a node that restarted while nobody wanted a
+// lock needs a request to be back.
 func retry(ctx context.Context, patience time.Duration, try func() outcome) (*redlock.Lock, error) {
 	began := time.Now()
 	for {
@@ -50,7 +43,7 @@ func retry(ctx context.Context, patience time.Duration, try func() outcome) (*re
 	}
 }
 
-// take tries to take a name until it is known who has it, or patience is over.
+// take tries to take a name until a majority of the nodes votes, or patience is over.
 func take(ctx context.Context, locks *redlock.Locker, patience time.Duration, name string) (*redlock.Lock, error) {
 	return retry(ctx, patience, func() outcome { return attempt(ctx, locks, name) })
 }
