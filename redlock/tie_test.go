@@ -131,6 +131,26 @@ func TestEveryKindOfTryBreaksATie(t *testing.T) {
 	}
 }
 
+// Releases are slow, so after a tie each search for a permit finds the slot still taken.
+func TestTieForAPermitThatLooksTakenAfterwards(t *testing.T) {
+	modelled(3, every(4*ms)).play(t, func(a *client) {
+		b := nearToOtherNodes(a, dead, every(4*ms))
+		slowReleases := func(w *weather) {
+			oneWay := w.there
+			w.reorder = true
+			w.delay = func(req node.Request) (there, back time.Duration) {
+				if req.Op == node.Release {
+					return 20 * ms, oneWay
+				}
+				return oneWay, oneWay
+			}
+		}
+		a.set(slowReleases)
+		b.set(slowReleases)
+		allRivals["TryAcquire"].race(a, b, "job")
+	})
+}
+
 // An old key on a minority of the nodes is no holder, and its node does not break the tie.
 func TestTieBesideALeftoverKey(t *testing.T) {
 	modelled(3, every(4*ms)).play(t, func(a *client) {
@@ -249,4 +269,19 @@ func TestTieThatNeverEndsIsGivenUp(t *testing.T) {
 			c.clean()
 		})
 	}
+}
+
+// The holder's other node is away, so its fresh key looks like a tie at first.
+func TestSetNamesTheHeldLockAfterWhatLookedLikeATie(t *testing.T) {
+	modelled(3, every(4*ms)).play(t, func(c *client) {
+		for i := range 2 { // One of the two is the tie-breaking node.
+			c.set(dead, 2)
+			c.servers[i].put("jobb", stranger, ttl)
+			err := errOf(trySet("a", "b")(c, "job"))
+			c.is(err, ErrHeld)
+			c.says(err, `["jobb"]`)
+			c.clean()
+			c.del("jobb")
+		}
+	})
 }
