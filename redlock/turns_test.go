@@ -117,7 +117,7 @@ func TestSetGivesWay(t *testing.T) {
 		time.Sleep(150 * ms)
 		program.start()
 		y := program.get(on("y", (*Locker).Lock))
-		program.within(300*ms, heartbeat/2) // the rest of the reservation
+		program.within(0, 10*ms)
 		program.unlock(y)
 
 		program.start()
@@ -158,8 +158,8 @@ func TestTryBehindAReservation(t *testing.T) {
 			c.servers[0].put(keyspace.Slot(family, slot), stranger, time.Hour)
 		}
 		set := multilock.Permits(c.client().Semaphore("x", permits), 2)
-		ended := begin(func(ctx context.Context) error { return errOf(set.Lock(ctx, Wait(2300*ms))) })
-		time.Sleep(2200 * ms) // This is in its second reservation.
+		ended := begin(func(ctx context.Context) error { return errOf(set.Lock(ctx, Wait(2300*ms), Fair())) })
+		time.Sleep(2200 * ms)
 		err := c.err(tryAcquiring(permits))
 		c.is(err, ErrHeld)
 		c.says(err, "others wait")

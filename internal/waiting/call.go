@@ -60,8 +60,8 @@ type Call struct {
 	// notifiedBlocked is true once the call has been told that it has to wait (the wake-up Blocked).
 	notifiedBlocked bool
 
-	// hasSeenAllFree is true if a set has rejoined its queues after each thing that it needs was free at some time. It
-	// stays true until the set next gives way.
+	// hasSeenAllFree is true if each thing that a set needs has been free at some time. It stays true until the set
+	// next gives way.
 	hasSeenAllFree bool
 	// growingReservation is the length of the next reservation of a set that is Fair or has hasSeenAllFree.
 	growingReservation time.Duration

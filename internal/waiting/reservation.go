@@ -66,8 +66,11 @@ func (m *Machine) reservationLength(c *Call) time.Duration {
 
 // reserve starts the reservation of a set that blocks other waiters, or shortens one that has become too long.
 func (m *Machine) reserve(c *Call) {
-	end := m.now.Add(m.reservationLength(c) + c.entries[0].agent.propagationGracePeriod())
 	isNew := c.state == callQueued
+	if isNew && c.entries[0].takeSlotsSeenFree() {
+		c.hasSeenAllFree = true
+	}
+	end := m.now.Add(m.reservationLength(c) + c.entries[0].agent.propagationGracePeriod())
 	for _, entry := range c.entries {
 		entry.isReserved = entry.blocksOthers() || entry.isReserved && !isNew
 	}
@@ -83,7 +86,6 @@ func (m *Machine) reserve(c *Call) {
 func (m *Machine) onReservationTimer(c *Call) {
 	switch c.state {
 	case callWatching, callPausing:
-		c.hasSeenAllFree = c.entries[0].takeSlotsSeenFree()
 		m.rejoinQueues(c)
 	case callReserving:
 		m.endReservation(c)
