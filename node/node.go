@@ -185,6 +185,8 @@ const (
 	// Idle reports to a waiting set that an earlier set has kept the lock or permits unused for as long as
 	// it may. Value is the waiter's value.
 	Idle MessageKind = protocol.MessageIdle
+	// LongIdle is Idle after a reservation so long that even a Fair set gives way.
+	LongIdle MessageKind = protocol.MessageLongIdle
 	// Forced reports that a Force has deleted the key, which held Value.
 	Forced MessageKind = protocol.MessageForced
 )

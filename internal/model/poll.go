@@ -46,8 +46,8 @@ func (s *Server) poll(rules *node.Rules, req protocol.Poll) any {
 	if req.WakeOthers {
 		s.offerSlots(req.Key, q, ownEntries, free)
 	}
-	if req.AnnounceIdle && len(free) > 0 {
-		s.announceIdle(req.Key, q, ownEntries, len(free))
+	if req.Announce != "" && len(free) > 0 {
+		s.announceIdle(req, q, ownEntries, len(free))
 	}
 	return []any{decimal(s.nowMicros()), decimal(int64(counter)), left, "", integerList(free), others, s.findHandovers(req)}
 }
@@ -100,8 +100,8 @@ func (s *Server) pollLock(req protocol.Poll, q *queue, ownEntries map[string]boo
 		free = nil
 		left = s.pttl(req.Key)
 	}
-	if req.AnnounceIdle && (!taken || shared) {
-		s.announceIdle(req.Key, q, ownEntries, len(free))
+	if req.Announce != "" && (!taken || shared) {
+		s.announceIdle(req, q, ownEntries, len(free))
 	}
 	return []any{decimal(s.nowMicros()), "0", left, e.value, integerList(free), others, s.findHandovers(req)}
 }
@@ -130,12 +130,12 @@ func (q *queue) othersAtLock(ownEntries map[string]bool, admitsReaders bool) (ot
 }
 
 // announceIdle tells each other agent with a set in the queue that so many slots have stayed unused for too long.
-func (s *Server) announceIdle(key string, q *queue, ownEntries map[string]bool, freeCount int) {
+func (s *Server) announceIdle(req protocol.Poll, q *queue, ownEntries map[string]bool, freeCount int) {
 	agentsNotified := make(map[agent]bool)
 	for _, p := range q.entries {
 		if p.isSet() && !ownEntries[p.waiter] && !agentsNotified[p.agent()] {
 			agentsNotified[p.agent()] = true
-			s.publish(node.Idle, key, p.value(), int64(freeCount), p.waiter)
+			s.publish(req.Announce, req.Key, p.value(), int64(freeCount), p.waiter)
 		}
 	}
 }

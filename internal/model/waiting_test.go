@@ -155,7 +155,9 @@ func (g waitingRequests) next() node.Request {
 		}
 	default:
 		req = node.Request{Op: node.Poll, Key: subject, Value: locker, Slots: slots, Wake: g.IntN(2) == 0, FirstSlot: pick(g, 0, 0, 0, slots/2)}
-		req.AnnounceIdle = req.Wake && g.IntN(2) == 0
+		if req.Wake {
+			req.Announce = pick(g, "", "", node.Idle, node.LongIdle)
+		}
 		for range pick(g, 0, 1, 1, 2, 3, 20) {
 			entry := g.place(locker, slots)
 			if protocol.SetSize(entry.Value()) > 0 && g.IntN(3) == 0 {

@@ -20,6 +20,8 @@ const (
 	// MessageIdle reports to a waiting set that an earlier set has kept the lock or permits unused for as long as
 	// it may. Value is the waiter's value.
 	MessageIdle MessageKind = "idle"
+	// MessageLongIdle is MessageIdle after a reservation so long that even a Fair set gives way.
+	MessageLongIdle MessageKind = "longidle"
 	// MessageForced reports that a Force has deleted the key, which held Value.
 	MessageForced MessageKind = "forced"
 	// MessageLast is what a Locker that closes has a node publish to it, after all messages that matter.
@@ -42,7 +44,7 @@ type Message struct {
 	// Rival is the ticket (the sort key in the queue) of the first waiter that belongs to another Locker,
 	// or 0 if there is none. It is set only when a Pass with a Suffix hands the key over.
 	Rival uint64
-	// FreeSlots is the number of free slots that comes with a MessageIdle. A lock has one slot.
+	// FreeSlots is the number of free slots that comes with a MessageIdle or MessageLongIdle. A lock has one slot.
 	FreeSlots int
 }
 
@@ -55,7 +57,7 @@ func ParseMessage(text string) (message Message, ok bool) {
 	message.Kind = MessageKind(parser.nextField())
 	message.Key = parser.nextField()
 	message.Value = parser.nextField()
-	if message.Kind == MessageIdle {
+	if message.Kind == MessageIdle || message.Kind == MessageLongIdle {
 		message.FreeSlots = int(parser.nextNumber())
 	} else {
 		message.Token = parser.nextNumber()

@@ -54,7 +54,7 @@ func FuzzMessage(f *testing.F) {
 		read, _ := ParseMessage(s)
 		for _, m := range []Message{read, {At: n, Kind: MessageKind(s), Key: key, Value: value, Token: n / 2, Next: s + "|", Rival: n / 3}} {
 			number := fmt.Sprint(m.Token)
-			if m.Kind == MessageIdle {
+			if m.Kind == MessageIdle || m.Kind == MessageLongIdle {
 				m.Token = 0
 				number = fmt.Sprint(uint64(m.FreeSlots))
 			}

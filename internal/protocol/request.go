@@ -54,9 +54,9 @@ type Request struct {
 	QueueEntries []QueueEntry
 	// Wake makes a Poll also notify other waiters of the keys that they can now take.
 	Wake bool
-	// AnnounceIdle makes a Poll with Wake also send the message Idle to the waiting sets of other Lockers. A node
-	// may ignore it. Those sets then give way one after the other.
-	AnnounceIdle bool
+	// Announce, if set, is Idle or LongIdle. A Poll with Wake then sends that message to the waiting sets of other
+	// Lockers. A node may ignore it. Those sets then give way one after the other.
+	Announce MessageKind
 	// Decided, if set, is closed once the replies of the other nodes have decided the outcome. A slow node
 	// may then skip the request and reply Unknown.
 	Decided <-chan struct{}

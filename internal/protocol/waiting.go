@@ -21,8 +21,9 @@ type Poll struct {
 	Entries []QueueEntry
 	// WakeOthers makes the node also notify other waiters of the keys that they can now take.
 	WakeOthers bool
-	// AnnounceIdle makes the node also send a MessageIdle to the sets of other Lockers. It implies WakeOthers.
-	AnnounceIdle bool
+	// Announce, if set, is MessageIdle or MessageLongIdle. The node sends that message to the sets of other Lockers.
+	// It implies WakeOthers.
+	Announce MessageKind
 }
 
 // Request converts the Poll to the generic Request that is sent to a node.
@@ -34,21 +35,21 @@ func (p Poll) Request() Request {
 		FirstSlot:    p.FirstSlot,
 		Value:        p.LockerID,
 		QueueEntries: p.Entries,
-		Wake:         p.WakeOthers || p.AnnounceIdle,
-		AnnounceIdle: p.AnnounceIdle,
+		Wake:         p.WakeOthers || p.Announce != "",
+		Announce:     p.Announce,
 	}
 }
 
 // PollOf reads the parameters of the Poll operation from a generic Request.
 func PollOf(req *Request) Poll {
 	return Poll{
-		Key:          req.Key,
-		SlotCount:    req.Slots,
-		FirstSlot:    req.FirstSlot,
-		LockerID:     req.Value,
-		Entries:      req.QueueEntries,
-		WakeOthers:   req.Wake,
-		AnnounceIdle: req.AnnounceIdle,
+		Key:        req.Key,
+		SlotCount:  req.Slots,
+		FirstSlot:  req.FirstSlot,
+		LockerID:   req.Value,
+		Entries:    req.QueueEntries,
+		WakeOthers: req.Wake,
+		Announce:   req.Announce,
 	}
 }
 

@@ -143,7 +143,7 @@ func (s *subject) request(words []string) protocol.Request {
 		"clock": &req.Value, "latest": &req.Value, "decided": &decided, "more": &more,
 		"copier": &req.Next, "turn": &req.Live, "long": &longLockTTL, "step": &longLockStep,
 		"slots": &req.Slots, "from": &req.FirstSlot,
-		"standing": (*string)(&req.Standing), "suffix": &req.Suffix, "wake": &req.Wake, "idle": &req.AnnounceIdle, "keep": &kept, "remove": &removed,
+		"standing": (*string)(&req.Standing), "suffix": &req.Suffix, "wake": &req.Wake, "announce": (*string)(&req.Announce), "keep": &kept, "remove": &removed,
 	})
 	req.QueueEntries = append(s.places(kept, req.TTL, req.Live), s.places(removed, req.TTL, 0)...)
 	switch {

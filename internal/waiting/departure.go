@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/node"
 )
 
 // removeDeparted removes the entry of a departed call from the local queue, and schedules the poll
@@ -19,7 +20,7 @@ func (a *agent) removeDeparted(entry *queueEntry, wasAttempting bool) {
 	a.dequeueLocally(entry)
 	a.forgetGivenWay(entry)
 	if endsReservation {
-		a.declareIdle()
+		a.declareIdle(node.Idle)
 	}
 	a.callCount--
 	entry.departedAt = a.now()
@@ -46,7 +47,7 @@ func (a *agent) removeDeparted(entry *queueEntry, wasAttempting bool) {
 // have to wait for the poll.
 func (a *agent) departureNeedsPoll(entry *queueEntry, wasAttempting bool) bool {
 	switch {
-	case entry.call.Kind == Set:
+	case entry.call.Kind == Set && (wasAttempting || !entry.call.deadlinePassed(a.now())):
 		return true
 	case entry.removalCanWait:
 		return false

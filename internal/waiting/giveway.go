@@ -19,19 +19,34 @@ import (
 // of releases. A watcher rejoins when enough may be free. It also rejoins after a pause, because clients that hand
 // over to each other release nothing.
 
-// declareIdle makes the sets of all Lockers give way at the agent's topic, unless they can be served.
-func (a *agent) declareIdle() {
-	a.makeBlockedSetsGiveWay(len(a.viewsByNode.FreeSlots()))
-	a.nextPollAnnouncesIdle = true
+// declareIdle makes the sets of all Lockers give way at the agent's topic, unless they can be served. The kind is Idle
+// or LongIdle.
+func (a *agent) declareIdle(kind node.MessageKind) {
+	a.makeBlockedSetsGiveWay(kind, len(a.viewsByNode.FreeSlots()))
+	if a.nextAnnouncement != node.LongIdle {
+		a.nextAnnouncement = kind
+	}
 	a.pollNow()
 }
 
+// handleIdleMessage handles the message of node i that another Locker has declared the topic idle.
+func (a *agent) handleIdleMessage(i int, msg node.Message) {
+	// A message that is older than the node's last reply could end a later reservation.
+	if msg.At >= a.viewsByNode[i].Clock.NodeMicros {
+		a.makeBlockedSetsGiveWay(msg.Kind, msg.FreeSlots)
+	}
+}
+
 // makeBlockedSetsGiveWay takes each set out of the local queue that cannot use the given number of free slots, or that
-// waits for another name. A set that insists stays.
-func (a *agent) makeBlockedSetsGiveWay(freeSlots int) {
+// waits for another name. A set that insists goes only after another one that did. If it never went, two of them could
+// reserve in turns for ever.
+func (a *agent) makeBlockedSetsGiveWay(kind node.MessageKind, freeSlots int) {
 	for entry := range a.nonReaderQueue.all {
 		c := entry.call
-		if c.Kind == Set && !c.insists() && (freeSlots < c.Size || entry.waitsForAnotherName()) {
+		if c.Kind != Set || c.insists() && kind != node.LongIdle {
+			continue
+		}
+		if freeSlots < c.Size || entry.waitsForAnotherName() {
 			a.machine.giveWay(c, entry)
 		}
 	}
@@ -60,10 +75,7 @@ func (m *Machine) giveWay(c *Call, entries ...*queueEntry) {
 	if slices.ContainsFunc(c.entries, (*queueEntry).inLocalQueue) {
 		return
 	}
-	m.timers.Stop(&c.reservationTimer)
-	if c.state == callReserving {
-		c.setState(callQueued)
-	}
+	m.stopTimerAndQueue(c)
 	for _, entry := range c.entries {
 		if entry.agent.isHeldByWriter() && !slices.Contains(entries, entry) {
 			entry.agent.putBack(entry)
@@ -97,28 +109,38 @@ func (m *Machine) pauseIfLosingRounds(c *Call) {
 	if pause == 0 {
 		return
 	}
-	for _, entry := range c.entries {
+	// The sets behind it that want the same would lose too, one after the other.
+	for entry := range c.entries[0].agent.nonReaderQueue.all {
+		if entry.call.Kind == Set && slices.Equal(entry.call.Topics, c.Topics) {
+			m.pause(entry.call, pause)
+		}
+	}
+}
+
+// pause takes a set out of all its queues for a while.
+func (m *Machine) pause(c *Call, d time.Duration) {
+	for _, entry := range c.entriesWhere((*queueEntry).inLocalQueue) {
 		entry.agent.takeOut(entry)
 	}
 	c.setState(callPausing)
-	m.timers.Set(&c.reservationTimer, m.now.Add(pause))
+	m.timers.Set(&c.reservationTimer, m.now.Add(d))
 }
 
 // rejoinQueues puts a set back into the queues that it has left, at its original position.
 func (m *Machine) rejoinQueues(c *Call) {
-	m.timers.Stop(&c.reservationTimer)
-	if c.state != callQueued {
-		c.setState(callQueued)
-	}
-	m.putBackGivenWay(c)
-}
-
-// putBackGivenWay returns all entries of a call that have given way to their queues.
-func (m *Machine) putBackGivenWay(c *Call) {
+	m.stopTimerAndQueue(c)
 	for _, entry := range c.entries {
 		if entry.hasGivenWay {
 			entry.agent.putBack(entry)
 		}
+	}
+}
+
+// stopTimerAndQueue ends the reservation or pause of a set, if it has one.
+func (m *Machine) stopTimerAndQueue(c *Call) {
+	m.timers.Stop(&c.reservationTimer)
+	if c.state != callQueued {
+		c.setState(callQueued)
 	}
 }
 
@@ -171,6 +193,13 @@ func (a *agent) advanceWatchers() {
 func (e *queueEntry) wasPolledAsWatcher() bool {
 	a := e.agent
 	return a.state == agentHasQuorum && a.lastDecidedPoll.number > e.pollsStartedAtWatch
+}
+
+// awaitsWatchers reports whether the watchers of other Lockers may be rejoining the queue, because a slot has just been
+// released. Later calls leave them their slots meanwhile. They do not wait longer, because a watcher that reaches other
+// nodes may disagree on what is free.
+func (a *agent) awaitsWatchers() bool {
+	return a.now().Sub(a.lastReleaseSeenAt) < a.propagationGracePeriod() && a.viewsByNode.AnyListsWatchers()
 }
 
 // markWatcherAsStored returns the entry by which a poll asks the nodes to tell the agent of releases. The earliest

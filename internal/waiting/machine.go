@@ -24,6 +24,8 @@ type Config struct {
 	Heartbeat time.Duration
 	// NodeTimeout is how long a node may stay silent before a request to the node fails.
 	NodeTimeout time.Duration
+	// TTL is the Locker's default TTL. It limits the reservation of a set that is not Fair.
+	TTL time.Duration
 	// Drift is the fraction by which the rates of two clocks may differ.
 	Drift float64
 	// NewSuffix returns protocol.SuffixLength random characters.
@@ -193,8 +195,8 @@ func (m *Machine) HandleMessage(now time.Time, i int, msg node.Message) bool {
 		return true
 	case node.Granted:
 		return entry.agent.handleGrantMessage(i, entry, msg)
-	case node.Idle:
-		entry.agent.makeBlockedSetsGiveWay(msg.FreeSlots)
+	case node.Idle, node.LongIdle:
+		entry.agent.handleIdleMessage(i, msg)
 		return true
 	case node.Waits:
 		return entry.handleSuccessorMessage(i, msg)

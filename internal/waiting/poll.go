@@ -26,8 +26,8 @@ type pollSchedule struct {
 	unpolledEntries []*queueEntry
 	// nextPollWakesOtherLockers is true if the next poll must make the nodes offer free slots to other Lockers.
 	nextPollWakesOtherLockers bool
-	// nextPollAnnouncesIdle is true if the next poll must make the nodes tell the sets of other Lockers to give way.
-	nextPollAnnouncesIdle bool
+	// nextAnnouncement is the message by which the next poll tells the sets of other Lockers to give way, or "".
+	nextAnnouncement node.MessageKind
 	// freeSlotPageStart is the slot at which the nodes start to list free slots in the next poll.
 	freeSlotPageStart int
 	// extraEntriesToStore is how many entries the next poll stores on the nodes beyond the usual limit. Each free
@@ -144,12 +144,12 @@ func (m *Machine) StartPoll(now time.Time, topic Topic) *Poll {
 		LockerID:  m.cfg.Locker,
 		Entries:   a.entriesToSend(poll),
 		// A node may have offered a free key only to an entry that is now removed. The next waiter must be told.
-		WakeOthers:   a.nextPollWakesOtherLockers || len(a.waiterIDsToRemove) > 0,
-		AnnounceIdle: a.nextPollAnnouncesIdle,
+		WakeOthers: a.nextPollWakesOtherLockers || len(a.waiterIDsToRemove) > 0,
+		Announce:   a.nextAnnouncement,
 	}.Request()
 	a.unpolledEntries = nil
 	a.nextPollWakesOtherLockers = false
-	a.nextPollAnnouncesIdle = false
+	a.nextAnnouncement = ""
 	a.waiterIDsToRemove = nil
 	return poll
 }

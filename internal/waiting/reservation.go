@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/waiting/nodeview"
+	"github.com/quorumlock/redlock/node"
 )
 
 // This file bounds how long a set keeps free names or permits from later waiters (R14). Without a bound, one held name
@@ -23,30 +24,31 @@ const (
 	// time for messages, a free name is still served within half a second.
 	longReservation = 350 * time.Millisecond
 	// reservationGrowth is the factor by which the reservations of a starved or Fair set grow, so that the set outlasts
-	// any holder. Each ends all the same, so that there is no deadlock.
+	// long holders. Each ends all the same, so that there is no deadlock.
 	reservationGrowth = 4
-	// heartbeatsOfPatience is the first reservation of a Fair set. It also limits a watcher's pause, and the time for
-	// which a set keeps later readers out.
-	heartbeatsOfPatience = 10
 )
+
+// longWait returns the length of the first reservation of a Fair set. It also limits a watcher's pause, and the time for
+// which a set keeps later readers out.
+func (m *Machine) longWait() time.Duration { return max(10*m.cfg.Heartbeat, longReservation) }
 
 // firstGrowingReservation returns the length with which the growing reservations of a set start.
 func (m *Machine) firstGrowingReservation(c *Call) time.Duration {
 	if c.Fair {
-		return max(heartbeatsOfPatience*m.cfg.Heartbeat, longReservation)
+		return m.longWait()
 	}
 	return longReservation
 }
 
-// insists reports whether a set keeps its reservation when other sets give way.
+// insists reports whether a set keeps its place when an ordinary reservation of another set ends.
 func (c *Call) insists() bool {
 	return c.Fair || c.hasSeenAllFree && c.growingReservation > longReservation
 }
 
 // timeWaitedWithinLimits returns for how long a set has waited, but at least a short reservation and at most
-// heartbeatsOfPatience.
+// longWait.
 func (m *Machine) timeWaitedWithinLimits(c *Call) time.Duration {
-	return max(min(m.now.Sub(c.StartedAt), heartbeatsOfPatience*m.cfg.Heartbeat), shortReservation)
+	return max(min(m.now.Sub(c.StartedAt), m.longWait()), shortReservation)
 }
 
 // reservationLength returns how long a set may block other waiters from now on, without the time for messages.
@@ -103,15 +105,28 @@ func (m *Machine) endReservation(c *Call) {
 	if len(blocking) == 0 {
 		return
 	}
-	if c.Fair || c.hasSeenAllFree {
-		c.growingReservation *= reservationGrowth
+	announcement := node.Idle
+	if c.insists() {
+		announcement = node.LongIdle
 	}
+	m.growReservation(c)
 	m.giveWay(c, blocking...)
 	for _, entry := range blocking {
-		entry.agent.declareIdle()
+		entry.agent.declareIdle(announcement)
 	}
 	if slices.ContainsFunc(c.entries, (*queueEntry).blocksOthers) {
 		m.reserve(c)
+	}
+}
+
+// growReservation lengthens the next reservation of a set whose reservation was in vain. Only that of a Fair set has no
+// limit. A holder that takes its next name before it releases the last would otherwise be stopped for ever longer.
+func (m *Machine) growReservation(c *Call) {
+	switch {
+	case c.Fair:
+		c.growingReservation *= reservationGrowth
+	case c.hasSeenAllFree:
+		c.growingReservation = min(reservationGrowth*c.growingReservation, max(m.cfg.TTL, longReservation))
 	}
 }
 

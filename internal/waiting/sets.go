@@ -57,17 +57,38 @@ func (a *agent) updateAndAdvanceFirstInLineSet(entry *queueEntry, available avai
 func (m *Machine) advanceSet(c *Call) {
 	isOutOrAvailable := func(e *queueEntry) bool { return e.hasGivenWay || e.availability == fullyAvailable }
 	if c.holdsForAllEntries(isOutOrAvailable) {
-		if !c.holdsForAllEntries((*queueEntry).inLocalQueue) {
+		hasGivenWay := !c.holdsForAllEntries((*queueEntry).inLocalQueue)
+		if hasGivenWay {
 			c.hasSeenAllFree = true
-			m.rejoinQueues(c)
-		} else if c.holdsOnCommonMajority((*nodeview.View).HasFreeSlot) {
+			m.stopTimerAndQueue(c)
+		}
+		if c.holdsForAllEntries((*queueEntry).mayBeTaken) && c.holdsOnCommonMajority((*nodeview.View).HasFreeSlot) {
 			m.wakeForAttempt(Wakeup{Call: c, Reason: Turn}, nodeview.AllSlots)
 			return
+		}
+		if hasGivenWay {
+			m.rejoinQueues(c)
 		}
 	}
 	if slices.ContainsFunc(c.entries, (*queueEntry).blocksOthers) {
 		m.reserve(c)
 	}
+}
+
+// mayBeTaken reports whether a set that has its turn in all its queues may ask for the entry's name. Where the set has
+// given way, it may if the last poll has shown no earlier waiter. That saves the round trip for rejoining the queue.
+func (e *queueEntry) mayBeTaken() bool {
+	if !e.hasGivenWay {
+		return true
+	}
+	a := e.agent
+	for _, queue := range a.localQueues() {
+		if first := queue.first(); first != nil && first.arrivedBefore(e) {
+			return false
+		}
+	}
+	isAttempted := a.readerAttemptsInProgress > 0 || a.isAttemptingSlot(nodeview.AllSlots)
+	return !e.call.Fair && !isAttempted && a.isFirstOnMajority(e, (*nodeview.View).HasFreeSlot)
 }
 
 // holdsForAllEntries reports whether the condition holds for each of the call's entries.

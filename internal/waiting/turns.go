@@ -25,9 +25,9 @@ func (a *agent) wakeCallsThatCanAcquire() {
 // call's entries stay out of the local queues until the call reports AttemptFailed.
 func (m *Machine) wakeForAttempt(wakeup Wakeup, slot int) {
 	c := wakeup.Call
-	m.putBackGivenWay(c)
 	c.setState(callAttempting)
 	for _, entry := range c.entries {
+		entry.agent.forgetGivenWay(entry)
 		entry.agent.beginAttempt(entry, slot)
 	}
 	m.emitWakeup(wakeup)
@@ -127,5 +127,5 @@ func (a *agent) assignFreeSlotsAndWakeCalls(free []int) {
 // slotsNeededByEarlierWaiters returns how many free slots an entry must leave to earlier waiters outside the local
 // queues.
 func (a *agent) slotsNeededByEarlierWaiters(entry *queueEntry) int {
-	return a.viewsByNode.PermitsNeededAhead(entry.asNodeEntry(), a.whomToSkip(entry))
+	return a.viewsByNode.PermitsNeededAhead(entry.asNodeEntry(), a.whomToSkip(entry), a.awaitsWatchers())
 }

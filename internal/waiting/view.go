@@ -82,6 +82,9 @@ func (a *agent) handleFreeSlotMessage(i int, entry *queueEntry, msg node.Message
 	case a.isAttemptingSlot(slot):
 		return // The poll that follows the attempt will show whether the slot is still free.
 	}
+	if a.isNewlyFree(slot) {
+		a.lastReleaseSeenAt = a.now()
+	}
 	view.RecordOffer(a.now(), msg.At, slot, entry.asNodeEntry())
 	a.wakeCallsThatCanAcquire()
 

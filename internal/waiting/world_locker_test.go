@@ -44,6 +44,7 @@ func (w *world) locker(name string) *locker {
 		Nodes:       nodes,
 		Heartbeat:   heartbeat,
 		NodeTimeout: nodeTimeout,
+		TTL:         ttl,
 		Drift:       0.01,
 		NewSuffix:   func() string { return w.unique(protocol.SuffixLength) },
 	}, w.now)

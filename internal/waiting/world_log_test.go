@@ -167,8 +167,8 @@ func (w *world) notePoll(l *locker, req node.Request) {
 	if req.Wake {
 		text += ", wakes others"
 	}
-	if req.AnnounceIdle {
-		text += ", announces idle"
+	if req.Announce != "" {
+		text += ", announces " + string(req.Announce)
 	}
 	w.note("polls", l.name, "%s", text)
 }

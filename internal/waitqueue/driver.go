@@ -84,6 +84,7 @@ func NewDriver(deps Dependencies) *Driver {
 		Nodes:       deps.Group.Size(),
 		Heartbeat:   s.Heartbeat(),
 		NodeTimeout: s.NodeTimeout,
+		TTL:         s.TTL,
 		Drift:       s.DriftFactor,
 		NewSuffix:   claim.NewSuffix,
 	}

@@ -174,16 +174,15 @@ func pollArguments(c *argumentCodec, req *protocol.Request) {
 
 // whomToWake writes or reads the argument that says which other waiters a Poll notifies.
 func (c *argumentCodec) whomToWake(poll *protocol.Poll) {
-	const announceIdle = "idle"
-	switch {
-	case c.decoding:
-		word := c.read()
-		poll.WakeOthers = word != ""
-		poll.AnnounceIdle = word == announceIdle
-	case poll.AnnounceIdle:
-		c.write(announceIdle)
-	default:
-		c.writeIf(poll.WakeOthers, "1")
+	const onlyWake = "1"
+	word := string(poll.Announce)
+	if word == "" && poll.WakeOthers {
+		word = onlyWake
+	}
+	c.stringArgument(&word)
+	poll.WakeOthers = word != ""
+	if word != onlyWake {
+		poll.Announce = protocol.MessageKind(word)
 	}
 }
 

@@ -143,7 +143,8 @@ func (v *View) AdmitsReaders() bool { return v.HeldByReaders || v.HasFreeSlot() 
 // MayHideWriters reports whether other Lockers may have waiting writers that OtherEntries does not list.
 func (v *View) MayHideWriters() bool { return v.mayHaveUnlistedWriters }
 
-// Skip says which of the earlier waiters an entry may pass, because they have stalled.
+// Skip says which of the earlier waiters an entry may pass, because they have stalled. A set is never passed, because
+// it gives way by itself.
 type Skip int
 
 const (
@@ -158,17 +159,15 @@ const (
 // SlotsNeededAhead returns how many slots are needed by the waiters in OtherEntries that are ahead of entry. For a
 // reader's entry, other readers do not count, because readers share the lock.
 func (v *View) SlotsNeededAhead(entry node.QueueEntry, isReader bool, skip Skip) (slots int) {
-	if skip == SkipEverybody {
-		return 0
-	}
-	if isReader && v.mayHaveUnlistedWriters && v.offeredTo.Before(entry) {
+	if skip != SkipEverybody && isReader && v.mayHaveUnlistedWriters && v.offeredTo.Before(entry) {
 		return 1
 	}
 	for _, other := range v.OtherEntries {
 		if !other.Before(entry) {
 			break
 		}
-		if skip == SkipFirstLocker && other.LockerID() == v.OtherEntries[0].LockerID() {
+		isSkipped := skip == SkipEverybody || skip == SkipFirstLocker && other.LockerID() == v.OtherEntries[0].LockerID()
+		if isSkipped && protocol.SetSize(other.Value()) == 0 {
 			continue
 		}
 		if !isReader || !protocol.IsReader(other.Value()) {
@@ -184,14 +183,17 @@ func (v *View) SlotsNeededAhead(entry node.QueueEntry, isReader bool, skip Skip)
 // b2 wait for two free slots, and the node offers one to c and one to b1. The views may list both, from a poll or
 // from two offers to b1. If b2 skipped c as well, it would take the slot that is due to c.
 //
-// An earlier watcher counts only if enough is free for it, because it is then about to rejoin the queue.
-func (v *View) permitsNeededAhead(entry node.QueueEntry, skip Skip) int {
+// With awaitWatchers, an earlier watcher counts too if enough is free for it.
+func (v *View) permitsNeededAhead(entry node.QueueEntry, skip Skip, awaitWatchers bool) int {
 	slots := v.SlotsNeededAhead(entry, false, skip)
 	if skip != SkipNobody {
 		return slots
 	}
 	if v.offeredTo.Before(entry) {
 		slots += v.slotsOfSkippedWaiters
+	}
+	if !awaitWatchers {
+		return slots
 	}
 	for _, watcher := range v.Watchers {
 		if needed := slotsNeededBy(watcher); watcher.Before(entry) && slots+needed <= len(v.FreeSlots) {

@@ -10,8 +10,8 @@
 -- ARGV[4]     the number of nodes
 -- ARGV[5]     the eviction state; see evictions.lua
 -- ARGV[6]     the number of the key's counter, or '' without fencing
--- ARGV[7]     '1' to tell other waiters what is free for them; 'idle' to tell the sets to give way as
---               well; else ''
+-- ARGV[7]     '1' to tell other waiters what is free for them; 'idle' or 'longidle' to send that message
+--               to the sets as well; else ''
 -- ARGV[8]     the first slot to list; see read_from in vacancies.lua
 -- ARGV[9…]    for each entry: "TTL|value", its ticket, and its lifetime in ms, or 0 to remove it
 -- Result      the abstention that guard returns, or {now, counter, left, holder, free, others,
@@ -100,20 +100,20 @@ end
 -- the Locker of that entry may have stalled, so the same two are listed for the remaining Lockers.
 local function others_at_lock(own_entries, admits_readers)
   local others, first, leading_locker = {}, nil, nil
-  -- listed says what has been listed for the leading Locker (true) and for the remaining ones (false).
-  local listed = {}
+  -- Each of these records the kinds of entries that have been listed.
+  local of_leading, of_remaining = {}, {}
   for entry in entries(queue) do
     first = first or entry
     if not own_entries[entry] then
       local value = value_of(entry)
       leading_locker = leading_locker or locker_of(value)
-      local is_leading = admits_readers and locker_of(value) == leading_locker
+      local listed = admits_readers and locker_of(value) == leading_locker and of_leading or of_remaining
       local kind = is_reader(value) and 'reader' or 'writer'
-      if listed[is_leading] ~= kind and listed[is_leading] ~= 'writer' then
-        listed[is_leading] = kind
+      if not listed[kind] and not listed.writer then
+        listed[kind] = true
         list_entry(others, entry)
       end
-      if listed[false] == 'writer' then
+      if of_remaining.writer then
         break
       end
     end
@@ -195,7 +195,7 @@ local function announce_idle(own_entries, free_count)
   for _, entry in ipairs(redis.call('ZRANGEBYSCORE', queue, '0', '+inf')) do
     if set_size(entry) and not own_entries[entry] and not agents_notified[agent_member(entry)] then
       agents_notified[agent_member(entry)] = true
-      publish(value_of(entry), 'idle', key, value_of(entry), tostring(free_count), entry)
+      publish(value_of(entry), ARGV[7], key, value_of(entry), tostring(free_count), entry)
     end
   end
 end
@@ -241,7 +241,7 @@ for i = 9, #ARGV, 3 do
   own_entries[ARGV[i]] = true
 end
 local free, left, others = (slots == 0 and poll_lock or poll_semaphore)(own_entries, has_removed)
-if ARGV[7] == 'idle' and (free[1] or holder == readers_marker) then
+if (ARGV[7] == 'idle' or ARGV[7] == 'longidle') and (free[1] or holder == readers_marker) then
   announce_idle(own_entries, #free)
 end
 local counter = 0

@@ -35,7 +35,7 @@ local function entries(queue)
   end
 end
 
--- watchers returns the entries of the watchers of a queue, in order. An agent has only one.
+-- watchers returns the entries of the watchers of a queue, in order. An agent refreshes only one.
 local function watchers(queue)
   return redis.pcall('ZRANGEBYSCORE', queue, '${watcher_ticket_offset}', '+inf')
 end
