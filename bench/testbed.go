@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -14,19 +15,25 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// roundTrip is what the network of a testbed adds to each request.
-const roundTrip = 6 * time.Millisecond
+const (
+	// roundTrip is what the network of most testbeds adds to each request.
+	roundTrip = 6 * time.Millisecond
+	// shortTrip is what it adds for nearLockers.
+	shortTrip = 2 * time.Millisecond
+)
 
-// layout has the round trip of each of four Lockers. With 0 there is no proxy.
-type layout [4]time.Duration
+// layout has the round trip of each Locker. With 0 there is no proxy.
+type layout []time.Duration
 
 var (
-	loopback   = layout{}
+	loopback   = layout{0, 0, 0, 0}
 	apart      = layout{roundTrip, roundTrip, roundTrip, roundTrip}
 	oneDistant = layout{2 * roundTrip, roundTrip, roundTrip, roundTrip}
 )
 
-// testbed is three servers and four Lockers. Each measurement has its own, so that it
+func nearLockers(count int) layout { return slices.Repeat(layout{shortTrip}, count) }
+
+// testbed is three servers and some Lockers. Each measurement has its own, so that it
 // meets no queue and no opinion of a node that an earlier one has left.
 type testbed struct {
 	fleet   *redlocktest.Fleet
@@ -35,6 +42,20 @@ type testbed struct {
 
 // locker spreads callers over the Lockers.
 func (b testbed) locker(caller int) *redlock.Locker { return b.lockers[caller%len(b.lockers)] }
+
+// queueOnce has each Locker join a queue. A Locker's first wait is out of order, because it subscribes and reads the clocks.
+func (b testbed) queueOnce() {
+	failed := atOnce(len(b.lockers), patience, func(ctx context.Context, i int) error {
+		k, err := b.lockers[i].Lock(ctx, freshName(), redlock.Fair())
+		if err != nil {
+			return err
+		}
+		return k.Unlock(ctx)
+	})
+	if failed > 0 {
+		check(errors.New("a Locker got no free name"))
+	}
+}
 
 // run measures on a new testbed. Unless that is on loopback, it adds the round trip that a PING had meanwhile.
 func (l layout) run(measure func(testbed) numbers, opts ...redlock.Option) numbers {
@@ -61,18 +82,19 @@ func (l layout) run(measure func(testbed) numbers, opts ...redlock.Option) numbe
 		}
 	}
 	check(errors.Join(errs...))
-	if l == loopback {
+	shortest := slices.Min(l)
+	if shortest == 0 {
 		return measure(b)
 	}
 	var n numbers
-	trips := pingDuring(b.fleet.Node(0).Addr(), func() { n = measure(b) })
+	trips := pingDuring(b.fleet.Node(0).Addr(), shortest, func() { n = measure(b) })
 	maps.Copy(n, numbers{"trip_p50": trips["p50"], "trip_p99": trips["p99"]})
 	return n
 }
 
 // pingDuring returns the times of PINGs through a delay of one round trip, while f runs.
-func pingDuring(addr string, f func()) numbers {
-	proxy := delayed(addr, roundTrip)
+func pingDuring(addr string, trip time.Duration, f func()) numbers {
+	proxy := delayed(addr, trip)
 	defer proxy.Close()
 	client := redis.NewClient(&redis.Options{Addr: proxy.Addr().String()})
 	defer client.Close()

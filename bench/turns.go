@@ -9,7 +9,7 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// The suite that holds waiting against its aims. What it measures is in turns_permits.go and turns_waits.go.
+// The suite that holds waiting against its aims. What it measures is in the other turns_*.go files.
 
 // aim is what a row has to reach.
 type aim struct {
@@ -28,6 +28,12 @@ var (
 	servedSoon = aim{"500 ms at most", "${longest.0} ms[ (worst ${worst.0})]", "longest", atMost(500)}
 	endsOnTime = aim{"1 round trip at most", "${overrun.2} round trips[ (worst ${worst.2})]", "overrun", atMost(1)}
 	keepsCost  = aim{"1.5 at most", "${ratio.2} (${us.0} against ${base.0} µs)", "ratio", atMost(1.5)}
+
+	barelyWaits   = aim{"50 ms at most", "${median.0} ms[ (worst ${worst.0})]", "median", atMost(50)}
+	keepsWorking  = aim{"200 or more", "${jobs.0} jobs", "jobs", atLeast(200)}
+	isServed      = aim{"served", "${longest.0} ms[ (worst ${worst.0})]", "longest", atMost(ms(giveUpAfter))}
+	keepsMostRate = aim{"0.8 or more", keepsRate.figure, "ratio", atLeast(0.8)}
+	keepsOrder    = aim{"2 % at most", "${percent.1} % (${rate.0} grants per second)", "percent", atMost(2)}
 )
 
 // turnsRow is one row of the suite. Besides the numbers of its aim, measure may return how many calls
@@ -59,6 +65,14 @@ var turnsRows = []turnsRow{
 	{"overload: one name, sixfold, against its best rate", keepsRate, overload},
 	{"server cost: 10,000 permits against 1,000, a tenth free", keepsCost, costOfMany(90)},
 	{"server cost: 10,000 permits against 1,000, none free", keepsCost, costOfMany(100)},
+	{"transfers: median wait beside a held account", barelyWaits, transfers()},
+	{"transfers: the same, and all lock one account for fees", barelyWaits, transfers("bench:fees")},
+	{"free name: 30 waiting sets want it too", servedSoon, freeNameBehindSets},
+	{"free name: a reader wants it, behind 2 sets that wait for the reader", isServed, readerBehindSets},
+	{"nested locks: 1 worker beside 5 with sets, in 8 s", keepsWorking, nestedBesideSets},
+	{"deadlines: an overloaded lock, against `Wait`", keepsMostRate, deadlinesAgainstWait(writer())},
+	{"deadlines: an overloaded set, against `Wait`", keepsMostRate, deadlinesAgainstWait(setOfTwo)},
+	{"overtaken: `Fair` calls for 10 permits", keepsOrder, overtakenPermits},
 }
 
 func turns(r *run) {
@@ -70,9 +84,9 @@ func turns(r *run) {
 			met++
 		}
 	}
-	r.note("%d of %d aims are met. Three nodes and four Lockers; a proxy adds a round trip of %v, and the last column has what a PING "+
+	r.note("%d of %d aims are met. Three nodes; a proxy adds a round trip of %v or %v, and the last column has what a PING "+
 		"took through it meanwhile, p50 / p99 in ms. A longest wait or overrun is the median of the longest in each round. "+
-		"A failed call in any round misses the aim. %s", met, len(rows), roundTrip, r.where())
+		"A failed call in any round misses the aim. %s", met, len(rows), roundTrip, shortTrip, r.where())
 	if slices.ContainsFunc(all, func(s series) bool { return s.sum("surplus") > 0 }) {
 		check(errors.New("there was a holder too many"))
 	}

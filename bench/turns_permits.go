@@ -3,6 +3,8 @@ package main
 import (
 	"context"
 	"errors"
+	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -156,4 +158,53 @@ func (b testbed) rotate(permits, held int, d time.Duration) numbers {
 	}
 	used := since()
 	return numbers{"us": used["scripts_us"] / count, "commands": used["commands"] / count}
+}
+
+// servedCall is when a call began, and when it returned with what it wanted.
+type servedCall struct{ began, served time.Time }
+
+// overtakenPermits measures how many Fair calls of 100 clients for 10 permits are overtaken by more than two round trips.
+func overtakenPermits(each time.Duration) numbers {
+	const permits, clients = 10, 100
+	return nearLockers(4).run(func(b testbed) numbers {
+		b.queueOnce()
+		name := freshName()
+		m, ctx := newMeter(permits, each/4, 2*each)
+		// The last calls are served too, or those that were overtaken most would not count.
+		lastCalls := cancelledAfter(time.Until(m.to) + giveUpAfter)
+		callsByClient := make([][]servedCall, clients)
+		var all sync.WaitGroup
+		for i := range clients {
+			lock := func(context.Context) (unlocker, error) {
+				began := time.Now()
+				k, err := b.locker(i).Semaphore(name, permits).Acquire(lastCalls, redlock.Fair())
+				if err != nil && ctx.Err() != nil {
+					m.failed.Add(1) // The meter excuses errors after its window.
+				}
+				callsByClient[i] = append(callsByClient[i], servedCall{began, time.Now()})
+				return k.Unlock, err
+			}
+			work := func() { time.Sleep(5*time.Millisecond + rand.N(10*time.Millisecond)) }
+			all.Go(func() { m.loop(ctx, lock, work) })
+			time.Sleep(time.Millisecond / 2)
+		}
+		all.Wait()
+		n := m.numbers()
+		n["percent"] = percentOvertaken(slices.Concat(callsByClient...), 2*shortTrip)
+		return n
+	})
+}
+
+// percentOvertaken returns the share of the calls for which another began later and was served earlier, each by more than margin.
+func percentOvertaken(calls []servedCall, margin time.Duration) float64 {
+	overtaken := 0
+	for _, c := range calls {
+		overtakes := func(other servedCall) bool {
+			return other.began.Sub(c.began) > margin && c.served.Sub(other.served) > margin
+		}
+		if slices.ContainsFunc(calls, overtakes) {
+			overtaken++
+		}
+	}
+	return 100 * float64(overtaken) / float64(max(1, len(calls)))
 }

@@ -50,6 +50,15 @@ func TestAims(t *testing.T) {
 	}
 }
 
+// Only the first call counts: the others are overtaken by no more than the margin, in arrival or in service.
+func TestPercentOvertaken(t *testing.T) {
+	call := func(began, served int64) servedCall { return servedCall{time.Unix(began, 0), time.Unix(served, 0)} }
+	calls := []servedCall{call(0, 15), call(5, 10), call(20, 40), call(24, 30), call(50, 64), call(55, 60), call(70, 71), call(80, 81)}
+	if got := percentOvertaken(calls, 4*time.Second); got != 12.5 {
+		t.Errorf("got %v %%, want one of eight", got)
+	}
+}
+
 // The page has every row of the suite, in its order and with its aim.
 func TestTurnsOnThePage(t *testing.T) {
 	_, shown, _ := tableAbove(string(must(os.ReadFile("../docs/benchmarks.md"))), "(`go -C bench run . turns`)")

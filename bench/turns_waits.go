@@ -158,3 +158,47 @@ func (b testbed) offer(perSecond float64, warmup, window time.Duration) numbers 
 	calls.Wait()
 	return m.numbers()
 }
+
+// deadlinesAgainstWait compares the rates of an overloaded name whose callers limit their wait in two ways: by the
+// deadline of a context, and by Wait.
+func deadlinesAgainstWait(call request) func(time.Duration) numbers {
+	const limit = 300 * time.Millisecond
+	withDeadline := func(ctx context.Context, l *redlock.Locker) (unlocker, error) {
+		ctx, cancel := context.WithTimeout(ctx, limit)
+		defer cancel()
+		return call(ctx, l, 0)
+	}
+	withWait := func(ctx context.Context, l *redlock.Locker) (unlocker, error) {
+		return call(ctx, l, 0, redlock.Wait(limit))
+	}
+	return func(each time.Duration) numbers {
+		byWait := apart.run(func(b testbed) numbers { return b.serveBacklog(withWait, limit, each) })
+		return apart.run(func(b testbed) numbers { return against(b.serveBacklog(withDeadline, limit, each), byWait) })
+	}
+}
+
+// serveBacklog has the second Locker make a call every 2 ms. The first Locker holds the name until the oldest calls
+// have reached their limit, and the window begins with its release. No error of a call counts as a failure.
+func (b testbed) serveBacklog(lock func(context.Context, *redlock.Locker) (unlocker, error), limit, window time.Duration) numbers {
+	const interval = 2 * time.Millisecond
+	first := must(b.lockers[0].Lock(context.Background(), nameA))
+	heldFor := limit + limit/3
+	m, ctx := newMeter(1, heldFor, window)
+	var calls sync.WaitGroup
+	calls.Go(func() {
+		time.Sleep(heldFor)
+		if first.Unlock(context.Background()) != nil {
+			m.failed.Add(1)
+		}
+	})
+	for next := time.Now(); ctx.Err() == nil; time.Sleep(time.Until(next)) {
+		calls.Go(func() {
+			if unlock, err := lock(ctx, b.lockers[1]); err == nil {
+				m.hold(func() { use(holdTime) }, unlock)
+			}
+		})
+		next = next.Add(interval)
+	}
+	calls.Wait()
+	return m.numbers()
+}
