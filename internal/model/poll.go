@@ -143,6 +143,7 @@ func (s *Server) announceIdle(req protocol.Poll, q *queue, ownEntries map[string
 // offerSlots sends each of the first waiters a message about one free slot, at most four per Locker.
 func (s *Server) offerSlots(family string, q *queue, ownEntries map[string]bool, free []int) {
 	offers := make(map[string]int)
+	slotsAhead := 0
 	for _, p := range q.inLine() {
 		if len(free) == 0 {
 			return
@@ -150,6 +151,10 @@ func (s *Server) offerSlots(family string, q *queue, ownEntries map[string]bool,
 		if !p.canUse(free[0]) {
 			continue
 		}
+		if slotsAhead > protocol.MaxSlotsAheadOfFair && protocol.HasFairMark(p.value()) {
+			return
+		}
+		slotsAhead += p.slotsNeeded()
 		if locker := lockerOf(p.value()); !ownEntries[p.waiter] && offers[locker] < 4 {
 			offers[locker]++
 			s.publishFree(p, keyspace.Slot(family, free[0]))

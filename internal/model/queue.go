@@ -68,7 +68,10 @@ func (p queueEntry) slotsNeeded() int { return max(1, protocol.SetSize(p.value()
 func (p queueEntry) canUse(slot int) bool {
 	return cmp.Or(protocol.SlotCount(p.value()), protocol.MaxSlotsReadDirectly) > slot
 }
-func (p queueEntry) acceptsHandover() bool { return !p.isReader() && !p.isSet() }
+
+func (p queueEntry) acceptsHandover() bool {
+	return !p.isReader() && !p.isSet() && !protocol.HasFairMark(p.value())
+}
 
 func lockerOf(value string) string { return value[:min(len(value), protocol.LockerIDLength)] }
 

@@ -99,6 +99,9 @@ func (g waitingRequests) place(locker string, slots int) node.QueueEntry {
 	value := g.value(locker, slots == 0) + pick(g, "", "", "", ":a#1*2|b")
 	if slots > 0 && g.IntN(8) > 0 {
 		value = protocol.WithSlotCount(value, slots)
+		if g.IntN(3) == 0 {
+			value = protocol.WithFairMark(value)
+		}
 	}
 	if g.IntN(5) == 0 {
 		value = protocol.WithSetSize(value, 2)

@@ -13,7 +13,7 @@ import (
 //	the ID of the Locker     so that a node knows whom to send a message about the value
 //	"~"                      only for a reader
 //	random text
-//	"#" and a number         only while waiting for a permit: the slots of the semaphore
+//	"#" and a number         only while waiting for a permit: the slots of the semaphore; see also WithFairMark
 //	"*" and a number         only while waiting as part of a set: the slots that the set needs
 //	":" and metadata         only if the user gave any
 //
@@ -38,6 +38,7 @@ const (
 	SuffixLength = 8
 
 	slotCountMark = "#"
+	fairMark      = slotCountMark + "0"
 	setSizeMark   = "*"
 	metadataMark  = ":"
 )
@@ -48,6 +49,10 @@ const (
 	MaxSlotsReadDirectly = 100
 	// MaxFreeSlotsListed is the largest number of free slots in one Reply.
 	MaxFreeSlotsListed = 128
+	// MaxSlotsAheadOfFair is how many slots the earlier waiters of other Lockers may still need when a Fair waiter
+	// gets its turn. Lockers that have their turns together may ask for the same slot, and all others then
+	// overtake the loser. With 0 nobody would, but a semaphore would serve only one call in two round trips.
+	MaxSlotsAheadOfFair = 1
 )
 
 // IsReader reports whether a value is that of a reader.
@@ -81,6 +86,18 @@ func WithSlotCount(value string, slots int) string {
 
 // SlotCount returns the number that [WithSlotCount] has put into a value, or 0 if there is none.
 func SlotCount(value string) int { return readMarkedNumber(value, slotCountMark) }
+
+// WithFairMark marks the value of a waiter for a permit, which must have its slot count, as that of a Fair call. Nodes
+// hand no permit over to such a waiter, and offer it one only near the head of the queue; see [MaxSlotsAheadOfFair].
+//
+// The mark is a zero before the slot count, so that all older clients still read that number.
+func WithFairMark(value string) string { return strings.Replace(value, slotCountMark, fairMark, 1) }
+
+// HasFairMark reports whether a value has the mark of [WithFairMark].
+func HasFairMark(value string) bool {
+	head, _, _ := strings.Cut(value, metadataMark)
+	return strings.Contains(head, fairMark)
+}
 
 // WithSetSize adds size to the value of a waiter that needs several locks at once. size is the number of
 // slots that it needs of this name. Nodes never hand a key over to such a waiter.

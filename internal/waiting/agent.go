@@ -130,6 +130,9 @@ func (a *agent) addCall(c *Call, value string) *queueEntry {
 	if !a.topic.isLock() {
 		value = protocol.WithSlotCount(value, a.topic.Slots)
 	}
+	if c.isFairForPermit() {
+		value = protocol.WithFairMark(value)
+	}
 	if c.Kind == Set {
 		value = protocol.WithSetSize(value, c.Size)
 	}

@@ -33,7 +33,7 @@ func (a *agent) removeDeparted(entry *queueEntry, wasAttempting bool) {
 		a.shutDownBy(a.now())
 	case a.callCount == 0:
 		a.shutDownBy(a.now().Add(a.propagationGracePeriod()))
-	case urgent && wasAttempting:
+	case urgent && wasAttempting && !entry.call.isFairForPermit():
 		a.pollNowOrAfterHandOverBurst()
 	case urgent || entry.isReader() && a.readerAttemptsInProgress == 0:
 		a.pollNow()

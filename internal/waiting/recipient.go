@@ -38,7 +38,8 @@ func (a *agent) chooseRecipient(grant *trackedGrant) *queueEntry {
 func (a *agent) wouldOvertakeOtherLockersWaiter(grant *trackedGrant, entry *queueEntry) bool {
 	// Round trips are added because an entry can stay on the nodes for a few of them after its hand-over.
 	bound := maxOvertakingTime + 8*a.roundTrip
-	if entry.call.Fair && !grant.addressee.inLocalQueue() && !a.handOversMayOverlap() {
+	// A permit reaches a Fair call only if it was meant for another call, or comes from an older client.
+	if entry.call.isFairForPermit() || entry.call.Fair && !grant.addressee.inLocalQueue() {
 		bound = 0
 	}
 	a.machine.updateTicket(entry.call)

@@ -62,7 +62,7 @@ func (a *agent) handOversMayOverlap() bool {
 
 // designateSuccessor picks one of the earliest candidates, records that a permit is being handed to
 // that waiter, and returns the waiter's ID. The result is "" if there is no candidate, or if the
-// earliest candidate is a set, because sets receive no hand-overs.
+// earliest candidate accepts no hand-over.
 //
 // Always picking the very first candidate would be wrong. All agents act on views that are a few round
 // trips old, so they would all send their permits to the same Locker until that Locker has far too
@@ -76,15 +76,21 @@ func (a *agent) designateSuccessor(candidates []node.QueueEntry) string {
 			earliest = candidate
 		}
 		candidate.Ticket += a.machine.random.Uint64N(maxJitter + 1)
-		if !belongsToSet(candidate) && (chosen.Waiter == "" || candidate.Before(chosen)) {
+		if acceptsPermitByHandOver(candidate) && (chosen.Waiter == "" || candidate.Before(chosen)) {
 			chosen = candidate
 		}
 	}
-	if chosen.Waiter == "" || belongsToSet(earliest) {
+	if chosen.Waiter == "" || !acceptsPermitByHandOver(earliest) {
 		return ""
 	}
 	a.chosenAsSuccessorAtByWaiterID[chosen.Waiter] = a.now()
 	return chosen.Waiter
+}
+
+// acceptsPermitByHandOver reports whether the nodes hand a permit over to the waiter with this entry. Sets and Fair
+// calls acquire their permits themselves.
+func acceptsPermitByHandOver(entry node.QueueEntry) bool {
+	return !belongsToSet(entry) && !protocol.HasFairMark(entry.Value())
 }
 
 // belongsToSet reports whether an entry in a node's queue is that of a set.

@@ -1,6 +1,9 @@
 package waiting
 
-import "github.com/quorumlock/redlock/internal/waiting/nodeview"
+import (
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/waiting/nodeview"
+)
 
 // wakeCallsThatCanAcquire wakes the calls that can acquire now, according to what the nodes last reported.
 func (a *agent) wakeCallsThatCanAcquire() {
@@ -116,7 +119,7 @@ func (a *agent) assignFreeSlotsAndWakeCalls(free []int) {
 			a.updateAndAdvanceFirstInLineSet(entry, availabilityOf(len(free)-rank, entry.call.Size))
 			return
 		}
-		if rank >= len(free) {
+		if rank >= len(free) || entry.call.isFairForPermit() && rank-woken > protocol.MaxSlotsAheadOfFair {
 			return
 		}
 		a.machine.wakeForAttempt(Wakeup{Call: entry.call, Reason: Turn, Slot: free[rank]}, free[rank])

@@ -66,6 +66,8 @@ func (a *agent) handleFreeSlotMessage(i int, entry *queueEntry, msg node.Message
 	switch {
 	case msg.At < view.Clock.NodeMicros:
 		return // The node has replied to a poll since it made the offer.
+	case entry.awaitsPollAfterFairTurn():
+		return
 	case !slotKnown || !entry.storedOnNodes:
 		// Either an older client sent the offer without naming the slot, or the entry has left the queue.
 		// A poll finds the free slot, and makes the nodes offer the slot to the next waiter.
@@ -89,6 +91,7 @@ func (a *agent) handleFreeSlotMessage(i int, entry *queueEntry, msg node.Message
 	a.wakeCallsThatCanAcquire()
 
 	switch {
+	case entry.awaitsPollAfterFairTurn():
 	case !a.topic.isLock() && slices.ContainsFunc(a.viewsByNode.FreeSlots(), a.isNewlyFree):
 		// A release notifies only the first waiter, so this Locker must have the others told about the slots that
 		// it does not need. It does so only for newly freed slots. The poll causes further messages, so the

@@ -56,6 +56,24 @@ func TestMarksOfWaiters(t *testing.T) {
 	})
 }
 
+// The Fair mark reads the same in Go and in the scripts. It leaves the slot count as it is, also for the pattern
+// with which the oldest clients read that.
+func TestFairMark(t *testing.T) {
+	t.Parallel()
+	onBothServers(t, func(t *testing.T, eval evalFunc) {
+		for _, value := range []string{"v-_", "v:#07"} {
+			plain := protocol.WithSlotCount(value, 10)
+			for marked, marks := range map[string]string{plain: "10 false", protocol.WithFairMark(plain): "10 true"} {
+				want(t, marked+" in Go", fmt.Sprint(protocol.SlotCount(marked), protocol.HasFairMark(marked)), marks)
+				script := wire.QueueLua + "return slot_count_of(ARGV[1]) .. ' ' .. tostring(has_fair_mark(ARGV[1]))"
+				want(t, marked+" in Lua", eval(script, 0, protocol.WaiterName(marked, time.Second)), any(marks))
+			}
+		}
+		entry := protocol.WaiterName(protocol.WithFairMark(protocol.WithSlotCount("v-_", 10)), time.Second)
+		want(t, entry+" for the oldest clients", eval("return tonumber(string.match(ARGV[1], '^%d+|[%w_-]+#(%d+)$'))", 0, entry), any(int64(10)))
+	})
+}
+
 // The keys of a queue and of a set of readers are the same in Go and in the scripts.
 func TestQueueKey(t *testing.T) {
 	t.Parallel()

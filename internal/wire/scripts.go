@@ -184,6 +184,7 @@ func newLuaConstantReplacer() *strings.Replacer {
 		"${long_lock_page_bytes}", strconv.Itoa(protocol.LongLockPageBytes),
 		"${max_tombstones}", strconv.Itoa(protocol.MaxTombstones),
 		"${replica_lag}", strconv.FormatInt(protocol.ReplicaLag.Milliseconds(), 10),
+		"${max_slots_ahead_of_fair}", strconv.Itoa(protocol.MaxSlotsAheadOfFair),
 		"${permit_confirmation_timeout}", strconv.FormatInt(protocol.PermitConfirmationTimeout.Milliseconds(), 10),
 		"${watcher_ticket_offset}", strconv.FormatInt(protocol.WatcherTicketOffset, 10),
 		"${witness_unusable}", WitnessUnusable,

@@ -144,7 +144,7 @@ end
 
 -- offer_slots sends each of the first waiters a message about one free slot. A set takes several
 -- slots, and the waiters behind it get none until it has enough. One Locker gets at most four
--- messages, and then polls by itself.
+-- messages, and then polls by itself. The offers end at a Fair waiter that is too far from the head.
 local function offer_slots(own_entries, free)
   local next_free, offers = 1, {}
   for entry in entries(queue) do
@@ -153,6 +153,9 @@ local function offer_slots(own_entries, free)
       return
     end
     if can_use(entry, slot) then
+      if next_free - 1 > ${max_slots_ahead_of_fair} and has_fair_mark(entry) then
+        return
+      end
       next_free = next_free + (set_size(entry) or 1)
       local locker = locker_of(value_of(entry))
       if not own_entries[entry] and offers[locker] ~= 4 then

@@ -73,6 +73,11 @@ local function set_size(entry)
   return tonumber(string.match(entry, '^[^:*]*%*(%d+)') or '')
 end
 
+-- has_fair_mark returns true for the entry of a Fair waiter for a permit; see WithFairMark in package protocol.
+local function has_fair_mark(entry)
+  return string.find(entry, '^[^:#]*#0') ~= nil
+end
+
 -- agent_of returns the member of a queue that stands for a Locker's agent.
 local function agent_of(locker, slots)
   return '@' .. locker .. '#' .. slots
@@ -133,10 +138,10 @@ local function first_entry_for(queue, slot)
   end
 end
 
--- accepts_handover returns false for the entries of readers and sets. Those waiters get a message that
--- the key is free, and acquire it themselves.
+-- accepts_handover returns false for the entries of readers, sets and Fair waiters for a permit. Those
+-- waiters get a message that the key is free, and acquire it themselves.
 local function accepts_handover(entry)
-  return not is_reader(value_of(entry)) and not set_size(entry)
+  return not is_reader(value_of(entry)) and not set_size(entry) and not has_fair_mark(entry)
 end
 
 -- successor returns the first entry for a slot if that entry accepts a hand-over, and otherwise ''.
