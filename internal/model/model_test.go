@@ -102,9 +102,14 @@ func (tw *twins) compare(words []any, server node.Result) {
 		return fmt.Sprintf("%#v", r.Value)
 	}
 	what := "eval"
-	if c, ok := node.ParseCommand(words); ok {
+	c, ok := node.ParseCommand(words)
+	if ok {
 		what = c.Op.String()
 		tw.asked[c.Op]++
+	}
+	if c.Op == node.Poll && server.Err == nil {
+		// The fast path of a poll has a shorter result, which must read the same.
+		said = func(r node.Result) string { return fmt.Sprintf("%+v", node.ParseReply(c.Requests[0], r, c.Rules)) }
 	}
 	tw.log = append(tw.log, fmt.Sprintf("%v %s %v -> %s", time.Now().Format("05.000"), what, words[2:], said(server)))
 	tw.same(said(server), said(tw.model.Do(words)))

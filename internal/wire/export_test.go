@@ -5,6 +5,8 @@ package wire
 var (
 	AcquireFastLua = loadLuaFiles("acquirefast")
 	ReleaseFastLua = withoutNamespace(loadLuaFiles("releaseone", "holders", "releasefast"))
+	// FastPathEnd is the code that returns the result of a fast path.
+	FastPathEnd = "if fast_result then\nreturn fast_result\nend\n"
 
 	QueueLua    = defaultVariant.prelude("in_cluster") + queueLua
 	KeyNamesLua = defaultVariant.prelude("in_cluster") + loadLuaFiles("queuekey")

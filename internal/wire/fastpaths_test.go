@@ -72,8 +72,8 @@ func newFastPathBed(t *testing.T) fastPathBed {
 
 func (b fastPathBed) token() uint64 { return uint64(b.began.UnixMicro()) }
 
-// effects runs the setup and then a command. It describes the result, the data afterwards and the messages.
-func (b fastPathBed) effects(key string, setup []string, command []any) string {
+// setUp resets the server and runs the setup. It returns an empty pipeline.
+func (b fastPathBed) setUp(key string, setup []string) redis.Pipeliner {
 	ctx := b.Context()
 	variables := strings.NewReplacer(
 		"$id", b.identity, "$key", key, "$token", fmt.Sprint(b.token()), "$now", fmt.Sprint(b.began.UnixMilli()))
@@ -94,7 +94,13 @@ func (b fastPathBed) effects(key string, setup []string, command []any) string {
 	}
 	_, err := pipe.Exec(ctx)
 	want(b.T, "error of the setup", err, nil)
+	return pipe
+}
 
+// effects runs the setup and then a command. It describes the result, the data afterwards and the messages.
+func (b fastPathBed) effects(key string, setup []string, command []any) string {
+	ctx := b.Context()
+	pipe := b.setUp(key, setup)
 	result := pipe.Do(ctx, command...)
 	holder := pipe.Get(ctx, key)
 	left := pipe.PTTL(ctx, key)

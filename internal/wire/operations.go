@@ -103,13 +103,13 @@ var operations = [protocol.OpCount]operation{
 	},
 
 	protocol.OpPoll: {
-		script:      newScript(guardLua, queueLua, loadLuaFiles("vacancies", "poll")),
+		script:      newScript(beforeFastPathLua, loadLuaFiles("pollfast", "counter"), afterFastPathLua, loadLuaFiles("vacancies", "poll")),
 		keys:        []keyKind{lockKeys, queueKey, guardKeys},
 		arguments:   pollArguments,
 		parseResult: parsePoll,
 	},
 	protocol.OpPass: {
-		script:              newScript(guardLua, releaseLua, loadLuaFiles("unconfirmed", "pass")),
+		script:              newScript(beforeFastPathLua, loadLuaFiles("counter", "passfast"), afterFastPathLua, unlistLua, loadLuaFiles("unconfirmed", "pass")),
 		keys:                []keyKind{lockKeys, queueKey, guardKeys},
 		arguments:           passArguments,
 		parseResult:         parseYesOrNo,

@@ -108,6 +108,8 @@ func TestReplies(t *testing.T) {
 		{list("8", "7", one, "", list(two), list("1|w", "6"), list("k", "v")), []protocol.Op{protocol.OpPoll}},
 		{list("8", "7", one, "", list(three), list(), list()), nil}, {list("8", "7", one, "", list(), list("1|w"), list()), nil},
 		{list("8", "7", one, "", list(), list("1|w", "x"), list()), nil}, {list("8", "7", one, "", list(), list(), list("k")), nil},
+		{list("8", one, "x"), []protocol.Op{protocol.OpPoll}}, {list("8", one, "x", "1|w", "1.8e+15"), []protocol.Op{protocol.OpPoll}},
+		{list("8", one, "x", "1|w"), nil}, {list("8", one, "x", "1|w", "x"), nil},
 		{list("replica"), every}, {list("new"), every}, {list("double"), every}, {list("behind"), every},
 		{list("quarantine", "9"), every}, {list("config", "9", "3"), every},
 		{list("quarantine"), nil}, {list("config", "9"), nil}, {list("other"), nil}, {list(), nil}, {"OK", nil},

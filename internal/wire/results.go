@@ -286,7 +286,7 @@ func parsePoll(req *protocol.Request, result any) (reply protocol.Reply, ok bool
 	var others, grants []any
 	ok = unpackList(result, &poll.Now, &poll.HighestToken, &poll.NextExpiry, &poll.Holder, &poll.FreeSlots, &others, &grants)
 	if !ok {
-		return protocol.Reply{}, false
+		return parsePollOfHeldLock(result)
 	}
 	for pair := range slices.Chunk(others, 2) {
 		var entry protocol.QueueEntry
@@ -303,6 +303,20 @@ func parsePoll(req *protocol.Request, result any) (reply protocol.Reply, ok bool
 		poll.Grants = append(poll.Grants, grant)
 	}
 	return poll.Reply(), slotsInRange(poll.FreeSlots, req.Slots)
+}
+
+// parsePollOfHeldLock reads the result of pollfast.lua.
+func parsePollOfHeldLock(result any) (reply protocol.Reply, ok bool) {
+	var poll protocol.PollReply
+	if unpackList(result, &poll.Now, &poll.NextExpiry, &poll.Holder) {
+		return poll.Reply(), true
+	}
+	var waiter, score string
+	ok = unpackList(result, &poll.Now, &poll.NextExpiry, &poll.Holder, &waiter, &score)
+	// Some servers write a score with an exponent.
+	ticket, err := strconv.ParseFloat(score, 64)
+	poll.OtherEntries = []protocol.QueueEntry{{Waiter: waiter, Ticket: uint64(ticket)}}
+	return poll.Reply(), ok && err == nil
 }
 
 // slotsInRange reports whether all these slot numbers exist in a semaphore with slotCount slots. A lock

@@ -224,13 +224,22 @@ var (
 	lazyVoteAfterDoubtLua = loadLuaFiles("epoch") + defineLazily("vote_details", voteDetailFiles...) + loadLuaFiles("vote")
 
 	// guardLua defines the Lua function guard, and the functions that make tokens.
-	guardLua = lazyVoteLua + loadLuaFiles("guard")
+	guardLua = lazyVoteLua + loadLuaFiles("counter", "guard")
 
 	// queueLua defines the Lua functions for queues and for readers.
 	queueLua = loadLuaFiles("readers", "queuekey", "keynames", "publish", "queue")
 
-	// releaseLua defines what queueLua does, and the Lua functions that release a long lock.
-	releaseLua = queueLua + loadLuaFiles("longlist", "barrier", "unlist")
+	// unlistLua defines the Lua functions that release a long lock. queueLua must come before it.
+	unlistLua = loadLuaFiles("longlist", "barrier", "unlist")
+
+	// releaseLua defines what queueLua and unlistLua do.
+	releaseLua = queueLua + unlistLua
+
+	// beforeFastPathLua defines the Lua functions that the fast paths of a poll and of a hand-over call.
+	beforeFastPathLua = doubtLua + askReplicasLua + loadLuaFiles("publish", "fasthelpers")
+
+	// afterFastPathLua defines guard, and what else of queueLua beforeFastPathLua lacks.
+	afterFastPathLua = lazyVoteAfterDoubtLua + loadLuaFiles("guard", "readers", "queuekey", "keynames", "queue")
 
 	// lazyQueueLua is a variant of queueLua that defines the queue functions only when the script calls
 	// queue_functions(). An acquire needs them only if there are readers or waiters. queuekey.lua must come before it.
@@ -251,7 +260,7 @@ var (
 	lazyListChecksLua = defineLazily("list_checks", "readers", "queuekey", "keynames", "barrier", "listentries", "unlistdeleted")
 
 	// acquiringLua defines the Lua functions that the scripts which acquire locks share. lazyVoteLua must come before it.
-	acquiringLua = loadLuaFiles("guard") + lazyQueueLua + lazyLongLocksLua + loadLuaFiles("yields")
+	acquiringLua = loadLuaFiles("counter", "guard") + lazyQueueLua + lazyLongLocksLua + loadLuaFiles("yields")
 
 	// voterLua defines the Lua function check_voter, and the functions that it calls.
 	voterLua = voteLua + loadLuaFiles("voter")

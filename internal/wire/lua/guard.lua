@@ -1,4 +1,4 @@
--- Scripts that grant a lock include this file, for the restart guard (R9) and for tokens (R10).
+-- Scripts that grant a lock include this file after counter.lua, for the restart guard (R9) and for tokens (R10).
 
 -- guard returns nil, the token floor and the node's MaxTTL if the node may grant locks, and otherwise the
 -- abstention of check_vote. client_max_ttl is '' for a client without the guard, for which the MaxTTL is
@@ -20,22 +20,6 @@ end
 local function token_cap()
   local time = redis.call('TIME')
   return time[1] * 1000000 + time[2] + 60000000
-end
-
--- raise_counter sets a counter above every value that it ever had, and returns the new value (R10).
--- Redis gets the number as digits, because Lua would write it as 1.8e+15. acquirefast.lua repeats the
--- usual case, so a new condition belongs there too.
-local function raise_counter(counters, member, proposal, floor, max_token)
-  local token = tonumber(proposal)
-  if token > max_token then
-    token, proposal = max_token, string.format('%.0f', max_token)
-  end
-  if token > floor and redis.call('ZADD', counters, 'GT', 'CH', proposal, member) == 1 then
-    return token
-  end
-  token = math.max(token, floor + 1, (redis.call('ZSCORE', counters, member) or 0) + 1)
-  redis.call('ZADD', counters, 'GT', string.format('%.0f', token), member)
-  return token
 end
 
 -- share_counter returns a counter unchanged, as the token of a reader that joins others. The first

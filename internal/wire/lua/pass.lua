@@ -135,7 +135,8 @@ local function hand_over(entry)
 end
 
 purge_lapsed(queue)
-local handed = hand_over(ARGV[2] ~= '' and ARGV[2] or successor(queue, slot))
+-- waiter_is_unreachable comes from passfast.lua, which repeats the usual case. A new condition belongs there too.
+local handed = not waiter_is_unreachable and hand_over(ARGV[2] ~= '' and ARGV[2] or successor(queue, slot))
 if holder_matches and not handed then
   redis.call('DEL', key)
   wake_waiters(key)

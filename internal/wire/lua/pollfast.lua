@@ -1,0 +1,71 @@
+-- This is the fast path of poll.lua, which describes the keys and the arguments. It comes first in the
+-- script, for the same reason as acquirefast.lua does.
+--
+-- It serves the poll that a waiter repeats for as long as it waits, and the one that removes its entry.
+-- A writer holds the lock, the node votes, and the request has at most one entry. That entry and the first
+-- other one are those of single writers, and no member of the queue has lapsed. In any other case it changes
+-- nothing. TestFastPathsOfQueues checks that the script does the same without this function.
+--
+-- Result      {now, left, holder}, and then the first other entry and its score, if there is one. That says as
+--             much as the result of poll.lua, whose nested lists cost Redis as much as a command
+
+-- poll_fast returns the script's result, or nil.
+local function poll_fast(keys, argv, ask_replicas, read_info, read_epoch_fields, find_doubt)
+  local call = redis.call
+  local key, queue = keys[1], keys[2]
+  local own, own_ticket, lifetime, second_entry = argv[9], argv[10], argv[11], argv[12]
+  if argv[2] ~= '0' or second_entry or own and not is_single_writer(own) then
+    return nil
+  end
+  local holder = call('GET', key)
+  if not holder or string.find(holder, '${readers_marker}', 1, true) then
+    return nil
+  end
+  local may_be_handed_over = own and string.find(own, string.sub(holder, 1, 30), 1, true)
+  if may_be_handed_over or not guard_fast(keys[3], argv[3], argv[4], argv[5], ask_replicas, read_info, read_epoch_fields, find_doubt) then
+    return nil
+  end
+  local head, now, now_millis = read_head(queue)
+  local other = head and head[head[1] == own and 2 or 1]
+  if not head or other and not is_single_writer(other) then
+    return nil
+  end
+  local other_ticket = other and call('ZSCORE', queue, other)
+  local stores_entry = own and lifetime ~= '0'
+  local lead = stores_entry and other and other_ticket - own_ticket
+  if lead == 0 then
+    return nil -- Redis orders such entries by their bytes, and Lua would compare them by the locale.
+  end
+
+  -- successor is the entry to name to the holder, or '' for none. It stays nil if the holder needs no message.
+  local successor
+  local agent = '@' .. argv[1] .. '#0'
+  if stores_entry then
+    -- Formatting two integers is faster than '%.0f', and each fits in the long of a 32-bit server.
+    local lapses_at = now_millis + lifetime
+    local lapse = string.format('-%d%09d', (lapses_at - lapses_at % 1e9) / 1e9, lapses_at % 1e9)
+    if type(redis.pcall('ZADD', queue, own_ticket, own, lapse, '!' .. own, lapse, agent)) == 'table' then
+      return nil
+    end
+    call('PEXPIRE', queue, '5000')
+    if not other or lead > 0 then
+      successor = own
+    end
+  elseif type(redis.pcall('ZADD', queue, 'XX', '0', '')) == 'table' then
+    return nil -- The node may be at its maxmemory; see refresh_entries.
+  elseif not own then
+    call('ZREM', queue, agent)
+  elseif call('ZREM', queue, agent, own, '!' .. own) > 1 then
+    successor = other or ''
+  end
+  if successor then
+    local message = #now .. ':' .. now .. '5:waits' .. #key .. ':' .. key .. #holder .. ':' .. holder .. '1:0' .. #successor .. ':' .. successor
+    publish_on(namespace .. '${channel_prefix}' .. string.sub(holder, 1, 11), message)
+  end
+  return {now, call('PTTL', key), holder, other, other_ticket}
+end
+
+local fast_result = poll_fast(KEYS, ARGV, ask_replicas, read_info, read_epoch_fields, find_doubt)
+if fast_result then
+  return fast_result
+end
