@@ -1,0 +1,27 @@
+package pipeline
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/wire"
+)
+
+func TestOnlyTheFirstPollCarriesItsScript(t *testing.T) {
+	poll := new(protocol.Poll{Key: "k"}.Request())
+	pass := new(protocol.Pass{Key: "k", Value: "v"}.Request())
+	for keysOnManyServers, want := range map[bool]string{false: "[eval eval eval evalsha]", true: "[eval eval eval eval]"} {
+		s := Sender{KeysOnManyServers: keysOnManyServers}
+		s.Encoder.Configure(protocol.Rules{}, time.Second, wire.NoEviction)
+		s.encodeCommands([]*protocol.Request{pass, poll, pass, poll}, encoding{})
+		var names []string
+		for _, command := range s.commands {
+			names = append(names, fmt.Sprint(command[0]))
+		}
+		if fmt.Sprint(names) != want {
+			t.Errorf("with keys on many servers %t: got %v, want %v", keysOnManyServers, names, want)
+		}
+	}
+}
