@@ -1,5 +1,6 @@
 -- This script refreshes the queue entries of one Locker, and returns what is free and who else waits.
 -- A node that may not vote only removes entries (R13, R14).
+-- pollfast.lua repeats the usual case of a held lock, so a new condition belongs there too.
 --
 -- KEYS[1]     the key of the lock, or the family of the slots
 -- KEYS[2]     the queue
@@ -49,7 +50,7 @@ end
 -- grants nothing, so its reply must not count as a vote.
 local function refresh_entries(members, agent, longest_lifetime)
   if #members == 0 then
-    return run_in_chunks('ZADD', {'XX', 0, ''})
+    return run_in_chunks('ZADD', {'XX', '0', ''})
   end
   table.insert(members, lapse_score(longest_lifetime))
   table.insert(members, agent)

@@ -120,7 +120,7 @@ end
 
 -- prolong_queue lets a queue live longer than any entry in it.
 local function prolong_queue(queue)
-  redis.call('PEXPIRE', queue, 5000)
+  redis.call('PEXPIRE', queue, '5000')
 end
 
 -- put_entry adds an entry to a queue, or refreshes it.
