@@ -73,6 +73,7 @@ var turnsRows = []turnsRow{
 	{"deadlines: an overloaded lock, against `Wait`", keepsMostRate, deadlinesAgainstWait(writer())},
 	{"deadlines: an overloaded set, against `Wait`", keepsMostRate, deadlinesAgainstWait(setOfTwo)},
 	{"overtaken: `Fair` calls for 10 permits", keepsOrder, overtakenPermits},
+	sameNamesRow,
 }
 
 func turns(r *run) {

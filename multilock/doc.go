@@ -36,13 +36,16 @@
 // # Waiting
 //
 // A set stands in the queues of all its names. While it waits for one of them, it keeps the
-// free ones from later callers only briefly: for less than half a second, however many sets
-// wait. Then it gives way until its other names are released. So a name that stays held
-// delays only those who need it.
+// free ones from later callers only briefly: for at most 0.4 s and a few round trips, however
+// many sets wait. Then it gives way until its other names are released. So a name that stays
+// held delays only those who need it.
 //
 // If clients with long holds keep taking its names in turns, a set keeps the free ones for
-// longer each time, until it is served. With [redlock.Fair] it does so from the start, at first
-// for the Locker's TTL, and at most 10 s. Use that if the order matters more than idle names.
+// longer each time, up to the Locker's TTL. So it may wait for ever behind longer holds.
+//
+// A set with [redlock.Fair] outlasts any holder. It keeps its free names for the Locker's TTL or
+// 10 s, whichever is less, and four times as long each further time. A program that holds one
+// of the names and asks for another waits for that long too.
 //
 // # Loss
 //

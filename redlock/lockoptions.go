@@ -76,8 +76,9 @@ func Reentrant() LockOption {
 
 // Fair serves all waiters that use Fair in the order of their arrival, by the clocks of the nodes.
 // Without Fair, a newcomer may take the lock in the moment between two holders, until the first
-// waiter has waited for 50 ms. Fair costs one more round trip when nobody waits. Permits that are
-// released in quick succession keep the order only roughly: see docs/operations.md.
+// waiter has waited for 50 ms. Fair costs one more round trip when nobody waits. It limits a
+// semaphore that several Lockers share to about three grants in four round trips. A set with Fair
+// keeps its free names from later callers for much longer: see package multilock.
 //
 // A waiter whose process has died or is cut off loses its queue entry after three tenths of the
 // TTL, and after 3 s at the latest. There is no order if the nodes cannot send messages (R13 in
