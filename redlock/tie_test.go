@@ -163,6 +163,19 @@ func TestTieBesideALeftoverKey(t *testing.T) {
 	})
 }
 
+// Each client learns of the old key and of its rival's key before it learns of its own vote.
+func TestTieBesideALeftoverKeyWhenTheGrantsComeLast(t *testing.T) {
+	modelled(3, every(4*ms)).play(t, func(a *client) {
+		b := a.client(every(4 * ms))
+		a.set(takes(2*ms, 2*ms))
+		b.set(takes(2*ms, 2*ms))
+		a.set(takes(ms, 5*ms), 0)
+		b.set(takes(ms, 5*ms), 1)
+		a.servers[2].put("jobb", stranger, ttl/2)
+		allRivals["TryLock"].race(a, b, "job")
+	})
+}
+
 // Each node lacks another slot, so a set has to take its permits one by one.
 func TestTieOfSetsThatTakePermitsOneByOne(t *testing.T) {
 	modelled(3, every(4*ms)).play(t, func(a *client) {

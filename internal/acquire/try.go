@@ -18,7 +18,7 @@ import (
 // simultaneous clients split the votes so that none has a majority. If all of them gave up, a job that each host
 // tries once would run nowhere. So every try, for names or for permits, goes through attemptAndRetryTies.
 
-// tryOrWait is wait for a call that may be a try. A try makes its one attempt with attemptAndRetryTies.
+// tryOrWait makes attempts as wait does. If the call is a try, its only attempt includes the rounds that break a tie.
 func (c *call) tryOrWait(attempt func() error) error {
 	if c.options.IsTry() {
 		return c.wait(func() error { return c.attemptAndRetryTies(attempt) })
@@ -84,10 +84,13 @@ func (c *call) awaitVotesAndDetectTie(refusal *claim.Refusal, rounds int) bool {
 }
 
 // lostToHolder reports whether the votes so far show a client that holds the lock, and is not merely acquiring it.
-// An old key is no such proof if a majority of the nodes has voted without one: it may be left from an earlier lock.
+//
+// An old key may be left from an earlier lock, so it is no such proof while the other nodes can make a majority. That
+// includes nodes whose vote is pending: a round is lost as soon as the old key and a rival's key are known, which may
+// be before the call has learned of its own grant.
 func (c *call) lostToHolder(refusal *claim.Refusal) bool {
 	voters, holderSeen := c.votersWithoutHolder(refusal)
-	return holderSeen && len(voters) < c.Group.Majority()
+	return holderSeen && len(voters)+refusal.Tally.Count(quorum.Pending) < c.Group.Majority()
 }
 
 // votersWithoutHolder returns the nodes that have voted, except those that name an established holder. holderSeen
@@ -156,8 +159,8 @@ func (c *call) pauseAfterTie(refusal *claim.Refusal, previous broadcast.Tally, r
 // contestedKey returns the key that a tie is about. For a set, that is the smallest key that the nodes have named
 // as taken. Two rivals thus find the smallest key that both want, also if one of them wants only that key.
 //
-// A set's own smallest key would not do, since {a, b} and {b, c} would differ. A tie-breaking node that is the
-// same for all keys would not be the one that released clients pick for a single name.
+// The set's own smallest key would not do: {a, b} would pick a, and its rival {b, c} would pick b. Nor can the key be
+// left out of the hash, because older clients include it, and would then pick another node.
 func contestedKey(refusal *claim.Refusal) string {
 	smallest := ""
 	for _, reply := range refusal.Tally.Replies {
