@@ -183,6 +183,19 @@ func TestLocker(t *testing.T) {
 		w.is(err, redlock.ErrNoQuorum)
 		time.Sleep(hold)
 	})
+	bubble(t, "a stray key on a node that the majority needs skips no run, unlike a holder", func(w *world) {
+		first, _ := redlockgocron.NewLocker(w.locks(redlock.WithKeyPrefix("")), w.hold)
+		second, _ := redlockgocron.NewLocker(w.locks(redlock.WithKeyPrefix("")), w.hold)
+		w.fleet.Node(0).Kill()
+		w.fleet.Node(1).Kill()
+		w.is(w.fleet.Node(2).Client().Set(w.Context(), "report/started", "stray", time.Second).Err(), nil)
+		_, err := first.Lock(w.Context(), "report")
+		w.is(err, nil)
+		w.together(100*time.Millisecond, redlock.ErrHeld, func(string) error {
+			_, err := second.Lock(w.Context(), "report")
+			return err
+		})
+	})
 	bubble(t, "a hold that is shorter than a round trip skips no run", func(w *world) {
 		l, _ := redlockgocron.NewLocker(w.locks(), 10*time.Millisecond)
 		w.delay(20 * time.Millisecond)

@@ -22,12 +22,18 @@ type outcome struct {
 // better, because it would also cut short the nodes that are slow but within their timeout.
 func attempt(ctx context.Context, locks *redlock.Locker, name string) outcome {
 	lock, err := locks.TryLock(ctx, name, host(), redlock.Wait(time.Nanosecond))
+	if errors.Is(err, redlock.ErrHeld) && errors.As(err, new(*redlock.NodeError)) {
+		// While nodes do not vote, one stray key can refuse every host. It may be that of a host which has crashed, or
+		// which reaches too few nodes.
+		state, _ := locks.Inspect(ctx, name)
+		return outcome{err: err, final: state.Held}
+	}
 	return outcome{lock: lock, err: err, final: !errors.Is(err, redlock.ErrNoQuorum)}
 }
 
-// retry makes attempts until a majority of the nodes votes, or patience is over. gocron asks once for each run, and
-// where no host got an answer, the job would run nowhere. For example, a node that restarted while nobody wanted a
-// lock needs a request to be back.
+// retry makes attempts until one is final, or patience is over. gocron asks only once for each run, so if nodes fail
+// at that moment, the job would run on no host. For example, a node that has restarted while nobody wanted a lock
+// votes again only after a request has reached it. Ties need no retry, because TryLock breaks them.
 func retry(ctx context.Context, patience time.Duration, try func() outcome) (*redlock.Lock, error) {
 	began := time.Now()
 	for {
@@ -43,7 +49,7 @@ func retry(ctx context.Context, patience time.Duration, try func() outcome) (*re
 	}
 }
 
-// take tries to take a name until a majority of the nodes votes, or patience is over.
+// take tries to take a name until it is known who has it, or patience is over.
 func take(ctx context.Context, locks *redlock.Locker, patience time.Duration, name string) (*redlock.Lock, error) {
 	return retry(ctx, patience, func() outcome { return attempt(ctx, locks, name) })
 }
