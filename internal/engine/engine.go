@@ -121,6 +121,7 @@ func NewWithNodes(config Config, nodes []node.Node) *Engine {
 	}
 	// The timeout of a user's nodes is unknown. Assume a generous one for judging whether they are overloaded.
 	assumedTimeout := max(s.NodeTimeout, min(s.TTL/4, settings.MaxDefaultNodeTimeout))
+	// The suspensions come from the user's own node, because an adapter would hide that it is simulated.
 	e.createComponents(assumedTimeout, suspensionSource(nodes[0]))
 	return e
 }

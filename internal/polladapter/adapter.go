@@ -25,10 +25,15 @@ type adapter struct {
 
 	// lacksPoll is set before the adapter stores its first queue entry, and is never cleared.
 	lacksPoll atomic.Bool
+
+	// hasPoll is set once the node has granted a poll. A later failure is then no sign that it lacks the operation.
+	hasPoll atomic.Bool
 }
 
 // Wrap returns the node to use in place of one that the user has supplied. That is n itself if n has Poll for
 // certain, or is never polled.
+//
+// The adapter hides all methods of n but those of a Listener and Target. Look for any other optional method on n itself.
 func Wrap(n node.Node) node.Node {
 	listener, listens := n.(node.Listener)
 	_, isRedis := n.(*node.Redis)
@@ -67,7 +72,7 @@ func (a *adapter) Send(req node.Request, done func(node.Reply)) {
 	switch {
 	case req.Op == node.Poll && lacksPoll:
 		a.emulatePoll(protocol.PollOf(&req), req.Decided, done)
-	case req.Op == node.Poll:
+	case req.Op == node.Poll && !a.hasPoll.Load():
 		a.tryPoll(req, done)
 	case req.Op == node.Pass && lacksPoll && !canHandOver(protocol.PassOf(&req)):
 		pass := protocol.PassOf(&req)
@@ -79,12 +84,15 @@ func (a *adapter) Send(req node.Request, done func(node.Reply)) {
 	}
 }
 
-// tryPoll sends a poll to a node that may have the operation. A node that refuses it is taken to lack Poll only if it
-// answers the older request. Otherwise its fault may be of any kind, and may be corrected later.
+// tryPoll sends a poll to a node that may have the operation. After a permanent failure, the node is taken to lack Poll
+// only if it answers an Enter or Slots. If that fails too, the cause may be another, such as a wrong password.
 func (a *adapter) tryPoll(req node.Request, done func(node.Reply)) {
 	poll := protocol.PollOf(&req)
 	decided := req.Decided
 	a.Listener.Send(req, func(reply node.Reply) {
+		if reply.Vote == quorum.Granted {
+			a.hasPoll.Store(true)
+		}
 		if !reply.Permanent || isServerFault(reply.Err) {
 			done(reply)
 			return
@@ -109,9 +117,9 @@ func isServerFault(err error) bool {
 	return errors.As(err, new(nodeerror.ServerError)) || errors.Is(err, node.ErrConfig) || errors.Is(err, node.ErrReplica)
 }
 
-// canHandOver reports whether a node without Poll can carry out a Pass. It needs the name of the waiter, and hands over
-// no permits. It also takes a set for an ordinary waiter, but a set accepts no hand-over. A plain release wakes the
-// first waiter in these cases.
+// canHandOver reports whether a node without Poll can carry out a Pass. Such a node cannot choose the waiter itself, and
+// hands over no permits. It would also hand a key to a set, which accepts no hand-over. In these cases a plain release
+// takes the place of the Pass, and wakes the first waiter.
 func canHandOver(pass protocol.Pass) bool {
 	value, _, isNamed := protocol.ParseWaiterName(pass.Successor)
 	return isNamed && pass.SlotCount == 0 && protocol.SetSize(value) == 0

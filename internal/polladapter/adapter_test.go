@@ -117,6 +117,17 @@ func TestOnlyANodeThatLacksPollIsAdapted(t *testing.T) {
 	}
 }
 
+func TestNodeThatHasAnsweredAPollIsNeverAdapted(t *testing.T) {
+	n := &scriptedNode{replyByOp: map[node.Op]node.Reply{node.Poll: {Vote: quorum.Granted}}}
+	wrapped := Wrap(n)
+	send(t, wrapped, pollOf(0))
+	n.replyByOp[node.Poll] = node.Reply{Vote: quorum.Unknown, Permanent: true, Err: errors.New("a key of another type")}
+	reply := send(t, wrapped, pollOf(0))
+	if !reply.Permanent || !slices.Equal(n.ops(), []node.Op{node.Poll, node.Poll}) {
+		t.Errorf("got %+v after %v", reply, n.ops())
+	}
+}
+
 // Other packages find a node's abilities by its type.
 func TestWrapKeepsNodesThatNeedNoAdapter(t *testing.T) {
 	for _, n := range []node.Node{new(node.Redis), struct{ node.Node }{}} {
@@ -198,6 +209,20 @@ func TestReplyToAPoll(t *testing.T) {
 		got := send(t, adapterThatLacksPoll(&scriptedNode{replyByValue: c.replies}), c.poll)
 		if want := c.want.Reply(); !reflect.DeepEqual(got, want) {
 			t.Errorf("%s:\n got %+v\nwant %+v", title, got, want)
+		}
+	}
+}
+
+func TestWatcherIsPolledForAndNotStored(t *testing.T) {
+	const neverExpires = -time.Millisecond
+	watcher := stored(writer, protocol.WatcherTicketOffset+5)
+	for left, want := range map[time.Duration]time.Duration{
+		time.Millisecond: time.Millisecond, time.Minute: watcherPollInterval, neverExpires: watcherPollInterval,
+	} {
+		n := &scriptedNode{replyByValue: map[string]node.Reply{probe: {Holder: "h", Left: left}}}
+		reply := send(t, adapterThatLacksPoll(n), pollOf(0, watcher))
+		if reply.Left != want || !slices.Equal(n.ops(), []node.Op{node.Leave, node.Enter}) || n.requests[1].Token != 0 {
+			t.Errorf("with %v left: sent %+v, and got %+v", left, n.requests, reply)
 		}
 	}
 }

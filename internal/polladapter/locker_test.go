@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
@@ -22,7 +23,8 @@ const (
 	arrivalGap = 60 * ms
 )
 
-// oldNode lacks Poll, and ignores the fields that the documentation of node.Listener lets it ignore.
+// oldNode lacks Poll, and ignores the fields that the documentation of node.Listener lets it ignore. It takes a watcher
+// for an ordinary waiter at the back of the queue.
 type oldNode struct {
 	node.Listener
 	lacksEnter bool
@@ -32,6 +34,9 @@ func (n oldNode) Send(req node.Request, done func(node.Reply)) {
 	if req.Op == node.Poll || req.Op == node.Enter && n.lacksEnter {
 		done(node.Reply{Vote: quorum.Unknown, Permanent: true, Err: errors.New("unknown operation")})
 		return
+	}
+	if req.Token >= protocol.WatcherTicketOffset {
+		req.Token = protocol.WatcherTicketOffset - 1
 	}
 	req.Standing = ""
 	req.Suffix = ""
@@ -187,6 +192,61 @@ func TestFairPermitsKeepTheirOrder(t *testing.T) {
 		f.must(err)
 		f.servesInOrder(slices.Repeat([]task{takePermit}, 7)...)
 		f.must(other.Unlock(f.Context()))
+	})
+}
+
+// beginLock lets a set wait in the background. The result calls release, and fails unless the set is served soon after.
+func (f *fleet) beginLock(set *multilock.Set) func(release func(context.Context) error) {
+	result := make(chan error, 1)
+	go func() {
+		_, err := set.Lock(f.Context())
+		result <- err
+	}()
+	return func(release func(context.Context) error) {
+		f.Helper()
+		f.must(release(f.Context()))
+		releasedAt := time.Now()
+		f.must(<-result)
+		if waited := time.Since(releasedAt); waited > 150*ms {
+			f.Errorf("the set was served %v after the release", waited)
+		}
+	}
+}
+
+func TestSetThatHasGivenWayKeepsNoReaderOut(t *testing.T) {
+	onFleets(t, []int{2, 3}, func(f *fleet) {
+		readers := f.newLocker()
+		first, err := readers.RLock(f.Context(), "a")
+		f.must(err)
+		expectSetAfter := f.beginLock(multilock.New(f.newLocker(), "a", "b"))
+		time.Sleep(600 * ms) // The set is a watcher from about 400 to 800 ms.
+		for _, name := range []string{"a", "b"} {
+			second, err := readers.TryRLock(f.Context(), name)
+			f.must(err)
+			f.must(second.Unlock(f.Context()))
+		}
+		expectSetAfter(first.Unlock)
+	})
+}
+
+// An old node would tell only the larger set of the release, because that is first in its queue.
+func TestSetsOfPermitsGiveWayAndReturn(t *testing.T) {
+	onFleets(t, []int{1, 2, 3}, func(f *fleet) {
+		permits := func(count int) *multilock.Set { return multilock.Permits(f.newLocker().Semaphore("s", 3), count) }
+		_, err := permits(1).Lock(f.Context())
+		f.must(err)
+		held, err := permits(1).Lock(f.Context())
+		f.must(err)
+		go permits(3).Lock(f.Context())
+		time.Sleep(arrivalGap)
+		expectSetAfter := f.beginLock(permits(2))
+		time.Sleep(arrivalGap)
+
+		single, err := f.newLocker().Semaphore("s", 3).Acquire(f.Context(), redlock.Wait(1500*ms))
+		f.must(err)
+		f.must(single.Unlock(f.Context()))
+		time.Sleep(4200 * ms) // Both sets are watchers, and their pauses have become long.
+		expectSetAfter(held.Unlock)
 	})
 }
 

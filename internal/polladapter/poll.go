@@ -22,16 +22,19 @@ const (
 	probeTTL = time.Second
 	// probeTicketDelay puts a probe behind all waiters, even if the node's clock lags behind those of the others.
 	probeTicketDelay = 24 * time.Hour
+
+	// watcherPollInterval is the time between the polls for a watcher, which gets no messages; see isWatcher.
+	watcherPollInterval = 100 * time.Millisecond
 )
 
 // emulatePoll does the work of a poll with one request for each entry. The flag WakeOthers needs no request, since every
-// removal wakes the next waiter.
+// removal wakes the next waiter. The field Announce has no counterpart.
 func (a *adapter) emulatePoll(poll protocol.Poll, decided <-chan struct{}, done func(node.Reply)) {
 	// Removals go first, or the entries behind them would not be reported as first.
 	var requests []node.Request
 	var stored []node.QueueEntry
 	for _, entry := range poll.Entries {
-		if entry.Live == 0 {
+		if entry.Live == 0 || isWatcher(entry) {
 			requests = append(requests, leaveRequest(poll, entry))
 		} else {
 			stored = append(stored, entry)
@@ -63,6 +66,11 @@ func (a *adapter) emulatePoll(poll protocol.Poll, decided <-chan struct{}, done 
 		done(result.Reply())
 	})
 }
+
+// isWatcher reports whether an entry is that of a set which has given way (R14). The adapter keeps such an entry out of
+// the queue. The node would take it for a waiting writer and refuse readers, and would tell only the first watcher of a
+// release. Frequent polls find the releases instead.
+func isWatcher(entry node.QueueEntry) bool { return entry.Ticket >= protocol.WatcherTicketOffset }
 
 // sendAll sends the requests in order, and calls done with their replies when it has all of them.
 func (a *adapter) sendAll(requests []node.Request, done func([]node.Reply)) {
@@ -105,6 +113,9 @@ func joinReplies(poll protocol.Poll, stored []node.QueueEntry, replies []node.Re
 	result := protocol.PollReply{Now: state.Now, NextExpiry: state.Left, Holder: state.Holder, FreeSlots: state.Free}
 	if poll.SlotCount == 0 && state.Holder == "" {
 		result.FreeSlots = []int{0}
+	}
+	if slices.ContainsFunc(poll.Entries, isWatcher) && (state.Left < 0 || state.Left > watcherPollInterval) {
+		result.NextExpiry = watcherPollInterval // A Locker polls again when a key may have expired.
 	}
 	if slices.ContainsFunc(poll.Entries, func(entry node.QueueEntry) bool { return entry.Value() == state.Holder }) {
 		result.Grants = []node.Entry{{Key: poll.Key, Value: state.Holder}}

@@ -211,6 +211,7 @@ func (d *Driver) wakeLocked(fromMachine waiting.Wakeup) {
 	wakeup := Wakeup{Wakeup: fromMachine}
 	if wakeup.Grant != nil {
 		wakeup.Claim = d.deps.Claims.FromGrant(wakeup.Grant)
+		// A node without Poll may delete the key together with the call's queue entry, unless its value is replaced.
 		if polladapter.AnyLacksPoll(d.deps.Group.Nodes) {
 			wakeup.Grant.UsableUnchanged = false
 		}
