@@ -20,16 +20,16 @@ var aliasMembers = map[reflect.Type]string{
 	reflect.TypeFor[node.Request](): "Op Op, Key string, Value string, TTL Duration, Token uint64, Repair bool, " +
 		"Held bool, Other string, Next string, Live Duration, Quarantine Duration, All []Entry, Slots int, " +
 		"FirstSlot int, Standing Standing, Suffix string, QueueEntries []QueueEntry, Wake bool, " +
-		"Decided <-chan struct {}, Prepare func()",
+		"Announce MessageKind, Decided <-chan struct {}, Prepare func()",
 	reflect.TypeFor[node.Reply](): "Vote Vote, Sent bool, Permanent bool, Repeated bool, Repaired bool, Behind bool, First bool, " +
 		"Err error, Holder string, Left Duration, MaxTTL Duration, Readers []string, Key string, Keys []string, " +
 		"Token uint64, State State, Identity string, Now uint64, Free []int, QueueEntries []QueueEntry, Handed []Entry",
 	reflect.TypeFor[node.Op]():    "String func() string",
 	reflect.TypeFor[node.Entry](): "Key string, Value string",
 	reflect.TypeFor[node.QueueEntry](): "Waiter string, Ticket uint64, Live Duration, " +
-		"Before func(QueueEntry) bool, Value func() string",
+		"Before func(QueueEntry) bool, LockerID func() string, Value func() string",
 	reflect.TypeFor[node.Message](): "At uint64, Kind MessageKind, Key string, Value string, Token uint64, " +
-		"Next string, Rival uint64",
+		"Next string, Rival uint64, FreeSlots int",
 	reflect.TypeFor[node.Rules](): "Guard bool, MaxTTL Duration, MinQuarantine Duration, N int, Fencing bool, " +
 		"Lag Duration, Namespace string, Witness bool, Groups int, Group int, HashTag string, Sentinel bool",
 	reflect.TypeFor[node.Target]():  "Name string, DB int, TLS bool, Failover bool, Deaf bool, Cluster bool, Pooled bool",

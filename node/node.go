@@ -52,6 +52,7 @@ type Node interface {
 //	Suffix       string          see Pass
 //	QueueEntries []QueueEntry    see Poll
 //	Wake         bool            see Poll
+//	Announce     MessageKind     see Poll
 //	Decided      <-chan struct{} if set, is closed when the other nodes have decided the outcome; a node
 //	                             that has fallen behind may then reply Unknown without sending the request
 //
@@ -105,8 +106,12 @@ type Entry = protocol.Entry
 //	Ticket uint64        the sort key; lower tickets come first
 //	Live   time.Duration the time until the entry lapses; a Poll removes an entry whose Live is 0
 //
-// Its method Value() returns the waiter's value, and Before(other) reports whether it stands before
-// another entry.
+// Its method Value() returns the waiter's value, LockerID() the ID of the waiter's Locker, and
+// Before(other) reports whether it stands before another entry.
+//
+// A Ticket of 4e15 or more marks a watcher: a set that has given way to later waiters. A watcher keeps
+// nobody waiting, and gets a [Free] message for each release. A node may instead treat it as the last
+// waiter in the queue; the set then notices a release later.
 type QueueEntry = protocol.QueueEntry
 
 // Standing is a string that says whether an acquire must give way to queued waiters, even if the key is
@@ -147,9 +152,10 @@ const (
 // so must either [Poll], or [Enter] and [Leave]. Other Nodes need not support these operations.
 //
 // If a Listener lacks Poll, a Locker sends it an Enter or a Leave for each waiter instead, and for a
-// semaphore [Slots] or [LeaveSlots]. From then on, each Pass that it gets is about a lock, and names the
-// waiter in Next. It may ignore the fields Standing, Suffix and Held. Waiters keep their order, but are
-// served more slowly: a key that was handed over costs a [Resume], and permits are taken one at a time.
+// semaphore [Slots] or [LeaveSlots]. The Locker finds that out with its first Poll. From then on, it sends
+// the Listener a Pass only for a lock, and always names the waiter in Next. Such a Listener may ignore the
+// fields Standing, Suffix and Held. Waiters keep their order, but are served more slowly: a key that was
+// handed over costs a [Resume], and permits are taken one at a time.
 type Listener interface {
 	Node
 	// Listen subscribes to the messages for the Locker with this ID. All values of that Locker begin with
@@ -161,13 +167,14 @@ type Listener interface {
 
 // Message is what a node sends to a Locker about a key and one of the Locker's values.
 //
-//	At    uint64      the node's time in µs when it sent the message, which may arrive much later
-//	Kind  MessageKind what has happened
-//	Key   string      the key of the lock or slot
-//	Value string      the value that the message is about
-//	Token uint64      the token that the node gives a grant
-//	Next  string      the Waiter of the first queue entry; empty if there is none, and for a permit
-//	Rival uint64      after a Pass with a Suffix, the ticket of the first waiter of another Locker, or 0
+//	At        uint64      the node's time in µs when it sent the message, which may arrive much later
+//	Kind      MessageKind what has happened
+//	Key       string      the key of the lock or slot
+//	Value     string      the value that the message is about
+//	Token     uint64      the token that the node gives a grant
+//	Next      string      the Waiter of the first queue entry; empty if there is none, and for a permit
+//	Rival     uint64      after a Pass with a Suffix, the ticket of the first waiter of another Locker, or 0
+//	FreeSlots int         in Idle and LongIdle, the number of free slots; a lock has one slot
 type Message = protocol.Message
 
 // MessageKind is a string that says which event a [Message] reports.

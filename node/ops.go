@@ -49,7 +49,9 @@ const (
 const (
 	// Poll refreshes or removes the QueueEntries of the Locker whose ID is Value. Key is the key of a
 	// lock. If Slots is set, Key is the prefix that the keys of a semaphore's slots share. With Wake, the
-	// node also notifies other waiters of the keys that they can now take.
+	// node also notifies other waiters of the keys that they can now take. If Announce is [Idle] or [LongIdle],
+	// it also sends that message to the waiting sets of other Lockers. A node may ignore Announce; those
+	// sets then give way one after the other.
 	//
 	// A [Listener] may have Enter and Leave instead of Poll. If it lacks those too, waiters retry after
 	// pauses.
