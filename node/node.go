@@ -106,7 +106,7 @@ type Entry = protocol.Entry
 //	Ticket uint64        the sort key; lower tickets come first
 //	Live   time.Duration the time until the entry lapses; a Poll removes an entry whose Live is 0
 //
-// Its method Value() returns the waiter's value, LockerID() the ID of the waiter's Locker, and
+// Its method Value() returns the waiter's value, and
 // Before(other) reports whether it stands before another entry.
 //
 // A Ticket of 4e15 or more marks a watcher: a set that has given way to later waiters. A watcher keeps

@@ -40,7 +40,6 @@ func TestNextCallerFinishesTheRound(t *testing.T) {
 		f.distance(trip / 2)
 		// play returns how long after the release a call got the lock. The first waiter is cancelled at cancelAt.
 		play := func(cancelAt time.Duration) (served time.Duration) {
-			// A long lock is handed over briefly and then replaced, so that every kind of waiter makes a round.
 			held, err := take(background, holder)
 			f.ok(err)
 			ctx, cancel := context.WithCancel(background)
@@ -49,6 +48,7 @@ func TestNextCallerFinishesTheRound(t *testing.T) {
 			var first sync.Once
 			for _, ctx := range []context.Context{ctx, background} {
 				calls.Go(func() {
+					// A long lock is handed over briefly and then replaced, so that every kind of waiter makes a round.
 					if k, err := take(ctx, c, TTL(time.Hour)); err == nil {
 						first.Do(func() { served = f.elapsed() })
 						f.ok(k.Unlock(background))
@@ -68,12 +68,49 @@ func TestNextCallerFinishesTheRound(t *testing.T) {
 		undisturbed := play(time.Minute)
 		served := play(undisturbed - trip/2)
 		f.that(served <= undisturbed, "the next caller was served after %v, the first would have been after %v", served, undisturbed)
+		f.empty()
 	})
+}
+
+// impatientCalls makes a call every 2 ms on two Lockers, each of which gives up as limit says. It returns how many were
+// served in the second half of 400 ms, when the backlog has built up.
+func impatientCalls(f *client, take taker, limit func() (context.Context, context.CancelFunc)) int64 {
+	const span = 400 * ms
+	lockers := []*client{f.plain(), f.plain()}
+	f.distance(2 * ms)
+	// This holder has not queued, so it releases without a hand-over.
+	first, err := take(background, f.plain())
+	f.ok(err)
+	var served atomic.Int64
+	var calls sync.WaitGroup
+	calls.Go(func() {
+		time.Sleep(span * 3 / 8)
+		f.ok(first.Unlock(background))
+	})
+	f.start()
+	for i := 0; f.elapsed() < span; i++ {
+		calls.Go(func() {
+			ctx, cancel := limit()
+			defer cancel()
+			// With a text of its own, no call can use a hand-over or a round that was meant for another.
+			k, err := take(ctx, lockers[i%2], Meta(time.Now().String()))
+			if err != nil {
+				return
+			}
+			if elapsed := f.elapsed(); elapsed > span/2 && elapsed < span {
+				served.Add(1)
+			}
+			f.ok(k.Unlock(background))
+		})
+		time.Sleep(2 * ms)
+	}
+	calls.Wait()
+	return served.Load()
 }
 
 // A backlog that has reached the end of its calls' patience is served, however that patience is expressed.
 func TestBacklogOfImpatientCalls(t *testing.T) {
-	const patience, span = 100 * ms, 400 * ms
+	const patience = 100 * ms
 	limits := map[string]func() (context.Context, context.CancelFunc){
 		"deadline": func() (context.Context, context.CancelFunc) { return context.WithTimeout(background, patience) },
 		"cancellation": func() (context.Context, context.CancelFunc) {
@@ -82,30 +119,38 @@ func TestBacklogOfImpatientCalls(t *testing.T) {
 			return ctx, cancel
 		},
 	}
-	rows(t, modelled(3), limits, func(f *client, limit func() (context.Context, context.CancelFunc)) {
-		lockers := []*client{f.client(), f.client()}
-		for name, take := range takers {
-			var served atomic.Int64
-			var calls sync.WaitGroup
-			f.start()
-			for i := 0; f.elapsed() < span; i++ {
-				calls.Go(func() {
-					ctx, cancel := limit()
-					defer cancel()
-					// With a text of its own, no call can use a hand-over or a round that was meant for another.
-					k, err := take(ctx, lockers[i%2], Meta(time.Now().String()))
-					if err != nil {
-						return
-					}
-					if f.elapsed() > span/2 {
-						served.Add(1)
-					}
-					f.ok(k.Unlock(background))
-				})
-				time.Sleep(2 * ms)
+	for name, limit := range limits {
+		t.Run(name, func(t *testing.T) {
+			rows(t, scripted(1), takers, func(f *client, take taker) {
+				served := impatientCalls(f, take, limit)
+				f.that(served >= 4, "%d calls were served in 50 round trips", served)
+			})
+		})
+	}
+}
+
+// A call inherits a round while it is in its observer, and that observer closes the Locker.
+func TestCloseReleasesARoundThatWasNotPickedUp(t *testing.T) {
+	scripted(3).play(t, func(f *client) {
+		holder := f.plain()
+		roundIsPassedOn := make(chan struct{})
+		var c *client
+		c = f.plain(WithObserver(func(ctx context.Context, e Event) {
+			if e.Kind == WaitStarted && ctx.Value(key{}) == "heir" {
+				<-roundIsPassedOn
+				f.ok(c.Close())
 			}
-			calls.Wait()
-			f.that(served.Load() >= 10, "%s: %d calls were served once the backlog had built up", name, served.Load())
-		}
+		}))
+		f.distance(2 * ms)
+		k := holder.get(locking)
+		first := c.queue(locking)
+		heir := begin(func(context.Context) error { return errOf(c.Lock(as("heir"), "x", Fair())) })
+		time.Sleep(100 * ms)
+		time.AfterFunc(5*ms, first.cancel)
+		f.ok(k.Unlock(background))
+		f.is(first.err(), context.Canceled)
+		close(roundIsPassedOn)
+		f.is(heir(), ErrClosed)
+		f.unlock(holder.get(trying))
 	})
 }

@@ -145,11 +145,8 @@ func (e QueueEntry) Value() string {
 	return value
 }
 
-// LockerID returns the ID of the waiter's Locker.
-func (e QueueEntry) LockerID() string {
-	value := e.Value()
-	return value[:min(len(value), LockerIDLength)]
-}
+// LockerIDOf returns the ID of the Locker that has made a value.
+func LockerIDOf(value string) string { return value[:min(len(value), LockerIDLength)] }
 
 // WaiterName returns the name under which a waiter stands in a queue. The name includes the TTL,
 // so that a node can hand the key over without asking the waiter.

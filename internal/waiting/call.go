@@ -57,6 +57,9 @@ type Call struct {
 	// hasTurnUnderOverload is true once a set has had its turn at an overloaded name. It then keeps its place until its
 	// deadline.
 	hasTurnUnderOverload bool
+	// turnOwnerStartedAt is when the call began whose turn this call's attempt uses. That is another call if the round
+	// is inherited.
+	turnOwnerStartedAt time.Time
 	// notifiedBlocked is true once the call has been told that it has to wait (the wake-up Blocked).
 	notifiedBlocked bool
 

@@ -23,6 +23,7 @@ func (m *Machine) DepartAndPassOnRound(now time.Time, c *Call, roundStart time.T
 		return false
 	}
 	slot := c.entries[0].attemptedSlot
+	heir.turnOwnerStartedAt = c.turnOwnerStartedAt
 	m.Depart(now, c)
 	m.wakeForAttempt(Wakeup{Call: heir, Reason: Inherited}, slot)
 	return true
@@ -30,16 +31,18 @@ func (m *Machine) DepartAndPassOnRound(now time.Time, c *Call, roundStart time.T
 
 // heirOfRound returns the call that can finish this call's round, or nil if there is none.
 func (c *Call) heirOfRound(roundStart time.Time) *Call {
-	next := c.entries[0].agent.nonReaderQueue.first()
-	if next == nil {
-		return nil
+	// The next set may have given way at some of the names, so each queue is asked.
+	for _, entry := range c.entries {
+		next := entry.agent.nonReaderQueue.first()
+		// A round that began before the call could have a token that is too low for it (R15).
+		if next == nil || next.call.StartedAt.After(roundStart) {
+			continue
+		}
+		if next.call.wantsTheSameAs(c) && next.call.isNextAfter(c) {
+			return next.call
+		}
 	}
-	heir := next.call
-	// A round that began before the call could have a token that is too low for it (R15).
-	if heir.StartedAt.After(roundStart) || !heir.wantsTheSameAs(c) || !heir.isNextAfter(c) {
-		return nil
-	}
-	return heir
+	return nil
 }
 
 // wantsTheSameAs reports whether a round of the other call asks the nodes for what a round of this call would.
@@ -50,10 +53,10 @@ func (c *Call) wantsTheSameAs(other *Call) bool {
 
 // isNextAfter reports whether the call may have the turn of another call without overtaking more than R14 allows.
 func (c *Call) isNextAfter(other *Call) bool {
-	if !c.Fair && c.StartedAt.Sub(other.StartedAt) <= maxOvertakingTime {
-		return c.holdsForAllEntries((*queueEntry).inLocalQueue)
+	if !c.Fair && c.StartedAt.Sub(other.turnOwnerStartedAt) <= maxOvertakingTime {
+		return true
 	}
-	return c.holdsForAllEntries((*queueEntry).isFirstOfAll)
+	return c.holdsForAllEntries(func(e *queueEntry) bool { return e.hasGivenWay || e.isFirstOfAll() })
 }
 
 // isFirstOfAll reports whether no waiter of any Locker is known to come before the entry.

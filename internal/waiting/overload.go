@@ -7,6 +7,8 @@ import "time"
 // and in the local queue, and the turn goes to a call that has the time to use it (R13).
 
 const (
+	// maxCallsWithoutOverload is how many calls may wait while others give up, before that counts as overload.
+	maxCallsWithoutOverload = 8
 	// roundTripsToAcquire is how long before its end a call loses its place under overload. That covers a message or
 	// a poll, a round, and writing the token back.
 	roundTripsToAcquire = 3
@@ -16,8 +18,8 @@ const (
 
 // overloadSigns is what an agent has seen of calls that give up.
 type overloadSigns struct {
-	// lastCallTimedOutAt is when a call last gave up because its deadline had passed, or was cancelled in vain.
-	lastCallTimedOutAt time.Time
+	// lastGaveUpAt is when a call last gave up because its deadline had passed, or was cancelled in vain.
+	lastGaveUpAt time.Time
 	// lastCancelledInVainAt is when a call was last cancelled although the lock or a permit was free for it.
 	lastCancelledInVainAt time.Time
 	// cancelledAfter is how long that call had waited.
@@ -31,9 +33,9 @@ func (a *agent) recordOverloadSigns(entry *queueEntry, wasAttempting bool) {
 	wasAboutToAcquire := wasAttempting || a.hasUnassignedSlot && entry == a.nonReaderQueue.first()
 	switch {
 	case c.deadlinePassed(a.now()):
-		a.lastCallTimedOutAt = a.now()
+		a.lastGaveUpAt = a.now()
 	case wasAboutToAcquire && !c.Acquired:
-		a.lastCallTimedOutAt = a.now()
+		a.lastGaveUpAt = a.now()
 		a.lastCancelledInVainAt = a.now()
 		a.cancelledAfter = a.now().Sub(c.StartedAt)
 	}
@@ -41,7 +43,7 @@ func (a *agent) recordOverloadSigns(entry *queueEntry, wasAttempting bool) {
 
 // isOverloaded reports whether calls are timing out while many more calls wait behind them.
 func (a *agent) isOverloaded() bool {
-	return a.callCount > maxEntriesOnNodesPerQueue/4 && a.now().Sub(a.lastCallTimedOutAt) < a.machine.cfg.Heartbeat
+	return a.callCount > maxCallsWithoutOverload && a.now().Sub(a.lastGaveUpAt) < a.machine.cfg.Heartbeat
 }
 
 // expectsCancellations reports whether calls are likely to be cancelled after the same time as one that was lately
@@ -51,9 +53,10 @@ func (a *agent) expectsCancellations() bool {
 	return a.isOverloaded() && a.now().Sub(a.lastCancelledInVainAt) < a.machine.cfg.Heartbeat/4
 }
 
-// expectedEnd returns when a call will probably give up, or zero if nothing is known.
+// expectedEnd returns when a call will probably give up, or zero if nothing is known. A Fair call does not lose
+// its place for a guess.
 func (a *agent) expectedEnd(c *Call) time.Time {
-	if !a.expectsCancellations() {
+	if c.Fair || !a.expectsCancellations() {
 		return c.Deadline
 	}
 	cancelledAt := c.StartedAt.Add(a.cancelledAfter)
@@ -73,33 +76,42 @@ func (a *agent) entryLifetime(entry *queueEntry) time.Duration {
 		return longest
 	}
 	remaining := end.Sub(a.now())
-	switch {
-	case remaining < -a.machine.cfg.NodeTimeout:
+	if remaining < -a.machine.cfg.NodeTimeout {
 		// The call still waits long after its deadline. Its timer must have stood still while the host was
 		// suspended.
 		return longest
-	case !a.isOverloaded() || c.hasTurnUnderOverload:
-	case c.Kind == Set:
-		remaining -= roundTripsToAcquireSet * a.roundTrip
-	default:
-		remaining -= roundTripsToAcquire * a.roundTrip
+	}
+	if a.isOverloaded() && !c.hasTurnUnderOverload {
+		// Without a limit, one slow poll could make the entries of all calls expire.
+		remaining -= min(a.timeToAcquire(c), end.Sub(c.StartedAt)/2)
 	}
 	return min(longest, remaining)
+}
+
+// timeToAcquire returns how long a call may need to get its lock once its turn has come.
+func (a *agent) timeToAcquire(c *Call) time.Duration {
+	if c.Kind == Set {
+		return roundTripsToAcquireSet * a.roundTrip
+	}
+	return roundTripsToAcquire * a.roundTrip
 }
 
 // keepTurnUnderOverload keeps the entries of a set from expiring early, if its turn comes shortly before they would. The
 // set may need some round trips for its other queues. The turn would meanwhile pass to the next set, and so on for ever.
 func (a *agent) keepTurnUnderOverload(entry *queueEntry) {
-	if a.isOverloaded() && a.entryLifetime(entry) < roundTripsToAcquireSet*a.roundTrip {
+	if a.isOverloaded() && a.entryLifetime(entry) < a.timeToAcquire(entry.call) {
 		entry.call.hasTurnUnderOverload = true
 	}
 }
 
 // firstWriterWithTimeLeft returns the first local writer whose entry has not expired. If all have, it returns the
 // first of them, and if none waits, nil.
+//
+// Expiry counts as of a round trip ago, because the other Lockers' entries are known only as of then. Otherwise each
+// Locker would see an entry of another ahead of its own first.
 func (a *agent) firstWriterWithTimeLeft() *queueEntry {
 	for entry := range a.nonReaderQueue.all {
-		if a.entryLifetime(entry) > 0 {
+		if a.entryLifetime(entry) > -a.roundTrip {
 			return entry
 		}
 	}

@@ -137,6 +137,10 @@ func (m *Machine) StartPoll(now time.Time, topic Topic) *Poll {
 		newEntries:     a.unpolledEntries,
 		replies:        make([]node.Reply, m.cfg.Nodes),
 	}
+	if a.expectsCancellations() {
+		// The entry of a call that waits for longer than expected expires, and must then be stored again.
+		poll.nextPollWithin = min(poll.nextPollWithin, a.propagationGracePeriod())
+	}
 	poll.Request = protocol.Poll{
 		Key:       topic.Key,
 		SlotCount: topic.Slots,

@@ -111,10 +111,6 @@ func (a *agent) wakeCallsAndScheduleNextPoll() {
 		return
 	}
 	a.pollIfTooFewEntriesOnNodes()
-	if a.expectsCancellations() {
-		// The entry of a call that waits for longer than expected has expired, and must be stored again.
-		a.pollWithin(a.propagationGracePeriod())
-	}
 	if a.storedTicketNeedsCorrection() {
 		a.pollNow()
 	}

@@ -109,7 +109,7 @@ func (a *agent) firstEntryOfEachLocker(view *nodeview.View, slot int) (firsts []
 	seen := make(map[string]bool)
 	for _, other := range view.OtherEntries {
 		value := other.Value()
-		lockerID := value[:min(len(value), protocol.LockerIDLength)]
+		lockerID := protocol.LockerIDOf(value)
 		slotCount := protocol.SlotCount(value)
 		canUseSlot := slotCount == 0 || slot < slotCount
 		if !seen[lockerID] && canUseSlot && !a.wasRecentlyChosenAsSuccessor(other.Waiter) {

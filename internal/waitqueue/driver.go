@@ -15,6 +15,8 @@
 package waitqueue
 
 import (
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -49,6 +51,9 @@ type Driver struct {
 
 	// passedRound is the round that goes with the machine's pending wake-up Inherited. It is nil between events.
 	passedRound *claim.Bid
+
+	// callsGivenKeys holds the waiting calls that were sent a hand-over or a round.
+	callsGivenKeys map[*waiting.Call]struct{}
 
 	// tickTimer calls the machine's Tick at tickAt. tickAt is zero while the timer is not set.
 	tickTimer *time.Timer
@@ -91,6 +96,7 @@ func NewDriver(deps Dependencies) *Driver {
 	return &Driver{
 		deps:                  deps,
 		machine:               waiting.New(config, deps.Group.Clock.Now()),
+		callsGivenKeys:        make(map[*waiting.Call]struct{}),
 		expeditePollByTopic:   make(map[waiting.Topic]chan struct{}),
 		lastHandOverAtByTopic: make(map[waiting.Topic]time.Time),
 	}
@@ -129,15 +135,24 @@ func (d *Driver) Depart(call *waiting.Call) {
 		for _, topic := range call.Topics {
 			d.expeditePollIfItRemovesEntriesLocked(topic)
 		}
+		delete(d.callsGivenKeys, call)
 	})
-	wakeups := call.Owner.(chan Wakeup)
-	for len(wakeups) > 0 {
-		unread := <-wakeups
-		if unread.Claim != nil {
-			d.GiveBack(unread.Claim)
-		}
-		if unread.Round != nil {
-			unread.Round.RollBack()
+	d.releaseUnread(call)
+}
+
+// releaseUnread empties a call's channel of wake-ups, and releases the keys and rounds that come with them.
+func (d *Driver) releaseUnread(call *waiting.Call) {
+	for {
+		select {
+		case unread := <-call.Owner.(chan Wakeup):
+			if unread.Claim != nil {
+				d.GiveBack(unread.Claim)
+			}
+			if unread.Round != nil {
+				unread.Round.RollBack()
+			}
+		default:
+			return
 		}
 	}
 }
@@ -162,9 +177,17 @@ func (d *Driver) HandleMessage(i int, message node.Message) (used bool) {
 	return used
 }
 
-// Close makes the machine remove its queue entries as soon as their calls have departed.
+// Close makes the machine remove its queue entries as soon as their calls have departed. It releases what calls have
+// not picked up, because such a call may be the one whose observer is closing the Locker.
 func (d *Driver) Close() {
-	d.runOnMachineAndApplyEffects(d.machine.Close)
+	var calls []*waiting.Call
+	d.runOnMachineAndApplyEffects(func(now time.Time) {
+		d.machine.Close(now)
+		calls = slices.Collect(maps.Keys(d.callsGivenKeys))
+	})
+	for _, call := range calls {
+		d.releaseUnread(call)
+	}
 }
 
 // runOnMachineAndApplyEffects runs event, which calls the machine, under the mutex. It then carries out the machine's
@@ -219,6 +242,9 @@ func (d *Driver) wakeLocked(fromMachine waiting.Wakeup) {
 	if wakeup.Reason == waiting.Inherited {
 		wakeup.Round = d.passedRound
 		d.passedRound = nil
+	}
+	if wakeup.Claim != nil || wakeup.Round != nil {
+		d.callsGivenKeys[wakeup.Call] = struct{}{}
 	}
 	wakeup.Call.Owner.(chan Wakeup) <- wakeup
 }

@@ -166,7 +166,8 @@ func (v *View) SlotsNeededAhead(entry node.QueueEntry, isReader bool, skip Skip)
 		if !other.Before(entry) {
 			break
 		}
-		isSkipped := skip == SkipEverybody || skip == SkipFirstLocker && other.LockerID() == v.OtherEntries[0].LockerID()
+		isOfFirstLocker := protocol.LockerIDOf(other.Value()) == protocol.LockerIDOf(v.OtherEntries[0].Value())
+		isSkipped := skip == SkipEverybody || skip == SkipFirstLocker && isOfFirstLocker
 		if isSkipped && protocol.SetSize(other.Value()) == 0 {
 			continue
 		}
