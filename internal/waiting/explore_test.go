@@ -152,7 +152,7 @@ func randomScript(r *rand.Rand) string {
 		[]string{"p/1 Fair"},
 		[]string{"p/3"},
 		[]string{"p/3 Fair"},
-		[]string{"p/3 Fair", "p/3 Fair", "p/3", "p/3 size=2"},
+		[]string{"p/3 Fair", "p/3 Fair", "p/3", "p/3 size=2", "p/3 Fair size=2"},
 		[]string{"p/3", "p/3", "p/3 size=2"},
 		[]string{"p/3", "p/2"},
 		[]string{"x", "y", "x shared", "x+y", "y+z"},

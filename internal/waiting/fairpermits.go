@@ -1,5 +1,7 @@
 package waiting
 
+import "slices"
+
 // Fair calls for the permits of a semaphore take no hand-overs (R14). Concurrent hand-overs reach the nodes in different
 // orders, so they either name their recipients from old views or split between waiters. Both lose the order of the queue.
 //
@@ -13,12 +15,15 @@ func (c *Call) isFairForPermit() bool {
 	return c.Fair && c.Kind == Single && c.Topics[0].Slots > 1
 }
 
-// awaitsPollAfterFairTurn reports whether the entry is that of a Fair call for a permit that has left the local queue, and
-// the poll that tells the next waiters is yet to be answered. An offer to such an entry needs no poll of its own. That
-// poll would delay the Locker's next round, because a connection carries one batch at a time.
+// awaitsPollAfterFairTurn reports whether the entry is that of a Fair call for a permit, and the call is in its round or is
+// being removed from the nodes. An offer to such an entry needs no poll of its own, because the removal tells the next
+// waiters. A further poll would delay the Locker's next round, since a connection carries one batch at a time.
 func (e *queueEntry) awaitsPollAfterFairTurn() bool {
 	if !e.call.isFairForPermit() {
 		return false
 	}
-	return e.call.state == callAttempting || e.call.state == callDeparted && e.agent.pollState != pollIdle
+	if e.call.state == callDeparted {
+		return e.agent.pollState != pollIdle && !slices.Contains(e.agent.waiterIDsToRemove, e.waiterID)
+	}
+	return e.call.state == callAttempting
 }

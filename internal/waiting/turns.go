@@ -116,13 +116,18 @@ func (a *agent) assignFreeSlotsAndWakeCalls(free []int) {
 			}
 			return
 		}
-		rank := a.slotsNeededByEarlierWaiters(entry) + woken
+		slotsAhead := a.slotsNeededByEarlierWaiters(entry)
+		rank := slotsAhead + woken
+		freeForEntry := len(free) - rank
+		if entry.call.Fair && slotsAhead > protocol.MaxSlotsAheadOfFair {
+			freeForEntry = 0
+		}
 		if entry.call.Kind == Set {
 			entry.recordSlotsSeenFree(free)
-			a.updateAndAdvanceFirstInLineSet(entry, availabilityOf(len(free)-rank, entry.call.Size))
+			a.updateAndAdvanceFirstInLineSet(entry, availabilityOf(freeForEntry, entry.call.Size))
 			return
 		}
-		if rank >= len(free) || entry.call.isFairForPermit() && rank-woken > protocol.MaxSlotsAheadOfFair {
+		if freeForEntry <= 0 {
 			return
 		}
 		a.machine.wakeForAttempt(Wakeup{Call: entry.call, Reason: Turn, Slot: free[rank]}, free[rank])
