@@ -54,8 +54,8 @@ type Call struct {
 	ticket uint64
 	// entries holds the call's queue entry for each element of Topics.
 	entries []*queueEntry
-	// hasTurnUnderOverload is true once a set has had its turn at an overloaded name. It then keeps its place until its
-	// deadline.
+	// hasTurnUnderOverload is true once a set has had its turn at an overloaded name, or a Fair call has been offered a
+	// permit there. The call then keeps its place until its deadline.
 	hasTurnUnderOverload bool
 	// turnOwnerStartedAt is when the call began whose turn this call's attempt uses. That is another call if the round
 	// is inherited.

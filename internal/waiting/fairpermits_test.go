@@ -14,6 +14,8 @@ type fairLoad struct {
 	permits, lockers int
 	// fairPercent is the share of the calls that are Fair.
 	fairPercent int
+	// wait is how long each call waits, or 0 for no limit.
+	wait time.Duration
 }
 
 // script returns the actions for so many calls. Each Locker has its own distance to each node, so that
@@ -29,6 +31,9 @@ func (l fairLoad) script(r *rand.Rand, calls int) string {
 		call := fmt.Sprintf("%c%d waits p/%d hold=%dus", 'a'+r.IntN(l.lockers), n, l.permits, 5000+r.IntN(10_000))
 		if r.IntN(100) < l.fairPercent {
 			call += " Fair"
+		}
+		if l.wait > 0 {
+			call += fmt.Sprintf(" wait=%v", l.wait)
 		}
 		actions = append(actions, call, fmt.Sprintf("%dus", r.IntN(15_000/min(l.permits, 10))))
 	}
@@ -86,5 +91,25 @@ func TestFairCallsForPermitsKeepTheirOrder(t *testing.T) {
 				t.Error("that is over 2 %")
 			}
 		})
+	}
+}
+
+// Under overload each offer goes to a call that is about to give up. The semaphore must serve about as many calls as it
+// does without deadlines.
+func TestFairCallsForPermitsAreServedUnderOverload(t *testing.T) {
+	t.Parallel()
+	served := func(wait time.Duration) int {
+		w := newWorld()
+		w.log = newLog()
+		load := fairLoad{permits: 100, lockers: 4, fairPercent: 100, wait: wait}
+		if err := w.play(load.script(rand.New(rand.NewPCG(1, 2)), 500)); err != nil {
+			t.Fatal(err)
+		}
+		return len(w.log.acquired)
+	}
+	with, without := served(60*time.Millisecond), served(0)
+	t.Logf("%d calls were served with deadlines, and %d without", with, without)
+	if 10*with < 9*without {
+		t.Error("that is under nine tenths")
 	}
 }

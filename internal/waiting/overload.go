@@ -96,10 +96,12 @@ func (a *agent) timeToAcquire(c *Call) time.Duration {
 	return roundTripsToAcquire * a.roundTrip
 }
 
-// keepTurnUnderOverload keeps the entries of a set from expiring early, if its turn comes shortly before they would. The
-// set may need some round trips for its other queues. The turn would meanwhile pass to the next set, and so on for ever.
+// keepTurnUnderOverload keeps the entries of a call from expiring early, if its turn comes shortly before they would.
+//
+// A set may need some round trips for its other queues. The turn would meanwhile pass to the next set, and so on for ever.
+// The entry of a Fair call for a permit would expire while its offer travels, and the next call may not use that offer.
 func (a *agent) keepTurnUnderOverload(entry *queueEntry) {
-	if a.isOverloaded() && a.entryLifetime(entry) < a.timeToAcquire(entry.call) {
+	if a.isOverloaded() && a.entryLifetime(entry) < roundTripsToAcquireSet*a.roundTrip {
 		entry.call.hasTurnUnderOverload = true
 	}
 }

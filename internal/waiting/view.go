@@ -87,6 +87,9 @@ func (a *agent) handleFreeSlotMessage(i int, entry *queueEntry, msg node.Message
 	if a.isNewlyFree(slot) {
 		a.lastReleaseSeenAt = a.now()
 	}
+	if entry.call.isFairForPermit() {
+		a.keepTurnUnderOverload(entry)
+	}
 	view.RecordOffer(a.now(), msg.At, slot, entry.asNodeEntry())
 	a.wakeCallsThatCanAcquire()
 
