@@ -106,18 +106,20 @@ func (s *Sender) sendPass(requests []*protocol.Request, results []wire.Result, h
 func (s *Sender) encodeCommands(requests []*protocol.Request, how encoding) {
 	s.commands = s.commands[:0]
 	s.requestsPerCommand = s.requestsPerCommand[:0]
-	// A server runs a pipeline in order, so only its first poll needs the source. Hashing each further copy would
-	// take the server several times as long as the poll. The other operations cannot risk a second try.
-	followsPoll := false
+	// One server runs a pipeline in order, so the first poll loads the script for the others. Hashing each further copy
+	// would take the server several times as long as the poll. If the first is refused, the others need a second try,
+	// which a release or a Resume could not risk; see mustSendScriptSource.
+	hasEarlierPoll := false
 	for len(requests) > 0 {
 		first := requests[0]
 		count := 1
 		for !how.unshared && count < len(requests) && wire.CanShareCommand(first, requests[count]) {
 			count++
 		}
-		isPoll := first.Op == protocol.OpPoll && !s.KeysOnManyServers
-		withSource := how.withSources || s.mustSendScriptSource(first.Op) && !(isPoll && followsPoll)
-		followsPoll = followsPoll || isPoll
+		isPoll := first.Op == protocol.OpPoll
+		loadedByEarlierPoll := isPoll && hasEarlierPoll && !s.KeysOnManyServers
+		withSource := how.withSources || s.mustSendScriptSource(first.Op) && !loadedByEarlierPoll
+		hasEarlierPoll = hasEarlierPoll || isPoll
 		s.commands = append(s.commands, s.Encoder.Encode(requests[:count], withSource))
 		s.requestsPerCommand = append(s.requestsPerCommand, count)
 		requests = requests[count:]

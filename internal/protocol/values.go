@@ -52,6 +52,7 @@ const (
 	// MaxSlotsAheadOfFair is how many slots the earlier waiters of other Lockers may still need when a Fair waiter
 	// gets its turn. Lockers that have their turns together may ask for the same slot, and all others then
 	// overtake the loser. With 0 nobody would, but a semaphore would serve only one call in two round trips.
+	// The nodes apply the same limit to their offers, and there the waiter's own Locker counts too.
 	MaxSlotsAheadOfFair = 1
 )
 

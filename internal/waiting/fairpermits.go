@@ -5,12 +5,12 @@ import "slices"
 // Fair calls for the permits of a semaphore take no hand-overs (R14). Concurrent hand-overs reach the nodes in different
 // orders, so they either name their recipients from old views or split between waiters. Both lose the order of the queue.
 //
-// Such a call wins its permit in a round instead, and its entry stays on the nodes until it has. Only calls at the head of
-// the queue get a turn; see MaxSlotsAheadOfFair in package protocol. The poll that removes a winner's entry makes the nodes offer
-// slots to the next waiters, so that poll is never delayed.
+// Such a call wins its permit in a round instead, and its entry stays on the nodes until then. Only Fair calls near the head
+// of the queue get a turn, sets included; see MaxSlotsAheadOfFair in package protocol. The next waiters are offered slots by the
+// poll that removes the winner's entry, so that poll starts at once.
 
-// isFairForPermit reports whether the call is Fair and wants one of several permits. A single permit is handed over as a
-// lock is, because its hand-overs cannot overlap.
+// isFairForPermit reports whether the call is Fair and wants one of several permits. The permit of a semaphore that has
+// only one is handed over as a lock is, because its hand-overs cannot overlap.
 func (c *Call) isFairForPermit() bool {
 	return c.Fair && c.Kind == Single && c.Topics[0].Slots > 1
 }

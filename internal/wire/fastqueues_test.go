@@ -59,6 +59,7 @@ var queueStates = map[string][]string{
 	"late ticket":      {queued(rivalEntry, 1), queued(ownEntry, 2)},
 	"equal tickets":    {queued(ownEntry, 0), queued(rivalEntry, 0)},
 	"two of a Locker":  {queued(ownEntry, 0), queued(laterEntry, 1), queued(rivalEntry, 2)},
+	"three of one":     {queued(ownEntry, 0), queued(laterEntry, 1), queued(entryOf("B", "y"), 2), queued(setEntry, protocol.WatcherTicketOffset)},
 	"behind a reader":  {queued(readerEntry, -2), queued(deadEntry, -1), queued(ownEntry, 0)},
 	"before a reader":  {queued(ownEntry, 0), queued(readerEntry, 1), queued(deadEntry, 2)},
 	"behind a set":     {queued(setEntry, -1), queued(ownEntry, 0)},
@@ -74,6 +75,9 @@ var queueStates = map[string][]string{
 	"free":             {queued(ownEntry, 0), "DEL k"},
 	"readers":          {queued(ownEntry, 0), "SET k " + protocol.ReadersMarker},
 	"handed over":      {queued(ownEntry, 0), "SET k " + valueOf("B", "w") + "suffix"},
+	"other readers":    {queued(ownEntry, 0), "SET k " + protocol.ReadersMarkerIn("other:")},
+	"barrier":          {queued(ownEntry, 0), "SET k " + protocol.BarrierMarker},
+	"no expiry":        {queued(ownEntry, 0), "PERSIST k"},
 	"long lock":        {queued(ownEntry, 0), "ZADD redlock:long $token 1:k" + holder},
 	"full":             {queued(ownEntry, 0), "CONFIG SET maxmemory 1"},
 }

@@ -31,8 +31,10 @@ local function is_single_writer(member)
 end
 
 -- read_head returns the first two entries of a queue, those of watchers included, and the node's time in µs and in ms,
--- as text. Members that have lapsed come before the entries, because their scores lie between the negated time and 0.
--- It returns nil if the user may not read the time or the queue.
+-- as text. It returns nil if the user may not read the time or the queue.
+--
+-- If a member has lapsed, it is listed first, because its score lies between the negated time and 0. It begins with
+-- "!" or "@", so is_single_writer rejects it. That is how the fast paths leave such a queue to the general path.
 local function read_head(queue)
   local time = redis.pcall('TIME')
   if time.err then

@@ -2,9 +2,12 @@
 -- first in the script, for the same reason as acquirefast.lua does.
 --
 -- It hands a lock over to the agent of the first waiter, if that waiter is a single writer, or releases a lock
--- for which nobody waits. The key holds the holder's value, the node votes and has no long locks, and no member
--- of the queue has lapsed. In any other case it changes nothing. TestFastPathsOfQueues checks that the script does the
--- same without this function.
+-- for which nobody waits. It applies if all of this holds, and otherwise leaves the key and the queue as they are:
+--   - The key is no permit, and holds the holder's value.
+--   - The node has no long locks and no eviction policy. For a hand-over it must also vote.
+--   - The request names no waiter, or a single writer of the same Locker as the first.
+--   - No member of the queue has lapsed.
+-- TestFastPathsOfQueues checks that the script does the same without this function.
 
 -- find_rival_fast returns the ticket of the first waiter that is not of this Locker, as text, or '0'. A watcher is
 -- no rival. page has the first two entries of the queue.

@@ -2,12 +2,15 @@
 -- script, for the same reason as acquirefast.lua does.
 --
 -- It serves the poll that a waiter repeats for as long as it waits, and the one that removes its entry.
--- A writer holds the lock, the node votes, and the request has at most one entry. That entry and the first
--- other one are those of single writers, and no member of the queue has lapsed. In any other case it changes
--- nothing. TestFastPathsOfQueues checks that the script does the same without this function.
+-- It applies if all of this holds, and otherwise leaves the queue as it is:
+--   - A writer holds the lock, and the node votes.
+--   - The request has at most one entry, and the lock was not handed over to that entry.
+--   - That entry and the first other one in the queue are of writers, and not of sets.
+--   - No member of the queue has lapsed.
+-- TestFastPathsOfQueues checks that the script does the same without this function.
 --
--- Result      {now, left, holder}, and then the first other entry and its score, if there is one. That says as
---             much as the result of poll.lua, whose nested lists cost Redis as much as a command
+-- Result      {now, left, holder}, or {now, left, holder, first other entry, its score}. The result is flat,
+--             because the nested lists of poll.lua cost Redis as much as a command.
 
 -- poll_fast returns the script's result, or nil.
 local function poll_fast(keys, argv, ask_replicas, read_info, read_epoch_fields, find_doubt)
@@ -32,6 +35,7 @@ local function poll_fast(keys, argv, ask_replicas, read_info, read_epoch_fields,
   end
   local other_ticket = other and call('ZSCORE', queue, other)
   local stores_entry = own and lifetime ~= '0'
+  -- lead is how far the own entry stands before the other.
   local lead = stores_entry and other and other_ticket - own_ticket
   if lead == 0 then
     return nil -- Redis orders such entries by their bytes, and Lua would compare them by the locale.
@@ -56,9 +60,11 @@ local function poll_fast(keys, argv, ask_replicas, read_info, read_epoch_fields,
   elseif not own then
     call('ZREM', queue, agent)
   elseif call('ZREM', queue, agent, own, '!' .. own) > 1 then
+    -- The entry was in the queue, because the agent accounts for only one of the members removed.
     successor = other or ''
   end
   if successor then
+    -- This is the message 'waits', as publish in queue.lua would write it.
     local message = #now .. ':' .. now .. '5:waits' .. #key .. ':' .. key .. #holder .. ':' .. holder .. '1:0' .. #successor .. ':' .. successor
     publish_on(namespace .. '${channel_prefix}' .. string.sub(holder, 1, 11), message)
   end
