@@ -16,6 +16,12 @@ const (
 	tryGrace = 2 * time.Second
 	// permitExpiry is within which time a waiter finds a permit that has expired.
 	permitExpiry = time.Second
+	// firstReservation is for how long a set keeps free names from later calls at first, without the grace period.
+	firstReservation = 30 * time.Millisecond
+	// laterReservation is that time for a set whose turn has come at the names that were held.
+	laterReservation = 350 * time.Millisecond
+	// maxWastedTurns is how many turns in a row may go to calls that give up before they are served.
+	maxWastedTurns = 2
 )
 
 // timing is what the bounds of a history are made of. Where clients differ, the slowest counts.
@@ -44,16 +50,23 @@ type bounds struct {
 	grant   time.Duration // from when a name or a permit is free until a waiter has it
 	order   time.Duration // by how much a call may be later than one that it gets ahead of
 	split   time.Duration // what a split of the votes costs beyond the bound for a grant
+
+	shortReservation time.Duration // of a set that is still behind a holder that it found when it called
+	longReservation  time.Duration // of any other set
 }
 
 // calm returns the bounds for times at which no fault has any effect.
 func (t timing) calm() bounds {
+	grace := min(max(4*t.roundTrip, 20*time.Millisecond), t.nodeTimeout)
 	return bounds{
 		round:   2 * t.roundTrip,
 		enqueue: 8 * t.roundTrip,
 		grant:   8 * t.roundTrip,
 		order:   newcomerGrace + 8*t.roundTrip,
 		split:   t.heartbeat + t.nodeTimeout,
+
+		shortReservation: firstReservation + grace,
+		longReservation:  laterReservation + grace,
 	}
 }
 
@@ -66,6 +79,7 @@ func (t timing) nearFault() bounds {
 	b.order += t.heartbeat + 2*t.nodeTimeout
 	b.order += t.clockSkew // Tickets go by the median clock of the nodes, which differs for a Locker that has never reached one of them.
 	b.split = 0
+	b.shortReservation = b.longReservation // A name that is held may look free to a set.
 	return b
 }
 

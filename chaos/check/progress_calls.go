@@ -40,17 +40,18 @@ func (r run) judgeCalls(records []history.Record) findings {
 	j.names = slices.Sorted(maps.Keys(calls))
 	calm := j.newView(calls, j.calm(), func(int) []stretch { return j.health.calm })
 	nearFault := j.newView(calls, j.nearFault(), j.health.majority)
-	for _, name := range j.names {
-		for _, c := range calls[name] {
-			if len(j.found) >= maxFindings {
-				return j.found
-			}
-			if len(c.Names) > 0 && c.Names[0] != name { // A set is judged once, at its first name.
-				continue
-			}
-			if calm.judge(c) {
-				nearFault.judge(c)
-			}
+	distinct := j.distinct(calls)
+	for _, d := range j.demands(distinct) {
+		if !calm.leftIdle(d) {
+			nearFault.leftIdle(d)
+		}
+	}
+	for _, c := range distinct {
+		if len(j.found) >= maxFindings {
+			return j.found
+		}
+		if calm.judge(c) {
+			nearFault.judge(c)
 		}
 	}
 	if j.steps < 0 {
@@ -77,6 +78,19 @@ func (j *callJudge) callsByName(records []history.Record) map[string][]*call {
 		slices.SortStableFunc(list, func(a, b *call) int { return cmp.Compare(a.Call, b.Call) })
 	}
 	return calls
+}
+
+// distinct returns each call once. A set is listed under each of its names, and counts at the first.
+func (j *callJudge) distinct(calls map[string][]*call) (list []*call) {
+	for _, name := range j.names {
+		for _, c := range calls[name] {
+			if len(c.Names) == 0 || c.Names[0] == name {
+				list = append(list, c)
+			}
+		}
+	}
+	slices.SortStableFunc(list, func(a, b *call) int { return cmp.Compare(a.Call, b.Call) })
+	return list
 }
 
 // gone returns when the keys of a call have left the nodes, and waiters must know that.
@@ -118,7 +132,7 @@ func (j *callJudge) newView(calls map[string][]*call, b bounds, applies func(cli
 	return v
 }
 
-// judge reports whether a call was served as it should, and adds one finding if not.
+// judge reports whether a try was answered rightly or a waiter was served in turn, and adds one finding if not.
 func (v *view) judge(c *call) (ok bool) {
 	if !c.waits() {
 		return !v.refusedForNothing(c)
@@ -131,29 +145,11 @@ func (v *view) judge(c *call) (ok bool) {
 		if c.Set > 0 && v.starved(c, wait) {
 			return false
 		}
-		if c.Set == 0 && (v.leftIdle(c, wait) || v.overtaken(c, wait)) {
+		if c.Set == 0 && v.overtaken(c, wait) {
 			return false
 		}
 	}
 	return true
-}
-
-// leftIdle reports whether there was room for a waiter that nobody took.
-func (v *view) leftIdle(c *call, wait stretch) bool {
-	l := v.lines[c.Name]
-	from, to := wait.from+v.enqueue, wait.to-v.grant
-	for _, spare := range endingAfter(l.spare[c.Mode], from) {
-		if spare.from >= to || !v.steps.spend(1) {
-			break
-		}
-		since := v.afterReservations(l, max(spare.from, from))
-		if since < min(spare.to, to) {
-			v.found.add(Idle, about(c.Record), "%s had room from %v to %v, and %s, who reached a majority and had called at %v, went on waiting: %v are allowed",
-				c.Name, since, min(spare.to, to)+v.grant, who(c.Record), c.Call, v.grant)
-			return true
-		}
-	}
-	return false
 }
 
 // overtaken reports whether a much later call got what a waiter wanted.

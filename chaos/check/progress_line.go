@@ -1,7 +1,10 @@
 package check
 
 import (
+	"cmp"
 	"slices"
+	"sort"
+	"time"
 
 	"github.com/quorumlock/redlock/chaos/history"
 )
@@ -11,7 +14,11 @@ import (
 type line struct {
 	calls []*call // in the order in which they were made
 	sets  []*call // those of them that are waiting sets
-	// spare has the moments at which there was room, and within the bound for a grant nobody took it or gave up.
+	// written has the exclusive holds, in the order in which they were granted.
+	written []*call
+	// giveUps has the times at which waiters for a lock gave up, in order.
+	giveUps []time.Duration
+	// spare has the moments at which there was room, and within the bound for a grant nobody took it.
 	spare map[history.Mode][]stretch
 	// crowded has the times at which a try may fail, since too many others hold or ask.
 	crowded map[history.Mode][]stretch
@@ -25,7 +32,8 @@ type line struct {
 // A hold counts as use from the bound for a grant before it was granted. So if 9 of 100 permits are
 // held at some moment, and 8 more are granted within the bound, then 83 were spare at that moment.
 // It would be wrong to ask whether a permit is free all the time: in a busy semaphore one is always
-// on its way to a waiter. A waiter that gives up counts likewise, since it may just have been chosen.
+// on its way to a waiter. A waiter for a permit that gives up counts likewise, since it may just have
+// been chosen. One for a lock does not, or a stream of them would hide that the lock is free.
 func newLine(calls []*call, b bounds, h health) *line {
 	l := &line{calls: calls, splits: splits(calls, b), order: newOrder(calls)}
 	permits := 1
@@ -35,14 +43,21 @@ func newLine(calls []*call, b bounds, h health) *line {
 		if c.Set > 0 && c.waits() {
 			l.sets = append(l.sets, c)
 		}
-		if c.Kind == history.Hold || c.waits() || c.Granted > 0 {
+		if c.Kind == history.Hold && c.Mode == history.Exclusive {
+			l.written = append(l.written, c)
+		}
+		if c.Kind == history.Hold || c.Granted > 0 || c.waits() && c.Mode == history.Permit {
 			used = append(used, stretch{c.served - b.grant, c.gone})
+		} else if c.waits() {
+			l.giveUps = append(l.giveUps, c.served)
 		}
 		present = append(present, h.whilePresent(c.Client, stretch{c.Call, c.gone + b.grant})...)
 		if c.Mode == history.Exclusive { // Readers stay behind a writer that only waits, too.
 			writers = append(writers, h.whilePresent(c.Client, stretch{c.Call - b.grant, c.gone + b.grant})...)
 		}
 	}
+	slices.Sort(l.giveUps)
+	slices.SortStableFunc(l.written, func(a, b *call) int { return cmp.Compare(a.served, b.served) })
 	unused := outside(slices.Concat(used, l.splits))
 	l.spare = map[history.Mode][]stretch{
 		history.Exclusive: unused,
@@ -55,6 +70,22 @@ func newLine(calls []*call, b bounds, h health) *line {
 		history.Permit:    covered(present, permits+1),
 	}
 	return l
+}
+
+// giveUpsBetween returns how many waiters gave up after one time and before another.
+func (l *line) giveUpsBetween(after, before time.Duration) int {
+	first, _ := slices.BinarySearch(l.giveUps, after+1)
+	end, _ := slices.BinarySearch(l.giveUps, before)
+	return end - first
+}
+
+// lastWriter returns the last exclusive hold that was granted by a time, or nil.
+func (l *line) lastWriter(at time.Duration) *call {
+	granted := sort.Search(len(l.written), func(i int) bool { return l.written[i].served > at })
+	if granted == 0 {
+		return nil
+	}
+	return l.written[granted-1]
 }
 
 // splits returns the times at which a name or a permit may be split among callers. That takes no fault,

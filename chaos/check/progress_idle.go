@@ -1,0 +1,145 @@
+package check
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorumlock/redlock/chaos/history"
+)
+
+// demand is all waiting calls that want the same names: one name, or the same set.
+//
+// Idleness is judged for a demand, and not for each of its calls. If a new call comes every millisecond and gives up
+// after 30 ms, none of them waits for long, and yet their name may stay free for ever.
+type demand struct {
+	names []string // in order
+	calls []*call  // in the order in which they were made
+}
+
+// demands groups the waiting calls by the names that they want.
+func (j *callJudge) demands(calls []*call) (all []*demand) {
+	byNames := make(map[string]*demand)
+	for _, c := range calls {
+		wanted := j.namesOf(c)
+		if !c.waits() || len(wanted) == 0 || !j.steps.spend(len(wanted)) {
+			continue
+		}
+		names := slices.Sorted(slices.Values(wanted))
+		key := strings.Join(names, "\x00")
+		if byNames[key] == nil {
+			byNames[key] = &demand{names: names}
+			all = append(all, byNames[key])
+		}
+		byNames[key].calls = append(byNames[key].calls, c)
+	}
+	return all
+}
+
+// leftIdle reports whether the names of a demand had room for longer than is allowed, and adds a finding for each time.
+func (v *view) leftIdle(d *demand) (found bool) {
+	var unserved []stretch
+	for _, c := range d.calls {
+		unserved = append(unserved, v.couldUse(c, d.names)...)
+	}
+	for _, idle := range covered(unserved, 1) {
+		if len(v.found) >= maxFindings {
+			break
+		}
+		allowed := v.allowance(d, idle)
+		if idle.to-idle.from <= allowed || v.steps < 0 {
+			continue
+		}
+		found = true
+		c := v.firstUnserved(d, idle)
+		v.found.add(Idle, about(c.Record), "%s had room from %v to %v while calls waited that reached a majority, first that of %s from %v: %v are allowed",
+			strings.Join(d.names, " and "), idle.from, idle.to+v.grant, who(c.Record), c.Call, allowed+v.grant)
+	}
+	return found
+}
+
+// couldUse returns the moments at which a call stood in the queues and all its names had room, and within the bound
+// for a grant it was not served.
+func (v *view) couldUse(c *call, names []string) (times []stretch) {
+	for _, wait := range within(v.applies(c.Client), stretch{c.Call, c.served}) {
+		if queued := (stretch{wait.from + v.enqueue, wait.to - v.grant}); queued.from < queued.to {
+			times = append(times, queued)
+		}
+		if !v.steps.spend(1) {
+			return nil
+		}
+	}
+	for _, name := range names {
+		var spare []stretch
+		for _, s := range times {
+			spare = append(spare, within(v.lines[name].spare[c.Mode], s)...)
+		}
+		times = spare
+		if !v.steps.spend(1 + len(times)) {
+			return nil
+		}
+	}
+	return times
+}
+
+// firstUnserved returns the earliest call of a demand that could have used its names in an idle time.
+func (v *view) firstUnserved(d *demand, idle stretch) *call {
+	for _, c := range d.calls {
+		if touches(v.couldUse(c, d.names), idle) {
+			return c
+		}
+	}
+	return d.calls[0] // The steps have run out.
+}
+
+// allowance returns for how long the names of a demand may be idle at a stretch. That is one reservation for each name
+// and a few wasted turns, however many sets wait and however many calls give up.
+func (v *view) allowance(d *demand, idle stretch) (allowed time.Duration) {
+	wasted := 0
+	for _, name := range d.names {
+		l := v.lines[name]
+		allowed += v.reservation(l, d, idle)
+		wasted = max(wasted, l.giveUpsBetween(idle.from, idle.to+v.grant))
+	}
+	return allowed + time.Duration(min(wasted, maxWastedTurns))*v.grant
+}
+
+// reservation returns the longest time for which one of the sets in a line may keep its name from a demand.
+func (v *view) reservation(l *line, d *demand, idle stretch) (longest time.Duration) {
+	for _, set := range l.sets {
+		if set.Call >= idle.to || !v.steps.spend(1) {
+			break
+		}
+		if set.served <= idle.from || !v.wantsMoreThan(set, d) {
+			continue
+		}
+		length := v.longReservation
+		if v.blockedUntil(set) >= idle.to {
+			length = v.shortReservation
+		}
+		longest = max(longest, min(v.enqueue+length+v.grant, set.served-idle.from))
+	}
+	return longest
+}
+
+// wantsMoreThan says whether a set wants a name outside of a demand. Otherwise it could be served whenever the demand
+// could, and has no reason to reserve.
+func (v *view) wantsMoreThan(set *call, d *demand) bool {
+	names := v.namesOf(set)
+	v.steps.spend(len(names))
+	return len(names) < set.Set || slices.ContainsFunc(names, func(name string) bool {
+		_, wanted := slices.BinarySearch(d.names, name)
+		return !wanted
+	})
+}
+
+// blockedUntil returns when the last of the writers let go that had a name of a set when it called. Until then its turn
+// cannot have come, so it reserves only briefly.
+func (v *view) blockedUntil(set *call) (until time.Duration) {
+	for _, name := range v.namesOf(set) {
+		if writer := v.lines[name].lastWriter(set.Call); writer != nil {
+			until = max(until, history.End(writer.Record))
+		}
+	}
+	return until
+}
