@@ -27,7 +27,7 @@ type Plan struct {
 	Guard    bool          // the restart guard
 	Fencing  bool          // tokens
 	Rates    []float64     // of the nodes' clocks; none for all 1
-	Work     string        // shared, permits, sets, once, any, minhold, leader or maintenance; empty for exclusive locks alone
+	Work     string        // one of Works; empty for exclusive locks alone
 	Rest     time.Duration // for so long nobody wants anything, in the middle
 	Faults   []Fault       // in the order of At
 
@@ -48,6 +48,8 @@ type Plan struct {
 	Permits int
 	// Patience is for how long a call waits at most; 0 for two TTLs.
 	Patience time.Duration
+	// Cancel ends a call after the Patience by cancelling its context, so that the library knows of no deadline.
+	Cancel bool
 	// Eager clients call again as soon as they have released a lock, and none of them only holds for long.
 	Eager bool
 	// Calm keeps the network of the tier sim from losing, repeating or cutting off anything
@@ -134,7 +136,7 @@ func (p *Plan) fields() []field {
 		{"rest", &p.Rest, false}, {"ttls", &p.TTLs, false}, {"minquarantine", &p.MinQuarantine, false},
 		{"permits", &p.Permits, false}, {"patience", &p.Patience, false}, {"eager", &p.Eager, false}, {"calm", &p.Calm, false},
 		{"clustertimeout", &p.ClusterTimeout, false}, {"longttl", &p.LongTTL, false}, {"maxpause", &p.MaxPause, false},
-		{"leases", &p.Leases, false},
+		{"leases", &p.Leases, false}, {"cancel", &p.Cancel, false},
 	}
 }
 

@@ -16,6 +16,19 @@ const LeaderWork = "leader"
 // claims that its faults are routine: no held lock is lost, and new locks pause for at most its MaxPause.
 const MaintenanceWork = "maintenance"
 
+// These are the Works of plans about waiting, in which a name that is held or wanted must not delay other calls.
+const (
+	// BankWork has transfers between accounts, while one account is held for long.
+	BankWork = "bank"
+	// NestedWork has a client that holds one name while it waits for another, beside sets of both.
+	NestedWork = "nested"
+	// DeadlinesWork has calls that all want the same names, and give up when the Patience is over.
+	DeadlinesWork = "deadlines"
+)
+
+// leastNames is how many names a work needs, if that is more than one.
+var leastNames = map[string]int{"sets": 3, "any": 2, BankWork: 4, NestedWork: 2}
+
 // drawnWorks are those from which a seed draws. One more would change the plans of all seeds.
 var drawnWorks = []string{"", "shared", "permits", "sets", "once", "any"}
 
@@ -24,7 +37,7 @@ var leaseWorks = []string{"", "shared", "permits", "sets"}
 
 // Works are all values of Work.
 func Works() []string {
-	return append(slices.Clone(drawnWorks), MinHoldWork, LeaderWork, MaintenanceWork)
+	return append(slices.Clone(drawnWorks), MinHoldWork, LeaderWork, MaintenanceWork, BankWork, NestedWork, DeadlinesWork)
 }
 
 // DrawWork is the work of a seed: in a third of the plans exclusive locks alone, in another all there is.
@@ -58,7 +71,7 @@ func (p Plan) WithWork(work string) Plan {
 		p.Leases = false
 		p.LongTTL = 0
 	}
-	p.Work, p.Names = work, max(p.Names, map[string]int{"sets": 3, "any": 2}[work])
+	p.Work, p.Names = work, max(p.Names, leastNames[work])
 	return p
 }
 

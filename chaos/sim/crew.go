@@ -142,10 +142,11 @@ func (w *world) befall(f fault.Fault, by int) {
 func (p *process) replace() {
 	for _, c := range p.clients {
 		p.w.mu.Lock()
-		held, holds := c.held, maps.Clone(c.holds)
+		holds := maps.Clone(c.holds)
 		p.w.mu.Unlock()
-		for _, r := range holds {
-			r.How, r.Until, r.End = history.Crashed, c.At(held.Until()), cmp.Or(r.End, c.Log.Now())
+		for _, h := range holds {
+			r := h.record
+			r.How, r.Until, r.End = history.Crashed, c.At(h.lock.Until()), cmp.Or(r.End, c.Log.Now())
 			c.Log.Add(r)
 		}
 	}
@@ -190,15 +191,20 @@ type client struct {
 	*history.Log
 	p      *process
 	number int
-	held   workload.Held
-	holds  map[string]history.Record // by name: those whose end is not recorded
+	holds  map[string]openHold // by name
+}
+
+// openHold is a hold whose end is not recorded.
+type openHold struct {
+	lock   workload.Held
+	record history.Record
 }
 
 // employ starts client n. (With w.mu held.)
 func (p *process) employ(n int, locks workload.Locker) {
 	w := p.w
 	w.born++
-	c := &client{Log: w.log, p: p, number: n, holds: make(map[string]history.Record)}
+	c := &client{Log: w.log, p: p, number: n, holds: make(map[string]openHold)}
 	p.clients = append(p.clients, c)
 	worker, ttl := stage.Worker(w.plan, n, locks, w.store, c), w.plan.TTLOf(p.number)
 	worker.TTL, worker.Patience, worker.Began, worker.Frees = ttl, cmp.Or(w.plan.Patience, 2*ttl), c.has, c.has
@@ -233,14 +239,14 @@ func (c *client) Now() time.Duration {
 func (c *client) has(k workload.Held, r history.Record) {
 	c.p.w.mu.Lock()
 	defer c.p.w.mu.Unlock()
-	c.held, c.holds[r.Name] = k, r
+	c.holds[r.Name] = openHold{k, r}
 	c.noteInLedger(r)
 }
 
 // noteInLedger notes a hold of the client in a plan with Leases, where each process has one Locker. (With w.mu held.)
 func (c *client) noteInLedger(hold history.Record) {
 	if c.p.w.plan.Leases {
-		c.p.lockers[0].ledger.noteHold(c.held, hold)
+		c.p.lockers[0].ledger.noteHold(c.holds[hold.Name].lock, hold)
 	}
 }
 
@@ -248,8 +254,8 @@ func (c *client) Add(r history.Record) {
 	c.p.w.mu.Lock()
 	defer c.p.w.mu.Unlock()
 	if r.Kind == history.Hold {
-		delete(c.holds, r.Name)
 		c.noteInLedger(r)
+		delete(c.holds, r.Name)
 		if c.p.isClosing() && r.How == history.Lost {
 			r.Until = min(r.Until, c.p.closedAt) // A program that closes its Locker no longer believes in its locks.
 		}

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"context"
 	"fmt"
 	"runtime"
 	"slices"
@@ -53,18 +54,21 @@ func TestReplay(t *testing.T) {
 	}
 }
 
+// playWaitingPlan plays the plan of a seed, which has to claim progress for each call.
+func playWaitingPlan(t *testing.T, seed uint64) (fault.Plan, []history.Record) {
+	t.Helper()
+	p := Plan(seed)
+	r := Run(t, p)
+	if r.Err != nil || !r.Header.Progress || r.Header.RoundTrip <= 0 {
+		t.Fatalf("seed %d: %v, %+v", seed, r.Err, r.Header)
+	}
+	return p, r.Records
+}
+
 // The plans about waiting show something only if they claim progress and their clients do as they are told.
 func TestWaitingPlans(t *testing.T) {
-	play := func(seed uint64) (fault.Plan, []history.Record) {
-		p := Plan(seed)
-		r := Run(t, p)
-		if r.Err != nil || !r.Header.Progress || r.Header.RoundTrip <= 0 {
-			t.Fatalf("seed %d: %v, %+v", seed, r.Err, r.Header)
-		}
-		return p, r.Records
-	}
 	t.Run("eager", func(t *testing.T) {
-		_, records := play(9)
+		_, records := playWaitingPlan(t, 9)
 		freed := make(map[int]time.Duration)
 		atOnce := 0
 		for _, r := range records {
@@ -78,18 +82,63 @@ func TestWaitingPlans(t *testing.T) {
 		}
 	})
 	t.Run("long partition", func(t *testing.T) {
-		p, records := play(19)
+		p, records := playWaitingPlan(t, 19)
 		waitsOn := func(r history.Record) bool { return r.Client == 1 && r.Name != "" && r.Return-r.Call > 4*p.TTL }
 		if !slices.ContainsFunc(records, waitsOn) {
 			t.Error("the client that is cut off does not go on waiting")
 		}
 	})
 	t.Run("many permits", func(t *testing.T) {
-		_, records := play(39)
+		_, records := playWaitingPlan(t, 39)
 		if !slices.ContainsFunc(records, func(r history.Record) bool { return r.Kind == history.Hold && r.Permits == 100 }) {
 			t.Error("nobody has held one of 100 permits")
 		}
 	})
+}
+
+// count returns how many records of a plan meet a condition.
+func count(records []history.Record, meets func(history.Record) bool) (n int) {
+	for _, r := range records {
+		if meets(r) {
+			n++
+		}
+	}
+	return n
+}
+
+func TestBankHasTransfersBesideAHeldAccount(t *testing.T) {
+	p, records := playWaitingPlan(t, 59)
+	served := count(records, func(r history.Record) bool { return r.Kind == history.Hold && r.Set > 0 && r.Name == r.Names[0] })
+	blocked := count(records, func(r history.Record) bool { return r.Set > 0 && r.Return-r.Call > p.Patience/2 })
+	if served < 50 || blocked < 10 {
+		t.Errorf("%d transfers were made, and %d waited for long", served, blocked)
+	}
+}
+
+func TestNestedLocksAreTakenBesideSets(t *testing.T) {
+	_, records := playWaitingPlan(t, 69)
+	isHoldOfFirstClient := func(r history.Record) bool { return r.Kind == history.Hold && r.Client == 1 }
+	nested := count(records, func(inner history.Record) bool {
+		return isHoldOfFirstClient(inner) && slices.ContainsFunc(records, func(outer history.Record) bool {
+			return isHoldOfFirstClient(outer) && outer.Return < inner.Call && inner.Freed <= outer.End
+		})
+	})
+	sets := count(records, func(r history.Record) bool { return r.Kind == history.Hold && r.Set > 0 })
+	if nested < 2 || sets < 10 {
+		t.Errorf("%d holds were nested, and %d were of sets", nested, sets)
+	}
+}
+
+func TestSeveralCallsGiveUpInEachRoundTrip(t *testing.T) {
+	for seed, reason := range map[uint64]error{79: context.Canceled, 479: context.DeadlineExceeded} {
+		p, records := playWaitingPlan(t, seed)
+		gaveUp := count(records, func(r history.Record) bool {
+			return r.Kind == history.Try && r.Return-r.Call == p.Patience && strings.Contains(r.Text, reason.Error())
+		})
+		if gaveUp < 400 {
+			t.Errorf("seed %d: %d calls ended in %v with %q", seed, gaveUp, p.Duration, reason)
+		}
+	}
 }
 
 // A client that is parted from two of three nodes, or stopped, gets no lock meanwhile, and the others do.

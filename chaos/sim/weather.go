@@ -47,6 +47,9 @@ func forecast(p fault.Plan, process int, id uint64) weather {
 	w := weather{
 		base: ttl * (0.0005 + 0.004*link(1)*fraction(p.Seed, 1, 4)), rto: int64(ttl * (0.2 + 0.4*fraction(p.Seed, 4, 4))), span: 2 * ttl,
 	}
+	if p.Work == fault.DeadlinesWork {
+		w.base = ttl * 0.0045 // All links are as slow as any can be, so that several calls give up within a round trip.
+	}
 	if process == 0 || fair(p) {
 		return w
 	}

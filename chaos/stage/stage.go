@@ -50,9 +50,10 @@ func Worker(p fault.Plan, number int, locker workload.Locker, store workload.Sto
 	client := &workload.Client{
 		Number: number, Kind: kinds[(number-1)%len(kinds)], Names: Names(p),
 		TTL: p.TTL, Patience: cmp.Or(p.Patience, 2*p.TTL), Permits: p.Permits, Eager: p.Eager, Locker: locker, Store: store, Log: log,
-		Dice: fault.NewDice(p.Seed, uint64(100+number)), RestFrom: from, RestTo: to,
+		Dice: fault.NewDice(p.Seed, uint64(100+number)), RestFrom: from, RestTo: to, Cancels: p.Cancel,
 		Punctual: !realTime(p) && !fault.Has(p, fault.StopClient, fault.Sleep),
 	}
+	assignWaiting(p, client)
 	if p.Work == fault.MaintenanceWork {
 		assignMaintenance(p, client)
 	} else if p.LongTTL > 0 && number > fault.ShortClients {

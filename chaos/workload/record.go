@@ -61,7 +61,7 @@ func (c *Client) Acquire(ctx context.Context, name string, how How) (Held, histo
 		r.Set = len(r.Names)
 	}
 	how.granted = new(time.Time)
-	patience, stop := context.WithTimeout(ctx, c.Patience)
+	patience, stop := c.withPatience(ctx)
 	defer stop()
 	r.Call = c.Log.Now()
 	k, err := c.Locker.Lock(patience, name, how)

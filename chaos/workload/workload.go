@@ -33,6 +33,11 @@ const (
 	Seldom  Kind = "seldom"  // now and then a try of a name of its own, over connections that were idle
 	Keep    Kind = "keep"    // holds its one name until the run ends, and writes to the store meanwhile
 	Rival   Kind = "rival"   // tries a name of its own, and then one that others keep
+
+	Audit    Kind = "audit"    // holds the first name for longer than calls wait
+	Transfer Kind = "transfer" // short holds of one, two or three names out of many
+	Nest     Kind = "nest"     // holds the first name while it waits for the last
+	Whole    Kind = "whole"    // short holds of all names at once
 )
 
 // Mix is the workloads of a plan's clients, one after the other, by its work. From four
@@ -42,6 +47,7 @@ var Mix = map[string][]Kind{
 	"": {Contend, Renew, Modify, Renew}, "shared": {Share, Contend, Share}, "sets": {Set, Contend, Set},
 	"permits": {Permit}, "once": {Once}, "any": {Any}, fault.MinHoldWork: {MinHold, Contend, MinHold, Share},
 	fault.LeaderWork: {Lead, Lead, Lead, Seldom}, fault.MaintenanceWork: {Rival},
+	fault.BankWork: {Transfer}, fault.NestedWork: {Nest, Whole, Whole, Whole, Whole, Whole}, fault.DeadlinesWork: {Whole},
 }
 
 // heldForLong ends the names that clients renew over many TTLs.
@@ -62,6 +68,7 @@ type Client struct {
 	LongTTL  time.Duration // If it is set, the client takes long locks.
 	Leases   bool          // All its long locks are leases of the LongTTL, and are held only briefly.
 	Patience time.Duration // of a Lock
+	Cancels  bool          // The context of a Lock has no deadline, and is cancelled after the Patience.
 	Permits  int           // of each semaphore; 0 for the constant Permits
 	Eager    bool          // It does not pause after it has released a lock.
 	Locker   Locker
@@ -75,6 +82,8 @@ type Client struct {
 	connected bool          // It has had its private name once, so a majority of the nodes has worked for it.
 	// From RestFrom to RestTo, as records have it, it wants nothing.
 	RestFrom, RestTo time.Duration
+	// If Period is set, the client calls only at Phase, and at multiples of Period after that.
+	Period, Phase time.Duration
 	// Began, if set, is told of each hold when it begins, and Frees when it is about to be
 	// let go: for clients who may not live to record its end.
 	Began, Frees func(k Held, r history.Record)
@@ -93,6 +102,10 @@ func (c *Client) Run(ctx context.Context) {
 	for ctx.Err() == nil {
 		if now := c.Log.Now(); now >= c.RestFrom && now < c.RestTo {
 			Idle(ctx, c.RestTo-now+c.Dice.Between(0, c.TTL/20))
+			continue
+		}
+		if c.Period > 0 {
+			c.roundOnSchedule(ctx)
 			continue
 		}
 		if held := c.round(ctx); held && c.Eager {
@@ -129,6 +142,8 @@ func (c *Client) round(ctx context.Context) (held bool) {
 		c.takePrivateName(ctx)
 		c.tryKeptName(ctx)
 		return false
+	case Nest:
+		return c.nest(ctx)
 	}
 	w := c.draw()
 	if c.Kind == Any {
@@ -191,6 +206,15 @@ func (c *Client) draw() want {
 		w.Mode = fault.Pick(c.Dice, history.Exclusive, history.Shared, history.Shared, history.Shared)
 	case MinHold:
 		c.drawMinHold(&w)
+	case Audit:
+		w.name = c.Names[0]
+		w.hold = c.TTL/10 + c.Dice.Between(c.Patience, c.Patience*9/8)
+	case Transfer:
+		c.drawTransfer(&w)
+	case Whole:
+		w.name = c.Names[0]
+		w.With = c.Names[1:]
+		w.hold = c.briefHold()
 	case Permit:
 		w.name = Semaphore(w.name)
 		w.Mode = history.Permit
