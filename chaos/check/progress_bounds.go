@@ -49,7 +49,9 @@ type bounds struct {
 	enqueue time.Duration // from a call until it stands in the queues
 	grant   time.Duration // from when a name or a permit is free until a waiter has it
 	order   time.Duration // by how much a call may be later than one that it gets ahead of
-	split   time.Duration // what a split of the votes costs beyond the bound for a grant
+
+	lockSplit   time.Duration // what a split hand-over of a lock costs beyond the bound for a grant
+	permitSplit time.Duration // the same for a permit that is split among callers
 
 	shortReservation time.Duration // of a set that is still behind a holder that it found when it called
 	longReservation  time.Duration // of any other set
@@ -58,12 +60,16 @@ type bounds struct {
 // calm returns the bounds for times at which no fault has any effect.
 func (t timing) calm() bounds {
 	grace := min(max(4*t.roundTrip, 20*time.Millisecond), t.nodeTimeout)
+	grant := 8 * t.roundTrip
+	nextPoll := t.heartbeat + t.nodeTimeout
 	return bounds{
 		round:   2 * t.roundTrip,
 		enqueue: 8 * t.roundTrip,
-		grant:   8 * t.roundTrip,
+		grant:   grant,
 		order:   newcomerGrace + 8*t.roundTrip,
-		split:   t.heartbeat + t.nodeTimeout,
+
+		lockSplit:   min(2*(grace+grant), nextPoll), // Its parts are given back after the grace period, and may be split again.
+		permitSplit: nextPoll,
 
 		shortReservation: firstReservation + grace,
 		longReservation:  laterReservation + grace,
@@ -78,7 +84,8 @@ func (t timing) nearFault() bounds {
 	b.grant += t.heartbeat + 2*t.nodeTimeout
 	b.order += t.heartbeat + 2*t.nodeTimeout
 	b.order += t.clockSkew // Tickets go by the median clock of the nodes, which differs for a Locker that has never reached one of them.
-	b.split = 0
+	b.lockSplit = 0
+	b.permitSplit = 0
 	b.shortReservation = b.longReservation // A name that is held may look free to a set.
 	return b
 }

@@ -164,7 +164,7 @@ func (v *view) overtaken(c *call, wait stretch) bool {
 		return false
 	}
 	if c.Mode == history.Permit && touches(l.splits, stretch{later.served, later.served + 1}) { // Its own permit may have been split.
-		wait.to -= v.split
+		wait.to -= v.permitSplit
 	}
 	if later.served >= wait.to {
 		return false

@@ -108,8 +108,12 @@ func splits(calls []*call, b bounds) []stretch {
 	}
 	races := covered(append(covered(releases, 1), covered(moves, 1)...), 2)
 	races = append(races, covered(forPermits, 2)...)
+	cost := b.lockSplit
+	if len(forPermits) > 0 {
+		cost = b.permitSplit
+	}
 	for i := range races {
-		races[i].to += b.split
+		races[i].to += cost
 	}
 	return covered(races, 1)
 }
