@@ -17,9 +17,11 @@ const (
 	// permitExpiry is within which time a waiter finds a permit that has expired.
 	permitExpiry = time.Second
 	// firstReservation is for how long a set keeps free names from later calls at first, without the grace period.
-	firstReservation = 30 * time.Millisecond
-	// laterReservation is that time for a set whose turn has come at the names that were held.
+	firstReservation = 15 * time.Millisecond
+	// laterReservation is that time for a set that has seen each of its names free.
 	laterReservation = 350 * time.Millisecond
+	// reservationGrowth is the factor by which that time grows whenever the set has reserved in vain, and then sees its names free again.
+	reservationGrowth = 4
 	// maxWastedTurns is how many turns in a row may go to calls that give up before they are served.
 	maxWastedTurns = 2
 )
@@ -54,7 +56,7 @@ type bounds struct {
 	permitSplit time.Duration // the same for a permit that is split among callers
 
 	shortReservation time.Duration // of a set that is still behind a holder that it found when it called
-	longReservation  time.Duration // of any other set
+	grace            time.Duration // by which every reservation is longer, for the messages about it
 }
 
 // calm returns the bounds for times at which no fault has any effect.
@@ -72,7 +74,7 @@ func (t timing) calm() bounds {
 		permitSplit: nextPoll,
 
 		shortReservation: firstReservation + grace,
-		longReservation:  laterReservation + grace,
+		grace:            grace,
 	}
 }
 
@@ -86,7 +88,7 @@ func (t timing) nearFault() bounds {
 	b.order += t.clockSkew // Tickets go by the median clock of the nodes, which differs for a Locker that has never reached one of them.
 	b.lockSplit = 0
 	b.permitSplit = 0
-	b.shortReservation = b.longReservation // A name that is held may look free to a set.
+	b.shortReservation = laterReservation + b.grace // A name that is held may look free to a set.
 	return b
 }
 

@@ -4,8 +4,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/quorumlock/redlock/chaos/history"
 )
 
 // demand is all waiting calls that want the same names: one name, or the same set.
@@ -113,10 +111,7 @@ func (v *view) reservation(l *line, d *demand, idle stretch) (longest time.Durat
 		if set.served <= idle.from || !v.wantsMoreThan(set, d) {
 			continue
 		}
-		length := v.longReservation
-		if v.blockedUntil(set) >= idle.to {
-			length = v.shortReservation
-		}
+		length := v.reservationOf(set, idle)
 		longest = max(longest, min(v.enqueue+length+v.grant, set.served-idle.from))
 	}
 	return longest
@@ -133,13 +128,26 @@ func (v *view) wantsMoreThan(set *call, d *demand) bool {
 	})
 }
 
-// blockedUntil returns when the last of the writers let go that had a name of a set when it called. Until then its turn
-// cannot have come, so it reserves only briefly.
-func (v *view) blockedUntil(set *call) (until time.Duration) {
+// reservationOf returns the longest reservation that a set may have in an idle time.
+//
+// A reservation grows only when the set sees each of its names free. So what counts is how long the set had waited
+// when a writer took one of its names who holds it throughout. Suppose a set calls at 0, and such a writer is granted
+// at 400 ms. Then the set has had time for one long reservation in vain, but not for two, however long the writer holds.
+func (v *view) reservationOf(set *call, idle stretch) time.Duration {
+	lastSeenFree := max(idle.from, set.Call+1)
 	for _, name := range v.namesOf(set) {
-		if writer := v.lines[name].lastWriter(set.Call); writer != nil {
-			until = max(until, history.End(writer.Record))
+		if writer := v.lines[name].writerAt(idle.to); writer != nil {
+			lastSeenFree = min(lastSeenFree, writer.served)
 		}
 	}
-	return until
+	waited := lastSeenFree - set.Call
+	if waited <= 0 {
+		return v.shortReservation
+	}
+	reserved := laterReservation
+	for waited >= reserved && reserved < never/reservationGrowth {
+		waited -= reserved
+		reserved *= reservationGrowth
+	}
+	return reserved + v.grace
 }

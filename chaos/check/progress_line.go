@@ -14,8 +14,8 @@ import (
 type line struct {
 	calls []*call // in the order in which they were made
 	sets  []*call // those of them that are waiting sets
-	// written has the exclusive holds, in the order in which they were granted.
-	written []*call
+	// writes has the exclusive holds, in the order in which they were granted.
+	writes []*call
 	// giveUps has the times at which waiters for a lock gave up, in order.
 	giveUps []time.Duration
 	// spare has the moments at which there was room, and within the bound for a grant nobody took it.
@@ -44,7 +44,7 @@ func newLine(calls []*call, b bounds, h health) *line {
 			l.sets = append(l.sets, c)
 		}
 		if c.Kind == history.Hold && c.Mode == history.Exclusive {
-			l.written = append(l.written, c)
+			l.writes = append(l.writes, c)
 		}
 		if c.Kind == history.Hold || c.Granted > 0 || c.waits() && c.Mode == history.Permit {
 			used = append(used, stretch{c.served - b.grant, c.gone})
@@ -57,7 +57,7 @@ func newLine(calls []*call, b bounds, h health) *line {
 		}
 	}
 	slices.Sort(l.giveUps)
-	slices.SortStableFunc(l.written, func(a, b *call) int { return cmp.Compare(a.served, b.served) })
+	slices.SortStableFunc(l.writes, func(a, b *call) int { return cmp.Compare(a.served, b.served) })
 	unused := outside(slices.Concat(used, l.splits))
 	l.spare = map[history.Mode][]stretch{
 		history.Exclusive: unused,
@@ -79,13 +79,13 @@ func (l *line) giveUpsBetween(after, before time.Duration) int {
 	return end - first
 }
 
-// lastWriter returns the last exclusive hold that was granted by a time, or nil.
-func (l *line) lastWriter(at time.Duration) *call {
-	granted := sort.Search(len(l.written), func(i int) bool { return l.written[i].served > at })
-	if granted == 0 {
+// writerAt returns the call that holds the name exclusively at a time, or nil.
+func (l *line) writerAt(at time.Duration) *call {
+	granted := sort.Search(len(l.writes), func(i int) bool { return l.writes[i].served > at })
+	if granted == 0 || history.End(l.writes[granted-1].Record) < at {
 		return nil
 	}
-	return l.written[granted-1]
+	return l.writes[granted-1]
 }
 
 // splits returns the times at which a name or a permit may be split among callers. That takes no fault,

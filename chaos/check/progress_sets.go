@@ -26,14 +26,14 @@ func (j *callJudge) namesOf(c *call) []string {
 	})
 }
 
-// starved reports whether later calls kept a set waiting though their holds were short.
+// starved reports whether later calls kept a set waiting for too long.
 //
 // When all who came before it are gone, it is the first at each of its names. Later calls get the names at which it
-// gives way. But it returns to these with a long reservation, which outlasts every short hold.
+// gives way. But it returns to these with a long reservation, which grows until it outlasts their holds.
 func (v *view) starved(c *call, wait stretch) bool {
 	earlier, later := v.rivals(c, wait)
 	if slices.ContainsFunc(earlier, isReader) || slices.ContainsFunc(later, isReader) {
-		return false // A set that gives way to readers loses its place.
+		return false // A set that gives way to readers leaves all its queues for a while.
 	}
 	first := wait.from + v.enqueue // From then on nobody is before it.
 	for _, rival := range earlier {
@@ -49,11 +49,10 @@ func (v *view) starved(c *call, wait stretch) bool {
 			break
 		}
 		passed++
-		length := h.gone - h.served
-		if length+v.grant > laterReservation || h.Once && h.Call < wait.from+tryGrace+v.order {
+		if h.Once && h.Call < wait.from+tryGrace+v.order {
 			first = max(first, h.gone)
 		} else {
-			longest = max(longest, length)
+			longest = max(longest, h.gone-h.served)
 		}
 	}
 	due := first + v.setBound(c, longest)
@@ -92,8 +91,12 @@ func (v *view) rivals(c *call, wait stretch) (earlier, later []*call) {
 }
 
 // setBound returns how long a set may wait that is the first at all its names, beside holds up to some length. It may
-// wait for a hold and give way at each name in turn. Then its long reservation outlasts one more hold.
+// wait for a hold and give way at each name in turn. Then it waits for one more hold with each long reservation.
 func (v *view) setBound(c *call, hold time.Duration) time.Duration {
 	turn := hold + v.grant
-	return v.shortReservation + v.enqueue + time.Duration(c.Set+1)*turn
+	bound := v.shortReservation + v.enqueue + time.Duration(c.Set+1)*turn
+	for reserved := laterReservation; reserved < min(turn, never/reservationGrowth); reserved *= reservationGrowth {
+		bound += turn
+	}
+	return bound
 }

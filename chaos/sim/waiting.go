@@ -22,8 +22,11 @@ func waitingPlan(seed uint64) fault.Plan {
 func (d *draft) eager() {
 	d.Eager = true
 	d.Names = 1
-	d.Duration = 3 * d.TTL
 	d.Plan = d.WithWork(fault.Pick(d.Dice, "", "shared", "permits", "sets", "sets", "any"))
+	if d.Work == "sets" && d.IntN(2) == 0 {
+		d.withTTLInUse() // Many holds outlast a long reservation then.
+	}
+	d.Duration = 3 * d.TTL
 }
 
 // manyPermits has more clients than a semaphore of 100 permits can serve, in a few processes.
