@@ -115,6 +115,61 @@ var waitingControls = []Control{
 		},
 	},
 	{
+		Name:   "reservations add up",
+		Breaks: "when one set gives way at a name, all other sets there that wait for a holder do so too",
+		By:     check.Idle,
+		Search: sim,
+		Edits: []Edit{
+			replace("internal/waiting/giveway.go", "c.Kind == Set && !c.insists()", "false"),
+		},
+	},
+	{
+		Name:   "long first reservation",
+		Breaks: "a set reserves only briefly until it has seen each of its names free",
+		By:     check.Idle,
+		Search: sim,
+		Edits: []Edit{
+			replace("internal/waiting/reservation.go", "return shortReservation", "return longReservation"),
+		},
+	},
+	{
+		Name:   "reservation without end",
+		Breaks: "a set that cannot be served gives way to later calls",
+		By:     check.Idle,
+		Search: sim,
+		Edits: []Edit{
+			replace("internal/waiting/reservation.go", "m.endReservation(c)", ""),
+		},
+	},
+	{
+		Name:   "only short reservations",
+		Breaks: "a set that has seen each of its names free reserves them for long enough to outlast short holds",
+		By:     check.Overtaken,
+		Search: sim,
+		Edits: []Edit{
+			replace("internal/waiting/reservation.go", "return c.growingReservation", "return shortReservation"),
+		},
+	},
+	{
+		Name:   "round ends with its caller",
+		Breaks: "a round whose caller has left goes on for the next caller of the Locker",
+		By:     check.Idle,
+		Search: sim,
+		Edits: []Edit{
+			replace("internal/acquire/inherit.go", "err == nil || c.waiter == nil", "true"),
+		},
+	},
+	{
+		Name:   "deadline ends every turn",
+		Breaks: "under overload a turn goes to a call with time left, or is passed on when that call leaves",
+		By:     check.Idle,
+		Search: sim,
+		Edits: []Edit{
+			replace("internal/waiting/poll.go", "remaining -= 3 * a.roundTrip", ""),
+			replace("internal/acquire/inherit.go", "err == nil || c.waiter == nil", "true"),
+		},
+	},
+	{
 		Name:   "wait without a pause",
 		Breaks: "a call that finds no quorum backs off before each retry",
 		By:     check.TooMuch,
