@@ -151,12 +151,12 @@ var waitingControls = []Control{
 		},
 	},
 	{
-		Name:   "round ends with its caller",
-		Breaks: "a round whose caller has left goes on for the next caller of the Locker",
-		By:     check.Idle,
+		Name:   "reservations never grow",
+		Breaks: "the reservations of a set that long holds keep passing grow until they outlast these",
+		By:     check.Overtaken,
 		Search: sim,
 		Edits: []Edit{
-			replace("internal/acquire/inherit.go", "err == nil || c.waiter == nil", "true"),
+			replace("internal/waiting/reservation.go", "c.growingReservation *= reservationGrowth", ""),
 		},
 	},
 	{
@@ -165,7 +165,7 @@ var waitingControls = []Control{
 		By:     check.Idle,
 		Search: sim,
 		Edits: []Edit{
-			replace("internal/waiting/poll.go", "remaining -= 3 * a.roundTrip", ""),
+			replace("internal/waiting/overload.go", "case !a.isOverloaded() ||", "case true ||"),
 			replace("internal/acquire/inherit.go", "err == nil || c.waiter == nil", "true"),
 		},
 	},

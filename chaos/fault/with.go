@@ -24,10 +24,12 @@ const (
 	NestedWork = "nested"
 	// DeadlinesWork has calls that all want the same names, and give up when the Patience is over.
 	DeadlinesWork = "deadlines"
+	// LoopsWork has a set of all names, beside clients that lock single ones again and again.
+	LoopsWork = "loops"
 )
 
 // leastNames is how many names a work needs, if that is more than one.
-var leastNames = map[string]int{"sets": 3, "any": 2, BankWork: 4, NestedWork: 2}
+var leastNames = map[string]int{"sets": 3, "any": 2, BankWork: 4, NestedWork: 2, LoopsWork: 2}
 
 // drawnWorks are those from which a seed draws. One more would change the plans of all seeds.
 var drawnWorks = []string{"", "shared", "permits", "sets", "once", "any"}
@@ -37,7 +39,7 @@ var leaseWorks = []string{"", "shared", "permits", "sets"}
 
 // Works are all values of Work.
 func Works() []string {
-	return append(slices.Clone(drawnWorks), MinHoldWork, LeaderWork, MaintenanceWork, BankWork, NestedWork, DeadlinesWork)
+	return append(slices.Clone(drawnWorks), MinHoldWork, LeaderWork, MaintenanceWork, BankWork, NestedWork, DeadlinesWork, LoopsWork)
 }
 
 // DrawWork is the work of a seed: in a third of the plans exclusive locks alone, in another all there is.

@@ -48,6 +48,7 @@ var Mix = map[string][]Kind{
 	"permits": {Permit}, "once": {Once}, "any": {Any}, fault.MinHoldWork: {MinHold, Contend, MinHold, Share},
 	fault.LeaderWork: {Lead, Lead, Lead, Seldom}, fault.MaintenanceWork: {Rival},
 	fault.BankWork: {Transfer}, fault.NestedWork: {Nest, Whole, Whole, Whole, Whole, Whole}, fault.DeadlinesWork: {Whole},
+	fault.LoopsWork: {Whole, Contend, Contend, Contend, Contend, Contend, Contend, Contend},
 }
 
 // heldForLong ends the names that clients renew over many TTLs.

@@ -59,12 +59,12 @@ var planChanges = map[string]func(*fault.Plan){
 
 	"hands over the whole lease": drawnLeasePlan,
 
-	"reservations add up":        crowdedNestedPlan,
-	"long first reservation":     drawnCalmPlan(fault.BankWork),
-	"reservation without end":    drawnCalmPlan(fault.NestedWork),
-	"only short reservations":    drawnCalmPlan("sets"),
-	"round ends with its caller": drawnCalmPlan(fault.DeadlinesWork),
-	"deadline ends every turn":   drawnCalmPlan(fault.DeadlinesWork),
+	"reservations add up":      crowdedNestedPlan,
+	"long first reservation":   drawnCalmPlan(fault.BankWork),
+	"reservation without end":  drawnCalmPlan(fault.NestedWork),
+	"only short reservations":  drawnLoopsPlan,
+	"reservations never grow":  drawnLoopsPlan,
+	"deadline ends every turn": drawnCalmPlan(fault.DeadlinesWork),
 }
 
 // search tries seeds until one catches the control. It gives up after 250 seeds or 10 s.

@@ -1,6 +1,8 @@
 package probe
 
 import (
+	"fmt"
+
 	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/sim"
 )
@@ -14,15 +16,15 @@ guard on
 fencing on
 `
 
-// bankPlan has thirty clients, most of which soon wait for the account that the last one holds.
+// bankPlan has transfers that keep running into the account that the last client holds.
 const bankPlan = calmPlan + `work bank
-clients 30
+clients 12
 share 4
 names 11
 ttl 10s
 maxttl 10s
-patience 4s
-duration 5s`
+patience 1s
+duration 6s`
 
 // nestedPlan has five clients that take a set for each one that nests the same two names.
 const nestedPlan = calmPlan + `work nested
@@ -34,15 +36,13 @@ maxttl 2s
 duration 2s
 `
 
-// loopsPlan has sets beside clients that lock single names again and again, for up to 400 ms.
-const loopsPlan = calmPlan + `work sets
+// loopsPlan has a set beside seven clients that lock its names singly, for up to a twenty-fifth of the TTL.
+const loopsPlan = calmPlan + `work loops
 eager on
-clients 9
+clients 8
 names 3
-ttl 10s
-maxttl 10s
-patience 1m
-duration 1m`
+patience 1h
+`
 
 // deadlinesPlan has a call for one name every millisecond, and a round trip of 4.5 ms.
 const deadlinesPlan = calmPlan + `work deadlines
@@ -52,17 +52,24 @@ names 1
 ttl 500ms
 maxttl 500ms
 patience 90ms
-duration 750ms
-`
+duration 750ms`
 
 // turns are the schedules in which a free name must soon go to a call that can use it (R14). Each is a plan.
 var turns = schedules{
-	"long first reservation":     func(w *world) { w.playPlan(bankPlan) },
-	"reservations add up":        func(w *world) { w.playPlan(nestedPlan + "clients 36") },
-	"reservation without end":    func(w *world) { w.playPlan(nestedPlan + "clients 6") },
-	"only short reservations":    func(w *world) { w.playPlan(loopsPlan) },
-	"round ends with its caller": func(w *world) { w.playPlan(deadlinesPlan + "cancel on") },
-	"deadline ends every turn":   func(w *world) { w.playPlan(deadlinesPlan) },
+	"long first reservation":   func(w *world) { w.playSeeds(bankPlan) },
+	"reservations add up":      func(w *world) { w.playSeeds(nestedPlan + "clients 36") },
+	"reservation without end":  func(w *world) { w.playSeeds(nestedPlan + "clients 6") },
+	"only short reservations":  func(w *world) { w.playSeeds(loopsPlan + "ttl 8s\nmaxttl 8s\nduration 8s") },
+	"reservations never grow":  func(w *world) { w.playSeeds(loopsPlan + "ttl 200s\nmaxttl 200s\nduration 200s") },
+	"deadline ends every turn": func(w *world) { w.playSeeds(deadlinesPlan) },
+}
+
+// playSeeds plays a plan with a few seeds, until one finds something. Whether a single seed does depends on the timing
+// of every request, and so changes with the library.
+func (w *world) playSeeds(text string) {
+	for seed := 0; seed < 5 && len(w.foundInPlan) == 0; seed++ {
+		w.playPlan(fmt.Sprintf("seed %d\n%s", seed, text))
+	}
 }
 
 // drawnCalmPlan returns a change that replaces a plan by one that some seed gives, with this work and without faults.
@@ -78,4 +85,10 @@ func drawnCalmPlan(work string) func(*fault.Plan) {
 func crowdedNestedPlan(p *fault.Plan) {
 	drawnCalmPlan(fault.NestedWork)(p)
 	p.Clients = 36
+}
+
+// drawnLoopsPlan has holds of up to some seconds, many of which outlast a long reservation.
+func drawnLoopsPlan(p *fault.Plan) {
+	drawnCalmPlan(fault.NestedWork)(p)
+	*p = p.WithWork(fault.LoopsWork).Slower(20)
 }
