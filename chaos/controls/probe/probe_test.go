@@ -42,8 +42,8 @@ func init() {
 func TestClean(t *testing.T) {
 	for name := range all {
 		t.Run(name, func(t *testing.T) {
-			if onProcesses[name] != nil || onCluster[name] != nil {
-				slowtest.SkipUnlessEnabled(t) // These schedules run in real time.
+			if onProcesses[name] != nil || onCluster[name] != nil || turns[name] != nil {
+				slowtest.SkipUnlessEnabled(t) // These schedules run in real time, or play several plans.
 			}
 			if found := playSchedule(t, name, false); len(found) > 0 {
 				t.Error(found)
