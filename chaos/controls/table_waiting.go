@@ -120,7 +120,7 @@ var waitingControls = []Control{
 		By:     check.Idle,
 		Search: sim,
 		Edits: []Edit{
-			replace("internal/waiting/giveway.go", "c.Kind == Set && !c.insists()", "false"),
+			replace("internal/waiting/giveway.go", "freeSlots < c.Size || entry.waitsForAnotherName()", "false"),
 		},
 	},
 	{
