@@ -149,5 +149,5 @@ func (v *view) reservationOf(set *call, idle stretch) time.Duration {
 		waited -= reserved
 		reserved *= reservationGrowth
 	}
-	return reserved + v.grace
+	return min(reserved, max(v.ttl, laterReservation)) + v.grace
 }

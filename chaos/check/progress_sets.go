@@ -29,7 +29,8 @@ func (j *callJudge) namesOf(c *call) []string {
 // starved reports whether later calls kept a set waiting for too long.
 //
 // When all who came before it are gone, it is the first at each of its names. Later calls get the names at which it
-// gives way. But it returns to these with a long reservation, which grows until it outlasts their holds.
+// gives way. But it returns to these with a long reservation, which grows until it outlasts their holds
+// or reaches a TTL.
 func (v *view) starved(c *call, wait stretch) bool {
 	earlier, later := v.rivals(c, wait)
 	if slices.ContainsFunc(earlier, isReader) || slices.ContainsFunc(later, isReader) {
@@ -49,7 +50,8 @@ func (v *view) starved(c *call, wait stretch) bool {
 			break
 		}
 		passed++
-		if h.Once && h.Call < wait.from+tryGrace+v.order {
+		outlastsAnyReservation := h.gone-h.served+v.grant > max(v.plan.TTL, laterReservation)
+		if outlastsAnyReservation || h.Once && h.Call < wait.from+tryGrace+v.order {
 			first = max(first, h.gone)
 		} else {
 			longest = max(longest, h.gone-h.served)

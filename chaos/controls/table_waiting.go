@@ -156,7 +156,7 @@ var waitingControls = []Control{
 		By:     check.Overtaken,
 		Search: sim,
 		Edits: []Edit{
-			replace("internal/waiting/reservation.go", "c.growingReservation *= reservationGrowth", ""),
+			replace("internal/waiting/reservation.go", "reservationGrowth*c.growingReservation", "c.growingReservation"),
 		},
 	},
 	{
