@@ -148,7 +148,7 @@ func TestCloseReleasesARoundThatWasNotPickedUp(t *testing.T) {
 		time.Sleep(100 * ms)
 		time.AfterFunc(5*ms, first.cancel)
 		f.ok(k.Unlock(background))
-		f.is(first.err(), context.Canceled, ErrGaveUp, ErrHeld)
+		f.is(first.err(), context.Canceled, ErrHeld)
 		close(roundIsPassedOn)
 		f.is(heir(), ErrClosed)
 		f.unlock(holder.get(trying))

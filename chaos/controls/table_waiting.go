@@ -165,7 +165,7 @@ var waitingControls = []Control{
 		By:     check.Idle,
 		Search: sim,
 		Edits: []Edit{
-			replace("internal/waiting/overload.go", "case !a.isOverloaded() ||", "case true ||"),
+			replace("internal/waiting/overload.go", "a.isOverloaded() && !c.hasTurnUnderOverload", "false"),
 			replace("internal/acquire/inherit.go", "err == nil || c.waiter == nil", "true"),
 		},
 	},
