@@ -27,7 +27,7 @@ var aliasMembers = map[reflect.Type]string{
 	reflect.TypeFor[node.Op]():    "String func() string",
 	reflect.TypeFor[node.Entry](): "Key string, Value string",
 	reflect.TypeFor[node.QueueEntry](): "Waiter string, Ticket uint64, Live Duration, " +
-		"Before func(QueueEntry) bool, LockerID func() string, Value func() string",
+		"Before func(QueueEntry) bool, Value func() string",
 	reflect.TypeFor[node.Message](): "At uint64, Kind MessageKind, Key string, Value string, Token uint64, " +
 		"Next string, Rival uint64, FreeSlots int",
 	reflect.TypeFor[node.Rules](): "Guard bool, MaxTTL Duration, MinQuarantine Duration, N int, Fencing bool, " +

@@ -143,7 +143,7 @@ func (s *Server) announceIdle(req protocol.Poll, q *queue, ownEntries map[string
 // offerSlots sends each of the first waiters a message about one free slot, at most four per Locker.
 func (s *Server) offerSlots(family string, q *queue, ownEntries map[string]bool, free []int) {
 	offers := make(map[string]int)
-	slotsAhead := 0
+	freeCount := len(free)
 	for _, p := range q.inLine() {
 		if len(free) == 0 {
 			return
@@ -151,15 +151,15 @@ func (s *Server) offerSlots(family string, q *queue, ownEntries map[string]bool,
 		if !p.canUse(free[0]) {
 			continue
 		}
-		if slotsAhead > protocol.MaxSlotsAheadOfFair && protocol.HasFairMark(p.value()) {
+		if freeCount-len(free) > protocol.MaxSlotsAheadOfFair && protocol.HasFairMark(p.value()) {
 			return
 		}
-		slotsAhead += p.slotsNeeded()
+		index := protocol.IndexOfSlotFor(node.QueueEntry{Waiter: p.waiter, Ticket: p.ticket}, free)
 		if locker := lockerOf(p.value()); !ownEntries[p.waiter] && offers[locker] < 4 {
 			offers[locker]++
-			s.publishFree(p, keyspace.Slot(family, free[0]))
+			s.publishFree(p, keyspace.Slot(family, free[index]))
 		}
-		free = free[min(p.slotsNeeded(), len(free)):]
+		free = slices.Concat(free[:index], free[min(index+p.slotsNeeded(), len(free)):])
 	}
 }
 

@@ -1,6 +1,7 @@
 package protocol
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -148,6 +149,18 @@ func (e QueueEntry) Value() string {
 
 // LockerIDOf returns the ID of the Locker that has made a value.
 func LockerIDOf(value string) string { return value[:min(len(value), LockerIDLength)] }
+
+// IndexOfSlotFor returns which of the free slots, in ascending order, a waiter asks for. That is the lowest, unless the
+// waiter is Fair. Then it is the first from a slot that its ticket determines. With the lowest, each release would shift the
+// slots of all waiters, and one would ask for the slot that another has just been offered. The loser would be overtaken.
+func IndexOfSlotFor(entry QueueEntry, free []int) int {
+	slotCount := SlotCount(entry.Value())
+	if !HasFairMark(entry.Value()) || slotCount == 0 {
+		return 0
+	}
+	start := int(entry.Ticket % uint64(min(slotCount, MaxSlotsReadDirectly)))
+	return max(0, slices.IndexFunc(free, func(slot int) bool { return start <= slot && slot < slotCount }))
+}
 
 // WaiterName returns the name under which a waiter stands in a queue. The name includes the TTL,
 // so that a node can hand the key over without asking the waiter.

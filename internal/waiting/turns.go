@@ -1,6 +1,8 @@
 package waiting
 
 import (
+	"slices"
+
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/waiting/nodeview"
 )
@@ -102,7 +104,6 @@ func (a *agent) lockAvailability(writer *queueEntry) availability {
 func (a *agent) assignFreeSlotsAndWakeCalls(free []int) {
 	a.extraEntriesToStore = min(len(free), maxEntriesOnNodesPerQueue)
 	othersWait := a.viewsByNode.OthersWait()
-	woken := 0
 	first := a.firstWriterWithTimeLeft()
 	for entry := range a.nonReaderQueue.all {
 		if entry.arrivedBefore(first) {
@@ -111,14 +112,13 @@ func (a *agent) assignFreeSlotsAndWakeCalls(free []int) {
 		if !entry.coveredBySuccessfulPoll || othersWait && !entry.storedOnNodes {
 			// The entry's position in line is unknown until a poll. Waiters of other Lockers may be ahead of the
 			// entry, or may not know about it.
-			if woken < len(free) && !a.isBackingOff() && a.slotsNeededByEarlierWaiters(entry)+woken < len(free) {
+			if len(free) > 0 && !a.isBackingOff() && a.slotsNeededByEarlierWaiters(entry) < len(free) {
 				a.pollNow()
 			}
 			return
 		}
 		slotsAhead := a.slotsNeededByEarlierWaiters(entry)
-		rank := slotsAhead + woken
-		freeForEntry := len(free) - rank
+		freeForEntry := len(free) - slotsAhead
 		if entry.call.Fair && slotsAhead > protocol.MaxSlotsAheadOfFair {
 			freeForEntry = 0
 		}
@@ -130,9 +130,23 @@ func (a *agent) assignFreeSlotsAndWakeCalls(free []int) {
 		if freeForEntry <= 0 {
 			return
 		}
-		a.machine.wakeForAttempt(Wakeup{Call: entry.call, Reason: Turn, Slot: free[rank]}, free[rank])
-		woken++
+		slot := a.slotFor(entry, free, slotsAhead)
+		a.machine.wakeForAttempt(Wakeup{Call: entry.call, Reason: Turn, Slot: slot}, slot)
+		free = slices.DeleteFunc(free, func(other int) bool { return other == slot })
 	}
+}
+
+// slotFor returns the free slot that an entry asks for, if the waiters of other Lockers need slotsAhead slots first.
+func (a *agent) slotFor(entry *queueEntry, free []int, slotsAhead int) int {
+	if !entry.call.isFairForPermit() {
+		return free[slotsAhead]
+	}
+	left := slices.Clone(free)
+	for range slotsAhead {
+		index := protocol.IndexOfSlotFor(a.viewsByNode.FirstOtherWithFreeSlot(), left)
+		left = slices.Delete(left, index, index+1)
+	}
+	return left[protocol.IndexOfSlotFor(entry.asNodeEntry(), left)]
 }
 
 // slotsNeededByEarlierWaiters returns how many free slots an entry must leave to earlier waiters outside the local

@@ -143,21 +143,38 @@ local function poll_lock(own_entries, has_removed)
   return {}, left, others
 end
 
+-- index_of_slot_for returns which of the free slots a waiter asks for; see IndexOfSlotFor in package
+-- protocol.
+local function index_of_slot_for(entry, free)
+  if not has_fair_mark(entry) then
+    return 1
+  end
+  local start = ticket_of(queue, entry) % math.min(slot_count_of(entry), max_slots_read)
+  for i, slot in ipairs(free) do
+    if slot >= start and can_use(entry, slot) then
+      return i
+    end
+  end
+  return 1
+end
+
 -- offer_slots sends each of the first waiters a message about one free slot. A set takes several
 -- slots, and the waiters behind it get none until it has enough. One Locker gets at most four
 -- messages, and then polls by itself. The offers end at a Fair waiter that is too far from the head.
 local function offer_slots(own_entries, free)
-  local next_free, offers = 1, {}
+  local left, offers = {unpack(free)}, {}
   for entry in entries(queue) do
-    local slot = free[next_free]
-    if not slot then
+    if not left[1] then
       return
     end
-    if can_use(entry, slot) then
-      if next_free - 1 > ${max_slots_ahead_of_fair} and has_fair_mark(entry) then
+    if can_use(entry, left[1]) then
+      if #free - #left > ${max_slots_ahead_of_fair} and has_fair_mark(entry) then
         return
       end
-      next_free = next_free + (set_size(entry) or 1)
+      local slot = table.remove(left, index_of_slot_for(entry, left))
+      for _ = 2, set_size(entry) or 1 do
+        table.remove(left, 1)
+      end
       local locker = locker_of(value_of(entry))
       if not own_entries[entry] and offers[locker] ~= 4 then
         offers[locker] = (offers[locker] or 0) + 1
