@@ -85,7 +85,8 @@ func costOfMany(percentHeld int) func(time.Duration) numbers {
 				}
 				return b.rotate(permits, permits*percentHeld/100, each/2)
 			}
-			return loopback.run(measure, redlock.WithTTL(time.Minute+6*each)) // No renewal is to count as cost.
+			// Renewals are not to count as cost. A longer TTL would make the permits long locks.
+			return loopback.run(measure, redlock.WithTTL(time.Minute))
 		}
 		large := with(10_000)
 		if large["refused"] > 0 {
