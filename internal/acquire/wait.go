@@ -65,13 +65,16 @@ func (c *call) releaseSubscriptions() {
 // shouldQueueFirst reports whether the call should join the queue without trying for the lock first. It should
 // if that attempt would overtake other waiters or would be in vain.
 func (c *call) shouldQueueFirst() bool {
-	isSet := len(c.targets) > 1
-	if c.queueTopics == nil || isSet && !c.options.Fair || c.options.IsTry() {
+	if c.queueTopics == nil || c.options.IsTry() {
 		return false
 	}
 	if c.waitLeft() < c.settings().NodeTimeout && !c.Subscriptions.Ready() {
 		// Queueing needs a subscription to the nodes' messages, and the option Wait could run out before it is ready.
 		return false
+	}
+	if len(c.targets) > 1 {
+		// That other calls wait is no reason, because they may be sets that have given way.
+		return c.options.Fair || c.Waiters.AnyOverloaded(c.queueTopics)
 	}
 	if c.semaphore != nil && c.FreeSlots.Searchers(c.semaphore.slots) >= maxConcurrentPermitSearches {
 		return true

@@ -47,7 +47,7 @@ func (a *agent) removeDeparted(entry *queueEntry, wasAttempting bool) {
 // have to wait for the poll.
 func (a *agent) departureNeedsPoll(entry *queueEntry, wasAttempting bool) bool {
 	switch {
-	case entry.call.Kind == Set && (wasAttempting || !entry.call.deadlinePassed(a.now())):
+	case entry.call.Kind == Set:
 		return true
 	case entry.removalCanWait:
 		return false

@@ -46,6 +46,13 @@ func (a *agent) isOverloaded() bool {
 	return a.callCount > maxCallsWithoutOverload && a.now().Sub(a.lastGaveUpAt) < a.machine.cfg.Heartbeat
 }
 
+// HasOverloadedQueue reports whether calls have been timing out at the topic, and many still stand in its local queue.
+// A further call would ask the nodes in vain, and delay the rounds of the others.
+func (m *Machine) HasOverloadedQueue(topic Topic) bool {
+	a := m.agents[topic]
+	return a != nil && a.isOverloaded() && a.nonReaderQueue.list.Len() > maxCallsWithoutOverload
+}
+
 // expectsCancellations reports whether calls are likely to be cancelled after the same time as one that was lately
 // cancelled in vain. That is how the timeout of a program's own clients shows. The expectation soon ends, because it
 // costs polls and may be wrong.
