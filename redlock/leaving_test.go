@@ -2,6 +2,7 @@ package redlock_test
 
 import (
 	"context"
+	"maps"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -31,11 +32,14 @@ var takers = map[string]taker{
 	},
 }
 
-// Whenever the first waiter is cancelled, the next one gets the lock, no later than the first would have got it if
-// that was in its round. Nothing stays locked.
+// If the first waiter is cancelled during its round, the next one gets the lock no later than the first would have.
+// Nothing stays locked.
 func TestNextCallerFinishesTheRound(t *testing.T) {
 	const trip = 4 * ms
-	rows(t, scripted(3), takers, func(f *client, take taker) {
+	// A set of permits first lists the free slots, so the time of its round varies.
+	withFixedRound := maps.Clone(takers)
+	delete(withFixedRound, "permits")
+	rows(t, scripted(3), withFixedRound, func(f *client, take taker) {
 		holder, c := f.plain(), f.plain()
 		f.distance(trip / 2)
 		// play returns how long after the release a call got the lock. The first waiter is cancelled at cancelAt.
@@ -151,6 +155,7 @@ func TestCloseReleasesARoundThatWasNotPickedUp(t *testing.T) {
 		f.is(first.err(), context.Canceled, ErrHeld)
 		close(roundIsPassedOn)
 		f.is(heir(), ErrClosed)
+		time.Sleep(10 * ms) // The nodes notice that the subscriptions have ended.
 		f.unlock(holder.get(trying))
 	})
 }

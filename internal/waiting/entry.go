@@ -84,6 +84,16 @@ func (e *queueEntry) asNodeEntry() node.QueueEntry {
 
 func (e *queueEntry) arrivedBefore(other *queueEntry) bool { return e.compareArrival(other) < 0 }
 
+// hasEarlierLocalWaiter reports whether a call that began before the entry's is in one of the agent's local queues.
+func (e *queueEntry) hasEarlierLocalWaiter() bool {
+	for _, queue := range e.agent.localQueues() {
+		if first := queue.first(); first != nil && first.arrivedBefore(e) {
+			return true
+		}
+	}
+	return false
+}
+
 // compareArrival orders two entries by the time at which their calls began.
 func (e *queueEntry) compareArrival(other *queueEntry) int {
 	return cmp.Or(e.call.StartedAt.Compare(other.call.StartedAt), cmp.Compare(e.call.arrivalNumber, other.call.arrivalNumber))

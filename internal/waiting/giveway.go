@@ -109,9 +109,9 @@ func (m *Machine) pauseIfLosingRounds(c *Call) {
 	if pause == 0 {
 		return
 	}
-	// The sets behind it that want the same would lose too, one after the other.
+	// The other sets that want the same would lose too, one after the other.
 	for entry := range c.entries[0].agent.nonReaderQueue.all {
-		if entry.call.Kind == Set && slices.Equal(entry.call.Topics, c.Topics) {
+		if entry.call.Kind == Set && entry.call.Size == c.Size && slices.Equal(entry.call.Topics, c.Topics) {
 			m.pause(entry.call, pause)
 		}
 	}

@@ -56,15 +56,11 @@ func (c *Call) isNextAfter(other *Call) bool {
 	if !c.Fair && c.StartedAt.Sub(other.turnOwnerStartedAt) <= maxOvertakingTime {
 		return true
 	}
-	return c.holdsForAllEntries(func(e *queueEntry) bool { return e.hasGivenWay || e.isFirstOfAll() })
+	return c.holdsForAllEntries((*queueEntry).isFirstOfAll)
 }
 
 // isFirstOfAll reports whether no waiter of any Locker is known to come before the entry.
 func (e *queueEntry) isFirstOfAll() bool {
-	a := e.agent
-	if reader := a.readerQueue.first(); e != a.nonReaderQueue.first() || reader != nil && reader.arrivedBefore(e) {
-		return false
-	}
 	listsAllAhead := func(view *nodeview.View) bool { return view.Clock.NodeMicros > 0 && !view.MayHideWriters() }
-	return a.isFirstOnMajority(e, listsAllAhead)
+	return !e.hasEarlierLocalWaiter() && e.agent.isFirstOnMajority(e, listsAllAhead)
 }

@@ -82,10 +82,8 @@ func (e *queueEntry) mayBeTaken() bool {
 		return true
 	}
 	a := e.agent
-	for _, queue := range a.localQueues() {
-		if first := queue.first(); first != nil && first.arrivedBefore(e) {
-			return false
-		}
+	if e.hasEarlierLocalWaiter() {
+		return false
 	}
 	isAttempted := a.readerAttemptsInProgress > 0 || a.isAttemptingSlot(nodeview.AllSlots)
 	return !e.call.Fair && !isAttempted && a.isFirstOnMajority(e, (*nodeview.View).HasFreeSlot)
