@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/prometheus/client_golang v1.25.0
-	github.com/quorumlock/redlock v0.0.0-20261229133306-7b9ca86145d2
+	github.com/quorumlock/redlock v0.0.0-20261229134516-2d57385a0cec
 )
 
 require (
