@@ -2,7 +2,6 @@ package redlock_test
 
 import (
 	"context"
-	"maps"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -36,15 +35,19 @@ var takers = map[string]taker{
 // Nothing stays locked.
 func TestNextCallerFinishesTheRound(t *testing.T) {
 	const trip = 4 * ms
-	// A set of permits first lists the free slots, so the time of its round varies.
-	withFixedRound := maps.Clone(takers)
-	delete(withFixedRound, "permits")
-	rows(t, scripted(3), withFixedRound, func(f *client, take taker) {
+	// The holder has a single key, so that the time of the waiter's round does not vary.
+	type row struct{ hold, take taker }
+	kinds := map[string]row{
+		"lock":   {takers["lock"], takers["lock"]},
+		"permit": {takers["permit"], takers["permit"]},
+		"set":    {takers["lock"], takers["set"]},
+	}
+	rows(t, scripted(3), kinds, func(f *client, r row) {
 		holder, c := f.plain(), f.plain()
 		f.distance(trip / 2)
 		// play returns how long after the release a call got the lock. The first waiter is cancelled at cancelAt.
 		play := func(cancelAt time.Duration) (served time.Duration) {
-			held, err := take(background, holder)
+			held, err := r.hold(background, holder)
 			f.ok(err)
 			ctx, cancel := context.WithCancel(background)
 			defer cancel()
@@ -53,7 +56,7 @@ func TestNextCallerFinishesTheRound(t *testing.T) {
 			for _, ctx := range []context.Context{ctx, background} {
 				calls.Go(func() {
 					// A long lock is handed over briefly and then replaced, so that every kind of waiter makes a round.
-					if k, err := take(ctx, c, TTL(time.Hour)); err == nil {
+					if k, err := r.take(ctx, c, TTL(time.Hour)); err == nil {
 						first.Do(func() { served = f.elapsed() })
 						f.ok(k.Unlock(background))
 					}
