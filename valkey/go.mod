@@ -3,7 +3,7 @@ module github.com/quorumlock/redlock/valkey
 go 1.26.0
 
 require (
-	github.com/quorumlock/redlock v0.0.0-20261229134516-2d57385a0cec
+	github.com/quorumlock/redlock v0.0.0-20261229142524-69866a1efde1
 	github.com/valkey-io/valkey-go v1.0.80
 )
 
