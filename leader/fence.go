@@ -13,7 +13,7 @@ import (
 var ErrDeposed = errors.New("leader: there has been a later leader")
 
 // errZeroToken rejects a token of 0, because a fence with that token would keep no earlier leader out.
-var errZeroToken = errors.New("leader: the token is 0: that of no lock, or of a Locker made WithoutFencing")
+var errZeroToken = errors.New("leader: the token is 0: that of no lock, or of a Locker made WithoutFencing or WithBestEffort")
 
 // FenceSQL lets a transaction continue only if no later leader has written. Call it first
 // in each transaction, with the token of the term. After any error, roll back; after

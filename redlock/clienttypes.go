@@ -8,6 +8,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/goredis"
+	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/settings"
 )
 
@@ -19,26 +20,35 @@ func checkClientType(s *settings.Locker, client redis.UniversalClient) error {
 	if isNil(inner) {
 		return errors.New("the client is nil")
 	}
+	if s.BestEffort {
+		return nil
+	}
 	switch inner.(type) {
 	case *redis.Client:
 		return nil // If it leads to a replica, as with ReplicaOnly, the node finds that out.
 	case *redis.ClusterClient:
 		if s.RestartGuard || s.Fencing {
-			return errors.New("a Cluster client needs NewCluster, or else WithoutRestartGuard and WithoutFencing: " +
-				"as one node it does not have names, epoch and counters on one server " +
-				"(for a master behind Sentinel, use redis.NewFailoverClient, without RouteByLatency and RouteRandomly)")
+			return unsafeClientError("a Cluster client as one node has no restart guard and no tokens",
+				"give it to NewUniversal or NewCluster; "+nodeerror.VotersWarning)
 		}
 		return nil
 	case *redis.Ring:
-		return errors.New("a Ring spreads names over servers and moves them when one fails: give one client per master")
+		return unsafeClientError("a Ring spreads names over servers and moves them when one fails", "give one client per master")
 	case *redis.MultiDBClient:
-		return errors.New("a MultiDBClient moves to another server when one fails, and the locks do not move with it: give one client per master")
+		return unsafeClientError("a MultiDBClient moves to another server when one fails, and the locks do not move with it",
+			"give one client per master")
 	}
 	// A program may be built with a later go-redis, which may have more types.
 	if declaredByGoRedis(inner) {
-		return fmt.Errorf("it is not known whether a %T stays with one master: give one redis.Client per master", inner)
+		return unsafeClientError(fmt.Sprintf("it is not known whether a %T stays with one master", inner),
+			"give one redis.Client per master")
 	}
 	return nil
+}
+
+// unsafeClientError refuses a client, and names both ways out.
+func unsafeClientError(fault, remedy string) error {
+	return fmt.Errorf("%s: %s; %s", fault, remedy, nodeerror.BestEffortAdvice)
 }
 
 func declaredByGoRedis(client redis.UniversalClient) bool {

@@ -30,10 +30,10 @@ import (
 //
 // The option ?namespace=shop: is [WithNamespace]. A blank or quote at either end of it must be
 // percent-encoded. It must be the same in all addresses. So must
-// ?guard=off, which is [WithoutRestartGuard], for tests and development. The option
-// ?guard=witness is [WithWitnessGuard] for one node. Three options name files for TLS, which are read for
-// each connection. You need them if the system does not know the server's certificate authority, or if the
-// server asks for a client certificate:
+// ?guard=off, which is [WithoutRestartGuard], for tests and development, and ?guard=best-effort, which is
+// [WithBestEffort]. The option ?guard=witness is [WithWitnessGuard] for one node. Three options name files for
+// TLS, which are read for each connection. You need them if the system does not know the server's certificate
+// authority, or if the server asks for a client certificate:
 //
 //	rediss://host:6379?cacert=/etc/redis/ca.pem&cert=/etc/redis/client.pem&key=/etc/redis/client.key
 //
@@ -45,6 +45,9 @@ func Open(urls []string, opts ...Option) (*Locker, error) {
 	s, faults := resolveOptionsFor(addresses, opts)
 	if len(urls) == 0 {
 		faults = append(faults, errors.New("no nodes: give at least one URL, such as redis://127.0.0.1:6379 (if they come from an environment variable, it is unset or empty)"))
+	}
+	if s.BestEffort {
+		addressFaults = append(addressFaults, address.SetBestEffort(addresses)...)
 	}
 	nodes, err := nodesOfGroup(addresses, s.Group)
 	if err != nil {
@@ -60,11 +63,20 @@ func Open(urls []string, opts ...Option) (*Locker, error) {
 		return nil, err
 	}
 	return newLockerWithOwnClients(s, len(nodes), func(i int, options node.Options) (*node.Redis, io.Closer) {
-		client := nodes[i].NewLockerClient(s.NodeTimeout)
-		options.Name = cmp.Or(options.Name, nodes[i].Name())
-		options.Witness = options.Witness || nodes[i].Guard == address.GuardWitness
-		return node.NewClient(goredis.NewInSlot(client.Client, client.HashSlot, s.NodeTimeout), options), client
+		return newNodeAt(nodes[i], options)
 	})
+}
+
+// newNodeAt makes the node at an address, and returns it with the client that it uses.
+func newNodeAt(a *address.Address, options node.Options) (*node.Redis, io.Closer) {
+	options.Name = cmp.Or(options.Name, a.Name())
+	options.Witness = options.Witness || a.Guard == address.GuardWitness
+	if a.IsWholeCluster() {
+		client := a.NewClusterClient(options.Timeout)
+		return node.New(client, options), client
+	}
+	client := a.NewLockerClient(options.Timeout)
+	return node.NewClient(goredis.NewInSlot(client.Client, client.HashSlot, options.Timeout), options), client
 }
 
 // nodesOfGroup returns the address of each node of a Locker.
@@ -98,10 +110,14 @@ func newLockerWithOwnClients(
 	return l, nil
 }
 
-// resolveOptionsFor is resolveOptions with the options on which all addresses agree: the namespace, and guard=off.
+// resolveOptionsFor is resolveOptions with the options on which all addresses agree: the namespace, guard=off
+// and guard=best-effort.
 func resolveOptionsFor(addresses []*address.Address, opts []Option) (settings.Locker, []error) {
 	if address.IsGuardOff(addresses) {
 		opts = append(slices.Clip(opts), WithoutRestartGuard())
+	}
+	if address.IsBestEffort(addresses) {
+		opts = append(slices.Clip(opts), WithBestEffort())
 	}
 	s, faults := resolveOptions(opts)
 	if len(addresses) == 0 || addresses[0].Namespace == "" {

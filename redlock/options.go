@@ -63,7 +63,7 @@ func WithMinQuarantine(d time.Duration) Option {
 //
 // Use it for tests and development: a throw-away Redis then grants locks at once, and miniredis
 // works. [Open] also takes it from the URLs, as ?guard=off. In production it is only for nodes that are
-// known never to forget, and for a ClusterClient as one node of [New]. [NewCluster] has the guard.
+// known never to forget. For a server that is refused even so, see [WithBestEffort].
 //
 // One such Locker voids the guard for all other clients of its nodes: see [NodeGuardBypassed].
 func WithoutRestartGuard() Option {
@@ -84,6 +84,24 @@ func WithWitnessGuard() Option {
 // WithoutFencing switches fencing tokens off, so that [Lock.Token] returns 0.
 func WithoutFencing() Option {
 	return func(c *config) { c.Fencing = false }
+}
+
+// WithBestEffort is for locks that only save duplicate work. It promises what redsync promises, and takes any server
+// that redsync can use: a cache that evicts keys, an old Redis or miniredis, a user without INFO, any Sentinel set-up,
+// a cluster, a Ring, or a proxy such as twemproxy. The first lock is granted at once. [Open] also takes it from the URLs,
+// as ?guard=best-effort.
+//
+// The price: a restart, a failover or an eviction can give one lock to two clients, until the first one's next renewal
+// fails. And there are no tokens, so the fences of package leader refuse such a lock. The option includes
+// [WithoutRestartGuard] and [WithoutFencing].
+//
+// The key of a lock is its name, also on a cluster. So it excludes redsync and redislock there, but not a Locker with
+// cluster voters: see [NewCluster].
+//
+// Where the keys are on several servers, waiters retry instead of being woken, [Locker.List] fails, and the names of a set
+// need a common {tag}. Behind a proxy that spreads keys, sets and semaphores fail at once.
+func WithBestEffort() Option {
+	return func(c *config) { c.BestEffort = true }
 }
 
 // WithObserver calls f for each Event. f is called from many goroutines and must not

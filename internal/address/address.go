@@ -47,6 +47,8 @@ const (
 	GuardWitness Guard = "witness"
 	// GuardOff switches the restart guard off. All addresses of a list have it, or none.
 	GuardOff Guard = "off"
+	// GuardBestEffort also switches tokens and the checks of the server off (R20). All addresses of a list have it, or none.
+	GuardBestEffort Guard = "best-effort"
 )
 
 // Address says how to reach one node, and how to lock there. The address of a cluster stands for several nodes, until
@@ -194,14 +196,17 @@ func ParseList(texts []string) (addresses []*Address, faults []error) {
 	return addresses, nil
 }
 
-// checkGuards returns an error if some addresses switch the restart guard off, and others do not.
+// checkGuards returns an error if some addresses switch the restart guard off, and others do not, or in another way.
 func checkGuards(addresses []*Address) error {
-	unguarded := slices.IndexFunc(addresses, func(a *Address) bool { return a.Guard == GuardOff })
-	guarded := slices.IndexFunc(addresses, func(a *Address) bool { return a.Guard != GuardOff })
-	if unguarded < 0 || guarded < 0 {
-		return nil
+	for _, guard := range []Guard{GuardBestEffort, GuardOff} {
+		with := slices.IndexFunc(addresses, func(a *Address) bool { return a.Guard == guard })
+		without := slices.IndexFunc(addresses, func(a *Address) bool { return a.Guard != guard })
+		if with >= 0 && without >= 0 {
+			return fmt.Errorf("node %d has guard=%s, but node %d has not: give ?guard=%[2]s to every URL, or to none",
+				with+1, guard, without+1)
+		}
 	}
-	return fmt.Errorf("node %d has guard=off, but node %d has not: give ?guard=off to every URL, or to none", unguarded+1, guarded+1)
+	return nil
 }
 
 func (a *Address) describeNamespace() string {

@@ -41,7 +41,8 @@ func ParseOptions(text string) (*redis.Options, error) {
 			"give the URL to redlock.Open, or leave the option out and use redlock.WithNamespace")
 	case a.Guard != "":
 		return nil, errors.New("redis.Options cannot hold the option guard: " +
-			"give the URL to redlock.Open, or leave the option out and use redlock.WithoutRestartGuard or redlock.WithWitnessGuard")
+			"give the URL to redlock.Open, or leave the option out and use " +
+			"redlock.WithoutRestartGuard, redlock.WithWitnessGuard or redlock.WithBestEffort")
 	}
 	if err := a.checkTLSFiles(); err != nil {
 		return nil, err

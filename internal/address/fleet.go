@@ -36,7 +36,7 @@ func isOneCluster(addresses []*Address) bool {
 }
 
 // Fleet returns one address for each node of one of several groups, given the result of [ParseList]. A cluster
-// stands for its voters. A list with the option groups is cut into equal parts, unless it is one cluster.
+// stands for its voters, or with best effort for one node. A list with the option groups is cut into equal parts, unless it is one cluster.
 func Fleet(addresses []*Address, group, groups int) ([]*Address, error) {
 	if len(addresses) > 0 && addresses[0].Groups > 1 && !isOneCluster(addresses) {
 		size := len(addresses) / groups
@@ -44,7 +44,7 @@ func Fleet(addresses []*Address, group, groups int) ([]*Address, error) {
 	}
 	var nodes []*Address
 	for _, a := range addresses {
-		if a.Topology != Cluster {
+		if a.Topology != Cluster || a.IsWholeCluster() {
 			nodes = append(nodes, a)
 			continue
 		}
@@ -76,5 +76,5 @@ func GroupCount(addresses []*Address) int {
 
 // IsGuardOff reports whether the result of [ParseList] switches the restart guard off.
 func IsGuardOff(addresses []*Address) bool {
-	return len(addresses) > 0 && addresses[0].Guard == GuardOff
+	return IsBestEffort(addresses) || len(addresses) > 0 && addresses[0].Guard == GuardOff
 }

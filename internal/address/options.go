@@ -92,8 +92,9 @@ var (
 	tlsVersions = &choices{advice: "Tls12, Tls13 or Tls12|Tls13", canonical: map[string]string{
 		"none": "1.2", "tls12": "1.2", "tls12|tls13": "1.2", "tls13|tls12": "1.2", "tls13": "1.3",
 	}}
-	guards = &choices{advice: "off or witness", canonical: map[string]string{
+	guards = &choices{advice: "off, witness or best-effort", canonical: map[string]string{
 		"off": string(GuardOff), "witness": string(GuardWitness),
+		"best-effort": string(GuardBestEffort), "best_effort": string(GuardBestEffort), "besteffort": string(GuardBestEffort),
 	}}
 	onlyFalse = &choices{advice: "false", canonical: map[string]string{"false": off, "0": off}}
 )

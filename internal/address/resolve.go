@@ -37,6 +37,9 @@ func (d *draft) resolve() (*Address, error) {
 			return nil, err
 		}
 	}
+	if err := a.checkBestEffort(); err != nil {
+		return nil, err
+	}
 	return a, nil
 }
 

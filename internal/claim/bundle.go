@@ -53,8 +53,8 @@ func (p *bundleProgress) countDecision() {
 
 // splitOffSingles separates the extensions that can be combined into one request from those that need their own.
 func splitOffSingles(group *broadcast.Group, bids []*Bid) (combined, single []*Bid) {
-	// A user's nodes do not know the request, and a ClusterClient has its keys on several servers.
-	hasManyServers := func(n *node.Redis) bool { return n.Target().Cluster }
+	// A user's nodes do not know the request, and a cluster, a Ring or a proxy has its keys on several servers.
+	hasManyServers := func(n *node.Redis) bool { return !n.HasOneServer() }
 	if len(group.OwnedNodes) == 0 || slices.ContainsFunc(group.OwnedNodes, hasManyServers) {
 		return nil, bids
 	}

@@ -36,6 +36,12 @@ type UnpooledConnector interface {
 	ConnectUnpooled() Conn
 }
 
+// HelloOmitter is a Client whose library begins each connection with HELLO, and that can leave the command out.
+type HelloOmitter interface {
+	// OmitHello makes later connections log in with AUTH, as on a server that does not know HELLO.
+	OmitHello()
+}
+
 // SlotClient is a Client for a node that is one hash slot of a Redis Cluster (R18). Each of its connections leads to
 // the server that was last known as the slot's master.
 type SlotClient interface {

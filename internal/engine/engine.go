@@ -153,6 +153,7 @@ func (e *Engine) nodeOptions(i, nodeCount int, peers *node.Peers) node.Options {
 			Witness:       s.WitnessGuard,
 			Groups:        s.Group.Count,
 			Group:         s.Group.Index,
+			BestEffort:    s.BestEffort,
 		},
 		Peers:           peers,
 		Notify:          func(addr string, err error) { e.onNodeStateChange(i, addr, err) },

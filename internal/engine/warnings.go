@@ -30,7 +30,7 @@ type warningState struct {
 
 var errGuardBypassed = errors.New("other clients use this node with the restart guard, and this one has it off: " +
 	"after a restart of the node it can take a lock that they still hold. " +
-	"Leave out ?guard=off and WithoutRestartGuard, or use another server")
+	"Leave out ?guard=off, ?guard=best-effort, WithoutRestartGuard and WithBestEffort, or use another server")
 
 // warnIfGuardIsBypassed emits NodeGuardBypassed in the background, if this Locker has no restart guard and node i has
 // an epoch. A failure to read the epoch is ignored, because such a Locker needs no right to that key.

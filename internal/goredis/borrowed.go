@@ -59,6 +59,8 @@ func (b *borrowedClient) Target() driver.Target {
 	switch inner := Unwrap(b.client).(type) {
 	case *redis.ClusterClient:
 		target = driver.Target{Name: "cluster " + strings.Join(inner.Options().Addrs, ","), Cluster: true}
+	case *redis.Ring:
+		target.Cluster = true
 	case interface{ Options() *redis.Options }:
 		target = targetOf(inner.Options(), b.nodeNumber)
 		target.Name = typeName

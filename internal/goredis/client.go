@@ -57,6 +57,7 @@ func newOwnConnectionsClient(program *redis.Client, timeout time.Duration, nodeN
 	}}
 	c.options = c.dedicatedOptions(*program.Options(), timeout)
 	c.dedicatedClient = redis.NewClient(c.options)
+	c.dedicatedClient.AddHook(&c.helloHook)
 	c.dedicatedClient.AddHook(connectionRefusalHook{})
 	c.untimedClient = c.dedicatedClient.WithTimeout(0)
 	return c
@@ -92,6 +93,7 @@ type ownConnectionsClient struct {
 	dedicatedClient *redis.Client
 	// untimedClient shares the connections of dedicatedClient. Only the deadline of a context limits its commands.
 	untimedClient *redis.Client
+	helloHook     helloHook
 	// timeout is the node timeout.
 	timeout time.Duration
 	// options are the options with which dedicatedClient was made.

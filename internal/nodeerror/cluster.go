@@ -8,7 +8,14 @@ import (
 
 // ClusterMemberAdvice tells the user what to do about a node that is one server of a Redis Cluster.
 const ClusterMemberAdvice = "the node is part of a Redis Cluster: write redis+cluster://HOST:PORT for the whole cluster " +
-	"(rediss+cluster:// for TLS), or give a redis.ClusterClient to redlock.NewCluster"
+	"(rediss+cluster:// for TLS), or give a redis.ClusterClient to redlock.NewUniversal; " + VotersWarning
+
+// VotersWarning goes with each advice to use cluster voters, because a program may follow it in the middle of a migration.
+const VotersWarning = "its locks then have keys of their own, and do not exclude those of redsync or other libraries: " +
+	"follow docs/migration.md"
+
+// ErrClusterMember refuses one server of a Redis Cluster as a node.
+var ErrClusterMember = fmt.Errorf("%w: %s; %s", ErrConfig, ClusterMemberAdvice, BestEffortAdvice)
 
 // These errors say why a node that is a hash slot has no vote for now (R18). Each is a session fault, because the
 // next connection looks for the slot's master again.

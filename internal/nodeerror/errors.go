@@ -64,7 +64,7 @@ var (
 	// Without the guard there is no quarantine after which the node could vote again.
 	ErrEvictsUnguarded = fmt.Errorf("%w: the node evicts keys, and may have forgotten locks: "+
 		"when the locks that were held have ended, set maxmemory-policy noeviction, "+
-		"or give it more memory and run CONFIG RESETSTAT", ErrConfig)
+		"or give it more memory and run CONFIG RESETSTAT; %s", ErrConfig, BestEffortAdvice)
 	// ErrNoReply means that the client library returned neither a reply nor an error.
 	ErrNoReply = errors.New("the client returned no reply")
 )
@@ -73,7 +73,7 @@ var (
 const (
 	causeDataLoss = "it is new, or restarted, or lost its data, and may have forgotten locks"
 	causeEviction = "it evicts keys, or has been set to, and may have forgotten locks: " +
-		"give it more memory, or set maxmemory-policy noeviction"
+		"give it more memory, or set maxmemory-policy noeviction; " + BestEffortAdvice
 )
 
 // QuarantineAfterDataLoss returns the ErrQuarantine of a node that lost its data, with the time left.

@@ -71,8 +71,7 @@ var knownServerErrors = []knownServerError{
 	{prefix: "WRONGTYPE", scope: scopeKey, advice: "a key of this name exists with another type and was left alone: " +
 		"choose another name or key prefix"},
 	{prefix: "MOVED", scope: scopeKey, advice: ClusterMemberAdvice},
-	{prefix: "CROSSSLOT", scope: scopeKey,
-		advice: ClusterMemberAdvice + "; with a ClusterClient in redlock.New, the names of a set need a common {tag}"},
+	{prefix: "CROSSSLOT", scope: scopeKey, advice: ClusterMemberAdvice},
 
 	{prefix: "DB index is out of range", advice: databaseAdvice},
 	{prefix: "invalid DB index", advice: databaseAdvice},
@@ -82,8 +81,9 @@ var knownServerErrors = []knownServerError{
 	// Valkey reports an unknown command inside a script with this text.
 	{prefix: "Unknown command", advice: scriptCommandAdvice},
 	{prefix: "This Redis command is not allowed from script", advice: scriptCommandAdvice},
-	// Without fencing, the handshake accepts a Redis that lacks ZADD GT. Shared locks then fail with this text.
-	{prefix: "syntax error", advice: "shared locks need ZADD GT of Redis 6.2: use Redis 7 or newer, or Valkey"},
+	// Without fencing, the handshake accepts a Redis that lacks ZADD GT. Locks above the MaxTTL then fail with this text.
+	{prefix: "syntax error", advice: "the restart guard needs ZADD GT of Redis 6.2 for this: use Redis 7 or newer, or Valkey; " +
+		BestEffortAdvice},
 	{prefix: "DENIED", advice: "the node is in protected mode: set a password or bind address there"},
 	{prefix: "section (", advice: "this is a plain miniredis, which lacks what locks need: " +
 		"start the nodes of tests with package redlocktest"},
@@ -113,6 +113,9 @@ func Explain(err error) (explained error, permanent bool) {
 		advice := lookUpServerError(err).advice
 		if advice == "" {
 			return err, false
+		}
+		if errors.As(err, new(deniedInHandshake)) {
+			advice += "; " + BestEffortAdvice
 		}
 		return WithAdvice(err, advice), true
 	}

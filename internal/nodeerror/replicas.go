@@ -12,8 +12,8 @@ var (
 	// ErrReplicaMissing is the ErrQuarantine of a master whose replicas may follow another.
 	ErrReplicaMissing = fmt.Errorf("%w: it has lost sight of a replica, which Sentinel may have made a master", ErrQuarantine)
 	// ErrNoReplica is the ErrReplicaMissing of a master that has no replica at all.
-	ErrNoReplica = fmt.Errorf("%w, and no other follows it: start a replica, or list the server by its own address if it has none",
-		ErrReplicaMissing)
+	ErrNoReplica = fmt.Errorf("%w, and no other follows it: start a replica, or list the server by its own address if it has none; %s",
+		ErrReplicaMissing, BestEffortAdvice)
 	// ErrReplicaSyncing is the ErrQuarantine of a master whose replicas cannot say yet that they follow it.
 	ErrReplicaSyncing = fmt.Errorf("%w: it votes only while a replica follows it, and that one is still getting its copy or has yet to acknowledge it",
 		ErrQuarantine)

@@ -37,6 +37,9 @@ type Rules struct {
 	HashTag string
 	// Sentinel says that the master votes only while its replicas follow it (R9). The node sets it.
 	Sentinel bool
+	// BestEffort accepts any server that runs scripts with a key, and ignores evictions (R20). Guard, Witness and Fencing
+	// must be false.
+	BestEffort bool
 }
 
 // NodeSpaceOf returns how a node with these rules names its keys.

@@ -81,7 +81,7 @@ func (v ClusterView) checkMasterCount() error {
 	if assignedSlots < keyspace.HashSlotCount {
 		return fmt.Errorf("%w: %s; if it stays so, see redis-cli --cluster check, and %s", nodeerror.ErrClusterIncomplete, fault, advice)
 	}
-	return fmt.Errorf("%w: %s: %s", nodeerror.ErrConfig, fault, advice)
+	return nodeerror.UnsafeServer(fault, advice)
 }
 
 // CheckContact returns an error unless most masters have answered the server lately (R18).
@@ -116,9 +116,9 @@ func ClusterNodeTimeout(ctx context.Context, conn driver.Conn, slot driver.HashS
 	}
 	millis := parseConfigGetNumber(values[0])
 	if millis <= 0 {
-		return 0, fmt.Errorf("%w: CONFIG GET does not tell the cluster-node-timeout, on which the quarantine depends: "+
+		return 0, nodeerror.UnsafeServer("CONFIG GET does not tell the cluster-node-timeout, on which the quarantine depends",
 			"add it to the URL, as in ?cluster_node_timeout=15s (ClusterOptions.ClusterNodeTimeout); "+
-			"15s is the default of Redis, and a value that is too high only prolongs quarantines", nodeerror.ErrConfig)
+				"15s is the default of Redis, and a value that is too high only prolongs quarantines")
 	}
 	return time.Duration(millis) * time.Millisecond, nil
 }

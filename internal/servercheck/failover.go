@@ -28,12 +28,11 @@ func FailoverLag(ctx context.Context, conn driver.Conn) (time.Duration, error) {
 	const advice = "set min-replicas-to-write to 1 or more and min-replicas-max-lag to a few seconds, " +
 		"on the master and its replicas"
 	if parseConfigGetNumber(values[0]) < 1 {
-		return 0, fmt.Errorf("%w: behind Sentinel a master that is cut off goes on to grant locks: %s",
-			nodeerror.ErrConfig, advice)
+		return 0, nodeerror.UnsafeServer("behind Sentinel a master that is cut off goes on to grant locks", advice)
 	}
 	maxLagSeconds := parseConfigGetNumber(values[1])
 	if maxLagSeconds < 1 {
-		return 0, fmt.Errorf("%w: behind Sentinel the lag of replicas is not bounded: %s", nodeerror.ErrConfig, advice)
+		return 0, nodeerror.UnsafeServer("behind Sentinel the lag of replicas is not bounded", advice)
 	}
 	return time.Duration(maxLagSeconds)*time.Second + failoverLagMargin, nil
 }

@@ -1,7 +1,6 @@
 package servercheck
 
 import (
-	"fmt"
 	"regexp"
 
 	"github.com/quorumlock/redlock/internal/nodeerror"
@@ -11,8 +10,8 @@ import (
 // all commands that locks need, and never evicts keys.
 var miniredisDescription = Description{IsMaster: true, isMiniredis: true}
 
-var errMiniredisWithGuard = fmt.Errorf("%w: this is miniredis, on which the restart guard cannot work: "+
-	"add ?guard=off to the URL, or pass WithoutRestartGuard", nodeerror.ErrConfig)
+var errMiniredisWithGuard = nodeerror.UnsafeServer("this is miniredis, on which the restart guard cannot work",
+	"add ?guard=off to the URL (WithoutRestartGuard), or test with package redlocktest")
 
 // unsupportedSection matches how miniredis refuses a section of INFO. Redis answers with an empty text instead.
 var unsupportedSection = regexp.MustCompile(`section \(\w+\) is not supported$`)

@@ -17,13 +17,15 @@ import (
 const proxyAdvice = "if this is a proxy such as twemproxy or Envoy's redis_proxy, " +
 	"list the masters behind it, or give each a plain TCP proxy"
 
+// ErrClosesOnInfo means that the server is a proxy which closes the connection on each command that it does not know.
+var ErrClosesOnInfo = nodeerror.UnsafeServer(
+	"the server answers PING, but closes the connection on INFO, which the checks of a server need", proxyAdvice)
+
 var (
-	errClosesOnInfo = fmt.Errorf("%w: the server answers PING, but closes the connection on INFO, "+
-		"which locks need: %s", nodeerror.ErrConfig, proxyAdvice)
-	errNoRole = fmt.Errorf("%w: INFO replication has no role, without which a master "+
-		"cannot be told from a replica: %s", nodeerror.ErrConfig, proxyAdvice)
-	errSeveralShards = fmt.Errorf("%w: INFO replication describes several servers, "+
-		"and the restart guard needs all keys on one: %s", nodeerror.ErrConfig, proxyAdvice)
+	errNoRole = nodeerror.UnsafeServer(
+		"INFO replication has no role, without which a master cannot be told from a replica", proxyAdvice)
+	errSeveralShards = nodeerror.UnsafeServer(
+		"INFO replication describes several servers, and the restart guard needs all keys on one", proxyAdvice)
 )
 
 // unknownCommand matches how Redis and Envoy refuse a command that they do not know, and captures its name.
@@ -45,8 +47,12 @@ func explainRefusedInfo(err error) error {
 	default:
 		return err
 	}
-	return fmt.Errorf("%w: the server does not know the command %s, which this client needs: "+
-		"if it was renamed, give it its name back; %s", nodeerror.ErrConfig, command, proxyAdvice)
+	fault := "the server does not know the command " + command + ", which this client needs"
+	remedy := "if it was renamed, give it its name back; " + proxyAdvice
+	if command == "INFO" {
+		return nodeerror.UnsafeServer(fault, remedy)
+	}
+	return fmt.Errorf("%w: %s: %s", nodeerror.ErrConfig, fault, remedy)
 }
 
 // RawDialer is a driver.Client that can open a connection on which its client library has sent nothing.
@@ -63,7 +69,7 @@ type RawDialer interface {
 func ExplainClosedConnection(ctx context.Context, client driver.Client, err error) error {
 	dialer, canDial := client.(RawDialer)
 	if canDial && nodeerror.IsClosedByServer(err) && closesOnInfo(ctx, dialer) {
-		return errClosesOnInfo
+		return ErrClosesOnInfo
 	}
 	return err
 }

@@ -8,10 +8,13 @@ package servercheck
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/quorumlock/redlock/internal/driver"
+	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/wire"
 )
 
@@ -23,6 +26,8 @@ type Description struct {
 	IsMaster bool
 	// InCluster says that the server is a member of a Redis Cluster.
 	InCluster bool
+	// Placement says which keys are on one server. Only [DescribeForBestEffort] accepts any but keyspace.OneServer.
+	Placement keyspace.Placement
 	// NeedsWitness says that scripts may not call INFO, so that the restart guard works only with a witness.
 	NeedsWitness bool
 	// EvictionPolicy is the server's maxmemory-policy, or empty if the server never evicts keys.
@@ -43,10 +48,14 @@ type Description struct {
 var errServerIsSentinel = fmt.Errorf("%w: this is a Sentinel, which keeps no locks: "+
 	"write redis+sentinel://HOST:26379/NAME for each group, or give redlock.New a redis.NewFailoverClient", nodeerror.ErrConfig)
 
-// Describe asks the server of a connection about itself. probeInfo says to find out whether
-// scripts may call INFO, which only the restart guard needs.
-func Describe(ctx context.Context, conn driver.Conn, probeInfo bool) (Description, error) {
-	const requiredCount = 3 // Some proxies know no other sections of INFO.
+var errNeedsKeyInEachScript = nodeerror.UnsafeServer(
+	"the server wants a key in each script, as ElastiCache Serverless does, and so hides the servers that have the keys",
+	"use a Redis or Valkey that is not serverless")
+
+// Describe asks the server of a connection about itself, for a client with these rules.
+func Describe(ctx context.Context, conn driver.Conn, rules *protocol.Rules) (Description, error) {
+	probeInfo := rules.Guard || rules.Witness // Only the restart guard needs INFO in scripts.
+	const requiredCount = 3                   // Some proxies know no other sections of INFO.
 	values, err := queryWithOptionalCommands(ctx, conn, requiredCount,
 		[]any{"info", "server"},
 		[]any{"info", "replication"},
@@ -55,7 +64,7 @@ func Describe(ctx context.Context, conn driver.Conn, probeInfo bool) (Descriptio
 		[]any{"info", "stats"})
 	serverInfo := fmt.Sprint(values[0])
 	replicationInfo := fmt.Sprint(values[1])
-	if strings.Contains(serverInfo, "_mode:sentinel") {
+	if isSentinel(serverInfo) {
 		return Description{}, errServerIsSentinel
 	}
 	if isRefusalByMiniredis(err) {
@@ -67,10 +76,11 @@ func Describe(ctx context.Context, conn driver.Conn, probeInfo bool) (Descriptio
 	if values[1] != nil && InfoField(replicationInfo, "role") == "" {
 		return Description{}, errNoRole
 	}
-	onlyScriptFailed := values[1] != nil && values[2] == nil
-	if onlyScriptFailed && isScriptingDisabled(err) {
-		return Description{}, fmt.Errorf("%w: the server runs no Lua scripts, which locks need: "+
-			"switch them on, or use Redis or Valkey (%v)", nodeerror.ErrConfig, err)
+	if onlyScriptFailed := values[1] != nil && values[2] == nil; onlyScriptFailed {
+		if nodeerror.ServerReplied(err) && needsKeyInEachScript(ctx, conn, keyspace.Namespace(rules.Namespace)) {
+			return Description{}, errNeedsKeyInEachScript
+		}
+		return Description{}, explainRefusedScript(err)
 	}
 	if err != nil {
 		return Description{}, err
@@ -79,7 +89,7 @@ func Describe(ctx context.Context, conn driver.Conn, probeInfo bool) (Descriptio
 	return Description{
 		RunID:           InfoField(serverInfo, "run_id"),
 		IsMaster:        InfoField(replicationInfo, "role") == "master",
-		InCluster:       strings.Contains(serverInfo, "_mode:cluster"),
+		InCluster:       isInCluster(serverInfo),
 		NeedsWitness:    lacksInfo,
 		EvictionPolicy:  EvictionPolicy(fmt.Sprint(values[3])),
 		EvictedKeys:     InfoField(fmt.Sprint(values[4]), "evicted_keys"),
@@ -88,6 +98,11 @@ func Describe(ctx context.Context, conn driver.Conn, probeInfo bool) (Descriptio
 		missingCommands: missingCommands,
 	}, nil
 }
+
+// isSentinel reads the text of INFO server. Valkey writes server_mode where Redis writes redis_mode.
+func isSentinel(serverInfo string) bool { return strings.Contains(serverInfo, "_mode:sentinel") }
+
+func isInCluster(serverInfo string) bool { return strings.Contains(serverInfo, "_mode:cluster") }
 
 // commandsUsedByScripts returns the Redis commands that the Lua scripts require. PUBLISH and EXISTS are optional:
 // without them, waiters retry instead of being woken. SCAN is left out because Bootstrap reports its absence.
@@ -122,8 +137,14 @@ func isScriptingDisabled(err error) bool {
 	return strings.Contains(err.Error(), "nknown command") || strings.Contains(err.Error(), "disabled")
 }
 
-// withoutGuardAdvice ends the errors about a server on which the restart guard cannot work.
-const withoutGuardAdvice = "or accept that a restart can give a lock to two clients (?guard=off, or WithoutRestartGuard)"
+// explainRefusedScript returns an ErrConfig if err says that the server runs no scripts at all, and otherwise err.
+func explainRefusedScript(err error) error {
+	if !isScriptingDisabled(err) {
+		return err
+	}
+	return fmt.Errorf("%w: the server runs no Lua scripts, which locks need: "+
+		"switch them on, or use Redis or Valkey (%v)", nodeerror.ErrConfig, err)
+}
 
 // CheckCommands returns an error if scripts cannot call a command that they need.
 func (d Description) CheckCommands() error {
@@ -131,15 +152,22 @@ func (d Description) CheckCommands() error {
 	if len(missing) == 0 {
 		return nil
 	}
-	return fmt.Errorf("%w: scripts cannot call %s on this server (renamed, or not a Redis): locks need it",
-		nodeerror.ErrConfig, strings.Trim(fmt.Sprint(missing), "[]"))
+	fault := fmt.Sprintf("scripts cannot call %s on this server (renamed, or not a Redis)", strings.Trim(fmt.Sprint(missing), "[]"))
+	if slices.ContainsFunc(missing, isNeededByEveryLock) {
+		return fmt.Errorf("%w: %s: locks need it", nodeerror.ErrConfig, fault)
+	}
+	return nodeerror.UnsafeServer(fault, "give it its name back, or use Redis or Valkey")
+}
+
+// isNeededByEveryLock reports whether even a best-effort lock needs this one of the commandsUsedByScripts.
+func isNeededByEveryLock(command any) bool {
+	return command != "TIME" && !strings.HasPrefix(fmt.Sprint(command), "Z")
 }
 
 // ErrNeedsWitness means that the restart guard works on a server only with a witness, which the user has not chosen.
-var ErrNeedsWitness = fmt.Errorf("%w: scripts may not call INFO on this server "+
-	"(so it is on Redis Enterprise and services built on it), without which a restart that forgets locks goes unnoticed: "+
-	"add ?guard=witness to the URL (WithWitnessGuard) for a weaker guard that needs no INFO, "+
-	"or use masters that allow it, %s", nodeerror.ErrConfig, withoutGuardAdvice)
+var ErrNeedsWitness = nodeerror.UnsafeServer("scripts may not call INFO on this server "+
+	"(so it is on Redis Enterprise and services built on it), without which a restart that forgets locks goes unnoticed",
+	"add ?guard=witness to the URL (WithWitnessGuard) for a weaker guard that needs no INFO, or use masters that allow it")
 
 // ExplainWitnessError adds advice to the error of a script that has found the witness unusable. It returns any
 // other error unchanged.
@@ -147,8 +175,8 @@ func ExplainWitnessError(err error) error {
 	if !strings.Contains(err.Error(), wire.WitnessUnusable) {
 		return err
 	}
-	return fmt.Errorf("%w: the witness guard cannot work on this server, which does not encode strings as Redis does: "+
-		"use Redis or Valkey, %s", nodeerror.ErrConfig, withoutGuardAdvice)
+	return nodeerror.UnsafeServer("the witness guard cannot work on this server, which does not encode strings as Redis does",
+		"use Redis or Valkey")
 }
 
 // CheckDataIdentity returns an error if scripts cannot tell that the server has lost its data (R9). They need
@@ -166,9 +194,8 @@ func (d Description) CheckDataIdentity(witnessAllowed bool) error {
 	case strings.Trim(InfoField(d.replicationInfo, "master_replid"), "0") != "":
 		return nil
 	}
-	return fmt.Errorf("%w: the server has no master_replid, "+
-		"without which a restart that forgets locks goes unnoticed: use Redis or Valkey, %s",
-		nodeerror.ErrConfig, withoutGuardAdvice)
+	return nodeerror.UnsafeServer("the server has no master_replid, without which a restart that forgets locks goes unnoticed",
+		"use Redis or Valkey")
 }
 
 // CheckEvictionsDetectable returns an error if the server may evict the restart guard's own keys, or may evict

@@ -17,11 +17,9 @@ func (d Description) CheckVersion(ctx context.Context, conn driver.Conn, rules *
 	var lack string
 	switch {
 	case isOlderThan(d.version, 5, 0) && (rules.Guard || rules.Fencing):
-		lack = "whose scripts cannot write after TIME, as the restart guard and fencing tokens do: " +
-			"use Redis 7 or newer, or Valkey"
+		lack = "whose scripts cannot write after TIME, as the restart guard and fencing tokens do"
 	case isOlderThan(d.version, 6, 2) && rules.Fencing:
-		lack = "which lacks ZADD GT of Redis 6.2: use Redis 7 or newer, or Valkey; " +
-			"a program that needs neither fencing tokens nor shared locks can use WithoutFencing"
+		lack = "which lacks the ZADD GT of Redis 6.2 for fencing tokens (WithoutFencing does without them)"
 	default:
 		return nil
 	}
@@ -32,7 +30,7 @@ func (d Description) CheckVersion(ctx context.Context, conn driver.Conn, rules *
 	if err == nil || !strings.Contains(err.Error(), "syntax error") {
 		return err
 	}
-	return fmt.Errorf("%w: the server is Redis %s, %s", nodeerror.ErrConfig, d.version, lack)
+	return nodeerror.UnsafeServer(fmt.Sprintf("the server is Redis %s, %s", d.version, lack), "use Redis 7 or newer, or Valkey")
 }
 
 // isOlderThan compares a version such as "6.0.16" with a release. A version that cannot be read is not older.

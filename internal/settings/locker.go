@@ -47,6 +47,7 @@ type Locker struct {
 	RestartGuard  bool
 	WitnessGuard  bool
 	Fencing       bool
+	BestEffort    bool
 	Revocation    bool
 	EarlyUnlock   bool
 	Events        event.Emitter
@@ -101,6 +102,11 @@ func defaultBackoff(attempt int) time.Duration {
 
 // Resolve fills in the settings that no option has set, and returns an error for each invalid option.
 func (s *Locker) Resolve() []error {
+	if s.BestEffort {
+		s.RestartGuard = false
+		s.WitnessGuard = false
+		s.Fencing = false
+	}
 	if s.NodeTimeout == 0 {
 		s.NodeTimeout = max(minDefaultNodeTimeout, min(s.TTL/20, MaxDefaultNodeTimeout))
 		s.StallTimeout = min(s.LongestStall(s.TTL), maxStallTimeout)

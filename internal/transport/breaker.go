@@ -67,8 +67,8 @@ func (n *Node) probe() {
 	ctx, cancel := n.newPatientConnectContext()
 	defer cancel()
 	conn, err := n.connectWithHedges(ctx, nil)
-	if err == nil && n.target.Cluster {
-		_, err = servercheck.Query(ctx, conn, []any{"ping"}) // A Cluster has no handshake that would fail.
+	if err == nil && n.omitsHandshake.Load() {
+		_, err = servercheck.Query(ctx, conn, []any{"ping"}) // No handshake has shown that the server is back.
 	}
 
 	n.mu.Lock()

@@ -116,6 +116,9 @@ func (w *worker) connectPatiently() (*identifiedConn, error) {
 func (n *Node) connect(ctx context.Context, waitingWorker *worker) (*identifiedConn, error) {
 	for tries := 1; ; tries++ {
 		conn, err := n.connectOnce(ctx, waitingWorker)
+		if n.adaptToProxy(err) {
+			continue
+		}
 		mayHaveBeenIdle := nodeerror.IsClosedByServer(err) && n.everWorked.Load()
 		if !mayHaveBeenIdle || tries == maxConnectTries || ctx.Err() != nil {
 			return conn, err
@@ -126,8 +129,8 @@ func (n *Node) connect(ctx context.Context, waitingWorker *worker) (*identifiedC
 // connectOnce takes one connection from the client, and performs the handshake.
 func (n *Node) connectOnce(ctx context.Context, waitingWorker *worker) (*identifiedConn, error) {
 	conn := &identifiedConn{Conn: n.client.Connect(), node: n}
-	if n.target.Cluster {
-		return conn, nil // Any of many servers may reply, so a handshake with one would prove nothing.
+	if n.omitsHandshake.Load() {
+		return conn, nil
 	}
 	conn.waitingWorker = waitingWorker
 	err := n.handshake(ctx, conn)
@@ -136,7 +139,7 @@ func (n *Node) connectOnce(ctx context.Context, waitingWorker *worker) (*identif
 	if err != nil {
 		_, conn.serverRejected = nodeerror.Explain(err)
 		conn.Close(false)
-		return nil, err
+		return nil, nodeerror.InHandshake(err)
 	}
 	n.everWorked.Store(true)
 	return conn, nil

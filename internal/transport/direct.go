@@ -1,13 +1,20 @@
 package transport
 
-import "github.com/quorumlock/redlock/internal/driver"
+import (
+	"github.com/quorumlock/redlock/internal/driver"
+	"github.com/quorumlock/redlock/internal/keyspace"
+)
 
 // In a direct send, the caller's goroutine stands in for that of the worker for one batch. That saves two wake-ups,
 // which take a quarter of the time of a request to a nearby server. broadcast.Group.SendsDirectly says who asks for it.
 
 // isReadyForDirectSendLocked reports whether a request could leave at once on an open connection. After a batch of
-// several calls it returns false, because concurrent callers gain more from batches.
+// several calls it returns false, because concurrent callers gain more from batches. So it does if the keys are
+// on several servers, because only the worker checks that a request's keys are together.
 func (n *Node) isReadyForDirectSendLocked() bool {
+	if n.Placement() != keyspace.OneServer {
+		return false
+	}
 	isIdle := n.idleWorker != nil && !n.hasQueuedCallsLocked()
 	return isIdle && len(n.idleWorker.batch) <= 1 && n.idleConn != nil && !n.address.connLeadsToOldServer
 }

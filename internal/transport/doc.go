@@ -25,7 +25,8 @@
 // starts the quarantine of a server that has lost its data (handshake.go, R9). The handshake also
 // binds the server to this Node, so that no server votes twice (conn.go, address.go, R8). A monitor
 // repeats the checks that can change on an open connection (monitor.go). If the node is a hash slot of a
-// cluster, the handshake also checks that the server is that slot's master (slot.go, R18).
+// cluster, the handshake also checks that the server is that slot's master (slot.go, R18). With best effort it
+// mainly finds out whether all keys are on one server (placement.go, R20).
 //
 // # Locking
 //

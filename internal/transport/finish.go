@@ -70,7 +70,7 @@ func (n *Node) handleResultLocked(c *call, result wire.Result, now time.Time) {
 		n.learnFromCheckLocked(&reply, result)
 	}
 	n.untrackAcquireLocked(c)
-	if n.target.Cluster && result.Err == nil {
+	if n.omitsHandshake.Load() && result.Err == nil {
 		n.everWorked.Store(true)
 	}
 	if protocol.IsRelease(c.req.Op) {

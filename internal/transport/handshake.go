@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/nodeerror"
@@ -16,7 +15,7 @@ import (
 // handshake prepares a new connection. It makes sure that no other node uses the same server, checks that the
 // server is fit for locks, and starts the server's quarantine if it needs one.
 func (n *Node) handshake(ctx context.Context, conn *identifiedConn) error {
-	server, err := servercheck.Describe(ctx, conn, n.options.Guard || n.options.Witness)
+	server, err := n.describeServer(ctx, conn)
 	if err != nil && !n.everReplied.Load() {
 		return servercheck.ExplainClosedConnection(ctx, n.client, err)
 	}
@@ -78,7 +77,7 @@ func (n *Node) checkRole(ctx context.Context, conn *identifiedConn, server serve
 		return n.checkHashSlot(ctx, conn)
 	case server.InCluster && !n.target.Pooled && (n.options.Guard || startsAtReplica):
 		// The restart guard's keys are in different hash slots.
-		return fmt.Errorf("%w: %s", nodeerror.ErrConfig, nodeerror.ClusterMemberAdvice)
+		return nodeerror.ErrClusterMember
 	case !server.IsMaster:
 		return nodeerror.ErrReplica
 	}

@@ -79,7 +79,7 @@ type Node struct {
 
 	// everReplied says that a server has completed the first step of a handshake.
 	everReplied atomic.Bool
-	// everWorked says that a handshake has succeeded. On a Cluster, which has none, a request has.
+	// everWorked says that a handshake has succeeded. On a node that omits it, a request has.
 	everWorked atomic.Bool
 	// everUsedForLocks is true once a lock was requested on this node, or its server was seen with an epoch key. Until
 	// then an empty server is not put in quarantine, because Bootstrap would then refuse it.
@@ -92,6 +92,11 @@ type Node struct {
 	knownFloor atomic.Uint64
 	// usesWitness says that the server's scripts may not call INFO, so that the restart guard uses a witness.
 	usesWitness atomic.Bool
+	// placement holds a keyspace.Placement.
+	placement atomic.Int32
+	// omitsHandshake says that new connections are used unchecked. On a Cluster any of many servers may reply, so a
+	// handshake with one would prove nothing. A proxy such as twemproxy would close the connection.
+	omitsHandshake atomic.Bool
 	// evictionState holds a wire.EvictionState, which tells the Lua scripts whether the server evicts keys.
 	evictionState atomic.Value
 
@@ -179,6 +184,10 @@ func New(client driver.Client, options Options) *Node {
 	}
 	n.evictionState.Store(wire.NoEviction)
 	if target.Cluster {
+		n.placement.Store(int32(keyspace.ByHashTag))
+		n.omitsHandshake.Store(true)
+	}
+	if target.Cluster && !options.BestEffort {
 		n.evictionState.Store(wire.MayEvict) // Each master has a policy of its own, so the scripts always check.
 	}
 	if reporter, ok := client.(driver.WriteReporter); ok {
@@ -187,7 +196,7 @@ func New(client driver.Client, options Options) *Node {
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.patientCtx = driver.Patient(n.ctx)
 	n.address.untilServerChanges, n.address.signalServerChanged = context.WithCancel(n.ctx)
-	if options.Guard || !target.Cluster {
+	if options.Guard || !target.Cluster && !options.BestEffort {
 		n.mu.Lock()
 		n.monitorTimer = time.AfterFunc(n.monitorInterval(), n.checkServerPeriodically)
 		n.mu.Unlock()

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/driver"
+	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/wire"
 )
@@ -26,20 +27,23 @@ func (w *worker) roundTrip(batch []*call) ([]wire.Result, error) {
 	if err := w.prepareToSend(); err != nil {
 		return nil, err
 	}
-	if connIsOld {
-		return w.repeatIfConnectionBroke(batch, w.sendOnce(batch))
+	if !connIsOld || w.sender.KeysOnManyServers {
+		batch = w.dropUnsendableCalls()
 	}
-	batch = w.withdrawObsoleteForces()
 	if len(batch) == 0 {
 		return nil, nil
 	}
 	err := w.sendOnce(batch)
+	if connIsOld {
+		return w.repeatIfConnectionBroke(batch, err)
+	}
 	return w.callResults, err
 }
 
-// withdrawObsoleteForces returns what is left to send of a batch that has waited for its connection, perhaps for
-// seconds. Nothing is left if w was abandoned.
-func (w *worker) withdrawObsoleteForces() []*call {
+// dropUnsendableCalls returns what is left to send of a batch. A forced unlock may have become obsolete while the batch
+// waited for its connection, and only the handshake tells whether the server can run a script with several keys. Nothing
+// is left if w was abandoned.
+func (w *worker) dropUnsendableCalls() []*call {
 	n := w.node
 	n.mu.Lock()
 	defer n.unlockAndRunCallbacks()
@@ -47,11 +51,16 @@ func (w *worker) withdrawObsoleteForces() []*call {
 		return nil
 	}
 	w.batch = slices.DeleteFunc(w.batch, func(c *call) bool {
-		if !c.isObsoleteForce() {
+		err := checkPlacement(n.Placement(), &c.req)
+		permanent := err != nil
+		if c.isObsoleteForce() {
+			err = nodeerror.ErrWithdrawn
+		}
+		if err == nil {
 			return false
 		}
 		c.sent = false
-		n.failCallLocked(c, nodeerror.ErrWithdrawn, false, time.Now())
+		n.failCallLocked(c, err, permanent, time.Now())
 		return true
 	})
 	n.inFlight = w.batch
@@ -113,6 +122,7 @@ func (w *worker) prepareToSend() error {
 func (w *worker) refreshServerState() {
 	w.serverIdentifiedAt = w.conn.serverIdentifiedAt
 	w.node.configureEncoder(&w.sender.Encoder)
+	w.sender.KeysOnManyServers = w.node.Placement() != keyspace.OneServer
 }
 
 // markAsRepeated records that the unanswered calls of a batch are about to be sent again. The first copy of an

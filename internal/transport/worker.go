@@ -87,7 +87,7 @@ func (n *Node) activateWorkerLocked() *worker {
 	n.idleWorker = nil
 	if w == nil {
 		w = &worker{node: n, wake: make(chan struct{}, 1), batchAcquireValues: make(map[string]struct{})}
-		w.sender = pipeline.Sender{Link: w, KeysOnManyServers: n.target.Cluster}
+		w.sender = pipeline.Sender{Link: w}
 		w.ctx, w.cancel = context.WithCancel(n.ctx)
 		n.goroutines.Add(1)
 		go w.run()

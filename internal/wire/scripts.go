@@ -277,3 +277,12 @@ func VoidEpoch(epochKey string) []any { return []any{"eval", voidEpochLua, 1, ep
 func MissingCommandsProbe(names ...any) []any {
 	return append([]any{"eval", missingCommandsLua, 0}, names...)
 }
+
+// EmptyScript returns a command that runs a script which does nothing with its keys. It shows which keys a server accepts.
+func EmptyScript(keys ...string) []any {
+	command := []any{"eval", "return 1", len(keys)}
+	for _, key := range keys {
+		command = append(command, key)
+	}
+	return command
+}

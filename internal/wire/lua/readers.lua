@@ -85,6 +85,20 @@ local function expire_with_last_reader(key)
   return true
 end
 
+-- raise_expiries takes pairs of an expiry and a reader. It adds each reader to the set, or moves its
+-- expiry there if that is later.
+local function raise_expiries(readers, members)
+  if type(redis.pcall('ZADD', readers, 'GT', unpack(members))) == 'number' then
+    return
+  end
+  -- Redis before 6.2 lacks GT. Any other error occurs again below.
+  for i = 1, #members, 2 do
+    if tonumber(members[i]) > tonumber(redis.call('ZSCORE', readers, members[i + 1]) or 0) then
+      redis.call('ZADD', readers, members[i], members[i + 1])
+    end
+  end
+end
+
 -- add_reader adds a reader, or makes it live for at least ttl ms from now on. The key must be free or
 -- shared by readers.
 local function add_reader(key, value, ttl, holder)
@@ -98,7 +112,7 @@ local function add_reader(key, value, ttl, holder)
       redis.call('ZREM', readers, expired)
     end
   end
-  redis.call('ZADD', readers, 'GT', string.format('%.0f', now_millis() + ttl), value)
+  raise_expiries(readers, {string.format('%.0f', now_millis() + ttl), value})
   if not last or last < tonumber(ttl) then
     redis.call('PEXPIRE', key, ttl)
     redis.call('PEXPIRE', readers, ttl)
@@ -111,7 +125,7 @@ local function add_more_readers(key, values, ttl)
   for i, value in ipairs(values) do
     members[2 * i - 1], members[2 * i] = expires_at, value
   end
-  redis.call('ZADD', readers_key(key), 'GT', unpack(members))
+  raise_expiries(readers_key(key), members)
 end
 
 -- holds_key returns true if the value has the key, alone or together with other readers.

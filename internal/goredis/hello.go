@@ -1,0 +1,30 @@
+package goredis
+
+import (
+	"context"
+	"sync/atomic"
+
+	"github.com/redis/go-redis/v9"
+)
+
+// OmitHello implements driver.HelloOmitter.
+func (c *ownConnectionsClient) OmitHello() { c.helloHook.omitsHello.Store(true) }
+
+// helloHook can refuse HELLO in place of the server. go-redis has no option to leave that command out, and a proxy
+// such as twemproxy closes the connection on it.
+type helloHook struct{ omitsHello atomic.Bool }
+
+func (*helloHook) DialHook(next redis.DialHook) redis.DialHook { return next }
+
+func (*helloHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return next
+}
+
+func (h *helloHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, cmd redis.Cmder) error {
+		if h.omitsHello.Load() && cmd.Name() == "hello" {
+			return shortenedServerError("ERR unknown command 'hello'")
+		}
+		return next(ctx, cmd)
+	}
+}

@@ -1,0 +1,88 @@
+package transport
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/quorumlock/redlock/internal/driver"
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/servercheck"
+)
+
+var (
+	errScanOfManyServers = errors.New("the keys of a cluster, a Ring or a proxy cannot be listed: they are on several servers; " +
+		"a Locker with cluster voters (redlock.NewCluster) can list its locks")
+	errSetWithoutCommonTag = fmt.Errorf("%w: the keys are on several servers, so the names of a set need a common {tag}: "+
+		"give them one, or lock them one after the other, in a fixed order", nodeerror.ErrConfig)
+	errSeveralKeysBehindProxy = fmt.Errorf("%w: the server is a proxy that may spread keys over servers, "+
+		"and a set or semaphore needs all its keys on one: lock one name at a time, or list a server behind the proxy",
+		nodeerror.ErrConfig)
+)
+
+// Placement returns which keys of the node are on one server. With best effort, each handshake finds that out anew.
+func (n *Node) Placement() keyspace.Placement { return keyspace.Placement(n.placement.Load()) }
+
+// describeServer asks the server of a new connection about itself, as far as the rules need it.
+func (n *Node) describeServer(ctx context.Context, conn driver.Conn) (servercheck.Description, error) {
+	rules := &n.options.Rules
+	if !rules.BestEffort {
+		return servercheck.Describe(ctx, conn, rules)
+	}
+	server, err := servercheck.DescribeForBestEffort(ctx, conn, keyspace.Namespace(rules.Namespace))
+	if err == nil {
+		n.placement.Store(int32(server.Placement))
+	}
+	return server, err
+}
+
+// adaptToProxy takes the error of a handshake. If best effort allows it, the node goes on without handshakes where a proxy
+// closes each connection that has one. adaptToProxy reports whether it has made that change.
+func (n *Node) adaptToProxy(err error) bool {
+	if err != servercheck.ErrClosesOnInfo || !n.options.BestEffort {
+		return false
+	}
+	if client, ok := n.client.(driver.HelloOmitter); ok {
+		client.OmitHello()
+	}
+	n.placement.Store(int32(keyspace.ByProxy))
+	n.everReplied.Store(true)
+	n.omitsHandshake.Store(true)
+	return true
+}
+
+// checkPlacement returns an error if the script of a request would use keys that may be on another server. A Ring or a
+// proxy would run it all the same, and so grant a name in the wrong place.
+func checkPlacement(placement keyspace.Placement, req *protocol.Request) error {
+	if placement == keyspace.OneServer {
+		return nil
+	}
+	switch req.Op {
+	case protocol.OpScan:
+		return errScanOfManyServers
+	case protocol.OpAcquire, protocol.OpSlots:
+		// The search for a free permit reads all slots of its semaphore.
+		_, _, isPermit := keyspace.ParseSlot(req.Key)
+		if placement == keyspace.ByProxy && (isPermit || req.Op == protocol.OpSlots) {
+			return errSeveralKeysBehindProxy
+		}
+	case protocol.OpAcquireAll, protocol.OpExtendMany:
+		return checkKeysAreTogether(placement, req.All)
+	}
+	return nil
+}
+
+func checkKeysAreTogether(placement keyspace.Placement, entries []protocol.Entry) error {
+	for _, entry := range entries {
+		switch {
+		case placement.KeepsTogether(entries[0].Key, entry.Key):
+		case placement == keyspace.ByProxy:
+			return errSeveralKeysBehindProxy
+		default:
+			return errSetWithoutCommonTag
+		}
+	}
+	return nil
+}
