@@ -31,7 +31,7 @@ var aliasMembers = map[reflect.Type]string{
 	reflect.TypeFor[node.Message](): "At uint64, Kind MessageKind, Key string, Value string, Token uint64, " +
 		"Next string, Rival uint64, FreeSlots int",
 	reflect.TypeFor[node.Rules](): "Guard bool, MaxTTL Duration, MinQuarantine Duration, N int, Fencing bool, " +
-		"Lag Duration, Namespace string, Witness bool, Groups int, Group int, HashTag string, Sentinel bool",
+		"Lag Duration, Namespace string, Witness bool, Groups int, Group int, HashTag string, Sentinel bool, BestEffort bool",
 	reflect.TypeFor[node.Target]():  "Name string, DB int, TLS bool, Failover bool, Deaf bool, Cluster bool, Pooled bool",
 	reflect.TypeFor[node.Result]():  "Value interface {}, Err error",
 	reflect.TypeFor[node.Command](): "Op Op, Rules Rules, Requests []Request",

@@ -157,7 +157,7 @@ func TestMistakes(t *testing.T) {
 		"h:1,password=a;g:1,ssl=true":              "each node on a line of its own",
 		"h:1,abortConnect=False;g,ssl=true":        "each node on a line of its own",
 		"h:1,g:1,password=p":                       "several hosts",
-		"redis://h?guard=none":                     "the option guard must be off or witness",
+		"redis://h?guard=none":                     "the option guard must be off, witness or best-effort",
 		"redis://h?namespace=":                     "the option namespace is empty",
 		"redis://h?namespace=a&namespace=b":        "contradict",
 		"redis://h?pool_size=many":                 "the option pool_size has a value",

@@ -29,13 +29,15 @@ func DescribeForBestEffort(ctx context.Context, conn driver.Conn, namespace keys
 	if err != nil {
 		return Description{}, explainRefusedScript(err)
 	}
-	d := Description{IsMaster: true, InCluster: isInCluster(serverInfo), Placement: placement}
-	if d.InCluster {
-		d.Placement = keyspace.ByHashTag
+	d := Description{IsMaster: true, Placement: placement}
+	if placement == keyspace.ByProxy {
+		return d, nil // A proxy may pass INFO on to any of its servers.
 	}
-	if placement != keyspace.ByProxy { // A proxy may pass INFO on to any of its servers.
-		d.RunID = InfoField(serverInfo, "run_id")
-		d.IsMaster = InfoField(replicationInfo, "slave_read_only") != "1"
+	d.RunID = InfoField(serverInfo, "run_id")
+	d.IsMaster = InfoField(replicationInfo, "slave_read_only") != "1"
+	d.InCluster = isInCluster(serverInfo)
+	if d.InCluster {
+		d.Placement = keyspace.ByHashTag // The user may lack the right to the keys of the probe.
 	}
 	return d, nil
 }

@@ -19,7 +19,7 @@ func (d Description) CheckVersion(ctx context.Context, conn driver.Conn, rules *
 	case isOlderThan(d.version, 5, 0) && (rules.Guard || rules.Fencing):
 		lack = "whose scripts cannot write after TIME, as the restart guard and fencing tokens do"
 	case isOlderThan(d.version, 6, 2) && rules.Fencing:
-		lack = "which lacks the ZADD GT of Redis 6.2 for fencing tokens (WithoutFencing does without them)"
+		lack = "which lacks ZADD GT of Redis 6.2 for fencing tokens (WithoutFencing does without them)"
 	default:
 		return nil
 	}

@@ -3,6 +3,8 @@
 // The servers behind a [Proxy] are started with [ServerArgs], which renames INFO. The proxy still answers
 // INFO for clients, but without anything that identifies a server. It also keeps its clients' connections open
 // when the server behind it restarts or is replaced. So only the witness guard can notice such a change.
+//
+// [StartServerless] imitates another kind of service, which wants a key in each script.
 package serviceproxy
 
 import (
@@ -29,15 +31,25 @@ type Proxy struct {
 	listener net.Listener
 	// serverAddr is the address of the server that gets the next commands.
 	serverAddr atomic.Pointer[string]
+	// isServerless is true for the Proxy of StartServerless.
+	isServerless bool
 }
 
 // Start starts a Proxy before the server at serverAddr. The Proxy and its connections end with the test.
-func Start(t testing.TB, serverAddr string) *Proxy {
+func Start(t testing.TB, serverAddr string) *Proxy { return start(t, &Proxy{}, serverAddr) }
+
+// StartServerless is like Start, for a Proxy that refuses scripts without keys, as ElastiCache Serverless does. Its server
+// needs no ServerArgs. It should be a cluster of one master, which refuses keys of several hash slots in one script.
+func StartServerless(t testing.TB, serverAddr string) *Proxy {
+	return start(t, &Proxy{isServerless: true}, serverAddr)
+}
+
+func start(t testing.TB, p *Proxy, serverAddr string) *Proxy {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := &Proxy{listener: listener}
+	p.listener = listener
 	p.LeadTo(serverAddr)
 	var running sync.WaitGroup
 	running.Go(func() {
@@ -92,7 +104,14 @@ func (p *Proxy) serve(client net.Conn) {
 			_, _ = io.WriteString(client, "-ERR unknown command 'hello'\r\n")
 			continue
 		case "info":
-			words[0] = InfoCommand
+			if !p.isServerless {
+				words[0] = InfoCommand
+			}
+		case "eval", "evalsha":
+			if p.isServerless && len(words) > 2 && words[2] == "0" {
+				_, _ = io.WriteString(client, "-ERR Lua scripts without any input keys are not supported.\r\n")
+				continue
+			}
 		case "auth":
 			s.login = words
 		}

@@ -104,9 +104,9 @@ func TestServersWithoutIdentity(t *testing.T) {
 			r := New(scripted{answers: answers}, Options{Timeout: ample, Rules: protocol.Rules{Guard: guard, MaxTTL: patience, N: 1}})
 			defer r.Close()
 			s := &subject{stage: &stage{t: t}, Node: r}
-			s.do(`canguard -> config "WithoutRestartGuard"`)
+			s.do(`canguard -> config "WithBestEffort"`)
 			if guard {
-				s.do(`check -> config "WithoutRestartGuard"`)
+				s.do(`check -> config "WithBestEffort"`)
 				s.do(`acquire k mine -> unknown config permanent unsent "WithoutRestartGuard"`)
 			}
 		}

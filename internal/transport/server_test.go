@@ -153,7 +153,7 @@ func TestCluster(t *testing.T) {
 	s.do("383x + release k$i mine -> granted")
 	s.do("inspect k1 -> refused")
 	for _, keys := range []string{"foo,bar", "bar,foo", "{x}1,{x}2,bar"} {
-		s.do("acquireall " + keys + ` us -> unknown error permanent "CROSSSLOT" "{tag}"`)
+		s.do("acquireall " + keys + ` us -> unknown config permanent unsent "{tag}"`)
 	}
 	s.do("acquireall {x}0,{x}1,{x}2 us -> granted")
 	s.do("3x release {x}$i {x}$i-us -> granted")
