@@ -78,6 +78,10 @@ func TestWitnessNoticesLostData(t *testing.T) {
 			t.do(t.master, "CONFIG", "SET", "appendonly", "no")
 			return func() { t.restartWithData(t.master) }
 		},
+		"the same process loads a snapshot": func(t *service) func() {
+			t.do(t.master, "SAVE")
+			return func() { t.do(t.master, "DEBUG", "RELOAD", "NOSAVE") }
+		},
 		"failover after a full synchronisation": func(t *service) func() {
 			t.replicate(t.spare, t.master)
 			t.promote(t.spare)
@@ -111,7 +115,7 @@ func TestWitnessNoticesLostData(t *testing.T) {
 				second := t.lock(rival, "lock:a")
 				t.check(first.Err() != nil, "two holders")
 				t.check(second.Token() > first.Token(), "token %d follows %d", second.Token(), first.Token())
-			}, redlocktest.Persist(redlocktest.Everysec))
+			}, redlocktest.Persist(redlocktest.Everysec), redlocktest.Args("--enable-debug-command", "yes"))
 		})
 	}
 }
@@ -149,6 +153,16 @@ func TestWitnessKeepsTheVoteWhileNothingIsLost(t *testing.T) {
 		t.check(t.get(t.master, "shop:"+keyspace.Epoch) == epoch, "the epoch has changed")
 		t.check(len(t.master.Client().Keys(t.ctx(), "redlock:*").Val()) == 0, "keys outside the namespace: %v", t.Keys("*"))
 	})
+}
+
+// On Valkey 9.1 the encoding of a string depends on the length of its key.
+func TestWitnessInALongNamespace(t *testing.T) {
+	onService(t, func(t *service) {
+		l := t.bootstrap(t.witnessLocker(redlock.WithNamespace(strings.Repeat("n", 150) + ":")))
+		t.unlock(t.try(l, "lock:a"))
+		t.do(t.master, "DEBUG", "RELOAD")
+		t.fails(errOf(l.TryLock(t.ctx(), "lock:a")), redlock.ErrNoQuorum, "quarantine")
+	}, redlocktest.Args("--enable-debug-command", "yes"))
 }
 
 func TestWitnessIsAnExplicitChoice(t *testing.T) {

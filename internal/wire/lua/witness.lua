@@ -7,19 +7,32 @@
 --
 -- A key that is merely not replicated would not do: snapshots and full synchronisations copy it.
 
+-- store_number sets a key to a number, and returns true if the server keeps that in an encoding other than 'raw'.
+--
+-- Valkey 9.1 makes an 'int' of a number from a client, a master or a file, but not of one from a script. That gets
+-- 'embstr', or 'raw' if the name of the key is too long for it. INCRBY converts it. It is the last resort, because
+-- it takes one more permission.
+local function store_number(key, number)
+  -- A node at its maxmemory refuses SET as the first write of a script, but allows it after a DEL.
+  redis.call('DEL', key)
+  redis.call('SET', key, string.format('%.0f', number))
+  if redis.call('OBJECT', 'ENCODING', key) == 'raw' then
+    redis.pcall('INCRBY', key, '0')
+  end
+  local encoding = redis.call('OBJECT', 'ENCODING', key)
+  return encoding == 'int' or encoding == 'embstr'
+end
+
 -- write_witness gives the witness a new number, and makes it 'raw'.
 local function write_witness(key)
   local time = redis.call('TIME')
   local old_number = tonumber(redis.call('GET', key)) or 0
   local number = math.max(time[1] * 1000000 + time[2], old_number + 1)
-  -- A node at its maxmemory refuses SET as the first write of a script, but allows it after a DEL.
-  redis.call('DEL', key)
-  redis.call('SET', key, string.format('%.0f', number))
-  local encoding_of_copies = redis.call('OBJECT', 'ENCODING', key)
+  local copies_differ = store_number(key, number)
   redis.set_repl(redis.REPL_NONE)
   redis.call('APPEND', key, '')
   redis.set_repl(redis.REPL_ALL)
-  if encoding_of_copies ~= 'int' or redis.call('OBJECT', 'ENCODING', key) ~= 'raw' then
+  if not copies_differ or redis.call('OBJECT', 'ENCODING', key) ~= 'raw' then
     -- On this server a copy might pass for the original, so the witness must not stay.
     redis.call('DEL', key)
     error('${witness_unusable}')
