@@ -142,6 +142,8 @@ const (
 	Epoch State = protocol.StateEpoch
 	// Keys means that the node has no epoch, but keys that may be locks.
 	Keys State = protocol.StateKeys
+	// Evicted means that the node has no epoch, but may have evicted it together with locks.
+	Evicted State = protocol.StateEvicted
 	// Replica means that the node is not a master.
 	Replica State = protocol.StateReplica
 	// More means that keys remain to be read. Repeat the request with the reply's Key as its Value.

@@ -138,6 +138,7 @@ func ScriptConstants() map[string]string {
 		"long_locks_key":   LongLocks,
 		"tombstones_key":   Tombstones,
 		"copier_key":       Copier,
+		"counters_key":     Counters,
 		"evictions_key":    Evictions,
 		"witness_key":      Witness,
 		"owner_key":        Owner,

@@ -80,6 +80,8 @@ const (
 	StateEpoch State = "epoch"
 	// StateKeys means that the node has no epoch, but keys that may be locks.
 	StateKeys State = "keys"
+	// StateEvicted means that the node has no epoch, but may have evicted it together with locks.
+	StateEvicted State = "evicted"
 	// StateReplica means that the node is not a master.
 	StateReplica State = "replica"
 	// StateMore means that more keys remain to be read with the cursor of the reply.
