@@ -189,8 +189,8 @@ var quarantineControls = []Control{
 		By:     check.DoubleGrant,
 		Edits: []Edit{
 			replace("internal/wire/lua/admit.lua",
-				"if reason == 'new' and tonumber(ARGV[8]) > longest_unlisted_ttl(max_ttl) then",
-				"if false then"),
+				"if tonumber(ARGV[8]) > longest_unlisted_ttl(max_ttl) and",
+				"if false and"),
 		},
 	},
 }

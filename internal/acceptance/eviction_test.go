@@ -2,6 +2,9 @@ package acceptance_test
 
 import (
 	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -44,4 +47,80 @@ func TestCacheThatFillsUp(t *testing.T) {
 			t.Errorf("token %d follows %d", second.Token(), first.Token())
 		}
 	}, redlocktest.Args("--maxmemory", "8mb", "--maxmemory-policy", "volatile-ttl"))
+}
+
+// A cache that may evict any key serves locks too. When it has lost the library's records with a held lock, it is not
+// taken for a new server.
+func TestCacheThatEvictsTheRecords(t *testing.T) {
+	onServers(t, 1, func(t *bed) {
+		const ttl = 2 * time.Second
+		cache := t.Node(0)
+		holder := t.locker(ttl)
+		first := t.try(holder, "lock:a", redlock.Lease(ttl))
+
+		for i := 0; len(t.Keys("*lock:*")) > 0; i++ { // The pattern matches the records too.
+			t.do(cache, "SET", fmt.Sprint("cache:", i), strings.Repeat("x", 100_000))
+		}
+		t.do(cache, "CONFIG", "SET", "maxmemory", "100mb")
+		rival := t.locker(ttl, redlock.WithKeyPrefix("lock:"))
+		t.fails(rival.Bootstrap(t.ctx()), redlock.ErrConfig, "only new and empty nodes")
+
+		second := t.lock(rival, "a")
+		t.check(first.Err() != nil, "two holders")
+		t.check(second.Token() > first.Token(), "token %d follows %d", second.Token(), first.Token())
+	}, redlocktest.Args("--maxmemory", "4mb", "--maxmemory-policy", "allkeys-random"))
+}
+
+// evictSome lets a node with an allkeys-* policy evict its locks, and each other key by chance. A server picks no
+// particular keys, so they get an expiry, and the policy is a volatile one for that moment.
+func (t *bed) evictSome(n *server, random *rand.Rand) {
+	t.do(n, "SET", "cached", "1", "EX", 3600)
+	for _, key := range slices.Sorted(maps.Keys(t.Keys("redlock:*"))) {
+		if random.IntN(2) == 0 {
+			t.do(n, "EXPIRE", key, 3600)
+		}
+	}
+	t.do(n, "CONFIG", "SET", "maxmemory-policy", "volatile-lru")
+	t.do(n, "CONFIG", "SET", "maxmemory", 1)
+	t.setAllKeysPolicy(n)
+}
+
+func (t *bed) setAllKeysPolicy(n *server) {
+	t.do(n, "CONFIG", "SET", "maxmemory", 100<<20)
+	t.do(n, "CONFIG", "SET", "maxmemory-policy", "allkeys-lru")
+}
+
+// Whichever records go, an eviction is as safe as a flush: for a long lock on one node after the other, and for other
+// locks on all nodes at once.
+func TestEvictionOfAnyRecords(t *testing.T) {
+	t.Parallel()
+	const ttl = 2 * time.Second
+	seeds := uint64(1)
+	if nightly {
+		seeds = 40
+	}
+	for seed := range seeds {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			inBubble(t, func(t *bed) {
+				random := rand.New(rand.NewPCG(seed, 0))
+				each(t.Nodes(), t.setAllKeysPolicy)
+				holder := t.locker(ttl)
+				rival := t.locker(ttl)
+				t.try(holder, "lock:long", redlock.Lease(time.Hour))
+				for _, n := range t.Nodes() {
+					t.evictSome(n, random)
+					t.allVote(rival, "lock:other")
+				}
+				t.check(len(t.on("lock:long")) == t.Len(), "the long lock is only on %v", t.on("lock:long"))
+
+				first := t.lock(holder, "lock:a", redlock.Lease(ttl))
+				for _, n := range t.Nodes() {
+					t.evictSome(n, random)
+				}
+				second := t.lock(rival, "lock:a")
+				t.check(first.Err() != nil, "two holders")
+				t.check(second.Token() > first.Token(), "token %d follows %d", second.Token(), first.Token())
+			})
+		})
+	}
 }

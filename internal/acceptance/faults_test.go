@@ -103,21 +103,22 @@ func TestRestarts(t *testing.T) {
 // left. It votes again when it is mended.
 func TestOddNodes(t *testing.T) {
 	onServers(t, 3, func(t *bed) {
-		evicts, replica := t.Node(1), t.Node(2)
-		t.locker(long)
-		t.do(evicts, "CONFIG", "SET", "maxmemory", "100mb", "maxmemory-policy", "allkeys-lru")
+		first, second := t.Node(1), t.Node(2)
+		host, port, _ := strings.Cut(t.Node(0).Addr(), ":")
+		const ttl = 2 * time.Second // The mended node sits out a quarantine.
+		t.locker(ttl)
+		t.do(first, "REPLICAOF", host, port)
 		var w witness
-		l := t.lockerAt(t.URLs(), long, w.watch())
+		l := t.lockerAt(t.URLs(), ttl, w.watch())
 		t.unlock(t.try(l, "lock:a"))
 		t.eventually("a node is down", func() bool { return len(w.of(redlock.NodeDown)) > 0 })
-		t.fails(w.of(redlock.NodeDown)[0].Err, redlock.ErrConfig, "evicts")
+		t.fails(w.of(redlock.NodeDown)[0].Err, "replica")
 
-		host, port, _ := strings.Cut(t.Node(0).Addr(), ":")
-		t.do(replica, "REPLICAOF", host, port)
-		t.fails(errOf(redlock.New(t.Clients())), redlock.ErrConfig, "replica", replica.Addr(), "evicts", evicts.Addr())
+		t.do(second, "REPLICAOF", host, port)
+		t.fails(errOf(redlock.New(t.Clients())), redlock.ErrConfig, "replica", first.Addr(), second.Addr())
 		t.fails(errOf(redlock.Open(t.URLs())), redlock.ErrConfig)
 
-		t.do(evicts, "CONFIG", "SET", "maxmemory-policy", "noeviction")
+		t.do(first, "REPLICAOF", "NO", "ONE")
 		t.eventually("the mended node votes", func() bool {
 			k, err := l.TryLock(t.ctx(), "lock:a")
 			return err == nil && k.Unlock(t.ctx()) == nil

@@ -9,10 +9,27 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/servercheck"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
 // These tests cover servers that hide something, which testdata/eviction.txt cannot express.
+
+// evict lets the server run out of memory for a moment. With keys, it evicts only those and the keys that expire, as an
+// allkeys-* policy may.
+func (s *subject) evict(keys []string) {
+	if len(keys) > 0 {
+		memory := s.server.Client().Info(s.t.Context(), "memory").Val()
+		defer s.command("CONFIG", "SET", "maxmemory-policy", servercheck.InfoField(memory, "maxmemory_policy"))
+		s.command("CONFIG", "SET", "maxmemory-policy", "volatile-lru")
+	}
+	for _, key := range keys {
+		s.command("PEXPIRE", key, time.Hour.Milliseconds())
+	}
+	s.command("SET", "cached", "1", "PX", time.Hour.Milliseconds())
+	s.command("CONFIG", "SET", "maxmemory", 1)
+	s.command("CONFIG", "SET", "maxmemory", 100<<20)
+}
 
 // rewrite replaces a text in the arguments of all commands that the node sends.
 func (s *subject) rewrite(old, new string) {

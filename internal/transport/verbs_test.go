@@ -184,11 +184,7 @@ func (s *subject) act(verb string, args []string) bool {
 			s.setClock(s.span(arg))
 			s.command("ZINCRBY", keyspace.Counters, s.span(arg).Milliseconds(), "began")
 		},
-		"evict": func() {
-			s.command("SET", "cached", "1", "PX", time.Hour.Milliseconds())
-			s.command("CONFIG", "SET", "maxmemory", 1)
-			s.command("CONFIG", "SET", "maxmemory", 100<<20)
-		},
+		"evict": func() { s.evict(args) },
 		"fill": func() {
 			s.command("EVAL", "for i = tonumber(ARGV[2]), ARGV[3] - 1 do redis.call('SET', ARGV[1] .. ':' .. i, 'other') end", 0, args[0], args[1], args[2])
 		},
@@ -236,7 +232,7 @@ var argumentCounts = map[string]int{
 }
 
 // anyCount lists the verbs that take any number of arguments.
-var anyCount = []string{"lead", "load", "calls"}
+var anyCount = []string{"evict", "lead", "load", "calls"}
 
 // pause returns when the server has stopped, since a signal takes some time.
 func (s *subject) pause() {

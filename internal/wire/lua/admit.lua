@@ -33,9 +33,9 @@ local old_sentinel = read_sentinel_record('%x+')
 identify(KEYS[2], identity, ARGV[5])
 if reason == 'new' or reason == 'evicted' then
   -- If MaxTTL was lowered and all nodes have lost their data, only clients remember the longer locks. A
-  -- node that has evicted keys still has its own record, and must not renew it from what it has told the
-  -- client. Otherwise the record would never end while the node goes on evicting.
-  if reason == 'new' and tonumber(ARGV[8]) > longest_unlisted_ttl(max_ttl) then
+  -- node that has evicted other keys still has that TTL in its record, and must not renew it from what it
+  -- has told the client. Otherwise the record would never end while the node goes on evicting.
+  if tonumber(ARGV[8]) > longest_unlisted_ttl(max_ttl) and (reason == 'new' or not redis.call('ZSCORE', ttls_key, ARGV[8])) then
     record_ttl_in_use(ARGV[8], ARGV[7])
   end
   local now = read_clock_ms()
@@ -53,7 +53,7 @@ if reason == 'new' or reason == 'evicted' then
   redis.call('SET', KEYS[1], format_epoch(epoch))
   -- The negative score keeps this member below all counters.
   redis.call('ZADD', KEYS[3], '-' .. ARGV[6], '${quarantine_start}')
-  record_evictions(ARGV[7], reason == 'evicted')
+  record_evictions(ARGV[7], reason == 'evicted' or not old_epoch and may_have_evicted_epoch(ARGV[7]))
 end
 -- This script runs whenever the eviction policy changes, because clients then connect again.
 set_ttls_expiry(ARGV[7])

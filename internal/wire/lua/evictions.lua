@@ -2,10 +2,14 @@
 -- have deleted a lock, so it counts like a restart. The server counts evictions in evicted_keys. It
 -- evicts only between commands, so that count cannot change while a script runs.
 --
+-- A volatile-* policy spares the library's records, which never expire. An allkeys-* policy may delete any
+-- of them, and leave the others. So after an eviction no script may take a missing record as proof of
+-- anything that it would not conclude after a flush.
+--
 -- The eviction record is a string key. It holds evicted_keys as it was when the epoch was written,
--- followed by '|evicted' if an eviction caused that epoch. The record is separate from the epoch,
--- whose format older clients match exactly. A server that has no eviction policy and has never evicted
--- needs no record.
+-- followed by '|counters' if the counters had the start of the quarantine then, and by '|evicted' if an
+-- eviction caused that epoch. The record is separate from the epoch, whose format older clients match
+-- exactly. A server that has no eviction policy and has never evicted needs no record.
 --
 -- Scripts get the eviction state as an argument. It is what the client knows about the server:
 --   ''     the server has no eviction policy
@@ -21,14 +25,30 @@ local function evicted_keys()
 end
 
 -- evicted_since_epoch returns true if the server may have evicted a key since its epoch was written.
--- Under an eviction policy a missing record counts as an eviction, because the client that wrote the
--- epoch did not read the count.
+-- Under an eviction policy a missing record counts as an eviction: it was evicted, or the client that
+-- wrote the epoch did not read the count.
 local function evicted_since_epoch(eviction)
   local record = redis.call('GET', namespace .. '${evictions_key}')
   if not record then
     return eviction ~= '' or evicted_keys() ~= '0'
   end
-  return evicted_keys() ~= string.match(record, '^%d+')
+  if evicted_keys() ~= string.match(record, '^%d+') then
+    return true
+  end
+  -- CONFIG RESETSTAT can hide an eviction. Tokens must rise even then, so a loss of the counters counts by
+  -- itself. Their key would not tell, because a renewal creates it again.
+  local had_counters = string.find(record, '|counters', 1, true) ~= nil
+  return had_counters and not redis.call('ZSCORE', namespace .. '${counters_key}', '${quarantine_start}')
+end
+
+-- evicts_records returns true if the server's policy also evicts keys that never expire.
+local function evicts_records(eviction)
+  return eviction ~= '' and string.find(read_info('memory'), '\nmaxmemory_policy:allkeys-', 1, true) ~= nil
+end
+
+-- may_have_evicted_epoch returns true if a missing epoch does not show that the server is new.
+local function may_have_evicted_epoch(eviction)
+  return evicts_records(eviction) and evicted_keys() ~= '0'
 end
 
 -- may_have_evicted returns true if the server may have evicted a key from its present data. The count alone

@@ -67,7 +67,7 @@ local function extend(key, value, counter, token, repair)
   holder = lift_barrier(key, holder)
   local for_reader = is_reader(value)
   local left = holder == value and redis.call('PTTL', key) or for_reader and reader_time_left(key, value, holder)
-  local abstention = left and check_old_master(vote_once, ARGV[5], left)
+  local abstention = left and check_old_master(vote_once, ARGV[5], left, ARGV[6])
   if abstention then
     return abstention
   end
@@ -122,7 +122,7 @@ local replies = {}
 if values_only then
   local n = #ARGV - shared_argument_count
   -- One check of the old master serves all keys, because a remaining life of 0 is the worst case.
-  if not must_record_ttl and not check_old_master(vote_once, ARGV[5], 0) then
+  if not must_record_ttl and not check_old_master(vote_once, ARGV[5], 0, ARGV[6]) then
     replies = prolong_writers(n, shared_argument_count, ttl)
   end
   for i = 1, n do

@@ -19,7 +19,7 @@ local function vote()
   return check_vote(KEYS[3], ARGV[5], '')
 end
 local left = reader_time_left(KEYS[1], ARGV[1]) or redis.call('PTTL', KEYS[1])
-local abstention = check_old_master(vote, ARGV[4], left)
+local abstention = check_old_master(vote, ARGV[4], left, '')
 if abstention then
   return abstention
 end

@@ -2,8 +2,8 @@
 --
 -- The list is a sorted set. It has an entry for each value that was set or extended for longer than the
 -- MaxTTL, with the expiry of that value in ms as the score. A score never falls, so a client that reads
--- the list by score misses no entry that is renewed meanwhile. The list itself has no expiry, so that it
--- cannot be evicted.
+-- the list by score misses no entry that is renewed meanwhile. The list itself has no expiry, so that a
+-- volatile-* policy cannot evict it.
 
 local long_locks_key = namespace .. '${long_locks_key}'
 

@@ -6,14 +6,18 @@
 -- server may also be the old master itself; see replicas.lua.
 --
 -- lag is in ms, or '' for a node without replicas. left is the remaining life of the key in ms. The
--- function vote returns what check_vote does.
-local function check_old_master(vote, lag, left)
+-- function vote returns what check_vote does for the eviction state.
+local function check_old_master(vote, lag, left, eviction)
   if lag == '' then
     return nil
   end
   local abstention, epoch = vote()
   local reason = abstention and abstention[1]
   if reason == 'new' or reason == 'replica' or reason == 'config' then
+    return abstention
+  end
+  -- The node may have evicted the record that would show a break, and kept the key. So it counts as new.
+  if reason == 'evicted' and vote_details().evicts_records(eviction) then
     return abstention
   end
   -- Renewals need the replicas as grants do, except in the state 'attached'. A replica often needs a full copy

@@ -19,7 +19,7 @@ if abstention then
 end
 local data = read_identity() .. '|' .. (epoch and string.format('%.0f', epoch.admitted) or '')
 
--- An eviction may delete a key, its set of readers or the record of a Resume, but never the list. So until
+-- An eviction may delete a key, its set of readers or the record of a Resume, and leave the list. So until
 -- such a node has caught up, its list counts whatever the keys hold.
 local trusts_list = not votes and may_have_evicted(ARGV[3])
 

@@ -6,11 +6,12 @@ local function record_evictions(eviction, is_reason)
   local count = evicted_keys()
   -- After a restart without the policy, only the record shows that listed locks may have been evicted (R19).
   local has_long_locks = redis.pcall('EXISTS', namespace .. '${long_locks_key}') == 1
-  if is_reason then
-    redis.call('SET', namespace .. '${evictions_key}', count .. '|evicted')
-  elseif eviction ~= '' or count ~= '0' or has_long_locks and may_have_evicted(eviction) then
-    redis.call('SET', namespace .. '${evictions_key}', count)
-  else
+  local needs_record = is_reason or eviction ~= '' or count ~= '0' or has_long_locks and may_have_evicted(eviction)
+  if not needs_record then
     redis.call('DEL', namespace .. '${evictions_key}')
+    return
   end
+  -- A node that was vouched for has had no quarantine. It gets the member too, since evicted_since_epoch looks for it.
+  redis.call('ZADD', namespace .. '${counters_key}', 'NX', '-1', '${quarantine_start}')
+  redis.call('SET', namespace .. '${evictions_key}', count .. '|counters' .. (is_reason and '|evicted' or ''))
 end

@@ -12,6 +12,7 @@
 --             'valid': the node has an epoch, and votes for this client or lacks only its catch-up or its
 --               replicas; its MaxTTL follows, and the longest TTL of a long lock here or 0
 --             'epoch': the node has an epoch, but may not vote for this client; the same follows
+--             'evicted': the node has no epoch, but may have evicted it
 --             'keys': the node has no epoch, but counters, or keys that may be locks
 --             'blank': the node has no epoch, no counters and no such keys
 --             'more': the node is blank so far, but keys remain to be read; the cursor follows
@@ -28,6 +29,9 @@ if epoch or redis.call('EXISTS', KEYS[1]) == 1 then
   local valid = not abstention or reason == 'behind' or is_about_replicas(abstention) and epoch.floor
   local _, long_lock_ttl = report_ttls(0)
   return {identity, valid and 'valid' or 'epoch', now, epoch and epoch.max_ttl or 0, long_lock_ttl}
+end
+if may_have_evicted_epoch(ARGV[4]) then
+  return {identity, 'evicted', now}
 end
 if redis.call('EXISTS', KEYS[2]) == 1 and redis.pcall('ZREVRANGE', KEYS[2], 0, 0)[1] ~= '${quarantine_start}' then
   -- ZREVRANGE may be denied, because a user needs that permission only after a restart.

@@ -37,7 +37,7 @@ end
 
 -- set_ttls_expiry lets the TTL record expire with its last member. Older clients rely on that: they
 -- give a record without an expiry the TTL of their own lock, which may be shorter. Under an eviction
--- policy, which older clients refuse, the record gets no expiry, so that it cannot be evicted.
+-- policy, which older clients refuse, the record gets no expiry, so that volatile-* cannot evict it.
 local function set_ttls_expiry(eviction)
   local left = redis.call('PTTL', ttls_key)
   if left == -2 then

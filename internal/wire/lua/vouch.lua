@@ -20,6 +20,9 @@ local is_forced = ARGV[8] ~= ''
 if identity ~= ARGV[3] or (not is_forced and redis.call('EXISTS', KEYS[1]) == 1) then
   return 0
 end
+if not is_forced and may_have_evicted_epoch(ARGV[7]) then
+  return 0
+end
 local time = redis.call('TIME')
 if ARGV[5] ~= '' and time[1] * 1000000 + time[2] > tonumber(ARGV[5]) then
   return 0

@@ -17,6 +17,11 @@ func (n *nodeReport) hasEvictionPolicy() bool {
 	return n.EvictionPolicy != "" && n.EvictionPolicy != "noeviction"
 }
 
+// mayEvictRecords reports whether the node's policy also deletes keys that never expire, as the library's records.
+func (n *nodeReport) mayEvictRecords() bool {
+	return n.mayEvict() && !strings.HasPrefix(n.EvictionPolicy, "volatile-")
+}
+
 // evictionCount returns the node's count of evicted keys, or 0 if the node hides that counter.
 func (n *nodeReport) evictionCount() int64 {
 	if n.EvictedKeys == nil {
@@ -51,7 +56,7 @@ func (r *fleetReport) checkMemory(n *nodeReport) {
 		return
 	case n.guardOff:
 		r.addFinding(warning, n, evicts+", and then has no vote until you set noeviction: set it now", n.EvictionPolicy)
-	case !strings.HasPrefix(n.EvictionPolicy, "volatile-"):
+	case n.mayEvictRecords() && (n.usesWitness() || !strings.HasPrefix(n.EvictionPolicy, "allkeys-")):
 		r.markUnusable(n, evicts+", also those that the restart guard needs: CONFIG SET maxmemory-policy noeviction",
 			n.EvictionPolicy)
 		return
@@ -65,6 +70,9 @@ func (r *fleetReport) checkMemory(n *nodeReport) {
 		return
 	case n.usesWitness():
 		r.addFinding(warning, n, evicts+", and then has no vote until you set noeviction: set it now", n.EvictionPolicy)
+	case n.mayEvictRecords():
+		r.addFinding(warning, n, evicts+", and each eviction counts as a loss of all data: it sits out a quarantine, "+
+			"and may have lost its locks above the MaxTTL. Set noeviction, or see that it never fills up", n.EvictionPolicy)
 	case n.evictionCount() > 0:
 		r.addFinding(warning, n, evicts+", and has done so: each time it sits out a quarantine. "+
 			"Give it more memory, or set noeviction", n.EvictionPolicy)

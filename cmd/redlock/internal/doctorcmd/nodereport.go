@@ -95,8 +95,9 @@ type nodeReport struct {
 	restartDetectionErr error
 	// witnessAllowed is true if the node's URL asks for the witness guard.
 	witnessAllowed bool
-	// hasOtherKeys is true if the node has no epoch, but keys that may be locks. "redlock init" then needs --force.
-	hasOtherKeys bool
+	// needsForcedInit is true if the node has no epoch, but keys that may be locks, or may have evicted both.
+	// "redlock init" then needs --force.
+	needsForcedInit bool
 	// guardOff is true if the node's URL has ?guard=off.
 	guardOff bool
 	// missingWitnessPermissions are the ACL rules that the user lacks for the witness guard.

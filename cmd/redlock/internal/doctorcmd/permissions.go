@@ -131,7 +131,7 @@ func (n *nodeReport) probeScripts(ctx context.Context, client *redis.Client, loc
 	if n.Epoch == nil {
 		// A database that is too large for one step of the survey counts as having such keys.
 		state := ask(protocol.Survey{Pattern: keys.Pattern("")}.Request()).State
-		n.hasOtherKeys = state == protocol.StateKeys || state == protocol.StateMore
+		n.needsForcedInit = state == protocol.StateKeys || state == protocol.StateMore || state == protocol.StateEvicted
 	}
 }
 

@@ -132,9 +132,9 @@ func shortestFirstQuarantine(fleet []*nodeReport) time.Duration {
 	return connect.DefaultMaxTTL + longestLagOf(masters)
 }
 
-// initCommandFor returns the command that lets a fleet without epochs vote. Only --force serves nodes with other keys.
+// initCommandFor returns the command that lets a fleet without epochs vote. Only --force serves nodes that show use.
 func (r *fleetReport) initCommandFor(fleet []*nodeReport) string {
-	if slices.ContainsFunc(fleet, func(n *nodeReport) bool { return n.hasOtherKeys }) {
+	if slices.ContainsFunc(fleet, func(n *nodeReport) bool { return n.needsForcedInit }) {
 		return r.initCommand() + " --force"
 	}
 	// Without the prefix, init would take all other keys for locks.
