@@ -198,13 +198,16 @@ func (d Description) CheckDataIdentity(witnessAllowed bool) error {
 		"use Redis or Valkey")
 }
 
-// CheckEvictionsDetectable returns an error if the server may evict the restart guard's own keys, or may evict
-// keys without counting them. The guard could not handle such evictions (R9).
+// CheckEvictionsDetectable returns an error if the server may evict keys without counting them, or may evict the restart
+// guard's own keys where scripts cannot read that count. The guard could not handle such evictions (R9).
 func (d Description) CheckEvictionsDetectable() error {
+	sparesRecords := strings.HasPrefix(d.EvictionPolicy, "volatile-")
+	// With a witness no quarantine follows an eviction, so the node would vote again without its counters.
+	catchesUp := strings.HasPrefix(d.EvictionPolicy, "allkeys-") && !d.NeedsWitness
 	switch {
 	case d.EvictionPolicy == "":
 		return nil
-	case !strings.HasPrefix(d.EvictionPolicy, "volatile-"):
+	case !sparesRecords && !catchesUp:
 		return fmt.Errorf("%w: the node evicts keys of any kind when its memory is full (maxmemory-policy %s), "+
 			"also those that the restart guard needs: set noeviction", nodeerror.ErrConfig, d.EvictionPolicy)
 	case d.EvictedKeys == "":

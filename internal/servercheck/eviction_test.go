@@ -1,0 +1,23 @@
+package servercheck
+
+import "testing"
+
+func TestEvictionsThatTheGuardCanHandle(t *testing.T) {
+	t.Parallel()
+	for _, server := range []struct {
+		policy, count      string
+		needsWitness, fits bool
+	}{
+		{"volatile-lru", "7", false, true},
+		{"volatile-lru", "0", true, true},
+		{"allkeys-lru", "7", false, true},
+		{"allkeys-lru", "0", true, false},
+		{"allkeys-lru", "", false, false},
+		{"unknown", "0", false, false},
+	} {
+		description := Description{EvictionPolicy: server.policy, EvictedKeys: server.count, NeedsWitness: server.needsWitness}
+		if err := description.CheckEvictionsDetectable(); (err == nil) != server.fits {
+			t.Errorf("%+v: got %v", server, err)
+		}
+	}
+}
