@@ -48,8 +48,8 @@ import (
 // A plan that failed is kept in cfg.Dir (in a test: Dir). Load makes the cfg that
 // plays it again.
 //
-// WithoutRestartGuard and WithoutFencing among the options are not known here:
-// C1 and C2 are claimed all the same, and will not be kept.
+// WithoutRestartGuard, WithoutFencing and WithBestEffort among the options are not known here:
+// C1 and C2 are claimed all the same, and will not be kept. URLs with ?guard=best-effort are refused.
 func Attack(ctx context.Context, fleet *redlocktest.Fleet, cfg Config, opts ...redlock.Option) (*Found, error) {
 	cfg, p, err := cfg.on(fleet, true)
 	if err != nil {
@@ -90,6 +90,9 @@ func openerOf(fleet *redlocktest.Fleet, opts []redlock.Option) (procs.Opener, er
 	addresses, _ := address.ParseList(fleet.URLs()) // The fleet has checked its URLs.
 	if address.GroupCount(addresses) > 1 {
 		return nil, errors.New("chaos: the suite plays on one fleet: leave ?groups= out, and give it a namespace of its own")
+	}
+	if address.IsBestEffort(addresses) {
+		return nil, errors.New("chaos: the suite checks promises that best effort does not make: leave ?guard=best-effort out")
 	}
 	// A client cannot say which hash slot it stands for.
 	if slices.ContainsFunc(addresses, func(a *address.Address) bool { return a.HashSlot != nil }) {

@@ -30,7 +30,7 @@ import (
 //
 // A cluster gives one node for each voter, whose proxy leads to the present master of that hash slot. Open such a
 // fleet by its URLs. The hash slot, and the options namespace, guard and groups, are in [Node.URL], but not in
-// [Node.Options] and [Fleet.Clients].
+// [Node.Options] and [Fleet.Clients]. A cluster with ?guard=best-effort has no voters, and is refused.
 func Before(urls []string) (*Fleet, error) {
 	f := &Fleet{abilities: Abilities{Network: true, Tap: true}}
 	addresses, errs := address.ParseList(urls)
@@ -63,6 +63,10 @@ const externalTimeout = 5 * time.Second
 
 // configureExternal makes the node a proxy for an existing master.
 func (n *Node) configureExternal(master *address.Address) (err error) {
+	if master.IsWholeCluster() {
+		return errors.New("with ?guard=best-effort clients go to every master of a cluster, and would pass the proxy by: " +
+			"leave that option out")
+	}
 	n.addr, err = n.reserveFreePort()
 	if err != nil {
 		return err
