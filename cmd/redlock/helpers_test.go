@@ -52,6 +52,7 @@ func TestMain(m *testing.M) {
 	_ = os.Setenv(actAsCommand, "1")
 	_ = os.Unsetenv("REDLOCK_NODES")
 	_ = os.Unsetenv("REDLOCK_NAMESPACE")
+	_ = os.Unsetenv("REDLOCK_BEST_EFFORT")
 	// A child inherits the signals that this process ignores, as under nohup or in the background of a
 	// script. A signal that this process catches has its default action in the child.
 	for _, sig := range []os.Signal{syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT} {

@@ -48,6 +48,8 @@ func (s *script) do(words []string) (status int, stdout, stderr string) {
 		return s.compareDoctorWithLock()
 	case "sentinel":
 		s.vars["sentinel"] = sentineltest.Start(s.t, args[0])
+	case "twemproxy":
+		s.startTwemproxy()
 	case "set":
 		s.vars[args[0]] = strings.Join(args[1:], ",")
 	case "let":

@@ -18,7 +18,6 @@ import (
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
 	"github.com/quorumlock/redlock/groups"
-	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/load"
 	"github.com/quorumlock/redlock/redlock"
 )
@@ -63,23 +62,31 @@ func (r *runner) run(ctx context.Context, stderr io.Writer) error {
 		return err
 	}
 	nodes := r.flags.AllNodes()
-	var clients []*redis.Client
+	var clients []redis.UniversalClient
 	for _, n := range nodes {
-		client := n.NewClient(r.flags.TimeoutOr(connect.LockTimeout))
+		client := n.NewPlainClient(r.flags.TimeoutOr(connect.LockTimeout))
 		defer client.Close()
 		clients = append(clients, client)
-		r.report.Nodes = append(r.report.Nodes, measureNodeLatency(ctx, n.Name(), client))
+		r.report.Nodes = append(r.report.Nodes, measureNodeLatency(ctx, n.Name(), client, r.singleNodeKey(n)))
 	}
-	return r.measureAll(ctx, r.scenarios(ctx, clients[0], nodes[0].Space))
+	return r.measureAll(ctx, r.scenarios(ctx, clients[0], r.singleNodeKey(nodes[0])))
+}
+
+// singleNodeKey returns the key for the commands that go to one node without the library.
+func (r *runner) singleNodeKey(n connect.Node) string {
+	return n.Space.ToNode(r.flags.Keys().Key(r.namePrefix + "alone"))
 }
 
 // awaitNodesAndTryTestLock makes sure that the nodes are ready to grant locks. It then takes one lock as a test, which
 // is not measured.
 func (r *runner) awaitNodesAndTryTestLock(ctx context.Context, stderr io.Writer) error {
 	var err error
-	if r.report.nodesRunInProcess {
+	switch {
+	case r.flags.IsGuardOff():
+		// There is no quarantine.
+	case r.report.nodesRunInProcess:
 		err = r.lockers[0].Bootstrap(ctx)
-	} else {
+	default:
 		err = r.flags.AwaitQuarantine(ctx, r.lockers[0], r.namePrefix, stderr)
 	}
 	if err != nil {
@@ -90,8 +97,8 @@ func (r *runner) awaitNodesAndTryTestLock(ctx context.Context, stderr io.Writer)
 }
 
 // scenarios returns all scenarios in the order of the report. The single-node scenario uses the client firstNode,
-// and a key in that node's firstSpace.
-func (r *runner) scenarios(ctx context.Context, firstNode *redis.Client, firstSpace keyspace.NodeSpace) []scenario {
+// and singleNodeKey.
+func (r *runner) scenarios(ctx context.Context, firstNode redis.UniversalClient, singleNodeKey string) []scenario {
 	var all []scenario
 	addConcurrent := func(titleFormat string, callers int, lockOnce func(caller int) (time.Duration, error)) {
 		all = append(all, scenario{
@@ -99,7 +106,6 @@ func (r *runner) scenarios(ctx context.Context, firstNode *redis.Client, firstSp
 			measure: func() (load.Sample, error) { return load.Run(callers, r.flags.RowDuration, lockOnce) },
 		})
 	}
-	singleNodeKey := firstSpace.ToNode(r.flags.Keys().Key(r.namePrefix + "alone"))
 	addConcurrent("the first node alone, %d at once", 1, func(int) (time.Duration, error) {
 		return r.timeSingleNodeLock(ctx, firstNode, singleNodeKey)
 	})
@@ -187,7 +193,7 @@ var singleNodeReleaseScript = redis.NewScript(
 
 // timeSingleNodeLock acquires and releases a plain SET NX lock on one node, the kind of lock that many
 // projects begin with. It returns how long the acquisition took.
-func (r *runner) timeSingleNodeLock(ctx context.Context, client *redis.Client, key string) (time.Duration, error) {
+func (r *runner) timeSingleNodeLock(ctx context.Context, client redis.UniversalClient, key string) (time.Duration, error) {
 	began := time.Now()
 	value := rand.Text()
 	err := client.SetArgs(ctx, key, value, redis.SetArgs{Mode: "NX", TTL: r.flags.TTL}).Err()
@@ -199,12 +205,12 @@ func (r *runner) timeSingleNodeLock(ctx context.Context, client *redis.Client, k
 }
 
 // measureNodeLatency measures the median round-trip time to one node.
-func measureNodeLatency(ctx context.Context, name string, client *redis.Client) nodeLatency {
+func measureNodeLatency(ctx context.Context, name string, client redis.UniversalClient, key string) nodeLatency {
 	trip := nodeLatency{Node: name, RTT: -1}
 	var sample load.Sample
 	for range 21 {
 		began := time.Now()
-		trip.lastErr = client.Time(ctx).Err() // TIME is used because the user may lack the right to PING.
+		trip.lastErr = client.PTTL(ctx, key).Err() // The user may lack the right to PING, and a proxy may lack TIME.
 		if trip.lastErr == nil {
 			sample.Took = append(sample.Took, time.Since(began))
 		}

@@ -47,6 +47,8 @@ type replayCommand struct {
 	// Report is the output folder. Its default differs from that of "redlock chaos run", so that a replay does not
 	// overwrite the report of the original run.
 	Report string `placeholder:"DIR" default:"chaos-replay" help:"Folder for report.html, summary.json, and plans and histories of runs that failed (default: ${default})."`
+	// BestEffort is only there to be refused with a reason.
+	BestEffort connect.Switch `hidden:""`
 	connect.VerbatimFlag
 }
 
@@ -59,6 +61,9 @@ func (c *replayCommand) Validate() error {
 	mistakes.AddIf(c.Times < 1 || c.Times > maxReplays, "--times %d: from 1 to %s", c.Times, display.Number(maxReplays))
 	mistakes.AddIf(len(c.Nodes) == 0 && c.Namespace != "", "--namespace needs --nodes")
 	mistakes.AddIf(len(c.Nodes) > fault.MaxNodes, "--nodes: %d nodes, at most %d", len(c.Nodes), fault.MaxNodes)
+	nodes := connect.Flags{Nodes: c.Nodes, BestEffort: c.BestEffort}
+	err := nodes.RefuseBestEffort("chaos")
+	mistakes.AddIf(err != nil, "%v", err)
 	return mistakes.Err()
 }
 

@@ -28,6 +28,8 @@ type runCommand struct {
 	TTL       time.Duration    `name:"ttl" default:"600ms" help:"TTL of the locks on --nodes (default: ${default})."`
 	Controls  bool             `help:"Also run the ladder and the negative controls: locks with known flaws, which must be found. Needs the source of this module and the go tool."`
 	Report    string           `placeholder:"DIR" default:"chaos-report" help:"Folder for report.html, summary.json, and plans and histories of runs that failed (default: ${default})."`
+	// BestEffort is only there to be refused with a reason.
+	BestEffort connect.Switch `hidden:""`
 	connect.VerbatimFlag
 
 	// firstSeed is the value of --seed, or a random seed if that flag was not given.
@@ -65,6 +67,9 @@ func (c *runCommand) Validate() error {
 	mistakes.AddIf(len(c.Nodes) > 0 && len(c.Tiers) > 0, "--nodes and --tier exclude each other")
 	mistakes.AddIf(len(c.Nodes) == 0 && c.Namespace != "", "--namespace needs --nodes")
 	mistakes.AddIf(len(c.Nodes) > fault.MaxNodes, "--nodes: %d nodes, at most %d", len(c.Nodes), fault.MaxNodes)
+	nodes := connect.Flags{Nodes: c.Nodes, BestEffort: c.BestEffort}
+	err := nodes.RefuseBestEffort("chaos")
+	mistakes.AddIf(err != nil, "%v", err)
 	return mistakes.Err()
 }
 

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/quorumlock/redlock/chaos"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
 	"github.com/quorumlock/redlock/internal/address"
@@ -21,6 +22,12 @@ import (
 // runOnUserNodes plays on the user's masters. Faults are injected only by proxies in front of them.
 func (s *session) runOnUserNodes(nodes connect.Flags, config chaos.Config) {
 	result, err := s.attackThroughProxies(nodes, config)
+	if err != nil {
+		// The suite refuses best effort, so that is no way out here.
+		if text, found := cli.CutBestEffortAdvice(err.Error()); found {
+			err = errors.New(text)
+		}
+	}
 	s.addResult("nodes", result, err)
 }
 
@@ -76,7 +83,8 @@ func (s *session) checkWithoutProxies(fleet []*address.Address) error {
 		if err == nil {
 			continue
 		}
-		faults = append(faults, fmt.Sprintf("node %s: %v", fleet[i].Name(), err))
+		fault, _ := cli.CutBestEffortAdvice(fmt.Sprintf("node %s: %v", fleet[i].Name(), err))
+		faults = append(faults, fault)
 		if _, permanent := nodeerror.Explain(err); permanent {
 			mayVote--
 		}

@@ -13,9 +13,11 @@ import (
 	"math/rand/v2"
 	"os"
 	"os/signal"
+	"strings"
 	"syscall"
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
+	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -36,11 +38,22 @@ const (
 type Streams struct {
 	Stdout io.Writer
 	Stderr io.Writer
+	// OmitsBestEffortAdvice is set by a subcommand that refuses --best-effort, so that its errors do not advise that.
+	OmitsBestEffortAdvice bool
 }
 
-// Failf prints a message on standard error and returns status, for the caller to return from Run.
+// Failf prints a message on standard error and returns status, for the caller to return from Run. If the
+// message names best effort as a way out, that advice follows once, on a line of its own.
 func (s Streams) Failf(status int, format string, args ...any) int {
-	fmt.Fprintln(s.Stderr, display.Printable(fmt.Sprintf(format, args...)))
+	message, hadAdvice := CutBestEffortAdvice(fmt.Sprintf(format, args...))
+	fmt.Fprintln(s.Stderr, display.Printable(message))
+	switch {
+	case !hadAdvice, s.OmitsBestEffortAdvice:
+	case strings.Contains(message, nodeerror.ClusterMemberAdvice):
+		fmt.Fprintln(s.Stderr, "redlock: "+BestEffortAdviceForClusterMember)
+	default:
+		fmt.Fprintln(s.Stderr, "redlock: "+BestEffortAdvice)
+	}
 	return status
 }
 

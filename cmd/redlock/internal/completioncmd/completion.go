@@ -137,5 +137,5 @@ func acceptedFlags(command *kong.Node) []*kong.Flag {
 	if command.DefaultCmd != nil {
 		flags = append(flags, command.DefaultCmd.Flags...)
 	}
-	return flags
+	return slices.DeleteFunc(flags, func(flag *kong.Flag) bool { return flag.Hidden })
 }

@@ -33,6 +33,7 @@ type Flags struct {
 	Namespace   string        `env:"REDLOCK_NAMESPACE" help:"Put before every key and channel, as the option WithNamespace of the library (default: the ?namespace= of the URLs)."`
 	Prefix      string        `help:"Put before every name, as the option WithKeyPrefix of the library."`
 	NodeTimeout time.Duration `placeholder:"DUR" help:"How long a node has to answer (default: a twentieth of the TTL, 10ms to 250ms)."`
+	BestEffort  Switch        `env:"REDLOCK_BEST_EFFORT" help:"For locks that only save duplicate work: accept any server, such as a cache or a proxy, and lock at once. A restart, failover or eviction can then give a lock to two clients, and there are no tokens. The same as ?guard=best-effort in every URL."`
 	VerbatimFlag
 }
 
@@ -63,16 +64,17 @@ func (f *Flags) Keys() keyspace.Space {
 	return keyspace.Space{Namespace: keyspace.Namespace(namespace), Prefix: f.Prefix}
 }
 
-// IsGuardOff reports whether the URLs have ?guard=off.
-func (f *Flags) IsGuardOff() bool {
-	addresses, _ := address.ParseList(f.Nodes) // Open reports the faults.
-	return address.IsGuardOff(addresses)
-}
+// IsGuardOff reports whether the nodes are used without the restart guard: with ?guard=off, or with best effort.
+func (f *Flags) IsGuardOff() bool { return address.IsGuardOff(f.addresses()) }
 
-// Advise returns how to run another subcommand on the same fleet, such as "redlock init". It repeats --namespace,
-// without which that subcommand would work on another fleet.
+// Advise returns how to run another subcommand on the same fleet, such as "redlock init". It repeats --namespace
+// and --best-effort, without which that subcommand would work on other keys.
 func (f *Flags) Advise(subcommand string) string {
-	return "redlock " + subcommand + keyspace.Namespace(f.Namespace).Flag()
+	command := "redlock " + subcommand + keyspace.Namespace(f.Namespace).Flag()
+	if f.BestEffort {
+		command += " --best-effort"
+	}
+	return command
 }
 
 // Open returns a Locker for the nodes of each group, configured by opts and the flags.
@@ -83,6 +85,9 @@ func (f *Flags) Open(opts ...redlock.Option) (*groups.Groups, error) {
 	opts = append(opts, redlock.WithNamespace(f.Namespace), redlock.WithKeyPrefix(f.Prefix))
 	if f.NodeTimeout != 0 {
 		opts = append(opts, redlock.WithNodeTimeout(f.NodeTimeout))
+	}
+	if f.BestEffort {
+		opts = append(opts, redlock.WithBestEffort())
 	}
 	return groups.Open(f.Nodes, opts...)
 }

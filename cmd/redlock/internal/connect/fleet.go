@@ -12,7 +12,7 @@ import (
 	"github.com/quorumlock/redlock/internal/protocol"
 )
 
-// Node is one node that the flags select: a master, or a voter of a Redis Cluster.
+// Node is one node that the flags select: a master, a voter of a Redis Cluster, or with best effort a whole cluster.
 type Node struct {
 	*address.Address
 	// Layout is the node's place among the others, as its epoch should record it.
@@ -28,12 +28,11 @@ func (n Node) IsVoter() bool { return n.HashSlot != nil }
 type Fleet []Node
 
 // Fleets returns the nodes of each group. Without ?groups= there is one. Their number is not that of the URLs,
-// because the URL of a cluster stands for all its voters.
+// because the URL of a cluster may stand for several voters.
 //
 // If a URL is not valid, Fleets returns one fleet without nodes, and leaves the error to [Flags.Open].
 func (f *Flags) Fleets() []Fleet {
-	addresses, _ := address.ParseList(f.Nodes)
-	addressesByGroup := address.Fleets(addresses)
+	addressesByGroup := address.Fleets(f.addresses())
 	namespace := f.Keys().Namespace
 	fleets := make([]Fleet, len(addressesByGroup))
 	for group, members := range addressesByGroup {
@@ -77,12 +76,12 @@ func (f *Flags) AllNodes() []Node { return slices.Concat(f.Fleets()...) }
 
 // Ask calls ask concurrently with a new client for each node, and returns the results in the order of the nodes.
 // The clients never retry, and give up on a command after the timeout.
-func Ask[T any](nodes []Node, timeout time.Duration, ask func(Node, *redis.Client) T) []T {
+func Ask[T any](nodes []Node, timeout time.Duration, ask func(Node, redis.UniversalClient) T) []T {
 	results := make([]T, len(nodes))
 	var wg sync.WaitGroup
 	for i, n := range nodes {
 		wg.Go(func() {
-			client := n.NewClient(timeout)
+			client := n.NewPlainClient(timeout)
 			defer client.Close()
 			results[i] = ask(n, client)
 		})

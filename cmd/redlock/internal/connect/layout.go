@@ -122,12 +122,12 @@ func DescribeMismatch(recorded, listed protocol.Layout, space keyspace.NodeSpace
 }
 
 // readLayout reads the layout that one node has recorded in its epoch.
-func readLayout(n Node, client *redis.Client) layoutReply {
+func readLayout(n Node, client redis.UniversalClient) layoutReply {
 	text, err := client.Get(context.Background(), n.Space.Qualify(keyspace.Epoch)).Result()
 	if err != nil && !errors.Is(err, redis.Nil) && !isEpochUnreadable(n, err) {
 		return layoutReply{node: n, err: nodeerror.ForHashSlot(err)}
 	}
-	if !n.IsVoter() && isInClusterWithVoters(n, client) {
+	if !n.IsVoter() && !n.IsBestEffort() && isInClusterWithVoters(n, client) {
 		return layoutReply{node: n, needsClusterURL: true}
 	}
 	epoch, hasEpoch := protocol.ParseEpoch(text)
@@ -137,23 +137,35 @@ func readLayout(n Node, client *redis.Client) layoutReply {
 
 // isInClusterWithVoters reports whether a server is part of a Redis Cluster on which voters are in use. On any other
 // cluster, the server may have the locks of a ClusterClient in redlock.New. An error counts as no.
-func isInClusterWithVoters(n Node, client *redis.Client) bool {
+func isInClusterWithVoters(n Node, client redis.UniversalClient) bool {
 	ctx := context.Background()
 	// The field is redis_mode on Redis, and server_mode on Valkey.
 	if !strings.Contains(client.Info(ctx, "server").Val(), "_mode:cluster") {
 		return false
 	}
-	commonSlot := keyspace.VoterSlots(1, 0, 1)[0] // It is a voter for any number of voters and groups.
-	voter := n.Address.Cluster(DiagnosticTimeout).NewSlotClient(commonSlot)
+	voter := n.Address.Cluster(DiagnosticTimeout).NewSlotClient(commonVoterSlot())
 	defer voter.Close()
-	space := keyspace.NodeSpace{Namespace: n.Space.Namespace, HashTag: keyspace.SlotTag(commonSlot)}
-	return voter.Exists(ctx, space.Qualify(keyspace.Epoch)).Val() == 1
+	return voter.Exists(ctx, EpochKeyOfAnyVoters(n.Space.Namespace)).Val() == 1
+}
+
+// commonVoterSlot returns the hash slot that is a voter for any number of voters and groups.
+func commonVoterSlot() int { return keyspace.VoterSlots(1, 0, 1)[0] }
+
+// EpochKeyOfAnyVoters returns a key that exists on a cluster whose voters are in use in a namespace.
+func EpochKeyOfAnyVoters(namespace keyspace.Namespace) string {
+	space := keyspace.NodeSpace{Namespace: namespace, HashTag: keyspace.SlotTag(commonVoterSlot())}
+	return space.Qualify(keyspace.Epoch)
 }
 
 // isEpochUnreadable reports whether an error means that a node's epoch key can never be read: the user has no right
 // to the key, the key holds other data, or it is on another server of a Redis Cluster. The restart guard cannot work
 // on such a node, so these errors are treated like a missing key. A voter is redirected only while it moves.
+//
+// With best effort any error counts, because the key may be on another server than the lock, and that one may be down.
 func isEpochUnreadable(n Node, err error) bool {
+	if n.IsBestEffort() {
+		return true
+	}
 	if redis.HasErrorPrefix(err, "MOVED") || redis.HasErrorPrefix(err, "ASK") {
 		return !n.IsVoter()
 	}

@@ -14,7 +14,7 @@ import (
 // Rules returns the settings by which the node decides whether it votes for a Locker with these flags. They lack the
 // witness, because only the server can tell whether that is needed.
 func (n Node) Rules() protocol.Rules {
-	guard := n.Guard != address.GuardOff
+	guard := n.Guard != address.GuardOff && !n.IsBestEffort()
 	return protocol.Rules{
 		Guard:     guard,
 		N:         n.Layout.N,
@@ -27,7 +27,7 @@ func (n Node) Rules() protocol.Rules {
 }
 
 // AskVote asks a node whether it votes for a client with these rules, and changes nothing there.
-func AskVote(ctx context.Context, client *redis.Client, rules protocol.Rules, eviction wire.EvictionState) (wire.VoteReport, error) {
+func AskVote(ctx context.Context, client redis.UniversalClient, rules protocol.Rules, eviction wire.EvictionState) (wire.VoteReport, error) {
 	result, err := client.Do(ctx, wire.AskVote(&rules, eviction)...).Result()
 	if err != nil {
 		return wire.VoteReport{}, err

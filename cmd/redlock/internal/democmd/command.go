@@ -30,6 +30,8 @@ type Command struct {
 	Workers   int              `default:"8" help:"How many workers contend."`
 	TTL       time.Duration    `name:"ttl" default:"2s" help:"How long a lock lives on the nodes. A node has a twentieth of it to answer, and one that restarted empty sits out that long."`
 	MaxTTL    time.Duration    `name:"max-ttl" default:"10s" help:"With --nodes that are all new: the MaxTTL that they keep (default: ${default})."`
+	// BestEffort is only there to be refused with a reason.
+	BestEffort connect.Switch `hidden:"" env:"REDLOCK_BEST_EFFORT"`
 	connect.VerbatimFlag
 }
 
@@ -50,18 +52,21 @@ func (c *Command) Validate() error {
 	mistakes.AddIf(c.Duration < time.Second || c.Duration > 24*time.Hour, "--duration %s: from 1s to 24h", c.Duration)
 	mistakes.AddIf(c.Workers < 1 || c.Workers > 100, "--workers %d: from 1 to 100", c.Workers)
 	mistakes.AddIf(c.TTL < 100*time.Millisecond || c.TTL > time.Minute, "--ttl %s: from 100ms to 1m", c.TTL)
+	err := c.connectFlags().RefuseBestEffort("demo")
+	mistakes.AddIf(len(c.Nodes) > 0 && err != nil, "%v", err)
 	return mistakes.Err()
 }
 
 // connectFlags returns the flags of the demo that other subcommands have too.
 func (c *Command) connectFlags() *connect.Flags {
-	return &connect.Flags{Nodes: c.Nodes, Namespace: c.Namespace, Prefix: keyPrefix}
+	return &connect.Flags{Nodes: c.Nodes, Namespace: c.Namespace, Prefix: keyPrefix, BestEffort: c.BestEffort}
 }
 
 // Run plays the demo and returns the exit status.
 func (c *Command) Run(streams cli.Streams) int {
 	ctx, stopCatchingSignals := cli.InterruptContext()
 	defer stopCatchingSignals()
+	streams.OmitsBestEffortAdvice = true
 	d := newDemo(*c)
 	if d.nodesRunInProcess {
 		fleet, err := redlocktest.Start(embeddedNodeCount)

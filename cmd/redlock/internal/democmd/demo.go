@@ -138,7 +138,8 @@ func (d *demo) logfLocked(style display.Style, format string, args ...any) {
 // The demo has caused those faults itself, and shows them anyway.
 func (d *demo) errorText(err error) string {
 	if !d.nodesRunInProcess {
-		return err.Error()
+		text, _ := cli.CutBestEffortAdvice(err.Error()) // The demo refuses best effort.
+		return text
 	}
 	summary, _, _ := strings.Cut(err.Error(), ";")
 	return summary

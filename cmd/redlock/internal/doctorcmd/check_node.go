@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/node"
 )
 
@@ -52,7 +53,8 @@ func (r *fleetReport) markUnusable(n *nodeReport, format string, args ...any) {
 func (r *fleetReport) checkConnectError(n *nodeReport) {
 	n.makesNewLockerFail = errors.Is(n.connectErr, node.ErrClientConfig)
 	n.State = stateUnreachable
-	if errors.Is(n.connectErr, node.ErrConfig) || errors.As(n.connectErr, new(node.ServerError)) {
+	if errors.Is(n.connectErr, node.ErrConfig) || errors.Is(n.connectErr, node.ErrReplica) ||
+		errors.As(n.connectErr, new(node.ServerError)) {
 		n.State = stateUnusable // The server did answer, but with an error.
 	}
 	if n.Voter != nil && n.State == stateUnreachable && n.Voter.isAnnounced {
@@ -79,7 +81,8 @@ func (r *fleetReport) checkReplication(n *nodeReport) {
 		if n.TLS {
 			scheme = "rediss+cluster"
 		}
-		r.markUnusable(n, "is part of a Redis Cluster: give one URL for the whole cluster, as in %s://%s", scheme, n.Addr)
+		r.markUnusable(n, "is part of a Redis Cluster: give one URL for the whole cluster, as in %s://%s; %s",
+			scheme, n.Addr, nodeerror.VotersWarning)
 	case n.Replicas > 0 && !n.behindSentinel:
 		r.addFinding(warning, n, "has a replica: if that is promoted under this address, "+
 			"the old master may go on granting locks, so that one can have two holders. List the Sentinels instead "+

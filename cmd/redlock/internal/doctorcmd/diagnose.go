@@ -7,6 +7,20 @@ import (
 // diagnose checks each node and then the fleet as a whole, sorts the findings by severity, and sets the verdict.
 func (r *fleetReport) diagnose() {
 	r.Findings = []finding{} // An empty list must appear in JSON as [], not as null.
+	if r.Nodes[0].trial != nil {
+		r.diagnoseWithBestEffort()
+	} else {
+		r.runAllChecks()
+	}
+	worstFirst := []severity{problem, warning, note}
+	slices.SortStableFunc(r.Findings, func(a, b finding) int {
+		return slices.Index(worstFirst, a.Severity) - slices.Index(worstFirst, b.Severity)
+	})
+	r.decideVerdict()
+}
+
+// runAllChecks adds the findings about nodes that are used without best effort, and sets their states.
+func (r *fleetReport) runAllChecks() {
 	r.computeRestartQuarantine()
 	for _, fleet := range r.fleets() {
 		computeWaitsForSilentNodes(fleet)
@@ -30,11 +44,7 @@ func (r *fleetReport) diagnose() {
 		r.addNoteOnRestartQuarantine()
 		r.checkSafeToRestart()
 	}
-	worstFirst := []severity{problem, warning, note}
-	slices.SortStableFunc(r.Findings, func(a, b finding) int {
-		return slices.Index(worstFirst, a.Severity) - slices.Index(worstFirst, b.Severity)
-	})
-	r.decideVerdict()
+	r.offerBestEffort()
 }
 
 // fleets returns the nodes of each group.

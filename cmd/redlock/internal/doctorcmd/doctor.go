@@ -8,6 +8,8 @@
 //
 // A voter of a Redis Cluster is examined on the master that has its hash slot. probeClusters adds the facts about
 // the other servers of that cluster, since any of them may get the voter later.
+//
+// With best effort the first step takes and releases locks on random names instead, and most checks do not apply.
 package doctorcmd
 
 import (

@@ -98,8 +98,10 @@ type nodeReport struct {
 	// needsForcedInit is true if the node has no epoch, but keys that may be locks, or may have evicted both.
 	// "redlock init" then needs --force.
 	needsForcedInit bool
-	// guardOff is true if the node's URL has ?guard=off.
+	// guardOff is true if the node's URL has ?guard=off, and with best effort.
 	guardOff bool
+	// trial is nil unless the node is used with best effort.
+	trial *trialReport
 	// missingWitnessPermissions are the ACL rules that the user lacks for the witness guard.
 	missingWitnessPermissions []string
 	// clockMeasured is true if RTT, ClockOffset and ClockError are known.

@@ -21,7 +21,7 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// probeNodes reads all facts about the nodes concurrently, without changing anything on them.
+// probeNodes reads all facts about the nodes concurrently, and leaves them as they were.
 func probeNodes(nodes []connect.Node, keys keyspace.Space, timeout time.Duration) []*nodeReport {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*timeout)
 	defer cancel()
@@ -33,13 +33,16 @@ func probeNodes(nodes []connect.Node, keys keyspace.Space, timeout time.Duration
 		n := newNodeReport(listed)
 		reports[i] = n
 		wg.Go(func() {
-			if listed.IsVoter() {
+			switch {
+			case listed.IsBestEffort():
+				n.probeWithBestEffort(ctx, listed, keys, timeout)
+			case listed.IsVoter():
 				n.probeVoter(ctx, listed, keys, timeout)
-				return
+			default:
+				client := listed.NewClient(timeout)
+				defer client.Close()
+				n.probeServer(ctx, client, keys)
 			}
-			client := listed.NewClient(timeout)
-			defer client.Close()
-			n.probeServer(ctx, client, keys)
 		})
 	}
 	wg.Wait()
@@ -66,7 +69,7 @@ func newNodeReport(listed connect.Node) *nodeReport {
 		hasPassword:    listed.HasPassword(),
 		behindSentinel: listed.Topology == address.Sentinel,
 		witnessAllowed: listed.Guard == address.GuardWitness,
-		guardOff:       listed.Guard == address.GuardOff,
+		guardOff:       listed.Guard == address.GuardOff || listed.IsBestEffort(),
 	}
 	if listed.Layout.Groups > 1 {
 		n.Group = &listed.Layout.Group
@@ -127,7 +130,7 @@ type restartDetectionReplies struct {
 
 // readSettings reads the node's INFO, its configuration, and the keys with which the library detects restarts. It
 // sends all commands in one pipeline.
-func (n *nodeReport) readSettings(ctx context.Context, client *redis.Client) {
+func (n *nodeReport) readSettings(ctx context.Context, client redis.UniversalClient) {
 	pipe := client.Pipeline()
 	info := pipe.Info(ctx)
 	guard := restartDetectionReplies{
@@ -237,7 +240,7 @@ func (n *nodeReport) applyInfo(info string) {
 
 // measureClock compares the node's clock with this machine's. The node reads its clock at an unknown moment during
 // the round trip. So the fastest of several round trips gives the most exact offset.
-func (n *nodeReport) measureClock(ctx context.Context, client *redis.Client) {
+func (n *nodeReport) measureClock(ctx context.Context, client redis.UniversalClient) {
 	for range 5 {
 		sent := time.Now()
 		nodeTime, err := client.Time(ctx).Result()

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
 	"github.com/quorumlock/redlock/internal/keyspace"
 )
@@ -72,7 +73,8 @@ func (r *fleetReport) addFleetFinding(level severity, format string, args ...any
 
 // addFinding adds a finding about one node. Equal findings about several nodes are merged into one.
 func (r *fleetReport) addFinding(level severity, n *nodeReport, format string, args ...any) {
-	text := display.Printable(fmt.Sprintf(format, args...))
+	text, _ := cli.CutBestEffortAdvice(fmt.Sprintf(format, args...)) // offerBestEffort gives that advice once.
+	text = display.Printable(text)
 	i := slices.IndexFunc(r.Findings, func(f finding) bool { return f.Text == text && f.Severity == level })
 	if i < 0 {
 		r.Findings = append(r.Findings, finding{Severity: level, Nodes: []string{n.Addr}, Text: text})
@@ -160,6 +162,9 @@ func (n *nodeReport) tableCells() []any {
 		return []any{state}
 	}
 	server := n.Server + " " + n.Version
+	if n.trial != nil && n.Version == "" {
+		server = cmp.Or(n.Mode, "?")
+	}
 	if n.TLS {
 		server += " TLS"
 	}

@@ -142,8 +142,16 @@ func (c *Command) checkUnguardedNodes(out io.Writer) error {
 		return err
 	}
 	defer lockers.Close()
-	fmt.Fprintln(out, "with ?guard=off the nodes have no quarantine and no MaxTTL: nothing was changed")
+	fmt.Fprintf(out, "with %s the nodes have no quarantine and no MaxTTL: nothing was changed\n", c.whatTurnsGuardOff())
 	return nil
+}
+
+// whatTurnsGuardOff names the setting by which the nodes are used without the restart guard.
+func (c *Command) whatTurnsGuardOff() string {
+	if c.IsBestEffort() {
+		return "best effort"
+	}
+	return "?guard=off"
 }
 
 // bootstrap lets new nodes vote at once, and reports success on out.

@@ -30,14 +30,14 @@ var errTooFewReplicasToWrite = errors.New("its min-replicas-to-write asks for mo
 // leaves all other faults to that bootstrap.
 func (c *Command) checkReplicas() error {
 	masters := slices.DeleteFunc(c.AllNodes(), func(n connect.Node) bool { return !n.Rules().Sentinel })
-	faults := connect.Ask(masters, c.TimeoutOr(connect.DiagnosticTimeout), func(n connect.Node, client *redis.Client) error {
+	faults := connect.Ask(masters, c.TimeoutOr(connect.DiagnosticTimeout), func(n connect.Node, client redis.UniversalClient) error {
 		report, err := connect.AskVote(context.Background(), client, n.Rules(), wire.NoEviction)
 		var fault error
 		switch {
 		case err != nil, errors.Is(report.Abstention, node.ErrReplica):
 			return nil
 		case report.Replicas.Online == 0:
-			fault = errNoReplicaOnline
+			fault = fmt.Errorf("%w; %s", errNoReplicaOnline, nodeerror.BestEffortAdvice)
 		case errors.Is(report.Abstention, nodeerror.ErrReplicaMissing), errors.Is(report.Abstention, nodeerror.ErrReplicaSyncing):
 			fault = report.Abstention
 		default:
@@ -63,7 +63,7 @@ func (c *Command) recountReplicas(streams cli.Streams) int {
 	}
 	nodes := c.AllNodes()
 	status := cli.ExitOK
-	for i, result := range connect.Ask(nodes, c.TimeoutOr(connect.DiagnosticTimeout), recountNode) {
+	for i, result := range connect.Ask(nodes, c.TimeoutOr(connect.DiagnosticTimeout), c.recountNode) {
 		if result.err == nil {
 			fmt.Fprintln(streams.Stdout, display.Printable(nodes[i].Name()+": "+result.text))
 			continue
@@ -86,7 +86,8 @@ func (c *Command) checkRecountFlags() error {
 	case cli.IsCommandLineError(err):
 		return err
 	case c.IsGuardOff():
-		return errors.New("redlock: with ?guard=off no master needs its replicas: give --recount-replicas the URLs of the clients that have the guard")
+		return fmt.Errorf("redlock: with %s no master needs its replicas: "+
+			"give --recount-replicas the URLs of the clients that have the guard", c.whatTurnsGuardOff())
 	case !slices.ContainsFunc(c.AllNodes(), func(n connect.Node) bool { return n.Rules().Sentinel }):
 		return errors.New("redlock: no node is behind Sentinel, and only such a master counts its replicas: " +
 			"give --recount-replicas its Sentinels, as in redis+sentinel://HOST:26379/NAME")
@@ -95,13 +96,13 @@ func (c *Command) checkRecountFlags() error {
 }
 
 // recountNode recounts the replicas of one node.
-func recountNode(n connect.Node, client *redis.Client) recountResult {
+func (c *Command) recountNode(n connect.Node, client redis.UniversalClient) recountResult {
 	ctx := context.Background()
 	rules := n.Rules()
 	if !rules.Sentinel {
 		return recountResult{text: "is not behind Sentinel: nothing was changed"}
 	}
-	replicas, err := countReplicas(ctx, n, client)
+	replicas, err := c.countReplicas(ctx, n, client)
 	switch {
 	case errors.Is(err, servercheck.ErrNeedsWitness):
 		return recountResult{text: "its scripts cannot see replicas, so it expects none: nothing was changed"}
@@ -130,9 +131,9 @@ func recountNode(n connect.Node, client *redis.Client) recountResult {
 }
 
 // countReplicas returns the replicas of a master behind Sentinel as its scripts count them, and changes nothing.
-func countReplicas(ctx context.Context, n connect.Node, client *redis.Client) (wire.ReplicaCounts, error) {
+func (c *Command) countReplicas(ctx context.Context, n connect.Node, client redis.UniversalClient) (wire.ReplicaCounts, error) {
 	// The library's own connection explains a wrong password, and any other fault of the server.
-	conn := node.New(client, node.Options{Timeout: client.Options().ReadTimeout})
+	conn := node.New(client, node.Options{Timeout: c.TimeoutOr(connect.DiagnosticTimeout)})
 	defer conn.Close()
 	if err := conn.Check(ctx); err != nil {
 		return wire.ReplicaCounts{}, err

@@ -52,6 +52,9 @@ func (c *Command) Run(streams cli.Streams) int {
 	}
 	defer lockers.Close()
 	states, readErr := lockers.List(context.Background(), c.NamePrefix)
+	if name, isSpread := connect.FindSpreadNode(lockers.Lockers()...); isSpread && readErr != nil {
+		return streams.Failf(cli.ExitUsage, "redlock: node %s: %v", name, connect.ErrKeysAreSpread)
+	}
 	if err := c.VerifyRead(readErr, c.Fleets()...); err != nil {
 		return streams.Fail(err)
 	}

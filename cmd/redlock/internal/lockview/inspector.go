@@ -66,7 +66,7 @@ func (in Inspector) readTokenAndWaiterCounts(fleet connect.Fleet, name string) [
 	ctx := context.Background()
 	key := in.Flags.Keys().Key(name)
 	timeout := in.Flags.TimeoutOr(connect.LockTimeout)
-	return connect.Ask(fleet, timeout, func(n connect.Node, client *redis.Client) tokenAndWaiterCounts {
+	return connect.Ask(fleet, timeout, func(n connect.Node, client redis.UniversalClient) tokenAndWaiterCounts {
 		// All nodes have the same counter for a name, so a voter's hash tag has no part in choosing it.
 		counter := client.ZScore(ctx, n.Space.Qualify(keyspace.Counters), keyspace.CounterMember(key))
 		counts := tokenAndWaiterCounts{tokenCounter: uint64(counter.Val())}
@@ -97,7 +97,7 @@ func groupOf(fleet connect.Fleet) *int {
 
 // countLiveEntries counts the entries of a queue that have not expired. Expired entries stay in the
 // queue until a script reads it; the script queue.lua describes the layout.
-func countLiveEntries(ctx context.Context, client *redis.Client, queueKey string) int {
+func countLiveEntries(ctx context.Context, client redis.UniversalClient, queueKey string) int {
 	now, err := client.Time(ctx).Result()
 	if err != nil {
 		return 0

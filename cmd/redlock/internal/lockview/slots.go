@@ -68,7 +68,7 @@ func (in Inspector) findSlotChunksInUse(
 ) []bool {
 	ctx := context.Background()
 	timeout := in.Flags.TimeoutOr(connect.LockTimeout)
-	countsByNode := connect.Ask(fleet, timeout, func(n connect.Node, client *redis.Client) []*redis.IntCmd {
+	countsByNode := connect.Ask(fleet, timeout, func(n connect.Node, client redis.UniversalClient) []*redis.IntCmd {
 		var counts []*redis.IntCmd
 		pipe := client.Pipeline()
 		for _, keys := range chunks {

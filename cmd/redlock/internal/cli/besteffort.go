@@ -1,0 +1,23 @@
+package cli
+
+import (
+	"strings"
+
+	"github.com/quorumlock/redlock/internal/nodeerror"
+)
+
+const (
+	// BestEffortPrice says what --best-effort gives up.
+	BestEffortPrice = "a restart, failover or eviction can give a lock to two clients, and there are no tokens"
+	// BestEffortAdvice is the advice of the library in the words of the command.
+	BestEffortAdvice = "for locks that only save duplicate work, --best-effort accepts such a server: then " + BestEffortPrice
+	// BestEffortAdviceForClusterMember is for the URL of one server of a cluster, which has only some of the names.
+	BestEffortAdviceForClusterMember = "with the URL of the whole cluster, and " + BestEffortAdvice
+)
+
+// CutBestEffortAdvice removes the library's advice to use best effort from a message, and reports whether it was there.
+// The library gives that advice once for each node, and names an option of Go.
+func CutBestEffortAdvice(message string) (rest string, found bool) {
+	rest = strings.ReplaceAll(message, "; "+nodeerror.BestEffortAdvice, "")
+	return rest, rest != message
+}

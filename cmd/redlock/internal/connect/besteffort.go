@@ -1,0 +1,120 @@
+package connect
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/alecthomas/kong"
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
+	"github.com/quorumlock/redlock/internal/address"
+	"github.com/quorumlock/redlock/internal/engine"
+	"github.com/quorumlock/redlock/internal/padding"
+	"github.com/quorumlock/redlock/redlock"
+)
+
+// Switch is a flag that is on or off, and that an environment variable can set. Unlike a bool of kong, it takes
+// an empty variable for off, and ignores the padding that environment files add.
+type Switch bool
+
+// IsBool tells kong that the flag needs no value.
+func (*Switch) IsBool() bool { return true }
+
+// Decode reads the value of the flag or the variable, if there is one. It is called by kong.
+func (s *Switch) Decode(ctx *kong.DecodeContext) error {
+	if ctx.Scan.Peek().Type != kong.FlagValueToken {
+		*s = true
+		return nil
+	}
+	switch text := padding.Trim(ctx.Scan.Pop().String()); strings.ToLower(text) {
+	case "1", "true", "yes", "on":
+		*s = true
+	case "", "0", "false", "no", "off":
+		*s = false
+	default:
+		return fmt.Errorf("expected true or false but got %q", text)
+	}
+	return nil
+}
+
+// addresses returns the addresses of the URLs, to which --best-effort has been applied. It returns none if a URL is not
+// valid, and leaves the error to [Flags.Open].
+func (f *Flags) addresses() []*address.Address {
+	addresses, _ := address.ParseList(f.Nodes)
+	if f.BestEffort && address.SetBestEffort(addresses) != nil {
+		return nil
+	}
+	return addresses
+}
+
+// IsBestEffort reports whether the flag or the URLs ask for best effort.
+func (f *Flags) IsBestEffort() bool { return bool(f.BestEffort) || address.IsBestEffort(f.addresses()) }
+
+// RefuseBestEffort returns an error if a subcommand that checks the promises of locks is asked for best effort.
+func (f *Flags) RefuseBestEffort(subcommand string) error {
+	if !f.IsBestEffort() {
+		return nil
+	}
+	return fmt.Errorf("it checks promises that best effort does not make, since with it %s. "+
+		"Run %s without best effort, or try these nodes with redlock doctor or redlock bench", cli.BestEffortPrice, subcommand)
+}
+
+// ErrKeysAreSpread says why the locks on a cluster or behind a proxy cannot be listed with best effort.
+var ErrKeysAreSpread = errors.New("the keys are on several servers, which cannot be searched together: " +
+	"look at one name with redlock inspect")
+
+// FindSpreadNode returns the name of a node that has been found to have its keys on several servers, if there is one.
+func FindSpreadNode(lockers ...*redlock.Locker) (name string, found bool) {
+	for _, locker := range lockers {
+		for _, n := range (*engine.Engine)(locker).Acquirer().Group.OwnedNodes {
+			if !n.HasOneServer() {
+				return n.Addr(), true
+			}
+		}
+	}
+	return "", false
+}
+
+// IsBestEffort reports whether the node is used with best effort. It may then be a proxy or a whole cluster.
+func (n Node) IsBestEffort() bool { return n.Guard == address.GuardBestEffort }
+
+// NewPlainClient returns a client for commands that the library does not send. It gives up on each after timeout.
+func (n Node) NewPlainClient(timeout time.Duration) redis.UniversalClient {
+	if n.IsWholeCluster() {
+		return n.NewClusterClient(timeout)
+	}
+	client := n.NewClient(timeout)
+	if n.IsBestEffort() {
+		client.AddHook(helloRefuser{})
+	}
+	return client
+}
+
+// helloRefuser answers HELLO as an old server does, so that go-redis logs in with AUTH. A proxy such as twemproxy would
+// close the connection.
+type helloRefuser struct{}
+
+func (helloRefuser) DialHook(next redis.DialHook) redis.DialHook { return next }
+
+func (helloRefuser) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return next
+}
+
+func (helloRefuser) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, cmd redis.Cmder) error {
+		if cmd.Name() == "hello" {
+			return unknownHello{}
+		}
+		return next(ctx, cmd)
+	}
+}
+
+// unknownHello is the redis.Error of a server that lacks HELLO.
+type unknownHello struct{}
+
+func (unknownHello) Error() string { return "ERR unknown command 'hello'" }
+func (unknownHello) RedisError()   {}

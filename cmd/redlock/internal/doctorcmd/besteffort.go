@@ -1,0 +1,156 @@
+package doctorcmd
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
+	"github.com/quorumlock/redlock/internal/errs"
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/multilock"
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/redlock"
+)
+
+// This file examines nodes that are used with best effort. Such a server need not tell anything about itself, and has
+// no quarantine that a lock could begin. So the doctor takes locks on random names, and reports what came of that.
+
+// trialLockCount is the number of names that are tried on each node. They reach all servers of a small cluster or proxy.
+const trialLockCount = 32
+
+// trialReport holds the results of trying locks on one node.
+type trialReport struct {
+	// granted is the number of exclusive locks that were granted, and refusal is the error of one that was not.
+	granted int
+	refusal error
+	// The next four errors say why other kinds of lock, or the listing of locks, have failed.
+	sharedErr, permitErr, setErr, listErr error
+	// hasVoters is true if the node is a cluster on which other clients use voters.
+	hasVoters bool
+}
+
+// probeWithBestEffort tries locks on the node. If one server has all its keys, it also reads the facts about that.
+func (n *nodeReport) probeWithBestEffort(ctx context.Context, listed connect.Node, keys keyspace.Space, timeout time.Duration) {
+	n.trial = &trialReport{}
+	if login := listed.Options(); login.Password != "" { // Without a password, the user name may be one.
+		n.User = cmp.Or(login.Username, n.User)
+	}
+	client := listed.NewPlainClient(timeout)
+	defer client.Close()
+	locker, err := redlock.New([]redis.UniversalClient{client}, redlock.WithBestEffort(),
+		redlock.WithNamespace(string(keys.Namespace)), redlock.WithKeyPrefix(keys.Prefix),
+		redlock.WithNodeTimeout(timeout), redlock.WithTTL(max(connect.DefaultMaxTTL, 4*timeout)))
+	if err != nil {
+		n.connectErr = connect.WithoutAddress(err)
+		return
+	}
+	defer locker.Close()
+	namePrefix := "redlock-doctor-" + rand.Text() + "-"
+	n.trial.tryExclusiveLocks(ctx, locker, namePrefix)
+	if n.trial.granted == 0 {
+		n.connectErr = n.trial.refusal
+		return
+	}
+	n.Reachable = true
+	if n.trial.refusal != nil {
+		return // Other kinds would fail by chance, with the names that they get.
+	}
+	n.trial.tryOtherKinds(ctx, locker, namePrefix, timeout)
+	switch {
+	case listed.IsWholeCluster():
+		n.Mode = "cluster"
+		n.trial.hasVoters = client.Exists(ctx, connect.EpochKeyOfAnyVoters(keys.Namespace)).Val() == 1
+	case !errors.Is(n.trial.listErr, connect.ErrKeysAreSpread):
+		n.readSettings(ctx, client)
+		n.measureClock(ctx, client)
+	}
+}
+
+func (t *trialReport) tryExclusiveLocks(ctx context.Context, locker *redlock.Locker, namePrefix string) {
+	results := make([]error, trialLockCount)
+	var wg sync.WaitGroup
+	for i := range results {
+		wg.Go(func() { results[i] = unlockIfGranted(locker.TryLock(ctx, namePrefix+rand.Text())) })
+	}
+	wg.Wait()
+	for _, err := range results {
+		if err == nil {
+			t.granted++
+		}
+	}
+	t.refusal = cmp.Or(results...)
+}
+
+func (t *trialReport) tryOtherKinds(ctx context.Context, locker *redlock.Locker, namePrefix string, timeout time.Duration) {
+	t.sharedErr = unlockIfGranted(locker.TryRLock(ctx, namePrefix+"shared"))
+	t.permitErr = unlockIfGranted(locker.Semaphore(namePrefix+"permits", 2).TryAcquire(ctx))
+	t.setErr = unlockIfGranted(multilock.New(locker, namePrefix+"a", namePrefix+"b").TryLock(ctx))
+	if _, isSpread := connect.FindSpreadNode(locker); isSpread {
+		t.listErr = connect.ErrKeysAreSpread
+		return
+	}
+	// A refusal comes at once, whereas the search through a large database may take long.
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	if _, err := locker.List(ctx, namePrefix); ctx.Err() == nil {
+		t.listErr = connect.WithoutAddress(err)
+	}
+}
+
+// unlockIfGranted takes the results of a try. It returns the node's error for the try, or else for the release.
+func unlockIfGranted(lock interface{ Unlock(context.Context) error }, err error) error {
+	if err == nil {
+		err = lock.Unlock(context.Background())
+	}
+	return connect.WithoutAddress(err)
+}
+
+// diagnoseWithBestEffort adds the findings about nodes that are used with best effort, and sets their states.
+func (r *fleetReport) diagnoseWithBestEffort() {
+	r.addFleetFinding(note, "with best effort, %s: use it for locks that only save duplicate work", cli.BestEffortPrice)
+	for i, n := range r.Nodes {
+		if !n.Reachable {
+			r.checkConnectError(n)
+			continue
+		}
+		n.State = stateVoting
+		r.checkDuplicate(n, r.Nodes[:i])
+		r.checkNetwork(n)
+		r.checkTrial(n)
+	}
+}
+
+// checkTrial reports the locks that have failed on a node which grants some, and the clients that it may disturb.
+func (r *fleetReport) checkTrial(n *nodeReport) {
+	t := n.trial
+	if t.refusal != nil {
+		r.addFinding(problem, n, "grants some names, but not all: %s", errs.TextWithoutPrefix(t.refusal))
+	}
+	// A client that was refused leaves an epoch too, but one that never gets a vote.
+	if n.Epoch != nil && n.Epoch.CaughtUp {
+		r.addFinding(warning, n, "other clients use it with the restart guard, which a client with best effort voids: "+
+			"after a restart it can take a lock that they still hold. Do without best effort, or use another server")
+	}
+	if t.hasVoters {
+		r.addFinding(warning, n, "other clients use this cluster without best effort. Their locks have other keys, "+
+			"so they and this client can hold one name at the same time: give all who share a lock the same setting")
+	}
+	r.addNoteIfFailed(n, "shared locks (--shared) fail", t.sharedErr)
+	r.addNoteIfFailed(n, "semaphores (--permits) fail", t.permitErr)
+	r.addNoteIfFailed(n, "several names at once fail", t.setErr)
+	r.addNoteIfFailed(n, "redlock list fails", t.listErr)
+}
+
+func (r *fleetReport) addNoteIfFailed(n *nodeReport, what string, err error) {
+	if err != nil {
+		r.addFinding(note, n, "%s: %s", what, strings.TrimPrefix(err.Error(), node.ErrConfig.Error()+": "))
+	}
+}

@@ -1,0 +1,46 @@
+package main
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+
+	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
+)
+
+// startTwemproxy starts a twemproxy in front of the session's nodes, and makes it the only node of later commands.
+func (s *script) startTwemproxy() {
+	program, err := exec.LookPath("nutcracker")
+	if err != nil {
+		program, err = exec.LookPath("/usr/sbin/nutcracker")
+	}
+	if err != nil {
+		skipUnlessRequired(s.t, "twemproxy", "nutcracker is not installed")
+	}
+	addr := fmt.Sprint("127.0.0.1:", s.freePort())
+	config := fmt.Sprintf("pool:\n  listen: %s\n  redis: true\n  redis_auth: hunter2\n  hash: md5\n  servers:\n", addr)
+	for _, n := range s.Nodes() {
+		config += fmt.Sprintf("    - %s:1\n", n.Addr())
+	}
+	file := filepath.Join(s.t.TempDir(), "twemproxy.yml")
+	clitest.Must(s.t, os.WriteFile(file, []byte(config), 0o600))
+	start(s.t, exec.Command(program, "-c", file, "--stats-addr", "127.0.0.1", "--stats-port", strconv.Itoa(s.freePort())))
+	clitest.Eventually(s.t, "twemproxy listens", func() bool {
+		conn, err := net.Dial("tcp", addr)
+		if err == nil {
+			_ = conn.Close()
+		}
+		return err == nil
+	})
+	s.vars["nodes"] = "redis://:hunter2@" + addr
+}
+
+func (s *script) freePort() int {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	clitest.Must(s.t, err)
+	defer listener.Close()
+	return listener.Addr().(*net.TCPAddr).Port
+}
