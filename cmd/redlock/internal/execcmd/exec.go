@@ -166,7 +166,7 @@ func (c *Command) jobSpec(path string, held heldLocks, rule graceRule) superviso
 	return supervisor.Spec{
 		Path:       path,
 		Args:       c.Command,
-		Env:        append(os.Environ(), held.environment()...),
+		Env:        held.environment(os.Environ()),
 		HolderPID:  os.Getpid(),
 		Grace:      rule.grace,
 		LeastGrace: rule.leastGrace(),

@@ -43,7 +43,7 @@ func TestSeveralNamesActAsOne(t *testing.T) {
 		command := Command{Names: []string{"a", "b", "c"}, Shared: shared}
 		held, err := command.acquire(ctx, locker)
 		clitest.Must(t, err)
-		clitest.WantAll(t, held.environment()[0], `=a\nb\nc\z`)
+		clitest.WantAll(t, held.environment(nil)[0], `=a\nb\nc\z`)
 		clitest.Must(t, held.locks[0].Extend(ctx))
 		clitest.Must(t, held.locks[2].Extend(ctx))
 		clitest.Must(t, held.LossError())

@@ -92,14 +92,22 @@ func (h heldLocks) WatchLoss() (lost <-chan struct{}, stop func()) {
 	return ctx.Done(), cancel
 }
 
-// environment returns the variables that give the job the names and tokens of its locks. Each variable
-// has one line for each lock, in the order of the names.
-func (h heldLocks) environment() []string {
+// environment returns the inherited variables, and those that give the job the names and tokens of its locks. Each
+// of the two has one line for each lock, in the order of the names.
+//
+// With best effort there are no tokens, and REDLOCK_TOKEN is unset. A store would accept a 0 from every holder, and
+// the token of an outer "redlock exec" belongs to another lock.
+func (h heldLocks) environment(inherited []string) []string {
+	variables := slices.DeleteFunc(inherited, func(variable string) bool { return strings.HasPrefix(variable, "REDLOCK_TOKEN=") })
+	variables = append(variables, "REDLOCK_NAME="+strings.Join(h.names(), "\n"))
+	if h.locks[0].Token() == 0 {
+		return variables
+	}
 	var tokens []string
 	for _, lock := range h.locks {
 		tokens = append(tokens, strconv.FormatUint(lock.Token(), 10))
 	}
-	return []string{"REDLOCK_NAME=" + strings.Join(h.names(), "\n"), "REDLOCK_TOKEN=" + strings.Join(tokens, "\n")}
+	return append(variables, "REDLOCK_TOKEN="+strings.Join(tokens, "\n"))
 }
 
 // errorWithLockNames is an error of the library together with the names of the locks that it concerns.

@@ -3,8 +3,10 @@ package execcmd
 import (
 	"fmt"
 	"io"
+	"sync"
 	"time"
 
+	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/supervisor"
 )
@@ -21,10 +23,15 @@ type noticePrinter struct {
 
 func newNoticePrinter(stderr io.Writer) *noticePrinter {
 	p := &noticePrinter{lines: make(chan string, supervisor.MaxPendingNotices), done: make(chan struct{})}
+	giveAdvice := sync.OnceFunc(func() { fmt.Fprintln(stderr, "redlock: "+cli.BestEffortAdvice) })
 	go func() {
 		defer close(p.done)
 		for line := range p.lines {
+			line, hadAdvice := cli.CutBestEffortAdvice(line)
 			fmt.Fprintln(stderr, "redlock: "+display.Printable(line))
+			if hadAdvice {
+				giveAdvice()
+			}
 		}
 	}()
 	return p
