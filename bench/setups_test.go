@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"fmt"
 	"net"
 	"os"
@@ -15,6 +14,7 @@ import (
 	"github.com/alicebob/miniredis/v2"
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/goredis"
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/ports"
 	"github.com/quorumlock/redlock/internal/sentineltest"
@@ -189,26 +189,8 @@ func startTwemproxy(t *testing.T) setUp {
 	_, statsPort, _ := net.SplitHostPort(reserveAddr(t))
 	startProgram(t, addr, program, "--conf-file", configFile, "--stats-addr", "127.0.0.1", "--stats-port", statsPort)
 	client := redis.NewClient(&redis.Options{Addr: addr, Password: "secret", Protocol: 2, DisableIdentity: true})
-	client.AddHook(withoutHello{})
+	goredis.OmitHelloOn(client) // Without such a hook, go-redis cannot use twemproxy at all.
 	return setUp{client: client, url: "redis://:secret@" + addr, placement: keyspace.ByProxy, refusal: "list the masters behind it"}
-}
-
-// withoutHello is the hook that a program needs to use go-redis with twemproxy, which closes the connection on HELLO.
-type withoutHello struct{}
-
-func (withoutHello) DialHook(next redis.DialHook) redis.DialHook { return next }
-
-func (withoutHello) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
-	return next
-}
-
-func (withoutHello) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
-	return func(ctx context.Context, cmd redis.Cmder) error {
-		if cmd.Name() == "hello" {
-			return redis.Nil // Any error of a server makes go-redis go on with AUTH.
-		}
-		return next(ctx, cmd)
-	}
 }
 
 func startServerless(t *testing.T) setUp {

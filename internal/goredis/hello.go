@@ -10,6 +10,13 @@ import (
 // OmitHello implements driver.HelloOmitter.
 func (c *ownConnectionsClient) OmitHello() { c.helloHook.omitsHello.Store(true) }
 
+// OmitHelloOn makes a client log in with AUTH, as on a server that does not know HELLO.
+func OmitHelloOn(client *redis.Client) {
+	hook := &helloHook{}
+	hook.omitsHello.Store(true)
+	client.AddHook(hook)
+}
+
 // helloHook can refuse HELLO in place of the server. go-redis has no option to leave that command out, and a proxy
 // such as twemproxy closes the connection on it.
 type helloHook struct{ omitsHello atomic.Bool }

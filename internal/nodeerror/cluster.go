@@ -11,7 +11,7 @@ const ClusterMemberAdvice = "the node is part of a Redis Cluster: write redis+cl
 	"(rediss+cluster:// for TLS), or give a redis.ClusterClient to redlock.NewUniversal; " + VotersWarning
 
 // VotersWarning goes with each advice to use cluster voters, because a program may follow it in the middle of a migration.
-const VotersWarning = "its locks then have keys of their own, and do not exclude those of redsync or other libraries: " +
+const VotersWarning = "without best effort its locks then have keys of their own, and do not exclude those of redsync or other libraries: " +
 	"follow docs/migration.md"
 
 // ErrClusterMember refuses one server of a Redis Cluster as a node.

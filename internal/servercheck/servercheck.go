@@ -176,7 +176,7 @@ func ExplainWitnessError(err error) error {
 		return err
 	}
 	return nodeerror.UnsafeServer("the witness guard cannot work on this server, which does not encode strings as Redis does",
-		"use Redis or Valkey")
+		"use Redis or Valkey, and on Valkey 9.1 with a long namespace give the user +incrby")
 }
 
 // CheckDataIdentity returns an error if scripts cannot tell that the server has lost its data (R9). They need
@@ -208,12 +208,11 @@ func (d Description) CheckEvictionsDetectable() error {
 	case d.EvictionPolicy == "":
 		return nil
 	case !sparesRecords && !catchesUp:
-		return fmt.Errorf("%w: the node evicts keys of any kind when its memory is full (maxmemory-policy %s), "+
-			"also those that the restart guard needs: set noeviction", nodeerror.ErrConfig, d.EvictionPolicy)
+		return nodeerror.UnsafeServer(fmt.Sprintf("the node evicts keys of any kind when its memory is full (maxmemory-policy %s), "+
+			"also those that the restart guard needs", d.EvictionPolicy), "set noeviction")
 	case d.EvictedKeys == "":
-		return fmt.Errorf("%w: the node evicts keys when its memory is full (maxmemory-policy %s), "+
-			"and does not say when it has (no evicted_keys in INFO): set noeviction",
-			nodeerror.ErrConfig, d.EvictionPolicy)
+		return nodeerror.UnsafeServer(fmt.Sprintf("the node evicts keys when its memory is full (maxmemory-policy %s), "+
+			"and does not say when it has (no evicted_keys in INFO)", d.EvictionPolicy), "set noeviction")
 	}
 	return nil
 }

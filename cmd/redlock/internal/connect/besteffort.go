@@ -1,7 +1,6 @@
 package connect
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -13,6 +12,7 @@ import (
 	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/redlock/internal/address"
 	"github.com/quorumlock/redlock/internal/engine"
+	"github.com/quorumlock/redlock/internal/goredis"
 	"github.com/quorumlock/redlock/internal/padding"
 	"github.com/quorumlock/redlock/redlock"
 )
@@ -89,32 +89,7 @@ func (n Node) NewPlainClient(timeout time.Duration) redis.UniversalClient {
 	}
 	client := n.NewClient(timeout)
 	if n.IsBestEffort() {
-		client.AddHook(helloRefuser{})
+		goredis.OmitHelloOn(client)
 	}
 	return client
 }
-
-// helloRefuser answers HELLO as an old server does, so that go-redis logs in with AUTH. A proxy such as twemproxy would
-// close the connection.
-type helloRefuser struct{}
-
-func (helloRefuser) DialHook(next redis.DialHook) redis.DialHook { return next }
-
-func (helloRefuser) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
-	return next
-}
-
-func (helloRefuser) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
-	return func(ctx context.Context, cmd redis.Cmder) error {
-		if cmd.Name() == "hello" {
-			return unknownHello{}
-		}
-		return next(ctx, cmd)
-	}
-}
-
-// unknownHello is the redis.Error of a server that lacks HELLO.
-type unknownHello struct{}
-
-func (unknownHello) Error() string { return "ERR unknown command 'hello'" }
-func (unknownHello) RedisError()   {}
