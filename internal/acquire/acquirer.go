@@ -13,6 +13,7 @@
 // A failed attempt returns a *claim.Refusal if the nodes have decided against it. Any other error ends the
 // call. deadline.go has the rules of the option Wait. A try does not wait, but breaks ties (try.go).
 // A set is split into one part per Locker (parts.go), and several parts are taken in turn (join.go).
+// The calls that extend or release a lock by its value take none, and only check it and pass it on (byvalue.go).
 package acquire
 
 import (

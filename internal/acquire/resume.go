@@ -2,7 +2,6 @@ package acquire
 
 import (
 	"context"
-	"strings"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/claim"
@@ -17,7 +16,7 @@ func (a *Acquirer) Resume(ctx context.Context, name, value string, options setti
 	if err := a.Group.Settings.ResolveNamedLock(name, &options); err != nil {
 		return nil, err
 	}
-	if value == "" || protocol.IsReadersMarker(value) || strings.HasPrefix(value, protocol.BarrierMarker) {
+	if value == "" || protocol.IsMarker(value) {
 		return nil, errs.Because(errs.ErrConfig, "Resume: this is not the value of a lock")
 	}
 	options.Shared = protocol.IsReader(value)

@@ -17,8 +17,11 @@ import (
 type Claim struct {
 	registry *Registry
 
-	// firstRequest is the Acquire or Resume that sets the value.
+	// firstRequest is the Acquire or Resume that sets the value. For a stored value it is the Extend or Release.
 	firstRequest node.Request
+
+	// isStored is true for the release of a stored value. Only the replies can tell whether its lock was still held.
+	isStored bool
 
 	// releaseFinished is closed when every node has answered the release. With a MinHold, it also waits until the
 	// placeholder keys that keep the name taken have been confirmed or deleted.

@@ -67,13 +67,18 @@ func (b *Bid) Confirm(ctx context.Context, timeout <-chan time.Time) error {
 			return err
 		}
 	}
-	// The clock is read again, because the process may have been suspended since the win.
-	now := group.Clock.Now()
-	if won && now.Before(b.ValidUntil()) && b.WithinQuarantine(now) {
+	if won && b.isStillValid() {
 		return nil
 	}
 	t := b.Tally()
 	return Refuse(t, b.Explain(t))
+}
+
+// isStillValid reports whether a bid that has won may still be relied on. It reads the clock again, because the process
+// may have been suspended since the win.
+func (b *Bid) isStillValid() bool {
+	now := b.Claims[0].registry.group.Clock.Now()
+	return now.Before(b.ValidUntil()) && b.WithinQuarantine(now)
 }
 
 // Explain returns the user's error for a bid that has failed with the replies in t.

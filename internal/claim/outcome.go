@@ -25,7 +25,7 @@ func (c *Claim) AwaitRelease(ctx context.Context) error {
 // it has not waited for the decision, because of WithEarlyUnlock.
 func (c *Claim) AwaitReleaseDecision(ctx context.Context) (decided bool) {
 	c.releaseSentToAll.Wait()
-	if c.registry.group.Settings.EarlyUnlock && ctx.Err() == nil && c.minHold == nil {
+	if c.registry.group.Settings.EarlyUnlock && ctx.Err() == nil && c.minHold == nil && !c.isStored {
 		c.awaitReleaseWritten()
 		return false
 	}

@@ -16,6 +16,8 @@
 //     During a MinHold it leaves a placeholder instead (minhold.go). outcome.go judges the replies.
 //  5. If so many nodes fail that the name stays taken, the release is owed until they confirm it (owed.go).
 //
+// A value that a program has stored gets a new claim for each call that extends or releases it (stored.go).
+//
 // # Locking
 //
 // One mutex guards a claim, its broadcasts, its inbox and the held lock that it becomes. The claims of a

@@ -36,6 +36,11 @@ func LooksLikeValue(text string) bool {
 	return len(withoutMeta) == protocol.LockerIDLength+base64.RawURLEncoding.EncodedLen(randomBytesPerValue)
 }
 
+// LooksLikeReaderValue reports whether a text has the mark and the length of a reader's value that NewValue has made.
+func LooksLikeReaderValue(text string) bool {
+	return protocol.IsReader(text) && LooksLikeValue(strings.Replace(text, protocol.ReaderMark, "", 1))
+}
+
 // MetaOf returns the Meta text of a value, or "" if it has none.
 func MetaOf(value string) string {
 	_, meta, _ := strings.Cut(value, metaSeparator)

@@ -93,6 +93,7 @@ func (l *Lock) completeDowngrade(bid *claim.Bid) (writer *claim.Claim) {
 	writer = l.claim
 	l.claim = l.downgradeClaim
 	l.claim.BecomeLockLocked()
+	l.table.changeValue(l, writer.Value(), l.claim.Value())
 	l.downgradeClaim = nil
 	l.failedBid = nil
 	l.validUntil = bid.ValidUntil()

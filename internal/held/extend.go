@@ -13,8 +13,18 @@ import (
 // useAcquisitionTTL is the TTL argument that extends a lock by the TTL with which it was acquired.
 const useAcquisitionTTL time.Duration = 0
 
+// retryPolicy says what an extension does after a round in which too few nodes have answered in time.
+type retryPolicy uint8
+
+const (
+	retryWhileHeld retryPolicy = iota
+	failAfterOneRound
+)
+
 // Extend implements redlock.Lock.Extend.
-func (h *Handle) Extend(ctx context.Context) error { return h.extend(ctx, useAcquisitionTTL) }
+func (h *Handle) Extend(ctx context.Context) error {
+	return h.extend(ctx, useAcquisitionTTL, retryWhileHeld)
+}
 
 // ExtendFor implements redlock.Lock.ExtendFor.
 func (h *Handle) ExtendFor(ctx context.Context, d time.Duration) error {
@@ -24,12 +34,12 @@ func (h *Handle) ExtendFor(ctx context.Context, d time.Duration) error {
 	if faults := h.lock.settings().CheckLockTTL("ExtendFor", d); faults != nil {
 		return errs.Config(faults)
 	}
-	return h.extend(ctx, d)
+	return h.extend(ctx, d, retryWhileHeld)
 }
 
-// extend extends the lock by ttl. It tries again until a majority confirms, the lock ends, ctx ends, or the nodes
-// fail permanently.
-func (h *Handle) extend(ctx context.Context, ttl time.Duration) error {
+// extend extends the lock by ttl. As far as policy allows, it tries again until a majority confirms, the lock ends,
+// ctx ends, or the nodes fail permanently.
+func (h *Handle) extend(ctx context.Context, ttl time.Duration, policy retryPolicy) error {
 	if err := h.Err(); err != nil {
 		return err
 	}
@@ -63,6 +73,9 @@ func (h *Handle) extend(ctx context.Context, ttl time.Duration) error {
 		// obsolete.
 		if t.Outcome == quorum.NoQuorum || t.Outcome == quorum.Late {
 			lastResult = t.RoundError()
+		}
+		if lastResult != nil && policy == failAfterOneRound {
+			return lastResult
 		}
 		select {
 		case <-time.After(l.extendBackoff(attempt)):

@@ -60,8 +60,8 @@ type Table struct {
 	// mu guards the fields below.
 	mu sync.Mutex
 
-	// locks has every lock whose keys have not been released yet.
-	locks map[*Lock]struct{}
+	// locksByValue has every lock whose keys have not been released yet.
+	locksByValue map[string]*Lock
 
 	// longLocksCheckedAt is when CheckLongLocks last had the long locks checked.
 	longLocksCheckedAt time.Time
@@ -85,7 +85,7 @@ func NewTable(
 		expiries:              timers.New(group.Clock, heartbeat, onExpiriesDue),
 		backlog:               backlog.New(group.Clock.Now, setOverloaded),
 		renewalRoundingOrigin: group.Clock.Now(),
-		locks:                 make(map[*Lock]struct{}),
+		locksByValue:          make(map[string]*Lock),
 	}
 	t.renewals = timers.New(group.Clock, heartbeat, t.onRenewalsDue)
 	t.shortRenewals = timers.New(group.Clock, heartbeat, t.onShortRenewalsDue)
@@ -106,7 +106,7 @@ func (t *Table) add(l *Lock) bool {
 		t.mu.Unlock()
 		return false
 	}
-	t.locks[l] = struct{}{}
+	t.locksByValue[l.claim.Value()] = l
 	t.mu.Unlock()
 	if t.group.Settings.Revocation {
 		t.subscriptions.Retain()
@@ -118,18 +118,26 @@ func (t *Table) add(l *Lock) bool {
 func (t *Table) remove(l *Lock) {
 	t.expiries.Remove(&l.expiryEntry)
 	t.mu.Lock()
-	delete(t.locks, l)
+	delete(t.locksByValue, l.claim.Value()) // The claim of a lock that has ended does not change.
 	t.mu.Unlock()
 	if t.group.Settings.Revocation {
 		t.subscriptions.Release()
 	}
 }
 
+// changeValue files a lock under the value that a Downgrade has given it.
+func (t *Table) changeValue(l *Lock, oldValue, newValue string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	delete(t.locksByValue, oldValue)
+	t.locksByValue[newValue] = l
+}
+
 // Locks returns the locks whose keys have not been released yet.
 func (t *Table) Locks() []*Lock {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return slices.Collect(maps.Keys(t.locks))
+	return slices.Collect(maps.Values(t.locksByValue))
 }
 
 // Scheduled returns the number of renewals and expiries that are scheduled.
@@ -167,7 +175,7 @@ func (t *Table) CheckForMissedRevocations() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := t.group.Clock.Now()
-	for l := range t.locks {
+	for _, l := range t.locksByValue {
 		t.renewals.SetNoLaterThan(&l.renewalEntry, now)
 	}
 }

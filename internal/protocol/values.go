@@ -76,6 +76,11 @@ func IsReadersMarker(content string) bool {
 	return content == ReadersMarker || strings.HasPrefix(content, ReadersMarker+":")
 }
 
+// IsMarker reports whether a key's content is a readers' marker or a barrier, which stand for several values.
+func IsMarker(content string) bool {
+	return IsReadersMarker(content) || strings.HasPrefix(content, BarrierMarker)
+}
+
 // Stem returns the start of a value: the Locker's ID, and enough random text to identify the waiter. When
 // a key is handed over to a waiter, its new value begins with the stem of the waiter's value.
 func Stem(value string) string { return value[:min(len(value), StemLength)] }

@@ -1,0 +1,66 @@
+package held
+
+import (
+	"context"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/errs"
+)
+
+// A program may release or extend a lock by its value while a handle still has that lock. Such a call must go through
+// the Lock. Otherwise the handle would count as held after the release, or would release the key at its old expiry.
+
+// errAlreadyReleased is the error for the value of a lock whose release has begun. It matches what the nodes would say
+// a moment later.
+var errAlreadyReleased = errs.Because(errs.ErrLost, "it has been released already")
+
+// Find returns the lock with this value, or nil. The lock may have ended, but its keys have not been released.
+func (t *Table) Find(value string) *Lock {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.locksByValue[value]
+}
+
+// IsPermit reports whether the lock is a permit of a semaphore.
+func (l *Lock) IsPermit() bool { return l.permits > 0 }
+
+// ReleaseByValue releases the lock as the Unlock of its last handle would, however many handles it has.
+func (l *Lock) ReleaseByValue(ctx context.Context) error {
+	began := time.Now()
+	h := &Handle{lock: l}
+	released := h.Err() == nil && l.endWithoutReleasingKeys(stateReleased, nil)
+	if !released && h.Err() != errs.ErrLost {
+		return l.errorForValue()
+	}
+	l.releaseKeys()
+	return h.AwaitUnlock(ctx, began)
+}
+
+// ExtendByValue extends the lock by ttl, and returns its Until. Unlike ExtendFor, it gives up after one failed round.
+func (l *Lock) ExtendByValue(ctx context.Context, ttl time.Duration) (time.Time, error) {
+	h := &Handle{lock: l}
+	err := h.extend(ctx, ttl, failAfterOneRound)
+	if err == nil {
+		return h.Until(), nil
+	}
+	if h.Err() != nil {
+		return time.Time{}, l.errorForValue()
+	}
+	return time.Time{}, err
+}
+
+// errorForValue returns the error for a call with the value of a lock that has ended.
+func (l *Lock) errorForValue() error {
+	l.mu.Lock()
+	final := l.state
+	l.mu.Unlock()
+	switch final {
+	case stateLost:
+		return l.LossError()
+	case stateClosed:
+		return errs.ErrClosed
+	case stateDetached:
+		return errs.Because(errs.ErrNoQuorum, "the lock was detached during the call: try again")
+	}
+	return errAlreadyReleased
+}
