@@ -43,6 +43,9 @@ type call struct {
 	// lastFailure says why the call has not got its lock so far. It comes from the latest attempt or queue poll.
 	lastFailure error
 
+	// late counts the rounds that were granted after their validity.
+	late lateRounds
+
 	// admissionLane selects the line in which the call's next request waits while the Locker has too many in flight.
 	admissionLane admission.Lane
 

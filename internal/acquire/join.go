@@ -121,12 +121,14 @@ func (c *call) tryPart(part *setPart) ([]*held.Handle, error) {
 		return nil, errs.ErrWaitOver
 	}
 	inner := c.newCallForPart(part)
+	inner.late = c.late
 	var err error
 	if part.options.IsTry() {
 		err = inner.attemptAndRetryTies(inner.attemptSet)
 	} else {
 		err = inner.attemptSet()
 	}
+	c.late = inner.late
 	// emitEndAndConvertError is called only for its events. The outer call needs the original err, which it would
 	// unwrap.
 	_ = inner.emitEndAndConvertError(err)

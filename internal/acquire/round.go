@@ -157,6 +157,7 @@ func (c *call) holdOrRollBack(targets []target, bid *claim.Bid) error {
 	if refusal := claim.AsRefusal(err); refusal != nil {
 		refusal.Bid = bid
 		refusal.RolledBack = bid.Claims
+		c.giveUpIfAlwaysLate(bid, refusal)
 	}
 	return err
 }

@@ -92,7 +92,9 @@ func (c *call) confirmAllHeldOrRelease(handles []*held.Handle) error {
 		return nil
 	}
 	err := errs.Because(errs.ErrNoQuorum, "the first locks ran out before the last ones were acquired")
-	return c.releaseAfterFailure(handles, &claim.Refusal{Err: err, FreeIn: settings.Forever})
+	refusal := &claim.Refusal{Err: err, FreeIn: settings.Forever}
+	c.giveUpIfPartsAlwaysExpire(refusal)
+	return c.releaseAfterFailure(handles, refusal)
 }
 
 // releaseAfterFailure releases the locks that an attempt has taken before it failed with err, and returns err. If err is a

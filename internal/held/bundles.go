@@ -40,7 +40,7 @@ func (t *Table) addToBacklog(due []*Lock, prepare prepareRenewal, ttlOf func(*Lo
 		bundle := newestByTTL[ttl]
 		if bundle == nil || len(bundle.locks) == maxLocksPerBundle {
 			bundle = &renewalBundle{prepare: prepare}
-			bundle.Bundle = backlog.Bundle{Deadline: deadline, OverloadedAt: now.Add(maxRenewalDelay(ttl)), Send: bundle.send}
+			bundle.Bundle = backlog.Bundle{Deadline: deadline, OverloadedAt: now.Add(t.maxRenewalDelay(ttl)), Send: bundle.send}
 			newestByTTL[ttl] = bundle
 			bundles = append(bundles, &bundle.Bundle)
 		}
@@ -53,7 +53,10 @@ func (t *Table) addToBacklog(due []*Lock, prepare prepareRenewal, ttlOf func(*Lo
 
 // maxRenewalDelay returns how long a renewal may wait in the backlog before the Locker counts as overloaded. It is far
 // less than the lock could bear, because the newest locks add their load only a third of the TTL later.
-func maxRenewalDelay(ttl time.Duration) time.Duration { return ttl / 20 }
+// A brief lock counts as one of two node timeouts, or it would take every burst of other renewals for an overload.
+func (t *Table) maxRenewalDelay(ttl time.Duration) time.Duration {
+	return max(ttl, 2*t.group.Settings.NodeTimeout) / 20
+}
 
 // renewalDeadline returns when the renewal that is due now would be too late. Only an urgent check must end
 // within a quarantine. Other checks come with every restart of a node, and must not hold up the renewals of short locks.

@@ -7,6 +7,7 @@ import (
 	"github.com/quorumlock/redlock/internal/claim"
 	"github.com/quorumlock/redlock/internal/errs"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/settings"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -47,6 +48,7 @@ func (h *Handle) extend(ctx context.Context, ttl time.Duration, policy retryPoli
 	unregister := l.registerWaitingCall(ttl)
 	defer unregister()
 	var lastResult error
+	lateRounds := 0
 	for attempt := 1; ctx.Err() == nil; attempt++ {
 		l.mu.Lock()
 		bid := l.newExtensionLocked(ttl, l.now())
@@ -74,7 +76,11 @@ func (h *Handle) extend(ctx context.Context, ttl time.Duration, policy retryPoli
 		if t.Outcome == quorum.NoQuorum || t.Outcome == quorum.Late {
 			lastResult = t.RoundError()
 		}
-		if lastResult != nil && policy == failAfterOneRound {
+		// The nodes may always be too slow for a brief extension, while the lock's own renewals keep it for ever.
+		if t.Outcome == quorum.Late && l.settings().IsBrief(bid.Request.TTL) {
+			lateRounds++
+		}
+		if lastResult != nil && policy == failAfterOneRound || lateRounds == settings.MaxLateRounds {
 			return lastResult
 		}
 		select {
@@ -154,7 +160,12 @@ func (l *Lock) applyExtension(ctx context.Context, bid *claim.Bid) (conclusive b
 
 // isAboutToExpireLocked reports whether the validity that is left suffices only for about one new connection and one
 // more extension. That allows for a slow dial, as through a proxy or after a look-up of the name.
+//
+// A brief lock never has more time than that, and would end the connection of all other locks at every stall.
 func (l *Lock) isAboutToExpireLocked() bool {
+	if l.settings().IsBrief(max(l.ttl, l.lastExtensionTTL)) {
+		return false
+	}
 	return l.validUntil.Sub(l.now()) <= max(2*time.Second, 8*l.settings().NodeTimeout)
 }
 

@@ -30,6 +30,14 @@ const (
 	// MaxDefaultNodeTimeout is the upper bound of the node timeout that is derived from the TTL.
 	MaxDefaultNodeTimeout = 250 * time.Millisecond
 
+	// MaxLateRounds is how many rounds for a brief lock may come after their validity before a call gives up. That
+	// many outlast a burst of load, since each is followed by a back-off.
+	MaxLateRounds = 10
+
+	// minLockValidity is what a lock's validity must exceed, unless two node timeouts are less. Timers and schedulers
+	// cannot keep to a shorter time.
+	minLockValidity = 5 * time.Millisecond
+
 	maxStallTimeout       = 3 * time.Second
 	minDefaultNodeTimeout = 10 * time.Millisecond
 	defaultTTL            = 10 * time.Second
@@ -155,21 +163,23 @@ func (s *Locker) checkRanges() []error {
 	return faults
 }
 
-// CheckUsable returns an error if ttl is above MaxDuration or too short to be useful. A lock must outlast two
-// node timeouts: one to acquire it, and one to renew or release it. option is the name to use in the error
-// text.
+// CheckUsable returns an error if ttl is above MaxDuration or too short for a setting of the Locker. Its ordinary
+// locks must outlast a silent node; see IsBrief. option is the name to use in the error text.
 func (s *Locker) CheckUsable(option string, ttl time.Duration) []error {
 	if ttl > MaxDuration {
 		return []error{fmt.Errorf("%s %v: must not be above 100 years", option, ttl)}
 	}
-	validity := ttl - s.Drift(ttl)
-	if validity <= 2*s.NodeTimeout {
+	if s.IsBrief(ttl) {
 		return []error{fmt.Errorf(
 			"%s %v: what is left of it after drift (%v) must exceed two node timeouts of %v: raise the %s or lower the node timeout",
-			option, ttl, validity, s.NodeTimeout, option)}
+			option, ttl, ttl-s.Drift(ttl), s.NodeTimeout, option)}
 	}
 	return nil
 }
+
+// IsBrief reports whether a lock with this TTL does not outlast two node timeouts: one to acquire it, and one to renew or
+// release it. Such a lock works while the nodes answer promptly, but is over before a silent one can be replaced.
+func (s *Locker) IsBrief(ttl time.Duration) bool { return ttl-s.Drift(ttl) <= 2*s.NodeTimeout }
 
 // CheckLockTTL returns an error if a lock of this Locker may not have this TTL. option is the name to use in
 // the error text.
@@ -185,7 +195,14 @@ func (s *Locker) CheckLockTTL(option string, ttl time.Duration) []error {
 	if ttl > s.TTLLimit {
 		return []error{aboveLimitError(option, ttl, s.TTLLimit)}
 	}
-	return s.CheckUsable(option, ttl)
+	if !s.IsBrief(ttl) {
+		return s.CheckUsable(option, ttl)
+	}
+	if validity := ttl - s.Drift(ttl); validity <= minLockValidity {
+		return []error{fmt.Errorf("%s %v: what is left of it after drift (%v) must exceed %v: raise the %s",
+			option, ttl, max(validity, 0), minLockValidity, option)}
+	}
+	return nil
 }
 
 // aboveLimitError returns the error for a TTL above the Locker's own limit. option is the name to use in its text.

@@ -31,9 +31,10 @@ type shortestLease struct {
 	endsAt time.Time
 }
 
-// recordLeaseLocked takes note of the TTL that a queued call asks for, if it takes or extends a lock.
+// recordLeaseLocked takes note of the TTL that a queued call asks for, if it takes or extends a lock. A lock of up to two
+// node timeouts is left out. A new connection would come too late for it, and would cost other locks their replies.
 func (n *Node) recordLeaseLocked(c *call) {
-	if !c.takesOrExtends() {
+	if !c.takesOrExtends() || c.req.TTL <= 2*n.options.Timeout {
 		return
 	}
 	if c.req.TTL <= n.shortestLease.ttl || !c.queuedAt.Before(n.shortestLease.endsAt) {

@@ -194,7 +194,9 @@ func (a *agent) entriesToSend(poll *Poll) (entries []node.QueueEntry) {
 		a.lastPollStoredAnyEntry = true
 
 		// The validity of a hand-over counts from the last poll, so polls must be frequent relative to the TTL.
-		poll.nextPollWithin = min(poll.nextPollWithin, entry.call.TTL/10)
+		// For a lock below two node timeouts, that would flood the nodes. Its call rewrites a key that is handed over.
+		interval := max(entry.call.TTL/10, a.machine.cfg.NodeTimeout/5)
+		poll.nextPollWithin = min(poll.nextPollWithin, interval)
 	}
 	return entries
 }
