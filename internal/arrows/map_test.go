@@ -71,7 +71,7 @@ var goRedisUsers = []string{"internal/goredis", "internal/address", "internal/cl
 var tools = []string{
 	"internal/acceptance", "internal/arrows", "internal/conformance", "internal/fleetmodel", "internal/fleetmodel/longlocks", "internal/install",
 	"internal/load", "internal/model", "internal/mutants", "internal/racecrash", "internal/scenario",
-	"internal/sentineltest", "internal/serviceproxy", "internal/slowtest",
+	"internal/sentineltest", "internal/serviceproxy", "internal/slowtest", "internal/testnode", "internal/testnode/link",
 	"internal/maintenance", "internal/ports", "internal/process", "internal/address/addresstest",
 }
 

@@ -20,8 +20,8 @@ import (
 
 	"github.com/quorumlock/redlock/internal/driver"
 	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/testnode"
 	"github.com/quorumlock/redlock/internal/wire"
-	"github.com/quorumlock/redlock/redlocktest"
 )
 
 // adapt returns the adapter for a client, and closes both at the end of the test.
@@ -66,7 +66,7 @@ func (h *recordingHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redi
 
 func TestHooksSeeOnlyRealFailures(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		program := redis.NewClient(redlocktest.New(t, 1, redlocktest.Piped()).Node(0).Options())
+		program := redis.NewClient(testnode.New(t, testnode.Piped()).Options())
 		hook := new(recordingHook)
 		program.AddHook(hook)
 		client := adapt(t, program, time.Second)
@@ -89,7 +89,7 @@ func TestHooksSeeOnlyRealFailures(t *testing.T) {
 // The dialer hides its sockets from the pool, which also cannot see that a firewall has forgotten one.
 func TestIdleConnectionsAreDiscardedAfterOneHasFailed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		server := redlocktest.New(t, 1, redlocktest.Piped()).Node(0)
+		server := testnode.New(t, testnode.Piped())
 		options := server.Options()
 		dial := options.Dialer
 		options.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -136,7 +136,7 @@ func TestPoolCanInspectTheSocketOfTLS(t *testing.T) {
 
 func TestErrorOfALateDialIsNotReplayed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		options := redlocktest.New(t, 1, redlocktest.Piped()).Node(0).Options()
+		options := testnode.New(t, testnode.Piped()).Options()
 		dial := options.Dialer
 		var dials atomic.Int32
 		options.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -164,8 +164,7 @@ func TestErrorOfALateDialIsNotReplayed(t *testing.T) {
 // A wrapped client keeps the program's protocol, which is RESP3 by default.
 func TestResultsAreAlikeInBothProtocols(t *testing.T) {
 	t.Parallel()
-	redlocktest.RequireServer(t)
-	server := redlocktest.New(t, 1, redlocktest.Processes()).Node(0)
+	server := testnode.New(t, testnode.Processes())
 	for _, words := range [][]any{
 		{"config", "get", "min-replicas-max-lag"},
 		{"info", "cluster"},
@@ -185,8 +184,7 @@ func TestResultsAreAlikeInBothProtocols(t *testing.T) {
 // While the provider is fetching a new password, a refusal of the old one is not a mistake in the settings.
 func TestRefusalOfOutdatedCredentialsBlamesTheProvider(t *testing.T) {
 	t.Parallel()
-	redlocktest.RequireServer(t)
-	server := redlocktest.New(t, 1, redlocktest.Processes(), redlocktest.Args("--requirepass", "new")).Node(0)
+	server := testnode.New(t, testnode.Processes(), testnode.Args("--requirepass", "new"))
 	passwords := make(chan string)
 	defer close(passwords)
 	program := redis.NewClient(&redis.Options{Addr: server.Addr(), CredentialsProvider: func() (string, string) { return "", <-passwords }})
@@ -209,9 +207,8 @@ func TestRefusalOfOutdatedCredentialsBlamesTheProvider(t *testing.T) {
 // Redis repeats the arguments of a command that it does not know.
 func TestRefusalOfAuthShowsNoPassword(t *testing.T) {
 	t.Parallel()
-	redlocktest.RequireServer(t)
-	withoutLogin := redlocktest.Args("--rename-command", "AUTH", "", "--rename-command", "HELLO", "")
-	addr := redlocktest.New(t, 1, redlocktest.Processes(), withoutLogin).Node(0).Addr()
+	withoutLogin := testnode.Args("--rename-command", "AUTH", "", "--rename-command", "HELLO", "")
+	addr := testnode.New(t, testnode.Processes(), withoutLogin).Addr()
 	check := func(what string, err error) {
 		t.Helper()
 		text := fmt.Sprint(err)

@@ -12,8 +12,8 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/auth"
 
+	"github.com/quorumlock/redlock/internal/testnode"
 	"github.com/quorumlock/redlock/internal/wire"
-	"github.com/quorumlock/redlock/redlocktest"
 )
 
 // provider gives the credentials of the user app, as a stream (as for Entra ID) or when asked.
@@ -47,11 +47,10 @@ func (p *provider) change(password string) {
 // connections whose login has expired.
 func TestNewPasswordReachesTheConnection(t *testing.T) {
 	t.Parallel()
-	redlocktest.RequireServer(t)
 	p := new(provider)
 	for _, options := range []*redis.Options{{StreamingCredentialsProvider: p}, {CredentialsProvider: p.ask}} {
 		p.change("one")
-		server := redlocktest.New(t, 1, redlocktest.Processes(), redlocktest.Args("--requirepass", "secret")).Node(0)
+		server := testnode.New(t, testnode.Processes(), testnode.Args("--requirepass", "secret"))
 		admin := func(words ...any) any {
 			result, err := server.Client().Do(t.Context(), words...).Result()
 			want(t, fmt.Sprint(words...), err, nil)
@@ -105,8 +104,7 @@ func TestInitialCredentialsDoNotReplaceNewerOnes(t *testing.T) {
 // Each new connection calls the provider, so a slow one is always at work when the server refuses a login.
 func TestSlowProviderDoesNotHideARefusal(t *testing.T) {
 	t.Parallel()
-	redlocktest.RequireServer(t)
-	server := redlocktest.New(t, 1, redlocktest.Processes(), redlocktest.Args("--requirepass", "right")).Node(0)
+	server := testnode.New(t, testnode.Processes(), testnode.Args("--requirepass", "right"))
 	answers := make(chan func() (string, error))
 	client := adapt(t, redis.NewClient(&redis.Options{
 		Addr: server.Addr(),

@@ -10,7 +10,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/servercheck"
-	"github.com/quorumlock/redlock/redlocktest"
+	"github.com/quorumlock/redlock/internal/testnode"
 )
 
 // A failover behind a plain address.
@@ -20,7 +20,7 @@ const checksOften = "guard watching maxttl=800ms"
 
 // replicated returns a master that these many replicas follow.
 func replicated(t *testing.T, replicaCount int) (master *subject, replicas []*subject) {
-	master = process(t, redlocktest.Args("--repl-diskless-sync-delay", "0"))
+	master = process(t, testnode.Args("--repl-diskless-sync-delay", "0"))
 	for range replicaCount {
 		replicas = append(replicas, master.beside(""))
 		replicas[len(replicas)-1].follow(master)

@@ -10,7 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/servercheck"
-	"github.com/quorumlock/redlock/redlocktest"
+	"github.com/quorumlock/redlock/internal/testnode"
 )
 
 // These tests cover servers that hide something, which testdata/eviction.txt cannot express.
@@ -81,7 +81,7 @@ func TestHiddenCounter(t *testing.T) {
 // A client of a Cluster cannot know the policy of each master, so the scripts read it.
 func TestEvictionInACluster(t *testing.T) {
 	t.Parallel()
-	master := process(t, redlocktest.Args("--cluster-enabled", "yes"))
+	master := process(t, testnode.Args("--cluster-enabled", "yes"))
 	master.do("CLUSTER ADDSLOTSRANGE 0 16383")
 	client := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{master.server.Addr()}})
 	defer client.Close()

@@ -10,8 +10,8 @@ import (
 	"github.com/quorumlock/redlock/internal/driver"
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/servercheck"
+	"github.com/quorumlock/redlock/internal/testnode"
 	"github.com/quorumlock/redlock/internal/wire"
-	"github.com/quorumlock/redlock/redlocktest"
 )
 
 // R9 on real masters and their replicas. See also testdata/failover.txt.
@@ -43,7 +43,7 @@ func TestFailoverLag(t *testing.T) {
 func TestWhatCountsAsAReplica(t *testing.T) {
 	t.Parallel()
 	const behindSentinel = "guard fencing sentinel"
-	master := process(t, redlocktest.Args("--repl-diskless-sync-delay", "0", "--min-replicas-to-write", "1")).another(behindSentinel)
+	master := process(t, testnode.Args("--repl-diskless-sync-delay", "0", "--min-replicas-to-write", "1")).another(behindSentinel)
 	replica := master.beside("")
 	replica.follow(master)
 	master.beside("").follow(master)

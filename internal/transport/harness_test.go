@@ -23,7 +23,7 @@ import (
 	"github.com/quorumlock/redlock/internal/peers"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/servercheck"
-	"github.com/quorumlock/redlock/redlocktest"
+	"github.com/quorumlock/redlock/internal/testnode"
 
 	_ "github.com/quorumlock/redlock/internal/racecrash" // bubbles, and -race
 )
@@ -60,7 +60,7 @@ func TestMain(m *testing.M) {
 type stage struct {
 	t             *testing.T
 	simulated     bool // in a bubble, on embedded servers; otherwise on processes
-	serverOptions []redlocktest.Option
+	serverOptions []testnode.Option
 	began         time.Time
 	list          *peers.Group
 	named         map[string]*subject // the nodes of a transcript
@@ -79,7 +79,7 @@ type stage struct {
 type subject struct {
 	*stage
 	*Node
-	server   *redlocktest.Node
+	server   testnode.Node
 	program  *redis.Client // the node was made of it
 	wire     network
 	told     record[error]            // by OnStatusChange
@@ -93,19 +93,18 @@ type subject struct {
 }
 
 // simulated runs f in a bubble, which panics if a goroutine is left over.
-func simulated(t *testing.T, f func(s *subject), opts ...redlocktest.Option) {
+func simulated(t *testing.T, f func(s *subject), opts ...testnode.Option) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(600 * time.Millisecond) // a bubble begins at a full second, which would hide faults in reading TIME
-		f(start(t, true, append(opts, redlocktest.Piped())))
+		f(start(t, true, append(opts, testnode.Piped())))
 	})
 }
 
 // process returns a node on a real server.
-func process(t *testing.T, opts ...redlocktest.Option) *subject {
+func process(t *testing.T, opts ...testnode.Option) *subject {
 	t.Helper()
-	redlocktest.RequireServer(t)
-	return start(t, false, append(opts, redlocktest.Processes()))
+	return start(t, false, append(opts, testnode.Processes()))
 }
 
 func onBoth(t *testing.T, f func(s *subject)) {
@@ -113,14 +112,14 @@ func onBoth(t *testing.T, f func(s *subject)) {
 	t.Run("real", func(t *testing.T) { f(process(t)) })
 }
 
-func start(t *testing.T, simulated bool, opts []redlocktest.Option) *subject {
+func start(t *testing.T, simulated bool, opts []testnode.Option) *subject {
 	first := subject{stage: &stage{t: t, simulated: simulated, serverOptions: opts, began: time.Now(), list: peers.NewGroup()}}
 	return first.beside("")
 }
 
 // beside makes a node on a new server.
 func (s *subject) beside(settings string) *subject {
-	next := subject{stage: s.stage, server: redlocktest.New(s.t, 1, s.serverOptions...).Node(0)}
+	next := subject{stage: s.stage, server: testnode.New(s.t, s.serverOptions...)}
 	return next.another(settings)
 }
 

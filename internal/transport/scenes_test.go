@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/quorumlock/redlock/internal/scenario"
-	"github.com/quorumlock/redlock/redlocktest"
+	"github.com/quorumlock/redlock/internal/testnode"
 )
 
 // TestScenes plays the scenes in testdata, each on a new server.
@@ -20,7 +20,7 @@ func TestScenes(t *testing.T) {
 			t.Run("simulated", func(t *testing.T) { simulated(t, play, settings.options...) })
 		}
 		if settings.servers != "simulated" {
-			options := append(settings.options, redlocktest.Args(settings.serverArgs...))
+			options := append(settings.options, testnode.Args(settings.serverArgs...))
 			t.Run("real", func(t *testing.T) { play(process(t, options...)) })
 		}
 	})
@@ -32,7 +32,7 @@ type sceneSettings struct {
 	servers string
 	// times is how often the lines of the scene are played on one server.
 	times   int
-	options []redlocktest.Option
+	options []testnode.Option
 	// serverArgs are the arguments of a real redis-server.
 	serverArgs []string
 }
@@ -41,10 +41,10 @@ func (s *sceneSettings) read(step *scenario.Step) {
 	s.servers = step.OneOf("simulated", "real", "both")
 	s.times = step.IntOption("times", 1)
 	if step.Flag("proxied") {
-		s.options = append(s.options, redlocktest.Proxied())
+		s.options = append(s.options, testnode.Proxied())
 	}
 	if step.Flag("persistent") {
-		s.options = append(s.options, redlocktest.Persist(redlocktest.Always))
+		s.options = append(s.options, testnode.Persist())
 	}
 	if strings.HasPrefix(step.Peek(), "--") {
 		s.serverArgs = step.Words()

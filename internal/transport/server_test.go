@@ -11,7 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/nodeerror"
-	"github.com/quorumlock/redlock/redlocktest"
+	"github.com/quorumlock/redlock/internal/testnode"
 )
 
 // Faults of real servers. See also testdata/servers.txt.
@@ -28,14 +28,14 @@ func (s *subject) faulty(kind, phrases string) {
 
 func TestPermanentFaults(t *testing.T) {
 	t.Parallel()
-	s := process(t, redlocktest.Args("--requirepass", "secret"))
+	s := process(t, testnode.Args("--requirepass", "secret"))
 	s.faulty("error", `"NOAUTH" "give the client a password"`)
 	s.another("password=guess").faulty("error", `"WRONGPASS" "check the user name and password"`)
 	s.another("user=nobody password=secret").faulty("error", `"WRONGPASS" "check the user name and password"`)
 	s.another("password=secret db=99").faulty("error", `"DB index is out of range" "no such database"`)
 	s.do("demote")
 	s.another("password=secret").faulty("replica", `"is a replica" "list its master"`)
-	process(t, redlocktest.Args("--rename-command", "PEXPIRE", "")).faulty("config", `"cannot call PEXPIRE on"`)
+	process(t, testnode.Args("--rename-command", "PEXPIRE", "")).faulty("config", `"cannot call PEXPIRE on"`)
 }
 
 func withTLS(o *redis.Options) { o.Dialer, o.TLSConfig = nil, &tls.Config{InsecureSkipVerify: true} }
@@ -103,7 +103,7 @@ func TestServerThatIsOccupied(t *testing.T) {
 		{"BUSY", `EVAL "while true do end" 0`, "SCRIPT KILL"},
 		{"LOADING", "DEBUG RELOAD", "CONFIG SET key-load-delay 0"},
 	} {
-		s := process(t, redlocktest.Args("--lua-time-limit", "20", "--enable-debug-command", "yes", "--rdbcompression", "no",
+		s := process(t, testnode.Args("--lua-time-limit", "20", "--enable-debug-command", "yes", "--rdbcompression", "no",
 			"--loading-process-events-interval-bytes", "1024"))
 		s.do("acquire k mine -> granted")
 		s.do("DEBUG POPULATE 3000 data 1100") // it answers after each
@@ -127,7 +127,7 @@ func TestServerThatIsOccupied(t *testing.T) {
 // A Redis Cluster can be a node only as a whole.
 func TestCluster(t *testing.T) {
 	t.Parallel()
-	a := process(t, redlocktest.Args("--cluster-enabled", "yes"))
+	a := process(t, testnode.Args("--cluster-enabled", "yes"))
 	b := a.beside("")
 	a.do(`acquire k mine -> unknown error "CLUSTERDOWN"`)                                // it may still be starting
 	a.another("guard").do(`acquire k mine -> unknown config permanent unsent "Cluster"`) // epoch and counters are never on one server

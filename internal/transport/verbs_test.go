@@ -166,9 +166,14 @@ func (s *subject) await() {
 func (s *subject) act(verb string, args []string) bool {
 	arg := strings.Join(args, " ")
 	f := map[string]func(){
-		"cut": s.server.Cut, "cutin": s.server.CutIn, "cutout": s.server.CutOut, "mend": s.server.Mend,
-		"reset": s.server.ResetConnections, "kill": s.server.Kill, "demote": s.demote,
-		"pause": s.pause, "continue": s.server.Resume, "await": s.await, "close": s.Close,
+		"demote": s.demote, "pause": s.pause, "await": s.await, "close": s.Close,
+		"cut":      func() { s.server.Cut() },
+		"cutin":    func() { s.server.CutIn() },
+		"cutout":   func() { s.server.CutOut() },
+		"mend":     func() { s.server.Mend() },
+		"reset":    func() { s.server.ResetConnections() },
+		"kill":     func() { s.server.Kill() },
+		"continue": func() { s.server.Resume() },
 		"restart":  func() { want(s.t, "restart", s.server.Restart(), nil) },
 		"delay":    func() { s.server.Delay(s.span(arg)) },
 		"writes":   func() { s.wire.takes.Store(int64(s.span(arg))) },
