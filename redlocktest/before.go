@@ -32,7 +32,7 @@ import (
 // fleet by its URLs. The hash slot, and the options namespace, guard and groups, are in [Node.URL], but not in
 // [Node.Options] and [Fleet.Clients]. A cluster with ?guard=best-effort has no voters, and is refused.
 func Before(urls []string) (*Fleet, error) {
-	f := &Fleet{abilities: Abilities{Network: true, Tap: true}}
+	f := newFleet(Abilities{Network: true, Tap: true})
 	addresses, errs := address.ParseList(urls)
 	for i, fault := range errs {
 		errs[i] = fmt.Errorf("redlocktest: %w", fault)

@@ -1,15 +1,21 @@
-// Package redlocktest starts independent Redis masters for tests and breaks
-// them on demand: five of them take a few milliseconds, need nothing installed
-// and end with the test.
+// Package redlocktest gives tests a Locker, and Redis masters that can be broken
+// on demand. They take a few milliseconds, need nothing installed and end with
+// the test.
 //
 //	func TestMyJob(t *testing.T) {
-//		fleet := redlocktest.New(t, 5)
-//		locker, err := redlock.New(fleet.Clients())
+//		locker := redlocktest.NewLocker(t)
 //		...
-//		err = locker.Bootstrap(t.Context()) // new nodes vote at once, and not after 10 s
-//		...
-//		fleet.Node(0).Kill() // a minority may fail
+//		redlocktest.Lose(t, locker, "orders/42") // the job must stop now
 //	}
+//
+// # Fleets
+//
+// A [Fleet] is a number of independent masters, on which several Lockers can compete:
+//
+//	fleet := redlocktest.New(t, 5)
+//	locker := fleet.Locker(t)
+//	rival := fleet.Locker(t)
+//	fleet.Node(0).Kill() // a minority may fail
 //
 // The same fleet comes in four kinds, with one set of methods:
 //
@@ -76,8 +82,8 @@
 //
 // # In a synctest bubble
 //
-// Create the fleet inside the bubble with Piped, use Fleet.Clients or
-// Node.Client (URLs would open sockets), and time is the bubble's: a Delay of
+// Create the fleet inside the bubble with Piped, use Fleet.Locker, Fleet.Clients
+// or Node.Client (URLs would open sockets), and time is the bubble's: a Delay of
 // 5 ms makes a round trip of exactly 10 ms, and a key expires when the bubble
 // has slept long enough.
 //

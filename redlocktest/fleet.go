@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/internal/keyspace"
 )
 
 // Fleet is a number of independent masters, embedded in this program or real
@@ -25,6 +27,15 @@ type Fleet struct {
 	// clients holds the clients that Clients has returned, so that Close can close them.
 	clients []*redis.Client
 	closed  bool
+
+	// bootstrapping is a lock that guards bootstrapped. A wait for a mutex would stop the clock of a synctest bubble.
+	bootstrapping chan struct{}
+	// bootstrapped has the namespaces for which Locker has let the nodes vote.
+	bootstrapped map[keyspace.Namespace]bool
+}
+
+func newFleet(abilities Abilities) *Fleet {
+	return &Fleet{abilities: abilities, bootstrapping: make(chan struct{}, 1), bootstrapped: make(map[keyspace.Namespace]bool)}
 }
 
 // New starts n masters, embedded ones unless an option says otherwise, and
@@ -54,7 +65,7 @@ func Start(n int, opts ...Option) (*Fleet, error) {
 	if cfg.replicas != 0 || cfg.nodeTimeout != 0 {
 		return nil, errors.New("redlocktest: ClusterReplicas and ClusterNodeTimeout are options of NewCluster")
 	}
-	f := &Fleet{abilities: cfg.abilities()}
+	f := newFleet(cfg.abilities())
 	configure := (*Node).configureEmbedded
 	if cfg.processes {
 		configure = (*Node).configureProcess

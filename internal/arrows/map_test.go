@@ -19,7 +19,7 @@ var mayImport = map[string]string{
 	"prometheus":  "redlock",
 	"rueidis":     "redlock node",
 	"valkey":      "redlock node",
-	"redlocktest": "internal go-redis",
+	"redlocktest": "redlock internal go-redis",
 	"internal":    "node quorum redlocktest go-redis",
 	"chaos":       "redlock multilock leader node quorum redlocktest internal go-redis",
 	"docker":      "chaos",

@@ -1,0 +1,81 @@
+package redlocktest_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+// exampleTest stands in for the t of a test function, so that an example can run.
+type exampleTest struct {
+	testing.TB
+	cleanups []func()
+}
+
+func (t *exampleTest) Helper()          {}
+func (t *exampleTest) Cleanup(f func()) { t.cleanups = append(t.cleanups, f) }
+
+func (t *exampleTest) end() {
+	for _, cleanup := range slices.Backward(t.cleanups) {
+		cleanup()
+	}
+}
+
+func ExampleNewLocker() {
+	t := new(exampleTest) // In a test, use its t.
+	defer t.end()
+
+	locker := redlocktest.NewLocker(t)
+	err := locker.TryDo(context.Background(), "invoice", func(_ context.Context, k *redlock.Lock) error {
+		fmt.Println("has a token:", k.Token() > 0)
+		return nil
+	})
+	fmt.Println("error:", err)
+	// Output:
+	// has a token: true
+	// error: <nil>
+}
+
+// Two Lockers stand for two processes.
+func ExampleFleet_Locker() {
+	t := new(exampleTest) // In a test, use its t.
+	defer t.end()
+
+	fleet := redlocktest.New(t, 3, redlocktest.Piped())
+	first := fleet.Locker(t)
+	second := fleet.Locker(t)
+
+	_ = first.Do(context.Background(), "invoice", func(context.Context, *redlock.Lock) error {
+		_, err := second.TryLock(context.Background(), "invoice")
+		fmt.Println("held:", errors.Is(err, redlock.ErrHeld))
+		return nil
+	})
+	// Output: held: true
+}
+
+// The work stops when its lock is lost.
+func ExampleLose() {
+	t := new(exampleTest) // In a test, use its t.
+	defer t.end()
+
+	locker := redlocktest.NewLocker(t)
+	err := locker.Do(context.Background(), "invoice", func(ctx context.Context, _ *redlock.Lock) error {
+		for step := 1; ctx.Err() == nil; step++ {
+			fmt.Println("step", step)
+			if step == 2 {
+				redlocktest.Lose(t, locker, "invoice")
+			}
+		}
+		return ctx.Err()
+	})
+	fmt.Println("lost:", errors.Is(err, redlock.ErrLost))
+	// Output:
+	// step 1
+	// step 2
+	// lost: true
+}
