@@ -34,6 +34,7 @@ type Data struct {
 	ttls           map[int64]int64
 	epoch          epoch
 	identityRecord identityRecord
+	watch          watchRecord
 	// quarantineStart is when the quarantine began, in ms by a client's clock.
 	quarantineStart int64
 }

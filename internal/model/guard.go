@@ -161,15 +161,17 @@ func (s *Server) admit(rules *node.Rules, req protocol.Admit) any {
 		return abstention
 	}
 	if reasonOf(abstention) == "new" {
+		watch := s.currentWatch(rules, req)
 		if !req.ExpectEpoch && s.Data.epoch.identity == "" {
+			s.continueWatch(watch)
 			return []any{resultNo, resultNo, resultNo, resultNo}
 		}
 		if toMillis(req.LongestTTL) > s.longestTTL(maxTTL) {
 			s.recordTTLInUse(toMillis(req.LongestTTL))
 		}
 		quarantine := max(s.longestTTL(maxTTL), toMillis(req.MinQuarantine)) + toMillis(rules.Lag)
-		s.Data.epoch = epoch{identity: s.Identity, maxTTL: maxTTL, n: rules.N, admitted: s.nowMillis(), quarantine: quarantine}
-		s.Data.quarantineStart = int64(req.ClientUnixMillis)
+		s.Data.epoch = epoch{identity: s.Identity, maxTTL: maxTTL, n: rules.N, admitted: watch.start, quarantine: quarantine}
+		s.Data.quarantineStart = watch.clientStart
 		s.Seen.Admissions++
 	}
 	s.identify(rules.Lag != 0)
@@ -184,6 +186,7 @@ func (s *Server) identify(behindSentinel bool) {
 		run = ""
 	}
 	s.Data.identityRecord = identityRecord{run: run, identity: s.Identity}
+	s.Data.watch = watchRecord{}
 }
 
 // checkOldMaster mirrors check_old_master in promotion.lua. It returns an abstention if the master that this server has

@@ -184,7 +184,7 @@ var operations = [protocol.OpCount]operation{
 		parseResult: parseEpochStatus,
 	},
 	protocol.OpAdmit: {
-		script:      newScript(voteLua, longLocksLua, loadLuaFiles("recordevictions", "identify", "status", "admit")),
+		script:      newScript(voteLua, longLocksLua, loadLuaFiles("recordevictions", "identify", "headstart", "status", "admit")),
 		keys:        []keyKind{epochKey, identityKey, countersKey},
 		arguments:   admitArguments,
 		parseResult: parseEpochStatus,

@@ -8,7 +8,8 @@
 -- ARGV[2]     the number of nodes
 -- ARGV[3]     the shortest quarantine in ms
 -- ARGV[4]     '1' to start the quarantine of a node without an epoch too. Clients ask for that only
---               when they want a lock, or no fleet would stay new enough for Bootstrap
+--               when they want a lock, or no fleet would stay new enough for Bootstrap. Until then the
+--               node is only watched; see headstart.lua
 -- ARGV[5]     the failover lag in ms, or '' for a node without replicas; see identify.lua
 -- ARGV[6]     the client's time in ms; see settle.lua
 -- ARGV[7]     the eviction state; see evictions.lua
@@ -26,8 +27,15 @@ end
 redis.call('DEL', KEYS[3] .. ':')
 local identity = read_identity()
 local max_ttl = old_epoch and old_epoch.max_ttl or tonumber(ARGV[1])
-if ARGV[4] ~= '1' and redis.call('EXISTS', KEYS[1]) == 0 then
-  return {0, 0, 0, 0}
+local now = read_clock_ms()
+local start, client_start = now, ARGV[6]
+if redis.call('EXISTS', KEYS[1]) == 0 then
+  local watch = name_watch(identity, ARGV[5])
+  start, client_start = read_watch_start(KEYS[2], watch, now, ARGV[6])
+  if ARGV[4] ~= '1' then
+    continue_watch(KEYS[2], watch, start, client_start)
+    return {0, 0, 0, 0}
+  end
 end
 local old_sentinel = read_sentinel_record('%x+')
 identify(KEYS[2], identity, ARGV[5])
@@ -38,7 +46,6 @@ if reason == 'new' or reason == 'evicted' then
   if tonumber(ARGV[8]) > longest_unlisted_ttl(max_ttl) and (reason == 'new' or not redis.call('ZSCORE', ttls_key, ARGV[8])) then
     record_ttl_in_use(ARGV[8], ARGV[7])
   end
-  local now = read_clock_ms()
   local lag = tonumber(ARGV[5]) or 0
   if reason == 'new' then
     lag = math.max(lag, restart_follow_record(identity, now, old_sentinel))
@@ -47,12 +54,12 @@ if reason == 'new' or reason == 'evicted' then
     identity = identity,
     max_ttl = max_ttl,
     n = ARGV[2],
-    admitted = now,
+    admitted = start,
     quarantine = math.max(longest_unlisted_ttl(max_ttl), ARGV[3] + 0) + lag,
   }
   redis.call('SET', KEYS[1], format_epoch(epoch))
   -- The negative score keeps this member below all counters.
-  redis.call('ZADD', KEYS[3], '-' .. ARGV[6], '${quarantine_start}')
+  redis.call('ZADD', KEYS[3], '-' .. client_start, '${quarantine_start}')
   record_evictions(ARGV[7], reason == 'evicted' or not old_epoch and may_have_evicted_epoch(ARGV[7]))
 end
 -- This script runs whenever the eviction policy changes, because clients then connect again.

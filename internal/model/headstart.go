@@ -1,0 +1,38 @@
+package model
+
+import (
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/node"
+)
+
+// watchLife is how long in ms a watchRecord outlives a check.
+const watchLife = 3000
+
+// watchRecord says since when clients have watched a server without an epoch; see headstart.lua. Its times are in ms.
+type watchRecord struct {
+	identity string
+	lag      int64
+	// start and expires are by the server's clock, and clientStart is by that of a client.
+	start       int64
+	clientStart int64
+	expires     int64
+}
+
+// currentWatch returns the watch that is running, or else one that begins now.
+func (s *Server) currentWatch(rules *node.Rules, req protocol.Admit) watchRecord {
+	now := s.nowMillis()
+	lag := toMillis(rules.Lag)
+	stored := s.Data.watch
+	if stored.identity == s.Identity && stored.lag == lag && stored.start <= now && now <= stored.expires {
+		return stored
+	}
+	return watchRecord{identity: s.Identity, lag: lag, start: now, clientStart: int64(req.ClientUnixMillis)}
+}
+
+// continueWatch stores watch, unless an identity record is in its place.
+func (s *Server) continueWatch(watch watchRecord) {
+	if s.Data.identityRecord == (identityRecord{}) {
+		watch.expires = s.nowMillis() + watchLife
+		s.Data.watch = watch
+	}
+}
