@@ -11,7 +11,8 @@
 //  4. A waiter may also get the key without a round, by a hand-over (grant.go).
 //
 // A failed attempt returns a *claim.Refusal if the nodes have decided against it. Any other error ends the
-// call. deadline.go has the rules of the option Wait. A try does not wait, but breaks ties (try.go).
+// call. deadline.go has the rules of the option Wait. A try waits for no holder, but breaks ties (try.go)
+// and may wait for the nodes (waitfornodes.go).
 // A set is split into one part per Locker (parts.go), and several parts are taken in turn (join.go).
 // The calls that extend or release a lock by its value take none, and only check it and pass it on (byvalue.go).
 package acquire
@@ -66,7 +67,7 @@ func (a *Acquirer) Lock(ctx context.Context, name string, options settings.Lock,
 	switch {
 	case mode.Try:
 		c.options.DisableWaiting()
-		err = c.attemptAndRetryTies(c.attemptName)
+		err = c.tryOrWait(c.attemptName)
 	case mode.Shared && len(a.Held.HandlesIn(ctx, name, false)) > 0:
 		err = c.wait(c.attemptNestedRLock)
 	default:

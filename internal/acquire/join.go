@@ -28,7 +28,10 @@ func lockAcrossLockers(ctx context.Context, parts []*setPart, size int) ([]*held
 	if err != nil && slices.ContainsFunc(parts, isClosed) {
 		return nil, errs.ErrClosed
 	}
-	return handles, err
+	if err != nil {
+		return nil, err
+	}
+	return outer.applyMinHold(handles), nil
 }
 
 // cancelOnAnyClose returns a child of ctx that ends when any of the parts' Lockers is closed. Without it, a

@@ -30,7 +30,7 @@ type slotListing struct {
 // listFreeSlots asks the nodes for free semaphore slots, page by page. It stops when it has found the wanted
 // number, or after the last page.
 func (c *call) listFreeSlots(wanted int) (slotListing, error) {
-	listing, err := c.listPage(0, wanted)
+	listing, err := c.listFirstPageWithCatchUp(wanted)
 	if err != nil {
 		return slotListing{}, err
 	}
@@ -49,6 +49,21 @@ func (c *call) listFreeSlots(wanted int) (slotListing, error) {
 	}
 	c.FreeSlots.SetContended(c.semaphore.slots, listing.waitersNeedAllFreeSlots)
 	return listing, nil
+}
+
+// listFirstPageWithCatchUp asks for the first page. If too few nodes vote only because some must first catch up after
+// a quarantine, it waits for them and asks again.
+func (c *call) listFirstPageWithCatchUp(wanted int) (listing slotListing, err error) {
+	for range c.Fleet.MaxCatchUpAttempts() {
+		listing, err = c.listPage(0, wanted)
+		if err != nil || !listing.tally.TooFewVoted() {
+			break
+		}
+		if caughtUp := c.Fleet.AwaitCatchUp(c.ctx, listing.tally, c.waitTimeout()); !caughtUp {
+			break
+		}
+	}
+	return listing, err
 }
 
 // listPage asks the nodes for one page of free slots, starting at firstSlot. It returns as soon as the replies

@@ -23,8 +23,7 @@ func (c *call) attemptSet() error { return c.round(c.targets) }
 // roundWithCatchUp asks the nodes for the locks. If that fails only because some nodes must first catch up
 // after a quarantine, it waits for them and asks again.
 func (c *call) roundWithCatchUp(targets []target) (err error) {
-	// Each try may reveal one more node that must catch up after its quarantine, so allow one repeat per node.
-	for range c.Group.Size() + 1 {
+	for range c.Fleet.MaxCatchUpAttempts() {
 		err = c.round(targets)
 		refusal := claim.AsRefusal(err)
 		if refusal == nil {

@@ -66,7 +66,7 @@ func (s *Semaphore) TryAcquire(ctx context.Context, options settings.Lock) (*hel
 	}
 	options.DisableWaiting()
 	c := s.newCall(ctx, options, 1)
-	err := c.attemptAndRetryTies(c.attemptPermit)
+	err := c.tryOrWait(c.attemptPermit)
 	return c.targets[0].handle, c.emitEndAndConvertError(err)
 }
 
@@ -91,7 +91,7 @@ func (s *Semaphore) AcquireSet(ctx context.Context, count int, options settings.
 	if err := s.checkNoSelfWait(ctx, count); err != nil {
 		return nil, err
 	}
-	minHold := removeMinHold(&options)
+	deferMinHold(&options)
 	c := s.newCall(ctx, options, count)
 	attempt := c.attemptPermitSet
 	if count == 1 {
@@ -100,7 +100,7 @@ func (s *Semaphore) AcquireSet(ctx context.Context, count int, options settings.
 	if err := c.emitEndAndConvertError(c.tryOrWait(attempt)); err != nil {
 		return nil, err
 	}
-	return applyMinHold(c.handles(), minHold), nil
+	return c.applyMinHold(c.handles()), nil
 }
 
 // SlotNames returns the names of the semaphore's slots, each of which is an ordinary lock.

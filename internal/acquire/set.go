@@ -19,9 +19,8 @@ func LockSet(ctx context.Context, acquirers []*Acquirer, names []string, options
 	if err != nil {
 		return nil, err
 	}
-	var minHold time.Duration
 	for _, part := range parts {
-		minHold = removeMinHold(&part.options)
+		deferMinHold(&part.options)
 		if try {
 			part.options.DisableWaiting()
 		}
@@ -32,35 +31,32 @@ func LockSet(ctx context.Context, acquirers []*Acquirer, names []string, options
 		}
 	}
 
-	var handles []*held.Handle
-	if len(parts) == 1 {
-		c := parts[0].newCall(ctx, parts[0].options)
-		handles, err = c.acquireAllNames()
-	} else {
-		handles, err = lockAcrossLockers(ctx, parts, len(names))
+	if len(parts) > 1 {
+		return lockAcrossLockers(ctx, parts, len(names))
 	}
+	c := parts[0].newCall(ctx, parts[0].options)
+	handles, err := c.acquireAllNames()
 	if err != nil {
 		return nil, err
 	}
-	return applyMinHold(handles, minHold), nil
+	return c.applyMinHold(handles), nil
 }
 
-// removeMinHold clears the option MinHold and returns its value, for applyMinHold to apply later.
+// deferMinHold puts the option MinHold aside, for applyMinHold to apply later.
 //
 // MinHold keeps a name taken after its release, so it must apply only once the whole set is held. A set can
 // fail half way, for example when one of its Lockers is closed. Its names would then stay taken, and keep other
 // hosts from a job that never ran.
-func removeMinHold(options *settings.Lock) time.Duration {
-	minHold := options.MinHold
+func deferMinHold(options *settings.Lock) {
+	options.DeferredMinHold = options.MinHold
 	options.MinHold = 0
-	return minHold
 }
 
-// applyMinHold sets the option MinHold on each of the held locks, and returns handles.
-func applyMinHold(handles []*held.Handle, minHold time.Duration) []*held.Handle {
-	if minHold > 0 {
+// applyMinHold sets the deferred MinHold on each of the held locks, and returns handles.
+func (c *call) applyMinHold(handles []*held.Handle) []*held.Handle {
+	if c.options.DeferredMinHold > 0 {
 		for _, h := range handles {
-			h.SetMinHold(minHold)
+			h.SetMinHold(c.options.DeferredMinHold)
 		}
 	}
 	return handles
@@ -78,8 +74,8 @@ func (p *setPart) newCall(ctx context.Context, options settings.Lock) call {
 // acquireAllNames takes all names of the call or none, and ends the call. It holds nothing while it waits.
 func (c *call) acquireAllNames() ([]*held.Handle, error) {
 	attempt := c.attemptSet
-	if len(c.targets) == 1 && !c.options.IsTry() {
-		attempt = c.attemptName
+	if len(c.targets) == 1 || c.options.IsTry() {
+		attempt = func() error { return c.roundWithCatchUp(c.targets) }
 	}
 	err := c.emitEndAndConvertError(c.tryOrWait(attempt))
 	return c.handles(), err
