@@ -104,8 +104,8 @@ const (
 	NodeUp EventKind = event.NodeUp
 	// NodeSettled reports that the quarantine of the node is over, and that this Locker has given
 	// it a token floor: a number that its tokens must stay above. Token is that floor. Err is set
-	// if too few other nodes could be asked for their tokens. Whether tokens still rise then
-	// depends on the clocks of the nodes.
+	// if too few other nodes answer and are sure to have kept their tokens. Whether tokens still rise
+	// then depends on the clocks of the nodes. Err is nil if all nodes answer and look new.
 	NodeSettled EventKind = event.NodeSettled
 )
 

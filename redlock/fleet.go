@@ -12,6 +12,9 @@ import (
 // nobody holds a lock. Do not call it whenever a service starts: it would end the
 // quarantine of nodes that have lost their data.
 //
+// Lockers that are open but have not asked for a lock are no obstacle. The time for which they have
+// watched the new nodes counts towards the quarantine, if nobody calls Bootstrap.
+//
 // The nodes get the value of [WithMaxTTL] as their MaxTTL. Without that option they get the Locker's
 // TTL if that is from 10 s to a minute, and otherwise 10 s. Their tokens begin a minute ahead of their clocks, above
 // any that they gave before they were emptied. If all nodes vote already, Bootstrap does nothing.
@@ -22,7 +25,7 @@ import (
 //     nodes may vote already. To finish, call Bootstrap again on the same Locker within half a MaxTTL.
 //     Each call confirms anew that nobody holds a lock.
 //   - [ErrConfig] if a node has been in use, or has a key that may be a lock. Wait for the quarantine
-//     instead, which counts from the first attempt to lock. The nodes then vote by themselves. Or call
+//     instead, which the first attempt to lock begins at the latest. The nodes then vote by themselves. Or call
 //     [Locker.ForceBootstrap].
 //   - [ErrClosed] after Close.
 func (l *Locker) Bootstrap(ctx context.Context) error {
@@ -85,7 +88,7 @@ func (l *Locker) SetMaxTTL(ctx context.Context, d time.Duration) (changed bool, 
 // Ready takes and releases a lock on a random name that begins with "redlock:ready:", after the key
 // prefix. The Redis user needs access to those keys. In this way Ready finds whatever keeps a lock
 // from being granted, such as a missing permission, a full node or a quarantine. Like any first
-// lock, it starts the quarantine of new nodes, so call [Locker.Bootstrap] first. Ready does not
+// lock, it gives new nodes their epoch, so call [Locker.Bootstrap] first. Ready does not
 // wait behind other calls, and emits none of the events of a lock.
 func (l *Locker) Ready(ctx context.Context) error {
 	return l.acquirer().Ready(ctx)

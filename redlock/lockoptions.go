@@ -102,6 +102,26 @@ func Wait(d time.Duration) LockOption {
 	}
 }
 
+// WaitForNodes lets a try go on for up to d while too few nodes vote, as during a quarantine, a
+// restart or a failover. A try is [Locker.TryLock] or another Try call, or any call with a [Wait] of
+// 0. It still returns [ErrHeld] at once if somebody has the lock, and it does not wait for a fault
+// that an operator must correct. After d the error is [ErrNoQuorum]. Other calls wait for the nodes
+// anyway, and ignore this option.
+//
+// With [MinHold], a job that several hosts wait for runs on only one of them:
+//
+//   - A call that has waited out a quarantine gets a MinHold of at least 4 s, since the other hosts
+//     notice the end a little later.
+//   - A call takes the lock only within half of that MinHold after it began, or after it last found
+//     nodes in quarantine. If the nodes are out of its reach for longer and come back without a
+//     quarantine, it returns ErrNoQuorum: another host may have run the job meanwhile.
+//
+// The job can still run twice if most nodes restart after one host has taken the lock, and before
+// another has asked for it.
+func WaitForNodes(d time.Duration) LockOption {
+	return func(c *lockConfig) { c.WaitForNodes = d }
+}
+
 // Meta attaches a text that [Locker.Inspect] shows, such as a host name or a job number. The text
 // is part of the lock's value on the nodes, so keep it short. The limit is 1024 bytes.
 func Meta(s string) LockOption {

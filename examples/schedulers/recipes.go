@@ -22,7 +22,7 @@ func Once(ctx context.Context, locker *redlock.Locker, report func(context.Conte
 	err := locker.TryDo(ctx, "report", func(ctx context.Context, _ *redlock.Lock) error {
 		report(ctx)
 		return nil
-	}, redlock.MinHold(30*time.Second))
+	}, redlock.MinHold(30*time.Second), redlock.WaitForNodes(time.Minute))
 	if errors.Is(err, redlock.ErrHeld) {
 		return nil // another host has this run
 	}

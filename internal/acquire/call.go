@@ -37,6 +37,10 @@ type call struct {
 	// queues.
 	beganOnLockerClock time.Time
 
+	// sawQuarantineAt is when a try last found that a quarantine keeps all clients from the lock, on the Locker's clock.
+	// It is zero until then.
+	sawQuarantineAt time.Time
+
 	// waitBegan is when WaitStarted was emitted. It is zero until then.
 	waitBegan time.Time
 

@@ -39,9 +39,9 @@ func (c *call) patienceLeft() time.Duration {
 	case !c.options.IsTry():
 		return c.waitLeft()
 	case c.options.SilentNodeWait > 0:
-		return c.options.SilentNodeWait - time.Since(c.began)
+		return min(c.options.SilentNodeWait-time.Since(c.began), c.timeToTakeLock())
 	}
-	return settings.Forever
+	return c.timeToTakeLock()
 }
 
 // attemptHasTimeLimit reports whether the option Wait may cut the current attempt short. It never cuts the first.

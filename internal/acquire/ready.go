@@ -19,8 +19,7 @@ func (a *Acquirer) Ready(ctx context.Context) error {
 		return errs.OrGaveUp(ctx, err, nil)
 	}
 	var lastResult error
-	// Each probe may reveal one more node that must catch up after its quarantine, so allow one repeat per node.
-	for range a.Group.Size() + 1 {
+	for range a.Fleet.MaxCatchUpAttempts() {
 		t, err := a.probe(ctx)
 		if err != nil {
 			return errs.OrGaveUp(ctx, err, lastResult)

@@ -18,7 +18,7 @@ import (
 // simultaneous clients split the votes so that none has a majority. If all of them gave up, a job that each host
 // tries once would run nowhere. So every try, for names or for permits, goes through attemptAndRetryTies.
 
-// tryOrWait makes attempts as wait does. If the call is a try, its only attempt includes the rounds that break a tie.
+// tryOrWait makes attempts as wait does. If the call is a try, each attempt includes the rounds that break a tie.
 func (c *call) tryOrWait(attempt func() error) error {
 	if c.options.IsTry() {
 		return c.wait(func() error { return c.attemptAndRetryTies(attempt) })
@@ -28,6 +28,8 @@ func (c *call) tryOrWait(attempt func() error) error {
 
 // attemptAndRetryTies makes the attempt of a try, and repeats it only after a tie.
 func (c *call) attemptAndRetryTies(attempt func() error) error {
+	began := time.Now()
+	c.firstAttemptDone = false // A try that has waited for the nodes begins anew.
 	var previous broadcast.Tally
 	for rounds := 1; ; rounds++ {
 		c.lostSlotRound = nil
@@ -37,7 +39,7 @@ func (c *call) attemptAndRetryTies(attempt func() error) error {
 		if refusal == nil {
 			return err
 		}
-		if tie := c.awaitVotesAndDetectTie(refusal, rounds); !tie {
+		if tie := c.awaitVotesAndDetectTie(refusal, rounds, began); !tie {
 			return err
 		}
 		if retry := c.pauseAfterTie(refusal, previous, rounds); !retry {
@@ -64,11 +66,11 @@ func (c *call) lostRound(err error) *claim.Refusal {
 
 // awaitVotesAndDetectTie reports whether an attempt failed because simultaneous clients split the votes, and is worth
 // repeating. To see every vote, it waits until the nodes have undone the attempt. It then updates refusal with
-// those votes.
-func (c *call) awaitVotesAndDetectTie(refusal *claim.Refusal, rounds int) bool {
+// those votes. began is when the first of the rounds began.
+func (c *call) awaitVotesAndDetectTie(refusal *claim.Refusal, rounds int, began time.Time) bool {
 	nodeTimeout := c.settings().NodeTimeout
 	// The first two rounds are exempt from the time limit: with a silent node, one tie can take two node timeouts.
-	tookTooLong := rounds > 2 && time.Since(c.began) >= 2*nodeTimeout
+	tookTooLong := rounds > 2 && time.Since(began) >= 2*nodeTimeout
 	if tookTooLong || !refusal.HeldByAnother() {
 		return false
 	}

@@ -23,9 +23,10 @@ const maxConcurrentPermitSearches = 8
 //   - the Refusal of the last attempt, if a retry cannot succeed.
 func (c *call) wait(attempt func() error) error {
 	defer c.releaseSubscriptions()
-	if !c.options.IsTry() {
-		c.admissionLane = admission.LaneWaiters
+	if c.options.IsTry() {
+		return c.waitForNodes(attempt)
 	}
+	c.admissionLane = admission.LaneWaiters
 	if c.shouldQueueFirst() {
 		if done, err := c.waitInQueues(attempt); done {
 			return err
@@ -50,9 +51,13 @@ func (c *call) wait(attempt func() error) error {
 				return err
 			}
 		}
+		if c.waitIsOver() {
+			return errs.ErrWaitOver
+		}
 		if err := c.backOff(attempts, refusal, refusedAt, nodeReturned); err != nil {
 			return err
 		}
+		c.admissionLane = admission.LaneRetries
 	}
 }
 
@@ -65,7 +70,7 @@ func (c *call) releaseSubscriptions() {
 // shouldQueueFirst reports whether the call should join the queue without trying for the lock first. It should
 // if that attempt would overtake other waiters or would be in vain.
 func (c *call) shouldQueueFirst() bool {
-	if c.queueTopics == nil || c.options.IsTry() {
+	if c.queueTopics == nil {
 		return false
 	}
 	if c.waitLeft() < c.settings().NodeTimeout && !c.Subscriptions.Ready() {
@@ -108,13 +113,9 @@ func (c *call) runAttempt(attempt func() error) (*claim.Refusal, error) {
 // have released the keys of the refused attempt, which would block the next one. During an outage, nodeReturned ends
 // the sleep.
 func (c *call) backOff(attempts int, refusal *claim.Refusal, refusedAt time.Time, nodeReturned <-chan struct{}) error {
-	if c.waitIsOver() {
-		return errs.ErrWaitOver
-	}
 	if err := c.awaitRollBack(refusal, c.waitTimeout()); err != nil {
 		return err
 	}
-	c.admissionLane = admission.LaneRetries
 	c.backoff = c.settings().Backoff(attempts)
 
 	// If nodes are in quarantine, sleep until it ends. Recheck at every heartbeat, as Bootstrap may end it early.
@@ -127,5 +128,14 @@ func (c *call) backOff(attempts int, refusal *claim.Refusal, refusedAt time.Time
 	if !refusal.Outage() {
 		nodeReturned = nil
 	}
-	return c.Group.SleepUnlessWoken(c.ctx, min(pause, c.waitLeft()), nodeReturned)
+	return c.Group.SleepUnlessWoken(c.ctx, min(pause, c.longestPause()), nodeReturned)
+}
+
+// longestPause returns how long the call may sleep before its next attempt.
+func (c *call) longestPause() time.Duration {
+	if c.options.IsTry() {
+		// A try that slept for longer than a heartbeat could miss the MinHold of another host.
+		return min(c.waitForNodesLeft(), c.settings().Heartbeat())
+	}
+	return c.waitLeft()
 }

@@ -61,8 +61,12 @@ const firstWaitMessage = "redlock: no lock is granted for about %v: " +
 // explainWaitIfAllNodesAreNew takes each change of the state of node i, which is the reason why it does not vote, or
 // nil. When all nodes have begun a quarantine, it logs why no lock is granted and what the user can do.
 func (e *Engine) explainWaitIfAllNodesAreNew(i int, state error) {
-	if e.warnings.recordNodeState(i, state, e.group.Size()) {
-		wait := e.parts.Fleet.QuarantineDuration().Round(100 * time.Millisecond)
+	if allAreNew := e.warnings.recordNodeState(i, state, e.group.Size()); !allAreNew {
+		return
+	}
+	headStart, _ := e.group.OwnedNodes[i].NewFor()
+	wait := e.parts.Fleet.QuarantineDuration().Round(100*time.Millisecond) - headStart.Truncate(time.Second)
+	if wait > 0 {
 		e.settings.Events.Logger.Warn(fmt.Sprintf(firstWaitMessage, wait, e.settings.Keys.Namespace.Flag()))
 	}
 }

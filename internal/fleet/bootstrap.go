@@ -152,7 +152,7 @@ func (a *Admin) QuarantineDuration() time.Duration {
 //
 // If that Bootstrap fails half way, the record lets a later call finish the remaining nodes. This is safe as
 // long as none of those can have voted. Without Bootstrap, a node votes only after a quarantine of at least one
-// MaxTTL.
+// MaxTTL. A head start may shorten that, but the node would also have to be flushed between the two calls.
 type emptyFleetRecord struct {
 	surveyedAt time.Time
 	identities []string

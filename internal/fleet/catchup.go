@@ -61,16 +61,23 @@ func (a *Admin) awaitRunningCatchUp(ctx context.Context, i int) {
 	}
 }
 
+// MaxCatchUpAttempts returns how many attempts in a row AwaitCatchUp may allow. The first may only start the quarantine of
+// new nodes, and each of the next may reveal one more node that must catch up.
+func (a *Admin) MaxCatchUpAttempts() int { return a.group.Size() + 2 }
+
 // AwaitCatchUp takes the replies t to a failed attempt to lock. If the attempt failed only because nodes must
 // catch up after their quarantine, it waits for them and returns true: another attempt may now succeed. This
 // lets even TryLock get a lock right after a quarantine. timeout, which may be nil, ends the wait.
-// A master that only lacks an acknowledgement of a replica counts like such a node, but is not waited for here.
+//
+// Two more kinds of node count like those, but are not waited for here: a master that only lacks an acknowledgement
+// of a replica, and a node that is about to get its epoch, whose quarantine may be over by its head start.
 func (a *Admin) AwaitCatchUp(ctx context.Context, t broadcast.Tally, timeout <-chan time.Time) bool {
 	anyBehind := false
 	cannotGrant := t.Count(quorum.Refused) + t.Count(quorum.Unknown)
 	for _, reply := range t.Replies {
-		// The next request to an unconfirmed master waits for the acknowledgement that it lacks.
-		isBehind := reply.Behind || reply.Err == nodeerror.ErrReplicaUnconfirmed
+		// The next request to an unconfirmed master waits for the acknowledgement that it lacks, and the next one to
+		// a node without an epoch waits for the handshake that writes it.
+		isBehind := reply.Behind || reply.Err == nodeerror.ErrReplicaUnconfirmed || reply.Err == nodeerror.ErrNoValidEpoch
 		if isBehind {
 			anyBehind = true
 		}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/broadcast"
@@ -88,6 +89,9 @@ type catchUpPlan struct {
 	// allAnswered is true if every other node has answered, so that waiting would bring no more voters.
 	allAnswered bool
 
+	// isFirstRun is true if nothing shows that the fleet has given tokens before, so that none can be repeated.
+	isFirstRun bool
+
 	// survey is the state of the node before the others were read.
 	survey protocol.SurveyReply
 
@@ -133,6 +137,7 @@ func (a *Admin) planCatchUp(i int) (catchUpPlan, bool) {
 			return catchUpPlan{}, false
 		}
 		others.markReplies[i] = own
+		plan.isFirstRun = plan.allAnswered && a.looksNew(others.markReplies)
 		req.Floor = floorFromClocks(latestClock, max(others.highestCounter, own.HighestCounter))
 		// Too few nodes vote to rely on them alone, so use the longest TTL known to any node as the quarantine.
 		maxTTL, longestLock := longestTTLs(others.markReplies, isAnyNode)
@@ -150,6 +155,17 @@ func (a *Admin) planCatchUp(i int) (catchUpPlan, bool) {
 	return plan, true
 }
 
+// looksNew reports whether neither the nodes' replies nor what this Locker has seen of them shows earlier use. The
+// counters of nodes that vote do not count, because the nodes of a new fleet catch up one after the other.
+func (a *Admin) looksNew(markReplies []protocol.MarkReply) bool {
+	hasOldCounters := func(mark protocol.MarkReply) bool { return !mark.CaughtUp && mark.HighestCounter > 0 }
+	if len(a.group.OwnedNodes) == 0 || slices.ContainsFunc(markReplies, hasOldCounters) {
+		return false
+	}
+	_, isNew := a.group.OwnedNodes[0].NewFor()
+	return isNew
+}
+
 // readCounterAndClock asks node i for its highest token counter, its clock and its MaxTTL, and waits for the reply.
 func (a *Admin) readCounterAndClock(i int) protocol.MarkReply {
 	reply := a.askNode(i, protocol.Mark{}.Request())
@@ -165,12 +181,20 @@ func (a *Admin) observeFloorAndEmitSettled(i int, plan catchUpPlan) {
 	floor := plan.request.Floor
 	a.tokens.Observe(floor)
 	e := event.Event{Kind: event.NodeSettled, Node: a.group.Nodes[i].Addr(), Token: floor}
-	if plan.tooFewVoters {
-		e.Err = fmt.Errorf(
-			"%d of the other nodes could be asked for their tokens, %d are needed: that tokens rise rests on the clocks of the nodes here",
-			plan.voters, a.requiredVoters())
+	if plan.tooFewVoters && !plan.isFirstRun {
+		e.Err = a.explainFloorFromClocks(plan)
 	}
 	a.group.Settings.Events.Emit(context.Background(), e)
+}
+
+// explainFloorFromClocks returns the error of NodeSettled for a plan with too few voters.
+func (a *Admin) explainFloorFromClocks(plan catchUpPlan) error {
+	shortage := "could be asked for their tokens"
+	if plan.allAnswered {
+		shortage = "are sure to have kept their tokens"
+	}
+	return fmt.Errorf("%d of the other nodes %s, %d are needed: that tokens rise rests on the clocks of the nodes here",
+		plan.voters, shortage, a.requiredVoters())
 }
 
 // otherNodesSummary summarizes the token counters, clocks and states of all nodes except the one that is catching up.

@@ -24,6 +24,7 @@ type EpochView struct {
 	everFoundWithoutEpoch map[*Member]bool
 	// latestReports has the latest report of each node that had an epoch.
 	latestReports map[*Member]epochReport
+	firstRun      firstRun
 }
 
 // epochReport is the status that a node last reported about its epoch. It is kept even after the node loses its
@@ -35,7 +36,11 @@ type epochReport struct {
 
 // NewEpochView returns a view to which no node has reported yet.
 func NewEpochView() *EpochView {
-	return &EpochView{everFoundWithoutEpoch: make(map[*Member]bool), latestReports: make(map[*Member]epochReport)}
+	return &EpochView{
+		everFoundWithoutEpoch: make(map[*Member]bool),
+		latestReports:         make(map[*Member]epochReport),
+		firstRun:              firstRun{hasVoted: make(map[*Member]bool)},
+	}
 }
 
 // MaxTTL returns the MaxTTL that the nodes have last reported, or 0 if none has.
@@ -44,11 +49,12 @@ func (v *EpochView) MaxTTL() time.Duration { return time.Duration(v.maxTTL.Load(
 // RecordStatus records what a node has reported about its epoch.
 func (v *EpochView) RecordStatus(member *Member, status protocol.EpochStatus) {
 	v.recordMaxTTL(member, status.MaxTTL, status.Votes)
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.firstRun.record(member, status.Votes)
 	if status.MaxTTL == 0 {
 		return
 	}
-	v.mu.Lock()
-	defer v.mu.Unlock()
 	// Drop old reports, so that a node that is gone does not prolong quarantines for ever. That is safe only when
 	// a new report arrives: its node would know of any lock above the MaxTTL that is still being renewed.
 	maps.DeleteFunc(v.latestReports, func(_ *Member, old epochReport) bool {

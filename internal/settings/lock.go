@@ -11,6 +11,10 @@ import (
 )
 
 const (
+	// MinHoldAfterQuarantine is the shortest MinHold of a try that has waited out a quarantine. Clients notice its end
+	// up to a Heartbeat and a catch-up apart, whatever their clocks say, and that must fit into half of the hold.
+	MinHoldAfterQuarantine = 4 * time.Second
+
 	maxMetaBytes = 1024
 
 	// maxNameBytes limits names, because a very long name would delay all other requests to the node.
@@ -35,7 +39,13 @@ type Lock struct {
 	// SilentNodeWait is the Wait that was given to a call such as TryLock, or 0. It limits only the wait for silent nodes.
 	SilentNodeWait time.Duration
 
-	MinHold   time.Duration
+	// WaitForNodes is how long a try goes on while too few nodes vote.
+	WaitForNodes time.Duration
+
+	MinHold time.Duration
+	// DeferredMinHold takes the place of MinHold in a call for a set, which applies it only once all locks are held.
+	DeferredMinHold time.Duration
+
 	Meta      string
 	Reentrant bool
 	Fair      bool
@@ -93,6 +103,9 @@ func (s *Locker) ResolveLock(o *Lock) []error {
 	}
 	if o.Wait < 0 {
 		faults = append(faults, fmt.Errorf("Wait %v: must not be below 0", o.Wait))
+	}
+	if o.WaitForNodes < 0 {
+		faults = append(faults, fmt.Errorf("WaitForNodes %v: must not be below 0", o.WaitForNodes))
 	}
 	if len(o.Meta) > maxMetaBytes {
 		faults = append(faults, fmt.Errorf("Meta of %d bytes: at most %d", len(o.Meta), maxMetaBytes))

@@ -26,6 +26,9 @@ func (n *Node) startQuarantineIfNeededLocked(req *protocol.Request, replyErr err
 	switch {
 	case replyErr == nodeerror.ErrNoValidEpoch:
 		n.activeWorker.mustReconnect = true // The handshake starts the quarantine.
+		if req.Op == protocol.OpSlots {
+			n.everUsedForLocks.Store(true) // A try for a permit sends nothing else until it has found a free slot.
+		}
 		if req.Op == protocol.OpWatch {
 			n.submitInternalLocked(*req) // An idle node connects only if it has a request to send.
 		}
@@ -68,6 +71,10 @@ func (n *Node) recordEpochAndMaxTTLLocked(req *protocol.Request, reply *protocol
 		if reply.Err == nil {
 			n.epochs.RecordStatus(n.member, protocol.EpochStatusOf(reply))
 		}
+	case protocol.OpSettle:
+		if reply.Vote == quorum.Granted && protocol.SettleOf(req).LongLockStep != protocol.ProbeBeforeCopy {
+			n.epochs.RecordCatchUp(n.member)
+		}
 	case protocol.OpAcquire, protocol.OpAcquireAll:
 		if reply.Vote == quorum.Granted && n.options.Guard && req.TTL > n.MaxTTL() && !n.epochs.HasLongLocks() {
 			// MaxTTL may have been raised. If all nodes lose their data, only clients that know it can restore it.
@@ -81,9 +88,14 @@ func (n *Node) learnFromCheckLocked(reply *protocol.Reply, result wire.Result) {
 	if reply.Err == nil {
 		n.epochs.RecordStatus(n.member, protocol.EpochStatusOf(reply))
 	}
-	mayBeNew := reply.Err == nil && reply.MaxTTL == 0
-	if result.Err != nil || mayBeNew {
-		return // Nobody is told of a new server's quarantine before a lock starts it, since Bootstrap may skip it.
+	if result.Err != nil {
+		return
+	}
+	if mayBeNew := reply.Err == nil && reply.MaxTTL == 0; mayBeNew {
+		// The request lets this time count towards the server's quarantine (headstart.lua). Nobody is told of that
+		// quarantine before a lock asks for the server's vote, since Bootstrap may skip it.
+		n.submitInternalLocked(n.newAdmitRequest())
+		return
 	}
 	abstention := wire.WhyNodeAbstains(result.Value, &n.options.Rules)
 	n.status.RecordCheck(abstention)

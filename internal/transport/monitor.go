@@ -78,6 +78,9 @@ func (n *Node) Rejoin(ctx context.Context) (needsCatchUp bool) {
 	}
 }
 
+// NewFor implements node.Redis.NewFor.
+func (n *Node) NewFor() (age time.Duration, isNew bool) { return n.epochs.NewFor(n.options.N) }
+
 // recordEvictionPolicy records the eviction policy and the count of evictions that a handshake has
 // read. It warns the user of a policy that is new.
 func (n *Node) recordEvictionPolicy(policy, evictedKeys string) {
