@@ -2,6 +2,7 @@ package redlockgocron
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
 	"time"
 
@@ -18,14 +19,17 @@ type Elector struct {
 	locks *redlock.Locker
 	name  string
 
+	longestQuarantine time.Duration
+
 	term     atomic.Pointer[redlock.Lock] // the last one; nil before the first
 	attempts atomic.Uint64                // how many have begun
 
 	// turn is a mutex that a context can give up on. It is held for one attempt or for Resign,
 	// and guards the fields below.
-	turn          chan struct{}
-	failure       outcome // that of the last attempt that failed
-	failedAttempt uint64  // the number of that attempt
+	turn           chan struct{}
+	failure        outcome // that of the last attempt that failed
+	failedAttempt  uint64  // the number of that attempt
+	followsAnother bool    // whether another host led when the nodes last told
 }
 
 // NewElector makes an Elector. The name is that of a lock, and the same on all hosts;
@@ -34,7 +38,7 @@ func NewElector(locks *redlock.Locker, name string) (*Elector, error) {
 	if err := prepare(locks, name); err != nil {
 		return nil, err
 	}
-	return &Elector{locks: locks, name: name, turn: make(chan struct{}, 1)}, nil
+	return &Elector{locks: locks, name: name, longestQuarantine: defaultLongestQuarantine, turn: make(chan struct{}, 1)}, nil
 }
 
 // IsLeader is called by gocron when a job is due: nil says that it runs here.
@@ -42,6 +46,9 @@ func NewElector(locks *redlock.Locker, name string) (*Elector, error) {
 // of attempts, that perhaps none does. gocron skips the run and drops the error without
 // calling gocron.AfterLockError: to hear of it, wrap this method. Jobs that are due together
 // share their attempts, so the last is answered as soon as the first.
+//
+// If nodes are in quarantine, as after a restart, IsLeader waits until they vote, unless
+// another host led when this one last asked. See [Elector.SetLongestQuarantine].
 func (e *Elector) IsLeader(ctx context.Context) error {
 	if e.leads() {
 		return nil
@@ -72,7 +79,16 @@ func (e *Elector) campaign(ctx context.Context) outcome {
 		return e.failure
 	}
 	number := e.attempts.Add(1)
-	result := attempt(ctx, e.locks, e.name)
+	longestQuarantine := e.longestQuarantine
+	if e.followsAnother {
+		// The leader may not have noticed yet that the nodes have lost its lock, and so has run the job.
+		// If it has noticed, it waits out the quarantine itself.
+		longestQuarantine = 0
+	}
+	result := attempt(ctx, e.locks, e.name, 0, longestQuarantine)
+	if result.err == nil || errors.Is(result.err, redlock.ErrHeld) {
+		e.followsAnother = result.err != nil
+	}
 	switch {
 	case result.err == nil:
 		e.term.Store(result.lock)

@@ -140,7 +140,7 @@ func TestLocker(t *testing.T) {
 		for _, n := range w.fleet.Nodes() {
 			w.is(n.Restart(), nil)
 		}
-		w.after(2*period, 2) // they are in quarantine when the first of these is due
+		w.after(2*period, 2) // the first of these waits for the quarantine, and its hold covers the second
 	})
 	bubble(t, "a DurationJob on hosts that started apart runs once a period, with a hold above the MaxTTL", func(w *world) {
 		w.job, w.hold = gocron.DurationJob(time.Minute), 55*time.Second

@@ -33,6 +33,8 @@ import (
 type Locker struct {
 	locks *redlock.Locker
 	hold  time.Duration
+
+	longestQuarantine time.Duration
 }
 
 // NewLocker makes a Locker that counts runs of a job which begin within hold of each
@@ -55,7 +57,7 @@ func NewLocker(locks *redlock.Locker, hold time.Duration) (*Locker, error) {
 	if err := prepare(locks, "gocron"); err != nil {
 		return nil, err
 	}
-	return &Locker{locks, hold}, nil
+	return &Locker{locks: locks, hold: hold, longestQuarantine: defaultLongestQuarantine}, nil
 }
 
 // Lock is called by gocron, with the name of a job. The lock has the name of the
@@ -65,20 +67,28 @@ func NewLocker(locks *redlock.Locker, hold time.Duration) (*Locker, error) {
 // redlock.ErrHeld is normal: another host has the run. With redlock.ErrNoQuorum
 // perhaps none has; Lock has tried for half of hold, or of the MaxTTL if that is less,
 // for each of the two names.
+//
+// If nodes are in quarantine, as after a restart, Lock waits until they vote, and the
+// run begins late. Its hold is then at least 4 s. See [Locker.SetLongestQuarantine].
 func (l *Locker) Lock(ctx context.Context, name string) (gocron.Lock, error) {
-	// A host that still asked when hold is over would begin the run once more.
-	patience := min(l.hold, l.locks.MaxTTL()) / 2
 	// Older versions take these two names in this order. With another order, an old
 	// and a new host could get one name each, and both skip the run.
-	started, err := take(ctx, l.locks, patience, name+"/started")
+	started, err := l.take(ctx, name+"/started", l.hold)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = started.Unlock(context.WithoutCancel(ctx)) }()
-	k, err := take(ctx, l.locks, patience, name)
+	k, err := l.take(ctx, name, 0)
 	if err != nil { // the last run is not over, say
+		started.SetMinHold(0) // A run that was skipped must not delay the next.
 		return nil, err
 	}
-	started.SetMinHold(l.hold) // only now: a run that was skipped must not delay the next
 	return k, nil
+}
+
+// take tries to take a name with this MinHold, until it is known who has it or no time is left.
+func (l *Locker) take(ctx context.Context, name string, minHold time.Duration) (*redlock.Lock, error) {
+	// A host that still asked when hold is over would begin the run once more.
+	patience := min(l.hold, l.locks.MaxTTL()) / 2
+	return retry(ctx, patience, func() outcome { return attempt(ctx, l.locks, name, minHold, l.longestQuarantine) })
 }

@@ -20,8 +20,17 @@ type outcome struct {
 // attempt tries once to take a name, and gives silent nodes only the node timeout. Without the Wait they would get
 // seconds, and a host that got the lock so late could begin a run that another has finished. A deadline would be no
 // better, because it would also cut short the nodes that are slow but within their timeout.
-func attempt(ctx context.Context, locks *redlock.Locker, name string) outcome {
-	lock, err := locks.TryLock(ctx, name, host(), redlock.Wait(time.Nanosecond))
+//
+// If that finds nodes in a quarantine of at most longestQuarantine, attempt waits it out.
+func attempt(ctx context.Context, locks *redlock.Locker, name string, hold, longestQuarantine time.Duration) outcome {
+	options := []redlock.LockOption{host(), redlock.Wait(time.Nanosecond), redlock.MinHold(hold)}
+	lock, err := locks.TryLock(ctx, name, options...)
+	if wait := timeToWaitOut(err, longestQuarantine); wait > 0 {
+		lock, err = locks.TryLock(ctx, name, append(options, redlock.WaitForNodes(wait))...)
+		if errors.Is(err, redlock.ErrNoQuorum) {
+			return outcome{err: err, final: true} // Another attempt would not know how late it is.
+		}
+	}
 	if errors.Is(err, redlock.ErrHeld) && errors.As(err, new(*redlock.NodeError)) {
 		// While nodes do not vote, one stray key can refuse every host. It may be that of a host which has crashed, or
 		// which reaches too few nodes.
@@ -32,8 +41,7 @@ func attempt(ctx context.Context, locks *redlock.Locker, name string) outcome {
 }
 
 // retry makes attempts until one is final, or patience is over. gocron asks only once for each run, so if nodes fail
-// at that moment, the job would run on no host. For example, a node that has restarted while nobody wanted a lock
-// votes again only after a request has reached it. Ties need no retry, because TryLock breaks them.
+// at that moment, the job would run on no host. Ties need no retry, because TryLock breaks them.
 func retry(ctx context.Context, patience time.Duration, try func() outcome) (*redlock.Lock, error) {
 	began := time.Now()
 	for {
@@ -49,14 +57,8 @@ func retry(ctx context.Context, patience time.Duration, try func() outcome) (*re
 	}
 }
 
-// take tries to take a name until it is known who has it, or patience is over.
-func take(ctx context.Context, locks *redlock.Locker, patience time.Duration, name string) (*redlock.Lock, error) {
-	return retry(ctx, patience, func() outcome { return attempt(ctx, locks, name) })
-}
-
-// prepare takes a lock beside name once: to hear of a name and of options that cannot
-// work, since gocron tells nobody, and to have nodes that are new begin their
-// quarantine now, and not when the first job is due.
+// prepare takes a lock beside name once, to hear of a name and of options that cannot
+// work, since gocron tells nobody.
 func prepare(locks *redlock.Locker, name string) error {
 	ctx := context.Background()
 	_, err := locks.Inspect(ctx, name)

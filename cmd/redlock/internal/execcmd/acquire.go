@@ -10,16 +10,17 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorumlock/redlock/chaos/workload"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/signals"
 	"github.com/quorumlock/redlock/groups"
+	"github.com/quorumlock/redlock/internal/settings"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// retryInterval is the pause before this package repeats a failed acquisition or extension.
-const retryInterval = 250 * time.Millisecond
+// waitBeyondQuarantine is how much longer --try waits than the nodes have announced. They must also catch up, and behind
+// Sentinel they announce no time until a replica follows the master.
+const waitBeyondQuarantine = 20 * time.Second
 
 // acquireUnlessSignalled acquires the locks. If a terminating signal arrives first, it releases any
 // locks that were acquired by then, and returns that signal.
@@ -31,7 +32,7 @@ func (c *Command) acquireUnlessSignalled(
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		held, err = c.acquireRetryingDuringQuarantine(ctx, lockers, progress)
+		held, err = c.acquireOrWaitForNodes(ctx, lockers, progress)
 	}()
 	for {
 		select {
@@ -51,49 +52,64 @@ func (c *Command) acquireUnlessSignalled(
 	}
 }
 
-// acquireRetryingDuringQuarantine calls acquire. With --try, it repeats the call while too few nodes vote
-// because some are in quarantine, the period in which a new or restarted node grants no locks.
+// acquireOrWaitForNodes calls acquire. With --try it waits for the nodes as --wait-for-nodes says, and without that
+// flag only for the end of a quarantine, the period in which a new or restarted node grants no locks.
 //
 // Even --try must wait in that case. If nodes have restarted while no client was running, their quarantine
 // begins only with this attempt. If every host then gave up at once, the job would run on no host.
-func (c *Command) acquireRetryingDuringQuarantine(
-	ctx context.Context, lockers *groups.Groups, progress *progressMonitor,
-) (heldLocks, error) {
-	began := time.Now()
-	sawQuarantine := false
-	var longestQuarantine time.Duration
-	for {
-		held, err := c.acquire(ctx, lockers)
-		sawQuarantine = sawQuarantine || errors.Is(err, node.ErrQuarantine)
-		var quarantine interface{ Left() time.Duration }
-		if errors.As(err, &quarantine) {
-			longestQuarantine = max(longestQuarantine, quarantine.Left())
-		}
-		waitedTooLong := time.Since(began) > longestQuarantine+2*connect.DefaultMaxTTL
-		if !c.Try || !sawQuarantine || !errors.Is(err, redlock.ErrNoQuorum) || waitedTooLong {
-			return held, err
-		}
-		progress.setWaitReason(cmp.Or(errors.Unwrap(err), err))
-		workload.Idle(ctx, retryInterval)
+func (c *Command) acquireOrWaitForNodes(ctx context.Context, lockers *groups.Groups, progress *progressMonitor) (heldLocks, error) {
+	if c.WaitForNodes != nil {
+		return c.tryWaitingForNodes(ctx, lockers, progress, *c.WaitForNodes)
 	}
+	held, err := c.acquire(ctx, lockers)
+	if !c.Try || !errors.Is(err, redlock.ErrNoQuorum) || !errors.Is(err, node.ErrQuarantine) {
+		return held, err
+	}
+	left := connect.QuarantineLeft(err, len(progress.fleets[0]))
+	if left > connect.LongQuarantine {
+		return held, fmt.Errorf("%w; --try waits out a quarantine above %v only with --wait-for-nodes", err, connect.LongQuarantine)
+	}
+	return c.tryWaitingForNodes(ctx, lockers, progress, left+waitBeyondQuarantine)
+}
+
+// tryWaitingForNodes calls acquire with the option WaitForNodes.
+func (c *Command) tryWaitingForNodes(
+	ctx context.Context, lockers *groups.Groups, progress *progressMonitor, limit time.Duration,
+) (heldLocks, error) {
+	if c.Shared || c.MinHold == 0 {
+		return c.acquire(ctx, lockers, redlock.WaitForNodes(limit))
+	}
+	// With MinHold the library does not take the lock so late that another host may have run the job. The hold itself
+	// is left to completeMinHold, because a job that was stopped or never started must leave none.
+	held, err := c.acquire(ctx, lockers, redlock.WaitForNodes(limit), redlock.MinHold(c.MinHold))
+	if err != nil {
+		return held, err
+	}
+	for _, lock := range held.locks {
+		lock.SetMinHold(0)
+	}
+	if progress.lastWaitReason() != nil {
+		c.MinHold = max(c.MinHold, settings.MinHoldAfterQuarantine)
+	}
+	return held, nil
 }
 
 // acquire acquires all names or none. It holds no name while it waits for another, so two commands
 // can never deadlock.
-func (c *Command) acquire(ctx context.Context, lockers *groups.Groups) (heldLocks, error) {
+func (c *Command) acquire(ctx context.Context, lockers *groups.Groups, extra ...redlock.LockOption) (heldLocks, error) {
 	switch {
 	case len(c.Names) == 1:
-		lock, err := c.acquireOne(ctx, lockers, c.Names[0], c.lockOptions(time.Now()))
+		lock, err := c.acquireOne(ctx, lockers, c.Names[0], c.lockOptions(time.Now(), extra))
 		return heldLocks{locks: []*redlock.Lock{lock}}, wrapWithLockNames(err, c.Names...)
 	case c.Shared:
-		return c.acquireSeveralShared(ctx, lockers)
+		return c.acquireSeveralShared(ctx, lockers, extra)
 	}
 	names := lockers.Set(c.Names...)
 	lockAll := names.Lock
 	if c.Try {
 		lockAll = names.TryLock
 	}
-	set, err := lockAll(ctx, c.lockOptions(time.Now())...)
+	set, err := lockAll(ctx, c.lockOptions(time.Now(), extra)...)
 	if err != nil {
 		return heldLocks{}, err // The error of a set already names the lock that is in the way.
 	}
@@ -122,11 +138,11 @@ func (c *Command) acquireOne(
 
 // acquireSeveralShared acquires shared locks on several names. It waits for one name, and then tries
 // the others without waiting. If one of those is not free, it releases everything and waits for that name.
-func (c *Command) acquireSeveralShared(ctx context.Context, lockers *groups.Groups) (heldLocks, error) {
+func (c *Command) acquireSeveralShared(ctx context.Context, lockers *groups.Groups, extra []redlock.LockOption) (heldLocks, error) {
 	began := time.Now()
 	awaitedName := c.Names[0]
 	for {
-		lock, err := c.acquireOne(ctx, lockers, awaitedName, c.lockOptions(began))
+		lock, err := c.acquireOne(ctx, lockers, awaitedName, c.lockOptions(began, extra))
 		if err != nil {
 			return heldLocks{}, wrapWithLockNames(err, awaitedName)
 		}
@@ -135,7 +151,7 @@ func (c *Command) acquireSeveralShared(ctx context.Context, lockers *groups.Grou
 			if name == awaitedName {
 				continue
 			}
-			lock, err = lockers.For(name).TryRLock(ctx, name, redlock.Meta(c.holderDescription()))
+			lock, err = lockers.For(name).TryRLock(ctx, name, append(extra, redlock.Meta(c.holderDescription()))...)
 			if err != nil {
 				awaitedName = name
 				err = wrapWithLockNames(err, name)
@@ -156,14 +172,14 @@ func (c *Command) acquireSeveralShared(ctx context.Context, lockers *groups.Grou
 	}
 }
 
-// lockOptions returns the library options for an acquisition. With --wait, the time that has passed since
-// waitBegan is subtracted from the allowed wait.
-func (c *Command) lockOptions(waitBegan time.Time) []redlock.LockOption {
+// lockOptions returns the library options for an acquisition, followed by extra. With --wait, the time that has passed
+// since waitBegan is subtracted from the allowed wait.
+func (c *Command) lockOptions(waitBegan time.Time, extra []redlock.LockOption) []redlock.LockOption {
 	opts := []redlock.LockOption{redlock.Meta(c.holderDescription())}
 	if c.Wait != nil {
 		opts = append(opts, redlock.Wait(max(0, *c.Wait-time.Since(waitBegan))))
 	}
-	return opts
+	return append(opts, extra...)
 }
 
 // holderDescription returns the text that identifies this holder to others: --meta, or the host and process ID.

@@ -15,6 +15,9 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
+// retryInterval is the pause before completeMinHold repeats a failed extension.
+const retryInterval = 250 * time.Millisecond
+
 // completeMinHold implements --min-hold: after the command has ended, it keeps the names taken until
 // minHoldEnd. Otherwise a host whose clock is behind could run the same job again. It returns an error if the
 // locks are lost meanwhile, and returns nil early on a terminating signal.

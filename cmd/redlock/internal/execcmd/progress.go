@@ -87,14 +87,6 @@ func (m *progressMonitor) onEvent(_ context.Context, event redlock.Event) {
 	}
 }
 
-// setWaitReason records why this package is waiting between two attempts. The library emits events only for
-// its own waits.
-func (m *progressMonitor) setWaitReason(err error) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.waitReason = err
-}
-
 // lastWaitReason returns why the wait for the locks has begun, or nil if it has not.
 func (m *progressMonitor) lastWaitReason() error {
 	m.mu.Lock()

@@ -1,0 +1,53 @@
+package redlockgocron
+
+import (
+	"errors"
+	"time"
+
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/redlock"
+)
+
+const (
+	// defaultLongestQuarantine is more than any quarantine lasts with the default settings, also on a cluster.
+	defaultLongestQuarantine = time.Minute
+
+	// waitBeyondQuarantine is how much longer a run waits than the nodes have announced. They must also catch up, and
+	// behind Sentinel they announce no time until a replica follows the master.
+	waitBeyondQuarantine = 20 * time.Second
+)
+
+// SetLongestQuarantine sets how much may be left of a quarantine for Lock to wait it out. The default is a minute.
+// With more left, or with a d of 0 or less, the run is skipped. Call it before the scheduler starts.
+func (l *Locker) SetLongestQuarantine(d time.Duration) { l.longestQuarantine = d }
+
+// SetLongestQuarantine is [Locker.SetLongestQuarantine] for IsLeader.
+func (e *Elector) SetLongestQuarantine(d time.Duration) { e.longestQuarantine = d }
+
+// timeToWaitOut returns how long to wait for the nodes after a try has ended with err. The result is 0 unless nodes are
+// in a quarantine of at most longest.
+func timeToWaitOut(err error, longest time.Duration) time.Duration {
+	if longest <= 0 || !errors.Is(err, redlock.ErrNoQuorum) || !errors.Is(err, node.ErrQuarantine) {
+		return 0
+	}
+	left := quarantineLeft(err)
+	if left > longest {
+		return 0
+	}
+	return left + waitBeyondQuarantine
+}
+
+// quarantineLeft returns the longest time that a node has announced in err, or 0.
+func quarantineLeft(err error) (longest time.Duration) {
+	switch err := err.(type) {
+	case interface{ Left() time.Duration }:
+		return err.Left()
+	case interface{ Unwrap() error }:
+		return quarantineLeft(err.Unwrap())
+	case interface{ Unwrap() []error }:
+		for _, reason := range err.Unwrap() {
+			longest = max(longest, quarantineLeft(reason))
+		}
+	}
+	return longest
+}
