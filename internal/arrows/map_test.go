@@ -52,7 +52,7 @@ var layers = [][]string{
 	{"internal/protocol"},
 	{
 		"quorum", "internal/keyspace", "internal/admission", "internal/bootclock", "internal/event",
-		"internal/machine", "internal/tokens", "internal/waiting/timerheap", "internal/backlog",
+		"internal/machine", "internal/tokens", "internal/waiting/timerheap", "internal/backlog", "internal/neweroptions",
 	},
 	{"internal/padding"},
 }
@@ -65,7 +65,7 @@ var behindNode = []string{
 }
 
 // goRedisUsers lists the only packages of the library that may import go-redis or its adapter.
-var goRedisUsers = []string{"internal/goredis", "internal/address", "internal/cluster", "node", "redlock", "leader"}
+var goRedisUsers = []string{"internal/goredis", "internal/address", "internal/cluster", "internal/neweroptions", "node", "redlock", "leader"}
 
 // tools lists the packages below internal/ that are not part of the library: tests, models and tools.
 var tools = []string{

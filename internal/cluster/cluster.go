@@ -22,6 +22,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/driver"
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/neweroptions"
 	"github.com/quorumlock/redlock/internal/nodeerror"
 )
 
@@ -53,9 +54,8 @@ func FromOptions(options *redis.ClusterOptions, timeout time.Duration) Cluster {
 
 // serverOptions returns the options for one server: those that say how to connect and log in.
 func serverOptions(cluster *redis.ClusterOptions, addr string) *redis.Options {
-	return &redis.Options{
+	options := &redis.Options{
 		Addr:        addr,
-		NodeAddress: addr,
 		Dialer:      cluster.Dialer,
 		TLSConfig:   cluster.TLSConfig,
 		OnConnect:   cluster.OnConnect,
@@ -64,7 +64,6 @@ func serverOptions(cluster *redis.ClusterOptions, addr string) *redis.Options {
 
 		Username:                     cluster.Username,
 		Password:                     cluster.Password,
-		AuthEmptyPassword:            cluster.AuthEmptyPassword,
 		CredentialsProvider:          cluster.CredentialsProvider,
 		CredentialsProviderContext:   cluster.CredentialsProviderContext,
 		StreamingCredentialsProvider: cluster.StreamingCredentialsProvider,
@@ -79,6 +78,8 @@ func serverOptions(cluster *redis.ClusterOptions, addr string) *redis.Options {
 		DisableIdentity:          true,
 		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
 	}
+	neweroptions.InheritFromCluster(options, cluster)
+	return options
 }
 
 // Voters returns the nodes of one group of a cluster. voters is 0 for the default. The error is for numbers that

@@ -21,6 +21,7 @@ import (
 	"github.com/redis/go-redis/v9/maintnotifications"
 
 	"github.com/quorumlock/redlock/internal/driver"
+	"github.com/quorumlock/redlock/internal/neweroptions"
 )
 
 // failoverClientAddr is the address that go-redis reports for a client that follows a Sentinel.
@@ -57,10 +58,17 @@ func newOwnConnectionsClient(program *redis.Client, timeout time.Duration, nodeN
 	}}
 	c.options = c.dedicatedOptions(*program.Options(), timeout)
 	c.dedicatedClient = redis.NewClient(c.options)
-	c.dedicatedClient.AddHook(&c.helloHook)
-	c.dedicatedClient.AddHook(connectionRefusalHook{})
 	c.untimedClient = c.dedicatedClient.WithTimeout(0)
+	c.addHook(&c.helloHook)
+	c.addHook(connectionRefusalHook{})
 	return c
+}
+
+// addHook adds a hook for all dedicated connections, which also sees the commands that set them up. Each client gets
+// it by itself, because WithTimeout drops the hooks before go-redis 9.24.
+func (c *ownConnectionsClient) addHook(hook redis.Hook) {
+	c.dedicatedClient.AddHook(hook)
+	c.untimedClient.AddHook(hook)
 }
 
 func targetOf(options *redis.Options, nodeNumber int) driver.Target {
@@ -134,17 +142,15 @@ func (c *ownConnectionsClient) dedicatedOptions(o redis.Options, timeout time.Du
 	o.MinIdleConns = 0
 	o.MaxIdleConns = 2
 	o.MaxActiveConns = 0
-	o.PipelinePoolSize = -1
-	o.MaxConcurrentDials = 0
+	neweroptions.DisablePipelinePool(&o)
+	neweroptions.ClearMaxConcurrentDials(&o)
 
 	// Push notifications are meant for the program's client, and looking for them costs two system
 	// calls per batch. go-redis also complains, or panics, if their handlers are registered twice.
 	o.Protocol = 2
 	o.PushNotificationProcessor = nil
 	o.MaintNotificationsConfig = &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}
-	o.ClientSideCache = nil
-	o.ClientSideCacheConfig = nil
-	o.ClientSideCacheInvalidationBatchWindow = 0
+	neweroptions.DisableClientSideCache(&o)
 
 	// CLIENT SETINFO needs a permission that few users have, and the server logs each refusal.
 	o.DisableIdentity = true

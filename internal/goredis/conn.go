@@ -2,6 +2,7 @@ package goredis
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -79,7 +80,7 @@ func (c *dedicatedConn) Do(ctx context.Context, commands [][]any, results []wire
 	}
 	if err == nil {
 		c.credentials.refused.Store(false)
-	} else if redis.IsAuthError(err) {
+	} else if isRefusedLogin(err) {
 		excuse := c.credentials.recordRefusal()
 		if excuse != nil {
 			clear(results)
@@ -148,7 +149,7 @@ func runPipeline(
 		_ = pipeline.Process(ctx, cmd) // Process only queues the command, so it cannot fail.
 		*buffer = append(*buffer, cmd)
 	}
-	_, err := pipeline.Exec(ctx)
+	_, err := ExecPipeline(ctx, pipeline)
 	for i, cmd := range *buffer {
 		results[i].Value, results[i].Err = cmd.Result()
 		if pairs, isMap := results[i].Value.(map[any]any); isMap {
@@ -160,6 +161,19 @@ func runPipeline(
 	}
 	clear(*buffer)
 	return translateError(err)
+}
+
+// ExecPipeline is Exec, but also fails the commands if the server has refused the set-up of the connection. Before
+// go-redis 9.24 they would seem to have succeeded, with empty results.
+func ExecPipeline(ctx context.Context, pipeline redis.Pipeliner) ([]redis.Cmder, error) {
+	cmds, err := pipeline.Exec(ctx)
+	hasFailed := func(cmd redis.Cmder) bool { return cmd.Err() != nil }
+	if err != nil && nodeerror.ServerReplied(err) && !slices.ContainsFunc(cmds, hasFailed) {
+		for _, cmd := range cmds {
+			cmd.SetErr(err)
+		}
+	}
+	return cmds, err
 }
 
 // flattenMap turns a map of RESP3, such as the result of CONFIG GET, into the list of names and values that RESP2

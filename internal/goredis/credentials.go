@@ -181,8 +181,13 @@ func (c *credentials) subscribeOnce(ctx context.Context) {
 	}
 }
 
+// cancellableStream is the method of auth.ContextStreamingCredentialsProvider, which older versions of go-redis lack.
+type cancellableStream interface {
+	SubscribeWithContext(context.Context, auth.CredentialsListener) (auth.Credentials, auth.UnsubscribeFunc, error)
+}
+
 func (c *credentials) subscribe(ctx context.Context) (auth.Credentials, auth.UnsubscribeFunc, error) {
-	if stream, ok := c.stream.(auth.ContextStreamingCredentialsProvider); ok {
+	if stream, ok := c.stream.(cancellableStream); ok {
 		return stream.SubscribeWithContext(ctx, c)
 	}
 	return c.stream.Subscribe(c)

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/internal/driver"
 )
 
 // frozenServer accepts connections, and counts those on which a client begins a TLS handshake. It never answers.
@@ -51,9 +53,15 @@ func (s *frozenServer) stop() {
 	s.goroutines.Wait()
 }
 
-// This test has real sockets, because it checks that the dialer of go-redis reports to a dialTrace.
 func TestDialWithTLSAvoidsAFrozenServerAndFindsTheNext(t *testing.T) {
 	t.Parallel()
+	wantDialPastFrozenServer(t, func(options *redis.Options) driver.DialFunc {
+		return (&tls.Dialer{Config: options.TLSConfig}).DialContext
+	})
+}
+
+// wantDialPastFrozenServer has real sockets, because it checks that the program's Dialer reports to a dialTrace.
+func wantDialPastFrozenServer(t *testing.T, newProgramDialer func(*redis.Options) driver.DialFunc) {
 	const nodeTimeout = 100 * time.Millisecond
 	frozen := startFrozenServer(t)
 	successor := httptest.NewTLSServer(http.NotFoundHandler())
@@ -61,7 +69,7 @@ func TestDialWithTLSAvoidsAFrozenServerAndFindsTheNext(t *testing.T) {
 	options := &redis.Options{TLSConfig: successor.Client().Transport.(*http.Transport).TLSClientConfig, DialTimeout: time.Minute}
 	var master atomic.Value
 	master.Store(frozen.listener.Addr().String())
-	dial := redis.NewDialer(options)
+	dial := newProgramDialer(options)
 	options.Dialer = func(ctx context.Context, network, _ string) (net.Conn, error) {
 		return dial(ctx, network, master.Load().(string))
 	}

@@ -26,6 +26,16 @@ func translateError(err error) error {
 	return withoutEchoedPassword(err)
 }
 
+// isRefusedLogin reports whether the server wants a login, or has rejected the one that it got.
+func isRefusedLogin(err error) bool {
+	var reply nodeerror.ServerError
+	if !errors.As(err, &reply) {
+		return false
+	}
+	text := reply.Error()
+	return strings.HasPrefix(text, "NOAUTH ") || strings.HasPrefix(text, "WRONGPASS ") || strings.Contains(text, "unauthenticated")
+}
+
 // unknownLoginCommand matches how a server refuses AUTH or HELLO if it does not know them, up to the command's name.
 var unknownLoginCommand = regexp.MustCompile("(?i)^.*?unknown command ['`](?:auth|hello)['`]")
 

@@ -26,7 +26,7 @@ func (h *forwardingHook) ProcessPipelineHook(redis.ProcessPipelineHook) redis.Pr
 
 func (h *forwardingHook) forward(ctx context.Context, cmds []redis.Cmder) error {
 	_ = h.destination.BatchProcess(ctx, cmds...) // BatchProcess only queues the commands, so it cannot fail.
-	_, err := h.destination.Exec(ctx)
+	_, err := ExecPipeline(ctx, h.destination)
 	if err == nil {
 		return nil
 	}

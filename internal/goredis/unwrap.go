@@ -23,6 +23,16 @@ func Unwrap(client redis.UniversalClient) redis.UniversalClient {
 	return client
 }
 
+// TypeName returns the name of the client's type if go-redis declares that type, and otherwise "". Types that the
+// go-redis in go.mod lacks can be recognised only by their names. The client must not be a nil pointer.
+func TypeName(client redis.UniversalClient) string {
+	declared := reflect.Indirect(reflect.ValueOf(client)).Type()
+	if declared.PkgPath() != reflect.TypeFor[redis.Client]().PkgPath() {
+		return ""
+	}
+	return declared.Name()
+}
+
 // innerClientOf returns the client that is directly inside wrapper, or nil.
 func innerClientOf(wrapper redis.UniversalClient) redis.UniversalClient {
 	value := reflect.Indirect(reflect.ValueOf(wrapper))
@@ -31,8 +41,7 @@ func innerClientOf(wrapper redis.UniversalClient) redis.UniversalClient {
 	}
 	// Apart from AutoPipeliner, a type of go-redis is not a wrapper: it chooses its servers itself, even if it
 	// holds other clients.
-	pipeliner := reflect.TypeFor[redis.AutoPipeliner]()
-	if value.Type().PkgPath() == pipeliner.PkgPath() && value.Type() != pipeliner {
+	if name := TypeName(wrapper); name != "" && name != "AutoPipeliner" {
 		return nil
 	}
 	if !value.CanAddr() {

@@ -8,6 +8,14 @@ import (
 
 type unexportedWrapper struct{ redis.UniversalClient }
 
+func wantSentinelInside(t *testing.T, name string, wrapper, sentinel redis.UniversalClient) {
+	t.Helper()
+	target := New(wrapper, 0, 1).Target()
+	if Unwrap(wrapper) != sentinel || !target.Failover {
+		t.Errorf("%s: got a %T, and the target %+v", name, Unwrap(wrapper), target)
+	}
+}
+
 // A master behind Sentinel gets a longer quarantine, so no wrapper may hide the Sentinel.
 func TestUnwrap(t *testing.T) {
 	t.Parallel()
@@ -15,27 +23,18 @@ func TestUnwrap(t *testing.T) {
 	defer sentinel.Close()
 	other := redis.NewClient(&redis.Options{Addr: "127.0.0.1:1"})
 	defer other.Close()
-	pipeliner, err := sentinel.AutoPipeline()
-	if err != nil {
-		t.Fatal(err)
-	}
 	// A nil embedded interface stands for methods that a decorator has written out.
 	type decorator struct {
 		redis.UniversalClient
 		next, spare redis.UniversalClient
 	}
 	for name, wrapper := range map[string]redis.UniversalClient{
-		"an AutoPipeliner":          pipeliner,
-		"an embedded AutoPipeliner": struct{ *redis.AutoPipeliner }{pipeliner},
-		"an unexported struct":      struct{ unexportedWrapper }{unexportedWrapper{sentinel}},
-		"an unexported pointer":     &struct{ *unexportedWrapper }{&unexportedWrapper{sentinel}},
-		"a named field":             &decorator{next: sentinel},
-		"a second client":           decorator{UniversalClient: sentinel, spare: other},
+		"an unexported struct":  struct{ unexportedWrapper }{unexportedWrapper{sentinel}},
+		"an unexported pointer": &struct{ *unexportedWrapper }{&unexportedWrapper{sentinel}},
+		"a named field":         &decorator{next: sentinel},
+		"a second client":       decorator{UniversalClient: sentinel, spare: other},
 	} {
-		target := New(wrapper, 0, 1).Target()
-		if Unwrap(wrapper) != redis.UniversalClient(sentinel) || !target.Failover {
-			t.Errorf("%s: got a %T, and the target %+v", name, Unwrap(wrapper), target)
-		}
+		wantSentinelInside(t, name, wrapper, sentinel)
 	}
 
 	circular := new(decorator)

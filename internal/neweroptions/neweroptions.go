@@ -1,0 +1,54 @@
+// Package neweroptions reads and sets the options that go-redis has gained since the version in go.mod.
+//
+// A program chooses its own go-redis, so the library cannot name these fields, and finds them by reflection. Where a
+// field is missing, so is the feature that it controls, and there is nothing to do.
+package neweroptions
+
+import (
+	"reflect"
+
+	"github.com/redis/go-redis/v9"
+)
+
+// DisablePipelinePool makes pipelines use the client's ordinary pool.
+func DisablePipelinePool(options *redis.Options) { *field[int](options, "PipelinePoolSize") = -1 }
+
+// ClearPipelineMinIdleConns keeps the pool for pipelines from dialling before a connection is needed.
+func ClearPipelineMinIdleConns(options *redis.Options) { clearFields(options, "PipelineMinIdleConns") }
+
+// ClearMaxConcurrentDials lets all connections of the pool be dialled at once.
+func ClearMaxConcurrentDials(options *redis.Options) { clearFields(options, "MaxConcurrentDials") }
+
+// DisableClientSideCache turns the client-side cache off.
+func DisableClientSideCache(options *redis.Options) {
+	clearFields(options, "ClientSideCache", "ClientSideCacheConfig", "ClientSideCacheInvalidationBatchWindow")
+}
+
+// AuthEmptyPassword reports whether the client logs in even if its password is empty.
+func AuthEmptyPassword(options *redis.Options) bool {
+	return *field[bool](options, "AuthEmptyPassword")
+}
+
+// InheritFromCluster gives the options for one server of a cluster what a redis.ClusterClient would give them.
+func InheritFromCluster(server *redis.Options, cluster *redis.ClusterOptions) {
+	*field[string](server, "NodeAddress") = server.Addr
+	*field[bool](server, "AuthEmptyPassword") = *field[bool](cluster, "AuthEmptyPassword")
+}
+
+// field returns the address of a field. If go-redis has no field of that name and type, it returns the address of
+// a new zero value.
+func field[T any, O redis.Options | redis.ClusterOptions](options *O, name string) *T {
+	value := reflect.ValueOf(options).Elem().FieldByName(name)
+	if !value.IsValid() || value.Type() != reflect.TypeFor[T]() {
+		return new(T)
+	}
+	return value.Addr().Interface().(*T)
+}
+
+func clearFields(options *redis.Options, names ...string) {
+	for _, name := range names {
+		if value := reflect.ValueOf(options).Elem().FieldByName(name); value.IsValid() {
+			value.SetZero()
+		}
+	}
+}
