@@ -96,7 +96,7 @@ type ownConnectionsClient struct {
 	// userClient is the client that the program has passed in. Its connections are never used.
 	userClient *redis.Client
 	// userClientClosed is set when the program closes userClient.
-	userClientClosed *atomic.Bool
+	userClientClosed *atomic.Uint32
 	// dedicatedClient is the client that owns the connections to the node.
 	dedicatedClient *redis.Client
 	// untimedClient shares the connections of dedicatedClient. Only the deadline of a context limits its commands.
@@ -211,7 +211,7 @@ func (c *ownConnectionsClient) DialAnotherServer() bool {
 	return c.dialer.dialAnotherServer(c.options.Network, c.options.Addr)
 }
 
-func (c *ownConnectionsClient) Closed() bool { return c.userClientClosed.Load() }
+func (c *ownConnectionsClient) Closed() bool { return c.userClientClosed.Load() != 0 }
 
 func (c *ownConnectionsClient) Close() {
 	c.signalClosed()

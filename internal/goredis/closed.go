@@ -7,15 +7,28 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// closedFlagOf returns the flag that go-redis sets when the program closes its client.
+// closedFlagOf returns the flag that go-redis sets to 1 when the program closes its client.
 //
-// go-redis has no method for that, so the flag is an unexported field. The only exported way is to run a command and
-// look for redis.ErrClosed, but the program's hooks would see each such command fail. If a later version of go-redis
-// lacks the field, the result is a flag that is never set, and the node goes on working over its own connections.
-func closedFlagOf(client *redis.Client) *atomic.Bool {
-	field := reflect.ValueOf(client).Elem().FieldByName("apClosed")
-	if !field.IsValid() || field.Type() != reflect.TypeFor[*atomic.Bool]() || field.IsNil() {
-		return new(atomic.Bool)
+// go-redis has no method for that, so the flag is an unexported field of the connection pool. The only exported way is
+// to run a command and look for redis.ErrClosed, but the program's hooks would see each such command fail. If a later
+// version of go-redis lacks the field, the result is a flag that is never set, and the node goes on working over its own
+// connections.
+func closedFlagOf(client *redis.Client) *atomic.Uint32 {
+	flag := fieldOf(fieldOf(reflect.ValueOf(client), "connPool"), "_closed")
+	// Older versions have a uint32 that they access atomically. An atomic.Uint32 is nothing else.
+	if flag.CanAddr() && (flag.Kind() == reflect.Uint32 || flag.Type() == reflect.TypeFor[atomic.Uint32]()) {
+		return (*atomic.Uint32)(flag.Addr().UnsafePointer())
 	}
-	return (*atomic.Bool)(field.UnsafePointer())
+	return new(atomic.Uint32)
+}
+
+// fieldOf returns a field of the struct to which value leads, or the zero Value if there is none.
+func fieldOf(value reflect.Value, name string) reflect.Value {
+	for value.Kind() == reflect.Interface || value.Kind() == reflect.Pointer {
+		value = value.Elem()
+	}
+	if value.Kind() != reflect.Struct {
+		return reflect.Value{}
+	}
+	return value.FieldByName(name)
 }
