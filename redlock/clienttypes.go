@@ -3,7 +3,6 @@ package redlock
 import (
 	"errors"
 	"fmt"
-	"reflect"
 
 	"github.com/redis/go-redis/v9"
 
@@ -34,24 +33,20 @@ func checkClientType(s *settings.Locker, client redis.UniversalClient) error {
 		return nil
 	case *redis.Ring:
 		return unsafeClientError("a Ring spreads names over servers and moves them when one fails", "give one client per master")
-	case *redis.MultiDBClient:
+	}
+	// A program may be built with a later go-redis, which has more types.
+	switch goredis.TypeName(inner) {
+	case "":
+		return nil
+	case "MultiDBClient":
 		return unsafeClientError("a MultiDBClient moves to another server when one fails, and the locks do not move with it",
 			"give one client per master")
 	}
-	// A program may be built with a later go-redis, which may have more types.
-	if declaredByGoRedis(inner) {
-		return unsafeClientError(fmt.Sprintf("it is not known whether a %T stays with one master", inner),
-			"give one redis.Client per master")
-	}
-	return nil
+	return unsafeClientError(fmt.Sprintf("it is not known whether a %T stays with one master", inner),
+		"give one redis.Client per master")
 }
 
 // unsafeClientError refuses a client, and names both ways out.
 func unsafeClientError(fault, remedy string) error {
 	return fmt.Errorf("%s: %s; %s", fault, remedy, nodeerror.BestEffortAdvice)
-}
-
-func declaredByGoRedis(client redis.UniversalClient) bool {
-	declared := reflect.Indirect(reflect.ValueOf(client)).Type()
-	return declared.PkgPath() == reflect.TypeFor[redis.Options]().PkgPath()
 }

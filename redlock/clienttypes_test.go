@@ -20,31 +20,41 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
+// With the newest go-redis, newest_test.go sets these to what the oldest lacks.
+var (
+	newerClientTypes []string
+	inNewerWrappers  = func(redis.UniversalClient) []redis.UniversalClient { return nil }
+)
+
 // embeddingClient is a program's wrapper.
 type embeddingClient struct{ redis.UniversalClient }
 
 // withWrappers returns the client, and the same inside each kind of wrapper.
 func withWrappers(client redis.UniversalClient) []redis.UniversalClient {
 	all := []redis.UniversalClient{client, embeddingClient{client}, &struct{ embeddingClient }{embeddingClient{client}}}
-	for _, wrap := range []func() (*redis.AutoPipeliner, error){client.AutoPipeline, client.AsyncAutoPipeline} {
-		pipeliner, err := wrap()
-		if err == nil { // A Ring has none.
-			all = append(all, pipeliner, embeddingClient{pipeliner})
+	return append(all, inNewerWrappers(client)...)
+}
+
+// wantVerdict gives New the client in each wrapper, and then closes it. refusal is empty if the client is accepted.
+func wantVerdict(t *testing.T, client redis.UniversalClient, options []redlock.Option, refusal string) {
+	t.Helper()
+	defer client.Close()
+	for _, wrapped := range withWrappers(client) {
+		locker, err := redlock.New([]redis.UniversalClient{wrapped}, options...)
+		if err == nil {
+			_ = locker.Close()
+		}
+		refused := errors.Is(err, redlock.ErrConfig) && strings.Contains(fmt.Sprint(err), refusal)
+		if refused != (refusal != "") {
+			t.Errorf("%T as %T: got %v, want %q", client, wrapped, err, refusal)
 		}
 	}
-	return all
 }
 
 func TestClientTypes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		fleet := redlocktest.New(t, 2, redlocktest.Piped())
+		fleet := redlocktest.New(t, 1, redlocktest.Piped())
 		first := fleet.Node(0).Options()
-		multiDB, err := redis.NewMultiDBClient(t.Context(), &redis.MultiDBOptions{
-			Clients: []redis.MultiDBClientConfig{{Options: first, Weight: 1}, {Options: fleet.Node(1).Options(), Weight: 0.5}},
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
 		cluster := func() redis.UniversalClient {
 			return redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{first.Addr}, Dialer: first.Dialer})
 		}
@@ -63,27 +73,17 @@ func TestClientTypes(t *testing.T) {
 			{cluster(), weak[1:], "a Cluster client needs"},
 			{routed, nil, "use redis.NewFailoverClient"},
 			{ring, weak, "a Ring spreads"},
-			{multiDB, weak, "a MultiDBClient moves"},
 		} {
-			for _, client := range withWrappers(c.client) {
-				locker, err := redlock.New([]redis.UniversalClient{client}, c.options...)
-				if err == nil {
-					_ = locker.Close()
-				}
-				refused := errors.Is(err, redlock.ErrConfig) && strings.Contains(fmt.Sprint(err), c.refusal)
-				if refused != (c.refusal != "") {
-					t.Errorf("%T as %T: got %v, want %q", c.client, client, err, c.refusal)
-				}
-			}
-			_ = c.client.Close()
+			wantVerdict(t, c.client, c.options, c.refusal)
 		}
 	})
 }
 
 // When go-redis gets another client type, decide in checkClient whether it is one master, and
-// add it here and to TestClientTypes.
+// add it to newerClientTypes, with a test.
 func TestEveryClientTypeIsClassified(t *testing.T) {
-	classified := []string{"AutoPipeliner", "Client", "ClusterClient", "MultiDBClient", "Ring"}
+	classified := append([]string{"Client", "ClusterClient", "Ring"}, newerClientTypes...)
+	slices.Sort(classified)
 
 	compiled := func(path string) (io.ReadCloser, error) {
 		file, err := exec.Command("go", "list", "-export", "-f", "{{.Export}}", path).Output()
