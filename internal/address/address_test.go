@@ -59,7 +59,7 @@ var forms = map[string]string{
 	"redis://u:p@h?username=v&password=q": "h:6379 login={u p}",
 	"redis://h?username=u":                "h:6379 login={u }",
 	"redis://secret@h/1":                  "h:6379 db=1 login={secret } asked={ secret}",
-	"redis://u@h?auth_empty_password=1":   "h:6379 login={u }",
+	"redis://h?auth_empty_password=false": "h:6379",
 	"redis://h?ssl=True":                  "h:6379 tls",
 	"redis://h?ssl=false":                 "h:6379",
 	"redis://h?family=6":                  "h:6379 tcp6",
@@ -111,17 +111,40 @@ func TestAgreesWithGoRedis(t *testing.T) {
 	for _, text := range []string{
 		"redis://", "redis:", "redis:///3", "redis://:7", "REDIS://h/", "redis://h//2/", "redis://h#x", "redis://[fe80::1%25eth0]:1",
 		"redis://me@corp:a:b%2F,;=@h:1/2?db=3&db=4", "redis://h/2?db=", "redis://my_host?&pool_fifo", "redis://hôte",
-		"rediss://h?skip_verify=true&skip_verify=", "rediss://[::1]?skip_verify=1", "unix:/s", "unix://u:p@h/my dir/s?db=1",
-		"redis://h?protocol=3&client_name=a+b&dial_timeout=3&max_retries=-1&conn_max_lifetime_jitter=1s&conn_max_lifetime=1m",
+		"rediss://h?skip_verify=true&skip_verify=", "rediss://[::1]:1?skip_verify=1", "unix:/s", "unix://u:p@h/my dir/s?db=1",
+		"redis://h?protocol=3&client_name=a+b&dial_timeout=3&max_retries=-1&conn_max_lifetime=1m",
 	} {
-		theirs, err := redis.ParseURL(text)
-		want(t, text, err, nil)
-		ours, err := ParseOptions(text)
-		want(t, text, err, nil)
-		if !reflect.DeepEqual(ours, theirs) {
-			t.Errorf("%s:\n%+v, want\n%+v", text, ours, theirs)
-		}
+		wantAgreementWithGoRedis(t, text)
 	}
+}
+
+func wantAgreementWithGoRedis(t *testing.T, text string) {
+	t.Helper()
+	theirs, err := redis.ParseURL(text)
+	want(t, text, err, nil)
+	ours, err := ParseOptions(text)
+	want(t, text, err, nil)
+	if !reflect.DeepEqual(ours, theirs) {
+		t.Errorf("%s:\n%+v, want\n%+v", text, ours, theirs)
+	}
+}
+
+// An address must not depend on the go-redis of the program that reads it.
+func TestOptionsOfNewerGoRedis(t *testing.T) {
+	for _, name := range newerTuningOptions {
+		_, err := Parse("redis://h?" + name + "=1")
+		want(t, name, err, nil)
+	}
+
+	// To ignore this option would be to log in as the default user.
+	const emptyPassword = "redis://u@h?auth_empty_password=1"
+	a, err := Parse(emptyPassword)
+	if _, theirErr := redis.ParseURL(emptyPassword); theirErr != nil {
+		want(t, "refused with the reason", strings.Contains(fmt.Sprint(err), "go-redis 9.24 or later"), true)
+		return
+	}
+	want(t, emptyPassword, err, nil)
+	want(t, emptyPassword, describe(a), "h:6379 login={u }")
 }
 
 func TestMistakes(t *testing.T) {

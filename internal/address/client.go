@@ -9,6 +9,7 @@ import (
 	"github.com/redis/go-redis/v9/maintnotifications"
 
 	"github.com/quorumlock/redlock/internal/driver"
+	"github.com/quorumlock/redlock/internal/neweroptions"
 )
 
 const (
@@ -109,7 +110,7 @@ func (a *Address) newClient(timeout, dialTimeout time.Duration) *redis.Client {
 // tunedOptions is [Address.Options] without the features of go-redis that this library provides itself.
 func (a *Address) tunedOptions(timeout, dialTimeout time.Duration) *redis.Options {
 	options := a.Options()
-	if options.Password == "" && !options.AuthEmptyPassword {
+	if options.Password == "" && !neweroptions.AuthEmptyPassword(options) {
 		options.Username = ""
 	}
 	// go-redis must not retry, because this library repeats requests itself and keeps them in order.
@@ -126,7 +127,7 @@ func (a *Address) tunedOptions(timeout, dialTimeout time.Duration) *redis.Option
 	// With a minimum of idle connections a client dials as soon as it is made. That would race with package cluster,
 	// which replaces the Dialer of a new client.
 	options.MinIdleConns = 0
-	options.PipelineMinIdleConns = 0
+	neweroptions.ClearPipelineMinIdleConns(options)
 	options.MaintNotificationsConfig = &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}
 	// CLIENT SETINFO needs a permission that few users have, and the server logs each refusal.
 	options.DisableIdentity = true

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"cmp"
 	"context"
+	"crypto/tls"
 	"crypto/x509"
 	"fmt"
 	"net"
@@ -16,6 +17,9 @@ import (
 	"github.com/quorumlock/redlock/internal/driver"
 	"github.com/quorumlock/redlock/internal/nodeerror"
 )
+
+// keepAlive is the TCP keep-alive of go-redis 9.24.
+var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 30 * time.Second, Interval: 5 * time.Second, Count: 3}
 
 // dialer opens the connections of one address. It does what the dialer of go-redis cannot: it reads the file of
 // the authorities for each connection, and logs in only where a server asks for that.
@@ -54,17 +58,23 @@ func (d *dialer) dial(ctx context.Context, network, addr string) (net.Conn, erro
 	return d.connect(ctx, network, addr)
 }
 
+// connect does not use redis.NewDialer, whose dials with TLS ignore their context before go-redis 9.24.
 func (d *dialer) connect(ctx context.Context, network, addr string) (net.Conn, error) {
-	options := redis.Options{TLSConfig: d.options.TLSConfig}
-	if d.address.tls != nil && options.TLSConfig != nil {
+	plain := &net.Dialer{KeepAliveConfig: keepAlive}
+	config := d.options.TLSConfig
+	if config == nil {
+		return plain.DialContext(ctx, network, addr)
+	}
+	if d.address.tls != nil {
 		var err error
-		readCAFile := options.TLSConfig.RootCAs == d.initialRoots
-		options.TLSConfig, err = d.address.tls.forConnection(options.TLSConfig, readCAFile)
+		readCAFile := config.RootCAs == d.initialRoots
+		config, err = d.address.tls.forConnection(config, readCAFile)
 		if err != nil {
 			return nil, err
 		}
 	}
-	return redis.NewDialer(&options)(ctx, network, addr)
+	encrypted := &tls.Dialer{NetDialer: plain, Config: config}
+	return encrypted.DialContext(ctx, network, addr)
 }
 
 // logsInIfAsked reports whether the dialer has a login to offer. If the caller of [ParseOptions] has added

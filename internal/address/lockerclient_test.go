@@ -2,6 +2,7 @@ package address
 
 import (
 	"net"
+	"reflect"
 	"runtime"
 	"testing"
 )
@@ -32,7 +33,9 @@ func TestPoolOptionsDoNotReachTheClients(t *testing.T) {
 		want(t, "faults", len(faults), 0)
 		client := Fleets(addresses)[0][0].NewLockerClient(hangTimeout)
 		options := client.Options()
-		want(t, form, [3]int{options.MinIdleConns, options.PipelineMinIdleConns, options.MaxActiveConns}, [3]int{})
+		want(t, form, [2]int{options.MinIdleConns, options.MaxActiveConns}, [2]int{})
+		forPipelines := reflect.ValueOf(*options).FieldByName("PipelineMinIdleConns") // Older versions lack it.
+		want(t, form+": idle connections for pipelines", forPipelines.IsValid() && !forPipelines.IsZero(), false)
 		want(t, "error", client.Close(), nil)
 	}
 }

@@ -27,6 +27,8 @@ const (
 	settingIgnored
 	// settingTuning is for options that go-redis reads.
 	settingTuning
+	// settingEmptyPassword is for auth_empty_password, if the program's go-redis is too old to read it.
+	settingEmptyPassword
 	settingUser
 	settingPassword
 	settingDB
@@ -158,6 +160,13 @@ var ignoredOptions = strings.Fields(`
 	libraryname libraryversion
 	max_redirects`)
 
+// newerTuningOptions are the names of options that only newer versions of go-redis read. A Locker does as well
+// without them, so with an older version they have settingIgnored.
+var newerTuningOptions = strings.Fields(`
+	conn_max_lifetime_jitter conn_max_lifetime_reap_interval context_timeout_enabled dialer_retries dialer_retry_timeout
+	disable_identity identity_suffix max_concurrent_dials read_buffer_size write_buffer_size
+	pipeline_min_idle_conns pipeline_pool_size pipeline_read_buffer_size pipeline_write_buffer_size`)
+
 // unsupportedOptions are the names of the options with settingUnsupported. They are listed so that an error can
 // tell them from misspelt ones.
 var unsupportedOptions = strings.Fields(`
@@ -177,8 +186,13 @@ func (o option) meaning() (meaning, bool) {
 		return meaning{setting: settingUnsupported}, true
 	}
 	// go-redis takes an empty value for each option that it knows.
-	_, err := parseTuning(url.Values{name: {""}})
-	return meaning{setting: settingTuning, goRedisName: name}, err == nil
+	if _, err := parseTuning(url.Values{name: {""}}); err == nil {
+		return meaning{setting: settingTuning, goRedisName: name}, true
+	}
+	if name == "auth_empty_password" {
+		return meaning{setting: settingEmptyPassword}, true
+	}
+	return meaning{setting: settingIgnored}, slices.Contains(newerTuningOptions, name)
 }
 
 func (o option) isPassword() bool {
@@ -251,6 +265,12 @@ func (s *settings) add(o option, known meaning) error {
 			return fmt.Errorf("the option %s has a value that go-redis does not take", o.name)
 		}
 		return nil
+	case settingEmptyPassword:
+		if o.value == "" || booleans.canonical[strings.ToLower(o.value)] == off {
+			return nil
+		}
+		return fmt.Errorf("the option %s needs a program that is built with go-redis 9.24 or later: "+
+			"leave it out and give the user's password, which may be any text for a user with nopass", o.name)
 	case settingAddr:
 		s.furtherAddrs = append(s.furtherAddrs, strings.Split(o.value, ",")...)
 		s.chosen[known.setting] = o

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/quorumlock/redlock/internal/neweroptions"
 	"github.com/quorumlock/redlock/internal/padding"
 )
 
@@ -69,7 +70,7 @@ func (d *draft) resolveCredentials(a *Address, s *settings) {
 	a.login = s.credentials(settingUser, settingPassword, forMaster)
 	a.sentinelLogin = s.credentials(settingSentinelUser, settingSentinelPassword, forSentinels)
 	switch {
-	case a.login.password == "" && forMaster.user != "" && !a.tuning.AuthEmptyPassword:
+	case a.login.password == "" && forMaster.user != "" && !neweroptions.AuthEmptyPassword(a.tuning):
 		// In redis://secret@host some libraries see a user name, and others a password.
 		a.loginIfAsked = credentials{password: forMaster.user}
 	case a.Topology == Sentinel && a.sentinelLogin.password == "":

@@ -12,6 +12,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/neweroptions"
 	"github.com/quorumlock/redlock/internal/nodeerror"
 )
 
@@ -76,7 +77,7 @@ func (c *sentinelConn) connect(ctx context.Context) error {
 	}
 	ofMaster := c.dialer.options
 	c.socket = socket
-	c.client = redis.NewClient(&redis.Options{
+	options := &redis.Options{
 		Addr:     c.addr,
 		Dialer:   func(context.Context, string, string) (net.Conn, error) { return socket, nil },
 		Username: a.sentinelLogin.user,
@@ -90,8 +91,9 @@ func (c *sentinelConn) connect(ctx context.Context) error {
 		DisableIdentity:          ofMaster.DisableIdentity,
 		MaintNotificationsConfig: ofMaster.MaintNotificationsConfig,
 		PoolSize:                 1,
-		PipelinePoolSize:         -1,
-	})
+	}
+	neweroptions.DisablePipelinePool(options)
+	c.client = redis.NewClient(options)
 	return nil
 }
 
