@@ -8,6 +8,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/goredis"
 	"github.com/quorumlock/redlock/internal/keyspace"
 )
 
@@ -32,7 +33,7 @@ func findShorterNamespaces(ctx context.Context, client *redis.Client, keyPrefix 
 		namespace := keyspace.Namespace(keyPrefix[:length])
 		epochCounts = append(epochCounts, pipe.Exists(ctx, namespace.Qualify(keyspace.Epoch)))
 	}
-	_, _ = pipe.Exec(ctx)
+	_, _ = goredis.ExecPipeline(ctx, pipe)
 	for length, count := range epochCounts {
 		if count.Val() > 0 {
 			found = append(found, keyPrefix[:length])

@@ -61,7 +61,7 @@ func (n *nodeReport) probePermissions(ctx context.Context, client *redis.Client,
 	} {
 		pipe.Do(ctx, command...)
 	}
-	results, _ := pipe.Exec(ctx)
+	results, _ := goredis.ExecPipeline(ctx, pipe)
 	for _, result := range results {
 		n.recordCommandError(result.Name(), result.Err())
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
 	"github.com/quorumlock/redlock/internal/address"
+	"github.com/quorumlock/redlock/internal/goredis"
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/servercheck"
@@ -142,7 +143,7 @@ func (n *nodeReport) readSettings(ctx context.Context, client redis.UniversalCli
 	fsync := pipe.ConfigGet(ctx, "appendfsync")
 	save := pipe.ConfigGet(ctx, "save")
 	guard.now = pipe.Time(ctx)
-	_, _ = pipe.Exec(ctx) // Each command keeps its own error, and a failed command leaves its fields empty.
+	_, _ = goredis.ExecPipeline(ctx, pipe) // Each command keeps its own error, and a failed command leaves its fields empty.
 
 	n.applyInfo(info.Val())
 	if user, ok := whoami.Val().(string); ok {

@@ -12,6 +12,7 @@ import (
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/redlock/internal/address"
 	"github.com/quorumlock/redlock/internal/cluster"
+	"github.com/quorumlock/redlock/internal/goredis"
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/servercheck"
 )
@@ -108,7 +109,7 @@ func (c *clusterReport) listServers(ctx context.Context, servers cluster.Cluster
 	pipe := client.Pipeline()
 	members := pipe.ClusterNodes(ctx)
 	ranges := pipe.ClusterSlots(ctx)
-	_, _ = pipe.Exec(ctx) // Each command keeps its own error, and a failed command leaves its list empty.
+	_, _ = goredis.ExecPipeline(ctx, pipe) // Each command keeps its own error, and a failed command leaves its list empty.
 	c.members = servercheck.ParseClusterNodes(members.Val())
 	for _, r := range ranges.Val() {
 		for _, server := range r.Nodes {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/goredis"
 	"github.com/quorumlock/redlock/internal/keyspace"
 )
 
@@ -17,7 +18,7 @@ func (n *nodeReport) probeWitnessPermissions(ctx context.Context, client *redis.
 	pipe := client.Pipeline()
 	encoding := pipe.ObjectEncoding(ctx, key)
 	mayAppend := pipe.Eval(ctx, appendPermissionScript, []string{key})
-	_, _ = pipe.Exec(ctx) // Each command keeps its own error.
+	_, _ = goredis.ExecPipeline(ctx, pipe) // Each command keeps its own error.
 
 	if redis.HasErrorPrefix(encoding.Err(), "NOPERM") {
 		n.missingWitnessPermissions = append(n.missingWitnessPermissions, "+object|encoding")

@@ -9,6 +9,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
+	"github.com/quorumlock/redlock/internal/goredis"
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/redlock"
@@ -78,7 +79,7 @@ func (in Inspector) findSlotChunksInUse(
 			}
 			counts = append(counts, pipe.Exists(ctx, keysOnNode...))
 		}
-		_, _ = pipe.Exec(ctx) // Each command keeps its own error, which is checked below.
+		_, _ = goredis.ExecPipeline(ctx, pipe) // Each command keeps its own error, which is checked below.
 		return counts
 	})
 	inUse := make([]bool, len(chunks))
