@@ -175,8 +175,8 @@ func (nodes Clients) LeftIn(ctx context.Context, space keyspace.Space) ([]string
 func (nodes Clients) scan(ctx context.Context, pattern string) (keys []string, err error) {
 	for i, n := range nodes {
 		scan := n.Scan(ctx, 0, pattern, 1000).Iterator()
-		for key := range scan.Vals(ctx) {
-			keys = append(keys, fmt.Sprintf("%s on node %d", key, i+1))
+		for scan.Next(ctx) {
+			keys = append(keys, fmt.Sprintf("%s on node %d", scan.Val(), i+1))
 		}
 		err = errors.Join(err, scan.Err())
 	}

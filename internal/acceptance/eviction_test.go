@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redis/go-redis/v9"
+
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -28,7 +30,7 @@ func TestCacheThatFillsUp(t *testing.T) {
 		first := t.try(holder, "lock:a", redlock.Lease(ttl))
 
 		evicted := func() bool {
-			count := t.Node(0).Client().InfoMap(t.ctx(), "stats").Item("Stats", "evicted_keys")
+			count := t.Node(0).Client().(*redis.Client).InfoMap(t.ctx(), "stats").Item("Stats", "evicted_keys")
 			return count != "0" && t.get(t.Node(0), "lock:a") == ""
 		}
 		for i := 0; !evicted(); i++ {

@@ -54,7 +54,7 @@ func TestNodeNames(tt *testing.T) {
 	tt.Parallel()
 	t := &bed{T: tt, Fleet: redlocktest.New(tt, 3)} // not in a bubble: these clients sleep with a mutex in their hands
 	refuse := func(context.Context, string, string) (net.Conn, error) { return nil, syscall.ECONNREFUSED }
-	behind := redis.FailoverOptions{MasterName: "m", SentinelAddrs: []string{"127.0.0.1:1"}, Dialer: refuse, DialerRetries: 1, MaxRetries: -1}
+	behind := redis.FailoverOptions{MasterName: "m", SentinelAddrs: []string{"127.0.0.1:1"}, Dialer: refuse, MaxRetries: -1}
 	clients := []redis.UniversalClient{
 		t.owned(redis.NewFailoverClient(&behind)), t.owned(redis.NewFailoverClient(&behind)),
 		t.owned(redis.NewClient(&redis.Options{Addr: "127.0.0.1:1", Dialer: refuse, DialerRetries: 1})),

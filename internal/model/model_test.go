@@ -78,7 +78,7 @@ func (tw *twins) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.Proce
 	return func(ctx context.Context, cmds []redis.Cmder) error {
 		tw.mu.Lock()
 		defer tw.mu.Unlock()
-		info := tw.server.Client().InfoMap(ctx, "server", "replication")
+		info := tw.server.Client().(*redis.Client).InfoMap(ctx, "server", "replication")
 		if run := info.Item("Server", "run_id"); run != tw.model.Run {
 			tw.model.Start(run)
 		}

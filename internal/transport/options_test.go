@@ -3,6 +3,7 @@ package transport
 import (
 	"context"
 	"reflect"
+	"slices"
 	"testing"
 	"time"
 
@@ -18,8 +19,22 @@ func (unlimited) ReportResult(error) {}
 // fields are values for redis.Options, by name.
 type fields map[string]any
 
+// optionsWithNewerTypes has the options whose values only a newer go-redis can express (newest_test.go).
+var optionsWithNewerTypes []fields
+
+// existInGoRedis reports whether the go-redis of this build has all the fields.
+func (f fields) existInGoRedis() bool {
+	for name := range f {
+		if _, exists := reflect.TypeFor[redis.Options]().FieldByName(name); !exists {
+			return false
+		}
+	}
+	return true
+}
+
 // clientOptions has every option of go-redis, each with those that it needs.
-func clientOptions() (all []fields) {
+func clientOptions() []fields {
+	all := slices.Clone(optionsWithNewerTypes)
 	for name, value := range (fields{
 		"Network": "tcp4", "NodeAddress": "elsewhere:1", "ClientName": "app", "Protocol": 3, "DB": 3, "Limiter": unlimited{},
 		"MaxRetries": 9, "MaxRetryBackoff": -1, "DialTimeout": time.Hour, "DialerRetries": 1, "DialerRetryTimeout": time.Hour,
@@ -35,16 +50,11 @@ func clientOptions() (all []fields) {
 		"CredentialsProviderContext":   func(context.Context) (string, string, error) { return "app", "secret", nil },
 		"StreamingCredentialsProvider": &provider{password: "secret"},
 		"DialerRetryBackoff":           func(int) time.Duration { return time.Hour },
-		"AutoPipelineOptions":          redis.DefaultAutoPipelineOptions(),
 		"PushNotificationProcessor":    redis.NewPushNotificationProcessor(),
 		"MaintNotificationsConfig":     &maintnotifications.Config{Mode: maintnotifications.ModeAuto},
-		"CommandMetadata":              &redis.CommandMetadataConfig{Mode: redis.CommandMetadataPreferLive},
-		"ClientSideCacheConfig":        &redis.ClientSideCacheConfig{},
-		"ClientSideCacheStrategy":      redis.CSCStrategySharedTracking,
 	}) {
 		all = append(all, fields{name: value})
 	}
-	cache := redis.NewLocalCache(redis.CacheConfig{})
 	return append(all, []fields{
 		{"Username": "app", "Password": "secret"},
 		{"Username": "open", "AuthEmptyPassword": true},
@@ -52,12 +62,6 @@ func clientOptions() (all []fields) {
 		{"MaxActiveConns": 1, "PoolSize": 1},
 		{"ConnMaxLifetime": time.Minute, "ConnMaxLifetimeJitter": time.Minute},
 		{"ConnMaxIdleTime": time.Millisecond, "ConnMaxLifetimeReapInterval": time.Millisecond},
-		{"ClientSideCache": cache},
-		{"ClientSideCache": cache, "ClientSideCacheTrackingMode": redis.TrackingModeOptOut},
-		{"ClientSideCache": cache, "ClientSideCacheable": func(string, []string) bool { return true }},
-		{"ClientSideCache": cache, "ClientSideCacheRefreshOnInvalidate": true},
-		{"ClientSideCache": cache, "ClientSideCacheCoalesceMisses": true},
-		{"ClientSideCache": cache, "ClientSideCacheInvalidationBatchWindow": time.Millisecond},
 	}...)
 }
 
@@ -72,6 +76,9 @@ func TestEveryOptionOfTheClient(t *testing.T) {
 	tried := map[string]bool{"Addr": true, "TLSConfig": true, "OTelRecorder": true}
 	nodes := make(map[string]*subject)
 	for _, set := range clientOptions() {
+		if !set.existInGoRedis() {
+			continue
+		}
 		var names string
 		n := s.another("", func(o *redis.Options) {
 			for name, value := range set {

@@ -66,7 +66,7 @@ func newFastPathBed(t *testing.T) fastPathBed {
 	t.Cleanup(func() { _ = subscription.Close() })
 	_, err := subscription.Receive(t.Context())
 	want(t, "error", err, nil)
-	identity := client.InfoMap(t.Context(), "replication").Item("Replication", "master_replid")
+	identity := client.(*redis.Client).InfoMap(t.Context(), "replication").Item("Replication", "master_replid")
 	return fastPathBed{T: t, client: client, identity: identity, began: time.Now()}
 }
 
