@@ -1,5 +1,5 @@
-# Every module, and the actions of the workflows. What only tests and tools need
-# comes together; go-redis, which users compile, by itself.
+# Every module, and the actions of the workflows. What only tests and tools need comes together.
+# The modules that users import keep the oldest go-redis that works. .ci/run also tests the one of bench.
 version: 2
 updates:
   - package-ecosystem: gomod
@@ -8,16 +8,21 @@ updates:
     groups:
       tools-and-tests:
         patterns: ["*"]
-        exclude-patterns: ["github.com/redis/go-redis/*"]
+    ignore:
+      - dependency-name: github.com/redis/go-redis/v9
   - package-ecosystem: gomod
     directory: /otel
     schedule: {interval: weekly}
     groups:
       opentelemetry:
         patterns: ["go.opentelemetry.io/*"]
+    ignore:
+      - dependency-name: github.com/redis/go-redis/v9
   - package-ecosystem: gomod
     directories: [/gocron, /prometheus, /rueidis, /valkey]
     schedule: {interval: weekly}
+    ignore:
+      - dependency-name: github.com/redis/go-redis/v9
   - package-ecosystem: gomod
     directories: [/bench, /examples, /docker/kubernetes, /docker/test]
     schedule: {interval: monthly}

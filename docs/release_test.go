@@ -4,6 +4,7 @@ import (
 	"io/fs"
 	"path"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -32,9 +33,9 @@ func TestModulesAreLookedAfter(t *testing.T) {
 			Directory   string   `yaml:"directory"`
 			Directories []string `yaml:"directories"`
 			Schedule    struct{ Interval string }
-			Groups      map[string]struct {
-				Patterns []string
-				Exclude  []string `yaml:"exclude-patterns"`
+			Groups      map[string]struct{ Patterns []string }
+			Ignore      []struct {
+				Name string `yaml:"dependency-name"`
 			}
 		}
 	}
@@ -62,6 +63,19 @@ func TestModulesAreLookedAfter(t *testing.T) {
 		slices.Sort(modules)
 		if !slices.Equal(got, modules) {
 			t.Errorf("%s has %v, the modules are %v", what, got, modules)
+		}
+	}
+}
+
+// A "go get -u" or a new dependency can raise go-redis unnoticed, and with it the go-redis of every importer.
+func TestImportedModulesRequireTheOldestGoRedis(t *testing.T) {
+	oldest := regexp.MustCompile(`go-redis (v9\.\d+\.\d+) or later`).FindStringSubmatch(read(t, "docs/releasing.md"))
+	if oldest == nil {
+		t.Fatal("docs/releasing.md does not name the oldest go-redis")
+	}
+	for _, module := range []string{".", "otel", "prometheus", "gocron", "rueidis", "valkey"} {
+		if !strings.Contains(read(t, path.Join(module, "go.mod")), "github.com/redis/go-redis/v9 "+oldest[1]) {
+			t.Errorf("%s/go.mod does not require go-redis %s, as docs/releasing.md promises", module, oldest[1])
 		}
 	}
 }
