@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -23,20 +24,40 @@ type borrowedClient struct {
 	// backgroundConnect makes a connection after a request has run out of time. The cause may be a slow step of the
 	// set-up, such as a credentials provider, which go-redis cancels together with the request.
 	backgroundConnect backgroundTask
-	runner            *pipelineRunner
-	// signalClosed ends backgroundConnect and runner.
+	runner            atomic.Pointer[stoppableRunner]
+	// untilClosed ends backgroundConnect and runner, through signalClosed.
+	untilClosed  context.Context
 	signalClosed context.CancelFunc
+	// isLenderClosed reports whether the program has closed client.
+	isLenderClosed func() bool
+}
+
+// stoppableRunner is a pipelineRunner with the function that ends its goroutine.
+type stoppableRunner struct {
+	*pipelineRunner
+	stop context.CancelFunc
 }
 
 func newBorrowedClient(client redis.UniversalClient, timeout time.Duration, nodeNumber int) *borrowedClient {
 	untilClosed, signalClosed := context.WithCancel(context.Background())
-	b := &borrowedClient{client: client, nodeNumber: nodeNumber, signalClosed: signalClosed}
-	b.runner = newPipelineRunner(untilClosed, client)
+	b := &borrowedClient{
+		client:         client,
+		nodeNumber:     nodeNumber,
+		untilClosed:    untilClosed,
+		signalClosed:   signalClosed,
+		isLenderClosed: newClosedCheck(client),
+	}
+	b.runner.Store(b.newRunner())
 	b.backgroundConnect = backgroundTask{untilClosed: untilClosed, step: func(ctx context.Context) {
 		b.leaveSilentSentinel(ctx, timeout)
 		connectInBackground(ctx, client)
 	}}
 	return b
+}
+
+func (b *borrowedClient) newRunner() *stoppableRunner {
+	untilStopped, stop := context.WithCancel(b.untilClosed)
+	return &stoppableRunner{pipelineRunner: newPipelineRunner(untilStopped, b.client), stop: stop}
 }
 
 // leaveSilentSentinel makes a client that follows a Sentinel choose another if that one hangs. The dials of its own
@@ -72,8 +93,20 @@ func (b *borrowedClient) Target() driver.Target {
 
 func (b *borrowedClient) Connect() driver.Conn { return borrowedConn{owner: b} }
 
-// Closed always reports false. If the program has closed its client, the next request fails instead.
+// Closed always reports false, because a wrapper may have replaced the client that the program has closed. If it has
+// not, the next request fails.
 func (b *borrowedClient) Closed() bool { return false }
+
+// LenderClosed implements driver.Borrower.
+func (b *borrowedClient) LenderClosed() bool { return b.isLenderClosed() }
+
+// DropIdle implements driver.IdleDropper. The old runner stays reserved, so that nobody can begin to use it.
+func (b *borrowedClient) DropIdle() {
+	if old := b.runner.Load(); old.reserve() {
+		b.runner.Store(b.newRunner())
+		old.stop()
+	}
+}
 
 // Close leaves the client open, because it belongs to the program.
 func (b *borrowedClient) Close() { b.signalClosed() }
@@ -98,8 +131,8 @@ func (borrowedConn) Close(bool) {}
 // runUntilDeadline runs a pipeline, and returns by the deadline of a patient context. That may leave the pipeline behind
 // in the runner. Until it has ended, further pipelines block their callers, so that the transport's limit on those applies.
 func (b *borrowedClient) runUntilDeadline(ctx context.Context, commands [][]any, results []wire.Result) error {
-	if driver.IsPatient(ctx) && b.runner.reserve() {
-		return b.runner.run(ctx, commands, results)
+	if runner := b.runner.Load(); driver.IsPatient(ctx) && runner.reserve() {
+		return runner.run(ctx, commands, results)
 	}
 	return runPooledPipeline(ctx, b.client, commands, results)
 }

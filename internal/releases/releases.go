@@ -58,6 +58,9 @@ type Pending struct {
 // IsQueuedOrInFlight reports whether a try is under way.
 func (p *Pending) IsQueuedOrInFlight() bool { return p.DueAt.IsZero() }
 
+// KeyExpiresBy returns when the key is gone without the release, unless the server executes an old acquire late.
+func (p *Pending) KeyExpiresBy() time.Time { return p.LastUnansweredAt.Add(p.req.TTL) }
+
 // StartTry marks the release as under way, and returns the request to send. An Expire keeps the name taken for a
 // while, so its duration is cut to the time that remains.
 func (p *Pending) StartTry() protocol.Request {

@@ -17,7 +17,7 @@
 // requests fail at once until a probe reaches the server again (breaker.go). A release whose effect
 // is uncertain is repeated in the background (release.go, R5), and at once before Close (flush.go). A batch that finds its
 // old connection closed is repeated once on a new one (pipeline.go, R6). Node.isPermanent decides whether callers
-// give up after an error, and package nodestatus what the user is told.
+// give up after an error, and package nodestatus what the user is told. A Node that nobody needs can rest (rest.go).
 //
 // # Which server votes
 //

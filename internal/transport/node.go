@@ -145,6 +145,8 @@ type Node struct {
 	reconnectedNowAt time.Time
 	// monitorTimer runs the periodic check of the server. It is nil if there is nothing to check.
 	monitorTimer *time.Timer
+	// onWake is the argument of Rest. It is nil unless the Node rests.
+	onWake func()
 	// evictionPolicy is the server's eviction policy as last read, or empty if it has none.
 	evictionPolicy string
 }

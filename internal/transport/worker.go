@@ -86,6 +86,7 @@ func (n *Node) activateWorkerLocked() *worker {
 	w := n.idleWorker
 	n.idleWorker = nil
 	if w == nil {
+		n.wakeLocked()
 		w = &worker{node: n, wake: make(chan struct{}, 1), batchAcquireValues: make(map[string]struct{})}
 		w.sender = pipeline.Sender{Link: w}
 		w.ctx, w.cancel = context.WithCancel(n.ctx)

@@ -1,0 +1,12 @@
+package driver
+
+// Borrower is a Client that gets its connections from a client of the program. It has the method of node.Borrower.
+type Borrower interface {
+	LenderClosed() bool
+}
+
+// IdleDropper is a Client that keeps connections or goroutines between requests.
+type IdleDropper interface {
+	// DropIdle ends those that are not in use. The Client makes new ones when it needs them.
+	DropIdle()
+}

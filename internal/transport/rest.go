@@ -1,0 +1,100 @@
+package transport
+
+import (
+	"time"
+
+	"github.com/quorumlock/redlock/internal/breaker"
+	"github.com/quorumlock/redlock/internal/driver"
+)
+
+// A Node that rests has no connection and no goroutine, and neither checks nor probes its server. It is not closed: the
+// next request wakes it. That request begins with a handshake, which makes up for the checks that were left out.
+
+// monitorPauseBeforeRest is how long the periodic checks pause after Rest has found a request under way. Otherwise
+// those of a distant server could keep the Node busy for ever.
+const monitorPauseBeforeRest = 2 * time.Second
+
+// ClientClosed reports whether the program has closed its client.
+func (n *Node) ClientClosed() bool {
+	if borrower, ok := n.client.(driver.Borrower); ok && borrower.LenderClosed() {
+		return true
+	}
+	return n.client.Closed()
+}
+
+// Rest lets the Node rest, and returns false if it has work left. The request that wakes the Node calls onWake, under
+// the Node's mutex.
+func (n *Node) Rest(onWake func()) bool {
+	n.mu.Lock()
+	if !n.stopBackgroundWorkLocked() {
+		n.mu.Unlock()
+		return false
+	}
+	n.onWake = onWake
+	idleConn := n.idleConn
+	n.idleConn = nil
+	n.stopIdleWorkerLocked()
+	n.mu.Unlock()
+
+	if client, ok := n.client.(driver.IdleDropper); ok {
+		client.DropIdle()
+	}
+	if idleConn != nil {
+		idleConn.Close(false)
+	}
+	return true
+}
+
+// stopBackgroundWorkLocked stops the periodic checks and the probes, unless the Node has work left.
+func (n *Node) stopBackgroundWorkLocked() (stopped bool) {
+	if n.closed || n.hasUsefulReleasesLocked() {
+		return false
+	}
+	if n.activeWorker != nil || n.abandonedWorkers > 0 {
+		n.resetMonitorLocked(monitorPauseBeforeRest)
+		return false
+	}
+	if n.breaker.Open && !n.probeTimer.Stop() {
+		return false // A probe is under way.
+	}
+	// Without probes an open circuit would never close.
+	n.breaker = breaker.Breaker{}
+	for value := range n.releases.PendingByValue {
+		delete(n.releases.PendingByValue, value)
+		delete(n.unconfirmedAcquires, value)
+	}
+	if n.monitorTimer != nil {
+		n.monitorTimer.Stop()
+	}
+	return true
+}
+
+// hasUsefulReleasesLocked reports whether a pending release may still free a key. While the circuit is open, releases
+// stay pending after their keys have expired, and a server that is gone for good must not keep the Node awake.
+func (n *Node) hasUsefulReleasesLocked() bool {
+	now := time.Now()
+	for _, p := range n.releases.PendingByValue {
+		if !n.breaker.Open || now.Before(p.KeyExpiresBy()) {
+			return true
+		}
+	}
+	return false
+}
+
+// wakeLocked ends the rest of the Node, if it rests.
+func (n *Node) wakeLocked() {
+	if n.onWake == nil {
+		return
+	}
+	n.onWake()
+	n.onWake = nil
+	if !n.client.Closed() { // A node whose client is closed grants nothing, and so needs no checks.
+		n.resetMonitorLocked(n.monitorInterval())
+	}
+}
+
+func (n *Node) resetMonitorLocked(delay time.Duration) {
+	if n.monitorTimer != nil {
+		n.monitorTimer.Reset(delay)
+	}
+}
