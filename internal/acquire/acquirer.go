@@ -44,6 +44,9 @@ type Acquirer struct {
 	Waiters       *waitqueue.Driver
 	FreeSlots     *freeslots.Cache
 	Held          *held.Table
+
+	// Anchor keeps the Locker open for as long as a call, a Semaphore or a set refers to this Acquirer.
+	Anchor *held.Anchor
 }
 
 // Mode says which of Lock, TryLock, RLock and TryRLock has been called.

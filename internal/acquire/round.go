@@ -176,6 +176,7 @@ func (c *call) holdIfWon(targets []target, bid *claim.Bid) error {
 			Options: c.options,
 			Claim:   bid.Claims[i],
 			Bid:     bid,
+			Anchor:  c.Anchor,
 			Queued:  c.hasWaitedInQueues,
 		}
 		if c.semaphore != nil {

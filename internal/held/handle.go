@@ -18,6 +18,9 @@ import (
 type Handle struct {
 	lock *Lock
 
+	// anchor keeps the Locker open, which Released needs after the lock has ended. A nested handle has it through outer.
+	anchor *Anchor
+
 	// ctx is the context of this handle alone, and cancel ends it. ctxOnce creates both at their first use,
 	// because many callers need no context.
 	ctx     context.Context
@@ -44,8 +47,8 @@ type Handle struct {
 // newHandle makes the first handle of a lock. If the handle is garbage-collected without Unlock, renewal
 // stops, so that the name does not stay locked for ever. A Context in use refers to the handle, and so
 // keeps it alive.
-func newHandle(l *Lock) *Handle {
-	h := &Handle{lock: l}
+func newHandle(l *Lock, anchor *Anchor) *Handle {
+	h := &Handle{lock: l, anchor: anchor}
 	l.gcCleanup = runtime.AddCleanup(h, (*Lock).onHandleGarbageCollected, l)
 	h.gcCleanup = l.gcCleanup
 	return h

@@ -143,6 +143,7 @@ type Acquisition struct {
 	Options settings.Lock
 	Claim   *claim.Claim
 	Bid     *claim.Bid
+	Anchor  *Anchor
 
 	// Permits is the size of the semaphore, or 0 if the lock is not a permit.
 	Permits int
@@ -174,7 +175,7 @@ func (t *Table) Hold(ctx context.Context, a Acquisition) (*Handle, error) {
 		delay := min(maxEarlyRepairDelay, l.ttl/20)
 		t.renewals.Set(&l.renewalEntry, t.group.Clock.Now().Add(delay))
 	}
-	return newHandle(l), nil
+	return newHandle(l, a.Anchor), nil
 }
 
 func (t *Table) newLock(ctx context.Context, a Acquisition) *Lock {
