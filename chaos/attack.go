@@ -103,7 +103,7 @@ func openerOf(fleet *redlocktest.Fleet, opts []redlock.Option) (procs.Opener, er
 
 // keysOf returns the namespace and the key prefix of a Locker.
 func keysOf(l *redlock.Locker) keyspace.Space {
-	return (*engine.Engine)(l).Acquirer().Group.Settings.Keys
+	return (*engine.Ref)(l).Acquirer().Group.Settings.Keys
 }
 
 // optionsInURLs returns what the URLs of a fleet say about locks. Its clients cannot carry that.

@@ -27,6 +27,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -91,7 +92,7 @@ func New(count int, newLocker func(group int, inGroup redlock.Option) (*redlock.
 	for index := range count {
 		group := settings.Group{Index: index, Count: count}
 		if index > 0 {
-			group.ConfirmLayoutOfGroup0 = acquirerOf(g.lockers[0]).Fleet.ConfirmLayout
+			group.ConfirmLayoutOfGroup0 = newLayoutCheck(g.lockers[0])
 		}
 		locker, err := newLocker(index, settings.InGroup[redlock.Option](group))
 		if err == nil {
@@ -177,6 +178,7 @@ func (g *Groups) Bootstrap(ctx context.Context) error {
 // ForceBootstrap is [redlock.Locker.ForceBootstrap] for all groups, which get the longest MaxTTL that any has. It reads
 // them all before it changes any. A group whose nodes all vote is left as it is, and is an error only if all groups are so.
 func (g *Groups) ForceBootstrap(ctx context.Context) error {
+	defer runtime.KeepAlive(g)
 	var admins []*fleet.Admin
 	for _, locker := range g.lockers {
 		admins = append(admins, acquirerOf(locker).Fleet)
@@ -252,4 +254,13 @@ func nameGroup(err error, index, count int) error {
 	return fmt.Errorf("group %d: %w", index, err)
 }
 
-func acquirerOf(locker *redlock.Locker) *acquire.Acquirer { return (*engine.Engine)(locker).Acquirer() }
+// newLayoutCheck returns the function with which other groups ask group 0. It keeps that group's Locker open, since a
+// program may keep only the Locker of another group.
+func newLayoutCheck(group0 *redlock.Locker) func(context.Context) error {
+	return func(ctx context.Context) error {
+		defer runtime.KeepAlive(group0)
+		return acquirerOf(group0).Fleet.ConfirmLayout(ctx)
+	}
+}
+
+func acquirerOf(locker *redlock.Locker) *acquire.Acquirer { return (*engine.Ref)(locker).Acquirer() }

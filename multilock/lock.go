@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"strings"
 	"sync"
 	"time"
@@ -157,6 +158,7 @@ func (k *Lock) joinErrors(results []error) error {
 // ErrReleased: the set was released before. ErrNotHeld: k is nil or zero. Any other error joins
 // the errors of the names that could not be released, see [redlock.Lock.Unlock].
 func (k *Lock) Unlock(ctx context.Context) error {
+	defer runtime.KeepAlive(k)
 	if k.isZero() {
 		return redlock.ErrNotHeld
 	}

@@ -122,4 +122,4 @@ func (s *Set) acquire(ctx context.Context, opts []redlock.LockOption, try bool) 
 }
 
 // acquirerOf returns the part of a Locker that takes locks, or nil for a nil Locker.
-func acquirerOf(locker *redlock.Locker) *acquire.Acquirer { return (*engine.Engine)(locker).Acquirer() }
+func acquirerOf(locker *redlock.Locker) *acquire.Acquirer { return (*engine.Ref)(locker).Acquirer() }

@@ -2,6 +2,7 @@ package redlock
 
 import (
 	"context"
+	"runtime"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/fleet"
@@ -29,6 +30,7 @@ import (
 //     [Locker.ForceBootstrap].
 //   - [ErrClosed] after Close.
 func (l *Locker) Bootstrap(ctx context.Context) error {
+	defer runtime.KeepAlive(l)
 	return l.acquirer().Fleet.Bootstrap(ctx)
 }
 
@@ -52,6 +54,7 @@ func (l *Locker) Bootstrap(ctx context.Context) error {
 //   - [ErrConfig] if any node votes already, has a lock above the MaxTTL, or has restarted during the call.
 //   - [ErrClosed] after Close.
 func (l *Locker) ForceBootstrap(ctx context.Context) error {
+	defer runtime.KeepAlive(l)
 	return fleet.ForceBootstrap(ctx, l.acquirer().Fleet)
 }
 
@@ -78,6 +81,7 @@ func (l *Locker) MaxTTL() time.Duration {
 //     list another number of nodes.
 //   - [ErrClosed] after Close.
 func (l *Locker) SetMaxTTL(ctx context.Context, d time.Duration) (changed bool, err error) {
+	defer runtime.KeepAlive(l)
 	return l.acquirer().Fleet.SetMaxTTL(ctx, d)
 }
 
@@ -91,5 +95,6 @@ func (l *Locker) SetMaxTTL(ctx context.Context, d time.Duration) (changed bool, 
 // lock, it gives new nodes their epoch, so call [Locker.Bootstrap] first. Ready does not
 // wait behind other calls, and emits none of the events of a lock.
 func (l *Locker) Ready(ctx context.Context) error {
+	defer runtime.KeepAlive(l)
 	return l.acquirer().Ready(ctx)
 }

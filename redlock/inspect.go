@@ -3,6 +3,7 @@ package redlock
 import (
 	"cmp"
 	"context"
+	"runtime"
 	"slices"
 	"sync"
 	"time"
@@ -53,6 +54,7 @@ type NodeState struct {
 // answered or has timed out. If too few nodes answered, it returns [ErrNoQuorum], together with a
 // State that has the answers that did arrive.
 func (l *Locker) Inspect(ctx context.Context, name string) (State, error) {
+	defer runtime.KeepAlive(l)
 	return inspect(ctx, l.group(), name)
 }
 
@@ -69,6 +71,7 @@ func (l *Locker) Inspect(ctx context.Context, name string) (State, error) {
 // servers have closed their connections: the request is never repeated, because the name may have a new holder.
 // It is not an error if nobody holds the name.
 func (l *Locker) ForceUnlock(ctx context.Context, name string) error {
+	defer runtime.KeepAlive(l)
 	return forceUnlock(ctx, l.group(), name)
 }
 
@@ -78,6 +81,7 @@ func (l *Locker) ForceUnlock(ctx context.Context, name string) error {
 // permits, the additional ones are not shown. The errors are those of [Locker.Inspect];
 // with ErrNoQuorum, the States have the answers that came.
 func (s *Semaphore) Inspect(ctx context.Context) ([]State, error) {
+	defer runtime.KeepAlive(s)
 	names, err := s.semaphore().SlotNames()
 	if err != nil {
 		return nil, err
@@ -89,6 +93,7 @@ func (s *Semaphore) Inspect(ctx context.Context) ([]State, error) {
 // [Locker.ForceUnlock] for what that means for a holder. If others use this semaphore
 // with more permits, the additional ones stay.
 func (s *Semaphore) ForceUnlock(ctx context.Context) error {
+	defer runtime.KeepAlive(s)
 	names, err := s.semaphore().SlotNames()
 	if err != nil {
 		return err

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"runtime"
 	"slices"
 
 	"github.com/quorumlock/redlock/internal/broadcast"
@@ -28,6 +29,7 @@ const listPageSize = 256
 // If the other data has large values, allow the Redis user to call STRLEN. Otherwise List reads those
 // values, which stalls the server.
 func (l *Locker) List(ctx context.Context, prefix string) ([]State, error) {
+	defer runtime.KeepAlive(l)
 	group := l.group()
 	names, noQuorum := scanNames(ctx, group, prefix)
 	if noQuorum != nil && !errors.Is(noQuorum, ErrNoQuorum) {

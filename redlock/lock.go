@@ -2,6 +2,7 @@ package redlock
 
 import (
 	"context"
+	"runtime"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/held"
@@ -165,6 +166,7 @@ func (k *Lock) Detach() (value string, err error) {
 // lost all its data, which may take another node timeout for each. Unlock does not notice a loss
 // that only a silent or emptied node could show.
 func (k *Lock) Unlock(ctx context.Context) error {
+	defer runtime.KeepAlive(k)
 	return k.handle().Unlock(ctx)
 }
 
@@ -173,5 +175,6 @@ func (k *Lock) Unlock(ctx context.Context) error {
 // Released returns false while the lock is held. It returns [ErrNoQuorum] if too few nodes answered
 // to know.
 func (k *Lock) Released(ctx context.Context) (bool, error) {
+	defer runtime.KeepAlive(k)
 	return k.handle().Released(ctx)
 }

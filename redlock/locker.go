@@ -19,13 +19,18 @@ import (
 
 // Locker takes locks on a majority of its nodes. It is safe for concurrent use. A program
 // needs one Locker per set of nodes.
-type Locker engine.Engine
+//
+// A Locker that the program drops without [Locker.Close] closes itself, a few seconds after the garbage
+// collector has found it. It first waits until its calls have returned, its locks have ended, and their
+// keys are released or have expired. A [Lock] or [Semaphore] keeps its Locker open. So does an observer,
+// logger or hook that refers to the Locker: close such a Locker yourself.
+type Locker engine.Ref
 
-// engine converts l to the internal type that implements its methods.
-func (l *Locker) engine() *engine.Engine { return (*engine.Engine)(l) }
+func (l *Locker) engine() *engine.Engine { return (*engine.Ref)(l).Engine() }
 
-func (l *Locker) acquirer() *acquire.Acquirer { return l.engine().Acquirer() }
+func (l *Locker) acquirer() *acquire.Acquirer { return (*engine.Ref)(l).Acquirer() }
 
+// group returns the nodes of l. The result does not keep l open, so the caller needs runtime.KeepAlive: see engine.Ref.
 func (l *Locker) group() *broadcast.Group { return l.acquirer().Group }
 
 // errNoClients is the error for an empty list of clients.
@@ -38,8 +43,10 @@ var errNoClients = errors.New("no nodes: give at least one client (five are usua
 //
 // The caller keeps ownership of the clients: the Locker does not change them, and [Locker.Close]
 // leaves them open. The Locker does not use their pools. It makes its own connection to each node
-// with the client's options, and a second connection for messages while a call waits. Close the
-// Locker before its clients.
+// with the client's options, and a second connection for messages while a call waits.
+//
+// Close the Locker before its clients. A node whose client is closed grants and renews no lock. As
+// soon as the Locker holds nothing, it drops its connections to that node and stops checking it.
 //
 // New asks every node for its identity. It returns
 //
@@ -110,8 +117,8 @@ type nodeMaker interface {
 
 // newLocker makes a Locker that creates its nodes with newNode, and closes them when it is closed.
 func newLocker(s settings.Locker, nodeCount int, newNode engine.NodeFactory) (*Locker, error) {
-	e, err := engine.New(engineConfig(s), nodeCount, newNode)
-	return (*Locker)(e), err
+	ref, err := engine.New(engineConfig(s), nodeCount, newNode)
+	return (*Locker)(ref), err
 }
 
 func engineConfig(s settings.Locker) engine.Config {
@@ -144,8 +151,8 @@ func NewNodes(nodes []node.Node, opts ...Option) (*Locker, error) {
 			return nil, errs.Detail(ErrDuplicateNode, newNodeError(n.Addr(), errors.New("is listed twice")))
 		}
 	}
-	e := engine.NewWithNodes(engineConfig(s), nodes)
-	return (*Locker)(e), nil
+	ref := engine.NewWithNodes(engineConfig(s), nodes)
+	return (*Locker)(ref), nil
 }
 
 // isNil reports whether v is nil, or is an interface that holds a nil pointer.

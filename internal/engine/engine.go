@@ -1,4 +1,5 @@
-// Package engine puts the parts of a Locker together, and shuts them down in the right order (shutdown.go).
+// Package engine puts the parts of a Locker together, and shuts them down in the right order (shutdown.go). It also
+// notices a Locker that the program has dropped, or whose clients it has closed (ref.go, idle.go).
 //
 // The parts form layers. Each part is given those that it uses, and none refers back to the Engine:
 //
@@ -40,8 +41,7 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// Engine is the implementation of one Locker. The public type redlock.Locker is defined as this struct, so the
-// struct must have no exported field.
+// Engine is the implementation of one Locker. The program reaches it through a [Ref].
 type Engine struct {
 	settings settings.Locker
 	group    broadcast.Group
@@ -54,6 +54,7 @@ type Engine struct {
 
 	warnings  warningState
 	abandoned abandonedReleases
+	idle      idleChecks
 
 	// backgroundEvents emits the events of emitInBackground, and those of the shutdown.
 	backgroundEvents event.Queue
@@ -85,7 +86,7 @@ type NodeFactory func(i int, options node.Options) (owned *node.Redis, used node
 
 // New makes an Engine that creates its nodes and later closes them. It checks their identities, and lets every
 // node whose quarantine is over vote again.
-func New(config Config, nodeCount int, newNode NodeFactory) (*Engine, error) {
+func New(config Config, nodeCount int, newNode NodeFactory) (*Ref, error) {
 	e := newEngine(config)
 	peers := node.NewPeers()
 	for i := range nodeCount {
@@ -104,11 +105,11 @@ func New(config Config, nodeCount int, newNode NodeFactory) (*Engine, error) {
 	}
 	// A program whose first call fails may exit without Close, and the warnings about its nodes say why.
 	e.settings.Events.FlushLog()
-	return e, nil
+	return e.newRef(), nil
 }
 
 // NewWithNodes makes an Engine on nodes that the user has supplied. The Engine neither checks nor closes them.
-func NewWithNodes(config Config, nodes []node.Node) *Engine {
+func NewWithNodes(config Config, nodes []node.Node) *Ref {
 	e := newEngine(config)
 	s := &e.settings
 	if s.RestartGuard {
@@ -123,7 +124,7 @@ func NewWithNodes(config Config, nodes []node.Node) *Engine {
 	assumedTimeout := max(s.NodeTimeout, min(s.TTL/4, settings.MaxDefaultNodeTimeout))
 	// The suspensions come from the user's own node, because an adapter would hide that it is simulated.
 	e.createComponents(assumedTimeout, suspensionSource(nodes[0]))
-	return e
+	return e.newRef()
 }
 
 func newEngine(config Config) *Engine {
@@ -212,15 +213,6 @@ func suspensionSource(n node.Node) bootclock.Source {
 		return bootclock.System
 	}
 	return func(time.Time) time.Duration { return time.Duration(simulated.Suspended()) }
-}
-
-// Acquirer returns the component that takes locks. Its fields give access to the other components. The result
-// is nil for a nil Engine.
-func (e *Engine) Acquirer() *acquire.Acquirer {
-	if e == nil {
-		return nil
-	}
-	return &e.parts
 }
 
 // OwnClient registers a client that the Locker has made, and that Close must close. Such a client has no hooks, so

@@ -115,6 +115,7 @@ func (e *Engine) Shutdown(ctx context.Context) error {
 func (e *Engine) beginShutdown() {
 	e.shutdown.beginOnce.Do(func() {
 		close(e.closing)
+		e.stopIdleChecks()
 		go e.runShutdown()
 	})
 }

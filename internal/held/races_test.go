@@ -59,7 +59,7 @@ func granted(tb testing.TB, release time.Duration, opts ...redlock.Option) (*red
 	return l, n
 }
 
-func partsOf(l *redlock.Locker) *acquire.Acquirer { return (*engine.Engine)(l).Acquirer() }
+func partsOf(l *redlock.Locker) *acquire.Acquirer { return (*engine.Ref)(l).Acquirer() }
 
 func taken(tb testing.TB, l *redlock.Locker) *held.Handle {
 	k, err := l.TryLock(context.Background(), "x")

@@ -206,7 +206,7 @@ func (c *Command) forceBootstrap(out io.Writer) error {
 func (c *Command) endWaitsForSilentNodes(lockers *groups.Groups, out io.Writer) (ended bool) {
 	var admins []*fleet.Admin
 	for _, locker := range lockers.Lockers() {
-		admins = append(admins, (*engine.Engine)(locker).Acquirer().Fleet)
+		admins = append(admins, (*engine.Ref)(locker).Acquirer().Fleet)
 	}
 	settled := fleet.EndWaitsForSilentNodes(context.Background(), admins...)
 	for _, name := range settled {

@@ -1,0 +1,256 @@
+package redlock_test
+
+import (
+	"context"
+	"reflect"
+	"runtime"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/quorumlock/redlock/groups"
+	"github.com/quorumlock/redlock/multilock"
+	. "github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+func doNothing(context.Context, *Lock) error { return nil }
+
+// Nothing that a Locker has done may leave a reference behind that keeps it open.
+func TestDroppedLockerCloses(t *testing.T) {
+	rows(t, scripted(3), map[string]func(c *client, l *Locker){
+		"unused": func(*client, *Locker) {},
+		"Do":     func(c *client, l *Locker) { c.ok(l.Do(background, "x", doNothing)) },
+		"permit": func(c *client, l *Locker) { c.ok(l.Semaphore("s", 2).Do(background, doNothing)) },
+		"set": func(c *client, l *Locker) {
+			c.ok(multilock.New(l, "x", "y").Do(background, func(context.Context, *multilock.Lock) error { return nil }))
+		},
+		"the context has the Locker": func(c *client, l *Locker) {
+			ctx := context.WithValue(background, key{}, l)
+			k, err := l.Lock(ctx, "x")
+			c.ok(err)
+			c.ok(k.Extend(ctx))
+			c.ok(k.Unlock(k.Context()))
+			c.ok(errOf(l.Inspect(ctx, "x")))
+		},
+		"handed over": func(c *client, l *Locker) {
+			held := c.hold()
+			later(sec, func() { c.unlock(held) })
+			c.ok(l.Do(context.WithValue(background, key{}, l), "x", doNothing))
+		},
+		"gave up": func(c *client, l *Locker) {
+			held := c.hold()
+			c.is(errOf(l.Lock(context.WithValue(background, key{}, l), "x", Wait(sec))), ErrHeld)
+			c.unlock(held)
+		},
+	}, func(c *client, use func(*client, *Locker)) {
+		u := c.unclosed()
+		use(c, u.newLocker())
+		u.wantClosed()
+		u.same("alarms", u.events(NodeDown, LockLost, LockForgotten), "[]")
+		c.empty()
+	})
+}
+
+// With a short MaxTTL, a distant node always has a periodic check to answer.
+func TestDroppedLockerClosesOnDistantNode(t *testing.T) {
+	scripted(1).play(t, func(c *client) {
+		u := c.unclosed()
+		c.embedded.Node(0).Delay(150 * ms)
+		u.newLocker(WithTTL(sec), WithMaxTTL(sec), WithNodeTimeout(400*ms))
+		u.wantClosed()
+	})
+}
+
+func TestWhatKeepsALockerOpen(t *testing.T) {
+	rows(t, scripted(3), map[string]func(c *client, l *Locker) (use func() error){
+		"Semaphore": func(_ *client, l *Locker) func() error {
+			s := l.Semaphore("s", 2)
+			return func() error { return s.Do(background, doNothing) }
+		},
+		"Set": func(_ *client, l *Locker) func() error {
+			s := multilock.New(l, "x", "y")
+			return func() error { return s.Do(background, func(context.Context, *multilock.Lock) error { return nil }) }
+		},
+		"a held Lock": func(c *client, l *Locker) func() error {
+			k, err := l.Lock(background, "x")
+			c.ok(err)
+			return func() error { return k.Unlock(background) }
+		},
+		"an unlocked Lock": func(c *client, l *Locker) func() error {
+			k, err := l.Lock(background, "x")
+			c.ok(err)
+			c.unlock(k)
+			return func() error { return errOf(k.Released(background)) }
+		},
+	}, func(c *client, keep func(*client, *Locker) func() error) {
+		u := c.unclosed()
+		use := keep(c, u.newLocker())
+		u.wantOpen()
+		u.wantOpen()
+		c.ok(use())
+		u.wantClosed()
+	})
+}
+
+// The other groups ask group 0 before their first lock.
+func TestLockerOfAGroupKeepsGroup0Open(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var watched []*unclosed
+		g, err := groups.New(2, func(_ int, inGroup Option) (*Locker, error) {
+			u := (&fleet{T: t, embedded: redlocktest.New(t, 1, redlocktest.Piped())}).unclosed()
+			watched = append(watched, u)
+			return u.newLocker(inGroup), nil
+		})
+		watched[0].ok(err)
+		second := g.Lockers()[1]
+		watched[0].wantOpen()
+		runtime.KeepAlive(second)
+		watched[1].wantClosed()
+		watched[0].wantClosed()
+	})
+}
+
+func TestClosedLockerWithObserverThatRefersToItIsFreed(t *testing.T) {
+	scripted(1).play(t, func(c *client) {
+		var isDropped func() bool
+		func() {
+			var l *Locker
+			l = c.unclosed().newLocker(WithObserver(func(context.Context, Event) { runtime.KeepAlive(&l) }))
+			isDropped = WatchAnchor(l)
+			c.ok(l.Close())
+		}()
+		time.Sleep(time.Minute) // The runtime keeps a stopped timer until it would have fired.
+		collectAndWait()
+		c.that(isDropped(), "the Locker is still in memory")
+	})
+}
+
+func TestDroppedLockerKeepsItsLocks(t *testing.T) {
+	scripted(3).run(t, "a forgotten lease", func(c *client) {
+		u := c.unclosed()
+		c.ok(errOf(u.newLocker().Lock(background, "x", Lease(time.Minute))))
+		u.wantOpen()
+		c.at(59 * sec)
+		c.is(errOf(c.TryLock(background, "x")), ErrHeld)
+		u.same("nodes removed", len(u.events(NodeRemoved)), 0)
+		u.wantClosed()
+	})
+	scripted(3).run(t, "a lock of which only Done is kept", func(c *client) {
+		u := c.unclosed()
+		k, err := u.newLocker().Lock(background, "x")
+		c.ok(err)
+		done := k.Context().Done()
+		for range 5 {
+			u.wantOpen()
+		}
+		u.same("ended", u.events(LockLost, LockForgotten, ReleaseEnded), "[]")
+		c.ok(c.ForceUnlock(background, "x"))
+		<-done
+		time.Sleep(ttl)
+		u.wantClosed()
+	})
+}
+
+func TestDroppedLockerRepeatsItsReleases(t *testing.T) {
+	const lease = time.Minute
+	dropInOutage := func(c *client, cut ...int) *unclosed {
+		u := c.unclosed()
+		k, err := u.newLocker().Lock(background, "x", Lease(lease))
+		c.ok(err)
+		time.Sleep(sec)
+		for _, i := range cut {
+			c.embedded.Node(i).Cut()
+		}
+		_ = k.Unlock(background) // The result depends on how many nodes are cut off.
+		for range 5 {
+			u.wantOpen()
+		}
+		return u
+	}
+	each(t, scripted(3), [][]int{{0}, {0, 1, 2}}, func(c *client, cut []int) {
+		u := dropInOutage(c, cut...)
+		for _, i := range cut {
+			c.embedded.Node(i).ResetConnections()
+			c.embedded.Node(i).Mend()
+		}
+		time.Sleep(3 * sec)
+		u.wantClosed()
+		c.that(c.expiry(0) <= c.elapsed(), "the key is left")
+	})
+	scripted(3).run(t, "until the key has expired", func(c *client) {
+		u := dropInOutage(c, 0)
+		time.Sleep(lease)
+		u.wantClosed()
+	})
+}
+
+// callsByMethod has a call for each method of a Locker or Semaphore that takes a context.
+var callsByMethod = map[string]func(l *Locker) error{
+	"Locker.Lock":           func(l *Locker) error { return errOf(l.Lock(background, "x")) },
+	"Locker.TryLock":        func(l *Locker) error { return errOf(l.TryLock(background, "x")) },
+	"Locker.RLock":          func(l *Locker) error { return errOf(l.RLock(background, "x")) },
+	"Locker.TryRLock":       func(l *Locker) error { return errOf(l.TryRLock(background, "x")) },
+	"Locker.Do":             func(l *Locker) error { return l.Do(background, "x", doNothing) },
+	"Locker.TryDo":          func(l *Locker) error { return l.TryDo(background, "x", doNothing) },
+	"Locker.RDo":            func(l *Locker) error { return l.RDo(background, "x", doNothing) },
+	"Locker.TryRDo":         func(l *Locker) error { return l.TryRDo(background, "x", doNothing) },
+	"Locker.Resume":         func(l *Locker) error { return errOf(l.Resume(background, "x", stranger)) },
+	"Locker.Bootstrap":      func(l *Locker) error { return l.Bootstrap(background) },
+	"Locker.ForceBootstrap": func(l *Locker) error { return l.ForceBootstrap(background) },
+	"Locker.SetMaxTTL":      func(l *Locker) error { return errOf(l.SetMaxTTL(background, 2*ttl)) },
+	"Locker.Ready":          func(l *Locker) error { return l.Ready(background) },
+	"Locker.Inspect":        func(l *Locker) error { return errOf(l.Inspect(background, "x")) },
+	"Locker.ForceUnlock":    func(l *Locker) error { return l.ForceUnlock(background, "x") },
+	"Locker.List":           func(l *Locker) error { return errOf(l.List(background, "")) },
+	"Semaphore.Acquire":     func(l *Locker) error { return errOf(l.Semaphore("s", 2).Acquire(background)) },
+	"Semaphore.TryAcquire":  func(l *Locker) error { return errOf(l.Semaphore("s", 2).TryAcquire(background)) },
+	"Semaphore.Do":          func(l *Locker) error { return l.Semaphore("s", 2).Do(background, doNothing) },
+	"Semaphore.TryDo":       func(l *Locker) error { return l.Semaphore("s", 2).TryDo(background, doNothing) },
+	"Semaphore.Inspect":     func(l *Locker) error { return errOf(l.Semaphore("s", 2).Inspect(background)) },
+	"Semaphore.ForceUnlock": func(l *Locker) error { return l.Semaphore("s", 2).ForceUnlock(background) },
+	"Set.Lock":              func(l *Locker) error { return errOf(multilock.New(l, "x", "y").Lock(background)) },
+	"Lock.Unlock": func(l *Locker) error {
+		k, _ := l.Lock(background, "x")
+		return k.Unlock(background)
+	},
+	"Lock.Released": func(l *Locker) error {
+		k, _ := l.Lock(background, "x")
+		_ = k.Unlock(background)
+		return errOf(k.Released(background))
+	},
+}
+
+// The garbage collector may free a receiver while its method runs.
+func TestCallKeepsItsLockerOpen(t *testing.T) {
+	for _, receiver := range []reflect.Type{reflect.TypeFor[*Locker](), reflect.TypeFor[*Semaphore]()} {
+		for method := range receiver.Methods() {
+			name := receiver.Elem().Name() + "." + method.Name
+			takesContext := method.Type.NumIn() > 1 && method.Type.In(1) == reflect.TypeFor[context.Context]()
+			if takesContext && callsByMethod[name] == nil && name != "Locker.Shutdown" {
+				t.Errorf("callsByMethod lacks %s, which may need runtime.KeepAlive: see engine.Ref", name)
+			}
+		}
+	}
+	rows(t, scripted(1), callsByMethod, func(c *client, call func(*Locker) error) {
+		const delay = 20 * ms
+		c.embedded.Node(0).Delay(delay)
+		u := c.unclosed()
+		lockers := make(chan *Locker, 1)
+		isDropped := func() func() bool {
+			l := u.newLocker()
+			lockers <- l
+			return WatchAnchor(l)
+		}()
+		result := make(chan error, 1)
+		go func() { result <- call(<-lockers) }()
+		for synctest.Wait(); len(result) == 0; synctest.Wait() {
+			runtime.GC()
+			c.that(!isDropped(), "dropped after %v", c.elapsed())
+			time.Sleep(delay)
+		}
+		collectAndWait()
+		time.Sleep(ttl)
+		u.wantClosed()
+	})
+}
