@@ -28,7 +28,7 @@ func TestIdleLockerRestsAfterItsClientsAreClosed(t *testing.T) {
 		c.ok(errOf(l.Inspect(background, "x")))
 		time.Sleep(2 * sec)
 		u.wantQuiet()
-		u.wantNoTimer()
+		u.wantNoTimer(l)
 	})
 }
 
@@ -91,7 +91,7 @@ func TestLockerRestsAfterAWrappedClientIsClosed(t *testing.T) {
 			c.says(errOf(l.Lock(background, "x")), "the client was closed")
 		}
 		time.Sleep(3 * sec)
-		u.wantNoTimer()
+		u.wantNoTimer(l)
 	})
 }
 

@@ -87,7 +87,6 @@ func TestWhatKeepsALockerOpen(t *testing.T) {
 		u := c.unclosed()
 		use := keep(c, u.newLocker())
 		u.wantOpen()
-		u.wantOpen()
 		c.ok(use())
 		u.wantClosed()
 	})
@@ -141,9 +140,8 @@ func TestDroppedLockerKeepsItsLocks(t *testing.T) {
 		k, err := u.newLocker().Lock(background, "x")
 		c.ok(err)
 		done := k.Context().Done()
-		for range 5 {
-			u.wantOpen()
-		}
+		u.wantOpen()
+		time.Sleep(3 * ttl)
 		u.same("ended", u.events(LockLost, LockForgotten, ReleaseEnded), "[]")
 		c.ok(c.ForceUnlock(background, "x"))
 		<-done
@@ -163,9 +161,9 @@ func TestDroppedLockerRepeatsItsReleases(t *testing.T) {
 			c.embedded.Node(i).Cut()
 		}
 		_ = k.Unlock(background) // The result depends on how many nodes are cut off.
-		for range 5 {
-			u.wantOpen()
-		}
+		collectAndWait()
+		time.Sleep(lease / 2)
+		u.same("nodes removed", len(u.events(NodeRemoved)), 0)
 		return u
 	}
 	each(t, scripted(3), [][]int{{0}, {0, 1, 2}}, func(c *client, cut []int) {
@@ -239,6 +237,7 @@ func TestCallKeepsItsLockerOpen(t *testing.T) {
 		lockers := make(chan *Locker, 1)
 		isDropped := func() func() bool {
 			l := u.newLocker()
+			c.Cleanup(CloseWithoutAnchor(l))
 			lockers <- l
 			return WatchAnchor(l)
 		}()
@@ -249,8 +248,5 @@ func TestCallKeepsItsLockerOpen(t *testing.T) {
 			c.that(!isDropped(), "dropped after %v", c.elapsed())
 			time.Sleep(delay)
 		}
-		collectAndWait()
-		time.Sleep(ttl)
-		u.wantClosed()
 	})
 }

@@ -3,9 +3,9 @@ package redlock_test
 import (
 	"context"
 	"net"
+	"runtime"
 	"sync"
 	"sync/atomic"
-	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -93,7 +93,7 @@ func (u *unclosed) closeClients(which ...int) {
 
 // collectAndWait collects the garbage, and gives a Locker the time to act on that.
 func collectAndWait() {
-	synctest.Wait()
+	time.Sleep(sec) // A request that a slow node has yet to answer refers to the context of its call.
 	collect()
 	time.Sleep(6 * sec)
 }
@@ -119,9 +119,10 @@ func (u *unclosed) wantOpen() {
 	u.same("nodes removed", len(u.events(NodeRemoved)), 0)
 }
 
-// wantNoTimer is for a Locker that the test has just dropped. With a timer left, it would notice that and close.
-func (u *unclosed) wantNoTimer() {
+// wantNoTimer must be the last use of l. If l has a timer left, it notices that it is dropped, and closes.
+func (u *unclosed) wantNoTimer(l *Locker) {
 	u.Helper()
+	runtime.KeepAlive(l)
 	u.wantOpen()
 }
 
