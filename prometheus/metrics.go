@@ -18,7 +18,7 @@
 //
 // The outcome is ok, held, no_quorum, overloaded, lost or other. A wait that ended with its
 // context has that of its last round. The event is up, down, quarantined, settled,
-// settled_by_clock where too few other nodes could be asked for their tokens,
+// settled_by_clock where too few other nodes are sure to have kept their tokens,
 // may_evict where a node has an eviction policy, has_replicas where a plain address leads to a master with replicas,
 // guard_bypassed where a Locker without the restart guard shares a node with clients that have it, or
 // release_abandoned where keys of long locks are left on a node.

@@ -2,6 +2,7 @@ package redlock
 
 import (
 	"context"
+	"runtime"
 	"time"
 )
 
@@ -22,6 +23,7 @@ import (
 //   - [ErrConfig] if the name or the value is not valid.
 //   - [ErrClosed] after Close.
 func (l *Locker) Release(ctx context.Context, name, value string) error {
+	defer runtime.KeepAlive(l)
 	return l.acquirer().Release(ctx, name, value)
 }
 
@@ -47,5 +49,6 @@ func (l *Locker) Release(ctx context.Context, name, value string) error {
 //   - [ErrConfig] if the name, the value or ttl is not valid.
 //   - [ErrClosed] after Close.
 func (l *Locker) Extend(ctx context.Context, name, value string, ttl time.Duration) (until time.Time, err error) {
+	defer runtime.KeepAlive(l)
 	return l.acquirer().Extend(ctx, name, value, ttl)
 }

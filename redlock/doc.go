@@ -12,12 +12,15 @@
 // A program needs one [Locker] for each set of nodes, and closes it when it is done.
 //
 //   - [Open] takes URLs and makes the clients itself. Start with this one.
+//   - [NewUniversal] takes the one go-redis client that a program has, of whatever kind.
 //   - [New] takes go-redis clients that you have configured: for Sentinel, a tls.Config, or hooks.
 //   - [NewCluster] takes one go-redis ClusterClient, some of whose hash slots become the nodes.
 //   - [NewClients] takes clients of another library. The modules rueidis and valkey of this
 //     repository make them.
 //   - [NewNodes] takes your own implementations of [node.Node], such as simulated ones.
 //   - Package [github.com/quorumlock/redlock/groups] spreads names over several sets of nodes.
+//
+// If locks only save duplicate work, [WithBestEffort] takes any server that redsync can use.
 //
 // # Kinds of locks
 //
@@ -34,6 +37,7 @@
 // A [LockOption] applies to one lock. A [Lease] has a fixed length and is not renewed. [Reentrant] lets
 // a holder lock the same name again. [MinHold] keeps a name taken after a short job, and [MaxHold] ends
 // the renewal during a long job. [Lock.Detach] and [Locker.Resume] pass a lock on to another process.
+// [Locker.Extend] and [Locker.Release] need only its name and value.
 //
 // # Waiting
 //

@@ -194,6 +194,8 @@ var callsByMethod = map[string]func(l *Locker) error{
 	"Locker.RDo":            func(l *Locker) error { return l.RDo(background, "x", doNothing) },
 	"Locker.TryRDo":         func(l *Locker) error { return l.TryRDo(background, "x", doNothing) },
 	"Locker.Resume":         func(l *Locker) error { return errOf(l.Resume(background, "x", stranger)) },
+	"Locker.Release":        func(l *Locker) error { return l.Release(background, "x", stranger) },
+	"Locker.Extend":         func(l *Locker) error { return errOf(l.Extend(background, "x", stranger, ttl)) },
 	"Locker.Bootstrap":      func(l *Locker) error { return l.Bootstrap(background) },
 	"Locker.ForceBootstrap": func(l *Locker) error { return l.ForceBootstrap(background) },
 	"Locker.SetMaxTTL":      func(l *Locker) error { return errOf(l.SetMaxTTL(background, 2*ttl)) },

@@ -126,7 +126,8 @@ func (k *Lock) Downgrade(ctx context.Context) error {
 
 // Detach gives the lock up without releasing it: the keys stay on the nodes, and are not renewed.
 // Until the time of [Lock.Until], another process can take the lock over by calling [Locker.Resume]
-// with the returned value. In this process the lock counts as released. Detach returns
+// with the returned value, or pass that to [Locker.Extend] and [Locker.Release]. In this process the lock
+// counts as released. Detach returns
 //
 //   - [ErrLost] or [ErrReleased] if the lock has ended already. There is no value to resume.
 //   - [ErrConfig] if the lock has nested handles, is a permit, or is being downgraded. The lock

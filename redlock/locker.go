@@ -54,7 +54,7 @@ var errNoClients = errors.New("no nodes: give at least one client (five are usua
 //   - [ErrConfig] for a Ring or a MultiDBClient, which move names to another server by themselves.
 //   - [ErrConfig] if other clients of a node list another number of nodes.
 //   - [ErrConfig] if so many nodes cannot vote that the others are no majority. A replica cannot
-//     vote, for example, nor can a node with an allkeys-* eviction policy.
+//     vote, for example.
 //
 // A node that does not answer is not an error. It counts towards the number of nodes, and takes
 // part when it is back. A minority of nodes that cannot vote is treated in the same way, and the

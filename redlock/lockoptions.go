@@ -13,7 +13,7 @@ type LockOption func(*lockConfig)
 type lockConfig struct{ settings.Lock }
 
 // Lease gives the lock a fixed length d, in place of the TTL. The lock does not renew
-// itself.
+// itself. d may be as short as 10 ms, but must outlast a round trip to the nodes.
 //
 // A lock above 10 s is at risk if every node that has it loses it, as one Redis without persistence
 // does in a restart; see "Restarts" in the package documentation.

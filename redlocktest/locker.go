@@ -81,4 +81,4 @@ func Lose(t testing.TB, locker *redlock.Locker, name string) {
 	}
 }
 
-func partsOf(locker *redlock.Locker) *acquire.Acquirer { return (*engine.Engine)(locker).Acquirer() }
+func partsOf(locker *redlock.Locker) *acquire.Acquirer { return (*engine.Ref)(locker).Acquirer() }

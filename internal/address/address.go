@@ -80,6 +80,8 @@ type Address struct {
 	clusterNodeTimeout time.Duration
 	// login is for the master.
 	login credentials
+	// needsStandInPassword says that the address has auth_empty_password=true, which the program's go-redis lacks.
+	needsStandInPassword bool
 	// sentinelLogin is empty unless the Sentinels have credentials of their own.
 	sentinelLogin credentials
 	// loginIfAsked is sent only to a server that answers NOAUTH. It is empty if there is nothing to send.

@@ -7,8 +7,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/internal/neweroptions"
 )
 
 // describe returns all that an address says, leaving out what has its default value.
@@ -139,12 +142,12 @@ func TestOptionsOfNewerGoRedis(t *testing.T) {
 	// To ignore this option would be to log in as the default user.
 	const emptyPassword = "redis://u@h?auth_empty_password=1"
 	a, err := Parse(emptyPassword)
-	if _, theirErr := redis.ParseURL(emptyPassword); theirErr != nil {
-		want(t, "refused with the reason", strings.Contains(fmt.Sprint(err), "go-redis 9.24 or later"), true)
-		return
-	}
 	want(t, emptyPassword, err, nil)
 	want(t, emptyPassword, describe(a), "h:6379 login={u }")
+	options := a.tunedOptions(time.Second, time.Second)
+	logsIn := options.Password != "" || neweroptions.AuthEmptyPassword(options)
+	want(t, "logs in as u", logsIn && options.Username == "u", true)
+	want(t, "behind a proxy", strings.Contains(a.URLOfProxy("p:1"), "auth_empty_password="), true)
 }
 
 func TestMistakes(t *testing.T) {

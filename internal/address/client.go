@@ -69,6 +69,9 @@ func (a *Address) Options() *redis.Options {
 	options.DB = a.db
 	options.Username = a.login.user
 	options.Password = a.login.password
+	if a.needsStandInPassword {
+		options.Password = "nopass" // A user without a password accepts any, and go-redis then logs in.
+	}
 	if a.tls == nil {
 		return &options
 	}

@@ -190,7 +190,7 @@ func (o option) meaning() (meaning, bool) {
 		return meaning{setting: settingTuning, goRedisName: name}, true
 	}
 	if name == "auth_empty_password" {
-		return meaning{setting: settingEmptyPassword}, true
+		return meaning{setting: settingEmptyPassword, values: booleans}, true
 	}
 	return meaning{setting: settingIgnored}, slices.Contains(newerTuningOptions, name)
 }
@@ -265,12 +265,6 @@ func (s *settings) add(o option, known meaning) error {
 			return fmt.Errorf("the option %s has a value that go-redis does not take", o.name)
 		}
 		return nil
-	case settingEmptyPassword:
-		if o.value == "" || booleans.canonical[strings.ToLower(o.value)] == off {
-			return nil
-		}
-		return fmt.Errorf("the option %s needs a program that is built with go-redis 9.24 or later: "+
-			"leave it out and give the user's password, which may be any text for a user with nopass", o.name)
 	case settingAddr:
 		s.furtherAddrs = append(s.furtherAddrs, strings.Split(o.value, ",")...)
 		s.chosen[known.setting] = o

@@ -22,6 +22,9 @@ func (a *Address) URLOfProxy(hostPort string) string {
 	}
 	query := url.Values{}
 	maps.Copy(query, a.tuningQuery)
+	if a.needsStandInPassword {
+		query.Set("auth_empty_password", "true")
+	}
 	if a.Namespace != "" {
 		query.Set("namespace", a.Namespace)
 	}

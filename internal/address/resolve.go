@@ -69,8 +69,10 @@ func (d *draft) resolveCredentials(a *Address, s *settings) {
 	}
 	a.login = s.credentials(settingUser, settingPassword, forMaster)
 	a.sentinelLogin = s.credentials(settingSentinelUser, settingSentinelPassword, forSentinels)
+	a.needsStandInPassword = s.value(settingEmptyPassword) == on && a.login.user != "" && a.login.password == ""
+	sendsEmptyPassword := a.needsStandInPassword || neweroptions.AuthEmptyPassword(a.tuning)
 	switch {
-	case a.login.password == "" && forMaster.user != "" && !neweroptions.AuthEmptyPassword(a.tuning):
+	case a.login.password == "" && forMaster.user != "" && !sendsEmptyPassword:
 		// In redis://secret@host some libraries see a user name, and others a password.
 		a.loginIfAsked = credentials{password: forMaster.user}
 	case a.Topology == Sentinel && a.sentinelLogin.password == "":

@@ -43,7 +43,8 @@ func (e *Engine) warnIfGuardIsBypassed(i int) {
 	n := e.group.OwnedNodes[i]
 	readEpoch := protocol.Inspect{Key: e.settings.Keys.Namespace.Qualify(keyspace.Epoch)}.Request()
 	n.Send(readEpoch, func(reply node.Reply) {
-		if _, hasEpoch := protocol.ParseEpoch(reply.Holder); !hasEpoch {
+		// An epoch that has never voted may be left by a client that was refused, and has taken the advice to drop the guard.
+		if epoch, hasEpoch := protocol.ParseEpoch(reply.Holder); !hasEpoch || !epoch.CaughtUp {
 			return
 		}
 		if _, warned := e.warnings.bypassedNodes.LoadOrStore(i, true); !warned {

@@ -7,6 +7,10 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
+// errNoHello stands for the reply of a server without HELLO. go-redis 9.16 goes on only after an error of its own
+// internal type, which this constant gets from redis.Nil.
+const errNoHello = redis.Nil + ": unknown command 'hello'"
+
 // OmitHello implements driver.HelloOmitter.
 func (c *ownConnectionsClient) OmitHello() { c.helloHook.omitsHello.Store(true) }
 
@@ -30,7 +34,7 @@ func (*helloHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.Proc
 func (h *helloHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 	return func(ctx context.Context, cmd redis.Cmder) error {
 		if h.omitsHello.Load() && cmd.Name() == "hello" {
-			return shortenedServerError("ERR unknown command 'hello'")
+			return errNoHello
 		}
 		return next(ctx, cmd)
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/driver"
-	"github.com/quorumlock/redlock/redlocktest"
+	"github.com/quorumlock/redlock/internal/testnode"
 )
 
 func TestLenderClosed(t *testing.T) {
@@ -32,7 +32,7 @@ func TestLenderClosed(t *testing.T) {
 
 func TestDropIdleEmptiesThePool(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		program := redis.NewClient(redlocktest.New(t, 1, redlocktest.Piped()).Node(0).Options())
+		program := redis.NewClient(testnode.New(t, testnode.Piped()).Options())
 		client := adapt(t, program, time.Second).(*ownConnectionsClient)
 		for range 2 {
 			conns := []driver.Conn{client.Connect(), client.Connect()}

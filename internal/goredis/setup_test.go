@@ -10,13 +10,13 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/driver"
-	"github.com/quorumlock/redlock/redlocktest"
+	"github.com/quorumlock/redlock/internal/testnode"
 )
 
 // A command that was never sent must not look like one with an empty result.
 func TestRefusedSetupFailsEachCommand(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		options := redlocktest.New(t, 1, redlocktest.Piped()).Node(0).Options()
+		options := testnode.New(t, testnode.Piped()).Options()
 		options.OnConnect = func(ctx context.Context, conn *redis.Conn) error { return conn.Do(ctx, "get").Err() }
 		program := redis.NewClient(options)
 		hook := new(recordingHook)
@@ -37,7 +37,7 @@ func TestRefusedSetupFailsEachCommand(t *testing.T) {
 
 func TestOwnHooksSeeTheSetupOfAConnectionOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		program := redis.NewClient(redlocktest.New(t, 1, redlocktest.Piped()).Node(0).Options())
+		program := redis.NewClient(testnode.New(t, testnode.Piped()).Options())
 		client := adapt(t, program, time.Second).(*ownConnectionsClient)
 		hook := new(recordingHook)
 		client.addHook(hook)

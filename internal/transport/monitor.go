@@ -3,6 +3,7 @@ package transport
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/nodeerror"
@@ -87,8 +88,12 @@ func (n *Node) recordEvictionPolicy(policy, evictedKeys string) {
 	n.mu.Lock()
 	defer n.unlockAndRunCallbacks()
 	if policy != "" && policy != n.evictionPolicy && n.options.OnEvictionPolicy != nil {
+		loss := "its vote"
+		if strings.HasPrefix(policy, "allkeys-") {
+			loss = "its vote and perhaps locks above the MaxTTL"
+		}
 		warning := fmt.Errorf("the node evicts keys when its memory is full (maxmemory-policy %s), "+
-			"and loses its vote then: set noeviction, or see that it never fills up", policy)
+			"and loses %s then: set noeviction, or see that it never fills up", policy, loss)
 		n.afterUnlockLocked(func() { n.options.OnEvictionPolicy(n.Addr(), warning) })
 	}
 	n.evictionPolicy = policy
