@@ -41,17 +41,41 @@ type ClusterOptions struct {
 // ClusterSlots of the client's options. It neither uses nor closes the client, whose hooks do not run. Hooks
 // that the option NewClient adds do.
 //
-// The keys differ from those of a Locker that [New] makes of the same client, so the two do not exclude each
-// other. NewCluster returns the errors of New. It also returns [ErrConfig] if too few masters have all hash
-// slots, or if the cluster does not tell its cluster-node-timeout.
+// The voters have keys of their own, so they do not exclude redsync, redislock, or a Locker that [New] makes of the
+// same client. To move a running program to them, follow docs/migration.md.
+//
+// With [WithBestEffort] there are no voters. The cluster is one node as in New, the key of a lock is its name, and
+// requests go through the client.
+//
+// NewCluster returns the errors of New. It also returns [ErrConfig] if too few masters have all hash slots, or if
+// the cluster does not tell its cluster-node-timeout.
 func NewCluster(client *redis.ClusterClient, clusterOptions ClusterOptions, opts ...Option) (*Locker, error) {
 	s, faults := resolveOptions(opts)
-	switch {
-	case client == nil:
-		faults = append(faults, errors.New("the client is nil"))
-	case len(client.Options().Addrs) == 0 && client.Options().ClusterSlots == nil:
-		faults = append(faults, errors.New("the client has no Addrs: give it the host:port of a server of the cluster"))
+	if s.BestEffort {
+		return newOnWholeCluster(client, clusterOptions, s, faults)
 	}
+	return newWithVoters(client, clusterOptions, s, faults)
+}
+
+// newOnWholeCluster makes a best-effort Locker whose only node is a cluster. faults are those of the options.
+func newOnWholeCluster(client redis.UniversalClient, clusterOptions ClusterOptions, s settings.Locker, faults []error) (*Locker, error) {
+	faults = append(faults, checkClusterClient(goredis.Unwrap(client).(*redis.ClusterClient))...)
+	if clusterOptions.Voters != 0 || s.Group.Count > 1 {
+		faults = append(faults, errors.New("with best effort a cluster is one node, and its keys are the plain names: "+
+			"leave out Voters and groups"))
+	}
+	if err := errs.Config(append(faults, s.CheckNodeNames(1)...)); err != nil {
+		return nil, err
+	}
+	return newLocker(s, 1, func(_ int, options node.Options) (*node.Redis, node.Node) {
+		n := node.New(client, options)
+		return n, n
+	})
+}
+
+// newWithVoters makes a Locker whose nodes are hash slots. faults are those of the options.
+func newWithVoters(client *redis.ClusterClient, clusterOptions ClusterOptions, s settings.Locker, faults []error) (*Locker, error) {
+	faults = append(faults, checkClusterClient(client)...)
 	voters, err := cluster.Voters(clusterOptions.Voters, s.Group.Index, s.Group.Count, clusterOptions.ClusterNodeTimeout)
 	if err != nil {
 		faults = append(faults, err)
@@ -67,6 +91,17 @@ func NewCluster(client *redis.ClusterClient, clusterOptions ClusterOptions, opts
 		slotClient, slot := servers.NewVoter(voters[i])
 		return node.NewClient(goredis.NewInSlot(slotClient, slot, s.NodeTimeout), options), slotClient
 	})
+}
+
+// checkClusterClient refuses a client that cannot reach any server.
+func checkClusterClient(client *redis.ClusterClient) []error {
+	switch {
+	case client == nil:
+		return []error{errors.New("the client is nil")}
+	case len(client.Options().Addrs) == 0 && client.Options().ClusterSlots == nil:
+		return []error{errors.New("the client has no Addrs: give it the host:port of a server of the cluster")}
+	}
+	return nil
 }
 
 // checkNamespaceOfCluster refuses a namespace that would decide the hash slot of the keys, instead of each node's tag.

@@ -1,0 +1,126 @@
+package redlock_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/groups"
+	"github.com/quorumlock/redlock/internal/sentineltest"
+	"github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+// mustOpen returns a function that takes the results of a constructor, and closes the Locker after the test.
+func mustOpen(t *testing.T) func(*redlock.Locker, error) *redlock.Locker {
+	return func(locker *redlock.Locker, err error) *redlock.Locker {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = locker.Close() })
+		return locker
+	}
+}
+
+// wantKey takes a lock, and checks whether client finds it under its name, and whether it has a token.
+func wantKey(t *testing.T, locker *redlock.Locker, client redis.UniversalClient, name string, isPlain, hasToken bool) {
+	t.Helper()
+	err := locker.Do(t.Context(), name, func(ctx context.Context, lock *redlock.Lock) error {
+		if found := client.Exists(ctx, name).Val() == 1; found != isPlain || (lock.Token() != 0) != hasToken {
+			t.Errorf("%s: found under its name: %t; token %d", name, found, lock.Token())
+		}
+		return nil
+	}, redlock.Wait(20*time.Second))
+	if err != nil {
+		t.Errorf("%s: %v", name, err)
+	}
+}
+
+func TestNewUniversalRefusals(t *testing.T) {
+	cluster := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{"127.0.0.1:1"}})
+	defer cluster.Close()
+	ring := redis.NewRing(&redis.RingOptions{})
+	defer ring.Close()
+	want := func(text string) func(*redlock.Locker, error) {
+		return func(_ *redlock.Locker, err error) {
+			t.Helper()
+			if !errors.Is(err, redlock.ErrConfig) || !strings.Contains(err.Error(), text) {
+				t.Errorf("got %v, want an ErrConfig with %q", err, text)
+			}
+		}
+	}
+	bestEffort := redlock.WithBestEffort()
+	want("is nil")(redlock.NewUniversal(nil))
+	want("is nil")(redlock.NewUniversal((*redis.ClusterClient)(nil)))
+	want("is nil")(redlock.NewCluster(nil, redlock.ClusterOptions{}, bestEffort))
+	want("WithBestEffort")(redlock.NewUniversal(ring))
+	want("leave out Voters")(redlock.NewCluster(cluster, redlock.ClusterOptions{Voters: 3}, bestEffort))
+	_, err := groups.New(2, func(_ int, inGroup redlock.Option) (*redlock.Locker, error) {
+		return redlock.NewUniversal(cluster, inGroup, bestEffort)
+	})
+	want("and groups")(nil, err)
+}
+
+func TestNewUniversalOnACluster(t *testing.T) {
+	redlocktest.RequireServer(t)
+	cluster := redlocktest.NewCluster(t, 3, redlocktest.ClusterReplicas(0))
+	client := cluster.Client()
+	voters := mustOpen(t)(redlock.NewUniversal(embeddingClient{client}))
+	if err := voters.Bootstrap(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	wantKey(t, voters, client, "voters", false, true)
+
+	bestEffort := []*redlock.Locker{
+		mustOpen(t)(redlock.NewUniversal(embeddingClient{client}, redlock.WithBestEffort())),
+		mustOpen(t)(redlock.NewCluster(client, redlock.ClusterOptions{}, redlock.WithBestEffort())),
+		mustOpen(t)(redlock.Open([]string{cluster.URL() + "&guard=best-effort"})),
+	}
+	for _, locker := range bestEffort {
+		wantKey(t, locker, client, "plain", true, false)
+	}
+
+	// The tag b is in the first third of the hash slots, and a in the last.
+	frozen := cluster.MasterOf(0)
+	frozen.Pause()
+	defer frozen.Resume()
+	for i, locker := range bestEffort {
+		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+		_, _ = locker.TryLock(ctx, fmt.Sprint("{b}", i))
+		cancel()
+		if _, err := locker.TryLock(t.Context(), fmt.Sprint("{a}", i)); err != nil {
+			t.Errorf("Locker %d, beside a frozen shard: %v", i, err)
+		}
+	}
+}
+
+func TestNewUniversalBehindSentinel(t *testing.T) {
+	redlocktest.RequireServer(t)
+	group := sentineltest.NewGroup(t, sentineltest.Config{Replicas: 1})
+	options := group.FailoverOptions()
+	options.DB = 2
+	plain := redis.NewFailoverClient(options)
+	defer plain.Close()
+	routedOptions := *options
+	routedOptions.RouteRandomly = true
+	routed := redis.NewFailoverClusterClient(&routedOptions)
+	defer routed.Close()
+
+	locker := mustOpen(t)(redlock.NewUniversal(embeddingClient{routed}))
+	if err := locker.Bootstrap(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	// Only a client that is known to follow Sentinel gets the restart guard's rules for failovers.
+	if state, err := locker.Inspect(t.Context(), "routed"); err != nil || !strings.Contains(fmt.Sprint(state), "sentinel") {
+		t.Errorf("got the state %v and the error %v, want a node behind Sentinel", state, err)
+	}
+	wantKey(t, locker, plain, "routed", true, true)
+	wantKey(t, mustOpen(t)(redlock.NewUniversal(plain)), plain, "plain", true, true)
+	wantKey(t, mustOpen(t)(redlock.NewUniversal(routed, redlock.WithBestEffort())), plain, "best effort", true, false)
+}
