@@ -1,0 +1,129 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/bsm/redislock"
+	"github.com/go-redsync/redsync/v4"
+	"github.com/go-redsync/redsync/v4/redis/goredis/v9"
+
+	"github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+// programVersion is one version of a program. It runs work while it holds a name.
+type programVersion func(ctx context.Context, name string, work func()) error
+
+// The test follows the steps for a cluster in docs/migration.md. A rolling deployment runs two neighbours side by side.
+func TestMigrationOnACluster(t *testing.T) {
+	redlocktest.RequireServer(t)
+	cluster := redlocktest.NewCluster(t, 3, redlocktest.ClusterReplicas(0))
+	open := func(opts ...redlock.Option) *redlock.Locker {
+		locker := must(redlock.NewUniversal(cluster.Client(), opts...))
+		t.Cleanup(func() { _ = locker.Close() })
+		return locker
+	}
+	if err := open().Bootstrap(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	withRedsync := deployRedsync(redsync.New(goredis.NewPool(cluster.Client())))
+	withRedislock := deployRedislock(redislock.New(cluster.Client()))
+	withBestEffort := deployLocker(open(redlock.WithBestEffort()))
+	withBoth := deployBoth(open(redlock.WithBestEffort()), open())
+	withVoters := deployLocker(open())
+
+	for name, neighbours := range map[string][2]programVersion{
+		"redsync, best effort":   {withRedsync, withBestEffort},
+		"redislock, best effort": {withRedislock, withBestEffort},
+		"redsync, both":          {withRedsync, withBoth},
+		"redislock, both":        {withRedislock, withBoth},
+		"best effort, both":      {withBestEffort, withBoth},
+		"both, voters":           {withBoth, withVoters},
+	} {
+		if overlaps := countOverlaps(t, name, neighbours); overlaps > 0 {
+			t.Errorf("%s: two holders, %d times", name, overlaps)
+		}
+	}
+
+	// The control skips the step with both locks.
+	hadTwoHolders := false
+	err := withRedsync(t.Context(), "control", func() {
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		_ = withVoters(ctx, "control", func() { hadTwoHolders = true })
+	})
+	if err != nil || !hadTwoHolders {
+		t.Errorf("control: two holders: %t; error: %v", hadTwoHolders, err)
+	}
+}
+
+// countOverlaps lets two callers of each version compete, and returns how often one found another at work.
+func countOverlaps(t *testing.T, name string, versions [2]programVersion) int32 {
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	var holders, overlaps atomic.Int32
+	work := func() {
+		if holders.Add(1) > 1 {
+			overlaps.Add(1)
+		}
+		time.Sleep(10 * time.Millisecond)
+		holders.Add(-1)
+	}
+	var callers sync.WaitGroup
+	for i := range 4 {
+		callers.Go(func() {
+			for range 5 {
+				if err := versions[i%2](ctx, name, work); err != nil {
+					t.Errorf("%s: %v", name, err)
+				}
+			}
+		})
+	}
+	callers.Wait()
+	return overlaps.Load()
+}
+
+func deployRedsync(locks *redsync.Redsync) programVersion {
+	return func(ctx context.Context, name string, work func()) error {
+		mutex := locks.NewMutex(name, redsync.WithExpiry(time.Minute), patient, redsync.WithRetryDelay(5*time.Millisecond))
+		if err := mutex.LockContext(ctx); err != nil {
+			return err
+		}
+		work()
+		_, err := mutex.UnlockContext(ctx)
+		return err
+	}
+}
+
+func deployRedislock(locks *redislock.Client) programVersion {
+	return func(ctx context.Context, name string, work func()) error {
+		lock, err := locks.Obtain(ctx, name, time.Minute, &redislock.Options{RetryStrategy: redislock.LinearBackoff(5 * time.Millisecond)})
+		if err != nil {
+			return errors.Join(err, ctx.Err())
+		}
+		work()
+		return lock.Release(ctx)
+	}
+}
+
+func deployLocker(locker *redlock.Locker) programVersion {
+	return func(ctx context.Context, name string, work func()) error {
+		return locker.Do(ctx, name, func(context.Context, *redlock.Lock) error {
+			work()
+			return nil
+		})
+	}
+}
+
+func deployBoth(plain, voters *redlock.Locker) programVersion {
+	return func(ctx context.Context, name string, work func()) error {
+		return plain.Do(ctx, name, func(ctx context.Context, _ *redlock.Lock) error {
+			return deployLocker(voters)(ctx, name, work)
+		})
+	}
+}
