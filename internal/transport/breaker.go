@@ -5,7 +5,6 @@ import (
 
 	"github.com/quorumlock/redlock/internal/breaker"
 	"github.com/quorumlock/redlock/internal/nodeerror"
-	"github.com/quorumlock/redlock/internal/servercheck"
 )
 
 // recordFailedBatchLocked counts a batch without a reply, and fails all calls if that opens the circuit.
@@ -68,7 +67,7 @@ func (n *Node) probe() {
 	defer cancel()
 	conn, err := n.connectWithHedges(ctx, nil)
 	if err == nil && n.omitsHandshake.Load() {
-		_, err = servercheck.Query(ctx, conn, []any{"ping"}) // No handshake has shown that the server is back.
+		err = n.ping(ctx, conn) // No handshake has shown that the server is back.
 	}
 
 	n.mu.Lock()

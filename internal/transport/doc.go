@@ -28,6 +28,11 @@
 // cluster, the handshake also checks that the server is that slot's master (slot.go, R18). With best effort it
 // mainly finds out whether all keys are on one server (placement.go, R20).
 //
+// # Shards
+//
+// With best effort, a whole cluster or a Ring is one node of a Locker. A [Router] then gives each shard a Node of its
+// own, so that a shard that fails delays only its own keys (router.go, shard.go).
+//
 // # Locking
 //
 // One mutex guards the state of a Node, and the names of methods that need it end in Locked.

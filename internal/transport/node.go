@@ -48,6 +48,9 @@ type Options struct {
 	OnReleaseAbandoned func(release protocol.Request, err error)
 	// Name is the name of the node in errors. The default is the name of the client's Target.
 	Name string
+
+	// keyOfShard is set if the Node belongs to one shard of a Router. It returns a key that leads to that shard.
+	keyOfShard func() string
 }
 
 // Node is one Redis master, or one hash slot of a cluster, behind a client library.

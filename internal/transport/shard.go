@@ -1,0 +1,119 @@
+package transport
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/driver"
+	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/servercheck"
+	"github.com/quorumlock/redlock/internal/wire"
+)
+
+// sweepInterval is the shortest time between two searches for former shards.
+const sweepInterval = time.Second
+
+// shard is the Node of a Router for the keys of one master.
+type shard struct {
+	node *Node
+	// lastKey is the latest key that was found to be on this master.
+	lastKey string
+	// isDown says that the Node's last report had an error.
+	isDown bool
+	// senders counts the requests on their way into the Node's queue. It is decremented without Router.shardsMu.
+	senders atomic.Int32
+}
+
+func (r *Router) newShardLocked(addr string) *shard {
+	s := &shard{}
+	options := r.options
+	options.Peers = nil // The shards are one node of the fleet, for which the embedded Node stands.
+	options.OnStatusChange = func(_ string, err error) {
+		if err != nil {
+			err = fmt.Errorf("shard %s: %w", addr, err)
+		}
+		r.reportStatus(s, err)
+	}
+	options.keyOfShard = func() string {
+		r.shardsMu.Lock()
+		defer r.shardsMu.Unlock()
+		return s.lastKey
+	}
+	s.node = New(r.shardMap.NewClient(), options)
+	// A fault of a new master is a failover, not a mistake in the setup; see isPermanent.
+	hasWorked := r.everWorked.Load()
+	for _, other := range r.shards {
+		hasWorked = hasWorked || other.node.everWorked.Load()
+	}
+	s.node.everWorked.Store(hasWorked)
+	s.node.everReplied.Store(hasWorked)
+	return s
+}
+
+// reportStatus passes on each fault of a shard, but its return only if no other shard is down.
+func (r *Router) reportStatus(s *shard, err error) {
+	r.shardsMu.Lock()
+	wasDown := s.isDown
+	s.isDown = err != nil
+	anyIsDown := false
+	for _, other := range r.shards {
+		anyIsDown = anyIsDown || other.isDown
+	}
+	r.shardsMu.Unlock()
+	isNews := err != nil || wasDown && !anyIsDown
+	if isNews && r.options.OnStatusChange != nil {
+		r.options.OnStatusChange(r.Addr(), err)
+	}
+}
+
+// retireFormerShardsLocked closes the Nodes that have nothing left to do, and whose last key has another master by now.
+// Otherwise each replaced master would leave goroutines behind, and might count as down for ever. A master that still
+// has other keys gets a new Node.
+func (r *Router) retireFormerShardsLocked() {
+	if time.Since(r.sweptAt) < sweepInterval {
+		return
+	}
+	r.sweptAt = time.Now()
+	for addr, s := range r.shards {
+		current := r.shardMap.AddrOf(s.lastKey)
+		if current == addr || current == "" || s.senders.Load() > 0 || s.node.hasWork() {
+			continue
+		}
+		delete(r.shards, addr)
+		if s.node.everWorked.Load() {
+			r.everWorked.Store(true)
+		}
+		r.retiring.Go(s.node.Close)
+		go r.reportStatus(s, nil) // An observer may call Close, which waits for r.retiring.
+	}
+}
+
+// tracks reports whether the Node may still set a value, or has to repeat its release.
+func (n *Node) tracks(value string) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.unconfirmedAcquires[value] != nil || n.releases.PendingByValue[value] != nil
+}
+
+// hasWork reports whether the Node has a call to answer, or tracks any value.
+func (n *Node) hasWork() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.activeWorker != nil || n.hasQueuedCallsLocked() || len(n.unconfirmedAcquires)+len(n.releases.PendingByValue) > 0
+}
+
+// ping returns an error unless the server answers. A PING would go to any shard, so the Node of a shard sends a script
+// with one of its keys. After a failover, that reaches the new master.
+func (n *Node) ping(ctx context.Context, conn driver.Conn) error {
+	if n.options.keyOfShard == nil {
+		_, err := servercheck.Query(ctx, conn, []any{"ping"})
+		return err
+	}
+	_, err := servercheck.Query(ctx, conn, wire.EmptyScript(n.options.keyOfShard()))
+	if nodeerror.ServerReplied(err) {
+		return nil // A refusal may concern only that key.
+	}
+	return err
+}
