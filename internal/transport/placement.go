@@ -20,6 +20,8 @@ var (
 	errSeveralKeysBehindProxy = fmt.Errorf("%w: the server is a proxy that may spread keys over servers, "+
 		"and a set or semaphore needs all its keys on one: lock one name at a time, or list a server behind the proxy",
 		nodeerror.ErrConfig)
+	errReadersOnOtherServer = fmt.Errorf("%w: the keys are on several servers, and the braces in this name would put "+
+		"the list of its readers on another: leave them out, or begin the name with a {tag}", nodeerror.ErrConfig)
 )
 
 // Placement returns which keys of the node are on one server. With best effort, each handshake finds that out anew.
@@ -67,6 +69,10 @@ func checkPlacement(placement keyspace.Placement, req *protocol.Request) error {
 		_, _, isPermit := keyspace.ParseSlot(req.Key)
 		if placement == keyspace.ByProxy && (isPermit || req.Op == protocol.OpSlots) {
 			return errSeveralKeysBehindProxy
+		}
+		isReader := req.Op == protocol.OpAcquire && protocol.IsReader(req.Value)
+		if placement == keyspace.ByHashTag && isReader && !placement.KeepsTogether(req.Key, keyspace.Readers(req.Key)) {
+			return errReadersOnOtherServer
 		}
 	case protocol.OpAcquireAll, protocol.OpExtendMany:
 		return checkKeysAreTogether(placement, req.All)
