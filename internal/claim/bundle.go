@@ -2,6 +2,7 @@ package claim
 
 import (
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -10,14 +11,18 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
+// checksPerNodeTimeout is how often endWhenStuck looks at a bundle. Many bundles in a row may each have a lock on a silent
+// shard, and together they must not take so long that the Locker counts as overloaded.
+const checksPerNodeTimeout = 20
+
 // SendBundle sends extensions that NewExtensionLocked or NewCheckLocked have just prepared, at least one. It calls
-// onDecided when all of them are decided, and returns their protocol.Cost.
+// onDecided when all of them are decided, or the rest wait for a silent shard. It returns their protocol.Cost.
 //
 // Each node gets as many of them as possible in one request, which is several times cheaper than one for each. Each
 // bid still gets its own reply from each node, and is a round by itself (R12).
 func SendBundle(bids []*Bid, onDecided func()) (cost int) {
 	group := bids[0].Claims[0].registry.group
-	progress := &bundleProgress{decided: make(chan struct{}), onDecided: onDecided}
+	progress := &bundleProgress{decided: make(chan struct{}), onDecided: sync.OnceFunc(onDecided)}
 	progress.undecided.Store(int64(len(bids)))
 	for _, b := range bids {
 		b.bundle = progress
@@ -26,6 +31,9 @@ func SendBundle(bids []*Bid, onDecided func()) (cost int) {
 	combined, single := splitOffSingles(group, bids)
 	for _, b := range single {
 		b.SendExtension()
+	}
+	if group.Settings.BestEffort && hasManyServers(group) {
+		progress.endWhenStuck(group.Settings.NodeTimeout / checksPerNodeTimeout)
 	}
 	if len(combined) == 0 {
 		return len(single)
@@ -51,11 +59,31 @@ func (p *bundleProgress) countDecision() {
 	}
 }
 
+// endWhenStuck calls onDecided after an interval without any decision. Otherwise one silent shard would hold back the
+// renewals of all others until its circuit opens.
+func (p *bundleProgress) endWhenStuck(interval time.Duration) {
+	before := p.undecided.Load()
+	if before == 0 {
+		return
+	}
+	time.AfterFunc(interval, func() {
+		if p.undecided.Load() == before {
+			p.onDecided()
+		} else {
+			p.endWhenStuck(interval)
+		}
+	})
+}
+
+// hasManyServers reports whether any node is a cluster, a Ring or a proxy.
+func hasManyServers(group *broadcast.Group) bool {
+	return slices.ContainsFunc(group.OwnedNodes, func(n *node.Redis) bool { return !n.HasOneServer() })
+}
+
 // splitOffSingles separates the extensions that can be combined into one request from those that need their own.
 func splitOffSingles(group *broadcast.Group, bids []*Bid) (combined, single []*Bid) {
 	// A user's nodes do not know the request, and a cluster, a Ring or a proxy has its keys on several servers.
-	hasManyServers := func(n *node.Redis) bool { return !n.HasOneServer() }
-	if len(group.OwnedNodes) == 0 || slices.ContainsFunc(group.OwnedNodes, hasManyServers) {
+	if len(group.OwnedNodes) == 0 || hasManyServers(group) {
 		return nil, bids
 	}
 	// Most bids ask for the full TTL. Those of locks that are no longer renewed ask for less.

@@ -1,0 +1,206 @@
+package redlock_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"runtime"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+// twoShards is a best-effort Locker on a Ring. The names that begin with "a" are on shard a until they are moved, and all
+// others on shard b.
+type twoShards struct {
+	*redlock.Locker
+	ring    *redis.Ring
+	a, b    *redlocktest.Node
+	isMoved atomic.Bool
+
+	mu sync.Mutex
+	// statuses has the kind of each NodeDown and NodeUp.
+	statuses []redlock.EventKind
+}
+
+// Get implements redis.ConsistentHash.
+func (s *twoShards) Get(key string) string {
+	if strings.HasPrefix(key, "a") && !s.isMoved.Load() {
+		return "a"
+	}
+	return "b"
+}
+
+func (s *twoShards) observe(_ context.Context, event redlock.Event) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if event.Kind == redlock.NodeDown || event.Kind == redlock.NodeUp {
+		s.statuses = append(s.statuses, event.Kind)
+	}
+}
+
+func (s *twoShards) wantStatuses(t *testing.T, count int, last redlock.EventKind) {
+	t.Helper()
+	synctest.Wait()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.statuses) != count || s.statuses[count-1] != last {
+		t.Errorf("got the events %v, want %d that end with %v", s.statuses, count, last)
+	}
+}
+
+func (s *twoShards) mustLock(t *testing.T, name string) *redlock.Lock {
+	t.Helper()
+	lock, err := s.TryLock(t.Context(), name)
+	if err != nil {
+		t.Fatalf("TryLock(%q): %v", name, err)
+	}
+	return lock
+}
+
+func onTwoShards(t *testing.T, test func(*testing.T, *twoShards)) {
+	synctest.Test(t, func(t *testing.T) {
+		fleet := redlocktest.New(t, 2, redlocktest.Piped())
+		s := &twoShards{a: fleet.Node(0), b: fleet.Node(1)}
+		nodeAt := map[string]*redlocktest.Node{"127.0.0.1:1": s.a, "127.0.0.1:2": s.b}
+		s.ring = redis.NewRing(&redis.RingOptions{
+			Addrs: map[string]string{"a": "127.0.0.1:1", "b": "127.0.0.1:2"},
+			Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
+				return nodeAt[addr].Options().Dialer(ctx, network, addr)
+			},
+			NewConsistentHash:  func([]string) redis.ConsistentHash { return s },
+			HeartbeatFrequency: time.Hour,
+		})
+		var err error
+		s.Locker, err = redlock.NewUniversal(s.ring, redlock.WithBestEffort(), redlock.WithObserver(s.observe))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer s.ring.Close()
+		// The pipelines for a silent shard must end first. go-redis may panic if one begins while its Ring is closed.
+		defer time.Sleep(time.Minute)
+		defer s.Close()
+		test(t, s)
+	})
+}
+
+func TestSilentShardDelaysOnlyItsOwnNames(t *testing.T) {
+	onTwoShards(t, func(t *testing.T, s *twoShards) {
+		held := s.mustLock(t, "b-held")
+		s.mustLock(t, "a-held")
+		s.a.Pause()
+		for range 30 {
+			go func() { _, _ = s.TryLock(t.Context(), "a") }()
+			time.Sleep(time.Second)
+			began := time.Now()
+			if err := s.mustLock(t, "b").Unlock(t.Context()); err != nil || time.Since(began) > 0 {
+				t.Fatalf("the healthy shard took %v, and Unlock returned %v", time.Since(began), err)
+			}
+		}
+		if err := held.Err(); err != nil {
+			t.Errorf("the lock on the healthy shard: %v", err)
+		}
+		s.wantStatuses(t, 1, redlock.NodeDown)
+		s.a.Resume()
+		time.Sleep(10 * time.Second)
+		s.mustLock(t, "a-again")
+		s.wantStatuses(t, 2, redlock.NodeUp)
+	})
+}
+
+func TestSilentShardDoesNotHoldBackRenewals(t *testing.T) {
+	onTwoShards(t, func(t *testing.T, s *twoShards) {
+		// The renewals of the silent shard are more than the backlog keeps in flight.
+		var silent []*redlock.Lock
+		for i := range 300 {
+			silent = append(silent, s.mustLock(t, fmt.Sprint("a", i)))
+		}
+		defer runtime.KeepAlive(silent) // A lock that has become garbage is not renewed.
+		time.Sleep(500 * time.Millisecond)
+		healthy := s.mustLock(t, "b")
+		s.a.Pause()
+		time.Sleep(4 * time.Second)
+		if left := time.Until(healthy.Until()); left < 7*time.Second {
+			t.Errorf("the lock on the healthy shard was not renewed: it has %v left", left)
+		}
+	})
+}
+
+func TestStallOfAShardIsWaitedOut(t *testing.T) {
+	onTwoShards(t, func(t *testing.T, s *twoShards) {
+		s.a.Pause()
+		time.AfterFunc(time.Second, s.a.Resume)
+		s.mustLock(t, "a")
+	})
+}
+
+// The unanswered acquire is repeated (R6), and then reaches the key's new shard.
+func TestReleaseFollowsItsAcquireToAnotherShard(t *testing.T) {
+	onTwoShards(t, func(t *testing.T, s *twoShards) {
+		s.mustLock(t, "a-first")
+		s.a.Pause()
+		time.AfterFunc(100*time.Millisecond, func() { s.isMoved.Store(true) })
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if _, err := s.TryLock(ctx, "a"); err == nil {
+			t.Fatal("a silent shard has granted a lock")
+		}
+		time.Sleep(5 * time.Second)
+		s.mustLock(t, "a")
+	})
+}
+
+func TestReplacedShardDoesNotStayDown(t *testing.T) {
+	onTwoShards(t, func(t *testing.T, s *twoShards) {
+		if err := s.a.RejectLogins(); err != nil {
+			t.Fatal(err)
+		}
+		_, _ = s.TryLock(t.Context(), "a")
+		s.wantStatuses(t, 1, redlock.NodeDown)
+		s.isMoved.Store(true)
+		time.Sleep(time.Second)
+		s.mustLock(t, "a")
+		s.wantStatuses(t, 2, redlock.NodeUp)
+	})
+}
+
+func TestFlushRepeatsTheReleasesOfAShard(t *testing.T) {
+	onTwoShards(t, func(t *testing.T, s *twoShards) {
+		n := node.New(s.ring, node.Options{Timeout: time.Second, Rules: node.Rules{BestEffort: true}})
+		defer n.Close()
+		s.a.Cut()
+		replied := make(chan node.Reply, 1)
+		release := protocol.Release{Key: "a", Value: "v", RepeatFor: time.Minute}
+		n.Send(release.Request(), func(reply node.Reply) { replied <- reply })
+		<-replied
+		if !n.HasPendingReleases() {
+			t.Fatal("an unanswered release is not pending")
+		}
+		s.a.Mend()
+		n.Flush(t.Context())
+		if n.HasPendingReleases() {
+			t.Error("the release is still pending after Flush")
+		}
+	})
+}
+
+func TestReadersMustBeOnTheShardOfTheirName(t *testing.T) {
+	onTwoShards(t, func(t *testing.T, s *twoShards) {
+		for name, want := range map[string]error{"x": nil, "{x}": nil, "a{b": nil, "a}b": redlock.ErrConfig, "{}x": redlock.ErrConfig} {
+			if _, err := s.TryRLock(t.Context(), name); !errors.Is(err, want) {
+				t.Errorf("TryRLock(%q) returned %v, want %v", name, err, want)
+			}
+		}
+	})
+}
