@@ -33,10 +33,10 @@ func TestBestEffortBesideRedsync(t *testing.T) {
 			s := start(t)
 			defer s.client.Close()
 			b := &bestEffortTest{setUp: s, rival: redsync.New(goredis.NewPool(s.client))}
-			b.fromClient = must(redlock.New([]redis.UniversalClient{s.client}, redlock.WithBestEffort()))
+			b.fromClient = must(redlock.NewUniversal(s.client, redlock.WithBestEffort()))
 			defer b.fromClient.Close()
 			if s.url == "" {
-				b.fromURL = must(redlock.New([]redis.UniversalClient{s.client}, redlock.WithBestEffort()))
+				b.fromURL = must(redlock.NewUniversal(s.client, redlock.WithBestEffort()))
 			} else {
 				b.fromURL = must(redlock.Open([]string{s.url + "?guard=best-effort"}))
 			}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/cluster"
 	"github.com/quorumlock/redlock/internal/goredis"
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/settings"
@@ -22,15 +23,18 @@ func checkClientType(s *settings.Locker, client redis.UniversalClient) error {
 	if s.BestEffort {
 		return nil
 	}
-	switch inner.(type) {
+	switch inner := inner.(type) {
 	case *redis.Client:
 		return nil // If it leads to a replica, as with ReplicaOnly, the node finds that out.
 	case *redis.ClusterClient:
-		if s.RestartGuard || s.Fencing {
-			return unsafeClientError("a Cluster client as one node has no restart guard and no tokens",
-				"give it to NewUniversal or NewCluster; "+nodeerror.VotersWarning)
+		const fault = "a Cluster client as one node has no restart guard and no tokens"
+		switch {
+		case !s.RestartGuard && !s.Fencing:
+			return nil
+		case cluster.FollowsSentinel(inner.Options()):
+			return unsafeClientError(fault, "give it to NewUniversal, or use redis.NewFailoverClient")
 		}
-		return nil
+		return unsafeClientError(fault, "give it to NewUniversal or NewCluster; "+nodeerror.VotersWarning)
 	case *redis.Ring:
 		return unsafeClientError("a Ring spreads names over servers and moves them when one fails", "give one client per master")
 	}

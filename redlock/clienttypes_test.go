@@ -69,8 +69,8 @@ func TestClientTypes(t *testing.T) {
 		}{
 			{redis.NewClient(first), nil, ""},
 			{cluster(), weak, ""},
-			{cluster(), weak[:1], "a Cluster client needs"},
-			{cluster(), weak[1:], "a Cluster client needs"},
+			{cluster(), weak[:1], "a Cluster client as one node"},
+			{cluster(), weak[1:], "a Cluster client as one node"},
 			{routed, nil, "use redis.NewFailoverClient"},
 			{ring, weak, "a Ring spreads"},
 		} {

@@ -37,8 +37,8 @@ func (l *Locker) group() *broadcast.Group { return l.acquirer().Group }
 var errNoClients = errors.New("no nodes: give at least one client (five are usual, or three)")
 
 // New makes a Locker from go-redis clients, each connected to one independent master. It accepts a
-// redis.Client, which may use Sentinel, TLS or hooks. A ClusterClient belongs in [NewCluster]: New takes
-// it as one node, and only together with [WithoutRestartGuard] and [WithoutFencing]. An AutoPipeliner, or
+// redis.Client, which may use Sentinel, TLS or hooks. A ClusterClient belongs in [NewUniversal]: New takes
+// it as one node, and only with [WithBestEffort], or [WithoutRestartGuard] and [WithoutFencing]. An AutoPipeliner, or
 // a struct of yours around a client, counts as the client in it: see [node.Unwrap].
 //
 // The caller keeps ownership of the clients: the Locker does not change them, and [Locker.Close]
@@ -51,7 +51,8 @@ var errNoClients = errors.New("no nodes: give at least one client (five are usua
 // New asks every node for its identity. It returns
 //
 //   - [ErrDuplicateNode] if a node is listed twice.
-//   - [ErrConfig] for a Ring or a MultiDBClient, which move names to another server by themselves.
+//   - [ErrConfig] for a Ring or a MultiDBClient, which move names to another server by themselves,
+//     unless the Locker has WithBestEffort.
 //   - [ErrConfig] if other clients of a node list another number of nodes.
 //   - [ErrConfig] if so many nodes cannot vote that the others are no majority. A replica cannot
 //     vote, for example.

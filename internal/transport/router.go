@@ -27,6 +27,8 @@ type Router struct {
 	shards map[string]*shard
 	// sweptAt is when retireFormerShardsLocked has last looked at the shards.
 	sweptAt time.Time
+	// onWake is the argument of the last Rest, or nil. The first request to a new shard calls it too.
+	onWake func()
 }
 
 // NewRouter is [New] for a client that may have shards.
@@ -166,6 +168,18 @@ func (r *Router) Flush(ctx context.Context) {
 	}
 	r.Node.Flush(ctx)
 	flushes.Wait()
+}
+
+// Rest is [Node.Rest] on all shards.
+func (r *Router) Rest(onWake func()) bool {
+	r.shardsMu.Lock()
+	r.onWake = onWake
+	r.shardsMu.Unlock()
+	allRest := true
+	for n := range r.allNodes {
+		allRest = n.Rest(onWake) && allRest
+	}
+	return allRest
 }
 
 // Close is [Node.Close] on all shards at once.

@@ -42,6 +42,7 @@ func (r *Router) newShardLocked(addr string) *shard {
 		return s.lastKey
 	}
 	s.node = New(r.shardMap.NewClient(), options)
+	s.node.onWake = r.onWake
 	// A fault of a new master is a failover, not a mistake in the setup; see isPermanent.
 	hasWorked := r.everWorked.Load()
 	for _, other := range r.shards {
