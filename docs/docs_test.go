@@ -193,7 +193,8 @@ var known = []string{
 // that has what they may refer to.
 func surround(text string) string {
 	if !regexp.MustCompile(`(?m)^(func|type) `).MatchString(text) {
-		text = "func _(ctx context.Context, locker *redlock.Locker, clients []redis.UniversalClient, urls []string,\n" +
+		text = "func _(ctx context.Context, locker *redlock.Locker, client redis.UniversalClient, clients []redis.UniversalClient,\n" +
+			"\turls []string,\n" +
 			"\tship func(context.Context, uint64) error, work func(context.Context) error) error {\n{\n" + text + "\n}\nreturn nil\n}\n"
 	}
 	for _, path := range known {

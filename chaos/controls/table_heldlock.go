@@ -194,8 +194,8 @@ var heldLockControls = []Control{
 		By:     check.TooMany,
 		Edits: []Edit{
 			replace("internal/acquire/semaphore.go",
-				"err := c.attemptAndRetryTies(c.attemptPermit)",
-				"c.semaphore = s.acquirer.Semaphore(s.name, s.slots.Permits+1)\nerr := c.attemptAndRetryTies(c.attemptPermit)"),
+				"options.DisableWaiting()\n\tc := s.newCall(ctx, options, 1)",
+				"options.DisableWaiting()\nc := s.newCall(ctx, options, 1)\nc.semaphore = s.acquirer.Semaphore(s.name, s.slots.Permits+1)"),
 		},
 	},
 	{

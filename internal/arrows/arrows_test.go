@@ -126,7 +126,7 @@ func TestPlantedFaults(t *testing.T) {
 		{"node/sub/a.go", ours("redlock"), false},
 		{"multilock/a.go", imports(goRedis), false},
 		{"redlocktest/a.go", ours("node"), false},
-		{"gocron/a.go", ours("node"), false},
+		{"otel/a.go", ours("node"), false},
 		{"new/a.go", ours("redlock"), false},
 		{"internal/held/a.go", ours("internal/claim"), true},
 		{"internal/claim/a.go", ours("internal/held"), false},

@@ -14,7 +14,7 @@ var mayImport = map[string]string{
 	"multilock":   "redlock internal",
 	"groups":      "redlock multilock internal",
 	"leader":      "redlock internal go-redis",
-	"gocron":      "redlock",
+	"gocron":      "redlock node",
 	"otel":        "redlock",
 	"prometheus":  "redlock",
 	"rueidis":     "redlock node",
