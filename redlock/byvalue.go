@@ -30,16 +30,22 @@ func (l *Locker) Release(ctx context.Context, name, value string) error {
 // Extend keeps the lock that has this name and value for at least ttl from now, and returns until when it is valid,
 // on the clock of this machine. It is for a program that has stored name and value in place of the [Lock]. Unlike
 // [Locker.Resume], it leaves the value and the token as they are, so any process can call it any number of times.
-// Nothing renews the lock afterwards, and Close does not release it.
+// Extend starts no renewal, and leaves nothing for Close to release.
 //
-// Store the value that [Lock.Detach] returns. A Lock that is not detached releases its keys when its own time is
-// over or its Locker is closed. It learns of an Extend only if its own Locker makes the call.
+// Store the value that [Lock.Detach] returns, or the [Lock.Value] of a [Lease]. A Lock that is not detached learns of an
+// Extend only if its own Locker makes the call. When it runs out, it leaves its keys on the nodes. It releases them only
+//
+//   - in its Unlock, at any time.
+//   - if its Locker is closed before its Until.
+//   - at its Until, if its own Extend or ExtendFor has failed and could keep the name taken for more than the
+//     [Locker.MaxTTL] beyond that.
 //
 // The value may be that of an exclusive or a shared lock, but not of a permit. It may also be one that redsync or
 // redislock has written, provided that no other lock ever has the same value, and that its 12th byte is not "~".
 //
-// Extend never shortens a lock, and never brings back one that has ended. So it does not set the value again on a
-// node that has lost it. What [Lease] says of locks above 10 s applies here too. Extend makes one attempt, and returns
+// Extend never shortens a lock, and never brings back one that has ended. So unless this Locker has the Lock,
+// it does not set the value again on a node that has lost it.
+// What [Lease] says of locks above 10 s applies here too. Extend makes one attempt, and returns
 //
 //   - [ErrLost] if a majority of the nodes does not have the value: the lock has expired, was released, or never
 //     existed.

@@ -18,7 +18,7 @@ func (a *Acquirer) Release(ctx context.Context, name, value string) error {
 	if faults != nil {
 		return errs.Config(faults)
 	}
-	if lock != nil {
+	if lock != nil && !lock.HasLeftKeys() {
 		return lock.ReleaseByValue(ctx)
 	}
 	return a.Claims.ReleaseStored(ctx, a.Group.Settings.Keys.Key(name), value)
@@ -32,7 +32,11 @@ func (a *Acquirer) Extend(ctx context.Context, name, value string, ttl time.Dura
 		return time.Time{}, errs.Config(faults)
 	}
 	if lock != nil {
-		return lock.ExtendByValue(ctx, ttl)
+		until, err := lock.ExtendByValue(ctx, ttl)
+		// The Lock may have run out before or during the call, although another Locker has extended its keys.
+		if err == nil || !lock.HasLeftKeys() {
+			return until, err
+		}
 	}
 	validUntil, err := a.Claims.ExtendStored(ctx, a.Group.Settings.Keys.Key(name), value, ttl)
 	if err != nil {

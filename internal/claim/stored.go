@@ -18,17 +18,37 @@ import (
 // ReleaseStored releases a stored value, and returns the error for the user.
 func (r *Registry) ReleaseStored(ctx context.Context, key, value string) error {
 	// The key may live longer than this. But the caller can repeat a release that fails, since it has the value.
-	repeatFor := max(r.group.Settings.TTL, r.group.MaxTTL())
+	c := r.beginStoredRelease(ctx, key, value, max(r.group.Settings.TTL, r.group.MaxTTL()))
+	if c == nil {
+		return errs.ErrClosed
+	}
+	return c.AwaitRelease(ctx)
+}
+
+// ReleaseDetached releases the value of a claim after its Detach, and waits as AwaitReleaseDecision does. It does nothing
+// if the Locker is closed.
+func (c *Claim) ReleaseDetached(ctx context.Context) {
+	c.mu.Lock()
+	repeatFor := max(c.longestTTLLocked(), c.registry.group.MaxTTL())
+	c.mu.Unlock()
+	if stored := c.registry.beginStoredRelease(ctx, c.Key(), c.Value(), repeatFor); stored != nil {
+		stored.AwaitReleaseDecision(ctx)
+	}
+}
+
+// beginStoredRelease sends the release of a stored value, for which the caller must then wait with ctx. It returns nil
+// if the Locker is closed.
+func (r *Registry) beginStoredRelease(ctx context.Context, key, value string, repeatFor time.Duration) *Claim {
 	c := r.New(protocol.Release{Key: key, Value: value, RepeatFor: repeatFor}.Request(), new(sync.Mutex))
 	c.isStored = true
 	// As for any lock, a node that may never have had the value must not keep the release from succeeding.
 	c.becameLock = true
 	c.releaseAwaitedWith = ctx
 	if !r.Track(c) {
-		return errs.ErrClosed
+		return nil
 	}
 	c.Release(nil)
-	return c.AwaitRelease(ctx)
+	return c
 }
 
 // ExtendStored extends a stored value by ttl, and returns the end of its validity on the Locker's clock. It repeats its

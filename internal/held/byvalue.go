@@ -8,7 +8,7 @@ import (
 )
 
 // A program may release or extend a lock by its value while a handle still has that lock. Such a call must go through
-// the Lock. Otherwise the handle would count as held after the release, or would release the key at its old expiry.
+// the Lock. Otherwise the handle would count as held after the release, or would end at its old expiry.
 
 // errAlreadyReleased is the error for the value of a lock whose release has begun. It matches what the nodes would say
 // a moment later.
@@ -38,6 +38,9 @@ func (l *Lock) ReleaseByValue(ctx context.Context) error {
 
 // ExtendByValue extends the lock by ttl, and returns its Until. Unlike ExtendFor, it gives up after one failed round.
 func (l *Lock) ExtendByValue(ctx context.Context, ttl time.Duration) (time.Time, error) {
+	l.mu.Lock()
+	l.wasExtendedByValue = true
+	l.mu.Unlock()
 	h := &Handle{lock: l}
 	err := h.extend(ctx, ttl, failAfterOneRound)
 	if err == nil {
@@ -47,6 +50,27 @@ func (l *Lock) ExtendByValue(ctx context.Context, ttl time.Duration) (time.Time,
 		return time.Time{}, l.errorForValue()
 	}
 	return time.Time{}, err
+}
+
+// mayLeaveKeysLocked reports whether the lock has simply run out, while the program may have passed its value to the
+// Extend of another Locker. A release would then end a lock that somebody relies on. If nobody has extended the keys, they
+// expire by themselves after the allowance for drift (R11).
+func (l *Lock) mayLeaveKeysLocked() bool {
+	if l.IsPermit() || l.downgradeClaim != nil || l.mayRenewAtLocked(l.now()) || !l.expiredLocked() {
+		return false
+	}
+	// An extension that has failed may have reached the nodes. It must not keep the name taken for longer than a crash
+	// would, unless it was one by value, which the program may have repeated on another Locker.
+	expiresSoon := l.requestedUntil.Sub(l.validUntil) <= l.table.group.MaxTTL()
+	return l.wasExtendedByValue || l.valueWasRead && expiresSoon
+}
+
+// HasLeftKeys reports whether the lock has run out and left its keys. Only the nodes know whether its value is still held.
+func (l *Lock) HasLeftKeys() bool {
+	_ = l.expireIfDue()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.leavesKeys
 }
 
 // errorForValue returns the error for a call with the value of a lock that has ended.

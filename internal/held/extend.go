@@ -104,7 +104,9 @@ func (l *Lock) extendBackoff(attempt int) time.Duration {
 
 // newExtensionLocked prepares the request that extends the lock by ttl from now.
 func (l *Lock) newExtensionLocked(ttl time.Duration, now time.Time) *claim.Bid {
-	return l.excuseDataLossLocked(l.claim.NewExtensionLocked(l.ttl, ttl, l.mayRepairLocked(now), now))
+	bid := l.claim.NewExtensionLocked(l.ttl, ttl, l.mayRepairLocked(now), now)
+	l.requestedUntil = later(l.requestedUntil, bid.ValidUntil())
+	return l.excuseDataLossLocked(bid)
 }
 
 // excuseDataLossLocked keeps the refusals of emptied nodes from ending a long lock, and returns bid. Such a node gets

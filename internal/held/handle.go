@@ -118,7 +118,11 @@ func (h *Handle) Value() string {
 	if h.isZero() {
 		return ""
 	}
-	return h.lock.Claim().Value()
+	l := h.lock
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.valueWasRead = true
+	return l.claim.Value()
 }
 
 // Token implements redlock.Lock.Token.

@@ -81,6 +81,14 @@ type Lock struct {
 	// keysReleased is true once the release of the keys has begun.
 	keysReleased bool
 
+	// valueWasRead is true once the program has called Value, and wasExtendedByValue once it has passed the value to
+	// this Locker's Extend.
+	valueWasRead       bool
+	wasExtendedByValue bool
+
+	// leavesKeys is true if the lock has run out, and its keys are left to expire; see mayLeaveKeysLocked.
+	leavesKeys bool
+
 	// lossEmitted is true once emitLossAndReleaseIfExpired has run, so that LockLost is emitted only once.
 	lossEmitted bool
 
@@ -97,6 +105,9 @@ type Lock struct {
 
 	// validUntil is when the lock is lost, unless it is renewed.
 	validUntil time.Time
+
+	// requestedUntil is what validUntil would be if every extension had been confirmed. It is zero without any.
+	requestedUntil time.Time
 
 	// checksForGaps is true while a lease awaits its early repair. A lease must not be renewed, so that repair is a
 	// check, which is sent only if a node may lack the value.

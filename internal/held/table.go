@@ -8,7 +8,8 @@
 // A lock is valid until a time that each confirmed renewal moves forward (renew.go). It ends exactly once:
 // it is released, lost, closed or detached (state.go). Ending a lock cancels its contexts at once
 // (context.go, workcontext.go). Releasing its keys is a separate step (unlock.go), because the keys of a
-// lost lock must stay on the nodes until its validity is over.
+// lost lock must stay on the nodes until its validity is over. A lock that another Locker may have extended
+// leaves its keys to expire (byvalue.go).
 //
 // The [Table] has all locks of one Locker, and the schedules that renew and expire them. Renewals that are
 // due together are sent in bundles (bundles.go). While nodes are in quarantine, a long lock is checked (longlocks.go)
@@ -114,7 +115,7 @@ func (t *Table) add(l *Lock) bool {
 	return true
 }
 
-// remove takes a lock out of the table, after it was detached or the release of its keys has begun.
+// remove takes a lock out of the table, after it was detached, has left its keys, or has begun to release them.
 func (t *Table) remove(l *Lock) {
 	t.expiries.Remove(&l.expiryEntry)
 	t.mu.Lock()

@@ -114,8 +114,14 @@ func (l *Lock) newestClaim() *claim.Claim {
 
 // awaitReleaseOfLostLock waits for the release of a lost lock, so that the program may exit afterwards. If a
 // Downgrade was under way, each node may have either value.
+//
+// If the lock has left its keys, their release begins here, because the program has asked for it.
 func (l *Lock) awaitReleaseOfLostLock(ctx context.Context) {
 	current := l.Claim()
+	if l.HasLeftKeys() {
+		current.ReleaseDetached(ctx)
+		return
+	}
 	newest := l.newestClaim()
 	current.AwaitReleaseDecision(ctx)
 	if newest != current {
@@ -123,7 +129,8 @@ func (l *Lock) awaitReleaseOfLostLock(ctx context.Context) {
 	}
 }
 
-// releaseKeys starts to release the keys of a lock that has ended. It may be called more than once.
+// releaseKeys starts to release the keys of a lock that has ended, unless it leaves them to expire. It may be called
+// more than once.
 func (l *Lock) releaseKeys() {
 	l.mu.Lock()
 	firstCall := !l.keysReleased
@@ -132,13 +139,18 @@ func (l *Lock) releaseKeys() {
 		l.prepareMinHoldLocked()
 	}
 	final := l.state
+	leavesKeys := l.leavesKeys
 	current := l.claim
 	downgrade := l.downgradeClaim
 	minHold := current.MinHold()
 	freesName := final == stateReleased && minHold == nil
 	mayHandOver := freesName && firstCall && downgrade == nil && !l.sharedLocked()
 	l.mu.Unlock()
-	if final == stateDetached {
+	if leavesKeys && firstCall {
+		l.table.remove(l)
+		current.Detach()
+	}
+	if leavesKeys || final == stateDetached {
 		return
 	}
 
