@@ -47,6 +47,7 @@ func TestBestEffortBesideRedsync(t *testing.T) {
 			b.run(t, "contention", b.hasOneHolderUnderContention)
 			b.run(t, "renewal", b.renewsManyLocks)
 			b.run(t, "loss", b.endsTheContextOfALostLock)
+			b.run(t, "stored values", b.extendsAndReleasesByValue)
 			b.run(t, "leader", b.electsOneLeader)
 			b.run(t, "readers", b.sharesAmongReaders)
 			b.run(t, "permits", b.limitsPermits)
@@ -173,6 +174,27 @@ func (b *bestEffortTest) endsTheContextOfALostLock(ctx context.Context, t *testi
 	mustMatch(t, k.Extend(ctx), redlock.ErrLost)
 	<-k.Context().Done()
 	mustMatch(t, context.Cause(k.Context()), redlock.ErrLost)
+}
+
+func (b *bestEffortTest) extendsAndReleasesByValue(ctx context.Context, t *testing.T) {
+	for _, name := range manyNames("stored") {
+		theirs := b.newMutex(name)
+		mustSucceed(t, theirs.LockContext(ctx))
+		b.extendAndRelease(ctx, t, name, theirs.Value())
+		ours := must(b.fromClient.TryLock(ctx, name, redlock.Lease(time.Minute)))
+		b.extendAndRelease(ctx, t, name, must(ours.Detach()))
+	}
+}
+
+func (b *bestEffortTest) extendAndRelease(ctx context.Context, t *testing.T, name, value string) {
+	must(b.fromURL.Extend(ctx, name, value, time.Hour))
+	if left := must(b.client.PTTL(ctx, name).Result()); left <= time.Minute {
+		t.Errorf("%s has %v left", name, left)
+	}
+	mustSucceed(t, b.fromURL.Release(ctx, name, value))
+	mustMatch(t, b.fromURL.Release(ctx, name, value), redlock.ErrLost)
+	_, err := b.fromURL.Extend(ctx, name, value, time.Hour)
+	mustMatch(t, err, redlock.ErrLost)
 }
 
 func (b *bestEffortTest) electsOneLeader(ctx context.Context, t *testing.T) {
