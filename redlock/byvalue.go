@@ -32,7 +32,7 @@ func (l *Locker) Release(ctx context.Context, name, value string) error {
 // [Locker.Resume], it leaves the value and the token as they are, so any process can call it any number of times.
 // Extend starts no renewal, and leaves nothing for Close to release.
 //
-// Store the value that [Lock.Detach] returns, or the [Lock.Value] of a [Lease]. A Lock that is not detached learns of an
+// Store the value that [Lock.Detach] returns, or the [Lock.Value] of a [Lease]. A Lease that is not detached learns of an
 // Extend only if its own Locker makes the call. When it runs out, it leaves its keys on the nodes. It releases them only
 //
 //   - in its Unlock, at any time.
@@ -43,14 +43,14 @@ func (l *Locker) Release(ctx context.Context, name, value string) error {
 // The value may be that of an exclusive or a shared lock, but not of a permit. It may also be one that redsync or
 // redislock has written, provided that no other lock ever has the same value, and that its 12th byte is not "~".
 //
-// Extend never shortens a lock, and never brings back one that has ended. So unless this Locker has the Lock,
-// it does not set the value again on a node that has lost it.
-// What [Lease] says of locks above 10 s applies here too. Extend makes one attempt, and returns
+// Extend never shortens a lock, and never brings back one that has ended. So unless this Locker has the Lock, Extend
+// does not set the value again on a node that has lost it. What [Lease] says of locks above 10 s applies here too.
+// Extend makes one attempt, and returns
 //
 //   - [ErrLost] if a majority of the nodes does not have the value: the lock has expired, was released, or never
 //     existed.
-//   - [ErrNoQuorum] if too few nodes answered in time. The lock lasts as long as before, and Extend can be tried
-//     again. A node in quarantine confirms no ttl above the [Locker.MaxTTL], but does confirm a shorter one.
+//   - [ErrNoQuorum] if too few nodes answered in time. The lock lasts at least as long as before, and Extend can be
+//     tried again. A node in quarantine confirms no ttl above the [Locker.MaxTTL], but does confirm a shorter one.
 //   - an error that matches ctx.Err() when ctx ends.
 //   - [ErrConfig] if the name, the value or ttl is not valid.
 //   - [ErrClosed] after Close.
