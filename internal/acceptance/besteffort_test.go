@@ -1,12 +1,16 @@
 package acceptance_test
 
 import (
+	"context"
+	"net"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	resp "github.com/alicebob/miniredis/v2/server"
+	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/multilock"
@@ -139,6 +143,44 @@ func TestBestEffortLocksOnACacheThatHasEvicted(t *testing.T) {
 	unguarded := i.closing(i.open("?guard=off"))
 	i.fails(errOf(unguarded.TryLock(i.ctx(), "lock:a")), redlock.ErrNoQuorum, redlock.ErrConfig, "noeviction", "WithBestEffort")
 	i.try(i.closing(i.open("?guard=off", redlock.WithBestEffort())), "lock:a")
+}
+
+// After a planned failover the old master serves its open connections for ten seconds more, while redsync has moved.
+func TestBestEffortLeavesAMasterThatSentinelHasReplaced(t *testing.T) {
+	t.Parallel()
+	redlocktest.RequireServer(t)
+	b := &bed{T: t, Fleet: redlocktest.New(t, 2, redlocktest.Processes(), redlocktest.Args("--repl-diskless-sync-delay", "0"))}
+	old, promoted := b.Node(0), b.Node(1)
+	var master atomic.Pointer[redlocktest.Node]
+	master.Store(old)
+	client := b.owned(redis.NewClient(&redis.Options{
+		Addr: "FailoverClient", // This is how go-redis marks a client whose Dialer asks a Sentinel.
+		Dialer: func(ctx context.Context, network, _ string) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, network, master.Load().Addr())
+		},
+	}))
+	l := b.closing(redlock.New([]redis.UniversalClient{client}, patient(long, []redlock.Option{redlock.WithBestEffort()})...))
+	host, port, _ := net.SplitHostPort(old.Addr())
+	b.ok(promoted.Client().Do(b.ctx(), "replicaof", host, port).Err())
+	k := b.try(l, "lock:held")
+	for ctx := b.ctx(); promoted.Client().Exists(ctx, k.Name()).Val() == 0; {
+		b.ok(ctx.Err())
+		time.Sleep(20 * time.Millisecond)
+	}
+	time.Sleep(1200 * time.Millisecond) // A periodic check sees the replica.
+
+	b.ok(promoted.Client().Do(b.ctx(), "replicaof", "no", "one").Err())
+	master.Store(promoted)
+	for i, hasMoved := 0, false; !hasMoved; i++ {
+		if i == 100 {
+			t.Fatal("locks still go to the old master")
+		}
+		time.Sleep(50 * time.Millisecond)
+		name := b.try(l, "lock:"+strconv.Itoa(i)).Name()
+		hasMoved = promoted.Client().Exists(b.ctx(), name).Val() == 1
+	}
+	b.ok(k.Extend(b.ctx()))
+	b.check(promoted.Client().Exists(b.ctx(), "redlock:epoch").Val() == 0, "best effort has written an epoch")
 }
 
 func TestAnIdleBestEffortLockerSendsNothing(t *testing.T) {

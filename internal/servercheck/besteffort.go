@@ -35,6 +35,7 @@ func DescribeForBestEffort(ctx context.Context, conn driver.Conn, namespace keys
 	}
 	d.RunID = InfoField(serverInfo, "run_id")
 	d.IsMaster = InfoField(replicationInfo, "slave_read_only") != "1"
+	d.replicationInfo = replicationInfo
 	d.InCluster = isInCluster(serverInfo)
 	if d.InCluster {
 		d.Placement = keyspace.ByHashTag // The user may lack the right to the keys of the probe.

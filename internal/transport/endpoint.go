@@ -52,14 +52,17 @@ type endpointState struct {
 }
 
 // followsEndpoint reports whether the node has to notice a failover by itself. Without the restart guard nothing is
-// promised after one.
+// promised after one, except that best effort follows Sentinel as redsync does.
 func (n *Node) followsEndpoint() bool {
-	return n.options.Guard && !n.target.Failover && !n.target.Cluster && n.hashSlot == nil
+	hasPlainAddress := !n.target.Failover && !n.target.Cluster && n.hashSlot == nil
+	return n.options.Guard && hasPlainAddress || n.followsSentinelWithoutGuard()
 }
 
 // readReplicationIfNeededLocked is the part of the periodic check that watches the replicas.
 func (n *Node) readReplicationIfNeededLocked() {
-	if n.address.endpoint.isReplicated {
+	e := &n.address.endpoint
+	// Best effort does not read INFO memory, which would show a first replica. A server without a runID refuses INFO.
+	if e.isReplicated || n.options.BestEffort && e.runID != "" {
 		n.submitInternalLocked(protocol.Request{Op: protocol.OpReadReplication})
 	}
 }
@@ -105,7 +108,7 @@ func (n *Node) recordReplicationLocked(runID string, replication servercheck.Rep
 	}
 	e.replication = replication
 
-	if replication.Replicas > 0 && !e.warned && n.options.OnReplicas != nil {
+	if replication.Replicas > 0 && !n.target.Failover && !e.warned && n.options.OnReplicas != nil {
 		e.warned = true
 		n.afterUnlockLocked(func() { n.options.OnReplicas(n.Addr(), errHasReplicas) })
 	}
@@ -118,7 +121,9 @@ func (n *Node) handleReplicationInfoLocked(info string) {
 		n.address.connLeadsToOldServer = false
 		n.activeWorker.mustReconnect = true
 		n.activeWorker.connIsUnusable = true
-		n.submitInternalLocked(n.watchRequest()) // The worker connects only if it has a request to send.
+		if n.options.Guard {
+			n.submitInternalLocked(n.watchRequest()) // The worker connects only if it has a request to send.
+		}
 		return
 	}
 	// The last handshake may have been that of a Check, with another server. So the connection says whose INFO this is.

@@ -25,7 +25,9 @@ func (n *Node) checkServerPeriodically() {
 	if n.breaker.Open {
 		return // The handshake of each probe makes the same checks.
 	}
-	n.submitInternalLocked(protocol.Request{Op: protocol.OpReadEvictionPolicy})
+	if !n.options.BestEffort {
+		n.submitInternalLocked(protocol.Request{Op: protocol.OpReadEvictionPolicy})
+	}
 	if n.options.Guard {
 		n.submitInternalLocked(n.watchRequest())
 	}

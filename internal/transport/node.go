@@ -201,7 +201,7 @@ func New(client driver.Client, options Options) *Node {
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.patientCtx = driver.Patient(n.ctx)
 	n.address.untilServerChanges, n.address.signalServerChanged = context.WithCancel(n.ctx)
-	if options.Guard || !target.Cluster && !options.BestEffort {
+	if options.Guard || !target.Cluster && !options.BestEffort || n.followsSentinelWithoutGuard() {
 		n.mu.Lock()
 		n.monitorTimer = time.AfterFunc(n.monitorInterval(), n.checkServerPeriodically)
 		n.mu.Unlock()

@@ -40,6 +40,12 @@ func (n *Node) describeServer(ctx context.Context, conn driver.Conn) (serverchec
 	return server, err
 }
 
+// followsSentinelWithoutGuard reports whether a best-effort node has to notice by itself that Sentinel has promoted a
+// replica. go-redis then closes the connections of its own pool, but the old master serves others for ten seconds more.
+func (n *Node) followsSentinelWithoutGuard() bool {
+	return n.options.BestEffort && n.target.Failover && !n.target.Pooled
+}
+
 // adaptToProxy takes the error of a handshake. If best effort allows it, the node goes on without handshakes where a proxy
 // closes each connection that has one. adaptToProxy reports whether it has made that change.
 func (n *Node) adaptToProxy(err error) bool {
