@@ -183,6 +183,19 @@ func TestBestEffortLeavesAMasterThatSentinelHasReplaced(t *testing.T) {
 	b.check(promoted.Client().Exists(b.ctx(), "redlock:epoch").Val() == 0, "best effort has written an epoch")
 }
 
+// Since Redis 7 a new user has no channels. Its waiters must not spend a node timeout on a subscription.
+func TestABestEffortWaiterWithoutChannelsRetriesAtOnce(t *testing.T) {
+	t.Parallel()
+	redlocktest.RequireServer(t)
+	b := &bed{T: t, Fleet: redlocktest.New(t, 1, redlocktest.Processes())}
+	admin := b.Node(0).Client()
+	b.ok(admin.Do(b.ctx(), "acl", "setuser", "app", "on", ">secret", "~*", "resetchannels", "+@all", "-@dangerous").Err())
+	url := "redis://app:secret@" + b.Node(0).Addr() + "?guard=best-effort"
+	l := b.closing(redlock.Open([]string{url}, redlock.WithTTL(time.Minute), redlock.WithNodeTimeout(10*time.Second)))
+	b.ok(admin.Set(b.ctx(), "lock:a", "another's", 200*time.Millisecond).Err())
+	b.ok(errOf(l.Lock(b.within(5*time.Second), "lock:a")))
+}
+
 func TestAnIdleBestEffortLockerSendsNothing(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *bed) {

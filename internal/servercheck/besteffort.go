@@ -12,10 +12,17 @@ import (
 	"github.com/quorumlock/redlock/internal/wire"
 )
 
+// publishProbe returns "table" if the user may not publish on a channel. It is a script, because a proxy may close the
+// connection on a PUBLISH.
+const publishProbe = "return type(redis.pcall('PUBLISH', ARGV[1], ''))"
+
 // DescribeForBestEffort is [Describe] for a client that needs nothing but scripts with one key. It finds out where
 // the keys are, and uses INFO only if that is allowed. The result reports no eviction policy and lacks no command.
 func DescribeForBestEffort(ctx context.Context, conn driver.Conn, namespace keyspace.Namespace) (Description, error) {
-	commands := append(placementProbes(namespace), []any{"info", "server"}, []any{"info", "replication"})
+	commands := append(placementProbes(namespace),
+		[]any{"info", "server"},
+		[]any{"info", "replication"},
+		[]any{"eval", publishProbe, 0, namespace.Qualify(keyspace.Channel("probe"))})
 	results, err := queryEach(ctx, conn, commands)
 	if err != nil {
 		return Description{}, err
@@ -35,6 +42,7 @@ func DescribeForBestEffort(ctx context.Context, conn driver.Conn, namespace keys
 	}
 	d.RunID = InfoField(serverInfo, "run_id")
 	d.IsMaster = InfoField(replicationInfo, "slave_read_only") != "1"
+	d.RefusesMessages = results[4].Value == "table"
 	d.replicationInfo = replicationInfo
 	d.InCluster = isInCluster(serverInfo)
 	if d.InCluster {

@@ -28,6 +28,9 @@ type Description struct {
 	InCluster bool
 	// Placement says which keys are on one server. Only [DescribeForBestEffort] accepts any but keyspace.OneServer.
 	Placement keyspace.Placement
+	// RefusesMessages says that the user may not use the channels that wake waiters. Only
+	// [DescribeForBestEffort] finds that out.
+	RefusesMessages bool
 	// NeedsWitness says that scripts may not call INFO, so that the restart guard works only with a witness.
 	NeedsWitness bool
 	// EvictionPolicy is the server's maxmemory-policy, or empty if the server never evicts keys.

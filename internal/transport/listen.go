@@ -16,7 +16,7 @@ func (n *Node) Listen(
 ) (stop func(), ok bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.target.Deaf || n.Placement() != keyspace.OneServer || n.closed {
+	if n.target.Deaf || n.refusesMessages.Load() || n.Placement() != keyspace.OneServer || n.closed {
 		return nil, false
 	}
 	onMessageOfNode := func(message protocol.Message) {

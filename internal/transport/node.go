@@ -97,6 +97,8 @@ type Node struct {
 	usesWitness atomic.Bool
 	// placement holds a keyspace.Placement.
 	placement atomic.Int32
+	// refusesMessages says that the user may not use the channels that wake waiters. Only best effort finds that out.
+	refusesMessages atomic.Bool
 	// omitsHandshake says that new connections are used unchecked. On a Cluster any of many servers may reply, so a
 	// handshake with one would prove nothing. A proxy such as twemproxy would close the connection.
 	omitsHandshake atomic.Bool

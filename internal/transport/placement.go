@@ -36,6 +36,7 @@ func (n *Node) describeServer(ctx context.Context, conn driver.Conn) (serverchec
 	server, err := servercheck.DescribeForBestEffort(ctx, conn, keyspace.Namespace(rules.Namespace))
 	if err == nil {
 		n.placement.Store(int32(server.Placement))
+		n.refusesMessages.Store(server.RefusesMessages)
 	}
 	return server, err
 }
