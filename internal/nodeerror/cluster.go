@@ -14,8 +14,11 @@ const ClusterMemberAdvice = "the node is part of a Redis Cluster: write redis+cl
 const VotersWarning = "without best effort its locks then have keys of their own, and do not exclude those of redsync or other libraries: " +
 	"follow docs/migration.md"
 
+// BestEffortAdviceForClusterMember is [BestEffortAdvice] for one server of a cluster, which has only some of the names.
+const BestEffortAdviceForClusterMember = BestEffortAdvice + " (that too needs the whole cluster)"
+
 // ErrClusterMember refuses one server of a Redis Cluster as a node.
-var ErrClusterMember = fmt.Errorf("%w: %s; %s", ErrConfig, ClusterMemberAdvice, BestEffortAdvice)
+var ErrClusterMember = fmt.Errorf("%w: %s; %s", ErrConfig, ClusterMemberAdvice, BestEffortAdviceForClusterMember)
 
 // These errors say why a node that is a hash slot has no vote for now (R18). Each is a session fault, because the
 // next connection looks for the slot's master again.

@@ -18,6 +18,7 @@ const (
 // CutBestEffortAdvice removes the library's advice to use best effort from a message, and reports whether it was there.
 // The library gives that advice once for each node, and names an option of Go.
 func CutBestEffortAdvice(message string) (rest string, found bool) {
-	rest = strings.ReplaceAll(message, "; "+nodeerror.BestEffortAdvice, "")
+	rest = strings.ReplaceAll(message, "; "+nodeerror.BestEffortAdviceForClusterMember, "")
+	rest = strings.ReplaceAll(rest, "; "+nodeerror.BestEffortAdvice, "")
 	return rest, rest != message
 }
