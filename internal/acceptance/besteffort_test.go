@@ -148,13 +148,23 @@ func TestBestEffortLocksOnACacheThatHasEvicted(t *testing.T) {
 // After a planned failover the old master serves its open connections for ten seconds more, while redsync has moved.
 func TestBestEffortLeavesAMasterThatSentinelHasReplaced(t *testing.T) {
 	t.Parallel()
+	for _, right := range []string{"+info", "-info"} {
+		t.Run(right, func(t *testing.T) { leaveReplacedMaster(t, right) })
+	}
+}
+
+func leaveReplacedMaster(t *testing.T, rightToInfo string) {
+	t.Parallel()
 	redlocktest.RequireServer(t)
 	b := &bed{T: t, Fleet: redlocktest.New(t, 2, redlocktest.Processes(), redlocktest.Args("--repl-diskless-sync-delay", "0"))}
 	old, promoted := b.Node(0), b.Node(1)
+	b.doAll(b.Nodes(), "acl", "setuser", "app", "on", ">secret", "~*", "&*", "+@all", rightToInfo)
 	var master atomic.Pointer[redlocktest.Node]
 	master.Store(old)
 	client := b.owned(redis.NewClient(&redis.Options{
-		Addr: "FailoverClient", // This is how go-redis marks a client whose Dialer asks a Sentinel.
+		Username: "app",
+		Password: "secret",
+		Addr:     "FailoverClient", // This is how go-redis marks a client whose Dialer asks a Sentinel.
 		Dialer: func(ctx context.Context, network, _ string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, network, master.Load().Addr())
 		},
@@ -167,7 +177,7 @@ func TestBestEffortLeavesAMasterThatSentinelHasReplaced(t *testing.T) {
 		b.ok(ctx.Err())
 		time.Sleep(20 * time.Millisecond)
 	}
-	time.Sleep(1200 * time.Millisecond) // A periodic check sees the replica.
+	time.Sleep(1200 * time.Millisecond) // A periodic check sees the replica, or the address of the master.
 
 	b.ok(promoted.Client().Do(b.ctx(), "replicaof", "no", "one").Err())
 	master.Store(promoted)

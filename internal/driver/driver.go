@@ -36,6 +36,12 @@ type UnpooledConnector interface {
 	ConnectUnpooled() Conn
 }
 
+// PeerFinder is a Client that can tell where a new connection would lead, without the help of the server.
+type PeerFinder interface {
+	// FindPeer opens and closes a connection, and returns its remote address.
+	FindPeer(ctx context.Context) (string, error)
+}
+
 // HelloOmitter is a Client whose library begins each connection with HELLO, and that can leave the command out.
 type HelloOmitter interface {
 	// OmitHello makes later connections log in with AUTH, as on a server that does not know HELLO.

@@ -3,9 +3,12 @@ package goredis
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/internal/driver"
 )
 
 // DialRaw implements servercheck.RawDialer.
@@ -21,4 +24,17 @@ func (b *borrowedClient) DialRaw(ctx context.Context) (net.Conn, error) {
 	}
 	options := inner.Options()
 	return options.Dialer(ctx, options.Network, options.Addr)
+}
+
+// FindPeer implements driver.PeerFinder.
+func (c *ownConnectionsClient) FindPeer(ctx context.Context) (string, error) {
+	conn, err := c.dialer.dial(ctx, c.options.Network, c.options.Addr)
+	if err != nil {
+		return "", err
+	}
+	defer conn.Close()
+	if failed, ok := conn.(driver.NoConn); ok {
+		return "", failed.Err
+	}
+	return fmt.Sprint(conn.RemoteAddr()), nil
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/driver"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/servercheck"
 )
@@ -47,6 +48,8 @@ type endpointState struct {
 	lookedAt  time.Time
 	// replacedRunID identifies the last master for which a successor was found.
 	replacedRunID string
+	// peer is the remote address that lookForNewPeer has found last, or empty.
+	peer string
 	// warned says that OnReplicas has been called.
 	warned bool
 }
@@ -64,7 +67,37 @@ func (n *Node) readReplicationIfNeededLocked() {
 	// Best effort does not read INFO memory, which would show a first replica. A server without a runID refuses INFO.
 	if e.isReplicated || n.options.BestEffort && e.runID != "" {
 		n.submitInternalLocked(protocol.Request{Op: protocol.OpReadReplication})
+		return
 	}
+	finder, canFindPeer := n.client.(driver.PeerFinder)
+	if n.options.BestEffort && canFindPeer && !e.isLooking {
+		e.isLooking = true
+		n.goroutines.Go(func() { n.lookForNewPeer(finder) })
+	}
+}
+
+// lookForNewPeer follows Sentinel for a user who may not run INFO. The node moves whenever a new connection reaches
+// another address than the last one. That includes the first look, since a failover may have come before it.
+func (n *Node) lookForNewPeer(finder driver.PeerFinder) {
+	ctx, cancel := n.withConnectTimeout(n.ctx)
+	defer cancel()
+	peer, err := finder.FindPeer(ctx)
+
+	n.mu.Lock()
+	defer n.unlockAndRunCallbacks()
+	e := &n.address.endpoint
+	e.isLooking = false
+	if err == nil && peer != e.peer {
+		e.peer = peer
+		n.leaveOldServerLocked()
+	}
+}
+
+// leaveOldServerLocked replaces the open connection. An idle worker does that before it sends the request that is queued
+// here, and a busy one when it handles the reply.
+func (n *Node) leaveOldServerLocked() {
+	n.address.connLeadsToOldServer = true
+	n.submitInternalLocked(protocol.Request{Op: protocol.OpReadReplication})
 }
 
 // noticeFirstReplicaLocked starts to watch the replicas if INFO memory, which each periodic check reads anyway, shows
@@ -159,8 +192,6 @@ func (n *Node) lookForSuccessor(runID string, current servercheck.Replication) {
 	n.address.endpoint.isLooking = false
 	if isSuccessor && n.address.endpoint.runID == runID && !n.closed {
 		n.address.endpoint.replacedRunID = runID
-		n.address.connLeadsToOldServer = true
-		// An idle worker moves before it sends this request, and a busy one when it handles the reply.
-		n.submitInternalLocked(protocol.Request{Op: protocol.OpReadReplication})
+		n.leaveOldServerLocked()
 	}
 }

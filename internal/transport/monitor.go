@@ -119,10 +119,10 @@ func (n *Node) updateEvictionStateLocked(evictedKeys string) {
 func (n *Node) handleInfoLocked(op protocol.Op, result wire.Result) {
 	info, ok := result.Value.(string)
 	switch {
+	case op == protocol.OpReadReplication && (ok || n.address.connLeadsToOldServer):
+		n.handleReplicationInfoLocked(info)
 	case !ok:
 		// The server refused INFO, as it does while it is busy. The last known state is kept.
-	case op == protocol.OpReadReplication:
-		n.handleReplicationInfoLocked(info)
 	case op == protocol.OpReadEvictionCount:
 		n.updateEvictionStateLocked(servercheck.InfoField(info, "evicted_keys"))
 	case servercheck.EvictionPolicy(info) != n.evictionPolicy:
