@@ -28,6 +28,8 @@ type twoShards struct {
 	ring    *redis.Ring
 	a, b    *redlocktest.Node
 	isMoved atomic.Bool
+	// isRemoved says that the Locker has closed.
+	isRemoved atomic.Bool
 
 	mu sync.Mutex
 	// statuses has the kind of each NodeDown and NodeUp.
@@ -45,6 +47,9 @@ func (s *twoShards) Get(key string) string {
 func (s *twoShards) observe(_ context.Context, event redlock.Event) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if event.Kind == redlock.NodeRemoved {
+		s.isRemoved.Store(true)
+	}
 	if event.Kind == redlock.NodeDown || event.Kind == redlock.NodeUp {
 		s.statuses = append(s.statuses, event.Kind)
 	}
@@ -87,10 +92,13 @@ func onTwoShards(t *testing.T, test func(*testing.T, *twoShards)) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		defer time.Sleep(time.Minute) // go-redis needs some time to give up on a silent shard.
 		defer s.ring.Close()
-		// The pipelines for a silent shard must end first. go-redis may panic if one begins while its Ring is closed.
-		defer time.Sleep(time.Minute)
-		defer s.Close()
+		defer func() {
+			if s.Locker != nil {
+				_ = s.Close()
+			}
+		}()
 		test(t, s)
 	})
 }
@@ -201,6 +209,92 @@ func TestReadersMustBeOnTheShardOfTheirName(t *testing.T) {
 			if _, err := s.TryRLock(t.Context(), name); !errors.Is(err, want) {
 				t.Errorf("TryRLock(%q) returned %v, want %v", name, err, want)
 			}
+		}
+	})
+}
+
+// slowPipelineHook delays each pipeline, as a busy scheduler may, and then calls itself.
+type slowPipelineHook func()
+
+func (slowPipelineHook) DialHook(next redis.DialHook) redis.DialHook          { return next }
+func (slowPipelineHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook { return next }
+
+func (h slowPipelineHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(ctx context.Context, cmds []redis.Cmder) error {
+		time.Sleep(time.Millisecond)
+		h()
+		return next(ctx, cmds)
+	}
+}
+
+// go-redis may panic if a pipeline begins while its Ring is being closed.
+func TestNoPipelineBeginsOnARingAfterClose(t *testing.T) {
+	for _, closeAfter := range []time.Duration{time.Microsecond, 10 * time.Millisecond, time.Second} {
+		onTwoShards(t, func(t *testing.T, s *twoShards) {
+			var isClosed atomic.Bool
+			s.ring.AddHook(slowPipelineHook(func() {
+				if isClosed.Load() {
+					t.Errorf("a pipeline began after a Close at %v", closeAfter)
+				}
+			}))
+			s.a.Pause()
+			go func() { _, _ = s.Inspect(t.Context(), "a") }()
+			time.Sleep(closeAfter)
+			_ = s.Close()
+			isClosed.Store(true)
+		})
+	}
+}
+
+// The Locker is never closed, so the bubble fails if a goroutine of a shard is left.
+func TestShardsOfAnUnclosedLockerRest(t *testing.T) {
+	use := func(t *testing.T, s *twoShards) {
+		for _, name := range []string{"a", "b"} {
+			if err := s.mustLock(t, name).Unlock(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		s.a.Kill()
+		_, _ = s.Inspect(t.Context(), "a")
+	}
+	t.Run("dropped", func(t *testing.T) {
+		onTwoShards(t, func(t *testing.T, s *twoShards) {
+			use(t, s)
+			s.Locker = nil
+			collectAndWait()
+			time.Sleep(time.Minute)
+			if !s.isRemoved.Load() {
+				t.Error("the Locker is still open")
+			}
+		})
+	})
+	t.Run("closed Ring", func(t *testing.T) {
+		var kept *redlock.Locker
+		onTwoShards(t, func(t *testing.T, s *twoShards) {
+			use(t, s)
+			kept, s.Locker = s.Locker, nil
+		})
+		runtime.KeepAlive(kept)
+	})
+}
+
+func TestDroppedLockerRepeatsTheReleasesOfAShard(t *testing.T) {
+	onTwoShards(t, func(t *testing.T, s *twoShards) {
+		lock, err := s.TryLock(t.Context(), "a", redlock.Lease(time.Hour))
+		if err != nil {
+			t.Fatal(err)
+		}
+		s.a.Cut()
+		_ = lock.Unlock(t.Context())
+		s.Locker = nil
+		collectAndWait()
+		time.Sleep(time.Minute)
+		s.a.ResetConnections()
+		s.a.Mend()
+		time.Sleep(time.Minute)
+		collectAndWait()
+		if left, err := s.ring.Exists(t.Context(), "a").Result(); left != 0 || err != nil || !s.isRemoved.Load() {
+			t.Errorf("%d keys are left, with the error %v; the Locker is closed: %t", left, err, s.isRemoved.Load())
 		}
 	})
 }

@@ -108,8 +108,15 @@ func (b *borrowedClient) DropIdle() {
 	}
 }
 
-// Close leaves the client open, because it belongs to the program.
-func (b *borrowedClient) Close() { b.signalClosed() }
+// Close leaves the client open, because it belongs to the program. It waits for the pipelines of a Ring, because go-redis
+// may panic if one is just beginning when the program closes that Ring.
+func (b *borrowedClient) Close() {
+	b.signalClosed()
+	if _, isRing := Unwrap(b.client).(*redis.Ring); isRing {
+		<-b.backgroundConnect.start() // A run that begins now does nothing.
+		b.runner.Load().awaitEnd()
+	}
+}
 
 func (b *borrowedClient) Subscribe(context.Context, string, time.Duration, func(), func(string)) error {
 	return errors.ErrUnsupported

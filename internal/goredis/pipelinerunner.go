@@ -21,6 +21,7 @@ type pipelineRunner struct {
 	isReserved atomic.Bool
 	// started lets the first pipeline start the goroutine. All share it, because a new one would have to grow its stack.
 	started sync.Once
+	serving sync.WaitGroup
 	// begin passes the context of each pipeline to the goroutine, and finished passes its error back.
 	begin    chan context.Context
 	finished chan error
@@ -49,7 +50,7 @@ func (r *pipelineRunner) reserve() bool { return r.isReserved.CompareAndSwap(fal
 func (r *pipelineRunner) run(ctx context.Context, commands [][]any, results []wire.Result) error {
 	ctx, cancel := withActiveDeadline(ctx)
 	defer cancel()
-	r.started.Do(func() { go r.serve() })
+	r.started.Do(func() { r.serving.Go(r.serve) })
 	r.copyCommands(commands)
 	select {
 	case r.begin <- ctx:
@@ -87,6 +88,12 @@ func (r *pipelineRunner) release() {
 	r.results = r.results[:0]
 	r.buffer = r.buffer[:0]
 	r.isReserved.Store(false)
+}
+
+// awaitEnd waits for the goroutine, and lets no later pipeline start it. untilClosed must have ended.
+func (r *pipelineRunner) awaitEnd() {
+	r.started.Do(func() {})
+	r.serving.Wait()
 }
 
 func (r *pipelineRunner) serve() {
