@@ -19,7 +19,8 @@ import (
 //     [WithBestEffort] it is one node, and the key of a lock is its name.
 //   - The ClusterClient of redis.NewFailoverClusterClient is one master behind Sentinel. redis.NewUniversalClient
 //     returns one for a MasterName with RouteByLatency, RouteRandomly or IsClusterMode. The Locker makes its own
-//     connections, on which the client's hooks do not run.
+//     connections, on which the client's hooks do not run. With WithBestEffort it sends through the client, and has
+//     the limits of best effort on a cluster: no List, and sets only of names with a common {tag}.
 //   - A Ring or a MultiDBClient needs WithBestEffort.
 //
 // A struct of yours around a client counts as the client in it: see [node.Unwrap].
@@ -35,8 +36,12 @@ func NewUniversal(client redis.UniversalClient, opts ...Option) (*Locker, error)
 		return New([]redis.UniversalClient{client}, opts...)
 	}
 	s, faults := resolveOptions(opts)
+	isBehindSentinel := cluster.FollowsSentinel(inner.Options())
 	switch {
-	case cluster.FollowsSentinel(inner.Options()):
+	case isBehindSentinel && s.BestEffort:
+		// Only the client hears of a failover. Without the guard, the old master would grant locks until it is demoted.
+		return New([]redis.UniversalClient{client}, opts...)
+	case isBehindSentinel:
 		return newBehindSentinel(inner, s, faults)
 	case s.BestEffort:
 		return newOnWholeCluster(client, ClusterOptions{}, s, faults)

@@ -124,3 +124,28 @@ func TestNewUniversalBehindSentinel(t *testing.T) {
 	wantKey(t, mustOpen(t)(redlock.NewUniversal(plain)), plain, "plain", true, true)
 	wantKey(t, mustOpen(t)(redlock.NewUniversal(routed, redlock.WithBestEffort())), plain, "best effort", true, false)
 }
+
+// After a planned failover the old master takes writes for about 10 s, while other libraries use the new one.
+func TestBestEffortFollowsAFailoverClusterClient(t *testing.T) {
+	redlocktest.RequireServer(t)
+	t.Parallel()
+	group := sentineltest.NewGroup(t, sentineltest.Config{Replicas: 1, Settings: []string{"repl-diskless-sync-delay 0"}})
+	options := group.FailoverOptions()
+	options.RouteRandomly = true
+	routed := redis.NewFailoverClusterClient(options)
+	defer routed.Close()
+	locker := mustOpen(t)(redlock.NewUniversal(routed, redlock.WithBestEffort()))
+	wantKey(t, locker, group.Master().Client(), "before", true, false)
+
+	promoted, err := group.FailOver()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for began := time.Now(); time.Since(began) < 30*time.Second; time.Sleep(10 * time.Millisecond) {
+		master, err := routed.MasterForKey(t.Context(), "after")
+		if err == nil && strings.HasSuffix(master.Options().Addr, ":"+promoted.Port()) {
+			break
+		}
+	}
+	wantKey(t, locker, promoted.Client(), "after", true, false)
+}
