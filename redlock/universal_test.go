@@ -149,3 +149,34 @@ func TestBestEffortFollowsAFailoverClusterClient(t *testing.T) {
 	}
 	wantKey(t, locker, promoted.Client(), "after", true, false)
 }
+
+func TestBestEffortUnlocksWhileAHashSlotMoves(t *testing.T) {
+	redlocktest.RequireServer(t)
+	t.Parallel()
+	cluster := redlocktest.NewCluster(t, 3, redlocktest.ClusterReplicas(0))
+	client := cluster.Client()
+	locker := mustOpen(t)(redlock.NewUniversal(client, redlock.WithBestEffort()))
+	var locks []*redlock.Lock
+	lockBothKinds := func(place string) {
+		writer, writerErr := locker.Lock(t.Context(), "{b}writer on the "+place, redlock.Lease(time.Minute))
+		reader, readerErr := locker.RLock(t.Context(), "{b}reader on the "+place, redlock.Lease(time.Minute))
+		if err := errors.Join(writerErr, readerErr); err != nil {
+			t.Fatal(err)
+		}
+		locks = append(locks, writer, reader)
+	}
+	lockBothKinds("source")
+	const slotOfB = 3300
+	if _, err := cluster.BeginMove(slotOfB, cluster.MasterOf(16383)); err != nil {
+		t.Fatal(err)
+	}
+	lockBothKinds("target")
+	for _, lock := range locks {
+		if err := errors.Join(lock.Extend(t.Context()), lock.Unlock(t.Context())); err != nil {
+			t.Errorf("%s: %v", lock.Name(), err)
+		}
+		if left, err := client.Exists(t.Context(), lock.Name()).Result(); left != 0 || err != nil {
+			t.Errorf("%s: %d keys are left, with the error %v", lock.Name(), left, err)
+		}
+	}
+}

@@ -72,8 +72,16 @@ end
 -- returns false if no reader remains.
 local function expire_with_last_reader(key)
   local readers = readers_key(key)
-  local last = redis.call('ZREVRANGE', readers, 0, 0, 'WITHSCORES')[2]
-  local left = last and last - now_millis() or 0
+  local found = redis.pcall('ZREVRANGE', readers, 0, 0, 'WITHSCORES')
+  -- The set vanishes with its last member. While its hash slot moves, a command that names a missing key may fail.
+  if found.err and not string.find(found.err, 'non local key', 1, true) then
+    found = redis.call('ZREVRANGE', readers, 0, 0, 'WITHSCORES') -- This raises the error.
+  end
+  if not found[2] then
+    redis.call('DEL', key)
+    return false
+  end
+  local left = found[2] - now_millis()
   if left <= 0 then
     redis.call('DEL', key, readers)
     return false
