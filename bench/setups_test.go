@@ -149,7 +149,7 @@ func startSentinelWithoutReplica(t *testing.T) setUp {
 func startSentinelWithRouting(t *testing.T) setUp {
 	options := startSentinel(t)
 	options.RouteRandomly = true
-	return setUp{client: redis.NewFailoverClusterClient(options), refusal: "NewUniversal"}
+	return setUp{client: redis.NewFailoverClusterClient(options), placement: keyspace.ByHashTag, refusal: "NewUniversal"}
 }
 
 func startCluster(t *testing.T) setUp {
