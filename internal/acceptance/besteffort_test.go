@@ -58,6 +58,8 @@ func TestBestEffortSendsAProxyOneKeyAtATime(t *testing.T) {
 			k := i.try(l, "lock:a")
 			i.check(k.Token() == 0, "the token is %d", k.Token())
 			i.fails(errOf(multilock.New(l, "{a}1", "{a}2").Lock(i.ctx())), redlock.ErrNoQuorum, redlock.ErrConfig, "proxy")
+			time.Sleep(50 * time.Millisecond) // An idle node lets a caller without a deadline do its own round trip.
+			i.fails(errOf(multilock.New(l, "{a}1", "{a}2").TryLock(context.Background())), redlock.ErrNoQuorum, redlock.ErrConfig, "proxy")
 			i.fails(errOf(l.Semaphore("s", 2).Acquire(i.ctx())), redlock.ErrNoQuorum, redlock.ErrConfig, "proxy")
 			i.fails(errOf(l.List(i.ctx(), "")), redlock.ErrNoQuorum, "cannot be listed")
 			waiter := i.asks(l)
