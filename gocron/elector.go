@@ -38,7 +38,15 @@ func NewElector(locks *redlock.Locker, name string) (*Elector, error) {
 	if err := prepare(locks, name); err != nil {
 		return nil, err
 	}
-	return &Elector{locks: locks, name: name, longestQuarantine: defaultLongestQuarantine, turn: make(chan struct{}, 1)}, nil
+	// The nodes may have forgotten the leader by the time that the first job is due.
+	state, _ := locks.Inspect(context.Background(), name)
+	return &Elector{
+		locks:             locks,
+		name:              name,
+		longestQuarantine: defaultLongestQuarantine,
+		turn:              make(chan struct{}, 1),
+		followsAnother:    state.Held,
+	}, nil
 }
 
 // IsLeader is called by gocron when a job is due: nil says that it runs here.
@@ -48,7 +56,7 @@ func NewElector(locks *redlock.Locker, name string) (*Elector, error) {
 // share their attempts, so the last is answered as soon as the first.
 //
 // If nodes are in quarantine, as after a restart, IsLeader waits until they vote, unless
-// another host led when this one last asked. See [Elector.SetLongestQuarantine].
+// another host led at the last call, or at NewElector. See [Elector.SetLongestQuarantine].
 func (e *Elector) IsLeader(ctx context.Context) error {
 	if e.leads() {
 		return nil

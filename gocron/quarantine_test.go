@@ -40,6 +40,14 @@ func TestAQuarantineSkipsNoRun(t *testing.T) {
 		w.is(leader.IsLeader(w.Context()), nil)
 		w.is(follower.IsLeader(w.Context()), redlock.ErrNoQuorum)
 	})
+	bubble(t, "nor does a follower that has never asked", func(w *world) {
+		leader := w.elector(w.locks())
+		w.is(leader.IsLeader(w.Context()), nil)
+		follower := w.elector(w.locks())
+		w.emptyAllNodes()
+		w.is(leader.IsLeader(w.Context()), nil)
+		w.is(follower.IsLeader(w.Context()), redlock.ErrNoQuorum)
+	})
 	for _, longest := range []time.Duration{0, 5 * time.Second} {
 		bubble(t, "unless it is longer than "+longest.String(), func(w *world) {
 			l, err := redlockgocron.NewLocker(w.locks(), 2*time.Second)
