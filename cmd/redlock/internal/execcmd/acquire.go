@@ -65,9 +65,15 @@ func (c *Command) acquireOrWaitForNodes(ctx context.Context, lockers *groups.Gro
 	if !c.Try || !errors.Is(err, redlock.ErrNoQuorum) || !errors.Is(err, node.ErrQuarantine) {
 		return held, err
 	}
-	left := connect.QuarantineLeft(err, len(progress.fleets[0]))
-	if left > connect.LongQuarantine {
-		return held, fmt.Errorf("%w; --try waits out a quarantine above %v only with --wait-for-nodes", err, connect.LongQuarantine)
+	fleetSize := len(progress.fleets[0])
+	left := connect.QuarantineLeft(err, fleetSize)
+	if left == 0 {
+		// The quarantine may begin only when a replica or another node is back, and is then waited out in full.
+		held, err = c.tryWaitingForNodes(ctx, lockers, progress, waitBeyondQuarantine)
+		left = connect.QuarantineLeft(err, fleetSize)
+		if left == 0 || !errors.Is(err, redlock.ErrNoQuorum) {
+			return held, err
+		}
 	}
 	return c.tryWaitingForNodes(ctx, lockers, progress, left+waitBeyondQuarantine)
 }

@@ -21,7 +21,7 @@ type Command struct {
 	Names            nameList       `name:"name" required:"" sep:"none" placeholder:"NAME" help:"What to lock. Several times for several names: all are held, or none. At most 100, or 5000 with --shared."`
 	Wait             *time.Duration `placeholder:"DUR" xor:"wait" help:"How long to wait for the lock (default: for ever). A number alone is seconds, for every flag that is a time."`
 	Try              bool           `xor:"wait" help:"Do not wait for somebody who holds it."`
-	WaitForNodes     *time.Duration `placeholder:"DUR" help:"How long --try waits while too few nodes vote, for whatever reason; 0 for not at all (default: only for a quarantine of up to 1m)."`
+	WaitForNodes     *time.Duration `placeholder:"DUR" help:"How long --try waits while too few nodes vote, for whatever reason; 0 for not at all (default: only for the end of a quarantine)."`
 	Shared           bool           `xor:"kind" help:"Share the lock with others who do, while nobody has it alone."`
 	Permits          *int           `xor:"kind" placeholder:"N" help:"Let N in at a time: the name is that of a semaphore with so many permits, and one of them is held."`
 	ConflictExitCode uint8          `short:"E" default:"75" placeholder:"N" help:"Exit status if somebody else holds the lock (default: ${default})."`
