@@ -62,7 +62,8 @@ func (c *Command) acquireOrWaitForNodes(ctx context.Context, lockers *groups.Gro
 		return c.tryWaitingForNodes(ctx, lockers, progress, *c.WaitForNodes)
 	}
 	held, err := c.acquire(ctx, lockers)
-	if !c.Try || !errors.Is(err, redlock.ErrNoQuorum) || !errors.Is(err, node.ErrQuarantine) {
+	sawQuarantine := errors.Is(err, node.ErrQuarantine) || progress.hasSeenQuarantine()
+	if !c.Try || !errors.Is(err, redlock.ErrNoQuorum) || !sawQuarantine {
 		return held, err
 	}
 	fleetSize := len(progress.fleets[0])

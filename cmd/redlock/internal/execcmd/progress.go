@@ -49,6 +49,8 @@ type progressMonitor struct {
 	quarantineErrAt time.Time
 	// faultsByNode has an entry for each node: the reason why it is down, or nil.
 	faultsByNode map[string]error
+	// sawQuarantine is true once a node has reported that it is in quarantine.
+	sawQuarantine bool
 	// guardBypass describes a node on which this run bypasses the restart guard of other clients, or is empty.
 	guardBypass string
 }
@@ -78,6 +80,7 @@ func (m *progressMonitor) onEvent(_ context.Context, event redlock.Event) {
 		chans.TrySend(m.renewalAttempted, struct{}{})
 	case redlock.NodeAdded, redlock.NodeUp, redlock.NodeQuarantined:
 		m.faultsByNode[event.Node] = nil
+		m.sawQuarantine = m.sawQuarantine || errors.Is(event.Err, node.ErrQuarantine)
 		chans.TrySend(m.nodeChanged, struct{}{})
 	case redlock.NodeGuardBypassed:
 		m.guardBypass = fmt.Sprintf("node %s: %v", event.Node, event.Err)
@@ -92,6 +95,14 @@ func (m *progressMonitor) lastWaitReason() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.waitReason
+}
+
+// hasSeenQuarantine reports whether any node has been in quarantine. The error of an attempt may not tell, because a
+// round can be lost before that node has answered.
+func (m *progressMonitor) hasSeenQuarantine() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.sawQuarantine
 }
 
 // hasNodeDown reports whether any node of a fleet is down.
