@@ -65,8 +65,9 @@ func (e *Engine) explainWaitIfAllNodesAreNew(i int, state error) {
 	if allAreNew := e.warnings.recordNodeState(i, state, e.group.Size()); !allAreNew {
 		return
 	}
-	headStart, _ := e.group.OwnedNodes[i].NewFor()
-	wait := e.parts.Fleet.QuarantineDuration().Round(100*time.Millisecond) - headStart.Truncate(time.Second)
+	age, _ := e.group.OwnedNodes[i].NewFor()
+	headStart := max(0, age.Truncate(time.Second)-time.Second) // It begins with the first periodic check.
+	wait := e.parts.Fleet.QuarantineDuration().Round(100*time.Millisecond) - headStart
 	if wait > 0 {
 		e.settings.Events.Logger.Warn(fmt.Sprintf(firstWaitMessage, wait, e.settings.Keys.Namespace.Flag()))
 	}

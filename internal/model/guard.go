@@ -163,7 +163,9 @@ func (s *Server) admit(rules *node.Rules, req protocol.Admit) any {
 	if reasonOf(abstention) == "new" {
 		watch := s.currentWatch(rules, req)
 		if !req.ExpectEpoch && s.Data.epoch.identity == "" {
-			s.continueWatch(watch)
+			if req.GivesHeadStart {
+				s.continueWatch(watch)
+			}
 			return []any{resultNo, resultNo, resultNo, resultNo}
 		}
 		if toMillis(req.LongestTTL) > s.longestTTL(maxTTL) {

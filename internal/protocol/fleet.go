@@ -162,8 +162,10 @@ func WatchOf(req *Request) Watch {
 // [EpochStatus].
 type Admit struct {
 	// ExpectEpoch starts a quarantine even on a node that has no epoch record. If it is false, such a node
-	// is left untouched, so that it can still be bootstrapped.
+	// gets none, so that it can still be bootstrapped.
 	ExpectEpoch bool
+	// GivesHeadStart lets the time from now on count towards the quarantine of a node that gets no epoch record.
+	GivesHeadStart bool
 	// MinQuarantine is the shortest length of the quarantine.
 	MinQuarantine time.Duration
 	// LongestTTL is the longest TTL that any unlisted lock in the fleet may have, or 0 if the client does not know.
@@ -178,6 +180,7 @@ func (a Admit) Request() Request {
 	return Request{
 		Op:         OpAdmit,
 		Other:      formatFlag(a.ExpectEpoch),
+		Suffix:     formatFlag(a.GivesHeadStart),
 		Quarantine: a.MinQuarantine,
 		TTL:        a.LongestTTL,
 		Value:      formatUnlessZero(a.ClientUnixMillis),
@@ -188,6 +191,7 @@ func (a Admit) Request() Request {
 func AdmitOf(req *Request) Admit {
 	return Admit{
 		ExpectEpoch:      req.Other != "",
+		GivesHeadStart:   req.Suffix != "",
 		MinQuarantine:    req.Quarantine,
 		LongestTTL:       req.TTL,
 		ClientUnixMillis: parseUnsigned(req.Value),

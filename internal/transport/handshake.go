@@ -105,7 +105,7 @@ func (n *Node) runRestartGuardCheck(ctx context.Context, conn *identifiedConn) e
 func (n *Node) admit(ctx context.Context, conn *identifiedConn) error {
 	var encoder wire.Encoder
 	n.configureEncoder(&encoder)
-	req := n.newAdmitRequest()
+	req := n.newAdmit().Request()
 	values, err := servercheck.Query(ctx, conn, encoder.Encode([]*protocol.Request{&req}, true))
 	if err != nil {
 		return servercheck.ExplainWitnessError(err)
@@ -127,14 +127,14 @@ func (n *Node) admit(ctx context.Context, conn *identifiedConn) error {
 	return nil
 }
 
-// newAdmitRequest returns the request that starts the server's quarantine if it needs one.
-func (n *Node) newAdmitRequest() protocol.Request {
+// newAdmit returns the request that starts the server's quarantine if it needs one.
+func (n *Node) newAdmit() protocol.Admit {
 	return protocol.Admit{
 		ExpectEpoch:      n.missingEpochMeansDataLoss(),
 		MinQuarantine:    n.options.MinQuarantine,
 		LongestTTL:       n.epochs.LongestTTL(),
 		ClientUnixMillis: uint64(time.Now().UnixMilli()),
-	}.Request()
+	}
 }
 
 // missingEpochMeansDataLoss reports whether a server that lacks the epoch key should be treated as having lost its

@@ -38,7 +38,7 @@ func (n *Node) startQuarantineIfNeededLocked(req *protocol.Request, replyErr err
 	case replyErr == nodeerror.ErrEvicted && req.Op == protocol.OpWatch:
 		// After an eviction, only the periodic check starts the quarantine, and it keeps the connection.
 		// Otherwise a server that evicts all the time would get a new connection for every batch.
-		n.submitInternalLocked(n.newAdmitRequest())
+		n.submitInternalLocked(n.newAdmit().Request())
 	}
 }
 
@@ -94,7 +94,9 @@ func (n *Node) learnFromCheckLocked(reply *protocol.Reply, result wire.Result) {
 	if mayBeNew := reply.Err == nil && reply.MaxTTL == 0; mayBeNew {
 		// The request lets this time count towards the server's quarantine (headstart.lua). Nobody is told of that
 		// quarantine before a lock asks for the server's vote, since Bootstrap may skip it.
-		n.submitInternalLocked(n.newAdmitRequest())
+		admit := n.newAdmit()
+		admit.GivesHeadStart = true
+		n.submitInternalLocked(admit.Request())
 		return
 	}
 	abstention := wire.WhyNodeAbstains(result.Value, &n.options.Rules)

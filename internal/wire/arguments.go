@@ -351,6 +351,7 @@ func admitArguments(c *argumentCodec, req *protocol.Request) {
 	c.optionalUintArgument(&admit.ClientUnixMillis)
 	c.evictionStateArgument()
 	c.preparedTTL(&admit.LongestTTL)
+	c.boolArgument(&admit.GivesHeadStart)
 	if c.decoding {
 		*req = admit.Request()
 	}

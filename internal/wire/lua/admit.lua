@@ -8,12 +8,12 @@
 -- ARGV[2]     the number of nodes
 -- ARGV[3]     the shortest quarantine in ms
 -- ARGV[4]     '1' to start the quarantine of a node without an epoch too. Clients ask for that only
---               when they want a lock, or no fleet would stay new enough for Bootstrap. Until then the
---               node is only watched; see headstart.lua
+--               when they want a lock, or no fleet would stay new enough for Bootstrap
 -- ARGV[5]     the failover lag in ms, or '' for a node without replicas; see identify.lua
 -- ARGV[6]     the client's time in ms; see settle.lua
 -- ARGV[7]     the eviction state; see evictions.lua
 -- ARGV[8]     the longest TTL in ms that any unlisted lock may have, as far as the client knows, or 0
+-- ARGV[9]     '1' to watch a node that gets no epoch; see headstart.lua
 -- Result      what report_status returns, or {0, 0, 0, 0} without an epoch;
 --             or the abstention 'replica' or 'config' of check_vote
 
@@ -33,7 +33,9 @@ if redis.call('EXISTS', KEYS[1]) == 0 then
   local watch = name_watch(identity, ARGV[5])
   start, client_start = read_watch_start(KEYS[2], watch, now, ARGV[6])
   if ARGV[4] ~= '1' then
-    continue_watch(KEYS[2], watch, start, client_start)
+    if ARGV[9] == '1' then
+      continue_watch(KEYS[2], watch, start, client_start)
+    end
     return {0, 0, 0, 0}
   end
 end

@@ -6,7 +6,8 @@
 --
 -- The watch record is a string key: new|identity|evicted_keys|lag|start|client's start. The last two are the time in ms
 -- at which the watch began, by the node's clock and by that of a client. The record takes the place of the identity
--- record, which older clients accept on a new node. Whoever writes an epoch overwrites it.
+-- record, which older clients accept on a new node. Whoever writes an epoch overwrites it. The Bootstrap of the oldest
+-- clients accepts no key at all. So only the periodic check watches, and programs that start together are not affected.
 
 -- watch_life is how long in ms the record outlives a check. Without checks nobody would notice that replicas have left.
 local watch_life = silence_limit
