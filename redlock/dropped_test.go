@@ -252,3 +252,24 @@ func TestCallKeepsItsLockerOpen(t *testing.T) {
 		}
 	})
 }
+
+// A closed client that follows Sentinel cannot dial, so its node needs the connection that is open.
+func TestClosedFailoverClientKeepsItsConnection(t *testing.T) {
+	scripted(1).play(t, func(c *client) {
+		u := c.unclosed()
+		u.programs[0].Options().Addr = "FailoverClient"
+		l := u.newLocker(WithoutRestartGuard())
+		defer l.Close()
+		c.ok(l.Do(background, "x", doNothing))
+		u.closeClients()
+		traffic := u.traffic[0]
+		dials := traffic.dials.Load()
+		time.Sleep(5 * sec)
+		writes := traffic.writes.Load()
+		time.Sleep(time.Minute)
+		c.same("writes", traffic.writes.Load(), writes)
+		c.ok(errOf(l.Inspect(background, "x")))
+		c.ok(l.ForceUnlock(background, "x"))
+		c.same("dials", traffic.dials.Load(), dials)
+	})
+}

@@ -46,7 +46,8 @@ var errNoClients = errors.New("no nodes: give at least one client (five are usua
 // with the client's options, and a second connection for messages while a call waits.
 //
 // Close the Locker before its clients. A node whose client is closed grants and renews no lock. As
-// soon as the Locker holds nothing, it drops its connections to that node and stops checking it.
+// soon as the Locker holds nothing, it stops checking that node and drops its connections. Behind
+// Sentinel one stays open, since a closed client cannot find its master again.
 //
 // New asks every node for its identity. It returns
 //

@@ -2,7 +2,6 @@ package redlockrueidis
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -18,8 +17,7 @@ import (
 
 // FromClients is New for clients that exist already, each for one independent master or for
 // one that Sentinel names. A Cluster client is refused with ErrConfig. The clients stay the
-// caller's: Close leaves them open. Close the Locker first: once a client is
-// closed and the Locker holds nothing, it drops its connection, and that node grants no more locks.
+// caller's: Close leaves them open. Close the Locker first.
 //
 // The Locker takes dedicated connections, so its requests are never retried, cached or sent
 // to a replica. Leave room for four in BlockingPoolSize. A client does not show its
@@ -49,44 +47,19 @@ func FromClients(masters []rueidis.Client, opts ...redlock.Option) (*redlock.Loc
 type borrowed struct {
 	theirs rueidis.Client
 	target node.Target
-	// isLenderClosed reports whether the program has closed theirs.
-	isLenderClosed func() bool
 }
 
 func borrow(c rueidis.Client, number int) borrowed {
-	b := borrowed{theirs: c, isLenderClosed: newClosedCheck(c)}
 	if c.Mode() == rueidis.ClientModeSentinel {
-		b.target = node.Target{Name: fmt.Sprint("sentinel#", number), Failover: true}
-	} else {
-		b.target = node.Target{Name: strings.Join(slices.Sorted(maps.Keys(c.Nodes())), ",")}
+		return borrowed{c, node.Target{Name: fmt.Sprint("sentinel#", number), Failover: true}}
 	}
-	return b
+	return borrowed{c, node.Target{Name: strings.Join(slices.Sorted(maps.Keys(c.Nodes())), ",")}}
 }
 
 func (b borrowed) Target() node.Target { return b.target }
-func (b borrowed) Closed() bool        { return false } // A dedicated connection outlives its client.
-func (b borrowed) LenderClosed() bool  { return b.isLenderClosed() }
+func (b borrowed) Closed() bool        { return false } // it does not tell; its next connection fails
 func (b borrowed) Close()              {}
-func (b borrowed) Connect() node.Conn  { return borrowedConn{conn: &conn{dial: b.dedicate}, lender: b} }
-
-// borrowedConn tells a client that was closed from one that cannot connect. The library has one error for both.
-type borrowedConn struct {
-	*conn
-	lender borrowed
-}
-
-func (c borrowedConn) Do(ctx context.Context, commands [][]any, results []node.Result) error {
-	err := c.conn.Do(ctx, commands, results)
-	if !errors.Is(err, rueidis.ErrClosing) || !c.lender.LenderClosed() {
-		return err
-	}
-	for i := range results {
-		if errors.Is(results[i].Err, rueidis.ErrClosing) {
-			results[i].Err = errClientClosed
-		}
-	}
-	return errClientClosed
-}
+func (b borrowed) Connect() node.Conn  { return &conn{dial: b.dedicate} }
 
 // dedicate takes a connection. Dedicate has no context, and may wait for the pool or the server.
 // The connection is closed after its use, and never given back: a request may be under way. But one

@@ -27,7 +27,7 @@ var names = strings.NewReplacer(
 )
 
 func TestSameAsRueidis(t *testing.T) {
-	for _, file := range []string{"borrowed.go", "client.go", "closed.go", "options.go", "results.go", "setup.go", "client_test.go", "closed_test.go", "setup_test.go"} {
+	for _, file := range []string{"borrowed.go", "borrowed_test.go", "client.go", "options.go", "results.go", "setup.go", "client_test.go", "setup_test.go"} {
 		theirs, err := os.ReadFile("../rueidis/" + file)
 		if err != nil {
 			t.Fatal(err)

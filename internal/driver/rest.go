@@ -1,7 +1,8 @@
 package driver
 
-// Borrower is a Client that gets its connections from a client of the program. It has the method of node.Borrower.
+// Borrower is a Client that gets its connections from a client of the program.
 type Borrower interface {
+	// LenderClosed reports whether the program has closed that client. It must not block.
 	LenderClosed() bool
 }
 

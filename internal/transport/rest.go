@@ -9,6 +9,9 @@ import (
 
 // A Node that rests has no connection and no goroutine, and neither checks nor probes its server. It is not closed: the
 // next request wakes it. That request begins with a handshake, which makes up for the checks that were left out.
+//
+// Only a Node behind Sentinel keeps its connection if its client is closed, because that client cannot find the master
+// again. Such a Node grants nothing, but it still serves Inspect and releases. The connection ends with Close, or as garbage.
 
 // monitorPauseBeforeRest is how long the periodic checks pause after Rest has found a request under way. Otherwise
 // those of a distant server could keep the Node busy for ever.
@@ -31,9 +34,13 @@ func (n *Node) Rest(onWake func()) bool {
 		return false
 	}
 	n.onWake = onWake
+	n.stopIdleWorkerLocked()
+	if n.target.Failover && n.client.Closed() {
+		n.mu.Unlock()
+		return true
+	}
 	idleConn := n.idleConn
 	n.idleConn = nil
-	n.stopIdleWorkerLocked()
 	n.mu.Unlock()
 
 	if client, ok := n.client.(driver.IdleDropper); ok {
