@@ -11,6 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/driver"
+	"github.com/quorumlock/redlock/internal/neweroptions"
 )
 
 // maxLateConnAge is how long the connection of a late dial waits for a request. It exceeds the pause between two probes.
@@ -234,7 +235,11 @@ func (d *dialer) dial(ctx context.Context, network, addr string) (net.Conn, erro
 		})
 		defer overdue.Stop()
 	}
-	return d.dialWithin(ctx, d.timeout, network, addr)
+	conn, err := d.dialWithin(ctx, d.timeout, network, addr)
+	if d.sentinelChange != nil && mayHaveKeptUnreachableSentinel(err) {
+		d.sentinelChange.start() // The dial was not overdue if go-redis has remembered the time-out of an earlier one.
+	}
+	return conn, err
 }
 
 func (d *dialer) dialWithin(ctx context.Context, timeout time.Duration, network, addr string) (net.Conn, error) {
@@ -257,10 +262,27 @@ func (d *dialer) dialPastSilentSentinel(ctx context.Context, network, addr strin
 	defer cancel()
 	conn, err := d.programDial(sentinelDroppingContext{Context: firstTry}, network, addr)
 	firstTryTimedOut := err != nil && firstTry.Err() != nil && ctx.Err() == nil
-	if !firstTryTimedOut {
+	if mayHaveKeptUnreachableSentinel(err) && ctx.Err() == nil {
+		d.dropSentinel(ctx, network, addr)
+	} else if !firstTryTimedOut {
 		return conn, err
 	}
 	return d.dialWithin(ctx, d.sentinelTimeout+d.timeout, network, addr)
+}
+
+// mayHaveKeptUnreachableSentinel reports whether a dial has ended with an error after which go-redis keeps a Sentinel whose
+// host has vanished. Older versions take the time-out of a dial to it for the end of the caller's context.
+func mayHaveKeptUnreachableSentinel(err error) bool {
+	return errors.Is(err, context.DeadlineExceeded) && neweroptions.MayKeepUnreachableSentinel()
+}
+
+// dropSentinel makes go-redis give up its Sentinel, by a dial whose time has run out before anything is sent.
+func (d *dialer) dropSentinel(ctx context.Context, network, addr string) {
+	expired, cancel := context.WithTimeout(ctx, 0)
+	defer cancel()
+	if conn, err := d.programDial(sentinelDroppingContext{Context: expired}, network, addr); err == nil {
+		_ = conn.Close()
+	}
 }
 
 var errSentinelSilent = errors.New("the Sentinel has not answered in time")

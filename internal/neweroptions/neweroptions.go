@@ -5,6 +5,7 @@
 package neweroptions
 
 import (
+	"fmt"
 	"reflect"
 
 	"github.com/redis/go-redis/v9"
@@ -33,6 +34,13 @@ func AuthEmptyPassword(options *redis.Options) bool {
 func InheritFromCluster(server *redis.Options, cluster *redis.ClusterOptions) {
 	*field[string](server, "NodeAddress") = server.Addr
 	*field[bool](server, "AuthEmptyPassword") = *field[bool](cluster, "AuthEmptyPassword")
+}
+
+// MayKeepUnreachableSentinel reports whether go-redis is older than 9.24, the first that is known to leave such a Sentinel.
+func MayKeepUnreachableSentinel() bool {
+	var minor int
+	_, err := fmt.Sscanf(redis.Version(), "9.%d", &minor)
+	return err == nil && minor < 24
 }
 
 // field returns the address of a field. If go-redis has no field of that name and type, it returns the address of
