@@ -90,7 +90,7 @@ func TestClusterAsANode(t *testing.T) {
 		// The slots of a semaphore and its queue share a hash slot, and the names of a set must.
 		alone := t.lockerOf([]redis.UniversalClient{cluster}, long, redlock.WithoutRestartGuard(), redlock.WithoutFencing())
 		t.waitForAPermit(alone)
-		t.fails(errOf(multilock.New(alone, "lock:foo", "lock:bar").Lock(t.ctx())), redlock.ErrNoQuorum, "{tag}")
+		t.fails(errOf(multilock.New(alone, "lock:foo", "lock:bar").Lock(t.ctx())), redlock.ErrNoQuorum, redlock.ErrConfig, "{tag}")
 		set, err := multilock.New(alone, "lock:{x}foo", "lock:{x}bar").Lock(t.ctx())
 		t.check(err == nil && len(t.Keys("lock:*")) == 2 && set.Unlock(t.ctx()) == nil, "a set of one slot: %v", err)
 		t.nothingLeft()

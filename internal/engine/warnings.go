@@ -43,8 +43,10 @@ func (e *Engine) warnIfGuardIsBypassed(i int) {
 	n := e.group.OwnedNodes[i]
 	readEpoch := protocol.Inspect{Key: e.settings.Keys.Namespace.Qualify(keyspace.Epoch)}.Request()
 	n.Send(readEpoch, func(reply node.Reply) {
-		// An epoch that has never voted may be left by a client that was refused, and has taken the advice to drop the guard.
-		if epoch, hasEpoch := protocol.ParseEpoch(reply.Holder); !hasEpoch || !epoch.CaughtUp {
+		epoch, hasEpoch := protocol.ParseEpoch(reply.Holder)
+		// A client that was refused may have left an epoch that never voted, and then have taken the advice to use best effort.
+		mayBeLeftOver := e.settings.BestEffort && !epoch.CaughtUp
+		if !hasEpoch || mayBeLeftOver {
 			return
 		}
 		if _, warned := e.warnings.bypassedNodes.LoadOrStore(i, true); !warned {

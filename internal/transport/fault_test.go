@@ -107,7 +107,7 @@ func TestServersWithoutIdentity(t *testing.T) {
 			s.do(`canguard -> config "WithBestEffort"`)
 			if guard {
 				s.do(`check -> config "WithBestEffort"`)
-				s.do(`acquire k mine -> unknown config permanent unsent "WithoutRestartGuard"`)
+				s.do(`acquire k mine -> unknown config permanent unsent "WithBestEffort"`)
 			}
 		}
 	}
