@@ -23,7 +23,7 @@ func TestTheQuarantineOfNewNodesBeginsWithAnOpenLocker(t *testing.T) {
 		host := c.plain()
 		c.at(6500 * ms)
 		host.get(locking)
-		c.within(ttl, ttl+sec)
+		c.within(ttl+sec, ttl+2*sec) // The head start begins with the first periodic check.
 	})
 	newNodes(3).run(t, "Bootstrap still chooses the MaxTTL", func(c *client) {
 		host := c.plain()
