@@ -37,8 +37,7 @@ func (l *Locker) Release(ctx context.Context, name, value string) error {
 //
 //   - in its Unlock, at any time.
 //   - if its Locker is closed before its Until.
-//   - at its Until, if its own Extend or ExtendFor has failed and could keep the name taken for more than the
-//     [Locker.MaxTTL] beyond that.
+//   - at its Until, if its own Extend or ExtendFor has failed.
 //
 // The value may be that of an exclusive or a shared lock, but not of a permit. It may also be one that redsync or
 // redislock has written, provided that no other lock ever has the same value, and that its 12th byte is not "~".

@@ -95,15 +95,11 @@ func TestCallsByValueAskTheNodesAboutALeaseThatIsJustOver(t *testing.T) {
 }
 
 func TestExtensionThatFailsOnOneLockerIsRepeatedOnAnother(t *testing.T) {
-	extensions := map[string]func(*client, *Lock) error{
-		"by value":      func(c *client, k *Lock) error { return errOf(c.Extend(c.ending(10*ms), "x", k.Value(), time.Hour)) },
-		"by its handle": func(c *client, k *Lock) error { return k.Extend(c.ending(10 * ms)) },
-	}
-	rows(t, scripted(3), extensions, func(c *client, extend func(*client, *Lock) error) {
+	scripted(3).play(t, func(c *client) {
 		c = c.plain()
 		k := c.hold(Lease(2 * sec))
 		c.delayAll(50 * ms)
-		c.is(extend(c, k), expired, errOwn)
+		c.is(errOf(c.Extend(c.ending(10*ms), "x", k.Value(), time.Hour)), expired, errOwn)
 		c.delayAll(0)
 		other := c.extendElsewhere(k, time.Hour)
 		c.at(5 * sec)

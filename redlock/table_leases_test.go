@@ -264,7 +264,7 @@ func (c leaseCell) judge(w *world, p *waitingProgram) {
 	var rightful []string // These values may stay.
 	if got != nil && c.fate.dies {
 		for _, k := range (holder{handle: got}).locks() {
-			rightful = append(rightful, k.Value())
+			rightful = append(rightful, redlock.ValueOf(k))
 		}
 	} else if got != nil {
 		err := got.Unlock(background)

@@ -198,7 +198,7 @@ func (s *stage) keyOwners() []string {
 	s.mu.Lock()
 	for caller, k := range s.handles {
 		// Nested handles share a value, which then goes by the first of their names.
-		ownerOf[k.Value()] = min(cmp.Or(ownerOf[k.Value()], caller), caller)
+		ownerOf[ValueOf(k)] = min(cmp.Or(ownerOf[ValueOf(k)], caller), caller)
 	}
 	s.mu.Unlock()
 	var owners []string
@@ -230,7 +230,7 @@ func (s *stage) describeState(state State) string {
 	defer s.mu.Unlock()
 	for caller, k := range s.handles {
 		if k != nil {
-			text = strings.ReplaceAll(text, k.Value(), caller)
+			text = strings.ReplaceAll(text, ValueOf(k), caller)
 		}
 	}
 	return strings.NewReplacer(" Err:<nil>", "", "Node:", "", " Value: ", " ").Replace(text)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/scenario"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 // This file checks the want lines of a scene.
@@ -86,14 +87,14 @@ func (s *stage) wantOfCaller(step *scenario.Step, caller string) {
 	case "event":
 		s.wantEvent(step, caller, step.Word())
 	case "value":
-		wantText(step, s.handleOf(step, caller).Value())
+		wantText(step, redlock.ValueOf(s.handleOf(step, caller)))
 	case "held":
 		if err := s.handleOf(step, caller).Err(); err != nil {
 			step.Errorf("the lock has ended: %v", err)
 		}
 	case "keys-outlive-validity":
 		until := s.stopwatchAt(s.handleOf(step, caller).Until())
-		nodes := s.have(s.handleOf(step, caller).Value())
+		nodes := s.have(redlock.ValueOf(s.handleOf(step, caller)))
 		nodes = slices.DeleteFunc(nodes, func(i int) bool { return s.expiry(i) < until })
 		if len(nodes) < s.majority() {
 			step.Errorf("only %d keys live until %v", len(nodes), until)

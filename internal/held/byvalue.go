@@ -59,10 +59,10 @@ func (l *Lock) mayLeaveKeysLocked() bool {
 	if l.IsPermit() || l.downgradeClaim != nil || l.mayRenewAtLocked(l.now()) || !l.expiredLocked() {
 		return false
 	}
-	// An extension that has failed may have reached the nodes. It must not keep the name taken for longer than a crash
-	// would, unless it was one by value, which the program may have repeated on another Locker.
-	expiresSoon := l.requestedUntil.Sub(l.validUntil) <= l.table.group.MaxTTL()
-	return l.wasExtendedByValue || l.valueWasRead && expiresSoon
+	// An extension that has failed may have reached the nodes, and must not keep the name taken. One by value is the
+	// exception, since the program may have repeated it on another Locker.
+	extensionHasFailed := l.requestedUntil.After(l.validUntil)
+	return l.wasExtendedByValue || l.valueWasRead && !extensionHasFailed
 }
 
 // HasLeftKeys reports whether the lock has run out and left its keys. Only the nodes know whether its value is still held.
