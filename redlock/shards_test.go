@@ -231,6 +231,7 @@ func (h slowPipelineHook) ProcessPipelineHook(next redis.ProcessPipelineHook) re
 func TestNoPipelineBeginsOnARingAfterClose(t *testing.T) {
 	for _, closeAfter := range []time.Duration{time.Microsecond, 10 * time.Millisecond, time.Second} {
 		onTwoShards(t, func(t *testing.T, s *twoShards) {
+			synctest.Wait() // go-redis does not allow AddHook while a pipeline runs, such as one that New has begun.
 			var isClosed atomic.Bool
 			s.ring.AddHook(slowPipelineHook(func() {
 				if isClosed.Load() {
