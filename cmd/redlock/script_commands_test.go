@@ -15,6 +15,7 @@ import (
 	"github.com/quorumlock/redlock/internal/sentineltest"
 	"github.com/quorumlock/redlock/internal/serviceproxy"
 	"github.com/quorumlock/redlock/internal/slowtest"
+	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -198,6 +199,8 @@ func (s *script) actOnNode(n *redlocktest.Node, action string, args []string) er
 		n.Kill()
 	case "paused":
 		n.Pause()
+	case "freezing":
+		n.Tap(pauseAtAcquire)
 	case "delayed":
 		n.Delay(s.duration(args[0]))
 	case "restarted":
@@ -214,6 +217,14 @@ func (s *script) actOnNode(n *redlocktest.Node, action string, args []string) er
 		return n.Client().Do(s.t.Context(), redisCommand...).Err()
 	}
 	return nil
+}
+
+// pauseAtAcquire is a tap that pauses its node when an acquire is about to arrive, so after the handshake.
+func pauseAtAcquire(c redlocktest.Command) redlocktest.Action {
+	if op, _, ok := node.Recognise(c.Args()); ok && op == node.Acquire && c.Point == redlocktest.BeforeSend {
+		c.Node.Pause()
+	}
+	return redlocktest.Action{}
 }
 
 // duration parses a duration, and ends the test if that fails.

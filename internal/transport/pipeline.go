@@ -50,6 +50,7 @@ func (w *worker) dropUnsendableCalls() []*call {
 	if n.activeWorker != w {
 		return nil
 	}
+	w.batchAwaitsConn = false
 	w.batch = slices.DeleteFunc(w.batch, func(c *call) bool {
 		err := checkPlacement(n.Placement(), &c.req)
 		permanent := err != nil

@@ -45,6 +45,8 @@ type worker struct {
 	mustReconnect bool
 	// connIsUnusable says that the client must not reuse conn, which leads to the wrong server or has lost its login.
 	connIsUnusable bool
+	// batchAwaitsConn is true while the batch in flight has yet to get a connection for its first copy. Node.mu guards it.
+	batchAwaitsConn bool
 	// blocksCaller is true during the round trip of a direct send.
 	blocksCaller atomic.Bool
 	// replyTimeout is how long the next pipeline may take.
@@ -114,14 +116,20 @@ func (n *Node) stopIdleWorkerLocked() {
 // abandonWorkerLocked gives up the active worker, and returns the batch that it was sending. The
 // worker's goroutine ends when the client library returns.
 func (n *Node) abandonWorkerLocked() callQueue {
-	if n.activeWorker != nil {
-		n.activeWorker.cancel()
+	batch := n.inFlight
+	n.inFlight = nil
+	if w := n.activeWorker; w != nil {
+		if w.batchAwaitsConn {
+			// An abandoned worker sends nothing on its new connection, so no key of this batch can be left behind.
+			for _, c := range batch {
+				c.sent = false
+			}
+		}
+		w.cancel()
 		n.activeWorker = nil
 		n.abandonedWorkers++
 	}
 	n.markWrittenLocked()
-	batch := n.inFlight
-	n.inFlight = nil
 	return batch
 }
 
@@ -246,6 +254,7 @@ func (w *worker) takeBatchLocked() []*call {
 	n.timeouts.batchTakenAt = time.Now()
 	w.replyTimeout = n.oldConnTimeoutLocked()
 	w.longestRoundTrip = 0
+	w.batchAwaitsConn = w.conn == nil || w.mustReconnect
 	if n.breaker.FailedBatches == 0 {
 		// The node had nothing to answer since its last reply, so its timeout starts now.
 		n.timeouts.silentSince = n.timeouts.batchTakenAt
