@@ -9,6 +9,7 @@ import (
 const watchLife = 3000
 
 // watchRecord says since when clients have watched a server without an epoch; see headstart.lua. Its times are in ms.
+// The model always keeps it itself, as a server with other keys does.
 type watchRecord struct {
 	identity string
 	lag      int64

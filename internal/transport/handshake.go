@@ -129,12 +129,16 @@ func (n *Node) admit(ctx context.Context, conn *identifiedConn) error {
 
 // newAdmit returns the request that starts the server's quarantine if it needs one.
 func (n *Node) newAdmit() protocol.Admit {
-	return protocol.Admit{
+	admit := protocol.Admit{
 		ExpectEpoch:      n.missingEpochMeansDataLoss(),
 		MinQuarantine:    n.options.MinQuarantine,
 		LongestTTL:       n.epochs.LongestTTL(),
 		ClientUnixMillis: uint64(time.Now().UnixMilli()),
 	}
+	if record := n.watchRecord.Load(); record != nil {
+		admit.WatchRecord = *record
+	}
+	return admit
 }
 
 // missingEpochMeansDataLoss reports whether a server that lacks the epoch key should be treated as having lost its

@@ -18,6 +18,10 @@ func (n *Node) learnFromReplyLocked(req *protocol.Request, reply *protocol.Reply
 	n.reconnectIfUnusableLocked(reply.Err)
 	n.reconnectIfReplicasLeftLocked(reply.Err, now)
 	n.status.RecordReply(req, reply, now)
+	if req.Op == protocol.OpAdmit && reply.Err == nil {
+		record := protocol.EpochStatusOf(reply).WatchRecord
+		n.watchRecord.Store(&record)
+	}
 }
 
 // startQuarantineIfNeededLocked acts on a reply which says that the server needs a quarantine (R9), or that a hash

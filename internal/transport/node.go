@@ -93,6 +93,8 @@ type Node struct {
 	failoverLag atomic.Int64
 	// knownFloor is the token floor with which the node was last seen to vote, or 0. It tells one epoch from the next.
 	knownFloor atomic.Uint64
+	// watchRecord is the latest protocol.EpochStatus.WatchRecord, or nil.
+	watchRecord atomic.Pointer[string]
 	// usesWitness says that the server's scripts may not call INFO, so that the restart guard uses a witness.
 	usesWitness atomic.Bool
 	// placement holds a keyspace.Placement.

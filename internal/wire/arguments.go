@@ -352,6 +352,7 @@ func admitArguments(c *argumentCodec, req *protocol.Request) {
 	c.evictionStateArgument()
 	c.preparedTTL(&admit.LongestTTL)
 	c.boolArgument(&admit.GivesHeadStart)
+	c.stringArgument(&admit.WatchRecord)
 	if c.decoding {
 		*req = admit.Request()
 	}

@@ -187,7 +187,7 @@ var operations = [protocol.OpCount]operation{
 		script:      newScript(voteLua, longLocksLua, loadLuaFiles("recordevictions", "identify", "headstart", "status", "admit")),
 		keys:        []keyKind{epochKey, identityKey, countersKey},
 		arguments:   admitArguments,
-		parseResult: parseEpochStatus,
+		parseResult: parseAdmit,
 	},
 	protocol.OpReadLongLocks: {
 		script:      newScript(voterLua, loadLuaFiles("readers", "queuekey", "keynames", "longlist", "barrier", "listentries", "readlong")),

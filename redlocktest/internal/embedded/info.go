@@ -26,6 +26,9 @@ type infoResponder struct {
 	runID string
 	// replicationID holds the string for the field master_replid, which identifies the history of the data.
 	replicationID atomic.Value
+	// changes is the value of the field rdb_changes_since_last_save. It counts only the commands with which the
+	// library creates a key, and an embedded server never saves.
+	changes atomic.Int64
 }
 
 // newInfoResponder returns a responder with a new run ID and replication ID, as Redis has after each start.
@@ -42,6 +45,10 @@ func newInfoResponder(store *miniredis.Miniredis, persistent bool, eviction *evi
 // replica or a backup, changes the replication ID, as it does in Redis.
 func (r *infoResponder) handleCommand(client *server.Peer, cmd string, args []string) bool {
 	switch cmd {
+	case "SET", "ZADD":
+		if len(args) > 0 { // A handshake calls each command without arguments, to see whether it exists.
+			r.changes.Add(1)
+		}
 	case "INFO":
 		client.WriteBulk(r.render(args))
 		return true
@@ -76,7 +83,8 @@ func (r *infoResponder) allSections() []string {
 		"# Server\r\nredis_version:7.0.15\r\nredis_mode:standalone\r\nrun_id:" + r.runID + "\r\n",
 		fmt.Sprintf("# Clients\r\nconnected_clients:%d\r\n", r.dispatcher.ClientsLen()),
 		"# Memory\r\n" + r.eviction.infoMemoryLines(),
-		fmt.Sprintf("# Persistence\r\nloading:0\r\naof_enabled:%d\r\n", r.aofEnabled),
+		fmt.Sprintf("# Persistence\r\nloading:0\r\nrdb_changes_since_last_save:%d\r\nrdb_last_save_time:0\r\naof_enabled:%d\r\n",
+			r.changes.Load(), r.aofEnabled),
 		fmt.Sprintf("# Stats\r\ntotal_connections_received:%d\r\ntotal_commands_processed:%d\r\n",
 			r.dispatcher.TotalConnections(), r.dispatcher.TotalCommands()) +
 			"total_net_repl_input_bytes:0\r\n" + r.eviction.infoStatsLines(),
