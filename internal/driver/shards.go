@@ -18,3 +18,9 @@ type ShardMap interface {
 	// NewClient returns another Client for all keys, whose pipelines do not wait for those of the others.
 	NewClient() Client
 }
+
+// Duplicator is a Client that can make another like itself, with connections of its own.
+type Duplicator interface {
+	// Duplicate returns a Client that must be closed by itself. It omits HELLO if this one does.
+	Duplicate() Client
+}

@@ -55,6 +55,11 @@ func newBorrowedClient(client redis.UniversalClient, timeout time.Duration, node
 	return b
 }
 
+// Duplicate implements driver.Duplicator. The pool gives each pipeline a connection of its own.
+func (b *borrowedClient) Duplicate() driver.Client {
+	return newBorrowedClient(b.client, noSentinelTimeout, b.nodeNumber)
+}
+
 func (b *borrowedClient) newRunner() *stoppableRunner {
 	untilStopped, stop := context.WithCancel(b.untilClosed)
 	return &stoppableRunner{pipelineRunner: newPipelineRunner(untilStopped, b.client), stop: stop}

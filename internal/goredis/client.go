@@ -193,6 +193,13 @@ func (c *ownConnectionsClient) dialForSubscription(ctx context.Context, network,
 
 func (c *ownConnectionsClient) Target() driver.Target { return c.target }
 
+// Duplicate implements driver.Duplicator.
+func (c *ownConnectionsClient) Duplicate() driver.Client {
+	duplicate := newOwnConnectionsClient(c.userClient, c.timeout, 0)
+	duplicate.helloHook.omitsHello.Store(c.helloHook.omitsHello.Load())
+	return duplicate
+}
+
 // Tell implements driver.WriteReporter.
 func (c *ownConnectionsClient) Tell(onWrite func()) { c.onWrite = onWrite }
 

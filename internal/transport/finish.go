@@ -37,6 +37,9 @@ func (n *Node) finishBatchLocked(results []wire.Result, connErr error) {
 			n.handleResultLocked(c, results[i], now)
 		}
 	}
+	if isSilence(connErr) {
+		n.reportSilenceLocked()
+	}
 	if connErr != nil {
 		n.recordFailedBatchLocked(connErr)
 		// The socket may time out before the timer fires, and overdue calls must not be sent.

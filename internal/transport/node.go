@@ -51,6 +51,8 @@ type Options struct {
 
 	// keyOfShard is set if the Node belongs to one shard of a Router. It returns a key that leads to that shard.
 	keyOfShard func() string
+	// onSilence, if set, is called under the Node's mutex when a batch has had no answer for the node timeout.
+	onSilence func()
 }
 
 // Node is one Redis master, or one hash slot of a cluster, behind a client library.

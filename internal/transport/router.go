@@ -3,6 +3,7 @@ package transport
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/driver"
@@ -13,19 +14,24 @@ import (
 // key. With one queue for all, a silent shard would hold up every batch and open the circuit for the healthy shards,
 // whose locks would be lost. With a Node of its own, each shard gets what R5 to R7 promise for one server.
 //
-// The embedded Node takes the requests whose shard is not known. With any other client that is all of them.
+// The embedded Node takes the requests whose shard is not known. With any other client that is all of them, unless a
+// proxy has been silent; see lanes.go.
 type Router struct {
 	*Node
-	// shardMap is nil if there are no shards.
+	// shardMap is nil if the client knows no shards. Any shards are then lanes.
 	shardMap driver.ShardMap
+	// lanesEndAt is when the use of lanes ends. It is nil until a proxy has been silent.
+	lanesEndAt atomic.Pointer[time.Time]
 	// retiring counts the Nodes of former shards that are being closed.
 	retiring sync.WaitGroup
 
 	// shardsMu guards the fields below, and those of each shard. It is locked before the mutex of any Node.
 	shardsMu sync.Mutex
-	// shards has the shard of each address. It is nil once the Router is closed.
+	// shards has the shard of each address, or the lanes by their names. It is nil once the Router is closed.
 	shards map[string]*shard
-	// sweptAt is when retireFormerShardsLocked has last looked at the shards.
+	// lanesMade numbers the lanes.
+	lanesMade int
+	// sweptAt is when retireObsoleteShardsLocked has last looked at the shards.
 	sweptAt time.Time
 	// onWake is the argument of the last Rest, or nil. The first request to a new shard calls it too.
 	onWake func()
@@ -33,7 +39,11 @@ type Router struct {
 
 // NewRouter is [New] for a client that may have shards.
 func NewRouter(client driver.Client, options Options) *Router {
-	r := &Router{Node: New(client, options), shards: make(map[string]*shard)}
+	r := &Router{shards: make(map[string]*shard)}
+	if options.BestEffort {
+		options.onSilence = r.recordSilence
+	}
+	r.Node = New(client, options)
 	if sharded, ok := client.(driver.Sharded); ok && options.BestEffort {
 		r.shardMap = sharded.NewShardMap()
 	}
@@ -52,7 +62,7 @@ func (r *Router) Check(ctx context.Context) error {
 
 // Send is [Node.Send] on the Node of the request's shard.
 func (r *Router) Send(req protocol.Request, onReply func(protocol.Reply)) {
-	if r.shardMap == nil {
+	if !r.mayHaveShards() {
 		r.Node.Send(req, onReply)
 		return
 	}
@@ -65,6 +75,8 @@ func (r *Router) Send(req protocol.Request, onReply func(protocol.Reply)) {
 	s.node.Send(req, onReply)
 }
 
+func (r *Router) mayHaveShards() bool { return r.shardMap != nil || r.lanesEndAt.Load() != nil }
+
 // reserveShard returns the shard for a request, or nil for the embedded Node. The caller must decrement its senders.
 func (r *Router) reserveShard(req *protocol.Request) *shard {
 	key := req.Key
@@ -72,13 +84,13 @@ func (r *Router) reserveShard(req *protocol.Request) *shard {
 		key = req.All[0].Key
 	}
 	addr := ""
-	if key != "" {
+	if key != "" && r.shardMap != nil {
 		addr = r.shardMap.AddrOf(key)
 	}
 
 	r.shardsMu.Lock()
 	defer r.shardsMu.Unlock()
-	r.retireFormerShardsLocked()
+	r.retireObsoleteShardsLocked()
 	// The key may have moved since its acquire was sent. Only the Node that has sent it can keep the release behind
 	// it, and knows that the release must be repeated (R5).
 	if protocol.IsRelease(req.Op) {
@@ -92,22 +104,24 @@ func (r *Router) reserveShard(req *protocol.Request) *shard {
 			}
 		}
 	}
-	if addr == "" || r.shards == nil {
-		return nil
+	var s *shard
+	switch {
+	case key == "" || r.shards == nil:
+	case r.shardMap == nil:
+		s = r.chooseLaneLocked(req, key)
+	case addr != "":
+		s = r.shardOfMasterLocked(addr)
 	}
-	s := r.shards[addr]
-	if s == nil {
-		s = r.newShardLocked(addr)
-		r.shards[addr] = s
+	if s != nil {
+		s.lastKey = key
+		s.senders.Add(1)
 	}
-	s.lastKey = key
-	s.senders.Add(1)
 	return s
 }
 
 // allNodes yields the embedded Node and that of each shard.
 func (r *Router) allNodes(yield func(*Node) bool) {
-	if !yield(r.Node) || r.shardMap == nil {
+	if !yield(r.Node) || !r.mayHaveShards() {
 		return
 	}
 	for _, n := range r.shardNodes() {

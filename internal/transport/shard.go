@@ -12,13 +12,13 @@ import (
 	"github.com/quorumlock/redlock/internal/wire"
 )
 
-// sweepInterval is the shortest time between two searches for former shards.
+// sweepInterval is the shortest time between two searches for obsolete shards.
 const sweepInterval = time.Second
 
-// shard is the Node of a Router for the keys of one master.
+// shard is the Node of a Router for the keys of one master, or a lane.
 type shard struct {
 	node *Node
-	// lastKey is the latest key that was found to be on this master.
+	// lastKey is the latest key that was sent to this shard.
 	lastKey string
 	// isDown says that the Node's last report had an error.
 	isDown bool
@@ -26,22 +26,37 @@ type shard struct {
 	senders atomic.Int32
 }
 
-func (r *Router) newShardLocked(addr string) *shard {
-	s := &shard{}
-	options := r.options
-	options.Peers = nil // The shards are one node of the fleet, for which the embedded Node stands.
-	options.OnStatusChange = func(_ string, err error) {
+// isIdle reports whether the shard has nothing left to do.
+func (s *shard) isIdle() bool { return s.senders.Load() == 0 && !s.node.hasWork() }
+
+// shardOfMasterLocked returns the shard for the master at an address, which it makes if necessary.
+func (r *Router) shardOfMasterLocked(addr string) *shard {
+	if s := r.shards[addr]; s != nil {
+		return s
+	}
+	var s *shard
+	s = r.newShardLocked(r.shardMap.NewClient(), func(_ string, err error) {
 		if err != nil {
 			err = fmt.Errorf("shard %s: %w", addr, err)
 		}
 		r.reportStatus(s, err)
-	}
+	})
+	r.shards[addr] = s
+	return s
+}
+
+// newShardLocked returns a shard whose Node owns client. onStatusChange may be nil.
+func (r *Router) newShardLocked(client driver.Client, onStatusChange func(addr string, err error)) *shard {
+	s := &shard{}
+	options := r.options
+	options.Peers = nil // The shards are one node of the fleet, for which the embedded Node stands.
+	options.OnStatusChange = onStatusChange
 	options.keyOfShard = func() string {
 		r.shardsMu.Lock()
 		defer r.shardsMu.Unlock()
 		return s.lastKey
 	}
-	s.node = New(r.shardMap.NewClient(), options)
+	s.node = New(client, options)
 	s.node.onWake = r.onWake
 	// A fault of a new master is a failover, not a mistake in the setup; see isPermanent.
 	hasWorked := r.everWorked.Load()
@@ -69,17 +84,15 @@ func (r *Router) reportStatus(s *shard, err error) {
 	}
 }
 
-// retireFormerShardsLocked closes the Nodes that have nothing left to do, and whose last key has another master by now.
-// Otherwise each replaced master would leave goroutines behind, and might count as down for ever. A master that still
-// has other keys gets a new Node.
-func (r *Router) retireFormerShardsLocked() {
+// retireObsoleteShardsLocked closes the Nodes of obsolete shards. Otherwise each replaced master would leave goroutines
+// behind, and might count as down for ever.
+func (r *Router) retireObsoleteShardsLocked() {
 	if time.Since(r.sweptAt) < sweepInterval {
 		return
 	}
 	r.sweptAt = time.Now()
 	for addr, s := range r.shards {
-		current := r.shardMap.AddrOf(s.lastKey)
-		if current == addr || current == "" || s.senders.Load() > 0 || s.node.hasWork() {
+		if !r.isObsoleteLocked(addr, s) {
 			continue
 		}
 		delete(r.shards, addr)
@@ -89,6 +102,16 @@ func (r *Router) retireFormerShardsLocked() {
 		r.retiring.Go(s.node.Close)
 		go r.reportStatus(s, nil) // An observer may call Close, which waits for r.retiring.
 	}
+}
+
+// isObsoleteLocked reports whether a shard is of no further use: it is idle, and its last key has another master by
+// now. A master that still has other keys gets a new shard.
+func (r *Router) isObsoleteLocked(addr string, s *shard) bool {
+	if r.shardMap == nil {
+		return r.isLaneObsolete(s)
+	}
+	current := r.shardMap.AddrOf(s.lastKey)
+	return current != addr && current != "" && s.isIdle()
 }
 
 // tracks reports whether the Node may still set a value, or has to repeat its release.

@@ -130,6 +130,9 @@ func (n *Node) failOverdueLocked(now time.Time) {
 		n.timeouts.restartsAfterProcessStall++
 		n.timeouts.silentSince = now
 	}
+	if len(n.inFlight) > 0 && now.Sub(n.batchSilentSinceLocked()) >= n.options.Timeout {
+		n.reportSilenceLocked()
+	}
 	timeoutErr, _ := n.explainError(nodeerror.ErrTimeout)
 	if n.activeWorker != nil && len(n.inFlight) > 0 && !now.Before(n.batchDeadlineLocked()) {
 		n.giveUpBatchLocked(now)
@@ -155,6 +158,12 @@ func (n *Node) failOverdueLocked(now time.Time) {
 	}
 	n.priorityRenewals.removeMatchingQueuedBefore(cutoff, failIfLate)
 	n.queue.removeMatchingQueuedBefore(cutoff, failIfLate)
+}
+
+func (n *Node) reportSilenceLocked() {
+	if n.options.onSilence != nil {
+		n.options.onSilence()
+	}
 }
 
 // giveUpBatchLocked abandons the worker, and fails its batch with a time-out.
