@@ -54,7 +54,7 @@ func TestClose(t *testing.T) {
 func TestCloseWhileTheClientHangs(t *testing.T) {
 	simulated(t, func(s *subject) {
 		end := s.hang("")
-		s.do("& acquire k mine -> unknown closed after=0")
+		s.do("& acquire k mine -> unknown closed unsent after=0")
 		s.do("close -> after=100ms")
 		s.do("7x $op k $new -> unknown closed unsent after=0")
 		end()
