@@ -259,6 +259,10 @@ end
 local function acquire_shared(key, value, ttl, standing)
   local holder = redis.pcall('GET', key)
   local had_readers = holder == readers_marker
+  if had_readers then
+    -- This fails if the set is on another master; see readers.lua. A second set would hide the readers in it.
+    redis.call('EXISTS', key, readers_key(key))
+  end
   local admits_readers = not holder or had_readers
   if admits_readers and standing ~= 'turn' then
     local queue = queue_key(key)
@@ -285,6 +289,9 @@ local function release_readers(key, values, holder)
     local has_share = holder == readers_marker and (not has_expired or reader_time_left(key, value, holder))
     replies[i] = has_share and redis.call('ZREM', readers, value) > 0 and 1 or 0
     any_released = any_released or replies[i] == 1
+  end
+  if holder == readers_marker and not any_released then
+    redis.call('EXISTS', key, readers) -- This fails if the set is on another master; see readers.lua.
   end
   if any_released and not expire_with_last_reader(key) then
     wake_waiters(key)

@@ -6,6 +6,12 @@
 -- While there are readers, the key itself holds a marker, so that clients that know nothing of readers
 -- find it taken. The marker lives as long as the last reader. If the marker has expired and is set
 -- again, earlier readers no longer count.
+--
+-- While a hash slot moves, the marker and the set may be on different masters. On the old master, any
+-- command that names the missing set fails. The new one takes the set for empty, and fails only a command
+-- that names both keys. So a script that has found the marker calls EXISTS with both before it reports a
+-- reader as missing, or adds a new one. The error costs the node its vote, and the client tries again.
+-- Declaring the set in KEYS would not do: each first reader would then be refused until the move ends.
 
 -- Each namespace has its own marker, because it has its own set of readers. A reader from elsewhere that
 -- joined this marker would end it without knowing of the readers here.
@@ -63,8 +69,15 @@ end
 
 -- reader_time_left returns how many ms a reader has left, or nil if the value has no share of the key.
 local function reader_time_left(key, value, holder)
-  local expires_at = current_holder(key, holder) == readers_marker and redis.call('ZSCORE', readers_key(key), value)
-  local left = expires_at and expires_at - now_millis() or 0
+  if current_holder(key, holder) ~= readers_marker then
+    return nil
+  end
+  local expires_at = redis.call('ZSCORE', readers_key(key), value)
+  if not expires_at then
+    redis.call('EXISTS', key, readers_key(key)) -- This fails if the set is on another master.
+    return nil
+  end
+  local left = expires_at - now_millis()
   return left > 0 and left or nil
 end
 

@@ -1,0 +1,50 @@
+package acceptance_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+// A shared lock has two keys, and a hash slot moves key by key.
+func TestBestEffortKeepsReadersWhoseKeysAreOnTwoMasters(t *testing.T) {
+	t.Parallel()
+	t.Run("the marker moves first", func(t *testing.T) {
+		splitKeysOfReaders(newClusterBed(t, 2, redlocktest.ClusterReplicas(0)), func(name string) string { return name })
+	})
+	t.Run("the set moves first", func(t *testing.T) {
+		splitKeysOfReaders(newClusterBed(t, 2, redlocktest.ClusterReplicas(0)), keyspace.Readers)
+	})
+}
+
+func splitKeysOfReaders(t *clusterBed, firstToMove func(name string) string) {
+	const (
+		slotOfB  = 3300
+		kept     = "{b}kept"
+		unlocked = "{b}unlocked"
+	)
+	options := patient(long, []redlock.Option{redlock.WithBestEffort()})
+	l := t.closing(redlock.NewUniversal(t.cluster.Client(), options...))
+	staying := t.got(l.RLock(t.ctx(), kept))
+	leaving := t.got(l.RLock(t.ctx(), unlocked))
+	target := t.cluster.MasterOf(keyspace.HashSlotCount - 1)
+	move, err := t.cluster.BeginMove(slotOfB, target)
+	t.ok(err)
+	t.ok(move.MoveKeys(firstToMove(kept), firstToMove(unlocked)))
+
+	// Extend tries again until its context ends.
+	t.check(staying.Extend(t.within(time.Second)) != nil, "a renewal was confirmed")
+	t.ok(staying.Err())
+	t.fails(leaving.Unlock(t.ctx()), redlock.ErrNoQuorum)
+	t.fails(errOf(l.TryRLock(t.ctx(), kept)), redlock.ErrNoQuorum)
+	t.fails(errOf(l.Inspect(t.ctx(), kept)), redlock.ErrNoQuorum)
+	t.fails(errOf(l.TryLock(t.ctx(), kept)), redlock.ErrHeld)
+
+	t.ok(move.Finish())
+	t.ok(staying.Extend(t.ctx()))
+	t.unlock(staying)
+	t.await("the repeated release has freed its name", func() bool { return len(t.keysOn(target, "{b}")) == 0 })
+}
