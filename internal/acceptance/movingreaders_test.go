@@ -25,11 +25,13 @@ func splitKeysOfReaders(t *clusterBed, firstToMove func(name string) string) {
 		slotOfB  = 3300
 		kept     = "{b}kept"
 		unlocked = "{b}unlocked"
+		forced   = "{b}forced"
 	)
 	options := patient(long, []redlock.Option{redlock.WithBestEffort()})
 	l := t.closing(redlock.NewUniversal(t.cluster.Client(), options...))
 	staying := t.got(l.RLock(t.ctx(), kept))
 	leaving := t.got(l.RLock(t.ctx(), unlocked))
+	t.got(l.Lock(t.ctx(), forced))
 	target := t.cluster.MasterOf(keyspace.HashSlotCount - 1)
 	move, err := t.cluster.BeginMove(slotOfB, target)
 	t.ok(err)
@@ -42,6 +44,8 @@ func splitKeysOfReaders(t *clusterBed, firstToMove func(name string) string) {
 	t.fails(errOf(l.TryRLock(t.ctx(), kept)), redlock.ErrNoQuorum)
 	t.fails(errOf(l.Inspect(t.ctx(), kept)), redlock.ErrNoQuorum)
 	t.fails(errOf(l.TryLock(t.ctx(), kept)), redlock.ErrHeld)
+	t.fails(l.ForceUnlock(t.ctx(), kept), redlock.ErrNoQuorum)
+	t.ok(l.ForceUnlock(t.ctx(), forced))
 
 	t.ok(move.Finish())
 	t.ok(staying.Extend(t.ctx()))

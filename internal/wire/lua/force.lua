@@ -11,9 +11,12 @@ if not holder then
 end
 local holders = {holder}
 if holds_set(holder) then
+  redis.call('EXISTS', key, readers_key(key)) -- This fails if the set is on another master; see readers.lua.
   holders = redis.call('ZRANGEBYSCORE', readers_key(key), string.format('(%.0f', now_millis()), '+inf', 'LIMIT', 0, 1000)
 end
-redis.call('DEL', key, readers_key(key))
+redis.call('DEL', key)
+-- An exclusive lock has no set, and a command that names a missing key fails while its hash slot moves.
+redis.pcall('DEL', readers_key(key))
 for _, value in ipairs(holders) do
   unlist_long_lock(key, value, forced_mark)
   publish(value, 'forced', key, value, '0', '')
