@@ -26,6 +26,7 @@ end
 type watcher struct {
 	t      *testing.T
 	server redis.UniversalClient
+	rules  protocol.Rules
 	now    time.Time
 	record string
 }
@@ -34,10 +35,10 @@ type watcher struct {
 func newWatcher(t *testing.T, sinceSave time.Duration) *watcher {
 	redlocktest.RequireServer(t)
 	server := redlocktest.New(t, 1, redlocktest.Processes()).Node(0).Client()
-	w := &watcher{t: t, server: server}
+	w := &watcher{t: t, server: server, rules: protocol.Rules{N: 1, Guard: true, MaxTTL: groupTTL}}
 	w.do("FLUSHALL")
 	w.do("SAVE")
-	w.now = time.Unix(server.LastSave(t.Context()).Val(), int64(0)).Add(sinceSave)
+	w.now = time.Unix(server.LastSave(t.Context()).Val(), 0).Add(sinceSave)
 	return w
 }
 
@@ -46,16 +47,15 @@ func (w *watcher) do(command ...any) {
 }
 
 func (w *watcher) admit(admit protocol.Admit) protocol.EpochStatus {
-	rules := protocol.Rules{N: 1, Guard: true, MaxTTL: groupTTL}
 	admit.ClientUnixMillis = uint64(w.now.UnixMilli())
 	admit.WatchRecord = w.record
 	req := admit.Request()
 	var encoder wire.Encoder
-	encoder.Configure(rules, groupTTL, wire.NoEviction)
+	encoder.Configure(w.rules, groupTTL, wire.NoEviction)
 	command := encoder.Encode([]*protocol.Request{&req}, true)
 	command[1] = fmt.Sprintf(clockStandIn, w.now.Unix(), w.now.Nanosecond()/1000) + command[1].(string)
 	value, err := w.server.Do(w.t.Context(), command...).Result()
-	reply := wire.ParseReply(&req, wire.Result{Value: value, Err: err}, &rules)
+	reply := wire.ParseReply(&req, wire.Result{Value: value, Err: err}, &w.rules)
 	want(w.t, "error of Admit", reply.Err, nil)
 	return protocol.EpochStatusOf(&reply)
 }
@@ -116,6 +116,8 @@ func TestTheRecordOfAClientDoesNotOutliveAnEpoch(t *testing.T) {
 			time.Sleep(time.Second)
 			w.do("FLUSHDB")
 			w.do("SAVE")
+			// Only the time of the save tells of the loss now, because its second is over.
+			w.now = w.now.Add(1500 * time.Millisecond)
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -136,4 +138,14 @@ func TestTheRecordOfAClientExpiresWithoutChecks(t *testing.T) {
 		w.check(pause)
 		want(t, fmt.Sprint("head start after ", pause), w.headStart(), headStart)
 	}
+}
+
+// The old master may still vote then, so that time must not count once a replica has come.
+func TestAMasterWithoutReplicasGivesAClientNoRecordBehindSentinel(t *testing.T) {
+	t.Parallel()
+	w := newWatcher(t, time.Second)
+	w.rules.Sentinel = true
+	w.rules.Lag = protocol.ReplicaLag
+	w.check(time.Second)
+	want(t, "record of the client", w.record, "")
 }

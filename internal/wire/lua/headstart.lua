@@ -59,7 +59,7 @@ local function read_watch_start(key, client_record, name, now, client_now)
 end
 
 -- must_stay_empty returns true if the database has no key but the given one, and the oldest clients can use the node.
--- They know neither clusters nor the witness, which is itself a key.
+-- They know no clusters. A witness is another key, and a refused SCAN counts as one, so the server keeps the record then.
 local function must_stay_empty(key)
   if in_cluster then
     return false
