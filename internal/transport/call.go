@@ -23,6 +23,8 @@ type call struct {
 	// cancelledBeforeSend is true if the call was cancelled and answered before it was sent. It stays in its queue
 	// until a worker reaches it, because removing it from a long queue would be slow.
 	cancelledBeforeSend bool
+	// givenUpDuringHandshake says that the call is in flight, but was answered as unsent. The worker must leave it out.
+	givenUpDuringHandshake bool
 	// gaveUpWaitingAt is when the Node stopped waiting for the result of this sent call. It is set only for calls
 	// that may set a key.
 	gaveUpWaitingAt time.Time

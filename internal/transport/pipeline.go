@@ -40,9 +40,9 @@ func (w *worker) roundTrip(batch []*call) ([]wire.Result, error) {
 	return w.callResults, err
 }
 
-// dropUnsendableCalls returns what is left to send of a batch. A forced unlock may have become obsolete while the batch
-// waited for its connection, and only the handshake tells whether the server can run a script with several keys. Nothing
-// is left if w was abandoned.
+// dropUnsendableCalls returns what is left to send of a batch, which from then on may reach the server. A forced unlock
+// may have become obsolete, or an acquire been given up, while the batch waited for its connection. And only the handshake
+// tells whether the server can run a script with several keys. Nothing is left if w was abandoned.
 func (w *worker) dropUnsendableCalls() []*call {
 	n := w.node
 	n.mu.Lock()
@@ -54,7 +54,7 @@ func (w *worker) dropUnsendableCalls() []*call {
 	w.batch = slices.DeleteFunc(w.batch, func(c *call) bool {
 		err := checkPlacement(n.Placement(), &c.req)
 		permanent := err != nil
-		if c.isObsoleteForce() {
+		if c.isObsoleteForce() || c.givenUpDuringHandshake {
 			err = nodeerror.ErrWithdrawn
 		}
 		if err == nil {

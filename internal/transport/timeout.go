@@ -139,8 +139,7 @@ func (n *Node) failOverdueLocked(now time.Time) {
 	}
 	for _, c := range n.inFlight {
 		if n.timesOutLocked(c, now) {
-			n.interruptDirectSendLocked()
-			n.replyLocked(c, protocol.Reply{Vote: quorum.Unknown, Sent: true, Err: timeoutErr})
+			n.timeOutCallInFlightLocked(c, timeoutErr)
 		}
 	}
 	// A queued call normally gets more time whenever the node replies. A call whose outcome the other nodes have
@@ -158,6 +157,19 @@ func (n *Node) failOverdueLocked(now time.Time) {
 	}
 	n.priorityRenewals.removeMatchingQueuedBefore(cutoff, failIfLate)
 	n.queue.removeMatchingQueuedBefore(cutoff, failIfLate)
+}
+
+// timeOutCallInFlightLocked answers a call whose batch goes on. An acquire that has waited out a stall in vain, and
+// still has no connection, is left out of that batch. Its caller then knows that no key can be left here. Any other
+// acquire may belong to a lock that is held, and so is worth sending late.
+func (n *Node) timeOutCallInFlightLocked(c *call, err error) {
+	n.interruptDirectSendLocked()
+	if c.onReply == nil {
+		return
+	}
+	waitedInVain := c.waitsOutStall && !c.outcomeDecidedByOtherNodes()
+	c.givenUpDuringHandshake = waitedInVain && c.maySetKey() && n.activeWorker.batchAwaitsConn
+	n.replyLocked(c, protocol.Reply{Vote: quorum.Unknown, Sent: !c.givenUpDuringHandshake, Err: err})
 }
 
 func (n *Node) reportSilenceLocked() {
