@@ -197,7 +197,20 @@ func (c *ownConnectionsClient) Target() driver.Target { return c.target }
 func (c *ownConnectionsClient) Duplicate() driver.Client {
 	duplicate := newOwnConnectionsClient(c.userClient, c.timeout, 0)
 	duplicate.helloHook.omitsHello.Store(c.helloHook.omitsHello.Load())
+	duplicate.dialer.programDial = resettingOnClose(duplicate.dialer.programDial)
 	return duplicate
+}
+
+// resettingOnClose returns a dial function whose TCP connections end with a reset. After an orderly close, twemproxy
+// keeps its socket until all requests are answered, so a server that hangs would use up its file descriptors.
+func resettingOnClose(dial driver.DialFunc) driver.DialFunc {
+	return func(ctx context.Context, network, addr string) (net.Conn, error) {
+		conn, err := dial(ctx, network, addr)
+		if socket, ok := conn.(*net.TCPConn); ok && err == nil {
+			_ = socket.SetLinger(0) // The connection works without it.
+		}
+		return conn, err
+	}
 }
 
 // Tell implements driver.WriteReporter.

@@ -19,8 +19,9 @@ const (
 	lanePeriod = 30 * time.Second
 	// maxLanes limits the connections to a proxy. A request that gets no lane goes to the embedded Node.
 	maxLanes = 128
-	// maxLanesForNewLocks keeps lanes for held locks, since each acquire for a server that hangs occupies one for its TTL.
-	maxLanesForNewLocks = maxLanes / 2
+	// maxPooledLanes takes the place of maxLanes if lanes use the pool of the program's client. Each lane that hangs
+	// occupies a connection there, and a full pool would hold up the program's own commands.
+	maxPooledLanes = 8
 )
 
 // recordSilence starts or prolongs the use of lanes, if the server is a proxy. It may be called under the mutex of a Node.
@@ -41,34 +42,67 @@ func (r *Router) usesLanes() bool {
 func (r *Router) chooseLaneLocked(req *protocol.Request, key string) *shard {
 	var free *shard
 	taken := 0
+	takenForNewLocks := 0
 	for _, lane := range r.shards {
-		switch {
-		case lane.isIdle() && !lane.node.hasFailed():
+		// A lane that has failed is not used for another key, which its circuit might reject.
+		if lane.isIdle() && !lane.node.hasFailed() {
 			free = lane
-		case lane.lastKey == key:
+			continue
+		}
+		if lane.lastKey == key {
 			return lane // This keeps the requests of one key in order.
-		default:
-			taken++
+		}
+		taken++
+		if lane.isForNewLock {
+			takenForNewLocks++
 		}
 	}
-	isForHeldLock := req.Op == protocol.OpExtend || req.Op == protocol.OpExtendMany || protocol.IsRelease(req.Op)
-	switch {
-	case !r.usesLanes(), taken >= maxLanes, taken >= maxLanesForNewLocks && !isForHeldLock:
+	if !r.usesLanes() || taken >= r.laneLimit() {
 		return nil
-	case free != nil:
-		return free
 	}
-	return r.addLaneLocked()
+	// Half of the lanes are kept for held locks, since each acquire for a server that hangs occupies a lane for its TTL.
+	isForNewLock := req.Op != protocol.OpExtend && !protocol.IsRelease(req.Op)
+	if isForNewLock && takenForNewLocks >= r.laneLimit()/2 {
+		return nil
+	}
+	if free == nil {
+		free = r.addLaneLocked()
+	}
+	free.isForNewLock = isForNewLock
+	return free
+}
+
+func (r *Router) laneLimit() int {
+	if r.target.Pooled {
+		return maxPooledLanes
+	}
+	return maxLanes
 }
 
 func (r *Router) addLaneLocked() *shard {
 	// A lane reports no status, because a failure there may concern only its key.
 	lane := r.newShardLocked(r.client.(driver.Duplicator).Duplicate(), nil)
 	lane.node.placement.Store(int32(keyspace.ByProxy))
-	lane.node.omitsHandshake.Store(r.omitsHandshake.Load())
+	// The proxy might pass the commands of a handshake on to the server that hangs.
+	lane.node.omitsHandshake.Store(true)
 	r.lanesMade++
 	r.shards["lane "+strconv.Itoa(r.lanesMade)] = lane
+	if !r.sweepsLanes {
+		r.sweepsLanes = true
+		time.AfterFunc(sweepInterval, r.sweepLanes)
+	}
 	return lane
+}
+
+// sweepLanes runs on a timer while there are lanes, so that their connections end even if no further request comes.
+func (r *Router) sweepLanes() {
+	r.shardsMu.Lock()
+	defer r.shardsMu.Unlock()
+	r.retireObsoleteShardsLocked()
+	r.sweepsLanes = len(r.shards) > 0
+	if r.sweepsLanes {
+		time.AfterFunc(sweepInterval, r.sweepLanes)
+	}
 }
 
 // isLaneObsolete reports whether a lane is of no further use. One whose server still hangs is given up once its keys
@@ -77,20 +111,19 @@ func (r *Router) isLaneObsolete(lane *shard) bool {
 	if lane.isIdle() {
 		return !r.usesLanes() || lane.node.hasFailed()
 	}
-	return lane.senders.Load() == 0 && lane.node.owesOnlyExpiredReleases()
+	return lane.senders.Load() == 0 && lane.node.hasOutlastedItsKeys()
 }
 
-// owesOnlyExpiredReleases reports whether the circuit is open, and all that the Node tracks are releases of keys that
-// have expired.
-func (n *Node) owesOnlyExpiredReleases() bool {
+// hasOutlastedItsKeys reports whether the circuit is open, and the TTLs of all values that the Node tracks have passed.
+func (n *Node) hasOutlastedItsKeys() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	for value := range n.unconfirmedAcquires {
-		if n.releases.PendingByValue[value] == nil {
-			return false
-		}
+	if !n.breaker.Open {
+		return false
 	}
-	return n.breaker.Open && !n.hasUsefulReleasesLocked()
+	// An acquire may never get a release, as after a Detach. No timer forgets it while the circuit is open.
+	nextExpiry := n.untrackExpiredAcquiresLocked(time.Now())
+	return nextExpiry.IsZero() && !n.hasUsefulReleasesLocked()
 }
 
 // hasFailed reports whether the Node's last batch has failed.

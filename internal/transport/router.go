@@ -31,6 +31,8 @@ type Router struct {
 	shards map[string]*shard
 	// lanesMade numbers the lanes.
 	lanesMade int
+	// sweepsLanes says that a timer will call sweepLanes.
+	sweepsLanes bool
 	// sweptAt is when retireObsoleteShardsLocked has last looked at the shards.
 	sweptAt time.Time
 	// onWake is the argument of the last Rest, or nil. The first request to a new shard calls it too.

@@ -20,6 +20,8 @@ type shard struct {
 	node *Node
 	// lastKey is the latest key that was sent to this shard.
 	lastKey string
+	// isForNewLock says that a lane was last taken by a request that neither renews nor releases a lock.
+	isForNewLock bool
 	// isDown says that the Node's last report had an error.
 	isDown bool
 	// senders counts the requests on their way into the Node's queue. It is decremented without Router.shardsMu.
