@@ -80,8 +80,7 @@ func (r *Router) laneLimit() int {
 }
 
 func (r *Router) addLaneLocked() *shard {
-	// A lane reports no status, because a failure there may concern only its key.
-	lane := r.newShardLocked(r.client.(driver.Duplicator).Duplicate(), nil)
+	lane := r.newShardLocked(r.client.(driver.Duplicator).Duplicate(), "the proxy, or a server behind it")
 	lane.node.placement.Store(int32(keyspace.ByProxy))
 	// The proxy might pass the commands of a handshake on to the server that hangs.
 	lane.node.omitsHandshake.Store(true)

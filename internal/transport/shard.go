@@ -33,26 +33,23 @@ func (s *shard) isIdle() bool { return s.senders.Load() == 0 && !s.node.hasWork(
 
 // shardOfMasterLocked returns the shard for the master at an address, which it makes if necessary.
 func (r *Router) shardOfMasterLocked(addr string) *shard {
-	if s := r.shards[addr]; s != nil {
-		return s
+	if r.shards[addr] == nil {
+		r.shards[addr] = r.newShardLocked(r.shardMap.NewClient(), "shard "+addr)
 	}
-	var s *shard
-	s = r.newShardLocked(r.shardMap.NewClient(), func(_ string, err error) {
-		if err != nil {
-			err = fmt.Errorf("shard %s: %w", addr, err)
-		}
-		r.reportStatus(s, err)
-	})
-	r.shards[addr] = s
-	return s
+	return r.shards[addr]
 }
 
-// newShardLocked returns a shard whose Node owns client. onStatusChange may be nil.
-func (r *Router) newShardLocked(client driver.Client, onStatusChange func(addr string, err error)) *shard {
+// newShardLocked returns a shard whose Node owns client. Its faults are reported under the given name.
+func (r *Router) newShardLocked(client driver.Client, name string) *shard {
 	s := &shard{}
 	options := r.options
 	options.Peers = nil // The shards are one node of the fleet, for which the embedded Node stands.
-	options.OnStatusChange = onStatusChange
+	options.OnStatusChange = func(_ string, err error) {
+		if err != nil {
+			err = fmt.Errorf("%s: %w", name, err)
+		}
+		r.reportStatus(s, err)
+	}
 	options.keyOfShard = func() string {
 		r.shardsMu.Lock()
 		defer r.shardsMu.Unlock()
@@ -70,18 +67,21 @@ func (r *Router) newShardLocked(client driver.Client, onStatusChange func(addr s
 	return s
 }
 
-// reportStatus passes on each fault of a shard, but its return only if no other shard is down.
+// reportStatus passes on each fault of a shard, but its return only if no other shard is down. Many lanes fail for one
+// reason, so only the first of them is reported.
 func (r *Router) reportStatus(s *shard, err error) {
 	r.shardsMu.Lock()
 	wasDown := s.isDown
 	s.isDown = err != nil
-	anyIsDown := false
+	anotherIsDown := false
 	for _, other := range r.shards {
-		anyIsDown = anyIsDown || other.isDown
+		anotherIsDown = anotherIsDown || other != s && other.isDown
 	}
 	r.shardsMu.Unlock()
-	isNews := err != nil || wasDown && !anyIsDown
-	if isNews && r.options.OnStatusChange != nil {
+	isLane := r.shardMap == nil
+	isNewFault := err != nil && !(isLane && anotherIsDown)
+	isBack := err == nil && wasDown && !anotherIsDown
+	if (isNewFault || isBack) && r.options.OnStatusChange != nil {
 		r.options.OnStatusChange(r.Addr(), err)
 	}
 }
