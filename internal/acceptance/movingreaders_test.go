@@ -52,3 +52,16 @@ func splitKeysOfReaders(t *clusterBed, firstToMove func(name string) string) {
 	t.unlock(staying)
 	t.await("the repeated release has freed its name", func() bool { return len(t.keysOn(target, "{b}")) == 0 })
 }
+
+// The check for such a move uses EXISTS, a right that best effort does not need.
+func TestReadersNeedNoRightToExists(t *testing.T) {
+	onServers(t, 1, func(t *bed) {
+		l := t.lockerAt(t.grant("locker", "+exists"), long, redlock.WithBestEffort())
+		first := t.got(l.TryRLock(t.ctx(), "lock:a"))
+		second := t.got(l.TryRLock(t.ctx(), "lock:a"))
+		t.ok(errOf(l.Inspect(t.ctx(), "lock:a")))
+		t.unlock(first)
+		t.ok(l.ForceUnlock(t.ctx(), "lock:a"))
+		t.check(second.Extend(t.ctx()) != nil, "a reader has outlived ForceUnlock")
+	})
+}

@@ -11,7 +11,7 @@ if not holder then
 end
 local holders = {holder}
 if holds_set(holder) then
-  redis.call('EXISTS', key, readers_key(key)) -- This fails if the set is on another master; see readers.lua.
+  fail_if_set_is_elsewhere(key)
   holders = redis.call('ZRANGEBYSCORE', readers_key(key), string.format('(%.0f', now_millis()), '+inf', 'LIMIT', 0, 1000)
 end
 redis.call('DEL', key)

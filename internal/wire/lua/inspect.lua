@@ -6,7 +6,7 @@
 
 local reply = {redis.call('PTTL', KEYS[1]), redis.call('GET', KEYS[1]) or ''}
 if reply[2] == readers_marker then
-  redis.call('EXISTS', KEYS[1], readers_key(KEYS[1])) -- This fails if the set is on another master; see readers.lua.
+  fail_if_set_is_elsewhere(KEYS[1])
   for _, reader in ipairs(redis.call('ZRANGEBYSCORE', readers_key(KEYS[1]), string.format('(%.0f', now_millis()), '+inf', 'LIMIT', 0, 100)) do
     table.insert(reply, reader)
   end

@@ -260,8 +260,7 @@ local function acquire_shared(key, value, ttl, standing)
   local holder = redis.pcall('GET', key)
   local had_readers = holder == readers_marker
   if had_readers then
-    -- This fails if the set is on another master; see readers.lua. A second set would hide the readers in it.
-    redis.call('EXISTS', key, readers_key(key))
+    fail_if_set_is_elsewhere(key) -- A second set would hide the readers in the first.
   end
   local admits_readers = not holder or had_readers
   if admits_readers and standing ~= 'turn' then
@@ -291,7 +290,7 @@ local function release_readers(key, values, holder)
     any_released = any_released or replies[i] == 1
   end
   if holder == readers_marker and not any_released then
-    redis.call('EXISTS', key, readers) -- This fails if the set is on another master; see readers.lua.
+    fail_if_set_is_elsewhere(key)
   end
   if any_released and not expire_with_last_reader(key) then
     wake_waiters(key)

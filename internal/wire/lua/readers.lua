@@ -6,12 +6,6 @@
 -- While there are readers, the key itself holds a marker, so that clients that know nothing of readers
 -- find it taken. The marker lives as long as the last reader. If the marker has expired and is set
 -- again, earlier readers no longer count.
---
--- While a hash slot moves, the marker and the set may be on different masters. On the old master, any
--- command that names the missing set fails. The new one takes the set for empty, and fails only a command
--- that names both keys. So a script that has found the marker calls EXISTS with both before it reports a
--- reader as missing, or adds a new one. The error costs the node its vote, and the client tries again.
--- Declaring the set in KEYS would not do: each first reader would then be refused until the move ends.
 
 -- Each namespace has its own marker, because it has its own set of readers. A reader from elsewhere that
 -- joined this marker would end it without knowing of the readers here.
@@ -33,6 +27,23 @@ local function readers_key(key)
     return namespace .. '${readers_prefix}:' .. key
   end
   return namespace .. '${readers_prefix}{' .. key .. '}'
+end
+
+-- fail_if_set_is_elsewhere raises an error if the set of a key that holds the marker is on another master,
+-- as it may be while a hash slot moves. The error costs the node its vote, and the client tries again.
+--
+-- On the old master, any command that names the missing set fails. The new one takes the set for empty,
+-- and fails only a command that names both keys. So a script calls this function before it reports a
+-- reader as missing, or adds a new one. Declaring the set in KEYS would not do: each first reader would
+-- then be refused until the move ends.
+local function fail_if_set_is_elsewhere(key)
+  if type(redis.pcall('EXISTS', key, readers_key(key))) == 'number' then
+    return
+  end
+  -- A user who may not call EXISTS goes without this check.
+  if type(redis.pcall('EXISTS', key)) == 'number' then
+    redis.call('EXISTS', key, readers_key(key)) -- This raises the error.
+  end
 end
 
 -- allow_writes_when_full lets the script's next writes succeed on a node that is at its maxmemory. It
@@ -74,7 +85,7 @@ local function reader_time_left(key, value, holder)
   end
   local expires_at = redis.call('ZSCORE', readers_key(key), value)
   if not expires_at then
-    redis.call('EXISTS', key, readers_key(key)) -- This fails if the set is on another master.
+    fail_if_set_is_elsewhere(key)
     return nil
   end
   local left = expires_at - now_millis()
