@@ -118,6 +118,8 @@ type ownConnectionsClient struct {
 	poolFailures atomic.Uint64
 	// lastWritten is the connection for requests that was written to last, or nil.
 	lastWritten atomic.Pointer[pooledSocket]
+	// resetsOnClose says that the connections for requests are closed with a reset; see pooledSocket.Close.
+	resetsOnClose bool
 	// onWrite is called after each write to a connection. Connections of subscriptions do not call it.
 	onWrite func()
 }
@@ -178,6 +180,7 @@ func (c *ownConnectionsClient) dial(ctx context.Context, network, addr string) (
 		poolFailures:       &c.poolFailures,
 		poolFailuresAtDial: c.poolFailures.Load(),
 		lastWritten:        &c.lastWritten,
+		resetsOnClose:      c.resetsOnClose,
 	}, nil
 }
 
@@ -197,20 +200,8 @@ func (c *ownConnectionsClient) Target() driver.Target { return c.target }
 func (c *ownConnectionsClient) Duplicate() driver.Client {
 	duplicate := newOwnConnectionsClient(c.userClient, c.timeout, 0)
 	duplicate.helloHook.omitsHello.Store(c.helloHook.omitsHello.Load())
-	duplicate.dialer.programDial = resettingOnClose(duplicate.dialer.programDial)
+	duplicate.resetsOnClose = true
 	return duplicate
-}
-
-// resettingOnClose returns a dial function whose TCP connections end with a reset. After an orderly close, twemproxy
-// keeps its socket until all requests are answered, so a server that hangs would use up its file descriptors.
-func resettingOnClose(dial driver.DialFunc) driver.DialFunc {
-	return func(ctx context.Context, network, addr string) (net.Conn, error) {
-		conn, err := dial(ctx, network, addr)
-		if socket, ok := conn.(*net.TCPConn); ok && err == nil {
-			_ = socket.SetLinger(0) // The connection works without it.
-		}
-		return conn, err
-	}
 }
 
 // Tell implements driver.WriteReporter.

@@ -29,6 +29,8 @@ type pooledSocket struct {
 	lastWritten *atomic.Pointer[pooledSocket]
 	// used says that the connection has been written to.
 	used atomic.Bool
+	// resetsOnClose says that Close ends a TCP connection with a reset.
+	resetsOnClose bool
 }
 
 var errProbablyDead = errors.New("another connection to the server has failed since this one was made")
@@ -50,6 +52,18 @@ func (s *pooledSocket) Write(p []byte) (int, error) {
 	}
 	s.onWrite()
 	return n, nodeerror.ForFailedWrite(s.Conn, err)
+}
+
+// Close closes the connection, with a reset if resetsOnClose is set. After an orderly close, twemproxy keeps its socket
+// until all requests are answered, so a server that hangs would use up its file descriptors.
+//
+// The option is set only now, because a reset makes twemproxy discard what it has not read yet. The exit of a program
+// must not do that to the release that it has just written.
+func (s *pooledSocket) Close() error {
+	if socket, ok := s.Conn.(*net.TCPConn); ok && s.resetsOnClose {
+		_ = socket.SetLinger(0) // The connection ends without it too.
+	}
+	return s.Conn.Close()
 }
 
 // SyscallConn returns the socket for the pool's check, or an error if the connection must not be reused.
