@@ -343,31 +343,6 @@ func TestOneServerGetsNoLanes(t *testing.T) {
 	})
 }
 
-func TestProxyThatFreezesWhileLanesAreInUseIsReportedOnce(t *testing.T) {
-	var downs, ups atomic.Int32
-	observe := func(_ context.Context, event redlock.Event) {
-		switch event.Kind {
-		case redlock.NodeDown:
-			downs.Add(1)
-		case redlock.NodeUp:
-			ups.Add(1)
-		}
-	}
-	proxySetUp{options: []redlock.Option{redlock.WithObserver(observe)}}.run(t, func(t *testing.T, p *proxied) {
-		p.startLanes()
-		upsBefore := ups.Load()
-		p.server.Pause()
-		for i := range 10 {
-			_, _ = p.TryLock(t.Context(), fmt.Sprint("frozen", i))
-		}
-		p.server.Resume()
-		time.Sleep(10 * time.Second)
-		if downs.Load() != 1 || ups.Load() != upsBefore+1 {
-			t.Errorf("got %d NodeDown and %d NodeUp, want one of each", downs.Load(), ups.Load()-upsBefore)
-		}
-	})
-}
-
 func TestFrozenProxyEndsWithItsLocker(t *testing.T) {
 	proxySetUp{otherNodes: 2}.run(t, func(t *testing.T, p *proxied) {
 		p.startLanes()

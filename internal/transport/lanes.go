@@ -104,9 +104,26 @@ func (r *Router) sweepLanes() {
 	}
 }
 
-// isLaneObsolete reports whether a lane is of no further use. One whose server still hangs is given up once its keys
-// would have expired, or such lanes would soon be all that there are.
-func (r *Router) isLaneObsolete(lane *shard) bool {
+// recordLaneStatusLocked returns true for the first fault of any lane, and for the return of that same lane. Many lanes
+// fail for one reason, so one stands for all.
+func (r *Router) recordLaneStatusLocked(lane *shard, err error) (isNews bool) {
+	switch {
+	case err != nil && r.reportedLane == nil:
+		r.reportedLane = lane
+		return true
+	case err == nil && r.reportedLane == lane:
+		r.reportedLane = nil
+		return true
+	}
+	return false
+}
+
+// isLaneObsoleteLocked reports whether a lane is of no further use. One whose server still hangs is given up once its
+// keys would have expired, or such lanes would soon be all that there are.
+func (r *Router) isLaneObsoleteLocked(lane *shard) bool {
+	if lane == r.reportedLane && lane.node.isCircuitOpen() {
+		return false // Its probes find out when the fault ends.
+	}
 	if lane.isIdle() {
 		return !r.usesLanes() || lane.node.hasFailed()
 	}
@@ -117,12 +134,16 @@ func (r *Router) isLaneObsolete(lane *shard) bool {
 func (n *Node) hasOutlastedItsKeys() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if !n.breaker.Open {
-		return false
-	}
-	// An acquire may never get a release, as after a Detach. No timer forgets it while the circuit is open.
+	// An acquire may never get a release, as after a Detach. No timer forgets it while the circuit is open, nor after a
+	// rest has closed the circuit.
 	nextExpiry := n.untrackExpiredAcquiresLocked(time.Now())
-	return nextExpiry.IsZero() && !n.hasUsefulReleasesLocked()
+	return n.breaker.Open && nextExpiry.IsZero() && !n.hasUsefulReleasesLocked()
+}
+
+func (n *Node) isCircuitOpen() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.breaker.Open
 }
 
 // hasFailed reports whether the Node's last batch has failed.

@@ -31,6 +31,8 @@ type Router struct {
 	shards map[string]*shard
 	// lanesMade numbers the lanes.
 	lanesMade int
+	// reportedLane is the lane whose fault was reported and has not ended yet, or nil.
+	reportedLane *shard
 	// sweepsLanes says that a timer will call sweepLanes.
 	sweepsLanes bool
 	// sweptAt is when retireObsoleteShardsLocked has last looked at the shards.

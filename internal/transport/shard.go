@@ -22,8 +22,10 @@ type shard struct {
 	lastKey string
 	// isForNewLock says that a lane was last taken by a request that neither renews nor releases a lock.
 	isForNewLock bool
-	// isDown says that the Node's last report had an error.
+	// isDown says that the Node's last report had an error. Lanes do not use it.
 	isDown bool
+	// isRetired says that the Router has given the shard up.
+	isRetired bool
 	// senders counts the requests on their way into the Node's queue. It is decremented without Router.shardsMu.
 	senders atomic.Int32
 }
@@ -67,23 +69,33 @@ func (r *Router) newShardLocked(client driver.Client, name string) *shard {
 	return s
 }
 
-// reportStatus passes on each fault of a shard, but its return only if no other shard is down. Many lanes fail for one
-// reason, so only the first of them is reported.
+// reportStatus passes on a change of a shard's status, if that is news about the node as a whole.
 func (r *Router) reportStatus(s *shard, err error) {
 	r.shardsMu.Lock()
-	wasDown := s.isDown
-	s.isDown = err != nil
-	anotherIsDown := false
-	for _, other := range r.shards {
-		anotherIsDown = anotherIsDown || other != s && other.isDown
+	if s.isRetired {
+		err = nil // Nothing would report the end of this fault.
+	}
+	var isNews bool
+	if r.shardMap == nil {
+		isNews = r.recordLaneStatusLocked(s, err)
+	} else {
+		isNews = r.recordShardStatusLocked(s, err)
 	}
 	r.shardsMu.Unlock()
-	isLane := r.shardMap == nil
-	isNewFault := err != nil && !(isLane && anotherIsDown)
-	isBack := err == nil && wasDown && !anotherIsDown
-	if (isNewFault || isBack) && r.options.OnStatusChange != nil {
+	if isNews && r.options.OnStatusChange != nil {
 		r.options.OnStatusChange(r.Addr(), err)
 	}
+}
+
+// recordShardStatusLocked returns true for each fault of a shard, but for its return only if no other shard is down.
+func (r *Router) recordShardStatusLocked(s *shard, err error) (isNews bool) {
+	wasDown := s.isDown
+	s.isDown = err != nil
+	anyIsDown := false
+	for _, other := range r.shards {
+		anyIsDown = anyIsDown || other.isDown
+	}
+	return err != nil || wasDown && !anyIsDown
 }
 
 // retireObsoleteShardsLocked closes the Nodes of obsolete shards. Otherwise each replaced master would leave goroutines
@@ -98,6 +110,7 @@ func (r *Router) retireObsoleteShardsLocked() {
 			continue
 		}
 		delete(r.shards, addr)
+		s.isRetired = true
 		if s.node.everWorked.Load() {
 			r.everWorked.Store(true)
 		}
@@ -110,7 +123,7 @@ func (r *Router) retireObsoleteShardsLocked() {
 // now. A master that still has other keys gets a new shard.
 func (r *Router) isObsoleteLocked(addr string, s *shard) bool {
 	if r.shardMap == nil {
-		return r.isLaneObsolete(s)
+		return r.isLaneObsoleteLocked(s)
 	}
 	current := r.shardMap.AddrOf(s.lastKey)
 	return current != addr && current != "" && s.isIdle()
