@@ -3,7 +3,7 @@ module github.com/quorumlock/redlock/rueidis
 go 1.26.0
 
 require (
-	github.com/quorumlock/redlock v0.0.0-20261229173225-cabb0f407351
+	github.com/quorumlock/redlock v0.0.0-20261229185040-315121594a1a
 	github.com/redis/rueidis v1.0.79
 )
 
