@@ -108,3 +108,15 @@ func TestCloseWhileTheProviderHangs(t *testing.T) {
 	s.Close()
 	want(t, "Close has returned first", hang.Err(), nil)
 }
+
+// The timer of the periodic check may have fired a moment before Rest stops it.
+func TestLatePeriodicCheckDoesNotEndARest(t *testing.T) {
+	simulated(t, func(s *subject) {
+		s.do("acquire k mine -> granted")
+		s.do("sleep 1ms")
+		wakes := 0
+		want(s.t, "rests", s.Rest(func() { wakes++ }), true)
+		s.checkServerPeriodically()
+		want(s.t, "wakes", wakes, 0)
+	})
+}

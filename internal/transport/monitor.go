@@ -18,7 +18,8 @@ import (
 func (n *Node) checkServerPeriodically() {
 	n.mu.Lock()
 	defer n.unlockAndRunCallbacks()
-	if n.closed {
+	// Rest cannot stop a timer that has just fired, and the check must not wake the Node again.
+	if n.closed || n.onWake != nil {
 		return
 	}
 	n.monitorTimer.Reset(n.monitorInterval())
