@@ -19,6 +19,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 	"github.com/quorumlock/redlock/chaos/stage"
 	"github.com/quorumlock/redlock/chaos/workload"
+	"github.com/quorumlock/redlock/internal/errs"
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
@@ -111,9 +112,12 @@ func (open Opener) Visitor() (workload.Closer, error) {
 func Bootstrap(ctx context.Context, l *redlock.Locker) (err error) {
 	for end := time.Now().Add(30 * time.Second); ctx.Err() == nil && time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
 		again := err != nil
-		if err = l.Bootstrap(ctx); again && errors.Is(err, redlock.ErrConfig) {
+		err = l.Bootstrap(ctx)
+		if again && errors.Is(err, redlock.ErrConfig) {
 			return nil
-		} else if !errors.Is(err, redlock.ErrNoQuorum) {
+		}
+		wasTooSlow := errors.Is(err, redlock.ErrNoQuorum) || errors.Is(err, errs.ErrVouchRefused)
+		if !wasTooSlow {
 			return err
 		}
 	}

@@ -133,7 +133,7 @@ func (a *Admin) letAllVoteWithoutQuarantine(ctx context.Context, vouch protocol.
 		return err
 	}
 	if vouched.Count(quorum.Granted) < a.group.Size() {
-		return errs.Detail(errs.ErrConfig, fmt.Errorf("a node changed while Bootstrap looked at it: wait %v", a.QuarantineDuration()))
+		return errs.Detail(errs.ErrConfig, fmt.Errorf("%w: wait %v", errs.ErrVouchRefused, a.QuarantineDuration()))
 	}
 	a.tokens.Observe(vouch.Floor)
 	return nil

@@ -1,0 +1,53 @@
+package procs
+
+import (
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+func isVouch(c redlocktest.Command) bool {
+	var words []any
+	for _, word := range c.Args() {
+		words = append(words, word)
+	}
+	command, ok := node.ParseCommand(words)
+	return ok && command.Op == node.Vouch
+}
+
+// A node refuses a vouch that comes after its deadline, as one does on a busy machine or with a fast clock. The
+// clock of an embedded node cannot be set, so a new replication ID causes that refusal here.
+func TestBootstrapRepeatsARefusedVouch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := redlocktest.New(t, 1, redlocktest.Piped(), redlocktest.Tapped()).Node(0)
+		var wasRefused atomic.Bool
+		server.Tap(func(c redlocktest.Command) redlocktest.Action {
+			if isVouch(c) && !wasRefused.Swap(true) {
+				c.Node.Client().Do(t.Context(), "SYNC")
+			}
+			return redlocktest.Action{}
+		})
+		client := redis.NewClient(server.Options())
+		defer client.Close()
+		locker, err := redlock.NewUniversal(client)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer locker.Close()
+		if err := Bootstrap(t.Context(), locker); err != nil {
+			t.Fatal(err)
+		}
+		if !wasRefused.Load() {
+			t.Error("no vouch was seen")
+		}
+		if _, err := locker.TryLock(t.Context(), "a"); err != nil {
+			t.Error(err)
+		}
+	})
+}
