@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/prometheus/client_golang v1.25.0
-	github.com/quorumlock/redlock v0.0.0-20261229192508-81d97f88d447
+	github.com/quorumlock/redlock v0.0.0-20261229193720-3d238ec43ec5
 )
 
 require (
