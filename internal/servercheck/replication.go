@@ -5,8 +5,12 @@ import (
 	"strconv"
 )
 
-// maxFollowerLagSeconds is the highest lag in INFO of a replica that follows. Replicas acknowledge once a second.
-const maxFollowerLagSeconds = 2
+const (
+	// minFollowerLagSeconds is the lowest lag in INFO of a replica that follows; see lowest_lag in replicas.lua.
+	minFollowerLagSeconds = -1
+	// maxFollowerLagSeconds is the highest lag in INFO of a replica that follows. Replicas acknowledge once a second.
+	maxFollowerLagSeconds = 2
+)
 
 // Replication is what INFO replication says about a server's place in its group.
 type Replication struct {
@@ -23,7 +27,7 @@ type Replication struct {
 }
 
 // replicaLine matches a replica in INFO replication. A backup by redis-cli --rdb has port 0, and does not match.
-var replicaLine = regexp.MustCompile(`ip=([^,]+,port=[1-9]\d*),state=(\w+),offset=\d+,lag=(\d+)`)
+var replicaLine = regexp.MustCompile(`ip=([^,]+,port=[1-9]\d*),state=(\w+),offset=\d+,lag=(-?\d+)`)
 
 // ParseReplication reads the text of INFO replication.
 func ParseReplication(info string) Replication {
@@ -32,7 +36,8 @@ func ParseReplication(info string) Replication {
 	for _, match := range replicaLine.FindAllStringSubmatch(info, -1) {
 		address, state := match[1], match[2]
 		replicas[address] = true
-		if lag, _ := strconv.Atoi(match[3]); state == "online" && lag <= maxFollowerLagSeconds {
+		lag, _ := strconv.Atoi(match[3])
+		if state == "online" && lag >= minFollowerLagSeconds && lag <= maxFollowerLagSeconds {
 			followers[address] = true
 		}
 	}

@@ -25,6 +25,8 @@ const (
 	groupTTL = 10 * time.Second
 	// groupStep is the time between two attempts of a client.
 	groupStep = 250 * time.Millisecond
+	// kernelTick is how far the coarse clock, from which INFO takes the present for a lag, is behind the precise one.
+	kernelTick = 4 * time.Millisecond
 )
 
 // standIn comes before a script. It takes the text of INFO and the time in µs from two further arguments.
@@ -215,7 +217,7 @@ func (m *master) info() string {
 	for i, name := range slices.Sorted(maps.Keys(m.links)) {
 		l := m.links[name]
 		state := "online"
-		lag := m.now.Unix() - l.acknowledgedAt.Unix()
+		lag := m.now.Add(-kernelTick).Unix() - l.acknowledgedAt.Unix()
 		if m.now.Before(l.onlineAt) {
 			state = "wait_bgsave"
 			lag = 0

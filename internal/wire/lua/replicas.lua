@@ -7,6 +7,10 @@
 -- silence_limit is how long in ms a replica may be silent and still follow. INFO gives a lag in whole seconds,
 -- so that is a lag of at most 2.
 local silence_limit = 3000
+-- lowest_lag is the lag in seconds that INFO may give for a replica that has just acknowledged. The server notes that
+-- time by its precise clock, but takes the present from a coarse one, which reaches each second some ms later. A lag
+-- below this means that the clock was set back, and so does not tell how long the replica has been silent.
+local lowest_lag = -1
 -- record_interval is the shortest time in ms between two routine writes of the follow record.
 local record_interval = 500
 -- time_to_forget is how long in ms a single replica must be missing until it is no longer expected.
@@ -32,12 +36,13 @@ local function count_replicas(min_offset)
   -- stages has, by address, how far the best connection of a replica has come.
   local stages = {}
   local is_attached, is_online, is_following = 1, 2, 3
-  local replica_line = '^ip=([^,]+,port=[1-9]%d*),state=([%w_]+),offset=(%d+),lag=(%d+)([^\r\n]*)'
+  local replica_line = '^ip=([^,]+,port=[1-9]%d*),state=([%w_]+),offset=(%d+),lag=(%-?%d+)([^\r\n]*)'
   -- A plain search finds each line, because gmatch would try the pattern at every byte of the text.
   local at = string.find(info, 'ip=', 1, true)
   while at do
     local address, state, offset, lag_seconds, rest = string.match(info, replica_line, at)
-    if address and lag_seconds * 1000 < silence_limit and not string.find(rest, 'type=rdb-channel', 1, true) then
+    local was_heard = address and lag_seconds + 0 >= lowest_lag and lag_seconds * 1000 < silence_limit
+    if was_heard and not string.find(rest, 'type=rdb-channel', 1, true) then
       local stage = is_attached
       if state == 'online' and offset + 0 >= min_offset then
         stage = is_following
