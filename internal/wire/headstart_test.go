@@ -22,6 +22,9 @@ function redis.call(command, ...)
 end
 `
 
+// longAfterSave is late enough that a further save would change the time of the last one.
+const longAfterSave = 1100 * time.Millisecond
+
 // watcher is a client that watches a new server. The server is real, and only the time of its scripts is simulated.
 type watcher struct {
 	t      *testing.T
@@ -77,7 +80,7 @@ func (w *watcher) headStart() time.Duration {
 // The Bootstrap of the oldest clients refuses a database that has any key.
 func TestAWatchLeavesAnEmptyDatabaseEmpty(t *testing.T) {
 	t.Parallel()
-	w := newWatcher(t, time.Second)
+	w := newWatcher(t, longAfterSave)
 	for range 5 {
 		w.check(time.Second)
 		want(t, "keys", w.server.DBSize(t.Context()).Val(), int64(0))
@@ -87,7 +90,7 @@ func TestAWatchLeavesAnEmptyDatabaseEmpty(t *testing.T) {
 
 func TestAWatchGoesOnWhenTheOtherKeysAreGone(t *testing.T) {
 	t.Parallel()
-	w := newWatcher(t, time.Second)
+	w := newWatcher(t, longAfterSave)
 	w.do("SET", "cached", "page")
 	w.check(time.Second)
 	want(t, "record of the client", w.record, "")
@@ -106,13 +109,17 @@ func TestTheRecordOfAClientDoesNotOutliveAnEpoch(t *testing.T) {
 		sinceSave time.Duration
 		lose      func(w *watcher)
 	}{
-		{"flush", time.Second, func(w *watcher) { w.do("FLUSHDB") }},
-		{"deletion", time.Second, func(w *watcher) { w.do("DEL", keyspace.Epoch) }},
+		{"flush", longAfterSave, func(w *watcher) { w.do("FLUSHDB") }},
+		{"deletion", longAfterSave, func(w *watcher) { w.do("DEL", keyspace.Epoch) }},
 		{"flush and save in the second of the last save", 0, func(w *watcher) {
 			w.do("FLUSHDB")
 			w.do("SAVE")
 		}},
-		{"flush and a later save", time.Second, func(w *watcher) {
+		{"flush and save before the server's coarse clock has left that second", time.Second + kernelTick, func(w *watcher) {
+			w.do("FLUSHDB")
+			w.do("SAVE")
+		}},
+		{"flush and a later save", longAfterSave, func(w *watcher) {
 			time.Sleep(time.Second)
 			w.do("FLUSHDB")
 			w.do("SAVE")
@@ -134,7 +141,7 @@ func TestTheRecordOfAClientDoesNotOutliveAnEpoch(t *testing.T) {
 func TestTheRecordOfAClientExpiresWithoutChecks(t *testing.T) {
 	t.Parallel()
 	for pause, headStart := range map[time.Duration]time.Duration{3 * time.Second: 3 * time.Second, 3001 * time.Millisecond: 0} {
-		w := newWatcher(t, time.Second)
+		w := newWatcher(t, longAfterSave)
 		w.check(pause)
 		want(t, fmt.Sprint("head start after ", pause), w.headStart(), headStart)
 	}
@@ -143,7 +150,7 @@ func TestTheRecordOfAClientExpiresWithoutChecks(t *testing.T) {
 // The old master may still vote then, so that time must not count once a replica has come.
 func TestAMasterWithoutReplicasGivesAClientNoRecordBehindSentinel(t *testing.T) {
 	t.Parallel()
-	w := newWatcher(t, time.Second)
+	w := newWatcher(t, longAfterSave)
 	w.rules.Sentinel = true
 	w.rules.Lag = protocol.ReplicaLag
 	w.check(time.Second)

@@ -15,6 +15,8 @@
 
 -- watch_life is how long in ms the record outlives a check. Without checks nobody would notice that replicas have left.
 local watch_life = silence_limit
+-- coarse_clock_delay is how far in ms the clock that dates a save may be behind TIME. It moves once per kernel tick.
+local coarse_clock_delay = 20
 
 -- name_watch returns the beginning of the watch record. It has all that would restart a quarantine by changing.
 local function name_watch(identity, lag)
@@ -32,7 +34,7 @@ local function describe_writes(now)
   local changes = string.match(persistence, '\nrdb_changes_since_last_save:(%d+)')
   local saved_at = string.match(persistence, '\nrdb_last_save_time:(%d+)')
   -- A save resets the count of changes. Another one in the same second would leave its time as it is too.
-  if not changes or not saved_at or now < (saved_at + 1) * 1000 then
+  if not changes or not saved_at or now < (saved_at + 1) * 1000 + coarse_clock_delay then
     return nil
   end
   return changes .. ',' .. saved_at
