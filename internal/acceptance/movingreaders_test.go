@@ -9,6 +9,9 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
+// slotOfB is the hash slot of the names that begin with {b}.
+const slotOfB = 3300
+
 // A shared lock has two keys, and a hash slot moves key by key.
 func TestBestEffortKeepsReadersWhoseKeysAreOnTwoMasters(t *testing.T) {
 	t.Parallel()
@@ -22,7 +25,6 @@ func TestBestEffortKeepsReadersWhoseKeysAreOnTwoMasters(t *testing.T) {
 
 func splitKeysOfReaders(t *clusterBed, firstToMove func(name string) string) {
 	const (
-		slotOfB  = 3300
 		kept     = "{b}kept"
 		unlocked = "{b}unlocked"
 		forced   = "{b}forced"
@@ -51,6 +53,41 @@ func splitKeysOfReaders(t *clusterBed, firstToMove func(name string) string) {
 	t.ok(staying.Extend(t.ctx()))
 	t.unlock(staying)
 	t.await("the repeated release has freed its name", func() bool { return len(t.keysOn(target, "{b}")) == 0 })
+}
+
+// The old master of a moving hash slot creates no key, and a Downgrade needs the set of readers.
+func TestDowngradeWaitsUntilItsKeyHasMoved(t *testing.T) {
+	downgradeDuringMove(newClusterBed(t, 2, redlocktest.ClusterReplicas(0)))
+}
+
+func downgradeDuringMove(t *clusterBed) {
+	options := patient(long, []redlock.Option{redlock.WithBestEffort()})
+	l := t.closing(redlock.NewUniversal(t.cluster.Client(), options...))
+	early := t.got(l.Lock(t.ctx(), "{b}early"))
+	late := t.got(l.Lock(t.ctx(), "{b}late"))
+	unlocked := t.got(l.Lock(t.ctx(), "{b}unlocked"))
+	target := t.cluster.MasterOf(keyspace.HashSlotCount - 1)
+	move, err := t.cluster.BeginMove(slotOfB, target)
+	t.ok(err)
+	t.ok(move.MoveKeys(early.Name()))
+	t.ok(early.Downgrade(t.ctx()))
+
+	resultOfLate := make(chan error, 1)
+	resultOfUnlocked := make(chan error, 1)
+	go func() { resultOfLate <- late.Downgrade(t.ctx()) }()
+	go func() { resultOfUnlocked <- unlocked.Downgrade(t.ctx()) }()
+	time.Sleep(500 * time.Millisecond) // The first rounds fail meanwhile.
+	t.ok(late.Err())
+	_ = unlocked.Unlock(t.ctx()) // The old master may be unable to confirm the release of a reader.
+	t.fails(<-resultOfUnlocked, redlock.ErrReleased)
+
+	t.ok(move.Finish())
+	t.ok(<-resultOfLate)
+	t.unlock(t.got(l.TryRLock(t.ctx(), late.Name())))
+	t.fails(errOf(l.TryLock(t.ctx(), late.Name())), redlock.ErrHeld)
+	t.unlock(late)
+	t.unlock(early)
+	t.await("no key is left", func() bool { return len(t.keysOn(target, "{b}")) == 0 })
 }
 
 // The check for such a move uses EXISTS, a right that best effort does not need.

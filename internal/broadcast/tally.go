@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/errs"
+	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/settings"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
@@ -61,6 +62,13 @@ func (t Tally) Count(vote quorum.Vote) int {
 // breakers of too many nodes are open.
 func (t Tally) MajorityUnsent() bool {
 	return !IsMajority(t.Replies, func(r *node.Reply) bool { return r.Err == nil || r.Sent })
+}
+
+// MajoritySlotMoving reports whether a majority has rejected the request because the hash slot of its key is moving.
+func (t Tally) MajoritySlotMoving() bool {
+	return IsMajority(t.Replies, func(r *node.Reply) bool {
+		return errors.Is(nodeerror.ForHashSlot(r.Err), nodeerror.ErrSlotMoving)
+	})
 }
 
 // FailedPermanently reports whether a retry cannot succeed: so many nodes have a permanent fault that no

@@ -3,6 +3,7 @@ package held
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/quorumlock/redlock/internal/claim"
 	"github.com/quorumlock/redlock/internal/errs"
@@ -24,12 +25,7 @@ func (h *Handle) Downgrade(ctx context.Context) error {
 	if bid == nil {
 		return err
 	}
-	bid.SendDowngrade()
-	select {
-	case <-bid.Decided():
-	case <-ctx.Done():
-	case <-l.ctx.Done():
-	}
+	bid = l.runDowngradeRounds(ctx, bid)
 	err = bid.Confirm(ctx, nil)
 	if bid.WroteTokenBack {
 		token := bid.Claims[0].Token()
@@ -80,6 +76,47 @@ func (l *Lock) beginDowngrade() (*claim.Bid, error) {
 	l.downgradeClaim = bid.Claims[0]
 	l.failedBid = bid
 	return bid, nil
+}
+
+// runDowngradeRounds sends the request of a Downgrade, and returns the bid of its last round. It repeats a round that has
+// failed because a hash slot is moving, since the old master creates no set of readers. The lock is not renewed
+// meanwhile, so the rounds end with its validity.
+func (l *Lock) runDowngradeRounds(ctx context.Context, bid *claim.Bid) *claim.Bid {
+	for attempt := 1; ; attempt++ {
+		bid.SendDowngrade()
+		select {
+		case <-bid.Decided():
+		case <-ctx.Done():
+		case <-l.ctx.Done():
+		}
+		if !bid.Tally().MajoritySlotMoving() {
+			return bid
+		}
+		select {
+		case <-time.After(l.extendBackoff(attempt)):
+		case <-ctx.Done():
+		case <-l.ctx.Done():
+		}
+		if ctx.Err() != nil {
+			return bid
+		}
+		repetition := l.repeatDowngrade(bid)
+		if repetition == nil {
+			return bid
+		}
+		bid = repetition
+	}
+}
+
+// repeatDowngrade prepares the next round of a Downgrade. It returns nil if the lock has ended or expired.
+func (l *Lock) repeatDowngrade(failed *claim.Bid) *claim.Bid {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.state != stateDowngrading || l.expiredLocked() {
+		return nil
+	}
+	l.failedBid = failed.RepeatDowngradeLocked(l.now())
+	return l.failedBid
 }
 
 // completeDowngrade makes the lock a shared one, after a majority has agreed. It returns the lock's previous,
