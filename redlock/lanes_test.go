@@ -15,6 +15,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/goredis"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -36,11 +37,25 @@ type proxySetUp struct {
 	// passesHandshakes makes a proxy that is known by its refusal of scripts without keys. The keys of the handshake are
 	// on the server that can hang.
 	passesHandshakes bool
-	// wrapsClient makes the Locker use the pool of the program's client.
-	wrapsClient bool
+	// wrap, if set, makes the wrapper that the Locker gets in place of the program's client.
+	wrap func(*redis.Client) redis.UniversalClient
 	// otherNodes is the number of healthy nodes beside the proxy.
 	otherNodes int
 	options    []redlock.Option
+}
+
+// embedClient makes the usual wrapper, around a client with the hook that a program needs to use twemproxy at all.
+func embedClient(client *redis.Client) redis.UniversalClient {
+	goredis.OmitHelloOn(client)
+	return struct{ *redis.Client }{client}
+}
+
+// embedTwoClients makes a wrapper that lanes cannot bypass, so they use the pool of the program's client.
+func embedTwoClients(client *redis.Client) redis.UniversalClient {
+	return struct {
+		*redis.Client
+		spare *redis.Client
+	}{client, client}
 }
 
 // keylessScriptSpoiler makes the server refuse scripts without keys.
@@ -140,8 +155,8 @@ func (s proxySetUp) run(t *testing.T, test func(*testing.T, *proxied)) {
 		p.server.Tap(p.tap)
 		p.client = p.newClient()
 		clients := []redis.UniversalClient{p.client}
-		if s.wrapsClient {
-			clients[0] = struct{ *redis.Client }{p.client}
+		if s.wrap != nil {
+			clients[0] = s.wrap(p.client)
 		}
 		for _, server := range servers[1:] {
 			clients = append(clients, redis.NewClient(server.Options()))
@@ -185,6 +200,7 @@ func TestHungServerBehindAProxyCostsOnlyItsOwnLocks(t *testing.T) {
 		proxySetUp{options: []redlock.Option{redlock.WithNodeTimeout(100 * time.Millisecond)}}.run(t, test)
 	})
 	t.Run("handshakes hang too", func(t *testing.T) { proxySetUp{passesHandshakes: true}.run(t, test) })
+	t.Run("a wrapped client", func(t *testing.T) { proxySetUp{wrap: embedClient}.run(t, test) })
 }
 
 func TestTriesOnAHungServerLeaveLanesForRenewals(t *testing.T) {
@@ -308,7 +324,7 @@ func TestLanesOfAcquiresWithoutReleaseEnd(t *testing.T) {
 }
 
 func TestLanesLeaveThePoolToTheProgram(t *testing.T) {
-	proxySetUp{passesHandshakes: true, wrapsClient: true}.run(t, func(t *testing.T, p *proxied) {
+	proxySetUp{passesHandshakes: true, wrap: embedTwoClients}.run(t, func(t *testing.T, p *proxied) {
 		defer runtime.KeepAlive(p.mustLockMany("hung", 60))
 		p.hang()
 		for range 200 {

@@ -23,4 +23,6 @@ type ShardMap interface {
 type Duplicator interface {
 	// Duplicate returns a Client that must be closed by itself. It omits HELLO if this one does.
 	Duplicate() Client
+	// DuplicatesSharePool reports whether the next duplicate would take its connections from the program's pool.
+	DuplicatesSharePool() bool
 }

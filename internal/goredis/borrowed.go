@@ -19,6 +19,8 @@ import (
 // transport then repeats the release.
 type borrowedClient struct {
 	client redis.UniversalClient
+	// timeout is the node timeout.
+	timeout time.Duration
 	// nodeNumber, if not 0, is a part of the node's name in errors.
 	nodeNumber int
 	// backgroundConnect makes a connection after a request has run out of time. The cause may be a slow step of the
@@ -42,6 +44,7 @@ func newBorrowedClient(client redis.UniversalClient, timeout time.Duration, node
 	untilClosed, signalClosed := context.WithCancel(context.Background())
 	b := &borrowedClient{
 		client:         client,
+		timeout:        timeout,
 		nodeNumber:     nodeNumber,
 		untilClosed:    untilClosed,
 		signalClosed:   signalClosed,
@@ -55,10 +58,20 @@ func newBorrowedClient(client redis.UniversalClient, timeout time.Duration, node
 	return b
 }
 
-// Duplicate implements driver.Duplicator. The pool gives each pipeline a connection of its own.
+// Duplicate implements driver.Duplicator. It avoids the pool if it can, because each pipeline that hangs occupies a
+// connection there until the program's ReadTimeout.
 func (b *borrowedClient) Duplicate() driver.Client {
-	return newBorrowedClient(b.client, noSentinelTimeout, b.nodeNumber)
+	inner := clientThatRunsPipelines(b.client)
+	if inner == nil {
+		return newBorrowedClient(b.client, noSentinelTimeout, b.nodeNumber)
+	}
+	// A program that uses twemproxy has a hook that drops HELLO, but its hooks do not see the set-up of our connections.
+	const omitsHello = true
+	return newDuplicate(inner, b.timeout, omitsHello)
 }
+
+// DuplicatesSharePool implements driver.Duplicator.
+func (b *borrowedClient) DuplicatesSharePool() bool { return clientThatRunsPipelines(b.client) == nil }
 
 func (b *borrowedClient) newRunner() *stoppableRunner {
 	untilStopped, stop := context.WithCancel(b.untilClosed)

@@ -73,7 +73,7 @@ func (r *Router) chooseLaneLocked(req *protocol.Request, key string) *shard {
 }
 
 func (r *Router) laneLimit() int {
-	if r.target.Pooled {
+	if r.client.(driver.Duplicator).DuplicatesSharePool() {
 		return maxPooledLanes
 	}
 	return maxLanes
