@@ -121,6 +121,9 @@ func (k *Lock) SetMinHold(d time.Duration) {
 //     stays as it was.
 //   - an error that matches ctx.Err() if ctx had ended before the call. The lock stays as it was.
 //
+// With best effort on a cluster, Downgrade waits while the hash slot of the lock moves. The lock is
+// not renewed meanwhile, and is lost if its validity or ctx ends first.
+//
 // If Unlock or Close is called during a Downgrade, it releases the lock, and Downgrade returns the
 // result of [Lock.Err]. Extend waits for the Downgrade to end, and Detach returns ErrConfig.
 func (k *Lock) Downgrade(ctx context.Context) error {

@@ -64,7 +64,11 @@ func downgradeDuringMove(t *clusterBed) {
 	options := patient(long, []redlock.Option{redlock.WithBestEffort()})
 	l := t.closing(redlock.NewUniversal(t.cluster.Client(), options...))
 	early := t.got(l.Lock(t.ctx(), "{b}early"))
+	// A set of readers that has lost its marker, as after an eviction, lets the script get further before it fails.
+	t.do(t.cluster.MasterOf(slotOfB).Node, "ZADD", keyspace.Readers("{b}late"), 1, "forgotten")
 	late := t.got(l.Lock(t.ctx(), "{b}late"))
+	t.ok(late.ExtendFor(t.ctx(), time.Hour))
+	promisedEnd := late.Until()
 	unlocked := t.got(l.Lock(t.ctx(), "{b}unlocked"))
 	target := t.cluster.MasterOf(keyspace.HashSlotCount - 1)
 	move, err := t.cluster.BeginMove(slotOfB, target)
@@ -76,13 +80,15 @@ func downgradeDuringMove(t *clusterBed) {
 	resultOfUnlocked := make(chan error, 1)
 	go func() { resultOfLate <- late.Downgrade(t.ctx()) }()
 	go func() { resultOfUnlocked <- unlocked.Downgrade(t.ctx()) }()
-	time.Sleep(500 * time.Millisecond) // The first rounds fail meanwhile.
+	const wait = time.Second
+	time.Sleep(wait) // The first rounds fail meanwhile.
 	t.ok(late.Err())
-	_ = unlocked.Unlock(t.ctx()) // The old master may be unable to confirm the release of a reader.
+	t.unlock(unlocked)
 	t.fails(<-resultOfUnlocked, redlock.ErrReleased)
 
 	t.ok(move.Finish())
 	t.ok(<-resultOfLate)
+	t.check(late.Until().Sub(promisedEnd) < wait, "the wait has prolonged the lock by %v", late.Until().Sub(promisedEnd))
 	t.unlock(t.got(l.TryRLock(t.ctx(), late.Name())))
 	t.fails(errOf(l.TryLock(t.ctx(), late.Name())), redlock.ErrHeld)
 	t.unlock(late)

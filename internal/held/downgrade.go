@@ -11,8 +11,8 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// Downgrade implements redlock.Lock.Downgrade. In one round, the nodes replace the writer's value by that
-// of a reader.
+// Downgrade implements redlock.Lock.Downgrade. Each node replaces the writer's value by that of a reader,
+// in one step.
 func (h *Handle) Downgrade(ctx context.Context) error {
 	if err := h.Err(); err != nil {
 		return err
@@ -66,10 +66,7 @@ func (l *Lock) beginDowngrade() (*claim.Bid, error) {
 	}
 
 	now := l.now()
-	// A Downgrade must not shorten the validity: the holder may rely on the deadline that an earlier ExtendFor
-	// gave it.
-	ttl := max(l.ttl, l.validUntil.Sub(now)+l.settings().Drift(l.lastExtensionTTL))
-	bid := l.claim.NewDowngradeLocked(ttl, now)
+	bid := l.claim.NewDowngradeLocked(l.downgradeTTLLocked(now), now)
 	if bid == nil {
 		return nil, errs.ErrClosed
 	}
@@ -78,8 +75,13 @@ func (l *Lock) beginDowngrade() (*claim.Bid, error) {
 	return bid, nil
 }
 
-// runDowngradeRounds sends the request of a Downgrade, and returns the bid of its last round. It repeats a round that has
-// failed because a hash slot is moving, since the old master creates no set of readers. The lock is not renewed
+// downgradeTTLLocked returns the TTL for a round of a Downgrade that begins now. It does not shorten the validity: the
+// holder may rely on the deadline that an earlier ExtendFor gave it.
+func (l *Lock) downgradeTTLLocked(now time.Time) time.Duration {
+	return max(l.ttl, l.validUntil.Sub(now)+l.settings().Drift(l.lastExtensionTTL))
+}
+
+// runDowngradeRounds sends the request of a Downgrade, and returns the bid of its last round. The lock is not renewed
 // meanwhile, so the rounds end with its validity.
 func (l *Lock) runDowngradeRounds(ctx context.Context, bid *claim.Bid) *claim.Bid {
 	for attempt := 1; ; attempt++ {
@@ -89,7 +91,7 @@ func (l *Lock) runDowngradeRounds(ctx context.Context, bid *claim.Bid) *claim.Bi
 		case <-ctx.Done():
 		case <-l.ctx.Done():
 		}
-		if !bid.Tally().MajoritySlotMoving() {
+		if !l.mayWaitForSlotMove(bid) {
 			return bid
 		}
 		select {
@@ -100,22 +102,32 @@ func (l *Lock) runDowngradeRounds(ctx context.Context, bid *claim.Bid) *claim.Bi
 		if ctx.Err() != nil {
 			return bid
 		}
-		repetition := l.repeatDowngrade(bid)
-		if repetition == nil {
+		next := l.nextDowngradeRound(bid)
+		if next == nil {
 			return bid
 		}
-		bid = repetition
+		bid = next
 	}
 }
 
-// repeatDowngrade prepares the next round of a Downgrade. It returns nil if the lock has ended or expired.
-func (l *Lock) repeatDowngrade(failed *claim.Bid) *claim.Bid {
+// mayWaitForSlotMove reports whether a round has failed only because the old master of a moving hash slot cannot create
+// the set of readers. Waiting would not help a voter with the guard, which is in quarantine after a move.
+func (l *Lock) mayWaitForSlotMove(bid *claim.Bid) bool {
+	if l.settings().RestartGuard || l.settings().Fencing {
+		return false
+	}
+	return bid.Tally().MajoritySlotMoving()
+}
+
+// nextDowngradeRound returns nil if the lock has ended or expired.
+func (l *Lock) nextDowngradeRound(failed *claim.Bid) *claim.Bid {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.state != stateDowngrading || l.expiredLocked() {
 		return nil
 	}
-	l.failedBid = failed.RepeatDowngradeLocked(l.now())
+	now := l.now()
+	l.failedBid = failed.NextDowngradeRoundLocked(l.downgradeTTLLocked(now), now)
 	return l.failedBid
 }
 

@@ -137,7 +137,6 @@ local function add_reader(key, value, ttl, holder)
   local readers, last = readers_key(key), current_holder(key, holder) == readers_marker and redis.call('PTTL', key)
   if not last then
     redis.call('DEL', readers)
-    redis.call('SET', key, readers_marker, 'PX', ttl)
   elseif now_micros() % 8 == 0 then
     -- One call in eight removes up to 16 expired readers.
     for _, expired in ipairs(redis.call('ZRANGEBYSCORE', readers, 0, string.format('%.0f', now_millis()), 'LIMIT', 0, 16)) do
@@ -145,7 +144,11 @@ local function add_reader(key, value, ttl, holder)
     end
   end
   raise_expiries(readers, {string.format('%.0f', now_millis() + ttl), value})
-  if not last or last < tonumber(ttl) then
+  if not last then
+    redis.call('PEXPIRE', readers, ttl)
+    -- The marker comes last, because it may replace a writer. While a hash slot moves, creating the set may fail.
+    redis.call('SET', key, readers_marker, 'PX', ttl)
+  elseif last < tonumber(ttl) then
     redis.call('PEXPIRE', key, ttl)
     redis.call('PEXPIRE', readers, ttl)
   end
