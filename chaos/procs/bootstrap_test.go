@@ -24,11 +24,12 @@ func isVouch(c redlocktest.Command) bool {
 // A node refuses a vouch that comes after its deadline, as one does on a busy machine or with a fast clock. The
 // clock of an embedded node cannot be set, so a new replication ID causes that refusal here.
 func TestBootstrapRepeatsARefusedVouch(t *testing.T) {
+	const refusals = 3
 	synctest.Test(t, func(t *testing.T) {
 		server := redlocktest.New(t, 1, redlocktest.Piped(), redlocktest.Tapped()).Node(0)
-		var wasRefused atomic.Bool
+		var vouches atomic.Int32
 		server.Tap(func(c redlocktest.Command) redlocktest.Action {
-			if isVouch(c) && !wasRefused.Swap(true) {
+			if c.Point == redlocktest.BeforeSend && isVouch(c) && vouches.Add(1) <= refusals {
 				c.Node.Client().Do(t.Context(), "SYNC")
 			}
 			return redlocktest.Action{}
@@ -43,8 +44,8 @@ func TestBootstrapRepeatsARefusedVouch(t *testing.T) {
 		if err := Bootstrap(t.Context(), locker); err != nil {
 			t.Fatal(err)
 		}
-		if !wasRefused.Load() {
-			t.Error("no vouch was seen")
+		if vouches.Load() <= refusals {
+			t.Errorf("only %d vouches were seen", vouches.Load())
 		}
 		if _, err := locker.TryLock(t.Context(), "a"); err != nil {
 			t.Error(err)

@@ -30,7 +30,7 @@ var (
 // ErrGaveUp marks the error of a call that ended because its context did. Users test for the context's error.
 var ErrGaveUp = errors.New("redlock: gave up")
 
-// ErrVouchRefused says why a Bootstrap has failed on nodes that it had found new. It comes with ErrConfig.
+// ErrVouchRefused means that a node which Bootstrap had found new has then refused to vote at once. It comes with ErrConfig.
 var ErrVouchRefused = errors.New("a node changed while Bootstrap looked at it, or got the request too late")
 
 // ErrWaitOver means that the time limit of a wait has passed, usually that of the option Wait. It never
