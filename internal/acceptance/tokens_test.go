@@ -32,13 +32,25 @@ func (s skewed) Send(req node.Request, done func(node.Reply)) {
 	s.Node.Send(req, done)
 }
 
-func (t *bed) skewedLocker(ttl, by time.Duration, opts ...redlock.Option) *redlock.Locker {
-	var nodes []node.Node
+// skewedNodes returns nodes for NewNodes, and a function that closes them before the test ends.
+func (t *bed) skewedNodes(ttl, by time.Duration) (nodes []node.Node, closeAll func()) {
+	var closers []func()
 	for _, client := range t.Clients() {
 		r := node.New(client, node.Options{Timeout: nodeTimeout, Rules: node.Rules{Guard: true, MaxTTL: ttl, N: t.Len(), Fencing: true}})
-		t.Cleanup(r.Close)
+		closers = append(closers, r.Close)
 		nodes = append(nodes, skewed{r, by})
 	}
+	closeAll = sync.OnceFunc(func() {
+		for _, closeNode := range closers {
+			closeNode()
+		}
+	})
+	t.Cleanup(closeAll)
+	return nodes, closeAll
+}
+
+func (t *bed) skewedLocker(ttl, by time.Duration, opts ...redlock.Option) *redlock.Locker {
+	nodes, _ := t.skewedNodes(ttl, by)
 	return t.closing(redlock.NewNodes(nodes, append(opts, redlock.WithTTL(ttl), brisk)...))
 }
 
@@ -157,7 +169,8 @@ func TestTokensAfterATotalLoss(t *testing.T) {
 			t.Run(fmt.Sprintf("%d nodes, bootstrap %t", n, bootstrap), func(t *testing.T) {
 				synctest.Test(t, func(test *testing.T) {
 					t := &bed{T: test, Fleet: redlocktest.New(test, n, redlocktest.Piped()), piped: true}
-					ahead := t.skewedLocker(ttl, 50*time.Second)
+					nodes, closeNodes := t.skewedNodes(ttl, 50*time.Second)
+					ahead := t.closing(redlock.NewNodes(nodes, redlock.WithTTL(ttl), brisk))
 					var last uint64
 					for range 3 { // The first token follows a quarantine, and has the floor of that.
 						k := t.lock(ahead, "lock:a")
@@ -165,6 +178,7 @@ func TestTokensAfterATotalLoss(t *testing.T) {
 						t.unlock(k)
 					}
 					t.ok(ahead.Close())
+					closeNodes() // A node that has taken locks would start a quarantine if it met its emptied server.
 
 					each(t.Nodes(), t.restartEmpty)
 					l := t.lockerOf(t.Clients(), ttl)
