@@ -15,7 +15,6 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/quorumlock/redlock/internal/goredis"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -42,20 +41,6 @@ type proxySetUp struct {
 	// otherNodes is the number of healthy nodes beside the proxy.
 	otherNodes int
 	options    []redlock.Option
-}
-
-// embedClient makes the usual wrapper, around a client with the hook that a program needs to use twemproxy at all.
-func embedClient(client *redis.Client) redis.UniversalClient {
-	goredis.OmitHelloOn(client)
-	return struct{ *redis.Client }{client}
-}
-
-// embedTwoClients makes a wrapper that lanes cannot bypass, so they use the pool of the program's client.
-func embedTwoClients(client *redis.Client) redis.UniversalClient {
-	return struct {
-		*redis.Client
-		spare *redis.Client
-	}{client, client}
 }
 
 // keylessScriptSpoiler makes the server refuse scripts without keys.
@@ -200,7 +185,6 @@ func TestHungServerBehindAProxyCostsOnlyItsOwnLocks(t *testing.T) {
 		proxySetUp{options: []redlock.Option{redlock.WithNodeTimeout(100 * time.Millisecond)}}.run(t, test)
 	})
 	t.Run("handshakes hang too", func(t *testing.T) { proxySetUp{passesHandshakes: true}.run(t, test) })
-	t.Run("a wrapped client", func(t *testing.T) { proxySetUp{wrap: embedClient}.run(t, test) })
 }
 
 func TestTriesOnAHungServerLeaveLanesForRenewals(t *testing.T) {
@@ -324,7 +308,7 @@ func TestLanesOfAcquiresWithoutReleaseEnd(t *testing.T) {
 }
 
 func TestLanesLeaveThePoolToTheProgram(t *testing.T) {
-	proxySetUp{passesHandshakes: true, wrap: embedTwoClients}.run(t, func(t *testing.T, p *proxied) {
+	proxySetUp{passesHandshakes: true, wrap: embedClient}.run(t, func(t *testing.T, p *proxied) {
 		defer runtime.KeepAlive(p.mustLockMany("hung", 60))
 		p.hang()
 		for range 200 {

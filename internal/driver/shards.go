@@ -19,10 +19,17 @@ type ShardMap interface {
 	NewClient() Client
 }
 
-// Duplicator is a Client that can make another like itself, with connections of its own.
+// Wrapped is a Client that may send through the program's wrapper around another client.
+type Wrapped interface {
+	// NewBypass returns a Client that has connections of its own to the server of the client inside, and omits HELLO.
+	// It must be closed by itself. The wrapper may send to another server or change the keys, which the bypass does not.
+	NewBypass() Client
+	// HasBypass reports whether NewBypass may be called.
+	HasBypass() bool
+}
+
+// Duplicator is a Client that can make another like itself, whose pipelines do not wait for its own.
 type Duplicator interface {
 	// Duplicate returns a Client that must be closed by itself. It omits HELLO if this one does.
 	Duplicate() Client
-	// DuplicatesSharePool reports whether the next duplicate would take its connections from the program's pool.
-	DuplicatesSharePool() bool
 }

@@ -19,6 +19,8 @@ import (
 // transport then repeats the release.
 type borrowedClient struct {
 	client redis.UniversalClient
+	// inner is the *redis.Client that was inside client at the start, or nil.
+	inner *redis.Client
 	// timeout is the node timeout.
 	timeout time.Duration
 	// nodeNumber, if not 0, is a part of the node's name in errors.
@@ -50,6 +52,7 @@ func newBorrowedClient(client redis.UniversalClient, timeout time.Duration, node
 		signalClosed:   signalClosed,
 		isLenderClosed: newClosedCheck(client),
 	}
+	b.inner, _ = Unwrap(client).(*redis.Client)
 	b.runner.Store(b.newRunner())
 	b.backgroundConnect = backgroundTask{untilClosed: untilClosed, step: func(ctx context.Context) {
 		b.leaveSilentSentinel(ctx, timeout)
@@ -58,20 +61,21 @@ func newBorrowedClient(client redis.UniversalClient, timeout time.Duration, node
 	return b
 }
 
-// Duplicate implements driver.Duplicator. It avoids the pool if it can, because each pipeline that hangs occupies a
-// connection there until the program's ReadTimeout.
+// Duplicate implements driver.Duplicator. The pool gives each pipeline a connection of its own.
 func (b *borrowedClient) Duplicate() driver.Client {
-	inner := clientThatRunsPipelines(b.client)
-	if inner == nil {
-		return newBorrowedClient(b.client, noSentinelTimeout, b.nodeNumber)
-	}
-	// A program that uses twemproxy has a hook that drops HELLO, but its hooks do not see the set-up of our connections.
-	const omitsHello = true
-	return newDuplicate(inner, b.timeout, omitsHello)
+	return newBorrowedClient(b.client, noSentinelTimeout, b.nodeNumber)
 }
 
-// DuplicatesSharePool implements driver.Duplicator.
-func (b *borrowedClient) DuplicatesSharePool() bool { return clientThatRunsPipelines(b.client) == nil }
+// HasBypass implements driver.Wrapped.
+func (b *borrowedClient) HasBypass() bool { return b.inner != nil }
+
+// NewBypass implements driver.Wrapped.
+func (b *borrowedClient) NewBypass() driver.Client {
+	bypass := newClientForLane(b.inner, b.timeout)
+	// twemproxy closes the connection on HELLO. The hook with which the program drops it does not run on our connections.
+	bypass.OmitHello()
+	return bypass
+}
 
 func (b *borrowedClient) newRunner() *stoppableRunner {
 	untilStopped, stop := context.WithCancel(b.untilClosed)

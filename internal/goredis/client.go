@@ -3,8 +3,7 @@
 // The program's connection pool may be small, or full of blocking commands. So for a *redis.Client
 // the adapter copies the options and makes dedicated connections, over which the program's hooks
 // still run. Other clients, such as a ClusterClient or a wrapper around a client, do not show their
-// options and hooks. The adapter borrows those clients and sends through their pools. Only the lanes
-// to a proxy may bypass a wrapper (borrowedClient.Duplicate).
+// options and hooks. The adapter borrows those clients and sends through their pools.
 //
 // Making a connection may take longer than a request waits, if it needs a credentials provider, an
 // OnConnect function, a DNS lookup or a Sentinel. Such a step goes on without the request, and a later
@@ -199,18 +198,16 @@ func (c *ownConnectionsClient) Target() driver.Target { return c.target }
 
 // Duplicate implements driver.Duplicator.
 func (c *ownConnectionsClient) Duplicate() driver.Client {
-	return newDuplicate(c.userClient, c.timeout, c.helloHook.omitsHello.Load())
+	duplicate := newClientForLane(c.userClient, c.timeout)
+	duplicate.helloHook.omitsHello.Store(c.helloHook.omitsHello.Load())
+	return duplicate
 }
 
-// DuplicatesSharePool implements driver.Duplicator.
-func (c *ownConnectionsClient) DuplicatesSharePool() bool { return false }
-
-// newDuplicate returns a further client with connections of its own, for the proxy to which program leads.
-func newDuplicate(program *redis.Client, timeout time.Duration, omitsHello bool) driver.Client {
-	duplicate := newOwnConnectionsClient(program, timeout, 0)
-	duplicate.helloHook.omitsHello.Store(omitsHello)
-	duplicate.resetsOnClose = true
-	return duplicate
+// newClientForLane returns one of the many clients to a proxy behind which a server may hang.
+func newClientForLane(program *redis.Client, timeout time.Duration) *ownConnectionsClient {
+	c := newOwnConnectionsClient(program, timeout, 0)
+	c.resetsOnClose = true
+	return c
 }
 
 // Tell implements driver.WriteReporter.

@@ -33,65 +33,37 @@ func TypeName(client redis.UniversalClient) string {
 	return declared.Name()
 }
 
-// clientThatRunsPipelines returns the *redis.Client to which a wrapper leaves its pipelines, or nil if that is not evident.
-// A wrapper with a second client might choose between them, and one with its own type of pipeline might change the keys.
-func clientThatRunsPipelines(wrapper redis.UniversalClient) *redis.Client {
-	if _, isPlain := wrapper.Pipeline().(*redis.Pipeline); !isPlain {
-		return nil
-	}
-	for range maxUnwrapDepth {
-		embedded, named := clientsInside(wrapper)
-		all := append(embedded, named...)
-		if len(all) != 1 {
-			return nil
-		}
-		if inner, ok := all[0].(*redis.Client); ok {
-			return inner
-		}
-		wrapper = all[0]
-	}
-	return nil
-}
-
 // innerClientOf returns the client that is directly inside wrapper, or nil.
 func innerClientOf(wrapper redis.UniversalClient) redis.UniversalClient {
-	embedded, named := clientsInside(wrapper)
-	switch {
-	case len(embedded) > 0:
-		return embedded[0]
-	case len(named) == 1:
-		return named[0]
-	}
-	return nil
-}
-
-// clientsInside returns the clients in the fields of wrapper.
-func clientsInside(wrapper redis.UniversalClient) (embedded, named []redis.UniversalClient) {
 	value := reflect.Indirect(reflect.ValueOf(wrapper))
 	if value.Kind() != reflect.Struct {
-		return nil, nil
+		return nil
 	}
 	// Apart from AutoPipeliner, a type of go-redis is not a wrapper: it chooses its servers itself, even if it
 	// holds other clients.
 	if name := TypeName(wrapper); name != "" && name != "AutoPipeliner" {
-		return nil, nil
+		return nil
 	}
 	if !value.CanAddr() {
 		addressable := reflect.New(value.Type()).Elem()
 		addressable.Set(value)
 		value = addressable
 	}
+	var named []redis.UniversalClient
 	for field, content := range value.Fields() {
 		inner := clientInField(content)
-		switch {
-		case inner == nil:
-		case field.Anonymous:
-			embedded = append(embedded, inner)
-		default:
-			named = append(named, inner)
+		if inner == nil {
+			continue
 		}
+		if field.Anonymous {
+			return inner
+		}
+		named = append(named, inner)
 	}
-	return embedded, named
+	if len(named) != 1 {
+		return nil
+	}
+	return named[0]
 }
 
 // clientInField returns the client that an addressable field holds, or nil. It reads only fields

@@ -16,41 +16,6 @@ func wantSentinelInside(t *testing.T, name string, wrapper, sentinel redis.Unive
 	}
 }
 
-// prefixingWrapper stands for a wrapper whose pipelines change the commands.
-type prefixingWrapper struct{ *redis.Client }
-
-func (w prefixingWrapper) Pipeline() redis.Pipeliner {
-	return struct{ redis.Pipeliner }{w.Client.Pipeline()}
-}
-
-// Requests that bypassed any other wrapper might reach other keys, and a lock could then have two holders.
-func TestOnlyAWrapperThatLeavesPipelinesToItsOneClientIsBypassed(t *testing.T) {
-	t.Parallel()
-	inner := redis.NewClient(&redis.Options{Addr: "127.0.0.1:1"})
-	defer inner.Close()
-	ring := redis.NewRing(&redis.RingOptions{})
-	defer ring.Close()
-	type withSpare struct {
-		*redis.Client
-		spare *redis.Client
-	}
-	for name, c := range map[string]struct {
-		wrapper redis.UniversalClient
-		want    *redis.Client
-	}{
-		"an embedded client":         {struct{ *redis.Client }{inner}, inner},
-		"two wrappers":               {&struct{ unexportedWrapper }{unexportedWrapper{inner}}, inner},
-		"a second client":            {withSpare{inner, inner}, nil},
-		"a second client further in": {unexportedWrapper{withSpare{inner, inner}}, nil},
-		"a pipeline of its own":      {prefixingWrapper{inner}, nil},
-		"a Ring":                     {unexportedWrapper{ring}, nil},
-	} {
-		if got := clientThatRunsPipelines(c.wrapper); got != c.want {
-			t.Errorf("%s: got %v, want %v", name, got, c.want)
-		}
-	}
-}
-
 // A master behind Sentinel gets a longer quarantine, so no wrapper may hide the Sentinel.
 func TestUnwrap(t *testing.T) {
 	t.Parallel()

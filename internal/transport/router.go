@@ -70,6 +70,13 @@ func (r *Router) Send(req protocol.Request, onReply func(protocol.Reply)) {
 		r.Node.Send(req, onReply)
 		return
 	}
+	if !r.sendOverBypass(req, onReply) {
+		r.sendToShard(req, onReply)
+	}
+}
+
+// sendToShard sends a request on the Node of its shard, or on the embedded Node if it gets none.
+func (r *Router) sendToShard(req protocol.Request, onReply func(protocol.Reply)) {
 	s := r.reserveShard(&req)
 	if s == nil {
 		r.Node.Send(req, onReply)
@@ -112,13 +119,12 @@ func (r *Router) reserveShard(req *protocol.Request) *shard {
 	switch {
 	case key == "" || r.shards == nil:
 	case r.shardMap == nil:
-		s = r.chooseLaneLocked(req, key)
+		s = r.chooseLaneLocked(req, key, ordinaryLane)
 	case addr != "":
 		s = r.shardOfMasterLocked(addr)
 	}
 	if s != nil {
-		s.lastKey = key
-		s.senders.Add(1)
+		s.reserveLocked(key)
 	}
 	return s
 }

@@ -20,6 +20,8 @@ type shard struct {
 	node *Node
 	// lastKey is the latest key that was sent to this shard.
 	lastKey string
+	// laneKind is not used by the shard of a master.
+	laneKind laneKind
 	// isForNewLock says that a lane was last taken by a request that neither renews nor releases a lock.
 	isForNewLock bool
 	// isDown says that the Node's last report had an error. Lanes do not use it.
@@ -28,6 +30,12 @@ type shard struct {
 	isRetired bool
 	// senders counts the requests on their way into the Node's queue. It is decremented without Router.shardsMu.
 	senders atomic.Int32
+}
+
+// reserveLocked records that a request about a key is on its way to the shard.
+func (s *shard) reserveLocked(key string) {
+	s.lastKey = key
+	s.senders.Add(1)
 }
 
 // isIdle reports whether the shard has nothing left to do.
