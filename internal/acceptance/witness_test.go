@@ -1,6 +1,7 @@
 package acceptance_test
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"strings"
@@ -191,9 +192,9 @@ func TestWitnessAndEvictions(t *testing.T) {
 		var err error
 		t.eventually("the node stops voting", func() bool {
 			err = l.Ready(t.ctx())
-			return err != nil
+			return errors.Is(err, redlock.ErrConfig) // On a busy machine a time-out may come first.
 		})
-		t.fails(err, redlock.ErrNoQuorum, redlock.ErrConfig, "evicts keys", "noeviction")
+		t.fails(err, redlock.ErrNoQuorum, "evicts keys", "noeviction")
 
 		t.do(t.master, "CONFIG", "SET", "maxmemory", "100mb", "maxmemory-policy", "noeviction")
 		t.eventually("the node votes again", func() bool { return l.Ready(t.ctx()) == nil })
