@@ -21,8 +21,8 @@ type ShardMap interface {
 
 // Wrapped is a Client that may send through the program's wrapper around another client.
 type Wrapped interface {
-	// NewBypass returns a Client that has connections of its own to the server of the client inside, and omits HELLO.
-	// It must be closed by itself. The wrapper may send to another server or change the keys, which the bypass does not.
+	// NewBypass returns a Client with connections of its own, which the caller must close. That Client has the options of
+	// the client inside the wrapper, so it may reach other servers or keys than the wrapper does. It omits HELLO.
 	NewBypass() Client
 	// HasBypass reports whether NewBypass may be called.
 	HasBypass() bool

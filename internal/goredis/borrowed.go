@@ -19,8 +19,9 @@ import (
 // transport then repeats the release.
 type borrowedClient struct {
 	client redis.UniversalClient
-	// inner is the *redis.Client that was inside client at the start, or nil.
-	inner *redis.Client
+	// unwrapped is what Unwrap has returned for client. That is asked only once, because a wrapper may replace its client
+	// later, under a mutex of its own.
+	unwrapped redis.UniversalClient
 	// timeout is the node timeout.
 	timeout time.Duration
 	// nodeNumber, if not 0, is a part of the node's name in errors.
@@ -43,16 +44,20 @@ type stoppableRunner struct {
 }
 
 func newBorrowedClient(client redis.UniversalClient, timeout time.Duration, nodeNumber int) *borrowedClient {
+	return borrow(client, Unwrap(client), timeout, nodeNumber)
+}
+
+func borrow(client, unwrapped redis.UniversalClient, timeout time.Duration, nodeNumber int) *borrowedClient {
 	untilClosed, signalClosed := context.WithCancel(context.Background())
 	b := &borrowedClient{
 		client:         client,
+		unwrapped:      unwrapped,
 		timeout:        timeout,
 		nodeNumber:     nodeNumber,
 		untilClosed:    untilClosed,
 		signalClosed:   signalClosed,
-		isLenderClosed: newClosedCheck(client),
+		isLenderClosed: newClosedCheck(unwrapped),
 	}
-	b.inner, _ = Unwrap(client).(*redis.Client)
 	b.runner.Store(b.newRunner())
 	b.backgroundConnect = backgroundTask{untilClosed: untilClosed, step: func(ctx context.Context) {
 		b.leaveSilentSentinel(ctx, timeout)
@@ -63,16 +68,19 @@ func newBorrowedClient(client redis.UniversalClient, timeout time.Duration, node
 
 // Duplicate implements driver.Duplicator. The pool gives each pipeline a connection of its own.
 func (b *borrowedClient) Duplicate() driver.Client {
-	return newBorrowedClient(b.client, noSentinelTimeout, b.nodeNumber)
+	return borrow(b.client, b.unwrapped, b.timeout, b.nodeNumber)
 }
 
 // HasBypass implements driver.Wrapped.
-func (b *borrowedClient) HasBypass() bool { return b.inner != nil }
+func (b *borrowedClient) HasBypass() bool {
+	_, isPlain := b.unwrapped.(*redis.Client)
+	return isPlain
+}
 
 // NewBypass implements driver.Wrapped.
 func (b *borrowedClient) NewBypass() driver.Client {
-	bypass := newClientForLane(b.inner, b.timeout)
-	// twemproxy closes the connection on HELLO. The hook with which the program drops it does not run on our connections.
+	bypass := newClientForLane(b.unwrapped.(*redis.Client), b.timeout)
+	// twemproxy closes the connection on HELLO. The program's hook that drops it does not see how our connections are set up.
 	bypass.OmitHello()
 	return bypass
 }
@@ -85,7 +93,7 @@ func (b *borrowedClient) newRunner() *stoppableRunner {
 // leaveSilentSentinel makes a client that follows a Sentinel choose another if that one hangs. The dials of its own
 // pool may never do that; see dialer.dialPastSilentSentinel.
 func (b *borrowedClient) leaveSilentSentinel(ctx context.Context, timeout time.Duration) {
-	inner, ok := Unwrap(b.client).(*redis.Client)
+	inner, ok := b.unwrapped.(*redis.Client)
 	if !ok || inner.Options().Addr != failoverClientAddr {
 		return
 	}
@@ -99,7 +107,7 @@ func (b *borrowedClient) leaveSilentSentinel(ctx context.Context, timeout time.D
 func (b *borrowedClient) Target() driver.Target {
 	typeName := withNodeNumber(fmt.Sprintf("%T", b.client), b.nodeNumber)
 	target := driver.Target{Name: typeName}
-	switch inner := Unwrap(b.client).(type) {
+	switch inner := b.unwrapped.(type) {
 	case *redis.ClusterClient:
 		target = driver.Target{Name: "cluster " + strings.Join(inner.Options().Addrs, ","), Cluster: true}
 	case *redis.Ring:
@@ -134,7 +142,7 @@ func (b *borrowedClient) DropIdle() {
 // may panic if one is just beginning when the program closes that Ring.
 func (b *borrowedClient) Close() {
 	b.signalClosed()
-	if _, isRing := Unwrap(b.client).(*redis.Ring); isRing {
+	if _, isRing := b.unwrapped.(*redis.Ring); isRing {
 		<-b.backgroundConnect.start() // A run that begins now does nothing.
 		b.runner.Load().awaitEnd()
 	}

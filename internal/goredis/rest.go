@@ -27,10 +27,10 @@ func (c *ownConnectionsClient) DropIdle() {
 	}
 }
 
-// newClosedCheck returns a function that reports whether the program has closed a client, or the one that it wraps. Like
+// newClosedCheck returns a function that reports whether the program has closed a client of go-redis. Like
 // closedFlagOf it reads unexported fields, and reports false if go-redis lacks them.
 func newClosedCheck(client redis.UniversalClient) func() bool {
-	switch inner := Unwrap(client).(type) {
+	switch inner := client.(type) {
 	case *redis.Client:
 		flag := closedFlagOf(inner)
 		return func() bool { return flag.Load() != 0 }

@@ -130,7 +130,7 @@ func (r *Router) sweepLanes() {
 func (r *Router) recordLaneStatusLocked(lane *shard, err error) (isNews bool) {
 	switch {
 	case lane.laneKind == bypassLane:
-		return false // The fault may be that of the bypass alone. If not, its request meets it again on another lane.
+		return false // The fault may be that of the bypass alone. If not, the way through the wrapper has met it first.
 	case err != nil && r.reportedLane == nil:
 		r.reportedLane = lane
 		return true

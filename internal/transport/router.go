@@ -66,17 +66,13 @@ func (r *Router) Check(ctx context.Context) error {
 
 // Send is [Node.Send] on the Node of the request's shard.
 func (r *Router) Send(req protocol.Request, onReply func(protocol.Reply)) {
+	if r.mayTakeBypass(&req) {
+		onReply = r.withBypassAfterSilence(req, onReply)
+	}
 	if !r.mayHaveShards() {
 		r.Node.Send(req, onReply)
 		return
 	}
-	if !r.sendOverBypass(req, onReply) {
-		r.sendToShard(req, onReply)
-	}
-}
-
-// sendToShard sends a request on the Node of its shard, or on the embedded Node if it gets none.
-func (r *Router) sendToShard(req protocol.Request, onReply func(protocol.Reply)) {
 	s := r.reserveShard(&req)
 	if s == nil {
 		r.Node.Send(req, onReply)

@@ -131,8 +131,8 @@ local function raise_expiries(readers, members)
   end
 end
 
--- add_reader adds a reader, or makes it live for at least ttl ms from now on. The key must be free or
--- shared by readers.
+-- add_reader adds a reader, or makes it live for at least ttl ms from now on. The key must be free,
+-- shared by readers, or held by a writer that the reader is to replace.
 local function add_reader(key, value, ttl, holder)
   local readers, last = readers_key(key), current_holder(key, holder) == readers_marker and redis.call('PTTL', key)
   if not last then
