@@ -19,8 +19,8 @@ import (
 // transport then repeats the release.
 type borrowedClient struct {
 	client redis.UniversalClient
-	// unwrapped is what Unwrap has returned for client. That is asked only once, because a wrapper may replace its client
-	// later, under a mutex of its own.
+	// unwrapped is what Unwrap returned for client at the start. Prefer it to another call, which would race with a wrapper
+	// that replaces its client under a mutex.
 	unwrapped redis.UniversalClient
 	// timeout is the node timeout.
 	timeout time.Duration
@@ -93,7 +93,11 @@ func (b *borrowedClient) newRunner() *stoppableRunner {
 // leaveSilentSentinel makes a client that follows a Sentinel choose another if that one hangs. The dials of its own
 // pool may never do that; see dialer.dialPastSilentSentinel.
 func (b *borrowedClient) leaveSilentSentinel(ctx context.Context, timeout time.Duration) {
-	inner, ok := b.unwrapped.(*redis.Client)
+	if !b.Target().Failover {
+		return
+	}
+	// The wrapper may have replaced its client. A dial of the closed one would start a subscription that nobody ends.
+	inner, ok := Unwrap(b.client).(*redis.Client)
 	if !ok || inner.Options().Addr != failoverClientAddr {
 		return
 	}

@@ -12,12 +12,12 @@ import (
 	"github.com/quorumlock/redlock/internal/wire"
 )
 
-// noSentinelTimeout stands for the node timeout of a borrowedClient that needs none, since it follows no Sentinel.
+// noSentinelTimeout stands for the node timeout of a borrowedClient that needs none: it has no Sentinel and no bypass.
 const noSentinelTimeout time.Duration = 0
 
 // NewShardMap implements driver.Sharded.
 func (b *borrowedClient) NewShardMap() driver.ShardMap {
-	switch inner := Unwrap(b.client).(type) {
+	switch inner := b.unwrapped.(type) {
 	case *redis.ClusterClient:
 		m := &clusterMap{client: b.client, cluster: inner}
 		m.loader = backgroundTask{untilClosed: b.backgroundConnect.untilClosed, step: m.load}
@@ -45,7 +45,7 @@ func (m ringMap) AddrOf(key string) string {
 	return shard.Options().Addr
 }
 
-func (m ringMap) NewClient() driver.Client { return newBorrowedClient(m.client, noSentinelTimeout, 0) }
+func (m ringMap) NewClient() driver.Client { return borrow(m.client, m.ring, noSentinelTimeout, 0) }
 
 // clusterMap is the driver.ShardMap of a ClusterClient.
 type clusterMap struct {
@@ -88,7 +88,7 @@ func (m *clusterMap) AddrOf(key string) string {
 }
 
 func (m *clusterMap) NewClient() driver.Client {
-	return clusterShardClient{borrowedClient: newBorrowedClient(m.client, noSentinelTimeout, 0), cluster: m.cluster}
+	return clusterShardClient{borrowedClient: borrow(m.client, m.cluster, noSentinelTimeout, 0), cluster: m.cluster}
 }
 
 // clusterShardClient is a borrowedClient that looks for a failover whenever a pipeline gets no reply. A master that is

@@ -15,7 +15,8 @@ import (
 //
 //   - It carries no request that sets or deletes a key.
 //   - Only its grant counts, since that proves that it has found the lock's random value.
-//   - The wrapper is asked first, since the program may have switched it to a server that lacks that value.
+//   - It is taken only while the way through the wrapper is silent, since the program may have switched the wrapper to a
+//     server that lacks that value. Such a switch stays unnoticed until that silence ends.
 
 // mayTakeBypass reports whether a request is sent again over a bypass if it meets silence.
 func (r *Router) mayTakeBypass(req *protocol.Request) bool {

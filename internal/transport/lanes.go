@@ -130,7 +130,7 @@ func (r *Router) sweepLanes() {
 func (r *Router) recordLaneStatusLocked(lane *shard, err error) (isNews bool) {
 	switch {
 	case lane.laneKind == bypassLane:
-		return false // The fault may be that of the bypass alone. If not, the way through the wrapper has met it first.
+		return false // A bypass may fail while the node works, as with a password that the wrapper no longer uses.
 	case err != nil && r.reportedLane == nil:
 		r.reportedLane = lane
 		return true
