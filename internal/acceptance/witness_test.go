@@ -194,7 +194,7 @@ func TestWitnessAndEvictions(t *testing.T) {
 			err = l.Ready(t.ctx())
 			return errors.Is(err, redlock.ErrConfig) // On a busy machine a time-out may come first.
 		})
-		t.fails(err, redlock.ErrNoQuorum, "evicts keys", "noeviction")
+		t.fails(err, redlock.ErrNoQuorum, redlock.ErrConfig, "evicts keys", "noeviction")
 
 		t.do(t.master, "CONFIG", "SET", "maxmemory", "100mb", "maxmemory-policy", "noeviction")
 		t.eventually("the node votes again", func() bool { return l.Ready(t.ctx()) == nil })
