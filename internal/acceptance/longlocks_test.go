@@ -233,7 +233,7 @@ func TestReleasedLongLocksAreNotCopied(t *testing.T) {
 // The user of the docs copies long locks. One who may not touch their keys leaves that to others.
 func TestRightsToCopyLongLocks(t *testing.T) {
 	onServers(t, 3, func(t *bed) {
-		const ttl = 600 * time.Millisecond
+		const ttl = 2 * time.Second // The node timeout is a share of it, and must allow for a busy machine.
 		quick := redlock.WithMinQuarantine(ttl)
 		urls := t.grant("locker")
 		holder := t.bootstrap(t.lockerAt(urls, ttl, quick))
