@@ -3,7 +3,7 @@ module github.com/quorumlock/redlock/rueidis
 go 1.26.0
 
 require (
-	github.com/quorumlock/redlock v0.0.0-20261229193720-3d238ec43ec5
+	github.com/quorumlock/redlock v0.0.0-20261229220425-8bb29aaa36a6
 	github.com/redis/rueidis v1.0.79
 )
 
