@@ -206,6 +206,16 @@ func TestClockThatIsSetBackRevivesNoReplica(t *testing.T) {
 	}
 }
 
+// The step is too small for the follow record to show it, so only the negative lag does.
+func TestReplicaWhoseLastAcknowledgementIsInTheFutureDoesNotFollow(t *testing.T) {
+	t.Parallel()
+	m := newGroup(t, newScriptServer(t), edit{}, "a", "b")
+	m.cut("a", "b")
+	m.now = m.now.Add(-2 * time.Second)
+	m.pass(groupStep)
+	want(t, "error", m.lastErr, nodeerror.ErrNoReplica)
+}
+
 func TestFastPathServesAMasterWhoseReplicasFollow(t *testing.T) {
 	t.Parallel()
 	m := newGroup(t, newScriptServer(t), edit{}, "a", "b")
