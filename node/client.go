@@ -65,6 +65,21 @@ func Telling(conn net.Conn, onWrite func()) net.Conn { return driver.ReportWrite
 // elsewhere now. Only the Conn of a client whose [Target] is Pooled may connect again.
 type Conn = driver.Conn
 
+// DuplexConn is a [Conn] that takes further pipelines while earlier ones are unanswered. With it, a request to a distant
+// server does not wait for the reply to the batch before it. It has one more method:
+//
+//	Exchange(ctx context.Context, commands [][]any, results []Result, onWritten func()) error
+//
+// Exchange is like Do, and calls onWritten once all its commands have been written to the socket. The next Exchange may
+// begin from then on, or when this one has returned. The server must execute the pipelines in that order. onWritten
+// may be called from any goroutine, at most once, and not after Exchange has returned. If it is never called, the
+// connection carries one pipeline at a time.
+//
+// The deadline of ctx is postponed by the time for which a pipeline waits for the results of earlier ones. If the
+// connection breaks or one pipeline times out, the later ones must end too. Do and Close are called only while no
+// Exchange is under way. The node does not use the reports of a [Teller] for such a connection.
+type DuplexConn = driver.DuplexConn
+
 // Result is the answer to one command.
 //
 //	Value any   an int64, a string, or a []any of such values and of errors
