@@ -28,8 +28,8 @@ var quarantineControls = []Control{
 		Search: stack,
 		Edits: []Edit{
 			replace("internal/transport/monitor.go",
-				"if n.breaker.Open {",
-				"if n.breaker.Open || n.activeWorker == nil {"),
+				"if n.breaker.isOpen {",
+				"if n.breaker.isOpen || n.activeWorker == nil {"),
 		},
 	},
 	{

@@ -1,99 +1,119 @@
 package transport
 
 import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"syscall"
 	"time"
 
-	"github.com/quorumlock/redlock/internal/breaker"
 	"github.com/quorumlock/redlock/internal/nodeerror"
 )
 
-// recordFailedBatchLocked counts a batch without a reply, and fails all calls if that opens the circuit.
-func (n *Node) recordFailedBatchLocked(err error) {
-	cause, permanent := n.explainError(err)
-	now := time.Now()
-	outlastedStall := n.waitsOutStalls() && !now.Before(n.stallDeadlineLocked())
-	if opened := n.breaker.RecordFailedBatch(cause, permanent, outlastedStall, now); !opened {
-		return
-	}
-	n.scheduleProbeLocked()
-	n.failAllLocked(n.breaker.Err, permanent)
-	n.status.RecordDown(cause)
+const (
+	// failedBatchesToOpen is the number of unanswered batches in a row that opens the circuit.
+	failedBatchesToOpen = 3
+	// minProbeDelay is the longest pause before the first probe. It doubles after each probe that fails.
+	minProbeDelay = 50 * time.Millisecond
+	// maxProbeDelay is the longest pause between two probes.
+	maxProbeDelay = time.Second
+	// urgentProbeInterval is the time from the start of one urgent probe to that of the next.
+	urgentProbeInterval = 40 * time.Millisecond
+	// urgencyDuration is how long probes stay urgent after markUrgent. It spans the pause between two polls of a waiter.
+	urgencyDuration = 1500 * time.Millisecond
+)
+
+// breaker is the circuit breaker of one node (R7). The zero breaker is closed. It does no I/O and reads no clock.
+//
+// While the circuit is open, requests get the vote Unknown at once, so they cost no time and need no release. A
+// probe in the background closes the circuit when the node is back. Load alone never opens it.
+//
+// Probes back off, because a node may be down for days and the others do without it. Their pauses vary, so that the
+// clients of one server do not come all at once. Probes are urgent only while calls fail for want of a majority, and
+// only if they cost the server nothing.
+type breaker struct {
+	// failedBatches counts the batches in a row that got no reply.
+	failedBatches int
+	// isOpen is true while requests are kept away from the node.
+	isOpen bool
+	// err is the error for requests while the circuit is open. It is made once, because there may be thousands.
+	err error
+	// permanent is true if nodeerror.Explain says so of the cause of err.
+	permanent bool
+
+	openedAt time.Time
+	// refused is true if the cause is a connection that was refused, so that the server had no work with it.
+	refused bool
+	// probeDelay is the longest pause between probes that are not urgent.
+	probeDelay time.Duration
+	// lastProbeBegan and lastProbeEnded equal openedAt until a probe has failed.
+	lastProbeBegan time.Time
+	lastProbeEnded time.Time
+	urgentUntil    time.Time
 }
 
-// ProbeUrgently has the node probed often for a while, if it refuses connections.
-func (n *Node) ProbeUrgently() {
-	if n.target.Pooled || n.target.Failover || n.hashSlot != nil {
-		return // Each probe would burden the program's own pool, the Sentinels, or the rest of the cluster.
+// recordFailedBatch counts a batch without a reply. It opens the circuit after a few of them, and at once if the
+// cause is permanent or the batch has waited for the whole stall timeout. It returns true if this batch has opened it.
+func (b *breaker) recordFailedBatch(cause error, permanent, outlastedStall bool, now time.Time) (opened bool) {
+	b.failedBatches++
+	if b.isOpen || (b.failedBatches < failedBatchesToOpen && !permanent && !outlastedStall) {
+		return false
 	}
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	// If the timer cannot be stopped, a probe is under way, and will schedule the next.
-	if n.breaker.MarkUrgent(time.Now()) && n.probeTimer != nil && n.probeTimer.Stop() {
-		n.scheduleProbeLocked()
-	}
+	b.isOpen = true
+	b.openedAt = now
+	b.setCause(cause, permanent)
+	b.probeDelay = minProbeDelay
+	b.lastProbeBegan = now
+	b.lastProbeEnded = now
+	return true
 }
 
-// emitStatusLocked schedules a call of OnStatusChange.
-func (n *Node) emitStatusLocked(err error) {
-	if n.options.OnStatusChange != nil {
-		n.afterUnlockLocked(func() { n.options.OnStatusChange(n.Addr(), err) })
-	}
+// setCause records why the circuit is open.
+func (b *breaker) setCause(cause error, permanent bool) {
+	b.permanent = permanent
+	b.refused = !permanent && isRefusal(cause)
+	b.err = fmt.Errorf("left out since %s: %w", b.openedAt.Format("15:04:05.000"), cause)
 }
 
-func (n *Node) scheduleProbeLocked() {
-	if n.closed {
-		return
+// isRefusal reports whether a dial has failed at once, after any look-up of a name.
+func isRefusal(cause error) bool {
+	if errors.Is(cause, nodeerror.ErrTimeout) || errors.As(cause, new(*net.DNSError)) {
+		return false
 	}
-	n.probeTimer = time.AfterFunc(time.Until(n.breaker.NextProbe()), n.probe)
+	var opErr *net.OpError
+	failedToDial := errors.As(cause, &opErr) && opErr.Op == "dial"
+	// go-redis strips the OpError from an error in the set-up of a connection.
+	return failedToDial || errors.Is(cause, syscall.ECONNREFUSED)
 }
 
-// probe tries a new connection while the circuit is open, and closes the circuit if that succeeds.
-func (n *Node) probe() {
-	n.mu.Lock()
-	if n.closed {
-		n.mu.Unlock()
-		return
-	}
-	n.goroutines.Add(1)
-	workerHandshakeEnded := n.workerHandshakeEnded
-	n.mu.Unlock()
-	defer n.goroutines.Done()
-	if workerHandshakeEnded != nil {
-		<-workerHandshakeEnded
-	}
-
-	began := time.Now()
-	ctx, cancel := n.newPatientConnectContext()
-	defer cancel()
-	conn, err := n.connectWithHedges(ctx, nil)
-	if err == nil && n.omitsHandshake.Load() {
-		err = n.ping(ctx, conn) // No handshake has shown that the server is back.
-	}
-
-	n.mu.Lock()
-	defer n.unlockAndRunCallbacks()
-	if err == nil && !n.closed {
-		n.closeCircuitLocked(conn)
-		return
-	}
-	if conn != nil {
-		conn.Close(false) // The address may belong to another server by now.
-	}
-	// A server that rejects a client certificate may just hang up, and then the known cause says more.
-	keepCause := n.breaker.Permanent && n.target.TLS && nodeerror.IsClosedByServer(err)
-	if err != nil && !keepCause {
-		cause, permanent := n.explainError(err)
-		n.breaker.SetCause(cause, permanent)
-		n.status.RecordDown(cause)
-	}
-	n.breaker.RecordFailedProbe(began, time.Now())
-	n.scheduleProbeLocked()
+// recordFailedProbe records a probe that has left the circuit open.
+func (b *breaker) recordFailedProbe(began, ended time.Time) {
+	b.probeDelay = min(2*b.probeDelay, maxProbeDelay)
+	b.lastProbeBegan = began
+	b.lastProbeEnded = ended
 }
 
-// closeCircuitLocked lets requests through again, over the connection that the probe has made.
-func (n *Node) closeCircuitLocked(conn *identifiedConn) {
-	n.keepIdleConnLocked(conn)
-	n.breaker = breaker.Breaker{}
-	n.makeAllReleasesDueLocked()
-	n.status.RecordReconnect(conn.abstention)
+// markUrgent makes probes urgent for a while. It returns true if that has changed the result of nextProbe.
+func (b *breaker) markUrgent(now time.Time) (changed bool) {
+	before := b.nextProbe()
+	b.urgentUntil = now.Add(urgencyDuration)
+	return b.isOpen && !b.nextProbe().Equal(before)
+}
+
+// nextProbe returns when the next probe is due. A server that accepts connections is never probed urgently, since each
+// of those probes would cost it a handshake.
+func (b *breaker) nextProbe() time.Time {
+	if b.refused && b.lastProbeEnded.Before(b.urgentUntil) {
+		return b.lastProbeBegan.Add(urgentProbeInterval)
+	}
+	return b.lastProbeEnded.Add(withJitter(b.probeDelay, b.lastProbeEnded))
+}
+
+// withJitter shortens a pause by up to half, in whole milliseconds. The share is a hash of the time at which the pause
+// begins. That differs between real clients, and is the same when a simulation is replayed.
+func withJitter(pause time.Duration, begins time.Time) time.Duration {
+	random := rand.New(rand.NewPCG(uint64(begins.UnixNano()), 0))
+	jitter := time.Duration(random.Float64() * float64(pause/2))
+	return pause - jitter.Truncate(time.Millisecond)
 }

@@ -32,12 +32,12 @@ func (n *Node) Flush(ctx context.Context) {
 func (n *Node) beginFlush() (replied <-chan struct{}, count int) {
 	n.mu.Lock()
 	defer n.unlockAndRunCallbacks()
-	if n.closed || n.breaker.Open {
+	if n.closed || n.breaker.isOpen {
 		return nil, 0
 	}
-	for _, p := range n.releases.OldestFirst() {
-		if !p.IsQueuedOrInFlight() {
-			n.submitInternalLocked(p.StartTry())
+	for _, p := range n.releases.oldestFirst() {
+		if !p.isQueuedOrInFlight() {
+			n.submitInternalLocked(p.startTry())
 		}
 	}
 	now := time.Now()
@@ -84,7 +84,7 @@ func (n *Node) replaceWorkerIfBlockedFor(limit time.Duration) {
 func (n *Node) HasPendingReleases() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return len(n.releases.PendingByValue) > 0
+	return len(n.releases.byValue) > 0
 }
 
 // BusyUntil returns when a Node that has calls to answer will have been silent for the node timeout. It returns the

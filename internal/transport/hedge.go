@@ -63,7 +63,7 @@ func (n *Node) ReconnectNow() {
 	defer n.unlockAndRunCallbacks()
 	now := time.Now()
 	batchIsSilent := len(n.inFlight) > 0 && now.Sub(n.batchSilentSinceLocked()) >= n.options.Timeout
-	needsConn := n.breaker.Open || batchIsSilent
+	needsConn := n.breaker.isOpen || batchIsSilent
 	if n.closed || !needsConn || now.Sub(n.reconnectedNowAt) < minHedgeInterval {
 		return
 	}
@@ -76,7 +76,7 @@ func (n *Node) ReconnectNow() {
 		return // A worker or a probe was waiting for its handshake.
 	default:
 	}
-	if n.breaker.Open {
+	if n.breaker.isOpen {
 		// If the timer cannot be stopped, a probe is just beginning or ending.
 		if n.probeTimer.Stop() {
 			n.probeTimer.Reset(0)

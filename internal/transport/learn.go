@@ -17,7 +17,7 @@ func (n *Node) learnFromReplyLocked(req *protocol.Request, reply *protocol.Reply
 	n.startQuarantineIfNeededLocked(req, reply.Err)
 	n.reconnectIfUnusableLocked(reply.Err)
 	n.reconnectIfReplicasLeftLocked(reply.Err, now)
-	n.status.RecordReply(req, reply, now)
+	n.status.recordReply(req, reply, now)
 	if req.Op == protocol.OpAdmit && reply.Err == nil {
 		record := protocol.EpochStatusOf(reply).WatchRecord
 		n.watchRecord.Store(&record)
@@ -104,7 +104,7 @@ func (n *Node) learnFromCheckLocked(reply *protocol.Reply, result wire.Result) {
 		return
 	}
 	abstention := wire.WhyNodeAbstains(result.Value, &n.options.Rules)
-	n.status.RecordCheck(abstention)
+	n.status.recordCheck(abstention)
 	if reply.Err == nil {
 		n.followWatchLocked(abstention == nil)
 	}

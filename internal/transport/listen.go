@@ -2,11 +2,31 @@ package transport
 
 import (
 	"context"
+	"crypto/rand"
+	"time"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
-	"github.com/quorumlock/redlock/internal/listener"
 	"github.com/quorumlock/redlock/internal/protocol"
 )
+
+const (
+	// minResubscribeDelay is the first pause before subscribing again.
+	minResubscribeDelay = 250 * time.Millisecond
+	// maxResubscribeDelay is the longest pause between two subscriptions. The pause doubles up to it.
+	maxResubscribeDelay = 2 * time.Second
+	// minSubscriptionSilence keeps a short node timeout from causing many heartbeats.
+	minSubscriptionSilence = 250 * time.Millisecond
+)
+
+// listener keeps a Locker subscribed to the messages of one node (R13). It passes messages on only while its
+// subscription is known to lead to the server that gets the node's requests.
+type listener struct {
+	node    *Node
+	channel string
+	// onMessage and onStateChange are the arguments of Listen.
+	onMessage     func(protocol.Message)
+	onStateChange func(working bool)
+}
 
 // Listen subscribes to the messages for the Locker with this ID, and subscribes again after every
 // break. It calls onStateChange whenever the subscription starts or stops working. stop ends the
@@ -19,23 +39,51 @@ func (n *Node) Listen(
 	if n.target.Deaf || n.refusesMessages.Load() || n.Placement() != keyspace.OneServer || n.closed {
 		return nil, false
 	}
-	onMessageOfNode := func(message protocol.Message) {
-		message.Key = n.space().FromNode(message.Key)
-		onMessage(message)
-	}
-	l := &listener.Listener{
-		Client:        n.client,
-		Channel:       n.space().Qualify(keyspace.Channel(lockerID)),
-		Member:        n.member,
-		Group:         n.options.Peers,
-		Send:          n.Send,
-		CurrentServer: n.currentServer,
-		OnMessage:     onMessageOfNode,
-		OnStateChange: onStateChange,
+	l := &listener{
+		node:          n,
+		channel:       n.space().Qualify(keyspace.Channel(lockerID)),
+		onMessage:     onMessage,
+		onStateChange: onStateChange,
 	}
 	ctx, cancel := context.WithCancel(n.ctx)
-	n.goroutines.Go(func() { l.Run(ctx) })
+	n.goroutines.Go(func() { l.run(ctx) })
 	return cancel, true
+}
+
+// run subscribes again and again, with growing pauses after failures, until ctx ends.
+func (l *listener) run(ctx context.Context) {
+	for delay := minResubscribeDelay; ctx.Err() == nil; delay = min(2*delay, maxResubscribeDelay) {
+		if worked := l.subscribe(ctx); worked {
+			delay = minResubscribeDelay
+		}
+		pause := time.NewTimer(delay)
+		select {
+		case <-pause.C:
+		case <-ctx.Done():
+			pause.Stop()
+		}
+	}
+}
+
+// subscribe runs one subscription until its connection breaks, and reports whether it ever worked.
+func (l *listener) subscribe(ctx context.Context) (worked bool) {
+	n := l.node
+	s := &subscription{listener: l, echoText: "echo " + rand.Text(), echoArrived: make(chan struct{})}
+	s.counted = make(chan struct{}, 1)
+	s.ctx, s.cancel = context.WithCancel(ctx)
+	defer s.cancel()
+	_, s.untilServerChanges = n.currentServer()
+	stopWatchingServer := context.AfterFunc(s.untilServerChanges, s.cancel)
+	defer stopWatchingServer()
+
+	// Whatever error ends the subscription, run starts another.
+	maxSilence := max(n.options.Timeout, minSubscriptionSilence)
+	_ = n.client.Subscribe(s.ctx, l.channel, maxSilence, s.handleSubscribed, s.handlePublishedText)
+	if s.reachesExpectedServer {
+		l.onStateChange(false)
+		n.options.Peers.Unbind(s.runID, n.member, false)
+	}
+	return s.reachesExpectedServer
 }
 
 // currentServer returns the run_id of the server that gets the node's requests, and a context that

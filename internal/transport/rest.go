@@ -3,7 +3,6 @@ package transport
 import (
 	"time"
 
-	"github.com/quorumlock/redlock/internal/breaker"
 	"github.com/quorumlock/redlock/internal/driver"
 )
 
@@ -61,13 +60,13 @@ func (n *Node) stopBackgroundWorkLocked() (stopped bool) {
 		n.resetMonitorLocked(monitorPauseBeforeRest)
 		return false
 	}
-	if n.breaker.Open && !n.probeTimer.Stop() {
+	if n.breaker.isOpen && !n.probeTimer.Stop() {
 		return false // A probe is under way.
 	}
 	// Without probes an open circuit would never close.
-	n.breaker = breaker.Breaker{}
-	for value := range n.releases.PendingByValue {
-		delete(n.releases.PendingByValue, value)
+	n.breaker = breaker{}
+	for value := range n.releases.byValue {
+		delete(n.releases.byValue, value)
 		delete(n.unconfirmedAcquires, value)
 	}
 	if n.monitorTimer != nil {
@@ -80,8 +79,8 @@ func (n *Node) stopBackgroundWorkLocked() (stopped bool) {
 // stay pending after their keys have expired, and a server that is gone for good must not keep the Node awake.
 func (n *Node) hasUsefulReleasesLocked() bool {
 	now := time.Now()
-	for _, p := range n.releases.PendingByValue {
-		if !n.breaker.Open || now.Before(p.KeyExpiresBy()) {
+	for _, p := range n.releases.byValue {
+		if !n.breaker.isOpen || now.Before(p.keyExpiresBy()) {
 			return true
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"time"
 
-	"github.com/quorumlock/redlock/internal/breaker"
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
 )
@@ -66,7 +65,7 @@ func (n *Node) stallDeadlineLocked() time.Time {
 
 // longSilence returns the silence after which the server is no longer taken to be merely slow. Without a stall timeout,
 // that much silence opens the circuit of a busy Node.
-func (n *Node) longSilence() time.Duration { return breaker.FailedBatchesToOpen * n.options.Timeout }
+func (n *Node) longSilence() time.Duration { return failedBatchesToOpen * n.options.Timeout }
 
 // failsFastFromLocked returns when the batch in flight will have had no answer for longSilence. From then on, a call
 // without patience fails at once, as it would with an open circuit. The result is the zero time if there is no batch,

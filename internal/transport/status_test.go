@@ -1,4 +1,4 @@
-package nodestatus
+package transport
 
 import (
 	"io"
@@ -14,15 +14,15 @@ import (
 // A server that answers everything but writes is down once, and up when the fault has stayed away for a while.
 func TestSessionFaultOnAnOpenCircuit(t *testing.T) {
 	var reports []error
-	r := Reporter{Report: func(err error) { reports = append(reports, err) }}
+	r := statusReporter{report: func(err error) { reports = append(reports, err) }}
 	now := time.Now()
 	for range 10 {
-		r.RecordReply(&protocol.Request{Op: protocol.OpAcquire}, &protocol.Reply{Vote: quorum.Unknown, Err: nodeerror.ErrReplica}, now)
+		r.recordReply(&protocol.Request{Op: protocol.OpAcquire}, &protocol.Reply{Vote: quorum.Unknown, Err: nodeerror.ErrReplica}, now)
 		now = now.Add(quietTimeToRecover / 2)
-		r.RecordAnsweredBatch(now)
+		r.recordAnsweredBatch(now)
 	}
-	r.RecordDown(io.EOF)
-	r.RecordAnsweredBatch(now.Add(quietTimeToRecover))
+	r.recordDown(io.EOF)
+	r.recordAnsweredBatch(now.Add(quietTimeToRecover))
 	if want := []error{nodeerror.ErrReplica, nil}; !slices.Equal(reports, want) {
 		t.Errorf("got %v, want %v", reports, want)
 	}
@@ -30,17 +30,17 @@ func TestSessionFaultOnAnOpenCircuit(t *testing.T) {
 
 func TestProbeBeforeACopyDoesNotEndTheQuarantine(t *testing.T) {
 	var reports []error
-	r := Reporter{Report: func(err error) { reports = append(reports, err) }}
+	r := statusReporter{report: func(err error) { reports = append(reports, err) }}
 	granted := protocol.Reply{Vote: quorum.Granted}
-	r.RecordCheck(nodeerror.ErrNoValidEpoch)
+	r.recordCheck(nodeerror.ErrNoValidEpoch)
 
 	probe := protocol.Settle{LongLockTTL: time.Hour, LongLockStep: protocol.ProbeBeforeCopy}.Request()
-	r.RecordReply(&probe, &granted, time.Now())
+	r.recordReply(&probe, &granted, time.Now())
 	if want := []error{nodeerror.ErrDataLost}; !slices.Equal(reports, want) {
 		t.Errorf("after the probe: got %v, want %v", reports, want)
 	}
 	settle := protocol.Settle{}.Request()
-	r.RecordReply(&settle, &granted, time.Now())
+	r.recordReply(&settle, &granted, time.Now())
 	if want := []error{nodeerror.ErrDataLost, nil}; !slices.Equal(reports, want) {
 		t.Errorf("after the catch-up: got %v, want %v", reports, want)
 	}

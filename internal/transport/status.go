@@ -1,8 +1,4 @@
-// Package nodestatus decides when the user is told that a node has stopped voting, why, and that it votes again.
-//
-// Thousands of requests may meet one fault, so a [Reporter] passes on only the changes. It does no I/O and reads
-// no clock.
-package nodestatus
+package transport
 
 import (
 	"cmp"
@@ -21,15 +17,16 @@ import (
 // return. An earlier answer proves little, because a read-only server answers everything but writes.
 const quietTimeToRecover = time.Second
 
-// Reporter tracks what was last reported about one node. It is not safe for concurrent use.
+// statusReporter decides when the user is told that a node has stopped voting, why, and that it votes again. Thousands
+// of requests may meet one fault, so it passes on only the changes. It does no I/O and reads no clock.
 //
 // A node is down while its circuit is open, and while its replies have session faults. A node that is up may
 // still abstain, because it is in quarantine or evicts keys.
-type Reporter struct {
-	// Report is called with the reason when the node stops voting, and with nil when it votes again.
-	Report func(error)
-	// ManyServers says that the node is a Redis Cluster. The vote of one server says nothing about a fault of another.
-	ManyServers bool
+type statusReporter struct {
+	// report is called with the reason when the node stops voting, and with nil when it votes again.
+	report func(error)
+	// manyServers says that the node is a Redis Cluster. The vote of one server says nothing about a fault of another.
+	manyServers bool
 
 	// downCauses has the beginning of each cause that was reported since the node went down. It is empty while
 	// the node is up.
@@ -40,74 +37,74 @@ type Reporter struct {
 	abstention error
 }
 
-// RecordDown records why the node is down. The first cause is always reported. A later one is reported once, and
+// recordDown records why the node is down. The first cause is always reported. A later one is reported once, and
 // only if it says more than that the node is unreachable, as when the node comes back as a replica. Causes are
 // compared up to their first digit, because the error of an expired certificate includes the time.
-func (r *Reporter) RecordDown(cause error) {
+func (r *statusReporter) recordDown(cause error) {
 	text := cause.Error()
 	if firstDigit := strings.IndexAny(text, "0123456789"); firstDigit >= 0 {
 		text = text[:firstDigit]
 	}
 	if !r.isDown() || !nodeerror.IsUnreachable(cause) && !slices.Contains(r.downCauses, text) {
 		r.downCauses = append(r.downCauses, text)
-		r.Report(cause)
+		r.report(cause)
 	}
 }
 
-// RecordUp records that the node is up. abstention is the reason why it does not vote, or nil.
-func (r *Reporter) RecordUp(abstention error) {
+// recordUp records that the node is up. abstention is the reason why it does not vote, or nil.
+func (r *statusReporter) recordUp(abstention error) {
 	r.downCauses = nil
 	r.abstention = abstention
-	r.Report(abstention)
+	r.report(abstention)
 }
 
-// RecordReply records the server's reply to a request.
-func (r *Reporter) RecordReply(req *protocol.Request, reply *protocol.Reply, now time.Time) {
+// recordReply records the server's reply to a request.
+func (r *statusReporter) recordReply(req *protocol.Request, reply *protocol.Reply, now time.Time) {
 	if nodeerror.IsSessionFault(reply.Err) {
 		r.sessionFaultAt = now
-		r.RecordDown(reply.Err)
+		r.recordDown(reply.Err)
 		return
 	}
-	if r.isDown() && r.ManyServers {
+	if r.isDown() && r.manyServers {
 		return
 	}
 	abstention := abstentionOf(reply.Err)
 	switch {
 	case abstention != nil && (r.isDown() || r.abstention == nil):
-		r.RecordUp(abstention)
+		r.recordUp(abstention)
 	case provesVoting(req, reply.Vote) && (r.isDown() || r.abstention != nil):
-		r.RecordUp(nil)
+		r.recordUp(nil)
 	}
 }
 
-// RecordCheck records the result of a periodic check. abstention is the reason why the node does not vote, or nil.
+// recordCheck records the result of a periodic check. abstention is the reason why the node does not vote, or nil.
 //
 // A node that is down stays so: a server that refuses all writes passes the check.
-func (r *Reporter) RecordCheck(abstention error) {
+func (r *statusReporter) recordCheck(abstention error) {
 	reason := abstentionOf(abstention)
 	switch {
 	case r.isDown():
 		r.abstention = reasonAfterDown(abstention)
 	case reason != nil && r.abstention == nil:
-		r.RecordUp(reason)
+		r.recordUp(reason)
 	case abstention == nil && r.abstention != nil:
-		r.RecordUp(nil)
+		r.recordUp(nil)
 	}
 }
 
-// RecordReconnect records that a node which was down has passed a handshake. abstention is the reason why it does not
+// recordReconnect records that a node which was down has passed a handshake. abstention is the reason why it does not
 // vote, or nil.
-func (r *Reporter) RecordReconnect(abstention error) { r.RecordUp(reasonAfterDown(abstention)) }
+func (r *statusReporter) recordReconnect(abstention error) { r.recordUp(reasonAfterDown(abstention)) }
 
-// RecordAnsweredBatch records that the server has answered a whole batch. That ends a session fault on a node
+// recordAnsweredBatch records that the server has answered a whole batch. That ends a session fault on a node
 // that nobody asks for a lock.
-func (r *Reporter) RecordAnsweredBatch(now time.Time) {
+func (r *statusReporter) recordAnsweredBatch(now time.Time) {
 	if r.isDown() && now.Sub(r.sessionFaultAt) >= quietTimeToRecover {
-		r.RecordUp(r.abstention)
+		r.recordUp(r.abstention)
 	}
 }
 
-func (r *Reporter) isDown() bool { return len(r.downCauses) > 0 }
+func (r *statusReporter) isDown() bool { return len(r.downCauses) > 0 }
 
 // abstentionOf returns the reason to report if the error of a reply says that the node declines to vote.
 func abstentionOf(err error) error {
