@@ -30,7 +30,7 @@ var hostedControls = []Control{
 		By:     check.NoReconnect,
 		Search: stack,
 		Edits: []Edit{
-			replace("internal/transport/roundtrip.go", "connIsOld := w.conn != nil", "connIsOld := false"),
+			replace("internal/transport/repeat.go", "if !w.connIsOld ||", "if true ||"),
 		},
 	},
 }

@@ -29,7 +29,7 @@ var quarantineControls = []Control{
 		Edits: []Edit{
 			replace("internal/transport/monitor.go",
 				"if n.breaker.isOpen {",
-				"if n.breaker.isOpen || n.activeWorker == nil {"),
+				"if n.breaker.isOpen || !n.isSendingLocked() {"),
 		},
 	},
 	{

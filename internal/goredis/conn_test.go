@@ -27,9 +27,6 @@ import (
 // adapt returns the adapter for a client, and closes both at the end of the test.
 func adapt(t *testing.T, program redis.UniversalClient, timeout time.Duration) driver.Client {
 	client := New(program, timeout, 0)
-	if reporter, ok := client.(driver.WriteReporter); ok {
-		reporter.Tell(func() {})
-	}
 	t.Cleanup(func() { _ = program.Close() })
 	t.Cleanup(client.Close)
 	return client
@@ -124,7 +121,7 @@ func TestPoolCanInspectTheSocketOfTLS(t *testing.T) {
 	conn, err := tls.Dial("tcp", server.Listener.Addr().String(), server.Client().Transport.(*http.Transport).TLSClientConfig)
 	want(t, "dial", err, nil)
 	defer conn.Close()
-	socket := &pooledSocket{Conn: conn, onWrite: func() {}, poolFailures: new(atomic.Uint64), lastWritten: new(atomic.Pointer[pooledSocket])}
+	socket := &pooledSocket{Conn: conn, poolFailures: new(atomic.Uint64), lastWritten: new(atomic.Pointer[pooledSocket])}
 	isInspected := func() bool {
 		raw, err := socket.SyscallConn()
 		return err == nil && raw != noSocket{}

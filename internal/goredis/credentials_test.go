@@ -61,7 +61,6 @@ func TestNewPasswordReachesTheConnection(t *testing.T) {
 		program := redis.NewClient(options)
 		defer program.Close()
 		client := New(program, time.Minute, 0).(*ownConnectionsClient)
-		client.Tell(func() {})
 		conn := client.Connect()
 		ping := func() { want(t, "ping", conn.Do(t.Context(), [][]any{{"ping"}}, make([]wire.Result, 1)), nil) }
 		ping()

@@ -1,27 +1,15 @@
 package goredis
 
 import (
-	"context"
 	"reflect"
 	"sync"
-	"time"
 
 	"github.com/redis/go-redis/v9"
-
-	"github.com/quorumlock/redlock/internal/driver"
 )
 
 // DropIdle implements driver.IdleDropper.
 func (c *ownConnectionsClient) DropIdle() {
-	// go-redis cannot empty a pool without closing it for good, but it closes a socket after a time-out. So each of
-	// these commands is made to time out, before anything is written.
-	expired := driver.WithPassiveDeadline(context.Background(), time.Unix(1, 0))
-	for range poolSize {
-		if c.dedicatedClient.PoolStats().IdleConns == 0 {
-			break
-		}
-		_ = c.dedicatedClient.Ping(expired).Err()
-	}
+	c.pool.dropIdle()
 	if c.credentials != nil {
 		c.credentials.close() // The next connection subscribes again.
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -30,10 +31,33 @@ func TestLenderClosed(t *testing.T) {
 	}
 }
 
+// countOpenSockets changes the dialer of the options, and returns the count of its connections that are not closed.
+func countOpenSockets(options *redis.Options) *atomic.Int32 {
+	count := new(atomic.Int32)
+	dial := options.Dialer
+	options.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		conn, err := dial(ctx, network, addr)
+		count.Add(1)
+		return countedSocket{Conn: conn, count: count}, err
+	}
+	return count
+}
+
+type countedSocket struct {
+	net.Conn
+	count *atomic.Int32
+}
+
+func (s countedSocket) Close() error {
+	s.count.Add(-1)
+	return s.Conn.Close()
+}
+
 func TestDropIdleEmptiesThePool(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		program := redis.NewClient(testnode.New(t, testnode.Piped()).Options())
-		client := adapt(t, program, time.Second).(*ownConnectionsClient)
+		options := testnode.New(t, testnode.Piped()).Options()
+		sockets := countOpenSockets(options)
+		client := adapt(t, redis.NewClient(options), time.Second).(*ownConnectionsClient)
 		for range 2 {
 			conns := []driver.Conn{client.Connect(), client.Connect()}
 			for _, conn := range conns {
@@ -43,9 +67,9 @@ func TestDropIdleEmptiesThePool(t *testing.T) {
 			for _, conn := range conns {
 				conn.Close(true)
 			}
-			want(t, "connections before", client.dedicatedClient.PoolStats().TotalConns, 2)
+			want(t, "connections before", sockets.Load(), 2)
 			client.DropIdle()
-			want(t, "connections after", client.dedicatedClient.PoolStats().TotalConns, 0)
+			want(t, "connections after", sockets.Load(), 0)
 		}
 	})
 }

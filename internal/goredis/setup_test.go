@@ -40,7 +40,7 @@ func TestOwnHooksSeeTheSetupOfAConnectionOnce(t *testing.T) {
 		program := redis.NewClient(testnode.New(t, testnode.Piped()).Options())
 		client := adapt(t, program, time.Second).(*ownConnectionsClient)
 		hook := new(recordingHook)
-		client.addHook(hook)
+		client.ownHooks = append(client.ownHooks, hook)
 		conn := client.Connect()
 		defer conn.Close(false)
 		_, err := send(t, conn, "ping")

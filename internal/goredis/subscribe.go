@@ -30,7 +30,7 @@ func (c *ownConnectionsClient) subscribeWith(
 	// The dialer closes the subscription's connection when this context ends.
 	ctx, cancel := context.WithCancel(driver.ForSubscription(ctx))
 	defer cancel()
-	subscription := c.dedicatedClient.Subscribe(ctx)
+	subscription := c.subscriptionClient.Subscribe(ctx)
 	defer func() { _ = subscription.Close() }()
 	if err := subscribe(subscription, ctx, channel); err != nil {
 		return err

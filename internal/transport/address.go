@@ -18,8 +18,6 @@ import (
 type addressState struct {
 	// runID identifies the server of the last handshake. It is empty if no server is known.
 	runID string
-	// connLeadsToOldServer is true if the address now leads to a different server than the open connection does.
-	connLeadsToOldServer bool
 	// sameServerChecksNeeded is set when two connections have reached different servers. It counts down the handshakes
 	// in a row whose two connections must reach one server before the address is trusted again.
 	sameServerChecksNeeded int
@@ -89,7 +87,7 @@ func (n *Node) recheckAddress(boundRunID string) {
 	defer cancel()
 	if runID, _ := n.describeServerAtAddress(ctx); runID != "" && runID+n.options.HashTag != boundRunID {
 		n.mu.Lock()
-		n.address.connLeadsToOldServer = true
+		n.window.discardConn()
 		n.mu.Unlock()
 	}
 }
@@ -133,12 +131,20 @@ func (n *Node) confirmSingleServer(ctx context.Context, conn *identifiedConn, se
 	}
 	if address.runID != "" && address.runID != conn.runID {
 		address.signalServerChanged()
-		if n.idleConn != nil { // The worker would take it after its next pause, and so return to the old server.
-			n.idleConn.Close(false)
-			n.idleConn = nil
-		}
+		n.discardOpenConnLocked()
 		address.untilServerChanges, address.signalServerChanged = context.WithCancel(n.ctx)
 	}
 	address.runID = conn.runID
 	return nil
+}
+
+// discardOpenConnLocked keeps further batches from the open connection, if there is one. It leads to the old server.
+func (n *Node) discardOpenConnLocked() {
+	if n.window.conn == nil {
+		return
+	}
+	n.window.discardConn()
+	if n.window.isEmpty() {
+		n.closeConnLocked()
+	}
 }

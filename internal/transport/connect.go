@@ -41,7 +41,7 @@ func (n *Node) connectAndKeepIdle(ctx context.Context) error {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.keepIdleConnLocked(conn)
+	n.adoptConnLocked(conn)
 	return nil
 }
 
@@ -77,15 +77,15 @@ func (n *Node) newPatientConnectContext() (context.Context, context.CancelFunc) 
 }
 
 // connect makes the connection for the worker's batch. With a stall timeout, it tries again after each time-out until
-// the worker is abandoned, because the client gives up on a dial much sooner.
+// the window is abandoned, because the client gives up on a dial much sooner.
 func (w *worker) connect() (*identifiedConn, error) {
 	n := w.node
 	if !n.waitsOutStalls() {
-		ctx, cancel := n.withConnectTimeout(w.ctx)
+		ctx, cancel := n.withConnectTimeout(w.window.ctx)
 		defer cancel()
 		return n.connect(ctx, w)
 	}
-	for w.ctx.Err() == nil {
+	for w.window.ctx.Err() == nil {
 		began := time.Now()
 		conn, err := w.connectPatiently()
 		// A pool may return the time-out of an earlier dial at once, and asking it again would spin.
@@ -96,7 +96,7 @@ func (w *worker) connect() (*identifiedConn, error) {
 	return nil, nodeerror.ErrTimeout
 }
 
-// connectPatiently finishes its handshake even if the worker is abandoned meanwhile. The connection then returns to the
+// connectPatiently finishes its handshake even if the window is abandoned meanwhile. The connection then returns to the
 // client's pool, where the next probe finds it: that probe waits for Node.workerHandshakeEnded.
 func (w *worker) connectPatiently() (*identifiedConn, error) {
 	n := w.node

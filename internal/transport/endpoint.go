@@ -93,10 +93,9 @@ func (n *Node) lookForNewPeer(finder driver.PeerFinder) {
 	}
 }
 
-// leaveOldServerLocked replaces the open connection. An idle worker does that before it sends the request that is queued
-// here, and a busy one when it handles the reply.
+// leaveOldServerLocked replaces the open connection. It queues a request, because an idle node connects only for one.
 func (n *Node) leaveOldServerLocked() {
-	n.address.connLeadsToOldServer = true
+	n.window.discardConn()
 	n.submitInternalLocked(protocol.Request{Op: protocol.OpReadReplication})
 }
 
@@ -149,19 +148,9 @@ func (n *Node) recordReplicationLocked(runID string, replication servercheck.Rep
 
 // handleReplicationInfoLocked acts on the result of OpReadReplication.
 func (n *Node) handleReplicationInfoLocked(info string) {
-	if n.address.connLeadsToOldServer {
-		// A worker takes this flag when it becomes active, but a busy one never stops being active.
-		n.address.connLeadsToOldServer = false
-		n.activeWorker.mustReconnect = true
-		n.activeWorker.connIsUnusable = true
-		if n.options.Guard {
-			n.submitInternalLocked(n.watchRequest()) // The worker connects only if it has a request to send.
-		}
-		return
-	}
 	// The last handshake may have been that of a Check, with another server. So the connection says whose INFO this is.
-	if w := n.activeWorker; w.conn != nil && !w.mustReconnect {
-		n.recordReplicationLocked(w.conn.runID, servercheck.ParseReplication(info))
+	if conn := n.window.conn; conn != nil && !n.window.mustReconnect {
+		n.recordReplicationLocked(conn.runID, servercheck.ParseReplication(info))
 		n.lookForSuccessorIfDueLocked()
 	}
 }

@@ -67,7 +67,7 @@ func TestNodeMovesToTheSuccessor(t *testing.T) {
 	}
 	busy.wire.takes.Store(int64(5 * time.Millisecond))
 	keepBusy(protocol.Reply{})
-	busy.do("check -> none") // This leaves a second connection to the old master.
+	busy.do("check -> none") // This leaves a second connection to the old master in the pool.
 
 	successor.do("REPLICAOF NO ONE")
 	for _, n := range []*subject{idle, busy} {
@@ -76,9 +76,8 @@ func TestNodeMovesToTheSuccessor(t *testing.T) {
 		n.lead(successor)
 		want(t, "it moves", eventually(func() bool { return n.isAt(successor) }), true)
 	}
-	var keepsOldConn bool
-	busy.locked(func() { keepsOldConn = busy.idleConn != nil })
-	want(t, "it keeps a connection to the old master", keepsOldConn, false)
+	busy.do("sleep 50ms")
+	want(t, "it does not return to the old master", busy.isAt(successor), true)
 }
 
 // The address leads to both masters for a while. That is no load balancer, and no reason to go back.

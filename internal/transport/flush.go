@@ -20,7 +20,7 @@ func (n *Node) Flush(ctx context.Context) {
 		case <-replied:
 			count--
 		case <-checks.C:
-			n.replaceWorkerIfBlockedFor(checkInterval)
+			n.skipWorkerIfBlockedFor(checkInterval)
 		case <-ctx.Done():
 			return
 		}
@@ -41,8 +41,9 @@ func (n *Node) beginFlush() (replied <-chan struct{}, count int) {
 		}
 	}
 	now := time.Now()
-	signals := make(chan struct{}, len(n.inFlight)+len(n.queue))
-	for _, c := range slices.Concat(n.inFlight, n.queue) {
+	calls := slices.Concat(slices.Collect(n.window.calls), n.queue)
+	signals := make(chan struct{}, len(calls))
+	for _, c := range calls {
 		hasTimedOut := c.sent && !now.Before(n.callDeadlineLocked(c))
 		if !protocol.IsRelease(c.req.Op) || hasTimedOut {
 			continue
@@ -68,14 +69,15 @@ func (c *call) signalAfterReply(signals chan<- struct{}) {
 	}
 }
 
-// replaceWorkerIfBlockedFor lets another worker send the queued calls, if the active one has been between two batches
-// for that long. It is then running a callback, such as an observer that has called Close and so waits for the Flush.
-func (n *Node) replaceWorkerIfBlockedFor(limit time.Duration) {
+// skipWorkerIfBlockedFor lets the other workers go on, if the first has been delivering its replies for that long. It
+// is then running a callback, such as an observer that has called Close and so waits for the Flush.
+func (n *Node) skipWorkerIfBlockedFor(limit time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	isBetweenBatches := n.activeWorker != nil && len(n.inFlight) == 0
-	if isBetweenBatches && time.Since(n.timeouts.silentSince) >= limit {
-		n.abandonWorkerLocked()
+	isDelivering := !n.window.isEmpty() && n.window.first().stage == stageDelivering
+	if isDelivering && time.Since(n.timeouts.silentSince) >= limit {
+		n.window.first().removeFromWindowLocked()
+		n.markWrittenLocked()
 		n.startWorkerLocked()
 	}
 }
@@ -92,7 +94,7 @@ func (n *Node) HasPendingReleases() bool {
 func (n *Node) BusyUntil() time.Time {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if len(n.inFlight) == 0 && !n.hasQueuedCallsLocked() {
+	if callsInFlight, _ := n.window.load(); callsInFlight == 0 && !n.hasQueuedCallsLocked() {
 		return time.Time{}
 	}
 	return n.timeouts.silentSince.Add(n.options.Timeout)

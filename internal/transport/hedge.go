@@ -62,8 +62,7 @@ func (n *Node) ReconnectNow() {
 	n.mu.Lock()
 	defer n.unlockAndRunCallbacks()
 	now := time.Now()
-	batchIsSilent := len(n.inFlight) > 0 && now.Sub(n.batchSilentSinceLocked()) >= n.options.Timeout
-	needsConn := n.breaker.isOpen || batchIsSilent
+	needsConn := n.breaker.isOpen || n.isBatchSilentLocked(now)
 	if n.closed || !needsConn || now.Sub(n.reconnectedNowAt) < minHedgeInterval {
 		return
 	}
@@ -86,14 +85,14 @@ func (n *Node) ReconnectNow() {
 	}
 }
 
-// leaveSilentConnLocked has the batch in flight repeated on a new connection now (R6). If the client cannot be
-// interrupted, the batch fails instead, and the next one makes that connection.
+// leaveSilentConnLocked has the batches in flight repeated on a new connection now (R6). If the client cannot be
+// interrupted, they fail instead, and the next one makes that connection.
 func (n *Node) leaveSilentConnLocked(now time.Time) {
 	if client, ok := n.client.(driver.Interrupter); ok {
 		client.Interrupt()
 		return
 	}
-	n.giveUpBatchLocked(now)
+	n.giveUpWindowLocked(now)
 	n.startWorkerLocked()
 }
 

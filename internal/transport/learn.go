@@ -29,7 +29,7 @@ func (n *Node) learnFromReplyLocked(req *protocol.Request, reply *protocol.Reply
 func (n *Node) startQuarantineIfNeededLocked(req *protocol.Request, replyErr error) {
 	switch {
 	case replyErr == nodeerror.ErrNoValidEpoch:
-		n.activeWorker.mustReconnect = true // The handshake starts the quarantine.
+		n.window.mustReconnect = true // The handshake starts the quarantine.
 		if req.Op == protocol.OpSlots {
 			n.everUsedForLocks.Store(true) // A try for a permit sends nothing else until it has found a free slot.
 		}
@@ -37,7 +37,7 @@ func (n *Node) startQuarantineIfNeededLocked(req *protocol.Request, replyErr err
 			n.submitInternalLocked(*req) // An idle node connects only if it has a request to send.
 		}
 	case n.hashSlot != nil && errors.Is(replyErr, nodeerror.ErrLayout):
-		n.activeWorker.mustReconnect = true // The handshake tells the other nodes.
+		n.window.mustReconnect = true // The handshake tells the other nodes.
 		n.submitInternalLocked(n.watchRequest())
 	case replyErr == nodeerror.ErrEvicted && req.Op == protocol.OpWatch:
 		// After an eviction, only the periodic check starts the quarantine, and it keeps the connection.
@@ -49,15 +49,13 @@ func (n *Node) startQuarantineIfNeededLocked(req *protocol.Request, replyErr err
 // reconnectIfUnusableLocked drops the connection if a reply suggests that its login has expired, or that its server
 // is not the master any more. A new connection gets fresh credentials, and the address may lead to the new master.
 func (n *Node) reconnectIfUnusableLocked(replyErr error) {
-	w := n.activeWorker
-	if replyErr == nil || w.mustReconnect {
+	if replyErr == nil || n.window.mustReconnect {
 		return
 	}
 	// Behind Sentinel, NOREPLICAS may mean that the server's replicas follow a new master.
 	deposed := n.target.Failover && strings.Contains(replyErr.Error(), "NOREPLICAS")
-	if w.conn != nil && (deposed || nodeerror.IsSessionFault(replyErr)) {
-		w.mustReconnect = true
-		w.connIsUnusable = true
+	if n.window.conn != nil && (deposed || nodeerror.IsSessionFault(replyErr)) {
+		n.window.discardConn()
 	}
 }
 

@@ -90,8 +90,7 @@ func TestSubscriptionMoves(t *testing.T) {
 		a.do("listen")
 		a.lead(b)
 		a.locked(func() {
-			a.idleConn.Close(false) // that of the subscription stays
-			a.idleConn = nil
+			a.discardOpenConnLocked() // That of the subscription stays.
 		})
 		a.do("acquire k mine -> granted")
 		a.do("sleep 1s")

@@ -13,11 +13,11 @@ func TestOnlyTheFirstPollCarriesItsScript(t *testing.T) {
 	poll := new(protocol.Poll{Key: "k"}.Request())
 	pass := new(protocol.Pass{Key: "k", Value: "v"}.Request())
 	for keysOnManyServers, want := range map[bool]string{false: "[eval eval eval evalsha]", true: "[eval eval eval eval]"} {
-		s := Sender{KeysOnManyServers: keysOnManyServers}
-		s.Encoder.Configure(protocol.Rules{}, time.Second, wire.NoEviction)
-		s.encodeCommands([]*protocol.Request{pass, poll, pass, poll}, encoding{})
+		p := pipeline{keysOnManyServers: keysOnManyServers, loadedScripts: new(loadedScripts)}
+		p.encoder.Configure(protocol.Rules{}, time.Second, wire.NoEviction)
+		p.encode([]*protocol.Request{pass, poll, pass, poll}, encoding{})
 		var names []string
-		for _, command := range s.commands {
+		for _, command := range p.commands {
 			names = append(names, fmt.Sprint(command[0]))
 		}
 		if fmt.Sprint(names) != want {

@@ -91,7 +91,7 @@ func (n *Node) probe() {
 
 // closeCircuitLocked lets requests through again, over the connection that the probe has made.
 func (n *Node) closeCircuitLocked(conn *identifiedConn) {
-	n.keepIdleConnLocked(conn)
+	n.adoptConnLocked(conn)
 	n.breaker = breaker{}
 	n.makeAllReleasesDueLocked()
 	n.status.recordReconnect(conn.abstention)

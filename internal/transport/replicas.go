@@ -51,13 +51,11 @@ func (s *replicaState) startSearch(now time.Time) bool {
 // reconnectIfReplicasLeftLocked replaces the connection if a reply says that the master may have been replaced. The
 // next one leads to the master that Sentinel names now, and its handshake waits for an acknowledgement.
 func (n *Node) reconnectIfReplicasLeftLocked(replyErr error, now time.Time) {
-	w := n.activeWorker
 	mayBeReplaced := errors.Is(replyErr, nodeerror.ErrReplicaMissing) || replyErr == nodeerror.ErrReplicaUnconfirmed
-	if !mayBeReplaced || w.conn == nil || w.mustReconnect || !n.replicas.startSearch(now) {
+	if !mayBeReplaced || n.window.conn == nil || n.window.mustReconnect || !n.replicas.startSearch(now) {
 		return
 	}
-	w.mustReconnect = true
-	w.connIsUnusable = true
+	n.window.discardConn()
 	n.submitInternalLocked(n.watchRequest()) // An idle node connects only if it has a request to send.
 }
 

@@ -37,24 +37,6 @@ func needsOtherEncoding(result wire.Result) bool {
 	return isUnknownScript(result) || isSharedFailure(result)
 }
 
-// Repeat completes a batch whose connection has broken, once the Link has a new one (R6). results has what
-// [Sender.Send] got before the break, and is updated. The error is that of the new connection.
-func (s *Sender) Repeat(requests []*protocol.Request, results []wire.Result) error {
-	isOpen := func(result wire.Result) bool { return !wire.HasResult(result) || isUnknownScript(result) }
-	again := selectForResend(requests, results, isOpen)
-	for i, req := range requests {
-		if mayHaveRunUnseen(results[i]) && !wire.IsSafeToRepeat(req.Op) {
-			results[i] = wire.Result{Err: errNotRepeatable}
-		}
-	}
-	if len(again.requests) == 0 {
-		return nil
-	}
-	err := s.Send(again.requests, again.results)
-	again.mergeInto(results)
-	return err
-}
-
 // resend is the part of a batch that is sent again.
 type resend struct {
 	// positions has the index of each request in the batch.

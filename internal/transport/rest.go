@@ -33,21 +33,19 @@ func (n *Node) Rest(onWake func()) bool {
 		return false
 	}
 	n.onWake = onWake
-	n.stopIdleWorkerLocked()
+	n.stopIdleWorkersLocked()
 	if n.target.Failover && n.client.Closed() {
 		n.mu.Unlock()
 		return true
 	}
-	idleConn := n.idleConn
-	n.idleConn = nil
+	n.window.discardConn()
+	closeConn := n.window.detachConn()
 	n.mu.Unlock()
 
 	if client, ok := n.client.(driver.IdleDropper); ok {
 		client.DropIdle()
 	}
-	if idleConn != nil {
-		idleConn.Close(false)
-	}
+	closeConn()
 	return true
 }
 
@@ -56,7 +54,7 @@ func (n *Node) stopBackgroundWorkLocked() (stopped bool) {
 	if n.closed || n.hasUsefulReleasesLocked() {
 		return false
 	}
-	if n.activeWorker != nil || n.abandonedWorkers > 0 {
+	if n.isSendingLocked() || n.abandonedWindows > 0 {
 		n.resetMonitorLocked(monitorPauseBeforeRest)
 		return false
 	}

@@ -41,21 +41,26 @@ func (n *Node) recordLeaseLocked(c *call) {
 	}
 }
 
-// oldConnTimeoutLocked returns how long the batch in flight waits on a connection that earlier batches have used.
+// oldConnTimeoutLocked returns how long a batch that is taken now waits on a connection that earlier batches have used.
 //
 // A lock may have a shorter TTL than its Locker, and then waits for only a third of that. Its renewal may be queued
 // behind any batch, so the batch's own requests do not tell how soon a dropped connection must be replaced.
-func (n *Node) oldConnTimeoutLocked() time.Duration {
+func (n *Node) oldConnTimeoutLocked(now time.Time) time.Duration {
 	stallTimeout := n.options.StallTimeout
-	if n.timeouts.batchTakenAt.Before(n.shortestLease.endsAt) {
+	if now.Before(n.shortestLease.endsAt) {
 		stallTimeout = min(stallTimeout, n.shortestLease.ttl/3)
 	}
 	return max(n.options.Timeout, stallTimeout*3/4)
 }
 
-// batchSilentSinceLocked returns since when the batch in flight has had no answer.
+// batchSilentSinceLocked returns since when the batches in flight have had no answer.
 func (n *Node) batchSilentSinceLocked() time.Time {
-	return latest(n.timeouts.batchTakenAt, n.timeouts.silentSince)
+	return latest(n.timeouts.firstBatchTakenAt, n.timeouts.silentSince)
+}
+
+// isBatchSilentLocked reports whether a batch in flight has had no answer for the node timeout.
+func (n *Node) isBatchSilentLocked(now time.Time) bool {
+	return n.window.oldestUnanswered() != nil && now.Sub(n.batchSilentSinceLocked()) >= n.options.Timeout
 }
 
 // stallDeadlineLocked returns when the batch in flight will have had no answer for the stall timeout.
@@ -71,7 +76,7 @@ func (n *Node) longSilence() time.Duration { return failedBatchesToOpen * n.opti
 // without patience fails at once, as it would with an open circuit. The result is the zero time if there is no batch,
 // or no stall timeout.
 func (n *Node) failsFastFromLocked() time.Time {
-	if !n.waitsOutStalls() || len(n.inFlight) == 0 {
+	if !n.waitsOutStalls() || n.window.oldestUnanswered() == nil {
 		return time.Time{}
 	}
 	return n.batchSilentSinceLocked().Add(n.longSilence())
@@ -111,20 +116,20 @@ func (n *Node) mayHaveDouble() bool {
 // The server may have been frozen, and replaced meanwhile. Its votes on this batch count, because their validity runs
 // from when they were asked for. But after a long silence, further requests need a new handshake (R18). A shorter
 // silence leaves no time for a failover, and the handshakes of many clients would only cause the next stall.
-func (n *Node) recoverFromStallLocked() {
-	w := n.activeWorker
-	// The clock of the node timeout would hide a freeze: a further round trip restarts it, and so does a late timer.
-	silence := w.longestRoundTrip
+//
+// silence is the longest round trip of the batch. The clock of the node timeout would hide a freeze: a further round trip
+// restarts it, and so does a late timer.
+func (n *Node) recoverFromStallLocked(silence time.Duration) {
 	if !n.waitsOutStalls() || silence <= n.options.Timeout {
 		return
 	}
 	n.makeAllReleasesDueLocked()
 	mayBeReplaced := n.mayHaveDouble() || n.address.endpoint.isReplicated
 	if mayBeReplaced && silence >= n.longSilence() {
-		w.mustReconnect = true
+		n.window.mustReconnect = true
 		// A member of a cluster tells on the same socket whether it is still the master. Any other node needs a new
 		// socket, because only a dial leads to the new master.
-		w.connIsUnusable = w.connIsUnusable || n.hashSlot == nil
+		n.window.connIsUnusable = n.window.connIsUnusable || n.hashSlot == nil
 	}
 }
 

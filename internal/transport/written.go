@@ -8,13 +8,13 @@ import (
 	"github.com/quorumlock/redlock/internal/protocol"
 )
 
-// socketWriteState tracks whether the worker is about to write requests to its socket. A program may
+// socketWriteState tracks whether a worker is about to write requests to its socket. A program may
 // exit right after an Unlock, and a release that was not written by then never reaches the server.
 type socketWriteState struct {
 	// nextWriteIsBatch is true if the next socket write carries a batch of requests rather than a handshake. It
 	// is used without Node.mu.
 	nextWriteIsBatch atomic.Bool
-	// writeImminent is true while the worker is about to write calls, and need not wait for an earlier reply first.
+	// writeImminent is true while a worker is about to write calls, and need not wait for an earlier reply first.
 	writeImminent bool
 	// closedOnWrite is closed when writeImminent becomes false. It is nil while nobody waits for that.
 	closedOnWrite chan struct{}
@@ -40,10 +40,11 @@ func (n *Node) AwaitReleaseWritten(value string) {
 	}
 }
 
-// isReleaseImminentLocked reports whether the release of a value is in this batch or the next.
+// isReleaseImminentLocked reports whether the release of a value is in the newest batch or the next.
 func (n *Node) isReleaseImminentLocked(value string) bool {
 	isRelease := func(c *call) bool { return c.req.Value == value && protocol.IsRelease(c.req.Op) }
-	return slices.ContainsFunc(n.inFlight, isRelease) || n.queue.nextBatchContains(isRelease)
+	isInLastBatch := !n.window.isEmpty() && slices.ContainsFunc(n.window.last().batch, isRelease)
+	return isInLastBatch || n.queue.nextBatchContains(isRelease)
 }
 
 // markWrittenLocked records that no write is pending any more, and wakes the callers of AwaitReleaseWritten.
@@ -55,7 +56,8 @@ func (n *Node) markWrittenLocked() {
 	}
 }
 
-// handleWrite is called by the client after each write to one of the node's sockets.
+// handleWrite is called by the client after each write to one of the node's sockets. A driver.DuplexConn calls
+// handleWritten instead.
 func (n *Node) handleWrite() {
 	if wasBatch := n.socketWrite.nextWriteIsBatch.Swap(false); wasBatch {
 		n.mu.Lock()

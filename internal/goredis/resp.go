@@ -1,0 +1,184 @@
+package goredis
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/redis/go-redis/v9"
+)
+
+// This file has as much of RESP, the protocol of Redis, as a stream needs. Values have the types that go-redis gives to
+// the result of a redis.Cmd.
+
+const (
+	// maxLineLength limits an error or a status. An error may quote a key.
+	maxLineLength = 1 << 20
+	// maxStringLength is the longest string that a server stores by default.
+	maxStringLength = 512 << 20
+	// maxListLength and maxListDepth are far above what any script returns.
+	maxListLength = 1 << 24
+	maxListDepth  = 16
+	// maxPreallocatedElements keeps a wrong length from costing memory for elements that never come.
+	maxPreallocatedElements = 1024
+)
+
+var errMalformedReply = errors.New("the server's reply is not in the protocol of Redis")
+
+// appendCommands appends the encoding of commands to a buffer. ok is false if only go-redis can send them, or read their
+// results. That happens if a hook has added a command or an argument of another type.
+func appendCommands(buffer []byte, cmds []redis.Cmder) (extended []byte, ok bool) {
+	for _, cmd := range cmds {
+		generic, isGeneric := cmd.(*redis.Cmd)
+		if !isGeneric {
+			return buffer, false
+		}
+		words := generic.Args()
+		buffer = appendHeader(buffer, '*', len(words))
+		for _, word := range words {
+			var digits [20]byte
+			switch word := word.(type) {
+			case string:
+				buffer = appendString(buffer, word)
+			case int:
+				buffer = appendString(buffer, strconv.AppendInt(digits[:0], int64(word), 10))
+			case int64:
+				buffer = appendString(buffer, strconv.AppendInt(digits[:0], word, 10))
+			case uint64:
+				buffer = appendString(buffer, strconv.AppendUint(digits[:0], word, 10))
+			default:
+				return buffer, false
+			}
+		}
+	}
+	return buffer, true
+}
+
+func appendHeader(buffer []byte, kind byte, length int) []byte {
+	if length < 10 {
+		return append(buffer, kind, '0'+byte(length), '\r', '\n') // Most words are short, and strconv would double their cost.
+	}
+	buffer = append(buffer, kind)
+	buffer = strconv.AppendInt(buffer, int64(length), 10)
+	return append(buffer, '\r', '\n')
+}
+
+func appendString[Text string | []byte](buffer []byte, text Text) []byte {
+	buffer = appendHeader(buffer, '$', len(text))
+	buffer = append(buffer, text...)
+	return append(buffer, '\r', '\n')
+}
+
+// readValue reads one reply: an int64, a string, a server's error, nil, or a []any of these. depth is the number of lists
+// around it. After an error the position of in is unknown.
+//
+// The connections use RESP2, unless the program's OnConnect function changes that. So the three types of RESP3 that our
+// commands can get are read too, and given as in RESP2.
+func readValue(in *bufio.Reader, depth int) (any, error) {
+	line, err := readLine(in)
+	if err != nil {
+		return nil, err
+	}
+	kind, text := line[0], line[1:]
+	switch kind {
+	case '+':
+		return string(text), nil
+	case '-':
+		return newServerError(string(text)), nil
+	case '_':
+		return nil, nil
+	}
+	number, err := strconv.ParseInt(string(text), 10, 64)
+	switch {
+	case err != nil:
+		return nil, malformed(line)
+	case kind == ':':
+		return number, nil
+	case number == -1 && (kind == '$' || kind == '*'):
+		return nil, nil
+	case number < 0:
+		return nil, malformed(line)
+	case kind == '$' && number <= maxStringLength:
+		return readString(in, int(number))
+	case kind == '=' && number <= maxStringLength:
+		verbatim, err := readString(in, int(number))
+		return strings.TrimPrefix(verbatim, "txt:"), err
+	case kind == '*' && number <= maxListLength && depth < maxListDepth:
+		return readList(in, int(number), depth+1)
+	case kind == '%' && number <= maxListLength && depth < maxListDepth:
+		return readList(in, 2*int(number), depth+1)
+	}
+	return nil, malformed(line)
+}
+
+// readLine returns a line that is not empty, without its end. The line is valid until the next read.
+func readLine(in *bufio.Reader) ([]byte, error) {
+	line, err := in.ReadSlice('\n')
+	var beginning []byte
+	for err == bufio.ErrBufferFull {
+		beginning = append(beginning, line...)
+		if len(beginning) > maxLineLength {
+			return nil, malformed(beginning)
+		}
+		line, err = in.ReadSlice('\n')
+	}
+	if err != nil {
+		return nil, err
+	}
+	if beginning != nil {
+		line = append(beginning, line...)
+	}
+	end := len(line) - len("\r\n")
+	if end < 1 || line[end] != '\r' {
+		return nil, malformed(line)
+	}
+	return line[:end], nil
+}
+
+// readString takes memory only for the bytes that have come.
+func readString(in *bufio.Reader, length int) (string, error) {
+	var text strings.Builder
+	for text.Len() < length {
+		part, err := in.Peek(min(length-text.Len(), in.Size()))
+		if err != nil {
+			return "", err
+		}
+		text.Write(part)
+		_, _ = in.Discard(len(part)) // The bytes are in the buffer, so this cannot fail.
+	}
+	var end [2]byte
+	for i := range end {
+		var err error
+		if end[i], err = in.ReadByte(); err != nil {
+			return "", err
+		}
+	}
+	if string(end[:]) != "\r\n" {
+		return "", errMalformedReply
+	}
+	return text.String(), nil
+}
+
+func readList(in *bufio.Reader, length, depth int) (any, error) {
+	list := make([]any, 0, min(length, maxPreallocatedElements))
+	for range length {
+		element, err := readValue(in, depth)
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, element)
+	}
+	return list, nil
+}
+
+func malformed(line []byte) error {
+	return fmt.Errorf("%w: %.40q", errMalformedReply, string(line[:min(len(line), 40)]))
+}
+
+// newServerError returns an error of the type that go-redis has for the replies of a server, so that the program's hooks
+// can test it as they do any other. That type is internal, but redis.Nil has it.
+func newServerError(text string) error { return withText(redis.Nil, text) }
+
+func withText[Error ~string](_ Error, text string) Error { return Error(text) }

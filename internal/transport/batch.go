@@ -1,0 +1,123 @@
+package transport
+
+import (
+	"time"
+
+	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/protocol"
+)
+
+const (
+	// maxBatchSize is the number of requests at which a pipeline is full. More would delay the replies. A request
+	// about many locks counts as several; see protocol.Cost.
+	maxBatchSize = 128
+	// minOrdinaryCallsPerBatch is how many places in a batch are kept for the ordinary queue, so that the priority
+	// queue cannot starve it.
+	minOrdinaryCallsPerBatch = maxBatchSize / 4
+)
+
+// hasQueuedCallsLocked reports whether any call waits to be sent.
+func (n *Node) hasQueuedCallsLocked() bool { return len(n.queue)+len(n.priorityRenewals) > 0 }
+
+// takeBatchLocked moves the next batch from the queues to the worker. The batch is empty if none of the calls has to be
+// sent any more.
+func (w *worker) takeBatchLocked() {
+	n := w.node
+	w.batch = w.batch[:0]
+	w.batchCost = 0
+	w.newestQueuedAt = time.Time{}
+	w.fillBatchLocked(&n.priorityRenewals, maxBatchSize-min(len(n.queue), minOrdinaryCallsPerBatch))
+	// The last renewal may have been large enough to fill the places of the ordinary queue too.
+	w.fillBatchLocked(&n.queue, max(maxBatchSize, w.batchCost+minOrdinaryCallsPerBatch))
+	w.moveReleasesFirst()
+}
+
+// enterWindowLocked makes the batch of the starting worker the last of the window.
+func (w *worker) enterWindowLocked() {
+	n := w.node
+	n.workerIsStarting = false
+	win := n.window
+	w.followsOthers = !win.isEmpty()
+	win.workers = append(win.workers, w)
+	w.window = win
+	w.conn = win.conn
+	w.stage = stageWriting
+	w.takenAt = n.monotonicNow()
+	w.longestRoundTrip = 0
+	if len(w.batch) == 0 {
+		return
+	}
+	if win.conn == nil || win.mustReconnect {
+		w.conn = nil
+		w.stage = stageConnecting
+	}
+	w.replyTimeout = n.oldConnTimeoutLocked(w.takenAt)
+	n.socketWrite.writeImminent = true
+	n.socketWrite.nextWriteIsBatch.Store(false) // The previous batch may have failed before its write.
+	if w.followsOthers {
+		return
+	}
+	n.timeouts.firstBatchTakenAt = w.takenAt
+	if n.breaker.failedBatches == 0 {
+		// The node had nothing to answer since its last reply, so its timeout starts now.
+		n.timeouts.silentSince = w.takenAt
+	}
+}
+
+// fillBatchLocked moves calls from a queue into the batch until the batch has the given size. If the
+// program has closed its client, requests that take or extend a lock are rejected. Releases are
+// still sent, over the connection that is open.
+func (w *worker) fillBatchLocked(queue *callQueue, size int) {
+	n := w.node
+	clientClosed := queue.nextBatchContains((*call).takesOrExtends) && n.client.Closed()
+	taken := 0
+	for ; taken < len(*queue) && w.batchCost < size; taken++ {
+		c := (*queue)[taken]
+		switch {
+		case c.cancelledBeforeSend:
+			c.recycle()
+		case c.isObsoleteForce():
+			n.failCallLocked(c, nodeerror.ErrWithdrawn, false, time.Now())
+		case clientClosed && c.takesOrExtends():
+			n.untrackAcquireLocked(c)
+			n.rejectLocked(c, nodeerror.ErrClientClosed, true)
+		default:
+			c.sent = true
+			n.discountStall(c, c.queuedAt)
+			w.batch = append(w.batch, c)
+			w.batchCost += protocol.Cost(len(c.req.All))
+			w.newestQueuedAt = latest(w.newestQueuedAt, c.queuedAt)
+		}
+	}
+	queue.removeFirst(taken)
+}
+
+// moveReleasesFirst puts the releases of a batch before its acquires. Each kind then needs only one command, and
+// an acquire may find its key just released. Requests for different values may safely run in any order. The batch
+// is left as it is if it has other operations, or if a release would overtake its own acquire.
+func (w *worker) moveReleasesFirst() {
+	clear(w.batchAcquireValues)
+	for _, c := range w.batch {
+		switch c.req.Op {
+		case protocol.OpAcquire:
+			w.batchAcquireValues[c.req.Value] = struct{}{}
+		case protocol.OpRelease:
+			if _, followsOwnAcquire := w.batchAcquireValues[c.req.Value]; followsOwnAcquire {
+				return
+			}
+		default:
+			return
+		}
+	}
+	releases := w.batch[:0]
+	acquires := w.batchAcquires[:0]
+	for _, c := range w.batch {
+		if c.req.Op == protocol.OpRelease {
+			releases = append(releases, c)
+		} else {
+			acquires = append(acquires, c)
+		}
+	}
+	copy(w.batch[len(releases):], acquires)
+	w.batchAcquires = acquires
+}

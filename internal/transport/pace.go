@@ -1,0 +1,133 @@
+package transport
+
+import (
+	"time"
+)
+
+// A call that waits for the reply to the batch before it loses half a round trip. But each batch costs the server as much
+// as several locks do. So a further batch joins the window only on the way to a distant server that keeps up:
+//
+//   - While only a few calls are in flight, it leaves at once. Waiting would not fill it.
+//   - Otherwise it leaves an eighth of a round trip after the last, or as soon as it is full.
+//   - If replies take longer than they can, the server or this process is busy. The pause between batches then grows, and
+//     the batches with it. At twice the shortest round trip, the window has one batch.
+//   - Nothing follows a batch whose reply is late. If the server is gone, unsent calls need no clean-up.
+
+const (
+	// minDistantRoundTrip is the round trip below which a window has one batch. Calls then wait for little longer than
+	// waking another worker would take.
+	minDistantRoundTrip = 250 * time.Microsecond
+	// batchesPerRoundTrip and minBatchInterval set the pause between two batches to a server that is not busy.
+	batchesPerRoundTrip = 8
+	minBatchInterval    = 200 * time.Microsecond
+	// fewCalls is the number of calls in flight from which batches keep that pause.
+	fewCalls = 4
+	// maxWindowCost limits the protocol.Cost in flight, because a renewal cannot overtake what has been written (R12).
+	maxWindowCost = 4 * maxBatchSize
+	// shortestRoundTripLifetime is how long the shortest round trip is remembered, since the route may get longer.
+	shortestRoundTripLifetime = 10 * time.Second
+)
+
+// roundTripTimes is what the answered batches of a connection have taken. The zero value stands for a nearby server.
+type roundTripTimes struct {
+	shortest time.Duration
+	// shortestExpiresAt is when the next round trip replaces shortest, however long it is.
+	shortestExpiresAt time.Time
+	// queueing is the moving average of the time by which round trips exceed the shortest.
+	queueing time.Duration
+}
+
+func (r *roundTripTimes) record(took time.Duration, now time.Time) {
+	if took <= r.shortest || now.After(r.shortestExpiresAt) {
+		r.shortest = took
+		r.shortestExpiresAt = now.Add(shortestRoundTripLifetime)
+	}
+	// The limit keeps a single stall from counting for long.
+	queueing := min(took-r.shortest, 2*r.shortest)
+	const weightOfHistory = 7
+	r.queueing = (weightOfHistory*r.queueing + queueing) / (weightOfHistory + 1)
+}
+
+// allowsSeveralBatches reports whether the server is distant, and keeps up.
+func (r *roundTripTimes) allowsSeveralBatches() bool {
+	return r.shortest >= minDistantRoundTrip && r.queueing < r.shortest
+}
+
+// batchInterval returns the pause between two batches. It equals the round trip when that has doubled.
+func (r *roundTripTimes) batchInterval() time.Duration {
+	return max(minBatchInterval, r.shortest/batchesPerRoundTrip, 2*r.queueing)
+}
+
+// isLate reports whether a reply that has taken this long is overdue.
+func (r *roundTripTimes) isLate(waited time.Duration) bool { return waited > 2*r.shortest }
+
+// mayTakeBatchLocked reports whether a batch may leave now. If it has only to wait for its time, the pace timer will start
+// a worker. In all other cases a change of the window does.
+func (n *Node) mayTakeBatchLocked() bool {
+	win := n.window
+	switch {
+	case !n.hasQueuedCallsLocked(), n.abandonedWindows > maxAbandonedWindows:
+		return false
+	case win.isEmpty():
+		return true
+	case !win.keepsOrderWithAnotherBatch(), !win.conn.roundTrips.allowsSeveralBatches():
+		return false
+	}
+	now := n.monotonicNow()
+	calls, cost := win.load()
+	if win.conn.roundTrips.isLate(now.Sub(win.first().takenAt)) || cost+maxBatchSize > maxWindowCost {
+		return false
+	}
+	dueAt := win.last().takenAt.Add(win.conn.roundTrips.batchInterval())
+	if calls < fewCalls || !now.Before(dueAt) || n.hasFullBatchLocked() {
+		return true
+	}
+	n.armPaceTimerLocked(dueAt)
+	return false
+}
+
+// keepsOrderWithAnotherBatch reports whether the connection of a window that is not empty can take a further batch.
+func (win *window) keepsOrderWithAnotherBatch() bool {
+	lastIsWritten := win.last().stage == stageAwaitingResults
+	return lastIsWritten && win.first().stage != stageResending && !win.mustReconnect
+}
+
+// load returns the number of calls in flight, and their total protocol.Cost.
+func (win *window) load() (calls, cost int) {
+	for _, w := range win.workers {
+		calls += len(w.batch)
+		cost += w.batchCost
+	}
+	return calls, cost
+}
+
+// hasFullBatchLocked reports whether so many calls are queued that waiting would not make the next batch larger.
+func (n *Node) hasFullBatchLocked() bool { return len(n.queue)+len(n.priorityRenewals) >= maxBatchSize }
+
+// paceTimer starts a worker when the pause after the last batch is over.
+type paceTimer struct {
+	timer *time.Timer
+	// dueAt is when timer fires. It is zero if timer is not running.
+	dueAt time.Time
+}
+
+// armPaceTimerLocked makes sure that startWorkerLocked is called again no later than the given time.
+func (n *Node) armPaceTimerLocked(at time.Time) {
+	p := &n.pace
+	switch {
+	case p.timer == nil:
+		p.timer = time.AfterFunc(time.Until(at), n.handlePaceTimer)
+	case p.dueAt.IsZero() || at.Before(p.dueAt):
+		p.timer.Reset(time.Until(at))
+	default:
+		return
+	}
+	p.dueAt = at
+}
+
+func (n *Node) handlePaceTimer() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.pace.dueAt = time.Time{}
+	n.startWorkerLocked()
+}
