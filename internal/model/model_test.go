@@ -276,7 +276,7 @@ func random(r *rand.Rand, guard bool) node.Request {
 	case 4, 5, 6:
 		req.Op, req.Repair, req.Held = node.Extend, r.IntN(2) == 0 && guard, req.Token > now
 		if req.Token < now-100_000_000 {
-			second := protocol.Extend{Key: "k2", Value: value(r), TTL: ttl, Token: now}.Request()
+			second := protocol.Extend{Key: "k2", Value: value(r), TTL: []time.Duration{ttl, 2995 * time.Millisecond}[ttl.Milliseconds()/1000%2], Token: now}.Request()
 			req = protocol.ExtendMany{Extends: []*node.Request{&req, &second}, Repair: req.Repair}.Request()
 		}
 	case 7, 8:

@@ -1,11 +1,15 @@
 package protocol
 
-import "github.com/quorumlock/redlock/quorum"
+import (
+	"time"
+
+	"github.com/quorumlock/redlock/quorum"
+)
 
 // ExtendMany is a request that stands for several [Extend] requests. Each of them is an entry, and succeeds or fails
 // by itself; see [ExtendManyReply].
 type ExtendMany struct {
-	// Extends must all have the same TTL, and none may be a check. Their own field Repair is ignored.
+	// Extends may have different TTLs, and each key gets its own. None may be a check. Their own field Repair is ignored.
 	Extends []*Request
 	// Repair applies to all entries. Without it, their tokens are not sent.
 	Repair bool
@@ -13,10 +17,21 @@ type ExtendMany struct {
 
 // Request converts the ExtendMany to the generic Request that is sent to a node. The result needs no Prepare,
 // because it reuses the prepared arguments of the entries.
+//
+// If the TTLs differ, that of the Request is not sent, and only guides the client. It is the shortest, which says how
+// soon a silent connection must be replaced. With Repair it is the longest, which says how long a key that the
+// request sets may live.
 func (e ExtendMany) Request() Request {
 	count := len(e.Extends)
-	req := Request{Op: OpExtendMany, All: make([]Entry, count), TTL: e.Extends[0].TTL, Repair: e.Repair}
+	shortest, longest := e.ttlRange()
+	req := Request{Op: OpExtendMany, All: make([]Entry, count), TTL: shortest, Repair: e.Repair}
+	if e.Repair {
+		req.TTL = longest
+	}
 	all := &PreparedEntries{Keys: make([]any, count), Values: make([]any, count)}
+	if CeilMillis(shortest) != CeilMillis(longest) {
+		all.TTLMillis = make([]any, count)
+	}
 	for i, extend := range e.Extends {
 		if extend.prepared == nil {
 			extend.Prepare()
@@ -24,6 +39,9 @@ func (e ExtendMany) Request() Request {
 		req.All[i] = Entry{Key: extend.Key, Value: extend.Value}
 		all.Keys[i] = extend.prepared.Key
 		all.Values[i] = extend.prepared.Value
+		if all.TTLMillis != nil {
+			all.TTLMillis[i] = boxedTTLMillis(extend)
+		}
 		if e.Repair {
 			all.Counters = append(all.Counters, extend.prepared.Counter)
 			all.Tokens = append(all.Tokens, extend.Token)
@@ -31,6 +49,25 @@ func (e ExtendMany) Request() Request {
 	}
 	req.prepareWithEntries(all)
 	return req
+}
+
+func (e ExtendMany) ttlRange() (shortest, longest time.Duration) {
+	shortest = e.Extends[0].TTL
+	for _, extend := range e.Extends {
+		shortest = min(shortest, extend.TTL)
+		longest = max(longest, extend.TTL)
+	}
+	return shortest, longest
+}
+
+// boxedTTLMillis returns the TTL of a prepared request as an argument. The prepared one saves an allocation, but it may
+// be that of the lock's acquire; see ReusePrepared.
+func boxedTTLMillis(req *Request) any {
+	millis := CeilMillis(req.TTL)
+	if req.prepared.TTLMillis == millis {
+		return req.prepared.TTLMillis
+	}
+	return millis
 }
 
 // ExtendManyReply is the reply to an ExtendMany that the node has executed. Its vote is Granted, whatever came of

@@ -7,7 +7,7 @@ import (
 	"github.com/quorumlock/redlock/internal/protocol"
 )
 
-// This file has the argument function of each operation, which lists the ARGV of its script in
+// This file has the argument function of each operation but the extensions, which lists the ARGV of its script in
 // order. The type argumentCodec explains how one function serves both to write and to read them.
 
 func acquireArguments(c *argumentCodec, req *protocol.Request) {
@@ -58,48 +58,6 @@ func (c *argumentCodec) entryValuesAndCounters(entries []protocol.Entry) {
 	c.commandWords = append(c.commandWords, c.prepared.All.Values...)
 	if c.rules.Fencing {
 		c.commandWords = append(c.commandWords, c.prepared.All.Counters...)
-	}
-}
-
-func extendArguments(c *argumentCodec, req *protocol.Request) {
-	extend := protocol.ExtendOf(req)
-	c.valuesOnly = req.Op == protocol.OpExtendMany && !req.Repair
-	c.preparedTTL(&extend.TTL)
-	c.fencingFlagArgument()
-	c.restartGuardArguments()
-	c.failoverLagArgument()
-	c.evictionStateArgument()
-	c.boolArgument(&extend.Check)
-	c.boolArgument(&c.valuesOnly)
-	if c.decoding {
-		*req = extend.Request()
-	}
-}
-
-func extendArgumentsPerLock(c *argumentCodec, req *protocol.Request) {
-	extend := protocol.ExtendOf(req)
-	c.preparedValue(&extend.Value)
-	if !c.valuesOnly {
-		c.tokenCounterArgument()
-		c.preparedToken(&extend.Token)
-		c.boolArgument(&extend.Repair)
-	}
-	if c.decoding {
-		*req = extend.Request()
-	}
-}
-
-// extendManyArguments only encodes. Its commands are decoded as those of OpExtend.
-func extendManyArguments(c *argumentCodec, req *protocol.Request) {
-	extendArguments(c, req)
-	all := c.prepared.All
-	for i, value := range all.Values {
-		c.write(value)
-		if !c.valuesOnly {
-			c.write(all.Counters[i])
-			c.write(all.Tokens[i])
-			c.boolArgument(&req.Repair)
-		}
 	}
 }
 

@@ -21,8 +21,10 @@ type argumentCodec struct {
 	commandWords []any
 	// ranOutOfArguments is set when decoding needs more arguments than the command has.
 	ranOutOfArguments bool
-	// valuesOnly is true if a command of extend.lua has no argument for each lock but its value.
+	// valuesOnly is true if a command of extend.lua has no arguments for tokens and repairs.
 	valuesOnly bool
+	// ttlPerLock is true if a command of extend.lua has a TTL for each lock, and none for all.
+	ttlPerLock bool
 
 	// rules are the client's rules. Decoding fills in those that the arguments reveal.
 	rules protocol.Rules

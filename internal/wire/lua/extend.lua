@@ -4,25 +4,26 @@
 --
 -- KEYS[1…n]   the keys of the locks
 -- KEYS[n+1…]  the epoch and the counters, with guard or fencing
--- ARGV[1]     the TTL in ms from now
+-- ARGV[1]     the TTL in ms from now, or '' if each lock has its own
 -- ARGV[2]     '1' with fencing, else ''
 -- ARGV[3]     the fleet's MaxTTL as the client knows it, or '' without the guard
 -- ARGV[4]     the number of nodes
 -- ARGV[5]     the failover lag in ms, or '' for a node without replicas
 -- ARGV[6]     the eviction state; see evictions.lua
 -- ARGV[7]     '1' if the TTL only reaches the end that the locks have already; see Check in package protocol
--- ARGV[8]     '1' if only the holder's value follows for each lock; see ExtendMany in package protocol
--- ARGV[9…]    for each lock: the holder's value, the number of its counter, its token, and '1' to
---               repair
+-- ARGV[8]     '1' if the locks come without the last three arguments; see ExtendMany in package protocol
+-- ARGV[9…]    for each lock: the holder's value, its TTL if ARGV[1] is '', the number of its counter,
+--               its token, and '1' to repair
 -- Result      a list with one of these for each lock:
 --             1 if the key holds the value; 2 if the value was missing and was set again;
 --             {PTTL, value, lost} of another holder, or {-2, '', lost} if the key is free or fails a
 --               check, where lost is 1 if the node has not caught up or fails a check, else 0;
 --             an error of Redis; or the abstention that check_old_master or check_vote returns
 
-local ttl = ARGV[1]
+local shared_ttl = ARGV[1] ~= '' and ARGV[1]
 local shared_argument_count = 8
 local values_only = ARGV[8] == '1'
+local arguments_per_lock = (values_only and 1 or 4) + (shared_ttl and 0 or 1)
 local stores_tokens = ARGV[2] ~= '' and not values_only
 local is_check = ARGV[7] == '1'
 local epoch_key = KEYS[#KEYS - 1]
@@ -35,9 +36,9 @@ local lacks_epoch = has_guard and not epoch
 -- A node without a floor has not caught up yet.
 local lacks_floor = has_guard and not (epoch and epoch.floor)
 local max_ttl = epoch and epoch.max_ttl or ARGV[3]
-local exceeds_max_ttl = has_guard and tonumber(ttl) > tonumber(max_ttl)
--- Quarantines must cover an unlisted TTL that the epoch does not (R9).
-local must_record_ttl = exceeds_max_ttl or lacks_epoch
+local max_ttl_number = has_guard and tonumber(max_ttl)
+local shared_ttl_number = shared_ttl and tonumber(shared_ttl)
+local longest_recorded_ttl = 0
 
 -- Without tokens and guard, a writer needs only PEXPIRE, which a node at its maxmemory allows.
 local writes_allowed = false
@@ -58,7 +59,7 @@ local function vote_once()
 end
 
 -- extend handles one lock, and returns its part of the result.
-local function extend(key, value, counter, token, repair)
+local function extend(key, value, ttl, counter, token, repair)
   local holder = redis.pcall('GET', key)
   if type(holder) == 'table' then
     -- The key has another type. The error must not hide the results for the other locks.
@@ -80,6 +81,8 @@ local function extend(key, value, counter, token, repair)
       return redis.error_reply('ERR a repair needs the restart guard')
     end
   end
+  local ttl_number = shared_ttl_number or tonumber(ttl)
+  local exceeds_max_ttl = has_guard and ttl_number > max_ttl_number
   local is_long = exceeds_max_ttl and not (left and is_covered_by_quarantine(key, value, ttl, max_ttl))
   abstention = (is_long or not left) and vote_once()
   if abstention and not is_check then
@@ -93,10 +96,11 @@ local function extend(key, value, counter, token, repair)
   -- That does not count as a vote, so the holder checks again.
   if is_long then
     list_long_lock(key, value, ttl, ARGV[6])
-  elseif must_record_ttl then
+  elseif (exceeds_max_ttl or lacks_epoch) and ttl_number > longest_recorded_ttl then
+    -- Quarantines must cover an unlisted TTL that the epoch does not (R9). A record covers the shorter
+    -- TTLs of the batch too. Clients send the longest first, so one is usually enough.
     record_ttl_in_use(ttl, ARGV[6])
-    -- All locks of the batch have this TTL, so one record is enough.
-    must_record_ttl = false
+    longest_recorded_ttl = ttl_number
   end
   if for_reader and not writes_allowed then
     allow_writes_when_full(key)
@@ -106,7 +110,7 @@ local function extend(key, value, counter, token, repair)
     add_reader(key, value, ttl, holder)
   elseif not left then
     redis.call('SET', key, value, 'PX', ttl)
-  elseif left < tonumber(ttl) then
+  elseif left < ttl_number then
     redis.call('PEXPIRE', key, ttl)
   end
   if stores_tokens and for_reader and not holder then
@@ -118,21 +122,27 @@ local function extend(key, value, counter, token, repair)
   return abstention or left and 1 or 2
 end
 
+local n = (#ARGV - shared_argument_count) / arguments_per_lock
 local replies = {}
 if values_only then
-  local n = #ARGV - shared_argument_count
+  local may_record_ttl = lacks_epoch
+    or has_guard and (shared_ttl_number or longest_own_ttl(shared_argument_count)) > max_ttl_number
   -- One check of the old master serves all keys, because a remaining life of 0 is the worst case.
-  if not must_record_ttl and not check_old_master(vote_once, ARGV[5], 0, ARGV[6]) then
-    replies = prolong_writers(n, shared_argument_count, ttl)
+  if not may_record_ttl and not check_old_master(vote_once, ARGV[5], 0, ARGV[6]) then
+    replies = prolong_writers(n, shared_argument_count, shared_ttl)
   end
-  for i = 1, n do
-    replies[i] = replies[i] or extend(KEYS[i], ARGV[shared_argument_count + i])
-  end
-  return replies
 end
-for i = shared_argument_count + 1, #ARGV, 4 do
-  local n = #replies + 1
-  replies[n] = extend(KEYS[n], ARGV[i], ARGV[i + 1], ARGV[i + 2], ARGV[i + 3])
+for i = 1, n do
+  if not replies[i] then
+    local first = shared_argument_count + (i - 1) * arguments_per_lock + 1
+    local ttl = shared_ttl or ARGV[first + 1]
+    if values_only then
+      replies[i] = extend(KEYS[i], ARGV[first], ttl)
+    else
+      local last = first + arguments_per_lock - 1
+      replies[i] = extend(KEYS[i], ARGV[first], ttl, ARGV[last - 2], ARGV[last - 1], ARGV[last])
+    end
+  end
 end
 if #counter_updates > 0 then
   redis.call('ZADD', counters, 'GT', unpack(counter_updates))

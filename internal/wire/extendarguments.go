@@ -1,0 +1,69 @@
+package wire
+
+import (
+	"time"
+
+	"github.com/quorumlock/redlock/internal/protocol"
+)
+
+// This file has the argument functions of extend.lua, which serves both OpExtend and OpExtendMany.
+
+func extendArguments(c *argumentCodec, req *protocol.Request) {
+	extend := protocol.ExtendOf(req)
+	c.valuesOnly = req.Op == protocol.OpExtendMany && !req.Repair
+	c.sharedTTLArgument(&extend.TTL)
+	c.fencingFlagArgument()
+	c.restartGuardArguments()
+	c.failoverLagArgument()
+	c.evictionStateArgument()
+	c.boolArgument(&extend.Check)
+	c.boolArgument(&c.valuesOnly)
+	if c.decoding {
+		*req = extend.Request()
+	}
+}
+
+func extendArgumentsPerLock(c *argumentCodec, req *protocol.Request) {
+	extend := protocol.ExtendOf(req)
+	c.preparedValue(&extend.Value)
+	if c.ttlPerLock {
+		c.preparedTTL(&extend.TTL)
+	}
+	if !c.valuesOnly {
+		c.tokenCounterArgument()
+		c.preparedToken(&extend.Token)
+		c.boolArgument(&extend.Repair)
+	}
+	if c.decoding {
+		*req = extend.Request()
+	}
+}
+
+// extendManyArguments only encodes. Its commands are decoded as those of OpExtend.
+func extendManyArguments(c *argumentCodec, req *protocol.Request) {
+	extendArguments(c, req)
+	all := c.prepared.All
+	for i, value := range all.Values {
+		c.write(value)
+		if c.ttlPerLock {
+			c.write(all.TTLMillis[i])
+		}
+		if !c.valuesOnly {
+			c.write(all.Counters[i])
+			c.write(all.Tokens[i])
+			c.boolArgument(&req.Repair)
+		}
+	}
+}
+
+// sharedTTLArgument writes or reads the TTL of all locks in the command, which is empty if each has its own.
+func (c *argumentCodec) sharedTTLArgument(field *time.Duration) {
+	if c.decoding {
+		word := c.read()
+		c.ttlPerLock = word == ""
+		*field = wordToDuration(word)
+		return
+	}
+	c.ttlPerLock = c.prepared.All != nil && c.prepared.All.TTLMillis != nil
+	c.writeIf(!c.ttlPerLock, c.prepared.TTLMillis)
+}
