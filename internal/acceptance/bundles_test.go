@@ -2,6 +2,7 @@ package acceptance_test
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -71,6 +72,39 @@ func TestBundledRenewalsAreSeparateRounds(t *testing.T) {
 			}
 		}
 	})
+}
+
+// Locks that are due together share one request although their TTLs differ, and each key gets its own TTL.
+func TestRenewalsWithDifferentTTLsShareARequest(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *bed) {
+		l := t.locker(30 * time.Second)
+		// The renewals are rounded down to steps of 100 ms, so these are due at two times at most.
+		ttls := make([]time.Duration, 20)
+		var locks []*redlock.Lock
+		for i := range ttls {
+			ttls[i] = 24*time.Second + time.Duration(i)*10*time.Millisecond
+			locks = append(locks, t.got(l.TryLock(t.ctx(), fmt.Sprint(i), redlock.TTL(ttls[i]))))
+		}
+		var commands atomic.Int64
+		t.Node(0).Tap(func(c redlocktest.Command) (action redlocktest.Action) {
+			if op, _, ok := node.Recognise(c.Args()); ok && op == node.Extend && c.Reply() == nil && c.Args()[0] == "evalsha" {
+				commands.Add(1)
+			}
+			return action
+		})
+		time.Sleep(9 * time.Second)
+		if count := commands.Load(); count < 1 || count > 2 {
+			t.Errorf("%d commands have renewed the locks", count)
+		}
+		for i, lock := range locks {
+			// The key outlives the validity by the allowance for drift, which differs by less than the TTLs do.
+			margin := t.left(t.Node(0), lock.Name()) - time.Until(lock.Until())
+			if drift := ttls[i] / 100; margin < drift || margin > drift+5*time.Millisecond || time.Until(lock.Until()) < 20*time.Second {
+				t.Errorf("TTL %v: the lock has %v left, and its key %v more", ttls[i], time.Until(lock.Until()), margin)
+			}
+		}
+	}, redlocktest.Tapped())
 }
 
 // The right to MGET is not needed, and a name that the ACL has come to forbid does not take the others with it.

@@ -2,14 +2,16 @@
 //
 // Sending them all at once would only move the wait into the queues of the nodes. There it uses up validity, and ends
 // in time-outs whose retries add to the load. So a [Backlog] keeps a limited amount of work in flight, and sends the
-// bundle with the earliest deadline next. Under overload, locks are then renewed less often but still in time: a
+// renewals with the earliest deadlines next. Under overload, locks are then renewed less often but still in time: a
 // renewal is due after a third of the TTL, so a third of the usual rate keeps every lock.
+//
+// Renewals wait one by one, and are bundled only when there is room to send them. So those that became due at
+// different times still share a request, and none gets ahead of others because an urgent one was due with it.
 //
 // The Backlog reports when it becomes overloaded, so that the Locker takes no new locks until it is empty.
 package backlog
 
 import (
-	"container/heap"
 	"sync"
 	"time"
 )
@@ -22,97 +24,113 @@ const maxCostInFlight = 256
 // the nodes have stalled, which holding back new locks would not mend.
 const minLocksForOverload = 256
 
-// Bundle is some renewals that are sent together.
-type Bundle struct {
-	// Locks is the number of renewals.
-	Locks int
-	// Deadline is when the first of the renewals is too late.
+// maxLocksPerBundle limits the renewals in one script, which blocks the node for other clients.
+const maxLocksPerBundle = 256
+
+// Renewal is a renewal that is due.
+type Renewal[T any] struct {
+	// Item tells the owner of the Backlog what to renew.
+	Item T
+	// Deadline is when the renewal is too late.
 	Deadline time.Time
-	// OverloadedAt is the time from which the Backlog is overloaded if the bundle is still unsent.
+	// OverloadedAt is the time from which the Backlog is overloaded if the renewal is still unsent.
 	OverloadedAt time.Time
-	// Send sends the renewals and returns their cost. It must call onDecided once, possibly before it returns.
-	Send func(onDecided func()) (cost int)
 
 	sequenceNumber uint64
 }
 
-// Backlog has the bundles of one Locker that wait to be sent. It is safe for concurrent use.
-type Backlog struct {
+// Bundle sends some renewals together, and returns their cost. It must call onDecided once, possibly before it returns.
+type Bundle func(onDecided func()) (cost int)
+
+// Backlog has the renewals of one Locker that wait to be sent. It is safe for concurrent use.
+type Backlog[T any] struct {
 	now           func() time.Time
+	makeBundles   func(items []T) []Bundle
 	setOverloaded func(bool)
 
-	mu           sync.Mutex
-	waiting      bundleHeap
-	bundlesAdded uint64
-	waitingLocks int
-	costInFlight int
+	mu            sync.Mutex
+	waiting       renewalHeap[T]
+	renewalsAdded uint64
+	costInFlight  int
 	// sending is true while the goroutine sendWhileRoom runs.
 	sending    bool
 	overloaded bool
 }
 
-// New makes an empty Backlog. It calls setOverloaded with true when it becomes overloaded, and with false when no bundle waits
-// any more. setOverloaded must not use the Backlog.
-func New(now func() time.Time, setOverloaded func(bool)) *Backlog {
-	return &Backlog{now: now, setOverloaded: setOverloaded}
+// New makes an empty Backlog. It calls makeBundles with the items whose turn has come, and sends the result at once.
+//
+// It calls setOverloaded with true when it becomes overloaded, and with false when no renewal waits any more.
+// setOverloaded must not use the Backlog.
+func New[T any](now func() time.Time, makeBundles func(items []T) []Bundle, setOverloaded func(bool)) *Backlog[T] {
+	return &Backlog[T]{now: now, makeBundles: makeBundles, setOverloaded: setOverloaded}
 }
 
-// Add queues the bundles. Another goroutine sends them.
-func (b *Backlog) Add(bundles ...*Bundle) {
+// Add queues the renewals. Another goroutine sends them.
+func (b *Backlog[T]) Add(renewals ...Renewal[T]) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for _, bundle := range bundles {
-		b.bundlesAdded++
-		bundle.sequenceNumber = b.bundlesAdded
-		heap.Push(&b.waiting, bundle)
-		b.waitingLocks += bundle.Locks
+	for _, renewal := range renewals {
+		b.renewalsAdded++
+		renewal.sequenceNumber = b.renewalsAdded
+		b.waiting.add(renewal)
 	}
 	b.startSendingLocked()
 }
 
-func (b *Backlog) canSendLocked() bool { return len(b.waiting) > 0 && b.costInFlight < maxCostInFlight }
+func (b *Backlog[T]) canSendLocked() bool {
+	return len(b.waiting) > 0 && b.costInFlight < maxCostInFlight
+}
 
 // startSendingLocked starts a goroutine that sends, if one is needed. The caller must not do the sending, since it may
 // be the goroutine that delivers the replies of a node.
-func (b *Backlog) startSendingLocked() {
+func (b *Backlog[T]) startSendingLocked() {
 	if !b.sending && b.canSendLocked() {
 		b.sending = true
 		go b.sendWhileRoom()
 	}
 }
 
-func (b *Backlog) sendWhileRoom() {
-	for bundle := b.takeNext(); bundle != nil; bundle = b.takeNext() {
-		b.send(bundle)
+func (b *Backlog[T]) sendWhileRoom() {
+	for items := b.takeNext(); items != nil; items = b.takeNext() {
+		for _, bundle := range b.makeBundles(items) {
+			b.send(bundle)
+		}
 	}
 }
 
-// takeNext removes the bundle that is to be sent now. If it returns nil, the sending goroutine must end.
-func (b *Backlog) takeNext() *Bundle {
+// takeNext removes the renewals that are to be sent now, and returns their items. If it returns nil, the sending
+// goroutine must end.
+func (b *Backlog[T]) takeNext() []T {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if !b.canSendLocked() {
 		b.sending = false
 		return nil
 	}
-	next := heap.Pop(&b.waiting).(*Bundle)
-	b.waitingLocks -= next.Locks
+	now := b.now()
+	anyIsLate := false
+	items := make([]T, min(len(b.waiting), maxLocksPerBundle))
+	for i := range items {
+		next := b.waiting.removeFirst()
+		items[i] = next.Item
+		anyIsLate = anyIsLate || now.After(next.OverloadedAt)
+	}
 
-	becomesOverloaded := !b.overloaded && b.waitingLocks >= minLocksForOverload && b.now().After(next.OverloadedAt)
+	becomesOverloaded := !b.overloaded && len(b.waiting) >= minLocksForOverload && anyIsLate
 	recovers := b.overloaded && len(b.waiting) == 0
 	if becomesOverloaded || recovers {
 		b.overloaded = becomesOverloaded
 		b.setOverloaded(b.overloaded)
 	}
-	return next
+	return items
 }
 
 // send sends a bundle, and counts its cost as in flight until it is decided.
-func (b *Backlog) send(bundle *Bundle) {
+func (b *Backlog[T]) send(bundle Bundle) {
 	// b.mu guards these two variables. The decision may come before the cost is known.
 	decided := false
 	countedCost := 0
-	cost := bundle.Send(func() {
+	cost := bundle(func() {
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		decided = true

@@ -2,6 +2,8 @@ package backlog
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -19,20 +21,30 @@ func (r *recorder) record(what any) {
 	r.log = append(r.log, fmt.Sprint(time.Since(r.began), ":", what))
 }
 
-// bundle returns a bundle that is alone in flight for a second, and may wait for 1.5 s.
-func (r *recorder) bundle(name string, locks int, deadline time.Duration) *Bundle {
-	send := func(onDecided func()) int {
-		r.record(name)
-		time.AfterFunc(time.Second, onDecided)
-		return maxCostInFlight
-	}
-	return &Bundle{Locks: locks, Deadline: r.began.Add(deadline), OverloadedAt: time.Now().Add(1500 * time.Millisecond), Send: send}
+// renewals returns renewals with one name, which may wait for 1.5 s.
+func (r *recorder) renewals(name string, count int, deadline time.Duration) []Renewal[string] {
+	renewal := Renewal[string]{Item: name, Deadline: r.began.Add(deadline), OverloadedAt: time.Now().Add(1500 * time.Millisecond)}
+	return slices.Repeat([]Renewal[string]{renewal}, count)
 }
 
-func play(t *testing.T, want string, f func(*Backlog, *recorder)) {
+// makeBundles returns one bundle, which is alone in flight for a second unless its name is "instant".
+func (r *recorder) makeBundles(names []string) []Bundle {
+	name := strings.Join(slices.Compact(names), "+")
+	return []Bundle{func(onDecided func()) int {
+		r.record(name)
+		if name == "instant" {
+			onDecided()
+		} else {
+			time.AfterFunc(time.Second, onDecided)
+		}
+		return maxCostInFlight
+	}}
+}
+
+func play(t *testing.T, want string, f func(*Backlog[string], *recorder)) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &recorder{began: time.Now()}
-		f(New(time.Now, func(overloaded bool) { r.record(overloaded) }), r)
+		f(New(time.Now, r.makeBundles, func(overloaded bool) { r.record(overloaded) }), r)
 		time.Sleep(time.Minute)
 		synctest.Wait()
 		if got := fmt.Sprint(r.log); got != want {
@@ -42,28 +54,45 @@ func play(t *testing.T, want string, f func(*Backlog, *recorder)) {
 }
 
 func TestEarliestDeadlineGoesFirst(t *testing.T) {
-	play(t, "[0s:a 1s:urgent 2s:b 3s:c]", func(b *Backlog, r *recorder) {
-		b.Add(r.bundle("a", 1, time.Hour), r.bundle("b", 1, time.Hour), r.bundle("c", 1, time.Hour))
+	play(t, "[0s:a 1s:urgent+b 2s:b+c]", func(b *Backlog[string], r *recorder) {
+		b.Add(r.renewals("a", maxLocksPerBundle, time.Hour)...)
+		b.Add(r.renewals("b", maxLocksPerBundle, time.Hour)...)
+		b.Add(r.renewals("c", 1, time.Hour)...)
 		time.Sleep(time.Millisecond)
-		b.Add(r.bundle("urgent", 1, time.Minute))
+		b.Add(r.renewals("urgent", 1, time.Minute)...)
+	})
+}
+
+func TestRenewalsThatWaitShareABundle(t *testing.T) {
+	play(t, "[0s:a 1s:b+c+d]", func(b *Backlog[string], r *recorder) {
+		for _, name := range []string{"a", "b", "c", "d"} {
+			b.Add(r.renewals(name, 1, time.Hour)...)
+			time.Sleep(100 * time.Millisecond)
+		}
+	})
+}
+
+func TestUrgentRenewalTakesNoOthersAhead(t *testing.T) {
+	play(t, "[0s:a 1s:urgent+soon 2s:late]", func(b *Backlog[string], r *recorder) {
+		b.Add(r.renewals("a", 1, time.Hour)...)
+		time.Sleep(time.Millisecond)
+		b.Add(r.renewals("soon", maxLocksPerBundle-1, 2*time.Minute)...)
+		b.Add(slices.Concat(r.renewals("late", 100, time.Hour), r.renewals("urgent", 1, time.Minute))...)
 	})
 }
 
 func TestOverloadedUntilNothingWaits(t *testing.T) {
-	play(t, "[0s:a 1s:b 2s:true 2s:c 3s:d 4s:false 4s:e]", func(b *Backlog, r *recorder) {
+	play(t, "[0s:a 1s:b 2s:true 2s:c 3s:d 4s:false 4s:e]", func(b *Backlog[string], r *recorder) {
 		for _, name := range []string{"a", "b", "c", "d", "e"} {
-			b.Add(r.bundle(name, minLocksForOverload/2, time.Hour))
+			b.Add(r.renewals(name, maxLocksPerBundle, time.Hour)...)
 		}
 	})
 }
 
-// Nodes whose circuits are open reply before Send returns.
+// Nodes whose circuits are open reply before the bundle is sent to all.
 func TestDecisionDuringSendLeavesNoCostInFlight(t *testing.T) {
-	play(t, "[0s:next]", func(b *Backlog, r *recorder) {
-		decideAtOnce := func(onDecided func()) int {
-			onDecided()
-			return maxCostInFlight
-		}
-		b.Add(&Bundle{Locks: 1, Send: decideAtOnce}, r.bundle("next", 1, time.Hour))
+	play(t, "[0s:instant 0s:next]", func(b *Backlog[string], r *recorder) {
+		b.Add(r.renewals("instant", maxLocksPerBundle, time.Minute)...)
+		b.Add(r.renewals("next", 1, time.Hour)...)
 	})
 }

@@ -1,6 +1,7 @@
 package claim
 
 import (
+	"cmp"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -15,8 +16,45 @@ import (
 // shard, and together they must not take so long that the Locker counts as overloaded.
 const checksPerNodeTimeout = 20
 
-// SendBundle sends extensions that NewExtensionLocked or NewCheckLocked have just prepared, at least one. It calls
-// onDecided when all of them are decided, or the rest wait for a silent shard. It returns their protocol.Cost.
+// SplitIntoBundles divides extensions that NewExtensionLocked or NewCheckLocked have just prepared into bundles for
+// SendBundle. It reorders bids. The bundle with the shortest TTLs is the first, and usually the only one.
+func SplitIntoBundles(bids []*Bid) (bundles [][]*Bid) {
+	slices.SortStableFunc(bids, compareTTLs)
+	for len(bids) > 0 {
+		size := 1
+		for size < len(bids) && mayShareBundle(bids[0], bids[size]) {
+			size++
+		}
+		bundles = append(bundles, bids[:size])
+		bids = bids[size:]
+	}
+	return bundles
+}
+
+func compareTTLs(a, b *Bid) int { return cmp.Compare(a.Request.TTL, b.Request.TTL) }
+
+// mayShareBundle reports whether an extension may join the bundle whose shortest TTL is that of shortest. TTLs may
+// differ freely, unless a silent node would then make one of the locks suffer for the other:
+//
+//   - A request waits out a stall only for as long as its shortest TTL allows (R7). No lock gives up more than half of
+//     its patience for that. So even TTLs from milliseconds to days make only a few bundles.
+//   - A node does not replace its connection for a brief lock, and judges a request by its shortest TTL.
+//   - A long extension may stay undecided for seconds during a quarantine (R19), while the others win at once. It would
+//     keep their cost in flight, and so stop the backlog.
+func mayShareBundle(shortest, b *Bid) bool {
+	if b.Request.TTL == shortest.Request.TTL {
+		return true
+	}
+	registry := b.Claims[0].registry
+	nodeTimeout := registry.group.Settings.NodeTimeout
+	keepsPatience := b.Patience().Limit <= 2*max(shortest.Patience().Limit, nodeTimeout)
+	isBrief := func(b *Bid) bool { return b.Request.TTL <= 2*nodeTimeout }
+	isLong := func(b *Bid) bool { return registry.mayBeLong(b.Request.TTL) }
+	return keepsPatience && isBrief(b) == isBrief(shortest) && isLong(b) == isLong(shortest)
+}
+
+// SendBundle sends a bundle that SplitIntoBundles has made. It calls onDecided when all of its extensions are decided,
+// or the rest wait for a silent shard. It returns their protocol.Cost.
 //
 // Each node gets as many of them as possible in one request, which is several times cheaper than one for each. Each
 // bid still gets its own reply from each node, and is a round by itself (R12).
@@ -86,14 +124,9 @@ func splitOffSingles(group *broadcast.Group, bids []*Bid) (combined, single []*B
 	if len(group.OwnedNodes) == 0 || hasManyServers(group) {
 		return nil, bids
 	}
-	// Most bids ask for the full TTL. Those of locks that are no longer renewed ask for less.
-	var usualTTL time.Duration
-	for _, b := range bids {
-		usualTTL = max(usualTTL, b.Request.TTL)
-	}
 	combined = make([]*Bid, 0, len(bids))
 	for _, b := range bids {
-		if b.Request.TTL == usualTTL && !protocol.ExtendOf(&b.Request).Check {
+		if !protocol.ExtendOf(&b.Request).Check {
 			combined = append(combined, b)
 		} else {
 			single = append(single, b)
@@ -102,6 +135,8 @@ func splitOffSingles(group *broadcast.Group, bids []*Bid) (combined, single []*B
 	if len(combined) == 1 {
 		return nil, bids
 	}
+	// A node that must record the TTLs in use skips those below one that it has just recorded; see extend.lua.
+	slices.SortStableFunc(combined, func(a, b *Bid) int { return compareTTLs(b, a) })
 	return combined, single
 }
 
@@ -119,8 +154,9 @@ func newCombinedExtension(group *broadcast.Group, bids []*Bid, repair bool) *com
 	}
 	request := protocol.ExtendMany{Extends: extends, Repair: repair}.Request()
 	request.Decided = bids[0].bundle.decided
-	// A node answers the bids together, so they lack votes for the same time.
-	protocol.SetPatience(&request, bids[0].Patience())
+	// A node answers the bids together, so they lack votes for the same time. The lock with the shortest TTL must learn
+	// of a failure in time to try again.
+	protocol.SetPatience(&request, slices.MinFunc(bids, compareTTLs).Patience())
 	return &combinedExtension{group: group, bids: bids, request: request}
 }
 

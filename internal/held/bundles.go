@@ -7,13 +7,9 @@ import (
 	"github.com/quorumlock/redlock/internal/claim"
 )
 
-// maxLocksPerBundle limits the renewals in one script, which blocks the node for other clients.
-const maxLocksPerBundle = 256
-
-// renewalBundle has locks with one TTL whose renewals are due.
-type renewalBundle struct {
-	backlog.Bundle
-	locks   []*Lock
+// dueRenewal is a renewal or a short renewal in the backlog.
+type dueRenewal struct {
+	lock    *Lock
 	prepare prepareRenewal
 }
 
@@ -28,27 +24,18 @@ func (t *Table) onShortRenewalsDue(due []*Lock) {
 	t.addToBacklog(due, (*Lock).newShortRenewalLocked, func(l *Lock) time.Duration { return l.Claim().ShortTTL() })
 }
 
-// addToBacklog bundles locks whose renewals are due, and gives the bundles to the backlog. ttlOf returns the TTL for
-// which a lock is renewed.
+// addToBacklog gives the renewals that are due to the backlog. ttlOf returns the TTL for which a lock is renewed.
 func (t *Table) addToBacklog(due []*Lock, prepare prepareRenewal, ttlOf func(*Lock) time.Duration) {
 	now := t.group.Clock.Now()
-	var bundles []*backlog.Bundle
-	newestByTTL := make(map[time.Duration]*renewalBundle)
-	for _, l := range due {
-		deadline := l.renewalDeadline(now)
-		ttl := ttlOf(l)
-		bundle := newestByTTL[ttl]
-		if bundle == nil || len(bundle.locks) == maxLocksPerBundle {
-			bundle = &renewalBundle{prepare: prepare}
-			bundle.Bundle = backlog.Bundle{Deadline: deadline, OverloadedAt: now.Add(t.maxRenewalDelay(ttl)), Send: bundle.send}
-			newestByTTL[ttl] = bundle
-			bundles = append(bundles, &bundle.Bundle)
+	renewals := make([]backlog.Renewal[dueRenewal], len(due))
+	for i, l := range due {
+		renewals[i] = backlog.Renewal[dueRenewal]{
+			Item:         dueRenewal{lock: l, prepare: prepare},
+			Deadline:     l.renewalDeadline(now),
+			OverloadedAt: now.Add(t.maxRenewalDelay(ttlOf(l))),
 		}
-		bundle.locks = append(bundle.locks, l)
-		bundle.Locks++
-		bundle.Deadline = earlier(bundle.Deadline, deadline)
 	}
-	t.backlog.Add(bundles...)
+	t.backlog.Add(renewals...)
 }
 
 // maxRenewalDelay returns how long a renewal may wait in the backlog before the Locker counts as overloaded. It is far
@@ -69,17 +56,18 @@ func (l *Lock) renewalDeadline(now time.Time) time.Time {
 	return l.validUntil
 }
 
-// send implements backlog.Bundle.Send. The requests are made only now, so that the wait has cost no validity.
-func (b *renewalBundle) send(onDecided func()) (cost int) {
-	bids := make([]*claim.Bid, 0, len(b.locks))
-	for _, l := range b.locks {
-		if bid := l.beginRenewal(b.prepare); bid != nil {
+// makeBundles bundles the renewals whose turn has come. The requests are made only now, so that the wait in the backlog
+// has cost no validity.
+func makeBundles(due []dueRenewal) []backlog.Bundle {
+	bids := make([]*claim.Bid, 0, len(due))
+	for _, renewal := range due {
+		if bid := renewal.lock.beginRenewal(renewal.prepare); bid != nil {
 			bids = append(bids, bid)
 		}
 	}
-	if len(bids) == 0 {
-		onDecided()
-		return 0
+	var bundles []backlog.Bundle
+	for _, bundled := range claim.SplitIntoBundles(bids) {
+		bundles = append(bundles, func(onDecided func()) int { return claim.SendBundle(bundled, onDecided) })
 	}
-	return claim.SendBundle(bids, onDecided)
+	return bundles
 }

@@ -12,8 +12,8 @@
 // leaves its keys to expire (byvalue.go).
 //
 // The [Table] has all locks of one Locker, and the schedules that renew and expire them. Renewals that are
-// due together are sent in bundles (bundles.go). While nodes are in quarantine, a long lock is checked (longlocks.go)
-// and lives on short renewals (shortrenewal.go).
+// due are sent in bundles, whatever their TTLs (bundles.go). While nodes are in quarantine, a long lock is checked
+// (longlocks.go) and lives on short renewals (shortrenewal.go).
 //
 // # Locking
 //
@@ -52,7 +52,7 @@ type Table struct {
 	shortRenewals *timers.Schedule[*Lock]
 
 	// backlog has the renewals that are due and not sent yet.
-	backlog *backlog.Backlog
+	backlog *backlog.Backlog[dueRenewal]
 
 	// renewalRoundingOrigin is the reference time for rounding renewal times to regular steps. See
 	// roundDownRenewalTime.
@@ -84,7 +84,7 @@ func NewTable(
 		waiters:               waiters,
 		freeSlots:             freeSlots,
 		expiries:              timers.New(group.Clock, heartbeat, onExpiriesDue),
-		backlog:               backlog.New(group.Clock.Now, setOverloaded),
+		backlog:               backlog.New(group.Clock.Now, makeBundles, setOverloaded),
 		renewalRoundingOrigin: group.Clock.Now(),
 		locksByValue:          make(map[string]*Lock),
 	}
