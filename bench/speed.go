@@ -77,6 +77,29 @@ func throughput(r *run) {
 		"these depend less on what else the machine does. %s", reference, r.where())
 }
 
+// cpuPerPair is throughput for one number of goroutines. It also compares CPU times, which a busy machine disturbs less.
+func cpuPerPair(r *run) {
+	entrants := []entrant{{"`redlock`", 5, ours()}, bare(5)[0], {reference, 5, rival(tuned, failFast)}}
+	r.race(entrants, []int{r.workers}, func(_ int, all []series) {
+		for _, n := range slices.Concat(all...) {
+			n["pairs_per_cpu"] = 1 / (n["cpu_us"] + n["servers_us"])
+		}
+		base := all[len(all)-1]
+		for i, s := range all {
+			row := entrants[i].name
+			rate := numbers{"rate": s.median("rate"), "ratio": s.ratio("rate", base), "failed": s.sum("failed")}
+			r.set(row, "pairs per second", rateAndRatio, rate)
+			cpu := s.medians("cpu_us", "servers_us")
+			cpu["ratio"] = s.ratio("pairs_per_cpu", base)
+			r.set(row, "CPU: client + nodes", "${cpu_us.1} + ${servers_us.1} µs[ (${ratio.2})]", cpu)
+			r.set(row, "allocations", "${allocs.0}[; ${bytes.0} bytes]", s.medians("allocs", "bytes"))
+		}
+	})
+	r.note("Lock and unlock on a new name each time, on five nodes, with %s; CPU time and allocations are those of a pair. "+
+		"In brackets, pairs per second and per CPU second as a multiple of %s in the same round. %s",
+		many(r.workers, "goroutines"), reference, r.where())
+}
+
 func nodes(r *run) {
 	var entrants []entrant
 	for _, n := range []int{1, 3, 5, 7, 9} {

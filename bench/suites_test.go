@@ -51,6 +51,9 @@ func TestSuites(t *testing.T) {
 		{"renewal --steady 100ms --locks 20 --ttl 1s", 2 * 3, "cpu_us", "lost"},
 		{"capacity --steady 5s --locks 20 --ttl 1s", 4, "held", "lost"},
 		{"distance", 3, "rate ratio", ""},
+		{"arrivals", 6 * 5, "lock_p50 lock_p99 ratio servers_us", ""},
+		{"arrivals --rows ^6.ms,.8", 5, "lock_p50", ""},
+		{"cpu --workers 4", 3 * 3, "rate ratio cpu_us servers_us allocs", ""},
 		{"outage", 2 * 2, "median longest", ""},
 		{"instructions --locks 200", 3, "count", ""},
 		{"throughput", 8 * 10, "rate ratio cpu_us allocs", ""},
@@ -94,6 +97,7 @@ func TestSuites(t *testing.T) {
 			}
 			_, shown, _ := tableAbove(string(must(os.ReadFile("../docs/benchmarks.md"))), "(`go -C bench run . "+suite+" ")
 			cut := strings.Contains("faults scorecard crowd failover", suite) // these have other rows or columns here
+			cut = cut || suite == "arrivals" && flags != ""
 			if shown != "" && !cut && r.refill(shown) == "" {
 				t.Errorf("the page shows figures that the suite does not have:\n%s", shown)
 			}
