@@ -27,6 +27,7 @@ var errMayHaveRun = errors.New("the nodes vote again, but were out of reach for 
 
 // waitForNodes is wait for a try. It repeats the attempt only while too few nodes vote, and WaitForNodes allows it.
 func (c *call) waitForNodes(attempt func() error) error {
+	probe := c.probeForQuarantine // Bound inside the loop, the method would move every call to the heap.
 	next := attempt
 	for attempts := 1; ; attempts++ {
 		nodeReturned := c.Group.Admission.NodeReturned()
@@ -46,7 +47,7 @@ func (c *call) waitForNodes(attempt func() error) error {
 		}
 		next = attempt
 		if c.timeToTakeLock() <= 0 {
-			next = c.probeForQuarantine
+			next = probe
 		}
 	}
 }

@@ -58,6 +58,9 @@ type Lock struct {
 // because the options take a private type of package redlock, which this package cannot name. That type embeds
 // Lock.
 func ApplyLockOptions[Config ~struct{ Lock }, Option ~func(*Config)](options []Option) Lock {
+	if len(options) == 0 {
+		return Lock{} // This saves an allocation, since config escapes to the heap.
+	}
 	var config Config
 	for _, option := range options {
 		if option != nil {

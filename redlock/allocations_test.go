@@ -1,0 +1,40 @@
+package redlock_test
+
+import (
+	"testing"
+
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/quorum"
+	. "github.com/quorumlock/redlock/redlock"
+)
+
+// instantNode grants every request at once, and allocates nothing.
+type instantNode struct{}
+
+func (instantNode) Addr() string { return "instant" }
+
+func (instantNode) Send(req node.Request, done func(node.Reply)) {
+	done(node.Reply{Vote: quorum.Granted, Sent: true, Token: req.Token})
+}
+
+// The count is that of the layers above the transport. Two of its allocations are closures that only a user's node needs.
+func TestAllocationsOfALockAndUnlock(t *testing.T) {
+	const limit = 29 // That is the count with the race detector. It is 28 without.
+	locker, err := NewNodes([]node.Node{instantNode{}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer locker.Close()
+	got := testing.AllocsPerRun(1000, func() {
+		lock, err := locker.TryLock(background, "name")
+		if err == nil {
+			err = lock.Unlock(background)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	})
+	if got > limit {
+		t.Errorf("TryLock and Unlock make %v allocations, want at most %d", got, limit)
+	}
+}
