@@ -2,12 +2,15 @@
 //
 // # The way of a request
 //
-// [Node.Send] wraps a request in a call and queues it (send.go). One worker goroutine takes a batch
-// of calls from the queue, sends it as one pipeline on one connection, and waits for the results
-// (worker.go, pipeline.go, package pipeline). Calls that arrive meanwhile form the next batch. So requests stay in
-// order without a lock per key, and a slow node gets larger batches instead of more connections.
-// The results become replies (finish.go), from which the Node also learns about its server (learn.go).
-// A caller that has nothing else to wait for may do the work of an idle worker itself (direct.go).
+// [Node.Send] wraps a request in a call and queues it (send.go). A worker goroutine takes a batch of calls from the
+// queue (worker.go, batch.go), sends it as one pipeline, and waits for the results (roundtrip.go, pipeline.go). Calls
+// that arrive meanwhile form the next batch. All batches use one connection, so requests stay in order without a lock
+// per key, and a busy node gets larger batches instead of more connections. The results become replies (finish.go),
+// from which the Node also learns about its server (learn.go). A caller that has nothing else to wait for may do the
+// work of an idle worker itself (direct.go).
+//
+// The batches in flight form the window, which keeps their order (window.go). It has one batch, unless the server is so
+// far away that calls should not wait for the previous reply (pace.go).
 //
 // # Failures
 //
@@ -16,7 +19,7 @@
 // that has only stalled (stall.go). After that time, or a few failed batches, the circuit breaker opens:
 // requests fail at once until a probe reaches the server again (breaker.go, probe.go). A release whose effect
 // is uncertain is repeated in the background (release.go, R5), and at once before Close (flush.go). A batch that finds its
-// old connection closed is repeated once on a new one (pipeline.go, R6). Node.isPermanent decides whether callers
+// old connection closed is repeated once on a new one (repeat.go, R6). Node.isPermanent decides whether callers
 // give up after an error, and status.go what the user is told. A Node that nobody needs can rest (rest.go).
 //
 // # Which server votes

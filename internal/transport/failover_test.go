@@ -5,13 +5,10 @@ import (
 	"net"
 	"strings"
 	"testing"
-	"time"
 
-	"github.com/quorumlock/redlock/internal/driver"
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/servercheck"
 	"github.com/quorumlock/redlock/internal/testnode"
-	"github.com/quorumlock/redlock/internal/wire"
 )
 
 // R9 on real masters and their replicas. See also testdata/failover.txt.
@@ -70,17 +67,10 @@ func TestReplicaForAMoment(t *testing.T) {
 	t.Parallel()
 	s := process(t)
 	s.do("acquire k mine -> granted")
-	c := s.another("").client.Connect()
-	defer c.Close(false)
-	set := func() (answers bool) {
-		results := make([]wire.Result, 1)
-		return nodeerror.ServerReplied(c.Do(driver.WithPassiveDeadline(t.Context(), time.Now().Add(ample)), [][]any{{"SET", "k2", "x"}}, results)) || wire.HasResult(results[0])
-	}
-	want(t, "the server sets", set(), true)
 	s.do("demote")
 	s.do(`acquire k2 mine -> unknown error "READONLY"`)
-	want(t, "the server refuses", set(), true)
 	s.do("REPLICAOF NO ONE")
+	s.wire.dials.drain()
 	s.do("acquire k3 mine -> granted")
-	want(t, "the server answers", set(), false) // go-redis repeats the old answer, and sends nothing
+	want(t, "new connections", len(s.wire.dials.drain()), 1)
 }

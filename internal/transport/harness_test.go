@@ -163,10 +163,10 @@ func (s *subject) of(client redis.UniversalClient, settings string) *subject {
 	if s.simulated {
 		o.Timeout = exact
 	}
-	var peer, watching bool
+	var peer, watching, serial bool
 	unknown := s.set(split(settings), map[string]any{
 		"timeout": &o.Timeout, "guard": &o.Guard, "fencing": &o.Fencing, "maxttl": &o.MaxTTL, "least": &o.MinQuarantine,
-		"stall": &o.StallTimeout, "n": &o.N, "lag": &o.Lag, "peer": &peer, "watching": &watching,
+		"stall": &o.StallTimeout, "n": &o.N, "lag": &o.Lag, "peer": &peer, "watching": &watching, "serial": &serial,
 	})
 	want(s.t, s.at+"unknown settings", strings.Join(unknown, " "), "")
 	if peer {
@@ -175,7 +175,11 @@ func (s *subject) of(client redis.UniversalClient, settings string) *subject {
 	if watching {
 		o.OnNeedsCatchUp = func() { s.told.add(nodeerror.ErrCatchingUp) }
 	}
-	s.Node = New(goredis.New(client, o.Timeout, 0), o)
+	adapter := goredis.New(client, o.Timeout, 0)
+	if serial {
+		adapter = &serialClient{Client: adapter}
+	}
+	s.Node = New(adapter, o)
 	s.t.Cleanup(s.Node.Close)
 	if s.monitorTimer != nil && !watching { // so that nothing happens between two lines
 		s.locked(func() { s.monitorTimer.Stop() })

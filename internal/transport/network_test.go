@@ -9,6 +9,9 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/internal/driver"
+	"github.com/quorumlock/redlock/internal/wire"
 )
 
 // network makes the connections of a client, and sees what is written to them.
@@ -101,4 +104,25 @@ func (s *subject) hang(command string) (end func()) {
 		return nil
 	}))
 	return func() { close(until) }
+}
+
+// serialClient stands for a client library that reports its writes, and takes one pipeline at a time.
+type serialClient struct {
+	driver.Client
+	onWrite func()
+}
+
+func (c *serialClient) Tell(onWrite func()) { c.onWrite = onWrite }
+
+func (c *serialClient) Connect() driver.Conn {
+	return serialConn{Conn: c.Client.Connect(), onWrite: c.onWrite}
+}
+
+type serialConn struct {
+	driver.Conn
+	onWrite func()
+}
+
+func (c serialConn) Do(ctx context.Context, commands [][]any, results []wire.Result) error {
+	return c.Conn.(driver.DuplexConn).Exchange(ctx, commands, results, c.onWrite)
 }

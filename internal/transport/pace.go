@@ -25,7 +25,7 @@ const (
 	// maxWindowCost limits the protocol.Cost in flight, because a renewal cannot overtake what has been written (R12).
 	maxWindowCost = 4 * maxBatchSize
 	// shortestRoundTripLifetime is how long the shortest round trip is remembered, since the route may get longer.
-	shortestRoundTripLifetime = 10 * time.Second
+	shortestRoundTripLifetime = 5 * time.Second
 )
 
 // roundTripTimes is what the answered batches of a connection have taken. The zero value stands for a nearby server.
