@@ -43,8 +43,7 @@ func (a *agent) removeDeparted(entry *queueEntry, wasAttempting bool) {
 }
 
 // departureNeedsPoll reports whether a poll must follow promptly when a call leaves, so that other waiters are not
-// delayed. Needless polls cost throughput: a connection carries one batch at a time, so the next hand-over would
-// have to wait for the poll.
+// delayed. Needless polls cost throughput, since the next hand-over may have to wait for their batch.
 func (a *agent) departureNeedsPoll(entry *queueEntry, wasAttempting bool) bool {
 	switch {
 	case entry.call.Kind == Set:

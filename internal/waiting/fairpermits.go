@@ -17,7 +17,7 @@ func (c *Call) isFairForPermit() bool {
 
 // awaitsPollAfterFairTurn reports whether the entry is that of a Fair call for a permit, and the call is in its round or is
 // being removed from the nodes. An offer to such an entry needs no poll of its own, because the removal tells the next
-// waiters. A further poll would delay the Locker's next round, since a connection carries one batch at a time.
+// waiters. A further poll could delay the Locker's next round, which may have to wait for its batch.
 func (e *queueEntry) awaitsPollAfterFairTurn() bool {
 	if !e.call.isFairForPermit() {
 		return false
