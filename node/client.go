@@ -75,8 +75,8 @@ type Conn = driver.Conn
 // may be called from any goroutine, at most once, and not after Exchange has returned. If it is never called, the
 // connection carries one pipeline at a time.
 //
-// The deadline of ctx is postponed by the time for which a pipeline waits for the results of earlier ones. If the
-// connection breaks or one pipeline times out, the later ones must end too. Do and Close are called only while no
+// The deadline for the results is postponed by the time for which a pipeline waits for those of earlier ones. If the
+// connection breaks or one pipeline times out, all later ones must fail, also those that are still to begin. Do and Close are called only while no
 // Exchange is under way. The node does not use the reports of a [Teller] for such a connection.
 type DuplexConn = driver.DuplexConn
 

@@ -52,7 +52,6 @@ func (w *worker) enterWindowLocked() {
 		w.stage = stageConnecting
 	}
 	w.replyTimeout = n.oldConnTimeoutLocked(w.takenAt)
-	n.socketWrite.writeImminent = true
 	n.socketWrite.nextWriteIsBatch.Store(false) // The previous batch may have failed before its write.
 	if w.followsOthers {
 		return

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/driver"
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/servercheck"
 )
@@ -83,7 +84,7 @@ func (w *worker) connect() (*identifiedConn, error) {
 	if !n.waitsOutStalls() {
 		ctx, cancel := n.withConnectTimeout(w.window.ctx)
 		defer cancel()
-		return n.connect(ctx, w)
+		return n.connect(ctx, w.window)
 	}
 	for w.window.ctx.Err() == nil {
 		began := time.Now()
@@ -105,17 +106,17 @@ func (w *worker) connectPatiently() (*identifiedConn, error) {
 	n.mu.Lock()
 	n.workerHandshakeEnded = ctx.Done()
 	n.mu.Unlock()
-	return n.connectWithHedges(ctx, w)
+	return n.connectWithHedges(ctx, w.window)
 }
 
-// connect makes a connection and performs the handshake. waitingWorker is the worker whose batch
+// connect makes a connection and performs the handshake. waitingWindow is the window whose batch
 // waits for the connection, or nil.
 //
 // The client's pool may hand out idle connections that the server has closed; go-redis cannot check them under
 // TLS. Each failed handshake removes one from the pool, so connect tries again.
-func (n *Node) connect(ctx context.Context, waitingWorker *worker) (*identifiedConn, error) {
+func (n *Node) connect(ctx context.Context, waitingWindow *window) (*identifiedConn, error) {
 	for tries := 1; ; tries++ {
-		conn, err := n.connectOnce(ctx, waitingWorker)
+		conn, err := n.connectOnce(ctx, waitingWindow)
 		if n.adaptToProxy(err) {
 			continue
 		}
@@ -127,14 +128,17 @@ func (n *Node) connect(ctx context.Context, waitingWorker *worker) (*identifiedC
 }
 
 // connectOnce takes one connection from the client, and performs the handshake.
-func (n *Node) connectOnce(ctx context.Context, waitingWorker *worker) (*identifiedConn, error) {
+func (n *Node) connectOnce(ctx context.Context, waitingWindow *window) (*identifiedConn, error) {
 	conn := &identifiedConn{Conn: n.client.Connect(), node: n}
+	if !n.target.Pooled {
+		conn.duplex, _ = conn.Conn.(driver.DuplexConn)
+	}
 	if n.omitsHandshake.Load() {
 		return conn, nil
 	}
-	conn.waitingWorker = waitingWorker
+	conn.waitingWindow = waitingWindow
 	err := n.handshake(ctx, conn)
-	conn.waitingWorker = nil
+	conn.waitingWindow = nil
 	n.recordLayoutVerdict(err)
 	if err != nil {
 		_, conn.serverRejected = nodeerror.Explain(err)

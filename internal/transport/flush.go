@@ -77,7 +77,6 @@ func (n *Node) skipWorkerIfBlockedFor(limit time.Duration) {
 	isDelivering := !n.window.isEmpty() && n.window.first().stage == stageDelivering
 	if isDelivering && time.Since(n.timeouts.silentSince) >= limit {
 		n.window.first().removeFromWindowLocked()
-		n.markWrittenLocked()
 		n.startWorkerLocked()
 	}
 }

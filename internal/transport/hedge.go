@@ -22,12 +22,12 @@ type connectResult struct {
 // The answer may never come, as when a proxy has lost its backend or a master is paused for its failover. Held locks
 // would expire during that wait. So further handshakes, the hedges, begin beside the first, and the first result
 // counts.
-func (n *Node) connectWithHedges(ctx context.Context, waitingWorker *worker) (*identifiedConn, error) {
+func (n *Node) connectWithHedges(ctx context.Context, waitingWindow *window) (*identifiedConn, error) {
 	results := make(chan connectResult)
 	decided := make(chan struct{})
 	defer close(decided)
 	connect := func() {
-		conn, err := n.connect(ctx, waitingWorker)
+		conn, err := n.connect(ctx, waitingWindow)
 		select {
 		case results <- connectResult{conn: conn, err: err}:
 		case <-decided:

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"slices"
 	"time"
 )
 
@@ -24,24 +25,30 @@ const (
 	fewCalls = 4
 	// maxWindowCost limits the protocol.Cost in flight, because a renewal cannot overtake what has been written (R12).
 	maxWindowCost = 4 * maxBatchSize
-	// shortestRoundTripLifetime is how long the shortest round trip is remembered, since the route may get longer.
-	shortestRoundTripLifetime = 5 * time.Second
+	// roundTripPeriod limits how long the shortest round trip is remembered, since the route may get longer.
+	roundTripPeriod = 3 * time.Second
 )
 
 // roundTripTimes is what the answered batches of a connection have taken. The zero value stands for a nearby server.
 type roundTripTimes struct {
-	shortest time.Duration
-	// shortestExpiresAt is when the next round trip replaces shortest, however long it is.
-	shortestExpiresAt time.Time
+	// shortest is that of this period and the last, and shortestInPeriod that of this one.
+	shortest, shortestInPeriod time.Duration
+	periodEndsAt               time.Time
 	// queueing is the moving average of the time by which round trips exceed the shortest.
 	queueing time.Duration
 }
 
 func (r *roundTripTimes) record(took time.Duration, now time.Time) {
-	if took <= r.shortest || now.After(r.shortestExpiresAt) {
-		r.shortest = took
-		r.shortestExpiresAt = now.Add(shortestRoundTripLifetime)
+	if r.periodEndsAt.IsZero() {
+		r.shortestInPeriod = took
 	}
+	if now.After(r.periodEndsAt) {
+		r.shortest = r.shortestInPeriod
+		r.shortestInPeriod = took
+		r.periodEndsAt = now.Add(roundTripPeriod)
+	}
+	r.shortest = min(r.shortest, took)
+	r.shortestInPeriod = min(r.shortestInPeriod, took)
 	// The limit keeps a single stall from counting for long.
 	queueing := min(took-r.shortest, 2*r.shortest)
 	const weightOfHistory = 7
@@ -80,7 +87,7 @@ func (n *Node) mayTakeBatchLocked() bool {
 	}
 	dueAt := win.last().takenAt.Add(win.conn.roundTrips.batchInterval())
 	if calls < fewCalls || !now.Before(dueAt) || n.hasFullBatchLocked() {
-		return true
+		return !slices.ContainsFunc(win.last().batch, (*call).travelsAlone) && !n.queue.nextBatchContains((*call).travelsAlone)
 	}
 	n.armPaceTimerLocked(dueAt)
 	return false
@@ -89,7 +96,7 @@ func (n *Node) mayTakeBatchLocked() bool {
 // keepsOrderWithAnotherBatch reports whether the connection of a window that is not empty can take a further batch.
 func (win *window) keepsOrderWithAnotherBatch() bool {
 	lastIsWritten := win.last().stage == stageAwaitingResults
-	return lastIsWritten && win.first().stage != stageResending && !win.mustReconnect
+	return lastIsWritten && win.first().stage != stageResending && !win.mustReconnect && win.conn.duplex != nil
 }
 
 // load returns the number of calls in flight, and their total protocol.Cost.

@@ -54,7 +54,7 @@ func (w *worker) sendOtherEncodings(requests []*protocol.Request, results []wire
 			withSources: how.withSources || slices.ContainsFunc(results, isUnknownScript),
 			unshared:    how.unshared || slices.ContainsFunc(results, isSharedFailure),
 		}
-		if next == how || !w.restartTimeoutIfActive() {
+		if next == how || !w.node.restartTimeoutIfCurrent(w.window) {
 			return nil
 		}
 		how = next

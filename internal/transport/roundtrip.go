@@ -46,11 +46,11 @@ func (w *worker) completeBatch(connErr error) {
 		return
 	}
 	if w.hasOpenRequests(connErr) {
-		active, laterErr := w.absorbLaterBatches()
+		active, firstErr := w.absorbLaterBatches(connErr)
 		if !active {
 			return
 		}
-		connErr = w.resendOpenRequests(cmp.Or(connErr, laterErr))
+		connErr = w.resendOpenRequests(firstErr)
 	}
 	w.deliverReplies(connErr)
 }
@@ -66,7 +66,7 @@ func (w *worker) hasOpenRequests(connErr error) bool {
 func (w *worker) dropUnsendableCalls() (anyLeft bool) {
 	n := w.node
 	n.mu.Lock()
-	defer n.mu.Unlock()
+	defer n.unlockAndRunCallbacks()
 	if !w.isActiveLocked() {
 		return false
 	}
@@ -151,19 +151,4 @@ func (w *worker) sendPass(requests []*protocol.Request, results []wire.Result, h
 		}
 	}
 	return nil
-}
-
-// handleWritten is called by a driver.DuplexConn when it has written the worker's pipeline. The next batch may then follow.
-func (w *worker) handleWritten() {
-	n := w.node
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if !w.isActiveLocked() {
-		return
-	}
-	if w.stage == stageWriting {
-		w.stage = stageAwaitingResults
-	}
-	n.markWrittenLocked()
-	n.startWorkerLocked()
 }

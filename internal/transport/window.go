@@ -16,6 +16,9 @@ import (
 //  3. Before anything is sent again, the first batch absorbs all later ones. Otherwise an acquire that is sent again
 //     could run after its release, which a later batch has carried.
 //
+// Within one batch, a later request may run before the second try of an earlier one, and all share the fate of the
+// connection. The few requests that this could harm get the window to themselves; see call.travelsAlone.
+//
 // If the oldest batch times out, the whole window is abandoned. Another takes over on a new connection, and late
 // results are ignored. Node.mu guards a window.
 type window struct {
@@ -42,10 +45,11 @@ type batchStage int
 const (
 	// stageConnecting is that of a batch that has yet to get a connection for its first copy.
 	stageConnecting batchStage = iota
-	// stageWriting lasts until the client library reports the write. Only a driver.DuplexConn does that.
+	// stageWriting lasts until the client library reports the write, which not every library does.
 	stageWriting
 	stageAwaitingResults
-	// stageAwaitingTurn is that of a batch whose pipeline has ended, while earlier batches are not delivered yet.
+	// stageAwaitingTurn is that of a batch whose pipeline has ended, while earlier batches are not delivered yet. A
+	// batch that entered an empty window skips it.
 	stageAwaitingTurn
 	// stageResending is that of a batch that absorbs the later ones, and is then completed by further pipelines.
 	stageResending
@@ -81,12 +85,15 @@ func (win *window) calls(yield func(*call) bool) {
 // oldestUnanswered returns the worker of the oldest batch that waits for the server, or nil.
 func (win *window) oldestUnanswered() *worker {
 	for _, w := range win.workers {
-		if len(w.batch) > 0 && w.stage != stageAwaitingTurn {
+		if w.awaitsServer() {
 			return w
 		}
 	}
 	return nil
 }
+
+// awaitsServer reports whether the worker has calls for which it needs the server. It has none while it delivers replies.
+func (w *worker) awaitsServer() bool { return len(w.batch) > 0 && w.stage != stageAwaitingTurn }
 
 // discardConn has the next batch use a connection that is certainly another than the present one.
 func (win *window) discardConn() {
@@ -143,7 +150,7 @@ func (n *Node) abandonWindowLocked() []*call {
 	n.window = n.newWindow()
 	n.abandonedWindows++
 	n.windowChanged.Broadcast()
-	n.markWrittenLocked()
+	n.signalWriteProgressLocked()
 	return slices.Collect(win.calls)
 }
 
@@ -167,11 +174,19 @@ func (w *worker) awaitTurn(connErr error) (active bool) {
 }
 
 // absorbLaterBatches waits until the pipelines of the later batches have ended, and appends those to the worker's batch,
-// with their results. No further batch leaves until this one is answered. connErr is the first error of those pipelines.
-func (w *worker) absorbLaterBatches() (active bool, connErr error) {
+// with their results. No further batch leaves until this one is answered. ownErr is the error of the worker's pipeline,
+// and connErr the first error of all.
+func (w *worker) absorbLaterBatches(ownErr error) (active bool, connErr error) {
 	n := w.node
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	if !w.isActiveLocked() {
+		return false, ownErr
+	}
+	connErr = ownErr
+	if ownErr == nil {
+		n.timeouts.silentSince = time.Now()
+	}
 	w.stage = stageResending
 	n.armTimeoutIfAnyLocked()
 	for w.isActiveLocked() && w.window.last() != w {

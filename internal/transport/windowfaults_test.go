@@ -40,18 +40,14 @@ func TestUnlockWaitsForItsWriteWhileAnsweredBatchesAreDelivered(t *testing.T) {
 	})
 }
 
-func TestUnlockWaitsForItsWriteDuringThePauseBetweenBatches(t *testing.T) {
+// Waiting for the pause would let a distant node, which no majority needs, delay every Unlock.
+func TestUnlockDoesNotWaitForThePauseBetweenBatches(t *testing.T) {
 	t.Parallel()
 	simulated(t, func(s *subject) {
 		s = s.distant("")
-		s.Send(s.request(split("acquire k mine")), func(protocol.Reply) { time.Sleep(2 * time.Millisecond) })
-		s.do("sleep 39ms")
 		s.do("4x + inspect other")
 		s.do("& inspect other")
-		s.do("sleep 2ms")
-		s.wire.writes.drain()
-		s.do("unlock k mine")
-		s.do("wire release -> 0s")
+		s.do("unlock k mine -> after=0")
 	})
 }
 

@@ -8,60 +8,98 @@ import (
 	"github.com/quorumlock/redlock/internal/protocol"
 )
 
-// socketWriteState tracks whether a worker is about to write requests to its socket. A program may
-// exit right after an Unlock, and a release that was not written by then never reaches the server.
+// A program may exit right after an Unlock, and a release that was not written by then never reaches the server. So
+// Unlock waits for the writes that need no help from the server.
+
+// socketWriteState is what a Node needs to tell when its requests are written.
 type socketWriteState struct {
-	// nextWriteIsBatch is true if the next socket write carries a batch of requests rather than a handshake. It
-	// is used without Node.mu.
+	// nextWriteIsBatch is true if the next write that a driver.WriteReporter reports carries a batch of requests rather
+	// than a handshake. It is used without Node.mu.
 	nextWriteIsBatch atomic.Bool
-	// writeImminent is true while a worker is about to write calls, and need not wait for an earlier reply first.
-	writeImminent bool
-	// closedOnWrite is closed when writeImminent becomes false. It is nil while nobody waits for that.
-	closedOnWrite chan struct{}
+	// progress is closed by signalWriteProgressLocked. It is nil while nobody waits for that.
+	progress chan struct{}
 }
 
 // AwaitReleaseWritten waits until the release of a value has been written to the socket. If the client
-// does not report its writes, it waits for the reply instead. It does not wait for a release that is
+// does not report its writes, it waits for the reply instead. It does not wait for a release that stays
 // queued behind unanswered requests, nor for a node that has long been silent, and never longer than a node timeout.
 func (n *Node) AwaitReleaseWritten(value string) {
-	n.mu.Lock()
-	if !n.socketWrite.writeImminent || !n.isReleaseImminentLocked(value) || n.failsFastLocked(time.Now()) {
-		n.mu.Unlock()
+	progress := n.watchImminentRelease(value)
+	if progress == nil {
 		return
 	}
-	if n.socketWrite.closedOnWrite == nil {
-		n.socketWrite.closedOnWrite = make(chan struct{})
-	}
-	written := n.socketWrite.closedOnWrite
-	n.mu.Unlock()
-	select {
-	case <-written:
-	case <-time.After(n.options.Timeout): // Making a new connection may take longer.
+	timeout := time.After(n.options.Timeout) // Making a new connection may take longer.
+	for progress != nil {
+		select {
+		case <-progress:
+			progress = n.watchImminentRelease(value)
+		case <-timeout:
+			return
+		}
 	}
 }
 
-// isReleaseImminentLocked reports whether the release of a value is in the newest batch or the next.
+// watchImminentRelease returns nil unless the release of a value is about to be written. The channel is closed when
+// that may have changed.
+func (n *Node) watchImminentRelease(value string) <-chan struct{} {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if !n.isReleaseImminentLocked(value) || n.failsFastLocked(time.Now()) {
+		return nil
+	}
+	if n.socketWrite.progress == nil {
+		n.socketWrite.progress = make(chan struct{})
+	}
+	return n.socketWrite.progress
+}
+
+// isReleaseImminentLocked reports whether the release of a value is in a batch that is being written, or in the next
+// one if that does not wait for the server.
 func (n *Node) isReleaseImminentLocked(value string) bool {
-	isRelease := func(c *call) bool { return c.req.Value == value && protocol.IsRelease(c.req.Op) }
-	isInLastBatch := !n.window.isEmpty() && slices.ContainsFunc(n.window.last().batch, isRelease)
-	return isInLastBatch || n.queue.nextBatchContains(isRelease)
+	win := n.window
+	isRelease := func(c *call) bool { return protocol.IsRelease(c.req.Op) && c.req.Value == value }
+	if !win.isEmpty() && win.last().stage <= stageWriting && slices.ContainsFunc(win.last().batch, isRelease) {
+		return true
+	}
+	nextBatchIsDue := n.workerIsStarting || !win.isEmpty() && win.oldestUnanswered() == nil
+	return nextBatchIsDue && n.queue.nextBatchContains(isRelease)
 }
 
-// markWrittenLocked records that no write is pending any more, and wakes the callers of AwaitReleaseWritten.
-func (n *Node) markWrittenLocked() {
-	n.socketWrite.writeImminent = false
-	if n.socketWrite.closedOnWrite != nil {
-		close(n.socketWrite.closedOnWrite)
-		n.socketWrite.closedOnWrite = nil
+// signalWriteProgressLocked wakes the callers of AwaitReleaseWritten, because a batch was written or will not be.
+func (n *Node) signalWriteProgressLocked() {
+	if n.socketWrite.progress != nil {
+		close(n.socketWrite.progress)
+		n.socketWrite.progress = nil
 	}
 }
 
-// handleWrite is called by the client after each write to one of the node's sockets. A driver.DuplexConn calls
-// handleWritten instead.
+// handleWritten is called by a driver.DuplexConn when it has written the worker's pipeline.
+func (w *worker) handleWritten() {
+	w.node.mu.Lock()
+	defer w.node.mu.Unlock()
+	if w.isActiveLocked() {
+		w.markWrittenLocked()
+	}
+}
+
+// handleWrite is called by a driver.WriteReporter after each write to one of the node's sockets.
 func (n *Node) handleWrite() {
-	if wasBatch := n.socketWrite.nextWriteIsBatch.Swap(false); wasBatch {
-		n.mu.Lock()
-		n.markWrittenLocked()
-		n.mu.Unlock()
+	if wasBatch := n.socketWrite.nextWriteIsBatch.Swap(false); !wasBatch {
+		return
 	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if !n.window.isEmpty() {
+		n.window.last().markWrittenLocked()
+	}
+}
+
+// markWrittenLocked records that the first pipeline of the batch has been written. The next batch may then follow.
+func (w *worker) markWrittenLocked() {
+	if w.stage != stageWriting {
+		return
+	}
+	w.stage = stageAwaitingResults
+	w.node.signalWriteProgressLocked()
+	w.node.startWorkerLocked()
 }
