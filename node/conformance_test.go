@@ -2,20 +2,33 @@ package node_test
 
 import (
 	"testing"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/conformance"
+	"github.com/quorumlock/redlock/internal/goredis"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
+func dialingClient(t *testing.T, n *redlocktest.Node, dial conformance.Dial) *redis.Client {
+	options := n.Options()
+	options.Dialer = dial
+	client := redis.NewClient(options)
+	t.Cleanup(func() { _ = client.Close() })
+	return client
+}
+
+func TestGoRedisDuplex(t *testing.T) {
+	conformance.TestDuplex(t, func(t *testing.T, n *redlocktest.Node, dial conformance.Dial) node.Client {
+		const nodeTimeout = time.Minute // The deadlines of the tests come first.
+		return goredis.New(dialingClient(t, n, dial), nodeTimeout, 0)
+	})
+}
+
 func TestGoRedis(t *testing.T) {
 	conformance.Test(t, func(n *redlocktest.Node, o node.Options, dial conformance.Dial) *node.Redis {
-		options := n.Options()
-		options.Dialer = dial
-		client := redis.NewClient(options)
-		t.Cleanup(func() { _ = client.Close() })
-		return node.New(client, o)
+		return node.New(dialingClient(t, n, dial), o)
 	})
 }

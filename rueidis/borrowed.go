@@ -21,11 +21,13 @@ import (
 //
 // The Locker takes dedicated connections, so its requests are never retried, cached or sent
 // to a replica. Leave room for four in BlockingPoolSize. A client does not show its
-// options and sockets, so two things differ from New:
+// options and sockets, so three things differ from New:
 //
 //   - Unlock waits for the answer of each node, not only for the write. So a node that hangs
 //     delays the next few calls by a node timeout each, until it is left out, and
 //     WithEarlyUnlock saves no time.
+//   - Each node has one batch in flight at a time, so concurrent calls to distant servers
+//     take up to a round trip longer.
 //   - The Locker does not know SelectDB. So package multilock takes one name in two
 //     databases of the same masters for one lock, and refuses a set that has both.
 func FromClients(masters []rueidis.Client, opts ...redlock.Option) (*redlock.Locker, error) {
@@ -59,7 +61,35 @@ func borrow(c rueidis.Client, number int) borrowed {
 func (b borrowed) Target() node.Target { return b.target }
 func (b borrowed) Closed() bool        { return false } // it does not tell; its next connection fails
 func (b borrowed) Close()              {}
-func (b borrowed) Connect() node.Conn  { return &conn{dial: b.dedicate} }
+func (b borrowed) Connect() node.Conn  { return &borrowedConn{lender: b} }
+
+// borrowedConn is a dedicated connection. It is no node.DuplexConn, because only its socket could show that a pipeline
+// has its place in the library's queue, and that the next one cannot overtake it.
+type borrowedConn struct {
+	lender borrowed
+	client rueidis.CoreClient // nil until it is used
+}
+
+func (c *borrowedConn) Do(ctx context.Context, commands [][]any, results []node.Result) error {
+	ctx, cancel := withActiveDeadline(ctx)
+	defer cancel()
+	if c.client == nil {
+		made, err := c.lender.dedicate(ctx)
+		if err != nil {
+			return err
+		}
+		c.client = made
+	}
+	answers := c.client.DoMulti(ctx, buildBatch(c.client, commands)...)
+	return storeResults(answers, results)
+}
+
+// Close does not wait: rueidis asks a server that may hang whether it is done.
+func (c *borrowedConn) Close(bool) {
+	if c.client != nil {
+		go c.client.Close()
+	}
+}
 
 // dedicate takes a connection. Dedicate has no context, and may wait for the pool or the server.
 // The connection is closed after its use, and never given back: a request may be under way. But one
@@ -87,7 +117,7 @@ func (b borrowed) Subscribe(ctx context.Context, channel string, silent time.Dur
 	if err != nil {
 		return err
 	}
-	defer func() { go c.Close() }() // see conn.Close
+	defer func() { go c.Close() }() // see borrowedConn.Close
 	ctx, end := context.WithCancel(ctx)
 	defer end()
 	go func() { // a second subscription is always answered, and needs no other permission

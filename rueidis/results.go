@@ -1,12 +1,30 @@
 package redlockrueidis
 
 import (
+	"errors"
 	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/redis/rueidis"
+
+	"github.com/quorumlock/redlock/node"
 )
+
+// storeResults translates the answers to a pipeline, and returns the error of the connection.
+func storeResults(answers []rueidis.RedisResult, results []node.Result) (connErr error) {
+	for i, answer := range answers {
+		value, err := answer.ToAny()
+		results[i] = node.Result{Value: plain(value), Err: translate(err)}
+		if isConnError(results[i].Err) {
+			connErr = results[i].Err
+		}
+	}
+	return connErr
+}
+
+// isConnError reports whether a translated error stands for a missing answer.
+func isConnError(err error) bool { return err != nil && !errors.As(err, new(node.ServerError)) }
 
 // plain translates the errors within a list. A map of RESP3 becomes a list, as in RESP2.
 func plain(value any) any {

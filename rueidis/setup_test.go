@@ -105,6 +105,7 @@ func TestOptionsLeaveRequestsAndMessagesWorking(t *testing.T) {
 		"SendToReplicas":        func(o *rueidis.ClientOption) { o.SendToReplicas = func(rueidis.Completed) bool { return true } },
 		"others": func(o *rueidis.ClientOption) {
 			o.PipelineMultiplex = 3
+			o.AlwaysPipelining = true
 			o.RingScaleEachConn = 1
 			o.BlockingPoolSize = 1
 			o.MaxFlushDelay = time.Millisecond

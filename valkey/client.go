@@ -11,7 +11,6 @@ package redlockvalkey
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"sync/atomic"
@@ -47,7 +46,7 @@ func newClient(o valkey.ClientOption) *client {
 	if target.Failover = o.Sentinel.MasterSet != ""; target.Failover {
 		target.Name = "sentinel " + o.Sentinel.MasterSet
 	}
-	c := &client{option: dedicatedOption(o), target: target, onWrite: func() {}, providerTurn: make(chan struct{}, 1)}
+	c := &client{option: dedicatedOption(o), target: target, providerTurn: make(chan struct{}, 1)}
 	c.untilClosed, c.signalClosed = context.WithCancel(context.Background())
 	if n := len(o.InitAddress); n != 1 && !target.Failover { // valkey would use the first
 		c.wrong = fmt.Errorf("%w: an option with %d addresses (%s): give each master a ClientOption of its own with one InitAddress, or set Sentinel.MasterSet if these are Sentinels", redlock.ErrConfig, n, target.Name)
@@ -60,8 +59,6 @@ type client struct {
 	target node.Target
 	// wrong is the mistake in the option, or nil.
 	wrong error
-	// onWrite is called after each write to a connection for requests.
-	onWrite func()
 	// untilClosed ends when the client is closed.
 	untilClosed  context.Context
 	signalClosed context.CancelFunc
@@ -76,7 +73,6 @@ type client struct {
 
 func (c *client) Target() node.Target { return c.target }
 func (c *client) Closed() bool        { return false } // nobody else has it
-func (c *client) Tell(onWrite func()) { c.onWrite = onWrite }
 
 func (c *client) Close() {
 	c.signalClosed()
@@ -90,65 +86,24 @@ func (c *client) checkUsable() error {
 	return c.wrong
 }
 
-func (c *client) Connect() node.Conn {
-	made := new(conn)
-	made.dial = func(ctx context.Context) (valkey.CoreClient, error) {
-		s, err := c.connect(ctx)
-		if err != nil {
-			return nil, err
-		}
-		made.reportsWrites = &s.reportsWrites
-		return s.client, nil
-	}
-	return made
+func (c *client) Connect() node.Conn { return &duplexConn{owner: c} }
+
+// withActiveDeadline returns a context that ends at the deadline of ctx. The context of the node does not end by itself.
+func withActiveDeadline(ctx context.Context) (context.Context, context.CancelFunc) {
+	deadline, _ := ctx.Deadline()
+	return context.WithDeadline(ctx, deadline)
 }
 
-// conn is a client of valkey-go that has one connection.
-type conn struct {
-	dial   func(context.Context) (valkey.CoreClient, error)
-	client valkey.CoreClient // nil until it is used
-	// reportsWrites is the switch for the reports of this connection's writes. It is nil if there are no reports.
-	reportsWrites *atomic.Bool
-}
-
-func (c *conn) Do(ctx context.Context, commands [][]any, results []node.Result) error {
-	ends, _ := ctx.Deadline()
-	ctx, cancel := context.WithDeadline(ctx, ends) // the node's does not end by itself
-	defer cancel()
-	if c.client == nil {
-		made, err := c.dial(ctx)
-		if err != nil {
-			return err
-		}
-		c.client = made
-	}
+func buildBatch(c valkey.CoreClient, commands [][]any) []valkey.Completed {
 	batch := make([]valkey.Completed, len(commands))
 	for i, words := range commands {
 		text := make([]string, len(words))
 		for j, word := range words {
 			text[j] = fmt.Sprint(word)
 		}
-		batch[i] = c.client.B().Arbitrary(text...).Build()
+		batch[i] = c.B().Arbitrary(text...).Build()
 	}
-	var broken error
-	for i, answer := range c.client.DoMulti(ctx, batch...) {
-		value, err := answer.ToAny()
-		results[i] = node.Result{Value: plain(value), Err: translate(err)}
-		if err := results[i].Err; err != nil && !errors.As(err, new(node.ServerError)) {
-			broken = err
-		}
-	}
-	return broken
-}
-
-// Close does not wait: valkey-go asks a server that may hang whether it is done.
-func (c *conn) Close(bool) {
-	if c.reportsWrites != nil {
-		c.reportsWrites.Store(false) // The last write of Close would pass for a request on the next connection.
-	}
-	if c.client != nil {
-		go c.client.Close()
-	}
+	return batch
 }
 
 func (c *client) Subscribe(ctx context.Context, channel string, silent time.Duration, up func(), hear func(string)) error {

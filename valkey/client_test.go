@@ -19,8 +19,8 @@ import (
 )
 
 func option(dial conformance.Dial, addrs ...string) valkey.ClientOption {
-	// The last two would have writes told late, if they were obeyed.
-	o := valkey.ClientOption{InitAddress: addrs, AlwaysPipelining: true, OnInvalidations: func([]valkey.ValkeyMessage) {}}
+	// The small ring would keep pipelines from being written, if it were obeyed.
+	o := valkey.ClientOption{InitAddress: addrs, RingScaleEachConn: 1}
 	if dial != nil {
 		o.DialCtxFn = func(ctx context.Context, addr string, _ *net.Dialer, _ *tls.Config) (net.Conn, error) {
 			return dial(ctx, "tcp", addr)
@@ -49,6 +49,7 @@ func TestConformanceOfBorrowed(t *testing.T) {
 		conformance.Test(t, func(n *redlocktest.Node, o node.Options, dial conformance.Dial) *node.Redis {
 			with := option(dial, n.Addr())
 			with.AlwaysRESP2 = resp2
+			with.AlwaysPipelining = true
 			return node.NewClient(borrow(theirs(t, with), 1), o)
 		})
 	}

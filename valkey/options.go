@@ -28,10 +28,11 @@ func dedicatedOption(o valkey.ClientOption) valkey.ClientOption {
 	// An acquire that is sent again could overtake its release.
 	o.DisableRetry = true
 
-	// With either, another goroutine writes, and may report a write only after its reply.
-	o.AlwaysPipelining = false
-	o.OnInvalidations = nil
+	// These could hold a pipeline back, while Unlock waits for its write.
+	o.MaxFlushDelay = 0
+	o.RingScaleEachConn = valkey.DefaultRingScale
 
+	o.OnInvalidations = nil
 	o.DisableCache = true
 	o.AlwaysRESP2 = true
 	// CLIENT SETINFO needs a permission that few users have.

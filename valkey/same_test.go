@@ -16,7 +16,7 @@ var names = strings.NewReplacer(
 	"redlock/rueidis", "redlock/valkey",
 	"rueidis.IsRedisNil", "valkey.IsValkeyNil",
 	"rueidis.IsRedisErr", "valkey.IsValkeyErr",
-	"rueidis.RedisMessage", "valkey.ValkeyMessage",
+	"rueidis.RedisResult", "valkey.ValkeyResult",
 	"rueidis.RedisError", "valkey.ValkeyError",
 	"Package redlockrueidis has rueidis speak", "Package redlockvalkey has valkey-go speak",
 	"redlockrueidis", "redlockvalkey",
@@ -27,7 +27,11 @@ var names = strings.NewReplacer(
 )
 
 func TestSameAsRueidis(t *testing.T) {
-	for _, file := range []string{"borrowed.go", "borrowed_test.go", "client.go", "options.go", "results.go", "setup.go", "client_test.go", "setup_test.go"} {
+	files := []string{
+		"borrowed.go", "client.go", "duplex.go", "options.go", "results.go", "setup.go", "writes.go",
+		"borrowed_test.go", "client_test.go", "setup_test.go", "writes_test.go",
+	}
+	for _, file := range files {
 		theirs, err := os.ReadFile("../rueidis/" + file)
 		if err != nil {
 			t.Fatal(err)

@@ -12,8 +12,6 @@ import (
 	"time"
 
 	"github.com/valkey-io/valkey-go"
-
-	"github.com/quorumlock/redlock/node"
 )
 
 var (
@@ -38,8 +36,10 @@ type setup struct {
 	dialing, askingProvider atomic.Int32
 	// isLate says that the setup has outlasted a request.
 	isLate bool
-	// reportsWrites says that writes are reported to the node.
-	reportsWrites atomic.Bool
+	// writes sees all that is written to the master.
+	writes writeWatcher
+	// readErr is the last error of a read from the master, or nil.
+	readErr atomic.Pointer[error]
 	// lastSentinel is the index in InitAddress of the Sentinel that was dialed last.
 	lastSentinel atomic.Int32
 	// dialsLeft limits the connections to the master after NewClient has returned. The library connects again by
@@ -57,7 +57,6 @@ type setup struct {
 func (c *client) startSetup(stepTimeout time.Duration, subscribes bool) *setup {
 	s := &setup{owner: c, finished: make(chan struct{})}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
-	s.reportsWrites.Store(!subscribes)
 
 	o := c.option
 	o.DialCtxFn = s.dial
@@ -120,7 +119,7 @@ func (s *setup) dial(_ context.Context, addr string, d *net.Dialer, t *tls.Confi
 		s.lastSentinel.Store(int32(sentinel))
 		programTimeout = c.option.Sentinel.Dialer.Timeout
 	} else if s.isFinished() && s.dialsLeft.Add(-1) < 0 {
-		return nil, errBroken
+		return nil, s.whyBroken()
 	}
 	if err := s.ctx.Err(); err != nil {
 		return nil, err
@@ -141,13 +140,31 @@ func (s *setup) dial(_ context.Context, addr string, d *net.Dialer, t *tls.Confi
 	if isSentinel {
 		return conn, nil
 	}
-	return node.Telling(conn, s.reportWrite), nil
+	conn = readErrorConn{Conn: conn, readErr: &s.readErr}
+	return watchedConn{Conn: conn, watcher: &s.writes}, nil
 }
 
-func (s *setup) reportWrite() {
-	if s.reportsWrites.Load() {
-		s.owner.onWrite()
+// whyBroken returns the error for a request whose connection has broken while it was idle. The library has dropped the
+// socket's error by then, but the node needs it to recognise a server that closes idle connections.
+func (s *setup) whyBroken() error {
+	if readErr := s.readErr.Load(); readErr != nil {
+		return *readErr
 	}
+	return errBroken
+}
+
+// readErrorConn records the errors of its reads.
+type readErrorConn struct {
+	net.Conn
+	readErr *atomic.Pointer[error]
+}
+
+func (c readErrorConn) Read(buffer []byte) (int, error) {
+	n, err := c.Conn.Read(buffer)
+	if err != nil {
+		c.readErr.Store(new(err))
+	}
+	return n, err
 }
 
 // DialRaw opens a connection on which the library has sent nothing. With it the node recognises a proxy that closes
@@ -193,7 +210,6 @@ func (s *setup) askProvider(server valkey.AuthCredentialsContext) (valkey.AuthCr
 
 // discard gives the setup up, and closes what it makes.
 func (s *setup) discard() {
-	s.reportsWrites.Store(false)
 	s.cancel()
 	go func() {
 		<-s.finished

@@ -105,6 +105,7 @@ func TestOptionsLeaveRequestsAndMessagesWorking(t *testing.T) {
 		"SendToReplicas":        func(o *valkey.ClientOption) { o.SendToReplicas = func(valkey.Completed) bool { return true } },
 		"others": func(o *valkey.ClientOption) {
 			o.PipelineMultiplex = 3
+			o.AlwaysPipelining = true
 			o.RingScaleEachConn = 1
 			o.BlockingPoolSize = 1
 			o.MaxFlushDelay = time.Millisecond

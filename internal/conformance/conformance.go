@@ -227,7 +227,7 @@ func testProgramExit(s *subject) {
 // dialUntilExit makes connections that drop all writes once the simulated program has exited.
 func (s *subject) dialUntilExit(ctx context.Context, network, addr string) (net.Conn, error) {
 	conn, err := new(net.Dialer).DialContext(ctx, network, addr)
-	return hookedConn{conn, func() {}, func(p []byte) (int, error) {
+	return hookedConn{conn, func(p []byte) (int, error) {
 		if s.slow.Load() {
 			time.Sleep(50 * time.Millisecond)
 		}
@@ -238,16 +238,10 @@ func (s *subject) dialUntilExit(ctx context.Context, network, addr string) (net.
 	}}, err
 }
 
-// hookedConn is a connection that reports its Close, and lets a test replace its Write.
+// hookedConn is a connection that lets a test replace its Write.
 type hookedConn struct {
 	net.Conn
-	closed func()
-	write  func([]byte) (int, error)
+	write func([]byte) (int, error)
 }
 
 func (c hookedConn) Write(p []byte) (int, error) { return c.write(p) }
-
-func (c hookedConn) Close() error {
-	defer c.closed()
-	return c.Conn.Close()
-}

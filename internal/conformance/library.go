@@ -2,9 +2,6 @@ package conformance
 
 import (
 	"context"
-	"net"
-	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -21,9 +18,10 @@ type Library[O any] struct {
 
 // Test runs all tests of this package.
 func (l Library[O]) Test(t *testing.T) {
-	for name, test := range map[string]func(*subject){"hurry": l.testShortFirstDeadline, "late writes": l.testLateWrites} {
-		t.Run(name, func(t *testing.T) { test(&subject{T: t, server: redlocktest.New(t, 1).Node(0)}) })
-	}
+	t.Run("hurry", func(t *testing.T) { l.testShortFirstDeadline(&subject{T: t, server: redlocktest.New(t, 1).Node(0)}) })
+	TestDuplex(t, func(_ *testing.T, n *redlocktest.Node, dial Dial) node.Client {
+		return l.Client(l.Option(dial, n.Addr()))
+	})
 	Test(t, func(n *redlocktest.Node, o node.Options, dial Dial) *node.Redis {
 		return node.NewClient(l.Client(l.Option(dial, n.Addr())), o)
 	})
@@ -47,27 +45,4 @@ func (l Library[O]) testShortFirstDeadline(s *subject) {
 	s.server.Delay(hurry)
 	err := ask(c, time.Minute)
 	s.must(err == nil, err)
-}
-
-// testLateWrites checks that no write is reported after its reply or after Close. Unlock would take
-// such a report for the write of its release.
-func (l Library[O]) testLateWrites(s *subject) {
-	var told, writes atomic.Int64
-	closed := make(chan struct{})
-	client := l.Client(l.Option(func(ctx context.Context, network, addr string) (net.Conn, error) {
-		conn, err := new(net.Dialer).DialContext(ctx, network, addr)
-		return hookedConn{conn, sync.OnceFunc(func() { close(closed) }), func(p []byte) (int, error) {
-			writes.Add(1) // The write is under way, and returns late.
-			defer writes.Add(-1)
-			defer time.Sleep(20 * time.Millisecond)
-			return conn.Write(p)
-		}}, err
-	}, s.server.Addr())).(node.Teller)
-	client.Tell(func() { told.Add(1) })
-	c := client.Connect()
-	err := ask(c, time.Minute)
-	s.must(err == nil && writes.Load() == 0 && told.Swap(0) > 0, "a request that was not told before its answer", err)
-	c.Close(true)
-	receive(s, closed)
-	s.must(told.Load() == 0, "writes that were told after Close")
 }
