@@ -47,16 +47,17 @@ func withoutEchoedPassword(err error) error {
 		return err
 	}
 	if refusal := unknownLoginCommand.FindString(reply.Error()); refusal != "" {
-		return shortenedServerError(refusal)
+		return serverError(refusal)
 	}
 	return err
 }
 
-// shortenedServerError is the beginning of a server's error.
-type shortenedServerError string
+// serverError is an error of the server that go-redis has not read, or the beginning of one that it has. It implements
+// redis.Error, and go-redis's functions such as HasErrorPrefix recognise it by its text.
+type serverError string
 
-func (e shortenedServerError) Error() string { return string(e) }
-func (shortenedServerError) RedisError()     {}
+func (e serverError) Error() string { return string(e) }
+func (serverError) RedisError()     {}
 
 // stripReplayedServerError keeps an old server error from being mistaken for the reply to a new command. After an
 // error such as READONLY, go-redis sends nothing more on the connection. It fails each later command with a

@@ -30,3 +30,25 @@ func TestUnwrapAutoPipeliner(t *testing.T) {
 	wantSentinelInside(t, "an AutoPipeliner", pipeliner, sentinel)
 	wantSentinelInside(t, "an embedded AutoPipeliner", struct{ *redis.AutoPipeliner }{pipeliner}, sentinel)
 }
+
+// Newer versions have a type for each of these errors, which a hook can test only through such functions.
+func TestHooksRecogniseTheErrorsOfAStream(t *testing.T) {
+	isMoved := func(err error) bool {
+		addr, ok := redis.IsMovedError(err)
+		return ok && addr == "127.0.0.1:2"
+	}
+	for text, matches := range map[string]func(error) bool{
+		"LOADING wait":        redis.IsLoadingError,
+		"READONLY replica":    redis.IsReadOnlyError,
+		"CLUSTERDOWN down":    redis.IsClusterDownError,
+		"TRYAGAIN later":      redis.IsTryAgainError,
+		"MASTERDOWN down":     redis.IsMasterDownError,
+		"NOREPLICAS too few":  redis.IsNoReplicasError,
+		"NOAUTH log in":       redis.IsAuthError,
+		"NOPERM no right":     redis.IsPermissionError,
+		"OOM full":            redis.IsOOMError,
+		"MOVED 1 127.0.0.1:2": isMoved,
+	} {
+		want(t, text, matches(serverError(text)), true)
+	}
+}

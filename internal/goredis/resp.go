@@ -86,7 +86,7 @@ func readValue(in *bufio.Reader, depth int) (any, error) {
 	case '+':
 		return string(text), nil
 	case '-':
-		return newServerError(string(text)), nil
+		return serverError(text), nil
 	case '_':
 		return nil, nil
 	}
@@ -103,8 +103,7 @@ func readValue(in *bufio.Reader, depth int) (any, error) {
 	case kind == '$' && number <= maxStringLength:
 		return readString(in, int(number))
 	case kind == '=' && number <= maxStringLength:
-		verbatim, err := readString(in, int(number))
-		return strings.TrimPrefix(verbatim, "txt:"), err
+		return readVerbatimString(in, int(number))
 	case kind == '*' && number <= maxListLength && depth < maxListDepth:
 		return readList(in, int(number), depth+1)
 	case kind == '%' && number <= maxListLength && depth < maxListDepth:
@@ -161,6 +160,19 @@ func readString(in *bufio.Reader, length int) (string, error) {
 	return text.String(), nil
 }
 
+// readVerbatimString returns the text of a string that begins with the name of its format, such as "txt:".
+func readVerbatimString(in *bufio.Reader, length int) (string, error) {
+	const formatLength = len("txt:")
+	text, err := readString(in, length)
+	if err != nil {
+		return "", err
+	}
+	if len(text) < formatLength || text[formatLength-1] != ':' {
+		return "", errMalformedReply
+	}
+	return text[formatLength:], nil
+}
+
 func readList(in *bufio.Reader, length, depth int) (any, error) {
 	list := make([]any, 0, min(length, maxPreallocatedElements))
 	for range length {
@@ -176,9 +188,3 @@ func readList(in *bufio.Reader, length, depth int) (any, error) {
 func malformed(line []byte) error {
 	return fmt.Errorf("%w: %.40q", errMalformedReply, string(line[:min(len(line), 40)]))
 }
-
-// newServerError returns an error of the type that go-redis has for the replies of a server, so that the program's hooks
-// can test it as they do any other. That type is internal, but redis.Nil has it.
-func newServerError(text string) error { return withText(redis.Nil, text) }
-
-func withText[Error ~string](_ Error, text string) Error { return Error(text) }

@@ -1,0 +1,202 @@
+package goredis
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+)
+
+func TestHookRetriesOnlyWhileThatKeepsTheOrder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := newScriptedServer()
+		conn := connectWithHook(t, server.options(), func(ctx context.Context, cmds []redis.Cmder, next redis.ProcessPipelineHook) error {
+			if err := next(ctx, cmds); !redis.HasErrorPrefix(err, "BUSY") {
+				return err
+			}
+			return next(ctx, cmds)
+		})
+		first := startExchange(t, conn, "a")
+		second := startExchange(t, conn, "b")
+		server.reply("-BUSY script", ":2")
+		want(t, "written", server.newCommands(), "get a, get b")
+		want(t, "first", first.outcome(), "BUSY script")
+		want(t, "the error of the first", first.err, errOvertaken)
+		want(t, "second", second.outcome(), "2")
+
+		third := startExchange(t, conn, "c")
+		server.reply("-BUSY script")
+		server.reply(":3")
+		want(t, "written", server.newCommands(), "get c, get c")
+		want(t, "third", third.outcome(), "3")
+		want(t, "write reports", third.writeReports.Load(), 0)
+	})
+}
+
+func TestHooksMayChangeAPipeline(t *testing.T) {
+	for name, test := range map[string]struct {
+		hook         pipelineHook
+		replies      []string
+		wantCommands string
+		wantReports  int32
+	}{
+		"split": {
+			hook: func(ctx context.Context, cmds []redis.Cmder, next redis.ProcessPipelineHook) error {
+				return cmp.Or(next(ctx, cmds[:1]), next(ctx, cmds[1:]))
+			},
+			replies: []string{":1", ":2"}, wantCommands: "get a, get b",
+		},
+		"rewrite": {
+			hook: func(ctx context.Context, cmds []redis.Cmder, next redis.ProcessPipelineHook) error {
+				cmds[0].Args()[1] = "prefix:a"
+				return next(ctx, cmds)
+			},
+			replies: []string{":1", ":2"}, wantCommands: "get prefix:a, get b", wantReports: 1,
+		},
+		"add a generic command": {
+			hook: func(ctx context.Context, cmds []redis.Cmder, next redis.ProcessPipelineHook) error {
+				return next(ctx, append([]redis.Cmder{redis.NewCmd(ctx, "incr", "n")}, cmds...))
+			},
+			replies: []string{":9", ":1", ":2"}, wantCommands: "incr n, get a, get b", wantReports: 1,
+		},
+		"add a typed command": {
+			hook: func(ctx context.Context, cmds []redis.Cmder, next redis.ProcessPipelineHook) error {
+				return next(ctx, append(cmds, redis.NewIntCmd(ctx, "wait", 1, 0)))
+			},
+			replies: []string{":1", ":2", ":9"}, wantCommands: "get a, get b, wait 1 0",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				server := newScriptedServer()
+				exchange := startExchange(t, connectWithHook(t, server.options(), test.hook), "a", "b")
+				for _, reply := range test.replies {
+					server.reply(reply)
+				}
+				want(t, "results", exchange.outcome(), "1, 2")
+				want(t, "written", server.newCommands(), test.wantCommands)
+				want(t, "write reports", exchange.writeReports.Load(), test.wantReports)
+			})
+		})
+	}
+}
+
+// impatientHook returns after a millisecond, and calls next in a goroutine after the delay.
+func impatientHook(delay time.Duration) pipelineHook {
+	return func(ctx context.Context, cmds []redis.Cmder, next redis.ProcessPipelineHook) error {
+		if cmds[0].Args()[1] != "slow" {
+			return next(ctx, cmds)
+		}
+		go func() {
+			time.Sleep(delay)
+			_ = next(ctx, cmds)
+		}()
+		time.Sleep(time.Millisecond)
+		return context.DeadlineExceeded
+	}
+}
+
+// An acquire that is sent late could run after its release.
+func TestNothingIsSentAfterTheHooksHaveReturned(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := newScriptedServer()
+		conn := connectWithHook(t, server.options(), impatientHook(10*time.Millisecond))
+		<-startExchange(t, conn, "slow").returned
+		second := startExchange(t, conn, "b")
+		time.Sleep(20 * time.Millisecond)
+		server.reply(":2")
+		want(t, "written", server.newCommands(), "get b")
+		want(t, "second", second.outcome(), "2")
+	})
+}
+
+func TestExchangeOutlastsAHookThatLeavesItsPipelineRunning(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := newScriptedServer()
+		exchange := startExchange(t, connectWithHook(t, server.options(), impatientHook(0)), "slow")
+		time.Sleep(20 * time.Millisecond)
+		server.reply(":1")
+		want(t, "result", exchange.outcome(), "1")
+	})
+}
+
+func TestRecoveredPanicLeavesNoPipelineWaiting(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		options := newScriptedServer().options()
+		options.OnConnect = func(context.Context, *redis.Conn) error { panic("a bug of the program") }
+		program := redis.NewClient(options)
+		program.AddHook(pipelineHook(func(ctx context.Context, cmds []redis.Cmder, next redis.ProcessPipelineHook) (err error) {
+			defer func() {
+				if reason := recover(); reason != nil {
+					err = fmt.Errorf("recovered: %v", reason)
+				}
+			}()
+			return next(ctx, cmds)
+		}))
+		conn := adapt(t, program, time.Second).Connect()
+		defer conn.Close(false)
+		for range 2 {
+			_, err := send(t, conn, "get", "a")
+			want(t, "the pipeline fails", err != nil, true)
+		}
+	})
+}
+
+// scriptedLimiter refuses one pipeline for each error that it is given, and records the reported results.
+type scriptedLimiter struct {
+	refusals chan error
+	reported []string
+}
+
+func (l *scriptedLimiter) Allow() error {
+	select {
+	case refusal := <-l.refusals:
+		return refusal
+	default:
+		return nil
+	}
+}
+
+func (l *scriptedLimiter) ReportResult(err error) { l.reported = append(l.reported, fmt.Sprint(err)) }
+
+func TestLimiterJudgesEachPipelineAndKeepsTheConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := newScriptedServer()
+		limiter := &scriptedLimiter{refusals: make(chan error, 1)}
+		options := server.options()
+		options.Limiter = limiter
+		conn := connectStream(t, adapt(t, redis.NewClient(options), time.Second))
+		limiter.reported = nil
+
+		first := startExchange(t, conn, "a")
+		limiter.refusals <- errors.New("too many")
+		refused := startExchange(t, conn, "b")
+		server.reply("-OOM full")
+		want(t, "first", first.outcome(), "OOM full")
+		want(t, "refused", refused.outcome(), "too many")
+		third := startExchange(t, conn, "c")
+		want(t, "written", server.newCommands(), "get a, get c")
+		server.reply(":3")
+		want(t, "third", third.outcome(), "3")
+		want(t, "reported", strings.Join(limiter.reported, ", "), "OOM full, <nil>")
+	})
+}
+
+func TestBufferOfALargePipelineIsNotKept(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := newScriptedServer()
+		conn := connectStream(t, adapt(t, redis.NewClient(server.options()), time.Second))
+		exchange := startExchange(t, conn, strings.Repeat("k", 1<<20))
+		server.reply(":1")
+		want(t, "result", exchange.outcome(), "1")
+		for _, chain := range conn.(*dedicatedConn).idleHookChains {
+			want(t, "the buffer is small", cap(chain.encoded) < 1<<20, true)
+		}
+	})
+}
