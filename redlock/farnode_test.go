@@ -1,0 +1,96 @@
+package redlock_test
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/redlock/node"
+	. "github.com/quorumlock/redlock/redlock"
+)
+
+// distantMaster is a node.Client for a master that is a given round trip away.
+type distantMaster struct {
+	*master
+	roundTrip time.Duration
+	isDead    atomic.Bool
+}
+
+func (m *distantMaster) Connect() node.Conn { return distantConn{m} }
+
+// distantConn is a node.DuplexConn. The master executes a pipeline as soon as it is written, which keeps their order.
+type distantConn struct{ to *distantMaster }
+
+func (distantConn) Close(bool) {}
+
+func (c distantConn) Do(ctx context.Context, commands [][]any, results []node.Result) error {
+	return c.Exchange(ctx, commands, results, func() {})
+}
+
+func (c distantConn) Exchange(_ context.Context, commands [][]any, results []node.Result, onWritten func()) error {
+	if c.to.isDead.Load() {
+		return syscall.ECONNREFUSED
+	}
+	c.to.mu.Lock()
+	for i, words := range commands {
+		results[i] = c.to.answer(words)
+	}
+	c.to.mu.Unlock()
+	onWritten()
+	time.Sleep(c.to.roundTrip)
+	return nil
+}
+
+// lostWithoutANearNode takes locks on two near nodes and a far one, kills a near one, and returns how many locks are
+// lost then. The TTLs are spread evenly over the given span below longestTTL.
+func (f *fleet) lostWithoutANearNode(count int, longestTTL, span time.Duration) (lost int) {
+	doomed := &distantMaster{master: newMaster(0), roundTrip: 2 * ms}
+	near := &distantMaster{master: newMaster(1), roundTrip: 2 * ms}
+	far := &distantMaster{master: newMaster(2), roundTrip: 150 * ms}
+	locker, err := NewClients([]node.Client{doomed, near, far})
+	if err != nil {
+		f.Fatal(err)
+	}
+	defer locker.Close()
+	f.ok(locker.Bootstrap(background))
+	time.Sleep(61 * sec) // Tokens then need no second round trip.
+
+	const callsAtATime = 50
+	locks := make([]*Lock, count)
+	var calls sync.WaitGroup
+	for i := range locks {
+		if i%callsAtATime == 0 {
+			time.Sleep(longestTTL * 3 / 10 * callsAtATime / time.Duration(count))
+		}
+		lockTTL := longestTTL - span*time.Duration(i*37%1000)/1000
+		calls.Go(func() {
+			var err error
+			locks[i], err = locker.TryLock(background, fmt.Sprint("session/", i), TTL(lockTTL))
+			f.ok(err)
+		})
+	}
+	calls.Wait()
+	if f.Failed() {
+		f.FailNow()
+	}
+	time.Sleep(longestTTL * 4 / 10)
+	doomed.isDead.Store(true)
+	time.Sleep(longestTTL * 12 / 10)
+	for _, lock := range locks {
+		if lock.Err() != nil {
+			lost++
+		}
+	}
+	return lost
+}
+
+// The renewals of these locks fit through the link to the far node only if they share requests.
+func TestLocksWithDifferentTTLsSurviveOnANearAndAFarNode(t *testing.T) {
+	modelled(3).play(t, func(c *client) {
+		c.same("lost locks", c.lostWithoutANearNode(4000, 3*sec, 300*ms), 0)
+	})
+}
