@@ -98,6 +98,20 @@ func TestOverload(t *testing.T) {
 			c.that(strings.Contains(log.String(), line), "the log lacks %s", line)
 		}
 	})
+	modelled(1).run(t, "a short lock survives among renewals that each need a request", func(f *client) {
+		c := f.through(func(_ int, n *link) node.Node { return &serialNode{Node: n.to} })
+		c.must(c.TryLock(background, "short", TTL(600*ms)))
+		for i := 0; ; i++ {
+			k, err := c.TryLock(background, fmt.Sprint("name", i), TTL(ttl-time.Duration(i*37%1000)*ms))
+			if err != nil {
+				c.is(err, ErrNoQuorum, ErrOverloaded)
+				break
+			}
+			c.must(k, nil)
+		}
+		time.Sleep(15 * sec)
+		c.noneLost()
+	})
 	modelled(1).run(t, "Close ends a call that waits", func(f *client) {
 		c := f.overloaded(20 * sec)
 		waiter := c.queue(locking)

@@ -24,9 +24,6 @@ const maxCostInFlight = 256
 // the nodes have stalled, which holding back new locks would not mend.
 const minLocksForOverload = 256
 
-// maxLocksPerBundle limits the renewals in one script, which blocks the node for other clients.
-const maxLocksPerBundle = 256
-
 // Renewal is a renewal that is due.
 type Renewal[T any] struct {
 	// Item tells the owner of the Backlog what to renew.
@@ -45,6 +42,7 @@ type Bundle func(onDecided func()) (cost int)
 // Backlog has the renewals of one Locker that wait to be sent. It is safe for concurrent use.
 type Backlog[T any] struct {
 	now           func() time.Time
+	maxBundleSize func() int
 	makeBundles   func(items []T) []Bundle
 	setOverloaded func(bool)
 
@@ -58,11 +56,12 @@ type Backlog[T any] struct {
 }
 
 // New makes an empty Backlog. It calls makeBundles with the items whose turn has come, and sends the result at once.
+// Those are at most as many as maxBundleSize returns at the time.
 //
 // It calls setOverloaded with true when it becomes overloaded, and with false when no renewal waits any more.
 // setOverloaded must not use the Backlog.
-func New[T any](now func() time.Time, makeBundles func(items []T) []Bundle, setOverloaded func(bool)) *Backlog[T] {
-	return &Backlog[T]{now: now, makeBundles: makeBundles, setOverloaded: setOverloaded}
+func New[T any](now func() time.Time, maxBundleSize func() int, makeBundles func(items []T) []Bundle, setOverloaded func(bool)) *Backlog[T] {
+	return &Backlog[T]{now: now, maxBundleSize: maxBundleSize, makeBundles: makeBundles, setOverloaded: setOverloaded}
 }
 
 // Add queues the renewals. Another goroutine sends them.
@@ -101,6 +100,7 @@ func (b *Backlog[T]) sendWhileRoom() {
 // takeNext removes the renewals that are to be sent now, and returns their items. If it returns nil, the sending
 // goroutine must end.
 func (b *Backlog[T]) takeNext() []T {
+	maxCount := b.maxBundleSize()
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if !b.canSendLocked() {
@@ -109,7 +109,7 @@ func (b *Backlog[T]) takeNext() []T {
 	}
 	now := b.now()
 	anyIsLate := false
-	items := make([]T, min(len(b.waiting), maxLocksPerBundle))
+	items := make([]T, min(len(b.waiting), maxCount))
 	for i := range items {
 		next := b.waiting.removeFirst()
 		items[i] = next.Item

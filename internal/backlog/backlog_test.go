@@ -11,6 +11,8 @@ import (
 	_ "github.com/quorumlock/redlock/internal/racecrash" // bubbles, and -race
 )
 
+const maxLocksPerBundle = 256
+
 // recorder logs what a Backlog does, with the time.
 type recorder struct {
 	began time.Time
@@ -44,7 +46,7 @@ func (r *recorder) makeBundles(names []string) []Bundle {
 func play(t *testing.T, want string, f func(*Backlog[string], *recorder)) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &recorder{began: time.Now()}
-		f(New(time.Now, r.makeBundles, func(overloaded bool) { r.record(overloaded) }), r)
+		f(New(time.Now, func() int { return maxLocksPerBundle }, r.makeBundles, func(overloaded bool) { r.record(overloaded) }), r)
 		time.Sleep(time.Minute)
 		synctest.Wait()
 		if got := fmt.Sprint(r.log); got != want {

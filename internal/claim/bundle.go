@@ -16,6 +16,19 @@ import (
 // shard, and together they must not take so long that the Locker counts as overloaded.
 const checksPerNodeTimeout = 20
 
+// maxLocksPerScript limits the renewals in one request, whose script blocks the node for other clients.
+const maxLocksPerScript = 256
+
+// MaxBundleSize returns how many extensions may be sent together. Where each needs a request of its own, a full bundle has
+// fewer, so that its cost is the same. Otherwise one bundle would take all the room that the backlog has in flight, and the
+// renewal of a short lock would wait behind twice as many requests.
+func MaxBundleSize(group *broadcast.Group) int {
+	if canCombineExtensions(group) {
+		return maxLocksPerScript
+	}
+	return protocol.Cost(maxLocksPerScript)
+}
+
 // SplitIntoBundles divides extensions that NewExtensionLocked or NewCheckLocked have just prepared into bundles for
 // SendBundle. It reorders bids. The bundle with the shortest TTLs is the first, and usually the only one.
 func SplitIntoBundles(bids []*Bid) (bundles [][]*Bid) {
@@ -118,10 +131,15 @@ func hasManyServers(group *broadcast.Group) bool {
 	return slices.ContainsFunc(group.OwnedNodes, func(n *node.Redis) bool { return !n.HasOneServer() })
 }
 
+// canCombineExtensions reports whether the nodes take a protocol.ExtendMany. A user's nodes do not know the request, and
+// a cluster, a Ring or a proxy has its keys on several servers.
+func canCombineExtensions(group *broadcast.Group) bool {
+	return len(group.OwnedNodes) > 0 && !hasManyServers(group)
+}
+
 // splitOffSingles separates the extensions that can be combined into one request from those that need their own.
 func splitOffSingles(group *broadcast.Group, bids []*Bid) (combined, single []*Bid) {
-	// A user's nodes do not know the request, and a cluster, a Ring or a proxy has its keys on several servers.
-	if len(group.OwnedNodes) == 0 || hasManyServers(group) {
+	if !canCombineExtensions(group) {
 		return nil, bids
 	}
 	combined = make([]*Bid, 0, len(bids))

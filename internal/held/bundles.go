@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/backlog"
+	"github.com/quorumlock/redlock/internal/broadcast"
 	"github.com/quorumlock/redlock/internal/claim"
 )
 
@@ -15,6 +16,11 @@ type dueRenewal struct {
 
 // prepareRenewal makes the request for a renewal that is due, or returns nil. The caller holds the lock's mutex.
 type prepareRenewal func(l *Lock, now time.Time) *claim.Bid
+
+func newBacklog(group *broadcast.Group, setOverloaded func(bool)) *backlog.Backlog[dueRenewal] {
+	maxBundleSize := func() int { return claim.MaxBundleSize(group) }
+	return backlog.New(group.Clock.Now, maxBundleSize, makeBundles, setOverloaded)
+}
 
 func (t *Table) onRenewalsDue(due []*Lock) {
 	t.addToBacklog(due, (*Lock).newRenewalLocked, func(l *Lock) time.Duration { return l.ttl })

@@ -84,7 +84,7 @@ func NewTable(
 		waiters:               waiters,
 		freeSlots:             freeSlots,
 		expiries:              timers.New(group.Clock, heartbeat, onExpiriesDue),
-		backlog:               backlog.New(group.Clock.Now, makeBundles, setOverloaded),
+		backlog:               newBacklog(group, setOverloaded),
 		renewalRoundingOrigin: group.Clock.Now(),
 		locksByValue:          make(map[string]*Lock),
 	}
