@@ -73,3 +73,27 @@ func TestDropIdleEmptiesThePool(t *testing.T) {
 		}
 	})
 }
+
+// go-redis gives each client a label in its metrics, so their number must not grow while a node is down or unfit.
+func TestFailedConnectionsShareTheirClient(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := testnode.New(t, testnode.Piped())
+		options := server.Options()
+		sockets := countOpenSockets(options)
+		client := adapt(t, redis.NewClient(options), time.Second).(*ownConnectionsClient)
+		clients := make(map[*socketClient]bool)
+		connectAndDiscard := func() {
+			conn := client.Connect()
+			_, _ = send(t, conn, "ping")
+			clients[conn.(*dedicatedConn).client] = true
+			conn.Close(false)
+		}
+		connectAndDiscard()
+		connectAndDiscard()
+		want(t, "open sockets", sockets.Load(), 0)
+		server.Kill()
+		connectAndDiscard()
+		connectAndDiscard()
+		want(t, "clients", len(clients), 1)
+	})
+}
