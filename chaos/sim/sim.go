@@ -36,7 +36,7 @@ import (
 // Result is what became of a plan.
 type Result struct {
 	stage.Result                // with records in order of their ends
-	Seen         map[string]int // what the tier sim went through that its history does not show
+	Seen         map[string]int // what the run went through that its history does not show
 }
 
 // Run plays a plan in a bubble of its own, on the fleet of its tier.

@@ -24,7 +24,8 @@ func fraction(words ...uint64) float64 { return float64(mix(words...)>>11) / (1 
 
 // weather is how a link behaves all along, apart from the faults of the plan.
 type weather struct {
-	base    float64 // ns, one way, at best
+	base    float64 // ns, one way, on average
+	jitter  float64 // share of base that varies from trip to trip
 	loss    float64 // share of requests, and of replies, that are lost or much too late
 	doubles float64 // share of requests that arrive twice
 	rto     int64   // ns until TCP sends again
@@ -47,6 +48,8 @@ func forecast(p fault.Plan, process int, id uint64) weather {
 	w := weather{
 		base: ttl * (0.0005 + 0.004*link(1)*fraction(p.Seed, 1, 4)), rto: int64(ttl * (0.2 + 0.4*fraction(p.Seed, 4, 4))), span: 2 * ttl,
 	}
+	// The transport takes much jitter for a busy server, and then seldom has several batches in flight.
+	w.jitter = []float64{0.5, 0.1}[mix(p.Seed, 5, 4)%2]
 	if p.Work == fault.DeadlinesWork {
 		w.base = ttl * 0.0045 // All links are as slow as any can be, so that several calls give up within a round trip.
 	}
@@ -107,7 +110,18 @@ func (w *weather) twice(draw uint64) (after int64, again bool) {
 }
 
 // trip is a latency with a long tail.
-func (w *weather) trip(luck float64) int64 { return int64(w.base * (0.5 - 0.5*math.Log(1-luck))) }
+func (w *weather) trip(luck float64) int64 {
+	return int64(w.base * (1 - w.jitter - w.jitter*math.Log(1-luck)))
+}
+
+// writeTime is how long a batch takes to get into its socket. Most take no time. One in eight takes up to half a trip,
+// as with a slow hook or a goroutine that has to wait for a processor.
+func (w *weather) writeTime(draw uint64) int64 {
+	if mix(draw, 9)%8 > 0 {
+		return 0
+	}
+	return int64(fraction(draw, 10) * w.base / 2)
+}
 
 // fair says whether there is no weather but latency: what is in the way of clients is
 // in the plan then, and in its history. So it is with a blackout, with maintenance, and where the plan asks for it.
