@@ -67,6 +67,8 @@ type world struct {
 	peers *node.Peers
 	// dial, if set, returns the Redis client for a node. Its argument counts from 0.
 	dial func(node int) redis.UniversalClient
+	// distant, if set, takes the place of go-redis on the way to the last node.
+	distant *distantServer
 }
 
 func newWorld(t *testing.T, ttl time.Duration, opts ...redlocktest.Option) *world {
@@ -118,7 +120,12 @@ func (w *world) locker() (*redlock.Locker, links) {
 		if w.dial != nil {
 			rc = w.dial(i)
 		}
-		l := &link{Node: w.node(rc), timeout: w.TTL / 20, suspended: &w.suspended}
+		l := &link{timeout: w.TTL / 20, suspended: &w.suspended}
+		if w.distant != nil && i == nodes-1 {
+			l.Node = w.distantNode()
+		} else {
+			l.Node = w.node(rc)
+		}
 		w.links = append(w.links, l)
 		list = append(list, l)
 		if w.subscribes {

@@ -1,0 +1,46 @@
+package controls
+
+import "github.com/quorumlock/redlock/chaos/check"
+
+// windowControls break the rules by which several batches on one connection have the effect of one long batch.
+var windowControls = []Control{
+	{
+		Name:   "written in any order",
+		Breaks: "a batch leaves only when the one before it has been written",
+		By:     check.Left,
+		Search: sim,
+		Edits: []Edit{
+			replace("internal/transport/pace.go", "== stageAwaitingResults",
+				"== stageAwaitingResults || win.last().stage == stageWriting"),
+		},
+	},
+	{
+		Name:   "delivered in any order",
+		Breaks: "a batch is completed only when all earlier ones have been delivered",
+		By:     check.Left,
+		Search: sim,
+		Edits: []Edit{
+			replace("internal/transport/roundtrip.go", "!w.awaitTurn(connErr)", "false"),
+		},
+	},
+	{
+		Name:   "resent alone",
+		Breaks: "a batch absorbs the later ones before any of its requests is sent again",
+		By:     check.Left,
+		Search: sim,
+		Edits: []Edit{
+			replace("internal/transport/window.go", "w.window.last() != w", "false"),
+		},
+	},
+	{
+		// After a broken connection, "resent alone" keeps the order: each later batch fails too, and is repeated in its
+		// turn. What can then run after a release is the first copy of its acquire.
+		Name:   "first copy forgotten",
+		Breaks: "an acquire that is repeated on a new connection may still arrive on the old one, so its release is repeated",
+		By:     check.Left,
+		Search: sim,
+		Edits: []Edit{
+			replace("internal/transport/repeat.go", "c.repeated && c.maySetKey()", "false"),
+		},
+	},
+}
