@@ -284,3 +284,9 @@ func GrantedIf(condition bool) quorum.Vote {
 	}
 	return quorum.Refused
 }
+
+// ReplyHandler receives the replies of several nodes to one request. Unlike a function for each node, it needs no
+// allocation.
+type ReplyHandler interface {
+	HandleReply(nodeIndex int, reply Reply)
+}

@@ -1,8 +1,10 @@
 package transport
 
 import (
+	"slices"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
 )
@@ -29,7 +31,9 @@ func (w *worker) takeBatchLocked() {
 	w.fillBatchLocked(&n.priorityRenewals, maxBatchSize-min(len(n.queue), minOrdinaryCallsPerBatch))
 	// The last renewal may have been large enough to fill the places of the ordinary queue too.
 	w.fillBatchLocked(&n.queue, max(maxBatchSize, w.batchCost+minOrdinaryCallsPerBatch))
-	w.moveReleasesFirst()
+	if len(w.batch) > 1 {
+		w.moveReleasesFirst()
+	}
 }
 
 // enterWindowLocked makes the batch of the starting worker the last of the window.
@@ -74,7 +78,7 @@ func (w *worker) fillBatchLocked(queue *callQueue, size int) {
 		c := (*queue)[taken]
 		switch {
 		case c.cancelledBeforeSend:
-			c.recycle()
+			n.recycleLocked(c)
 		case c.isObsoleteForce():
 			n.failCallLocked(c, nodeerror.ErrWithdrawn, false, time.Now())
 		case clientClosed && c.takesOrExtends():
@@ -95,13 +99,18 @@ func (w *worker) fillBatchLocked(queue *callQueue, size int) {
 // an acquire may find its key just released. Requests for different values may safely run in any order. The batch
 // is left as it is if it has other operations, or if a release would overtake its own acquire.
 func (w *worker) moveReleasesFirst() {
-	clear(w.batchAcquireValues)
-	for _, c := range w.batch {
+	// A release is compared with the acquires before it only if one of those may have its key.
+	var hasAcquire [keyspace.CounterCount]bool
+	for i, c := range w.batch {
+		keyHash := protocol.Prepared(c.req).KeyHash
 		switch c.req.Op {
 		case protocol.OpAcquire:
-			w.batchAcquireValues[c.req.Value] = struct{}{}
+			hasAcquire[keyHash] = true
 		case protocol.OpRelease:
-			if _, followsOwnAcquire := w.batchAcquireValues[c.req.Value]; followsOwnAcquire {
+			isOwnAcquire := func(earlier *call) bool {
+				return earlier.req.Op == protocol.OpAcquire && earlier.req.Value == c.req.Value
+			}
+			if hasAcquire[keyHash] && slices.ContainsFunc(w.batch[:i], isOwnAcquire) {
 				return
 			}
 		default:

@@ -49,7 +49,7 @@ func (n *Node) beginFlush() (replied <-chan struct{}, count int) {
 			continue
 		}
 		if !c.sent {
-			c.req.Decided = nil // A slow node would put the release off, and there may be no later time.
+			c.ownRequest().Decided = nil // A slow node would put the release off, and there may be no later time.
 		}
 		c.signalAfterReply(signals)
 		n.armTimeoutLocked(n.callDeadlineLocked(c))
@@ -60,13 +60,14 @@ func (n *Node) beginFlush() (replied <-chan struct{}, count int) {
 
 // signalAfterReply has the reply to a call also send a signal, for which the channel must have room.
 func (c *call) signalAfterReply(signals chan<- struct{}) {
-	onReply := c.onReply
-	c.onReply = func(reply protocol.Reply) {
-		if onReply != nil {
-			onReply(reply)
+	handler := c.handler
+	nodeIndex := c.nodeIndex
+	c.handler = replyFunc(func(reply protocol.Reply) {
+		if handler != nil {
+			handler.HandleReply(nodeIndex, reply)
 		}
 		signals <- struct{}{}
-	}
+	})
 }
 
 // skipWorkerIfBlockedFor lets the other workers go on, if the first has been delivering its replies for that long. It

@@ -12,7 +12,7 @@ import (
 // A server that answers with a passing error has not looked at the key, so the bound on late acquires does not apply.
 func TestReleaseThatTheServerPutsOffIsRepeatedWhileTheKeyMayLive(t *testing.T) {
 	simulated(t, func(s *subject) {
-		release := &call{req: protocol.Release{Key: "k", Value: "mine", RepeatFor: time.Hour}.Request()}
+		release := &call{req: new(protocol.Release{Key: "k", Value: "mine", RepeatFor: time.Hour}.Request())}
 		loading := protocol.Reply{Vote: quorum.Unknown, Sent: true, Err: errors.New("LOADING")}
 		isRepeatedAfter := func(d time.Duration) bool {
 			s.locked(func() { s.handleReleaseReplyLocked(release, loading, time.Now().Add(d)) })

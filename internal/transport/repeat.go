@@ -80,6 +80,7 @@ func (w *worker) markAsRepeated() (active bool) {
 	for i, c := range w.batch {
 		c.repeated = !wire.HasResult(w.results[i])
 		n.discountStall(c, latest(w.takenAt, c.queuedAt)) // The call may come from a later batch.
+		w.requests[i] = c.req
 		if c.repeated && c.maySetKey() {
 			c.otherRequestMaySetValue = true
 			firstCopy := &call{req: c.req, sent: true, otherRequestMaySetValue: true}

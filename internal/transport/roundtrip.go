@@ -33,7 +33,7 @@ func (w *worker) sendFirstPass() error {
 		}
 	}
 	for _, c := range w.batch {
-		w.requests = append(w.requests, &c.req)
+		w.requests = append(w.requests, c.req)
 	}
 	w.results = append(w.results, make([]wire.Result, len(w.batch))...)
 	return w.sendPass(w.requests, w.results, w.pipeline.firstEncoding())
@@ -72,7 +72,7 @@ func (w *worker) dropUnsendableCalls() (anyLeft bool) {
 	}
 	w.stage = stageWriting
 	w.batch = slices.DeleteFunc(w.batch, func(c *call) bool {
-		err := checkPlacement(n.Placement(), &c.req)
+		err := checkPlacement(n.Placement(), c.req)
 		permanent := err != nil
 		if c.isObsoleteForce() || c.givenUpDuringHandshake {
 			err = nodeerror.ErrWithdrawn

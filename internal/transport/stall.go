@@ -93,7 +93,7 @@ func (n *Node) patienceOf(c *call) *protocol.Patience {
 	if !n.waitsOutStalls() {
 		return nil
 	}
-	return protocol.PatienceOf(&c.req)
+	return protocol.PatienceOf(c.req)
 }
 
 // isSilence reports whether an error says that the server has not answered in time.
@@ -143,7 +143,8 @@ func (n *Node) discountStall(c *call, waitingSince time.Time) {
 	if waited <= n.options.Timeout {
 		return
 	}
-	c.req.Live = max(c.req.Live-waited, time.Millisecond)
+	req := c.ownRequest()
+	req.Live = max(req.Live-waited, time.Millisecond)
 }
 
 // latest returns the later of two times.

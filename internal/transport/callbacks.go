@@ -1,0 +1,64 @@
+package transport
+
+import (
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/quorum"
+)
+
+// replyCallback is a callback with its argument, which waits until Node.mu is released.
+type replyCallback struct {
+	handler   protocol.ReplyHandler
+	nodeIndex int
+	// reply is nil for a plain grant, which consists of its token. Most replies are such, and a Reply is large.
+	reply *protocol.Reply
+	token uint64
+}
+
+// replyLocked schedules the reply to a call. A call gets one reply, and further ones are ignored.
+func (n *Node) replyLocked(c *call, reply protocol.Reply) {
+	if c.handler == nil {
+		return
+	}
+	callback := replyCallback{handler: c.handler, nodeIndex: c.nodeIndex, token: reply.Token}
+	c.handler = nil
+	grantsOnlyToken := c.req.Op == protocol.OpAcquire || c.req.Op == protocol.OpRelease
+	if isPlainGrant := grantsOnlyToken && reply.Vote == quorum.Granted && reply.Sent && !c.repeated; !isPlainGrant {
+		reply.Permanent = n.isPermanent(&reply)
+		reply.Repeated = c.repeated
+		callback.reply = new(reply)
+	}
+	n.callbacksAfterUnlock = append(n.callbacksAfterUnlock, callback)
+}
+
+// afterUnlockLocked schedules a callback to run after n.mu is released. It runs in order with the replies.
+func (n *Node) afterUnlockLocked(callback func()) {
+	handler := replyFunc(func(protocol.Reply) { callback() })
+	n.callbacksAfterUnlock = append(n.callbacksAfterUnlock, replyCallback{handler: handler})
+}
+
+// unlockAndRunCallbacks releases n.mu, and then runs the scheduled callbacks.
+func (n *Node) unlockAndRunCallbacks() {
+	// A few callbacks are copied to the stack, so that n.callbacksAfterUnlock keeps its memory.
+	var onStack [2]replyCallback
+	deliveries := onStack[:0]
+	if len(n.callbacksAfterUnlock) > len(onStack) {
+		deliveries = n.callbacksAfterUnlock
+		n.callbacksAfterUnlock = nil
+	} else {
+		deliveries = append(deliveries, n.callbacksAfterUnlock...)
+		clear(n.callbacksAfterUnlock)
+		n.callbacksAfterUnlock = n.callbacksAfterUnlock[:0]
+	}
+	n.mu.Unlock()
+	runReplyCallbacks(deliveries)
+}
+
+func runReplyCallbacks(deliveries []replyCallback) {
+	for _, d := range deliveries {
+		if d.reply == nil {
+			d.handler.HandleReply(d.nodeIndex, protocol.Reply{Vote: quorum.Granted, Sent: true, Token: d.token})
+		} else {
+			d.handler.HandleReply(d.nodeIndex, *d.reply)
+		}
+	}
+}
