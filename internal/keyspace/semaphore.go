@@ -33,6 +33,9 @@ func Slot(family string, slot int) string { return family + ":" + strconv.Itoa(s
 // ParseSlot is the reverse of [Slot]. If the key is not that of a slot, ParseSlot returns the key
 // itself and false. A slot number that overflows an int is returned as -1, which no semaphore has.
 func ParseSlot(key string) (family string, slot int, ok bool) {
+	if !strings.Contains(key, semaphoreFamilySuffix) {
+		return key, 0, false // Most keys end here, and the search for digits is slow.
+	}
 	beforeDigits := strings.TrimRight(key, "0123456789")
 	digits := key[len(beforeDigits):]
 	if digits == "" || !strings.HasSuffix(beforeDigits, semaphoreFamilySuffix+":") || !hasHashTag(key) {

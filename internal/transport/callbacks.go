@@ -19,15 +19,16 @@ func (n *Node) replyLocked(c *call, reply protocol.Reply) {
 	if c.handler == nil {
 		return
 	}
-	callback := replyCallback{handler: c.handler, nodeIndex: c.nodeIndex, token: reply.Token}
+	reply.Permanent = n.isPermanent(&reply)
+	reply.Repeated = c.repeated
+	n.callbacksAfterUnlock = append(n.callbacksAfterUnlock, replyCallback{handler: c.handler, nodeIndex: c.nodeIndex, reply: new(reply)})
 	c.handler = nil
-	grantsOnlyToken := c.req.Op == protocol.OpAcquire || c.req.Op == protocol.OpRelease
-	if isPlainGrant := grantsOnlyToken && reply.Vote == quorum.Granted && reply.Sent && !c.repeated; !isPlainGrant {
-		reply.Permanent = n.isPermanent(&reply)
-		reply.Repeated = c.repeated
-		callback.reply = new(reply)
-	}
-	n.callbacksAfterUnlock = append(n.callbacksAfterUnlock, callback)
+}
+
+// replyWithPlainGrantLocked is replyLocked for a call that is still unanswered, and a grant that has only a token.
+func (n *Node) replyWithPlainGrantLocked(c *call, token uint64) {
+	n.callbacksAfterUnlock = append(n.callbacksAfterUnlock, replyCallback{handler: c.handler, nodeIndex: c.nodeIndex, token: token})
+	c.handler = nil
 }
 
 // afterUnlockLocked schedules a callback to run after n.mu is released. It runs in order with the replies.

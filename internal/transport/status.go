@@ -104,6 +104,9 @@ func (r *statusReporter) recordAnsweredBatch(now time.Time) {
 	}
 }
 
+// isVoting reports whether the node was last reported neither as down nor as abstaining.
+func (r *statusReporter) isVoting() bool { return !r.isDown() && r.abstention == nil }
+
 func (r *statusReporter) isDown() bool { return len(r.downCauses) > 0 }
 
 // abstentionOf returns the reason to report if the error of a reply says that the node declines to vote.

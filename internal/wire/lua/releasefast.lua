@@ -24,7 +24,8 @@ local function release_fast()
     return nil
   end
   local holders = read_holders(#keys)
-  local replies = {}
+  -- This list takes over the memory of the first, because growing a table is slow.
+  local replies = queues
   for i = 1, #keys do
     if holders[i] ~= argv[2 * i - 1] then
       return nil
