@@ -20,8 +20,8 @@ type Tally struct {
 	// Votes has the vote of each node.
 	Votes []quorum.Vote
 
-	// Replies has the reply of each node. A reply is zero if it has not arrived, or if it was a grant
-	// that the broadcast dropped (DropPlainGrants).
+	// Replies has the reply of each node. A reply is zero if it has not arrived, or if the broadcast has
+	// dropped it (DropPlainGrants).
 	Replies []node.Reply
 
 	group *Group
