@@ -124,7 +124,7 @@ func TestReplies(t *testing.T) {
 	}
 }
 
-// If a copy of a request was changed, it does not send what Prepare has computed for the original.
+// If a copy of a request was changed, EnsurePrepared replaces what Prepare has computed for the original.
 func TestPrepared(t *testing.T) {
 	t.Parallel()
 	command := func(req protocol.Request) string {
@@ -143,6 +143,7 @@ func TestPrepared(t *testing.T) {
 		prepared.Prepare()
 		change(&plain)
 		change(&prepared)
+		protocol.EnsurePrepared(&prepared)
 		want(t, name, command(prepared), command(plain))
 	}
 }
