@@ -2,6 +2,7 @@ package transport
 
 import (
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -16,41 +17,31 @@ type socketWriteState struct {
 	// nextWriteIsBatch is true if the next write that a driver.WriteReporter reports carries a batch of requests rather
 	// than a handshake. It is used without Node.mu.
 	nextWriteIsBatch atomic.Bool
-	// progress is closed by signalWriteProgressLocked. It is nil while nobody waits for that.
-	progress chan struct{}
+	// progress wakes the callers of AwaitReleaseWritten, and waitingCallers counts them.
+	progress       sync.Cond
+	waitingCallers int
 }
 
 // AwaitReleaseWritten waits until the release of a value has been written to the socket. If the client
 // does not report its writes, it waits for the reply instead. It does not wait for a release that stays
 // queued behind unanswered requests, nor for a node that has long been silent, and never longer than a node timeout.
 func (n *Node) AwaitReleaseWritten(value string) {
-	progress := n.watchImminentRelease(value)
-	if progress == nil {
-		return
-	}
-	timeout := time.After(n.options.Timeout) // Making a new connection may take longer.
-	for progress != nil {
-		select {
-		case <-progress:
-			progress = n.watchImminentRelease(value)
-		case <-timeout:
-			return
-		}
-	}
-}
-
-// watchImminentRelease returns nil unless the release of a value is about to be written. The channel is closed when
-// that may have changed.
-func (n *Node) watchImminentRelease(value string) <-chan struct{} {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if !n.isReleaseImminentLocked(value) || n.failsFastLocked(time.Now()) {
-		return nil
+	var deadline time.Time
+	for n.isReleaseImminentLocked(value) {
+		now := n.monotonicNow()
+		if deadline.IsZero() {
+			deadline = now.Add(n.options.Timeout) // Making a new connection may take longer.
+		}
+		if !now.Before(deadline) || n.failsFastLocked(now) {
+			return
+		}
+		n.armTimeoutLocked(deadline)
+		n.socketWrite.waitingCallers++
+		n.socketWrite.progress.Wait()
+		n.socketWrite.waitingCallers--
 	}
-	if n.socketWrite.progress == nil {
-		n.socketWrite.progress = make(chan struct{})
-	}
-	return n.socketWrite.progress
 }
 
 // isReleaseImminentLocked reports whether the release of a value is in a batch that is being written, or in the next
@@ -65,13 +56,9 @@ func (n *Node) isReleaseImminentLocked(value string) bool {
 	return nextBatchIsDue && n.queue.nextBatchContains(isRelease)
 }
 
-// signalWriteProgressLocked wakes the callers of AwaitReleaseWritten, because a batch was written or will not be.
-func (n *Node) signalWriteProgressLocked() {
-	if n.socketWrite.progress != nil {
-		close(n.socketWrite.progress)
-		n.socketWrite.progress = nil
-	}
-}
+// signalWriteProgressLocked wakes the callers of AwaitReleaseWritten, because a batch was written or will not be, or their
+// time may be over.
+func (n *Node) signalWriteProgressLocked() { n.socketWrite.progress.Broadcast() }
 
 // handleWritten is called by a driver.DuplexConn when it has written the worker's pipeline.
 func (w *worker) handleWritten() {
