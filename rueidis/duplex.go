@@ -20,7 +20,8 @@ import (
 // connection that goes on. Instead a timer discards the setup, which ends all pipelines and closes the socket.
 //
 // A context that can be cancelled but has no deadline also makes the library write and read in goroutines of its own from
-// the start. Otherwise it would not write a second pipeline until the first is answered, and Unlock would wait for that.
+// the start. Otherwise it would not write a second pipeline until the first is answered, and Unlock would wait for that:
+// on a server that hangs, for a whole time-out. The library cannot leave its synchronous mode in the middle of a read.
 type duplexConn struct {
 	owner *client
 	// setup has made the connection. It is nil until the connection is used.

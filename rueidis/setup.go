@@ -29,6 +29,8 @@ const maxLateSetupAge = 5 * time.Second
 // waits for a server is cancelled with its request, because a new connection notices the server's return sooner.
 type setup struct {
 	owner *client
+	// subscribes is true if the client is for a subscription, and false if it is for requests.
+	subscribes bool
 	// ctx ends when the setup is given up, which closes its sockets.
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -55,7 +57,7 @@ type setup struct {
 
 // startSetup begins to connect. stepTimeout limits each wait for a server.
 func (c *client) startSetup(stepTimeout time.Duration, subscribes bool) *setup {
-	s := &setup{owner: c, finished: make(chan struct{})}
+	s := &setup{owner: c, subscribes: subscribes, finished: make(chan struct{})}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 
 	o := c.option
@@ -139,6 +141,9 @@ func (s *setup) dial(_ context.Context, addr string, d *net.Dialer, t *tls.Confi
 	context.AfterFunc(s.ctx, func() { _ = conn.Close() })
 	if isSentinel {
 		return conn, nil
+	}
+	if !s.subscribes {
+		conn = &replyLimitConn{Conn: conn}
 	}
 	conn = readErrorConn{Conn: conn, readErr: &s.readErr}
 	return watchedConn{Conn: conn, watcher: &s.writes}, nil

@@ -28,8 +28,8 @@ var names = strings.NewReplacer(
 
 func TestSameAsRueidis(t *testing.T) {
 	files := []string{
-		"borrowed.go", "client.go", "duplex.go", "options.go", "results.go", "setup.go", "writes.go",
-		"borrowed_test.go", "client_test.go", "setup_test.go", "writes_test.go",
+		"borrowed.go", "client.go", "duplex.go", "options.go", "replies.go", "results.go", "setup.go", "writes.go",
+		"borrowed_test.go", "client_test.go", "replies_test.go", "setup_test.go", "writes_test.go",
 	}
 	for _, file := range files {
 		theirs, err := os.ReadFile("../rueidis/" + file)
