@@ -46,6 +46,7 @@ func (w *worker) enterWindowLocked() {
 	w.window = win
 	w.conn = win.conn
 	w.stage = stageWriting
+	w.isWritten = false
 	w.takenAt = n.monotonicNow()
 	w.longestRoundTrip = 0
 	if len(w.batch) == 0 {

@@ -9,7 +9,8 @@ import (
 type replyCallback struct {
 	handler   protocol.ReplyHandler
 	nodeIndex int
-	// reply is nil for a plain grant, which consists of its token. Most replies are such, and a Reply is large.
+	// reply is nil for a plain grant, which consists of its token. Most replies are such, and a Reply is large. It is
+	// also nil for a callback that takes no reply.
 	reply *protocol.Reply
 	token uint64
 }

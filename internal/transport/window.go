@@ -203,6 +203,7 @@ func (w *worker) absorbLaterBatches(ownErr error) (active bool, connErr error) {
 		w.batch = append(w.batch, next.batch...)
 		w.requests = append(w.requests, next.requests...)
 		w.results = append(w.results, next.results...)
+		w.isWritten = w.isWritten && next.isWritten
 		w.newestQueuedAt = latest(w.newestQueuedAt, next.newestQueuedAt)
 		w.longestRoundTrip = max(w.longestRoundTrip, next.longestRoundTrip)
 		next.removeFromWindowLocked()

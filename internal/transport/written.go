@@ -49,7 +49,7 @@ func (n *Node) AwaitReleaseWritten(value string) {
 func (n *Node) isReleaseImminentLocked(value string) bool {
 	win := n.window
 	isRelease := func(c *call) bool { return protocol.IsRelease(c.req.Op) && c.req.Value == value }
-	if !win.isEmpty() && win.last().stage <= stageWriting && slices.ContainsFunc(win.last().batch, isRelease) {
+	if !win.isEmpty() && !win.last().isWritten && slices.ContainsFunc(win.last().batch, isRelease) {
 		return true
 	}
 	nextBatchIsDue := n.workerIsStarting || !win.isEmpty() && win.oldestUnanswered() == nil
@@ -81,12 +81,12 @@ func (n *Node) handleWrite() {
 	}
 }
 
-// markWrittenLocked records that the first pipeline of the batch has been written. The next batch may then follow.
+// markWrittenLocked records that a pipeline of the batch has been written. After the first, the next batch may follow.
 func (w *worker) markWrittenLocked() {
-	if w.stage != stageWriting {
-		return
-	}
-	w.stage = stageAwaitingResults
+	w.isWritten = true
 	w.node.signalWriteProgressLocked()
-	w.node.startWorkerLocked()
+	if w.stage == stageWriting {
+		w.stage = stageAwaitingResults
+		w.node.startWorkerLocked()
+	}
 }

@@ -1,0 +1,89 @@
+package transport
+
+import (
+	"reflect"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/quorum"
+)
+
+// sendShared sends a request as a broadcast does. The result waits for the reply, and checks that the request is unchanged.
+func (s *subject) sendShared(req protocol.Request) (await func() protocol.Reply) {
+	req.Prepare()
+	original := req
+	replies := make(chan protocol.Reply, 1)
+	s.SendShared(&req, time.Now(), replyFunc(func(reply protocol.Reply) { replies <- reply }), 0)
+	return func() protocol.Reply {
+		s.t.Helper()
+		reply := <-replies
+		want(s.t, "the shared request is unchanged", reflect.DeepEqual(req, original), true)
+		return reply
+	}
+}
+
+// occupy pauses the server with a batch in flight, so that later calls stay queued.
+func (s *subject) occupy() {
+	s.do("acquire k mine -> granted")
+	s.do("pause")
+	s.do("& inspect other")
+	s.do("sleep 1ms")
+}
+
+func TestLongQueueLeavesASharedRepairUnchanged(t *testing.T) {
+	t.Parallel()
+	simulated(t, func(s *subject) {
+		s.occupy()
+		for range maxQueueLengthToRestoreKeys + 1 {
+			s.Send(s.request(split("inspect other")), nil)
+		}
+		await := s.sendShared(s.request(split("extend missing mine repair")))
+		s.do("continue")
+		want(s.t, "vote", await().Vote, quorum.Refused)
+	})
+}
+
+func TestStallLeavesASharedExpireUnchanged(t *testing.T) {
+	t.Parallel()
+	simulated(t, func(s *subject) {
+		s = s.another("stall=1s")
+		s.occupy()
+		expire := protocol.Expire{Key: "k", Value: "mine", RepeatFor: time.Minute, Placeholder: "kept", PlaceholderTTL: time.Second}
+		req := expire.Request()
+		protocol.SetPatience(&req, &protocol.Patience{Limit: time.Second})
+		await := s.sendShared(req)
+		s.do("sleep 200ms")
+		s.do("continue")
+		want(s.t, "vote", await().Vote, quorum.Granted)
+		s.do("life k -> left=800ms")
+	})
+}
+
+func TestFlushLeavesASharedReleaseUnchanged(t *testing.T) {
+	t.Parallel()
+	simulated(t, func(s *subject) {
+		s.occupy()
+		await := s.sendShared(s.request(split("release k mine decided")))
+		s.beginFlush()
+		s.do("continue")
+		want(s.t, "vote", await().Vote, quorum.Granted)
+	})
+}
+
+// R7: the timer of a call that waits out a stall fires late, so the call behind it must set its own.
+func TestCallBehindOneThatWaitsOutAStallKeepsItsNodeTimeout(t *testing.T) {
+	t.Parallel()
+	simulated(t, func(s *subject) {
+		s = s.another("stall=2s")
+		s.occupy()
+		patient := s.request(split("inspect k"))
+		protocol.SetPatience(&patient, &protocol.Patience{Limit: time.Second})
+		s.Send(patient, func(protocol.Reply) {})
+		s.do("sleep 110ms")
+		began := time.Now()
+		s.sendShared(s.request(split("inspect k")))()
+		want(s.t, "waited", time.Since(began), exact)
+		s.do("continue")
+	})
+}
