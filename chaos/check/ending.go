@@ -127,6 +127,8 @@ const (
 	// nothing: an acquire and its release, and again where the votes were split; a place in a
 	// queue, taken and left; a token written back; what was lost, sent again.
 	perCall = 16
+	// perRetry is how many for a Resume that the client repeats: the request, its release, and that again for a late grant.
+	perRetry = 3
 	// perBeat is how many for each client in a beat: those who wait look once, and
 	// repeat what was not answered.
 	perBeat = 4
@@ -142,14 +144,16 @@ func (r run) cost() Result {
 		return found.into(Result{Name: "cost", Claim: C4, Waived: true})
 	}
 	calls := 0
+	retries := 0
 	for _, c := range r.of(history.Hold, history.Try, history.Fault) { // who was killed in a call has not recorded it
 		calls += max(1, c.Set)
+		retries += c.Retries
 	}
 	clients, beat := r.plan.Clients, min(longestBeat, max(r.plan.TTL/10, 1))
 	loads := r.of(history.Load) // none where it is not claimed
 	for _, l := range loads {
 		took := l.Return - l.Call
-		most := int64(perCall*(calls+clients)) + int64(perBeat*clients)*int64(took/beat+1)
+		most := int64(perCall*(calls+clients)+perRetry*retries) + int64(perBeat*clients)*int64(took/beat+1)
 		if l.Value > most && len(l.Nodes) > 0 {
 			found.add(TooMuch, about(l), "node %d had to run %d scripts within %v, for %d calls of %d clients: at most %d are allowed",
 				l.Nodes[0], l.Value, took, calls, clients, most)

@@ -113,6 +113,9 @@ type Record struct {
 	Permits int  `json:"permits,omitempty"`
 	Set     int  `json:"set,omitempty"`
 
+	// Retries is how often the client of a Hold or a Try has called Resume again, because there was no quorum.
+	Retries int `json:"retries,omitempty"`
+
 	// Of a Hold or a Try. Names are all names of a set. Once says that the call was not to
 	// wait, as TryLock. Granted is when the library granted the lock, if the call went on
 	// after that to move it to another process.

@@ -43,6 +43,7 @@ type How struct {
 	Pause   time.Duration // in the middle of that, as programs have it
 
 	granted *time.Time // If it is set, a move notes there when it had the lock.
+	retries *int       // If it is set, a move counts there how often it has repeated its Resume.
 }
 
 // Locker takes locks for a client. Refused says whether an error of Lock means
@@ -61,6 +62,7 @@ func (c *Client) Acquire(ctx context.Context, name string, how How) (Held, histo
 		r.Set = len(r.Names)
 	}
 	how.granted = new(time.Time)
+	how.retries = &r.Retries
 	patience, stop := c.withPatience(ctx)
 	defer stop()
 	r.Call = c.Log.Now()

@@ -111,5 +111,8 @@ func (r Redlock) move(ctx context.Context, name string, how How, k *redlock.Lock
 		if ctx.Err() != nil || !errors.Is(err, redlock.ErrNoQuorum) {
 			return nil, fmt.Errorf("%w, resume: %w", ErrDetached, err)
 		}
+		if how.retries != nil {
+			*how.retries++
+		}
 	}
 }
