@@ -77,6 +77,9 @@ func (w *worker) fillBatchLocked(queue *callQueue, size int) {
 	taken := 0
 	for ; taken < len(*queue) && w.batchCost < size; taken++ {
 		c := (*queue)[taken]
+		if w.wouldRepeatResumeScriptLocked(c) {
+			break
+		}
 		switch {
 		case c.cancelledBeforeSend:
 			n.recycleLocked(c)
@@ -94,6 +97,18 @@ func (w *worker) fillBatchLocked(queue *callQueue, size int) {
 		}
 	}
 	queue.removeFirst(taken)
+}
+
+// wouldRepeatResumeScriptLocked reports whether a call is a Resume that should wait for an earlier one of the batch to load
+// their script. Each would carry that large script, and a full batch of them could outlast the node timeout.
+func (w *worker) wouldRepeatResumeScriptLocked(c *call) bool {
+	isResume := func(c *call) bool { return c.req.Op == protocol.OpResume }
+	if !isResume(c) {
+		return false
+	}
+	win := w.node.window
+	isLoaded := win.conn != nil && !win.mustReconnect && win.conn.loadedScripts[protocol.OpResume].Load()
+	return !isLoaded && slices.ContainsFunc(w.batch, isResume)
 }
 
 // moveReleasesFirst puts the releases of a batch before its acquires. Each kind then needs only one command, and
