@@ -3,7 +3,7 @@ module github.com/quorumlock/redlock/rueidis
 go 1.26.0
 
 require (
-	github.com/quorumlock/redlock v0.0.0-20261230015759-3794a4428415
+	github.com/quorumlock/redlock v0.0.0-20261230023939-5df98f76edd7
 	github.com/redis/rueidis v1.0.79
 )
 
