@@ -41,12 +41,16 @@ type outcome struct {
 
 // send puts a batch on the wire.
 func (b *batch) send() {
-	c, now := b.conn, b.n.now()
+	c := b.conn
+	now := b.n.now()
 	if c.m == nil {
-		c.m, c.resets = b.m, b.resets
+		c.m = b.m
+		c.resets = b.resets
 	}
-	if b.era, b.sentAt = b.resets, now; b.p.dead() {
-		return // and nobody knows of it
+	b.era = b.resets
+	b.sentAt = now
+	if b.p.dead() {
+		return // The batch of a killed process reaches nobody.
 	}
 	b.draw = mix(b.n.plan.Seed, b.id, uint64(now), uint64(len(b.commands)), c.number)
 	there, lost := b.weather.there(b.draw)
@@ -81,8 +85,12 @@ func (b *batch) arrive() {
 }
 
 func (b *batch) execute() {
-	c, m := b.conn, b.conn.m
-	if c.boot = m.boot; b.n.reached(b, false) { // and the fault that was waiting for it has begun
+	c := b.conn
+	m := c.m
+	c.boot = m.boot
+	faultHasBegun := b.n.reached(b, false)
+	if faultHasBegun {
+		// The fault that was waiting for this batch may now be in its way.
 		b.arrive()
 		return
 	}
@@ -97,7 +105,9 @@ func (b *batch) execute() {
 		b.admitNext()
 		b.maybeDeliverAgain()
 	}
-	switch b.n.reached(b, true); {
+	// A fault that was waiting for the execution begins here, so it may keep the reply from leaving.
+	b.n.reached(b, true)
+	switch {
 	case b.extra || c.boot != m.boot:
 	case m.stopped:
 		m.later = append(m.later, func() { b.reply(answers) })

@@ -44,8 +44,10 @@ func Run(t *testing.T, p fault.Plan) (r Result) {
 	defer alone()()
 	synctest.Test(t, func(*testing.T) {
 		w := newWorld(p)
-		if r.Header, r.Err = w.run(); w.log != nil {
-			r.Records, r.Seen = slices.SortedFunc(slices.Values(w.log.Records()), byEnd), w.seen
+		r.Header, r.Err = w.run()
+		if w.log != nil {
+			r.Records = slices.SortedFunc(slices.Values(w.log.Records()), byEnd)
+			r.Seen = w.seen
 		}
 	})
 	return r

@@ -136,8 +136,12 @@ func (s *stack) connect(l *locker, opts []redlock.Option) (*redlock.Locker, func
 			}
 			return &pipe{Conn: c, s: s, p: l.p, node: i + 1, closed: make(chan struct{})}, nil
 		}
-		o.PoolSize, o.MaxRetries, o.ContextTimeoutEnabled = 4, -1, true
-		o.ReadBufferSize, o.WriteBufferSize = 4096, 4096 // a run makes hundreds of connections
+		o.PoolSize = 4
+		o.MaxRetries = -1
+		o.ContextTimeoutEnabled = true
+		// The buffers are small because a run makes hundreds of connections.
+		o.ReadBufferSize = 4096
+		o.WriteBufferSize = 4096
 		o.MaintNotificationsConfig = &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}
 		client := redis.NewClient(o)
 		if s.w.plan.Leases {

@@ -68,12 +68,18 @@ func forecast(p fault.Plan, process int, id uint64) weather {
 
 // strays is how much is lost, and how much arrives twice, in all of a plan.
 func strays(p fault.Plan) (loss, doubles float64) {
-	return []float64{0, 0, 0.003, 0.02}[int(fraction(p.Seed, 2, 4)*4)], []float64{0, 0.01}[int(fraction(p.Seed, 3, 4)*2)]
+	losses := []float64{0, 0, 0.003, 0.02}
+	doublings := []float64{0, 0.01}
+	loss = losses[int(fraction(p.Seed, 2, 4)*4)]
+	doubles = doublings[int(fraction(p.Seed, 3, 4)*2)]
+	return loss, doubles
 }
 
 func drawOutage(p fault.Plan, draw func(what uint64) float64) outage {
 	o := outage{from: int64(draw(3) * float64(p.Duration)), kind: fault.Cut}
-	if o.until = o.from + int64((0.1+2*draw(4))*float64(p.TTL)); draw(5) >= 0.7 {
+	length := int64((0.1 + 2*draw(4)) * float64(p.TTL))
+	o.until = o.from + length
+	if draw(5) >= 0.7 {
 		o.kind = fault.CutOut
 	} else if draw(6) >= 0.7 {
 		o.kind = fault.CutIn
@@ -93,9 +99,11 @@ func (w *weather) cuts(now int64) (c cuts) {
 // there is how long a request takes, or that it never arrives. One that was
 // lost and sent again takes long.
 func (w *weather) there(draw uint64) (ns int64, lost bool) {
-	if ns = w.trip(fraction(draw, 1)); fraction(draw, 2) >= w.loss {
+	ns = w.trip(fraction(draw, 1))
+	if fraction(draw, 2) >= w.loss {
 		return ns, false
-	} else if fraction(draw, 3) < 0.3 {
+	}
+	if fraction(draw, 3) < 0.3 {
 		return ns, true
 	}
 	return ns + w.rto + int64(fraction(draw, 4)*w.span), false
