@@ -155,8 +155,9 @@ func (r run) cost() Result {
 		took := l.Return - l.Call
 		most := int64(perCall*(calls+clients)+perRetry*retries) + int64(perBeat*clients)*int64(took/beat+1)
 		if l.Value > most && len(l.Nodes) > 0 {
-			found.add(TooMuch, about(l), "node %d had to run %d scripts within %v, for %d calls of %d clients: at most %d are allowed",
-				l.Nodes[0], l.Value, took, calls, clients, most)
+			found.add(TooMuch, about(l),
+				"node %d had to run %d scripts within %v, for %d calls and %d repeated Resumes of %d clients: at most %d are allowed",
+				l.Nodes[0], l.Value, took, calls, retries, clients, most)
 		}
 	}
 	if r.Cost && len(loads) == 0 {
