@@ -24,17 +24,21 @@ var windowControls = []Control{
 		},
 	},
 	{
+		// Only the second try on the same connection goes ahead. A batch that replaced the connection under later ones
+		// would crash the library before any check could judge it.
 		Name:   "resent alone",
 		Breaks: "a batch absorbs the later ones before any of its requests is sent again",
 		By:     check.Left,
 		Search: sim,
 		Edits: []Edit{
-			replace("internal/transport/window.go", "w.window.last() != w", "false"),
+			replace("internal/transport/roundtrip.go", "if w.hasOpenRequests(connErr) {",
+				"if connErr == nil && w.hasOpenRequests(nil) { connErr = w.sendOtherEncodings(w.requests, w.results) }; "+
+					"if w.hasOpenRequests(connErr) {"),
 		},
 	},
 	{
-		// After a broken connection, "resent alone" keeps the order: each later batch fails too, and is repeated in its
-		// turn. What can then run after a release is the first copy of its acquire.
+		// After a broken connection, the batches are repeated in order. What can still run after a release is the first
+		// copy of its acquire.
 		Name:   "first copy forgotten",
 		Breaks: "an acquire that is repeated on a new connection may still arrive on the old one, so its release is repeated",
 		By:     check.Left,
