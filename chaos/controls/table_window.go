@@ -15,8 +15,9 @@ var windowControls = []Control{
 		},
 	},
 	{
+		// The schedule catches the early repetition. A reply that is only delivered early leaves no key behind there.
 		Name:   "delivered in any order",
-		Breaks: "a batch is completed only when all earlier ones have been delivered",
+		Breaks: "a batch is neither repeated nor delivered ahead of an earlier one",
 		By:     check.Left,
 		Search: sim,
 		Edits: []Edit{
