@@ -88,6 +88,8 @@ for i = 1, n do
   local admits_readers = false
   if abstention then
     holder = abstention
+  elseif i <= (set_by_fast_path or 0) then
+    holder = value
   elseif string.sub(value, 12, 12) == '~' then
     for_reader = true
     if first_reader[key] then

@@ -4,11 +4,11 @@
 --
 -- It grants writers free keys that have no queues, for no longer than the MaxTTL and with the proposed
 -- tokens, on a node that votes and has no eviction policy. It refuses nothing. If any lock of the batch is
--- another case, the general path starts afresh, and treats values that were set here as repeated requests
--- (R6). TestFastPaths checks that the script does the same without this function.
+-- another case, the general path starts afresh, and grants the keys that were set here.
+-- TestFastPaths checks that the script does the same without this function.
 
--- acquire_fast returns the script's result, or nil. If it gives up only because some counters were
--- ahead, it also returns how many of the others it has raised.
+-- acquire_fast returns the script's result, or nil and the number of keys that it has set. If it gives up only
+-- because some counters were ahead, it also returns how many of the others it has raised.
 -- ask_replicas is false unless the client is behind Sentinel; see askReplicasLua in scripts.go.
 -- Its parameters are cheaper to make and to read than upvalues and globals.
 local function acquire_fast(keys, argv, ask_replicas, queue_key, read_info, read_epoch_fields, find_doubt)
@@ -19,16 +19,16 @@ local function acquire_fast(keys, argv, ask_replicas, queue_key, read_info, read
   if may_evict then
     return nil
   end
-  -- The lists here begin with room for one lock, because growing a table is slow.
-  local must_be_absent = {false, false}
+  -- The lists here begin with room for one lock, because growing a table is slow. SET shows whether a key is free.
+  -- The first is looked up all the same, so that a single lock that is held does not pay for the guard twice.
+  local must_be_absent = {keys[1], false}
   for i = 1, lock_count do
     local queue, slots_queue = queue_key(keys[i])
     local for_reader = string.byte(argv[3 * i + 4], 12) == 126 -- That is a tilde.
     if slots_queue or for_reader then
       return nil
     end
-    must_be_absent[2 * i - 1] = keys[i]
-    must_be_absent[2 * i] = queue
+    must_be_absent[i + 1] = queue
   end
   if redis.pcall('EXISTS', unpack(must_be_absent)) ~= 0 then
     return nil
@@ -59,10 +59,10 @@ local function acquire_fast(keys, argv, ask_replicas, queue_key, read_info, read
     local proposal = argv[3 * i + 6]
     local token = fencing and proposal + 0 or 0
     if fencing and (token <= floor or token > max_token) then
-      return nil
+      return nil, i - 1
     end
     if not call('SET', keys[i], argv[3 * i + 4], 'NX', 'PX', ttl) then
-      return nil
+      return nil, i - 1
     end
     tokens[i] = token
     counter_updates[2 * i - 1] = proposal
@@ -73,12 +73,12 @@ local function acquire_fast(keys, argv, ask_replicas, queue_key, read_info, read
   end
   local raised = call('ZADD', keys[lock_count + 2], 'GT', 'CH', unpack(counter_updates))
   if raised < lock_count then
-    return nil, raised
+    return nil, lock_count, raised
   end
   return tokens
 end
 
-local fast_result, raised_by_fast_path = acquire_fast(KEYS, ARGV, ask_replicas, queue_key, read_info, read_epoch_fields, find_doubt)
+local fast_result, set_by_fast_path, raised_by_fast_path = acquire_fast(KEYS, ARGV, ask_replicas, queue_key, read_info, read_epoch_fields, find_doubt)
 if fast_result then
   return fast_result
 end

@@ -8,23 +8,21 @@
 local function release_fast()
   local keys = KEYS
   local argv = ARGV
-  local queues = {}
-  local is_in_batch = {}
+  -- Growing a table is slow, so this one begins as a copy that has the right length.
+  local queues = {unpack(keys)}
   for i = 1, #keys do
-    local key = keys[i]
-    local queue, slots_queue = queue_key(key)
+    local queue, slots_queue = queue_key(keys[i])
     local restores_value = argv[2 * i] ~= ''
-    if slots_queue or restores_value or is_in_batch[key] then
+    if slots_queue or restores_value then
       return nil
     end
-    is_in_batch[key] = true
     queues[i] = queue
   end
   if redis.pcall('EXISTS', namespace .. '${long_locks_key}', unpack(queues)) ~= 0 then
     return nil
   end
   local holders = read_holders(#keys)
-  -- This list takes over the memory of the first, because growing a table is slow.
+  -- This list takes over the memory of the first.
   local replies = queues
   for i = 1, #keys do
     if holders[i] ~= argv[2 * i - 1] then
@@ -32,7 +30,14 @@ local function release_fast()
     end
     replies[i] = 1
   end
-  redis.call('DEL', unpack(keys))
+  local has_duplicates = redis.call('DEL', unpack(keys)) < #keys
+  if has_duplicates then
+    local is_deleted = {}
+    for i, key in ipairs(keys) do
+      replies[i] = is_deleted[key] and 0 or 1
+      is_deleted[key] = true
+    end
+  end
   return replies
 end
 
