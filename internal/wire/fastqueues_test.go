@@ -2,6 +2,7 @@ package wire_test
 
 import (
 	"fmt"
+	"math"
 	"regexp"
 	"slices"
 	"strings"
@@ -128,29 +129,35 @@ var timeInMessage = regexp.MustCompile(`^16:\d{16}`)
 // effects runs the setup and then a request. It describes the reply, the data afterwards and the messages, without times.
 func (b queueBed) effects(setup []string, req *protocol.Request, command []any) string {
 	ctx := b.Context()
-	queue := keyspace.Queue("k")
-	lines := []string{"SET k " + holder + " EX 600"}
+	queue := keyspace.Queue(req.Key)
+	if req.Slots > 0 {
+		queue = keyspace.SemaphoreQueue(keyspace.Family(req.Key))
+	}
+	lines := []string{"SET $key " + holder + " EX 600"}
 	for _, line := range setup {
 		lines = append(lines, strings.ReplaceAll(line, "$queue", queue))
 	}
-	pipe := b.setUp("k", lines)
+	pipe := b.setUp(req.Key, lines)
 	result := pipe.Do(ctx, command...)
 	pipe.ConfigSet(ctx, "maxmemory", "0")
-	value := pipe.Get(ctx, "k")
-	left := pipe.PTTL(ctx, "k")
+	value := pipe.Get(ctx, req.Key)
+	left := pipe.PTTL(ctx, req.Key)
 	keyCount := pipe.DBSize(ctx)
-	counter := pipe.ZScore(ctx, keyspace.Counters, keyspace.CounterMember("k"))
+	counter := pipe.ZScore(ctx, keyspace.Counters, keyspace.CounterMember(req.Key))
 	queueLeft := pipe.PTTL(ctx, queue)
+	longLockCount := pipe.ZCard(ctx, "redlock:long")
 	members := pipe.ZRangeWithScores(ctx, queue, 0, -1)
 	pipe.Publish(ctx, keyspace.Channel(lockerID("A")), "end")
 	_, _ = pipe.Exec(ctx) // Errors are among the effects.
 
 	text := fmt.Sprintf("reply %s\nholder %q for %v, %d keys, counter %.0f, queue expires %t\n", describeReply(req, result),
 		value.Val(), left.Val().Round(10*time.Minute), keyCount.Val(), counter.Val(), queueLeft.Val() > 0)
+	text += fmt.Sprintf("%d long locks\n", longLockCount.Val())
 	for _, member := range members.Val() {
 		if member.Score < 0 {
 			lapsesIn := time.UnixMilli(int64(-member.Score)).Sub(b.began)
-			text += fmt.Sprintf("%s lapses in %v\n", member.Member, lapsesIn.Round(10*time.Minute))
+			unconfirmedShare := member.Score - math.Floor(member.Score) // unconfirmed.lua keeps a count there.
+			text += fmt.Sprintf("%s lapses in %v; %v\n", member.Member, lapsesIn.Round(10*time.Minute), unconfirmedShare)
 		} else {
 			text += fmt.Sprintf("%s has ticket %.0f\n", member.Member, member.Score)
 		}
@@ -186,14 +193,13 @@ func (b queueBed) command(req *protocol.Request, rules protocol.Rules, eviction 
 	return command
 }
 
-var fastPathCall = regexp.MustCompile(`= p(oll|ass)_fast\(.*`)
+var fastPathCall = regexp.MustCompile(`= (poll|pass|pass_permit)_fast\(.*`)
 
 func unchanged(source string) string       { return source }
-func withoutFastPath(source string) string { return fastPathCall.ReplaceAllString(source, "") }
+func withoutFastPath(source string) string { return fastPathCall.ReplaceAllString(source, "= nil") }
 
 func onlyFastPath(source string) string {
-	before, _, _ := strings.Cut(source, wire.FastPathEnd)
-	return before + wire.FastPathEnd
+	return source[:strings.LastIndex(source, wire.FastPathEnd)] + wire.FastPathEnd
 }
 
 var usualRules = protocol.Rules{N: 1, Guard: true, Fencing: true}

@@ -1,4 +1,4 @@
--- pollfast.lua and passfast.lua include this file, after doubt.lua. Every function here costs each of their runs
+-- The fast paths of a poll and of a hand-over include this file, after doubt.lua. Every function here costs each of their runs
 -- its definition, so they do without queue.lua, which describes the members of a queue.
 
 -- guard_fast returns the token floor and the node's MaxTTL, as numbers or as text, if the node certainly votes
@@ -30,12 +30,12 @@ local function is_single_writer(member)
   return not is_of_set and find(member, '^%d+|...........[^~]') ~= nil
 end
 
--- read_head returns the first two entries of a queue, those of watchers included, and the node's time in µs and in ms,
+-- read_head returns the first count entries of a queue, those of watchers included, and the node's time in µs and in ms,
 -- as text. It returns nil if the user may not read the time or the queue.
 --
 -- If a member has lapsed, it is listed first, because its score lies between the negated time and 0. It begins with
 -- "!" or "@", so is_single_writer rejects it. That is how the fast paths leave such a queue to the general path.
-local function read_head(queue)
+local function read_head(queue, count)
   local time = redis.pcall('TIME')
   if time.err then
     return nil
@@ -43,6 +43,6 @@ local function read_head(queue)
   -- Joining digits is much faster than formatting a number.
   local micros = time[1] .. string.sub('00000' .. time[2], -6)
   local millis = string.sub(micros, 1, -4)
-  local head = redis.pcall('ZRANGEBYSCORE', queue, '-' .. millis, '+inf', 'LIMIT', '0', '2')
+  local head = redis.pcall('ZRANGEBYSCORE', queue, '-' .. millis, '+inf', 'LIMIT', '0', count)
   return not head.err and head or nil, micros, millis
 end

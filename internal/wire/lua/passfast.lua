@@ -3,7 +3,7 @@
 --
 -- It hands a lock over to the agent of the first waiter, if that waiter is a single writer, or releases a lock
 -- for which nobody waits. It applies if all of this holds, and otherwise leaves the key and the queue as they are:
---   - The key is no permit, and holds the holder's value.
+--   - The key is no permit (see permitfast.lua), and holds the holder's value.
 --   - The node has no long locks and no eviction policy. For a hand-over it must also vote.
 --   - The request names no waiter, or a single writer of the same Locker as the first.
 --   - No member of the queue has lapsed.
@@ -29,6 +29,23 @@ local function find_rival_fast(queue, locker, page)
   end
 end
 
+-- grant_fast tells a waiter's agent that it has the key, and then sets the key. It has the results of pass_fast.
+local function grant_fast(key, waiter_value, suffix, ttl, now, token, following, rival)
+  local metadata_start = string.find(waiter_value, ':', 1, true)
+  local value = string.sub(waiter_value, 1, 30) .. suffix .. (metadata_start and string.sub(waiter_value, metadata_start) or '')
+  local message = {now, 'granted', key, value, token, following, rival}
+  for i = 1, #message do
+    message[i] = string.format('%d:', #message[i]) .. message[i]
+  end
+  -- The message counts as a vote, so nothing that can fail may come after it.
+  local receivers = publish_on(namespace .. '${channel_prefix}' .. string.sub(value, 1, 11), table.concat(message))
+  if type(receivers) ~= 'number' or receivers == 0 then
+    return nil, true
+  end
+  redis.call('SET', key, value, 'PX', ttl)
+  return 1
+end
+
 -- pass_fast returns the script's result, or nil. If the waiter's Locker is not subscribed, it has removed the
 -- entry already and also returns true. The general path must then release the key.
 local function pass_fast(keys, argv, ask_replicas, read_info, read_epoch_fields, find_doubt)
@@ -40,7 +57,7 @@ local function pass_fast(keys, argv, ask_replicas, read_info, read_epoch_fields,
   if redis.pcall('EXISTS', namespace .. '${long_locks_key}') ~= 0 or call('GET', key) ~= argv[1] then
     return nil
   end
-  local head, now = read_head(queue)
+  local head, now = read_head(queue, '2')
   if not head then
     return nil
   end
@@ -71,20 +88,8 @@ local function pass_fast(keys, argv, ask_replicas, read_info, read_epoch_fields,
   if argv[5] ~= '' then
     token = string.format('%.0f', raise_counter(keys[4], argv[5], argv[6], floor + 0, now + 60000000))
   end
-  local metadata_start = string.find(named_value, ':', 1, true)
-  local value = string.sub(named_value, 1, 30) .. suffix .. (metadata_start and string.sub(named_value, metadata_start) or '')
   local following = second and is_single_writer(second) and second or ''
-  local message = {now, 'granted', key, value, token, following, rival}
-  for i = 1, #message do
-    message[i] = string.format('%d:', #message[i]) .. message[i]
-  end
-  -- The message counts as a vote, so nothing that can fail may come after it.
-  local receivers = publish_on(namespace .. '${channel_prefix}' .. locker, table.concat(message))
-  if type(receivers) ~= 'number' or receivers == 0 then
-    return nil, true
-  end
-  call('SET', key, value, 'PX', ttl)
-  return 1
+  return grant_fast(key, named_value, suffix, ttl, now, token, following, rival)
 end
 
 local fast_result, waiter_is_unreachable = pass_fast(KEYS, ARGV, ask_replicas, read_info, read_epoch_fields, find_doubt)

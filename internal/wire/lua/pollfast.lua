@@ -28,7 +28,7 @@ local function poll_fast(keys, argv, ask_replicas, read_info, read_epoch_fields,
   if may_be_handed_over or not guard_fast(keys[3], argv[3], argv[4], argv[5], ask_replicas, read_info, read_epoch_fields, find_doubt) then
     return nil
   end
-  local head, now, now_millis = read_head(queue)
+  local head, now, now_millis = read_head(queue, '2')
   local other = head and head[head[1] == own and 2 or 1]
   if not head or other and not is_single_writer(other) then
     return nil

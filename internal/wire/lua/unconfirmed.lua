@@ -1,4 +1,4 @@
--- pass.lua includes this file, so that a Locker that has died does not get all permits of a semaphore (R13).
+-- pass.lua and permitfast.lua use this file, so that a Locker that has died does not get all permits of a semaphore (R13).
 --
 -- A permit that was handed over is unconfirmed until its Locker polls. Two limits apply meanwhile:
 --   - The Locker's agent lapses soon after its first unconfirmed permit, and only an agent gets permits.
@@ -25,28 +25,29 @@ local function unconfirmed_count(score)
   return (score - math.floor(score)) / count_unit
 end
 
--- has_too_many_unconfirmed returns true if the agent with this score gets no further permit.
-local function has_too_many_unconfirmed(score, slots)
+-- has_too_many_unconfirmed returns true if the agent with this score gets no further permit. now is the time in ms.
+local function has_too_many_unconfirmed(score, slots, now)
   local count = unconfirmed_count(score)
   if count < 3 then
     return false
   end
   -- The first unconfirmed permit has set the time at which the agent lapses.
-  local since_first = now_millis() + math.floor(score) + ${permit_confirmation_timeout}
+  local since_first = now + math.floor(score) + ${permit_confirmation_timeout}
   local share = since_first < 20 and 3 / 4 or 1 / 2
   return count >= math.min(share * slots, highest_count)
 end
 
 -- record_hand_over counts a permit for the agent that receives it, whose score is given. It also confirms the permits
 -- of the giver's agent, as a poll would. One command does both, because more would slow a busy semaphore down.
-local function record_hand_over(queue, giver, receiver, score)
+local function record_hand_over(queue, giver, receiver, score, now)
   local count = unconfirmed_count(score)
+  local confirmed_score = string.format('%.0f', -now - longest_agent_lifetime)
   if giver ~= receiver then
     -- Scores are negated times, so the higher one lapses first.
-    local lapse = math.max(math.floor(score), -now_millis() - ${permit_confirmation_timeout})
+    local lapse = math.max(math.floor(score), -now - ${permit_confirmation_timeout})
     local new_score = string.format('%.10f', lapse + (count + 1) * count_unit)
-    redis.call('ZADD', queue, 'XX', lapse_score(longest_agent_lifetime), giver, new_score, receiver)
+    redis.call('ZADD', queue, 'XX', confirmed_score, giver, new_score, receiver)
   elseif count > 0 then
-    redis.call('ZADD', queue, 'XX', lapse_score(longest_agent_lifetime), giver)
+    redis.call('ZADD', queue, 'XX', confirmed_score, giver)
   end
 end
