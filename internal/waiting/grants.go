@@ -272,7 +272,7 @@ func (a *agent) returnGrant(grant *trackedGrant) {
 	passOn := grant.messageCount() >= a.machine.majority() && !a.isAttemptingSlot(slot)
 	returned := Return{Topic: a.topic, Grant: &grant.Grant, PassOn: passOn}
 	if passOn && a.handOversMayOverlap() {
-		returned.Next = a.designateSuccessor(a.firstEntryOfEachLocker(a.viewsByNode.Newest(), slot))
+		returned.Next = a.designateSuccessor(a.otherLockersWaiters(a.viewsByNode.Newest(), slot))
 	}
 	a.machine.pendingEffects.Returns = append(a.machine.pendingEffects.Returns, returned)
 	if a.callCount > 0 {

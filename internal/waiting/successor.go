@@ -1,12 +1,16 @@
 package waiting
 
 import (
+	"slices"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/waiting/nodeview"
 	"github.com/quorumlock/redlock/node"
 )
+
+// listedWaiters is how many waiters of other Lockers a poll lists at a semaphore with no free slot; see poll.lua.
+const listedWaiters = 32
 
 // ChooseSuccessor tells the Machine that this Locker is releasing a permit. It returns the ID of the
 // waiter that should receive the permit, or "" to let each node pick the first waiter in its queue.
@@ -40,18 +44,11 @@ func (m *Machine) ChooseSuccessor(now time.Time, topic Topic, slot int) string {
 		return ""
 	}
 
-	candidates := a.firstEntryOfEachLocker(view, slot)
-	for local := range a.storableEntries(&a.nonReaderQueue, 1) {
-		if !local.coveredBySuccessfulPoll || !a.lastPollStoredAnyEntry {
-			break // The entry has no token floor to check a grant against, or the nodes would hand it nothing.
-		}
-		// The other Lockers' entries come from an earlier poll. They have been served by now, or soon will be. To
-		// compare fairly with them, the local entry's arrival time is moved back by the age of that poll.
-		candidate := local.asNodeEntry()
-		candidate.Ticket -= uint64((viewAge + a.roundTrip).Microseconds())
-		candidates = append(candidates, candidate)
-	}
-	return a.designateSuccessor(candidates)
+	// The other Lockers' entries come from an earlier poll. They have been served by now, or soon will be. To
+	// compare fairly with them, the arrival times of the local entries are moved back by the age of that poll.
+	waiters := a.otherLockersWaiters(view, slot)
+	waiters = a.insertLocalWaiters(waiters, viewAge+a.roundTrip)
+	return a.designateSuccessor(waiters)
 }
 
 // handOversMayOverlap reports whether this Locker released a permit so recently that the hand-over of
@@ -60,31 +57,41 @@ func (a *agent) handOversMayOverlap() bool {
 	return a.now().Sub(a.lastPermitReleasedAt) < 2*a.propagationGracePeriod()
 }
 
-// designateSuccessor picks one of the earliest candidates, records that a permit is being handed to
-// that waiter, and returns the waiter's ID. The result is "" if there is no candidate, or if the
-// earliest candidate accepts no hand-over.
+// designateSuccessor picks one of the first waiters, records that a permit is being handed to that waiter, and
+// returns the waiter's ID. waiters must be in the order of arrival. The result is "" if there is none, or if the
+// first accepts no hand-over.
 //
-// Always picking the very first candidate would be wrong. All agents act on views that are a few round
-// trips old, so they would all send their permits to the same Locker until that Locker has far too
-// many. Adding a random delay to each ticket spreads the permits, and still favors the Lockers that
-// have waited longest.
-func (a *agent) designateSuccessor(candidates []node.QueueEntry) string {
-	maxJitter := uint64(min(5*a.roundTrip, maxOvertakingTime).Microseconds())
-	var earliest, chosen node.QueueEntry
-	for _, candidate := range candidates {
-		if earliest.Waiter == "" || candidate.Before(earliest) {
-			earliest = candidate
-		}
-		candidate.Ticket += a.machine.random.Uint64N(maxJitter + 1)
-		if acceptsPermitByHandOver(candidate) && (chosen.Waiter == "" || candidate.Before(chosen)) {
-			chosen = candidate
-		}
-	}
-	if chosen.Waiter == "" || !acceptsPermitByHandOver(earliest) {
+// Always picking the very first would be wrong. All agents act on views that are a few round trips old, so they would
+// all send their permits to the same Locker, which would soon have to pass them on. Instead one of the waiters that are
+// about to be served is drawn at random. So each Locker gets the share that it would get in exact order.
+func (a *agent) designateSuccessor(waiters []node.QueueEntry) string {
+	if len(waiters) == 0 || !acceptsPermitByHandOver(waiters[0]) {
 		return ""
+	}
+	candidates := a.aboutToBeServed(waiters)
+	drawn := candidates[a.machine.random.IntN(len(candidates))]
+	// A Locker serves its own calls in order, so only its first can be the successor.
+	lockerID := protocol.LockerIDOf(drawn.Value())
+	isOfDrawnLocker := func(waiter node.QueueEntry) bool { return protocol.LockerIDOf(waiter.Value()) == lockerID }
+	chosen := candidates[slices.IndexFunc(candidates, isOfDrawnLocker)]
+	if !acceptsPermitByHandOver(chosen) {
+		chosen = candidates[0]
 	}
 	a.chosenAsSuccessorAtByWaiterID[chosen.Waiter] = a.now()
 	return chosen.Waiter
+}
+
+// aboutToBeServed returns those of the waiters that a busy semaphore serves before the agents have new views. They have
+// arrived so soon after the first that each may take a permit ahead of it; see wouldOvertakeOtherLockersWaiter.
+func (a *agent) aboutToBeServed(waiters []node.QueueEntry) []node.QueueEntry {
+	span := min(10*a.roundTrip, maxOvertakingTime+4*a.roundTrip)
+	lastTicket := waiters[0].Ticket + uint64(span.Microseconds())
+	// Further back only the local waiters are known, and those would get too large a share.
+	count := min(len(waiters), listedWaiters)
+	for waiters[count-1].Ticket > lastTicket {
+		count--
+	}
+	return waiters[:count]
 }
 
 // acceptsPermitByHandOver reports whether the nodes hand a permit over to the waiter with this entry. Sets and Fair
@@ -103,19 +110,47 @@ func (a *agent) wasRecentlyChosenAsSuccessor(waiterID string) bool {
 	return ok && a.now().Sub(at) < a.propagationGracePeriod()
 }
 
-// firstEntryOfEachLocker returns the first entry of each other Locker in one node's queue. It skips entries that
-// cannot use the slot, or that were already chosen to receive a permit.
-func (a *agent) firstEntryOfEachLocker(view *nodeview.View, slot int) (firsts []node.QueueEntry) {
-	seen := make(map[string]bool)
+// otherLockersWaiters returns the entries of other Lockers in one node's queue that can use the slot, in order. It skips
+// entries that were already chosen to receive a permit.
+//
+// If that leaves none of a full list, it skips none. Further waiters stand behind the list, most likely of the same
+// Lockers. Without a successor the nodes would disagree, and the permit would be idle for many round trips.
+func (a *agent) otherLockersWaiters(view *nodeview.View, slot int) []node.QueueEntry {
+	waiters := make([]node.QueueEntry, 0, len(view.OtherEntries))
 	for _, other := range view.OtherEntries {
-		value := other.Value()
-		lockerID := protocol.LockerIDOf(value)
-		slotCount := protocol.SlotCount(value)
-		canUseSlot := slotCount == 0 || slot < slotCount
-		if !seen[lockerID] && canUseSlot && !a.wasRecentlyChosenAsSuccessor(other.Waiter) {
-			seen[lockerID] = true
-			firsts = append(firsts, other)
+		if !a.wasRecentlyChosenAsSuccessor(other.Waiter) {
+			waiters = append(waiters, other)
 		}
 	}
-	return firsts
+	if len(waiters) == 0 && len(view.OtherEntries) >= listedWaiters {
+		waiters = append(waiters, view.OtherEntries...)
+	}
+	cannotUseSlot := func(waiter node.QueueEntry) bool {
+		slotCount := protocol.SlotCount(waiter.Value())
+		return slotCount != 0 && slot >= slotCount
+	}
+	return slices.DeleteFunc(waiters, cannotUseSlot)
+}
+
+// insertLocalWaiters inserts the local entries that can receive a permit among the first listedWaiters, as if they had
+// arrived earlier by headStart.
+func (a *agent) insertLocalWaiters(waiters []node.QueueEntry, headStart time.Duration) []node.QueueEntry {
+	position := 0
+	for entry := range a.storableEntries(&a.nonReaderQueue, listedWaiters) {
+		if !entry.coveredBySuccessfulPoll || !a.lastPollStoredAnyEntry {
+			break // The entry has no token floor to check a grant against, or the nodes would hand it nothing.
+		}
+		local := entry.asNodeEntry()
+		local.Ticket -= uint64(headStart.Microseconds())
+		for position < len(waiters) && waiters[position].Before(local) {
+			position++
+		}
+		if position >= listedWaiters {
+			break
+		}
+		// The last one is dropped from a full list, so that the list needs no more memory.
+		waiters = slices.Insert(waiters[:min(len(waiters), listedWaiters-1)], position, local)
+		position++
+	}
+	return waiters
 }
