@@ -99,7 +99,7 @@ func sockets(fleet *redlocktest.Fleet, encode encoder) subject {
 	var wires []chan call
 	for _, n := range fleet.Nodes() {
 		conn, calls := must(net.Dial("tcp", n.Addr())), make(chan call, 1024)
-		sent := make(chan []call, 2) // so many batches are on their way at most
+		sent := make(chan []call, 2) // With the batch that is being read, at most three are in flight.
 		wires = append(wires, calls)
 		go write(conn, calls, sent, encode)
 		go read(conn, sent)
