@@ -16,9 +16,6 @@ const (
 	// minOrdinaryCallsPerBatch is how many places in a batch are kept for the ordinary queue, so that the priority
 	// queue cannot starve it.
 	minOrdinaryCallsPerBatch = maxBatchSize / 4
-	// maxResumesWithScript limits the Resumes in a batch while each has to carry its large script. A full batch of those
-	// could outlast the node timeout.
-	maxResumesWithScript = 8
 )
 
 // hasQueuedCallsLocked reports whether any call waits to be sent.
@@ -80,9 +77,6 @@ func (w *worker) fillBatchLocked(queue *callQueue, size int) {
 	taken := 0
 	for ; taken < len(*queue) && w.batchCost < size; taken++ {
 		c := (*queue)[taken]
-		if w.mustWaitForResumeScriptLocked(c) {
-			break
-		}
 		switch {
 		case c.cancelledBeforeSend:
 			n.recycleLocked(c)
@@ -100,25 +94,6 @@ func (w *worker) fillBatchLocked(queue *callQueue, size int) {
 		}
 	}
 	queue.removeFirst(taken)
-}
-
-// mustWaitForResumeScriptLocked reports whether a call is a Resume that has to wait until those of the batch have loaded
-// their script.
-func (w *worker) mustWaitForResumeScriptLocked(c *call) bool {
-	if c.req.Op != protocol.OpResume {
-		return false
-	}
-	win := w.node.window
-	if win.conn != nil && !win.mustReconnect && win.conn.loadedScripts[protocol.OpResume].Load() {
-		return false
-	}
-	resumes := 0
-	for _, earlier := range w.batch {
-		if earlier.req.Op == protocol.OpResume {
-			resumes++
-		}
-	}
-	return resumes >= maxResumesWithScript
 }
 
 // moveReleasesFirst puts the releases of a batch before its acquires. Each kind then needs only one command, and
