@@ -43,7 +43,8 @@ func Client(o rueidis.ClientOption) node.Client { return newClient(o) }
 
 func newClient(o rueidis.ClientOption) *client {
 	target := node.Target{Name: strings.Join(o.InitAddress, ","), DB: o.SelectDB, TLS: o.TLSConfig != nil}
-	if target.Failover = o.Sentinel.MasterSet != ""; target.Failover {
+	target.Failover = o.Sentinel.MasterSet != ""
+	if target.Failover {
 		target.Name = "sentinel " + o.Sentinel.MasterSet
 	}
 	c := &client{option: dedicatedOption(o), target: target, providerTurn: make(chan struct{}, 1)}
@@ -99,11 +100,19 @@ func buildBatch(c rueidis.CoreClient, commands [][]any) []rueidis.Completed {
 	for i, words := range commands {
 		text := make([]string, len(words))
 		for j, word := range words {
-			text[j] = fmt.Sprint(word)
+			text[j] = wordToText(word)
 		}
 		batch[i] = c.B().Arbitrary(text...).Build()
 	}
 	return batch
+}
+
+// wordToText returns a word of a command, which is a string or a number. Most are strings, which need no copy.
+func wordToText(word any) string {
+	if text, isText := word.(string); isText {
+		return text
+	}
+	return fmt.Sprint(word)
 }
 
 func (c *client) Subscribe(ctx context.Context, channel string, silent time.Duration, up func(), hear func(string)) error {
