@@ -88,7 +88,7 @@ func (a *agent) aboutToBeServed(waiters []node.QueueEntry) []node.QueueEntry {
 	lastTicket := waiters[0].Ticket + uint64(span.Microseconds())
 	// Further back only the local waiters are known, and those would get too large a share.
 	count := min(len(waiters), listedWaiters)
-	for waiters[count-1].Ticket > lastTicket {
+	for count > 1 && waiters[count-1].Ticket > lastTicket {
 		count--
 	}
 	return waiters[:count]

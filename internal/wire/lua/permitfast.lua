@@ -16,7 +16,8 @@ local function is_plain_waiter(member, slots)
 end
 
 -- find_served_and_rival_fast does what find_served_and_rival does, but returns the ticket as text. Its third result is
--- true if it has met an entry that is not plain. page has the first page_size members of the queue.
+-- true if it has met an entry that is not plain. page has the first page_size members of the queue. If any member has
+-- lapsed, the first of them has, which is always examined; see read_head.
 local function find_served_and_rival_fast(queue, locker, slots, page, page_size)
   local served, rival
   local skipped = 0
@@ -31,7 +32,7 @@ local function find_served_and_rival_fast(queue, locker, slots, page, page_size)
       elseif is_first_of_its_kind and is_own then
         served = member
       elseif is_first_of_its_kind then
-        rival = string.format('%.0f', redis.call('ZSCORE', queue, member))
+        rival = string.format('%.0f', redis.call('ZSCORE', queue, member) + 0)
       end
       if rival then
         behind_rival = behind_rival + 1
