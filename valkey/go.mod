@@ -3,7 +3,7 @@ module github.com/quorumlock/redlock/valkey
 go 1.26.0
 
 require (
-	github.com/quorumlock/redlock v0.0.0-20261230024143-94628c0e1a99
+	github.com/quorumlock/redlock v0.0.0-20261230045319-e73fcaab82a1
 	github.com/valkey-io/valkey-go v1.0.80
 )
 
