@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -66,6 +67,10 @@ func appendHeader(buffer []byte, kind byte, length int) []byte {
 }
 
 func appendString[Text string | []byte](buffer []byte, text Text) []byte {
+	if len(text) > cap(buffer)-len(buffer) {
+		// append would add only a quarter to a large buffer, and so copy a pipeline full of scripts many times.
+		buffer = slices.Grow(buffer, len(buffer)+len(text))
+	}
 	buffer = appendHeader(buffer, '$', len(text))
 	buffer = append(buffer, text...)
 	return append(buffer, '\r', '\n')

@@ -9,10 +9,10 @@ import (
 	"github.com/quorumlock/redlock/internal/wire"
 )
 
-func TestOnlyTheFirstPollCarriesItsScript(t *testing.T) {
+func TestOnlyTheFirstCommandCarriesItsScript(t *testing.T) {
 	poll := new(protocol.Poll{Key: "k"}.Request())
 	pass := new(protocol.Pass{Key: "k", Value: "v"}.Request())
-	for keysOnManyServers, want := range map[bool]string{false: "[eval eval eval evalsha]", true: "[eval eval eval eval]"} {
+	for keysOnManyServers, want := range map[bool]string{false: "[eval eval evalsha evalsha]", true: "[eval eval eval eval]"} {
 		p := pipeline{keysOnManyServers: keysOnManyServers, loadedScripts: new(loadedScripts)}
 		p.encoder.Configure(protocol.Rules{}, time.Second, wire.NoEviction)
 		p.encode([]*protocol.Request{pass, poll, pass, poll}, encoding{})
