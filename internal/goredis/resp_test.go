@@ -146,3 +146,19 @@ func TestMapIsReadAsAList(t *testing.T) {
 	want(t, "error", err, nil)
 	want(t, "value", describe(value), describe([]any{"a", int64(1), "b", nil}))
 }
+
+func TestBufferOfLargeCommandsDoublesWhenItGrows(t *testing.T) {
+	script := strings.Repeat("s", 30_000)
+	var buffer []byte
+	copiedBytes := 0
+	for range 200 {
+		before := buffer
+		buffer = appendString(buffer, script)
+		if cap(buffer) != cap(before) {
+			copiedBytes += len(before)
+		}
+	}
+	if copiedBytes > 2*len(buffer) {
+		t.Errorf("growing to %d bytes has copied %d, want at most twice as many", len(buffer), copiedBytes)
+	}
+}

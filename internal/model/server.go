@@ -95,6 +95,10 @@ func (s *Server) info(section any) string {
 
 func (s *Server) eval(words []any) node.Result {
 	s.Seen.Scripts++
+	if op, isLoad := wire.ParseLoad(words); isLoad {
+		s.scripts[op.String()] = true
+		return node.Result{Value: resultNo}
+	}
 	c, ok := node.ParseCommand(words)
 	switch {
 	case !ok: // The only script that belongs to no operation asks which commands are missing.

@@ -1,7 +1,7 @@
 package transport
 
 import (
-	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -9,19 +9,40 @@ import (
 	"github.com/quorumlock/redlock/internal/wire"
 )
 
-func TestOnlyTheFirstCommandCarriesItsScript(t *testing.T) {
+func TestWhichCommandsCarryTheirScript(t *testing.T) {
 	poll := new(protocol.Poll{Key: "k"}.Request())
 	pass := new(protocol.Pass{Key: "k", Value: "v"}.Request())
-	for keysOnManyServers, want := range map[bool]string{false: "[eval eval evalsha evalsha]", true: "[eval eval eval eval]"} {
-		p := pipeline{keysOnManyServers: keysOnManyServers, loadedScripts: new(loadedScripts)}
-		p.encoder.Configure(protocol.Rules{}, time.Second, wire.NoEviction)
-		p.encode([]*protocol.Request{pass, poll, pass, poll}, encoding{})
-		var names []string
-		for _, command := range p.commands {
-			names = append(names, fmt.Sprint(command[0]))
-		}
-		if fmt.Sprint(names) != want {
-			t.Errorf("with keys on many servers %t: got %v, want %v", keysOnManyServers, names, want)
-		}
+	release := new(protocol.Release{Key: "k", Value: "v"}.Request())
+	tests := map[string]struct {
+		requests          []*protocol.Request
+		how               encoding
+		keysOnManyServers bool
+		serverHasPass     bool
+		want              string
+	}{
+		"one of each":        {requests: []*protocol.Request{pass, poll}, want: "eval eval"},
+		"one shared command": {requests: []*protocol.Request{release, release}, want: "eval"},
+		"several":            {requests: []*protocol.Request{pass, poll, pass, pass}, want: "load evalsha eval evalsha evalsha"},
+		"loaded before":      {requests: []*protocol.Request{pass, pass}, serverHasPass: true, want: "evalsha evalsha"},
+		"many servers":       {requests: []*protocol.Request{pass, pass}, keysOnManyServers: true, want: "eval eval"},
+		"second try":         {requests: []*protocol.Request{pass, pass}, how: encoding{withSources: true}, want: "eval eval"},
 	}
+	for name, test := range tests {
+		p := pipeline{keysOnManyServers: test.keysOnManyServers, loadedScripts: new(loadedScripts)}
+		p.loadedScripts[protocol.OpPass].Store(test.serverHasPass)
+		p.encoder.Configure(protocol.Rules{}, time.Second, wire.NoEviction)
+		p.encode(test.requests, test.how)
+		var kinds []string
+		for _, command := range p.commands {
+			kinds = append(kinds, kindOfCommand(command))
+		}
+		want(t, name, strings.Join(kinds, " "), test.want)
+	}
+}
+
+func kindOfCommand(words []any) string {
+	if _, isLoad := wire.ParseLoad(words); isLoad {
+		return "load"
+	}
+	return words[0].(string)
 }

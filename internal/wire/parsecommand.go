@@ -63,6 +63,15 @@ func ParseCommand(words []any) (command Command, ok bool) {
 	}
 }
 
+// ParseLoad is the reverse of [Encoder.EncodeLoad]. ok is false if the words are not a load command.
+func ParseLoad(words []any) (op protocol.Op, ok bool) {
+	if len(words) != headerWordCount || !strings.EqualFold(wordToText(words[0]), "eval") || wordToNumber(words[2]) != 0 {
+		return 0, false
+	}
+	op, _, ok = operationOfScript(wordToText(words[1]))
+	return op, ok
+}
+
 // scriptCall is a command that calls the script of an operation, divided into its parts.
 type scriptCall struct {
 	op        protocol.Op

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 )
@@ -13,7 +14,7 @@ func (s *subject) mostScriptsInAWrite() (most int) {
 	return most
 }
 
-func TestFirstResumeLoadsTheScriptForTheOthers(t *testing.T) {
+func TestResumesOfABatchShareOneScript(t *testing.T) {
 	t.Parallel()
 	faults := map[string]string{
 		"new connection":    "node",
@@ -41,7 +42,7 @@ func TestFirstResumeLoadsTheScriptForTheOthers(t *testing.T) {
 	}
 }
 
-// A script that has run and failed is cached all the same.
+// Requests that fail must not make each of the others carry the script.
 func TestResumesThatFailDoNotHoldUpARenewal(t *testing.T) {
 	t.Parallel()
 	simulated(t, func(s *subject) {
@@ -54,4 +55,19 @@ func TestResumesThatFailDoNotHoldUpARenewal(t *testing.T) {
 		s.do("await")
 		s.do("sleep 2m")
 	})
+}
+
+// A program may exit as soon as its release is written, so the first write must be enough.
+func TestReleaseNeedsNoSecondTryBehindAForbiddenOne(t *testing.T) {
+	t.Parallel()
+	for _, release := range []string{"pass %s mine", "expire %s mine ttl=1s"} {
+		s := process(t)
+		s.do("ACL SETUSER locks on >secret ~lock:* ~redlock:* &* +@all")
+		s = s.another("user=locks password=secret")
+		s.do("acquire lock:k mine -> granted")
+		s.wire.writes.drain()
+		s.do("+ " + fmt.Sprintf(release, "forbidden"))
+		s.do(fmt.Sprintf(release, "lock:k") + " -> granted")
+		want(t, release+": writes", len(s.wire.writes.drain()), 1)
+	}
 }
