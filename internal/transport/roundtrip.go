@@ -123,6 +123,7 @@ func (w *worker) refreshServerState() {
 	w.serverIdentifiedAt = w.conn.serverIdentifiedAt
 	w.node.configureEncoder(&w.pipeline.encoder)
 	w.pipeline.keysOnManyServers = w.node.Placement() != keyspace.OneServer
+	w.pipeline.serverIsUnknown = w.node.target.Pooled && w.conn.runID == ""
 	w.pipeline.loadedScripts = &w.conn.loadedScripts
 }
 
