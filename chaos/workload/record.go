@@ -137,6 +137,7 @@ func (c *Client) downgrade(k Held, d Downgrader, r *history.Record) (ok bool) {
 	r.Return = writer.End
 	r.Token = k.Token()
 	r.Granted = 0
+	r.Retries = 0 // The record of the writer has them, and each raises the allowed cost.
 	tell(c.Began, k, *r)
 	return true
 }

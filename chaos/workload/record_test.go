@@ -1,0 +1,46 @@
+package workload
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/redlock/chaos/history"
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+// retryingLocker reports for each lock that a Resume was repeated so many times.
+type retryingLocker struct {
+	Redlock
+	retries int
+}
+
+func (l retryingLocker) Lock(ctx context.Context, name string, how How) (Held, error) {
+	*how.retries = l.retries
+	return l.Redlock.Lock(ctx, name, how)
+}
+
+// The check of the cost adds up the retries of all records, so a second copy would raise its limit.
+func TestDowngradeRecordsRetriesOnce(t *testing.T) {
+	const retries = 5
+	log := history.NewLog(nil)
+	locker := retryingLocker{Redlock{Locker: redlocktest.NewLocker(t)}, retries}
+	c := Client{TTL: time.Minute, Patience: time.Minute, Locker: locker, Log: log}
+	k, r := c.Acquire(t.Context(), "a", How{})
+	if k == nil {
+		t.Fatalf("acquire: %s", r.Text)
+	}
+	downgraded := c.downgrade(k, k.(Downgrader), &r)
+	if !downgraded {
+		t.Fatalf("downgrade: %+v", log.Records())
+	}
+	c.Free(k, r)
+
+	recorded := 0
+	for _, record := range log.Records() {
+		recorded += record.Retries
+	}
+	if recorded != retries {
+		t.Errorf("the history has %d retries, want %d", recorded, retries)
+	}
+}
