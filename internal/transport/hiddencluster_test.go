@@ -1,7 +1,6 @@
 package transport
 
 import (
-	"strings"
 	"testing"
 
 	"github.com/redis/go-redis/v9"
@@ -23,10 +22,7 @@ func TestResumesFindTheirScriptOnAHiddenCluster(t *testing.T) {
 	t.Parallel()
 	a := process(t, testnode.Args("--cluster-enabled", "yes"))
 	b := a.beside("")
-	a.do("CLUSTER ADDSLOTSRANGE 0 8191")
-	b.do("CLUSTER ADDSLOTSRANGE 8192 16383")
-	a.do("CLUSTER MEET " + strings.Replace(b.server.Addr(), ":", " ", 1))
-	b.do("until inspect foo -> refused")
+	formCluster(a, b)
 	a.do("until inspect bar -> refused")
 	client := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{a.server.Addr(), b.server.Addr()}})
 	defer client.Close()

@@ -124,6 +124,14 @@ func TestServerThatIsOccupied(t *testing.T) {
 	}
 }
 
+// formCluster joins two servers in cluster mode. The key bar is then on a, and foo on b.
+func formCluster(a, b *subject) {
+	a.do("CLUSTER ADDSLOTSRANGE 0 8191")
+	b.do("CLUSTER ADDSLOTSRANGE 8192 16383")
+	a.do("CLUSTER MEET " + strings.Replace(b.server.Addr(), ":", " ", 1))
+	b.do("until inspect foo -> refused")
+}
+
 // A Redis Cluster can be a node only as a whole.
 func TestCluster(t *testing.T) {
 	t.Parallel()
@@ -131,10 +139,7 @@ func TestCluster(t *testing.T) {
 	b := a.beside("")
 	a.do(`acquire k mine -> unknown error "CLUSTERDOWN"`)                                // it may still be starting
 	a.another("guard").do(`acquire k mine -> unknown config permanent unsent "Cluster"`) // epoch and counters are never on one server
-	a.do("CLUSTER ADDSLOTSRANGE 0 8191")
-	b.do("CLUSTER ADDSLOTSRANGE 8192 16383")
-	a.do("CLUSTER MEET " + strings.Replace(b.server.Addr(), ":", " ", 1))
-	b.do("until inspect foo -> refused") // in slot 12182
+	formCluster(a, b)
 	a.do("until acquire bar mine -> granted")
 	a.do(`acquire foo mine -> unknown error permanent "MOVED" "redis.ClusterClient"`)
 	a.do("release bar mine -> granted")
