@@ -122,7 +122,8 @@ func TestOperatorEndsTheWaitForASilentNode(t *testing.T) {
 // A script with a witness cannot see an eviction, so it must not take a missing key for one that was deleted by hand.
 func TestWitnessGuardLeavesAMissingLeaseListed(t *testing.T) {
 	onService(t, func(t *service) {
-		l := t.bootstrap(t.witnessLocker())
+		// The short TTL of witnessLocker would leave a busy machine too little time to answer the only try.
+		l := t.bootstrap(t.lockerAt(t.urls(), long, redlock.WithWitnessGuard(), redlock.WithNodeTimeout(guard)))
 		_, err := t.try(l, "lock:a", redlock.Lease(time.Hour)).Detach()
 		t.ok(err)
 		t.do(t.master, "DEL", "lock:a")
