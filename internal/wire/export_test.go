@@ -1,5 +1,7 @@
 package wire
 
+import "github.com/quorumlock/redlock/internal/protocol"
+
 // These pieces of scripts are for package wire_test. Tests that start servers must be there, because package
 // redlocktest imports this one.
 var (
@@ -8,7 +10,8 @@ var (
 	// FastPathEnd is the code that returns the result of a fast path.
 	FastPathEnd = "if fast_result then\nreturn fast_result\nend\n"
 
-	QueueLua    = defaultVariant.prelude("in_cluster") + queueLua
-	KeyNamesLua = defaultVariant.prelude("in_cluster") + loadLuaFiles("queuekey")
-	ReadersLua  = defaultVariant.prelude("in_cluster") + loadLuaFiles("readers")
+	QueueLua     = defaultVariant.prelude("in_cluster") + queueLua
+	KeyNamesLua  = defaultVariant.prelude("in_cluster") + loadLuaFiles("queuekey")
+	CrossSlotLua = variantFor(&protocol.Rules{}).prelude("'EXISTS'")
+	ReadersLua   = defaultVariant.prelude("in_cluster") + loadLuaFiles("readers")
 )

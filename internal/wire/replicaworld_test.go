@@ -49,6 +49,8 @@ type group struct {
 	now     time.Time
 	masters []*master
 	broken  edit
+	// hashBySource has the hash under which the server knows the stand-in for each script.
+	hashBySource map[string]string
 }
 
 // master is one master of a group. Its keys are in a namespace of its own.
@@ -83,7 +85,7 @@ type link struct {
 
 // newGroup returns a voting master with these replicas and a client.
 func newGroup(t *testing.T, server redis.UniversalClient, broken edit, replicas ...string) *master {
-	g := &group{t: t, server: server, now: time.Unix(1_800_000_000, 0), broken: broken}
+	g := &group{t: t, server: server, now: time.Unix(1_800_000_000, 0), broken: broken, hashBySource: map[string]string{}}
 	m := g.newMaster()
 	for _, name := range replicas {
 		m.attach(name, 0)
@@ -202,7 +204,8 @@ func (m *master) send(req protocol.Request) protocol.Reply {
 
 // run runs an EVAL command as this master. Each counts as a write, since that of a real server nearly always is one.
 func (m *master) run(command []any) any {
-	command[1] = standIn + strings.ReplaceAll(command[1].(string), m.broken.old, m.broken.new)
+	command[0] = "evalsha"
+	command[1] = m.load(command[1].(string))
 	result, err := m.server.Do(m.t.Context(), append(command, m.info(), m.now.UnixMicro())...).Result()
 	if err != nil {
 		m.t.Fatal(err)
@@ -210,6 +213,16 @@ func (m *master) run(command []any) any {
 	m.offset++
 	m.commands++
 	return result
+}
+
+// load gives the server a script with the stand-in and the edit, unless it has that, and returns its hash.
+func (g *group) load(source string) string {
+	if g.hashBySource[source] == "" {
+		hash, err := g.server.ScriptLoad(g.t.Context(), standIn+strings.ReplaceAll(source, g.broken.old, g.broken.new)).Result()
+		want(g.t, "error of SCRIPT LOAD", err, nil)
+		g.hashBySource[source] = hash
+	}
+	return g.hashBySource[source]
 }
 
 func (m *master) info() string {

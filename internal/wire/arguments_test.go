@@ -1,0 +1,186 @@
+package wire
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/protocol"
+)
+
+const second, minute, hour = time.Second, time.Minute, time.Hour
+
+// sentSettings says which settings of the client a script judges by.
+type sentSettings struct{ layout, eviction, lag, fencing bool }
+
+// fullRequests has a request of each operation, with a value of its own in every field that goes to the node.
+var fullRequests = []struct {
+	typed interface{ Request() protocol.Request }
+	sends sentSettings
+}{
+	{protocol.Acquire{Key: "k", Value: "v", TTL: second, ProposedToken: 7, Standing: protocol.InTurn}, sentSettings{true, true, false, true}},
+	{protocol.AcquireAll{Entries: []protocol.Entry{{Key: "a", Value: "v"}}, TTL: second, ProposedToken: 7}, sentSettings{true, true, false, true}},
+	{protocol.Extend{Key: "k", Value: "v", TTL: second, Token: 7, Repair: true, Check: true}, sentSettings{true, true, true, true}},
+	{protocol.Resume{Key: "k", Value: "v", TTL: second, ProposedToken: 7, OldValue: "o"}, sentSettings{true, true, false, true}},
+	{protocol.Fence{Key: "k", Value: "v", Token: 7}, sentSettings{layout: true, lag: true}},
+	{protocol.Poll{Key: "k", LockerID: "id", SlotCount: 200, FirstSlot: 3, WakeOthers: true, Announce: protocol.MessageIdle}, sentSettings{true, true, false, true}},
+	{protocol.Pass{Key: "k", Value: "v", Successor: "1|w", ProposedToken: 7, Suffix: "s", SlotCount: 3}, sentSettings{true, true, false, true}},
+	{protocol.Slots{Family: "k", Value: "v", TTL: second, Ticket: 7, EntryLifetime: minute, SlotCount: 200, FirstSlot: 3}, sentSettings{}},
+	{protocol.Mark{}, sentSettings{layout: true, eviction: true}},
+	{protocol.Settle{
+		Floor: 7, SurveyedAt: 8, SurveyedMaxTTL: second, Grace: 2 * second, MaxTTL: 3 * second, MinQuarantine: minute,
+		ClientUnixMillis: 9, LongLockTTL: hour, LongLockStep: protocol.ProbeBeforeCopy,
+	}, sentSettings{layout: true, eviction: true, lag: true}},
+	{protocol.Survey{Pattern: "*", Cursor: "7"}, sentSettings{layout: true, eviction: true}},
+	{protocol.Vouch{Identity: "id", Floor: 7, Deadline: 1, Force: true}, sentSettings{layout: true, eviction: true, lag: true}},
+	{protocol.SetMaxTTL{MaxTTL: minute}, sentSettings{layout: true, eviction: true}},
+	{protocol.Watch{ExpectEpoch: true}, sentSettings{layout: true, eviction: true}},
+	{protocol.Admit{
+		ExpectEpoch: true, GivesHeadStart: true, WatchRecord: "w", MinQuarantine: second, LongestTTL: minute, ClientUnixMillis: 9,
+	}, sentSettings{layout: true, eviction: true, lag: true}},
+	{protocol.ReadLongLocks{Cursor: "7"}, sentSettings{layout: true, eviction: true}},
+	{protocol.CopyLongLocks{
+		Copier: "c", Turn: second, SurveyedAt: 8, Locks: []protocol.LongLock{{Entry: protocol.Entry{Key: "k", Value: "v"}, Left: hour}},
+	}, sentSettings{layout: true, eviction: true}},
+	{protocol.FindTombstone{Key: "k", Value: "v"}, sentSettings{}},
+}
+
+func TestEveryFieldOfARequestReachesTheNode(t *testing.T) {
+	t.Parallel()
+	for _, c := range fullRequests {
+		for _, namespace := range []string{"", "shop:"} {
+			requests := []protocol.Request{c.typed.Request()}
+			rules := protocol.Rules{Guard: true, MaxTTL: hour, N: 3, Groups: 2, Group: 1, Lag: second, Namespace: namespace}
+			command, ok := ParseCommand(encode(rules, requests, false))
+			if !ok || !reflect.DeepEqual(command.Requests, requests) {
+				t.Errorf("%#v arrives as %+v", c.typed, command.Requests)
+			}
+			want(t, "namespace", command.Rules.Namespace, namespace)
+			want(t, fmt.Sprint(command.Op, " tells the layout"), protocol.LayoutOf(&command.Rules) == protocol.LayoutOf(&rules), c.sends.layout)
+			want(t, fmt.Sprint(command.Op, " tells the lag"), command.Rules.Lag == second, c.sends.lag)
+		}
+	}
+}
+
+// One Encoder serves all settings here, as that of a node does when they change.
+func TestEachScriptGetsTheCurrentSettingsThatItJudgesBy(t *testing.T) {
+	t.Parallel()
+	var encoder Encoder
+	for _, c := range fullRequests {
+		req := c.typed.Request()
+		command := func(rules protocol.Rules, eviction EvictionState) []any {
+			encoder.Configure(rules, hour, eviction)
+			return encoder.Encode([]*protocol.Request{&req}, false)
+		}
+		guarded := protocol.Rules{Guard: true}
+		plain := command(guarded, NoEviction)
+		got := sentSettings{
+			layout:   !slices.Equal(plain, command(protocol.Rules{Guard: true, N: 5}, NoEviction)),
+			eviction: slices.Contains(command(guarded, MayEvict), "may") && slices.Contains(command(guarded, HasEvicted), "has"),
+			lag:      !slices.Equal(plain, command(protocol.Rules{Guard: true, Lag: second}, NoEviction)),
+			fencing:  !slices.Equal(plain, command(protocol.Rules{Guard: true, Fencing: true}, NoEviction)),
+		}
+		want(t, req.Op.String(), got, c.sends)
+		lagWithoutGuard := !slices.Equal(command(protocol.Rules{}, NoEviction), command(protocol.Rules{Lag: second}, NoEviction))
+		want(t, req.Op.String()+" has a lag without the guard", lagWithoutGuard, false)
+
+		inShop := protocol.Rules{Guard: true, MaxTTL: hour, Namespace: "shop:"}
+		want(t, "in another namespace", fmt.Sprint(command(inShop, NoEviction)), fmt.Sprint(encode(inShop, []protocol.Request{req}, false)))
+	}
+}
+
+func TestTheUsualCommandsAllocateOnlyTheirOwnList(t *testing.T) {
+	rules := protocol.Rules{Guard: true, Fencing: true, N: 5}
+	var encoder Encoder
+	for _, req := range []protocol.Request{
+		protocol.Acquire{Key: "key", Value: "value", TTL: minute, ProposedToken: 1 << 50, Standing: protocol.Newcomer}.Request(),
+		protocol.Acquire{Key: "key", Value: "value", TTL: minute, ProposedToken: 1 << 50, Standing: protocol.Trying}.Request(),
+		protocol.Extend{Key: "key", Value: "value", TTL: minute, Token: 1 << 50}.Request(),
+		protocol.Release{Key: "key", Value: "value"}.Request(),
+	} {
+		requests := []*protocol.Request{&req}
+		allocations := testing.AllocsPerRun(10, func() {
+			encoder.Configure(rules, minute, MayEvict)
+			protocol.EnsurePrepared(&req)
+			encoder.Encode(requests, false)
+		})
+		want(t, req.Op.String(), allocations, 1)
+	}
+}
+
+func TestOnlyRequestsThatAgreeInTheSharedArgumentsShareACommand(t *testing.T) {
+	t.Parallel()
+	acquire := protocol.Acquire{Key: "a", TTL: second}.Request()
+	extend := protocol.Extend{Key: "a", TTL: second}.Request()
+	inspect := protocol.Request{Op: protocol.OpInspect}
+	for name, c := range map[string]struct {
+		a, b   protocol.Request
+		shares bool
+	}{
+		"another key":       {acquire, protocol.Acquire{Key: "b", TTL: second}.Request(), true},
+		"another TTL":       {acquire, protocol.Acquire{TTL: minute}.Request(), false},
+		"another standing":  {acquire, protocol.Acquire{TTL: second, Standing: protocol.InTurn}.Request(), false},
+		"another operation": {acquire, extend, false},
+		"a check":           {extend, protocol.Extend{TTL: second, Check: true}.Request(), false},
+		"any two releases":  {protocol.Release{}.Request(), protocol.Release{RepeatFor: minute}.Request(), true},
+		"a one-key script":  {inspect, inspect, false},
+	} {
+		want(t, name, CanShareCommand(&c.a, &c.b), c.shares)
+	}
+}
+
+func TestOtherCommandsAreNotTakenForThoseOfAnOperation(t *testing.T) {
+	t.Parallel()
+	source, hash := ScriptOf(protocol.OpRelease)
+	_, hashInShop := ScriptWith(protocol.OpRelease, &protocol.Rules{Namespace: "shop:"})
+	_, hashOfFence := ScriptOf(protocol.OpFence)
+	for name, words := range map[string][]any{
+		"another command":        {"fcall", hash, 1, "k", "v", ""},
+		"another script":         {"evalsha", "0", 1, "k", "1", "", "", "3", "", "", "v", "0", "0"},
+		"more values than keys":  {"evalsha", hash, 1, "k", "v", "", "w", ""},
+		"no value":               {"evalsha", hash, 1, "k"},
+		"too few arguments":      {"evalsha", hashOfFence, 1, "k", "v"},
+		"no namespace":           {"evalsha", hashInShop, 0},
+		"a hash without keys":    {"evalsha", hash, 0},
+		"a key that is left out": {"eval", source, 1},
+		"an argument but no key": {"eval", source, 0, "v"},
+	} {
+		_, isCommand := ParseCommand(words)
+		_, isLoad := ParseLoad(words)
+		want(t, name, isCommand || isLoad, false)
+	}
+}
+
+func TestABundleReadsAsItsRenewals(t *testing.T) {
+	t.Parallel()
+	for _, repair := range []bool{false, true} {
+		for _, otherTTL := range []time.Duration{second, minute} {
+			extends := []protocol.Extend{{Key: "a", Value: "v", TTL: second}, {Key: "b", Value: "w", TTL: otherTTL}}
+			bundle := protocol.ExtendMany{Repair: repair}
+			var wanted []protocol.Request
+			for _, extend := range extends {
+				extend.Token = 7
+				bundle.Extends = append(bundle.Extends, new(extend.Request()))
+				extend.Repair = repair
+				if !repair {
+					extend.Token = 0
+				}
+				wanted = append(wanted, extend.Request())
+			}
+			command, _ := ParseCommand(encode(protocol.Rules{Fencing: true}, []protocol.Request{bundle.Request()}, false))
+			want(t, "renewals", fmt.Sprint(command.Requests), fmt.Sprint(wanted))
+		}
+	}
+}
+
+func TestAVoteIsAskedForAsTheGuardOfTheClientWould(t *testing.T) {
+	t.Parallel()
+	for _, witness := range []bool{false, true} {
+		command := AskVote(&protocol.Rules{Guard: true, Witness: witness, N: 3, Namespace: "shop:"}, MayEvict)
+		want(t, "keys and arguments", fmt.Sprintln(command[2:]...), "1 shop:redlock:epoch 3 may shop:\n")
+		want(t, "it has the witness", strings.Contains(command[1].(string), loadLuaFiles("readonlywitness")), witness)
+	}
+}
