@@ -80,9 +80,12 @@ func (m *Manager) stopAwaitingLastMessage(i int) {
 }
 
 // sendCleanUp sends node i a request that Close waits for. It does not use Retain, which would subscribe again.
-func (m *Manager) sendCleanUp(i int, req node.Request) {
+func (m *Manager) sendCleanUp(i int, req node.Request, onReply func()) {
 	m.addCleanUps(1)
-	m.group.Nodes[i].Send(req, func(node.Reply) { m.addCleanUps(-1) })
+	m.group.Nodes[i].Send(req, func(node.Reply) {
+		onReply()
+		m.addCleanUps(-1)
+	})
 }
 
 func (m *Manager) addCleanUps(delta int) {

@@ -49,24 +49,54 @@ func (m *Manager) dispatch(i int, message node.Message) {
 // cleanUpAfterUnwantedMessage cleans up after a message from node i that nobody wants, because it came too late or is
 // about another key. It releases a key that was handed over, or removes the queue entry of a waiter that has left.
 func (m *Manager) cleanUpAfterUnwantedMessage(i int, message node.Message) {
-	var req node.Request
 	switch message.Kind {
 	case node.Granted:
-		req = protocol.Release{Key: message.Key, Value: message.Value, RepeatFor: m.group.MaxTTL()}.Request()
+		release := protocol.Release{Key: message.Key, Value: message.Value, RepeatFor: m.group.MaxTTL()}
+		m.sendCleanUp(i, release.Request(), func() {})
 	case node.Free:
-		// This poll removes the queue entry of the waiter that has gone, and wakes the next waiter.
-		poll := protocol.Poll{
-			Key:        message.Key,
-			SlotCount:  protocol.SlotCount(message.Value),
-			Entries:    []protocol.QueueEntry{{Waiter: message.Next}},
-			WakeOthers: true,
-		}
-		if poll.SlotCount > 0 {
-			poll.Key = keyspace.Family(message.Key)
-		}
-		req = poll.Request()
-	default:
-		return
+		m.removeDepartedWaiter(i, message)
 	}
-	m.sendCleanUp(i, req)
+}
+
+// entryOnNode names a queue entry on one node.
+type entryOnNode struct {
+	node        int
+	key, waiter string
+}
+
+// removeDepartedWaiter removes the queue entry to which node i has offered a key, and wakes the next waiters.
+//
+// Those may have departed too, and each removal makes the node offer free slots to several of them. So an entry has only
+// one removal under way, or the requests would multiply with each round trip.
+func (m *Manager) removeDepartedWaiter(i int, offer node.Message) {
+	poll := protocol.Poll{
+		Key:        offer.Key,
+		SlotCount:  protocol.SlotCount(offer.Value),
+		Entries:    []protocol.QueueEntry{{Waiter: offer.Next}},
+		WakeOthers: true,
+	}
+	if poll.SlotCount > 0 {
+		poll.Key = keyspace.Family(offer.Key)
+	}
+	entry := entryOnNode{node: i, key: poll.Key, waiter: offer.Next}
+	if m.beginRemoval(entry) {
+		m.sendCleanUp(i, poll.Request(), func() { m.endRemoval(entry) })
+	}
+}
+
+// beginRemoval notes that an entry is being removed, and returns false if it already is.
+func (m *Manager) beginRemoval(entry entryOnNode) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.removalsUnderWay[entry] {
+		return false
+	}
+	m.removalsUnderWay[entry] = true
+	return true
+}
+
+func (m *Manager) endRemoval(entry entryOnNode) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	delete(m.removalsUnderWay, entry)
 }

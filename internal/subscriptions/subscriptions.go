@@ -73,6 +73,9 @@ type Manager struct {
 	// cleanUpsUnderWay counts the unanswered requests that undo what unwanted messages have announced.
 	cleanUpsUnderWay int
 
+	// removalsUnderWay has the queue entries that some of those requests remove.
+	removalsUnderWay map[entryOnNode]bool
+
 	// awaitsLastMessageByNode has the nodes whose last message Close still waits for.
 	awaitsLastMessageByNode map[int]bool
 
@@ -89,6 +92,7 @@ func NewManager(group *broadcast.Group) *Manager {
 		lockerID:                base64.RawURLEncoding.EncodeToString(random[:]),
 		subscriptionEstablished: make(chan struct{}),
 		receiversByLockValue:    make(map[string]Receiver),
+		removalsUnderWay:        make(map[entryOnNode]bool),
 		awaitsLastMessageByNode: make(map[int]bool),
 		progress:                make(chan struct{}, 1),
 	}

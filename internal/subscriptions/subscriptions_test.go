@@ -1,0 +1,208 @@
+package subscriptions
+
+import (
+	"context"
+	"reflect"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/node"
+)
+
+func TestSubscriptionsLastFromTheFirstRetainUntilIdleAfterTheLastRelease(t *testing.T) {
+	play(t, func(f *fixture) {
+		f.wantSubscriptions(0, 0)
+		for opened := int32(1); opened <= 2; opened++ {
+			f.Retain()
+			f.Retain()
+			f.Release()
+			time.Sleep(2 * idleTimeout)
+			f.Release()
+			time.Sleep(idleTimeout - 1)
+			f.Retain()
+			time.Sleep(2 * idleTimeout)
+			f.Release()
+			time.Sleep(idleTimeout - 1)
+			f.wantSubscriptions(opened, 1)
+			time.Sleep(time.Nanosecond)
+			f.wantSubscriptions(opened, 0)
+		}
+	})
+}
+
+func TestNoNodeIsSubscribedToIfOneCannotSendMessages(t *testing.T) {
+	faults := map[string]func(*fixture){
+		"Listen fails": func(f *fixture) { f.nodes[1].cannotListen = true },
+		"no Listen":    func(f *fixture) { f.group.Nodes[1] = struct{ node.Node }{f.nodes[1]} },
+	}
+	for name, fault := range faults {
+		t.Run(name, func(t *testing.T) {
+			play(t, func(f *fixture) {
+				fault(f)
+				f.Retain()
+				f.Retain()
+				f.wantSubscriptions(1, 0)
+				f.wantAwaitReady(time.Hour, false, 0)
+			})
+		})
+	}
+}
+
+func TestMajorityIsReportedEachTimeThatItIsReached(t *testing.T) {
+	play(t, func(f *fixture) {
+		f.Retain()
+		for i, step := range []struct {
+			node       int
+			works      bool
+			ready      bool
+			majorities int32
+		}{
+			{0, true, false, 0},
+			{1, true, true, 1},
+			{2, true, true, 1},
+			{0, false, true, 1},
+			{1, false, false, 1},
+			{0, true, true, 2},
+		} {
+			f.nodes[step.node].setWorking(step.works)
+			if f.Ready() != step.ready || f.majorities.Load() != step.majorities {
+				f.t.Errorf("after step %d, Ready is %v and there were %d reports", i, f.Ready(), f.majorities.Load())
+			}
+		}
+	})
+}
+
+func TestOldSubscriptionsSayNothingAboutNewOnes(t *testing.T) {
+	play(t, func(f *fixture) {
+		f.Retain()
+		f.establish(0, 1)
+		setOldWorking := f.nodes[0].setWorking
+		f.Release()
+		time.Sleep(2 * idleTimeout)
+		f.wantAwaitReady(time.Hour, false, 0)
+		f.Retain()
+		f.wantAwaitReady(ms, false, ms)
+		f.establish(0, 1)
+		setOldWorking(false)
+		f.wantAwaitReady(time.Hour, true, 0)
+	})
+}
+
+func TestAwaitReadyEndsWithTheMajority(t *testing.T) {
+	play(t, func(f *fixture) {
+		f.Retain()
+		time.AfterFunc(10*ms, func() { f.establish(0) })
+		time.AfterFunc(30*ms, func() { f.establish(2) })
+		// A single subscription does not prolong the wait.
+		f.wantAwaitReady(20*ms, false, 20*ms)
+		f.wantAwaitReady(time.Hour, true, 10*ms)
+	})
+}
+
+// The Redis user may lack the right to subscribe. Then only few calls should lose a node timeout.
+func TestAwaitReadyPausesOnlyAfterAWholeNodeTimeoutInVain(t *testing.T) {
+	play(t, func(f *fixture) {
+		f.Retain()
+		ctx, cancel := context.WithTimeout(f.t.Context(), ms)
+		defer cancel()
+		f.wantDuration(ms, func() { f.AwaitReady(ctx, time.Hour) })
+		f.wantAwaitReady(nodeTimeout-1, false, nodeTimeout-1)
+		f.wantAwaitReady(nodeTimeout, false, nodeTimeout)
+		time.Sleep(skipAwaitReadyAfterTimeoutFor - 1)
+		f.wantAwaitReady(time.Hour, false, 0)
+		time.Sleep(time.Nanosecond)
+		f.wantAwaitReady(time.Hour, false, nodeTimeout)
+		f.establish(0, 1)
+		f.wantAwaitReady(time.Hour, true, 0)
+	})
+}
+
+func TestMessageGoesToTheWaitersThenToItsReceiverAndIsOtherwiseUndone(t *testing.T) {
+	tests := []struct {
+		name                                   string
+		waitersUse, receiverUses, unregistered bool
+		wantOffered                            int32
+		wantRequests                           int
+	}{
+		{name: "the waiters use it", waitersUse: true, receiverUses: true},
+		{name: "the receiver uses it", receiverUses: true, wantOffered: 1},
+		{name: "nobody uses it", wantOffered: 1, wantRequests: 1},
+		{name: "the receiver has gone", receiverUses: true, unregistered: true, wantRequests: 1},
+	}
+	for _, test := range tests {
+		play(t, func(f *fixture) {
+			f.Retain()
+			f.waiting.uses = test.waitersUse
+			receiver := &fakeReceiver{uses: test.receiverUses}
+			f.Register("v", receiver)
+			if test.unregistered {
+				f.Unregister("v")
+			}
+			f.nodes[1].publish(node.Message{Kind: node.Granted, Key: "x", Value: "v"})
+			offered := receiver.offered.Load()
+			requests := len(f.nodes[1].received())
+			if offered != test.wantOffered || requests != test.wantRequests {
+				f.t.Errorf("%s: the receiver got %d messages, and the node %d requests", test.name, offered, requests)
+			}
+		})
+	}
+}
+
+func TestUnwantedMessageIsUndoneOnItsNode(t *testing.T) {
+	family, _ := keyspace.Space{}.SemaphoreFamily("p")
+	slot := keyspace.Slot(family, 2)
+	removal := func(key string, slots int) []node.Request {
+		entries := []protocol.QueueEntry{{Waiter: "gone"}}
+		return []node.Request{protocol.Poll{Key: key, SlotCount: slots, Entries: entries, WakeOthers: true}.Request()}
+	}
+	tests := []struct {
+		name    string
+		message node.Message
+		want    []node.Request
+	}{
+		{
+			"a key is released",
+			node.Message{Kind: node.Granted, Key: "x", Value: "v"},
+			[]node.Request{protocol.Release{Key: "x", Value: "v", RepeatFor: maxTTL}.Request()},
+		},
+		{"a waiter leaves the queue of a lock", node.Message{Kind: node.Free, Key: "x", Value: "v", Next: "gone"}, removal("x", 0)},
+		{
+			"a waiter leaves the queue of a semaphore",
+			node.Message{Kind: node.Free, Key: slot, Value: protocol.WithSlotCount("v", 3), Next: "gone"},
+			removal(family, 3),
+		},
+		{"a waiter for one slot by its name", node.Message{Kind: node.Free, Key: slot, Value: "v", Next: "gone"}, removal(slot, 0)},
+		{"news of a waiter needs nothing", node.Message{Kind: node.Waits, Key: "x", Value: "v"}, nil},
+	}
+	for _, test := range tests {
+		play(t, func(f *fixture) {
+			f.Retain()
+			f.nodes[1].publish(test.message)
+			if got := f.nodes[1].received(); !reflect.DeepEqual(got, test.want) {
+				f.t.Errorf("%s: the node gets %+v, want %+v", test.name, got, test.want)
+			}
+		})
+	}
+}
+
+func TestDepartedWaiterHasOneRemovalUnderWayOnEachNode(t *testing.T) {
+	play(t, func(f *fixture) {
+		f.Retain()
+		offer := func(i int, key, waiter string, wantRequests int) {
+			f.t.Helper()
+			f.nodes[i].publish(node.Message{Kind: node.Free, Key: key, Value: "v", Next: waiter})
+			if got := len(f.nodes[i].received()); got != wantRequests {
+				f.t.Errorf("after an offer of %s to %s, node %d has had %d requests, want %d", key, waiter, i, got, wantRequests)
+			}
+		}
+		offer(0, "x", "a", 1)
+		offer(0, "x", "a", 1)
+		offer(0, "x", "b", 2)
+		offer(0, "y", "a", 3)
+		offer(1, "x", "a", 1)
+		time.Sleep(2 * replyDelay)
+		offer(0, "x", "a", 4)
+	})
+}
