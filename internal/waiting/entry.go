@@ -33,6 +33,9 @@ type queueEntry struct {
 	storedOnNodes bool
 	// storedTicket is the ticket with which a poll last stored the entry on the nodes.
 	storedTicket uint64
+	// expiresEarlyAt is the earliest time at which the nodes drop the entry, if the last poll that stored it has
+	// shortened its life for a deadline or an expected cancellation. Otherwise it is zero.
+	expiresEarlyAt time.Time
 	// pollsStartedAtEnqueue is how many polls the agent had started when the entry joined its local queue.
 	pollsStartedAtEnqueue int
 	// coveredBySuccessfulPoll is true once a majority has replied to a poll that started after the entry last joined
@@ -76,6 +79,11 @@ func (e *queueEntry) isReader() bool { return e.call.Kind == Reader }
 
 // inLocalQueue reports whether the entry is in one of its agent's local queues, waiting for a turn.
 func (e *queueEntry) inLocalQueue() bool { return e.listElement != nil }
+
+// hasExpiredEarly reports whether the shortened life that a poll has given the entry on the nodes is over.
+func (e *queueEntry) hasExpiredEarly(now time.Time) bool {
+	return !e.expiresEarlyAt.IsZero() && !now.Before(e.expiresEarlyAt)
+}
 
 // asNodeEntry returns the entry in the form in which the nodes store and sort it.
 func (e *queueEntry) asNodeEntry() node.QueueEntry {

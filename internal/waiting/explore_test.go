@@ -116,13 +116,21 @@ func TestRandomWalks(t *testing.T) {
 	if long {
 		seeds = 50_000
 	}
-	for seed := range seeds {
-		actions := randomScript(rand.New(rand.NewPCG(seed, 0)))
-		if playToEnd(actions, randomCourse(seed), nil) != nil {
-			t.Log("seed", seed)
-			report(t, actions, randomCourse(seed))
-			return
-		}
+	for seed := uint64(0); seed < seeds && !t.Failed(); seed++ {
+		walk(t, seed)
+	}
+}
+
+// In this walk a node misses the removal of an entry whose value has changed since, and its replies come late. It offers
+// the lock to the old value after each poll, until a poll removes that value.
+func TestOfferToAnEarlierValueCausesFewPolls(t *testing.T) { walk(t, 11328) }
+
+// walk plays the script and the deviations of a seed.
+func walk(t *testing.T, seed uint64) {
+	actions := randomScript(rand.New(rand.NewPCG(seed, 0)))
+	if playToEnd(actions, randomCourse(seed), nil) != nil {
+		t.Log("seed", seed)
+		report(t, actions, randomCourse(seed))
 	}
 }
 

@@ -47,7 +47,7 @@ func (a *agent) makeBlockedSetsGiveWay(kind node.MessageKind, freeSlots int) {
 			continue
 		}
 		if freeSlots < c.Size || entry.waitsForAnotherName() {
-			a.machine.giveWay(c, entry)
+			a.machine.giveWay(c, entry.placesToLeave()...)
 		}
 	}
 	// A watcher whose pause ended just now would get ahead of the waiters for which the sets have given way.
@@ -57,6 +57,19 @@ func (a *agent) makeBlockedSetsGiveWay(kind node.MessageKind, freeSlots int) {
 			a.machine.timers.Set(&c.reservationTimer, earliestEnd)
 		}
 	}
+}
+
+// placesToLeave returns the entries that a set takes out of their queues when it has to give way at this one. That is
+// only this entry, if the set still awaits its turn at another name: that turn will make it rejoin. Otherwise it is all
+// of them. A place at a free name would keep that name from others, and bring no message when this one is released.
+func (e *queueEntry) placesToLeave() []*queueEntry {
+	awaitsTurn := func(other *queueEntry) bool {
+		return other != e && other.inLocalQueue() && other.availability != fullyAvailable
+	}
+	if slices.ContainsFunc(e.call.entries, awaitsTurn) {
+		return []*queueEntry{e}
+	}
+	return e.call.entriesWhere((*queueEntry).inLocalQueue)
 }
 
 // waitsForAnotherName reports whether the entry's set lacks its turn at another name. It is not enough that a poll has

@@ -3,6 +3,8 @@ package waiting
 import (
 	"testing"
 
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
 )
 
@@ -20,5 +22,49 @@ func TestGrantOfAnotherKeyServesNobody(t *testing.T) {
 	}
 	if wakeups := m.TakeEffects().Wakeups; len(wakeups) > 0 {
 		t.Errorf("the call is woken: %+v", wakeups)
+	}
+}
+
+// Calls may disagree on the number of permits, and a name may look like a slot.
+func TestGrantOfAKeyOutsideTheSemaphoreServesNobody(t *testing.T) {
+	own, _ := keyspace.Space{}.SemaphoreFamily("p")
+	other, _ := keyspace.Space{}.SemaphoreFamily("q")
+	for key, want := range map[string]bool{
+		keyspace.Slot(own, 1):   true,
+		keyspace.Slot(own, 2):   false,
+		keyspace.Slot(own, -1):  false,
+		keyspace.Slot(other, 1): false,
+	} {
+		w := playAndWant(t, "a1-2 holds p/2, b waits p/2, 10ms")
+		msg := node.Message{Kind: node.Granted, Key: key, Value: protocol.Stem(w.caller("b").Values[0]) + "handover"}
+		if got := w.locker("b").machine.HandleMessage(w.now, 0, msg); got != want {
+			t.Errorf("%s is taken: %v", key, got)
+		}
+	}
+}
+
+func TestOnlyMessagesOfDifferentNodesAboutOneKeyMakeAMajority(t *testing.T) {
+	w := playAndWant(t, "a holds x, b waits x, 10ms")
+	m := w.locker("b").machine
+	value := protocol.Stem(w.caller("b").Values[0]) + "handover"
+	for _, step := range []struct {
+		name     string
+		node     int
+		kind     node.MessageKind
+		key      string
+		wantUsed bool
+	}{
+		{"news of a waiter before any hand-over", 0, node.Waits, "x", false},
+		{"the first hand-over", 0, node.Granted, "x", true},
+		{"the same again", 0, node.Granted, "x", true},
+		{"news of a waiter after it", 0, node.Waits, "x", true},
+		{"the same value in another key", 1, node.Granted, "{x}", false},
+		{"a message for holders", 1, node.Forced, "x", false},
+		{"a message for sets", 1, node.Idle, "x", true},
+	} {
+		used := m.HandleMessage(w.now, step.node, node.Message{Kind: step.kind, Key: step.key, Value: value})
+		if wakeups := m.TakeEffects().Wakeups; used != step.wantUsed || len(wakeups) > 0 {
+			t.Errorf("%s: used: %v, wake-ups: %+v", step.name, used, wakeups)
+		}
 	}
 }

@@ -128,6 +128,7 @@ func (m *Machine) StartPoll(now time.Time, topic Topic) *Poll {
 	a.pollState = pollInFlight
 	a.nextPollAt = time.Time{}
 	a.forgetOldDeparturesAttemptsAndSuccessors()
+	a.scheduleRemovalOfExpiredEntries()
 
 	poll := &Poll{
 		agent:          a,
@@ -137,9 +138,10 @@ func (m *Machine) StartPoll(now time.Time, topic Topic) *Poll {
 		newEntries:     a.unpolledEntries,
 		replies:        make([]node.Reply, m.cfg.Nodes),
 	}
-	if a.expectsCancellations() {
+	if cancelledAt := a.nextExpectedCancellation(); !cancelledAt.IsZero() {
 		// The entry of a call that waits for longer than expected expires, and must then be stored again.
-		poll.nextPollWithin = min(poll.nextPollWithin, a.propagationGracePeriod())
+		interval := max(cancelledAt.Sub(now), a.propagationGracePeriod())
+		poll.nextPollWithin = min(poll.nextPollWithin, interval)
 	}
 	poll.Request = protocol.Poll{
 		Key:       topic.Key,
@@ -156,6 +158,22 @@ func (m *Machine) StartPoll(now time.Time, topic Topic) *Poll {
 	a.nextAnnouncement = ""
 	a.waiterIDsToRemove = nil
 	return poll
+}
+
+// scheduleRemovalOfExpiredEntries lets the next poll remove the expired entries at the head of the local queues, which
+// the nodes may keep for longer. A node takes an entry that a poll does not name for that of another Locker. It would
+// list that entry in place of the other Lockers' first writer.
+func (a *agent) scheduleRemovalOfExpiredEntries() {
+	for _, queue := range a.localQueues() {
+		for entry := range queue.all {
+			if a.entryLifetime(entry) > 0 {
+				break
+			}
+			if !entry.hasExpiredEarly(a.now()) { // Otherwise the nodes drop it before the poll arrives.
+				a.scheduleRemovalFromNodes(entry)
+			}
+		}
+	}
 }
 
 // entriesToSend returns the entries that a poll removes from the nodes, followed by the entries that
@@ -191,6 +209,10 @@ func (a *agent) entriesToSend(poll *Poll) (entries []node.QueueEntry) {
 		entries = append(entries, nodeEntry)
 		entry.storedOnNodes = true
 		entry.storedTicket = nodeEntry.Ticket
+		entry.expiresEarlyAt = time.Time{}
+		if nodeEntry.Live < a.machine.maxEntryLifetime() {
+			entry.expiresEarlyAt = a.now().Add(nodeEntry.Live)
+		}
 		a.lastPollStoredAnyEntry = true
 
 		// The validity of a hand-over counts from the last poll, so polls must be frequent relative to the TTL.

@@ -20,10 +20,10 @@ func (a *agent) chooseRecipient(grant *trackedGrant) *queueEntry {
 		if entry != grant.addressee && a.wasRecentlyChosenAsSuccessor(entry.waiterID) {
 			continue // Another permit is already being handed to this entry.
 		}
-		if a.entryLifetime(entry) <= 0 {
-			continue // This entry has expired on the nodes, so the hand-over removed a later call's entry.
+		if a.hasLostItsPlace(entry) {
+			continue // The turn belongs to a later call, which has the time to use it.
 		}
-		reader := a.readerQueue.first()
+		reader := a.firstWithTimeLeft(&a.readerQueue)
 		readerIsFirst := reader != nil && reader.arrivedBefore(entry)
 		if entry.call.Kind == Set || readerIsFirst || a.wouldOvertakeOtherLockersWaiter(grant, entry) {
 			return nil
@@ -38,8 +38,10 @@ func (a *agent) chooseRecipient(grant *trackedGrant) *queueEntry {
 func (a *agent) wouldOvertakeOtherLockersWaiter(grant *trackedGrant, entry *queueEntry) bool {
 	// Round trips are added because an entry can stay on the nodes for a few of them after its hand-over.
 	bound := maxOvertakingTime + 8*a.roundTrip
+	// The key was meant for an earlier call if that call has left, or has lost its place under overload.
+	wasMeantForEarlierCall := !grant.addressee.inLocalQueue() || grant.addressee.arrivedBefore(entry)
 	// A permit reaches a Fair call only if it was meant for another call, or comes from an older client.
-	if entry.call.isFairForPermit() || entry.call.Fair && !grant.addressee.inLocalQueue() {
+	if entry.call.isFairForPermit() || entry.call.Fair && wasMeantForEarlierCall {
 		bound = 0
 	}
 	a.machine.updateTicket(entry.call)

@@ -53,9 +53,14 @@ func (a *agent) isFirstOnMajority(entry *queueEntry, condition func(*nodeview.Vi
 }
 
 // wakeReadersThatCanAcquire wakes the readers that arrived before the first writer, if the lock admits readers.
+// Calls at the head of either queue that are about to give up are passed over.
 func (a *agent) wakeReadersThatCanAcquire() {
-	writer := a.nonReaderQueue.first()
+	writer := a.firstWithTimeLeft(&a.nonReaderQueue)
+	firstReader := a.firstWithTimeLeft(&a.readerQueue)
 	for reader := range a.readerQueue.all {
+		if reader.arrivedBefore(firstReader) {
+			continue
+		}
 		if writer != nil && writer.arrivedBefore(reader) {
 			return
 		}
@@ -72,7 +77,7 @@ func (a *agent) wakeReadersThatCanAcquire() {
 
 // wakeFirstWriterIfItCanAcquire wakes the first local writer if the lock is free and nobody arrived earlier.
 func (a *agent) wakeFirstWriterIfItCanAcquire() {
-	writer := a.firstWriterWithTimeLeft()
+	writer := a.firstWithTimeLeft(&a.nonReaderQueue)
 	if writer == nil {
 		return
 	}
@@ -87,11 +92,17 @@ func (a *agent) wakeFirstWriterIfItCanAcquire() {
 // lockAvailability returns whether the first local writer can acquire the lock. A lock that readers
 // hold counts as partly available, because the writer then keeps later readers out.
 func (a *agent) lockAvailability(writer *queueEntry) availability {
-	reader := a.readerQueue.first()
+	reader := a.firstWithTimeLeft(&a.readerQueue)
+	// A node may have offered the lock to an earlier local call that has lost its place under overload. Another Locker's
+	// writer may stand between the two. If the last poll cannot have listed it, a Fair call waits for the next poll.
+	isFreeForWriter := func(view *nodeview.View) bool {
+		mayOvertake := writer.call.Fair && view.MayHideWriterAheadOf(writer.asNodeEntry())
+		return view.HasFreeSlot() && !mayOvertake
+	}
 	switch {
 	case a.readerAttemptsInProgress > 0 || reader != nil && reader.arrivedBefore(writer):
 		return noneAvailable
-	case a.isFirstOnMajority(writer, (*nodeview.View).HasFreeSlot):
+	case a.isFirstOnMajority(writer, isFreeForWriter):
 		return fullyAvailable
 	case a.isFirstOnMajority(writer, (*nodeview.View).AdmitsReaders):
 		return partlyAvailable
@@ -104,7 +115,7 @@ func (a *agent) lockAvailability(writer *queueEntry) availability {
 func (a *agent) assignFreeSlotsAndWakeCalls(free []int) {
 	a.extraEntriesToStore = min(len(free), maxEntriesOnNodesPerQueue)
 	othersWait := a.viewsByNode.OthersWait()
-	first := a.firstWriterWithTimeLeft()
+	first := a.firstWithTimeLeft(&a.nonReaderQueue)
 	for entry := range a.nonReaderQueue.all {
 		if entry.arrivedBefore(first) {
 			continue

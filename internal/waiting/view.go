@@ -73,7 +73,8 @@ func (a *agent) handleFreeSlotMessage(i int, entry *queueEntry, msg node.Message
 		// A poll finds the free slot, and makes the nodes offer the slot to the next waiter.
 		a.nextPollWakesOtherLockers = true
 		if !entry.storedOnNodes {
-			a.repeatRemovalFromNodes(entry.waiterID)
+			// The node may have the entry under an earlier value, and would offer the slot to that after every poll.
+			a.repeatRemovalFromNodes(protocol.WaiterName(msg.Value, entry.handOverTTL))
 		}
 		a.pollNow()
 		return

@@ -189,6 +189,9 @@ func (w *world) changeLinks(l *locker, verb string, s *scenario.Step) {
 			w.judge.disturbed(cutsOff)
 		case "broken":
 			k.broken = true
+		case "behind":
+			k.behind = true
+			w.judge.disturbed(loses)
 		case "refuses":
 			k.refuses = true
 		case "jams":

@@ -167,6 +167,9 @@ func (j *judge) polled(l *locker, req node.Request) {
 		if p.Live > 0 {
 			kept++
 		}
+		if p.Live < 0 {
+			j.w.fail("a poll of %s has an entry that has expired", l.name)
+		}
 	}
 	if kept > 4*maxEntriesOnNodesPerQueue {
 		j.w.fail("a poll of %s keeps %d queue entries", l.name, kept)

@@ -30,6 +30,8 @@ type link struct {
 	broken bool
 	// refuses is true if the node refuses every acquire, although it reports the key as free to polls.
 	refuses bool
+	// behind is true if the node does not vote until it has caught up.
+	behind bool
 	// votesFrom is when the node's quarantine ends.
 	votesFrom time.Time
 	// repeats holds the releases that are sent again when the link is mended.
@@ -58,6 +60,8 @@ func (k *link) send(req node.Request, done func(node.Reply)) {
 			k.reply(k.distance, req, node.Reply{Vote: quorum.Unknown, Permanent: true}, done)
 		case w.now.Before(k.votesFrom) && !releases:
 			k.reply(k.distance, req, node.Reply{Vote: quorum.Unknown, Left: k.votesFrom.Sub(w.now)}, done)
+		case k.behind && !releases:
+			k.reply(k.distance, req, node.Reply{Vote: quorum.Unknown, Behind: true}, done)
 		case k.refuses && (req.Op == node.Acquire || req.Op == node.AcquireAll):
 			k.reply(k.distance, req, node.Reply{Vote: quorum.Refused}, done)
 		default:
@@ -107,6 +111,7 @@ func (k *link) mend() {
 	k.cut = false
 	k.deaf = false
 	k.broken = false
+	k.behind = false
 	k.refuses = false
 	k.lag = 0
 	for _, req := range k.repeats {

@@ -62,6 +62,7 @@ func lockerID(name string) string {
 // carryOut carries out the effects of the last event of the Machine.
 func (l *locker) carryOut() {
 	w := l.w
+	l.auditClock()
 	effects := l.machine.TakeEffects()
 	for _, wakeup := range effects.Wakeups {
 		wakeup.Call.Owner.(*caller).deliver(wakeup)
@@ -136,11 +137,15 @@ func (l *locker) poll(topic Topic) {
 	poll := l.machine.StartPoll(w.now, topic)
 	l.polls++
 	w.judge.polled(l, poll.Request)
+	poll.agent.audit(w)
 	w.notePoll(l, poll.Request)
 	l.carryOut()
 	for i, k := range l.links {
 		k.send(poll.Request, func(reply node.Reply) {
 			l.observeToken(reply.Token)
+			if l.machine.agents[topic] != poll.agent {
+				w.fail("%s has dropped an agent that awaits a reply", l.name)
+			}
 			l.machine.HandlePollReply(w.now, poll, i, reply)
 			l.carryOut()
 		})

@@ -143,6 +143,12 @@ func (v *View) AdmitsReaders() bool { return v.HeldByReaders || v.HasFreeSlot() 
 // MayHideWriters reports whether other Lockers may have waiting writers that OtherEntries does not list.
 func (v *View) MayHideWriters() bool { return v.mayHaveUnlistedWriters }
 
+// MayHideWriterAheadOf reports whether an unlisted writer may come before the entry. None comes before the entry that the
+// node has offered the lock to.
+func (v *View) MayHideWriterAheadOf(entry node.QueueEntry) bool {
+	return v.mayHaveUnlistedWriters && v.offeredTo.Before(entry)
+}
+
 // Skip says which of the earlier waiters an entry may pass, because they have stalled. A set is never passed, because
 // it gives way by itself.
 type Skip int
@@ -159,7 +165,7 @@ const (
 // SlotsNeededAhead returns how many slots are needed by the waiters in OtherEntries that are ahead of entry. For a
 // reader's entry, other readers do not count, because readers share the lock.
 func (v *View) SlotsNeededAhead(entry node.QueueEntry, isReader bool, skip Skip) (slots int) {
-	if skip != SkipEverybody && isReader && v.mayHaveUnlistedWriters && v.offeredTo.Before(entry) {
+	if skip != SkipEverybody && isReader && v.MayHideWriterAheadOf(entry) {
 		return 1
 	}
 	for _, other := range v.OtherEntries {

@@ -1,6 +1,7 @@
 package slotlist
 
 import (
+	"math/rand/v2"
 	"slices"
 	"testing"
 
@@ -31,6 +32,46 @@ func TestFreeAndNextPage(t *testing.T) {
 		}
 		if got := NextPage(c.lists, majority); got != c.next {
 			t.Errorf("%s: the next slot is %d, want %d", c.name, got, c.next)
+		}
+	}
+}
+
+// pageOf returns what a node with these free slots lists from a slot on.
+func pageOf(free []int, first int) []int {
+	index, _ := slices.BinarySearch(free, first)
+	return free[index:min(len(free), index+protocol.MaxFreeSlotsListed)]
+}
+
+// Each node has random runs of free slots. No slot that is free on a majority may lie between two pages, and each
+// further page must begin behind the shortest full page before it.
+func TestPagesFindEverySlotThatIsFreeOnAMajority(t *testing.T) {
+	const slots, majority = 600, 2
+	random := rand.New(rand.NewPCG(1, 2))
+	for fleet := range 100 {
+		free := make([][]int, 3)
+		for i := range free {
+			isFree := random.IntN(2) == 0
+			for slot := range slots {
+				isFree = isFree != (random.IntN(60) == 0)
+				if isFree {
+					free[i] = append(free[i], slot)
+				}
+			}
+		}
+		var found []int
+		for first, isLast := 0, false; !isLast; {
+			pages := [][]int{pageOf(free[0], first), pageOf(free[1], first), pageOf(free[2], first)}
+			found = append(found, Free(pages, majority)...)
+			next := NextPage(pages, majority)
+			isLast = next == 0
+			if !isLast && next < first+protocol.MaxFreeSlotsListed {
+				t.Fatalf("fleet %d: the page from slot %d is followed by one from slot %d", fleet, first, next)
+			}
+			first = next
+		}
+		slices.Sort(found)
+		if got, want := slices.Compact(found), Free(free, majority); !slices.Equal(got, want) {
+			t.Fatalf("fleet %d: the pages show %v, want %v", fleet, got, want)
 		}
 	}
 }

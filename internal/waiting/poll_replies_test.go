@@ -1,0 +1,143 @@
+package waiting
+
+import (
+	"errors"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/quorum"
+)
+
+// These tests give a Machine replies that the nodes of the world never give, or never in this order.
+
+var (
+	heldReply = node.Reply{Vote: quorum.Granted, Left: -1}
+	freeReply = node.Reply{Vote: quorum.Granted, Free: []int{0}}
+)
+
+// loneWaiter is a Machine with one call, whose entry for the held lock x is on the nodes. The test plays the nodes.
+type loneWaiter struct {
+	*Machine
+	call *Call
+	now  time.Time
+}
+
+func newLoneWaiter(t *testing.T) *loneWaiter {
+	t.Helper()
+	w := playAndWant(t, "a holds x, b waits x, 10ms")
+	return &loneWaiter{Machine: w.locker("b").machine, call: &w.caller("b").Call, now: w.now}
+}
+
+// nextPoll starts the next poll when it is due, and gives it the replies of the first nodes.
+func (l *loneWaiter) nextPoll(replies ...node.Reply) *Poll {
+	if len(l.TakeEffects().Polls) == 0 {
+		l.now = l.NextTick()
+		l.Tick(l.now)
+		l.TakeEffects()
+	}
+	poll := l.StartPoll(l.now, Topic{Key: "x"})
+	for i, reply := range replies {
+		l.reply(poll, i, reply)
+	}
+	return poll
+}
+
+func (l *loneWaiter) reply(poll *Poll, i int, reply node.Reply) {
+	reply.Now = uint64(l.now.UnixMicro())
+	l.HandlePollReply(l.now, poll, i, reply)
+}
+
+func (l *loneWaiter) hasTurn() bool {
+	return slices.ContainsFunc(l.TakeEffects().Wakeups, func(w Wakeup) bool { return w.Reason == Turn })
+}
+
+func TestFailedPollVoidsWhatANodeHasReportedUnlessItWasNeverSent(t *testing.T) {
+	for err, wantTurn := range map[error]bool{errors.New("no answer"): false, node.ErrWithdrawn: true} {
+		l := newLoneWaiter(t)
+		l.nextPoll(freeReply, heldReply, heldReply)
+		l.nextPoll(node.Reply{Vote: quorum.Unknown, Err: err}, freeReply, heldReply)
+		if got := l.hasTurn(); got != wantTurn {
+			t.Errorf("after %q, the call has its turn: %v", err, got)
+		}
+	}
+}
+
+func TestRefusedPollCountsAsFailed(t *testing.T) {
+	l := newLoneWaiter(t)
+	l.nextPoll(heldReply, node.Reply{Vote: quorum.Refused}, node.Reply{Vote: quorum.Refused})
+	if obstacle, _ := l.call.Obstacle(); obstacle != NoQuorum {
+		t.Errorf("the obstacle is %d", obstacle)
+	}
+}
+
+func TestLateReplyDoesNotReplaceANewerOne(t *testing.T) {
+	l := newLoneWaiter(t)
+	old := l.nextPoll(heldReply, heldReply)
+	l.nextPoll(heldReply, freeReply, heldReply)
+	l.reply(old, 2, freeReply)
+	l.nextPoll(heldReply, freeReply)
+	if l.hasTurn() {
+		t.Error("the call has its turn, although only one node is known to be free")
+	}
+}
+
+func TestLateReplyDoesNotDecideTheNextPoll(t *testing.T) {
+	l := newLoneWaiter(t)
+	old := l.nextPoll(heldReply, heldReply)
+	l.nextPoll()
+	l.reply(old, 2, heldReply)
+	l.Depart(l.now, l.call)
+	if polls := l.TakeEffects().Polls; len(polls) > 0 {
+		t.Error("a poll is requested while another is in flight")
+	}
+}
+
+func TestNextPollComesWhenAMajorityMayBeFree(t *testing.T) {
+	const ms = time.Millisecond
+	heldFor := func(left time.Duration) node.Reply { return node.Reply{Vote: quorum.Granted, Left: left} }
+	for want, replies := range map[time.Duration][]node.Reply{
+		heartbeat: {heldReply, heldReply, heldFor(5 * ms)},
+		ms:        {heldFor(0), heldFor(0), heldReply},
+		301 * ms:  {freeReply, heldFor(300 * ms), heldFor(500 * ms)},
+	} {
+		l := newLoneWaiter(t)
+		l.nextPoll(replies...)
+		if got := l.NextTick().Sub(l.now); got != want {
+			t.Errorf("the next poll comes after %v, want %v", got, want)
+		}
+	}
+}
+
+// An entry gets a new value after a hand-over by an older client. A node may have missed the removal of the old one.
+func TestEntryWithAnEarlierValueOfACallIsRemoved(t *testing.T) {
+	l := newLoneWaiter(t)
+	stale := node.QueueEntry{Waiter: protocol.WaiterName(protocol.Stem(l.call.Values[0])+"previous", ttl)}
+	listing := heldReply
+	listing.QueueEntries = []node.QueueEntry{stale}
+	l.nextPoll(listing, heldReply, heldReply)
+	if entries := l.nextPoll().Request.QueueEntries; !slices.Contains(entries, stale) {
+		t.Errorf("the next poll has the entries %+v", entries)
+	}
+}
+
+func TestPollThatFindsAKeyForAForgottenCallServesNobody(t *testing.T) {
+	l := newLoneWaiter(t)
+	found := heldReply
+	found.Handed = []node.Entry{{Key: "x", Value: lockerID("b") + "of a call that has long gone"}}
+	l.nextPoll(found, found, found)
+	if got := l.NextTick().Sub(l.now); got != heartbeat {
+		t.Errorf("the Machine wants to act after %v", got)
+	}
+}
+
+func TestOfferOfAnUnknownKeyMakesTheNodesOfferAgain(t *testing.T) {
+	l := newLoneWaiter(t)
+	offeredAt := l.now
+	l.HandleMessage(l.now, 0, node.Message{Kind: node.Free, Key: "{x}", Value: l.call.Values[0], At: uint64(l.now.UnixMicro())})
+	if poll := l.nextPoll(); !poll.Request.Wake || !l.now.Equal(offeredAt) {
+		t.Errorf("the next poll comes after %v, and wakes others: %v", l.now.Sub(offeredAt), poll.Request.Wake)
+	}
+}
