@@ -2,8 +2,11 @@ package redlocktest
 
 import (
 	"fmt"
+	"os"
 	"path/filepath"
+	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -61,5 +64,24 @@ func TestClockRate(t *testing.T) {
 	must(t, n.SetClock(10*time.Second))
 	if gained, _, most := read(t, n).since(begin); gained < 10 || gained > 10+2*most+slack {
 		t.Errorf("the jump on top of the rate was %.3fs", gained)
+	}
+}
+
+// The first check of libfaketime in a program starts a server, and to wait for that would hang a bubble.
+func TestFaketimeInABubbleIsRefusedAtOnce(t *testing.T) {
+	if os.Getenv(childProcessEnv) != "" {
+		synctest.Test(t, func(t *testing.T) {
+			RequireFaketime(t)
+			if _, err := Start(1, Processes(), Faketime()); err == nil || !strings.Contains(err.Error(), "only Piped works") {
+				t.Errorf("Start: %v", err)
+			}
+		})
+		return
+	}
+	t.Parallel()
+	child := rerunInChildProcess(t)
+	child.Args = append(child.Args, "-test.timeout=30s")
+	if out, err := child.CombinedOutput(); err != nil {
+		t.Errorf("%v: %s", err, out)
 	}
 }

@@ -57,6 +57,7 @@ func wantKeysOfB(t *testing.T, server *redlocktest.ClusterServer, want ...string
 }
 
 func TestClusterIsReadyAtOnce(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		masters, replicas int
 		// firstSlots is what redis-cli --cluster create chooses.
@@ -218,12 +219,12 @@ func TestClusterFailsOverAndMovesSlotsWithAPasswordAndWithoutConfig(t *testing.T
 	if err := source.Client().Get(t.Context(), "{b}1").Err(); !redis.HasErrorPrefix(err, "ASK") {
 		t.Errorf("for a key that has moved, the source answers %v", err)
 	}
+	wantKeysOfB(t, target, "{b}1", "{b}3") // Once the move is called off, Redis 8.6 hides them.
 	succeed(t, move.CallOff())
 	if err := source.Client().Get(t.Context(), "{b}1").Err(); err != redis.Nil {
 		t.Errorf("after the move was called off, the source answers %v", err)
 	}
 	wantKeysOfB(t, source, "{b}2", "{b}4")
-	wantKeysOfB(t, target, "{b}1", "{b}3")
 
 	succeed(t, source.Client().Set(t.Context(), "{b}1", "again", 0).Err())
 	succeed(t, cluster.MoveSlot(slotOfB, target))

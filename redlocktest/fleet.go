@@ -40,9 +40,11 @@ func newFleet(abilities Abilities) *Fleet {
 
 // New starts n masters, embedded ones unless an option says otherwise, and
 // closes them when the test ends. It ends the test with t.Fatal if they do not
-// start.
+// start. If the environment variable REDLOCK_TEST_ONLY is "servers", New skips
+// the test unless it has the option Processes.
 func New(t testing.TB, n int, opts ...Option) *Fleet {
 	t.Helper()
+	skipIfOnlyServersAreTested(t, opts)
 	f, err := Start(n, opts...)
 	if err != nil {
 		t.Fatal(err)
@@ -55,10 +57,7 @@ func New(t testing.TB, n int, opts ...Option) *Fleet {
 // arguments at once, or quotes the end of the log of the process that did not start. After an error nothing is
 // left running.
 func Start(n int, opts ...Option) (*Fleet, error) {
-	cfg := &config{nodeCount: n, clockRates: map[int]float64{}}
-	for _, option := range opts {
-		option(cfg)
-	}
+	cfg := newConfig(n, opts)
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}

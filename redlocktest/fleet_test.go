@@ -25,7 +25,7 @@ import (
 
 func TestMain(m *testing.M) {
 	// The tests on real servers mostly wait. The command line is parsed later, so it can still choose another number.
-	if err := flag.Set("test.parallel", "4"); err != nil {
+	if err := flag.Set("test.parallel", "8"); err != nil {
 		panic(err)
 	}
 	m.Run()
@@ -112,6 +112,7 @@ func TestClose(t *testing.T) {
 
 // Each node and each start has identities of its own, which scripts see too. The address stays.
 func TestIdentity(t *testing.T) {
+	t.Parallel()
 	on(t, "all Always 2", func(s *stage) {
 		seen, addr := map[string]bool{}, s.node.Addr()
 		for _, step := range []string{"node 1", "node 0", "Restart", "RestartEmpty"} {
@@ -133,6 +134,7 @@ func TestIdentity(t *testing.T) {
 
 // Kills and restarts while commands run, scripts among them, must not upset the embedded server.
 func TestKillUnderLoad(t *testing.T) {
+	t.Parallel()
 	on(t, "all Always", func(s *stage) {
 		ctx, stop := context.WithCancel(s.Context())
 		var busy sync.WaitGroup
@@ -151,6 +153,7 @@ func TestKillUnderLoad(t *testing.T) {
 
 // Masters that are not ours: their network is broken, their data stay.
 func TestBefore(t *testing.T) {
+	t.Parallel()
 	on(t, "bare password", func(theirs *stage) {
 		f, err := Before([]string{"redis://:secret@" + theirs.node.Addr() + "/3"})
 		must(theirs, err)
@@ -231,6 +234,22 @@ func TestRequire(t *testing.T) {
 		if out, _ := rerunInChildProcess(t, strings.Fields(env)...).CombinedOutput(); !matches(string(out), want) {
 			t.Errorf("%s: %s", env, out)
 		}
+	}
+}
+
+// A run on another version of the server would pass without a test if the variable left out too much.
+func TestOnlyServers(t *testing.T) {
+	RequireServer(t)
+	t.Setenv("REDLOCK_TEST_ONLY", "servers")
+	started := map[string]bool{}
+	for kind, opts := range map[string][]Option{"embedded": nil, "piped": {Piped()}, "processes": {Processes()}} {
+		t.Run(kind, func(t *testing.T) {
+			New(t, 1, opts...)
+			started[kind] = true
+		})
+	}
+	if len(started) != 1 || !started["processes"] {
+		t.Errorf("started: %v", started)
 	}
 }
 

@@ -61,6 +61,15 @@ type config struct {
 	nodeTimeout time.Duration
 }
 
+// newConfig returns the configuration of a fleet, which is not validated yet.
+func newConfig(nodeCount int, opts []Option) *config {
+	cfg := &config{nodeCount: nodeCount, clockRates: map[int]float64{}}
+	for _, option := range opts {
+		option(cfg)
+	}
+	return cfg
+}
+
 // Processes starts real redis-server processes on free ports instead of
 // embedded nodes. They need redis-server on PATH (see RequireServer) and a
 // Unix system; elsewhere Start returns an error. On Linux they die with this
@@ -95,7 +104,8 @@ func Tapped() Option { return func(c *config) { c.tapped = true } }
 
 // Faketime starts each process under libfaketime, so that Node.SetClock works. Start returns an error without
 // the option Processes, or if the library is not where the package faketime of Debian and Ubuntu installs it
-// (see RequireFaketime). A program that is killed leaves files of the library in /dev/shm.
+// (see RequireFaketime). It also does if the server crashes under the library, as Debian's builds of Redis 8 and
+// Valkey 8 do. A program that is killed leaves files of the library in /dev/shm.
 func Faketime() Option { return func(c *config) { c.faketime = true } }
 
 // ClockRate makes the wall clock of node i run factor times as fast as the real
@@ -166,7 +176,7 @@ func (c *config) validate() error {
 		reject("Faketime and ClockRate need Processes: an embedded node has this program's clock")
 	}
 	if c.faketime {
-		if err := process.CheckFaketime(); err != nil {
+		if err := checkFaketime(); err != nil {
 			errs = append(errs, err)
 		}
 	}

@@ -14,8 +14,18 @@ func HasServer() bool { return process.Available() }
 // ServerVersion returns the first line that redis-server --version prints, or "" if there is no redis-server.
 func ServerVersion() string { return process.Version() }
 
-// HasFaketime reports whether the options Faketime and ClockRate can work here.
-func HasFaketime() bool { return process.CheckFaketime() == nil && HasServer() }
+// HasFaketime reports whether the options Faketime and ClockRate can work here. To find out, the first call in a
+// program starts a redis-server and kills it.
+func HasFaketime() bool { return checkFaketime() == nil && HasServer() }
+
+// checkFaketime returns an error if Faketime cannot work. In a synctest bubble it only looks for the library, because
+// to wait for a server would hang the bubble.
+func checkFaketime() error {
+	if inBubble() {
+		return process.CheckFaketimeInstalled()
+	}
+	return process.CheckFaketime()
+}
 
 // RequireServer skips the test if there is no redis-server, with a message that says what to install. If the
 // environment variable REDLOCK_TEST_REQUIRE contains "redis", as it does in CI, RequireServer fails the test instead,
@@ -33,8 +43,17 @@ func RequireServer(t testing.TB) {
 func RequireFaketime(t testing.TB) {
 	t.Helper()
 	RequireServer(t)
-	if err := process.CheckFaketime(); err != nil {
+	if err := checkFaketime(); err != nil {
 		skipOrFail(t, "faketime", err.Error()+"; the part on wrong clocks is left out")
+	}
+}
+
+// skipIfOnlyServersAreTested skips a test of embedded nodes if REDLOCK_TEST_ONLY is "servers". A run on another
+// version of the server asks for that, since such a test would only repeat what it has shown before.
+func skipIfOnlyServersAreTested(t testing.TB, opts []Option) {
+	t.Helper()
+	if os.Getenv("REDLOCK_TEST_ONLY") == "servers" && !newConfig(0, opts).processes {
+		t.Skip("its nodes are embedded, and REDLOCK_TEST_ONLY asks for real servers")
 	}
 }
 

@@ -9,7 +9,10 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
+
+	"github.com/quorumlock/redlock/internal/ports"
 )
 
 // ErrNoFaketime says that libfaketime is not installed.
@@ -20,10 +23,54 @@ var ErrNoFaketime = errors.New("redlocktest: no libfaketimeMT.so.1 with a libc.s
 // simulate a machine without the library.
 var FaketimeGlob = "/usr/lib/*/faketime/libfaketimeMT.so.1"
 
-// CheckFaketime returns ErrNoFaketime if a FakeClock cannot work on this machine.
-func CheckFaketime() error {
+// CheckFaketimeInstalled returns ErrNoFaketime if the library is missing.
+func CheckFaketimeInstalled() error {
 	_, err := findPreloadLibraries()
 	return err
+}
+
+// CheckFaketime returns an error if a FakeClock cannot work on this machine: ErrNoFaketime if the library is missing.
+// It may start a server, so it must not be called in a synctest bubble.
+func CheckFaketime() error {
+	if err := CheckFaketimeInstalled(); err != nil {
+		return err
+	}
+	return checkServerUnderFaketime()
+}
+
+// checkServerUnderFaketime starts a server with a FakeClock, once in each program. Debian's builds of Redis 8 and Valkey 8
+// and later crash then: they pass memory from jemalloc's own functions to those of the preloaded libc.
+var checkServerUnderFaketime = sync.OnceValue(func() error {
+	if !Available() {
+		return nil // Starting a server reports that.
+	}
+	if err := startAndKillUnderFaketime(); err != nil {
+		return fmt.Errorf("redlocktest: this redis-server does not run under libfaketime, which Faketime and ClockRate need: %w", err)
+	}
+	return nil
+})
+
+func startAndKillUnderFaketime() error {
+	dir, err := os.MkdirTemp("", "redlocktest-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	clock, err := NewFakeClock(dir, 1)
+	if err != nil {
+		return err
+	}
+	addr, reservation, err := ports.Reserve()
+	if err != nil {
+		return err
+	}
+	defer reservation.Close()
+	server := &Server{Addr: addr, Dir: dir, Persistence: NoAOF, Clock: clock}
+	if err := server.Start(true); err != nil {
+		return err
+	}
+	server.Kill()
+	return nil
 }
 
 // findPreloadLibraries returns the value of LD_PRELOAD that runs redis-server under libfaketime. The value lists

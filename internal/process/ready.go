@@ -14,6 +14,9 @@ import (
 const (
 	// startTimeout limits how long a server may take to start and to load its data.
 	startTimeout = 15 * time.Second
+	// probeInterval is the pause between two attempts to reach a server that starts. More attempts would only take
+	// processor time from that server.
+	probeInterval = 10 * time.Millisecond
 	// logTailBytes is the most of a server's log that an error quotes.
 	logTailBytes = 2000
 )
@@ -22,7 +25,7 @@ const (
 // answers, or if startTimeout passes.
 func (s *Server) awaitReady(child *childProcess) error {
 	var probeErr error
-	inTime := waitUntil(startTimeout, 2*time.Millisecond, func() bool {
+	inTime := waitUntil(startTimeout, probeInterval, func() bool {
 		probeErr = s.probe(child.Pid)
 		return probeErr == nil || errors.Is(probeErr, ErrPortTaken) || child.hasExited()
 	})

@@ -26,6 +26,10 @@ func TestGroupKeepsRolesAndDataThroughAFailoverAndARestart(t *testing.T) {
 	old := group.Master()
 	promoted, err := group.FailOver()
 	must(err)
+	for _, sentinel := range group.Sentinels() {
+		// With the default periods, the Sentinels would take ten seconds to make the old master a replica.
+		must(sentinel.Client().Do(t.Context(), "SENTINEL", "DEBUG", "PUBLISH-PERIOD", 500, "INFO-PERIOD", 500).Err())
+	}
 	must(group.AwaitHealthy())
 	if promoted == old || group.Master() != promoted || old.Info("role") != "slave" {
 		t.Fatalf("after the failover %s is the master, and the old master %s is a %s", group.Master().Addr(), old.Addr(), old.Info("role"))

@@ -1,4 +1,4 @@
-// Package slowtest keeps tests that take many seconds out of a plain go test, which must stay below four minutes
+// Package slowtest keeps tests that take many seconds out of a plain go test, which must stay below three minutes
 // on two cores.
 //
 // CI runs them before each merge, with REDLOCK_TEST_SLOW=1. The long run, REDLOCK_TEST_LONG=1, includes them, but

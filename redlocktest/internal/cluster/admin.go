@@ -90,8 +90,9 @@ func (a *Admin) Add(m *Member) error {
 	}
 	m.id.Store(&id)
 	a.members = append(a.members, m)
-	// With equal epochs, the masters would spend their first seconds on resolving the collisions.
-	if err := m.do("CLUSTER", "SET-CONFIG-EPOCH", m.Index+1); err != nil {
+	// With equal epochs, the masters would spend their first seconds on resolving the collisions. Those who will be
+	// replicas get the lower ones, because Valkey 9 may ignore for good that a server follows a master with a lower epoch.
+	if err := m.do("CLUSTER", "SET-CONFIG-EPOCH", a.layout.Size()-m.Index); err != nil {
 		return err
 	}
 	if m.Index >= a.layout.Masters {

@@ -19,6 +19,8 @@ func newLuaState(call, pcall lua.LGFunction) *lua.LState {
 	redis.RawSetString("call", state.NewFunction(call))
 	redis.RawSetString("pcall", state.NewFunction(pcall))
 	redis.RawSetString("error_reply", state.NewFunction(redisErrorReply))
+	redis.RawSetString("sha1hex", state.NewFunction(redisSHA1Hex))
+	redis.RawSetString("set_repl", state.NewFunction(redisSetRepl))
 	state.SetGlobal("redis", redis)
 	state.SetGlobal("server", redis) // Valkey and miniredis know the library by this name too.
 
@@ -42,6 +44,26 @@ func redisErrorReply(state *lua.LState) int {
 	}
 	state.Push(singleFieldTable(state, "err", text))
 	return 1
+}
+
+// redisSHA1Hex implements redis.sha1hex.
+func redisSHA1Hex(state *lua.LState) int {
+	requireOneArgument(state)
+	state.Push(lua.LString(sha1Hex(lua.LVAsString(state.Get(1)))))
+	return 1
+}
+
+// redisSetRepl implements redis.set_repl. It has nothing to do, because an embedded server sends no commands to replicas.
+func redisSetRepl(state *lua.LState) int {
+	requireOneArgument(state)
+	return 0
+}
+
+// requireOneArgument ends the script unless the function that it has called got exactly one argument.
+func requireOneArgument(state *lua.LState) {
+	if state.GetTop() != 1 {
+		state.Error(lua.LString("wrong number of arguments"), 1)
+	}
 }
 
 // stringsToLua returns a Lua array of the words.

@@ -32,7 +32,7 @@ type scriptRunner struct {
 	// connection's scripts, and false if they are left to miniredis.
 	eligibleClients sync.Map
 
-	// cache holds the scripts that clients have sent with EVAL, by SHA-1 hash.
+	// cache holds the scripts that clients have sent with EVAL or SCRIPT LOAD, by SHA-1 hash.
 	cache    map[string]*cachedScript
 	luaState *lua.LState
 	// scriptClient is the pseudo-connection on which redis.call sends commands to miniredis.
@@ -97,6 +97,8 @@ func (r *scriptRunner) handleCommand(client *server.Peer, cmd string, args []str
 		switch {
 		case cmd != "SCRIPT" && eligible == true:
 			return r.eval(client, cmd, args)
+		case eligible == true && len(args) == 2 && strings.EqualFold(args[0], "LOAD"):
+			return r.load(client, args[1])
 		case cmd == "SCRIPT" && strings.EqualFold(args[0], "FLUSH"):
 			r.flushCache()
 		default:
@@ -104,6 +106,29 @@ func (r *scriptRunner) handleCommand(client *server.Peer, cmd string, args []str
 		}
 	}
 	return false
+}
+
+// load executes SCRIPT LOAD, for which miniredis would parse the script each time. It returns false, without a
+// reply, if the script is left to miniredis.
+func (r *scriptRunner) load(client *server.Peer, source string) bool {
+	r.store.Lock()
+	defer r.store.Unlock()
+	hash := r.addToCacheLocked(source)
+	if r.cache[hash].bytecode == nil {
+		return false
+	}
+	client.WriteBulk(hash)
+	return true
+}
+
+// addToCacheLocked compiles a script unless the cache has it, and returns its hash. The caller holds the store's lock.
+func (r *scriptRunner) addToCacheLocked(source string) (hash string) {
+	hash = sha1Hex(source)
+	if r.cache[hash] == nil {
+		bytecode := compile(source)
+		r.cache[hash] = &cachedScript{source: source, bytecode: bytecode, knownToMiniredis: bytecode == nil}
+	}
+	return hash
 }
 
 // flushCache forgets all scripts.
@@ -125,8 +150,12 @@ func (r *scriptRunner) copyCacheToMiniredis() {
 		}
 	}
 	r.store.Unlock()
+	// The commands pass through handleCommand, which must leave them to miniredis.
+	loader := server.NewPeer(bufio.NewWriter(io.Discard))
+	r.eligibleClients.Store(loader, false)
+	defer r.eligibleClients.Delete(loader)
 	for _, source := range sources {
-		dispatch(r.dispatcher, "SCRIPT", "LOAD", source)
+		r.dispatcher.Dispatch(loader, []string{"SCRIPT", "LOAD", source})
 	}
 }
 
@@ -136,13 +165,7 @@ func (r *scriptRunner) eval(client *server.Peer, cmd string, args []string) bool
 	defer r.store.Unlock()
 	hash := args[0]
 	if cmd == "EVAL" {
-		source := args[0]
-		sum := sha1.Sum([]byte(source))
-		hash = hex.EncodeToString(sum[:])
-		if r.cache[hash] == nil {
-			bytecode := compile(source)
-			r.cache[hash] = &cachedScript{source: source, bytecode: bytecode, knownToMiniredis: bytecode == nil}
-		}
+		hash = r.addToCacheLocked(args[0])
 	}
 	script := r.cache[hash]
 	if script == nil || script.bytecode == nil || len(args) < 2 {
@@ -164,6 +187,12 @@ func (r *scriptRunner) eval(client *server.Peer, cmd string, args []string) bool
 	}
 	writeLuaValue(client, state.Get(-1))
 	return true
+}
+
+// sha1Hex returns the SHA-1 hash of a text in hexadecimal digits.
+func sha1Hex(text string) string {
+	sum := sha1.Sum([]byte(text))
+	return hex.EncodeToString(sum[:])
 }
 
 // redisCall implements redis.call, which ends the script if the command fails.
@@ -236,7 +265,7 @@ func compileUncached(source string) *lua.FunctionProto {
 // unsupportedNames lists the libraries and functions that Redis offers to scripts and newLuaState does not.
 var unsupportedNames = []string{
 	"cjson", "coroutine", "debug", "module", "os", "package", "require",
-	"log", "replicate_commands", "set_repl", "setresp", "sha1hex", "status_reply",
+	"log", "replicate_commands", "setresp", "status_reply",
 }
 
 // usesUnsupportedName reports whether a function, or a function nested in it, mentions one of the unsupportedNames.
