@@ -36,9 +36,6 @@ func usersNode(t *testing.T) (own, proxied *redlocktest.Fleet) {
 
 // An empty node may have forgotten a lock of 10 s. The suite must not let it vote sooner, neither
 // by Bootstrap nor by a quarantine that is as short as its own locks.
-//
-// This test and the next run in real time, so they do not run beside the simulations, which take
-// all processors.
 func TestUsersNodesKeepTheirQuarantine(t *testing.T) {
 	const ttl = 400 * time.Millisecond
 	entries := map[string]func(context.Context, *redlocktest.Fleet) error{
@@ -79,6 +76,7 @@ func TestUsersNodesKeepTheirQuarantine(t *testing.T) {
 // The same run shows that Attack keeps to its namespace, because each run takes seconds.
 func TestAttackWaitsForTheQuarantineAndSaysWhy(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
+	t.Parallel()
 	own, proxied := usersNode(t)
 	must(t, own.Node(0).Client().Set(t.Context(), "bank:chaos/1", "no leftover of ours", 0).Err())
 	var notices []string
@@ -121,6 +119,14 @@ func TestUsersNodesKeepTheirScripts(t *testing.T) {
 	}
 }
 
+// Nor can the choice of faults make a user's master evict its keys.
+func TestUsersNodesDoNotEvict(t *testing.T) {
+	_, proxied := usersNode(t)
+	if _, err := Attack(t.Context(), proxied, Config{Faults: []fault.Kind{fault.Evict}}); err == nil || !strings.Contains(err.Error(), "cannot do evict") {
+		t.Errorf("error %v", err)
+	}
+}
+
 // A plan is a file that anybody may have written. It cannot delete the data of a user's master.
 func TestPlanCannotEmptyUsersNodes(t *testing.T) {
 	for _, line := range []string{"fault 0s node 1 flush", "fault 0s +1ms node 1 kill-empty", "fault 0s node 1 backup"} {
@@ -132,4 +138,17 @@ func TestPlanCannotEmptyUsersNodes(t *testing.T) {
 			t.Errorf("%s: error %v, keys %v", line, err, own.Keys("*"))
 		}
 	}
+}
+
+// This test plays ExampleAttack, which would take ten seconds in real time.
+func TestAttackFindsNothingHere(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		fleet := redlocktest.New(t, 5, redlocktest.Tapped(), redlocktest.Piped())
+		found, err := Attack(t.Context(), fleet, Config{TTL: 400 * time.Millisecond, Dir: Dir(t)},
+			redlock.WithKeyPrefix("shop:"), redlock.WithNodeTimeout(150*time.Millisecond))
+		if err != nil {
+			t.Fatal(err)
+		}
+		judge(t, found)
+	})
 }

@@ -119,6 +119,7 @@ func TestClusterPlansThatAreRefused(t *testing.T) {
 
 // The suite reaches a cluster of the user's through one proxy for each voter.
 func TestAttackOnACluster(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	t.Parallel()
 	cluster := redlocktest.NewCluster(t, 3)
 	url := cluster.URL() + "&namespace=shop:"

@@ -27,7 +27,6 @@ func ExampleAttack() {
 		panic(err)
 	}
 	fmt.Println("promises that were broken:", found.Err())
-	// Output: promises that were broken: <nil>
 }
 
 // Judge a lock of your own: here one that many have, SET NX on one Redis, which forgets

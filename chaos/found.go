@@ -34,6 +34,8 @@ type Found struct {
 	Stale  int       // stale accesses that break C2
 	Kept   int       // failed runs whose plan and history were kept
 	again  string    // see Player
+	// plannedFaults is how many faults the plans had. leastFaults is the floor that the run was given for them.
+	plannedFaults, leastFaults int
 }
 
 // Cell is all runs of a configuration that had a kind of fault.
@@ -68,9 +70,21 @@ func newFound(cfg Config, p Player) *Found {
 	return &Found{Config: cfg, What: p.What, Unit: p.Unit, Checks: map[string]*report.Check{}, Matrix: map[string]*Cell{}, again: p.again}
 }
 
+// notePlannedFaults keeps a run from failing only because its few seeds have drawn no fault, as a quarter of the simulated
+// plans do. A floor above one fault stays as it is, and so does that of a run whose faults or plan the caller has chosen.
+func (f *Found) notePlannedFaults(count int) {
+	f.leastFaults = max(f.leastFaults, f.Config.Floors.Injected)
+	f.plannedFaults += count
+	seedsDecide := f.Config.isSimulated() && f.Config.Plan == "" && len(f.Config.Faults) == 0
+	if seedsDecide && f.leastFaults == 1 {
+		f.Config.Floors.Injected = min(1, f.plannedFaults)
+	}
+}
+
 // take judges one run.
 func (f *Found) take(p fault.Plan, o Outcome) {
 	f.Runs++
+	f.notePlannedFaults(len(p.Faults))
 	if c, ok := errors.AsType[crash](o.Err); ok {
 		f.crashed(p, c)
 	} else if o.Err != nil {
@@ -90,7 +104,7 @@ func (f *Found) take(p fault.Plan, o Outcome) {
 		}
 	}
 	config := string(f.Config.Tier)
-	if f.Config.Tier != Sim && f.Config.Tier != Stack {
+	if !f.Config.isSimulated() {
 		config += ", persistence " + p.Persist
 	}
 	claim := func(c check.Claim) report.Verdict { return verdict(sum.Claim(c)) }
@@ -202,6 +216,7 @@ func (f *Found) Next(cfg Config) Config {
 // Add is what two runs of one tier found.
 func (f *Found) Add(o *Found) {
 	f.Runs += o.Runs
+	f.notePlannedFaults(o.plannedFaults)
 	f.Took += o.Took
 	f.Kept += o.Kept
 	f.Stats.Add(o.Stats)

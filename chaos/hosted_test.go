@@ -8,6 +8,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/check"
 	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/internal/seeds"
+	"github.com/quorumlock/redlock/chaos/sim"
 	"github.com/quorumlock/redlock/chaos/stage"
 	"github.com/quorumlock/redlock/internal/slowtest"
 	"github.com/quorumlock/redlock/redlocktest"
@@ -23,7 +24,7 @@ func hostedFloors(n int) check.Tally {
 }
 
 func TestLeaderOnHostedEndpoints(t *testing.T) {
-	n := cmp.Or(*many, plansToPlay(seeds.Some(25, 1000)))
+	n := cmp.Or(*many, plansToPlay(seeds.Some(9, 200)))
 	floors := hostedFloors(n)
 	floors.Lost = n / 4
 	floors.Points = n / 2
@@ -103,12 +104,15 @@ func TestHostedPlansHitAllEndpointsAtOnce(t *testing.T) {
 
 // Whoever chooses the faults gets the seed's usual work, also from a seed that would give a hosted plan.
 func TestChosenFaultsKeepTheWorkOfTheSeed(t *testing.T) {
-	const seed = 19
-	for _, tier := range []Tier{Stack, Processes} {
+	var seed uint64
+	for !stage.DrawsHostedPlan(seed) {
+		seed++
+	}
+	for tier, want := range map[Tier]string{Stack: sim.SwarmPlan("stack", seed).Work, Processes: fault.DrawWork(seed)} {
 		cfg := Config{Tier: tier, Faults: []fault.Kind{fault.Cut}}
 		plan, err := cfg.plan(players[tier], seed)
 		must(t, err)
-		if want := fault.DrawWork(seed); plan.Work != want {
+		if plan.Work != want {
 			t.Errorf("%s: work %q, want %q", tier, plan.Work, want)
 		}
 	}

@@ -18,7 +18,7 @@ import (
 const emptyHeader = `{"version":1,"plan":"","lock":"redlock"}` + "\n"
 
 func TestGeneratedPlansAreWithinTheLimits(t *testing.T) {
-	for seed := range uint64(250) {
+	for seed := range uint64(plansToPlay(300)) {
 		for _, tier := range []Tier{Sim, Stack, Processes} {
 			for _, kinds := range [][]fault.Kind{nil, Kinds(tier)} {
 				plan := players[tier].Plan(seed, Config{Faults: kinds})
@@ -36,7 +36,7 @@ func TestSeedsGiveTheSamePlansEverywhere(t *testing.T) {
 	for tier, planOf := range map[Tier]func(uint64) fault.Plan{Sim: sim.Plan, Stack: sim.StackPlan} {
 		for seed := range uint64(20) {
 			plan := players[tier].Plan(seed, Config{Tier: tier})
-			if plan.String() != planOf(seed).String() || seed%10 == 7 && plan.LongTTL == 0 {
+			if plan.String() != planOf(seed).String() {
 				t.Errorf("%s plays:\n%v", tier, plan)
 			}
 		}

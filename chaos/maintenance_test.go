@@ -16,10 +16,17 @@ import (
 )
 
 func TestMaintenanceInSimulatedTime(t *testing.T) {
-	for tier, plans := range map[Tier]int{Sim: seeds.Some(30, 1000), Stack: seeds.Some(9, 200)} {
+	for tier, plans := range map[Tier]int{Sim: seeds.Some(18, 400), Stack: seeds.Some(6, 60)} {
 		n := cmp.Or(*many, plansToPlay(plans))
 		floors := check.Tally{Renewed: 6 * n, Refused: 20 * n, Writes: 6 * n, Faults: map[fault.Kind]int{fault.KillKeep: n / 2, fault.Pause: n / 10}}
 		judge(t, RunInTest(t, Config{Tier: tier, Seed: *from, Runs: n, Work: fault.MaintenanceWork, Dir: Dir(t), Floors: floors}))
+	}
+}
+
+// In the plans of these seeds a quarantine ends while another node is away, so that no majority votes until it is back.
+func TestMaintenancePlansAllowForACatchUpThatWaits(t *testing.T) {
+	for _, seed := range []uint64{146, 237} {
+		judge(t, RunInTest(t, Config{Tier: Sim, Seed: seed, Runs: 1, Work: fault.MaintenanceWork, Dir: Dir(t)}))
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 )
 
 // order is that of checkers in a report: those of the claims first.
-var order = []string{"process", "overlap", "minhold", "tokens", "store", "model", "maintenance", "progress", "leader", "reconnect", "recovery", "leftovers", "cost", "complete"}
+var order = []string{"process", "overlap", "minhold", "told", "tokens", "store", "model", "maintenance", "kept", "progress", "leader", "reconnect", "recovery", "leftovers", "cost", "complete"}
 
 // tier is the part of a report on a tier.
 func (f *Found) tier() report.Tier {

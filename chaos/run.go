@@ -39,7 +39,10 @@ type Config struct {
 	// that failed has left. Load reads it from its file.
 	Plan string
 	// Floors are what all plans together must have tried: a run below them
-	// proves nothing. Without any there are low ones for locks and faults.
+	// proves nothing. Without any there are low ones for locks and faults, and on
+	// the tiers sim and stack further seeds follow while these are not reached.
+	// A few also follow a Duration that was too short for the floors.
+	// There a floor of one fault lapses if the seeds draw none.
 	Floors check.Tally
 	// Dir is where plans and histories of runs that failed are put; empty for
 	// nowhere. Keep is how many of them at most; 0 for a hundred.
@@ -71,6 +74,9 @@ func Run(ctx context.Context, cfg Config) (*Found, error) {
 	if err != nil {
 		return nil, err
 	}
+	if p.Bubble {
+		return enough(ctx, nil, cfg, p), ctx.Err()
+	}
 	return play(ctx, nil, cfg, p), ctx.Err()
 }
 
@@ -88,17 +94,33 @@ func RunInTest(t *testing.T, cfg Config) *Found {
 
 // enough plays until the floors are reached, five times at most: on a busy machine
 // clients get few locks of a plan's time, and few faults meet their point. So plans
-// take longer each time, but for those of Attack, whose TTL is the caller's.
+// in real time take longer each time, but for those of Attack, whose TTL is the caller's.
 func enough(ctx context.Context, t *testing.T, cfg Config, p Player) *Found {
 	all := play(ctx, t, cfg, p)
-	for try := 1; try < 5 && !p.Bubble && cfg.Duration == 0 && ctx.Err() == nil && len(all.short()) > 0; try++ {
+	for try := 1; try < 5 && cfg.mayPlayMore(p) && ctx.Err() == nil && len(all.short()) > 0; try++ {
 		next := all.Next(cfg)
-		if cfg.Tier != Nodes {
+		if next.Duration > 0 { // The time is up, so only a few plans follow.
+			next.Duration = 0
+			next.Runs = try
+		}
+		if cfg.Tier != Nodes && !p.Bubble {
 			next.slower = min(1<<try, 8)
 		}
 		all.Add(play(ctx, t, next, p))
 	}
 	return all
+}
+
+// mayPlayMore says whether further plans may follow those that were asked for, to reach the floors.
+//
+// In simulated time that is for the default floors, and for a Duration, which may have room for a single plan. That can
+// miss the floors with a correct library: its crowd may wait behind one MinHold, or its only fault for a request that
+// never comes.
+func (cfg Config) mayPlayMore(p Player) bool {
+	if !p.Bubble {
+		return cfg.Duration == 0
+	}
+	return cfg.isSimulated() && cfg.Plan == "" && (cfg.Floors.None() || cfg.Duration > 0)
 }
 
 // hopeless is after how many plans in a row that could not be played at all the rest is

@@ -105,7 +105,7 @@ func TestFaultsThatWereAskedFor(t *testing.T) {
 			for seed := range uint64(12) {
 				p := players[tier].Plan(seed, cfg)
 				other := fault.Has(p, Without(fault.Kinds(), kind)...)
-				if len(p.Faults) == 0 && tier != Sim || other || kind == fault.PowerLoss && tier == Processes && p.Persist == "none" {
+				if len(p.Faults) == 0 || other || kind == fault.PowerLoss && tier == Processes && p.Persist == "none" {
 					t.Errorf("%s on %s, seed %d:\n%v", kind, tier, seed, p)
 				}
 			}
@@ -132,6 +132,57 @@ func TestLeastFloors(t *testing.T) {
 		f := newFound(c.Config, Player{})
 		if f.Stats.Tally = c.got; (f.Err() == nil) != c.ok {
 			t.Errorf("%s: %v", name, f.Err())
+		}
+	}
+}
+
+// A program that plays one seed must not fail because that seed draws no fault. It must if a fault did not happen.
+func TestFloorOfFaultsFollowsTheSeeds(t *testing.T) {
+	f := newFound(Config{Tier: Sim}, Player{})
+	f.Stats.Holds = 99
+	if f.take(fault.Plan{}, Outcome{}); f.Err() != nil {
+		t.Errorf("without a fault in any plan: %v", f.Err())
+	}
+	if f.take(fault.Plan{Faults: make([]fault.Fault, 1)}, Outcome{}); f.Err() == nil {
+		t.Error("a run passes although its only fault did not happen")
+	}
+}
+
+// A run that was asked for a kind of fault proves nothing without one, and neither does a plan below its caller's floor.
+func TestFloorOfChosenFaultsStays(t *testing.T) {
+	for _, cfg := range []Config{
+		{Tier: Sim, Faults: []fault.Kind{fault.Flush}},
+		{Tier: Sim, Plan: "tier sim", Floors: check.Tally{Injected: 1}},
+	} {
+		f := newFound(cfg, Player{})
+		f.Stats.Holds = 99
+		if f.take(fault.Plan{}, Outcome{}); f.Err() == nil {
+			t.Errorf("%+v passes without a fault", cfg)
+		}
+	}
+}
+
+// The plan of one seed may have too few locks or faults, though the library is correct. That must fail no program.
+func TestSeedsFollowUntilTheDefaultFloorsAreReached(t *testing.T) {
+	for name, c := range map[string]struct {
+		Config
+		wantSeeds string
+	}{
+		"default floors":      {Config{Tier: Sim, Seed: 7}, "[7 8 9 10 11]"},
+		"the caller's floors": {Config{Tier: Sim, Seed: 7, Floors: check.Tally{Holds: 1}}, "[7]"},
+	} {
+		var seeds []uint64
+		player := odd(func(p fault.Plan) Outcome {
+			seeds = append(seeds, p.Seed)
+			if p.TTL != time.Second {
+				t.Errorf("%s: seed %d has the TTL %v, which is not its own", name, p.Seed, p.TTL)
+			}
+			return playedNothing
+		})
+		player.Bubble = true
+		enough(t.Context(), t, c.Config, player)
+		if fmt.Sprint(seeds) != c.wantSeeds {
+			t.Errorf("%s: played the seeds %v, want %s", name, seeds, c.wantSeeds)
 		}
 	}
 }
@@ -174,9 +225,12 @@ func TestKeepsFew(t *testing.T) {
 }
 
 func TestJudgeFindsNothingHere(t *testing.T) {
-	t.Parallel()
+	inBubble(t, judgeThisLibrary)
+}
+
+func judgeThisLibrary(t *testing.T) {
 	const ttl = 400 * time.Millisecond
-	fleet := redlocktest.New(t, 3)
+	fleet := redlocktest.New(t, 3, redlocktest.Piped())
 	locker, err := redlock.New(fleet.Clients(), redlock.WithTTL(ttl), redlock.WithMinQuarantine(ttl), redlock.WithNodeTimeout(ttl/8))
 	if err != nil {
 		t.Fatal(err)
@@ -201,7 +255,10 @@ func TestJudgeFindsNothingHere(t *testing.T) {
 // Judge finds two holders where nothing keeps them apart, and says how to play that again.
 // A lock that cannot be released is a mistake of its author, and named as such.
 func TestJudgeFinds(t *testing.T) {
-	t.Parallel()
+	inBubble(t, judgeBrokenLocks)
+}
+
+func judgeBrokenLocks(t *testing.T) {
 	dir := t.TempDir()
 	for taken, wants := range map[*Taken][]string{
 		{Unlock: func(context.Context) error { return nil }}: {
@@ -214,7 +271,7 @@ func TestJudgeFinds(t *testing.T) {
 		if len(wants) > 1 {
 			cfg.Dir = dir
 		}
-		found, err := Judge(t.Context(), redlocktest.New(t, 1), cfg, Subject{
+		found, err := Judge(t.Context(), redlocktest.New(t, 1, redlocktest.Piped()), cfg, Subject{
 			Take: func(context.Context, string, time.Duration) (*Taken, error) { return taken, nil },
 		})
 		for _, want := range wants {

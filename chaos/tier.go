@@ -42,6 +42,9 @@ type Player struct {
 	Ready func(ctx context.Context) error
 
 	again string // how to play a plan again that was kept, with a verb for its file; empty for the command
+	// findKinds, if set, gives the Kinds when they are needed. That may start a server, which no program may do just
+	// because it imports this package.
+	findKinds func() []fault.Kind
 	// maintenance makes the plans of fault.MaintenanceWork. It is nil on a tier that has none.
 	maintenance *maintenance
 }
@@ -64,7 +67,12 @@ func Register(t Tier, p Player) { players[t] = p }
 func Known(t Tier) bool { _, known := players[t]; return known }
 
 // Kinds are the faults that a tier can do here; none for one that is not known.
-func Kinds(t Tier) []fault.Kind { return slices.Clone(players[t].Kinds) }
+func Kinds(t Tier) []fault.Kind {
+	if find := players[t].findKinds; find != nil {
+		return find()
+	}
+	return slices.Clone(players[t].Kinds)
+}
 
 // player is that of the tier, if it can do what is asked for: a run without the
 // faults that it was to have would prove nothing.
@@ -73,6 +81,7 @@ func (cfg Config) player() (Player, error) {
 	if !known {
 		return p, fmt.Errorf("chaos: no tier %q is registered here", cfg.Tier)
 	}
+	p.Kinds = Kinds(cfg.Tier)
 	if work := cfg.work(); p.Works != nil && !slices.Contains(p.Works, work) || !slices.Contains(fault.Works(), work) {
 		return p, fmt.Errorf("chaos: tier %s cannot work on %s", cfg.Tier, work)
 	}
@@ -102,6 +111,9 @@ func (cfg Config) work() string {
 	}
 	return cfg.Work
 }
+
+// isSimulated says whether the tier is one of the two whose seeds draw a random subset of everything.
+func (cfg Config) isSimulated() bool { return cfg.Tier == Sim || cfg.Tier == Stack }
 
 // Possible says why the tier cannot do what is asked for here, nil if it can.
 func (cfg Config) Possible() error {

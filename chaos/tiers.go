@@ -22,7 +22,7 @@ func init() {
 	simulated(Stack, stackPlan, "go-redis and the Lua scripts on embedded nodes, in simulated time")
 	Register(Processes, Player{
 		What: "redis-server processes behind proxies, with clients that are processes",
-		Unit: "plans", Kinds: procs.Kinds(), Plan: processPlan,
+		Unit: "plans", findKinds: procs.Kinds, Plan: processPlan,
 		Play:  func(ctx context.Context, _ *testing.T, p fault.Plan) Outcome { return Outcome(procs.Play(ctx, p)) },
 		Ready: requireServer, maintenance: realTimeMaintenance(3 * time.Second),
 	})
@@ -50,12 +50,25 @@ func simulated(tier Tier, plan func(seed uint64, cfg Config) fault.Plan, what st
 			if len(cfg.Faults) == 0 {
 				return p
 			}
-			p.TTLs, p.MinQuarantine = nil, 0 // a majority may lose its data now
-			p.Calm = p.Leases                // A request that arrives twice would set a released lease again.
-			return fault.Generate(p, cfg.Chosen(kinds), true)
+			return withChosenFaults(p, cfg.Chosen(kinds))
 		},
 		Play: func(_ context.Context, t *testing.T, p fault.Plan) Outcome { return Outcome(sim.Run(t, p).Result) },
 	})
+}
+
+// withChosenFaults replaces the faults of a simulated plan by random ones of these kinds, and withdraws what the plan
+// could claim only under its own.
+func withChosenFaults(p fault.Plan, kinds []fault.Kind) fault.Plan {
+	p.TTLs = nil // The chosen faults may empty a majority, which different TTLs do not bear.
+	p.MinQuarantine = 0
+	p.Routine = false
+	p.Calm = p.Leases // A request that arrives twice would set a released lease again.
+	p = fault.Generate(p, kinds, true)
+	for extensions := 0; len(p.Faults) == 0 && extensions < 20; extensions++ { // A short plan may end before its first fault.
+		p.Duration += p.TTL
+		p = fault.Generate(p, kinds, true)
+	}
+	return p
 }
 
 func simPlan(seed uint64, _ Config) fault.Plan { return sim.Plan(seed) }
@@ -68,7 +81,7 @@ func stackPlan(seed uint64, cfg Config) fault.Plan {
 	}
 	p := sim.StackPlan(seed)
 	if p.Work == fault.LeaderWork && len(cfg.Faults) > 0 {
-		return sim.RandomStackPlan(seed)
+		return sim.SwarmPlan(string(Stack), seed)
 	}
 	return p
 }
@@ -78,7 +91,7 @@ func (cfg Config) playsHostedPlan(seed uint64) bool {
 	if cfg.Tier == Processes && cfg.Size > 0 {
 		return false // A hosted plan draws its own number of nodes.
 	}
-	return len(cfg.Faults) == 0 && (stage.IsHostedSeed(seed) || cfg.Work == fault.LeaderWork)
+	return len(cfg.Faults) == 0 && (stage.DrawsHostedPlan(seed) || cfg.Work == fault.LeaderWork)
 }
 
 // processPlan keeps jumps of clocks, which void C1, to one plan in four, and the faults of rented endpoints to

@@ -53,9 +53,9 @@ func record(t *testing.T, client int, line string) (r history.Record) {
 			}
 		case "name", "how", "mode", "outcome":
 			fields[key] = value
-		case "names":
+		case "names", "features":
 			fields[key] = strings.Split(value, ",")
-		case "once":
+		case "once", "early":
 			fields[key] = value == "true"
 		case "nodes":
 			fields[key] = json.RawMessage("[" + value + "]")
@@ -102,6 +102,11 @@ func TestCases(t *testing.T) { judgeCases(t, "testdata/cases.txt", 0, "") }
 
 // The same holds for histories that claim progress for each call.
 func TestCasesOfEachCall(t *testing.T) { judgeCases(t, "testdata/calls.txt", time.Millisecond, "") }
+
+// These checks need exact times, as simulations have them.
+func TestCasesOfSimulations(t *testing.T) {
+	judgeCases(t, "testdata/simulations.txt", time.Millisecond, "")
+}
 
 // judgeCases judges the cases in a file. Each begins with the common lines.
 func judgeCases(t *testing.T, file string, roundTrip time.Duration, common string) {

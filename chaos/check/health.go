@@ -136,7 +136,7 @@ func (r run) lastRecorded(h health, kill history.Record) time.Duration {
 func (r run) litter(rec history.Record, kind fault.Kind, t timing) []stretch {
 	// Its place lapses within four heartbeats, and until then it may be handed the lock.
 	life := 4*t.heartbeat + r.keyLife + stage.LongestMinHold(r.plan)
-	if r.plan.Work == "permits" {
+	if r.plan.MayUse(fault.PermitsFeature) {
 		life += permitExpiry
 	}
 	if kind == fault.PartOut { // The nodes go on granting what it asks for.
@@ -157,7 +157,7 @@ func (r run) wellAgain(rec history.Record, kind fault.Kind) time.Duration {
 		at += stage.Strays(r.plan, rec.Return-rec.Call)
 	}
 	switch {
-	case kind == fault.Backup: // it leaves nothing
+	case kind == fault.Backup && !r.plan.Forgets(kind): // it leaves nothing
 		return rec.Return
 	case kind == fault.Jump: // keys and quarantines end when its clock says so
 		return never

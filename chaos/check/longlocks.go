@@ -28,7 +28,7 @@ func (r run) mayBeLong(hold history.Record) bool {
 		return workload.IsLongLock(hold.Name)
 	}
 	process := 1 + (hold.Client-1)/max(1, r.plan.Share)
-	mayHaveMoved := r.plan.Work == "any" // A process with another TTL may have resumed it.
+	mayHaveMoved := r.plan.MayUse(fault.DetachFeature) // A process with another TTL may have resumed it.
 	ttl := r.plan.TTLOf(max(0, process))
 	if mayHaveMoved {
 		ttl = slices.Max(r.plan.TTLs)
@@ -50,7 +50,7 @@ func (r run) lowestMaxTTLUntil(end time.Duration) time.Duration {
 // whileSafe returns the history as far as C1 is claimed for it: the hold of a long lock ends when it is first at risk.
 // A maintenance plan claims that none ever is.
 func (r run) whileSafe() run {
-	if !r.hasPlan || r.longestLongTTL() == 0 || r.plan.Work == fault.MaintenanceWork {
+	if !r.hasPlan || r.longestLongTTL() == 0 || r.plan.ClaimsRoutine() {
 		return r
 	}
 	risks := r.risks()

@@ -23,6 +23,10 @@ func (r run) minHold() Result {
 	checked := 0
 	excuses := r.minHoldExcuses()
 	for _, holds := range byName(history.Held(r.records)) {
+		if holds[0].Mode == history.Permit {
+			checked += r.findEarlyPermits(holds, excuses, &found)
+			continue
+		}
 		writers := slices.DeleteFunc(slices.Clone(holds), func(h history.Record) bool { return h.Mode == history.Shared })
 		for _, h := range holds {
 			if !confirmedMinHold(h) {
@@ -47,6 +51,23 @@ func (r run) minHold() Result {
 	return found.into(Result{Name: "minhold", Claim: C1, Waived: !r.Leases, Checked: checked})
 }
 
+// findEarlyPermits adds a finding for each permit that was granted while holders and MinHolds had all of its semaphore.
+// It returns how many MinHolds it has checked.
+func (r run) findEarlyPermits(holds []history.Record, excuses []stretch, found *findings) (checked int) {
+	for i, h := range holds {
+		end := r.earliestEnd(h)
+		if confirmedMinHold(h) && !touches(excuses, stretch{h.Call, end}) {
+			checked++
+			holds[i].End = max(h.End, end)
+		}
+	}
+	for _, crowd := range history.Crowds(holds) {
+		found.add(EarlyGrant, about(crowd.Other, crowd.Hold), "%s: %s was granted a permit at %v, though all %d were held or had a MinHold left",
+			crowd.Hold.Name, who(crowd.Hold), crowd.Hold.Return, crowd.Room)
+	}
+	return checked
+}
+
 // confirmedMinHold says whether a hold had a MinHold, and its Unlock has returned nil.
 func confirmedMinHold(h history.Record) bool {
 	return h.MinHold > 0 && h.How == history.Released && h.Text == ""
@@ -55,7 +76,11 @@ func confirmedMinHold(h history.Record) bool {
 // earliestEnd is before when the MinHold of a hold is not over on any node. Their clocks may be
 // fast by the drift, and they count in milliseconds.
 func (r run) earliestEnd(h history.Record) time.Duration {
-	return max(h.Call, h.Acquired) + time.Duration(float64(h.MinHold)*(1-r.plan.Drift)) - 2*time.Millisecond
+	began := max(h.Call, h.Acquired)
+	if isDowngraded(h) {
+		began = h.Acquired
+	}
+	return began + time.Duration(float64(h.MinHold)*(1-r.plan.Drift)) - 2*time.Millisecond
 }
 
 // minHoldExcuses are the times at which a fault may have ended a MinHold.
@@ -78,3 +103,6 @@ func (r run) minHoldLeft(h history.Record) time.Duration {
 	left := max(0, h.Return+h.MinHold-h.End)
 	return time.Duration(float64(left) / (1 - r.plan.Drift))
 }
+
+// isDowngraded says whether a hold is that of a reader which has had its name since it was a writer.
+func isDowngraded(h history.Record) bool { return h.Mode == history.Shared && h.Call == h.Return }

@@ -41,6 +41,12 @@ func (r run) claimsEachCall() bool {
 	return r.RoundTrip > 0 || byHand
 }
 
+// isSimulation says whether a history is that of this library in simulated time. In real time a healthy node may miss
+// its timeout just because the machine is busy, and other locks promise less.
+func (r run) isSimulation() bool {
+	return r.hasPlan && r.RoundTrip > 0 && (r.plan.Tier == "sim" || r.plan.Tier == "stack")
+}
+
 // wasRefusedForItsTTL says whether a call was refused because its TTL is above the MaxTTL. That happens only in
 // the histories of older clients, which Recheck must still judge rightly.
 func (r run) wasRefusedForItsTTL(c history.Record) bool {

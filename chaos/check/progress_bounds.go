@@ -24,6 +24,8 @@ const (
 	reservationGrowth = 4
 	// maxWastedTurns is how many turns in a row may go to calls that give up before they are served.
 	maxWastedTurns = 2
+	// maxWastedTurnsWithoutDeadlines is that number where calls are cancelled. Each Locker first has to learn when they are (R13).
+	maxWastedTurnsWithoutDeadlines = 6
 )
 
 // timing is what the bounds of a history are made of. Where clients differ, the slowest counts.

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/history"
 	"github.com/quorumlock/redlock/chaos/workload"
 )
@@ -20,6 +21,8 @@ type call struct {
 
 // waits says whether the call may stand in the queues.
 func (c *call) waits() bool { return !c.Once }
+
+func (c *call) uses(f fault.Feature) bool { return slices.Contains(c.Features, string(f)) }
 
 // callJudge judges each call for the times at which its client can count on a majority. It
 // does so twice: by tight bounds where no fault has any effect, and by wider ones throughout.
@@ -52,6 +55,12 @@ func (r run) judgeCalls(records []history.Record) findings {
 		}
 		if calm.judge(c) {
 			nearFault.judge(c)
+		}
+	}
+	if len(j.found) == 0 && j.isSimulation() {
+		j.findUnbrokenTies(distinct)
+		for _, name := range j.names {
+			j.findUnfairOrder(calls[name])
 		}
 	}
 	if j.steps < 0 {
@@ -110,6 +119,8 @@ func (j *callJudge) gone(c history.Record) time.Duration {
 		return released + unnoticed
 	case c.How != history.Released || c.Text != "": // Not all nodes were told.
 		return released + j.keyLife + unnoticed
+	case slices.Contains(c.Features, string(fault.DetachFeature)) && !contains(j.health.calm, stretch{c.Return, released}):
+		return released + j.keyLife + unnoticed // The process that has resumed it may not reach all nodes.
 	case c.MinHold > 0:
 		return released + unnoticed
 	}

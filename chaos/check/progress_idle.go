@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/quorumlock/redlock/chaos/fault"
 )
 
 // demand is all waiting calls that want the same names: one name, or the same set.
@@ -99,7 +101,11 @@ func (v *view) allowance(d *demand, idle stretch) (allowed time.Duration) {
 		allowed += v.reservation(l, d, idle)
 		wasted = max(wasted, l.giveUpsBetween(idle.from, idle.to+v.grant))
 	}
-	return allowed + time.Duration(min(wasted, maxWastedTurns))*v.grant
+	mostWasted := maxWastedTurns
+	if v.plan.Cancel || v.plan.MayUse(fault.DoFeature) { // The workload ends the wait of a Do by cancelling it.
+		mostWasted = maxWastedTurnsWithoutDeadlines
+	}
+	return allowed + time.Duration(min(wasted, mostWasted))*v.grant
 }
 
 // reservation returns the longest time for which one of the sets in a line may keep its name from a demand.
@@ -134,6 +140,9 @@ func (v *view) wantsMoreThan(set *call, d *demand) bool {
 // when a writer took one of its names who holds it throughout. Suppose a set calls at 0, and such a writer is granted
 // at 400 ms. Then the set has had time for one long reservation in vain, but not for two, however long the writer holds.
 func (v *view) reservationOf(set *call, idle stretch) time.Duration {
+	if set.uses(fault.FairFeature) {
+		return v.fairReservation(idle.from - set.Call)
+	}
 	lastSeenFree := max(idle.from, set.Call+1)
 	for _, name := range v.namesOf(set) {
 		if writer := v.lines[name].writerAt(idle.to); writer != nil {
@@ -150,4 +159,14 @@ func (v *view) reservationOf(set *call, idle stretch) time.Duration {
 		reserved *= reservationGrowth
 	}
 	return min(reserved, max(v.ttl, laterReservation)) + v.grace
+}
+
+// fairReservation returns the longest reservation of a Fair set that has waited for so long. It grows without a limit.
+func (v *view) fairReservation(waited time.Duration) time.Duration {
+	reserved := max(10*v.heartbeat, laterReservation)
+	for waited >= reserved && reserved < never/reservationGrowth {
+		waited -= reserved
+		reserved *= reservationGrowth
+	}
+	return reserved + v.grace
 }

@@ -6,6 +6,7 @@ import (
 	"sort"
 	"time"
 
+	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/history"
 )
 
@@ -34,10 +35,11 @@ type line struct {
 // It would be wrong to ask whether a permit is free all the time: in a busy semaphore one is always
 // on its way to a waiter. A waiter for a permit that gives up counts likewise, since it may just have
 // been chosen. One for a lock does not, or a stream of them would hide that the lock is free.
+// Fair calls for permits are served one or two at a time, so no permit is spare while it is the turn of such a call.
 func newLine(calls []*call, b bounds, h health) *line {
 	l := &line{calls: calls, splits: splits(calls, b), order: newOrder(calls)}
 	permits := 1
-	var used, present, writers []stretch
+	var used, present, writers, fairTurns []stretch
 	for _, c := range calls {
 		permits = max(permits, c.Permits)
 		if c.Set > 0 && c.waits() {
@@ -51,6 +53,9 @@ func newLine(calls []*call, b bounds, h health) *line {
 		} else if c.waits() {
 			l.giveUps = append(l.giveUps, c.served)
 		}
+		if c.Mode == history.Permit && c.waits() && c.uses(fault.FairFeature) {
+			fairTurns = append(fairTurns, stretch{c.served - b.grant, c.served})
+		}
 		present = append(present, h.whilePresent(c.Client, stretch{c.Call, c.gone + b.grant})...)
 		if c.Mode == history.Exclusive { // Readers stay behind a writer that only waits, too.
 			writers = append(writers, h.whilePresent(c.Client, stretch{c.Call - b.grant, c.gone + b.grant})...)
@@ -62,7 +67,7 @@ func newLine(calls []*call, b bounds, h health) *line {
 	l.spare = map[history.Mode][]stretch{
 		history.Exclusive: unused,
 		history.Shared:    covered(append(outside(slices.Concat(writers, l.splits)), unused...), 1),
-		history.Permit:    outside(append(covered(used, permits), nearlyFull(used, permits, l.splits)...)),
+		history.Permit:    outside(slices.Concat(covered(used, permits), nearlyFull(used, permits, l.splits), fairTurns)),
 	}
 	l.crowded = map[history.Mode][]stretch{ // The try itself is among those present.
 		history.Exclusive: covered(present, 2),

@@ -53,8 +53,7 @@ func firstGrants(calls []*call, k class) []*call {
 		c := calls[i]
 		first[i] = first[i+1]
 		reads := c.Mode == history.Shared
-		downgraded := reads && c.Call == c.Return // It has had the name since it was a writer.
-		if c.Kind == history.Hold && !downgraded && k == (class{reads, c.Once}) {
+		if c.Kind == history.Hold && !isDowngraded(c.Record) && k == (class{reads, c.Once}) {
 			first[i] = servedFirst(c, first[i])
 		}
 	}

@@ -56,8 +56,14 @@ func judge(h history.Header, records []history.Record, floors Tally, broken erro
 		promised.overlap(), promised.tokens(), r.store(), promised.model(), r.recovery(), r.leftovers(), r.progress(), r.cost(),
 		r.complete(planErr, broken), coverage(sum.Stats.Tally, floors),
 	}
+	if r.isSimulation() && plan.Work != fault.MaintenanceWork {
+		sum.Results = append(sum.Results, r.kept())
+	}
+	if r.isSimulation() && plan.LongTTL > 0 {
+		sum.Results = append(sum.Results, r.told())
+	}
 	if sum.Stats.MinHolds > 0 {
-		sum.Results = append(sum.Results, r.minHold())
+		sum.Results = append(sum.Results, promised.minHold())
 	}
 	if r.hasPlan && plan.Work == fault.LeaderWork {
 		sum.Results = append(sum.Results, r.leader(), r.reconnect())

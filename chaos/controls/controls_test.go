@@ -71,7 +71,7 @@ func TestDocumented(t *testing.T) {
 // The text that each control quotes must be in the library's source. This test builds nothing, so it is the
 // quick check after a change to the library.
 func TestEditsApply(t *testing.T) {
-	for _, c := range All() {
+	for _, c := range append(All(), undoneFixes()...) {
 		if _, err := c.editedFiles(module); err != nil {
 			t.Error(err)
 		}

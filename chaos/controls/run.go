@@ -55,7 +55,11 @@ func Run(ctx context.Context, module string) ([]report.Control, error) {
 
 // probe builds and runs the test binary of package probe, against the library with all controls compiled in.
 // The library's source is in the directory module, and the build products go to dir.
-type probe struct{ module, dir string }
+type probe struct {
+	module, dir string
+	// others, if set, are compiled in instead of all controls, and with optimizations, since they are searched for long.
+	others []Control
+}
 
 func (p probe) binary() string { return filepath.Join(p.dir, "probe.test") }
 
@@ -76,14 +80,17 @@ func (p probe) build(ctx context.Context) error {
 	if _, err := exec.LookPath("go"); err != nil {
 		return fmt.Errorf("%w: %w", ErrNotHere, err)
 	}
-	file, err := overlay(module, p.dir, All())
+	// Optimizations are off, because the build takes longer than the schedules do.
+	controls, compilerFlags := All(), "-gcflags=github.com/quorumlock/redlock/...=-N -l"
+	if p.others != nil {
+		controls, compilerFlags = p.others, "-gcflags="
+	}
+	file, err := overlay(module, p.dir, controls)
 	if err != nil {
 		return err
 	}
-	// Optimizations are off, because the build takes longer than the schedules do.
 	cmd := p.command(ctx, "go", "test", "-C", module, "-c", "-overlay", file, "-o", p.binary(),
-		"-vet=off", "-ldflags=-s -w", "-gcflags=github.com/quorumlock/redlock/...=-N -l",
-		"./chaos/controls/probe")
+		"-vet=off", "-ldflags=-s -w", compilerFlags, "./chaos/controls/probe")
 	out, err := cmd.CombinedOutput()
 	if ctx.Err() != nil {
 		return ctx.Err()
@@ -114,8 +121,8 @@ func (p probe) play(ctx context.Context, c Control, search bool) report.Control 
 
 // run runs the matching tests of package probe with the named control active, or with none if control is
 // empty.
-func (p probe) run(ctx context.Context, control, tests, flag string) (out string, err error) {
-	cmd := p.command(ctx, p.binary(), flag, "-test.run=^"+tests+"$", "-test.timeout=2m")
+func (p probe) run(ctx context.Context, control, tests string, flags ...string) (out string, err error) {
+	cmd := p.command(ctx, p.binary(), append([]string{"-test.run=^" + tests + "$", "-test.timeout=2m"}, flags...)...)
 	cmd.Dir = p.dir
 	cmd.Env = append(cmd.Env, Env+"="+control, "GOGC=400")
 	text, err := cmd.CombinedOutput()

@@ -259,6 +259,7 @@ fault 8s node 2 script-flush
 
 // A plan on containers, which are killed, frozen, unplugged and flushed.
 func TestTier(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	RequireDocker(t)
 	t.Parallel()
 	floors := check.Tally{Holds: 20, Contended: 5, Renewed: 1, Writes: 5,

@@ -45,6 +45,10 @@ const (
 // the process ends, and another takes its place. It is done in simulated time only.
 const CloseClient Kind = "close-client"
 
+// Evict lets a node run out of memory for a moment, so that it evicts every key that the Eviction of its plan allows.
+// It is done on the tier stack only.
+const Evict Kind = "evict"
+
 // The faults of rented endpoints.
 const (
 	// Close closes the connections of all clients in an orderly way, as a server or a proxy does. At a point, that
@@ -86,7 +90,7 @@ type trait struct {
 	late    bool // requests that vanish meanwhile may be sent again, and arrive after it
 	outside bool // outside of the assumptions of C1
 	from    bool // of a client: from which Nodes
-	mixed   bool // is added by WithTTLs or to plans with Leases, and done in simulated time only
+	mixed   bool // is done in simulated time only, and Whole leaves it out
 	hosted  bool // is a fault of rented endpoints, which Whole leaves out
 	cluster bool // is a fault of a Redis Cluster, which Whole leaves out
 }
@@ -115,6 +119,7 @@ var traits = map[Kind]trait{
 	Restore:     {silent: true, forgets: true, mixed: true},
 	SetMaxTTL:   {client: true, all: true, instant: true, by: true, mixed: true},
 	CloseClient: {client: true, instant: true, mixed: true},
+	Evict:       {instant: true, forgets: true, mixed: true},
 
 	Close:            {hosted: true, network: true, instant: true},
 	EndpointFailover: {hosted: true, by: true, silent: true, forgets: true},

@@ -19,6 +19,9 @@ func (d Dice) Upto(most time.Duration) time.Duration { return time.Duration(d.In
 // Between is a duration from from on, and below to.
 func (d Dice) Between(from, to time.Duration) time.Duration { return from + d.Upto(to-from) }
 
+// OneIn is true once in n times.
+func (d Dice) OneIn(n int) bool { return d.IntN(n) == 0 }
+
 // Order is the nodes 1 to n, in any order.
 func (d Dice) Order(n int) []int {
 	nodes := d.Perm(n)
@@ -96,6 +99,9 @@ func (g *generator) place(f *Fault) bool {
 		return true
 	case SetMaxTTL: // never below the TTL of a client
 		f.By = g.Between(g.p.Least(), 2*g.p.Least())
+		if g.p.LongTTL > 0 && f.By >= g.p.LongTTL { // Long locks have to stay long.
+			f.By = g.p.Least()
+		}
 		return true
 	}
 	if !t.client {

@@ -44,6 +44,18 @@ type Plan struct {
 	// their end, but judges each key that outlives the MaxTTL. In simulated time only.
 	Leases bool
 
+	// Features are used by some of the calls that the Work makes. The seed decides by how many. In simulated time only.
+	Features []Feature
+	// Namespace is that of all Lockers. On the tier stack only.
+	Namespace string
+	// Eviction is the maxmemory-policy of all nodes: VolatileEviction or AllKeysEviction. Without it the nodes have the
+	// first in a plan with the fault Evict, and otherwise none. On the tier stack only.
+	Eviction string
+	// DefaultTimeout leaves the node timeout of the tier sim to the library, which then waits out stalls. Other tiers always do.
+	DefaultTimeout bool
+	// Routine claims that the faults of the plan cost no held lock, as MaintenanceWork does. In simulated time only.
+	Routine bool
+
 	// Permits is how many each semaphore has; 0 for two.
 	Permits int
 	// Patience is for how long a call waits at most; 0 for two TTLs.
@@ -63,12 +75,28 @@ type Plan struct {
 	MaxPause time.Duration
 }
 
+// The values of Eviction.
+const (
+	// VolatileEviction evicts locks, but not the list of long locks.
+	VolatileEviction = "volatile-lru"
+	// AllKeysEviction evicts everything.
+	AllKeysEviction = "allkeys-lru"
+)
+
 // ShortClients is how many clients keep the TTL in a plan with a LongTTL.
 const ShortClients = 2
 
 // Forgets says whether a node may have forgotten locks after a fault of this kind. In a cluster that includes a
-// pause, during which the master may be replaced.
-func (p Plan) Forgets(k Kind) bool { return k.Forgets() || k == Pause && p.ClusterTimeout > 0 }
+// pause, during which the master may be replaced. Where replicas are promoted it includes a backup, which looks alike (R9).
+func (p Plan) Forgets(k Kind) bool {
+	switch k {
+	case Pause:
+		return p.ClusterTimeout > 0
+	case Backup:
+		return Has(p, Failover, EndpointFailover)
+	}
+	return k.Forgets()
+}
 
 // LosesData says whether a fault of this kind may really take locks from a node, and not only make it wait.
 func (p Plan) LosesData(k Kind) bool {
@@ -77,6 +105,10 @@ func (p Plan) LosesData(k Kind) bool {
 		return p.Persist != "everysec" && p.Persist != "always"
 	case PowerLoss:
 		return p.Persist != "always"
+	case Backup:
+		return false
+	case Evict:
+		return p.Eviction == AllKeysEviction
 	}
 	return p.Forgets(k)
 }
@@ -97,6 +129,9 @@ func (p Plan) Inside() bool {
 func Has(p Plan, kinds ...Kind) bool {
 	return slices.ContainsFunc(p.Faults, func(f Fault) bool { return slices.Contains(kinds, f.Kind) })
 }
+
+// ClaimsRoutine says whether a held lock that is lost is a violation, whatever fault of the plan is near.
+func (p Plan) ClaimsRoutine() bool { return p.Routine || p.Work == MaintenanceWork }
 
 // TTLOf is the TTL of a process of clients, from 1. Process 0 is the suite's own.
 func (p Plan) TTLOf(process int) time.Duration {
@@ -136,7 +171,9 @@ func (p *Plan) fields() []field {
 		{"rest", &p.Rest, false}, {"ttls", &p.TTLs, false}, {"minquarantine", &p.MinQuarantine, false},
 		{"permits", &p.Permits, false}, {"patience", &p.Patience, false}, {"eager", &p.Eager, false}, {"calm", &p.Calm, false},
 		{"clustertimeout", &p.ClusterTimeout, false}, {"longttl", &p.LongTTL, false}, {"maxpause", &p.MaxPause, false},
-		{"leases", &p.Leases, false}, {"cancel", &p.Cancel, false},
+		{"leases", &p.Leases, false}, {"cancel", &p.Cancel, false}, {"features", &p.Features, false},
+		{"namespace", &p.Namespace, false}, {"eviction", &p.Eviction, false}, {"defaulttimeout", &p.DefaultTimeout, false},
+		{"routine", &p.Routine, false},
 	}
 }
 
@@ -166,6 +203,10 @@ func parse(text string, at any) (err error) {
 	switch v := at.(type) {
 	case *string:
 		*v = text
+	case *Feature:
+		*v = Feature(text)
+	case *[]Feature:
+		err = parseList(text, v)
 	case *uint64:
 		*v, err = strconv.ParseUint(text, 10, 64)
 	case *int:

@@ -71,6 +71,9 @@ func (p *Plan) validate() error {
 	p.validateSentinel(&list)
 	p.validateMaintenance(&list)
 	p.validateLeases(&list)
+	p.validateRoutine(&list)
+	p.validateFeatures(&list)
+	p.validateStack(&list)
 	for _, f := range p.Faults {
 		p.validateFault(&list, f)
 	}
@@ -179,6 +182,40 @@ func (p *Plan) validateLeases(list *problems) {
 	}
 	if !slices.Contains(leaseWorks, p.Work) {
 		list.add("leases goes only with exclusive locks, or with work %s", strings.Join(leaseWorks[1:], ", "))
+	}
+}
+
+// validateRoutine refuses a claim that nothing would check: only simulations can tell a lost lock from a busy machine.
+func (p *Plan) validateRoutine(list *problems) {
+	if p.Routine && p.Tier != "sim" && p.Tier != "stack" {
+		list.add("routine is for the tiers sim and stack; the others have work %s", MaintenanceWork)
+	}
+}
+
+func (p *Plan) validateFeatures(list *problems) {
+	if len(p.Features) == 0 {
+		return
+	}
+	for _, f := range p.Features {
+		if !slices.Contains(Features(), f) {
+			list.add("features %.64q: each must be one of %s", f, format(Features()))
+		}
+	}
+	if p.Tier != "sim" && p.Tier != "stack" {
+		list.add("features are for the tiers sim and stack")
+	}
+	if p.Work == LeaderWork || p.Work == MaintenanceWork {
+		list.add("features do not go with work %s", p.Work)
+	}
+}
+
+// validateStack checks the lines that only the real scripts can play.
+func (p *Plan) validateStack(list *problems) {
+	if p.Tier != "stack" && (p.Namespace != "" || p.Eviction != "") {
+		list.add("namespace and eviction are for the tier stack")
+	}
+	if p.Eviction != "" && p.Eviction != VolatileEviction && p.Eviction != AllKeysEviction {
+		list.add("eviction %.64q: must be %s or %s", p.Eviction, VolatileEviction, AllKeysEviction)
 	}
 }
 

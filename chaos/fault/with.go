@@ -26,12 +26,14 @@ const (
 	DeadlinesWork = "deadlines"
 	// LoopsWork has a set of all names, beside clients that lock single ones again and again.
 	LoopsWork = "loops"
+	// CronWork has clients that all try the same names at the same time, as hosts do that have one schedule.
+	CronWork = "cron"
 )
 
 // leastNames is how many names a work needs, if that is more than one.
 var leastNames = map[string]int{"sets": 3, "any": 2, BankWork: 4, NestedWork: 2, LoopsWork: 2}
 
-// drawnWorks are those from which a seed draws. One more would change the plans of all seeds.
+// drawnWorks are those from which a seed draws in real time. One more would change the plans of all seeds.
 var drawnWorks = []string{"", "shared", "permits", "sets", "once", "any"}
 
 // leaseWorks are those that a plan with Leases may have.
@@ -39,10 +41,10 @@ var leaseWorks = []string{"", "shared", "permits", "sets"}
 
 // Works are all values of Work.
 func Works() []string {
-	return append(slices.Clone(drawnWorks), MinHoldWork, LeaderWork, MaintenanceWork, BankWork, NestedWork, DeadlinesWork, LoopsWork)
+	return append(slices.Clone(drawnWorks), MinHoldWork, LeaderWork, MaintenanceWork, BankWork, NestedWork, DeadlinesWork, LoopsWork, CronWork)
 }
 
-// DrawWork is the work of a seed: in a third of the plans exclusive locks alone, in another all there is.
+// DrawWork is the work of a seed in real time: in a third of the plans exclusive locks alone, in another all there is.
 func DrawWork(seed uint64) string {
 	d := NewDice(seed, 6)
 	if third := d.IntN(3); third < 2 {
@@ -51,8 +53,8 @@ func DrawWork(seed uint64) string {
 	return Pick(d, drawnWorks...)
 }
 
-// Whole are all kinds, but for these, for HostedKinds, for those of a cluster, for CloseClient, and for those that
-// WithParts and WithTTLs add.
+// Whole are all kinds, but for these, for HostedKinds, for those of a cluster, for CloseClient and Evict, and for those
+// that WithParts and WithTTLs add.
 func Whole(but ...Kind) []Kind {
 	return slices.DeleteFunc(Kinds(), func(k Kind) bool {
 		return traits[k].from || traits[k].mixed || k.Hosted() || k.OfCluster() || slices.Contains(but, k)
@@ -66,14 +68,16 @@ func With(p Plan, more ...Fault) Plan {
 	return p
 }
 
-// WithWork is the plan with another work. Sets need names to choose from. A work that cannot be played with Leases
-// gets locks of the TTL instead.
+// WithWork is the plan with another work, and without Features. Sets need names to choose from. A work that cannot be
+// played with Leases gets locks of the TTL instead.
 func (p Plan) WithWork(work string) Plan {
 	if p.Leases && !slices.Contains(leaseWorks, work) {
 		p.Leases = false
 		p.LongTTL = 0
 	}
-	p.Work, p.Names = work, max(p.Names, leastNames[work])
+	p.Work = work
+	p.Features = nil
+	p.Names = max(p.Names, leastNames[work])
 	return p
 }
 

@@ -103,7 +103,7 @@ type Record struct {
 	Token uint64        `json:"token,omitempty"`
 
 	// Of a Hold with a MinHold, which counts from when the lock was acquired. That was
-	// not before Acquired, nor before Call, and not after Return.
+	// not before Acquired, and not after Return. Nor was it before Call, unless the lock was downgraded.
 	MinHold  time.Duration `json:"minhold,omitempty"`
 	Acquired time.Duration `json:"acquired,omitempty"`
 
@@ -122,6 +122,12 @@ type Record struct {
 	Names   []string      `json:"names,omitempty"`
 	Once    bool          `json:"once,omitempty"`
 	Granted time.Duration `json:"granted,omitempty"`
+
+	// Features are those that a Hold or a Try has used, by their names in plans.
+	Features []string `json:"features,omitempty"`
+	// Early says that a Hold was lost before its Lease or MaxHold was over, and not by Close. Histories of
+	// earlier versions never say so.
+	Early bool `json:"early,omitempty"`
 
 	// Of a Read, Write or Final: the value that was read or written, and for a
 	// Write the value that its client had read before. Order is the store's own

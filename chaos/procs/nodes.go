@@ -43,7 +43,7 @@ func (n *Nodes) Can(kind fault.Kind, atPoint bool) bool {
 		return able.Empty && able.Network
 	case kind == fault.Failover, kind == fault.Restore: // these nodes have no Sentinel, and keep no backups
 		return false
-	case kind.OfCluster():
+	case kind.OfCluster(), kind == fault.Evict:
 		return false
 	}
 	return true
@@ -51,7 +51,7 @@ func (n *Nodes) Can(kind fault.Kind, atPoint bool) bool {
 
 // Begin does a fault to a node.
 func (n *Nodes) Begin(ctx context.Context, f fault.Fault, number int) error {
-	if f.Kind.OfClient() || f.Kind.OfCluster() || f.Kind == fault.Failover || f.Kind == fault.Restore {
+	if f.Kind.OfClient() || f.Kind.OfCluster() || f.Kind == fault.Failover || f.Kind == fault.Restore || f.Kind == fault.Evict {
 		return fmt.Errorf("%s is not for these nodes", f.Kind)
 	}
 	switch node := n.Fleet.Node(number - 1); f.Kind {

@@ -176,6 +176,12 @@ func (nodes Clients) LeftIn(ctx context.Context, space keyspace.Space) ([]string
 	return left, nil
 }
 
+// Outside lists the keys that are not in a namespace.
+func (nodes Clients) Outside(ctx context.Context, namespace string) ([]string, error) {
+	keys, err := nodes.scan(ctx, "*")
+	return slices.DeleteFunc(keys, func(key string) bool { return strings.HasPrefix(key, namespace) }), err
+}
+
 // scan lists the keys that match a pattern, each with its node.
 func (nodes Clients) scan(ctx context.Context, pattern string) (keys []string, err error) {
 	for i, n := range nodes {

@@ -19,7 +19,7 @@ var looks = map[fault.Kind]string{
 	fault.Cut: "cut", fault.CutIn: "cut", fault.CutOut: "cut", fault.Reset: "cut",
 	fault.Part: "cut", fault.PartIn: "cut", fault.PartOut: "cut",
 	fault.Slow: "slow", fault.Flush: "wiped", fault.ScriptFlush: "wiped", fault.Failover: "wiped", fault.Jump: "clock",
-	fault.Backup: "other", fault.SetMaxTTL: "other",
+	fault.Backup: "other", fault.SetMaxTTL: "other", fault.Evict: "wiped",
 	fault.Close: "cut", fault.RejectLogin: "cut", fault.EndpointFailover: "wiped",
 	fault.CutBus: "cut", fault.PlannedFailover: "other", fault.ForcedFailover: "wiped",
 	fault.ReplicaAway: "other", fault.MoveSlot: "other", fault.AbandonMove: "wiped",

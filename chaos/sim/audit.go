@@ -33,13 +33,18 @@ func (w *world) audit(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// inspect returns the state of a name, or those of the permits of its semaphore.
+// inspect returns the state of a name and those of the permits of its semaphore, as far as the plan takes them.
 func (w *world) inspect(ctx context.Context, name string) ([]redlock.State, error) {
+	semaphore := w.operator.Semaphore(workload.Semaphore(name), stage.Permits(w.plan))
 	if w.plan.Work == "permits" {
-		return w.operator.Semaphore(workload.Semaphore(name), stage.Permits(w.plan)).Inspect(ctx)
+		return semaphore.Inspect(ctx)
 	}
 	state, err := w.operator.Inspect(ctx, name)
-	return []redlock.State{state}, err
+	if err != nil || !w.plan.MayUse(fault.PermitsFeature) {
+		return []redlock.State{state}, err
+	}
+	permits, err := semaphore.Inspect(ctx)
+	return append(permits, state), err
 }
 
 // recordObjections records each value of a state that must not be there.
@@ -71,7 +76,8 @@ func (w *world) recordObjections(state redlock.State) {
 }
 
 // mayUndoReleases reports whether the faults of a plan may take a release and all its tombstones from the nodes (R19).
-// A released lease stays away only if nodes lose their data one at a time, while the others are healthy.
+// A released lease stays away only if nodes lose their data one at a time while the others are healthy, and clients
+// find each node before the next one goes.
 func mayUndoReleases(p fault.Plan) bool {
 	var losses []fault.Fault
 	mayMissRelease := false
@@ -83,12 +89,15 @@ func mayUndoReleases(p fault.Plan) bool {
 			mayMissRelease = true
 		}
 	}
-	var caughtUpAt time.Duration
+	if fault.Has(p, fault.Failover, fault.EndpointFailover) {
+		return true // The old master has taken releases that its replica never gets.
+	}
+	var foundAt time.Duration
 	for _, loss := range losses {
-		if mayMissRelease || p.Nodes < 3 || len(loss.Nodes) != 1 || loss.At < caughtUpAt {
+		if mayMissRelease || p.Nodes < 3 || len(loss.Nodes) != 1 || loss.At < foundAt {
 			return true
 		}
-		caughtUpAt = loss.At + loss.For + catchUpTime(p)
+		foundAt = loss.At + loss.For + stage.Settling
 	}
 	return false
 }

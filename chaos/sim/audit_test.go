@@ -8,12 +8,16 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 )
 
+// plainLeasePlan returns a plan in which clients contend for exclusive leases of an hour, on three nodes.
+func plainLeasePlan(tier string) fault.Plan {
+	return FindPlan(tier, 0, func(p fault.Plan) bool { return p.Leases && p.Nodes == 3 && !p.Routine }).WithWork("")
+}
+
 // All nodes go back to a time before some releases. No lock can know of those, so their leases are no leftovers.
 func TestAuditExcusesReleasesThatAllNodesLost(t *testing.T) {
 	defer alone()()
 	synctest.Test(t, func(t *testing.T) {
-		p := LeasePlan("sim", 6).WithWork("")
-		p.Nodes = 3
+		p := plainLeasePlan("sim")
 		p.Duration = p.TTL
 		p.Faults = nil
 		all := []int{1, 2, 3}
@@ -32,11 +36,24 @@ func TestAuditExcusesReleasesThatAllNodesLost(t *testing.T) {
 	})
 }
 
-// That excuse must not blind the audit in the plans that seeds give.
-func TestLeasePlansUndoNoRelease(t *testing.T) {
-	for seed := uint64(6); seed < 1000; seed += 10 {
-		if p := LeasePlan("sim", seed); mayUndoReleases(p) {
-			t.Fatalf("a release may be undone in:\n%v", p)
+// That excuse must not blind the audit in too many of the plans that seeds give, nor in all that have backups.
+func TestManyLeasePlansUndoNoRelease(t *testing.T) {
+	var all, strict, strictWithBackups int
+	for seed := range uint64(1000) {
+		p := Plan(seed)
+		if !p.Leases {
+			continue
 		}
+		all++
+		if mayUndoReleases(p) {
+			continue
+		}
+		strict++
+		if fault.Has(p, fault.Restore) {
+			strictWithBackups++
+		}
+	}
+	if strict < all/3 || strictWithBackups < all/40 {
+		t.Errorf("of %d plans with leases, %d can undo no release, %d of them with backups", all, strict, strictWithBackups)
 	}
 }

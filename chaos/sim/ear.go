@@ -55,8 +55,10 @@ func (l *link) Subscribe(ctx context.Context, channel string, silent time.Durati
 
 // seemsOpen reports whether a master cannot learn of the end of the subscription, because nothing from the client
 // reaches it. It then takes the client for a listener, and hands locks over to it. Only plans with Leases
-// model that, so that saved plans keep their histories.
-func (e *ear) seemsOpen(m *master) bool { return e.n.plan.Leases && e.cutIn(m) }
+// or Features model that, so that saved plans keep their histories.
+func (e *ear) seemsOpen(m *master) bool {
+	return (e.n.plan.Leases || len(e.n.plan.Features) > 0) && e.cutIn(m)
+}
 
 // connect subscribes, or gives up after a while.
 func (e *ear) connect(channel string, silent int64) {

@@ -31,7 +31,7 @@ type ledger struct {
 	requested  map[string]bool // The Locker has asked a node to keep these values for longer than the MaxTTL.
 	given      map[string]leaseState
 	killed     bool
-	unreleased []string // Close has returned an error with these names.
+	unreleased []string // The program has got an error which says that these names may stay taken.
 }
 
 // leaseState is what became of a lease that a caller was given.
@@ -100,11 +100,18 @@ func (l *ledger) noteClose(err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if failure, ok := errors.AsType[*redlock.UnreleasedError](err); ok && !l.killed {
-		l.unreleased = failure.Names
+		l.unreleased = append(l.unreleased, failure.Names...)
 	}
 }
 
-// wasTold reports whether Close has returned an error that names a lock. A permit has the name of its slot.
+// noteTold notes that the program has detached a lock, and knows that nobody could resume it.
+func (l *ledger) noteTold(name string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.unreleased = append(l.unreleased, name)
+}
+
+// wasTold reports whether the program has got an error that names a lock. A permit has the name of its slot.
 func (l *ledger) wasTold(name string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -70,7 +70,7 @@ func TestLedgerSeesRequests(t *testing.T) {
 	defer alone()()
 	for _, tier := range []string{"sim", "stack"} {
 		synctest.Test(t, func(t *testing.T) {
-			p := LeasePlan(tier, 6).WithWork("")
+			p := plainLeasePlan(tier)
 			p.Clients = fault.ShortClients + 1 // Its only client with leases never waits.
 			p.Duration = p.TTL / 4
 			p.Faults = nil

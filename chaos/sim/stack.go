@@ -1,14 +1,10 @@
 package sim
 
 import (
-	"bytes"
 	"context"
 	"errors"
-	"io"
 	"net"
 	"slices"
-	"sync"
-	"syscall"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -46,19 +42,35 @@ func newStack(w *world) (*stack, error) {
 		w.addrs = append(w.addrs, n.Addr())
 	}
 	w.share = 1 + int(w.plan.Seed%2)
+	for number := 1; number <= fleet.Len(); number++ {
+		if err := s.setEvictionPolicy(context.Background(), number); err != nil {
+			fleet.Close()
+			return nil, err
+		}
+	}
 	return s, nil
 }
 
 // distance is how long a packet takes to a node when nothing is wrong: no two answer at the same time.
 func (s *stack) distance(number int) time.Duration {
-	return time.Duration(number)*(s.w.plan.TTL/1500) + time.Duration(7*number-6)*time.Microsecond
+	ttl := min(s.w.plan.TTL, 10*time.Second) // The node timeout grows no further either.
+	return time.Duration(number)*(ttl/1500) + time.Duration(7*number-6)*time.Microsecond
 }
 
 func (s *stack) roundTrip() time.Duration { return 2 * s.distance(s.w.plan.Nodes) }
 
 func (s *stack) close() { s.Fleet.Close() }
 
-func (s *stack) left(ctx context.Context) ([]string, error) { return procs.Admins(s.Fleet).Left(ctx) }
+// left lists the keys that hold locks, and all keys outside the namespace of the plan.
+func (s *stack) left(ctx context.Context) ([]string, error) {
+	admins := procs.Admins(s.Fleet)
+	keys, err := admins.Left(ctx)
+	if err != nil || s.w.plan.Namespace == "" {
+		return keys, err
+	}
+	outside, err := admins.Outside(ctx, s.w.plan.Namespace)
+	return append(keys, outside...), err
+}
 
 func (s *stack) scripts(context.Context) ([]int64, error) {
 	s.w.mu.Lock()
@@ -95,6 +107,8 @@ return 1`
 
 func (s *stack) Begin(ctx context.Context, f fault.Fault, number int) (err error) {
 	switch {
+	case f.Kind == fault.Evict:
+		return s.evict(ctx, number)
 	case f.Kind == fault.Slow:
 		f.By += s.distance(number)
 	case f.Kind == fault.Restore:
@@ -110,6 +124,15 @@ func (s *stack) Begin(ctx context.Context, f fault.Fault, number int) (err error
 }
 
 func (s *stack) End(ctx context.Context, f fault.Fault, number int) error {
+	if err := s.heal(ctx, f, number); err != nil || !f.Kind.Forgets() {
+		return err
+	}
+	// An embedded node restarts without its settings. They are back before any client arrives, since only the way of
+	// a client to the node takes simulated time.
+	return s.setEvictionPolicy(ctx, number)
+}
+
+func (s *stack) heal(ctx context.Context, f fault.Fault, number int) error {
 	switch n := s.Fleet.Node(number - 1); f.Kind {
 	case fault.Slow:
 		n.Delay(s.distance(number))
@@ -158,93 +181,4 @@ func (s *stack) connect(l *locker, opts []redlock.Option) (*redlock.Locker, func
 			_ = c.Close()
 		}
 	}, err
-}
-
-// pipe is one connection of a process to an embedded node.
-type pipe struct {
-	net.Conn
-	s       *stack
-	p       *process
-	node    int
-	once    sync.Once
-	closed  chan struct{}
-	in, out bool // requests were lost, or replies: none comes through any more
-	// unansweredSince is when scripts were first written after the last read. It is zero if none were.
-	unansweredSince time.Time
-}
-
-// eval is in each command that runs a script, and in hardly anything else.
-var eval = []byte("\r\neval")
-
-// Write keeps what a stopped process writes for later, and throws away what leads nowhere.
-func (c *pipe) Write(b []byte) (int, error) {
-	c.p.w.mu.Lock()
-	c.s.sent[c.node-1] += int64(bytes.Count(b, eval))
-	c.in = c.in || c.p.dead() || c.p.cuts[c.node].in > 0
-	passes := !c.in && c.p.gate == nil
-	if passes && bytes.Contains(b, eval) {
-		c.countBatch()
-	}
-	if !c.in && !passes {
-		kept := bytes.Clone(b)
-		c.p.later = append(c.p.later, func(int) {
-			if !c.p.dead() {
-				_, _ = c.Conn.Write(kept) // whoever reads finds out
-			}
-		})
-	}
-	c.p.w.mu.Unlock()
-	if passes {
-		return c.Conn.Write(b)
-	}
-	return len(b), nil
-}
-
-// countBatch counts a write of scripts if it follows an unanswered batch. Writes of one moment may be parts of one
-// batch. (With w.mu held.)
-func (c *pipe) countBatch() {
-	if c.unansweredSince.IsZero() {
-		c.unansweredSince = time.Now()
-	} else if time.Now().After(c.unansweredSince) {
-		c.p.w.seen[seenFollower]++
-	}
-}
-
-// Read lets a stopped process wait for what has come, and does not find what was lost.
-func (c *pipe) Read(b []byte) (int, error) {
-	n, err := c.Conn.Read(b)
-	for {
-		c.p.w.mu.Lock()
-		c.out = c.out || c.p.dead() || c.p.cuts[c.node].out > 0
-		c.unansweredSince = time.Time{}
-		lost, gate := c.out, c.p.gate
-		c.p.w.mu.Unlock()
-		switch {
-		case lost && err == nil:
-			n, err = c.Conn.Read(b)
-		case lost:
-			return 0, err
-		case gate == nil:
-			return n, err
-		default:
-			select {
-			case <-gate:
-			case <-c.closed:
-				return 0, net.ErrClosed
-			}
-		}
-	}
-}
-
-func (c *pipe) Close() error {
-	c.once.Do(func() { close(c.closed) })
-	return c.Conn.Close()
-}
-
-// SyscallConn is what go-redis asks whether an idle connection is still open.
-func (c *pipe) SyscallConn() (syscall.RawConn, error) {
-	if s, ok := c.Conn.(syscall.Conn); ok {
-		return s.SyscallConn()
-	}
-	return nil, io.EOF
 }

@@ -28,11 +28,14 @@ func (n *network) connect(of *locker, opts []redlock.Option) (*redlock.Locker, f
 	if n.plan.Work == "any" && p.number > 0 && len(n.plan.TTLs) == 0 { // who uses all of the library has a TTL of his own
 		opts = append(opts, redlock.WithTTL(time.Duration((1+fraction(n.plan.Seed, 13, uint64(p.number)))/2*float64(n.plan.MaxTTL))))
 	}
-	locker, err := redlock.NewClients(clients, append(opts, redlock.WithNodeTimeout(n.timeout), redlock.WithRetry(retry))...)
+	if !n.plan.DefaultTimeout {
+		opts = append(opts, redlock.WithNodeTimeout(n.timeout))
+	}
+	locker, err := redlock.NewClients(clients, append(opts, redlock.WithRetry(retry))...)
 	return locker, func() {
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		if !p.dead() && !p.isClosing() && !of.strays && links[0].locker != "" {
+		if !p.dead() && !of.strays && links[0].locker != "" {
 			links[0].at(n.now()+int64(2*n.timeout), 0, func() { n.gone(links) })
 		}
 	}, err

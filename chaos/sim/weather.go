@@ -136,7 +136,7 @@ func (w *weather) writeTime(draw uint64) int64 {
 func fair(p fault.Plan) bool {
 	loss, doubles := strays(p)
 	black := len(p.Faults) == 1 && p.Faults[0].Kind.Forgets() && len(p.Faults[0].Nodes) > p.Nodes/2
-	return p.Calm || p.Work == fault.MaintenanceWork || steady(p) || black || orderly(p) && loss+doubles == 0
+	return p.Calm || p.ClaimsRoutine() || steady(p) || black || orderly(p) && loss+doubles == 0
 }
 
 // steady says whether a majority of the nodes is never harmed, nor a client's way to any.

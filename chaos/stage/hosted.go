@@ -8,8 +8,8 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// IsHostedSeed says whether a seed gives a HostedPlan on the tiers that can play one.
-func IsHostedSeed(seed uint64) bool { return seed%10 == 9 }
+// DrawsHostedPlan says whether a seed gives a HostedPlan on the tiers that can play one.
+func DrawsHostedPlan(seed uint64) bool { return fault.NewDice(seed, 28).OneIn(12) }
 
 // HostedPlan makes a plan with the faults of rented endpoints, in which three candidates stand for election.
 //

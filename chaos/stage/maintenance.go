@@ -102,9 +102,24 @@ func restarts(p fault.Plan, d fault.Dice) Event {
 	if spare := (p.Nodes - 1) / 2; len(nodes) > spare {
 		first := e.Faults[spare]
 		last := e.Faults[len(nodes)-1-spare]
-		e.Pause += max(0, last.At+last.For+p.TTL-first.At).Round(time.Millisecond)
+		e.Pause += max(0, votesAgainAt(p, last, e.Faults)-first.At).Round(time.Millisecond)
 	}
 	return e
+}
+
+// votesAgainAt returns when the node of a restart may vote again, apart from the time that it needs to settle.
+func votesAgainAt(p fault.Plan, restart fault.Fault, all []fault.Fault) time.Duration {
+	quarantineEnd := restart.At + restart.For + p.TTL
+	if p.LongTTL == 0 {
+		return quarantineEnd
+	}
+	// A node that is away may be the only one that knows a long lock. So the catch-up waits for that node.
+	for _, other := range all {
+		if back := other.At + other.For; other.At < quarantineEnd+Settling && back > quarantineEnd {
+			return back
+		}
+	}
+	return quarantineEnd
 }
 
 // stalls freezes one node, a majority or all at once, three times. With a TTL of 10 s each stall is below a second.

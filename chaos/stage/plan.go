@@ -31,6 +31,9 @@ func Options(p fault.Plan, process int) []redlock.Option {
 	if process == 0 || len(p.TTLs) == 0 && p.LongTTL == 0 { // WithMaxTTL would refuse long locks.
 		opts = append(opts, redlock.WithMaxTTL(p.MaxTTL))
 	}
+	if p.Namespace != "" {
+		opts = append(opts, redlock.WithNamespace(p.Namespace))
+	}
 	if !p.Guard {
 		opts = append(opts, redlock.WithoutRestartGuard())
 	}
@@ -89,15 +92,17 @@ func Permits(p fault.Plan) int { return cmp.Or(p.Permits, workload.Permits) }
 func Expect(p fault.Plan) (recovers, finals []string) {
 	for _, n := range Names(p) {
 		recovers = append(recovers, n, n+"/long")
-		if p.Work == "permits" {
+		if p.MayUse(fault.PermitsFeature) {
 			recovers = append(recovers, workload.Semaphore(n))
 		}
 	}
 	for _, n := range LongLockNames(p) {
-		if p.Work == "permits" {
-			n = workload.Semaphore(n)
+		if p.Work != "permits" {
+			recovers = append(recovers, n)
 		}
-		recovers = append(recovers, n)
+		if p.MayUse(fault.PermitsFeature) {
+			recovers = append(recovers, workload.Semaphore(n))
+		}
 	}
 	return recovers, Names(p)
 }
@@ -145,7 +150,7 @@ func NodeTimeout(ttl time.Duration) time.Duration {
 
 // LongestMinHold is for how long at most a name stays taken after its release.
 func LongestMinHold(p fault.Plan) time.Duration {
-	if p.Work != fault.MinHoldWork {
+	if !p.MayUse(fault.MinHoldFeature) {
 		return 0
 	}
 	return workload.LongestMinHold(longestTTL(p))

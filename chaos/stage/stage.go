@@ -53,6 +53,7 @@ func Worker(p fault.Plan, number int, locker workload.Locker, store workload.Sto
 		Dice: fault.NewDice(p.Seed, uint64(100+number)), RestFrom: from, RestTo: to, Cancels: p.Cancel,
 		Punctual: !realTime(p) && !fault.Has(p, fault.StopClient, fault.Sleep),
 	}
+	client.Features = rarities(p)
 	assignWaiting(p, client)
 	if p.Work == fault.MaintenanceWork {
 		assignMaintenance(p, client)
@@ -60,8 +61,20 @@ func Worker(p fault.Plan, number int, locker workload.Locker, store workload.Sto
 		client.LongTTL = p.LongTTL
 		client.Names = LongLockNames(p)
 		client.Leases = p.Leases
+		client.Routine = p.Routine
 	}
 	return client
+}
+
+// rarities draws how often the clients of a plan use each of its features. Some plans use a feature in every call,
+// since a fault that needs two such calls to meet would hardly show otherwise.
+func rarities(p fault.Plan) workload.Rarities {
+	d := fault.NewDice(p.Seed, 27)
+	drawn := make(workload.Rarities)
+	for _, f := range p.Features {
+		drawn[f] = fault.Pick(d, 1, 2, 4)
+	}
+	return drawn
 }
 
 // Result is what became of a plan. With an empty Header nothing was played.

@@ -42,6 +42,9 @@ func (c *Client) lengthen(w *want) {
 	if !c.oneIn(3) {
 		w.hold = c.Dice.Between(c.LongTTL/4, c.LongTTL*5/4)
 	}
+	if w.TTL > 0 && c.Routine { // Only a lock that is held throughout an outage and a quarantine can run out in them.
+		w.hold *= 4
+	}
 }
 
 // grow extends a lock for the LongTTL, after a while. What comes of it, k tells.

@@ -32,14 +32,8 @@ func (c *Client) keep(ctx context.Context) {
 			c.Write(ctx, read)
 		}
 	}
-	if explained, ok := k.(explainer); ok && k.Err() != nil {
-		r.Text = explained.Reason().Error()
-	}
 	c.Free(k, r)
 }
-
-// explainer is a Held that can say why it has ended.
-type explainer interface{ Reason() error }
 
 // tryKeptName tries one of the names that others keep. If it gets the lock, it shows its token to the store, which
 // from then on refuses an earlier holder.

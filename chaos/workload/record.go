@@ -28,6 +28,9 @@ type extender interface {
 	ExtendFor(context.Context, time.Duration) error
 }
 
+// explainer is a Held that can say why it has ended.
+type explainer interface{ Reason() error }
+
 // How says what a client wants of a lock.
 type How struct {
 	Lease   time.Duration // fixed, without renewal; 0 for one that renews itself
@@ -39,9 +42,13 @@ type How struct {
 	Fair    bool
 	MaxHold time.Duration // 0 for none
 	MinHold time.Duration // 0 for none
-	Way     Way
-	Pause   time.Duration // in the middle of that, as programs have it
+	Wait    time.Duration // 0 for none
+	// Patience replaces that of the client, if it is set.
+	Patience time.Duration
+	Way      Way
+	Pause    time.Duration // in the middle of that, as programs have it
 
+	extends bool       // Its holder will ask for more time.
 	granted *time.Time // If it is set, a move notes there when it had the lock.
 	retries *int       // If it is set, a move counts there how often it has repeated its Resume.
 }
@@ -54,16 +61,18 @@ type Locker interface {
 }
 
 // Acquire takes a lock and begins its record, for Free. If there is none it
-// records that and returns nil.
+// records that and returns nil. For a lock with a Lease or a MaxHold, the field Until of that record is the
+// earliest time at which the lock may end by itself. Free tells an early loss by it, and then overwrites it.
 func (c *Client) Acquire(ctx context.Context, name string, how How) (Held, history.Record) {
 	r := history.Record{Client: c.Number, Name: name, Mode: how.Mode, Permits: how.Permits, Once: how.Try}
 	if len(how.With) > 0 {
 		r.Names = append([]string{name}, how.With...)
 		r.Set = len(r.Names)
 	}
+	r.Features = how.features()
 	how.granted = new(time.Time)
 	how.retries = &r.Retries
-	patience, stop := c.withPatience(ctx)
+	patience, stop := c.withPatience(ctx, cmp.Or(how.Patience, c.Patience))
 	defer stop()
 	r.Call = c.Log.Now()
 	k, err := c.Locker.Lock(patience, name, how)
@@ -85,10 +94,14 @@ func (c *Client) Acquire(ctx context.Context, name string, how How) (Held, histo
 	r.Outcome = history.OK
 	r.Token = k.Token()
 	r.MinHold = how.MinHold
-	if how.MinHold > 0 && c.Punctual {
+	hasKnownValidity := how.MaxHold == 0 && how.Way == Plain && c.Kind != Any
+	if how.MinHold > 0 && c.Punctual && hasKnownValidity {
 		// The validity counts from before the acquisition. A client that may have been stopped
 		// cannot use that: its lock may have been renewed since.
 		r.Acquired = c.Log.At(k.Until()) - cmp.Or(how.Lease, how.TTL, c.TTL)
+	}
+	if how.Lease > 0 || how.MaxHold > 0 {
+		r.Until = c.Log.At(k.Until())
 	}
 	tell(c.Began, k, r)
 	return k, r
@@ -99,6 +112,10 @@ func (c *Client) Free(k Held, r history.Record) {
 	r.End, r.How = c.Log.Now(), history.Released // before Err: what says now that it is held was held then
 	if k.Err() != nil {
 		r.How = history.Lost
+		r.Early = r.Until == 0 || r.End < r.Until
+		if explained, ok := unwrap(k).(explainer); ok && r.Early {
+			r.Text = cmp.Or(r.Text, explained.Reason().Error())
+		}
 	}
 	r.Until = c.until(k)
 	tell(c.Frees, k, r)
@@ -116,6 +133,7 @@ func (c *Client) Free(k Held, r history.Record) {
 func (c *Client) downgrade(k Held, d Downgrader, r *history.Record) (ok bool) {
 	writer := *r
 	writer.Until = c.until(k)
+	writer.MinHold = 0       // Only the release of the reader begins it.
 	writer.End = c.Log.Now() // Nobody believes in writing from now on.
 	writer.How = history.Released
 	tell(c.Frees, k, writer)
@@ -133,6 +151,9 @@ func (c *Client) downgrade(k Held, d Downgrader, r *history.Record) (ok bool) {
 	}
 	r.Mode = history.Shared
 	// The shared hold begins as the exclusive one ends, since no writer comes in between.
+	if r.MinHold > 0 { // It still counts from the acquisition of the writer.
+		r.Acquired = max(r.Call, r.Acquired)
+	}
 	r.Call = writer.End
 	r.Return = writer.End
 	r.Token = k.Token()
@@ -145,7 +166,7 @@ func (c *Client) downgrade(k Held, d Downgrader, r *history.Record) (ok bool) {
 // tell gives the records of a hold, one for each name, to whom there is.
 func tell(whom func(Held, history.Record), k Held, r history.Record) {
 	names := []string{r.Name}
-	if s, ok := k.(set); ok {
+	if s, ok := unwrap(k).(set); ok {
 		names = s.names
 	}
 	for _, r.Name = range names {

@@ -39,6 +39,9 @@ func (r Redlock) Lock(ctx context.Context, name string, how How) (Held, error) {
 	if how.Fair {
 		opts = append(opts, redlock.Fair())
 	}
+	if how.Wait > 0 {
+		opts = append(opts, redlock.Wait(how.Wait))
+	}
 	var k *redlock.Lock
 	var err error
 	switch {

@@ -59,13 +59,13 @@ func (c *Client) roundOnSchedule(ctx context.Context) {
 	}
 }
 
-// withPatience returns the context of a call, which ends when the client's patience does.
-func (c *Client) withPatience(ctx context.Context) (context.Context, context.CancelFunc) {
+// withPatience returns the context of a call, which ends when its patience does.
+func (c *Client) withPatience(ctx context.Context, patience time.Duration) (context.Context, context.CancelFunc) {
 	if !c.Cancels {
-		return context.WithTimeout(ctx, c.Patience)
+		return context.WithTimeout(ctx, patience)
 	}
 	patient, cancel := context.WithCancel(ctx)
-	timer := time.AfterFunc(c.Patience, cancel)
+	timer := time.AfterFunc(patience, cancel)
 	return patient, func() {
 		timer.Stop()
 		cancel()

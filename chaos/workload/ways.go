@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/quorumlock/redlock/chaos/history"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -26,15 +27,22 @@ func (r Redlock) do(ctx context.Context, name string, how How, opts []redlock.Lo
 	got, d := make(chan done, 1), done{leave: make(chan struct{}), over: make(chan error, 1)}
 	all, end := context.WithCancel(context.WithoutCancel(ctx))
 	holds := context.AfterFunc(ctx, end) // which is for the wait alone
+	run := either(how, r.Do, r.TryDo)
+	if how.Mode == history.Shared {
+		run = either(how, r.RDo, r.TryRDo)
+	}
 	go func() {
 		defer end()
-		d.over <- either(how, r.Do, r.TryDo)(all, name, func(ctx context.Context, k *redlock.Lock) error {
+		d.over <- run(all, name, func(ctx context.Context, k *redlock.Lock) error {
 			if !holds() {
 				return ctx.Err()
 			}
 			got <- done{k, ctx, d.leave, d.over}
 			select {
 			case <-d.leave:
+				if how.MinHold > 0 || how.Lease > 0 { // Their checks must know of an unconfirmed release, which Do only logs.
+					return k.Unlock(context.WithoutCancel(ctx))
+				}
 			case <-ctx.Done():
 				time.Sleep(how.Pause)
 			}

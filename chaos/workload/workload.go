@@ -6,9 +6,7 @@
 package workload
 
 import (
-	"cmp"
 	"context"
-	"slices"
 	"time"
 
 	"github.com/quorumlock/redlock/chaos/fault"
@@ -38,6 +36,7 @@ const (
 	Transfer Kind = "transfer" // short holds of one, two or three names out of many
 	Nest     Kind = "nest"     // holds the first name while it waits for the last
 	Whole    Kind = "whole"    // short holds of all names at once
+	Job      Kind = "job"      // a try of all names at once, and a hold that outlasts the tries of its rivals
 )
 
 // Mix is the workloads of a plan's clients, one after the other, by its work. From four
@@ -48,7 +47,7 @@ var Mix = map[string][]Kind{
 	"permits": {Permit}, "once": {Once}, "any": {Any}, fault.MinHoldWork: {MinHold, Contend, MinHold, Share},
 	fault.LeaderWork: {Lead, Lead, Lead, Seldom}, fault.MaintenanceWork: {Rival},
 	fault.BankWork: {Transfer}, fault.NestedWork: {Nest, Whole, Whole, Whole, Whole, Whole}, fault.DeadlinesWork: {Whole},
-	fault.LoopsWork: {Whole, Contend, Contend, Contend, Contend, Contend, Contend, Contend},
+	fault.LoopsWork: {Whole, Contend, Contend, Contend, Contend, Contend, Contend, Contend}, fault.CronWork: {Job},
 }
 
 // heldForLong ends the names that clients renew over many TTLs.
@@ -68,10 +67,12 @@ type Client struct {
 	TTL      time.Duration
 	LongTTL  time.Duration // If it is set, the client takes long locks.
 	Leases   bool          // All its long locks are leases of the LongTTL, and are held only briefly.
+	Routine  bool          // Its plan claims that no held lock is lost.
 	Patience time.Duration // of a Lock
 	Cancels  bool          // The context of a Lock has no deadline, and is cancelled after the Patience.
 	Permits  int           // of each semaphore; 0 for the constant Permits
 	Eager    bool          // It does not pause after it has released a lock.
+	Features Rarities
 	Locker   Locker
 	Store    Store
 	Log      Sink
@@ -146,18 +147,31 @@ func (c *Client) round(ctx context.Context) (held bool) {
 	case Nest:
 		return c.nest(ctx)
 	}
+	return c.take(ctx, c.compose())
+}
+
+// compose draws all of the client's next round.
+func (c *Client) compose() want {
 	w := c.draw()
 	if c.Kind == Any {
 		c.vary(&w)
 	}
+	c.mixKind(&w)
 	if c.LongTTL > 0 {
 		c.lengthen(&w)
 	}
+	c.mixOptions(&w)
+	c.mixWay(&w)
+	return w
+}
+
+// take plays a round, and reports whether it got the lock.
+func (c *Client) take(ctx context.Context, w want) (held bool) {
 	k, r := c.Acquire(ctx, w.name, w.How)
 	if k == nil {
 		return false
 	}
-	if w.modify {
+	if w.modify && !w.extends {
 		c.modify(ctx, k, w)
 	} else {
 		if w.Mode == history.Shared {
@@ -166,12 +180,13 @@ func (c *Client) round(ctx context.Context) (held bool) {
 		if w.grows {
 			c.grow(ctx, k)
 		}
-		if c.Kind == Any && c.oneIn(8) {
+		if w.extends || c.Kind == Any && c.oneIn(8) {
 			c.extend(ctx, k, w.hold/2)
 		}
 		c.use(ctx, k, w.hold)
 	}
-	if d, ok := unwrap(k).(Downgrader); ok && w.kind == Share && w.Mode == history.Exclusive && !c.oneIn(4) && c.holds(k) {
+	mayDowngrade := w.kind == Share && w.Mode == history.Exclusive
+	if d, ok := unwrap(k).(Downgrader); ok && mayDowngrade && !c.oneIn(4) && c.holds(k) {
 		if !c.downgrade(k, d, &r) {
 			return true
 		}
@@ -179,103 +194,6 @@ func (c *Client) round(ctx context.Context) (held bool) {
 	}
 	c.Free(k, r)
 	return true
-}
-
-func (c *Client) draw() want {
-	w := want{name: fault.Pick(c.Dice, c.Names...), kind: c.Kind}
-	if w.kind == Any { // permits have plans of their own
-		w.kind = fault.Pick(c.Dice, Contend, Contend, Contend, Modify, Renew, Share, Share, Once)
-	}
-	w.hold = c.Dice.Between(c.TTL/500, c.TTL/25)
-	switch w.kind {
-	case Contend:
-		switch c.Dice.IntN(6) {
-		case 0: // if its holder lives on what a minority renews, this is who gets the lock beside it
-			w.name += heldForLong
-		case 1, 2, 3: // if who modifies is late, this is whose update is lost
-			w.modify = true
-		}
-	case Modify: // now and then the work takes longer than the lease
-		w.hold = c.Dice.Between(c.TTL/10, c.TTL*23/20)
-		w.Lease = c.TTL
-		w.modify = true
-	case Renew: // a name of their own, or nobody else would ever get it
-		w.name, w.hold = w.name+heldForLong, c.Dice.Between(c.TTL, c.TTL*4)
-	case Once:
-		w.Try, w.modify = !c.oneIn(4), c.oneIn(2)
-	case Share:
-		w.Mode = fault.Pick(c.Dice, history.Exclusive, history.Shared, history.Shared, history.Shared)
-	case MinHold:
-		c.drawMinHold(&w)
-	case Audit:
-		w.name = c.Names[0]
-		w.hold = c.TTL/10 + c.Dice.Between(c.Patience, c.Patience*9/8)
-	case Transfer:
-		c.drawTransfer(&w)
-	case Whole:
-		w.name = c.Names[0]
-		w.With = c.Names[1:]
-		w.hold = c.briefHold()
-	case Permit:
-		w.name = Semaphore(w.name)
-		w.Mode = history.Permit
-		w.Permits = cmp.Or(c.Permits, Permits)
-		w.Try = c.oneIn(4)
-	case Set:
-		names := slices.Clone(c.Names)
-		c.Dice.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
-		if len(names) > 1 {
-			w.name = names[0]
-			w.With = names[1:2]
-			w.Try = c.oneIn(4)
-		}
-	}
-	if w.kind == Share || w.kind == Permit || w.kind == Set {
-		w.hold = c.Dice.Between(c.TTL/500, c.TTL/8)
-		if c.oneIn(16) {
-			w.hold = c.Dice.Between(c.TTL, c.TTL*3/2)
-		}
-		w.modify = w.kind == Share && w.Mode == history.Exclusive && c.oneIn(2)
-	}
-	if w.Permits > Permits { // Short holds would never fill a large semaphore.
-		w.hold += c.TTL / 4
-	}
-	return w
-}
-
-// LongestMinHold is the limit of the MinHolds of a client with this TTL.
-func LongestMinHold(ttl time.Duration) time.Duration { return 2 * ttl }
-
-// drawMinHold draws a lock with a MinHold. Most are short, so that a plan has many of them.
-func (c *Client) drawMinHold(w *want) {
-	w.MinHold = c.Dice.Between(c.TTL/50, c.TTL/3)
-	if c.oneIn(10) { // It outlasts the keys of the lock, and in most plans the MaxTTL.
-		w.MinHold = c.Dice.Between(c.TTL, LongestMinHold(c.TTL))
-	}
-	w.Try = c.oneIn(4)
-	w.Fair = c.oneIn(4)
-	switch c.Dice.IntN(8) {
-	case 0:
-		w.Mode = history.Shared
-	case 1: // The lease may end before the work does, and then there is no MinHold.
-		w.Lease = c.TTL / 2
-		w.hold = c.Dice.Between(c.TTL/4, c.TTL*3/4)
-	default:
-		w.modify = c.oneIn(2)
-	}
-}
-
-// vary draws in which way a lock is taken, and with which options.
-func (c *Client) vary(w *want) {
-	w.Try, w.Fair = w.Try || c.oneIn(8), c.oneIn(4)
-	if n := c.Dice.IntN(8); n == 0 && w.Lease == 0 {
-		w.MaxHold = c.Dice.Between(w.hold/2, 2*w.hold+1)
-	} else if n == 1 {
-		w.Lease = c.Dice.Between(c.TTL/2, c.TTL)
-	}
-	if w.Mode == history.Exclusive {
-		w.Way, w.Pause = fault.Pick(c.Dice, Plain, Do, Nested, Called, Moved), c.Dice.Between(c.TTL/2000, c.TTL/50)
-	}
 }
 
 // use holds the lock for a while. The end of the run cuts it short.
@@ -333,7 +251,7 @@ func (c *Client) bound() (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.Background(), 4*c.TTL)
 }
 
-func (c *Client) oneIn(n int) bool { return c.Dice.IntN(n) == 0 }
+func (c *Client) oneIn(n int) bool { return c.Dice.OneIn(n) }
 
 // Idle sleeps for d, or until ctx ends.
 func Idle(ctx context.Context, d time.Duration) {

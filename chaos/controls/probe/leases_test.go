@@ -1,10 +1,5 @@
 package probe
 
-import (
-	"github.com/quorumlock/redlock/chaos/fault"
-	"github.com/quorumlock/redlock/chaos/sim"
-)
-
 // leases are the schedules in which no key may block its name for the hour of a lease. Each is a plan.
 var leases = schedules{
 	// Three of fourteen clients fall silent and die. Only four hold a permit, so some of the three are waiting.
@@ -33,5 +28,3 @@ var leases = schedules{
 			fault 3.902s client 5 kill-client`)
 	},
 }
-
-func drawnLeasePlan(p *fault.Plan) { *p = sim.LeasePlan(p.Tier, p.Seed) }

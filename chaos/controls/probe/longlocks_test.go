@@ -7,7 +7,6 @@ import (
 
 	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/internal/scene"
-	"github.com/quorumlock/redlock/chaos/sim"
 	"github.com/quorumlock/redlock/chaos/workload"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
@@ -138,6 +137,6 @@ func (w *world) eachClient(change func(links)) {
 func init() {
 	maps.Copy(all, longLocks)
 	for name := range longLocks {
-		planChanges[name] = func(p *fault.Plan) { *p = sim.LongLockPlan("sim", p.Seed) }
+		planChanges[name] = planWith(func(p fault.Plan) bool { return p.LongTTL > 0 && !p.Leases && !p.Routine })
 	}
 }

@@ -3,9 +3,6 @@ package probe
 import (
 	"github.com/quorumlock/redlock/chaos"
 	"github.com/quorumlock/redlock/chaos/check"
-	"github.com/quorumlock/redlock/chaos/fault"
-	"github.com/quorumlock/redlock/chaos/sim"
-	"github.com/quorumlock/redlock/chaos/stage"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
@@ -59,8 +56,4 @@ func (w *world) playOnCluster(text string) {
 	}
 	played := found.Worst[0]
 	w.foundInPlan = check.Records(played.Header, played.Records, check.Tally{}).Violations()
-}
-
-func drawnMaintenancePlan(p *fault.Plan) {
-	*p = sim.MaintenancePlan(p.Tier, p.Seed, stage.RoutineKinds())
 }

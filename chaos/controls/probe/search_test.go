@@ -10,18 +10,13 @@ import (
 	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/report"
 	"github.com/quorumlock/redlock/chaos/sim"
-	"github.com/quorumlock/redlock/internal/slowtest"
 )
 
 // playSeed plays the random plan of a seed in the tier that c.Search names, and returns the kinds of
 // violations found. Faults that could break mutual exclusion (C1) even in a correct library are removed from
-// the plan. Clients take exclusive locks, unless planChanges has another workload for the control.
+// the plan.
 func playSeed(t *testing.T, c controls.Control, seed uint64) []check.Kind {
-	p := sim.Plan(seed)
-	if c.Search == "stack" {
-		p = sim.StackPlan(seed)
-	}
-	p.Work = ""
+	p := planOfSeed(c.Search, seed)
 	p.Faults = slices.DeleteFunc(p.Faults, func(f fault.Fault) bool { return !f.Kind.Inside() })
 	if change := planChanges[c.Name]; change != nil {
 		change(&p)
@@ -31,6 +26,23 @@ func playSeed(t *testing.T, c controls.Control, seed uint64) []check.Kind {
 		t.Errorf("seed %d: %v", seed, r.Err)
 	}
 	return check.Kinds(check.Records(r.Header, r.Records, check.Tally{}).Violations())
+}
+
+func planOfSeed(tier string, seed uint64) fault.Plan {
+	if tier == "stack" {
+		return sim.StackPlan(seed)
+	}
+	return sim.Plan(seed)
+}
+
+// planWith returns a change that replaces a plan by the one of another seed, which has what a control needs.
+func planWith(isWanted func(fault.Plan) bool) func(*fault.Plan) {
+	return func(p *fault.Plan) { *p = sim.FindPlan(p.Tier, 1000*p.Seed, isWanted) }
+}
+
+// calmPlanOf is planWith for a plan of some work, without features and faults.
+func calmPlanOf(work string) func(*fault.Plan) {
+	return planWith(func(p fault.Plan) bool { return p.Work == work && len(p.Features)+len(p.Faults) == 0 })
 }
 
 func anyWork(p *fault.Plan) { *p = p.WithWork("any") }
@@ -55,16 +67,15 @@ var planChanges = map[string]func(*fault.Plan){
 	"stale token ends a wait":       hostedPlan,
 	"closed connection fails a try": hostedPlan,
 
-	"no short renewal": drawnMaintenancePlan,
+	"no short renewal":           planWith(func(p fault.Plan) bool { return p.Routine && p.LongTTL > 0 }),
+	"hands over the whole lease": planWith(func(p fault.Plan) bool { return p.Leases }),
 
-	"hands over the whole lease": drawnLeasePlan,
-
-	"reservations add up":      crowdedNestedPlan,
-	"long first reservation":   drawnCalmPlan(fault.BankWork),
-	"reservation without end":  drawnCalmPlan(fault.NestedWork),
-	"only short reservations":  drawnLoopsPlan,
-	"reservations never grow":  drawnLoopsPlan,
-	"deadline ends every turn": drawnCalmPlan(fault.DeadlinesWork),
+	"reservations add up":      calmPlanOf(fault.NestedWork),
+	"long first reservation":   calmPlanOf(fault.BankWork),
+	"reservation without end":  calmPlanOf(fault.NestedWork),
+	"only short reservations":  calmPlanOf(fault.LoopsWork),
+	"reservations never grow":  calmPlanOf(fault.LoopsWork),
+	"deadline ends every turn": calmPlanOf(fault.DeadlinesWork),
 }
 
 // search tries seeds until one catches the control. It gives up after 250 seeds or 10 s.
@@ -77,16 +88,4 @@ func search(t *testing.T, c controls.Control) *report.Detection {
 		d.Found = slices.Contains(kinds, c.By) || c.By == check.Stuck && slices.Contains(kinds, check.Idle)
 	}
 	return &d
-}
-
-// The random search must find nothing in the unchanged library. The tests of each tier try more seeds.
-func TestSearchIsClean(t *testing.T) {
-	slowtest.SkipUnlessEnabled(t)
-	for _, tier := range []string{"sim", "stack"} {
-		for seed := range uint64(5) {
-			if kinds := playSeed(t, controls.Control{Search: tier}, seed+1); len(kinds) > 0 {
-				t.Errorf("%s, seed %d: %v", tier, seed+1, kinds)
-			}
-		}
-	}
 }

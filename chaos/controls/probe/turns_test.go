@@ -1,11 +1,6 @@
 package probe
 
-import (
-	"fmt"
-
-	"github.com/quorumlock/redlock/chaos/fault"
-	"github.com/quorumlock/redlock/chaos/sim"
-)
+import "fmt"
 
 // calmPlan has the lines that all plans of these schedules share. They have no faults.
 const calmPlan = `tier sim
@@ -70,25 +65,4 @@ func (w *world) playSeeds(text string) {
 	for seed := 0; seed < 5 && len(w.foundInPlan) == 0; seed++ {
 		w.playPlan(fmt.Sprintf("seed %d\n%s", seed, text))
 	}
-}
-
-// drawnCalmPlan returns a change that replaces a plan by one that some seed gives, with this work and without faults.
-func drawnCalmPlan(work string) func(*fault.Plan) {
-	return func(p *fault.Plan) {
-		for seed := 1000 * p.Seed; p.Work != work || len(p.Faults) > 0; seed++ {
-			*p = sim.Plan(seed)
-		}
-	}
-}
-
-// crowdedNestedPlan has so many sets that their short reservations together are longer than a long one.
-func crowdedNestedPlan(p *fault.Plan) {
-	drawnCalmPlan(fault.NestedWork)(p)
-	p.Clients = 36
-}
-
-// drawnLoopsPlan has holds of up to some seconds, many of which outlast a long reservation.
-func drawnLoopsPlan(p *fault.Plan) {
-	drawnCalmPlan(fault.NestedWork)(p)
-	*p = p.WithWork(fault.LoopsWork).Slower(20)
 }

@@ -1,0 +1,125 @@
+package check
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/quorumlock/redlock/chaos/fault"
+	"github.com/quorumlock/redlock/chaos/history"
+	"github.com/quorumlock/redlock/chaos/workload"
+)
+
+// Pair is a feature with another feature, or with a kind of fault. Most flaws lie where two of these meet.
+type Pair struct{ Feature, Other string }
+
+func (p Pair) String() string { return p.Feature + " with " + p.Other }
+
+// These count as features of a call too, although its plan decides on them.
+const (
+	longLockFeature    = "longttl"
+	hourLeaseFeature   = "leases"
+	namespaceFeature   = "namespace"
+	maintenanceFeature = "routine"
+)
+
+// Pairs returns the pairs that a history has met. Two things meet if a call or a hold with the one is under way while
+// a call or hold with the other is, or while that fault is in force.
+func Pairs(h history.Header, records []history.Record) (met []Pair) {
+	plan, err := fault.ParsePlayedPlan(h.Plan)
+	if err != nil {
+		return nil
+	}
+	r := run{Header: h, plan: plan, records: records}
+	inUse := r.featuresInUse()
+	inForce := make(map[fault.Kind][]stretch)
+	for rec, f := range r.faults {
+		inForce[f.Kind] = append(inForce[f.Kind], stretch{rec.Call, rec.Return + 1}) // An instant fault has a length too.
+	}
+	features := slices.Sorted(maps.Keys(inUse))
+	for i, feature := range features {
+		meets := func(s stretch) bool { return touches(inUse[feature], s) }
+		for _, other := range features[i+1:] {
+			if slices.ContainsFunc(inUse[other], meets) {
+				met = append(met, Pair{feature, other})
+			}
+		}
+		for _, kind := range slices.Sorted(maps.Keys(inForce)) {
+			if slices.ContainsFunc(inForce[kind], meets) {
+				met = append(met, Pair{feature, string(kind)})
+			}
+		}
+	}
+	return met
+}
+
+// featuresInUse returns for each feature the times at which some call or hold has it.
+func (r run) featuresInUse() map[string][]stretch {
+	inUse := make(map[string][]stretch)
+	for _, c := range r.of(history.Hold, history.Try) {
+		for _, feature := range slices.Concat(c.Features, r.featuresFromPlan(c.Name)) {
+			if s, isUsed := timeOfUse(c, fault.Feature(feature)); isUsed {
+				inUse[feature] = append(inUse[feature], s)
+			}
+		}
+	}
+	for feature, times := range inUse {
+		inUse[feature] = covered(times, 1)
+	}
+	return inUse
+}
+
+// featuresOfHolders have no effect before a lock is granted.
+var featuresOfHolders = []fault.Feature{
+	fault.MaxHoldFeature, fault.MinHoldFeature, fault.ExtendFeature, fault.DetachFeature, fault.ReentrantFeature,
+}
+
+// timeOfUse returns when a call or hold uses one of its features. A call without a grant never uses those of holders.
+func timeOfUse(c history.Record, feature fault.Feature) (s stretch, isUsed bool) {
+	end := max(c.Return, c.End, c.Freed)
+	if !slices.Contains(featuresOfHolders, feature) {
+		return stretch{c.Call, end}, true
+	}
+	return stretch{cmp.Or(c.Granted, c.Return), end}, c.Kind == history.Hold || c.Granted > 0
+}
+
+// featuresFromPlan returns the features that the plan gives to each call for a name.
+func (r run) featuresFromPlan(name string) (features []string) {
+	if workload.IsLongLock(name) {
+		features = append(features, longLockFeature)
+	}
+	if workload.IsLongLock(name) && r.plan.Leases {
+		features = append(features, hourLeaseFeature)
+	}
+	if r.plan.Namespace != "" {
+		features = append(features, namespaceFeature)
+	}
+	if r.plan.ClaimsRoutine() {
+		features = append(features, maintenanceFeature)
+	}
+	return features
+}
+
+// PossiblePairs returns all pairs that the plans of a simulated tier can meet. That tier can do these kinds of faults,
+// and some of them count as routine.
+func PossiblePairs(tier string, kinds, routineKinds []fault.Kind) (all []Pair) {
+	features := []string{longLockFeature, hourLeaseFeature, maintenanceFeature}
+	if tier == "stack" {
+		features = append(features, namespaceFeature)
+	}
+	for _, f := range fault.Features() {
+		features = append(features, string(f))
+	}
+	slices.Sort(features)
+	for i, feature := range features {
+		for _, other := range features[i+1:] {
+			all = append(all, Pair{feature, other})
+		}
+		for _, kind := range kinds {
+			if feature != maintenanceFeature || slices.Contains(routineKinds, kind) {
+				all = append(all, Pair{feature, string(kind)})
+			}
+		}
+	}
+	return all
+}

@@ -1,0 +1,135 @@
+package controls
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+var from = flag.Uint64("from", 0, "the first seed of TestRandomPlansFindUndoneFixes")
+
+const (
+	// timePerFix is how long random plans may search for one flaw, with one core for each simulated tier.
+	timePerFix = 2 * time.Minute
+	// fixCount is how many undoneFixes there are, and leastFound is how many of them the plans must find.
+	fixCount   = 15
+	leastFound = 12
+)
+
+// undoneFixes each bring back a flaw that the library has had, and that a simulation can show.
+func undoneFixes() []Control {
+	known := slices.DeleteFunc(All(), func(c Control) bool {
+		return !slices.Contains([]string{
+			"no short renewal", "hands over the whole lease", "reservations add up", "long first reservation", "deadline ends every turn",
+		}, c.Name)
+	})
+	return append(known,
+		undo("a stall fails calls",
+			replace("internal/transport/stall.go", "return n.options.StallTimeout > n.options.Timeout", "return false"),
+			replace("internal/transport/stall.go", "return max(n.options.Timeout, n.options.StallTimeout)", "return n.options.Timeout")),
+		undo("Close misses a late hand-over",
+			replace("internal/subscriptions/close.go", "m.awaitLastMessages(ctx)", "")),
+		undo("Close hides unreleased leases",
+			replace("internal/engine/shutdown.go", "e.unreleasedError(long, nil)", "e.unreleasedError(long[:0], nil)")),
+		undo("an evicted lease is given away",
+			replace("internal/wire/lua/readlong.lua", "not votes and may_have_evicted(ARGV[3])", "false")),
+		undo("a released lease comes back",
+			replace("internal/fleet/tombstones.go", "ended = append(ended, entries[k])", "_ = k")),
+		undo("a hand-over leaves no tombstone",
+			replace("internal/wire/lua/pass.lua", "unlist_long_lock(key, ARGV[1], released_mark)", "unlist_long_lock(key, ARGV[1])"),
+			replace("internal/model/pass.go", "s.endLongLock(req.Key, req.Value, protocol.TombstoneOfRelease)", "s.unlistLongLock(req.Key, req.Value)")),
+		undo("a holder that was away is not told",
+			replace("internal/held/longlocks.go", "t.scheduleChecks(false)", "")),
+		undo("cancellations are not expected",
+			replace("internal/waiting/overload.go", "wasAboutToAcquire && !c.Acquired", "wasAboutToAcquire && false")),
+		undo("Fair permits are handed over",
+			replace("internal/waiting/fairpermits.go", "return c.Fair && c.Kind == Single && c.Topics[0].Slots > 1", "return false")),
+		undo("sets break no ties",
+			replace("internal/acquire/set.go", "c.tryOrWait(attempt)", "c.wait(attempt)")),
+	)
+}
+
+func undo(name string, edits ...Edit) Control { return Control{Name: name, Edits: edits} }
+
+// Some of the flaws are controls that are chosen by name, and a renamed one would be left out in silence.
+func TestUndoneFixesAreComplete(t *testing.T) {
+	if got := len(undoneFixes()); got != fixCount {
+		t.Errorf("%d flaws, want %d", got, fixCount)
+	}
+}
+
+// The plans of the seeds must find most of these flaws by themselves: no schedule helps, and no plan is changed.
+func TestRandomPlansFindUndoneFixes(t *testing.T) {
+	if os.Getenv("REDLOCK_TEST_LONG") == "" {
+		t.Skip("this takes up to two minutes for each flaw: set REDLOCK_TEST_LONG=1")
+	}
+	p := probe{module: module, dir: t.TempDir(), others: undoneFixes()}
+	if err := p.build(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	var missed []string
+	for _, fix := range p.others {
+		t.Run(fix.Name, func(t *testing.T) {
+			began := time.Now()
+			if finding := searchBothTiers(t, p, fix.Name); finding != "" {
+				t.Logf("found after %v: %s", time.Since(began).Round(time.Second), finding)
+				return
+			}
+			t.Logf("not found within %v", timePerFix)
+			missed = append(missed, fix.Name)
+		})
+	}
+	if len(p.others)-len(missed) < leastFound {
+		t.Errorf("at least %d of %d must be found, and these were not: %q", leastFound, len(p.others), missed)
+	}
+}
+
+// searchBothTiers returns the first finding of the tiers sim and stack while a flaw is active, or "" after timePerFix.
+func searchBothTiers(t *testing.T, p probe, flaw string) (finding string) {
+	ctx, cancel := context.WithTimeout(t.Context(), timePerFix)
+	defer cancel()
+	findings := make(chan string)
+	tiers := []string{sim, stack}
+	for _, tier := range tiers {
+		go func() {
+			found := searchTier(ctx, t, p, flaw, tier)
+			if found != "" {
+				cancel()
+			}
+			findings <- found
+		}()
+	}
+	for range tiers {
+		if found := <-findings; finding == "" {
+			finding = found
+		}
+	}
+	return finding
+}
+
+// searchTier plays seeds until one has a finding, or ctx ends. That seed must have none without the flaw.
+func searchTier(ctx context.Context, t *testing.T, p probe, flaw, tier string) (finding string) {
+	// The probe has a process group of its own. So only its timeout ends it if this test is interrupted.
+	timeout := fmt.Sprint("-test.timeout=", timePerFix+time.Minute)
+	out, err := p.run(ctx, flaw, "TestSeeds", timeout, "-test.cpu=1", "-tier="+tier, fmt.Sprint("-from=", *from))
+	_, finding, _ = strings.Cut(out, Mark)
+	var seed uint64
+	if _, unread := fmt.Sscanf(finding, "seed %d", &seed); unread != nil {
+		if ctx.Err() == nil {
+			t.Errorf("%s: %v\n%.4000s", tier, err, out)
+		}
+		return ""
+	}
+	out, err = p.run(t.Context(), "", "TestSeeds", "-tier="+tier, fmt.Sprint("-from=", seed), "-seeds=1")
+	if err != nil || strings.Contains(out, Mark) {
+		t.Errorf("%s, seed %d fails in the unchanged library too: %v\n%.4000s", tier, seed, err, out)
+		return ""
+	}
+	finding, _, _ = strings.Cut(finding, "\n")
+	return tier + ", " + finding
+}

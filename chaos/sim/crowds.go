@@ -1,0 +1,113 @@
+package sim
+
+import (
+	"time"
+
+	"github.com/quorumlock/redlock/chaos/fault"
+)
+
+// drawCrowd draws a work in which callers have to wait all the time. The network is calm, so that progress is judged
+// by its tightest bounds. Such a work is costly, so its plan lasts only a few TTLs.
+func (d *draft) drawCrowd() {
+	d.Calm = true
+	d.Nodes = min(d.Nodes, 5)
+	d.setTTL(d.Between(400*time.Millisecond, 700*time.Millisecond))
+	fault.Pick(d.Dice, d.eager, d.eager, d.manyPermits, d.manyPermits, d.bank, d.nested, d.loops, d.deadlines, d.deadlines)()
+	if d.OneIn(4) { // The order of Fair calls shows only in a crowd.
+		d.Features = []fault.Feature{fault.FairFeature}
+	}
+	if d.Patience == 0 {
+		d.Patience = d.Duration // A caller that gives up soon neither starves for long nor blocks others for long.
+	}
+}
+
+// drawBriefFaults gives some plans of a crowd a few faults, without making them longer.
+func (d *draft) drawBriefFaults() {
+	switch d.IntN(6) {
+	case 0:
+		d.Plan = fault.Generate(d.Plan, d.someKinds(), true)
+	case 1:
+		d.closeAllLockers(d.Between(d.Duration/4, d.Duration*3/4))
+	}
+}
+
+// eager has a few clients that never pause.
+func (d *draft) eager() {
+	d.Eager = true
+	d.Clients = 3 + d.IntN(6)
+	d.Names = 1
+	d.Plan = d.WithWork(fault.Pick(d.Dice, "", "shared", "permits", "sets", "sets", "any"))
+	if d.Work == "sets" && d.OneIn(2) {
+		d.setTTLInUse() // Many holds outlast a long reservation then.
+	}
+	d.Duration = 3 * d.TTL
+}
+
+// manyPermits has more clients than a large semaphore can serve, in a few processes.
+func (d *draft) manyPermits() {
+	d.Work = "permits"
+	d.Permits = fault.Pick(d.Dice, 10, 30, 100)
+	if d.Tier == "stack" {
+		d.Permits = min(d.Permits, 30) // Embedded nodes are slow.
+	}
+	d.Names = 1
+	d.Nodes = min(d.Nodes, 3)
+	d.Clients = d.Permits + 20 + d.IntN(40)
+	d.Share = d.Clients / (3 + d.IntN(6))
+	d.Eager = d.OneIn(2)
+	d.Duration = 3 * d.TTL / 2
+}
+
+// setTTLInUse gives the plan a TTL of some seconds. Reservations do not grow with the TTL, and a short one would hide it if they did.
+func (d *draft) setTTLInUse() { d.setTTL(d.TTL * time.Duration(14+d.IntN(6))) }
+
+// bank has transfers between ten accounts, one of which is held for long. Most clients soon wait for that one.
+func (d *draft) bank() {
+	d.setTTLInUse()
+	d.Work = fault.BankWork
+	d.Names = 11
+	d.Nodes = min(d.Nodes, 3)
+	d.Clients = 12 + d.IntN(16)
+	d.Share = 1 + d.IntN(d.Clients)
+	d.Patience = d.TTL / 3
+	d.Duration = d.TTL * 2 / 3
+}
+
+// nested has clients that take two names one after the other, and five times as many that take them as a set.
+func (d *draft) nested() {
+	d.setTTL(4 * d.TTL)
+	d.Work = fault.NestedWork
+	d.Names = 2
+	d.Clients = fault.Pick(d.Dice, 6, 6, 36)
+	d.Share = 1 + d.Clients/8
+	d.Eager = true
+	d.Duration = d.TTL
+}
+
+// loops has a set behind clients that lock its names singly. With the longer TTL many holds outlast a long reservation.
+func (d *draft) loops() {
+	d.setTTL(d.TTL * time.Duration(fault.Pick(d.Dice, 16, 400)))
+	d.Work = fault.LoopsWork
+	d.Names = 3
+	d.Clients = 8
+	d.Eager = true
+	d.Duration = d.TTL
+	if d.Tier == "stack" {
+		d.Duration = d.TTL / 4 // Embedded nodes are slow.
+	}
+}
+
+// deadlines has far more calls for a name or a set than can be served. They give up at intervals below a round trip,
+// so the first in line is always about to leave.
+func (d *draft) deadlines() {
+	d.Work = fault.DeadlinesWork
+	d.Names = 1 + d.IntN(2)
+	d.Nodes = min(d.Nodes, 3)
+	d.Share = fault.Pick(d.Dice, 120, 60, 40)
+	// The last client has a Locker of its own. That has never waited, so it does not hand the name over.
+	d.Clients = 121
+	d.Cancel = d.OneIn(2)
+	d.Patience = 90 * time.Millisecond // That is 20 round trips, and too long for newcomers to get ahead.
+	d.setTTL(500 * time.Millisecond)
+	d.Duration = 3 * d.TTL / 2
+}

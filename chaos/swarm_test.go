@@ -1,0 +1,124 @@
+package chaos
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+	"testing"
+
+	"github.com/quorumlock/redlock/chaos/check"
+	"github.com/quorumlock/redlock/chaos/fault"
+	"github.com/quorumlock/redlock/chaos/history"
+	"github.com/quorumlock/redlock/chaos/internal/seeds"
+	"github.com/quorumlock/redlock/chaos/sim"
+)
+
+// coverage adds up what the plans of a simulated tier go through.
+type coverage struct {
+	tier Tier
+
+	mu     sync.Mutex
+	events map[string]int
+	pairs  map[check.Pair]int // It counts the plans that have met each.
+}
+
+// searchSeeds plays and judges the plans of some seeds. From a hundred on, each kind of fault has a floor.
+func searchSeeds(t *testing.T, tier Tier, plans int, floors check.Tally) *coverage {
+	c := &coverage{tier: tier, events: make(map[string]int), pairs: make(map[check.Pair]int)}
+	floors.Faults = make(map[fault.Kind]int)
+	for _, kind := range Kinds(tier) {
+		floors.Faults[kind] = plans / 100
+	}
+	player := players[tier]
+	player.Play = c.play
+	judge(t, play(t.Context(), t, Config{Tier: tier, Seed: *from, Runs: plans, Dir: Dir(t), Floors: floors}, player))
+	return c
+}
+
+func (c *coverage) play(_ context.Context, t *testing.T, plan fault.Plan) Outcome {
+	r := sim.Run(t, plan)
+	pairs := check.Pairs(r.Header, r.Records)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for what, n := range r.Seen {
+		c.events[what] += n
+	}
+	for _, record := range r.Records {
+		if record.Kind == history.Event {
+			c.events[record.Text]++
+		}
+	}
+	for _, pair := range pairs {
+		c.pairs[pair]++
+	}
+	return Outcome(r.Result)
+}
+
+// requireEvents fails the test unless each of these things has happened so often.
+func (c *coverage) requireEvents(t *testing.T, least int, things ...string) {
+	t.Helper()
+	for _, what := range things {
+		t.Logf("%d %s", c.events[what], what)
+		if c.events[what] < least {
+			t.Errorf("too little was tried: %d %s", c.events[what], what)
+		}
+	}
+}
+
+// requirePairs fails the long run if a pair has never occurred. Other runs only say how many have.
+func (c *coverage) requirePairs(t *testing.T) {
+	t.Helper()
+	all := check.PossiblePairs(string(c.tier), Kinds(c.tier), sim.RoutineKinds())
+	slices.SortStableFunc(all, func(a, b check.Pair) int { return cmp.Compare(c.pairs[a], c.pairs[b]) })
+	unmet := slices.DeleteFunc(slices.Clone(all), func(p check.Pair) bool { return c.pairs[p] > 0 })
+	t.Logf("%d of %d pairs were met; the rarest is %v, in %d plans", len(all)-len(unmet), len(all), all[0], c.pairs[all[0]])
+	if len(unmet) > 0 && seeds.Some(false, true) {
+		t.Errorf("these pairs have never occurred: %v", unmet)
+	}
+}
+
+func TestSim(t *testing.T) {
+	n := cmp.Or(*many, plansToPlay(seeds.Some(120, 4000)))
+	hundreds := n / 100 // Fewer plans may lack a rare thing.
+	c := searchSeeds(t, Sim, n, check.Tally{
+		Holds: 20 * n, Contended: 8 * n, Renewed: n / 2, Lost: 30 * hundreds, Crashed: 5 * hundreds, Writes: n,
+		Stale: hundreds, Points: 3 * hundreds, Unanswered: 20 * hundreds, Refused: n, MinHolds: 100 * hundreds,
+		Shared: 100 * hundreds, Permits: 100 * hundreds, InSets: 100 * hundreds, Together: 20 * hundreds, Outlasted: hundreds / 2,
+	})
+	c.requireEvents(t, 20*hundreds, "executed late", "executed twice", "lost", "sent with their source", "repaired",
+		"passed on", "votes withheld", "node settled", "token written back")
+	c.requireEvents(t, 10*n, "written behind an unanswered batch")
+	c.requireEvents(t, hundreds, "followed a missing script", "followed on a broken connection", "followed on a silent connection")
+	c.requirePairs(t)
+}
+
+func TestStack(t *testing.T) {
+	n := cmp.Or(*many, plansToPlay(seeds.Some(30, 1000)))
+	thirties := n / 30 // Fewer plans may lack a rare thing.
+	c := searchSeeds(t, Stack, n, check.Tally{
+		Holds: 15 * n, Contended: 5 * n, Renewed: 5 * thirties, Lost: 5 * thirties, Crashed: n / 50, Writes: n, Points: n / 50,
+		Shared: 15 * thirties, Permits: 30 * thirties, Together: 10 * thirties, InSets: 15 * thirties, MinHolds: 15 * thirties,
+	})
+	c.requireEvents(t, 10*n, "written behind an unanswered batch")
+	c.requirePairs(t)
+}
+
+// The plans of these seeds meet limits that the library documents, and that a check must allow for.
+func TestChecksAllowForDocumentedLimits(t *testing.T) {
+	seedsByLimit := map[string]uint64{
+		"a process that resumes a lock cannot release it on nodes that it does not reach": 477,
+		"Fair calls keep no order while their Locker first subscribes":                    1796,
+	}
+	for limit, seed := range seedsByLimit {
+		t.Run(limit, func(t *testing.T) {
+			judge(t, RunInTest(t, Config{Tier: Sim, Seed: seed, Runs: 1, Dir: Dir(t)}))
+		})
+	}
+}
+
+// In this plan a node misses the departure of many waiters for a semaphore, and later offers them its free slots. If each
+// offer caused a request, those would multiply until simulated time all but stands still.
+func TestOffersToDepartedWaitersCauseFewRequests(t *testing.T) {
+	judge(t, RunInTest(t, Config{Tier: Sim, Seed: 928, Runs: 1, Dir: Dir(t)}))
+}
