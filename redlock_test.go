@@ -5,17 +5,24 @@ package redlock_test
 import (
 	"context"
 	"errors"
+	"flag"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
 var ctx = context.Background()
+
+func TestMain(m *testing.M) {
+	_ = flag.Set("test.parallel", "5") // These tests mostly wait. The command line can still choose another number.
+	m.Run()
+}
 
 // Five masters that share nothing, and a Locker for each service that uses them.
 func start(t *testing.T, ttl time.Duration) (*redlocktest.Fleet, func(...redlock.Option) *redlock.Locker) {
@@ -177,7 +184,7 @@ func TestLossIsSignalledInTime(t *testing.T) {
 
 // A waiter is woken by the release, and Fair keeps the order of arrival.
 func TestWaitersAreServedInOrder(t *testing.T) {
-	_, open := start(t, 10*time.Second)
+	fleet, open := start(t, 10*time.Second)
 	k, err := open().Lock(ctx, "report")
 	must(t, err)
 	got := make(chan int, 3)
@@ -191,12 +198,26 @@ func TestWaitersAreServedInOrder(t *testing.T) {
 			got <- i
 			_ = k.Unlock(ctx)
 		}()
-		time.Sleep(700 * time.Millisecond)
+		awaitWaiters(t, fleet, "report", i+1)
 	}
 	must(t, k.Unlock(ctx))
 	for i := range 3 {
 		if next := <-got; next != i {
 			t.Errorf("number %d came as number %d", next, i)
+		}
+	}
+}
+
+// awaitWaiters returns when each node has so many waiters in its queue for a name.
+func awaitWaiters(t *testing.T, fleet *redlocktest.Fleet, name string, count int) {
+	t.Helper()
+	deadline := time.Now().Add(time.Minute)
+	for _, n := range fleet.Nodes() {
+		for n.Client().ZCount(ctx, keyspace.Queue(name), "0", "+inf").Val() < int64(count) {
+			if time.Now().After(deadline) {
+				t.Fatalf("%s has fewer than %d waiters", n.Addr(), count)
+			}
+			time.Sleep(10 * time.Millisecond)
 		}
 	}
 }

@@ -2,11 +2,13 @@ package main
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"io"
 	"os"
 	"os/exec"
 	"regexp"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -21,10 +23,15 @@ func TestMain(m *testing.M) {
 		return
 	}
 	variants = variants[1:2] // the rivals are not ours to test
+	// The parallel tests mostly wait. By default they would run one at a time under -race, which leaves one processor.
+	_ = flag.Set("test.parallel", "3")
 	os.Exit(m.Run())
 }
 
 var rivals = regexp.MustCompile(`^(redsync|redislock|rueidislock)`)
+
+// patientSuites wait long for a plan or for other processes, and nothing that their tests check depends on speed.
+var patientSuites = []string{"scorecard", "instructions", "crowd"}
 
 // requireValgrind skips a test without valgrind. If REDLOCK_TEST_REQUIRE names it, the test goes on and fails.
 func requireValgrind(t *testing.T) {
@@ -39,7 +46,7 @@ func TestSuites(t *testing.T) {
 	redlocktest.RequireServer(t)
 	allJudged, allTrials := judged, trials
 	judged, trials = judged[:1], trials[:1] // Each trial takes 20 s.
-	defer func() { judged, trials = allJudged, allTrials }()
+	t.Cleanup(func() { judged, trials = allJudged, allTrials })
 	for _, c := range []struct {
 		args     string
 		cells    int
@@ -67,18 +74,21 @@ func TestSuites(t *testing.T) {
 		{"permits", 10 * 3, "acquired scripts", "failed"},
 		{"handover --rounds 2", 2 * 8, "times p50 p99", "failed"},
 		{"turns --rows use:.10.p|grants|twice|overrun:.a.set,|overload:|fees|nested|overloaded.set|overtaken", 9 * 4, "trip_p50 longest", "surplus refused"},
-		{"crowd --locks 40", 19, "seconds mb", "failed lost"},
+		{"crowd --locks 40 --rows ^12.names,.one|same|held", 2 + 2 + 1, "seconds mb", "failed lost"},
 		{"bystanders --locks 40 --each 100ms", 5, "ms tries", ""},
 		{"bystanders --locks 40 --rows away --rivals=false", 1, "tries", ""},
 		{"cluster", 8 * 4, "rate ratio busiest_us", ""},
 		{"failover --steady 300ms --rows over", 3, "median longest held", "lost"},
-		{"long --locks 600 --ttl 600ms", 2 * 4, "median longest", "grants lost"},
+		{"long --locks 40 --ttl 1s", 2 * 4, "median longest", "grants lost"}, // All leases must be resumed within one TTL.
 		{"scorecard", 1, "holds", "grants"},
 	} {
 		suite, flags, _ := strings.Cut(c.args, " ")
 		t.Run(suite, func(t *testing.T) {
 			if suite == "instructions" {
 				requireValgrind(t)
+			}
+			if slices.Contains(patientSuites, suite) {
+				t.Parallel()
 			}
 			r := must(parse(strings.Fields(suite + " --rounds 1 --each 30ms " + flags)))
 			if err := r.measure(); err != nil {

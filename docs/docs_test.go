@@ -1,7 +1,7 @@
 package docs_test
 
 import (
-	"errors"
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -10,16 +10,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
-
-	"github.com/quorumlock/redlock/redlock"
-	"github.com/quorumlock/redlock/redlocktest"
 )
 
 func TestMain(m *testing.M) {
 	if err := os.Chdir(".."); err != nil { // files are named from the root of the module
 		panic(err)
 	}
+	_ = flag.Set("test.parallel", "4") // Some tests mostly wait. The command line can still choose another number.
 	m.Run()
 }
 
@@ -132,53 +129,6 @@ func TestDocsGo(t *testing.T) {
 	slices.Sort(args[2:]) // for the build cache
 	if out, err := exec.Command("go", args...).CombinedOutput(); err != nil {
 		t.Errorf("not every block builds (the files end in their lines): %v\n%s", err, out)
-	}
-}
-
-// The program of the README locks on a new node with other data, and on three that vote. Without nodes it ends, and says why.
-func TestFirstProgram(t *testing.T) {
-	t.Parallel()
-	code := pages(t)["README.md"].blocks
-	program := code[slices.IndexFunc(code, func(b block) bool { return b.lang == "go" })].text
-	t.Run("new node", func(t *testing.T) {
-		t.Parallel()
-		single := redlocktest.New(t, 1)
-		must(t, single.Clients()[0].Set(t.Context(), "cache:1", "a", 0).Err())
-		checkOutput(t, program, "(?s)no lock is granted for about 10s.*mine, with token", single.URLs()...)
-	})
-	t.Run("nodes that vote", func(t *testing.T) {
-		t.Parallel()
-		urls := redlocktest.New(t, 3).URLs()
-		operator, err := redlock.Open(urls, redlock.WithNodeTimeout(2*time.Second))
-		must(t, err)
-		must(t, errors.Join(operator.Bootstrap(t.Context()), operator.Close()))
-		checkOutput(t, program, "mine, with token", urls...)
-	})
-	t.Run("no nodes", func(t *testing.T) {
-		t.Parallel()
-		checkOutput(t, program, "unset or empty")
-	})
-	t.Run("unreachable", func(t *testing.T) {
-		t.Parallel()
-		// The program retries until its Wait is over, so the test shortens that.
-		impatient := strings.Replace(program, "redlock.Wait(time.Minute)", "redlock.Wait(3*time.Second)", 1)
-		if impatient == program {
-			t.Fatal("the program has no redlock.Wait(time.Minute)")
-		}
-		checkOutput(t, impatient, "no such file", "unix://"+filepath.Join(t.TempDir(), "sock"))
-	})
-}
-
-// checkOutput runs the source of a program on the given nodes. Its output must match the regular expression want.
-func checkOutput(t *testing.T, program, want string, urls ...string) {
-	t.Helper()
-	file := filepath.Join(t.TempDir(), "main.go")
-	must(t, os.WriteFile(file, []byte(program), 0o600))
-	run := exec.Command("go", "run", file)
-	run.Env = append(os.Environ(), "REDLOCK_NODES="+strings.Join(urls, ","))
-	out, _ := run.CombinedOutput() // Without usable nodes the program is meant to fail.
-	if !regexp.MustCompile(want).Match(out) {
-		t.Errorf("on %d nodes it does not say %q:\n%s", len(urls), want, out)
 	}
 }
 

@@ -1,6 +1,7 @@
 package docs_test
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -24,6 +25,28 @@ func TestStringsToPaste(t *testing.T) {
 			t.Errorf("%s: %v", cell, err)
 		}
 	}
+}
+
+// The versions that servers.md names for a step of .ci/run are those that the step demands, and no others.
+func TestTestedVersions(t *testing.T) {
+	script, text := read(t, ".ci/servers.sh"), read(t, "docs/servers.md")
+	for step, function := range map[string]string{"servers": "servers", "newest": "newest_servers"} {
+		_, body, _ := strings.Cut(script, "\n"+function+"() {\n")
+		body, _, _ = strings.Cut(body, "\n}\n")
+		demanded := serverVersions(`require_version "\$folder/(\w+)" (\d+\.\d+)`, body)
+		claimed := serverVersions(`\| (\w+) (\d+\.\d+)\.\d+ \| .\.ci/run `+step, text)
+		if len(demanded) == 0 || !slices.Equal(claimed, demanded) {
+			t.Errorf(".ci/run %s tests %q, but docs/servers.md names %q", step, demanded, claimed)
+		}
+	}
+}
+
+// serverVersions returns the matches of a pattern whose groups are a server and its version, in lower case.
+func serverVersions(pattern, text string) (found []string) {
+	for _, match := range regexp.MustCompile(pattern).FindAllStringSubmatch(text, -1) {
+		found = append(found, strings.ToLower(match[1])+" "+match[2])
+	}
+	return found
 }
 
 // cellsUnder returns the cells that are not empty of all columns with this heading.

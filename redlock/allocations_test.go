@@ -3,6 +3,7 @@ package redlock_test
 import (
 	"testing"
 
+	"github.com/quorumlock/redlock/internal/racecrash"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 	. "github.com/quorumlock/redlock/redlock"
@@ -19,7 +20,10 @@ func (instantNode) Send(req node.Request, done func(node.Reply)) {
 
 // The count is that of the layers above the transport. Two of its allocations are closures that only a user's node needs.
 func TestAllocationsOfALockAndUnlock(t *testing.T) {
-	const limit = 29 // That is the count with the race detector. It is 28 without.
+	limit := 28.0
+	if racecrash.On {
+		limit++
+	}
 	locker, err := NewNodes([]node.Node{instantNode{}})
 	if err != nil {
 		t.Fatal(err)
@@ -35,6 +39,6 @@ func TestAllocationsOfALockAndUnlock(t *testing.T) {
 		}
 	})
 	if got > limit {
-		t.Errorf("TryLock and Unlock make %v allocations, want at most %d", got, limit)
+		t.Errorf("TryLock and Unlock make %v allocations, want at most %v", got, limit)
 	}
 }

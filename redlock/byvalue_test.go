@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/slowtest"
 	"github.com/quorumlock/redlock/node"
 	. "github.com/quorumlock/redlock/redlock"
 )
@@ -22,6 +23,7 @@ func (c *client) stored(take way, opts ...LockOption) string {
 }
 
 func TestStoredValueIsExtendedRepeatedlyAndReleased(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	options := map[string][]Option{
 		"defaults":                 nil,
 		"without guard and tokens": {WithoutRestartGuard(), WithoutFencing()},

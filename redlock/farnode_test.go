@@ -90,6 +90,7 @@ func (f *fleet) lostWithoutANearNode(count int, longestTTL, span time.Duration) 
 
 // The renewals of these locks fit through the link to the far node only if they share requests.
 func TestLocksWithDifferentTTLsSurviveOnANearAndAFarNode(t *testing.T) {
+	t.Parallel()
 	modelled(3).play(t, func(c *client) {
 		c.same("lost locks", c.lostWithoutANearNode(4000, 3*sec, 300*ms), 0)
 	})

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/slowtest"
 	"github.com/quorumlock/redlock/node"
 	. "github.com/quorumlock/redlock/redlock"
 )
@@ -12,6 +13,7 @@ import (
 func newNodes(n int) setup { return setup{n: n, scripts: true, blank: true} }
 
 func TestTheQuarantineOfNewNodesBeginsWithAnOpenLocker(t *testing.T) {
+	t.Parallel()
 	for _, n := range []int{1, 3} {
 		rows(t, newNodes(n), exclusiveJobTries, func(c *client, try jobTry) {
 			hosts := []*client{c.plain(), c.plain()}
@@ -37,6 +39,7 @@ func TestTheQuarantineOfNewNodesBeginsWithAnOpenLocker(t *testing.T) {
 
 // The node is not watched while it has an epoch, so the flush falls between two checks that both find it new.
 func TestAHeadStartDoesNotOutlastALossOfData(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	losses := map[string]func(c *client){
 		"flush":         func(c *client) { c.embedded.Node(0).Client().FlushAll(background) },
 		"restart":       func(c *client) { c.ok(c.embedded.Node(0).RestartEmpty()) },
@@ -69,6 +72,7 @@ func warnsOfClocks(hosts ...*client) bool {
 }
 
 func TestOnlyALossOfDataRaisesTheAlertOnClocks(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	for _, n := range []int{3, 5} {
 		newNodes(n).run(t, "first run, then a loss of everything", func(c *client) {
 			first := c.plain()

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/slowtest"
 	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/node"
 	. "github.com/quorumlock/redlock/redlock"
@@ -57,6 +58,7 @@ func last(times []time.Time) time.Time { return slices.MaxFunc(times, time.Time.
 
 // R7: who waits at the gate costs the nodes nothing, and loses no validity.
 func TestGateServesInOrder(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	modelled(3, unobserved).play(t, func(c *client) {
 		c.set(takes(20*ms, 20*ms))
 		done := c.throng(3000, func(name string) error {
@@ -135,6 +137,7 @@ func TestGateAdapts(t *testing.T) {
 
 // In an outage the calls of a crowd ask one after the other. Those who have given up are in nobody's way.
 func TestCrowdInAnOutage(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	rows(t, modelled(3, unobserved), map[string]func(c *client, name string) error{
 		"locks":   func(c *client, name string) error { return c.briefly()(name) },
 		"permits": func(c *client, name string) error { return errOf(c.Semaphore(name, 2).Acquire(background)) },
@@ -208,6 +211,7 @@ func TestNodesFarAway(t *testing.T) {
 
 // Tries do not queue behind a crowd that is woken.
 func TestTryBesideAWokenCrowd(t *testing.T) {
+	t.Parallel()
 	scripted(1, unobserved).play(t, func(c *client) {
 		holder := c.client(unobserved)
 		c.throng(2000, holder.keeping)()
@@ -223,6 +227,7 @@ func TestTryBesideAWokenCrowd(t *testing.T) {
 
 // ForceUnlock waits for a slow node too, and is not sent long after its caller has gone.
 func TestCrowdOfForceUnlocks(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	scripted(3).play(t, func(c *client) {
 		c.throng(1000, c.keeping)()
 		time.Sleep(100 * ms)
@@ -247,6 +252,7 @@ func (c *client) using(take way, d time.Duration, opts ...LockOption) func(strin
 // R13: one look does for all waiters of a Locker. Those that are in no queue yet keep their order, also if they came before the
 // Locker listened and knew the clocks.
 func TestCrowdAtOneName(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	scripted(1).play(t, func(c *client) {
 		k := c.client().get(locking)
 		c.is(c.err(trying), ErrHeld)

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/slowtest"
 	"github.com/quorumlock/redlock/node"
 	. "github.com/quorumlock/redlock/redlock"
 )
@@ -34,6 +35,7 @@ func TestHandOver(t *testing.T) {
 // A node restarts while all locks are handed over, so that no acquire reaches it. After its quarantine it
 // takes part again (R10).
 func TestHandOverAfterARestart(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	scripted(3).play(t, func(a *client) {
 		b, held, waits := a.behind()
 		a.ok(a.embedded.Node(2).RestartEmpty())
@@ -80,6 +82,7 @@ func TestHandOverWithoutRules(t *testing.T) {
 // A holder WithoutFencing raises no counter when it hands the lock over. Who has fencing gets a token
 // nevertheless, above all before it, and is not overtaken for that.
 func TestHandOverWithoutFencing(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	rows(t, scripted(5), map[string]LockOption{"plain": nil, "Fair": Fair(), "Lease": Lease(ttl)}, func(a *client, opt LockOption) {
 		unfenced, b := a.plain(WithoutFencing()), a.client()
 		a.set(takes(5*ms, 0)) // b would be quicker, if the name were free
@@ -104,6 +107,7 @@ func TestHandOverWithoutFencing(t *testing.T) {
 //   - a hand-over takes 2m: m for the release, and m for the message to the waiter;
 //   - the last of w waiters waits for w times the hold and a hand-over.
 func TestCostModel(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	for _, delays := range [][]time.Duration{{3}, {2, 5, 9}, {1, 2, 3, 4, 40}, {25, 25, 25, 25, 100}, {1, 1, 2, 3, 5, 8, 13}} {
 		scripted(len(delays)).run(t, fmt.Sprintf("%d", delays), func(f *client) {
 			for i, n := range f.embedded.Nodes() {

@@ -80,6 +80,7 @@ func (c *client) open(l *Locker, err error) *client {
 
 func (c *client) observing(opts []Option) []Option {
 	return append([]Option{WithObserver(func(_ context.Context, e Event) {
+		c.auditEvent(e)
 		c.observed.Lock()
 		defer c.observed.Unlock()
 		c.log = append(c.log, e)

@@ -14,6 +14,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/redis/go-redis/v9/logging"
+
 	"github.com/quorumlock/redlock/quorum"
 	. "github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
@@ -21,6 +23,7 @@ import (
 
 func TestMain(m *testing.M) {
 	debug.SetGCPercent(400) // The tests make many small fleets, which are garbage soon.
+	logging.Disable()       // go-redis would log a line for each connection, and bury a failure.
 	m.Run()
 }
 
@@ -30,7 +33,8 @@ func TestMain(m *testing.M) {
 //	scripted(3).play(t, func(c *client) {    three embedded servers with the real scripts, for waiters and readers
 //
 // Node i is i+1 ms away, the name is "x", and the clock moves only when all goroutines wait. This file has
-// the fleet and the checks, harness_client_test.go what a Locker does, harness_link_test.go the network.
+// the fleet and the checks, harness_client_test.go what a Locker does, harness_link_test.go the network,
+// harness_events_test.go what is checked in every test.
 
 const (
 	ms  = time.Millisecond
@@ -68,7 +72,9 @@ func (s setup) play(t *testing.T, f func(c *client)) {
 	synctest.Test(t, func(t *testing.T) {
 		watchdog := time.AfterFunc(4*time.Hour, func() { panic(t.Name() + ": runs for ever") })
 		t.Cleanup(func() { watchdog.Stop() })
-		f(s.build(t))
+		nodes := &fleet{T: t}
+		t.Cleanup(nodes.auditClosed) // This runs after the clean-ups that close the Lockers.
+		f(s.populate(nodes))
 	})
 }
 
@@ -110,13 +116,16 @@ type fleet struct {
 	embedded *redlocktest.Fleet // if scripted
 	clients  []*client
 	began    time.Time
+	audit    eventAudit
 
 	mu   sync.Mutex
 	kept []*Lock // so that the garbage collector ends none of them
 }
 
-func (s setup) build(t *testing.T) *client {
-	f := &fleet{T: t}
+func (s setup) build(t *testing.T) *client { return s.populate(&fleet{T: t}) }
+
+// populate gives an empty fleet its nodes and its first Locker.
+func (s setup) populate(f *fleet) *client {
 	if s.scripts {
 		f.embed(s)
 	}

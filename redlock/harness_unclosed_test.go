@@ -57,6 +57,7 @@ func (t *traffic) counting(options *redis.Options) *redis.Options {
 }
 
 func (f *fleet) unclosed() *unclosed {
+	f.audit.mayStayOpen = true
 	u := &unclosed{client: &client{fleet: f}}
 	for _, n := range f.embedded.Nodes() {
 		counted := new(traffic)

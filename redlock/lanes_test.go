@@ -15,6 +15,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/slowtest"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -161,6 +162,7 @@ func (s proxySetUp) run(t *testing.T, test func(*testing.T, *proxied)) {
 }
 
 func TestHungServerBehindAProxyCostsOnlyItsOwnLocks(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	test := func(t *testing.T, p *proxied) {
 		hung := p.mustLockMany("hung", 20)
 		defer runtime.KeepAlive(hung) // A lock that has become garbage is not renewed.

@@ -117,6 +117,7 @@ func impatientCalls(f *client, take taker, limit func() (context.Context, contex
 
 // A backlog that has reached the end of its calls' patience is served, however that patience is expressed.
 func TestBacklogOfImpatientCalls(t *testing.T) {
+	t.Parallel()
 	const patience = 100 * ms
 	limits := map[string]func() (context.Context, context.CancelFunc){
 		"deadline": func() (context.Context, context.CancelFunc) { return context.WithTimeout(background, patience) },

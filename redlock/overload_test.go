@@ -60,6 +60,7 @@ func (f *fleet) noneLost() {
 }
 
 func TestOverload(t *testing.T) {
+	t.Parallel()
 	modelled(1).run(t, "held locks survive, and new ones wait or are refused with the reason", func(f *client) {
 		var log strings.Builder
 		c := f.overloaded(60*sec, f.observing([]Option{WithLogger(slog.New(slog.NewTextHandler(&log, nil)))})...)

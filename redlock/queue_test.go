@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/slowtest"
 	"github.com/quorumlock/redlock/node"
 	. "github.com/quorumlock/redlock/redlock"
 )
@@ -34,6 +35,7 @@ func (f *fleet) queued() (places int64) {
 // However a wait ends, it leaves no place in a queue, no key and no subscription. That is also so if the
 // lock or the permit comes free at that moment. The next waiter for a permit is then told of it.
 func TestNothingIsLeftOfAWaiter(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	const wait = 500 * ms
 	for _, end := range []error{canceled, ErrClosed, ErrHeld} {
 		for _, before := range []time.Duration{-100 * ms, 0, ms, 3 * ms, 5 * ms, 7 * ms, 9 * ms, 12 * ms} { // the unlock comes so much earlier

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/slowtest"
 	"github.com/quorumlock/redlock/node"
 	. "github.com/quorumlock/redlock/redlock"
 )
@@ -90,6 +91,7 @@ func (c *client) holdMany(n int, opts ...LockOption) {
 
 // Thousands of locks renew with one timer and no goroutine of their own.
 func TestManyLocks(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	modelled(1, unobserved).play(t, func(c *client) {
 		const n = 3000
 		c.set(takes(ms/100, 0))

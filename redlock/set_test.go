@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/slowtest"
 	"github.com/quorumlock/redlock/multilock"
 	. "github.com/quorumlock/redlock/redlock"
 )
@@ -100,6 +101,7 @@ func TestPermitsAreNoLock(t *testing.T) {
 // Where too few nodes have all free permits, clients take them one by one, and may get in each other's way.
 // All get theirs in the end. What they give back meanwhile has no end before its beginning.
 func TestPermitsOneByOne(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	scripted(5).play(t, func(f *client) {
 		for i, s := range f.servers[:4] {
 			s.put(fmt.Sprint("x:{x}:permit:", i/2), stranger, time.Hour)

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/slowtest"
 	"github.com/quorumlock/redlock/node"
 	. "github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
@@ -60,6 +61,7 @@ func TestEveryCloseWaitsForTheReleases(t *testing.T) {
 
 // The slow node needs several node timeouts, and the others decide each release long before.
 func TestCloseGoesOnWhileANodeAnswers(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	for name, unlocksFirst := range map[string]bool{"held": false, "just unlocked": true} {
 		scripted(3).run(t, name, func(f *client) {
 			c := f.plain(unobserved)

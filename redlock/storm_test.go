@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/slowtest"
 	"github.com/quorumlock/redlock/node"
 	. "github.com/quorumlock/redlock/redlock"
 )
@@ -169,27 +170,39 @@ func rough(t *testing.T, seed uint64, take way, permits int, restarts bool) (mos
 	return most
 }
 
+// stormCount returns how many seeds a test gives to rough. Eight seeds have every size of fleet and every share of
+// losses, and 24 have every combination of the two.
+func stormCount() uint64 {
+	if slowtest.Enabled() {
+		return 24
+	}
+	return 8
+}
+
 func TestNeverTwoHolders(t *testing.T) {
-	for seed := range uint64(24) {
+	t.Parallel()
+	for seed := range stormCount() {
 		rough(t, seed, locking, 1, false)
 	}
 }
 
 func TestNeverMoreThanPermits(t *testing.T) {
-	full := 0
-	for seed := range uint64(24) {
+	t.Parallel()
+	var full uint64
+	for seed := range stormCount() {
 		if permits := 1 + int(seed%3); rough(t, seed, acquiring(permits), permits, true) == permits {
 			full++
 		}
 	}
-	if full < 16 {
-		t.Errorf("all permits were held in %d of 24 storms: this proves little", full)
+	if full < stormCount()*2/3 {
+		t.Errorf("all permits were held in %d of %d storms: this proves little", full, stormCount())
 	}
 }
 
 // The same with queues on the nodes. Messages are lost, late, or repeated. Nodes are emptied. Waiters give
 // up at random times.
 func TestNeverMoreThanPermitsWithQueues(t *testing.T) {
+	t.Parallel()
 	for permits := 1; permits <= 3; permits++ {
 		scripted(5-permits%2*2).run(t, fmt.Sprint(permits), func(f *client) {
 			s := &storm{dice: newDice(uint64(permits)), f: f.fleet}
@@ -226,6 +239,7 @@ func TestNeverMoreThanPermitsWithQueues(t *testing.T) {
 // Tokens rise strictly over thousands of locks. 16 contenders have clocks that differ by up to 20 s, and one
 // node after the other restarts empty.
 func TestTokensRise(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	modelled(5).play(t, func(f *client) {
 		s := &storm{dice: newDice(10), f: f.fleet}
 		for range 16 {

@@ -10,8 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorumlock/redlock/internal/racecrash"
-	"github.com/quorumlock/redlock/internal/slowtest"
 	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/redlock"
 )
@@ -24,21 +22,13 @@ import (
 //	TABLE='*'             go test ./redlock -run TestTableLeases    all of it, as in the long run
 func TestTableLeases(t *testing.T) {
 	part := os.Getenv("TABLE")
-	// Most runs play a sample. Its stride is a prime, so that it does not keep meeting the same fate or moment.
-	stride := 11
-	switch {
-	case part != "" || os.Getenv("REDLOCK_TEST_LONG") != "":
-		stride = 1
-	case slowtest.Enabled() && !racecrash.On:
-		stride = 5
-	}
 	cells := leaseCells()
 	if part != "" {
 		cells = slices.DeleteFunc(cells, func(c leaseCell) bool { return !matches(part, c.String()) })
 	}
 	found := make(findings)
-	for i := 0; i < len(cells); i += stride {
-		found.add(cells[i].String(), cells[i].play(t))
+	for _, c := range sampleOf(cells, 0) {
+		found.add(c.String(), c.play(t))
 	}
 	found.report(t)
 }

@@ -168,6 +168,7 @@ func describeError(err error) string {
 
 // logEvent logs an Event with each field that is set.
 func (s *stage) logEvent(ctx context.Context, client string, e Event) {
+	s.auditEvent(e)
 	s.mu.Lock()
 	s.firstEventID = cmp.Or(s.firstEventID, e.ID)
 	text := "event: " + string(e.Kind)

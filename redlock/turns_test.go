@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/slowtest"
 	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
@@ -251,6 +252,7 @@ func TestWaitEndsOnTime(t *testing.T) {
 
 // Most calls for an overloaded name give up just before their turn. It is handed on all the same.
 func TestOverloadedName(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	scripted(3).play(t, func(f *client) {
 		const hold, trip, span = 4 * ms, 6 * ms, sec
 		lockers := f.lockers(4)
@@ -279,6 +281,7 @@ func TestOverloadedName(t *testing.T) {
 
 // One release wakes the readers of all Lockers, however many they are.
 func TestEveryReaderIsWoken(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	scripted(1).play(t, func(f *client) {
 		k := f.get(locking)
 		var crowds []func() []time.Time

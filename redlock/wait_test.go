@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/slowtest"
 	"github.com/quorumlock/redlock/node"
 	. "github.com/quorumlock/redlock/redlock"
 )
@@ -97,6 +98,7 @@ func TestWaiterThatIsWokenInVain(t *testing.T) {
 
 // A newcomer does not take a free name while another waits, not even in the moment between two holders.
 func TestFairDoesNotBarge(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	scripted(5).play(t, func(a *client) {
 		b, c := a.client(), a.client()
 		held := b.get(locking)

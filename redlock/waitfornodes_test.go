@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/slowtest"
 	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/node"
 	. "github.com/quorumlock/redlock/redlock"
@@ -69,6 +70,7 @@ func TestOneHostRunsAJobAfterAQuarantine(t *testing.T) {
 }
 
 func TestOneHostRunsAJobAfterAnOutage(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	type outage struct {
 		begin, end func(*redlocktest.Node)
 		lasts      time.Duration

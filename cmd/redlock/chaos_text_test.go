@@ -13,6 +13,7 @@ import (
 
 // Neither the content nor the file name of a plan or a history can send control characters to the terminal.
 func TestChaosPrintsNoControlCharacters(t *testing.T) {
+	t.Parallel()
 	const raw, escaped = "\x1b[2J\u009b", `\u001b[2J\u009b\r`
 	dir := t.TempDir()
 	write := func(name, text string) string {

@@ -9,6 +9,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"runtime"
+	"runtime/debug"
 	"strconv"
 	"strings"
 	"sync"
@@ -61,11 +62,13 @@ func TestMain(m *testing.M) {
 		}
 	}
 	logging.Disable()
-	flag.Parse()
+	debug.SetGCPercent(400) // Each command that runs in this process builds its parser and its clients anew.
 	// Most tests spend their time waiting, so more of them can run at once than there are CPUs.
-	if parallel := flag.Lookup("test.parallel"); parallel.Value.String() == parallel.DefValue {
-		_ = parallel.Value.Set(strconv.Itoa(3 * runtime.GOMAXPROCS(0)))
-	}
+	_ = flag.Set("test.parallel", strconv.Itoa(3*runtime.GOMAXPROCS(0)))
+	flag.Parse()
+	parallel := flag.Lookup("test.parallel").Value.(flag.Getter).Get().(int)
+	quickSlots = make(chan struct{}, parallel)
+	slowSlots = make(chan struct{}, parallel)
 	m.Run()
 }
 

@@ -54,7 +54,7 @@ func TestMoveToAnotherDataCentre(t *testing.T) {
 						if n, last := holders.Add(1), token.Swap(k.Token()); n != 1 || last >= k.Token() {
 							t.Errorf("%d holders, token %d after %d", n, k.Token(), last)
 						}
-						time.Sleep(5 * time.Millisecond)
+						time.Sleep(15 * time.Millisecond)
 						holders.Add(-1)
 						turns.Add(1)
 						return nil

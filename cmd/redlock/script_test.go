@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -21,32 +22,74 @@ import (
 
 func TestScripts(t *testing.T) { playAll(t, "testdata", nil) }
 
-// playAll plays all sessions of the scripts in a folder in parallel. The README of testdata describes the format.
+// quickSlots and slowSlots each limit their kind of sessions to the number of the flag -parallel. Slow sessions spend
+// nearly all of their time waiting, so they run beside the others.
+var quickSlots, slowSlots chan struct{}
+
+// namedSession is a session with the name of its subtest.
+type namedSession struct {
+	clitest.Session
+	name string
+}
+
+// playAll plays all sessions of the scripts in a folder concurrently. The README of testdata describes the format.
+// The sessions do not use t.Parallel, which might start a long one last.
 func playAll(t *testing.T, dir string, systemCommands commandFunc) {
 	t.Parallel()
+	play := func(session namedSession) {
+		t.Run(session.name, func(t *testing.T) {
+			if runtime.GOOS == "windows" && slices.ContainsFunc(session.Steps, mentionsExec) {
+				t.Skip("its jobs are those of Unix")
+			}
+			s := newScript(t, systemCommands)
+			for _, step := range session.Steps {
+				s.play(step.Command, step.Want)
+			}
+		})
+	}
+	var playing sync.WaitGroup
+	playInOrder := func(sessions []namedSession, slots chan struct{}) {
+		for _, session := range sessions {
+			slots <- struct{}{}
+			playing.Go(func() {
+				defer func() { <-slots }()
+				play(session)
+			})
+		}
+	}
+	slow, quick := readSessions(t, dir)
+	playing.Go(func() { playInOrder(slow, slowSlots) })
+	playInOrder(quick, quickSlots)
+	playing.Wait()
+}
+
+// readSessions returns the sessions of the scripts in a folder: those that begin with the command "slow", and the others.
+func readSessions(t *testing.T, dir string) (slow, quick []namedSession) {
 	files, _ := filepath.Glob(dir + "/*.txt")
 	if len(files) == 0 {
 		t.Fatal("no scripts")
 	}
+	// The package testing numbers equal names in the order in which the subtests start, which differs between runs.
+	countByName := map[string]int{}
 	for _, file := range files {
 		sessions, err := clitest.ParseScript(clitest.ReadFile(file))
 		if err != nil {
 			t.Errorf("%s: %v", file, err)
 		}
 		for _, session := range sessions {
-			name := strings.TrimSuffix(filepath.Base(file), ".txt") + " " + session.Title
-			t.Run(strings.TrimSpace(name), func(t *testing.T) {
-				if runtime.GOOS == "windows" && slices.ContainsFunc(session.Steps, mentionsExec) {
-					t.Skip("its jobs are those of Unix")
-				}
-				t.Parallel()
-				s := newScript(t, systemCommands)
-				for _, step := range session.Steps {
-					s.play(step.Command, step.Want)
-				}
-			})
+			name := strings.TrimSpace(strings.TrimSuffix(filepath.Base(file), ".txt") + " " + session.Title)
+			countByName[name]++
+			if count := countByName[name]; count > 1 {
+				name += fmt.Sprintf(", variant %d", count)
+			}
+			if session.Steps[0].Command == "slow" {
+				slow = append(slow, namedSession{Session: session, name: name})
+			} else {
+				quick = append(quick, namedSession{Session: session, name: name})
+			}
 		}
 	}
+	return slow, quick
 }
 
 func mentionsExec(step clitest.Step) bool { return strings.Contains(step.Command+step.Want, " exec ") }
@@ -149,7 +192,7 @@ func (s *script) play(line, want string) {
 		// A command that waits for keys to vanish must not pass merely because they expire.
 		retryLimit = clitest.SlowTTL / 2
 	}
-	for began := time.Now(); ; time.Sleep(20 * time.Millisecond) {
+	for began := time.Now(); ; clitest.PauseBetweenLooks(began) {
 		status, stdout, stderr := s.do(cmd.words)
 		if slices.ContainsFunc(forbidden, func(text string) bool { return strings.Contains(stdout+stderr, text) }) {
 			s.t.Errorf("$ %s\ntells a password, a value, or of a broken promise:\n%s%s", line, stdout, stderr)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/address"
 	"github.com/quorumlock/redlock/internal/address/addresstest"
+	"github.com/quorumlock/redlock/internal/slowtest"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -42,7 +43,11 @@ func TestMisplacedAddressesAreHidden(t *testing.T) {
 		"list TEXT --table" + nodes, "unlock TEXT --force" + nodes,
 	}
 	random := rand.New(rand.NewPCG(1, 2))
-	for i := range 10 * len(lines) {
+	addressesPerLine := 4
+	if slowtest.Enabled() {
+		addressesPerLine = 10
+	}
+	for i := range addressesPerLine * len(lines) {
 		checkHidesPassword(t, lines[i%len(lines)], addresstest.Damaged(random, "h:6379", "/s"))
 	}
 }
@@ -58,12 +63,15 @@ func TestDamagedAddressesInUseShowNoPassword(t *testing.T) {
 	random := rand.New(rand.NewPCG(3, 4))
 	var wg sync.WaitGroup
 	defer wg.Wait()
+	slots := make(chan struct{}, 4) // With all at once, the embedded nodes of other tests would answer seconds late.
 	for range 200 {
 		text := addresstest.Damaged(random, host, filepath.Join(dir, "s"))
 		if addresses, _ := address.ParseList(redlock.SplitNodes(text)); slices.ContainsFunc(addresses, leadsElsewhere) {
 			continue
 		}
+		slots <- struct{}{}
 		wg.Go(func() {
+			defer func() { <-slots }()
 			checkHidesPassword(t, "doctor --node-timeout 50ms --nodes TEXT", text)
 			if said := allThatALockerSays(text); strings.Contains(said, addresstest.Mark) {
 				t.Errorf("%q: the password is in %s", text, said)

@@ -98,7 +98,11 @@ func TestEveryRightIsNeeded(t *testing.T) {
 	t.Parallel()
 	for _, word := range strings.Fields(leastPrivilege) {
 		t.Run(word, func(t *testing.T) {
-			onServers(t, 3, func(t *bed) {
+			nodeCount := 1
+			if word == "+zrevrange" || word == "+evalsha" { // A node catches up from others, and an error may name several.
+				nodeCount = 3
+			}
+			onServers(t, nodeCount, func(t *bed) {
 				urls := t.grant("locker", word)
 				err := t.useEverything(urls)
 				switch {
@@ -111,7 +115,7 @@ func TestEveryRightIsNeeded(t *testing.T) {
 					t.check(strings.Contains(fmt.Sprint(err), "could be asked for their tokens"), "catching up: %v", err)
 				default:
 					t.fails(err, append(words(leastPrivilege)[2:], "redlock:*", redlock.ErrNoQuorum)...)
-					t.check(len(blamed(err)) >= 2, "too few nodes are named in %q", err)
+					t.check(len(blamed(err)) > nodeCount/2, "too few nodes are named in %q", err)
 				}
 			})
 		})

@@ -199,7 +199,7 @@ func TestSentinelURLWithTLS(tt *testing.T) {
 
 func TestNamespaceInURLs(t *testing.T) {
 	t.Parallel()
-	bed := &bed{T: t, Fleet: redlocktest.New(t, 1)}
+	bed := inRealTime(t, 1)
 	urls := []string{bed.Node(0).URL() + "?namespace=shop:"}
 	for _, option := range []redlock.Option{nil, redlock.WithNamespace("shop:")} {
 		k := bed.try(bed.bootstrap(bed.lockerAt(urls, long, option)), "a")

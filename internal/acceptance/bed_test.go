@@ -16,16 +16,14 @@ import (
 	"runtime/debug"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/logging"
 
+	"github.com/quorumlock/redlock/internal/ports"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
-
-	_ "github.com/quorumlock/redlock/internal/racecrash" // bubbles, and -race
 )
 
 const (
@@ -40,12 +38,14 @@ const (
 var (
 	nightly = os.Getenv("REDLOCK_TEST_LONG") != "" // there is time for everything
 	brisk   = redlock.WithNodeTimeout(nodeTimeout)
+	// unhurried is for a constructor that must refuse a real server. It accepts one that does not answer in time.
+	unhurried = redlock.WithNodeTimeout(2 * time.Second)
 )
 
 func TestMain(m *testing.M) {
-	_ = flag.Set("test.parallel", "6") // tests on real servers mostly wait: so many two processors carry
-	debug.SetGCPercent(400)            // an embedded node makes a Lua machine for each script that it runs
-	logging.Disable()                  // what go-redis has to say about dead nodes
+	_ = flag.Set("test.parallel", "1000") // The limits are in slots_test.go.
+	debug.SetGCPercent(400)               // The scripts of embedded nodes make much garbage.
+	logging.Disable()                     // what go-redis has to say about dead nodes
 	// No test asks a name server: what is not in the hosts file does not exist.
 	net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) {
 		return nil, errors.New("no name server")
@@ -82,7 +82,7 @@ func onBoth(t *testing.T, f func(*bed), opts ...redlocktest.Option) {
 
 // inBubble runs f on five embedded nodes and a clock that moves only when all goroutines wait.
 func inBubble(t *testing.T, f func(*bed), opts ...redlocktest.Option) {
-	synctest.Test(t, func(t *testing.T) {
+	runBubble(t, func(t *testing.T) {
 		// A bubble in which something goes on for ever would never end.
 		watchdog := time.AfterFunc(15*time.Minute, func() { panic(t.Name() + ": runs for ever") })
 		t.Cleanup(func() { watchdog.Stop() })
@@ -98,7 +98,13 @@ func onServers(t *testing.T, n int, f func(*bed), opts ...redlocktest.Option) {
 
 func servers(t *testing.T, n int, opts ...redlocktest.Option) *bed {
 	redlocktest.RequireServer(t)
-	return &bed{T: t, Fleet: redlocktest.New(t, n, append(opts, redlocktest.Processes())...)}
+	return inRealTime(t, n, append(opts, redlocktest.Processes())...)
+}
+
+// inRealTime starts nodes outside a bubble. They are embedded unless the options say otherwise.
+func inRealTime(t *testing.T, n int, opts ...redlocktest.Option) *bed {
+	takeServerSlot(t)
+	return &bed{T: t, Fleet: redlocktest.New(t, n, opts...)}
 }
 
 // locker is of go-redis clients with their default options. The first one of a test bootstraps the nodes.
@@ -211,10 +217,11 @@ func (t *bed) left(n *server, key string) time.Duration {
 	return d
 }
 
+// freePort returns a port that no other test takes until this one ends.
 func (t *bed) freePort() string {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	addr, reservation, err := ports.Reserve()
 	t.ok(err)
-	defer l.Close()
-	_, port, _ := net.SplitHostPort(l.Addr().String())
+	t.Cleanup(func() { _ = reservation.Close() })
+	_, port, _ := net.SplitHostPort(addr)
 	return port
 }

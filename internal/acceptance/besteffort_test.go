@@ -157,8 +157,7 @@ func TestBestEffortLeavesAMasterThatSentinelHasReplaced(t *testing.T) {
 
 func leaveReplacedMaster(t *testing.T, rightToInfo string) {
 	t.Parallel()
-	redlocktest.RequireServer(t)
-	b := &bed{T: t, Fleet: redlocktest.New(t, 2, redlocktest.Processes(), redlocktest.Args("--repl-diskless-sync-delay", "0"))}
+	b := servers(t, 2, redlocktest.Args("--repl-diskless-sync-delay", "0"))
 	old, promoted := b.Node(0), b.Node(1)
 	b.doAll(b.Nodes(), "acl", "setuser", "app", "on", ">secret", "~*", "&*", "+@all", rightToInfo)
 	var master atomic.Pointer[redlocktest.Node]
@@ -198,8 +197,7 @@ func leaveReplacedMaster(t *testing.T, rightToInfo string) {
 // Since Redis 7 a new user has no channels. Its waiters must not spend a node timeout on a subscription.
 func TestABestEffortWaiterWithoutChannelsRetriesAtOnce(t *testing.T) {
 	t.Parallel()
-	redlocktest.RequireServer(t)
-	b := &bed{T: t, Fleet: redlocktest.New(t, 1, redlocktest.Processes())}
+	b := servers(t, 1)
 	admin := b.Node(0).Client()
 	b.ok(admin.Do(b.ctx(), "acl", "setuser", "app", "on", ">secret", "~*", "resetchannels", "+@all", "-@dangerous").Err())
 	url := "redis://app:secret@" + b.Node(0).Addr() + "?guard=best-effort"

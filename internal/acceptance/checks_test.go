@@ -133,12 +133,16 @@ func (t *bed) blames(err error, nodes ...string) {
 	t.check(slices.Equal(blamed(err), slices.Sorted(slices.Values(nodes))), "%q names %v, want %v", err, blamed(err), nodes)
 }
 
+// eventually waits until ok holds. It looks less often as time passes, since each look costs the nodes some commands.
 func (t *bed) eventually(what string, ok func() bool) {
 	t.Helper()
-	for end := time.Now().Add(guard); !ok(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
+	began := time.Now()
+	for !ok() {
+		waited := time.Since(began)
+		if waited > guard {
 			t.Fatalf("never happened: %s", what)
 		}
+		time.Sleep(min(5*time.Millisecond+waited/20, 100*time.Millisecond))
 	}
 }
 

@@ -313,8 +313,8 @@ func TestClusterWithGroups(tt *testing.T) {
 
 // A hash slot behind a proxy, on a service whose scripts may not call INFO.
 func TestClusterSlotWithTheWitnessGuard(tt *testing.T) {
-	t := &clusterBed{bed: servers(tt, 1, redlocktest.Args(serviceproxy.ServerArgs()...), redlocktest.Args("--cluster-enabled", "yes"))}
 	tt.Parallel()
+	t := &clusterBed{bed: servers(tt, 1, redlocktest.Args(serviceproxy.ServerArgs()...), redlocktest.Args("--cluster-enabled", "yes"))}
 	t.do(t.Node(0), "CLUSTER", "ADDSLOTSRANGE", 0, keyspace.HashSlotCount-1)
 	t.await("the cluster is up", func() bool { return t.Node(0).Client().Exists(t.ctx(), "key").Err() == nil })
 	url := "redis://" + serviceproxy.Start(t, t.Node(0).Addr()).Addr() + "?slot=7"

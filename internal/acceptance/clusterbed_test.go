@@ -33,6 +33,7 @@ type clusterBed struct {
 
 func newClusterBed(t *testing.T, masters int, opts ...redlocktest.Option) *clusterBed {
 	t.Parallel()
+	takeServerSlot(t)
 	cluster := redlocktest.NewCluster(t, masters, opts...)
 	return &clusterBed{bed: &bed{T: t}, cluster: cluster, servers: cluster.Servers()}
 }
@@ -144,7 +145,7 @@ func (t *clusterBed) awaitVote(master *redlocktest.ClusterServer, voter int) {
 // await is eventually with time for a failover and a quarantine on a busy machine.
 func (t *clusterBed) await(what string, done func() bool) {
 	t.Helper()
-	for began := time.Now(); !done(); time.Sleep(20 * time.Millisecond) {
+	for began := time.Now(); !done(); time.Sleep(50 * time.Millisecond) {
 		if time.Since(began) > 2*guard {
 			t.Fatal("waited in vain until", what)
 		}

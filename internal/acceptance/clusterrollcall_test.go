@@ -67,8 +67,8 @@ func TestClusterRollCallOfEveryLocker(tt *testing.T) {
 }
 
 func TestClusterRollCallWithTheWitnessGuard(tt *testing.T) {
-	t := &clusterBed{bed: servers(tt, 1, redlocktest.Args(serviceproxy.ServerArgs()...), redlocktest.Args("--cluster-enabled", "yes"))}
 	tt.Parallel()
+	t := &clusterBed{bed: servers(tt, 1, redlocktest.Args(serviceproxy.ServerArgs()...), redlocktest.Args("--cluster-enabled", "yes"))}
 	proxy := serviceproxy.Start(t, t.Node(0).Addr()).Addr()
 	_, port, _ := net.SplitHostPort(proxy)
 	t.do(t.Node(0), "CONFIG", "SET", "cluster-announce-port", port)

@@ -3,11 +3,8 @@ package acceptance_test
 // Nodes that are reached in another way than by the IPv4 address of one server.
 
 import (
-	"fmt"
 	"net"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -33,7 +30,7 @@ func (t *bed) reachedAt(scheme string, nodes []*server, addrs []string) {
 	_, err := l.TryLock(t.ctx(), "lock:a")
 	t.fails(err, redlock.ErrNoQuorum)
 	t.blames(err, addrs[:2]...)
-	t.fails(errOf(redlock.Open([]string{urls[2], nodes[2].URL()}, redlock.WithoutRestartGuard())), redlock.ErrDuplicateNode)
+	t.fails(errOf(redlock.Open([]string{urls[2], nodes[2].URL()}, redlock.WithoutRestartGuard(), unhurried)), redlock.ErrDuplicateNode)
 }
 
 func TestIPv6(t *testing.T) {
@@ -83,9 +80,9 @@ func TestClusterAsANode(t *testing.T) {
 				return strings.Contains(info, "cluster_state:ok") && strings.Contains(info, "cluster_slots_ok:16384")
 			})
 		}
-		t.fails(errOf(redlock.Open(t.URLs()[:1])), redlock.ErrConfig, "Cluster", addrs[0])
+		t.fails(errOf(redlock.Open(t.URLs()[:1], unhurried)), redlock.ErrConfig, "Cluster", addrs[0])
 		single, cluster := servers(t.T, 2), t.owned(redis.NewClusterClient(&redis.ClusterOptions{Addrs: addrs}))
-		t.fails(errOf(redlock.New(append(single.Clients(), cluster))), redlock.ErrConfig) // with guard and tokens
+		t.fails(errOf(redlock.New(append(single.Clients(), cluster), unhurried)), redlock.ErrConfig) // with guard and tokens
 
 		// The slots of a semaphore and its queue share a hash slot, and the names of a set must.
 		alone := t.lockerOf([]redis.UniversalClient{cluster}, long, redlock.WithoutRestartGuard(), redlock.WithoutFencing())
@@ -110,30 +107,28 @@ func TestClusterAsANode(t *testing.T) {
 	}, redlocktest.Args("--cluster-enabled", "yes", "--cluster-require-full-coverage", "no"))
 }
 
-// trio is a master with two replicas under a Sentinel, which fails over within a second or two.
+// trio is a master with two replicas under a Sentinel. That fails over only when it is told to, so that a master on a
+// busy machine is not taken for dead.
 type trio struct {
 	*bed
-	sentinel string // its address
+	// sentinel is the address of the Sentinel.
+	sentinel string
+	operator *redis.SentinelClient
 }
 
 func newTrio(tt *testing.T) trio {
 	t := servers(tt, 3, redlocktest.Args("--min-replicas-to-write", "1", "--min-replicas-max-lag", "1", "--repl-diskless-sync-delay", "0"))
 	host, masterPort, _ := strings.Cut(t.Node(0).Addr(), ":")
 	t.doAll(t.Nodes()[1:], "REPLICAOF", host, masterPort)
-	conf, port := filepath.Join(t.TempDir(), "sentinel.conf"), t.freePort()
-	const text = "port %s\nbind 127.0.0.1\nsentinel monitor trio %s %s 1\nsentinel down-after-milliseconds trio 500\n"
-	t.ok(os.WriteFile(conf, fmt.Appendf(nil, text, port, host, masterPort), 0o600))
 	t.eventually("both replicas keep up, so the master votes", func() bool { return t.says(t.Node(0), "min_slaves_good_slaves:2") })
-	cmd := exec.Command("redis-server", conf, "--sentinel")
-	t.ok(cmd.Start())
-	t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
-	client := redis.NewSentinelClient(&redis.Options{Addr: "127.0.0.1:" + port})
-	defer client.Close()
+	sentinel := sentineltest.Start(t, masterPort)
+	operator := redis.NewSentinelClient(&redis.Options{Addr: sentinel})
+	t.Cleanup(func() { _ = operator.Close() })
 	t.eventually("Sentinel knows the replicas", func() bool {
-		known := client.Replicas(t.ctx(), "trio").Val()
+		known := operator.Replicas(t.ctx(), sentineltest.MasterName).Val()
 		return len(known) == 2 && known[0]["master-link-status"] == "ok" && known[1]["master-link-status"] == "ok"
 	})
-	return trio{t, "127.0.0.1:" + port}
+	return trio{bed: t, sentinel: sentinel, operator: operator}
 }
 
 func (t *bed) says(n *server, text string) bool {
@@ -142,12 +137,13 @@ func (t *bed) says(n *server, text string) bool {
 
 // client follows whatever Sentinel says is the master.
 func (t trio) client() redis.UniversalClient {
-	return t.owned(redis.NewFailoverClient(&redis.FailoverOptions{MasterName: "trio", SentinelAddrs: []string{t.sentinel}}))
+	return t.owned(redis.NewFailoverClient(&redis.FailoverOptions{MasterName: sentineltest.MasterName, SentinelAddrs: []string{t.sentinel}}))
 }
 
 // failOver kills the master, and returns the one that was promoted, when it takes writes.
 func (t trio) failOver() (heir *server) {
 	t.Node(0).Kill()
+	t.eventually("Sentinel begins a failover", func() bool { return t.operator.Failover(t.ctx(), sentineltest.MasterName).Err() == nil })
 	t.eventually("a replica is promoted, and followed by the other", func() bool {
 		for _, heir = range t.Nodes()[1:] {
 			if t.says(heir, "role:master") && t.says(heir, "min_slaves_good_slaves:1") {
@@ -155,6 +151,9 @@ func (t trio) failOver() (heir *server) {
 			}
 		}
 		return false
+	})
+	t.eventually("Sentinel names the heir", func() bool {
+		return strings.Join(t.operator.GetMasterAddrByName(t.ctx(), sentineltest.MasterName).Val(), ":") == heir.Addr()
 	})
 	return heir
 }
@@ -199,7 +198,7 @@ func TestSentinelWithDefaultSettings(tt *testing.T) {
 	t := newTrio(tt)
 	t.doAll(t.Nodes(), "CONFIG", "SET", "min-replicas-to-write", "0")
 	t.unlock(t.try(t.bootstrap(t.lockerOf([]redis.UniversalClient{t.client()}, long)), "lock:a"))
-	t.fails(errOf(redlock.Open([]string{"redis://" + t.sentinel})), redlock.ErrConfig, "this is a Sentinel")
+	t.fails(errOf(redlock.Open([]string{"redis://" + t.sentinel}, unhurried)), redlock.ErrConfig, "this is a Sentinel")
 }
 
 // Scripts cannot see the replicas there, so a master that is cut off must stop by itself.

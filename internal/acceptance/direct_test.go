@@ -22,6 +22,7 @@ func (t *bed) openOneNode(opts ...redlock.Option) *redlock.Locker {
 
 // These calls have more to wait for than the reply, or nothing, so they must leave the round trip to the worker.
 func TestCallsThatMustNotBlockOnASilentNode(t *testing.T) {
+	t.Parallel()
 	const timeout = 10 * time.Second
 	for name, call := range map[string]func(*bed, *redlock.Locker, *redlock.Lock){
 		"a context that is cancelled": func(t *bed, l *redlock.Locker, _ *redlock.Lock) {

@@ -34,6 +34,7 @@ func deafen(o *redis.Options) {
 // A node that hangs costs nobody more than the node timeout, whatever the client's own time-outs. When
 // it goes on it executes what it was sent, after the roll-back and with the whole TTL. That is deleted again.
 func TestHungNodes(t *testing.T) {
+	t.Parallel()
 	t.Run("deaf connections", func(t *testing.T) { // these may send it later still, and it lives out its TTL
 		onBoth(t, func(t *bed) { t.hang(t.lockerOf(t.clientsWith(deafen), long, brisk)) })
 	})
@@ -115,8 +116,8 @@ func TestOddNodes(t *testing.T) {
 		t.fails(w.of(redlock.NodeDown)[0].Err, "replica")
 
 		t.do(second, "REPLICAOF", host, port)
-		t.fails(errOf(redlock.New(t.Clients())), redlock.ErrConfig, "replica", first.Addr(), second.Addr())
-		t.fails(errOf(redlock.Open(t.URLs())), redlock.ErrConfig)
+		t.fails(errOf(redlock.New(t.Clients(), unhurried)), redlock.ErrConfig, "replica", first.Addr(), second.Addr())
+		t.fails(errOf(redlock.Open(t.URLs(), unhurried)), redlock.ErrConfig)
 
 		t.do(first, "REPLICAOF", "NO", "ONE")
 		t.eventually("the mended node votes", func() bool {

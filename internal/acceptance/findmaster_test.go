@@ -9,14 +9,13 @@ import (
 	"github.com/quorumlock/redlock/internal/sentineltest"
 	"github.com/quorumlock/redlock/internal/slowtest"
 	"github.com/quorumlock/redlock/redlock"
-	"github.com/quorumlock/redlock/redlocktest"
 )
 
 // replicatedGroup returns a master with two replicas behind three Sentinels.
 func replicatedGroup(t *testing.T) (*bed, *sentineltest.Group) {
 	t.Parallel()
 	slowtest.SkipUnlessEnabled(t)
-	redlocktest.RequireServer(t)
+	takeServerSlot(t)
 	settings := []string{"repl-diskless-sync-delay 0", "min-replicas-to-write 1"}
 	return &bed{T: t}, sentineltest.NewGroup(t, sentineltest.Config{Replicas: 2, Settings: settings})
 }

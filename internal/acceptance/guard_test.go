@@ -45,7 +45,10 @@ func TestDoubleGrant(t *testing.T) {
 			disk := m.persist == redlocktest.Everysec // embedded nodes have none, and what it loses is left to chance
 			run := func(t *bed) { t.doubleGrant(m.strike, guarded, !guarded && m.persist == redlocktest.None, opt) }
 			if !disk {
-				t.Run(name+"/"+rules+"/embedded", func(t *testing.T) { inBubble(t, run, persist) })
+				t.Run(name+"/"+rules+"/embedded", func(t *testing.T) {
+					t.Parallel()
+					inBubble(t, run, persist)
+				})
 			}
 			if rules == "guard" || nightly && (guarded || !disk) { // it goes by what real servers say of themselves
 				t.Run(name+"/"+rules+"/servers", func(t *testing.T) { onServers(t, 3, run, persist, redlocktest.Proxied()) })
@@ -147,6 +150,7 @@ func TestBootstrapAfterALoss(t *testing.T) {
 // A fleet that nobody bootstraps votes after a MaxTTL. By default that takes 10 s at least, so that
 // locks up to that are safe whatever the nodes forget, and whoever finds them.
 func TestFleetVotesByItself(t *testing.T) {
+	t.Parallel()
 	for quarantine, opts := range map[time.Duration][]redlock.Option{
 		1500 * time.Millisecond: {redlock.WithMinQuarantine(time.Second)}, 10 * time.Second: nil,
 	} {
@@ -176,7 +180,7 @@ func TestClientsDisagree(t *testing.T) {
 		t.unlock(t.try(l, "lock:a"))
 		t.unlock(t.try(t.locker(time.Second, redlock.WithMaxTTL(long)), "lock:a"))
 		t.doAll(t.Nodes()[1:], "DEL", keyspace.Epoch) // all but one have forgotten
-		t.fails(errOf(redlock.New(t.Clients()[:3])), redlock.ErrConfig)
+		t.fails(errOf(redlock.New(t.Clients()[:3], unhurried)), redlock.ErrConfig)
 	})
 }
 

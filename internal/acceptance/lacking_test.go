@@ -14,7 +14,6 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/redlock"
-	"github.com/quorumlock/redlock/redlocktest"
 )
 
 // An imitation answers a command as some proxy or old server does, or returns false to leave it to a real node.
@@ -29,7 +28,7 @@ type imitator struct {
 }
 
 func newImitator(t *testing.T, first imitation) *imitator {
-	i := &imitator{bed: &bed{T: t, Fleet: redlocktest.New(t, 1)}}
+	i := &imitator{bed: inRealTime(t, 1)}
 	i.backend = i.Nodes()[0].Client()
 	listener, err := resp.NewServer("127.0.0.1:0")
 	i.ok(err)
@@ -260,6 +259,5 @@ func TestANodeThatHasWorkedIsNeverTakenForTwemproxy(t *testing.T) {
 	i.become(func(client *resp.Peer, command string, args []string) bool {
 		return command != "PING" && closesAtOnce(client, command, args)
 	})
-	err := errOf(l.Lock(i.within(500*time.Millisecond), "lock:a"))
-	i.fails(err, context.DeadlineExceeded, redlock.ErrNoQuorum)
+	i.fails(errOf(l.Lock(i.ctx(), "lock:a", redlock.Wait(500*time.Millisecond))), redlock.ErrNoQuorum)
 }

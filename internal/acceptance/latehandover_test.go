@@ -27,6 +27,7 @@ func (c lateGrantConn) Read(p []byte) (int, error) {
 
 // A release on that one node would leave a tombstone, and the next catch-up would free the name on all nodes (R19).
 func TestLateHandOverMessageLeavesADetachedLongLockAlone(t *testing.T) {
+	t.Parallel()
 	onThree(t, "the message comes after the MaxTTL", least, func(t *bed) {
 		options := t.Node(2).Options()
 		dial := options.Dialer

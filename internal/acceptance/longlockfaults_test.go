@@ -21,7 +21,7 @@ func TestEvictedLeaseComesBack(t *testing.T) {
 				const quarantine = 600 * time.Millisecond
 				t.doAll(t.Nodes(), "CONFIG", "SET", "maxmemory", "1gb", "maxmemory-policy", "volatile-lru")
 				l := t.bootstrap(t.lockerAt(t.URLs(), quarantine, redlock.WithMinQuarantine(quarantine)))
-				value, err := t.try(l, "lock:a", redlock.Lease(time.Hour)).Detach()
+				value, err := t.lock(l, "lock:a", redlock.Lease(time.Hour)).Detach()
 				t.ok(err)
 				t.eventually("all nodes have the lease", func() bool { return len(t.on("lock:a")) == size })
 
@@ -42,6 +42,7 @@ const raiseFloor = `local rest, floor = string.match(redis.call('GET', 'redlock:
 
 // In a quick rolling restart, the check for the new epoch of one node finds the next node emptied.
 func TestLeaseOnABareMajoritySurvivesARollingRestart(t *testing.T) {
+	t.Parallel()
 	onThree(t, "the third node has another value", least, func(t *bed) {
 		t.do(t.Node(2), "SET", "lock:a", "stranger")
 		k := t.try(t.client(time.Second), "lock:a", redlock.Lease(time.Hour))
@@ -53,6 +54,7 @@ func TestLeaseOnABareMajoritySurvivesARollingRestart(t *testing.T) {
 }
 
 func TestHolderLearnsOfALossWhoseQuarantineItHasMissed(t *testing.T) {
+	t.Parallel()
 	onThree(t, "Lease", least, func(t *bed) {
 		k := t.try(t.client(time.Second), "lock:a", redlock.Lease(time.Hour))
 		t.eventually("all nodes have the lock", func() bool { return len(t.on("lock:a")) == 3 })
@@ -66,6 +68,7 @@ func TestHolderLearnsOfALossWhoseQuarantineItHasMissed(t *testing.T) {
 }
 
 func TestMissedReleaseDoesNotEndALaterLock(t *testing.T) {
+	t.Parallel()
 	onThree(t, "a node is cut off", least, func(t *bed) {
 		job := t.client(time.Second)
 		k := t.try(job, "lock:a", redlock.Lease(time.Hour))
@@ -103,6 +106,7 @@ func TestUnlockSucceedsWhileHalfOfTheNodesAwaitTheCopy(t *testing.T) {
 }
 
 func TestOperatorEndsTheWaitForASilentNode(t *testing.T) {
+	t.Parallel()
 	onThree(t, "the locks of the nodes that answer stay", least, func(t *bed) {
 		t.detached("lock:a")
 		l := t.client(time.Second)

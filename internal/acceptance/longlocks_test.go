@@ -255,8 +255,8 @@ func TestRightsToCopyLongLocks(t *testing.T) {
 }
 
 func TestLongLocksOnACluster(tt *testing.T) {
-	t := newClusterBed(tt, 3, redlocktest.ClusterNodeTimeout(time.Second))
-	l := t.bootstrap(t.open("&namespace=shop:", time.Second, redlock.WithMinQuarantine(time.Second)))
+	t := newClusterBed(tt, 3)
+	l := t.bootstrap(t.open("&namespace=shop:", briefTTL))
 	value, err := t.try(l, "{user}:7", redlock.Lease(week)).Detach()
 	t.ok(err)
 	reader := t.got(l.TryRLock(t.ctx(), "shared", redlock.Lease(week)))

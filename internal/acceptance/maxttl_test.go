@@ -287,6 +287,7 @@ func TestSetMaxTTL(t *testing.T) {
 // A round that lasts as long as a quarantine may have a vote that its node has forgotten, and
 // that the others did not know of when that node asked them.
 func TestRoundLongerThanAQuarantine(t *testing.T) {
+	t.Parallel()
 	inBubble(t, func(t *bed) {
 		l := t.locker(2*time.Minute, redlock.WithNodeTimeout(30*time.Second))
 		k := t.try(l, "lock:a")
@@ -300,6 +301,7 @@ func TestRoundLongerThanAQuarantine(t *testing.T) {
 
 // A node is told the MaxTTL of the others just after an operator has changed it.
 func TestLateSettleLeavesMaxTTL(t *testing.T) {
+	t.Parallel()
 	inBubble(t, func(t *bed) {
 		l := t.bootstrap(t.client(least))
 		held := make(chan struct{})

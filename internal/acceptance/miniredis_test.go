@@ -24,6 +24,7 @@ type miniredisBed struct {
 }
 
 func newMiniredisBed(t *testing.T, nodeCount int) *miniredisBed {
+	takeServerSlot(t)
 	b := &miniredisBed{bed: &bed{T: t}}
 	var urls []string
 	var clients []redis.UniversalClient
@@ -161,7 +162,10 @@ func TestMiniredis(t *testing.T) {
 	t.Parallel()
 	for title, use := range miniredisUses {
 		for _, nodeCount := range []int{1, 3} {
-			t.Run(fmt.Sprintf("%s, on %d", title, nodeCount), func(t *testing.T) { use(newMiniredisBed(t, nodeCount)) })
+			t.Run(fmt.Sprintf("%s, on %d", title, nodeCount), func(t *testing.T) {
+				t.Parallel()
+				use(newMiniredisBed(t, nodeCount))
+			})
 		}
 	}
 }

@@ -14,23 +14,24 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/redlock"
-	"github.com/quorumlock/redlock/redlocktest"
 )
 
 // One server that is listed twice would vote twice, under whatever names.
 func TestListedTwice(tt *testing.T) {
-	t := &bed{T: tt, Fleet: redlocktest.New(tt, 2)}
+	tt.Parallel()
+	t := inRealTime(tt, 2)
 	urls, clients, addr := t.URLs(), t.Clients(), t.Node(1).Addr()
 	for _, again := range []redis.UniversalClient{clients[1], t.Clients()[1]} {
-		t.fails(errOf(redlock.New(append(clients, again))), redlock.ErrDuplicateNode, addr)
+		t.fails(errOf(redlock.New(append(clients, again), unhurried)), redlock.ErrDuplicateNode, addr)
 	}
 	for _, again := range []string{addr, strings.Replace(addr, "127.0.0.1", "localhost", 1), addr + "/1"} {
-		t.fails(errOf(redlock.Open(append(urls, "redis://"+again))), redlock.ErrDuplicateNode, addr, strings.TrimSuffix(again, "/1"))
+		t.fails(errOf(redlock.Open(append(urls, "redis://"+again), unhurried)), redlock.ErrDuplicateNode, addr, strings.TrimSuffix(again, "/1"))
 	}
 }
 
 // A duplicate that was down at the start is found when it comes up: it has one vote, not two.
 func TestDuplicateFoundLater(t *testing.T) {
+	t.Parallel()
 	inBubble(t, func(t *bed) {
 		twice, alias := t.Node(0), t.Node(0).Options()
 		alias.Addr = "127.0.0.1:99" // its dialer leads to the same node
@@ -52,7 +53,7 @@ func TestDuplicateFoundLater(t *testing.T) {
 // Each error, state and event names its node, also where go-redis does not know an address: behind Sentinel.
 func TestNodeNames(tt *testing.T) {
 	tt.Parallel()
-	t := &bed{T: tt, Fleet: redlocktest.New(tt, 3)} // not in a bubble: these clients sleep with a mutex in their hands
+	t := inRealTime(tt, 3) // not in a bubble: these clients sleep with a mutex in their hands
 	refuse := func(context.Context, string, string) (net.Conn, error) { return nil, syscall.ECONNREFUSED }
 	behind := redis.FailoverOptions{MasterName: "m", SentinelAddrs: []string{"127.0.0.1:1"}, Dialer: refuse, MaxRetries: -1}
 	clients := []redis.UniversalClient{
@@ -101,7 +102,7 @@ func TestClientsStayTheCallers(t *testing.T) {
 // A Locker that is closed leaves no goroutine and no connection, whatever has happened to its nodes.
 // The test counts the goroutines of the program, and so runs alone.
 func TestNothingRunsAfterClose(tt *testing.T) {
-	t := &bed{T: tt, Fleet: redlocktest.New(tt, 5)}
+	t := inRealTime(tt, 5)
 	time.Sleep(50 * time.Millisecond) // the goroutines of earlier tests have ended
 	before := runtime.NumGoroutine()
 	for _, faults := range []bool{false, true} {

@@ -14,7 +14,6 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/protocol"
-	_ "github.com/quorumlock/redlock/internal/racecrash" // bubbles, and -race
 	"github.com/quorumlock/redlock/internal/wire"
 	"github.com/quorumlock/redlock/leader"
 	"github.com/quorumlock/redlock/multilock"
@@ -56,7 +55,7 @@ func (e *endpoint) locker(t *testing.T) *redlock.Locker {
 // Calls of every kind go on waiting through a fault of a node that has worked, whether they began before it or not.
 func TestWaitsOutlastAnUntrustedCertificate(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	runBubble(t, func(t *testing.T) {
 		const outage = 30 * time.Second
 		ctx := t.Context()
 		e := newEndpoint(t)
@@ -112,7 +111,7 @@ func TestWaitsOutlastAnUntrustedCertificate(t *testing.T) {
 // The first copy of an acquire may arrive after the second was refused, so the node needs a release (R5).
 func TestRefusedRepetitionIsRolledBack(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	runBubble(t, func(t *testing.T) {
 		e := newEndpoint(t)
 		locker := e.locker(t)
 		e.Client().Set(t.Context(), "x", "other", time.Minute)
@@ -121,7 +120,7 @@ func TestRefusedRepetitionIsRolledBack(t *testing.T) {
 			t.Fatalf("got %v, want ErrHeld", err)
 		}
 		synctest.Wait()
-		_, hash := wire.ScriptOf(protocol.OpRelease)
+		_, hash := wire.ScriptWith(protocol.OpRelease, &protocol.Rules{}) // The Locker has no guard.
 		if ran := e.Client().ScriptExists(t.Context(), hash).Val(); !ran[0] {
 			t.Error("no release was sent")
 		}

@@ -10,7 +10,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
@@ -20,8 +19,9 @@ import (
 )
 
 // skewed is a node as a client sees it whose wall clock is off: what it proposes as a token is off by as much.
+// It sends messages, because a client without them gets no turn while others hand the lock to each other.
 type skewed struct {
-	node.Node
+	node.Listener
 	by time.Duration
 }
 
@@ -29,7 +29,7 @@ func (s skewed) Send(req node.Request, done func(node.Reply)) {
 	if req.Op == node.Acquire || req.Op == node.Resume || req.Op == node.Pass {
 		req.Token = uint64(max(0, int64(req.Token)+s.by.Microseconds()))
 	}
-	s.Node.Send(req, done)
+	s.Listener.Send(req, done)
 }
 
 // skewedNodes returns nodes for NewNodes, and a function that closes them before the test ends.
@@ -63,9 +63,9 @@ func (t *bed) ahead(n *server) {
 	t.do(n, words...)
 }
 
-// contend has a goroutine for each Locker take one name, until there were enough holders. Each is
-// alone, and has a greater token than the one before.
-func (t *bed) contend(lockers []*redlock.Locker, enough func(taken int) bool) {
+// contend has a goroutine for each Locker take one name, until there were enough holders. Each holds for
+// the given time, is alone, and has a greater token than the one before.
+func (t *bed) contend(lockers []*redlock.Locker, hold time.Duration, enough func(taken int) bool) {
 	var mu sync.Mutex
 	var before *redlock.Lock
 	var users sync.WaitGroup
@@ -84,7 +84,7 @@ func (t *bed) contend(lockers []*redlock.Locker, enough func(taken int) bool) {
 				}
 				done = enough(taken) || t.Failed()
 				mu.Unlock()
-				time.Sleep(time.Millisecond)
+				time.Sleep(hold)
 				_ = k.Unlock(context.Background())
 			}
 		})
@@ -107,17 +107,20 @@ func TestTokensRiseOverRestarts(t *testing.T) {
 			t.locker(time.Second, settled), t.skewedLocker(time.Second, 5*time.Hour, settled),
 		}
 		wanted := 50
+		hold := 25 * time.Millisecond // The test lasts for two quarantines, however many locks are taken meanwhile.
 		if t.piped {
 			each(t.Nodes(), func(n *server) { n.Delay(10 * time.Millisecond) })
 		} else if nightly {
-			lockers, wanted = slices.Repeat(lockers, 4), 100_000
+			lockers = slices.Repeat(lockers, 4)
+			wanted = 100_000
+			hold = time.Millisecond
 		}
 		var restarts atomic.Int64
 		var over atomic.Bool
 		var users sync.WaitGroup
 		defer users.Wait()
 		users.Go(func() {
-			t.contend(lockers, func(taken int) bool { return taken >= wanted && restarts.Load() >= 4 })
+			t.contend(lockers, hold, func(taken int) bool { return taken >= wanted && restarts.Load() >= 4 })
 			over.Store(true)
 		})
 		for !over.Load() {
@@ -167,7 +170,7 @@ func TestTokensAfterATotalLoss(t *testing.T) {
 	for _, n := range []int{1, 2, 3} {
 		for _, bootstrap := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%d nodes, bootstrap %t", n, bootstrap), func(t *testing.T) {
-				synctest.Test(t, func(test *testing.T) {
+				runBubble(t, func(test *testing.T) {
 					t := &bed{T: test, Fleet: redlocktest.New(test, n, redlocktest.Piped()), piped: true}
 					nodes, closeNodes := t.skewedNodes(ttl, 50*time.Second)
 					ahead := t.closing(redlock.NewNodes(nodes, redlock.WithTTL(ttl), brisk))

@@ -14,8 +14,9 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// serviceTTL is the TTL and the quarantine of the tests behind a proxy.
-const serviceTTL = 1500 * time.Millisecond
+// serviceTTL is the TTL and the quarantine of the tests behind a proxy. It is the shortest TTL for which patient
+// gives a node its full 2 s, and a busy machine needs these for the way through the proxy.
+const serviceTTL = 5 * time.Second
 
 // service is one endpoint of a hosted service whose scripts may not call INFO, with two servers behind it.
 type service struct {
@@ -168,7 +169,7 @@ func TestWitnessInALongNamespace(t *testing.T) {
 
 func TestWitnessIsAnExplicitChoice(t *testing.T) {
 	onService(t, func(t *service) {
-		t.fails(errOf(redlock.Open(t.urls())), redlock.ErrConfig, "may not call INFO", "?guard=witness", "WithWitnessGuard")
+		t.fails(errOf(redlock.Open(t.urls(), unhurried)), redlock.ErrConfig, "may not call INFO", "?guard=witness", "WithWitnessGuard")
 		t.check(len(t.Keys("*")) == 0, "a refused client has written %v", t.Keys("*"))
 	})
 }
@@ -176,7 +177,7 @@ func TestWitnessIsAnExplicitChoice(t *testing.T) {
 // Here APPEND leaves the encoding alone, as it might on a server that only imitates Redis.
 func TestWitnessIsRefusedWhereItWouldNoticeNothing(t *testing.T) {
 	onService(t, func(t *service) {
-		t.fails(errOf(redlock.Open(t.urls(), redlock.WithWitnessGuard())), redlock.ErrConfig, "the witness guard cannot work")
+		t.fails(errOf(redlock.Open(t.urls(), redlock.WithWitnessGuard(), unhurried)), redlock.ErrConfig, "the witness guard cannot work")
 		t.check(len(t.Keys("*")) == 0, "a refused client has written %v", t.Keys("*"))
 	}, redlocktest.Args("--rename-command", "APPEND", "unused", "--rename-command", "SETNX", "APPEND"))
 }

@@ -38,18 +38,21 @@ func TestInstall(t *testing.T) {
 	user := newUser(t, repo)
 	build := os.Getenv("REDLOCK_TEST_LONG") != ""
 	all := append([]string{"redlock"}, beside...) // of the main one a package, as most people get it
-	for _, folder := range all {
-		t.Run("main/"+folder, func(t *testing.T) {
-			if folder != "redlock" && folder != "rueidis" {
-				slowtest.SkipUnlessEnabled(t) // One add-on stands for all, and this one has few dependencies.
-			}
-			dir := user.gets(t, "main", folder)
-			user.run(t, dir, "go", "list", "-deps")
-			if build {
-				user.run(t, dir, "go", "build", module+"/"+folder) // not linked: that takes most of the time
-			}
-		})
-	}
+	t.Run("main", func(t *testing.T) {
+		for _, folder := range all {
+			t.Run(folder, func(t *testing.T) {
+				if folder != "redlock" && folder != "rueidis" {
+					slowtest.SkipUnlessEnabled(t) // One add-on stands for all, and this one has few dependencies.
+				}
+				t.Parallel()
+				dir := user.gets(t, "main", folder)
+				user.run(t, dir, "go", "list", "-deps")
+				if build {
+					user.run(t, dir, "go", "build", module+"/"+folder) // not linked: that takes most of the time
+				}
+			})
+		}
+	})
 	if !build {
 		return
 	}
@@ -135,7 +138,8 @@ func newUser(t *testing.T, repo string) environment {
 		"GOPROXY=file://" + filepath.ToSlash(cache) + "/cache/download," + proxy,
 		"GOPRIVATE=github.com/quorumlock", "GOSUMDB=off", "GOWORK=off",
 		// Without paths, so that the build cache serves the next run, whose folders are others.
-		"GOFLAGS=-modcacherw -trimpath -ldflags=-w",
+		// With other flags than those of this run, the build cache would have none of the dependencies.
+		"GOFLAGS=" + os.Getenv("GOFLAGS") + " -modcacherw -trimpath -ldflags=-w",
 		"GIT_ALLOW_PROTOCOL=file",
 		"GIT_CONFIG_COUNT=1", "GIT_CONFIG_KEY_0=url." + repo + ".insteadOf", "GIT_CONFIG_VALUE_0=https://" + module,
 	}

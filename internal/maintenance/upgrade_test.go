@@ -6,20 +6,17 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/compatibility"
 	"github.com/quorumlock/redlock/internal/maintenance"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
 const (
-	// previousCommit is the release whose clients must work beside those of this tree.
-	previousCommit = "85c2d61"
 	// calm is how long the contenders work undisturbed, before an event and when they have recovered from it.
 	calm = 5 * time.Second
 	// aftermath is longer than any TTL of the contenders, so that what an event has done to a lock shows.
@@ -36,7 +33,7 @@ func TestPreviousReleaseBesideThisOne(t *testing.T) {
 		t.Skip("this test takes minutes: set REDLOCK_TEST_LONG=1")
 	}
 	redlocktest.RequireServer(t)
-	programs := map[release]string{previous: buildPreviousContender(t), current: os.Args[0]}
+	programs := map[release]string{previous: compatibility.Previous().BuildTest(t, "contender_test.go"), current: os.Args[0]}
 	for _, event := range maintenance.Events() {
 		if event.Topology == maintenance.Sentinel {
 			event.Settings = append(event.Settings, "min-replicas-to-write 1") // The previous release demands it.
@@ -73,44 +70,6 @@ func TestPreviousReleaseBesideThisOne(t *testing.T) {
 			}
 			logSummary(t, holds)
 		})
-	}
-}
-
-// buildPreviousContender compiles contender_test.go in the tree of the previous release, and returns the program.
-func buildPreviousContender(t *testing.T) (program string) {
-	tree := t.TempDir()
-	archive := filepath.Join(tree, "release.tar")
-	output, err := exec.Command("git", "-c", "safe.directory=*", "-C", "../..", "archive", "--output", archive, previousCommit).CombinedOutput()
-	if err != nil {
-		reason := fmt.Sprintf("cannot get %s from this clone; fetch the whole history (git fetch --unshallow): %v: %s", previousCommit, err, output)
-		if strings.Contains(os.Getenv("REDLOCK_TEST_REQUIRE"), "history") {
-			t.Fatal(reason)
-		}
-		t.Skip(reason)
-	}
-	source, err := os.ReadFile("contender_test.go")
-	if err != nil {
-		t.Fatal(err)
-	}
-	runIn(t, tree, "tar", "-xf", archive)
-	folder := filepath.Join(tree, "contender")
-	if err := os.Mkdir(folder, 0o700); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(filepath.Join(folder, "contender_test.go"), source, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	program = filepath.Join(folder, "contender")
-	runIn(t, folder, "go", "test", "-c", "-trimpath", "-buildvcs=false", "-o", program)
-	return program
-}
-
-func runIn(t *testing.T, dir, name string, args ...string) {
-	t.Helper()
-	command := exec.Command(name, args...)
-	command.Dir = dir
-	if output, err := command.CombinedOutput(); err != nil {
-		t.Fatalf("%s: %v\n%s", command, err, output)
 	}
 }
 

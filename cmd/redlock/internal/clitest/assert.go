@@ -39,13 +39,19 @@ func WantAll(t *testing.T, text string, patterns ...string) {
 // Eventually waits until the condition is true, and ends the test if that takes more than a minute.
 func Eventually(t *testing.T, description string, condition func() bool) {
 	t.Helper()
-	deadline := time.Now().Add(time.Minute)
+	began := time.Now()
 	for !condition() {
-		if time.Now().After(deadline) {
+		if time.Since(began) > time.Minute {
 			t.Fatalf("not within a minute: %s", description)
 		}
-		time.Sleep(10 * time.Millisecond)
+		PauseBetweenLooks(began)
 	}
+}
+
+// PauseBetweenLooks sleeps between two checks of a condition. The pauses grow with the time since the first check, so
+// that a long wait takes little processor time from the other tests.
+func PauseBetweenLooks(began time.Time) {
+	time.Sleep(min(10*time.Millisecond+time.Since(began)/5, 250*time.Millisecond))
 }
 
 // ReadFile returns the content of a file, or "" if the file cannot be read.

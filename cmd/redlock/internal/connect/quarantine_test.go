@@ -10,11 +10,13 @@ import (
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
 	"github.com/quorumlock/redlock/groups"
+	_ "github.com/quorumlock/redlock/internal/racecrash" // It lets bubbles run under -race.
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
 func TestAwaitQuarantineWaitsOnlyWhereThatHelps(t *testing.T) {
+	t.Parallel()
 	const maxTTL = time.Minute
 	for name, c := range map[string]struct {
 		paused int

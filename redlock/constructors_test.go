@@ -1,0 +1,73 @@
+package redlock_test
+
+import (
+	"context"
+	"errors"
+	"net"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/node"
+	. "github.com/quorumlock/redlock/redlock"
+)
+
+func refuseEveryDial(context.Context, string, string) (net.Conn, error) { return nil, errDown }
+
+func TestEveryConstructorListsAllItsFaults(t *testing.T) {
+	newCluster := func(options redis.ClusterOptions) *redis.ClusterClient {
+		options.Dialer = refuseEveryDial
+		client := redis.NewClusterClient(&options)
+		t.Cleanup(func() { _ = client.Close() })
+		return client
+	}
+	cluster := newCluster(redis.ClusterOptions{Addrs: []string{"127.0.0.1:1"}})
+	empty := newCluster(redis.ClusterOptions{})
+	fixed := newCluster(redis.ClusterOptions{ClusterSlots: func(context.Context) ([]redis.ClusterSlot, error) { return nil, errDown }})
+	sentinel := redis.NewFailoverClusterClient(&redis.FailoverOptions{MasterName: "m", SentinelAddrs: []string{"127.0.0.1:1"}, Dialer: refuseEveryDial})
+	defer sentinel.Close()
+
+	badTTL := WithTTL(-time.Second)
+	twoNames := WithNodeNames("a", "b")
+	want := func(phrases ...string) func(*Locker, error) {
+		return func(l *Locker, err error) {
+			t.Helper()
+			for _, phrase := range append(phrases, "TTL -1s") {
+				phrase, isUnwanted := strings.CutPrefix(phrase, "not: ")
+				if l != nil || !errors.Is(err, ErrConfig) || strings.Contains(err.Error(), phrase) == isUnwanted {
+					t.Errorf("got %v, want an ErrConfig that has %q: %t", err, phrase, !isUnwanted)
+				}
+			}
+		}
+	}
+	want("no nodes")(NewClients(nil, badTTL))
+	want("node 2: the client is nil", "node 3: the client is nil", "not: node 1", "2 node names for 3")(
+		NewClients([]node.Client{newMaster(0), nil, (*master)(nil)}, badTTL, twoNames))
+	want("node 1: the client is nil", "2 node names for 1")(New([]redis.UniversalClient{nil}, badTTL, twoNames))
+	want("node 2 is nil", "not: node 1", "WithNodeNames is for")(NewNodes([]node.Node{newMaster(0), nil}, badTTL, twoNames))
+	want("-1 voters", "not: node names")(NewCluster(cluster, ClusterOptions{Voters: -1}, badTTL, twoNames))
+	want("2 node names for 3", "leave the braces out")(NewCluster(cluster, ClusterOptions{}, badTTL, twoNames, WithNamespace("{a}")))
+	want("no Addrs")(NewCluster(empty, ClusterOptions{}, badTTL))
+	want("not: no Addrs")(NewCluster(fixed, ClusterOptions{}, badTTL))
+	want("no Addrs", "2 node names for 1")(NewCluster(empty, ClusterOptions{}, badTTL, twoNames, WithBestEffort()))
+	want("2 node names for 1")(NewUniversal(sentinel, badTTL, twoNames))
+}
+
+// selfWrappingClient makes its own node, as the clients of a simulation do.
+type selfWrappingClient struct{ *master }
+
+func (c selfWrappingClient) NewNode(options node.Options) (owned *node.Redis, used node.Node) {
+	options.Name = "its own"
+	owned = node.NewClient(c.master, options)
+	return owned, owned
+}
+
+func TestClientMayMakeItsOwnNode(t *testing.T) {
+	modelled(1).play(t, func(f *client) {
+		c := &client{fleet: f.fleet}
+		c.open(NewClients([]node.Client{selfWrappingClient{f.masters[0]}}, c.observing(nil)...))
+		c.same("node", c.last(NodeAdded).Node, "its own")
+	})
+}

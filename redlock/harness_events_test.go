@@ -1,0 +1,129 @@
+package redlock_test
+
+import (
+	"errors"
+	"slices"
+	"sync"
+	"testing/synctest"
+
+	. "github.com/quorumlock/redlock/redlock"
+)
+
+// Every test also checks what the documentation promises of all events, and that a closed Locker keeps nothing.
+
+// lockPhase is how far the events with one ID have come.
+type lockPhase string
+
+const (
+	phaseUnknown   lockPhase = ""
+	phaseAcquiring lockPhase = "acquiring"
+	phaseWaiting   lockPhase = "waiting"
+	phaseWaited    lockPhase = "done waiting"
+	phaseHeld      lockPhase = "held"
+	phaseRefused   lockPhase = "refused"
+	phaseEnded     lockPhase = "ended"
+)
+
+// phaseAfter has for each kind the phases in which it may come, and the phase that follows. The events of a renewal or
+// of the garbage collector may be overtaken by the end of their lock. A permit may be renewed while the others of its
+// set are still being acquired.
+var phaseAfter = map[EventKind]map[lockPhase]lockPhase{
+	AcquireStarted:   {phaseUnknown: phaseAcquiring},
+	WaitStarted:      {phaseAcquiring: phaseWaiting},
+	WaitEnded:        {phaseWaiting: phaseWaited},
+	AcquireEnded:     {phaseAcquiring: phaseHeld, phaseWaited: phaseHeld},
+	TokenWrittenBack: {phaseAcquiring: phaseAcquiring, phaseWaiting: phaseWaiting, phaseHeld: phaseHeld, phaseEnded: phaseEnded},
+	RenewEnded:       {phaseAcquiring: phaseAcquiring, phaseWaiting: phaseWaiting, phaseHeld: phaseHeld, phaseEnded: phaseEnded},
+	LockForgotten:    {phaseHeld: phaseHeld, phaseEnded: phaseEnded},
+	LockLost:         {phaseHeld: phaseEnded},
+	LockDetached:     {phaseHeld: phaseEnded},
+	ReleaseEnded:     {phaseHeld: phaseEnded},
+}
+
+// kindsWithError always say why they have happened.
+var kindsWithError = []EventKind{
+	WaitStarted, LockLost, OverloadStarted,
+	NodeDown, NodeQuarantined, NodeMayEvict, NodeGuardBypassed, NodeHasReplicas, ReleaseAbandoned,
+}
+
+// lockHistory is what is known of one ID.
+type lockHistory struct {
+	phase  lockPhase
+	latest Event
+}
+
+// eventAudit follows the events of all observed Lockers of a fleet.
+type eventAudit struct {
+	mu          sync.Mutex
+	historyByID map[uint64]lockHistory
+	// openNodes is the number of nodes that were added and not removed.
+	openNodes int
+	// mayStayOpen is true in a test of Lockers that nobody closes.
+	mayStayOpen bool
+}
+
+// auditEvent fails if an event lacks a field, or may not follow those before it.
+func (f *fleet) auditEvent(e Event) {
+	a := &f.audit
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if e.Err == nil && slices.Contains(kindsWithError, e.Kind) {
+		f.Errorf("an event has no error: %+v", e)
+	}
+	switch {
+	case phaseAfter[e.Kind] != nil:
+		f.auditLockEvent(e)
+	case e.Kind == OverloadStarted, e.Kind == OverloadEnded:
+	case e.Node == "" || e.ID != 0:
+		f.Errorf("the event of a node has no node, or an ID: %+v", e)
+	case e.Kind == NodeAdded:
+		a.openNodes++
+	case e.Kind == NodeRemoved:
+		a.openNodes--
+	}
+}
+
+func (f *fleet) auditLockEvent(e Event) {
+	history := f.audit.historyByID[e.ID]
+	before := history.latest
+	next, mayFollow := phaseAfter[e.Kind][history.phase]
+	switch {
+	case e.ID == 0 || e.Name == "" || e.Node != "":
+		f.Errorf("the event of a lock has no ID, no name, or a node: %+v", e)
+	case !mayFollow, history.phase != phaseUnknown && e.Name != before.Name:
+		f.Errorf("%+v must not follow %+v", e, before)
+	case before.Kind == WaitEnded && (e.Rounds != before.Rounds || !errors.Is(e.Err, before.Err) || e.Duration < before.Duration):
+		f.Errorf("%+v contradicts %+v", e, before)
+	case e.Kind == LockLost && !errors.Is(e.Err, ErrLost):
+		f.Errorf("a loss has another error: %+v", e)
+	}
+	if e.Kind == AcquireEnded && e.Err != nil {
+		next = phaseRefused
+	}
+	if f.audit.historyByID == nil {
+		f.audit.historyByID = make(map[uint64]lockHistory)
+	}
+	f.audit.historyByID[e.ID] = lockHistory{phase: next, latest: e}
+}
+
+// auditClosed fails if a call, a lock or a node lacks its last event, or if something is left of a Locker. All Lockers
+// must have been closed.
+func (f *fleet) auditClosed() {
+	if f.Failed() {
+		return
+	}
+	synctest.Wait()
+	for _, c := range f.clients {
+		c.same("locks and timers of a closed Locker", []int{c.Held(), c.Planned()}, "[0 0]")
+		c.listens(0)
+	}
+	a := &f.audit
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	f.that(a.openNodes == 0 || a.mayStayOpen, "%d more nodes were added than removed", a.openNodes)
+	for _, history := range a.historyByID {
+		if history.phase != phaseEnded && history.phase != phaseRefused {
+			f.Errorf("nothing follows %+v", history.latest)
+		}
+	}
+}
