@@ -175,3 +175,44 @@ func TestObserve(t *testing.T) {
 		}
 	})
 }
+
+// Run waits for its observer, which the end of ctx alone would never stop here.
+func TestRunThatFailsEndsItsObserver(t *testing.T) {
+	bubble(t, func(t *testing.T, fleet *redlocktest.Fleet) {
+		election := leader.New(newLocker(t, fleet), office, strings.Repeat("x", 2000))
+		is(t, election.Run(t.Context(), leader.Callbacks{OnNewLeader: func(string) {}}), redlock.ErrConfig)
+	})
+}
+
+// After ctx has ended, work gets a second from the end of its term, and a lock that is lost ends the term.
+func TestWorkHasASecondAfterItsTerm(t *testing.T) {
+	for overtime, result := range map[time.Duration]error{time.Second - 1: nil, time.Second + 1: leader.ErrStillWorking} {
+		bubble(t, func(t *testing.T, fleet *redlocktest.Fleet) {
+			finish := make(chan struct{})
+			one := stand(t, fleet, "one", func(context.Context) { <-finish })
+			<-one.terms
+			one.end()
+			time.Sleep(time.Millisecond)
+			closed := time.Now()
+			is(t, one.locker.Close(), nil)
+			same(t, "stopped after", (<-one.stopped).Sub(closed), 0)
+			time.Sleep(overtime)
+			close(finish)
+			is(t, <-one.result, result)
+		})
+	}
+}
+
+func TestNoCallOfOnNewLeaderOutlivesRun(t *testing.T) {
+	bubble(t, func(t *testing.T, fleet *redlocktest.Fleet) {
+		ctx, end := context.WithCancel(t.Context())
+		defer end()
+		began := time.Now()
+		onNewLeader := func(string) {
+			end()
+			time.Sleep(ttl)
+		}
+		is(t, leader.New(newLocker(t, fleet), office, "one").Run(ctx, leader.Callbacks{OnNewLeader: onNewLeader}), nil)
+		same(t, "Run has waited", time.Since(began) >= ttl, true)
+	})
+}

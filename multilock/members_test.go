@@ -61,3 +61,28 @@ func TestUnlockMeetsTheLossOfASet(t *testing.T) {
 		})
 	}
 }
+
+// A lock tells its set of its end only after it has ended, and Err may come in between.
+func TestSetFindsTheEndOfALockThatHasNotToldItYet(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, err := redlock.NewNodes([]node.Node{willing{}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		k, err := New(l, "y", "x").TryLock(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if name := k.Name(); name != "y,x" {
+			t.Errorf("the name is %q", name)
+		}
+		for _, lock := range k.lifetime.locks {
+			lock.OnEnd(nil)
+		}
+		_ = l.Close()
+		err = k.Err()
+		if cause := context.Cause(k.Context()); !errors.Is(err, redlock.ErrReleased) || cause != redlock.ErrClosed {
+			t.Errorf("Err is %v, and the cause %v", err, cause)
+		}
+	})
+}

@@ -186,8 +186,14 @@ func TestPermits(t *testing.T) {
 			time.Sleep(2 * time.Second)
 			var asked atomic.Int64
 			a.onWire(func(op node.Op, _ int) {
-				if op == node.Acquire && asked.Add(1) == 4 {
+				if op != node.Acquire {
+					return
+				}
+				request := asked.Add(1)
+				if request == 4 {
 					go afterTheFirst()
+				}
+				if request >= 4 { // All later requests wait, since any two nodes would grant the remaining permits at once.
 					time.Sleep(time.Millisecond)
 				}
 			})

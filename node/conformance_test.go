@@ -21,6 +21,7 @@ func dialingClient(t *testing.T, n *redlocktest.Node, dial conformance.Dial) *re
 }
 
 func TestGoRedisDuplex(t *testing.T) {
+	t.Parallel()
 	conformance.TestDuplex(t, func(t *testing.T, n *redlocktest.Node, dial conformance.Dial) node.Client {
 		const nodeTimeout = time.Minute // The deadlines of the tests come first.
 		return goredis.New(dialingClient(t, n, dial), nodeTimeout, 0)
@@ -28,6 +29,7 @@ func TestGoRedisDuplex(t *testing.T) {
 }
 
 func TestGoRedis(t *testing.T) {
+	t.Parallel()
 	conformance.Test(t, func(n *redlocktest.Node, o node.Options, dial conformance.Dial) *node.Redis {
 		return node.New(dialingClient(t, n, dial), o)
 	})

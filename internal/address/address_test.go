@@ -77,6 +77,17 @@ var forms = map[string]string{
 	"rediss://h?cacert=/a&cacert=/b":                           "h:6379 tls ca=/a",
 	"redis://h?namespace=shop:&guard=witness&socket_timeout=1": "h:6379 namespace=shop: guard=witness",
 
+	"rediss://h?cert=/c&key=/k&cert=/d&key=/l": "h:6379 tls pair=/c,/k",
+	"redis://h?namespace=a&namespace=a":        "h:6379 namespace=a",
+	"redis://h?auth_empty_password=true":       "h:6379",
+	"redis://u:p@h?auth_empty_password=true":   "h:6379 login={u p}",
+	"redis://h/3?guard=off&groups=100":         "h:6379 groups=100 db=3 guard=off",
+	"redis://h?slot=16383":                     "h:6379 h:6379/slot-16383",
+	"c.westus.redis.azure.net:10000,user=u":    "c.westus.redis.azure.net:10000 login={u } tls",
+	"c.redis.cache.windows.net:6379,user=u":    "c.redis.cache.windows.net:6379 login={u }",
+	"redis://c.redis.cache.windows.net:6380":   "c.redis.cache.windows.net:6380",
+	"h:1,password=a;b":                         "h:1 login={ a;b}",
+
 	"redis+cluster://h": "h:6379 cluster",
 	"rediss+cluster://u:p@a:1,b/0?addr=c:3&max_redirects=2": "a:1+b:6379+c:3 cluster login={u p} tls",
 	"valkey+cluster://h?voters=5&groups=3":                  "h:6379 cluster voters=5 groups=3",

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"slices"
 	"strings"
@@ -80,9 +81,11 @@ func TestLoginHasTheTimeOfCommands(t *testing.T) {
 // The question whether a server wants a password does not swallow its refusal of the connection.
 func TestRefusalReachesTheClient(t *testing.T) {
 	t.Parallel()
+	var closed atomic.Int32
 	options, err := ParseOptions("redis://secret@" + listen(t, func(conn net.Conn) {
 		fmt.Fprint(conn, "-ERR max number of clients reached\r\n")
-		<-t.Context().Done()
+		_, _ = io.Copy(io.Discard, conn)
+		closed.Add(1)
 	}))
 	want(t, "error", err, nil)
 	conn, err := options.Dialer(t.Context(), "tcp", options.Addr)
@@ -91,6 +94,7 @@ func TestRefusalReachesTheClient(t *testing.T) {
 	_ = conn.SetDeadline(time.Now().Add(5 * time.Second))
 	line, _ := bufio.NewReader(conn).ReadString('\n')
 	want(t, line, strings.Contains(line, "max number"), true)
+	eventually(t, "the connection that has asked is closed", func() bool { return closed.Load() == 1 })
 }
 
 // The old address of a cluster's master may belong to anybody by now, so only members get the password.

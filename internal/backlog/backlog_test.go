@@ -98,3 +98,47 @@ func TestDecisionDuringSendLeavesNoCostInFlight(t *testing.T) {
 		b.Add(r.renewals("next", 1, time.Hour)...)
 	})
 }
+
+func TestOverloadNeedsALateRenewalAndManyThatWait(t *testing.T) {
+	for _, row := range []struct {
+		// lateBy is how late the first renewal of the second bundle is, and behind how many wait behind that bundle.
+		lateBy time.Duration
+		behind int
+		want   string
+	}{
+		{1, minLocksForOverload, "[0s:a 1s:true 1s:b 2s:false 2s:c]"},
+		{0, minLocksForOverload, "[0s:a 1s:b 2s:c]"},
+		{1, minLocksForOverload - 1, "[0s:a 1s:b 2s:c]"},
+	} {
+		play(t, row.want, func(b *Backlog[string], r *recorder) {
+			b.Add(r.renewals("a", maxLocksPerBundle, time.Hour)...)
+			second := r.renewals("b", maxLocksPerBundle, time.Hour)
+			second[0].OverloadedAt = r.began.Add(time.Second - row.lateBy)
+			b.Add(second...)
+			b.Add(r.renewals("c", row.behind, time.Hour)...)
+		})
+	}
+}
+
+// A second goroutine could send a bundle before the cost of the first is known, and so exceed the limit.
+func TestRenewalsThatAreAddedDuringASendWaitForIt(t *testing.T) {
+	play(t, "[500ms:a 2s:b]", func(b *Backlog[string], r *recorder) {
+		b.makeBundles = func(names []string) []Bundle {
+			time.Sleep(500 * time.Millisecond)
+			return r.makeBundles(names)
+		}
+		b.Add(r.renewals("a", 1, time.Hour)...)
+		time.Sleep(time.Millisecond)
+		b.Add(r.renewals("b", 1, time.Hour)...)
+	})
+}
+
+// The slots behind the end of the heap would keep locks in memory that have long been released.
+func TestSentRenewalIsNotKept(t *testing.T) {
+	var waiting renewalHeap[string]
+	waiting.add(Renewal[string]{Item: "a"})
+	waiting.removeFirst()
+	if kept := waiting[:1][0].Item; kept != "" {
+		t.Errorf("the heap still refers to %q", kept)
+	}
+}

@@ -68,3 +68,26 @@ func TestSuspensionCache(t *testing.T) {
 		t.Errorf("read at %v, not at %v", read, want)
 	}
 }
+
+// The clocks are read three times, or fifteen times if every measurement is interrupted.
+func TestMeasurementIsRepeatedOnlyIfItWasSlow(t *testing.T) {
+	for step, want := range map[time.Duration]int{time.Microsecond: 3, time.Millisecond / 2: 15} {
+		readings := 0
+		clock := func() time.Duration {
+			readings++
+			return time.Duration(readings) * step
+		}
+		clockOffset(clock, clock)
+		if readings != want {
+			t.Errorf("%d readings that take %v each, want %d", readings, step, want)
+		}
+	}
+}
+
+func TestSystemClocksCanBeRead(t *testing.T) {
+	for _, id := range []uintptr{clockMonotonic, clockBoottime} {
+		if readClock(id) == 0 {
+			t.Errorf("clock %d reads 0", id)
+		}
+	}
+}

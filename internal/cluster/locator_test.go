@@ -8,6 +8,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -17,15 +18,40 @@ import (
 
 const timeout = 100 * time.Millisecond
 
-// network has servers that answer CLUSTER SLOTS and refuse every other command.
+// network has servers that answer CLUSTER SLOTS and PING, and refuse HELLO.
 type network struct {
 	// answers maps an address to its reply. A server with an empty reply hangs, and a missing one is down.
 	answers sync.Map
+	// otherReplies has the replies of all servers to further commands, by a word of the command.
+	otherReplies map[string]string
+	openSockets  atomic.Int32
+	// clients is the set of all clients that the clusters of this network have made.
+	clients sync.Map
+}
+
+// newNetwork returns a network on which all connections and clients must be closed when the test ends. It needs a
+// synctest bubble.
+func newNetwork(t *testing.T) *network {
+	n := new(network)
+	t.Cleanup(func() {
+		synctest.Wait()
+		want(t, "open sockets", n.openSockets.Load(), 0)
+		for client := range n.clients.Range {
+			want(t, "closing a client again", client.(*redis.Client).Close(), redis.ErrClosed)
+		}
+	})
+	return n
 }
 
 func (n *network) cluster(seeds ...string) Cluster {
-	options := &redis.ClusterOptions{Addrs: seeds, Dialer: n.dial, NewClient: redis.NewClient}
+	options := &redis.ClusterOptions{Addrs: seeds, Dialer: n.dial, NewClient: n.newClient}
 	return FromOptions(options, timeout)
+}
+
+func (n *network) newClient(options *redis.Options) *redis.Client {
+	client := redis.NewClient(options)
+	n.clients.Store(client, true)
+	return client
 }
 
 func (n *network) dial(_ context.Context, _, addr string) (net.Conn, error) {
@@ -34,7 +60,9 @@ func (n *network) dial(_ context.Context, _, addr string) (net.Conn, error) {
 		return nil, fmt.Errorf("%s is down", addr)
 	}
 	client, server := net.Pipe()
+	n.openSockets.Add(1)
 	go func() {
+		defer n.openSockets.Add(-1)
 		for lines := bufio.NewScanner(server); lines.Scan(); {
 			switch word := strings.ToLower(lines.Text()); {
 			case reply == "":
@@ -42,6 +70,10 @@ func (n *network) dial(_ context.Context, _, addr string) (net.Conn, error) {
 				_, _ = io.WriteString(server, "-ERR unknown command\r\n")
 			case word == "slots":
 				_, _ = io.WriteString(server, reply.(string))
+			case word == "ping":
+				_, _ = io.WriteString(server, "+PONG\r\n")
+			case n.otherReplies[word] != "":
+				_, _ = io.WriteString(server, n.otherReplies[word])
 			}
 		}
 	}()
@@ -65,7 +97,7 @@ func wantMaster(t *testing.T, l *locator, want string) {
 
 func TestLocatorPassesSeedsThatHangOrAreDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := new(network)
+		n := newNetwork(t)
 		n.answers.Store("10.0.0.1:1", "")
 		n.answers.Store("10.0.0.2:1", "*0\r\n")
 		n.answers.Store("10.0.0.3:1", allSlotsAt("10.0.0.8", "10.0.0.9", "id"))
@@ -75,13 +107,15 @@ func TestLocatorPassesSeedsThatHangOrAreDown(t *testing.T) {
 			if took := time.Since(began); took > timeout/2 {
 				t.Fatalf("it took %v", took)
 			}
+			synctest.Wait()
+			want(t, "sockets that are left open", n.openSockets.Load(), 0)
 		}
 	})
 }
 
 func TestLocatorOutlastsItsSeedButIgnoresAnotherCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := new(network)
+		n := newNetwork(t)
 		l := &locator{cluster: n.cluster("10.0.0.1:1")}
 		n.answers.Store("10.0.0.1:1", allSlotsAt("10.0.0.8", "10.0.0.9", "id"))
 		wantMaster(t, l, "10.0.0.8:1")
@@ -97,7 +131,7 @@ func TestLocatorOutlastsItsSeedButIgnoresAnotherCluster(t *testing.T) {
 
 func TestLocatorPrefersAnErrorThatCanBeCorrected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := new(network)
+		n := newNetwork(t)
 		n.answers.Store("10.0.0.1:1", "-NOAUTH Authentication required.\r\n")
 		for range 20 {
 			_, err := n.cluster("10.0.0.1:1", "10.0.0.2:1", "10.0.0.3:1").MasterOf(t.Context(), 0)
@@ -112,6 +146,9 @@ func TestCompleteAddr(t *testing.T) {
 	for _, c := range []struct{ announced, origin, want string }{
 		{"10.0.0.1:1", "seed:2", "10.0.0.1:1"},
 		{":1", "seed:2", "seed:1"},
+		{"localhost:1", "seed:2", "seed:1"},
+		{"no-port", "seed:2", "no-port"},
+		{"127.0.0.1:1", "/a/socket", "127.0.0.1:1"},
 		{"10.0.0.1:0", "seed:2", "10.0.0.1:2"},
 		{"127.0.0.1:1", "seed:2", "seed:1"},
 		{"127.0.0.2:1", "localhost:2", "127.0.0.2:1"},

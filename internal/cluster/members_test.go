@@ -19,9 +19,12 @@ func TestAddressOfAMember(t *testing.T) {
 		{"master.example:1", driver.Member{ID: "new", Addr: "10.0.0.3:3", Hostname: "new.example"}, "new.example:3"},
 		{"master.example:1", driver.Member{ID: "new", Addr: "10.0.0.3:3"}, "10.0.0.3:3"},
 		{"10.0.0.1:1", driver.Member{ID: "new", Addr: "127.0.0.1:3"}, "10.0.0.1:3"},
+		{"10.0.0.1:1", driver.Member{ID: "new", Addr: "no-port"}, "no-port"},
+		{"10.0.0.1:1", driver.Member{ID: "new", Addr: ":3"}, "10.0.0.1:3"},
+		{"10.0.0.1:1", driver.Member{Addr: "10.0.0.3:3"}, "10.0.0.3:3"},
 		{"[fd00::1]:1", driver.Member{ID: "new", Addr: "fd00::3:3"}, "[fd00::3]:3"},
 	} {
-		l := &locator{master: c.master, members: []redis.ClusterNode{{ID: "listed", Addr: "as-listed:2"}}}
+		l := &locator{master: c.master, members: []redis.ClusterNode{{ID: "listed", Addr: "as-listed:2"}, {Addr: "without-id:4"}}}
 		if got := l.addrOf(c.member); got != c.want {
 			t.Errorf("%+v beside %s: %s, want %s", c.member, c.master, got, c.want)
 		}

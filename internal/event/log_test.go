@@ -93,3 +93,44 @@ func TestLinesBeyondTheLimitAreDroppedAndCounted(t *testing.T) {
 		}
 	})
 }
+
+// A program may still use a handle long after Close, and the logger may be healthy then.
+func TestLineLongAfterCloseLogIsWritten(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		emitter, handler := logLines(0, func() {})
+		emitter.CloseLog()
+		time.Sleep(time.Hour)
+		emitter.Logger.Warn("late")
+		emitter.FlushLog()
+		if lines := handler.written(); len(lines) != 1 || lines[0].Message != "late" {
+			t.Errorf("the log has %v", lines)
+		}
+	})
+}
+
+// Each Do may flush, so the flushes must neither wait for a blocked logger again nor pile up behind it.
+func TestFlushLeavesABlockedQueueAlone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var queue Queue
+		unblock := make(chan struct{})
+		defer close(unblock)
+		queue.Add(func() { <-unblock })
+		time.Sleep(stallLimit)
+		began := time.Now()
+		queue.Flush()
+		if waited := time.Since(began); waited != 0 || queue.Len() != 1 {
+			t.Errorf("Flush took %v and left %d jobs", waited, queue.Len())
+		}
+	})
+}
+
+func TestIdleQueueCostsNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var queue Queue
+		queue.Add(func() {})
+		synctest.Wait()
+		if n := testing.AllocsPerRun(10, queue.Flush); n > 0 || queue.jobs != nil {
+			t.Errorf("Flush makes %v allocations, and the queue keeps its memory: %t", n, queue.jobs != nil)
+		}
+	})
+}

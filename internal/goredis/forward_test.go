@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -197,6 +198,79 @@ func TestBufferOfALargePipelineIsNotKept(t *testing.T) {
 		want(t, "result", exchange.outcome(), "1")
 		for _, chain := range conn.(*dedicatedConn).idleHookChains {
 			want(t, "the buffer is small", cap(chain.encoded) < 1<<20, true)
+		}
+	})
+}
+
+func TestHookMayPassOnNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := newScriptedServer()
+		options := server.options()
+		options.Limiter = new(failureCounter)
+		conn := connectWithHook(t, options, func(ctx context.Context, cmds []redis.Cmder, next redis.ProcessPipelineHook) error {
+			return cmp.Or(next(ctx, nil), next(ctx, cmds))
+		})
+		exchange := startExchange(t, conn, "a")
+		server.reply(":1")
+		want(t, "result", exchange.outcome(), "1")
+		want(t, "write reports", exchange.writeReports.Load(), 1)
+	})
+}
+
+// Only go-redis can send a typed command, and it must keep the order too.
+func TestHookCannotRetryWithATypedCommandOutOfOrder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := newScriptedServer()
+		conn := connectWithHook(t, server.options(), func(ctx context.Context, cmds []redis.Cmder, next redis.ProcessPipelineHook) error {
+			if err := next(ctx, cmds); err == nil {
+				return nil
+			}
+			return next(ctx, []redis.Cmder{redis.NewStringCmd(ctx, "get", "again")})
+		})
+		first := startExchange(t, conn, "a")
+		startExchange(t, conn, "b")
+		server.reply("-BUSY script", ":2")
+		<-first.returned
+		want(t, "error", first.err, errOvertaken)
+		want(t, "written", server.newCommands(), "get a, get b")
+	})
+}
+
+// A hook that has given up on its first try may still make a second, which must not pass for the next pipeline.
+func TestHookThatHasGivenUpCannotRetryDuringTheNextPipeline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := newScriptedServer()
+		retried := make(chan error, 1)
+		conn := connectWithHook(t, server.options(), func(ctx context.Context, cmds []redis.Cmder, next redis.ProcessPipelineHook) error {
+			if cmds[0].Args()[1] != "a" {
+				return next(ctx, cmds)
+			}
+			_ = next(ctx, cmds)
+			time.AfterFunc(time.Millisecond, func() { retried <- next(ctx, cmds) })
+			return context.DeadlineExceeded
+		})
+		startExchange(t, conn, "a")
+		server.reply("-BUSY script")
+		startExchange(t, conn, "b")
+		want(t, "the retry", <-retried, errHooksReturned)
+		server.reply(":2")
+		want(t, "written", server.newCommands(), "get a, get b")
+	})
+}
+
+// Each chain has a redis.Conn with all hooks of the program, which costs many allocations.
+func TestPipelinesInTurnShareOneHookChain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := newScriptedServer()
+		conn := connectStream(t, adapt(t, redis.NewClient(server.options()), time.Second)).(*dedicatedConn)
+		want(t, "idle chains", len(conn.idleHookChains), 1)
+		chain := conn.idleHookChains[0]
+		for _, reply := range []string{":1", "-NOSCRIPT no such script", "-OOM full"} {
+			exchange := startExchange(t, conn, "a")
+			server.reply(reply)
+			want(t, "result", exchange.outcome(), reply[1:])
+			want(t, "only the first chain is idle", slices.Equal(conn.idleHookChains, []*hookChain{chain}), true)
+			want(t, "errors that it has kept", len(chain.unknownScriptErrors), 0)
 		}
 	})
 }

@@ -74,6 +74,11 @@ func TestMalformedRepliesAreRefused(t *testing.T) {
 		"too long a list":     fmt.Sprintf("*%d\r\n", maxListLength+1),
 		"too long a map":      fmt.Sprintf("%%%d\r\n", math.MaxInt64),
 		"too deep a nesting":  strings.Repeat("*1\r\n", maxListDepth+1),
+		"a null map":          "%-1\r\n",
+		"a null text":         "=-1\r\n",
+		"no colon":            "=5\r\ntxtab\r\n",
+		"too long a text":     fmt.Sprintf("=%d\r\n", maxStringLength+1),
+		"too deep a map":      strings.Repeat("%1\r\n", maxListDepth+1),
 		"an answer over HTTP": "HTTP/1.1 400 Bad Request\r\n",
 	} {
 		if _, err := readValue(bufio.NewReader(strings.NewReader(reply)), 0); !errors.Is(err, errMalformedReply) {
@@ -160,5 +165,19 @@ func TestBufferOfLargeCommandsDoublesWhenItGrows(t *testing.T) {
 	}
 	if copiedBytes > 2*len(buffer) {
 		t.Errorf("growing to %d bytes has copied %d, want at most twice as many", len(buffer), copiedBytes)
+	}
+}
+
+// A reply that is cut off is a broken connection, and no sign of a server that speaks another protocol.
+func TestReplyThatBreaksOffReportsTheErrorOfTheSocket(t *testing.T) {
+	for _, reply := range []string{
+		"+OK\r\n", "$2\r\nab\r\n", "=4\r\ntxt:\r\n", "*2\r\n:1\r\n:2\r\n", "%1\r\n+a\r\n:1\r\n", strings.Repeat("*1\r\n", maxListDepth) + "_\r\n",
+	} {
+		for length := range len(reply) {
+			_, err := readValue(bufio.NewReader(strings.NewReader(reply[:length])), 0)
+			want(t, fmt.Sprintf("%q", reply[:length]), err, io.EOF)
+		}
+		_, err := readValue(bufio.NewReader(strings.NewReader(reply)), 0)
+		want(t, fmt.Sprintf("%q", reply), err, nil)
 	}
 }

@@ -27,6 +27,7 @@ func answerAsSentinel(conn net.Conn) {
 
 // This test runs in real time, because a wait for a mutex of go-redis would stop the clock of a synctest bubble.
 func TestDialLeavesASentinelWhoseHostHasVanished(t *testing.T) {
+	t.Parallel()
 	const dialTimeout = 300 * time.Millisecond
 	for name, programDialsFirst := range map[string]bool{"slow time-out": false, "time-out that the pool remembers": true} {
 		t.Run(name, func(t *testing.T) {

@@ -187,3 +187,40 @@ func TestPoolLimitsItsConnections(t *testing.T) {
 		want(t, "after Close", err, nodeerror.ErrClientClosed)
 	})
 }
+
+func TestFailedWriteEndsTheStreamAndDiscardsIdleSockets(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := newScriptedServer()
+		server.received = make(chan string) // The server reads nothing more until its first command is taken.
+		client := adapt(t, redis.NewClient(server.options()), time.Second)
+		idle := connectStream(t, client)
+		conn := connectStream(t, client)
+		idle.Close(true)
+		startExchange(t, conn, "a")
+		server.reply(":1")
+		blocked := startExchange(t, conn, "b")
+		<-blocked.returned
+		want(t, "the write times out", errors.Is(blocked.err, os.ErrDeadlineExceeded), true)
+		connectStream(t, client)
+		want(t, "dials", server.dials.Load(), 3)
+
+		<-server.received
+		later := startExchange(t, conn, "c")
+		<-later.returned
+		want(t, "the error of a later pipeline", later.err, blocked.err)
+		want(t, "its write reports", later.writeReports.Load(), 0)
+	})
+}
+
+// The connection that has failed may stay open for long, while its successor is already being chosen.
+func TestFailedReadDiscardsIdleSocketsAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := newScriptedServer()
+		client := adapt(t, redis.NewClient(server.options()), time.Second)
+		conn := connectStream(t, client)
+		connectStream(t, client).Close(true)
+		<-startExchange(t, conn, "a").returned
+		connectStream(t, client)
+		want(t, "dials", server.dials.Load(), 3)
+	})
+}

@@ -28,11 +28,17 @@ func TestUnwrap(t *testing.T) {
 		redis.UniversalClient
 		next, spare redis.UniversalClient
 	}
+	type withNilPointer struct {
+		redis.UniversalClient
+		next  redis.UniversalClient
+		spare *redis.Client
+	}
 	for name, wrapper := range map[string]redis.UniversalClient{
-		"an unexported struct":  struct{ unexportedWrapper }{unexportedWrapper{sentinel}},
-		"an unexported pointer": &struct{ *unexportedWrapper }{&unexportedWrapper{sentinel}},
-		"a named field":         &decorator{next: sentinel},
-		"a second client":       decorator{UniversalClient: sentinel, spare: other},
+		"an unexported struct":    struct{ unexportedWrapper }{unexportedWrapper{sentinel}},
+		"an unexported pointer":   &struct{ *unexportedWrapper }{&unexportedWrapper{sentinel}},
+		"a nil pointer beside it": &withNilPointer{next: sentinel, spare: nil},
+		"a named field":           &decorator{next: sentinel},
+		"a second client":         decorator{UniversalClient: sentinel, spare: other},
 	} {
 		wantSentinelInside(t, name, wrapper, sentinel)
 	}

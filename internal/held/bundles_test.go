@@ -3,8 +3,10 @@ package held
 import (
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/bootclock"
 	"github.com/quorumlock/redlock/internal/broadcast"
 	"github.com/quorumlock/redlock/internal/settings"
 )
@@ -20,4 +22,29 @@ func TestOnlyAnUrgentCheckGoesBeforeTheRenewalOfAShortLock(t *testing.T) {
 			t.Errorf("the check is urgent: %t, and goes first: %t", isUrgent, goesFirst)
 		}
 	}
+}
+
+// A new connection ends the requests of all other locks on the old one, so it is the last resort.
+func TestOnlyALockThatIsNotBriefAsksForANewConnectionNearItsEnd(t *testing.T) {
+	const ms, sec = time.Millisecond, time.Second
+	synctest.Test(t, func(t *testing.T) {
+		for _, row := range []struct {
+			nodeTimeout, ttl, lastExtension, left time.Duration
+			want                                  bool
+		}{
+			{100 * ms, 10 * sec, 0, 2 * sec, true},
+			{100 * ms, 10 * sec, 0, 2*sec + 1, false},
+			{sec, time.Minute, 0, 8 * sec, true},
+			{sec, time.Minute, 0, 8*sec + 1, false},
+			{sec, sec, 0, sec, false},
+			{sec, sec, time.Minute, sec, true},
+		} {
+			clock := bootclock.New(func(time.Time) time.Duration { return 0 })
+			table := &Table{group: &broadcast.Group{Clock: clock, Settings: &settings.Locker{NodeTimeout: row.nodeTimeout}}}
+			l := &Lock{table: table, ttl: row.ttl, lastExtensionTTL: row.lastExtension, validUntil: time.Now().Add(row.left)}
+			if l.isAboutToExpireLocked() != row.want {
+				t.Errorf("wrong for %+v", row)
+			}
+		}
+	})
 }

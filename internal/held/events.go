@@ -12,7 +12,7 @@ import (
 )
 
 // emit fills in the lock's fields of an event, and emits it. Until Announce is called, emit only stores the event,
-// so that AcquireEnded is always the lock's first. A lock can end that early, for example while the other locks of
+// so that it never comes before AcquireEnded. A lock can end that early, for example while the other locks of
 // its set are still being acquired.
 func (l *Lock) emit(ctx context.Context, e event.Event) {
 	events := &l.settings().Events

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/logging"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
@@ -27,6 +28,8 @@ const step = 30 * time.Millisecond
 
 // lockers are those who may wait. The second does not listen.
 var lockers = []string{"AAAAAAAAAAA", "BBBBBBBBBBB", "CCCCCCCCCCC"}
+
+func init() { logging.Disable() } // go-redis would log a line for each connection, and bury a failure.
 
 // permits is what the slots of a semaphore have in common.
 var permits, _ = (keyspace.Space{}).SemaphoreFamily("k{s}")

@@ -33,6 +33,8 @@ type planter struct {
 	// faults are the faults of all files that were rewritten so far.
 	faults    []fault
 	positions *token.FileSet
+	// constants is the set of the names of all constants, whatever their package.
+	constants map[string]bool
 	// source is the text of the file that is being rewritten.
 	source []byte
 	// edits are the changes to source that have been collected so far.
@@ -116,9 +118,36 @@ func (p *planter) plantInOperation(e *ast.BinaryExpr) {
 		p.edits = append(p.edits, edit{offset: p.offset(e.OpPos), replaced: len(e.Op.String()), text: ","})
 	}
 	canBeOffByOne := e.Op == token.ADD || e.Op == token.SUB || e.Op == token.EQL
-	if canBeOffByOne && startsWithDigit(p.code(e.Y)) && !startsWithDigit(p.code(e.X)) {
+	if canBeOffByOne && startsWithDigit(p.code(e.Y)) && !p.isConstant(e.X) {
 		p.addFault(e.X, "one less", "mutantLower(#, ", ")")
 	}
+}
+
+// isConstant reports whether an expression is a number or names a constant. As an argument it would get another type.
+func (p *planter) isConstant(e ast.Expr) bool {
+	code := p.code(e)
+	name := code[strings.LastIndex(code, ".")+1:]
+	return startsWithDigit(code) || p.constants[name]
+}
+
+// collectConstants notes the names of the constants that a file declares.
+func (p *planter) collectConstants(path string) error {
+	file, err := parser.ParseFile(p.positions, path, nil, 0)
+	if err != nil {
+		return err
+	}
+	for n := range ast.Preorder(file) {
+		declaration, isDeclaration := n.(*ast.GenDecl)
+		if !isDeclaration || declaration.Tok != token.CONST {
+			continue
+		}
+		for _, spec := range declaration.Specs {
+			for _, name := range spec.(*ast.ValueSpec).Names {
+				p.constants[name.Name] = true
+			}
+		}
+	}
+	return nil
 }
 
 func startsWithDigit(code string) bool { return '0' <= code[0] && code[0] <= '9' }

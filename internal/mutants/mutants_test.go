@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"os"
+	"os/exec"
 	"slices"
 	"testing"
 	"testing/fstest"
@@ -10,13 +11,18 @@ import (
 )
 
 // sampleModule has a public package whose test covers a generic function of an internal package, but
-// never calls that function with equal arguments. The internal package has no tests of its own.
+// never calls that function with equal arguments. The internal package has no tests of its own. It has an untyped
+// constant, with which a fault would not compile.
 var sampleModule = fstest.MapFS{
 	"go.mod": {Data: []byte("module sample\n\ngo 1.26\n")},
 	"internal/order/order.go": {Data: []byte(`package order
 
 func Below[T ~int | ~uint](a, b T) bool { return a < b }
 func Next[T ~int | ~uint](a T) T        { return a + 1 }
+
+const largest = 9
+
+var Limit int64 = largest + 1
 `)},
 	"public/public.go": {Data: []byte(`package public
 
@@ -70,5 +76,28 @@ func TestVerdictsInAnImportedPackage(t *testing.T) {
 	// The first test passes with the fault and uses up the time, so the second one is not started.
 	if result, _ := tryFault(faults[0], slices.Repeat(tests, 2), time.Microsecond); result != undecided {
 		t.Errorf("verdict %s after the time limit, want %s", result, undecided)
+	}
+}
+
+// New code in the library may have a form for which a planted fault does not compile.
+func TestLibraryCompilesWithAllFaults(t *testing.T) {
+	if os.Getenv("REDLOCK_TEST_LONG") == "" {
+		t.Skip("this test compiles the whole library: set REDLOCK_TEST_LONG=1")
+	}
+	t.Chdir("../..")
+	library, err := listWithImports(publicPackages)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, overlay, err := plant(t.TempDir(), library)
+	if err != nil {
+		t.Fatal(err)
+	}
+	args := []string{"build", "-overlay", overlay}
+	for _, pkg := range library {
+		args = append(args, "./"+pkg.Dir)
+	}
+	if output, err := exec.Command("go", args...).CombinedOutput(); err != nil {
+		t.Errorf("%v\n%s", err, output)
 	}
 }

@@ -61,7 +61,14 @@ func mutantLower[T mutantNumeric](n int, a T) T {
 // plant writes copies of the packages with all their faults into workDir. It returns the faults, and
 // the path of a file for the -overlay flag of the go command, which substitutes the copies.
 func plant(workDir string, packages []goPackage) (faults []fault, overlay string, err error) {
-	p := planter{positions: token.NewFileSet()}
+	p := planter{positions: token.NewFileSet(), constants: map[string]bool{}}
+	for _, pkg := range packages {
+		for _, file := range pkg.GoFiles {
+			if err := p.collectConstants(filepath.Join(pkg.Dir, file)); err != nil {
+				return nil, "", err
+			}
+		}
+	}
 	sources := map[string]string{}
 	for _, pkg := range packages {
 		for _, file := range pkg.GoFiles {

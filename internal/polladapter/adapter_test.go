@@ -215,9 +215,9 @@ func TestReplyToAPoll(t *testing.T) {
 
 func TestWatcherIsPolledForAndNotStored(t *testing.T) {
 	const neverExpires = -time.Millisecond
-	watcher := stored(writer, protocol.WatcherTicketOffset+5)
+	watcher := stored(writer, protocol.WatcherTicketOffset)
 	for left, want := range map[time.Duration]time.Duration{
-		time.Millisecond: time.Millisecond, time.Minute: watcherPollInterval, neverExpires: watcherPollInterval,
+		0: 0, time.Millisecond: time.Millisecond, time.Minute: watcherPollInterval, neverExpires: watcherPollInterval,
 	} {
 		n := &scriptedNode{replyByValue: map[string]node.Reply{probe: {Holder: "h", Left: left}}}
 		reply := send(t, adapterThatLacksPoll(n), pollOf(0, watcher))
@@ -270,6 +270,27 @@ func TestPassThatTheNodeCannotDoIsARelease(t *testing.T) {
 		send(t, Wrap(n), pass)
 		if got := n.requests[1].Op; got != node.Pass {
 			t.Errorf("%s: a node that may have Poll got a %v", title, got)
+		}
+	}
+}
+
+func TestProbeStandsBehindAllWaitersAndLapsesAtOnce(t *testing.T) {
+	const now = 7
+	n := &scriptedNode{replyByValue: map[string]node.Reply{probe: {Now: now}}}
+	send(t, adapterThatLacksPoll(n), pollOf(0))
+	if enter := protocol.EnterOf(&n.requests[1]); enter.Ticket < now+uint64(time.Hour.Microseconds()) || enter.EntryLifetime != time.Millisecond {
+		t.Errorf("sent %+v", enter)
+	}
+}
+
+func TestSlowNodeMaySkipWhatStandsInForADecidedRequest(t *testing.T) {
+	decided := make(chan struct{})
+	for _, req := range []node.Request{pollOf(0, stored(writer, 5)), protocol.Pass{Key: "k", Value: "v"}.Request()} {
+		n := new(scriptedNode)
+		req.Decided = decided
+		send(t, adapterThatLacksPoll(n), req)
+		if n.requests[0].Decided != decided {
+			t.Errorf("for a %v: sent %+v", req.Op, n.requests)
 		}
 	}
 }

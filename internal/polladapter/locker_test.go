@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/protocol"
+	_ "github.com/quorumlock/redlock/internal/racecrash" // It lets bubbles run under -race.
 	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"

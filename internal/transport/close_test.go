@@ -83,7 +83,7 @@ func TestWrittenAfterAnUnwrittenBatch(t *testing.T) {
 	t.Parallel()
 	simulated(t, func(s *subject) {
 		s.program.AddHook(hook(func(cmds []redis.Cmder) error {
-			if cmds[0].Args()[1] == scriptOf("extend").hash {
+			if cmds[0].Args()[1] == scriptOf("extend", s.hasGuard).hash {
 				return errors.New("refused by a hook")
 			}
 			return nil

@@ -49,10 +49,7 @@ func (l *logbook) Printf(_ context.Context, format string, v ...any) {
 func TestMain(m *testing.M) {
 	redis.SetLogger(&logged)
 	debug.SetGCPercent(400)
-	flag.Parse()
-	if err := flag.Set("test.parallel", "8"); err != nil { // they wait for servers more than they compute
-		panic(err)
-	}
+	_ = flag.Set("test.parallel", "8") // Tests on real servers mostly wait. The command line can still choose another number.
 	os.Exit(m.Run())
 }
 
@@ -79,9 +76,11 @@ type stage struct {
 type subject struct {
 	*stage
 	*Node
+	router   *Router // takes single requests in the place of Node, if it is set
 	server   testnode.Node
 	program  *redis.Client // the node was made of it
 	wire     network
+	hasGuard bool
 	told     record[error]            // by OnStatusChange
 	warned   record[error]            // by OnEvictionPolicy
 	ups      record[bool]             // of its subscription
@@ -113,8 +112,12 @@ func onBoth(t *testing.T, f func(s *subject)) {
 }
 
 func start(t *testing.T, simulated bool, opts []testnode.Option) *subject {
-	first := subject{stage: &stage{t: t, simulated: simulated, serverOptions: opts, began: time.Now(), list: peers.NewGroup()}}
+	first := subject{stage: newStage(t, simulated, opts)}
 	return first.beside("")
+}
+
+func newStage(t *testing.T, simulated bool, opts []testnode.Option) *stage {
+	return &stage{t: t, simulated: simulated, serverOptions: opts, began: time.Now(), list: peers.NewGroup()}
 }
 
 // beside makes a node on a new server.
@@ -180,6 +183,7 @@ func (s *subject) of(client redis.UniversalClient, settings string) *subject {
 		adapter = &serialClient{Client: adapter}
 	}
 	s.Node = New(adapter, o)
+	s.hasGuard = o.Guard
 	s.t.Cleanup(s.Node.Close)
 	if s.monitorTimer != nil && !watching { // so that nothing happens between two lines
 		s.locked(func() { s.monitorTimer.Stop() })

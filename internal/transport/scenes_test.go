@@ -9,17 +9,22 @@ import (
 	"github.com/quorumlock/redlock/internal/testnode"
 )
 
-// TestScenes plays the scenes in testdata, each on a new server.
+// TestScenes plays the scenes in testdata, each on an empty server.
 func TestScenes(t *testing.T) {
 	t.Parallel()
+	pool := &serverPool{owner: t}
 	scenario.Run(t, "testdata/*.txt", scenario.Options{Parallel: true}, func(t *testing.T, script *scenario.Script) {
 		settings := sceneSettings{servers: "both", times: 1}
 		script.Settings(t, settings.read)
-		play := func(s *subject) { playScene(s, script, settings.times) }
+		play := func(s *subject) { playScene(s, script, settings) }
 		if settings.servers != "real" {
 			t.Run("simulated", func(t *testing.T) { simulated(t, play, settings.options...) })
 		}
-		if settings.servers != "simulated" {
+		switch {
+		case settings.servers == "simulated":
+		case settings.reused:
+			t.Run("real", func(t *testing.T) { play(pool.process(t)) })
+		default:
 			options := append(settings.options, testnode.Args(settings.serverArgs...))
 			t.Run("real", func(t *testing.T) { play(process(t, options...)) })
 		}
@@ -33,6 +38,8 @@ type sceneSettings struct {
 	// times is how often the lines of the scene are played on one server.
 	times   int
 	options []testnode.Option
+	// reused lets the scene have a real server that other scenes have had before it.
+	reused bool
 	// serverArgs are the arguments of a real redis-server.
 	serverArgs []string
 }
@@ -40,6 +47,7 @@ type sceneSettings struct {
 func (s *sceneSettings) read(step *scenario.Step) {
 	s.servers = step.OneOf("simulated", "real", "both")
 	s.times = step.IntOption("times", 1)
+	s.reused = step.Flag("reused")
 	if step.Flag("proxied") {
 		s.options = append(s.options, testnode.Proxied())
 	}
@@ -49,6 +57,9 @@ func (s *sceneSettings) read(step *scenario.Step) {
 	if strings.HasPrefix(step.Peek(), "--") {
 		s.serverArgs = step.Words()
 	}
+	if s.reused && len(s.options)+len(s.serverArgs) > 0 {
+		step.Fatalf("a server that is reused has the default settings")
+	}
 }
 
 // scenePlayer plays the lines of one scene. It holds each action back until it has seen the next
@@ -56,16 +67,18 @@ func (s *sceneSettings) read(step *scenario.Step) {
 type scenePlayer struct {
 	// first is the node with which the scene began.
 	first *subject
+	// serverIsReused forbids the actions whose effects would reach the next scene.
+	serverIsReused bool
 	// heldAction is the action that has not been played yet, or empty.
 	heldAction string
 	// lastAction is the action that was played last.
 	lastAction string
 }
 
-func playScene(s *subject, script *scenario.Script, times int) {
+func playScene(s *subject, script *scenario.Script, settings sceneSettings) {
 	s.named = map[string]*subject{"": s}
-	player := &scenePlayer{first: s}
-	for range times {
+	player := &scenePlayer{first: s, serverIsReused: settings.reused}
+	for range settings.times {
 		script.Play(s.t, player.handleAction, player.handleWant)
 		player.playHeldAction("")
 	}
@@ -79,6 +92,9 @@ func (p *scenePlayer) handleAction(step *scenario.Step) {
 	p.playHeldAction("")
 	p.first.at = step.Position + ": "
 	p.heldAction = step.Rest()
+	if p.serverIsReused && lastingAction.MatchString(p.heldAction) {
+		step.Fatalf(`this action needs a new server: give the scene an "on" line without "reused"`)
+	}
 }
 
 func (p *scenePlayer) handleWant(step *scenario.Step) {

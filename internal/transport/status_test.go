@@ -1,8 +1,10 @@
 package transport
 
 import (
+	"errors"
 	"io"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -43,5 +45,87 @@ func TestProbeBeforeACopyDoesNotEndTheQuarantine(t *testing.T) {
 	r.recordReply(&settle, &granted, time.Now())
 	if want := []error{nodeerror.ErrDataLost, nil}; !slices.Equal(reports, want) {
 		t.Errorf("after the catch-up: got %v, want %v", reports, want)
+	}
+}
+
+// statusEvents are what can happen to a statusReporter, by their names in TestOnlyChangesOfTheStatusAreReported.
+func statusEvents(r *statusReporter) map[string]func() {
+	now := time.Unix(1000, 0)
+	reply := func(op protocol.Op, vote quorum.Vote, err error) func() {
+		return func() { r.recordReply(&protocol.Request{Op: op}, &protocol.Reply{Vote: vote, Err: err}, now) }
+	}
+	return map[string]func(){
+		"cluster":              func() { r.manyServers = true },
+		"1s":                   func() { now = now.Add(quietTimeToRecover) },
+		"batch":                func() { r.recordAnsweredBatch(now) },
+		"unreachable":          func() { r.recordDown(io.EOF) },
+		"timeout":              func() { r.recordDown(nodeerror.ErrTimeout) },
+		"reconnect":            func() { r.recordReconnect(nil) },
+		"reconnect-behind":     func() { r.recordReconnect(nodeerror.ErrCatchingUp) },
+		"check":                func() { r.recordCheck(nil) },
+		"check-behind":         func() { r.recordCheck(nodeerror.ErrCatchingUp) },
+		"check-quarantine":     func() { r.recordCheck(nodeerror.ErrDataLost) },
+		"acquire":              reply(protocol.OpAcquire, quorum.Refused, nil),
+		"acquire-replica":      reply(protocol.OpAcquire, quorum.Unknown, nodeerror.ErrReplica),
+		"acquire-quarantine":   reply(protocol.OpAcquire, quorum.Unknown, nodeerror.ErrDataLost),
+		"acquire-evicts":       reply(protocol.OpAcquire, quorum.Unknown, nodeerror.ErrEvictsUnguarded),
+		"acquire-out-of-space": reply(protocol.OpAcquire, quorum.Unknown, errOutOfMemory),
+		"extend":               reply(protocol.OpExtend, quorum.Granted, nil),
+		"mark":                 reply(protocol.OpMark, quorum.Granted, nil),
+		"mark-refused":         reply(protocol.OpMark, quorum.Refused, nil),
+		"settle-refused":       reply(protocol.OpSettle, quorum.Refused, nil),
+	}
+}
+
+func TestOnlyChangesOfTheStatusAreReported(t *testing.T) {
+	for history, wanted := range map[string]string{
+		"acquire check batch check-behind":                         "",
+		"unreachable timeout acquire-replica acquire-replica":      "down replica",
+		"unreachable reconnect unreachable":                        "down votes down",
+		"unreachable reconnect-behind check":                       "down quarantine votes",
+		"acquire-quarantine acquire-quarantine check-quarantine":   "quarantine",
+		"acquire-evicts acquire acquire":                           "down votes",
+		"check-quarantine acquire-replica acquire-quarantine":      "quarantine replica quarantine",
+		"check-quarantine extend mark-refused settle-refused":      "quarantine",
+		"check-quarantine acquire-out-of-space check-behind batch": "quarantine",
+		"check-quarantine mark":                                    "quarantine votes",
+		"acquire-replica acquire":                                  "replica votes",
+		"acquire-replica check check-quarantine batch":             "replica",
+		"acquire-replica check-behind 1s batch":                    "replica quarantine",
+		"check-quarantine acquire-replica check 1s batch":          "quarantine replica votes",
+		"cluster acquire-replica acquire":                          "replica",
+		"cluster acquire-replica acquire 1s batch":                 "replica votes",
+		"cluster acquire-evicts acquire":                           "down votes",
+	} {
+		var reports []string
+		r := statusReporter{report: func(err error) { reports = append(reports, kindOfStatus(err)) }}
+		events := statusEvents(&r)
+		for name := range strings.FieldsSeq(history) {
+			events[name]()
+		}
+		want(t, history, strings.Join(reports, " "), wanted)
+	}
+}
+
+func kindOfStatus(err error) string {
+	switch {
+	case err == nil:
+		return "votes"
+	case errors.Is(err, nodeerror.ErrQuarantine):
+		return "quarantine"
+	case err == nodeerror.ErrReplica:
+		return "replica"
+	}
+	return "down"
+}
+
+func TestFaultOfOneServerOfAClusterOutlastsTheVoteOfAnother(t *testing.T) {
+	t.Parallel()
+	for settings, told := range map[string]string{"cluster": "error", "": "error votes"} {
+		faked(t, settings, func(f *fake) {
+			f.master.answer("acquire", errorReply("READONLY You can't write against a read only replica."), int64(1))
+			f.do("2x acquire k $new")
+			f.do("told -> " + told)
+		})
 	}
 }

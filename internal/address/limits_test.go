@@ -1,0 +1,184 @@
+package address
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func mustParse(t *testing.T, text string) *Address {
+	t.Helper()
+	a, err := Parse(text)
+	want(t, text, err, nil)
+	return a
+}
+
+func TestValuesAtAndBeyondTheirLimits(t *testing.T) {
+	for text, says := range map[string]string{
+		"redis+cluster://h?cluster_node_timeout=1ns":    "<nil>",
+		"redis+cluster://h?cluster_node_timeout=24h":    "<nil>",
+		"redis+cluster://h?cluster_node_timeout=0s":     "must be a duration",
+		"redis+cluster://h?cluster_node_timeout=-1s":    "must be a duration",
+		"redis+cluster://h?cluster_node_timeout=24h1ns": "must be a duration",
+		"redis+cluster://h?voters=100":                  "<nil>",
+		"redis+cluster://h?voters=101":                  "voters must be a number",
+		"redis://h?slot=-1":                             "slot must be a number",
+		"redis://h?slot=x":                              "slot must be a number",
+		"redis://h?slot=1&voters=3":                     "the option slot is for an address that always leads",
+		"redis+sentinel://h/m?slot=1":                   "the option slot is for an address that always leads",
+		"redis://h/1?slot=1":                            "in database 0",
+		"redis://h?cluster_node_timeout=1s":             "is for a Redis Cluster",
+		"redis://h?groups=0":                            "groups must be a number",
+		"redis://h/0?db=0":                              "<nil>",
+		"redis://h/-1":                                  "the path is not the number of a database",
+		"redis://h?db=-1":                               "the option db is not the number of a database",
+		"redis://h?db=1&database=2":                     "the options db and database contradict",
+		"redis://h?user=a&user=b":                       "the values of the option user contradict",
+		"rediss://h?cacert=/a&ssl_ca_certs=/b":          "the options cacert and ssl_ca_certs contradict",
+		"redis://h?sentinel_password=p":                 "is for a master behind Sentinel",
+		"redis+sentinel://h/m?addr=a:b":                 "addr must be the host:port of a Sentinel",
+		"redis://h?namespace=a&colour=x?password=p":     "the option colour is unknown",
+		"redis://h?namespace=a?colour=red":              "namespace runs into another option",
+		"redis://h?%zz=1":                               "not percent-encoded",
+		"redis://h/%zz":                                 "not a URL",
+		"[1:2]:1,ssl=true":                              "write redis://",
+		"h:1,ssl=true\ng,user=u":                        "each node on a line of its own",
+		"h:1,password=a://b":                            "each node on a line of its own",
+		"redis:/a@b":                                    "not a URL",
+		"redis://:a?b=c@h":                              "not a URL",
+		"s:1,serviceName=m,sentinelPassword=a;b":        "<nil>",
+		"unix://":                                       "no path of a socket",
+		"http://h":                                      "unknown scheme",
+		" ":                                             "is empty",
+		"redis://a redis://b":                           "several URLs in one element",
+	} {
+		if _, err := Parse(text); !strings.Contains(fmt.Sprint(err), says) {
+			t.Errorf("%q: %v, want %q", text, err, says)
+		}
+	}
+}
+
+func TestStrayCharacterIsNamedOnlyInTheDetail(t *testing.T) {
+	for text, detail := range map[string]string{
+		"redis://a\u00adb":   "(U+00AD) in its host",
+		"redis://a=b":        "'=' (U+003D) in its host",
+		"redis://a;b":        "';' (U+003B) in its host",
+		"redis://:a/b@h":     "'/' in its user name or password, write %2F",
+		"redis://:a%zb@h":    "'%' in its user name or password, write %25",
+		"redis://:a\u00e9@h": "in its user name or password, write %C3%A9",
+	} {
+		_, err := Parse(text)
+		if stray, ok := errors.AsType[*CharacterError](err); !ok || !strings.Contains(stray.Detail, detail) {
+			t.Errorf("%q: %#v, want %q", text, err, detail)
+		}
+	}
+}
+
+func TestListMustAgreeOnGroupsAndGuard(t *testing.T) {
+	for list, says := range map[string]string{
+		"redis://a?groups=2 redis://b":                             "[node 2 has groups=1, but node 1 has groups=2",
+		"redis://a?groups=2 redis://b?groups=2 redis://c?groups=2": "[3 URLs cannot be divided into 2 groups",
+		"redis://a?groups=2":                                       "[1 URLs cannot be divided into 2 groups",
+		"redis://a?guard=off redis://b":                            "[node 1 has guard=off, but node 2 has not",
+		"redis://a redis://b?guard=off":                            "[node 2 has guard=off, but node 1 has not",
+		"redis://a rediss://b?cacert=/nowhere":                     "[node 2: rediss://b: certificates",
+		"redis://a redis://b/x":                                    "[node 2: redis://b: the path",
+	} {
+		addresses, faults := ParseList(strings.Fields(list))
+		if addresses != nil || !strings.HasPrefix(fmt.Sprint(faults), says) {
+			t.Errorf("%s: %v, want %q", list, faults, says)
+		}
+	}
+}
+
+func TestWhatAListSaysAboutItsFleet(t *testing.T) {
+	type fleet struct {
+		groups                   int
+		isGuardOff, isBestEffort bool
+	}
+	for list, says := range map[string]fleet{
+		"":                                  {1, false, false},
+		"redis://a?guard=witness redis://b": {1, false, false},
+		"redis://a?guard=off":               {1, true, false},
+		"redis://a?guard=best-effort":       {1, true, true},
+		"redis+cluster://a?groups=2":        {2, false, false},
+		"redis://a?guard=best-effort&groups=2 redis://b?guard=best-effort&groups=2": {2, true, true},
+	} {
+		addresses, faults := ParseList(strings.Fields(list))
+		want(t, list, len(faults), 0)
+		want(t, list, fleet{GroupCount(addresses), IsGuardOff(addresses), IsBestEffort(addresses)}, says)
+		want(t, list, len(Fleets(addresses)), says.groups)
+	}
+}
+
+// A program may ask for more groups than its address names.
+func TestFleetRefusesMoreVotersThanAClusterHas(t *testing.T) {
+	_, err := Fleet([]*Address{mustParse(t, "redis+cluster://h")}, 0, 34)
+	want(t, fmt.Sprint(err), strings.Contains(fmt.Sprint(err), "34 groups of 3 voters"), true)
+}
+
+func TestNodeBehindAProxyLocksAsWithoutIt(t *testing.T) {
+	for text, says := range map[string]string{
+		"redis://h":                                "p:1",
+		"rediss://u:a%40b@h/2?client_name=c":       "p:1 db=2 login={u a@b} client=c",
+		"redis://secret@h":                         "p:1 login={secret } asked={ secret}",
+		"unix:///s?guard=off&groups=2":             "p:1 groups=2 guard=off",
+		"redis://h?slot=7&cluster_node_timeout=5s": "p:1 timeout=5s p:1/slot-7",
+		"redis+sentinel://:a@h/m/1?namespace=n:":   "p:1 db=1 login={ a} namespace=n:",
+	} {
+		want(t, text, describe(mustParse(t, mustParse(t, text).URLOfProxy("p:1"))), says)
+	}
+	want(t, "without options", mustParse(t, "redis://h").URLOfProxy("p:1"), "redis://p:1")
+}
+
+func TestAddressKnowsOfEachPasswordInIt(t *testing.T) {
+	for text, hasPassword := range map[string]bool{
+		"redis://h":            false,
+		"redis://h?username=u": false,
+		"redis://:p@h":         true,
+		"redis://secret@h":     true,
+		"redis+sentinel://h/m?sentinel_password=p": true,
+	} {
+		want(t, text, mustParse(t, text).HasPassword(), hasPassword)
+	}
+	want(t, "a piece with a password", MayBeFragment("ssl=true,password=p"), true)
+	want(t, "a plain word", MayBeFragment("backup"), false)
+}
+
+func TestSplitFindsWhereEachAddressBegins(t *testing.T) {
+	for list, addresses := range map[string][]string{
+		`[" redis://a ", "", "redis://b",]`:    {"redis://a", "", "redis://b"},
+		`['redis://a', 'redis://b']`:           {"redis://a", "redis://b"},
+		"[::1]:1,password=[p]":                 {"[::1]:1,password=[p]"},
+		" [\"redis://a\"],\n":                  {"redis://a"},
+		"[redis://a":                           {"[redis://a"},
+		"redis://a b:1,ssl=true":               {"redis://a", "b:1,ssl=true"},
+		"a:1,password=p b:1,password=q":        {"a:1,password=p", "b:1,password=q"},
+		"redis://[::1]":                        {"redis://[::1]"},
+		"redis://a,b,,c":                       {"redis://a", "b", "c"},
+		"a:1,password=\nb,password=p":          {"a:1,password=", "b,password=p"},
+		"a:1,password=\nb:1,ssl=true":          {"a:1,password=", "b:1,ssl=true"},
+		"a:1,password=p,ssl=true b:1,ssl=true": {"a:1,password=p,ssl=true", "b:1,ssl=true"},
+	} {
+		if got := Split(list); !slices.Equal(got, addresses) {
+			t.Errorf("%q: %q, want %q", list, got, addresses)
+		}
+	}
+}
+
+// Each library spells the schemes in its own way, but the parts of a name always mean the same.
+func TestEachSchemeMeansWhatItsNameSays(t *testing.T) {
+	for name := range schemes {
+		parts := strings.FieldsFunc(name, func(r rune) bool { return r == '+' || r == '-' })
+		hasPart := func(words ...string) bool {
+			return slices.ContainsFunc(parts, func(part string) bool { return slices.Contains(words, part) })
+		}
+		a := mustParse(t, name+"://h/0")
+		want(t, name+" has TLS", a.tls != nil, hasPart("rediss", "valkeys", "tls", "ssl"))
+		want(t, name+" is a socket", a.network == "unix", hasPart("unix", "socket"))
+		want(t, name+" is behind Sentinel", a.Topology == Sentinel, hasPart("sentinel"))
+		want(t, name+" is a cluster", a.Topology == Cluster, hasPart("cluster"))
+	}
+}

@@ -1,0 +1,127 @@
+package fleet
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/node"
+)
+
+// These tests check the requests that a copy of long locks makes, and what it does if one is lost.
+
+// copiedPages returns the locks in each request that has set or pruned some on the node.
+func copiedPages(n *stubNode) (pages [][]protocol.LongLock) {
+	for _, req := range n.received(protocol.OpCopyLongLocks) {
+		if locks := protocol.CopyLongLocksOf(&req).Locks; len(locks) > 0 {
+			pages = append(pages, locks)
+		}
+	}
+	return pages
+}
+
+func TestNoPageOfACopyKeepsTheNodeBusyForLong(t *testing.T) {
+	const halfPage = protocol.LongLockPageBytes/2 - len("0holder")
+	for name, c := range map[string]struct {
+		count, padding int
+		pageSizes      []int
+	}{
+		"many locks":  {protocol.LongLocksPerPage + 1, 0, []int{protocol.LongLocksPerPage, 1}},
+		"large locks": {5, halfPage, []int{2, 2, 1}},
+	} {
+		inBubble(t, name, func(t *testing.T) {
+			f := newFleetWithNodeBehind(2)
+			for i := range c.count {
+				f.nodes[1].listLongLock(strconv.Itoa(i)+strings.Repeat("k", c.padding), time.Hour)
+			}
+			<-f.CatchUp(0)
+			var sizes []int
+			for _, page := range copiedPages(f.nodes[0]) {
+				sizes = append(sizes, len(page))
+				isSorted := slices.IsSortedFunc(page, func(a, b protocol.LongLock) int { return strings.Compare(a.Key, b.Key) })
+				want(t, "the order can be replayed", isSorted, true)
+			}
+			want(t, "sizes", fmt.Sprint(sizes), fmt.Sprint(c.pageSizes))
+		})
+	}
+}
+
+func TestAnUndisputedCopyTakesTheLongestLifeAndFewRequests(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFleetWithNodeBehind(3)
+		f.nodes[0].mark.MaxTTL = time.Second
+		f.nodes[1].listLongLock("k", time.Hour)
+		f.nodes[1].listLongLock("gone", 0)
+		f.nodes[2].listLongLock("k", time.Minute)
+		<-f.CatchUp(0)
+		want(t, "pages", fmt.Sprint(copiedPages(f.nodes[0])), fmt.Sprint([][]protocol.LongLock{f.nodes[1].longLocks[:1]}))
+		want(t, "questions about tombstones", f.countReceived(protocol.OpFindTombstone), 0)
+		copies := f.nodes[0].received(protocol.OpCopyLongLocks)
+		want(t, "requests to take the turn, to copy, and to end the turn", len(copies), 3)
+		want(t, "the turn at the end", protocol.CopyLongLocksOf(&copies[2]).Turn, 0)
+		settle := protocol.SettleOf(&f.nodes[0].received(protocol.OpSettle)[1])
+		want(t, "the MaxTTL that is expected after the probe", settle.SurveyedMaxTTL, quarantine)
+	})
+}
+
+func TestReleasesAreFinishedEarlyOnceForEachRestart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFleetWithNodeBehind(3)
+		target := f.nodes[0]
+		target.listLongLock("k", time.Hour)
+		target.replyByOp[protocol.OpSettle] = refused
+		for _, identity := range []string{"first", "first", "second"} {
+			target.identity = identity
+			<-f.CatchUp(0)
+		}
+		want(t, "readings of its list", len(target.received(protocol.OpReadLongLocks)), 2)
+		copies := target.received(protocol.OpCopyLongLocks)
+		want(t, "the turn at the end", protocol.CopyLongLocksOf(&copies[len(copies)-1]).Turn, 0)
+	})
+}
+
+// Each reading takes so long that the turn must be renewed after it.
+func TestACopyBeginsAgainAfterAnyLostRequest(t *testing.T) {
+	for lost, isLast := 1, false; !isLast; lost++ {
+		isLast = true
+		inBubble(t, fmt.Sprint("request ", lost), func(t *testing.T) {
+			f := newFleetWithNodeBehind(3)
+			f.nodes[1].listLongLock("k", time.Hour)
+			count := 0
+			f.before = func(_ *stubNode, req node.Request) {
+				if req.Op == protocol.OpReadLongLocks || req.Op == protocol.OpFindTombstone {
+					time.Sleep(2 * f.group.Settings.NodeTimeout)
+				}
+				if req.Op != protocol.OpReadLongLocks && protocol.CopyLongLocksOf(&req).Turn == 0 {
+					return
+				}
+				count++
+				if count == lost {
+					f.lostRequest = f.requestCount
+				}
+			}
+			plan, _ := f.planCatchUp(0)
+			_, retry := f.settle(0, plan)
+			isLast = f.lostRequest == 0
+			want(t, "retry", retry, !isLast)
+			settle := protocol.SettleOf(&f.nodes[0].received(protocol.OpSettle)[1])
+			want(t, "the copy counts as complete", settle.LongLockStep == protocol.LongLocksDone, isLast)
+		})
+	}
+}
+
+func TestACopyEndsIfItLosesItsTurnWhileItLooksForTombstones(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFleetWithNodeBehind(3)
+		plan, _ := f.planCatchUp(0)
+		f.nodes[0].replyByOp[protocol.OpCopyLongLocks] = refused
+		_, err := f.newCopyJob(0, plan).finishReleases([]protocol.Entry{{Key: "k", Value: "holder"}})
+		want(t, "error", err, errCopyRefused)
+		want(t, "questions about tombstones", f.countReceived(protocol.OpFindTombstone), 0)
+	})
+}

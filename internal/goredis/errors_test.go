@@ -1,0 +1,55 @@
+package goredis
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"testing"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/internal/nodeerror"
+)
+
+func TestOnlyAReplyAboutTheLoginIsARefusedLogin(t *testing.T) {
+	for err, isRefused := range map[error]bool{
+		serverError("NOAUTH Authentication required."):                      true,
+		serverError("WRONGPASS invalid username-password pair"):             true,
+		serverError("ERR Protocol error: unauthenticated multibulk length"): true,
+		serverError("NOPERM no right to the key"):                           false,
+		errors.New("the tunnel is unauthenticated"):                         false,
+	} {
+		want(t, err.Error(), isRefusedLogin(err), isRefused)
+	}
+}
+
+// go-redis wraps the error of an earlier command, and fails later ones with that although it has not sent them.
+func TestReplayedServerErrorIsNoReply(t *testing.T) {
+	reply := serverError("READONLY a replica")
+	replayed := fmt.Errorf("bad state: %w", reply)
+	want(t, "it is a reply", nodeerror.ServerReplied(stripReplayedServerError(replayed)), false)
+	want(t, "text", stripReplayedServerError(replayed).Error(), replayed.Error())
+	for _, err := range []error{nil, reply, io.EOF, fmt.Errorf("read: %w", io.EOF)} {
+		want(t, "any other error", stripReplayedServerError(err), err)
+	}
+}
+
+// go-redis takes any reply to HELLO for a sign of an old server, and carries on.
+func TestOnlyARefusalOfTheConnectionIsHiddenFromGoRedis(t *testing.T) {
+	for _, c := range []struct {
+		command, reply string
+		isHidden       bool
+	}{
+		{"hello", "ERR max number of clients reached", true},
+		{"hello", "DENIED Redis is running in protected mode", true},
+		{"hello", "NOPROTO unsupported protocol version", false},
+		{"auth", "ERR max number of clients reached", false},
+	} {
+		process := connectionRefusalHook{}.ProcessHook(func(context.Context, redis.Cmder) error { return serverError(c.reply) })
+		err := process(t.Context(), redis.NewCmd(t.Context(), c.command))
+		want(t, c.reply+" is hidden", !nodeerror.ServerReplied(err), c.isHidden)
+		want(t, c.reply+" reaches the transport as a reply", nodeerror.ServerReplied(translateError(err)), true)
+		want(t, "text", translateError(err).Error(), c.reply)
+	}
+}

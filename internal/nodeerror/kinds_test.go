@@ -1,0 +1,148 @@
+package nodeerror
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/protocol"
+)
+
+func alert(text string) error { return &net.OpError{Op: "remote error", Err: errors.New(text)} }
+
+// kindsOf returns the names of all kinds that an error belongs to.
+func kindsOf(err error) string {
+	explained, permanent := Explain(err)
+	var names []string
+	for _, kind := range []struct {
+		name    string
+		applies bool
+	}{
+		{"permanent", permanent},
+		{"session", IsSessionFault(err)},
+		{"timeout", errors.Is(explained, ErrTimeout)},
+		{"closed", IsClosedByServer(err)},
+		{"broken", IsBrokenConnection(err)},
+		{"unreachable", IsUnreachable(err)},
+		{"busy", IsBusy(err)},
+		{"key", MayConcernOneKey(err)},
+		{"unexecuted", IsRefusalBeforeScript(err)},
+	} {
+		if kind.applies {
+			names = append(names, kind.name)
+		}
+	}
+	return strings.Join(names, " ")
+}
+
+func TestKindsOfErrors(t *testing.T) {
+	t.Parallel()
+	for kinds, errs := range map[string][]error{
+		"":                          {ErrClosed, said("OOM command not allowed")},
+		"busy":                      {said("BUSY Redis is busy")},
+		"broken":                    {errors.New("redis: connection is in a bad state")},
+		"closed broken unreachable": {io.EOF, syscall.ECONNRESET, syscall.EPIPE},
+		"broken unreachable": {
+			syscall.EHOSTUNREACH, alert("tls: internal error"), &net.OpError{Op: "dial", Err: errors.New("no certificate")},
+		},
+		"timeout":                    {context.Canceled, context.DeadlineExceeded, fmt.Errorf("dial: %w", context.Canceled)},
+		"timeout unreachable":        {ErrTimeout, &net.OpError{Op: "read", Err: os.ErrDeadlineExceeded}},
+		"timeout broken unreachable": {syscall.ETIMEDOUT},
+		"session":                    {ErrSlotMoving, said("LOADING")},
+		"permanent":                  {ErrDuplicate, ErrClientClosed, said("NOPERM no permissions to run the 'select' command in script: 1")},
+		"permanent session": {
+			ErrReplica, x509.HostnameError{Certificate: &x509.Certificate{}}, &tls.CertificateVerificationError{Err: io.ErrNoProgress},
+			alert("tls: certificate required"), alert("tls: error decrypting message"),
+		},
+		"permanent key":            {said("WRONGTYPE Operation on 'select'"), said("NOPERM No permissions to access a key script: 01")},
+		"permanent key unexecuted": {said("NOPERM No permissions to access a key"), said("CROSSSLOT Keys"), said("MOVED 7 127.0.0.1:1")},
+	} {
+		for _, err := range errs {
+			want(t, err.Error(), kindsOf(err), kinds)
+		}
+	}
+}
+
+// Otherwise a caller would think that its own context has ended.
+func TestNoExplanationIsAContextError(t *testing.T) {
+	t.Parallel()
+	for _, err := range []error{context.Canceled, context.DeadlineExceeded} {
+		explained, _ := Explain(err)
+		want(t, "bare", explained, ErrTimeout)
+		explained, _ = Explain(fmt.Errorf("dial: %w", err))
+		want(t, "wrapped", errors.Is(explained, err), false)
+	}
+}
+
+func TestAdviceAtTheFirstContact(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		err     error
+		usesTLS bool
+		// advice is a part of what is added in parentheses, or empty if nothing is.
+		advice string
+	}{
+		{io.EOF, false, "if so use rediss://"},
+		{io.EOF, true, "a client's certificate"},
+		{ErrTimeout, true, "if not use redis://"},
+		{ErrTimeout, false, ""},
+		{syscall.ECONNREFUSED, true, ""},
+		{syscall.ECONNREFUSED, false, ""},
+		{&net.DNSError{IsNotFound: true}, false, "check the host name"},
+		{&net.DNSError{IsTemporary: true}, false, ""},
+	} {
+		explained, permanent := ExplainFirstContact(c.err, c.usesTLS)
+		added := strings.TrimPrefix(explained.Error(), c.err.Error())
+		if permanent || !strings.Contains(added, c.advice) || (added == "") != (c.advice == "") {
+			t.Errorf("%+v: %v, permanent %t", c, explained, permanent)
+		}
+	}
+}
+
+func TestBestEffortIsOfferedOnlyForRightsThatItDoesNotNeed(t *testing.T) {
+	t.Parallel()
+	for text, isOffered := range map[said]bool{
+		"NOPERM no permissions to run the 'info' command":    true,
+		"NOPERM no permissions to run the 'evalsha' command": false,
+		"NOPERM no permissions to run the 'select' command":  false,
+		"WRONGPASS invalid username-password pair":           false,
+	} {
+		explained, _ := Explain(InHandshake(text))
+		want(t, explained.Error(), strings.Contains(explained.Error(), BestEffortAdvice), isOffered)
+	}
+}
+
+func TestALayoutMismatchNamesWhatDiffersAndHowToChangeIt(t *testing.T) {
+	t.Parallel()
+	recorded := protocol.Layout{N: 3, Groups: 2}
+	for _, c := range []struct {
+		listed  protocol.Layout
+		hashTag string
+		says    string
+	}{
+		{protocol.Layout{N: 3, Groups: 4}, "", "groups=2, this one has groups=4: give all the same; to change the number"},
+		{protocol.Layout{N: 3, Groups: 2, Group: 1}, "", "in group 0, this one has it in group 1: give all the same order; to change the order"},
+		{protocol.Layout{N: 5, Groups: 2}, "", "lists 5: give all the same list; to change the number, stop all clients and delete the key shop:"},
+		{protocol.Layout{N: 5, Groups: 2}, "{tag}", "?voters=; to change the number, stop all clients and delete all keys"},
+	} {
+		err := LayoutMismatch(recorded, c.listed, keyspace.NodeSpace{Namespace: "shop:", HashTag: c.hashTag})
+		want(t, err.Error(), errors.Is(err, ErrLayout) && strings.Contains(err.Error(), c.says), true)
+	}
+}
+
+func TestOnlyAServerCanSpeakOfItsCluster(t *testing.T) {
+	t.Parallel()
+	for _, err := range []error{nil, errors.New("MOVED 7"), errors.New("cluster support disabled"), said("LOADING")} {
+		want(t, "for a hash slot", ForHashSlot(err), err)
+		want(t, "for a CLUSTER command", ForClusterCommand(err), err)
+	}
+}

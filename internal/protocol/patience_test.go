@@ -1,0 +1,71 @@
+package protocol
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+
+	_ "github.com/quorumlock/redlock/internal/racecrash" // It lets bubbles run under -race.
+)
+
+func TestTheEndOfAPatienceIsToldOnceToEachRequest(t *testing.T) {
+	for _, endsByContext := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			patience := &Patience{Context: ctx}
+			var told atomic.Int32
+			tell := func() { told.Add(1) }
+			want(t, "the first may wait", patience.NotifyOfEnd(tell), true)
+			want(t, "the second may wait", patience.NotifyOfEnd(tell), true)
+			want(t, "it lasts", patience.Lasts(), true)
+			if endsByContext {
+				cancel()
+			} else {
+				patience.End()
+			}
+			synctest.Wait()
+			want(t, "it lasts after its end", patience.Lasts(), false)
+			want(t, "a later one may wait", patience.NotifyOfEnd(tell), false)
+			patience.End()
+			synctest.Wait()
+			want(t, "requests that were told", told.Load(), 2)
+		})
+	}
+}
+
+// watchedContext never ends, and counts the functions that wait for its end.
+type watchedContext struct {
+	context.Context
+	watchers int
+}
+
+func (c *watchedContext) Done() <-chan struct{} { return make(chan struct{}) }
+
+func (c *watchedContext) AfterFunc(func()) (stop func() bool) {
+	c.watchers++
+	return func() bool {
+		c.watchers--
+		return true
+	}
+}
+
+// A program may use one context for all its calls, which would keep each Patience in memory.
+func TestAPatienceLeavesNothingInItsContext(t *testing.T) {
+	t.Parallel()
+	ctx := &watchedContext{Context: context.Background()}
+	patience := &Patience{Context: ctx}
+	patience.NotifyOfEnd(func() {})
+	patience.NotifyOfEnd(func() {})
+	want(t, "watchers", ctx.watchers, 1)
+	patience.End()
+	want(t, "watchers after the end", ctx.watchers, 0)
+}
+
+func TestARequestWithoutPatienceMayNotWait(t *testing.T) {
+	t.Parallel()
+	patience := PatienceOf(&Request{})
+	want(t, "it lasts", patience.Lasts(), false)
+	want(t, "it may wait", patience.NotifyOfEnd(func() {}), false)
+}

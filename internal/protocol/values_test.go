@@ -1,0 +1,129 @@
+package protocol
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestAFairWaiterAsksForASlotOfItsOwnSemaphore(t *testing.T) {
+	t.Parallel()
+	fair := WithFairMark(WithSlotCount("v", 4))
+	for _, c := range []struct {
+		value string
+		free  []int
+		index int
+	}{
+		{fair, []int{0, 2, 3}, 1},
+		{fair, []int{0, 1, 3}, 2},
+		{fair, []int{0, 1}, 0},
+		{fair, []int{0, 4}, 0}, // Another client may count more slots.
+		{WithSlotCount("v", 4), []int{0, 2}, 0},
+		{WithSlotCount("v", 0), []int{0, 2}, 0},
+	} {
+		entry := QueueEntry{Waiter: WaiterName(c.value, time.Second), Ticket: 6}
+		want(t, fmt.Sprint(c.value, c.free), IndexOfSlotFor(entry, c.free), c.index)
+	}
+}
+
+func TestOnlyATTLAndAValueNameAWaiter(t *testing.T) {
+	t.Parallel()
+	for name, isName := range map[string]bool{"1|v": true, "1|": true, "1": false, "x|v": false, "|v": false} {
+		_, _, ok := ParseWaiterName(name)
+		want(t, name, ok, isName)
+	}
+}
+
+func TestEntriesWithOneTicketStandInTheOrderOfTheirNames(t *testing.T) {
+	t.Parallel()
+	queue := []QueueEntry{{Waiter: "c", Ticket: 1}, {Waiter: "a", Ticket: 2}, {Waiter: "b", Ticket: 2}}
+	for i, a := range queue {
+		for k, b := range queue {
+			want(t, fmt.Sprint(a, " before ", b), a.Before(b), i < k)
+		}
+	}
+}
+
+func TestWhatTheContentOfAKeyStandsFor(t *testing.T) {
+	t.Parallel()
+	id := strings.Repeat("i", LockerIDLength)
+	type kind struct{ reader, readers, marker bool }
+	for content, wanted := range map[string]kind{
+		id:                       {},
+		id + "x" + ReaderMark:    {},
+		id + ReaderMark:          {reader: true},
+		ReadersMarkerIn(""):      {readers: true, marker: true},
+		ReadersMarkerIn("shop:"): {readers: true, marker: true},
+		ReadersMarker + "x":      {},
+		BarrierMarker:            {marker: true},
+	} {
+		want(t, content, kind{IsReader(content), IsReadersMarker(content), IsMarker(content)}, wanted)
+	}
+}
+
+func TestAnEpochReadsAsTheNodeHasWrittenIt(t *testing.T) {
+	t.Parallel()
+	for _, layout := range []Layout{{N: 5, Groups: 1}, {N: 3, Groups: 2, Group: 1}} {
+		for floor, caughtUp := range map[string]bool{"": false, "7": true} {
+			record, ok := ParseEpoch(fmt.Sprintf("ab|1000|%d|5000|60000|%s", layout.Code(), floor))
+			want(t, "it is read", ok, true)
+			want(t, "record", record, EpochRecord{
+				Identity: "ab", MaxTTL: time.Second, N: layout.N, Admitted: time.Unix(5, 0), Quarantine: time.Minute,
+				CaughtUp: caughtUp, Groups: layout.Groups, Group: layout.Group,
+			})
+		}
+	}
+}
+
+func TestABundleReportsTheTTLThatGuidesTheClient(t *testing.T) {
+	t.Parallel()
+	var extends []*Request
+	for _, ttl := range []time.Duration{time.Minute, time.Second, time.Hour, time.Minute} {
+		extends = append(extends, new(Extend{Key: "k", TTL: ttl}.Request()))
+	}
+	want(t, "without repairs", ExtendMany{Extends: extends}.Request().TTL, time.Second)
+	want(t, "with repairs", ExtendMany{Extends: extends, Repair: true}.Request().TTL, time.Hour)
+}
+
+func TestASetIsPreparedWithEachOfItsCountersOnce(t *testing.T) {
+	t.Parallel()
+	req := Acquire{}.Request()
+	req.Prepare()
+	req.Op = OpAcquireAll
+	req.All = []Entry{{Key: "{s}:permit:0"}, {Key: "other"}, {Key: "{s}:permit:1"}}
+	all := EnsurePrepared(&req).All
+	want(t, "keys", len(all.Keys), 3)
+	want(t, "counters", len(all.Counters), 2)
+}
+
+func TestWhichRequestsSetAndWhichRemoveAValue(t *testing.T) {
+	t.Parallel()
+	var setting, removing []Op
+	for op := range Op(OpCount) {
+		if MaySetKey(&Request{Op: op}) {
+			setting = append(setting, op)
+		}
+		if IsRelease(op) {
+			removing = append(removing, op)
+		}
+	}
+	want(t, "setting", fmt.Sprint(setting), "[acquire resume acquire of all]")
+	want(t, "removing", fmt.Sprint(removing), "[release pass expire]")
+	want(t, "a repair sets", MaySetKey(new(Extend{Repair: true}.Request())), true)
+}
+
+func TestAProgramThatKnowsNoLongLocksWaitsThemOut(t *testing.T) {
+	t.Parallel()
+	want(t, "left", MarkReply{LongestTTL: time.Second, LongLockTTL: time.Hour}.Reply().Left, time.Hour)
+	want(t, "left without long locks", MarkReply{LongestTTL: time.Second}.Reply().Left, time.Second)
+}
+
+func TestAReleaseReusesTheArgumentsOfItsAcquire(t *testing.T) {
+	t.Parallel()
+	acquire := Acquire{Key: "k", Value: "v", TTL: time.Second}.Request()
+	release := Release{Key: "k", Value: "v", RepeatFor: time.Second}.Request()
+	prepared := EnsurePrepared(&acquire)
+	ReusePrepared(&release, &acquire)
+	want(t, "arguments", EnsurePrepared(&release), prepared)
+}

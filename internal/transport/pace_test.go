@@ -1,0 +1,46 @@
+package transport
+
+import (
+	"testing"
+	"time"
+)
+
+func TestPaceFollowsTheRoundTrips(t *testing.T) {
+	t.Parallel()
+	const ms = time.Millisecond
+	// A phase is a number of round trips of one length, 100 ms apart.
+	type phase struct {
+		count int
+		took  time.Duration
+	}
+	for _, c := range []struct {
+		name   string
+		phases []phase
+		// interval is about the pause between batches, or 0 if a window has one batch.
+		interval time.Duration
+	}{
+		{"a nearby server", []phase{{9, minDistantRoundTrip - 1}}, 0},
+		{"a server that is just distant", []phase{{1, minDistantRoundTrip}}, minBatchInterval},
+		{"a distant server", []phase{{1, 8 * ms}}, ms},
+		{"a slow first reply", []phase{{1, 80 * ms}, {1, 8 * ms}}, ms},
+		{"a single stall", []phase{{1, 8 * ms}, {1, time.Second}}, 4 * ms},
+		{"a busy server", []phase{{1, 8 * ms}, {50, 10 * ms}}, 4 * ms},
+		{"an overloaded server", []phase{{1, 8 * ms}, {20, 20 * ms}}, 0},
+		{"one quick reply within the last period", []phase{{5, 24 * ms}, {1, 8 * ms}, {50, 24 * ms}}, 0},
+		{"a route that has become longer", []phase{{1, 8 * ms}, {120, 24 * ms}}, 3 * ms},
+	} {
+		var times roundTripTimes
+		now := time.Unix(1000, 0)
+		for _, phase := range c.phases {
+			for range phase.count {
+				times.record(phase.took, now)
+				now = now.Add(100 * ms)
+			}
+		}
+		var interval time.Duration
+		if times.allowsSeveralBatches() {
+			interval = times.batchInterval().Round(ms / 10)
+		}
+		want(t, c.name, interval, c.interval)
+	}
+}

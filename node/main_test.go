@@ -1,0 +1,11 @@
+package node_test
+
+import (
+	"flag"
+	"testing"
+)
+
+func TestMain(m *testing.M) {
+	_ = flag.Set("test.parallel", "16") // Tests in real time mostly wait. The command line can still choose another number.
+	m.Run()
+}
