@@ -4,10 +4,10 @@
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z]+:.*## / { printf "%-7s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
-test: ## all tests; those on real servers need redis-server
+test: ## the short run of the tests; those on real servers need redis-server
 	go test ./...
 
-race: ## all tests with the race detector
+race: ## the short run with the race detector
 	go test -race -timeout 30m ./...
 
 lint: ## gofmt, go vet and staticcheck on all modules

@@ -1,0 +1,106 @@
+# The long run of .ci/run: all tests that REDLOCK_TEST_LONG extends, in an hour on two cores.
+#
+# Tests on real servers mostly wait, but must not wait for a core. So they run one package at a time. Beside them, tests
+# in virtual time use what is left of the cores, at a lower priority.
+
+# All long tests of these packages run in virtual time, or without a clock.
+computing_packages=(./internal/waiting ./internal/fleetmodel ./internal/fleetmodel/longlocks ./chaos/sim)
+# These are the searches of ./chaos in virtual time. A test that is missing here runs with those on real servers.
+computing_chaos_tests='^Test(Sim|Stack|LeaderOnHostedEndpoints|MaintenanceInSimulatedTime)$'
+
+# The whole table of ./redlock would take both cores for the hour. So each day has the cells for one state of the nodes.
+table_states=('well' 'one silent' 'one left out' 'one restarted empty' 'two silent for 2 s' 'replies of two lost for 2 s')
+
+long_failures=$scratch/failures # This file has the titles of the steps that have failed.
+
+# long_packages prints the folders, in any module, whose tests ask whether the run is long.
+long_packages() {
+	grep -rlE 'REDLOCK_TEST_LONG|/chaos/internal/seeds"' --include='*_test.go' . | xargs dirname | LC_ALL=C sort -u
+}
+
+long_test() { go -C "$1" test -count=1 -timeout 100m "${@:2}"; }
+
+# long_step is like step, but notes a failure and goes on.
+long_step() {
+	local status
+	set +e # With "||" in its place, the shell would not stop within the step either.
+	(
+		set -e
+		job_groups=() # A subshell cannot wait for the jobs of its parent.
+		step "$@"
+	)
+	status=$?
+	set -e
+	if [ "$status" -ne 0 ]; then
+		printf '*** FAILED: %s\n' "$1" | tee -a "$long_failures"
+	fi
+}
+
+has_whole_history() {
+	if [ "$(git -c safe.directory='*' rev-parse --is-shallow-repository)" != false ]; then
+		echo 'the tests build earlier commits: fetch the whole history (git fetch --unshallow)' >&2
+		return 1
+	fi
+}
+
+# test_table plays the cells of the table for one state of the nodes, and fails if that state has none.
+test_table() {
+	TABLE="*/*/*/*/$1" long_test ./redlock -v -run '^TestTable$' | tee "$scratch/table"
+	grep -qE ': [1-9][0-9]* cells$' "$scratch/table"
+}
+
+# test_usual_cells plays all of the cells of which the gate plays a sample.
+test_usual_cells() { REDLOCK_TEST_LONG='' TABLE=usual long_test ./redlock -run '^TestTable$'; }
+
+test_in_real_time() {
+	local pkg
+	for pkg in $(long_packages); do
+		[[ " ${computing_packages[*]} " != *" $pkg "* ]] || continue
+		case $pkg in
+		./chaos) long_step "$pkg in real time" long_test "$pkg" -skip "$computing_chaos_tests" ;;
+		./chaos/controls) ;; # This package runs alone, in the end.
+		./redlock) long_step "$pkg" long_test "$pkg" -skip '^TestTable$' ;;
+		./internal/maintenance) long_step "$pkg" long_test "$pkg" -parallel 6 ;;
+		*) long_step "$pkg" long_test "$pkg" ;;
+		esac
+	done
+	long_step './internal/acceptance with -race' race_whole_stack
+}
+
+# race_whole_stack shows the race detector the bubbles of ./internal/acceptance too, for which the gate has no time.
+race_whole_stack() { REDLOCK_TEST_LONG='' long_test ./internal/acceptance "${race_flags[@]}"; }
+
+# race_slow_tests shows the race detector the slow tests of ./redlock too, for which the gate has no time.
+race_slow_tests() { REDLOCK_TEST_LONG='' long_test ./redlock "${race_flags[@]}" -skip "$real_time_tests|^TestTable\$"; }
+
+search_chaos() {
+	long_step './chaos in virtual time' long_test ./chaos -run "$computing_chaos_tests"
+	long_step './redlock with -race' race_slow_tests
+}
+
+search_models() {
+	local pkg day=$(($(date +%s) / 86400))
+	local state=${table_states[day % ${#table_states[@]}]}
+	for pkg in "${computing_packages[@]}"; do
+		long_step "$pkg" long_test "$pkg"
+	done
+	long_step 'the usual cells of the table of ./redlock' test_usual_cells
+	long_step "the table of ./redlock, with nodes in the state '$state'" test_table "$state"
+}
+
+long_run() {
+	step 'install' install
+	step 'history' has_whole_history
+	export REDLOCK_TEST_LONG=1 REDLOCK_TEST_REQUIRE=redis,faketime,docker,ipv6,history
+	title='the long run'
+	start_job search_chaos 15
+	start_job search_models 15
+	test_in_real_time
+	await_all_jobs
+	long_step './chaos/controls' long_test ./chaos/controls -v # Its searches are timed, and take both cores.
+	if [ -s "$long_failures" ]; then
+		printf '\n%s\n' "$(<"$long_failures")" >&2
+		return 1
+	fi
+	printf '\nAll ok, %ds\n' "$SECONDS"
+}

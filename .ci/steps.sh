@@ -1,0 +1,77 @@
+# How .ci/run runs its steps and reports them. A job is a series of steps that runs in the background. Its output is
+# held back until it has ended, so that the output of two steps never mixes.
+
+scratch=$(mktemp -d)     # This folder has the output and the temporary files of the jobs.
+title=start              # This step is running, or has failed.
+declare -A job_groups=() # Each job that has not been awaited has its process group here, under its name.
+
+finish() {
+	local status=$? group
+	for group in "${job_groups[@]}"; do
+		kill -- "-$group" 2>/dev/null || true
+		wait "$group" 2>/dev/null || true
+	done
+	rm -rf "$scratch" || true # The children of a job may still be writing there.
+	[ "$status" -eq 0 ] || printf '\n*** FAILED: %s\n' "$title" >&2
+}
+trap finish EXIT
+trap 'trap "" HUP INT TERM; exit 1' HUP INT TERM # A second signal would cut finish short, and leave the jobs running.
+
+# step runs a command under a heading and prints how long it took.
+step() {
+	local start=$SECONDS
+	title=$1
+	shift
+	printf '\n=== %s\n' "$title"
+	"$@"
+	printf -- '--- %s: ok, %ds\n' "$title" $((SECONDS - start))
+	await_ended_jobs
+}
+
+# start_job starts a function as the job of that name. Its second argument is the job's niceness, from 0 to 19.
+start_job() {
+	local name=$1 niceness=$2
+	set -m # The job gets a process group, so that it can be ended with its children.
+	(
+		job_groups=()
+		title=$name # A failure before the first step must not be blamed on a step of the caller.
+		trap 'echo "$title" >"$scratch/$name.title"' EXIT
+		[ "$niceness" -eq 0 ] || renice -n "$niceness" -p "$BASHPID" >/dev/null
+		export GOTMPDIR=$scratch # The go command leaves its temporary files behind when it is ended.
+		"$name"
+	) </dev/null >"$scratch/$name.log" 2>&1 &
+	job_groups[$name]=$!
+	set +m
+}
+
+# await_job waits for a job and prints its output. It fails if the job has failed.
+await_job() {
+	local name=$1 status=0
+	[ -n "${job_groups[$name]:-}" ] || return 0
+	wait "${job_groups[$name]}" || status=$?
+	unset "job_groups[$name]"
+	printf '\n##### In the background: %s\n' "$name"
+	cat "$scratch/$name.log"
+	if [ "$status" -ne 0 ]; then
+		title=$name
+		[ ! -s "$scratch/$name.title" ] || title=$(<"$scratch/$name.title")
+		return "$status"
+	fi
+	printf '\n##### End of %s\n' "$name"
+}
+
+# await_ended_jobs lets a job that has failed end the run without delay.
+await_ended_jobs() {
+	local name
+	for name in "${!job_groups[@]}"; do
+		kill -0 "${job_groups[$name]}" 2>/dev/null || await_job "$name"
+	done
+}
+
+await_all_jobs() {
+	local name start=$SECONDS
+	for name in "${!job_groups[@]}"; do
+		await_job "$name"
+	done
+	printf -- '\n--- waited for the background: %ds\n' $((SECONDS - start))
+}
