@@ -190,6 +190,10 @@ func (t *bed) doAll(nodes []*server, words ...any) {
 	}
 }
 
+// outlastRequests sleeps until what a brisk Locker has sent to a node that is cut off is lost for good. At the very
+// moment of its timeout a request may still be sent again.
+func outlastRequests() { time.Sleep(nodeTimeout + nodeTimeout/2) }
+
 func each(nodes []*server, f func(*server)) {
 	for _, n := range nodes {
 		f(n)

@@ -7,7 +7,6 @@ import (
 	"os"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/redis/go-redis/v9"
 
@@ -172,7 +171,7 @@ func TestSentinelFailsOver(t *testing.T) {
 		t.all(append(f.Nodes(), t.Nodes()...), "lock:kept", kept.Value())
 		t.Node(1).Cut() // so that the heir is needed
 		forgotten := t.lock(l, "lock:a", redlock.Lease(long))
-		time.Sleep(nodeTimeout) // what was sent to the other is lost for good
+		outlastRequests()
 		heir := f.failOver()
 		t.do(heir, "DEL", "lock:a") // it never came as far as the replica
 

@@ -62,7 +62,7 @@ func (t *bed) doubleGrant(strike func(*bed, *server), guarded, double bool, opt 
 	t.unlock(t.held(a, "lock:first"))
 	each(t.Nodes()[struck+1:], (*server).Cut)
 	mine := t.lock(a, "lock:a", redlock.Lease(long))
-	time.Sleep(nodeTimeout) // what was sent to the others is lost for good
+	outlastRequests()
 	strike(t, t.Node(struck))
 	each(t.Nodes()[struck+1:], (*server).Mend)
 
