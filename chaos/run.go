@@ -83,6 +83,7 @@ func Run(ctx context.Context, cfg Config) (*Found, error) {
 // RunInTest is Run in the process of a test, which is not failed by what was
 // found: see Found.Err. Plans in simulated time are played on all processors; in
 // real time more plans follow while the floors are not reached, for a while.
+// If a plan in simulated time hangs for five minutes, the test panics with its seed.
 func RunInTest(t *testing.T, cfg Config) *Found {
 	t.Helper()
 	p, err := cfg.player()
@@ -132,7 +133,7 @@ func play(ctx context.Context, t *testing.T, cfg Config, p Player) *Found {
 	all, began := newFound(cfg, p), time.Now()
 	var mu sync.Mutex
 	var next, failed atomic.Int64
-	each := func(t *testing.T, playOne func(context.Context, *testing.T, fault.Plan) Outcome) {
+	each := func(t *testing.T, playOne playFunc) {
 		for ctx.Err() == nil && failed.Load() < hopeless {
 			i := next.Add(1) - 1
 			if cfg.Duration > 0 && time.Since(began) > cfg.Duration || cfg.Duration == 0 && i >= int64(max(cfg.Runs, 1)) {
@@ -169,7 +170,7 @@ func play(ctx context.Context, t *testing.T, cfg Config, p Player) *Found {
 	for range runtime.GOMAXPROCS(0) {
 		wg.Go(func() {
 			if t != nil {
-				t.Run(string(cfg.Tier), func(t *testing.T) { each(t, p.Play) })
+				t.Run(string(cfg.Tier), func(t *testing.T) { each(t, withWatchdog(p.Play, panicWithAllStacks)) })
 				return
 			}
 			b := bubble{tier: cfg.Tier}

@@ -1,0 +1,31 @@
+package chaos
+
+import (
+	"context"
+	"fmt"
+	"runtime/debug"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/redlock/chaos/fault"
+)
+
+// playFunc plays one plan, like Player.Play.
+type playFunc = func(context.Context, *testing.T, fault.Plan) Outcome
+
+// withWatchdog returns a function that plays like play, and calls onHang if a plan outlasts the patience. It must be
+// called outside a bubble, so that it measures real time.
+func withWatchdog(play playFunc, onHang func(message string)) playFunc {
+	return func(ctx context.Context, t *testing.T, plan fault.Plan) Outcome {
+		message := fmt.Sprintf("chaos: the plan of seed %d on the tier %s has not ended within %v", plan.Seed, plan.Tier, patience)
+		watchdog := time.AfterFunc(patience, func() { onHang(message) })
+		defer watchdog.Stop()
+		return play(ctx, t, plan)
+	}
+}
+
+// panicWithAllStacks ends the process and shows where each goroutine is. Nothing else can stop a bubble that hangs.
+func panicWithAllStacks(message string) {
+	debug.SetTraceback("all")
+	panic(message)
+}
