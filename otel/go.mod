@@ -3,7 +3,7 @@ module github.com/quorumlock/redlock/otel
 go 1.26.0
 
 require (
-	github.com/quorumlock/redlock v0.0.0-20261230092644-83b3ee98727c
+	github.com/quorumlock/redlock v0.0.0-20261230223702-c640a5b812d4
 	go.opentelemetry.io/otel v1.47.0
 	go.opentelemetry.io/otel/metric v1.47.0
 	go.opentelemetry.io/otel/sdk v1.47.0
