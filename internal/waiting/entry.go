@@ -34,8 +34,11 @@ type queueEntry struct {
 	// storedTicket is the ticket with which a poll last stored the entry on the nodes.
 	storedTicket uint64
 	// expiresEarlyAt is the earliest time at which the nodes drop the entry, if the last poll that stored it has
-	// shortened its life for a deadline or an expected cancellation. Otherwise it is zero.
+	// shortened its life for a deadline or an expected cancellation, or if a poll has removed it for that reason.
+	// Otherwise it is zero.
 	expiresEarlyAt time.Time
+	// hasRegainedItsPlace is true once a poll has stored the entry again after it had expired early.
+	hasRegainedItsPlace bool
 	// pollsStartedAtEnqueue is how many polls the agent had started when the entry joined its local queue.
 	pollsStartedAtEnqueue int
 	// coveredBySuccessfulPoll is true once a majority has replied to a poll that started after the entry last joined

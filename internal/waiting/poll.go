@@ -169,7 +169,8 @@ func (a *agent) scheduleRemovalOfExpiredEntries() {
 			if a.entryLifetime(entry) > 0 {
 				break
 			}
-			if !entry.hasExpiredEarly(a.now()) { // Otherwise the nodes drop it before the poll arrives.
+			if entry.storedOnNodes {
+				entry.expiresEarlyAt = a.now()
 				a.scheduleRemovalFromNodes(entry)
 			}
 		}
@@ -209,6 +210,9 @@ func (a *agent) entriesToSend(poll *Poll) (entries []node.QueueEntry) {
 		entries = append(entries, nodeEntry)
 		entry.storedOnNodes = true
 		entry.storedTicket = nodeEntry.Ticket
+		if entry.hasExpiredEarly(a.now()) {
+			entry.hasRegainedItsPlace = true
+		}
 		entry.expiresEarlyAt = time.Time{}
 		if nodeEntry.Live < a.machine.maxEntryLifetime() {
 			entry.expiresEarlyAt = a.now().Add(nodeEntry.Live)

@@ -23,6 +23,9 @@ func (a *agent) chooseRecipient(grant *trackedGrant) *queueEntry {
 		if a.hasLostItsPlace(entry) {
 			continue // The turn belongs to a later call, which has the time to use it.
 		}
+		if entry.hasRegainedItsPlace && grant.addressee.inLocalQueue() && entry.arrivedBefore(grant.addressee) {
+			continue // The hand-over has removed the later call's entry, so that call would lose its place for nothing.
+		}
 		reader := a.firstWithTimeLeft(&a.readerQueue)
 		readerIsFirst := reader != nil && reader.arrivedBefore(entry)
 		if entry.call.Kind == Set || readerIsFirst || a.wouldOvertakeOtherLockersWaiter(grant, entry) {
