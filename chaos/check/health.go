@@ -44,6 +44,9 @@ type health struct {
 	others   []stretch         // when a process without faults of its own has a majority
 	affected map[int][]stretch // the same for each process with faults of its own
 	absent   map[int][]stretch // when each process surely has no majority, and all that it has left on the nodes is gone
+
+	// noClientFault has the times at which no fault of a client has any effect.
+	noClientFault []stretch
 }
 
 // whilePresent returns the parts of a time in which the calls of a client may be in the way of others.
@@ -71,6 +74,7 @@ func (r run) health(t timing, work *budget) health {
 	common := r.waitsForSilentNodes()
 	ofProcess := make(map[int][]history.Record)
 	disturbed := slices.Concat(common...)
+	var clientFaults []stretch
 	for rec, f := range r.faults {
 		whole := stretch{rec.Call, r.wellAgain(rec, f.Kind)}
 		disturbed = append(disturbed, whole)
@@ -78,6 +82,7 @@ func (r run) health(t timing, work *budget) health {
 			common.add(rec.Nodes, whole)
 			continue
 		}
+		clientFaults = append(clientFaults, whole)
 		litter := r.litter(rec, f.Kind, t)
 		losesMajority := rec.Nodes == nil || 2*len(rec.Nodes) >= r.plan.Nodes
 		if f.Kind == fault.Part && losesMajority && litter[0].to < rec.Return {
@@ -96,6 +101,7 @@ func (r run) health(t timing, work *budget) health {
 		ofProcess[h.process(f.Client)] = append(ofProcess[h.process(f.Client)], own)
 	}
 	h.calm = outside(disturbed)
+	h.noClientFault = outside(clientFaults)
 	h.others = common.majority()
 	for process, faults := range ofProcess {
 		if !work.spend(len(common) * len(disturbed)) {

@@ -119,7 +119,7 @@ func (j *callJudge) gone(c history.Record) time.Duration {
 		return released + unnoticed
 	case c.How != history.Released || c.Text != "": // Not all nodes were told.
 		return released + j.keyLife + unnoticed
-	case slices.Contains(c.Features, string(fault.DetachFeature)) && !contains(j.health.calm, stretch{c.Return, released}):
+	case slices.Contains(c.Features, string(fault.DetachFeature)) && !contains(j.health.noClientFault, stretch{c.Return, released}):
 		return released + j.keyLife + unnoticed // The process that has resumed it may not reach all nodes.
 	case c.MinHold > 0:
 		return released + unnoticed
