@@ -18,7 +18,7 @@ long_packages() {
 	grep -rlE 'REDLOCK_TEST_LONG|/chaos/internal/seeds"' --include='*_test.go' . | xargs dirname | LC_ALL=C sort -u
 }
 
-long_test() { go -C "$1" test -count=1 -timeout 100m "${@:2}"; }
+long_test() { go -C "$1" test -count=1 -timeout 55m "${@:2}"; }
 
 # long_step is like step, but notes a failure and goes on.
 long_step() {

@@ -6,10 +6,14 @@ title=start              # This step is running, or has failed.
 declare -A job_groups=() # Each job that has not been awaited has its process group here, under its name.
 
 finish() {
-	local status=$? group
-	for group in "${job_groups[@]}"; do
-		kill -- "-$group" 2>/dev/null || true
-		wait "$group" 2>/dev/null || true
+	local status=$? name
+	for name in "${!job_groups[@]}"; do
+		kill -- "-${job_groups[$name]}" 2>/dev/null || true
+		wait "${job_groups[$name]}" 2>/dev/null || true
+		if grep -qsE '^(--- FAIL|FAIL|panic:|\*\*\* FAILED)' "$scratch/$name.log"; then # What it has found must not be lost.
+			printf '\n##### Ended early in the background: %s\n' "$name"
+			cat "$scratch/$name.log"
+		fi
 	done
 	rm -rf "$scratch" || true # The children of a job may still be writing there.
 	[ "$status" -eq 0 ] || printf '\n*** FAILED: %s\n' "$title" >&2

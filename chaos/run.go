@@ -83,7 +83,7 @@ func Run(ctx context.Context, cfg Config) (*Found, error) {
 // RunInTest is Run in the process of a test, which is not failed by what was
 // found: see Found.Err. Plans in simulated time are played on all processors; in
 // real time more plans follow while the floors are not reached, for a while.
-// If a plan in simulated time hangs for five minutes, the test panics with its seed.
+// If a plan in simulated time hangs for five minutes, the test panics with the text of that plan.
 func RunInTest(t *testing.T, cfg Config) *Found {
 	t.Helper()
 	p, err := cfg.player()

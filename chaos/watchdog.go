@@ -13,11 +13,11 @@ import (
 // playFunc plays one plan, like Player.Play.
 type playFunc = func(context.Context, *testing.T, fault.Plan) Outcome
 
-// withWatchdog returns a function that plays like play, and calls onHang if a plan outlasts the patience. It must be
-// called outside a bubble, so that it measures real time.
+// withWatchdog returns a function that plays like play, and calls onHang if a plan outlasts the patience. Call that
+// function outside a bubble, so that it measures real time.
 func withWatchdog(play playFunc, onHang func(message string)) playFunc {
 	return func(ctx context.Context, t *testing.T, plan fault.Plan) Outcome {
-		message := fmt.Sprintf("chaos: the plan of seed %d on the tier %s has not ended within %v", plan.Seed, plan.Tier, patience)
+		message := fmt.Sprintf("chaos: this plan has not ended within %v:\n%v", patience, plan)
 		watchdog := time.AfterFunc(patience, func() { onHang(message) })
 		defer watchdog.Stop()
 		return play(ctx, t, plan)

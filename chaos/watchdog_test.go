@@ -21,10 +21,11 @@ func TestWatchdogNamesOnlyThePlanThatHangs(t *testing.T) {
 		watched := withWatchdog(sleep, func(message string) { messages = append(messages, message) })
 
 		watched(t.Context(), t, fault.Plan{Tier: "sim", Seed: 927})
-		watched(t.Context(), t, fault.Plan{Tier: "sim", Seed: 928})
+		hanging := fault.Plan{Tier: "sim", Seed: 928}
+		watched(t.Context(), t, hanging)
 		synctest.Wait()
 
-		want := []string{"chaos: the plan of seed 928 on the tier sim has not ended within 5m0s"}
+		want := []string{"chaos: this plan has not ended within 5m0s:\n" + hanging.String()}
 		if !slices.Equal(messages, want) {
 			t.Errorf("got %q, want %q", messages, want)
 		}

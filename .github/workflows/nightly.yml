@@ -24,7 +24,7 @@ jobs:
       - run: bash .ci/run ${{ matrix.step }}
         env:
           REDLOCK_CHAOS_DIR: ${{ runner.temp }}/chaos # plans and histories of what failed
-      - if: failure()
+      - if: failure() || cancelled()
         uses: actions/upload-artifact@v7
         with:
           name: chaos-${{ matrix.step }}
