@@ -125,6 +125,9 @@ func TestRandomWalks(t *testing.T) {
 // the lock to the old value after each poll, until a poll removes that value.
 func TestOfferToAnEarlierValueCausesFewPolls(t *testing.T) { walk(t, 11328) }
 
+// In this walk two permits are handed over at once, and the later call hears of its permit first.
+func TestPermitsThatAreHandedOverTogetherMayArriveInAnyOrder(t *testing.T) { walk(t, 38519) }
+
 // walk plays the script and the deviations of a seed.
 func walk(t *testing.T, seed uint64) {
 	actions := randomScript(rand.New(rand.NewPCG(seed, 0)))

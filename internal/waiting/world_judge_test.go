@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
 )
@@ -254,13 +255,32 @@ func (j *judge) won(c *caller) {
 		}
 	}
 	for _, earlier := range c.record.behind {
-		if earlier.waits() && !earlier.record.woken && j.harm <= reorders {
+		if earlier.waits() && !earlier.record.woken && !j.isBeingHandedAPermit(earlier) && j.harm <= reorders {
 			w.fail("%s is served before %s, which came %v earlier", c.name, earlier.name, c.StartedAt.Sub(earlier.StartedAt))
 		}
 	}
 	for _, topic := range c.Topics {
 		j.highestToken[topic] = max(j.highestToken[topic], c.token)
 	}
+}
+
+// isBeingHandedAPermit reports whether a majority has handed the call a permit. Such a call has been served, although the
+// news of a later call's permit may arrive first.
+func (j *judge) isBeingHandedAPermit(c *caller) bool {
+	topic := c.Topics[0]
+	for slot := range topic.Slots {
+		holding := 0
+		for _, s := range j.w.servers {
+			value, _ := s.Get(keyspace.Slot(topic.Key, slot))
+			if value != "" && j.w.nameOf(value) == c.name {
+				holding++
+			}
+		}
+		if holding >= majority {
+			return true
+		}
+	}
+	return false
 }
 
 // atEnd checks that all calls are over and have left nothing behind.
