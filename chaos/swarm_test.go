@@ -17,23 +17,58 @@ import (
 // coverage adds up what the plans of a simulated tier go through.
 type coverage struct {
 	tier Tier
+	// nextSeed is the first seed after those that searchSeeds has played.
+	nextSeed uint64
 
 	mu     sync.Mutex
 	events map[string]int
 	pairs  map[check.Pair]int // It counts the plans that have met each.
 }
 
+func newCoverage(tier Tier, nextSeed uint64) *coverage {
+	return &coverage{tier: tier, nextSeed: nextSeed, events: make(map[string]int), pairs: make(map[check.Pair]int)}
+}
+
 // searchSeeds plays and judges the plans of some seeds. From a hundred on, each kind of fault has a floor.
 func searchSeeds(t *testing.T, tier Tier, plans int, floors check.Tally) *coverage {
-	c := &coverage{tier: tier, events: make(map[string]int), pairs: make(map[check.Pair]int)}
+	c := newCoverage(tier, *from+uint64(plans))
 	floors.Faults = make(map[fault.Kind]int)
 	for _, kind := range Kinds(tier) {
 		floors.Faults[kind] = plans / 100
 	}
-	player := players[tier]
-	player.Play = c.play
-	judge(t, play(t.Context(), t, Config{Tier: tier, Seed: *from, Runs: plans, Dir: Dir(t), Floors: floors}, player))
+	judge(t, c.playSeeds(t, *from, plans, floors))
 	return c
+}
+
+func (c *coverage) playSeeds(t *testing.T, first uint64, plans int, floors check.Tally) *Found {
+	player := players[c.tier]
+	player.Play = c.play
+	return play(t.Context(), t, Config{Tier: c.tier, Seed: first, Runs: plans, Dir: Dir(t), Floors: floors}, player)
+}
+
+// seekPair plays further seeds whose plans have both parts of a pair, until the pair has met. To wait for the rarest
+// pairs by chance would take several times as many plans.
+func (c *coverage) seekPair(t *testing.T, pair check.Pair) {
+	const (
+		mostSeedsToDraw = 50_000
+		mostPlansToPlay = 20
+	)
+	played := 0
+	for i := uint64(0); i < mostSeedsToDraw && played < mostPlansToPlay && c.pairs[pair] == 0; i++ {
+		seed := c.nextSeed + i
+		if !pair.MayMeetIn(players[c.tier].Plan(seed, Config{})) {
+			continue
+		}
+		played++
+		found := c.playSeeds(t, seed, 1, check.Tally{})
+		found.Config.Floors = check.Tally{} // A single plan need not reach the default floors.
+		if err := found.Err(); err != nil {
+			t.Error(err)
+		}
+	}
+	if played > 0 {
+		t.Logf("%v was sought in %d further plans", pair, played)
+	}
 }
 
 func (c *coverage) play(_ context.Context, t *testing.T, plan fault.Plan) Outcome {
@@ -70,10 +105,16 @@ func (c *coverage) requireEvents(t *testing.T, least int, things ...string) {
 func (c *coverage) requirePairs(t *testing.T) {
 	t.Helper()
 	all := check.PossiblePairs(string(c.tier), Kinds(c.tier), sim.RoutineKinds())
+	isLongRun := seeds.Some(false, true)
+	if isLongRun {
+		for _, pair := range all {
+			c.seekPair(t, pair)
+		}
+	}
 	slices.SortStableFunc(all, func(a, b check.Pair) int { return cmp.Compare(c.pairs[a], c.pairs[b]) })
 	unmet := slices.DeleteFunc(slices.Clone(all), func(p check.Pair) bool { return c.pairs[p] > 0 })
 	t.Logf("%d of %d pairs were met; the rarest is %v, in %d plans", len(all)-len(unmet), len(all), all[0], c.pairs[all[0]])
-	if len(unmet) > 0 && seeds.Some(false, true) {
+	if len(unmet) > 0 && isLongRun {
 		t.Errorf("these pairs have never occurred: %v", unmet)
 	}
 }
@@ -121,4 +162,13 @@ func TestChecksAllowForDocumentedLimits(t *testing.T) {
 // offer caused a request, those would multiply until simulated time all but stands still.
 func TestOffersToDepartedWaitersCauseFewRequests(t *testing.T) {
 	judge(t, RunInTest(t, Config{Tier: Sim, Seed: 928, Runs: 1, Dir: Dir(t)}))
+}
+
+func TestRarePairIsSought(t *testing.T) {
+	c := newCoverage(Sim, 0)
+	pair := check.Pair{Feature: string(fault.DetachFeature), Other: string(fault.Flush)}
+	c.seekPair(t, pair)
+	if c.pairs[pair] != 1 {
+		t.Errorf("%v has met in %d plans, want the search to end with the first", pair, c.pairs[pair])
+	}
 }

@@ -15,6 +15,26 @@ type Pair struct{ Feature, Other string }
 
 func (p Pair) String() string { return p.Feature + " with " + p.Other }
 
+// MayMeetIn reports whether a plan has both parts of the pair. Only its history shows whether they do meet.
+func (p Pair) MayMeetIn(plan fault.Plan) bool {
+	return planHas(plan, p.Feature) && planHas(plan, p.Other)
+}
+
+// planHas reports whether a plan has a feature or a kind of fault.
+func planHas(plan fault.Plan, part string) bool {
+	switch part {
+	case longLockFeature:
+		return plan.LongTTL > 0
+	case hourLeaseFeature:
+		return plan.Leases
+	case namespaceFeature:
+		return plan.Namespace != ""
+	case maintenanceFeature:
+		return plan.ClaimsRoutine()
+	}
+	return plan.MayUse(fault.Feature(part)) || fault.Has(plan, fault.Kind(part))
+}
+
 // These count as features of a call too, although its plan decides on them.
 const (
 	longLockFeature    = "longttl"
