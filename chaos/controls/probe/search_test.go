@@ -47,12 +47,18 @@ func calmPlanOf(work string) func(*fault.Plan) {
 
 func anyWork(p *fault.Plan) { *p = p.WithWork("any") }
 
+// withoutGuard turns the restart guard off. The nodes then have no MaxTTL that a fault could change.
+func withoutGuard(p *fault.Plan) {
+	p.Guard = false
+	p.Faults = slices.DeleteFunc(p.Faults, func(f fault.Fault) bool { return f.Kind == fault.SetMaxTTL })
+}
+
 func hostedPlan(p *fault.Plan) { *p = sim.HostedPlan(p.Seed) }
 
 // planChanges adapts the random plans for some controls. A change either switches on a control that is an
 // option, or selects the workload that can reveal the flaw.
 var planChanges = map[string]func(*fault.Plan){
-	"no restart guard":        func(p *fault.Plan) { p.Guard = false },
+	"no restart guard":        withoutGuard,
 	"unfenced store":          func(p *fault.Plan) { p.Fencing = false },
 	"fast nodes":              func(p *fault.Plan) { p.Rates = slices.Repeat([]float64{2}, p.Nodes) },
 	"counter semaphore":       func(p *fault.Plan) { p.Work, p.Fencing = "permits", false },
